@@ -318,9 +318,7 @@ run_query(QueryDesc *query, ScanDirection direction, uint64 count COMPAT_EXECUTE
 	PG_TRY();
 	{
 		conflict_before_run();
-		if (apply_skips_query(query->sourceText))
-			standard_ExecutorRun(query, NoMovementScanDirection, count COMPAT_EXECUTE_ONCE_ARG);
-		else
+		if (!apply_answers_query(query))
 			prev_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARG);
 		conflict_statement_ends();
 	}

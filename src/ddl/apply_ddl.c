@@ -17,6 +17,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_inherits.h"
+#include "commands/extension.h"
 #include "commands/sequence.h"
 #include "commands/tablecmds.h"
 #include "commands/trigger.h"
@@ -429,14 +430,28 @@ apply_statement(WsRecord *rec)
 }
 
 /*
- * Is this the query by which PostgreSQL looks for rows that violate a foreign key
- * (RI_Initial_Check)? VALIDATE, ATTACH, DETACH and ALTER COLUMN TYPE run it, and the rows
- * that are referred to may follow in the same entry. There is no other hook for it.
+ * VALIDATE, ATTACH, DETACH and ALTER COLUMN TYPE check foreign keys, although the rows that are
+ * referred to may follow in the same entry. There is no hook for that, so we answer PostgreSQL's
+ * queries in the executor's place. RI_Initial_Check() looks for violations, and gets none. With
+ * PERIOD, or for a role that may not read both tables, each row's parent is looked up, and found.
  */
 bool
-apply_skips_query(const char *text)
+apply_answers_query(QueryDesc *query)
 {
-	static const char start[] = "SELECT fk.\"";
+	static const char violations[] = "SELECT fk.\"";
+	static const char parent[] = "SELECT 1 FROM ";
+	const char *sql = query->sourceText;
+	bool		seeks_parent;
 
-	return apply_rows_are_checked && text !=NULL && strncmp(text, start, sizeof(start) - 1) == 0;
+	if (!apply_rows_are_checked || sql == NULL)
+		return false;
+	seeks_parent = !creating_extension && strncmp(sql, parent, strlen(parent)) == 0 && strstr(sql, " FOR KEY SHARE OF x") != NULL;
+	if (!seeks_parent && strncmp(sql, violations, strlen(violations)) != 0)
+		return false;
+	query->dest->rStartup(query->dest, CMD_SELECT, query->tupDesc);
+	if (seeks_parent)
+		(void) query->dest->receiveSlot(ExecInitNullTupleSlot(query->estate, query->tupDesc, &TTSOpsVirtual), query->dest);
+	query->dest->rShutdown(query->dest);
+	query->estate->es_processed = seeks_parent ? 1 : 0;
+	return true;
 }

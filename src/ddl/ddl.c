@@ -295,7 +295,10 @@ send_statement(DdlPlan *plan)
 			keys_add_table_as_locked((uint32) lfirst_int(id), lfirst_oid(relid));
 	}
 	ddlrows_empty(plan);
-	(plan->ops->runs_script ? ddl_put_script_statement : ddl_put_statement) (text, !plan->replicated && !names_new_table(plan));
+	if (plan->sent_as_own)
+		ddl_put_own_statement(text);
+	else
+		(plan->ops->runs_script ? ddl_put_script_statement : ddl_put_statement) (text, !plan->replicated && !names_new_table(plan));
 	ddlguard_forget_dropped_tables();
 	ddl_note_catalog(plan->stmt);
 	ddlrows_fill(plan);

@@ -14,6 +14,7 @@
 #include "access/xlogdefs.h"
 #include "catalog/objectaccess.h"
 #include "fmgr.h"
+#include "executor/execdesc.h"
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 #include "storage/lockdefs.h"
@@ -113,7 +114,7 @@ extern bool temp_conflict_resolve(const ErrorData *cause);
 extern bool apply_in_user_statement;
 extern void apply_truncate(WsRecord *rec);
 extern void apply_statement(WsRecord *rec);
-extern bool apply_skips_query(const char *text);
+extern bool apply_answers_query(QueryDesc *query);
 
 /* ---------- truncate.c ---------- */
 

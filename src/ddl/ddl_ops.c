@@ -53,7 +53,7 @@ static const DdlOps statements[] = {
 		.lockmode = ShareRowExclusiveLock,.permits = create_table_permits,.reach = create_table_reach,
 		.keys = create_table_keys,.text = create_table_text,.sent = create_table_sent,.adapt = create_table_adapt,
 	},
-	[T_CreateForeignTableStmt] = {DDL_REPLICATED,.check = create_table_check,.reach = create_table_reach},
+	[T_CreateForeignTableStmt] = {DDL_REPLICATED,.check = create_table_check,.reach = create_table_reach,.keys = create_table_keys},
 	[T_CreateTableAsStmt] = {
 		DDL_REPLICATED,
 		.search = create_as_search,.text = create_as_text,.sent = create_as_sent,.adapt = create_as_adapt,
@@ -129,7 +129,10 @@ static const DdlOps statements[] = {
 	[T_DropRoleStmt] = {DDL_REPLICATED},
 
 	/* types and functions */
-	[T_AlterEnumStmt] = {DDL_REPLICATED,.jobs = alter_enum_jobs,.search = alter_enum_search,.admits_writers = true},
+	[T_AlterEnumStmt] = {
+		DDL_REPLICATED,
+		.jobs = alter_enum_jobs,.search = alter_enum_search,.admits_writers = true,.done = alter_enum_done,.sent = alter_enum_sent,
+	},
 	[T_AlterDomainStmt] = {
 		DDL_REPLICATED,
 		.search = alter_domain_search,.done = alter_domain_done,.sent = alter_domain_sent,.adapt = alter_domain_adapt,
@@ -201,7 +204,7 @@ static const DdlOps statements[] = {
 	[T_ReindexStmt] = {DDL_MAINTENANCE},
 	[T_ClusterStmt] = {
 		DDL_MAINTENANCE,.route_of = cluster_route,
-		NAMES(ClusterStmt, relation),.text = cluster_text,
+		NAMES(ClusterStmt, relation),.permits = cluster_permits,.before = cluster_before,.text = cluster_text,
 	},
 	[T_RefreshMatViewStmt] = {DDL_REFRESH,.before = refresh_before,.sent = refresh_sent},
 

@@ -59,6 +59,7 @@ typedef struct DdlPlan
 								 * trigger runs */
 	bool		commits_next;	/* it is done, and was its whole transaction */
 	bool		sent;			/* its record is written */
+	bool		sent_as_own;	/* without the issuer's role and search path */
 	XLogRecPtr	wal_end;		/* of this process, before it ran */
 
 	/* from the search */

@@ -116,7 +116,7 @@ apply_worker_can_wait_for(Oid relid)
 }
 
 static List *
-tables_to_close(const DdlPlan *plan, List *names, bool may_hold_up)
+tables_to_process(const DdlPlan *plan, List *names)
 {
 	List	   *relids = NIL;
 	ListCell   *lc;
@@ -127,7 +127,26 @@ tables_to_close(const DdlPlan *plan, List *names, bool may_hold_up)
 
 		if (get_rel_relkind(relid) == RELKIND_INDEX || get_rel_relkind(relid) == RELKIND_PARTITIONED_INDEX)
 			relid = IndexGetRelation(relid, true);
-		if (OidIsValid(relid) && compat_owns_relation(relid, GetUserId()) && ddl_may_look_at(plan, relid) &&
+		if (IsA(plan->stmt, VacuumStmt) && get_rel_relkind(relid) == RELKIND_RELATION &&
+			compat_vacuums_children(lfirst_node(RangeVar, lc)))
+			relids = list_concat(relids, find_all_inheritors(relid, NoLock, NULL));
+		else if (OidIsValid(relid))
+			relids = lappend_oid(relids, relid);
+	}
+	return relids;
+}
+
+static List *
+tables_to_close(const DdlPlan *plan, List *names, bool may_hold_up)
+{
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tables_to_process(plan, names))
+	{
+		Oid			relid = lfirst_oid(lc);
+
+		if (compat_may_maintain(relid, GetUserId()) && ddl_may_look_at(plan, relid) &&
 			tables_id_of_oid(relid) != 0 && !(may_hold_up && apply_worker_can_wait_for(relid)))
 			relids = lappend_oid(relids, relid);
 	}

@@ -166,18 +166,24 @@ foreign_keys_reach(const Alter *alter, AlterTableCmd *command)
 }
 
 /* Has the column a value for rows that were there which another server would not compute? */
+static bool
+column_differs(Oid relid, const char *name)
+{
+	Relation	rel = relation_open(relid, AccessShareLock);
+	AttrNumber	attnum = get_attnum(relid, name);
+	Form_pg_attribute att = attnum > 0 ? TupleDescAttr(RelationGetDescr(rel), attnum - 1) : NULL;
+	bool		strict = !tables_is_asynchronous(rel);
+	bool		differs = att != NULL && (att->attidentity != '\0' || (strict && ddl_domain_differs(att->atttypid)) ||
+										  ddl_expr_differs(build_column_default(rel, attnum), strict));
+
+	relation_close(rel, AccessShareLock);
+	return differs;
+}
+
 static void
 add_column_computed(const Alter *alter, AlterTableCmd *command)
 {
-	Relation	rel = relation_open(alter->relid, AccessShareLock);
-	AttrNumber	attnum = get_attnum(alter->relid, castNode(ColumnDef, command->def)->colname);
-	Form_pg_attribute att = attnum > 0 ? TupleDescAttr(RelationGetDescr(rel), attnum - 1) : NULL;
-	bool		strict = !tables_is_asynchronous(rel);
-
-	if (att != NULL && (att->attidentity != '\0' || (strict && ddl_domain_differs(att->atttypid)) ||
-						ddl_expr_differs(build_column_default(rel, attnum), strict)))
-		alter->plan->computes_rows = true;
-	relation_close(rel, AccessShareLock);
+	alter->plan->computes_rows |= column_differs(alter->relid, castNode(ColumnDef, command->def)->colname);
 }
 
 static void
@@ -390,6 +396,15 @@ column_type_before(const Alter *alter, AlterTableCmd *command)
 		alter->plan->computes_rows = true;
 }
 
+/* Like a new type, a new expression rebuilds indexes and validates checks. */
+static void
+set_expression_computed(const Alter *alter, AlterTableCmd *command)
+{
+	alter->plan->builds_index = true;
+	if (column_differs(alter->relid, command->name) || (!tables_is_asynchronous_oid(alter->relid) && check_differs(alter->relid)))
+		alter->plan->computes_rows = true;
+}
+
 static void
 column_type_jobs(const Alter *alter, AlterTableCmd *command)
 {
@@ -431,6 +446,28 @@ drop_column_done(const Alter *alter, AlterTableCmd *command)
 }
 
 /* ---------- VALIDATE CONSTRAINT, ALTER CONSTRAINT, DROP CONSTRAINT ---------- */
+
+static void
+validate_search(const Alter *alter, AlterTableCmd *command)
+{
+	ListCell   *lc;
+
+	foreach(lc, ddl_identities_changed_by(alter->relid, command->name))
+	{
+		alter->plan->light = false;
+		ddl_search_if_replicated(alter->plan, lfirst_oid(lc));
+	}
+}
+
+/* The search had no lock, so the indexes may have changed since. */
+static void
+validate_sent(const Alter *alter, AlterTableCmd *command)
+{
+	ListCell   *lc;
+
+	foreach(lc, ddl_identities_changed_by(alter->relid, command->name))
+		keys_add_table_as_locked(tables_id_of_oid(lfirst_oid(lc)), lfirst_oid(lc));
+}
 
 /* The subcommand then finds nothing to do. */
 static void
@@ -687,7 +724,8 @@ static const Subcommand subcommands[] = {
 	.computed = add_column_computed,.jobs = add_column_jobs,.adapt = add_column_adapt},
 	[AT_AlterColumnType] = {ALTER_LOCKING,
 	.reach = column_type_reach,.before = column_type_before,.jobs = column_type_jobs,.trial = column_type_trial},
-	[AT_SetExpression] = {ALTER_LOCKING,.reach = column_type_reach,.jobs = rewrites_jobs,.trial = column_type_trial},
+	[AT_SetExpression] = {ALTER_LOCKING,
+	.reach = column_type_reach,.computed = set_expression_computed,.jobs = column_type_jobs,.trial = column_type_trial},
 	[AT_ColumnDefault] = {ALTER_LOCKING,.before = set_default_before},
 	[AT_DropColumn] = {ALTER_LOCKING,.reach = drop_column_reach,.done = drop_column_done},
 	[AT_SetNotNull] = {ALTER_LOCKING},
@@ -707,7 +745,7 @@ static const Subcommand subcommands[] = {
 	[AT_AddConstraint] = {ALTER_LOCKING,
 		.search = foreign_keys_search,.check = foreign_keys_check,.reach = foreign_keys_reach,
 	.before = add_constraint_before,.adapt = add_constraint_adapt,.trial = add_constraint_trial},
-	[AT_ValidateConstraint] = {ALTER_LIGHT,.adapt = validate_adapt,.trial = leave_out},
+	[AT_ValidateConstraint] = {ALTER_LIGHT,.search = validate_search,.sent = validate_sent,.adapt = validate_adapt,.trial = leave_out},
 	[AT_DropConstraint] = {ALTER_LOCKING,.reach = drop_constraint_reach},
 	[AT_AlterConstraint] = {ALTER_LOCKING,.reach = alter_constraint_reach},
 

@@ -78,7 +78,12 @@ create_table_check(DdlPlan *plan)
 	foreach(lc, stmt->inhRelations)
 		ddl_check_may_inherit(lfirst_node(RangeVar, lc));
 	if (IsA(stmt, CreateForeignTableStmt))
+	{
+		foreach(lc, copied_tables(stmt, 0, NoLock))
+			if (plan->route != DDL_LOCAL && get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_TEMP)
+				ddl_refuse("a foreign table that is LIKE a temporary table cannot be replicated", "List its columns.");
 		return;					/* PostgreSQL refuses its foreign keys */
+	}
 	ddl_check_referenced(stmt->tableElts, plan->replicated);
 	if (plan->replicated && stmt->partbound)
 		ddl_check_logged(stmt->relation, stmt->relation->relpersistence == RELPERSISTENCE_UNLOGGED);
@@ -111,7 +116,7 @@ create_table_keys(DdlPlan *plan)
 {
 	ListCell   *lc;
 
-	foreach(lc, copied_tables(castNode(CreateStmt, plan->stmt), 0, AccessShareLock))
+	foreach(lc, copied_tables((CreateStmt *) plan->stmt, 0, AccessShareLock))
 		ddlkeys_add_copied(plan, lfirst_oid(lc));
 }
 

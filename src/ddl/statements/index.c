@@ -7,10 +7,12 @@
  */
 #include "postgres.h"
 
+#include "access/relation.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/index.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "commands/defrem.h"
 #include "commands/tablecmds.h"
@@ -164,6 +166,37 @@ create_index_trial(Node *node, const char *query)
 	return false;
 }
 
+/* ---------- unique indexes as identities ---------- */
+
+/*
+ * Once its NOT NULL is valid, a unique column can identify the rows of a table that has no
+ * primary key. The keys of earlier writers would then miss those of later ones. Returns the
+ * tables to which that may happen when this constraint is validated.
+ */
+List *
+ddl_identities_changed_by(Oid relid, const char *validated)
+{
+	Oid			constraint = OidIsValid(relid) ? get_relation_constraint_oid(relid, validated, true) : InvalidOid;
+	const FormData_pg_constraint *form = ddl_catalog_row(ConstraintRelationId, ConstraintOidIndexId, constraint);
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	if (form == NULL || form->contype != CONSTRAINT_NOTNULL)
+		return NIL;
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	{
+		Relation	rel = try_relation_open(lfirst_oid(lc), AccessShareLock);
+
+		if (rel == NULL)
+			continue;
+		if (tables_id_of(rel) != 0 && !OidIsValid(compat_primary_key_index(rel)) &&
+			!bms_is_empty(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY)))
+			relids = lappend_oid(relids, lfirst_oid(lc));
+		relation_close(rel, AccessShareLock);
+	}
+	return relids;
+}
+
 /* ---------- extended statistics ---------- */
 
 void
@@ -197,13 +230,27 @@ cluster_route(Node *stmt)
 	return marks_index(castNode(ClusterStmt, stmt)) ? DDL_REPLICATED : DDL_MAINTENANCE;
 }
 
+bool
+cluster_permits(Node *stmt, Oid relid)
+{
+	return compat_may_maintain(relid, GetUserId());
+}
+
+/* MAINTAIN allows CLUSTER, but not the ALTER TABLE that is sent for it. That runs no code of users. */
+void
+cluster_before(DdlPlan *plan)
+{
+	plan->sent_as_own = !OidIsValid(ddl_owned_relid(castNode(ClusterStmt, plan->stmt)->relation));
+}
+
 /* The order of rows is each server's own. */
 char *
 cluster_text(const DdlPlan *plan)
 {
 	const ClusterStmt *stmt = castNode(ClusterStmt, plan->stmt);
+	const char *schema = get_namespace_name(get_rel_namespace(ddl_relid(stmt->relation)));
 
-	return psprintf("ALTER TABLE %s CLUSTER ON %s", quote_qualified_identifier(stmt->relation->schemaname, stmt->relation->relname),
+	return psprintf("ALTER TABLE %s CLUSTER ON %s", quote_qualified_identifier(schema, stmt->relation->relname),
 					quote_identifier(stmt->indexname));
 }
 

@@ -109,9 +109,12 @@ extern void create_index_sent(DdlPlan *plan);
 extern void create_index_jobs(Node *stmt, IndexJobNeeds *needs);
 extern bool create_index_adapt(Node *stmt);
 extern bool create_index_trial(Node *node, const char *query);
+extern List *ddl_identities_changed_by(Oid relid, const char *validated);
 extern void create_statistics_search(DdlPlan *plan);
 extern void alter_statistics_search(DdlPlan *plan);
 extern DdlRoute cluster_route(Node *stmt);
+extern bool cluster_permits(Node *stmt, Oid relid);
+extern void cluster_before(DdlPlan *plan);
 extern char *cluster_text(const DdlPlan *plan);
 extern void vacuum_prepare(DdlPlan *plan);
 
@@ -169,6 +172,8 @@ extern void lock_table_run(DdlPlan *plan, struct Utility *u);
 
 /* type.c */
 extern void alter_enum_search(DdlPlan *plan);
+extern void alter_enum_done(Node *stmt);
+extern void alter_enum_sent(DdlPlan *plan);
 extern void alter_enum_jobs(Node *stmt, IndexJobNeeds *needs);
 extern void alter_domain_search(DdlPlan *plan);
 extern void alter_domain_sent(DdlPlan *plan);

@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "catalog/pg_constraint.h"
+#include "catalog/pg_enum.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "parser/parse_type.h"
@@ -17,11 +18,12 @@
 #include "rows/store/apply.h"
 #include "ddl/statements/statements.h"
 #include "lib/internal_sql.h"
+#include "pg/new_enum_values.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
 #include "node/version.h"
 
-/* ---------- ALTER TYPE ... RENAME VALUE ---------- */
+/* ---------- ALTER TYPE ... ADD VALUE, RENAME VALUE ---------- */
 
 void
 alter_enum_search(DdlPlan *plan)
@@ -37,6 +39,29 @@ void
 alter_enum_jobs(Node *stmt, IndexJobNeeds *needs)
 {
 	needs->renamed = castNode(AlterEnumStmt, stmt)->oldVal;
+}
+
+/*
+ * From 17 on, a transaction may use the values that it adds to its own new enum, unless it does
+ * so in subtransactions, as we do with statements of the log. The origin has refused unsafe uses.
+ */
+void
+alter_enum_done(Node *stmt)
+{
+	if (replication_is_applying())
+		new_enum_values_allow();
+}
+
+/* Members of version 1.1 cannot store such a value, and must say so before the decision. */
+void
+alter_enum_sent(DdlPlan *plan)
+{
+	const AlterEnumStmt *stmt = castNode(AlterEnumStmt, plan->stmt);
+	Oid			type = typenameTypeId(NULL, makeTypeNameFromNameList(stmt->typeName));
+	Oid			value = GetSysCacheOid2(ENUMTYPOIDNAME, Anum_pg_enum_oid, ObjectIdGetDatum(type), CStringGetDatum(stmt->newVal));
+
+	if (stmt->oldVal == NULL && !EnumUncommitted(value) && !cluster_version_at_least(PGQ_V1_2))
+		delivery_note(FACT_OBJECT_NAME);
 }
 
 /* ---------- ALTER DOMAIN ---------- */
