@@ -12,7 +12,7 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 
 # In a schema whose name is a keyword from PostgreSQL 16 on.
-our $SCHEMA = q(
+my $SCHEMA = q(
 	CREATE SCHEMA "system_user";
 	SET search_path = "system_user", public;
 	CREATE EXTENSION IF NOT EXISTS citext SCHEMA public;
@@ -70,6 +70,15 @@ our @ROWS = (
 );
 
 my $markers = 0;
+
+# The statements that create the tables. What the cluster cannot have is taken out of the cases.
+sub schema
+{
+	my ($c) = @_;
+
+	@ROWS = grep { $_->[0] !~ /^(?:blurred|nested|mail|summed)$/ } @ROWS if $c->skips_icu('keys under collations');
+	return $c->icu_or_c($SCHEMA);
+}
 
 sub in_schema { return qq(SET client_encoding = UTF8; SET search_path = "system_user", public; $_[0]); }
 
@@ -144,7 +153,7 @@ sub unseen
 sub rows_conflict
 {
 	my ($c, $early, $late) = @_;
-	my @others = ("UPDATE blurred SET n = n + 1 WHERE k = 'COUNT'");
+	my @others = (sprintf "UPDATE blurred SET n = n + 1 WHERE k = '%s'", $c->has_icu ? 'COUNT' : 'count');
 	my @what = ((map { "a duplicate in $_->[0]" } @ROWS), 'a lost update');
 
 	$c->settle;
@@ -155,7 +164,7 @@ sub rows_conflict
 	is(shift @states, '40001', $late->name . ' after ' . $early->name . ": $_ is refused") for @what;
 	my $digests = in_schema(join ';', map { "SELECT quorum.table_digest('$_->[0]')" } @ROWS);
 	is($late->safe_psql($db, $digests), $early->safe_psql($db, $digests), 'the digests of their rows are equal');
-	$early->safe_psql($db, in_schema(join ';', (map { "DELETE FROM $_->[0]" } @ROWS)));
+	$early->safe_psql($db, in_schema(join ';', 'DELETE FROM blurred', (map { "DELETE FROM $_->[0]" } @ROWS)));
 }
 
 # Asynchronous changes are text, in which names are quoted as their writer's major does.

@@ -143,6 +143,31 @@ sub raft_port { my ($self, $node) = @_; return $self->{raft_port}{ $node->name }
 sub address { my ($self, $node) = @_; return '127.0.0.1:' . $self->raft_port($node); }
 sub others { my ($self, $not) = @_; return grep { $_->name ne $not->name } $self->nodes; }
 
+# Of the server that is tested.
+sub major { return (`pg_config --version` =~ /(\d+)/)[0]; }
+
+# Were all live servers built with ICU?
+sub has_icu
+{
+	return !grep { $_->safe_psql($DB, q(SELECT count(*) FROM pg_collation WHERE collname = 'und-x-icu')) eq '0' } $_[0]->alive;
+}
+
+# The SQL, with "C" in the place of its ICU collations if a server has no ICU.
+sub icu_or_c
+{
+	my ($self, $sql) = @_;
+
+	return $self->has_icu ? $sql : $sql =~ s/\(provider = icu[^)]*\)/FROM "C"/gr =~ s/"und-x-icu"/"C"/gr;
+}
+
+# True, and a skipped test, if a server has no ICU.
+sub skips_icu
+{
+	my ($self, $what) = @_;
+
+	return !$self->has_icu && Test::More->builder->skip("$what: a server has no ICU");
+}
+
 sub now { return clock_gettime(CLOCK_MONOTONIC); }
 
 # Calls the code until it returns true; that value, or undef past the bound.

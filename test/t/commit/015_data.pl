@@ -93,7 +93,7 @@ $c->ddl(q(
 	CREATE TABLE uniques (id int PRIMARY KEY, a int, b text, live bool);
 	CREATE UNIQUE INDEX ON uniques (a) WHERE live; CREATE UNIQUE INDEX ON uniques (lower(b)); CREATE UNIQUE INDEX ON uniques (a, b) NULLS NOT DISTINCT;
 	CREATE TABLE booked (id int PRIMARY KEY, room int, during tsrange, EXCLUDE USING gist (room WITH =, during WITH &&));
-	CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+	) . $c->icu_or_c(q(CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);)) . q(
 	CREATE TABLE blurred (k text COLLATE nocase PRIMARY KEY, u text COLLATE nocase UNIQUE, v int);
 	CREATE TABLE edge (id int PRIMARY KEY); CREATE TABLE over_edge (id int PRIMARY KEY, e int REFERENCES edge);
 	SELECT quorum.remove_table('over_edge'); SELECT quorum.remove_table('edge');
@@ -209,8 +209,10 @@ refused('the expression', q(INSERT INTO uniques VALUES (9, 9, 'aA', false)), '23
 refused('the NULLs', q(INSERT INTO uniques VALUES (9, NULL, NULL, false)), '23505', qr/uniques_a_b_idx/);
 step('an exclusion constraint', q~INSERT INTO booked VALUES (1, 1, '[2026-01-01,2026-01-02)'), (2, 1, '[2026-01-02,2026-01-03)'), (3, 2, '[2026-01-01,2026-01-05)'); UPDATE booked SET during = '[2026-01-05,2026-01-06)' WHERE id = 2; UPDATE booked SET room = 2 WHERE id = 2~);
 refused('an overlap', q~INSERT INTO booked VALUES (4, 2, '[2026-01-04,2026-01-06)')~, '23P01', qr/booked/);
-step('a nondeterministic collation', q(INSERT INTO blurred VALUES ('Abc', 'x', 1), ('def', 'Y', 2); UPDATE blurred SET v = 3 WHERE k = 'ABC'; UPDATE blurred SET k = 'aBC' WHERE k = 'abc'; UPDATE blurred SET u = 'y' WHERE u = 'Y'; INSERT INTO blurred VALUES ('ABC', 'q', 9) ON CONFLICT (k) DO UPDATE SET v = 4; DELETE FROM blurred WHERE k = 'DEF'));
-refused('an equal key in other letters', q(INSERT INTO blurred VALUES ('aBc', 'z', 1)), '23505', qr/blurred_pkey/);
+step('a nondeterministic collation', q(INSERT INTO blurred VALUES ('Abc', 'x', 1), ('def', 'Y', 2); UPDATE blurred SET v = 3 WHERE k = 'ABC'; UPDATE blurred SET k = 'aBC' WHERE k = 'abc'; UPDATE blurred SET u = 'y' WHERE u = 'Y'; INSERT INTO blurred VALUES ('ABC', 'q', 9) ON CONFLICT (k) DO UPDATE SET v = 4; DELETE FROM blurred WHERE k = 'DEF'))
+  unless $c->skips_icu('a nondeterministic collation');
+refused('an equal key in other letters', q(INSERT INTO blurred VALUES ('aBc', 'z', 1)), '23505', qr/blurred_pkey/)
+  unless $c->skips_icu('an equal key in other letters');
 
 # two servers at once: equal values of one kind or the other clash, different ones do not
 sub at_once
@@ -230,7 +232,8 @@ sub at_once
 	$c->tables_equal(\@tables, "$what: equal");
 }
 
-at_once('equal under a nondeterministic collation', q(INSERT INTO blurred VALUES ('NEW', 'n1', 1)), q(INSERT INTO blurred VALUES ('new', 'n2', 1)), 1);
+at_once('equal under a nondeterministic collation', q(INSERT INTO blurred VALUES ('NEW', 'n1', 1)), q(INSERT INTO blurred VALUES ('new', 'n2', 1)), 1)
+  unless $c->skips_icu('equal under a nondeterministic collation');
 at_once('equal but for case in citext', q(INSERT INTO users (id, ci) VALUES (20, 'Same')), q(INSERT INTO users (id, ci) VALUES (21, 'sAME')), 1);
 at_once('equal numbers of another scale', q~INSERT INTO by_range (r, n) VALUES ('[50,51]', 7.0)~, q~INSERT INTO by_range (r, n) VALUES ('[60,61]', 7.000)~, 1);
 at_once('zero and minus zero', q~UPDATE by_range SET f = 0.5 WHERE f = 0; INSERT INTO by_range (r, f) VALUES ('[70,71]', 0)~, q~INSERT INTO by_range (r, f) VALUES ('[80,81]', '-5')~, 0);

@@ -15,7 +15,7 @@ my $c = QuorumCluster->new(nodes => 0);
 $c->add_node(init => [ extra => [ '--encoding=UTF8', '--locale=C' ] ]) for 1 .. 2;
 my ($one, $two) = $c->found->nodes;
 
-$c->ddl($KeyCases::SCHEMA);
+$c->ddl(KeyCases::schema($c));
 
 # Keys begin with the table's number, which is random.
 $_->safe_psql($db, q(SET quorum.replicate_ddl = off;

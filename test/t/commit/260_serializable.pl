@@ -12,7 +12,7 @@ use Test::More;
 
 my $c = QuorumCluster->new(nodes => 3, wait_points => 1)->found;
 
-$c->ddl(<<'SQL');
+$c->ddl($c->icu_or_c(<<'SQL'));
 	CREATE EXTENSION citext; CREATE EXTENSION tablefunc; CREATE EXTENSION pg_trgm;
 	CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
 	CREATE TYPE mood AS ENUM ('sad', 'glad');
@@ -234,6 +234,7 @@ sub try_case
 	my ($name, $read, %change) = ($case->[0], $case->[1], refused => $case->[2], unnoticed => $case->[3], repeated => $case->[4]);
 	my @wanted = grep { defined $change{$_} } $plan && $plan eq 'parallel' ? 'refused' : sort keys %change;
 
+	return if $read =~ /blurred|nocase/ && $c->skips_icu($name);
 	is_deeply([ map { outcome($read, $change{$_}, $plan) } @wanted ], \@wanted, $name . ($plan ? ", $plan" : ''));
 }
 

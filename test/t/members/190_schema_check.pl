@@ -93,7 +93,7 @@ $c->ddl('SELECT quorum.add_database()');
 is(differences(), "n1: view public.early differs\nn2: view public.early differs", 'but not if it replicates the database');
 $c->only_on($n2, 'CREATE OR REPLACE VIEW early AS SELECT 1 AS a');
 
-$c->ddl($schema);
+$c->ddl($c->icu_or_c($schema));
 $c->only_on($n1, q(CREATE VIEW whoami AS SELECT 'n1' AS name; CREATE VIEW copied AS SELECT 1; CREATE ROLE only_here IN ROLE staff));
 $c->only_on($n2, q(CREATE VIEW whoami AS SELECT 'n2' AS name; CREATE FUNCTION mine() RETURNS int RETURN 1; ALTER FUNCTION mine RENAME TO renamed));
 $n2->safe_psql('template1', 'SET quorum.replicate_ddl = off; CREATE ROLE of_another_database; ALTER ROLE CURRENT_USER PASSWORD \'own\'');
@@ -159,6 +159,13 @@ my %changes = (
 	'view public.sums differs' => 'CREATE OR REPLACE VIEW sums AS SELECT n + 1 * 2 AS n FROM t',
 	'view public.v differs' => 'REVOKE SELECT ON v FROM kim CASCADE');
 
+my $unnamed = 14;
+
+if ($c->skips_icu('the version of a collation'))
+{
+	delete $changes{'version of collation public.german differs'};
+	$unnamed--;
+}
 $c->ddl('CREATE ROLE leaver');
 configure('quorum.schema_check_interval = 1', $c->nodes);
 $c->only_on($_, 'DROP ROLE leaver') for $n1, $n3;
@@ -169,7 +176,7 @@ $c->comes_to_be($_, $health, '', 'it goes from ' . $_->name . ' when it is mende
 
 $c->only_on($n3, join ";\n", map { $changes{$_} } sort keys %changes);
 is(differences(), join("\n", map { "n3: $_" } sort keys %changes), 'verify names each object that differs, on the member that is outvoted');
-like($c->ask($n2, $health), qr/^n3 critical collation public\.german differs, .*, and 14 more$/, 'health names the first of them');
+like($c->ask($n2, $health), qr/^n3 critical collation public\.german differs, .*, and $unnamed more$/, 'health names the first of them');
 
 # --- a trial that cannot be made ---
 

@@ -120,7 +120,7 @@ $c->stop_load($load);
 is($old[0]->safe_psql($db, 'SELECT sum(v) = (SELECT count(*) FROM load WHERE part = 1) FROM load_counter'), 't', 'no update is lost between majors');
 
 # ... also of values, indexes and names that they hash or print differently
-my ($failed, undef, $why) = change_schema($old[0], $KeyCases::SCHEMA);
+my ($failed, undef, $why) = change_schema($old[0], KeyCases::schema($c));
 die $why if $failed ne '';
 my $keys = KeyCases::all_keys($c, $old[0]);
 for my $node (@new)
