@@ -20,6 +20,7 @@
 #	make coverage [FILES=...] [OUT=folder]	which lines the tests reach
 #	make check-deep [TARGETS=...]	all the long targets, one after the other
 #	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18, and check-upgrade
+#	make check-newest [MAJOR=18] [FILES=...]	the SQL layers, and what 16 to 18 have added, on PostgreSQL 18
 #	make check-page		the status page in headless Chromium
 #	make check-upgrade	15 to 18 in one cluster, and pg_upgrade
 #	make check-company [MB=350]	a company's database from joining to DROP EXTENSION
@@ -53,7 +54,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-power check-soak check-limits check-large check-citus
+OWN_SETUP += check-power check-soak check-limits check-large check-citus check-newest
 OWN_SETUP += check-containers check-forming check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-deep
 .PHONY: $(OWN_SETUP)
@@ -114,6 +115,11 @@ check-valgrind:
 
 check-majors:
 	@test/tools/majors.sh all $(FILES)
+
+# Without optimization, for a quick build. 320_endings.pl has the cases of transaction_timeout.
+check-newest:
+	@pg_config=$$(test/tools/find-postgres.sh $(or $(MAJOR),18)) || { echo '0 passed, 1 failed'; exit 1; }; \
+	PG_CONFIG=$$pg_config COPT=$${COPT:--O0} test/check $(or $(FILES),regress isolation pgtap test/t/majors 320_endings.pl)
 
 check-page:
 	@command -v chromium >/dev/null || bash -c '. test/tools/lib.sh; install_packages chromium'
