@@ -35,6 +35,7 @@
 #include "membership/tablesync/tablesync_internal.h"
 
 #define STAGE		"pg_quorum_resync"
+#define HERE		"pg_quorum_resync_here"
 #define FETCH_ROWS	1000
 
 /* ---------- SQL ---------- */
@@ -74,7 +75,10 @@ same_key(Relation rel)
 	return text.data;
 }
 
-/* The table is the owner's, so that its types' code runs as that role. */
+/*
+ * The table is the owner's, so that its types' code runs as that role. The view shows it our
+ * own rows, even if it may not use their schema.
+ */
 static void
 create_stage(const char *name, const TablesyncUnit *unit, Oid owner)
 {
@@ -89,7 +93,10 @@ create_stage(const char *name, const TablesyncUnit *unit, Oid owner)
 	SetUserIdAndSecContext(user, context & ~SECURITY_RESTRICTED_OPERATION);
 	internal_sql_run(psprintf("CREATE TEMP TABLE " STAGE " AS SELECT %s FROM %s WITH NO DATA",
 							  tablesync_column_list(unit->columns), name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_run(psprintf("CREATE TEMP VIEW " HERE " AS SELECT ctid, * FROM ONLY %s", name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	SetUserIdAndSecContext(user, context);
+	internal_sql_run(psprintf("ALTER VIEW pg_temp." HERE " OWNER TO %s", quote_identifier(GetUserNameFromId(owner, false))),
+					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	internal_sql_run(psprintf("ALTER TABLE pg_temp." STAGE " OWNER TO %s", quote_identifier(GetUserNameFromId(owner, false))),
 					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	CommandCounterIncrement();
@@ -182,15 +189,16 @@ repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, u
 	tablesync_copy_rows(source->conn, unit, RangeVarGetRelid(makeRangeVar("pg_temp", STAGE, -1), NoLock, false));
 	CommandCounterIncrement();
 	internal_sql_run("ANALYZE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
-	*deleted += delete_rows(rel, psprintf("SELECT t.ctid FROM ONLY %s t WHERE NOT EXISTS "
+	*deleted += delete_rows(rel, psprintf("SELECT t.ctid FROM pg_temp." HERE " t WHERE NOT EXISTS "
 										  "(SELECT 1 FROM pg_temp." STAGE " s WHERE %s AND ROW(%s)::record *= ROW(%s)::record)",
-										  name, key, qualified_list("s", columns), qualified_list("t", columns)));
+										  key, qualified_list("s", columns), qualified_list("t", columns)));
 	CommandCounterIncrement();
 	*inserted += store_rows(rel, columns, psprintf("SELECT %s FROM pg_temp." STAGE " s "
-												   "WHERE NOT EXISTS (SELECT 1 FROM ONLY %s t WHERE %s)",
-												   qualified_list("s", columns), name, key));
+												   "WHERE NOT EXISTS (SELECT 1 FROM pg_temp." HERE " t WHERE %s)",
+												   qualified_list("s", columns), key));
 	user_code_end(&saved);
 	CommandCounterIncrement();
+	internal_sql_run("DROP VIEW pg_temp." HERE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	internal_sql_run("DROP TABLE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	CommandCounterIncrement();
 	table_close(rel, NoLock);

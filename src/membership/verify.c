@@ -195,6 +195,11 @@ verify_sample(Subject *subject, const char *condition, int wanted)
 	if (subject->key == NULL)
 		return NIL;
 	internal_sql_begin_as(&saved, user_code_owner_of(subject->relid));
+	if (!compat_may_use_schema(get_rel_namespace(subject->relid)))
+	{
+		internal_sql_end(&saved);
+		return NIL;				/* its owner cannot name it: it is one range */
+	}
 	digest_fix_settings();
 	initStringInfo(&sql);
 	appendStringInfo(&sql, "SELECT ARRAY[%s]::text FROM (SELECT %s, row_number() OVER (ORDER BY %s) AS \"pgq n\", "
