@@ -245,7 +245,7 @@ compat_table_tuple_update(Relation rel, TupleTableSlot *old, TupleTableSlot *row
 #define CONSTRAINT_NOTNULL 'n'
 #endif
 
-/* 18: generated columns can be virtual (83ea6c540). A stored row has NULL in their place. */
+/* 18: generated columns can be virtual (83ea6c540) */
 #if PG_VERSION_NUM < 180000
 #define ATTRIBUTE_GENERATED_VIRTUAL 'v'
 #endif

@@ -185,7 +185,7 @@ digest_row(Digest *digest, TupleTableSlot *slot, const int *columns, FmgrInfo *o
 	{
 		char	   *value;
 
-		if (slot->tts_isnull[columns[i]])
+		if (columns[i] < 0 || slot->tts_isnull[columns[i]])
 		{
 			appendStringInfoString(&text, "n;");
 			continue;
@@ -226,7 +226,11 @@ digest_relation(Digest *digests, const Ranges *ranges, Relation rel, Relation ro
 		getTypeOutputInfo(TupleDescAttr(desc, i)->atttypid, &output, &varlena);
 		fmgr_info(output, &outputs[ncolumns]);
 		unquoted[ncolumns] = keys_names_objects(TupleDescAttr(desc, i)->atttypid) && cluster_version_at_least(PGQ_V1_1);
-		columns[ncolumns++] = map->attnums[i] - 1;
+		/* A rewrite can leave values in a virtual column, which nothing reads or copies. They count as NULL. */
+		if (TupleDescAttr(desc, i)->attgenerated == ATTRIBUTE_GENERATED_VIRTUAL && cluster_version_at_least(PGQ_V1_2))
+			columns[ncolumns++] = -1;
+		else
+			columns[ncolumns++] = map->attnums[i] - 1;
 	}
 	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
 	{

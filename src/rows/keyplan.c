@@ -485,6 +485,11 @@ plan_whole_row(RelPlan *plan, Relation rel)
 		KeyColumn  *column = &plan->identity[plan->nidentity];
 
 		send->is_key = true;
+		if (TupleDescAttr(RelationGetDescr(rel), send->attnum - 1)->attgenerated == ATTRIBUTE_GENERATED_VIRTUAL)
+		{
+			plan->differs_in_1_1 = true;
+			continue;
+		}
 		if (send->form != VALUE_IN_MEMORY && send->output.fn_oid != F_ENUM_OUT)
 			continue;
 		column->attnum = send->attnum;
@@ -566,7 +571,7 @@ plan_indexes(RelPlan *plan, Relation rel)
 	if (plan->nidentity == 0)
 		plan_whole_row(plan, rel);
 	plan_key_attnums(plan, rel);
-	plan->differs_in_1_1 = !plan->has_primary_key && plan->nuniques > 0 && has_unvalidated_key(plan, rel);
+	plan->differs_in_1_1 |= !plan->has_primary_key && plan->nuniques > 0 && has_unvalidated_key(plan, rel);
 }
 
 /* The top of a partition tree. */

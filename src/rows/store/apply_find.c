@@ -69,7 +69,7 @@ is_same_value(const ApplyColumn *column, Datum sent, Datum here)
 	return same;
 }
 
-/* Of those that were sent, the columns in that form or the others. */
+/* Of those that were sent, the columns in that form or the others. A rewrite can leave anything in virtual ones. */
 static inline bool
 has_same_columns(const ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *row, bool in_memory)
 {
@@ -80,7 +80,8 @@ has_same_columns(const ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *row,
 		bool		isnull;
 		Datum		value;
 
-		if (tuple->cols[i].kind == 'u' || (column->form == VALUE_IN_MEMORY) != in_memory)
+		if (tuple->cols[i].kind == 'u' || (column->form == VALUE_IN_MEMORY) != in_memory ||
+			TupleDescAttr(RelationGetDescr(rel->rel), at)->attgenerated == ATTRIBUTE_GENERATED_VIRTUAL)
 			continue;
 		value = slot_getattr(row, column->attnum, &isnull);
 		if (isnull != rel->key_slot->tts_isnull[at] ||

@@ -110,6 +110,7 @@ other: SET quorum.row_locks = cluster; SET default_transaction_isolation = seria
 other: UPDATE t SET v = 5 WHERE g = 4 RETURNING t; UPDATE keyless SET v = 5 WHERE g = 4 RETURNING g
 ALTER TABLE t ALTER g SET EXPRESSION AS (v * 3), ADD h text GENERATED ALWAYS AS (v::text) VIRTUAL, ADD n serial
 ALTER TABLE keyless ALTER g TYPE bigint
+ALTER TABLE keyless ADD h text GENERATED ALWAYS AS (v::text), ADD n serial
 
 -- case: constraints on virtual generated columns
 CREATE TABLE t (id int PRIMARY KEY, g int GENERATED ALWAYS AS (nullif(id, 0)) NOT NULL, h int GENERATED ALWAYS AS (id) CHECK (coalesce(h, 9) < 9))

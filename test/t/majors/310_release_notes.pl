@@ -162,4 +162,7 @@ $new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 $c->join_node($new);
 all_are_right('after a join', $new);
 
+$c->ddl(join ';', 'BEGIN; SET LOCAL session_replication_role = replica', (map { "DELETE FROM $_" } @filled), 'COMMIT');
+is($_->safe_psql($db, join ' UNION ', map { "SELECT count(*) FROM $_" } @filled), 0, $_->name . ' finds the rows that it has copied') for $late, $new;
+
 done_testing();
