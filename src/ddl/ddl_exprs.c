@@ -26,6 +26,7 @@
 #include "parser/parse_node.h"
 #include "parser/parse_relation.h"
 #include "parser/parse_type.h"
+#include "rewrite/rewriteHandler.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -169,6 +170,21 @@ bool
 ddl_expr_differs(Node *expr, bool strict)
 {
 	return expr_walker(expr, &strict) || ddl_expr_sees_oids(expr);
+}
+
+/* Has the column a value for rows that were there which another server would not compute? */
+bool
+ddl_column_differs(Oid relid, const char *name)
+{
+	Relation	rel = relation_open(relid, AccessShareLock);
+	AttrNumber	attnum = get_attnum(relid, name);
+	Form_pg_attribute att = attnum > 0 ? TupleDescAttr(RelationGetDescr(rel), attnum - 1) : NULL;
+	bool		strict = !tables_is_asynchronous(rel);
+	bool		differs = att != NULL && (att->attidentity != '\0' || (strict && ddl_domain_differs(att->atttypid)) ||
+										  ddl_expr_differs(build_column_default(rel, attnum), strict));
+
+	relation_close(rel, AccessShareLock);
+	return differs;
 }
 
 static bool

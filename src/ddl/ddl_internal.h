@@ -116,6 +116,8 @@ extern bool ddl_bound_differs(const PartitionBoundSpec *bound);
 extern bool ddl_using_differs(Oid relid, Node *raw);
 extern bool ddl_cast_differs(Oid from, const TypeName *to);
 
+extern bool ddl_column_differs(Oid relid, const char *name);
+
 /* ---------- refusals ---------- */
 
 /* A foreign key leads from an ordinary table to this replicated one. */

@@ -22,7 +22,6 @@
 #include "commands/tablecmds.h"
 #include "commands/tablespace.h"
 #include "parser/parse_type.h"
-#include "rewrite/rewriteHandler.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/syscache.h"
@@ -165,25 +164,10 @@ foreign_keys_reach(const Alter *alter, AlterTableCmd *command)
 	ddl_reach_referenced(alter->plan, list_make1(command->def));
 }
 
-/* Has the column a value for rows that were there which another server would not compute? */
-static bool
-column_differs(Oid relid, const char *name)
-{
-	Relation	rel = relation_open(relid, AccessShareLock);
-	AttrNumber	attnum = get_attnum(relid, name);
-	Form_pg_attribute att = attnum > 0 ? TupleDescAttr(RelationGetDescr(rel), attnum - 1) : NULL;
-	bool		strict = !tables_is_asynchronous(rel);
-	bool		differs = att != NULL && (att->attidentity != '\0' || (strict && ddl_domain_differs(att->atttypid)) ||
-										  ddl_expr_differs(build_column_default(rel, attnum), strict));
-
-	relation_close(rel, AccessShareLock);
-	return differs;
-}
-
 static void
 add_column_computed(const Alter *alter, AlterTableCmd *command)
 {
-	alter->plan->computes_rows |= column_differs(alter->relid, castNode(ColumnDef, command->def)->colname);
+	alter->plan->computes_rows |= ddl_column_differs(alter->relid, castNode(ColumnDef, command->def)->colname);
 }
 
 static void
@@ -401,7 +385,7 @@ static void
 set_expression_computed(const Alter *alter, AlterTableCmd *command)
 {
 	alter->plan->builds_index = true;
-	if (column_differs(alter->relid, command->name) || (!tables_is_asynchronous_oid(alter->relid) && check_differs(alter->relid)))
+	if (ddl_column_differs(alter->relid, command->name) || (!tables_is_asynchronous_oid(alter->relid) && check_differs(alter->relid)))
 		alter->plan->computes_rows = true;
 }
 
