@@ -29,6 +29,7 @@ typedef struct StatementSummary
 								 * column */
 	const char *clusters_on;
 	RangeVar   *attached_index;
+	bool		sets_replica_identity;
 	bool		enables_trigger_always;
 } StatementSummary;
 

@@ -40,6 +40,9 @@ summarize_subcommand(StatementSummary *summary, const AlterTableStmt *stmt, cons
 		case AT_EnableAlwaysTrig:
 			summary->enables_trigger_always = true;
 			break;
+		case AT_ReplicaIdentity:
+			summary->sets_replica_identity = true;
+			break;
 		case AT_SetOptions:
 			if (list_length(stmt->cmds) == 1)
 				summary->column_options = castNode(List, command->def);

@@ -220,6 +220,12 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 
 		*after = ddl_summarize(statement->stmt).builds_index ? lcons(statement, *after) : lappend(*after, statement);
 	}
+	/* A dump can add NOT NULL ... NOT VALID after the replica identity that needs it. */
+	foreach(lc, list_copy(*after))
+	{
+		if (ddl_summarize(((TablesyncStatement *) lfirst(lc))->stmt).sets_replica_identity)
+			*after = lappend(list_delete_ptr(*after, lfirst(lc)), lfirst(lc));
+	}
 	*after = list_concat(*after, statements_from(source, extension_owners));
 	*after = list_concat(*after, statements_from(source, settings_of_all_roles));
 	*after = list_concat(*after, statements_from(source, invalid_indexes));
