@@ -26,6 +26,7 @@ static const struct
 	{"a cut record is not read where a write was lost", 402149, 0},
 	{"a wiped member does not lead while its removal is uncommitted", 1406, 0},
 	{"a witness keeps what only a minority has applied", 1798410087416171, 0},
+	{"a disk that was set back repeats no term, and the split is noticed", 77, 0},
 };
 
 #endif							/* SIM_REGRESSIONS_H */
