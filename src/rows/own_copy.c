@@ -9,7 +9,6 @@
 
 #include "access/sysattr.h"
 #include "access/table.h"
-#include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "commands/copy.h"
 #include "miscadmin.h"
@@ -25,10 +24,19 @@
 #include "compat.h"
 #include "lib/replace_calls.h"
 #include "pg/copy_defaults.h"
-#include "rows/large/large_xact.h"
 #include "rows/own_copy.h"
 
+/* The receiver of a stand-in's result. */
+typedef struct OwnCopy
+{
+	DestReceiver receiver;
+	const Utility *utility;
+	Relation	rel;
+	bool		is_done;
+} OwnCopy;
+
 bool		own_copy_is_beginning = false;
+CopyFromState own_copy_state = NULL;
 
 /* As PostgreSQL: generated columns are not computed yet when rows are chosen. */
 static void
@@ -74,6 +82,7 @@ copy_rows(ParseState *pstate, Relation rel, const CopyStmt *stmt)
 {
 	ParseNamespaceItem *item = addRangeTableEntryForRelation(pstate, rel, RowExclusiveLock, NULL, false, false);
 	Node	   *where = where_clause(pstate, rel, item, copyObject(stmt->whereClause));
+	CopyFromState outer = own_copy_state;
 	CopyFromState copy;
 	uint64		rows;
 
@@ -83,33 +92,82 @@ copy_rows(ParseState *pstate, Relation rel, const CopyStmt *stmt)
 	copy = BeginCopyFrom(pstate, rel, where, stmt->filename, stmt->is_program, NULL, stmt->attlist, stmt->options);
 	own_copy_is_beginning = false;
 	copy_defaults_rewrite(copy, replace_calls_in_expression);
-	long_statement_copy_begins(rel, copy);
-	rows = CopyFrom(copy);
+	own_copy_state = copy;
+	PG_TRY();
+	{
+		rows = CopyFrom(copy);
+	}
+	PG_FINALLY();
+	{
+		own_copy_state = outer;
+	}
+	PG_END_TRY();
 	EndCopyFrom(copy);
 	return rows;
 }
 
-bool
-own_copy_run(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, QueryCompletion *qc)
+static void
+run_copy(DestReceiver *receiver, int operation, TupleDesc desc)
 {
-	const CopyStmt *stmt = castNode(CopyStmt, pstmt->utilityStmt);
-	Relation	rel = table_openrv(stmt->relation, RowExclusiveLock);
-	ParseState *pstate;
+	OwnCopy    *copy = (OwnCopy *) receiver;
+	const Utility *u = copy->utility;
+	ParseState *pstate = make_parsestate(NULL);
 	uint64		rows;
 
-	if (!is_plain(rel, stmt))
-	{
-		table_close(rel, NoLock);
-		return false;
-	}
-	pstate = make_parsestate(NULL);
-	pstate->p_sourcetext = query;
-	pstate->p_queryEnv = env;
-	rows = copy_rows(pstate, rel, stmt);
+	pstate->p_sourcetext = u->query;
+	pstate->p_queryEnv = u->env;
+	rows = copy_rows(pstate, copy->rel, castNode(CopyStmt, u->pstmt->utilityStmt));
 	free_parsestate(pstate);
-	table_close(rel, NoLock);
-	if (qc)
-		SetQueryCompletion(qc, CMDTAG_COPY, rows);
-	CommandCounterIncrement();
+	if (u->qc)
+		SetQueryCompletion(u->qc, CMDTAG_COPY, rows);
+	copy->is_done = true;
+}
+
+/*
+ * The hooks after ours end in standard_ProcessUtility(), which would run DoCopy().
+ * So they get a stand-in with the COPY's text and query id: a SHOW, whose receiver
+ * runs the COPY. They see its time, buffers, command tag and number of rows.
+ */
+bool
+own_copy_run(const Utility *u, Relation rel)
+{
+	OwnCopy		copy = {.receiver = *None_Receiver,.utility = u,.rel = rel};
+	VariableShowStmt show = {.type = T_VariableShowStmt,.name = "server_version"};
+	PlannedStmt stand_in = *u->pstmt;
+
+	if (!is_plain(rel, castNode(CopyStmt, u->pstmt->utilityStmt)))
+		return false;
+	copy.receiver.rStartup = run_copy;
+	stand_in.utilityStmt = (Node *) &show;
+	u->next_hook(&stand_in, u->query, true, u->context, u->params, u->env, &copy.receiver, u->qc);
+	if (!copy.is_done)
+		elog(ERROR, "another extension has kept COPY from running");
 	return true;
+}
+
+/* Takes the place of standard_ProcessUtility(), and so may also get a stand-in. */
+static void
+run_preferred(PlannedStmt *pstmt, const char *query, bool read_only_tree, ProcessUtilityContext context,
+			  ParamListInfo params, QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
+{
+	Utility		u = {pstmt, query, read_only_tree, context, params, env, dest, qc, standard_ProcessUtility};
+	bool		is_done = false;
+
+	if (IsA(pstmt->utilityStmt, CopyStmt))
+	{
+		Relation	rel = table_openrv(castNode(CopyStmt, pstmt->utilityStmt)->relation, RowExclusiveLock);
+
+		is_done = own_copy_run(&u, rel);
+		table_close(rel, NoLock);
+	}
+	if (!is_done)
+		standard_ProcessUtility(pstmt, query, read_only_tree, context, params, env, dest, qc);
+}
+
+/* Saving memory is no reason to give another extension a stand-in. */
+void
+own_copy_prefer(Utility *u)
+{
+	if (u->next_hook == standard_ProcessUtility)
+		u->next_hook = run_preferred;
 }

@@ -14,14 +14,20 @@
 
 #include "postgres.h"
 
-#include "nodes/plannodes.h"
-#include "tcop/cmdtag.h"
-#include "utils/queryenvironment.h"
+#include "commands/copy.h"
+
+#include "feature.h"
 
 /* Calls are being prepared that will be replaced before they are made. */
 extern bool own_copy_is_beginning;
 
-/* False: nothing was done, since PostgreSQL will refuse the statement. */
-extern bool own_copy_run(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, QueryCompletion *qc);
+/* Of the innermost COPY, if it is ours. */
+extern CopyFromState own_copy_state;
+
+/* Before utility_execute() of a COPY that would gain from being ours. */
+extern void own_copy_prefer(Utility *u);
+
+/* For one that has to be. False: nothing was done, since PostgreSQL will refuse the statement. */
+extern bool own_copy_run(const Utility *u, Relation rel);
 
 #endif							/* PGQ_OWN_COPY_H */

@@ -240,11 +240,11 @@ needs_sequence(Relation rel, const CopyStmt *stmt)
 }
 
 bool
-sequences_copy(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, QueryCompletion *qc)
+sequences_copy(const Utility *u)
 {
-	const CopyStmt *stmt = castNode(CopyStmt, pstmt->utilityStmt);
+	const CopyStmt *stmt = castNode(CopyStmt, u->pstmt->utilityStmt);
 	Relation	rel;
-	bool		needed;
+	bool		is_done;
 
 	if (!stmt->is_from || !sequences_session())
 		return false;
@@ -252,7 +252,7 @@ sequences_copy(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, Que
 	rel = table_openrv_extended(stmt->relation, RowExclusiveLock, true);
 	if (rel == NULL)
 		return false;
-	needed = needs_sequence(rel, stmt);
+	is_done = needs_sequence(rel, stmt) && own_copy_run(u, rel);
 	table_close(rel, NoLock);
-	return needed && own_copy_run(pstmt, query, env, qc);
+	return is_done;
 }

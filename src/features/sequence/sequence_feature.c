@@ -26,7 +26,7 @@ after_utility(Node *stmt, bool failed)
 static void
 execute_utility(const Utility *u)
 {
-	if (!IsA(u->pstmt->utilityStmt, CopyStmt) || !sequences_copy(u->pstmt, u->query, u->env, u->qc))
+	if (!IsA(u->pstmt->utilityStmt, CopyStmt) || !sequences_copy(u))
 		utility_execute(u);
 }
 

@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "catalog/objectaccess.h"
+#include "feature.h"
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 #include "tcop/utility.h"
@@ -31,7 +32,7 @@ extern void sequences_utility_failed(void);
 extern void sequences_after_utility(Node *stmt);
 
 /* COPY FROM where columns are filled from sequences. False: not done, none are. */
-extern bool sequences_copy(PlannedStmt *pstmt, const char *query, QueryEnvironment *env, QueryCompletion *qc);
+extern bool sequences_copy(const Utility *u);
 
 /* ---------- sequence_direct.c ---------- */
 

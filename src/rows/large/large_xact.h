@@ -14,7 +14,6 @@
 
 #include "postgres.h"
 
-#include "commands/copy.h"
 #include "nodes/plannodes.h"
 
 #include "entry/entry.h"
@@ -41,9 +40,6 @@ extern void long_statement_watch(QueryDesc *query, int eflags);
 
 /* Executes a COPY FROM into this replicated table. */
 extern void long_statement_copy(Utility *u, Oid relid);
-
-/* Between BeginCopyFrom() and CopyFrom() of any table. */
-extern void long_statement_copy_begins(Relation rel, CopyFromState copy);
 
 /* Is the innermost statement capturing its rows as it changes them, and not in AFTER triggers? */
 extern bool long_statement_is_direct(void);

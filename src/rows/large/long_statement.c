@@ -80,7 +80,6 @@ typedef struct CountedCopy
 	Oid			relid;
 	int64		rows;
 	bool		fires_early;
-	CopyFromState state;		/* if we run it ourselves */
 	DirectTables direct;
 } CountedCopy;
 
@@ -289,31 +288,17 @@ may_call_counter(void)
 										 CStringGetTextDatum("EXECUTE")));
 }
 
-static void
-run_own_copy(PlannedStmt *pstmt, const char *query, bool read_only_tree, ProcessUtilityContext context,
-			 ParamListInfo params, QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
-{
-	if (!own_copy_run(pstmt, query, env, qc))
-		standard_ProcessUtility(pstmt, query, read_only_tree, context, params, env, dest, qc);
-}
-
-void
-long_statement_copy_begins(Relation rel, CopyFromState copy)
-{
-	if (innermost_copy != NULL && innermost_copy->relid == RelationGetRelid(rel))
-		innermost_copy->state = copy;
-}
-
-/* Only an own COPY can become direct, but we must not hide it from another extension's hook. */
+/* Only an own COPY can become direct. */
 void
 long_statement_copy(Utility *u, Oid relid)
 {
 	CountedCopy *const outer = innermost_copy;
+	CopyFromState outer_state = own_copy_state;
 	CountedCopy copy = {.relid = relid};
 	Relation	rel = table_open(relid, AccessShareLock);
 
-	if (has_other_triggers(rel, TRIGGER_TYPE_INSERT) && u->next_hook == standard_ProcessUtility)
-		u->next_hook = run_own_copy;
+	if (has_other_triggers(rel, TRIGGER_TYPE_INSERT))
+		own_copy_prefer(u);
 	copy.fires_early = is_only_ours(rel, TRIGGER_TYPE_INSERT);
 	table_close(rel, NoLock);
 	if (may_call_counter())
@@ -327,6 +312,7 @@ long_statement_copy(Utility *u, Oid relid)
 		stmt->whereClause = stmt->whereClause ? (Node *) makeBoolExpr(AND_EXPR, list_make2(stmt->whereClause, call), -1) : call;
 	}
 	innermost_copy = &copy;
+	own_copy_state = NULL;
 	PG_TRY();
 	{
 		utility_execute(u);
@@ -334,6 +320,7 @@ long_statement_copy(Utility *u, Oid relid)
 	PG_FINALLY();
 	{
 		innermost_copy = outer;
+		own_copy_state = outer_state;
 	}
 	PG_END_TRY();
 }
@@ -348,14 +335,14 @@ quorum_capture_copied_rows(PG_FUNCTION_ARGS)
 	if (copy == NULL || call == NULL || !IsA(call, FuncExpr) || ((const FuncExpr *) call)->location != OUR_CALL_LOCATION)
 		PG_RETURN_BOOL(true);
 	if (copy->direct.opened > 0)
-		make_direct(copy_defaults_executor(copy->state), &copy->direct);
+		make_direct(copy_defaults_executor(own_copy_state), &copy->direct);
 	else if (++copy->rows > ROWS_AT_ONCE)
 	{
 		copy->rows = 0;
 		if (!tree_has_other_triggers(copy->relid, TRIGGER_TYPE_INSERT))
 			trigger_queue_fire();
-		else if (copy->state != NULL)
-			make_direct(copy_defaults_executor(copy->state), &copy->direct);
+		else if (own_copy_state != NULL)
+			make_direct(copy_defaults_executor(own_copy_state), &copy->direct);
 	}
 	else if (copy->fires_early && copy->rows % EARLY_ROWS == 0)
 		trigger_queue_fire();
