@@ -50,7 +50,7 @@ install -m 644 "$repo"/test/bench/order-entry/*.sql .
 		[ "${BENCH:-}" = full ] || export KINDS=${KINDS:-quorum quorum-leader redlock} SECONDS_EACH=${SECONDS_EACH:-1}
 		"$repo/test/bench/locks.sh"
 	fi
-	# These fail if a ratio is too high. The other parts are still measured and written.
+	# Citus and shapes fail if a ratio is too high. The other parts are still measured and written.
 	for part in citus prepared; do
 		[[ $parts == *$part* ]] || continue
 		install -m 644 "$repo/test/bench/$part.pl" "$repo/contrib/citus/clusters.sql" .
