@@ -709,6 +709,7 @@ compare_keys(const BuildKey *left, const BuildKey *right)
 #define ST_SCOPE static
 #define ST_DEFINE
 #include "lib/sort_template.h"
+#include "rows/tables.h"
 
 /* Keys are hashes: one pass by their leading bits leaves small buckets to be sorted. */
 static void
@@ -909,4 +910,11 @@ writeset_reset(void)
 	marks = NULL;
 	nmarks = marks_size = 0;
 	MemoryContextReset(context);
+}
+
+bool
+claim_covers(uint32 table_id)
+{
+	return writeset_contents.claimed != NULL && table_id < TABLES_FIRST_OWN_ID &&
+		bms_is_member((int) table_id, writeset_contents.claimed);
 }

@@ -142,9 +142,13 @@ typedef struct WritesetContents
 	bool		large;			/* has staged records or claims (large_xact.h) */
 	int64		evaluation_us;	/* spent on index expressions of its rows */
 	List	   *queues;			/* ids for keys_before_commit() */
+	struct Bitmapset *claimed;	/* table ids (large/claim.c) */
 } WritesetContents;
 
 extern WritesetContents writeset_contents;
+
+/* Has this transaction claimed the table? Then its rows need no keys. */
+extern bool claim_covers(uint32 table_id);
 
 extern bool writeset_has_records(void);
 extern bool writeset_has_keys(void);

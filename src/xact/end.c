@@ -89,6 +89,7 @@ forget_transaction(void)
 	key_history_release();
 	serializable_forget();
 	large_xact_forget();
+	long_statement_forget();
 	stream_forget();
 	mixed_reset();
 	uncaptured_forget();

@@ -101,7 +101,6 @@ static ClaimShared *shared = NULL;
 
 /* Of the current transaction, in writeset_context(). */
 static List *claims = NIL;
-static Bitmapset *claimed = NULL;	/* their table ids */
 static Bitmapset *contested = NULL; /* claimed for that reason, with keys */
 static bool is_claimant = false;
 static uint32 highest_member = 0;
@@ -173,12 +172,6 @@ claim_await(Oid relid)
 }
 
 /* ---------- claiming ---------- */
-
-bool
-claim_covers(uint32 table_id)
-{
-	return claimed != NULL && table_id < TABLES_FIRST_OWN_ID && bms_is_member((int) table_id, claimed);
-}
 
 static bool
 is_key_of_row(KeyKind kind)
@@ -294,7 +287,7 @@ remember_claims(const List *tables, uint64 index)
 		claim->index = index;
 		claim->origin = writeset_origin(tables_oid_of(claim->table_id), InvalidOid, KEY_MEMBER);
 		claims = lappend(claims, claim);
-		claimed = bms_add_member(claimed, (int) claim->table_id);
+		writeset_contents.claimed = bms_add_member(writeset_contents.claimed, (int) claim->table_id);
 	}
 	MemoryContextSwitchTo(old);
 	writeset_contents.large = true;
@@ -565,6 +558,5 @@ claim_transaction_end(uint64 index)
 	contested = NULL;
 	is_claimant = false;
 	claims = NIL;
-	claimed = NULL;
 	keys_left = 0;
 }

@@ -1,25 +1,18 @@
 /*-------------------------------------------------------------------------
  *
  * large_xact.c
- *		Stages the records of a large transaction, and shows its progress.
+ *		Stages the records of a large transaction.
  *
  * This happens at COMMIT, when savepoints have had their effect and the order
  * of the records is known. Each stretch of rows becomes a chunk (staged_rows.h),
  * and a 'C' record takes its place. Statements stay in the entry, where the
  * trial and the schema log look for them. What remains is an ordinary write set.
  *
- * Shared state is one slot per process, which that process writes. Readers take
- * no lock: the numbers need not agree with each other.
- *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
-#include "funcapi.h"
 #include "miscadmin.h"
-#include "storage/proc.h"
-#include "storage/shmem.h"
-#include "utils/builtins.h"
 
 #include "compat.h"
 #include "lib/wait_point.h"
@@ -32,27 +25,9 @@
 #include "rows/writeset_put.h"
 #include "settings.h"
 
-PG_FUNCTION_INFO_V1(quorum_transaction_progress);
-
 /* Fewer bytes between two statements are not worth an entry of their own. */
 #define MIN_CHUNK_BYTES		1024
 #define MAX_CHUNK_TABLES	64
-
-typedef enum LargePhase
-{
-	LARGE_NONE = 0,
-	LARGE_WRITING,
-	LARGE_STAGING,
-	LARGE_COMMITTING
-} LargePhase;
-
-typedef struct LargeProgress
-{
-	pg_atomic_uint32 phase;
-	pg_atomic_uint32 claimed_tables;
-	pg_atomic_uint64 bytes;
-	pg_atomic_uint64 bytes_staged;
-} LargeProgress;
 
 /* The write set's records, while they are replaced. */
 typedef struct Reduction
@@ -66,95 +41,6 @@ typedef struct Reduction
 	StringInfoData entry;		/* what remains */
 	uint32		entry_records;
 } Reduction;
-
-static LargeProgress *slots = NULL;
-static LargeProgress *my_progress = NULL;	/* once this transaction is shown */
-
-/* ---------- progress ---------- */
-
-Size
-large_xact_shmem_size(void)
-{
-	return mul_size(MaxBackends, sizeof(LargeProgress));
-}
-
-void
-large_xact_shmem_init(void)
-{
-	bool		found;
-
-	slots = ShmemInitStruct("pg_quorum large transactions", large_xact_shmem_size(), &found);
-	for (int i = 0; !found && i < MaxBackends; i++)
-	{
-		pg_atomic_init_u32(&slots[i].phase, LARGE_NONE);
-		pg_atomic_init_u32(&slots[i].claimed_tables, 0);
-		pg_atomic_init_u64(&slots[i].bytes, 0);
-		pg_atomic_init_u64(&slots[i].bytes_staged, 0);
-	}
-}
-
-static LargeProgress *
-large_progress(void)
-{
-	if (my_progress != NULL)
-		return my_progress;
-	my_progress = &slots[compat_my_procno()];
-	pg_atomic_write_u32(&my_progress->claimed_tables, 0);
-	pg_atomic_write_u64(&my_progress->bytes, 0);
-	pg_atomic_write_u64(&my_progress->bytes_staged, 0);
-	pg_atomic_write_u32(&my_progress->phase, LARGE_WRITING);
-	return my_progress;
-}
-
-void
-large_xact_report_size(uint64 bytes)
-{
-	pg_atomic_write_u64(&large_progress()->bytes, bytes);
-}
-
-void
-large_xact_report_claims(int tables)
-{
-	pg_atomic_write_u32(&large_progress()->claimed_tables, tables);
-}
-
-void
-large_xact_forget(void)
-{
-	if (my_progress != NULL)
-		pg_atomic_write_u32(&my_progress->phase, LARGE_NONE);
-	my_progress = NULL;
-	long_statement_forget();
-}
-
-/* _transaction_progress() - pid, phase, bytes, bytes_staged, claimed_tables */
-Datum
-quorum_transaction_progress(PG_FUNCTION_ARGS)
-{
-	static const char *const phases[] = {[LARGE_WRITING] = "writing",[LARGE_STAGING] = "staging",[LARGE_COMMITTING] = "committing"};
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
-
-	node_require_loaded();
-	InitMaterializedSRF(fcinfo, 0);
-	for (int i = 0; i < MaxBackends; i++)
-	{
-		LargePhase	phase = pg_atomic_read_u32(&slots[i].phase);
-		Datum		values[5];
-		bool		nulls[lengthof(values)] = {false};
-
-		if (phase == LARGE_NONE)
-			continue;
-		values[0] = Int32GetDatum(GetPGProcByNumber(i)->pid);
-		values[1] = CStringGetTextDatum(phases[phase]);
-		values[2] = UInt64GetDatum(pg_atomic_read_u64(&slots[i].bytes));
-		values[3] = UInt64GetDatum(pg_atomic_read_u64(&slots[i].bytes_staged));
-		values[4] = UInt32GetDatum(pg_atomic_read_u32(&slots[i].claimed_tables));
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
-	}
-	return (Datum) 0;
-}
-
-/* ---------- staging ---------- */
 
 static Size
 large_chunk_bytes(void)
@@ -178,7 +64,7 @@ reduction_store(Reduction *r)
 			staging_store(&r->staging, r->compressed.data, r->compressed.len, r->chunk_records);
 		else
 			staging_store(&r->staging, r->chunk.data + done, len, done == 0 ? r->chunk_records : 0);
-		pg_atomic_fetch_add_u64(&large_progress()->bytes_staged, (int64) len);
+		large_xact_report_staged(len);
 		WAIT_POINT_FOR("chunk-staged", "%d", r->staging.chunks);
 	}
 	appendStringInfoChar(&r->entry, 'C');
@@ -241,7 +127,7 @@ large_xact_before_commit(void)
 		return;
 	node_require_applying();
 	large_xact_report_size(total);
-	pg_atomic_write_u32(&large_progress()->phase, LARGE_STAGING);
+	large_xact_report_phase(LARGE_STAGING);
 	staging_begin(&r.staging, NULL, total);
 	initStringInfo(&r.chunk);
 	initStringInfo(&r.entry);
@@ -269,5 +155,5 @@ large_xact_before_commit(void)
 	writeset_replace_records(&r.entry, r.entry_records, taken_bytes, taken_records);
 	staging_protect(&r.staging);
 	writeset_contents.large = true;
-	pg_atomic_write_u32(&large_progress()->phase, LARGE_COMMITTING);
+	large_xact_report_phase(LARGE_COMMITTING);
 }

@@ -20,7 +20,15 @@
 #include "feature.h"
 #include "node/node.h"
 
-/* ---------- large_xact.c ---------- */
+/* ---------- progress.c ---------- */
+
+typedef enum LargePhase
+{
+	LARGE_NONE = 0,
+	LARGE_WRITING,
+	LARGE_STAGING,
+	LARGE_COMMITTING
+} LargePhase;
 
 extern Size large_xact_shmem_size(void);
 extern void large_xact_shmem_init(void);
@@ -28,10 +36,14 @@ extern void large_xact_shmem_init(void);
 /* For quorum.transaction_progress. */
 extern void large_xact_report_size(uint64 bytes);
 extern void large_xact_report_claims(int tables);
+extern void large_xact_report_phase(LargePhase phase);
+extern void large_xact_report_staged(Size bytes);
+extern void large_xact_forget(void);
+
+/* ---------- large_xact.c ---------- */
 
 /* The write set has all its records: stage them if they are too many. */
 extern void large_xact_before_commit(void);
-extern void large_xact_forget(void);
 
 /* ---------- long_statement.c ---------- */
 
@@ -61,9 +73,6 @@ extern void claim_statement_is_large(Oid relid);
 
 /* After keys of a row were added. May wait for the cluster, and may throw. */
 extern void claim_if_needed(void);
-
-/* Has this transaction claimed the table? Then its rows need no keys. */
-extern bool claim_covers(uint32 table_id);
 
 /* Wait while another member has claimed the table. */
 extern void claim_await(Oid relid);
