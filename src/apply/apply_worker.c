@@ -42,6 +42,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "apply/apply_entry.h"
 #include "rows/store/apply_handover.h"
 #include "apply/apply_worker.h"
 #include "rows/store/apply.h"
@@ -54,7 +55,6 @@
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/background_job.h"
-#include "lib/code_limit.h"
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
 #include "lib/wait_point.h"
@@ -64,17 +64,12 @@
 #include "ddl/ddl.h"
 #include "node/remote/member_role.h"
 #include "node/stats.h"
-#include "pg/decoding.h"
 #include "pg/lock_group.h"
 #include "pg/logical_slots.h"
 #include "rows/capture.h"
 #include "membership/tablesync/tablesync.h"
-#include "rows/large/large_object.h"
-#include "rows/large/staged_rows.h"
-#include "rows/log_command.h"
 #include "rows/tables.h"
 #include "log/rlog.h"
-#include "rows/schema_log.h"
 
 #define BATCH_ENTRIES		256
 #define BATCH_BYTES			(Size) (1024 * 1024)
@@ -83,14 +78,10 @@
 #define RETRY_FIRST_MS		5
 #define RETRY_LAST_MS		5000
 #define HAND_OVER_RETRY_MS	1000
-#define PAUSE_POLL_MS		100
 #define START_RETRY_LAST_MS 10000
 #define QUIET_TEMP_CONFLICTS	5	/* of one entry, before it counts as a
 									 * stop */
 #define REPEAT_LOG_US		INT64CONST(60000000)
-
-/* failures of the current entry */
-static int	failures = 0;
 
 /* As many as fit BATCH_US, judging by the last batch: flow control has to see progress. */
 static uint64 batch_entries = BATCH_ENTRIES;
@@ -98,38 +89,10 @@ static uint64 batch_entries = BATCH_ENTRIES;
 static RepOriginId origin = InvalidRepOriginId;
 static uint64 flushed_index = 0;
 
-/* entry to skip (skip_entry.h), or 0 */
-static uint64 skipped_index = 0;
-
 static RlogReader *reader = NULL;
-
-static WsRecord *record;
 
 static char last_reason[NODE_DETAIL_LEN];
 static int64 last_logged_us = 0;
-
-/* ---------- waiting ---------- */
-
-/* Has the entry that cannot be applied been dealt with? */
-static bool
-stopped_entry_resolved(void)
-{
-	return repair_wanted_here() || (failures > 0 && skip_is_ordered(node_applied_index() + 1));
-}
-
-/*
- * Sleep for the full time despite latch wakeups, unless there is work that
- * could resolve the failure.
- */
-void
-apply_pause_ms(int64 duration_ms)
-{
-	int64		end_us = node_monotonic_us() + duration_ms * 1000;
-	int64		left_us;
-
-	while ((left_us = end_us - node_monotonic_us()) > 0 && !stopped_entry_resolved())
-		jobworker_wait(Min(left_us / 1000 + 1, PAUSE_POLL_MS));
-}
 
 /* ---------- the log ---------- */
 
@@ -183,86 +146,6 @@ read_entry(uint64 index, RlogRecord *entry, bool with_data)
 
 /* ---------- one entry ---------- */
 
-typedef struct Batch
-{
-	uint64		first;
-	uint64		last;			/* applied so far in this transaction */
-	Size		bytes;
-	uint64		entries;
-	uint64		rows;
-	uint64		statements;
-	RaftTimestamp timestamp;	/* of the last one with an effect */
-	bool		has_effect;
-	bool		closed;			/* nothing more in this transaction */
-	bool		handed_over;	/* its one entry was committed by an ahead
-								 * session */
-} Batch;
-
-/* quorum.debug_apply_fails */
-static void
-fail_for_test(uint32 table_id)
-{
-	const char *name = get_rel_name(tables_oid_of(table_id));
-
-	if (name && strcmp(name, quorum_debug_apply_fails) == 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_CHECK_VIOLATION),
-				 errmsg("changes of table \"%s\" cannot be applied", name),
-				 errdetail("quorum.debug_apply_fails names it.")));
-}
-
-/*
- * Limit the time of users' functions, unless this is an ahead session, which holds up
- * no other entry. They get three times as long as they may have had on the origin.
- */
-static void
-limit_evaluation(int64 origin_ms)
-{
-	if (MyProcPort == NULL && quorum_max_evaluation_time_ms > 0)
-		code_limit_set(quorum_max_evaluation_time_ms + 3 * origin_ms);
-}
-
-/* From the start of the current record's statement to the commit. */
-static int64
-statement_duration_ms(RaftTimestamp committed)
-{
-	for (uint32 i = 0; i < record->nsettings; i++)
-		if (strcmp(pnstrdup(record->setting_names[i].data, record->setting_names[i].len), WS_STATEMENT_TIME) == 0)
-			return TimestampDifferenceMilliseconds(strtoi64(pnstrdup(record->setting_values[i].data, record->setting_values[i].len), NULL, 10),
-												   (TimestampTz) committed.physical_us);
-	return 0;
-}
-
-/* A user's statement must not see pending changes of asynchronous tables. */
-static void
-apply_schema_record(const WsReader *rd)
-{
-	List	   *async_ids = record->role.len > 0 ? features_tables_of_entry(rd) : NIL;
-
-	FEATURES_CALL(rewind_tables, async_ids);
-	apply_statement(record);
-	FEATURES_CALL(replay_tables, async_ids);
-}
-
-static void
-report_unreadable_entry(uint64 index, const char *why, bool newer)
-{
-	report_unreadable(psprintf("entry " UINT64_FORMAT " of the log", index), why, newer);
-}
-
-/* A repaired table has rows from after this TRUNCATE. */
-static WsRecord *
-without_repaired(WsRecord *truncate, uint64 index)
-{
-	uint32		kept = 0;
-
-	for (uint32 i = 0; i < truncate->ntables; i++)
-		if (!repair_covers(truncate->table_ids[i], index))
-			truncate->table_ids[kept++] = truncate->table_ids[i];
-	truncate->ntables = kept;
-	return truncate;
-}
-
 static bool
 is_prepared_entry(const RlogRecord *entry)
 {
@@ -272,134 +155,25 @@ is_prepared_entry(const RlogRecord *entry)
 	return ws_read_prepared(&rd, entry->data, entry->len, &prepared);
 }
 
-static bool
-is_truncation(const WsRecord *rec)
-{
-	return rec->type == 'T' ||
-		(rec->type == 'X' && log_command_of(rec->statement.data, rec->statement.len, NULL) == LOG_TRUNCATE_PARTITION);
-}
-
-/* The caller checked the type. */
+/* The records of a prepared transaction are applied only at its commit. */
 static void
-apply_data(const RlogRecord *entry, Batch *batch)
+apply_logged_data(const RlogRecord *entry, Batch *batch)
 {
-	WsReader	rd;
-	WsReader	whole;
-	WsReader	chunk = {0};
-	bool		has_statements = false;
-	bool		in_truncate = false;
-	bool		is_witness = node_is_witness();
-	RaftXactId	xact_id;
-
-	Assert(replication_is_applying());
-	Assert(IsTransactionState());
-	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
-	memcpy(&batch->timestamp, entry->timestamp, sizeof(batch->timestamp));
-	replication_note_entry(xact_id.node);
-	if (entry->index != PG_UINT64_MAX && is_prepared_entry(entry))
+	if (is_prepared_entry(entry))
 	{
+		RaftXactId	xact_id;
+
+		memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
+		memcpy(&batch->timestamp, entry->timestamp, sizeof(batch->timestamp));
+		replication_note_entry(xact_id.node);
 		batch->has_effect = batch->closed = true;
-		if (!prepared_apply_entry(entry, entry->index == skipped_index))
+		if (!prepared_apply_entry(entry, entry->index == apply_skipped_index))
 		{
 			ddl_lock_entry_applied(xact_id);
 			return;
 		}
 	}
-	if (entry->index == skipped_index)
-	{
-		/* The other members have run its statements, and so must one that catches up from here. */
-		if (ws_read_open(&rd, entry->data, entry->len) && rd.kind == WS_KIND_TRANSACTION)
-			schema_log_note(rd, xact_id.node);
-		ddl_lock_entry_applied(xact_id);
-		FEATURES_CALL(table_event, TABLES_MISS_ENTRY, InvalidOid);
-		batch->has_effect = true;	/* the origin must advance regardless */
-		batch->closed = true;
-		return;
-	}
-	if (kinds_apply(entry->index, xact_id, batch->timestamp, entry->data, entry->len))
-	{
-		batch->has_effect = true;
-		return;
-	}
-	if (!ws_read_open(&rd, entry->data, entry->len))
-		report_unreadable_entry(entry->index, rd.error, rd.newer);
-	whole = rd;
-	limit_evaluation(0);
-	apply_rows_entry(&rd);
-	while (is_witness ? witness_read_record(&rd, record) : staged_read_record(&rd, &chunk, record))
-	{
-		if (in_truncate && !is_truncation(record))
-			decoding_end_truncate();
-		in_truncate = is_truncation(record);
-		switch (record->type)
-		{
-			case 'M':
-			case 'P':
-				apply_rows_record(record);
-				continue;
-			case 'R':
-				continue;
-			case 'T':
-				apply_rows_end();
-				apply_truncate(without_repaired(record, entry->index));
-				batch->closed = true;
-				batch->statements++;
-				break;
-			case 'X':
-				apply_rows_end();
-				limit_evaluation(statement_duration_ms(batch->timestamp));
-				has_statements |= schema_log_keeps(record);
-				apply_schema_record(&rd);
-				WAIT_POINT_FOR("statement-applied", "%.*s", (int) record->statement.len, record->statement.data);
-				batch->closed = true;
-				batch->statements++;
-				break;
-			case 'G':
-				ddl_lock_apply_record(record);
-				batch->closed = true;
-				break;
-			case 'L':
-				large_object_apply(record);
-				break;
-			case 'N':
-				notify_apply(record);
-
-				/*
-				 * else identical notifications of two entries would be merged
-				 */
-				batch->closed = true;
-				break;
-			case 'I':
-			case 'U':
-			case 'D':
-				if (repair_covers(record->table_id, entry->index))
-					continue;
-				if (quorum_debug_apply_fails[0] != '\0')
-					fail_for_test(record->table_id);
-				WAIT_POINT_FOR("apply-row", "%s " UINT64_FORMAT, get_rel_name(tables_oid_of(record->table_id)), batch->rows + 1);
-				apply_rows_record(record);
-				if (++batch->rows % 256 == 0)
-					CHECK_FOR_INTERRUPTS();
-				continue;
-			default:
-				apply_rows_end();
-				if (!features_apply_record(record, entry->index, xact_id.node, batch->timestamp))
-					report_unreadable_entry(entry->index, "record is of an unknown type", true);
-				batch->closed = true;
-				break;
-		}
-		CommandCounterIncrement();
-		CHECK_FOR_INTERRUPTS();
-	}
-	if (rd.error)
-		report_unreadable_entry(entry->index, rd.error, rd.newer);
-	if (in_truncate)
-		decoding_end_truncate();
-	if (has_statements && !is_witness)
-		schema_log_note(whole, xact_id.node);
-	apply_rows_entry_done();
-	ddl_lock_entry_applied(xact_id);
-	batch->has_effect = true;
+	apply_data(entry, batch);
 }
 
 /* Waits for the end of the entry's ahead session (apply_ahead.c). */
@@ -412,7 +186,7 @@ hand_over_entry(const RlogRecord *entry, RaftXactId xact_id)
 
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
 	read_entry(entry->index, &whole, true);
-	if (failures == 0 && !repair_covers_any(entry->index))
+	if (apply_failures == 0 && !repair_covers_any(entry->index))
 		decision = is_prepared_entry(&whole) ? HANDOVER_PREPARE : HANDOVER_COMMIT;
 	while (handover_decide(xact_id, decision, entry->index, (TimestampTz) timestamp.physical_us))
 		node_pause(ddl_lock_hand_over() ? 1 : PAUSE_POLL_MS);
@@ -458,14 +232,14 @@ apply_entry(uint64 index, Batch *batch)
 			indexjob_recheck();
 		return;
 	}
-	if (failures == 0 && parallel_is_wanted(&entry) && !node_is_witness() && !repair_covers_any(index))
+	if (apply_failures == 0 && parallel_is_wanted(&entry) && !node_is_witness() && !repair_covers_any(index))
 	{
 		if (index != batch->first)
 		{
 			batch->closed = true;	/* in the next transaction */
 			return;
 		}
-		parallel_plan(index, record);
+		parallel_plan(index, apply_scratch);
 	}
 	read_entry(index, &entry, true);
 	if (entry.type == RAFT_ENTRY_DATA &&
@@ -482,7 +256,7 @@ apply_entry(uint64 index, Batch *batch)
 		case RAFT_ENTRY_CONF:
 			break;
 		case RAFT_ENTRY_DATA:
-			apply_data(&entry, batch);
+			apply_logged_data(&entry, batch);
 			break;
 		default:
 			report_unreadable_entry(index, "entry is of an unknown type", entry.type > RAFT_ENTRY_CONF);
@@ -573,11 +347,11 @@ report_failure(uint64 index, bool in_batch, const ErrorData *edata)
 	char		reason[NODE_DETAIL_LEN];
 	int64		now_us = node_monotonic_us();
 
-	failures++;
+	apply_failures++;
 	repair_note_stopped(true);
-	if (temp_conflict_resolve(edata) && failures <= QUIET_TEMP_CONFLICTS)
+	if (temp_conflict_resolve(edata) && apply_failures <= QUIET_TEMP_CONFLICTS)
 		return;
-	if (failures == 1 && (in_batch || is_transient_error(edata->sqlerrcode) || is_row_clash(edata->sqlerrcode)))
+	if (apply_failures == 1 && (in_batch || is_transient_error(edata->sqlerrcode) || is_row_clash(edata->sqlerrcode)))
 		return;
 	snprintf(reason, sizeof(reason), "stopped at entry " UINT64_FORMAT ": %s",
 			 index, failure_message(edata));
@@ -598,33 +372,15 @@ report_failure(uint64 index, bool in_batch, const ErrorData *edata)
 static void
 report_success(void)
 {
-	if (failures == 0)
+	if (apply_failures == 0)
 		return;
-	failures = 0;
+	apply_failures = 0;
 	repair_note_stopped(false);
 	if (last_reason[0] != '\0')
 		ereport(LOG,
 				(errmsg("pg_quorum: entries of the log are applied again")));
 	last_reason[0] = '\0';
 	node_apply_stopped(0, NULL);
-}
-
-/* Abort the transaction and reset all apply state. Call in PG_CATCH. */
-ErrorData *
-apply_clean_up_after_error(void)
-{
-	ErrorData  *edata;
-
-	HOLD_INTERRUPTS();
-	edata = jobworker_catch(TopMemoryContext);
-	ddl_lock_aborted();
-	conflict_spare_writers(false);
-	apply_rows_forget();
-	kinds_forget();
-	apply_in_user_statement = false;
-	ddl_depth = 0;
-	RESUME_INTERRUPTS();
-	return edata;
 }
 
 static void
@@ -641,12 +397,12 @@ static void
 apply_from(uint64 first)
 {
 	/* After a failure, apply one entry at a time to isolate the culprit. */
-	uint64		last = failures ? first : node_apply_run_end(first, first + batch_entries - 1);
+	uint64		last = apply_failures ? first : node_apply_run_end(first, first + batch_entries - 1);
 	int64		begun_us = node_monotonic_us();
 	volatile bool good = true;
 	Batch		batch;
 
-	skipped_index = failures > 0 && skip_is_ordered(first) ? first : 0;
+	apply_skipped_index = apply_failures > 0 && skip_is_ordered(first) ? first : 0;
 	pgstat_report_activity(STATE_RUNNING, "applying entries of the log");
 	node_apply_busy(first);
 	PG_TRY();
@@ -679,25 +435,11 @@ apply_from(uint64 first)
 		stats_add(STAT_APPLY_BUSY_US, took_us);
 		return;
 	}
-	if (failures > 0)
-		apply_pause_ms(Min((int64) RETRY_FIRST_MS << Min(failures - 1, 16), RETRY_LAST_MS));
+	if (apply_failures > 0)
+		apply_pause_ms(Min((int64) RETRY_FIRST_MS << Min(apply_failures - 1, 16), RETRY_LAST_MS));
 }
 
 /* ---------- what else there is to do ---------- */
-
-void
-apply_stored_write_set(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len)
-{
-	RlogRecord	entry = {.index = index,.data = data,.len = len};
-	RaftXactId	xact_id = {.node = origin_node};
-	RaftTimestamp timestamp = {.physical_us = committed};
-	Batch		batch = {0};
-
-	memcpy(entry.xact_id, &xact_id, sizeof(xact_id));
-	memcpy(entry.timestamp, &timestamp, sizeof(timestamp));
-	apply_data(&entry, &batch);
-	apply_rows_end();
-}
 
 /* Publish how far WAL is flushed, which allows log truncation. */
 static void
@@ -881,7 +623,7 @@ prepare_reading(void)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
 
-	record = apply_make_record();
+	apply_scratch = apply_make_record();
 	MemoryContextSwitchTo(old);
 }
 
@@ -935,7 +677,7 @@ apply_undecided(RaftXactId xact_id, const void *data, Size len, bool more_follow
 	undecided_id = xact_id;
 	undecided.entries = 1;
 	undecided.bytes += len;
-	if (record == NULL)
+	if (apply_scratch == NULL)
 		prepare_reading();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	apply_data(&entry, &undecided);

@@ -1,0 +1,285 @@
+/*-------------------------------------------------------------------------
+ *
+ * apply_entry.c
+ *		Applying the records of one entry, and cleaning up if that fails.
+ *
+ * All ways to apply share this: the worker's loop, ahead sessions, trials,
+ * prepared transactions and a catch-up. It calls none of them.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/timestamp.h"
+
+#include "apply/apply_entry.h"
+#include "apply/apply_worker.h"
+#include "ddl/ddl.h"
+#include "ddl/ddl_lock.h"
+#include "feature.h"
+#include "lib/background_job.h"
+#include "lib/code_limit.h"
+#include "lib/unreadable.h"
+#include "lib/wait_point.h"
+#include "membership/repair.h"
+#include "membership/skip_entry.h"
+#include "node/apply_conflict.h"
+#include "node/raft_worker/entry_kind.h"
+#include "pg/decoding.h"
+#include "rows/capture.h"
+#include "rows/large/large_object.h"
+#include "rows/large/staged_rows.h"
+#include "rows/log_command.h"
+#include "rows/schema_log.h"
+#include "rows/store/apply.h"
+#include "rows/tables.h"
+
+int			apply_failures = 0;
+uint64		apply_skipped_index = 0;
+WsRecord   *apply_scratch = NULL;
+
+/* quorum.debug_apply_fails */
+static void
+fail_for_test(uint32 table_id)
+{
+	const char *name = get_rel_name(tables_oid_of(table_id));
+
+	if (name && strcmp(name, quorum_debug_apply_fails) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_CHECK_VIOLATION),
+				 errmsg("changes of table \"%s\" cannot be applied", name),
+				 errdetail("quorum.debug_apply_fails names it.")));
+}
+
+/*
+ * Limit the time of users' functions, unless this is an ahead session, which holds up
+ * no other entry. They get three times as long as they may have had on the origin.
+ */
+static void
+limit_evaluation(int64 origin_ms)
+{
+	if (MyProcPort == NULL && quorum_max_evaluation_time_ms > 0)
+		code_limit_set(quorum_max_evaluation_time_ms + 3 * origin_ms);
+}
+
+/* From the start of the record's statement to the commit. */
+static int64
+statement_duration_ms(const WsRecord *record, RaftTimestamp committed)
+{
+	for (uint32 i = 0; i < record->nsettings; i++)
+		if (strcmp(pnstrdup(record->setting_names[i].data, record->setting_names[i].len), WS_STATEMENT_TIME) == 0)
+			return TimestampDifferenceMilliseconds(strtoi64(pnstrdup(record->setting_values[i].data, record->setting_values[i].len), NULL, 10),
+												   (TimestampTz) committed.physical_us);
+	return 0;
+}
+
+/* A user's statement must not see pending changes of asynchronous tables. */
+static void
+apply_schema_record(const WsReader *rd, WsRecord *record)
+{
+	List	   *async_ids = record->role.len > 0 ? features_tables_of_entry(rd) : NIL;
+
+	FEATURES_CALL(rewind_tables, async_ids);
+	apply_statement(record);
+	FEATURES_CALL(replay_tables, async_ids);
+}
+
+void
+report_unreadable_entry(uint64 index, const char *why, bool newer)
+{
+	report_unreadable(psprintf("entry " UINT64_FORMAT " of the log", index), why, newer);
+}
+
+/* A repaired table has rows from after this TRUNCATE. */
+static WsRecord *
+without_repaired(WsRecord *truncate, uint64 index)
+{
+	uint32		kept = 0;
+
+	for (uint32 i = 0; i < truncate->ntables; i++)
+		if (!repair_covers(truncate->table_ids[i], index))
+			truncate->table_ids[kept++] = truncate->table_ids[i];
+	truncate->ntables = kept;
+	return truncate;
+}
+
+static bool
+is_truncation(const WsRecord *rec)
+{
+	return rec->type == 'T' ||
+		(rec->type == 'X' && log_command_of(rec->statement.data, rec->statement.len, NULL) == LOG_TRUNCATE_PARTITION);
+}
+
+/* The caller checked the type. */
+void
+apply_data(const RlogRecord *entry, Batch *batch)
+{
+	WsReader	rd;
+	WsRecord   *record = apply_scratch;
+	WsReader	whole;
+	WsReader	chunk = {0};
+	bool		has_statements = false;
+	bool		in_truncate = false;
+	bool		is_witness = node_is_witness();
+	RaftXactId	xact_id;
+
+	Assert(replication_is_applying());
+	Assert(IsTransactionState());
+	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
+	memcpy(&batch->timestamp, entry->timestamp, sizeof(batch->timestamp));
+	replication_note_entry(xact_id.node);
+	if (entry->index == apply_skipped_index)
+	{
+		/* The other members have run its statements, and so must one that catches up from here. */
+		if (ws_read_open(&rd, entry->data, entry->len) && rd.kind == WS_KIND_TRANSACTION)
+			schema_log_note(rd, xact_id.node);
+		ddl_lock_entry_applied(xact_id);
+		FEATURES_CALL(table_event, TABLES_MISS_ENTRY, InvalidOid);
+		batch->has_effect = true;	/* the origin must advance regardless */
+		batch->closed = true;
+		return;
+	}
+	if (kinds_apply(entry->index, xact_id, batch->timestamp, entry->data, entry->len))
+	{
+		batch->has_effect = true;
+		return;
+	}
+	if (!ws_read_open(&rd, entry->data, entry->len))
+		report_unreadable_entry(entry->index, rd.error, rd.newer);
+	whole = rd;
+	limit_evaluation(0);
+	apply_rows_entry(&rd);
+	while (is_witness ? witness_read_record(&rd, record) : staged_read_record(&rd, &chunk, record))
+	{
+		if (in_truncate && !is_truncation(record))
+			decoding_end_truncate();
+		in_truncate = is_truncation(record);
+		switch (record->type)
+		{
+			case 'M':
+			case 'P':
+				apply_rows_record(record);
+				continue;
+			case 'R':
+				continue;
+			case 'T':
+				apply_rows_end();
+				apply_truncate(without_repaired(record, entry->index));
+				batch->closed = true;
+				batch->statements++;
+				break;
+			case 'X':
+				apply_rows_end();
+				limit_evaluation(statement_duration_ms(record, batch->timestamp));
+				has_statements |= schema_log_keeps(record);
+				apply_schema_record(&rd, record);
+				WAIT_POINT_FOR("statement-applied", "%.*s", (int) record->statement.len, record->statement.data);
+				batch->closed = true;
+				batch->statements++;
+				break;
+			case 'G':
+				ddl_lock_apply_record(record);
+				batch->closed = true;
+				break;
+			case 'L':
+				large_object_apply(record);
+				break;
+			case 'N':
+				notify_apply(record);
+
+				/*
+				 * else identical notifications of two entries would be merged
+				 */
+				batch->closed = true;
+				break;
+			case 'I':
+			case 'U':
+			case 'D':
+				if (repair_covers(record->table_id, entry->index))
+					continue;
+				if (quorum_debug_apply_fails[0] != '\0')
+					fail_for_test(record->table_id);
+				WAIT_POINT_FOR("apply-row", "%s " UINT64_FORMAT, get_rel_name(tables_oid_of(record->table_id)), batch->rows + 1);
+				apply_rows_record(record);
+				if (++batch->rows % 256 == 0)
+					CHECK_FOR_INTERRUPTS();
+				continue;
+			default:
+				apply_rows_end();
+				if (!features_apply_record(record, entry->index, xact_id.node, batch->timestamp))
+					report_unreadable_entry(entry->index, "record is of an unknown type", true);
+				batch->closed = true;
+				break;
+		}
+		CommandCounterIncrement();
+		CHECK_FOR_INTERRUPTS();
+	}
+	if (rd.error)
+		report_unreadable_entry(entry->index, rd.error, rd.newer);
+	if (in_truncate)
+		decoding_end_truncate();
+	if (has_statements && !is_witness)
+		schema_log_note(whole, xact_id.node);
+	apply_rows_entry_done();
+	ddl_lock_entry_applied(xact_id);
+	batch->has_effect = true;
+}
+
+void
+apply_stored_write_set(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len)
+{
+	RlogRecord	entry = {.index = index,.data = data,.len = len};
+	RaftXactId	xact_id = {.node = origin_node};
+	RaftTimestamp timestamp = {.physical_us = committed};
+	Batch		batch = {0};
+
+	memcpy(entry.xact_id, &xact_id, sizeof(xact_id));
+	memcpy(entry.timestamp, &timestamp, sizeof(timestamp));
+	apply_data(&entry, &batch);
+	apply_rows_end();
+}
+
+/* ---------- after a failure ---------- */
+
+/* Has the entry that cannot be applied been dealt with? */
+static bool
+stopped_entry_resolved(void)
+{
+	return repair_wanted_here() || (apply_failures > 0 && skip_is_ordered(node_applied_index() + 1));
+}
+
+/*
+ * Sleep for the full time despite latch wakeups, unless there is work that
+ * could resolve the failure.
+ */
+void
+apply_pause_ms(int64 duration_ms)
+{
+	int64		end_us = node_monotonic_us() + duration_ms * 1000;
+	int64		left_us;
+
+	while ((left_us = end_us - node_monotonic_us()) > 0 && !stopped_entry_resolved())
+		jobworker_wait(Min(left_us / 1000 + 1, PAUSE_POLL_MS));
+}
+
+/* Abort the transaction and reset all apply state. Call in PG_CATCH. */
+ErrorData *
+apply_clean_up_after_error(void)
+{
+	ErrorData  *edata;
+
+	HOLD_INTERRUPTS();
+	edata = jobworker_catch(TopMemoryContext);
+	ddl_lock_aborted();
+	conflict_spare_writers(false);
+	apply_rows_forget();
+	kinds_forget();
+	apply_in_user_statement = false;
+	ddl_depth = 0;
+	RESUME_INTERRUPTS();
+	return edata;
+}
