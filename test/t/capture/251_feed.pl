@@ -206,7 +206,7 @@ has_gap($n4, $confirmed, 'n1, n2', 'a new member');
 # --- a consumer that has stopped ---
 
 $n4->safe_psql($db, q(ALTER SYSTEM SET max_wal_size = '32MB'; SELECT pg_reload_conf()));
-$n4->safe_psql($db, q(SELECT pg_logical_emit_message(true, 'filler', ''), pg_switch_wal();) x 4);
+$n4->safe_psql($db, q(SELECT pg_logical_emit_message(false, 'filler', ''), pg_switch_wal();) x 4);
 $c->comes_to_be($n4, q(SELECT state FROM quorum.health, quorum.feeds WHERE check_name = 'feeds' AND name = 'all' AND detail ~ slot_name),
 	'warning', 'health warns of the WAL that it holds');
 $c->comes_to_be($n4, q(SELECT confirmed_flush_lsn > pg_current_wal_flush_lsn() - 16000000 FROM quorum.feeds JOIN pg_replication_slots USING (slot_name)
