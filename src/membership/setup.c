@@ -149,6 +149,7 @@ setup_member_main(Datum arg)
 	version_await_verdict();
 	if (node_has_no_cluster())
 		(void) jobworker_execute("CREATE EXTENSION IF NOT EXISTS pg_quorum");
+	formation_note_extension(true);
 	while (node_has_no_cluster() || formation_founding() != FOUNDING_OVER)
 	{
 		bool		good;

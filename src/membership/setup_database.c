@@ -29,6 +29,7 @@
 #include "lib/internal_sql.h"
 #include "lib/small_file.h"
 #include "membership/setup.h"
+#include "node/formation.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"
 #include "settings.h"
@@ -117,6 +118,7 @@ create_again(void)
 	next_transaction();
 	dropdb(quorum_database, false, true);
 	next_transaction();
+	formation_note_extension(false);
 	(void) RenameDatabase(NEXT_DATABASE, quorum_database);
 	ereport(LOG, (errmsg("pg_quorum: created database \"%s\" again, like the cluster's: %s", quorum_database, made.options)));
 	next_transaction();

@@ -12,14 +12,22 @@
 #include "storage/fd.h"
 
 #include "lib/process_frame.h"
+#include "access/xlog.h"
+#include "miscadmin.h"
+
 #include "lib/small_file.h"
 #include "node/formation.h"
 #include "node/own_address.h"
 #include "node/shared_state.h"
+#include "node/version.h"
 
 #define FOUNDING_FILE	"founding"
 #define FOUNDING_PATH	SMALL_FILE_DIRECTORY "/" FOUNDING_FILE
 #define ACTION_BITS		8
+#define POLL_MS			10
+
+/* If the set-up keeps failing, an administrator has to get in. */
+#define EXTENSION_PATIENCE_US	(30 * USECS_PER_SEC)
 
 void
 formation_init(void)
@@ -28,6 +36,7 @@ formation_init(void)
 	if (quorum_peers.count == 0)
 		(void) unlink(FOUNDING_PATH);
 	pg_atomic_init_u32(&node_shared->formation.decision, FORMATION_WAIT);
+	pg_atomic_init_u32(&node_shared->formation.has_extension, 0);
 	pg_atomic_init_u32(&node_shared->formation.founding, access(FOUNDING_PATH, F_OK) == 0 ? FOUNDING_CLOSED : FOUNDING_OVER);
 }
 
@@ -35,6 +44,22 @@ bool
 formation_is_due(void)
 {
 	return quorum_peers.count > 0 && pg_atomic_read_u32(&node_shared->membership) == NODE_NONE;
+}
+
+void
+formation_note_extension(bool exists)
+{
+	pg_atomic_write_u32(&node_shared->formation.has_extension, exists);
+}
+
+void
+formation_await_extension(void)
+{
+	int64		deadline_us = node_monotonic_us() + EXTENSION_PATIENCE_US;
+
+	while (formation_is_due() && pg_atomic_read_u32(&node_shared->formation.has_extension) == 0 &&
+		   !RecoveryInProgress() && !IsBinaryUpgrade && version_fits() && node_monotonic_us() < deadline_us)
+		node_pause(POLL_MS);
 }
 
 void

@@ -42,6 +42,10 @@ extern void formation_init(void);
 /* Has this server yet to create or join its cluster? */
 extern bool formation_is_due(void);
 
+/* Until the set-up has created the extension, the database would act as a plain one. */
+extern void formation_note_extension(bool exists);
+extern void formation_await_extension(void);
+
 /* peer: the entry of quorum_peers to join through. */
 extern void formation_decide(FormationAction action, int peer);
 extern FormationAction formation_take_decision(int *peer);

@@ -104,6 +104,8 @@ node_await_replay(int64 deadline_us)
 void
 node_admit_client(const char *database)
 {
-	if (strcmp(database, quorum_database) == 0)
-		(void) node_await_replay(node_monotonic_us() + ADMIT_PATIENCE_US);
+	if (strcmp(database, quorum_database) != 0)
+		return;
+	(void) node_await_replay(node_monotonic_us() + ADMIT_PATIENCE_US);
+	formation_await_extension();
 }

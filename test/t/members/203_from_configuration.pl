@@ -113,6 +113,7 @@ $c->restart($first);
 says($first, qr/^waiting for a cluster: 127.0.0.1:\d+ does not answer: .*refused/, 'the first waits for all, and says so');
 $c->fails_with($first, $_, '55000', qr/quorum.peers/, "meanwhile: $_") for 'CREATE TABLE early ()', 'SELECT pg_advisory_lock(1)';
 $c->restart($second, $third);
+$c->fails_with($third, 'CREATE TABLE early ()', '55000', qr/quorum.peers/, 'nor does the first client of an empty server find a plain one');
 says($first, qr/$addresses[1] has another quorum.peers/, 'lists must agree');
 
 $second->append_conf('postgresql.conf', "quorum.peers = '@{[ join ',', @addresses[0 .. 2] ]}'\n");
