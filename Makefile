@@ -33,6 +33,7 @@
 #	make check-citus [SECONDS=20]	clusters as workers of the Citus that PG_CONFIG has
 #	make check-random SECONDS=600 [SEED=n]	random schemas and transactions, all members compared
 #	make check-model [SECONDS=600] [SEED=n] [MAJORS=...]	members that join, fall behind and are repaired, against a plain server
+#	make check-life [SECONDS=600] [SEED=n] [EVENTS=a,b]	all state at once, under two events at a time
 #	make check-many-tables [TABLES=20000]	a table sync with the default lock table
 #	make check-large [MEGABYTES=2048]	transactions of that size: memory, other commits, pg_restore
 #	make check-scenarios [FILES=...]	stories about the consensus core
@@ -55,7 +56,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
 OWN_SETUP += check-power check-soak check-limits check-large check-citus check-newest
-OWN_SETUP += check-containers check-forming check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
+OWN_SETUP += check-containers check-forming check-life check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-deep
 .PHONY: $(OWN_SETUP)
 
@@ -171,6 +172,10 @@ check-random:
 
 check-model:
 	@MODEL_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) test/tools/majors.sh model
+
+check-life:
+	@LIFE_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) $(if $(EVENTS),LIFE_EVENTS='$(EVENTS)') VERBOSE=1 \
+		test/tools/run.sh tap test/t/random/352_life.pl
 
 check-forming:
 	@ROUNDS=$(or $(ROUNDS),50) test/tools/run.sh tap test/t/members/203_from_configuration.pl

@@ -82,15 +82,16 @@ sub new
 {
 	my ($class, %args) = @_;
 	my $self = bless { tools => $ENV{PGQ_FAULT_TOOLS} // croak('PGQ_FAULT_TOOLS is not set') }, $class;
-	my $c = QuorumCluster->new(nodes => $args{nodes} // 3, prefix => $args{prefix}, faults => 1,
+	my $c = QuorumCluster->new(nodes => 0, prefix => $args{prefix}, faults => 1,
 		conf => $CONF . ($args{conf} // '') . "\n");
 
+	$c->add_node(install_path => $args{install_path}) for 1 .. $args{nodes} // 3;
 	$self->{cluster} = $c;
 	$self->{witness} = ($c->nodes)[-1] if $args{witness};
 	$self->{witness}->append_conf('postgresql.conf', "quorum.member_kind = witness\n") if $args{witness};
 	$self->{links} = Links->new($c);
 	$c->found;
-	$c->ddl("SELECT quorum.alter_member('n2', priority => 1)") if $args{witness};
+	$c->ddl(sprintf "SELECT quorum.alter_member('%s', priority => 1)", $c->node(2)->name) if $args{witness};
 	$c->ddl($SCHEMA);
 	$c->node(1)->safe_psql($DB,
 		"INSERT INTO fault_bank SELECT g, 100 FROM generate_series(0, $ACCOUNTS - 1) g;

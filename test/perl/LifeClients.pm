@@ -1,0 +1,362 @@
+# LifeClients - clients that use everything that holds state, and their own record of what was
+# acknowledged and refused (LifeRun.pm).
+#
+#	my $clients = LifeClients->new($c, @data_members);
+#	$clients->start($seed); ...; $clients->stop;
+#	my @lines = $clients->judge;		# what is wrong
+#
+# Each operation has a number, and leaves that number behind. Its verdict is A(cknowledged), R(efused), U(nknown),
+# or L(ocal) where a removed server has warned that it acts alone.
+package LifeClients;
+
+use strict;
+use warnings;
+
+use Carp;
+use List::Util qw(first max shuffle);
+use POSIX ();
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Time::HiRes qw(usleep);
+
+my $DB = $QuorumCluster::DB;
+my $PAUSE_US = 150_000;
+
+my $SCHEMA = q(
+	CREATE TABLE life_row (id bigint, n serial PRIMARY KEY);
+	CREATE TABLE life_total (n int); INSERT INTO life_total VALUES (0);
+	CREATE TABLE life_bulk (id bigint, body text);
+	CREATE TABLE life_prepared (id bigint, kind text);
+	CREATE TABLE life_held (id int); INSERT INTO life_held VALUES (1);
+	CREATE TABLE life_object (object oid);
+	CREATE TABLE life_step (id bigint);
+	CREATE TABLE life_moved (id bigint);
+	CREATE TABLE life_async (id bigint PRIMARY KEY); SELECT quorum.add_table('life_async', asynchronous => true);
+	CREATE SEQUENCE life_sequence;
+	CREATE MATERIALIZED VIEW life_count AS SELECT count(*) FROM life_row;
+	CREATE FUNCTION life_step(ctx jsonb) RETURNS jsonb LANGUAGE sql
+		AS $$ INSERT INTO public.life_step VALUES ((ctx->>'saga')::bigint) RETURNING NULL::jsonb $$;
+	CREATE PUBLICATION life FOR TABLE life_row);
+
+sub prepared
+{
+	my ($kind, $then, %more) = @_;
+
+	return { run => "BEGIN; INSERT INTO life_prepared VALUES (#, '$kind'); PREPARE TRANSACTION '$kind #'; $then",
+		left => "SELECT id FROM life_prepared WHERE kind = '$kind'", %more };
+}
+
+sub relations
+{
+	return qq(SELECT substring(query_to_xml('TABLE ' || relname, false, true, '')::text, '<id>([0-9]+)') FROM pg_class WHERE relname ^@ '$_[0]');
+}
+
+# run: # is the number. left: the numbers that have taken effect; a negative one has done so in part.
+# once: for each client and round. two_steps: an error leaves open whether it was prepared.
+my %KINDS = (
+	small => { run => 'BEGIN; INSERT INTO life_row VALUES (#); UPDATE life_total SET n = n + 1; COMMIT', left => 'SELECT id FROM life_row' },
+	chunked => {
+		run => q(SET quorum.max_entry_size = '64kB'; INSERT INTO life_bulk SELECT #, repeat(md5(g::text), 40) FROM generate_series(1, 100) g),
+		left => 'SELECT CASE count(*) WHEN 100 THEN id ELSE -id END FROM life_bulk GROUP BY id' },
+	committed => prepared('committed', q(COMMIT PREPARED 'committed #'), two_steps => 1),
+	undone => prepared('undone', q(ROLLBACK PREPARED 'undone #'), leaves_nothing => 1),
+	lasting => prepared('lasting', '', once => 1),
+	lasting_change => { once => 1,
+		run => q(SET lock_timeout = '100ms'; BEGIN; ALTER TABLE life_held ADD c# int; PREPARE TRANSACTION 'lasting #'),
+		left => q(SELECT substr(attname, 2) FROM pg_attribute WHERE attrelid = 'life_held'::regclass AND attnum > 1) },
+	table => { run => 'CREATE TABLE life_table_# AS SELECT # AS id', left => relations('life_table_') },
+	constraint => { run => 'ALTER TABLE life_row ADD CONSTRAINT c# CHECK (id > 0)',
+		left => q(SELECT substr(conname, 2) FROM pg_constraint WHERE conrelid = 'life_row'::regclass AND contype = 'c') },
+	view => { run => 'CREATE MATERIALIZED VIEW life_view_# AS SELECT # AS id', left => relations('life_view_') },
+	refresh => { run => 'REFRESH MATERIALIZED VIEW life_count' },
+	large_object => { run => q(INSERT INTO life_object VALUES (lo_from_bytea(0, '#'))),
+		left => q(SELECT CASE WHEN loid = object THEN encode(data, 'escape') ELSE '-1' END FROM pg_largeobject FULL JOIN life_object ON loid = object) },
+	sequence => { run => q(SELECT nextval('life_sequence')), distinct => 1 },
+	token => { run => q(SELECT quorum.try_advisory_lock('shared')), distinct => 1, rising => 1 },
+	lock => { run => q(SELECT quorum.advisory_lock('#', 'LEASE'::uuid)), two_steps => 1,
+		left => q(SELECT key FROM quorum.locks WHERE granted AND key ~ '^[0-9]+$') },
+	register => { run => q(SELECT quorum.register_set('CLIENT', '#')) },
+	saga => { run => q(SELECT quorum.start_saga('#', '{life_step, life_step}')),
+		left => 'SELECT CASE count(*) WHEN 2 THEN id ELSE -id END FROM life_step GROUP BY id' },
+	async => { run => 'INSERT INTO life_async VALUES (#)', left => 'SELECT id FROM life_async' },
+	subscription => { run => 'INSERT INTO life_moved VALUES (#)', left => 'SELECT id FROM life_moved' });
+
+# The last ones are those of a server that has been wiped.
+my $EXPECTED = qr/^(?:40001|40003|40P01|55000|55P03|25006|42P01|42883|3F000)$/;
+
+sub new
+{
+	my ($class, $c, @members) = @_;
+	my $publisher = PostgreSQL::Test::Cluster->new($members[0]->name . '_publisher');
+	my $self = bless { cluster => $c, members => \@members, publisher => $publisher, round => 0, doubts => [],
+		journal => $publisher->basedir . '/journal', delivered => $publisher->basedir . '/delivered' }, $class;
+
+	$publisher->init(allows_streaming => 'logical');
+	$publisher->start;
+	$publisher->safe_psql($DB, 'CREATE TABLE life_moved (id bigint); CREATE PUBLICATION moving FOR ALL TABLES');
+	$c->ddl("$SCHEMA; SELECT quorum.create_feed('life', 'life')");
+	$self->{lease} = $members[0]->safe_psql($DB, q(SELECT quorum.lease_open('1 h')));
+	$self->subscribe;
+	return $self;
+}
+
+sub members { return @{ $_[0]{members} }; }
+
+# Until it succeeds: an election may come at any time.
+sub must
+{
+	my ($self, $node, $sql) = @_;
+	my ($state, $out, $err);
+
+	QuorumCluster::poll(sub { ($state, $out, $err) = $self->{cluster}->try_sql($node, $sql); $state !~ /^(?:40001|55000|25006)$/ });
+	croak $node->name . ": $sql: $err" if $state ne '';
+	return $out;
+}
+
+sub subscriber
+{
+	my ($self) = @_;
+
+	return first { $self->must($_, 'SELECT count(*) FROM pg_subscription') } $self->members;
+}
+
+# As doc/operating/moving-in.md says for a member that is lost.
+sub subscribe
+{
+	my ($self) = @_;
+	my ($c, $publisher) = @$self{qw(cluster publisher)};
+	my ($node) = shuffle $self->members;
+
+	$publisher->safe_psql($DB, 'SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots');
+	$self->must($node, 'TRUNCATE life_moved');
+	$self->must($node, sprintf q(CREATE SUBSCRIPTION moving CONNECTION $$%s$$ PUBLICATION moving), $publisher->connstr($DB));
+	$c->wait_until('the table is copied', sub { $c->ask($node, 'SELECT srsubstate FROM pg_subscription_rel') eq 'r' });
+}
+
+# ---------- the clients ----------
+
+sub operate
+{
+	my ($self, $node, $kind, $id) = @_;
+	my $name = $node->name;
+	my $sql = $KINDS{$kind}{run} =~ s/#/$id/gr =~ s/LEASE/$self->{lease}/r =~ s/CLIENT/$name/r;
+	my $began = QuorumCluster::now();
+	my ($status, $out, $err) = PlainQuery::run($kind eq 'subscription' ? $self->{publisher} : $node, $DB, $sql, 30);
+	my ($state, $message) = $err =~ /^ERROR:  (\w+): (.*)/m;
+	my $verdict = $status == 0 ? 'A' : $status == 3 && $state ne '40003' && !$KINDS{$kind}{two_steps} ? 'R' : 'U';
+
+	$verdict = 'L' if $verdict eq 'A' && $err =~ /on this server only.*was removed/s;
+	append_to_file($self->{journal}, join('|', $id, $kind, $name, $verdict, $began, QuorumCluster::now(), $state // '', $message // $out) . "\n")
+	  if $status != -1;
+}
+
+sub operations
+{
+	my ($self) = @_;
+
+	return map { my %op; @op{qw(id kind client verdict began ended state value)} = split /\|/, $_, 8; \%op }
+	  slurp_file($self->{journal}) =~ /(.*)\n/g;
+}
+
+sub spawn
+{
+	my ($self, $seed, $code) = @_;
+	my $parent = $$;
+	my $pid = fork // croak "fork: $!";
+
+	return push @{ $self->{pids} }, $pid if $pid;
+	srand($seed);
+	eval { $code->(), usleep($PAUSE_US) until -e "$self->{journal}.closed" || getppid != $parent; 1 } or warn $@;
+	POSIX::_exit($@ ? 1 : 0);
+}
+
+# One call of the feed's consumer; returns its error. Each line of its file is a position and a number.
+sub consume
+{
+	my ($self, $node) = @_;
+	my ($position) = slurp_file($self->{delivered}) =~ /(\d+)\|.*\n\z/;
+	my ($status, $out, $err) = PlainQuery::run($node, $DB, "SELECT log_index, new_row->>'id' FROM quorum.feed_changes('life', $position)", 10);
+
+	return $err || 'no answer' if $status != 0;
+	append_to_file($self->{delivered}, "$out\n") if $out ne '';
+	PlainQuery::run($node, $DB, "SELECT quorum.confirm_feed('life', $position)", 2) if $out ne '';
+	return '';
+}
+
+sub start
+{
+	my ($self, $seed) = @_;
+	my $c = $self->{cluster};
+	my $first = $self->{first_id} = ++$self->{round} * 1_000_000;
+
+	for my $node ($self->members)
+	{
+		$c->wait_until($node->name . ' has the feed', sub { $c->ask($node, 'SELECT available_after FROM quorum.feeds') ne '' });
+	}
+	unlink $self->{delivered}, "$self->{journal}.closed";
+	append_to_file($self->{delivered}, $c->settle . "|\n");
+	append_to_file($self->{journal}, '');
+	$self->{began} = QuorumCluster::now();
+	$self->spawn($seed, sub { $self->consume((shuffle $self->members)[0]); usleep(3 * $PAUSE_US) });
+	for my $node ($self->members)
+	{
+		my $id = $first += 100_000;
+		my @due = ((grep { $KINDS{$_}{once} && rand() < 0.5 } sort keys %KINDS), 'small');
+
+		$self->spawn(++$seed, sub {
+			@due = shuffle 'small', 'small', grep { !$KINDS{$_}{once} } sort keys %KINDS if !@due;
+			$self->operate($node, shift @due, ++$id);
+		});
+	}
+}
+
+# The kinds of which none was acknowledged since then.
+sub kinds_missing
+{
+	my ($self, $since) = @_;
+	my %seen = map { $_->{kind} => 1 } grep { $_->{verdict} eq 'A' && $_->{began} > $since } $self->operations;
+
+	return grep { !$seen{$_} && !$KINDS{$_}{once} } sort keys %KINDS;
+}
+
+sub stop
+{
+	my ($self) = @_;
+	my @pids = splice @{ $self->{pids} };
+
+	# A signal would end the wait for an answer.
+	append_to_file("$self->{journal}.closed", '');
+	waitpid($_, 0) && $? == 0 or croak 'a client has failed' for @pids;
+}
+
+# ---------- what may be lost ----------
+
+sub doubt
+{
+	my ($self, $since, $which) = @_;
+	my $until = QuorumCluster::now();
+
+	push @{ $self->{doubts} }, sub { $_[0]{ended} > $since && $_[0]{began} < $until && $which->($_[0]) };
+}
+
+# Its asynchronous changes may not have been sent.
+sub disk_lost
+{
+	my ($self, $node) = @_;
+
+	$self->doubt($self->{began}, sub { $_[0]{kind} eq 'async' && $_[0]{client} eq $node->name });
+}
+
+# The survivor has the log up to that time. It need not have been among the acceptors of a register.
+sub majority_lost
+{
+	my ($self, $since) = @_;
+
+	$self->doubt($since, sub { $_[0]{kind} ne 'subscription' });
+	$self->doubt(0, sub { $_[0]{kind} eq 'register' });
+	$self->{is_forced} = 1;
+}
+
+# ---------- the judgment ----------
+
+# What a transaction manager and an administrator would do now.
+sub complete
+{
+	my ($self) = @_;
+	my $c = $self->{cluster};
+	my ($node) = shuffle $self->members;
+	my $published = $self->{publisher}->safe_psql($DB, 'SELECT count(*) FROM life_moved');
+
+	$self->must($node, (/^undone/ ? 'ROLLBACK' : 'COMMIT') . " PREPARED '$_'") for split /\n/, $self->must($node, 'SELECT gid FROM pg_prepared_xacts');
+	$self->subscribe if !$self->subscriber;
+	$self->must($node, "SELECT quorum.$_") for $self->{is_forced} ? ("drop_feed('life')", "create_feed('life', 'life')") : ();
+	$c->wait_until('the subscription has caught up', sub { $c->ask($node, "SELECT count(*) >= $published FROM life_moved") eq 't' });
+	$c->wait_until('the sagas are done', sub { $c->ask($node, q(SELECT count(*) FROM quorum.sagas WHERE state <> 'done')) eq '0' });
+	$c->settle;
+	$self->must($node, 'REFRESH MATERIALIZED VIEW life_count');
+	$c->merged;
+	$c->wait_until('the jobs are done', sub { !grep { $c->ask($_, 'SELECT count(*) FROM quorum.index_job') ne '0' } $self->members });
+}
+
+sub judge_effects
+{
+	my ($self, $node, $kind, @ops) = @_;
+	my (%count, @wrong);
+
+	$count{$_}++ for split /\n/, $self->must($node, $KINDS{$kind}{left});
+	for my $op (@ops)
+	{
+		my $count = delete $count{ $op->{id} } // 0;
+
+		next if $op->{verdict} eq 'L';
+
+		# An unknown one has to stay as it was first seen, on any member.
+		my $wanted = $KINDS{$kind}{leaves_nothing} ? 0 : { A => 1, R => 0 }->{ $op->{verdict} } // ($self->{seen}{ $op->{id} } //= $count && 1);
+
+		push @wrong, "$op->{id} ($op->{verdict} $op->{state}) has taken effect $count times" if $count != $wanted;
+	}
+	return map { $node->name . ": $kind $_" } @wrong, map { "$_ is incomplete, or was never asked for" } sort keys %count;
+}
+
+sub judge_values
+{
+	my ($kind, @ops) = @_;
+	my @given = grep { $_->{verdict} eq 'A' && $_->{value} ne '' } @ops;
+	my (%count, @wrong);
+
+	for my $op (@given)
+	{
+		push @wrong, "$kind $op->{value} was given twice" if $count{ $op->{value} }++;
+		push @wrong, "$kind $op->{value} came after a higher one"
+		  if $KINDS{$kind}{rising} && grep { $_->{ended} < $op->{began} && $_->{value} > $op->{value} } @given;
+	}
+	return @wrong;
+}
+
+# It has the last value that was acknowledged, or one whose verdict is unknown.
+sub judge_register
+{
+	my ($self, $name, @ops) = @_;
+	my $last = max(0, map { $_->{id} } grep { $_->{verdict} eq 'A' } @ops);
+	my $value = $self->must((shuffle $self->members)[0], "SELECT value FROM quorum.register_get('$name')") || 0;
+
+	return $value == $last || grep({ $_->{id} == $value && $_->{verdict} eq 'U' } @ops) ? () : "register $name has $value instead of $last";
+}
+
+# A member that no event has touched has all changes.
+sub judge_feed
+{
+	my ($self, $all_touched) = @_;
+	my @errors = grep { $_ ne '' } map { $self->consume($_) } $self->members;
+	my $delivered = join ' ', sort { $a <=> $b } slurp_file($self->{delivered}) =~ /\|(\d+)/g;
+	my $rows = $self->must(($self->members)[0], "SELECT string_agg(id::text, ' ' ORDER BY id) FROM life_row WHERE id > $self->{first_id}");
+
+	return if $all_touched && grep({ /Q0010/ } @errors) == $self->members;
+	return $delivered eq $rows ? () : "the feed has delivered $delivered instead of $rows: @errors";
+}
+
+sub judge
+{
+	my ($self, $all_touched) = @_;
+	my (%ops, @wrong);
+
+	$self->complete;
+	for my $op ($self->operations)
+	{
+		push @wrong, "$op->{client}: $op->{kind} $op->{id} has failed with $op->{state}: $op->{value}" if $op->{state} ne '' && $op->{state} !~ $EXPECTED;
+		$op->{verdict} = 'U' if $op->{verdict} eq 'A' && grep { $_->($op) } @{ $self->{doubts} };
+		push @{ $ops{ $op->{kind} } }, $op;
+	}
+	for my $node ($self->members)
+	{
+		push @wrong, $self->judge_effects($node, $_, @{ $ops{$_} // [] }) for grep { $KINDS{$_}{left} } sort keys %KINDS;
+		push @wrong, $self->judge_register($node->name, grep { $_->{client} eq $node->name } @{ $ops{register} });
+		push @wrong, $node->name . ": rows, total and view are $_"
+		  for grep { !/^(\d+)\|\1\|\1$/ } $self->must($node, 'SELECT count(*), (TABLE life_total), (TABLE life_count) FROM life_row');
+	}
+	push @wrong, judge_values($_, @{ $ops{$_} }) for grep { $KINDS{$_}{distinct} } sort keys %KINDS;
+	push @wrong, $self->judge_feed($all_touched) unless delete $self->{is_forced};
+	return @wrong;
+}
+
+1;

@@ -1,0 +1,448 @@
+# LifeRun - the fault test's cluster through the events of a whole life, two at a time, under the
+# clients of LifeClients.pm (doc/internals/testing.md).
+#
+#	my $life = LifeRun->new(nodes => 3, witness => 1);
+#	my @lines = $life->round($seed);	# what is wrong afterwards
+#
+# An event is a list of steps: what happens, and what the manual has an administrator do about it. A step returns
+# false if it cannot be taken yet, for lack of a majority say. The other event then goes on.
+package LifeRun;
+
+use strict;
+use warnings;
+
+use parent 'FaultRun';
+
+use Carp;
+use File::Basename;
+use File::Path qw(rmtree);
+use LifeClients;
+use List::Util qw(first shuffle);
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+BEGIN { *pick = \&FaultRun::pick; *now = \&QuorumCluster::now; }
+
+my $DB = $QuorumCluster::DB;
+my $PATIENCE_S = 120;
+
+# Among an event's steps: here the other one begins.
+my $PEAK = sub { 1 };
+
+my $CONF = q(
+wal_level = logical
+max_wal_size = '64MB'
+min_wal_size = '32MB'
+max_prepared_transactions = 50
+max_worker_processes = 20
+wal_retrieve_retry_interval = '1s'
+quorum.commit_timeout = '5s'
+);
+
+# With install_path, the cluster begins with that release, and is upgraded in its first round.
+sub new
+{
+	my ($class, %args) = @_;
+	my $secret = PostgreSQL::Test::Utils::tempdir . '/secret';
+
+	append_to_file($secret, "correct horse battery staple\n");
+	chmod 0600, $secret;
+	my $self = $class->SUPER::new(%args, conf => "${CONF}quorum.secret_file = '$secret'");
+	my $c = $self->{cluster};
+
+	$self->{is_old} = $args{install_path};
+	$self->configure($_, 'quorum.peers' => join ', ', map { $c->address($_) } $c->nodes) for $c->nodes;
+	$c->ddl('CREATE TABLE life_victim (id int PRIMARY KEY, n int); INSERT INTO life_victim VALUES (1, 0); ALTER TABLE fault_filler ALTER body SET STORAGE EXTERNAL');
+	$self->{clients} = LifeClients->new($c, $self->data_nodes);
+	return $self;
+}
+
+sub finish
+{
+	my ($self) = @_;
+	my @nodes = ($self->{cluster}->nodes, $self->{clients}{publisher});
+
+	$self->{cluster}->kill9(@nodes);
+	$self->{links}->stop;
+	rmtree([ map { $_->basedir } @nodes ]) if Test::More->builder->is_passing;
+}
+
+# ---------- what steps are made of ----------
+
+sub configure
+{
+	my ($self, $node, %settings) = @_;
+
+	$node->append_conf('postgresql.conf', "$_ = '$settings{$_}'") for sort keys %settings;
+	return 1;
+}
+
+sub up
+{
+	my ($self, @nodes) = @_;
+
+	$self->{cluster}->restart(grep { !$_->{_pid} } @nodes);
+	return 1;
+}
+
+sub down
+{
+	my ($self, @nodes) = @_;
+
+	$self->{cluster}->kill9(@nodes);
+	return 1;
+}
+
+# The result, or undef.
+sub attempt
+{
+	my ($self, $node, $sql) = @_;
+
+	return undef if !$node || $node->{is_paused};
+	my ($status, $out, $err) = PlainQuery::run($node, $DB, "SET statement_timeout = '10s'; SET quorum.read_timeout = '1s'; $sql", 12);
+	note($node->name . ": $sql: " . $err =~ s/\nLOCATION.*//gr) if $status > 0;
+	return $status == 0 ? $out : undef;
+}
+
+sub does { return defined attempt(@_); }
+sub holds { my ($self, $node, $condition) = @_; return ($self->attempt($node, "SELECT $condition") // '') eq 't'; }
+sub is_current { return $_[0]->does($_[1], 'SET quorum.read_consistency = strong; TABLE life_victim'); }
+sub is_member { return $_[0]->holds($_[1], q(role IN ('leader', 'follower', 'learner') FROM quorum.status)); }
+
+# Another member that takes writes.
+sub writer
+{
+	my ($self, $not) = @_;
+
+	return first { $_ != $not && $self->holds($_, q(has_quorum AND current_setting('transaction_read_only') = 'off' FROM quorum.status)) }
+	  shuffle $self->data_nodes;
+}
+
+# A step that lets the clients run into the state of things.
+sub awhile
+{
+	my ($self) = @_;
+	my ($more, $wanted) = (2 + int(rand(12)));
+
+	return sub { my $count = () = $self->{clients}->operations; $count >= ($wanted //= $count + $more) };
+}
+
+# Another data directory, with the configuration that the server has now.
+sub replace_disk
+{
+	my ($self, $node, $directory) = @_;
+	my $conf = slurp_file($node->data_dir . '/postgresql.conf');
+
+	$self->down($node);
+	$self->{clients}->disk_lost($node);
+	rmtree($node->data_dir);
+	$directory ? rename $directory, $node->data_dir : system_or_bail('initdb', '-D', $node->data_dir, '-A', 'trust', '-N');
+	unlink map { $node->data_dir . "/$_" } qw(postgresql.conf postmaster.pid);
+	$node->append_conf('postgresql.conf', $conf);
+	return 1;
+}
+
+sub rejoin
+{
+	my ($self, $node, $replace) = @_;
+
+	return 1 if $self->is_member($node);
+	my $via = $self->writer($node);
+	my ($address, $token) = split /\|/, $self->attempt($via, q(SELECT current_setting('quorum.address'), quorum.join_token())) // return 0;
+
+	return $self->does($node, "SELECT quorum.join_cluster('$address', '$token', replace => $replace)");
+}
+
+# ---------- the events ----------
+
+sub killed
+{
+	my ($self, $node) = @_;
+
+	return (sub { $self->down($node) }, $PEAK, $self->awhile, sub { $self->up($node) });
+}
+
+sub paused
+{
+	my ($self, $node) = @_;
+	my $c = $self->{cluster};
+
+	return (sub { $c->pause($node); $node->{is_paused} = 1 }, $PEAK, $self->awhile, sub { $c->resume($node); delete $node->{is_paused} });
+}
+
+sub partitioned
+{
+	my ($self, $node) = @_;
+	my $links = sub { $_[0] == $node || $_[1] == $node };
+	my $how = pick('cut', 'refuse');
+
+	return (sub { $self->links_where($how, $links); 1 }, sub { !$self->holds($node, 'has_quorum FROM quorum.status') },
+		$PEAK, $self->awhile, sub { $self->links_where('mend', $links); 1 });
+}
+
+sub hung
+{
+	my ($self, $node) = @_;
+	my $c = $self->{cluster};
+
+	return (sub { $c->fault($node, 'hung') }, sub { !$self->holds($node, 'has_quorum FROM quorum.status') },
+		$PEAK, $self->awhile, sub { $c->no_fault($node, 'hung'); 1 });
+}
+
+# The other event meets its return.
+sub absent
+{
+	my ($self, $node) = @_;
+	my $fill = q(INSERT INTO fault_filler VALUES (0, 0, repeat('x', 2000000)) ON CONFLICT DO NOTHING; DELETE FROM fault_filler;) x 2;
+	my ($missed, $began);
+
+	return (sub { $self->down($node) },
+		sub {
+			my $writer = $self->writer($node);
+
+			# Its absence may be what keeps the other event from ending.
+			return now() > ($began //= now()) + 10 if !$self->does($writer, $fill);
+			$missed //= [ map { glob $_->data_dir . '/pg_quorum/log/log-*' } grep { $_ == $writer || !$_->{is_touched} } $self->data_nodes ];
+			return !grep { -e } @$missed;
+		},
+		sub { $self->up($node) }, $PEAK);
+}
+
+sub wiped
+{
+	my ($self, $node) = @_;
+
+	return (sub { $self->replace_disk($node) && $self->up($node) }, shuffle($PEAK, sub { $self->is_member($node) }));
+}
+
+sub removed
+{
+	my ($self, $node) = @_;
+	my $remove = sprintf q(SELECT quorum.remove_member(node_name) FROM quorum.members WHERE node_name = '%s'), $node->name;
+
+	return (sub { $self->does($self->writer($node), $remove) }, sub { $self->holds($node, q(role = 'removed' FROM quorum.status)) },
+		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') });
+}
+
+sub backup
+{
+	my ($self, $node) = @_;
+
+	return (sub { $node->backup('earlier'); 1 }, $self->awhile,
+		sub { $self->replace_disk($node, $node->backup_dir . '/earlier') && $self->up($node) }, $PEAK, sub { $self->rejoin($node, 'true') });
+}
+
+# Without the mark that the manual prescribes, it is safe only once all others have what it has acknowledged.
+sub snapshot
+{
+	my ($self, $node) = @_;
+	my ($c, $copy) = ($self->{cluster}, $node->backup_dir . '/snapshot');
+	my @put_back = (sub { $self->down($node); $c->copy_dir($node->data_dir, $copy); $self->up($node) }, sub { $self->is_current($node) },
+		$self->awhile, sub { $self->replace_disk($node, $copy) });
+
+	return (@put_back, sub { !grep { $_ != $node && !$self->is_current($_) } $self->data_nodes }, sub { $self->up($node) }, $PEAK)
+	  if rand() < 0.5;
+	return (@put_back, sub { system_or_bail('pg_quorum', 'mark-copy', $node->data_dir); $self->up($node) }, $PEAK, sub { $self->rejoin($node, 'true') });
+}
+
+sub damaged
+{
+	my ($self, $node) = @_;
+	my $name = $node->name;
+	my $own = "FROM quorum.members WHERE node_name = '$name'";
+	my $skip = "SELECT quorum.skip_entry(stopped_index, 'damage') $own AND stopped_reason ~ 'life_victim'";
+
+	return (sub { $self->{cluster}->behind_the_back($node, 'DELETE FROM life_victim') },
+		sub { $self->does($self->writer($node), 'UPDATE life_victim SET n = n + 1') },
+		sub { $self->does($node, $skip) && $self->holds($node, "differs AND stopped_index IS NULL $own") }, $PEAK, $self->awhile,
+		sub {
+			my $writer = $self->writer($node);
+
+			$self->does($writer, "SELECT quorum.verify('life_victim'); SELECT quorum.resync_table('life_victim') WHERE EXISTS (TABLE quorum.differences)")
+			  && $self->holds($writer, 'count(*) = 0 FROM quorum.differences');
+		});
+}
+
+# One member, or all. They move back afterwards, since the links know only the first addresses.
+sub moved
+{
+	my ($self, $node) = @_;
+	my $c = $self->{cluster};
+	my @nodes = $self->{is_mild} && !$self->{is_old} && rand() < 0.5 ? $c->nodes : $node;
+	my %first = map { $_->name => $c->address($_) } $c->nodes;
+	my $move = sub {
+		my %address = (%first, @_);
+
+		$self->configure($_, 'quorum.address' => $address{ $_->name }, 'quorum.peers' => join ', ', @address{ sort keys %address }) for @nodes;
+		$c->no_fault($_, 'hung') for @nodes;
+		return $self->down(@nodes) && $self->up(@nodes);
+	};
+
+	return (sub { $move->(map { $_->name => '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port() } @nodes) }, $PEAK,
+		sub { $self->holds($node, 'has_quorum FROM quorum.status') }, $self->awhile, sub { $move->() });
+}
+
+sub demoted
+{
+	my ($self, $node) = @_;
+	my $becomes = sub { $self->does($self->writer($node), sprintf "SELECT quorum.alter_member('%s', kind => '%s')", $node->name, @_) };
+
+	return (sub { $becomes->('read_only') }, $PEAK, $self->awhile, sub { $becomes->('data') });
+}
+
+# The member of the other event comes last.
+sub upgraded
+{
+	my ($self, $first) = @_;
+	my @steps;
+
+	for my $node ($first, sort { $a->{is_touched} <=> $b->{is_touched} } $self->{cluster}->others($first))
+	{
+		push @steps, sub { $self->{running} == 1 && $self->is_member($node) } if $node != $first && $node->{is_touched};
+		push @steps, sub { $node->stop; $node->{_install_path} = dirname($ENV{PGQ_BIN}); $self->up($node) },
+		  sub { $self->does($node, 'ALTER EXTENSION pg_quorum UPDATE') }, $node == $first ? $PEAK : ();
+	}
+	return (@steps, sub { delete $self->{is_old} });
+}
+
+# All others lose their disks. The other event hits the survivor.
+sub forced
+{
+	my ($self, $node) = @_;
+	my @lost = $self->{cluster}->others($node);
+
+	return (
+		sub {
+			my $since = now();
+
+			$self->is_current($node) or return 0;
+			$self->down(@lost);
+			$self->{clients}->majority_lost($since);
+			$self->replace_disk($_) for @lost;
+			return $self->up(@lost);
+		},
+		sub { $self->holds($node, q(state = 'critical' AND detail ~ '^1 of' AND hint ~ 'force_new_cluster' FROM quorum.health WHERE check_name = 'quorum')) },
+		shuffle($PEAK, sub { $self->does($node, 'SELECT quorum.force_new_cluster()') || $self->holds($node, 'has_quorum FROM quorum.status') }));
+}
+
+# mild: no data is lost or copied. takes_vote: until a majority acts. first: it cannot begin during another event.
+my %EVENTS = (
+	killed => { mild => 1 },
+	paused => { mild => 1 },
+	partitioned => { mild => 1 },
+	hung => { mild => 1, is_new => 1 },
+	moved => {},
+	absent => {},
+	wiped => { takes_vote => 1 },
+	removed => { takes_vote => 1 },
+	backup => { takes_vote => 1, needs_tables => 1 },
+	snapshot => { takes_vote => 1, needs_tables => 1, is_new => 1 },
+	demoted => { takes_vote => 1, needs_tables => 1 },
+	damaged => { needs_tables => 1, first => 1 },
+	forced => { needs_tables => 1, first => 1 },
+	upgraded => { first => 1 });
+
+# ---------- a round ----------
+
+# Only "forced" is to destroy a majority, and no pair the last good copy.
+sub can_meet
+{
+	my ($self, $one, $other) = @_;
+
+	return 0 if $EVENTS{$other}{first} || ($self->{is_old} && $EVENTS{$other}{is_new});
+	return $EVENTS{$other}{mild} && $other !~ /partitioned|hung/ if $one eq 'forced';
+	return $EVENTS{$other}{mild} if $one eq 'damaged' && $self->{witness};
+	return $self->{cluster}->nodes > 3 || !$EVENTS{$one}{takes_vote} || !$EVENTS{$other}{takes_vote};
+}
+
+sub draw_events
+{
+	my ($self, @names) = @_;
+	my $c = $self->{cluster};
+	my @nodes;
+
+	$names[0] //= $self->{is_old} ? 'upgraded' : pick(grep { $_ ne 'upgraded' } sort keys %EVENTS);
+	$names[1] //= pick(grep { $self->can_meet($names[0], $_) } sort keys %EVENTS);
+	$_->{is_touched} = 0 for $c->nodes;
+	for my $name (@names)
+	{
+		push @nodes, @nodes && $names[0] eq 'forced' ? $nodes[0] : pick(grep { !$_->{is_touched} } $EVENTS{$name}{needs_tables} ? $self->data_nodes : $c->nodes);
+		$nodes[-1]{is_touched} = 1;
+	}
+	$self->{is_mild} = grep { $EVENTS{$_}{mild} } @names;
+	return map { my $name = $names[$_]; +{ name => $nodes[$_]->name . " $name", steps => [ $self->$name($nodes[$_]) ], taken => 0 } } 0, 1;
+}
+
+sub take_step
+{
+	my ($event) = @_;
+
+	return 0 unless @{ $event->{steps} } && $event->{steps}[0]->();
+	$event->{has_peaked} = 1 if shift @{ $event->{steps} } == $PEAK;
+	note("$event->{name}: step " . ++$event->{taken});
+	return 1;
+}
+
+sub run_events
+{
+	my ($self, $one, $other) = @_;
+
+	while ($self->{running} = grep { @{ $_->{steps} } } $one, $other)
+	{
+		my @order = !$one->{has_peaked} ? $one : !$other->{has_peaked} ? ($other, $one) : shuffle($one, $other);
+
+		$self->{cluster}->wait_until(join(' or ', map { "$_->{name} gets past step $_->{taken}" } grep { @{ $_->{steps} } } @order),
+			sub { take_step($order[0]) || (@order > 1 && take_step($order[1])) }, $PATIENCE_S);
+	}
+}
+
+# Polls until the code returns no complaint; else the last ones.
+sub in_the_end
+{
+	my ($code) = @_;
+	my @lines;
+
+	QuorumCluster::poll(sub { !(@lines = $code->()) }, $PATIENCE_S, 300_000);
+	return @lines;
+}
+
+sub rows_on_members
+{
+	my ($self, $sql) = @_;
+
+	return map { my $name = $_->name; map { "$name: $_" } split /\n/, $self->attempt($_, $sql) // 'no answer' } $self->{cluster}->nodes;
+}
+
+# The names of the events are drawn, unless they are given.
+sub round
+{
+	my ($self, $seed, @names) = @_;
+	my ($c, $clients) = @$self{qw(cluster clients)};
+	my $voters = $c->nodes;
+
+	srand($seed);
+	my @events = $self->draw_events(@names);
+	note($self->{title} = join ' and ', map { $_->{name} } @events);
+	$clients->start($seed);
+	$c->wait_until('the clients run', $self->awhile);
+	$self->run_events(@events);
+
+	# Prepared transactions are still open: the cluster has to get going in spite of them.
+	my $ended = now();
+	my @lines = in_the_end(sub { $self->rows_on_members(qq(SELECT role, detail FROM quorum.status
+		WHERE NOT has_quorum OR detail ~ 'table sync' OR (SELECT count(*) FROM quorum.members WHERE is_voter AND reachable) <> $voters)) });
+	@lines = in_the_end(sub { map { "no $_ is acknowledged" } $clients->kinds_missing($ended) }) if !@lines;
+	$clients->stop;
+	return @lines if @lines;
+
+	@lines = $clients->judge(!grep { !$_->{is_touched} } $self->data_nodes);
+	push @lines, map { $_->name . ' has lost the row that was repaired' } grep { $clients->must($_, 'SELECT id FROM life_victim') ne '1' } $self->data_nodes;
+	push @lines, split /\n/, $clients->must(pick($self->data_nodes), 'SELECT * FROM quorum.verify() WHERE same IS NOT TRUE');
+	return @lines if @lines;
+
+	# The disk is the test machine's.
+	return in_the_end(sub { $self->rows_on_members(q(SELECT * FROM quorum.health WHERE state <> 'ok' AND check_name <> 'disk')) });
+}
+
+1;

@@ -1,0 +1,44 @@
+# A cluster's whole life: clients use everything that holds state, while events overlap (LifeRun.pm).
+# After each round all that was acknowledged is there, nothing that was refused is, and health is ok.
+#
+#	LIFE_SECONDS	new clusters, of several rounds each, for so long; else one round
+#	PGQ_SEED		of the first cluster, which decides its shape and events; the next ones count up
+#	LIFE_EVENTS		the events of each cluster's rounds, such as 'absent,wiped forced'; what is left out is drawn
+# (make check-life)
+use strict;
+use warnings;
+
+use File::Basename;
+use LifeRun;
+use List::Util qw(head);
+use Test::More;
+
+my $ROUNDS = 5;
+my @SHAPES = ([ nodes => 3 ], [ nodes => 3, witness => 1 ], [ nodes => 5 ]);
+
+my $seconds = $ENV{LIFE_SECONDS};
+my $seed = $ENV{PGQ_SEED} // ($seconds ? int(rand(2**21)) : 3);
+my @events = split ' ', $ENV{LIFE_EVENTS} // ($seconds ? '' : 'absent,wiped');
+my ($last_release) = ($ENV{PGQ_RELEASES} // '') =~ /=(\S+)\s*$/;
+my $until = QuorumCluster::now() + ($seconds // 0);
+
+sub goes_on { return Test::More->builder->is_passing && QuorumCluster::now() < $until; }
+
+do
+{
+	my $is_old = $last_release && (@events ? $events[0] =~ /^upgraded/ : $seed % 4 == 0);
+	my $life = LifeRun->new(@{ $SHAPES[ $seed % @SHAPES ] }, prefix => "s${seed}n", install_path => $is_old ? dirname($last_release) : undef);
+
+	for my $round (1 .. $ROUNDS)
+	{
+		my @lines;
+
+		eval { @lines = $life->round($seed * 1000 + $round * 10, split /,/, $events[ $round - 1 ] // ''); 1 } or @lines = $@;
+		ok(!@lines, "seed $seed, round $round: $life->{title}") or diag(join "\n", head(20, @lines));
+		last if !goes_on();
+	}
+	$life->finish;
+	$seed++;
+} while (goes_on());
+
+done_testing();
