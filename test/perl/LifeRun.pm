@@ -30,7 +30,9 @@ my $PATIENCE_S = 120;
 # Among an event's steps: here the other one begins.
 my $PEAK = sub { 1 };
 
+# POSIX shared memory would outlive a server that is killed and wiped.
 my $CONF = q(
+dynamic_shared_memory_type = mmap
 wal_level = logical
 max_wal_size = '64MB'
 min_wal_size = '32MB'
@@ -63,7 +65,7 @@ sub finish
 	my ($self) = @_;
 	my @nodes = ($self->{cluster}->nodes, $self->{clients}{publisher});
 
-	$self->{cluster}->kill9(@nodes);
+	$self->{cluster}->resume($_), $_->stop('immediate') for @nodes;
 	$self->{links}->stop;
 	rmtree([ map { $_->basedir } @nodes ]) if Test::More->builder->is_passing;
 }
