@@ -540,6 +540,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 	NodeAnswer	answer;
 	char	   *old_id;
 	char	   *new_id;
+	bool		tables_are_whole;
 
 	if (!superuser())
 		ereport(ERROR,
@@ -563,7 +564,8 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 	}
 	old_id = cluster_id_text();
 	save_applied_index();
-	cluster_request(NODE_REQ_FORCE, NULL, 0, &answer);
+	tables_are_whole = tablesync_has_whole_tables();
+	cluster_request(NODE_REQ_FORCE, &tables_are_whole, sizeof(tables_are_whole), &answer);
 	wait_for_status(status_leads, "this member leads");
 	new_id = cluster_id_text();
 	ereport(WARNING,

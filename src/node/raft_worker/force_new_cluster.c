@@ -14,7 +14,8 @@
  *
  * On a copy or a removed server we trust only the tables, which WAL replay has
  * taken beyond the log or to a recovery target. The log is first reset to
- * their applied index (rlog_reset).
+ * their applied index (rlog_reset). So it is on a member whose log has gone ahead
+ * for a table sync that never came.
  *
  * The new cluster id fences off the old members: the handshake rejects
  * connections between different clusters in either direction (handshake.c).
@@ -157,12 +158,13 @@ force_log(const Worker *w, const uint8 *cluster_id, bool tables_count, uint64 la
 
 /* last: the entry that the new cluster begins behind. */
 static bool
-may_force(Worker *w, int procno, RaftXactId xact_id, uint64 *last, bool *tables_count)
+may_force(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole, uint64 *last, bool *tables_count)
 {
 	bool		ready = pg_atomic_read_u32(&node_shared->apply_ready) != 0;
 	uint64		applied = pg_atomic_read_u64(&node_shared->applied_index);
 
-	*tables_count = w->state != WORKER_RUNNING || applied > rlog_last_index(w->log);
+	*tables_count = w->state != WORKER_RUNNING || applied > rlog_last_index(w->log) ||
+		(w->needs_tablesync && applied + 1 < rlog_first_index(w->log));
 	*last = *tables_count ? applied : rlog_last_index(w->log);
 	if (w->state != WORKER_RUNNING && !w->may_join_again)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -173,7 +175,8 @@ may_force(Worker *w, int procno, RaftXactId xact_id, uint64 *last, bool *tables_
 	else if (w->state == WORKER_RUNNING && (raft_has_quorum(w->raft, w->now_us) || majority_is_up(w)))
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "a majority of the members can be reached");
-	else if (w->needs_tablesync || node_tablesync_is_marked())
+	else if ((w->needs_tablesync || node_tablesync_is_marked()) &&
+			 (!tables_are_whole || pg_atomic_read_u64(&node_shared->tablesync_hold) != 0))
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this member's tables are incomplete: %s", w->detail);
 	else
@@ -186,7 +189,7 @@ may_force(Worker *w, int procno, RaftXactId xact_id, uint64 *last, bool *tables_
  * while. Blocks the worker for a few writes, as creating a cluster does.
  */
 void
-force_begin(Worker *w, int procno, RaftXactId xact_id)
+force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole)
 {
 	uint64		last;
 	bool		tables_count;
@@ -195,7 +198,7 @@ force_begin(Worker *w, int procno, RaftXactId xact_id)
 	char		new_id[64];
 	char		error[RLOG_ERROR_LEN];
 
-	if (!may_force(w, procno, xact_id, &last, &tables_count))
+	if (!may_force(w, procno, xact_id, tables_are_whole, &last, &tables_count))
 		return;
 	memset(&file, 0, sizeof(file));
 	if (!pg_strong_random(file.cluster_id, sizeof(file.cluster_id)))
@@ -222,6 +225,7 @@ force_begin(Worker *w, int procno, RaftXactId xact_id)
 					   " in its %s counts as committed. Members of that cluster are refused from now on.",
 					   old_id, last, tables_count ? "tables" : "log")));
 	worker_close(w);
+	node_tablesync_mark_remove();
 	if (!force_log(w, file.cluster_id, tables_count, last, error))
 	{
 		ereport(LOG, (errmsg("it could not be forced: %s", error)));

@@ -198,7 +198,7 @@ take_request(Worker *w, int procno)
 			trials_begin(w, procno, xact_id, buf->data, buf->len);
 			break;
 		case NODE_REQ_FORCE:
-			force_begin(w, procno, xact_id);
+			force_begin(w, procno, xact_id, *(const bool *) buf->data);
 			break;
 		case NODE_REQ_DISSOLVE:
 			join_dissolve(w, procno, xact_id);

@@ -847,7 +847,7 @@ typedef struct ForcedFile
 	char		detail[NODE_DETAIL_LEN];
 } ForcedFile;
 
-extern void force_begin(Worker *w, int procno, RaftXactId xact_id);
+extern void force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole);
 
 /* xact_status.c */
 extern void xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id,

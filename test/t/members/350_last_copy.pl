@@ -21,6 +21,7 @@ sub miss
 {
 	my ($sql) = @_;
 
+	$c->settle;
 	$c->leave_behind($late, sub { $source->safe_psql($db, $sql) });
 	$c->wait_until('the source leads', sub { $c->wait_for_leader == $source });
 }
@@ -91,5 +92,17 @@ $late->safe_psql($db, q(COMMIT PREPARED 'open'));
 $c->settle;
 is($c->ask($_, q(SELECT min(more), max(note), (TABLE first) FROM item)), '7|old|', 'and is committed on ' . $_->name) for $late, $source;
 $c->tables_equal('item', 'a damaged copy is not loaded');
+
+# --- all others are lost during the copy, and a learner's log has gone ahead of its tables ---
+
+$c->restart($witness);
+$c->settle;
+$c->ddl(q(SELECT quorum.alter_member('n2', kind => 'read_only')));
+miss('DROP TABLE item');
+lose_source_at('catch-up-saving');
+$witness->stop('immediate');
+$c->release_at($late, 'catch-up-saving');
+$c->comes_to_be($late, 'SELECT quorum.force_new_cluster() IS NOT NULL', 't', 'it can be forced to go on with its old rows');
+takes_writes('alone');
 
 done_testing();
