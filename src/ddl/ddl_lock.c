@@ -447,6 +447,8 @@ lock_other_members(DdlLockAction action, const DdlPlan *plan, List *relids)
 	ids = list_truncate(tables_to_lock(relids), DDL_LOCK_MAX_TABLES - list_length(locked_ids));
 	if (ids == NIL || (plan != NULL && !wait_for_local_writers(plan, relids)))
 		return;
+	if (node_stopped_index() != 0)
+		node_require_applying();	/* the lock's entry would never be applied here */
 
 	xact_id = commit_xact_id();
 	if (plan != NULL && plan->nowait && is_locked(ids, xact_id, &holder))

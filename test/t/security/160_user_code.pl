@@ -267,6 +267,7 @@ path("a server's own materialized view", qr/index worker/, sub {
 		CREATE MATERIALIZED VIEW lair.own AS SELECT lair.take('a view', 1) WITH NO DATA)) for $n1, $n2;
 	as_mallory($n1, 'REFRESH MATERIALIZED VIEW lair.own');
 });
+$c->only_on($_, 'DROP MATERIALIZED VIEW lair.own') for $n1, $n2;
 
 path('materialized view', qr/apply worker|apply ahead/, sub {
 	as_mallory($n1, q(
