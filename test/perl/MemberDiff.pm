@@ -23,7 +23,7 @@ SELECT pg_catalog.format(
 	'SELECT %L, count(*), coalesce(sum(hashtextextended("the row"::text, 0)), 0) FROM ONLY %s AS "the row"',
 	c.oid::regclass, c.oid::regclass)
 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
-WHERE c.relkind = 'r' AND c.relpersistence = 'p'
+WHERE c.relkind IN ('r', 'm') AND c.relispopulated AND c.relpersistence = 'p'
 	AND n.nspname NOT IN ('pg_catalog', 'information_schema', 'quorum')
 ORDER BY c.oid::regclass::text COLLATE "C" \gexec
 SELECT 'large objects', count(*), coalesce(sum(hashtextextended(l::text, 0)), 0) FROM pg_catalog.pg_largeobject l;
