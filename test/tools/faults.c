@@ -15,7 +15,8 @@
  *		disk_free	percent of every file system that statvfs() reports as free
  *		clock		microseconds, decimal, signed, added to the wall clock
  *		silent		while it exists, lookups of names that end in ".test" hang; they
- *					all stand for 127.0.0.1, and reach no name server
+ *					all stand for 127.0.0.1, and reach no name server. One that
+ *					hangs gives the file a length
  * The monotonic clock is never touched. Processes look again all the time, so
  * that a change counts at once; nothing is kept between calls.
  *
@@ -365,7 +366,7 @@ getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
 
 	if (suffix && strcmp(suffix, ".test") == 0 && !(hints && (hints->ai_flags & AI_NUMERICHOST)))
 	{
-		while (fault_path(path, sizeof(path), "silent") && access(path, F_OK) == 0)
+		while (fault_path(path, sizeof(path), "silent") && truncate(path, 1) == 0)
 			usleep(20000);
 		name = "127.0.0.1";
 	}

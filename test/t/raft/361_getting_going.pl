@@ -59,8 +59,8 @@ $c->fault($_, 'silent') for $c->nodes;
 for my $sql (q(INSERT INTO t SELECT repeat('x', 1000) FROM generate_series(1, 3000)), q(SELECT quorum.register_set('r', '1')),
 	'ALTER TABLE t ADD CHECK (body IS NOT NULL)', 'SELECT quorum.verify()')
 {
-	# A lookup is given up after 10 s.
-	is(($c->try_sql($n2, "SET statement_timeout = '9s'; $sql"))[2], '', "silent name server: $sql");
+	is(($c->try_sql($n2, $sql))[2], '', "silent name server: $sql");
+	is(scalar(grep { -s $c->fault_dir($_) . '/silent' } $c->nodes), 0, 'no member has waited for it');
 }
 $c->no_fault($_, 'silent') for $c->nodes;
 
