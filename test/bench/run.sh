@@ -1,6 +1,6 @@
 #!/bin/bash
 # run.sh - pg_quorum against the alternatives, side by side on this machine (bench.pl).
-#	BENCH=full	all parts, for longer; writes the tables into doc/operating/performance.md
+#	BENCH=full	all parts, for longer; writes the tables into doc/operating/performance.md and doc/internals/profiles.md
 #	BENCH=tmpfs	data in /dev/shm: the protocol and CPU alone
 #	PARTS		some of those named below
 #	SECONDS_EACH	length of one measurement (2)
@@ -63,5 +63,5 @@ install -m 644 "$repo"/test/bench/order-entry/*.sql .
 } | tee results | grep --line-buffered -v '^<!--'
 [ "${BENCH:-}" != full ] ||
 	perl -0pi -e 'BEGIN { %new = `cat results` =~ /<!-- (\w+) -->(.*?)<!-- end -->/gs }
-		s{(<!-- (\w+) -->)(.*?)(<!-- end -->)}{$1 . ($new{$2} // $3) . $4}gse' "$repo/doc/operating/performance.md"
+		s{(<!-- (\w+) -->)(.*?)(<!-- end -->)}{$1 . ($new{$2} // $3) . $4}gse' "$repo/doc/operating/performance.md" "$repo/doc/internals/profiles.md"
 [ ! -e failed ] || die "failed parts: $(xargs <failed)"

@@ -180,7 +180,7 @@ SELECT is_empty($$
 SELECT set_eq($$ SELECT proname::text FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef $$,
 	ARRAY['election_campaign', 'election_leader', '_prepared_xacts', 'resolve_prepared_xacts', 'dumped_state',
 		'latch_create', 'latch_count_down', 'latch_drop', 'semaphore_acquire', 'semaphore_release'],
-	'functions that are SECURITY DEFINER: doc/operating/security.md says why');
+	'functions that are SECURITY DEFINER: doc/internals/privileges.md says why');
 SELECT is_empty($$
 	SELECT c.oid::regclass FROM pg_class c, aclexplode(c.relacl) a
 	WHERE relnamespace = 'quorum'::regnamespace AND a.grantee = 0 AND a.privilege_type <> 'SELECT' AND NOT relrowsecurity
