@@ -16,6 +16,7 @@
 #	PGQ_KEEP=1	keep the work directory of a run that passed, too
 #	PGQ_RESULTS	append "LAYER PASSED FAILED" to this file
 #	TAP_JOBS	so many files of layer tap at a time
+#	PROGRESS_SECONDS	how often layer tap says how many files are done (30)
 #	VERBOSE=1	show the output of the runners as it comes
 # and those of stage.sh.
 set -euo pipefail
@@ -90,7 +91,7 @@ copy_tests()
 	local part
 
 	mkdir "$work/run"
-	for part in README.md contrib doc sql expected specs test; do
+	for part in Makefile pg_quorum.control README.md contrib doc sql expected specs test; do
 		[ ! -e "$repo/$part" ] || cp -r "$repo/$part" "$work/run/"
 	done
 	chmod -R a+rX "$work/run"
@@ -204,6 +205,16 @@ run_prove()
 	[ "$failed" = 0 ] || grep -B1 -A12 '^ *not ok' "$log" | head -n 120 >&2 || true
 }
 
+# $1: the number of files. prove prints a file's name when that has ended. clean_up ends the loop.
+show_progress()
+{
+	while sleep "${PROGRESS_SECONDS:-30}" && [ -e "/proc/$$" ]; do
+		say "  tap: $(count '^\[[0-9:]+\] .*\.pl ') of $1 files done after $((SECONDS / 60)) min $((SECONDS % 60)) s," \
+			"$(count '^Dubious, ') of them with failures"
+	done &
+	disown
+}
+
 run_tap()
 {
 	local file
@@ -227,6 +238,7 @@ run_tap()
 	chown "$server_user" state
 	mkdir path
 	cp tools/initdb path
+	[ $# = 1 ] || show_progress $#
 	run_prove env PATH="$work/run/test/path:$bin:$PATH" PGQ_BIN="$bin" PGQ_TEMPLATES="$work/run/test/state/templates" \
 		PG_REGRESS="$pgxs_tests/regress/pg_regress" \
 		TESTDIR="$work/run/test/state" TESTDATADIR="$work/run/test/state/tmp_check" \
