@@ -1,27 +1,32 @@
-# PostgreSQL with pg_quorum. In the root of the source tree:
+# The official PostgreSQL image with pg_quorum. In the root of the source tree:
 #
-#	docker build -f contrib/container/Dockerfile -t pg_quorum .
+#	docker build -f contrib/container/Dockerfile --build-arg PG_MAJOR=18 -t pg_quorum .
 #
 # doc/operating/containers.md says how to run it.
-FROM debian:bookworm-slim AS build
+# Existing volumes depend on the default major, and on the collations of this Debian release.
+ARG PG_MAJOR=15
+FROM postgres:${PG_MAJOR}-bookworm AS official
+
+FROM official AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
-	build-essential debhelper postgresql-server-dev-all libuv1-dev libssl-dev libmicrohttpd-dev
+	build-essential "postgresql-server-dev-$PG_MAJOR" libkrb5-dev libuv1-dev libssl-dev libmicrohttpd-dev
 COPY . /build/source
 WORKDIR /build/source
-RUN dpkg-buildpackage -us -uc -b
+RUN make -j"$(nproc)" PG_CONFIG="/usr/lib/postgresql/$PG_MAJOR/bin/pg_config" DESTDIR=/build/installed install
 
-FROM debian:bookworm-slim
-COPY --from=build /build/postgresql-15-quorum_*.deb /tmp/
-# The ids are fixed, since volumes and statefulset.yaml have them.
-RUN groupadd --system --gid 999 postgres && \
-	useradd --system --uid 999 --gid postgres --home-dir /var/lib/postgresql --shell /bin/bash postgres && \
-	install -d -o postgres -g postgres /var/lib/postgresql && \
-	apt-get update && apt-get install -y --no-install-recommends postgresql-common && \
-	echo 'create_main_cluster = false' >>/etc/postgresql-common/createcluster.conf && \
-	apt-get install -y --no-install-recommends /tmp/*.deb libmicrohttpd12 curl tini && \
-	rm -r /tmp/*.deb /var/lib/apt/lists/*
+FROM official AS files
+RUN apt-get update && apt-get install -y --no-install-recommends libuv1 libmicrohttpd12 curl tini && \
+	rm -r /var/lib/apt/lists/*
+COPY --from=build /build/installed/ /
 COPY contrib/container/entrypoint.sh /usr/local/bin/
-ENV PATH=/usr/lib/postgresql/15/bin:$PATH LANG=C.UTF-8 PGDATA=/var/lib/postgresql/data
+
+# Up to 17 the official image declares a volume at /var/lib/postgresql/data, which would hide the
+# data directory of a volume at /var/lib/postgresql. Only a copy of the files drops that declaration.
+FROM scratch
+COPY --from=files / /
+ARG PG_MAJOR
+ENV PG_MAJOR=$PG_MAJOR LANG=C.UTF-8 PGDATA=/var/lib/postgresql/data \
+	PATH=/usr/lib/postgresql/$PG_MAJOR/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 VOLUME /var/lib/postgresql
 EXPOSE 5432 7432 8008
 # PostgreSQL's fast shutdown, in which a leader hands over

@@ -1,9 +1,12 @@
 # Three members on one machine, on its ports 5432 to 5434. In this folder:
 #
+#	echo PG_MAJOR=18 >.env
 #	mkdir -m 0700 secrets
 #	openssl rand -hex 16 >secrets/quorum
 #	openssl rand -hex 16 >secrets/postgres_password
 #	docker compose up --build --wait
+#
+# Scripts in a folder "initdb" run once, when the cluster is founded.
 name: pg_quorum
 
 x-member: &member
@@ -18,20 +21,23 @@ x-member: &member
 services:
   db-0:
     <<: *member
-    build: { context: ../.., dockerfile: contrib/container/Dockerfile }
+    build:
+      context: ../..
+      dockerfile: contrib/container/Dockerfile
+      args: [PG_MAJOR]
     hostname: db-0
     ports: ['127.0.0.1:5432:5432']
-    volumes: ['db-0:/var/lib/postgresql']
+    volumes: ['db-0:/var/lib/postgresql', &scripts './initdb:/docker-entrypoint-initdb.d:ro']
   db-1:
     <<: *member
     hostname: db-1
     ports: ['127.0.0.1:5433:5432']
-    volumes: ['db-1:/var/lib/postgresql']
+    volumes: ['db-1:/var/lib/postgresql', *scripts]
   db-2:
     <<: *member
     hostname: db-2
     ports: ['127.0.0.1:5434:5432']
-    volumes: ['db-2:/var/lib/postgresql']
+    volumes: ['db-2:/var/lib/postgresql', *scripts]
 
 volumes:
   db-0:

@@ -3,19 +3,25 @@
 # directory if there is none. The options are those of postgres: -c quorum.peers=...
 # Anything else is run as a command.
 #
-#	/run/secrets/quorum				the cluster's secret
-#	/run/secrets/postgres_password	of role postgres, for a new data directory; or POSTGRES_PASSWORD
-#	POSTGRES_INITDB_ARGS			more options for initdb
+# It takes the variables and init scripts of the official image (doc/operating/containers.md), whose
+# own entry point would run the scripts on every member, and not again after one has failed.
 #
-# It can be killed at any point: the data directory gets its name when it is complete.
+# It can be killed at any point. PGDATA may be a mount point, so the data directory is made in its
+# folder "initializing", which is renamed to "initialized" when it is complete, and then moved up.
 set -euo pipefail
 
 secrets=/run/secrets
 own_secrets=/run/postgresql/secrets
+script_folder=/docker-entrypoint-initdb.d
+
+say()
+{
+	echo "entrypoint.sh: $*" >&2
+}
 
 die()
 {
-	echo "entrypoint.sh: $*" >&2
+	say "$@"
 	exit 1
 }
 
@@ -32,48 +38,186 @@ copy_secrets()
 	done
 }
 
-make_data_directory()
+# Without what editors add.
+first_line()
 {
-	local new=$PGDATA.new password=${POSTGRES_PASSWORD:-} options
+	LC_ALL=C sed '1!d; s/^\xef\xbb\xbf//; s/\r$//' "$1"
+}
 
-	# the first line, without what editors add
-	[ -n "$password" ] || [ ! -e "$secrets/postgres_password" ] ||
-		password=$(LC_ALL=C sed '1!d; s/^\xef\xbb\xbf//; s/\r$//' "$secrets/postgres_password")
-	[ -n "$password" ] || die "a new server needs a password for role postgres, in /run/secrets/postgres_password or POSTGRES_PASSWORD"
-	[ ! -e "$PGDATA" ] || rmdir "$PGDATA" ||
-		die "$PGDATA is in use and is no data directory; mount the volume at $(dirname "$PGDATA")"
-	read -ra options <<<"${POSTGRES_INITDB_ARGS:-}"
+# Afterwards each is set, if only to nothing.
+read_variables()
+{
+	local name file value
 
-	rm -rf "$new"
-	initdb -D "$new" -U postgres --auth-local=trust --auth-host=scram-sha-256 --pwfile=<(printf '%s\n' "$password") \
+	for name in POSTGRES_{USER,PASSWORD,DB,HOST_AUTH_METHOD,INITDB_ARGS,INITDB_WALDIR}; do
+		file=${name}_FILE value=${!name:-}
+		if [ -n "${!file:-}" ]; then
+			[ -z "$value" ] || die "set either $name or $file"
+			value=$(first_line "${!file}")
+		fi
+		export "$name=$value"
+		unset "$file"
+	done
+}
+
+# Prints nothing for a setting of the extension that is not given.
+setting()
+{
+	postgres -C "$1" "${server_options[@]}" 2>/dev/null || true
+}
+
+run_initdb()
+{
+	local method=${POSTGRES_HOST_AUTH_METHOD:-scram-sha-256} database=${POSTGRES_DB:-$POSTGRES_USER} options
+
+	[ -n "$POSTGRES_PASSWORD" ] || [ ! -e "$secrets/postgres_password" ] || POSTGRES_PASSWORD=$(first_line "$secrets/postgres_password")
+	[ -n "$POSTGRES_PASSWORD" ] || [ "$method" = trust ] ||
+		die "a new server needs a password for role $POSTGRES_USER, in /run/secrets/postgres_password or POSTGRES_PASSWORD"
+	eval "options=($POSTGRES_INITDB_ARGS)"
+	[ -z "$POSTGRES_INITDB_WALDIR" ] || options+=(--waldir "$POSTGRES_INITDB_WALDIR")
+
+	initdb -D "$PGDATA" -U "$POSTGRES_USER" --auth-local=trust --auth-host="${method%% *}" --pwfile=<(printf '%s\n' "$POSTGRES_PASSWORD") \
 		--data-checksums --no-instructions "${options[@]}"
-	echo 'host all,replication all all scram-sha-256' >>"$new/pg_hba.conf"
-	cat >>"$new/postgresql.conf" <<-END
+	echo "host all,replication all all $method" >>"$PGDATA/pg_hba.conf"
+	database=${database//\\/\\\\}
+	cat >>"$PGDATA/postgresql.conf" <<-END
 		shared_preload_libraries = 'pg_quorum'
 		max_worker_processes = 16
 		listen_addresses = '*'
+		quorum.database = '${database//\'/\'\'}'
 		quorum.listen_address = '*'
 		quorum.http_address = '8008'
 	END
-	sync "$new"/*.conf
-	mv -T "$new" "$PGDATA"
-	sync "$(dirname "$PGDATA")"
+}
+
+# Sets decision to "found" or "join". A scratch copy of the server asks the peers, and ends when it knows.
+ask_peers()
+{
+	local copy=$PGDATA.copy
+
+	say "asking the peers whether this server founds the cluster"
+	cp -aL "$PGDATA" "$copy"
+	install -D -m 0600 /dev/null "$copy/pg_quorum/dry_run"
+	postgres -D "$copy" "${server_options[@]}" -c listen_addresses= -c archive_mode=off -c fsync=off &
+	wait $!
+	read -r decision <"$copy/pg_quorum/dry_run" || die "the server was stopped before its peers had answered"
+	rm -rf "$copy"
+}
+
+# Scripts for the official image know this by its name, and as "${psql[@]}".
+docker_process_sql()
+{
+	psql -X -w -v ON_ERROR_STOP=1 -U "$POSTGRES_USER" -d "${POSTGRES_DB:-postgres}" "$@"
+}
+
+# run_scripts [FILE...]: creates POSTGRES_DB and runs them, on a server that is alone
+run_scripts()
+(
+	PGHOST=$(setting unix_socket_directories) PGPORT=$(setting port)
+	export PGHOST PGPORT PGPASSWORD=$POSTGRES_PASSWORD
+	unset PGHOSTADDR
+	pg_ctl -w -t 600 start -o "${server_options[*]@Q} -c listen_addresses= -c quorum.peers= -c quorum.http_address="
+	docker_process_sql -d postgres -v name="$POSTGRES_DB" <<-'END'
+		SELECT format('CREATE DATABASE %I', :'name') WHERE :'name' NOT IN (SELECT datname FROM pg_database) \gexec
+	END
+	(
+		set +u
+		psql=(docker_process_sql)
+		for script; do
+			say "running $script"
+			# shellcheck disable=SC1090 # the user's
+			case $script in
+				*.sh) if [ -x "$script" ]; then "$script"; else . "$script"; fi ;;
+				*.sql) "${psql[@]}" -f "$script" ;;
+				*.gz) gzip -dc "$script" | "${psql[@]}" ;;
+				*.xz) xz -dc "$script" | "${psql[@]}" ;;
+				*.zst) zstd -dc "$script" | "${psql[@]}" ;;
+			esac
+		done
+	)
+	pg_ctl -w -t 600 -m fast stop
+)
+
+initialize()
+{
+	local is_database_wanted=$POSTGRES_DB$POSTGRES_USER scripts=() decision=found file replicated
+
+	[ ! -e "$script_folder" ] || [[ -r $script_folder && -x $script_folder ]] || die "$script_folder cannot be read"
+	for file in "$script_folder"/*; do
+		[[ ! $file =~ \.(sh|sql(\.(gz|xz|zst))?)$ ]] || scripts+=("$file")
+	done
+	: "${POSTGRES_USER:=postgres}"
+	run_initdb
+	replicated=$(postgres -C quorum.database "${server_options[@]}")
+	[ "${POSTGRES_DB:=$replicated}" = "$replicated" ] || say "warning: database $POSTGRES_DB is not replicated, since quorum.database is $replicated"
+
+	if [ -n "$(setting quorum.peers)" ]; then
+		# The server creates that one itself, with the cluster's locale.
+		[ "$POSTGRES_DB" != "$replicated" ] || is_database_wanted=
+		[ ${#scripts[@]} = 0 ] || ask_peers
+	fi
+	if [ "$decision" = join ]; then
+		say "the cluster exists, so the init scripts are skipped"
+		scripts=()
+	fi
+	[ -z "${scripts[*]}$is_database_wanted" ] || run_scripts "${scripts[@]}"
+	sync "$PGDATA"/*.conf
+}
+
+stop_temporary_servers()
+{
+	local folder
+
+	for folder in "$unfinished" "$unfinished.copy"; do
+		[ ! -e "$folder/postmaster.pid" ] || pg_ctl -D "$folder" -m immediate stop || true
+	done
+}
+
+make_data_directory()
+{
+	local other
+
+	for other in "$(dirname "$PGDATA")"/*/docker/PG_VERSION; do
+		[ ! -e "$other" ] || die "the volume has a data directory of the official image; set PGDATA=${other%/*}"
+	done
+	unfinished=$PGDATA/initializing
+	mkdir -p "$PGDATA"
+	rm -rf "$unfinished" "$unfinished.copy"
+	[ -z "$(ls -A -I lost+found "$PGDATA")" ] || die "$PGDATA is in use and is no data directory"
+
+	trap stop_temporary_servers EXIT
+	trap 'exit 130' INT TERM
+	PGDATA=$unfinished initialize
+	trap - EXIT INT TERM
+	mv -T "$unfinished" "$PGDATA/initialized"
+	sync "$PGDATA"
 }
 
 [ "${1:-}" != postgres ] || shift
 [[ ${1:--} == -* ]] || exec "$@"
+[[ ! ${1:-} =~ ^(--help|--version|--describe-config|-[V?])$ ]] || exec postgres "$@"
 : "${PGDATA:?is not set}"
+read_variables
 
 if [ "$(id -u)" = 0 ]; then
 	copy_secrets
 	install -d -o postgres -g postgres "$(dirname "$PGDATA")"
+	install -d -o postgres -g postgres -m 0700 "$PGDATA" ${POSTGRES_INITDB_WALDIR:+"$POSTGRES_INITDB_WALDIR"}
 	exec setpriv --reuid postgres --regid postgres --init-groups "$0" "$@"
 fi
 [ ! -d "$own_secrets" ] || secrets=$own_secrets
+[ ! -e "$secrets/quorum" ] || set -- -c "quorum.secret_file=$secrets/quorum" "$@"
+server_options=("$@")
 
-[ -e "$PGDATA/PG_VERSION" ] || make_data_directory
+[ -e "$PGDATA/PG_VERSION" ] || [ -e "$PGDATA/initialized" ] || make_data_directory
+if [ -e "$PGDATA/initialized" ]; then
+	find "$PGDATA/initialized" -mindepth 1 -maxdepth 1 -exec mv -t "$PGDATA" {} +
+	rmdir "$PGDATA/initialized"
+	sync "$PGDATA"
+fi
+major=$(<"$PGDATA/PG_VERSION")
+[ "$major" = "${PG_MAJOR:-$major}" ] || die "the data directory is of PostgreSQL $major; build the image with PG_MAJOR=$major"
 # Kubernetes opens a volume to its fsGroup.
 chmod 00700 "$PGDATA"
 unset POSTGRES_PASSWORD
-[ ! -e "$secrets/quorum" ] || set -- -c "quorum.secret_file=$secrets/quorum" "$@"
 exec postgres "$@"

@@ -4,6 +4,7 @@
 #
 # No container engine takes part. A container is a set of namespaces around a staged server
 # (stage.sh); its arguments, host name, probes and the secret's mode are read from those files.
+# 391_init_scripts.pl has the variables and init scripts of the official image.
 set -euo pipefail
 # shellcheck source=test/admin/machines.sh
 . "$(dirname "$0")/machines.sh" containers
@@ -143,7 +144,7 @@ chown 1000 "$secrets"/*
 chmod 0600 "$secrets/postgres_password"
 
 start db-2
-eventually 'a container is killed in initdb' '^[0-9]+$' sh -c 'cat db-2.volume/data*/PG_VERSION'
+eventually 'a container is killed in initdb' '^[0-9]+$' sh -c 'cat db-2.volume/data/initializing/PG_VERSION'
 power_off db-2
 start db-2 db-1 db-0
 eventually 'a name that does not resolve is named' '^\|waiting for a cluster: db-1:7432 does not answer: could not look up' detail db-0

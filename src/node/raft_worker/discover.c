@@ -17,10 +17,20 @@
  * Each peer is asked again shortly after it has answered or failed to. An answer
  * counts only while it is fresh.
  *
+ * If the file pg_quorum/dry_run exists, the server only writes its decision there,
+ * "found" or "join", and shuts down. A container's entry point learns so whether
+ * to run the init scripts: only the founder may have rows.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include <signal.h>
+#include <unistd.h>
+
+#include "miscadmin.h"
+
+#include "lib/small_file.h"
 #include "node/formation.h"
 #include "node/own_address.h"
 #include "node/raft_worker/worker.h"
@@ -29,6 +39,7 @@
 #define ASK_AGAIN_US	INT64CONST(200000)
 #define ASK_TIMEOUT_MS	5000
 #define FRESH_US		INT64CONST(3000000)
+#define DRY_RUN_FILE	"dry_run"
 
 typedef struct Answer
 {
@@ -209,6 +220,17 @@ must_wait(Worker *w, char *reason)
 }
 
 static void
+carry_out(FormationAction action, int peer)
+{
+	const char *line = action == FORMATION_CREATE ? "found\n" : "join\n";
+
+	if (access(SMALL_FILE_DIRECTORY "/" DRY_RUN_FILE, F_OK) != 0)
+		formation_decide(action, peer);
+	else if (small_file_write(DRY_RUN_FILE, NULL, line, strlen(line)))
+		(void) kill(PostmasterPid, SIGINT);
+}
+
+static void
 decide(Worker *w)
 {
 	char		detail[NODE_DETAIL_LEN];
@@ -233,7 +255,7 @@ decide(Worker *w)
 
 		if ((says(w, peer, STANDING_MEMBER) || says(w, peer, STANDING_FOUNDING)) && is_wanted_cluster(answers[peer].cluster_id))
 		{
-			formation_decide(says(w, peer, STANDING_MEMBER) ? FORMATION_JOIN : FORMATION_JOIN_FOUNDING, peer);
+			carry_out(says(w, peer, STANDING_MEMBER) ? FORMATION_JOIN : FORMATION_JOIN_FOUNDING, peer);
 			worker_set_detail(w, "joining the cluster of quorum.peers");
 			return;
 		}
@@ -244,7 +266,7 @@ decide(Worker *w)
 		worker_set_detail(w, detail);
 		return;
 	}
-	formation_decide(FORMATION_CREATE, 0);
+	carry_out(FORMATION_CREATE, 0);
 	worker_set_detail(w, "founding the cluster of quorum.peers");
 }
 
