@@ -5,6 +5,13 @@
 # cluster leaves them running and says how to reach them; cluster-stop ends
 # them and removes everything. demo shows what the extension is for and cleans
 # up after itself. Nothing is installed but packages that are missing.
+#
+# For a member n1, n2 or n3 of the running cluster (doc/tutorial.md):
+#	cluster.sh psql n1 [OPTION...]	a session
+#	cluster.sh kill n1		kill -9
+#	cluster.sh start n1		starts it, and waits until it takes writes if a majority runs
+#
+# PGQ_BIN names the programs of a server that has pg_quorum already.
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
@@ -64,10 +71,8 @@ prepare_servers()
 {
 	local ports i
 
-	ensure_packages
-	stage=$work/stage
-	mkdir "$stage"
-	bin=$(PGQ_CHECKS=${PGQ_CHECKS:-none} "$repo/test/tools/stage.sh" "$stage")
+	[ -n "${PGQ_BIN:-}" ] || ensure_packages
+	bin=${PGQ_BIN:-$(PGQ_CHECKS=${PGQ_CHECKS:-none} "$repo/test/tools/stage.sh" "$work/stage")}
 	read -r -a ports <<<"$(free_ports 9)"
 	for i in 1 2 3; do
 		pg_port[i]=${ports[i - 1]}
@@ -380,6 +385,8 @@ cluster()
 	echo "$bin" >"$work/bin"
 	echo
 	echo "Three servers run in $work. To reach them:"
+	echo "  test/tools/cluster.sh psql n1    # or n2, n3"
+	echo "or, as any client does:"
 	echo "  export PGPASSFILE=$work/pgpass"
 	for i in 1 2 3; do
 		echo "  $bin/psql -h 127.0.0.1 -p ${pg_port[$i]} -U postgres postgres    # n$i"
@@ -391,15 +398,67 @@ cluster()
 	  SELECT * FROM accounts;                          -- on all of them
 	  SELECT * FROM quorum.status;
 	  SELECT * FROM quorum.health;                     -- \watch 1
+	doc/tutorial.md is a tour of 15 minutes.
 	Logs are beside the data directories. make cluster-stop ends and removes it all.
 	TEXT
 }
 
-cluster_stop()
+find_cluster()
 {
-	[ -e "$state" ] || die "no cluster of yours is running"
+	[ -e "$state" ] || die "no cluster of yours is running; make cluster starts one"
 	work=$(cat "$state")
 	bin=$(cat "$work/bin")
+}
+
+is_running()
+{
+	control "$1" status >/dev/null
+}
+
+# The children of a dead postmaster, $2, end by themselves.
+has_no_process()
+{
+	gone "$2" && [ -z "$(find /proc/[0-9]*/cwd -maxdepth 0 -lname "$work/n$1" 2>/dev/null)" ]
+}
+
+takes_writes()
+{
+	[ "$(ask "$1" -c "SELECT has_quorum AND current_setting('transaction_read_only') = 'off' FROM quorum.status")" = t ]
+}
+
+# on_member psql|kill|start NAME [OPTION...]
+on_member()
+{
+	local i pid
+
+	[[ ${2:-} == n[123] ]] || die "$1 needs a member: n1, n2 or n3"
+	i=${2#n}
+	find_cluster
+	pg_port[i]=$(sed -n 's/^port = //p' "$work/$2/postgresql.conf")
+	if [ "$1" = psql ]; then
+		PGPASSFILE=$work/pgpass exec "$bin/psql" -h 127.0.0.1 -p "${pg_port[i]}" -U postgres -d postgres \
+			-v PROMPT1="$2%R%x%# " -v PROMPT2="$2%R%x%# " "${@:3}"
+	fi
+	cd "$work"	# the servers' user may not enter the repository
+	if [ "$1" = kill ]; then
+		is_running "$i" || die "$2 is not running"
+		pid=$(head -n 1 "$work/$2/postmaster.pid")
+		kill -9 "$pid"
+		wait_for 60 "the processes of $2 are gone" has_no_process "$i" "$pid"
+		echo "$2 was killed"
+	else
+		! is_running "$i" || die "$2 is running already"
+		wait_for 60 "$2 starts" control "$i" -w start
+		if is_running $((i % 3 + 1)) || is_running $(((i + 1) % 3 + 1)); then
+			wait_for 60 "$2 takes writes" takes_writes "$i"
+		fi
+		echo "$2 is running"
+	fi
+}
+
+cluster_stop()
+{
+	find_cluster
 	stop_servers
 	rm -rf "$work" "$state"
 	echo "stopped and removed"
@@ -410,5 +469,6 @@ case ${1:-} in
 	demo-asynchronous) demo_asynchronous ;;
 	cluster) cluster ;;
 	cluster-stop) cluster_stop ;;
-	*) die "usage: cluster.sh demo|demo-asynchronous|cluster|cluster-stop" ;;
+	psql | kill | start) on_member "$@" ;;
+	*) die "usage: cluster.sh demo|demo-asynchronous|cluster|cluster-stop, or psql|kill|start MEMBER" ;;
 esac

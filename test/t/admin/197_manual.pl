@@ -1,4 +1,4 @@
-# Every SQL example of the README and the manual works as it is written.
+# Every SQL example of the manual works as it is written. 390_tutorial.pl has the README and the tutorial.
 #
 # An example is a block of language sql. Those of a page run in order, in sessions of
 # their own, and begin with an empty schema public. In an example,
@@ -173,9 +173,9 @@ sub restore_dump
 }
 
 # The first pages make the cluster and its role, and the last one ends it.
-my @first = ('doc/operating/forming.md', 'README.md', 'doc/operating/installation.md');
+my @first = ('doc/operating/forming.md', 'doc/operating/installation.md');
 my $last = 'doc/operating/members.md';
-my %is_placed = map { $_ => 1 } @first, $last;
+my %is_placed = map { $_ => 1 } @first, $last, 'doc/tutorial.md';
 my @pages = (@first, grep { !$is_placed{$_} } map { substr $_, length "$root/" } glob "'$root'/doc/{,*/}*.md");
 
 is(join(' ', grep { slurp_file("$root/$_") =~ s/^```sql\n.*?^```//msgr =~ /^(    )?(\w+=[#>] |(SELECT|INSERT|UPDATE|CREATE|ALTER|SET|BEGIN)\b.*;( +--.*)?$)/m } @pages, $last),

@@ -1,0 +1,93 @@
+# The examples of the README and the tutorial work when they are pasted, on the servers of "make cluster".
+#
+# A block of language sh goes to a shell. One of language sql begins with "-- on n1", and goes to that
+# member's psql in one piece. Nothing is repeated, and nothing waits between lines or blocks.
+#
+#	-- gives 1		is the output of that line
+#	-- ERROR 40001		is its SQLSTATE; any other error fails the test
+use strict;
+use warnings;
+
+use Cwd;
+use File::Basename;
+use IPC::Run;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+chdir "$ENV{PGQ_TEST_DIR}/.." or die "chdir: $!";
+$ENV{PGQ_TMP} = getcwd;
+$ENV{PGQ_BUILD} = PostgreSQL::Test::Utils::tempdir;
+my %terminal;
+
+sub blocks_of { return slurp_file($_[0]) =~ /^```((?:sh|sql)\n.*?)^```/msg; }
+
+sub open_terminal
+{
+	my ($member) = @_;
+	my $terminal = { in => '', out => '' };
+
+	$terminal->{psql} = IPC::Run::start([ qw(test/tools/cluster.sh psql), $member, qw(-XAtq -v VERBOSITY=verbose) ],
+		'<', \$terminal->{in}, '>&', \$terminal->{out}, $terminal->{timer} = IPC::Run::timeout(180));
+	return $terminal;
+}
+
+sub close_terminals
+{
+	for my $terminal (grep { defined } delete @terminal{@_})
+	{
+		$terminal->{in} = "\\q\n";
+		$terminal->{timer}->start;
+		$terminal->{psql}->finish;
+	}
+}
+
+sub paste_sql
+{
+	my ($heading, @lines) = @_;
+	my ($member) = $heading =~ /^-- on (n\d)$/ or die "a block does not name its member: $heading";
+	my $terminal = $terminal{$member} //= open_terminal($member);
+
+	$terminal->{out} = '';
+	$terminal->{in} = join '', map { "$_\n\\echo ==\n" } @lines;
+	$terminal->{timer}->start;
+	$terminal->{psql}->pump until (() = $terminal->{out} =~ /^==\n/mg) == @lines;
+	note $terminal->{out};
+
+	my @outputs = split /^==\n/m, $terminal->{out}, -1;
+	my @wrong = grep {
+		my ($wanted) = $lines[$_] =~ /-- gives (.*)/;
+
+		join('', $outputs[$_] =~ /(?:ERROR|FATAL|error):\s+(\w+)/) ne join('', $lines[$_] =~ /-- ERROR (\w{5})/)
+		  || defined $wanted && $outputs[$_] ne "$wanted\n";
+	} 0 .. $#lines;
+	is(join('', map { "$lines[$_]\n-> $outputs[$_]" } @wrong), '', "$member: " . $lines[0] =~ s/\s+--.*//r);
+}
+
+sub paste
+{
+	my ($language, @lines) = split /\n/, $_[0];
+
+	return paste_sql(@lines) if $language eq 'sql';
+	close_terminals(map { /\bkill (n\d)/ } @lines);
+	is(system('sh', '-ec', join "\n", @lines), 0, $lines[0]) or die 'the rest depends on it';
+}
+
+my ($start, @tutorial) = blocks_of('doc/tutorial.md');
+my $stop = pop @tutorial;
+
+END { local $?; system 'make', 'cluster-stop' if -e "$ENV{PGQ_BUILD}/running-cluster"; }
+
+paste($start);
+# The servers' logs are to outlive them.
+link $_, "$PostgreSQL::Test::Utils::log_path/390_tutorial_" . basename($_) or die "$_: $!" for glob 'pgq-cluster.*/n?.log';
+for my $page ([ blocks_of('README.md') ], \@tutorial)
+{
+	@$page or die 'a page has no examples';
+	paste($_) for @$page;
+	close_terminals(keys %terminal);
+}
+command_fails_like([qw(test/tools/cluster.sh kill n4)], qr/needs a member/, 'an unknown member is refused');
+command_fails_like([qw(test/tools/cluster.sh start n1)], qr/running already/, 'so is a second start');
+paste($stop);
+
+done_testing();
