@@ -17,29 +17,33 @@ use List::Util qw(first);
 my ($root, $errcodes, $write) = @ARGV;
 die "usage: reference.pl ROOT ERRCODES [--write]\n" unless $errcodes && ($write // '--write') eq '--write';
 my $catalog = JSON::PP->new->decode(join '', <STDIN>);
-my @undescribed;
+my (@undescribed, @unplaced);
 
 # Title, page, and the names of settings and functions that belong there. The first match counts.
 my @SUBJECTS = (
-	[ 'Members', 'operating/members', qr/^(address|database|node_name|copy_.*|election_timeout|heartbeat_interval|max_(schema_)?log_size|(create|join|leave|force_new)_(cluster|token)|(alter|remove)_member|member_kind|transfer_leadership|skip_entry|check_database)$/ ],
+	[ 'Forming a cluster', 'operating/forming', qr/^((listen_)?address|database|node_name|peers|cluster_id)$/ ],
+	[ 'Members', 'operating/members', qr/^(flow_control_lag|max_member_lag|copy_.*|election_timeout|heartbeat_interval|max_(schema_)?log_size|(create|join|leave|force_new)_(cluster|token)|(alter|remove)_member|member_kind|transfer_leadership|skip_entry|check_database)$/ ],
 	[ 'Tables', 'using/tables', qr/^((add|remove)_(table|schema|database)|mixed_transactions)$/ ],
 	[ 'Schema changes', 'using/schema-changes', qr/ddl|^apply_ahead_size$/ ],
-	[ 'Read levels', 'using/consistency', qr/^(read_.*|max_staleness|leader_lease|(causal|current)_token|wait_for)$/ ],
+	[ 'Read levels and isolation', 'using/consistency', qr/^(serializable|read_.*|max_staleness|leader_lease|(causal|current)_token|wait_for)$/ ],
 	[ 'Commits', 'using/transaction-status', qr/xact_(id|status)|^(commit|applied)_timeout|^write_consistency|^idempotency_key|was_duplicate/ ],
+	[ 'Conflicts and replay', 'using/applications', qr/replay|^(row_locks|hot_row_time)$/ ],
+	[ 'Change capture', 'using/change-capture', qr/feed|^snapshot_index$/ ],
 	[ "Replacements of PostgreSQL's functions", 'using/applications', qr/^(pg_.*|(next|set|curr|last)val)$/ ],
 	[ 'Limits', 'operating/sizing', qr/^(max_(write_sets|transaction_size|entry_size|parallel|apply|evaluation|idempotency|saga)|idle_member)/ ],
 	[ 'Locks, leases and elections', 'using/locks', qr/advisory|(?<!c)lock|lease|fence|^election_/ ],
 	[ 'Asynchronous tables', 'using/asynchronous', qr/^set_merge|conflict|sent$|async/ ],
 	[ 'Clocks and ids', 'using/clocks', qr/hlc|lamport|clock|^id_|^(next_id|max|min)$/ ],
+	[ 'Prepared transactions', 'using/prepared-transactions', qr/^(prepared_warning_age|xa_errors)$/ ],
 	[ 'Two-phase commit', 'using/two-phase-commit', qr/prepare|^execute_on$/ ],
 	[ 'Sagas', 'using/sagas', qr/_(saga|step)$/ ],
 	[ 'Registers', 'using/registers', qr/^register/ ],
 	[ 'Consistency check', 'operating/consistency-check', qr/^(verify|resync|schema_check)|digest/ ],
+	[ 'Dumps', 'operating/backup', qr/^(dumped_state|finish_restore)$/ ],
 	[ 'Security', 'operating/security', qr/^(ssl|secret)/ ],
-	[ 'Monitoring', 'operating/monitoring', qr/^http/ ],
-	[ 'Versions', 'operating/upgrade', qr/version/ ],
-	[ 'Other', undef, qr/^/ ]);
-my $SUPPORT = [ 'Support functions of types and triggers' ];
+	[ 'Monitoring', 'operating/monitoring', qr/^http|^allow_stale_state$/ ],
+	[ 'Versions', 'operating/upgrade', qr/version/ ]);
+my $SUPPORT = [ 'Support functions of types and triggers', undef, qr/^capture_/ ];
 my $OLD = [ 'Old names', 'reference/old-names' ];
 
 sub slurp
@@ -84,9 +88,9 @@ sub by_subject
 	for my $object (@objects)
 	{
 		my $name = $object->{name} =~ s/^quorum\.//r;
-		my $subject = ($object->{comment} // '') =~ /^old /i ? $OLD : $object->{is_support} ? $SUPPORT : first { $name =~ $_->[2] } @SUBJECTS;
+		my $subject = ($object->{comment} // '') =~ /^old /i ? $OLD : $object->{is_support} ? $SUPPORT : first { $name =~ $_->[2] } @SUBJECTS, $SUPPORT;
 
-		push @{ $of{$subject} }, $object;
+		push @{ $subject ? $of{$subject} //= [] : \@unplaced }, $object;
 	}
 	return join '', map {
 		my ($title, $page) = @$_;
@@ -240,6 +244,7 @@ sub report
 }
 
 report('everything public is described', join '', map { "no COMMENT or description: $_\n" } @undescribed);
+report('each setting and function has a subject', join '', map { "not in \@SUBJECTS of test/surface/reference.pl: $_->{name}\n" } @unplaced);
 for my $name (sort keys %page)
 {
 	my $path = "doc/reference/$name.md";

@@ -53,7 +53,12 @@ sub read_sqlstates
 	}
 	$code{$1} = $2 =~ tr/', //dr while $c =~ /#define\s+(ERRCODE_\w+)\s+MAKE_SQLSTATE\(([^)]*)\)/g;
 	$c =~ s/(?:[=!]=|case|#define)\s+ERRCODE_\w+//g;
-	public map { "sqlstate $_" } grep { defined } @code{ $c =~ /\b(ERRCODE_\w+)/g, $sql =~ /\b(?:RAISE |ERRCODE = ')(\w+)/g };
+	public map { "sqlstate $_" } grep { defined } @code{ $c =~ /\b(ERRCODE_\w+)/g };
+
+	# PL/pgSQL takes a condition's name or any code.
+	my $raise = qr/RAISE\s+(?:(?:EXCEPTION|WARNING|NOTICE)\s+)?/;
+	public map { "sqlstate $_" } grep { defined } @code{ $sql =~ /\b$raise(\w+)/g };
+	public map { 'sqlstate ' . ($code{$_} // $_) } $sql =~ /\b(?:${raise}SQLSTATE|ERRCODE\s*:?=)\s*'(\w+)'/g;
 }
 
 sub read_http
