@@ -30,10 +30,7 @@ extern void ddl_note_catalog(Node *stmt);
 /* The record of a statement that has done its work, and its keys. Idempotent. */
 extern void ddl_send(DdlPlan *plan);
 
-/* ---------- changed_tree.c ---------- */
-
 /* ---------- ddl_record.c ---------- */
-
 
 /* Among the settings of a statement: its role had the rights of the database's owner (1.2). */
 #define OWNS_DATABASE	"owns_database"
@@ -66,7 +63,7 @@ extern void ddl_search_schema(DdlPlan *plan, const char *name);
 extern void ddl_search_if_replicated(DdlPlan *plan, Oid relid);
 extern void ddl_search_type_users(DdlPlan *plan, Oid type);
 
-/* ---------- ddl_lock.c ---------- */
+/* ---------- statement_lock.c ---------- */
 
 /* May the current role run the statement, as far as the tables that it names are concerned? */
 extern bool ddl_is_permitted(const DdlPlan *plan);
@@ -79,7 +76,6 @@ extern void ddl_lock_statement(DdlPlan *plan);
  * ddl_lock_statement_end(), which does not throw.
  */
 extern void ddl_lock_maintenance(const DdlPlan *plan, List *relids, bool commits);
-extern void ddl_lock_statement_end(void);
 
 /* maintenance.c: in place of utility_execute(), for VACUUM, ANALYZE, CLUSTER and REINDEX. */
 extern void maintenance_execute(DdlPlan *plan, struct Utility *u);

@@ -59,7 +59,6 @@
 #include "compat.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
-#include "ddl/ddl_internal.h"
 #include "ddl/ddl_lock_internal.h"
 #include "rows/internal_entry.h"
 #include "rows/session.h"
@@ -365,9 +364,9 @@ wait_until_released(const List *ids, RaftXactId mine, int64 *deadline_us)
  * False: NOWAIT, and the statement is going to fail.
  */
 static bool
-wait_for_local_writers(const DdlPlan *plan, const List *relids)
+wait_for_local_writers(LOCKMODE lockmode, bool nowait, const List *relids)
 {
-	LOCKMODE	mode = Min(plan->lockmode, ExclusiveLock);
+	LOCKMODE	mode = Min(lockmode, ExclusiveLock);
 	List	   *tables = NIL;
 	const ListCell *lc;
 
@@ -384,7 +383,7 @@ wait_for_local_writers(const DdlPlan *plan, const List *relids)
 
 		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(lc));
 		for (VirtualTransactionId *v = GetLockConflicts(&tag, mode, NULL); VirtualTransactionIdIsValid(*v); v++)
-			if (compat_vxid_is_client(*v) && !VirtualXactLock(*v, !plan->nowait))
+			if (compat_vxid_is_client(*v) && !VirtualXactLock(*v, !nowait))
 				return false;
 	}
 	return true;
@@ -431,9 +430,9 @@ try_to_acquire(DdlLockAction action, const List *ids, RaftXactId xact_id, int64 
 	return true;
 }
 
-/* plan NULL: not for a statement. */
+/* NoLock: not for a statement. */
 static void
-lock_other_members(DdlLockAction action, const DdlPlan *plan, List *relids)
+lock_other_members(DdlLockAction action, LOCKMODE lockmode, bool nowait, List *relids)
 {
 	RaftXactId	xact_id;
 	List	   *ids;
@@ -445,13 +444,13 @@ lock_other_members(DdlLockAction action, const DdlPlan *plan, List *relids)
 	if (node_is_alone())
 		return;
 	ids = list_truncate(tables_to_lock(relids), DDL_LOCK_MAX_TABLES - list_length(locked_ids));
-	if (ids == NIL || (plan != NULL && !wait_for_local_writers(plan, relids)))
+	if (ids == NIL || (lockmode != NoLock && !wait_for_local_writers(lockmode, nowait, relids)))
 		return;
 	if (node_stopped_index() != 0)
 		node_require_applying();	/* the lock's entry would never be applied here */
 
 	xact_id = commit_xact_id();
-	if (plan != NULL && plan->nowait && is_locked(ids, xact_id, &holder))
+	if (nowait && is_locked(ids, xact_id, &holder))
 		return;
 	if (!enter_owner(xact_id))
 		return;
@@ -472,22 +471,8 @@ lock_other_members(DdlLockAction action, const DdlPlan *plan, List *relids)
 		;
 }
 
-/* Writers that PostgreSQL would run beside the statement conflict with its exclusive key, so they wait instead. */
-static void
-lock_out_local_writers(Oid relid)
-{
-	uint32		id = tables_id_of_oid(relid);
-	Oid			root = id ? tables_oid_of(id) : InvalidOid;
-
-	if (!OidIsValid(root))
-		return;
-	LockRelationOid(root, ShareRowExclusiveLock);
-	if (get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE)
-		(void) find_all_inheritors(root, ShareRowExclusiveLock, NULL);
-}
-
-static List *
-synchronous_of(List *relids)
+List *
+ddl_lock_synchronous_of(List *relids)
 {
 	List	   *synchronous = NIL;
 	ListCell   *lc;
@@ -500,91 +485,23 @@ synchronous_of(List *relids)
 	return synchronous;
 }
 
-/* Is it a partition, and its table not among these? Then PostgreSQL admits writers of the other partitions. */
-static bool
-is_lone_partition(Oid relid, List *relids)
-{
-	ListCell   *lc;
-	uint32		id;
-
-	if (!get_rel_relispartition(relid))
-		return false;
-	id = tables_id_of_oid(relid);
-	foreach(lc, relids)
-	{
-		if (!get_rel_relispartition(lfirst_oid(lc)) && tables_id_of_oid(lfirst_oid(lc)) == id)
-			return false;
-	}
-	return true;
-}
-
-/*
- * A DDL lock is taken before PostgreSQL checks the statement, so we first make the same privilege
- * checks. If they fail we lock nothing, and PostgreSQL raises its usual error.
- */
-bool
-ddl_is_permitted(const DdlPlan *plan)
-{
-	const DdlOps *ops = plan->ops;
-	ListCell   *lc;
-
-	foreach(lc, plan->relids)
-	{
-		Oid			relid = lfirst_oid(lc);
-
-		if (!compat_owns_relation(relid, GetUserId()) && !(ops->permits != NULL && ops->permits(plan->stmt, relid)) &&
-			!(ops->privilege != 0 && pg_class_aclcheck(relid, GetUserId(), ops->privilege) == ACLCHECK_OK))
-			return false;
-	}
-	return true;
-}
-
 void
-ddl_lock_statement(DdlPlan *plan)
-{
-	List	   *named;
-	List	   *all;
-	ListCell   *lc;
-
-	Assert(!plan->light);
-	Assert(!replication_is_applying());
-	if (quorum_ddl_lock_timeout_ms == 0 || !node_is_member() || !ddl_is_permitted(plan))
-		return;
-	DDL_STEP(plan, reach);
-	named = synchronous_of(plan->relids);
-	all = list_concat_unique_oid(list_copy(named), synchronous_of(plan->reached));
-	lock_other_members(DDL_LOCK_ACQUIRE, plan, all);
-	if (plan->nowait)
-		return;
-	foreach(lc, named)
-	{
-		if (plan->admits_writers || plan->lockmode < ShareLock || is_lone_partition(lfirst_oid(lc), plan->reached))
-			lock_out_local_writers(lfirst_oid(lc));
-	}
-	foreach(lc, list_difference_oid(all, named))
-	{
-		if (is_lone_partition(lfirst_oid(lc), all))
-			lock_out_local_writers(lfirst_oid(lc));
-	}
-}
-
-void
-ddl_lock_maintenance(const DdlPlan *plan, List *relids, bool commits)
+ddl_lock_acquire_behind_writers(List *relids, LOCKMODE lockmode, bool nowait, bool commits)
 {
 	List	   *ids;
 	int64		deadline_us;
 	VirtualTransactionId holder;
 
-	relids = synchronous_of(relids);
+	relids = ddl_lock_synchronous_of(relids);
 	if (quorum_ddl_lock_timeout_ms == 0 || node_is_alone())
 		return;
 	if (!commits)
 	{
-		lock_other_members(DDL_LOCK_ACQUIRE, plan, relids);
+		lock_other_members(DDL_LOCK_ACQUIRE, lockmode, nowait, relids);
 		return;
 	}
 	ids = tables_to_lock(relids);
-	if (ids == NIL || !wait_for_local_writers(plan, relids) || (plan->nowait && is_locked(ids, statement_id, &holder)))
+	if (ids == NIL || !wait_for_local_writers(lockmode, nowait, relids) || (nowait && is_locked(ids, statement_id, &holder)))
 		return;
 	statement_id = node_next_xact_id();
 	if (!enter_owner(statement_id))
@@ -618,14 +535,14 @@ void
 ddl_lock_acquire(List *relids)
 {
 	if (quorum_ddl_lock_timeout_ms != 0 && node_is_member())
-		lock_other_members(DDL_LOCK_ACQUIRE, NULL, synchronous_of(relids));
+		lock_other_members(DDL_LOCK_ACQUIRE, NoLock, false, ddl_lock_synchronous_of(relids));
 }
 
 void
 ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode)
 {
 	if (quorum_ddl_lock_timeout_ms != 0 && node_is_member())
-		lock_other_members(mode == AccessExclusiveLock ? DDL_LOCK_ACQUIRE_ACCESS : DDL_LOCK_ACQUIRE, NULL, relids);
+		lock_other_members(mode == AccessExclusiveLock ? DDL_LOCK_ACQUIRE_ACCESS : DDL_LOCK_ACQUIRE, NoLock, false, relids);
 }
 
 /* ---------- claims ---------- */

@@ -35,6 +35,16 @@ extern void ddl_lock_acquire(List *relids);
 /* The same with asynchronous tables, for a schema change that locks them in this mode. */
 extern void ddl_lock_acquire_asynchronous(List *relids, LOCKMODE mode);
 
+/*
+ * For a statement that will lock its tables in this mode: local writers are waited for first. One
+ * that commits by itself keeps the locks until ddl_lock_statement_end(), which does not throw.
+ */
+extern void ddl_lock_acquire_behind_writers(List *relids, LOCKMODE lockmode, bool nowait, bool commits);
+extern void ddl_lock_statement_end(void);
+
+/* Without the asynchronous tables. */
+extern List *ddl_lock_synchronous_of(List *relids);
+
 /* On any of these tables, as far as the log is applied here? */
 extern bool ddl_lock_is_held(const List *table_ids);
 
