@@ -38,6 +38,7 @@
 #include "tcop/utility.h"
 #include "utils/builtins.h"
 
+#include "ddl/other_extensions.h"
 #include "rows/store/apply.h"
 #include "compat.h"
 #include "ddl/object_origin.h"
@@ -298,7 +299,7 @@ send_statement(DdlPlan *plan)
 	if (plan->sent_as_own)
 		ddl_put_own_statement(text);
 	else
-		(plan->ops->runs_script ? ddl_put_script_statement : ddl_put_statement) (text, !plan->replicated && !names_new_table(plan));
+		ddl_put_script_statement(text, !plan->replicated && !names_new_table(plan), plan->ops->runs_script ? script_settings_pack() : NULL);
 	ddlguard_forget_dropped_tables();
 	ddl_note_catalog(plan->stmt);
 	ddlrows_fill(plan);

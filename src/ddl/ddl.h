@@ -21,18 +21,10 @@
 #include "utils/relcache.h"
 
 #include "entry/entry.h"
-
-/*
- * Append an 'X' record. ddl_put_statement() records the text with the current
- * role and settings; may_fail lets a member continue if it fails there, and is
- * for statements that affect no replicated table. ddl_put_own_statement()
- * records an internal call, to be run as superuser.
- */
-extern void ddl_put_statement(const char *text, bool may_fail);
-extern void ddl_put_script_statement(const char *text, bool may_fail);	/* with more settings */
-extern List *ddl_sent_settings(void);	/* the names of those that any statement has */
-extern void ddl_put_own_statement(const char *text);
-extern void ddl_put_own_statement_at(const char *text, CommandId command);
+#include "rows/copied_tables.h"
+#include "rows/ddl_record.h"
+#include "rows/due_tables.h"
+#include "rows/truncate.h"
 
 /* utility.c: the ProcessUtility hook passes on all statements that are not ignored. */
 struct Utility;
@@ -77,20 +69,11 @@ extern void ddlkeys_before_prepare(bool has_local_part);
 
 /* ---------- ddl_rows.c ---------- */
 
-/*
- * A change of this table is about to be captured. True: it need not be, since the whole table will be
- * sent. dangling: the identity of the old row is the OID of a dropped object.
- */
-extern bool ddlrows_will_be_copied(uint32 table_id, bool dangling);
 extern void ddlrows_before_commit(void);	/* may throw */
-extern void ddlrows_forget(void);
 
 /* ---------- new_tables.c ---------- */
 
-/* The commit checks whether this relation is, or has to become, a usable replicated table. */
-extern void newtables_note(Oid relid);
 extern void newtables_note_without_statement(Oid relid);	/* the commit refuses it */
-extern bool newtables_will_be_replicated(Oid relid);
 extern void newtables_before_commit(void);	/* may throw */
 extern void newtables_forget(void);
 
@@ -115,20 +98,6 @@ extern bool apply_in_user_statement;
 extern void apply_truncate(WsRecord *rec);
 extern void apply_statement(WsRecord *rec);
 extern bool apply_answers_query(QueryDesc *query);
-
-/* ---------- truncate.c ---------- */
-
-/* Brackets a TRUNCATE statement */
-typedef struct TruncateScope TruncateScope;
-extern TruncateScope *truncate_begin(const TruncateStmt *stmt);
-extern void truncate_end(TruncateScope *scope);
-
-/* The record for one table or partition, by its name. */
-extern void truncate_send_relation(Relation rel, bool restart_identity, CommandId command);
-extern void truncate_subabort(int nest_level);
-extern void truncate_forget(void);
-extern bool truncate_is_running(void);
-extern void truncate_note_done(void);	/* before an AFTER trigger */
 
 /*
  * changed_tree.c: makes the text of a schema statement agree with its parse tree, or sets

@@ -30,12 +30,7 @@ extern void ddl_note_catalog(Node *stmt);
 /* The record of a statement that has done its work, and its keys. Idempotent. */
 extern void ddl_send(DdlPlan *plan);
 
-/* ---------- ddl_record.c ---------- */
-
-/* Among the settings of a statement: its role had the rights of the database's owner (1.2). */
-#define OWNS_DATABASE	"owns_database"
-
-extern void ddl_put_truncate(List *numbers, uint8 flags, CommandId command);
+/* ---------- issuer.c ---------- */
 
 /* The role and the settings of a statement. Functions that it calls, and its event triggers, may have others. */
 typedef struct DdlIssuer DdlIssuer;
@@ -152,8 +147,6 @@ extern void ddlkeys_add_filled_view(Oid relid, uint64 start_index);
 
 /* ---------- new_tables.c ---------- */
 
-extern bool newtables_is_in_replicated_place(Oid relid);
-
 /* ---------- current_catalog.c ---------- */
 
 extern void ddl_await_current_catalog(void);
@@ -161,8 +154,6 @@ extern void ddl_require_current_catalog(const DdlPlan *plan);
 
 /* ---------- ddl_rows.c ---------- */
 
-extern bool ddlrows_note_script(Oid relid);
-extern void ddlrows_copy_at_commit(uint32 table_id);
 extern void ddlrows_hide(void);
 extern void ddlrows_show(Oid relid, bool emptied);
 extern void ddlrows_empty(DdlPlan *plan);

@@ -19,18 +19,16 @@
 #include "fmgr.h"
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
+#include "rows/ddl_record.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
 #include "rows/capture.h"
-#include "ddl/ddl_internal.h"
 #include "entry/entry.h"
-#include "lib/backend_util.h"
 #include "node/version.h"
 #include "rows/delivery.h"
 #include "rows/writeset_build.h"
-#include "ddl/other_extensions.h"
 
 PG_FUNCTION_INFO_V1(quorum_statement_settings);
 
@@ -59,15 +57,6 @@ static const char *const sent_settings[] = {
 
 StaticAssertDecl(lengthof(sent_settings) + 5 <= WS_MAX_SETTINGS, "the reader bounds the number of settings");
 
-struct DdlIssuer
-{
-	Oid			user;
-	int			security_context;
-	char	   *search_path;
-	char	   *settings[lengthof(sent_settings)];	/* NULL: not in this
-													 * version */
-};
-
 List *
 ddl_sent_settings(void)
 {
@@ -77,48 +66,6 @@ ddl_sent_settings(void)
 		if (GetConfigOption(sent_settings[i], true, false) != NULL)
 			names = lappend(names, pstrdup(sent_settings[i]));
 	return names;
-}
-
-DdlIssuer *
-ddl_issuer_now(void)
-{
-	DdlIssuer  *issuer = palloc0_object(DdlIssuer);
-
-	GetUserIdAndSecContext(&issuer->user, &issuer->security_context);
-	issuer->search_path = pstrdup(namespace_search_path);
-	for (int i = 0; i < lengthof(sent_settings); i++)
-	{
-		const char *value = GetConfigOption(sent_settings[i], true, false);
-
-		issuer->settings[i] = value ? pstrdup(value) : NULL;
-	}
-	return issuer;
-}
-
-static void
-restore_setting(const char *name, const char *value)
-{
-	if (value != NULL && strcmp(value, GetConfigOption(name, false, false)) != 0)
-		set_nested_option(name, value);
-}
-
-/* After an error the end of the (sub)transaction takes role and settings back. */
-void
-ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan))
-{
-	const DdlIssuer *issuer = plan->issuer;
-	int			nest_level = NewGUCNestLevel();
-	Oid			user;
-	int			security_context;
-
-	GetUserIdAndSecContext(&user, &security_context);
-	SetUserIdAndSecContext(issuer->user, issuer->security_context);
-	restore_setting("search_path", issuer->search_path);
-	for (int i = 0; i < lengthof(sent_settings); i++)
-		restore_setting(sent_settings[i], issuer->settings[i]);
-	work(plan);
-	AtEOXact_GUC(true, nest_level);
-	SetUserIdAndSecContext(user, security_context);
 }
 
 static void
@@ -172,10 +119,10 @@ ddl_put_statement(const char *text, bool may_fail)
 }
 
 void
-ddl_put_script_statement(const char *text, bool may_fail)
+ddl_put_script_statement(const char *text, bool may_fail, const char *script_settings)
 {
 	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false),
-			   script_settings_pack());
+			   script_settings);
 }
 
 void

@@ -49,9 +49,6 @@
 PG_FUNCTION_INFO_V1(quorum_hide_rows);
 PG_FUNCTION_INFO_V1(quorum_show_rows);
 
-/* Numbers of the tables that are sent at the commit, in TopTransactionContext. Savepoints leave them. */
-static List *copied_at_commit = NIL;
-
 /* ---------- what slots do not see ---------- */
 
 /*
@@ -169,41 +166,6 @@ replace_elsewhere(List *roots, bool hide)
 	fill_elsewhere(roots, hide);
 }
 
-/* Its rows or columns are changed. True: by a script that the other members run, too. */
-bool
-ddlrows_note_script(Oid relid)
-{
-	MemoryContext old;
-
-	if (!creating_extension || ddl_running == NULL)
-		return false;
-	old = MemoryContextSwitchTo(TopTransactionContext);
-	ddl_running->scripted = list_append_unique_oid(ddl_running->scripted, relid);
-	MemoryContextSwitchTo(old);
-	return true;
-}
-
-void
-ddlrows_copy_at_commit(uint32 table_id)
-{
-	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-
-	copied_at_commit = list_append_unique_int(copied_at_commit, (int) table_id);
-	MemoryContextSwitchTo(old);
-}
-
-bool
-ddlrows_will_be_copied(uint32 table_id, bool dangling)
-{
-	if (table_id >= TABLES_FIRST_OWN_ID)
-		return false;
-	if (creating_extension && ddlrows_note_script(tables_oid_of(table_id)))
-		return true;
-	if (dangling)
-		ddlrows_copy_at_commit(table_id);
-	return list_member_int(copied_at_commit, (int) table_id);
-}
-
 void
 ddlrows_before_commit(void)
 {
@@ -220,12 +182,6 @@ ddlrows_before_commit(void)
 	}
 	replace_elsewhere(relids, false);	/* their changes have no other records */
 	PopActiveSnapshot();
-}
-
-void
-ddlrows_forget(void)
-{
-	copied_at_commit = NIL;
 }
 
 /* ---------- around the record of a statement ---------- */

@@ -17,38 +17,24 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/xact.h"
-#include "catalog/partition.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_inherits.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "rows/capture.h"
-#include "rows/citus.h"
 #include "rows/tables.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
 #include "node/node.h"
-#include "ddl/other_extensions.h"
+#include "xact/state.h"
 
-static List *candidates = NIL;
 static List *without_statement = NIL;
-
-void
-newtables_note(Oid relid)
-{
-	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-
-	candidates = list_append_unique_oid(candidates, relid);
-	MemoryContextSwitchTo(old);
-}
 
 void
 newtables_note_without_statement(Oid relid)
@@ -62,50 +48,7 @@ newtables_note_without_statement(Oid relid)
 void
 newtables_forget(void)
 {
-	candidates = without_statement = NIL;
-}
-
-static bool
-has_replicated_parent(Oid relid)
-{
-	ListCell   *lc;
-
-	foreach(lc, ddl_catalog_rows(InheritsRelationId, InheritsRelidSeqnoIndexId, Anum_pg_inherits_inhrelid, 1, &relid))
-	{
-		if (tables_id_of_oid(((Form_pg_inherits) lfirst(lc))->inhparent) != 0)
-			return true;
-	}
-	return false;
-}
-
-bool
-newtables_is_in_replicated_place(Oid relid)
-{
-	return (schema_is_replicated(get_rel_namespace(relid)) || has_replicated_parent(relid) || citus_needs_replicated(relid)) &&
-		!extension_keeps_local(relid);
-}
-
-/* Is it one that the commit adds? */
-static bool
-is_due(Relation rel)
-{
-	return (rel->rd_rel->relkind == RELKIND_RELATION || rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) &&
-		rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT && !rel->rd_rel->relispartition &&
-		tables_id_of(rel) == 0 && newtables_is_in_replicated_place(RelationGetRelid(rel));
-}
-
-bool
-newtables_will_be_replicated(Oid relid)
-{
-	Relation	rel = list_member_oid(candidates, relid) ? try_relation_open(relid, AccessShareLock) : NULL;
-	bool		due = false;
-
-	if (rel)
-	{
-		due = rel->rd_rel->relispartition ? newtables_will_be_replicated(get_partition_parent(relid, true)) : is_due(rel);
-		relation_close(rel, NoLock);
-	}
-	return due;
+	without_statement = NIL;
 }
 
 /* One that stays out says so. */
@@ -127,7 +70,7 @@ refuse_if_due(Oid relid)
 	if (rel == NULL)
 		return;
 	PushActiveSnapshot(GetTransactionSnapshot());
-	if (is_due(rel))
+	if (newtables_is_due(rel))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("table \"%s\" was created without a statement, and cannot be replicated", RelationGetRelationName(rel)),
@@ -140,7 +83,7 @@ refuse_if_due(Oid relid)
 void
 newtables_before_commit(void)
 {
-	List	   *relids = candidates;
+	List	   *relids = xact.new_tables;
 	List	   *due = NIL;
 	ListCell   *lc;
 
@@ -148,7 +91,7 @@ newtables_before_commit(void)
 		refuse_if_due(lfirst_oid(lc));
 	if (relids == NIL)
 		return;
-	candidates = NIL;
+	xact.new_tables = NIL;
 	PushActiveSnapshot(GetTransactionSnapshot());
 	foreach(lc, relids)
 	{
@@ -156,7 +99,7 @@ newtables_before_commit(void)
 
 		if (rel == NULL)
 			continue;			/* dropped, or its savepoint was rolled back */
-		if (is_due(rel))
+		if (newtables_is_due(rel))
 			due = lappend_oid(due, lfirst_oid(lc));
 		else
 			note_left_out(rel);

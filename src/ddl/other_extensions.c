@@ -174,18 +174,3 @@ script_settings_end(const char *own_search_path)
 }
 
 /* ---------- tables ---------- */
-
-/* quorum._sequence_positions() leaves out the sequence, too. */
-bool
-extension_keeps_local(Oid relid)
-{
-	const char *name = get_rel_name(relid);
-	Oid			extension;
-
-	if (name == NULL || (strcmp(name, "job_run_details") != 0 && strcmp(name, "runid_seq") != 0))
-		return false;
-	extension = getExtensionOfObject(RelationRelationId, relid);
-	if (!OidIsValid(extension) || strcmp(get_extension_name(extension), "pg_cron") != 0)
-		return false;
-	return tables_id_of_oid(get_relname_relid("job_run_details", get_rel_namespace(relid))) == 0;
-}

@@ -14,10 +14,7 @@
 #include "nodes/nodes.h"
 #include "utils/relcache.h"
 
-/* Among the settings of a statement that runs a script: a list of further ones. */
-#define SCRIPT_SETTINGS "script_settings"
-
-/* Its value for this session. NULL: some member would not understand it. */
+/* The value of SCRIPT_SETTINGS for this session. NULL: some member would not understand it. */
 extern char *script_settings_pack(void);
 
 /* Remembers them for an extension that is, or is about to be, created. NULL is ignored. */
@@ -36,8 +33,5 @@ extern char *script_settings_substitute(const Node *stmt);
  */
 extern char *script_settings_begin(const char *settings);
 extern void script_settings_end(const char *own_search_path);
-
-/* Is it a table that its extension fills on each server, or that table's sequence? It is not replicated by itself. */
-extern bool extension_keeps_local(Oid relid);
 
 #endif							/* PGQ_OTHER_EXTENSIONS_H */

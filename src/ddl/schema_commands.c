@@ -84,38 +84,6 @@ schema_dropped(const char *name)
 
 /* ---------- what others ask ---------- */
 
-/* Whose tables are never replicated. */
-static bool
-is_system_schema(Oid schema, const char *name)
-{
-	return IsCatalogNamespace(schema) || IsToastNamespace(schema) || isAnyTempNamespace(schema) ||
-		tables_is_own_namespace(schema) || strcmp(name, "information_schema") == 0;
-}
-
-static bool
-knows_schemas(void)
-{
-	return node_in_cluster() && version_fits() && OidIsValid(tables_catalog_oid());
-}
-
-bool
-schema_is_replicated(Oid schema)
-{
-	char	   *name = get_namespace_name(schema);
-
-	return name != NULL && knows_schemas() &&
-		!is_system_schema(schema, name) &&
-		internal_sql_value("SELECT 1 FROM quorum.replicated_schema WHERE schema_name = $1 UNION ALL "
-						   "SELECT 1 FROM quorum.replicated_database WHERE $1 <> ALL (except_schemas::text[])", SQL_TEXT(name)) != NULL;
-}
-
-bool
-schema_is_whole_database(void)
-{
-	return knows_schemas() &&
-		internal_sql_value("SELECT 1 FROM quorum.replicated_database WHERE $1", SQL_BOOL(true)) != NULL;
-}
-
 bool
 schema_is_replicated_name(const RangeVar *name)
 {
@@ -154,7 +122,7 @@ tables_of(Oid schema, bool replicated)
 List *
 schema_replicated_tables(Oid schema)
 {
-	return knows_schemas() ? tables_of(schema, true) : NIL;
+	return schemas_are_known() ? tables_of(schema, true) : NIL;
 }
 
 /* ---------- here ---------- */
@@ -165,7 +133,7 @@ check_schema(const char *name)
 	Oid			schema = get_namespace_oid(name, false);
 
 	table_command_check_here("schemas");
-	if (is_system_schema(schema, name))
+	if (schema_is_system(schema, name))
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("system schema \"%s\" cannot be replicated", name)));

@@ -14,11 +14,6 @@
 #include "nodes/pg_list.h"
 #include "nodes/primnodes.h"
 
-extern bool schema_is_replicated(Oid schema);
-
-/* Has quorum.add_database been called? */
-extern bool schema_is_whole_database(void);
-
 /* Would a table of this name be made in one? */
 extern bool schema_is_replicated_name(const RangeVar *name);
 

@@ -19,20 +19,21 @@
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "commands/trigger.h"
+#include "rows/copied_tables.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "rows/ddl_record.h"
 #include "rows/store/apply.h"
 #include "feature.h"
 #include "node/node.h"
 #include "node/version.h"
 #include "rows/capture.h"
-#include "ddl/ddl.h"
-#include "ddl/ddl_internal.h"
 #include "rows/log_command.h"
 #include "rows/tables.h"
 #include "rows/tally.h"
+#include "rows/truncate.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 

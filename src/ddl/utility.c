@@ -28,6 +28,13 @@
 /* The part of ddl_depth that counts users' statements rather than our own. */
 static int	user_ddl_depth = 0;
 
+static void
+set_running(DdlPlan *plan)
+{
+	ddl_running = plan;
+	ddlrows_scripted = plan != NULL ? &plan->scripted : NULL;
+}
+
 /* EXPLAIN ANALYZE is examined as the statement in it. */
 static void
 plan_explained(DdlPlan *plan)
@@ -79,14 +86,14 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 	ddl_depth += known;
 	user_ddl_depth += known;
 	if (plan->route == DDL_REPLICATED)
-		ddl_running = plan;
+		set_running(plan);
 	if (!explained)
 		u->pstmt = plan->pstmt;
 	if (plan->route == DDL_MAINTENANCE && !IsA(plan->stmt, RefreshMatViewStmt))
 		maintenance_execute(plan, u);
 	else
 		utility_execute(u);
-	ddl_running = plan->outer;
+	set_running(plan->outer);
 	ddl_depth -= known;
 	user_ddl_depth -= known;
 
@@ -243,7 +250,7 @@ ddl_run_utility(Utility *u)
 	{
 		ddl_depth = depth;
 		user_ddl_depth = users;
-		ddl_running = running;
+		set_running(running);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();

@@ -29,8 +29,8 @@
 #include "replication/origin.h"
 #include "utils/lsyscache.h"
 
+#include "rows/copied_tables.h"
 #include "rows/store/apply.h"
-#include "ddl/ddl.h"
 #include "feature.h"
 #include "node/node.h"
 #include "rows/capture.h"

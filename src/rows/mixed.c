@@ -39,18 +39,17 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "ddl/ddl.h"
-#include "ddl/schema_commands.h"
 #include "feature.h"
 #include "lib/process_frame.h"
 #include "node/node.h"
 #include "node/starting.h"
 #include "rows/capture.h"
 #include "rows/citus.h"
+#include "rows/due_tables.h"
 #include "rows/session.h"
 #include "rows/keys_internal.h"
 #include "rows/tables.h"
-#include "rows/uncaptured.h"
+#include "xact/state.h"
 
 static int	replicated_level = 0;	/* 0: none seen */
 static int	other_level = 0;
@@ -169,7 +168,7 @@ catalog_change(Oid relid)
 
 	/* That is how a superuser takes the triggers out of the way. */
 	if (relid == TriggerRelationId && quorum_replicate_ddl == QUORUM_DDL_OFF)
-		uncaptured_allow();
+		xact.allows_uncaptured = true;
 	if (creating_extension || quorum_replicate_ddl == QUORUM_DDL_OFF || !node_in_cluster() || node_is_alone() ||
 		relid == StatisticRelationId || relid == StatisticExtDataRelationId || (frame_is_trusted && !stops_members))
 		return;

@@ -41,13 +41,14 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
-#include "ddl/ddl.h"
 #include "feature.h"
 #include "node/starting.h"
 #include "rows/capture.h"
+#include "rows/copied_tables.h"
 #include "rows/session.h"
 #include "rows/tables.h"
 #include "rows/tally.h"
+#include "rows/truncate.h"
 #include "rows/uncaptured.h"
 
 /* A table of so many pages is searched in any case. */
@@ -79,7 +80,6 @@ typedef struct HeapSearch
 	Size		size;
 } HeapSearch;
 
-static bool allowed = false;
 static List *upserted = NIL;	/* OIDs, in TopTransactionContext */
 static int64 deleted_in_upserts = 0;
 
@@ -424,7 +424,7 @@ collect_relation(Oid relid, const TupleCounts *counts)
 static bool
 is_checked(void)
 {
-	return TransactionIdIsValid(GetTopTransactionIdIfAny()) && !allowed && session_in_quorum_database() &&
+	return TransactionIdIsValid(GetTopTransactionIdIfAny()) && !xact.allows_uncaptured && session_in_quorum_database() &&
 		(node_in_cluster() || node_is_removed()) && OidIsValid(tables_catalog_oid());
 }
 
@@ -546,12 +546,6 @@ uncaptured_settle_all(void)
 	return relids;
 }
 
-void
-uncaptured_allow(void)
-{
-	allowed = true;
-}
-
 static int64
 count_deletions(void)
 {
@@ -601,7 +595,6 @@ void
 uncaptured_forget(void)
 {
 	tally_forget();
-	allowed = false;
 	upserted = NIL;
 	deleted_in_upserts = 0;
 	statement_wal_end = InvalidXLogRecPtr;

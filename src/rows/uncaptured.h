@@ -28,9 +28,6 @@ extern void uncaptured_settle_table(Oid relid);
 /* Returns the tables that have such changes. The caller sends them whole. */
 extern List *uncaptured_settle_all(void);
 
-/* A superuser changes this server's tables on purpose: the transaction is not checked. */
-extern void uncaptured_allow(void);
-
 /* Around ExecutorRun. The second takes the result of the first. */
 extern int64 uncaptured_before_run(const PlannedStmt *stmt);
 extern void uncaptured_after_run(int64 before);

@@ -13,6 +13,8 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 #include "lib/hlc.h"
 #include "node/node.h"
 
@@ -61,6 +63,8 @@ typedef struct Xact
 		uint64		index;		/* the winner's entry; 0: none */
 		uint32		table_id;	/* 0: it was not about rows */
 	}			loss;
+	List	   *new_tables;		/* candidates, in TopTransactionContext (rows/due_tables.h) */
+	bool		allows_uncaptured;	/* a superuser changes this server's tables on purpose */
 
 	/* What it has proposed last. */
 	struct

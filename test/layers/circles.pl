@@ -17,7 +17,7 @@ my (%owner, %names, %arrows);
 my @replication = qw(rows ddl membership apply);
 my %may_be_called_from_below = map { $_ => 1 } (
 	# What this transaction's schema statements mean for its rows.
-	qw(ddlrows_will_be_copied newtables_will_be_replicated schema_is_whole_database truncate_is_running truncate_send_relation),
+	qw(truncate_is_running truncate_send_relation),
 
 	# A large transaction's claim is a DDL lock.
 	qw(ddl_lock_await_claim ddl_lock_has_claims ddl_lock_is_claimed ddl_lock_try_claim),

@@ -39,6 +39,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "rows/due_tables.h"
 #include "rows/store/apply.h"
 #include "compat.h"
 #include "node/starting.h"

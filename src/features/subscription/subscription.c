@@ -41,6 +41,7 @@
 #include "lib/wait_point.h"
 #include "node/starting.h"
 #include "node/version.h"
+#include "rows/due_tables.h"
 #include "rows/session.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"

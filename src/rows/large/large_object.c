@@ -45,9 +45,9 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "rows/due_tables.h"
 #include "rows/store/apply.h"
 #include "compat.h"
-#include "ddl/schema_commands.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
 #include "node/version.h"

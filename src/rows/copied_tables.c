@@ -1,0 +1,58 @@
+/*-------------------------------------------------------------------------
+ *
+ * copied_tables.c
+ *		See copied_tables.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "commands/extension.h"
+#include "utils/memutils.h"
+
+#include "rows/copied_tables.h"
+#include "rows/tables.h"
+
+List	   *copied_at_commit = NIL;
+List	  **ddlrows_scripted = NULL;
+
+/* Its rows or columns are changed. True: by a script that the other members run, too. */
+bool
+ddlrows_note_script(Oid relid)
+{
+	MemoryContext old;
+
+	if (!creating_extension || ddlrows_scripted == NULL)
+		return false;
+	old = MemoryContextSwitchTo(TopTransactionContext);
+	*ddlrows_scripted = list_append_unique_oid(*ddlrows_scripted, relid);
+	MemoryContextSwitchTo(old);
+	return true;
+}
+
+void
+ddlrows_copy_at_commit(uint32 table_id)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
+
+	copied_at_commit = list_append_unique_int(copied_at_commit, (int) table_id);
+	MemoryContextSwitchTo(old);
+}
+
+bool
+ddlrows_will_be_copied(uint32 table_id, bool dangling)
+{
+	if (table_id >= TABLES_FIRST_OWN_ID)
+		return false;
+	if (creating_extension && ddlrows_note_script(tables_oid_of(table_id)))
+		return true;
+	if (dangling)
+		ddlrows_copy_at_commit(table_id);
+	return list_member_int(copied_at_commit, (int) table_id);
+}
+
+void
+ddlrows_forget(void)
+{
+	copied_at_commit = NIL;
+}

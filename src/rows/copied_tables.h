@@ -1,0 +1,31 @@
+/*-------------------------------------------------------------------------
+ *
+ * copied_tables.h
+ *		Tables whose changes are not captured, since ddl/ddl_rows.c sends them whole.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_COPIED_TABLES_H
+#define PGQ_COPIED_TABLES_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* Numbers of those that are sent at the commit, in TopTransactionContext. Savepoints leave them. */
+extern List *copied_at_commit;
+
+/* Where the running statement collects the relations that a script changes. NULL: none goes into the log. */
+extern List **ddlrows_scripted;
+
+extern bool ddlrows_note_script(Oid relid);
+extern void ddlrows_copy_at_commit(uint32 table_id);
+
+/*
+ * A change of this table is about to be captured. True: it need not be, since the whole table will be
+ * sent. dangling: the identity of the old row is the OID of a dropped object.
+ */
+extern bool ddlrows_will_be_copied(uint32 table_id, bool dangling);
+extern void ddlrows_forget(void);
+
+#endif							/* PGQ_COPIED_TABLES_H */

@@ -1,0 +1,35 @@
+/*-------------------------------------------------------------------------
+ *
+ * ddl_record.h
+ *		Records of statements in the write set.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_DDL_RECORD_H
+#define PGQ_DDL_RECORD_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* Among the settings of a statement: its role had the rights of the database's owner (1.2). */
+#define OWNS_DATABASE	"owns_database"
+
+/* Among the settings of a statement that runs a script: a list of further ones. */
+#define SCRIPT_SETTINGS "script_settings"
+
+/*
+ * Append an 'X' record. ddl_put_statement() records the text with the current
+ * role and settings; may_fail lets a member continue if it fails there, and is
+ * for statements that affect no replicated table. ddl_put_own_statement()
+ * records an internal call, to be run as superuser.
+ */
+extern void ddl_put_statement(const char *text, bool may_fail);
+extern void ddl_put_script_statement(const char *text, bool may_fail, const char *script_settings);
+extern List *ddl_sent_settings(void);	/* the names of those that any statement has */
+extern void ddl_put_own_statement(const char *text);
+extern void ddl_put_own_statement_at(const char *text, CommandId command);
+
+extern void ddl_put_truncate(List *numbers, uint8 flags, CommandId command);
+
+#endif							/* PGQ_DDL_RECORD_H */
