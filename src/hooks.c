@@ -42,7 +42,7 @@
 #include "node/version.h"
 #include "rows/store/apply_handover.h"
 #include "rows/store/apply.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "ddl/object_origin.h"
 #include "ddl/other_extensions.h"
 #include "feature.h"

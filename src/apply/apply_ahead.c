@@ -55,7 +55,7 @@
 #include "rows/store/apply_handover.h"
 #include "apply/apply_worker.h"
 #include "rows/store/apply.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "pg/copy_in.h"
 #include "node/apply_conflict.h"

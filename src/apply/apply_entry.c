@@ -19,7 +19,7 @@
 #include "apply/apply_entry.h"
 #include "apply/apply_worker.h"
 #include "ddl/ddl.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/code_limit.h"

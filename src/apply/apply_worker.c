@@ -47,7 +47,7 @@
 #include "apply/apply_worker.h"
 #include "rows/store/apply.h"
 #include "ddl/concurrent_index.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "feature.h"
 #include "membership/repair.h"
 #include "membership/skip_entry.h"

@@ -35,7 +35,7 @@
 
 #include "compat.h"
 #include "ddl/ddl_internal.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "feature.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"

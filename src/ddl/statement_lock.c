@@ -14,7 +14,7 @@
 
 #include "compat.h"
 #include "ddl/ddl_internal.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "node/node.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"

@@ -62,7 +62,7 @@
 #include "rows/capture.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "lib/internal_sql.h"
 #include "rows/delivery.h"
 #include "rows/log_command.h"

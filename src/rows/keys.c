@@ -11,7 +11,7 @@
  * - lockers' key: shared by transactions that lock rows, exclusive for schema
  *   changes that block them (CREATE INDEX, for example, does not).
  * - member keys: one per member, shared by all of the above. A DDL lock takes
- *   the other members' keys exclusively (ddl/ddl_lock.c).
+ *   the other members' keys exclusively (rows/locks/ddl_lock.c).
  *
  * A key's snapshot index is node_snapshot_index(), read after the row is
  * locked and before anything is concluded from the row. That is why our

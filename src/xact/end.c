@@ -12,7 +12,7 @@
 #include "miscadmin.h"
 
 #include "ddl/ddl.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "feature.h"
 #include "lib/user_code.h"
 #include "node/apply_conflict.h"

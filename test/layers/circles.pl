@@ -16,12 +16,6 @@ my (%owner, %names, %arrows);
 
 my @replication = qw(rows ddl membership apply);
 my %may_be_called_from_below = map { $_ => 1 } (
-	# What this transaction's schema statements mean for its rows.
-	qw(truncate_is_running truncate_send_relation),
-
-	# A large transaction's claim is a DDL lock.
-	qw(ddl_lock_await_claim ddl_lock_has_claims ddl_lock_is_claimed ddl_lock_try_claim),
-
 	# Checks in the table of statements: a table that a sync loads, and DROP EXTENSION.
 	qw(tablesync_guard_active tablesync_guard_check_copy tablesync_guard_check_schema tablesync_check_snapshot tablesync_skips_lock),
 	qw(leave_before_drop leave_drops_extension),

@@ -29,7 +29,7 @@
 #include "utils/inval.h"
 
 #include "rows/store/apply.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "features/async/async_change.h"
 #include "rows/capture.h"
 #include "rows/internal_entry.h"

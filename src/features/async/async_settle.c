@@ -44,7 +44,7 @@
 #include "rows/tables.h"
 #include "compat.h"
 #include "features/async/async_tables.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"

@@ -26,7 +26,7 @@
 #include "rows/tables.h"
 #include "features/async/async_tables.h"
 #include "ddl/ddl.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "ddl/table_commands.h"
 #include "lib/internal_sql.h"
 #include "rows/schema_log.h"

@@ -34,7 +34,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "features/consistency/read.h"
 #include "features/consistency/token.h"
 #include "pg/snapshot_swap.h"

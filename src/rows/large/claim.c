@@ -3,7 +3,7 @@
  * claim.c
  *		A large transaction claims tables: its largest ones, and contested ones.
  *
- * A claim is a DDL lock without a table lock (ddl/ddl_lock.c). Once it is in the
+ * A claim is a DDL lock without a table lock (rows/locks/ddl_lock.c). Once it is in the
  * log, the keys that the table's rows have so far are certified and dropped, and
  * further rows get none. In their place the transaction takes each member's key
  * of the table exclusive (keys.c), with the claim's index as snapshot index. So
@@ -46,7 +46,7 @@
 #include "utils/memutils.h"
 
 #include "compat.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 #include "entry/recheck.h"
 #include "lib/commit_queue.h"
 #include "lib/wait_point.h"

@@ -16,7 +16,7 @@
 #include "storage/spin.h"
 
 #include "node/node.h"
-#include "ddl/ddl_lock.h"
+#include "rows/locks/ddl_lock.h"
 
 /* Beyond these, schema changes go without a DDL lock, and certification alone decides. */
 #define DDL_LOCK_MAX_OWNERS 64	/* on one server */

@@ -49,7 +49,7 @@
 #include "lib/unreadable.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
-#include "ddl/ddl_lock_internal.h"
+#include "rows/locks/ddl_lock_internal.h"
 #include "pg/lock_queue.h"
 #include "rows/tables.h"
 

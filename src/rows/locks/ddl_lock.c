@@ -59,7 +59,7 @@
 #include "compat.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
-#include "ddl/ddl_lock_internal.h"
+#include "rows/locks/ddl_lock_internal.h"
 #include "rows/internal_entry.h"
 #include "rows/session.h"
 #include "rows/tables.h"
