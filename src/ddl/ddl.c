@@ -37,8 +37,11 @@
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
 #include "ddl/other_extensions.h"
+#include "ddl/statement_summary.h"
 #include "rows/store/apply.h"
 #include "compat.h"
 #include "ddl/object_origin.h"
@@ -208,6 +211,23 @@ search_current_catalog(DdlPlan *plan)
 	if (node_in_cluster() && node_is_member() && !XactReadOnly)
 		plan->job_objects = indexjob_settle_at_origin(plan);
 	search(plan);
+}
+
+/* The statement text for other members; NULL if it created only temporary objects. */
+static char *
+ddl_text(const DdlPlan *plan)
+{
+	if (ddlkeys_only_temporary(plan))
+		return NULL;
+
+	/*
+	 * a view of a temporary table is one, too; ALTER TABLE makes indexes of
+	 * temporary children again
+	 */
+	if (ddl_summarize(plan->stmt).altered == NULL && OidIsValid(plan->made) &&
+		SearchSysCacheExists1(RELOID, ObjectIdGetDatum(plan->made)) && get_rel_persistence(plan->made) == RELPERSISTENCE_TEMP)
+		return NULL;
+	return plan->ops->text ? plan->ops->text(plan) : ddl_text_as_written(plan);
 }
 
 void

@@ -119,11 +119,6 @@ extern void ddl_warn_of_edge(const char *target);
 
 /* ---------- ddl_text.c ---------- */
 
-/*
- * The statement text for other members; NULL if it created only temporary
- * objects.
- */
-extern char *ddl_text(const DdlPlan *plan);
 extern char *ddl_text_as_written(const DdlPlan *plan);
 extern int	ddl_text_range(const DdlPlan *plan, int *len);
 extern char *ddl_text_with_current_value(char *text, int offset, const VariableSetStmt *set);

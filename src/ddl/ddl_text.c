@@ -23,7 +23,6 @@
 #include "utils/syscache.h"
 
 #include "ddl/ddl_internal.h"
-#include "ddl/statement_summary.h"
 
 /* ---------- as it was written ---------- */
 
@@ -131,22 +130,4 @@ ddl_text_with_bound(const DdlPlan *plan, Oid partition, const PartitionBoundSpec
 	written = ddl_text_as_written(plan);
 	return psprintf("%s%s%s", pnstrdup(written, from), values + sizeof(introduction) - 1,
 					written + from + end_of_bound(written + from, bound->strategy == PARTITION_STRATEGY_RANGE ? 2 : 1));
-}
-
-/* ---------- any statement ---------- */
-
-char *
-ddl_text(const DdlPlan *plan)
-{
-	if (ddlkeys_only_temporary(plan))
-		return NULL;
-
-	/*
-	 * a view of a temporary table is one, too; ALTER TABLE makes indexes of
-	 * temporary children again
-	 */
-	if (ddl_summarize(plan->stmt).altered == NULL && OidIsValid(plan->made) &&
-		SearchSysCacheExists1(RELOID, ObjectIdGetDatum(plan->made)) && get_rel_persistence(plan->made) == RELPERSISTENCE_TEMP)
-		return NULL;
-	return plan->ops->text ? plan->ops->text(plan) : ddl_text_as_written(plan);
 }

@@ -51,20 +51,6 @@ ddl_may_join(Oid relid)
 		(get_rel_relkind(relid) == RELKIND_RELATION || get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE);
 }
 
-bool
-ddl_is_relation_type(ObjectType type)
-{
-	return type == OBJECT_TABLE || type == OBJECT_INDEX || type == OBJECT_SEQUENCE || type == OBJECT_VIEW ||
-		type == OBJECT_MATVIEW || type == OBJECT_FOREIGN_TABLE;
-}
-
-bool
-ddl_is_table_or_part(ObjectType type)
-{
-	return type == OBJECT_TABLE || type == OBJECT_COLUMN || type == OBJECT_TABCONSTRAINT || type == OBJECT_INDEX ||
-		type == OBJECT_TRIGGER || type == OBJECT_RULE || type == OBJECT_POLICY;
-}
-
 /* name NULL: any database. */
 DdlRoute
 ddl_database_route(const char *name)

@@ -79,18 +79,6 @@ ddl_summarize(Node *stmt)
 	return summary;
 }
 
-RangeVar *
-ddl_relation_of_object(ObjectType type, Node *object)
-{
-	List	   *names = (List *) object;
-
-	if (ddl_is_relation_type(type))
-		return makeRangeVarFromNameList(names);
-	if (ddl_is_table_or_part(type) && list_length(names) > 1)
-		return makeRangeVarFromNameList(list_copy_head(names, list_length(names) - 1));
-	return NULL;
-}
-
 IndexStmt *
 ddl_index_of(const Node *statement, Oid relid)
 {
