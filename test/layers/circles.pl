@@ -4,7 +4,7 @@
 #
 # An arrow goes from a file to each one whose functions it names. Files that reach
 # each other both ways cannot be understood, tested or changed one at a time. That
-# is allowed within a layer above the libraries, and nowhere else.
+# is allowed within one folder of those named below. A subfolder counts as another.
 #
 # Within the layer of replication a folder calls only those before it. The exceptions are listed here.
 #
@@ -14,6 +14,7 @@ use warnings;
 my $src = shift or die "usage: circles.pl SRC\n";
 my (%owner, %names, %arrows);
 
+my $may_have_circles = qr/node|rows|ddl|membership|apply|features/;
 my @replication = qw(rows ddl membership apply);
 my %may_be_called_from_below = map { $_ => 1 } (
 	# Checks in the table of statements: a table that a sync loads, and DROP EXTENSION.
@@ -92,15 +93,9 @@ sub visit
 no warnings 'recursion';
 foreach my $file (sort keys %names) { visit($file) unless $number{$file}; }
 
-sub layer_of
-{
-	my ($file) = @_;
+sub folder_of { return $_[0] =~ m{^($may_have_circles.*)/} ? $1 : $_[0]; }
 
-	return 'replication' if defined $rank{ $file =~ s{/.*}{}r };
-	return $file =~ m{^(node|features/\w+)/} ? $1 : $file;
-}
-
-@circles = grep { my $first = layer_of($_->[0]); grep { layer_of($_) ne $first } @$_ } @circles;
+@circles = grep { my $first = folder_of($_->[0]); grep { folder_of($_) ne $first } @$_ } @circles;
 @circles = sort { @$b <=> @$a || $a->[0] cmp $b->[0] } @circles;
 
 foreach my $circle (@circles)

@@ -69,7 +69,6 @@
 static bool is_unfinished = false;
 static int	failures = 0;		/* in a row */
 static int	last_sqlstate = 0;
-static uint32 preferred_source = 0; /* of a repair */
 static int64 next_copy_us = 0;	/* before that, a saved copy is not replaced */
 
 /* ---------- the last transaction ---------- */
@@ -409,14 +408,6 @@ load_witness(TablesyncSource *source)
 
 /* ---------- choosing, trying, failing ---------- */
 
-void
-tablesync_order(const TablesyncSource *source, uint32 node)
-{
-	Assert(source->point.index > node_applied_index());
-	node_tablesync_require(&source->point);
-	preferred_source = node;
-}
-
 /* For a while after a repair (repair.c), a member's tables are not all at one entry. */
 static void
 check_no_table_ahead(const TablesyncSource *source)
@@ -509,9 +500,9 @@ tablesync_load(List *candidates, uint64 least)
 		load_saved_copy();
 		return true;
 	}
-	objection = tablesync_choose(&source, candidates, preferred_source);
+	objection = tablesync_choose(&source, candidates, tablesync_preferred_source);
 	show_source(source.sql.name);
-	if (preferred_source == 0 && tablesync_adopt(&source))
+	if (tablesync_preferred_source == 0 && tablesync_adopt(&source))
 		member_disconnect(source.conn);
 	else if (objection == NULL)
 		load_from(&source, least);
@@ -673,7 +664,7 @@ tablesync_iteration(void)
 	{
 		tablesync_guard_over();
 		tablesync_show_phase(TABLESYNC_LOG);
-		preferred_source = 0;
+		tablesync_preferred_source = 0;
 		forget_attempts();
 	}
 	else if (good)

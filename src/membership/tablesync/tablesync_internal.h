@@ -268,6 +268,10 @@ extern void tablesync_undo(void);
 
 /* ---------- tablesync_source.c: queries to the source ---------- */
 
+/* Have this member catch up to that source's entry at least, from that node if possible. */
+extern void tablesync_order(const TablesyncSource *source, uint32 node);
+extern uint32 tablesync_preferred_source;	/* that node, until the sync is done; 0: none */
+
 typedef struct TablesyncRelation
 {
 	uint32		table_id;
@@ -331,9 +335,6 @@ extern List *tablesync_candidates(uint64 least, int attempt);
 extern char *tablesync_choose(TablesyncSource *source, List *candidates, uint32 named);
 
 /* ---------- tablesync.c ---------- */
-
-/* Have this member catch up to that source's entry at least, from that node if possible. */
-extern void tablesync_order(const TablesyncSource *source, uint32 node);
 
 /* ---------- tablesync_check.c ---------- */
 

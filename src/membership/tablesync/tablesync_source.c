@@ -304,3 +304,15 @@ tablesync_source_leave(TablesyncSource *source)
 		member_disconnect(source->conn);
 	source->conn = NULL;
 }
+
+/* ---------- the source of a repair ---------- */
+
+uint32		tablesync_preferred_source = 0;
+
+void
+tablesync_order(const TablesyncSource *source, uint32 node)
+{
+	Assert(source->point.index > node_applied_index());
+	node_tablesync_require(&source->point);
+	tablesync_preferred_source = node;
+}
