@@ -169,9 +169,8 @@ typedef struct Feature
 	void		(*before_seal) (void);
 	void		(*before_proposal) (void);
 
-	/* The verdict. Only the second may throw, an error that is more exact than the kernel's. */
+	/* The verdict. Only for a refusal may it throw, an error that is more exact than the kernel's. */
 	void		(*decided) (const struct NodeAnswer *answer);
-	void		(*report_verdict) (const struct NodeAnswer *answer);
 	void		(*before_prepare) (void);
 
 	/* ---------- the end of any transaction; these must not throw ---------- */
@@ -192,6 +191,12 @@ typedef struct Feature
 	/* In the Raft worker, where they must not throw. The first is called once a second. */
 	void		(*fill_report) (struct NodeReport *report);
 	bool		(*has_file_of_other_version) (char *reason, Size size);
+
+	/*
+	 * In a session, after a join and before a voter goes. Returns once the feature
+	 * counts the current voters only, or reports at elevel that it cannot.
+	 */
+	void		(*follow_voters) (int elevel);
 
 	/* In the maintenance worker, outside a transaction; may wait for the disk. */
 	void		(*maintain) (void);

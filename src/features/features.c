@@ -4,7 +4,7 @@
  *		The list of features.
  *
  * Its order is that of the calls, and that of the layers: a feature may include
- * the public headers of those before it. Sagas and registers are SQL functions
+ * the public headers of those before it. Sagas are SQL functions
  * only, and have nothing to register.
  *
  *-------------------------------------------------------------------------

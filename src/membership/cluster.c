@@ -26,6 +26,7 @@
 
 #include "compat.h"
 #include "ddl/ddl.h"
+#include "feature.h"
 #include "lib/small_file.h"
 #include "lib/backend_util.h"
 #include "lib/format.h"
@@ -35,9 +36,6 @@
 #include "node/own_address.h"
 #include "node/version.h"
 
-#define REGISTERS_PATIENCE_US	INT64CONST(20000000)
-#define REGISTERS_MIN_ATTEMPTS	4	/* one step can outlast that patience */
-#define REGISTERS_STEP_MS		600000
 #define CATCH_UP_US				INT64CONST(2000000)
 
 PG_FUNCTION_INFO_V1(quorum_create_cluster);
@@ -357,39 +355,6 @@ node_joined(char *detail)
 	return node_member_kind() == RAFT_KIND_READ_ONLY ? catch_up_briefly() : voter;
 }
 
-/* See tablesync.h. */
-void
-registers_follow_voters(int elevel)
-{
-	int64		deadline_us = node_monotonic_us() + REGISTERS_PATIENCE_US;
-	Oid			config = relid_by_name("quorum", "register_config");
-	bool		in_use = OidIsValid(config) && internal_sql_has_rows(config);
-	int			attempts = 0;
-
-	/* Each step is a transaction. The leader takes the same ones, and may be first. */
-	while (in_use)
-	{
-		int			n;
-		MemberAnswer *step = member_query_cluster("pg_quorum query", list_make1(quorum_node_name),
-												  "SELECT quorum._register_reconfigure() OR old_voters <> new_voters "
-												  "FROM quorum.register_config", REGISTERS_STEP_MS, &n);
-		bool		answered = n == 1 && step->rows != NULL;
-
-		if (answered && (step->rows->n == 0 || strcmp(member_value(step->rows, 0, 0), "f") == 0))
-			return;
-		if (++attempts > REGISTERS_MIN_ATTEMPTS && node_monotonic_us() > deadline_us)
-		{
-			ereport(elevel,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("gave up waiting until the registers are carried over to the current voters"),
-					 n == 1 && !answered ? errdetail_internal("%s", step->message) : 0,
-					 errhint("It continues in the background, and needs half of the former voters; see quorum.members.")));
-			return;
-		}
-		node_pause(10L);
-	}
-}
-
 /*
  * Registers survive one removal that they have not followed yet, but not two.
  */
@@ -399,7 +364,7 @@ request_removal(const char *name)
 	NodeAnswer	answer;
 
 	if (node_has_quorum())
-		registers_follow_voters(WARNING);
+		FEATURES_CALL(follow_voters, WARNING);
 	cluster_request(NODE_REQ_REMOVE, name, strlen(name), &answer);
 }
 
@@ -461,7 +426,7 @@ quorum_alter_member(PG_FUNCTION_ARGS)
 
 	/* To registers, it is like a removal. */
 	if (request.change.kind == RAFT_KIND_READ_ONLY && node_has_quorum())
-		registers_follow_voters(WARNING);
+		FEATURES_CALL(follow_voters, WARNING);
 	cluster_request(NODE_REQ_ALTER, &request, sizeof(request), &answer);
 
 	/* This member need not be in the majority that has the change; the caller expects to see it. */

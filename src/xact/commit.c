@@ -179,7 +179,6 @@ propose_write_set(bool prepares, NodeAnswer *answer)
 	FEATURES_CALL(before_proposal);
 	await_verdict(prepares ? XACT_FOR_PREPARE : XACT_FOR_COMMIT, parts, nparts, answer);
 	FEATURES_CALL(decided, answer);
-	FEATURES_CALL(report_verdict, answer);
 }
 
 /* ---------- COMMIT ---------- */

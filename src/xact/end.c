@@ -46,7 +46,7 @@ has_committed_entry(void)
  * status is that of the client's changes; none while those may be prepared.
  */
 static RaftXactId
-id_of_outcome(bool in_doubt)
+id_of_outcome(void)
 {
 	const RaftXactId none = {0};
 	const bool	is_decided = xact.entry.index != 0;
@@ -56,7 +56,7 @@ id_of_outcome(bool in_doubt)
 		case XACT_FOR_COMMIT:
 			return xact.entry.id;
 		case XACT_FOR_PREPARE:
-			return is_decided || in_doubt ? none : xact.entry.id;
+			return is_decided || xact.entry.is_in_doubt ? none : xact.entry.id;
 		case XACT_FOR_COMMIT_PREPARED:
 			return is_decided ? xact.entry.id : none;
 		case XACT_FOR_ROLLBACK_PREPARED:
@@ -66,10 +66,10 @@ id_of_outcome(bool in_doubt)
 }
 
 static void
-update_session(bool in_doubt)
+update_session(void)
 {
 	if (xact.entry.id.counter != 0 && xact.original_id.counter == 0)
-		xact_session.last_id = id_of_outcome(in_doubt);
+		xact_session.last_id = id_of_outcome();
 	if (has_committed_entry())
 		xact_session.last_timestamp = xact.entry.timestamp;
 }
@@ -104,7 +104,7 @@ forget_transaction(void)
 }
 
 static pg_noinline void
-notify_modules(bool in_doubt)
+notify_modules(void)
 {
 	const bool	is_commit = xact.state == XACT_COMMITTED;
 	const bool	is_abort = xact.state == XACT_ABORTED;
@@ -129,7 +129,7 @@ notify_modules(bool in_doubt)
 	commit_unwatch_errors();
 	if (index != 0)
 		stats_add(STAT_COMMITS, 1);
-	update_session(in_doubt);
+	update_session();
 	claim_transaction_end(index);
 	ddl_lock_transaction_end(!is_abort && xact.entry.index != 0);
 	if (is_commit)
@@ -154,7 +154,10 @@ xact_end(XactState outcome)
 		replay_plain_read_ends();
 	}
 	else
-		notify_modules(last == XACT_PROPOSED || last == XACT_IN_DOUBT);
+	{
+		xact.entry.is_in_doubt = last == XACT_PROPOSED || last == XACT_IN_DOUBT;
+		notify_modules();
+	}
 }
 
 /* ---------- without its locks ---------- */

@@ -73,6 +73,7 @@ typedef struct Xact
 		RaftXactId	id;
 		uint64		index;		/* 0 until it is decided */
 		HlcTimestamp timestamp;
+		bool		is_in_doubt;	/* the transaction has ended without a verdict */
 	}			entry;
 
 	/* From PREPARE TRANSACTION on. */

@@ -23,6 +23,7 @@
 #include "storage/shmem.h"
 
 #include "feature.h"
+#include "features/register/follow_voters.h"
 #include "features/register/register.h"
 #include "lib/background_job.h"
 #include "node/node.h"
@@ -157,4 +158,5 @@ const Feature register_feature = {
 	.shmem_size = shmem_size,
 	.shmem_init = shmem_init,
 	.fill_report = fill_report,
+	.follow_voters = registers_follow_voters,
 };

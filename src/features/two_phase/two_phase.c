@@ -52,6 +52,7 @@
 #include "node/remote/remote.h"
 #include "lib/subxact.h"
 #include "node/node.h"
+#include "xact/state.h"
 
 /* For what takes no time there: ending a transaction, and the resolver's questions. */
 #define SHORT_TIMEOUT_US	INT64CONST(5000000)
@@ -70,14 +71,6 @@ typedef struct Participant
 								 * there */
 	char	   *gid;			/* NULL: not prepared */
 } Participant;
-
-/* What the log says of the current transaction. */
-static enum
-{
-	ABORTED,					/* or not proposed yet */
-	UNKNOWN,					/* proposed; the log knows, or will */
-	COMMITTED
-}			decision = ABORTED;
 
 static List *participants = NIL;
 static char *gid = NULL;		/* of this transaction, without the
@@ -366,13 +359,6 @@ two_phase_prepare(void)
 					(errcode(ERRCODE_TRANSACTION_ROLLBACK),
 					 errmsg("the transaction has failed on server \"%s\"", p->server)));
 	}
-	decision = UNKNOWN;
-}
-
-static void
-two_phase_decided(const NodeAnswer *answer)
-{
-	decision = answer->verdict == NODE_COMMITTED ? COMMITTED : answer->verdict == NODE_UNKNOWN ? UNKNOWN : ABORTED;
 }
 
 /*
@@ -392,11 +378,11 @@ two_phase_end(bool is_commit)
 		Participant *p = lfirst(lc);
 		char		sql[256];
 
-		if (p->gid != NULL && decision != UNKNOWN)
+		if (p->gid != NULL && !xact.entry.is_in_doubt)
 		{
-			snprintf(sql, sizeof(sql), "%s PREPARED '%s'", decision == COMMITTED ? "COMMIT" : "ROLLBACK", p->gid);
+			snprintf(sql, sizeof(sql), "%s PREPARED '%s'", xact.entry.index != 0 ? "COMMIT" : "ROLLBACK", p->gid);
 			if (!run_bounded(p->conn, sql))
-				ereport(decision == COMMITTED ? WARNING : LOG,
+				ereport(xact.entry.index != 0 ? WARNING : LOG,
 						(errmsg("the transaction's part on server \"%s\" will be finished later", p->server),
 						 errdetail("%s was not answered there. The cluster's leader repeats it.", sql)));
 		}
@@ -405,7 +391,6 @@ two_phase_end(bool is_commit)
 	CurrentResourceOwner = owner;
 	participants = NIL;			/* its memory goes with the transaction */
 	gid = NULL;
-	decision = ABORTED;
 }
 
 /* A savepoint was rolled back to, or released. */
@@ -605,7 +590,6 @@ quorum_query_servers(PG_FUNCTION_ARGS)
 /* The other servers prepare first, so that they can be committed even if this session dies after the proposal. */
 const Feature two_phase_feature = {
 	.before_proposal = two_phase_prepare,
-	.decided = two_phase_decided,
 	.subtransaction_end = two_phase_end_subxact,
 	.locks_released = two_phase_end,
 };

@@ -29,11 +29,6 @@ extern void tablesync_shmem_init(void);
 /* For the member's report; an empty phase: no tables are being copied. Does not throw. */
 extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *bytes_total);
 
-/* ---------- cluster.c ---------- */
-
-/* Returns once registers count the current voters only; reports at elevel if they cannot. */
-extern void registers_follow_voters(int elevel);
-
 /* ---------- tablesync_serve.c ---------- */
 
 extern bool tablesync_skips_lock(const LockStmt *stmt);

@@ -23,6 +23,7 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
+#include "feature.h"
 #include "node/clock/clock_shmem.h"
 #include "lib/subxact.h"
 #include "rows/tables.h"
@@ -228,7 +229,7 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 		check_first(&sql, kind);
 	node_join(address, token, replace, kind);
 	wait_until_voter();
-	registers_follow_voters(ERROR);
+	FEATURES_CALL(follow_voters, ERROR);
 	error_context_stack = hider.previous;
 	PG_RETURN_VOID();
 }
