@@ -36,7 +36,6 @@
 #include "node/own_address.h"
 #include "node/version.h"
 
-#define CATCH_UP_US				INT64CONST(2000000)
 
 PG_FUNCTION_INFO_V1(quorum_create_cluster);
 PG_FUNCTION_INFO_V1(quorum_remove_member);
@@ -149,18 +148,6 @@ status_has_version(const NodeStatus *status)
 {
 	return !version_cluster_is_stale() &&
 		published_cluster_version() >= published_catalog_version();
-}
-
-static bool
-status_is_voter(const NodeStatus *status)
-{
-	uint32		self = node_id();
-
-	for (int i = 0; i < status->nmembers; i++)
-		if (status->members[i].id == self && self != 0)
-			return !status->members[i].is_learner &&
-				strcmp(status->role, "learner") != 0;
-	return false;
 }
 
 /*
@@ -324,37 +311,6 @@ node_join(const char *address, const char *token, bool replace, RaftMemberKind k
 	join_request(NODE_REQ_JOIN, address, token, replace, kind, &answer);
 }
 
-/* Wait a little until all that is committed now is applied here. */
-static bool
-catch_up_briefly(void)
-{
-	int64		deadline_us = node_monotonic_us() + CATCH_UP_US;
-	uint64		index;
-
-	return node_is_member() && node_read_index(deadline_us, &index) && node_wait_applied(index, deadline_us);
-}
-
-bool
-node_joined(char *detail)
-{
-	NodeStatus *status = node_status();
-	bool		voter = status_is_voter(status);
-	uint64		least;
-
-	node_get_apply_detail(detail);
-	if (detail[0] == '\0')
-		strlcpy(detail, status->detail, NODE_DETAIL_LEN);
-	pfree(status);
-
-	/*
-	 * the leader may promote us before the Raft worker has ended the table
-	 * sync
-	 */
-	if (node_tablesync_wanted(&least))
-		return false;
-	return node_member_kind() == RAFT_KIND_READ_ONLY ? catch_up_briefly() : voter;
-}
-
 /*
  * Registers survive one removal that they have not followed yet, but not two.
  */
@@ -430,7 +386,7 @@ quorum_alter_member(PG_FUNCTION_ARGS)
 	cluster_request(NODE_REQ_ALTER, &request, sizeof(request), &answer);
 
 	/* This member need not be in the majority that has the change; the caller expects to see it. */
-	(void) catch_up_briefly();
+	(void) node_catch_up_briefly();
 	PG_RETURN_VOID();
 }
 

@@ -583,6 +583,7 @@ extern void node_forget_progress(void);
  */
 extern void node_leave(void);
 extern void node_dissolve(void);
+extern bool node_catch_up_briefly(void);
 extern bool node_joined(char *detail);	/* else progress in detail
 										 * (NODE_DETAIL_LEN) */
 

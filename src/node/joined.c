@@ -1,0 +1,58 @@
+/*-------------------------------------------------------------------------
+ *
+ * joined.c
+ *		Whether a server that joins has become what it is to be.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+
+#include "node/node.h"
+#include "node/status.h"
+
+#define CATCH_UP_US				INT64CONST(2000000)
+
+static bool
+status_is_voter(const NodeStatus *status)
+{
+	uint32		self = node_id();
+
+	for (int i = 0; i < status->nmembers; i++)
+		if (status->members[i].id == self && self != 0)
+			return !status->members[i].is_learner &&
+				strcmp(status->role, "learner") != 0;
+	return false;
+}
+
+/* Wait a little until all that is committed now is applied here. */
+bool
+node_catch_up_briefly(void)
+{
+	int64		deadline_us = node_monotonic_us() + CATCH_UP_US;
+	uint64		index;
+
+	return node_is_member() && node_read_index(deadline_us, &index) && node_wait_applied(index, deadline_us);
+}
+
+bool
+node_joined(char *detail)
+{
+	NodeStatus *status = node_status();
+	bool		voter = status_is_voter(status);
+	uint64		least;
+
+	node_get_apply_detail(detail);
+	if (detail[0] == '\0')
+		strlcpy(detail, status->detail, NODE_DETAIL_LEN);
+	pfree(status);
+
+	/*
+	 * the leader may promote us before the Raft worker has ended the table
+	 * sync
+	 */
+	if (node_tablesync_wanted(&least))
+		return false;
+	return node_member_kind() == RAFT_KIND_READ_ONLY ? node_catch_up_briefly() : voter;
+}
