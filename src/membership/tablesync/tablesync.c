@@ -125,12 +125,6 @@ tablesync_resume(void)
 	tablesync_guard_over();
 }
 
-bool
-tablesync_has_whole_tables(void)
-{
-	return node_applied_index() != 0 && !saved_copy_is_pending() && !tablesync_is_closed();
-}
-
 /* ---------- a server that has nothing yet ---------- */
 
 static bool

@@ -81,6 +81,12 @@ saved_copy_is_pending(void)
 	return node_tablesync_is_marked() && access(SAVED_FILE, F_OK) == 0;
 }
 
+bool
+tablesync_has_whole_tables(void)
+{
+	return node_applied_index() != 0 && !saved_copy_is_pending() && !tablesync_is_closed();
+}
+
 void
 saved_copy_tidy(void)
 {
