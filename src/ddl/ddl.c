@@ -88,8 +88,16 @@ send_outer(DdlPlan *outer)
 static bool
 is_for_cluster(void)
 {
-	if ((!ddl_forced && quorum_replicate_ddl != QUORUM_DDL_ALL) || !node_in_cluster())
+	if (!ddl_forced && quorum_replicate_ddl != QUORUM_DDL_ALL)
 		return false;
+	if (!node_in_cluster())
+	{
+		if (node_is_removed() && !ddl_forced)
+			ereport(WARNING,
+					(errmsg("this statement takes effect on this server only"),
+					 errdetail("This server was removed from its cluster.")));
+		return false;
+	}
 	if (node_is_member() || version_fits())
 		return true;
 

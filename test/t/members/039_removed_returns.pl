@@ -26,6 +26,7 @@ $n3->stop;
 delete $c->{links}{n3};
 $c->restart($n3);
 $c->comes_to_be($n3, 'SELECT role FROM quorum.status', 'removed', 'their refusal tells it of its removal');
+like(($c->try_sql($n3, 'CREATE VIEW late AS SELECT'))[2], qr/WARNING.*on this server only/, 'a client there learns that its statement stays there');
 ok(slurp_file($_->logfile) !~ /this member was removed/, $_->name . ' is still a member') for $n1, $n2;
 $c->comes_to_be($n2, 'INSERT INTO t DEFAULT VALUES RETURNING true', 't', 'the cluster commits');
 
