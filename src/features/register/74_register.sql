@@ -1,5 +1,5 @@
 -- Paxos registers: values that stay readable and writable while the cluster has no
--- leader (doc/using/registers.md has the algorithm with the code that does each part)
+-- leader (doc/internals/registers.md has the algorithm with the code that does each part)
 
 -- What this member, as an acceptor, has promised and accepted. Its own: no entry of the
 -- log changes it, and table sync leaves it out. A copy of a data directory gets another

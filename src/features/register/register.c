@@ -2,7 +2,7 @@
  *
  * register.c
  *		Questions to the acceptors of Paxos registers (src/features/register/74_register.sql,
- *		doc/using/registers.md).
+ *		doc/internals/registers.md).
  *
  * Each acceptor answers over an SQL connection of its own, this member's too:
  * a promise counts once it is on disk, so it needs a transaction that ends

@@ -1,4 +1,4 @@
-# Concurrent changes of asynchronous tables: the table in doc/using/asynchronous.md, merge
+# Concurrent changes of asynchronous tables: the table in doc/reference/merges.md, merge
 # functions, causal reads, limits.
 use strict;
 use warnings;
@@ -52,7 +52,7 @@ sub configure
 # --- the manual's table: a row for each line, a column for each method and type ---
 
 my (@cases, %columns);
-for (grep { /^\| (latest|counter|set|greatest|least) \|/ } split /\n/, slurp_file("$ENV{PGQ_TEST_DIR}/../doc/using/asynchronous.md"))
+for (grep { /^\| (latest|counter|set|greatest|least) \|/ } split /\n/, slurp_file("$ENV{PGQ_TEST_DIR}/../doc/reference/merges.md"))
 {
 	my %case = (line => $_, id => scalar @cases);
 
