@@ -453,8 +453,9 @@ restore_without_extension()
 {
 	local dump=$1 list schema
 
-	list=$(pg_restore -l "$dump" |
-		entries_without "$extension_entries"'|TRIGGER .* (!pg_quorum_[a-z]+|quorum_fence)|(TABLE DATA|(DEFAULT )?ACL|ACL - SCHEMA) quorum')
+	# The list does not quote names, so only pg_restore can tell our rows from those of a schema "quorum old".
+	list=$(pg_restore -l "$dump" | LC_ALL=C grep -avxFf <(pg_restore -l -a -n quorum "$dump" | entries_without 'SEQUENCE SET') |
+		entries_without "$extension_entries"'|TRIGGER .* (!pg_quorum_[a-z]+|quorum_fence)|(DEFAULT )?ACL quorum [A-Z]+|ACL - SCHEMA quorum')
 	schema=$(pg_restore -s -f - -L <(echo "$list") "$dump")
 	if LC_ALL=C grep -aEq '\bquorum\.(counter|amount|tags|hlc|lamport|vclock|next_id)\b' <<<"$schema" &&
 		[ "$(ask "SELECT to_regnamespace('quorum') IS NULL")" = t ]; then

@@ -29,6 +29,7 @@ is($c->ask($n2, 'SELECT id, rel FROM single, quorum.tables'), '1|single', 'reach
 
 $c->ddl(qq(SELECT quorum.add_database(); CREATE TABLE $books (id serial PRIMARY KEY); INSERT INTO $books DEFAULT VALUES;
 	CREATE TABLE quorum_fence AS SELECT 1 AS id; CREATE TABLE "my DATA quorum x" AS SELECT 1 AS id; CREATE TABLE "a\n-- Name: b" AS SELECT 1 AS id;
+	CREATE SCHEMA "quorum old"; CREATE TABLE "quorum old".kept AS SELECT 1 AS id; GRANT SELECT ON "quorum old".kept TO PUBLIC;
 	CREATE TABLE cut (id int PRIMARY KEY REFERENCES $books) PARTITION BY RANGE (id); CREATE TABLE cut_1 PARTITION OF cut DEFAULT;
 	INSERT INTO cut VALUES (1); CREATE VIEW seen AS TABLE cut; SELECT lo_from_bytea(7, 'large');
 	CREATE TABLE likes (id int PRIMARY KEY, n quorum.counter); SELECT quorum.add_table('likes', true); INSERT INTO likes VALUES (1, 1);
@@ -41,8 +42,8 @@ sub command { my ($name, @words) = @_; return [ 'pg_quorum', '-d', $n1->connstr(
 # Each relation with its rows.
 sub contents
 {
-	return $_[0]->safe_psql($_[1] // $db, q(SELECT relname, CASE WHEN relkind IN ('r', 'p', 'v') THEN table_to_xml(oid, true, true, '') END
-		FROM pg_class WHERE relnamespace = 'public'::regnamespace ORDER BY 1; SELECT loid, data FROM pg_largeobject));
+	return $_[0]->safe_psql($_[1] // $db, q(SELECT relname, relacl, CASE WHEN relkind IN ('r', 'p', 'v') THEN table_to_xml(oid, true, true, '') END
+		FROM pg_class WHERE relnamespace IN ('public'::regnamespace, '"quorum old"'::regnamespace) ORDER BY 1; SELECT loid, data FROM pg_largeobject));
 }
 my $dumped = contents($n1);
 my $STATE = q(SELECT * FROM quorum.dumped_state() WHERE kind <> 'tokens');
