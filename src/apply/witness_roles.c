@@ -113,6 +113,20 @@ run_for_roles(RoleChange *change, List *roles)
 		lock_out(lfirst_node(RoleSpec, lc)->rolename, edata->message);
 }
 
+/* The password of an ordinary role must not open an administrator's account here, and neither may the one that it replaces. */
+static void
+void_password_if_admin(const char *name)
+{
+	CommandCounterIncrement();
+	if (!is_member_of_role(get_role_oid(name, false), get_role_oid("quorum_admin", true)))
+		return;
+	(void) internal_sql_value("UPDATE pg_authid SET rolpassword = NULL WHERE rolname = $1 RETURNING oid", SQL_TEXT(name));
+	ereport(WARNING,
+			(errmsg("role \"%s\" loses its password on this witness", name),
+			 errdetail("It is an administrator here, and the cluster has changed the password of an ordinary role of that name."),
+			 errhint("Give the witness's role another name, or the same rights as in the cluster.")));
+}
+
 static void
 follow_alter(RoleChange *change, AlterRoleStmt *stmt)
 {
@@ -127,6 +141,8 @@ follow_alter(RoleChange *change, AlterRoleStmt *stmt)
 			option->arg = (Node *) followed_roles(change, (List *) option->arg);
 	}
 	run_for_roles(change, roles);
+	if (roles != NIL && strstr(change->sql, WS_ORDINARY_PASSWORD) == change->sql)
+		void_password_if_admin(stmt->role->rolename);
 }
 
 static void

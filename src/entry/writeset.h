@@ -153,6 +153,12 @@ typedef struct WsString
 #define WS_TRANSACTION_TIME "transaction_timestamp"
 #define WS_STATEMENT_TIME	"statement_timestamp"
 
+/*
+ * Begins an ALTER ROLE that gives a password to a role which is neither a superuser nor in quorum_admin.
+ * It is meant for witnesses, and a comment so that members of any version can run the statement.
+ */
+#define WS_ORDINARY_PASSWORD "/* of an ordinary role */ "
+
 typedef struct WsTuple
 {
 	uint32_t	natts;

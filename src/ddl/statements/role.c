@@ -10,10 +10,12 @@
 #include "access/htup_details.h"
 #include "catalog/pg_authid.h"
 #include "parser/scanner.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/syscache.h"
 
 #include "ddl/statements/statements.h"
+#include "entry/writeset.h"
 
 /* ---------- CREATE ROLE, ALTER ROLE: a password is sent as its verifier ---------- */
 
@@ -63,7 +65,7 @@ find_literal(const char *text, int from, int *start, int *end)
 }
 
 static char *
-with_verifier(const DdlPlan *plan, const char *role, List *options)
+with_verifier(const DdlPlan *plan, const char *role, List *options, const char *prefix)
 {
 	ListCell   *lc;
 	int			len;
@@ -79,7 +81,7 @@ with_verifier(const DdlPlan *plan, const char *role, List *options)
 		if (verifier == NULL)
 			continue;
 		find_literal(pnstrdup(plan->query, start + len), option->location, &from, &to);
-		return psprintf("%s %s %s", pnstrdup(plan->query + start, from - start), quote_literal_cstr(verifier),
+		return psprintf("%s%s %s %s", prefix, pnstrdup(plan->query + start, from - start), quote_literal_cstr(verifier),
 						pnstrdup(plan->query + to, start + len - to));
 	}
 	return ddl_text_as_written(plan);
@@ -90,15 +92,16 @@ create_role_text(const DdlPlan *plan)
 {
 	const CreateRoleStmt *stmt = castNode(CreateRoleStmt, plan->stmt);
 
-	return with_verifier(plan, stmt->role, stmt->options);
+	return with_verifier(plan, stmt->role, stmt->options, "");
 }
 
 char *
 alter_role_text(const DdlPlan *plan)
 {
 	const AlterRoleStmt *stmt = castNode(AlterRoleStmt, plan->stmt);
+	bool		is_admin = is_member_of_role(get_rolespec_oid(stmt->role, false), get_role_oid("quorum_admin", true));
 
-	return with_verifier(plan, get_rolespec_name(stmt->role), stmt->options);
+	return with_verifier(plan, get_rolespec_name(stmt->role), stmt->options, is_admin ? "" : WS_ORDINARY_PASSWORD);
 }
 
 /* ---------- memberships: one key for all, since they must form no circle ---------- */

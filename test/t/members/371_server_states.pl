@@ -164,7 +164,7 @@ my $ROLES = q(SELECT rolname, rolsuper, rolcanlogin, rolpassword, rolvaliduntil,
 sub follows { $c->settle; is($w->safe_psql($db, $ROLES), $n1->safe_psql($db, $ROLES), "the witness follows $_[0]"); }
 
 for my $sql (q(ALTER ROLE CURRENT_USER PASSWORD 'new'), q(SET ROLE steward; ALTER ROLE CURRENT_USER PASSWORD 'own'),
-	q(SET timezone = 'Asia/Tokyo'; ALTER ROLE ops NOSUPERUSER VALID UNTIL '2001-02-03'), 'GRANT quorum_admin, hr TO app, leaver',
+	q(SET timezone = 'Asia/Tokyo'; ALTER ROLE ops NOSUPERUSER PASSWORD 'plain' VALID UNTIL '2001-02-03'), 'GRANT quorum_admin, hr TO app, leaver',
 	'REVOKE quorum_admin FROM app, steward', 'ALTER GROUP quorum_admin DROP USER app, leaver', 'ALTER ROLE ops RENAME TO ops2',
 	q(BEGIN; ALTER ROLE ops2 NOLOGIN; PREPARE TRANSACTION 'r'; COMMIT PREPARED 'r'), 'CREATE ROLE brief; DROP ROLE brief, leaver')
 {
@@ -173,6 +173,14 @@ for my $sql (q(ALTER ROLE CURRENT_USER PASSWORD 'new'), q(SET ROLE steward; ALTE
 }
 $c->ddl(q(SET ROLE hr; CREATE ROLE keeper; ALTER ROLE keeper PASSWORD 'mine'));
 is($c->ask($w, q(SELECT rolpassword IS NULL FROM pg_authid WHERE rolname = 'keeper')), 't', 'but its own role does not follow a later namesake');
+
+for my $rights ('SUPERUSER', 'IN ROLE quorum_admin')
+{
+	$c->only_on($w, "CREATE ROLE app LOGIN PASSWORD 'old' $rights");
+	$c->ddl(q(SET ROLE app; ALTER ROLE CURRENT_USER PASSWORD 'mine'));
+	is($c->ask($w, q(SELECT rolpassword IS NULL FROM pg_authid WHERE rolname = 'app')), 't', "an ordinary role does not open a namesake that is $rights");
+	$c->only_on($w, 'DROP ROLE app');
+}
 
 $c->leave_behind($w, sub { $n1->safe_psql($db, q(ALTER ROLE CURRENT_USER PASSWORD 'newer'; ALTER ROLE ops2 RENAME TO ops3; GRANT quorum_admin TO ops3; DROP ROLE steward)) });
 $w->start;
