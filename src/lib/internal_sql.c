@@ -11,6 +11,7 @@
 
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
@@ -208,6 +209,17 @@ internal_sql_get_result(const char *sql)
 	return value;
 }
 
+static int
+execute_on_latest(const char *sql, int nargs, Oid *types, Datum *values)
+{
+	SPIPlanPtr	plan;
+
+	if (!IsolationUsesXactSnapshot())
+		return execute_plan(sql, nargs, types, values, NULL, false);
+	plan = nargs == 0 ? SPI_prepare(sql, 0, NULL) : plan_of(sql, nargs, types);
+	return SPI_execute_snapshot(plan, values, NULL, GetLatestSnapshot(), InvalidSnapshot, false, true, 0);
+}
+
 List *
 internal_sql_column_with(const char *sql, const SqlArg *args)
 {
@@ -226,7 +238,7 @@ internal_sql_column_with(const char *sql, const SqlArg *args)
 		values[n] = args[n].value;
 	}
 	internal_sql_begin(&saved);
-	if ((result = execute_plan(sql, n, types, values, NULL, false)) < 0)
+	if ((result = execute_on_latest(sql, n, types, values)) < 0)
 		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
 	MemoryContextSwitchTo(caller);
 	for (uint64 row = 0; SPI_tuptable != NULL && row < SPI_processed; row++)

@@ -83,6 +83,7 @@ typedef struct SqlArg
 
 /*
  * One statement as superuser, with any SQL_...() as its parameters; it needs no internal_sql_begin().
+ * Like a catalog lookup, it sees what is committed now at any isolation level. Volatile functions in it do not.
  * These return the first column as text, in the caller's memory: of all rows, or of the first (NULL if none).
  */
 #define internal_sql_column(sql, ...) internal_sql_column_with(sql, (const SqlArg[]) {{0}, ##__VA_ARGS__, {0}} + 1)

@@ -109,6 +109,21 @@ $c->ddl('ALTER TABLE u SET UNLOGGED');
 run($n2, 'INSERT INTO u VALUES (0)');
 $c->fails_with($n1, 'ALTER TABLE u ALTER id TYPE int; ALTER TABLE u SET LOGGED', '55000', qr/would destroy/, 'but no row besides them');
 
+# --- objects that are newer than the snapshot ---
+
+for my $level ('REPEATABLE READ', 'SERIALIZABLE')
+{
+	my $old = $c->session($n1);
+
+	$old->query("BEGIN ISOLATION LEVEL $level; SELECT 1");
+	$c->ddl('CREATE MATERIALIZED VIEW newer AS SELECT random(); CREATE UNLOGGED TABLE loaded AS SELECT 1; CREATE TABLE gone ()');
+	is($c->error_of($old, 'REFRESH MATERIALIZED VIEW newer; ALTER TABLE loaded SET LOGGED; DROP TABLE gone; COMMIT'), '', "$level uses the current catalog");
+	same_rows([qw(newer loaded)], 'all get its rows');
+	is(on_all(q(SELECT count(relid) FROM quorum.replicated_table WHERE table_name = 'gone')), '0 0 0', 'and forget the table that it drops');
+	$old->quit;
+	$c->ddl('DROP MATERIALIZED VIEW newer; DROP TABLE loaded');
+}
+
 # --- a member that lags ---
 
 for (
