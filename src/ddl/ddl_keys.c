@@ -793,7 +793,11 @@ ddlkeys_before_prepare(bool has_local_part)
 
 	/* With a local part it cannot yield its locks to the apply worker. */
 	foreach(lc, has_local_part ? held_locks(LOCK_MODES_FROM(AccessShareLock)) : NIL)
-		add_referenced(RelationRelationId, ((HeldLock *) lfirst(lc))->relid, false, node_snapshot_index());
+	{
+		const HeldLock *lock = lfirst(lc);
+
+		add_referenced(RelationRelationId, lock->relid, lock->modes >= LOCKBIT_ON(AccessExclusiveLock), node_snapshot_index());
+	}
 	if (!writeset_contents.statements)
 		return;
 	if (delivery_has(FACT_MAY_CALL_CODE))

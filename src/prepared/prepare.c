@@ -49,6 +49,9 @@
 
 #define POLL_US		INT64CONST(100000)
 
+/* TRUNCATE and CREATE TABLE AS take only the second. */
+#define WRITING_MODES	(LOCKBIT_ON(RowExclusiveLock) | LOCKBIT_ON(AccessExclusiveLock))
+
 void
 prepare_note_gid(const char *gid)
 {
@@ -153,7 +156,7 @@ examine_locks(void)
 
 		if (keys_rel_kind(relid) == REL_REPLICATED)
 			relids = lappend_oid(relids, relid);
-		else if ((lock->modes & LOCKBIT_ON(RowExclusiveLock)) != 0 && get_rel_relkind(relid) == RELKIND_RELATION &&
+		else if ((lock->modes & WRITING_MODES) != 0 && get_rel_relkind(relid) == RELKIND_RELATION &&
 				 get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
 			xact.prepare.has_local_part = true;
 	}

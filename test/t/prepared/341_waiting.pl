@@ -109,6 +109,11 @@ for my $case ([ 'local', '', '55P03' ], [ 'mixed', 'INSERT INTO other VALUES (9)
 }
 is(error_of($n1, 'ALTER TABLE scratch ADD v int'), '', 'afterwards the table can be altered');
 
+prepare($n2, 'emptied', 'TRUNCATE scratch; CREATE UNLOGGED TABLE filled AS SELECT 1; INSERT INTO other VALUES (10)');
+$c->fails_with($n1, $_, '40001', qr/"emptied"/, "no $_ beside a TRUNCATE") for 'CREATE VIEW of_scratch AS TABLE scratch', 'ALTER TABLE scratch DROP v';
+commit('emptied');
+is($c->ask($n2, 'SELECT count(*) FROM scratch UNION ALL TABLE filled'), "0\n1", 'which keeps its changes of unlogged tables');
+
 # --- its statements keep their rights, also for a member that runs them later ---
 
 prepare($n1, 'rights', 'SET LOCAL ROLE ann; CREATE TABLE public.x (LIKE other); CREATE SCHEMA y');
