@@ -105,6 +105,13 @@ is_untried(const WsRecord *record)
 
 /* ---------- origin ---------- */
 
+/* Of _fill_view, a trial only takes the lock. */
+static bool
+is_tried_whole(const WsRecord *record)
+{
+	return !is_untried(record) && log_command_of(record->statement.data, record->statement.len, NULL) != LOG_FILL_VIEW;
+}
+
 /* The records of statements, as they are in the write set. True: a trial would run all of it. */
 static bool
 copy_statements(const NodePart *records, uint32 nrecords, StringInfo to)
@@ -122,7 +129,7 @@ copy_statements(const NodePart *records, uint32 nrecords, StringInfo to)
 			break;
 		if (record->type == 'X')
 			appendBinaryStringInfo(to, (const char *) rd.data + start, (int) (rd.pos - start));
-		is_all = is_all && (record->type == 'M' || (record->type == 'X' && !is_untried(record)));
+		is_all = is_all && (record->type == 'M' || (record->type == 'X' && is_tried_whole(record)));
 	}
 	if (rd.error)
 		elog(ERROR, "could not read the write set: %s", rd.error);

@@ -35,6 +35,7 @@
 #include "rows/internal_entry.h"
 #include "rows/large/staged_rows.h"
 #include "rows/schema_log.h"
+#include "rows/store/apply.h"
 
 PG_FUNCTION_INFO_V1(quorum_fill_view);
 
@@ -122,20 +123,27 @@ viewrows_send_scripted(uint64 start_index)
 
 /* ---------- on the other members ---------- */
 
+static Relation
+open_for_filling(Oid relid, bool populated)
+{
+	Relation	view = table_open(relid, RowExclusiveLock);
+
+	if (RelationIsPopulated(view) != populated)
+		LockRelationOid(relid, AccessExclusiveLock);
+	return view;
+}
+
 void
 viewrows_reset(Oid relid, bool populated)
 {
 	Relation	view;
 
 	conflict_note_table(get_rel_name(relid));
-	view = table_open(relid, RowExclusiveLock);
+	view = open_for_filling(relid, populated);
 	(void) internal_sql_value("DELETE FROM quorum.index_job WHERE schema_name = $1 AND index_name = $2 AND statement ^@ 'REFRESH'",
 							  SQL_TEXT(get_namespace_name(RelationGetNamespace(view))), SQL_TEXT(RelationGetRelationName(view)));
 	if (RelationIsPopulated(view) != populated)
-	{
-		LockRelationOid(relid, AccessExclusiveLock);
 		SetMatViewPopulatedState(view, populated);
-	}
 	table_close(view, NoLock);
 	(void) internal_sql_delete_rows(relid, RowExclusiveLock);
 }
@@ -150,6 +158,13 @@ quorum_fill_view(PG_FUNCTION_ARGS)
 
 	logentry_require_applying("_fill_view");
 	relid = relid_by_name(schema, name);
+	if (replication_in_trial())
+	{
+		/* It objects to the lock of a prepared transaction, which the apply worker would wait for. */
+		if (get_rel_relkind(relid) == RELKIND_MATVIEW)
+			table_close(open_for_filling(relid, PG_GETARG_BOOL(3)), NoLock);
+		PG_RETURN_VOID();
+	}
 	if (get_rel_relkind(relid) != RELKIND_MATVIEW || strcmp(column_types(relid), text_to_cstring(PG_GETARG_TEXT_PP(2))) != 0)
 	{
 		/* The comparison of schemas reports it. */

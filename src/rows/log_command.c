@@ -23,7 +23,7 @@ const LogCommandInfo kernel_commands[LOG_NO_COMMAND] = {
 	[LOG_ADD_TABLE] = {"_add_table"},
 	[LOG_ADD_TABLE_STAGED] = {"_add_table_staged",.untried = true},
 	[LOG_HIDE_ROWS] = {"_hide_rows",.untried = true},
-	[LOG_FILL_VIEW] = {"_fill_view",.untried = true},
+	[LOG_FILL_VIEW] = {"_fill_view"},
 	[LOG_INDEX_JOB] = {"_index_job",.untried = true},
 	[LOG_NOTE_UNLOGGED_COPY] = {"_note_unlogged_copy"},
 	[LOG_REFUSE_OWN_ROWS] = {"_refuse_own_rows"},

@@ -114,6 +114,16 @@ $c->fails_with($n1, $_, '40001', qr/"emptied"/, "no $_ beside a TRUNCATE") for '
 commit('emptied');
 is($c->ask($n2, 'SELECT count(*) FROM scratch UNION ALL TABLE filled'), "0\n1", 'which keeps its changes of unlogged tables');
 
+$c->ddl('CREATE MATERIALIZED VIEW stored AS SELECT 1 AS id; CREATE INDEX ON stored (id)');
+for ([ 'INSERT INTO scratch TABLE stored', 'WITH NO DATA' ], [ 'REINDEX TABLE stored', 'WITH DATA' ])
+{
+	my ($statement, $data) = @$_;
+
+	prepare($n2, 'local', $statement);
+	$c->fails_with($n1, "REFRESH MATERIALIZED VIEW stored $data", '55P03', qr/"local"/, "no REFRESH $data beside $statement");
+	$n2->safe_psql($db, q(COMMIT PREPARED 'local'));
+}
+
 # --- its statements keep their rights, also for a member that runs them later ---
 
 prepare($n1, 'rights', 'SET LOCAL ROLE ann; CREATE TABLE public.x (LIKE other); CREATE SCHEMA y');
