@@ -790,6 +790,12 @@ ddlkeys_before_prepare(bool has_local_part)
 				 errmsg("cannot PREPARE a transaction that would hold up unrelated schema statements"),
 				 errdetail("One of its statements concerns objects that do not exist yet."),
 				 errhint("Name each object in a statement of its own, or use COMMIT.")));
+	if (delivery_has(FACT_SET_LOGGED))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot PREPARE a transaction that has run SET LOGGED"),
+				 errdetail("Other members could write rows into the table before COMMIT PREPARED, which would destroy them."),
+				 errhint("Use COMMIT.")));
 
 	/* With a local part it cannot yield its locks to the apply worker. */
 	foreach(lc, has_local_part ? held_locks(LOCK_MODES_FROM(AccessShareLock)) : NIL)

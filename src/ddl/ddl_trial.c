@@ -42,7 +42,8 @@
  * member that missed the trial may fail when it applies the entry; it then
  * stops there and reports the reason. The exception is an older major version
  * (require_oldest_major). A lock is an objection, too, if the apply worker could not get it
- * either: that of a prepared transaction which is the member's own.
+ * either: that of a prepared transaction which is the member's own. So is one that keeps
+ * SET LOGGED from looking for rows that it would destroy (unlogged_rows.c).
  *
  *-------------------------------------------------------------------------
  */
@@ -156,7 +157,7 @@ ddltrial_is_objection(int sqlstate, const char *message)
 			return strcmp(message, "tuple concurrently updated") != 0 &&
 				strcmp(message, "tuple concurrently deleted") != 0;
 		default:
-			return sqlstate != ERRCODE_LOCK_NOT_AVAILABLE || strcmp(message, HELD_BY_PREPARED) == 0;
+			return sqlstate != ERRCODE_LOCK_NOT_AVAILABLE || strcmp(message, HELD_BY_PREPARED) == 0 || delivery_has(FACT_SET_LOGGED);
 	}
 }
 

@@ -22,6 +22,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "ddl/ddl_internal.h"
@@ -72,6 +73,16 @@ unlogged_send_note(Oid relid)
 		ddl_put_own_statement(log_command(LOG_NOTE_UNLOGGED_COPY, "%s", name_arguments(relid)));
 }
 
+static bool
+is_new(Oid relid)
+{
+	Relation	rel = table_open(relid, AccessShareLock);
+	bool		created = rel->rd_createSubid != InvalidSubTransactionId;
+
+	table_close(rel, AccessShareLock);
+	return created;
+}
+
 /* Applied ahead, the check keeps its lock until the commit. The trial alone would not. */
 void
 unlogged_send_check(Oid relid)
@@ -80,6 +91,8 @@ unlogged_send_check(Oid relid)
 		return;
 	ddl_put_own_statement(log_command(LOG_REFUSE_OWN_ROWS, "%s, %s", name_arguments(relid), quote_literal_cstr(latest_digest(relid))));
 	delivery_note(FACT_ROW_WORK);
+	if (!is_new(relid))
+		delivery_note(FACT_SET_LOGGED);
 }
 
 /* ---------- on the other members ---------- */

@@ -36,6 +36,7 @@ typedef enum DeliveryFact
 	FACT_ORDINARY_SCAN = 1 << 6,	/* rows that are each member's own */
 	FACT_MAY_CALL_CODE = 1 << 9,	/* users' functions, on each member */
 	FACT_UNBOUNDED = 1 << 10,	/* its keys exclude statements on other objects */
+	FACT_SET_LOGGED = 1 << 11,	/* a member that has rows of its own stops at it */
 
 	/* delivery_choose() finds these itself */
 	FACT_REPLICATED_CHANGE = 1 << 7,

@@ -108,6 +108,10 @@ is(on_all($count), '50 50 50', 'or only those that SET UNLOGGED has left');
 $c->ddl('ALTER TABLE u SET UNLOGGED');
 run($n2, 'INSERT INTO u VALUES (0)');
 $c->fails_with($n1, 'ALTER TABLE u ALTER id TYPE int; ALTER TABLE u SET LOGGED', '55000', qr/would destroy/, 'but no row besides them');
+my $reader = $c->session($n2);
+$reader->query('BEGIN; TABLE u');
+$c->fails_with($n1, 'ALTER TABLE u SET LOGGED', '55P03', qr/"n2"/, 'a member that cannot lock the table to look at its rows objects');
+$reader->quit;
 
 # --- objects that are newer than the snapshot ---
 

@@ -124,6 +124,11 @@ for ([ 'INSERT INTO scratch TABLE stored', 'WITH NO DATA' ], [ 'REINDEX TABLE st
 	$n2->safe_psql($db, q(COMMIT PREPARED 'local'));
 }
 
+$c->fails_with($n2, q(BEGIN; ALTER TABLE scratch SET LOGGED; PREPARE TRANSACTION 'a'), '0A000', qr/SET LOGGED/, 'SET LOGGED is not prepared');
+prepare($n2, 'new', 'CREATE UNLOGGED TABLE loaded AS SELECT 1; ALTER TABLE loaded SET LOGGED');
+commit('new');
+is(on_all('TABLE loaded'), '1 1', 'unless the table is new');
+
 # --- its statements keep their rights, also for a member that runs them later ---
 
 prepare($n1, 'rights', 'SET LOCAL ROLE ann; CREATE TABLE public.x (LIKE other); CREATE SCHEMA y');
