@@ -151,7 +151,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT 'warning', 'subscription ' || quote_ident(subname), 'stays on this server, and stops when this server does', NULL
 	FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database()
 	UNION ALL
-	SELECT 'error', 'subscription ' || quote_ident(subname), 'uses two_phase, but a transaction that writes replicated tables cannot be prepared',
+	SELECT 'error', 'subscription ' || quote_ident(subname), 'uses two_phase, which is not supported for replicated tables',
 		'-- create it again without that option'
 	FROM pg_subscription s JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database() AND subtwophasestate <> 'd'
 	UNION ALL

@@ -22,7 +22,8 @@
 #include "node/node.h"
 #include "settings.h"
 
-#define RECHECK_US	INT64CONST(500000)
+#define RECHECK_US		INT64CONST(500000)
+#define START_TIMEOUTS	3
 
 /* All that was acknowledged before the client's message of this time is applied here. */
 static TimestampTz current_for = 0;
@@ -33,15 +34,26 @@ is_current(void)
 	return current_for == GetCurrentStatementStartTimestamp();
 }
 
+/* An election, or the start of this member, is worth waiting for. */
+static bool
+may_get_read_index(int64 begun_us)
+{
+	if (node_stopped_index() != 0)
+		return false;
+	return node_has_quorum() || node_takes_writes() ||
+		(!node_has_lost_quorum() && node_monotonic_us() - begun_us < START_TIMEOUTS * INT64CONST(1000) * quorum_election_timeout_ms);
+}
+
 void
 ddl_await_current_catalog(void)
 {
-	int64		deadline_us = quorum_commit_timeout_ms == 0 ? PG_INT64_MAX : node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
+	int64		begun_us = node_monotonic_us();
+	int64		deadline_us = quorum_commit_timeout_ms == 0 ? PG_INT64_MAX : begun_us + quorum_commit_timeout_ms * INT64CONST(1000);
 	uint64		index = 0;
 
 	if (is_current() || XactReadOnly)
 		return;
-	while ((node_has_quorum() || node_takes_writes()) && node_stopped_index() == 0 && node_monotonic_us() < deadline_us)
+	while (may_get_read_index(begun_us) && node_monotonic_us() < deadline_us)
 	{
 		int64		until_us = Min(deadline_us, node_monotonic_us() + RECHECK_US);
 

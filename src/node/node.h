@@ -145,6 +145,7 @@ extern void node_note_client(void); /* mark this member as having active
 									 * clients */
 extern bool node_is_leader(void);
 extern bool node_has_quorum(void);
+extern bool node_has_lost_quorum(void); /* false while it awaits its first */
 extern bool node_is_distant(void);	/* the network costs each entry milliseconds */
 extern bool node_is_alone(void);	/* no other member is known */
 extern int	node_member_major(const char *name);	/* its major version; ours

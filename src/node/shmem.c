@@ -656,6 +656,12 @@ node_is_distant(void)
 }
 
 bool
+node_has_lost_quorum(void)
+{
+	return !node_has_quorum() && pg_atomic_read_u64(&node_shared->quorum_lost_us) != 0;
+}
+
+bool
 node_has_quorum(void)
 {
 	return pg_atomic_read_u32(&node_shared->has_quorum) != 0;
