@@ -56,6 +56,19 @@ our $PATIENCE_S = 60;
 	};
 }
 
+# A session's time limit is for each query, not for all of a long test.
+{
+	my $start = \&PostgreSQL::Test::Cluster::background_psql;
+
+	no warnings 'redefine';
+	*PostgreSQL::Test::Cluster::background_psql = sub {
+		my $session = $start->(@_);
+
+		$session->set_query_timer_restart;
+		return $session;
+	};
+}
+
 # Of what PostgreSQL::Test::Cluster sets, logging stays, and fsync = off: no test
 # cuts the power, and the log of pg_quorum is synced regardless.
 my $BASE_CONF = q(
