@@ -414,7 +414,7 @@ test_limits(void)
 	put_u8(&p, 'T');
 	put_varint(&p, 1);
 	put_varint(&p, 1);
-	put_u8(&p, 2);
+	put_u8(&p, WS_TRUNCATE_CASCADE << 1);
 	refused(&p, true);
 }
 

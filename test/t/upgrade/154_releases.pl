@@ -317,8 +317,16 @@ sub rolling_upgrade
 	$three->stop;
 	uses_files($three, $old_bin);
 	$three->start;
-	$c->comes_to_be($one, q(SELECT node_name FROM quorum.health WHERE check_name = 'versions' AND state = 'critical'),
-		$three->name, 'a member that has gone back is named');
+	if ($version eq '1.0')
+	{
+		$c->comes_to_be($one, q(SELECT node_name FROM quorum.health WHERE check_name = 'versions' AND state = 'critical'),
+			$three->name, 'a member that has gone back is named');
+	}
+	else
+	{
+		$c->comes_to_be($three, "SELECT detail ~ 'install pg_quorum $current or later' FROM quorum.status", 't',
+			'a member that has gone back starts no worker, and says why');
+	}
 	isnt(($c->try_sql($three, q(SET quorum.commit_timeout = '1s'; INSERT INTO part VALUES (3))))[0], '', 'and cannot commit');
 	$three->stop('immediate');
 
