@@ -197,7 +197,7 @@ sub contents
 	my @state = split /\n/, $node->safe_psql($db, 'SELECT rel FROM quorum._state_table ORDER BY rel::text');
 
 	return join "\n", (grep { !/^\\(?:un)?restrict|quorum_member/ } split /\n/, $dump),
-	  $node->safe_psql($db, join ';', map { "SELECT '$_', count(*) FROM $_" } @state);
+	  $node->safe_psql($db, join ';', 'SET quorum.allow_stale_state = on', map { "SELECT '$_', count(*) FROM $_" } @state);
 }
 
 $three->safe_psql($db, q(
