@@ -214,7 +214,7 @@ execute_on_latest(const char *sql, int nargs, Oid *types, Datum *values)
 {
 	SPIPlanPtr	plan;
 
-	if (!IsolationUsesXactSnapshot())
+	if (!IsolationUsesXactSnapshot() || IsInParallelMode())
 		return execute_plan(sql, nargs, types, values, NULL, false);
 	plan = nargs == 0 ? SPI_prepare(sql, 0, NULL) : plan_of(sql, nargs, types);
 	return SPI_execute_snapshot(plan, values, NULL, GetLatestSnapshot(), InvalidSnapshot, false, true, 0);
