@@ -47,6 +47,7 @@ int			quorum_election_timeout_ms = 1000;
 int			quorum_max_log_size_mb = 4096;
 int			quorum_max_write_sets_mb = 1024;
 int			quorum_max_write_sets_per_role_mb = 512;
+int			quorum_read_timeout_ms = 10000;
 int			quorum_commit_timeout_ms = 30000;
 int			quorum_idle_member_delay_ms = 25;
 int			quorum_flow_control_lag_ms = 1000;
@@ -394,6 +395,11 @@ define_times(void)
 							"Counts for each entry of the log, and for each row that is merged.",
 							&quorum_max_evaluation_time_ms, quorum_max_evaluation_time_ms, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.read_timeout",
+							"Maximum time a statement waits for its read consistency; 0 means no limit.",
+							"After that the statement fails; it never returns older data.",
+							&quorum_read_timeout_ms, 10000, 0, INT_MAX,
+							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.commit_timeout",
 							"Maximum time COMMIT waits for the cluster's verdict; 0 means no limit.",
 							NULL, &quorum_commit_timeout_ms, 30000, 0, INT_MAX,

@@ -42,6 +42,7 @@ extern int	quorum_max_write_sets_mb;
 extern int	quorum_max_write_sets_per_role_mb;
 extern bool quorum_xa_errors;
 extern int	quorum_commit_timeout_ms;
+extern int	quorum_read_timeout_ms;
 extern int	quorum_idle_member_delay_ms;
 extern int	quorum_flow_control_lag_ms;
 extern int	quorum_max_member_lag_ms;

@@ -48,10 +48,10 @@ void
 ddl_await_current_catalog(void)
 {
 	int64		begun_us = node_monotonic_us();
-	int64		deadline_us = quorum_commit_timeout_ms == 0 ? PG_INT64_MAX : begun_us + quorum_commit_timeout_ms * INT64CONST(1000);
+	int64		deadline_us = quorum_read_timeout_ms == 0 ? PG_INT64_MAX : begun_us + quorum_read_timeout_ms * INT64CONST(1000);
 	uint64		index = 0;
 
-	if (is_current() || XactReadOnly)
+	if (is_current() || XactReadOnly || !node_is_member())
 		return;
 	while (may_get_read_index(begun_us) && node_monotonic_us() < deadline_us)
 	{
@@ -88,19 +88,19 @@ may_mean_temporary(Node *node)
 	return true;
 }
 
-/* After a statement that has changed nothing. */
+/* After a statement that has changed nothing, and before one that would wait for the log without a limit. */
 void
 ddl_require_current_catalog(const DdlPlan *plan)
 {
 	bool		passes = may_mean_temporary(plan->stmt);
 
-	if (is_current())
+	if (is_current() || XactReadOnly)
 		return;
 	if (!passes)
 		node_require_applying();
 	ereport(passes ? WARNING : ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("%s found nothing to do, but the schema of this member may be out of date", plan->tag),
-			 node_has_quorum() ? errdetail("It has not applied all of the log.") : errdetail("The cluster has no quorum."),
+			 errmsg("%s needs the current schema, and that of this member may be out of date", plan->tag),
+			 node_has_quorum() ? errdetail("It has not applied all of the log within quorum.read_timeout.") : errdetail("The cluster has no quorum."),
 			 errhint("Retry on a member for which quorum.health is ok.")));
 }

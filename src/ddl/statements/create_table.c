@@ -228,6 +228,7 @@ refresh_before(DdlPlan *plan)
 {
 	node_require_applying();
 	ddl_await_current_catalog();
+	ddl_require_current_catalog(plan);
 	viewrows_lock(ddl_relid(castNode(RefreshMatViewStmt, plan->stmt)->relation));
 	plan->start_index = node_snapshot_index();
 }

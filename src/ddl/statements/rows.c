@@ -100,6 +100,12 @@ truncate_run(DdlPlan *plan, Utility *u)
 	TruncateScope *scope;
 	ListCell   *lc;
 
+	foreach(lc, stmt->relations)
+	{
+		if (!OidIsValid(ddl_relid(lfirst(lc))))
+			ddl_await_current_catalog();
+	}
+
 	/* Truncating an ordinary table counts as changing it. */
 	foreach(lc, stmt->relations)
 		(void) check_target(lfirst_node(RangeVar, lc));

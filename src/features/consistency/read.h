@@ -38,7 +38,6 @@ typedef enum ReadLevel
 
 extern int	quorum_read_consistency;	/* ReadLevel */
 extern int	quorum_max_staleness_ms;
-extern int	quorum_read_timeout_ms;
 
 /* The guarantee that a statement's data meet. */
 typedef struct ReadReached

@@ -38,7 +38,6 @@
 
 int			quorum_read_consistency = READ_EVENTUAL;
 int			quorum_max_staleness_ms = 1000;
-int			quorum_read_timeout_ms = 10000;
 
 static const struct config_enum_entry levels[] = {
 	{"eventual", READ_EVENTUAL, false},
@@ -59,11 +58,6 @@ read_define_settings(void)
 	DefineCustomIntVariable("quorum.max_staleness",
 							"Maximum age of data under bounded_staleness.",
 							NULL, &quorum_max_staleness_ms, 1000, 0, INT_MAX,
-							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
-	DefineCustomIntVariable("quorum.read_timeout",
-							"Maximum time a statement waits for its read consistency; 0 means no limit.",
-							"After that the statement fails; it never returns older data.",
-							&quorum_read_timeout_ms, 10000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	token_define_settings();
 }

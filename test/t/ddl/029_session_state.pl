@@ -142,7 +142,7 @@ replicates('unique keys', q(CREATE TABLE named (rel regclass PRIMARY KEY); CREAT
 hold_apply('on');
 $n1->safe_psql($db, q(SET timezone = 'UTC'; SET quorum.apply_ahead_size = -1; INSERT INTO named VALUES ('t'); INSERT INTO dated VALUES (1, 1, now());
 	SELECT nextval('drawn')));
-like(($c->try_sql($n2, "SET quorum.replay = off; SET quorum.commit_timeout = '20s'; SET quorum.apply_ahead_size = -1; $_"))[0], qr/40001|23505/, "conflicts: $_")
+like(($c->try_sql($n2, "SET quorum.replay = off; SET quorum.read_timeout = '10ms'; SET quorum.commit_timeout = '20s'; SET quorum.apply_ahead_size = -1; $_"))[0], qr/40001|23505/, "conflicts: $_")
   for q(SET search_path = ''; INSERT INTO public.named VALUES ('public.t')),
   q(SET timezone = 'Asia/Tokyo'; INSERT INTO dated VALUES (2, 1, now())),
   q(BEGIN; REINDEX TABLE named; INSERT INTO t VALUES (20, 20); COMMIT), 'DROP SEQUENCE drawn';

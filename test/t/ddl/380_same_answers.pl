@@ -2,6 +2,7 @@
 # statements on a member that lags or has stopped.
 #
 # Set-up: quorum.max_log_size, so that the log is cut.
+# Set-up: quorum.read_timeout, so that a statement waits for a member that is held.
 # Set-up: replicate_ddl = off, to make a view differ and a member stop.
 use strict;
 use warnings;
@@ -9,7 +10,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(wait_points => 1, conf => "quorum.max_log_size = '16MB'\n")->found;
+my $c = QuorumCluster->new(wait_points => 1, conf => "quorum.max_log_size = '16MB'\nquorum.read_timeout = '60s'\n")->found;
 my ($n1, $n2, $n3) = $c->nodes;
 
 sub run { return $_[0]->safe_psql($db, $_[1]); }
@@ -135,6 +136,7 @@ for (
 	[ 'ALTER TABLE u DROP id', 'ALTER TABLE u ADD IF NOT EXISTS id int', 'SELECT count(id) FROM u', '0' ],
 	[ 'CREATE TABLE w ()', 'DROP TABLE IF EXISTS w', 'TABLE w', '42P01' ],
 	[ 'CREATE TABLE w ()', 'ALTER TABLE w ADD id int', 'SELECT count(id) FROM w', '0' ],
+	[ 'CREATE TABLE x AS SELECT 1', 'TRUNCATE x', 'SELECT count(*) FROM x', '0' ],
 	[ 'CREATE ROLE lee', 'DROP ROLE IF EXISTS lee', q(SELECT 'lee'::regrole), '42704' ])
 {
 	my ($missed, $statement, $query, $answer) = @$_;
@@ -142,7 +144,7 @@ for (
 	$c->hold_at($n2, 'apply-row');
 	run($n1, 'INSERT INTO calls VALUES (2)');
 	$c->wait_held_at($n2, 'apply-row');
-	run($n1, $missed);
+	run($n1, "SET quorum.apply_ahead_size = -1; $missed");
 	my $session = start($n2, $statement);
 	$c->release_at($n2, 'apply-row');
 	is(finish($session) . on_all($query), "$answer $answer $answer", "$statement decides on the current catalog");
