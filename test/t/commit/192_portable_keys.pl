@@ -37,7 +37,7 @@ live      c5ae0541eaa59ae4 de1ed4f2c2f84e6f
 login     6381ef125bae1e88 804ec81cbf18e0e7
 mail      220e9c91c15c6723 f640e282107ec053
 measured  aa80f214f82a3e13
-names     1921030ceda50adb 4434f9363f80dd7b b04dbefa55941eb4 b7d91c2f0e84bda0 ec88268654715359
+names     1921030ceda50adb 4434f9363f80dd7b a4f5c7d2e3c95903 b04dbefa55941eb4 b7d91c2f0e84bda0 dd15a869dc8ccb4e ec88268654715359
 nested    4f0a0d6cf0ed70f6 78ae18af6828cc03 ee8a5ddecad7c707
 object    9f1f2628bfebf245 edc68aa362ef4456 f69d5ee2489b1f5f
 path      22ac0ad82b8543cd adf81ac52eac43d4
