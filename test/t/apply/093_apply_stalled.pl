@@ -1,6 +1,8 @@
 # A member that cannot apply an entry harms nobody: it does not lead, takes no
 # writes, says so wherever somebody looks, and there is a way out that marks what
 # differs. The same entry on all members does not end the cluster either.
+#
+# Set-up: replicate_ddl = off, to repair a member that has stopped.
 use strict;
 use warnings;
 
@@ -75,10 +77,11 @@ like(($c->try_sql($n1, 'UPDATE t SET v = 2 WHERE id = 1'))[2], qr/WARNING.*does 
 is($old->query('SHOW transaction_read_only;'), 'on', 'a session that was there before sees a read-only server');
 is(writable($n3, $n1), 'n1', 'libpq goes elsewhere to write');
 is(($c->try_sql($n3, 'UPDATE t SET v = 3 WHERE id = 1'))[0], '25006', 'writes are refused there');
-is(($c->try_sql($n3, 'INSERT INTO plain VALUES (1); CREATE TABLE local_only (a int); DROP TABLE local_only'))[0], '',
+is(($c->try_sql($n3, 'INSERT INTO plain VALUES (1); SET quorum.replicate_ddl = off; CREATE TABLE local_only (a int); DROP TABLE local_only'))[0], '',
 	'but for tables that are not replicated');
 is($n3->safe_psql($db, 'SELECT count(*) FROM t'), '20', 'and all can be read');
-is(($c->try_sql($n3, 'ALTER TABLE t ADD COLUMN here int; ALTER TABLE t DROP COLUMN here; ALTER TABLE other SET (fillfactor = 90)'))[0], '',
+is(($c->try_sql($n3, 'SET quorum.replicate_ddl = off;
+	ALTER TABLE t ADD COLUMN here int; ALTER TABLE t DROP COLUMN here; ALTER TABLE other SET (fillfactor = 90)'))[0], '',
 	'a superuser may repair the schema there');
 
 my $index = $n3->safe_psql($db, q(SELECT stopped_index FROM quorum.members WHERE node_name = 'n3'));
