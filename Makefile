@@ -152,7 +152,7 @@ coverage:
 	@test/tools/coverage.sh $(FILES)
 
 # Not check-citus, which needs a server with Citus.
-DEEP = check-assert check-postgres check-settings check-random check-model check-majors check-clients check-crash \
+DEEP = check-assert check-postgres check-settings check-random check-model check-life check-majors check-clients check-crash \
 	check-fault-hour check-sim check-mutants check-limits check-large check-many-tables check-forming check-company \
 	check-monitoring check-page check-vpath check-pgxn check-soak coverage
 DEEP_AS_ROOT = check-power check-containers check-deb
