@@ -97,8 +97,9 @@ is_watching(void)
 static void
 note_seed(void)
 {
+	if (!has_seed)
+		memset(known_harmless, 0, sizeof(known_harmless));
 	has_seed = true;
-	memset(known_harmless, 0, sizeof(known_harmless));
 }
 
 /* Before it happens. current_setting() tells a name that was never set from one whose value was rolled back. */
@@ -110,6 +111,13 @@ note_settings_use(int use)
 	recording.settings_use |= use;
 	if (recording.settings_use == (READS_SETTINGS | CHANGES_SETTINGS))
 		recording.placeholders = session_settings_placeholders();
+}
+
+/* It may have been that of a SHOW, which fails before any hook sees it. */
+void
+replay_note_caught_error(void)
+{
+	note_settings_use(READS_SETTINGS);
 }
 
 bool
@@ -213,8 +221,8 @@ replay_note_function(Oid function)
 		note_settings_use(CHANGES_SETTINGS);
 	else if (function == F_CURRENT_SETTING_TEXT || function == F_CURRENT_SETTING_TEXT_BOOL)
 		note_settings_use(READS_SETTINGS);
-	else if (function == F_SETSEED)
-		note_seed();
+	if (function == F_SETSEED || (function == F_SET_CONFIG && !runs_internal_sql()))
+		note_seed();			/* we do not see which setting it is */
 	if ((built_in ? known_harmless[function] : *place == function) || !is_watching() || !IsTransactionState() ||
 		runs_internal_sql())
 		return;

@@ -221,6 +221,7 @@ xact_subabort(SubTransactionId subxact)
 	/* The error may be the cancel of an apply conflict, which has not become 40001 yet. */
 	if (conflict_is_victim())
 		xact_lose();
+	replay_note_caught_error();
 	writeset_subabort(level);
 	mixed_subabort(level);
 	tally_subabort(level);

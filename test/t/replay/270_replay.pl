@@ -428,10 +428,18 @@ start();
 is(refused(simple("$ADD AND v = 0")) . ' ' . $client->run('SELECT quorum.xact_status(quorum.last_xact_id())'),
 	'UPDATE_0 ready:I T [committed] SELECT_1 ready:I', 'the id of an attempt that has lost is forgotten');
 
+for my $seed ('setseed(0.5)', "set_config('seed', '0.5', false)")
+{
+	$client = WireClient->new($here);
+	start();
+	is(refused(simple("$ADD AND random() < 2")), 'UPDATE_1 ready:I', 'random() is replayed');
+	$client->run("SELECT $seed");
+	is(refused(simple("$ADD AND random() < 2")), 'error:40001 ready:I', "but not after $seed");
+}
+
 start();
-is(refused(simple("$ADD AND random() < 2")), 'UPDATE_1 ready:I', 'random() is replayed');
-$client->run('SELECT setseed(0.5)');
-is(refused(simple("$ADD AND random() < 2")), 'error:40001 ready:I', 'unless the session has chosen a seed');
+is(refused(simple("DO 'DECLARE z text; BEGIN BEGIN SHOW app.z INTO z; EXCEPTION WHEN undefined_object THEN SET app.z = 1; END; $ADD; END'")),
+	'error:40001 ready:I', 'nor is a block that has created a setting after a failed SHOW');
 
 sub peak_kb { return (PostgreSQL::Test::Utils::slurp_file('/proc/' . $client->pid . '/status') =~ /VmPeak:\s*(\d+)/)[0]; }
 
