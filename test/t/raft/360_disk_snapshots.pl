@@ -131,6 +131,7 @@ crash($c->nodes);
 snapshot($n2);
 $c->restart($n1, $n2);
 commit($n1, 'earlier', 10);
+$n1->safe_psql($db, 'CHECKPOINT');    # or the last ones may be in its log alone, until it is forced
 crash($n1, $n2);
 snapshot($n1);
 set_back($n2);
