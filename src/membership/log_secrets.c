@@ -46,7 +46,7 @@ skip_prefix(char *str)
 {
 	for (const char *c = NODE_TOKEN_PREFIX; *c != '\0'; c++)
 	{
-		if (pg_ascii_tolower(*str) != *c)
+		if (pg_ascii_tolower(*str) != (unsigned char) *c)
 			return NULL;
 		str = skip_gap(str + 1);
 	}
