@@ -75,7 +75,7 @@ parse(ParsedQuery *query, const ReplayStep *step)
 	const bool	conforming_strings = standard_conforming_strings;
 	const int	min_messages = client_min_messages;
 
-	if (query->recorded == step->source)
+	if (query->statements != NIL && query->recorded == step->source)
 		return;
 	debug_query_string = NULL;
 	MemoryContextReset(rerun_context);
