@@ -113,6 +113,10 @@ $_->stop('immediate') for $n1, $n2;
 @{ $c->{raft_port} }{qw(n1 n2)} = @{ $c->{raft_port} }{qw(n2 n1)};
 $_->append_conf('postgresql.conf', "quorum.address = '@{[ address($_) ]}'\nquorum.peers = ''") for $n1, $n2;
 $c->restart($n1, $n2);
+$c->comes_to_be($n3, 'SELECT has_quorum FROM quorum.status', 't', 'a majority gets going without quorum.peers');
+
+# Only the third knows both addresses, and only a leader passes them on (doc/limitations.md).
+$c->wait_until('the third leads', sub { $c->ask($n3, q(SELECT quorum.transfer_leadership('n3'); SELECT role FROM quorum.status)) =~ /leader/ });
 all_vote('a majority moves without quorum.peers');
 
 # --- a member that was once removed comes back to a forced cluster ---
