@@ -219,7 +219,7 @@ OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c src/*/*/*.c src/*/*/*/*.
 $(shell mkdir -p $(sort $(dir $(OBJS))))
 DATA = $(call ours,src/sqlsrc/released/* src/first_release/*.sql)
 ifneq ($(wildcard $(here)README.md),)	# the tests build without
-DOCS = $(call ours,README.md CHANGELOG.md contrib/citus/* contrib/monitoring/*)
+DOCS = $(call ours,README.md CHANGELOG.md contrib/citus/* contrib/haproxy/* contrib/monitoring/*)
 MANUAL = $(call ours,doc/*.md doc/*/*)
 endif
 LAST_RELEASE := $(shell ls $(here)src/sqlsrc/released | sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)

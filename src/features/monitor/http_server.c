@@ -233,7 +233,8 @@ on_request(void *arg, struct MHD_Connection *connection, const char *path, const
 	/* OPTIONS is what HAProxy sends by default */
 	if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0 && strcmp(method, "OPTIONS") != 0)
 		return send_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET\n");
-	if (strcmp(path, "/ready") == 0 || strcmp(path, "/readable") == 0 || strcmp(path, "/leader") == 0)
+	if (strcmp(path, "/ready") == 0 || strcmp(path, "/readable") == 0 || strcmp(path, "/leader") == 0 ||
+		strcmp(path, "/writer") == 0)
 		return send_readiness(connection, path);
 	return queue_request(client, path);
 }

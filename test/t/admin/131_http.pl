@@ -5,6 +5,7 @@
 use strict;
 use warnings;
 
+use HAProxy;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -63,27 +64,14 @@ is($n2->safe_psql($db, q(SELECT usename FROM pg_stat_activity WHERE backend_type
 # --- HAProxy ---
 
 my $dir = PostgreSQL::Test::Utils::tempdir_short();
-my $conf = "defaults\n mode tcp\n timeout connect 1s\n timeout client 60s\n timeout server 60s\n";
-for my $listen ([ 'any', '/ready', 5001 ], [ 'leader', '/leader', 5002 ])
-{
-	$conf .= "listen $listen->[0]\n bind unix\@$dir/.s.PGSQL.$listen->[2] mode 777\n option httpchk GET $listen->[1]\n"
-	  . " default-server inter 200ms fall 1 rise 1 on-marked-down shutdown-sessions\n"
-	  . join '', map { sprintf " server %s unix@%s/.s.PGSQL.%d check addr 127.0.0.1 port %s\n", $_->name, $_->host, $_->port, $http{$_->name} =~ /:(.*)/ } $c->nodes;
-}
-append_to_file("$dir/haproxy.cfg", $conf);
-my $proxy_log = '';
-local $ENV{PATH} = "$ENV{PATH}:/usr/sbin";
-my $haproxy = IPC::Run::start([ 'haproxy', '-db', '-f', "$dir/haproxy.cfg" ], '>&', \$proxy_log);
+my $proxy = HAProxy->new($c);
+my $port = $proxy->writer_port;
 
-sub through { my ($port) = @_;
-	my $out = '';
-	IPC::Run::run([ 'psql', '-XAtq', '-h', $dir, '-p', $port, '-d', $db, '-c', q(SELECT current_setting('quorum.node_name')) ], '>', \$out, '2>', \my $err);
-	chomp $out;
-	return $out; }
-ok(QuorumCluster::poll(sub { through(5002) eq 'n1' }), 'the port of the leader leads to n1');
+ok($proxy->leads_to($n1), "with several writers, the writer's port leads to the first member");
+ok($proxy->leads_to($_, $proxy->reader_port), "the readers' port leads to " . $_->name) for $c->nodes;
 
 my @writers = map { my $w = $_; IPC::Run::start([ 'sh', '-c', qq(i=0; while [ ! -e $dir/stop ]; do i=\$((i + 1))
-	psql -Xq -h $dir -p 5001 -d $db -c "INSERT INTO t VALUES ('$w-\$i')" 2>/dev/null && echo $w-\$i >>$dir/acknowledged$w; done) ]) } 1, 2;
+	psql -Xq -h 127.0.0.1 -p $port -d $db -c "INSERT INTO t VALUES ('$w-\$i')" 2>/dev/null && echo $w-\$i >>$dir/acknowledged$w; done) ]) } 1, 2;
 sub acknowledged { return map { -e "$dir/acknowledged$_" ? split /\n/, slurp_file("$dir/acknowledged$_") : () } 1, 2; }
 ok(QuorumCluster::poll(sub { acknowledged() > 20 }), 'clients write through HAProxy');
 if ($ENV{PGQ_PAGE})
@@ -97,11 +85,10 @@ if ($ENV{PGQ_PAGE})
 $c->kill9($n1);
 my $before = acknowledged();
 ok(QuorumCluster::poll(sub { acknowledged() > $before + 20 }), 'and go on when the leader was killed');
-ok(QuorumCluster::poll(sub { through(5002) =~ /^n[23]$/ }), 'the port of the leader leads to the new one');
+ok(says($c->wait_for_leader, '/leader', '200'), 'the new leader says so');
 append_to_file("$dir/stop", '');
 $_->finish for @writers;
-$haproxy->signal('TERM');
-$haproxy->finish;
+undef $proxy;
 my %there = map { $_ => 1 } split /\n/, $n2->safe_psql($db, 'SELECT id FROM t');
 is(scalar(grep { !$there{$_} } acknowledged()), 0, 'nothing that was acknowledged is lost');
 
@@ -109,6 +96,7 @@ is(scalar(grep { !$there{$_} } acknowledged()), 0, 'nothing that was acknowledge
 
 $c->kill9($n3);
 ok(says($n2, '/ready', '503'), 'without a majority no member is ready');
+ok(says($n2, '/writer', '503'), 'nor a writer');
 ok(says($n2, '/health', '503'), 'nor healthy');
 
 # A clone on the same machine has its source's address; it must not answer in its place.
