@@ -24,6 +24,7 @@ use warnings;
 
 use Carp;
 use List::Util qw(max min);
+use Observer;
 use PlainQuery;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
@@ -47,12 +48,25 @@ our $PATIENCE_S = 60;
 	no warnings 'redefine';
 	*PostgreSQL::Test::Cluster::safe_psql = sub {
 		my ($node, $db, $sql, @more) = @_;
-		my ($status, $out, $err) = @more ? () : PlainQuery::run($node, $db, $sql);
+		my ($status, $out, $err) = @more ? () : Observer::run($node, $db, $sql);
 
 		return $by_psql->(@_) unless defined $status;
 		croak "error running SQL: '$err'\nwhile running '$sql' on " . $node->name if $status != 0;
 		print "$err\n" if $err ne '';
 		return $out;
+	};
+}
+
+# The observer would hold up a smart shutdown, and may learn of a reload later than a new session.
+for my $name (qw(psql reload stop))
+{
+	my $method = PostgreSQL::Test::Cluster->can($name);
+
+	no strict 'refs';
+	no warnings 'redefine';
+	*{"PostgreSQL::Test::Cluster::$name"} = sub {
+		$name eq 'psql' ? Observer::make_room_for($_[0], $_[2]) : Observer::leave($_[0]);
+		goto &$method;
 	};
 }
 
@@ -300,7 +314,7 @@ sub ask
 	my ($self, $node, $sql) = @_;
 
 	return '' unless defined $node;
-	my ($status, $out) = PlainQuery::run($node, $DB, $sql, 15);
+	my ($status, $out) = Observer::run($node, $DB, $sql, 15);
 
 	($status, $out) = $node->psql($DB, $sql, timeout => 15, timed_out => \my $late) unless defined $status;
 	return (defined $status && $status == 0 && defined $out) ? $out : '';
@@ -489,6 +503,8 @@ sub try_sql
 {
 	my ($self, $node, $sql, %more) = @_;
 	my $is_plain = ($more{on_error_stop} // 1) && !grep { $_ ne 'on_error_stop' } keys %more;
+
+	Observer::make_room_for($node, $sql);
 	my ($status, $out, $err) = $is_plain ? PlainQuery::run($node, $DB, $sql, 60) : ();
 
 	($status, $out, $err) = $node->psql($DB, "\\set VERBOSITY verbose\n$sql", timeout => 60, %more) if ($status // -1) < 0;
@@ -635,6 +651,7 @@ sub kill9_postmaster
 	my ($self, $node) = @_;
 
 	kill 'KILL', $node->{_pid};
+	Observer::leave($node);
 	$self->{dead}{ $node->name } = $node->{_pid};
 	$node->{_pid} = undef;
 }
