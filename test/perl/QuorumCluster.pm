@@ -23,6 +23,7 @@ use strict;
 use warnings;
 
 use Carp;
+use Fcntl qw(LOCK_EX);
 use List::Util qw(max min);
 use Observer;
 use PlainQuery;
@@ -133,6 +134,7 @@ sub add_node
 	my $port = PostgreSQL::Test::Cluster::get_free_port();
 
 	$node->init(@{ $args{init} // [] });
+	$self->{has_default_init}{$name} = !$args{init} && !$args{install_path};
 	mkdir $node->data_dir . '/wait_points', 0700 if $self->{wait_points};
 	$node->append_conf('postgresql.conf', $BASE_CONF . $self->{conf});
 	$node->append_conf('postgresql.conf',
@@ -247,15 +249,51 @@ sub tail_of
 	return @lines > $count ? @lines[ -$count .. -1 ] : @lines;
 }
 
+# A folder with the files that CREATE EXTENSION changes in a new data directory. The first test that needs it makes it.
+sub extension_template
+{
+	my $template = "$ENV{PGQ_TEMPLATES}/extension";
+
+	open my $lock, '>', "$template.lock" or croak "$template.lock: $!";
+	flock $lock, LOCK_EX;
+	return $template if -d $template;
+	my $node = QuorumCluster->new(nodes => 1, prefix => 'template', conf => "autovacuum = off\n")->node(1);
+
+	$node->start;
+	my $database = $node->safe_psql($DB, "CREATE EXTENSION pg_quorum; SELECT oid FROM pg_database WHERE datname = '$DB'");
+
+	$node->stop;
+	system_or_bail('rm', '-r', grep { !m{/(?:base|base/$database|global|pg_wal|pg_xact|pg_multixact|pg_stat)$} } glob $node->data_dir . '/{,base/}*');
+	rename $node->data_dir, $template or croak "$template: $!";
+	return $template;
+}
+
+# Gives a server that has never run the extension by copying, at a tenth of the cost of the script.
+# False if anything about the server could make the script run differently.
+sub copy_extension
+{
+	my ($self, $node) = @_;
+	my $data = $node->data_dir;
+
+	return 0 if !$ENV{PGQ_TEMPLATES} || $ENV{PGQ_VALGRIND} || $ENV{PGQ_DISCARD_CACHES} || $ENV{PGOPTIONS} || $ENV{TEMP_CONFIG};
+	return 0 if $DB ne 'postgres' || !$self->{has_default_init}{ $node->name } || -e "$data/postmaster.opts";
+	my ($settings) = slurp_file("$data/postgresql.conf") =~ /\Q$BASE_CONF\E(.*)/s or return 0;
+
+	return 0 if grep { !/^(?:quorum\.(?!database|peers)|max_|log_|wal_level|autovacuum|deadlock_timeout|shared_buffers)/ } $settings =~ /^\s*(\w\S*)/mg;
+	system_or_bail('cp', '-r', '--preserve=mode', glob(extension_template() . '/*'), $data);
+	return 1;
+}
+
 # Start all, create the extension, create the cluster on the first, join the rest,
 # and replicate the database, unless add_database => 0.
 sub found
 {
 	my ($self, %args) = @_;
 	my ($first, @rest) = $self->nodes;
+	my @without_extension = grep { !$self->copy_extension($_) } $self->nodes;
 
 	$self->restart($self->nodes);
-	$_->safe_psql($DB, 'CREATE EXTENSION pg_quorum') for $self->nodes;
+	$_->safe_psql($DB, 'CREATE EXTENSION pg_quorum') for @without_extension;
 	$first->safe_psql($DB, 'SELECT quorum.create_cluster()');
 	$self->wait_until('the first member leads',
 		sub { $self->ask($first, 'SELECT role FROM quorum.status') eq 'leader' });
