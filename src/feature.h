@@ -66,7 +66,10 @@ typedef enum TableEvent
 	TABLES_MISS_ENTRY,			/* on this member: an entry is skipped; no relid */
 	TABLES_CLOSED,				/* a table sync will change them in steps; no relid */
 	TABLES_REPLACING,			/* a catch-up will now load ours; no relid */
-	TABLES_SYNCED				/* all were replaced by a table sync; no relid */
+	TABLES_SYNCED,				/* all were replaced by a table sync; no relid */
+	TABLES_OPENED,				/* the apply worker reads ours, first before this
+								 * server acts as a member; no relid */
+	TABLES_OF_NEW_CLUSTER		/* in its founder; a crash may repeat it; no relid */
 } TableEvent;
 
 typedef enum SchemaEvent

@@ -72,6 +72,7 @@
 #include "rows/tally.h"
 #include "rows/uncaptured.h"
 #include "node/clock/clock_shmem.h"
+#include "node/writer.h"
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "hooks.h"
@@ -104,6 +105,8 @@ static const struct
 	void		(*init) (void);
 }			shared_parts[] = {
 	{node_shmem_size, node_shmem_init},
+	{writer_shmem_size, writer_shmem_init},
+	{writer_clients_shmem_size, writer_clients_shmem_init},
 	{stats_shmem_size, stats_shmem_init},
 	{repair_shmem_size, repair_shmem_init},
 	{conflict_shmem_size, conflict_shmem_init},

@@ -26,6 +26,7 @@
 #include "lib/internal_sql.h"
 #include "rows/tables.h"
 #include "rows/internal_entry.h"
+#include "feature.h"
 
 PG_FUNCTION_INFO_V1(quorum_version_raised);
 
@@ -40,6 +41,8 @@ cluster_version_read(void)
 	verdict = version_read_catalog();
 	if (verdict == VERSION_FITS && published_catalog_version() >= PGQ_V1_1)
 		cluster = version_parse(internal_sql_get_result("SELECT coalesce((TABLE quorum._version), '1.0')"));
+	if (verdict == VERSION_FITS)
+		FEATURES_CALL(table_event, TABLES_OPENED, InvalidOid);
 	jobworker_commit_xact();
 	version_publish_cluster(cluster, node_applied_index());
 	return verdict;

@@ -49,6 +49,7 @@
 #include "node/node.h"
 #include "node/starting.h"
 #include "node/version.h"
+#include "node/writer.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
@@ -214,6 +215,7 @@ search_current_catalog(DdlPlan *plan)
 	{
 		node_require_member();
 		node_require_data_member();
+		writer_require();
 		ddl_await_current_catalog();
 	}
 	if (node_in_cluster() && node_is_member() && !XactReadOnly)
@@ -258,6 +260,7 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 	{
 		node_require_member();
 		node_require_data_member();
+		writer_require();
 	}
 	if (plan->route > DDL_LOCAL && plan->lacks_text)
 		ereport(ERROR,

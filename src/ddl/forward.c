@@ -19,6 +19,7 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/forward.h"
 #include "node/remote/member_conn.h"
+#include "node/writer.h"
 
 /* Besides those that go into the log with a statement. */
 static const char *const forwarded_settings[] = {
@@ -102,6 +103,7 @@ ddl_forward(const char *statement)
 
 	node_require_member();
 	node_require_applying();
+	writer_require();
 	conn = member_connect_self();
 	become_sender(conn);
 	(void) member_query(conn, "BEGIN");

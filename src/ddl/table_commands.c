@@ -59,6 +59,7 @@
 #include "lib/backend_util.h"
 #include "rows/cluster_query.h"
 #include "node/node.h"
+#include "node/writer.h"
 #include "rows/capture.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
@@ -386,6 +387,7 @@ table_command_check_here(const char *objects)
 {
 	node_require_member();
 	node_require_data_member();
+	writer_require();
 	if (!session_in_quorum_database())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

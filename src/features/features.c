@@ -19,6 +19,7 @@ extern const Feature lock_feature;
 extern const Feature async_feature;
 extern const Feature consistency_feature;
 extern const Feature sequence_feature;
+extern const Feature writer_feature;
 extern const Feature subscription_feature;
 extern const Feature two_phase_feature;
 extern const Feature standby_feature;
@@ -34,6 +35,7 @@ const Feature *const features[] = {
 	&async_feature,
 	&consistency_feature,		/* reads wait before sequence executes a COPY */
 	&sequence_feature,
+	&writer_feature,
 	&subscription_feature,		/* sees the records that sequence adds */
 	&two_phase_feature,			/* waits for other servers, after locks are released */
 	&standby_feature,			/* likewise, and without a time limit */

@@ -35,6 +35,7 @@
 #include "node/node.h"
 #include "node/own_address.h"
 #include "node/version.h"
+#include "node/writer.h"
 
 
 PG_FUNCTION_INFO_V1(quorum_create_cluster);
@@ -70,6 +71,7 @@ cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *an
 	int			sqlstate;
 
 	version_require_fit();
+	writer_spare_client(true);
 	switch (node_request(kind, data, len, CLUSTER_REQUEST_TIMEOUT_MS, answer, &sqlstate))
 	{
 		case NODE_UNAVAILABLE:
@@ -195,6 +197,7 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 	node_wake_apply();
 	if (!version_catalog_is_uncommitted())
 		wait_for_status(status_has_version, "the new cluster has a version");
+	FEATURES_CALL(table_event, TABLES_OF_NEW_CLUSTER, InvalidOid);
 	PG_RETURN_DATUM(cluster_id());
 }
 
@@ -405,9 +408,11 @@ node_leave(void)
 void
 node_dissolve(void)
 {
+	const Appointment none = {0};
 	NodeAnswer	answer;
 
 	cluster_request(NODE_REQ_DISSOLVE, NULL, 0, &answer);
+	writer_publish(&none);
 }
 
 Datum

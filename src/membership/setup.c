@@ -19,6 +19,7 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
+#include "feature.h"
 #include "lib/background_job.h"
 #include "membership/setup.h"
 #include "node/formation.h"
@@ -90,7 +91,12 @@ finish_founding(void)
 	{
 		/* Others join only after this, so it is still to do only if we are alone. */
 		if (node_id() == FOUNDER_ID && nmembers == 1)
+		{
+			jobworker_start_xact();
+			FEATURES_CALL(table_event, TABLES_OF_NEW_CLUSTER, InvalidOid);
+			jobworker_commit_xact();
 			(void) jobworker_execute("SELECT quorum.add_database()");
+		}
 		formation_set_founding(FOUNDING_OPEN);
 	}
 	if (count_voters() > quorum_peers.count / 2)

@@ -12,6 +12,7 @@
 
 #include "node/formation.h"
 #include "node/shared_state.h"
+#include "node/writer.h"
 
 #define ADMIT_PATIENCE_US	(2 * USECS_PER_SEC)
 #define POLL_MS				5
@@ -108,4 +109,5 @@ node_admit_client(const char *database)
 		return;
 	(void) node_await_replay(node_monotonic_us() + ADMIT_PATIENCE_US);
 	formation_await_extension();
+	writer_enrol_client();
 }

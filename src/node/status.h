@@ -25,6 +25,7 @@ typedef struct NodeMemberStatus
 	bool		is_learner;
 	bool		is_leader;
 	bool		reachable;
+	bool		port_is_closed; /* its host refuses our connections */
 	bool		is_behind;		/* past quorum.max_member_lag */
 	bool		has_match;		/* known on the leader only */
 	uint64		match_index;

@@ -18,6 +18,7 @@
 #include "lib/bytes.h"
 #include "lib/internal_sql.h"
 #include "node/starting.h"
+#include "node/writer.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
 #include "prepared/prepared_table.h"
@@ -186,6 +187,7 @@ finish_in_cluster(const char *gid, bool commit, bool is_top_level)
 		if (row != NULL)
 		{
 			node_require_data_member();
+			writer_require();
 			check_may_finish(row);
 			if (propose_decision(row, commit, &answer))
 				break;
@@ -196,6 +198,10 @@ finish_in_cluster(const char *gid, bool commit, bool is_top_level)
 	}
 	FEATURES_CALL(decided, &answer);
 	await_decision(answer.index);
+
+	/* A decision is not certified. If it came after our successor's appointment, that member may not show it yet. */
+	writer_await_lease();
+	xact.needs_writer = false;
 	writeset_contents.statements = commit && apply_has_statements(row->payload.data, row->payload.len);
 	commit_unwatch_errors();
 	xact_enter(XACT_ACTIVE);

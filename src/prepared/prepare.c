@@ -36,6 +36,7 @@
 #include "node/starting.h"
 #include "node/status.h"
 #include "node/version.h"
+#include "node/writer.h"
 #include "pg/held_locks.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
@@ -187,6 +188,7 @@ check_replicable(bool has_fences)
 				 errdetail("Only the statement PREPARE TRANSACTION is replicated.")));
 	node_require_member();
 	node_require_data_member();
+	writer_require();
 	cluster_version_require(PGQ_V1_1, "PREPARE TRANSACTION on replicated tables");
 	if (has_fences)
 		ereport(ERROR,

@@ -32,13 +32,30 @@ raft_peer_unfit(Raft *r, uint32_t peer, bool unfit)
 		p->unfit = unfit;
 }
 
+void
+raft_prefer(Raft *r, uint32_t member)
+{
+	RAFT_ASSERT(r->cfg.id != RAFT_NONE);
+
+	r->preferred = member;
+}
+
+static uint64_t
+rank_for_offer(const Raft *r, uint32_t member)
+{
+	RAFT_ASSERT(r->role == RAFT_LEADER);
+	RAFT_ASSERT(member != RAFT_NONE);
+
+	return member == r->preferred ? UINT64_MAX : raft_rank_of(r, member);
+}
+
 /* At each tick of a leader, which comes at least once for each heartbeat. */
 void
 raft_offer_lead(Raft *r)
 {
 	const RaftConf *conf = raft_active(r);
 	int64_t		settle_us = raft_is_witness(r) ? 0 : r->cfg.settle_us;
-	uint64_t	best_rank = raft_rank_of(r, r->cfg.id);
+	uint64_t	best_rank = rank_for_offer(r, r->cfg.id);
 	Progress   *best = NULL;
 
 	RAFT_ASSERT(r->role == RAFT_LEADER);
@@ -50,11 +67,11 @@ raft_offer_lead(Raft *r)
 
 		if (m == NULL || !m->voter || p->unfit || !raft_caught_up(r, p->id))
 			p->ready_since_us = r->now_us;
-		else if (raft_member_rank(m) > best_rank && r->now_us - p->ready_since_us >= settle_us &&
+		else if (rank_for_offer(r, p->id) > best_rank && r->now_us - p->ready_since_us >= settle_us &&
 				 r->now_us >= p->offer_after_us)
 		{
 			best = p;
-			best_rank = raft_member_rank(m);
+			best_rank = rank_for_offer(r, p->id);
 		}
 	}
 

@@ -456,6 +456,9 @@ extern void raft_peer_paused(Raft *r, uint32_t peer, bool paused);
 /* Leader: this peer could not serve as leader now, whatever its rank; or can again. */
 extern void raft_peer_unfit(Raft *r, uint32_t peer, bool unfit);
 
+/* When the lead is offered, this member outranks all others; or RAFT_NONE. */
+extern void raft_prefer(Raft *r, uint32_t member);
+
 /*
  * Entries that a RaftLoad requested; n = 0: they are gone (compacted). References
  * to payloads are taken over, the array is not.

@@ -148,6 +148,7 @@ struct Raft
 	uint64_t	uncommitted_bytes;
 	int64_t		heartbeat_deadline_us;
 	bool		dirty;			/* something may have become sendable */
+	uint32_t	preferred;		/* see raft_prefer() */
 	uint32_t	transferee;
 	int64_t		transfer_deadline_us;
 	bool		timeout_now_sent;	/* for the current transfer */

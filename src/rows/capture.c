@@ -33,6 +33,7 @@
 #include "rows/store/apply.h"
 #include "feature.h"
 #include "node/node.h"
+#include "node/writer.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/large/large_xact.h"
@@ -52,6 +53,8 @@ capture_prepare(RelPlan *plan)
 	if (!node_is_member())
 		node_require_member();
 	node_require_applying();
+	if (!xact.needs_writer && plan->table_id < TABLES_FIRST_OWN_ID)
+		writer_require();
 	if (!session_in_quorum_database())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -181,6 +181,7 @@ catalog_change(Oid relid)
 void
 mixed_check_target(Oid relid, RelKind kind)
 {
+	readonly_check_table(relid);
 	switch (kind)
 	{
 		case REL_ORDINARY:

@@ -43,6 +43,7 @@
 #include "rows/writeset_build.h"
 #include "lib/replace_calls.h"
 #include "node/node.h"
+#include "node/writer.h"
 
 PG_FUNCTION_INFO_V1(quorum_pg_notify);
 
@@ -74,6 +75,10 @@ notify_issued(const char *channel, const char *payload)
 
 	if (replication_is_applying() || !session_in_quorum_database() || !node_in_cluster())
 		return;
+
+	/* A trigger may notify of a change that any member can make. */
+	if (!mixed_has_ordinary_change())
+		writer_require();
 	if (payload == NULL)
 		payload = "";
 	/* Skip consecutive duplicates, which PostgreSQL would collapse anyway. */

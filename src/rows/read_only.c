@@ -5,8 +5,8 @@
  *
  * libpq's target_session_attrs, other drivers and most poolers find a writable
  * server by checking transaction_read_only, default_transaction_read_only or
- * in_hot_standby. A member that has stopped applying, was removed, or has no
- * quorum shows these as "on", even in existing sessions.
+ * in_hot_standby. A member that has stopped applying, was removed, has no quorum
+ * or is not the one writer shows these as "on", even in existing sessions.
  *
  * Only the displayed value changes. Tables that are not replicated remain
  * writable, and an administrator can still repair the schema. Writes to
@@ -17,12 +17,17 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_class.h"
 #include "miscadmin.h"
+#include "utils/lsyscache.h"
 
 #include "pg/read_only_display.h"
 #include "compat.h"
 #include "node/node.h"
+#include "node/writer.h"
+#include "rows/capture.h"
 #include "rows/session.h"
+#include "rows/tables.h"
 
 static bool in_database = false;	/* this session is in quorum.database */
 
@@ -33,7 +38,20 @@ static bool in_database = false;	/* this session is in quorum.database */
 static bool
 is_read_only(void)
 {
-	return in_database && !node_takes_writes();
+	return in_database && !writer_serves_clients();
+}
+
+void
+readonly_check_table(Oid relid)
+{
+	RelKind		kind;
+
+	if (!writer_is_single() || xact.writer_since != 0)
+		return;
+	kind = keys_rel_kind_locking(relid);
+	if ((kind == REL_REPLICATED || (kind == REL_FREE && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)) &&
+		!tables_is_own_namespace(get_rel_namespace(relid)))
+		writer_require();
 }
 
 void

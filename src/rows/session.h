@@ -32,6 +32,9 @@ extern _Noreturn void commit_report_unknown(const char *detail);
 extern void readonly_install(void);
 extern void readonly_pre_commit(void);
 
+/* Before a statement changes or locks the table. With one writer, replicated and unlogged ones are that member's. */
+extern void readonly_check_table(Oid relid);
+
 /* The current transaction's id, assigned on first use. */
 extern RaftXactId commit_xact_id(void);
 

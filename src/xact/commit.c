@@ -30,11 +30,13 @@
 #include "apply/apply_worker.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
+#include "entry/recheck.h"
 #include "feature.h"
 #include "lib/bytes.h"
 #include "lib/plain_read.h"
 #include "node/apply_conflict.h"
 #include "node/stats.h"
+#include "node/writer.h"
 #include "prepared/prepared.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
@@ -91,6 +93,30 @@ complete_write_set(void)
 	return needs_entry;
 }
 
+/*
+ * Returns an index at which this member could still write. An appointment is
+ * published before it counts as applied, hence this order.
+ */
+static uint64
+index_as_writer(void)
+{
+	uint64		index = node_applied_index();
+
+	pg_read_barrier();
+	writer_require();
+	return index;
+}
+
+/* With this key, the leader refuses a writer that has been replaced. */
+static void
+add_writer_key(void)
+{
+	uint64		index = index_as_writer();
+
+	if (xact.writer_since != 0)
+		writeset_add_key(WRITER_KEY, false, index, 0);
+}
+
 /* Finish the write set. May throw. */
 static int
 seal_write_set(NodePart *parts)
@@ -123,6 +149,14 @@ refusal_is_lifted(const NodePart *head, NodeAnswer *answer, int *nrechecks)
 	/* More than once only if this member lags by all that the leader remembers. */
 	if (is_too_old(answer) && (*nrechecks)++ < MAX_RECHECKS && key_history_recheck(keys, head->len, answer->conflict_index, answer))
 		return true;
+
+	/* An appointment that came too late has no effect. Any other ends in an error that says so. */
+	if (answer->verdict == NODE_REFUSED && answer->conflict_key == WRITER_KEY &&
+		node_wait_applied(answer->conflict_index, node_monotonic_us() + WRITER_LEASE_US))
+	{
+		recheck_advance_some(keys, index_as_writer(), &answer->conflict_key, 1);
+		return true;
+	}
 	return answer->verdict == NODE_REFUSED && serializable_recheck(keys, answer);
 }
 
@@ -168,6 +202,8 @@ propose_write_set(bool prepares, NodeAnswer *answer)
 		conflict_raise_if_victim();
 	}
 	node_require_applying();
+	if (xact.needs_writer)
+		add_writer_key();
 	FEATURES_CALL(before_seal);
 	serializable_before_seal();
 	nparts = seal_write_set(parts);
@@ -260,6 +296,8 @@ xact_pre_commit(void)
 	large_xact_before_commit();
 	if (!writeset_has_records() && !has_fences && !xact.id_is_given_out)
 	{
+		if (xact.writer_since != 0 && xact.needs_writer)
+			writer_await_lease();	/* for unlogged tables */
 		writeset_close_file();
 		return;
 	}

@@ -64,6 +64,8 @@ typedef struct Xact
 		uint32		table_id;	/* 0: it was not about rows */
 	}			loss;
 	List	   *new_tables;		/* candidates, in TopTransactionContext (rows/due_tables.h) */
+	bool		needs_writer;	/* has passed writer_require(), in either mode */
+	uint64		writer_since;	/* under this appointment; 0 while all write */
 	bool		allows_uncaptured;	/* a superuser changes this server's tables on purpose */
 
 	/* What it has proposed last. */

@@ -396,6 +396,19 @@ sub wait_for_leader
 	return $self->wait_until('there is a leader', sub { $self->leader(@among) });
 }
 
+# The one writer, as soon as all live nodes (or those given) name the same among them.
+sub writer
+{
+	my ($self, @among) = @_;
+
+	return $self->wait_until('there is a writer', sub {
+		my @nodes = @among ? @among : $self->alive;
+		my %named = map { $self->ask($_, 'SELECT writer FROM quorum.status') => 1 } @nodes;
+
+		return keys %named == 1 && (grep { $named{ $_->name } } @nodes)[0];
+	});
+}
+
 # All live nodes (or those given) have applied all that is committed.
 sub settle
 {

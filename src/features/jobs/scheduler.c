@@ -3,7 +3,7 @@
  * scheduler.c
  *		The scheduler for saga steps, index jobs and housekeeping.
  *
- * While its member is leader, the scheduler asks quorum._due_jobs which roles
+ * While its member is leader, or the one writer, the scheduler asks quorum._due_jobs which roles
  * have saga steps due, and has a background worker started for each
  * (job_slots.c). That worker connects as the role, so saga code runs with
  * exactly the role's privileges and settings. It runs one statement per
@@ -42,6 +42,7 @@
 #include "lib/background_job.h"
 #include "lib/code_limit.h"
 #include "node/version.h"
+#include "node/writer.h"
 
 extern PGDLLEXPORT void scheduler_main(Datum arg);
 extern PGDLLEXPORT void scheduler_job_main(Datum others_wait);
@@ -89,6 +90,13 @@ scheduler_run(const char *sql, int nargs, Oid *types, Datum *values, void (*resu
 	pgstat_report_stat(false);
 	pgstat_report_activity(STATE_IDLE, NULL);
 	return error;
+}
+
+/* A saga's steps write as a client does. */
+static bool
+runs_jobs(void)
+{
+	return writer_is_single() ? writer_is_here() : node_is_leader();
 }
 
 static void
@@ -231,7 +239,7 @@ scheduler_main(Datum arg)
 	for (;;)
 	{
 		uint64		index = node_applied_index();
-		bool		leads = node_is_leader() && node_apply_is_ready() && !node_is_witness();
+		bool		leads = runs_jobs() && node_apply_is_ready() && !node_is_witness();
 		bool		merges_wait;
 		bool		checks_registers;
 
@@ -326,7 +334,7 @@ scheduler_job_main(Datum others_wait)
 	}
 	jobworker_begin_as(role, FRAME_ROLE);
 	end_us = node_monotonic_us() + JOBWORKER_TURN_US;
-	while (node_is_leader() && node_monotonic_us() < end_us)
+	while (runs_jobs() && node_monotonic_us() < end_us)
 	{
 		char	   *saga = NULL;
 

@@ -178,6 +178,7 @@ peer_is_unfit(Worker *w, uint32 id)
 void
 peers_report_fitness(Worker *w)
 {
+	raft_prefer(w->raft, writer_node());
 	for (const PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
 		raft_peer_unfit(w->raft, peer->id, peer_is_unfit(w, peer->id) || !peer->heard ||
 						peer->tablesync_index != 0 || peer->report.clock_fenced);

@@ -114,6 +114,7 @@ send_ping(Worker *w, PeerInfo *peer)
 	ping.stopped_index = w->stopped_index;
 	strlcpy(ping.stopped_reason, w->stopped_reason, sizeof(ping.stopped_reason));
 	ping.report = w->report;
+	ping.writer = writer_news();
 	ping.backlog = w->slow.own;
 	ping.idle = w->pacing.reported_idle = w->pacing.idle;
 	strlcpy(ping.address, quorum_address, sizeof(ping.address));
@@ -127,10 +128,12 @@ void
 peer_ping(Worker *w)
 {
 	uint32		sql_role_set = pg_atomic_read_u32(&node_shared->sql_role_set);
+	WriterNews	news = writer_news();
 	const RaftMember *self;
 
-	if (w->now_us < w->ping_us && w->sql_role_sent == sql_role_set)
+	if (w->now_us < w->ping_us && w->sql_role_sent == sql_role_set && memcmp(&w->writer_sent, &news, sizeof(news)) == 0)
 		return;
+	w->writer_sent = news;
 	w->sql_role_sent = sql_role_set;
 	status_report(w);
 	self = raft_conf_find(raft_conf(w->raft), w->id);
@@ -198,7 +201,9 @@ on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size
 	peer->has_applied = true;
 	peer->applied_index = ping.applied_index;
 	peer->applied_us = w->now_us;
+	w->status_dirty |= peer->report.writer_fitness != ping.report.writer_fitness;
 	peer->report = ping.report;
+	writer_hear(ping.writer);
 	peer->backlog = ping.backlog;
 	peer->idle = ping.idle != 0;
 	peer->reported_applied = ping.applied_index;
@@ -336,6 +341,7 @@ cb_peer_up(void *user, uint32_t id)
 		return;
 	peer->up = !history_is_split_from(id);
 	peer->refusal[0] = '\0';
+	peer->port_is_closed = false;
 	peer->full = peer->held = false;
 	peer->says_removed = false;
 	applied_peer_changed(peer);
@@ -363,6 +369,8 @@ cb_peer_down(void *user, uint32_t id, bool was_established, const char *why)
 	{
 		/* A failure of TLS comes before the handshake, and so is no TpRefusal. */
 		strlcpy(peer->refusal, strstr(why, "TLS") != NULL ? why : "", sizeof(peer->refusal));
+		peer->port_is_closed = strstr(why, uv_strerror(UV_ECONNREFUSED)) != NULL;
+		w->status_dirty = true;
 		return;
 	}
 	applied_peer_changed(peer);

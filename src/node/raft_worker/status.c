@@ -209,6 +209,7 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 		to->has_applied = peer->has_applied;
 		to->applied_index = peer->applied_index;
 		to->report = peer->report;
+		to->port_is_closed = peer->port_is_closed;
 		to->is_behind = peer->backlog.is_behind;
 		/* what it says is a second old at most, unless it has fallen silent */
 		if (peer->has_applied)

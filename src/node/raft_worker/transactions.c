@@ -18,6 +18,7 @@
 
 #include "entry/entry.h"
 #include "entry/held.h"
+#include "entry/recheck.h"
 #include "node/prepared_state.h"
 #include "node/raft_worker/worker.h"
 
@@ -124,10 +125,21 @@ transaction_kind_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *pa
 	return *waits_for > raft_commit_index(w->raft) ? VERDICT_WAITS : VERDICT_REFUSED;
 }
 
+static bool
+is_appointment(const uint8 *payload, Size len)
+{
+	WsReader	rd;
+
+	return len >= WS_HEADER_SIZE && payload[2] == WS_FLAG_ALONE && ws_read_open(&rd, payload, len) &&
+		recheck_snapshot_of(&rd, WRITER_KEY) == PG_INT64_MAX;
+}
+
 static uint64
 transaction_kind_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 						  const void *payload, Size len, RaftBuf *buf)
 {
+	if (is_appointment(payload, len))
+		writer_note_appended(index);
 	held_appended(&held, index, payload, len);
 	if (buf != NULL)
 		cert_appended_some(map, index, xact_id, buf);
@@ -141,6 +153,7 @@ transaction_kind_restarted(Worker *w, uint64 first)
 {
 	cert_truncated(map, 1);
 	cert_set_floor(map, first);
+	writer_note_appended(first - 1);
 	held_restart(&held, first);
 }
 

@@ -89,6 +89,9 @@ static const MessageField ping_fields[] = {
 	TEXT_FIELD(WirePing, report.slots),
 	TEXT_FIELD(WirePing, address),
 	INT_FIELD(WirePing, report.registers_unchecked),
+	INT_FIELD(WirePing, report.writer_fitness),
+	INT_FIELD(WirePing, writer.admitted),
+	INT_FIELD(WirePing, writer.retired),
 };
 
 static const MessageField pong_fields[] = {

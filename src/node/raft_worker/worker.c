@@ -123,6 +123,7 @@ worker_reload(Worker *w)
 static void
 begin_shutdown(Worker *w)
 {
+	writer_retire();			/* this iteration's ping tells the others */
 	w->leaving = true;
 	w->leave_deadline_us = w->now_us + LEAVE_US;
 	if (worker_leads(w))

@@ -36,6 +36,7 @@
 #include "transport/transport.h"
 #include "node/raft_worker/entry_kind.h"
 #include "node/raft_worker/former_member.h"
+#include "node/writer.h"
 
 #define INCARNATION_FILE		"boot"
 #define INCARNATION_MAGIC		"PGQSTART"
@@ -170,6 +171,7 @@ typedef struct WirePing
 	NodeTicket	ticket;
 	WireRemoved removed;
 	Backlog		backlog;
+	WriterNews	writer;
 	char		address[NODE_ADDRESS_LEN];	/* the sender's quorum.address */
 	/* from version 1.2 on, its RaftHistory follows */
 } WirePing;
@@ -423,6 +425,7 @@ typedef struct PeerInfo
 	uint32		id;
 	bool		up;				/* tp_send works, and it has our history */
 	char		listed_address[NODE_ADDRESS_LEN];	/* in the configuration */
+	bool		port_is_closed; /* at the last attempt to connect */
 	char		refusal[NODE_REASON_LEN];	/* why authentication fails, if so */
 	RaftHistory history;		/* this and the next two: from its last ping */
 	uint64		committed_index;
@@ -670,6 +673,7 @@ struct Worker
 	int64		report_us;		/* the next one is due */
 	NodeReport	report;			/* this member's own */
 	WireSqlLogin sql_login;		/* ours */
+	WriterNews	writer_sent;	/* what peers know of the writer */
 	uint32		sql_role_sent;	/* the password's version that peers know */
 	uint64		certificate_expires;	/* seconds since 1970; 0: none */
 	LagHistory	lag;

@@ -51,6 +51,7 @@
 #include "feature.h"
 #include "lib/internal_sql.h"
 #include "node/version.h"
+#include "node/writer.h"
 #include "pg/oid_counter.h"
 #include "pg/tuple_counts.h"
 #include "rows/capture.h"
@@ -84,6 +85,7 @@ is_replicated(void)
 	cluster_version_require(PGQ_V1_1, "changing a large object");
 	node_require_member();
 	node_require_applying();
+	writer_require();
 	mixed_replicated_change();
 	return true;
 }

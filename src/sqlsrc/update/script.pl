@@ -124,8 +124,8 @@ my @uncommented = grep { !$commented{$_} && !grep { $gone{$_} } /\bquorum\.\w+/g
 print "$_\n\n" for
   q(\echo Use "ALTER EXTENSION pg_quorum UPDATE" to load this file. \quit),
   q(SELECT pg_catalog.set_config('search_path', 'quorum, pg_temp', true);),
-  (map { $_->{text} } @$first),
   (map { "COMMENT ON $_ IS NULL;" } @uncommented),
+  (map { $_->{text} } @$first),
   (map { "DROP $_->{object};" } grep { $has_routine{ $_->{name} } } @obsolete),
   (map { replacing($_) } grep { is_needed($_) } @$to),
   (map { "DROP $_->{kind} IF EXISTS" . substr($_->{object}, length $_->{kind}) . ';' } grep { !$has_routine{ $_->{name} } } @obsolete);

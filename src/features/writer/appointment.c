@@ -1,0 +1,114 @@
+/*-------------------------------------------------------------------------
+ *
+ * appointment.c
+ *		The log entry that appoints a writer, and the row that it leaves.
+ *
+ * The entry is never refused, so that neither a stream of commits nor a prepared
+ * transaction can hold it up. It names the appointment that it replaces instead,
+ * and each member compares that when it applies it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "executor/spi.h"
+
+#include "entry/writeset.h"
+#include "features/writer/writer_internal.h"
+#include "lib/internal_sql.h"
+#include "lib/process_frame.h"
+#include "node/version.h"
+#include "rows/capture.h"
+#include "rows/internal_entry.h"
+#include "rows/writeset_put.h"
+
+const LogCommandInfo appoint_writer_command = {"_appoint_writer",.stands_alone = true,.for_witness = true};
+
+bool
+appointment_catch_up(int64 patience_us)
+{
+	int64		deadline_us = patience_us == 0 ? 0 : node_monotonic_us() + patience_us;
+	uint64		index;
+
+	return node_read_index(deadline_us, &index) && node_wait_applied(index, deadline_us);
+}
+
+static int
+compare_keys(const void *a, const void *b)
+{
+	return (*(const uint64 *) a > *(const uint64 *) b) - (*(const uint64 *) a < *(const uint64 *) b);
+}
+
+/*
+ * While all members write, their write sets lack the writer's key. So the first
+ * appointment also has the keys by which a DDL lock refuses other members' changes.
+ */
+static void
+put_fence(StringInfo to, bool is_first, uint32 node)
+{
+	const NodeStatus *status = node_status();
+	List	   *tables = is_first ? internal_sql_column("SELECT table_id FROM quorum.replicated_table WHERE relid IS NOT NULL AND NOT asynchronous") : NIL;
+	uint64	   *keys = palloc_array(uint64, 1 + (Size) list_length(tables) * status->nmembers);
+	uint32		nkeys = 0;
+	ListCell   *lc;
+
+	keys[nkeys++] = WRITER_KEY;
+	foreach(lc, tables)
+	{
+		for (int i = 0; i < status->nmembers; i++)
+		{
+			if (status->members[i].id != node)
+				keys[nkeys++] = keys_of_member(keys_seed((uint32) strtoul(lfirst(lc), NULL, 10), 'T'), status->members[i].id);
+		}
+	}
+	qsort(keys, nkeys, sizeof(uint64), compare_keys);
+	ws_put_header(to, WS_FLAG_ALONE, nkeys, PG_INT64_MAX);
+	for (uint32 i = 0; i < nkeys; i++)
+	{
+		ws_put_fixed(to, keys[i], 8);
+		ws_put_fixed(to, 1, 4); /* at the header's index, exclusive */
+	}
+}
+
+uint64
+appointment_propose(const Appointment *replaced, uint32 node, int64 nonce)
+{
+	StringInfoData payload;
+	NodePart	part;
+	NodeAnswer	answer;
+
+	initStringInfo(&payload);
+	put_fence(&payload, replaced->node == 0, node);
+	ws_put_statement(&payload, "", SAFE_SEARCH_PATH,
+					 log_command_call(&appoint_writer_command, UINT64_FORMAT ", %u, " INT64_FORMAT, replaced->since, node, nonce));
+	part.data = payload.data;
+	part.len = payload.len;
+	(void) propose(node_next_xact_id(), &part, 1, 0, &answer);
+	return answer.index;
+}
+
+static int64
+column_value(int column)
+{
+	return SPI_processed == 0 ? 0 : strtoi64(internal_sql_text(0, column), NULL, 10);
+}
+
+void
+appointment_load(void)
+{
+	Appointment appointment = {0};
+	SavedRole	saved;
+
+	if (published_catalog_version() >= PGQ_V1_2)
+	{
+		internal_sql_begin(&saved);
+		internal_sql_execute("SELECT node_id, since, nonce, former, member_since FROM quorum._writer");
+		appointment.node = (uint32) column_value(1);
+		appointment.since = column_value(2);
+		appointment.nonce = column_value(3);
+		appointment.former = column_value(4);
+		appointment.member_since = column_value(5);
+		internal_sql_end(&saved);
+	}
+	writer_publish(&appointment);
+}

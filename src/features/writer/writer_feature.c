@@ -1,0 +1,67 @@
+/*-------------------------------------------------------------------------
+ *
+ * writer_feature.c
+ *		What the one writer registers (feature.h).
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "utils/guc.h"
+
+#include "features/writer/writer_internal.h"
+
+static void
+define_settings(void)
+{
+	static const struct config_enum_entry modes[] = {{"all", 0, false}, {"one", 1, false}, {NULL, 0, false}};
+
+	DefineCustomEnumVariable("quorum.writers",
+							 "Sets whether all members take writes in a cluster that this server founds, or one.",
+							 "quorum.set_writers() changes that later, and quorum.status shows it.",
+							 &quorum_writers, 0, modes, PGC_SIGHUP, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.writer_timeout",
+							"Time after which a writer that is silent or unfit is replaced.",
+							"A writer that has been cut off for this long closes its clients' connections.",
+							&quorum_writer_timeout_ms, 3000, 1500, 3600000, PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+}
+
+static void
+table_event(TableEvent event, Oid relid)
+{
+	if (event == TABLES_OPENED || event == TABLES_SYNCED)
+	{
+		appointment_load();
+		writer_worker_ensure();
+	}
+	else if (event == TABLES_OF_NEW_CLUSTER)
+		writer_founded();
+}
+
+static void
+transaction_end(bool is_commit)
+{
+	writer_spare_client(false);
+}
+
+static void
+fill_report(NodeReport *report)
+{
+	report->writer_fitness = writer_own_fitness();
+}
+
+static const LogCommandInfo *const log_commands[] = {&appoint_writer_command, NULL};
+
+const Feature writer_feature = {
+	.define_settings = define_settings,
+	.shmem_size = writer_worker_shmem_size,
+	.shmem_init = writer_worker_shmem_init,
+	.log_commands = log_commands,
+	.before_query = writer_before_query,
+	.before_utility = writer_before_utility,
+	.object_access = writer_object_access,
+	.table_event = table_event,
+	.transaction_end = transaction_end,
+	.fill_report = fill_report,
+	.maintain = writer_worker_ensure,
+};

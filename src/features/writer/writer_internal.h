@@ -1,0 +1,73 @@
+/*-------------------------------------------------------------------------
+ *
+ * writer_internal.h
+ *		What the files of this feature share.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_WRITER_INTERNAL_H
+#define PGQ_WRITER_INTERNAL_H
+
+#include "postgres.h"
+
+#include "feature.h"
+#include "node/status.h"
+#include "node/writer.h"
+#include "rows/log_command.h"
+
+/* NodeReport.writer_fitness. The values are sent to other members. */
+typedef enum WriterFitness
+{
+	WRITER_UNFIT = 0,
+	WRITER_LAST_CHOICE,			/* its take-over would take long */
+	WRITER_FIT
+} WriterFitness;
+
+/* ---------- appointment.c ---------- */
+
+extern const LogCommandInfo appoint_writer_command;
+
+/* Applies all that the cluster has committed. False: not within that time. */
+extern bool appointment_catch_up(int64 patience_us);
+
+/* Returns the entry's index. It has no effect if `replaced` has been replaced by then. Node 0 is all members. */
+extern uint64 appointment_propose(const Appointment *replaced, uint32 node, int64 nonce);
+
+/* Publishes the table's row, in a transaction of the apply worker. */
+extern void appointment_load(void);
+
+/* ---------- succession.c ---------- */
+
+extern int	quorum_writer_timeout_ms;
+
+extern const NodeMemberStatus *succession_member(const NodeStatus *status, uint32 node);
+extern WriterFitness succession_fitness(const NodeMemberStatus *member);
+
+/* In each round of the worker: the member that the leader should appoint now, or 0. */
+extern uint32 succession_choose(const Appointment *appointment, WriterFitness own_fitness);
+
+/* ---------- take_over.c ---------- */
+
+/* In the worker, outside a transaction, before each admission. After an error it is called again. */
+extern void writer_take_over(const Appointment *appointment);
+
+/* ---------- writer_worker.c ---------- */
+
+extern Size writer_worker_shmem_size(void);
+extern void writer_worker_shmem_init(void);
+extern void writer_worker_ensure(void);
+extern WriterFitness writer_own_fitness(void);
+
+/* ---------- writer_sql.c ---------- */
+
+extern int	quorum_writers;
+
+extern void writer_founded(void);
+
+/* ---------- writer_statements.c ---------- */
+
+extern void writer_before_query(QueryDesc *query, int eflags);
+extern PlannedStmt *writer_before_utility(PlannedStmt *pstmt);
+extern void writer_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
+
+#endif							/* PGQ_WRITER_INTERNAL_H */

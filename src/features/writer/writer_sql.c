@@ -1,0 +1,235 @@
+/*-------------------------------------------------------------------------
+ *
+ * writer_sql.c
+ *		The functions that show, choose and move the writer.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "miscadmin.h"
+
+#include "features/writer/writer_internal.h"
+#include "lib/internal_sql.h"
+#include "node/starting.h"
+#include "node/timeouts.h"
+#include "node/version.h"
+#include "rows/capture.h"
+#include "rows/internal_entry.h"
+
+#define POLL_MS		5
+
+PG_FUNCTION_INFO_V1(quorum_appoint_writer);
+PG_FUNCTION_INFO_V1(quorum_set_writers);
+PG_FUNCTION_INFO_V1(quorum_move_writer);
+PG_FUNCTION_INFO_V1(quorum_is_writer);
+PG_FUNCTION_INFO_V1(quorum_writers_mode);
+PG_FUNCTION_INFO_V1(quorum_writer_name);
+
+int			quorum_writers = 0; /* their number; 0 is all */
+
+/*
+ * The log's command. We publish the row before our commit, so that a session
+ * which finds this entry applied also finds that it has replaced the writer.
+ */
+Datum
+quorum_appoint_writer(PG_FUNCTION_ARGS)
+{
+	logentry_require_applying("_appoint_writer");
+	(void) internal_sql_value("SELECT quorum._store_writer($1, $2, $3, $4)", SQL_INT8(PG_GETARG_INT64(0)), SQL_INT8(PG_GETARG_INT64(1)),
+							  SQL_INT8(PG_GETARG_INT64(2)), SQL_INT8(logentry_current_index()));
+	appointment_load();
+	writer_worker_ensure();
+	PG_RETURN_VOID();
+}
+
+/* ---------- showing ---------- */
+
+/* The member that is admitted as far as we have heard, or 0. */
+static uint32
+admitted_node(void)
+{
+	Appointment appointment = writer_appointment();
+	WriterNews	news = writer_news();
+
+	if (appointment.node == node_id())
+		return writer_has_lease() ? appointment.node : 0;
+	return news.admitted == appointment.since && news.retired != appointment.since && node_has_quorum() ? appointment.node : 0;
+}
+
+Datum
+quorum_is_writer(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_BOOL(node_is_loaded() && node_is_member() && writer_serves_clients());
+}
+
+Datum
+quorum_writers_mode(PG_FUNCTION_ARGS)
+{
+	uint64		least;
+
+	if (!node_is_loaded() || !node_is_member() || (node_tablesync_wanted(&least) && !writer_is_single()))
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(cstring_to_text(writer_is_single() ? "one" : "all"));
+}
+
+Datum
+quorum_writer_name(PG_FUNCTION_ARGS)
+{
+	const NodeMemberStatus *writer = writer_is_single() ? succession_member(node_status(), admitted_node()) : NULL;
+
+	if (writer == NULL || writer->port_is_closed)
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(cstring_to_text(writer->name));
+}
+
+/* ---------- changing ---------- */
+
+static Appointment
+current_appointment(void)
+{
+	node_require_member();
+	node_require_joined();
+	if (!session_in_quorum_database())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this database does not take part in the cluster"),
+				 errhint("Connect to database \"%s\".", quorum_database)));
+	if (node_stopped_index() != 0)
+		node_require_applying();
+	if (!appointment_catch_up(quorum_read_timeout_ms * INT64CONST(1000)))
+		node_report_no_quorum("", "This member could not learn within quorum.read_timeout which one writes.");
+	return writer_appointment();
+}
+
+/* Makes that member the writer, or all if it is 0, and waits until it takes writes. */
+static void
+change_writer(const Appointment *current, uint32 node)
+{
+	int64		deadline_us = node_monotonic_us() + CLUSTER_REQUEST_TIMEOUT_MS * INT64CONST(1000);
+	char		lagging[NODE_DETAIL_LEN];
+	uint64		index = 0;
+
+	writer_spare_client(true);
+	if (current->node != node)
+		index = appointment_propose(current, node, 0);
+	while (node_applied_index() < index || (writer_node() == node && admitted_node() != node))
+	{
+		if (node_monotonic_us() > deadline_us)
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+					 errmsg("gave up waiting for the change of writer"),
+					 errhint("It continues in the background; see quorum.status, and the server log of that member.")));
+		node_pause(POLL_MS);
+	}
+	if (writer_node() != node)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("another change of writer has overtaken this one"),
+				 errhint("See quorum.status and quorum.health, and try again.")));
+
+	/* The caller may go to any member next. One that is late is fenced all the same. */
+	(void) node_wait_applied_elsewhere(writer_appointment().since, NODE_VOTERS_CONNECTED, node_monotonic_us() + WORKER_PING_US, lagging);
+}
+
+static void
+set_writers(bool is_single)
+{
+	Appointment current = current_appointment();
+
+	if (is_single == (current.node != 0))
+		return;
+	if (is_single)
+	{
+		cluster_version_require(PGQ_V1_2, "one writer");
+		node_require_applying();
+	}
+	change_writer(&current, is_single ? node_id() : 0);
+}
+
+/* No entry can be applied before the extension is committed. But then nothing has been copied from us, either. */
+void
+writer_founded(void)
+{
+	if (quorum_writers == 1 && version_catalog_is_uncommitted())
+		(void) internal_sql_value("SELECT quorum._store_writer(0, $1, 0, 1)", SQL_INT8(node_id()));
+	else if (quorum_writers == 1)
+		set_writers(true);
+}
+
+static char *
+text_argument(FunctionCallInfo fcinfo, const char *name)
+{
+	if (PG_ARGISNULL(0))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("argument \"%s\" must not be null", name)));
+	return text_to_cstring(PG_GETARG_TEXT_PP(0));
+}
+
+Datum
+quorum_set_writers(PG_FUNCTION_ARGS)
+{
+	char	   *mode = text_argument(fcinfo, "writers");
+
+	if (pg_strcasecmp(mode, "one") != 0 && pg_strcasecmp(mode, "all") != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid value \"%s\" for the cluster's writers", mode),
+				 errhint("Valid values are \"one\" and \"all\".")));
+	set_writers(pg_strcasecmp(mode, "one") == 0);
+	PG_RETURN_VOID();
+}
+
+static const NodeMemberStatus *
+member_named(const NodeStatus *status, const char *name)
+{
+	for (int i = 0; i < status->nmembers; i++)
+	{
+		if (strcmp(status->members[i].name, name) == 0)
+			return &status->members[i];
+	}
+	ereport(ERROR,
+			(errcode(ERRCODE_UNDEFINED_OBJECT),
+			 errmsg("the cluster has no member \"%s\"", name),
+			 errhint("See quorum.members.")));
+}
+
+/* One that has just started, or learned of the mode, reports its fitness with one of its next pings. */
+static uint32
+await_fit_member(const char *name)
+{
+	int64		deadline_us = node_monotonic_us() + 2 * REPLACE_SILENCE_US;
+
+	for (;;)
+	{
+		NodeStatus *status = node_status();
+		const NodeMemberStatus *member = member_named(status, name);
+
+		if (succession_fitness(member) != WRITER_UNFIT)
+			return member->id;
+		if (member->kind != RAFT_KIND_DATA || node_monotonic_us() > deadline_us)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("member \"%s\" cannot become the writer", name),
+					 member->kind != RAFT_KIND_DATA ? errdetail("Its kind is %s.", member_kind_name(member->kind)) :
+					 errdetail("It cannot be reached, or does not keep up with the log."),
+					 errhint("Choose a data member of which quorum.health does not complain.")));
+		pfree(status);
+		node_pause(10L * POLL_MS);
+	}
+}
+
+Datum
+quorum_move_writer(PG_FUNCTION_ARGS)
+{
+	char	   *name = text_argument(fcinfo, "name");
+	Appointment current = current_appointment();
+
+	if (current.node == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("there is no writer to move, since all members write"),
+				 errhint("Call quorum.set_writers('one') on the member that is to write.")));
+	change_writer(&current, await_fit_member(name));
+	PG_RETURN_VOID();
+}

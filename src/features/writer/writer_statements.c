@@ -1,0 +1,112 @@
+/*-------------------------------------------------------------------------
+ *
+ * writer_statements.c
+ *		Statements that read or lock: the writer's lease, and what the others refuse.
+ *
+ * Those that change something meet writer_require() in the kernel.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "executor/executor.h"
+#include "miscadmin.h"
+#include "parser/parsetree.h"
+#include "tcop/tcopprot.h"
+#include "utils/fmgroids.h"
+
+#include "features/consistency/read.h"
+#include "features/writer/writer_internal.h"
+#include "rows/session.h"
+
+/* Monitoring has to answer, and with it the catalog queries of its functions. */
+static bool
+needs_lease(const QueryDesc *query)
+{
+	const PlannedStmt *stmt = query->plannedstmt;
+	bool		is_clients = debug_query_string != NULL && strcmp(query->sourceText, debug_query_string) == 0;
+
+	return read_has_to_wait(stmt) && (is_clients || !read_sees_only_catalogs(stmt));
+}
+
+/* The foreign keys of tables that any member writes may refer to the writer's. */
+static void
+check_row_locks(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, InNoForceRLSOperation() ? NIL : stmt->rowMarks)
+	{
+		const PlanRowMark *mark = lfirst_node(PlanRowMark, lc);
+
+		if (RowMarkRequiresRowShareLock(mark->markType))
+			readonly_check_table(rt_fetch(mark->rti, stmt->rtable)->relid);
+	}
+}
+
+/* The writer's transactions leave nothing by which a reader here could find an anomaly. */
+static void
+refuse_serializable(void)
+{
+	if (writer_node() == node_id())
+		writer_require();
+	else
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot use serializable mode on a member that is not the writer"),
+				 errhint("Use REPEATABLE READ, or connect to the writer.")));
+}
+
+static bool
+concerns_session(void)
+{
+	return writer_binds_process() && read_level_applies();
+}
+
+void
+writer_before_query(QueryDesc *query, int eflags)
+{
+	const PlannedStmt *stmt = query->plannedstmt;
+
+	if (!writer_is_single() || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+		return;
+	if (writer_is_here() && !writer_has_lease() && concerns_session() && needs_lease(query))
+		writer_await_lease();
+	writer_check_client();
+	if (stmt->rowMarks != NIL && concerns_session())
+		check_row_locks(stmt);
+	if (IsolationIsSerializable() && !writer_is_here() && concerns_session() && read_has_to_wait(stmt) &&
+		!read_sees_only_catalogs(stmt) && read_may_see_replicated(stmt))
+		refuse_serializable();
+}
+
+PlannedStmt *
+writer_before_utility(PlannedStmt *pstmt)
+{
+	Node	   *stmt = pstmt->utilityStmt;
+	ListCell   *lc;
+
+	if (!writer_is_single())
+		return pstmt;
+	writer_check_client();
+	if (IsA(stmt, CopyStmt) && castNode(CopyStmt, stmt)->relation != NULL && concerns_session())
+		writer_await_lease();
+	else if (IsA(stmt, LockStmt) && castNode(LockStmt, stmt)->mode > RowExclusiveLock && concerns_session())
+	{
+		foreach(lc, castNode(LockStmt, stmt)->relations)
+			readonly_check_table(RangeVarGetRelid(lfirst(lc), NoLock, false));
+	}
+	return pstmt;
+}
+
+/* Large objects are read without a query. */
+void
+writer_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	if (access == OAT_FUNCTION_EXECUTE &&
+		(object_id == F_LO_OPEN || object_id == F_LO_GET_OID || object_id == F_LO_GET_OID_INT8_INT4 || object_id == F_LO_EXPORT) &&
+		writer_is_single() && concerns_session())
+		writer_await_lease();
+}

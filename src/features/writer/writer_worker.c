@@ -1,0 +1,251 @@
+/*-------------------------------------------------------------------------
+ *
+ * writer_worker.c
+ *		The process that takes this member through the states of a writer.
+ *
+ * It runs on each member while the cluster has one writer. Neither fence depends
+ * on it: if it stands still, the writer just does not change.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/shmem.h"
+#include "utils/memutils.h"
+
+#include "features/writer/writer_internal.h"
+#include "lib/background_job.h"
+#include "lib/wait_point.h"
+#include "node/formation.h"
+#include "node/starting.h"
+#include "node/version.h"
+
+#define ROUND_MS		100
+#define HURRY_MS		10		/* while writes wait for us */
+#define RESTART_S		1
+#define PATIENCE_US		USECS_PER_SEC
+
+/* A lease is over by our clock, even if its holder's is a tenth slower. */
+#define LEASE_WAIT_US	(WRITER_LEASE_US + WRITER_LEASE_US / 10)
+
+/* Commits under way get their verdicts before the connections are closed. */
+#define CLOSE_AFTER_US	(USECS_PER_SEC / 5)
+
+extern PGDLLEXPORT void writer_worker_main(Datum arg);
+
+typedef struct WriterWorkerShared
+{
+	pg_atomic_uint64 launched_us;	/* by any process */
+	pg_atomic_uint32 fitness;	/* by the worker */
+} WriterWorkerShared;
+
+static WriterWorkerShared *shared = NULL;
+
+typedef struct Candidacy
+{
+	int64		nonce;			/* in our acceptances; good for one admission */
+	uint64		since;			/* the acceptance that we have seen applied, */
+	int64		applied_us;		/* ... and when */
+	uint32		retirements;	/* those that we have seen, */
+	int64		close_us;		/* ... and when their sessions end; 0: they have */
+	bool		has_failed;		/* the last round, with an error */
+} Candidacy;
+
+Size
+writer_worker_shmem_size(void)
+{
+	return sizeof(WriterWorkerShared);
+}
+
+void
+writer_worker_shmem_init(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("pg_quorum writer worker", sizeof(WriterWorkerShared), &found);
+	if (found)
+		return;
+	pg_atomic_init_u64(&shared->launched_us, 0);
+	pg_atomic_init_u32(&shared->fitness, WRITER_UNFIT);
+}
+
+/* A cluster in which all members write spends no worker slot on this. A second worker exits at once. */
+void
+writer_worker_ensure(void)
+{
+	int64		now_us = node_monotonic_us();
+	BackgroundWorker worker;
+
+	if (!writer_is_single() || writer_has_worker() || now_us - (int64) pg_atomic_read_u64(&shared->launched_us) < PATIENCE_US)
+		return;
+	pg_atomic_write_u64(&shared->launched_us, now_us);
+	jobworker_describe(&worker, "pg_quorum writer worker", "writer_worker_main", RESTART_S);
+	if (!jobworker_start(&worker, NULL))
+		ereport(LOG,
+				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+				 errmsg("pg_quorum: out of background worker slots, so this member cannot become the writer"),
+				 errhint("Raise max_worker_processes.")));
+}
+
+static bool
+member_can_write(void)
+{
+	uint64		least;
+
+	return node_is_member() && node_member_kind() == RAFT_KIND_DATA && node_apply_is_ready() && !node_tablesync_wanted(&least) &&
+		(node_takes_writes() || formation_founding() != FOUNDING_OVER);
+}
+
+WriterFitness
+writer_own_fitness(void)
+{
+	return writer_has_worker() && member_can_write() ? (WriterFitness) pg_atomic_read_u32(&shared->fitness) : WRITER_UNFIT;
+}
+
+/* ---------- the steps ---------- */
+
+static int64
+new_nonce(void)
+{
+	uint64		bits;
+
+	if (!pg_strong_random(&bits, sizeof(bits)))
+		elog(ERROR, "could not get random bytes");
+	return (int64) (bits >> 1 | 1);
+}
+
+/* An entry without effect would still hold up the writer's commits, so we look first. */
+static void
+appoint(const Candidacy *c, const Appointment *replaced, uint32 node)
+{
+	uint64		index;
+
+	if (!appointment_catch_up(PATIENCE_US) || writer_appointment().since != replaced->since)
+		return;
+	WAIT_POINT("writer-appoints");
+	jobworker_start_xact();
+	index = appointment_propose(replaced, node, node == node_id() ? c->nonce : 0);
+	jobworker_commit_xact();
+	(void) node_wait_applied(index, node_monotonic_us() + PATIENCE_US);
+}
+
+static void
+admit_when_alone(Candidacy *c, const Appointment *appointment)
+{
+	if (c->since != appointment->since)
+	{
+		c->since = appointment->since;
+		c->applied_us = node_monotonic_us();
+	}
+	if (appointment->former != 0 && writer_news().retired != appointment->former && node_monotonic_us() < c->applied_us + LEASE_WAIT_US)
+		return;
+	if (node_applied_index() < appointment->since)
+		return;
+	writer_take_over(appointment);
+	WAIT_POINT("writer-admits");
+	if (writer_renew_lease() <= node_monotonic_us())
+		return;
+	c->nonce = new_nonce();
+	writer_admit(appointment->since);
+	if (writer_is_here())
+		ereport(LOG, (errmsg("pg_quorum: this member is now the writer")));
+}
+
+static void
+follow_retirement(Candidacy *c)
+{
+	if (c->retirements != writer_retirements())
+	{
+		c->retirements = writer_retirements();
+		c->close_us = node_monotonic_us() + CLOSE_AFTER_US;
+		ereport(LOG, (errmsg("pg_quorum: this member has ceased to be the writer, and closes its clients' connections")));
+	}
+	if (node_monotonic_us() < c->close_us)
+		return;
+	writer_close_clients();
+	c->close_us = 0;
+}
+
+/* Returns for how long the appointed member, if it is this one, has lacked the lease. */
+static int64
+keep_lease(const Appointment *appointment)
+{
+	if (appointment->node != node_id())
+		return 0;
+	node_note_client();			/* the leader must hold no entry back from us */
+	node_want_freshness(WRITER_LEASE_US, node_monotonic_us());
+	return node_monotonic_us() - writer_renew_lease();
+}
+
+/* Returns the time until the next one. */
+static long
+run_round(Candidacy *c)
+{
+	Appointment appointment = writer_appointment();
+	int64		lapse_us = keep_lease(&appointment);
+	uint32		successor;
+
+	/* It may be this process, or the whole machine, that has stood still. */
+	if (writer_is_here() && lapse_us > quorum_writer_timeout_ms * INT64CONST(1000) &&
+		!(node_has_quorum() && appointment_catch_up(PATIENCE_US / 2) && writer_has_lease()))
+		writer_retire();
+	follow_retirement(c);
+	if (appointment.node == 0 || !node_is_member())
+		return ROUND_MS;
+
+	pg_atomic_write_u32(&shared->fitness, c->has_failed || lapse_us > 0 ? WRITER_UNFIT : WRITER_FIT);
+	if ((successor = succession_choose(&appointment, writer_own_fitness())) != 0)
+		appoint(c, &appointment, successor);
+	else if (appointment.node != node_id() || writer_is_here() || c->close_us != 0 || !member_can_write() || !node_has_quorum())
+		return ROUND_MS;
+	else if (appointment.nonce != c->nonce)
+		appoint(c, &appointment, node_id());
+	else
+		admit_when_alone(c, &appointment);
+	return HURRY_MS;
+}
+
+static long
+try_round(Candidacy *c, MemoryContext context)
+{
+	volatile long wait_ms = PATIENCE_US / 1000;
+
+	PG_TRY();
+	{
+		wait_ms = run_round(c);
+		c->has_failed = false;
+	}
+	PG_CATCH();
+	{
+		EmitErrorReport();
+		(void) jobworker_catch(context);
+		c->has_failed = true;
+	}
+	PG_END_TRY();
+	return wait_ms;
+}
+
+void
+writer_worker_main(Datum arg)
+{
+	static const char *const settings[][2] = {{"quorum.commit_timeout", "2s"}};
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "pg_quorum writer", ALLOCSET_DEFAULT_SIZES);
+	Candidacy	candidacy = {.nonce = new_nonce(),.retirements = writer_retirements()};
+
+	jobworker_begin();
+	version_await_verdict();
+	if (!writer_attach_worker())
+		proc_exit(0);
+	frame_fix_settings(settings, lengthof(settings));
+	while (writer_is_single())
+	{
+		MemoryContextSwitchTo(context);
+		jobworker_wait(try_round(&candidacy, context));
+		MemoryContextReset(context);
+	}
+	writer_close_clients();
+	pg_atomic_write_u64(&shared->launched_us, 0);
+	proc_exit(0);
+}

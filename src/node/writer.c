@@ -1,0 +1,259 @@
+/*-------------------------------------------------------------------------
+ *
+ * writer.c
+ *		The appointment, admission and lease of this member; see writer.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "storage/ipc.h"
+#include "storage/proc.h"
+#include "storage/shmem.h"
+
+#include "compat.h"
+#include "node/shared_state.h"
+#include "node/writer.h"
+
+typedef struct WriterState
+{
+	/* Any process writes these, under the mutex. The atomics are read without it. */
+	slock_t		mutex;
+	Appointment appointment;
+	pg_atomic_uint32 node;		/* of the appointment */
+	pg_atomic_uint64 since;
+	pg_atomic_uint32 retirements;
+
+	/* These only grow while the cluster exists. */
+	pg_atomic_uint64 lease_until_us;
+	pg_atomic_uint64 last_appended;
+	pg_atomic_uint64 last_admitted;
+	pg_atomic_uint64 last_retired;
+
+	pg_atomic_uint32 worker;	/* its procno + 1 */
+} WriterState;
+
+/* Without shared memory, all members write. */
+static WriterState not_loaded;
+static WriterState *state = &not_loaded;
+
+Size
+writer_shmem_size(void)
+{
+	return sizeof(WriterState);
+}
+
+void
+writer_shmem_init(void)
+{
+	bool		found;
+
+	state = ShmemInitStruct("pg_quorum writer", sizeof(WriterState), &found);
+	if (found)
+		return;
+	memset(state, 0, sizeof(WriterState));
+	SpinLockInit(&state->mutex);
+	pg_atomic_init_u32(&state->node, 0);
+	pg_atomic_init_u64(&state->since, 0);
+	pg_atomic_init_u32(&state->retirements, 0);
+	pg_atomic_init_u64(&state->lease_until_us, 0);
+	pg_atomic_init_u64(&state->last_appended, 0);
+	pg_atomic_init_u64(&state->last_admitted, 0);
+	pg_atomic_init_u64(&state->last_retired, 0);
+	pg_atomic_init_u32(&state->worker, 0);
+}
+
+/* True if it was lower. */
+static bool
+raise_to(pg_atomic_uint64 *at, uint64 value)
+{
+	uint64		old = pg_atomic_read_u64(at);
+
+	while (old < value)
+	{
+		if (pg_atomic_compare_exchange_u64(at, &old, value))
+			return true;
+	}
+	return false;
+}
+
+/* ---------- the worker ---------- */
+
+static void
+detach_worker(int code, Datum arg)
+{
+	pg_atomic_write_u32(&state->worker, 0);
+}
+
+bool
+writer_attach_worker(void)
+{
+	uint32		none = 0;
+
+	if (!pg_atomic_compare_exchange_u32(&state->worker, &none, compat_my_procno() + 1))
+		return false;
+	before_shmem_exit(detach_worker, (Datum) 0);
+	return true;
+}
+
+bool
+writer_has_worker(void)
+{
+	return pg_atomic_read_u32(&state->worker) != 0;
+}
+
+/* ---------- news ---------- */
+
+WriterNews
+writer_news(void)
+{
+	WriterNews	news = {pg_atomic_read_u64(&state->last_admitted), pg_atomic_read_u64(&state->last_retired)};
+
+	return news;
+}
+
+void
+writer_hear(WriterNews news)
+{
+	bool		has_retired = raise_to(&state->last_retired, news.retired);
+
+	if (!raise_to(&state->last_admitted, news.admitted) && !has_retired)
+		return;
+	node_wake_proc(pg_atomic_read_u32(&state->worker));
+	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
+}
+
+/* ---------- appointment and admission ---------- */
+
+Appointment
+writer_appointment(void)
+{
+	Appointment appointment;
+
+	SpinLockAcquire(&state->mutex);
+	appointment = state->appointment;
+	SpinLockRelease(&state->mutex);
+	return appointment;
+}
+
+uint32
+writer_node(void)
+{
+	return pg_atomic_read_u32(&state->node);
+}
+
+uint64
+writer_since(void)
+{
+	return pg_atomic_read_u64(&state->since);
+}
+
+uint32
+writer_retirements(void)
+{
+	return pg_atomic_read_u32(&state->retirements);
+}
+
+/* Under the mutex. A session that finds no admission must also find that it has to end. */
+static uint64
+end_admission(bool ends_sessions)
+{
+	if (writer_is_here() && ends_sessions)
+		pg_atomic_fetch_add_u32(&state->retirements, 1);
+	return pg_atomic_exchange_u64(&state->since, 0);
+}
+
+void
+writer_publish(const Appointment *appointment)
+{
+	WriterNews	news = {0};
+
+	SpinLockAcquire(&state->mutex);
+	state->appointment = *appointment;
+	pg_atomic_write_u32(&state->node, appointment->node);
+	if (writer_since() != appointment->since)
+		news.retired = end_admission(appointment->node != 0);
+	SpinLockRelease(&state->mutex);
+	writer_hear(news);
+	node_wake_proc(pg_atomic_read_u32(&state->worker));
+
+	/* The next cluster's log starts at 1. */
+	if (pg_atomic_read_u32(&node_shared->membership) == NODE_NONE)
+	{
+		pg_atomic_write_u64(&state->last_appended, 0);
+		pg_atomic_write_u64(&state->last_admitted, 0);
+		pg_atomic_write_u64(&state->last_retired, 0);
+	}
+}
+
+void
+writer_admit(uint64 since)
+{
+	WriterNews	news = {0};
+
+	SpinLockAcquire(&state->mutex);
+	if (state->appointment.since == since)
+	{
+		pg_atomic_write_u64(&state->since, since);
+		news.admitted = since;
+	}
+	SpinLockRelease(&state->mutex);
+	writer_hear(news);
+}
+
+void
+writer_retire(void)
+{
+	WriterNews	news = {0};
+
+	SpinLockAcquire(&state->mutex);
+	news.retired = end_admission(true);
+	SpinLockRelease(&state->mutex);
+	writer_hear(news);
+}
+
+/* ---------- the lease ---------- */
+
+void
+writer_note_appended(uint64 index)
+{
+	(void) raise_to(&state->last_appended, index);
+}
+
+/*
+ * A read index covers every appointment that was committed when we asked for
+ * it. Only those have to be applied, so that a long entry costs no lease.
+ */
+int64
+writer_renew_lease(void)
+{
+	int64		as_of_us;
+	uint64		index;
+
+	if (node_freshness(&as_of_us, &index) && Max(node_commit_index(), node_applied_index()) >= index)
+	{
+		pg_read_barrier();
+		index = Min(index, pg_atomic_read_u64(&state->last_appended));
+		if (node_applied_index() >= index)
+		{
+			pg_read_barrier();
+			if (writer_node() == node_id())
+				(void) raise_to(&state->lease_until_us, as_of_us + WRITER_LEASE_US);
+		}
+	}
+	return (int64) pg_atomic_read_u64(&state->lease_until_us);
+}
+
+bool
+writer_has_lease(void)
+{
+	int64		now_us = node_monotonic_us();
+
+	return (now_us < (int64) pg_atomic_read_u64(&state->lease_until_us) || now_us < writer_renew_lease()) && writer_is_here();
+}
+
+bool
+writer_serves_clients(void)
+{
+	return node_takes_writes() && (!writer_is_single() || writer_has_lease());
+}

@@ -1,0 +1,113 @@
+/*-------------------------------------------------------------------------
+ *
+ * writer.h
+ *		What this member knows of the cluster's one writer.
+ *
+ * features/writer makes the appointments, and its README has the protocol. Here
+ * is what the kernel asks. An appointment is known by the index of its entry.
+ *
+ * All of it is in shared memory, and a crash leaves nothing: a member that has
+ * started is not admitted under any appointment from before.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_WRITER_H
+#define PGQ_WRITER_H
+
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+
+/* Clients' write sets have this key shared, and appointments exclusive. Part of the log's format. */
+#define WRITER_KEY			UINT64CONST(0x7772697465720001)
+
+/* Members rely on each other's value, so another one needs a new cluster version. */
+#define WRITER_LEASE_US		USECS_PER_SEC
+
+/* The row of quorum._writer. */
+typedef struct Appointment
+{
+	uint32		node;			/* 0: all members write */
+	uint64		since;
+	int64		nonce;			/* 0: the member has yet to accept */
+	uint64		former;			/* the last accepted one before it, or 0 */
+	uint64		member_since;	/* when the member replaced another; 0: it
+								 * has been the writer since all wrote */
+} Appointment;
+
+/* The latest appointments under which a member was admitted, and has retired. Pings spread them. */
+typedef struct WriterNews
+{
+	uint64		admitted;
+	uint64		retired;
+} WriterNews;
+
+/* ---------- writer.c: the member. None of these throws. ---------- */
+
+extern Size writer_shmem_size(void);
+extern void writer_shmem_init(void);
+
+/* As of what this member has applied. */
+extern Appointment writer_appointment(void);
+extern uint32 writer_node(void);
+
+#define writer_is_single() (writer_node() != 0)
+
+/* The appointment under which this member is admitted, or 0. */
+extern uint64 writer_since(void);
+
+#define writer_is_here() (writer_since() != 0)
+
+/* Is it certain that no other member is admitted? The second gives the lease's end. */
+extern bool writer_has_lease(void);
+extern int64 writer_renew_lease(void);
+
+/* Should clients come here to write? In either mode. */
+extern bool writer_serves_clients(void);
+
+extern void writer_publish(const Appointment *appointment);
+
+/* Does nothing if that appointment has been replaced. */
+extern void writer_admit(uint64 since);
+
+/* Ends the admission irrevocably, and with it the sessions so far, which the counter tells. */
+extern void writer_retire(void);
+extern uint32 writer_retirements(void);
+
+extern WriterNews writer_news(void);
+extern void writer_hear(WriterNews news);
+
+/* In the Raft worker, before it publishes the commit: that entry may be an appointment. */
+extern void writer_note_appended(uint64 index);
+
+/* The process that is woken at each change. False: there is one already. */
+extern bool writer_attach_worker(void);
+extern bool writer_has_worker(void);
+
+/* ---------- writer_clients.c: its sessions ---------- */
+
+extern Size writer_clients_shmem_size(void);
+extern void writer_clients_shmem_init(void);
+
+/* Not so the extension's own work, and subscriptions. */
+extern bool writer_binds_process(void);
+
+/* After authentication. The session then ends when this member retires. */
+extern void writer_enrol_client(void);
+
+/* Around an administrator's call that may itself make this member retire. */
+extern void writer_spare_client(bool spare);
+
+/* Terminates the sessions from before the last retirement. */
+extern void writer_close_clients(void);
+
+/* Ends the session with 57P01 if it is one of those. */
+extern void writer_check_client(void);
+
+/* On the writer, waits until it has the lease. */
+extern void writer_await_lease(void);
+
+/* Before what only the writer may do; raises 25006 elsewhere. The transaction's commit is then fenced. */
+extern void writer_require(void);
+
+#endif							/* PGQ_WRITER_H */

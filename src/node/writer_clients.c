@@ -1,0 +1,217 @@
+/*-------------------------------------------------------------------------
+ *
+ * writer_clients.c
+ *		What the one writer means for a client's session; see writer.h.
+ *
+ * A session that has seen this member as the writer must never go on to read it
+ * as a replica. So each one notes the count of retirements, and ends at its next
+ * statement once that has changed. Idle ones are terminated.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "miscadmin.h"
+#include "replication/logicalworker.h"
+#include "replication/walsender.h"
+#include "storage/ipc.h"
+#include "storage/proc.h"
+#include "storage/shmem.h"
+
+#include "compat.h"
+#include "lib/process_frame.h"
+#include "node/apply_conflict.h"
+#include "node/status.h"
+#include "node/writer.h"
+#include "xact/state.h"
+
+#define POLL_MS				5
+#define LOGIN_PATIENCE_US	(2 * WRITER_LEASE_US)
+#define WRITER_HINT			"Connect with a list of all hosts and target_session_attrs=read-write, or through a proxy that asks /writer."
+
+/* By procno: the count that a session has noted, and below it the pid. Each session writes its own. */
+static pg_atomic_uint64 *clients = NULL;
+
+static bool is_enrolled = false;
+static bool is_spared = false;
+static uint32 retirements = 0;
+
+Size
+writer_clients_shmem_size(void)
+{
+	return mul_size(MaxBackends, sizeof(pg_atomic_uint64));
+}
+
+void
+writer_clients_shmem_init(void)
+{
+	bool		found;
+
+	clients = ShmemInitStruct("pg_quorum writer's clients", writer_clients_shmem_size(), &found);
+	for (int i = 0; i < MaxBackends && !found; i++)
+		pg_atomic_init_u64(&clients[i], 0);
+}
+
+bool
+writer_binds_process(void)
+{
+	return (!frame_is_trusted || frame_kind == FRAME_ROLE) && !IsLogicalWorker();
+}
+
+/* ---------- closing connections ---------- */
+
+static void
+leave_clients(int code, Datum arg)
+{
+	pg_atomic_write_u64(&clients[compat_my_procno()], 0);
+}
+
+static void
+enter_clients(void)
+{
+	retirements = writer_retirements();
+	pg_atomic_write_u64(&clients[compat_my_procno()], (uint64) retirements << 32 | (uint32) MyProcPid);
+}
+
+void
+writer_spare_client(bool spare)
+{
+	if (spare == is_spared || !is_enrolled)
+		return;
+	is_spared = spare;
+	if (spare)
+		leave_clients(0, (Datum) 0);
+	else
+		enter_clients();
+}
+
+void
+writer_close_clients(void)
+{
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		uint64		client = pg_atomic_read_u64(&clients[i]);
+
+		if (client != 0 && client >> 32 != writer_retirements() && pg_atomic_compare_exchange_u64(&clients[i], &client, 0))
+			(void) kill((pid_t) (uint32) client, SIGTERM);
+	}
+}
+
+static void
+report_retirement(void)
+{
+	ereport(FATAL,
+			(errcode(ERRCODE_ADMIN_SHUTDOWN),
+			 errmsg("terminating connection because this member has ceased to be the writer"),
+			 errhint(WRITER_HINT)));
+}
+
+void
+writer_check_client(void)
+{
+	pg_read_barrier();
+	if (retirements != writer_retirements() && is_enrolled && !is_spared)
+		report_retirement();
+}
+
+/* ---------- waiting ---------- */
+
+/* A member that is about to be admitted is worth waiting for. */
+static void
+await_admission(int64 patience_us)
+{
+	int64		begun_us = node_monotonic_us();
+
+	while (writer_is_single() && writer_node() == node_id() && !writer_is_here() && node_takes_writes() && !node_has_lost_quorum() &&
+		   (patience_us == 0 || node_monotonic_us() - begun_us < patience_us))
+		node_pause(POLL_MS);
+}
+
+void
+writer_enrol_client(void)
+{
+	if (am_walsender)
+		return;
+	await_admission(LOGIN_PATIENCE_US);
+	before_shmem_exit(leave_clients, (Datum) 0);
+	is_enrolled = true;
+	enter_clients();
+}
+
+/* The writer worker sets the limit, by retiring. */
+void
+writer_await_lease(void)
+{
+	while (writer_is_here() && !writer_has_lease())
+	{
+		node_want_freshness(WRITER_LEASE_US, node_monotonic_us());
+		node_pause(POLL_MS);
+	}
+	writer_check_client();
+}
+
+/* ---------- writing ---------- */
+
+static void
+report_not_writer(void)
+{
+	const NodeStatus *status = node_status();
+	const char *name = NULL;
+
+	for (int i = 0; i < status->nmembers; i++)
+	{
+		if (status->members[i].id == writer_node() && writer_node() != node_id())
+			name = status->members[i].name;
+	}
+	ereport(ERROR,
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			 errmsg("this member is read-only, since it is not the cluster's writer"),
+			 name != NULL ? errdetail("Member \"%s\" was appointed last.", name) : errdetail("It knows of no writer at the moment."),
+			 errhint(WRITER_HINT)));
+}
+
+/* The transaction has relied on there being no other writer. */
+static void
+report_changed(void)
+{
+	/* A saga's step must not count as failed. */
+	if (frame_active && writer_is_single())
+		report_retirement();
+	ereport(ERROR,
+			(conflict_errcode(),
+			 errmsg("could not serialize access due to a change of the cluster's writers"),
+			 errhint("The transaction might succeed if retried.")));
+}
+
+static pg_noinline void
+require_admission(void)
+{
+	if (xact.writer_since != 0 && xact.writer_since == writer_since())
+		return;
+	if (!writer_binds_process())
+		return;
+	writer_check_client();
+	if (xact.writer_since != 0)
+		report_changed();
+	await_admission(quorum_commit_timeout_ms * INT64CONST(1000));
+	writer_await_lease();
+	xact.writer_since = writer_since();
+	writer_check_client();
+	if (xact.writer_since != 0 || !writer_is_single())
+		return;
+	if (frame_kind == FRAME_ROLE)
+		report_changed();
+	node_require_member();
+	node_require_data_member();
+	report_not_writer();
+}
+
+void
+writer_require(void)
+{
+	if (writer_is_single() || xact.writer_since != 0)
+		require_admission();
+	xact.needs_writer = true;
+}
