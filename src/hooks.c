@@ -45,6 +45,7 @@
 #include "rows/locks/ddl_lock.h"
 #include "ddl/object_origin.h"
 #include "ddl/other_extensions.h"
+#include "ddl/type_oids.h"
 #include "feature.h"
 #include "membership/leave_cluster.h"
 #include "membership/log_secrets.h"
@@ -439,6 +440,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 static pg_noinline void
 note_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg)
 {
+	type_oids_object_access(access);	/* first: the others may run SQL */
 	if (prev_object_access)
 		prev_object_access(access, class_id, object_id, sub_id, arg);
 	if (access == OAT_FUNCTION_EXECUTE)

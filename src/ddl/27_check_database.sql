@@ -231,7 +231,8 @@ CREATE FUNCTION quorum.check_database() RETURNS TABLE (severity text, object tex
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET quorum.allow_stale_state = on AS $$
 #variable_conflict use_column
 BEGIN
-	RETURN QUERY SELECT * FROM (SELECT * FROM quorum._check_settings() UNION ALL SELECT * FROM quorum._check_tables()) found
+	RETURN QUERY SELECT * FROM (SELECT * FROM quorum._check_settings() UNION ALL SELECT * FROM quorum._check_tables()
+			UNION ALL SELECT * FROM quorum._check_type_oids()) found
 		ORDER BY array_position('{error,warning,info}', found.severity), found.object;
 	-- superusers only, unless granted
 	IF has_function_privilege('pg_hba_file_rules()', 'EXECUTE') AND current_setting('quorum.address') !~ '^(127\.|localhost:|\[::1\])' THEN

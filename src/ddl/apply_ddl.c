@@ -56,6 +56,7 @@
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
 #include "ddl/other_extensions.h"
+#include "ddl/type_oids.h"
 
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 
@@ -372,6 +373,7 @@ apply_statement(WsRecord *rec)
 	Assert(rec->type == 'X');
 	Assert(replication_is_applying());
 	conflict_note_table(NULL);
+	type_oids_expect(NULL);
 	user_code_begin_for(&saved, own ? InvalidOid : role);
 	for (uint32 i = 0; i < rec->nsettings; i++)
 	{
@@ -386,6 +388,8 @@ apply_statement(WsRecord *rec)
 			restore_owner = has_privs_of_role(role, ROLE_PG_DATABASE_OWNER) ? NULL : lend_database(role);
 		else if (strcmp(name, SCRIPT_SETTINGS) == 0)
 			script_settings = value;
+		else if (strcmp(name, TYPE_OIDS) == 0)
+			type_oids_expect(value);
 		else if (strcmp(name, "session_authorization") != 0)
 			set_for_statement(name, value);
 		else if (!own)

@@ -201,6 +201,7 @@ begin_replicated(DdlPlan *plan)
 	DDL_STEP(plan, before);
 	ddlkeys_begin(plan);
 	plan->issuer = ddl_issuer_now();
+	plan->type_oids = makeStringInfo();
 	plan->wal_end = XactLastRecEnd;
 }
 
@@ -330,7 +331,8 @@ send_statement(DdlPlan *plan)
 	if (plan->sent_as_own)
 		ddl_put_own_statement(text);
 	else
-		ddl_put_script_statement(text, !plan->replicated && !names_new_table(plan), plan->ops->runs_script ? script_settings_pack() : NULL);
+		ddl_put_script_statement(text, !plan->replicated && !names_new_table(plan), plan->ops->runs_script ? script_settings_pack() : NULL,
+								 plan->type_oids->len > 0 ? plan->type_oids->data : NULL);
 	ddlguard_forget_dropped_tables();
 	ddl_note_catalog(plan->stmt);
 	ddlrows_fill(plan);

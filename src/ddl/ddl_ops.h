@@ -83,6 +83,7 @@ typedef struct DdlPlan
 	bool		fills_view;		/* CREATE MATERIALIZED VIEW with data */
 	List	   *dropped_temporary;	/* places in the list of what DROP names */
 	bool		copies_temporary;	/* CREATE TABLE (LIKE ...) */
+	struct StringInfoData *type_oids;	/* those that it draws (type_oids.h) */
 
 	/* from the object access hook, while it runs */
 	uint64		start_index;	/* snapshot index before it ran */

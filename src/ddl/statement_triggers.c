@@ -27,6 +27,7 @@
 #include "ddl/ddl_internal.h"
 #include "lib/process_frame.h"
 #include "pg/call_wrapper.h"
+#include "pg/next_type.h"
 
 static Datum call_trigger(PG_FUNCTION_ARGS);
 static CallWrapper wrapper = {call_trigger};
@@ -44,7 +45,7 @@ is_member_session(void)
 bool
 statement_triggers_watch(Oid function)
 {
-	return ((ddl_running != NULL || is_member_session()) && get_func_rettype(function) == EVENT_TRIGGEROID) ||
+	return ((ddl_running != NULL || next_type_chosen != NULL || is_member_session()) && get_func_rettype(function) == EVENT_TRIGGEROID) ||
 		(truncate_is_running() && get_func_rettype(function) == TRIGGEROID);
 }
 
@@ -66,9 +67,8 @@ call_event_trigger(DdlPlan *plan, FunctionCallInfo fcinfo)
 }
 
 static Datum
-call_trigger(PG_FUNCTION_ARGS)
+call_in_order(FunctionCallInfo fcinfo)
 {
-	call_wrapper_take_off(&wrapper, fcinfo);
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && strcmp(((EventTriggerData *) fcinfo->context)->event, "login") == 0 && is_member_session())
 		PG_RETURN_VOID();
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_running != NULL && ddl_running->depth == ddl_utility_depth)
@@ -77,6 +77,19 @@ call_trigger(PG_FUNCTION_ARGS)
 		TRIGGER_FIRED_AFTER(((TriggerData *) fcinfo->context)->tg_event))
 		truncate_note_done();
 	return FunctionCallInvoke(fcinfo);
+}
+
+static Datum
+call_trigger(PG_FUNCTION_ARGS)
+{
+	const Oid  *chosen = next_type_chosen;
+	Datum		result;
+
+	call_wrapper_take_off(&wrapper, fcinfo);
+	next_type_choose(NULL);
+	result = call_in_order(fcinfo);
+	next_type_choose(chosen);
+	return result;
 }
 
 void

@@ -17,6 +17,7 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/object_origin.h"
 #include "ddl/other_extensions.h"
+#include "ddl/type_oids.h"
 #include "feature.h"
 #include "node/node.h"
 #include "node/starting.h"
@@ -76,7 +77,7 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 		ddl_examine(plan, u->context == PROCESS_UTILITY_TOPLEVEL);
 	if (plan->route == DDL_NONE)
 	{
-		utility_execute(u);
+		type_oids_execute(u);
 		return;
 	}
 	if ((plan->route == DDL_LOCAL || plan->route == DDL_REPLICATED) && features_skip_schema(plan->replicated))
@@ -92,7 +93,7 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 	if (plan->route == DDL_MAINTENANCE && !IsA(plan->stmt, RefreshMatViewStmt))
 		maintenance_execute(plan, u);
 	else
-		utility_execute(u);
+		type_oids_execute(u);
 	set_running(plan->outer);
 	ddl_depth -= known;
 	user_ddl_depth -= known;
@@ -173,7 +174,7 @@ run_applied_statement(const DdlOps *ops, Utility *u)
 	if (runs && ops->runs_script)
 		run_applied_script(u);
 	else if (runs)
-		utility_execute(u);
+		type_oids_execute(u);
 
 	/* We added WITH NO DATA, but SPI still expects a row count. */
 	if (u->qc != NULL && IsA(stmt, CreateTableAsStmt))

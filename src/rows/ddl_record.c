@@ -55,7 +55,7 @@ static const char *const sent_settings[] = {
 	"xmloption",
 };
 
-StaticAssertDecl(lengthof(sent_settings) + 5 <= WS_MAX_SETTINGS, "the reader bounds the number of settings");
+StaticAssertDecl(lengthof(sent_settings) + 6 <= WS_MAX_SETTINGS, "the reader bounds the number of settings");
 
 List *
 ddl_sent_settings(void)
@@ -77,11 +77,11 @@ put_setting(const char *name, const char *value)
 
 static void
 put_record(const char *role, const char *search_path, const char *text, bool may_fail, CommandId command,
-		   const char *script_settings)
+		   const char *script_settings, const char *type_oids)
 {
 	bool		owns_database = role[0] != '\0' && !superuser() && has_privs_of_role(GetUserId(), ROLE_PG_DATABASE_OWNER) &&
 		cluster_version_at_least(PGQ_V1_2);
-	int			nsettings = 3 + (script_settings != NULL) + owns_database;
+	int			nsettings = 3 + (script_settings != NULL) + (type_oids != NULL) + owns_database;
 
 	for (int i = 0; i < lengthof(sent_settings); i++)
 		if (GetConfigOption(sent_settings[i], true, false) != NULL)
@@ -107,6 +107,8 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 		put_setting(OWNS_DATABASE, "");
 	if (script_settings != NULL)
 		put_setting(SCRIPT_SETTINGS, script_settings);
+	if (type_oids != NULL)
+		put_setting(TYPE_OIDS, type_oids);
 	writeset_put_string(text);
 	writeset_end();
 	writeset_contents.statements = true;
@@ -115,20 +117,20 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 void
 ddl_put_statement(const char *text, bool may_fail)
 {
-	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false), NULL);
+	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false), NULL, NULL);
 }
 
 void
-ddl_put_script_statement(const char *text, bool may_fail, const char *script_settings)
+ddl_put_script_statement(const char *text, bool may_fail, const char *script_settings, const char *type_oids)
 {
 	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false),
-			   script_settings);
+			   script_settings, type_oids);
 }
 
 void
 ddl_put_own_statement_at(const char *text, CommandId command)
 {
-	put_record("", "pg_catalog, pg_temp", text, false, command, NULL);
+	put_record("", "pg_catalog, pg_temp", text, false, command, NULL, NULL);
 }
 
 void

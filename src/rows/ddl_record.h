@@ -18,6 +18,9 @@
 /* Among the settings of a statement that runs a script: a list of further ones. */
 #define SCRIPT_SETTINGS "script_settings"
 
+/* Among the settings of a statement that creates types: their OIDs (ddl/type_oids.h, 1.2). */
+#define TYPE_OIDS		"type_oids"
+
 /*
  * Append an 'X' record. ddl_put_statement() records the text with the current
  * role and settings; may_fail lets a member continue if it fails there, and is
@@ -25,7 +28,7 @@
  * records an internal call, to be run as superuser.
  */
 extern void ddl_put_statement(const char *text, bool may_fail);
-extern void ddl_put_script_statement(const char *text, bool may_fail, const char *script_settings);
+extern void ddl_put_script_statement(const char *text, bool may_fail, const char *script_settings, const char *type_oids);
 extern List *ddl_sent_settings(void);	/* the names of those that any statement has */
 extern void ddl_put_own_statement(const char *text);
 extern void ddl_put_own_statement_at(const char *text, CommandId command);

@@ -13,6 +13,7 @@
 
 #include "ddl/ddl.h"
 #include "rows/locks/ddl_lock.h"
+#include "ddl/type_oids.h"
 #include "feature.h"
 #include "lib/user_code.h"
 #include "node/apply_conflict.h"
@@ -98,6 +99,7 @@ forget_transaction(void)
 	ddlguard_forget();
 	ddlrows_forget();
 	newtables_forget();
+	type_oids_transaction_end(xact.state == XACT_ABORTED);
 	if (xact.id.counter != 0)
 		node_set_open(0, NULL);
 	user_code_transaction_end();

@@ -39,7 +39,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), q
   rows/capture.h rows/citus.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/locks/row_window.h
   rows/large/large_object.h rows/large/large_xact.h rows/own_copy.h rows/own_relations.h rows/schema_log.h rows/session.h rows/large/staged_rows.h rows/tables.h rows/tally.h rows/uncaptured.h rows/writeset_build.h rows/writeset_put.h
   rows/store/apply_handover.h rows/store/apply.h rows/store/apply_bulk.h rows/serializable/serializable.h apply/apply_worker.h ddl/forced_index.h rows/store/own_commit.h
-  ddl/concurrent_index.h rows/locks/ddl_lock.h ddl/ddl_trial.h ddl/object_origin.h ddl/other_extensions.h ddl/schema_commands.h ddl/statement_summary.h ddl/table_commands.h ddl/view_rows.h
+  ddl/concurrent_index.h rows/locks/ddl_lock.h ddl/ddl_trial.h ddl/object_origin.h ddl/other_extensions.h ddl/schema_commands.h ddl/statement_summary.h ddl/table_commands.h ddl/type_oids.h ddl/view_rows.h
   rows/copied_tables.h rows/ddl_record.h rows/due_tables.h rows/truncate.h
   rows/cluster_query.h membership/leave_cluster.h membership/log_secrets.h membership/repair.h membership/skip_entry.h
   prepared/prepared_table.h rows/record_scan.h

@@ -23,6 +23,7 @@
 #include "utils/builtins.h"
 
 #include "ddl/other_extensions.h"
+#include "ddl/type_oids.h"
 #include "ddl/statement_summary.h"
 #include "lib/backend_util.h"
 #include "membership/tablesync/tablesync_internal.h"
@@ -165,6 +166,17 @@ keep_script_settings(const TablesyncSource *source)
 }
 
 static void
+keep_type_oids(const TablesyncSource *source)
+{
+	MemberRows *rows;
+
+	if (member_query(source->conn, "SELECT WHERE to_regclass('quorum._type_oids') IS NOT NULL")->n == 0)
+		return;					/* before version 1.2 */
+	rows = member_query(source->conn, "SELECT string_agg(format('%I,%I,%s', schema, name, oids), ',') FROM quorum._type_oids");
+	type_oids_expect_catalog(member_value(rows, 0, 0));
+}
+
+static void
 keep_column_order(const MemberRows *reordered, TablesyncStatement *statement)
 {
 	static const char clause[] = "\nINHERITS (";
@@ -198,6 +210,7 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	(void) member_query(source->conn, psprintf("SET " TABLESYNC_ADDED_MEMBERS " = '%s'",
 											   source->added_members != NULL ? source->added_members : "{}"));
 	keep_script_settings(source);
+	keep_type_oids(source);
 	foreach(lc, *before)
 	{
 		TablesyncStatement *statement = lfirst(lc);

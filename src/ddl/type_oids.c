@@ -1,0 +1,248 @@
+/*-------------------------------------------------------------------------
+ *
+ * type_oids.c
+ *		See type_oids.h.
+ *
+ * Types are matched by name, since an extension's script may create others on
+ * another major. All state is private to the process.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "commands/extension.h"
+#include "common/pg_prng.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/syscache.h"
+#include "utils/varlena.h"
+
+#include "ddl/ddl_internal.h"
+#include "ddl/type_oids.h"
+#include "node/writer.h"
+#include "pg/next_type.h"
+#include "rows/store/apply.h"
+
+PG_FUNCTION_INFO_V1(quorum_shares_type_oids);
+
+/* Few servers count this far. Some drivers take an OID for a signed number. */
+#define FIRST_DRAWN		((Oid) 1 << 30)
+#define LAST_DRAWN		((Oid) PG_INT32_MAX)
+
+#define FIELDS			(2 + TYPE_PARTS)
+
+typedef struct ExpectedType
+{
+	const char *schema;			/* only those of a catalog have one */
+	const char *name;
+	Oid			oids[TYPE_PARTS];
+} ExpectedType;
+
+static List *expected = NIL;	/* in TopTransactionContext */
+
+/* One writer implies version 1.2, whose members understand TYPE_OIDS. */
+static bool
+shares_type_oids(void)
+{
+	return writer_is_single();
+}
+
+Datum
+quorum_shares_type_oids(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_BOOL(shares_type_oids());
+}
+
+static bool
+is_unused(Oid oid)
+{
+	return OidIsValid(oid) && !SearchSysCacheExists1(TYPEOID, ObjectIdGetDatum(oid));
+}
+
+/* Those of one session ascend, so that listings by OID keep their order. */
+static Oid
+draw_oid(void)
+{
+	static Oid	last = LAST_DRAWN;
+
+	do
+		last = last < LAST_DRAWN ? last + 1 : (Oid) pg_prng_uint64_range(&pg_global_prng_state, FIRST_DRAWN, LAST_DRAWN);
+	while (!is_unused(last));
+	return last;
+}
+
+/* ---------- at the origin ---------- */
+
+static bool
+draw_for_record(List *names, Oid *oids)
+{
+	DdlPlan    *plan = ddl_running;
+
+	if (plan == NULL || (plan->depth != ddl_utility_depth && !creating_extension) || !shares_type_oids())
+		return false;
+	appendStringInfo(plan->type_oids, "%s-,%s", plan->type_oids->len > 0 ? "," : "", quote_identifier(strVal(llast(names))));
+	for (int part = 0; part < TYPE_PARTS; part++)
+	{
+		oids[part] = draw_oid();
+		appendStringInfo(plan->type_oids, ",%u", oids[part]);
+	}
+	return true;
+}
+
+/* ---------- on the other members ---------- */
+
+static void
+unpack_expected(const char *packed, bool has_schemas)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
+	List	   *fields = NIL;
+
+	if (packed != NULL && (!SplitIdentifierString(pstrdup(packed), ',', &fields) || list_length(fields) % FIELDS != 0))
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("another member's list of type OIDs is malformed")));
+	expected = NIL;
+	for (int first = 0; first < list_length(fields); first += FIELDS)
+	{
+		ExpectedType *type = palloc_object(ExpectedType);
+
+		type->schema = has_schemas ? list_nth(fields, first) : NULL;
+		type->name = list_nth(fields, first + 1);
+		for (int part = 0; part < TYPE_PARTS; part++)
+			type->oids[part] = atooid(list_nth(fields, first + 2 + part));
+		expected = lappend(expected, type);
+	}
+	MemoryContextSwitchTo(old);
+}
+
+void
+type_oids_expect(const char *packed)
+{
+	unpack_expected(packed, false);
+}
+
+void
+type_oids_expect_catalog(const char *packed)
+{
+	unpack_expected(packed, true);
+}
+
+static bool
+has_name(const ExpectedType *type, List *names)
+{
+	char	   *name = strVal(llast(names));
+
+	return strcmp(type->name, name) == 0 &&
+		(type->schema == NULL || get_namespace_oid(type->schema, true) == QualifiedNameGetCreationNamespace(names, &name));
+}
+
+/* A record has one item for each statement of a script. A catalog has one for both a shell and its definition. */
+static bool
+take_expected(List *names, Oid *oids)
+{
+	ListCell   *lc;
+
+	foreach(lc, expected)
+	{
+		const ExpectedType *type = lfirst(lc);
+
+		if (!has_name(type, names))
+			continue;
+		for (int part = 0; part < TYPE_PARTS; part++)
+			oids[part] = is_unused(type->oids[part]) ? type->oids[part] : draw_oid();
+		if (type->schema == NULL)
+			expected = list_delete_cell(expected, lc);
+		return true;
+	}
+	return false;
+}
+
+/* ---------- the statement ---------- */
+
+/* A function's unknown result type becomes a shell. Old scripts begin their base types so. */
+static List *
+shell_of_function(const CreateFunctionStmt *stmt)
+{
+	const TypeName *result = stmt->returnType;
+	char	   *schema;
+	char	   *name;
+
+	if (result == NULL || result->pct_type || list_length(result->names) > 2 || !superuser())
+		return NIL;
+	DeconstructQualifiedName(result->names, &schema, &name);
+	if (schema == NULL ? OidIsValid(TypenameGetTypid(name)) :
+		SearchSysCacheExists2(TYPENAMENSP, CStringGetDatum(name), ObjectIdGetDatum(LookupNamespaceNoError(schema))))
+		return NIL;
+	return result->names;
+}
+
+/* The name of the type that the statement creates, or NIL. A composite type would need its relation's OID, too. */
+static List *
+created_type(Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_DefineStmt:
+			return castNode(DefineStmt, stmt)->kind == OBJECT_TYPE ? castNode(DefineStmt, stmt)->defnames : NIL;
+		case T_CreateEnumStmt:
+			return castNode(CreateEnumStmt, stmt)->typeName;
+		case T_CreateRangeStmt:
+			return castNode(CreateRangeStmt, stmt)->typeName;
+		case T_CreateDomainStmt:
+			return castNode(CreateDomainStmt, stmt)->domainname;
+		case T_CreateFunctionStmt:
+			return shell_of_function(castNode(CreateFunctionStmt, stmt));
+		default:
+			return NIL;
+	}
+}
+
+void
+type_oids_execute(const Utility *u)
+{
+	List	   *names = created_type(u->pstmt->utilityStmt);
+	Oid			oids[TYPE_PARTS];
+
+	next_type_choose(NULL);		/* another extension's hook may issue statements */
+	if (names == NIL || IsBinaryUpgrade || replication_in_trial() ||
+		!(replication_is_applying() ? take_expected(names, oids) : draw_for_record(names, oids)))
+	{
+		utility_execute(u);
+		return;
+	}
+	PG_TRY();
+	{
+		next_type_choose(oids);
+		utility_execute(u);
+	}
+	PG_FINALLY();
+	{
+		next_type_choose(NULL);
+	}
+	PG_END_TRY();
+	CommandCounterIncrement();
+	next_type_created(oids);
+}
+
+/*
+ * A statement takes all its OIDs before it creates the first object. Users' code can run earlier in
+ * two ways. Event triggers suspend the choice (statement_triggers.c). A literal in a domain's
+ * default may run the constraints of another domain, and then we have to give it up.
+ */
+void
+type_oids_object_access(ObjectAccessType access)
+{
+	if (access == OAT_POST_CREATE || access == OAT_FUNCTION_EXECUTE)
+		next_type_choose(NULL);
+}
+
+void
+type_oids_transaction_end(bool is_abort)
+{
+	expected = NIL;
+	next_type_transaction_end(is_abort);
+}
