@@ -60,6 +60,16 @@ CREATE FUNCTION quorum.lastval() RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_lastval' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.lastval() IS 'replaces lastval()';
 
+CREATE FUNCTION quorum.pg_sequence_last_value(regclass) RETURNS bigint
+AS 'MODULE_PATHNAME', 'quorum_sequence_last_value' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.pg_sequence_last_value(regclass) IS
+	'replaces pg_sequence_last_value(): on the one writer, the last value that was drawn rather than claimed';
+
+CREATE FUNCTION quorum.pg_sequence_last_value(regclass, bigint) RETURNS bigint
+AS 'MODULE_PATHNAME', 'quorum_sequence_last_value_column' LANGUAGE C STABLE STRICT PARALLEL RESTRICTED;
+COMMENT ON FUNCTION quorum.pg_sequence_last_value(regclass, bigint) IS
+	'replaces column last_value of a sequence, which is its second argument, in the same way';
+
 -- Replacement for pg_notify(): also notifies on every other member at commit.
 CREATE FUNCTION quorum.pg_notify(channel text, payload text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_pg_notify' LANGUAGE C VOLATILE PARALLEL UNSAFE;

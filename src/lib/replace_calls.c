@@ -14,9 +14,11 @@
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
+#include "commands/sequence.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
+#include "rewrite/rewriteManip.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -28,7 +30,7 @@
 
 /* Substrings that indicate such a call in the source of an SQL function. */
 static const char *const words[] = {"nextval", "setval", "currval", "lastval", "pg_notify", "pg_advisory", "pg_try_advisory",
-"pg_get_publication_tables", "pg_logical_emit_message"};
+"pg_get_publication_tables", "pg_logical_emit_message", "pg_sequence"};
 
 static const Oid replaced[] = {
 	F_NEXTVAL,
@@ -36,6 +38,7 @@ static const Oid replaced[] = {
 	F_SETVAL_REGCLASS_INT8_BOOL,
 	F_CURRVAL,
 	F_LASTVAL,
+	F_PG_SEQUENCE_LAST_VALUE,
 	F_PG_NOTIFY,
 	F_EMIT_MESSAGE_TEXT,
 	F_EMIT_MESSAGE_BYTEA,
@@ -122,6 +125,40 @@ redirect_call(FuncExpr *call, Oid ours)
 	ReleaseSysCache(original);
 }
 
+static Const *
+sequence_constant(Oid seq)
+{
+	return makeConst(REGCLASSOID, -1, InvalidOid, sizeof(Oid), ObjectIdGetDatum(seq), false, true);
+}
+
+static Node *
+wrap_last_value(Var *var, replace_rte_variables_context *context)
+{
+	static const Oid types[] = {REGCLASSOID, INT8OID};
+	const RangeTblEntry *rte = context->callback_arg;
+	Oid			ours;
+
+	if (var->varattno != SEQ_COL_LASTVAL || !OidIsValid(replace_calls_of(F_PG_SEQUENCE_LAST_VALUE)))
+		return (Node *) copyObject(var);
+	ours = GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum("pg_sequence_last_value"),
+						   PointerGetDatum(buildoidvector(types, lengthof(types))), ObjectIdGetDatum(get_namespace_oid("quorum", false)));
+	return (Node *) makeFuncExpr(ours, INT8OID, list_make2(sequence_constant(rte->relid), copyObject(var)),
+								 InvalidOid, InvalidOid, COERCE_EXPLICIT_CALL);
+}
+
+/* Not with GROUP BY: a subquery needs the very column that is grouped by. */
+static void
+replace_last_values(Query *query)
+{
+	for (int i = 0; i < list_length(query->rtable); i++)
+	{
+		RangeTblEntry *rte = list_nth(query->rtable, i);
+
+		if (rte->relkind == RELKIND_SEQUENCE && query->groupClause == NIL)
+			*query = *(Query *) replace_rte_variables((Node *) query, i + 1, 0, wrap_last_value, rte, NULL);
+	}
+}
+
 /*
  * Replace calls in place. Also reports identity column expressions, whose
  * replacements do not fit in place.
@@ -150,7 +187,10 @@ replace_in(Node *node, void *identity_found)
 	else if (IsA(node, NextValueExpr))
 		*(bool *) identity_found = true;
 	if (IsA(node, Query))
+	{
+		replace_last_values((Query *) node);
 		return query_tree_walker((Query *) node, replace_in, identity_found, 0);
+	}
 	return expression_tree_walker(node, replace_in, identity_found);
 }
 
@@ -167,7 +207,7 @@ static Node *
 identity_value(const NextValueExpr *next)
 {
 	Oid			nextval = replace_calls_of(F_NEXTVAL);
-	Const	   *seq = makeConst(REGCLASSOID, -1, InvalidOid, sizeof(Oid), ObjectIdGetDatum(next->seqid), false, true);
+	Const	   *seq = sequence_constant(next->seqid);
 	FuncExpr   *call;
 
 	if (!OidIsValid(nextval))

@@ -8,7 +8,7 @@
  * function with the same name and arguments in schema quorum, which wraps the
  * original.
  *
- * We also replace identity column expressions, and calls in the arguments of
+ * We also replace identity column expressions, column last_value of a sequence, and calls in the arguments of
  * CALL and EXECUTE, which bypass the planner. Other paths that bypass it are
  * not covered: CHECK constraints, fast-path function calls, and defaults
  * evaluated by COPY (but see sequence_calls.c for those that use sequences).

@@ -66,7 +66,7 @@ static const char *const harmless_without_seed[] = {
 };
 
 static const char *const harmless_own[] = {
-	"quorum_capture*", "quorum_nextval", "quorum_currval", "quorum_lastval", "quorum_pg_notify",
+	"quorum_capture*", "quorum_nextval", "quorum_currval", "quorum_lastval", "quorum_sequence_last_value*", "quorum_pg_notify",
 	"quorum_emit_message_*", "quorum_hlc_now", "quorum_next_id", "quorum_check_fence_*", "quorum_fence_row",
 	"quorum_transaction_was_duplicate", "quorum_row_names_role", NULL
 };

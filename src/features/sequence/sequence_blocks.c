@@ -42,6 +42,7 @@ typedef struct Place
 {
 	SequenceBlock block;		/* what is left of it; seq 0: free */
 	SequenceBlock next;			/* count 0: none */
+	SequenceBlock coming;		/* its claim is being applied; count 0: none */
 	uint32		claimed;		/* values of the newest claim */
 	int64		claimed_us;
 	uint64		streak;			/* values of all claims since the last pause */
@@ -193,6 +194,43 @@ sequence_blocks_note_wait(int64 wait_us)
 }
 
 void
+sequence_blocks_announce(const SequenceBlock *block)
+{
+	Bucket	   *bucket;
+	Place	   *place = lock_place(block->seq, &bucket);
+
+	if (place)
+		place->coming = *block;
+	SpinLockRelease(&bucket->mutex);
+}
+
+/* The value before the block if that ends at `last`, otherwise `last`. */
+static int64
+before_block(const SequenceBlock *block, Oid storage, int64 last)
+{
+	uint64		before = (uint64) block->first - (uint64) block->increment;
+
+	return block->storage == storage && before + block->count * (uint64) block->increment == (uint64) last ? (int64) before : last;
+}
+
+int64
+sequence_blocks_last_taken(Oid seq, Oid storage, int64 claimed)
+{
+	Bucket	   *bucket;
+	Place	   *place = lock_place(seq, &bucket);
+	int64		last = claimed;
+
+	if (place)
+	{
+		last = before_block(&place->coming, storage, last);
+		last = before_block(&place->next, storage, last);
+		last = before_block(&place->block, storage, last);
+	}
+	SpinLockRelease(&bucket->mutex);
+	return last;
+}
+
+void
 sequence_blocks_add(const SequenceBlock *block)
 {
 	int64		now_us = node_monotonic_us();
@@ -216,6 +254,7 @@ sequence_blocks_add(const SequenceBlock *block)
 		place->next.count = 0;
 	}
 	place->streak = block->count + (now_us - place->claimed_us < 2 * BUSY_US ? place->streak : 0);
+	place->coming.count = 0;
 	place->claimed = block->count;
 	place->claimed_us = now_us;
 	SpinLockRelease(&bucket->mutex);
@@ -240,7 +279,7 @@ sequence_blocks_drop(Oid seq)
 	}
 	place = lock_place(seq, &bucket);
 	if (place)
-		place->block.count = place->next.count = 0;
+		place->block.count = place->next.count = place->coming.count = 0;
 	SpinLockRelease(&bucket->mutex);
 }
 

@@ -58,6 +58,11 @@ extern uint64 sequence_blocks_moves(void);
 extern void sequence_blocks_note_move(Oid seq);
 extern bool sequence_blocks_moved_since(Oid seq, uint64 moves);
 
+/* The last claimed value, less those up to it that this member has yet to give out. */
+extern int64 sequence_blocks_last_taken(Oid seq, Oid storage, int64 claimed);
+
+/* The first is called before the relation shows the claim, the second when that has committed. */
+extern void sequence_blocks_announce(const SequenceBlock *block);
 extern void sequence_blocks_add(const SequenceBlock *block);
 extern void sequence_blocks_drop(Oid seq);	/* InvalidOid: of all sequences */
 

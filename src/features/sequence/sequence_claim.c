@@ -475,11 +475,13 @@ quorum_do_claim_sequence(PG_FUNCTION_ARGS)
 	block.seq = sequence_of_entry(PG_GETARG_TEXT_PP(0), last);
 	if (!OidIsValid(block.seq))
 		PG_RETURN_VOID();		/* dropped or altered meanwhile */
+	block.storage = storage_of(block.seq);
+	if (is_own && incarnation == node_incarnation())
+		sequence_blocks_announce(&block);
 	if (!is_past(block.seq, last) || (incarnation == CLAIM_OF_SET && !is_own))
 		set_here(block.seq, last, true);
 	if (!is_own || incarnation >= 0)
 		sequence_blocks_note_move(block.seq);
-	block.storage = storage_of(block.seq);
 	if (incarnation == CLAIM_OF_SET)
 		block.count = 0;
 	if (incarnation == CLAIM_OF_SET || (is_own && incarnation == node_incarnation()))
