@@ -2,7 +2,7 @@
  *
  * client.c
  *		client -w WORKLOAD -o HISTORY [-c CLIENTS] [-s SEED] [-l LEVEL,...]
- *			[-p PAUSE_US] [-a] [-e] NAME=CONNINFO...
+ *			[-p PAUSE_US] [-a] [-d] [-e] NAME=CONNINFO...
  *
  * Works until the line "stop" comes from standard input, and then says
  * "stopped"; nothing is under way any more. At the line "final" every node is
@@ -200,7 +200,7 @@ static void __attribute__((noreturn))
 usage(void)
 {
 	fprintf(stderr, "usage: client -w WORKLOAD -o HISTORY [-c CLIENTS] [-s SEED] [-l LEVEL,...] "
-			"[-p PAUSE_US] [-a] [-e] NAME=CONNINFO...\n");
+			"[-p PAUSE_US] [-a] [-d] [-e] NAME=CONNINFO...\n");
 	exit(2);
 }
 
@@ -209,7 +209,7 @@ read_options(int argc, char **argv, uint64_t *seed)
 {
 	int			opt;
 
-	while ((opt = getopt(argc, argv, "w:o:c:s:l:p:ae")) != -1)
+	while ((opt = getopt(argc, argv, "w:o:c:s:l:p:ade")) != -1)
 	{
 		if (opt == 'w')
 			setup.workload = optarg;
@@ -223,6 +223,8 @@ read_options(int argc, char **argv, uint64_t *seed)
 			setup.pause_us = atoi(optarg);
 		else if (opt == 'a')
 			setup.applied_all = true;
+		else if (opt == 'd')
+			setup.defaults = true;
 		else if (opt == 'e')
 			setup.lie = true;
 		else if (opt == 'l')

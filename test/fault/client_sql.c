@@ -145,7 +145,7 @@ connected(Client *c)
 	{
 		PQsetNoticeReceiver(c->conn, on_notice, c);
 		good = run_ok(c, false, SESSION_SETTINGS) &&
-			(setup.nlevels == 1 && strcmp(setup.levels[0], "eventual") == 0 ? true :
+			(setup.defaults || (setup.nlevels == 1 && strcmp(setup.levels[0], "eventual") == 0) ||
 			 run_ok(c, false, "SET quorum.read_consistency = '%s'", setting_of(c->level))) &&
 			(!c->applied_all ||
 			 run_ok(c, false, "SET quorum.write_consistency = 'applied_all'")) &&

@@ -7,6 +7,7 @@
 #	RUNS	how often, with seeds that follow
 #	NODES, CLIENTS, LEVELS	of the cluster, in all, of reads
 #	WITNESS	1: the last member is a witness, and the second has the highest priority
+#	WRITERS	one: clients find the writer by a host list, and their default reads must be strong
 #	CONF	settings of the servers
 set -euo pipefail
 
@@ -19,6 +20,7 @@ export FAULT_WORKLOADS=${1:-append,serial,row,set,bank,pair,lock,register,saga,t
 [ -z "${WITNESS:-}" ] || export FAULT_WITNESS=$WITNESS
 [ -z "${CLIENTS:-}" ] || export FAULT_CLIENTS=$CLIENTS
 [ -z "${LEVELS:-}" ] || export FAULT_LEVELS=$LEVELS
+[ -z "${WRITERS:-}" ] || export FAULT_WRITERS=$WRITERS
 [ -z "${CONF:-}" ] || export FAULT_CONF=$CONF
 export VERBOSE=${VERBOSE:-1}
 exec "$(dirname "$0")/../tools/run.sh" tap test/t/random/090_fault_short.pl

@@ -32,6 +32,8 @@ quorum.heartbeat_interval = '50ms'
 quorum.election_timeout = '500ms'
 quorum.lease_timeout = '2s'
 quorum.max_log_size = '16MB'
+quorum.writer_timeout = '1500ms'
+max_prepared_transactions = 5
 lock_timeout = '10s'
 );
 
@@ -44,6 +46,7 @@ my $SCHEMA = q(
 	CREATE TABLE fault_guarded (k int PRIMARY KEY, v int[] NOT NULL);
 	CREATE TABLE fault_pair (pair int, half int, balance bigint NOT NULL, PRIMARY KEY (pair, half));
 	CREATE TABLE fault_job (id int PRIMARY KEY, resource text NOT NULL, token bigint NOT NULL);
+	CREATE TABLE fault_prepared (run int PRIMARY KEY);
 	CREATE TABLE fault_filler (round int, i int, body text, PRIMARY KEY (round, i));
 );
 my @TABLES = qw(fault_list fault_item fault_register fault_set fault_bank fault_guarded fault_pair fault_job fault_filler);
@@ -116,7 +119,7 @@ sub mend { $_[0]{links}->mend; }
 
 sub pick { return $_[ int(rand(@_)) ]; }
 
-# The leader when one can be named quickly, else anybody.
+# The writer or the leader when one can be named quickly, else anybody.
 sub leader_or_any
 {
 	my ($self) = @_;
@@ -124,7 +127,7 @@ sub leader_or_any
 
 	for my $node ($c->alive)
 	{
-		my $name = $c->ask($node, 'SELECT leader FROM quorum.status');
+		my $name = $c->ask($node, sprintf 'SELECT %s FROM quorum.status', $self->{one_writer} ? 'writer' : 'leader');
 		my ($leader) = grep { $_->name eq $name } $c->alive;
 		return $leader if $leader;
 	}
@@ -341,7 +344,8 @@ my %FAULTS = (
 	transfer => sub {
 		my ($self) = @_;
 		my ($from, $to) = map { pick($self->{cluster}->alive) } 1 .. 2;
-		$self->{cluster}->ask($from, sprintf "SELECT quorum.transfer_leadership('%s')", $to->name);
+		$self->{cluster}->ask($from, sprintf "SELECT quorum.%s('%s')",
+			$self->{one_writer} ? pick('move_writer', 'transfer_leadership') : 'transfer_leadership', $to->name);
 		return sub { };
 	},
 	isolate => sub { $_[0]->cut_off(pick('cut', 'refuse'), pick($_[0]{cluster}->nodes)) },
@@ -550,8 +554,45 @@ sub locks_left
 	return ();
 }
 
+# All these members, beginning with the first, as an application names them to find the writer.
+sub host_list
+{
+	my ($first, @all) = @_;
+	my @nodes = ($first, grep { $_ != $first } @all);
+
+	return sprintf "host=%s port=%s dbname=$DB target_session_attrs=read-write",
+	  join(',', map { $_->host } @nodes), join(',', map { $_->port } @nodes);
+}
+
+# A prepared transaction stays open for the whole run.
+sub begin_one_writer
+{
+	my ($self) = @_;
+	my $c = $self->{cluster};
+
+	$c->ddl(q(SELECT quorum.set_writers('one')));
+	$c->writer->safe_psql($DB, "BEGIN; INSERT INTO fault_prepared VALUES ($self->{runs}); PREPARE TRANSACTION 'fault'");
+}
+
+# What is wrong, if anything.
+sub end_one_writer
+{
+	my ($self) = @_;
+	my $c = $self->{cluster};
+	my $committed = QuorumCluster::poll(sub {
+		my $writer = $c->writer;
+		$c->ask($writer, q(COMMIT PREPARED 'fault'));
+		return $c->ask($writer, "SELECT count(*) FROM fault_prepared WHERE run = $self->{runs}");
+	});
+
+	$c->ddl(q(SELECT quorum.set_writers('all')));
+	return $committed ? () : 'the prepared transaction is lost';
+}
+
 # workload => name; faults => [...]; seconds => n; seed => n; clients => n;
 # levels => 'strong,...'; idle => how many members get no clients. One test.
+# one_writer => 1: clients have a host list and no read level, and all their reads must be strong.
+# With lie => 1 that is asked although all members write.
 sub run
 {
 	my ($self, %args) = @_;
@@ -579,22 +620,27 @@ sub run
 		my $idle = pick(grep { $_ != $leader } @served);
 		@served = grep { $_ != $idle } @served;
 	}
+	local $self->{one_writer} = $args{one_writer} && !$args{lie};
+	$self->begin_one_writer if $self->{one_writer};
+	$what .= ' with one writer' if $args{one_writer};
 	my $forgets = grep { /kill|crash|eio|tablesync/ } @faults;
 	$client{pid} = open2($client{out}, $client{in}, "$self->{tools}/client", '-w', $workload, '-o', $file,
-		$forgets ? () : '-a', $args{lie} ? '-e' : (),
+		$args{one_writer} ? '-d' : $forgets ? () : '-a', $args{lie} ? '-e' : (),
 		'-c', $args{clients} // 2 * (my @n = $c->nodes), '-s', $seed,
-		'-l', $args{levels} // $self->levels($workload),
-		map { $_->name . '=' . $_->connstr($DB) } @served);
+		'-l', $args{one_writer} ? 'strong' : $args{levels} // $self->levels($workload),
+		map { $_->name . '=' . ($args{one_writer} ? host_list($_, @served) : $_->connstr($DB)) } @served);
 	my $begin_us = now_us();
 	$self->torment(QuorumCluster::now() + $args{seconds}, @faults);
 	my $healed_us = now_us();
 	$self->mend;
 	$c->wait_for_leader;
+	$c->writer if $self->{one_writer};
 	# everything is whole: each node answers again before the clients end
 	usleep(300_000);
 	my $end_us = now_us();
 	syswrite $client{in}, "stop\n";
 	push @wrong, 'the clients do not end' if ($self->client_says(\%client, 60) // '') ne 'stopped';
+	push @wrong, $self->end_one_writer if $self->{one_writer};
 	$c->settle;
 	syswrite $client{in}, "final\n";
 	my %states;

@@ -1,11 +1,12 @@
 # Histories of clients on all nodes while servers are killed, stopped and cut
 # off, judged by the checkers of test/fault: some seconds of each workload. With an odd
-# seed, and in a last run that leaves one member idle, any load counts as heavy.
+# seed, and in a last run that leaves one member idle, any load counts as heavy. One run has one writer.
 #
 #	FAULT_WORKLOADS, FAULT_FAULTS	names, separated by commas
 #	FAULT_SECONDS, PGQ_SEED			of one run
 #	FAULT_NODES, FAULT_CLIENTS, FAULT_LEVELS, FAULT_CONF
 #	FAULT_WITNESS					the last member is a witness
+#	FAULT_WRITERS					one: the workloads of test/fault/client have one writer
 #	FAULT_LIE						reads are eventual, whatever they are called: must fail
 #	FAULT_RUNS						how often, with seeds that follow
 # (make check-fault; doc/internals/testing.md)
@@ -18,6 +19,7 @@ use Test::More;
 my @faults = split /,/, $ENV{FAULT_FAULTS} || 'all';
 my $seconds = $ENV{FAULT_SECONDS} || 6;
 my $seed = $ENV{PGQ_SEED} // int(rand(2**31));
+my $one_writer = ($ENV{FAULT_WRITERS} // '') eq 'one';
 my $f = FaultRun->new(nodes => $ENV{FAULT_NODES} || 3, conf => $ENV{FAULT_CONF}, witness => $ENV{FAULT_WITNESS});
 my @workloads = $ENV{FAULT_WORKLOADS} ? split /,/, $ENV{FAULT_WORKLOADS} : $f->workloads;
 
@@ -30,13 +32,16 @@ for my $i (1 .. $ENV{FAULT_RUNS} || 1)
 		$seed++, next if $good;
 		last if defined $good;
 		$f->run(workload => $workload, faults => \@faults, seconds => $seconds, seed => $seed++, lie => $ENV{FAULT_LIE},
+			one_writer => $one_writer,
 			$ENV{FAULT_CLIENTS} ? (clients => $ENV{FAULT_CLIENTS}) : (),
 			$ENV{FAULT_LEVELS} ? (levels => $ENV{FAULT_LEVELS}) : ()) or last;
 	}
 	last unless Test::More->builder->is_passing;
 }
+$f->run(workload => 'row', faults => [qw(kill-leader pause-leader one-way)], seconds => $seconds, seed => $seed, one_writer => 1)
+  if Test::More->builder->is_passing && !$ENV{FAULT_WORKLOADS};
 $f->run_busy(workload => 'append', faults => \@faults, seconds => $seconds, seed => $seed)
-  if Test::More->builder->is_passing && !$ENV{FAULT_LIE} && $f->data_nodes >= 3;
+  if Test::More->builder->is_passing && !$ENV{FAULT_LIE} && !$one_writer && $f->data_nodes >= 3;
 $f->finish;
 
 done_testing();

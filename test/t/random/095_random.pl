@@ -1,5 +1,6 @@
 # Random schemas and transactions from all members, alone and side by side
 # (RandomSql.pm, RandomQueries.pm), under drawn settings (Settings.pm). After each step the members are compared.
+# One schema in three has one writer, which moves now and then.
 #
 #	RANDOM_SECONDS	how long; a schema lasts for 60 steps
 #	PGQ_SEED		the same statements again; new ones where only the time is given
@@ -50,11 +51,23 @@ sub run_scripts
 	return map { my $out = $_; join '', <$out> } @running;
 }
 
+# A member's name, or all.
+sub choose_writer
+{
+	my ($name) = @_;
+
+	return if $c->ask($c->node(1), 'SELECT coalesce(writer, writers) FROM quorum.status') eq $name;
+	$c->ddl($name eq 'all' ? q(SELECT quorum.set_writers('all')) : "SELECT quorum.set_writers('one'); SELECT quorum.move_writer('$name')");
+	$diff = MemberDiff->new($c);
+}
+
 # If one script is to lose its first attempts, all do.
 sub perform
 {
 	my ($step) = @_;
+	my ($writer) = $step->[0][1] =~ /^-- writer: (\w+)$/m;
 
+	choose_writer($writer // 'all');
 	return Settings->new((grep { $_->[1] =~ /^-- .*lose$/m } @$step) ? 'lose' : '')->during($c, sub { run_scripts($step) });
 }
 
@@ -133,6 +146,7 @@ sub round
 	my $sql = RandomSql->new;
 	my @done = [ [ 1, "DROP SCHEMA public CASCADE; CREATE SCHEMA public;\n" . $sql->begin_schema . RandomQueries::schema() ] ];
 	my @outputs = perform($done[0]);
+	my $writer = $round_seed % 3 == 0 ? 1 : undef;
 
 	for my $n (1 .. $steps)
 	{
@@ -142,6 +156,11 @@ sub round
 		my $step = [ map { my $script = script($sql, $n < 12 ? 0.8 : 0.12); $changed ||= $sql->{changed}; [ $_, $script ] }
 			  rand() < 0.7 ? 1 + int(rand(3)) : (1 .. 2 + int(rand(2))) ];
 		$sql->{changed} = $changed;
+		if ($writer)
+		{
+			$writer = 1 + int(rand(3)) if rand() < 0.1;
+			@$_ = ($writer, "-- writer: n$writer\n$_->[1]") for @$step;
+		}
 		push @done, $step;
 		@outputs = perform($step);
 		$count{statements} += () = text_of($step) =~ /;\n/g;

@@ -1,6 +1,7 @@
 # A member that serves holds what a plain server holds after the same statements, however it has
 # come by its state. The statements are random (RandomObjects.pm), and so is what happens to
 # the members meanwhile. After each step pg_dumpall is the judge (Model.pm).
+# With an even seed the cluster has one writer, and the OIDs of types must be equal too.
 #
 #	MODEL_SECONDS	go on for so long; else each kind of step is taken once
 #	PGQ_SEED		the same statements and steps again; new ones where only the time is given
@@ -26,6 +27,7 @@ BEGIN { *pick = \&RandomSql::pick; }
 
 my $seconds = $ENV{MODEL_SECONDS};
 my $seed = $ENV{PGQ_SEED} // ($seconds ? int(rand(2**21)) : 1);
+my $one_writer = $seed % 2 == 0;
 my @newer = map { dirname((split /=/)[1]) } split ' ', $ENV{PGQ_MAJORS} // '';
 my @init = (extra => [ '--encoding=UTF8', '--locale=C' ]);
 
@@ -84,6 +86,15 @@ sub wait_for_members
 	}
 }
 
+sub make_writer
+{
+	my ($node) = @_;
+
+	$c->wait_until($node->name . ' is the writer', sub { ($c->try_sql($node, "SELECT quorum.move_writer('$node->{member}')"))[0] eq '' })
+	  if $one_writer;
+	return $node;
+}
+
 # Random statements, on one of these members.
 sub work
 {
@@ -91,7 +102,7 @@ sub work
 
 	wait_for_members(@members);
 	srand($seed * 1000 + ++$batches);
-	my $member = pick(@members);
+	my $member = make_writer(pick(@members));
 	my $changed = 1;
 
 	for (1 .. $count)
@@ -109,6 +120,7 @@ sub must
 {
 	my ($member, $statement) = @_;
 
+	make_writer($member);
 	$c->wait_until("it runs $statement", sub { $model->perform($member, $statement) });
 }
 
@@ -132,6 +144,7 @@ sub start_under_client
 		'>&', \my $out, IPC::Run::timer(180));
 
 	$c->restart($node);
+	make_writer($node);
 	my $done = QuorumCluster::poll(sub { $client->pump_nb if $client->pumpable; !$client->pumpable }, 180);
 	$client->kill_kill;
 	$done or $c->wait_until('the client has written: ' . substr($out, -500), sub { 0 }, 0);
@@ -217,6 +230,7 @@ sub is_right
 	my @lines = $model->differences($c->nodes);
 
 	push @lines, map { "quorum.health: $_" } split /\n/, $c->node(1)->safe_psql($db, q(SELECT * FROM quorum.health WHERE state = 'critical'));
+	push @lines, split /\n/, $c->node(1)->safe_psql($db, 'SELECT object, problem FROM quorum._check_type_oids()');
 	ok(!@lines, "$what: all members are as the plain server") and return 1;
 	diag(join "\n", "seed $seed", map { substr $_, 0, 600 } @lines[ 0 .. min($#lines, 19) ]);
 	return 0;
@@ -238,6 +252,7 @@ my $first = new_server($paths[0]);
 $first->safe_psql($db, 'SELECT quorum.create_cluster()');
 wait_for_members($first);
 $first->safe_psql($db, 'SELECT quorum.add_database()');
+$first->safe_psql($db, q(SELECT quorum.set_writers('one'))) if $one_writer;
 must($first, $sql->begin_schema . q(CREATE SCHEMA model; CREATE TABLE model.filler (body text);
 	CREATE TABLE model.ledger (id int PRIMARY KEY, cents bigint); INSERT INTO model.ledger VALUES (1, 5), (2, 7)));
 work(150, $first);
