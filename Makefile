@@ -11,6 +11,7 @@
 #	make check-crash ROUNDS=100	random crash points under load
 #	make check-power [ROUNDS=20]	power cuts under load; as root
 #	make check-soak [HOURS=3] [MINUTES=n]	steady load; memory, files and tables must not grow
+#	make check-take-over	twenty changes of writer, with crashes and a join
 #	make check-limits	sizes that take minutes: thousands of tables in one statement, a long backlog
 #	make check-fault, check-fault-hour	histories under faults (doc/internals/testing.md)
 #	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers; then the next two
@@ -55,7 +56,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-power check-soak check-limits check-large check-citus check-newest
+OWN_SETUP += check-power check-soak check-limits check-take-over check-large check-citus check-newest
 OWN_SETUP += check-containers check-forming check-life check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-deep
 .PHONY: $(OWN_SETUP)
@@ -87,6 +88,9 @@ check-power:
 
 check-soak:
 	@SOAK_HOURS=$(or $(HOURS),3) SOAK_MINUTES=$(MINUTES) SOAK_LEAK=$(LEAK) VERBOSE=1 test/tools/run.sh tap test/soak/soak.pl
+
+check-take-over:
+	@TAKE_OVER_CHANGES=20 test/tools/run.sh tap test/t/writer/410_take_over.pl
 
 check-limits:
 	@LARGE=1 test/tools/run.sh tap test/t/commit/231_limits.pl
@@ -153,7 +157,7 @@ coverage:
 
 # Not check-citus, which needs a server with Citus.
 DEEP = check-assert check-postgres check-settings check-random check-model check-life check-majors check-clients check-crash \
-	check-fault-hour check-sim check-mutants check-limits check-large check-many-tables check-forming check-company \
+	check-fault-hour check-sim check-mutants check-limits check-take-over check-large check-many-tables check-forming check-company \
 	check-monitoring check-page check-vpath check-pgxn check-soak coverage
 DEEP_AS_ROOT = check-power check-containers check-deb
 

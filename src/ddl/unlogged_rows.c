@@ -30,6 +30,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/version.h"
+#include "node/writer.h"
 #include "rows/delivery.h"
 #include "rows/internal_entry.h"
 #include "rows/store/apply.h"
@@ -87,6 +88,8 @@ is_new(Oid relid)
 void
 unlogged_send_check(Oid relid)
 {
+	if (writer_is_single())
+		return;					/* only the writer's rows count */
 	if (!cluster_version_at_least(PGQ_V1_2) || !is_unlogged_table(relid))
 		return;
 	ddl_put_own_statement(log_command(LOG_REFUSE_OWN_ROWS, "%s, %s", name_arguments(relid), quote_literal_cstr(latest_digest(relid))));

@@ -33,6 +33,8 @@ typedef struct Appointment
 	uint64		former;			/* the last accepted one before it, or 0 */
 	uint64		member_since;	/* when the member replaced another; 0: it
 								 * has been the writer since all wrote */
+	uint64		taken_over;		/* the last one whose take-over was completed */
+	uint64		xid_ceiling;	/* no writer has committed a higher xid8 */
 } Appointment;
 
 /* The latest appointments under which a member was admitted, and has retired. Pings spread them. */

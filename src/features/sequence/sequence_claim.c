@@ -55,6 +55,7 @@
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
 #include "node/node.h"
+#include "node/writer.h"
 #include "rows/internal_entry.h"
 #include "rows/writeset_build.h"
 
@@ -354,11 +355,19 @@ void
 sequence_set(Relation rel, int64 value, bool is_called)
 {
 	char	   *name = committed_name_of(rel);
-	uint64		index;
+	bool		granted = false;
 
-	(void) logentry_submit_certified(set_statement(name, value, is_called), key_of(name),
-									 former_key_of(name, node_applied_index()), PG_INT64_MAX, &index);
-	(void) node_wait_applied(index, 0);
+	/* A former writer's entry that comes late must not undo its successor's claims. */
+	while (!granted)
+	{
+		uint64		snapshot_index = writer_is_single() ? node_applied_index() : PG_INT64_MAX;
+		uint64		index = 0;
+
+		writer_check_client();
+		granted = logentry_submit_certified(set_statement(name, value, is_called), key_of(name),
+											former_key_of(name, node_applied_index()), snapshot_index, &index);
+		(void) node_wait_applied(index, 0);
+	}
 	sequence_direct_covered(RelationGetRelid(rel));
 }
 

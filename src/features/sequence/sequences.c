@@ -51,6 +51,7 @@
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
 #include "node/node.h"
+#include "node/writer.h"
 #include "pg/held_locks.h"
 #include "rows/writeset_build.h"
 #include "ddl/other_extensions.h"
@@ -228,6 +229,7 @@ claim_and_take(Relation rel, int64 *value, bool *nearly_empty)
 	if (!taken)
 	{
 		sequence_claim(rel);
+		writer_check_client();	/* it may have been replaced meanwhile */
 		taken = sequence_blocks_take(seq, storage, value, nearly_empty);
 	}
 	UnlockDatabaseObject(RelationRelationId, seq, 1, ExclusiveLock);
@@ -241,6 +243,19 @@ is_allowed(Oid seq, AclMode mode)
 	return pg_class_aclcheck(seq, GetUserId(), mode) == ACLCHECK_OK;
 }
 
+/* With one writer, the other members use a sequence only for the tables that they may write. */
+static void
+require_writer(Relation rel)
+{
+	if (!writer_is_single() || !writer_binds_process() || mixed_has_ordinary_change())
+		return;
+	if (!sequences_is_shared(rel) &&
+		(rel->rd_rel->relpersistence != RELPERSISTENCE_UNLOGGED || tables_is_own_namespace(RelationGetNamespace(rel))))
+		return;
+	writer_require();
+	writer_await_lease();
+}
+
 static int64
 next_value(Oid seq, bool check_rights)
 {
@@ -251,6 +266,7 @@ next_value(Oid seq, bool check_rights)
 	if (!sequences_session())
 		return sequences_know_value(seq, nextval_internal(seq, check_rights));
 	rel = open_sequence(seq);
+	require_writer(rel);
 	if (!sequences_is_shared(rel) || sequences_is_new(rel) ||
 		(check_rights && !is_allowed(seq, ACL_USAGE | ACL_UPDATE)))
 	{
@@ -318,7 +334,10 @@ set_value(Oid seq, int64 value, bool is_called)
 	bool		good = false;
 
 	if (sequences_session())
+	{
 		rel = open_sequence(seq);
+		require_writer(rel);
+	}
 	if (rel && sequences_is_shared(rel) && !sequences_is_new(rel) && is_allowed(seq, ACL_UPDATE))
 	{
 		tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(seq));

@@ -6,7 +6,9 @@ CREATE TABLE quorum._writer (
 	since bigint NOT NULL,
 	nonce bigint NOT NULL,
 	former bigint NOT NULL,
-	member_since bigint NOT NULL
+	member_since bigint NOT NULL,
+	taken_over bigint NOT NULL DEFAULT 0,
+	xid_ceiling bigint NOT NULL DEFAULT 0
 );
 REVOKE ALL ON quorum._writer FROM PUBLIC;
 INSERT INTO quorum._added_table VALUES ('quorum._writer', '1.2');
@@ -21,7 +23,9 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 REVOKE ALL ON FUNCTION quorum._store_writer(bigint, bigint, bigint, bigint) FROM PUBLIC;
 
--- The log's command.
+-- The log's commands.
+CREATE FUNCTION quorum._raise_xid_ceiling(appointment bigint, ceiling bigint) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_raise_xid_ceiling' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 CREATE FUNCTION quorum._appoint_writer(replaced bigint, node bigint, nonce bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_appoint_writer' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 

@@ -102,12 +102,14 @@ appointment_load(void)
 	if (published_catalog_version() >= PGQ_V1_2)
 	{
 		internal_sql_begin(&saved);
-		internal_sql_execute("SELECT node_id, since, nonce, former, member_since FROM quorum._writer");
+		internal_sql_execute("SELECT node_id, since, nonce, former, member_since, taken_over, xid_ceiling FROM quorum._writer");
 		appointment.node = (uint32) column_value(1);
 		appointment.since = column_value(2);
 		appointment.nonce = column_value(3);
 		appointment.former = column_value(4);
 		appointment.member_since = column_value(5);
+		appointment.taken_over = column_value(6);
+		appointment.xid_ceiling = column_value(7);
 		internal_sql_end(&saved);
 	}
 	writer_publish(&appointment);

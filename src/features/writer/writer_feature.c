@@ -50,7 +50,7 @@ fill_report(NodeReport *report)
 	report->writer_fitness = writer_own_fitness();
 }
 
-static const LogCommandInfo *const log_commands[] = {&appoint_writer_command, NULL};
+static const LogCommandInfo *const log_commands[] = {&appoint_writer_command, &raise_xid_ceiling_command, NULL};
 
 const Feature writer_feature = {
 	.define_settings = define_settings,
@@ -61,6 +61,7 @@ const Feature writer_feature = {
 	.before_utility = writer_before_utility,
 	.object_access = writer_object_access,
 	.table_event = table_event,
+	.before_seal = xid_ceiling_await,
 	.transaction_end = transaction_end,
 	.fill_report = fill_report,
 	.maintain = writer_worker_ensure,

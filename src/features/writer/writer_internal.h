@@ -48,8 +48,34 @@ extern uint32 succession_choose(const Appointment *appointment, WriterFitness ow
 
 /* ---------- take_over.c ---------- */
 
-/* In the worker, outside a transaction, before each admission. After an error it is called again. */
-extern void writer_take_over(const Appointment *appointment);
+/*
+ * In the worker, outside a transaction: the first before each admission, the second while another
+ * member is appointed. False: there is more to do, so call again soon.
+ */
+extern bool writer_take_over(const Appointment *appointment);
+extern bool writer_follow(const Appointment *appointment);
+
+/* ---------- unlogged.c ---------- */
+
+extern void unlogged_reset(void);	/* outside a transaction */
+
+/* ---------- xid_ceiling.c ---------- */
+
+extern const LogCommandInfo raise_xid_ceiling_command;
+
+/* Where a new writer's ids begin, and whether it takes long to get there. */
+extern uint64 xid_ceiling_first_xid(const Appointment *appointment);
+extern bool xid_ceiling_is_far(const Appointment *appointment);
+
+/* These use up ids for a moment, outside a transaction. False: there is more to do. */
+extern bool xid_advance_to(uint64 xid);
+extern bool xid_ceiling_follow(const Appointment *appointment);
+
+/* Proposes a new ceiling if the counter is near it or above. Does not wait until that is applied. */
+extern void xid_ceiling_raise(const Appointment *appointment);
+
+/* In a session of the writer, before its proposal. */
+extern void xid_ceiling_await(void);
 
 /* ---------- writer_worker.c ---------- */
 

@@ -10,6 +10,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 
+#include "features/sequence/sequence_blocks.h"
 #include "features/writer/writer_internal.h"
 #include "lib/internal_sql.h"
 #include "node/starting.h"
@@ -39,6 +40,7 @@ quorum_appoint_writer(PG_FUNCTION_ARGS)
 	logentry_require_applying("_appoint_writer");
 	(void) internal_sql_value("SELECT quorum._store_writer($1, $2, $3, $4)", SQL_INT8(PG_GETARG_INT64(0)), SQL_INT8(PG_GETARG_INT64(1)),
 							  SQL_INT8(PG_GETARG_INT64(2)), SQL_INT8(logentry_current_index()));
+	sequence_blocks_drop(InvalidOid);
 	appointment_load();
 	writer_worker_ensure();
 	PG_RETURN_VOID();

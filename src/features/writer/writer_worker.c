@@ -139,11 +139,10 @@ admit_when_alone(Candidacy *c, const Appointment *appointment)
 		c->since = appointment->since;
 		c->applied_us = node_monotonic_us();
 	}
+	if (node_applied_index() < appointment->since || !writer_take_over(appointment))
+		return;
 	if (appointment->former != 0 && writer_news().retired != appointment->former && node_monotonic_us() < c->applied_us + LEASE_WAIT_US)
 		return;
-	if (node_applied_index() < appointment->since)
-		return;
-	writer_take_over(appointment);
 	WAIT_POINT("writer-admits");
 	if (writer_renew_lease() <= node_monotonic_us())
 		return;
@@ -195,11 +194,21 @@ run_round(Candidacy *c)
 	if (appointment.node == 0 || !node_is_member())
 		return ROUND_MS;
 
-	pg_atomic_write_u32(&shared->fitness, c->has_failed || lapse_us > 0 ? WRITER_UNFIT : WRITER_FIT);
+	pg_atomic_write_u32(&shared->fitness, c->has_failed || lapse_us > 0 ? WRITER_UNFIT :
+						xid_ceiling_is_far(&appointment) ? WRITER_LAST_CHOICE : WRITER_FIT);
 	if ((successor = succession_choose(&appointment, writer_own_fitness())) != 0)
 		appoint(c, &appointment, successor);
-	else if (appointment.node != node_id() || writer_is_here() || c->close_us != 0 || !member_can_write() || !node_has_quorum())
+	else if (c->close_us != 0 || !node_has_quorum() || node_is_witness() || !node_apply_is_ready())
 		return ROUND_MS;
+	else if (appointment.node != node_id())
+		return writer_follow(&appointment) ? ROUND_MS : HURRY_MS;
+	else if (!member_can_write())
+		return ROUND_MS;
+	else if (writer_is_here())
+	{
+		xid_ceiling_raise(&appointment);
+		return ROUND_MS;
+	}
 	else if (appointment.nonce != c->nonce)
 		appoint(c, &appointment, node_id());
 	else

@@ -1,0 +1,138 @@
+/*-------------------------------------------------------------------------
+ *
+ * unlogged.c
+ *		Resetting unlogged tables and sequences, as recovery from a crash does.
+ *
+ * Unlike recovery we are not alone: readers may use a table, and a prepared
+ * transaction may keep its locks until there is a writer. So we wait for neither.
+ * No trigger fires, and no user's function runs.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "catalog/heap.h"
+#include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "utils/fmgrprotos.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "features/writer/writer_internal.h"
+#include "lib/background_job.h"
+#include "lib/internal_sql.h"
+#include "node/remote/member_role.h"
+
+#define BLOCKS_WRITES	"mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')"
+
+/* A row that a prepared transaction has changed or locked stays. */
+static void
+delete_free_rows(Relation rel)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	TupleTableSlot *row = table_slot_create(rel, NULL);
+	TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
+	TM_FailureData failure;
+
+	while (table_scan_getnextslot(scan, ForwardScanDirection, row))
+	{
+		CHECK_FOR_INTERRUPTS();
+		(void) table_tuple_delete(rel, &row->tts_tid, GetCurrentCommandId(true), snapshot, InvalidSnapshot, false, &failure, false);
+	}
+	table_endscan(scan);
+	ExecDropSingleTupleTableSlot(row);
+	UnregisterSnapshot(snapshot);
+}
+
+static void
+empty_table(Relation rel)
+{
+	if (RelationGetNumberOfBlocks(rel) == 0)
+		return;
+	if (!ConditionalLockRelation(rel, AccessExclusiveLock))
+	{
+		delete_free_rows(rel);
+		return;
+	}
+
+	/* TRUNCATE would evaluate the expressions of indexes. This cannot be rolled back, so it must not stop halfway. */
+	HOLD_INTERRUPTS();
+	heap_truncate_one_rel(rel);
+	RESUME_INTERRUPTS();
+}
+
+static void
+restart_sequence(Oid seq)
+{
+	char	   *start = internal_sql_value("SELECT seqstart FROM pg_sequence WHERE seqrelid = $1", SQL_OID(seq));
+
+	(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(seq), Int64GetDatum(strtoi64(start, NULL, 10)), BoolGetDatum(false));
+}
+
+/* False: a prepared transaction is in the way. A client that is in the way may be waiting for us, so it is disconnected. */
+static bool
+lock_for_reset(Oid relid)
+{
+	if (ConditionalLockRelationOid(relid, RowExclusiveLock))
+		return true;
+	if (internal_sql_value("SELECT 1 FROM pg_locks WHERE relation = $1 AND database = $2 AND pid IS NULL AND " BLOCKS_WRITES,
+						   SQL_OID(relid), SQL_OID(MyDatabaseId)) != NULL)
+		return false;
+	(void) internal_sql_value("SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE relation = $1 AND database = $2 "
+							  "AND backend_type = 'client backend' AND usename <> '" MEMBER_ROLE "' AND " BLOCKS_WRITES,
+							  SQL_OID(relid), SQL_OID(MyDatabaseId));
+	LockRelationOid(relid, RowExclusiveLock);
+	return true;
+}
+
+static void
+reset_relation(Oid relid)
+{
+	Relation	rel;
+
+	if (!lock_for_reset(relid))
+	{
+		ereport(WARNING, (errmsg("pg_quorum: unlogged relation \"%s\" is not reset, since a prepared transaction has locked it",
+								 get_rel_name(relid))));
+		return;
+	}
+	if ((rel = try_relation_open(relid, NoLock)) == NULL)
+		return;
+
+	/* Both may have changed since we made the list. */
+	if (rel->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED && writer_is_single())
+	{
+		if (rel->rd_rel->relkind == RELKIND_SEQUENCE)
+			restart_sequence(relid);
+		else
+			empty_table(rel);
+	}
+	relation_close(rel, NoLock);
+}
+
+/* A transaction for each keeps us within the lock table. */
+void
+unlogged_reset(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *relids;
+	ListCell   *lc;
+
+	jobworker_start_xact();
+	MemoryContextSwitchTo(caller);
+	relids = internal_sql_column("SELECT oid FROM pg_class WHERE relpersistence = 'u' AND relkind IN ('r', 'S') "
+								 "AND relnamespace <> 'quorum'::regnamespace");
+	jobworker_commit_xact();
+	foreach(lc, relids)
+	{
+		jobworker_start_xact();
+		reset_relation(atooid(lfirst(lc)));
+		jobworker_commit_xact();
+	}
+	MemoryContextSwitchTo(caller);
+}
