@@ -22,6 +22,7 @@
 #include "postmaster/postmaster.h"
 #include "storage/fd.h"
 
+#include "node/raft_worker/new_address.h"
 #include "node/raft_worker/worker.h"
 
 #define ADMIN_TRY_AGAIN		(-1)
@@ -195,9 +196,13 @@ admin_message(Worker *w, uint32 from, const uint8 *data, Size len)
 		(wire.kind != ADMIN_ALTER || wire.change.kind > RAFT_KIND_READ_ONLY))
 		return;
 	self = raft_conf_find(raft_conf(w->raft), from);
-	if (wire.kind == ADMIN_ADDRESS && (self == NULL || strcmp(self->name, wire.name) != 0 ||
-									   !tp_address_valid(wire.address)))
-		return;					/* a member may announce only its own address */
+	if (wire.kind == ADMIN_ADDRESS && (self == NULL || !tp_address_valid(wire.address)))
+		return;
+	if (wire.kind == ADMIN_ADDRESS && strcmp(self->name, wire.name) != 0)
+	{
+		new_address_passed_on(w, &wire);
+		return;
+	}
 	op = new_op(w, wire.kind, ADMIN_FROM_MEMBER);
 	if (op == NULL)
 		return;
@@ -577,7 +582,7 @@ lead_transfer(Worker *w, AdminOp *op)
 	if (peer_is_unfit(w, m->id))
 	{
 		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					 "member \"%s\" cannot lead: it has stopped applying, or is more than quorum.max_member_lag behind",
+					 "member \"%s\" cannot lead: it hangs, has stopped applying, or is more than quorum.max_member_lag behind",
 					 m->name);
 		return;
 	}

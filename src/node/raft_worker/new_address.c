@@ -7,6 +7,7 @@
  * (membership.c). If a majority has moved there is none. So a member that we do
  * not reach is dialed at the address that it gives itself. It does so in its
  * pings and, since those need our address, in a request to each of quorum.peers.
+ * Two that have both moved are introduced by any member that hears from both.
  *
  *-------------------------------------------------------------------------
  */
@@ -26,6 +27,31 @@ new_address_try(Worker *w, const PeerInfo *peer, const char *address)
 {
 	if (!peer->up && address[0] != '\0')
 		(void) tp_peer_add(w->tp, peer->id, address);
+}
+
+/* Tell the peer's address to those that report not to reach it. Members before version 1.2 ignore that. */
+void
+new_address_pass_on(Worker *w, const PeerInfo *peer, const char *address)
+{
+	const RaftMember *m = raft_conf_find(raft_conf(w->raft), peer->id);
+	WireAdmin	wire = {.kind = ADMIN_ADDRESS};
+
+	if (m == NULL || address[0] == '\0')
+		return;
+	strlcpy(wire.name, m->name, sizeof(wire.name));
+	strlcpy(wire.address, address, sizeof(wire.address));
+	for (const PeerInfo *other = w->peers; other < w->peers + w->npeers; other++)
+		if (other != peer && other->up && other->gone_us == 0 && strstr(other->report.not_reached, m->name) != NULL)
+			(void) peer_send(w, other->id, WIRE_ADMIN, &wire, sizeof(wire));
+}
+
+/* The receiving side. Only the member itself can have the configuration changed. */
+void
+new_address_passed_on(Worker *w, const WireAdmin *wire)
+{
+	for (const PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
+		if (peer->gone_us == 0 && peer->name_hash == readmission_name_hash(wire->name))
+			new_address_try(w, peer, wire->address);
 }
 
 /* Called for any request. The transport has authenticated `who`. */

@@ -12,6 +12,8 @@
 
 extern void new_address_announce(Worker *w);
 extern void new_address_announced(Worker *w, const TpIdentity *who, const char *address);
+extern void new_address_pass_on(Worker *w, const PeerInfo *peer, const char *address);
+extern void new_address_passed_on(Worker *w, const WireAdmin *wire);
 extern void new_address_try(Worker *w, const PeerInfo *peer, const char *address);
 
 #endif							/* PGQ_WORKER_NEW_ADDRESS_H */

@@ -183,6 +183,7 @@ on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size
 	if (peer == NULL)
 		return;
 	new_address_try(w, peer, ping.address);
+	new_address_pass_on(w, peer, ping.address);
 	raft_history_decode(&peer->history, rest, rest_len);
 	if (!history_compare(w, peer))
 		return;
