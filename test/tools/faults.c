@@ -12,6 +12,7 @@
  *		eio			if it exists, every write to and sync of such files fails with
  *					EIO
  *		hung		while it exists, syncs of such files hang
+ *		hung_wal	while it exists, writes of WAL hang
  *		disk_free	percent of every file system that statvfs() reports as free
  *		clock		microseconds, decimal, signed, added to the wall clock
  *		silent		while it exists, lookups of names that end in ".test" hang; they
@@ -163,9 +164,10 @@ clock_gettime(clockid_t id, struct timespec *t)
 	status = real(id, t);
 	if (status == 0 && (id == CLOCK_REALTIME || id == CLOCK_REALTIME_COARSE))
 	{
-		long long	ns = t->tv_nsec + clock_offset_us() % 1000000 * 1000;
+		long long	offset_us = clock_offset_us();
+		long long	ns = t->tv_nsec + offset_us % 1000000 * 1000;
 
-		t->tv_sec += clock_offset_us() / 1000000;
+		t->tv_sec += offset_us / 1000000;
 		if (ns < 0)
 			t->tv_sec--, ns += 1000000000;
 		else if (ns >= 1000000000)
@@ -225,6 +227,8 @@ pwrite(int fd, const void *buf, size_t len, off_t at)
 {
 	static ssize_t (*real) (int, const void *, size_t, off_t) = NULL;
 
+	while (disk_fault_in(fd, "hung_wal", "/pg_wal/"))
+		usleep(20000);
 	FAIL_IF(extend_fault(fd, at + (off_t) len));
 	if (!real)
 		real = NEXT(ssize_t (*) (int, const void *, size_t, off_t), "pwrite");

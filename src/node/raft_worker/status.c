@@ -24,6 +24,7 @@
 #include "lib/small_file.h"
 #include "node/prepared_state.h"
 #include "node/raft_worker/history.h"
+#include "node/raft_worker/wal_stall.h"
 #include "node/raft_worker/worker.h"
 
 /* The directories that a member writes to, apart from tablespaces. */
@@ -147,7 +148,7 @@ status_report(Worker *w)
 		if (conf->members[i].id != w->id && !peer_is_up(w, conf->members[i].id))
 			len += snprintf(report->not_reached + len, sizeof(report->not_reached) - len, "%s%s",
 							len > 0 ? ", " : "", conf->members[i].name);
-	if (w->io == NULL || !node_hangs())
+	if (!node_hangs() || (w->io == NULL && wal_responsive_us(w->now_us) == w->now_us))
 		describe_trouble(w, detail);
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
 	snprintf(report->detail, sizeof(report->detail), "%s%s%s", detail,

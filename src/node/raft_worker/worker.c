@@ -33,6 +33,7 @@
 #include "node/node.h"
 #include "node/raft_worker/new_address.h"
 #include "node/raft_worker/trials.h"
+#include "node/raft_worker/wal_stall.h"
 #include "node/raft_worker/worker.h"
 #include "node/readindex.h"
 
@@ -203,6 +204,7 @@ worker_maintain(Worker *w)
 	if (w->state == WORKER_RUNNING)
 	{
 		uint32		quorum = raft_has_quorum(w->raft, w->now_us) ? 1 : 0;
+		int64		wal_us = wal_responsive_us(w->now_us);
 
 		if (quorum != pg_atomic_read_u32(&node_shared->has_quorum))
 		{
@@ -211,7 +213,7 @@ worker_maintain(Worker *w)
 			pg_atomic_write_u32(&node_shared->has_quorum, quorum);
 			w->status_dirty = true;
 		}
-		pg_atomic_write_u64(&node_shared->responsive_us, w->io != NULL ? w->io_since_us : w->now_us);
+		pg_atomic_write_u64(&node_shared->responsive_us, w->io != NULL ? Min(w->io_since_us, wal_us) : wal_us);
 		raft_set_term_floor(w->raft, seconds_since_2020());
 		peer_maintain(w);
 		check_apply_stopped(w);
@@ -229,9 +231,9 @@ worker_maintain(Worker *w)
 		if (!w->listening && w->now_us >= w->listen_retry_us)
 			worker_listen(w);
 
-		/* a leader that is fenced, behind or without log space hands over */
+		/* a leader that is fenced, behind, hanging or without log space hands over */
 		if (worker_leads(w) && raft_transferee(w->raft) == RAFT_NONE &&
-			(w->clock_fenced || w->slow.own.is_behind || w->health != RLOG_OK))
+			(w->clock_fenced || w->slow.own.is_behind || node_hangs() || w->health != RLOG_OK))
 			worker_hand_over(w, RAFT_NONE);
 
 		/* a leader that has stopped applying cannot serve its sessions */

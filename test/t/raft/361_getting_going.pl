@@ -64,24 +64,25 @@ for my $sql (q(INSERT INTO t SELECT repeat('x', 1000) FROM generate_series(1, 30
 }
 $c->no_fault($_, 'silent') for $c->nodes;
 
-# --- flushes hang: a small one in the Raft worker's loop, a large one on its thread ---
+# --- flushes hang: a small one in the Raft worker's loop, a large one on its thread, or only those of WAL ---
 
-for my $case ([ leader => 1 ], [ follower => 400_000 ])
+for my $case ([ leader => 1, 'hung' ], [ follower => 400_000, 'hung' ], [ 'leader (WAL)' => 1, 'hung_wal' ])
 {
-	my ($role, $bytes) = @$case;
+	my ($role, $bytes, $fault) = @$case;
 	my $leader = $c->wait_for_leader;
-	my $hung = $role eq 'leader' ? $leader : ($c->others($leader))[0];
+	my $hung = $role =~ /leader/ ? $leader : ($c->others($leader))[0];
 	my ($other) = $c->others($hung);
 	my $both = sprintf 'host=127.0.0.1,127.0.0.1 port=%d,%d dbname=%s target_session_attrs=read-write', $hung->port, $other->port, $db;
 
-	$c->fault($hung, 'hung');
+	$c->fault($hung, $fault);
 	$other->safe_psql($db, "INSERT INTO t SELECT string_agg(md5(i::text), '') FROM generate_series(0, $bytes / 16) i");
 	ok(QuorumCluster::poll(sub { http($hung, '/ready') == 503 }, 5), "a $role whose disk hangs is not ready");
 	is(http($hung, $_), 503, "$role: nor does it answer $_") for '/leader', '/readable', '/health';
 	is($other->safe_psql($db, 'SHOW port', connstr => $both), $other->port, "$role: libpq chooses another");
 	$c->comes_to_be($_, "SELECT state, detail FROM quorum.health WHERE check_name = 'contact' AND node_name = '@{[ $hung->name ]}'",
 		'critical|its disk or Raft worker hangs', "$role: health says so") for $hung, $other;
-	$c->no_fault($hung, 'hung');
+	ok(QuorumCluster::poll(sub { grep { http($_, '/leader') == 200 } $c->others($hung) }), "$role: another one leads");
+	$c->no_fault($hung, $fault);
 	ok(QuorumCluster::poll(sub { http($hung, '/ready') == 200 }), "$role: it is ready again afterwards");
 }
 
@@ -108,15 +109,14 @@ $c->comes_to_be($n1, sprintf(q(SELECT count(*) FROM quorum.members WHERE address
 $c->restart($n3);
 all_vote('the last one finds them');
 
-# Two exchange their ports, and the settings of the third stay.
+# Two exchange their ports, and the settings of the third stay. It alone learns both addresses, and cannot lead.
+$c->ddl(q(SELECT quorum.alter_member('n3', kind => 'read_only')));
 $_->stop('immediate') for $n1, $n2;
 @{ $c->{raft_port} }{qw(n1 n2)} = @{ $c->{raft_port} }{qw(n2 n1)};
 $_->append_conf('postgresql.conf', "quorum.address = '@{[ address($_) ]}'\nquorum.peers = ''") for $n1, $n2;
 $c->restart($n1, $n2);
-$c->comes_to_be($n3, 'SELECT has_quorum FROM quorum.status', 't', 'a majority gets going without quorum.peers');
-
-# Only the third knows both addresses, and only a leader passes them on (doc/limitations.md).
-$c->wait_until('the third leads', sub { $c->ask($n3, q(SELECT quorum.transfer_leadership('n3'); SELECT role FROM quorum.status)) =~ /leader/ });
+$c->wait_for_leader;
+$c->ddl(q(SELECT quorum.alter_member('n3', kind => 'data')));
 all_vote('a majority moves without quorum.peers');
 
 # --- a member that was once removed comes back to a forced cluster ---
@@ -131,6 +131,6 @@ $n1->safe_psql($db, 'SELECT quorum.force_new_cluster()');
 $c->copy_dir($n3->basedir . '/empty', $n3->data_dir);
 configure_addresses($n3);
 $c->restart($n3);
-$c->comes_to_be($n3, 'SELECT count(*) FROM t', 3002, 'wiped, it joins the forced cluster by quorum.peers');
+$c->comes_to_be($n3, 'SELECT count(*) FROM t', 3003, 'wiped, it joins the forced cluster by quorum.peers');
 
 done_testing();
