@@ -25,6 +25,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
+#include "ddl/view_rows.h"
 #include "rows/store/apply.h"
 #include "node/status.h"
 #include "node/version.h"
@@ -131,6 +132,14 @@ tables_of_statement(const WsReader *rd, List *ids)
 }
 
 static bool
+fills_view(const WsRecord *record)
+{
+	size_t		at;
+
+	return log_command_of(record->statement.data, record->statement.len, &at) == LOG_FILL_VIEW;
+}
+
+static bool
 has_large_object(WsReader rd)
 {
 	WsRecord   *record = log_search_record();
@@ -192,6 +201,8 @@ tables_of(WsReader *rd)
 					ids = list_append_unique_int(ids, (int) record->table_ids[i]);
 				break;
 			case 'X':
+				if (fills_view(record))
+					ids = list_append_unique_int(ids, VIEWS_TABLE_ID);
 				ids = tables_of_statement(rd, ids);
 				break;
 			default:

@@ -85,6 +85,14 @@ for my $size (1, 200000)
 	is($c->ask($n1, $MARKS), 'n3:pg_largeobject n3:t', "a skipped large object of $size pieces is marked");
 }
 
+# --- and its refresh of a view ---
+
+$c->ddl('CREATE MATERIALIZED VIEW total AS SELECT sum(v) FROM t');
+skip_on($n3, 'REFRESH MATERIALIZED VIEW total');
+is($c->ask($n1, $MARKS), 'n3:pg_largeobject n3:pg_matviews n3:t', 'a skipped REFRESH is marked');
+$c->ddl('REFRESH MATERIALIZED VIEW total; SELECT quorum.verify()');
+is($c->ask($n1, $MARKS), 'n3:pg_largeobject n3:t', 'until the view is refreshed and compared');
+
 # --- its marks go with its rows ---
 
 $n3->backup('damaged');
