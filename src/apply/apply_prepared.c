@@ -418,6 +418,8 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 		/* A repaired table may have its rows already. */
 		if (commit && !is_skipped && (has_local_part(row) || !repair_covers_any(entry->index)))
 		{
+			if (has_local_part(row))
+				tablesync_end_readers(row->native_xid);
 			commit_natively(row, entry);
 			row = NULL;
 		}

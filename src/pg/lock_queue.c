@@ -55,3 +55,22 @@ lock_queue_overtake(PGPROC *proc, PGPROC *other)
 	LWLockRelease(partition);
 	return both_wait;
 }
+
+void
+lock_queue_force(PGPROC *proc, Oid relid, LOCKMODE mode)
+{
+	LOCKTAG		tag;
+	LWLock	   *partition;
+	LOCK	   *awaited;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	partition = LockHashPartitionLock(LockTagHashCode(&tag));
+	LWLockAcquire(partition, LW_EXCLUSIVE);
+	awaited = proc ? *(LOCK *volatile *) &proc->waitLock : NULL;
+	if (awaited != NULL && memcmp(&awaited->tag, &tag, sizeof(tag)) == 0 && proc->waitLockMode == mode)
+	{
+		GrantLock(awaited, proc->waitProcLock, mode);
+		(void) ProcWakeup(proc, PROC_WAIT_STATUS_OK);
+	}
+	LWLockRelease(partition);
+}

@@ -24,4 +24,10 @@ extern bool lock_queue_promote(PGPROC *proc, Oid relid);
  */
 extern bool lock_queue_overtake(PGPROC *proc, PGPROC *other);
 
+/*
+ * If the process waits for this relation of our database in this mode, grants it the
+ * lock in spite of its holders. The caller answers for the conflict. proc may be NULL.
+ */
+extern void lock_queue_force(PGPROC *proc, Oid relid, LOCKMODE mode);
+
 #endif							/* PGQ_PG_LOCK_QUEUE_H */

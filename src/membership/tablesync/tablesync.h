@@ -42,6 +42,9 @@ extern PlannedStmt *tablesync_plan(planner_hook_type next, Query *query, const c
 extern bool tablesync_is_blocked(void);
 extern bool tablesync_is_passing(void);
 
+/* In a transaction, before a native one with a local part commits: terminates the sessions that read past its locks. */
+extern void tablesync_end_readers(TransactionId native_xid);
+
 /* ---------- tablesync_copy.c ---------- */
 
 extern void tablesync_copy_abandon(void);

@@ -93,6 +93,26 @@ $c->settle;
 is($c->ask($_, q(SELECT min(more), max(note), (TABLE first) FROM item)), '7|old|', 'and is committed on ' . $_->name) for $late, $source;
 $c->tables_equal('item', 'a damaged copy is not loaded');
 
+# --- the same with changes of an unlogged table, which only the native transaction has ---
+
+$c->restart($witness);
+$c->ddl('CREATE UNLOGGED TABLE own (gid text)');
+miss(q(BEGIN; INSERT INTO own VALUES ('early'); TRUNCATE january; INSERT INTO january VALUES (2); PREPARE TRANSACTION 'early';
+	BEGIN; INSERT INTO own VALUES ('late'); ALTER TABLE item ALTER more TYPE bigint USING 8, ALTER id TYPE bigint;
+		ALTER SEQUENCE item_id_seq AS bigint; PREPARE TRANSACTION 'late'));
+my $reader = $source->background_psql($db, on_error_stop => 0);
+is($reader->query(q(SET application_name = 'pg_quorum table sync'; SET lock_timeout = '30s'; BEGIN; TABLE january)), 1, 'a table sync reads past it');
+$source->safe_psql($db, q(COMMIT PREPARED 'early'));
+is($c->ask($source, q(SELECT count(*), (TABLE january) FROM pg_stat_activity WHERE query ~ '^TABLE january')), '0|2', 'and is ended before the commit');
+$reader->quit;
+$witness->stop;
+$c->restart($late);
+$c->comes_to_be($late, 'SELECT gid FROM pg_prepared_xacts', 'late', 'the member that is needed for the decision catches up');
+$late->safe_psql($db, q(COMMIT PREPARED 'late'));
+$c->settle;
+is($c->ask($late, 'SELECT min(more), (TABLE january) FROM item'), '8|2', 'it has the replicated changes');
+is($c->ask($source, 'TABLE own ORDER BY 1'), "early\nlate", 'and the source has the others');
+
 # --- all others are lost during the copy, and a learner's log has gone ahead of its tables ---
 
 $c->restart($witness);
