@@ -28,6 +28,18 @@ COMMENT ON TABLE quorum.register_floor IS 'internal: this member''s promise for 
 REVOKE ALL ON quorum.register_floor FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum.register_floor');
 
+-- What the last purge has found. A disk that is set back can bring back a value whose deletion all
+-- have forgotten; this tells it from a value that this acceptor has merely missed.
+CREATE TABLE quorum._register_census (
+	cluster_id uuid NOT NULL,
+	node_id bigint NOT NULL,
+	taken timestamptz NOT NULL,		-- the floor of all acceptors at the time
+	partial text[] NOT NULL			-- registers that had a value on some acceptors, and not on all
+);
+COMMENT ON TABLE quorum._register_census IS 'internal: the registers that this member may have missed';
+REVOKE ALL ON quorum._register_census FROM PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum._register_census');
+
 -- Whose majority counts: node_ids of the voters. While they change there are two sets, and
 -- a round needs a majority of the new one and half of the old one. A replicated table, so all members pass through the
 -- same versions; an acceptor takes part only in rounds of the version that it has applied.
@@ -124,7 +136,8 @@ BEGIN
 			WHERE x.promised OPERATOR(quorum.<) ballot;
 		ok := FOUND;
 		SELECT * INTO r FROM quorum.register x WHERE x.node_id = $6 AND x.name = $1;
-		state := to_jsonb(r) || jsonb_build_object('excess', excess);
+		state := to_jsonb(r) || jsonb_build_object('excess', excess, 'deleted_before', (
+			SELECT max(taken) FROM quorum._register_census JOIN quorum.status USING (cluster_id, node_id) WHERE r.version = 0 AND $1 <> ALL (partial)));
 	END IF;
 END
 $$;
@@ -161,6 +174,15 @@ BEGIN
 	INTO state FROM quorum.register x WHERE x.node_id = $3;
 END
 $$;
+
+-- The census holds only for the acceptors that were counted in it.
+CREATE FUNCTION quorum._register_note_census(before timestamptz, counted bigint[], partial text[], OUT ok boolean, OUT node_id bigint, OUT state jsonb)
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	WITH me AS (SELECT cluster_id, node_id FROM quorum.status JOIN quorum.register_floor USING (node_id) WHERE node_id = ANY (counted) AND promised = before),
+	former AS (DELETE FROM quorum._register_census USING me)
+	INSERT INTO quorum._register_census SELECT cluster_id, node_id, before, $3 FROM me RETURNING true, node_id, NULL::jsonb
+$$;
+REVOKE ALL ON FUNCTION quorum._register_note_census(timestamptz, bigint[], text[]) FROM PUBLIC;
 
 CREATE FUNCTION quorum._register_forget(names text[], before timestamptz, OUT ok boolean, OUT node_id bigint, OUT state jsonb)
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -287,8 +309,11 @@ BEGIN
 		answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_prepare(%L, %L, %s, %L)', name, ballot, config.version, caller),
 			config.old_voters, config.new_voters);
 		IF answer.granted THEN
-			-- what was accepted last may have been chosen, and has to stay
-			SELECT s INTO best FROM unnest(answer.states) s ORDER BY (s->>'accepted')::quorum.hlc DESC NULLS LAST LIMIT 1;
+			-- what was accepted last may have been chosen, and has to stay, unless it is known to have been purged
+			SELECT s INTO best FROM unnest(answer.states) s
+			WHERE s->'version' = '0' OR NOT EXISTS (SELECT FROM unnest(answer.states) other
+				WHERE (other->>'deleted_before')::timestamptz > quorum.hlc_physical((s->>'accepted')::quorum.hlc))
+			ORDER BY (s->>'accepted')::quorum.hlc DESC NULLS LAST LIMIT 1;
 			best := quorum._register_unless_dropped(best);
 			value := nullif(best->'value', 'null'); version := best->'version'; ops := best->'ops';
 			owner := CASE WHEN version > 0 THEN best->>'owner' ELSE caller END;
@@ -425,45 +450,25 @@ $$;
 CREATE FUNCTION quorum._registers_unchecked(node_id bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_registers_unchecked' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
--- Recovers what this acceptor may have forgotten: the registers on which the voters differ are
+-- Recovers what this acceptor may have forgotten: the registers on which it and the voters differ are
 -- accepted again. Returns how many voters have answered.
 CREATE FUNCTION quorum._register_check() RETURNS integer
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	config quorum.register_config := (SELECT c FROM quorum.register_config c);
 	states jsonb[];
-	r record;
-	purged text[];
+	voters integer;
 BEGIN
-	SELECT array_agg(s) INTO states
-	FROM quorum._ask_acceptors('SELECT true, node_id, jsonb_build_object(''node_id'', node_id, ''floor'', f.promised, ''accepted'',
+	SELECT array_agg(s), count(*) FILTER (WHERE is_voter) INTO states, voters
+	FROM quorum._ask_acceptors('SELECT true, node_id, jsonb_build_object(''node_id'', node_id, ''accepted'',
 			(SELECT coalesce(jsonb_object_agg(name, jsonb_build_array(accepted, version)), ''{}'') FROM quorum.register r
 			WHERE r.node_id = s.node_id AND accepted IS NOT NULL))
-		FROM quorum.status s LEFT JOIN quorum.register_floor f USING (node_id)', quorum._register_everyone(), quorum._register_everyone()) a,
-		unnest(a.states) s
-	WHERE (s->'node_id')::bigint IN (SELECT node_id FROM quorum.members WHERE is_voter);
-	FOR r IN
-		WITH acceptor AS (SELECT (s->'node_id')::bigint AS id, (s->>'floor')::timestamptz AS floor FROM unnest(states) s),
-		disputed AS (
-			SELECT name, array_agg((s->'node_id')::bigint) AS holders, max(quorum.hlc_physical((a->>0)::quorum.hlc)) AS accepted
-			FROM unnest(states) s, jsonb_each(s->'accepted') e(name, a)
-			GROUP BY name HAVING bool_or(a->1 > '0') AND (count(*) < cardinality(states) OR count(DISTINCT a) > 1))
-		-- A majority has no row, and would not accept this one: it is from before _register_purge.
-		SELECT name, config.old_voters = config.new_voters AND cardinality(config.new_voters) < 2 *
-			(SELECT count(*) FROM acceptor WHERE id = ANY (config.new_voters) AND id <> ALL (holders) AND floor > accepted) AS is_purged
-		FROM disputed
-	LOOP
-		IF r.is_purged THEN
-			purged := purged || r.name;
-		ELSE
-			PERFORM quorum._register_operate(r.name, NULL, NULL, NULL, false, current_user, 'rewrite');
-		END IF;
-	END LOOP;
-	UPDATE quorum.register x SET value = NULL, version = 0, accepted = NULL, ops = '{}'
-	FROM quorum.status me, unnest(states) s
-	WHERE x.name = ANY (purged) AND x.node_id = me.node_id AND (s->'node_id')::bigint = me.node_id
-		AND s->'accepted'->x.name->0 = to_jsonb(x.accepted);
-	RETURN coalesce(cardinality(states), 0);
+		FROM quorum.status s', quorum._register_everyone(), quorum._register_everyone()) a,
+		unnest(a.states) s JOIN quorum.members m ON m.node_id = (s->'node_id')::bigint
+	WHERE is_voter OR m.node_id = (SELECT node_id FROM quorum.status);
+	PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, current_user, 'rewrite')
+	FROM unnest(states) s, jsonb_each(s->'accepted') e(name, a)
+	GROUP BY name HAVING bool_or(a->1 > '0') AND (count(*) < cardinality(states) OR count(DISTINCT a) > 1);
+	RETURN voters;
 END
 $$;
 REVOKE ALL ON FUNCTION quorum._register_check() FROM PUBLIC;
@@ -471,27 +476,35 @@ REVOKE ALL ON FUNCTION quorum._register_check() FROM PUBLIC;
 -- Removes the rows of deleted registers, and promises that came to nothing. An older value must
 -- not come back, so every member has to confirm that it has none, and will accept none. The rows
 -- outlast the attempts of any operation, which finds itself in their ops. Called by the leader.
-CREATE FUNCTION quorum._register_purge() RETURNS void
+CREATE FUNCTION quorum._register_purge(age interval DEFAULT '15 s') RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	before timestamptz := quorum.hlc_physical(quorum.hlc_now()) - interval '15 s';
+	before timestamptz := quorum.hlc_physical(quorum.hlc_now()) - age;
 	everyone bigint[] := quorum._register_everyone();
 	answer record;
 	disputed text[];
 	unset text[];
+	partial text[];
 BEGIN
 	-- Rows that only other members have are rare, and looked for once a minute.
 	IF NOT quorum._version_at_least('1.1') OR extract(second FROM now()) > 5 AND
 			NOT EXISTS (SELECT FROM quorum.register WHERE version = 0 AND quorum._register_is_obsolete(promised, ops, before)) THEN
 		RETURN;
 	END IF;
-	-- To _register_check, a floor says that an acceptor has forgotten no value below it.
+	-- An unchecked acceptor may have a value that an earlier purge has removed.
 	IF EXISTS (SELECT FROM quorum.members WHERE NOT reachable OR quorum._registers_unchecked(node_id)) THEN
 		RETURN;
 	END IF;
 	answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_raise_floor(%L)', before), everyone, everyone);
 	IF NOT answer.granted THEN
 		RETURN;
+	END IF;
+	IF quorum._version_at_least('1.2') THEN
+		partial := ARRAY(SELECT name FROM unnest(answer.states) s, jsonb_array_elements_text(s->'set') name
+			GROUP BY name HAVING count(*) < cardinality(answer.states));
+		IF NOT granted FROM quorum._ask_acceptors(format('SELECT * FROM quorum._register_note_census(%L, %L, %L)', before, everyone, partial), everyone, everyone) THEN
+			RETURN;
+		END IF;
 	END IF;
 	SELECT array_agg(name) FILTER (WHERE is_set), array_agg(name) FILTER (WHERE NOT is_set) INTO disputed, unset
 	FROM (
@@ -534,7 +547,7 @@ COMMENT ON FUNCTION quorum.register_delete(text, bigint, text) IS
 	'deletes a register; false if there is none, or not of the expected version';
 
 REVOKE ALL ON FUNCTION quorum._register_is_recent(bigint, quorum.hlc), quorum._register_excess(text, name),
-	quorum._register_raise_floor(timestamptz), quorum._register_forget(text[], timestamptz), quorum._register_purge() FROM PUBLIC;
+	quorum._register_raise_floor(timestamptz), quorum._register_forget(text[], timestamptz), quorum._register_purge(interval) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._register_config_is(bigint), quorum._register_read(text, bigint),
 	quorum._register_prepare(text, quorum.hlc, bigint, name),
 	quorum._register_accept(text, quorum.hlc, bigint, name, jsonb, bigint, jsonb), quorum._ask_acceptors(text, bigint[], bigint[]),

@@ -14,7 +14,7 @@ END
 $$;
 
 DELETE FROM quorum._added_table WHERE version = '1.2';
-DELETE FROM quorum._local_table WHERE rel = 'quorum._unlogged_copy'::regclass;
+DELETE FROM quorum._local_table WHERE rel IN ('quorum._unlogged_copy'::regclass, 'quorum._register_census'::regclass);
 
 -- Much depends on this view, and no statement drops a view's columns.
 DO $$

@@ -59,8 +59,7 @@ snapshot($n2);
 $c->restart($n2);
 $c->settle;
 $n1->safe_psql($db, q(SELECT quorum.register_delete('purged')));
-# what _register_purge() does after 15 s
-$_->safe_psql($db, q(SELECT quorum._register_raise_floor(now()), quorum._register_forget('{purged}', now()))) for $c->nodes;
+$c->comes_to_be($n1, q(SELECT FROM quorum._register_purge('0 s'); SELECT count(*) FROM quorum.register WHERE name = 'purged'), 0, 'a register is purged');
 $c->comes_to_be($n1, $troubles, 'none', 'a restart leaves no warning');
 crash($n3);
 $c->settle;
