@@ -57,7 +57,7 @@ INSERT INTO quorum.async_progress VALUES (0, 0, 0, '-infinity');
 CREATE TABLE quorum.async_member (
 	node_id bigint PRIMARY KEY,
 	batch bigint NOT NULL,			-- its last merged batch
-	sent_at quorum.hlc NOT NULL,	-- the timestamp of that batch's entry
+	sent_at quorum.hlc NOT NULL,	-- none of its merged changes is later
 	seen bigint NOT NULL			-- the changes in its later batches have seen this entry
 );
 COMMENT ON TABLE quorum.async_member IS 'internal: the last merged batch of each member';
@@ -119,6 +119,8 @@ REVOKE ALL ON quorum.async_change, quorum.async_own, quorum.async_sending, quoru
 
 CREATE FUNCTION quorum._async_merge_batch(entry bigint, entry_timestamp quorum.hlc, node_id bigint, changes bytea, lock_tables boolean) RETURNS integer
 AS 'MODULE_PATHNAME', 'quorum_async_merge_batch' LANGUAGE C STRICT;
+CREATE FUNCTION quorum._async_last_written(changes bytea) RETURNS quorum.hlc
+AS 'MODULE_PATHNAME', 'quorum_async_last_written' LANGUAGE C STRICT;
 CREATE FUNCTION quorum._async_rewind(table_id integer) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_async_rewind' LANGUAGE C STRICT;
 CREATE FUNCTION quorum._async_replay(table_id integer) RETURNS void
@@ -198,8 +200,8 @@ BEGIN
 	IF NOT FOUND THEN
 		RETURN false;
 	END IF;
-	INSERT INTO async_member AS m VALUES (b.node_id, b.batch, b.timestamp, b.seen) ON CONFLICT (node_id)
-	DO UPDATE SET batch = b.batch, sent_at = b.timestamp, seen = greatest(m.seen, b.seen) WHERE m.batch < b.batch;
+	INSERT INTO async_member AS m VALUES (b.node_id, b.batch, _async_last_written(b.changes), b.seen) ON CONFLICT (node_id)
+	DO UPDATE SET batch = b.batch, sent_at = greatest(m.sent_at, excluded.sent_at), seen = greatest(m.seen, b.seen) WHERE m.batch < b.batch;
 	IF FOUND THEN
 		conflicts := _async_merge_batch(b.entry, b.timestamp, b.node_id, b.changes, lock_tables);
 	END IF;
@@ -450,6 +452,9 @@ LANGUAGE sql SET search_path = pg_catalog, quorum, pg_temp AS $$
 	FROM (SELECT hlc_node(o.timestamp) FROM async_own o EXCEPT SELECT node_id FROM async_sending) w(node_id) LEFT JOIN async_member USING (node_id);
 $$;
 
+CREATE FUNCTION quorum._clock_start() RETURNS timestamptz
+AS 'MODULE_PATHNAME', 'quorum_clock_start' LANGUAGE C STABLE;
+
 -- Afterwards: the source's log rows, with those of our changes on top that the source has not merged.
 -- Nor need it have merged the batches that sessions here have seen, so that is done at once.
 CREATE FUNCTION quorum._async_after_sync() RETURNS void
@@ -459,8 +464,9 @@ LANGUAGE sql SET search_path = pg_catalog, quorum, pg_temp AS $$
 	DELETE FROM async_own o USING async_sending s JOIN async_member m USING (node_id), unnest(s.timestamps) t
 	WHERE s.batch <= m.batch AND o.timestamp = t;
 	-- Batches that we know nothing of: this is a restored backup, whose original went on sending.
+	-- It cannot have sent what was written since our start, however far our clock was behind.
 	DELETE FROM async_own o USING async_sending s JOIN async_member m USING (node_id)
-	WHERE s.batch < m.batch AND hlc_node(o.timestamp) = node_id AND o.timestamp <= m.sent_at;
+	WHERE s.batch < m.batch AND hlc_node(o.timestamp) = node_id AND o.timestamp <= m.sent_at AND hlc_physical(o.timestamp) < _clock_start();
 	DELETE FROM async_sending s WHERE s.count = 0 OR batch <= (SELECT batch FROM async_member m WHERE m.node_id = s.node_id);
 	INSERT INTO async_change SELECT * FROM async_own;
 	DELETE FROM async_own;

@@ -32,6 +32,7 @@
 #include "pg/start_time.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_merge_batch);
+PG_FUNCTION_INFO_V1(quorum_async_last_written);
 PG_FUNCTION_INFO_V1(quorum_async_rewind);
 PG_FUNCTION_INFO_V1(quorum_async_replay);
 
@@ -566,6 +567,20 @@ quorum_async_merge_batch(PG_FUNCTION_ARGS)
 	if (count == 0 || changes[count - 1].table_id == 0)
 		PG_RETURN_NULL();
 	PG_RETURN_INT32(entry.nconflicts);
+}
+
+/* _async_last_written(changes) - the highest timestamp in a batch */
+Datum
+quorum_async_last_written(PG_FUNCTION_ARGS)
+{
+	HlcTimestamp *last = palloc0_object(HlcTimestamp);
+	int			count;
+	AsyncChange *changes = async_changes_parse(PG_GETARG_DATUM(0), &count);
+
+	for (int i = 0; i < count; i++)
+		if (hlc_compare(changes[i].timestamp, *last) > 0)
+			*last = changes[i].timestamp;
+	PG_RETURN_DATUM(HlcPGetDatum(last));
 }
 
 /* ---------- around schema changes and table sync ---------- */

@@ -11,6 +11,7 @@
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/shmem.h"
+#include "utils/timestamp.h"
 
 #include "node/clock/clock_internal.h"
 #include "lib/small_file.h"
@@ -115,4 +116,14 @@ clock_shmem_init(void)
 			on_shmem_exit(write_final_bound, (Datum) 0);
 	}
 	LWLockRegisterTranche(shared->persist_lock.tranche, "pg_quorum_clock");
+}
+
+PG_FUNCTION_INFO_V1(quorum_clock_start);
+
+/* _clock_start() - the timestamps from before this start of the server are earlier, and none since then is */
+Datum
+quorum_clock_start(PG_FUNCTION_ARGS)
+{
+	clock_require_loaded();
+	PG_RETURN_TIMESTAMPTZ(hlc_word_physical_us(clock_shared->start_word));
 }
