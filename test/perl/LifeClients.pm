@@ -21,6 +21,7 @@ use Time::HiRes qw(usleep);
 
 my $DB = $QuorumCluster::DB;
 my $PAUSE_US = 150_000;
+my %sessions;
 
 my $SCHEMA = q(
 	CREATE TABLE life_row (id bigint, n serial PRIMARY KEY);
@@ -52,7 +53,7 @@ sub relations
 }
 
 # run: # is the number. left: the numbers that have taken effect; a negative one has done so in part.
-# once: for each client and round. two_steps: an error leaves open whether it was prepared.
+# once: for each client and round. two_steps: an error leaves open whether it was prepared. ends_session: which releases its lock.
 my %KINDS = (
 	small => { run => 'BEGIN; INSERT INTO life_row VALUES (#); UPDATE life_total SET n = n + 1; COMMIT', left => 'SELECT id FROM life_row' },
 	chunked => {
@@ -72,7 +73,7 @@ my %KINDS = (
 	large_object => { run => q(INSERT INTO life_object VALUES (lo_from_bytea(0, '#'))),
 		left => q(SELECT CASE WHEN loid = object THEN encode(data, 'escape') ELSE '-1' END FROM pg_largeobject FULL JOIN life_object ON loid = object) },
 	sequence => { run => q(SELECT nextval('life_sequence')), distinct => 1 },
-	token => { run => q(SELECT quorum.try_advisory_lock('shared')), distinct => 1, rising => 1 },
+	token => { run => q(SELECT quorum.try_advisory_lock('shared')), distinct => 1, rising => 1, ends_session => 1 },
 	lock => { run => q(SELECT quorum.advisory_lock('#', 'LEASE'::uuid)), two_steps => 1,
 		left => q(SELECT key FROM quorum.locks WHERE granted AND key ~ '^[0-9]+$') },
 	register => { run => q(SELECT quorum.register_set('CLIENT', '#')) },
@@ -102,14 +103,27 @@ sub new
 
 sub members { return @{ $_[0]{members} }; }
 
+# As PlainQuery::run, in a session that this process keeps until an error. A new one costs more than most operations.
+sub query
+{
+	my ($node, $sql, $timeout_s) = @_;
+	my $session = delete $sessions{ $node->name };
+
+	$session = PlainQuery::dial($node, $DB) // return (-1, '', "$!") if !$session || PlainQuery::is_readable($session->{socket}, 0);
+	my @result = PlainQuery::converse($session, $timeout_s, 'RESET ALL', PlainQuery::statements($sql));
+
+	$sessions{ $node->name } = $session if $result[0] == 0;
+	return @result;
+}
+
 # Until it succeeds: an election may come at any time.
 sub must
 {
 	my ($self, $node, $sql) = @_;
-	my ($state, $out, $err);
+	my ($status, $out, $err);
 
-	QuorumCluster::poll(sub { ($state, $out, $err) = $self->{cluster}->try_sql($node, $sql); $state !~ /^(?:40001|55000|25006)$/ });
-	croak $node->name . ": $sql: $err" if $state ne '';
+	QuorumCluster::poll(sub { ($status, $out, $err) = query($node, $sql, 60); $err !~ /^(?:ERROR|FATAL):  (?:40001|55000|25006)/m });
+	croak $node->name . ": $sql: $err" if $status != 0;
 	return $out;
 }
 
@@ -141,10 +155,11 @@ sub operate
 	my $name = $node->name;
 	my $sql = $KINDS{$kind}{run} =~ s/#/$id/gr =~ s/LEASE/$self->{lease}/r =~ s/CLIENT/$name/r;
 	my $began = QuorumCluster::now();
-	my ($status, $out, $err) = PlainQuery::run($kind eq 'subscription' ? $self->{publisher} : $node, $DB, $sql, 30);
+	my ($status, $out, $err) = query($kind eq 'subscription' ? $self->{publisher} : $node, $sql, 30);
 	my ($state, $message) = $err =~ /^ERROR:  (\w+): (.*)/m;
 	my $verdict = $status == 0 ? 'A' : $status == 3 && $state ne '40003' && !$KINDS{$kind}{two_steps} ? 'R' : 'U';
 
+	%sessions = () if $KINDS{$kind}{ends_session};
 	$verdict = 'L' if $verdict eq 'A' && $err =~ /on this server only.*was removed/s;
 	append_to_file($self->{journal}, join('|', $id, $kind, $name, $verdict, $began, QuorumCluster::now(), $state // '', $message // $out) . "\n")
 	  if $status != -1;
@@ -166,6 +181,7 @@ sub spawn
 
 	return push @{ $self->{pids} }, $pid if $pid;
 	srand($seed);
+	%sessions = ();
 	eval { $code->(), usleep($PAUSE_US) until -e "$self->{journal}.closed" || getppid != $parent; 1 } or warn $@;
 	POSIX::_exit($@ ? 1 : 0);
 }
@@ -175,11 +191,11 @@ sub consume
 {
 	my ($self, $node) = @_;
 	my ($position) = slurp_file($self->{delivered}) =~ /(\d+)\|.*\n\z/;
-	my ($status, $out, $err) = PlainQuery::run($node, $DB, "SELECT log_index, new_row->>'id' FROM quorum.feed_changes('life', $position)", 10);
+	my ($status, $out, $err) = query($node, "SELECT log_index, new_row->>'id' FROM quorum.feed_changes('life', $position)", 10);
 
 	return $err || 'no answer' if $status != 0;
 	append_to_file($self->{delivered}, "$out\n") if $out ne '';
-	PlainQuery::run($node, $DB, "SELECT quorum.confirm_feed('life', $position)", 2) if $out ne '';
+	query($node, "SELECT quorum.confirm_feed('life', $position)", 2) if $out ne '';
 	return '';
 }
 
@@ -254,7 +270,16 @@ sub majority_lost
 
 	$self->doubt($since, sub { $_[0]{kind} ne 'subscription' });
 	$self->doubt(0, sub { $_[0]{kind} eq 'register' });
-	$self->{is_forced} = 1;
+	$self->{has_lost_commits} = 1;
+}
+
+# The cluster goes on from that time. The publisher does not send again what was confirmed since.
+sub set_back
+{
+	my ($self, $since) = @_;
+
+	$self->doubt($since, sub { $_[0]{kind} ne 'subscription' });
+	$self->{has_lost_commits} = $self->{must_resubscribe} = 1;
 }
 
 # ---------- the judgment ----------
@@ -268,8 +293,9 @@ sub complete
 	my $published = $self->{publisher}->safe_psql($DB, 'SELECT count(*) FROM life_moved');
 
 	$self->must($node, (/^undone/ ? 'ROLLBACK' : 'COMMIT') . " PREPARED '$_'") for split /\n/, $self->must($node, 'SELECT gid FROM pg_prepared_xacts');
+	$self->must($_, 'DROP SUBSCRIPTION moving') for delete $self->{must_resubscribe} ? $self->subscriber // () : ();
 	$self->subscribe if !$self->subscriber;
-	$self->must($node, "SELECT quorum.$_") for $self->{is_forced} ? ("drop_feed('life')", "create_feed('life', 'life')") : ();
+	$self->must($node, "SELECT quorum.$_") for $self->{has_lost_commits} ? ("drop_feed('life')", "create_feed('life', 'life')") : ();
 	$c->wait_until('the subscription has caught up', sub { $c->ask($node, "SELECT count(*) >= $published FROM life_moved") eq 't' });
 	$c->wait_until('the sagas are done', sub { $c->ask($node, q(SELECT count(*) FROM quorum.sagas WHERE state <> 'done')) eq '0' });
 	$c->settle;
@@ -355,7 +381,7 @@ sub judge
 		  for grep { !/^(\d+)\|\1\|\1$/ } $self->must($node, 'SELECT count(*), (TABLE life_total), (TABLE life_count) FROM life_row');
 	}
 	push @wrong, judge_values($_, @{ $ops{$_} }) for grep { $KINDS{$_}{distinct} } sort keys %KINDS;
-	push @wrong, $self->judge_feed($all_touched) unless delete $self->{is_forced};
+	push @wrong, $self->judge_feed($all_touched) unless delete $self->{has_lost_commits};
 	return @wrong;
 }
 

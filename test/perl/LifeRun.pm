@@ -24,7 +24,6 @@ use Test::More;
 
 BEGIN { *pick = \&FaultRun::pick; *now = \&QuorumCluster::now; }
 
-my $DB = $QuorumCluster::DB;
 my $PATIENCE_S = 120;
 
 # Among an event's steps: here the other one begins.
@@ -102,7 +101,7 @@ sub attempt
 	my ($self, $node, $sql) = @_;
 
 	return undef if !$node || $node->{is_paused};
-	my ($status, $out, $err) = PlainQuery::run($node, $DB, "SET statement_timeout = '10s'; SET quorum.read_timeout = '1s'; $sql", 12);
+	my ($status, $out, $err) = LifeClients::query($node, "SET statement_timeout = '10s'; SET quorum.read_timeout = '1s'; $sql", 12);
 	note($node->name . ": $sql: " . $err =~ s/\nLOCATION.*//gr) if $status > 0;
 	return $status == 0 ? $out : undef;
 }
@@ -110,6 +109,7 @@ sub attempt
 sub does { return defined attempt(@_); }
 sub holds { my ($self, $node, $condition) = @_; return ($self->attempt($node, "SELECT $condition") // '') eq 't'; }
 sub is_current { return $_[0]->does($_[1], 'SET quorum.read_consistency = strong; TABLE life_victim'); }
+sub force { return $_[0]->does($_[1], 'SELECT quorum.force_new_cluster()') || $_[0]->holds($_[1], 'has_quorum FROM quorum.status'); }
 sub is_member { return $_[0]->holds($_[1], q(role IN ('leader', 'follower', 'learner') FROM quorum.status)); }
 
 # Another member that takes writes.
@@ -325,7 +325,35 @@ sub forced
 			return $self->up(@lost);
 		},
 		sub { $self->holds($node, q(state = 'critical' AND detail ~ '^1 of' AND hint ~ 'force_new_cluster' FROM quorum.health WHERE check_name = 'quorum')) },
-		shuffle($PEAK, sub { $self->does($node, 'SELECT quorum.force_new_cluster()') || $self->holds($node, 'has_quorum FROM quorum.status') }));
+		shuffle($PEAK, sub { $self->force($node) }));
+}
+
+# All others are set back while it is down, and go on without its last commits. Either side is kept afterwards.
+sub diverged
+{
+	my ($self, $node) = @_;
+	my ($c, $clients) = @$self{qw(cluster clients)};
+	my @others = $c->others($node);
+	my ($keeps_majority, $key, $copied, $current) = (rand() < 0.5, int(rand(2**30)));
+	my $mark = sub { $self->does($_[0], "INSERT INTO fault_set VALUES ($key, $_[1]) ON CONFLICT DO NOTHING; CHECKPOINT") };
+	my $has_only = sub { $self->holds($_[0], "array_agg(e) = '{$_[1]}' FROM fault_set WHERE k = $key") };
+	my $is_named = sprintf q(state = 'critical' AND detail ~ 'split at entry \d+: member "%s" has commits' FROM quorum.health WHERE check_name = 'history'), $node->name;
+
+	return (
+		sub { $copied = now(); $self->down(@others); $c->copy_dir($_->data_dir, $_->backup_dir . '/snapshot') for @others; $self->up(@others) },
+		$self->awhile, sub { $current = now(); $mark->($node, 1) && $self->is_current($node) },
+		sub {
+			$self->down($c->nodes);
+			$clients->set_back($copied) if $keeps_majority;
+			$self->replace_disk($_, $_->backup_dir . '/snapshot') for @others;
+			return $self->up(@others);
+		},
+		sub { $mark->(scalar $self->writer($node), 2) }, shuffle($PEAK, sub { $self->up($node) }),
+		sub { !grep { !$self->holds($_, $is_named) } $c->nodes },
+		sub { $self->holds($node, q(role = 'fenced' FROM quorum.status)) && $has_only->($node, 1) }, $self->awhile,
+		$keeps_majority ? sub { $self->replace_disk($node) && $self->up($node) }
+		: (sub { $self->replace_disk($_) for @others; $clients->majority_lost($current); 1 }, sub { $self->force($node) }, sub { $self->up(@others) }),
+		sub { !grep { !$has_only->($_, $keeps_majority ? 2 : 1) } $self->data_nodes });
 }
 
 # mild: no data is lost or copied. takes_vote: until a majority acts. first: it cannot begin during another event.
@@ -343,17 +371,19 @@ my %EVENTS = (
 	demoted => { takes_vote => 1, needs_tables => 1 },
 	damaged => { needs_tables => 1, first => 1 },
 	forced => { needs_tables => 1, first => 1 },
+	diverged => { needs_tables => 1, first => 1 },
 	upgraded => { first => 1 });
 
 # ---------- a round ----------
 
-# Only "forced" is to destroy a majority, and no pair the last good copy.
+# Only "forced" and "diverged" are to destroy a majority, and no pair the last good copy.
 sub can_meet
 {
 	my ($self, $one, $other) = @_;
 
 	return 0 if $EVENTS{$other}{first} || ($self->{is_old} && $EVENTS{$other}{is_new});
 	return $EVENTS{$other}{mild} && $other !~ /partitioned|hung/ if $one eq 'forced';
+	return $EVENTS{$other}{mild} && $other ne 'hung' if $one eq 'diverged';
 	return $EVENTS{$other}{mild} if $one eq 'damaged' && $self->{witness};
 	return $self->{cluster}->nodes > 3 || !$EVENTS{$one}{takes_vote} || !$EVENTS{$other}{takes_vote};
 }
