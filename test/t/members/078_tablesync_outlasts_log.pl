@@ -2,6 +2,7 @@
 # others may keep of their logs: their disks stay bounded, and it comes to an end.
 #
 # Set-up: quorum.max_log_size, which is the subject.
+# Set-up: quorum.apply_ahead_size, since each transaction that is applied ahead waits some seconds for the held member.
 use strict;
 use warnings;
 
@@ -27,8 +28,9 @@ my ($one, $two, $late) = $c->nodes;
 my $round = 0;
 sub write_round
 {
-	$round++;
-	$one->safe_psql($db, qq(INSERT INTO filler SELECT $round, i, repeat(md5((i * $round)::text), 128)
+	my $setting = ++$round % 6 == 0 ? '' : 'SET quorum.apply_ahead_size = -1;';
+
+	$one->safe_psql($db, qq($setting INSERT INTO filler SELECT $round, i, repeat(md5((i * $round)::text), 128)
 		FROM generate_series(1, 1024) i; DELETE FROM filler WHERE round < $round));
 }
 
