@@ -89,7 +89,7 @@ sub standstill
 			return 1 if QuorumCluster::now() > ($since{"$i $applied"} //= QuorumCluster::now()) + 1;
 		}
 		return !$found;
-	}, $bound_s // 30, 5_000);
+	}, $bound_s // 30, 5_000, 100_000);
 	return $found;
 }
 

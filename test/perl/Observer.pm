@@ -26,6 +26,7 @@ my $NEEDS_ROOM = qr/\bpg_stat(?:io)?_|\bstat_|pg_reload_conf|\b(?:ALTER|CREATE|D
 my $DEFAULTS = 'SELECT * FROM pg_catalog.pg_db_role_setting';
 
 my %kept;	# by process, since tests fork, and by data directory
+my %looks_in;	# by SQL text, since the same ones come again and again
 
 # Not SELECT 1, which asks whether the server takes connections.
 sub only_looks
@@ -36,6 +37,15 @@ sub only_looks
 	return $sql =~ /^\s*(?:(?:SELECT|WITH)\b.*\bFROM|TABLE)\b/is
 	  && $sql !~ /\b(?:INTO|UPDATE|DELETE|SHARE|pg_settings)\b|--|\\/i
 	  && !grep { !$IS_HARMLESS{ lc $_ } } $sql =~ /([\w."]+)\s*\(/g;
+}
+
+# The statements, if all of them only look.
+sub looks_in
+{
+	my ($sql) = @_;
+	my @statements = only_looks($sql) ? PlainQuery::statements($sql) : ();
+
+	return (grep { !only_looks($_) } @statements) ? () : @statements;
 }
 
 # Changes when the server starts, begins to stop, or is configured.
@@ -70,10 +80,10 @@ sub run
 
 	return PlainQuery::run(@_)
 	  if make_room_for($node, $sql) || $ENV{PGQ_NO_OBSERVER} || $ENV{PGOPTIONS} || $db ne 'postgres'
-	  || PlainQuery::needs_libpq($node, $db) || !only_looks($sql);
-	my @statements = PlainQuery::statements($sql) or return;
+	  || PlainQuery::needs_libpq($node, $db);
+	my @statements = @{ $looks_in{$sql} // [ looks_in($sql) ] } or return PlainQuery::run(@_);
 
-	return PlainQuery::run(@_) if grep { !only_looks($_) } @statements;
+	$looks_in{$sql} = \@statements;
 	my $stamp = files_stamp($node) . ($ENV{PGAPPNAME} // '');
 	my $old = delete $kept{$$}{ $node->data_dir };
 	my $connection = $old // PlainQuery::dial($node, $db) // return (-1, '', "$!");

@@ -200,10 +200,10 @@ sub skips_icu
 sub now { return clock_gettime(CLOCK_MONOTONIC); }
 
 # Calls the code until it returns true; that value, or undef past the bound.
-# Most calls start a server process, so they get rarer in a long wait.
+# The calls get rarer in a long wait, unless a step is given without a maximum.
 sub poll
 {
-	my ($code, $bound_s, $step_us) = @_;
+	my ($code, $bound_s, $step_us, $max_step_us) = @_;
 	my $start = now();
 	my $end = $start + ($bound_s // $PATIENCE_S);
 
@@ -212,7 +212,7 @@ sub poll
 		my $value = $code->();
 		return $value if $value;
 		return undef if now() > $end;
-		usleep($step_us // min(max(60_000, (now() - $start) * 100_000), 400_000));
+		usleep(min(max($step_us // 60_000, (now() - $start) * 100_000), $max_step_us // $step_us // 400_000));
 	}
 }
 
@@ -264,6 +264,7 @@ sub extension_template
 
 	$node->stop;
 	system_or_bail('rm', '-r', grep { !m{/(?:base|base/$database|global|pg_wal|pg_xact|pg_multixact|pg_stat)$} } glob $node->data_dir . '/{,base/}*');
+	system_log('fallocate', '--dig-holes', $_) for glob $node->data_dir . '/pg_wal/0*';
 	rename $node->data_dir, $template or croak "$template: $!";
 	return $template;
 }
@@ -553,10 +554,10 @@ sub schemas_equal
 sub try_sql
 {
 	my ($self, $node, $sql, %more) = @_;
-	my $is_plain = ($more{on_error_stop} // 1) && !grep { $_ ne 'on_error_stop' } keys %more;
+	my $is_plain = ($more{on_error_stop} // 1) && !grep { !/^(?:on_error_stop|timeout)$/ } keys %more;
 
 	Observer::make_room_for($node, $sql);
-	my ($status, $out, $err) = $is_plain ? PlainQuery::run($node, $DB, $sql, 60) : ();
+	my ($status, $out, $err) = $is_plain ? PlainQuery::run($node, $DB, $sql, $more{timeout} // 60) : ();
 
 	($status, $out, $err) = $node->psql($DB, "\\set VERBOSITY verbose\n$sql", timeout => 60, %more) if ($status // -1) < 0;
 	my ($state) = $err =~ /(?:ERROR|FATAL|PANIC):\s+([0-9A-Z]{5}):/;
@@ -911,6 +912,7 @@ our $LOAD_SCHEMA = q(
 my $runs = 0;
 
 # clients => how many; mode => mixed | insert; nodes => [...]. Returns a handle.
+# The clients take all the CPU time they can get: give pause_ms to those that race with nothing.
 sub start_load
 {
 	my ($self, %args) = @_;
@@ -920,7 +922,7 @@ sub start_load
 	my $file = "$PostgreSQL::Test::Utils::tmp_check/load_$$\_$run";
 	my @cmd = ($ENV{PGQ_LOAD} // croak('PGQ_LOAD is not set'),
 		'-r', $run, '-c', $args{clients} // 3 * @nodes, '-m', $args{mode} // 'mixed',
-		'-o', $file, map { $_->connstr($DB) } @nodes);
+		'-p', $args{pause_ms} // 0, '-o', $file, map { $_->connstr($DB) } @nodes);
 	my $pid = fork // croak "fork: $!";
 
 	if ($pid == 0)

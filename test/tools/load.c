@@ -3,7 +3,7 @@
  * load.c
  *		Writes without end, and a record of what each write came to.
  *
- * load -r RUN -c CLIENTS -m mixed|insert -o FILE CONNINFO...
+ * load -r RUN -c CLIENTS -m mixed|insert [-p PAUSE_MS] -o FILE CONNINFO...
  *
  * One process a client; client i uses CONNINFO number i modulo their count and
  * connects again when the connection is lost. Each operation inserts two rows
@@ -49,6 +49,7 @@ typedef struct Client
 	int			run;
 	int			id;
 	int			out;
+	int			pause_ms;		/* after each operation */
 	bool		counters;
 	const char *conninfo;
 	PGconn	   *conn;
@@ -208,6 +209,8 @@ client_main(Client *c)
 		/* refused at once, again and again: not a contest of who spins faster */
 		if (o.verdict != 'A')
 			usleep(RETRY_US / 10);
+		if (c->pause_ms > 0)
+			usleep(c->pause_ms * 1000);
 	}
 	_exit(0);
 }
@@ -242,7 +245,7 @@ main(int argc, char **argv)
 	int			clients = 1;
 	int			opt;
 
-	while ((opt = getopt(argc, argv, "r:c:m:o:")) != -1)
+	while ((opt = getopt(argc, argv, "r:c:m:p:o:")) != -1)
 	{
 		if (opt == 'r')
 			c.run = atoi(optarg);
@@ -250,12 +253,14 @@ main(int argc, char **argv)
 			clients = atoi(optarg);
 		else if (opt == 'm')
 			c.counters = strcmp(optarg, "mixed") == 0;
+		else if (opt == 'p')
+			c.pause_ms = atoi(optarg);
 		else if (opt == 'o')
 			c.out = open(optarg, O_WRONLY | O_CREAT | O_APPEND, 0600);
 	}
 	if (c.out < 0 || optind >= argc || clients < 1 || clients > MAX_CLIENTS)
 	{
-		fprintf(stderr, "usage: load -r RUN -c CLIENTS -m mixed|insert -o FILE CONNINFO...\n");
+		fprintf(stderr, "usage: load -r RUN -c CLIENTS -m mixed|insert [-p PAUSE_MS] -o FILE CONNINFO...\n");
 		return 2;
 	}
 	/* PQexec goes on waiting when interrupted: GRACE_S bounds that */

@@ -83,7 +83,7 @@ $c->found(add_database => 0);
 my ($one, $two, $three) = $c->nodes;
 $c->ddl($QuorumCluster::LOAD_SCHEMA);
 $c->add_tables('load', 'load_counter');
-my $load = $c->start_load(clients => 3, mode => 'insert');
+my $load = $c->start_load(clients => 3, mode => 'insert', pause_ms => 50);
 $c->wait_until('the load runs', sub { $c->acknowledged($load) > 20 });
 
 # --- written all the time ---
