@@ -4,12 +4,14 @@
 # ROWS and MEGABYTES scale it up (defaults: 100000 rows of COPY, 100 MB).
 #
 # Set-up: quorum.max_transaction_size, only when MEGABYTES is raised.
+# Set-up: quorum.election_timeout, which is one second of the CPU time that a process gets.
 use strict;
 use warnings;
 
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use Time::HiRes qw(clock_gettime CLOCK_PROCESS_CPUTIME_ID);
 
 my $db = $QuorumCluster::DB;
 my $rows = $ENV{ROWS} // 100_000;
@@ -17,6 +19,7 @@ my $megabytes = $ENV{MEGABYTES} // 100;
 my $c = QuorumCluster->new(nodes => 3, conf => $megabytes > 100 ? "quorum.max_transaction_size = '256MB'\n" : '');
 my @tables;
 my $turn = 0;
+my $term;	# before the first large transaction
 
 # On one server after the other; all tables are equal after it.
 sub step
@@ -116,12 +119,26 @@ step('replaced by small ones', q(UPDATE toasted SET big = 'small' WHERE id = 1; 
 
 # --- large transactions ---
 
+# The milliseconds in which a process gets one second of CPU time: 1000 on an idle machine.
+sub cpu_second_ms
+{
+	my $sample_s = 0.25;
+	my ($begun, $used) = (QuorumCluster::now(), clock_gettime(CLOCK_PROCESS_CPUTIME_ID));
+
+	1 while clock_gettime(CLOCK_PROCESS_CPUTIME_ID) < $used + $sample_s;
+	return int(1000 * (QuorumCluster::now() - $begun) / $sample_s);
+}
+
 # While other sessions commit small ones on all servers, which all succeed: a large
 # entry is copied, judged, sent and written in pieces, so that no heartbeat waits for it.
 sub amid_others
 {
 	my ($what, $sql) = @_;
-	my $load = $c->start_load(clients => 3, mode => 'insert');
+	my $timeout_ms = cpu_second_ms();
+
+	$_->safe_psql($db, "ALTER SYSTEM SET quorum.election_timeout = $timeout_ms; SELECT pg_reload_conf()") for $c->nodes;
+	$term //= $c->ask($c->wait_for_leader, 'SELECT term FROM quorum.status');
+	my $load = $c->start_load(clients => 3, mode => 'insert', pause_ms => 50);
 
 	$c->wait_until('the others are at work', sub { $c->acknowledged($load) > 10 });
 	my $begun = QuorumCluster::now();
@@ -135,18 +152,16 @@ sub amid_others
 	is(scalar(grep { $_->{verdict} eq 'R' } values %$ops), 0, "$what: the others were not disturbed");
 	$c->settle;
 	$c->tables_equal([ @tables, 'load' ], "$what: equal");
+	is($c->node(1)->safe_psql($db, 'SELECT term FROM quorum.status'), $term, "$what: nobody missed a heartbeat");
 }
 
 $c->ddl($QuorumCluster::LOAD_SCHEMA);
-my $term = $c->ask($c->node(1), 'SELECT term FROM quorum.status');
 amid_others("a transaction of $megabytes MB", qq(INSERT INTO bulk SELECT g, repeat(md5(g::text), 32768) FROM generate_series(1, $megabytes) g));
-is($c->ask($c->node(1), 'SELECT term FROM quorum.status'), $term, 'and nobody missed a heartbeat');
 step('and none of it, rolled back', q(BEGIN; SAVEPOINT a; UPDATE bulk SET t = t || 'x' WHERE id < 30; ROLLBACK TO a; DELETE FROM bulk WHERE id > 10; COMMIT));
 refused('a transaction above the limit', q(SET quorum.max_transaction_size = '1MB'; INSERT INTO bulk SELECT g, repeat(md5(g::text), 32768) FROM generate_series(1001, 1003) g), '54000', qr/large|limit|size/);
 step('TRUNCATE of it', q(TRUNCATE bulk));
 amid_others("COPY of $rows rows", qq(COPY copied FROM PROGRAM 'seq 1 $rows | awk "{print \\\$1 FS \\"row\\" \\\$1 FS \\\$1 / 7 FS \\"2026-01-01\\"}"' WITH (DELIMITER ' ')));
 is($c->node(3)->safe_psql($db, 'SELECT count(*), max(id) FROM copied'), "$rows|$rows", 'all rows are there');
-is($c->ask($c->node(1), 'SELECT term FROM quorum.status'), $term, 'and nobody missed a heartbeat');
 step('an UPDATE of many rows', q(UPDATE copied SET b = b + 1 WHERE id % 10 = 0; DELETE FROM copied WHERE id % 10 = 1));
 
 # Each later step would read them again.
