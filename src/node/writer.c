@@ -24,7 +24,7 @@ typedef struct WriterState
 	pg_atomic_uint64 since;
 	pg_atomic_uint32 retirements;
 
-	/* These only grow while the cluster exists. */
+	/* These only grow, but see writer_forget_news(). */
 	pg_atomic_uint64 lease_until_us;
 	pg_atomic_uint64 last_appended;
 	pg_atomic_uint64 last_admitted;
@@ -123,6 +123,14 @@ writer_hear(WriterNews news)
 	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
 }
 
+void
+writer_forget_news(void)
+{
+	pg_atomic_write_u64(&state->last_retired, 0);
+	(void) pg_atomic_exchange_u64(&state->last_admitted, 0);
+	(void) raise_to(&state->last_admitted, writer_since());
+}
+
 /* ---------- appointment and admission ---------- */
 
 Appointment
@@ -176,14 +184,6 @@ writer_publish(const Appointment *appointment)
 	SpinLockRelease(&state->mutex);
 	writer_hear(news);
 	node_wake_proc(pg_atomic_read_u32(&state->worker));
-
-	/* The next cluster's log starts at 1. */
-	if (pg_atomic_read_u32(&node_shared->membership) == NODE_NONE)
-	{
-		pg_atomic_write_u64(&state->last_appended, 0);
-		pg_atomic_write_u64(&state->last_admitted, 0);
-		pg_atomic_write_u64(&state->last_retired, 0);
-	}
 }
 
 void

@@ -79,6 +79,9 @@ extern uint32 writer_retirements(void);
 extern WriterNews writer_news(void);
 extern void writer_hear(WriterNews news);
 
+/* The log is closed. The next may be that of another cluster, which uses the indexes again. */
+extern void writer_forget_news(void);
+
 /* In the Raft worker, before it publishes the commit: that entry may be an appointment. */
 extern void writer_note_appended(uint64 index);
 

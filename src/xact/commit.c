@@ -152,7 +152,7 @@ refusal_is_lifted(const NodePart *head, NodeAnswer *answer, int *nrechecks)
 
 	/* An appointment that came too late has no effect. Any other ends in an error that says so. */
 	if (answer->verdict == NODE_REFUSED && answer->conflict_key == WRITER_KEY &&
-		node_wait_applied(answer->conflict_index, node_monotonic_us() + WRITER_LEASE_US))
+		node_wait_applied(answer->conflict_index, quorum_commit_timeout_ms == 0 ? 0 : node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000)))
 	{
 		recheck_advance_some(keys, index_as_writer(), &answer->conflict_key, 1);
 		return true;
