@@ -8,29 +8,13 @@ use warnings;
 
 use lib '.';
 use Bench;
-use Cwd;
-use IPC::Open2;
 use List::Util qw(max);
+use Outage;
 use Time::HiRes qw(sleep);
 
 my $rounds = $ENV{ROUNDS} // 5;
 my $INSERT = 'INSERT INTO pulse DEFAULT VALUES';
 my $cluster = make_quorum(3, $ENV{CONF});
-my ($links_out, $links_in);
-
-sub pids
-{
-	my ($server) = @_;
-
-	return map { /(\d+)$/ } grep { (readlink("$_/cwd") // '') eq $server->{data} } glob '/proc/[0-9]*';
-}
-
-sub pg_ctl
-{
-	my ($server, $action) = @_;
-
-	return run('pg_ctl', '-D', $server->{data}, '-l', "$server->{data}.log", $action);
-}
 
 # Waits until all members are well and name the same leader. Returns it, then the others.
 sub settled
@@ -46,42 +30,6 @@ sub settled
 	my @members = sort { ($b->{name} eq $name) <=> ($a->{name} eq $name) } @$cluster;
 	catch_up(\@members);
 	return @members;
-}
-
-# Restarts the members so that they reach each other through test/fault/links.c.
-sub use_links
-{
-	my %server = map { $_->{name} => $_ } @$cluster;
-	my %via;
-
-	open2($links_out, $links_in, './links', map { "$_->{name}=$_->{raft}" } @$cluster);
-	push @{ $via{$1} }, "$server{$2}{raft}=$3" while readline($links_out) =~ /^link (\S+) (\S+) (\d+)$/;
-	for my $member (@$cluster)
-	{
-		local @ENV{qw(LD_PRELOAD PGQ_FAULTS PGQ_LINKS)} = (getcwd() . '/faults.so', getcwd(), join ',', @{ $via{ $member->{name} } });
-		pg_ctl($member, 'restart');
-	}
-}
-
-sub change_links
-{
-	my ($verb, $server) = @_;
-
-	for my $other (grep { $_ != $server } @$cluster)
-	{
-		for my $link ("$server->{name} $other->{name}", "$other->{name} $server->{name}")
-		{
-			syswrite $links_in, "$verb $link\n";
-			readline($links_out) eq "ok\n" or die "links refuses: $verb $link\n";
-		}
-	}
-}
-
-sub start_again
-{
-	my ($server) = @_;
-
-	poll('the killed server starts', sub { kill 'KILL', pids($server); eval { pg_ctl($server, 'start'); 1 } });
 }
 
 # In seconds.
@@ -121,7 +69,8 @@ $| = 1;
 print "<!-- failover -->\n| the leader is | median of $rounds pauses, s | worst, s |\n| --- | --- | --- |\n";
 measure('killed', sub { kill 'KILL', pids(@_) }, \&start_again);
 measure('frozen', sub { kill 'STOP', pids(@_) }, sub { kill 'CONT', pids(@_) });
-use_links();
+start_links($cluster, 'raft');
+pg_ctl($_, 'restart') for @$cluster;
 measure('cut off', sub { change_links('cut', @_) }, sub { change_links('mend', @_) });
 print "\n<!-- end -->\n";
 stop_cluster($cluster);
