@@ -1,4 +1,5 @@
-# Three members on one machine, on its ports 5432 to 5434. In this folder:
+# Three members on one machine, behind HAProxy: port 5000 leads to the writer, 5001 to any member,
+# and 5432 to 5434 to one each. In this folder:
 #
 #	echo PG_MAJOR=18 >.env
 #	mkdir -m 0700 secrets
@@ -12,7 +13,7 @@ name: pg_quorum
 x-member: &member
   image: pg_quorum
   pull_policy: never
-  command: [-c, quorum.database=shop, -c, 'quorum.peers=db-0,db-1,db-2']
+  command: [-c, quorum.database=shop, -c, quorum.writers=one, -c, 'quorum.peers=db-0,db-1,db-2']
   secrets: [quorum, postgres_password]
   restart: unless-stopped
   shm_size: 256mb
@@ -38,6 +39,16 @@ services:
     hostname: db-2
     ports: ['127.0.0.1:5434:5432']
     volumes: ['db-2:/var/lib/postgresql', *scripts]
+  proxy:
+    image: haproxy:lts
+    environment:
+      QUORUM_DNS: 'on'
+      QUORUM_MEMBER_1: db-0:5432
+      QUORUM_MEMBER_2: db-1:5432
+      QUORUM_MEMBER_3: db-2:5432
+    ports: ['127.0.0.1:5000:5000', '127.0.0.1:5001:5001']
+    volumes: ['../haproxy/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro']
+    restart: unless-stopped
 
 volumes:
   db-0:

@@ -1,18 +1,58 @@
-# Three members. Put the image where the nodes can pull it, name it below, and:
+# Three members behind HAProxy. Put the image where the nodes can pull it, name it below, and:
 #
 #	kubectl create secret generic db --from-literal=quorum=$(openssl rand -hex 16) \
 #		--from-literal=postgres_password=$(openssl rand -hex 16)
+#	kubectl create configmap db-proxy --from-file=../haproxy/haproxy.cfg
 #	kubectl apply -f statefulset.yaml
 #
-# Applications connect to service "db".
+# Applications connect to service "db", which leads to the writer. "db-read" leads to any member.
 apiVersion: v1
 kind: Service
 metadata:
   name: db
 spec:
-  selector: { app: db }
+  selector: { app: db-proxy }
   ports:
-    - { name: sql, port: 5432 }
+    - { name: sql, port: 5432, targetPort: 5000 }
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: db-read
+spec:
+  selector: { app: db-proxy }
+  ports:
+    - { name: sql, port: 5432, targetPort: 5001 }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: db-proxy
+spec:
+  replicas: 2
+  selector:
+    matchLabels: { app: db-proxy }
+  template:
+    metadata:
+      labels: { app: db-proxy }
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - name: haproxy
+          image: haproxy:lts
+          env:                        # HAProxy uses no search domains
+            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: QUORUM_DNS, value: 'on' }
+            - { name: QUORUM_MEMBER_1, value: 'db-0.db-members.$(NAMESPACE).svc.cluster.local:5432' }
+            - { name: QUORUM_MEMBER_2, value: 'db-1.db-members.$(NAMESPACE).svc.cluster.local:5432' }
+            - { name: QUORUM_MEMBER_3, value: 'db-2.db-members.$(NAMESPACE).svc.cluster.local:5432' }
+          readinessProbe:
+            tcpSocket: { port: 5000 }
+          volumeMounts:
+            - { name: configuration, mountPath: /usr/local/etc/haproxy, readOnly: true }
+      volumes:
+        - name: configuration
+          configMap: { name: db-proxy }
 ---
 # The members' own names. They must resolve before a member is ready, or none ever is.
 apiVersion: v1
@@ -71,7 +111,7 @@ spec:
         - name: postgres
           image: pg_quorum
           imagePullPolicy: IfNotPresent
-          args: [-c, quorum.database=shop, -c, 'quorum.peers=db-0.db-members,db-1.db-members,db-2.db-members']
+          args: [-c, quorum.database=shop, -c, quorum.writers=one, -c, 'quorum.peers=db-0.db-members,db-1.db-members,db-2.db-members']
           ports:
             - { name: sql, containerPort: 5432 }
             - { name: peer, containerPort: 7432 }

@@ -4,27 +4,30 @@
 #
 # No container engine takes part. A container is a set of namespaces around a staged server
 # (stage.sh); its arguments, host name, probes and the secret's mode are read from those files.
+# HAProxy runs on the client's machine, with their variables and a name server of its own.
 # 391_init_scripts.pl has the variables and init scripts of the official image.
 set -euo pipefail
 # shellcheck source=test/admin/machines.sh
 . "$(dirname "$0")/machines.sh" containers
 
 ensure_packages
-require_packages tini python3-yaml
+require_packages tini python3-yaml dnsmasq-base
 files=$repo/contrib/container
 stage=${PGQ_STAGE:-$work/stage}
 [ -n "${PGQ_STAGE:-}" ] || "$repo/test/tools/stage.sh" "$stage" >/dev/null
+[[ $stage != /dev/shm/* ]] || die "PGQ_STAGE must not lie in /dev/shm, since each container has its own"
 bin=$stage$("$(find_pg_config)" --bindir)
 members=(db-0 db-1 db-2)
 declare -A address=([client]=10.0.0.9 [db-0]=10.0.0.10 [db-1]=10.0.0.11 [db-2]=10.0.0.12 [twin]=10.0.0.13)
 password='open sesame'
 install -D "$files/entrypoint.sh" "$work/image/entrypoint.sh"
 
-# manifest FILE EXPRESSION: in Python, of "d", the file's last document; a list gives a line for each element
+# manifest FILE EXPRESSION: in Python, of the file's "documents" and "d", the last; a list gives a line for each element
 manifest()
 {
 	/usr/bin/python3 -c 'import sys, yaml
-d = list(yaml.safe_load_all(open(sys.argv[1])))[-1]
+documents = list(yaml.safe_load_all(open(sys.argv[1])))
+d = documents[-1]
 value = eval(sys.argv[2])
 print(*(value if isinstance(value, list) else [value]), sep="\n")' "$files/$1" "$2"
 }
@@ -90,10 +93,21 @@ publish_names()
 		{
 			echo '127.0.0.1 localhost'
 			for member; do
-				echo "${address[$member]} $member$domain"
+				echo "${address[$member]} $member$domain $member$domain.test.svc.cluster.local"
 			done
 		} >"$machine.hosts"
 	done
+	[ ! -e dns.pid ] || kill -HUP "$(<dns.pid)"
+}
+
+# start_proxy VARIABLE=VALUE...
+start_proxy()
+{
+	power_off client
+	echo 'nameserver 127.0.0.1' >resolv.conf
+	from_client dnsmasq -C /dev/null --no-resolv --no-hosts --local=/#/ --addn-hosts="$work/client.hosts" --pid-file="$work/dns.pid"
+	from_client "$@" sh -ec 'mount --bind resolv.conf /etc/resolv.conf; exec "$@"' - haproxy -db -f "$repo/contrib/haproxy/haproxy.cfg" >>proxy.log 2>&1 &
+	disown
 }
 
 from_client()
@@ -104,6 +118,12 @@ from_client()
 sql()
 {
 	from_client "$bin/psql" -XAtq -h "${address[$1]}" -d shop -c "$2"
+}
+
+# by_proxy PORT SQL
+by_proxy()
+{
+	PGPORT=$1 sql client "$2"
 }
 
 detail()
@@ -117,13 +137,13 @@ voters()
 
 	for member in "${members[@]}"; do
 		sql "$member" "SELECT cluster_id, (SELECT string_agg(node_name || CASE WHEN is_voter AND reachable THEN '' ELSE '?' END, ' ' ORDER BY node_name)
-			FROM quorum.members), current_setting('transaction_read_only') FROM quorum.status" 2>&1
+			FROM quorum.members), writer FROM quorum.status" 2>&1
 	done | uniq -c
 }
 
 all_vote()
 {
-	eventually "$1" "^ *3 ${cluster:-[-0-9a-f]+}\|db-0 db-1 db-2\|off$" voters
+	eventually "$1" "^ *3 ${cluster:-[-0-9a-f]+}\|db-0 db-1 db-2\|db-[012]$" voters
 }
 
 for machine in client "${members[@]}" twin; do
@@ -134,7 +154,7 @@ done
 
 user=root domain='' cluster='' secrets=$work/compose-secrets
 mapfile -t arguments < <(manifest compose.yaml 'd["services"]["db-0"]["command"]')
-eventually 'compose.yaml gives each member its name' '^db-0.db-1.db-2$' manifest compose.yaml '[s["hostname"] for s in d["services"].values()]'
+eventually 'compose.yaml gives each member its name' '^db-0.db-1.db-2$' manifest compose.yaml '[s["hostname"] for s in d["services"].values() if "command" in s]'
 mkdir "$secrets"
 eventually 'without a password there is no server' 'needs a password' inside db-0 "${entry_point[@]}" "${arguments[@]}"
 eventually 'another command is run as it is' '^pg_quorum [0-9]' inside db-0 "${entry_point[@]}" pg_quorum --version
@@ -143,6 +163,8 @@ openssl rand -hex 16 >"$secrets/quorum"
 chown 1000 "$secrets"/*
 chmod 0600 "$secrets/postgres_password"
 
+mapfile -t variables < <(manifest compose.yaml '["=".join(v) for v in d["services"]["proxy"]["environment"].items()]')
+start_proxy "${variables[@]}"
 start db-2
 eventually 'a container is killed in initdb' '^[0-9]+$' sh -c 'cat db-2.volume/data/initializing/PG_VERSION'
 power_off db-2
@@ -152,6 +174,7 @@ eventually 'the health check fails meanwhile' 503 inside db-0 "${health_check[@]
 publish_names "${members[@]}"
 all_vote 'when the names resolve, the three form a cluster, each under its host name'
 eventually 'and the health check passes' '^passed$' inside db-0 sh -c '"$@" >/dev/null && echo passed' - "${health_check[@]}"
+eventually 'HAProxy, which has started first, finds the one writer' '^one\|t$' by_proxy 5000 'SELECT writers, quorum.is_writer() FROM quorum.status'
 eventually 'a wrong password is refused' 'password authentication failed' from_client env PGPASSWORD=wrong "$bin/psql" -h "${address[db-0]}" shop
 eventually "the command does not take another container's server for its own" "on the server's machine" \
 	inside db-0 env PGPASSWORD="$password" pg_quorum -h db-1 -U postgres upgrade
@@ -165,12 +188,23 @@ mapfile -t arguments < <(manifest statefulset.yaml "${pod}['containers'][0]['arg
 ready=$(manifest statefulset.yaml "'{port}{path}'.format(**${pod}['containers'][0]['readinessProbe']['httpGet'])")
 alive=$(manifest statefulset.yaml "${pod}['containers'][0]['livenessProbe']['tcpSocket']['port']")
 mode=$(manifest statefulset.yaml "'%o' % ${pod}['volumes'][0]['secret']['defaultMode']")
+declare -A service_port
+for service in db db-read; do
+	service_port[$service]=$(manifest statefulset.yaml "[d['spec']['ports'][0]['targetPort']
+		for d in documents if d['kind'] == 'Service' and d['metadata']['name'] == '$service']")
+done
 mkdir -p "$secrets/..data"
 printf %s "$password" >"$secrets/..data/postgres_password"
 openssl rand -hex 16 | tr -d '\n' >"$secrets/..data/quorum"
 ln -s -t "$secrets" ..data/quorum ..data/postgres_password
 chgrp postgres "$secrets"/..data/*
 chmod 0644 "$secrets"/..data/*
+
+# by_service NAME SQL
+by_service()
+{
+	by_proxy "${service_port[$1]}" "$2"
+}
 
 probes()
 {
@@ -179,6 +213,9 @@ probes()
 }
 
 publish_names "${members[@]}"
+mapfile -t variables < <(manifest statefulset.yaml "[v['name'] + '=' + v['value'].replace('\$(NAMESPACE)', 'test')
+	for d in documents if d['kind'] == 'Deployment' for v in ${pod}['containers'][0]['env'] if 'value' in v]")
+start_proxy "${variables[@]}"
 start db-1 db-0
 eventually "a secret with Kubernetes' default mode is refused by name" 'group or world access.*0640 if root owns it' detail db-0
 chmod "$mode" "$secrets"/..data/*
@@ -188,11 +225,11 @@ start db-2
 all_vote 'three pods form a cluster, although their names have a domain'
 eventually 'and are ready' '^200 alive$' probes db-0
 cluster=$(sql db-0 'SELECT cluster_id FROM quorum.status')
-sql db-0 'CREATE TABLE t (id serial PRIMARY KEY)'
+eventually 'service db takes writes' '^$' by_service db 'CREATE TABLE t (id serial PRIMARY KEY)'
 
 while [ ! -e stop ] && [ -e "/proc/$$" ]; do
-	sql db-2 'INSERT INTO t DEFAULT VALUES RETURNING id' 2>/dev/null || true
-	sleep 0.1
+	by_service db 'INSERT INTO t DEFAULT VALUES RETURNING id' 2>/dev/null || true
+	sleep 0.5
 done >acknowledged &
 writer=$!
 
@@ -211,10 +248,12 @@ power_off db-1
 move db-1 10.0.0.21
 all_vote 'its name is followed there'
 eventually 'it is the same member' "^$id$" sql db-1 'SELECT node_id FROM quorum.status'
+eventually 'service db-read follows it, too' '^db-1$' by_service db-read 'SHOW quorum.node_name'
 
 wipe db-0
 move db-0 10.0.0.20
 all_vote 'the first pod, without its volume, replaces itself under load'
+eventually 'and service db leads to the next writer' '^[0-9]+$' sed -n "$(($(wc -l <acknowledged) + 2))p" acknowledged
 
 name=db-1 start twin
 eventually 'a second server with the name of a member waits' "^\|the cluster has a member with this server's name" detail twin

@@ -84,8 +84,9 @@ eventually 'beside another cluster it takes the one that psql takes' 'berlin.*ma
 eventually 'or the one that it is told' 'run CREATE EXTENSION' on madrid 'sudo -u postgres pg_quorum --cluster 15/other check'
 on madrid 'pg_dropcluster --stop 15 other'
 
-{ cat /etc/haproxy/haproxy.cfg; block 'listen writes'; } >haproxy.cfg
-on proxy "mkdir /run/haproxy; haproxy -q -D -f $work/haproxy.cfg"
+# as HAProxy's unit of systemd does
+block EXTRAOPTS | sed "s|/etc/haproxy/pg_quorum.cfg|$repo/contrib/haproxy/haproxy.cfg|" >haproxy.default
+on proxy "mkdir /run/haproxy; set -a; . $work/haproxy.default; haproxy -q -D -f /etc/haproxy/haproxy.cfg \$EXTRAOPTS"
 for host in "${members[@]}"; do
 	eventually "HAProxy reaches $host" "^$host$" application 'SHOW quorum.node_name' 5001
 done
@@ -105,17 +106,19 @@ writes_continue()
 }
 
 writes_continue 'through HAProxy'
-leader=$(sql berlin 'SELECT leader FROM quorum.status')
-power_off "$leader"
-writes_continue 'after the leader was killed'
-eventually 'the server restarts' '^$' on "$leader" 'pg_ctlcluster 15 main start >/dev/null'
-eventually 'and is ready' '^200$' on proxy "curl -s --noproxy '*' -o /dev/null -w '%{http_code}' http://$leader:8008/ready"
+victim=$(sql berlin 'SELECT writer FROM quorum.status')
+power_off "$victim"
+writes_continue 'after the writer was killed'
+eventually 'the server restarts' '^$' on "$victim" 'pg_ctlcluster 15 main start >/dev/null'
+eventually 'and is ready' '^200$' on proxy "curl -s --noproxy '*' -o /dev/null -w '%{http_code}' http://$victim:8008/ready"
 
 for host in "${members[@]}"; do
 	on "$host" 'sudo -u postgres pg_quorum -q upgrade' >/dev/null
 	writes_continue "after pg_quorum upgrade on $host"
 done
 
+on berlin 'sudo -u postgres pg_quorum -q switchover berlin' >/dev/null
+writes_continue 'after a switchover'
 sql berlin "CREATE ROLE dba LOGIN SUPERUSER PASSWORD 'dba'"
 echo 'host all,replication dba samenet scram-sha-256' >>"berlin$conf/pg_hba.conf"
 on berlin 'pg_ctlcluster 15 main reload'
