@@ -7,7 +7,7 @@
 #	make reference		write doc/reference from the COMMENTs and settings
 #	make demo		three servers, writes on each, the leader killed
 #	make demo-asynchronous	writes without a majority, and their merge
-#	make cluster		three servers left running; make cluster-stop ends them
+#	make cluster [WRITERS=one]	three servers left running; make cluster-stop ends them
 #	make check-crash ROUNDS=100	random crash points under load
 #	make check-power [ROUNDS=20]	power cuts under load; as root
 #	make check-soak [HOURS=3] [MINUTES=n]	steady load; memory, files and tables must not grow
@@ -128,7 +128,7 @@ check-newest:
 
 check-page:
 	@command -v chromium >/dev/null || bash -c '. test/tools/lib.sh; install_packages chromium'
-	@PGQ_PAGE=1 test/tools/run.sh tap test/t/admin/131_http.pl
+	@PGQ_PAGE=1 test/tools/run.sh tap test/t/admin/131_http.pl test/t/admin/430_finding_the_writer.pl
 
 check-upgrade:
 	@test/tools/majors.sh upgrade

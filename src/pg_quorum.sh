@@ -18,7 +18,8 @@ usage()
 	                            --kind: data, witness or read_only)
 	  clone MEMBER DIR          copies MEMBER's data directory into DIR, for a new member
 	                            (--name and --address: its own)
-	  switchover [NAME]         another member, or that one, leads
+	  switchover [NAME]         another member, or that one, leads; if the cluster has one
+	                            writer, it becomes the writer
 	  backup DIR                a base backup of this server, checked
 	  mark-copy DIR             marks a stopped data directory as a copy, which does not vote;
 	                            for one that was restored from a disk snapshot
@@ -303,11 +304,13 @@ status()
 		return
 	fi
 	sql table "SELECT node_name AS member, CASE WHEN reachable THEN role ELSE 'not reached' END
+  || CASE node_name WHEN (SELECT to_jsonb(s)->>'writer' FROM quorum.status s) THEN ', writer' ELSE '' END
   || coalesce(' (' || nullif(to_jsonb(members)->>'kind', 'data') || ')', '') AS role, address,
   applied_index AS applied, round(lag_seconds::numeric, 1) || ' s' AS lag, coalesce(stopped_reason, '') AS trouble
 FROM quorum.members ORDER BY 1"
 	ask "SELECT 'This server: ' || concat_ws(': ', CASE WHEN cluster_id IS NULL THEN 'in no cluster' ELSE role END, detail)
-		FROM quorum.status WHERE NOT has_quorum"
+		FROM quorum.status WHERE NOT has_quorum;
+		SELECT 'There is no writer at the moment.' FROM quorum.status s WHERE to_jsonb(s) @> '{\"writers\": \"one\", \"writer\": null}'"
 }
 
 check()
@@ -372,9 +375,32 @@ clone()
 	hide_passwords "Check port and addresses in its configuration, start it, and: pg_quorum join '$member'"
 }
 
+# The column is missing before version 1.2.
+has_one_writer()
+{
+	local writers
+
+	writers=$(ask "SELECT to_jsonb(s)->>'writers' FROM quorum.status s") || exit
+	[ "$writers" = one ]
+}
+
+# move_writer [NAME]
+move_writer()
+{
+	local successor=${1:-}
+
+	[ -n "$successor" ] || successor=$(ask "SELECT node_name FROM quorum.members
+		WHERE kind = 'data' AND is_voter AND reachable AND node_name IS DISTINCT FROM (SELECT writer FROM quorum.status)
+		ORDER BY quorum._writer_fitness(node_id) DESC, priority DESC, applied_index DESC NULLS LAST LIMIT 1")
+	[ -n "$successor" ] || die 'no other data member can be reached; see pg_quorum status'
+	sql plain "SELECT quorum.move_writer(:'name')" -v name="$successor" >/dev/null
+}
+
 switchover()
 {
-	if [ -n "${1:-}" ]; then
+	if has_one_writer; then
+		move_writer "$@"
+	elif [ -n "${1:-}" ]; then
 		sql plain "SELECT quorum.transfer_leadership(:'name')" -v name="$1" >/dev/null
 	else
 		sql plain 'SELECT quorum.transfer_leadership()' >/dev/null
@@ -537,7 +563,8 @@ upgrade()
 	safe=$(ask "SELECT count(*) < 3 OR count(*) / 2 < count(*) FILTER (WHERE reachable AND node_name <> current_setting('quorum.node_name'))
 		FROM quorum.members WHERE is_voter")
 	[ "$safe" = t ] || die 'the cluster would lose its majority while this server restarts; see pg_quorum status'
-	if [ "$(ask "SELECT role = 'leader' AND (SELECT count(*) > 1 FROM quorum.members WHERE is_voter) FROM quorum.status")" = t ]; then
+	# The lead would return to the one writer, whose shutdown hands over both.
+	if ! has_one_writer && [ "$(ask "SELECT role = 'leader' AND (SELECT count(*) > 1 FROM quorum.members WHERE is_voter) FROM quorum.status")" = t ]; then
 		sql plain 'SELECT quorum.transfer_leadership()' >/dev/null || true	# the shutdown tries again
 	fi
 	restart_server >/dev/null || die 'could not restart the server; --restart COMMAND says how to'

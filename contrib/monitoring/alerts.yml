@@ -12,6 +12,17 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No member of the cluster reaches a majority; nothing can be committed
+      - alert: PgQuorumNoWriter
+        expr: min(pg_quorum_health{check="writer", member=""}) == 2
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster has no writer; quorum.health says why
+      - alert: PgQuorumWriterChanges
+        expr: sum(resets(pg_quorum_is_writer[10m])) > 3 and max(pg_quorum_one_writer) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: The writer changes or pauses often; see load, network and quorum.writer_timeout
       - alert: PgQuorumMemberDown
         expr: max by (member) (pg_quorum_health{check="contact"}) == 2
         for: 30s
@@ -62,4 +73,4 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: More than every fifth transaction is refused; send writers of the same rows to one member
+          summary: More than every fifth transaction is refused; consider one writer

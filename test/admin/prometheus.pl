@@ -91,6 +91,14 @@ fires('PgQuorumConflicts', '', sub {
 });
 fires('PgQuorumElections', '', sub { $c->ask($n1, 'SELECT quorum.transfer_leadership()') });
 
+$n1->safe_psql($db, q(SELECT quorum.set_writers('one')));
+for my $i (2, 1, 2, 1)
+{
+	$n3->safe_psql($db, "SELECT quorum.move_writer('n$i')");
+	ok(QuorumCluster::poll(sub { join(' ', map { $_->{instance} } query('pg_quorum_is_writer == 1')) eq $targets[ $i - 1 ] }), "Prometheus sees n$i write");
+}
+fires('PgQuorumWriterChanges', '');
+
 $c->fault($n2, disk_free => 7);
 fires('PgQuorumDisk', 'n2');
 
@@ -102,6 +110,7 @@ $c->fault($n2, clock => -2_000_000);
 fires('PgQuorumClock', 'n2');
 $c->no_fault($n2, 'clock');
 
+$c->ddl(q(SELECT quorum.set_writers('all')));
 $c->behind_the_back($n3, 'INSERT INTO t VALUES (2, 0)');
 fires('PgQuorumDifferences', 'n3', sub { $c->ask($n1, 'SELECT quorum.verify()') });
 
@@ -113,7 +122,10 @@ fires('PgQuorumLag', 'n3');
 $c->kill9($n3);
 fires('PgQuorumMemberDown', 'n3');
 ok(QuorumCluster::poll(sub { !query('ALERTS{alertname="PgQuorumNoMajority"}') }), 'two of three are a majority');
+$n1->safe_psql($db, q(SELECT quorum.set_writers('one')));
+ok(QuorumCluster::poll(sub { query('pg_quorum_one_writer == 1') == 2 && !query('ALERTS{alertname="PgQuorumNoWriter"}') }), 'and have a writer');
 $c->kill9($n2);
+fires('PgQuorumNoWriter', '');
 fires('PgQuorumNoMajority', '');
 
 is_deeply([ sort keys %fired ], [ sort $rules =~ /alert: (\w+)/g ], 'every rule was tested');

@@ -9,9 +9,9 @@
 # For a member n1, n2 or n3 of the running cluster (doc/tutorial.md):
 #	cluster.sh psql n1 [OPTION...]	a session
 #	cluster.sh kill n1		kill -9
-#	cluster.sh start n1		starts it, and waits until it takes writes if a majority runs
+#	cluster.sh start n1		starts it, and waits until it is ready if a majority runs
 #
-# PGQ_BIN names the programs of a server that has pg_quorum already.
+# WRITERS=one gives the cluster one writer. PGQ_BIN names the programs of a server that has pg_quorum already.
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
@@ -67,6 +67,7 @@ wait_for()
 	done
 }
 
+# prepare_servers [WRITERS]
 prepare_servers()
 {
 	local ports i
@@ -94,6 +95,7 @@ prepare_servers()
 			unix_socket_directories = '$work'
 			shared_preload_libraries = 'pg_quorum'
 			quorum.database = 'postgres'
+			quorum.writers = ${1:-all}
 			quorum.node_name = 'n$i'
 			quorum.address = '127.0.0.1:${raft_port[$i]}'
 			quorum.http_address = '127.0.0.1:${http_port[$i]}'
@@ -373,12 +375,13 @@ demo_asynchronous()
 
 cluster()
 {
-	local i
+	local i mode=${WRITERS:-all} where='any of them'
 
+	[[ $mode =~ ^(one|all)$ ]] || die "WRITERS is one or all, not $mode"
 	[ ! -e "$state" ] || die "there is one already, in $(cat "$state"); make cluster-stop ends it"
 	work=$(new_work_dir cluster)
 	tell "building pg_quorum and three servers in $work"
-	prepare_servers
+	prepare_servers "$mode"
 	found_cluster
 	replicated_table
 	echo "$work" >"$state"
@@ -391,10 +394,15 @@ cluster()
 	for i in 1 2 3; do
 		echo "  $bin/psql -h 127.0.0.1 -p ${pg_port[$i]} -U postgres postgres    # n$i"
 	done
+	if [ "$mode" = one ]; then
+		where='the writer'
+		echo "Only n1 takes writes, until you kill it or call quorum.move_writer('n2'). This always finds the writer:"
+		echo "  $bin/psql 'host=127.0.0.1,127.0.0.1,127.0.0.1 port=${pg_port[1]},${pg_port[2]},${pg_port[3]} user=postgres target_session_attrs=read-write'"
+	fi
 	echo "Live, in a browser: http://127.0.0.1:${http_port[1]}/"
-	cat <<-'TEXT'
+	cat <<-TEXT
 	Try:
-	  INSERT INTO accounts VALUES (1, 'me', 100);      -- on any of them
+	  INSERT INTO accounts VALUES (1, 'me', 100);      -- on $where
 	  SELECT * FROM accounts;                          -- on all of them
 	  SELECT * FROM quorum.status;
 	  SELECT * FROM quorum.health;                     -- \watch 1
@@ -421,9 +429,9 @@ has_no_process()
 	gone "$2" && [ -z "$(find /proc/[0-9]*/cwd -maxdepth 0 -lname "$work/n$1" 2>/dev/null)" ]
 }
 
-takes_writes()
+is_ready()
 {
-	[ "$(ask "$1" -c "SELECT has_quorum AND current_setting('transaction_read_only') = 'off' FROM quorum.status")" = t ]
+	[ "$(ask "$1" -c "SELECT has_quorum AND (quorum.is_writer() OR writer IS NOT NULL) FROM quorum.status")" = t ]
 }
 
 # on_member psql|kill|start NAME [OPTION...]
@@ -450,7 +458,7 @@ on_member()
 		! is_running "$i" || die "$2 is running already"
 		wait_for 60 "$2 starts" control "$i" -w start
 		if is_running $((i % 3 + 1)) || is_running $(((i + 1) % 3 + 1)); then
-			wait_for 60 "$2 takes writes" takes_writes "$i"
+			wait_for 60 "$2 is ready" is_ready "$i"
 		fi
 		echo "$2 is running"
 	fi

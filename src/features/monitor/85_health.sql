@@ -29,9 +29,13 @@ AS 'MODULE_PATHNAME', 'quorum_is_behind' LANGUAGE C VOLATILE STRICT PARALLEL RES
 CREATE FUNCTION quorum._failed_prepares(node_id bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_failed_prepares' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
+-- How well that member could take over as the one writer: the higher the better, and 0 if it cannot.
+CREATE FUNCTION quorum._writer_fitness(node_id bigint) RETURNS bigint
+AS 'MODULE_PATHNAME', 'quorum_writer_fitness' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 CREATE VIEW quorum.health AS
 WITH s AS MATERIALIZED (
-	SELECT *, role IN ('stopped', 'fenced', 'removed') AS is_out FROM quorum._status()
+	SELECT *, role IN ('stopped', 'fenced', 'removed') AS is_out, quorum._writers() AS writers, quorum._writer_name() AS writer FROM quorum._status()
 ), m AS MATERIALIZED (
 	SELECT m.*, r.*, m.node_id = s.node_id AS is_self, s.is_out AND m.node_id = s.node_id AS is_out,
 		-- the wording of NODE_HANGS; a Raft worker that hangs keeps its connections, but sends no report
@@ -59,6 +63,16 @@ WITH s AS MATERIALIZED (
 			WHEN s.leader IS NULL THEN 'An election should end within seconds.'
 			ELSE 'The next failure stops writes: bring the missing members back, or remove and replace them.' END AS hint
 	FROM s, v
+	UNION ALL
+	SELECT 1, 'writer', NULL, CASE WHEN m.node_name IS NULL THEN 'critical' ELSE 'ok' END, coalesce(m.node_name, 'no member') || ' takes writes',
+		'A change of writer takes a few seconds. It needs a majority, and a data member that keeps up with the log: see the other checks.'
+	FROM s LEFT JOIN m ON m.node_name = s.writer AND m.stopped_index IS NULL AND m.hangs IS NOT TRUE WHERE s.writers = 'one'
+	UNION ALL
+	SELECT 1, 'writer', m.node_name, 'warning', 'it cannot become the writer',
+		'See its other checks, and its server log. It needs a free slot of max_worker_processes.'
+	FROM s, m JOIN quorum._member_traits() USING (node_id)
+	WHERE s.writers = 'one' AND s.has_quorum AND m.node_name IS DISTINCT FROM s.writer AND reachable AND is_voter AND kind = 'data'
+		AND quorum._writer_fitness(m.node_id) = 0
 	UNION ALL
 	-- the wording of src/node/raft_worker/history.c
 	(SELECT 1, 'history', coalesce(substring(detail, 'member "(.*?)" has commits'), node_name), 'critical', detail, NULL

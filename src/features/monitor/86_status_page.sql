@@ -57,6 +57,7 @@ function rate(what, member) {
 	}
 	return sum / (now.t - then.t) * 1000;
 }
+const writes = (c, m) => m.node_name === c.writer ? ', writer' : '';
 function stateOf(c, m) {
 	const own = c.health.filter(h => h.node_name === m.node_name);
 	return ['critical', 'warning'].find(s => own.some(h => h.state === s)) || 'ok';
@@ -80,7 +81,7 @@ function drawRing(c, busy) {
 		put(ring, 'text', {x, y: y + 3, style: 'font-weight:600' + (leads ? ';fill:#fff' : '')}, m.node_name.slice(0, 9));
 		if (m.reachable) put(ring, 'text', {x, y: y + 17, class: 'small', style: leads ? 'fill:#fff' : ''}, Math.round(rate('commits', m.node_name)) + '/s');
 		put(ring, 'text', {x, y: y + 50, class: 'small'}, !m.reachable ? 'not reached' : m.stopped_reason ? 'stopped' :
-			m.copy_phase ? 'joining' : (m.kind === 'data' || m.role === 'leader' ? m.role : m.kind) + (m.lag_seconds > 1 ? ', ' + m.lag_seconds.toFixed(1) + ' s behind' : ''));
+			m.copy_phase ? 'joining' : (m.kind === 'data' || m.role === 'leader' ? m.role : m.kind) + writes(c, m) + (m.lag_seconds > 1 ? ', ' + m.lag_seconds.toFixed(1) + ' s behind' : ''));
 	}
 }
 function drawChart() {
@@ -109,7 +110,7 @@ function draw(c) {
 	const worst = ['critical', 'warning'].find(s => c.health.some(h => h.state === s)) || 'ok';
 	const tps = rate('commits'), conflicts = rate('conflicts'), waits = Object.values(c.waits).reduce((a, b) => a + b, 0);
 	$('state').textContent = worst; $('state').className = 'badge ' + worst;
-	$('summary').textContent = (c.leader ? c.leader + ' leads in term ' + c.term : 'no leader') + ', entry ' + c.commit_index + ', as seen from ' + c.node_name;
+	$('summary').textContent = (c.writers !== 'one' ? '' : c.writer ? c.writer + ' writes, ' : 'no writer, ') + (c.leader ? c.leader + ' leads in term ' + c.term : 'no leader') + ', entry ' + c.commit_index + ', as seen from ' + c.node_name;
 	rates.push(tps); if (rates.length > 120) rates.shift();
 	drawRing(c, tps > 0); drawChart();
 	$('numbers').replaceChildren();
@@ -123,7 +124,7 @@ function draw(c) {
 		put($('joins'), 'p', {}, m.node_name + ' gets its tables (' + m.copy_phase + '): ' + bytes(m.copied_bytes) + ' of ' + bytes(m.copy_total));
 		put($('joins'), 'progress', {max: Math.max(m.copy_total, 1), value: Math.min(m.copied_bytes, m.copy_total)});
 	}
-	table('members', ['Member', 'Role', 'Address', 'Applied', 'Lag', 'Disk free', 'Version', 'State'], c.members.map(m => [m.node_name, (m.reachable ? m.role : 'not reached') + (m.kind === 'data' ? '' : ' (' + m.kind + ')'), m.address, m.applied_index,
+	table('members', ['Member', 'Role', 'Address', 'Applied', 'Lag', 'Disk free', 'Version', 'State'], c.members.map(m => [m.node_name, (m.reachable ? m.role + writes(c, m) : 'not reached') + (m.kind === 'data' ? '' : ' (' + m.kind + ')'), m.address, m.applied_index,
 		m.lag_seconds === null ? '' : m.lag_seconds.toFixed(1) + ' s, ' + bytes(m.lag_bytes), m.disk_size ? bytes(m.disk_free) : '', m.version, m.reachable ? stateOf(c, m) : 'critical']));
 	const bad = c.health.filter(h => h.state !== 'ok');
 	table('health', ['Check', 'Member', 'State', 'Detail', 'What to do'], bad.length ? bad.map(h => [h.check_name, h.node_name, h.state, h.detail, h.hint]) : [[c.health.length + ' checks', '', 'ok', '', '']]);

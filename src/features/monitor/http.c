@@ -4,7 +4,7 @@
  *		The HTTP worker: health checks for load balancers, metrics, a status
  *		page.
  *
- * A thread serves the connections, and answers /ready and /leader from shared
+ * A thread serves the connections, and answers the health checks from shared
  * memory (http_server.c). For all other paths the process calls
  * quorum._http(path), as pg_monitor in a read-only transaction. That has a
  * timeout, since other such requests wait for it.

@@ -28,6 +28,7 @@
 #include "node/formation.h"
 #include "node/node.h"
 #include "node/status.h"
+#include "node/writer.h"
 
 #ifdef HTTP_CAN_BE_BUILT
 
@@ -130,17 +131,37 @@ why_not_ready(bool for_writes)
 	return NULL;
 }
 
-static enum MHD_Result
-send_readiness(struct MHD_Connection *connection, const char *path)
+/* The lease expires by the clock, so the answer is right even if all other processes stand still. */
+static const char *
+why_not_writer(void)
 {
-	bool		leader = strcmp(path, "/leader") == 0;
-	const char *why = why_not_ready(strcmp(path, "/readable") != 0);
+	const char *why;
 
-	if (why == NULL && leader && !node_is_leader())
-		why = "this member does not lead\n";
-	if (why != NULL)
-		return send_text(connection, MHD_HTTP_SERVICE_UNAVAILABLE, why);
-	return send_text(connection, MHD_HTTP_OK, leader ? "leader\n" : "ready\n");
+	/*
+	 * contrib/haproxy/haproxy.cfg knows this wording, and keeps the connections
+	 * meanwhile. A member that hangs may be unable to close them itself.
+	 */
+	if (writer_is_here() && !node_hangs() && (!writer_has_lease() || !node_has_quorum()))
+		return "the writer waits for its lease\n";
+	if ((why = why_not_ready(true)) != NULL)
+		return why;
+	return writer_serves_clients() ? NULL : "this member is not the writer\n";
+}
+
+static const char *
+why_not_leader(void)
+{
+	const char *why = why_not_ready(true);
+
+	return why != NULL || node_is_leader() ? why : "this member does not lead\n";
+}
+
+static enum MHD_Result
+send_check(struct MHD_Connection *connection, const char *why_not, const char *passed)
+{
+	if (why_not != NULL)
+		return send_text(connection, MHD_HTTP_SERVICE_UNAVAILABLE, why_not);
+	return send_text(connection, MHD_HTTP_OK, passed);
 }
 
 /* ---------- requests that the process answers ---------- */
@@ -233,9 +254,14 @@ on_request(void *arg, struct MHD_Connection *connection, const char *path, const
 	/* OPTIONS is what HAProxy sends by default */
 	if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0 && strcmp(method, "OPTIONS") != 0)
 		return send_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET\n");
-	if (strcmp(path, "/ready") == 0 || strcmp(path, "/readable") == 0 || strcmp(path, "/leader") == 0 ||
-		strcmp(path, "/writer") == 0)
-		return send_readiness(connection, path);
+	if (strcmp(path, "/ready") == 0)
+		return send_check(connection, why_not_ready(true), "ready\n");
+	if (strcmp(path, "/readable") == 0)
+		return send_check(connection, why_not_ready(false), "ready\n");
+	if (strcmp(path, "/writer") == 0)
+		return send_check(connection, why_not_writer(), "writer\n");
+	if (strcmp(path, "/leader") == 0)
+		return send_check(connection, why_not_leader(), "leader\n");
 	return queue_request(client, path);
 }
 

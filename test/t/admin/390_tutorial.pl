@@ -90,4 +90,11 @@ command_fails_like([qw(test/tools/cluster.sh kill n4)], qr/needs a member/, 'an 
 command_fails_like([qw(test/tools/cluster.sh start n1)], qr/running already/, 'so is a second start');
 paste($stop);
 
+command_fails_like([qw(make cluster WRITERS=two)], qr/WRITERS is one or all/, 'an unknown mode is refused');
+my $instructions = `make cluster WRITERS=one`;
+my $to_writer = join '; ', $instructions =~ /^  (export .*|.*read-write')$/mg;
+paste("sh\ntest/tools/cluster.sh kill n1\ntest/tools/cluster.sh start n1");
+like(`$to_writer -XAt -c 'SELECT writers, node_name FROM quorum.status'`, qr/^one\|n\d$/, 'with WRITERS=one, the printed command finds the writer');
+paste($stop);
+
 done_testing();
