@@ -53,6 +53,36 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 		SELECT evtname, body FROM pg_event_trigger JOIN routine r ON r.oid = evtfoid WHERE evtevent = 'login' AND evtenabled IN ('O', 'A')
 		UNION
 		SELECT evtname, r.body FROM at_login l, regexp_matches(lower(l.body), '(\w+)"?\s*\(', 'g') called JOIN routine r ON lower(proname) = called[1]
+	), writers(are_several) AS (
+		SELECT coalesce(quorum._writers(), current_setting('quorum.writers')) = 'all'
+	), needs_one_writer(subject, severity, object, problem, fix) AS (
+		SELECT 'unlogged tables', 'warning', 'table ' || name, 'is unlogged: it stays on the server on which it is written, empty on the others',
+			format('ALTER TABLE %s SET LOGGED', name)
+		FROM relation WHERE relkind = 'r' AND relpersistence = 'u'
+		UNION ALL
+		SELECT 'stored transaction ids', 'warning', format('column %s.%I', name, attname),
+			'stores transaction ids: each member counts its own, so they repeat, and mean nothing on the others',
+			'-- store quorum.current_xact_id() to identify a transaction, and use a feed to read changes in order'
+		FROM pattern, replicable r JOIN pg_attribute ON attrelid = r.oid JOIN pg_type t ON t.oid = atttypid
+		LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
+		WHERE attnum > 0 AND (atttypid IN (TABLE xid_type) OR coalesce(pg_get_expr(adbin, adrelid), typdefault) ~* gets_xid)
+		UNION ALL
+		SELECT 'stored transaction ids', 'warning', 'function ' || oid::regprocedure,
+			'may store transaction ids: each member counts its own, so they repeat, and mean nothing on the others',
+			'-- store quorum.current_xact_id() to identify a transaction, and use a feed to read changes in order'
+		FROM pattern, routine WHERE body ~* gets_xid AND (prorettype = 'trigger'::regtype OR body ~* writes)
+		UNION ALL
+		SELECT 'ascending sequences', 'info', 'sequences', 'give unique values, but from a block per server: there are gaps, and a later row may get a smaller value', NULL
+		FROM relation WHERE relkind = 'S' HAVING count(*) > 0
+		UNION ALL
+		SELECT 'jobs of pg_cron', 'warning', 'extension pg_cron', 'runs each job on every member', '-- see "Jobs that run once" in doc/using/neighbors.md'
+		FROM pg_extension WHERE extname = 'pg_cron'
+		UNION ALL
+		SELECT 'fixed OIDs of types', 'info', 'types',
+			'can have other OIDs on each member, which misleads a client that remembers them: ' || string_agg(t.oid::regtype::text, ', ' ORDER BY typname), NULL
+		FROM pg_type t WHERE t.oid >= 16384 AND typnamespace <> 'quorum'::regnamespace AND typtype IN ('b', 'e', 'r') AND typarray <> 0
+			AND EXISTS (SELECT FROM replicable r JOIN pg_attribute ON attrelid = r.oid WHERE atttypid IN (t.oid, typarray))
+		HAVING count(*) > 0
 	)
 	SELECT 'warning', 'table ' || name,
 		'has no primary key: UPDATE and DELETE look for rows by all columns, on each member, which is slow without an index',
@@ -61,9 +91,16 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	WHERE NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid = t.oid AND i.indisvalid
 		AND (i.indisprimary OR i.indisreplident))
 	UNION ALL
-	SELECT 'warning', 'table ' || name, 'is unlogged: it stays on the server on which it is written, empty on the others',
-		format('ALTER TABLE %s SET LOGGED', name)
-	FROM relation WHERE relkind = 'r' AND relpersistence = 'u'
+	SELECT severity, object, problem, fix FROM needs_one_writer, writers WHERE are_several
+	UNION ALL
+	SELECT CASE WHEN bool_or(severity = 'warning') THEN 'warning' ELSE 'info' END, 'quorum.writers',
+		'is all, but an application that relies on these needs one writer: ' || string_agg(DISTINCT subject, ', ' ORDER BY subject),
+		CASE WHEN quorum._writers() IS NULL THEN 'ALTER SYSTEM SET quorum.writers = ''one'' -- and reload, before the cluster is founded'
+			ELSE 'SELECT quorum.set_writers(''one'')' END
+	FROM needs_one_writer, writers WHERE are_several HAVING count(*) > 0
+	UNION ALL
+	SELECT 'info', 'table ' || name, 'is unlogged: each change of writer empties it, as a crash does', NULL
+	FROM relation, writers WHERE relkind = 'r' AND relpersistence = 'u' AND NOT are_several
 	UNION ALL
 	SELECT 'warning', 'index ' || name, 'is invalid on this server: queries do not use it, and it may lack rows',
 		format('REINDEX INDEX %s', name)
@@ -76,7 +113,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	UNION ALL
 	SELECT 'info', 'table ' || conrelid::regclass,
 		format('has exclusion constraint %I: writers on different servers can conflict although their rows do not', conname), NULL
-	FROM pg_constraint JOIN replicable t ON t.oid = conrelid WHERE contype = 'x'
+	FROM writers, pg_constraint JOIN replicable t ON t.oid = conrelid WHERE contype = 'x' AND are_several
 	UNION ALL
 	SELECT 'info', coalesce('trigger ' || quote_ident(t.tgname) || ' on ' || t.tgrelid::regclass, 'function ' || p.oid::regprocedure),
 		'may write outside the database: that happens on one server only, and again when a conflict (40001) is retried', NULL
@@ -99,18 +136,6 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	FROM pg_trigger t JOIN relation r ON r.oid = t.tgrelid WHERE NOT t.tgisinternal AND t.tgenabled IN ('A', 'R')
 		AND t.tgfoid NOT IN (SELECT oid FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace)
 	UNION ALL
-	SELECT 'warning', format('column %s.%I', name, attname),
-		'stores transaction ids: each member counts its own, so they repeat, and mean nothing on the others',
-		'-- store quorum.current_xact_id() to identify a transaction, and use a feed to read changes in order'
-	FROM pattern, replicable r JOIN pg_attribute ON attrelid = r.oid JOIN pg_type t ON t.oid = atttypid
-	LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
-	WHERE attnum > 0 AND (atttypid IN (TABLE xid_type) OR coalesce(pg_get_expr(adbin, adrelid), typdefault) ~* gets_xid)
-	UNION ALL
-	SELECT 'warning', 'function ' || oid::regprocedure,
-		'may store transaction ids: each member counts its own, so they repeat, and mean nothing on the others',
-		'-- store quorum.current_xact_id() to identify a transaction, and use a feed to read changes in order'
-	FROM pattern, routine WHERE body ~* gets_xid AND (prorettype = 'trigger'::regtype OR body ~* writes)
-	UNION ALL
 	SELECT DISTINCT 'warning', 'event trigger ' || quote_ident(evtname),
 		'writes at login: logins then fail on a read-only member, without a majority, and when they conflict',
 		format('ALTER EVENT TRIGGER %I DISABLE -- or let it write only tables that are not replicated', evtname)
@@ -121,9 +146,6 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	UNION ALL
 	SELECT 'info', 'materialized view ' || name, 'sends all of its rows to the other servers at each REFRESH', NULL
 	FROM relation WHERE relkind = 'm'
-	UNION ALL
-	SELECT 'info', 'sequences', 'give unique values, but from a block per server: there are gaps, and a later row may get a smaller value', NULL
-	FROM relation WHERE relkind = 'S' HAVING count(*) > 0
 	UNION ALL
 	SELECT 'warning', format('sequence %I.%I', schemaname, sequencename),
 		'has used more than half of its values, and gaps between the servers'' blocks use up more',
@@ -137,9 +159,6 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	UNION ALL
 	SELECT 'error', 'extension ' || extname, 'does not work in a cluster. ' || reason, format('DROP EXTENSION %I -- and use %s', extname, instead)
 	FROM pg_extension JOIN quorum._unsupported_extension u ON u.name = extname
-	UNION ALL
-	SELECT 'warning', 'extension pg_cron', 'runs each job on every member', '-- see "Jobs that run once" in doc/using/neighbors.md'
-	FROM pg_extension WHERE extname = 'pg_cron'
 	UNION ALL
 	SELECT 'error', 'table cron.job_run_details', 'is replicated, so the members that start a job at the same time conflict',
 		'SELECT quorum.remove_table(''cron.job_run_details'')'
@@ -174,6 +193,7 @@ BEGIN
 		('the permanent ones of pg_quorum', 4 + (current_setting('quorum.http_address') <> '')::int::bigint),
 		('applying or copying in parallel',
 			greatest(current_setting('quorum.max_parallel_apply_workers')::int, current_setting('quorum.copy_workers')::int)),
+		('appointing the writer', (coalesce(quorum._writers(), current_setting('quorum.writers')) = 'one')::int),
 		('index jobs', 1),
 		('merging', EXISTS (SELECT FROM quorum.tables WHERE is_asynchronous)::int),
 		('sagas', least((SELECT count(DISTINCT owner) FROM quorum.saga WHERE state IN ('running', 'compensating')), 8)),
@@ -218,7 +238,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		CASE WHEN quorum._version_at_least('1.1') THEN '-- set quorum.serializable to cluster' ELSE '-- update all members to version 1.1' END
 	WHERE (current_setting('default_transaction_isolation') = 'serializable'
 			OR EXISTS (SELECT FROM pg_db_role_setting WHERE 'default_transaction_isolation=serializable' = ANY (setconfig)))
-		AND (current_setting('quorum.serializable') = 'local' OR NOT quorum._version_at_least('1.1'))
+		AND (current_setting('quorum.serializable') = 'local' OR NOT quorum._version_at_least('1.1')) AND quorum._writers() IS DISTINCT FROM 'one'
 	UNION ALL
 	SELECT 'warning', 'max_worker_processes',
 		format('is %s, but %s are needed (%s); parallel queries take further ones', current_setting('max_worker_processes'), sum(workers),

@@ -32,10 +32,10 @@ sub soon_like
 
 HAProxy::prepare($c->nodes);
 $c->found;
-$c->ddl('CREATE TABLE t (id serial PRIMARY KEY, written xid8); CREATE UNLOGGED TABLE scratch (id int)');
+$c->ddl('CREATE TYPE mood AS ENUM (); CREATE TABLE t (id serial PRIMARY KEY, written xid8, moods mood[]); CREATE UNLOGGED TABLE scratch (id int)');
 my $proxy = HAProxy->new($c);
 my $health = q(SELECT node_name, state, detail FROM quorum.health WHERE check_name = 'writer');
-my $findings = q(SELECT severity, object FROM quorum.check_database() WHERE object ~ 'public|sequences|writers');
+my $findings = q(SELECT severity, object FROM quorum.check_database() WHERE object ~ 'public|sequences|types|writers');
 
 # --- a healthy cluster ---
 
@@ -61,7 +61,7 @@ is($session->query('\echo :PORT'), $proxy->writer_port, 'a session goes through 
 $c->pause($_) for $n2, $n3;
 soon_like(sub { get($n1, '/writer')->{status} }, qr/503/, 'without a majority /writer expires');
 ok(QuorumCluster::poll(sub { !run_log([ 'pg_isready', '-d', $proxy->connstr ]) }), 'HAProxy passes no new connection on');
-$c->comes_to_be($n1, "$health AND node_name IS NULL", '|critical|no member takes writes', 'no writer is critical');
+is(($c->try_sql($n1, "$health AND node_name IS NULL"))[1], '|critical|no member takes writes', 'no writer is critical');
 like(command($n1, 'status'), qr/^There is no writer/m, 'status says so');
 $c->resume($_) for $n2, $n3;
 ok($proxy->leads_to($n1), 'the writer is back');
@@ -108,7 +108,7 @@ soon_like(sub { $c->ask($writer, "INSERT INTO t DEFAULT VALUES; $health") }, qr/
 $writer->safe_psql($db, q(SELECT quorum.set_writers('all')));
 is($writer->safe_psql($db, $health), '', 'with several writers there is no such check');
 is($writer->safe_psql($db, q(SELECT severity, problem, fix FROM quorum.check_database() WHERE object = 'quorum.writers')),
-	"warning|is all, but an application that relies on these needs one writer: ascending sequences, stored transaction ids, unlogged tables|"
+	"warning|is all, but an application that relies on these needs one writer: ascending sequences, fixed OIDs of types, stored transaction ids, unlogged tables|"
 	  . "SELECT quorum.set_writers('one')", 'check_database() names what needs one');
 
 done_testing();
