@@ -73,6 +73,7 @@ my %KINDS = (
 	large_object => { run => q(INSERT INTO life_object VALUES (lo_from_bytea(0, '#'))),
 		left => q(SELECT CASE WHEN loid = object THEN encode(data, 'escape') ELSE '-1' END FROM pg_largeobject FULL JOIN life_object ON loid = object) },
 	sequence => { run => q(SELECT nextval('life_sequence')), distinct => 1 },
+	read => { run => q(SELECT 'writer' WHERE current_setting('transaction_read_only') = 'off'; TABLE life_total) },
 	token => { run => q(SELECT quorum.try_advisory_lock('shared')), distinct => 1, rising => 1, ends_session => 1 },
 	lock => { run => q(SELECT quorum.advisory_lock('#', 'LEASE'::uuid)), two_steps => 1,
 		left => q(SELECT key FROM quorum.locks WHERE granted AND key ~ '^[0-9]+$') },
@@ -103,7 +104,7 @@ sub new
 
 sub members { return @{ $_[0]{members} }; }
 
-# As PlainQuery::run, in a session that this process keeps until an error. A new one costs more than most operations.
+# As PlainQuery::run, in a session that this process keeps. A new one costs more than most operations.
 sub query
 {
 	my ($node, $sql, $timeout_s) = @_;
@@ -112,19 +113,38 @@ sub query
 	$session = PlainQuery::dial($node, $DB) // return (-1, '', "$!") if !$session || PlainQuery::is_readable($session->{socket}, 0);
 	my @result = PlainQuery::converse($session, $timeout_s, 'RESET ALL', PlainQuery::statements($sql));
 
-	$sessions{ $node->name } = $session if $result[0] == 0;
+	$sessions{ $node->name } = $session if $result[0] == 0 || ($result[0] == 3 && (PlainQuery::converse($session, $timeout_s, 'ROLLBACK'))[0] == 0);
 	return @result;
 }
 
-# Until it succeeds: an election may come at any time.
+# Until it succeeds: an election or a change of writer may come at any time. Without a node, on any that takes it.
 sub must
 {
 	my ($self, $node, $sql) = @_;
-	my ($status, $out, $err);
+	my ($asked, $status, $out, $err);
 
-	QuorumCluster::poll(sub { ($status, $out, $err) = query($node, $sql, 60); $err !~ /^(?:ERROR|FATAL):  (?:40001|55000|25006)/m });
-	croak $node->name . ": $sql: $err" if $status != 0;
+	QuorumCluster::poll(sub {
+		($status, $out, $err) = query($asked = $node // (shuffle $self->members)[0], $sql, 60);
+		$err !~ /^(?:ERROR|FATAL):  (?:40001|55000|25006|57P01)/m;
+	});
+	croak $asked->name . ": $sql: $err" if $status != 0;
 	return $out;
+}
+
+# From now on the cluster is known to have one writer, or is not.
+sub note_writers
+{
+	my ($self, $is_single) = @_;
+
+	unshift @{ $self->{modes} }, { since => QuorumCluster::now(), is_single => $is_single };
+}
+
+sub had_one_writer
+{
+	my ($self, $op) = @_;
+	my $mode = first { $_->{since} < $op->{ended} } @{ $self->{modes} };
+
+	return $mode && $mode->{is_single} && $mode->{since} < $op->{began};
 }
 
 sub subscriber
@@ -142,7 +162,8 @@ sub subscribe
 	my ($node) = shuffle $self->members;
 
 	$publisher->safe_psql($DB, 'SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots');
-	$self->must($node, 'TRUNCATE life_moved');
+	$self->must(undef, 'TRUNCATE life_moved');
+	$c->settle;
 	$self->must($node, sprintf q(CREATE SUBSCRIPTION moving CONNECTION $$%s$$ PUBLICATION moving), $publisher->connstr($DB));
 	$c->wait_until('the table is copied', sub { $c->ask($node, 'SELECT srsubstate FROM pg_subscription_rel') eq 'r' });
 }
@@ -161,7 +182,7 @@ sub operate
 
 	%sessions = () if $KINDS{$kind}{ends_session};
 	$verdict = 'L' if $verdict eq 'A' && $err =~ /on this server only.*was removed/s;
-	append_to_file($self->{journal}, join('|', $id, $kind, $name, $verdict, $began, QuorumCluster::now(), $state // '', $message // $out) . "\n")
+	append_to_file($self->{journal}, join('|', $id, $kind, $name, $verdict, $began, QuorumCluster::now(), $state // '', $message // $out =~ tr/\n/ /r) . "\n")
 	  if $status != -1;
 }
 
@@ -292,14 +313,14 @@ sub complete
 	my ($node) = shuffle $self->members;
 	my $published = $self->{publisher}->safe_psql($DB, 'SELECT count(*) FROM life_moved');
 
-	$self->must($node, (/^undone/ ? 'ROLLBACK' : 'COMMIT') . " PREPARED '$_'") for split /\n/, $self->must($node, 'SELECT gid FROM pg_prepared_xacts');
+	$self->must(undef, (/^undone/ ? 'ROLLBACK' : 'COMMIT') . " PREPARED '$_'") for split /\n/, $self->must($node, 'SELECT gid FROM pg_prepared_xacts');
 	$self->must($_, 'DROP SUBSCRIPTION moving') for delete $self->{must_resubscribe} ? $self->subscriber // () : ();
 	$self->subscribe if !$self->subscriber;
 	$self->must($node, "SELECT quorum.$_") for $self->{has_lost_commits} ? ("drop_feed('life')", "create_feed('life', 'life')") : ();
 	$c->wait_until('the subscription has caught up', sub { $c->ask($node, "SELECT count(*) >= $published FROM life_moved") eq 't' });
 	$c->wait_until('the sagas are done', sub { $c->ask($node, q(SELECT count(*) FROM quorum.sagas WHERE state <> 'done')) eq '0' });
 	$c->settle;
-	$self->must($node, 'REFRESH MATERIALIZED VIEW life_count');
+	$self->must(undef, 'REFRESH MATERIALIZED VIEW life_count');
 	$c->merged;
 	$c->wait_until('the jobs are done', sub { !grep { $c->ask($_, 'SELECT count(*) FROM quorum.index_job') ne '0' } $self->members });
 }
@@ -326,7 +347,7 @@ sub judge_effects
 
 sub judge_values
 {
-	my ($kind, @ops) = @_;
+	my ($self, $kind, @ops) = @_;
 	my @given = grep { $_->{verdict} eq 'A' && $_->{value} ne '' } @ops;
 	my (%count, @wrong);
 
@@ -334,9 +355,18 @@ sub judge_values
 	{
 		push @wrong, "$kind $op->{value} was given twice" if $count{ $op->{value} }++;
 		push @wrong, "$kind $op->{value} came after a higher one"
-		  if $KINDS{$kind}{rising} && grep { $_->{ended} < $op->{began} && $_->{value} > $op->{value} } @given;
+		  if ($KINDS{$kind}{rising} || $self->had_one_writer($op)) && grep { $_->{ended} < $op->{began} && $_->{value} > $op->{value} } @given;
 	}
 	return @wrong;
+}
+
+# The one writer sees every commit that was acknowledged before.
+sub judge_read
+{
+	my ($self, $read, @writes) = @_;
+	my $least = grep { $_->{verdict} eq 'A' && $_->{ended} < $read->{began} } @writes;
+
+	return $self->had_one_writer($read) && $read->{value} =~ /^writer (\d+)/ && $1 < $least ? "$read->{client}: read $read->{id} has seen $1 of $least commits" : ();
 }
 
 # It has the last value that was acknowledged, or one whose verdict is unknown.
@@ -380,7 +410,8 @@ sub judge
 		push @wrong, $node->name . ": rows, total and view are $_"
 		  for grep { !/^(\d+)\|\1\|\1$/ } $self->must($node, 'SELECT count(*), (TABLE life_total), (TABLE life_count) FROM life_row');
 	}
-	push @wrong, judge_values($_, @{ $ops{$_} }) for grep { $KINDS{$_}{distinct} } sort keys %KINDS;
+	push @wrong, $self->judge_values($_, @{ $ops{$_} }) for grep { $KINDS{$_}{distinct} } sort keys %KINDS;
+	push @wrong, $self->judge_read($_, @{ $ops{small} }) for @{ $ops{read} };
 	push @wrong, $self->judge_feed($all_touched) unless delete $self->{has_lost_commits};
 	return @wrong;
 }

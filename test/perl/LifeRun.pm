@@ -41,7 +41,7 @@ wal_retrieve_retry_interval = '1s'
 quorum.commit_timeout = '5s'
 );
 
-# With install_path, the cluster begins with that release, and is upgraded in its first round.
+# With install_path, the cluster begins with that release, and is upgraded in its first round. With is_single, it begins with one writer.
 sub new
 {
 	my ($class, %args) = @_;
@@ -56,6 +56,7 @@ sub new
 	$self->configure($_, 'quorum.peers' => join ', ', map { $c->address($_) } $c->nodes) for $c->nodes;
 	$c->ddl('CREATE TABLE life_victim (id int PRIMARY KEY, n int); INSERT INTO life_victim VALUES (1, 0); ALTER TABLE fault_filler ALTER body SET STORAGE EXTERNAL');
 	$self->{clients} = LifeClients->new($c, $self->data_nodes);
+	$c->wait_until('there is one writer', sub { $self->set_writers($c->node(1), 1) }) if $args{is_single};
 	return $self;
 }
 
@@ -121,6 +122,31 @@ sub writer
 	  shuffle $self->data_nodes;
 }
 
+# Another member that an administrator would turn to.
+sub peer
+{
+	my ($self, $not) = @_;
+
+	return $self->writer($not) // first { $self->{is_single} && $_ != $not && $self->is_current($_) } shuffle $self->data_nodes;
+}
+
+sub set_writers
+{
+	my ($self, $node, $is_single) = @_;
+
+	$self->{clients}->note_writers(0);
+	$self->does($node, sprintf "SELECT quorum.set_writers('%s')", $is_single ? 'one' : 'all') or return 0;
+	$self->{is_single} = $is_single;
+	return 1;
+}
+
+sub make_writer
+{
+	my ($self, $node) = @_;
+
+	return !$self->{is_single} || $self->does(pick($self->data_nodes), sprintf "SELECT quorum.move_writer('%s')", $node->name);
+}
+
 # A step that lets the clients run into the state of things.
 sub awhile
 {
@@ -150,7 +176,7 @@ sub rejoin
 	my ($self, $node, $replace) = @_;
 
 	return 1 if $self->is_member($node);
-	my $via = $self->writer($node);
+	my $via = $self->peer($node);
 	my ($address, $token) = split /\|/, $self->attempt($via, q(SELECT current_setting('quorum.address'), quorum.join_token())) // return 0;
 
 	return $self->does($node, "SELECT quorum.join_cluster('$address', '$token', replace => $replace)");
@@ -223,7 +249,7 @@ sub removed
 	my ($self, $node) = @_;
 	my $remove = sprintf q(SELECT quorum.remove_member(node_name) FROM quorum.members WHERE node_name = '%s'), $node->name;
 
-	return (sub { $self->does($self->writer($node), $remove) }, sub { $self->holds($node, q(role = 'removed' FROM quorum.status)) },
+	return (sub { $self->does($self->peer($node), $remove) }, sub { $self->holds($node, q(role = 'removed' FROM quorum.status)) },
 		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') });
 }
 
@@ -252,17 +278,18 @@ sub damaged
 {
 	my ($self, $node) = @_;
 	my $name = $node->name;
+	my $other = pick(grep { $_ != $node } $self->data_nodes);
 	my $own = "FROM quorum.members WHERE node_name = '$name'";
 	my $skip = "SELECT quorum.skip_entry(stopped_index, 'damage') $own AND stopped_reason ~ 'life_victim'";
 
-	return (sub { $self->{cluster}->behind_the_back($node, 'DELETE FROM life_victim') },
-		sub { $self->does($self->writer($node), 'UPDATE life_victim SET n = n + 1') },
+	return (sub { $self->make_writer($node) && $self->{cluster}->behind_the_back($node, 'DELETE FROM life_victim') },
+		sub { $self->make_writer($other) && $self->does($other, 'UPDATE life_victim SET n = n + 1') },
 		sub { $self->does($node, $skip) && $self->holds($node, "differs AND stopped_index IS NULL $own") }, $PEAK, $self->awhile,
 		sub {
-			my $writer = $self->writer($node);
+			my $peer = $self->peer($node);
 
-			$self->does($writer, "SELECT quorum.verify('life_victim'); SELECT quorum.resync_table('life_victim') WHERE EXISTS (TABLE quorum.differences)")
-			  && $self->holds($writer, 'count(*) = 0 FROM quorum.differences');
+			$self->does($peer, "SELECT quorum.verify('life_victim'); SELECT quorum.resync_table('life_victim') WHERE EXISTS (TABLE quorum.differences)")
+			  && $self->holds($peer, 'count(*) = 0 FROM quorum.differences');
 		});
 }
 
@@ -288,9 +315,25 @@ sub moved
 sub demoted
 {
 	my ($self, $node) = @_;
-	my $becomes = sub { $self->does($self->writer($node), sprintf "SELECT quorum.alter_member('%s', kind => '%s')", $node->name, @_) };
+	my $becomes = sub { $self->does($self->peer($node), sprintf "SELECT quorum.alter_member('%s', kind => '%s')", $node->name, @_) };
 
 	return (sub { $becomes->('read_only') }, $PEAK, $self->awhile, sub { $becomes->('data') });
+}
+
+sub appointed
+{
+	my ($self, $node) = @_;
+
+	return (shuffle($PEAK, sub { $self->make_writer($node) }), $self->awhile);
+}
+
+# From one writer to all, or back.
+sub switched
+{
+	my ($self, $node) = @_;
+	my $is_single;
+
+	return (shuffle($PEAK, sub { $self->set_writers($node, $is_single //= !$self->{is_single}) }), $self->awhile);
 }
 
 # The member of the other event comes last.
@@ -341,7 +384,7 @@ sub diverged
 
 	return (
 		sub { $copied = now(); $self->down(@others); $c->copy_dir($_->data_dir, $_->backup_dir . '/snapshot') for @others; $self->up(@others) },
-		$self->awhile, sub { $current = now(); $mark->($node, 1) && $self->is_current($node) },
+		$self->awhile, sub { $current = now(); $self->make_writer($node) && $mark->($node, 1) && $self->is_current($node) },
 		sub {
 			$self->down($c->nodes);
 			$clients->set_back($copied) if $keeps_majority;
@@ -369,6 +412,8 @@ my %EVENTS = (
 	backup => { takes_vote => 1, needs_tables => 1 },
 	snapshot => { takes_vote => 1, needs_tables => 1, is_new => 1 },
 	demoted => { takes_vote => 1, needs_tables => 1 },
+	appointed => { needs_tables => 1 },
+	switched => { needs_tables => 1, is_new => 1 },
 	damaged => { needs_tables => 1, first => 1 },
 	forced => { needs_tables => 1, first => 1 },
 	diverged => { needs_tables => 1, first => 1 },
@@ -392,10 +437,11 @@ sub draw_events
 {
 	my ($self, @names) = @_;
 	my $c = $self->{cluster};
+	my @possible = grep { $_ ne 'upgraded' && ($_ ne 'appointed' || $self->{is_single}) } sort keys %EVENTS;
 	my @nodes;
 
-	$names[0] //= $self->{is_old} ? 'upgraded' : pick(grep { $_ ne 'upgraded' } sort keys %EVENTS);
-	$names[1] //= pick(grep { $self->can_meet($names[0], $_) } sort keys %EVENTS);
+	$names[0] //= $self->{is_old} ? 'upgraded' : pick(@possible);
+	$names[1] //= pick(grep { $self->can_meet($names[0], $_) } @possible);
 	$_->{is_touched} = 0 for $c->nodes;
 	for my $name (@names)
 	{
@@ -446,6 +492,15 @@ sub rows_on_members
 	return map { my $name = $_->name; map { "$name: $_" } split /\n/, $self->attempt($_, $sql) // 'no answer' } $self->{cluster}->nodes;
 }
 
+# All members have to name the one that takes writes.
+sub doubts_about_writer
+{
+	my ($self) = @_;
+	my $writers = join ' and ', map { $_->name } grep { $self->holds($_, 'quorum.is_writer()') } $self->data_nodes;
+
+	return $self->rows_on_members("SELECT writers, writer, 'but writes go to: $writers' FROM quorum.status WHERE writer IS DISTINCT FROM '$writers'");
+}
+
 # The names of the events are drawn, unless they are given.
 sub round
 {
@@ -455,7 +510,8 @@ sub round
 
 	srand($seed);
 	my @events = $self->draw_events(@names);
-	note($self->{title} = join ' and ', map { $_->{name} } @events);
+	note($self->{title} = join(' and ', map { $_->{name} } @events) . ($self->{is_single} ? ', with one writer' : ''));
+	$clients->note_writers($self->{is_single});    # by now all members know of a switch
 	$clients->start($seed);
 	$c->wait_until('the clients run', $self->awhile);
 	$self->run_events(@events);
@@ -465,6 +521,7 @@ sub round
 	my @lines = in_the_end(sub { $self->rows_on_members(qq(SELECT role, detail FROM quorum.status
 		WHERE NOT has_quorum OR detail ~ 'table sync' OR (SELECT count(*) FROM quorum.members WHERE is_voter AND reachable) <> $voters)) });
 	@lines = in_the_end(sub { map { "no $_ is acknowledged" } $clients->kinds_missing($ended) }) if !@lines;
+	@lines = in_the_end(sub { $self->doubts_about_writer }) if !@lines && $self->{is_single};
 	$clients->stop;
 	return @lines if @lines;
 

@@ -27,7 +27,8 @@ sub goes_on { return Test::More->builder->is_passing && QuorumCluster::now() < $
 do
 {
 	my $is_old = $last_release && (@events ? $events[0] =~ /^upgraded/ : $seed % 4 == 0);
-	my $life = LifeRun->new(@{ $SHAPES[ $seed % @SHAPES ] }, prefix => "s${seed}n", install_path => $is_old ? dirname($last_release) : undef);
+	my $life = LifeRun->new(@{ $SHAPES[ $seed % @SHAPES ] }, prefix => "s${seed}n", install_path => $is_old ? dirname($last_release) : undef,
+		is_single => !$is_old && ($seed % 4 == 1 || $seed % 4 == 2));
 
 	for my $round (1 .. $ROUNDS)
 	{
