@@ -22,8 +22,9 @@ my %IS_HARMLESS = map { $_ => 1 } qw(
 # SQL that could notice the observer or its unreported statistics, wait for it, or change what new sessions get.
 my $NEEDS_ROOM = qr/\bpg_stat(?:io)?_|\bstat_|pg_reload_conf|\b(?:ALTER|CREATE|DROP)\s+(?:DATABASE|EXTENSION|EVENT)\b/i;
 
-# What a new session would take from the catalogs.
-my $DEFAULTS = 'SELECT * FROM pg_catalog.pg_db_role_setting';
+# What a new session would take from the catalogs. The view of one row makes it a monitoring
+# query, which waits for no read level or lease (read_has_to_wait).
+my $DEFAULTS = 'SELECT s.* FROM pg_catalog.pg_db_role_setting s, pg_catalog.pg_stat_archiver';
 
 my %kept;	# by process, since tests fork, and by data directory
 my %looks_in;	# by SQL text, since the same ones come again and again
