@@ -82,7 +82,9 @@
 #include "lib/replace_calls.h"
 #include "lib/user_code.h"
 #include "membership/tablesync/tablesync.h"
+#include "rows/cover.h"
 #include "rows/serializable/serializable.h"
+#include "xact/recertify.h"
 #include "xact/xact.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
@@ -114,6 +116,8 @@ static const struct
 	{key_history_shmem_size, key_history_shmem_init},
 	{large_xact_shmem_size, large_xact_shmem_init},
 	{claim_shmem_size, claim_shmem_init},
+	{cover_shmem_size, cover_shmem_init},
+	{recertify_shmem_size, recertify_shmem_init},
 	{apply_shmem_size, apply_shmem_init},
 	{trial_relay_shmem_size, trial_relay_shmem_init},
 	{handover_shmem_size, handover_shmem_init},

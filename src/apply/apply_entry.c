@@ -33,6 +33,7 @@
 #include "rows/capture.h"
 #include "rows/large/large_object.h"
 #include "rows/large/staged_rows.h"
+#include "rows/cover.h"
 #include "rows/log_command.h"
 #include "rows/schema_log.h"
 #include "rows/store/apply.h"
@@ -123,6 +124,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	WsReader	whole;
 	WsReader	chunk = {0};
 	bool		has_statements = false;
+	bool		has_users_rows = false;
 	bool		in_truncate = false;
 	bool		is_witness = node_is_witness();
 	RaftXactId	xact_id;
@@ -137,6 +139,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 		/* The other members have run its statements, and so must one that catches up from here. */
 		if (ws_read_open(&rd, entry->data, entry->len) && rd.kind == WS_KIND_TRANSACTION)
 			schema_log_note(rd, xact_id.node);
+		cover_note_applying(&rd);
 		ddl_lock_entry_applied(xact_id);
 		FEATURES_CALL(table_event, TABLES_MISS_ENTRY, InvalidOid);
 		batch->has_effect = true;	/* the origin must advance regardless */
@@ -151,6 +154,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	if (!ws_read_open(&rd, entry->data, entry->len))
 		report_unreadable_entry(entry->index, rd.error, rd.newer);
 	whole = rd;
+	cover_note_applying(&rd);
 	limit_evaluation(0);
 	apply_rows_entry(&rd);
 	while (is_witness ? witness_read_record(&rd, record) : staged_read_record(&rd, &chunk, record))
@@ -205,6 +209,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 					fail_for_test(record->table_id);
 				WAIT_POINT_FOR("apply-row", "%s " UINT64_FORMAT, get_rel_name(tables_oid_of(record->table_id)), batch->rows + 1);
 				apply_rows_record(record);
+				has_users_rows |= record->table_id < TABLES_FIRST_OWN_ID;
 				if (++batch->rows % 256 == 0)
 					CHECK_FOR_INTERRUPTS();
 				continue;
@@ -224,6 +229,8 @@ apply_data(const RlogRecord *entry, Batch *batch)
 		decoding_end_truncate();
 	if (has_statements && !is_witness)
 		schema_log_note(whole, xact_id.node);
+	if (has_users_rows)
+		cover_note_rows_of(xact_id.node);
 	apply_rows_entry_done();
 	ddl_lock_entry_applied(xact_id);
 	batch->has_effect = true;

@@ -40,6 +40,7 @@
 #include "pg/logical_slots.h"
 #include "prepared/prepared.h"
 #include "prepared/prepared_table.h"
+#include "rows/cover.h"
 #include "rows/schema_log.h"
 #include "rows/store/apply.h"
 #include "rows/store/apply_handover.h"
@@ -403,6 +404,8 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 	char	   *gid;
 
 	(void) ws_read_prepared(&rd, entry->data, entry->len, &record);
+	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
+	cover_note_prepared(xact_id.node, &record);
 	gid = pnstrdup(record.gid.data, record.gid.len);
 	if (record.action == WS_PREPARE)
 	{
@@ -431,7 +434,6 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 		prepared_row_delete(row);
 		return commit;
 	}
-	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
 	schema_log_note(rd, xact_id.node);
 	if (apply_has_statements(entry->data, entry->len))
 		indexjob_recheck();

@@ -20,6 +20,7 @@
 
 #include "ddl/ddl_internal.h"
 #include "node/node.h"
+#include "node/writer.h"
 #include "settings.h"
 
 #define RECHECK_US		INT64CONST(500000)
@@ -53,6 +54,11 @@ ddl_await_current_catalog(void)
 
 	if (is_current() || XactReadOnly || !node_is_member())
 		return;
+	if (writer_is_here() && writer_has_lease())
+	{
+		current_for = GetCurrentStatementStartTimestamp();	/* no other member changes the schema */
+		return;
+	}
 	while (may_get_read_index(begun_us) && node_monotonic_us() < deadline_us)
 	{
 		int64		until_us = Min(deadline_us, node_monotonic_us() + RECHECK_US);

@@ -132,7 +132,7 @@ extern bool ddlkeys_only_temporary(const DdlPlan *plan);
 extern void ddlkeys_end(DdlPlan *plan);
 extern void ddlkeys_add_absent(const DdlPlan *plan, const RangeVar *name);
 extern void ddlkeys_add_copied(const DdlPlan *plan, Oid relid);
-extern void ddlkeys_add_granted_schemas(List *schemas, uint64 start_index); /* NIL: all */
+extern void ddlkeys_add_granted_schemas(const DdlPlan *plan, List *schemas);	/* NIL: all */
 extern void ddlkeys_add_roles(List *roles, bool exclusive, uint64 start_index);
 extern void ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names);
 extern void ddlkeys_add_property(DdlPlan *plan, Oid class_id, const char *identity);

@@ -85,6 +85,7 @@
 #include "node/node.h"
 #include "node/version.h"
 #include "ddl/ddl_internal.h"
+#include "ddl/ddl_twins.h"
 #include "pg/held_locks.h"
 #include "rows/writeset_build.h"
 
@@ -124,23 +125,23 @@ key_of(Oid class_id, const char *identity)
 }
 
 static void
-add_identity(Oid class_id, const char *identity, bool exclusive, uint64 snapshot_index, uint32 origin)
+add_identity(Oid class_id, const char *identity, bool exclusive, uint64 snapshot_index, uint32 origin, Twin twin)
 {
-	writeset_add_key(keys_mix(keys_seed(0, 'O') ^ class_id, keys_hash_name(identity, 0)), exclusive, snapshot_index, origin);
+	cover_add_key(keys_mix(keys_seed(0, 'O') ^ class_id, keys_hash_name(identity, 0)), exclusive, snapshot_index, origin, twin);
 	if (keys_meet_version_1_0(snapshot_index))
 		writeset_add_key(key_of(class_id, identity), exclusive, snapshot_index, origin);
 }
 
 /* Returns its identity; NULL if the statement has created and dropped it. */
 static char *
-add_object(const ObjectAddress *object, bool exclusive, uint64 snapshot_index)
+add_object(const ObjectAddress *object, bool exclusive, uint64 snapshot_index, Twin twin)
 {
 	char	   *identity = identity_of(object);
 
 	/* named by OIDs, which are each member's own; the table has a key */
 	if (identity != NULL && strncmp(identity, "pg_toast.", 9) != 0)
 		add_identity(object->classId, identity, exclusive, snapshot_index,
-					 writeset_origin(object->objectId, object->classId, KEY_OBJECT));
+					 writeset_origin(object->objectId, object->classId, KEY_OBJECT), twin);
 	return identity;
 }
 
@@ -172,7 +173,7 @@ add_absent(Oid class_id, List *prefixes, const char *name, uint64 start_index)
 
 	foreach(lc, prefixes)
 		add_identity(class_id, psprintf("%s%s", (char *) lfirst(lc), name), false, start_index,
-					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), TWIN_RELIES);
 }
 
 /* Schemas of the search path that do not exist, quoted. */
@@ -218,26 +219,35 @@ add_hiding_objects(Oid class_id, const char *identity, uint64 start_index)
  * conflict with those that create objects in it, but neither kind conflicts
  * with itself. So each kind takes its own key exclusively with a future
  * snapshot index, which is never refused, and shares the other kind's key.
+ *
+ * Twins tell more apart: GRANT ON ALL relies on the objects, and a new object on the default privileges.
  */
 static void
-add_schema_contents(const char *schema, bool creates, uint64 start_index)
+add_schema_contents(const char *schema, bool creates, bool sets_defaults, uint64 start_index)
 {
 	uint64		key = key_of(NamespaceRelationId, schema);
+	uint32		origin = writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG);
 
-	writeset_add_key(keys_mix(key, creates), true, start_index + KEYS_ABOVE_ALL, writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
-	writeset_add_key(keys_mix(key, !creates), false, start_index, writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+	if (!creates && !sets_defaults && cover_applies())
+	{
+		cover_lock_twin(keys_mix(key, true), TWIN_RELIES);
+		start_index = node_snapshot_index();	/* the statement has yet to run */
+	}
+	cover_add_key(keys_mix(key, creates), true, start_index + KEYS_ABOVE_ALL, origin, creates || sets_defaults ? TWIN_CHANGES : TWIN_NONE);
+	cover_add_key(keys_mix(key, !creates), false, start_index, origin, sets_defaults ? TWIN_NONE : TWIN_RELIES);
 }
 
 void
-ddlkeys_add_granted_schemas(List *schemas, uint64 start_index)
+ddlkeys_add_granted_schemas(const DdlPlan *plan, List *schemas)
 {
+	bool		sets_defaults = IsA(plan->stmt, AlterDefaultPrivilegesStmt);
 	ListCell   *lc;
 
 	delivery_note(FACT_UNBOUNDED);
 	if (schemas == NIL)
-		add_schema_contents("", false, start_index);
+		add_schema_contents("", false, sets_defaults, plan->start_index);
 	foreach(lc, schemas)
-		add_schema_contents(strVal(lfirst(lc)), false, start_index);
+		add_schema_contents(strVal(lfirst(lc)), false, sets_defaults, plan->start_index);
 }
 
 /* Roles that the statement names, and the hook does not report. */
@@ -252,7 +262,7 @@ ddlkeys_add_roles(List *roles, bool exclusive, uint64 start_index)
 		ObjectAddress role = {AuthIdRelationId, name->roletype == ROLESPEC_PUBLIC ? InvalidOid : get_rolespec_oid(name, true), 0};
 
 		if (OidIsValid(role.objectId))
-			add_object(&role, exclusive, start_index);
+			add_object(&role, exclusive, start_index, exclusive ? TWIN_EXCLUDES : TWIN_RELIES);
 	}
 }
 
@@ -271,9 +281,9 @@ add_grantable(const ObjectAddress *object, uint64 start_index)
 		schema = GetSysCacheOid1(TYPEOID, Anum_pg_type_typnamespace, ObjectIdGetDatum(object->objectId));
 	else if (object->classId != NamespaceRelationId)
 		return;
-	add_schema_contents("", true, start_index);
+	add_schema_contents("", true, false, start_index);
 	if ((name = get_namespace_name(schema)) != NULL)
-		add_schema_contents(name, true, start_index);
+		add_schema_contents(name, true, false, start_index);
 }
 
 /* A relation that the statement did not find. */
@@ -290,7 +300,8 @@ ddlkeys_add_copied(const DdlPlan *plan, Oid relid)
 {
 	ObjectAddress source = {RelationRelationId, relid, 0};
 
-	add_hiding_objects(RelationRelationId, add_object(&source, false, node_snapshot_index()), plan->start_index);
+	add_hiding_objects(RelationRelationId, add_object(&source, false, node_snapshot_index(), TWIN_RELIES), plan->start_index);
+	ddltwins_use_relation(relid, plan->start_index);
 }
 
 /* ---------- temporary objects ---------- */
@@ -354,6 +365,8 @@ queue_for_relations(List *table_ids, List *others)
 {
 	ListCell   *lc;
 
+	if (cover_applies())
+		return;
 	list_sort(table_ids, list_int_cmp);
 	list_sort(others, list_oid_cmp);
 	foreach(lc, list_truncate(table_ids, MAX_QUEUES))
@@ -398,6 +411,7 @@ ddlkeys_begin(DdlPlan *plan)
 {
 	ListCell   *lc;
 
+	ddltwins_begin(plan);
 	plan->start_index = node_snapshot_index();
 	key_history_hold(plan->start_index);
 	plan->missing_schemas = missing_schemas();
@@ -423,7 +437,8 @@ can_be_mentioned(Oid class_id, Oid object_id)
 static void
 share_or_mark(uint64 key, bool changes)
 {
-	writeset_add_key(key, changes, node_snapshot_index() + (changes ? KEYS_ABOVE_ALL : 0), writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+	cover_add_key(key, changes, node_snapshot_index() + (changes ? KEYS_ABOVE_ALL : 0), writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG),
+				  changes ? TWIN_CHANGES : TWIN_RELIES);
 }
 
 /* A key for each word, so that a name meets every text that may contain it. A name without words meets all. */
@@ -480,7 +495,7 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 	plan->has_keys = true;
 	if (access != OAT_POST_CREATE && !is_temporary(class_id, object_id))
 	{
-		const char *identity = add_object(&address, true, node_snapshot_index());
+		const char *identity = add_object(&address, true, node_snapshot_index(), ddltwins_of_change(plan, &address));
 
 		add_hiding_objects(class_id, identity, plan->start_index);
 		plan->had_permanent = true;
@@ -537,8 +552,10 @@ add_referenced(Oid class_id, Oid object_id, bool exclusive, uint64 start_index)
 	ObjectAddress address;
 
 	ObjectAddressSet(address, class_id, object_id);
-	add_hiding_objects(class_id, add_object(&address, exclusive, class_id == RelationRelationId ? node_snapshot_index() : start_index),
-					   start_index);
+	add_hiding_objects(class_id, add_object(&address, exclusive, class_id == RelationRelationId ? node_snapshot_index() : start_index,
+											ddltwins_of_reference(&address, exclusive)), start_index);
+	if (class_id == RelationRelationId && !cover_has_lock(object_id, AccessExclusiveLock))
+		ddltwins_use_relation(object_id, start_index);
 }
 
 /*
@@ -584,7 +601,9 @@ add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicate
 void
 ddlkeys_add_property(DdlPlan *plan, Oid class_id, const char *identity)
 {
-	add_identity(class_id, psprintf("of %s", identity), true, node_snapshot_index(), writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+	/* Its catalog row is locked. But REVOKE ON PARAMETER may have found none. */
+	add_identity(class_id, psprintf("of %s", identity), true, node_snapshot_index(), writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG),
+				 IsA(plan->stmt, GrantStmt) && !OidIsValid(class_id) && !castNode(GrantStmt, plan->stmt)->is_grant ? TWIN_ALTERS : TWIN_CHANGES);
 	plan->has_keys = true;
 }
 
@@ -600,7 +619,7 @@ ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names)
 		Relation	rel;
 		ObjectAddress object = get_object_address(type, is_bare_type ? (Node *) makeTypeNameFromNameList(lfirst(lc)) : lfirst(lc),
 												  &rel, AccessShareLock, false);
-		const char *identity = add_object(&object, false, plan->start_index);
+		const char *identity = add_object(&object, false, plan->start_index, TWIN_RELIES);
 
 		if (rel != NULL)
 			relation_close(rel, NoLock);
@@ -620,7 +639,8 @@ ddlkeys_end(DdlPlan *plan)
 	ListCell   *lc;
 
 	Assert(plan->sent);
-	if (plan->commits_next)
+	ddltwins_end(plan);
+	if (plan->commits_next && !cover_applies())
 	{
 		commit_queue_enter_briefly(QUEUE_OF_CATALOG, is_unreported);
 		queue_for_statement(plan);
@@ -632,7 +652,7 @@ ddlkeys_end(DdlPlan *plan)
 		ObjectAddress object;
 
 		ObjectAddressSet(object, RelationRelationId, lfirst_oid(lc));
-		add_object(&object, true, node_snapshot_index());
+		add_object(&object, true, node_snapshot_index(), ddltwins_of_change(plan, &object));
 	}
 	add_absent(NamespaceRelationId, plan->missing_schemas, "", plan->start_index);
 
@@ -640,13 +660,13 @@ ddlkeys_end(DdlPlan *plan)
 	 * other members run it with the privileges that these roles have at its
 	 * place in the log
 	 */
-	add_object(&user, false, plan->start_index);
-	add_object(&session_role, false, plan->start_index);
+	add_object(&user, false, plan->start_index, TWIN_RELIES);
+	add_object(&session_role, false, plan->start_index, TWIN_RELIES);
 	if (plan->had_permanent)
 		keys_add_names(true);
 	keys_add_catalog(is_unreported && !plan->has_keys);
 	if (plan->changes_rights)
-		share_or_mark(keys_seed(0, 'C'), true);
+		cover_add_key(keys_seed(0, 'C'), true, node_snapshot_index() + KEYS_ABOVE_ALL, writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), TWIN_NONE);
 	if (plan->calls_functions || plan->ops->runs_script || (plan->relids != NIL && !plan->light))
 		delivery_note(FACT_MAY_CALL_CODE);
 	foreach(lc, plan->changed)
@@ -657,7 +677,7 @@ ddlkeys_end(DdlPlan *plan)
 		if (object->classId == AttrDefaultRelationId)
 			object->objectId = GetAttrDefaultOid(object->objectId, object->objectSubId);
 		else
-			add_object(object, true, node_snapshot_index());
+			add_object(object, true, node_snapshot_index(), ddltwins_of_result(plan));
 		add_dependencies(object, plan->start_index, plan->replicated);
 		add_grantable(object, plan->start_index);
 	}
@@ -676,7 +696,7 @@ ddlkeys_add_index_table(Oid relid)
 
 	LockRelationOid(relid, AccessShareLock);
 	queue_for_relations(table_id != 0 ? list_make1_int(table_id) : NIL, table_id != 0 ? NIL : list_make1_oid(relid));
-	add_object(&table, true, node_snapshot_index());
+	add_object(&table, true, node_snapshot_index(), TWIN_CHANGES);
 }
 
 /* The types that a relation or type is made of. Values are sent with their labels and parts. */
@@ -746,14 +766,14 @@ ddlkeys_add_locked_tables(bool wrote_ordinary)
 
 		ObjectAddressSet(object, RelationRelationId, relid);
 		if (kind == REL_ORDINARY)
-			add_object(&object, false, node_snapshot_index());
+			add_object(&object, false, node_snapshot_index(), TWIN_NONE);
 		else if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(ShareLock))
 			keys_add_table_as_locked(tables_id_of_oid(relid), relid);
 		else if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(ShareUpdateExclusiveLock))
 			keys_add_table_light(tables_id_of_oid(relid), relid);
 		/* this one also blocks statements that only refer to the table */
 		if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(AccessExclusiveLock))
-			add_object(&object, true, node_snapshot_index());
+			add_object(&object, true, node_snapshot_index(), TWIN_NONE);
 	}
 }
 

@@ -16,6 +16,7 @@
 #include "ddl/ddl_internal.h"
 #include "rows/locks/ddl_lock.h"
 #include "node/node.h"
+#include "rows/cover.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"
 
@@ -72,6 +73,14 @@ ddl_is_permitted(const DdlPlan *plan)
 	return true;
 }
 
+/* Does PostgreSQL lock each partition whose writers the statement concerns? */
+static bool
+has_enough_locks(Node *stmt)
+{
+	return IsA(stmt, LockStmt) || IsA(stmt, TruncateStmt) || IsA(stmt, IndexStmt) ||
+		(IsA(stmt, DropStmt) && castNode(DropStmt, stmt)->removeType == OBJECT_INDEX);
+}
+
 void
 ddl_lock_statement(DdlPlan *plan)
 {
@@ -87,7 +96,7 @@ ddl_lock_statement(DdlPlan *plan)
 	named = ddl_lock_synchronous_of(plan->relids);
 	all = list_concat_unique_oid(list_copy(named), ddl_lock_synchronous_of(plan->reached));
 	ddl_lock_acquire_behind_writers(all, plan->lockmode, plan->nowait, false);
-	if (plan->nowait)
+	if (plan->nowait || (cover_applies() && has_enough_locks(plan->stmt)))
 		return;
 	foreach(lc, named)
 	{

@@ -223,6 +223,7 @@ held_check(const HeldSet *set, uint64_t index, const void *payload, size_t len, 
 	WsReader	rd;
 	WsPrepared	record;
 	bool		has_record;
+	uint64_t	passed;
 
 	memset(conflict, 0, sizeof(*conflict));
 	has_record = ws_read_prepared(&rd, payload, len, &record);
@@ -235,6 +236,7 @@ held_check(const HeldSet *set, uint64_t index, const void *payload, size_t len, 
 		return check_decision(set, &record, conflict);
 	if (has_record && check_prepare(set, &record, conflict) == CERT_REFUSED)
 		return CERT_REFUSED;
+	passed = (rd.flags & WS_FLAG_PASSES_HELD) != 0 ? recheck_lowest_snapshot(&rd) : 0;
 
 	/*
 	 * As if the holder were certified behind this entry. So its marks are not
@@ -243,7 +245,7 @@ held_check(const HeldSet *set, uint64_t index, const void *payload, size_t len, 
 	 */
 	for (const HeldXact *xact = set->newest; xact != NULL; xact = xact->older)
 	{
-		if (is_undecided(xact) &&
+		if (is_undecided(xact) && xact->index > passed &&
 			(recheck_conflicts(&xact->keys, &rd, xact->index, &conflict->cause.key) ||
 			 (has_record && recheck_conflicts(&rd, &xact->keys, index, &conflict->cause.key))))
 		{

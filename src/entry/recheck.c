@@ -58,9 +58,9 @@ recheck_snapshot_of(const WsReader *keys, uint64_t key)
 
 /* Each side skips to the other's next key, so a few keys cost little beside a million. */
 bool
-recheck_conflicts(const WsReader *keys, const WsReader *entry, uint64_t index, uint64_t *key)
+recheck_next_conflict(const WsReader *keys, const WsReader *entry, uint64_t index, uint32_t *place, uint64_t *key)
 {
-	uint32_t	mine = 0;
+	uint32_t	mine = *place;
 	uint32_t	theirs = 0;
 
 	while (mine < keys->nkeys && (theirs = place_of_key(entry, theirs, key_at(keys, mine))) < entry->nkeys)
@@ -79,12 +79,21 @@ recheck_conflicts(const WsReader *keys, const WsReader *entry, uint64_t index, u
 			if (index > use.snapshot_index && (use.exclusive || ws_read_key(entry, i).exclusive))
 			{
 				*key = use.key;
+				*place = mine + 1;
 				return true;
 			}
 		}
 		mine++;
 	}
 	return false;
+}
+
+bool
+recheck_conflicts(const WsReader *keys, const WsReader *entry, uint64_t index, uint64_t *key)
+{
+	uint32_t	place = 0;
+
+	return recheck_next_conflict(keys, entry, index, &place, key);
 }
 
 void

@@ -23,6 +23,9 @@ extern uint64_t recheck_snapshot_of(const WsReader *keys, uint64_t key);
 /* Would the map refuse `keys` because of entry `index`? Then *key is one that both use. */
 extern bool recheck_conflicts(const WsReader *keys, const WsReader *entry, uint64_t index, uint64_t *key);
 
+/* The same for the keys from *place on, which begins at 0 and is moved behind the one found. */
+extern bool recheck_next_conflict(const WsReader *keys, const WsReader *entry, uint64_t index, uint32_t *place, uint64_t *key);
+
 /* Raise the snapshot indexes below `index` to it, in a well-formed header and its keys. */
 extern void recheck_advance(uint8_t *head, uint64_t index);
 

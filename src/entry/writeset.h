@@ -95,8 +95,12 @@
 									 * log (rows/large/stream.c) */
 #define WS_FLAG_LARGE			8	/* has 'C' records, or has claimed tables */
 #define WS_FLAG_PREPARED		16	/* prepares or decides a transaction */
+#define WS_FLAG_COVERED			32	/* made under the locks of the only writer
+									 * (rows/cover.h; 1.2) */
 #define WS_FLAG_BARRIER			128 /* conflicts with every key whose snapshot
 									 * index is below the entry */
+#define WS_FLAG_PASSES_HELD		512 /* its origin has compared it with what was
+									 * prepared up to its lowest snapshot index (1.2) */
 #define WS_HEADER_SIZE			24
 #define WS_KEY_SIZE				12
 #define WS_MAX_DELTA			0x7fffffffu
@@ -121,7 +125,7 @@ typedef struct WsReader
 	size_t		pos;			/* next record */
 	uint8_t		kind;			/* WS_KIND_...; records are read here of
 								 * transactions only */
-	uint8_t		flags;
+	uint16_t	flags;
 	uint32_t	nkeys;
 	uint32_t	nrecords;
 	uint32_t	records_read;

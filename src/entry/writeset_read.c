@@ -36,11 +36,11 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 		return FAIL(rd, "write set has no version or no kind");
 	if (p[1] > WS_KIND_LOCK)
 		return UNKNOWN(rd, "write set is of an unknown kind");
-	if ((p[2] & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE | WS_FLAG_LARGE | WS_FLAG_PREPARED | WS_FLAG_BARRIER)) != 0 ||
-		p[3] != 0 || get_u32(p + 12) != 0)
+	if ((get_u16(p + 2) & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE | WS_FLAG_LARGE | WS_FLAG_PREPARED |
+							WS_FLAG_COVERED | WS_FLAG_BARRIER | WS_FLAG_PASSES_HELD)) != 0 || get_u32(p + 12) != 0)
 		return UNKNOWN(rd, "write set has unknown flags");
 	rd->kind = p[1];
-	rd->flags = p[2];
+	rd->flags = get_u16(p + 2);
 	rd->nkeys = get_u32(p + 4);
 	rd->nrecords = get_u32(p + 8);
 	rd->max_snapshot_index = get_u64(p + 16);

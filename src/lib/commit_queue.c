@@ -14,30 +14,37 @@
 #include "storage/proc.h"
 #include "utils/inval.h"
 
+#include "compat.h"
 #include "lib/commit_queue.h"
 #include "lib/subxact.h"
 
 #define BRIEF_MS	5000
 
+LOCKTAG
+commit_queue_tag(CommitQueueKind kind, uint32 id)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, ExtensionRelationId, id, kind);
+	return tag;
+}
+
+/* False: the wait has ended with the tolerated error. */
 static bool
-queue_acquire(CommitQueueKind kind, uint32 id, LOCKMODE mode, int timeout_ms)
+queue_wait(const LOCKTAG *tag, LOCKMODE mode, bool keeps, int timeout_ms, int tolerated)
 {
 	int			lock_timeout = LockTimeout;
 	ErrorData  *volatile edata = NULL;
 	Subxact		subxact;
-	LOCKTAG		tag;
 
-	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, ExtensionRelationId, id, kind);
-	if (LockAcquire(&tag, mode, false, true) != LOCKACQUIRE_NOT_AVAIL)
-	{
-		AcceptInvalidationMessages();	/* the previous holder may have just committed */
-		return true;
-	}
 	subxact_begin(&subxact);
 	LockTimeout = timeout_ms;
 	PG_TRY();
 	{
-		LockDatabaseObject(ExtensionRelationId, id, kind, mode);
+		if (keeps)
+			(void) LockAcquire(tag, mode, false, false);
+		else
+			WaitForLockers(*tag, mode, false);
 		subxact_end(&subxact, true);
 	}
 	PG_CATCH();
@@ -46,19 +53,42 @@ queue_acquire(CommitQueueKind kind, uint32 id, LOCKMODE mode, int timeout_ms)
 	}
 	PG_END_TRY();
 	LockTimeout = lock_timeout;
-	if (edata != NULL && edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
+	if (edata != NULL && edata->sqlerrcode != tolerated)
 		ReThrowError(edata);
 	return edata == NULL;
+}
+
+static bool
+queue_acquire(CommitQueueKind kind, uint32 id, LOCKMODE mode, int timeout_ms, int tolerated)
+{
+	LOCKTAG		tag = commit_queue_tag(kind, id);
+	bool		acquired = LockAcquire(&tag, mode, false, true) != LOCKACQUIRE_NOT_AVAIL || queue_wait(&tag, mode, true, timeout_ms, tolerated);
+
+	AcceptInvalidationMessages();	/* the previous holder may have just committed */
+	return acquired;
+}
+
+bool
+commit_queue_lock(CommitQueueKind kind, uint32 id, LOCKMODE mode, bool keeps)
+{
+	LOCKTAG		tag = commit_queue_tag(kind, id);
+
+	if (keeps)
+		return !compat_lock_held_by_me(&tag, mode) && queue_acquire(kind, id, mode, LockTimeout, ERRCODE_T_R_DEADLOCK_DETECTED);
+	if (LockAcquire(&tag, mode, false, true) == LOCKACQUIRE_NOT_AVAIL)
+		return queue_wait(&tag, mode, false, LockTimeout, ERRCODE_T_R_DEADLOCK_DETECTED);
+	return LockRelease(&tag, mode, false);
 }
 
 bool
 commit_queue_enter(CommitQueueKind kind, uint32 id, int timeout_ms)
 {
-	return queue_acquire(kind, id, ExclusiveLock, timeout_ms);
+	return queue_acquire(kind, id, ExclusiveLock, timeout_ms, ERRCODE_LOCK_NOT_AVAILABLE);
 }
 
 void
 commit_queue_enter_briefly(CommitQueueKind kind, bool exclusive)
 {
-	(void) queue_acquire(kind, 0, exclusive ? ExclusiveLock : ShareLock, LockTimeout > 0 ? Min(LockTimeout, BRIEF_MS) : BRIEF_MS);
+	(void) queue_acquire(kind, 0, exclusive ? ExclusiveLock : ShareLock, LockTimeout > 0 ? Min(LockTimeout, BRIEF_MS) : BRIEF_MS,
+						 ERRCODE_LOCK_NOT_AVAILABLE);
 }

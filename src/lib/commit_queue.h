@@ -15,6 +15,8 @@
 
 #include "postgres.h"
 
+#include "storage/lock.h"
+
 typedef enum CommitQueueKind
 {
 	QUEUE_OF_GRANTS = 1,
@@ -23,7 +25,9 @@ typedef enum CommitQueueKind
 	QUEUE_OF_INDEX_VALUES,
 	QUEUE_OF_CLAIMS,			/* rows/large/claim.c takes this lock itself */
 	QUEUE_OF_PREPARE,			/* so does src/prepared */
-	QUEUE_OF_CATALOG
+	QUEUE_OF_CATALOG,
+	QUEUE_OF_TWIN,
+	QUEUE_OF_REFUSED
 } CommitQueueKind;
 
 /* The lock is held until the transaction ends. False after the timeout (0: none); go on without it then. */
@@ -31,5 +35,13 @@ extern bool commit_queue_enter(CommitQueueKind kind, uint32 id, int timeout_ms);
 
 /* For a queue of the whole database, whose holders may go on for any time. */
 extern void commit_queue_enter_briefly(CommitQueueKind kind, bool exclusive);
+
+/*
+ * Waits up to lock_timeout, which is an error. Unless `keeps`, only for those that hold the lock
+ * now. False: that would be a deadlock, or the lock that is to be kept was held already.
+ */
+extern bool commit_queue_lock(CommitQueueKind kind, uint32 id, LOCKMODE mode, bool keeps);
+
+extern LOCKTAG commit_queue_tag(CommitQueueKind kind, uint32 id);
 
 #endif							/* PGQ_COMMIT_QUEUE_H */

@@ -12,7 +12,8 @@
  * That the transaction still holds its row locks would prove less. Other
  * members' locks, such as that of a foreign key on its parent, leave keys but
  * are not taken here. Nor is there a lock for a fencing token, or for a name
- * that a schema statement did not find.
+ * that a schema statement did not find. Among the sessions of the only writer it
+ * proves enough, and their conflicts are ignored here (cover.h).
  *
  * The entries are read from this member's log. Before that is truncated, the
  * maintenance worker copies their keys to temporary files, if an open
@@ -43,6 +44,7 @@
 #include "log/rlog.h"
 #include "node/apply_conflict.h"
 #include "rows/key_history.h"
+#include "rows/cover.h"
 #include "rows/writeset_put.h"
 
 #define TEMP_DIRECTORY		"base/pgsql_tmp"
@@ -212,7 +214,7 @@ write_entry_keys(FILE *out, uint64 index, uint32 node, const WsReader *keys)
 
 	if (keys->nkeys == 0 && (keys->flags & WS_FLAG_BARRIER) == 0)
 		return true;
-	ws_encode_header(header, keys->flags & WS_FLAG_BARRIER, keys->nkeys, 0, keys->max_snapshot_index);
+	ws_encode_header(header, keys->flags & (WS_FLAG_BARRIER | WS_FLAG_COVERED | WS_FLAG_PREPARED), keys->nkeys, 0, keys->max_snapshot_index);
 	return fwrite(&saved, sizeof(saved), 1, out) == 1 && fwrite(header, sizeof(header), 1, out) == 1 &&
 		(keys->nkeys == 0 || fwrite(keys->data + WS_HEADER_SIZE, WS_KEY_SIZE, keys->nkeys, out) == keys->nkeys);
 }
@@ -306,13 +308,41 @@ recheck_may_continue(Recheck *recheck)
 	return recheck->answer->verdict == NODE_REFUSED;
 }
 
+bool
+key_history_await(uint64 index, NodeAnswer *answer)
+{
+	Recheck		recheck = {.answer = answer};
+
+	while (node_applied_index() < index && !node_wait_applied(index, node_monotonic_us() + POLL_MS * INT64CONST(1000)))
+		if (!recheck_may_continue(&recheck) || node_stopped_index() != 0 || !node_is_member())
+			return false;
+	return true;
+}
+
+/* Whether an entry's session keeps its locks to the end is known only once it is applied. */
+static bool
+entry_conflicts(Recheck *recheck, uint64 index, uint32 node, const WsReader *entry)
+{
+	uint64		key;
+
+	for (uint32 place = 0; recheck_next_conflict(&recheck->keys, entry, index, &place, &key);)
+	{
+		if (cover_kept_locks(index, node, entry) && cover_has_key(key) &&
+			key_history_await(index, recheck->answer) && cover_kept_locks(index, node, entry))
+			continue;
+		recheck->answer->conflict_key = key;
+		return true;
+	}
+	return false;
+}
+
 /* False: the answer is final. */
 static bool
 recheck_entry(Recheck *recheck, uint64 index, uint32 node, const WsReader *entry)
 {
 	NodeAnswer *answer = recheck->answer;
 
-	if ((entry->flags & WS_FLAG_BARRIER) != 0 || recheck_conflicts(&recheck->keys, entry, index, &answer->conflict_key))
+	if ((entry->flags & WS_FLAG_BARRIER) != 0 || entry_conflicts(recheck, index, node, entry))
 	{
 		answer->conflict_index = index;
 		answer->conflict_node = node;

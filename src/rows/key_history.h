@@ -31,6 +31,9 @@ extern void key_history_release(void);	/* end of the transaction */
  */
 extern bool key_history_recheck(uint8 *head, Size len, uint64 least, NodeAnswer *answer);
 
+/* Waits until the entry is applied, for a transaction that was refused. False: *answer is the verdict. */
+extern bool key_history_await(uint64 index, NodeAnswer *answer);
+
 /* ---------- the maintenance worker ---------- */
 
 /* Before the log may be truncated up to `last`. Reports a failure, but does not throw. */

@@ -69,6 +69,8 @@
 #include "lib/commit_queue.h"
 #include "lib/monotonic.h"
 #include "lib/user_code.h"
+#include "rows/cover.h"
+#include "xact/state.h"
 
 #define QUEUES_PER_INDEX	16	/* the lock table is small */
 
@@ -125,6 +127,7 @@ keys_add_table(RelPlan *plan, bool exclusive, uint64 snapshot_index)
 	add_table_key(plan, plan->table_key, exclusive, snapshot_index);
 	if (!exclusive)
 		return;
+	cover_require_table(plan->relid);
 	add_table_key(plan, plan->lockers_key, true, snapshot_index);
 	keys_mark_table(plan->table_id, plan->relid);
 }
@@ -452,7 +455,8 @@ keys_before_commit(void)
 {
 	ListCell   *lc;
 
-	if (writeset_contents.queues == NIL)
+	/* A prepared transaction would stay in the queue until its decision. */
+	if (writeset_contents.queues == NIL || (xact.prepare.gid != NULL && cover_applies()))
 		return;
 	list_sort(writeset_contents.queues, list_oid_cmp);	/* no deadlock */
 	foreach(lc, writeset_contents.queues)
@@ -597,10 +601,11 @@ keys_add_update(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 void
 keys_add_catalog(bool exclusive)
 {
+	const Twin	twin = exclusive ? TWIN_EXCLUDES : TWIN_RELIES;
+
 	if (exclusive)
 		delivery_note(FACT_UNBOUNDED);
-	writeset_add_key(keys_seed(0, 'C'), exclusive, node_snapshot_index(),
-					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+	cover_add_key(keys_seed(0, 'C'), exclusive, node_snapshot_index(), writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), twin);
 }
 
 /*
@@ -610,8 +615,10 @@ keys_add_catalog(bool exclusive)
 void
 keys_add_names(bool changes)
 {
-	writeset_add_key(keys_seed(0, 'N'), changes, node_snapshot_index() + (changes ? KEYS_ABOVE_ALL : 0),
-					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG));
+	if (!changes)
+		cover_lock_twin(keys_seed(0, 'N'), TWIN_RELIES);
+	cover_add_key(keys_seed(0, 'N'), changes, node_snapshot_index() + (changes ? KEYS_ABOVE_ALL : 0),
+				  writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), changes ? TWIN_CHANGES : TWIN_RELIES);
 }
 
 uint64
@@ -633,6 +640,8 @@ add_key_of_table(uint32 table_id, Oid relid, char space, bool exclusive)
 	uint64		snapshot_index = node_snapshot_index();
 	uint32		of = writeset_origin(relid, InvalidOid, KEY_TABLE);
 
+	if (exclusive && space == 'T')
+		cover_require_table(relid);
 	writeset_add_key(keys_seed(table_id, space), exclusive, snapshot_index, of);
 	writeset_add_key(keys_of_member(keys_seed(table_id, 'T'), node_id()), false, snapshot_index, of);
 	keys_mark_table(table_id, relid);
@@ -643,18 +652,15 @@ keys_add_table_id(uint32 table_id, Oid relid)
 {
 	add_key_of_table(table_id, relid, 'T', true);
 	add_key_of_table(table_id, relid, 'K', true);
+	cover_add_twin(keys_of_whole_table(table_id), node_snapshot_index(), TWIN_EXCLUDES);	/* GRANT locks nothing */
 }
 
 void
 keys_add_table_as_locked(uint32 table_id, Oid relid)
 {
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	if (compat_lock_held_by_me(&tag, ExclusiveLock) || compat_lock_held_by_me(&tag, AccessExclusiveLock))
-		keys_add_table_id(table_id, relid);
-	else
-		add_key_of_table(table_id, relid, 'T', true);
+	add_key_of_table(table_id, relid, 'T', true);
+	if (cover_has_lock(relid, ExclusiveLock))
+		add_key_of_table(table_id, relid, 'K', true);
 }
 
 void

@@ -90,6 +90,7 @@ static uint32 nrecords = 0;
 static BuildKey *keys = NULL;
 static uint32 nkeys = 0;
 static uint32 keys_size = 0;
+static uint32 nsealed = 0;		/* the first so many are sorted */
 static uint32 recent[RECENT_KEYS];
 
 static uint64 stretch = 1;		/* see writeset_stretch(); never goes back */
@@ -549,10 +550,18 @@ writeset_origin(Oid relid, Oid indexid, KeyKind kind)
 		return 0;
 	if (norigins == origins_size)
 		origins = writeset_grow(origins, &origins_size, 16, sizeof(KeyOrigin));
-	origins[norigins].relid = relid;
-	origins[norigins].indexid = indexid;
-	origins[norigins].kind = kind;
+	origins[norigins] = (KeyOrigin) {relid, indexid, kind, false};
 	return ++norigins;
+}
+
+uint32
+writeset_covered_origin(uint32 origin)
+{
+	uint32		copy = origin == 0 ? 0 : writeset_origin(origins[origin - 1].relid, origins[origin - 1].indexid, origins[origin - 1].kind);
+
+	if (copy != 0)
+		origins[copy - 1].is_covered = true;
+	return copy;
 }
 
 void
@@ -782,8 +791,8 @@ encode_head(uint8 *to, const BuildKey *array, uint32 n, uint32 records)
 
 	for (uint32 i = 0; i < n; i++)
 		max_snapshot_index = Max(max_snapshot_index, key_snapshot_index(&array[i]));
-	ws_encode_header(to, (writeset_contents.own_rows ? 0 : WS_FLAG_NO_OWN_ROWS) | (writeset_contents.large ? WS_FLAG_LARGE : 0),
-					 n, records, max_snapshot_index);
+	ws_encode_header(to, (writeset_contents.own_rows ? 0 : WS_FLAG_NO_OWN_ROWS) | (writeset_contents.large ? WS_FLAG_LARGE : 0) |
+					 (writeset_contents.cover == COVER_BY_LOCKS ? WS_FLAG_COVERED : 0), n, records, max_snapshot_index);
 	to += WS_HEADER_SIZE;
 	for (uint32 i = 0; i < n; i++)
 	{
@@ -816,7 +825,7 @@ writeset_head_of(const bool *chosen)
 NodePart
 writeset_seal_keys(void)
 {
-	nkeys = compact_keys(keys, nkeys);
+	nsealed = nkeys = compact_keys(keys, nkeys);
 	return encode_head(MemoryContextAllocHuge(context, head_size(nkeys)), keys, nkeys, nrecords);
 }
 
@@ -865,21 +874,37 @@ writeset_key_count(void)
 	return active ? nkeys : 0;
 }
 
+static int
+compare_with_key(const void *key, const void *element)
+{
+	uint64		left = *(const uint64 *) key;
+	uint64		right = ((const BuildKey *) element)->key;
+
+	return (left > right) - (left < right);
+}
+
+const KeyOrigin *
+writeset_origin_of(uint64 key)
+{
+	const BuildKey *found = nsealed > 0 ? bsearch(&key, keys, nsealed, sizeof(BuildKey), compare_with_key) : NULL;
+
+	for (uint32 i = nsealed; found == NULL && i < nkeys; i++)
+		if (keys[i].key == key)
+			found = &keys[i];
+	return found != NULL && key_origin(found) != 0 ? &origins[key_origin(found) - 1] : NULL;
+}
+
 bool
 writeset_find_key(uint64 key, Oid *relid, Oid *indexid, KeyKind *kind)
 {
-	for (uint32 i = 0; active && i < nkeys; i++)
-	{
-		uint32		origin = key_origin(&keys[i]);
+	const KeyOrigin *origin = writeset_origin_of(key);
 
-		if (keys[i].key != key || origin == 0)
-			continue;
-		*relid = origins[origin - 1].relid;
-		*indexid = origins[origin - 1].indexid;
-		*kind = origins[origin - 1].kind;
-		return true;
-	}
-	return false;
+	if (origin == NULL)
+		return false;
+	*relid = origin->relid;
+	*indexid = origin->indexid;
+	*kind = origin->kind;
+	return true;
 }
 
 void
@@ -901,7 +926,7 @@ writeset_reset(void)
 	spilled = 0;
 	nrecords = 0;
 	keys = NULL;
-	nkeys = keys_size = 0;
+	nkeys = keys_size = nsealed = 0;
 	run_cid = InvalidCommandId;
 	taken = taken_records = taken_cid = 0;
 	taken_is_stale = needs_sorting = false;

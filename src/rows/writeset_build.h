@@ -105,10 +105,12 @@ typedef struct KeyOrigin
 	Oid			relid;
 	Oid			indexid;
 	KeyKind		kind;
+	bool		is_covered;		/* although its kind does not say so (cover.h) */
 } KeyOrigin;
 
 /* Number of this transaction for (relation, index, kind); 0 when there are too many. */
 extern uint32 writeset_origin(Oid relid, Oid indexid, KeyKind kind);
+extern uint32 writeset_covered_origin(uint32 origin);	/* a copy with is_covered */
 extern void writeset_add_key(uint64 key, bool exclusive, uint64 snapshot_index, uint32 origin);
 
 /* Gives all keys of that kind a later snapshot index. */
@@ -133,6 +135,15 @@ extern MemoryContext writeset_context(void);
 
 /* ---------- the transaction ---------- */
 
+/* See cover.h. */
+typedef enum CoverState
+{
+	COVER_UNDECIDED,
+	COVER_NONE,
+	COVER_BY_LOCKS,
+	COVER_LACKS_LOCK			/* it has twins, but no key is covered */
+} CoverState;
+
 /* Set by the writers of records; a rolled-back savepoint does not clear them. */
 typedef struct WritesetContents
 {
@@ -143,6 +154,9 @@ typedef struct WritesetContents
 	int64		evaluation_us;	/* spent on index expressions of its rows */
 	List	   *queues;			/* ids for keys_before_commit() */
 	struct Bitmapset *claimed;	/* table ids (large/claim.c) */
+	CoverState	cover;
+	int			twin_locks;		/* how many it has taken */
+	List	   *changed_twins;	/* ids of their locks */
 } WritesetContents;
 
 extern WritesetContents writeset_contents;
@@ -163,6 +177,7 @@ extern NodePart writeset_seal_keys(void);
 
 /* What a key of the sealed set stands for; false: not ours. */
 extern bool writeset_find_key(uint64 key, Oid *relid, Oid *indexid, KeyKind *kind);
+extern const KeyOrigin *writeset_origin_of(uint64 key); /* NULL: not ours */
 
 /* When there is nothing to seal: rolled-back savepoints may have spilled. */
 extern void writeset_close_file(void);

@@ -44,12 +44,14 @@
 #include "rows/key_history.h"
 #include "rows/large/large_object.h"
 #include "rows/large/large_xact.h"
+#include "rows/cover.h"
 #include "rows/schema_log.h"
 #include "rows/serializable/serializable.h"
 #include "rows/session.h"
 #include "rows/store/apply.h"
 #include "rows/uncaptured.h"
 #include "rows/writeset_build.h"
+#include "xact/recertify.h"
 #include "xact/xact.h"
 
 #define MAX_RECHECKS	10
@@ -85,7 +87,8 @@ complete_write_set(void)
 	if (writeset_has_records())
 	{
 		ddlkeys_add_locked_tables(mixed_has_ordinary_change());
-		keys_before_commit();	/* last of what waits for locks */
+		cover_before_commit(xact.prepare.gid != NULL);
+		keys_before_commit();	/* last of what waits for long */
 	}
 	if (delivery_has(FACT_OBJECT_NAME))
 		keys_add_names(false);
@@ -142,9 +145,14 @@ is_too_old(const NodeAnswer *answer)
 
 /* Can it be proposed again, with later snapshot indexes? Otherwise *answer is final. */
 static bool
-refusal_is_lifted(const NodePart *head, NodeAnswer *answer, int *nrechecks)
+refusal_is_lifted(const NodePart *head, NodeAnswer *answer, int *nrechecks, int *ncovered)
 {
 	uint8	   *keys = unconstify(void *, head->data);
+
+	if (answer->verdict != NODE_REFUSED)
+		return false;
+	if (recertify(keys, head->len, answer, ncovered))
+		return true;
 
 	/* More than once only if this member lags by all that the leader remembers. */
 	if (is_too_old(answer) && (*nrechecks)++ < MAX_RECHECKS && key_history_recheck(keys, head->len, answer->conflict_index, answer))
@@ -170,15 +178,18 @@ await_verdict(XactPurpose purpose, const NodePart *parts, int nparts, NodeAnswer
 	int64		begun = node_monotonic_us();
 	Size		bytes = 0;
 	int			nrechecks = 0;
+	int			ncovered = 0;
 
 	for (int i = 0; i < nparts; i++)
 		bytes += parts[i].len;
+	recertify_before_proposal();
 	refuse_if_lost();
 	xact_enter(XACT_SEALED);
 	HOLD_CANCEL_INTERRUPTS();
 	do
 		commit_propose(purpose, commit_xact_id(), parts, nparts, answer);
-	while (refusal_is_lifted(&parts[0], answer, &nrechecks) && xact.state == XACT_SEALED);
+	while (refusal_is_lifted(&parts[0], answer, &nrechecks, &ncovered) && xact.state == XACT_SEALED);
+	recertify_after_verdict(ncovered);
 	stats_add(STAT_PROPOSED_BYTES, bytes);
 	stats_add(STAT_VERDICT_WAIT_US, node_monotonic_us() - begun);
 }
@@ -206,6 +217,7 @@ propose_write_set(bool prepares, NodeAnswer *answer)
 		add_writer_key();
 	FEATURES_CALL(before_seal);
 	serializable_before_seal();
+	(void) cover_applies();		/* for the header */
 	nparts = seal_write_set(parts);
 	ddltrial_before_proposal(parts, prepares);
 	ahead_before_proposal(parts, nparts);

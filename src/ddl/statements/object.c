@@ -13,6 +13,7 @@
 #include "ddl/statements/statements.h"
 #include "feature.h"
 #include "lib/commit_queue.h"
+#include "rows/cover.h"
 
 /* name: looked at for databases only. */
 static DdlRoute
@@ -268,7 +269,7 @@ begins_short_transaction(void)
 void
 grant_prepare(DdlPlan *plan)
 {
-	if (begins_short_transaction())
+	if (begins_short_transaction() && !(cover_applies() && plan->permanent > 0))
 		commit_queue_enter_briefly(QUEUE_OF_GRANTS, true);
 }
 
@@ -280,7 +281,7 @@ grant_keys(DdlPlan *plan)
 
 	ddlkeys_add_roles(stmt->grantees, false, plan->start_index);
 	if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA)
-		ddlkeys_add_granted_schemas(stmt->objects, plan->start_index);
+		ddlkeys_add_granted_schemas(plan, stmt->objects);
 	foreach(lc, stmt->is_grant ? NIL : list_concat_copy(plan->relids, plan->named))
 	{
 		const char *name = get_rel_name(lfirst_oid(lc));
@@ -322,5 +323,5 @@ default_privileges_keys(DdlPlan *plan)
 		if (strcmp(lfirst_node(DefElem, lc)->defname, "schemas") == 0)
 			schemas = (List *) lfirst_node(DefElem, lc)->arg;
 	}
-	ddlkeys_add_granted_schemas(schemas, plan->start_index);
+	ddlkeys_add_granted_schemas(plan, schemas);
 }

@@ -29,6 +29,7 @@
  *
  * Transactions of the same server are left to the lock manager: as on a single
  * server they are never aborted, and lock_timeout and deadlock detection work.
+ * So the only writer needs no DDL lock, except on asynchronous tables.
  *
  * Of two transactions that lock the same table the second must not make the
  * first one's statement conflict. A second exclusive key stands for the lock
@@ -64,6 +65,7 @@
 #include "rows/session.h"
 #include "rows/tables.h"
 #include "entry/entry.h"
+#include "rows/cover.h"
 #include "rows/writeset_put.h"
 
 #define LOCKED_POLL_MS	100
@@ -493,7 +495,7 @@ ddl_lock_acquire_behind_writers(List *relids, LOCKMODE lockmode, bool nowait, bo
 	VirtualTransactionId holder;
 
 	relids = ddl_lock_synchronous_of(relids);
-	if (quorum_ddl_lock_timeout_ms == 0 || node_is_alone())
+	if (quorum_ddl_lock_timeout_ms == 0 || node_is_alone() || cover_is_complete())
 		return;
 	if (!commits)
 	{
@@ -534,7 +536,7 @@ ddl_lock_statement_end(void)
 void
 ddl_lock_acquire(List *relids)
 {
-	if (quorum_ddl_lock_timeout_ms != 0 && node_is_member())
+	if (quorum_ddl_lock_timeout_ms != 0 && node_is_member() && !cover_is_complete())
 		lock_other_members(DDL_LOCK_ACQUIRE, NoLock, false, ddl_lock_synchronous_of(relids));
 }
 

@@ -47,6 +47,7 @@
 #include "rows/locks/row_window.h"
 #include "rows/session.h"
 #include "node/node.h"
+#include "rows/cover.h"
 
 #define MAX_ROWS		ROW_LOCKS_AT_ONCE
 #define SKIP_AHEAD		32		/* candidates for the first free row */
@@ -86,7 +87,7 @@ uint64		row_window_fetch_count = 0;
 bool
 row_window_is_wanted(void)
 {
-	if (quorum_row_locks == QUORUM_ROW_LOCKS_CERTIFIED || replication_is_applying() || !node_in_cluster())
+	if (quorum_row_locks == QUORUM_ROW_LOCKS_CERTIFIED || replication_is_applying() || !node_in_cluster() || cover_is_complete())
 		return false;
 	return quorum_row_locks == QUORUM_ROW_LOCKS_CLUSTER || cluster_version_at_least(PGQ_V1_1);
 }

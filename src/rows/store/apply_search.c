@@ -16,7 +16,9 @@
  * so it also reads as far ahead as it has come: the next one that is needed goes
  * at least twice as far, and all together cost a few times the last.
  *
- * Among rows that are equal in all columns, any will do.
+ * Among rows that are equal in all columns, any will do. The only writer lets
+ * transactions change such rows side by side, also prepared ones. So we prefer a
+ * row that no other transaction has changed.
  *
  *-------------------------------------------------------------------------
  */
@@ -27,10 +29,12 @@
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
+#include "storage/procarray.h"
 #include "utils/datum.h"
 
 #include "rows/store/apply_map.h"
 #include "lib/user_code.h"
+#include "node/writer.h"
 
 #define SHORT_SEARCH	32		/* steps of the last winner alone */
 #define WINNER_STEPS	8		/* then, for each step of another way */
@@ -62,7 +66,30 @@ typedef struct RowSearch
 	bool		whole_lap;		/* the table scan has begun in this search */
 	int			table_way;
 	Way		   *ways;
+	ItemPointerData taken;		/* the last resort; see is_taken() */
 } RowSearch;
+
+static bool
+is_taken(const ApplyRel *rel)
+{
+	HeapTupleHeader header;
+
+	if (!rel->is_heap || !writer_is_single())
+		return false;
+	header = ExecFetchSlotHeapTuple(rel->found_slot, false, NULL)->t_data;
+	return (header->t_infomask & (HEAP_XMAX_INVALID | HEAP_XMAX_IS_MULTI | HEAP_XMAX_LOCK_ONLY)) == 0 &&
+		TransactionIdIsInProgress(HeapTupleHeaderGetRawXmax(header));
+}
+
+/* For a row with the right values. */
+static bool
+ends_search(RowSearch *search)
+{
+	if (!is_taken(search->rel))
+		return true;
+	search->taken = search->rel->found_slot->tts_tid;
+	return false;
+}
 
 /* ---------- hints ---------- */
 
@@ -201,7 +228,7 @@ step_index_way(RowSearch *search, int i)
 		search->ways[i].state = open_index_way(search, i) ? WAY_OPEN : WAY_ENDED;
 	if (search->ways[i].state == WAY_ENDED || !next_of_index_way(search, i))
 		return false;
-	if (apply_find_is_row(rel, search->tuple, rel->found_slot))
+	if (apply_find_is_row(rel, search->tuple, rel->found_slot) && ends_search(search))
 		return true;
 	if (index_way_leaves_hints(search, i))
 		leave_hint(search->habit, rel, rel->found_slot);
@@ -274,7 +301,7 @@ step_table_way(RowSearch *search)
 
 		/* The scan has checked the visibility of the whole page, before our changes. */
 		if (apply_find_is_row(rel, search->tuple, rel->found_slot) &&
-			table_tuple_satisfies_snapshot(rel->rel, rel->found_slot, search->snapshot))
+			table_tuple_satisfies_snapshot(rel->rel, rel->found_slot, search->snapshot) && ends_search(search))
 			return true;
 		if (search->may_hint && habit->blocks_scanned > (uint64) LAPS_BEFORE_HINTS * rel->nblocks)
 			leave_hint(habit, rel, rel->found_slot);
@@ -319,13 +346,13 @@ apply_search_row(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot)
 
 	rel->habit = search.habit;
 	search.habit->was_searched = true;
-	if (search.may_hint && apply_search_by_hint(rel, tuple, snapshot))
+	if (search.may_hint && apply_search_by_hint(rel, tuple, snapshot) && ends_search(&search))
 		return true;
 	ResetPerTupleExprContext(rel->estate);
 	search.ways = palloc0_array(Way, search.table_way + 1);
 	winner = run_race(&search, Min(search.habit->winner, search.table_way));
 	if (winner < 0)
-		return false;
+		return ItemPointerIsValid(&search.taken) && table_tuple_fetch_row_version(rel->rel, &search.taken, snapshot, rel->found_slot);
 	search.habit->winner = winner;
 	search.habit->found_in = ItemPointerGetBlockNumber(&rel->found_slot->tts_tid);
 	if (winner == search.table_way)

@@ -1,0 +1,30 @@
+/*-------------------------------------------------------------------------
+ *
+ * ddl_twins.h
+ *		With one writer: what a schema statement needs beyond PostgreSQL's locks.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_DDL_TWINS_H
+#define PGQ_DDL_TWINS_H
+
+#include "postgres.h"
+
+#include "catalog/objectaddress.h"
+
+#include "ddl/ddl_ops.h"
+#include "rows/cover.h"
+
+/* Before its start_index is read, since this may wait. */
+extern void ddltwins_begin(const DdlPlan *plan);
+extern void ddltwins_end(const DdlPlan *plan);
+
+/* For the key of an object that it refers to; that it alters or drops; that it leaves behind. */
+extern Twin ddltwins_of_reference(const ObjectAddress *object, bool exclusive);
+extern Twin ddltwins_of_change(const DdlPlan *plan, const ObjectAddress *object);
+extern Twin ddltwins_of_result(const DdlPlan *plan);
+
+/* It may have needed a privilege on this relation. */
+extern void ddltwins_use_relation(Oid relid, uint64 start_index);
+
+#endif							/* PGQ_DDL_TWINS_H */

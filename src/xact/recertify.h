@@ -1,0 +1,28 @@
+/*-------------------------------------------------------------------------
+ *
+ * recertify.h
+ *		Lifting a refusal for a key that the writer's locks cover.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_RECERTIFY_H
+#define PGQ_RECERTIFY_H
+
+#include "postgres.h"
+
+#include "node/node.h"
+
+extern Size recertify_shmem_size(void);
+extern void recertify_shmem_init(void);
+
+extern void recertify_before_proposal(void);
+
+/*
+ * After each refusal, with query cancel held off. True: head is changed so that it
+ * can be proposed again. Otherwise *answer is the verdict. *nrefusals begins at 0.
+ */
+extern bool recertify(uint8 *head, Size len, NodeAnswer *answer, int *nrefusals);
+
+extern void recertify_after_verdict(int nrefusals);
+
+#endif							/* PGQ_RECERTIFY_H */
