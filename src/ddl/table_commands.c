@@ -120,8 +120,7 @@ register_table(uint32 table_id, Relation rel)
 void
 table_command_clear(uint32 table_id)
 {
-	(void) internal_sql_value("UPDATE quorum.replicated_table SET relid = NULL, removed_at = now() WHERE table_id = $1::int",
-							  SQL_INT8(table_id));
+	tables_unregister(table_id);
 	tables_forget_caches();
 	CommandCounterIncrement();
 }
@@ -502,11 +501,16 @@ check_others(Relation rel)
 static void
 warn_of_references(Oid relid)
 {
-	if (internal_sql_value("SELECT 1 FROM pg_catalog.pg_constraint c JOIN pg_catalog.pg_class r ON r.oid = c.conrelid "
-						   "WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 AND NOT r.relispartition "
-						   "AND NOT EXISTS (SELECT FROM quorum.replicated_table t WHERE t.relid = c.conrelid) LIMIT 1",
-						   SQL_OID(relid)) != NULL)
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column("SELECT r.oid FROM pg_catalog.pg_constraint c JOIN pg_catalog.pg_class r ON r.oid = c.conrelid "
+									"WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 AND NOT r.relispartition", SQL_OID(relid)))
+	{
+		if (tables_registered_id(atooid(lfirst(lc))) != 0)
+			continue;
 		ddl_warn_of_edge(get_rel_name(relid));
+		break;
+	}
 }
 
 /* ---------- here ---------- */

@@ -16,11 +16,14 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/relation.h"
+#include "access/relscan.h"
 #include "access/table.h"
+#include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/dependency.h"
+#include "catalog/indexing.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
 #include "commands/trigger.h"
@@ -32,6 +35,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
+#include "utils/timestamp.h"
 
 #include "compat.h"
 #include "lib/own_table.h"
@@ -40,6 +44,7 @@
 /* Columns of quorum.replicated_table (src/rows/20_tables.sql). */
 #define Anum_table_id	1
 #define Anum_relid		2
+#define Anum_removed_at	5
 #define Anum_asynchronous 6
 
 static Oid	catalog_oid = InvalidOid;
@@ -330,27 +335,72 @@ tables_identity_index(Relation rel)
 
 /* ---------- by number ---------- */
 
-/* Column `wanted` of the row of quorum.replicated_table that has this value in column `given`; 0 if there is none. */
-static uint32
-look_up(AttrNumber given, Datum value, AttrNumber wanted)
+/* Opening the table processes invalidations, so we read current data. */
+static Relation
+open_catalog(LOCKMODE mode)
 {
-	/* Opening the table processes invalidations, so we read current data. */
-	Relation	catalog = own_table_check(table_open(tables_catalog_oid(), AccessShareLock));
+	return own_table_check(table_open(tables_catalog_oid(), mode));
+}
+
+/*
+ * Copies of the rows of quorum.replicated_table that have this value. A scan with the snapshot itself would
+ * take predicate locks, and SERIALIZABLE transactions would conflict with those that create or drop a table.
+ */
+static List *
+find_rows(Relation catalog, AttrNumber given, Datum value)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetCatalogSnapshot(RelationGetRelid(catalog)));
 	bool		by_id = given == Anum_table_id;
+	List	   *rows = NIL;
 	ScanKeyData key;
 	SysScanDesc scan;
 	HeapTuple	tuple;
+
+	ScanKeyInit(&key, given, BTEqualStrategyNumber, by_id ? F_INT4EQ : given == Anum_relid ? F_OIDEQ : F_BOOLEQ, value);
+	scan = systable_beginscan(catalog, compat_primary_key_index(catalog), by_id, SnapshotAny, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		if (table_tuple_satisfies_snapshot(catalog, scan->slot, snapshot))
+			rows = lappend(rows, heap_copytuple(tuple));
+	}
+	systable_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	return rows;
+}
+
+/* Column `wanted` of the row that has this value in column `given`; 0 if there is none. */
+static uint32
+look_up(AttrNumber given, Datum value, AttrNumber wanted)
+{
+	Relation	catalog = open_catalog(AccessShareLock);
+	List	   *rows = find_rows(catalog, given, value);
 	Datum		found = (Datum) 0;
 	bool		isnull = true;
 
-	ScanKeyInit(&key, given, BTEqualStrategyNumber, by_id ? F_INT4EQ : F_OIDEQ, value);
-	scan = systable_beginscan(catalog, compat_primary_key_index(catalog), by_id, NULL, 1, &key);
-	tuple = systable_getnext(scan);
-	if (HeapTupleIsValid(tuple))
-		found = heap_getattr(tuple, wanted, RelationGetDescr(catalog), &isnull);
-	systable_endscan(scan);
+	if (rows != NIL)
+		found = heap_getattr((HeapTuple) linitial(rows), wanted, RelationGetDescr(catalog), &isnull);
+	list_free_deep(rows);
 	table_close(catalog, AccessShareLock);
 	return isnull ? 0 : DatumGetUInt32(found);
+}
+
+void
+tables_unregister(uint32 table_id)
+{
+	Relation	catalog = open_catalog(RowExclusiveLock);
+	int			columns[] = {Anum_relid, Anum_removed_at};
+	Datum		values[] = {(Datum) 0, TimestampTzGetDatum(GetCurrentTransactionStartTimestamp())};
+	bool		nulls[] = {true, false};
+	ListCell   *lc;
+
+	CommandCounterIncrement();
+	foreach(lc, find_rows(catalog, Anum_table_id, UInt32GetDatum(table_id)))
+	{
+		HeapTuple	row = heap_modify_tuple_by_cols(lfirst(lc), RelationGetDescr(catalog), lengthof(columns), columns, values, nulls);
+
+		CatalogTupleUpdate(catalog, &row->t_self, row);
+	}
+	table_close(catalog, NoLock);
 }
 
 Oid
@@ -405,21 +455,18 @@ tables_is_asynchronous_id(uint32 table_id)
 List *
 tables_asynchronous_ids(void)
 {
-	Relation	catalog = own_table_check(table_open(tables_catalog_oid(), AccessShareLock));
+	Relation	catalog = open_catalog(AccessShareLock);
 	List	   *ids = NIL;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	ListCell   *lc;
 	bool		isnull;
 
-	ScanKeyInit(&key, Anum_asynchronous, BTEqualStrategyNumber, F_BOOLEQ, BoolGetDatum(true));
-	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 1, &key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach(lc, find_rows(catalog, Anum_asynchronous, BoolGetDatum(true)))
 	{
+		HeapTuple	tuple = lfirst(lc);
+
 		if (!heap_attisnull(tuple, Anum_relid, RelationGetDescr(catalog)))
 			ids = lappend_int(ids, DatumGetInt32(heap_getattr(tuple, Anum_table_id, RelationGetDescr(catalog), &isnull)));
 	}
-	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 	return ids;
 }

@@ -76,6 +76,9 @@ extern uint32 tables_registered_id(Oid relid);
 /* Has any table had this number? */
 extern bool tables_id_is_taken(uint32 table_id);
 
+/* Its number stays taken. The caller invalidates the caches. */
+extern void tables_unregister(uint32 table_id);
+
 /* Without opening the table. */
 extern bool tables_is_asynchronous_id(uint32 table_id);
 extern List *tables_asynchronous_ids(void);
