@@ -28,6 +28,7 @@
 #include "pg/built_in_settings.h"
 #include "node/version.h"
 #include "node/node.h"
+#include "node/writer.h"
 #include "rows/serializable/serializable.h"
 #include "rows/own_relations.h"
 
@@ -60,6 +61,7 @@ int			quorum_replay = QUORUM_REPLAY_STATEMENT;
 int			quorum_max_replays = 100;
 int			quorum_max_replay_size_kb = 16 * 1024;
 int			quorum_serializable = SERIALIZABLE_CLUSTER;
+bool		quorum_serializable_is_chosen = false;
 int			quorum_mixed_transactions = QUORUM_MIXED_ERROR;
 int			quorum_replicate_ddl = QUORUM_DDL_ALL;
 int			quorum_max_parallel_apply_workers = 2;
@@ -146,6 +148,25 @@ static const struct config_enum_entry ddl_values[] = {
 
 /* Boot value of quorum.node_name; kept for the life of the process. */
 static char host_name[NODE_NAME_LEN];
+
+/* Any value but the built-in one has an extra, which PostgreSQL restores with it. */
+static bool
+check_serializable(int *value, void **extra, GucSource source)
+{
+	return source == PGC_S_DEFAULT || (*extra = compat_guc_malloc(1)) != NULL;
+}
+
+static void
+assign_serializable(int value, void *extra)
+{
+	quorum_serializable_is_chosen = extra != NULL;
+}
+
+static const char *
+show_serializable(void)
+{
+	return quorum_serializable == SERIALIZABLE_CLUSTER && (quorum_serializable_is_chosen || !writer_is_single()) ? "cluster" : "local";
+}
 
 static bool
 check_node_name(char **newval, void **extra, GucSource source)
@@ -494,9 +515,9 @@ define_behavior(void)
 							 PGC_SUSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.serializable",
 							 "Sets among which sessions SERIALIZABLE holds.",
-							 "cluster: those of all members. local: those of this server. A transaction keeps the value that it had at its first query.",
+							 "cluster: those of all members. local: those of this server, which is the default with one writer. A transaction keeps the value that it had at its first query.",
 							 &quorum_serializable, SERIALIZABLE_CLUSTER, serializable_values,
-							 PGC_USERSET, 0, NULL, NULL, NULL);
+							 PGC_USERSET, 0, check_serializable, assign_serializable, show_serializable);
 	DefineCustomEnumVariable("quorum.mixed_transactions",
 							 "Transactions that change replicated and ordinary permanent tables.",
 							 "Only the replicated half of such a transaction is guaranteed to survive a crash.",

@@ -49,11 +49,7 @@ define_settings(void)
 							"Counts on the leader.",
 							&quorum_max_locks_per_role, 10000, 0, INT_MAX,
 							PGC_SIGHUP, 0, NULL, NULL, NULL);
-	DefineCustomBoolVariable("quorum.cluster_advisory_locks",
-							 "Makes pg_advisory_lock() and related functions cluster-wide.",
-							 "If off, they apply only to the sessions of one server.",
-							 &quorum_cluster_advisory_locks, true,
-							 PGC_USERSET, 0, NULL, NULL, NULL);
+	lock_pg_define_setting();
 	DefineCustomIntVariable("quorum.lock_max_hold",
 							"Longest time that a lock acquired from now on is held; 0 means no limit.",
 							"After that the cluster revokes the lock, whatever its session is doing.",

@@ -17,6 +17,7 @@
 
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
+#include "lib/internal_sql.h"
 #include "lib/wait_point.h"
 #include "node/formation.h"
 #include "node/starting.h"
@@ -236,6 +237,18 @@ try_round(Candidacy *c, MemoryContext context)
 	return wait_ms;
 }
 
+/* With one writer, advisory locks are local by default. Now another member could grant the same ones. */
+static void
+close_holders_of_local_locks(void)
+{
+	jobworker_start_xact();
+	(void) internal_sql_value("SELECT pg_terminate_backend(pid) FROM pg_locks l "
+							  "WHERE locktype = 'advisory' AND database = $1 AND current_setting('quorum.cluster_advisory_locks')::bool GROUP BY pid "
+							  "HAVING count(*) > (SELECT count(*) FROM quorum.lock_grant g WHERE g.pid = l.pid AND node_id = $2 AND key_type = 4)",
+							  SQL_OID(MyDatabaseId), SQL_INT8(node_id()));
+	jobworker_commit_xact();
+}
+
 void
 writer_worker_main(Datum arg)
 {
@@ -256,5 +269,7 @@ writer_worker_main(Datum arg)
 	}
 	writer_close_clients();
 	pg_atomic_write_u64(&shared->launched_us, 0);
+	if (node_is_member() && !node_is_witness())
+		close_holders_of_local_locks();
 	proc_exit(0);
 }

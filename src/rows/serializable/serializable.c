@@ -24,6 +24,7 @@
 #include "node/snapshot_index.h"
 #include "node/apply_conflict.h"
 #include "node/version.h"
+#include "node/writer.h"
 #include "pg/predicate_locks.h"
 #include "rows/capture.h"
 #include "rows/key_history.h"
@@ -42,6 +43,7 @@ typedef struct Transaction
 {
 	bool		decided;		/* whether it takes part */
 	bool		takes_part;
+	uint64		writer_since;	/* it does not because there is one writer */
 	bool		has_snapshot_index;
 	uint64		snapshot_index; /* 0: too old to tell */
 	bool		has_unseen_reads;	/* also of relations that have scans */
@@ -58,7 +60,8 @@ takes_part(void)
 	Assert(IsolationIsSerializable());
 	if (!current.decided)
 	{
-		current.takes_part = quorum_serializable == SERIALIZABLE_CLUSTER && cluster_version_at_least(PGQ_V1_1);
+		current.writer_since = quorum_serializable_is_chosen ? 0 : writer_since();
+		current.takes_part = quorum_serializable == SERIALIZABLE_CLUSTER && current.writer_since == 0 && cluster_version_at_least(PGQ_V1_1);
 		current.decided = true;
 	}
 	return current.takes_part;
@@ -266,6 +269,12 @@ serializable_before_seal(void)
 	uint64		above_all;
 	ListCell   *lc;
 
+	/* The writer's key begins to count only at the first write. */
+	if (current.writer_since != 0 && current.writer_since != writer_since())
+		ereport(ERROR,
+				(conflict_errcode(),
+				 errmsg("could not serialize access due to a change of the cluster's writers"),
+				 errhint("The transaction might succeed if retried.")));
 	if (!current.takes_part || !writeset_has_records() || !FirstSnapshotSet)
 		return;
 	find_snapshot_index();

@@ -24,6 +24,7 @@ typedef enum SerializableScope
 } SerializableScope;
 
 extern int	quorum_serializable;
+extern bool quorum_serializable_is_chosen;	/* otherwise it is "local" with one writer */
 
 /*
  * These three are for a session in the replicated database, and only while

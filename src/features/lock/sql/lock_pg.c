@@ -19,22 +19,57 @@
  */
 #include "postgres.h"
 
+#include "access/table.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 
+#include "compat.h"
+#include "features/lock/lock_tables.h"
 #include "rows/store/apply.h"
 #include "node/starting.h"
 #include "rows/capture.h"
 #include "lib/replace_calls.h"
 #include "features/lock/sql/lock_sql.h"
+#include "node/writer.h"
 
 #define HOW_TRY		0x1
 #define HOW_SHARED	0x2
 #define HOW_XACT	0x4
 
-bool		quorum_cluster_advisory_locks = true;
+static bool quorum_cluster_advisory_locks = true;
+static bool is_chosen = false;
+
+/* Any value but the built-in one has an extra, which PostgreSQL restores with it. */
+static bool
+check_setting(bool *value, void **extra, GucSource source)
+{
+	return source == PGC_S_DEFAULT || (*extra = compat_guc_malloc(1)) != NULL;
+}
+
+static void
+assign_setting(bool value, void *extra)
+{
+	is_chosen = extra != NULL;
+}
+
+static const char *
+show_setting(void)
+{
+	return quorum_cluster_advisory_locks && (is_chosen || !writer_is_single()) ? "on" : "off";
+}
+
+void
+lock_pg_define_setting(void)
+{
+	DefineCustomBoolVariable("quorum.cluster_advisory_locks",
+							 "Makes pg_advisory_lock() and related functions cluster-wide.",
+							 "If off, they apply only to the sessions of one server. That is the default with one writer.",
+							 &quorum_cluster_advisory_locks, true,
+							 PGC_USERSET, 0, check_setting, assign_setting, show_setting);
+}
 
 /* Both names of one lock, from one bigint or two integers, which are different keys. */
 typedef struct AdvisoryLock
@@ -69,23 +104,50 @@ get_lock(FunctionCallInfo fcinfo, int how, AdvisoryLock *lock)
 	lock->key.len = (uint16) strlen(lock->text);
 }
 
+static LocalLock *
+find_own_hold(const AdvisoryLock *lock)
+{
+	LockName	name = {lock->key.type, lock->mode == LK_EXCLUSIVE, lock->key.len, lock->key.data};
+
+	return lock_local_find(&name);
+}
+
+/* A lock from before the switch to one writer must go on excluding, on whichever member it is held. */
 static bool
-counts_in_cluster(void)
+is_held_in_cluster(const AdvisoryLock *lock)
+{
+	Relation	grants;
+	SysScanDesc scan;
+	bool		found;
+
+	if (compat_lock_held_by_me(&lock->tag, lock->lockmode))
+		return find_own_hold(lock) != NULL;
+	grants = lock_table_open(LOCK_GRANT, AccessShareLock);
+	scan = lock_scan_key(grants, LOCK_GRANT, lock->key.type, CStringGetTextDatum(lock->text));
+	found = systable_getnext(scan) != NULL;
+	systable_endscan(scan);
+	table_close(grants, AccessShareLock);
+	return found;
+}
+
+static bool
+counts_in_cluster(const AdvisoryLock *lock)
 {
 	return quorum_cluster_advisory_locks && !replication_is_applying() && session_in_quorum_database() &&
-		(node_in_cluster() || node_is_removed());
+		(node_in_cluster() || node_is_removed()) && (is_chosen || !writer_is_single() || is_held_in_cluster(lock));
 }
 
 static bool
 try_lock(const AdvisoryLock *lock, bool session)
 {
 	LockScope	scope = session ? LOCK_SCOPE_SESSION : LOCK_SCOPE_XACT;
+	bool		in_cluster = counts_in_cluster(lock);
 	volatile bool acquired = false;
 	uint64		token;
 
 	if (LockAcquire(&lock->tag, lock->lockmode, session, true) == LOCKACQUIRE_NOT_AVAIL)
 		return false;
-	if (!counts_in_cluster())
+	if (!in_cluster)
 		return true;
 	PG_TRY();
 	{
@@ -105,7 +167,7 @@ wait_for_lock(const AdvisoryLock *lock, bool session)
 {
 	uint64		token;
 
-	if (!counts_in_cluster())
+	if (!counts_in_cluster(lock))
 	{
 		(void) LockAcquire(&lock->tag, lock->lockmode, session, false);
 		return;
@@ -144,17 +206,12 @@ static Datum
 lock_pg_release(FunctionCallInfo fcinfo, int how)
 {
 	AdvisoryLock lock;
-	LockName	name;
 	LocalLock  *held;
 
 	get_lock(fcinfo, how, &lock);
 	if (!LockRelease(&lock.tag, lock.lockmode, true))	/* which warns */
 		PG_RETURN_BOOL(false);
-	name = (LockName)
-	{
-		lock.key.type, lock.mode == LK_EXCLUSIVE, lock.key.len, lock.key.data
-	};
-	held = lock_local_find(&name);
+	held = find_own_hold(&lock);
 	PG_RETURN_BOOL(held == NULL || held->session_holds == 0 || lock_unlock(&lock.key, lock.mode, 0));
 }
 

@@ -75,7 +75,7 @@ extern void lock_wait_effect(uint64 index);
 extern int	quorum_lock_max_hold_ms;
 extern int	quorum_lock_delay_ms;
 extern int	quorum_max_lease_time_s;
-extern bool quorum_cluster_advisory_locks;
+extern void lock_pg_define_setting(void);
 
 /* ---------- lock_deadlock.c ---------- */
 
