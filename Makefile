@@ -29,10 +29,10 @@
 #	make check-deb, check-vpath, check-pgxn	build, install and use HEAD that way
 #	make check-forming [ROUNDS=50]	clusters form by quorum.peers while their servers are killed
 #	make check-containers	contrib/container in network namespaces; as root
-#	make check-postgres [SUITE=regress|isolation] [FILES=...]	PostgreSQL's own suites, all tables replicated
+#	make check-postgres [SUITE=regress|isolation] [WRITERS=one] [FILES=...]	PostgreSQL's own suites, all tables replicated
 #	make check-clients [CLIENTS="django knex"] [DEAL=1]	third-party clients, on a plain server and on a cluster
 #	make check-citus [SECONDS=20]	clusters as workers of the Citus that PG_CONFIG has
-#	make check-random SECONDS=600 [SEED=n]	random schemas and transactions, all members compared
+#	make check-random SECONDS=600 [SEED=n] [WRITERS=one]	random schemas and transactions, all members compared
 #	make check-model [SECONDS=600] [SEED=n] [MAJORS=...]	members that join, fall behind and are repaired, against a plain server
 #	make check-life [SECONDS=600] [SEED=n] [EVENTS=a,b]	all state at once, under two events at a time
 #	make check-many-tables [TABLES=20000]	a table sync with the default lock table
@@ -144,7 +144,7 @@ check-deb check-vpath check-pgxn:
 	@test/admin/package.sh $(@:check-%=%)
 
 check-postgres:
-	@SUITE='$(SUITE)' test/postgres/run.sh $(FILES)
+	@SUITE='$(SUITE)' WRITERS='$(WRITERS)' test/postgres/run.sh $(FILES)
 
 check-settings:
 	@SETTINGS='$(or $(SETTINGS),each)' test/postgres/run.sh $(FILES)

@@ -7,6 +7,7 @@
 #	$settings->during($c, sub { ... });		# needs wait_points => 1
 #
 # With "lose", each transaction that can be replayed loses a conflict at its first commit.
+# "writers=one" is for founding a cluster, so only draw_with_mode has it.
 package Settings;
 
 use strict;
@@ -21,7 +22,7 @@ my @CHOICES = (
 	[ map { "replay=$_" } qw(off transaction) ],
 	['serializable'], ['lose']);
 
-sub all { return map { @$_ } @CHOICES; }
+sub all { return map({ @$_ } @CHOICES), 'writers=one'; }
 
 sub new
 {
@@ -45,13 +46,22 @@ sub draw
 	return $list =~ /replay=off.*lose|read_consistency.*serializable/ ? $class->draw : $class->new($list);
 }
 
+sub with_one_writer { return $_[0]->has('writers=one') ? $_[0] : bless [ @{ $_[0] }, 'writers=one' ]; }
+
+sub draw_with_mode
+{
+	my $self = $_[0]->draw;
+
+	return rand() < 0.5 ? $self : $self->with_one_writer;
+}
+
 sub name { return join(',', @{ $_[0] }) || 'default'; }
 sub has { my ($self, $name) = @_; return scalar grep { $_ eq $name } @$self; }
 sub plain { return Settings->new($_[0]->has('serializable') ? 'serializable' : ''); }
 
 sub assignments
 {
-	return map { $_ eq 'serializable' ? "default_transaction_isolation=$_" : $_ eq 'lose' ? () : "quorum.$_" } @{ $_[0] };
+	return map { $_ eq 'serializable' ? "default_transaction_isolation=$_" : /^(?:lose|writers)/ ? () : "quorum.$_" } @{ $_[0] };
 }
 
 sub sql { return join '', map { "SET $_;\n" } $_[0]->assignments; }

@@ -8,6 +8,7 @@
 #	PGQ_FILES		only these files of it, separated by blanks
 #	PGQ_SETTINGS	a list for Settings.pm
 #	PGQ_SEED		only the files of @SLICE, under settings that are drawn by it
+#	WRITERS			"one" adds writers=one to the settings
 #	PGQ_OUT			where outputs and differences of files that differ are put
 #
 # Set-up: max_worker_processes, since select_parallel needs four slots besides ours.
@@ -31,7 +32,8 @@ my $bound_s = 900;
 my $seed = $ENV{PGQ_SEED};
 
 srand($seed) if defined $seed;
-my $settings = defined $seed && !$ENV{PGQ_SETTINGS} ? Settings->draw : Settings->new($ENV{PGQ_SETTINGS});
+my $settings = defined $seed && !$ENV{PGQ_SETTINGS} ? Settings->draw_with_mode : Settings->new($ENV{PGQ_SETTINGS});
+$settings = $settings->with_one_writer if ($ENV{WRITERS} // '') eq 'one';
 
 # A step that waits where a plain server does not is canceled.
 $ENV{PGISOLATIONTIMEOUT} = 40;
@@ -145,12 +147,12 @@ my $saved = "$PostgreSQL::Test::Utils::tmp_check/saved";
 sub found_cluster
 {
 	# Specs order their sessions by advisory locks, and see waits in PostgreSQL's lock manager only.
-	my $advisory = $suite eq 'isolation' ? 'off' : 'on';
-
 	# The cluster refuses some transactions that one server commits; serializable.pl has those specs.
-	my $scope = $suite eq 'isolation' ? 'local' : 'cluster';
+	my $mode = $suite eq 'isolation' ? "quorum.cluster_advisory_locks = off\nquorum.serializable = local" : '';
 
-	$c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "${CONF}quorum.max_locks_per_role = 0\nquorum.serializable = $scope\nquorum.database = '$db'\nquorum.cluster_advisory_locks = $advisory\n");
+	# A loaded machine must not move the writer.
+	$mode = "quorum.writers = one\nquorum.writer_timeout = 60s" if $settings->has('writers=one');
+	$c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "${CONF}quorum.max_locks_per_role = 0\nquorum.database = '$db'\n$mode\n");
 	for my $node ($c->nodes)
 	{
 		create_database($node);
@@ -159,6 +161,13 @@ sub found_cluster
 	}
 	$c->found;
 	$diff = MemberDiff->new($c);
+}
+
+# After a restart it can be any member.
+sub place_writer
+{
+	return if !$settings->has('writers=one') || $c->ask($c->node(1), 'SELECT quorum.is_writer()') eq 't';
+	$c->writer->safe_psql($db, sprintf "SELECT quorum.move_writer('%s')", $c->node(1)->name);
 }
 
 # As new servers, before they join: to begin again with one.
@@ -252,6 +261,7 @@ for my $i (0 .. $#files)
 {
 	my $file = $files[$i];
 	next if ($known{$file} // '') eq 'skip';	# it would wait for ever
+	place_writer();
 	my ($same, $took_s, $result, @internal) = $settings->during($c, sub { run_file($c->node(1), $file, $dir, $settings) });
 	my %of_plain = map { $_ => 1 } split /\n/, slurp_file("$plain_dir/$file.internal");
 	my ($cause, @lines) = harm($i);

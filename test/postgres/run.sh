@@ -4,6 +4,7 @@
 #	SUITE	regress, isolation, serializable (serializable.pl); all when it is not set
 #	SETTINGS	a run of the regression suite for each word, which is a list for test/perl/Settings.pm; or "each"
 #	PGQ_SEED	a slice of the regression suite, under settings that are drawn by it
+#	WRITERS	"one": the regression and isolation suites at the defaults of that mode
 #	OUT		keep outputs and differences of files that differ there
 #	PG_CONFIG, PGQ_STAGE, ...	as for test/tools/run.sh
 set -euo pipefail
@@ -34,6 +35,11 @@ export PGQ_PG_TESTS=$work PGQ_OUT=${OUT:-} PGQ_FILES="$*" VERBOSE=${VERBOSE-1}
 export PGQ_RESULTS=$work/results
 [ "${SETTINGS:-}" != each ] || SETTINGS=$(perl -I"$repo/test/perl" -MSettings -e 'print join " ", Settings::all()')
 [ -z "${SETTINGS:-}${PGQ_SEED:-}" ] || SUITE=regress
+case ${WRITERS:-all} in
+	one) SUITE=${SUITE:-regress isolation} ;;
+	all) ;;
+	*) die "WRITERS must be one or all" ;;
+esac
 status=0
 for suite in ${SUITE:-regress isolation serializable}; do
 	script=regress.pl

@@ -10,6 +10,8 @@
 # (make check-random)
 #
 # Set-up: quorum.apply_ahead_size, so that all transactions of one member are applied ahead of the log.
+# Set-up: quorum.writers, which is "one" under an odd seed, or as WRITERS says.
+# Set-up: quorum.writer_timeout, since a loaded machine must not move the writer.
 use strict;
 use warnings;
 
@@ -24,7 +26,8 @@ my $db = $QuorumCluster::DB;
 my $seconds = $ENV{RANDOM_SECONDS} || 15;
 my $seed = $ENV{PGQ_SEED} // ($ENV{RANDOM_SECONDS} ? int(rand(2**31)) : 200);
 my $steps = 60;
-my $c = QuorumCluster->new(nodes => 3, wait_points => 1);
+my $has_one_writer = $ENV{WRITERS} ? $ENV{WRITERS} eq 'one' : $seed % 2;
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => $has_one_writer ? "quorum.writers = one\nquorum.writer_timeout = 60s" : '');
 my $saved = "$PostgreSQL::Test::Utils::tmp_check/saved";
 my %count;
 
@@ -33,10 +36,11 @@ $c->found;
 $c->save($saved) if $ENV{RANDOM_SHRINK} || $ENV{RANDOM_GO_ON};
 my $diff = MemberDiff->new($c);
 
-# Each script on a member of its own, all at once. What psql said to each.
+# Each script on a member of its own or on the one writer, all at once. What psql said to each.
 sub run_scripts
 {
 	my ($step) = @_;
+	my $writer = $has_one_writer && $c->writer;
 	my @running;
 
 	for my $i (0 .. $#$step)
@@ -46,7 +50,7 @@ sub run_scripts
 		open my $out, '>:raw', $file or die "$file: $!";
 		print $out $script;
 		close $out;
-		push @running, $diff->run_client($c->node($at), "psql -XAtq -v VERBOSITY=verbose -f $file");
+		push @running, $diff->run_client($writer || $c->node($at), "psql -XAtq -v VERBOSITY=verbose -f $file");
 	}
 	return map { my $out = $_; join '', <$out> } @running;
 }
@@ -154,7 +158,7 @@ sub round
 		$sql->learn(join "\n", @{ ($diff->ask_all("SET search_path = public;\n$RandomSql::CATALOG;\nSET search_path = '';"))[0] }) if $n == 1 || $sql->{changed};
 		my $changed = 0;
 		my $step = [ map { my $script = script($sql, $n < 12 ? 0.8 : 0.12); $changed ||= $sql->{changed}; [ $_, $script ] }
-			  rand() < 0.7 ? 1 + int(rand(3)) : (1 .. 2 + int(rand(2))) ];
+			  rand() < ($has_one_writer ? 0.2 : 0.7) ? 1 + int(rand(3)) : (1 .. 2 + int(rand(2))) ];
 		$sql->{changed} = $changed;
 		if ($writer)
 		{
