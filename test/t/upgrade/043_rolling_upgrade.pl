@@ -27,7 +27,9 @@ sub next_version
 	system_or_bail('sed', '-i', "/^default_version/s/$old/$new/", "$next$dir{sharedir}/extension/pg_quorum.control");
 	append_to_file("$next$dir{sharedir}/extension/pg_quorum--$old--$new.sql", q(
 		CREATE FUNCTION quorum.added() RETURNS text RETURN 'new';
-		CREATE OR REPLACE VIEW quorum.status AS SELECT *, quorum.added() FROM quorum._status();
+		DO $$ BEGIN
+			EXECUTE format('CREATE OR REPLACE VIEW quorum.status AS SELECT *, quorum.added() FROM (%s) s', rtrim(pg_get_viewdef('quorum.status'), ';'));
+		END $$;
 		CREATE INDEX ON quorum.replicated_table (table_name);
 		CREATE TABLE quorum.added_table (id int);
 		INSERT INTO quorum._local_table VALUES ('quorum.added_table');));
