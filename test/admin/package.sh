@@ -24,7 +24,7 @@ check_installed()
 {
 	local file
 
-	for file in README.md doc/operating/installation.md doc/operating/status-page.png alerts.yml grafana.json; do
+	for file in README.md doc/operating/installation.md doc/operating/status-page.png alerts.yml grafana.json haproxy.cfg; do
 		quietly ls "$1$("$pg_config" --docdir)/extension/pg_quorum/$file"*
 	done
 	! grep -e '-Werror ' "$work/log" || die "a user's build must not treat warnings as errors"
