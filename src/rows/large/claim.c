@@ -53,6 +53,7 @@
 #include "node/apply_conflict.h"
 #include "node/version.h"
 #include "rows/capture.h"
+#include "rows/cover.h"
 #include "rows/key_history.h"
 #include "rows/large/large_xact.h"
 #include "rows/session.h"
@@ -126,10 +127,12 @@ claim_shmem_init(void)
 	pg_atomic_init_u64(&shared->doubt_index, 0);
 }
 
+/* A prepared transaction keeps the lock until its decision. That of the only writer can do without (cover.h). */
 static void
 queue_for_proposal(void)
 {
-	LockDatabaseObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, is_claimant ? ExclusiveLock : ShareLock);
+	if (xact.prepare.gid == NULL || !cover_applies())
+		LockDatabaseObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, is_claimant ? ExclusiveLock : ShareLock);
 }
 
 static void
@@ -238,7 +241,7 @@ claim_in_log(const List *table_ids, bool times_out)
 		pg_atomic_fetch_add_u32(&shared->claimants, 1);
 	is_claimant = true;
 	note_highest_member();
-	queue_for_proposal();
+	LockDatabaseObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, ExclusiveLock);
 	do
 	{
 		foreach(lc, table_ids)

@@ -55,6 +55,7 @@
 #include "pg/oid_counter.h"
 #include "pg/tuple_counts.h"
 #include "rows/capture.h"
+#include "rows/cover.h"
 #include "rows/delivery.h"
 #include "rows/large/large_object.h"
 #include "rows/writeset_build.h"
@@ -161,6 +162,12 @@ add_key_of_all(bool exclusive)
 	writeset_add_key(keys_seed(0, 'l'), exclusive, node_snapshot_index(), 0);
 }
 
+static uint64
+key_of_object(Oid object)
+{
+	return keys_mix(keys_seed(0, 'o'), object);
+}
+
 static void
 add_key_of_object(Oid object)
 {
@@ -168,7 +175,7 @@ add_key_of_object(Oid object)
 
 	add_key_of_all(too_many);
 	if (!too_many)
-		writeset_add_key(keys_mix(keys_seed(0, 'o'), object), true, node_snapshot_index(),
+		writeset_add_key(key_of_object(object), true, node_snapshot_index(),
 						 writeset_origin(object, LargeObjectRelationId, KEY_OBJECT));
 }
 
@@ -373,6 +380,7 @@ note_own_tuple(PageSearch *search)
 	{
 		if (is_duplicate())
 			refuse_repeated_change(object);
+		cover_lock_twin(key_of_object(object), TWIN_EXCLUDES);	/* writers of its other pages take turns */
 		add_key_of_object(object);
 		if (!LargeObjectExists(object))
 			ereport(ERROR,

@@ -17,7 +17,6 @@ my $c = QuorumCluster->new(nodes => 2, wait_points => 1,
 my $writer = $c->writer;
 my ($reader) = $c->others($writer);
 my ($one, $two, $watcher) = map { WireClient->new($writer) } 1 .. 3;
-my $diff = MemberDiff->new($c);
 
 sub errors { return join ' ', "@_" =~ /error:(\w+)/g; }
 sub must { my ($client, $sql) = @_; my $got = $client->run($sql); die "$sql: $got" if errors($got); return $got; }
@@ -46,12 +45,6 @@ my $trigger = 'CREATE TRIGGER g# BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTIO
 my $number = 100;
 
 sub numbered { return map { $number++; s/#/$number/gr } @_; }
-
-sub members_are_equal
-{
-	die 'a member has stopped' if $diff->standstill;
-	is(join("\n", $diff->schema, $diff->rows), '', "the members are equal $_[0]");
-}
 
 # --- neither waits, in either order of their commits ---
 
@@ -106,12 +99,19 @@ must($one, "BEGIN; SET LOCAL quorum.max_entry_size = '64kB'; $take");
 must($two, $take);
 is(errors($one->run('INSERT INTO same SELECT -generate_series(1, 6000); DELETE FROM same WHERE v < 0'), $two->run($take), $one->run('COMMIT')),
 	'', 'a large transaction');
+side_by_side([ ("SET LOCAL quorum.max_entry_size = '64kB'; INSERT INTO p SELECT #0000 + generate_series(1, 6000)") x 2 ],
+	"PREPARE TRANSACTION 'a'", "PREPARE TRANSACTION 'b'", "COMMIT PREPARED 'b'", "COMMIT PREPARED 'a'");
+side_by_side($_, "PREPARE TRANSACTION 'a'", 'COMMIT', "COMMIT PREPARED 'a'") for map { [ reverse @$_ ] } @of_schema[ 0, 2, 7 ];
 
 {
 	my @clients = map { WireClient->new($writer) } 1 .. 8;
 
 	$_->post(simple("BEGIN; $take; COMMIT;" x 25)) for @clients;
 	is(errors(map { $_->replies } @clients), '', 'many sessions delete identical rows');
+
+	must($one, 'SELECT lo_create(7)');
+	$clients[$_]->post(simple("BEGIN; SELECT lo_put(7, $_ * 8192, 'x'); COMMIT;" x 5)) for 0 .. $#clients;
+	is(errors(map { $_->replies } @clients), '', 'or write pages of one large object');
 }
 
 # --- the second would change what the first does on other members, and waits for it ---
@@ -174,5 +174,15 @@ for ([ 'DELETE FROM parent WHERE id = 8', 'INSERT INTO child VALUES (8)' ], [ 'I
 }
 side_by_side([ $take, $take ], 'COMMIT', 'COMMIT');
 
-members_are_equal('in the end');
+# The new writer's copy of it has not locked the parent.
+must($one, "BEGIN; INSERT INTO child VALUES (7); PREPARE TRANSACTION 'a'");
+must($one, sprintf "SELECT quorum.move_writer('%s')", $reader->name);
+($one, $two) = map { WireClient->new($reader) } 1, 2;
+is(errors($one->run('DELETE FROM parent WHERE id = 7')), '40001', "a former writer's prepared transaction holds its keys");
+is(errors($one->run('BEGIN; DELETE FROM parent WHERE id = 7'), $two->run("COMMIT PREPARED 'a'"), $one->run('COMMIT')), '40001', 'and so does its commit');
+side_by_side([ $take, $take ], 'COMMIT', 'COMMIT');
+
+my $diff = MemberDiff->new($c);
+ok(!$diff->standstill, 'no member has stopped');
+is(join("\n", $diff->schema, $diff->rows), '', 'the members are equal');
 done_testing();
