@@ -30,7 +30,7 @@
 #	make check-forming [ROUNDS=50]	clusters form by quorum.peers while their servers are killed
 #	make check-containers	contrib/container in network namespaces; as root
 #	make check-postgres [SUITE=regress|isolation] [WRITERS=one] [FILES=...]	PostgreSQL's own suites, all tables replicated
-#	make check-clients [CLIENTS="django knex"] [DEAL=1]	third-party clients, on a plain server and on a cluster
+#	make check-clients [CLIENTS="django knex"] [DEAL=1|WRITERS=one]	third-party clients, on a plain server and on a cluster
 #	make check-citus [SECONDS=20]	clusters as workers of the Citus that PG_CONFIG has
 #	make check-random SECONDS=600 [SEED=n] [WRITERS=one]	random schemas and transactions, all members compared
 #	make check-model [SECONDS=600] [SEED=n] [MAJORS=...]	members that join, fall behind and are repaired, against a plain server

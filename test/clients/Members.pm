@@ -1,4 +1,4 @@
-# Members - what follows each client: a catch-up, a join, and the comparison of all members.
+# Members - what happens around the clients: a change of writer, a catch-up, a join, and the comparison of all members.
 package Members;
 
 use strict;
@@ -9,13 +9,33 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-# The member is down while the code runs. The cluster needs a small quorum.max_log_size.
+our $ONE_WRITER = ($ENV{WRITERS} // '') eq 'one';
+our $CONF = $ONE_WRITER ? "quorum.writers = one\n" : '';
+
+# By "kill", "stop" or "move". The former writer is running again when this returns the new one.
+sub change_writer
+{
+	my ($c, $how) = @_;
+	my $old = $c->writer;
+
+	$c->kill9($old) if $how eq 'kill';
+	$old->stop if $how eq 'stop';
+	$old->safe_psql($QuorumCluster::DB, sprintf "SELECT quorum.move_writer('%s')", ($c->others($old))[-1]->name) if $how eq 'move';
+	my $new = $c->wait_until('another member writes', sub { my $writer = $c->writer; $writer != $old && $writer });
+	$c->restart($old) if $how ne 'move';
+	return $new;
+}
+
+# The member is down while the code runs.
 sub catches_up
 {
 	my ($c, $client, $late, $code) = @_;
 	my $logged = -s $late->logfile;
 
-	$c->leave_behind($late, $code);
+	$c->leave_behind($late, sub {
+		$code->();
+		$_->safe_psql($QuorumCluster::DB, q(ALTER SYSTEM SET quorum.max_log_size = '16MB'; SELECT pg_reload_conf())) for $c->alive;
+	});
 	$c->restart($late);
 	local $QuorumCluster::PATIENCE_S = 900;    # a suite leaves tens of thousands of statements to run
 	$c->settle;

@@ -1,7 +1,9 @@
 # Each client of $CLIENTS (driver.sh) has the same result, test by test, on a plain server
 # and on one member of a cluster whose whole database is replicated; and leaves the
 # members equal, among them one that was down meanwhile and one that joins afterwards.
+# With WRITERS=one the client knows only the writer's port of HAProxy.
 # CLIENT/cluster.pl, if there is one, returns a function with further tests of the cluster.
+# With WRITERS=one, CLIENT/one_writer.pl is preferred.
 # The table at the end has both columns.
 use strict;
 use warnings;
@@ -9,6 +11,7 @@ use warnings;
 use Dealer;
 use FindBin;
 use lib $FindBin::Bin;
+use HAProxy;
 use Members;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
@@ -19,20 +22,17 @@ my $db = $QuorumCluster::DB;
 my @init = (extra => [ '--encoding=UTF8', '--locale=C.UTF-8' ]);
 my $conf = "log_statement = none\ntimezone = 'UTC'\nmax_connections = 80\nshared_buffers = '64MB'\n";
 
-our $dealer;
-
 # Returns { passed => { name => 1 }, failed => { name => reason }, seconds }.
 sub run_client
 {
-	my ($client, $side, @nodes) = @_;
+	my ($client, $side, $node, $port, @member_ports) = @_;
 	my $log = "$PostgreSQL::Test::Utils::log_path/$client-$side.out";
 	my $dir = PostgreSQL::Test::Utils::tempdir();
 	my $start = time;
 	my (%passed, %failed, %seen);
-	local %ENV = ($nodes[0]->_get_env, HOME => $dir, PGDATABASE => $db, PGUSER => scalar getpwuid($<),
-		CLIENT_PORTS => join ' ', map { $_->port } @nodes);
+	local %ENV = ($node->_get_env, HOME => $dir, PGDATABASE => $db, PGUSER => scalar getpwuid($<),
+		PGPORT => $port, CLIENT_PORTS => join ' ', @member_ports ? @member_ports : ($port) x 3);
 
-	$ENV{PGPORT} = $dealer->port if $dealer;
 	is(system("cd $dir && timeout 1h $FindBin::Bin/driver.sh $client run_client >$log 2>&1"), 0, "$client, $side: runs to its end")
 	  or diag(join "\n", QuorumCluster::tail_of($log, 20));
 	for (split /\n/, slurp_file($log))
@@ -60,28 +60,38 @@ sub on_plain_server
 	$node->init(@init);
 	$node->append_conf('postgresql.conf', settings_of($client, ''));
 	$node->start;
-	my $result = run_client($client, 'plain', ($node) x 3);
+	my $result = run_client($client, 'plain', $node, $node->port);
 	$node->stop('immediate');
 	return $result;
+}
+
+sub run_on_members
+{
+	my ($client, $c) = @_;
+	my @members = reverse $c->alive;
+	my $proxy = $Members::ONE_WRITER && HAProxy->new($c);
+	my $dealer = $ENV{DEAL} && Dealer->new($c);
+
+	return run_client($client, 'cluster', $members[0], $proxy ? $proxy->writer_port : map { $_->port } $dealer || $members[0], @members);
 }
 
 sub on_cluster
 {
 	my ($client) = @_;
 	my $c = QuorumCluster->new(nodes => 0, prefix => "$client-",
-		conf => "max_worker_processes = 16\nquorum.max_log_size = '16MB'\n" . settings_of($client, 'pg_quorum,'));
-	my $more = "$FindBin::Bin/$client/cluster.pl";
+		conf => "max_worker_processes = 16\n$Members::CONF" . settings_of($client, 'pg_quorum,'));
+	my ($more) = grep { -e } map { "$FindBin::Bin/$client/$_.pl" } $Members::ONE_WRITER ? 'one_writer' : (), 'cluster';
 	my $result;
 
 	$c->add_node(init => \@init) for 1 .. 4;
+	HAProxy::prepare($c->nodes) if $Members::ONE_WRITER;
 	$c->found;
 	Members::catches_up($c, $client, $c->node(4), sub {
 		$c->ddl('DROP TABLE log_filler');	# clients expect an empty database
-		local $dealer = $ENV{DEAL} && Dealer->new($c);
-		$result = run_client($client, 'cluster', reverse $c->alive);
+		$result = run_on_members($client, $c);
 		$c->ddl('CREATE TABLE log_filler (body text); ALTER TABLE log_filler ALTER body SET STORAGE EXTERNAL');
 	});
-	(do $more or die "$more: $@$!")->($c) if -e $more;
+	(do $more or die "$more: $@$!")->($c) if $more;
 	Members::equal_after_join($c, $client, init => \@init);
 	$_->stop('immediate') for $c->nodes;
 	return $result;

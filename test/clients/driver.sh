@@ -1,19 +1,23 @@
 #!/bin/bash
-# driver.sh CLIENT install_client|run_client|server_settings - calls that function of CLIENT/client.sh.
+# driver.sh CLIENT FUNCTION - calls that function of CLIENT/client.sh.
 #
 # install_client runs in $cache, outside the repository, and is idempotent. The servers
 # get the control files and scripts that it puts into $cache/extension.
 # run_client runs as the servers' user in an empty directory. libpq's variables name an
-# empty database; CLIENT_PORTS has the ports of all three members (of a plain server:
-# its port three times). It prints "ok NAME" or "not ok NAME # reason" for each test,
-# and fails only if it did not run to its end.
+# empty database; CLIENT_PORTS has the ports of all three members (of a plain server, or
+# with WRITERS=one: PGPORT three times). It prints "ok NAME" or "not ok NAME # reason" for each
+# test, and fails only if it did not run to its end.
 # server_settings prints lines for postgresql.conf. Its argument has the libraries to preload first.
+#
+# A client that reconnects also has keep_working, for outages.pl. It does pieces of work, numbered
+# from 1, until the file "stop" exists, and prints "done NUMBER", "failed ERROR" or "wrong RESULT"
+# for each. stored_work prints the numbers that the database has, in its order.
 set -euo pipefail
 . "$(dirname "$0")/../tools/lib.sh"
 
 here=$repo/test/clients/$1
 cache=$CLIENT_CACHE/$1
-export NODE_PATH=$cache/node_modules PYTHONDONTWRITEBYTECODE=1 LC_ALL=C.UTF-8
+export NODE_PATH=$cache/node_modules PYTHONPATH=$repo/test/clients PYTHONDONTWRITEBYTECODE=1 LC_ALL=C.UTF-8
 
 # Unpacks a Debian source package as $cache/source.
 need_source()
@@ -52,6 +56,14 @@ need_modules()
 	echo "$*" >modules
 }
 
+# need_conda DIRECTORY PACKAGE...: from conda-forge, for what Debian 12 lacks.
+need_conda()
+{
+	[ ! -d "$1/bin" ] || return 0
+	command -v micromamba >/dev/null || die "$2 comes from conda-forge, which takes micromamba"
+	micromamba create -q -y -p "$cache/$1" --override-channels -c conda-forge "${@:2}"
+}
+
 # step NAME COMMAND...: one test, which passes if the command succeeds.
 step()
 {
@@ -63,6 +75,28 @@ step()
 	else
 		echo "not ok $name # $(grep -m 1 -A 1 -i error <<<"$output" | tr '\n' ' ' || tail -n 1 <<<"$output")"
 	fi
+}
+
+# repeat_work COMMAND: for keep_working. The command gets the number.
+repeat_work()
+{
+	local n output
+
+	for ((n = 1; ; n++)); do
+		[ ! -e stop ] || return 0
+		if output=$("$1" $n 2>&1); then
+			echo "done $n"
+		else
+			echo "failed $output"
+		fi
+		sleep 0.5
+	done
+}
+
+# with_several_writers NAME=VALUE...: the settings of pg_quorum that steps on different members need.
+with_several_writers()
+{
+	[ "${WRITERS:-}" = one ] || export PGOPTIONS="${PGOPTIONS:-} ${*/#/-c quorum.}"
 }
 
 sql()
@@ -92,6 +126,7 @@ stop_servers()
 {
 	local file
 
+	jobs -pr | xargs -r kill || true
 	for file in */postmaster.pid; do
 		[ ! -e "$file" ] || pg_ctl -s -D "${file%/*}" -m immediate stop
 	done
@@ -113,12 +148,17 @@ server_settings()
 	:
 }
 
+stored_work()
+{
+	sql -c 'SELECT n FROM work ORDER BY id'
+}
+
 . "$here/client.sh"
 if [ "$2" = install_client ]; then
 	umask 022
 	mkdir -p "$cache"
 	cd "$cache"
-elif [ "$2" = run_client ]; then
+elif [ "$2" = run_client ] || [ "$2" = keep_working ]; then
 	trap stop_servers EXIT
 fi
 "${@:2}"

@@ -1,12 +1,13 @@
-# The connection strings and the configurations of HAProxy and PgBouncer, read from
-# the manual with only the addresses changed: writes go to one member, move to the
-# next when it is killed, and return with it. No acknowledged write is lost, also on
-# a member that catches up and on one that joins.
+# HAProxy, and the manual's connection strings and configuration of PgBouncer with only the
+# addresses changed: writes go to one member, and move to another when it is killed. With
+# several writers they return with it; with one they follow the writer, wherever it is in the
+# list. No acknowledged write is lost, also on a member that catches up and on one that joins.
 use strict;
 use warnings;
 
 use FindBin;
 use lib $FindBin::Bin;
+use HAProxy;
 use Members;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -15,18 +16,16 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 my $dir = PostgreSQL::Test::Utils::tempdir_short();
 my $user = getpwuid($<);
-my %port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } qw(5000 5001 pgbouncer http1 http2 http3);
-my $c = QuorumCluster->new(nodes => 0, conf => "listen_addresses = '127.0.0.1'\nquorum.max_log_size = '16MB'\n");
+my $c = QuorumCluster->new(conf => "listen_addresses = '127.0.0.1'\n$Members::CONF");
 
-$c->add_node(conf => "quorum.http_address = '127.0.0.1:$port{\"http$_\"}'\n") for 1 .. 3;
+HAProxy::prepare($c->nodes);
 $c->found;
 $c->ddl(q(CREATE TABLE t (id serial PRIMARY KEY, member text DEFAULT current_setting('quorum.node_name'))));
 
+my $proxy = HAProxy->new($c);
+my %port = (5000 => $proxy->writer_port, 5001 => $proxy->reader_port, pgbouncer => PostgreSQL::Test::Cluster::get_free_port());
 my $doc = slurp_file("$FindBin::Bin/../../doc/using/applications.md");
-$doc .= (slurp_file("$FindBin::Bin/../../doc/operating/installation.md") =~ /^(listen writes\n.*?)^```/ms)[0];
-$doc =~ s/(10\.0\.0\.(\d):5432 check)/$1 port $port{"http$2"}/g;
 $doc =~ s/10\.0\.0\.(\d)(?::5432)?/'127.0.0.1:' . $c->node($1)->port/ge;
-$doc =~ s/bind :(\d+)/bind 127.0.0.1:$port{$1}/g;
 $doc =~ s/port=(\d+) dbname=shop/port=$port{$1} dbname=$db/g;
 $doc =~ s{/shop\?}{/$db?}g;
 
@@ -39,12 +38,11 @@ sub example
 	return "$1" =~ s/^    //mgr;
 }
 
-append_to_file("$dir/haproxy.cfg", $doc =~ /^(listen writes\n.*)/ms);
 append_to_file("$dir/users", qq("$user" ""\n));
 append_to_file("$dir/pgbouncer.ini", example('[databases]')
 	  . "listen_addr = 127.0.0.1\nlisten_port = $port{pgbouncer}\nunix_socket_dir =\nauth_type = trust\nauth_file = $dir/users\n");
-my @proxies = map { IPC::Run::start($_, '>>', "$PostgreSQL::Test::Utils::log_path/proxies.log", '2>&1') }
-  [ '/usr/sbin/haproxy', '-db', '-f', "$dir/haproxy.cfg" ], [ '/usr/sbin/pgbouncer', "$dir/pgbouncer.ini" ];
+my $pooler = IPC::Run::start([ '/usr/sbin/pgbouncer', "$dir/pgbouncer.ini" ], '>>', "$PostgreSQL::Test::Utils::log_path/pgbouncer.log", '2>&1');
+END { local $?; $pooler->kill_kill if $pooler; }
 
 sub psql_to { return [ 'psql', '-XAtq', '-d', $_[0], '-c' ]; }
 
@@ -83,10 +81,17 @@ sub writes_go_to
 
 writes_go_to('n1', 'at first');
 $c->kill9($c->node(1));
-writes_go_to('n2', 'n1 is killed');
+my $next = $Members::ONE_WRITER ? $c->writer->name : 'n2';
+writes_go_to($next, 'n1 is killed');
 ok(QuorumCluster::poll(sub { query(psql_to("postgresql://127.0.0.1:$port{pgbouncer}/shop_read"), 'SELECT count(*) FROM t') }), 'reads go on');
 $c->restart($c->node(1));
-writes_go_to('n1', 'n1 is back');
+$c->settle;
+writes_go_to($Members::ONE_WRITER ? $next : 'n1', 'n1 is back');
+for my $name ($Members::ONE_WRITER ? grep { $_ ne $next } qw(n3 n2 n1) : ())
+{
+	$c->writer->safe_psql($db, "SELECT quorum.move_writer('$name')");
+	writes_go_to($name, 'after a move');
+}
 Members::catches_up($c, 'failover', $c->node(3), sub { writes_go_to('n1', 'n3 is down') });
 Members::equal_after_join($c, 'failover');
 is($_->safe_psql($db, 'SELECT count(*) FROM t WHERE id IN (' . join(',', @acknowledged) . ')'), scalar @acknowledged,
@@ -97,6 +102,5 @@ for my $name (qw(libpq JDBC HAProxy))
 {
 	ok(QuorumCluster::poll(sub { query($writer{$name}, 'SELECT 1') eq '' }), "$name does not choose a member without a majority");
 }
-$_->kill_kill for @proxies;
 
 done_testing();

@@ -1,5 +1,6 @@
 # Applications that never retry write one row on all members, through psycopg, JDBC and node-postgres,
 # directly and behind PgBouncer. None of them gets an error, and each transaction counts once.
+# With one writer they connect through HAProxy, and need no replay.
 #
 # A program in replay/ takes a workload, a number of rounds and the members' ports. It runs two connections
 # to each port, and prints how much they have added to the counter.
@@ -7,6 +8,9 @@ use strict;
 use warnings;
 
 use FindBin;
+use lib $FindBin::Bin;
+use HAProxy;
+use Members;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -14,13 +18,15 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 my $dir = PostgreSQL::Test::Utils::tempdir_short();
 my $user = getpwuid($<);
-my $c = QuorumCluster->new(nodes => 3, conf => "listen_addresses = '127.0.0.1'\n");
+my $c = QuorumCluster->new(nodes => 3, conf => "listen_addresses = '127.0.0.1'\n$Members::CONF");
 
+HAProxy::prepare($c->nodes) if $Members::ONE_WRITER;
 $c->found;
 $c->ddl('CREATE TABLE counter (id int PRIMARY KEY, n int); CREATE TABLE entry (id serial PRIMARY KEY, done bool);
 	INSERT INTO counter VALUES (1, 0)');
 
-my %ports = (direct => [ map { $_->port } $c->nodes ], PgBouncer => [ map { PostgreSQL::Test::Cluster::get_free_port() } $c->nodes ]);
+my $proxy = $Members::ONE_WRITER && HAProxy->new($c);
+my %ports = (direct => [ map { $proxy ? $proxy->writer_port : $_->port } $c->nodes ], PgBouncer => [ map { PostgreSQL::Test::Cluster::get_free_port() } $c->nodes ]);
 append_to_file("$dir/users", qq("$user" ""\n));
 my @poolers = map {
 	append_to_file("$dir/$_.ini", "[databases]\n$db = host=127.0.0.1 port=$ports{direct}[$_]\n[pgbouncer]\npool_mode = transaction\n"
@@ -41,7 +47,7 @@ sub replays { my $sum = 0; $sum += $c->ask($_, 'SELECT succeeded FROM quorum.sta
 # Statements and batches need no setting. Sessions that began without this one are closed.
 foreach my $workload (qw(statement batch block))
 {
-	$c->ddl("ALTER DATABASE $db SET quorum.replay = transaction") if $workload eq 'block';
+	$c->ddl("ALTER DATABASE $db SET quorum.replay = transaction") if $workload eq 'block' && !$proxy;
 	foreach my $way (sort keys %ports)
 	{
 		run_command([ 'psql', '-X', '-d', $_->connstr($db), '-c', q(SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity
@@ -57,7 +63,7 @@ foreach my $workload (qw(statement batch block))
 			$c->settle;
 			is($errors, '', "$what: no error");
 			is($c->ask($c->node(1), 'SELECT n, (SELECT count(*) FROM entry WHERE done IS NOT TRUE) FROM counter'), "$added|0", "$what: each counts once");
-			cmp_ok(replays(), '>', $before, "$what: there were conflicts");
+			cmp_ok(replays(), $proxy ? '==' : '>', $before, "$what: several writers conflict, one does not");
 		}
 	}
 }

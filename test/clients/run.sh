@@ -1,17 +1,30 @@
 #!/bin/bash
-# run.sh [CLIENT|failover|replay|two-phase|cost]... - third-party clients against a plain server and against
+# run.sh [CLIENT|failover|replay|two-phase|cost|outages]... - third-party clients against a plain server and against
 # a cluster; all by default. DEAL=1: with connections to all members in turn.
+# WRITERS=one: with one writer, behind HAProxy.
 # See doc/internals/testing.md.
 set -euo pipefail
 . "$(dirname "$0")/../tools/lib.sh"
 
 cd "$repo/test/clients"
-all="$(dirname -- */client.sh | xargs) failover replay two-phase cost"
+all="$(dirname -- */client.sh | xargs) failover replay two-phase"
+case ${WRITERS:-all}${DEAL:+,dealt} in
+	all | all,dealt) all+=" cost" ;;
+	one) all+=" outages" ;;
+	*) die "WRITERS is \"all\" or \"one\", and DEAL needs \"all\"" ;;
+esac
 files=()
-[ -z "${DEAL:-}" ] || require_packages haproxy
 export CLIENTS= PGQ_EXTENSIONS= CLIENT_CACHE=$(cache_dir)/clients VERBOSE=${VERBOSE-1}
 for name in ${*:-$all}; do
+	[[ " $all " = *" $name "* ]] || die "unknown client \"$name\"; there are: $all"
 	case $name in
+		outages)
+			export RECONNECTING=${TESTS:-$(grep -l '^keep_working(' -- */client.sh | xargs dirname)}
+			for client in $RECONNECTING; do
+				./driver.sh "$client" install_client >&2
+			done
+			files+=(test/clients/outages.pl)
+			;;
 		replay)
 			./driver.sh pg install_client >&2
 			;&
@@ -26,7 +39,6 @@ for name in ${*:-$all}; do
 			files+=("test/clients/$name.pl")
 			;;
 		*)
-			[ -e "$name/client.sh" ] || die "unknown client \"$name\"; there are: $all"
 			./driver.sh "$name" install_client >&2
 			CLIENTS+=" $name"
 			[ ! -d "$CLIENT_CACHE/$name/extension" ] || PGQ_EXTENSIONS+=" $CLIENT_CACHE/$name/extension"

@@ -1,4 +1,5 @@
 # A cluster as a participant of a transaction manager, through psycopg's tpc_*() and JDBC's XAResource.
+# With one writer, all calls go through HAProxy.
 #
 # A program in two-phase/ takes a command, the name of an account, which is also that of the transaction,
 # and a port. It prints the SQLSTATE of an error, with XA_CODES behind the code of the XAException.
@@ -11,14 +12,21 @@ use strict;
 use warnings;
 
 use FindBin;
+use lib $FindBin::Bin;
+use HAProxy;
+use Members;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
 my $dir = PostgreSQL::Test::Utils::tempdir_short();
 my $driver = '/usr/share/java/postgresql.jar';
-my $c = QuorumCluster->new(nodes => 3, conf => "listen_addresses = '127.0.0.1'\nmax_prepared_transactions = 10\n")->found;
+my $c = QuorumCluster->new(nodes => 3, conf => "listen_addresses = '127.0.0.1'\nmax_prepared_transactions = 10\n$Members::CONF");
 my ($n1, $n2, $n3) = $c->nodes;
+
+HAProxy::prepare($c->nodes) if $Members::ONE_WRITER;
+$c->found;
+my $proxy = $Members::ONE_WRITER && HAProxy->new($c);
 
 system_or_bail('javac', '-cp', $driver, '-d', $dir, "$FindBin::Bin/two-phase/Participant.java");
 my %programs = (
@@ -30,7 +38,8 @@ sub call
 	my ($program, $command, $name, @nodes) = @_;
 	local @ENV{qw(PGHOST PGUSER PGDATABASE)} = ('127.0.0.1', scalar getpwuid($<), $QuorumCluster::DB);
 
-	return join '', run_command([ @{ $programs{$program} }, $command, $name, map { $_->port } @nodes ]);
+	$proxy->leads_to($c->writer) if $proxy;
+	return join '', run_command([ @{ $programs{$program} }, $command, $name, map { $proxy ? $proxy->writer_port : $_->port } @nodes ]);
 }
 
 $c->ddl('CREATE TABLE account (name text PRIMARY KEY, amount int NOT NULL DEFAULT 0)');
@@ -38,7 +47,7 @@ foreach my $program (sort keys %programs)
 {
 	$c->ddl(q(DELETE FROM account; INSERT INTO account VALUES ('contested'), ('dropped'), ('kept'), ('plain')));
 	is(call($program, $_, 'plain', $n2), '', "$program: $_") for qw(whole one-phase);
-	is(call($program, 'lose', 'contested', $n1, $n2), '40001', "$program: a conflict ends the first phase");
+	is(call($program, 'lose', 'contested', $n1, $n2), '40001', "$program: a conflict ends the first phase") unless $proxy;
 
 	is(call($program, 'prepare', $_, $n1), '', "$program: prepares \"$_\"") for qw(kept dropped);
 	$c->kill9($n1);
@@ -52,7 +61,15 @@ foreach my $program (sort keys %programs)
 	$c->settle;
 	is(call($program, 'recover', '', $n1), '', "$program: nothing is prepared on the member that returns");
 	is($c->ask($_, q(SELECT string_agg(name || ' ' || amount, ', ' ORDER BY name) FROM account)),
-		'contested 1, dropped 0, kept 1, plain 2', "$program: the accounts on " . $_->name) for $c->nodes;
+		'contested ' . ($proxy ? 0 : 1) . ', dropped 0, kept 1, plain 2', "$program: the accounts on " . $_->name) for $c->nodes;
+	$c->writer->safe_psql($QuorumCluster::DB, q(SELECT quorum.move_writer('n1'))) if $proxy;
+}
+
+# HAProxy leads to no member without a majority.
+if ($proxy)
+{
+	done_testing();
+	exit;
 }
 
 # Without a majority, only XAER_RMFAIL has a manager try again.

@@ -20,3 +20,8 @@ run_client()
 		invertible_migration_test.rb locking_test.rb migration_test.rb migrator_test.rb persistence_test.rb \
 		primary_keys_test.rb transaction*_test.rb view_test.rb associations/has_and_belongs_to_many_associations_test.rb}
 }
+
+keep_working()
+{
+	ruby "$here/work.rb"
+}

@@ -8,7 +8,7 @@ run_client()
 {
 	local name port
 
-	export PGOPTIONS='-c quorum.read_consistency=strong'
+	with_several_writers read_consistency=strong
 	for name in autoinc btree_gist citext hstore ltree moddatetime pg_trgm pgcrypto uuid-ossp; do
 		step "create extension $name" sql -c "CREATE EXTENSION \"$name\""
 	done

@@ -9,7 +9,7 @@ run_client()
 	local ports
 
 	read -ra ports <<<"$CLIENT_PORTS"
-	export PGOPTIONS='-c quorum.read_consistency=strong -c quorum.write_consistency=applied_quorum'
+	with_several_writers read_consistency=strong write_consistency=applied_quorum
 	step 'createuser' createuser kim
 	step 'another one' createuser -p "${ports[1]}" --role kim guest
 	step 'dropuser' dropuser -p "${ports[2]}" guest

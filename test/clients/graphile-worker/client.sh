@@ -8,3 +8,8 @@ run_client()
 {
 	node "$here/steps.js"
 }
+
+keep_working()
+{
+	node "$here/work.js"
+}

@@ -8,3 +8,8 @@ run_client()
 {
 	php "$here/migrations.php"
 }
+
+keep_working()
+{
+	php "$here/work.php"
+}

@@ -25,7 +25,7 @@ run_client()
 	local ports n tables='CREATE TABLE incoming (id int PRIMARY KEY); CREATE TABLE outgoing (id int PRIMARY KEY)'
 
 	read -ra ports <<<"$CLIENT_PORTS"
-	export PGOPTIONS='-c quorum.read_consistency=strong'
+	with_several_writers read_consistency=strong
 	export PGPORT=${ports[0]}	# subscriptions and slots belong to one member
 	plain=$(free_port)
 	initdb -A trust -N -D plain >/dev/null

@@ -8,3 +8,13 @@ run_client()
 {
 	node "$here/steps.js"
 }
+
+keep_working()
+{
+	node "$here/work.js"
+}
+
+stored_work()
+{
+	sql -c "SELECT data->>'n' FROM pgboss.job WHERE state = 'completed' ORDER BY created_on"
+}

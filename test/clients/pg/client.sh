@@ -14,3 +14,8 @@ run_client()
 		$(grep -LE "stream-(spec|tester)" "$NODE_PATH"/pg-{pool,cursor,query-stream}/test/*.js)
 	node "$here/steps.js"
 }
+
+keep_working()
+{
+	node "$here/work.js"
+}

@@ -1,4 +1,4 @@
-# pg_cron: jobs are scheduled and removed on any member. cluster.pl has the job that runs once.
+# pg_cron: jobs are scheduled and removed on any member. cluster.pl and one_writer.pl have the job that runs once.
 install_client()
 {
 	require_packages postgresql-15-cron
@@ -7,7 +7,8 @@ install_client()
 server_settings()
 {
 	echo "shared_preload_libraries = '$1pg_cron'"
-	echo "cron.use_background_workers = on"
+	echo "cron.host = '$PGHOST'"
+	[ "${WRITERS:-}" = one ] || echo "cron.use_background_workers = on"
 }
 
 run_client()
@@ -15,7 +16,7 @@ run_client()
 	local ports
 
 	read -ra ports <<<"$CLIENT_PORTS"
-	export PGOPTIONS='-c quorum.read_consistency=strong'
+	with_several_writers read_consistency=strong
 	step 'create extension' sql -c 'CREATE EXTENSION pg_cron'
 	step 'schedule' sql -c "SELECT cron.schedule('nightly', '0 3 1 1 *', 'SELECT 1')"
 	step 'unschedule' sql -p "${ports[1]}" -c "SELECT cron.unschedule('nightly')"

@@ -30,7 +30,7 @@ retention()
 
 run_client()
 {
-	export PGOPTIONS='-c quorum.read_consistency=strong'
+	with_several_writers read_consistency=strong
 	step 'create extension' sql -c 'CREATE SCHEMA partman' -c 'CREATE SCHEMA archive' -c 'CREATE EXTENSION pg_partman SCHEMA partman'
 	retention dropped 'retention_keep_table = false' 0
 	retention detached 'retention_keep_index = false' 3

@@ -9,7 +9,7 @@ run_client()
 	local ports port
 
 	read -ra ports <<<"$CLIENT_PORTS"
-	export PGOPTIONS='-c quorum.read_consistency=strong'
+	with_several_writers read_consistency=strong
 	step 'create extension' sql -c 'CREATE EXTENSION pg_repack' -c 'CREATE TABLE item (id int PRIMARY KEY, v int)' \
 		-c 'INSERT INTO item SELECT g, 0 FROM generate_series(1, 5000) g' -c 'DELETE FROM item WHERE id > 1000'
 	for port in "${ports[@]}"; do

@@ -28,7 +28,7 @@ run_client()
 	local ports
 
 	read -ra ports <<<"$CLIENT_PORTS"
-	export PGOPTIONS='-c quorum.read_consistency=strong'
+	with_several_writers read_consistency=strong
 	export PGPORT=${ports[0]}	# it backs up one member
 	export PGBACKREST_CONFIG=$PWD/pgbackrest.conf PGBACKREST_STANZA=shop
 	printf '%s\n' '[global]' "repo1-path=$PWD/repo" "lock-path=$PWD" "log-path=$PWD" start-fast=y compress-type=lz4 '[shop]' \
@@ -46,7 +46,7 @@ run_client()
 	copy=$(free_port)
 	step 'recovery to before the mistake' restored past --type=name --target=before --target-action=promote
 	step 'it has the rows' eventually on_copy returns '6|f' 'SELECT sum(id), pg_is_in_recovery() FROM item'
-	[ "${ports[0]}" = "${ports[1]}" ] || step 'it begins a new cluster' on_copy sql -c 'SELECT quorum.force_new_cluster()'
+	[ -z "$(sql -c "SELECT to_regnamespace('quorum')")" ] || step 'it begins a new cluster' on_copy sql -c 'SELECT quorum.force_new_cluster()'
 	step 'and takes writes' eventually on_copy sql -c 'INSERT INTO item VALUES (4)'
 	pg_ctl -s -D past -m immediate stop
 

@@ -5,8 +5,7 @@ install_client()
 	local major
 
 	major=$("$(find_pg_config)" --version | grep -oE '[0-9]+' | head -n 1)
-	command -v micromamba >/dev/null || die "pgvector comes from conda-forge, which takes micromamba"
-	[ -d "$major" ] || micromamba create -q -y -p "$cache/$major" --override-channels -c conda-forge 'pgvector>=0.5' "libpq=$major"
+	need_conda "$major" 'pgvector>=0.5' "libpq=$major"
 	rm -rf extension
 	mkdir extension
 	cp "$major"/share/extension/vector* extension
@@ -26,7 +25,8 @@ run_client()
 	local ports n
 
 	read -ra ports <<<"$CLIENT_PORTS"
-	export PGOPTIONS='-c quorum.read_consistency=strong -c enable_seqscan=off -c ivfflat.probes=4'
+	export PGOPTIONS='-c enable_seqscan=off -c ivfflat.probes=4'
+	with_several_writers read_consistency=strong
 	step 'create extension' sql -c 'CREATE EXTENSION vector' -c 'CREATE TABLE item (id int PRIMARY KEY, embedding vector(3))' \
 		-c 'CREATE INDEX graph ON item USING hnsw (embedding vector_l2_ops)'
 	for n in 0 1 2; do

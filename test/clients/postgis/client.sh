@@ -9,7 +9,7 @@ run_client()
 	local ports
 
 	read -ra ports <<<"$CLIENT_PORTS"
-	export PGOPTIONS='-c quorum.write_consistency=applied_quorum -c quorum.read_consistency=strong'
+	with_several_writers write_consistency=applied_quorum read_consistency=strong
 	step 'create extension' sql -c 'CREATE EXTENSION postgis_topology CASCADE' -c 'CREATE EXTENSION postgis_raster'
 	step 'geometries' sql -c 'CREATE TABLE place (id serial PRIMARY KEY, at geometry(Point, 4326), tile raster)' -c 'CREATE INDEX ON place USING gist (at)' \
 		-c "INSERT INTO place (at, tile) SELECT ST_Point(g, g, 4326), ST_AddBand(ST_MakeEmptyRaster(2, 2, 0, 0, 1), '8BUI'::text, g)

@@ -24,5 +24,6 @@ run_client()
 	set_up
 	step 'migrations' bundle exec rake db:migrate
 	step 'default data' bundle exec rake redmine:load_default_data
-	PGOPTIONS='-c quorum.read_consistency=strong' bundle exec rails runner "$here/steps.rb"
+	with_several_writers read_consistency=strong
+	bundle exec rails runner "$here/steps.rb"
 }

@@ -13,7 +13,7 @@ run_client()
 {
 	local plain
 
-	export PGOPTIONS='-c quorum.read_consistency=strong'
+	with_several_writers read_consistency=strong
 	plain=$(free_port)
 	initdb -A trust -N -D plain >/dev/null
 	start_server plain "$plain"

@@ -9,3 +9,8 @@ run_client()
 	[ -z "${DEAL:-}" ] || export PGOPTIONS='-c quorum.row_locks=cluster'
 	node "$here/steps.js"
 }
+
+keep_working()
+{
+	node "$here/work.js"
+}

@@ -13,3 +13,8 @@ run_client()
 	# 1: some tests failed
 	/usr/bin/python3 -m pytest -q --tb=short -p no:cacheprovider -p report ${TESTS:-} || [ $? = 1 ]
 }
+
+keep_working()
+{
+	/usr/bin/python3 "$here/work.py"
+}
