@@ -363,6 +363,8 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 
 /* ---------- the index worker ---------- */
 
+bool		indexjob_is_worker = false;
+
 static MemoryContext job_context;
 
 typedef struct Job
@@ -602,6 +604,7 @@ indexjob_main(Datum arg)
 										ALLOCSET_DEFAULT_SIZES);
 	/* what it does is known to the cluster */
 	ddl_depth = 1;
+	indexjob_is_worker = true;
 	/* PostgreSQL builds and refreshes as the owner, who may be a superuser. */
 	user_code_act_for(BOOTSTRAP_SUPERUSERID);
 

@@ -54,5 +54,6 @@ extern void indexjob_recheck(void); /* rows came with a table sync */
 extern bool indexjob_were_added(void);
 
 extern PGDLLEXPORT void indexjob_main(Datum arg);
+extern bool indexjob_is_worker;
 
 #endif							/* PGQ_INDEXJOB_H */

@@ -24,6 +24,7 @@
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
 
+#include "ddl/concurrent_index.h"
 #include "ddl/ddl_internal.h"
 #include "lib/process_frame.h"
 #include "pg/call_wrapper.h"
@@ -45,7 +46,8 @@ is_member_session(void)
 bool
 statement_triggers_watch(Oid function)
 {
-	return ((ddl_running != NULL || next_type_chosen != NULL || is_member_session()) && get_func_rettype(function) == EVENT_TRIGGEROID) ||
+	return ((ddl_running != NULL || next_type_chosen != NULL || is_member_session() || indexjob_is_worker) &&
+			get_func_rettype(function) == EVENT_TRIGGEROID) ||
 		(truncate_is_running() && get_func_rettype(function) == TRIGGEROID);
 }
 
@@ -71,6 +73,8 @@ call_in_order(FunctionCallInfo fcinfo)
 {
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && strcmp(((EventTriggerData *) fcinfo->context)->event, "login") == 0 && is_member_session())
 		PG_RETURN_VOID();
+	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && indexjob_is_worker)
+		PG_RETURN_VOID();		/* it has fired at the origin, and its changes are in the log */
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_running != NULL && ddl_running->depth == ddl_utility_depth)
 		return call_event_trigger(ddl_running, fcinfo);
 	if (CALLED_AS_TRIGGER(fcinfo) && TRIGGER_FIRED_BY_TRUNCATE(((TriggerData *) fcinfo->context)->tg_event) &&
