@@ -64,6 +64,7 @@
 #include "rows/large/large_object.h"
 #include "rows/large/large_xact.h"
 #include "pg/client_socket.h"
+#include "pg/hidden_indexes.h"
 #include "node/node.h"
 #include "node/trial_relay.h"
 #include "rows/locks/row_window.h"
@@ -541,6 +542,7 @@ relation_invalidated(Datum arg, Oid relid)
 	/* Must precede tables.c, whose cached catalog OID it compares with. */
 	keys_relation_invalidated(relid);
 	tables_relation_invalidated(relid);
+	hidden_indexes_renew();
 	FEATURES_CALL(relation_invalidated, relid);
 }
 

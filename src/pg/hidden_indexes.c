@@ -12,23 +12,35 @@
 
 #include "pg/hidden_indexes.h"
 
-void
-hidden_indexes_begin(HiddenIndexes *hidden, Oid relid)
-{
-	Relation	rel = relation_open(relid, AccessShareLock);
+static Relation hidden = NULL;
+static bool has_index;
 
-	hidden->rel = rel;
-	hidden->has_index = rel->rd_rel->relhasindex;
-	rel->rd_rel->relhasindex = false;
-	list_free(rel->rd_statlist);
-	rel->rd_statlist = NIL;
-	rel->rd_statvalid = true;
+void
+hidden_indexes_renew(void)
+{
+	if (hidden == NULL)
+		return;
+	has_index |= hidden->rd_rel->relhasindex;
+	hidden->rd_rel->relhasindex = false;
+	list_free(hidden->rd_statlist);
+	hidden->rd_statlist = NIL;
+	hidden->rd_statvalid = true;
 }
 
 void
-hidden_indexes_end(const HiddenIndexes *hidden)
+hidden_indexes_begin(Oid relid)
 {
-	hidden->rel->rd_rel->relhasindex |= hidden->has_index;
-	hidden->rel->rd_statvalid = false;
-	relation_close(hidden->rel, NoLock);
+	Assert(hidden == NULL);
+	has_index = false;
+	hidden = relation_open(relid, AccessShareLock);
+	hidden_indexes_renew();
+}
+
+void
+hidden_indexes_end(void)
+{
+	hidden->rd_rel->relhasindex |= has_index;
+	hidden->rd_statvalid = false;
+	relation_close(hidden, NoLock);
+	hidden = NULL;
 }

@@ -13,16 +13,11 @@
 
 #include "postgres.h"
 
-#include "utils/relcache.h"
+/* For one table at a time. The second has to be called after an error, too. */
+extern void hidden_indexes_begin(Oid relid);
+extern void hidden_indexes_end(void);
 
-typedef struct HiddenIndexes
-{
-	Relation	rel;
-	bool		has_index;
-} HiddenIndexes;
-
-/* The second has to be called after an error, too. */
-extern void hidden_indexes_begin(HiddenIndexes *hidden, Oid relid);
-extern void hidden_indexes_end(const HiddenIndexes *hidden);
+/* In the relcache callback, which follows the rebuilding of an open entry. */
+extern void hidden_indexes_renew(void);
 
 #endif							/* PGQ_PG_HIDDEN_INDEXES_H */

@@ -9,11 +9,17 @@
 
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/syscache.h"
 #include "utils/typcache.h"
 
 #include "pg/unchecked_input.h"
+
+#define TCFLAGS_CHECKED_DOMAIN_CONSTRAINTS	0x080000	/* of typcache.c */
+
+static List *unchecked = NIL;	/* of TypeCacheEntry */
 
 Relation
 unchecked_input_relation(Relation rel)
@@ -63,28 +69,41 @@ find_domains(Oid type, List *found)
 	}
 }
 
-List *
-unchecked_input_domains(Relation rel)
-{
-	TupleDesc	desc = RelationGetDescr(rel);
-	List	   *domains = NIL;
-
-	for (int i = 0; i < desc->natts; i++)
-		if (!TupleDescAttr(desc, i)->attisdropped)
-			domains = find_domains(TupleDescAttr(desc, i)->atttypid, domains);
-	return domains;
-}
-
-void
-unchecked_input_ignore(const List *domains)
+static void
+hide_constraints(Datum arg, int cache, uint32 hash)
 {
 	ListCell   *lc;
 
-	foreach(lc, domains)
+	foreach(lc, unchecked)
 	{
-		TypeCacheEntry *domain = lfirst(lc);
-
-		(void) lookup_type_cache(domain->type_id, TYPECACHE_DOMAIN_CONSTR_INFO);
-		domain->domainData = NULL;
+		((TypeCacheEntry *) lfirst(lc))->domainData = NULL;
+		((TypeCacheEntry *) lfirst(lc))->flags |= TCFLAGS_CHECKED_DOMAIN_CONSTRAINTS;
 	}
+}
+
+void
+unchecked_input_begin(Relation rel)
+{
+	static bool is_registered = false;
+
+	unchecked = find_domains(rel->rd_rel->reltype, NIL);
+
+	/* Not in hooks.c: these have to follow the callbacks of the type cache, which exists by now. */
+	if (!is_registered)
+	{
+		CacheRegisterSyscacheCallback(TYPEOID, hide_constraints, (Datum) 0);
+		CacheRegisterSyscacheCallback(CONSTROID, hide_constraints, (Datum) 0);
+	}
+	is_registered = true;
+	hide_constraints((Datum) 0, 0, 0);
+}
+
+void
+unchecked_input_end(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, unchecked)
+		((TypeCacheEntry *) lfirst(lc))->flags &= ~TCFLAGS_CHECKED_DOMAIN_CONSTRAINTS;
+	unchecked = NIL;
 }

@@ -14,20 +14,16 @@
 
 #include "postgres.h"
 
-#include "nodes/pg_list.h"
 #include "utils/relcache.h"
 
 /* For BeginCopyFrom(): the same columns, without defaults, generated columns and domains. */
 extern Relation unchecked_input_relation(Relation rel);
 
-/* The domains anywhere within the relation's columns. */
-extern List *unchecked_input_domains(Relation rel);
-
 /*
- * Hides their constraints until the next invalidation of a constraint, so call
- * it before each row. Only for a process that never checks values of its own.
- * Each invalidation leaks a few hundred bytes.
+ * In between, the domains anywhere within the relation's columns have no constraints.
+ * The second has to be called after an error, too. A pair may leak a few hundred bytes.
  */
-extern void unchecked_input_ignore(const List *domains);
+extern void unchecked_input_begin(Relation rel);
+extern void unchecked_input_end(void);
 
 #endif							/* PGQ_PG_UNCHECKED_INPUT_H */

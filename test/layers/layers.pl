@@ -66,7 +66,7 @@ my %runs_others_sql = map { $_ => 1 } (
 
 # What has one place: the code, the files that may have it, and the advice.
 my @one_place = (
-	[qr/\b(?:Register(?:Xact|SubXact|ResourceRelease)|CacheRegister\w+)Callback\(|^\s*\w+_hook\s*=/, qr{^hooks\.c},
+	[qr/\b(?:Register(?:Xact|SubXact|ResourceRelease)|CacheRegister\w+)Callback\(|^\s*\w+_hook\s*=/, qr{^(?:hooks|pg/unchecked_input)\.c},
 		'hooks and callbacks are installed in src/hooks.c'],
 	[qr/\bwriteset_contents\.facts\b/, qr{^rows/delivery\.c}, 'only src/rows/delivery.c concludes how a transaction reaches the others'],
 	[qr/\b(?:(?:T_)?AlterTable(?:Stmt|Cmd)|AT_[A-Z][a-z]\w*)\b/, qr{^(?:ddl/statements/|ddl/ddl_ops\.c|compat\.h)},

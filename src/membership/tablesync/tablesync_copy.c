@@ -33,6 +33,7 @@
 #include "storage/latch.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -176,10 +177,27 @@ copy_read_row(CopyFromState state, ApplyBulk *bulk)
 	MemoryContext old = MemoryContextSwitchTo(values);
 	bool		found;
 
-	apply_bulk_ignore_domains(bulk);
+	if (WAIT_POINT_IS_SET("discard-caches"))
+		InvalidateSystemCaches();
 	found = NextCopyFrom(state, NULL, row->tts_values, row->tts_isnull);
 	MemoryContextSwitchTo(old);
 	return found;
+}
+
+static void
+copy_store_rows(CopyFromState state, Relation rel, ApplyBulk *bulk)
+{
+	unchecked_input_begin(rel);
+	PG_TRY();
+	{
+		while (copy_read_row(state, bulk))
+			apply_bulk_store(bulk);
+	}
+	PG_FINALLY();
+	{
+		unchecked_input_end();
+	}
+	PG_END_TRY();
 }
 
 /*
@@ -288,8 +306,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	state = BeginCopyFrom(make_parsestate(NULL), unchecked_input_relation(rel), NULL, NULL, false,
 						  copy_source, names, options);
 	bulk = apply_bulk_begin(rel);
-	while (copy_read_row(state, bulk))
-		apply_bulk_store(bulk);
+	copy_store_rows(state, rel, bulk);
 	rows = apply_bulk_end(bulk);
 	EndCopyFrom(state);
 	user_code_end(&saved);

@@ -32,8 +32,10 @@
 #include "tcop/pquery.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 
 #include "lib/process_frame.h"
+#include "lib/wait_point.h"
 #include "membership/tablesync/tablesync_internal.h"
 #include "pg/hidden_indexes.h"
 
@@ -128,20 +130,21 @@ tablesync_plan(planner_hook_type next, Query *query, const char *query_string, i
 {
 	Oid			relid = frame_active && frame_kind == FRAME_OWN ? scanned_table(query) : InvalidOid;
 	PlannedStmt *volatile plan = NULL;
-	HiddenIndexes hidden;
 
 	if (is_dumping())
 		hide_added_members(query);
 	if (!OidIsValid(relid))
 		return next(query, query_string, cursor_options, params);
-	hidden_indexes_begin(&hidden, relid);
+	hidden_indexes_begin(relid);
 	PG_TRY();
 	{
+		if (WAIT_POINT_IS_SET("discard-caches"))
+			InvalidateSystemCaches();
 		plan = next(query, query_string, cursor_options, params);
 	}
 	PG_FINALLY();
 	{
-		hidden_indexes_end(&hidden);
+		hidden_indexes_end();
 	}
 	PG_END_TRY();
 	return plan;

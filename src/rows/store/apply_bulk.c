@@ -16,7 +16,6 @@
 #include "compat.h"
 #include "rows/store/apply_bulk.h"
 #include "rows/store/apply_map.h"
-#include "pg/unchecked_input.h"
 
 /* Rows that go into the table together, with one WAL record for each page. */
 #define BATCH_ROWS	200
@@ -25,7 +24,6 @@
 struct ApplyBulk
 {
 	ApplyRel   *rel;
-	List	   *domains;
 	BulkInsertState insert;
 	MemoryContext values;		/* of the rows in slots */
 	TupleDesc	desc;			/* a copy, which the slots need not pin */
@@ -51,10 +49,7 @@ apply_bulk_open(ApplyRel *rel)
 ApplyBulk *
 apply_bulk_begin(Relation rel)
 {
-	ApplyBulk  *bulk = apply_bulk_open(apply_map_open(RelationGetRelid(rel)));
-
-	bulk->domains = unchecked_input_domains(rel);
-	return bulk;
+	return apply_bulk_open(apply_map_open(RelationGetRelid(rel)));
 }
 
 TupleTableSlot *
@@ -71,7 +66,7 @@ store_batch(ApplyBulk *bulk)
 {
 	MemoryContext old = MemoryContextSwitchTo(bulk->values);
 
-	table_multi_insert(bulk->rel->rel, bulk->slots, bulk->used, GetCurrentCommandId(true), 0, bulk->insert);
+	table_multi_insert(bulk->rel->rel, bulk->slots, bulk->used, GetCurrentCommandId(true), bulk->rel->insert_options, bulk->insert);
 	apply_index_rows(bulk->rel, bulk->slots, bulk->used);
 	for (int i = 0; i < bulk->used; i++)
 		ExecClearTuple(bulk->slots[i]);
@@ -117,10 +112,4 @@ apply_bulk_end(ApplyBulk *bulk)
 
 	apply_map_close();
 	return rows;
-}
-
-void
-apply_bulk_ignore_domains(ApplyBulk *bulk)
-{
-	unchecked_input_ignore(bulk->domains);
 }

@@ -38,10 +38,4 @@ extern void apply_bulk_store(ApplyBulk *bulk);
 /* Closes what the apply side has open; returns how many rows there were. */
 extern uint64 apply_bulk_end(ApplyBulk *bulk);
 
-/*
- * Disable the constraints of domains in composites and arrays for the next
- * row.
- */
-extern void apply_bulk_ignore_domains(ApplyBulk *bulk);
-
 #endif							/* PGQ_APPLY_BULK_H */

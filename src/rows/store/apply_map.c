@@ -291,11 +291,12 @@ apply_map_open(Oid relid)
 	return open_rel(relid, 0, relid);
 }
 
-void
+ApplyRel *
 apply_map_unnumbered(Oid relid)
 {
 	recent = apply_map_open(relid);
 	recent_leaf = 0;
+	return recent;
 }
 
 void

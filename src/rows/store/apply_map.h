@@ -62,6 +62,7 @@ typedef struct ApplyRel
 	uint32		table_id;		/* that of the root, for a partition */
 	bool		is_leaf;
 	bool		is_heap;
+	int			insert_options; /* for table_tuple_insert() */
 	Relation	rel;
 	EState	   *estate;			/* for index expressions */
 	ResultRelInfo *info;		/* the indexes */
@@ -93,7 +94,7 @@ extern ApplyRel *apply_map_relation(const WsRecord *rec);
 extern ApplyRel *apply_map_open(Oid relid);
 
 /* Records of table number 0 are of this relation, until another one is used. */
-extern void apply_map_unnumbered(Oid relid);
+extern ApplyRel *apply_map_unnumbered(Oid relid);
 
 /* 'P': from now on rec->leaf stands for the partition of that name. */
 extern void apply_map_name_leaf(const WsRecord *rec);
