@@ -6,8 +6,10 @@
  *
  * After CREATE or REFRESH the origin stages all rows (rows/existing_rows.c), and
  * the command _fill_view puts them in the place of the other members'. That does
- * not rely on what a member had before, so REFRESH also repairs a view. Rows are
- * deleted and inserted, so that readers there go on, and keep their snapshots.
+ * not rely on what a member had before, so REFRESH also repairs a view.
+ *
+ * As at the origin, the view gets new storage with frozen rows, which every snapshot sees and
+ * no slot. After CONCURRENTLY, or if that would cancel readers, rows are deleted and inserted.
  *
  * A view that was created on one server alone has no such rows. Members that have
  * one of that name refresh it in an index job, as all views are before version 1.2.
@@ -18,11 +20,15 @@
 
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/pg_authid.h"
 #include "commands/matview.h"
+#include "commands/tablecmds.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/view_rows.h"
 #include "feature.h"
@@ -30,6 +36,7 @@
 #include "lib/internal_sql.h"
 #include "node/apply_conflict.h"
 #include "node/version.h"
+#include "pg/decoding.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
 #include "rows/internal_entry.h"
@@ -63,11 +70,17 @@ column_types(Oid relid)
 
 /* Refreshes of one view follow one another, as on one server. No table has number 0. */
 void
-viewrows_lock(Oid relid)
+viewrows_lock(Oid relid, LOCKMODE lockmode)
 {
 	const char *name;
 
-	if (XactReadOnly || !is_copied(relid))
+	if (XactReadOnly || !is_copied(relid) || !compat_may_maintain(relid, GetUserId()))
+		return;
+
+	/* A reader that we would wait for may refresh it too. The apply worker needs the view while we wait below. */
+	LockRelationOid(relid, lockmode);
+	UnlockRelationOid(relid, lockmode);
+	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(relid)))
 		return;
 	name = psprintf("0/#" UINT64_FORMAT,
 					keys_hash_name(quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)), 0));
@@ -75,7 +88,7 @@ viewrows_lock(Oid relid)
 }
 
 static void
-send_rows(Oid relid, uint64 start_index)
+send_rows(Oid relid, uint64 start_index, bool concurrent)
 {
 	Relation	view = table_open(relid, NoLock);
 	int			chunks;
@@ -85,10 +98,11 @@ send_rows(Oid relid, uint64 start_index)
 	staging_id = staged_rows_capture_view(view, &chunks);
 	if (staged_rows_needed(relid))
 		delivery_note(FACT_ROW_WORK);
-	ddl_put_own_statement(log_command(LOG_FILL_VIEW, "%s, %s, %s, %s, %s, %d",
+	ddl_put_own_statement(log_command(LOG_FILL_VIEW, "%s, %s, %s, %s, %s, %d, %s",
 									  quote_literal_cstr(get_namespace_name(RelationGetNamespace(view))),
 									  quote_literal_cstr(RelationGetRelationName(view)), quote_literal_cstr(column_types(relid)),
-									  RelationIsPopulated(view) ? "true" : "false", quote_literal_cstr(staging_id), chunks));
+									  RelationIsPopulated(view) ? "true" : "false", quote_literal_cstr(staging_id), chunks,
+									  concurrent ? "true" : "false"));
 	table_close(view, NoLock);
 }
 
@@ -100,7 +114,7 @@ viewrows_send(Oid relid, uint64 start_index, bool concurrent, bool skip_data)
 	CommandCounterIncrement();
 	keys_add_catalog(false);
 	if (is_copied(relid))
-		send_rows(relid, start_index);
+		send_rows(relid, start_index, concurrent);
 	else
 		ddl_put_own_statement(indexjob_refresh_call(relid, concurrent, skip_data));
 }
@@ -117,7 +131,7 @@ viewrows_send_scripted(uint64 start_index)
 									SQL_ARG(XIDOID, TransactionIdGetDatum(GetCurrentTransactionId()))))
 	{
 		LockRelationOid(atooid(lfirst(lc)), ExclusiveLock);
-		send_rows(atooid(lfirst(lc)), start_index);
+		send_rows(atooid(lfirst(lc)), start_index, false);
 	}
 }
 
@@ -148,12 +162,34 @@ viewrows_reset(Oid relid, bool populated)
 	(void) internal_sql_delete_rows(relid, RowExclusiveLock);
 }
 
-/* _fill_view(schema, name, column_types, populated, staging_id, chunks) - part of the log */
+/* False: it keeps its storage. Slots do get the rows of a new view. */
+static bool
+replace_storage(Oid relid, bool populated)
+{
+	Relation	view = open_for_filling(relid, populated);
+	bool		is_unused = ConditionalLockRelationOid(relid, AccessExclusiveLock);
+	SavedRole	saved;
+
+	if (is_unused)
+	{
+		/* PostgreSQL rebuilds each index as its owner, who may be a superuser. */
+		user_code_begin_for(&saved, BOOTSTRAP_SUPERUSERID);
+		compat_truncate(list_make1(view), list_make1_oid(relid), NIL, false);
+		user_code_end(&saved);
+		CommandCounterIncrement();
+		decoding_hide(view->rd_createSubid == InvalidSubTransactionId);
+	}
+	table_close(view, NoLock);
+	return is_unused;
+}
+
+/* _fill_view(schema, name, column_types, populated, staging_id, chunks, concurrent) - part of the log */
 Datum
 quorum_fill_view(PG_FUNCTION_ARGS)
 {
 	char	   *schema = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	bool		is_replaced;
 	Oid			relid;
 
 	logentry_require_applying("_fill_view");
@@ -174,9 +210,13 @@ quorum_fill_view(PG_FUNCTION_ARGS)
 		PG_RETURN_VOID();
 	}
 
+	conflict_note_table(name);
+	is_replaced = !PG_GETARG_BOOL(6) && replace_storage(relid, PG_GETARG_BOOL(3));
+
 	/* In a catch-up it cannot be read until it has the source's rows. */
 	viewrows_reset(relid, PG_GETARG_BOOL(3) && !schema_log_is_replaying());
 	if (!schema_log_is_replaying())
-		staged_rows_apply_view(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), relid);
+		staged_rows_apply_view(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), relid, is_replaced);
+	decoding_hide(false);
 	PG_RETURN_VOID();
 }

@@ -10,6 +10,8 @@
 
 #include "postgres.h"
 
+#include "storage/lockdefs.h"
+
 /* Stands for all materialized views in quorum.difference. */
 #define VIEWS_TABLE_ID	2147483647
 
@@ -17,7 +19,7 @@
 extern bool viewrows_are_shared(Oid relid);
 
 /* Before REFRESH. */
-extern void viewrows_lock(Oid relid);
+extern void viewrows_lock(Oid relid, LOCKMODE lockmode);
 
 /* After CREATE or REFRESH, and after the script of an extension. The statement began at start_index. */
 extern void viewrows_send(Oid relid, uint64 start_index, bool concurrent, bool skip_data);

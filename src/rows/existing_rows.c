@@ -285,13 +285,11 @@ staged_rows_capture_view(Relation view, int *chunks)
 
 /* A chunk has insertions or deletions, never both, so it is one command. */
 static void
-chunk_apply(const StringInfoData *records, uint32 nrecords, uint32 table_id, Oid view, WsRecord *record)
+chunk_apply(const StringInfoData *records, uint32 nrecords, uint32 table_id, WsRecord *record)
 {
 	WsReader	rd = {.data = (const uint8_t *) records->data,.len = records->len,
 	.kind = WS_KIND_TRANSACTION,.nrecords = nrecords};
 
-	if (OidIsValid(view))
-		apply_map_unnumbered(view);
 	while (ws_read_record(&rd, record))
 	{
 		if (record->type != 'I' && record->type != 'D' && record->type != 'P')
@@ -307,7 +305,7 @@ chunk_apply(const StringInfoData *records, uint32 nrecords, uint32 table_id, Oid
 }
 
 static void
-chunks_apply(Datum id, int chunks, uint32 table_id, Oid view)
+chunks_apply(Datum id, int chunks, uint32 table_id, Oid view, bool frozen)
 {
 	WsRecord   *record = apply_make_record();
 	StringInfoData records;
@@ -316,7 +314,9 @@ chunks_apply(Datum id, int chunks, uint32 table_id, Oid view)
 	for (int i = 1; i <= chunks; i++)
 	{
 		resetStringInfo(&records);
-		chunk_apply(&records, staging_fetch(id, i, &records), table_id, view, record);
+		if (OidIsValid(view))
+			apply_map_unnumbered(view)->insert_options = frozen ? TABLE_INSERT_FROZEN : 0;
+		chunk_apply(&records, staging_fetch(id, i, &records), table_id, record);
 	}
 	pfree(records.data);
 }
@@ -324,11 +324,11 @@ chunks_apply(Datum id, int chunks, uint32 table_id, Oid view)
 void
 staged_rows_apply(Datum id, int chunks, uint32 table_id)
 {
-	chunks_apply(id, chunks, table_id, InvalidOid);
+	chunks_apply(id, chunks, table_id, InvalidOid, false);
 }
 
 void
-staged_rows_apply_view(Datum id, int chunks, Oid view)
+staged_rows_apply_view(Datum id, int chunks, Oid view, bool frozen)
 {
-	chunks_apply(id, chunks, 0, view);
+	chunks_apply(id, chunks, 0, view, frozen);
 }

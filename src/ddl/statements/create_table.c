@@ -226,10 +226,12 @@ create_as_adapt(Node *stmt)
 void
 refresh_before(DdlPlan *plan)
 {
+	const RefreshMatViewStmt *stmt = castNode(RefreshMatViewStmt, plan->stmt);
+
 	node_require_applying();
 	ddl_await_current_catalog();
 	ddl_require_current_catalog(plan);
-	viewrows_lock(ddl_relid(castNode(RefreshMatViewStmt, plan->stmt)->relation));
+	viewrows_lock(ddl_relid(stmt->relation), stmt->concurrent ? ExclusiveLock : AccessExclusiveLock);
 	plan->start_index = node_snapshot_index();
 }
 

@@ -222,7 +222,8 @@ apply_insert(ApplyRel *rel, const WsRecord *rec)
 {
 	apply_map_row(rel, &rec->new_tuple, rel->new_slot, NULL);
 	apply_check_row(rel, rel->new_slot);
-	table_tuple_insert(rel->rel, rel->new_slot, GetCurrentCommandId(true), decoding_is_hidden() ? TABLE_INSERT_NO_LOGICAL : 0, NULL);
+	table_tuple_insert(rel->rel, rel->new_slot, GetCurrentCommandId(true),
+					   rel->insert_options | (decoding_is_hidden() ? TABLE_INSERT_NO_LOGICAL : 0), NULL);
 	apply_index_row(rel, rel->new_slot, NULL, false);
 	apply_search_note_row(rel, rel->new_slot);
 }
