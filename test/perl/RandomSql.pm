@@ -191,7 +191,8 @@ sub other
 		"SELECT lo_from_bytea(0, '\\x0102')", 'SELECT lo_unlink(oid) FROM pg_largeobject_metadata ORDER BY oid LIMIT 1',
 		"SET LOCAL datestyle = 'German'", 'SET LOCAL bytea_output = escape', 'SET LOCAL extra_float_digits = -3', "SET LOCAL search_path = pg_catalog, public",
 		"SET LOCAL timezone = 'Asia/Tokyo'", "SET LOCAL intervalstyle = 'sql_standard'", 'SET LOCAL session_replication_role = replica',
-		'CREATE TEMP TABLE IF NOT EXISTS mine (a int) ON COMMIT DROP; INSERT INTO mine VALUES (1)', 'SELECT pg_advisory_xact_lock(1)');
+		'CREATE TEMP TABLE IF NOT EXISTS mine (a int) ON COMMIT DROP; INSERT INTO mine VALUES (1)', 'SELECT pg_advisory_xact_lock(1)',
+		"SELECT pg_logical_emit_message(true, 'random', 'x')", "SELECT 'x'::drawn.posted");
 }
 
 # --- the schema ---
@@ -337,7 +338,11 @@ sub begin_schema
 	my ($self) = @_;
 
 	return "CREATE TABLE journal (id bigserial, at timestamptz DEFAULT clock_timestamp(), what text);\n" .
-	  "CREATE TYPE e0 AS ENUM ('one', 'two', 'three');\nCREATE DOMAIN d0 AS int CHECK (VALUE < 11);\n";
+	  "CREATE TYPE e0 AS ENUM ('one', 'two', 'three');\nCREATE DOMAIN d0 AS int CHECK (VALUE < 11);\n" . <<'END';
+DO $$ BEGIN IF to_regrole('visitor') IS NULL THEN
+	CREATE ROLE visitor; CREATE SCHEMA drawn; CREATE DOMAIN drawn.posted AS text CHECK (pg_logical_emit_message(true, 'random', VALUE) IS NOT NULL); END IF; END $$;
+GRANT USAGE ON SCHEMA public TO visitor;
+END
 }
 
 # --- a transaction ---
@@ -366,6 +371,7 @@ sub transaction
 		else { push @lines, $self->dml . ';'; }
 	}
 	push @lines, chance(0.93) ? 'COMMIT;' : 'ROLLBACK;' if $many;
+	@lines = ('SET ROLE visitor;', @lines, 'RESET ROLE;') if chance(0.08);	# it has no right on any table
 	return join "\n", @lines, '';
 }
 

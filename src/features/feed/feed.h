@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "access/xlogdefs.h"
+#include "catalog/objectaccess.h"
 #include "lib/stringinfo.h"
 #include "nodes/nodes.h"
 #include "utils/hsearch.h"
@@ -88,6 +89,9 @@ extern void feed_maintain(void);
 
 /* ---------- logical_messages.c ---------- */
 
+extern void logical_message_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
+extern bool logical_message_before_commit(void);
+extern void logical_message_transaction_end(bool is_commit);
 extern void logical_message_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp);
 
 /* ---------- publications.c ---------- */

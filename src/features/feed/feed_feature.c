@@ -88,7 +88,10 @@ const Feature feed_feature = {
 	.record_type = 'E',
 	.apply_record = logical_message_apply,
 	.after_utility = publications_after_utility,
+	.object_access = logical_message_object_access,
 	.table_event = table_event,
+	.before_commit = logical_message_before_commit,
+	.transaction_end = logical_message_transaction_end,
 	.fill_report = report_slots,
 	.maintain = feed_maintain,
 };

@@ -6,6 +6,9 @@
  * We see the calls through lib/replace_calls.h. A message is an 'E' record among
  * the rows of its transaction, and each member writes it to its own WAL.
  *
+ * Some calls pass no planner, as in a CHECK constraint. The executor only reports that
+ * it may make one. The commit then looks for their messages in the WAL, and sends them last.
+ *
  * A feed does not read it from there, since the WAL also has messages that stayed
  * on one member. It gets a row of quorum._sent_row instead.
  *
@@ -15,7 +18,10 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "access/xlogutils.h"
+#include "mb/pg_wchar.h"
 #include "replication/logicalworker.h"
+#include "replication/message.h"
 #include "replication/origin.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -29,6 +35,7 @@
 #include "lib/replace_calls.h"
 #include "node/starting.h"
 #include "node/version.h"
+#include "replay/replay.h"
 #include "rows/session.h"
 #include "rows/store/apply.h"
 #include "rows/writeset_build.h"
@@ -39,12 +46,27 @@
 PG_FUNCTION_INFO_V1(quorum_emit_message_text);
 PG_FUNCTION_INFO_V1(quorum_emit_message_bytea);
 
+/* Since when the transaction may have called PostgreSQL's own functions, and which. */
+static struct
+{
+	XLogRecPtr	since;
+	bool		has_text;
+	bool		has_bytea;
+	List	   *known;			/* where the messages of our own calls end since; in TopTransactionContext */
+}			direct;
+
 /* Majors before 17 ignore the last argument. */
 static Datum
 write_to_wal(bool is_transactional, const char *prefix, const bytea *content, bool flush)
 {
 	return DirectFunctionCall4(pg_logical_emit_message_bytea, BoolGetDatum(is_transactional), CStringGetTextDatum(prefix),
 							   PointerGetDatum(content), BoolGetDatum(flush));
+}
+
+static bool
+is_for_cluster(void)
+{
+	return node_is_loaded() && session_in_quorum_database() && node_in_cluster();
 }
 
 static const char *
@@ -68,6 +90,9 @@ put_message(const char *prefix, const bytea *content, bool is_text)
 				 errmsg("message is too long to be replicated"),
 				 errdetail("Prefix and content may have %d MB together.", MAX_MESSAGE_MB),
 				 errhint("Split it into several messages.")));
+
+	/* Rows of the running statement are captured later, and must come first. */
+	CommandCounterIncrement();
 	writeset_begin(GetCurrentCommandId(false));
 	writeset_put_byte('E');
 	writeset_put_string(prefix);
@@ -76,33 +101,49 @@ put_message(const char *prefix, const bytea *content, bool is_text)
 	feed_note_message(prefix, content, is_text);
 }
 
+/* False: it is a repetition, by a statement of the log or by a duplicate transaction. */
+static bool
+send_message(const char *prefix, const bytea *content, bool is_text)
+{
+	const char *reason = why_not_replicated();
+
+	if (replication_is_applying() ? cluster_version_at_least(PGQ_V1_2) : reason == NULL && features_skip_schema(true))
+		return false;
+	if (reason == NULL)
+		put_message(prefix, content, is_text);
+	else
+		ereport(WARNING,
+				(errmsg("the message is delivered on this server alone"),
+				 errdetail("%s", reason)));
+	return true;
+}
+
+/* ---------- calls that are replaced ---------- */
+
 static Datum
 emit_message(FunctionCallInfo fcinfo, Oid original)
 {
 	bool		is_transactional = PG_GETARG_BOOL(0);
 	const char *prefix = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	const bytea *content = PG_GETARG_BYTEA_PP(2);
+	XLogRecPtr	end;
 
 	/* Not replace_calls_check_privilege(): our function may have the arguments of another major. */
 	if (!compat_may_execute(original))
 		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_FUNCTION, "pg_logical_emit_message");
 	if (!is_transactional)
-		InvokeFunctionExecuteHook(original);	/* no rollback undoes it, which rules out a replay */
-	else if (node_is_loaded() && session_in_quorum_database() && node_in_cluster())
+		replay_note_function(original); /* no rollback undoes it */
+	else if (is_for_cluster() && !send_message(prefix, content, original == F_EMIT_MESSAGE_TEXT))
+		PG_RETURN_LSN(GetXLogInsertRecPtr());
+	end = DatumGetLSN(write_to_wal(is_transactional, prefix, content, PG_NARGS() > 3 && PG_GETARG_BOOL(3)));
+	if (is_transactional && direct.since != InvalidXLogRecPtr)
 	{
-		const char *reason = why_not_replicated();
+		MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
 
-		/* A statement of the log repeats its origin's message, and a duplicate transaction its original's. */
-		if (replication_is_applying() ? cluster_version_at_least(PGQ_V1_2) : reason == NULL && features_skip_schema(true))
-			PG_RETURN_LSN(GetXLogInsertRecPtr());
-		if (reason == NULL)
-			put_message(prefix, content, original == F_EMIT_MESSAGE_TEXT);
-		else
-			ereport(WARNING,
-					(errmsg("the message is delivered on this server alone"),
-					 errdetail("%s", reason)));
+		direct.known = lappend(direct.known, memcpy(palloc(sizeof(end)), &end, sizeof(end)));
+		MemoryContextSwitchTo(old);
 	}
-	return write_to_wal(is_transactional, prefix, content, PG_NARGS() > 3 && PG_GETARG_BOOL(3));
+	PG_RETURN_LSN(end);
 }
 
 Datum
@@ -116,6 +157,89 @@ quorum_emit_message_bytea(PG_FUNCTION_ARGS)
 {
 	return emit_message(fcinfo, F_EMIT_MESSAGE_BYTEA);
 }
+
+/* ---------- other calls ---------- */
+
+void
+logical_message_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	if (access != OAT_FUNCTION_EXECUTE || (object_id != F_EMIT_MESSAGE_TEXT && object_id != F_EMIT_MESSAGE_BYTEA) ||
+		RecoveryInProgress() || !is_for_cluster())
+		return;
+	if (direct.since == InvalidXLogRecPtr)
+		direct.since = GetXLogInsertRecPtr();
+	direct.has_text |= object_id == F_EMIT_MESSAGE_TEXT;
+	direct.has_bytea |= object_id == F_EMIT_MESSAGE_BYTEA;
+}
+
+/* The WAL does not say of which type the content was. */
+static void
+send_from_wal(const xl_logical_message *message)
+{
+	const char *bytes = message->message + message->prefix_size;
+	bytea	   *content = cstring_to_text_with_len(bytes, (int) message->message_size);
+
+	(void) send_message(message->message, content,
+						direct.has_text && (!direct.has_bytea || pg_verifymbstr(bytes, (int) message->message_size, true)));
+	pfree(content);
+}
+
+static void
+search_wal(XLogReaderState *wal, XLogRecPtr end)
+{
+	int			next_known = 0;
+
+	XLogFlush(end);
+	XLogBeginRead(wal, direct.since);
+	while (wal->EndRecPtr < end)
+	{
+		char	   *problem = "A checkpoint has removed it.";
+
+		CHECK_FOR_INTERRUPTS();
+		if (wal->EndRecPtr / wal_segment_size <= XLogGetLastRemovedSegno() || XLogReadRecord(wal, &problem) == NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("could not search the WAL for the transaction's logical messages"),
+					 problem ? errdetail_internal("%s", problem) : 0,
+					 errhint("Call quorum.pg_logical_emit_message() in constraints and default arguments.")));
+		if (next_known < list_length(direct.known) && *(XLogRecPtr *) list_nth(direct.known, next_known) == wal->EndRecPtr)
+			next_known++;
+		else if (XLogRecGetRmid(wal) == RM_LOGICALMSG_ID && ((xl_logical_message *) XLogRecGetData(wal))->transactional &&
+				 TransactionIdIsCurrentTransactionId(XLogRecGetXid(wal)))
+			send_from_wal((xl_logical_message *) XLogRecGetData(wal));
+	}
+}
+
+bool
+logical_message_before_commit(void)
+{
+	XLogReaderState *wal;
+
+	if (direct.since == InvalidXLogRecPtr || XactLastRecEnd <= direct.since)
+		return false;
+	wal = XLogReaderAllocate(wal_segment_size, NULL,
+							 XL_ROUTINE(.page_read = read_local_xlog_page,.segment_open = wal_segment_open,.segment_close = wal_segment_close), NULL);
+	if (wal == NULL)
+		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+	PG_TRY();
+	{
+		search_wal(wal, XactLastRecEnd);
+	}
+	PG_FINALLY();
+	{
+		XLogReaderFree(wal);	/* closes its file */
+	}
+	PG_END_TRY();
+	return false;
+}
+
+void
+logical_message_transaction_end(bool is_commit)
+{
+	memset(&direct, 0, sizeof(direct));
+}
+
+/* ---------- the other members ---------- */
 
 void
 logical_message_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp)

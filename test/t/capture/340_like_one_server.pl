@@ -64,6 +64,7 @@ delivers_alike($_, $_) for 'ALTER TABLE p ADD token uuid DEFAULT gen_random_uuid
   'VACUUM FULL p; CLUSTER p USING p_pkey', 'TRUNCATE p RESTART IDENTITY', 'TRUNCATE cut CASCADE', 'TRUNCATE cut_1, child',
   'BEGIN; TRUNCATE p; TRUNCATE p, child; INSERT INTO p VALUES (1); COMMIT';
 delivers_alike(q(SET quorum.max_transaction_size = '1MB'; ALTER TABLE wide ADD n serial), 'a rewrite whose rows are staged');
+delivers_alike('CREATE MATERIALIZED VIEW stored AS TABLE wide WITH NO DATA;' . 'REFRESH MATERIALIZED VIEW stored;' x 2, 'REFRESH');
 
 # --- messages ---
 
@@ -78,13 +79,29 @@ is($_->safe_psql($db, qq(SELECT string_agg(concat_ws(' ', operation, table_name,
 delivers_alike("CREATE FUNCTION post(text) RETURNS pg_lsn LANGUAGE sql AS \$\$@{[ emit('$1') ]}\$\$; SELECT post(v) FROM wide", 'many long ones, from a function');
 delivers_alike(q(CREATE FUNCTION announce() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM public.post(tg_tag); END';
 	CREATE EVENT TRIGGER announce ON ddl_command_end EXECUTE FUNCTION announce(); ALTER EVENT TRIGGER announce ENABLE ALWAYS;
-	ALTER TABLE p ADD e int; DROP EVENT TRIGGER announce), 'the message of an event trigger comes once');
+	ALTER TABLE p ADD e int), 'the message of an event trigger comes once');
+delivers_alike('CREATE INDEX CONCURRENTLY ON p (e)', 'also under CONCURRENTLY');
+$c->comes_to_be($n2, 'SELECT count(*) FROM quorum.index_job', 0, 'the other member builds the index');
+delivers_alike('DROP EVENT TRIGGER announce', 'and adds no message');
+delivers_alike(q(INSERT INTO cut VALUES (3) RETURNING pg_logical_emit_message(true, 'outbox', 'behind')), 'a message follows the row that was written before it');
+
+my $call = q(pg_logical_emit_message(true, 'unplanned', VALUE) IS NOT NULL);
+delivers_alike("CREATE DOMAIN posted AS text CHECK ($call); CREATE UNLOGGED TABLE checked (value bytea CHECK ($call));
+	CREATE FUNCTION by_default(pg_lsn = pg_logical_emit_message(true, 'unplanned', 'default')) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'",
+	'calls that no plan shows');
+$start = $n1->safe_psql($db, 'SELECT quorum.snapshot_index()');
+delivers_alike($_, $_) for q(INSERT INTO checked VALUES ('a')), 'SELECT by_default()', q(SELECT '{b,c}'::posted[]),
+  q(BEGIN; SAVEPOINT s; SELECT 'lost'::posted; ROLLBACK TO s; SELECT post('d'); SELECT 'e'::posted; COMMIT),
+  q(BEGIN; SELECT 'f'::posted; PREPARE TRANSACTION 'm'; COMMIT PREPARED 'm');
+is($_->safe_psql($db, qq(SELECT string_agg(new_row->>'content', ' ') FROM quorum.feed_changes('f', $start))), '\x61 default b c d e f',
+	'a feed has those on ' . $_->name) for $c->nodes;
 
 $n1->safe_psql($db, q(SELECT pg_logical_emit_message(false, 'here', '');) . "BEGIN; SET LOCAL quorum.idempotency_key = 'k'; SELECT post('once'); COMMIT;" x 2);
 $c->settle;
 is(join(' ', map { scalar grep { /^message/ } decoded($_) } $c->nodes), '2 1', 'one outside the transaction stays on its member, and a duplicate has none');
-$c->ddl(q(DO $$BEGIN EXECUTE (SELECT format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', string_agg(oid::regprocedure::text, ', '))
-	FROM pg_proc WHERE proname = 'pg_logical_emit_message' AND pronamespace = 'pg_catalog'::regnamespace); END$$));
+$_->safe_psql($db, q(DO $$BEGIN EXECUTE (SELECT format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', string_agg(oid::regprocedure::text, ', '))
+	FROM pg_proc WHERE proname = 'pg_logical_emit_message' AND pronamespace = 'pg_catalog'::regnamespace); END$$)) for $plain, $n1;
+$c->settle;
 $c->fails_with($n2, 'SET ROLE ann;' . emit(q('')), '42501', qr/pg_logical_emit_message/, 'the right to the original function counts');
 
 # --- random statements ---
@@ -113,6 +130,7 @@ for my $step (1 .. $ENV{RANDOM_STEPS} // 70)
 		(map { rand() < 0.15 ? emit("'$step'") : $random->dml } 0 .. rand(2)),
 		rand() < 0.8 ? 'COMMIT' : q(PREPARE TRANSACTION 'r'; COMMIT PREPARED 'r'));
 
+	$sql = "SET ROLE visitor; $sql" if rand() < 0.1;
 	next if ($c->try_sql($origin, $sql))[0] eq '0A000';
 	$c->try_sql($plain, $sql);
 	$c->settle;
