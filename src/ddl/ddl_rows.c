@@ -40,11 +40,13 @@
 #include "rows/tables.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
+#include "ddl/unlogged_rows.h"
 #include "node/version.h"
 #include "pg/decoding.h"
 #include "rows/internal_entry.h"
 #include "rows/log_command.h"
 #include "rows/uncaptured.h"
+#include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_hide_rows);
 PG_FUNCTION_INFO_V1(quorum_show_rows);
@@ -172,6 +174,8 @@ ddlrows_before_commit(void)
 	List	   *relids = NIL;
 	ListCell   *lc;
 
+	if (writeset_contents.statements)
+		unlogged_before_commit();
 	if (copied_at_commit == NIL)
 		return;
 	PushActiveSnapshot(GetTransactionSnapshot());

@@ -9,7 +9,8 @@
  *
  * SET UNLOGGED rewrites the table, so the rows of that copy are known by their xmin,
  * which quorum._unlogged_copy keeps. A later ALTER TABLE may rewrite them again; its
- * id is added if there were no other rows before it.
+ * id is added if there were no other rows before it. At the origin the same transaction
+ * can also write rows, and then its id does not count.
  *
  *-------------------------------------------------------------------------
  */
@@ -31,6 +32,7 @@
 #include "lib/internal_sql.h"
 #include "node/version.h"
 #include "node/writer.h"
+#include "pg/held_locks.h"
 #include "rows/delivery.h"
 #include "rows/internal_entry.h"
 #include "rows/store/apply.h"
@@ -59,6 +61,24 @@ latest_digest(Oid relid)
 	return digest;
 }
 
+static void
+note_copy(Oid relid)
+{
+	(void) internal_sql_value("INSERT INTO quorum._unlogged_copy VALUES ($1, $2)",
+							  SQL_OID(relid), SQL_ARG(XIDOID, TransactionIdGetDatum(GetCurrentTransactionId())));
+}
+
+static List *
+copy_xids(Oid relid)
+{
+	List	   *xids = NIL;
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column("SELECT xid FROM quorum._unlogged_copy WHERE relid = $1", SQL_OID(relid)))
+		xids = lappend_oid(xids, atooid(lfirst(lc)));
+	return xids;
+}
+
 /* ---------- at the origin ---------- */
 
 static char *
@@ -70,8 +90,31 @@ name_arguments(Oid relid)
 void
 unlogged_send_note(Oid relid)
 {
-	if (cluster_version_at_least(PGQ_V1_2) && is_unlogged_table(relid))
-		ddl_put_own_statement(log_command(LOG_NOTE_UNLOGGED_COPY, "%s", name_arguments(relid)));
+	if (!cluster_version_at_least(PGQ_V1_2) || !is_unlogged_table(relid))
+		return;
+	ddl_put_own_statement(log_command(LOG_NOTE_UNLOGGED_COPY, "%s", name_arguments(relid)));
+	note_copy(relid);
+}
+
+void
+unlogged_before_commit(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, held_locks(LOCKBIT_ON(RowExclusiveLock)))
+	{
+		Oid			relid = ((HeldLock *) lfirst(lc))->relid;
+		ListCell   *xid;
+
+		if (!is_unlogged_table(relid) || !catalog_version_at_least(PGQ_V1_2))
+			continue;
+		PushActiveSnapshot(GetTransactionSnapshot());
+		foreach(xid, copy_xids(relid))
+			if (TransactionIdIsCurrentTransactionId(lfirst_oid(xid)))
+				(void) internal_sql_value("DELETE FROM quorum._unlogged_copy WHERE relid = $1 AND xid = $2",
+										  SQL_OID(relid), SQL_ARG(XIDOID, TransactionIdGetDatum(lfirst_oid(xid))));
+		PopActiveSnapshot();
+	}
 }
 
 static bool
@@ -100,17 +143,6 @@ unlogged_send_check(Oid relid)
 
 /* ---------- on the other members ---------- */
 
-static List *
-copy_xids(Oid relid)
-{
-	List	   *xids = NIL;
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column("SELECT xid FROM quorum._unlogged_copy WHERE relid = $1", SQL_OID(relid)))
-		xids = lappend_oid(xids, atooid(lfirst(lc)));
-	return xids;
-}
-
 /* Keeps writers out from now on. */
 static bool
 has_own_rows(Oid relid, List *xids)
@@ -133,13 +165,6 @@ has_own_rows(Oid relid, List *xids)
 	UnregisterSnapshot(snapshot);
 	table_close(rel, NoLock);
 	return found;
-}
-
-static void
-note_copy(Oid relid)
-{
-	(void) internal_sql_value("INSERT INTO quorum._unlogged_copy VALUES ($1, $2)",
-							  SQL_OID(relid), SQL_ARG(XIDOID, TransactionIdGetDatum(GetCurrentTransactionId())));
 }
 
 void
@@ -178,6 +203,7 @@ quorum_refuse_own_rows(PG_FUNCTION_ARGS)
 	Oid			relid = table_argument(fcinfo);
 
 	logentry_require_applying("_refuse_own_rows");
+	delivery_note(FACT_SET_LOGGED); /* an ahead session reports its lock timeout */
 	if (!replication_is_own_entry() && is_unlogged_table(relid) && has_own_rows(relid, copy_xids(relid)) &&
 		strcmp(latest_digest(relid), text_to_cstring(PG_GETARG_TEXT_PP(2))) != 0)
 		ereport(ERROR,

@@ -14,7 +14,10 @@
 extern void unlogged_send_note(Oid relid);
 extern void unlogged_send_check(Oid relid);
 
-/* On the other members, before a statement that may rewrite this relation. */
+/* At the origin of a transaction that has statements. */
+extern void unlogged_before_commit(void);
+
+/* On each member, before a statement that may rewrite this relation. */
 extern void unlogged_before_rewrite(Oid relid);
 
 #endif							/* PGQ_UNLOGGED_ROWS_H */

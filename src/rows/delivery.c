@@ -63,6 +63,9 @@ delivery_choose(Size bytes)
 {
 	uint32		facts = writeset_contents.facts;
 
+	/* Whatever the setting: only an ahead session keeps writers out from its check to the commit. */
+	if ((facts & FACT_SET_LOGGED) != 0 && !node_is_alone())
+		return DELIVERY_CHECK_ROWS;
 	if (mixed_has_replicated_change())
 		facts |= FACT_REPLICATED_CHANGE;
 	if (bytes >= (Size) quorum_apply_ahead_size_kb * 1024 || writeset_contents.large ||
