@@ -68,7 +68,9 @@ note_change(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 		(void) ddlrows_note_script(object_id);
 	if (access != OAT_POST_CREATE || class_id != RelationRelationId || sub_id != 0)
 		return;
-	if (!OidIsValid(ddl_running->made))
+
+	/* The sequences of a table's columns are created before it. */
+	if (!OidIsValid(ddl_running->made) || (IsA(ddl_running->stmt, CreateStmt) && get_rel_relkind(ddl_running->made) == RELKIND_SEQUENCE))
 		ddl_running->made = object_id;
 	newtables_note(object_id);
 }

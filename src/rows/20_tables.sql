@@ -127,27 +127,43 @@ AS 'MODULE_PATHNAME', 'quorum_statement_settings' LANGUAGE C STABLE STRICT PARAL
 CREATE FUNCTION quorum._table_statement(rel oid) RETURNS text
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	SELECT concat('CREATE ', CASE relpersistence WHEN 'u' THEN 'UNLOGGED ' END, 'TABLE ', c.oid::regclass, ' (',
-		(SELECT string_agg(concat_ws(' ', quote_ident(attname), format_type(atttypid, atttypmod),
+		(SELECT string_agg(concat_ws(' ', quote_ident(attname),
+				CASE deptype WHEN 'a' THEN 'serial' || attlen ELSE format_type(atttypid, atttypmod) END,
 				CASE attcompression WHEN 'p' THEN 'COMPRESSION pglz' WHEN 'l' THEN 'COMPRESSION lz4' END,
 				CASE WHEN attcollation <> typcollation THEN 'COLLATE ' || attcollation::regcollation END,
 				CASE WHEN attgenerated <> '' THEN format('GENERATED ALWAYS AS (%s) %s', pg_get_expr(adbin, adrelid),
 						CASE attgenerated WHEN 's' THEN 'STORED' ELSE 'VIRTUAL' END)
-					WHEN adbin IS NOT NULL THEN 'DEFAULT ' || pg_get_expr(adbin, adrelid) END,
+					WHEN attidentity <> '' THEN
+						format('GENERATED %s AS IDENTITY (SEQUENCE NAME %s START %s INCREMENT %s MINVALUE %s MAXVALUE %s CACHE %s %s CYCLE)',
+							CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END, seqrelid::regclass,
+							seqstart, seqincrement, seqmin, seqmax, seqcache, CASE WHEN NOT seqcycle THEN 'NO' END)
+					WHEN seqrelid IS NULL THEN 'DEFAULT ' || pg_get_expr(adbin, adrelid) END,
 				coalesce((SELECT format('CONSTRAINT %I NOT NULL%s', conname, CASE WHEN connoinherit THEN ' NO INHERIT' END)
 					FROM pg_constraint WHERE conrelid = c.oid AND contype = 'n' AND conkey[1] = attnum),
 					CASE WHEN attnotnull THEN 'NOT NULL' END)), ', ' ORDER BY attnum)
 			FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
 			LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
-			WHERE a.attrelid = c.oid AND attnum > 0 AND NOT attisdropped), ') USING ', quote_ident(amname),
+			LEFT JOIN (pg_depend JOIN pg_sequence ON seqrelid = objid)
+				ON (classid, refclassid, refobjid, refobjsubid) = (c.tableoid, c.tableoid, c.oid, attnum)
+			WHERE a.attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attislocal), ')',
+		(SELECT ' INHERITS (' || string_agg(inhparent::regclass::text, ', ' ORDER BY inhseqno) || ')' FROM pg_inherits WHERE inhrelid = c.oid),
+		' PARTITION BY ' || pg_get_partkeydef(c.oid), ' USING ' || quote_ident(amname),
 		' WITH (' || array_to_string(reloptions, ', ') || ')',
 		(SELECT string_agg(format('; ALTER TABLE %s ALTER %I SET STORAGE %s', c.oid::regclass, attname,
 				CASE attstorage WHEN 'p' THEN 'PLAIN' WHEN 'e' THEN 'EXTERNAL' WHEN 'm' THEN 'MAIN' ELSE 'EXTENDED' END), '' ORDER BY attnum)
 			FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = c.oid AND attnum > 0 AND attstorage <> typstorage),
 		(SELECT string_agg(format('; ALTER TABLE %s ADD CONSTRAINT %I %s', c.oid::regclass, conname, pg_get_constraintdef(o.oid)), '' ORDER BY o.oid)
-			FROM pg_constraint o WHERE conrelid = c.oid AND contype IN ('c', 'p', 'u', 'x')),
+			FROM pg_constraint o WHERE conrelid = c.oid AND contype IN ('c', 'f', 'p', 'u', 'x') AND conislocal),
 		(SELECT string_agg('; ' || pg_get_indexdef(indexrelid), '' ORDER BY indexrelid)
-			FROM pg_index i WHERE indrelid = c.oid AND NOT EXISTS (SELECT FROM pg_constraint o WHERE o.conindid = i.indexrelid AND o.conrelid = c.oid)))
-	FROM pg_class c JOIN pg_am m ON m.oid = c.relam WHERE c.oid = rel
+			FROM pg_index i WHERE indrelid = c.oid AND NOT EXISTS (SELECT FROM pg_constraint o WHERE o.conindid = i.indexrelid AND o.conrelid = c.oid AND contype <> 'f')),
+		(SELECT string_agg('; ' || pg_get_statisticsobjdef(oid), '' ORDER BY oid) FROM pg_statistic_ext WHERE stxrelid = c.oid),
+		(SELECT string_agg(format('; COMMENT ON %s %s IS %L', kind, (pg_identify_object(classoid, objoid, objsubid)).identity, description), '')
+			FROM (SELECT 'COLUMN', c.tableoid, c.oid
+				UNION ALL SELECT 'INDEX', c.tableoid, indexrelid FROM pg_index WHERE indrelid = c.oid
+				UNION ALL SELECT 'CONSTRAINT', tableoid, oid FROM pg_constraint WHERE conrelid = c.oid
+				UNION ALL SELECT 'STATISTICS', tableoid, oid FROM pg_statistic_ext WHERE stxrelid = c.oid) part (kind, classoid, objoid)
+			JOIN pg_description USING (classoid, objoid) WHERE kind <> 'COLUMN' OR objsubid > 0))
+	FROM pg_class c LEFT JOIN pg_am m ON m.oid = c.relam WHERE c.oid = rel
 $$;
 REVOKE ALL ON FUNCTION quorum._table_statement(oid) FROM PUBLIC;
 
