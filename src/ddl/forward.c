@@ -12,8 +12,10 @@
  */
 #include "postgres.h"
 
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/formatting.h"
 #include "utils/guc.h"
 
 #include "ddl/ddl_internal.h"
@@ -68,6 +70,25 @@ become_sender(PGconn *conn)
 	(void) member_query(conn, sql.data);
 }
 
+/* Shared catalogs have no encoding. A name or password is the bytes that it has in this database, so nothing is converted. */
+static void
+keep_bytes(PGconn *conn, const char *statement)
+{
+	const char *name = PQparameterStatus(conn, "server_encoding");
+	const char *lower = asc_tolower(statement, strlen(statement));
+	bool		has_escape = strstr(lower, "u&\"") != NULL || strstr(lower, "u&'") != NULL || strstr(lower, "\\u") != NULL;
+
+	if (strcmp(name, GetDatabaseEncodingName()) == 0)
+		return;
+	if (has_escape || !pg_verify_mbstr(pg_char_to_encoding(name), statement, (int) strlen(statement), true))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the statement has characters that cannot be passed to database \"%s\"", quorum_database),
+				 errdetail("That has encoding %s, and this one %s.", name, GetDatabaseEncodingName()),
+				 errhint("Run it in database \"%s\".", quorum_database)));
+	(void) member_query(conn, psprintf("SET client_encoding = '%s'", name));
+}
+
 static void
 check_result(PGconn *conn, PGresult *result)
 {
@@ -105,6 +126,7 @@ ddl_forward(const char *statement)
 	node_require_applying();
 	writer_require();
 	conn = member_connect_self();
+	keep_bytes(conn, statement);
 	become_sender(conn);
 	(void) member_query(conn, "BEGIN");
 	PQsetNoticeReceiver(conn, pass_notice, NULL);

@@ -49,6 +49,14 @@ $c->fails_with($node, in_other('CREATE ROLE kim'), '42710', qr/42710: role "kim"
 $c->fails_with($node, in_other('SET default_transaction_read_only = on; CREATE ROLE x'), '25006', undef, 'also in a read-only session');
 like(($c->try_sql($node, in_other('DROP ROLE IF EXISTS x')))[2], qr/NOTICE: .*skipping/, 'so are notices');
 
+# Shared catalogs have no encoding: a name is the bytes that its statement's database has for it.
+$node->safe_psql($db, q(CREATE DATABASE latin ENCODING LATIN1 LOCALE 'C' TEMPLATE template0));
+my $latin = "\\connect latin\nSET client_encoding = LATIN1;";
+is(($c->try_sql($node, qq($latin CREATE ROLE "j\xc3\xbcrgen"; SET ROLE "j\xc3\xbcrgen")))[2], '', 'a database of another encoding finds the role that it has created');
+$c->fails_with($node, "$latin $_", '0A000', qr/HINT:  Run it in database "$db"/, 'text that the replicated database cannot hold is refused')
+  for qq(CREATE ROLE "j\xfcrgen"), qq(ALTER ROLE kim PASSWORD '\xfc');
+$c->fails_with($node, qq($latin CREATE ROLE U&"j\\00fcrg"), '0A000', qr/HINT:  Run it in database "$db"/, 'so is an escape that means other bytes there');
+
 my $holder = $c->session($node);
 $holder->query('BEGIN; LOCK pg_shdescription IN SHARE MODE');
 $c->fails_with($node, in_other(q(SET statement_timeout = '1s'; COMMENT ON ROLE leo IS 'late')), '57014', undef, 'a statement that waits can be canceled');
