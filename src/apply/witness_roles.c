@@ -15,6 +15,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/catalog.h"
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "parser/parser.h"
@@ -83,6 +84,24 @@ note_namesake(const RoleChange *change, const char *name)
 			 errhint("If it should, drop it here and create it again.")));
 }
 
+/* The cluster's role of this name may be an ordinary one. Predefined roles, and ours, mean the same everywhere. */
+static bool
+may_grant(const RoleChange *change, const char *name)
+{
+	Oid			role = get_role_oid(name, false);
+
+	if (IsReservedName(name) || strcmp(name, "quorum_admin") == 0 ||
+		(is_followed(change->current_user) && is_admin_of_role(get_role_oid(change->current_user, false), role)) ||
+		internal_sql_value("SELECT 1 FROM pg_authid WHERE pg_has_role($1, oid, 'MEMBER') AND "
+						   "(rolsuper OR rolcreaterole OR rolreplication OR rolname ~ '^(pg_|quorum_admin$)') LIMIT 1", SQL_OID(role)) == NULL)
+		return true;
+	ereport(WARNING,
+			(errmsg("this witness does not follow a grant of role \"%s\"", name),
+			 errdetail("The role is privileged here, and \"%s\" may not grant it here.", change->current_user),
+			 errhint("If it should, repeat the grant here with quorum.replicate_ddl = off.")));
+	return false;
+}
+
 /* ---------- statements ---------- */
 
 static void
@@ -137,8 +156,11 @@ follow_alter(RoleChange *change, AlterRoleStmt *stmt)
 	{
 		DefElem    *option = lfirst_node(DefElem, lc);
 
-		if (strcmp(option->defname, "rolemembers") == 0)
-			option->arg = (Node *) followed_roles(change, (List *) option->arg);
+		if (strcmp(option->defname, "rolemembers") != 0)
+			continue;
+		if (roles != NIL && stmt->action > 0 && !may_grant(change, stmt->role->rolename))
+			return;
+		option->arg = (Node *) followed_roles(change, (List *) option->arg);
 	}
 	run_for_roles(change, roles);
 	if (roles != NIL && strstr(change->sql, WS_ORDINARY_PASSWORD) == change->sql)
@@ -152,7 +174,9 @@ follow_grant(RoleChange *change, GrantRoleStmt *stmt)
 
 	foreach(lc, stmt->granted_roles)
 	{
-		if (!is_followed(lfirst_node(AccessPriv, lc)->priv_name))
+		const char *name = lfirst_node(AccessPriv, lc)->priv_name;
+
+		if (!is_followed(name) || (stmt->is_grant && !may_grant(change, name)))
 			stmt->granted_roles = foreach_delete_current(stmt->granted_roles, lc);
 	}
 	stmt->grantor = NULL;

@@ -182,6 +182,17 @@ for my $rights ('SUPERUSER', 'IN ROLE quorum_admin')
 	$c->only_on($w, 'DROP ROLE app');
 }
 
+$c->ddl('CREATE ROLE app_team ADMIN hr');
+for ([ '', 't' ], map { [ $_, 'f' ] } 'SUPERUSER', 'IN ROLE quorum_admin', 'IN ROLE pg_read_server_files')
+{
+	my ($rights, $is_member) = @$_;
+
+	$c->only_on($w, "CREATE ROLE app; CREATE ROLE app_team $rights");
+	$c->ddl('SET ROLE hr; GRANT app_team TO app; REVOKE app_team FROM app; ' . ($rights =~ /admin/ ? 'ALTER GROUP app_team ADD USER app' : 'GRANT app_team TO app'));
+	is($c->ask($w, q(SELECT pg_has_role('app', 'app_team', 'MEMBER'))), $is_member, 'the grant of an ordinary role whose namesake is ' . ($rights || 'ordinary'));
+	$c->only_on($w, 'DROP ROLE app, app_team');
+}
+
 $c->leave_behind($w, sub { $n1->safe_psql($db, q(ALTER ROLE CURRENT_USER PASSWORD 'newer'; ALTER ROLE ops2 RENAME TO ops3; GRANT quorum_admin TO ops3; DROP ROLE steward)) });
 $w->start;
 follows('what it has missed');
