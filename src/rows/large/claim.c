@@ -77,6 +77,7 @@ typedef struct Contest
 {
 	uint32		table_id;		/* 0: none */
 	uint32		large_query;	/* of the loser (xact/state.h) */
+	bool		claims_at_once; /* it has lost although it had claimed the table */
 	int64		since_us;
 } Contest;
 
@@ -337,10 +338,13 @@ claim_largest_tables(void)
 void
 claim_contest(uint32 table_id)
 {
-	shared->contests[table_id % CONTESTS] = (Contest) {table_id, xact.large_query, node_monotonic_us()};
+	shared->contests[table_id % CONTESTS] = (Contest) {table_id, xact.large_query, bms_is_member((int) table_id, contested), node_monotonic_us()};
 }
 
-/* An estimate does not make a transaction large. But the loser's query must not lose again over its first rows. */
+/*
+ * Only its rows make a transaction large, not an estimate or a text. The exception
+ * is a query whose claim has come too late: it would always lose over its first rows.
+ */
 static void
 claim_if_contested(Oid relid)
 {
@@ -348,15 +352,16 @@ claim_if_contested(Oid relid)
 	Contest		contest = shared->contests[table_id % CONTESTS];
 	MemoryContext old;
 
-	if (table_id == 0 || contest.table_id != table_id || (xact.rows < CLAIM_LARGE_ROWS && contest.large_query != xact.large_query))
+	if (table_id == 0 || contest.table_id != table_id ||
+		(xact.rows < CLAIM_LARGE_ROWS && !(contest.claims_at_once && contest.large_query == xact.large_query)))
 		return;
 	if (claim_covers(table_id) || bms_is_member((int) table_id, contested) || quorum_ddl_lock_timeout_ms == 0 ||
 		!cluster_version_at_least(PGQ_V1_1))
 		return;
-	(void) claim_in_log(list_make1_int((int) table_id), true);
 	old = MemoryContextSwitchTo(TopTransactionContext);
 	contested = bms_add_member(contested, (int) table_id);
 	MemoryContextSwitchTo(old);
+	(void) claim_in_log(list_make1_int((int) table_id), true);	/* where it may lose */
 }
 
 static void

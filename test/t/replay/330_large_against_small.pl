@@ -72,6 +72,27 @@ $small->post(simple($ONE));
 is($client->run('COMMIT') . ' ' . $small->replies, 'COMMIT ready:I UPDATE_1 ready:I', 'the large one commits, and then a small one that came meanwhile');
 $c->settle;
 
+# The planner cannot tell how many rows this changes.
+my $SOME = q{UPDATE uneven SET v = v + 1 WHERE id > 0 AND id + 0 < current_setting('job.below')::int};
+
+$c->ddl(q{CREATE TABLE uneven AS SELECT g AS id, 0 AS v FROM generate_series(0, 3000) g; ALTER TABLE uneven ADD PRIMARY KEY (id)});
+$client->run('ANALYZE uneven; SET job.below = 3000');
+is(overtaken($client, 'uneven', $SOME), $LOST, 'a large run of a query loses');
+$client->run('SET job.below = 2');
+$client->run("BEGIN; $SOME");
+is(writers_of('uneven'), 'go on', 'a small run of it does not take the table');
+$client->run('ROLLBACK');
+
+$client->run(q(SET job.below = 3000; SET quorum.ddl_lock_timeout = '1ms'));
+$client->run("BEGIN; $SOME");
+$c->wait_until('the claim has timed out', sub { $small->run('UPDATE uneven SET v = 9 WHERE id = 1') =~ /^UPDATE_1 ready/ });
+$c->settle;
+is($client->run('COMMIT'), $LOST, 'a large run loses in spite of its claim');
+$client->run('RESET quorum.ddl_lock_timeout; SET job.below = 2');
+$client->run("BEGIN; $SOME");
+is(writers_of('uneven'), 'wait', 'only then does the query claim the table from its first row');
+$client->run('COMMIT');
+
 my $LOAD = 'INSERT INTO loaded SELECT generate_series(1, 1000)';
 
 foreach my $case (
