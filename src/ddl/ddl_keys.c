@@ -17,9 +17,11 @@
  *	  excludes_relation() for the exception.
  *
  * A comment, privilege or setting has an exclusive key of its own, and shares that of
- * its object. All statements share the catalog's key. One that may withdraw a right marks
- * it, which refuses those that come later in the log, and is not held while it is prepared.
- * One of which nothing is known takes it exclusively, and cannot be prepared.
+ * its object. All statements share the catalog's key. One of which nothing is known takes it
+ * exclusively, and cannot be prepared.
+ *
+ * A statement shares a key for the rights of each role that it acts with. One that may withdraw a
+ * right marks that key, which refuses those that come later in the log, and is not held while it is prepared.
  *
  * What relies on an object that PostgreSQL does not lock (a type, a function)
  * must not have missed that it was dropped meanwhile: such keys have the
@@ -70,7 +72,6 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/varlena.h"
 
@@ -81,7 +82,6 @@
 #include "rows/tables.h"
 #include "compat.h"
 #include "lib/commit_queue.h"
-#include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/version.h"
 #include "ddl/ddl_internal.h"
@@ -176,24 +176,19 @@ add_absent(Oid class_id, List *prefixes, const char *name, uint64 start_index)
 					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), TWIN_RELIES);
 }
 
-/* Schemas of the search path that do not exist, quoted. */
 static List *
-missing_schemas(void)
+search_path_names(void)
 {
-	List	   *missing = NIL;
+	char	   *user = GetUserNameFromId(GetUserId(), true);
 	List	   *names;
 	ListCell   *lc;
 
 	if (!SplitIdentifierString(pstrdup(namespace_search_path), ',', &names))
 		elog(ERROR, "invalid list syntax");
 	foreach(lc, names)
-	{
-		const char *name = strcmp(lfirst(lc), "$user") == 0 ? GetUserNameFromId(GetUserId(), true) : lfirst(lc);
-
-		if (name != NULL && !OidIsValid(get_namespace_oid(name, true)))
-			missing = lappend(missing, pstrdup(quote_identifier(name)));
-	}
-	return missing;
+		if (user != NULL && strcmp(lfirst(lc), "$user") == 0)
+			lfirst(lc) = user;
+	return names;
 }
 
 /* Objects of the same name that come earlier in the search path. */
@@ -414,7 +409,9 @@ ddlkeys_begin(DdlPlan *plan)
 	ddltwins_begin(plan);
 	plan->start_index = node_snapshot_index();
 	key_history_hold(plan->start_index);
-	plan->missing_schemas = missing_schemas();
+	foreach(lc, search_path_names())
+		if (!OidIsValid(get_namespace_oid(lfirst(lc), true)))
+			plan->missing_schemas = lappend(plan->missing_schemas, pstrdup(quote_identifier(lfirst(lc))));
 	foreach(lc, list_concat_copy(plan->relids, plan->named))
 	{
 		ObjectAddress named = {RelationRelationId, lfirst_oid(lc), 0};
@@ -507,6 +504,80 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 	old = MemoryContextSwitchTo(TopTransactionContext);
 	plan->changed = lappend(plan->changed, memcpy(palloc(sizeof(address)), &address, sizeof(address)));
 	MemoryContextSwitchTo(old);
+}
+
+/* ---------- rights ---------- */
+
+#define KEY_OF_ALL_RIGHTS	keys_seed(0, 'p')
+
+static uint64
+key_of_rights(Oid role)
+{
+	const char *name = role == ACL_ID_PUBLIC ? NULL : GetUserNameFromId(role, true);
+
+	return keys_mix(KEY_OF_ALL_RIGHTS, keys_hash_name(name != NULL ? name : "public", 0));
+}
+
+/* ddl_twins.c has the twins. */
+static void
+add_key_of_rights(uint64 key, bool exclusive, uint64 snapshot_index)
+{
+	cover_add_key(key, exclusive, snapshot_index, writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), TWIN_NONE);
+}
+
+/* The statement changes rights, and these RoleSpecs may lose some. With CASCADE, any role may. */
+void
+ddlkeys_change_rights(List *losers, DropBehavior behavior)
+{
+	uint64		future = node_snapshot_index() + KEYS_ABOVE_ALL;
+	ListCell   *lc;
+
+	/* A transaction that version 1.1 has prepared can outlast the upgrade. */
+	add_key_of_rights(cluster_version_at_least(PGQ_V1_2) ? KEY_OF_ALL_NAMES : keys_seed(0, 'C'), true, future);
+	add_key_of_rights(KEY_OF_ALL_RIGHTS, true, future);
+	foreach(lc, losers)
+	{
+		bool		is_any = lfirst_node(RoleSpec, lc)->roletype == ROLESPEC_PUBLIC || behavior == DROP_CASCADE;
+
+		add_key_of_rights(key_of_rights(is_any ? ACL_ID_PUBLIC : get_rolespec_oid(lfirst(lc), true)), true, future);
+	}
+}
+
+/*
+ * Code and the parts of CREATE SCHEMA can act as any role. A right that is gained can choose
+ * another grantor, or open a schema of the search path.
+ */
+static bool
+relies_on_all_rights(const DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, search_path_names())
+	{
+		Oid			schema = get_namespace_oid(lfirst(lc), true);
+
+		if (OidIsValid(schema) && !DatumGetBool(DirectFunctionCall2(has_schema_privilege_id, ObjectIdGetDatum(schema), CStringGetTextDatum("USAGE"))))
+			return true;
+	}
+	return plan->calls_functions || plan->ops->runs_script || (IsA(plan->stmt, GrantStmt) && !superuser()) ||
+		(IsA(plan->stmt, CreateSchemaStmt) && castNode(CreateSchemaStmt, plan->stmt)->schemaElts != NIL);
+}
+
+/* Other members run the statement with the rights that its roles have at its place in the log. */
+static void
+add_rights(const DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, ddltwins_acting_roles(plan))
+	{
+		ObjectAddress role = {AuthIdRelationId, lfirst_oid(lc), 0};
+
+		add_object(&role, false, plan->start_index, TWIN_NONE);
+		add_key_of_rights(key_of_rights(role.objectId), false, plan->start_index);
+	}
+	if (relies_on_all_rights(plan))
+		add_key_of_rights(KEY_OF_ALL_RIGHTS, false, plan->start_index);
 }
 
 /* ---------- what objects depend on ---------- */
@@ -655,18 +726,12 @@ ddlkeys_end(DdlPlan *plan)
 		add_object(&object, true, node_snapshot_index(), ddltwins_of_change(plan, &object));
 	}
 	add_absent(NamespaceRelationId, plan->missing_schemas, "", plan->start_index);
-
-	/*
-	 * other members run it with the privileges that these roles have at its
-	 * place in the log
-	 */
+	add_rights(plan);
 	add_object(&user, false, plan->start_index, TWIN_RELIES);
 	add_object(&session_role, false, plan->start_index, TWIN_RELIES);
 	if (plan->had_permanent)
 		keys_add_names(true);
 	keys_add_catalog(is_unreported && !plan->has_keys);
-	if (plan->changes_rights)
-		cover_add_key(keys_seed(0, 'C'), true, node_snapshot_index() + KEYS_ABOVE_ALL, writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), TWIN_NONE);
 	if (plan->calls_functions || plan->ops->runs_script || (plan->relids != NIL && !plan->light))
 		delivery_note(FACT_MAY_CALL_CODE);
 	foreach(lc, plan->changed)
@@ -779,20 +844,16 @@ ddlkeys_add_locked_tables(bool wrote_ordinary)
 
 /* ---------- prepared transactions ---------- */
 
-/* What the statement may name without depending on it, and the roles whose rights it had. */
+/* What the statement may name without depending on it. */
 static void
 hold_for_statement(const WsRecord *record)
 {
 	const char *words = psprintf("%.*s %.*s", (int) record->search_path.len, record->search_path.data,
 								 (int) record->statement.len, record->statement.data);
-	ListCell   *lc;
 
 	ddlkeys_add_words(words, false);
 	if (!cluster_version_at_least(PGQ_V1_2) || strstr(words, "&\"") != NULL)	/* U&"..." can spell any name */
 		share_or_mark(KEY_OF_ALL_NAMES, false);
-	foreach(lc, internal_sql_column("SELECT g.oid FROM pg_authid r, pg_authid g WHERE r.rolname = $1 AND NOT r.rolsuper AND pg_has_role(r.oid, g.oid, 'MEMBER')",
-									SQL_TEXT(pnstrdup(record->role.data, record->role.len))))
-		add_referenced(AuthIdRelationId, atooid(lfirst(lc)), false, node_snapshot_index());
 }
 
 /* A member that has joined or caught up runs the statements long after their trial, and they must not fail then. */
@@ -828,7 +889,6 @@ ddlkeys_before_prepare(bool has_local_part)
 		return;
 	if (delivery_has(FACT_MAY_CALL_CODE))
 		share_or_mark(KEY_OF_ALL_CODE, false);
-	PushActiveSnapshot(GetTransactionSnapshot());
 	scan = writeset_scan_records();
 	while ((record = record_scan_next(scan, &bytes)) != NULL)
 	{
@@ -836,5 +896,4 @@ ddlkeys_before_prepare(bool has_local_part)
 			hold_for_statement(record);
 	}
 	record_scan_end(scan);
-	PopActiveSnapshot();
 }

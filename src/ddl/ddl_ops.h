@@ -90,7 +90,6 @@ typedef struct DdlPlan
 	Oid			made;			/* the first relation that it created */
 	List	   *changed;		/* of ObjectAddress: created and altered */
 	bool		has_keys;
-	bool		changes_rights; /* which any other statement may have used */
 	bool		had_permanent;	/* among what it has altered or dropped */
 	bool		calls_functions;	/* of users, or not immutable */
 

@@ -119,26 +119,9 @@ keeps_names(Node *stmt)
 
 /* ---------- rights that it uses ---------- */
 
-static void
-rely_on_role(Oid role)
-{
-	List	   *roles = list_make3_oid(role, ACL_ID_PUBLIC, ROLE_PG_DATABASE_OWNER);
-
-	for (int i = 0; i < list_length(roles); i++)
-	{
-		CatCList   *groups;
-
-		note_subject(RIGHTS_OF_ROLE, list_nth_oid(roles, i), TWIN_RELIES);
-		groups = SearchSysCacheList1(AUTHMEMMEMROLE, ObjectIdGetDatum(list_nth_oid(roles, i)));
-		for (int k = 0; k < groups->n_members; k++)
-			roles = list_append_unique_oid(roles, ((Form_pg_auth_members) GETSTRUCT(&groups->members[k]->tuple))->roleid);
-		ReleaseSysCacheList(groups);
-	}
-}
-
 /* Indexes are built with the rights of the table's owner. */
 static List *
-acting_roles(const DdlPlan *plan)
+issuer_and_owners(const DdlPlan *plan)
 {
 	List	   *roles = list_make1_oid(GetUserId());
 	ListCell   *lc;
@@ -153,23 +136,40 @@ acting_roles(const DdlPlan *plan)
 	return roles;
 }
 
+List *
+ddltwins_acting_roles(const DdlPlan *plan)
+{
+	List	   *roles = NIL;
+	ListCell   *lc;
+
+	foreach(lc, issuer_and_owners(plan))
+		if (!superuser_arg(lfirst_oid(lc)))
+			roles = list_concat_unique_oid(roles, list_make3_oid(lfirst_oid(lc), ACL_ID_PUBLIC, ROLE_PG_DATABASE_OWNER));
+	foreach(lc, roles)
+	{
+		CatCList   *groups = SearchSysCacheList1(AUTHMEMMEMROLE, ObjectIdGetDatum(lfirst_oid(lc)));
+
+		for (int i = 0; i < groups->n_members; i++)
+			roles = list_append_unique_oid(roles, ((Form_pg_auth_members) GETSTRUCT(&groups->members[i]->tuple))->roleid);
+		ReleaseSysCacheList(groups);
+	}
+	return roles;
+}
+
 static void
 rely_on_rights(const DdlPlan *plan)
 {
+	List	   *roles = ddltwins_acting_roles(plan);
 	ListCell   *lc;
 
 	if (plan->ops->runs_script || (IsA(plan->stmt, CreateSchemaStmt) && castNode(CreateSchemaStmt, plan->stmt)->schemaElts != NIL))
 		note_subject(RIGHTS_OF_ALL, InvalidOid, TWIN_RELIES);
-	foreach(lc, acting_roles(plan))
-	{
-		if (superuser_arg(lfirst_oid(lc)))
-			continue;
-		rely_on_role(lfirst_oid(lc));
+	foreach(lc, roles)
+		note_subject(RIGHTS_OF_ROLE, lfirst_oid(lc), TWIN_RELIES);
 
-		/* So that migrations which create functions and withhold them from PUBLIC do not wait for each other. */
-		if (!IsA(plan->stmt, GrantStmt) && !IsA(plan->stmt, CreateFunctionStmt) && !IsA(plan->stmt, CommentStmt))
-			note_subject(RIGHTS_ON_OWN_FUNCTIONS, InvalidOid, TWIN_RELIES);
-	}
+	/* So that migrations which create functions and withhold them from PUBLIC do not wait for each other. */
+	if (roles != NIL && !IsA(plan->stmt, GrantStmt) && !IsA(plan->stmt, CreateFunctionStmt) && !IsA(plan->stmt, CommentStmt))
+		note_subject(RIGHTS_ON_OWN_FUNCTIONS, InvalidOid, TWIN_RELIES);
 }
 
 void

@@ -27,4 +27,7 @@ extern Twin ddltwins_of_result(const DdlPlan *plan);
 /* It may have needed a privilege on this relation. */
 extern void ddltwins_use_relation(Oid relid, uint64 start_index);
 
+/* The OIDs of all roles whose rights the statement may use, with ACL_ID_PUBLIC. Superusers need none. */
+extern List *ddltwins_acting_roles(const DdlPlan *plan);
+
 #endif							/* PGQ_DDL_TWINS_H */

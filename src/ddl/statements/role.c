@@ -12,6 +12,7 @@
 #include "parser/scanner.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/formatting.h"
 #include "utils/syscache.h"
 
 #include "ddl/statements/statements.h"
@@ -122,6 +123,7 @@ void
 grant_role_keys(DdlPlan *plan)
 {
 	const GrantRoleStmt *stmt = castNode(GrantRoleStmt, plan->stmt);
+	const char *sql = ddl_text_as_written(plan);
 	List	   *roles = stmt->grantor != NULL ? list_make1(stmt->grantor) : NIL;
 	ListCell   *lc;
 
@@ -135,7 +137,9 @@ grant_role_keys(DdlPlan *plan)
 	}
 	ddlkeys_add_roles(list_concat(roles, stmt->grantee_roles), false, plan->start_index);
 	ddlkeys_add_property(plan, InvalidOid, "memberships");
-	plan->changes_rights = true;
+
+	/* From PostgreSQL 16 on, GRANT ... WITH INHERIT FALSE withdraws rights too. */
+	ddlkeys_change_rights(!stmt->is_grant || strstr(asc_tolower(sql, strlen(sql)), "false") != NULL ? stmt->grantee_roles : NIL, stmt->behavior);
 }
 
 /* ---------- DROP OWNED, REASSIGN OWNED ---------- */

@@ -131,6 +131,16 @@ is(on_all('TABLE loaded'), '1 1', 'unless the table is new');
 
 # --- its statements keep their rights, also for a member that runs them later ---
 
+my @of_others = ('GRANT team TO stranger', 'REVOKE team FROM stranger', 'GRANT stranger TO ann', 'REVOKE ALL ON SCHEMA public FROM stranger',
+	'REVOKE ALL ON FUNCTION unrelated FROM stranger', "REVOKE ALL ON DATABASE $db FROM stranger");
+for ([ 'ann', @of_others ], [ 'NONE', 'REVOKE stranger FROM ann', 'REVOKE ALL ON FUNCTION unrelated FROM PUBLIC' ])
+{
+	my ($role, @statements) = @$_;
+
+	prepare($n1, 'a', "SET LOCAL ROLE $role; CREATE TABLE of_$role (id int PRIMARY KEY)");
+	is(($c->try_sql($n2, $_))[0], '', "$_ beside a statement of role $role") for @statements;
+	commit('a');
+}
 prepare($n1, 'rights', 'SET LOCAL ROLE ann; CREATE TABLE public.x (LIKE other); CREATE SCHEMA y');
 $c->fails_with($n2, $_, '40001', qr/"rights"/, "no $_") for 'REVOKE SELECT ON other FROM team', 'REVOKE team FROM ann', 'ALTER GROUP team DROP USER ann',
   'DROP OWNED BY team', 'REVOKE CREATE ON SCHEMA public FROM pg_database_owner';
