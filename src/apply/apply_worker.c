@@ -52,12 +52,10 @@
 #include "membership/repair.h"
 #include "membership/skip_entry.h"
 #include "node/apply_conflict.h"
-#include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
-#include "lib/wait_point.h"
 #include "node/raft_worker/entry_kind.h"
 #include "node/flow_control.h"
 #include "node/node.h"
@@ -66,9 +64,7 @@
 #include "node/stats.h"
 #include "pg/lock_group.h"
 #include "pg/logical_slots.h"
-#include "rows/capture.h"
 #include "membership/tablesync/tablesync.h"
-#include "rows/tables.h"
 #include "log/rlog.h"
 
 #define BATCH_ENTRIES		256

@@ -21,7 +21,6 @@
 #include "utils/builtins.h"
 
 #include "apply/apply_worker.h"
-#include "rows/capture.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "rows/tables.h"

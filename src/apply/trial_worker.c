@@ -34,7 +34,6 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
 #include "lib/background_job.h"
-#include "lib/bytes.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/trial_relay.h"

@@ -51,7 +51,6 @@
 #include "pg/decoding.h"
 #include "pg/hidden_triggers.h"
 #include "pg/start_time.h"
-#include "rows/capture.h"
 #include "lib/unreadable.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"

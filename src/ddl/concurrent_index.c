@@ -69,7 +69,6 @@
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
 #include "membership/tablesync/tablesync_guard.h"
-#include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/concurrent_index.h"
 #include "lib/background_job.h"

@@ -54,7 +54,6 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/table_commands.h"
-#include "rows/locks/ddl_lock.h"
 #include "ddl/ddl_trial.h"
 #include "ddl/concurrent_index.h"
 #include "ddl/view_rows.h"

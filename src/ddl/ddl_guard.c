@@ -31,7 +31,6 @@
 #include "membership/tablesync/tablesync_guard.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
-#include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
 #include "rows/capture.h"
 #include "rows/tables.h"

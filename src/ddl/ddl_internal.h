@@ -66,12 +66,6 @@ extern bool ddl_is_permitted(const DdlPlan *plan);
 /* If so, ddl_lock_acquire() for those and for the tables that it reaches. Idempotent. */
 extern void ddl_lock_statement(DdlPlan *plan);
 
-/*
- * For a statement that proposes nothing. One that commits by itself keeps the locks until
- * ddl_lock_statement_end(), which does not throw.
- */
-extern void ddl_lock_maintenance(const DdlPlan *plan, List *relids, bool commits);
-
 /* maintenance.c: in place of utility_execute(), for VACUUM, ANALYZE, CLUSTER and REINDEX. */
 extern void maintenance_execute(DdlPlan *plan, struct Utility *u);
 

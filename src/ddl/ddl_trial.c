@@ -78,7 +78,6 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
-#include "entry/entry.h"
 #include "lib/bytes.h"
 #include "node/remote/sql_probe.h"
 #include "node/flow_control.h"

@@ -187,7 +187,8 @@ begin_maintenance(DdlPlan *plan, bool is_top_level)
 	bool		may_hold_up = may_hold_up_server();
 
 	if (is_long && can_take_ddl_locks())
-		ddl_lock_maintenance(plan, tables_to_close(plan, names, may_hold_up), !IsInTransactionBlock(is_top_level));
+		ddl_lock_acquire_behind_writers(tables_to_close(plan, names, may_hold_up), plan->lockmode, plan->nowait,
+										!IsInTransactionBlock(is_top_level));
 	conflict_maintenance_begins(is_long && may_hold_up);
 }
 

@@ -26,12 +26,10 @@
 #include "utils/snapmgr.h"
 
 #include "rows/capture.h"
-#include "rows/tables.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
-#include "node/node.h"
 #include "xact/state.h"
 
 static List *without_statement = NIL;

@@ -38,9 +38,6 @@
 
 #include "rows/store/apply.h"
 #include "compat.h"
-#include "node/node.h"
-#include "node/starting.h"
-#include "node/version.h"
 #include "rows/large/large_object.h"
 #include "rows/capture.h"
 #include "rows/citus.h"
@@ -49,7 +46,6 @@
 #include "lib/internal_sql.h"
 #include "ddl/schema_commands.h"
 #include "rows/internal_entry.h"
-#include "rows/tables.h"
 #include "ddl/other_extensions.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_database);

@@ -109,9 +109,3 @@ ddl_lock_statement(DdlPlan *plan)
 			lock_out_local_writers(lfirst_oid(lc));
 	}
 }
-
-void
-ddl_lock_maintenance(const DdlPlan *plan, List *relids, bool commits)
-{
-	ddl_lock_acquire_behind_writers(relids, plan->lockmode, plan->nowait, commits);
-}

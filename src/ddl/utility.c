@@ -21,10 +21,8 @@
 #include "feature.h"
 #include "node/node.h"
 #include "node/starting.h"
-#include "rows/capture.h"
 #include "rows/citus.h"
 #include "rows/delivery.h"
-#include "rows/tables.h"
 
 /* The part of ddl_depth that counts users' statements rather than our own. */
 static int	user_ddl_depth = 0;

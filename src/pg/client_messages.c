@@ -34,30 +34,22 @@ client_messages_install(ClientPut put, ClientFlush flush)
 	PqCommMethods = &methods;
 }
 
-int
-client_messages_peek(void)
+/* The type of the client's next message, or EOF. Waits for it. */
+static int
+peek(void)
 {
 	int			type;
 
-	HOLD_CANCEL_INTERRUPTS();
 	pq_startmsgread();
 	type = pq_peekbyte();
 	pq_endmsgread();
-	RESUME_CANCEL_INTERRUPTS();
 	return type;
 }
 
 bool
 client_messages_sync_is_next(void)
 {
-	int			type;
-
-	if (!pq_buffer_has_data())
-		return false;
-	pq_startmsgread();
-	type = pq_peekbyte();		/* does not wait */
-	pq_endmsgread();
-	return type == 'S';
+	return pq_buffer_has_data() && peek() == 'S';
 }
 
 /* Fill the empty receive buffer with these bytes. They are decrypted already. */
@@ -124,7 +116,7 @@ client_messages_skip_to_sync(void)
 
 	initStringInfo(&message);
 	HOLD_CANCEL_INTERRUPTS();
-	while ((type = client_messages_peek()) != EOF && type != 'S' && type != 'X')
+	while ((type = peek()) != EOF && type != 'S' && type != 'X')
 	{
 		pq_startmsgread();
 		(void) pq_getbyte();

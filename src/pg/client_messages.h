@@ -25,9 +25,6 @@ extern void client_messages_install(ClientPut put, ClientFlush flush);
 extern ClientPut client_messages_put;
 extern ClientFlush client_messages_flush;
 
-/* The type of the client's next message, or EOF. Waits for it. */
-extern int	client_messages_peek(void);
-
 /* False also if no message has been received. */
 extern bool client_messages_sync_is_next(void);
 

@@ -15,9 +15,7 @@
 #include "miscadmin.h"
 
 #include "feature.h"
-#include "lib/bytes.h"
 #include "lib/internal_sql.h"
-#include "node/starting.h"
 #include "node/writer.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"

@@ -33,7 +33,6 @@
 #include "lib/bytes.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
-#include "node/starting.h"
 #include "node/status.h"
 #include "node/version.h"
 #include "node/writer.h"

@@ -299,8 +299,6 @@ hold_or_send(char type, const char *data, size_t len)
 			recording.forbidden = true; /* COPY, a function call, authentication */
 			return output_release() != 0 ? EOF : client_messages_put(type, data, len);
 	}
-	if (replay_phase == REPLAY_RECORDING && recording.forbidden)
-		return output_release() != 0 ? EOF : client_messages_put(type, data, len);
 	if (step != NULL && type == 'D')
 		step->rows++;
 	if (replay_phase >= REPLAY_BEHIND && was_sent(step, type, data, len))

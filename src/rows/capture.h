@@ -98,7 +98,6 @@ extern void mixed_subabort(int nest_level);
  * first tries releasing its read locks instead of aborting (release_lock.c).
  */
 extern bool conflict_decided_must_abort(void);
-extern void release_read_locks(Oid relid);
 
 /* ---------- keyplan.c ---------- */
 

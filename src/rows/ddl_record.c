@@ -25,7 +25,6 @@
 #include "utils/guc.h"
 
 #include "rows/capture.h"
-#include "entry/entry.h"
 #include "node/version.h"
 #include "rows/delivery.h"
 #include "rows/writeset_build.h"
@@ -112,12 +111,6 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 	writeset_put_string(text);
 	writeset_end();
 	writeset_contents.statements = true;
-}
-
-void
-ddl_put_statement(const char *text, bool may_fail)
-{
-	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false), NULL, NULL);
 }
 
 void

@@ -35,7 +35,6 @@
 #include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
-#include "node/node.h"
 #include "rows/row_encode.h"
 #include "rows/large/staged_rows.h"
 #include "rows/writeset_build.h"

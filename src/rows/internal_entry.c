@@ -17,7 +17,6 @@
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "rows/internal_entry.h"
-#include "entry/entry.h"
 #include "rows/writeset_put.h"
 
 #define SEND_PATIENCE_US	INT64CONST(10000)

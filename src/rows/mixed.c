@@ -47,7 +47,6 @@
 #include "rows/citus.h"
 #include "rows/due_tables.h"
 #include "rows/session.h"
-#include "rows/keys_internal.h"
 #include "rows/tables.h"
 #include "xact/state.h"
 

@@ -39,7 +39,6 @@
 #include "rows/store/apply.h"
 #include "node/starting.h"
 #include "rows/capture.h"
-#include "rows/session.h"
 #include "rows/writeset_build.h"
 #include "lib/replace_calls.h"
 #include "node/node.h"

@@ -23,7 +23,6 @@
 
 #include "pg/read_only_display.h"
 #include "compat.h"
-#include "node/node.h"
 #include "node/writer.h"
 #include "rows/capture.h"
 #include "rows/session.h"

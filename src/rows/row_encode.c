@@ -31,7 +31,6 @@
 #include "node/version.h"
 #include "rows/row_encode.h"
 #include "rows/writeset_build.h"
-#include "entry/entry.h"
 
 /* Minimum inline size at which comparing with the old value pays off. */
 #define WORTH_COMPARING 128

@@ -39,7 +39,6 @@
 #include "utils/wait_event.h"
 
 #include "rows/session.h"
-#include "entry/entry.h"
 #include "lib/bytes.h"
 #include "node/version.h"
 #include "rows/key_history.h"

@@ -32,7 +32,6 @@
 #include "ddl/table_commands.h"
 #include "ddl/unlogged_rows.h"
 #include "feature.h"
-#include "rows/capture.h"
 #include "rows/schema_log.h"
 
 typedef struct Alter

@@ -64,7 +64,6 @@
 #include "rows/internal_entry.h"
 #include "rows/session.h"
 #include "rows/tables.h"
-#include "entry/entry.h"
 #include "rows/cover.h"
 #include "rows/writeset_put.h"
 

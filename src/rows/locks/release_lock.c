@@ -32,7 +32,6 @@
 #include "node/apply_conflict.h"
 #include "rows/capture.h"
 #include "compat.h"
-#include "rows/keys_internal.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 #include "node/node.h"
@@ -77,7 +76,7 @@ may_have_changed(Oid relid, LOCKMODE held)
 	return changed;
 }
 
-void
+static void
 release_read_locks(Oid relid)
 {
 	LOCKMODE	held = early_unlock_mode_held(relid);

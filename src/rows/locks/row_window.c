@@ -46,7 +46,6 @@
 #include "rows/locks/read_ahead.h"
 #include "rows/locks/row_window.h"
 #include "rows/session.h"
-#include "node/node.h"
 #include "rows/cover.h"
 
 #define MAX_ROWS		ROW_LOCKS_AT_ONCE
