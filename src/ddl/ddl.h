@@ -75,7 +75,6 @@ extern void ddlrows_before_commit(void);	/* may throw */
 
 extern void newtables_note_without_statement(Oid relid);	/* the commit refuses it */
 extern void newtables_before_commit(void);	/* may throw */
-extern void newtables_forget(void);
 
 /* ---------- statement_triggers.c ---------- */
 

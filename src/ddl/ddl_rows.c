@@ -47,6 +47,7 @@
 #include "rows/log_command.h"
 #include "rows/uncaptured.h"
 #include "rows/writeset_build.h"
+#include "xact/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_hide_rows);
 PG_FUNCTION_INFO_V1(quorum_show_rows);
@@ -176,10 +177,10 @@ ddlrows_before_commit(void)
 
 	if (writeset_contents.statements)
 		unlogged_before_commit();
-	if (copied_at_commit == NIL)
+	if (xact.copied_at_commit == NIL)
 		return;
 	PushActiveSnapshot(GetTransactionSnapshot());
-	foreach(lc, copied_at_commit)
+	foreach(lc, xact.copied_at_commit)
 	{
 		if (OidIsValid(tables_oid_of((uint32) lfirst_int(lc))))
 			relids = lappend_oid(relids, tables_oid_of((uint32) lfirst_int(lc)));

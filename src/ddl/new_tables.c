@@ -32,21 +32,13 @@
 #include "ddl/table_commands.h"
 #include "xact/state.h"
 
-static List *without_statement = NIL;
-
 void
 newtables_note_without_statement(Oid relid)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
 
-	without_statement = lappend_oid(without_statement, relid);
+	xact.without_statement = lappend_oid(xact.without_statement, relid);
 	MemoryContextSwitchTo(old);
-}
-
-void
-newtables_forget(void)
-{
-	without_statement = NIL;
 }
 
 /* One that stays out says so. */
@@ -85,7 +77,7 @@ newtables_before_commit(void)
 	List	   *due = NIL;
 	ListCell   *lc;
 
-	foreach(lc, without_statement)
+	foreach(lc, xact.without_statement)
 		refuse_if_due(lfirst_oid(lc));
 	if (relids == NIL)
 		return;

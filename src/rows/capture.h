@@ -76,7 +76,6 @@ extern void notify_issued(const char *channel, const char *payload);
 extern void notify_before_proposal(void);
 extern void notify_subcommit(int nest_level);
 extern void notify_subabort(int nest_level);
-extern void notify_forget(void);
 extern void notify_apply(const WsRecord *record);
 
 /* mixed.c */
@@ -87,7 +86,6 @@ extern void mixed_local_ddl(const char *what);
 extern void mixed_check_query(QueryDesc *query, int eflags);
 extern bool mixed_has_replicated_change(void);
 extern bool mixed_has_ordinary_change(void);
-extern void mixed_reset(void);
 extern void mixed_subcommit(int nest_level);
 extern void mixed_subabort(int nest_level);
 

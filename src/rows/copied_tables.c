@@ -12,8 +12,8 @@
 
 #include "rows/copied_tables.h"
 #include "rows/tables.h"
+#include "xact/state.h"
 
-List	   *copied_at_commit = NIL;
 List	  **ddlrows_scripted = NULL;
 
 /* Its rows or columns are changed. True: by a script that the other members run, too. */
@@ -35,7 +35,7 @@ ddlrows_copy_at_commit(uint32 table_id)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
 
-	copied_at_commit = list_append_unique_int(copied_at_commit, (int) table_id);
+	xact.copied_at_commit = list_append_unique_int(xact.copied_at_commit, (int) table_id);
 	MemoryContextSwitchTo(old);
 }
 
@@ -48,11 +48,5 @@ ddlrows_will_be_copied(uint32 table_id, bool dangling)
 		return true;
 	if (dangling)
 		ddlrows_copy_at_commit(table_id);
-	return list_member_int(copied_at_commit, (int) table_id);
-}
-
-void
-ddlrows_forget(void)
-{
-	copied_at_commit = NIL;
+	return list_member_int(xact.copied_at_commit, (int) table_id);
 }

@@ -12,9 +12,6 @@
 
 #include "nodes/pg_list.h"
 
-/* Numbers of those that are sent at the commit, in TopTransactionContext. Savepoints leave them. */
-extern List *copied_at_commit;
-
 /* Where the running statement collects the relations that a script changes. NULL: none goes into the log. */
 extern List **ddlrows_scripted;
 
@@ -26,6 +23,5 @@ extern void ddlrows_copy_at_commit(uint32 table_id);
  * sent. dangling: the identity of the old row is the OID of a dropped object.
  */
 extern bool ddlrows_will_be_copied(uint32 table_id, bool dangling);
-extern void ddlrows_forget(void);
 
 #endif							/* PGQ_COPIED_TABLES_H */

@@ -50,19 +50,16 @@
 #include "rows/tables.h"
 #include "xact/state.h"
 
-static int	replicated_level = 0;	/* 0: none seen */
-static int	other_level = 0;
 static char other_what[2 * NAMEDATALEN + 32];
 static bool other_is_foreign = false;
 static bool other_is_asynchronous = false;
-static bool warned = false;
 
 static void
 mixed_report_error(void)
 {
-	if (quorum_mixed_transactions == QUORUM_MIXED_ALLOW || warned)
+	if (quorum_mixed_transactions == QUORUM_MIXED_ALLOW || xact.mixed.warned)
 		return;
-	warned = quorum_mixed_transactions == QUORUM_MIXED_WARN;
+	xact.mixed.warned = quorum_mixed_transactions == QUORUM_MIXED_WARN;
 	ereport(quorum_mixed_transactions == QUORUM_MIXED_WARN ? WARNING : ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("a transaction cannot change both replicated tables and %s", other_what),
@@ -87,15 +84,15 @@ mixed_note(int *level)
 void
 mixed_replicated_change(void)
 {
-	mixed_note(&replicated_level);
-	if (other_level != 0)
+	mixed_note(&xact.mixed.replicated_level);
+	if (xact.mixed.other_level != 0)
 		mixed_report_error();
 }
 
 bool
 mixed_has_replicated_change(void)
 {
-	return replicated_level != 0;
+	return xact.mixed.replicated_level != 0;
 }
 
 /*
@@ -126,15 +123,15 @@ ordinary_change(Oid relid)
 		mixed_replicated_change();
 		return;
 	}
-	if (other_level == 0)
+	if (xact.mixed.other_level == 0)
 	{
 		other_is_foreign = get_rel_relkind(relid) == RELKIND_FOREIGN_TABLE;
 		other_is_asynchronous = !other_is_foreign && keys_is_asynchronous(relid);
 		snprintf(other_what, sizeof(other_what), "%s table \"%s\"",
 				 other_is_foreign ? "foreign" : other_is_asynchronous ? "asynchronous" : "ordinary", get_rel_name(relid));
 	}
-	mixed_note(&other_level);
-	if (replicated_level != 0)
+	mixed_note(&xact.mixed.other_level);
+	if (xact.mixed.replicated_level != 0)
 		mixed_report_error();
 }
 
@@ -145,7 +142,7 @@ mixed_found_change(Oid relid)
 	Relation	rel;
 
 	citus_check_change(relid);
-	if (other_level != 0 || citus_keeps_local(relid))
+	if (xact.mixed.other_level != 0 || citus_keeps_local(relid))
 		return;
 	rel = relation_open(relid, AccessShareLock);
 	PushActiveSnapshot(GetTransactionSnapshot());
@@ -208,13 +205,13 @@ mixed_check_target(Oid relid, RelKind kind)
 void
 mixed_local_ddl(const char *what)
 {
-	if (other_level == 0)
+	if (xact.mixed.other_level == 0)
 	{
 		other_is_foreign = false;
 		snprintf(other_what, sizeof(other_what), "the schema of this server alone (%s)", what);
 	}
-	mixed_note(&other_level);
-	if (replicated_level != 0)
+	mixed_note(&xact.mixed.other_level);
+	if (xact.mixed.replicated_level != 0)
 		mixed_report_error();
 }
 
@@ -241,15 +238,7 @@ mixed_check_query(QueryDesc *query, int eflags)
 bool
 mixed_has_ordinary_change(void)
 {
-	return other_level != 0;
-}
-
-void
-mixed_reset(void)
-{
-	replicated_level = 0;
-	other_level = 0;
-	warned = false;
+	return xact.mixed.other_level != 0;
 }
 
 static void
@@ -264,13 +253,13 @@ end_level(int *level, int nest_level, bool keep)
 void
 mixed_subcommit(int nest_level)
 {
-	end_level(&replicated_level, nest_level, true);
-	end_level(&other_level, nest_level, true);
+	end_level(&xact.mixed.replicated_level, nest_level, true);
+	end_level(&xact.mixed.other_level, nest_level, true);
 }
 
 void
 mixed_subabort(int nest_level)
 {
-	end_level(&replicated_level, nest_level, false);
-	end_level(&other_level, nest_level, false);
+	end_level(&xact.mixed.replicated_level, nest_level, false);
+	end_level(&xact.mixed.other_level, nest_level, false);
 }

@@ -43,6 +43,7 @@
 #include "lib/replace_calls.h"
 #include "node/node.h"
 #include "node/writer.h"
+#include "xact/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_pg_notify);
 
@@ -59,16 +60,13 @@ typedef struct Notification
 	char		channel[FLEXIBLE_ARRAY_MEMBER];
 } Notification;
 
-/* In TopTransactionContext, in the order in which they were issued. */
-static List *pending = NIL;
-
 /* ---------- sessions ---------- */
 
 /* Record a notification that PostgreSQL has accepted. */
 void
 notify_issued(const char *channel, const char *payload)
 {
-	const Notification *last = pending == NIL ? NULL : llast(pending);
+	const Notification *last = xact.notifications == NIL ? NULL : llast(xact.notifications);
 	Notification *new;
 	MemoryContext old;
 
@@ -89,7 +87,7 @@ notify_issued(const char *channel, const char *payload)
 	new->nest_level = GetCurrentTransactionNestLevel();
 	new->payload = pstrdup(payload);
 	strcpy(new->channel, channel);
-	pending = lappend(pending, new);
+	xact.notifications = lappend(xact.notifications, new);
 	MemoryContextSwitchTo(old);
 }
 
@@ -115,7 +113,7 @@ notify_before_proposal(void)
 {
 	ListCell   *lc;
 
-	if (pending == NIL)
+	if (xact.notifications == NIL)
 		return;
 	if (!writeset_has_records() && !node_takes_writes())
 	{
@@ -129,7 +127,7 @@ notify_before_proposal(void)
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("too many notifications in the NOTIFY queue"),
 				 errhint("See pg_notification_queue_usage(): a listening session is in a long-running transaction.")));
-	foreach(lc, pending)
+	foreach(lc, xact.notifications)
 	{
 		const Notification *n = lfirst(lc);
 
@@ -145,9 +143,9 @@ notify_before_proposal(void)
 void
 notify_subcommit(int nest_level)
 {
-	for (int i = list_length(pending) - 1; i >= 0; i--)
+	for (int i = list_length(xact.notifications) - 1; i >= 0; i--)
 	{
-		Notification *n = list_nth(pending, i);
+		Notification *n = list_nth(xact.notifications, i);
 
 		if (n->nest_level < nest_level)
 			break;
@@ -158,15 +156,8 @@ notify_subcommit(int nest_level)
 void
 notify_subabort(int nest_level)
 {
-	while (pending != NIL && ((Notification *) llast(pending))->nest_level >= nest_level)
-		pending = list_delete_last(pending);
-}
-
-/* The memory goes with the transaction. */
-void
-notify_forget(void)
-{
-	pending = NIL;
+	while (xact.notifications != NIL && ((Notification *) llast(xact.notifications))->nest_level >= nest_level)
+		xact.notifications = list_delete_last(xact.notifications);
 }
 
 /* ---------- the apply worker ---------- */

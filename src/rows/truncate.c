@@ -34,6 +34,7 @@
 #include "rows/tables.h"
 #include "rows/tally.h"
 #include "rows/truncate.h"
+#include "xact/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 
@@ -48,8 +49,6 @@ struct TruncateScope
 								 * triggers */
 	List	   *numbers;		/* of int: tables that the trigger saw */
 };
-
-static TruncateScope *current_scope = NULL;
 
 static void
 refuse_if_asynchronous(const RelPlan *plan)
@@ -103,11 +102,11 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 	if (ddlrows_note_script(plan->relid))
 		return PointerGetDatum(NULL);
 
-	if (current_scope)
+	if (xact.truncation)
 	{
-		MemoryContext old = MemoryContextSwitchTo(current_scope->context);
+		MemoryContext old = MemoryContextSwitchTo(xact.truncation->context);
 
-		current_scope->numbers = list_append_unique_int(current_scope->numbers,
+		xact.truncation->numbers = list_append_unique_int(xact.truncation->numbers,
 														(int) plan->table_id);
 		MemoryContextSwitchTo(old);
 	}
@@ -125,28 +124,28 @@ truncate_begin(const TruncateStmt *stmt)
 {
 	TruncateScope *scope = palloc0(sizeof(TruncateScope));
 
-	scope->outer = current_scope;
+	scope->outer = xact.truncation;
 	scope->nest_level = GetCurrentTransactionNestLevel();
 	scope->context = CurrentMemoryContext;
 	scope->stmt = stmt;
 	scope->done_at = InvalidCommandId;
-	current_scope = scope;
+	xact.truncation = scope;
 	return scope;
 }
 
 bool
 truncate_is_running(void)
 {
-	return current_scope != NULL;
+	return xact.truncation != NULL;
 }
 
 /* The records are written later, and get a command of their own here. */
 void
 truncate_note_done(void)
 {
-	if (current_scope == NULL || current_scope->done_at != InvalidCommandId)
+	if (xact.truncation == NULL || xact.truncation->done_at != InvalidCommandId)
 		return;
-	current_scope->done_at = GetCurrentCommandId(true);
+	xact.truncation->done_at = GetCurrentCommandId(true);
 	CommandCounterIncrement();
 	tally_truncations();
 }
@@ -214,19 +213,13 @@ truncate_end(TruncateScope *scope)
 		if (OidIsValid(relid) && get_rel_relispartition(relid))
 			put_partition(scope, relid);
 	}
-	current_scope = scope->outer;
+	xact.truncation = scope->outer;
 }
 
 /* A statement continues whose trigger has caught the error. */
 void
 truncate_subabort(int nest_level)
 {
-	while (current_scope && current_scope->nest_level >= nest_level)
-		current_scope = current_scope->outer;
-}
-
-void
-truncate_forget(void)
-{
-	current_scope = NULL;
+	while (xact.truncation && xact.truncation->nest_level >= nest_level)
+		xact.truncation = xact.truncation->outer;
 }

@@ -21,7 +21,6 @@ extern void truncate_end(TruncateScope *scope);
 /* The record for one table or partition, by its name. */
 extern void truncate_send_relation(Relation rel, bool restart_identity, CommandId command);
 extern void truncate_subabort(int nest_level);
-extern void truncate_forget(void);
 extern bool truncate_is_running(void);
 extern void truncate_note_done(void);	/* before an AFTER trigger */
 

@@ -90,15 +90,9 @@ forget_transaction(void)
 	key_history_release();
 	serializable_forget();
 	large_xact_forget();
-	long_statement_forget();
 	stream_forget();
-	mixed_reset();
 	uncaptured_forget();
-	notify_forget();
-	truncate_forget();
 	ddlguard_forget();
-	ddlrows_forget();
-	newtables_forget();
 	type_oids_transaction_end(xact.state == XACT_ABORTED);
 	if (xact.id.counter != 0)
 		node_set_open(0, NULL);

@@ -54,6 +54,7 @@ typedef struct Xact
 	bool		id_is_given_out;	/* then it needs an entry, for its status to be true */
 	RaftXactId	original_id;	/* of the transaction whose idempotency key it repeats */
 	uint64		rows;			/* changed or locked, as claim.c counts them */
+	int64		action_rows;	/* of foreign keys' actions, whose events join those of their cause */
 	bool		uses_old_rows;	/* does more than insert, and check foreign keys */
 	uint32		large_query;	/* hash of the first text that was planned to be large */
 
@@ -67,6 +68,20 @@ typedef struct Xact
 	bool		needs_writer;	/* has passed writer_require(), in either mode */
 	uint64		writer_since;	/* under this appointment; 0 while all write */
 	bool		allows_uncaptured;	/* a superuser changes this server's tables on purpose */
+
+	/* These point into TopTransactionContext. */
+	List	   *without_statement;	/* new tables that code in C has made */
+	List	   *copied_at_commit;	/* numbers of tables that are sent whole; savepoints leave them */
+	List	   *notifications;	/* in the order of their issue */
+	struct TruncateScope *truncation;	/* the innermost that runs */
+
+	/* The lowest nesting levels that have changed each kind of table; 0: none (rows/mixed.c). */
+	struct
+	{
+		int			replicated_level;
+		int			other_level;
+		bool		warned;
+	}			mixed;
 
 	/* What it has proposed last. */
 	struct

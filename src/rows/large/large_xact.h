@@ -55,7 +55,6 @@ extern void long_statement_copy(Utility *u, Oid relid);
 
 /* Is the innermost statement capturing its rows as it changes them, and not in AFTER triggers? */
 extern bool long_statement_is_direct(void);
-extern void long_statement_forget(void);
 
 /* ---------- claim.c ---------- */
 

@@ -41,6 +41,7 @@
 #include "rows/own_copy.h"
 #include "rows/tables.h"
 #include "settings.h"
+#include "xact/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_copied_rows);
 
@@ -85,9 +86,6 @@ typedef struct CountedCopy
 
 static dlist_head inputs = DLIST_STATIC_INIT(inputs);
 static CountedCopy *innermost_copy = NULL;
-
-/* The actions of a foreign key are many short statements, whose events join those of their cause. */
-static int64 action_rows = 0;
 
 static bool
 has_other_triggers(Relation rel, int events)
@@ -155,12 +153,6 @@ long_statement_is_direct(void)
 	return innermost_copy != NULL && innermost_copy->direct.opened > 0;
 }
 
-void
-long_statement_forget(void)
-{
-	action_rows = 0;
-}
-
 /* ---------- queries ---------- */
 
 static int
@@ -205,7 +197,7 @@ count_row(CountedInput *counted, TupleTableSlot *row)
 
 	if (TupIsNull(row))
 		counted->is_direct = false;
-	else if (!counted->is_direct && ++*(is_action(estate) ? &action_rows : &counted->rows) > ROWS_AT_ONCE)
+	else if (!counted->is_direct && ++*(is_action(estate) ? &xact.action_rows : &counted->rows) > ROWS_AT_ONCE)
 	{
 		counted->rows = 1;
 		counted->is_direct = !queue_is_ours(counted);
