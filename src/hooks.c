@@ -103,39 +103,36 @@ static emit_log_hook_type prev_emit_log = NULL;
 
 /* ---------- shared memory ---------- */
 
-static const struct
+/* Runs twice: see lib/shared_part.h. */
+static void
+shared_parts(void)
 {
-	Size		(*size) (void);
-	void		(*init) (void);
-}			shared_parts[] = {
-	{node_shmem_size, node_shmem_init},
-	{writer_shmem_size, writer_shmem_init},
-	{writer_clients_shmem_size, writer_clients_shmem_init},
-	{stats_shmem_size, stats_shmem_init},
-	{repair_shmem_size, repair_shmem_init},
-	{conflict_shmem_size, conflict_shmem_init},
-	{key_history_shmem_size, key_history_shmem_init},
-	{large_xact_shmem_size, large_xact_shmem_init},
-	{claim_shmem_size, claim_shmem_init},
-	{cover_shmem_size, cover_shmem_init},
-	{recertify_shmem_size, recertify_shmem_init},
-	{apply_shmem_size, apply_shmem_init},
-	{trial_relay_shmem_size, trial_relay_shmem_init},
-	{handover_shmem_size, handover_shmem_init},
-	{ddl_lock_shmem_size, ddl_lock_shmem_init},
-	{tablesync_shmem_size, tablesync_shmem_init},
-	{clock_shmem_size, clock_shmem_init},
-	{prepared_shmem_size, prepared_shmem_init},
-	{replay_shmem_size, replay_shmem_init},
-};
+	writer_shmem_init();
+	writer_clients_shmem_init();
+	stats_shmem_init();
+	repair_shmem_init();
+	conflict_shmem_init();
+	key_history_shmem_init();
+	large_xact_shmem_init();
+	claim_shmem_init();
+	cover_shmem_init();
+	recertify_shmem_init();
+	apply_shmem_init();
+	trial_relay_shmem_init();
+	handover_shmem_init();
+	ddl_lock_shmem_init();
+	tablesync_shmem_init();
+	prepared_shmem_init();
+	replay_shmem_init();
+}
 
 static void
 shmem_request(void)
 {
 	if (prev_shmem_request)
 		prev_shmem_request();
-	for (int i = 0; i < lengthof(shared_parts); i++)
-		RequestAddinShmemSpace(shared_parts[i].size());
+	RequestAddinShmemSpace(add_size(node_shmem_size(), clock_shmem_size()));
+	shared_parts();
 	foreach_feature(feature, shmem_size)
 		RequestAddinShmemSpace(feature->shmem_size());
 }
@@ -146,8 +143,9 @@ shmem_startup(void)
 	if (prev_shmem_startup)
 		prev_shmem_startup();
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
-	for (int i = 0; i < lengthof(shared_parts); i++)
-		shared_parts[i].init();
+	node_shmem_init();
+	clock_shmem_init();
+	shared_parts();
 	FEATURES_CALL(shmem_init);
 	LWLockRelease(AddinShmemInitLock);
 }

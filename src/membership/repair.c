@@ -45,7 +45,6 @@
 #include "nodes/makefuncs.h"
 #include "pgstat.h"
 #include "storage/lmgr.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -54,6 +53,7 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
+#include "lib/shared_part.h"
 #include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
@@ -109,21 +109,11 @@ typedef struct ResyncShared
 
 static ResyncShared *shared = NULL;
 
-Size
-repair_shmem_size(void)
-{
-	return MAXALIGN(sizeof(ResyncShared));
-}
-
 void
 repair_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum resync", repair_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&shared, "pg_quorum resync", sizeof(ResyncShared)))
 		return;
-	memset(shared, 0, sizeof(*shared));
 	SpinLockInit(&shared->mutex);
 }
 

@@ -10,7 +10,6 @@
 
 #include "postgres.h"
 
-extern Size repair_shmem_size(void);
 extern void repair_shmem_init(void);
 
 /* ---------- in the apply worker ---------- */

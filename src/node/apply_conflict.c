@@ -62,11 +62,11 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "storage/procsignal.h"
-#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 #include "utils/timeout.h"
 
+#include "lib/shared_part.h"
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/background_job.h"
@@ -142,29 +142,16 @@ static volatile TimestampTz interrupted_message = 0;
 static MemoryContext watch_context = NULL;
 static int64 prepared_logged_us = 0;
 
-Size
-conflict_shmem_size(void)
-{
-	return add_size(offsetof(ConflictShared, slots),
-					mul_size(MaxBackends, sizeof(ConflictSlot)));
-}
-
 void
 conflict_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum conflict", conflict_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&shared, "pg_quorum conflict", add_size(offsetof(ConflictShared, slots), mul_size(MaxBackends, sizeof(ConflictSlot)))))
 		return;
-	memset(shared->table, 0, sizeof(shared->table));
-	shared->table_id = 0;
 	pg_atomic_init_u64(&shared->sparing_since_us, 0);
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		pg_atomic_init_u64(&shared->slots[i].victim, 0);
 		pg_atomic_init_u64(&shared->slots[i].index, 0);
-		shared->slots[i].table[0] = '\0';
 		pg_atomic_init_u64(&shared->slots[i].victim_since_us, 0);
 		pg_atomic_init_u64(&shared->slots[i].signalled_us, 0);
 		pg_atomic_init_u32(&shared->slots[i].in_statement, 0);

@@ -18,7 +18,6 @@
 #define CONFLICT_MESSAGE "transaction was aborted in favour of one that was ordered before it in the cluster"
 #define CONFLICT_HINT "The transaction might succeed if retried."
 
-extern Size conflict_shmem_size(void);
 extern void conflict_shmem_init(void);
 
 /*

@@ -7,26 +7,17 @@
  */
 #include "postgres.h"
 
-#include "storage/shmem.h"
 #include "utils/dsa.h"
 
+#include "lib/shared_part.h"
 #include "node/prepared_state.h"
 
 PreparedState *prepared_state = NULL;
 
-Size
-prepared_shmem_size(void)
-{
-	return MAXALIGN(sizeof(PreparedState));
-}
-
 void
 prepared_shmem_init(void)
 {
-	bool		found;
-
-	prepared_state = ShmemInitStruct("pg_quorum prepared transactions", prepared_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&prepared_state, "pg_quorum prepared transactions", sizeof(PreparedState)))
 		return;
 	pg_atomic_init_u64(&prepared_state->image_wanted, 0);
 	pg_atomic_init_u64(&prepared_state->image, InvalidDsaPointer);

@@ -53,7 +53,6 @@ typedef struct PreparedState
 
 extern PreparedState *prepared_state;
 
-extern Size prepared_shmem_size(void);
 extern void prepared_shmem_init(void);
 
 #endif							/* PGQ_PREPARED_STATE_H */

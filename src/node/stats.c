@@ -11,9 +11,9 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "port/atomics.h"
-#include "storage/shmem.h"
 #include "utils/timestamp.h"
 
+#include "lib/shared_part.h"
 #include "node/node.h"
 #include "node/shared_state.h"
 #include "node/stats.h"
@@ -28,19 +28,10 @@ typedef struct StatsShared
 
 static StatsShared *stats = NULL;
 
-Size
-stats_shmem_size(void)
-{
-	return sizeof(StatsShared);
-}
-
 void
 stats_shmem_init(void)
 {
-	bool		found;
-
-	stats = ShmemInitStruct("pg_quorum replication counters", sizeof(StatsShared), &found);
-	if (found)
+	if (!shared_part(&stats, "pg_quorum replication counters", sizeof(StatsShared)))
 		return;
 	stats->since = GetCurrentTimestamp();
 	for (int i = 0; i < STAT_COUNTERS; i++)

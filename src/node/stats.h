@@ -49,7 +49,6 @@ typedef enum StatCounter
 extern void stats_add(StatCounter counter, uint64 n);
 extern uint64 stats_get(StatCounter counter);
 
-extern Size stats_shmem_size(void);
 extern void stats_shmem_init(void);
 
 #endif							/* PGQ_STATS_H */

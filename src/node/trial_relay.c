@@ -9,9 +9,9 @@
 
 #include "storage/ipc.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 
 #include "compat.h"
+#include "lib/shared_part.h"
 #include "node/mailbox.h"
 #include "node/shared_state.h"
 #include "node/trial_inbox.h"
@@ -20,19 +20,10 @@
 
 TrialInbox *trial_inbox = NULL;
 
-Size
-trial_relay_shmem_size(void)
-{
-	return MAXALIGN(sizeof(TrialInbox));
-}
-
 void
 trial_relay_shmem_init(void)
 {
-	bool		found;
-
-	trial_inbox = ShmemInitStruct("pg_quorum trial", trial_relay_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&trial_inbox, "pg_quorum trial", sizeof(TrialInbox)))
 		return;
 	pg_atomic_init_u32(&trial_inbox->worker_proc, 0);
 	pg_atomic_init_u32(&trial_inbox->state, INBOX_EMPTY);

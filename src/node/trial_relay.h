@@ -21,7 +21,6 @@
 #define TRIAL_MAX_BYTES		(1024 * 1024)
 #define TRIAL_TIMEOUT_MS	10000
 
-extern Size trial_relay_shmem_size(void);
 extern void trial_relay_shmem_init(void);
 
 /* ---------- the origin's session ---------- */

@@ -9,9 +9,9 @@
 
 #include "storage/ipc.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 
 #include "compat.h"
+#include "lib/shared_part.h"
 #include "node/shared_state.h"
 #include "node/writer.h"
 
@@ -37,21 +37,11 @@ typedef struct WriterState
 static WriterState not_loaded;
 static WriterState *state = &not_loaded;
 
-Size
-writer_shmem_size(void)
-{
-	return sizeof(WriterState);
-}
-
 void
 writer_shmem_init(void)
 {
-	bool		found;
-
-	state = ShmemInitStruct("pg_quorum writer", sizeof(WriterState), &found);
-	if (found)
+	if (!shared_part(&state, "pg_quorum writer", sizeof(WriterState)))
 		return;
-	memset(state, 0, sizeof(WriterState));
 	SpinLockInit(&state->mutex);
 	pg_atomic_init_u32(&state->node, 0);
 	pg_atomic_init_u64(&state->since, 0);

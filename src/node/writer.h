@@ -46,7 +46,6 @@ typedef struct WriterNews
 
 /* ---------- writer.c: the member. None of these throws. ---------- */
 
-extern Size writer_shmem_size(void);
 extern void writer_shmem_init(void);
 
 /* As of what this member has applied. */
@@ -91,7 +90,6 @@ extern bool writer_has_worker(void);
 
 /* ---------- writer_clients.c: its sessions ---------- */
 
-extern Size writer_clients_shmem_size(void);
 extern void writer_clients_shmem_init(void);
 
 /* Not so the extension's own work, and subscriptions. */

@@ -18,10 +18,10 @@
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 
 #include "compat.h"
 #include "lib/process_frame.h"
+#include "lib/shared_part.h"
 #include "node/apply_conflict.h"
 #include "node/status.h"
 #include "node/writer.h"
@@ -38,19 +38,12 @@ static bool is_enrolled = false;
 static bool is_spared = false;
 static uint32 retirements = 0;
 
-Size
-writer_clients_shmem_size(void)
-{
-	return mul_size(MaxBackends, sizeof(pg_atomic_uint64));
-}
-
 void
 writer_clients_shmem_init(void)
 {
-	bool		found;
-
-	clients = ShmemInitStruct("pg_quorum writer's clients", writer_clients_shmem_size(), &found);
-	for (int i = 0; i < MaxBackends && !found; i++)
+	if (!shared_part(&clients, "pg_quorum writer's clients", mul_size(MaxBackends, sizeof(pg_atomic_uint64))))
+		return;
+	for (int i = 0; i < MaxBackends; i++)
 		pg_atomic_init_u64(&clients[i], 0);
 }
 

@@ -30,7 +30,6 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -38,6 +37,7 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
+#include "lib/shared_part.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
@@ -83,19 +83,12 @@ static ReplayFailure failure;
 static MemoryContext error_context = NULL;
 static NextFlush next_flush = FLUSH_SENDS;
 
-Size
-replay_shmem_size(void)
-{
-	return REPLAY_COUNTERS * sizeof(pg_atomic_uint64);
-}
-
 void
 replay_shmem_init(void)
 {
-	bool		found;
-
-	counters = ShmemInitStruct("pg_quorum replay counters", replay_shmem_size(), &found);
-	for (int i = 0; i < REPLAY_COUNTERS && !found; i++)
+	if (!shared_part(&counters, "pg_quorum replay counters", REPLAY_COUNTERS * sizeof(pg_atomic_uint64)))
+		return;
+	for (int i = 0; i < REPLAY_COUNTERS; i++)
 		pg_atomic_init_u64(&counters[i], 0);
 }
 

@@ -15,7 +15,6 @@
 
 /* ---------- hooks.c ---------- */
 
-extern Size replay_shmem_size(void);
 extern void replay_shmem_init(void);
 extern void replay_install(void);
 

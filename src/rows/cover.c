@@ -9,11 +9,11 @@
 
 #include "miscadmin.h"
 #include "storage/lock.h"
-#include "storage/shmem.h"
 #include "utils/lsyscache.h"
 
 #include "compat.h"
 #include "lib/commit_queue.h"
+#include "lib/shared_part.h"
 #include "node/writer.h"
 #include "rows/capture.h"
 #include "rows/cover.h"
@@ -34,19 +34,10 @@ typedef struct CoverShared
 
 static CoverShared *shared = NULL;
 
-Size
-cover_shmem_size(void)
-{
-	return MAXALIGN(sizeof(CoverShared));
-}
-
 void
 cover_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum cover", cover_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&shared, "pg_quorum cover", sizeof(CoverShared)))
 		return;
 	pg_atomic_init_u64(&shared->lockless_index, 0);
 	pg_atomic_init_u64(&shared->decision_index, 0);

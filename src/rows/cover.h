@@ -28,7 +28,6 @@
 
 #include "entry/entry.h"
 
-extern Size cover_shmem_size(void);
 extern void cover_shmem_init(void);
 
 /* ---------- while the transaction runs ---------- */

@@ -36,11 +36,11 @@
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 
 #include "compat.h"
 #include "entry/recheck.h"
 #include "lib/bytes.h"
+#include "lib/shared_part.h"
 #include "log/rlog.h"
 #include "node/apply_conflict.h"
 #include "rows/key_history.h"
@@ -78,19 +78,12 @@ static pg_atomic_uint64 *held = NULL;	/* MaxBackends of them */
 static uint64 held_by_me = NOT_HELD;
 static bool may_have_files = true;	/* in the maintenance worker */
 
-Size
-key_history_shmem_size(void)
-{
-	return mul_size(MaxBackends, sizeof(pg_atomic_uint64));
-}
-
 void
 key_history_shmem_init(void)
 {
-	bool		found;
-
-	held = ShmemInitStruct("pg_quorum key history", key_history_shmem_size(), &found);
-	for (int i = 0; !found && i < MaxBackends; i++)
+	if (!shared_part(&held, "pg_quorum key history", mul_size(MaxBackends, sizeof(pg_atomic_uint64))))
+		return;
+	for (int i = 0; i < MaxBackends; i++)
 		pg_atomic_init_u64(&held[i], NOT_HELD);
 }
 

@@ -12,7 +12,6 @@
 
 #include "node/node.h"
 
-extern Size key_history_shmem_size(void);
 extern void key_history_shmem_init(void);
 
 /* ---------- sessions ---------- */

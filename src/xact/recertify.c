@@ -16,12 +16,12 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "storage/shmem.h"
 
 #include "entry/held.h"
 #include "entry/recheck.h"
 #include "lib/bytes.h"
 #include "lib/commit_queue.h"
+#include "lib/shared_part.h"
 #include "prepared/prepared_table.h"
 #include "rows/key_history.h"
 #include "rows/cover.h"
@@ -32,20 +32,12 @@
 
 static pg_atomic_uint32 *is_insisting = NULL;
 
-Size
-recertify_shmem_size(void)
-{
-	return MAXALIGN(sizeof(*is_insisting));
-}
-
 void
 recertify_shmem_init(void)
 {
-	bool		found;
-
-	is_insisting = ShmemInitStruct("pg_quorum recertify", recertify_shmem_size(), &found);
-	if (!found)
-		pg_atomic_init_u32(is_insisting, 0);
+	if (!shared_part(&is_insisting, "pg_quorum recertify", sizeof(*is_insisting)))
+		return;
+	pg_atomic_init_u32(is_insisting, 0);
 }
 
 /* ---------- taking turns ---------- */

@@ -12,7 +12,6 @@
 
 #include "node/node.h"
 
-extern Size recertify_shmem_size(void);
 extern void recertify_shmem_init(void);
 
 extern void recertify_before_proposal(void);

@@ -23,7 +23,6 @@
 
 /* ---------- tablesync_progress.c ---------- */
 
-extern Size tablesync_shmem_size(void);
 extern void tablesync_shmem_init(void);
 
 /* For the member's report; an empty phase: no tables are being copied. Does not throw. */

@@ -8,11 +8,11 @@
 #include "postgres.h"
 
 #include "funcapi.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 
 #include "compat.h"
 #include "lib/backend_util.h"
+#include "lib/shared_part.h"
 #include "membership/tablesync/tablesync.h"
 #include "membership/tablesync/tablesync_internal.h"
 
@@ -22,21 +22,11 @@ PG_FUNCTION_INFO_V1(quorum_join_progress);
 
 static const char *const phase_names[] = {"", "connect", "schema", "data", "indexes", "log"};
 
-Size
-tablesync_shmem_size(void)
-{
-	return MAXALIGN(sizeof(TablesyncShared));
-}
-
 void
 tablesync_shmem_init(void)
 {
-	bool		found;
-
-	tablesync_shared = ShmemInitStruct("pg_quorum tablesync", tablesync_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&tablesync_shared, "pg_quorum tablesync", sizeof(TablesyncShared)))
 		return;
-	memset(tablesync_shared, 0, sizeof(*tablesync_shared));
 	SpinLockInit(&tablesync_shared->mutex);
 	pg_atomic_init_u32(&tablesync_shared->tables_done, 0);
 	pg_atomic_init_u64(&tablesync_shared->bytes, 0);

@@ -41,11 +41,11 @@
 #include "common/hashfn.h"
 #include "parser/parsetree.h"
 #include "storage/lmgr.h"
-#include "storage/shmem.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
 #include "compat.h"
+#include "lib/shared_part.h"
 #include "rows/locks/ddl_lock.h"
 #include "entry/recheck.h"
 #include "lib/commit_queue.h"
@@ -108,21 +108,11 @@ static bool is_claimant = false;
 static uint32 highest_member = 0;
 static uint32 keys_left = 0;	/* by the last attempt to drop some */
 
-Size
-claim_shmem_size(void)
-{
-	return MAXALIGN(sizeof(ClaimShared));
-}
-
 void
 claim_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum claims", claim_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&shared, "pg_quorum claims", sizeof(ClaimShared)))
 		return;
-	memset(shared, 0, sizeof(*shared));
 	pg_atomic_init_u32(&shared->claimants, 0);
 	pg_atomic_init_u64(&shared->last_index, 0);
 	pg_atomic_init_u64(&shared->doubt_index, 0);

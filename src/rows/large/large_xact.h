@@ -30,7 +30,6 @@ typedef enum LargePhase
 	LARGE_COMMITTING
 } LargePhase;
 
-extern Size large_xact_shmem_size(void);
 extern void large_xact_shmem_init(void);
 
 /* For quorum.transaction_progress. */
@@ -58,7 +57,6 @@ extern bool long_statement_is_direct(void);
 
 /* ---------- claim.c ---------- */
 
-extern Size claim_shmem_size(void);
 extern void claim_shmem_init(void);
 
 /* From so many rows on, a transaction claims the contested tables that it uses. */

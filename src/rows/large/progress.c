@@ -13,10 +13,10 @@
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 
 #include "compat.h"
+#include "lib/shared_part.h"
 #include "rows/large/large_xact.h"
 
 PG_FUNCTION_INFO_V1(quorum_transaction_progress);
@@ -32,19 +32,12 @@ typedef struct LargeProgress
 static LargeProgress *slots = NULL;
 static LargeProgress *my_progress = NULL;	/* once this transaction is shown */
 
-Size
-large_xact_shmem_size(void)
-{
-	return mul_size(MaxBackends, sizeof(LargeProgress));
-}
-
 void
 large_xact_shmem_init(void)
 {
-	bool		found;
-
-	slots = ShmemInitStruct("pg_quorum large transactions", large_xact_shmem_size(), &found);
-	for (int i = 0; !found && i < MaxBackends; i++)
+	if (!shared_part(&slots, "pg_quorum large transactions", mul_size(MaxBackends, sizeof(LargeProgress))))
+		return;
+	for (int i = 0; i < MaxBackends; i++)
 	{
 		pg_atomic_init_u32(&slots[i].phase, LARGE_NONE);
 		pg_atomic_init_u32(&slots[i].claimed_tables, 0);

@@ -50,11 +50,11 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
+#include "lib/shared_part.h"
 #include "rows/store/apply.h"
 #include "rows/capture.h"
 #include "compat.h"
@@ -81,21 +81,11 @@ static bool is_locked(const List *ids, RaftXactId mine, VirtualTransactionId *ho
 /* The owner of the locks of a statement that spans transactions; node 0: none. */
 static RaftXactId statement_id;
 
-Size
-ddl_lock_shmem_size(void)
-{
-	return MAXALIGN(sizeof(DdlLockShared));
-}
-
 void
 ddl_lock_shmem_init(void)
 {
-	bool		found;
-
-	ddl_lock_shared = ShmemInitStruct("pg_quorum DDL locks", ddl_lock_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&ddl_lock_shared, "pg_quorum DDL locks", sizeof(DdlLockShared)))
 		return;
-	memset(ddl_lock_shared, 0, sizeof(*ddl_lock_shared));
 	SpinLockInit(&ddl_lock_shared->mutex);
 	ConditionVariableInit(&ddl_lock_shared->released);
 }

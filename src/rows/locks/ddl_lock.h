@@ -18,7 +18,6 @@
 #include "raft/raft.h"
 #include "entry/entry.h"
 
-extern Size ddl_lock_shmem_size(void);
 extern void ddl_lock_shmem_init(void);
 
 /* ---------- sessions (ddl_lock.c) ---------- */

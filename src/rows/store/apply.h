@@ -29,7 +29,6 @@ typedef struct ApplyShared
 /* ---------- applying.c ---------- */
 
 extern ApplyShared *apply_shared;
-extern Size apply_shmem_size(void);
 extern void apply_shmem_init(void);
 
 /* True in the apply worker while it applies: capture does nothing. */

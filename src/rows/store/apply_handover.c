@@ -25,9 +25,9 @@
 #include "postgres.h"
 
 #include "storage/ipc.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 
+#include "lib/shared_part.h"
 #include "rows/store/apply.h"
 #include "rows/store/apply_handover.h"
 
@@ -55,21 +55,11 @@ static HandoverShared *shared = NULL;
 static HandoverSlot *my_slot = NULL;	/* of the current transaction */
 static HandoverSlot *worker_slot = NULL;
 
-Size
-handover_shmem_size(void)
-{
-	return MAXALIGN(sizeof(HandoverShared));
-}
-
 void
 handover_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum handover", handover_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&shared, "pg_quorum handover", sizeof(HandoverShared)))
 		return;
-	memset(shared, 0, sizeof(*shared));
 	SpinLockInit(&shared->mutex);
 }
 

@@ -28,7 +28,6 @@ typedef enum HandoverState
 	HANDOVER_CANCELED			/* the apply worker applies the entry itself */
 } HandoverState;
 
-extern Size handover_shmem_size(void);
 extern void handover_shmem_init(void);
 
 /* The ahead session. ERROR if there is no free slot. */

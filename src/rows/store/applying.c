@@ -15,9 +15,9 @@
 #endif
 
 #include "miscadmin.h"
-#include "storage/shmem.h"
 #include "utils/memutils.h"
 
+#include "lib/shared_part.h"
 #include "rows/store/apply.h"
 #include "lib/process_frame.h"
 #include "node/node.h"
@@ -110,19 +110,10 @@ replication_note_entry(uint32 node)
 
 /* ---------- shared memory ---------- */
 
-Size
-apply_shmem_size(void)
-{
-	return MAXALIGN(sizeof(ApplyShared));
-}
-
 void
 apply_shmem_init(void)
 {
-	bool		found;
-
-	apply_shared = ShmemInitStruct("pg_quorum apply", apply_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&apply_shared, "pg_quorum apply", sizeof(ApplyShared)))
 		return;
 	pg_atomic_init_u32(&apply_shared->announced, 0);
 	pg_atomic_init_u32(&apply_shared->failed_starts, 0);
