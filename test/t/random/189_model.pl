@@ -215,7 +215,7 @@ my %steps = (
 	'repaired' => sub {
 		my ($node, @others) = @_;
 
-		$c->behind_the_back($node, 'DELETE FROM model.ledger WHERE id = 1');
+		$c->behind_the_back(make_writer($node), 'DELETE FROM model.ledger WHERE id = 1');
 		must($others[0], 'UPDATE model.ledger SET cents = cents % 1000 + 1');
 		$c->wait_until('it has stopped', sub { $c->ask($node, 'SELECT detail FROM quorum.status') =~ /stopped at entry/ });
 		must(work(30, @others), 'ALTER TABLE model.ledger ALTER cents TYPE bigint USING cents * 100');
