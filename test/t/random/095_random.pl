@@ -1,6 +1,6 @@
 # Random schemas and transactions from all members, alone and side by side
 # (RandomSql.pm, RandomQueries.pm), under drawn settings (Settings.pm). After each step the members are compared.
-# One schema in three has one writer, which moves now and then.
+# Under an odd seed, or as WRITERS says, a schema has one writer, which moves now and then.
 #
 #	RANDOM_SECONDS	how long; a schema lasts for 60 steps
 #	PGQ_SEED		the same statements again; new ones where only the time is given
@@ -10,7 +10,6 @@
 # (make check-random)
 #
 # Set-up: quorum.apply_ahead_size, so that all transactions of one member are applied ahead of the log.
-# Set-up: quorum.writers, which is "one" under an odd seed, or as WRITERS says.
 # Set-up: quorum.writer_timeout, since a loaded machine must not move the writer.
 use strict;
 use warnings;
@@ -26,8 +25,7 @@ my $db = $QuorumCluster::DB;
 my $seconds = $ENV{RANDOM_SECONDS} || 15;
 my $seed = $ENV{PGQ_SEED} // ($ENV{RANDOM_SECONDS} ? int(rand(2**31)) : 200);
 my $steps = 60;
-my $has_one_writer = $ENV{WRITERS} ? $ENV{WRITERS} eq 'one' : $seed % 2;
-my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => $has_one_writer ? "quorum.writers = one\nquorum.writer_timeout = 60s" : '');
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => 'quorum.writer_timeout = 60s');
 my $saved = "$PostgreSQL::Test::Utils::tmp_check/saved";
 my %count;
 
@@ -40,7 +38,6 @@ my $diff = MemberDiff->new($c);
 sub run_scripts
 {
 	my ($step) = @_;
-	my $writer = $has_one_writer && $c->writer;
 	my @running;
 
 	for my $i (0 .. $#$step)
@@ -50,7 +47,7 @@ sub run_scripts
 		open my $out, '>:raw', $file or die "$file: $!";
 		print $out $script;
 		close $out;
-		push @running, $diff->run_client($writer || $c->node($at), "psql -XAtq -v VERBOSITY=verbose -f $file");
+		push @running, $diff->run_client($c->node($at), "psql -XAtq -v VERBOSITY=verbose -f $file");
 	}
 	return map { my $out = $_; join '', <$out> } @running;
 }
@@ -150,7 +147,7 @@ sub round
 	my $sql = RandomSql->new;
 	my @done = [ [ 1, "DROP SCHEMA public CASCADE; CREATE SCHEMA public;\n" . $sql->begin_schema . RandomQueries::schema() ] ];
 	my @outputs = perform($done[0]);
-	my $writer = $round_seed % 3 == 0 ? 1 : undef;
+	my $writer = $ENV{WRITERS} ? $ENV{WRITERS} eq 'one' : $round_seed % 2;
 
 	for my $n (1 .. $steps)
 	{
@@ -158,7 +155,7 @@ sub round
 		$sql->learn(join "\n", @{ ($diff->ask_all("SET search_path = public;\n$RandomSql::CATALOG;\nSET search_path = '';"))[0] }) if $n == 1 || $sql->{changed};
 		my $changed = 0;
 		my $step = [ map { my $script = script($sql, $n < 12 ? 0.8 : 0.12); $changed ||= $sql->{changed}; [ $_, $script ] }
-			  rand() < ($has_one_writer ? 0.2 : 0.7) ? 1 + int(rand(3)) : (1 .. 2 + int(rand(2))) ];
+			  rand() < ($writer ? 0.2 : 0.7) ? 1 + int(rand(3)) : (1 .. 2 + int(rand(2))) ];
 		$sql->{changed} = $changed;
 		if ($writer)
 		{
