@@ -206,6 +206,7 @@ if (Test::More->builder->is_passing)
 {
 	my ($good, $backlogs) = (1, 0);
 
+	choose_writer('all');
 	$c->ddl('CREATE TABLE filler (n int)');	# the round may have had no time for tables
 	$c->always_busy('on');
 	while ($good && $backlogs < 20 && ($backlogs < 2 || grep { !$_ } $c->busy_counts))
