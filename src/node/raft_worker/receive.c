@@ -653,8 +653,6 @@ peer_create_transport(Worker *w)
 void
 peer_maintain(Worker *w)
 {
-	const RaftMember *self = raft_conf_find(raft_conf(w->raft), w->id);
-
 	for (int i = 0; i < w->npeers; i++)
 	{
 		PeerInfo   *peer = &w->peers[i];
@@ -666,7 +664,7 @@ peer_maintain(Worker *w)
 			continue;
 		}
 		/* the others have it from their committed configuration */
-		if (peer->says_removed && self != NULL)
+		if (peer->says_removed)
 		{
 			worker_halt_removed(w);
 			return;

@@ -30,4 +30,19 @@ like(($c->try_sql($n3, 'CREATE VIEW late AS SELECT'))[2], qr/WARNING.*on this se
 ok(slurp_file($_->logfile) !~ /this member was removed/, $_->name . ' is still a member') for $n1, $n2;
 $c->comes_to_be($n2, 'INSERT INTO t DEFAULT VALUES RETURNING true', 't', 'the cluster commits');
 
+# It has the entry that removes it, and is down when that commits.
+$c->join_node($n3);
+$c->settle;
+$n2->stop;
+$c->wait_until('n1 leads', sub { $c->ask($n1, q(SELECT quorum.transfer_leadership('n1'); SELECT 1)) });
+$c->wait_until('it has the entry', sub {
+	$c->try_sql($n1, q(SET statement_timeout = '500ms'; SELECT quorum.remove_member('n3')));
+	$c->ask($n3, 'SELECT count(*) FROM quorum.members') eq '2';
+});
+$_->stop for $n3, $n1;
+$c->restart($n1, $n2);
+$c->comes_to_be($n2, 'INSERT INTO t DEFAULT VALUES RETURNING true', 't', 'the others go on');
+$c->restart($n3);
+$c->comes_to_be($n3, 'SELECT role FROM quorum.status', 'removed', 'their refusal tells it that the entry has committed');
+
 done_testing();
