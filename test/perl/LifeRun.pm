@@ -213,9 +213,10 @@ sub hung
 {
 	my ($self, $node) = @_;
 	my $c = $self->{cluster};
+	my $fault = pick('hung', 'hung_wal');
 
-	return (sub { $c->fault($node, 'hung') }, sub { !$self->holds($node, 'has_quorum FROM quorum.status') },
-		$PEAK, $self->awhile, sub { $c->no_fault($node, 'hung'); 1 });
+	return (sub { $c->fault($node, $fault) }, sub { !$self->holds($node, 'has_quorum FROM quorum.status') },
+		$PEAK, $self->awhile, sub { $c->no_fault($node, $fault); 1 });
 }
 
 # The other event meets its return.
@@ -304,7 +305,7 @@ sub moved
 		my %address = (%first, @_);
 
 		$self->configure($_, 'quorum.address' => $address{ $_->name }, 'quorum.peers' => join ', ', @address{ sort keys %address }) for @nodes;
-		$c->no_fault($_, 'hung') for @nodes;
+		$c->no_fault($_, 'hung'), $c->no_fault($_, 'hung_wal') for @nodes;
 		return $self->down(@nodes) && $self->up(@nodes);
 	};
 
