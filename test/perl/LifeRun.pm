@@ -66,6 +66,7 @@ sub finish
 	my @nodes = ($self->{cluster}->nodes, $self->{clients}{publisher});
 
 	$self->{cluster}->resume($_), $_->stop('immediate') for @nodes;
+	$self->{clients}->stop;    # after a failure; they hold the pipe to the links open
 	$self->{links}->stop;
 	rmtree([ map { $_->basedir } @nodes ]) if Test::More->builder->is_passing;
 }
