@@ -53,6 +53,7 @@ power_off()
 	local pids
 
 	while mapfile -t pids < <(ip netns pids "$net-$1") && [ ${#pids[@]} != 0 ]; do
+		kill -STOP "${pids[@]}" 2>/dev/null || true	# or a postmaster could see its child die
 		kill -9 "${pids[@]}" 2>/dev/null || true
 	done
 }
