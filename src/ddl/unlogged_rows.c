@@ -20,6 +20,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "catalog/pg_inherits.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -35,6 +36,7 @@
 #include "pg/held_locks.h"
 #include "rows/delivery.h"
 #include "rows/internal_entry.h"
+#include "rows/schema_log.h"
 #include "rows/store/apply.h"
 
 PG_FUNCTION_INFO_V1(quorum_note_unlogged_copy);
@@ -167,6 +169,21 @@ has_own_rows(Oid relid, List *xids)
 	return found;
 }
 
+/* A member that catches up may have been the writer when it left. */
+void
+unlogged_discard_on_reader(Oid relid)
+{
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || !writer_is_single() || (writer_node() == node_id() && !schema_log_is_replaying()))
+		return;
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	{
+		if (is_unlogged_table(lfirst_oid(lc)) && internal_sql_delete_rows(lfirst_oid(lc), ShareRowExclusiveLock))
+			CommandCounterIncrement();
+	}
+}
+
 void
 unlogged_before_rewrite(Oid relid)
 {
@@ -193,6 +210,7 @@ quorum_note_unlogged_copy(PG_FUNCTION_ARGS)
 	(void) internal_sql_value("DELETE FROM quorum._unlogged_copy WHERE ctid IN (SELECT ctid FROM quorum._unlogged_copy "
 							  "WHERE relid NOT IN (SELECT oid FROM pg_class WHERE relpersistence = 'u') FOR UPDATE SKIP LOCKED)");
 	note_copy(table_argument(fcinfo));
+	unlogged_discard_on_reader(table_argument(fcinfo));
 	PG_RETURN_VOID();
 }
 

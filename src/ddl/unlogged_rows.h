@@ -20,4 +20,7 @@ extern void unlogged_before_commit(void);
 /* On each member, before a statement that may rewrite this relation. */
 extern void unlogged_before_rewrite(Oid relid);
 
+/* With one writer only its rows count. Those that are left here must not make a statement on this relation fail. */
+extern void unlogged_discard_on_reader(Oid relid);
+
 #endif							/* PGQ_UNLOGGED_ROWS_H */

@@ -964,6 +964,7 @@ alter_table_done(Node *stmt)
 bool
 alter_table_adapt(Node *stmt)
 {
+	unlogged_discard_on_reader(ddl_relid(castNode(AlterTableStmt, stmt)->relation));
 	if (AlterTableGetLockLevel(castNode(AlterTableStmt, stmt)->cmds) == AccessExclusiveLock)
 		unlogged_before_rewrite(ddl_relid(castNode(AlterTableStmt, stmt)->relation));
 	RUN_STEPS(adapt, NULL, stmt, NULL);

@@ -22,6 +22,7 @@
 #include "utils/guc.h"
 #include "utils/ruleutils.h"
 
+#include "ddl/unlogged_rows.h"
 #include "rows/store/apply.h"
 #include "ddl/statements/statements.h"
 #include "lib/backend_util.h"
@@ -117,6 +118,7 @@ create_index_jobs(Node *stmt, IndexJobNeeds *needs)
 bool
 create_index_adapt(Node *stmt)
 {
+	unlogged_discard_on_reader(ddl_relid(castNode(IndexStmt, stmt)->relation));
 	ddl_adapt_tablespace(&castNode(IndexStmt, stmt)->tableSpace);
 	return true;
 }
