@@ -35,6 +35,7 @@
 
 #include "compat.h"
 #include "ddl/ddl_internal.h"
+#include "node/writer.h"
 #include "rows/locks/ddl_lock.h"
 #include "feature.h"
 #include "node/apply_conflict.h"
@@ -168,6 +169,8 @@ can_take_ddl_locks(void)
 {
 	uint64		least;
 
+	if (writer_is_single() && !writer_is_here())
+		return false;			/* it would abort the writer's transactions */
 	return node_is_member() && node_has_quorum() && node_stopped_index() == 0 && !node_tablesync_wanted(&least) &&
 		!RecoveryInProgress();
 }

@@ -15,6 +15,7 @@
 #include "membership/tablesync/tablesync.h"
 #include "rows/capture.h"
 #include "rows/large/large_xact.h"
+#include "rows/session.h"
 
 /*
  * Check a table that a utility statement changes. We keep no lock on it: the
@@ -140,6 +141,8 @@ lock_table_run(DdlPlan *plan, Utility *u)
 			plan->relids = lappend_oid(plan->relids, relid);
 		ddl_reach_locked(plan, relid, lfirst_node(RangeVar, lc)->inh);
 	}
+	foreach(lc, plan->reached)
+		readonly_check_table(lfirst_oid(lc));
 	ddl_lock_statement(plan);
 	utility_execute(u);
 	rowlocks_lock_table(stmt);

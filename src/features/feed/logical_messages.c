@@ -35,7 +35,9 @@
 #include "lib/replace_calls.h"
 #include "node/starting.h"
 #include "node/version.h"
+#include "node/writer.h"
 #include "replay/replay.h"
+#include "rows/capture.h"
 #include "rows/session.h"
 #include "rows/store/apply.h"
 #include "rows/writeset_build.h"
@@ -93,6 +95,10 @@ put_message(const char *prefix, const bytea *content, bool is_text)
 
 	/* Rows of the running statement are captured later, and must come first. */
 	CommandCounterIncrement();
+
+	/* A trigger may tell of a change that any member can make. */
+	if (!mixed_has_ordinary_change())
+		writer_require();
 	writeset_begin(GetCurrentCommandId(false));
 	writeset_put_byte('E');
 	writeset_put_string(prefix);
