@@ -25,6 +25,7 @@ PG_FUNCTION_INFO_V1(quorum_appoint_writer);
 PG_FUNCTION_INFO_V1(quorum_set_writers);
 PG_FUNCTION_INFO_V1(quorum_move_writer);
 PG_FUNCTION_INFO_V1(quorum_is_writer);
+PG_FUNCTION_INFO_V1(quorum_require_writer);
 PG_FUNCTION_INFO_V1(quorum_writers_mode);
 PG_FUNCTION_INFO_V1(quorum_writer_name);
 
@@ -64,6 +65,13 @@ Datum
 quorum_is_writer(PG_FUNCTION_ARGS)
 {
 	PG_RETURN_BOOL(node_is_loaded() && node_is_member() && writer_serves_clients());
+}
+
+Datum
+quorum_require_writer(PG_FUNCTION_ARGS)
+{
+	writer_require();
+	PG_RETURN_VOID();
 }
 
 Datum
