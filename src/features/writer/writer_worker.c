@@ -11,9 +11,11 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/shmem.h"
 #include "utils/memutils.h"
+#include "utils/pidfile.h"
 
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
@@ -97,6 +99,22 @@ member_can_write(void)
 
 	return node_is_member() && node_member_kind() == RAFT_KIND_DATA && node_apply_is_ready() && !node_tablesync_wanted(&least) &&
 		(node_takes_writes() || formation_founding() != FOUNDING_OVER);
+}
+
+/* A smart shutdown refuses new clients for as long as old ones stay. Only the lock file tells of it. */
+static bool
+server_is_stopping(void)
+{
+	FILE	   *file = AllocateFile("postmaster.pid", "r");
+	char		line[MAXPGPATH + 1];
+	int			nlines = 0;
+
+	if (file == NULL)
+		return false;
+	while (nlines < LOCK_FILE_LINE_PM_STATUS && fgets(line, sizeof(line), file) != NULL)
+		nlines++;
+	FreeFile(file);
+	return nlines == LOCK_FILE_LINE_PM_STATUS && strcmp(line, PM_STATUS_STOPPING "\n") == 0;
 }
 
 WriterFitness
@@ -195,7 +213,7 @@ run_round(Candidacy *c)
 	if (appointment.node == 0 || !node_is_member())
 		return ROUND_MS;
 
-	pg_atomic_write_u32(&shared->fitness, c->has_failed || lapse_us > 0 ? WRITER_UNFIT :
+	pg_atomic_write_u32(&shared->fitness, c->has_failed || lapse_us > 0 || server_is_stopping() ? WRITER_UNFIT :
 						xid_ceiling_is_far(&appointment) ? WRITER_LAST_CHOICE : WRITER_FIT);
 	if ((successor = succession_choose(&appointment, writer_own_fitness())) != 0)
 		appoint(c, &appointment, successor);
