@@ -110,6 +110,10 @@ extern void writer_check_client(void);
 /* On the writer, waits until it has the lease. */
 extern void writer_await_lease(void);
 
+/* A transaction that has read while another member was the writer never writes, as on a standby that is promoted. */
+extern void writer_note_read(void);
+extern bool writer_has_read_as_reader(void);
+
 /* Before what only the writer may do; raises 25006 elsewhere. The transaction's commit is then fenced. */
 extern void writer_require(void);
 

@@ -38,6 +38,9 @@ static bool is_enrolled = false;
 static bool is_spared = false;
 static uint32 retirements = 0;
 
+/* See writer_note_read(). The end of a plain read would not reset a field of `xact`. */
+static LocalTransactionId reader_lxid = InvalidLocalTransactionId;
+
 void
 writer_clients_shmem_init(void)
 {
@@ -147,6 +150,19 @@ writer_await_lease(void)
 
 /* ---------- writing ---------- */
 
+void
+writer_note_read(void)
+{
+	if (writer_is_single() && writer_node() != node_id())
+		reader_lxid = compat_proc_lxid(MyProc);
+}
+
+bool
+writer_has_read_as_reader(void)
+{
+	return LocalTransactionIdIsValid(reader_lxid) && reader_lxid == compat_proc_lxid(MyProc);
+}
+
 static void
 report_not_writer(void)
 {
@@ -206,5 +222,10 @@ writer_require(void)
 {
 	if (writer_is_single() || xact.writer_since != 0)
 		require_admission();
+	if (unlikely(writer_has_read_as_reader()))
+	{
+		xact.writer_since = 0;	/* the error may be caught */
+		report_changed();
+	}
 	xact.needs_writer = true;
 }

@@ -37,6 +37,7 @@
 #include "node/version.h"
 #include "node/writer.h"
 #include "pg/held_locks.h"
+#include "prepared/inherited.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
 #include "prepared/prepared_table.h"
@@ -226,6 +227,7 @@ prepare_needs_entry(bool has_fences)
 	check_replicable(has_fences);
 	prepared_table_lock();		/* not later, when the apply worker may wait for us */
 	ddlkeys_before_prepare(xact.prepare.has_local_part);
+	inherited_add_keys();
 
 	/* Reading leaves no key, but a lock that lasts until the decision. */
 	foreach(lc, relids)

@@ -13,6 +13,8 @@
 #include "access/genam.h"
 #include "access/heapam.h"
 #include "access/table.h"
+#include "access/tableam.h"
+#include "access/xact.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_extension.h"
 #include "common/hashfn.h"
@@ -87,7 +89,7 @@ prepared_table_open(LOCKMODE mode)
 		return NULL;
 	lock_outside_queue(relid, mode);
 	rel = own_table_check(table_open(relid, NoLock));
-	PushActiveSnapshot(GetLatestSnapshot());
+	PushActiveSnapshot(IsInParallelMode() ? GetActiveSnapshot() : GetLatestSnapshot());
 	return rel;
 }
 
@@ -142,6 +144,42 @@ prepared_rows(const char *gid)
 	systable_endscan(scan);
 	prepared_table_close(rel, replication_is_applying() ? NoLock : AccessShareLock);
 	return rows;
+}
+
+/* A scan with the transaction's snapshot would take a predicate lock. */
+List *
+prepared_rows_before(uint64 index)
+{
+	Snapshot	own = IsolationIsSerializable() ? GetTransactionSnapshot() : NULL;
+	Relation	rel = prepared_table_open(AccessShareLock);
+	List	   *rows = NIL;
+	TupleTableSlot *slot;
+	TableScanDesc scan;
+	bool		isnull;
+
+	if (rel == NULL)
+		return NIL;
+	slot = table_slot_create(rel, NULL);
+	scan = table_beginscan(rel, SnapshotAny, 0, NULL);
+	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
+	{
+		if ((uint64) DatumGetInt64(slot_getattr(slot, COLUMN_ENTRY + 1, &isnull)) < index &&
+			(table_tuple_satisfies_snapshot(rel, slot, SnapshotSelf) || (own != NULL && table_tuple_satisfies_snapshot(rel, slot, own))))
+			rows = lappend(rows, prepared_row_of(rel, ExecFetchSlotHeapTuple(slot, false, NULL)));
+	}
+	table_endscan(scan);
+	ExecDropSingleTupleTableSlot(slot);
+	prepared_table_close(rel, AccessShareLock);
+	return rows;
+}
+
+void
+prepared_row_free(PreparedRow *row)
+{
+	pfree((char *) unconstify(void *, row->payload.data) - VARHDRSZ);
+	pfree(row->owner);
+	pfree(row->gid);
+	pfree(row);
 }
 
 PreparedRow *

@@ -41,6 +41,10 @@ typedef struct PreparedRow
 /* In the current memory context. NULL and NIL also if the extension is too old for the table. */
 extern PreparedRow *prepared_row_find(const char *gid);
 extern List *prepared_rows(const char *gid);	/* NULL: all */
+extern void prepared_row_free(PreparedRow *row);
+
+/* Those with an earlier entry. In a SERIALIZABLE transaction, also those that were decided after its snapshot. */
+extern List *prepared_rows_before(uint64 index);
 
 /* Before a session reads a row to delete it, so that the row stays in its place. The apply worker's reads keep their lock. */
 extern void prepared_table_lock(void);

@@ -11,15 +11,19 @@
 
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_class.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "parser/parsetree.h"
 #include "tcop/tcopprot.h"
 #include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 
 #include "features/consistency/read.h"
 #include "features/writer/writer_internal.h"
+#include "prepared/inherited.h"
 #include "rows/session.h"
+#include "rows/tables.h"
 
 /* Monitoring has to answer, and with it the catalog queries of its functions. */
 static bool
@@ -46,17 +50,56 @@ check_row_locks(const PlannedStmt *stmt)
 	}
 }
 
+/* Is the transaction's snapshot not that of the one writer? */
+static bool
+is_outside_writer(void)
+{
+	return (writer_is_single() && !writer_is_here()) || writer_has_read_as_reader();
+}
+
 /* The writer's transactions leave nothing by which a reader here could find an anomaly. */
 static void
 refuse_serializable(void)
 {
-	if (writer_node() == node_id())
+	if (writer_node() == node_id() || !writer_is_single())
 		writer_require();
 	else
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot use serializable mode on a member that is not the writer"),
 				 errhint("Use REPEATABLE READ, or connect to the writer.")));
+}
+
+static void
+check_serializable(List *relids, bool needs_writer)
+{
+	if (needs_writer)
+		refuse_serializable();
+	inherited_check_reads(relids);
+}
+
+/* Only the writer has their rows. COPY is left to work, for pg_dump. */
+static void
+refuse_unlogged(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, InNoForceRLSOperation() ? NIL : stmt->rtable)
+	{
+		const RangeTblEntry *table = lfirst_node(RangeTblEntry, lc);
+
+		if (table->rtekind != RTE_RELATION || table->rellockmode != AccessShareLock ||
+			get_rel_persistence(table->relid) != RELPERSISTENCE_UNLOGGED || table->relkind != RELKIND_RELATION ||
+			tables_is_own_namespace(get_rel_namespace(table->relid)))
+			continue;
+		if (writer_node() == node_id())
+			writer_require();
+		else
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("cannot read unlogged table \"%s\" on a member that is not the writer", get_rel_name(table->relid)),
+					 errhint("Connect to the writer, or make it a logged table.")));
+	}
 }
 
 static bool
@@ -70,16 +113,36 @@ writer_before_query(QueryDesc *query, int eflags)
 {
 	const PlannedStmt *stmt = query->plannedstmt;
 
-	if (!writer_is_single() || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+		return;
+	if (IsolationIsSerializable() && concerns_session())
+		check_serializable(stmt->relationOids, is_outside_writer() && read_has_to_wait(stmt) &&
+						   !read_sees_only_catalogs(stmt) && read_may_see_replicated(stmt));
+	if (!writer_is_single())
 		return;
 	if (writer_is_here() && !writer_has_lease() && concerns_session() && needs_lease(query))
 		writer_await_lease();
 	writer_check_client();
 	if (stmt->rowMarks != NIL && concerns_session())
 		check_row_locks(stmt);
-	if (IsolationIsSerializable() && !writer_is_here() && concerns_session() && read_has_to_wait(stmt) &&
-		!read_sees_only_catalogs(stmt) && read_may_see_replicated(stmt))
-		refuse_serializable();
+	if (writer_is_here() || !node_is_member() || !concerns_session())
+		return;
+	refuse_unlogged(stmt);
+	if (IsolationUsesXactSnapshot() || read_has_to_wait(stmt))
+		writer_note_read();
+}
+
+static void
+before_copy(const CopyStmt *copy)
+{
+	Oid			relid;
+
+	writer_await_lease();
+	if (copy->is_from)
+		return;
+	if (IsolationIsSerializable() && OidIsValid(relid = RangeVarGetRelid(copy->relation, NoLock, true)))
+		check_serializable(list_make1_oid(relid), is_outside_writer() && tables_id_of_oid(relid) != 0);
+	writer_note_read();
 }
 
 PlannedStmt *
@@ -88,12 +151,12 @@ writer_before_utility(PlannedStmt *pstmt)
 	Node	   *stmt = pstmt->utilityStmt;
 	ListCell   *lc;
 
+	if (IsA(stmt, CopyStmt) && castNode(CopyStmt, stmt)->relation != NULL && concerns_session())
+		before_copy(castNode(CopyStmt, stmt));
 	if (!writer_is_single())
 		return pstmt;
 	writer_check_client();
-	if (IsA(stmt, CopyStmt) && castNode(CopyStmt, stmt)->relation != NULL && concerns_session())
-		writer_await_lease();
-	else if (IsA(stmt, LockStmt) && castNode(LockStmt, stmt)->mode > RowExclusiveLock && concerns_session())
+	if (IsA(stmt, LockStmt) && castNode(LockStmt, stmt)->mode > RowExclusiveLock && concerns_session())
 	{
 		foreach(lc, castNode(LockStmt, stmt)->relations)
 			readonly_check_table(RangeVarGetRelid(lfirst(lc), NoLock, false));

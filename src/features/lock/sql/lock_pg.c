@@ -28,6 +28,7 @@
 
 #include "compat.h"
 #include "features/lock/lock_tables.h"
+#include "prepared/inherited.h"
 #include "rows/store/apply.h"
 #include "node/starting.h"
 #include "rows/capture.h"
@@ -189,6 +190,18 @@ wait_for_lock(const AdvisoryLock *lock, bool session)
 	PG_END_TRY();
 }
 
+/* Our successor may have granted the same lock, or a predecessor to a prepared transaction. False: a try fails. */
+static bool
+await_other_writers(const AdvisoryLock *lock, int how)
+{
+	if (!node_is_loaded() || !writer_binds_process() || !session_in_quorum_database())
+		return true;
+	writer_await_lease();
+	if (writer_is_here() && (how & HOW_XACT) != 0)
+		inherited_note_lock(&lock->tag, lock->lockmode);
+	return inherited_await_lock(&lock->tag, lock->lockmode, (how & HOW_TRY) == 0);
+}
+
 static Datum
 lock_pg_acquire(FunctionCallInfo fcinfo, int how)
 {
@@ -196,6 +209,8 @@ lock_pg_acquire(FunctionCallInfo fcinfo, int how)
 	bool		session = (how & HOW_XACT) == 0;
 
 	get_lock(fcinfo, how, &lock);
+	if (!await_other_writers(&lock, how))
+		PG_RETURN_BOOL(false);
 	if (how & HOW_TRY)
 		PG_RETURN_BOOL(try_lock(&lock, session));
 	wait_for_lock(&lock, session);

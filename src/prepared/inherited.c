@@ -1,0 +1,207 @@
+/*-------------------------------------------------------------------------
+ *
+ * inherited.c
+ *		See inherited.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/twophase.h"
+#include "access/xact.h"
+#include "storage/proc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "compat.h"
+#include "node/writer.h"
+#include "pg/held_locks.h"
+#include "prepared/inherited.h"
+#include "prepared/prepared_table.h"
+#include "rows/capture.h"
+#include "rows/tables.h"
+#include "rows/writeset_build.h"
+
+#define POLL_MS		20
+
+/* Of LOCALLOCKTAG, in TopTransactionContext. */
+static List *noted_locks = NIL;
+
+static uint64
+key_of_lock(const LOCKTAG *tag, LOCKMODE mode)
+{
+	uint64		kind = keys_mix(keys_mix(keys_seed(0, 'a'), mode), tag->locktag_field4);
+
+	return keys_mix(kind, (uint64) tag->locktag_field2 << 32 | tag->locktag_field3);
+}
+
+static uint64
+key_of_written_table(Oid relid)
+{
+	return keys_seed(tables_id_of_oid(relid), 's');
+}
+
+/* ---------- the transaction that is prepared ---------- */
+
+static void
+forget_locks(void *arg)
+{
+	noted_locks = NIL;
+}
+
+void
+inherited_note_lock(const LOCKTAG *tag, LOCKMODE mode)
+{
+	static MemoryContextCallback at_end = {forget_locks};
+	MemoryContext old;
+	LOCALLOCKTAG *lock;
+
+	if (max_prepared_xacts == 0 || compat_lock_held_by_me(tag, mode))
+		return;
+	old = MemoryContextSwitchTo(TopTransactionContext);
+	lock = palloc_object(LOCALLOCKTAG);
+	lock->lock = *tag;
+	lock->mode = mode;
+	noted_locks = lappend(noted_locks, lock);
+	if (list_length(noted_locks) == 1)
+		MemoryContextRegisterResetCallback(TopTransactionContext, &at_end);
+	MemoryContextSwitchTo(old);
+}
+
+void
+inherited_add_keys(void)
+{
+	List	   *written = IsolationIsSerializable() ? held_locks(LOCK_MODES_FROM(RowExclusiveLock)) : NIL;
+	ListCell   *lc;
+
+	foreach(lc, noted_locks)
+	{
+		const LOCALLOCKTAG *lock = lfirst(lc);
+
+		if (compat_lock_held_by_me(&lock->lock, lock->mode))
+			writeset_add_key(key_of_lock(&lock->lock, lock->mode), false, node_snapshot_index(), 0);
+	}
+	foreach(lc, written)
+	{
+		const HeldLock *lock = lfirst(lc);
+
+		if (keys_rel_kind(lock->relid) == REL_REPLICATED)
+			writeset_add_key(key_of_written_table(lock->relid), false, node_snapshot_index(), 0);
+	}
+}
+
+/* ---------- later ones ---------- */
+
+static List *
+inherited_rows(void)
+{
+	static uint64 none_before = 0;
+	uint64		since = writer_is_here() ? writer_since() : writer_appointment().since;
+	List	   *rows = since != none_before ? prepared_rows_before(since) : NIL;
+
+	if (rows == NIL)
+		none_before = since;
+	return rows;
+}
+
+static bool
+has_key(const PreparedRow *row, uint64 key)
+{
+	WsReader	entry;
+
+	if (!ws_read_open(&entry, row->payload.data, row->payload.len))
+		return false;
+	for (uint32 i = 0; i < entry.nkeys; i++)
+	{
+		if (ws_read_key(&entry, i).key == key)
+			return true;
+	}
+	return false;
+}
+
+static void
+free_rows(List *rows)
+{
+	ListCell   *lc;
+
+	foreach(lc, rows)
+		prepared_row_free(lfirst(lc));
+	list_free(rows);
+}
+
+static bool
+is_undecided(const PreparedRow *row)
+{
+	List	   *rows = prepared_rows(row->gid);
+	bool		found = rows != NIL && ((PreparedRow *) llast(rows))->index == row->index;
+
+	free_rows(rows);
+	return found;
+}
+
+static void
+await_decision(const PreparedRow *row)
+{
+	int64		deadline_us = node_monotonic_us() + LockTimeout * INT64CONST(1000);
+
+	while (is_undecided(row))
+	{
+		if (LockTimeout != 0 && node_monotonic_us() > deadline_us)
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("canceling statement due to lock timeout"),
+					 errdetail("Prepared transaction \"%s\" holds the advisory lock.", row->gid)));
+		node_pause(POLL_MS);
+	}
+}
+
+bool
+inherited_await_lock(const LOCKTAG *tag, LOCKMODE mode, bool waits)
+{
+	List	   *rows = inherited_rows();
+	bool		is_free = true;
+	ListCell   *lc;
+
+	foreach(lc, rows)
+	{
+		const PreparedRow *row = lfirst(lc);
+
+		if (!has_key(row, key_of_lock(tag, ExclusiveLock)) && (mode == ShareLock || !has_key(row, key_of_lock(tag, ShareLock))))
+			continue;
+		if (waits)
+			await_decision(row);
+		else if (is_undecided(row))
+			is_free = false;
+	}
+	free_rows(rows);
+	return is_free;
+}
+
+/*
+ * A cycle can lead from a later transaction back to such a one only by a read that misses
+ * its changes. PostgreSQL refuses those after a restart, too, but knows the rows.
+ */
+void
+inherited_check_reads(List *relids)
+{
+	List	   *rows = relids != NIL ? inherited_rows() : NIL;
+	ListCell   *lc;
+	ListCell   *relid;
+
+	foreach(lc, rows)
+	{
+		const PreparedRow *row = lfirst(lc);
+
+		foreach(relid, relids)
+		{
+			if (has_key(row, key_of_written_table(lfirst_oid(relid))))
+				ereport(ERROR,
+						(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+						 errmsg("could not serialize access due to read/write dependencies among transactions"),
+						 errdetail("Transaction \"%s\" has changed table \"%s\", and was prepared before the cluster's writers changed.",
+								   row->gid, get_rel_name(lfirst_oid(relid))),
+						 errhint("The transaction might succeed if retried after that one is finished.")));
+		}
+	}
+	free_rows(rows);
+}

@@ -1,0 +1,120 @@
+# One writer beside other features: what a reader cannot do to it, and what outlasts a change of writers.
+#
+# Set-up: max_prepared_transactions, for those that outlast their writer.
+# Set-up: quorum.writer_timeout, so that a busy machine changes no writer.
+use strict;
+use warnings;
+
+use PlainSession;
+use QuorumCluster;
+use Test::More;
+
+my $c = QuorumCluster->new(nodes => 2, conf => "quorum.writer_timeout = '10min'\nmax_prepared_transactions = 5\n")->found;
+my ($n1, $n2) = $c->nodes;
+my $SERIALIZABLE = 'BEGIN ISOLATION LEVEL SERIALIZABLE';
+
+sub sql { return $_[0]->safe_psql('postgres', $_[1]); }
+sub state_on { return PlainSession->new($_[0])->run($_[1])->{state}; }
+
+# A session that has run this.
+sub client
+{
+	my $session = PlainSession->new($_[0]);
+
+	$session->must($_[1]);
+	return $session;
+}
+
+# Two of these with different ids are a write skew.
+sub skew { return "SELECT sum(v) FROM t; UPDATE t SET v = v + 1 WHERE id = $_[0]"; }
+
+$c->ddl(q(
+	CREATE ROLE app;
+	CREATE TABLE t (id serial PRIMARY KEY, v int); INSERT INTO t (v) VALUES (0), (0); ALTER TABLE t OWNER TO app;
+	CREATE VIEW of_t AS TABLE t;
+	CREATE TABLE loaded AS SELECT unnest('{1,1}'::int[]) AS a;
+	CREATE TABLE done (a int);
+	CREATE UNLOGGED TABLE altered (a int);
+	CREATE UNLOGGED TABLE indexed (a int);
+	CREATE TABLE own (a int); SELECT quorum.remove_table('own');
+	CREATE FUNCTION step(jsonb) RETURNS jsonb LANGUAGE sql AS 'INSERT INTO public.done VALUES (1) RETURNING NULL::jsonb'));
+sql($n2, 'INSERT INTO altered VALUES (NULL); INSERT INTO indexed VALUES (1), (1)');
+sql($n2, "$SERIALIZABLE; ${\ skew(1)}; PREPARE TRANSACTION 'p'");
+$c->ddl(q(SELECT quorum.set_writers('one')));
+is(state_on($n1, "$SERIALIZABLE; ${\ skew(2)}; COMMIT"), '40001', 'no write skew with a transaction that was prepared while all wrote');
+sql($n1, q(COMMIT PREPARED 'p'));
+
+# ---------- a reader ----------
+
+is(state_on($n2, $_), '25006', "refused: $_") for 'BEGIN; LOCK of_t', q(SELECT pg_logical_emit_message(true, 'a', 'b'));
+is(state_on($n2, $_), '0A000', "refused: $_") for "$SERIALIZABLE; COPY t TO STDOUT", 'TABLE altered', 'CREATE TEMP TABLE m AS TABLE altered';
+is(sql($n2, 'COPY indexed TO STDOUT'), "1\n1", 'its unlogged rows from before can be dumped');
+
+my $open = client($n1, 'BEGIN; UPDATE t SET v = 0');
+sql($n2, 'SET ROLE app; REINDEX TABLE t');
+is($open->run('COMMIT')->{state}, '', "its maintenance aborts none of the writer's transactions");
+
+is(state_on($n2, q(DO $$ BEGIN PERFORM quorum.start_saga('s', '{step}'); CALL quorum.run_saga('s'); END $$)), '25006', "it does not fail a saga's step");
+sql($n2, q(SELECT quorum.start_saga('later', '{step}')));
+$c->comes_to_be($n2, q(SELECT state FROM quorum.sagas WHERE name = 'later'), 'done', '... which the writer runs');
+
+$c->ddl('ALTER TABLE loaded SET UNLOGGED');
+is(sql($n2, 'COPY loaded TO STDOUT'), '', 'SET UNLOGGED leaves it no copy');
+$c->ddl('DELETE FROM loaded; INSERT INTO altered VALUES (1); ALTER TABLE loaded ADD PRIMARY KEY (a); ALTER TABLE altered ADD PRIMARY KEY (a); CREATE UNIQUE INDEX ON indexed (a)');
+is(sql($n2, q(SELECT count(*) FROM pg_indexes WHERE tablename IN ('loaded', 'altered', 'indexed'))), 3, 'its unlogged rows cost it no constraint');
+is(sql($n1, 'TABLE altered'), 1, "the writer's rows stay");
+
+# ---------- without the lease ----------
+
+$c->pause($n2);
+$c->wait_until('the lease is over', sub { $open->must('SELECT quorum.is_writer()') eq 'f' });
+$open->must(q(SET statement_timeout = '300ms'));
+is($open->run('SELECT pg_try_advisory_lock(1)')->{state}, '57014', 'a writer that may have a successor grants no advisory lock');
+$c->resume($n2);
+
+# ---------- changes of writers ----------
+
+for my $change ([ $n1, $n2, q(move_writer('n2')) ], [ $n2, $n1, q(set_writers('all')) ])
+{
+	my ($from, $to, $call) = @$change;
+
+	$c->writer;
+	my ($has_read, $has_snapshot) = map { client($to, $_) } 'BEGIN; TABLE t', "$SERIALIZABLE; SELECT";
+	sql($from, "$SERIALIZABLE; SELECT pg_advisory_xact_lock(5), pg_advisory_xact_lock_shared(6); SAVEPOINT s; SELECT pg_advisory_xact_lock(7); ROLLBACK TO s;
+		${\ skew(1)}; PREPARE TRANSACTION 'p'");
+	is(state_on($from, "$SERIALIZABLE; TABLE t; COMMIT"), '', 'on its own writer, a prepared transaction is left to PostgreSQL');
+	sql($to, "SELECT quorum.$call");
+	$c->wait_until('no worker is about to close the holders of advisory locks', sub {
+		sql($to, q(SELECT writers = 'one' OR NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type ~ 'writer worker') FROM quorum.status)) eq 't';
+	});
+
+	is($has_read->run('INSERT INTO done VALUES (2)')->{state}, '40001', "$call: a transaction that has read as a reader's does not write");
+	is($has_read->run('ROLLBACK; INSERT INTO done VALUES (2)')->{state}, '', '... but the next one does');
+	is($has_snapshot->run('TABLE done')->{state}, '40001', "a reader's snapshot does not become a serializable one");
+
+	is(state_on($to, "$SERIALIZABLE; $_; COMMIT"), '40001', "the prepared changes are not missed by: $_") for skew(2), 'TABLE of_t', 'COPY t TO STDOUT';
+	is(sql($to, 'SELECT pg_try_advisory_xact_lock_shared(5), pg_try_advisory_xact_lock(6), pg_try_advisory_xact_lock_shared(6), pg_try_advisory_xact_lock(7)'),
+		'f|f|t|t', 'its advisory locks are held');
+	is(state_on($to, q(SET lock_timeout = '50ms'; SELECT pg_advisory_lock(5))), '55P03', '... and waited for');
+
+	my $early = client($to, "$SERIALIZABLE; TABLE done");
+	$has_read->post('SELECT pg_advisory_xact_lock(5)');
+	sql($to, q(COMMIT PREPARED 'p'));
+	is($has_read->result($QuorumCluster::PATIENCE_S)->{state}, '', '... until the decision');
+	is($early->run(skew(2))->{state}, '40001', 'a snapshot from before the decision is still refused');
+	is($early->run("ROLLBACK; $SERIALIZABLE; ${\ skew(2)}; COMMIT")->{state}, '', 'a later one is not');
+}
+
+# ---------- a smart shutdown ----------
+
+sql($n1, q(SELECT quorum.set_writers('one')));
+sql($_, q(ALTER SYSTEM SET quorum.writer_timeout = '3s'; SELECT pg_reload_conf())) for $c->nodes;
+
+# This session is not closed, and so keeps the majority alive.
+my $other_database = $n1->background_psql('template1');
+kill 'TERM', $n1->{_pid};
+$c->comes_to_be($n2, 'SELECT quorum.is_writer()', 't', 'a writer that takes no new connections is replaced');
+$n1->stop;
+$other_database->quit;
+
+done_testing();
