@@ -100,6 +100,17 @@ typedef int ProcNumber;
 #define compat_eager_walwriter_latch() ((Latch **) NULL)
 #endif
 
+/* 18: BackgroundWorkerList is doubly linked */
+#if PG_VERSION_NUM >= 180000
+#define compat_worker_iter dlist_iter
+#define compat_worker_foreach dlist_foreach
+#define compat_worker_container dlist_container
+#else
+#define compat_worker_iter slist_iter
+#define compat_worker_foreach slist_foreach
+#define compat_worker_container slist_container
+#endif
+
 /* 18: logLockFailure argument; several groups of fast-path slots */
 #if PG_VERSION_NUM >= 180000
 #define compat_lock_acquire_local(tag, mode, local) LockAcquireExtended(tag, mode, false, false, true, local, false)

@@ -26,6 +26,21 @@ define_settings(void)
 							&quorum_writer_timeout_ms, 3000, 1500, 3600000, PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 }
 
+/* This is our first call after all libraries are loaded. */
+static Size
+request_shmem(void)
+{
+	cron_launcher_install();
+	return CACHELINEALIGN(writer_worker_shmem_size()) + cron_launcher_shmem_size();
+}
+
+static void
+shmem_init(void)
+{
+	writer_worker_shmem_init();
+	cron_launcher_shmem_init();
+}
+
 static void
 table_event(TableEvent event, Oid relid)
 {
@@ -54,8 +69,8 @@ static const LogCommandInfo *const log_commands[] = {&appoint_writer_command, &r
 
 const Feature writer_feature = {
 	.define_settings = define_settings,
-	.shmem_size = writer_worker_shmem_size,
-	.shmem_init = writer_worker_shmem_init,
+	.shmem_size = request_shmem,
+	.shmem_init = shmem_init,
 	.log_commands = log_commands,
 	.before_query = writer_before_query,
 	.before_utility = writer_before_utility,

@@ -36,6 +36,15 @@ extern uint64 appointment_propose(const Appointment *replaced, uint32 node, int6
 /* Publishes the table's row, in a transaction of the apply worker. */
 extern void appointment_load(void);
 
+/* ---------- cron_launcher.c ---------- */
+
+extern Size cron_launcher_shmem_size(void);
+extern void cron_launcher_shmem_init(void);
+extern void cron_launcher_install(void);
+
+/* In each round of the worker. */
+extern void cron_launcher_end_on_reader(void);
+
 /* ---------- succession.c ---------- */
 
 extern int	quorum_writer_timeout_ms;

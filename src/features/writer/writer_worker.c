@@ -210,6 +210,7 @@ run_round(Candidacy *c)
 		!(node_has_quorum() && appointment_catch_up(PATIENCE_US / 2) && writer_has_lease()))
 		writer_retire();
 	follow_retirement(c);
+	cron_launcher_end_on_reader();
 	if (appointment.node == 0 || !node_is_member())
 		return ROUND_MS;
 

@@ -1,0 +1,165 @@
+/*-------------------------------------------------------------------------
+ *
+ * cron_launcher.c
+ *		Running pg_cron's launcher on the writer alone, as on a primary.
+ *
+ * Its table of jobs is replicated, and it is not enough that the other members
+ * refuse writes: a job may have other effects, or connect to the writer's port.
+ * So the launcher's process begins here, and waits until its member may write.
+ * When that is over the writer worker ends it, and the postmaster starts the next.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "postmaster/interrupt.h"
+#include "postmaster/postmaster.h"
+#include "storage/ipc.h"
+#include "storage/shmem.h"
+#include "utils/guc.h"
+
+#include "features/writer/writer_internal.h"
+#include "lib/background_job.h"
+#include "lib/internal_sql.h"
+#include "node/starting.h"
+#include "pg/worker_entry.h"
+
+#define CRON_LIBRARY	"pg_cron"
+#define CRON_LAUNCHER	"PgCronLauncherMain"
+#define POLL_MS			100
+
+extern PGDLLEXPORT void cron_launcher_main(Datum arg);
+extern PGDLLEXPORT void cron_ports_main(Datum arg);
+
+/* Set by the launcher when its wait is over, and cleared by the process that ends it. */
+static pg_atomic_uint32 *launcher_pid = NULL;
+
+Size
+cron_launcher_shmem_size(void)
+{
+	return sizeof(*launcher_pid);
+}
+
+void
+cron_launcher_shmem_init(void)
+{
+	bool		found;
+
+	launcher_pid = ShmemInitStruct("pg_quorum cron launcher", cron_launcher_shmem_size(), &found);
+	if (!found)
+		pg_atomic_init_u32(launcher_pid, 0);
+}
+
+/* In any other database, the jobs are each server's own. */
+void
+cron_launcher_install(void)
+{
+	const char *database = GetConfigOption("cron.database_name", true, false);
+
+	if (database != NULL && strcmp(database, quorum_database) == 0)
+		worker_entry_replace(CRON_LIBRARY, CRON_LAUNCHER, "cron_launcher_main");
+}
+
+/* ---------- the jobs' ports ---------- */
+
+static List *
+other_members_ports(void)
+{
+	const NodeStatus *status = node_status();
+	List	   *ports = NIL;
+
+	for (int i = 0; i < status->nmembers; i++)
+	{
+		int			port = (int) status->members[i].sql.port;
+
+		if (port != 0 && port != PostPortNumber)
+			ports = lappend_int(ports, port);
+	}
+	return ports;
+}
+
+/* A job connects to cron.host, at the port of the member that has scheduled it. */
+void
+cron_ports_main(Datum arg)
+{
+	ListCell   *port;
+
+	jobworker_begin();
+	jobworker_start_xact();
+	if (writer_is_here() && OidIsValid(get_extension_oid(CRON_LIBRARY, true)))
+	{
+		foreach(port, other_members_ports())
+			(void) internal_sql_value("UPDATE cron.job SET nodeport = $1 WHERE nodeport = $2"
+									  " AND nodename IN ('', 'localhost', current_setting('cron.host'))",
+									  SQL_INT8(PostPortNumber), SQL_INT8(lfirst_int(port)));
+	}
+	jobworker_commit_xact();
+}
+
+/* That takes another process, since pg_cron will connect this one to the database. */
+static void
+point_jobs_here(void)
+{
+	BackgroundWorker worker;
+	BackgroundWorkerHandle *handle;
+
+	jobworker_describe(&worker, "pg_quorum cron ports", "cron_ports_main", BGW_NEVER_RESTART);
+	worker.bgw_notify_pid = MyProcPid;
+	if (!jobworker_start(&worker, &handle))
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+				 errmsg("pg_quorum: out of background worker slots, so this member cannot take over the jobs of pg_cron"),
+				 errhint("Raise max_worker_processes.")));
+	(void) WaitForBackgroundWorkerShutdown(handle);
+}
+
+/* ---------- the launcher ---------- */
+
+static bool
+may_start_jobs(void)
+{
+	return !writer_is_single() || writer_is_here();
+}
+
+void
+cron_launcher_end_on_reader(void)
+{
+	uint32		pid = may_start_jobs() ? 0 : pg_atomic_exchange_u32(launcher_pid, 0);
+
+	if (pid != 0)
+		(void) kill((pid_t) pid, SIGTERM);
+}
+
+/* Older versions of pg_cron answer SIGTERM with status 0, after which a worker is not restarted. */
+static void
+launcher_exits(int code, Datum arg)
+{
+	if (pg_atomic_exchange_u32(launcher_pid, 0) == 0 && code == 0)
+		proc_exit(1);
+}
+
+void
+cron_launcher_main(Datum arg)
+{
+	bgworker_main_type launcher = (bgworker_main_type) load_external_function(CRON_LIBRARY, CRON_LAUNCHER, true, NULL);
+
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	pqsignal(SIGTERM, die);
+	BackgroundWorkerUnblockSignals();
+	while (node_is_replaying() || !may_start_jobs())
+		jobworker_wait(POLL_MS);
+
+	before_shmem_exit(launcher_exits, (Datum) 0);
+	pg_atomic_write_u32(launcher_pid, MyProcPid);
+	if (writer_is_here() && other_members_ports() != NIL)
+		point_jobs_here();
+
+	/* From here on, signals are for pg_cron's handlers. */
+	BackgroundWorkerBlockSignals();
+	CHECK_FOR_INTERRUPTS();
+	launcher(arg);
+}
