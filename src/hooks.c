@@ -281,8 +281,9 @@ check_permissions(COMPAT_RANGE_TABLE_PARAM List *permissions, bool report)
 {
 	if (prev_check_permissions && !prev_check_permissions(COMPAT_RANGE_TABLE_ARG permissions, report))
 		return false;
-	known_state_check(permissions);
-	return own_rights_check(permissions, report);
+	if (unlikely(!node_has_all_tables()))
+		known_state_check(permissions);
+	return xact.state == XACT_PLAIN_READ || own_rights_check(permissions, report);
 }
 
 static void
@@ -300,10 +301,7 @@ executor_start(QueryDesc *query, int eflags)
 	/* Must come last: it may wait, and then takes a new snapshot. */
 	FEATURES_CALL(before_query, query, eflags);
 
-	if (prev_executor_start)
-		prev_executor_start(query, eflags);
-	else
-		standard_ExecutorStart(query, eflags);
+	prev_executor_start(query, eflags);
 
 	/* Check again, since the snapshot may have been replaced. */
 	tablesync_guard_check_query(stmt, eflags);
@@ -480,13 +478,10 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, 
 static void
 xact_event(XactEvent event, void *arg)
 {
-	if (event == XACT_EVENT_PRE_COMMIT)
-	{
-		if (!plain_read_so_far())
-			xact_pre_commit();
-	}
-	else if (event == XACT_EVENT_COMMIT)
+	if (event == XACT_EVENT_COMMIT)
 		xact_end(XACT_COMMITTED);
+	else if (event == XACT_EVENT_PRE_COMMIT && !plain_read_so_far())
+		xact_pre_commit();
 	else if (event == XACT_EVENT_ABORT)
 		xact_end(XACT_ABORTED);
 	else if (event == XACT_EVENT_PRE_PREPARE)
@@ -575,6 +570,8 @@ hooks_install(void)
 	INSTALL(fmgr_hook, prev_fmgr, function_event);
 	INSTALL(ExecutorCheckPerms_hook, prev_check_permissions, check_permissions);
 	INSTALL(ExecutorStart_hook, prev_executor_start, executor_start);
+	if (prev_executor_start == NULL)
+		prev_executor_start = standard_ExecutorStart;
 	INSTALL(ExecutorRun_hook, prev_executor_run, executor_run);
 	if (prev_executor_run == NULL)
 		prev_executor_run = standard_ExecutorRun;

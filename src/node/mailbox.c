@@ -202,7 +202,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 	bool		canceled = false;
 	uint64		least;
 
-	memset(answer, 0, sizeof(*answer));
+	memset(answer, 0, offsetof(NodeAnswer, message) + 1);
 	if (!node_is_member())
 		return answer->verdict = NODE_NOT_MEMBER;
 	for (int i = 0; i < nparts; i++)
@@ -283,7 +283,9 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 		}
 	}
 
-	if (answer->verdict == 0)
+	if (slot->state == SLOT_DECIDED)
+		memcpy(answer, &slot->answer, offsetof(NodeAnswer, message));	/* it has none */
+	else if (answer->verdict == 0)
 		*answer = slot->answer;
 	release_payload(slot);
 	Assert(answer->verdict != 0);

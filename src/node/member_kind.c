@@ -96,6 +96,13 @@ node_member_kind(void)
 }
 
 bool
+node_has_all_tables(void)
+{
+	return node_shared != NULL && pg_atomic_read_u32(&node_shared->membership) == NODE_MEMBER &&
+		pg_atomic_read_u32(&node_shared->kind) == RAFT_KIND_DATA && pg_atomic_read_u64(&node_shared->applied_index) != 0;
+}
+
+bool
 node_is_witness(void)
 {
 	return node_member_kind() == RAFT_KIND_WITNESS;

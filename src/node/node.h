@@ -167,6 +167,9 @@ extern uint64 node_snapshot_index(void);
 
 /* Data, if there is no cluster. A witness stays one when it is removed. */
 extern RaftMemberKind node_member_kind(void);
+
+/* Is this a data member that has finished joining? */
+extern bool node_has_all_tables(void);
 extern bool node_is_witness(void);
 extern bool node_names_witness(const char *name);	/* of any member */
 

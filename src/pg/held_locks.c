@@ -13,6 +13,7 @@
 #include "access/transam.h"
 #include "access/twophase.h"
 #include "lib/ilist.h"
+#include "port/pg_bitutils.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 
@@ -45,8 +46,14 @@ in_fast_path(LOCKMASK wanted)
 	{
 		uint64		bits = ((volatile uint64 *) compat_fast_path_bits(MyProc))[group];
 
-		for (int slot = group * SLOTS_PER_GROUP; bits != 0; slot++, bits >>= BITS_PER_SLOT)
-			held = held_add(held, MyProc->fpRelId[slot], (LOCKMASK) (bits % (1 << BITS_PER_SLOT) << AccessShareLock) & wanted);
+		while (bits != 0)
+		{
+			int			slot = pg_rightmost_one_pos64(bits) / BITS_PER_SLOT;
+			uint64		modes = (bits >> slot * BITS_PER_SLOT) % (1 << BITS_PER_SLOT);
+
+			held = held_add(held, MyProc->fpRelId[group * SLOTS_PER_GROUP + slot], (LOCKMASK) (modes << AccessShareLock) & wanted);
+			bits -= modes << slot * BITS_PER_SLOT;
+		}
 	}
 	return held;
 }

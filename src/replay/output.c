@@ -38,7 +38,7 @@ typedef struct HeldMessage
 	uint32		len;
 	char		type;
 	bool		of_step;
-} HeldMessage;
+} pg_attribute_packed() HeldMessage;
 
 typedef struct SentNotice
 {
@@ -74,14 +74,14 @@ fits_held(Size len)
 }
 
 static inline void
-hold_fitting(const HeldMessage *message, const char *data)
+hold_fitting(HeldMessage message, const char *data)
 {
-	char	   *at = held.data + held.len;
+	HeldMessage *place = (HeldMessage *) (held.data + held.len);
 
-	held.len += (int) (sizeof(*message) + message->len);
-	memcpy(at, message, sizeof(*message));
-	if (message->len > 0)
-		memcpy(at + sizeof(*message), data, message->len);
+	held.len += (int) (sizeof(message) + message.len);
+	*place = message;
+	if (message.len > 0)
+		memcpy(place + 1, data, message.len);
 }
 
 static void
@@ -92,7 +92,7 @@ hold(const HeldMessage *message, const char *data)
 		append(&held, NULL, 0);
 		enlargeStringInfo(&held, (int) (sizeof(*message) + message->len));
 	}
-	hold_fitting(message, data);
+	hold_fitting(*message, data);
 }
 
 static void
@@ -331,7 +331,7 @@ output_hold_row(const char *data, size_t len, ClientPut usual)
 {
 	if (held.len + len > READER_BUFFER || !fits_held(len))
 		return usual('D', data, len);
-	hold_fitting(&(HeldMessage) {.len = (uint32) len,.type = 'D',.of_step = true}, data);
+	hold_fitting((HeldMessage) {.len = (uint32) len,.type = 'D',.of_step = true}, data);
 	return 0;
 }
 
@@ -341,14 +341,14 @@ output_release_rows(void)
 {
 	const char *at = held.data;
 	const char *end = at + held.len;
-	HeldMessage message;
 
 	held.len = 0;
 	while (at < end)
 	{
-		memcpy(&message, at, sizeof(message));
-		at += sizeof(message) + message.len;
-		if (client_messages_put('D', at - message.len, message.len) != 0)
+		uint32		len = ((const HeldMessage *) at)->len;
+
+		at += sizeof(HeldMessage) + len;
+		if (client_messages_put('D', at - len, len) != 0)
 			return EOF;
 	}
 	return 0;

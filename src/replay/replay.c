@@ -179,7 +179,7 @@ replay_pre_commit(void)
 		ereport(ERROR, (conflict_errcode(), errmsg("transaction loses its first attempt, for a test")));
 }
 
-void
+pg_noinline void
 replay_transaction_end(bool is_commit)
 {
 	if (MyBackendType != B_BACKEND || replay_phase == REPLAY_LOST)

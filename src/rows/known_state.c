@@ -121,7 +121,7 @@ server_state(void)
 bool
 known_state_is_doubtful(void)
 {
-	if (likely(node_is_member() && node_member_kind() == RAFT_KIND_DATA && node_applied_index() != 0))
+	if (likely(node_has_all_tables()))
 		return false;
 	return !quorum_allow_stale_state && !frame_is_trusted && !InSecurityRestrictedOperation() && !creating_extension &&
 		!IsInParallelMode() && session_in_quorum_database();

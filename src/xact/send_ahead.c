@@ -33,7 +33,6 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	int64		took_ms;
 	int			timeout_ms;
 	MemberGrace *grace;
-	NodeAnswer	verdict = {0};
 
 	for (int i = 0; i < nparts; i++)
 		bytes += parts[i].len;
@@ -54,6 +53,8 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 							   &upload, timeout_ms, grace, &nanswers);
 	for (int i = 0; delivery >= DELIVERY_CHECK_STATEMENTS && i < nanswers; i++)
 	{
+		NodeAnswer	verdict = {0};
+
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
 			continue;
 

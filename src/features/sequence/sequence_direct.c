@@ -200,7 +200,7 @@ sequence_direct_collect(void)
 		Oid			relid = ((HeldLock *) lfirst(lc))->relid;
 		Relation	rel;
 
-		if (get_rel_relkind(relid) != RELKIND_SEQUENCE || !sequences_session() || !sequences_locked_by_other_code(relid))
+		if (!sequences_locked_by_other_code(relid))
 			continue;
 		rel = relation_open(relid, NoLock);
 		if (sequences_is_shared(rel))

@@ -81,6 +81,9 @@ static HTAB *known = NULL;
 static uint64 generation = 1;
 static Oid	last_used = InvalidOid;
 
+/* Some relations that are not sequences, by their OIDs' last bits. Each commit asks about all that it has changed. */
+static Oid	other_relations[256];
+
 /* ---------- which ones ---------- */
 
 bool
@@ -111,6 +114,10 @@ sequences_relation_invalidated(Oid relid)
 {
 	KnownSequence *s;
 
+	if (OidIsValid(relid))
+		other_relations[relid % lengthof(other_relations)] = InvalidOid;
+	else
+		memset(other_relations, 0, sizeof(other_relations));
 	if (known == NULL)
 		return;
 	if (!OidIsValid(relid) || relid == SequenceRelationId)
@@ -186,9 +193,17 @@ open_sequence(Oid seq)
 }
 
 bool
-sequences_locked_by_other_code(Oid seq)
+sequences_locked_by_other_code(Oid relid)
 {
-	return known_sequence(seq)->locked_in != compat_proc_lxid(MyProc) || held_locks_times_acquired(seq) > 1;
+	Oid		   *other = &other_relations[relid % lengthof(other_relations)];
+
+	if (*other == relid || get_rel_relkind(relid) != RELKIND_SEQUENCE)
+	{
+		*other = relid;
+		return false;
+	}
+	return sequences_session() &&
+		(known_sequence(relid)->locked_in != compat_proc_lxid(MyProc) || held_locks_times_acquired(relid) > 1);
 }
 
 bool

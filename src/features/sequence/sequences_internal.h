@@ -27,8 +27,8 @@ extern bool sequences_is_new(Relation rel);
 /* As PostgreSQL's own of DISCARD. */
 extern void sequences_discard(void);
 
-/* The transaction has RowExclusiveLock on it. Did anything but our functions take that? */
-extern bool sequences_locked_by_other_code(Oid seq);
+/* The transaction has RowExclusiveLock on it. Is it a sequence, and did anything but our functions take that? */
+extern bool sequences_locked_by_other_code(Oid relid);
 
 /* PostgreSQL's own currval(), once it needs no further action. The second returns the value. */
 extern bool sequences_is_known_value(Oid seq, int64 value);
