@@ -16,7 +16,8 @@ use List::Util qw(max shuffle sum0 uniq);
 use Time::HiRes qw(sleep time);
 
 our @EXPORT = qw(run sql poll median read_file write_file quorum_server make_quorum make_native make_plain make_logical make_galera stop_cluster
-  catch_up cpu_time replication_time own_share restart_counting instructions start_load finish_loads take_turns load galera_load);
+  catch_up cpu_time replication_time own_share restart_counting instructions start_load wait_connected finish_loads take_turns load
+  sysbench galera_load);
 
 my $dir = getcwd();
 $ENV{PGHOST} = $dir;
@@ -25,6 +26,9 @@ my $loads = 0;
 
 # With 1, clients do not retry, and the transactions that fail are counted.
 our $TRIES = 1000;
+
+# Where new servers keep their data.
+our $DATA = $dir;
 
 sub run
 {
@@ -80,7 +84,7 @@ sub median
 sub new_server
 {
 	my @sockets = map { IO::Socket::INET->new(Listen => 1, LocalAddr => '127.0.0.1') } 1 .. 4;
-	my %server = (name => 'n' . ++$servers, data => "$dir/n$servers");
+	my %server = (name => 'n' . ++$servers, data => "$DATA/n$servers");
 
 	@server{qw(port raft sst ist)} = map { $_->sockport } @sockets;
 	return \%server;
@@ -143,7 +147,7 @@ sub make_quorum
 # One primary and two standbys, of which any one acknowledges a commit.
 sub make_native
 {
-	my $primary = start_postgres(new_server(), "synchronous_standby_names = 'ANY 1 (*)'");
+	my $primary = start_postgres(new_server(), "synchronous_standby_names = 'ANY 1 (*)'\n" . ($_[0] // ''));
 	my @standbys = map { new_server() } 1 .. 2;
 
 	$primary->{position} = 'SELECT pg_current_wal_flush_lsn()';
@@ -357,7 +361,7 @@ sub evaluate
 		{
 			my $earlier = $before->{threads}{$thread} // [ '', 0, 0 ];
 
-			$result{$_} += ($counters->[1] - $earlier->[1]) / $count for 'cpu', "cpu $counters->[0]";
+			$result{$_} += ($counters->[1] - $earlier->[1]) / $count for 'cpu', "cpu $counters->[0]", "cpu @$counters[0, 3]";
 			$by_server{ $counters->[3] } += ($counters->[1] - $earlier->[1]) / $count;
 			$result{$_} += ($counters->[2] - $earlier->[2]) / $count for 'switches', "switches $counters->[0]";
 		}
@@ -385,7 +389,8 @@ sub finish_loads
 sub take_turns
 {
 	my ($seconds, @sides) = @_;
-	my ($TURN, $WARM_UP) = (0.25, 5);
+	# Each client completes a transaction during a pause, which must remain a small share.
+	my ($TURN, $WARM_UP) = $sides[0]{loads}[0][2] > 100 ? (1, 2) : (0.25, 5);
 	my $signal = sub { kill $_[0], map { $_->{pid} } @{ $_[1]{running} } };
 	# perl would wait at its exit for those that are stopped
 	local $SIG{__DIE__} = sub { $signal->('KILL', $_) for grep { $_->{running} } @sides };
@@ -425,15 +430,15 @@ sub load
 
 # --- instructions, which do not depend on the machine's load ---
 
-# Under callgrind, where two functions that no load calls begin and end a count.
+# Under callgrind, where two functions that no load calls begin and end a count. Takes more of its options.
 sub restart_counting
 {
-	my ($server) = @_;
+	my ($server, @options) = @_;
 
 	run(qw(pg_ctl -m fast stop -D), $server->{data});
 	system("setsid valgrind -q --tool=callgrind --callgrind-out-file=$server->{data}.counted.%p --zero-before=pg_conf_load_time "
-		  . "--dump-before=pg_postmaster_start_time postgres -D $server->{data} >>$server->{data}.log 2>&1 &");
-	poll('it has started', sub { eval { sql($server, $server->{position}); 1 } });
+		  . "--dump-before=pg_postmaster_start_time @options postgres -c quorum.read_timeout=0 -D $server->{data} >>$server->{data}.log 2>&1 &");
+	poll('it has started', sub { read_file("$server->{data}/postmaster.pid") =~ /^ready/m });
 }
 
 # Of the session, for each run of the script. The counts by function stay in file $name.callgrind.
@@ -449,6 +454,8 @@ sub instructions
 	return (read_file("$name.callgrind") =~ /^totals: (\d+)/m)[0] / $runs;
 }
 
+sub sysbench { return { tps => run('sysbench', @_) =~ /transactions: +\d+ +\(([\d.]+)/ ? $1 + 0 : undef }; }
+
 # The statement has one parameter, a random id.
 sub galera_load
 {
@@ -462,8 +469,8 @@ sub galera_load
 			statement:bind_param(id)
 		end
 		function event() id:set(sysbench.rand.uniform(1, $rows)); statement:execute() end));
-	return run(qw(sysbench ./load.lua --db-driver=mysql --mysql-user=root), "--mysql-socket=$cluster->[0]{data}.sock",
-		"--threads=$clients", "--time=$seconds", 'run') =~ /transactions: +\d+ +\(([\d.]+)/ && { tps => $1 };
+	return sysbench(qw(./load.lua --db-driver=mysql --mysql-user=root), "--mysql-socket=$cluster->[0]{data}.sock",
+		"--threads=$clients", "--time=$seconds", 'run');
 }
 
 1;

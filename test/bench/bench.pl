@@ -13,20 +13,25 @@ use Time::HiRes qw(time);
 my $full = ($ENV{BENCH} // '') eq 'full';
 my $seconds = $ENV{SECONDS_EACH} // 2;
 my $rounds = $ENV{ROUNDS} // ($full ? 5 : 3);
-my $turn_seconds = $seconds * max(1, 2 * $rounds - 4);
+my $turn_seconds = $seconds * max((1 + $rounds) / 2, 2 * $rounds - 4);
 my $ROWS = 10_000;
+my $MANY_ROWS = 100_000;    # so that hundreds of clients rarely wait for each other's rows
+my $CONNECTIONS = "max_connections = 300\n";
 
 my $ID = "\\set id random(1, $ROWS)\n";
 my $INSERT = "INSERT INTO grow (v, filler) VALUES (1, 'forty characters of text, more or less..')";
 my $READ = "${ID}SELECT v FROM hot WHERE id = :id";
+my $UPDATE = "\\set id random(1, $MANY_ROWS)\nUPDATE many SET v = v + 1 WHERE id = :id";
 
 sub update { return "${ID}UPDATE $_[0] SET v = v + 1 WHERE id = :id"; }
 sub inserts { return "INSERT INTO $_[0] (v, filler) SELECT g, repeat('x', $_[2]) FROM generate_series(1, $_[1]) g"; }
 
 sub hot_table
 {
-	return "CREATE TABLE $_[0] (id int PRIMARY KEY, v int NOT NULL, filler text)",
-	  "INSERT INTO $_[0] SELECT g, 0, repeat('x', 80) FROM generate_series(1, $ROWS) g";
+	my ($name, $rows) = (@_, $ROWS);
+
+	return "CREATE TABLE $name (id int PRIMARY KEY, v int NOT NULL, filler text)",
+	  "INSERT INTO $name SELECT g, 0, repeat('x', 80) FROM generate_series(1, $rows) g";
 }
 
 sub with_tables
@@ -43,13 +48,17 @@ sub warmed_up
 {
 	my $cluster = with_tables(@_);
 
-	load($cluster, update('hot'), 16, 2);
+	sql($cluster->[0], hot_table('many', $MANY_ROWS));
+	load($cluster, $UPDATE, 16, 2);
 	return $cluster;
 }
 
+sub new_quorum { return warmed_up(make_quorum(3, $CONNECTIONS . ($ENV{CONF} // ''))); }
+sub new_native { return warmed_up(make_native($CONNECTIONS)); }
+
 my ($quorum, $native);
-sub quorum { return $quorum //= warmed_up(make_quorum(3, $ENV{CONF})); }
-sub native { return $native //= warmed_up(make_native()); }
+sub quorum { return $quorum //= new_quorum(); }
+sub native { return $native //= new_native(); }
 
 # Runs the measurements in turn; returns the medians of each.
 sub compare
@@ -167,14 +176,26 @@ my %parts;
 
 $parts{small} = sub {
 	header('', 'pg_quorum', 'native', 'ratio');
-	row_of_both('UPDATE, ' . clients($_) . ', commits/s', 'tps', both(update('hot'), $_)) for split ' ', $ENV{CLIENTS} // '1 4 16 64';
-	row_of_both('UPDATE, 16 clients, p99 in ms', 'p99', both(update('hot'), 16));
+	row_of_both('UPDATE, ' . clients($_) . ', commits/s', 'tps', both($UPDATE, $_)) for split ' ', $ENV{CLIENTS} // '1 4 16 64 256';
+	row_of_both('UPDATE, 16 clients, p99 in ms', 'p99', both($UPDATE, 16));
 	row_of_both('INSERT, 16 clients, commits/s', 'tps', both($INSERT, 16));
 	row_of_both('INSERT, 16 clients, CPU us per commit', 'cpu', both($INSERT, 16));
 };
 
+$parts{memory} = sub {
+	local $Bench::DATA = $ENV{MEMORY_DIR};
+	my @clusters = (new_quorum(), new_native());
+
+	header('data on tmpfs', 'pg_quorum', 'native', 'ratio');
+	for my $clients (1, 64)
+	{
+		row_of_both('UPDATE, ' . clients($clients) . ', commits/s', 'tps', turns(map { on_leader($_, $UPDATE, $clients) } @clusters));
+	}
+	stop_cluster($_) for @clusters;
+};
+
 $parts{cost} = sub {
-	my @sides = both(update('hot'), $ENV{COST_CLIENTS} // 16);
+	my @sides = both($UPDATE, $ENV{COST_CLIENTS} // 16);
 
 	header('per commit', 'pg_quorum, CPU us', 'context switches', 'native, CPU us', 'context switches');
 	for my $kind (' sessions', ' replication', ' apply', ' other', '')
@@ -263,46 +284,58 @@ $parts{application} = sub {
 	row_of_both('one UPDATE of 120,000 rows, rows/s', 'update', @bulk);
 };
 
-# The same on all members, with 12 clients that do not retry. The last two sides have no conflicts, and so bound the others.
+sub oltp
+{
+	my ($cluster, @arguments) = @_;
+	my $result = sysbench(qw(oltp_read_write --db-driver=pgsql --pgsql-db=postgres --table-size=100000 --rand-type=uniform),
+		"--pgsql-host=$ENV{PGHOST}", "--pgsql-port=$cluster->[0]{port}", '--pgsql-user=' . getpwuid($<), @arguments);
+
+	catch_up($cluster);
+	return $result;
+}
+
+$parts{sysbench} = sub {
+	oltp($_, 'prepare'), sql($_->[0], 'VACUUM ANALYZE sbtest1') for quorum(), native();
+	header('', 'pg_quorum', 'native', 'ratio');
+	row_of_both('`oltp_read_write`, 64 clients, commits/s', 'tps',
+		compare(map { my $cluster = $_; sub { oltp($cluster, '--threads=64', '--time=' . 2 * $seconds, 'run') } } $quorum, $native));
+};
+
+# Order entry on all members, with 12 clients that do not retry. The last side has no conflicts, and so bounds the others.
 $parts{orders} = sub {
-	my $separate = [ map { @{ make_plain() } } 1 .. 3 ];
 	my @shared = ($ORDER_ENTRY) x 3;
 	my @own = map { order_entry(4 * $_ + 1, 4 * $_ + 4) } 0 .. 2;
 	my @sides = (
-		[ 'native replication', native(), [$ORDER_ENTRY] ],
-		[ 'one member', quorum(), [$ORDER_ENTRY] ],
-		[ 'three members', quorum(), \@shared ],
-		[ '... `replay = transaction`', quorum(), \@shared, 'replay=transaction' ],
-		[ '... `row_locks = cluster`', quorum(), \@shared, 'row_locks=cluster' ],
-		[ '... `replay = transaction`, `row_locks = adaptive`', quorum(), \@shared, 'replay=transaction', 'row_locks=adaptive' ],
-		[ '... each with four warehouses of its own', quorum(), \@own ],
-		[ 'three servers that replicate nothing', $separate, \@shared ]);
+		[ 'one member', [$ORDER_ENTRY] ],
+		[ 'three members', \@shared ],
+		[ '... `replay = transaction`', \@shared, 'replay=transaction' ],
+		[ '... `row_locks = cluster`', \@shared, 'row_locks=cluster' ],
+		[ '... `replay = transaction`, `row_locks = adaptive`', \@shared, 'replay=transaction', 'row_locks=adaptive' ],
+		[ '... each with four warehouses of its own', \@own ]);
 	my (%failed, %count);
 
 	local $Bench::TRIES = 1;
-	with_orders($_) for quorum(), native(), map { [$_] } @$separate;
+	with_orders(quorum());
 	my @results = compare(map {
-		my ($what, $cluster, $scripts, @settings) = @$_;
+		my ($what, $scripts, @settings) = @$_;
 
 		sub {
 			local $ENV{PGOPTIONS} = join ' ', map { "-c quorum.$_" } @settings;
-			my $result = finish_loads($cluster, map { start_load($cluster->[$_], $scripts->[$_], 12 / @$scripts, 3 * $seconds) } 0 .. $#$scripts);
+			my $result = finish_loads($quorum, map { start_load($quorum->[$_], $scripts->[$_], 12 / @$scripts, $seconds * max(1, $rounds - 1)) } 0 .. $#$scripts);
 
-			catch_up($cluster) if $cluster != $separate;
+			catch_up($quorum);
 			$failed{$what} += $result->{failed} // 0;
 			$count{$what} += $result->{count} + ($result->{failed} // 0);
 			return $result;
 		}
 	} @sides);
 
-	stop_cluster($separate);
-	header('order entry, 12 clients', 'commits/s', 'ratio to native', 'refused, %', 'CPU us per commit', 'sessions', 'replication', 'apply');
-	for my $i (0 .. $#sides)
+	header('order entry, 12 clients', 'commits/s, ratio to one member', 'CPU per commit, likewise', 'refused, %');
+	for my $i (1 .. $#sides)
 	{
 		my $what = $sides[$i][0];
 
-		row($what, $results[$i]{tps}, ratio('tps', @results[ $i, 0 ]), 100 * $failed{$what} / $count{$what},
-			map { $results[$i]{$_} // 0 } 'cpu', 'cpu sessions', 'cpu replication', 'cpu apply');
+		row($what, (map { ratio($_, @results[ $i, 0 ]) } qw(tps cpu)), 100 * $failed{$what} / $count{$what});
 	}
 };
 
@@ -428,7 +461,7 @@ $parts{reads} = sub {
 		sql($_, 'ALTER SYSTEM SET quorum.leader_lease = on', 'SELECT pg_reload_conf()') for $level eq 'lease' ? @$quorum : ();
 		for my $server ($leader, $follower)
 		{
-			row_of_ours("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', reads($server, $level =~ s/lease/strong/r, $seconds));
+			row_of_ours("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', reads($server, $level =~ s/lease/strong/r, $turn_seconds / 4));
 		}
 	}
 	sql($_, 'ALTER SYSTEM RESET quorum.leader_lease', 'SELECT pg_reload_conf()') for @$quorum;

@@ -1,10 +1,11 @@
 #!/bin/bash
 # run.sh - pg_quorum against the alternatives, side by side on this machine (bench.pl).
-#	BENCH=full	all parts, for longer; writes the tables into doc/operating/performance.md and doc/internals/profiles.md
+#	BENCH=manual	the parts of the README, the performance page and the sizing page, in a quarter of an hour; rewrites their tables
+#	BENCH=full	all parts, for longer; also rewrites those of doc/internals/profiles.md
 #	BENCH=tmpfs	data in /dev/shm: the protocol and CPU alone
 #	PARTS		some of those named below
 #	SECONDS_EACH	length of one measurement (2)
-#	ROUNDS		measurements of each side (3; full and failover: 5)
+#	ROUNDS		measurements of each side (3; manual: 2; full and failover: 5)
 #	SYNC_MB, SYNC_TABLES	the database of part sync (100, full: 1000; 200)
 #	SCHEMA_TABLES, SCHEMA_FILES	see schema.pl
 #	SHAPES		a pattern for the rows of part shapes
@@ -14,14 +15,20 @@
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='small cost larger application members orders apply shapes prepared citus reads sync failover distance schema locks'
-[ "${BENCH:-}" != full ] || parts+=' replay instructions own limits async galera scaling calls patroni'
+parts='small memory members reads sysbench application orders larger sync serial failover distance schema prepared locks'
+if [ "${BENCH:-}" = manual ]; then
+	export ROUNDS=${ROUNDS:-2} SCHEMA_TABLES=${SCHEMA_TABLES:-50} SYNC_MB=${SYNC_MB:-60} SYNC_TABLES=${SYNC_TABLES:-50}
+else
+	parts+=' cost apply shapes citus'
+fi
+[ "${BENCH:-}" != full ] || parts+=' replay instructions counts own limits async galera scaling calls patroni'
 parts=${PARTS:-$parts}
 parts=${parts/goals/small}	# its name in 1.0
 
 case "${BENCH:-} $parts" in
 	tmpfs*) export PGQ_TMP=/dev/shm ;;&
-	*instructions*) require_packages valgrind ;;&
+	*instructions* | *serial* | *counts*) require_packages valgrind ;;&
+	*sysbench*) require_packages sysbench ;;&
 	*patroni*) require_packages patroni etcd-server python3-etcd python3-psycopg2 ;;&
 	*own*) command -v perf >/dev/null || install_packages linux-perf ;;&
 	*galera*)
@@ -29,14 +36,26 @@ case "${BENCH:-} $parts" in
 			install_packages mariadb-server galera-4 sysbench rsync lsof ;;
 esac
 bench_begin bench bench.pl
-install -m 644 "$repo"/test/bench/order-entry/*.sql .
+install -m 644 "$repo"/test/bench/order-entry/*.sql "$repo/contrib/citus/clusters.sql" "$repo/test/perl/ApplyShapes.pm" .
+MEMORY_DIR=$(PGQ_TMP=/dev/shm new_work_dir memory)
+export MEMORY_DIR
+trap 'bench_clean_up; work=$MEMORY_DIR bench_clean_up' EXIT
+
+# After a part has failed, the others are still measured and written. Citus and shapes fail if a ratio is too high.
+measure()
 {
-	as_server env PATH="$bin:$PATH" PARTS="$(sed 's/locks//; s/calls//; s/failover//; s/patroni//; s/distance//; s/schema//; s/shapes//; s/prepared//; s/citus//' <<<"$parts")" perl bench.pl
+	install -m 644 "$repo/test/bench/$1.pl" .
+	as_server env PATH="$bin:$PATH" perl "$1.pl" || echo "$1" >>failed
+}
+
+scripts='serial failover patroni distance schema citus prepared shapes'
+{
+	PARTS=$(sed -E "s/locks|counts|calls|${scripts// /|}//g" <<<"$parts") measure bench
 	# by itself: counting slows every system call down
 	if [[ $parts == *calls* && $EUID = 0 ]]; then
 		command -v perf >/dev/null || install_packages linux-perf >&2
 		perf stat -a -I 50 -x, -o calls -e raw_syscalls:sys_enter,syscalls:sys_enter_fdatasync &
-		as_server env PATH="$bin:$PATH" PARTS=calls perl bench.pl
+		PARTS=calls measure bench
 		kill $!
 	fi
 	if [[ $parts == *failover* || $parts == *distance* || $parts == *patroni* ]]; then
@@ -44,27 +63,15 @@ install -m 644 "$repo"/test/bench/order-entry/*.sql .
 		gcc -O1 "$repo/test/fault/links.c" -o links
 		gcc -O1 -shared -fPIC "$repo/test/tools/faults.c" -o faults.so -ldl
 	fi
-	for part in failover patroni distance schema; do
-		[[ $parts == *$part* ]] || continue
-		install -m 644 "$repo/test/bench/$part.pl" .
-		as_server env PATH="$bin:$PATH" perl "$part.pl"
+	for part in $scripts; do
+		[[ ${parts/counts/serial} != *$part* ]] || PARTS=$parts measure "$part"
 	done
 	if [[ $parts == *locks* ]]; then
 		[ "${BENCH:-}" = full ] || export KINDS=${KINDS:-quorum quorum-leader redlock} SECONDS_EACH=${SECONDS_EACH:-1}
-		"$repo/test/bench/locks.sh"
-	fi
-	# Citus and shapes fail if a ratio is too high. The other parts are still measured and written.
-	for part in citus prepared; do
-		[[ $parts == *$part* ]] || continue
-		install -m 644 "$repo/test/bench/$part.pl" "$repo/contrib/citus/clusters.sql" .
-		as_server env PATH="$bin:$PATH" perl "$part.pl" || echo "$part" >>failed
-	done
-	if [[ $parts == *shapes* ]]; then
-		install -m 644 "$repo/test/bench/shapes.pl" "$repo/test/perl/ApplyShapes.pm" .
-		as_server env PATH="$bin:$PATH" perl shapes.pl || echo shapes >>failed
+		"$repo/test/bench/locks.sh" || echo locks >>failed
 	fi
 } | tee results | grep --line-buffered -v '^<!--'
-[ "${BENCH:-}" != full ] ||
-	perl -0pi -e 'BEGIN { %new = `cat results` =~ /<!-- (\w+) -->(.*?)<!-- end -->/gs }
-		s{(<!-- (\w+) -->)(.*?)(<!-- end -->)}{$1 . ($new{$2} // $3) . $4}gse' "$repo/doc/operating/performance.md" "$repo/doc/internals/profiles.md"
+if [[ ${BENCH:-} == @(manual|full) ]]; then
+	perl "$repo/test/bench/write_pages.pl" "$repo"/{doc/operating/{performance,sizing},doc/internals/profiles,README}.md <results
+fi
 [ ! -e failed ] || die "failed parts: $(xargs <failed)"

@@ -12,7 +12,7 @@ use Bench;
 use List::Util qw(sum0);
 use Time::HiRes qw(time);
 
-my $rounds = $ENV{ROUNDS} // 3;
+my $rounds = ($ENV{BENCH} // '') eq 'manual' ? 1 : $ENV{ROUNDS} // 3;
 my $tables = $ENV{SCHEMA_TABLES} // 300;
 
 sub migration
