@@ -28,6 +28,7 @@ my $SCHEMA = q(
 	CREATE TABLE life_total (n int); INSERT INTO life_total VALUES (0);
 	CREATE TABLE life_bulk (id bigint, body text);
 	CREATE TABLE life_prepared (id bigint, kind text);
+	CREATE TABLE life_counted (id bigint, n bigint);
 	CREATE TABLE life_held (id int); INSERT INTO life_held VALUES (1);
 	CREATE TABLE life_object (object oid);
 	CREATE TABLE life_step (id bigint);
@@ -54,6 +55,7 @@ sub relations
 
 # run: # is the number. left: the numbers that have taken effect; a negative one has done so in part.
 # once: for each client and round. two_steps: an error leaves open whether it was prepared. ends_session: which releases its lock.
+# is_serializable: readers refuse it, and so do all others once one is prepared.
 my %KINDS = (
 	small => { run => 'BEGIN; INSERT INTO life_row VALUES (#); UPDATE life_total SET n = n + 1; COMMIT', left => 'SELECT id FROM life_row' },
 	chunked => {
@@ -62,6 +64,9 @@ my %KINDS = (
 	committed => prepared('committed', q(COMMIT PREPARED 'committed #'), two_steps => 1),
 	undone => prepared('undone', q(ROLLBACK PREPARED 'undone #'), leaves_nothing => 1),
 	lasting => prepared('lasting', '', once => 1),
+	lasting_count => { is_serializable => 1,
+		run => q(BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO life_counted SELECT #, count(*) FROM life_counted; PREPARE TRANSACTION 'lasting #'),
+		left => 'SELECT CASE count(*) OVER (PARTITION BY n) WHEN 1 THEN id ELSE -id END FROM life_counted' },
 	lasting_change => { once => 1,
 		run => q(SET lock_timeout = '100ms'; BEGIN; ALTER TABLE life_held ADD c# int; PREPARE TRANSACTION 'lasting #'),
 		left => q(SELECT substr(attname, 2) FROM pg_attribute WHERE attrelid = 'life_held'::regclass AND attnum > 1) },
@@ -253,7 +258,7 @@ sub kinds_missing
 	my ($self, $since) = @_;
 	my %seen = map { $_->{kind} => 1 } grep { $_->{verdict} eq 'A' && $_->{began} > $since } $self->operations;
 
-	return grep { !$seen{$_} && !$KINDS{$_}{once} } sort keys %KINDS;
+	return grep { !$seen{$_} && !$KINDS{$_}{once} && !$KINDS{$_}{is_serializable} } sort keys %KINDS;
 }
 
 sub stop
@@ -399,6 +404,7 @@ sub judge
 	$self->complete;
 	for my $op ($self->operations)
 	{
+		next if $op->{state} eq '0A000' && $KINDS{ $op->{kind} }{is_serializable};
 		push @wrong, "$op->{client}: $op->{kind} $op->{id} has failed with $op->{state}: $op->{value}" if $op->{state} ne '' && $op->{state} !~ $EXPECTED;
 		$op->{verdict} = 'U' if $op->{verdict} eq 'A' && grep { $_->($op) } @{ $self->{doubts} };
 		push @{ $ops{ $op->{kind} } }, $op;
