@@ -357,6 +357,9 @@ sequence_set(Relation rel, int64 value, bool is_called)
 	char	   *name = committed_name_of(rel);
 	bool		granted = false;
 
+	/* A reader may draw values for its ordinary tables, but must not set back those of the writer. */
+	if (writer_is_single())
+		writer_require();
 	/* A former writer's entry that comes late must not undo its successor's claims. */
 	while (!granted)
 	{

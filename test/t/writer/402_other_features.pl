@@ -46,7 +46,7 @@ sql($n1, q(COMMIT PREPARED 'p'));
 
 # ---------- a reader ----------
 
-is(state_on($n2, $_), '25006', "refused: $_") for 'BEGIN; LOCK of_t', q(SELECT pg_logical_emit_message(true, 'a', 'b'));
+is(state_on($n2, $_), '25006', "refused: $_") for 'BEGIN; LOCK of_t', q(SELECT pg_logical_emit_message(true, 'a', 'b')), q(DELETE FROM own; SELECT setval('t_id_seq', 1));
 is(state_on($n2, $_), '0A000', "refused: $_") for "$SERIALIZABLE; COPY t TO STDOUT", 'TABLE altered', 'CREATE TEMP TABLE m AS TABLE altered';
 is(sql($n2, 'COPY indexed TO STDOUT'), "1\n1", 'its unlogged rows from before can be dumped');
 
