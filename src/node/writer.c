@@ -23,6 +23,7 @@ typedef struct WriterState
 	pg_atomic_uint32 node;		/* of the appointment */
 	pg_atomic_uint64 since;
 	pg_atomic_uint32 retirements;
+	pg_atomic_uint64 retired_us;
 
 	/* These only grow, but see writer_forget_news(). */
 	pg_atomic_uint64 lease_until_us;
@@ -46,6 +47,7 @@ writer_shmem_init(void)
 	pg_atomic_init_u32(&state->node, 0);
 	pg_atomic_init_u64(&state->since, 0);
 	pg_atomic_init_u32(&state->retirements, 0);
+	pg_atomic_init_u64(&state->retired_us, 0);
 	pg_atomic_init_u64(&state->lease_until_us, 0);
 	pg_atomic_init_u64(&state->last_appended, 0);
 	pg_atomic_init_u64(&state->last_admitted, 0);
@@ -152,12 +154,21 @@ writer_retirements(void)
 	return pg_atomic_read_u32(&state->retirements);
 }
 
+bool
+writer_has_just_retired(void)
+{
+	return !writer_is_here() && writer_is_single() && node_monotonic_us() < (int64) pg_atomic_read_u64(&state->retired_us) + WRITER_PROXY_US;
+}
+
 /* Under the mutex. A session that finds no admission must also find that it has to end. */
 static uint64
 end_admission(bool ends_sessions)
 {
 	if (writer_is_here() && ends_sessions)
+	{
+		pg_atomic_write_u64(&state->retired_us, node_monotonic_us());
 		pg_atomic_fetch_add_u32(&state->retirements, 1);
+	}
 	return pg_atomic_exchange_u64(&state->since, 0);
 }
 

@@ -24,6 +24,9 @@
 /* Members rely on each other's value, so another one needs a new cluster version. */
 #define WRITER_LEASE_US		USECS_PER_SEC
 
+/* For so long after a retirement a proxy may still lead here. That of contrib/haproxy needs 0.7 s. */
+#define WRITER_PROXY_US		USECS_PER_SEC
+
 /* The row of quorum._writer. */
 typedef struct Appointment
 {
@@ -74,6 +77,7 @@ extern void writer_admit(uint64 since);
 /* Ends the admission irrevocably, and with it the sessions so far, which the counter tells. */
 extern void writer_retire(void);
 extern uint32 writer_retirements(void);
+extern bool writer_has_just_retired(void);
 
 extern WriterNews writer_news(void);
 extern void writer_hear(WriterNews news);
@@ -106,6 +110,9 @@ extern void writer_close_clients(void);
 
 /* Ends the session with 57P01 if it is one of those. */
 extern void writer_check_client(void);
+
+/* Gives a proxy the time to close a session that was meant for the writer, before we answer as a reader. */
+extern void writer_await_proxies(void);
 
 /* On the writer, waits until it has the lease. */
 extern void writer_await_lease(void);

@@ -136,6 +136,16 @@ writer_enrol_client(void)
 	enter_clients();
 }
 
+void
+writer_await_proxies(void)
+{
+	while (writer_has_just_retired() && is_enrolled && !is_spared)
+	{
+		writer_check_client();
+		node_pause(POLL_MS);
+	}
+}
+
 /* The writer worker sets the limit, by retiring. */
 void
 writer_await_lease(void)
@@ -204,6 +214,7 @@ require_admission(void)
 	writer_check_client();
 	if (xact.writer_since != 0)
 		report_changed();
+	writer_await_proxies();
 	await_admission(quorum_commit_timeout_ms * INT64CONST(1000));
 	writer_await_lease();
 	xact.writer_since = writer_since();

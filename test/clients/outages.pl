@@ -66,6 +66,7 @@ sub judge
 
 	is($client->{stuck}, undef, "$what: goes on after each outage") or diag(join "\n", QuorumCluster::tail_of($client->{log}, 10));
 	is((reports($client, 'wrong|not ok'))[0], undef, "$what: gets no wrong result");
+	is((grep { /read-only|serialize/ } reports($client, 'failed'))[0], undef, "$what: gets neither 25006 nor 40001");
 	is_deeply([ grep { $is_done{$_} } split ' ', $stored ], \@done, "$what: acknowledged work is stored once, in order");
 	diag(sprintf '%-26s %5d done %5d failed', $what, scalar @done, scalar reports($client, 'failed'));
 }

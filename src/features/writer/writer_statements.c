@@ -115,6 +115,8 @@ writer_before_query(QueryDesc *query, int eflags)
 
 	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
 		return;
+	if (writer_is_single() && writer_has_just_retired() && concerns_session() && needs_lease(query))
+		writer_await_proxies();
 	if (IsolationIsSerializable() && concerns_session())
 		check_serializable(stmt->relationOids, is_outside_writer() && read_has_to_wait(stmt) &&
 						   !read_sees_only_catalogs(stmt) && read_may_see_replicated(stmt));
@@ -137,6 +139,7 @@ before_copy(const CopyStmt *copy)
 {
 	Oid			relid;
 
+	writer_await_proxies();
 	writer_await_lease();
 	if (copy->is_from)
 		return;

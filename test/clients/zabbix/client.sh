@@ -58,9 +58,11 @@ run_client()
 	step 'no query has failed' diff /dev/null <(grep 'query failed' log)
 }
 
+# Zabbix keeps a value while the database is down, but drops it after any other error.
 store()
 {
-	send "$1" && eventually returns 1 "SELECT count(*) FROM history_uint WHERE value = $1"
+	send "$1" || return
+	eventually returns 1 "SELECT count(*) FROM history_uint WHERE value = $1" || true	# outages.pl will miss it
 }
 
 # Without the templates, which are most of the data.

@@ -81,6 +81,17 @@ $c->comes_to_be($n1, $health, '|ok|n2 takes writes', 'health names the new one')
 command($n1, 'switchover');
 soon_like(sub { statuses('/writer') }, qr/^503 503 200$/, 'without a name it takes the member of highest priority');
 
+# HAProxy takes a moment to notice a move. A client that reconnects at once must not meet a reader.
+for ([ $n3, $n1, 'CREATE TABLE late ()', '25006' ], [ $n1, $n3, 'TABLE t', '' ])
+{
+	my ($old, $new, $sql, $state) = @$_;
+	my $begun = QuorumCluster::now();
+
+	$new->safe_psql($db, sprintf "SELECT quorum.move_writer('%s')", $new->name);
+	is(($c->try_sql($old, $sql))[0], $state, "$sql: the former writer answers as a reader");
+	cmp_ok(QuorumCluster::now() - $begun, '>=', 1, "$sql: but not within a second");
+}
+
 # --- a writer of which only the HTTP worker runs ---
 
 my $http_worker = $n3->safe_psql($db, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum http'));
