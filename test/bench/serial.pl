@@ -7,7 +7,7 @@ use warnings;
 
 use lib '.';
 use Bench;
-use List::Util qw(sum0);
+use List::Util qw(min sum0);
 
 my $ROWS = 10_000;
 my $CLIENTS = 64;
@@ -38,7 +38,7 @@ sub commit_some
 	return $clients * $each;
 }
 
-# All clients' commits get into one round, and the machine has nothing else to do. How far apart do they end?
+# All clients' commits get into one round, and the machine has nothing else to do. How far apart do they end, at best?
 sub commit_order_us
 {
 	my ($leader) = @_;
@@ -64,7 +64,7 @@ sub commit_order_us
 		push @us, sql($leader, "SELECT 1e6 * extract(epoch FROM max(state_change) - min(state_change)) / (count(*) - 1) FROM $SESSIONS");
 	}
 	kill 'KILL', $load->{pid};
-	return median(@us);
+	return min(@us);
 }
 
 # The instructions in the dumps that these processes have made on behalf of a function. Removes those dumps.
