@@ -57,6 +57,7 @@ extern void ddl_search_object(DdlPlan *plan, ObjectType type, Node *object);
 extern void ddl_search_schema(DdlPlan *plan, const char *name);
 extern void ddl_search_if_replicated(DdlPlan *plan, Oid relid);
 extern void ddl_search_type_users(DdlPlan *plan, Oid type);
+extern List *ddl_type_users(Oid type);
 
 /* ---------- statement_lock.c ---------- */
 

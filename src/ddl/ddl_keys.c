@@ -86,6 +86,7 @@
 #include "node/version.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_twins.h"
+#include "ddl/implied_keys.h"
 #include "pg/held_locks.h"
 #include "rows/writeset_build.h"
 
@@ -400,6 +401,13 @@ queue_for_statement(const DdlPlan *plan)
 #define KEY_OF_ALL_NAMES	keys_seed(0, 'm')	/* version 1.1 has no finer ones */
 #define KEY_OF_ALL_CODE		keys_mix(KEY_OF_ALL_NAMES, 0)
 #define WORD_BYTES			32	/* PostgreSQL truncates names, too */
+#define PROPERTY_OF			"of %s"
+
+static bool
+may_use_schema(Oid schema)
+{
+	return DatumGetBool(DirectFunctionCall2(has_schema_privilege_id, ObjectIdGetDatum(schema), CStringGetTextDatum("USAGE")));
+}
 
 void
 ddlkeys_begin(DdlPlan *plan)
@@ -410,8 +418,16 @@ ddlkeys_begin(DdlPlan *plan)
 	plan->start_index = node_snapshot_index();
 	key_history_hold(plan->start_index);
 	foreach(lc, search_path_names())
-		if (!OidIsValid(get_namespace_oid(lfirst(lc), true)))
-			plan->missing_schemas = lappend(plan->missing_schemas, pstrdup(quote_identifier(lfirst(lc))));
+	{
+		Oid			schema = get_namespace_oid(lfirst(lc), true);
+		char	   *name = pstrdup(quote_identifier(lfirst(lc)));
+
+		/* One without USAGE is skipped too, until its owner or its privileges change. */
+		if (!OidIsValid(schema))
+			plan->missing_schemas = lappend(plan->missing_schemas, name);
+		else if (!may_use_schema(schema))
+			plan->missing_schemas = list_concat(plan->missing_schemas, list_make2(name, psprintf(PROPERTY_OF, name)));
+	}
 	foreach(lc, list_concat_copy(plan->relids, plan->named))
 	{
 		ObjectAddress named = {RelationRelationId, lfirst_oid(lc), 0};
@@ -490,11 +506,16 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 		class_id = RelationRelationId;
 	ObjectAddressSubSet(address, class_id, object_id, class_id == AttrDefaultRelationId ? sub_id : 0);
 	plan->has_keys = true;
+	if (plan->change_index == 0)
+		plan->change_index = plan->relids == NIL && plan->named == NIL ? plan->start_index : node_snapshot_index();
+	if (class_id == RelationRelationId && sub_id != 0 && !is_temporary(class_id, object_id))
+		implied_keys_change_column(object_id);
 	if (access != OAT_POST_CREATE && !is_temporary(class_id, object_id))
 	{
 		const char *identity = add_object(&address, true, node_snapshot_index(), ddltwins_of_change(plan, &address));
 
 		add_hiding_objects(class_id, identity, plan->start_index);
+		implied_keys_free_name(&address);
 		plan->had_permanent = true;
 		if (identity != NULL && can_be_mentioned(class_id, object_id))
 			mark_mentioned(class_id, identity);
@@ -556,7 +577,7 @@ relies_on_all_rights(const DdlPlan *plan)
 	{
 		Oid			schema = get_namespace_oid(lfirst(lc), true);
 
-		if (OidIsValid(schema) && !DatumGetBool(DirectFunctionCall2(has_schema_privilege_id, ObjectIdGetDatum(schema), CStringGetTextDatum("USAGE"))))
+		if (OidIsValid(schema) && !may_use_schema(schema))
 			return true;
 	}
 	return plan->calls_functions || plan->ops->runs_script || (IsA(plan->stmt, GrantStmt) && !superuser()) ||
@@ -669,11 +690,45 @@ add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicate
 		add_referenced(((Form_pg_shdepend) lfirst(lc))->refclassid, ((Form_pg_shdepend) lfirst(lc))->refobjid, false, start_index);
 }
 
+/* The types that an object is made of, at any depth. Rows and literals travel with their labels and parts. */
+static void
+add_nested_types(Oid class_id, Oid object_id, uint64 start_index, ObjectAddresses *seen)
+{
+	ListCell   *lc;
+
+	check_stack_depth();
+	foreach(lc, ddl_dependencies(class_id, object_id))
+	{
+		const FormData_pg_depend *dependency = lfirst(lc);
+		ObjectAddress type = {TypeRelationId, dependency->refobjid, 0};
+		Oid			row;
+
+		/* SELECT * expands the result of a function. */
+		if (dependency->refclassid == ProcedureRelationId)
+			type.objectId = GetSysCacheOid1(PROCOID, Anum_pg_proc_prorettype, ObjectIdGetDatum(dependency->refobjid));
+		else if (dependency->refclassid != TypeRelationId)
+			continue;
+		if (type.objectId < FirstNormalObjectId || object_address_present(&type, seen))
+			continue;
+		add_exact_object_address(&type, seen);
+		row = get_typ_typrelid(type.objectId);
+		if (!OidIsValid(row) || !cover_has_lock(row, AccessExclusiveLock))
+			add_referenced(TypeRelationId, type.objectId, false, start_index);
+		if (OidIsValid(row))
+		{
+			implied_keys_use_columns(row, start_index);
+			add_nested_types(RelationRelationId, row, start_index, seen);
+		}
+		else
+			add_nested_types(TypeRelationId, type.objectId, start_index, seen);
+	}
+}
+
 void
 ddlkeys_add_property(DdlPlan *plan, Oid class_id, const char *identity)
 {
 	/* Its catalog row is locked. But REVOKE ON PARAMETER may have found none. */
-	add_identity(class_id, psprintf("of %s", identity), true, node_snapshot_index(), writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG),
+	add_identity(class_id, psprintf(PROPERTY_OF, identity), true, node_snapshot_index(), writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG),
 				 IsA(plan->stmt, GrantStmt) && !OidIsValid(class_id) && !castNode(GrantStmt, plan->stmt)->is_grant ? TWIN_ALTERS : TWIN_CHANGES);
 	plan->has_keys = true;
 }
@@ -706,11 +761,13 @@ ddlkeys_end(DdlPlan *plan)
 {
 	ObjectAddress user = {AuthIdRelationId, GetUserId(), 0};
 	ObjectAddress session_role = {AuthIdRelationId, GetSessionUserId(), 0};
+	ObjectAddresses *types = new_object_addresses();
 	bool		is_unreported = !plan->has_keys && plan->named == NIL && plan->relids == NIL;
 	ListCell   *lc;
 
 	Assert(plan->sent);
 	ddltwins_end(plan);
+	implied_keys_of_statement(plan);
 	if (plan->commits_next && !cover_applies())
 	{
 		commit_queue_enter_briefly(QUEUE_OF_CATALOG, is_unreported);
@@ -745,6 +802,9 @@ ddlkeys_end(DdlPlan *plan)
 			add_object(object, true, node_snapshot_index(), ddltwins_of_result(plan));
 		add_dependencies(object, plan->start_index, plan->replicated);
 		add_grantable(object, plan->start_index);
+		implied_keys_of_result(plan, object);
+		if (implied_keys_needs_definitions(plan->stmt))
+			add_nested_types(object->classId, object->objectId, plan->start_index, types);
 	}
 	plan->changed = NIL;
 }
@@ -764,32 +824,6 @@ ddlkeys_add_index_table(Oid relid)
 	add_object(&table, true, node_snapshot_index(), TWIN_CHANGES);
 }
 
-/* The types that a relation or type is made of. Values are sent with their labels and parts. */
-static void
-add_stored_types(Oid class_id, Oid object_id, uint64 start_index)
-{
-	ListCell   *lc;
-
-	check_stack_depth();
-	foreach(lc, ddl_dependencies(class_id, object_id))
-	{
-		const FormData_pg_depend *dependency = lfirst(lc);
-		Oid			row;
-
-		if (dependency->refclassid != TypeRelationId || (class_id == RelationRelationId && dependency->objsubid == 0))
-			continue;
-		add_referenced(TypeRelationId, dependency->refobjid, false, start_index);
-		row = get_typ_typrelid(dependency->refobjid);
-		if (OidIsValid(row))
-		{
-			add_referenced(RelationRelationId, row, false, start_index);
-			add_stored_types(RelationRelationId, row, start_index);
-		}
-		else
-			add_stored_types(TypeRelationId, dependency->refobjid, start_index);
-	}
-}
-
 /* A materialized view whose rows are sent. */
 void
 ddlkeys_add_filled_view(Oid relid, uint64 start_index)
@@ -797,7 +831,7 @@ ddlkeys_add_filled_view(Oid relid, uint64 start_index)
 	key_history_hold(start_index);
 	add_referenced(RelationRelationId, relid, true, start_index);
 	add_referenced(NamespaceRelationId, get_rel_namespace(relid), false, start_index);
-	add_stored_types(RelationRelationId, relid, start_index);
+	add_nested_types(RelationRelationId, relid, start_index, new_object_addresses());
 }
 
 /* ---------- no lock without a key ---------- */

@@ -74,6 +74,7 @@ typedef struct DdlPlan
 	int			temporary;
 	Oid			joins;			/* a table that it makes a replicated one */
 	Oid			type;			/* one whose values or constraints it changes */
+	Oid			searched_type;	/* relids has the tables that store it */
 	LOCKMODE	lockmode;		/* these three begin as in DdlOps */
 	bool		light;
 	bool		admits_writers;
@@ -87,6 +88,7 @@ typedef struct DdlPlan
 
 	/* from the object access hook, while it runs */
 	uint64		start_index;	/* snapshot index before it ran */
+	uint64		change_index;	/* that at its first change, with its table locked */
 	Oid			made;			/* the first relation that it created */
 	List	   *changed;		/* of ObjectAddress: created and altered */
 	bool		has_keys;

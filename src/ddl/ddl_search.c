@@ -163,6 +163,8 @@ ddl_search_type_users(DdlPlan *plan, Oid type)
 
 	if (!OidIsValid(type))
 		return;
+	if (!OidIsValid(plan->searched_type))
+		plan->searched_type = type;
 	check_stack_depth();
 	foreach(lc, ddl_dependents(TypeRelationId, type, 0))
 	{
@@ -176,6 +178,15 @@ ddl_search_type_users(DdlPlan *plan, Oid type)
 		if (user->classid == RelationRelationId)
 			ddl_search_if_replicated(plan, user->objid);
 	}
+}
+
+List *
+ddl_type_users(Oid type)
+{
+	DdlPlan		probe = {0};
+
+	ddl_search_type_users(&probe, type);
+	return probe.relids;
 }
 
 /* What DROP, COMMENT and SECURITY LABEL name. */

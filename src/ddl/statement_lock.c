@@ -86,6 +86,7 @@ ddl_lock_statement(DdlPlan *plan)
 {
 	List	   *named;
 	List	   *all;
+	List	   *type_users;
 	ListCell   *lc;
 
 	Assert(!plan->light);
@@ -98,9 +99,11 @@ ddl_lock_statement(DdlPlan *plan)
 	ddl_lock_acquire_behind_writers(all, plan->lockmode, plan->nowait, false);
 	if (plan->nowait || (cover_applies() && has_enough_locks(plan->stmt)))
 		return;
+	type_users = ddl_type_users(plan->searched_type);
 	foreach(lc, named)
 	{
-		if (plan->admits_writers || plan->lockmode < ShareLock || is_lone_partition(lfirst_oid(lc), plan->reached))
+		if (plan->admits_writers || plan->lockmode < ShareLock || list_member_oid(type_users, lfirst_oid(lc)) ||
+			is_lone_partition(lfirst_oid(lc), plan->reached))
 			lock_out_local_writers(lfirst_oid(lc));
 	}
 	foreach(lc, list_difference_oid(all, named))

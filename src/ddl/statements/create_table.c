@@ -10,6 +10,7 @@
 #include "catalog/dependency.h"
 
 #include "ddl/schema_commands.h"
+#include "ddl/implied_keys.h"
 #include "ddl/statements/statements.h"
 #include "ddl/view_rows.h"
 #include "lib/internal_sql.h"
@@ -117,7 +118,10 @@ create_table_keys(DdlPlan *plan)
 	ListCell   *lc;
 
 	foreach(lc, copied_tables((CreateStmt *) plan->stmt, 0, AccessShareLock))
+	{
 		ddlkeys_add_copied(plan, lfirst_oid(lc));
+		implied_keys_copy_parts(lfirst_oid(lc));
+	}
 }
 
 char *

@@ -215,17 +215,22 @@ create_function_text(const DdlPlan *plan)
 	return with_current_values(plan, castNode(CreateFunctionStmt, plan->stmt)->options);
 }
 
-/* The analysis of an expression can run constraints of domains. */
 bool
-create_function_unrestricted(Node *node)
+create_function_has_expression(const CreateFunctionStmt *stmt)
 {
-	const CreateFunctionStmt *stmt = castNode(CreateFunctionStmt, node);
 	bool		has_expression = stmt->sql_body != NULL;
 	ListCell   *lc;
 
 	foreach(lc, stmt->parameters)
 		has_expression |= lfirst_node(FunctionParameter, lc)->defexpr != NULL;
-	return !has_expression || superuser();
+	return has_expression;
+}
+
+/* The analysis of an expression can run constraints of domains. */
+bool
+create_function_unrestricted(Node *node)
+{
+	return !create_function_has_expression(castNode(CreateFunctionStmt, node)) || superuser();
 }
 
 char *
