@@ -126,6 +126,7 @@ extern void ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, O
 extern bool ddlkeys_only_temporary(const DdlPlan *plan);
 extern void ddlkeys_end(DdlPlan *plan);
 extern void ddlkeys_add_absent(const DdlPlan *plan, const RangeVar *name);
+extern void ddlkeys_add_template(const DdlPlan *plan, Oid class_id, Oid object_id);
 extern void ddlkeys_add_copied(const DdlPlan *plan, Oid relid);
 extern void ddlkeys_add_granted_schemas(const DdlPlan *plan, List *schemas);	/* NIL: all */
 extern void ddlkeys_add_roles(List *roles, bool exclusive, uint64 start_index);

@@ -300,6 +300,16 @@ ddlkeys_add_copied(const DdlPlan *plan, Oid relid)
 	ddltwins_use_relation(relid, plan->start_index);
 }
 
+/* The same for an object that is no relation, and is not locked. It may be missing. */
+void
+ddlkeys_add_template(const DdlPlan *plan, Oid class_id, Oid object_id)
+{
+	ObjectAddress source = {class_id, object_id, 0};
+
+	if (OidIsValid(object_id))
+		add_hiding_objects(class_id, add_object(&source, false, plan->start_index, TWIN_RELIES), plan->start_index);
+}
+
 /* ---------- temporary objects ---------- */
 
 static bool

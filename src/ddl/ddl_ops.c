@@ -143,7 +143,7 @@ static const DdlOps statements[] = {
 		.keys = create_function_keys,
 	},
 	[T_AlterFunctionStmt] = {DDL_REPLICATED,.text = alter_function_text,.unrestricted = always},
-	[T_DefineStmt] = {DDL_REPLICATED},
+	[T_DefineStmt] = {DDL_REPLICATED,.keys = define_keys},
 	[T_CompositeTypeStmt] = {DDL_REPLICATED},
 	[T_CreateEnumStmt] = {DDL_REPLICATED},
 	[T_CreateRangeStmt] = {DDL_REPLICATED},

@@ -100,6 +100,7 @@ ddltwins_of_change(const DdlPlan *plan, const ObjectAddress *object)
 		case T_AlterOwnerStmt:
 		case T_AlterRoleStmt:
 		case T_AlterSeqStmt:
+		case T_AlterTSConfigurationStmt:
 		case T_CommentStmt:
 		case T_GrantStmt:
 		case T_RenameStmt:

@@ -46,7 +46,8 @@ typedef enum Implied
 	INDEXES_OF_PARTITIONS = 3,
 	FREED_NAME = 4,
 	TAKEN_NAME = 5,
-	OVERLOADED_NAME = 6
+	OVERLOADED_NAME = 6,
+	CASTS_AND_OPERATORS = 7
 } Implied;
 
 /* So much of a table's name survives in every name that PostgreSQL makes of it. */
@@ -310,8 +311,14 @@ implied_keys_of_statement(const DdlPlan *plan)
 	ListCell   *lc;
 
 	add_late_type_users(plan);
-	if (implied_keys_needs_definitions(plan->stmt))
+	if (IsA(plan->stmt, CreateCastStmt) || (IsA(plan->stmt, DefineStmt) && castNode(DefineStmt, plan->stmt)->kind == OBJECT_OPERATOR))
+		add_key(CASTS_AND_OPERATORS, InvalidOid, "", TWIN_CHANGES, node_snapshot_index());
+	else if (implied_keys_needs_definitions(plan->stmt))
+	{
+		/* An expression uses these without naming them. */
+		add_key(CASTS_AND_OPERATORS, InvalidOid, "", TWIN_RELIES, plan->start_index);
 		add_calls(plan);
+	}
 	foreach(lc, list_concat_copy(plan->relids, plan->named))
 	{
 		if (IsA(plan->stmt, IndexStmt))

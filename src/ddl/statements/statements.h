@@ -180,6 +180,7 @@ extern void alter_domain_sent(DdlPlan *plan);
 extern bool alter_domain_adapt(Node *node);
 extern void alter_domain_done(Node *node);
 extern void create_function_check(DdlPlan *plan);
+extern void define_keys(DdlPlan *plan);
 extern void create_function_keys(DdlPlan *plan);
 extern char *create_function_text(const DdlPlan *plan);
 extern bool create_function_has_expression(const CreateFunctionStmt *stmt);

@@ -7,9 +7,12 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_collation.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_enum.h"
+#include "catalog/pg_ts_config.h"
 #include "catalog/pg_type.h"
+#include "commands/defrem.h"
 #include "commands/extension.h"
 #include "parser/parse_type.h"
 #include "utils/builtins.h"
@@ -134,6 +137,25 @@ alter_domain_done(Node *node)
 
 	if (check != NULL && check->skip_validation && check->initially_valid)
 		(void) ddl_mark_validated(get_domain_constraint_oid(domain_of(stmt), check->conname, false));
+}
+
+/* ---------- CREATE COLLATION ... FROM, CREATE TEXT SEARCH CONFIGURATION (COPY) ---------- */
+
+void
+define_keys(DdlPlan *plan)
+{
+	const DefineStmt *stmt = castNode(DefineStmt, plan->stmt);
+	ListCell   *lc;
+
+	foreach(lc, stmt->definition)
+	{
+		DefElem    *option = lfirst_node(DefElem, lc);
+
+		if (stmt->kind == OBJECT_COLLATION && strcmp(option->defname, "from") == 0 && list_length(stmt->definition) == 1)
+			ddlkeys_add_template(plan, CollationRelationId, get_collation_oid(defGetQualifiedName(option), true));
+		else if (stmt->kind == OBJECT_TSCONFIGURATION && strcmp(option->defname, "copy") == 0)
+			ddlkeys_add_template(plan, TSConfigRelationId, get_ts_config_oid(defGetQualifiedName(option), true));
+	}
 }
 
 /* ---------- CREATE FUNCTION, ALTER FUNCTION ---------- */

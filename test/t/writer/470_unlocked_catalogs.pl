@@ -41,6 +41,12 @@ my @cases = (
 	[ 'CREATE TABLE t (a int); CREATE INDEX i ON t (a)', $like, 'ALTER INDEX i SET (fillfactor = 50)' ],
 	[ 'CREATE TABLE t (a int, b int); CREATE STATISTICS st ON a, b FROM t', $like, 'DROP STATISTICS st' ],
 	[ '', "CREATE VIEW v AS SELECT LOWER ('x'::varchar)", 'CREATE FUNCTION lower(varchar) RETURNS int RETURN 1' ],
+	[ 'CREATE FUNCTION f(varchar, varchar) RETURNS int RETURN 1', "CREATE VIEW v AS SELECT 'a'::varchar || 'b'::varchar",
+		'CREATE OPERATOR || (LEFTARG = varchar, RIGHTARG = varchar, FUNCTION = f)' ],
+	[ "$enum; CREATE FUNCTION g(e) RETURNS text RETURN 'g'", "CREATE VIEW v AS SELECT 'a'::e::text", 'CREATE CAST (e AS text) WITH FUNCTION g' ],
+	[ 'CREATE TEXT SEARCH CONFIGURATION c (COPY = simple)', 'CREATE TEXT SEARCH CONFIGURATION n (COPY = c)',
+		'ALTER TEXT SEARCH CONFIGURATION c DROP MAPPING FOR word' ],
+	[ 'CREATE COLLATION o FROM "C"', 'CREATE COLLATION n FROM o', 'ALTER COLLATION o RENAME TO old' ],
 	[ $closed, $in_path, 'GRANT ALL ON SCHEMA #x TO #r' ],
 	[ $closed, $in_path, 'ALTER SCHEMA #x OWNER TO #r' ],
 	[ 'CREATE TYPE c AS (a int); CREATE TABLE t (a c)', $row, 'ALTER TYPE c ADD ATTRIBUTE b int' ],
@@ -128,7 +134,7 @@ for (@cases)
 	next if $open =~ /^CREATE INDEX/;	# its DDL lock makes the other wait
 	$one->must("BEGIN; $open");
 	$two->must($second);
-	like($one->run('COMMIT')->{state}, qr/^(40001|22P02)$/, "two writers: $open | $second");
+	like($one->run('COMMIT')->{state}, qr/^(40001|22P02|42704)$/, "two writers: $open | $second");
 	$one->must('ROLLBACK');
 }
 members_are_equal('two writers');
