@@ -243,3 +243,14 @@ ddl_cast_differs(Oid from, const TypeName *to)
 	return keys_names_objects(from) || keys_names_objects(target) || ddl_domain_differs(target) ||
 		(OidIsValid(function) && function_differs(function, &strict));
 }
+
+bool
+ddl_function_has_expression(const CreateFunctionStmt *stmt)
+{
+	bool		has_expression = stmt->sql_body != NULL;
+	ListCell   *lc;
+
+	foreach(lc, stmt->parameters)
+		has_expression |= lfirst_node(FunctionParameter, lc)->defexpr != NULL;
+	return has_expression;
+}

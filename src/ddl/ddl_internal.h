@@ -104,6 +104,9 @@ extern bool ddl_cast_differs(Oid from, const TypeName *to);
 
 extern bool ddl_column_differs(Oid relid, const char *name);
 
+/* A default of a parameter, or a body that is parsed with the statement. */
+extern bool ddl_function_has_expression(const CreateFunctionStmt *stmt);
+
 /* ---------- refusals ---------- */
 
 /* A foreign key leads from an ordinary table to this replicated one. */

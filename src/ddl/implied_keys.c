@@ -31,7 +31,6 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/implied_keys.h"
 #include "ddl/statement_summary.h"
-#include "ddl/statements/statements.h"
 #include "node/node.h"
 #include "rows/capture.h"
 #include "rows/cover.h"
@@ -134,7 +133,7 @@ change_parts(const DdlPlan *plan, Oid relid)
 {
 	const RangeVar *altered = ddl_summarize(plan->stmt).altered;
 
-	if (IsA(plan->stmt, CommentStmt) || IsA(plan->stmt, DropStmt) || (altered != NULL && is_index(ddl_relid(altered))))
+	if (IsA(plan->stmt, CommentStmt) || IsA(plan->stmt, DropStmt) || (altered != NULL && is_index(RangeVarGetRelid(altered, NoLock, true))))
 		add_key_of_relation(PARTS_OF_TABLE, is_index(relid) ? IndexGetRelation(relid, true) : relid, TWIN_CHANGES, node_snapshot_index());
 }
 
@@ -300,7 +299,7 @@ bool
 implied_keys_needs_definitions(Node *stmt)
 {
 	if (IsA(stmt, CreateFunctionStmt))
-		return create_function_has_expression(castNode(CreateFunctionStmt, stmt));
+		return ddl_function_has_expression(castNode(CreateFunctionStmt, stmt));
 	return !IsA(stmt, AlterFunctionStmt) && !IsA(stmt, AlterOwnerStmt) && !IsA(stmt, CommentStmt) && !IsA(stmt, DropStmt) &&
 		!IsA(stmt, GrantStmt) && !IsA(stmt, RenameStmt);
 }

@@ -183,7 +183,6 @@ extern void create_function_check(DdlPlan *plan);
 extern void define_keys(DdlPlan *plan);
 extern void create_function_keys(DdlPlan *plan);
 extern char *create_function_text(const DdlPlan *plan);
-extern bool create_function_has_expression(const CreateFunctionStmt *stmt);
 extern bool create_function_unrestricted(Node *node);
 extern char *alter_function_text(const DdlPlan *plan);
 extern DdlRoute create_extension_route(Node *stmt);

@@ -237,22 +237,11 @@ create_function_text(const DdlPlan *plan)
 	return with_current_values(plan, castNode(CreateFunctionStmt, plan->stmt)->options);
 }
 
-bool
-create_function_has_expression(const CreateFunctionStmt *stmt)
-{
-	bool		has_expression = stmt->sql_body != NULL;
-	ListCell   *lc;
-
-	foreach(lc, stmt->parameters)
-		has_expression |= lfirst_node(FunctionParameter, lc)->defexpr != NULL;
-	return has_expression;
-}
-
 /* The analysis of an expression can run constraints of domains. */
 bool
 create_function_unrestricted(Node *node)
 {
-	return !create_function_has_expression(castNode(CreateFunctionStmt, node)) || superuser();
+	return !ddl_function_has_expression(castNode(CreateFunctionStmt, node)) || superuser();
 }
 
 char *
