@@ -37,6 +37,7 @@
 #include "node/version.h"
 #include "node/writer.h"
 
+#define NOMINATION_PATIENCE_US	INT64CONST(10000000)
 
 PG_FUNCTION_INFO_V1(quorum_create_cluster);
 PG_FUNCTION_INFO_V1(quorum_remove_member);
@@ -448,6 +449,19 @@ require_no_quorum(void)
 	}
 }
 
+/*
+ * Once this member is nominated as the one writer, its clients' writes wait
+ * instead of failing. One that is unfit never is, and has its cluster all the same.
+ */
+static void
+await_nomination(void)
+{
+	int64		deadline_us = node_monotonic_us() + NOMINATION_PATIENCE_US;
+
+	while (writer_is_single() && writer_node() != node_id() && node_monotonic_us() < deadline_us)
+		node_pause(10L);
+}
+
 static char *
 cluster_id_text(void)
 {
@@ -493,6 +507,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 	tables_are_whole = tablesync_has_whole_tables();
 	cluster_request(NODE_REQ_FORCE, &tables_are_whole, sizeof(tables_are_whole), &answer);
 	wait_for_status(status_leads, "this member leads");
+	await_nomination();
 	new_id = cluster_id_text();
 	ereport(WARNING,
 			(errmsg("this member continues alone, as cluster %s", new_id),

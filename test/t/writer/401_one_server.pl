@@ -87,7 +87,7 @@ is($client->{stderr} . sql($n1, 'SELECT n, writer FROM counter, quorum.status'),
 $c->settle;
 $c->kill9($witness, $n1);
 $c->poll_no_quorum($n2);
-sql($n2, 'SELECT quorum.force_new_cluster()');
+is(($c->try_sql($n2, 'SELECT quorum.force_new_cluster(); CREATE SCHEMA at_once'))[0], '', 'a reader takes writes when force_new_cluster() returns');
 is($c->writer, $n2, 'the survivor of a forced cluster becomes its writer');
 is(sql($n2, q(SELECT nextval('numbers') > drawn FROM counter)), 't', 'and its sequences go on');
 
