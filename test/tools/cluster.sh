@@ -373,12 +373,18 @@ demo_asynchronous()
 
 # --- cluster ---
 
+# A reboot can take the directory away, and leave the note of it.
+has_cluster()
+{
+	[ -e "$state" ] && [ -d "$(cat "$state")" ]
+}
+
 cluster()
 {
 	local i mode=${WRITERS:-all} where='any of them'
 
 	[[ $mode =~ ^(one|all)$ ]] || die "WRITERS is one or all, not $mode"
-	[ ! -e "$state" ] || die "there is one already, in $(cat "$state"); make cluster-stop ends it"
+	! has_cluster || die "there is one already, in $(cat "$state"); make cluster-stop ends it"
 	work=$(new_work_dir cluster)
 	tell "building pg_quorum and three servers in $work"
 	prepare_servers "$mode"
@@ -406,14 +412,14 @@ cluster()
 	  SELECT * FROM accounts;                          -- on all of them
 	  SELECT * FROM quorum.status;
 	  SELECT * FROM quorum.health;                     -- \watch 1
-	doc/tutorial.md is a tour of 15 minutes.
+	doc/tutorial.md is a tour of 15 minutes, for a cluster in which all members write.
 	Logs are beside the data directories. make cluster-stop ends and removes it all.
 	TEXT
 }
 
 find_cluster()
 {
-	[ -e "$state" ] || die "no cluster of yours is running; make cluster starts one"
+	has_cluster || die "no cluster of yours is running; make cluster starts one"
 	work=$(cat "$state")
 	bin=$(cat "$work/bin")
 }

@@ -91,6 +91,8 @@ command_fails_like([qw(test/tools/cluster.sh start n1)], qr/running already/, 's
 paste($stop);
 
 command_fails_like([qw(make cluster WRITERS=two)], qr/WRITERS is one or all/, 'an unknown mode is refused');
+append_to_file("$ENV{PGQ_BUILD}/running-cluster", "$ENV{PGQ_TMP}/gone\n");
+command_fails_like([qw(test/tools/cluster.sh psql n1)], qr/make cluster starts one/, 'a cluster whose directory is gone does not count');
 my $instructions = `make cluster WRITERS=one`;
 my $to_writer = join '; ', $instructions =~ /^  (export .*|.*read-write')$/mg;
 paste("sh\ntest/tools/cluster.sh kill n1\ntest/tools/cluster.sh start n1");
