@@ -55,16 +55,23 @@ gather_locks(ResourceOwner owner)
 }
 
 void
-early_unlock_relation(Oid relid)
+early_unlock(LOCKTAG tag)
 {
 	ResourceOwner saved = CurrentResourceOwner;
-	LOCKTAG		tag;
 
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
 	gather_locks(TopTransactionResourceOwner);
 	CurrentResourceOwner = TopTransactionResourceOwner;
 	for (LOCKMODE mode = AccessExclusiveLock; mode > NoLock; mode--)
 		while (compat_lock_held_by_me(&tag, mode) && LockRelease(&tag, mode, false))
 			;
 	CurrentResourceOwner = saved;
+}
+
+void
+early_unlock_relation(Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	early_unlock(tag);
 }

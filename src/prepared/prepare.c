@@ -31,11 +31,13 @@
 #include "ddl/ddl.h"
 #include "entry/held.h"
 #include "lib/bytes.h"
+#include "lib/commit_queue.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/status.h"
 #include "node/version.h"
 #include "node/writer.h"
+#include "pg/early_unlock.h"
 #include "pg/held_locks.h"
 #include "prepared/inherited.h"
 #include "prepared/listing.h"
@@ -307,6 +309,10 @@ prepare_decided(const NodeAnswer *answer)
 		report_too_many(xact.prepare.limiting_member, xact.prepare.limit);
 	commit_report_verdict(answer);
 	(void) prepare_take_row(xact.prepare.gid, answer->index);
+
+	/* Unrelated transactions pass through these queues, and must not wait for the decision. */
+	early_unlock(commit_queue_tag(QUEUE_OF_CLAIMS, 0));
+	early_unlock(commit_queue_tag(QUEUE_OF_GRANTS, 0));
 }
 
 void

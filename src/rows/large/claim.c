@@ -53,7 +53,6 @@
 #include "node/apply_conflict.h"
 #include "node/version.h"
 #include "rows/capture.h"
-#include "rows/cover.h"
 #include "rows/key_history.h"
 #include "rows/large/large_xact.h"
 #include "rows/session.h"
@@ -118,12 +117,11 @@ claim_shmem_init(void)
 	pg_atomic_init_u64(&shared->doubt_index, 0);
 }
 
-/* A prepared transaction keeps the lock until its decision. That of the only writer can do without (cover.h). */
+/* Until the transaction ends or is prepared. */
 static void
 queue_for_proposal(void)
 {
-	if (xact.prepare.gid == NULL || !cover_applies())
-		LockDatabaseObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, is_claimant ? ExclusiveLock : ShareLock);
+	LockDatabaseObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, is_claimant ? ExclusiveLock : ShareLock);
 }
 
 static void

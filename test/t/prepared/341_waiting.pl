@@ -129,6 +129,25 @@ prepare($n2, 'new', 'CREATE UNLOGGED TABLE loaded AS SELECT 1; ALTER TABLE loade
 commit('new');
 is(on_all('TABLE loaded'), '1 1', 'unless the table is new');
 
+# --- it leaves the queues of its member ---
+
+sub claim { return "SET LOCAL quorum.max_entry_size = '64kB'; INSERT INTO $_[0] SELECT generate_series(1, 6000)"; }
+
+$c->ddl(join ';', map { "CREATE TABLE bulk$_ (id int PRIMARY KEY)" } 1 .. 3);
+my $loader = $c->session($n1);
+$loader->query(q(SET lock_timeout = '5s'; BEGIN;) . claim('bulk1'));
+prepare($n1, 'small', 'INSERT INTO other VALUES (11)');
+is($c->error_of($loader, 'COMMIT'), '', 'a large transaction commits beside one that was prepared meanwhile');
+$loader->quit;
+commit('small');
+prepare($n1, 'claimant', claim('bulk2'));
+is(error_of($n1, 'BEGIN;' . claim('bulk3') . '; COMMIT'), '', 'and beside a prepared large one');
+commit('claimant');
+is(on_all('SELECT count(*) FROM bulk1 JOIN bulk2 USING (id) JOIN bulk3 USING (id)'), '6000 6000', 'all are committed');
+$n1->safe_psql($db, q(BEGIN\; GRANT SELECT ON bulk1 TO bob\; PREPARE TRANSACTION 'grant'));
+is($c->ask($n1, q(SELECT count(*) FROM pg_locks WHERE pid IS NULL AND classid = 'pg_extension'::regclass)), 0, 'a prepared GRANT is in no queue');
+commit('grant');
+
 # --- its statements keep their rights, also for a member that runs them later ---
 
 my @of_others = ('GRANT team TO stranger', 'REVOKE team FROM stranger', 'GRANT stranger TO ann', 'REVOKE ALL ON SCHEMA public FROM stranger',
