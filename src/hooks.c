@@ -451,6 +451,8 @@ note_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub
 	}
 	if (access == OAT_FUNCTION_EXECUTE && object_id == F_PG_PREPARED_XACT && may_be_manager())
 		prepared_before_listing();
+	if (access == OAT_FUNCTION_EXECUTE && object_id == F_PG_NOTIFY)
+		notify_not_replaced();
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
 	large_object_access(access, class_id, object_id);

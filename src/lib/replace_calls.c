@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_language.h"
@@ -114,14 +115,15 @@ replace_calls_check_privilege(FunctionCallInfo fcinfo)
 	fcinfo->flinfo->fn_extra = fcinfo->flinfo;	/* anything but NULL */
 }
 
-/* Defaults and names of arguments are those of the original. */
+/* As the planner would later. A replacement has no defaults or names, and a user's default may contain a call. */
 static void
-redirect_call(FuncExpr *call, Oid ours)
+expand_arguments(FuncExpr *call)
 {
 	HeapTuple	original = SearchSysCache1(PROCOID, ObjectIdGetDatum(call->funcid));
 
+	if (!HeapTupleIsValid(original))
+		elog(ERROR, "cache lookup failed for function %u", call->funcid);
 	call->args = expand_function_arguments(call->args, false, call->funcresulttype, original);
-	call->funcid = ours;
 	ReleaseSysCache(original);
 }
 
@@ -172,9 +174,13 @@ replace_in(Node *node, void *identity_found)
 		return false;
 	if (IsA(node, FuncExpr))
 	{
-		ours = replace_calls_of(((FuncExpr *) node)->funcid);
+		FuncExpr   *call = (FuncExpr *) node;
+
+		ours = replace_calls_of(call->funcid);
+		if (OidIsValid(ours) || call->funcid >= FirstNormalObjectId)
+			expand_arguments(call);
 		if (OidIsValid(ours))
-			redirect_call((FuncExpr *) node, ours);
+			call->funcid = ours;
 	}
 	else if (IsA(node, OpExpr))
 	{
@@ -248,6 +254,17 @@ replace_calls(Query *parse)
 	return (Query *) replace_calls_in_expression((Node *) parse);
 }
 
+static bool
+may_mean_users_function(const FuncCall *call)
+{
+	FuncCandidateList candidate = FuncnameGetCandidates(call->funcname, list_length(call->args), NIL, true, true, false, true);
+
+	for (; candidate != NULL; candidate = candidate->next)
+		if (candidate->oid >= FirstNormalObjectId && get_func_namespace(candidate->oid) != get_namespace_oid("quorum", true))
+			return true;
+	return false;
+}
+
 /* Before names are looked up: a call that names no schema, or PostgreSQL's. */
 static bool
 replace_names(Node *node, void *context)
@@ -262,7 +279,8 @@ replace_names(Node *node, void *context)
 		if (list_length(call->funcname) == 1 ||
 			(list_length(call->funcname) == 2 && strcmp(strVal(linitial(call->funcname)), "pg_catalog") == 0))
 			for (int i = 0; i < lengthof(replaced); i++)
-				if (strcmp(name, get_func_name(replaced[i])) == 0 && OidIsValid(replace_calls_of(replaced[i])))
+				if (strcmp(name, get_func_name(replaced[i])) == 0 && OidIsValid(replace_calls_of(replaced[i])) &&
+					!may_mean_users_function(call))
 				{
 					call->funcname = list_make2(makeString("quorum"), makeString(pstrdup(name)));
 					break;
@@ -277,13 +295,25 @@ replace_calls_in_raw_expression(Node *node)
 	(void) replace_names(node, NULL);
 }
 
+/* EXECUTE can stand in EXPLAIN and CREATE TABLE AS. */
+static List *
+execute_arguments(Node *stmt)
+{
+	if (IsA(stmt, ExplainStmt))
+		return execute_arguments(castNode(ExplainStmt, stmt)->query);
+	if (IsA(stmt, CreateTableAsStmt))
+		return execute_arguments(castNode(CreateTableAsStmt, stmt)->query);
+	if (IsA(stmt, Query) && castNode(Query, stmt)->commandType == CMD_UTILITY)
+		return execute_arguments(castNode(Query, stmt)->utilityStmt);
+	return IsA(stmt, ExecuteStmt) ? castNode(ExecuteStmt, stmt)->params : NIL;
+}
+
 PlannedStmt *
 replace_calls_in_arguments(PlannedStmt *pstmt)
 {
 	Node	   *stmt = pstmt->utilityStmt;
 
-	if (!(IsA(stmt, CallStmt) && castNode(CallStmt, stmt)->funcexpr->args != NIL) &&
-		!(IsA(stmt, ExecuteStmt) && castNode(ExecuteStmt, stmt)->params != NIL))
+	if ((IsA(stmt, CallStmt) ? castNode(CallStmt, stmt)->funcexpr->args : execute_arguments(stmt)) == NIL)
 		return pstmt;
 	if (!IsTransactionState() || !OidIsValid(replace_calls_of(F_NEXTVAL)))
 		return pstmt;			/* without the extension */
@@ -295,7 +325,7 @@ replace_calls_in_arguments(PlannedStmt *pstmt)
 		call->args = (List *) replace_calls_in_expression((Node *) call->args);
 	}
 	else
-		(void) replace_names((Node *) castNode(ExecuteStmt, pstmt->utilityStmt)->params, NULL);
+		(void) replace_names((Node *) execute_arguments(pstmt->utilityStmt), NULL);
 	return pstmt;
 }
 

@@ -72,6 +72,7 @@ extern void rowlocks_protect_own_tables(const LockStmt *stmt);
 extern void rowlocks_lock_table(const LockStmt *stmt);
 
 /* notify.c */
+extern void notify_not_replaced(void);
 extern void notify_issued(const char *channel, const char *payload);
 extern void notify_before_proposal(void);
 extern void notify_subcommit(int nest_level);

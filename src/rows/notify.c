@@ -39,6 +39,7 @@
 #include "rows/store/apply.h"
 #include "node/starting.h"
 #include "rows/capture.h"
+#include "rows/own_copy.h"
 #include "rows/writeset_build.h"
 #include "lib/replace_calls.h"
 #include "node/node.h"
@@ -100,6 +101,17 @@ quorum_pg_notify(PG_FUNCTION_ARGS)
 	notify_issued(text_to_cstring(PG_GETARG_TEXT_PP(0)),
 				  PG_ARGISNULL(1) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(1)));
 	PG_RETURN_VOID();
+}
+
+/* The executor may call PostgreSQL's pg_notify(), whose arguments we cannot learn. */
+void
+notify_not_replaced(void)
+{
+	if (!own_copy_is_beginning && !replication_is_applying() && session_in_quorum_database() && node_in_cluster())
+		ereport(WARNING,
+				(errmsg("notifications are delivered on this server alone"),
+				 errdetail("A call of pg_notify() in this context bypasses the cluster."),
+				 errhint("Call quorum.pg_notify(), which takes the same arguments.")));
 }
 
 static double

@@ -207,7 +207,7 @@ search_wal(XLogReaderState *wal, XLogRecPtr end)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("could not search the WAL for the transaction's logical messages"),
 					 problem ? errdetail_internal("%s", problem) : 0,
-					 errhint("Call quorum.pg_logical_emit_message() in constraints and default arguments.")));
+					 errhint("Call quorum.pg_logical_emit_message() in constraints and trigger conditions.")));
 		if (next_known < list_length(direct.known) && *(XLogRecPtr *) list_nth(direct.known, next_known) == wal->EndRecPtr)
 			next_known++;
 		else if (XLogRecGetRmid(wal) == RM_LOGICALMSG_ID && ((xl_logical_message *) XLogRecGetData(wal))->transactional &&

@@ -138,6 +138,7 @@ const Feature lock_feature = {
 	.entry_kind = &lock_entries,
 	.log_commands = log_commands,
 	.execute_utility = execute_utility,
+	.object_access = lock_pg_object_access,
 	.lock_rows = lock_rows,
 	.lock_free_rows = lock_free_rows,
 	.before_commit = lock_fence_is_used,

@@ -56,6 +56,37 @@ $c->node(2)->safe_psql($db, q(CREATE PROCEDURE take(text) LANGUAGE sql AS ''; PR
 	CALL take(pg_notify('item', 'call')::text); EXECUTE take(pg_notify('item', 'execute')::text)));
 everybody_hears('call execute', 'arguments that are not planned');
 
+# Each place is SQL with @ for the call. It reaches the cluster, or says that it does not.
+for (
+	[ 1, q(CREATE FUNCTION pg_temp.f(a bool = @) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN a; END'; SELECT pg_temp.f()) ],
+	[ 1, 'PREPARE p(bool) AS SELECT $1; EXPLAIN ANALYZE EXECUTE p(@)' ],
+	[ 1, 'PREPARE p(bool) AS SELECT $1; CREATE TEMP TABLE u AS EXECUTE p(@)' ],
+	[ 1, "ALTER TABLE t ALTER b SET DEFAULT @; COPY t (a) FROM STDIN;\n1\n\\.\n" ],
+	[ 0, 'CREATE TEMP TABLE u (a int CHECK (@)); INSERT INTO u VALUES (1)' ],
+	[ 0, 'CREATE DOMAIN pg_temp.d int CHECK (@); SELECT 1::pg_temp.d' ],
+	[ 0, 'CREATE TRIGGER w BEFORE UPDATE ON t FOR EACH ROW WHEN (@) EXECUTE FUNCTION suppress_redundant_updates_trigger(); UPDATE t SET a = 2' ],
+	[ 0, "COPY t (a) FROM STDIN WHERE @;\n1\n\\.\n" ])
+{
+	my ($is_replaced, $place) = @$_;
+	my $what = $place =~ s/\n.*//sr;
+	my $schema = $is_replaced ? '' : 'quorum.';
+	my $run = sub {
+		my ($call) = @_;
+		my $sql = $place =~ s/@/(${call}::text IS NOT NULL)/r;
+
+		return join ' ', $c->try_sql($c->node(2), "CREATE TEMP TABLE t AS SELECT 1 AS a, true AS b; $sql; SELECT 'held ' || count(*) FROM quorum.locks");
+	};
+
+	unlike($run->("${schema}pg_notify('item', 'place')"), qr/WARNING|ERROR/, "no complaint: $what");
+	everybody_hears('place', $what);
+	like($run->("${schema}pg_advisory_lock(1)"), qr/held 1/, "a lock of the cluster: $what");
+	next if $is_replaced;
+	like($run->(q(pg_notify('other', ''))), qr/this server alone/, "PostgreSQL's function warns: $what");
+	like($run->('pg_advisory_lock(1)'), qr/^0A000.*quorum\.pg_advisory_lock/s, "or is refused: $what");
+}
+is($c->node(2)->safe_psql($db, q(BEGIN; CREATE FUNCTION nextval(text) RETURNS int RETURN -1; PREPARE p(int) AS SELECT $1; EXECUTE p(nextval('s')); ROLLBACK)),
+	-1, "a user's function of the same name is not replaced");
+
 # the row is there when its notification is
 $c->node(3)->safe_psql($db, 'INSERT INTO item VALUES (6)');
 QuorumCluster::poll(sub { heard($listeners[0]) eq '6' }, 20);

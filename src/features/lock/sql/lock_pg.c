@@ -22,9 +22,11 @@
 #include "access/table.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "replication/logicalworker.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/lsyscache.h"
 
 #include "compat.h"
 #include "features/lock/lock_tables.h"
@@ -32,6 +34,7 @@
 #include "rows/store/apply.h"
 #include "node/starting.h"
 #include "rows/capture.h"
+#include "rows/own_copy.h"
 #include "lib/replace_calls.h"
 #include "features/lock/sql/lock_sql.h"
 #include "node/writer.h"
@@ -131,11 +134,29 @@ is_held_in_cluster(const AdvisoryLock *lock)
 	return found;
 }
 
+/* NULL stands for a lock that is free. */
 static bool
 counts_in_cluster(const AdvisoryLock *lock)
 {
 	return quorum_cluster_advisory_locks && !replication_is_applying() && session_in_quorum_database() &&
-		(node_in_cluster() || node_is_removed()) && (is_chosen || !writer_is_single() || is_held_in_cluster(lock));
+		(node_in_cluster() || node_is_removed()) && (is_chosen || !writer_is_single() || (lock != NULL && is_held_in_cluster(lock)));
+}
+
+/* A call that has passed no planner would not exclude sessions of other members. */
+void
+lock_pg_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	const char *name;
+
+	if (access != OAT_FUNCTION_EXECUTE || !OidIsValid(replace_calls_of(object_id)) || own_copy_is_beginning || IsLogicalWorker())
+		return;
+	name = get_func_name(object_id);
+	if (strstr(name, "advisory") != NULL && counts_in_cluster(NULL))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("%s() cannot be called here", name),
+				 errdetail("Advisory locks are shared by all members, but a call in this context would bypass the cluster."),
+				 errhint("Call quorum.%s(), which takes the same arguments, or set quorum.cluster_advisory_locks to off.", name)));
 }
 
 static bool

@@ -27,6 +27,7 @@
 
 #include "postgres.h"
 
+#include "catalog/objectaccess.h"
 #include "datatype/timestamp.h"
 #include "fmgr.h"
 #include "nodes/nodes.h"
@@ -76,6 +77,7 @@ extern int	quorum_lock_max_hold_ms;
 extern int	quorum_lock_delay_ms;
 extern int	quorum_max_lease_time_s;
 extern void lock_pg_define_setting(void);
+extern void lock_pg_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
 
 /* ---------- lock_deadlock.c ---------- */
 
