@@ -16,6 +16,7 @@
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_inherits.h"
 #include "commands/extension.h"
 #include "commands/sequence.h"
@@ -34,6 +35,7 @@
 #include "utils/rel.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 #include "utils/varlena.h"
 
 #include "rows/store/apply.h"
@@ -332,16 +334,20 @@ run_command(char *statement)
 }
 
 /*
- * The database has got another owner since the statement was issued, which no key prevents. The role
- * has it back for this statement, invisibly to other transactions. Returns the query that ends that.
+ * The database may have got another owner since the statement was issued, which no key prevents. The former one
+ * has it back for this statement, invisibly to other transactions. Returns the query that ends that, or NULL.
  */
 static char *
-lend_database(Oid role)
+lend_database(Oid owner)
 {
-	char	   *restore = internal_sql_value("UPDATE pg_database d SET datdba = $1, datacl = NULL FROM pg_database o WHERE d.oid = $2 AND o.oid = $2 RETURNING format("
-											 "'UPDATE pg_database SET datdba = %s, datacl = %L WHERE oid = %s AND datdba = %s AND datacl IS NULL RETURNING 1', "
-											 "o.datdba, o.datacl, $2, $1)", SQL_OID(role), SQL_OID(MyDatabaseId));
+	char	   *restore;
 
+	if (!OidIsValid(owner) || owner == GetSysCacheOid1(DATABASEOID, Anum_pg_database_datdba, ObjectIdGetDatum(MyDatabaseId)))
+		return NULL;
+	restore = internal_sql_value("UPDATE pg_database d SET datdba = $1, datacl = o.datacl || acldefault('d', $1) "
+								 "FROM pg_database o WHERE d.oid = $2 AND o.oid = $2 RETURNING format("
+								 "'UPDATE pg_database SET datdba = %s, datacl = %L WHERE oid = %s AND datdba = %s AND datacl = %L RETURNING 1', "
+								 "o.datdba, o.datacl, $2, $1, d.datacl)", SQL_OID(owner), SQL_OID(MyDatabaseId));
 	CommandCounterIncrement();
 	return restore;
 }
@@ -384,7 +390,7 @@ apply_statement(WsRecord *rec)
 		else if (strcmp(name, WS_STATEMENT_TIME) == 0)
 			statement_time = strtoi64(value, NULL, 10);
 		else if (strcmp(name, OWNS_DATABASE) == 0)
-			restore_owner = has_privs_of_role(role, ROLE_PG_DATABASE_OWNER) ? NULL : lend_database(role);
+			restore_owner = lend_database(get_role_oid(value, true));
 		else if (strcmp(name, SCRIPT_SETTINGS) == 0)
 			script_settings = value;
 		else if (strcmp(name, TYPE_OIDS) == 0)

@@ -14,8 +14,10 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_database.h"
 #include "fmgr.h"
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
@@ -23,6 +25,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/syscache.h"
 
 #include "rows/capture.h"
 #include "node/version.h"
@@ -74,13 +77,31 @@ put_setting(const char *name, const char *value)
 	writeset_put_string(value);
 }
 
+/*
+ * The database's owner, if the statement may rely on that role's rights; else NULL. Membership
+ * is enough for OWNER TO. A transaction that has changed the database has a key that keeps its owner.
+ */
+static const char *
+owner_relied_on(void)
+{
+	HeapTuple	database;
+	const char *owner = NULL;
+
+	if (superuser() || !is_member_of_role(GetUserId(), ROLE_PG_DATABASE_OWNER) || !cluster_version_at_least(PGQ_V1_2))
+		return NULL;
+	database = SearchSysCache1(DATABASEOID, ObjectIdGetDatum(MyDatabaseId));
+	if (!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(database->t_data)))
+		owner = GetUserNameFromId(((Form_pg_database) GETSTRUCT(database))->datdba, false);
+	ReleaseSysCache(database);
+	return owner;
+}
+
 static void
 put_record(const char *role, const char *search_path, const char *text, bool may_fail, CommandId command,
 		   const char *script_settings, const char *type_oids)
 {
-	bool		owns_database = role[0] != '\0' && !superuser() && has_privs_of_role(GetUserId(), ROLE_PG_DATABASE_OWNER) &&
-		cluster_version_at_least(PGQ_V1_2);
-	int			nsettings = 3 + (script_settings != NULL) + (type_oids != NULL) + owns_database;
+	const char *owner = role[0] != '\0' ? owner_relied_on() : NULL;
+	int			nsettings = 3 + (script_settings != NULL) + (type_oids != NULL) + (owner != NULL);
 
 	for (int i = 0; i < lengthof(sent_settings); i++)
 		if (GetConfigOption(sent_settings[i], true, false) != NULL)
@@ -102,8 +123,8 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 		if (value != NULL)		/* this version has it */
 			put_setting(sent_settings[i], value);
 	}
-	if (owns_database)
-		put_setting(OWNS_DATABASE, "");
+	if (owner != NULL)
+		put_setting(OWNS_DATABASE, owner);
 	if (script_settings != NULL)
 		put_setting(SCRIPT_SETTINGS, script_settings);
 	if (type_oids != NULL)

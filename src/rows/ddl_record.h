@@ -12,7 +12,7 @@
 
 #include "nodes/pg_list.h"
 
-/* Among the settings of a statement: its role had the rights of the database's owner (1.2). */
+/* Among the settings of a statement: the database's owner, if the issuer was a member of that role (1.2). */
 #define OWNS_DATABASE	"owns_database"
 
 /* Among the settings of a statement that runs a script: a list of further ones. */

@@ -164,7 +164,14 @@ prepare($n1, 'rights', 'SET LOCAL ROLE ann; CREATE TABLE public.x (LIKE other); 
 $c->fails_with($n2, $_, '40001', qr/"rights"/, "no $_") for 'REVOKE SELECT ON other FROM team', 'REVOKE team FROM ann', 'ALTER GROUP team DROP USER ann',
   'DROP OWNED BY team', 'REVOKE CREATE ON SCHEMA public FROM pg_database_owner';
 commit('rights');
-prepare($n1, 'owner', 'SET LOCAL ROLE ann; CREATE TABLE public.z (); CREATE SCHEMA z');
+$c->ddl("CREATE ROLE heir CREATEDB IN ROLE ann, bob; CREATE ROLE aide NOINHERIT IN ROLE ann; GRANT CREATE ON DATABASE $db TO aide; ALTER TABLE bulk1 OWNER TO aide");
+for my $owner (qw(bob ann))
+{
+	$c->ddl("SET ROLE heir; ALTER DATABASE $db OWNER TO $owner");
+	is(on_all("SELECT datdba::regrole FROM pg_database WHERE datname = '$db'"), "$owner $owner", "a member of its owner gives the database to $owner");
+}
+prepare($n1, 'owner', 'SET LOCAL ROLE heir; CREATE TABLE public.z (); ALTER TABLE z OWNER TO ann;
+	SET LOCAL ROLE aide; ALTER TABLE bulk1 OWNER TO ann; CREATE SCHEMA w; SET LOCAL ROLE ann; CREATE TABLE public.w (); CREATE SCHEMA z');
 $c->ddl("ALTER DATABASE $db OWNER TO bob");
 my $database = "SELECT datdba::regrole, coalesce(datacl, acldefault('d', datdba)) FROM pg_database WHERE datname = '$db'";
 my $owned = $c->ask($n1, $database);
