@@ -82,7 +82,7 @@ for (
 	like($run->("${schema}pg_advisory_lock(1)"), qr/held 1/, "a lock of the cluster: $what");
 	next if $is_replaced;
 	like($run->(q(pg_notify('other', ''))), qr/this server alone/, "PostgreSQL's function warns: $what");
-	like($run->('pg_advisory_lock(1)'), qr/^0A000.*quorum\.pg_advisory_lock/s, "or is refused: $what");
+	like($run->('pg_advisory_lock(1)'), qr/WARNING.*this server alone.*quorum\.pg_advisory_lock/s, "so does its lock: $what");
 }
 is($c->node(2)->safe_psql($db, q(BEGIN; CREATE FUNCTION nextval(text) RETURNS int RETURN -1; PREPARE p(int) AS SELECT $1; EXECUTE p(nextval('s')); ROLLBACK)),
 	-1, "a user's function of the same name is not replaced");
