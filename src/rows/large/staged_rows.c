@@ -135,7 +135,10 @@ staging_store(Staging *staging, const char *data, Size len, uint32 nrecords)
 	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum chunk", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext old = MemoryContextSwitchTo(scratch);
 	bytea	   *records = cstring_to_text_with_len(data, (int) len);
-	int64		deadline_us = node_monotonic_us() + USECS_PER_MINUTE;
+
+	/* The session keeps its locks meanwhile, which the table sync that restores the majority may need. */
+	int64		patience_us = quorum_commit_timeout_ms == 0 ? USECS_PER_MINUTE : 2 * INT64CONST(1000) * quorum_commit_timeout_ms;
+	int64		deadline_us = node_monotonic_us() + Min(patience_us, USECS_PER_MINUTE);
 	int			attempt = 0;
 	TupleTableSlot *row;
 	RelPlan    *plan;
