@@ -183,6 +183,25 @@ try_lock(const AdvisoryLock *lock, bool session)
 	return acquired;
 }
 
+/* The lease may have run out during the wait, and the holder have ended for that very reason. */
+static void
+wait_for_local_lock(const AdvisoryLock *lock, bool session)
+{
+	(void) LockAcquire(&lock->tag, lock->lockmode, session, false);
+	if (!writer_is_single() || !writer_binds_process() || !session_in_quorum_database())
+		return;
+	PG_TRY();
+	{
+		writer_await_lease();
+	}
+	PG_CATCH();
+	{
+		(void) LockRelease(&lock->tag, lock->lockmode, session);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
 static void
 wait_for_lock(const AdvisoryLock *lock, bool session)
 {
@@ -190,7 +209,7 @@ wait_for_lock(const AdvisoryLock *lock, bool session)
 
 	if (!counts_in_cluster(lock))
 	{
-		(void) LockAcquire(&lock->tag, lock->lockmode, session, false);
+		wait_for_local_lock(lock, session);
 		return;
 	}
 	(void) lock_acquire(&lock->key, 1, lock->mode, session ? LOCK_SCOPE_SESSION : LOCK_SCOPE_XACT, -1, &token);
