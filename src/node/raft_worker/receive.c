@@ -342,6 +342,8 @@ cb_peer_up(void *user, uint32_t id)
 		return;
 	peer->up = !history_is_split_from(id);
 	peer->refusal[0] = '\0';
+	if (peer->port_is_closed)
+		w->status_us = 0;		/* or it would be replaced as the writer meanwhile */
 	peer->port_is_closed = false;
 	peer->full = peer->held = false;
 	peer->says_removed = false;
