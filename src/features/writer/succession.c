@@ -61,7 +61,7 @@ missing_us(const Appointment *appointment, const NodeMemberStatus *writer)
 	return now_us - well_us;
 }
 
-/* Among equals this member, which leads, and otherwise the one of highest priority. */
+/* Among equals this member, which usually leads, and otherwise the one of highest priority. */
 static uint32
 fittest(const NodeStatus *status, uint32 except, WriterFitness own_fitness)
 {
@@ -83,14 +83,31 @@ fittest(const NodeStatus *status, uint32 except, WriterFitness own_fitness)
 	return best_fitness == WRITER_UNFIT ? 0 : node_id();
 }
 
+/* A leader that is unfit itself may have no worker to appoint anyone. It gets another quorum.writer_timeout. */
+static bool
+leader_fails_to_act(const NodeStatus *status, bool is_missing)
+{
+	static int64 since_us = 0;
+	bool		is_unfit = false;
+
+	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+		is_unfit |= m->is_leader && m->report.writer_fitness == WRITER_UNFIT;
+	if (!is_missing || !is_unfit || !node_has_quorum())
+		since_us = 0;
+	else if (since_us == 0)
+		since_us = node_monotonic_us();
+	return since_us != 0 && node_monotonic_us() - since_us > quorum_writer_timeout_ms * INT64CONST(1000);
+}
+
 uint32
 succession_choose(const Appointment *appointment, WriterFitness own_fitness)
 {
 	const NodeStatus *status = node_status();
 	const NodeMemberStatus *writer = succession_member(status, appointment->node);
 	bool		is_missing = missing_us(appointment, writer) > quorum_writer_timeout_ms * INT64CONST(1000);
+	bool		may_appoint = leader_fails_to_act(status, is_missing) || node_is_leader();
 
-	if (!node_is_leader() || !node_has_quorum() || status->nmembers == 0)
+	if (!may_appoint || !node_has_quorum() || status->nmembers == 0)
 		return 0;
 	if (appointment->node == node_id() && own_fitness != WRITER_UNFIT)
 		return 0;
