@@ -71,10 +71,24 @@ enter_clients(void)
 	pg_atomic_write_u64(&clients[compat_my_procno()], (uint64) retirements << 32 | (uint32) MyProcPid);
 }
 
+/* The next writer would grant it to another session. */
+static bool
+holds_advisory_lock(void)
+{
+	const LockData *all = GetLockStatusData();
+
+	for (const LockInstanceData *lock = all->locks; lock < all->locks + all->nelements; lock++)
+	{
+		if (lock->pid == MyProcPid && lock->locktag.locktag_type == LOCKTAG_ADVISORY && lock->locktag.locktag_field1 == MyDatabaseId)
+			return true;
+	}
+	return false;
+}
+
 void
 writer_spare_client(bool spare)
 {
-	if (spare == is_spared || !is_enrolled)
+	if (spare == is_spared || !is_enrolled || (spare && holds_advisory_lock()))
 		return;
 	is_spared = spare;
 	if (spare)

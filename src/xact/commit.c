@@ -309,7 +309,11 @@ xact_pre_commit(void)
 	if (!writeset_has_records() && !has_fences && !xact.id_is_given_out)
 	{
 		if (xact.writer_since != 0 && xact.needs_writer)
+		{
 			writer_await_lease();	/* for unlogged tables */
+			if (writer_is_single())
+				writer_require();	/* we may have moved the writer ourselves */
+		}
 		writeset_close_file();
 		return;
 	}

@@ -12,6 +12,7 @@
 #include "postgres.h"
 
 #include "executor/spi.h"
+#include "miscadmin.h"
 
 #include "entry/writeset.h"
 #include "features/writer/writer_internal.h"
@@ -93,10 +94,22 @@ column_value(int column)
 	return SPI_processed == 0 ? 0 : strtoi64(internal_sql_text(0, column), NULL, 10);
 }
 
+/* With one writer, advisory locks are local by default. Now another member could grant the same ones. */
+static void
+close_holders_of_local_locks(void)
+{
+	(void) internal_sql_value("SELECT pg_terminate_backend(pid) FROM pg_locks l "
+							  "WHERE locktype = 'advisory' AND database = $1 AND pid <> pg_backend_pid() "
+							  "AND current_setting('quorum.cluster_advisory_locks')::bool GROUP BY pid "
+							  "HAVING count(*) > (SELECT count(*) FROM quorum.lock_grant g WHERE g.pid = l.pid AND node_id = $2 AND key_type = 4)",
+							  SQL_OID(MyDatabaseId), SQL_INT8(node_id()));
+}
+
 void
 appointment_load(void)
 {
 	Appointment appointment = {0};
+	bool		was_single = writer_is_single();
 	SavedRole	saved;
 
 	if (published_catalog_version() >= PGQ_V1_2)
@@ -113,4 +126,6 @@ appointment_load(void)
 		internal_sql_end(&saved);
 	}
 	writer_publish(&appointment);
+	if (was_single && !writer_is_single() && node_is_member() && !node_is_witness())
+		close_holders_of_local_locks();
 }

@@ -52,7 +52,7 @@ extern int	quorum_writer_timeout_ms;
 extern const NodeMemberStatus *succession_member(const NodeStatus *status, uint32 node);
 extern WriterFitness succession_fitness(const NodeMemberStatus *member);
 
-/* In each round of the worker: the member that the leader should appoint now, or 0. */
+/* In each round of the worker: the member that this one should appoint now, or 0. */
 extern uint32 succession_choose(const Appointment *appointment, WriterFitness own_fitness);
 
 /* ---------- take_over.c ---------- */
@@ -92,6 +92,9 @@ extern Size writer_worker_shmem_size(void);
 extern void writer_worker_shmem_init(void);
 extern void writer_worker_ensure(void);
 extern WriterFitness writer_own_fitness(void);
+
+/* Starts it ahead of the first appointment, which would stop all writes if no slot were free. Raises 53400 then. */
+extern void writer_worker_reserve(void);
 
 /* ---------- writer_sql.c ---------- */
 

@@ -133,6 +133,7 @@ change_writer(const Appointment *current, uint32 node)
 					 errhint("It continues in the background; see quorum.status, and the server log of that member.")));
 		node_pause(POLL_MS);
 	}
+	writer_spare_client(false);
 	if (writer_node() != node)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -144,7 +145,7 @@ change_writer(const Appointment *current, uint32 node)
 }
 
 static void
-set_writers(bool is_single)
+set_writers(bool is_single, bool is_founding)
 {
 	Appointment current = current_appointment();
 
@@ -154,6 +155,8 @@ set_writers(bool is_single)
 	{
 		cluster_version_require(PGQ_V1_2, "one writer");
 		node_require_applying();
+		if (!is_founding)		/* the set-up's workers have yet to free their slots */
+			writer_worker_reserve();
 	}
 	change_writer(&current, is_single ? node_id() : 0);
 }
@@ -165,7 +168,7 @@ writer_founded(void)
 	if (quorum_writers == 1 && version_catalog_is_uncommitted())
 		(void) internal_sql_value("SELECT quorum._store_writer(0, $1, 0, 1)", SQL_INT8(node_id()));
 	else if (quorum_writers == 1)
-		set_writers(true);
+		set_writers(true, true);
 }
 
 static char *
@@ -186,7 +189,7 @@ quorum_set_writers(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid value \"%s\" for the cluster's writers", mode),
 				 errhint("Valid values are \"one\" and \"all\".")));
-	set_writers(pg_strcasecmp(mode, "one") == 0);
+	set_writers(pg_strcasecmp(mode, "one") == 0, false);
 	PG_RETURN_VOID();
 }
 

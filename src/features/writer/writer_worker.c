@@ -19,7 +19,6 @@
 
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
-#include "lib/internal_sql.h"
 #include "lib/wait_point.h"
 #include "node/formation.h"
 #include "node/starting.h"
@@ -29,6 +28,7 @@
 #define HURRY_MS		10		/* while writes wait for us */
 #define RESTART_S		1
 #define PATIENCE_US		USECS_PER_SEC
+#define SLOT_WAIT_US	(6 * USECS_PER_SEC) /* an idle trial worker has left by then */
 
 /* A lease is over by our clock, even if its holder's is a tenth slower. */
 #define LEASE_WAIT_US	(WRITER_LEASE_US + WRITER_LEASE_US / 10)
@@ -74,22 +74,49 @@ writer_worker_shmem_init(void)
 	pg_atomic_init_u32(&shared->fitness, WRITER_UNFIT);
 }
 
-/* A cluster in which all members write spends no worker slot on this. A second worker exits at once. */
+/* False: no slot is free. A second worker exits at once. */
+static bool
+launch(void)
+{
+	BackgroundWorker worker;
+
+	pg_atomic_write_u64(&shared->launched_us, node_monotonic_us());
+	jobworker_describe(&worker, "pg_quorum writer worker", "writer_worker_main", RESTART_S);
+	return jobworker_start(&worker, NULL);
+}
+
+static bool
+was_just_launched(void)
+{
+	return node_monotonic_us() - (int64) pg_atomic_read_u64(&shared->launched_us) < PATIENCE_US;
+}
+
+/* A cluster in which all members write spends no worker slot on this. */
 void
 writer_worker_ensure(void)
 {
-	int64		now_us = node_monotonic_us();
-	BackgroundWorker worker;
-
-	if (!writer_is_single() || writer_has_worker() || now_us - (int64) pg_atomic_read_u64(&shared->launched_us) < PATIENCE_US)
-		return;
-	pg_atomic_write_u64(&shared->launched_us, now_us);
-	jobworker_describe(&worker, "pg_quorum writer worker", "writer_worker_main", RESTART_S);
-	if (!jobworker_start(&worker, NULL))
+	if (writer_is_single() && !writer_has_worker() && !was_just_launched() && !launch())
 		ereport(LOG,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 				 errmsg("pg_quorum: out of background worker slots, so this member cannot become the writer"),
 				 errhint("Raise max_worker_processes.")));
+}
+
+void
+writer_worker_reserve(void)
+{
+	int64		deadline_us = node_monotonic_us() + SLOT_WAIT_US;
+
+	while (!writer_has_worker() && !launch())
+	{
+		if (node_monotonic_us() > deadline_us)
+			ereport(ERROR,
+					(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+					 errmsg("out of background worker slots, so this member cannot become the writer"),
+					 errdetail("All members go on taking writes."),
+					 errhint("Raise max_worker_processes.")));
+		node_pause(ROUND_MS);
+	}
 }
 
 static bool
@@ -256,18 +283,6 @@ try_round(Candidacy *c, MemoryContext context)
 	return wait_ms;
 }
 
-/* With one writer, advisory locks are local by default. Now another member could grant the same ones. */
-static void
-close_holders_of_local_locks(void)
-{
-	jobworker_start_xact();
-	(void) internal_sql_value("SELECT pg_terminate_backend(pid) FROM pg_locks l "
-							  "WHERE locktype = 'advisory' AND database = $1 AND current_setting('quorum.cluster_advisory_locks')::bool GROUP BY pid "
-							  "HAVING count(*) > (SELECT count(*) FROM quorum.lock_grant g WHERE g.pid = l.pid AND node_id = $2 AND key_type = 4)",
-							  SQL_OID(MyDatabaseId), SQL_INT8(node_id()));
-	jobworker_commit_xact();
-}
-
 void
 writer_worker_main(Datum arg)
 {
@@ -280,7 +295,7 @@ writer_worker_main(Datum arg)
 	if (!writer_attach_worker())
 		proc_exit(0);
 	frame_fix_settings(settings, lengthof(settings));
-	while (writer_is_single())
+	while (writer_is_single() || was_just_launched())
 	{
 		MemoryContextSwitchTo(context);
 		jobworker_wait(try_round(&candidacy, context));
@@ -288,7 +303,5 @@ writer_worker_main(Datum arg)
 	}
 	writer_close_clients();
 	pg_atomic_write_u64(&shared->launched_us, 0);
-	if (node_is_member() && !node_is_witness())
-		close_holders_of_local_locks();
 	proc_exit(0);
 }
