@@ -221,7 +221,7 @@ BEGIN
 		RETURN false;				-- until finish_step or fail_step
 	END IF;
 	IF call IS NOT NULL THEN
-		PERFORM quorum._require_writer();	-- within the step, that refusal would count as its failure
+		PERFORM quorum.require_writer();	-- within the step, that refusal would count as its failure
 		ctx := pg_catalog.jsonb_build_object('saga', s.name, 'step', t.step, 'attempt', s.attempts OPERATOR(pg_catalog.+) 1,
 			'key', pg_catalog.format('%s/%s', s.name, t.step), 'input', s.input, 'results', coalesce(
 				(SELECT pg_catalog.jsonb_object_agg(x.step, x.result) FROM quorum.saga_step x

@@ -46,8 +46,9 @@ CREATE FUNCTION quorum.is_writer() RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_is_writer' LANGUAGE C VOLATILE PARALLEL RESTRICTED;
 COMMENT ON FUNCTION quorum.is_writer() IS 'whether this member takes writes now; with one writer, never true on two members at once';
 
-CREATE FUNCTION quorum._require_writer() RETURNS void
+CREATE FUNCTION quorum.require_writer() RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_require_writer' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.require_writer() IS 'raises 25006 if the cluster has one writer, and that is not this member';
 
 -- Columns of quorum.status.
 CREATE FUNCTION quorum._writers() RETURNS text
