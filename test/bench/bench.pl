@@ -194,6 +194,15 @@ $parts{memory} = sub {
 	stop_cluster($_) for @clusters;
 };
 
+$parts{writer} = sub {
+	my $one = warmed_up(make_quorum(3, "${CONNECTIONS}quorum.writers = one\n"));
+
+	header('one writer', 'per second', 'ratio to `writers = all`');
+	row_of_ours('SELECT by key, 16 clients', 'tps', turns(map { on_leader($_, $READ, 16) } $one, quorum()));
+	row_of_ours('UPDATE, 64 clients', 'tps', turns(map { on_leader($_, $UPDATE, 64) } $one, quorum()));
+	stop_cluster($one);
+};
+
 $parts{cost} = sub {
 	my @sides = both($UPDATE, $ENV{COST_CLIENTS} // 16);
 

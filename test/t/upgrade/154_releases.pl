@@ -247,6 +247,7 @@ sub rolling_upgrade
 		'a priority, which would change the format of the configuration, is refused') if $version eq '1.0';
 	$c->fails_with($one, q(BEGIN; INSERT INTO filler VALUES ('x'); PREPARE TRANSACTION 'early'), '0A000', qr/PREPARE TRANSACTION.*requires version 1\.1/,
 		'PREPARE TRANSACTION waits for version 1.1') if $version eq '1.0';
+	$c->fails_with($one, q(SELECT quorum.set_writers('one')), '0A000', qr/one writer requires version 1\.2/, 'one writer waits for version 1.2');
 	run_program($_, $kept) for $one, $two;
 
 	$one->safe_psql($db, "ALTER EXTENSION pg_quorum UPDATE TO '$version'");
@@ -352,6 +353,13 @@ sub rolling_upgrade
 	check_everything($late, $kept, 'and has everything');
 	as_kim($late, q(SELECT quorum.finish_step('waiting', 2, '{}')));
 	$c->comes_to_be($late, q(SELECT state FROM quorum.sagas WHERE name = 'waiting'), 'done', 'a saga of the old version ends');
+
+	$one->safe_psql($db, q(SELECT quorum.set_writers('one')));
+	$c->settle;
+	$c->fails_with($late, 'DELETE FROM part', '25006', qr/not the cluster's writer/, 'the running cluster switches to one writer');
+	run_program($one, $kept);
+	$late->safe_psql($db, q(SELECT quorum.set_writers('all')));
+	run_program($late, $kept);
 	members_agree('all members have the same rows');
 	is($c->ask($late, 'SELECT n FROM visits'), 1 + $runs, 'every asynchronous change has counted once');
 	ok(!$_->log_contains(qr/terminated by signal (?!9)|cannot be understood/), $_->name . ' has understood everything') for $c->nodes;
