@@ -52,6 +52,6 @@ COMMENT ON FUNCTION quorum.require_writer() IS 'raises 25006 if the cluster has 
 
 -- Columns of quorum.status.
 CREATE FUNCTION quorum._writers() RETURNS text
-AS 'MODULE_PATHNAME', 'quorum_writers_mode' LANGUAGE C VOLATILE PARALLEL RESTRICTED;
+LANGUAGE sql STABLE PARALLEL RESTRICTED RETURN nullif(current_setting('quorum._status_writers', true), '');
 CREATE FUNCTION quorum._writer_name() RETURNS text
-AS 'MODULE_PATHNAME', 'quorum_writer_name' LANGUAGE C VOLATILE PARALLEL RESTRICTED;
+LANGUAGE sql STABLE PARALLEL RESTRICTED RETURN nullif(current_setting('quorum._status_writer', true), '');

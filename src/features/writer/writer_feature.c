@@ -24,6 +24,7 @@ define_settings(void)
 							"Time after which a writer that is silent or unfit is replaced.",
 							"A writer that has been cut off for this long closes its clients' connections.",
 							&quorum_writer_timeout_ms, 3000, 1500, 3600000, PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	writer_define_status();
 }
 
 /* This is our first call after all libraries are loaded. */

@@ -100,6 +100,7 @@ extern void writer_worker_reserve(void);
 
 extern int	quorum_writers;
 
+extern void writer_define_status(void);
 extern void writer_founded(void);
 
 /* ---------- writer_statements.c ---------- */

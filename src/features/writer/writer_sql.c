@@ -9,6 +9,7 @@
 
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "utils/guc.h"
 
 #include "features/sequence/sequence_blocks.h"
 #include "features/writer/writer_internal.h"
@@ -26,8 +27,6 @@ PG_FUNCTION_INFO_V1(quorum_set_writers);
 PG_FUNCTION_INFO_V1(quorum_move_writer);
 PG_FUNCTION_INFO_V1(quorum_is_writer);
 PG_FUNCTION_INFO_V1(quorum_require_writer);
-PG_FUNCTION_INFO_V1(quorum_writers_mode);
-PG_FUNCTION_INFO_V1(quorum_writer_name);
 
 int			quorum_writers = 0; /* their number; 0 is all */
 
@@ -74,24 +73,39 @@ quorum_require_writer(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-Datum
-quorum_writers_mode(PG_FUNCTION_ARGS)
+static const char *
+show_mode(void)
 {
 	uint64		least;
 
 	if (!node_is_loaded() || !node_is_member() || (node_tablesync_wanted(&least) && !writer_is_single()))
-		PG_RETURN_NULL();
-	PG_RETURN_TEXT_P(cstring_to_text(writer_is_single() ? "one" : "all"));
+		return "";
+	return writer_is_single() ? "one" : "all";
 }
 
-Datum
-quorum_writer_name(PG_FUNCTION_ARGS)
+static const char *
+show_writer(void)
 {
 	const NodeMemberStatus *writer = writer_is_single() ? succession_member(node_status(), admitted_node()) : NULL;
 
-	if (writer == NULL || writer->port_is_closed)
-		PG_RETURN_NULL();
-	PG_RETURN_TEXT_P(cstring_to_text(writer->name));
+	return writer == NULL || writer->port_is_closed ? "" : writer->name;
+}
+
+static void
+define_column(const char *name, char **unused, GucShowHook show)
+{
+	DefineCustomStringVariable(name, "Shows a column of quorum.status.", NULL, unused, "", PGC_INTERNAL,
+							   GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, NULL, NULL, show);
+}
+
+/* Not functions, which an older library would lack. quorum.status has to work with one, to say that it is too old. */
+void
+writer_define_status(void)
+{
+	static char *unused[2];
+
+	define_column("quorum._status_writers", &unused[0], show_mode);
+	define_column("quorum._status_writer", &unused[1], show_writer);
 }
 
 /* ---------- changing ---------- */

@@ -325,7 +325,7 @@ sub rolling_upgrade
 	}
 	else
 	{
-		$c->comes_to_be($three, "SELECT detail ~ 'install pg_quorum $current or later' FROM quorum.status", 't',
+		$c->comes_to_be($three, "SELECT s::text ~ 'install pg_quorum $current or later' FROM quorum.status s", 't',
 			'a member that has gone back starts no worker, and says why');
 	}
 	isnt(($c->try_sql($three, q(SET quorum.commit_timeout = '1s'; INSERT INTO part VALUES (3))))[0], '', 'and cannot commit');
