@@ -17,6 +17,7 @@ sub snapshot
 	$c->pause($n2);
 	$c->copy_dir($n2->data_dir, $snapshot);
 	$c->resume($n2);
+	unlink "$snapshot/postmaster.pid";    # that process may not be reaped yet when the copy starts
 }
 
 sub set_back
