@@ -887,10 +887,15 @@ writeset_origin_of(uint64 key)
 {
 	const BuildKey *found = nsealed > 0 ? bsearch(&key, keys, nsealed, sizeof(BuildKey), compare_with_key) : NULL;
 
-	for (uint32 i = nsealed; found == NULL && i < nkeys; i++)
-		if (keys[i].key == key)
-			found = &keys[i];
-	return found != NULL && key_origin(found) != 0 ? &origins[key_origin(found) - 1] : NULL;
+	/* Of two uses the shared one is first, and older. The other may be a mere mark. */
+	if (found != NULL && found > keys && found[-1].key == key)
+		found--;
+	for (uint32 i = found != NULL ? found - keys : nsealed; i < nkeys; i++)
+	{
+		if (keys[i].key == key && key_origin(&keys[i]) != 0)
+			return &origins[key_origin(&keys[i]) - 1];
+	}
+	return NULL;
 }
 
 bool
