@@ -1,15 +1,12 @@
 -- Equal OIDs of types on all members (src/ddl/type_oids.h).
 
-CREATE FUNCTION quorum._shares_type_oids() RETURNS boolean
-AS 'MODULE_PATHNAME', 'quorum_shares_type_oids' LANGUAGE C STABLE PARALLEL RESTRICTED;
-
 -- The types whose OIDs should be equal.
 CREATE VIEW quorum._type_oids (schema, name, oids) AS
 	SELECT nspname, t.typname, concat_ws(',', t.oid, t.typarray, coalesce(m.oid, 0), coalesce(m.typarray, 0))
 	FROM pg_type t JOIN pg_namespace n ON n.oid = t.typnamespace
 	LEFT JOIN pg_range ON rngtypid = t.oid LEFT JOIN pg_type m ON m.oid = rngmultitypid
 	WHERE t.oid >= 16384 AND (t.typtype IN ('b', 'd', 'e', 'r') AND t.typarray <> 0 OR NOT t.typisdefined)
-		AND nspname !~ '^(quorum$|pg_temp_)' AND quorum._shares_type_oids();
+		AND nspname !~ '^(quorum$|pg_temp_)' AND quorum._writers() = 'one';
 
 -- For check_database(). Members that do not answer are left out.
 CREATE FUNCTION quorum._check_type_oids() RETURNS TABLE (severity text, object text, problem text, fix text)

@@ -27,8 +27,6 @@
 #include "pg/next_type.h"
 #include "rows/store/apply.h"
 
-PG_FUNCTION_INFO_V1(quorum_shares_type_oids);
-
 /* Few servers count this far. Some drivers take an OID for a signed number. */
 #define FIRST_DRAWN		((Oid) 1 << 30)
 #define LAST_DRAWN		((Oid) PG_INT32_MAX)
@@ -49,12 +47,6 @@ static bool
 shares_type_oids(void)
 {
 	return writer_is_single();
-}
-
-Datum
-quorum_shares_type_oids(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(shares_type_oids());
 }
 
 static bool
