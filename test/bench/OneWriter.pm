@@ -11,7 +11,7 @@ use Outage;
 sub new
 {
 	my ($class, %options) = @_;
-	my $servers = make_quorum(3, "quorum.writers = one\n" . ($ENV{CONF} // ''));
+	my $servers = make_quorum(3, "quorum.writers = one\ndynamic_shared_memory_type = mmap\n" . ($ENV{CONF} // ''));
 
 	start_links($servers, qw(port raft)) if $options{links};
 	for my $server (@$servers)

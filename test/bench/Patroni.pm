@@ -49,7 +49,7 @@ sub configure
 			data_dir => $server->{data},
 			pgpass => "$server->{data}.pgpass",
 			basebackup => [ { checkpoint => 'fast' } ],
-			parameters => { unix_socket_directories => getcwd(), unix_socket_permissions => '0700' },
+			parameters => { unix_socket_directories => getcwd(), unix_socket_permissions => '0700', dynamic_shared_memory_type => 'mmap' },
 			authentication => { superuser => $login->(scalar getpwuid $<), replication => $login->('replicator') } } }));
 }
 

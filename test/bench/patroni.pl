@@ -38,10 +38,16 @@ my %cause = (
 	frozen => sub { kill 'STOP', pids($_[0]) },
 	'cut off' => sub { change_links('cut', $_[0]) },
 	moved => sub { $side->move(@_) });
-my %remedy = (
-	killed => sub { $side->start(@_) },
-	frozen => sub { kill 'CONT', pids(@_) },
-	'cut off' => sub { change_links('mend', @_) });
+
+# By a restart, since Patroni can keep an outdated copy of etcd's keys after a freeze, and then never names a synchronous standby again.
+sub bring_back
+{
+	my ($server) = @_;
+
+	kill 'KILL', pids($server);
+	change_links('mend', $server);
+	$side->start($server);
+}
 
 # Waits until the cluster has recovered. Returns the writer, and a server that could take its place.
 sub settled
@@ -129,7 +135,7 @@ sub run_job
 	{
 		my $former = measure($job, $event, $proxy_port);
 
-		$remedy{$event}->($former) if @events && $remedy{$event};
+		bring_back($former) if @events && $event ne 'moved';
 	}
 }
 
