@@ -176,6 +176,21 @@ has_local_part(const PreparedRow *row)
 	return row->local_node == node_id();
 }
 
+/* Only its session's native transaction has predicate and advisory locks (prepared/inherited.h). */
+static void
+note_remade(const PreparedRow *row)
+{
+	if (pg_atomic_read_u64(&prepared_state->remade_before) <= row->index)
+		(void) pg_atomic_exchange_u64(&prepared_state->remade_before, row->index + 1);
+}
+
+static void
+roll_back_native(const PreparedRow *row)
+{
+	note_remade(row);
+	FinishPreparedTransaction(row->gid, false);
+}
+
 /* The next CommitTransactionCommand() prepares the current transaction, as the row's owner. */
 static void
 become_native(const PreparedRow *row)
@@ -208,6 +223,7 @@ prepare_natively(const PreparedRow *row)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("max_prepared_transactions is 0")));
+	note_remade(row);
 	prepared_row_delete(row);
 	apply_stored_write_set(PG_UINT64_MAX, 0, row->prepared, row->payload.data, row->payload.len);
 	PopActiveSnapshot();
@@ -300,7 +316,7 @@ roll_back_natives(bool with_local_parts, TransactionId blocker)
 	{
 		if (((PreparedRow *) lfirst(lc))->native_xid != blocker || has_local_part(lfirst(lc)))
 			continue;
-		FinishPreparedTransaction(await_settled_row(((PreparedRow *) lfirst(lc))->gid)->gid, false);
+		roll_back_native(await_settled_row(((PreparedRow *) lfirst(lc))->gid));
 		commit_between_entries();
 		return;
 	}
@@ -310,7 +326,7 @@ roll_back_natives(bool with_local_parts, TransactionId blocker)
 
 		if (row == NULL || !TransactionIdIsValid(row->native_xid) || (has_local_part(row) && !with_local_parts))
 			continue;
-		FinishPreparedTransaction(row->gid, false);
+		roll_back_native(row);
 		if (has_local_part(row))
 			ereport(WARNING,
 					(errmsg("pg_quorum: prepared transaction \"%s\" has lost its changes of tables that are not replicated", row->gid),

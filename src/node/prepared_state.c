@@ -26,6 +26,7 @@ prepared_shmem_init(void)
 	pg_atomic_init_u32(&prepared_state->is_complete, 0);
 	pg_atomic_init_u32(&prepared_state->nfailed, 0);
 	pg_atomic_init_u32(&prepared_state->can_yield, 0);
+	pg_atomic_init_u64(&prepared_state->remade_before, 0);
 	pg_atomic_init_u32(&prepared_state->must_yield, 0);
 	pg_atomic_init_u32(&prepared_state->yield_wanted, 0);
 }

@@ -43,6 +43,7 @@ typedef struct PreparedState
 	pg_atomic_uint32 is_complete;	/* no transaction is still to be prepared natively */
 	pg_atomic_uint32 nfailed;	/* how many of them could not be */
 	pg_atomic_uint32 can_yield; /* there may be native ones that it could roll back */
+	pg_atomic_uint64 remade_before; /* earlier entries may lack their session's native one */
 
 	/* The Raft worker has canceled the apply worker for that purpose: the xid that blocked it, or 0. */
 	pg_atomic_uint32 must_yield;

@@ -14,6 +14,7 @@
 #include "utils/memutils.h"
 
 #include "compat.h"
+#include "node/prepared_state.h"
 #include "node/writer.h"
 #include "pg/held_locks.h"
 #include "prepared/inherited.h"
@@ -96,7 +97,8 @@ static List *
 inherited_rows(void)
 {
 	static uint64 none_before = 0;
-	uint64		since = writer_is_here() ? writer_since() : writer_appointment().since;
+	uint64		since = writer_is_here() ? Max(writer_since(), pg_atomic_read_u64(&prepared_state->remade_before)) :
+		writer_appointment().since;
 	List	   *rows = since != none_before ? prepared_rows_before(since) : NIL;
 
 	if (rows == NIL)
@@ -198,10 +200,24 @@ inherited_check_reads(List *relids)
 				ereport(ERROR,
 						(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 						 errmsg("could not serialize access due to read/write dependencies among transactions"),
-						 errdetail("Transaction \"%s\" has changed table \"%s\", and was prepared before the cluster's writers changed.",
+						 errdetail("Transaction \"%s\" has changed table \"%s\", and this server no longer knows what it has read.",
 								   row->gid, get_rel_name(lfirst_oid(relid))),
 						 errhint("The transaction might succeed if retried after that one is finished.")));
 		}
 	}
 	free_rows(rows);
+}
+
+/* A native transaction may have yielded since those reads. */
+void
+inherited_recheck_reads(void)
+{
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	if (!IsolationIsSerializable() || !writer_is_here())
+		return;
+	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
+		relids = lappend_oid(relids, ((HeldLock *) lfirst(lc))->relid);
+	inherited_check_reads(relids);
 }

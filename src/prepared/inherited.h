@@ -1,12 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * inherited.h
- *		Prepared transactions from before the last change of writers.
+ *		Prepared transactions whose session's locks this server does not have.
  *
  * The one writer leaves SERIALIZABLE and advisory locks to PostgreSQL, so only its
  * server knows what a prepared transaction holds of those. The entry therefore has
  * keys for them, which are shared and refuse nothing. Sessions look for these keys
- * until all transactions from before the appointment are decided.
+ * until all transactions from before the appointment are decided. So they do for one
+ * whose native transaction has yielded, since the next is made from its records alone.
  *
  *-------------------------------------------------------------------------
  */
@@ -24,10 +25,13 @@ extern void inherited_note_lock(const LOCKTAG *tag, LOCKMODE mode);
 /* At PREPARE TRANSACTION. */
 extern void inherited_add_keys(void);
 
-/* Before an advisory lock is taken. False: such a transaction has it, and we are not to wait. */
+/* For an advisory lock that is requested. False: such a transaction has it, and we are not to wait. */
 extern bool inherited_await_lock(const LOCKTAG *tag, LOCKMODE mode, bool waits);
 
 /* Before a SERIALIZABLE transaction reads these relations. May raise 40001. */
 extern void inherited_check_reads(List *relids);
+
+/* The same for all that it has read, after PostgreSQL's own check at COMMIT or PREPARE. */
+extern void inherited_recheck_reads(void);
 
 #endif							/* PGQ_INHERITED_H */

@@ -37,6 +37,7 @@
 #include "node/apply_conflict.h"
 #include "node/stats.h"
 #include "node/writer.h"
+#include "prepared/inherited.h"
 #include "prepared/prepared.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
@@ -207,6 +208,7 @@ propose_write_set(bool prepares, NodeAnswer *answer)
 
 	PreCommit_on_commit_actions();
 	PreCommit_CheckForSerializationFailure();
+	inherited_recheck_reads();
 	if (conflict_is_victim())
 	{
 		stats_add(STAT_ABORTED_BY_APPLY, 1);

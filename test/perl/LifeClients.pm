@@ -275,10 +275,18 @@ sub stop
 
 sub doubt
 {
-	my ($self, $since, $which) = @_;
+	my ($self, $since, $which, $verdict) = @_;
 	my $until = QuorumCluster::now();
 
-	push @{ $self->{doubts} }, sub { $_[0]{ended} > $since && $_[0]{began} < $until && $which->($_[0]) };
+	push @{ $self->{doubts} }, sub { $_[0]{ended} > $since && $_[0]{began} < $until && $which->($_[0]) ? $verdict // 'U' : () };
+}
+
+# Version 1.1 does not say that it changes its schema alone.
+sub removed_without_warning
+{
+	my ($self, $node, $since) = @_;
+
+	$self->doubt($since, sub { $_[0]{kind} =~ /^(?:table|constraint|view)$/ && $_[0]{client} eq $node->name }, 'L');
 }
 
 # Its asynchronous changes may not have been sent.
@@ -406,7 +414,7 @@ sub judge
 	{
 		next if $op->{state} eq '0A000' && $KINDS{ $op->{kind} }{is_serializable};
 		push @wrong, "$op->{client}: $op->{kind} $op->{id} has failed with $op->{state}: $op->{value}" if $op->{state} ne '' && $op->{state} !~ $EXPECTED;
-		$op->{verdict} = 'U' if $op->{verdict} eq 'A' && grep { $_->($op) } @{ $self->{doubts} };
+		($op->{verdict}) = (map({ $_->($op) } @{ $self->{doubts} }), 'A') if $op->{verdict} eq 'A';
 		push @{ $ops{ $op->{kind} } }, $op;
 	}
 	for my $node ($self->members)

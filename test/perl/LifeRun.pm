@@ -250,9 +250,11 @@ sub removed
 {
 	my ($self, $node) = @_;
 	my $remove = sprintf q(SELECT quorum.remove_member(node_name) FROM quorum.members WHERE node_name = '%s'), $node->name;
+	my $began = now();
 
 	return (sub { $self->does($self->peer($node), $remove) }, sub { $self->holds($node, q(role = 'removed' FROM quorum.status)) },
-		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') });
+		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') },
+		sub { $self->{clients}->removed_without_warning($node, $began) if $self->{is_old}; 1 });
 }
 
 sub backup

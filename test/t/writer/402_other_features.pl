@@ -64,6 +64,21 @@ $c->ddl('DELETE FROM loaded; INSERT INTO altered VALUES (1); ALTER TABLE loaded 
 is(sql($n2, q(SELECT count(*) FROM pg_indexes WHERE tablename IN ('loaded', 'altered', 'indexed'))), 3, 'its unlogged rows cost it no constraint');
 is(sql($n1, 'TABLE altered'), 1, "the writer's rows stay");
 
+# ---------- a prepared transaction that yields its locks, as it also does to a table sync ----------
+
+sql($n1, "$SERIALIZABLE; SELECT pg_advisory_xact_lock(4); TABLE done; ${\ skew(1)}; PREPARE TRANSACTION 'p'");
+my ($spans, $waiter, $vacuum) = map { client($n1, $_) } "$SERIALIZABLE; TABLE t", 'SELECT', 'SELECT';
+$waiter->post(q(SELECT pg_advisory_xact_lock(4); SELECT count(*) FROM quorum._prepared WHERE gid = 'p'));
+$vacuum->post('VACUUM FULL quorum._prepared');
+$c->wait_until('both wait', sub { sql($n1, 'SELECT count(*) FROM pg_locks WHERE NOT granted') == 2 });
+sql($n1, q(BEGIN; PREPARE TRANSACTION 'behind'; COMMIT PREPARED 'behind'));
+$vacuum->result($QuorumCluster::PATIENCE_S);
+is($spans->run('INSERT INTO done VALUES (3); COMMIT')->{state}, '40001', 'no write skew with one that has yielded since the read');
+is(state_on($n1, "$SERIALIZABLE; ${\ skew(2)}; COMMIT"), '40001', '... or before it');
+is(sql($n1, 'SELECT pg_try_advisory_xact_lock(4)'), 'f', 'its advisory lock is held');
+sql($n1, q(COMMIT PREPARED 'p'));
+is($waiter->result($QuorumCluster::PATIENCE_S)->{rows} =~ s/\s//gr, 0, '... also against a session that was waiting for it');
+
 # ---------- without the lease ----------
 
 $c->pause($n2);

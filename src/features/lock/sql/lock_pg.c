@@ -158,6 +158,33 @@ lock_pg_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 				 errhint("Call quorum.%s(), which takes the same arguments, or set quorum.cluster_advisory_locks to off.", name)));
 }
 
+/*
+ * For a lock of this server alone that was just granted. Its holder may have ended because the lease has
+ * run out, or be a prepared transaction that has yielded. False: it is released again.
+ */
+static bool
+keep_local_lock(const AdvisoryLock *lock, bool session, bool waits)
+{
+	bool		is_kept;
+
+	if (!writer_is_single() || !writer_binds_process() || !session_in_quorum_database())
+		return true;
+	PG_TRY();
+	{
+		is_kept = inherited_await_lock(&lock->tag, lock->lockmode, waits);
+		writer_await_lease();
+	}
+	PG_CATCH();
+	{
+		(void) LockRelease(&lock->tag, lock->lockmode, session);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	if (!is_kept)
+		(void) LockRelease(&lock->tag, lock->lockmode, session);
+	return is_kept;
+}
+
 static bool
 try_lock(const AdvisoryLock *lock, bool session)
 {
@@ -169,7 +196,7 @@ try_lock(const AdvisoryLock *lock, bool session)
 	if (LockAcquire(&lock->tag, lock->lockmode, session, true) == LOCKACQUIRE_NOT_AVAIL)
 		return false;
 	if (!in_cluster)
-		return true;
+		return keep_local_lock(lock, session, false);
 	PG_TRY();
 	{
 		acquired = lock_acquire(&lock->key, 1, lock->mode, scope, 0, &token);
@@ -183,25 +210,6 @@ try_lock(const AdvisoryLock *lock, bool session)
 	return acquired;
 }
 
-/* The lease may have run out during the wait, and the holder have ended for that very reason. */
-static void
-wait_for_local_lock(const AdvisoryLock *lock, bool session)
-{
-	(void) LockAcquire(&lock->tag, lock->lockmode, session, false);
-	if (!writer_is_single() || !writer_binds_process() || !session_in_quorum_database())
-		return;
-	PG_TRY();
-	{
-		writer_await_lease();
-	}
-	PG_CATCH();
-	{
-		(void) LockRelease(&lock->tag, lock->lockmode, session);
-		PG_RE_THROW();
-	}
-	PG_END_TRY();
-}
-
 static void
 wait_for_lock(const AdvisoryLock *lock, bool session)
 {
@@ -209,7 +217,8 @@ wait_for_lock(const AdvisoryLock *lock, bool session)
 
 	if (!counts_in_cluster(lock))
 	{
-		wait_for_local_lock(lock, session);
+		(void) LockAcquire(&lock->tag, lock->lockmode, session, false);
+		(void) keep_local_lock(lock, session, true);
 		return;
 	}
 	(void) lock_acquire(&lock->key, 1, lock->mode, session ? LOCK_SCOPE_SESSION : LOCK_SCOPE_XACT, -1, &token);
