@@ -47,7 +47,7 @@ writer_shmem_init(void)
 	pg_atomic_init_u32(&state->node, 0);
 	pg_atomic_init_u64(&state->since, 0);
 	pg_atomic_init_u32(&state->retirements, 0);
-	pg_atomic_init_u64(&state->retired_us, 0);
+	pg_atomic_init_u64(&state->retired_us, node_monotonic_us());	/* it may have written until now */
 	pg_atomic_init_u64(&state->lease_until_us, 0);
 	pg_atomic_init_u64(&state->last_appended, 0);
 	pg_atomic_init_u64(&state->last_admitted, 0);

@@ -90,6 +90,12 @@ for ([ $n3, $n1, 'CREATE TABLE late ()', '25006' ], [ $n1, $n3, 'TABLE t', '' ])
 	$new->safe_psql($db, sprintf "SELECT quorum.move_writer('%s')", $new->name);
 	is(($c->try_sql($old, $sql))[0], $state, "$sql: the former writer answers as a reader");
 	cmp_ok(QuorumCluster::now() - $begun, '>=', 1, "$sql: but not within a second");
+
+	$begun = QuorumCluster::now();
+	$old->restart;
+	$c->try_sql($old, $sql);
+	cmp_ok(QuorumCluster::now() - $begun, '>=', 1, "$sql: nor after a restart, which HAProxy may have missed");
+	$c->settle;
 }
 
 # --- a writer of which only the HTTP worker runs ---
