@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_extensions.c
- *		Extensions whose contents were changed by ALTER EXTENSION ADD or DROP.
+ *		The members of extensions: their owners, and the effects of ALTER EXTENSION ADD or DROP.
  *
  * pg_dump takes an extension's members for what its script creates, and no catalog
  * says otherwise. So a joining server runs the scripts, and compares the members
@@ -56,6 +56,12 @@ static const char *const add_members =
 "FROM (" MEMBERS ") m, pg_identify_object_as_address(classid, objid, 0) a, "
 "format('pg_get_object_address(%L, %L, %L)', a.type, object_names, object_args) address WHERE objid::bigint <@ ";
 
+/* Here the scripts run as the bootstrap superuser, which has no entries in pg_shdepend. A sequence follows its table. */
+static const char *const set_owners =
+"SELECT format('ALTER %s %s OWNER TO %I', replace(type, 'composite ', ''), identity, pg_get_userbyid(refobjid)) "
+"FROM (" MEMBERS ") m JOIN pg_shdepend USING (classid, objid) JOIN pg_database d ON d.oid = dbid "
+"WHERE deptype = 'o' AND datname = current_database() AND extname <> 'pg_quorum' AND type <> 'user mapping' ORDER BY type = 'sequence'";
+
 static char *
 new_extensions(void)
 {
@@ -89,6 +95,17 @@ run_commands(List *commands)
 	}
 }
 
+static List *
+commands_from(const TablesyncSource *source, const char *query)
+{
+	MemberRows *rows = member_query(source->conn, query);
+	List	   *commands = NIL;
+
+	for (int i = 0; i < rows->n; i++)
+		commands = lappend(commands, member_value(rows, i, 0));
+	return commands;
+}
+
 /* The first statements of a dump, up to its last CREATE EXTENSION. */
 List *
 tablesync_extension_part(List *statements)
@@ -105,16 +122,13 @@ bool
 tablesync_compare_extensions(TablesyncSource *source)
 {
 	char	   *there = member_value(member_query(source->conn, "SELECT json_agg(m) FROM (" MEMBERS ") m"), 0, 0);
-	MemberRows *commands;
 
 	run_commands(internal_sql_column(drop_extra_members, SQL_TEXT(there), SQL_TEXT(new_extensions())));
 	source->added_members = internal_sql_value(added_members, SQL_TEXT(there));
-	if (source->added_members == NULL)
-		return false;
-	commands = member_query(source->conn, psprintf("%s'%s'::int8multirange", add_members, source->added_members));
-	for (int i = 0; i < commands->n; i++)
-		source->add_commands = lappend(source->add_commands, member_value(commands, i, 0));
-	return true;
+	if (source->added_members != NULL)
+		source->add_commands = commands_from(source, psprintf("%s'%s'::int8multirange", add_members, source->added_members));
+	source->add_commands = list_concat(source->add_commands, commands_from(source, set_owners));
+	return source->added_members != NULL;
 }
 
 /* In the last transaction: a failed attempt could not drop a member. */

@@ -312,7 +312,7 @@ struct TablesyncSource
 	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
 								 * to point */
 	char	   *added_members;	/* ranges of OIDs of what was added to extensions, or NULL */
-	List	   *add_commands;	/* that add those here */
+	List	   *add_commands;	/* that add those here, and set owners */
 };
 
 extern void tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql);

@@ -103,6 +103,12 @@ $c->ddl(q(
 	CREATE EXTENSION tcn;
 	COMMENT ON EXTENSION tcn IS 'of the chef';
 	RESET ROLE;
+	CREATE ROLE installer SUPERUSER;
+	SET ROLE installer;
+	CREATE EXTENSION seg;
+	RESET ROLE;
+	ALTER FUNCTION seg_size OWNER TO cook;
+	ALTER TABLE unit OWNER TO chef;
 	REVOKE TEMPORARY ON DATABASE "shop-prod" FROM PUBLIC;
 	COMMENT ON DATABASE "shop-prod" IS 'of the cluster';
 	ALTER ROLE CURRENT_USER IN DATABASE "shop-prod" SET lock_timeout = '1h';
@@ -163,6 +169,9 @@ $c->fails_with($two, q(INSERT INTO visit VALUES (3, '2024-03-02 11:00+00')), '23
 is($two->safe_psql($db, q(SELECT extversion FROM pg_extension WHERE extname = 'furnished')), '2', 'an extension has the version of the cluster');
 is($two->safe_psql($db, q(SELECT extowner::regrole, refobjid::regrole FROM pg_extension JOIN pg_shdepend ON objid = oid WHERE extname = 'tcn')),
 	'chef|chef', 'and its owner');
+my $owners = q(SELECT pg_describe_object(classid, objid, 0), refobjid::regrole FROM pg_shdepend WHERE deptype = 'o'
+	AND (classid, objid) IN (SELECT classid, objid FROM pg_depend WHERE deptype = 'e') AND dbid <> 0 ORDER BY 1);
+is($two->safe_psql($db, $owners), $one->safe_psql($db, $owners), 'its objects have their owners');
 $two->safe_psql($db, q(INSERT INTO unit (name) VALUES ('yard'); DELETE FROM factor WHERE unit = 2));
 $c->settle;
 $c->tables_equal([qw(unit factor)], 'and its tables are replicated');
