@@ -18,6 +18,7 @@
 #include "nodes/parsenodes.h"
 #include "postmaster/bgworker.h"
 #include "tcop/utility.h"
+#include "utils/acl.h"
 #include "utils/guc.h"
 #include "utils/snapmgr.h"
 
@@ -180,17 +181,23 @@ frame_connect(const char *role, ProcessFrame kind)
 	SetConfigOption("client_encoding", GetDatabaseEncodingName(), PGC_USERSET, PGC_S_CLIENT);
 }
 
-/*
- * Anyone can choose such a name. That gains nothing: the frame changes only
- * settings that any role may change.
- */
+/* A superuser, or the user of quorum.copy_conninfo. pg_hba.conf asks about memberships at this point, too. */
+static bool
+may_be_member(const char *user)
+{
+	Oid			role = get_role_oid(user, true);
+
+	return OidIsValid(role) && is_member_of_role(role, get_role_oid("quorum_admin", true));
+}
+
+/* Any client can choose such a name, so it counts only for a role that could add a member. */
 void
 frame_client_authenticated(const Port *port, const char *member_role)
 {
 	const char *name = port->application_name;
 
 	if (strcmp(port->user_name, member_role) == 0 ||
-		(name != NULL && strncmp(name, MEMBER_PREFIX, strlen(MEMBER_PREFIX)) == 0))
+		(name != NULL && strncmp(name, MEMBER_PREFIX, strlen(MEMBER_PREFIX)) == 0 && may_be_member(port->user_name)))
 		frame_begin(FRAME_OWN);
 }
 

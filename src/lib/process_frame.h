@@ -37,8 +37,8 @@ extern bool frame_active;
 extern ProcessFrame frame_kind;
 
 /*
- * Any client can have its session framed, by its application_name. So whatever
- * exempts a process from a rule asks this instead: it is a worker of ours, or a
+ * An administrator's session can be framed by its application_name. So whatever
+ * lets a process write or read more asks this instead: it is a worker of ours, or a
  * session that has called a function which only members may call.
  */
 extern bool frame_is_trusted;
