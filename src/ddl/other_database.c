@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -22,7 +23,9 @@
 #include "ddl/forward.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
+#include "node/remote/member_role.h"
 #include "node/starting.h"
+#include "rows/store/apply.h"
 #include "settings.h"
 
 static bool
@@ -88,6 +91,74 @@ takes_database_away(Node *stmt)
 	return IsA(stmt, DropdbStmt) && strcmp(castNode(DropdbStmt, stmt)->dbname, quorum_database) == 0;
 }
 
+/* ---------- the extension's roles ---------- */
+
+static bool
+is_member_role(const RoleSpec *role)
+{
+	return role->roletype == ROLESPEC_CSTRING && strcmp(role->rolename, MEMBER_ROLE) == 0;
+}
+
+/* Its name, or NULL. PostgreSQL itself keeps quorum_admin from being dropped, since that has privileges. */
+static const char *
+takes_own_role_away(Node *stmt)
+{
+	ListCell   *lc;
+
+	if (IsA(stmt, RenameStmt) && castNode(RenameStmt, stmt)->renameType == OBJECT_ROLE)
+	{
+		const char *name = castNode(RenameStmt, stmt)->subname;
+
+		return strcmp(name, MEMBER_ROLE) == 0 || strcmp(name, "quorum_admin") == 0 ? name : NULL;
+	}
+	foreach(lc, IsA(stmt, DropRoleStmt) ? castNode(DropRoleStmt, stmt)->roles : NIL)
+	{
+		if (is_member_role(lfirst(lc)))
+			return MEMBER_ROLE;
+	}
+	return NULL;
+}
+
+/* As each script of pg_dumpall does. */
+static bool
+sets_member_password(Node *stmt)
+{
+	ListCell   *lc;
+
+	if (!IsA(stmt, AlterRoleStmt) || !is_member_role(castNode(AlterRoleStmt, stmt)->role))
+		return false;
+	foreach(lc, castNode(AlterRoleStmt, stmt)->options)
+	{
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "password") == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Members could not log in to each other until their next start. True: the statement is skipped. */
+static bool
+protect_own_roles(Node *stmt)
+{
+	const char *taken = takes_own_role_away(stmt);
+
+	if ((taken == NULL && !sets_member_password(stmt)) || MyBackendType != B_BACKEND || replication_is_applying() || !node_in_cluster())
+		return false;
+	if (taken != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("role \"%s\" cannot be dropped or renamed while this server is a member of a cluster", taken),
+				 errdetail("pg_quorum finds it by its name."),
+				 errhint("Leave it as it is; it goes with the extension.")));
+	if (!superuser())
+		return false;			/* PostgreSQL refuses it */
+	ereport(NOTICE,
+			(errmsg("role \"%s\" belongs to pg_quorum, skipping", MEMBER_ROLE),
+			 errdetail("Each member has its own password for it.")));
+	return true;
+}
+
+/* ---------- the statement ---------- */
+
 /* NULL if it would not mean the same in quorum.database. */
 static char *
 text_to_forward(const Utility *u)
@@ -119,6 +190,8 @@ ddl_run_server_statement(const Utility *u)
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("database \"%s\" cannot be dropped or renamed while this server is a member of a cluster", quorum_database),
 				 errhint("Call quorum.leave_cluster() in that database first.")));
+	if (protect_own_roles(stmt))
+		return true;
 	if (quorum_replicate_ddl != QUORUM_DDL_ALL || !IsTransactionState() || session_in_quorum_database())
 		return false;
 	if (!changes_shared_objects(stmt) || ddl_route(stmt) != DDL_REPLICATED || !node_in_cluster())
