@@ -16,6 +16,11 @@ $$;
 DELETE FROM quorum._added_table WHERE version = '1.2';
 DELETE FROM quorum._local_table WHERE rel IN ('quorum._unlogged_copy'::regclass, 'quorum._register_census'::regclass);
 
+ALTER TABLE quorum.lock_grant DISABLE ROW LEVEL SECURITY;
+ALTER TABLE quorum.lock_lease DISABLE ROW LEVEL SECURITY;
+ALTER TABLE quorum.lock_loss DISABLE ROW LEVEL SECURITY;
+ALTER TABLE quorum.token_key DISABLE ROW LEVEL SECURITY;
+
 -- Much depends on this view, and no statement drops a view's columns.
 DO $$
 DECLARE

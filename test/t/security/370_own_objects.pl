@@ -103,6 +103,26 @@ $c->fails_with($node, "BEGIN; SET ROLE writer; $_", '42501', qr/pg_write_all_dat
 is(($c->try_sql($node, 'CREATE TABLE t (); GRANT DELETE ON quorum.idempotency TO writer; SET ROLE writer; DELETE FROM t; DELETE FROM quorum.idempotency'))[2],
 	'', 'it writes other tables, and what it was granted');
 
+# The id of a lease releases its locks, and the key proves whose a transaction is.
+my $lease = $node->safe_psql($db, q(SELECT quorum.lease_open('10 min')));
+my $key = $node->safe_psql($db, qq(SELECT quorum.advisory_lock(k, '$lease') FROM unnest('{held,lost}'::text[]) k; SELECT quorum.break_lock('lost', 'test');
+	SELECT encode(key, 'hex') FROM quorum.token_key)) =~ s/.*\n//sr;
+my $showing = qq(SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class WHERE relnamespace = 'quorum'::regnamespace
+	AND CASE relkind WHEN 'r' THEN query_to_xml(format('SELECT t::text FROM %s t', oid::regclass), true, true, '')::text ~ '$lease|$key' END);
+is($node->safe_psql($db, $showing), 'lock_grant lock_lease lock_loss token_key', 'some tables have the id of a lease, or the key of tokens');
+is($node->safe_psql($db, "SET ROLE pg_read_all_data; $showing"), '', 'pg_read_all_data finds neither');
+
+# --- the extension's roles ---
+
+my $PASSWORD = q(SELECT rolpassword FROM pg_authid WHERE rolname = 'quorum_member');
+my $password = $c->wait_until('members have their role', sub { $c->ask($node, $PASSWORD) });
+for my $database ($db, 'created')
+{
+	$node->safe_psql($database, q(ALTER ROLE quorum_member WITH SUPERUSER LOGIN PASSWORD 'of another cluster'));
+	is($c->ask($node, $PASSWORD), $password, "a script of pg_dumpall in database $database does not lock the members out");
+}
+$c->fails_with($node, $_, '55006', qr/HINT/, "refused: $_") for 'DROP ROLE trusted, quorum_member', map { "ALTER ROLE quorum_$_ RENAME TO other" } qw(member admin);
+
 # --- health ---
 
 sub health_after { return $node->safe_psql($db, "BEGIN; GRANT $_[0]; SELECT state, detail FROM quorum.health WHERE check_name = 'privileges'; ROLLBACK"); }
@@ -121,6 +141,15 @@ $c->fails_with($node, q(CREATE SEQUENCE closed; SET ROLE app;
 	CREATE FUNCTION pick(regclass, text) RETURNS regclass RETURN 'closed'::regclass;
 	CREATE AGGREGATE draw(text) (SFUNC = pick, STYPE = regclass, FINALFUNC = quorum.nextval);
 	SELECT draw('x' COLLATE "C")), '42501', qr/for sequence closed/, 'a collation lends no right to a sequence');
+
+$c->ddl('ALTER ROLE app LOGIN; ALTER ROLE trusted LOGIN; GRANT quorum_admin TO trusted; GRANT SELECT ON t TO PUBLIC');
+for ([ 'app', 'off|1' ], [ 'trusted', 'on|0' ])
+{
+	local @ENV{qw(PGUSER PGAPPNAME)} = ($_->[0], 'pg_quorum dump');
+	is(($c->try_sql($node, q(BEGIN READ ONLY; LOCK public.t IN ACCESS SHARE MODE;
+		SELECT current_setting('quorum.own_process'), count(*) FROM pg_locks WHERE relation = 'public.t'::regclass)))[1], $_->[1],
+		"a member's application_name counts only with quorum_admin: $_->[0]");
+}
 
 my $token = $node->safe_psql($db, 'SELECT quorum.join_token()');
 my $offset = -s $node->logfile;
