@@ -318,7 +318,8 @@ check()
 	local worst view=quorum.health
 
 	require_extension
-	[ "$(ask 'SELECT cluster_id IS NULL FROM quorum.status')" = f ] || view='quorum.check_database()'
+	# quorum.tables is refused on a server that was or is to be a member.
+	[ "$(ask 'SELECT cluster_id IS NULL FROM quorum.status LEFT JOIN quorum.tables ON false' 2>/dev/null)" != t ] || view='quorum.check_database()'
 	if [ "$output" = json ]; then
 		show plain "SELECT coalesce(jsonb_pretty(jsonb_agg(h)), '[]') FROM $view h"
 	else
@@ -410,10 +411,13 @@ switchover()
 
 backup()
 {
-	local dir=$1
+	local dir=$1 lacking
 
-	[ "$(ask "SELECT to_jsonb(m)->>'kind' FROM quorum.members m JOIN quorum.status USING (node_id)" 2>/dev/null)" != witness ] ||
-		die 'this member is a witness, and has no tables: back up another one'
+	# A role that may only replicate gets no answer.
+	lacking=$(choose_database; ask "SELECT CASE WHEN to_jsonb(m)->>'kind' = 'witness' THEN 'member is a witness, and has no tables'
+		WHEN s.role = 'learner' AND s.applied_index = 0 OR cluster_id IS NULL AND s.role = 'stopped' AND current_setting('quorum.peers', true) <> ''
+		THEN 'server has not joined its cluster yet' END FROM quorum.status s LEFT JOIN quorum.members m USING (node_id)" 2>/dev/null) || true
+	[ -z "$lacking" ] || die "this $lacking: back up another one"
 	if is_connection_string; then
 		# For psql the string overrides these options; for pg_basebackup they would override the string.
 		[ -z "$host$port$user" ] || export ${host:+PGHOST="$host"} ${port:+PGPORT="$port"} ${user:+PGUSER="$user"}
@@ -450,16 +454,18 @@ RETURN (extract(epoch FROM clock_timestamp() - '2025-01-01 00:00+00') * 1000)::b
 # entries_without PATTERN: a filter for the output of pg_restore -l, which is in the dump's encoding
 entries_without()
 {
-	LC_ALL=C grep -aEv "^[0-9]+; [0-9]+ [0-9]+ ($1) "
+	LC_ALL=C grep -aEv "^[0-9]+; [0-9]+ [0-9]+ ($1) " || [ $? = 1 ]
 }
 
 extension_entries='(EXTENSION -|COMMENT - EXTENSION) pg_quorum'
 
 # drop_script DUMP LIST: BEGIN, and what pg_restore --clean does before its first entry. Keys and indexes
 # go with their tables, since those of partitions and asynchronous tables cannot be dropped by themselves.
+# Rows have no catalog, which tells them from the tables of a schema "DATA".
 drop_script()
 {
-	pg_restore --clean --if-exists -1 -f - -L <(entries_without 'CONSTRAINT|INDEX|TABLE DATA|BLOBS' <<<"$2") "$1" | LC_ALL=C awk '
+	pg_restore --clean --if-exists -1 -f - -L <(entries_without 'CONSTRAINT|INDEX|BLOBS' <<<"$2" |
+		LC_ALL=C grep -aEv '^[0-9]+; 0 [0-9]+ TABLE DATA ') "$1" | LC_ALL=C awk '
 		!in_name && /^-- ([A-Za-z]+ for )?Name: / { ended = 1 }
 		!ended { print; in_name = (in_name + gsub(/"/, "")) % 2 }
 		ended && /^\\unrestrict / { last = $0 }

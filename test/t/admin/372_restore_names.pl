@@ -29,6 +29,7 @@ is($c->ask($n2, 'SELECT id, rel FROM single, quorum.tables'), '1|single', 'reach
 
 $c->ddl(qq(SELECT quorum.add_database(); CREATE TABLE $books (id serial PRIMARY KEY); INSERT INTO $books DEFAULT VALUES;
 	CREATE TABLE quorum_fence AS SELECT 1 AS id; CREATE TABLE "my DATA quorum x" AS SELECT 1 AS id; CREATE TABLE "a\n-- Name: b" AS SELECT 1 AS id;
+	CREATE SCHEMA "DATA"; CREATE TABLE "DATA".kept ();
 	CREATE SCHEMA "quorum old"; CREATE TABLE "quorum old".kept AS SELECT 1 AS id; GRANT SELECT ON "quorum old".kept TO PUBLIC;
 	CREATE TABLE cut (id int PRIMARY KEY REFERENCES $books) PARTITION BY RANGE (id); CREATE TABLE cut_1 PARTITION OF cut DEFAULT;
 	INSERT INTO cut VALUES (1); CREATE VIEW seen AS TABLE cut; SELECT lo_from_bytea(7, 'large');
@@ -56,6 +57,12 @@ for my $options ([], ['--clean'])
 	command_ok(command('plain', 'restore', @$options, $dump), "restore @$options without the extension");
 	is(contents($n1, 'plain'), $dumped, "leaves nothing out @$options");
 }
+
+$n1->safe_psql($db, 'CREATE DATABASE empty TEMPLATE template0');
+$n1->safe_psql('empty', 'CREATE EXTENSION pg_quorum');
+system_or_bail('pg_dump', '-Fc', '-f', "$dump.empty", '-d', $n1->connstr('empty'));
+command_ok(command('plain', 'restore', "$dump.empty"), 'a dump that has nothing but the extension');
+is(contents($n1, 'plain'), $dumped, 'changes nothing');
 
 # --- over the cluster's database ---
 
