@@ -47,6 +47,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "rows/internal_entry.h"
+#include "rows/own_relations.h"
 #include "rows/large/large_object.h"
 #include "rows/tables.h"
 #include "membership/schema_check.h"
@@ -861,6 +862,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 
 	node_require_member();
 	node_refuse_on_witness();
+	known_state_check_call("its tables");
 	if (!session_in_quorum_database())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

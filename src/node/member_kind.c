@@ -156,10 +156,12 @@ node_refuse_on_witness(void)
 		report_witness(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
 }
 
+/* A server that is joining lacks the tables, too. */
 Datum
 quorum_refuse_on_witness(PG_FUNCTION_ARGS)
 {
-	node_refuse_on_witness();
+	if (node_is_loaded())
+		node_require_joined();
 	PG_RETURN_VOID();
 }
 

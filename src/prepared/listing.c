@@ -12,15 +12,19 @@
 #include "postgres.h"
 
 #include "access/twophase.h"
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 
+#include "lib/backend_util.h"
+#include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/prepared_state.h"
 #include "node/starting.h"
+#include "node/status.h"
 #include "node/version.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
@@ -78,13 +82,33 @@ await_native_transactions(void)
 	}
 }
 
+/* The cluster prepares nothing while this member has no room, but may have done so before it came. */
+static bool
+may_have_prepared(void)
+{
+	const NodeStatus *status;
+	Oid			table;
+
+	if (max_prepared_xacts > 0)
+		return true;
+	status = node_status();
+	for (int i = 0; i < status->nmembers; i++)
+	{
+		if (status->members[i].report.max_prepared > 0)
+			return true;
+	}
+	table = relid_by_name("quorum", "_prepared");
+	return OidIsValid(table) && !IsInParallelMode() && internal_sql_has_rows(table);
+}
+
 void
 prepared_before_listing(void)
 {
+	bool		may_have_any = may_have_prepared();
 	uint32		nfailed;
 
-	known_state_check_listing();
-	if (max_prepared_xacts == 0 || !prepared_are_replicated() || node_has_former_tables() || node_is_witness())
+	known_state_check_listing(may_have_any);
+	if (!may_have_any || !prepared_are_replicated() || node_has_former_tables() || node_is_witness())
 		return;
 	prepared_catch_up();
 	if (pg_atomic_read_u32(&prepared_state->is_complete) == 0)

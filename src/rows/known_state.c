@@ -14,7 +14,6 @@
  */
 #include "postgres.h"
 
-#include "access/twophase.h"
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "commands/extension.h"
@@ -177,12 +176,19 @@ known_state_check(List *permissions)
 	}
 }
 
-/* A cluster prepares nothing while a member with tables has no room for it. */
 void
-known_state_check_listing(void)
+known_state_check_call(const char *what)
 {
-	if ((max_prepared_xacts > 0 || node_is_witness()) && known_state_is_doubtful())
-		require_state(ON_READ_ONLY, "prepared transactions");
+	if (known_state_is_doubtful())
+		require_state(ON_READ_ONLY | ON_WITNESS, what);
+}
+
+/* A server that has never had the tables cannot tell whether the cluster prepares transactions. */
+void
+known_state_check_listing(bool may_have_any)
+{
+	if (known_state_is_doubtful())
+		require_state(may_have_any ? ON_READ_ONLY : ON_ANY & ~(ON_JOINING | ON_WITNESS), "prepared transactions");
 }
 
 /* Members that take no writes, and standbys, refuse by themselves. */

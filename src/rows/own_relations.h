@@ -21,8 +21,11 @@ extern void known_state_check(List *permissions);
 /* False: no check below can fail. */
 extern bool known_state_is_doubtful(void);
 
+/* For a function whose answer only a running member knows. */
+extern void known_state_check_call(const char *what);
+
 /* Before pg_prepared_xacts is read, and before finishing what may be the cluster's. */
-extern void known_state_check_listing(void);
+extern void known_state_check_listing(bool may_have_any);
 extern void known_state_check_finish(void);
 
 #endif							/* PGQ_OWN_RELATIONS_H */

@@ -46,7 +46,7 @@ check_caller(void)
 				 errdetail("A feed shows all rows of its tables, whatever their privileges and policies."),
 				 errhint("Use a role with the REPLICATION attribute.")));
 	node_require_member();
-	node_refuse_on_witness();
+	node_require_joined();
 	if (!session_in_quorum_database())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

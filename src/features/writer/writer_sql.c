@@ -19,6 +19,7 @@
 #include "node/version.h"
 #include "rows/capture.h"
 #include "rows/internal_entry.h"
+#include "rows/own_relations.h"
 
 #define POLL_MS		5
 
@@ -70,6 +71,7 @@ Datum
 quorum_require_writer(PG_FUNCTION_ARGS)
 {
 	writer_require();
+	known_state_check_call("its writer");
 	PG_RETURN_VOID();
 }
 

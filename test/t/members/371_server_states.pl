@@ -81,6 +81,23 @@ sub examine
 }
 
 sub cannot_finish { $c->fails_with($_[0], "$_ PREPARED 'g$round'", '55000', undef, "$_[1]: $_ PREPARED does not deny the transaction") for qw(COMMIT ROLLBACK); }
+sub gives_no_all_clear
+{
+	my ($node, $state) = @_;
+
+	$c->fails_with($node, "SELECT quorum.$_()", '55000', undef, "$state: $_() does not pass") for qw(require_writer verify);
+	$c->fails_with($node, 'TABLE pg_prepared_xacts', '55000', qr/HINT/, "$state: no list of prepared transactions");
+}
+
+sub gives_no_backup
+{
+	my ($node, $state, $reason) = @_;
+
+	command_fails_like([ 'pg_dump', '-d', $node->connstr($db) ], $reason, "$state: it gives no dump of an empty database");
+	command_fails_like([ 'pg_quorum', '-d', $node->connstr($db), 'backup', "$secret.backup" ], qr/back up another one/, "$state: nor a base backup");
+}
+
+sub check_is_critical { is(system_log('pg_quorum', '-d', $_[0]->connstr($db), 'check') >> 8, 2, "$_[1]: pg_quorum check is critical"); }
 sub join_as { $_[0]->safe_psql($db, sprintf "SELECT quorum.join_cluster('%s', kind => '%s')", $c->address($n1), $_[1]); }
 
 go_on();
@@ -96,10 +113,20 @@ $c->fails_with($x, 'TABLE pg_prepared_xacts', '55000', qr/HINT/, 'wiped: no list
 $c->wait_until('it has the extension', sub { ($c->try_sql($x, 'CREATE EXTENSION IF NOT EXISTS pg_quorum; TABLE quorum.status'))[1] });
 examine($x, 'wiped');
 cannot_finish($x, 'wiped');
-command_fails_like([ 'pg_dump', '-d', $x->connstr($db) ], qr/has not joined/, 'wiped: it gives no dump of an empty database');
+gives_no_all_clear($x, 'wiped');
+gives_no_backup($x, 'wiped', qr/has not joined/);
+check_is_critical($x, 'wiped');
 
-# Its table sync waits for this lock.
-$x->append_conf('postgresql.conf', "quorum.peers = ''\n");
+# Those that answer describe the server or the session. Those that would change its membership are left out.
+my @calls = split /\n/, $x->safe_psql($db, q(SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND pronargs = pronargdefaults
+	AND proname !~ '^_|^(create|force_new|leave)_cluster$' AND obj_description(oid, 'pg_proc') !~* 'old name' ORDER BY 1));
+is(join(' ', grep { ($c->try_sql($x, "SELECT quorum.$_()"))[0] eq '' } @calls),
+	'capture_copied_rows check_database cluster_version current_token current_xact_id_if_assigned hlc_now is_writer last_xact_id next_id '
+	  . 'pg_advisory_unlock_all read_info resolve_prepared_xacts snapshot_index transaction_hlc transaction_was_duplicate',
+	'wiped: other functions without arguments fail');
+
+# Its table sync waits for this lock. It has the default of max_prepared_transactions, as a new server may.
+$x->append_conf('postgresql.conf', "quorum.peers = ''\nmax_prepared_transactions = 0\n");
 $x->restart;
 my @holders = map { $c->session($_) } $n1, $n2;
 $_->query('BEGIN; LOCK quorum.resync_state') for @holders;
@@ -108,9 +135,16 @@ $joining->query_until(qr/go/, sprintf "\\echo go\nSELECT quorum.join_cluster('%s
 $c->wait_until('it loads', sub { $c->ask($x, 'SELECT count(source) FROM quorum.join_progress') });
 examine($x, 'joining');
 cannot_finish($x, 'joining');
+gives_no_all_clear($x, 'joining');
+gives_no_backup($x, 'joining', qr/still loading/);
 $_->quit for @holders;
 $joining->query('SELECT');
 $joining->quit;
+$c->fails_with($x, 'TABLE pg_prepared_xacts', '55000', qr/lacks 1 of them/, 'a member without room does not deny a prepared transaction');
+$x->append_conf('postgresql.conf', "max_prepared_transactions = 2\n");
+$x->restart;
+$c->wait_until('it has room', sub { $c->ask($x, 'SELECT count(*) FROM pg_prepared_xacts') });
+$c->wait_until('the others know', sub { $c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE check_name = 'prepared')) eq '0' });
 
 go_on();
 examine($x, 'read-only');
@@ -133,6 +167,7 @@ $x->stop;
 rmtree($x->data_dir . '/pg_quorum');
 $x->start;
 examine($x, 'without its log');
+check_is_critical($x, 'without its log');
 $x->stop('immediate');
 $c->remove_node($x);
 
@@ -143,6 +178,7 @@ $c->adopt_node($copy, PostgreSQL::Test::Cluster::get_free_port());
 $c->remove_node($copy);
 $copy->start;
 examine($copy, 'standby', '55000|25006');
+gives_no_all_clear($copy, 'standby');
 $copy->promote;
 go_on();
 examine($copy, 'copy');
@@ -157,6 +193,7 @@ $w->start;
 $c->only_on($w, "CREATE EXTENSION pg_quorum; $roles; CREATE ROLE keeper LOGIN SUPERUSER");
 join_as($w, 'witness');
 examine($w, 'witness');
+gives_no_backup($w, 'witness', qr/is a witness/);
 $n1->safe_psql($db, "ROLLBACK PREPARED 'g$round'");
 
 my $ROLES = q(SELECT rolname, rolsuper, rolcanlogin, rolpassword, rolvaliduntil, pg_has_role(oid, 'quorum_admin', 'MEMBER') FROM pg_authid
