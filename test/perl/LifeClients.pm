@@ -217,11 +217,13 @@ sub consume
 {
 	my ($self, $node) = @_;
 	my ($position) = slurp_file($self->{delivered}) =~ /(\d+)\|.*\n\z/;
-	my ($status, $out, $err) = query($node, "SELECT log_index, new_row->>'id' FROM quorum.feed_changes('life', $position)", 10);
+	my ($status, $out, $err) = query($node,
+		"SELECT greatest(quorum.snapshot_index(), $position), NULL; SELECT log_index, new_row->>'id' FROM quorum.feed_changes('life', $position)", 10);
 
 	return $err || 'no answer' if $status != 0;
-	append_to_file($self->{delivered}, "$out\n") if $out ne '';
-	query($node, "SELECT quorum.confirm_feed('life', $position)", 2) if $out ne '';
+	$out =~ s/.*\n//;    # the snapshot's index counts only if no rows come
+	append_to_file($self->{delivered}, "$out\n");
+	query($node, sprintf("SELECT quorum.confirm_feed('life', %d)", $out =~ /(\d+)\|.*\z/), 2);
 	return '';
 }
 
