@@ -87,8 +87,13 @@ commit_queue_enter(CommitQueueKind kind, uint32 id, int timeout_ms)
 }
 
 void
+commit_queue_enter_in_mode(CommitQueueKind kind, bool exclusive, int timeout_ms)
+{
+	(void) queue_acquire(kind, 0, exclusive ? ExclusiveLock : ShareLock, timeout_ms, ERRCODE_LOCK_NOT_AVAILABLE);
+}
+
+void
 commit_queue_enter_briefly(CommitQueueKind kind, bool exclusive)
 {
-	(void) queue_acquire(kind, 0, exclusive ? ExclusiveLock : ShareLock, LockTimeout > 0 ? Min(LockTimeout, BRIEF_MS) : BRIEF_MS,
-						 ERRCODE_LOCK_NOT_AVAILABLE);
+	commit_queue_enter_in_mode(kind, exclusive, LockTimeout > 0 ? Min(LockTimeout, BRIEF_MS) : BRIEF_MS);
 }

@@ -182,14 +182,19 @@ may_be_lockless(uint64 index)
 	return index <= pg_atomic_read_u64(&shared->lockless_index) || index <= node_start_index();
 }
 
+/* Any member may decide a prepared transaction; cover_note_prepared() has looked at its origin. */
+bool
+cover_prepared_kept_locks(uint64 index)
+{
+	return !may_be_lockless(index) && index > pg_atomic_read_u64(&shared->decision_index);
+}
+
 bool
 cover_kept_locks(uint64 index, uint32 node, const WsReader *entry)
 {
-	if ((entry->flags & WS_FLAG_COVERED) == 0 || may_be_lockless(index))
+	if ((entry->flags & WS_FLAG_COVERED) == 0)
 		return false;
-
-	/* Any member may decide a prepared transaction; cover_note_prepared() has looked at its origin. */
-	return (entry->flags & WS_FLAG_PREPARED) != 0 ? index > pg_atomic_read_u64(&shared->decision_index) : node == node_id();
+	return (entry->flags & WS_FLAG_PREPARED) != 0 ? cover_prepared_kept_locks(index) : node == node_id() && !may_be_lockless(index);
 }
 
 bool
@@ -229,7 +234,7 @@ note_lockless(void)
 void
 cover_note_applying(const WsReader *entry)
 {
-	if ((entry->flags & WS_FLAG_COVERED) != 0)
+	if ((entry->flags & (WS_FLAG_COVERED | WS_FLAG_PREPARED)) != 0)
 		note_lockless();
 }
 

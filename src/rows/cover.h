@@ -69,6 +69,9 @@ extern void cover_before_commit(bool prepares);
 /* Was this applied entry made by a session of this server that has kept its locks until then? */
 extern bool cover_kept_locks(uint64 index, uint32 node, const WsReader *entry);
 
+/* The same for an entry with WS_FLAG_PREPARED, also while all members write. */
+extern bool cover_prepared_kept_locks(uint64 index);
+
 /* May the current transaction ignore such an entry's use of this key? */
 extern bool cover_has_key(uint64 key);
 

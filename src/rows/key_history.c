@@ -72,6 +72,10 @@ typedef struct Recheck
 	WsReader	keys;
 	uint64		done;			/* no entry up to here conflicts */
 	NodeAnswer *answer;
+
+	/* key_history_skip_own() */
+	uint64		doubted;
+	uint64		applied;
 } Recheck;
 
 static pg_atomic_uint64 *held = NULL;	/* MaxBackends of them */
@@ -318,6 +322,9 @@ entry_conflicts(Recheck *recheck, uint64 index, uint32 node, const WsReader *ent
 {
 	uint64		key;
 
+	if (index > recheck->doubted && index <= recheck->applied &&
+		((entry->flags & WS_FLAG_PREPARED) != 0 ? cover_prepared_kept_locks(index) : node == node_id()))
+		return false;
 	for (uint32 place = 0; recheck_next_conflict(&recheck->keys, entry, index, &place, &key);)
 	{
 		if (cover_kept_locks(index, node, entry) && cover_has_key(key) &&
@@ -411,25 +418,24 @@ recheck_up_to(Recheck *recheck, RlogReader *reader, uint64 last)
 	return true;
 }
 
-bool
-key_history_recheck(uint8 *head, Size len, uint64 least, NodeAnswer *answer)
+static bool
+recheck_head(Recheck *recheck, const uint8 *head, Size len, uint64 least)
 {
-	Recheck		recheck = {.answer = answer};
 	int64		deadline_us = node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
 	RlogReader *reader;
 	volatile bool good;
 
 	/* Only header and keys are there, and the reader would ask for the records. */
-	recheck.keys = (WsReader) {.data = head,.nkeys = get_u32(head + 4),.max_snapshot_index = get_u64(head + 16)};
-	Assert(len >= WS_HEADER_SIZE + (Size) recheck.keys.nkeys * WS_KEY_SIZE);
-	recheck.done = recheck_lowest_snapshot(&recheck.keys);
-	*answer = (NodeAnswer) {.verdict = NODE_REFUSED,.conflict_index = Max(least, 1)};
-	if (recheck.keys.nkeys == 0)
+	recheck->keys = (WsReader) {.data = head,.nkeys = get_u32(head + 4),.max_snapshot_index = get_u64(head + 16)};
+	Assert(len >= WS_HEADER_SIZE + (Size) recheck->keys.nkeys * WS_KEY_SIZE);
+	recheck->done = recheck_lowest_snapshot(&recheck->keys);
+	*recheck->answer = (NodeAnswer) {.verdict = NODE_REFUSED,.conflict_index = Max(least, 1)};
+	if (recheck->keys.nkeys == 0)
 		return true;
 
 	while (node_commit_index() < least)
 	{
-		if (!recheck_may_continue(&recheck) || (quorum_commit_timeout_ms > 0 && node_monotonic_us() > deadline_us))
+		if (!recheck_may_continue(recheck) || (quorum_commit_timeout_ms > 0 && node_monotonic_us() > deadline_us))
 			return false;
 		node_pause(POLL_MS);
 	}
@@ -437,8 +443,8 @@ key_history_recheck(uint8 *head, Size len, uint64 least, NodeAnswer *answer)
 	PG_TRY();
 	{
 		/* The second round takes what was committed during the first. */
-		good = recheck_up_to(&recheck, reader, node_commit_index());
-		good = good && recheck_up_to(&recheck, reader, node_commit_index());
+		good = recheck_up_to(recheck, reader, node_commit_index());
+		good = good && recheck_up_to(recheck, reader, node_commit_index());
 	}
 	PG_FINALLY();
 	{
@@ -446,7 +452,27 @@ key_history_recheck(uint8 *head, Size len, uint64 least, NodeAnswer *answer)
 			rlog_reader_close(reader);
 	}
 	PG_END_TRY();
-	if (good)
-		recheck_advance(head, recheck.done);
 	return good;
+}
+
+bool
+key_history_recheck(uint8 *head, Size len, uint64 least, NodeAnswer *answer)
+{
+	Recheck		recheck = {.answer = answer};
+
+	if (!recheck_head(&recheck, head, len, least))
+		return false;
+	if (recheck.keys.nkeys > 0)
+		recheck_advance(head, recheck.done);
+	return true;
+}
+
+uint64
+key_history_skip_own(NodePart head, uint64 doubted, uint64 applied)
+{
+	NodeAnswer	answer;
+	Recheck		recheck = {.answer = &answer,.doubted = doubted,.applied = applied};
+
+	(void) recheck_head(&recheck, head.data, head.len, applied);
+	return recheck.done;
 }

@@ -30,6 +30,12 @@ extern void key_history_release(void);	/* end of the transaction */
  */
 extern bool key_history_recheck(uint8 *head, Size len, uint64 least, NodeAnswer *answer);
 
+/*
+ * Up to which entry do these keys meet no conflict, except with sessions of this member that
+ * have kept their locks? That is known of the entries after `doubted`, up to `applied`.
+ */
+extern uint64 key_history_skip_own(NodePart head, uint64 doubted, uint64 applied);
+
 /* Waits until the entry is applied, for a transaction that was refused. False: *answer is the verdict. */
 extern bool key_history_await(uint64 index, NodeAnswer *answer);
 

@@ -20,7 +20,8 @@
  * order them, so the snapshot indexes of members' keys may skip this member's
  * entries. That does not hold for a transaction that released its locks before
  * its entry was applied, having failed after its proposal. The apply worker
- * applies such an entry, and no snapshot index is moved past it.
+ * applies such an entry, and no snapshot index is moved past it. Nor does it hold for
+ * a prepared transaction, unless its own session has left its locks here (rows/cover.h).
  *
  * While a claim exists, this member's proposals queue for a lock that claimants
  * take exclusive, and all others shared. Otherwise an entry would get between
@@ -47,7 +48,6 @@
 #include "compat.h"
 #include "lib/shared_part.h"
 #include "rows/locks/ddl_lock.h"
-#include "entry/recheck.h"
 #include "lib/commit_queue.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
@@ -117,11 +117,11 @@ claim_shmem_init(void)
 	pg_atomic_init_u64(&shared->doubt_index, 0);
 }
 
-/* Until the transaction ends or is prepared. */
+/* Until the transaction ends or is prepared. It is a wait for the cluster, so lock_timeout does not apply. */
 static void
 queue_for_proposal(void)
 {
-	LockDatabaseObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, is_claimant ? ExclusiveLock : ShareLock);
+	commit_queue_enter_in_mode(QUEUE_OF_CLAIMS, is_claimant, quorum_commit_timeout_ms);
 }
 
 static void
@@ -455,40 +455,23 @@ claim_note_own_record(const WsReader *rd, const WsRecord *record)
 static bool
 skip_own_entries(uint64 last)
 {
-	uint64		lowest = last != 0 ? writeset_lowest_snapshot(KEY_MEMBER) : 0;
 	uint32		norigins;
 	const KeyOrigin *origins = writeset_origins(&norigins);
 	bool	   *chosen;
-	NodeAnswer	answer;
-	NodePart	head;
-	WsReader	keys;
 
-	pg_read_barrier();
-	if (lowest >= last || pg_atomic_read_u64(&shared->doubt_index) > lowest)
+	if (last == 0 || writeset_lowest_snapshot(KEY_MEMBER) >= last)
 		return false;
 	chosen = palloc_array(bool, norigins);
 	for (uint32 i = 0; i < norigins; i++)
 		chosen[i] = origins[i].kind == KEY_MEMBER;
-	head = writeset_head_of(chosen);
-	while (!key_history_recheck(unconstify(void *, head.data), head.len, last, &answer) &&
-		   answer.conflict_key != 0 && answer.conflict_node == node_id() && answer.conflict_index <= last)
-		recheck_advance(unconstify(void *, head.data), answer.conflict_index);
-	if (!ws_read_open(&keys, head.data, head.len))
-		elog(ERROR, "could not read the write set: %s", keys.error);
-	writeset_advance_keys(KEY_MEMBER, recheck_lowest_snapshot(&keys));
+	pg_read_barrier();
+	writeset_advance_keys(KEY_MEMBER, key_history_skip_own(writeset_head_of(chosen), pg_atomic_read_u64(&shared->doubt_index), last));
 	return true;
-}
-
-static void
-add_member_key(const Claim *claim, uint32 member, uint64 snapshot_index)
-{
-	writeset_add_key(keys_of_member(keys_seed(claim->table_id, 'T'), member), true, snapshot_index, claim->origin);
 }
 
 static void
 add_keys_of_claims(void)
 {
-	uint64		applied;
 	ListCell   *lc;
 
 	note_highest_member();
@@ -497,21 +480,13 @@ add_keys_of_claims(void)
 		const Claim *claim = lfirst(lc);
 
 		for (uint32 member = 1; member <= highest_member + FUTURE_MEMBERS; member++)
-			if (member != node_id())
-				add_member_key(claim, member, claim->index);
+			writeset_add_key(keys_of_member(keys_seed(claim->table_id, 'T'), member), true, claim->index, claim->origin);
 	}
 
 	/* The first round may read much of the log, so it comes before the lock. */
 	(void) skip_own_entries(node_applied_index());
 	queue_for_proposal();
-	applied = node_snapshot_index();
-	(void) skip_own_entries(applied);
-	foreach(lc, claims)
-	{
-		const Claim *claim = lfirst(lc);
-
-		add_member_key(claim, node_id(), pg_atomic_read_u64(&shared->doubt_index) > claim->index ? claim->index : applied);
-	}
+	(void) skip_own_entries(node_snapshot_index());
 }
 
 void

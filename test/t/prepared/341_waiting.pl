@@ -8,6 +8,7 @@ use warnings;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use WireClient;
 
 my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "max_prepared_transactions = 4\nwal_level = logical\n")->found;
@@ -147,6 +148,39 @@ is(on_all('SELECT count(*) FROM bulk1 JOIN bulk2 USING (id) JOIN bulk3 USING (id
 $n1->safe_psql($db, q(BEGIN\; GRANT SELECT ON bulk1 TO bob\; PREPARE TRANSACTION 'grant'));
 is($c->ask($n1, q(SELECT count(*) FROM pg_locks WHERE pid IS NULL AND classid = 'pg_extension'::regclass)), 0, 'a prepared GRANT is in no queue');
 commit('grant');
+
+# --- a claim does not pass its row locks, which only its own session has taken ---
+
+sub fail_after_prepare
+{
+	my $session = WireClient->new($n1);
+
+	$c->hold_at($n1, 'prepare-decided');
+	$session->post(simple("BEGIN; $_[0]; PREPARE TRANSACTION 'child'"));
+	$n1->safe_psql($db, 'SELECT pg_terminate_backend(' . $c->wait_held_at($n1, 'prepare-decided') . ', 60000)');
+	$c->release_at($n1, 'prepare-decided');
+	$c->ask($n1, $natives);
+}
+
+$c->ddl('CREATE TABLE child (id int REFERENCES bulk1)');
+$loader = WireClient->new($n1);
+for ([ "another member's", sub { prepare($n2, 'child', @_) }, 1, 'error:40001' ], [ 'made again', \&fail_after_prepare, 1, 'error:40001' ],
+	[ "its own member's", sub { prepare($n1, 'child', @_) }, 2, 'COMMIT' ])
+{
+	my ($what, $prepare, $deleted, $wanted) = @$_;
+
+	for my $decider ($c->nodes)
+	{
+		$c->ddl('DELETE FROM child');
+		$prepare->('INSERT INTO child VALUES (1)');
+		$loader->run(q(BEGIN; SET LOCAL quorum.max_entry_size = '64kB'; SELECT count(*) FROM (SELECT FROM bulk1 WHERE id > 1 FOR UPDATE) s;)
+			  . "DELETE FROM bulk1 WHERE id = $deleted; INSERT INTO made VALUES (3)");
+		$decider->safe_psql($db, q(COMMIT PREPARED 'child'));
+		$c->settle;
+		is($loader->run('COMMIT'), "$wanted ready:I", "a claimant beside a prepared transaction: $what, committed on " . $decider->name);
+	}
+}
+is(on_all('SELECT count(*) FROM child JOIN bulk1 USING (id)'), '1 1', 'the row that it refers to is still there');
 
 # --- its statements keep their rights, also for a member that runs them later ---
 
