@@ -87,17 +87,15 @@ flow_control_waited_us(void)
 	return pg_atomic_read_u64(&node_shared->flow.waited_us);
 }
 
-void
-flow_control_locks_released(bool is_commit)
+bool
+flow_control_after_commit(void)
 {
-	if (unpaid_bytes == 0 || !is_commit || proc_exit_inprogress)
-		return;
+	if (unpaid_bytes == 0 || proc_exit_inprogress)
+		return false;
 	flow_control_wait();
-
-	/* As for synchronous replication: a committed transaction must not be reported as canceled. */
 	if (QueryCancelPending)
 		unpaid_bytes = 0;
-	QueryCancelPending = false;
+	return true;
 }
 
 bool

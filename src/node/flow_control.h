@@ -22,8 +22,8 @@ extern void flow_control_charge(uint64 index, Size bytes);
  */
 extern void flow_control_wait(void);
 
-/* The same at the end of a transaction. A cancel ends only the pause. */
-extern void flow_control_locks_released(bool is_commit);
+/* The same after a transaction has released its locks; a cancel voids the debt. False: there was none. */
+extern bool flow_control_after_commit(void);
 
 /* The apply worker has spent this time on a schema statement; it says nothing about its speed. */
 extern void flow_control_note_statement(int64 us);

@@ -34,6 +34,7 @@
 #include "feature.h"
 #include "lib/bytes.h"
 #include "lib/plain_read.h"
+#include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/stats.h"
 #include "node/writer.h"
@@ -190,6 +191,7 @@ await_verdict(XactPurpose purpose, const NodePart *parts, int nparts, NodeAnswer
 	do
 		commit_propose(purpose, commit_xact_id(), parts, nparts, answer);
 	while (refusal_is_lifted(&parts[0], answer, &nrechecks, &ncovered) && xact.state == XACT_SEALED);
+	WAIT_POINT("verdict");
 	recertify_after_verdict(ncovered);
 	stats_add(STAT_PROPOSED_BYTES, bytes);
 	stats_add(STAT_VERDICT_WAIT_US, node_monotonic_us() - begun);

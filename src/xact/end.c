@@ -178,6 +178,7 @@ void
 xact_locks_released(void)
 {
 	const bool	is_abort = xact.state == XACT_ABORTED;
+	bool		has_waited;
 
 	ordercommit_publish();		/* before the apply worker finds our slot free */
 	handover_unregister();
@@ -190,7 +191,14 @@ xact_locks_released(void)
 		warn_of_stopped_peers();
 	if (xact.loss.index != 0)
 		lost_await_winner();
-	flow_control_locks_released(!is_abort);
+	has_waited = !is_abort && (flow_control_after_commit() || xact.entry.index != 0);
+
+	/*
+	 * A cancel has come too late. PostgreSQL would raise it when it logs the statement's duration,
+	 * and the client would take a commit for a failure. A procedure goes on, and must be stopped.
+	 */
+	if (has_waited && ddl_utility_depth == 0)
+		QueryCancelPending = false;
 	xact_enter(XACT_NEW);
 	memset(&xact, 0, sizeof(xact));
 }

@@ -115,6 +115,20 @@ sub after_verdict
 	return $replies;
 }
 
+# PostgreSQL looks for a pending cancel when it logs the duration, after the command tag.
+sub canceled_too_late
+{
+	my $last = pop;
+
+	run('SET log_duration = on', @_);
+	$c->hold_at($origin, 'verdict');
+	$client->post(simple($last));
+	$c->wait_held_at($origin, 'verdict');
+	signal('cancel');
+	$c->release_at($origin, 'verdict');
+	return $client->replies;
+}
+
 # --- the matrix ---
 
 # How often the change counts; the status of last_xact_id(); whether transaction_hlc() and the causal token have moved.
@@ -170,6 +184,10 @@ my @endings = (
 	[ 'a cancel before the verdict', sub { before_verdict('cancel', change()) }, '40003', 'in_doubt' ],
 	[ 'termination before the verdict', sub { before_verdict('terminate', change()) }, '40003', 'disconnected' ],
 	[ 'a cancel after the verdict', sub { after_verdict('cancel', change()) }, '40003', 'decided' ],
+	[ 'a cancel that comes too late', sub { canceled_too_late(change()) }, 'UPDATE_1', 'committed' ],
+	[ 'one that comes too late for COMMIT', sub { canceled_too_late(block(), 'COMMIT') }, 'COMMIT', 'committed' ],
+	[ 'one that stops a procedure after its COMMIT', sub { canceled_too_late("DO 'BEGIN @{[ change() ]}; COMMIT; PERFORM pg_sleep(600); END'") },
+		'57014', 'committed' ],
 	[ 'termination after the verdict', sub { after_verdict('terminate', change()) }, '40003', 'disconnected' ],
 	[ 'an error after the verdict', sub { run('SET quorum.debug_fail_decided = on', change()) }, '40003', 'decided' ],
 
@@ -177,6 +195,8 @@ my @endings = (
 	[ 'a refusal of PREPARE', sub { refused(prepared()) }, '40001', 'refused' ],
 	[ 'PREPARE after a loss', sub { lost_while_idle($PREPARE) }, '40001', 'unproposed' ],
 	[ 'a cancel of PREPARE', sub { run(block()); before_verdict('cancel', $PREPARE) }, '40003', 'prepared', token => 'same' ],
+	[ 'a cancel of PREPARE after the verdict', sub { run('SET quorum.commit_timeout = 0', block()); after_verdict('cancel', $PREPARE) }, '40003', 'prepared' ],
+	[ 'one that comes too late for PREPARE', sub { canceled_too_late(block(), $PREPARE) }, 'PREPARE_TRANSACTION', 'prepared' ],
 	[ 'termination of PREPARE', sub { run(block()); after_verdict('terminate', $PREPARE) }, '40003', 'disconnected', rows => 0, prepared => 1 ],
 	[ 'COMMIT PREPARED', sub { run(prepared(), $FINISH) }, 'COMMIT_PREPARED', 'committed' ],
 	[ 'ROLLBACK PREPARED', sub { run(prepared(), $UNDO) }, 'ROLLBACK_PREPARED', 'rolled_back' ],
@@ -253,6 +273,23 @@ for my $ending (@endings)
 	$seen{next_commit} = run(change());
 	is(join(', ', map { "$_ $seen{$_}" } sort keys %seen), join(', ', map { "$_ $wanted{$_}" } sort keys %wanted), $what);
 }
+
+# --- COMMIT behind that of a transaction that has claimed another table ---
+
+$c->ddl('CREATE TABLE bulk (id int PRIMARY KEY)');
+my ($loader, $hurried) = map { WireClient->new($origin) } 1, 2;
+
+$loader->run(q(SET quorum.commit_timeout = 0; SET quorum.max_entry_size = '64kB'; BEGIN; INSERT INTO bulk SELECT generate_series(1, 6000)));
+$c->hold_at($origin, 'verdict');
+$loader->post(simple('COMMIT'));
+$c->wait_held_at($origin, 'verdict');
+$client->post(simple(q(SET lock_timeout = '1ms'; ) . change()));
+await(q(EXISTS (SELECT FROM pg_locks WHERE NOT granted AND waitstart < clock_timestamp() - interval '10ms')));
+$hurried->post(simple(q(SET quorum.commit_timeout = '50ms'; UPDATE t SET mine = 1 WHERE id = 0)));
+ok(QuorumCluster::poll(sub { $c->held_at($origin, 'verdict') == 2 }), 'quorum.commit_timeout ends the wait behind a claimant');
+$c->release_at($origin, 'verdict');
+$hurried->replies;
+is($loader->replies . ' ' . $client->replies, 'COMMIT ready:I SET UPDATE_1 ready:I', 'lock_timeout does not');
 
 $c->settle;
 $c->tables_equal('t', 'the members agree');

@@ -109,6 +109,12 @@ $c->comes_to_be($n1, q(SELECT (SELECT count(*) FROM t WHERE n = 2), (SELECT coun
 	'a session pauses when it has committed and released its locks');
 $bulk->finish;
 is($out . $err, "INSERT 0 1\nnext\n", 'a cancel ends the pause, and is no error');
+$bulk = IPC::Run::start([ 'psql', '-X', '-d', $n1->connstr($db) . ' application_name=bulk', '-c',
+		q(DO $$ BEGIN INSERT INTO t (n, body) VALUES (2, repeat('x', 100000)); COMMIT; PERFORM pg_sleep(10); END $$) ], '>', \$out, '2>', \$err);
+$c->wait_until('the procedure pauses', sub {
+	$c->ask($n1, q(SELECT pg_cancel_backend(pid) FROM quorum.waits WHERE application_name = 'bulk' AND wait_event = 'QuorumFlowControl')) });
+$bulk->finish;
+like($err, qr/canceling statement/, 'but it stops a procedure');
 set('quorum.debug_apply_hold', 'off', $n2, $n3);
 
 set('quorum.flow_control_lag', '0', $n1);
