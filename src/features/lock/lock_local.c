@@ -18,6 +18,7 @@
 
 #include "features/lock/lock_local.h"
 #include "features/lock/sql/lock_sql.h"
+#include "rows/locks/ddl_lock.h"
 
 typedef struct XactHold
 {
@@ -117,6 +118,7 @@ lock_local_reserve(const LockName *name)
 
 		memcpy(bytes, name->key, name->len);
 		lock = hash_search(locks, name, HASH_ENTER, &found);
+		session_has_cluster_locks = true;
 		/* Point the key at our own copy of the bytes. */
 		lock->name.key = bytes;
 		lock->token = 0;
@@ -182,6 +184,7 @@ lock_local_forget(LocalLock *lock)
 		depth = kept;
 	}
 	(void) hash_search(locks, &lock->name, HASH_REMOVE, NULL);
+	session_has_cluster_locks = lock_local_count() > 0;
 	pfree(bytes);
 }
 

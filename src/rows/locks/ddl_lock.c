@@ -70,6 +70,7 @@
 #define LOCKED_POLL_MS	100
 
 DdlLockShared *ddl_lock_shared = NULL;
+bool		session_has_cluster_locks = false;
 
 /* Of the current transaction, in TopTransactionContext. */
 static List *locked_ids = NIL;
@@ -586,7 +587,7 @@ ddl_lock_is_claimed(uint32 table_id)
 }
 
 /*
- * No deadlock detector sees this wait. So a transaction that may hold row locks
+ * No deadlock detector sees this wait. So a session that may hold row locks or locks of the cluster
  * waits for a bounded time, and only briefly if it keeps other members waiting.
  */
 void
@@ -594,7 +595,7 @@ ddl_lock_await_claim(uint32 table_id)
 {
 	int64		begun_us = node_monotonic_us();
 	int64		limit_us = has_claims || locked_ids != NIL ? (int64) DeadlockTimeout * 2000 :
-		TransactionIdIsValid(GetTopTransactionIdIfAny()) ? lock_timeout_us() : PG_INT64_MAX;
+		TransactionIdIsValid(GetTopTransactionIdIfAny()) || session_has_cluster_locks ? lock_timeout_us() : PG_INT64_MAX;
 
 	while (ddl_lock_is_claimed(table_id) && node_monotonic_us() - begun_us < limit_us)
 	{

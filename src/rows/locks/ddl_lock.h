@@ -61,6 +61,9 @@ extern bool ddl_lock_has_claims(void);
 extern bool ddl_lock_is_claimed(uint32 table_id);
 extern void ddl_lock_await_claim(uint32 table_id);
 
+/* The lock service sets this. The claimant may be waiting for such a lock. */
+extern bool session_has_cluster_locks;
+
 /* The transaction is over; committed with an entry in the log, or otherwise. */
 extern void ddl_lock_transaction_end(bool in_log);
 

@@ -178,7 +178,10 @@ $c->settle;
 is($c->state_of_error($remote, 'COMMIT'), '40001', 'the small transaction is refused');
 $c->fails_with($other, "SET lock_timeout = '10ms'; $_", '55P03', qr/has claimed table "t"/, "waits for the claim: $_")
   for 'INSERT INTO t VALUES (-1, 0)', 'INSERT INTO child VALUES (1, 10000)', "COPY t FROM STDIN;\n\\.";
-is($c->ask($other, 'SELECT sum(n) FROM t'), '16000', 'readers do not');
+$c->fails_with($other, "SET quorum.ddl_lock_timeout = '10ms'; SET lock_timeout = '30s'; SELECT $_; INSERT INTO t VALUES (-1, 0)",
+	'40001', qr/has claimed table "t"/, "the wait is bounded, since the claimant may need $_")
+  for 'pg_advisory_lock(1)', q(quorum.advisory_lock('x'));
+is($c->ask($other, 'SELECT sum(n) FROM t'), '16000', 'readers do not wait');
 start($remote, 'UPDATE t SET n = n + 100 WHERE id = 10000');
 $c->comes_to_be($other, 'SELECT count(*) FROM quorum.waits WHERE waits_for LIKE \'%large transaction%\'', '1', 'quorum.waits shows a writer');
 succeeds($session, 'COMMIT; RESET quorum.ddl_lock_timeout', 'the large transaction commits');
