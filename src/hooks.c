@@ -33,6 +33,7 @@
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
+#include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
@@ -446,6 +447,9 @@ note_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub
 		prev_object_access(access, class_id, object_id, sub_id, arg);
 	if (access == OAT_FUNCTION_EXECUTE)
 	{
+		/* A FunctionCall message, as for large objects, passes no other hook. */
+		if (debug_query_string == NULL && conflict_is_rolled_back())
+			conflict_raise_if_victim();
 		plain_read_note_function(object_id);
 		replay_note_function(object_id);
 	}

@@ -212,15 +212,19 @@ conflict_start_over(void)
 	rolled_back_idle = false;
 }
 
-/* Roll back everything, including savepoints, and start an empty transaction. */
+/* Roll back everything, including savepoints, and start an empty transaction. ROLLBACK AND CHAIN passes its characteristics on. */
 void
 conflict_begin_stand_in(void)
 {
+	SavedTransactionCharacteristics characteristics;
+
+	SaveTransactionCharacteristics(&characteristics);
 	rolled_back_for = conflict_winner();
 	strlcpy(rolled_back_table, conflict_table(), sizeof(rolled_back_table));
 	rolled_back_idle = true;
 	AbortOutOfAnyTransaction();
 	StartTransactionCommand();
+	RestoreTransactionCharacteristics(&characteristics);
 	BeginTransactionBlock();
 	CommitTransactionCommand();
 	conflict_watch_errors();

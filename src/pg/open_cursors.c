@@ -64,13 +64,20 @@ open_cursors_held_state(void)
 	return state;
 }
 
+static bool
+portal_waits(Portal portal)
+{
+	return portal != NULL && portal->status == PORTAL_READY && portal->createSubid != InvalidSubTransactionId &&
+		portal->atStart && !portal->atEnd && !portal->portalPinned;
+}
+
 bool
 open_cursors_any_waits(void)
 {
 	for (Portal portal = NULL; (portal = next_portal(portal)) != NULL;)
-		if (portal->createSubid != InvalidSubTransactionId && portal->atStart && !portal->atEnd && !portal->portalPinned)
+		if (portal_waits(portal))
 			return true;
-	return false;
+	return portal_waits(GetPortalByName(""));
 }
 
 void

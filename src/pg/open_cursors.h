@@ -24,7 +24,7 @@ extern void open_cursors_close_others(const List *kept);
 /* Changes when a cursor of an earlier transaction is moved or closed. Does not throw. */
 extern uint64 open_cursors_held_state(void);
 
-/* Has the client bound a named portal, and not executed it? */
+/* Has the client bound a portal, and not executed it? */
 extern bool open_cursors_any_waits(void);
 
 #endif							/* PGQ_PG_OPEN_CURSORS_H */

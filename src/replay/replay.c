@@ -163,8 +163,10 @@ replay_absorbs_error(void)
 	}
 	failure.error = error;
 	failure.session = xact_session;
+
+	/* Each statement of a query string has the full time. */
 	failure.deadline = StatementTimeout <= 0 ? 0 :
-		TimestampTzPlusMilliseconds(GetCurrentStatementStartTimestamp(), StatementTimeout);
+		TimestampTzPlusMilliseconds(Max(GetCurrentStatementStartTimestamp(), get_timeout_start_time(STATEMENT_TIMEOUT)), StatementTimeout);
 	recording_interrupted();
 	replay_enter(REPLAY_ABSORBING);
 	return true;

@@ -217,6 +217,8 @@ hold_apply('on');
 win();
 is($client->run($ADD), 'error:57014 ready:I', 'statement_timeout covers all attempts');
 hold_apply('off');
+start();
+like(refused(simple("SELECT pg_sleep(5); COMMIT; SET statement_timeout = '5s'; $ADD")), qr/SET UPDATE_1 ready:I$/, 'but not the earlier statements of a query string');
 
 # --- effects that a rollback does not undo ---
 
@@ -344,6 +346,14 @@ is(losses(), $before, 'replays nothing');
 is(behind_keeper(simple('SELECT 1'), "SET LOCAL statement_timeout = '300ms'"), 'error:57014 ready:E', 'statement_timeout ends the replay of a block');
 is(behind_keeper(simple('COMMIT'), "SET statement_timeout = '300ms'") . ' ' . rows(), 'error:57014 ready:I 100 0 0', 'also at COMMIT');
 
+start();
+overtaken('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE', $ADD);
+is($client->run('ROLLBACK AND CHAIN; SHOW transaction_isolation; ROLLBACK'), 'ROLLBACK T [serializable] SHOW ROLLBACK ready:I', 'a lost block passes its isolation level on');
+overtaken($ADD);
+is($client->post(PlainQuery::message('F', pack 'Nnnn', $c->ask($here, q(SELECT 'session_user'::regproc::oid)), 0, 0, 0))->replies, 'error:40001 ready:E',
+	'and fails at a FunctionCall message too');
+$client->run('ROLLBACK');
+
 $c->ddl('CREATE ROLE clerk; GRANT ALL ON t TO clerk');
 start($BLOCKS);
 overtaken("SET LOCAL DateStyle = 'DMY'", 'SET LOCAL log_min_duration_statement = 99999', 'SET LOCAL ROLE clerk', $ADD);
@@ -403,6 +413,8 @@ $client->run($_) for 'DECLARE held CURSOR WITH HOLD FOR SELECT generate_series(1
 is(refused(simple($ADD)) . ' ' . $client->run('FETCH held; CLOSE held'), 'UPDATE_1 ready:I T [2] FETCH_1 CLOSE_CURSOR ready:I', 'one that is left alone is no obstacle');
 is(canceled(parse('SELECT 1') . PlainQuery::message('B', pack 'Z*Z*nnn', 'waiting', '', 0, 0, 0) . bound($SLOW)
 	  . PlainQuery::message('E', pack 'Z*N', 'waiting', 0) . SYNC), '1 2 1 2 T error:40001 ready:I', 'no replay while a portal waits to be executed');
+is(canceled(parse('SELECT 1') . bind_to('', 0) . parse($SLOW, 'slow') . PlainQuery::message('B', pack 'Z*Z*nnn', 'first', 'slow', 0, 0, 0)
+	  . PlainQuery::message('E', pack 'Z*N', 'first', 0) . execute() . SYNC), '1 2 1 2 error:40001 ready:I', 'nor while the unnamed one does');
 
 start();
 my $ONCE = "$ADD AND CASE WHEN current_setting('app.%s', true) IS NULL THEN set_config('app.%1\$s', 'x', true) = 'x' END";
