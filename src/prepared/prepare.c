@@ -283,12 +283,10 @@ prepare_take_row(const char *gid, uint64 index)
 	{
 		if (conflict_is_victim())
 			conflict_raise_if_victim();
-		if (!QueryCancelPending && (deadline_us == 0 || node_monotonic_us() < deadline_us))
-			continue;
-		QueryCancelPending = false;
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-				 errmsg("this member has not applied the log in time")));
+		if (QueryCancelPending || (deadline_us != 0 && node_monotonic_us() > deadline_us))
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+					 errmsg("this member has not applied the log in time")));
 	}
 	foreach(lc, prepared_rows(gid))
 	{

@@ -14,6 +14,7 @@ my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "max_prepared_t
 my ($origin, $other) = $c->nodes;
 my ($client, $admin, $rival) = map { WireClient->new($_) } $origin, $origin, $other;
 my $row = 0;
+my $CLIENTS = ': *';    # they have no application_name
 
 $c->ddl(q{
 	CREATE TABLE t (id int PRIMARY KEY, mine int DEFAULT 0, theirs int DEFAULT 0);
@@ -121,7 +122,7 @@ sub canceled_too_late
 	my $last = pop;
 
 	run('SET log_duration = on', @_);
-	$c->hold_at($origin, 'verdict');
+	$c->hold_at($origin, 'verdict', $CLIENTS);
 	$client->post(simple($last));
 	$c->wait_held_at($origin, 'verdict');
 	signal('cancel');
@@ -280,7 +281,7 @@ $c->ddl('CREATE TABLE bulk (id int PRIMARY KEY)');
 my ($loader, $hurried) = map { WireClient->new($origin) } 1, 2;
 
 $loader->run(q(SET quorum.commit_timeout = 0; SET quorum.max_entry_size = '64kB'; BEGIN; INSERT INTO bulk SELECT generate_series(1, 6000)));
-$c->hold_at($origin, 'verdict');
+$c->hold_at($origin, 'verdict', $CLIENTS);
 $loader->post(simple('COMMIT'));
 $c->wait_held_at($origin, 'verdict');
 $client->post(simple(q(SET lock_timeout = '1ms'; ) . change()));
