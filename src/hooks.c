@@ -542,6 +542,7 @@ relation_invalidated(Datum arg, Oid relid)
 	keys_relation_invalidated(relid);
 	tables_relation_invalidated(relid);
 	hidden_indexes_renew();
+	replay_relation_invalidated(relid);
 	FEATURES_CALL(relation_invalidated, relid);
 }
 

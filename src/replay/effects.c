@@ -52,6 +52,7 @@ typedef struct ValueRun
 	uint64		step;
 	uint64		count;
 	uint64		used;			/* by the current attempt */
+	bool		is_stale;		/* the sequence may have been restarted since */
 } ValueRun;
 
 /* By their symbols. A final * stands for any ending. */
@@ -371,7 +372,7 @@ replay_reuse_value(Oid seq, int64 *value)
 
 		if (run->used == run->count && i == recording.values_used)
 			recording.values_used++;
-		if (run->used == run->count || run->seq != seq)
+		if (run->used == run->count || run->seq != seq || run->is_stale)
 			continue;
 		*value = (int64) (run->first + run->used++ * run->step);
 		return true;
@@ -391,7 +392,7 @@ replay_note_value(Oid seq, int64 value)
 	for (int i = list_length(recording.values) - 1; i >= 0; i--)
 	{
 		run = list_nth(recording.values, i);
-		if (run->seq != seq)
+		if (run->seq != seq || run->is_stale)
 			continue;
 		if (run->count == 1)
 			run->step = (uint64) value - run->first;
@@ -406,6 +407,19 @@ replay_note_value(Oid seq, int64 value)
 	recording.values = lappend(recording.values, run);
 	recording.forbidden = list_length(recording.values) > MAX_RUNS;
 	MemoryContextSwitchTo(old);
+}
+
+void
+replay_relation_invalidated(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, recording.values)
+	{
+		ValueRun   *run = lfirst(lc);
+
+		run->is_stale |= !OidIsValid(relid) || run->seq == relid;
+	}
 }
 
 /* A value from before the transaction would be gone in a replay, if nextval() follows. */

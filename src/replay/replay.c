@@ -494,6 +494,19 @@ idle_wakeup(void)
 	replay_enter(REPLAY_RECORDING);
 }
 
+/* The main loop has set no timer if a replay has begun the block, and would not stop ours. */
+static void
+await_client_in_block(void)
+{
+	const bool	has_own_timer = IdleInTransactionSessionTimeout > 0 && !get_timeout_active(IDLE_IN_TRANSACTION_SESSION_TIMEOUT);
+
+	if (has_own_timer)
+		enable_timeout_after(IDLE_IN_TRANSACTION_SESSION_TIMEOUT, IdleInTransactionSessionTimeout);
+	idle_client_wait(idle_wakeup);
+	if (has_own_timer)
+		disable_timeout(IDLE_IN_TRANSACTION_SESSION_TIMEOUT, false);
+}
+
 static pg_noinline int
 flush_recorded(void)
 {
@@ -509,7 +522,7 @@ flush_recorded(void)
 		return EOF;
 	result = client_messages_flush();
 	if (result == 0 && this_flush == FLUSH_AWAITS_CLIENT)
-		idle_client_wait(idle_wakeup);
+		await_client_in_block();
 	return result;
 }
 

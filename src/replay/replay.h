@@ -32,6 +32,7 @@ extern bool replay_begins_lone_read(void);
 /* The function may be called in this transaction. */
 extern void replay_note_function(Oid function);
 extern void replay_function_invalidated(Datum arg, int cache, uint32 hash);
+extern void replay_relation_invalidated(Oid relid);
 extern void replay_pre_commit(void);
 extern void replay_note_caught_error(void);
 extern void replay_transaction_end(bool is_commit);

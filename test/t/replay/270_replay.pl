@@ -219,6 +219,9 @@ is($client->run($ADD), 'error:57014 ready:I', 'statement_timeout covers all atte
 hold_apply('off');
 start();
 like(refused(simple("SELECT pg_sleep(5); COMMIT; SET statement_timeout = '5s'; $ADD")), qr/SET UPDATE_1 ready:I$/, 'but not the earlier statements of a query string');
+is(refused(simple("$ADD; COMMIT; BEGIN; SET LOCAL idle_in_transaction_session_timeout = '10ms'")) =~ s/.* BEGIN //r . ' ' . $client->replies('E'),
+	'SET ready:T error:25P03', 'a block that a replay has begun does not stay idle beyond its timeout');
+$client = WireClient->new($here);
 
 # --- effects that a rollback does not undo ---
 
@@ -427,6 +430,16 @@ $client->run('CREATE TEMP SEQUENCE numbers');
 is(refused(simple("$ADD RETURNING (SELECT max(nextval('numbers')) FROM generate_series(1, 30000))")), 'T [30000] UPDATE_1 ready:I',
 	'a replay gets all values of a sequence again');
 like(refused(simple("$ADD RETURNING (SELECT last_value FROM numbers), nextval('numbers')")), qr/error:40001/, 'no replay after reading a sequence as a table');
+
+$c->ddl('CREATE TABLE restarted (id serial PRIMARY KEY)');
+$keeper->run("BEGIN; $GATE");
+$client->post(simple("INSERT INTO restarted DEFAULT VALUES; $GATE"));
+wait_at_gate();
+$winner->run('TRUNCATE restarted RESTART IDENTITY');
+$c->settle;
+$keeper->run('ROLLBACK');
+is($client->replies . ' ' . $winner->run('INSERT INTO restarted DEFAULT VALUES'), 'INSERT_0_1 T [] SELECT_1 ready:I INSERT_0_1 ready:I',
+	'a replay draws new values from a sequence that was restarted');
 
 start();
 $client->post(parse("$ADD RETURNING date '01/02/2020'", 'dated'), SYNC)->replies;
