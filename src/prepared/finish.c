@@ -149,7 +149,6 @@ await_decision(uint64 index)
 	{
 		if (!QueryCancelPending && (deadline_us == 0 || node_monotonic_us() < deadline_us))
 			continue;
-		QueryCancelPending = false;
 		ereport(WARNING,
 				(errmsg("the transaction is finished in the cluster, but this member has not applied that yet")));
 		break;

@@ -26,6 +26,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "executor/executor.h"
+#include "lib/ilist.h"
 #include "miscadmin.h"
 #include "nodes/execnodes.h"
 #include "nodes/nodeFuncs.h"
@@ -65,7 +66,7 @@ lock_mode(RowMarkType type)
 /* A LockRows node that is wrapped; in the query's memory. */
 typedef struct Watched
 {
-	struct Watched *next;
+	dlist_node	link;
 	LockRowsState *node;
 	ExecProcNodeMtd input;		/* of its outer plan */
 	RowWindow  *window;			/* or NULL */
@@ -73,29 +74,22 @@ typedef struct Watched
 	MemoryContextCallback at_end;
 } Watched;
 
-static Watched *watched = NULL;
+static dlist_head watched = DLIST_STATIC_INIT(watched);
 
 static void
 rowlocks_unwatch(void *arg)
 {
-	for (Watched **at = &watched; *at; at = &(*at)->next)
-	{
-		if (*at == arg)
-		{
-			*at = (*at)->next;
-			return;
-		}
-	}
+	dlist_delete(&((Watched *) arg)->link);
 }
 
 /* The newest queries are at the front. */
 static Watched *
 find_watched(PlanState *input)
 {
-	Watched    *at = watched;
+	Watched    *at = dlist_head_element(Watched, link, &watched);
 
 	while (outerPlanState(&at->node->ps) != input)
-		at = at->next;
+		at = dlist_container(Watched, link, dlist_next_node(&watched, &at->link));
 	return at;
 }
 
@@ -214,11 +208,10 @@ watch_node(LockRowsState *node, LimitState *limit, PlanState *top)
 	watch->input = plan_wrapper_put_on_node(input, next_candidate);
 	watch->window = make_window(node, watch->input, limit, top);
 	watch->noted = true;		/* nothing in the slots yet */
-	watch->next = watched;
 	watch->at_end.func = rowlocks_unwatch;
 	watch->at_end.arg = watch;
 	MemoryContextRegisterResetCallback(context, &watch->at_end);
-	watched = watch;
+	dlist_push_head(&watched, &watch->link);
 	lock_rows = plan_wrapper_put_on_node(&node->ps, lock_rows_and_note);
 }
 

@@ -28,6 +28,7 @@
 #include "access/xact.h"
 #include "executor/executor.h"
 #include "executor/nodeModifyTable.h"
+#include "lib/ilist.h"
 #include "nodes/execnodes.h"
 #include "nodes/nodeFuncs.h"
 #include "nodes/plannodes.h"
@@ -45,7 +46,7 @@
 /* A ModifyTable node that is watched; in the query's memory. */
 typedef struct Modified
 {
-	struct Modified *next;
+	dlist_node	link;
 	ModifyTableState *node;
 	ExecProcNodeMtd input;		/* of its outer plan */
 	RowWindow  *window;			/* or NULL */
@@ -55,19 +56,12 @@ typedef struct Modified
 	MemoryContextCallback at_end;
 } Modified;
 
-static Modified *modified = NULL;
+static dlist_head modified = DLIST_STATIC_INIT(modified);
 
 static void
 rowlocks_modify_unwatch(void *arg)
 {
-	for (Modified **at = &modified; *at; at = &(*at)->next)
-	{
-		if (*at == arg)
-		{
-			*at = (*at)->next;
-			return;
-		}
-	}
+	dlist_delete(&((Modified *) arg)->link);
 }
 
 /*
@@ -173,14 +167,26 @@ row_to_lock(RowWindow *window, void *node, TupleTableSlot *candidate)
 		row_window_add(window, result->ri_RelationDesc, &tid, false, LockWaitBlock);
 }
 
+/* NULL: its node is not watched. */
+static Modified *
+find_modified(const PlanState *input)
+{
+	dlist_iter	iter;
+
+	dlist_foreach(iter, &modified)
+	{
+		if (outerPlanState(dlist_container(Modified, link, iter.cur)->node) == input)
+			return dlist_container(Modified, link, iter.cur);
+	}
+	return NULL;
+}
+
 static TupleTableSlot *
 next_candidate(PlanState *state)
 {
-	Modified   *watch = modified;
+	Modified   *watch = find_modified(state);
 	EState	   *estate = state->state;
 
-	while (outerPlanState(&watch->node->ps) != state)
-		watch = watch->next;
 	if (watch->candidate != NULL &&
 		(estate->es_processed == watch->processed || !watch->node->canSetTag))
 		note_candidate(watch);
@@ -209,20 +215,10 @@ watch_node(ModifyTableState *node)
 	watch->input = plan_wrapper_put_on_node(input, next_candidate);
 	if (node->operation != CMD_INSERT && row_window_is_wanted())
 		watch->window = row_window_create(input, watch->input, node, row_to_lock, LockWaitBlock, true, NULL, NULL);
-	watch->next = modified;
 	watch->at_end.func = rowlocks_modify_unwatch;
 	watch->at_end.arg = watch;
 	MemoryContextRegisterResetCallback(context, &watch->at_end);
-	modified = watch;
-}
-
-static bool
-is_watched(const ModifyTableState *node)
-{
-	for (Modified *at = modified; at; at = at->next)
-		if (at->node == node)
-			return true;
-	return false;
+	dlist_push_head(&modified, &watch->link);
 }
 
 static bool
@@ -230,7 +226,7 @@ find_nodes(PlanState *state, void *context)
 {
 	if (state == NULL)
 		return false;
-	if (IsA(state, ModifyTableState) && !is_watched((ModifyTableState *) state))
+	if (IsA(state, ModifyTableState) && find_modified(outerPlanState(state)) == NULL)
 		watch_node((ModifyTableState *) state);
 	return planstate_tree_walker(state, find_nodes, context);
 }
