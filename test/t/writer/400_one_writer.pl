@@ -106,8 +106,13 @@ $c->comes_to_be($n2, 'SELECT role FROM quorum.status', 'leader', 'the lead follo
 my $writing = client($n2, 'SELECT lo_create(5); BEGIN; INSERT INTO parts VALUES (1)');
 my %reading = map { $_ => client($n2, 'TABLE t') } 'TABLE t', 'COPY t TO STDOUT', 'SELECT lo_get(5)', 'SELECT count(*) FROM pg_tables';
 my @stopped = map { pid_of($n2, $_) } 'raft', 'writer';
+$c->wait_until('they stand still, and hold no lock that quorum.status needs', sub {
+	kill 'STOP', @stopped;
+	return 1 if $c->ask($n2, 'SELECT 1 FROM quorum.status');
+	kill 'CONT', @stopped;
+	return 0;
+});
 set_timeout('3s');
-kill 'STOP', @stopped;
 my $next = $c->writer($n1, $n3);
 set_timeout('10min');
 sql($next, 'UPDATE t SET v = 2 WHERE id = 1');
