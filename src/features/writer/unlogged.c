@@ -49,12 +49,28 @@ delete_free_rows(Relation rel)
 	UnregisterSnapshot(snapshot);
 }
 
+/* Statements such as ALTER INDEX lock an index without its table. */
+static bool
+try_lock_for_truncation(Relation rel)
+{
+	ListCell   *lc;
+
+	if (!ConditionalLockRelation(rel, AccessExclusiveLock))
+		return false;
+	foreach(lc, RelationGetIndexList(rel))
+	{
+		if (!ConditionalLockRelationOid(lfirst_oid(lc), AccessExclusiveLock))
+			return false;
+	}
+	return true;
+}
+
 static void
 empty_table(Relation rel)
 {
 	if (RelationGetNumberOfBlocks(rel) == 0)
 		return;
-	if (!ConditionalLockRelation(rel, AccessExclusiveLock))
+	if (!try_lock_for_truncation(rel))
 	{
 		delete_free_rows(rel);
 		return;
