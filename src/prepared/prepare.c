@@ -180,6 +180,14 @@ is_replicated_although_empty(void)
 	return xact.prepare.limit > 0;
 }
 
+/* One that has only written unlogged tables, say. Its manager follows the one writer, and has to find it on the next. */
+static bool
+has_to_outlast_writer(void)
+{
+	return (xact.writer_since != 0 || writer_is_here()) && xact.prepare.gid != NULL && !xact.prepare.is_empty &&
+		!mixed_has_ordinary_change();
+}
+
 static void
 check_replicable(bool has_fences)
 {
@@ -219,7 +227,7 @@ prepare_needs_entry(bool has_fences)
 	if (!session_in_quorum_database() || !OidIsValid(tables_catalog_oid()))
 		return false;
 	relids = examine_locks();
-	if (relids == NIL && !writeset_has_records() && !writeset_has_keys() && !is_replicated_although_empty())
+	if (relids == NIL && !writeset_has_records() && !writeset_has_keys() && !is_replicated_although_empty() && !has_to_outlast_writer())
 	{
 		if (xact.prepare.gid != NULL && prepared_row_find(xact.prepare.gid) != NULL)
 			report_gid_in_use();

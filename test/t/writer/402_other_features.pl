@@ -120,9 +120,20 @@ for my $change ([ $n1, $n2, q(move_writer('n2')) ], [ $n2, $n1, q(set_writers('a
 	is($early->run("ROLLBACK; $SERIALIZABLE; ${\ skew(2)}; COMMIT")->{state}, '', 'a later one is not');
 }
 
+# ---------- prepared transactions and unlogged tables ----------
+
+sql($n1, q(SELECT quorum.set_writers('one');
+	BEGIN; INSERT INTO altered VALUES (2); PREPARE TRANSACTION 'unlogged';
+	BEGIN; SELECT pg_advisory_xact_lock(8), txid_current(); PREPARE TRANSACTION 'lock';
+	INSERT INTO indexed VALUES (3); BEGIN; COMMENT ON INDEX indexed_a_idx IS 'x'; PREPARE TRANSACTION 'index';
+	SELECT quorum.move_writer('n2')));
+is(sql($n2, 'SELECT pg_try_advisory_xact_lock(8)'), 'f', 'one that has touched no replicated table keeps its advisory lock');
+is(state_on($n2, "COMMIT PREPARED '$_'"), '', "... and the next writer finishes it: $_") for qw(unlogged lock);
+is(state_on($n1, q(SET statement_timeout = '20s'; SELECT quorum.move_writer('n1'))), '', 'its lock on an index does not hold up a take-over');
+is(sql($n1, q(COMMIT PREPARED 'index'; TABLE indexed; TABLE altered)), '', '... which empties the tables');
+
 # ---------- a smart shutdown ----------
 
-sql($n1, q(SELECT quorum.set_writers('one')));
 sql($_, q(ALTER SYSTEM SET quorum.writer_timeout = '3s'; SELECT pg_reload_conf())) for $c->nodes;
 
 # This session is not closed, and so keeps the majority alive.
