@@ -69,6 +69,7 @@
 #include "lib/subxact.h"
 #include "node/flow_control.h"
 #include "node/node.h"
+#include "node/writer.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 PG_FUNCTION_INFO_V1(quorum_apply_ahead_receive);
@@ -85,6 +86,7 @@ PG_FUNCTION_INFO_V1(quorum_apply_ahead_stream);
 
 static bool applied = false;	/* else it only holds the tables of DDL locks */
 static int64 begun_us;
+static bool origin_was_writer;
 static StringInfoData write_set;
 
 static _Noreturn void
@@ -171,6 +173,7 @@ ahead_begin(FunctionCallInfo fcinfo)
 	.counter = (uint64) PG_GETARG_INT64(2)};
 
 	begun_us = node_monotonic_us();
+	origin_was_writer = xact_id.node == writer_node();
 	if (MyProcPort == NULL || IsTransactionBlock() || replication_is_applying())
 		ahead_give_up("it needs a session of its own");
 	SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
@@ -238,6 +241,8 @@ ahead_await_entry(RaftXactId xact_id)
 	{
 		if (conflict_is_victim())
 			ahead_give_up("an earlier entry needs its locks");
+		if (origin_was_writer && xact_id.node != writer_node())
+			ahead_give_up("its member is no longer the writer");
 		if (node_monotonic_us() > deadline_us)
 			ahead_give_up("its entry has not arrived in time");
 		if (last_chance != 0 && node_applied_index() >= last_chance)

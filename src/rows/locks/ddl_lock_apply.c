@@ -49,6 +49,7 @@
 #include "lib/unreadable.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
+#include "node/writer.h"
 #include "rows/locks/ddl_lock_internal.h"
 #include "pg/lock_queue.h"
 #include "rows/tables.h"
@@ -66,6 +67,7 @@ typedef struct DdlLock
 								 * transaction */
 	bool		ending;			/* with this transaction */
 	bool		asynchronous;
+	bool		of_writer;		/* the one writer's: void once that is replaced */
 	LOCKMODE	mode;
 	List	   *locked;			/* relations, in TopMemoryContext */
 	bool		passed_over;	/* a prepared transaction was in the way */
@@ -317,6 +319,7 @@ apply_acquire(uint32 table_id, RaftXactId owner, DdlLockAction action)
 	lock->owner = owner;
 	lock->until_us = node_monotonic_us() + DDL_LOCK_LEASE_US;
 	lock->remote = !is_own(owner);
+	lock->of_writer = owner.node == writer_node();
 	lock->asynchronous = owner.node != node_id() && tables_is_asynchronous_id(table_id);
 	lock->mode = lock->asynchronous && action == DDL_LOCK_ACQUIRE_ACCESS ? AccessExclusiveLock : TABLE_LOCK;
 	table_lock(lock);
@@ -332,7 +335,7 @@ apply_claim(uint32 table_id, RaftXactId owner)
 		return;
 	locks[nlocks++] = (DdlLock)
 	{
-		.table_id = table_id,.owner = owner,.mode = NoLock,.remote = !is_own(owner),
+		.table_id = table_id,.owner = owner,.mode = NoLock,.remote = !is_own(owner),.of_writer = owner.node == writer_node(),
 		.until_us = node_monotonic_us() + DDL_LOCK_LEASE_US
 	};
 }
@@ -426,7 +429,7 @@ release_expired(int64 now_us)
 	end_own();
 	for (int i = nlocks - 1; i >= 0; i--)
 	{
-		if (locks[i].until_us > now_us)
+		if (locks[i].until_us > now_us && (!locks[i].of_writer || locks[i].owner.node == writer_node()))
 			continue;
 		end_lock(i);
 		ended = true;
