@@ -21,6 +21,7 @@
 
 #include "compat.h"
 #include "node/shared_state.h"
+#include "node/writer.h"
 
 static inline pg_atomic_uint32 *
 owner_of(uint64 index)
@@ -172,9 +173,10 @@ node_commit_order_wait(uint64 index, bool (*must_abort) (void))
 	{
 		if (pg_atomic_read_u64(&node_shared->applied_index) == index - 1)
 			return true;
-		if (ProcDiePending || (must_abort && must_abort()) || QueryCancelPending)
+		if (must_abort && must_abort())
 			return false;
-		if (!node_sleep_until(deadline_us, QUORUM_WAIT_COMMIT))
+		if ((ProcDiePending || QueryCancelPending || !node_sleep_until(deadline_us, QUORUM_WAIT_COMMIT)) &&
+			!writer_prolongs_commit(&deadline_us))
 			return false;
 		if (InterruptPending && !ProcDiePending)
 		{

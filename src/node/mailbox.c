@@ -20,6 +20,7 @@
 #include "compat.h"
 #include "node/flow_control.h"
 #include "node/shared_state.h"
+#include "node/writer.h"
 
 #define CANCEL_PATIENCE_US	INT64CONST(1000000)
 
@@ -271,6 +272,8 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 			}
 			in_doubt = true;
 		}
+		if (in_doubt && taken_back != NODE_APPLY_CONFLICT && writer_prolongs_commit(&deadline_us))
+			in_doubt = false;
 		if (in_doubt && !node_answered(slot))
 		{
 			/*

@@ -124,4 +124,11 @@ extern bool writer_has_read_as_reader(void);
 /* Before what only the writer may do; raises 25006 elsewhere. The transaction's commit is then fenced. */
 extern void writer_require(void);
 
+/*
+ * A wait of COMMIT is interrupted or has timed out, and its entry may take effect. True: it has to go on,
+ * with this deadline. The cancel is then dropped, and a termination waits for writer_transaction_end().
+ */
+extern bool writer_prolongs_commit(int64 *deadline_us);
+extern void writer_transaction_end(void);
+
 #endif							/* PGQ_WRITER_H */

@@ -13,6 +13,7 @@
 
 #include <signal.h>
 
+#include "access/xact.h"
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "replication/walsender.h"
@@ -37,6 +38,10 @@ static pg_atomic_uint64 *clients = NULL;
 static bool is_enrolled = false;
 static bool is_spared = false;
 static uint32 retirements = 0;
+
+/* See writer_prolongs_commit(). */
+static int64 prolonged_until_us = 0;
+static bool is_terminated = false;
 
 /* See writer_note_read(). The end of a plain read would not reset a field of `xact`. */
 static LocalTransactionId reader_lxid = InvalidLocalTransactionId;
@@ -253,4 +258,48 @@ writer_require(void)
 		report_changed();
 	}
 	xact.needs_writer = true;
+}
+
+/* ---------- committing ---------- */
+
+/* Advisory and predicate locks have no keys, so their next holder would miss an entry that is left to the apply worker. */
+static int64
+end_of_prolongation(void)
+{
+	if (quorum_commit_timeout_ms == 0 || IsolationIsSerializable() || holds_advisory_lock())
+		return PG_INT64_MAX;
+	return node_monotonic_us() + (QueryCancelPending || ProcDiePending ? quorum_commit_timeout_ms * INT64CONST(1000) : 0);
+}
+
+/* One server does not interrupt a commit, and its clients take an error for a rollback. Without a majority, our retirement ends the wait. */
+bool
+writer_prolongs_commit(int64 *deadline_us)
+{
+	if (!writer_is_here() || node_stopped_index() != 0 || (xact.state != XACT_PROPOSED && xact.state != XACT_DECIDED))
+		return false;
+	if (prolonged_until_us == 0)
+		prolonged_until_us = end_of_prolongation();
+	if (node_monotonic_us() >= prolonged_until_us)
+		return false;
+	if (ProcDiePending)
+	{
+		is_terminated = true;
+		ProcDiePending = false;
+	}
+	QueryCancelPending = false;
+	*deadline_us = node_monotonic_us() + POLL_MS * INT64CONST(1000);
+	return true;
+}
+
+void
+writer_transaction_end(void)
+{
+	writer_spare_client(false);
+	if (is_terminated)
+	{
+		ProcDiePending = InterruptPending = true;
+		SetLatch(MyLatch);
+	}
+	is_terminated = false;
+	prolonged_until_us = 0;
 }

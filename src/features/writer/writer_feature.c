@@ -57,7 +57,7 @@ table_event(TableEvent event, Oid relid)
 static void
 transaction_end(bool is_commit)
 {
-	writer_spare_client(false);
+	writer_transaction_end();
 }
 
 static void

@@ -174,10 +174,85 @@ for ([ 'DELETE FROM parent WHERE id = 8', 'INSERT INTO child VALUES (8)' ], [ 'I
 }
 side_by_side([ $take, $take ], 'COMMIT', 'COMMIT');
 
+# --- a COMMIT that the cluster has taken is not interrupted, so locks that have no key outlast it ---
+
+# The apply worker has to apply this entry, and is held.
+sub hold_commit_order
+{
+	$c->hold_at($writer, 'apply-row', '*: price 1');
+	$one->run(numbered('BEGIN; SET LOCAL quorum.debug_fail_decided = on; INSERT INTO price VALUES (#); COMMIT'));
+	$c->wait_held_at($writer, 'apply-row');
+	return sub { $c->release_at($writer, 'apply-row') };
+}
+
+sub hold_verdict
+{
+	$c->pause($reader);
+	return sub { $c->resume($reader) };
+}
+
+sub await_commit_wait
+{
+	my $sql = sprintf "SELECT FROM pg_stat_activity WHERE pid = %d AND (wait_event_type IN ('Extension', 'Lock') OR state <> 'active') AND query ~ 'COMMIT'", $_[0]->pid;
+
+	$c->wait_until('it waits, or has ended', sub { $watcher->run($sql) =~ /SELECT_1/ });
+}
+
+must($one, 'CREATE TABLE once (id int PRIMARY KEY); CREATE UNLOGGED TABLE mutex ()');
+for ([ 'BEGIN; SELECT pg_advisory_xact_lock(1)', 'INT', \&hold_commit_order ], [ 'BEGIN; LOCK mutex', 'INT', \&hold_commit_order ],
+	[ 'BEGIN; SELECT pg_advisory_xact_lock(1)', 'TERM', \&hold_commit_order ], [ 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'TERM', \&hold_verdict ])
+{
+	my ($begin, $signal, $hold) = @$_;
+	my ($first, $second) = map { WireClient->new($writer) } 1, 2;
+	my $insert = "$begin; INSERT INTO once SELECT pg_backend_pid() WHERE NOT EXISTS (TABLE once)";
+
+	must($one, 'DELETE FROM once');
+	must($first, $insert);
+	my $release = $hold->();
+
+	$first->post(simple('COMMIT'));
+	await_commit_wait($first);
+	kill $signal, $first->pid;
+	$second->post(simple("$insert; COMMIT"));
+	await_commit_wait($second);
+	$release->();
+	$second->replies;
+	unlike($first->replies, qr/40003/, "$begin: SIG$signal leaves no doubt");
+	$c->settle;
+	is($c->ask($writer, 'SELECT count(*) FROM once'), 1, '... and the next transaction does not miss the commit');
+	ok(QuorumCluster::poll(sub { !kill 0, $first->pid }), '... and the session ends afterwards') if $signal eq 'TERM';
+}
+
+{
+	my ($plain, $serializable) = map { WireClient->new($writer) } 1, 2;
+	my $release = hold_commit_order();
+	my $work = "SET LOCAL quorum.commit_timeout = '500ms'; INSERT INTO once VALUES (pg_backend_pid()); COMMIT";
+
+	await_commit_wait($serializable->post(simple("BEGIN ISOLATION LEVEL SERIALIZABLE; $work")));
+	$plain->post(simple("BEGIN; $work"));
+	like(errors($plain->replies), qr/^(40003|55000)$/, 'quorum.commit_timeout ends the wait');
+	$release->();
+	isnt(errors($serializable->replies), '40003', '... but not for a transaction with such locks');
+	$c->settle;
+}
+
+# --- a change of writer ---
+
+# The former writer's session cannot end, so it keeps its claim and its ahead session.
+my $frozen = WireClient->new($writer);
+$c->hold_at($writer, 'claimant-proposes');
+$frozen->post(simple("BEGIN; SET LOCAL quorum.max_entry_size = '64kB'; INSERT INTO once SELECT -generate_series(1, 60000); COMMIT"));
+$c->wait_held_at($writer, 'claimant-proposes');
+kill 'STOP', $frozen->pid;
+is($c->ask($reader, "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pg_quorum apply ahead'"), 1, 'a large transaction is applied ahead');
+
 # The new writer's copy of it has not locked the parent.
 must($one, "BEGIN; INSERT INTO child VALUES (7); PREPARE TRANSACTION 'a'");
 must($one, sprintf "SELECT quorum.move_writer('%s')", $reader->name);
 ($one, $two) = map { WireClient->new($reader) } 1, 2;
+is(errors($one->run("BEGIN; SET LOCAL lock_timeout = '10s'; INSERT INTO once VALUES (-1); COMMIT")), '', "a former writer's large transaction holds up no other");
+kill 'CONT', $frozen->pid;
+$c->release_at($writer, 'claimant-proposes');
 is(errors($one->run('DELETE FROM parent WHERE id = 7')), '40001', "a former writer's prepared transaction holds its keys");
 is(errors($one->run('BEGIN; DELETE FROM parent WHERE id = 7'), $two->run("COMMIT PREPARED 'a'"), $one->run('COMMIT')), '40001', 'and so does its commit');
 side_by_side([ $take, $take ], 'COMMIT', 'COMMIT');
