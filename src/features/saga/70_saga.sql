@@ -104,6 +104,8 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	IF name IS NULL OR coalesce(cardinality(steps), 0) = 0 THEN
 		RAISE invalid_parameter_value USING MESSAGE = 'a saga needs a name and at least one step';
+	ELSIF array_ndims(steps) > 1 OR array_ndims(undo) > 1 THEN
+		RAISE invalid_parameter_value USING MESSAGE = 'the arrays of steps and undo functions must have one dimension';
 	ELSIF cardinality(undo) > cardinality(steps) THEN
 		RAISE invalid_parameter_value USING MESSAGE = 'a saga cannot have more undo functions than steps';
 	ELSIF NOT (SELECT rolcanlogin FROM pg_roles WHERE rolname = current_user) THEN
@@ -160,6 +162,13 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	ORDER BY CASE s.state WHEN 'running' THEN x.step ELSE -x.step END LIMIT 1
 $$;
 
+-- The work on a step that is done outside may begin as soon as it is the current one.
+CREATE FUNCTION quorum._saga_begin_outside(s quorum.saga) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	UPDATE quorum.saga_step x SET state = 'begun'
+	WHERE x.saga = s.name AND x.step = (SELECT step FROM quorum._saga_current_step(s)) AND x.action IS NULL AND x.state = 'new'
+$$;
+
 -- A step was done or undone: the saga goes on, or ends.
 CREATE FUNCTION quorum._saga_advance(saga text, step integer, state text, result jsonb, note text DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -200,6 +209,7 @@ LANGUAGE plpgsql AS $$
 DECLARE
 	s quorum.saga := quorum._saga_for_update(saga);
 	t quorum.saga_step := quorum._saga_current_step(s);
+	own_role text := pg_catalog.current_setting('role');
 	call text;
 	ctx jsonb;
 	result jsonb;
@@ -215,8 +225,7 @@ BEGIN
 	END IF;
 	call := CASE s.state WHEN 'running' THEN t.action ELSE t.undo END;
 	IF call IS NULL AND s.state OPERATOR(pg_catalog.=) 'running' THEN
-		UPDATE quorum.saga_step x SET state = 'begun'
-		WHERE x.saga OPERATOR(pg_catalog.=) s.name AND x.step OPERATOR(pg_catalog.=) t.step AND x.state OPERATOR(pg_catalog.=) 'new';
+		PERFORM quorum._saga_begin_outside(s);
 		UPDATE quorum.saga x SET next_try = 'infinity' WHERE x.name OPERATOR(pg_catalog.=) s.name;
 		RETURN false;				-- until finish_step or fail_step
 	END IF;
@@ -229,6 +238,13 @@ BEGIN
 		BEGIN
 			EXECUTE pg_catalog.format('SELECT %s($1)', call) INTO result USING ctx;
 			SET CONSTRAINTS ALL IMMEDIATE;	-- or COMMIT would fail, again and again, and no attempt be counted
+			-- another role might not see the saga, and the step would commit without its check mark
+			IF s.owner OPERATOR(pg_catalog.<>) current_user THEN
+				PERFORM pg_catalog.set_config('role', own_role, true);
+			END IF;
+			IF s.owner OPERATOR(pg_catalog.<>) current_user THEN
+				RAISE feature_not_supported USING MESSAGE = 'a step must not change the session authorization';
+			END IF;
 		EXCEPTION
 			WHEN serialization_failure OR deadlock_detected THEN
 				RAISE;
@@ -238,6 +254,13 @@ BEGIN
 		END;
 	END IF;
 	PERFORM quorum._saga_advance(s.name, t.step, CASE s.state WHEN 'running' THEN 'done' ELSE 'undone' END, result);
+	IF EXISTS (SELECT FROM quorum.saga_step x
+		WHERE x.saga OPERATOR(pg_catalog.=) s.name AND x.step OPERATOR(pg_catalog.=) t.step AND x.state OPERATOR(pg_catalog.=) t.state)
+	THEN
+		RAISE feature_not_supported USING MESSAGE = pg_catalog.format('step %s of saga "%s" could not be recorded', t.step, saga),
+			DETAIL = 'The writes of its transaction have no effect, as when its idempotency key has committed before.',
+			HINT = 'Leave quorum.idempotency_key empty: a step counts once without it.';
+	END IF;
 	RETURN true;
 END
 $$;
@@ -268,6 +291,7 @@ BEGIN
 	IF t.step IS NULL OR t.action IS NOT NULL THEN
 		RAISE undefined_object USING MESSAGE = format('saga "%s" has no step %s that is done outside', saga, $2);
 	ELSIF s.state = 'running' AND t.step = (quorum._saga_current_step(s)).step THEN
+		PERFORM quorum._saga_begin_outside(s);
 		RETURN true;
 	ELSIF t.state = 'done' THEN
 		RETURN false;				-- said twice
@@ -309,6 +333,7 @@ BEGIN
 		RAISE object_not_in_prerequisite_state USING MESSAGE = format('saga "%s" is done', name),
 			HINT = 'What it did can be undone by another saga.';
 	END IF;
+	PERFORM quorum._saga_begin_outside(s);
 	UPDATE quorum.saga x SET state = 'compensating', attempts = 0, next_try = clock_timestamp(), error = 'canceled'
 	WHERE x.name = s.name AND x.state = 'running';
 END

@@ -102,4 +102,21 @@ $c->comes_to_be($idle, q(SELECT state FROM quorum.saga WHERE name = 'long'), 'co
 $c->settle;
 is($idle->safe_psql($db, q(SELECT count(*) FROM effect WHERE key = 'long')), '0', 'the step has left nothing');
 
+# steps that would keep their check mark from being written
+$c->ddl(q(CREATE ROLE clerk ROLE app; CREATE TABLE visit (saga text); GRANT ALL ON visit TO clerk;
+	CREATE FUNCTION visit(ctx jsonb) RETURNS jsonb LANGUAGE sql AS $f$ INSERT INTO visit VALUES (ctx->>'saga') RETURNING ctx $f$;
+	CREATE FUNCTION as_clerk(ctx jsonb) RETURNS jsonb LANGUAGE plpgsql AS $f$ BEGIN SET LOCAL ROLE clerk; RETURN visit(ctx); END $f$;
+	CREATE FUNCTION with_key(ctx jsonb) RETURNS jsonb LANGUAGE plpgsql AS $f$ BEGIN SET LOCAL quorum.idempotency_key = 'used'; RETURN visit(ctx); END $f$));
+sub outcome { return "SELECT state, (SELECT count(*) FROM visit WHERE saga = name) FROM quorum.saga WHERE name = '$_[0]'" }
+$one->safe_psql($db, q(SET ROLE app; SELECT quorum.start_saga('role', '{as_clerk}'), quorum.start_saga('key', '{with_key,with_key}')));
+$c->comes_to_be($one, outcome('role'), 'done|1', 'a step that changes the role counts once');
+$c->comes_to_be($one, q(SELECT error ~ 'could not be recorded' FROM quorum.saga WHERE name = 'key'), 't', 'one that repeats an idempotency key fails');
+
+# work outside can begin before a worker has looked at the saga
+$one->safe_psql($db, q(BEGIN; SET ROLE app;
+	SELECT quorum.start_saga('failed', '{NULL}', '{visit}'); SELECT quorum.fail_step('failed', 1, 'no') FROM generate_series(1, 5);
+	SELECT quorum.start_saga('canceled', '{NULL,NULL,NULL}', '{NULL,visit,visit}'), quorum.finish_step('canceled', 1), quorum.cancel_saga('canceled'); COMMIT));
+$c->comes_to_be($one, outcome($_), 'compensated|1', "an outside step is undone: $_ at once") for qw(failed canceled);
+$c->fails_with($one, q(SELECT quorum.start_saga('square', '{{visit},{visit}}')), '22023', qr/one dimension/, 'steps are a list');
+
 done_testing();
