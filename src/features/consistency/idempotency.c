@@ -55,6 +55,7 @@
 #include "lib/internal_sql.h"
 #include "rows/session.h"
 #include "rows/writeset_build.h"
+#include "xact/state.h"
 
 #define MAX_KEY_BYTES	255
 
@@ -266,8 +267,10 @@ idempotency_subcommit(int nest_level)
 void
 idempotency_subabort(int nest_level)
 {
-	if (claim_level >= nest_level)
-		idempotency_forget();
+	if (claim_level < nest_level)
+		return;
+	xact.original_id = (RaftXactId) {0};
+	idempotency_forget();
 }
 
 /*

@@ -5,8 +5,8 @@
 CREATE FUNCTION quorum._gid_prefix() RETURNS text LANGUAGE sql STABLE
 RETURN format('quorum/%s/', (SELECT cluster_id FROM quorum.status));
 
-CREATE FUNCTION quorum.prepare_gid() RETURNS text LANGUAGE sql VOLATILE
-RETURN quorum._gid_prefix() || quorum.current_xact_id();
+CREATE FUNCTION quorum.prepare_gid() RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_prepare_gid' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.prepare_gid() IS
 	'name for PREPARE TRANSACTION on another server, for work that commits if and only if this transaction does; a '
 	'slash and any text may be appended';

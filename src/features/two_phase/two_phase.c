@@ -22,6 +22,9 @@
  * entry even where nothing replicated was changed; otherwise nothing would
  * record the decision.
  *
+ * A transaction that repeats an idempotency key commits without an effect. So
+ * its remote parts are not prepared, and no entry has the id in its gid.
+ *
  * State is private to the process and ends with the transaction. A crash
  * leaves prepared transactions on other servers, which the resolver finds by
  * their gid.
@@ -57,7 +60,10 @@
 /* For what takes no time there: ending a transaction, and the resolver's questions. */
 #define SHORT_TIMEOUT_US	INT64CONST(5000000)
 
+#define GID_QUERY			"SELECT quorum._gid_prefix() || quorum.current_xact_id()"
+
 PG_FUNCTION_INFO_V1(quorum_execute_on);
+PG_FUNCTION_INFO_V1(quorum_prepare_gid);
 PG_FUNCTION_INFO_V1(quorum_query_server);
 PG_FUNCTION_INFO_V1(quorum_query_servers);
 
@@ -75,6 +81,13 @@ typedef struct Participant
 static List *participants = NIL;
 static char *gid = NULL;		/* of this transaction, without the
 								 * participant's number */
+static bool client_has_gid = false;
+
+static bool
+repeats_key(void)
+{
+	return xact.original_id.counter != 0;
+}
 
 /* ---------- connections ---------- */
 
@@ -257,8 +270,9 @@ begin_on(const char *server_name, Oid mapping)
 				 errhint("Set it to the number of connections there, and restart that server.")));
 	}
 	PQclear(result);
-	PQclear(two_phase_run(p->server, p->conn, IsolationUsesXactSnapshot() ?
-						  "START TRANSACTION ISOLATION LEVEL REPEATABLE READ" : "START TRANSACTION"));
+	PQclear(two_phase_run(p->server, p->conn,
+						  IsolationIsSerializable() ? "START TRANSACTION ISOLATION LEVEL SERIALIZABLE" :
+						  IsolationUsesXactSnapshot() ? "START TRANSACTION ISOLATION LEVEL REPEATABLE READ" : "START TRANSACTION"));
 	p->level = 1;
 	return p;
 }
@@ -304,12 +318,15 @@ quorum_execute_on(PG_FUNCTION_ARGS)
 {
 	char	   *server = NameStr(*PG_GETARG_NAME(0));
 	char	   *sql = text_to_cstring(PG_GETARG_TEXT_PP(1));
-	Participant *p = participant_for(server);
+	Participant *p;
 	PGresult   *result;
 	int64		rows;
 
+	if (repeats_key())
+		PG_RETURN_INT64(0);
+	p = participant_for(server);
 	if (gid == NULL)
-		gid = MemoryContextStrdup(TopTransactionContext, internal_sql_value("SELECT quorum.prepare_gid()"));
+		gid = MemoryContextStrdup(TopTransactionContext, internal_sql_value(GID_QUERY));
 	follow_savepoints(p);
 	result = two_phase_run(p->server, p->conn, sql);
 	rows = PQcmdTuples(result)[0] ? strtoll(PQcmdTuples(result), NULL, 10) : PQntuples(result);
@@ -322,7 +339,26 @@ quorum_execute_on(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64(rows);
 }
 
+/* prepare_gid() - for a connection of the client's own */
+Datum
+quorum_prepare_gid(PG_FUNCTION_ARGS)
+{
+	if (repeats_key())
+		PG_RETURN_TEXT_P(cstring_to_text(internal_sql_value("SELECT quorum._gid_prefix() || $1",
+															SQL_TEXT(node_xact_id_out(node_next_xact_id())))));
+	client_has_gid = true;
+	PG_RETURN_TEXT_P(cstring_to_text(internal_sql_value(GID_QUERY)));
+}
+
 /* ---------- the end of the transaction ---------- */
+
+/* The key has turned out to be a repeated one after the client got the gid. The entry then gets another id. */
+static void
+two_phase_withdraw_gid(void)
+{
+	if (client_has_gid && repeats_key())
+		xact.id = (RaftXactId) {0};
+}
 
 /*
  * Before the proposal. An error aborts the transaction: what is prepared by then
@@ -336,6 +372,8 @@ two_phase_prepare(void)
 		node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
 	ListCell   *lc;
 
+	if (repeats_key())
+		return;
 	foreach(lc, participants)
 	{
 		Participant *p = lfirst(lc);
@@ -391,6 +429,7 @@ two_phase_end(bool is_commit)
 	CurrentResourceOwner = owner;
 	participants = NIL;			/* its memory goes with the transaction */
 	gid = NULL;
+	client_has_gid = false;
 }
 
 /* A savepoint was rolled back to, or released. */
@@ -589,6 +628,7 @@ quorum_query_servers(PG_FUNCTION_ARGS)
 
 /* The other servers prepare first, so that they can be committed even if this session dies after the proposal. */
 const Feature two_phase_feature = {
+	.before_seal = two_phase_withdraw_gid,
 	.before_proposal = two_phase_prepare,
 	.subtransaction_end = two_phase_end_subxact,
 	.locks_released = two_phase_end,

@@ -54,6 +54,28 @@ $c->fails_with($one, q(SELECT quorum.execute_on('nowhere', 'SELECT 1')), '42704'
 $c->fails_with($one, q(SELECT quorum.execute_on('crm', 'COMMIT')), '2D000', qr/crm/, 'a COMMIT there is refused');
 $c->fails_with($one, q(SELECT quorum.execute_on('self', 'SELECT 1')), '55000', qr/max_prepared_transactions/, 'prepared transactions are needed');
 
+is($one->safe_psql($db, q(BEGIN ISOLATION LEVEL SERIALIZABLE;
+	SELECT quorum.execute_on('crm', $$SELECT WHERE current_setting('transaction_isolation') = 'serializable'$$); COMMIT)), 1, 'SERIALIZABLE holds there, too');
+
+# a transaction that is sent twice with one idempotency key
+$crm->safe_psql('postgres', 'CREATE TABLE charge (key text)');
+my $write = 'UPDATE account SET amount = amount WHERE id = 2';
+my $remote = q(SELECT quorum.execute_on('crm', $$INSERT INTO charge VALUES ('KEY')$$));
+my %orders = (before => "$remote; $write", after => "$write; $remote; NOTIFY paid",
+	'own before' => "SELECT quorum.prepare_gid(); $write", 'own after' => "$write; SELECT quorum.prepare_gid()");
+for my $key (sort keys %orders)
+{
+	for my $sent (1, 2)
+	{
+		my $result = $one->safe_psql($db, "BEGIN; SET LOCAL quorum.idempotency_key = 'KEY'; $orders{$key}; COMMIT" =~ s/KEY/$key/gr);
+
+		$crm->safe_psql('postgres', "BEGIN; INSERT INTO charge VALUES ('$key'); PREPARE TRANSACTION '$result/$sent'") if $key =~ /own/;
+	}
+	$one->safe_psql($db, 'SELECT quorum.resolve_prepared_xacts()');
+	is($crm->safe_psql('postgres', "SELECT count(*), ($prepared) FROM charge WHERE key = '$key'"), '1|0', "its remote part counts once: $key");
+}
+$c->settle;
+
 # aborted by the cluster in favour of another member's transaction: undone there at once
 my $late = $c->session($two);
 $late->query('BEGIN; UPDATE account SET amount = amount + 1 WHERE id = 2');
