@@ -279,6 +279,8 @@ BEGIN
 		RAISE invalid_parameter_value USING MESSAGE = 'name of a register must have 1 to 1024 bytes';
 	ELSIF octet_length(new_value::text) > 65536 OR octet_length(op) > 1024 THEN
 		RAISE program_limit_exceeded USING MESSAGE = 'a register holds 64 kB at most, and the name of an operation has 1024 bytes';
+	ELSIF new_value @? 'strict $.**{1001}' THEN		-- what just fits into the stack here could not be read again
+		RAISE program_limit_exceeded USING MESSAGE = 'the value of a register can be nested 1000 levels deep at most';
 	ELSIF change THEN
 		op := coalesce(op, 'pg_' || gen_random_uuid());
 	END IF;
@@ -323,13 +325,12 @@ BEGIN
 			past := quorum._register_recall(ops, op);
 			applied := change AND past.n IS NOT NULL;
 			IF applied THEN		-- by an earlier attempt, whose value may have been replaced since
-				IF past.n < past.last_n AND special <> 'delete' THEN
-					IF past.value_hash <> value_hash THEN
-						RAISE invalid_parameter_value USING
-							MESSAGE = format('operation "%s" has set register "%s" to another value', op, name),
-							DETAIL = format('It has made version %s.', past.version),
-							HINT = 'Repeat an operation with the same arguments, and give a new one a new name.';
-					END IF;
+				IF past.value_hash <> value_hash THEN
+					RAISE invalid_parameter_value USING
+						MESSAGE = format('operation "%s" has set register "%s" to another value', op, name),
+						DETAIL = format('It has made version %s.', past.version),
+						HINT = 'Repeat an operation with the same arguments, and give a new one a new name.';
+				ELSIF past.n < past.last_n AND special <> 'delete' THEN
 					value := nullif(new_value, 'null');
 				END IF;
 				version := past.version;

@@ -28,6 +28,8 @@ is(get($three, 'a'), '{"on": true}|1', 'and read on another at once');
 is($three->safe_psql($db, q(SELECT * FROM quorum.register_cas('a', 0, '1'))), 'f|{"on": true}|1', 'compare and set: another version');
 is($three->safe_psql($db, q(SELECT * FROM quorum.register_cas('a', 1, '2', op => 'x'))), 't|2|2', 'compare and set');
 is($one->safe_psql($db, q(SELECT * FROM quorum.register_cas('a', 1, '2', op => 'x'))), 't|2|2', 'the same operation counts once');
+$c->fails_with($one, "SELECT quorum.$_", '22023', qr/another value/, "its name is not for $_")
+  for q(register_cas('a', 1, '3', op => 'x')), q(register_delete('a', op => 'x'));
 
 # an operation that is repeated late gets its own answer, or an error
 sub cas { return $two->safe_psql($db, "SELECT * FROM quorum.register_cas('late', $_[0], '$_[1]', op => '$_[2]')"); }
@@ -59,6 +61,9 @@ is($two->safe_psql($db, q(SELECT quorum.register_set('old', '1'); SELECT * FROM 
 $c->fails_with($two, q(SELECT quorum.register_cas('old', 3, '7', op => 'op4')), '40003', qr/too often/, 'and so is that it has forgotten some');
 
 $c->fails_with($one, q(SELECT quorum.register_set('', '1')), '22023', qr/bytes/, 'a name is needed');
+sub nested { return "SELECT quorum.register_set('deep', (repeat('[', $_[0]) || '1' || repeat(']', $_[0]))::jsonb)" }
+is($one->safe_psql($db, nested(1000) . "; SELECT quorum.register_delete('deep')"), "1\nt", 'a deeply nested value');
+$c->fails_with($one, nested(1001), '54000', qr/1000 levels/, 'none comes near the limit of the stack');
 
 # increments from all members at the same time: none lost, none twice
 $one->safe_psql($db, q(SELECT quorum.register_set('n', '0')));
