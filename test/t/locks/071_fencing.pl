@@ -132,6 +132,12 @@ for my $round (1 .. 10)
 		return $again ne '40001' });
 	is($again, 'Q0001', 'its retry sees the newer token');
 }
+
+# the text of a resource depends on the session
+sub shift_in { return "SET TimeZone = '$_[0]'; INSERT INTO shift VALUES ('2026-01-01 00:00Z', $_[1])" }
+$a->query('CREATE TABLE shift (at timestamptz, token int); ' . shift_in('Asia/Tokyo', 35) . q(; SELECT quorum.fence_table('shift', 'at', 'token')));
+is(join(' ', map { state_of_error($a, shift_in(@$_)) || 'ok' } [ 'Europe/Berlin', 34 ], [ 'Europe/Berlin', 37 ], [ 'UTC', 36 ], [ 'Asia/Tokyo', 36 ]),
+	'Q0001 ok Q0001 Q0001', 'a resource is the same in all time zones');
 $_->quit for $a, $b;
 $c->settle;
 $c->tables_equal([qw(account job job_fence quorum.lock_grant quorum.lock_memory quorum.lock_loss)], 'tables equal');

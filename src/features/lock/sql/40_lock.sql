@@ -508,6 +508,10 @@ COMMENT ON FUNCTION quorum.fence_row() IS 'trigger that fence_table() puts on a 
 REVOKE ALL ON FUNCTION quorum.fence_row() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.fence_row() TO quorum_admin;
 
+CREATE FUNCTION quorum._fixed_resource(resource "any") RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_fixed_resource' LANGUAGE C STABLE STRICT;
+GRANT EXECUTE ON FUNCTION quorum._fixed_resource("any") TO quorum_admin;
+
 -- The table beside rel that remembers the highest token of each resource.
 CREATE FUNCTION quorum._fence_memory(rel regclass) RETURNS regclass
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
@@ -572,8 +576,9 @@ BEGIN
 		rel_schema, memory_name));
 	PERFORM quorum.add_table(format('%I.%I', rel_schema, memory_name)::regclass);
 	EXECUTE format(
-		'INSERT INTO %I.%I SELECT (%s)::text, max(%I) FROM %s AS %I WHERE (%s) IS NOT NULL AND %I IS NOT NULL GROUP BY 1',
-		rel_schema, memory_name, key_expression, token_column, rel, rel_name, key_expression, token_column);
+		'INSERT INTO %I.%I SELECT resource, max(t) FROM (SELECT (%s), %I FROM %s AS %I OFFSET 0) AS fence(r, t), '
+		'LATERAL (VALUES (r::text COLLATE "C"), (quorum._fixed_resource(r))) AS texts(resource) WHERE resource IS NOT NULL AND t IS NOT NULL GROUP BY 1',
+		rel_schema, memory_name, key_expression, token_column, rel, rel_name);
 	SELECT table_id INTO STRICT memory_id FROM quorum.replicated_table
 	WHERE relid = format('%I.%I', rel_schema, memory_name)::regclass;
 	PERFORM quorum.execute_ddl(format(

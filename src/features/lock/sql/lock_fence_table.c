@@ -12,6 +12,10 @@
  * 40001 and sees the newer token on retry. Deleting a guarded row does not
  * forget its token.
  *
+ * A resource is remembered by its text, which can depend on settings such as
+ * TimeZone. So a row passes under the text that fixed settings give, and under
+ * that of its session, which is all that earlier versions have stored.
+ *
  * This is an AFTER trigger, so that it sees the result of all BEFORE triggers.
  * It does not fire in the apply worker.
  *
@@ -32,10 +36,12 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "rows/store/apply.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "features/lock/sql/lock_sql.h"
 #include "rows/tables.h"
@@ -48,6 +54,44 @@
 #define RAISE_ATTEMPTS	100
 
 PG_FUNCTION_INFO_V1(quorum_fence_row);
+PG_FUNCTION_INFO_V1(quorum_fixed_resource);
+
+/* The value's text under fixed settings; NULL if the session's settings give the same. */
+static text *
+fixed_resource(Datum value, Oid type)
+{
+	static const char *const settings[][2] = {
+		{"DateStyle", "ISO, YMD"}, {"TimeZone", "GMT"}, {"IntervalStyle", "postgres"},
+		{"extra_float_digits", "3"}, {"bytea_output", "hex"}, {"lc_monetary", "C"},
+	};
+	Oid			output;
+	bool		is_varlena;
+	int			nest_level;
+	const char *own;
+	const char *fixed;
+
+	if (type == TEXTOID || type == VARCHAROID || type == INT4OID || type == INT8OID || type == UUIDOID)
+		return NULL;			/* saves time only */
+	getTypeOutputInfo(type, &output, &is_varlena);
+	own = OidOutputFunctionCall(output, value);
+	nest_level = NewGUCNestLevel();
+	for (int i = 0; i < lengthof(settings); i++)
+		set_nested_option(settings[i][0], settings[i][1]);
+	fixed = OidOutputFunctionCall(output, value);
+	AtEOXact_GUC(true, nest_level);
+	return strcmp(own, fixed) == 0 ? NULL : cstring_to_text(fixed);
+}
+
+/* _fixed_resource(value) - the same for the rows that fence_table() finds */
+Datum
+quorum_fixed_resource(PG_FUNCTION_ARGS)
+{
+	text	   *fixed = fixed_resource(PG_GETARG_DATUM(0), get_fn_expr_argtype(fcinfo->flinfo, 0));
+
+	if (fixed == NULL)
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(fixed);
+}
 
 static void
 fence_trigger_refuse(Relation rel, Datum resource, int64 token, int64 seen)
@@ -127,16 +171,19 @@ row_value(TriggerData *data)
 	return heap_copy_tuple_as_datum(tuple, RelationGetDescr(data->tg_relation));
 }
 
-static void
+/* Returns the resource's other text, if it has one. */
+static text *
 fence_trigger_evaluate(TriggerData *data, Datum *resource, int64 *token)
 {
 	Oid			type = data->tg_relation->rd_rel->reltype;
 	Datum		row = row_value(data);
 	bool		no_resource;
 	bool		no_token;
+	Datum		value;
 
 	/* The plan is kept by its text, so that names the parameter's type. */
-	internal_sql_run(psprintf("/* %u */ SELECT (%s)::pg_catalog.text, (%s)::pg_catalog.int8 FROM (SELECT ($1).*) AS %s",
+	internal_sql_run(psprintf("/* %u */ SELECT r::pg_catalog.text, t::pg_catalog.int8, r "
+							  "FROM (SELECT (%s), %s FROM (SELECT ($1).*) AS %s OFFSET 0) AS fence(r, t)",
 							  type, data->tg_trigger->tgargs[ARG_EXPRESSION], quote_identifier(data->tg_trigger->tgargs[ARG_TOKEN]),
 							  quote_identifier(RelationGetRelationName(data->tg_relation))),
 					 1, &type, &row, NULL, SPI_OK_SELECT);
@@ -153,6 +200,8 @@ fence_trigger_evaluate(TriggerData *data, Datum *resource, int64 *token)
 				 no_token ?
 				 errdetail("Column \"%s\" is NULL.", data->tg_trigger->tgargs[ARG_TOKEN]) :
 				 errdetail("Expression \"%s\" is NULL.", data->tg_trigger->tgargs[ARG_EXPRESSION])));
+	value = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 3, &no_resource);
+	return no_resource ? NULL : fixed_resource(value, SPI_gettypeid(SPI_tuptable->tupdesc, 3));
 }
 
 /*
@@ -169,6 +218,7 @@ quorum_fence_row(PG_FUNCTION_ARGS)
 	SavedRole	writer;
 	SavedRole	owner;
 	Datum		resource;
+	text	   *fixed;
 	int64		token;
 
 	check_call(fcinfo);
@@ -192,8 +242,10 @@ quorum_fence_row(PG_FUNCTION_ARGS)
 				 errhint("Have the owner use quorum.unfence_table and quorum.fence_table.")));
 
 	internal_sql_begin_as(&writer, GetUserId());
-	fence_trigger_evaluate(data, &resource, &token);
+	fixed = fence_trigger_evaluate(data, &resource, &token);
 	user_code_begin(&owner, memory->rd_rel->relowner);
+	if (fixed != NULL)
+		fence_trigger_pass(rel, memory, PointerGetDatum(fixed), token);
 	fence_trigger_pass(rel, memory, resource, token);
 	user_code_end(&owner);
 	internal_sql_end(&writer);
