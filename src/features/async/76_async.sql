@@ -270,11 +270,24 @@ CREATE FUNCTION quorum._async_prepare_batch(me bigint) RETURNS integer
 LANGUAGE plpgsql SET search_path = pg_catalog, quorum, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
 	n integer;
+	is_new boolean;
+	late bigint[];
+	written bytea;
 BEGIN
 	SELECT CASE WHEN EXISTS (SELECT FROM async_batch b WHERE b.node_id = me AND b.batch = s.batch) THEN 0 ELSE s.count END
 	INTO n FROM async_sending s;
-	IF NOT FOUND THEN
+	is_new := NOT FOUND;
+	IF is_new THEN
 		INSERT INTO async_sending SELECT * FROM _async_next_batch(me) b WHERE b.count > 0 RETURNING count INTO n;
+	END IF;
+	IF n > 0 THEN
+		late := ARRAY(SELECT table_id FROM async_sending, replicated_table WHERE table_id = ANY (table_ids) AND NOT asynchronous);
+	END IF;
+	-- A schema change may have marked changes since (merge_batch.c). That of a synchronous table does not, so all of those are marked.
+	IF n > 0 AND (NOT is_new OR late <> '{}') THEN
+		SELECT string_agg(CASE WHEN row_id >> 32 = ANY (late) THEN overlay(data PLACING int4send(0) FROM 21) ELSE data END, '' ORDER BY c.timestamp)
+		INTO written FROM async_sending s, async_change c WHERE c.timestamp = ANY (s.timestamps);
+		UPDATE async_sending SET changes = written WHERE changes <> written;
 	END IF;
 	RETURN n;
 END

@@ -32,7 +32,10 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WHERE indrelid = rel AND indisprimary
 		AND (NOT EXISTS (SELECT FROM pg_amproc p WHERE p.amprocfamily = o.opcfamily AND p.amproclefttype = o.opcintype
 				AND p.amprocrighttype = o.opcintype AND p.amprocnum = 4)
-			OR a.atttypid = 'bpchar'::regtype AND a.atttypmod < 0
+			OR o.opcintype = 'bpchar'::regtype AND NOT EXISTS (
+				WITH RECURSIVE base(type, length) AS (SELECT a.atttypid, a.atttypmod
+					UNION SELECT typbasetype, typtypmod FROM pg_type t JOIN base ON t.oid = type)
+				SELECT FROM base WHERE length >= 0)
 			OR EXISTS (SELECT FROM pg_collation WHERE oid = k.coll AND NOT collisdeterministic))
 	UNION ALL
 	SELECT format('two members could each write a row that unique index or exclusion constraint "%s" forbids beside the other', indexrelid::regclass),

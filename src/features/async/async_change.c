@@ -331,6 +331,20 @@ async_change_set_log_row(AsyncScan *scan, bytea *image)
 	store_change(values, &scan->slot->tts_tid);
 }
 
+void
+async_change_mark(AsyncScan *scan)
+{
+	bytea	   *data = DatumGetByteaPCopy(async_scan_value(scan, Anum_change_data));
+	Datum		values[Natts_change];
+
+	memcpy(values, scan->slot->tts_values, sizeof(values));
+	put_u32(VARDATA(data) + 20, 0);
+	values[Anum_change_data - 1] = PointerGetDatum(data);
+	if (async_scan_isnull(scan, Anum_change_log_row))
+		values[Anum_change_log_row - 1] = 0;
+	store_change(values, &scan->slot->tts_tid);
+}
+
 /* The merge worker's own commands, which have row id 0, do not count. */
 bool
 async_has_pending_change(HlcTimestamp before)

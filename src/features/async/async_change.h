@@ -8,7 +8,7 @@
  *
  *	i64 physical, u32 logical, u32 node		its timestamp
  *	u32 table id	0 for a command, whose JSON text takes the place of the key
- *	u32 schema		ImageLayout.schema when it was written
+ *	u32 schema		ImageLayout.schema when it was written, or 0: validate it
  *	key				zero-terminated (row_image.h)
  *	old image		all columns; none for INSERT
  *	new image		the columns that differ from the old ones; none for DELETE
@@ -106,6 +106,12 @@ extern void async_changes_postpone(int64 row_id, CommandId from);
 
 /* Replaces the scan's current change with one that has this log_row. */
 extern void async_change_set_log_row(AsyncScan *scan, bytea *image);
+
+/* Replaces it with one that every member validates, whatever the table's columns are. */
+extern void async_change_mark(AsyncScan *scan);
+
+/* The applied index from before the merge worker has read the batch that it submits. */
+extern uint64 async_batch_read_at;
 
 extern int	quorum_max_unsent_kb;
 

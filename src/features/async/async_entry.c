@@ -46,6 +46,8 @@ PG_FUNCTION_INFO_V1(quorum_async_put_command);
 /* A key whose snapshot index is so far ahead is never the cause of a refusal. */
 #define NEVER_REFUSED	((uint64) 1 << 30)
 
+uint64		async_batch_read_at = 0;
+
 static int
 compare_keys(const void *left, const void *right)
 {
@@ -117,8 +119,6 @@ quorum_async_submit(PG_FUNCTION_ARGS)
 {
 	ArrayType  *ids = PG_GETARG_ARRAYTYPE_P(2);
 	bytea	   *changes = PG_GETARG_BYTEA_PP(3);
-	uint64		snapshot_index = node_applied_index();	/* before the tables are
-														 * looked at */
 	StringInfo	head = makeStringInfo();
 	List	   *table_ids = NIL;
 	NodePart	parts[2];
@@ -130,7 +130,7 @@ quorum_async_submit(PG_FUNCTION_ARGS)
 	if (ddl_lock_is_held(table_ids))
 		PG_RETURN_NULL();
 
-	late = put_batch_keys(head, table_ids, snapshot_index);
+	late = put_batch_keys(head, table_ids, async_batch_read_at);
 	appendStringInfoChar(head, 'B');
 	ws_put_fixed(head, late, 1);
 	ws_put_fixed(head, PG_GETARG_INT64(0), 8);

@@ -382,7 +382,8 @@ merge_row(RowPass *pass, RowChanges *row)
 	MergeTable *table = pass->table;
 	AsyncChange *first;
 
-	if (table->entry->node_id == node_id() && table->asynchronous && merge_uncontested_row(pass, row))
+	/* A value that names an object is rejected if that is gone, and its row must go here too. */
+	if (table->entry->node_id == node_id() && table->asynchronous && !table->layout->names_objects && merge_uncontested_row(pass, row))
 		return;
 
 	/* In this order: once the row is locked, all its changes are visible. */
@@ -621,6 +622,33 @@ pending_rows(uint32 table_id, int *nrows)
 	return rows;
 }
 
+/*
+ * The schema's hash in a change knows constraints by their names at most: their text is not
+ * the same on all members. So the writer tells the others what has ceased to fit.
+ */
+static void
+mark_forbidden_changes(MergeTable *table)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	MemoryContext scratch = AllocSetContextCreate(caller, "pending change", ALLOCSET_DEFAULT_SIZES);
+	AsyncScan	scan;
+
+	async_scan_begin(&scan, "async_change_row", true, SnapshotSelf);
+	async_scan_range(&scan, ASYNC_FIRST_ROW_ID(table->table_id), ASYNC_LAST_ROW_ID(table->table_id));
+	for (; async_scan_next(&scan); MemoryContextReset(scratch))
+	{
+		int			count;
+
+		MemoryContextSwitchTo(scratch);
+		if (merge_table_forbids(table, async_changes_parse(async_scan_value(&scan, Anum_change_data), &count)))
+			async_change_mark(&scan);
+		MemoryContextSwitchTo(caller);
+	}
+	async_scan_end(&scan);
+	MemoryContextDelete(scratch);
+	CommandCounterIncrement();
+}
+
 /* A row whose key does not fit the table any more is not shown; its changes will be rejected. */
 static void
 for_pending_rows(uint32 table_id, RowAction action)
@@ -631,6 +659,8 @@ for_pending_rows(uint32 table_id, RowAction action)
 
 	if (table == NULL)
 		return;
+	if (action == lock_and_replay_row)
+		mark_forbidden_changes(table);
 	rows = pending_rows(table_id, &nrows);
 	if (table->asynchronous && try_rows(table, action, rows, nrows) != NULL)
 		for (int i = 0; i < nrows; i++)

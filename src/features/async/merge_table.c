@@ -31,10 +31,12 @@
 #include "rows/store/apply.h"
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/code_limit.h"
 #include "lib/subxact.h"
 #include "features/async/merge_table.h"
 #include "rows/tally.h"
+#include "node/version.h"
 
 /* Arguments and results of functions that run under merge_try(). */
 typedef struct RowCheck
@@ -235,14 +237,67 @@ read_change(MergeTable *table, const AsyncChange *from, MergeChange *to, MergeVa
 	to->new_values = merge_table_read_image(table, from->new_image, to->old_values ? to->old_values : missing);
 }
 
+static const char *
+rename_in_image(const MergeTable *table, const char *image, const List *written_names)
+{
+	StringInfo	renamed = makeStringInfo();
+	const char *name;
+	const char *value;
+
+	while (row_image_next(&image, &name, &value))
+	{
+		const ListCell *lc;
+
+		foreach(lc, written_names)
+		{
+			if (strcmp(lfirst(lc), name) != 0)
+				continue;
+			name = table->layout->columns[foreach_current_index(lc)].name;
+			break;
+		}
+		row_image_append(renamed, name, value);
+	}
+	return renamed->data;
+}
+
+/*
+ * A renamed column's former name may be that of another one by now. But columns keep their
+ * order, and new ones come last. So if a whole image fits the first columns, that decides.
+ */
+static void
+follow_renames(const MergeTable *table, AsyncChange *change)
+{
+	const char *image = *change->old_image ? change->old_image : change->new_image;
+	List	   *written_names = NIL;
+	const char *name;
+	const char *value;
+
+	while (row_image_next(&image, &name, &value))
+	{
+		int			next = list_length(written_names);
+
+		if (merge_table_column(table, name, next) < 0)
+			continue;
+		if (next == table->layout->ncolumns ||
+			(strcmp(table->layout->columns[next].name, name) != 0 && !list_member_cstring(table->columns[next].former_names, name)))
+			return;
+		written_names = lappend(written_names, unconstify(char *, name));
+	}
+	change->old_image = rename_in_image(table, change->old_image, written_names);
+	change->new_image = rename_in_image(table, change->new_image, written_names);
+}
+
 static void
 convert_change(void *arg)
 {
 	ChangeConversion *conversion = arg;
 	MergeTable *table = conversion->table;
-	const AsyncChange *from = conversion->from;
+	AsyncChange renamed = *conversion->from;
+	const AsyncChange *from = &renamed;
 	MergeChange *to = conversion->to;
 
+	if (from->schema != table->layout->schema && published_cluster_version() >= PGQ_V1_2)
+		follow_renames(table, &renamed);
 	read_change(table, from, to, missing_values(table, *from->old_image ? from->old_image : from->new_image));
 	if (to->old_values)
 		to->old_values = row_image_values(table->layout, form_row(table, to->old_values, NULL));
@@ -266,6 +321,31 @@ merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to)
 	}
 	read_change(table, from, to, NULL);
 	return NULL;
+}
+
+static void
+run_row_input(void *arg)
+{
+	RowCheck   *check = arg;
+
+	(void) form_row(check->table, check->values, NULL);
+}
+
+bool
+merge_table_forbids(MergeTable *table, const AsyncChange *change)
+{
+	MergeChange read;
+	RowCheck	old_row = {table};
+
+	if (change->schema != table->layout->schema)
+		return false;
+	read_change(table, change, &read, NULL);
+	if (read.new_values == NULL || validate_merged_row(table, read.new_values) != NULL)
+		return false;
+
+	/* An old row with a former label of an enum differs from the log row. So the merged row is validated. */
+	old_row.values = read.old_values;
+	return read.old_values == NULL || merge_try(table, run_row_input, &old_row) == NULL;
 }
 
 static void

@@ -88,6 +88,9 @@ extern MergeValues merge_table_read_image(const MergeTable *table, const char *i
 /* Converts a change to the current schema. Returns why that is impossible, or NULL. */
 extern const char *merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to);
 
+/* Do today's constraints forbid a change that merge_table_decode() would copy as it is? */
+extern bool merge_table_forbids(MergeTable *table, const AsyncChange *change);
+
 /* The key as this server writes it: another major may quote the names in it otherwise. */
 extern const char *merge_table_own_key(MergeTable *table, const char *key);
 

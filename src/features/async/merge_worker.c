@@ -232,6 +232,7 @@ send_batch(bool *backlog)
 
 	if (submitted_index > (int64) node_applied_index() && submitted_index <= (int64) node_known_commit_index())
 		return 0;
+	async_batch_read_at = node_applied_index();
 	count = run_step(run_query, "SELECT quorum._async_prepare_batch($1)", node_id());
 	if (count <= 0)
 		return 0;

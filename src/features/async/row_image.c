@@ -216,6 +216,15 @@ row_image_next_key_value(const char **key)
 	return value;
 }
 
+void
+row_image_append(StringInfo to, const char *name, const char *value)
+{
+	appendBinaryStringInfo(to, name, strlen(name) + 1);
+	appendStringInfoCharMacro(to, value ? 't' : 'n');
+	if (value)
+		appendBinaryStringInfo(to, value, strlen(value) + 1);
+}
+
 int
 row_image_write(StringInfo to, const ImageLayout *layout, const char **values, const char **unless)
 {
@@ -225,10 +234,7 @@ row_image_write(StringInfo to, const ImageLayout *layout, const char **values, c
 	{
 		if (unless && (values[i] && unless[i] ? strcmp(values[i], unless[i]) == 0 : values[i] == unless[i]))
 			continue;
-		appendBinaryStringInfo(to, layout->columns[i].name, strlen(layout->columns[i].name) + 1);
-		appendStringInfoCharMacro(to, values[i] ? 't' : 'n');
-		if (values[i])
-			appendBinaryStringInfo(to, values[i], strlen(values[i]) + 1);
+		row_image_append(to, layout->columns[i].name, values[i]);
 		written++;
 	}
 	appendStringInfoCharMacro(to, '\0');

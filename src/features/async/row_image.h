@@ -64,4 +64,7 @@ extern int	row_image_write(StringInfo to, const ImageLayout *layout, const char 
 /* Steps over one column, or over the end of the image and returns false. */
 extern bool row_image_next(const char **image, const char **name, const char **value);
 
+/* One column of an image. The buffer's own final zero ends it. */
+extern void row_image_append(StringInfo to, const char *name, const char *value);
+
 #endif							/* PGQ_ROW_IMAGE_H */

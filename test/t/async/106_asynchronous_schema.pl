@@ -24,6 +24,18 @@ my %cases = (
 		'ALTER TABLE @ ALTER v TYPE numeric(5,2) USING v::numeric, ALTER id TYPE bigint', '(1,2.00,0)', 'rejected two' ],
 	checked => [ q(INSERT INTO @ VALUES (2, NULL, 0), (3, 'bad', 0), (4, 'good', 0)),
 		q(ALTER TABLE @ ALTER v SET NOT NULL, ADD CHECK (v <> 'bad')), '(1,1,0) (4,good,0)', 'rejected,rejected bad' ],
+	tightened => [ q(INSERT INTO @ VALUES (2, 'bad', 0), (3, 'good', 0)),
+		q(ALTER TABLE @ DROP CONSTRAINT rule, ADD CONSTRAINT rule CHECK (v <> 'bad')), '(1,1,0) (3,good,0)', 'rejected bad' ],
+	tightened_later => [ q(INSERT INTO @ VALUES (2, 'bad', 0), (3, 'good', 0)),
+		$SYNC . q(ALTER TABLE @ DROP CONSTRAINT rule, ADD CONSTRAINT rule CHECK (v <> 'bad')), '(1,1,0) (3,good,0)', 'rejected bad' ],
+	domain_checked => [ q(UPDATE @ SET v = 'bad'; INSERT INTO @ VALUES (2, NULL, 0)),
+		q(ALTER DOMAIN word ADD CHECK (VALUE <> 'bad'); ALTER DOMAIN word SET NOT NULL), '(1,1,0)', 'rejected bad,rejected' ],
+	generated => [ q(INSERT INTO @ VALUES (2, NULL, 0)), 'ALTER TABLE @ ADD g text GENERATED ALWAYS AS (v) STORED NOT NULL', '(1,1,0,1)', 'rejected' ],
+	name_reused => [ q(UPDATE @ SET v = 'a'; INSERT INTO @ VALUES (2, 'b', 0)), 'ALTER TABLE @ RENAME v TO old; ALTER TABLE @ ADD v text', '(1,a,0,) (2,b,0,)', '' ],
+	name_taken => [ q(INSERT INTO @ VALUES (2, '5', 6)), 'ALTER TABLE @ DROP v; ALTER TABLE @ RENAME n TO v', '(1,0) (2,6)', '' ],
+	swapped => [ q(UPDATE @ SET v = '7'; INSERT INTO @ VALUES (2, '5', 6)),
+		'ALTER TABLE @ RENAME v TO x; ALTER TABLE @ RENAME n TO v; ALTER TABLE @ RENAME x TO n', '(1,7,0) (2,5,6)', '' ],
+	object_gone => [ q(INSERT INTO @ VALUES (2, 'b', 0, 'gone')), 'DROP TABLE gone', '(1,1,0,)', 'rejected b' ],
 	indexed => [ q(INSERT INTO @ VALUES (2, 'two', 0)), 'CREATE INDEX ON @ ((v::int))', '(1,1,0)', 'rejected two' ],
 	rekeyed => [ q(INSERT INTO @ VALUES (2, '1', 0)), 'ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (v)', '(1,1,0)', 'rejected 1' ],
 	relabeled => [ q(UPDATE @ SET n = 1; INSERT INTO @ VALUES (2, '1', 0)), q(ALTER TYPE label RENAME VALUE '1' TO 'one'), '(1,one,1)', 'rejected 1' ],
@@ -44,7 +56,9 @@ sub for_all
 
 $n1->safe_psql($db, for_all(sub { q(CREATE TABLE @ (id int PRIMARY KEY, v text, n quorum.counter); INSERT INTO @ VALUES (1, '1', 0);
 	SELECT quorum.add_table('@', asynchronous => true)) }));
-$n1->safe_psql($db, q(ALTER TABLE indexed DROP n, ADD n int DEFAULT 0; CREATE TYPE label AS ENUM ('1'); ALTER TABLE relabeled DROP v, DROP n, ADD v label DEFAULT '1', ADD n int DEFAULT 0));
+$n1->safe_psql($db, q(ALTER TABLE indexed DROP n, ADD n int DEFAULT 0; CREATE TYPE label AS ENUM ('1'); ALTER TABLE relabeled DROP v, DROP n, ADD v label DEFAULT '1', ADD n int DEFAULT 0;
+	ALTER TABLE tightened ADD CONSTRAINT rule CHECK (v <> ''); ALTER TABLE tightened_later ADD CONSTRAINT rule CHECK (v <> '');
+	CREATE DOMAIN word AS text; ALTER TABLE domain_checked ALTER v TYPE word; CREATE TABLE gone (); ALTER TABLE object_gone ADD r regclass));
 $c->settle;
 
 my $holder = $c->hold_changes($away);
@@ -67,12 +81,28 @@ for my $name (sort keys %cases)
 $c->tables_equal([ sort(keys %cases), 'quorum.conflicts' ], 'rows and conflicts are the same on all members');
 is($_->safe_psql($db, 'SELECT count(relid) FROM quorum.replicated_table'), scalar keys %cases, 'a dropped table leaves no stale OID') for $n1, $away;
 
+my $changer = $n1->background_psql($db);
+$holder = $c->hold_changes($n2);
+$n2->safe_psql($db, q(INSERT INTO tightened VALUES (4, 'worse', 0)));
+$changer->query_safe(q(BEGIN; ALTER TABLE tightened DROP CONSTRAINT rule, ADD CONSTRAINT rule CHECK (v <> 'worse')));
+$c->settle;
+$holder->quit;
+$c->wait_until('a batch waits for the schema change', sub { $c->ask($n2, 'SELECT count(*) FROM quorum.async_sending WHERE cardinality(table_ids) > 0') });
+$changer->query_safe('COMMIT');
+$changer->quit;
+$c->merged;
+is($_->safe_psql($db, 'SELECT count(*) FROM tightened WHERE id = 4'), 0, 'a change is rejected although its batch was made already') for $n1, $n2;
+
 $c->fails_with($n2, $_, '0A000', qr/HINT/, "refused: $_")
   for 'CREATE UNIQUE INDEX CONCURRENTLY ON added (v)', 'ALTER TABLE added ADD CHECK (n >= 0)',
   'CREATE TABLE heir () INHERITS (added)', 'BEGIN; CREATE TABLE heir (LIKE added); ALTER TABLE heir INHERIT added',
   'BEGIN; CREATE TABLE parent (LIKE added); ALTER TABLE added INHERIT parent',
   'BEGIN; CREATE TABLE parent (LIKE added) PARTITION BY LIST (id); ALTER TABLE parent ATTACH PARTITION added DEFAULT',
+  q(CREATE DOMAIN code AS bpchar; CREATE TABLE padded (id code PRIMARY KEY); SELECT quorum.add_table('padded', asynchronous => true)),
   q(CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); SELECT quorum.add_table('deferred', asynchronous => true));
+
+is(($c->try_sql($n2, q(CREATE DOMAIN country AS char(2); CREATE TABLE countries (id country PRIMARY KEY);
+	SELECT quorum.add_table('countries', asynchronous => true))))[0], '', 'a key of a fixed length is accepted');
 
 # --- a schema change merges other tables, too, whose owners must not reach into its session ---
 
