@@ -95,6 +95,7 @@ const Feature consistency_feature = {
 	.skips_table = idempotency_skips_table,
 	.skips_schema = idempotency_skips_schema,
 	.execute_utility = execute_utility,
+	.object_access = read_object_access,
 	.relation_invalidated = token_key_relation_invalidated,
 	.before_seal = token_before_propose,
 	.before_proposal = write_before_proposal,

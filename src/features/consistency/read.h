@@ -19,6 +19,7 @@
 
 #include "postgres.h"
 
+#include "catalog/objectaccess.h"
 #include "executor/execdesc.h"
 #include "nodes/plannodes.h"
 #include "tcop/dest.h"
@@ -62,6 +63,7 @@ extern void read_define_settings(void);
 extern void read_before_query(QueryDesc *query, int eflags);
 extern DestReceiver *read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *dest);
 extern void read_after_utility(Node *stmt, ProcessUtilityContext context);
+extern void read_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
 
 /* ---------- read_level.c ---------- */
 
@@ -92,6 +94,10 @@ extern Portal read_utility_portal;
 
 /* Does the statement read anything that a level could be about? */
 extern bool read_has_to_wait(const PlannedStmt *stmt);
+
+/* The same for one table, and for a built-in function. */
+extern bool read_table_has_to_wait(Oid relid);
+extern bool read_function_has_to_wait(Oid function);
 
 /* Does it name no relation but those of pg_catalog? */
 extern bool read_sees_only_catalogs(const PlannedStmt *stmt);

@@ -6,7 +6,7 @@
  * Every query, however nested, passes through ExecutorStart after taking its
  * snapshot but before reading anything. There it waits for its level, and gets
  * a newer snapshot if necessary (read_snapshot.c). COPY of a table is handled
- * in the utility hook.
+ * in the utility hook, and a large object when a function opens it.
  *
  * Under REPEATABLE READ and SERIALIZABLE we must wait before the transaction's
  * snapshot is taken: at BEGIN, and again if a setting changes before the first
@@ -306,47 +306,60 @@ begins_or_sets(const Node *stmt)
 		((const TransactionStmt *) stmt)->kind == TRANS_STMT_START;
 }
 
-static bool
-is_monitoring(const RangeVar *name)
-{
-	Oid			relid = RangeVarGetRelid(name, NoLock, true);
-
-	return OidIsValid(relid) && tables_is_own_namespace(get_rel_namespace(relid));
-}
-
+/* For what reads with the active snapshot, and starts no query. */
 static void
-serve_copy_merged(const CopyStmt *stmt, ReadLevel level)
-{
-	if (!read_reach_merged(list_make1_oid(RangeVarGetRelid(stmt->relation, NoLock, true)), level, GetActiveSnapshot()) &&
-		!snapshot_swap_utility())
-		read_report_too_old(level, token_required(1));
-}
-
-/* COPY table TO: scans with the active snapshot, without the executor. */
-static void
-serve_copy(const CopyStmt *stmt)
+serve_active_snapshot(const List *relids)
 {
 	ReadLevel	level = (ReadLevel) quorum_read_consistency;
 	ReadReached reached;
+	uint64		newest;
 
-	if (stmt->is_from || stmt->relation == NULL || !read_level_applies() ||
-		!ActiveSnapshotSet() || is_monitoring(stmt->relation))
-		return;
 	if (IsolationUsesXactSnapshot())
-	{
 		serve_in_transaction(GetActiveSnapshot(), level);
-		serve_copy_merged(stmt, level);
-		return;
+	else
+	{
+		read_reach(level, &reached);
+		newest = Max(reached.index, node_snapshot_index());
+		if (read_snapshot_holds(GetActiveSnapshot(), newest) || snapshot_swap_utility())
+			reached.index = newest;
+		else if (!read_snapshot_holds(GetActiveSnapshot(), reached.index))
+			read_report_too_old(level, reached.index);
 	}
-	read_reach(level, &reached);
-	reached.index = Max(reached.index, node_snapshot_index());
-	if (!read_snapshot_holds(GetActiveSnapshot(), reached.index) &&
-		!snapshot_swap_utility())
-		read_report_too_old(level, reached.index);
-	serve_copy_merged(stmt, level);
+	if (!read_reach_merged(relids, level, GetActiveSnapshot()) && !snapshot_swap_utility())
+		read_report_too_old(level, token_required(1));
+	if (IsolationUsesXactSnapshot())
+		return;
 	read_note(&reached);
 	if (level == READ_CAUSAL)
 		token_saw(node_snapshot_index());
+}
+
+/* COPY FROM reads too: its foreign keys are checked as part of the statement. */
+static void
+serve_copy(const CopyStmt *stmt)
+{
+	Oid			relid;
+
+	if (stmt->relation == NULL || (stmt->is_from && quorum_read_consistency == READ_EVENTUAL) ||
+		!read_level_applies() || !ActiveSnapshotSet())
+		return;
+	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+	if (read_table_has_to_wait(relid))
+		serve_active_snapshot(list_make1_oid(relid));
+}
+
+/* Drivers call these functions without a query, and so without a portal. A query has mostly waited already. */
+void
+read_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	const ReadReached *before;
+
+	if (access != OAT_FUNCTION_EXECUTE || quorum_read_consistency == READ_EVENTUAL || !read_function_has_to_wait(object_id) ||
+		!read_level_applies() || InNoForceRLSOperation() || !ActiveSnapshotSet())
+		return;
+	before = ActivePortal != NULL ? find_known(GetActiveSnapshot()) : NULL;
+	if (before == NULL || before->level != (ReadLevel) quorum_read_consistency)
+		serve_active_snapshot(NIL);
 }
 
 static bool

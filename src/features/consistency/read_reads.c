@@ -6,7 +6,8 @@
  * Some statements must answer at once whatever the state of the cluster: those
  * that read nothing (SELECT now()), those that use only temporary tables, and
  * monitoring queries. The latter use schema quorum or the statistics views,
- * and otherwise at most system catalogs.
+ * and otherwise at most system catalogs. Sagas and the values of elections are
+ * in that schema too, but are programs' data.
  *
  * A plan lists its relations, but only hashes of the user-defined functions it
  * depends on. A statement without relations may read through such a function,
@@ -21,6 +22,7 @@
 #include "nodes/nodeFuncs.h"
 #include "nodes/plannodes.h"
 #include "access/transam.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -86,6 +88,57 @@ may_read_by_function(const PlannedStmt *stmt)
 	return !IsA(plan, ProjectSet);
 }
 
+/* Large objects are read without a query. */
+bool
+read_function_has_to_wait(Oid function)
+{
+	return function == F_LO_OPEN || function == F_LO_GET_OID || function == F_LO_GET_OID_INT8_INT4 || function == F_LO_EXPORT;
+}
+
+static bool
+opens_large_object(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	if (IsA(node, FuncExpr) && read_function_has_to_wait(((FuncExpr *) node)->funcid))
+		return true;
+	return expression_tree_walker(node, opens_large_object, context);
+}
+
+/* A call elsewhere in the plan is found later, when the snapshot cannot be replaced any more. */
+static bool
+returns_large_object(const Plan *plan)
+{
+	return opens_large_object((Node *) plan->targetlist, NULL) ||
+		(IsA(plan, FunctionScan) && opens_large_object((Node *) ((const FunctionScan *) plan)->functions, NULL));
+}
+
+static bool
+has_name(Oid relid, const char *wanted)
+{
+	char	   *name = get_rel_name(relid);
+	bool		has = name != NULL && strcmp(name, wanted) == 0;
+
+	if (name != NULL)
+		pfree(name);
+	return has;
+}
+
+/* Of the relations in schema quorum. */
+static bool
+shows_sagas(Oid relid)
+{
+	return has_name(relid, "saga") || has_name(relid, "saga_step") || has_name(relid, "sagas");
+}
+
+bool
+read_table_has_to_wait(Oid relid)
+{
+	Oid			namespace_id = get_rel_namespace(relid);
+
+	return !isTempNamespace(namespace_id) && (!tables_is_own_namespace(namespace_id) || shows_sagas(relid));
+}
+
 /* pg_stat_activity, similar views, and those that show locks. */
 static bool
 is_system_monitor(Oid relid)
@@ -110,6 +163,8 @@ read_has_to_wait(const PlannedStmt *stmt)
 
 	if (stmt->commandType == CMD_UTILITY)
 		return false;
+	if (stmt->planTree != NULL && returns_large_object(stmt->planTree))
+		return true;
 	if (stmt->relationOids == NIL)
 		return may_read_by_function(stmt);
 	foreach(lc, stmt->relationOids)
@@ -121,7 +176,11 @@ read_has_to_wait(const PlannedStmt *stmt)
 			continue;
 		temporary = false;
 		if (tables_is_own_namespace(namespace_id))
-			monitoring = true;
+		{
+			if (has_name(lfirst_oid(lc), "election_value"))
+				return true;
+			monitoring |= !shows_sagas(lfirst_oid(lc));
+		}
 		else if (namespace_id != PG_CATALOG_NAMESPACE)
 			return true;
 		else if (!monitoring)

@@ -40,7 +40,8 @@ my $schema = q(
 	CREATE FUNCTION see() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN SELECT v INTO NEW.x FROM r WHERE id = 1; RETURN NEW; END';
 );
 $c->ddl($schema);
-$leader->safe_psql($db, 'INSERT INTO r SELECT g, 0 FROM generate_series(1, 2000) g');
+$leader->safe_psql($db, q(INSERT INTO r SELECT g, 0 FROM generate_series(1, 2000) g; CREATE TABLE child (id int REFERENCES r);
+	SELECT lo_from_bytea(77777, '0'), quorum.start_saga('s', '{NULL}')));
 $c->settle;
 
 my @levels = qw(bounded_staleness read_your_writes causal strong);
@@ -94,6 +95,11 @@ my %way = (
 	'after a savepoint' => 'BEGIN :iso; SAVEPOINT a; SELECT v FROM r WHERE id = 1; COMMIT;',
 	'level raised late' => 'BEGIN :iso; SET LOCAL quorum.read_consistency = eventual; SELECT v FROM r WHERE id = 1; SET LOCAL quorum.read_consistency = :level; SELECT v FROM r WHERE id = 1; COMMIT;',
 	'AND CHAIN' => 'BEGIN :iso; COMMIT AND CHAIN; SELECT v FROM r WHERE id = 1; COMMIT;',
+	'large object' => q(SELECT encode(lo_get(77777), 'escape');),
+	'large object in plpgsql' => q(DO $$ DECLARE x text := encode(lo_get(77777), 'escape'); BEGIN PERFORM set_config('my.v', x, false); END $$; SHOW my.v;),
+	# libpq looks up the functions by a query, the first time
+	'large object by fastpath' => "SET quorum.read_consistency = eventual;\n\\lo_export 77777 /dev/null\nSET quorum.read_consistency = :level;\n\\lo_export 77777 /dev/stdout",
+	saga => 'SELECT error FROM quorum.sagas;',
 	'read only' => 'BEGIN :iso READ ONLY; SELECT v FROM r WHERE id = 1; COMMIT;',
 );
 # COPY of a table prints all of it
@@ -163,7 +169,8 @@ sub change
 
 	$value++;
 	$out = $leader->safe_psql($db,
-		"UPDATE r SET v = $value WHERE id = 1; SELECT quorum.current_token()");
+		"DO \$\$ BEGIN UPDATE r SET v = $value WHERE id = 1; PERFORM lo_put(77777, 0, '$value'); UPDATE quorum.saga SET error = $value; END \$\$;
+		SELECT quorum.current_token()");
 	die "no token" if length($out) < 20;
 	# older than any staleness that is asked for here
 	Time::HiRes::usleep(5000);
@@ -241,7 +248,7 @@ $follower->safe_psql($db, 'SET quorum.read_consistency = strong;
 	SELECT * FROM quorum.status; SELECT * FROM quorum.members; SELECT * FROM quorum.tables;
 	SELECT * FROM quorum.stat_replication; SELECT * FROM quorum.clock_status; SELECT * FROM quorum.read_info();
 	SELECT quorum.current_token(); SELECT now(); SELECT 1; SELECT count(*) FROM pg_stat_activity;
-	CREATE TEMP TABLE own (x int); INSERT INTO own VALUES (2); SELECT x FROM own WHERE x > 1');
+	CREATE TEMP TABLE own (x int); INSERT INTO own VALUES (2); COPY own TO STDOUT; SELECT x FROM own WHERE x > 1');
 cmp_ok(QuorumCluster::now() - $begun, '<', 20, 'monitoring does not wait');
 is(($c->try_sql($follower, q(SET quorum.read_timeout = '100ms'; SET quorum.read_consistency = strong;
 	SELECT * FROM quorum.check_database(); SELECT quorum._step_function(NULL) FROM quorum.status)))[0], '',
@@ -255,6 +262,11 @@ my ($state, undef, $err) = $c->try_sql($follower,
 	"SET quorum.read_timeout = '100ms'; SET quorum.read_consistency = strong; SELECT * FROM r;");
 is($state, '55000', 'the error');
 like($err, qr/"strong".*quorum\.read_timeout \(100 ms\).*DETAIL:.*entry \d+.*entry \d+.*HINT:/s, 'says what is missing');
+$leader->safe_psql($db, 'INSERT INTO r VALUES (0, 0)');
+$c->fails_with($follower, "SET quorum.read_timeout = '20ms'; SET quorum.read_consistency = strong; $_->[1]", '55000', qr/read_timeout/, "$_->[0] waits")
+  for [ 'COPY FROM', "COPY child FROM STDIN;\n0\n\\.\n" ], [ 'election_leader', q(SELECT quorum.election_leader('boss')) ],
+  [ 'finish_step', q(SELECT quorum.finish_step('new', 1)) ],
+  [ 'a large object that the plan hides', 'SELECT count(lo_get(o)) FROM generate_series(77777, 77777) o WHERE lo_get(o) IS NOT NULL GROUP BY o UNION SELECT 1' ];
 hold($follower, 'off');
 
 # --- let go while they wait: fresh in each cell where that can be ---
