@@ -66,6 +66,13 @@ setting()
 	postgres -C "$1" "${server_options[@]}" 2>/dev/null || true
 }
 
+# Without the library, each container would be a server by itself, and take writes.
+require_library()
+{
+	[ -z "$(setting quorum.peers)" ] || [[ $(setting shared_preload_libraries) == *pg_quorum* ]] ||
+		die "quorum.peers is set, but shared_preload_libraries lacks pg_quorum; add it with -c"
+}
+
 run_initdb()
 {
 	local method=${POSTGRES_HOST_AUTH_METHOD:-scram-sha-256} database=${POSTGRES_DB:-$POSTGRES_USER} options
@@ -95,7 +102,7 @@ ask_peers()
 {
 	local copy=$PGDATA.copy
 
-	say "asking the peers whether this server founds the cluster"
+	say "asking the peers whether this server founds the cluster; \"pg_quorum status\" says what it waits for"
 	cp -aL "$PGDATA" "$copy"
 	install -D -m 0600 /dev/null "$copy/pg_quorum/dry_run"
 	postgres -D "$copy" "${server_options[@]}" -c listen_addresses= -c archive_mode=off -c fsync=off &
@@ -122,8 +129,10 @@ run_scripts()
 	END
 	(
 		set +u
-		psql=(docker_process_sql)
+		psql=(docker_process_sql) scripts_left=$#
+		trap '(($? || !scripts_left)) || die "$script has called exit, which would skip the scripts after it; make it executable"' EXIT
 		for script; do
+			scripts_left=$((scripts_left - 1))
 			say "running $script"
 			# shellcheck disable=SC1090 # the user's
 			case $script in
@@ -148,6 +157,7 @@ initialize()
 	done
 	: "${POSTGRES_USER:=postgres}"
 	run_initdb
+	require_library
 	replicated=$(postgres -C quorum.database "${server_options[@]}")
 	[ "${POSTGRES_DB:=$replicated}" = "$replicated" ] || say "warning: database $POSTGRES_DB is not replicated, since quorum.database is $replicated"
 
@@ -177,11 +187,12 @@ make_data_directory()
 {
 	local other
 
-	for other in "$(dirname "$PGDATA")"/*/docker/PG_VERSION; do
+	for other in "$(dirname "$PGDATA")"/{,*/docker/}PG_VERSION; do
 		[ ! -e "$other" ] || die "the volume has a data directory of the official image; set PGDATA=${other%/*}"
 	done
 	unfinished=$PGDATA/initializing
 	mkdir -p "$PGDATA"
+	[[ ! -L $unfinished/pg_wal || ! -d $unfinished/pg_wal ]] || find "$unfinished/pg_wal/" -mindepth 1 -delete
 	rm -rf "$unfinished" "$unfinished.copy"
 	[ -z "$(ls -A -I lost+found "$PGDATA")" ] || die "$PGDATA is in use and is no data directory"
 
@@ -201,9 +212,10 @@ read_variables
 
 if [ "$(id -u)" = 0 ]; then
 	copy_secrets
-	install -d -o postgres -g postgres "$(dirname "$PGDATA")"
+	as_postgres=(setpriv --reuid postgres --regid postgres --init-groups)
+	"${as_postgres[@]}" test -x "$(dirname "$PGDATA")" || install -d -o postgres -g postgres "$(dirname "$PGDATA")"
 	install -d -o postgres -g postgres -m 0700 "$PGDATA" ${POSTGRES_INITDB_WALDIR:+"$POSTGRES_INITDB_WALDIR"}
-	exec setpriv --reuid postgres --regid postgres --init-groups "$0" "$@"
+	exec "${as_postgres[@]}" "$0" "$@"
 fi
 [ ! -d "$own_secrets" ] || secrets=$own_secrets
 [ ! -e "$secrets/quorum" ] || set -- -c "quorum.secret_file=$secrets/quorum" "$@"
@@ -219,5 +231,6 @@ major=$(<"$PGDATA/PG_VERSION")
 [ "$major" = "${PG_MAJOR:-$major}" ] || die "the data directory is of PostgreSQL $major; build the image with PG_MAJOR=$major"
 # Kubernetes opens a volume to its fsGroup.
 chmod 00700 "$PGDATA"
+require_library
 unset POSTGRES_PASSWORD
 exec postgres "$@"

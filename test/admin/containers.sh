@@ -57,7 +57,8 @@ inside()
 		mount --bind "$0.volume" /var/lib/postgresql
 		exec setpriv --reuid "$3" --regid "$3" --init-groups "${@:4}"' \
 		"$work/$1" "${name:-$1}" "$secrets" "$user" \
-		env -i PATH="$work/image:$bin:/usr/bin:/bin" LANG=C.UTF-8 PGDATA=/var/lib/postgresql/data POSTGRES_INITDB_ARGS=--no-sync "${@:2}"
+		env -i PATH="$work/image:$bin:/usr/bin:/bin" LANG=C.UTF-8 PGDATA=/var/lib/postgresql/data POSTGRES_INITDB_ARGS=--no-sync \
+		POSTGRES_INITDB_WALDIR="$wal" "${@:2}"
 }
 
 start()
@@ -146,13 +147,27 @@ all_vote()
 	eventually "$1" "^ *3 ${cluster:-[-0-9a-f]+}\|db-0 db-1 db-2\|db-[012]$" voters
 }
 
+# Compose's own check of a file needs no engine.
+compose=$(cache_dir)/compose/bin/docker-compose
+if [ ! -x "$compose" ] && command -v micromamba >/dev/null; then
+	micromamba create -q -y -p "${compose%/bin/*}" --override-channels -c conda-forge docker-compose
+fi
+[ -x "$compose" ] || compose=$(command -v docker-compose) || compose=''
+if [ -n "$compose" ]; then
+	echo PG_MAJOR=18 >compose.env
+	eventually 'Compose accepts compose.yaml, and builds for the major of .env' 'args:[[:space:]]+PG_MAJOR: "18"' \
+		"$compose" --env-file "$work/compose.env" -f "$files/compose.yaml" config
+else
+	say 'skipped - the check of compose.yaml needs docker-compose 2 or micromamba'
+fi
+
 for machine in client "${members[@]}" twin; do
 	add_machine "$machine" "${address[$machine]}"
 done
 
 # --- Compose: root, and secrets as a person on the host has saved them ---
 
-user=root domain='' cluster='' secrets=$work/compose-secrets
+user=root wal=/var/lib/postgresql/wal domain='' cluster='' secrets=$work/compose-secrets
 mapfile -t arguments < <(manifest compose.yaml 'd["services"]["db-0"]["command"]')
 eventually 'compose.yaml gives each member its name' '^db-0.db-1.db-2$' manifest compose.yaml '[s["hostname"] for s in d["services"].values() if "command" in s]'
 mkdir "$secrets"
@@ -166,7 +181,7 @@ chmod 0600 "$secrets/postgres_password"
 mapfile -t variables < <(manifest compose.yaml '["=".join(v) for v in d["services"]["proxy"]["environment"].items()]')
 start_proxy "${variables[@]}"
 start db-2
-eventually 'a container is killed in initdb' '^[0-9]+$' sh -c 'cat db-2.volume/data/initializing/PG_VERSION'
+eventually 'a container is killed in initdb, and leaves its directory for WAL behind' '^[0-9]+$' sh -c 'cat db-2.volume/data/initializing/PG_VERSION'
 power_off db-2
 start db-2 db-1 db-0
 eventually 'a name that does not resolve is named' '^\|waiting for a cluster: db-1:7432 does not answer: could not look up' detail db-0
@@ -183,7 +198,7 @@ wipe "${members[@]}"
 # --- Kubernetes: not root; the secret is root's, behind links, and readable by the group ---
 
 pod='d["spec"]["template"]["spec"]'
-user=postgres domain=.$(manifest statefulset.yaml 'd["spec"]["serviceName"]') secrets=$work/pod-secrets
+user=postgres wal='' domain=.$(manifest statefulset.yaml 'd["spec"]["serviceName"]') secrets=$work/pod-secrets
 mapfile -t arguments < <(manifest statefulset.yaml "${pod}['containers'][0]['args']")
 ready=$(manifest statefulset.yaml "'{port}{path}'.format(**${pod}['containers'][0]['readinessProbe']['httpGet'])")
 alive=$(manifest statefulset.yaml "${pod}['containers'][0]['livenessProbe']['tcpSocket']['port']")

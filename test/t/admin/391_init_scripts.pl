@@ -40,7 +40,7 @@ sub start
 	open STDOUT, '>>', log_of($i) and open STDERR, '>&', \*STDOUT or die "log: $!";
 	exec 'bash', "$dir/entrypoint.sh", 'postgres', map { ('-c', $_) } "port=$ports[$i]", "unix_socket_directories=$sockets",
 	  'listen_addresses=127.0.0.1', 'quorum.listen_address=127.0.0.1', 'quorum.http_address=', "quorum.address=$peers[$i]",
-	  'quorum.peers=' . join(', ', @peers), 'quorum.lease_timeout=2s', 'shared_buffers=16MB', 'fsync=off', @more;
+	  'quorum.peers=' . join(', ', @peers), 'quorum.lease_timeout=2s', 'shared_buffers=16MB', 'fsync=off', @more, $ENV{ONE_MORE_SETTING} // ();
 }
 
 sub exit_status
@@ -102,6 +102,9 @@ ok(!-e "$sockets/.s.PGSQL.$ports[2]", 'the stop signal ends it meanwhile, with i
 start($_) for 1, 2;
 is_refused(qr/division by zero/, 'a script that fails ends the founder');
 unlink script('4.sql');
+append_to_file(script('4.sh'), 'exit 0');
+is_refused(qr/4.sh has called exit/, 'so does one that would skip the others');
+unlink script('4.sh');
 start(0);
 
 my $state = q(SELECT string_agg(name, ' ' ORDER BY id), to_regrole('clerk'), current_setting('transaction_read_only'),
@@ -124,12 +127,15 @@ stop($_) for 0 .. 2;
 
 is_refused(qr/build the image with PG_MAJOR=/, 'a volume of another major is refused', PG_MAJOR => 14);
 is_refused(qr/either POSTGRES_PASSWORD or/, 'so are two passwords', POSTGRES_PASSWORD => 'other');
+is_refused(qr/lacks pg_quorum/, 'and peers without the library', ONE_MORE_SETTING => 'shared_preload_libraries=plpgsql');
 unlink "$dir/0/data/PG_VERSION";
 is_refused(qr/is in use/, 'and a folder with other files');
 rmtree("$dir/0");
 make_path("$dir/0/18/docker");
 append_to_file("$dir/0/18/docker/PG_VERSION", "18\n");
 is_refused(qr{set PGDATA=.*/18/docker}, "the official image's data directory is not overlooked");
+rename "$dir/0/18/docker/PG_VERSION", "$dir/0/PG_VERSION" or die "rename: $!";
+is_refused(qr{set PGDATA=.*/0$}m, 'nor is that of its older versions');
 
 rmtree("$dir/0");
 start(0, 'quorum.peers=');
