@@ -87,7 +87,7 @@ sub statements
 		my ($code, $comment) = $line =~ /^(.*?)\s*(?:(?:^|\s)-- (.*))?$/;
 
 		$sql .= "$code\n" if length $code;
-		next if $code !~ /(;|\\gset)$/ || (() = $sql =~ /\$\$/g) % 2;
+		next if $code !~ /(;|\\gset|\\\\)$/ || (() = $sql =~ /\$\$/g) % 2;
 		my $server = $sql =~ s/^(\w+)=# // ? $1 : 'berlin';
 		push @statements, { server => $server, sql => $sql, comment => $comment // '' };
 		$sql = '';
