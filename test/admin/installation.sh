@@ -56,7 +56,7 @@ done
 on proxy "$(block 'openssl rand')"
 for host in "${members[@]}" lisbon; do
 	on "$host" 'pg_createcluster --locale C.UTF-8 --start 15 main -- --no-sync' >/dev/null	# as the server's package does
-	{ block shared_preload_libraries; block quorum.http_address | grep -v quorum.ssl; } >"$host$conf/conf.d/quorum.conf"
+	{ block shared_preload_libraries; block quorum.http_address; } >"$host$conf/conf.d/quorum.conf"
 done
 on berlin "$(block 'install -o')"
 eventually 'check_database misses the line in pg_hba.conf' 'error.pg_hba.conf' sql berlin 'SELECT * FROM quorum.check_database()'
