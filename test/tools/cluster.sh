@@ -388,10 +388,11 @@ cluster()
 	work=$(new_work_dir cluster)
 	tell "building pg_quorum and three servers in $work"
 	prepare_servers "$mode"
+	# From here on cluster-stop finds the servers, even if this is interrupted.
+	echo "$bin" >"$work/bin"
+	echo "$work" >"$state"
 	found_cluster
 	replicated_table
-	echo "$work" >"$state"
-	echo "$bin" >"$work/bin"
 	echo
 	echo "Three servers run in $work. To reach them:"
 	echo "  test/tools/cluster.sh psql n1    # or n2, n3"
