@@ -82,6 +82,8 @@ check('no such file', bad_matches(qr{`((?:src|test)/[\w/.-]+)`}, sub { -e $_[1] 
 	bad_matches(qr{`(\w+/[\w/]+\.[ch])`}, sub { -e $_[1] || -e "src/$_[1]" }, 'doc/internals/formats.md'));
 check('not in doc/README.md', grep { m{^doc/(.*)} && $1 ne 'README.md' && index($index, "]($1)") < 0 } @manual);
 check('no such object or setting', bad_matches(qr/\b(quorum\.\w++)(?![*\/])/, sub { $_[1] eq 'quorum.conf' || $source =~ /\Q$_[1]\E\b/ }, @manual));
+# A terminal hands psql a pasted block as one line.
+check('a command of psql that lines follow must end with \\\\', bad_matches(qr/(\\(?:gset|gexec|i )[^\\`\n]*)\n(?!```)/, sub { 0 }, @manual));
 check('no such message in the source', grep { !is_message($_) } @messages);
 
 print "manual: $passed passed, $failed failed\n";
