@@ -97,50 +97,6 @@ leave_out(const Alter *alter, AlterTableCmd *command)
 	alter->stmt->cmds = list_delete_ptr(alter->stmt->cmds, command);
 }
 
-/* ---------- in the trial: tables without their rows ---------- */
-
-static void
-empty_relation(Relation rel)
-{
-	ReindexParams params = {0};
-	Oid			toast_id = rel->rd_rel->reltoastrelid;
-
-	if (rel->rd_rel->relkind != RELKIND_RELATION || RELATION_IS_OTHER_TEMP(rel) ||
-		RelationGetNumberOfBlocks(rel) == 0)
-		return;
-	compat_set_new_storage(rel);
-	if (OidIsValid(toast_id))
-	{
-		Relation	toast = table_open(toast_id, AccessExclusiveLock);
-
-		compat_set_new_storage(toast);
-		table_close(toast, NoLock);
-	}
-	compat_reindex_relation(RelationGetRelid(rel), REINDEX_REL_PROCESS_TOAST, &params);
-}
-
-/* A table and its partitions: new, empty storage until the rollback. */
-static void
-empty_table(Oid relid)
-{
-	ListCell   *lc;
-
-	if (!OidIsValid(relid))
-		return;
-	LockRelationOid(relid, ShareRowExclusiveLock);	/* find_all_inheritors()
-													 * locks only the others */
-	if (get_rel_relkind(relid) != RELKIND_RELATION && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
-		return;
-	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
-	{
-		Relation	rel = table_open(lfirst_oid(lc), NoLock);
-
-		empty_relation(rel);
-		table_close(rel, NoLock);
-	}
-	CommandCounterIncrement();
-}
-
 /* ---------- ADD COLUMN, ADD CONSTRAINT ---------- */
 
 static void
@@ -310,7 +266,7 @@ add_constraint_adapt(const Alter *alter, AlterTableCmd *command)
 static void
 add_constraint_trial(const Alter *alter, AlterTableCmd *command)
 {
-	empty_table(alter->relid);
+	ddl_empty_for_trial(alter->relid);
 }
 
 /* ---------- ALTER COLUMN, DROP COLUMN ---------- */
@@ -405,7 +361,7 @@ column_type_trial(const Alter *alter, AlterTableCmd *command)
 	ListCell   *lc;
 
 	foreach(lc, heap_truncate_find_FKs(find_all_inheritors(alter->relid, AccessExclusiveLock, NULL)))
-		empty_table(lfirst_oid(lc));
+		ddl_empty_for_trial(lfirst_oid(lc));
 }
 
 static void
@@ -660,9 +616,9 @@ attach_jobs(const Alter *alter, AlterTableCmd *command)
 static void
 attach_trial(const Alter *alter, AlterTableCmd *command)
 {
-	empty_table(RangeVarGetRelid(partition_of(command), AccessExclusiveLock, true));
+	ddl_empty_for_trial(RangeVarGetRelid(partition_of(command), AccessExclusiveLock, true));
 	if (get_rel_relkind(alter->relid) == RELKIND_PARTITIONED_TABLE)
-		empty_table(get_default_partition_oid(alter->relid));
+		ddl_empty_for_trial(get_default_partition_oid(alter->relid));
 }
 
 /* In a replicated schema it stays replicated, as a table of its own. */
@@ -982,7 +938,7 @@ alter_table_trial(Node *node, const char *query)
 		return true;
 	RUN_STEPS(trial, NULL, node, NULL);
 	if (lockmode > ShareRowExclusiveLock)	/* it may read rows */
-		empty_table(relid);
+		ddl_empty_for_trial(relid);
 	return true;
 }
 

@@ -10,10 +10,13 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/index.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "commands/tablespace.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "utils/inval.h"
 #include "utils/syscache.h"
 
@@ -206,4 +209,48 @@ ddl_mark_validated(Oid constraint)
 	table_close(catalog, RowExclusiveLock);
 	CommandCounterIncrement();
 	return !form->connoinherit;
+}
+
+/* ---------- in the trial: tables without their rows ---------- */
+
+static void
+empty_relation(Relation rel)
+{
+	ReindexParams params = {0};
+	Oid			toast_id = rel->rd_rel->reltoastrelid;
+
+	if (rel->rd_rel->relkind != RELKIND_RELATION || RELATION_IS_OTHER_TEMP(rel) ||
+		RelationGetNumberOfBlocks(rel) == 0)
+		return;
+	compat_set_new_storage(rel);
+	if (OidIsValid(toast_id))
+	{
+		Relation	toast = table_open(toast_id, AccessExclusiveLock);
+
+		compat_set_new_storage(toast);
+		table_close(toast, NoLock);
+	}
+	compat_reindex_relation(RelationGetRelid(rel), REINDEX_REL_PROCESS_TOAST, &params);
+}
+
+/* A table and its partitions: new, empty storage until the rollback. */
+void
+ddl_empty_for_trial(Oid relid)
+{
+	ListCell   *lc;
+
+	if (!OidIsValid(relid))
+		return;
+	LockRelationOid(relid, ShareRowExclusiveLock);	/* find_all_inheritors()
+													 * locks only the others */
+	if (get_rel_relkind(relid) != RELKIND_RELATION && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
+		return;
+	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
+	{
+		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+
+		empty_relation(rel);
+		table_close(rel, NoLock);
+	}
+	CommandCounterIncrement();
 }

@@ -42,6 +42,7 @@ extern void ddl_check_referenced(List *elements, bool replicated);
 extern bool ddl_may_refer_to(Oid relid);
 extern void ddl_reach_referenced(DdlPlan *plan, List *elements);
 extern bool ddl_mark_validated(Oid constraint);
+extern void ddl_empty_for_trial(Oid relid);
 
 /* alter_table.c */
 extern Constraint *ddl_column_constraint(const ColumnDef *column, ConstrType type);
