@@ -80,7 +80,9 @@ add_relation(TruncateList *list, Oid relid, LOCKMODE lockmode)
 		return;
 	conflict_note_table(get_rel_name(relid));
 	rel = table_open(relid, lockmode);
-	if (RELATION_IS_OTHER_TEMP(rel))
+
+	/* The rows of a foreign partition are not this member's, and its wrapper may be unable to truncate. */
+	if (RELATION_IS_OTHER_TEMP(rel) || rel->rd_rel->relkind == RELKIND_FOREIGN_TABLE)
 	{
 		table_close(rel, lockmode);
 		return;

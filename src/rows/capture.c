@@ -130,6 +130,12 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	if (!node_is_loaded() && tables_id_of(rel) == 0)
 		return;
 	node_require_loaded();
+	if (unlikely(rel->rd_rel->relkind == RELKIND_FOREIGN_TABLE))
+	{
+		/* A partition has the trigger of its table, but this one's rows are elsewhere. */
+		mixed_check_target(RelationGetRelid(rel), REL_ORDINARY);
+		return;
+	}
 	plan = keys_plan(rel);
 	cid = new_row ? command_of(new_row, false) : command_of(old_row, true);
 	if (plan->kind == REL_REPLICATED || plan->asynchronous)

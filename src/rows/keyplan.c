@@ -629,10 +629,10 @@ plan_replicated(RelPlan *plan, Relation rel)
 static RelKind
 keyplan_classify(Relation rel, uint32 table_id)
 {
+	if (rel->rd_rel->relkind == RELKIND_FOREIGN_TABLE)
+		return REL_ORDINARY;	/* also as a partition of a replicated table */
 	if (table_id != 0)
 		return REL_REPLICATED;
-	if (rel->rd_rel->relkind == RELKIND_FOREIGN_TABLE)
-		return REL_ORDINARY;
 	if (rel->rd_rel->relkind != RELKIND_RELATION &&
 		rel->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
 		return REL_FREE;
