@@ -27,6 +27,7 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "parser/parser.h"
+#include "parser/parsetree.h"
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
@@ -55,12 +56,14 @@
 #include "pg/start_time.h"
 #include "lib/unreadable.h"
 #include "rows/internal_entry.h"
+#include "rows/schema_log.h"
 #include "rows/tables.h"
 #include "ddl/other_extensions.h"
 #include "ddl/type_oids.h"
 
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 
+bool		apply_in_statement = false;
 bool		apply_in_user_statement = false;
 
 /* ---------- TRUNCATE ---------- */
@@ -364,6 +367,7 @@ apply_statement(WsRecord *rec)
 {
 	bool		own = rec->role.len == 0;
 	bool		is_tried = replication_in_trial() || handover_is_trial();
+	const bool	is_nested = apply_in_statement;
 	Oid			role = own ? GetUserId() : get_role_oid(zero_terminated(rec->role), false);
 	Oid			saved_session_user = GetSessionUserId();
 	Oid			session_user = saved_session_user;
@@ -404,6 +408,7 @@ apply_statement(WsRecord *rec)
 	}
 	set_for_statement("search_path", zero_terminated(rec->search_path));
 	start_time_set(transaction_time, statement_time);
+	apply_in_statement = true;
 	apply_in_user_statement = !own;
 	apply_rows_are_checked = !own && !rec->may_fail;
 	PG_TRY();
@@ -425,6 +430,7 @@ apply_statement(WsRecord *rec)
 	}
 	PG_FINALLY();
 	{
+		apply_in_statement = is_nested;
 		apply_rows_are_checked = false;
 		SetUserIdAndSecContext(saved.user, saved.sec_context);
 		if (session_user != saved_session_user)
@@ -441,6 +447,30 @@ apply_statement(WsRecord *rec)
 }
 
 /*
+ * A function that a statement calls here, such as the default of an ordinary table, would change
+ * this member alone. The tables that a script changes are replaced after it (ddl_rows.c).
+ */
+static void
+refuse_replicated_changes(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	if (!apply_in_user_statement || creating_extension || schema_log_is_replaying())
+		return;
+	foreach(lc, stmt->resultRelations)
+	{
+		Oid			relid = rt_fetch(lfirst_int(lc), stmt->rtable)->relid;
+
+		if (!tables_is_own_namespace(get_rel_namespace(relid)) && tables_id_of_oid(relid) != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_S_R_E_MODIFYING_SQL_DATA_NOT_PERMITTED),
+					 errmsg("a function of a schema statement would change replicated table \"%s\" on one member alone", get_rel_name(relid)),
+					 errdetail("Each member runs the statement, and calls the function for its own rows."),
+					 errhint("Call the function in an UPDATE instead.")));
+	}
+}
+
+/*
  * VALIDATE, ATTACH, DETACH and ALTER COLUMN TYPE check foreign keys, although the rows that are
  * referred to may follow in the same entry. There is no hook for that, so we answer PostgreSQL's
  * queries in the executor's place. RI_Initial_Check() looks for violations, and gets none. With
@@ -454,6 +484,8 @@ apply_answers_query(QueryDesc *query)
 	const char *sql = query->sourceText;
 	bool		seeks_parent;
 
+	if (apply_in_statement)
+		refuse_replicated_changes(query->plannedstmt);
 	if (!apply_rows_are_checked || sql == NULL)
 		return false;
 	seeks_parent = !creating_extension && strncmp(sql, parent, strlen(parent)) == 0 && strstr(sql, " FOR KEY SHARE OF x") != NULL;

@@ -165,6 +165,14 @@ text_with_names_of(Node *stmt, char *text, Node *parsed)
 
 /* ---------- the statement ---------- */
 
+/* IMPORT FOREIGN SCHEMA is sent as the statements that the foreign server's answer has led to. */
+bool
+ddl_is_part(const Utility *u)
+{
+	return u->context == PROCESS_UTILITY_SUBCOMMAND &&
+		!(ddl_running != NULL && IsA(ddl_running->stmt, ImportForeignSchemaStmt) && IsA(u->pstmt->utilityStmt, CreateForeignTableStmt));
+}
+
 /* Those that are left out are sent as the catalogs describe their result, or as part of another statement. */
 static bool
 is_sent_as_text(const Utility *u)
@@ -173,7 +181,7 @@ is_sent_as_text(const Utility *u)
 
 	if (IsA(stmt, CreateExtensionStmt) || (IsA(stmt, CreateTableAsStmt) && castNode(CreateTableAsStmt, stmt)->objtype == OBJECT_TABLE))
 		return false;
-	return ddl_ops(stmt)->route == DDL_REPLICATED && u->context != PROCESS_UTILITY_SUBCOMMAND && !creating_extension;
+	return ddl_ops(stmt)->route == DDL_REPLICATED && !ddl_is_part(u) && !creating_extension;
 }
 
 /* An extension's location need not lie within its text. */

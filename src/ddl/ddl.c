@@ -245,7 +245,6 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 {
 	Assert(!replication_is_applying());
 	Assert(plan->route >= DDL_MAINTENANCE);
-	plan->outer = ddl_running;
 	plan->depth = ddl_utility_depth;
 	plan->tag = GetCommandTagName(CreateCommandTag(plan->stmt));
 	ddlkeys_note_utility();

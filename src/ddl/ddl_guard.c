@@ -68,8 +68,8 @@ note_change(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 	if (access != OAT_POST_CREATE || class_id != RelationRelationId || sub_id != 0)
 		return;
 
-	/* The sequences of a table's columns are created before it. */
-	if (!OidIsValid(ddl_running->made) || (IsA(ddl_running->stmt, CreateStmt) && get_rel_relkind(ddl_running->made) == RELKIND_SEQUENCE))
+	/* Not by one of its parts: the sequences of a table's columns are created before it. */
+	if (!OidIsValid(ddl_running->made) && ddl_running->depth == ddl_utility_depth)
 		ddl_running->made = object_id;
 	newtables_note(object_id);
 }

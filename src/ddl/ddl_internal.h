@@ -30,6 +30,11 @@ extern void ddl_note_catalog(Node *stmt);
 /* The record of a statement that has done its work, and its keys. Idempotent. */
 extern void ddl_send(DdlPlan *plan);
 
+/* ---------- changed_tree.c ---------- */
+
+/* Has PostgreSQL made it for another statement, whose text stands for both? */
+extern bool ddl_is_part(const struct Utility *u);
+
 /* ---------- issuer.c ---------- */
 
 /* The role and the settings of a statement. Functions that it calls, and its event triggers, may have others. */
@@ -186,6 +191,11 @@ extern List *ddl_names_in(Node *node);
 /* ---------- statements/shared.c ---------- */
 
 extern void ddl_adapt_tablespace(char **name);
+
+/* ---------- apply_ddl.c ---------- */
+
+/* While apply_statement() runs a statement, of a user or our own. */
+extern bool apply_in_statement;
 
 /* ---------- ddl_skip.c ---------- */
 

@@ -176,7 +176,7 @@ static const DdlOps statements[] = {
 	[T_CreateUserMappingStmt] = {DDL_REPLICATED},
 	[T_AlterUserMappingStmt] = {DDL_REPLICATED},
 	[T_DropUserMappingStmt] = {DDL_REPLICATED},
-	[T_ImportForeignSchemaStmt] = {DDL_REPLICATED},
+	[T_ImportForeignSchemaStmt] = {DDL_REPLICATED,.text = no_text},	/* see ddl_is_part() */
 	[T_CreateEventTrigStmt] = {DDL_REPLICATED},
 	[T_AlterEventTrigStmt] = {DDL_REPLICATED},
 	[T_CreatePublicationStmt] = {DDL_REPLICATED},
@@ -214,7 +214,7 @@ static const DdlOps statements[] = {
 	[T_LockStmt] = {DDL_ROWS,.run = lock_table_run,.privilege = COMPAT_ACL_LOCK_TABLE},
 
 	/* the session; statements that these run come here by themselves */
-	[T_ExplainStmt] = {DDL_NONE,.route_of = explain_route},
+	[T_ExplainStmt] = {DDL_NONE,.route_of = explain_route,.adapt = explain_adapt},
 	[T_TransactionStmt] = {DDL_NONE},
 	[T_VariableSetStmt] = {DDL_NONE},
 	[T_VariableShowStmt] = {DDL_NONE},

@@ -28,6 +28,7 @@ comes_from_table(Node *stmt, int sqlstate)
 		case ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION:
 		case ERRCODE_PROGRAM_LIMIT_EXCEEDED:
 		case ERRCODE_PLPGSQL_ERROR:
+		case ERRCODE_SQL_ROUTINE_EXCEPTION:
 			return true;
 		default:
 			/* GRANT can lack only a role in this way. */

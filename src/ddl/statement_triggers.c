@@ -20,6 +20,7 @@
 #include "access/xlog.h"
 #include "catalog/pg_type.h"
 #include "commands/event_trigger.h"
+#include "commands/extension.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
@@ -43,10 +44,20 @@ is_member_session(void)
 	return frame_active && MyProcPort != NULL && superuser_arg(GetAuthenticatedUserId());
 }
 
+/*
+ * Event triggers have fired at the origin, and their changes are in the log. That includes those
+ * enabled ALWAYS, except within the script of an extension, whose changes are not logged.
+ */
+static bool
+is_repeating(void)
+{
+	return (apply_in_statement && !creating_extension) || indexjob_is_worker;
+}
+
 bool
 statement_triggers_watch(Oid function)
 {
-	return ((ddl_running != NULL || next_type_chosen != NULL || is_member_session() || indexjob_is_worker) &&
+	return ((ddl_running != NULL || next_type_chosen != NULL || is_member_session() || is_repeating()) &&
 			get_func_rettype(function) == EVENT_TRIGGEROID) ||
 		(truncate_is_running() && get_func_rettype(function) == TRIGGEROID);
 }
@@ -73,8 +84,8 @@ call_in_order(FunctionCallInfo fcinfo)
 {
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && strcmp(((EventTriggerData *) fcinfo->context)->event, "login") == 0 && is_member_session())
 		PG_RETURN_VOID();
-	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && indexjob_is_worker)
-		PG_RETURN_VOID();		/* it has fired at the origin, and its changes are in the log */
+	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && is_repeating())
+		PG_RETURN_VOID();
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_running != NULL && ddl_running->depth == ddl_utility_depth)
 		return call_event_trigger(ddl_running, fcinfo);
 	if (CALLED_AS_TRIGGER(fcinfo) && TRIGGER_FIRED_BY_TRUNCATE(((TriggerData *) fcinfo->context)->tg_event) &&

@@ -56,7 +56,7 @@ needs_examining(const Utility *u)
 	if (creating_extension)
 		return false;
 	return ddl_depth == 0 ||
-		(ddl_depth == user_ddl_depth && (u->context == PROCESS_UTILITY_QUERY || u->context == PROCESS_UTILITY_QUERY_NONATOMIC));
+		(ddl_depth == user_ddl_depth && u->context != PROCESS_UTILITY_TOPLEVEL && !ddl_is_part(u));
 }
 
 static void
@@ -68,24 +68,23 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 	if (plan->route == DDL_SKIPPED)
 		return;
 	if (!needs_examining(u))
-		plan->route = DDL_NONE;
-	else if (explained)
-		plan_explained(plan);
-	if (plan->route != DDL_NONE)
-		ddl_examine(plan, u->context == PROCESS_UTILITY_TOPLEVEL);
-	if (plan->route == DDL_NONE)
 	{
 		type_oids_execute(u);
 		return;
 	}
+	if (explained)
+		plan_explained(plan);
+	plan->outer = ddl_running;
+	if (plan->route != DDL_NONE)
+		ddl_examine(plan, u->context == PROCESS_UTILITY_TOPLEVEL);
 	if ((plan->route == DDL_LOCAL || plan->route == DDL_REPLICATED) && features_skip_schema(plan->replicated))
 		return;
 
-	known = plan->route != DDL_LOCAL;
+	/* What it creates is no part of the statement around it, which would pass for a temporary one. */
+	set_running(plan->route == DDL_REPLICATED ? plan : NULL);
+	known = plan->route != DDL_NONE && plan->route != DDL_LOCAL;
 	ddl_depth += known;
 	user_ddl_depth += known;
-	if (plan->route == DDL_REPLICATED)
-		set_running(plan);
 	if (!explained)
 		u->pstmt = plan->pstmt;
 	if (plan->route == DDL_MAINTENANCE && !IsA(plan->stmt, RefreshMatViewStmt))
@@ -95,6 +94,8 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 	set_running(plan->outer);
 	ddl_depth -= known;
 	user_ddl_depth -= known;
+	if (plan->route == DDL_NONE)
+		return;
 
 	plan->commits_next = u->context == PROCESS_UTILITY_TOPLEVEL && !IsTransactionBlock();
 	ddl_done(plan);
@@ -216,7 +217,7 @@ run_statement(Utility *u)
 		run_applied_statement(ops, u);
 		return;
 	}
-	if (ops->route != DDL_ROWS && u->context == PROCESS_UTILITY_SUBCOMMAND)
+	if (ops->route != DDL_ROWS && ddl_is_part(u))
 	{
 		utility_execute(u);
 		return;

@@ -259,6 +259,14 @@ create_view_search(DdlPlan *plan)
 		ddl_search_type_users(plan, get_rel_type_id(ddl_relid(stmt->view)));
 }
 
+bool
+explain_adapt(Node *stmt)
+{
+	Node	   *explained = castNode(Query, castNode(ExplainStmt, stmt)->query)->utilityStmt;
+
+	return !IsA(explained, CreateTableAsStmt) || create_as_adapt(explained);
+}
+
 void
 create_sequence_search(DdlPlan *plan)
 {

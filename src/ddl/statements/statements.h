@@ -77,6 +77,7 @@ extern bool create_table_adapt(Node *stmt);
 extern void create_schema_reach(DdlPlan *plan);
 extern void create_schema_jobs(Node *stmt, IndexJobNeeds *needs);
 extern DdlRoute explain_route(Node *stmt);
+extern bool explain_adapt(Node *stmt);
 extern void create_as_search(DdlPlan *plan);
 extern char *create_as_text(const DdlPlan *plan);
 extern void create_as_sent(DdlPlan *plan);

@@ -298,8 +298,8 @@ for my $role ('mallory', 'NONE')
 	});
 }
 
-# It fires for the extension's own schema statements too, from here on.
-path('event trigger', qr/apply worker/, sub {
+# It fires for the schema statements of a repair and a table sync, from here on. Those of the log fire no trigger.
+{
 	own_session($n1, 'NONE', q(
 		CREATE FUNCTION lair.watch() RETURNS event_trigger LANGUAGE plpgsql AS $$
 		BEGIN
@@ -310,11 +310,12 @@ path('event trigger', qr/apply worker/, sub {
 		ALTER FUNCTION lair.watch OWNER TO mallory;
 		CREATE EVENT TRIGGER watch ON ddl_command_end WHEN TAG IN ('CREATE TABLE AS', 'DROP TABLE', 'DROP TRIGGER') EXECUTE FUNCTION lair.watch();
 		ALTER EVENT TRIGGER watch ENABLE ALWAYS;
-		BEGIN; DROP TABLE wide; INSERT INTO filler DEFAULT VALUES; COMMIT));
-});
-
-# Without rows, the trial is all that runs.
-path('event trigger in a trial', qr/trial worker/, sub { own_session($n1, 'NONE', 'CREATE TABLE brief (); DROP TABLE brief') });
+		BEGIN; DROP TABLE wide; INSERT INTO filler DEFAULT VALUES; COMMIT;
+		CREATE TABLE brief (); DROP TABLE brief));
+	$c->settle;
+	unlike(slurp_file($_->logfile, $read_until{ $_->name }), qr/(?:apply|trial) worker.*LOG: +probe in an event trigger/,
+		'no event trigger fires where ' . $_->name . ' tries or applies a statement') for $n2, $n3;
+}
 
 path('verify', qr/pg_quorum cluster query/, sub {
 	$c->behind_the_back($n3, q(SET LOCAL application_name = 'own session'; SET LOCAL session_replication_role = replica;
