@@ -221,6 +221,18 @@ try_in_sessions(const StringInfoData *records, List *members, MemberAnswer *to)
 	return nanswers;
 }
 
+/*
+ * The transaction may have changed the offending rows, or refreshed the view that has them. And an index that
+ * the trial has not built is invalid, so no constraint can use it. Applying the transaction ahead will show.
+ */
+static bool
+needs_real_rows(int sqlstate)
+{
+	if (sqlstate == ERRCODE_CHECK_VIOLATION || sqlstate == ERRCODE_NOT_NULL_VIOLATION)
+		return true;
+	return quorum_apply_ahead_size_kb >= 0 && (sqlstate == ERRCODE_UNIQUE_VIOLATION || sqlstate == ERRCODE_INVALID_FOREIGN_KEY);
+}
+
 static void
 try_elsewhere(const StringInfoData *records, const NodePart *to_keep)
 {
@@ -233,12 +245,7 @@ try_elsewhere(const StringInfoData *records, const NodePart *to_keep)
 	{
 		if (answers[i].rows != NULL || !ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
 			continue;
-
-		/*
-		 * the transaction may have changed the offending rows: applying it
-		 * ahead will show
-		 */
-		if (answers[i].sqlstate != ERRCODE_CHECK_VIOLATION && answers[i].sqlstate != ERRCODE_NOT_NULL_VIOLATION)
+		if (!needs_real_rows(answers[i].sqlstate))
 			ddltrial_report_objection(&answers[i]);
 		delivery_note(FACT_ROW_WORK);
 	}
@@ -272,7 +279,7 @@ ddltrial_before_job(const char *statement)
 	if (node_is_alone())
 		return;
 	initStringInfo(&record);
-	ws_put_statement(&record, GetUserNameFromId(GetUserId(), false), namespace_search_path, statement);
+	ws_put_statement_with(&record, GetUserNameFromId(GetUserId(), false), namespace_search_path, ddl_sent_settings(), statement);
 	try_elsewhere(&record, NULL);
 }
 

@@ -7,6 +7,8 @@
  */
 #include "postgres.h"
 
+#include "utils/guc.h"
+
 #include "entry/entry.h"
 #include "rows/writeset_put.h"
 #include "lib/bytes.h"
@@ -59,10 +61,23 @@ ws_put_header(StringInfo to, uint16 flags, uint32 nkeys, uint64 snapshot_index)
 void
 ws_put_statement(StringInfo to, const char *role, const char *search_path, const char *statement)
 {
+	ws_put_statement_with(to, role, search_path, NIL, statement);
+}
+
+void
+ws_put_statement_with(StringInfo to, const char *role, const char *search_path, List *settings, const char *statement)
+{
+	ListCell   *lc;
+
 	appendStringInfoCharMacro(to, 'X');
 	appendStringInfoCharMacro(to, '\0');	/* must not fail */
 	ws_put_string(to, role);
 	ws_put_string(to, search_path);
-	ws_put_varint(to, 0);		/* settings */
+	ws_put_varint(to, list_length(settings));
+	foreach(lc, settings)
+	{
+		ws_put_string(to, lfirst(lc));
+		ws_put_string(to, GetConfigOption(lfirst(lc), false, false));
+	}
 	ws_put_string(to, statement);
 }

@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "lib/stringinfo.h"
+#include "nodes/pg_list.h"
 
 extern void ws_put_varint(StringInfo to, uint64 value);
 extern void ws_put_fixed(StringInfo to, uint64 value, int bytes);
@@ -24,6 +25,10 @@ extern void ws_put_header(StringInfo to, uint16 flags, uint32 nkeys, uint64 snap
 /* The record: a statement that the apply worker runs; role "": as itself. */
 extern void ws_put_statement(StringInfo to, const char *role, const char *search_path,
 							 const char *statement);
+
+/* The same, with the current values of these settings. */
+extern void ws_put_statement_with(StringInfo to, const char *role, const char *search_path, List *settings,
+								  const char *statement);
 
 /* Write the WS_HEADER_SIZE bytes of a transaction's header. */
 extern void ws_encode_header(uint8 *to, uint16 flags, uint32 nkeys, uint32 nrecords, uint64 max_snapshot_index);

@@ -933,7 +933,14 @@ alter_table_trial(Node *node, const char *query)
 	const AlterTableStmt *stmt = castNode(AlterTableStmt, node);
 	LOCKMODE	lockmode = AlterTableGetLockLevel(stmt->cmds);
 	Oid			relid = stmt->objtype == OBJECT_TABLE ? RangeVarGetRelid(stmt->relation, lockmode, true) : InvalidOid;
+	ListCell   *lc;
 
+	/* ALTER TYPE ... CASCADE changes typed tables */
+	foreach(lc, stmt->objtype == OBJECT_TYPE ? ddl_type_users(get_rel_type_id(ddl_relid(stmt->relation))) : NIL)
+	{
+		if (OidIsValid(GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(lfirst_oid(lc)))))
+			ddl_empty_for_trial(lfirst_oid(lc));
+	}
 	if (!OidIsValid(relid))
 		return true;
 	RUN_STEPS(trial, NULL, node, NULL);

@@ -230,7 +230,8 @@ empty_relation(Relation rel)
 		compat_set_new_storage(toast);
 		table_close(toast, NoLock);
 	}
-	compat_reindex_relation(RelationGetRelid(rel), REINDEX_REL_PROCESS_TOAST, &params);
+	/* A unique index that the trial has left invalid becomes valid only if it is checked. */
+	compat_reindex_relation(RelationGetRelid(rel), REINDEX_REL_PROCESS_TOAST | REINDEX_REL_CHECK_CONSTRAINTS, &params);
 }
 
 /* A table and its partitions: new, empty storage until the rollback. */
