@@ -59,6 +59,7 @@ extern void ddl_search_relation(DdlPlan *plan, Oid relid);
 extern void ddl_search_name(DdlPlan *plan, const RangeVar *name);
 extern void ddl_search_names(DdlPlan *plan, List *names);
 extern void ddl_search_object(DdlPlan *plan, ObjectType type, Node *object);
+extern void ddl_search_temporary(DdlPlan *plan, ObjectType type, List *names);
 extern void ddl_search_schema(DdlPlan *plan, const char *name);
 extern void ddl_search_if_replicated(DdlPlan *plan, Oid relid);
 extern void ddl_search_type_users(DdlPlan *plan, Oid type);

@@ -58,7 +58,9 @@
 #include "catalog/pg_opclass.h"
 #include "catalog/pg_operator.h"
 #include "catalog/pg_opfamily.h"
+#include "catalog/pg_policy.h"
 #include "catalog/pg_proc.h"
+#include "catalog/pg_rewrite.h"
 #include "catalog/pg_shdepend.h"
 #include "catalog/pg_transform.h"
 #include "catalog/pg_type.h"
@@ -357,6 +359,9 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 		if (!is_temporary(((ObjectAddress *) lfirst(lc))->classId, ((ObjectAddress *) lfirst(lc))->objectId))
 			return false;
 	}
+	if (plan->replaces_permanent)
+		ddl_refuse("a replicated function cannot be replaced by one that depends on a temporary object",
+				   "This server alone would drop it when the session ends. Drop the function first.");
 	return true;
 }
 
@@ -530,6 +535,10 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 		if (identity != NULL && can_be_mentioned(class_id, object_id))
 			mark_mentioned(class_id, identity);
 	}
+
+	/* The hook takes CREATE OR REPLACE for a creation. The caches still have the former function. */
+	if (access == OAT_POST_CREATE && class_id == ProcedureRelationId && SearchSysCacheExists1(PROCOID, ObjectIdGetDatum(object_id)))
+		plan->replaces_permanent |= !is_temporary(class_id, object_id);
 	if (access == OAT_DROP)
 		return;
 	old = MemoryContextSwitchTo(TopTransactionContext);
@@ -671,7 +680,8 @@ check_not_temporary(const FormData_pg_depend *dependency)
 
 	ObjectAddressSet(address, dependency->refclassid, dependency->refobjid);
 	/* parts of a temporary child table depend on that table */
-	if ((address.classId == RelationRelationId && get_rel_relkind(address.objectId) != RELKIND_SEQUENCE) ||
+	if ((address.classId == RelationRelationId && get_rel_relkind(address.objectId) != RELKIND_SEQUENCE &&
+		 dependency->classid != PolicyRelationId && dependency->classid != RewriteRelationId) ||
 		address.classId == NamespaceRelationId || dependency->deptype != DEPENDENCY_NORMAL ||
 		!is_temporary(address.classId, address.objectId))
 		return;

@@ -113,7 +113,7 @@ static const DdlOps statements[] = {
 	/* roles and privileges */
 	[T_GrantStmt] = {
 		DDL_REPLICATED,.route_of = grant_route,
-		.search = grant_search,.check = grant_check,.prepare = grant_prepare,.light = true,
+		.search = grant_search,.check = ddl_check_unmixed,.prepare = grant_prepare,.light = true,
 		.keys = grant_keys,.unreported = grant_unreported,.skippable = grant_skippable,
 	},
 	[T_AlterDefaultPrivilegesStmt] = {DDL_REPLICATED,.prepare = grant_prepare,.keys = default_privileges_keys},

@@ -93,6 +93,7 @@ typedef struct DdlPlan
 	List	   *changed;		/* of ObjectAddress: created and altered */
 	bool		has_keys;
 	bool		had_permanent;	/* among what it has altered or dropped */
+	bool		replaces_permanent; /* a function */
 	bool		calls_functions;	/* of users, or not immutable */
 
 	/* rows that it has computed (ddl_rows.c) */

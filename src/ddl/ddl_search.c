@@ -16,6 +16,7 @@
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_statistic_ext.h"
@@ -23,6 +24,7 @@
 #include "commands/defrem.h"
 #include "commands/sequence.h"
 #include "miscadmin.h"
+#include "nodes/makefuncs.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -187,6 +189,41 @@ ddl_type_users(Oid type)
 
 	ddl_search_type_users(&probe, type);
 	return probe.relids;
+}
+
+/*
+ * Types and functions can be temporary, too. Other members lack them, or would take a permanent one of that name.
+ * The permanent ones are counted only beside them.
+ */
+void
+ddl_search_temporary(DdlPlan *plan, ObjectType type, List *names)
+{
+	bool		is_type = type == OBJECT_TYPE || type == OBJECT_DOMAIN;
+	int			permanent = 0;
+	Oid			schema;
+	Oid			toast_schema;
+	ListCell   *lc;
+
+	GetTempNamespaceState(&schema, &toast_schema);
+	if (!OidIsValid(schema) ||
+		!(is_type || type == OBJECT_FUNCTION || type == OBJECT_PROCEDURE || type == OBJECT_ROUTINE || type == OBJECT_AGGREGATE))
+		return;
+	foreach(lc, names)
+	{
+		Node	   *name = is_type && IsA(lfirst(lc), List) ? (Node *) makeTypeNameFromNameList(lfirst(lc)) : lfirst(lc);
+		Relation	rel;
+		ObjectAddress object = get_object_address(type, name, &rel, AccessShareLock, true);
+
+		if (!OidIsValid(object.objectId))
+			continue;
+		if (get_object_namespace(&object) == schema)
+			plan->temporary++;
+		else
+			permanent++;
+		UnlockDatabaseObject(object.classId, object.objectId, 0, AccessShareLock);
+	}
+	if (plan->temporary > 0)
+		plan->permanent += permanent;
 }
 
 /* What DROP, COMMENT and SECURITY LABEL name. */

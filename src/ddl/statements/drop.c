@@ -70,6 +70,7 @@ drop_search(DdlPlan *plan)
 	plan->light = stmt->removeType == OBJECT_STATISTIC_EXT;
 	foreach(lc, stmt->objects)
 		ddl_search_object(plan, stmt->removeType, lfirst(lc));
+	ddl_search_temporary(plan, stmt->removeType, stmt->objects);
 	plan->dropped_temporary = find_temporary(stmt);
 }
 
@@ -79,6 +80,8 @@ drop_check(DdlPlan *plan)
 	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
 	ListCell   *lc;
 
+	if (!ddl_is_relation_type(stmt->removeType))
+		ddl_check_unmixed(plan);
 	if (plan->replicated && stmt->removeType == OBJECT_TRIGGER)
 		foreach(lc, stmt->objects)
 			ddl_refuse_own_trigger(strVal(llast(lfirst(lc))));

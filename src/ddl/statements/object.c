@@ -175,6 +175,7 @@ static void
 search_described(DdlPlan *plan, ObjectType type, Node *name)
 {
 	ddl_search_object(plan, type, name);
+	ddl_search_temporary(plan, type, list_make1(name));
 	if (type == OBJECT_SCHEMA)
 		plan->relids = plan->table_ids = NIL;
 }
@@ -245,16 +246,10 @@ grant_search(DdlPlan *plan)
 	else if (relations || stmt->objtype == OBJECT_SCHEMA)
 		foreach(lc, stmt->objects)
 			ddl_search_schema(plan, strVal(lfirst(lc)));
+	else if (stmt->targtype == ACL_TARGET_OBJECT)
+		ddl_search_temporary(plan, stmt->objtype, stmt->objects);
 	if (!relations)
 		plan->relids = plan->table_ids = NIL;	/* as in search_described() */
-}
-
-void
-grant_check(DdlPlan *plan)
-{
-	if (plan->route == DDL_REPLICATED && plan->temporary > 0)
-		ddl_refuse(psprintf("%s on both temporary and permanent relations cannot be replicated", plan->tag),
-				   "Use a separate statement for the temporary ones.");
 }
 
 /* The first change of a transaction that came in one message: it holds no lock that others need. */

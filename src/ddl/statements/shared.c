@@ -54,6 +54,14 @@ ddl_may_join(Oid relid)
 		(get_rel_relkind(relid) == RELKIND_RELATION || get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE);
 }
 
+void
+ddl_check_unmixed(DdlPlan *plan)
+{
+	if (plan->route == DDL_REPLICATED && plan->temporary > 0)
+		ddl_refuse(psprintf("%s on both temporary and permanent objects cannot be replicated", plan->tag),
+				   "Use a separate statement for the temporary ones.");
+}
+
 /* name NULL: any database. */
 DdlRoute
 ddl_database_route(const char *name)
