@@ -111,6 +111,10 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	FROM relation r JOIN pg_partitioned_table p ON p.partrelid = r.oid
 	WHERE partstrat = 'h' AND EXISTS (SELECT FROM pg_opclass o WHERE o.oid = ANY (partclass) AND opcintype = 'anyenum'::regtype)
 	UNION ALL
+	SELECT 'error', 'table ' || r.name, 'is an unlogged partition, which a crash would empty on one server alone',
+		format('ALTER TABLE %s SET LOGGED', r.name)
+	FROM relation r JOIN replicable t ON t.oid = pg_partition_root(r.oid) WHERE r.relkind = 'r' AND r.relpersistence = 'u'
+	UNION ALL
 	SELECT 'info', 'table ' || conrelid::regclass,
 		format('has exclusion constraint %I: writers on different servers can conflict although their rows do not', conname), NULL
 	FROM writers, pg_constraint JOIN replicable t ON t.oid = conrelid WHERE contype = 'x' AND are_several

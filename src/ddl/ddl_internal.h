@@ -117,6 +117,7 @@ extern bool ddl_function_has_expression(const CreateFunctionStmt *stmt);
 
 /* A foreign key leads from an ordinary table to this replicated one. */
 extern void ddl_warn_of_edge(const char *target);
+extern void ddl_refuse_unlogged_partition(const char *name);
 
 #define ddl_refuse(message, hint) \
 	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("%s", message), errhint("%s", hint)))

@@ -30,6 +30,7 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/schema_commands.h"
 #include "ddl/table_commands.h"
+#include "rows/tables.h"
 #include "xact/state.h"
 
 void
@@ -81,7 +82,6 @@ newtables_before_commit(void)
 		refuse_if_due(lfirst_oid(lc));
 	if (relids == NIL)
 		return;
-	xact.new_tables = NIL;
 	PushActiveSnapshot(GetTransactionSnapshot());
 	foreach(lc, relids)
 	{
@@ -91,10 +91,13 @@ newtables_before_commit(void)
 			continue;			/* dropped, or its savepoint was rolled back */
 		if (newtables_is_due(rel))
 			due = lappend_oid(due, lfirst_oid(lc));
+		else if (rel->rd_rel->relispartition && tables_id_of(rel) != 0)
+			table_command_check_partitions(lfirst_oid(lc));	/* CREATE SCHEMA or a script may have made it */
 		else
 			note_left_out(rel);
 		relation_close(rel, NoLock);
 	}
+	xact.new_tables = NIL;
 	table_command_add_all(due, ROWS_HERE);
 	PopActiveSnapshot();
 }

@@ -329,15 +329,15 @@ check_kind(Relation rel)
 }
 
 /*
- * A row would be in the partition that the origin chose, and looked for in another one.
- * keys_check_table() has refused hash partitioning by such values.
+ * A crash would empty an unlogged partition on one server alone. Under a key that depends on OIDs, a row would be in the
+ * partition that the origin chose, and looked for in another one. keys_check_table() has refused hash partitioning by such values.
  */
 void
 table_command_check_partitions(Oid relid)
 {
 	ListCell   *lc;
 
-	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
+	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE && !get_rel_relispartition(relid))
 		return;
 	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
 	{
@@ -345,6 +345,8 @@ table_command_check_partitions(Oid relid)
 		PartitionKey key = RelationGetPartitionKey(rel);
 		bool		differs = key != NULL && ddl_expr_sees_oids((Node *) key->partexprs);
 
+		if (rel->rd_rel->relkind == RELKIND_RELATION && rel->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED)
+			ddl_refuse_unlogged_partition(RelationGetRelationName(rel));
 		for (int i = 0; key != NULL && key->strategy == PARTITION_STRATEGY_RANGE && i < key->partnatts; i++)
 			differs |= keys_names_objects(key->parttypid[i]);
 		if (differs)
@@ -795,6 +797,13 @@ quorum_do_remove_table(PG_FUNCTION_ARGS)
 		FEATURES_CALL(table_event, TABLE_REMOVING, tables_oid_of(PG_GETARG_INT32(0)));
 	table_command_remove_here((uint32) PG_GETARG_INT32(0));
 	PG_RETURN_VOID();
+}
+
+void
+ddl_refuse_unlogged_partition(const char *name)
+{
+	ddl_refuse(psprintf("partition \"%s\" of a replicated table cannot be unlogged", name),
+			   "Use ALTER TABLE ... SET LOGGED, or leave out UNLOGGED.");
 }
 
 void

@@ -94,7 +94,11 @@ has_replicated_parent(Oid relid)
 	ScanKeyInit(&key, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
 	scan = systable_beginscan(catalog, InheritsRelidSeqnoIndexId, true, NULL, 1, &key);
 	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
-		found = tables_id_of_oid(((Form_pg_inherits) GETSTRUCT(tuple))->inhparent) != 0;
+	{
+		Oid			parent = ((Form_pg_inherits) GETSTRUCT(tuple))->inhparent;
+
+		found = tables_id_of_oid(parent) != 0 || newtables_will_be_replicated(parent);
+	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 	return found;

@@ -32,6 +32,7 @@
 #include "ddl/table_commands.h"
 #include "ddl/unlogged_rows.h"
 #include "feature.h"
+#include "rows/delivery.h"
 #include "rows/schema_log.h"
 
 typedef struct Alter
@@ -528,7 +529,8 @@ inherit_search(const Alter *alter, AlterTableCmd *command)
 {
 	Oid			parent = ddl_relid(castNode(RangeVar, command->def));
 
-	if (OidIsValid(parent) && node_is_member() && tables_id_of_oid(parent) != 0 && ddl_may_join(alter->relid))
+	if (OidIsValid(parent) && node_is_member() && (tables_id_of_oid(parent) != 0 || newtables_will_be_replicated(parent)) &&
+		ddl_may_join(alter->relid))
 		alter->plan->joins = alter->relid;
 }
 
@@ -604,6 +606,14 @@ partition_reach(const Alter *alter, AlterTableCmd *command)
 {
 	ddl_reach_foreign_keys(alter->plan, alter->relid, 0);
 	ddl_reach_table(alter->plan, ddl_owned_relid(partition_of(command)));
+}
+
+/* A new table gets the partition before it is replicated. Other members may have rows in it, which the trial does not see. */
+static void
+attach_sent(const Alter *alter, AlterTableCmd *command)
+{
+	if (newtables_will_be_replicated(alter->relid) && !newtables_will_be_replicated(ddl_relid(partition_of(command))))
+		delivery_note(FACT_ORDINARY_SCAN);
 }
 
 static void
@@ -693,7 +703,7 @@ static const Subcommand subcommands[] = {
 	[AT_DropInherit] = {ALTER_LOCKING},
 	[AT_AttachPartition] = {ALTER_LOCKING,
 		.search = attach_search,.check = attach_check,.prepare = attach_prepare,.reach = partition_reach,
-	.jobs = attach_jobs,.trial = attach_trial},
+	.sent = attach_sent,.jobs = attach_jobs,.trial = attach_trial},
 	[AT_DetachPartition] = {ALTER_LOCKING,.reach = partition_reach,.sent = detach_sent,.adapt = detach_adapt},
 	[AT_DetachPartitionFinalize] = {ALTER_LOCKING,.reach = partition_reach},
 

@@ -50,7 +50,7 @@ bool
 ddl_may_join(Oid relid)
 {
 	return OidIsValid(relid) && compat_owns_relation(relid, GetUserId()) && tables_id_of_oid(relid) == 0 && !newtables_will_be_replicated(relid) &&
-		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT &&
+		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT && !get_rel_relispartition(relid) &&
 		(get_rel_relkind(relid) == RELKIND_RELATION || get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE);
 }
 
@@ -101,8 +101,7 @@ ddl_check_logged(const RangeVar *partition, bool unlogged)
 	Oid			relid = ddl_relid(partition);
 
 	if (unlogged || (OidIsValid(relid) && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED))
-		ddl_refuse(psprintf("partition \"%s\" of a replicated table cannot be unlogged", partition->relname),
-				   "Use ALTER TABLE ... SET LOGGED, or leave out UNLOGGED.");
+		ddl_refuse_unlogged_partition(partition->relname);
 }
 
 void
