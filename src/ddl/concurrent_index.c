@@ -41,6 +41,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_index.h"
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/tablecmds.h"
@@ -160,17 +161,25 @@ indexjob_before(Node *stmt)
 	return job;
 }
 
-/* The index that came to be, or that IF NOT EXISTS found. */
+static bool
+is_unique(Oid index)
+{
+	return ((Form_pg_index) ddl_catalog_row(IndexRelationId, IndexRelidIndexId, index))->indisunique;
+}
+
+/* The index that came to be, or that IF NOT EXISTS found. Invalid if it found a relation that no job could have made. */
 static Oid
 made_index(const IndexJob *job)
 {
 	Relation	rel = relation_open(job->table, AccessShareLock);
 	List	   *fresh = list_difference_oid(RelationGetIndexList(rel), job->before);
+	Oid			found;
 
 	relation_close(rel, AccessShareLock);
 	if (fresh != NIL)
 		return llast_oid(fresh);
-	return job->name ? get_relname_relid(job->name, get_namespace_oid(job->schema, false)) : InvalidOid;
+	found = job->name ? relid_by_name(job->schema, job->name) : InvalidOid;
+	return list_member_oid(job->before, found) && get_rel_relkind(found) == RELKIND_INDEX && !is_unique(found) ? found : InvalidOid;
 }
 
 /* The statement of a job that creates an index like this one. */
@@ -186,8 +195,9 @@ creation_of(Oid index)
 	 * qualified
 	 */
 	user_code_begin(&saved, GetUserId());
+	(void) ddl_text_print_exactly();
+	set_nested_option("standard_conforming_strings", "on");
 	text = pg_get_indexdef_string(index);
-
 	user_code_end(&saved);
 	if (strncmp(text, create, strlen(create)) != 0)
 		elog(ERROR, "unexpected definition of an index: %s", text);
@@ -197,7 +207,8 @@ creation_of(Oid index)
 void
 indexjob_after(Node *stmt, IndexJob *job)
 {
-	char	   *statement;
+	char	   *statement = NULL;
+	Oid			index;
 	bool		pushed = !ActiveSnapshotSet();
 
 	if (!OidIsValid(job->table))
@@ -208,16 +219,13 @@ indexjob_after(Node *stmt, IndexJob *job)
 	if (IsA(stmt, DropStmt))
 		statement = psprintf(DROP_CONCURRENTLY "IF EXISTS %s",
 							 quote_qualified_identifier(job->schema, job->name));
-	else
+	else if (OidIsValid(index = made_index(job)))
 	{
-		Oid			index = made_index(job);
-
-		if (!OidIsValid(index))
-			elog(ERROR, "could not find the index that was made");
 		statement = creation_of(index);
 		name_index(job, index);
 	}
-	ddl_put_own_statement(job_call(job->schema, job->name, statement, job->depends_on));
+	if (statement != NULL)
+		ddl_put_own_statement(job_call(job->schema, job->name, statement, job->depends_on));
 	if (pushed)
 		PopActiveSnapshot();
 }

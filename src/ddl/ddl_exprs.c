@@ -5,7 +5,7 @@
  *		servers.
  *
  * A statement may compute values for existing rows (a new column's default,
- * USING) or for the schema (a partition bound). Immutable functions are safe.
+ * USING). Immutable functions are safe.
  * So are built-in stable functions that depend only on settings and the
  * transaction timestamp, such as date casts, because both are sent with the
  * statement. Volatile functions, user-defined stable functions and anything
@@ -187,61 +187,25 @@ ddl_column_differs(Oid relid, const char *name)
 	return differs;
 }
 
-static bool
-has_function(Node *raw, void *context)
-{
-	return raw != NULL && (IsA(raw, FuncCall) || raw_expression_tree_walker(raw, has_function, context));
-}
-
-/* A bound is computed where the statement is analysed. */
 bool
-ddl_bound_differs(const PartitionBoundSpec *bound)
+ddl_value_differs(Oid relid, Node *raw, const TypeName *type)
 {
-	List	   *datums = list_concat_copy(bound->listdatums, bound->lowerdatums);
-	ListCell   *lc;
-
-	foreach(lc, list_concat(datums, bound->upperdatums))
-	{
-		if (has_function(lfirst(lc), NULL) &&
-			ddl_expr_differs(transformExpr(make_parsestate(NULL), copyObject(lfirst(lc)), EXPR_KIND_PARTITION_BOUND), true))
-			return true;
-	}
-	return false;
-}
-
-bool
-ddl_using_differs(Oid relid, Node *raw)
-{
-	Relation	rel;
-	ParseState *pstate;
-	ParseNamespaceItem *item;
+	Oid			target = LookupTypeNameOid(NULL, type, true);
+	Relation	rel = relation_open(relid, AccessShareLock);
+	ParseState *pstate = make_parsestate(NULL);
 	Node	   *expr;
 	bool		differs;
 
-	if (raw == NULL)
-		return false;
-	rel = relation_open(relid, AccessShareLock);
-	pstate = make_parsestate(NULL);
-	item = addRangeTableEntryForRelation(pstate, rel, AccessShareLock, NULL, false, true);
-	addNSItemToQuery(pstate, item, false, true, true);
+	addNSItemToQuery(pstate, addRangeTableEntryForRelation(pstate, rel, AccessShareLock, NULL, false, true), false, true, true);
 	expr = transformExpr(pstate, copyObject(raw), EXPR_KIND_ALTER_COL_TRANSFORM);
-	differs = ddl_expr_differs(expr, !tables_is_asynchronous_oid(relid));
+
+	/* Without such a type or cast, the statement fails. */
+	if (OidIsValid(target))
+		expr = coerce_to_target_type(pstate, expr, exprType(expr), target, -1, COERCION_ASSIGNMENT, COERCE_IMPLICIT_CAST, -1);
+	differs = keys_names_objects(target) || ddl_domain_differs(target) || ddl_expr_differs(expr, !tables_is_asynchronous_oid(relid));
 	free_parsestate(pstate);
 	relation_close(rel, AccessShareLock);
 	return differs;
-}
-
-bool
-ddl_cast_differs(Oid from, const TypeName *to)
-{
-	Oid			target = LookupTypeNameOid(NULL, to, true);
-	Oid			function = InvalidOid;
-	bool		strict = true;
-
-	if (OidIsValid(from) && OidIsValid(target))
-		(void) find_coercion_pathway(target, from, COERCION_ASSIGNMENT, &function);
-	return keys_names_objects(from) || keys_names_objects(target) || ddl_domain_differs(target) ||
-		(OidIsValid(function) && function_differs(function, &strict));
 }
 
 bool

@@ -101,12 +101,8 @@ extern bool ddl_expr_differs(Node *expr, bool strict);
 extern bool ddl_expr_sees_oids(Node *expr);
 extern bool ddl_domain_differs(Oid type);
 
-/* The bound of a partition, as written. */
-extern bool ddl_bound_differs(const PartitionBoundSpec *bound);
-
-/* The USING of ALTER COLUMN ... TYPE, before the statement runs. */
-extern bool ddl_using_differs(Oid relid, Node *raw);
-extern bool ddl_cast_differs(Oid from, const TypeName *to);
+/* A USING clause or a default as written, with its cast to the column's type. Before the statement runs. */
+extern bool ddl_value_differs(Oid relid, Node *raw, const TypeName *type);
 
 extern bool ddl_column_differs(Oid relid, const char *name);
 
@@ -127,7 +123,11 @@ extern void ddl_refuse_unlogged_partition(const char *name);
 extern char *ddl_text_as_written(const DdlPlan *plan);
 extern int	ddl_text_range(const DdlPlan *plan, int *len);
 extern char *ddl_text_with_current_value(char *text, int offset, const VariableSetStmt *set);
-extern char *ddl_text_with_bound(const DdlPlan *plan, Oid partition, const PartitionBoundSpec *bound);
+extern char *ddl_text_with_bound(const DdlPlan *plan, char *written, Oid partition, const PartitionBoundSpec *bound);
+extern char *ddl_text_of_table(Oid relid);
+
+/* Until AtEOXact_GUC() of the result, constants are printed so that they read the same. */
+extern int	ddl_text_print_exactly(void);
 
 /* ---------- ddl_keys.c ---------- */
 

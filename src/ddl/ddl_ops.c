@@ -53,7 +53,10 @@ static const DdlOps statements[] = {
 		.lockmode = ShareRowExclusiveLock,.permits = create_table_permits,.reach = create_table_reach,
 		.keys = create_table_keys,.text = create_table_text,.sent = create_table_sent,.adapt = create_table_adapt,
 	},
-	[T_CreateForeignTableStmt] = {DDL_REPLICATED,.check = create_table_check,.reach = create_table_reach,.keys = create_table_keys},
+	[T_CreateForeignTableStmt] = {
+		DDL_REPLICATED,
+		.check = create_table_check,.reach = create_table_reach,.keys = create_table_keys,.text = create_table_text,
+	},
 	[T_CreateTableAsStmt] = {
 		DDL_REPLICATED,
 		.search = create_as_search,.text = create_as_text,.sent = create_as_sent,.adapt = create_as_adapt,
@@ -61,7 +64,10 @@ static const DdlOps statements[] = {
 	[T_ViewStmt] = {DDL_REPLICATED,.search = create_view_search},
 	[T_CreateSeqStmt] = {DDL_REPLICATED,.search = create_sequence_search},
 	[T_AlterSeqStmt] = {DDL_REPLICATED, NAMES(AlterSeqStmt, sequence),.admits_writers = true,.adapt = alter_sequence_adapt},
-	[T_CreateSchemaStmt] = {DDL_REPLICATED,.jobs = create_schema_jobs,.reach = create_schema_reach},
+	[T_CreateSchemaStmt] = {
+		DDL_REPLICATED,
+		.jobs = create_schema_jobs,.check = create_schema_check,.reach = create_schema_reach,.text = create_schema_text,
+	},
 	[T_AlterTableMoveAllStmt] = {DDL_REPLICATED,.text = no_text},	/* tablespaces differ */
 
 	/* parts of tables */
@@ -166,7 +172,7 @@ static const DdlOps statements[] = {
 	[T_CreateExtensionStmt] = {DDL_REPLICATED,.route_of = create_extension_route,.runs_script = true,.check = create_extension_check,.text = create_extension_text},
 	[T_AlterExtensionStmt] = {
 		DDL_REPLICATED,.route_of = alter_extension_route,.runs_script = true,
-		.jobs = may_drop_anything,.reach = alter_extension_reach,
+		.jobs = may_drop_anything,.reach = alter_extension_reach,.text = alter_extension_text,
 	},
 	[T_AlterExtensionContentsStmt] = {DDL_REPLICATED},
 	[T_CreateFdwStmt] = {DDL_REPLICATED},

@@ -23,6 +23,8 @@
 #include "utils/syscache.h"
 
 #include "ddl/ddl_internal.h"
+#include "lib/backend_util.h"
+#include "lib/internal_sql.h"
 
 /* ---------- as it was written ---------- */
 
@@ -46,6 +48,30 @@ ddl_text_as_written(const DdlPlan *plan)
 	int			start = ddl_text_range(plan, &len);
 
 	return pnstrdup(plan->query + start, len);
+}
+
+/* ---------- as the catalogs have it ---------- */
+
+/* A session's settings may round a constant, or print the abbreviation of a time zone that reads as another. */
+int
+ddl_text_print_exactly(void)
+{
+	int			nest_level = NewGUCNestLevel();
+
+	set_nested_option("DateStyle", "ISO");
+	set_nested_option("IntervalStyle", "postgres");
+	set_nested_option("extra_float_digits", "3");
+	return nest_level;
+}
+
+char *
+ddl_text_of_table(Oid relid)
+{
+	int			nest_level = ddl_text_print_exactly();
+	char	   *definition = internal_sql_call_text("quorum._table_statement", relid);
+
+	AtEOXact_GUC(true, nest_level);
+	return definition;
 }
 
 /* ---------- SET ... FROM CURRENT ---------- */
@@ -102,32 +128,34 @@ end_of_bound(const char *text, int groups)
 	return token == 0 ? (int) strlen(text) : at + 1;
 }
 
-/* A bound is computed once, when the statement is analysed: the others get the values. */
-char *
-ddl_text_with_bound(const DdlPlan *plan, Oid partition, const PartitionBoundSpec *bound)
+static char *
+stored_bound(Oid partition)
 {
-	static const char introduction[] = "FOR VALUES ";
-	HeapTuple	tuple;
-	Datum		stored;
+	HeapTuple	tuple = SearchSysCacheCopy1(RELOID, ObjectIdGetDatum(partition));
 	bool		isnull = true;
-	char	   *values;
-	char	   *written;
-	int			len;
-	int			start = ddl_text_range(plan, &len);
-	int			from = bound ? bound->location - start : -1;
+	Datum		stored = HeapTupleIsValid(tuple) ? SysCacheGetAttr(RELOID, tuple, Anum_pg_class_relpartbound, &isnull) : (Datum) 0;
 
-	if (from < 0 || !ddl_bound_differs(bound) || !OidIsValid(partition))
-		return ddl_text_as_written(plan);
-	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(partition));
-	if (!HeapTupleIsValid(tuple))
-		return ddl_text_as_written(plan);
-	stored = SysCacheGetAttr(RELOID, tuple, Anum_pg_class_relpartbound, &isnull);
 	if (isnull)
 		elog(ERROR, "partition %u has no bound", partition);
-	values = TextDatumGetCString(OidFunctionCall2(F_PG_GET_EXPR_PG_NODE_TREE_OID, stored, ObjectIdGetDatum(partition)));
-	ReleaseSysCache(tuple);
+	return TextDatumGetCString(OidFunctionCall2(F_PG_GET_EXPR_PG_NODE_TREE_OID, stored, ObjectIdGetDatum(partition)));
+}
+
+/* A bound is computed once, when the statement is analysed: the others get the values. Text behind it may have been replaced. */
+char *
+ddl_text_with_bound(const DdlPlan *plan, char *written, Oid partition, const PartitionBoundSpec *bound)
+{
+	static const char introduction[] = "FOR VALUES ";
+	char	   *values;
+	int			nest_level;
+	int			len;
+	int			from = bound ? bound->location - ddl_text_range(plan, &len) : -1;
+
+	if (from < 0 || bound->is_default || bound->strategy == PARTITION_STRATEGY_HASH || !get_rel_relispartition(partition))
+		return written;
+	nest_level = ddl_text_print_exactly();
+	values = stored_bound(partition);
+	AtEOXact_GUC(true, nest_level);
 	Assert(strncmp(values, introduction, sizeof(introduction) - 1) == 0);
-	written = ddl_text_as_written(plan);
 	return psprintf("%s%s%s", pnstrdup(written, from), values + sizeof(introduction) - 1,
 					written + from + end_of_bound(written + from, bound->strategy == PARTITION_STRATEGY_RANGE ? 2 : 1));
 }

@@ -43,6 +43,7 @@
 #include "compat.h"
 #include "ddl/concurrent_index.h"
 #include "ddl/ddl_internal.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "node/node.h"
@@ -211,6 +212,7 @@ finish_jobs(const char *ids, Node *stmt)
 
 	/* PostgreSQL builds each index as its owner, who may be a superuser. */
 	user_code_begin_for(&door, BOOTSTRAP_SUPERUSERID);
+	set_nested_option("standard_conforming_strings", "on"); /* as the jobs were printed */
 	for (uint64 i = 0; i < jobs->numvals; i++)
 	{
 		char	   *schema = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 1);

@@ -148,7 +148,9 @@ LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 			WHERE a.attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attislocal), ')',
 		(SELECT ' INHERITS (' || string_agg(inhparent::regclass::text, ', ' ORDER BY inhseqno) || ')' FROM pg_inherits WHERE inhrelid = c.oid),
 		' PARTITION BY ' || pg_get_partkeydef(c.oid), ' USING ' || quote_ident(amname),
-		' WITH (' || array_to_string(reloptions, ', ') || ')',
+		(SELECT ' WITH (' || string_agg(format('%s%I = %L', prefix, option_name, option_value), ', ') || ')'
+			FROM (SELECT '', c.reloptions UNION ALL SELECT 'toast.', reloptions FROM pg_class WHERE oid = c.reltoastrelid) o (prefix, options),
+				pg_options_to_table(options)),
 		(SELECT string_agg(format('; ALTER TABLE %s ALTER %I SET STORAGE %s', c.oid::regclass, attname,
 				CASE attstorage WHEN 'p' THEN 'PLAIN' WHEN 'e' THEN 'EXTERNAL' WHEN 'm' THEN 'MAIN' ELSE 'EXTENDED' END), '' ORDER BY attnum)
 			FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = c.oid AND attnum > 0 AND attstorage <> typstorage),

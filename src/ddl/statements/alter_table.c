@@ -277,10 +277,14 @@ static void
 set_default_before(const Alter *alter, AlterTableCmd *command)
 {
 	const AlterTableCmd *add = first_adding(alter->stmt, command->name);
-	const Constraint *value = add ? ddl_column_constraint(castNode(ColumnDef, add->def), CONSTR_DEFAULT) : NULL;
+	const ColumnDef *column = add ? castNode(ColumnDef, add->def) : NULL;
+	const Constraint *value = add ? ddl_column_constraint(column, CONSTR_DEFAULT) : NULL;
+	Oid			type = add ? LookupTypeNameOid(NULL, column->typeName, true) : InvalidOid;
 
-	if (value != NULL && ddl_using_differs(alter->relid, value->raw_expr))
-		alter->plan->computes_rows = true;
+	if (value != NULL)
+		alter->plan->computes_rows |= ddl_value_differs(alter->relid, value->raw_expr, column->typeName);
+	else if (add != NULL)		/* serial is no type, and a domain may have a default */
+		alter->plan->computes_rows |= !OidIsValid(type) || ddl_expr_differs(get_typdefault(type), true);
 }
 
 static List *
@@ -329,10 +333,14 @@ column_type_before(const Alter *alter, AlterTableCmd *command)
 {
 	const ColumnDef *column = castNode(ColumnDef, command->def);
 	Oid			relid = alter->relid;
+	ColumnRef  *itself = makeNode(ColumnRef);
 
+	if (get_attnum(relid, command->name) <= 0)
+		return;					/* the statement fails */
+	itself->fields = list_make1(makeString(command->name));
 	alter->plan->builds_index = true;
-	if (ddl_cast_differs(get_atttype(relid, get_attnum(relid, command->name)), column->typeName) ||
-		ddl_using_differs(relid, column->raw_default) || (!tables_is_asynchronous_oid(relid) && check_differs(relid)))
+	if (ddl_value_differs(relid, column->raw_default != NULL ? column->raw_default : (Node *) itself, column->typeName) ||
+		(!tables_is_asynchronous_oid(relid) && check_differs(relid)))
 		alter->plan->computes_rows = true;
 }
 
@@ -875,7 +883,7 @@ alter_table_text(const DdlPlan *plan)
 
 	if (attach == NULL)
 		return ddl_text_as_written(plan);
-	return ddl_text_with_bound(plan, ddl_relid(partition_of(attach)), castNode(PartitionCmd, attach->def)->bound);
+	return ddl_text_with_bound(plan, ddl_text_as_written(plan), ddl_relid(partition_of(attach)), castNode(PartitionCmd, attach->def)->bound);
 }
 
 List *

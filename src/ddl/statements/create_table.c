@@ -13,7 +13,6 @@
 #include "ddl/implied_keys.h"
 #include "ddl/statements/statements.h"
 #include "ddl/view_rows.h"
-#include "lib/internal_sql.h"
 #include "rows/capture.h"
 #include "rows/schema_log.h"
 
@@ -48,12 +47,24 @@ copied_tables(const CreateStmt *stmt, bits32 options, LOCKMODE lockmode)
 	return relids;
 }
 
+static bool
+copies_temporary(const CreateStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, copied_tables(stmt, 0, NoLock))
+	{
+		if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_TEMP)
+			return true;
+	}
+	return false;
+}
+
 /* A partition of a replicated table is one, and so is a table in a replicated schema. */
 void
 create_table_search(DdlPlan *plan)
 {
 	const CreateStmt *stmt = castNode(CreateStmt, plan->stmt);
-	ListCell   *lc;
 
 	if (stmt->relation->relpersistence == RELPERSISTENCE_TEMP)
 	{
@@ -61,8 +72,7 @@ create_table_search(DdlPlan *plan)
 		return;
 	}
 	plan->permanent++;
-	foreach(lc, copied_tables(stmt, 0, NoLock))
-		plan->copies_temporary |= get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_TEMP;
+	plan->copies_temporary = copies_temporary(stmt);
 	if (stmt->partbound)
 		ddl_search_names(plan, stmt->inhRelations);
 	else if (stmt->relation->relpersistence == RELPERSISTENCE_PERMANENT && schema_is_replicated_name(stmt->relation))
@@ -70,19 +80,32 @@ create_table_search(DdlPlan *plan)
 	ddl_search_referenced(plan, stmt->tableElts, plan->replicated);
 }
 
-void
-create_table_check(DdlPlan *plan)
+static void
+check_parents(const CreateStmt *stmt)
 {
-	const CreateStmt *stmt = (CreateStmt *) plan->stmt;
 	ListCell   *lc;
 
 	foreach(lc, stmt->inhRelations)
 		ddl_check_may_inherit(lfirst_node(RangeVar, lc));
+}
+
+/* For statements that create_table_text() cannot spell out. */
+static bool
+sends_like_temporary(const DdlPlan *plan, const CreateStmt *stmt)
+{
+	return plan->route != DDL_LOCAL && copies_temporary(stmt);
+}
+
+void
+create_table_check(DdlPlan *plan)
+{
+	const CreateStmt *stmt = (CreateStmt *) plan->stmt;
+
+	check_parents(stmt);
 	if (IsA(stmt, CreateForeignTableStmt))
 	{
-		foreach(lc, copied_tables(stmt, 0, NoLock))
-			if (plan->route != DDL_LOCAL && get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_TEMP)
-				ddl_refuse("a foreign table that is LIKE a temporary table cannot be replicated", "List its columns.");
+		if (sends_like_temporary(plan, stmt))
+			ddl_refuse("a foreign table that is LIKE a temporary table cannot be replicated", "List its columns.");
 		return;					/* PostgreSQL refuses its foreign keys */
 	}
 	ddl_check_referenced(stmt->tableElts, plan->replicated);
@@ -128,8 +151,8 @@ char *
 create_table_text(const DdlPlan *plan)
 {
 	if (plan->copies_temporary && OidIsValid(plan->made))
-		return internal_sql_call_text("quorum._table_statement", plan->made);
-	return ddl_text_with_bound(plan, plan->made, castNode(CreateStmt, plan->stmt)->partbound);
+		return ddl_text_of_table(plan->made);
+	return ddl_text_with_bound(plan, ddl_text_as_written(plan), plan->made, ((CreateStmt *) plan->stmt)->partbound);
 }
 
 /* A new partition scans the default one. */
@@ -154,6 +177,40 @@ create_table_adapt(Node *stmt)
 }
 
 /* ---------- CREATE SCHEMA, with the statements in it ---------- */
+
+void
+create_schema_check(DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, castNode(CreateSchemaStmt, plan->stmt)->schemaElts)
+	{
+		if (!IsA(lfirst(lc), CreateStmt))
+			continue;
+		check_parents(lfirst(lc));
+		if (sends_like_temporary(plan, lfirst(lc)))
+			ddl_refuse("a table that is LIKE a temporary table cannot be replicated as part of CREATE SCHEMA",
+					   "Create it in a statement of its own.");
+	}
+}
+
+char *
+create_schema_text(const DdlPlan *plan)
+{
+	const CreateSchemaStmt *stmt = castNode(CreateSchemaStmt, plan->stmt);
+	Oid			schema = get_namespace_oid(stmt->schemaname != NULL ? stmt->schemaname : get_rolespec_name(stmt->authrole), false);
+	char	   *text = ddl_text_as_written(plan);
+
+	/* backwards, so that locations stay valid */
+	for (int i = list_length(stmt->schemaElts) - 1; i >= 0; i--)
+	{
+		const CreateStmt *table = list_nth(stmt->schemaElts, i);
+
+		if (IsA(table, CreateStmt))
+			text = ddl_text_with_bound(plan, text, get_relname_relid(table->relation->relname, schema), table->partbound);
+	}
+	return text;
+}
 
 void
 create_schema_reach(DdlPlan *plan)
@@ -207,7 +264,7 @@ char *
 create_as_text(const DdlPlan *plan)
 {
 	if (castNode(CreateTableAsStmt, plan->stmt)->objtype == OBJECT_TABLE && OidIsValid(plan->made))
-		return internal_sql_call_text("quorum._table_statement", plan->made);
+		return ddl_text_of_table(plan->made);
 	return ddl_text_as_written(plan);
 }
 
@@ -225,6 +282,14 @@ create_as_adapt(Node *stmt)
 	ddl_adapt_tablespace(&castNode(CreateTableAsStmt, stmt)->into->tableSpaceName);
 	castNode(CreateTableAsStmt, stmt)->into->skipData = true;
 	return true;
+}
+
+bool
+explain_adapt(Node *stmt)
+{
+	Node	   *explained = castNode(Query, castNode(ExplainStmt, stmt)->query)->utilityStmt;
+
+	return !IsA(explained, CreateTableAsStmt) || create_as_adapt(explained);
 }
 
 void
@@ -257,14 +322,6 @@ create_view_search(DdlPlan *plan)
 	note_new(plan, stmt->view);
 	if (stmt->replace && plan->permanent > 0)	/* it may add columns */
 		ddl_search_type_users(plan, get_rel_type_id(ddl_relid(stmt->view)));
-}
-
-bool
-explain_adapt(Node *stmt)
-{
-	Node	   *explained = castNode(Query, castNode(ExplainStmt, stmt)->query)->utilityStmt;
-
-	return !IsA(explained, CreateTableAsStmt) || create_as_adapt(explained);
 }
 
 void

@@ -85,7 +85,7 @@ create_index_text(const DdlPlan *plan)
 	check_parts_valid(stmt, plan->made);
 	if (stmt->idxname == NULL && get_rel_relkind(plan->made) == RELKIND_INDEX)
 	{
-		int			nest_level = NewGUCNestLevel();
+		int			nest_level = ddl_text_print_exactly();
 		char	   *definition;
 
 		/* A newer major may have more keywords. */

@@ -75,6 +75,8 @@ extern char *create_table_text(const DdlPlan *plan);
 extern void create_table_sent(DdlPlan *plan);
 extern void create_table_jobs(Node *stmt, IndexJobNeeds *needs);
 extern bool create_table_adapt(Node *stmt);
+extern void create_schema_check(DdlPlan *plan);
+extern char *create_schema_text(const DdlPlan *plan);
 extern void create_schema_reach(DdlPlan *plan);
 extern void create_schema_jobs(Node *stmt, IndexJobNeeds *needs);
 extern DdlRoute explain_route(Node *stmt);
@@ -192,5 +194,6 @@ extern void create_extension_check(DdlPlan *plan);
 extern char *create_extension_text(const DdlPlan *plan);
 extern DdlRoute alter_extension_route(Node *stmt);
 extern void alter_extension_reach(DdlPlan *plan);
+extern char *alter_extension_text(const DdlPlan *plan);
 
 #endif							/* PGQ_DDL_STATEMENTS_H */

@@ -10,6 +10,7 @@
 #include "catalog/pg_collation.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_enum.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_ts_config.h"
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
@@ -268,12 +269,24 @@ create_extension_check(DdlPlan *plan)
 		(void) internal_sql_get_result(psprintf("SELECT quorum._check_extension(%s)", quote_literal_cstr(stmt->extname)));
 }
 
-/* With the version that was installed here. */
+/* With the version and schema that it has got here. So are those that CASCADE has installed before it. */
 char *
 create_extension_text(const DdlPlan *plan)
 {
-	return internal_sql_call_text("quorum._extension_statement",
-								  get_extension_oid(castNode(CreateExtensionStmt, plan->stmt)->extname, false));
+	Oid			named = get_extension_oid(castNode(CreateExtensionStmt, plan->stmt)->extname, false);
+	StringInfoData text;
+	ListCell   *lc;
+
+	initStringInfo(&text);
+	foreach(lc, plan->changed)
+	{
+		const ObjectAddress *object = lfirst(lc);
+
+		if (object->classId == ExtensionRelationId && object->objectId != named)
+			appendStringInfo(&text, "%s; ", internal_sql_call_text("quorum._extension_statement", object->objectId));
+	}
+	appendStringInfoString(&text, internal_sql_call_text("quorum._extension_statement", named));
+	return text.data;
 }
 
 /* Members are upgraded one by one. */
@@ -288,4 +301,12 @@ void
 alter_extension_reach(DdlPlan *plan)
 {
 	ddl_reach_extension(plan, castNode(AlterExtensionStmt, plan->stmt)->extname);
+}
+
+/* Another member's files may have another default version. */
+char *
+alter_extension_text(const DdlPlan *plan)
+{
+	return internal_sql_value("SELECT format('ALTER EXTENSION %I UPDATE TO %L', extname, extversion) FROM pg_extension WHERE oid = $1",
+							  SQL_OID(get_extension_oid(castNode(AlterExtensionStmt, plan->stmt)->extname, false)));
 }

@@ -38,6 +38,10 @@ $c->ddl(q(INSERT INTO neighbor.job VALUES (1, 'a'), (2, 'b')));
 $c->ddl(q(BEGIN; SELECT c_delete('neighbor.job', 2); ALTER EXTENSION neighbor UPDATE TO '2'; SELECT c_insert('neighbor.job', 3, 'c'); COMMIT));
 is($c->ask($n2, q(SELECT string_agg(id::text, ' ' ORDER BY id) FROM neighbor.job)), '3 100', 'what a script writes from C takes effect once');
 
+$c->ddl(q(CREATE EXTENSION citext VERSION '1.4'; ALTER EXTENSION citext UPDATE; CREATE EXTENSION earthdistance CASCADE));
+like($n2->safe_psql($db, q(SELECT encode(statements, 'escape') FROM quorum._schema_log ORDER BY entry DESC LIMIT 3)),
+	qr/cube SCHEMA public VERSION '1.*citext UPDATE TO '1/s, 'no version is left to the files of each member');
+
 # --- caches ---
 
 $c->ddl(q(CREATE TRIGGER invalidate AFTER INSERT OR UPDATE OR DELETE ON neighbor.job EXECUTE FUNCTION c_trigger()));
