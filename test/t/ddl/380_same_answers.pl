@@ -1,5 +1,5 @@
-# Schema statements whose result must not depend on the member: materialized views, SET LOGGED,
-# statements on a member that lags or has stopped.
+# Schema statements whose result must not depend on the member: foreign partitions, materialized views, SET LOGGED,
+# computed values, event triggers, temporary objects, statements on a member that lags or has stopped.
 #
 # Set-up: quorum.max_log_size, so that the log is cut.
 # Set-up: quorum.read_timeout, so that a statement waits for a member that is held.
@@ -32,6 +32,28 @@ sub start
 
 sub finish { my $state = $c->state_of_error($_[0], 'SELECT 1'); $_[0]->quit; return $state; }
 
+# --- foreign partitions, which stay for the catch-up and the join below ---
+
+$c->ddl(sprintf q(CREATE EXTENSION file_fdw; CREATE SERVER files FOREIGN DATA WRAPPER file_fdw; CREATE EXTENSION postgres_fdw;
+	CREATE SERVER n1 FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%d', dbname '%s'); CREATE USER MAPPING FOR PUBLIC SERVER n1;
+	CREATE UNLOGGED TABLE archive (id int, r float8); CREATE TABLE spread (id int) PARTITION BY LIST (id);
+	CREATE TABLE spread_here PARTITION OF spread FOR VALUES IN (1); INSERT INTO spread VALUES (1);
+	CREATE FOREIGN TABLE spread_far PARTITION OF spread FOR VALUES IN (2) SERVER n1 OPTIONS (table_name 'archive')), $n1->host, $n1->port, $db);
+$c->fails_with($n1, $_, '0A000', qr/both replicated tables and foreign table/, "$_ is a mixed transaction")
+  for 'INSERT INTO spread VALUES (1), (2)', 'UPDATE spread SET id = 2 WHERE id = 1';
+run($n2, 'INSERT INTO spread VALUES (2); INSERT INTO spread_far VALUES (2)');
+is(on_all('SELECT sum(id) FROM spread'), '5 5 5', 'rows of a foreign partition are not replicated');
+$c->ddl(q(CREATE FOREIGN TABLE spread_file PARTITION OF spread FOR VALUES IN (3) SERVER files OPTIONS (program 'echo 3,', format 'csv');
+	ALTER TABLE spread ADD r float8 DEFAULT random()));
+is(on_all('SELECT sum(id) FROM spread'), '8 8 8', 'nor are they truncated when the others are sent');
+
+$c->ddl('CREATE SCHEMA imported');
+$n3->stop;
+$c->wait_for_leader;
+run($n1, 'IMPORT FOREIGN SCHEMA public LIMIT TO (archive, spread) FROM SERVER n1 INTO imported; ALTER TABLE archive ADD later int');
+$c->restart($n3);
+is(on_all('SELECT * FROM imported.archive LIMIT 1'), '2| 2| 2|', 'IMPORT FOREIGN SCHEMA asks the server once');
+
 # --- materialized views ---
 
 $c->ddl(q(CREATE ROLE kim; GRANT ALL ON SCHEMA public TO kim; SET ROLE kim;
@@ -43,6 +65,8 @@ $c->ddl(q(CREATE ROLE kim; GRANT ALL ON SCHEMA public TO kim; SET ROLE kim;
 	INSERT INTO t SELECT generate_series(1, 6);
 	CREATE MATERIALIZED VIEW needs_key AS SELECT id, note, random() FROM t GROUP BY id));
 is(on_all('SELECT count(*) FROM calls'), '1 1 1', 'the query of a view runs once');
+run($n1, 'EXPLAIN ANALYZE CREATE MATERIALIZED VIEW explained AS SELECT noted()');
+is(on_all('SELECT count(*) FROM calls, explained'), '2 2 2', 'also under EXPLAIN ANALYZE');
 same_rows('needs_key', 'CREATE');
 run($n1, 'SET ROLE kim; BEGIN; REFRESH MATERIALIZED VIEW v; DELETE FROM t; COMMIT');
 is(on_all('SELECT count(*) FROM v'), '6 6 6', 'a view has the rows of its refresh');
@@ -91,7 +115,7 @@ is(run($n1, $differing) . run($n1, $health), '0', 'REFRESH repairs it');
 
 $c->leave_behind($n3, sub { run($n1, 'REFRESH MATERIALIZED VIEW v; REFRESH MATERIALIZED VIEW emptied WITH NO DATA; DELETE FROM t') });
 $c->restart($n3);
-same_rows([qw(v needs_key)], 'after a catch-up');
+same_rows([qw(v needs_key spread)], 'after a catch-up');
 
 # Neither the index nor the domain is evaluated for a copy, also if caches are invalidated in the middle of it.
 $c->ddl(q(CREATE DOMAIN low AS int; CREATE TABLE odd AS SELECT '{9}'::low[] AS a, 1 AS n;
@@ -105,13 +129,17 @@ $c->join_node($n4, $n1);
 $c->release_at($_, 'discard-caches') for $c->nodes;
 $c->ddl('DROP FUNCTION fickle CASCADE');
 same_rows('odd', 'a join under invalidations');
-same_rows([qw(v needs_key)], 'after a join');
+same_rows([qw(v needs_key spread)], 'after a join');
 is(on_all('TABLE emptied'), '55000 55000 55000 55000', 'a view without data stays so');
 run($n4, 'INSERT INTO t VALUES (1); REFRESH MATERIALIZED VIEW v');
 same_rows('v', 'the new member refreshes it');
 run($n1, q(SELECT quorum.remove_member('n4')));
 $n4->stop;
 $c->remove_node($n4);
+$c->behind_the_back($n3, 'DELETE FROM spread_here');
+is(run($n1, $differing), 'public.spread|n3', 'verify() of a table with foreign partitions');
+run($n3, q(SELECT quorum.resync_table('spread')));
+is(on_all('SELECT sum(id) FROM spread'), '8 8 8', 'and its repair');
 
 # --- SET LOGGED ---
 
@@ -167,6 +195,96 @@ my @dumps = map { (PostgreSQL::Test::Utils::run_command([ 'pg_dump', '-s', '-d',
 is_deeply((map { [ grep { /like_/ } split /\n\n/ ] } reverse @dumps), 'LIKE a temporary table gives all members the same definition');
 is(($c->try_sql($n2, 'INSERT INTO like_a DEFAULT VALUES RETURNING id'))[1], '5', 'with its identity');
 $c->ddl('DROP TABLE like_a');
+
+# --- what the origin has computed or resolved ---
+
+sub alike
+{
+	my ($what, $sql, @tables) = @_;
+
+	is(($c->try_sql($n1, $sql))[2] =~ s/^NOTICE.*\n(?:LOCATION.*\n?)?//gmr, '', "$what: succeeds");
+	$c->settle;
+	$c->wait_until('jobs are done', sub { !grep { $c->ask($_, 'SELECT count(*) FROM quorum.index_job') } $c->nodes });
+	$c->schemas_equal("$what: the same schema");
+	$c->tables_equal(\@tables, "$what: the same rows") if @tables;
+}
+
+$c->ddl(q(CREATE SCHEMA scratch; SELECT quorum.add_database('{scratch}'); CREATE DOMAIN chance AS float8 DEFAULT random();
+	CREATE FUNCTION weigh(mood) RETURNS float8 RETURN random(); CREATE CAST (mood AS float8) WITH FUNCTION weigh AS ASSIGNMENT;
+	CREATE TABLE numbered (id int PRIMARY KEY); INSERT INTO numbered VALUES (2), (1); CREATE TABLE drawn AS SELECT;
+	CREATE TABLE moods AS SELECT '{happy}'::mood[] AS v; CREATE TABLE cast_after AS SELECT 1 AS v));
+run($n2, 'CLUSTER numbered USING numbered_pkey');
+alike('defaults that the statement replaces', 'ALTER TABLE numbered ADD n serial, ALTER n SET DEFAULT 0; ALTER TABLE drawn ADD r chance, ALTER r SET DEFAULT 0',
+	qw(numbered drawn));
+alike('implicit casts', q(ALTER TABLE moods ALTER v TYPE float8[]; ALTER TABLE cast_after ALTER v TYPE float8 USING 'happy'::mood), qw(moods cast_after));
+alike('bounds', q(CREATE TABLE listed (id bigint) PARTITION BY LIST (id); CREATE TABLE by_oid PARTITION OF listed FOR VALUES IN ('listed'::regclass::oid);
+	CREATE FOREIGN TABLE by_pid PARTITION OF listed FOR VALUES IN (-pg_backend_pid()) SERVER files OPTIONS (filename '/dev/null');
+	CREATE SCHEMA parts CREATE TABLE a PARTITION OF public.listed FOR VALUES IN (pg_backend_pid() + 1e10)
+		CREATE TABLE b PARTITION OF public.listed FOR VALUES IN (pg_backend_pid() + 2e10)));
+alike('constants that the session prints inexactly', q(SET extra_float_digits = -5; SET DateStyle = 'SQL, DMY'; SET TimeZone = 'Asia/Shanghai';
+	CREATE TABLE ranged (f float8) PARTITION BY RANGE (f); CREATE TABLE ranged_1 PARTITION OF ranged FOR VALUES FROM (pi()) TO (random() + 4);
+	CREATE TEMP TABLE dated (at timestamptz DEFAULT '2020-01-01', s text); CREATE TABLE public.dated (LIKE dated INCLUDING ALL); DISCARD TEMP;
+	CREATE UNIQUE INDEX ON dated (s) WHERE at > '2020-01-01'; CREATE INDEX CONCURRENTLY ON dated (s) WHERE at > '31/01/2020';
+	SET standard_conforming_strings = off; CREATE INDEX CONCURRENTLY ON dated (at) WHERE s = chr(1) || E'\\\\\\\\'));
+alike('CONCURRENTLY IF NOT EXISTS with a name that is taken',
+	'CREATE INDEX listed_id ON listed (id);' . join ';', map { "CREATE INDEX CONCURRENTLY IF NOT EXISTS $_ ON numbered (id)" } qw(numbered_pkey listed listed_id));
+run($n1, q(CREATE TABLE toasted WITH (fillfactor = 50, toast.autovacuum_enabled = off) AS SELECT 'a'::text));
+is(on_all(q(SELECT t.reloptions || c.reloptions FROM pg_class c JOIN pg_class t ON t.oid = c.reltoastrelid WHERE c.relname = 'toasted')),
+	join(' ', ('{autovacuum_enabled=off,fillfactor=50}') x 3), 'CREATE TABLE AS keeps the options of TOAST');
+
+$c->ddl('TRUNCATE calls; CREATE UNLOGGED TABLE own_rows ()');
+run($_, 'INSERT INTO own_rows DEFAULT VALUES') for $n1, $n2;
+run($n1, 'ALTER TABLE own_rows ADD n int DEFAULT noted()');
+is(on_all('SELECT count(*) FROM calls'), '1 1 1', "a default for a member's own rows changes no replicated table");
+$c->ddl('DROP TABLE own_rows');
+
+# --- what the trial cannot see ---
+
+$c->ddl(q(CREATE TABLE codes AS SELECT 1 AS a, 1 AS b, 1 AS c; CREATE TABLE twice AS VALUES (1), (1); CREATE MATERIALIZED VIEW of_twice AS TABLE twice;
+	CREATE TYPE wide AS (n bigint); CREATE TABLE typed OF wide; INSERT INTO typed VALUES (1e15)));
+alike($_, "BEGIN; $_; COMMIT") for 'CREATE UNIQUE INDEX ON codes (a); ALTER TABLE numbered ADD FOREIGN KEY (n) REFERENCES codes (a) NOT VALID',
+  'CREATE UNIQUE INDEX by_b ON codes (b); ALTER TABLE codes ADD PRIMARY KEY USING INDEX by_b',
+  'TRUNCATE twice; REFRESH MATERIALIZED VIEW of_twice; CREATE UNIQUE INDEX ON of_twice (column1)',
+  'DELETE FROM typed; ALTER TYPE wide ALTER ATTRIBUTE n TYPE int CASCADE';
+
+# --- partitions and children of new tables ---
+
+$c->ddl(q(CREATE TABLE scratch.own (id int); CREATE TABLE scratch.top (id bigint) PARTITION BY LIST (id);
+	CREATE UNLOGGED TABLE scratch.leaf PARTITION OF scratch.top DEFAULT; CREATE TABLE scratch.moving PARTITION OF scratch.top FOR VALUES IN (1)));
+my $new_table = 'CREATE TABLE fresh (id int) PARTITION BY LIST (id)';
+$c->fails_with($n1, $_, '0A000', qr/cannot be unlogged/, $_) for "BEGIN; $new_table; CREATE UNLOGGED TABLE fresh_1 PARTITION OF fresh DEFAULT; COMMIT",
+  'ALTER TABLE listed ATTACH PARTITION scratch.top DEFAULT', 'CREATE SCHEMA fresh CREATE UNLOGGED TABLE p PARTITION OF public.listed DEFAULT';
+is(run($n1, q(SELECT object FROM quorum.check_database() WHERE problem ~ 'unlogged partition')), 'table scratch.leaf', 'check_database() names one');
+run($n2, 'INSERT INTO scratch.own VALUES (1)');
+$c->fails_with($n1, "BEGIN; $new_table; ALTER TABLE fresh ATTACH PARTITION scratch.own DEFAULT; COMMIT", '55000', qr/has rows.*"n2"/s,
+	'a new table gets no partition in which another member has rows');
+run($n2, 'TRUNCATE scratch.own');
+run($n1, 'INSERT INTO scratch.own VALUES (2)');
+alike('children of a new table', 'BEGIN; CREATE TABLE base (id int); ALTER TABLE scratch.own INHERIT base;
+	CREATE TABLE scratch.heir () INHERITS (base); INSERT INTO scratch.heir VALUES (3); COMMIT', 'base');
+alike('a partition of an ordinary table moves', 'ALTER TABLE scratch.moving SET SCHEMA public');
+
+# --- event triggers ---
+
+$c->ddl(q(TRUNCATE calls; CREATE FUNCTION remember() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN
+		IF tg_tag <> 'CREATE TABLE AS' THEN CREATE TEMP TABLE former ON COMMIT DROP AS SELECT noted(); END IF; END$$;
+	CREATE EVENT TRIGGER remember ON ddl_command_start EXECUTE FUNCTION remember()));
+alike('statements whose trigger creates a temporary table', q(CREATE UNIQUE INDEX ON codes (c); CREATE VIEW one AS SELECT 1; DROP TABLE drawn;
+	GRANT ALL ON codes TO kim; COMMENT ON TABLE codes IS 'a'; CREATE MATERIALIZED VIEW chosen AS SELECT random()), 'chosen');
+$c->ddl(q(DROP EVENT TRIGGER remember; TRUNCATE calls; CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM public.noted(); END';
+	CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit(); ALTER EVENT TRIGGER audit ENABLE ALWAYS;
+	DROP VIEW one; DROP EVENT TRIGGER audit));
+is(on_all('SELECT count(*) FROM calls'), '1 1 1', 'a trigger that is enabled ALWAYS fires at the origin only');
+
+# --- temporary objects that hide permanent ones ---
+
+my $hiding = 'CREATE DOMAIN pg_temp.chance AS int; CREATE TEMP TABLE codes (); CREATE FUNCTION pg_temp.brief() RETURNS int RETURN 1';
+$c->fails_with($n1, "$hiding; $_", '0A000', qr/temporary.*HINT/s, $_) for 'DROP DOMAIN chance, low CASCADE', 'GRANT ALL ON DOMAIN chance, low TO kim',
+  'CREATE POLICY p ON numbered USING (EXISTS (TABLE codes))', 'CREATE SCHEMA fresh CREATE TABLE t (LIKE codes)',
+  'CREATE OR REPLACE FUNCTION weigh(mood) RETURNS float8 RETURN (SELECT count(*) FROM codes)';
+alike('statements on them', "$hiding; COMMENT ON DOMAIN chance IS 'mine'; GRANT ALL ON FUNCTION pg_temp.brief TO kim;
+	CREATE OR REPLACE FUNCTION pg_temp.brief() RETURNS int RETURN 2; DISCARD TEMP");
+is(on_all(q(SELECT obj_description('chance'::regtype) IS NULL)), 't t t', 'leave the permanent ones alone');
 
 # --- objects that are newer than the snapshot ---
 
