@@ -96,3 +96,51 @@ CREATE TRIGGER t BEFORE TRUNCATE ON f EXECUTE FUNCTION suppress_redundant_update
 CREATE COLLATION z_first (provider = icu, locale = 'und', rules = '&z < a')
 CREATE TABLE t (k text COLLATE z_first PRIMARY KEY, u text COLLATE unicode UNIQUE); INSERT INTO t VALUES ('a', 'a'), ('z', 'B')
 other: SELECT * FROM t ORDER BY k
+
+-- case: inheritance that is fixed when a role is granted
+CREATE ROLE keepers; CREATE ROLE early NOINHERIT IN ROLE keepers; CREATE ROLE late; GRANT keepers TO late
+ALTER ROLE early INHERIT; ALTER ROLE late NOINHERIT
+CREATE TABLE t (id int); ALTER TABLE t OWNER TO keepers
+other: SET SESSION AUTHORIZATION early
+other: ALTER TABLE t ADD v int -- 42501
+other: ALTER DEFAULT PRIVILEGES FOR ROLE keepers IN SCHEMA :schema GRANT SELECT ON TABLES TO PUBLIC -- 42501
+other: SET SESSION AUTHORIZATION late
+other: ALTER TABLE t ADD v int; ALTER DEFAULT PRIVILEGES FOR ROLE keepers IN SCHEMA :schema GRANT SELECT ON TABLES TO PUBLIC
+
+-- case: grantors of memberships, and ADMIN OPTION without CREATEROLE
+CREATE ROLE club; CREATE ROLE chair; CREATE ROLE deputy; CREATE ROLE guest; GRANT club TO chair WITH ADMIN OPTION
+other: SET ROLE chair; GRANT club TO deputy WITH ADMIN TRUE; ALTER GROUP club ADD USER guest
+other: SET ROLE deputy; GRANT club TO guest; COMMENT ON ROLE club IS 'a' -- 42501
+other: SET ROLE deputy; GRANT club TO guest
+DROP ROLE deputy -- 2BP01
+GRANT club TO deputy GRANTED BY guest -- 42501
+REVOKE ADMIN OPTION FOR club FROM deputy GRANTED BY chair CASCADE
+other: SELECT member::regrole::text, grantor::regrole::text, admin_option FROM pg_auth_members WHERE roleid = 'club'::regrole ORDER BY 1, 2
+
+-- case: attributes that CREATEROLE can pass on
+CREATE ROLE steward CREATEROLE CREATEDB BYPASSRLS
+SET SESSION AUTHORIZATION steward
+CREATE ROLE helper CREATEDB BYPASSRLS
+ALTER ROLE helper REPLICATION -- 42501
+ALTER ROLE helper SET work_mem = '5MB'; ALTER ROLE helper RENAME TO aide
+
+-- case: LOCK TABLE by a role that may only update
+CREATE ROLE updater; CREATE TABLE t (id int); GRANT UPDATE ON t TO updater
+SET ROLE updater
+BEGIN; LOCK TABLE t IN ACCESS SHARE MODE; LOCK TABLE t IN SHARE MODE; LOCK TABLE t; COMMIT
+
+-- case: what 16 no longer accepts
+CREATE TABLE t (id int NOT NULL); CREATE UNIQUE INDEX i ON t (id) NULLS NOT DISTINCT
+ALTER TABLE t ADD PRIMARY KEY USING INDEX i -- 42P16
+CREATE RULE "_RETURN" AS ON SELECT TO t DO INSTEAD SELECT 1 AS id -- 42809
+
+-- case: debug_parallel_query
+CREATE TABLE t AS SELECT g AS id FROM generate_series(1, 9) g
+SET debug_parallel_query = on
+CREATE TABLE u AS SELECT string_agg(id::text, ',' ORDER BY id) FROM t FULL JOIN t AS o USING (id); CREATE MATERIALIZED VIEW m AS SELECT sum(id) FROM t
+REFRESH MATERIALIZED VIEW m; ALTER TABLE t ADD PRIMARY KEY (id), ADD FOREIGN KEY (id) REFERENCES t
+other: TABLE m
+
+-- case: options of postgres_fdw
+CREATE EXTENSION postgres_fdw
+CREATE SERVER aborting FOREIGN DATA WRAPPER postgres_fdw OPTIONS (parallel_abort 'on', analyze_sampling 'system', batch_size '9')

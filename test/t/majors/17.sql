@@ -139,3 +139,40 @@ ALTER FUNCTION plus SET search_path FROM CURRENT; CREATE INDEX ON t (plus(id))
 -- case: failover of subscriptions
 CREATE SUBSCRIPTION s CONNECTION '' PUBLICATION p WITH (connect = false, slot_name = NONE, failover)
 DROP SUBSCRIPTION s
+
+-- case: the search path of materialized views
+CREATE FUNCTION one() RETURNS int RETURN 1; CREATE FUNCTION loose() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN one(); END'
+CREATE MATERIALIZED VIEW m AS SELECT loose() -- 42883
+ALTER FUNCTION loose SET search_path FROM CURRENT; CREATE MATERIALIZED VIEW m AS SELECT loose(), current_setting('search_path')
+other: TABLE m
+
+-- case: SET EXPRESSION beside other subcommands
+CREATE FUNCTION rate() RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN coalesce(nullif(current_setting('app.rate', true), ''), '1'); END$$
+CREATE TABLE t (id int, g int GENERATED ALWAYS AS (id) STORED); INSERT INTO t VALUES (1)
+SET app.rate = 7
+ALTER TABLE t ALTER g TYPE bigint, ALTER g SET EXPRESSION AS (id * rate()), ADD h int GENERATED ALWAYS AS (0) STORED
+
+-- case: transaction_timeout and SET SESSION AUTHORIZATION
+CREATE ROLE hurried; ALTER ROLE hurried SET transaction_timeout = '1ms'; CREATE ROLE demoted SUPERUSER
+SET transaction_timeout = '1h'; SET SESSION AUTHORIZATION hurried; CREATE TABLE t AS SELECT 1 AS id
+SET SESSION AUTHORIZATION demoted; ALTER ROLE demoted NOSUPERUSER
+CREATE ROLE denied -- 42501
+other: SET ROLE pg_monitor; SELECT pg_current_logfile()
+
+-- case: privileges on settings that are not defined
+CREATE ROLE tuner; GRANT SET, ALTER SYSTEM ON PARAMETER app.unknown TO tuner
+other: SELECT has_parameter_privilege('tuner', 'app.unknown', 'ALTER SYSTEM')
+ALTER SYSTEM SET app.unknown = 1
+ALTER SYSTEM RESET app.unknown
+
+-- case: messages that are flushed
+CREATE TABLE t (id int); INSERT INTO t VALUES (1); SELECT pg_logical_emit_message(true, 'p', 'a', flush => true) IS NULL
+SELECT pg_logical_emit_message(false, 'p', 'b'::bytea, true) IS NULL
+
+-- case: functions that describe this server, in defaults
+CREATE DOMAIN d AS int; CREATE TABLE t (id int); INSERT INTO t VALUES (1)
+ALTER TABLE t ADD a regtype DEFAULT pg_basetype('d'), ADD b int DEFAULT to_regtypemod('varchar(5)'), ADD c text DEFAULT unicode_version()
+SET timezone = 'Asia/Tokyo'
+ALTER TABLE t ADD e timestamptz DEFAULT to_timestamp('2020-01-01 EST', 'YYYY-MM-DD TZ'), ADD f text DEFAULT to_bin(5),
+	ADD g timestamptz DEFAULT JSON_VALUE('"2020-01-01"', '$' RETURNING timestamptz)
+RESET timezone

@@ -171,3 +171,70 @@ CREATE ROLE queuer; CREATE TABLE t (id int); CREATE TABLE seen (who name); GRANT
 CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO seen VALUES (current_user); RETURN NULL; END'
 CREATE CONSTRAINT TRIGGER note AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()
 SET ROLE queuer; INSERT INTO t VALUES (1); RESET ROLE
+
+-- case: abbreviations of the session's time zone
+CREATE TABLE t (at timestamptz) PARTITION BY RANGE (at); CREATE TABLE u (id int); INSERT INTO u VALUES (1)
+SET timezone = 'Asia/Shanghai'; SET datestyle = 'SQL, DMY'
+CREATE TABLE t1 PARTITION OF t FOR VALUES FROM ('2020-01-01 00:00 CST') TO (MAXVALUE); ALTER TABLE u ADD at timestamptz DEFAULT '2020-01-01 00:00 CST'
+other: INSERT INTO t VALUES ('2019-12-31 16:00+00')
+
+-- case: MD5 passwords, and the privilege RULE
+SET password_encryption = md5; CREATE ROLE dated PASSWORD 'x'
+SET md5_password_warnings = off; ALTER ROLE dated PASSWORD 'y'
+other: SELECT rolpassword FROM pg_authid WHERE rolname = 'dated'
+CREATE TABLE t (id int)
+GRANT RULE ON t TO dated -- 42601
+
+-- case: VACUUM and ANALYZE of children
+CREATE TABLE t (id int); CREATE TABLE heir () INHERITS (t); INSERT INTO heir VALUES (1)
+VACUUM (FULL, ANALYZE) t
+SELECT reltuples FROM pg_class WHERE oid = 'heir'::regclass
+SET vacuum_truncate = off; ALTER TABLE heir SET (vacuum_truncate = on)
+
+-- case: ICU collations of foreign keys, and searching under them
+CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false)
+CREATE TABLE t (k text COLLATE nocase PRIMARY KEY); CREATE TABLE child (k text); INSERT INTO t VALUES ('Ab'); INSERT INTO child VALUES ('aB')
+ALTER TABLE child ADD FOREIGN KEY (k) REFERENCES t -- 42P21
+ALTER TABLE child ALTER k TYPE text COLLATE nocase, ADD FOREIGN KEY (k) REFERENCES t
+CREATE UNIQUE INDEX ON child (strpos(k, 'b'))
+other: INSERT INTO child VALUES ('AB') -- 23505
+
+-- case: COPY of an end marker, and COPY FREEZE
+CREATE TABLE t (v text); COPY t FROM PROGRAM 'printf "a\n\134.\nb\n"' (FORMAT csv, FREEZE)
+other: TRUNCATE t; COPY t FROM PROGRAM 'printf "\134.\nc\n"' (FORMAT csv, FREEZE)
+
+-- case: two_phase of subscriptions
+CREATE SUBSCRIPTION s CONNECTION '' PUBLICATION p WITH (connect = false, slot_name = NONE)
+SELECT substream FROM pg_subscription
+ALTER SUBSCRIPTION s SET (two_phase = false) -- 55000
+DROP SUBSCRIPTION s
+
+-- case: generated columns in the replica identity of a published table
+CREATE TABLE t (id int, g int GENERATED ALWAYS AS (id) STORED); ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1)
+CREATE PUBLICATION unlisted FOR TABLE t
+other: UPDATE t SET id = 2 -- 42P10
+ALTER PUBLICATION unlisted SET (publish_generated_columns = stored)
+other: UPDATE t SET id = 2
+
+-- case: new casts and functions in a schema
+CREATE TABLE t (id int PRIMARY KEY, j jsonb, a int[]); INSERT INTO t VALUES (1, 'null', '{2,1}')
+ALTER TABLE t ALTER id TYPE bytea USING id::bytea, ALTER j TYPE int USING j::int, ALTER a TYPE int[] USING array_reverse(array_sort(a))
+CREATE UNIQUE INDEX ON t (crc32c(reverse(id))); CREATE INDEX ON t USING gin (to_tsvector('estonian', j::text))
+other: INSERT INTO t VALUES (2::bytea)
+
+-- case: joins of a table with itself that the planner removes
+CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1), (2, 2)
+SET quorum.row_locks = cluster; SET default_transaction_isolation = serializable
+SELECT a.v FROM t a JOIN t b USING (id) WHERE b.id IN (VALUES (1), (3)) FOR UPDATE OF b
+UPDATE t SET v = o.v + 1 FROM t o WHERE t.id = o.id AND (o.id = 1 OR o.id = 2)
+DELETE FROM t USING t o WHERE t.id = o.id AND o.v = 3
+
+-- case: schema statements in SQL functions, whose plans are cached
+CREATE FUNCTION make() RETURNS void LANGUAGE sql AS 'DROP TABLE IF EXISTS t; CREATE TABLE t AS SELECT 1 AS id; ALTER TABLE t ADD v int DEFAULT 2; CREATE INDEX ON t (v)'
+SELECT make() FROM generate_series(1, 7)
+other: SELECT make()
+
+-- case: extension_control_path
+SET extension_control_path = '/nonexistent'
+CREATE EXTENSION tsm_system_rows -- 0A000
+SET extension_control_path = '/nonexistent:$system'; CREATE EXTENSION tsm_system_rows

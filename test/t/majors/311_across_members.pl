@@ -176,4 +176,19 @@ since 18, 'asynchronous tables', sub {
 	is($_->safe_psql($db, 'TABLE tally ORDER BY id'), "1|2|3|7\n3|6|9|", $_->name . ' merges virtual columns and old NULLs') for $one, $two;
 };
 
+# --- one writer ---
+
+$c->ddl(q(CREATE FUNCTION twice(int) RETURNS int IMMUTABLE RETURN 2 * $1; CREATE TABLE split (id int, g int GENERATED ALWAYS AS (id) STORED) PARTITION BY LIST (id);
+	CREATE TABLE split_1 PARTITION OF split FOR VALUES IN (1); CREATE TABLE split_2 PARTITION OF split DEFAULT; INSERT INTO split VALUES (1);
+	SELECT quorum.set_writers('one')));
+my ($changer, $inserter) = map { PlainSession->new($c->writer) } 1, 2;
+
+$changer->must('BEGIN; ALTER TABLE split_1 ALTER g SET EXPRESSION AS (twice(id))');
+$inserter->post('INSERT INTO split_2 VALUES (2)');
+$c->wait_until('the INSERT waits or has ended', sub {
+	$c->ask($c->writer, q(SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'INSERT INTO split_2' AND (state = 'idle' OR wait_event_type = 'Lock'))) });
+is($changer->run('COMMIT')->{error} . $inserter->result($QuorumCluster::PATIENCE_S)->{error}, '', 'SET EXPRESSION of a partition, beside a writer of another');
+$c->settle;
+is($_->safe_psql($db, 'TABLE split ORDER BY id'), "1|2\n2|2", $_->name . ' has the rows of both') for $one, $two;
+
 done_testing();
