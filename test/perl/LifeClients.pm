@@ -283,8 +283,8 @@ sub doubt
 	push @{ $self->{doubts} }, sub { $_[0]{ended} > $since && $_[0]{began} < $until && $which->($_[0]) ? $verdict // 'U' : () };
 }
 
-# Version 1.1 does not say that it changes its schema alone.
-sub removed_without_warning
+# Removed or wiped, a server of version 1.1 changes its schema alone, and does not say so.
+sub alone_without_warning
 {
 	my ($self, $node, $since) = @_;
 

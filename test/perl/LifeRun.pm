@@ -183,6 +183,15 @@ sub rejoin
 	return $self->does($node, "SELECT quorum.join_cluster('$address', '$token', replace => $replace)");
 }
 
+# The last step of an event that takes a server out of the cluster before its upgrade.
+sub old_server_was_outside
+{
+	my ($self, $node) = @_;
+	my $began = now();
+
+	return $self->{is_old} ? sub { $self->{clients}->alone_without_warning($node, $began); 1 } : ();
+}
+
 # ---------- the events ----------
 
 sub killed
@@ -243,18 +252,16 @@ sub wiped
 {
 	my ($self, $node) = @_;
 
-	return (sub { $self->replace_disk($node) && $self->up($node) }, shuffle($PEAK, sub { $self->is_member($node) }));
+	return (sub { $self->replace_disk($node) && $self->up($node) }, shuffle($PEAK, sub { $self->is_member($node) }), $self->old_server_was_outside($node));
 }
 
 sub removed
 {
 	my ($self, $node) = @_;
 	my $remove = sprintf q(SELECT quorum.remove_member(node_name) FROM quorum.members WHERE node_name = '%s'), $node->name;
-	my $began = now();
 
 	return (sub { $self->does($self->peer($node), $remove) }, sub { $self->holds($node, q(role = 'removed' FROM quorum.status)) },
-		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') },
-		sub { $self->{clients}->removed_without_warning($node, $began) if $self->{is_old}; 1 });
+		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') }, $self->old_server_was_outside($node));
 }
 
 sub backup
