@@ -19,6 +19,7 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_operator.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
@@ -26,6 +27,8 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/syscache.h"
+#include "utils/typcache.h"
 #include "utils/snapmgr.h"
 
 #include "rows/store/apply.h"
@@ -52,6 +55,22 @@ qualified_list(const char *alias, List *columns)
 	return text.data;
 }
 
+/* That of an extension's type is not on the search path. */
+static const char *
+equality_of(Oid type)
+{
+	HeapTuple	tuple = SearchSysCache1(OPEROID, ObjectIdGetDatum(lookup_type_cache(type, TYPECACHE_EQ_OPR)->eq_opr));
+	Form_pg_operator form;
+	char	   *name;
+
+	if (!HeapTupleIsValid(tuple))
+		return "=";
+	form = (Form_pg_operator) GETSTRUCT(tuple);
+	name = psprintf("OPERATOR(%s.%s)", quote_identifier(get_namespace_name(form->oprnamespace)), NameStr(form->oprname));
+	ReleaseSysCache(tuple);
+	return name;
+}
+
 /* Without a key, rows cannot be matched, so all are replaced. */
 static char *
 same_key(Relation rel)
@@ -66,10 +85,11 @@ same_key(Relation rel)
 	initStringInfo(&text);
 	for (int i = 0; i < index->rd_index->indnkeyatts; i++)
 	{
-		const char *name = quote_identifier(get_attname(RelationGetRelid(rel),
-														index->rd_index->indkey.values[i], false));
+		AttrNumber	column = index->rd_index->indkey.values[i];
+		const char *name = quote_identifier(get_attname(RelationGetRelid(rel), column, false));
 
-		appendStringInfo(&text, "%st.%s = s.%s", i > 0 ? " AND " : "", name, name);
+		appendStringInfo(&text, "%st.%s %s s.%s", i > 0 ? " AND " : "", name,
+						 equality_of(get_atttype(RelationGetRelid(rel), column)), name);
 	}
 	index_close(index, AccessShareLock);
 	return text.data;
@@ -77,7 +97,7 @@ same_key(Relation rel)
 
 /*
  * The table is the owner's, so that its types' code runs as that role. The view shows it our
- * own rows, even if it may not use their schema.
+ * own rows, even if it may not read them or use their schema.
  */
 static void
 create_stage(const char *name, const TablesyncUnit *unit, Oid owner)
@@ -95,7 +115,7 @@ create_stage(const char *name, const TablesyncUnit *unit, Oid owner)
 							  tablesync_column_list(unit->columns), name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	internal_sql_run(psprintf("CREATE TEMP VIEW " HERE " AS SELECT ctid, * FROM ONLY %s", name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	SetUserIdAndSecContext(user, context);
-	internal_sql_run(psprintf("ALTER VIEW pg_temp." HERE " OWNER TO %s", quote_identifier(GetUserNameFromId(owner, false))),
+	internal_sql_run(psprintf("GRANT SELECT ON pg_temp." HERE " TO %s", quote_identifier(GetUserNameFromId(owner, false))),
 					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	internal_sql_run(psprintf("ALTER TABLE pg_temp." STAGE " OWNER TO %s", quote_identifier(GetUserNameFromId(owner, false))),
 					 0, NULL, NULL, NULL, SPI_OK_UTILITY);

@@ -46,6 +46,8 @@
 #include "rows/capture.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "lib/subxact.h"
+#include "lib/wait_point.h"
 #include "rows/internal_entry.h"
 #include "rows/own_relations.h"
 #include "rows/large/large_object.h"
@@ -185,29 +187,31 @@ find_subjects(Oid only)
 
 /* ---------- bounds ---------- */
 
-static List *
-verify_sample(Subject *subject, const char *condition, int wanted)
+typedef struct Sample
 {
+	const Subject *subject;
+	const char *condition;
+	int			wanted;
+	List	   *bounds;
+} Sample;
+
+static void
+take_sample(void *arg)
+{
+	Sample	   *sample = arg;
+	const Subject *subject = sample->subject;
 	MemoryContext caller = CurrentMemoryContext;
-	List	   *bounds = NIL;
 	SavedRole	saved;
 	StringInfoData sql;
 
-	if (subject->key == NULL)
-		return NIL;
 	internal_sql_begin_as(&saved, user_code_owner_of(subject->relid));
-	if (!compat_may_use_schema(get_rel_namespace(subject->relid)))
-	{
-		internal_sql_end(&saved);
-		return NIL;				/* its owner cannot name it: it is one range */
-	}
 	digest_fix_settings();
 	initStringInfo(&sql);
 	appendStringInfo(&sql, "SELECT ARRAY[%s]::text FROM (SELECT %s, row_number() OVER (ORDER BY %s) AS \"pgq n\", "
 					 "count(*) OVER () AS \"pgq c\" FROM %s",
 					 subject->key_text, subject->key_order, subject->key_order, subject->name);
-	if (condition)
-		appendStringInfo(&sql, " WHERE %s", condition);
+	if (sample->condition)
+		appendStringInfo(&sql, " WHERE %s", sample->condition);
 	else
 	{
 		internal_sql_read_latest(psprintf("SELECT sum(greatest(reltuples, 0))::float8 FROM pg_class WHERE oid IN "
@@ -218,17 +222,25 @@ verify_sample(Subject *subject, const char *condition, int wanted)
 							 Max(100.0 * SAMPLE_ROWS / atof(internal_sql_text(0, 1)), 0.001));
 	}
 	appendStringInfo(&sql, ") s WHERE \"pgq n\" %% ((\"pgq c\" + %d) / %d) = 0 ORDER BY \"pgq n\"",
-					 wanted - 1, wanted);
+					 sample->wanted - 1, sample->wanted);
 	internal_sql_read_latest(sql.data, 0, NULL, NULL);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		MemoryContext old = MemoryContextSwitchTo(caller);
 
-		bounds = lappend(bounds, pstrdup(internal_sql_text(i, 1)));
+		sample->bounds = lappend(sample->bounds, pstrdup(internal_sql_text(i, 1)));
 		MemoryContextSwitchTo(old);
 	}
 	internal_sql_end(&saved);
-	return bounds;
+}
+
+/* None if the owner may not read the table, or its key has no operators in pg_catalog. Any bounds will do. */
+static List *
+verify_sample(const Subject *subject, const char *condition, int wanted)
+{
+	Sample		sample = {subject, condition, wanted, NIL};
+
+	return subject->key != NULL && subxact_try(take_sample, &sample) == NULL ? sample.bounds : NIL;
 }
 
 static void
@@ -868,6 +880,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
 	InitMaterializedSRF(fcinfo, 0);
+	WAIT_POINT("verify");
 	subjects = only == LargeObjectRelationId || only_view ? NIL : find_subjects(only);
 	foreach(lc, subjects)
 		set_bounds(lfirst(lc), verify_sample(lfirst(lc), NULL, RANGES));
