@@ -422,6 +422,7 @@ BEGIN
 		INSERT INTO quorum.register_config VALUES (1, cluster, 1, voters, voters) ON CONFLICT DO NOTHING;
 		RETURN true;
 	ELSIF config.cluster_id <> cluster THEN		-- force_new_cluster: the others are gone
+		PERFORM quorum._query_self('SELECT quorum._register_take_over()');
 		UPDATE quorum.register_config SET cluster_id = cluster, version = version + 1, old_voters = voters, new_voters = voters
 		WHERE version = config.version;
 		RETURN true;

@@ -1,0 +1,24 @@
+-- Registers after quorum.force_new_cluster(); called by _register_reconfigure() before the new voters count
+
+-- A new cluster begins with what this data directory has accepted last. That is under another node_id
+-- after pg_upgrade, or in a backup whose WAL goes past a join. The other ids will be used again.
+CREATE FUNCTION quorum._register_take_over() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	me bigint := (SELECT node_id FROM quorum.status);
+	latest bigint;
+BEGIN
+	PERFORM FROM quorum.register_config WHERE cluster_id <> (SELECT cluster_id FROM quorum.status) FOR SHARE;
+	IF FOUND THEN
+		LOCK quorum.register IN EXCLUSIVE MODE;
+		SELECT node_id INTO latest
+		FROM (SELECT node_id, quorum.hlc_physical(accepted) FROM quorum.register UNION ALL TABLE quorum.register_floor) used(node_id, at)
+		WHERE at IS NOT NULL ORDER BY at DESC LIMIT 1;
+		DELETE FROM quorum.register WHERE node_id <> latest;
+		DELETE FROM quorum.register_floor WHERE node_id <> latest;
+		UPDATE quorum.register SET node_id = me WHERE node_id <> me;
+		UPDATE quorum.register_floor SET node_id = me WHERE node_id <> me;
+	END IF;
+END
+$$;
+REVOKE ALL ON FUNCTION quorum._register_take_over() FROM PUBLIC;
