@@ -12,7 +12,7 @@
  * index, because a client may have received an acknowledgement for it. A crash
  * leaves either the old state, and the call can be repeated, or the new one.
  *
- * On a copy or a removed server we trust only the tables, which WAL replay has
+ * On a backup or a removed server we trust only the tables, which WAL replay has
  * taken beyond the log or to a recovery target. The log is first reset to
  * their applied index (rlog_reset). So it is on a member whose log has gone ahead
  * for a table sync that never came.
@@ -156,6 +156,30 @@ force_log(const Worker *w, const uint8 *cluster_id, bool tables_count, uint64 la
 	return status == RLOG_OK;
 }
 
+/*
+ * A snapshot's log has the commits that its tables had yet to get, or to flush.
+ * Sets *last to its end, unless it does not continue the tables.
+ */
+static bool
+snapshot_has_log(uint64 applied, uint64 *last)
+{
+	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
+	char		notice[RLOG_ERROR_LEN];
+	char		error[RLOG_ERROR_LEN];
+	FormerMember member;
+	Rlog	   *log;
+	bool		continues;
+
+	if (!former_member_read(&member) || member.is_copy != COPY_SNAPSHOT ||
+		rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, notice, error) != RLOG_OK)
+		return false;
+	continues = rlog_first_index(log) <= applied + 1 && applied <= rlog_last_index(log);
+	if (continues)
+		*last = rlog_last_index(log);
+	rlog_close(log);
+	return continues;
+}
+
 /* last: the entry that the new cluster begins behind. */
 static bool
 may_force(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole, uint64 *last, bool *tables_count)
@@ -175,10 +199,11 @@ may_force(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole, uint
 	else if (w->state == WORKER_RUNNING && (raft_has_quorum(w->raft, w->now_us) || majority_is_up(w)))
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "a majority of the members can be reached");
-	else if ((w->needs_tablesync || node_tablesync_is_marked()) &&
-			 (!tables_are_whole || pg_atomic_read_u64(&node_shared->tablesync_hold) != 0))
+	else if (!tables_are_whole || ((w->needs_tablesync || node_tablesync_is_marked()) &&
+								   (applied == 0 || pg_atomic_read_u64(&node_shared->tablesync_hold) != 0)))
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "this member's tables are incomplete: %s", w->detail);
+					   "this member's tables are incomplete: %s",
+					   w->state == WORKER_RUNNING ? w->detail : "they were in the middle of a table sync");
 	else
 		return true;
 	return false;
@@ -200,6 +225,8 @@ force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole)
 
 	if (!may_force(w, procno, xact_id, tables_are_whole, &last, &tables_count))
 		return;
+	if (w->state != WORKER_RUNNING && snapshot_has_log(last, &last))
+		tables_count = false;
 	memset(&file, 0, sizeof(file));
 	if (!pg_strong_random(file.cluster_id, sizeof(file.cluster_id)))
 	{

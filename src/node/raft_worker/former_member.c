@@ -57,6 +57,20 @@ former_member_read(FormerMember *member)
 	return true;
 }
 
+/* A snapshot of a backup is still a backup. */
+bool
+former_member_mark(CopyKind kind)
+{
+	FormerMember member;
+
+	if (!former_member_read(&member))
+		return false;
+	if (member.is_copy == kind || member.is_copy == COPY_BACKUP)
+		return true;
+	member.is_copy = kind;
+	return small_file_write(MEMBER_FILE, MEMBER_MAGIC, &member, sizeof(member));
+}
+
 /*
  * Is this data directory a backup, a standby, rewound or marked? Then its log may
  * not match its tables, and the original may have voted since.
@@ -66,23 +80,22 @@ former_member_read(FormerMember *member)
 bool
 former_member_note_copy(void)
 {
-	static const char *const signs[] = {BACKUP_LABEL_FILE, STANDBY_SIGNAL_FILE, RECOVERY_SIGNAL_FILE, COPY_SIGNAL_FILE};
+	static const char *const signs[] = {BACKUP_LABEL_FILE, STANDBY_SIGNAL_FILE, RECOVERY_SIGNAL_FILE};
+	CopyKind	kind = former_path_exists(COPY_SIGNAL_FILE) ? COPY_SNAPSHOT : COPY_NONE;
 	FormerMember member;
 
 	if (small_file_check(MEMBER_FILE, MEMBER_MAGIC, sizeof(member)) == SMALL_FILE_NEWER)
 		return former_path_exists(STANDBY_SIGNAL_FILE);
 	if (!former_member_read(&member))
 		return false;
-	for (int i = 0; i < lengthof(signs) && !member.is_copy; i++)
+	for (int i = 0; i < lengthof(signs); i++)
 		if (former_path_exists(signs[i]))
-		{
-			member.is_copy = true;
-			if (!small_file_write(MEMBER_FILE, MEMBER_MAGIC, &member, sizeof(member)))
-				ereport(FATAL, (errmsg("could not note that this data directory is a copy of another member's")));
-		}
+			kind = COPY_BACKUP;
+	if (kind != COPY_NONE && !former_member_mark(kind))
+		ereport(FATAL, (errmsg("could not note that this data directory is a copy of another member's")));
 	if (former_path_exists(COPY_SIGNAL_FILE))
 		(void) durable_unlink(COPY_SIGNAL_FILE, FATAL);
-	return member.is_copy;
+	return member.is_copy != COPY_NONE || kind != COPY_NONE;
 }
 
 void

@@ -13,17 +13,26 @@
 #define MEMBER_FILE			"member"
 #define MEMBER_MAGIC		"PGQMEMBR"
 
+typedef enum CopyKind
+{
+	COPY_NONE,
+	COPY_BACKUP,				/* or a standby: the log does not go with the
+								 * tables */
+	COPY_SNAPSHOT				/* it does, as after a crash */
+} CopyKind;
+
 typedef struct FormerMember
 {
 	uint32		id;
 	uint8		cluster_id[16];
 	char		name[NODE_NAME_LEN];
-	uint32		is_copy;		/* a backup or a standby: the log does not go
-								 * with the tables */
+	uint32		is_copy;		/* a CopyKind; to version 1.1, both are
+								 * backups */
 } FormerMember;
 
 extern void former_member_finish(void); /* complete a swap interrupted by a
 										 * crash */
+extern bool former_member_mark(CopyKind kind);
 extern bool former_member_note_copy(void);
 extern bool former_member_read(FormerMember *member);
 extern void former_member_write(const Worker *w);

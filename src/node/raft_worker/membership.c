@@ -27,6 +27,7 @@
 
 #define ADMIN_TRY_AGAIN		(-1)
 #define ANNOUNCE_US			INT64CONST(1000000)
+#define ABSENCE_PATIENCE_US INT64CONST(5000000)
 #define TOO_MANY_WITNESSES	"the cluster cannot have more witnesses than data members"
 #define PROMOTE_MAX_LAG		1000	/* entries not yet in the learner's tables */
 #define PROMOTE_MAX_LAG_US	INT64CONST(200000)
@@ -338,6 +339,44 @@ change_in_progress(Worker *w, AdminOp *op)
 	return true;
 }
 
+/* Would the currently active voters of `target` form a majority? */
+static bool
+others_have_majority(Worker *w, const RaftConf *target)
+{
+	int			voters = 0;
+	int			active = 0;
+
+	for (uint32 i = 0; i < target->nmembers; i++)
+	{
+		uint32		id = target->members[i].id;
+		PeerInfo   *peer = peer_find(w, id);
+		RaftPeerStatus status;
+
+		if (!target->members[i].voter)
+			continue;
+		voters++;
+		active += id == w->id || (peer != NULL && peer->up && peer->tablesync_index == 0 &&
+								  raft_peer_status(w->raft, id, &status) && status.recent_active);
+	}
+	return active > voters / 2;
+}
+
+/*
+ * A configuration counts as soon as it is in the log, and cannot be taken back. If
+ * its majority does not answer, nothing commits any more. So we wait, and then end the op.
+ */
+static bool
+can_do_without(Worker *w, AdminOp *op, const RaftConf *target)
+{
+	if (count_voters(target) == count_voters(raft_conf(w->raft)) || others_have_majority(w, target))
+		return true;
+	if (w->now_us > op->deadline_us - ADMIN_PATIENCE_US + ABSENCE_PATIENCE_US)
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 "without the vote of member \"%s\" no majority would be left: first start or remove the members "
+					 "that are down, and let those catch up that are in a table sync", op->name);
+	return false;
+}
+
 static void
 lead_remove(Worker *w, AdminOp *op)
 {
@@ -362,7 +401,8 @@ lead_remove(Worker *w, AdminOp *op)
 		return;
 	}
 	drop_member(&target, m->id);
-	(void) propose_conf(w, op, &target);
+	if (can_do_without(w, op, &target))
+		(void) propose_conf(w, op, &target);
 }
 
 /*
@@ -521,7 +561,8 @@ lead_alter(Worker *w, AdminOp *op)
 		m->voter = false;
 		m->learner = true;
 	}
-	(void) propose_conf(w, op, &target);
+	if (can_do_without(w, op, &target))
+		(void) propose_conf(w, op, &target);
 }
 
 static void
@@ -642,28 +683,6 @@ promote_learners(Worker *w)
 	}
 }
 
-/* Would the currently active voters of `target` form a majority? */
-static bool
-others_have_majority(Worker *w, const RaftConf *target)
-{
-	int			voters = 0;
-	int			active = 0;
-
-	for (uint32 i = 0; i < target->nmembers; i++)
-	{
-		uint32		id = target->members[i].id;
-		PeerInfo   *peer = peer_find(w, id);
-		RaftPeerStatus status;
-
-		if (!target->members[i].voter)
-			continue;
-		voters++;
-		active += id == w->id || (peer != NULL && peer->tablesync_index == 0 &&
-								  raft_peer_status(w->raft, id, &status) && status.recent_active);
-	}
-	return voters >= 2 && active > voters / 2;
-}
-
 /*
  * Demote a voter whose table sync outlasts the log.
  *
@@ -693,7 +712,7 @@ demote_outlasted(Worker *w)
 		target = *conf;
 		target.members[i].learner = true;
 		target.members[i].voter = false;
-		if (!others_have_majority(w, &target) || propose_conf(w, NULL, &target) != RAFT_OK)
+		if (count_voters(&target) < 2 || !others_have_majority(w, &target) || propose_conf(w, NULL, &target) != RAFT_OK)
 			continue;
 		ereport(LOG,
 				(errmsg("member \"%s\" is demoted to learner: more than quorum.max_log_size was written during its table sync",

@@ -69,7 +69,8 @@ new_address_announced(Worker *w, const TpIdentity *who, const char *address)
 static void
 on_answer(void *arg, TpRefusal status, const char *error, TpMessage *msg)
 {
-	*(bool *) arg = false;
+	if (arg != NULL)
+		*(bool *) arg = false;
 }
 
 /* The id of the member that has this address in the configuration, or RAFT_NONE. */
@@ -84,25 +85,43 @@ member_at(const Worker *w, const char *address)
 	return RAFT_NONE;
 }
 
-/* Called periodically. Does nothing while the settings agree with the configuration. */
+static bool
+announce_to(Worker *w, const char *address, bool *is_under_way)
+{
+	WireJoin	request = {.version = WIRE_JOIN_VERSION,.probe = WIRE_PROBE_STANDING};
+	const RaftMember *self = raft_conf_find(raft_conf(w->raft), w->id);
+	uint8		fields[WIRE_MAX_FIELDS];
+
+	request.kind = self != NULL ? self->kind : RAFT_KIND_DATA;
+	strlcpy(request.name, quorum_node_name, sizeof(request.name));
+	strlcpy(request.address, quorum_address, sizeof(request.address));
+	return tp_request(w->tp, address, WIRE_JOIN, fields, wire_encode(WIRE_JOIN, &request, fields),
+					  ANNOUNCE_TIMEOUT_MS, on_answer, is_under_way);
+}
+
+/* Called periodically. Does nothing while all members know us, and the settings agree with the configuration. */
 void
 new_address_announce(Worker *w)
 {
 	static int64 next_us = 0;
-	WireJoin	request = {.version = WIRE_JOIN_VERSION,.probe = WIRE_PROBE_STANDING};
-	uint8		fields[WIRE_MAX_FIELDS];
+	TpPeerStats stats;
 
-	if (!w->listening || w->now_us < next_us || raft_has_quorum(w->raft, w->now_us))
+	if (!w->listening)
+		return;
+	for (PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
+	{
+		if (peer->says_unknown && peer->gone_us == 0 && tp_peer_stats(w->tp, peer->id, &stats))
+			(void) announce_to(w, stats.address, NULL);
+		peer->says_unknown = false;
+	}
+	if (w->now_us < next_us || raft_has_quorum(w->raft, w->now_us))
 		return;
 	next_us = w->now_us + WORKER_PING_US;
-	strlcpy(request.name, quorum_node_name, sizeof(request.name));
-	strlcpy(request.address, quorum_address, sizeof(request.address));
 	for (int i = 0; i < quorum_peers.count; i++)
 	{
 		const char *address = quorum_peers.addresses[i];
 
 		if (i != quorum_peers.own && !is_asked[i] && (member_at(w, quorum_address) != w->id || member_at(w, address) == RAFT_NONE))
-			is_asked[i] = tp_request(w->tp, address, WIRE_JOIN, fields, wire_encode(WIRE_JOIN, &request, fields),
-									 ANNOUNCE_TIMEOUT_MS, on_answer, &is_asked[i]);
+			is_asked[i] = announce_to(w, address, &is_asked[i]);
 	}
 }

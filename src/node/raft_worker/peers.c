@@ -16,6 +16,7 @@
 #include "postmaster/postmaster.h"
 #include "storage/fd.h"
 
+#include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/worker.h"
 
 #define COPY_MAX_BYTES	(Size) 16384	/* larger messages are sent without a
@@ -186,8 +187,8 @@ peers_report_fitness(Worker *w)
 
 /* ---------- the set of peers ---------- */
 
-static void
-keep_peer(Worker *w, const RaftMember *m)
+void
+peer_keep(Worker *w, const RaftMember *m)
 {
 	PeerInfo   *peer = peer_find(w, m->id);
 
@@ -225,7 +226,7 @@ peer_sync(Worker *w)
 	for (int c = 0; c < 2; c++)
 		for (int i = 0; i < confs[c]->nmembers; i++)
 			if (c == 0 || raft_conf_find(confs[0], confs[c]->members[i].id) == NULL)
-				keep_peer(w, &confs[c]->members[i]);
+				peer_keep(w, &confs[c]->members[i]);
 
 	/*
 	 * The core keeps replicating to a removed member for a while. A joining
@@ -236,7 +237,7 @@ peer_sync(Worker *w)
 	{
 		PeerInfo   *peer = &w->peers[i];
 
-		if (raft_conf_find(confs[0], peer->id) != NULL)
+		if (raft_conf_find(confs[0], peer->id) != NULL || newcomer_find(w, peer->id) != NULL)
 			ids[nids++] = peer->id;
 		else if (raft_conf_find(confs[1], peer->id) == NULL && peer->gone_us == 0 &&
 				 raft_conf_find(confs[0], w->id) != NULL)

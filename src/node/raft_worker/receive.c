@@ -27,6 +27,7 @@
 #include "node/raft_worker/distance.h"
 #include "node/raft_worker/history.h"
 #include "node/raft_worker/new_address.h"
+#include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/trials.h"
 #include "node/raft_worker/worker.h"
 
@@ -304,6 +305,8 @@ cb_accept_peer(void *user, const TpIdentity *who, TpPurpose purpose, const char 
 	if (m == NULL)
 		m = raft_conf_find(raft_committed_conf(w->raft), who->member_id);
 	if (m == NULL)
+		m = newcomer_find(w, who->member_id);
+	if (m == NULL)
 	{
 		/*
 		 * Ids are never reused. A higher id means that our configuration is
@@ -394,6 +397,8 @@ cb_peer_refused(void *user, uint32_t id, TpRefusal why, bool by_us, const char *
 		strlcpy(peer->refusal, tp_is_authentication_failure(why) ? tp_refusal_text(why) : "", sizeof(peer->refusal));
 	if (peer != NULL && why == TP_REFUSED_REMOVED && !by_us)
 		peer->says_removed = true;
+	if (peer != NULL && why == TP_REFUSED_UNKNOWN_MEMBER && !by_us)
+		peer->says_unknown = true;
 	/* We speak the first protocol version, so the other side is the newer. */
 	if (peer != NULL && why == TP_REFUSED_VERSION && w->raft != NULL)
 		other_version_heard(w, id);
@@ -624,6 +629,7 @@ cb_request(void *user, uint64_t request, const TpIdentity *who, TpMessage *msg)
 
 	if (msg->type != WIRE_JOIN || message_decode(wire_format(WIRE_JOIN), msg->data, msg->len, &join) == NULL)
 		return;
+	newcomer_announced(user, who, &join);
 	new_address_announced(user, who, join.address);
 	join_request(user, request, who->name, &join);
 }

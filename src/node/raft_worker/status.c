@@ -24,6 +24,7 @@
 #include "lib/small_file.h"
 #include "node/prepared_state.h"
 #include "node/raft_worker/history.h"
+#include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/wal_stall.h"
 #include "node/raft_worker/worker.h"
 
@@ -255,6 +256,10 @@ status_publish(Worker *w)
 			if (m->id != w->id && m->stopped_index != 0)
 				stopped = hash_combine(stopped, m->id ^ (uint32) m->stopped_index) | 1;
 		}
+		/* They may be the only sources, and the configuration comes with the tables. */
+		for (int i = 0; w->needs_tablesync && i < w->npeers && status->nmembers < NODE_MAX_MEMBERS; i++)
+			if (newcomer_find(w, w->peers[i].id) != NULL)
+				fill_member(w, &w->peers[i].announced, &status->members[status->nmembers++]);
 	}
 	else if (w->state == WORKER_ALONE)
 		status->nmembers = 0;

@@ -32,6 +32,7 @@
 #include "node/formation.h"
 #include "node/node.h"
 #include "node/raft_worker/new_address.h"
+#include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/trials.h"
 #include "node/raft_worker/wal_stall.h"
 #include "node/raft_worker/worker.h"
@@ -219,7 +220,7 @@ worker_maintain(Worker *w)
 		check_apply_stopped(w);
 	}
 	slow_members_review(w);
-	if (w->state == WORKER_RUNNING && check_applied(w))
+	if (w->state == WORKER_RUNNING && newcomer_check_set_back(w) && check_applied(w))
 	{
 		truncate_log(w);
 

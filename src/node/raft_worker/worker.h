@@ -443,6 +443,8 @@ typedef struct PeerInfo
 	uint32		incarnation;
 	bool		heard;			/* a ping came since we started */
 	bool		says_removed;
+	bool		says_unknown;	/* this and the next: see newcomer.c */
+	RaftMember	announced;
 	uint32		name_hash;		/* this and the next: see readmission.c */
 	NodeTicket	ticket;
 	int64		gone_us;		/* when it left the configuration */
@@ -802,6 +804,7 @@ extern void wire_check(void);
 /* peers.c */
 extern bool tablesync_outlasts_log(const Worker *w, const PeerInfo *peer);
 extern void worker_hand_over(Worker *w, uint32 except);
+extern void peer_keep(Worker *w, const RaftMember *m);
 extern void peer_sync(Worker *w);
 extern PeerInfo *peer_find(Worker *w, uint32 id);
 extern bool peer_is_up(Worker *w, uint32 id);

@@ -33,12 +33,15 @@ $c->comes_to_be($n2, 'INSERT INTO t DEFAULT VALUES RETURNING true', 't', 'the cl
 # It has the entry that removes it, and is down when that commits.
 $c->join_node($n3);
 $c->settle;
-$n2->stop;
 $c->wait_until('n1 leads', sub { $c->ask($n1, q(SELECT quorum.transfer_leadership('n1'); SELECT 1)) });
+$c->settle;
+$c->fault($n2, 'hung');
 $c->wait_until('it has the entry', sub {
 	$c->try_sql($n1, q(SET statement_timeout = '500ms'; SELECT quorum.remove_member('n3')));
 	$c->ask($n3, 'SELECT count(*) FROM quorum.members') eq '2';
 });
+$c->kill9($n2);
+$c->no_fault($n2, 'hung');
 $_->stop for $n3, $n1;
 $c->restart($n1, $n2);
 $c->comes_to_be($n2, 'INSERT INTO t DEFAULT VALUES RETURNING true', 't', 'the others go on');

@@ -1,0 +1,78 @@
+/*-------------------------------------------------------------------------
+ *
+ * newcomer.c
+ *		Members that have joined since this member's log ends.
+ *
+ * The transport admits only members that we have an address for. But one that our
+ * configuration lacks may be the leader, or need our vote, and we learn of it only
+ * from a leader. So a member that we refuse as unknown announces itself in a request
+ * (new_address.c). It is our peer from then on, and the log brings the rest.
+ *
+ * No member can join without the only voter. If that hears of one, its disk was set
+ * back, and it would go on alone beside the cluster. It marks itself as a copy.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "node/raft_worker/former_member.h"
+#include "node/raft_worker/newcomer.h"
+
+/* The member that has shown us to be set back, or empty. Raft worker only. */
+static char later_member[NODE_NAME_LEN];
+
+/* NULL once the configuration has reached it. */
+const RaftMember *
+newcomer_find(Worker *w, uint32 id)
+{
+	const PeerInfo *peer = peer_find(w, id);
+
+	return peer != NULL && peer->announced.id >= raft_conf(w->raft)->next_id ? &peer->announced : NULL;
+}
+
+static bool
+leads_alone(const Worker *w)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+
+	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+		if (m->id != w->id && (m->voter || m->voter_outgoing))
+			return false;
+	return raft_role(w->raft) == RAFT_LEADER;
+}
+
+/* Called for any request. The transport has authenticated `who`. */
+void
+newcomer_announced(Worker *w, const TpIdentity *who, const WireJoin *request)
+{
+	RaftMember	m = {.id = who->member_id,.voter = true,.kind = (uint8) request->kind};
+
+	if (w->raft == NULL || m.id < raft_conf(w->raft)->next_id || request->kind > RAFT_KIND_READ_ONLY ||
+		memcmp(who->cluster_id, w->cluster_id, sizeof(who->cluster_id)) != 0)
+		return;
+	if (leads_alone(w))
+		strlcpy(later_member, who->name, sizeof(later_member));
+	if (raft_has_quorum(w->raft, w->now_us) || !tp_address_valid(request->address))
+		return;
+	memcpy(m.instance, who->instance_id, sizeof(m.instance));
+	strlcpy(m.name, who->name, sizeof(m.name));
+	strlcpy(m.address, request->address, sizeof(m.address));
+	peer_keep(w, &m);
+	if (peer_find(w, m.id) != NULL)
+		peer_find(w, m.id)->announced = m;
+}
+
+/* Called periodically. Returns false if w is halted. */
+bool
+newcomer_check_set_back(Worker *w)
+{
+	if (later_member[0] == '\0')
+		return true;
+	if (!former_member_mark(COPY_SNAPSHOT))
+		ereport(LOG, (errmsg("could not note that this data directory was set back")));
+	worker_halt(w, "stopped", 0, "this data directory was set back to before member \"%s\" joined: "
+				"dump what was written here since, and join with a new data directory", later_member);
+	w->may_join_again = true;
+	later_member[0] = '\0';
+	return false;
+}
