@@ -487,7 +487,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be superuser to force a new cluster")));
 	require_quorum_database();
-	if (node_has_no_cluster())
+	if (node_has_no_cluster() || node_has_former_tables())
 		wait_for_status(status_knows_applied_index, "the apply worker has started");
 	if (node_is_witness())
 		ereport(ERROR,
@@ -495,7 +495,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 				 errmsg("a witness cannot begin a new cluster"),
 				 errdetail("It has no tables."),
 				 errhint("Call quorum.force_new_cluster on a member that has them, or on a restored backup.")));
-	if (node_has_no_cluster() && node_applied_index() != 0)
+	if (node_has_no_cluster() && node_applied_index() != 0 && tablesync_has_whole_tables())
 		return quorum_create_cluster(fcinfo);
 	if (!node_has_former_tables())
 	{

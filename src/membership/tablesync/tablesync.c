@@ -92,6 +92,7 @@ tablesync_resume(void)
 	NodeTablesyncPoint point;
 
 	saved_copy_tidy();
+	tablesync_guard_review();
 	if (!node_tablesync_was_loaded(&point))
 		return;
 	if (point.index != node_applied_index())

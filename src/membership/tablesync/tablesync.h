@@ -65,7 +65,7 @@ extern void tablesync_object_access(ObjectAccessType access, Oid class_id, Oid o
  */
 extern bool tablesync_iteration(void);
 
-/* In a transaction of any process: are the tables at the applied index, with no saved copy to replace them? */
+/* In a transaction of any process: are the tables open, with no saved copy to replace them? */
 extern bool tablesync_has_whole_tables(void);
 
 /* At its start: a table sync that was loaded just before a crash. */

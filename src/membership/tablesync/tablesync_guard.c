@@ -15,14 +15,16 @@
  *
  * TablesyncShared.guarded says whether any such table may exist, so that other
  * servers pay only one comparison per statement. The apply worker sets it
- * before creating the first trigger and clears it after dropping the last. At
- * startup it is initialized from the marker file, which outlives the triggers.
+ * before creating the first trigger and clears it after dropping the last. It is
+ * also set from startup until the apply worker has looked: a standby or a backup
+ * gets such tables by WAL, without the marker file.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/parallel.h"
+#include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "commands/trigger.h"
@@ -38,6 +40,8 @@
 #include "membership/tablesync/tablesync_guard.h"
 #include "membership/tablesync/tablesync_internal.h"
 #include "lib/backend_util.h"
+#include "lib/background_job.h"
+#include "lib/internal_sql.h"
 #include "rows/tables.h"
 
 #define GUARD_TRIGGER	"!pg_quorum_loading"
@@ -122,6 +126,7 @@ tablesync_guard_refuse(const char *table, const char *what)
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("table \"%s\" is being loaded with the cluster's rows", table),
 			 progress ? errdetail_internal("%s", progress) : 0,
+			 RecoveryInProgress() ? errhint("It can be %s once the primary's table sync is complete.", what) :
 			 node_is_member() ?
 			 errhint("It can be %s once the table sync is complete; see quorum.join_progress.", what) :
 			 errhint("Call quorum.join_cluster to have it loaded, or drop it; see quorum.status.")));
@@ -243,6 +248,19 @@ tablesync_guard_drop_all(void)
 								   "FOR t IN SELECT tgrelid FROM pg_trigger WHERE tgname = '" GUARD_TRIGGER "' "
 								   "AND tgfoid = 'quorum._loading()'::regprocedure LOOP "
 								   "EXECUTE format('DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s', t); END LOOP; END $$");
+}
+
+/* At its start. */
+void
+tablesync_guard_review(void)
+{
+	bool		is_needed;
+
+	jobworker_start_xact();
+	is_needed = node_tablesync_is_marked() || tablesync_is_closed() ||
+		internal_sql_has_rows(relid_by_name("quorum", "_tablesync_table"));
+	pg_atomic_write_u32(&tablesync_shared->guarded, is_needed);
+	jobworker_commit_xact();
 }
 
 /* A table sync is complete, and committed. */

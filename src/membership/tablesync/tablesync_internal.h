@@ -352,6 +352,7 @@ extern void schema_check_sync(const TablesyncSource *source);
 
 extern void tablesync_guard_tables(const TablesyncSource *source, bool on);
 extern void tablesync_guard_drop_all(void);
+extern void tablesync_guard_review(void);
 extern void tablesync_guard_over(void);
 
 /* All replicated tables at once, from this transaction's commit until quorum._catch_up is emptied. */

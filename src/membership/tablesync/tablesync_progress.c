@@ -7,6 +7,9 @@
  */
 #include "postgres.h"
 
+#include <unistd.h>
+
+#include "access/xlog.h"
 #include "funcapi.h"
 #include "utils/builtins.h"
 
@@ -31,7 +34,8 @@ tablesync_shmem_init(void)
 	pg_atomic_init_u32(&tablesync_shared->tables_done, 0);
 	pg_atomic_init_u64(&tablesync_shared->bytes, 0);
 	pg_atomic_init_u64(&tablesync_shared->rows, 0);
-	pg_atomic_init_u32(&tablesync_shared->guarded, node_tablesync_is_marked() ? 1 : 0);
+	pg_atomic_init_u32(&tablesync_shared->guarded,
+					   node_tablesync_is_marked() || access(node_log_dir(), F_OK) == 0 || access(STANDBY_SIGNAL_FILE, F_OK) == 0);
 	pg_atomic_init_u32(&tablesync_shared->is_stuck, 0);
 	pg_atomic_init_u64(&tablesync_shared->replaced_xid, 0);
 	pg_atomic_init_u32(&tablesync_shared->attempt, 0);

@@ -84,7 +84,8 @@ saved_copy_is_pending(void)
 bool
 tablesync_has_whole_tables(void)
 {
-	return node_applied_index() != 0 && !saved_copy_is_pending() && !tablesync_is_closed();
+	/* A backup may have the files of a catch-up that its WAL has completed. Only a member would load them. */
+	return !tablesync_is_closed() && !(node_is_member() && saved_copy_is_pending());
 }
 
 void
