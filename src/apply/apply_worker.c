@@ -553,6 +553,7 @@ main_loop(void)
 		}
 		if (kinds_want_hand_over())
 			hand_over_state(node_applied_index());
+		repair_tidy();
 		handover_admit_trial();
 		indexjob_work();
 		if (!quorum_debug_apply_hold && node_apply_next(&first))
@@ -567,7 +568,6 @@ main_loop(void)
 		if (now_us >= next_flush_us)
 		{
 			publish_flushed();
-			repair_tidy();
 			apply_hints_expire();
 			parallel_close_reader();
 			if (!node_is_member() && !node_has_former_tables() && !apply_extension_exists())

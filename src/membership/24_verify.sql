@@ -119,6 +119,10 @@ BEGIN
 		SELECT table_id, CASE table_id WHEN 0 THEN 'pg_largeobject'::regclass::oid ELSE relid END AS relid, asynchronous
 		FROM quorum._unverified LEFT JOIN quorum.replicated_table USING (table_id)
 	LOOP
+		IF listed.table_id = 2147483647 THEN		-- only a difference among materialized views makes an entry
+			CONTINUE WHEN NOT (SELECT has_quorum FROM quorum.status) OR EXISTS (SELECT FROM quorum.members WHERE kind <> 'witness' AND NOT reachable);
+			PERFORM quorum.verify(oid) FROM pg_class WHERE relkind = 'm';
+		END IF;
 		IF listed.relid IS NULL OR listed.asynchronous OR (SELECT count(*) FROM quorum.members WHERE kind <> 'witness') = 1 THEN
 			incomparable := incomparable || listed.table_id;
 		ELSIF (SELECT has_quorum FROM quorum.status) THEN

@@ -27,13 +27,20 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		SELECT array_agg(oid::regclass::text) AS names FROM pg_class
 		WHERE relkind = 'm' AND only_view IN (0, oid) AND oid NOT IN (TABLE quorum._own_relation) HAVING count(*) > 0
 	), asked AS MATERIALIZED (
-		SELECT names, node_name, log_index, answer::jsonb, failure
+		SELECT names, node_name, log_index, answer::jsonb, failure,
+			NOT (answer::jsonb -> 'unverified')::boolean AND node_id NOT IN (SELECT node_id FROM quorum.difference WHERE table_id = mark_id) AS has_vote
 		FROM views, quorum._ask_members(ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL),
-			format('SELECT json_object_agg(name, quorum._view_digest(name)) FROM unnest(%L::text[]) name', names), true)
+			format('SELECT json_build_object(''digests'', json_object_agg(name, quorum._view_digest(name)), ''unverified'', %s IN (TABLE quorum._unverified))
+				FROM unnest(%L::text[]) name', mark_id, names), true)
 	), vote AS (
 		SELECT name, node_name, log_index, failure, digest,
-			CASE WHEN digest IS NOT NULL THEN 2 * count(*) OVER (PARTITION BY name, digest) > count(digest) OVER (PARTITION BY name) END AS same
-		FROM asked, unnest(names) name, jsonb_extract_path_text(answer, name) digest
+			CASE WHEN digest IS NULL THEN NULL
+				WHEN count(digest) FILTER (WHERE has_vote) OVER of_view > 0
+					THEN 2 * count(*) FILTER (WHERE has_vote) OVER alike > count(digest) FILTER (WHERE has_vote) OVER of_view
+				WHEN count(digest) OVER of_view = (SELECT count(*) FROM quorum.members WHERE kind <> 'witness')
+					THEN count(*) OVER alike = count(digest) OVER of_view END AS same
+		FROM asked, unnest(names) name, jsonb_extract_path_text(answer, 'digests', name) digest
+		WINDOW of_view AS (PARTITION BY name), alike AS (PARTITION BY name, digest)
 	), member AS (
 		SELECT node_id, node_name, bool_or(NOT same) AS differs FROM quorum._members() LEFT JOIN vote USING (node_name) GROUP BY 1, 2
 		HAVING bool_or(NOT same) OR (only_view = 0 AND node_id IN (SELECT node_id FROM quorum.difference WHERE table_id = mark_id)
@@ -41,7 +48,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	)
 	SELECT name, node_name, same, log_index, substring(digest, '^[0-9]+')::bigint, digest, NULL::text[],
 		CASE WHEN NOT same THEN 'REFRESH MATERIALIZED VIEW repairs it'
-			WHEN same IS NULL THEN coalesce(failure, 'it is missing, or was being refreshed') END
+			WHEN same IS NULL THEN coalesce(failure, CASE WHEN digest IS NULL THEN 'it is missing, or was being refreshed'
+			ELSE 'only members that are known or suspected to differ have answered' END) END
 	FROM vote
 	UNION ALL
 	SELECT NULL, NULL, NULL, NULL, NULL, NULL, NULL,

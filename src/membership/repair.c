@@ -67,6 +67,7 @@
 #include "membership/repair.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
+#include "membership/unverified.h"
 #include "membership/verify.h"
 #include "membership/log_search.h"
 
@@ -168,6 +169,21 @@ repair_load(void)
 	jobworker_commit_xact();
 }
 
+/* quorum.force_new_cluster() on a backup has dropped that entry, and will use its index again. */
+static bool
+is_beyond_log(uint64 index)
+{
+	char	   *query;
+	bool		is_beyond;
+
+	if (!node_is_member() || !node_is_alone())
+		return false;
+	query = psprintf("SELECT FROM quorum._status() WHERE role = 'leader' AND last_index < " UINT64_FORMAT, index);
+	is_beyond = jobworker_execute(query);
+	pfree(query);
+	return is_beyond;
+}
+
 /*
  * Remove obsolete state, which would be misread after joining another cluster.
  */
@@ -175,7 +191,7 @@ void
 repair_tidy(void)
 {
 	for (int i = 0; i < nahead; i++)
-		if (ahead[i].until > node_applied_index())
+		if (ahead[i].until > node_applied_index() && !is_beyond_log(ahead[i].until))
 			return;
 	if (nahead > 0)
 		(void) jobworker_execute("UPDATE quorum.resync_state SET ahead_until = 0");
@@ -279,8 +295,8 @@ static void
 check_source_is_sound(TablesyncSource *source, uint32 table_id, uint32 node)
 {
 	MemberRows *rows = member_query(source->conn,
-									psprintf("SELECT rel FROM quorum.difference JOIN quorum.tables USING (table_id) "
-											 "WHERE node_id = %u AND table_id <> %u", node, table_id));
+									psprintf("SELECT rel FROM quorum.differences WHERE node_id = %u "
+											 "EXCEPT SELECT rel FROM quorum.tables WHERE table_id = %u", node, table_id));
 
 	if (rows->n > 0)
 		ereport(ERROR,
@@ -400,12 +416,13 @@ try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *mess
 Datum
 quorum_do_resync(PG_FUNCTION_ARGS)
 {
+	uint32		table_id = (uint32) PG_GETARG_INT32(0);
 	char		message[MESSAGE_LEN];
 
 	logentry_require_applying("_resync");
-	if ((uint32) PG_GETARG_INT64(1) == node_id())
-		(void) try_repair((uint32) PG_GETARG_INT32(0), (uint32) PG_GETARG_INT64(2),
-						  logentry_current_index() - 1, false, message);
+	if ((uint32) PG_GETARG_INT64(1) == node_id() &&
+		!try_repair(table_id, (uint32) PG_GETARG_INT64(2), logentry_current_index() - 1, false, message))
+		unverified_note_failed_repair(table_id);
 	PG_RETURN_VOID();
 }
 

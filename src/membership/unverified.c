@@ -12,7 +12,7 @@
 #include "node/node.h"
 #include "node/version.h"
 
-/* How far the others were when the copy was complete. */
+/* How far the cluster was when the copy was complete, or the repair failed. */
 static int64 copied_at = 0;
 
 static bool
@@ -21,13 +21,29 @@ keeps_list(void)
 	return catalog_version_at_least(PGQ_V1_2) && !node_is_witness();
 }
 
+static void
+note_position(void)
+{
+	copied_at = strtoi64(internal_sql_value("SELECT greatest(max(applied_index), (SELECT last_index FROM quorum._status())) "
+											"FROM quorum._members()"), NULL, 10);
+}
+
 void
 unverified_note_copy(void)
 {
 	if (!keeps_list())
 		return;
 	(void) internal_sql_value("INSERT INTO quorum._unverified SELECT table_id FROM quorum.difference ON CONFLICT DO NOTHING");
-	copied_at = strtoi64(internal_sql_value("SELECT coalesce(max(applied_index), 0) FROM quorum._members()"), NULL, 10);
+	note_position();
+}
+
+void
+unverified_note_failed_repair(uint32 table_id)
+{
+	if (!keeps_list())
+		return;
+	(void) internal_sql_value("INSERT INTO quorum._unverified VALUES ($1) ON CONFLICT DO NOTHING", SQL_INT8(table_id));
+	note_position();
 }
 
 /* Until it has caught up, the damage may be older than its copy. */
@@ -41,10 +57,11 @@ unverified_note_marks(Datum table_ids)
 								  SQL_ARG(INT4ARRAYOID, table_ids), SQL_INT8(node_id()), SQL_BOOL((int64) node_applied_index() < copied_at));
 }
 
+/* An earlier comparison may have seen other rows than we have. */
 void
 unverified_note_compared(Datum table_ids, Datum node_ids)
 {
-	if (keeps_list())
+	if (keeps_list() && (int64) node_applied_index() >= copied_at)
 		(void) internal_sql_value("DELETE FROM quorum._unverified WHERE table_id = ANY ($1) AND $3 = ANY ($2)",
 								  SQL_ARG(INT4ARRAYOID, table_ids), SQL_ARG(INT8ARRAYOID, node_ids), SQL_INT8(node_id()));
 }

@@ -19,6 +19,12 @@
 extern void unverified_note_copy(void);
 extern void unverified_note_marks(Datum table_ids);
 
+/*
+ * Likewise. After a crash, or on a disk that was set back, a repair that had succeeded
+ * is run again, and may fail. The entry that has cleared the mark follows all the same.
+ */
+extern void unverified_note_failed_repair(uint32 table_id);
+
 /* Those tables were compared on those members (a bigint[]). */
 extern void unverified_note_compared(Datum table_ids, Datum node_ids);
 

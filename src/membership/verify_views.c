@@ -3,8 +3,8 @@
  * verify_views.c
  *		The part of quorum.verify() that compares materialized views.
  *
- * A member has one mark for all of its views. Which member is right matters
- * little, since REFRESH on any of them makes all equal.
+ * A member has one mark for all of its views. They vote as on a table (verify.c),
+ * and REFRESH on any member makes all equal.
  *
  *-------------------------------------------------------------------------
  */

@@ -33,19 +33,34 @@ tablesync_candidates(uint64 least, int attempt)
 	return candidates;
 }
 
+/* An older version may lack it. */
+static bool
+has_table(PGconn *conn, const char *name)
+{
+	return member_query(conn, psprintf("SELECT WHERE to_regclass('quorum.%s') IS NOT NULL", name))->n > 0;
+}
+
 static bool
 has_schema_difference(PGconn *conn, uint32 node)
 {
-	return member_query(conn, "SELECT WHERE to_regclass('quorum._schema_difference') IS NOT NULL")->n > 0 &&
+	return has_table(conn, "_schema_difference") &&
 		member_query(conn, psprintf("SELECT FROM quorum._schema_difference WHERE node_id = %u LIMIT 1", node))->n > 0;
 }
 
-/* The tables that are marked on that member, and whether they are on this one too. Those that are not come first. */
+/*
+ * The tables that are marked on that member or unverified, whether they are marked on this
+ * one too, and which of the two it is. Those that are not marked here come first.
+ */
 static MemberRows *
 marked_tables(PGconn *conn, uint32 node)
 {
-	return member_query(conn, psprintf("SELECT rel, rel IN (SELECT rel FROM quorum.differences WHERE node_id = %u) "
-									   "FROM quorum.differences WHERE node_id = %u ORDER BY 2, 1", node_id(), node));
+	const char *unverified = !has_table(conn, "_unverified") ? "" :
+		"UNION ALL SELECT CASE table_id WHEN 0 THEN 'pg_largeobject' ELSE rel END, 'suspected' "
+		"FROM quorum._unverified LEFT JOIN quorum.tables USING (table_id) WHERE table_id = 0 OR NOT is_asynchronous";
+
+	return member_query(conn, psprintf("SELECT rel, rel IN (SELECT rel FROM quorum.differences WHERE node_id = %u), how "
+									   "FROM (SELECT rel, 'known' FROM quorum.differences WHERE node_id = %u %s) m(rel, how) "
+									   "ORDER BY 2, 3, 1", node_id(), node, unverified));
 }
 
 static void
@@ -85,7 +100,8 @@ tablesync_choose(TablesyncSource *source, List *candidates, uint32 named)
 			return NULL;
 		member_disconnect(source->conn);
 		if (marked->n > 0 && member_value(marked, 0, 1)[0] == 'f' && node_applied_index() != 0)
-			objection = psprintf("table %s is known to differ on member \"%s\"", member_value(marked, 0, 0), candidate->sql.name);
+			objection = psprintf("table %s is %s to differ on member \"%s\"", member_value(marked, 0, 0),
+								 member_value(marked, 0, 2), candidate->sql.name);
 		else if (second_best == NULL)
 			second_best = candidate;
 	}

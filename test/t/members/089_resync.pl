@@ -135,6 +135,38 @@ $c->restart($two);
 $c->settle;
 $c->tables_equal(\@tables, 'equal after a crash');
 
+# --- tables that resist being compared ---
+
+$c->ddl(q(CREATE EXTENSION ltree; CREATE TABLE path (k ltree PRIMARY KEY, id int); INSERT INTO path SELECT ('a' || g)::ltree, g FROM generate_series(1, 4000) g;
+	CREATE ROLE blind; CREATE TABLE unread (id int PRIMARY KEY); INSERT INTO unread VALUES (1), (2); ALTER TABLE unread OWNER TO blind; REVOKE ALL ON unread FROM blind));
+for my $table ('path', 'unread')
+{
+	$c->behind_the_back($two, "DELETE FROM $table WHERE id = 2");
+	is($c->ask($one, "SELECT node_name FROM quorum.verify('$table') WHERE NOT same"), 'n2', "$table: the difference is found");
+	resync($one, "'$table'", $table);
+}
+$c->settle;
+$c->tables_equal([ 'path', 'unread' ], 'a key with operators of an extension, and an owner without privileges');
+
+# --- it is run again on a disk that was set back, and cannot reach its source ---
+
+my $snapshot = $two->basedir . '/snapshot';
+$c->behind_the_back($two, 'DELETE FROM unread WHERE id = 2');
+$c->ddl(q(SELECT quorum.verify('unread')));
+$two->stop;
+$c->copy_dir($two->data_dir, $snapshot);
+$two->start;
+$c->settle;
+resync($one, q('unread', 'n3', 'n2'), 'after a snapshot');
+$two->stop;
+$c->copy_dir($snapshot, $two->data_dir);
+$two->append_conf('postgresql.conf', "quorum.copy_conninfo = 'port=1'\n");
+$two->start;
+$c->settle;
+$two->append_conf('postgresql.conf', "quorum.copy_conninfo = ''\n");
+$two->reload;
+$c->comes_to_be($one, 'SELECT node_name, rel FROM quorum.differences', 'n2|unread', 'the member is marked');
+
 for my $node ($c->nodes)
 {
 	unlike(slurp_file($node->logfile), qr/PANIC|TRAP:|was terminated by signal/, $node->name . ' logged no crash');

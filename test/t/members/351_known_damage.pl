@@ -13,7 +13,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(conf => "quorum.max_log_size = '16MB'\nquorum.max_entry_size = '1MB'\nwal_level = logical\n")->found;
+my $c = QuorumCluster->new(wait_points => 1, conf => "quorum.max_log_size = '16MB'\nquorum.max_entry_size = '1MB'\nwal_level = logical\n")->found;
 my ($n1, $n2, $n3) = $c->nodes;
 my $MARKS = q(SELECT string_agg(node_name || ':' || rel, ' ' ORDER BY node_name, rel::text) FROM quorum.differences);
 my $SOURCE = 'SELECT source FROM quorum.join_progress';
@@ -95,6 +95,8 @@ is($c->ask($n1, $MARKS), 'n3:pg_largeobject n3:t', 'until the view is refreshed 
 
 # --- its marks go with its rows ---
 
+$c->only_on($n3, 'REFRESH MATERIALIZED VIEW total');
+$c->ddl(q(SELECT quorum.verify('total')));
 $n3->backup('damaged');
 lose($n2);
 $n2 = PostgreSQL::Test::Cluster->new('clone');
@@ -104,7 +106,7 @@ $n2->append_conf('postgresql.conf', "quorum.node_name = 'n2'\n");
 $n2->start;
 $n2->safe_psql($db, $c->join_sql($n1, replace => 1));
 is(verify($n2), 'n1:t n2:f n3:f', 'it and its clone do not outvote the good copy');
-$c->comes_to_be($n1, $MARKS, 'n2:pg_largeobject n2:t n3:pg_largeobject n3:t', 'the clone finds out about the rest by itself');
+$c->comes_to_be($n1, $MARKS, 'n2:pg_largeobject n2:pg_matviews n2:t n3:pg_largeobject n3:pg_matviews n3:t', 'the clone finds out about the rest by itself');
 $n1->stop;
 $c->wait_until('they have a leader', sub { $c->ask($n3, 'SELECT leader FROM quorum.status') =~ /n[23]/ });
 is(verify($n3), 'n1: n2: n3:', 'nor do they clear each other while that is away');
@@ -115,11 +117,33 @@ $c->wait_until('it leads', sub { $c->ask($n1, q(SELECT quorum.transfer_leadershi
 
 lose($n3);
 $n3 = replace('n3');
-is($c->ask($n3, $MARKS), 'n2:pg_largeobject n2:t', 'its successor has no marks');
-$c->ddl(q(SELECT quorum.resync_table('t'); SELECT quorum.resync_large_objects()));
+is($c->ask($n3, $MARKS), 'n2:pg_largeobject n2:pg_matviews n2:t', 'its successor has no marks');
+$c->ddl(q(SELECT quorum.resync_table('t'); SELECT quorum.resync_large_objects(); REFRESH MATERIALIZED VIEW total; SELECT quorum.verify()));
 is($c->ask($_, 'SELECT count(*), (SELECT count(*) FROM pg_largeobject_metadata) FROM t'), '2|2', $_->name . ' has everything') for $c->nodes;
 $c->ddl(q(SELECT quorum.create_feed('f', 'of_t'); INSERT INTO t VALUES (3, 0)));
 $c->comes_to_be($n3, q(SELECT count(*) FROM quorum.feed_changes('f')), 1, 'the successor serves a feed');
 $c->comes_to_be($n3, q(SELECT count(*) FROM quorum.health WHERE check_name = 'differences' AND state = 'ok'), 3, 'health is ok');
+
+# --- a clone that has yet to compare its tables is no source either ---
+
+$c->behind_the_back($n3, 'DELETE FROM t WHERE id = 2');
+$c->ddl(q(SELECT quorum.verify('t')));
+$n3->backup('again');
+lose($n2);
+$n2 = PostgreSQL::Test::Cluster->new('unverified');
+$n2->init_from_backup($n3, 'again');
+$c->adopt_node($n2, PostgreSQL::Test::Cluster::get_free_port());
+$n2->append_conf('postgresql.conf', "quorum.node_name = 'n2'\n");
+$c->hold_at($n2, 'verify');
+$n2->start;
+$n2->safe_psql($db, $c->join_sql($n1, replace => 1));
+$n1->stop;
+$c->release_at($n2, 'verify');
+$c->wait_until('they have a leader', sub { $c->ask($n3, 'SELECT leader FROM quorum.status') =~ /n[23]/ });
+my @missed = $c->log_segments($n2, $n3);
+$c->wait_until('the log is cut', sub { $c->try_sql($n3, q(INSERT INTO log_filler SELECT repeat('x', 1000000); DELETE FROM log_filler;) x 4); !grep { -e } @missed });
+$n1->start;
+$c->comes_to_be($n1, q(SELECT detail ~ 'is (known|suspected) to differ' FROM quorum.status), 't', 'the last good copy is not replaced by it');
+is($c->ask($n1, 'SET quorum.read_consistency = eventual; SELECT count(*) FROM t'), 3, 'and keeps its rows');
 
 done_testing();

@@ -1,0 +1,98 @@
+# A new cluster from a standby, backup or snapshot that was taken in the middle of something.
+#
+# Set-up: quorum.max_log_size, so that a member falls behind the log.
+# Set-up: quorum.debug_apply_hold, for a commit that is only in a member's log.
+use strict;
+use warnings;
+
+use File::Path qw(rmtree);
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(wait_points => 1, conf => "quorum.max_log_size = '16MB'\n")->found;
+my ($n1, $n2, $n3) = $c->nodes;
+my $FORCE = 'SELECT quorum.force_new_cluster()';
+
+sub copy_of
+{
+	my ($source, $name, %how) = @_;
+	my $node = PostgreSQL::Test::Cluster->new($name);
+
+	$source->backup($name);
+	$node->init_from_backup($source, $name, %how);
+	chmod 0600, $node->data_dir . '/pg_quorum/secret';
+	$c->remove_node($c->adopt_node($node, PostgreSQL::Test::Cluster::get_free_port()));
+	$node->start;
+	return $node;
+}
+
+sub follow { $n3->safe_psql($db, 'CHECKPOINT'); $n3->wait_for_catchup($_[0], 'replay', $n3->lsn('flush')); }
+
+$c->ddl(q(CREATE TABLE t (id int PRIMARY KEY, v int); CREATE TABLE u (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0); INSERT INTO u VALUES (1, 0)));
+
+# --- a catch-up ---
+
+my $early = copy_of($n3, 'early', has_streaming => 1);
+$c->leave_behind($n3, sub { $n1->safe_psql($db, q(COMMENT ON TABLE t IS 'missed')) });
+$c->hold_at($n3, 'statement-applied');
+$n3->start;
+$c->wait_held_at($n3, 'statement-applied');
+follow($early);
+$c->fails_with($early, 'TABLE t', '55000', qr/being loaded/, 'a standby does not show the emptied tables');
+$early->promote;
+$c->fails_with($early, $FORCE, '55000', qr/tables are incomplete/, 'nor begin a cluster with them');
+$early->restart;
+$c->fails_with($early, 'TABLE t', '55000', qr/being loaded/, 'they stay closed');
+$early->stop('immediate');
+
+my $late = copy_of($n3, 'late', has_streaming => 1);
+$c->release_at($n3, 'statement-applied');
+$c->settle;
+follow($late);
+$late->promote;
+like($c->ask($late, "$FORCE; TABLE t"), qr/^1\|0$/m, 'a backup of that time will do if its WAL goes further');
+$late->stop('immediate');
+
+# --- a repair, which leaves a table ahead of the others ---
+
+$c->behind_the_back($n3, 'DELETE FROM t; DELETE FROM u');
+$n1->safe_psql($db, 'UPDATE t SET v = 1; UPDATE u SET v = 1;' . 'UPDATE t SET v = v + 1;' x 30);
+$c->wait_until('it has stopped', sub { $c->ask($n3, 'SELECT detail FROM quorum.status') =~ /stopped at/ });
+$n3->safe_psql($db, q(SELECT quorum.resync_table('t', 'n1')));
+my $ahead = copy_of($n3, 'ahead');
+$ahead->safe_psql($db, $FORCE);
+my $clone = copy_of($ahead, 'clone');
+$c->join_node($clone, $ahead);
+$ahead->safe_psql($db, 'INSERT INTO t VALUES (2, 0)');
+$c->settle($ahead, $clone);
+$c->tables_equal('t', 'entries of the new cluster are not taken for those that the table has', $ahead, $clone);
+$_->stop('immediate') for $ahead, $clone, $n3;
+
+# --- the server has another id afterwards, as after pg_upgrade ---
+
+$c->wait_until('n1 leads', sub { $c->ask($n1, q(SELECT quorum.transfer_leadership('n1'); SELECT 1)) });
+$c->ddl(q(SELECT quorum.register_set('r', '1')));
+my $without_log = copy_of($n2, 'without_log');
+$without_log->stop;
+rmtree($without_log->data_dir . '/pg_quorum');
+$without_log->start;
+$without_log->safe_psql($db, $FORCE);
+$c->comes_to_be($without_log, q(SELECT value FROM quorum.register_get('r')), 1, 'it keeps its registers');
+$without_log->stop('immediate');
+
+# --- a snapshot whose tables lack an acknowledged commit ---
+
+$n2->append_conf('postgresql.conf', 'quorum.debug_apply_hold = on');
+$n2->reload;
+$c->wait_until('the setting is read', sub { $c->ask($n2, 'SHOW quorum.debug_apply_hold') eq 'on' });
+$n1->safe_psql($db, 'INSERT INTO t VALUES (3, 0)');
+$_->stop('immediate') for $n2, $n1;
+$n2->append_conf('postgresql.conf', 'quorum.debug_apply_hold = off');
+system_or_bail('pg_quorum', 'mark-copy', $n2->data_dir);
+$n2->start;
+$n2->safe_psql($db, $FORCE);
+$c->comes_to_be($n2, 'SELECT count(*) FROM t WHERE id = 3', 1, 'a marked snapshot has it from its log');
+
+done_testing();
