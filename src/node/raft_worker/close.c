@@ -34,7 +34,7 @@ io_wait(Worker *w)
 	}
 }
 
-void
+static void
 tablesync_close(Worker *w)
 {
 	w->needs_tablesync = false;

@@ -916,7 +916,6 @@ extern void worker_halt_removed(Worker *w);
 extern void worker_halt_unreadable(Worker *w, const char *what, FormatVerdict verdict);
 extern void worker_halt(Worker *w, const char *role, int64 retry_us, const char *fmt,...) pg_attribute_printf(4, 5);
 extern void worker_close(Worker *w);
-extern void tablesync_close(Worker *w);
 extern void io_batch_clear(IoBatch *batch);
 extern void io_wait(Worker *w);
 

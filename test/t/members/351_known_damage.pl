@@ -5,6 +5,7 @@
 # Set-up: quorum.max_entry_size, so that a transaction is sent in chunks.
 # Set-up: quorum.node_name, for a server that replaces another.
 # Set-up: wal_level, for a feed.
+# Set-up: replicate_ddl = off, to make a materialized view differ.
 use strict;
 use warnings;
 
@@ -51,6 +52,7 @@ sub skip_on
 	my $index = $c->wait_until('it has stopped', sub { $c->ask($node, 'SELECT detail FROM quorum.status') =~ /stopped at entry (\d+)/ && $1 });
 	$node->safe_psql($db, "SELECT quorum.skip_entry($index, 'test')");
 	$c->settle;
+	$c->wait_until('n1 knows that it goes on', sub { $c->ask($n1, 'SELECT count(stopped_index) FROM quorum.members') eq '0' });
 }
 
 # The leader is the last choice as a source.

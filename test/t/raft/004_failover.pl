@@ -11,7 +11,7 @@ use WireClient;
 
 my $db = $QuorumCluster::DB;
 my $rounds = $ENV{FAILOVER_ROUNDS} // 10;
-my $c = QuorumCluster->new(nodes => 3);
+my $c = QuorumCluster->new(faults => 1, nodes => 3);
 my @took_s;
 my %errors;
 
@@ -64,12 +64,13 @@ ok($c->log_matches($origin, qr/"$name" leads the cluster in term \d+/), 'and so 
 # The leader dies before it has answered remove_member(). The request is repeated
 # with its successor, which has already committed the removal.
 my $session = $c->session($origin);
-$c->pause($successor);
+$c->settle;
+$c->fault($successor, 'hung');	# at the next entry
 $session->query_until(qr/begun/, "\\echo begun\nSELECT quorum.remove_member('$name');\n\\set result :SQLSTATE\n");
 $c->comes_to_be($origin, 'SELECT count(*) FROM quorum.members', 2, 'the removal is appended');
 $c->pause($origin);
 $c->kill9($leader);
-$c->resume($successor);
+$c->no_fault($successor, 'hung');
 $c->poll_no_quorum($successor);
 $c->resume($origin);
 like($session->query('\echo :result'), qr/00000/, 'remove_member() succeeds across a change of leader');
