@@ -14,6 +14,7 @@
 #include "utils/memutils.h"
 
 #include "compat.h"
+#include "entry/recheck.h"
 #include "node/prepared_state.h"
 #include "node/writer.h"
 #include "pg/held_locks.h"
@@ -111,14 +112,7 @@ has_key(const PreparedRow *row, uint64 key)
 {
 	WsReader	entry;
 
-	if (!ws_read_open(&entry, row->payload.data, row->payload.len))
-		return false;
-	for (uint32 i = 0; i < entry.nkeys; i++)
-	{
-		if (ws_read_key(&entry, i).key == key)
-			return true;
-	}
-	return false;
+	return ws_read_open(&entry, row->payload.data, row->payload.len) && recheck_snapshot_of(&entry, key) != 0;
 }
 
 static void

@@ -55,12 +55,6 @@ commit_duplicate_of(RaftXactId xact_id)
 
 /* ---------- verdicts ---------- */
 
-static char *
-columns_of(Oid indexid)
-{
-	return pg_get_indexdef_columns(indexid, false);
-}
-
 /* The message may end within a character. */
 static char *
 held_gid(const NodeAnswer *answer)
@@ -74,20 +68,18 @@ held_gid(const NodeAnswer *answer)
 static char *
 name_conflict(const NodeAnswer *answer)
 {
-	Oid			relid;
-	Oid			indexid;
-	KeyKind		kind;
+	const KeyOrigin *origin = writeset_origin_of(answer->conflict_key);
 	char	   *what;
 	char	   *name;
 	StringInfoData text;
 
 	if (answer->conflict_key == 0)
 		return pstrdup("The transaction's reads are older than the changes that the leader still tracks.");
-	if (!writeset_find_key(answer->conflict_key, &relid, &indexid, &kind))
+	if (origin == NULL)
 		return answer->message[0] ? pstrdup(answer->message) : NULL;
 
-	name = OidIsValid(relid) && kind != KEY_OBJECT ? get_rel_name(relid) : NULL;
-	switch (kind)
+	name = OidIsValid(origin->relid) && origin->kind != KEY_OBJECT ? get_rel_name(origin->relid) : NULL;
+	switch (origin->kind)
 	{
 		case KEY_TABLE:
 		case KEY_MEMBER:
@@ -104,7 +96,7 @@ name_conflict(const NodeAnswer *answer)
 				ObjectAddress object;
 				char	   *description;
 
-				ObjectAddressSet(object, indexid, relid);
+				ObjectAddressSet(object, origin->indexid, origin->relid);
 				description = getObjectDescription(&object, true);
 				what = description ? psprintf("Schema object %s", description) : pstrdup("An object of the schema");
 				break;
@@ -113,18 +105,18 @@ name_conflict(const NodeAnswer *answer)
 			what = pstrdup("A lock");
 			break;
 		default:
-			if (!OidIsValid(indexid))
+			if (!OidIsValid(origin->indexid))
 				what = psprintf("A row of table \"%s\"", name ? name : "?");
 			else
 				what = psprintf("%s (%s) of table \"%s\"",
-								kind == KEY_ROW || kind == KEY_IDENTITY ? "A row with key" : "A value of",
-								columns_of(indexid), name ? name : "?");
+								origin->kind == KEY_ROW || origin->kind == KEY_IDENTITY ? "A row with key" : "A value of",
+								pg_get_indexdef_columns(origin->indexid, false), name ? name : "?");
 			break;
 	}
 	if (held_holder(answer->message) != NULL)
 		return psprintf("%s is held by prepared transaction \"%s\".", what, held_gid(answer));
 	initStringInfo(&text);
-	appendStringInfo(&text, "%s was %s by log entry " UINT64_FORMAT, what, kind == KEY_READ ? "changed" : "used",
+	appendStringInfo(&text, "%s was %s by log entry " UINT64_FORMAT, what, origin->kind == KEY_READ ? "changed" : "used",
 					 answer->conflict_index);
 	if (answer->conflict_node != 0)
 		appendStringInfo(&text, " of node %u", answer->conflict_node);
@@ -135,14 +127,12 @@ name_conflict(const NodeAnswer *answer)
 static void
 note_loss(const NodeAnswer *answer)
 {
-	Oid			relid;
-	Oid			indexid;
-	KeyKind		kind;
+	const KeyOrigin *origin = writeset_origin_of(answer->conflict_key);
+	const KeyKind kind = origin != NULL ? origin->kind : KEY_CATALOG;
 
 	xact.loss.index = answer->conflict_index;
-	if (writeset_find_key(answer->conflict_key, &relid, &indexid, &kind) &&
-		(kind == KEY_TABLE || kind == KEY_ROW || kind == KEY_IDENTITY || kind == KEY_UNIQUE || kind == KEY_INEXACT || kind == KEY_READ))
-		xact.loss.table_id = tables_id_of_oid(relid);
+	if (kind == KEY_TABLE || kind == KEY_ROW || kind == KEY_IDENTITY || kind == KEY_UNIQUE || kind == KEY_INEXACT || kind == KEY_READ)
+		xact.loss.table_id = tables_id_of_oid(origin->relid);
 }
 
 static void

@@ -898,19 +898,6 @@ writeset_origin_of(uint64 key)
 	return NULL;
 }
 
-bool
-writeset_find_key(uint64 key, Oid *relid, Oid *indexid, KeyKind *kind)
-{
-	const KeyOrigin *origin = writeset_origin_of(key);
-
-	if (origin == NULL)
-		return false;
-	*relid = origin->relid;
-	*indexid = origin->indexid;
-	*kind = origin->kind;
-	return true;
-}
-
 void
 writeset_reset(void)
 {

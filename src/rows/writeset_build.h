@@ -175,9 +175,8 @@ extern int	writeset_seal(NodePart *parts);
 /* The first part again, after keys were added or advanced. */
 extern NodePart writeset_seal_keys(void);
 
-/* What a key of the sealed set stands for; false: not ours. */
-extern bool writeset_find_key(uint64 key, Oid *relid, Oid *indexid, KeyKind *kind);
-extern const KeyOrigin *writeset_origin_of(uint64 key); /* NULL: not ours */
+/* What a key stands for; NULL: not ours. */
+extern const KeyOrigin *writeset_origin_of(uint64 key);
 
 /* When there is nothing to seal: rolled-back savepoints may have spilled. */
 extern void writeset_close_file(void);

@@ -151,14 +151,12 @@ void
 claim_await(Oid relid)
 {
 	uint32		table_id = ddl_lock_has_claims() && OidIsValid(relid) ? tables_id_of_oid(relid) : 0;
-	Oid			found;
-	KeyKind		kind;
 
 	if (table_id == 0 || !ddl_lock_is_claimed(table_id))
 		return;
 
 	/* Having used the table we would be refused in the end, and our locks are in the claimant's way. */
-	if (!writeset_find_key(keys_of_member(keys_seed(table_id, 'T'), node_id()), &found, &found, &kind))
+	if (writeset_origin_of(keys_of_member(keys_seed(table_id, 'T'), node_id())) == NULL)
 		ddl_lock_await_claim(table_id);
 	refuse_if_claimed(table_id);
 }

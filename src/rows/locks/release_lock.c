@@ -25,7 +25,7 @@
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
-#include "utils/rel.h"
+#include "utils/lsyscache.h"
 
 #include "rows/store/apply.h"
 #include "pg/early_unlock.h"
@@ -39,41 +39,20 @@
 static bool
 may_have_changed(Oid relid, LOCKMODE held)
 {
-	Relation	rel = try_relation_open(relid, NoLock);
-	Oid			table = relid;
-	bool		changed = false;
+	const char	kind = get_rel_relkind(relid);
+	Relation	rel;
 	uint32		table_id;
-	Oid			found;
-	KeyKind		kind;
 
+	if (kind != RELKIND_INDEX && kind != RELKIND_RELATION && kind != RELKIND_MATVIEW)
+		return false;			/* without rows of its own */
+
+	/* An index's table is locked, too, unless it is being dropped. */
+	rel = try_relation_open(kind == RELKIND_INDEX ? IndexGetRelation(relid, true) : relid, NoLock);
 	if (rel == NULL)
 		return false;
-	switch (rel->rd_rel->relkind)
-	{
-		case RELKIND_INDEX:
-			/* its table is locked, too, unless it is being dropped */
-			table = rel->rd_index->indrelid;
-			/* FALLTHROUGH */
-		case RELKIND_RELATION:
-		case RELKIND_MATVIEW:
-			if (table != relid)
-			{
-				relation_close(rel, NoLock);
-				rel = try_relation_open(table, NoLock);
-				if (rel == NULL)
-					return false;
-			}
-			table_id = tables_id_of(rel);
-			if (table_id == 0)
-				changed = held > AccessShareLock;
-			else
-				changed = writeset_find_key(keys_of_member(keys_seed(table_id, 'T'), node_id()), &found, &found, &kind);
-			break;
-		default:				/* without rows of its own */
-			break;
-	}
+	table_id = tables_id_of(rel);
 	relation_close(rel, NoLock);
-	return changed;
+	return table_id == 0 ? held > AccessShareLock : writeset_origin_of(keys_of_member(keys_seed(table_id, 'T'), node_id())) != NULL;
 }
 
 static void

@@ -140,13 +140,12 @@ lock_fence_remember(const char *key, uint64 token)
 void
 lock_fence_check_refused(const NodeAnswer *answer)
 {
+	const KeyOrigin *origin = answer->verdict == NODE_REFUSED && answer->conflict_key != 0 ? writeset_origin_of(answer->conflict_key) : NULL;
 	Oid			number;
-	Oid			none;
-	KeyKind		kind;
 
-	if (answer->verdict != NODE_REFUSED || answer->conflict_key == 0 ||
-		!writeset_find_key(answer->conflict_key, &number, &none, &kind) || kind != KEY_FENCE)
+	if (origin == NULL || origin->kind != KEY_FENCE)
 		return;
+	number = origin->relid;
 	if (number == 0 || number > nfences)
 		elog(ERROR, "fence %u of the transaction is not known", number);
 	report_stale(fences[number - 1].key, fences[number - 1].token, answer->conflict_index);
