@@ -58,10 +58,11 @@ in_fast_path(LOCKMASK wanted)
 	return held;
 }
 
-List *
-held_locks(LOCKMASK wanted)
+/* Our PROCLOCKs of this type. Only we remove them. */
+static List *
+in_shared_table(LockTagType type)
 {
-	List	   *held = in_fast_path(wanted);
+	List	   *held = NIL;
 
 	pg_read_barrier();
 	for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++)
@@ -75,13 +76,60 @@ held_locks(LOCKMASK wanted)
 		LWLockAcquire(LockHashPartitionLockByIndex(partition), LW_SHARED);
 		dlist_foreach(iter, list)
 		{
-			const PROCLOCK *lock = (PROCLOCK *) ((char *) iter.cur - offsetof(PROCLOCK, procLink));
-			const LOCKTAG *tag = &lock->tag.myLock->tag;
+			PROCLOCK   *lock = (PROCLOCK *) ((char *) iter.cur - offsetof(PROCLOCK, procLink));
 
-			if (tag->locktag_type == LOCKTAG_RELATION)
-				held = held_add(held, tag->locktag_field2, lock->holdMask & wanted);
+			if (lock->tag.myLock->tag.locktag_type == type)
+				held = lappend(held, lock);
 		}
 		LWLockRelease(LockHashPartitionLockByIndex(partition));
+	}
+	return held;
+}
+
+List *
+held_locks(LOCKMASK wanted)
+{
+	List	   *held = in_fast_path(wanted);
+	ListCell   *lc;
+
+	foreach(lc, in_shared_table(LOCKTAG_RELATION))
+	{
+		const PROCLOCK *lock = lfirst(lc);
+
+		held = held_add(held, lock->tag.myLock->tag.locktag_field2, lock->holdMask & wanted);
+	}
+	return held;
+}
+
+/* Of a lock that this process holds. */
+static LOCALLOCK *
+local_lock(const LOCKTAG *tag, LOCKMODE mode)
+{
+	LOCALLOCK  *local;
+
+	(void) compat_lock_acquire_local(tag, mode, &local);
+	(void) LockRelease(tag, mode, false);
+	return local;
+}
+
+List *
+held_locks_advisory(bool of_session)
+{
+	List	   *held = NIL;
+	ListCell   *lc;
+
+	foreach(lc, in_shared_table(LOCKTAG_ADVISORY))
+	{
+		const PROCLOCK *lock = lfirst(lc);
+
+		for (LOCKMODE mode = ShareLock; mode <= ExclusiveLock; mode++)
+		{
+			LOCALLOCK  *local = (lock->holdMask & LOCKBIT_ON(mode)) != 0 ? local_lock(&lock->tag.myLock->tag, mode) : NULL;
+
+			for (int i = 0; local != NULL && i < local->numLockOwners; i++)
+				if ((local->lockOwners[i].owner == NULL) == of_session)
+					held = lappend(held, &local->tag);
+		}
 	}
 	return held;
 }
@@ -115,10 +163,7 @@ int64
 held_locks_times_acquired(Oid relid)
 {
 	LOCKTAG		tag;
-	LOCALLOCK  *local;
 
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	(void) compat_lock_acquire_local(&tag, RowExclusiveLock, &local);
-	(void) LockRelease(&tag, RowExclusiveLock, false);
-	return local->nLocks;
+	return local_lock(&tag, RowExclusiveLock)->nLocks;
 }

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * held_locks.h
- *		The locks that this process holds on relations, and those of prepared transactions.
+ *		The locks that this process holds, and those of prepared transactions.
  *
  * GetLockStatusData() would copy the locks of all processes, under the locks
  * of all partitions. This is cheap enough for every commit.
@@ -26,6 +26,9 @@ typedef struct HeldLock
 
 /* Those of the wanted modes, without system catalogs. A relation may occur twice. */
 extern List *held_locks(LOCKMASK wanted);
+
+/* The LOCALLOCKTAGs of the advisory locks that the session holds, or else of those that its transaction holds. */
+extern List *held_locks_advisory(bool of_session);
 
 /* A prepared transaction whose lock conflicts with this request, or InvalidTransactionId. */
 extern TransactionId held_locks_prepared_blocker(const LOCKTAG *tag, LOCKMODE mode);

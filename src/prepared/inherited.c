@@ -7,13 +7,10 @@
  */
 #include "postgres.h"
 
-#include "access/twophase.h"
 #include "access/xact.h"
 #include "storage/proc.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 
-#include "compat.h"
 #include "entry/recheck.h"
 #include "node/prepared_state.h"
 #include "node/writer.h"
@@ -25,9 +22,6 @@
 #include "rows/writeset_build.h"
 
 #define POLL_MS		20
-
-/* Of LOCALLOCKTAG, in TopTransactionContext. */
-static List *noted_locks = NIL;
 
 static uint64
 key_of_lock(const LOCKTAG *tag, LOCKMODE mode)
@@ -45,43 +39,17 @@ key_of_written_table(Oid relid)
 
 /* ---------- the transaction that is prepared ---------- */
 
-static void
-forget_locks(void *arg)
-{
-	noted_locks = NIL;
-}
-
-void
-inherited_note_lock(const LOCKTAG *tag, LOCKMODE mode)
-{
-	static MemoryContextCallback at_end = {forget_locks};
-	MemoryContext old;
-	LOCALLOCKTAG *lock;
-
-	if (max_prepared_xacts == 0 || compat_lock_held_by_me(tag, mode))
-		return;
-	old = MemoryContextSwitchTo(TopTransactionContext);
-	lock = palloc_object(LOCALLOCKTAG);
-	lock->lock = *tag;
-	lock->mode = mode;
-	noted_locks = lappend(noted_locks, lock);
-	if (list_length(noted_locks) == 1)
-		MemoryContextRegisterResetCallback(TopTransactionContext, &at_end);
-	MemoryContextSwitchTo(old);
-}
-
 void
 inherited_add_keys(void)
 {
 	List	   *written = IsolationIsSerializable() ? held_locks(LOCK_MODES_FROM(RowExclusiveLock)) : NIL;
 	ListCell   *lc;
 
-	foreach(lc, noted_locks)
+	foreach(lc, writer_is_here() ? held_locks_advisory(false) : NIL)
 	{
 		const LOCALLOCKTAG *lock = lfirst(lc);
 
-		if (compat_lock_held_by_me(&lock->lock, lock->mode))
-			writeset_add_key(key_of_lock(&lock->lock, lock->mode), false, node_snapshot_index(), 0);
+		writeset_add_key(key_of_lock(&lock->lock, lock->mode), false, node_snapshot_index(), 0);
 	}
 	foreach(lc, written)
 	{

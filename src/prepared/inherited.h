@@ -19,9 +19,6 @@
 #include "nodes/pg_list.h"
 #include "storage/lock.h"
 
-/* The transaction is about to take this advisory lock on its server alone. */
-extern void inherited_note_lock(const LOCKTAG *tag, LOCKMODE mode);
-
 /* At PREPARE TRANSACTION. */
 extern void inherited_add_keys(void);
 

@@ -64,6 +64,21 @@ prepare_note_gid(const char *gid)
 
 /* ---------- before the proposal ---------- */
 
+static void
+refuse_locks_of_both_levels(void)
+{
+	List	   *of_session = held_locks_advisory(true);
+	ListCell   *lc;
+	ListCell   *other;
+
+	foreach(lc, of_session != NIL ? held_locks_advisory(false) : NIL)
+		foreach(other, of_session)
+			if (memcmp(&((LOCALLOCKTAG *) lfirst(lc))->lock, &((LOCALLOCKTAG *) lfirst(other))->lock, sizeof(LOCKTAG)) == 0)
+				ereport(ERROR,
+						(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						 errmsg("cannot PREPARE while holding both session-level and transaction-level locks on the same object")));
+}
+
 bool
 prepare_begin(void)
 {
@@ -81,6 +96,7 @@ prepare_begin(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("transaction identifier \"%s\" is too long", xact.prepare.gid)));
+	refuse_locks_of_both_levels();
 	AtPrepare_Notify();			/* these two only check */
 	AtPrepare_RelationMap();
 	return true;

@@ -137,7 +137,8 @@ is(($c->try_sql($n2, q(SET ROLE anna; COMMIT PREPARED 'ann')))[0], '', 'its owne
 
 my $write = 'UPDATE account SET amount = 0 WHERE id = 8';
 for my $case ([ 'NOTIFY x', qr/NOTIFY/ ], [ 'LISTEN x', qr/LISTEN/ ], [ 'CREATE TEMP TABLE t ()', qr/temporary/ ],
-	[ 'SELECT pg_export_snapshot()', qr/exported/ ], [ 'SELECT pg_advisory_xact_lock(1)', qr/locks of the cluster/ ])
+	[ 'SELECT pg_export_snapshot()', qr/exported/ ], [ 'SELECT pg_advisory_xact_lock(1)', qr/locks of the cluster/ ],
+	map { [ "SET quorum.cluster_advisory_locks = off; SELECT $_(1), pg_advisory_xact_lock(1)", qr/both session-level/ ] } qw(pg_advisory_lock pg_advisory_lock_shared))
 {
 	$c->fails_with($n1, "BEGIN; $write; $case->[0]; PREPARE TRANSACTION 'no'", '0A000', $case->[1], "refused after $case->[0]");
 }

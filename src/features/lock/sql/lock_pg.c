@@ -245,8 +245,6 @@ await_other_writers(const AdvisoryLock *lock, int how)
 	if (!node_is_loaded() || !writer_binds_process() || !session_in_quorum_database())
 		return true;
 	writer_await_lease();
-	if (writer_is_here() && (how & HOW_XACT) != 0)
-		inherited_note_lock(&lock->tag, lock->lockmode);
 	return inherited_await_lock(&lock->tag, lock->lockmode, (how & HOW_TRY) == 0);
 }
 
