@@ -9,6 +9,7 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "commands/async.h"
 #include "miscadmin.h"
 #include "storage/sinval.h"
 #include "utils/backend_status.h"
@@ -56,6 +57,8 @@ idle_client_wait(void (*on_wakeup) (void))
 		CHECK_FOR_INTERRUPTS();
 		if (catchupInterruptPending)
 			ProcessCatchupInterrupt();
+		if (notifyInterruptPending)
+			ProcessNotifyInterrupt(true);
 		ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, NULL);
 		(void) WaitEventSetWait(FeBeWaitSet, -1, &event, 1, WAIT_EVENT_CLIENT_READ);
 		if ((event.events & WL_LATCH_SET) == 0)

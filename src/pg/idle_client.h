@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * idle_client.h
- *		Running code in a session that is idle in a transaction block.
+ *		Running code in a session that is idle.
  *
  * PostgreSQL has no hook while it waits for its client. So we wait ourselves,
  * inside the flush that follows ReadyForQuery (client_messages.h).

@@ -178,6 +178,7 @@ add_step(Portal portal, uint64 count)
 	if (step != NULL)
 	{
 		step->number = list_length(recording.steps);
+		step->in_block = IsTransactionBlock();
 		step->started = GetCurrentStatementStartTimestamp();
 		recording.began = GetCurrentTransactionStartTimestamp();
 		recording.steps = lappend(recording.steps, step);

@@ -75,7 +75,7 @@ typedef enum NextFlush
 {
 	FLUSH_SENDS,
 	FLUSH_IS_SKIPPED,			/* the Sync was ours */
-	FLUSH_AWAITS_CLIENT			/* in a block */
+	FLUSH_AWAITS_CLIENT			/* in a block, or with a timer of our own */
 } NextFlush;
 
 static pg_atomic_uint64 *counters = NULL;
@@ -394,7 +394,12 @@ ready_for_query(void)
 	(void) conflict_was_raised();
 	conflict_watch_errors();
 	recording_ready(status);
-	next_flush = status != 'I' ? FLUSH_AWAITS_CLIENT : FLUSH_SENDS;
+	next_flush = FLUSH_SENDS;
+	if (status != 'I' || (IdleSessionTimeout > 0 && !get_timeout_active(IDLE_SESSION_TIMEOUT)))
+	{
+		replay_end_rest();
+		next_flush = FLUSH_AWAITS_CLIENT;
+	}
 	return output_release() != 0 ? EOF : client_messages_put('Z', &status, 1);
 }
 
@@ -432,6 +437,13 @@ put_recorded(char type, const char *data, size_t len)
 		return ready_for_query();
 	if (recording.stepless != NULL)
 		recording_make_step();
+
+	/* Since this Bind the main loop knows of the transaction, and will commit it. */
+	if (type == '2' && recording.left_open)
+	{
+		recording.left_open = false;
+		EndImplicitTransactionBlock();
+	}
 	result = output_put(type, data, len);
 	if (type == 'C' || type == 's')
 		recording_statement_done(type == 's');
@@ -494,17 +506,19 @@ idle_wakeup(void)
 	replay_enter(REPLAY_RECORDING);
 }
 
-/* The main loop has set no timer if a replay has begun the block, and would not stop ours. */
+/* The main loop has not set the right timer if a replay has begun or ended the block, and would not stop ours. */
 static void
-await_client_in_block(void)
+await_client(void)
 {
-	const bool	has_own_timer = IdleInTransactionSessionTimeout > 0 && !get_timeout_active(IDLE_IN_TRANSACTION_SESSION_TIMEOUT);
+	const TimeoutId timer = IsTransactionOrTransactionBlock() ? IDLE_IN_TRANSACTION_SESSION_TIMEOUT : IDLE_SESSION_TIMEOUT;
+	const int	timeout_ms = timer == IDLE_SESSION_TIMEOUT ? IdleSessionTimeout : IdleInTransactionSessionTimeout;
+	const bool	has_own_timer = timeout_ms > 0 && !get_timeout_active(timer);
 
 	if (has_own_timer)
-		enable_timeout_after(IDLE_IN_TRANSACTION_SESSION_TIMEOUT, IdleInTransactionSessionTimeout);
+		enable_timeout_after(timer, timeout_ms);
 	idle_client_wait(idle_wakeup);
 	if (has_own_timer)
-		disable_timeout(IDLE_IN_TRANSACTION_SESSION_TIMEOUT, false);
+		disable_timeout(timer, false);
 }
 
 static pg_noinline int
@@ -522,7 +536,7 @@ flush_recorded(void)
 		return EOF;
 	result = client_messages_flush();
 	if (result == 0 && this_flush == FLUSH_AWAITS_CLIENT)
-		await_client_in_block();
+		await_client();
 	return result;
 }
 

@@ -33,6 +33,7 @@ typedef struct ReplayStep
 	const char *source;
 	TimestampTz started;
 	bool		conforming_strings; /* the setting when source arrived */
+	bool		in_block;		/* also in an implicit one */
 
 	/* Simple protocol: which statement of source it is. Extended protocol: -1. */
 	int			ordinal;
@@ -77,7 +78,7 @@ typedef struct Recording
 	bool		forbidden;		/* it cannot be replayed; steps are incomplete */
 	bool		is_block;		/* it has had BEGIN */
 	bool		committing;		/* since its last step */
-	bool		left_open;		/* by a replay in a pipeline: we commit it at Sync */
+	bool		left_open;		/* by a replay in a pipeline, as an implicit block */
 	ErrorData  *postponed;		/* replay_postpones_error() */
 	int			attempts;
 	List	   *notices;		/* output.c */

@@ -238,7 +238,7 @@ run_step(ParsedQuery *query, ReplayStep *step, TimestampTz deadline)
 	bool		same;
 
 	start_command();
-	if (step->number > 0)
+	if (step->in_block)
 		BeginImplicitTransactionBlock();
 
 	/* now() stays, as after waiting for a lock. */

@@ -22,6 +22,7 @@ $c->ddl(q{
 	INSERT INTO gate VALUES (1);
 	CREATE FUNCTION loud(n int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN RAISE NOTICE '%', n; RETURN 1; END $$;
 	CREATE FUNCTION outside() RETURNS int LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_stat_reset(); RETURN 1; END $$;
+	CREATE PROCEDURE commits() LANGUAGE plpgsql AS 'BEGIN PERFORM FROM gate FOR UPDATE; COMMIT; END';
 	CREATE PROCEDURE twice() LANGUAGE plpgsql AS $$ BEGIN
 		UPDATE t SET v = v + 1 WHERE id = 2; COMMIT;
 		UPDATE t SET v = v + 1 WHERE id = 1; PERFORM FROM gate FOR UPDATE; END $$});
@@ -124,6 +125,15 @@ is(canceled(bound($SLOW) . $long . SYNC), '1 2 T [609|1] SELECT_1' . ' 1 2 n UPD
 	'canceled: before more messages than the server has read');
 is(rows(), '609 1 500', 'each was done once');
 
+# A pipeline is no block before PostgreSQL 18, and a replay does not make it one.
+for my $rest ((map { [ $GATE, $_ ] } 'CALL commits()', "PREPARE TRANSACTION 'p'", 'LOCK t'), [ 'SET LOCAL work_mem = 100', $GATE ], [ 'CALL commits()' ])
+{
+	my $messages = join(FLUSH, map { bound($_) } $ADD, @$rest) . SYNC;
+
+	start();
+	is(canceled($messages), $client->post($messages)->replies, 'a pipeline gets the same replies with and without a replay: ' . join('; ', @$rest));
+}
+
 start();
 is(refused(simple("UPDATE t SET v = v + loud(7) WHERE id = 1")), 'notice:7 UPDATE_1 ready:I', 'a notice is not repeated');
 my $listener = WireClient->new($there);
@@ -222,6 +232,16 @@ like(refused(simple("SELECT pg_sleep(5); COMMIT; SET statement_timeout = '5s'; $
 is(refused(simple("$ADD; COMMIT; BEGIN; SET LOCAL idle_in_transaction_session_timeout = '10ms'")) =~ s/.* BEGIN //r . ' ' . $client->replies('E'),
 	'SET ready:T error:25P03', 'a block that a replay has begun does not stay idle beyond its timeout');
 $client = WireClient->new($here);
+start('quorum.replay = transaction');
+$client->run('BEGIN');
+canceled(simple("$SLOW; COMMIT; SET idle_session_timeout = '10ms'"));
+is($client->replies('E'), 'error:57P05', 'nor does a session whose block a replay has ended');
+$client = WireClient->new($here);
+start('quorum.replay = transaction', "idle_session_timeout = '1h'");
+$client->run($_) for 'LISTEN idle', 'BEGIN';
+canceled(simple("$SLOW; COMMIT"));
+$winner->run('NOTIFY idle');
+is($client->replies('A'), 'notify:idle', 'and it gets notifications meanwhile');
 
 # --- effects that a rollback does not undo ---
 
