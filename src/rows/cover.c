@@ -14,6 +14,7 @@
 #include "compat.h"
 #include "lib/commit_queue.h"
 #include "lib/shared_part.h"
+#include "node/version.h"
 #include "node/writer.h"
 #include "rows/capture.h"
 #include "rows/cover.h"
@@ -192,17 +193,17 @@ cover_prepared_kept_locks(uint64 index)
 bool
 cover_kept_locks(uint64 index, uint32 node, const WsReader *entry)
 {
-	if ((entry->flags & WS_FLAG_COVERED) == 0)
-		return false;
 	return (entry->flags & WS_FLAG_PREPARED) != 0 ? cover_prepared_kept_locks(index) : node == node_id() && !may_be_lockless(index);
 }
 
 bool
-cover_has_key(uint64 key)
+cover_has_key(uint64 key, uint16 flags)
 {
-	const KeyOrigin *origin = cover_applies() && writeset_contents.cover == COVER_BY_LOCKS ? writeset_origin_of(key) : NULL;
+	const KeyOrigin *origin = writeset_origin_of(key);
 
-	if (origin == NULL)
+	if (origin != NULL && origin->kind == KEY_MEMBER && (flags & WS_FLAG_PREPARED) != 0)
+		return published_cluster_version() >= PGQ_V1_2;
+	if (origin == NULL || (flags & WS_FLAG_COVERED) == 0 || !cover_applies() || writeset_contents.cover != COVER_BY_LOCKS)
 		return false;
 	switch (origin->kind)
 	{

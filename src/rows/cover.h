@@ -69,11 +69,14 @@ extern void cover_before_commit(bool prepares);
 /* Was this applied entry made by a session of this server that has kept its locks until then? */
 extern bool cover_kept_locks(uint64 index, uint32 node, const WsReader *entry);
 
-/* The same for an entry with WS_FLAG_PREPARED, also while all members write. */
+/* The same for an entry with WS_FLAG_PREPARED. */
 extern bool cover_prepared_kept_locks(uint64 index);
 
-/* May the current transaction ignore such an entry's use of this key? */
-extern bool cover_has_key(uint64 key);
+/*
+ * May the current transaction ignore the use of this key by such an entry with these flags? While all
+ * members write, that holds only for what a claim and a prepared transaction have in common (large/claim.c).
+ */
+extern bool cover_has_key(uint64 key, uint16 flags);
 
 /* ---------- applying ---------- */
 

@@ -327,7 +327,7 @@ entry_conflicts(Recheck *recheck, uint64 index, uint32 node, const WsReader *ent
 		return false;
 	for (uint32 place = 0; recheck_next_conflict(&recheck->keys, entry, index, &place, &key);)
 	{
-		if (cover_kept_locks(index, node, entry) && cover_has_key(key) &&
+		if (cover_kept_locks(index, node, entry) && cover_has_key(key, entry->flags) &&
 			key_history_await(index, recheck->answer) && cover_kept_locks(index, node, entry))
 			continue;
 		recheck->answer->conflict_key = key;

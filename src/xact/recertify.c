@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * recertify.c
- *		Lifting a refusal for a key that the writer's locks cover.
+ *		Lifting a refusal for a key that this server's locks cover.
  *
  * The session certifies its write set by itself, against the log and against the
  * prepared transactions, and ignores what is covered (rows/cover.h). It then
@@ -79,7 +79,7 @@ recertify_after_verdict(int nrefusals)
 
 /* Is its native transaction still that of its own session? Or is it decided, which the leader then certifies? */
 static bool
-holder_has_locks(const PreparedRow *row, const WsReader *holder)
+holder_has_locks(const PreparedRow *row)
 {
 	LOCKTAG		tag = prepared_preparer_tag(row->preparer);
 	const PreparedRow *settled;
@@ -88,14 +88,14 @@ holder_has_locks(const PreparedRow *row, const WsReader *holder)
 	(void) LockRelease(&tag, ShareLock, false);
 	settled = prepared_row_find(row->gid);
 	return settled == NULL || settled->index != row->index ||
-		(TransactionIdIsValid(settled->native_xid) && cover_kept_locks(row->index, node_id(), holder));
+		(TransactionIdIsValid(settled->native_xid) && cover_prepared_kept_locks(row->index));
 }
 
 static bool
-conflicts_are_covered(const WsReader *earlier, const WsReader *later, uint64 index, uint64 *key)
+conflicts_are_covered(const WsReader *earlier, const WsReader *later, uint64 index, uint16 flags, uint64 *key)
 {
 	for (uint32 place = 0; recheck_next_conflict(earlier, later, index, &place, key);)
-		if (!cover_has_key(*key))
+		if (!cover_has_key(*key, flags))
 			return false;
 	return true;
 }
@@ -114,9 +114,9 @@ passes_holders(const WsReader *keys, uint64 last, NodeAnswer *answer)
 
 		if (row->index > last)
 			continue;
-		if (ws_read_open(&holder, row->payload.data, row->payload.len) && conflicts_are_covered(&holder, keys, row->index, &key) &&
-			((keys->flags & WS_FLAG_PREPARED) == 0 || conflicts_are_covered(keys, &holder, node_commit_index() + 1, &key)) &&
-			(key == 0 || holder_has_locks(row, &holder)))
+		if (ws_read_open(&holder, row->payload.data, row->payload.len) && conflicts_are_covered(&holder, keys, row->index, holder.flags, &key) &&
+			((keys->flags & WS_FLAG_PREPARED) == 0 || conflicts_are_covered(keys, &holder, node_commit_index() + 1, holder.flags, &key)) &&
+			(key == 0 || holder_has_locks(row)))
 			continue;
 		*answer = (NodeAnswer) {.verdict = NODE_REFUSED,.conflict_key = key,.conflict_index = row->index};
 		snprintf(answer->message, sizeof(answer->message), HELD_KEY_IS_HELD "%s", row->gid);
@@ -137,7 +137,7 @@ recertify(uint8 *head, Size len, NodeAnswer *answer, int *nrefusals)
 
 	/* Others advance snapshot indexes without looking at prepared transactions. */
 	put_u16(head + 2, flags & ~WS_FLAG_PASSES_HELD);
-	if (answer->conflict_key == 0 || !cover_has_key(answer->conflict_key))
+	if (answer->conflict_key == 0 || !cover_has_key(answer->conflict_key, WS_FLAG_COVERED | WS_FLAG_PREPARED))
 		return false;
 	if (++*nrefusals == REFUSALS_TO_QUEUE)
 		await_lock(commit_queue_tag(QUEUE_OF_REFUSED, 0), ExclusiveLock);

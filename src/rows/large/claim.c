@@ -22,6 +22,8 @@
  * its entry was applied, having failed after its proposal. The apply worker
  * applies such an entry, and no snapshot index is moved past it. Nor does it hold for
  * a prepared transaction, unless its own session has left its locks here (rows/cover.h).
+ * Only the keys of rows can tell whether any other is in the way, so the claim of
+ * a table that it has used is put off.
  *
  * While a claim exists, this member's proposals queue for a lock that claimants
  * take exclusive, and all others shared. Otherwise an entry would get between
@@ -47,12 +49,15 @@
 
 #include "compat.h"
 #include "lib/shared_part.h"
+#include "entry/recheck.h"
 #include "rows/locks/ddl_lock.h"
 #include "lib/commit_queue.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/version.h"
+#include "prepared/prepared_table.h"
 #include "rows/capture.h"
+#include "rows/cover.h"
 #include "rows/key_history.h"
 #include "rows/large/large_xact.h"
 #include "rows/session.h"
@@ -65,6 +70,9 @@
 
 /* Node ids are consecutive. These cover members that join while the proposal is on its way. */
 #define FUTURE_MEMBERS		16
+
+/* No claim is put off once the keys take so many times quorum.max_entry_size. */
+#define MAX_ENTRIES_OF_KEYS	8
 
 #define CONTESTS			256
 
@@ -217,6 +225,35 @@ choose_tables(const KeyOrigin *origins, uint32 norigins, uint32 wanted)
 	return list_truncate(tables, n);
 }
 
+/* Without those that a prepared transaction has used whose locks are not here. */
+static List *
+without_held_tables(List *tables)
+{
+	ListCell   *lc;
+	ListCell   *table;
+
+	note_highest_member();
+	foreach(lc, prepared_rows(NULL))
+	{
+		const PreparedRow *row = lfirst(lc);
+		WsReader	holder;
+
+		if (cover_prepared_kept_locks(row->index) || !ws_read_open(&holder, row->payload.data, row->payload.len))
+			continue;
+		foreach(table, tables)
+		{
+			uint64		table_key = keys_seed(((Claim *) lfirst(table))->table_id, 'T');
+			uint32		member = highest_member;
+
+			while (member > 0 && recheck_snapshot_of(&holder, keys_of_member(table_key, member)) == 0)
+				member--;
+			if (member > 0)
+				tables = foreach_delete_current(tables, table);
+		}
+	}
+	return tables;
+}
+
 /* Returns the index of the claim, which is applied here. */
 static uint64
 claim_in_log(const List *table_ids, bool times_out)
@@ -303,6 +340,8 @@ claim_largest_tables(void)
 	old = MemoryContextSwitchTo(scratch);
 	origins = writeset_origins(&norigins);
 	tables = choose_tables(origins, norigins, limit / 2);
+	if (writeset_key_count() / MAX_ENTRIES_OF_KEYS < limit)
+		tables = without_held_tables(tables);
 	dropped = palloc0_array(bool, norigins + list_length(tables));
 	foreach(lc, tables)
 		table_ids = lappend_int(table_ids, (int) ((Claim *) lfirst(lc))->table_id);

@@ -149,6 +149,31 @@ $n1->safe_psql($db, q(BEGIN\; GRANT SELECT ON bulk1 TO bob\; PREPARE TRANSACTION
 is($c->ask($n1, q(SELECT count(*) FROM pg_locks WHERE pid IS NULL AND classid = 'pg_extension'::regclass)), 0, 'a prepared GRANT is in no queue');
 commit('grant');
 
+# --- large transactions change other rows of its table ---
+
+my $update = q(SET LOCAL quorum.max_entry_size = '64kB'; UPDATE bulk2 SET id = id WHERE id > 1);
+$c->ddl('CREATE TABLE part (id int REFERENCES bulk2)');
+for my $node ($c->nodes)
+{
+	for my $statement ('INSERT INTO bulk2 VALUES (0)', 'INSERT INTO part VALUES (1)')
+	{
+		prepare($node, 'small', $statement);
+		is(error_of($n1, "BEGIN; $update; COMMIT"), '', "a large transaction commits beside $statement, prepared on " . $node->name);
+		$n1->safe_psql($db, q(ROLLBACK PREPARED 'small'));
+	}
+}
+$loader = WireClient->new($n1);
+$loader->run("BEGIN; $update");
+prepare($n1, 'small', 'INSERT INTO bulk2 VALUES (0)');
+is($loader->run('COMMIT'), 'COMMIT ready:I', 'and beside one that was prepared after its claim');
+prepare($n1, 'claimant', $update);
+is(error_of($n1, 'BEGIN; INSERT INTO bulk2 VALUES (-1); COMMIT'), '', 'its member writes a table that it has claimed');
+$c->fails_with($n2, 'BEGIN; INSERT INTO bulk2 VALUES (-2); COMMIT', '40001', qr/"claimant"/, 'another member does not');
+$loader->run('BEGIN; INSERT INTO bulk2 VALUES (-3)');
+commit('claimant', 'small');
+is($loader->run('COMMIT'), 'COMMIT ready:I', 'a writer outlasts its decision');
+$c->tables_equal('bulk2', 'the members agree');
+
 # --- a claim does not pass its row locks, which only its own session has taken ---
 
 sub fail_after_prepare
@@ -174,11 +199,17 @@ for ([ "another member's", sub { prepare($n2, 'child', @_) }, 1, 'error:40001' ]
 		$c->ddl('DELETE FROM child');
 		$prepare->('INSERT INTO child VALUES (1)');
 		$loader->run(q(BEGIN; SET LOCAL quorum.max_entry_size = '64kB'; SELECT count(*) FROM (SELECT FROM bulk1 WHERE id > 1 FOR UPDATE) s;)
+			  . 'SAVEPOINT s; INSERT INTO bulk1 SELECT generate_series(10001, 70000); ROLLBACK TO s;'
 			  . "DELETE FROM bulk1 WHERE id = $deleted; INSERT INTO made VALUES (3)");
+		$c->ask($n1, 'SELECT claimed_tables FROM quorum.transaction_progress') eq '1' or die 'no claim';
 		$decider->safe_psql($db, q(COMMIT PREPARED 'child'));
 		$c->settle;
 		is($loader->run('COMMIT'), "$wanted ready:I", "a claimant beside a prepared transaction: $what, committed on " . $decider->name);
 	}
+	$prepare->('INSERT INTO child VALUES (1)');
+	like($loader->run(q(BEGIN; SET LOCAL quorum.max_entry_size = '64kB'; SAVEPOINT s; INSERT INTO bulk1 SELECT generate_series(10001, 70000); ROLLBACK TO s;)
+			  . "DELETE FROM bulk1 WHERE id = $deleted + 10; INSERT INTO made VALUES (3); COMMIT"), qr/$wanted ready:I$/, "and beside an undecided one: $what");
+	$n1->safe_psql($db, q(ROLLBACK PREPARED 'child'));
 }
 is(on_all('SELECT count(*) FROM child JOIN bulk1 USING (id)'), '1 1', 'the row that it refers to is still there');
 
