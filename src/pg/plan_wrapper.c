@@ -25,6 +25,23 @@ plan_wrapper_is_on_node(const PlanState *node, ExecProcNodeMtd wrapper)
 	return node->ExecProcNodeReal == wrapper;
 }
 
+static void
+end_watch(void *link)
+{
+	dlist_delete(link);
+}
+
+void *
+plan_wrapper_watch(dlist_head *list, PlanState *input, ExecProcNodeMtd wrapper, Size size)
+{
+	struct InputWatch *watch = MemoryContextAllocZero(input->state->es_query_cxt, size);
+
+	*watch = (struct InputWatch) {.node = input,.input = plan_wrapper_put_on_node(input, wrapper),.at_end = {end_watch, watch}};
+	MemoryContextRegisterResetCallback(input->state->es_query_cxt, &watch->at_end);
+	dlist_push_head(list, &watch->link);
+	return watch;
+}
+
 static bool
 is_slot_of_conflicts(const ResultRelInfo *result, const TupleTableSlot *slot)
 {

@@ -27,7 +27,6 @@
 #include "catalog/pg_trigger.h"
 #include "commands/trigger.h"
 #include "executor/executor.h"
-#include "lib/ilist.h"
 #include "nodes/makefuncs.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
@@ -65,10 +64,8 @@ typedef struct DirectTables
 /* Lives as long as its query. */
 typedef struct CountedInput
 {
-	dlist_node	link;
-	MemoryContextCallback forget;
+	struct InputWatch base;
 	ModifyTableState *node;
-	ExecProcNodeMtd input;
 	int64		rows;			/* since the queue was last looked at */
 	int64		all_rows;
 	bool		shares_queue;	/* with other statements or nodes */
@@ -149,7 +146,7 @@ bool
 long_statement_is_direct(void)
 {
 	if (!dlist_is_empty(&inputs))
-		return dlist_head_element(CountedInput, link, &inputs)->is_direct;
+		return dlist_head_element(CountedInput, base.link, &inputs)->is_direct;
 	return innermost_copy != NULL && innermost_copy->direct.opened > 0;
 }
 
@@ -191,8 +188,10 @@ capture_early(const CountedInput *counted)
 }
 
 static TupleTableSlot *
-count_row(CountedInput *counted, TupleTableSlot *row)
+count_row(PlanState *input)
 {
+	CountedInput *counted = plan_wrapper_state(&inputs, input);
+	TupleTableSlot *row = counted->base.input(input);
 	EState	   *estate = counted->node->ps.state;
 
 	if (TupIsNull(row))
@@ -213,27 +212,6 @@ count_row(CountedInput *counted, TupleTableSlot *row)
 	return row;
 }
 
-static TupleTableSlot *
-next_counted_row(PlanState *input)
-{
-	dlist_iter	iter;
-
-	dlist_foreach(iter, &inputs)
-	{
-		CountedInput *counted = dlist_container(CountedInput, link, iter.cur);
-
-		if (outerPlanState(counted->node) == input)
-			return count_row(counted, counted->input(input));
-	}
-	elog(ERROR, "input of a query is not counted");
-}
-
-static void
-forget_input(void *counted)
-{
-	dlist_delete(&((CountedInput *) counted)->link);
-}
-
 static void
 count_input(QueryDesc *query, ModifyTableState *node)
 {
@@ -244,17 +222,12 @@ count_input(QueryDesc *query, ModifyTableState *node)
 
 	if ((IsA(input, ResultState) && outerPlanState(input) == NULL) || tables_id_of(rel) == 0)
 		return;
-	counted = MemoryContextAllocZero(query->estate->es_query_cxt, sizeof(CountedInput));
+	counted = plan_wrapper_watch(&inputs, input, count_row, sizeof(CountedInput));
 	counted->node = node;
 	counted->shares_queue = query->plannedstmt->hasModifyingCTE || is_action(query->estate);
 	if (!counted->shares_queue && !rel->rd_rel->relhassubclass)
 		long_from = Min(long_from, EARLY_ROWS);
 	counted->is_direct = input->plan->plan_rows > (double) long_from && !queue_is_ours(counted);
-	counted->input = plan_wrapper_put_on_node(input, next_counted_row);
-	counted->forget.func = forget_input;
-	counted->forget.arg = counted;
-	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &counted->forget);
-	dlist_push_head(&inputs, &counted->link);
 }
 
 void

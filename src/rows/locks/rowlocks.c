@@ -26,7 +26,6 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "executor/executor.h"
-#include "lib/ilist.h"
 #include "miscadmin.h"
 #include "nodes/execnodes.h"
 #include "nodes/nodeFuncs.h"
@@ -34,7 +33,6 @@
 #include "parser/parsetree.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 
 #include "pg/plan_wrapper.h"
 #include "node/node.h"
@@ -66,32 +64,13 @@ lock_mode(RowMarkType type)
 /* A LockRows node that is wrapped; in the query's memory. */
 typedef struct Watched
 {
-	dlist_node	link;
+	struct InputWatch base;
 	LockRowsState *node;
-	ExecProcNodeMtd input;		/* of its outer plan */
 	RowWindow  *window;			/* or NULL */
 	bool		noted;			/* keys were added for the slots' contents */
-	MemoryContextCallback at_end;
 } Watched;
 
 static dlist_head watched = DLIST_STATIC_INIT(watched);
-
-static void
-rowlocks_unwatch(void *arg)
-{
-	dlist_delete(&((Watched *) arg)->link);
-}
-
-/* The newest queries are at the front. */
-static Watched *
-find_watched(PlanState *input)
-{
-	Watched    *at = dlist_head_element(Watched, link, &watched);
-
-	while (outerPlanState(&at->node->ps) != input)
-		at = dlist_container(Watched, link, dlist_next_node(&watched, &at->link));
-	return at;
-}
 
 static void
 note_locked(LockRowsState *node, bool returned)
@@ -121,12 +100,12 @@ note_locked(LockRowsState *node, bool returned)
 static TupleTableSlot *
 next_candidate(PlanState *state)
 {
-	Watched    *watch = find_watched(state);
+	Watched    *watch = plan_wrapper_state(&watched, state);
 
 	if (!watch->noted)
 		note_locked(watch->node, false);
 	watch->noted = false;
-	return watch->window ? row_window_next(watch->window) : watch->input(state);
+	return watch->window ? row_window_next(watch->window) : watch->base.input(state);
 }
 
 static TupleTableSlot *
@@ -137,7 +116,7 @@ lock_rows_and_note(PlanState *state)
 	if (!TupIsNull(result))
 	{
 		note_locked((LockRowsState *) state, true);
-		find_watched(outerPlanState(state))->noted = true;
+		((Watched *) plan_wrapper_state(&watched, outerPlanState(state)))->noted = true;
 	}
 	return result;
 }
@@ -200,18 +179,11 @@ make_window(LockRowsState *node, ExecProcNodeMtd input, LimitState *limit, PlanS
 static void
 watch_node(LockRowsState *node, LimitState *limit, PlanState *top)
 {
-	MemoryContext context = node->ps.state->es_query_cxt;
-	PlanState  *input = outerPlanState(&node->ps);
-	Watched    *watch = MemoryContextAllocZero(context, sizeof(Watched));
+	Watched    *watch = plan_wrapper_watch(&watched, outerPlanState(node), next_candidate, sizeof(Watched));
 
 	watch->node = node;
-	watch->input = plan_wrapper_put_on_node(input, next_candidate);
-	watch->window = make_window(node, watch->input, limit, top);
+	watch->window = make_window(node, watch->base.input, limit, top);
 	watch->noted = true;		/* nothing in the slots yet */
-	watch->at_end.func = rowlocks_unwatch;
-	watch->at_end.arg = watch;
-	MemoryContextRegisterResetCallback(context, &watch->at_end);
-	dlist_push_head(&watched, &watch->link);
 	lock_rows = plan_wrapper_put_on_node(&node->ps, lock_rows_and_note);
 }
 

@@ -28,12 +28,10 @@
 #include "access/xact.h"
 #include "executor/executor.h"
 #include "executor/nodeModifyTable.h"
-#include "lib/ilist.h"
 #include "nodes/execnodes.h"
 #include "nodes/nodeFuncs.h"
 #include "nodes/plannodes.h"
 #include "parser/parsetree.h"
-#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "pg/plan_wrapper.h"
@@ -46,23 +44,15 @@
 /* A ModifyTable node that is watched; in the query's memory. */
 typedef struct Modified
 {
-	dlist_node	link;
+	struct InputWatch base;
 	ModifyTableState *node;
-	ExecProcNodeMtd input;		/* of its outer plan */
 	RowWindow  *window;			/* or NULL */
 	List	   *locked_indexes; /* insert_locks_choose() */
 	TupleTableSlot *candidate;	/* what the input returned last, or NULL */
 	uint64		processed;		/* by the query, before that */
-	MemoryContextCallback at_end;
 } Modified;
 
 static dlist_head modified = DLIST_STATIC_INIT(modified);
-
-static void
-rowlocks_modify_unwatch(void *arg)
-{
-	dlist_delete(&((Modified *) arg)->link);
-}
 
 /*
  * The newest version of the row at tid goes into the slot, if this transaction has
@@ -167,30 +157,16 @@ row_to_lock(RowWindow *window, void *node, TupleTableSlot *candidate)
 		row_window_add(window, result->ri_RelationDesc, &tid, false, LockWaitBlock);
 }
 
-/* NULL: its node is not watched. */
-static Modified *
-find_modified(const PlanState *input)
-{
-	dlist_iter	iter;
-
-	dlist_foreach(iter, &modified)
-	{
-		if (outerPlanState(dlist_container(Modified, link, iter.cur)->node) == input)
-			return dlist_container(Modified, link, iter.cur);
-	}
-	return NULL;
-}
-
 static TupleTableSlot *
 next_candidate(PlanState *state)
 {
-	Modified   *watch = find_modified(state);
+	Modified   *watch = plan_wrapper_state(&modified, state);
 	EState	   *estate = state->state;
 
 	if (watch->candidate != NULL &&
 		(estate->es_processed == watch->processed || !watch->node->canSetTag))
 		note_candidate(watch);
-	watch->candidate = watch->window ? row_window_next(watch->window) : watch->input(state);
+	watch->candidate = watch->window ? row_window_next(watch->window) : watch->base.input(state);
 	if (TupIsNull(watch->candidate))
 		watch->candidate = NULL;
 	else if (watch->locked_indexes != NIL)
@@ -202,23 +178,17 @@ next_candidate(PlanState *state)
 static void
 watch_node(ModifyTableState *node)
 {
-	MemoryContext context = node->ps.state->es_query_cxt;
 	PlanState  *input = outerPlanState(&node->ps);
 	List	   *locked_indexes = node->operation == CMD_INSERT ? insert_locks_choose(node) : NIL;
 	Modified   *watch;
 
 	if (node->operation == CMD_INSERT && !is_upsert(node) && locked_indexes == NIL)
 		return;
-	watch = MemoryContextAllocZero(context, sizeof(Modified));
+	watch = plan_wrapper_watch(&modified, input, next_candidate, sizeof(Modified));
 	watch->node = node;
 	watch->locked_indexes = locked_indexes;
-	watch->input = plan_wrapper_put_on_node(input, next_candidate);
 	if (node->operation != CMD_INSERT && row_window_is_wanted())
-		watch->window = row_window_create(input, watch->input, node, row_to_lock, LockWaitBlock, true, NULL, NULL);
-	watch->at_end.func = rowlocks_modify_unwatch;
-	watch->at_end.arg = watch;
-	MemoryContextRegisterResetCallback(context, &watch->at_end);
-	dlist_push_head(&modified, &watch->link);
+		watch->window = row_window_create(input, watch->base.input, node, row_to_lock, LockWaitBlock, true, NULL, NULL);
 }
 
 static bool
@@ -226,7 +196,7 @@ find_nodes(PlanState *state, void *context)
 {
 	if (state == NULL)
 		return false;
-	if (IsA(state, ModifyTableState) && find_modified(outerPlanState(state)) == NULL)
+	if (IsA(state, ModifyTableState) && plan_wrapper_state(&modified, outerPlanState(state)) == NULL)
 		watch_node((ModifyTableState *) state);
 	return planstate_tree_walker(state, find_nodes, context);
 }

@@ -31,17 +31,15 @@ typedef struct Arbiter
 /* A ModifyTable node that is watched; in the query's memory. */
 typedef struct Upsert
 {
-	struct Upsert *next;
+	struct InputWatch base;
 	ModifyTableState *node;
-	ExecProcNodeMtd input;		/* of its outer plan */
 	TupleTableSlot *candidate;	/* what the input returned last, or NULL */
 	uint64		processed;		/* by the query, before that */
 	UsedTable  *undoable;		/* the table, for DO UPDATE in a savepoint */
 	List	   *arbiters;		/* of Arbiter */
-	MemoryContextCallback at_end;
 } Upsert;
 
-static Upsert *upserts = NULL;
+static dlist_head upserts = DLIST_STATIC_INIT(upserts);
 
 static NotedScan **
 scan_of_arbiter(Upsert *upsert, Relation index)
@@ -142,13 +140,11 @@ undoable_table(const ModifyTableState *node)
 static TupleTableSlot *
 next_to_insert(PlanState *input)
 {
-	Upsert	   *upsert = upserts;
+	Upsert	   *upsert = plan_wrapper_state(&upserts, input);
 
-	while (outerPlanState(upsert->node) != input)
-		upsert = upsert->next;
 	if (!TupIsNull(upsert->candidate))
 		note_candidate(upsert);
-	upsert->candidate = upsert->input(input);
+	upsert->candidate = upsert->base.input(input);
 	upsert->processed = input->state->es_processed;
 
 	/* An error, which the savepoint may catch, tells of the existing row as well. */
@@ -159,30 +155,14 @@ next_to_insert(PlanState *input)
 }
 
 static void
-forget_upsert(void *arg)
-{
-	Upsert	  **at = &upserts;
-
-	while (*at != arg)
-		at = &(*at)->next;
-	*at = (*at)->next;
-}
-
-static void
 watch_upsert(PlanState *node)
 {
 	Upsert	   *upsert;
 
 	if (node == NULL || !IsA(node, ModifyTableState) || ((ModifyTable *) node->plan)->onConflictAction == ONCONFLICT_NONE)
 		return;
-	upsert = MemoryContextAllocZero(node->state->es_query_cxt, sizeof(Upsert));
+	upsert = plan_wrapper_watch(&upserts, outerPlanState(node), next_to_insert, sizeof(Upsert));
 	upsert->node = (ModifyTableState *) node;
-	upsert->input = plan_wrapper_put_on_node(outerPlanState(node), next_to_insert);
-	upsert->next = upserts;
-	upsert->at_end.func = forget_upsert;
-	upsert->at_end.arg = upsert;
-	MemoryContextRegisterResetCallback(node->state->es_query_cxt, &upsert->at_end);
-	upserts = upsert;
 }
 
 void
