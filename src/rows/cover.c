@@ -16,6 +16,7 @@
 #include "lib/shared_part.h"
 #include "node/version.h"
 #include "node/writer.h"
+#include "pg/early_unlock.h"
 #include "rows/capture.h"
 #include "rows/cover.h"
 #include "rows/tables.h"
@@ -134,13 +135,7 @@ cover_add_twin(uint64 key, uint64 snapshot_index, Twin twin)
 bool
 cover_has_lock(Oid relid, LOCKMODE at_least)
 {
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	for (LOCKMODE mode = at_least; mode <= AccessExclusiveLock; mode++)
-		if (compat_lock_held_by_me(&tag, mode))
-			return true;
-	return false;
+	return early_unlock_mode_held(relid) >= at_least;
 }
 
 void
