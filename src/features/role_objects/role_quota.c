@@ -14,7 +14,7 @@
  * whenever its own sessions have stored a hundredth of the limit.
  *
  * A count uses the latest snapshot, whatever the isolation level, and includes
- * what the open transactions of this server have announced.
+ * what the open and prepared transactions of this server have announced.
  *
  * Sessions write the shared state under its spinlock. It is only a cache: after
  * a crash, or if another role has taken the place, the rows are counted again.
@@ -25,6 +25,7 @@
 
 #include "access/detoast.h"
 #include "access/htup_details.h"
+#include "access/twophase.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
@@ -73,8 +74,10 @@ typedef struct QuotaShared
 {
 	slock_t		mutex;
 	QuotaCount	counts[REMEMBERED][QUOTA_KINDS];
-	QuotaOpen	open[FLEXIBLE_ARRAY_MEMBER][QUOTA_KINDS];	/* by process number */
+	QuotaOpen	open[FLEXIBLE_ARRAY_MEMBER][QUOTA_KINDS];	/* by process number, then spare ones */
 } QuotaShared;
+
+#define OPEN_PLACES		(MaxBackends + max_prepared_xacts)
 
 static QuotaShared *quotas = NULL;
 
@@ -95,7 +98,7 @@ role_quota_define_settings(void)
 Size
 role_quota_shmem_size(void)
 {
-	return offsetof(QuotaShared, open) + sizeof(QuotaOpen) * QUOTA_KINDS * MaxBackends;
+	return offsetof(QuotaShared, open) + sizeof(QuotaOpen) * QUOTA_KINDS * OPEN_PLACES;
 }
 
 void
@@ -110,6 +113,39 @@ role_quota_shmem_init(void)
 	SpinLockInit(&quotas->mutex);
 }
 
+static QuotaOpen
+read_open(int place, QuotaKind kind)
+{
+	QuotaOpen	open;
+
+	SpinLockAcquire(&quotas->mutex);
+	open = quotas->open[place][kind];
+	SpinLockRelease(&quotas->mutex);
+	return open;
+}
+
+/* If the last transaction of this process has been prepared, its amount moves to a spare place. */
+static void
+set_prepared_aside(QuotaKind kind, const QuotaOpen *own)
+{
+	bool		is_moved = false;
+
+	if (max_prepared_xacts == 0 || !TransactionIdIsValid(own->xid) || !TransactionIdIsInProgress(own->xid))
+		return;
+	for (int i = MaxBackends; i < OPEN_PLACES && !is_moved; i++)
+	{
+		TransactionId former = read_open(i, kind).xid;
+
+		if (TransactionIdIsValid(former) && TransactionIdIsInProgress(former))
+			continue;
+		SpinLockAcquire(&quotas->mutex);
+		is_moved = quotas->open[i][kind].xid == former;
+		if (is_moved)
+			quotas->open[i][kind] = *own;
+		SpinLockRelease(&quotas->mutex);
+	}
+}
+
 /* Open transactions come first: one that commits meanwhile counts twice rather than not at all. */
 static int64
 quota_count(QuotaKind kind, Oid role, const char *role_name)
@@ -119,13 +155,10 @@ quota_count(QuotaKind kind, Oid role, const char *role_name)
 	int64		used = 0;
 	SavedRole	saved;
 
-	for (int i = 0; i < MaxBackends; i++)
+	for (int i = 0; i < OPEN_PLACES; i++)
 	{
-		QuotaOpen	open;
+		QuotaOpen	open = read_open(i, kind);
 
-		SpinLockAcquire(&quotas->mutex);
-		open = quotas->open[i][kind];
-		SpinLockRelease(&quotas->mutex);
 		if (i != compat_my_procno() && open.role == role && TransactionIdIsInProgress(open.xid))
 			used += open.amount;
 	}
@@ -180,6 +213,8 @@ role_quota_charge(QuotaKind kind, const char *role, int64 amount, bool overdraft
 
 	if (limit < 0 || !OidIsValid(role_id) || superuser_arg(role_id))
 		return;
+	if (open->xid != xid)
+		set_prepared_aside(kind, open);
 	SpinLockAcquire(&quotas->mutex);
 	if (open->xid != xid || open->role != role_id)
 		*open = (QuotaOpen) {xid, role_id, 0};

@@ -2,6 +2,9 @@
 # level, deleting registers, and names that need quoting.
 #
 # Set-up: quorum.max_conflict_size_per_role and quorum.max_locks_per_role, so that they are soon reached.
+# Set-up: max_prepared_transactions, since what is prepared counts too.
+# Set-up: quorum.writer_timeout, since a loaded machine must not move the one writer.
+# Set-up: quorum.replay, since a replay would hide a refusal.
 use strict;
 use warnings;
 
@@ -10,7 +13,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3)->found;
+my $c = QuorumCluster->new(nodes => 3, conf => "max_prepared_transactions = 2\nquorum.writer_timeout = 60s\n")->found;
 my ($one, $two, $three) = $c->nodes;
 my $ann = q(SET SESSION AUTHORIZATION "Ann O'Neil-Smith";);
 my $bob = 'SET SESSION AUTHORIZATION bob;';
@@ -108,6 +111,11 @@ is(as_bob($one, sprintf "SELECT quorum.finish_step('fits', 1, $noise)", 100), ''
 is(as_bob($one, saga('fits', 200)), '', 'starting it again is no error');
 is(as_bob($one, saga('next')), '53400', 'starting another one is');
 is(as_bob($one, 'DELETE FROM quorum.saga; ' . saga('next')), '', 'until some are deleted');
+
+is(as_bob($one, 'BEGIN;' . saga('pending', 150) . "PREPARE TRANSACTION 'p';" . saga('small') . saga('beyond', 150)), '53400',
+	'what the same session has prepared counts');
+run($one, "ROLLBACK PREPARED 'p'");
+is(as_bob($one, saga('beyond', 150)), '', 'until it is rolled back');
 
 my $roomy = "SET quorum.max_saga_size_per_role = '100kB'; $bob";
 run($one, $roomy . saga('counted', 50));
