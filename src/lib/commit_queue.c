@@ -12,6 +12,7 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
+#include "storage/procarray.h"
 #include "utils/inval.h"
 
 #include "compat.h"
@@ -19,6 +20,16 @@
 #include "lib/subxact.h"
 
 #define BRIEF_MS	5000
+
+enum QueueWait
+{
+	QUEUE_PASSED,
+	QUEUE_LEFT,					/* only other roles are in the way */
+	QUEUE_DEADLOCK
+};
+
+/* The transaction that has last stopped waiting for another role. */
+static LocalTransactionId impatient = InvalidLocalTransactionId;
 
 LOCKTAG
 commit_queue_tag(CommitQueueKind kind, uint32 id)
@@ -29,9 +40,9 @@ commit_queue_tag(CommitQueueKind kind, uint32 id)
 	return tag;
 }
 
-/* False: the wait has ended with the tolerated error. */
-static bool
-queue_wait(const LOCKTAG *tag, LOCKMODE mode, bool keeps, int timeout_ms, int tolerated)
+/* Returns the error that has ended the wait, if it is a timeout or a deadlock. */
+static ErrorData *
+queue_wait(const LOCKTAG *tag, LOCKMODE mode, bool keeps, int timeout_ms)
 {
 	int			lock_timeout = LockTimeout;
 	ErrorData  *volatile edata = NULL;
@@ -53,43 +64,98 @@ queue_wait(const LOCKTAG *tag, LOCKMODE mode, bool keeps, int timeout_ms, int to
 	}
 	PG_END_TRY();
 	LockTimeout = lock_timeout;
-	if (edata != NULL && edata->sqlerrcode != tolerated)
+	if (edata != NULL && edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE && edata->sqlerrcode != ERRCODE_T_R_DEADLOCK_DETECTED)
 		ReThrowError(edata);
-	return edata == NULL;
+	return edata;
 }
 
 static bool
-queue_acquire(CommitQueueKind kind, uint32 id, LOCKMODE mode, int timeout_ms, int tolerated)
+queue_acquire(CommitQueueKind kind, uint32 id, LOCKMODE mode, int timeout_ms)
 {
 	LOCKTAG		tag = commit_queue_tag(kind, id);
-	bool		acquired = LockAcquire(&tag, mode, false, true) != LOCKACQUIRE_NOT_AVAIL || queue_wait(&tag, mode, true, timeout_ms, tolerated);
+	ErrorData  *edata = LockAcquire(&tag, mode, false, true) == LOCKACQUIRE_NOT_AVAIL ? queue_wait(&tag, mode, true, timeout_ms) : NULL;
 
+	if (edata != NULL && edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
+		ReThrowError(edata);
 	AcceptInvalidationMessages();	/* the previous holder may have just committed */
-	return acquired;
+	return edata == NULL;
+}
+
+/* Is a session in the way that has logged in as the same role? */
+static bool
+is_held_by_own_role(const LOCKTAG *tag, LOCKMODE mode)
+{
+	LockData   *all = GetLockStatusData();
+	LOCKMASK	conflicts = GetLockTagsMethodTable(tag)->conflictTab[mode];
+	bool		found = false;
+
+	for (const LockInstanceData *lock = all->locks; !found && lock < all->locks + all->nelements; lock++)
+	{
+		if ((lock->holdMask & conflicts) != 0 && lock->pid != MyProcPid && memcmp(&lock->locktag, tag, sizeof(*tag)) == 0)
+		{
+			const PGPROC *holder = BackendPidGetProc(lock->pid);	/* none if it is prepared */
+
+			found = holder != NULL && holder->roleId == MyProc->roleId;
+		}
+	}
+	pfree(all->locks);
+	pfree(all);
+	return found;
+}
+
+/* Waits in turns, and looks in between at who is in the way. A turn must outlast the check for deadlocks. */
+static enum QueueWait
+queue_wait_for_own_role(const LOCKTAG *tag, LOCKMODE mode, bool keeps)
+{
+	int			turn_ms = Max(BRIEF_MS, Min(DeadlockTimeout, INT_MAX / 2) * 2);
+
+	for (int64 waited_ms = 0;; waited_ms += turn_ms)
+	{
+		bool		is_last = LockTimeout > 0 && LockTimeout - waited_ms <= turn_ms;
+		ErrorData  *edata;
+
+		if ((waited_ms > 0 || impatient == compat_proc_lxid(MyProc)) && !is_held_by_own_role(tag, mode))
+		{
+			impatient = compat_proc_lxid(MyProc);
+			return QUEUE_LEFT;
+		}
+		edata = queue_wait(tag, mode, keeps, is_last ? (int) (LockTimeout - waited_ms) : turn_ms);
+		if (edata == NULL)
+			return QUEUE_PASSED;
+		if (edata->sqlerrcode == ERRCODE_T_R_DEADLOCK_DETECTED)
+			return QUEUE_DEADLOCK;
+		if (is_last)
+			ReThrowError(edata);
+		FreeErrorData(edata);
+	}
 }
 
 bool
 commit_queue_lock(CommitQueueKind kind, uint32 id, LOCKMODE mode, bool keeps)
 {
 	LOCKTAG		tag = commit_queue_tag(kind, id);
+	bool		acquired;
 
-	if (keeps)
-		return !compat_lock_held_by_me(&tag, mode) && queue_acquire(kind, id, mode, LockTimeout, ERRCODE_T_R_DEADLOCK_DETECTED);
-	if (LockAcquire(&tag, mode, false, true) == LOCKACQUIRE_NOT_AVAIL)
-		return queue_wait(&tag, mode, false, LockTimeout, ERRCODE_T_R_DEADLOCK_DETECTED);
-	return LockRelease(&tag, mode, false);
+	if (!keeps)
+		return LockAcquire(&tag, mode, false, true) == LOCKACQUIRE_NOT_AVAIL ?
+			queue_wait_for_own_role(&tag, mode, false) != QUEUE_DEADLOCK : LockRelease(&tag, mode, false);
+	if (compat_lock_held_by_me(&tag, mode))
+		return false;
+	acquired = LockAcquire(&tag, mode, false, true) != LOCKACQUIRE_NOT_AVAIL || queue_wait_for_own_role(&tag, mode, true) == QUEUE_PASSED;
+	AcceptInvalidationMessages();
+	return acquired;
 }
 
 bool
 commit_queue_enter(CommitQueueKind kind, uint32 id, int timeout_ms)
 {
-	return queue_acquire(kind, id, ExclusiveLock, timeout_ms, ERRCODE_LOCK_NOT_AVAILABLE);
+	return queue_acquire(kind, id, ExclusiveLock, timeout_ms);
 }
 
 void
 commit_queue_enter_in_mode(CommitQueueKind kind, bool exclusive, int timeout_ms)
 {
-	(void) queue_acquire(kind, 0, exclusive ? ExclusiveLock : ShareLock, timeout_ms, ERRCODE_LOCK_NOT_AVAILABLE);
+	(void) queue_acquire(kind, 0, exclusive ? ExclusiveLock : ShareLock, timeout_ms);
 }
 
 void

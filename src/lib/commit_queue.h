@@ -41,7 +41,8 @@ extern void commit_queue_enter_briefly(CommitQueueKind kind, bool exclusive);
 
 /*
  * Waits up to lock_timeout, which is an error. Unless `keeps`, only for those that hold the lock
- * now. False: that would be a deadlock, or the lock that is to be kept was held already.
+ * now. For other login roles and prepared transactions it waits briefly, and once in a transaction.
+ * False: that would be a deadlock, or the lock that is to be kept was not taken by this call.
  */
 extern bool commit_queue_lock(CommitQueueKind kind, uint32 id, LOCKMODE mode, bool keeps);
 

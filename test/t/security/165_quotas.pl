@@ -207,4 +207,29 @@ is(run($three, q(SELECT * FROM quorum.register_get('missed'))), '|0', 'the value
 is(run($three, q(SELECT ok FROM quorum.register_config,
 	quorum._register_accept('missed', (now() - interval '1 min')::quorum.hlc, version, 'bob', '1', 1, '{}'))), 'f', 'nor does a late message bring it');
 
+# --- with one writer, an idle transaction keeps only its own role's schema statements waiting ---
+
+run($one, q(SELECT quorum.set_writers('one')));
+my $writer = $c->writer;
+run($writer, q(GRANT bob TO "Ann O'Neil-Smith"));
+sub login { local $ENV{PGUSER} = $_[0]; return $c->session($writer); }
+my ($idle, $own, $other) = map { login($_) } 'bob', 'bob', "Ann O'Neil-Smith";
+my $waiting = q(SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '^CREATE TABLE patient');
+
+$_->query(q(SET client_min_messages = warning; SET quorum.replay = off; SET lock_timeout = '1min')) for $idle, $own, $other;
+$idle->query('BEGIN; CREATE FUNCTION b() RETURNS int RETURN 1; DROP FUNCTION IF EXISTS a(), b()');
+$own->query_until(qr/go/, "\\echo go\nCREATE TABLE patient ();\n");
+$c->wait_until('its own role waits', sub { $c->ask($writer, $waiting) });
+is($c->state_of_error($other, 'BEGIN; CREATE TABLE first (); CREATE FUNCTION a() RETURNS int RETURN 1; ALTER FUNCTION a OWNER TO bob; COMMIT'), '', 'another role goes on');
+$c->comes_to_be($writer, $waiting, 1, 'its own role, which came earlier, does not');
+is($c->state_of_error($idle, 'COMMIT'), '40001', 'the idle transaction, which would drop that function elsewhere, is refused');
+is($c->state_of_error($own, 'TABLE patient'), '', 'and the one that has waited commits');
+
+$c->error_of($idle, 'BEGIN; CREATE TABLE "Sales dept-1".late ()');
+is(($c->try_sql($writer, 'REVOKE CREATE ON SCHEMA "Sales dept-1" FROM PUBLIC'))[0], '', 'the wait at COMMIT ends too');
+is($c->state_of_error($idle, 'COMMIT'), '42501', 'and what has relied on the right is refused');
+$_->quit for $idle, $own, $other;
+$c->settle;
+is(join(' ', map { $c->ask($_, 'SELECT a()') } $c->nodes), '1 1 1', 'all members have the function');
+
 done_testing();
