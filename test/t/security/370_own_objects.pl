@@ -14,6 +14,48 @@ my $node = $c->node(1);
 
 $c->ddl('CREATE ROLE app; CREATE ROLE trusted; CREATE ROLE writer IN ROLE pg_write_all_data, pg_read_all_data; GRANT CREATE ON SCHEMA public TO PUBLIC');
 
+# The changes that a role gets past the check of privileges. A lock can hold up a member only in its replicated database.
+my $ALLOWED = q(CREATE FUNCTION pg_temp.allowed(who name) RETURNS SETOF text LANGUAGE plpgsql AS $$
+	DECLARE
+		statement text;
+	BEGIN
+		PERFORM set_config('role', who, true);
+		FOR statement IN
+			SELECT DISTINCT format(form, c.oid::regclass, attname) FROM pg_class c JOIN pg_attribute ON attrelid = c.oid, unnest(ARRAY[
+				'DELETE FROM %s WHERE false', 'UPDATE %s SET %I = DEFAULT WHERE false', 'INSERT INTO %s (%I) OVERRIDING SYSTEM VALUE SELECT NULL WHERE false',
+				'SELECT FROM %s WHERE false FOR UPDATE', 'TRUNCATE %s', 'LOCK %s']) form
+			WHERE relnamespace = 'quorum'::regnamespace AND attnum > 0 AND pg_column_is_updatable(c.oid, attnum, true)
+				AND (attnum = 1 OR has_any_column_privilege(c.oid, 'INSERT, UPDATE')) AND (relkind = 'r' OR form !~ 'TRUNCATE')
+				AND (form !~ 'LOCK' OR current_database() = current_setting('quorum.database'))
+			UNION ALL
+			SELECT format('SELECT setval(%L, 1)', oid::regclass) FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'S'
+		LOOP
+			BEGIN
+				EXECUTE statement;
+				RETURN NEXT statement;
+				RAISE insufficient_privilege;
+			EXCEPTION WHEN insufficient_privilege THEN
+			END;
+		END LOOP;
+	END $$;);
+my $HIDDEN = q(SELECT relname FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relrowsecurity ORDER BY 1);
+
+sub check_predefined_roles
+{
+	my ($database, $when) = @_;
+	my ($written, @more) = split /\n/, $node->safe_psql($database, $ALLOWED . q(
+		SELECT string_agg(DISTINCT substring(s, 'quorum\.\w+'), ' ') FROM pg_temp.allowed('app') s;
+		SELECT rolname, s FROM pg_roles, pg_temp.allowed(rolname) s
+		WHERE (rolname ^@ 'pg_' OR rolname IN ('writer', 'quorum_admin')) AND s NOT IN (SELECT pg_temp.allowed('app'))));
+
+	is($written, 'quorum.saga quorum.saga_step', "$when: any role can write sagas only");
+	is("@more", '', "$when: no predefined role can write more");
+	is($node->safe_psql($database, q(SELECT rolname, p.oid::regproc FROM pg_roles r, pg_proc p WHERE rolname ^@ 'pg_' AND pronamespace = 'quorum'::regnamespace
+		AND has_function_privilege(r.oid, p.oid, 'EXECUTE') AND NOT has_function_privilege('app', p.oid, 'EXECUTE'))),
+		'pg_read_all_data|quorum._log_xact_ids', "$when: or call more than a function that reads");
+	is($node->safe_psql($database, $HIDDEN), $node->safe_psql($db, $HIDDEN), "$when: the same tables have row-level security") if $database ne $db;
+}
+
 # --- default privileges ---
 
 sub defaults { return join '', map { "ALTER DEFAULT PRIVILEGES GRANT ALL ON $_ TO $_[0];" } qw(FUNCTIONS TABLES SEQUENCES TYPES SCHEMAS); }
@@ -64,39 +106,12 @@ for my $version (split /\n/, $node->safe_psql($db, q(SELECT version FROM pg_avai
 	system_or_bail('pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr($name));
 	system_or_bail('pg_restore', '-e', '-d', $node->connstr("restored_$name"), $dump);
 	is(deviations("restored_$name"), $on_purpose, "and after a restore of that ($version)");
+	check_predefined_roles($_, $_) for $name, "restored_$name";
 }
 
 # --- predefined roles ---
 
-# The changes that a role gets past the check of privileges.
-$c->ddl(q(CREATE FUNCTION allowed(who name) RETURNS SETOF text LANGUAGE plpgsql AS $$
-	DECLARE
-		statement text;
-	BEGIN
-		PERFORM set_config('role', who, true);
-		FOR statement IN
-			SELECT DISTINCT format(form, c.oid::regclass, attname) FROM pg_class c JOIN pg_attribute ON attrelid = c.oid, unnest(ARRAY[
-				'DELETE FROM %s WHERE false', 'UPDATE %s SET %I = DEFAULT WHERE false', 'INSERT INTO %s (%I) OVERRIDING SYSTEM VALUE SELECT NULL WHERE false',
-				'SELECT FROM %s WHERE false FOR UPDATE', 'TRUNCATE %s', 'LOCK %s']) form
-			WHERE relnamespace = 'quorum'::regnamespace AND attnum > 0 AND pg_column_is_updatable(c.oid, attnum, true)
-				AND (attnum = 1 OR has_any_column_privilege(c.oid, 'INSERT, UPDATE')) AND (relkind = 'r' OR form !~ 'TRUNCATE')
-			UNION ALL
-			SELECT format('SELECT setval(%L, 1)', oid::regclass) FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'S'
-		LOOP
-			BEGIN
-				EXECUTE statement;
-				RETURN NEXT statement;
-				RAISE insufficient_privilege;
-			EXCEPTION WHEN insufficient_privilege THEN
-			END;
-		END LOOP;
-	END $$));
-is($c->ask($node, q(SELECT string_agg(DISTINCT substring(s, 'quorum\.\w+'), ' ') FROM allowed('app') s)), 'quorum.saga quorum.saga_step', 'any role can write sagas only');
-is(join('', $c->try_sql($node, q(SELECT rolname, s FROM pg_roles, allowed(rolname) s
-	WHERE (rolname ^@ 'pg_' OR rolname IN ('writer', 'quorum_admin')) AND s NOT IN (SELECT allowed('app'))))), '', 'no predefined role can write more');
-is($node->safe_psql($db, q(SELECT rolname, p.oid::regproc FROM pg_roles r, pg_proc p WHERE rolname ^@ 'pg_' AND pronamespace = 'quorum'::regnamespace
-	AND has_function_privilege(r.oid, p.oid, 'EXECUTE') AND NOT has_function_privilege('app', p.oid, 'EXECUTE'))),
-	'pg_read_all_data|quorum._log_xact_ids', 'or call more than a function that reads');
+check_predefined_roles($db, 'created');
 $c->fails_with($node, "BEGIN; SET ROLE writer; $_", '42501', qr/pg_write_all_data.*HINT/s, "refused: $_")
   for 'DELETE FROM quorum.replicated_table', '\copy quorum.dump FROM /dev/null', 'WITH d AS (DELETE FROM quorum._version) SELECT',
   'CREATE TEMP VIEW v AS TABLE quorum._version; DELETE FROM v', 'MERGE INTO quorum._version USING (SELECT) s ON true WHEN MATCHED THEN DELETE';
@@ -111,6 +126,8 @@ my $showing = qq(SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class 
 	AND CASE relkind WHEN 'r' THEN query_to_xml(format('SELECT t::text FROM %s t', oid::regclass), true, true, '')::text ~ '$lease|$key' END);
 is($node->safe_psql($db, $showing), 'lock_grant lock_lease lock_loss token_key', 'some tables have the id of a lease, or the key of tokens');
 is($node->safe_psql($db, "SET ROLE pg_read_all_data; $showing"), '', 'pg_read_all_data finds neither');
+$c->ddl('CREATE ROLE backup LOGIN IN ROLE pg_read_all_data');
+command_like([ 'pg_dump', '-U', 'backup', '-d', $node->connstr($db) ], qr/^COPY quorum.dump .*dump complete/ms, 'and still dumps the database');
 
 # --- the extension's roles ---
 
