@@ -1,9 +1,10 @@
 # Each question about the cluster, in each state of a server that is, was or is to be a member, gets
-# the cluster's answer or an error. Views are taken from the catalog. A witness follows changes of roles.
+# the cluster's answer or an error. Views and functions are taken from the catalog. A witness follows changes of roles.
 #
 # Set-up: max_prepared_transactions, wal_level, for a prepared transaction and a feed.
 # Set-up: quorum.peers, quorum.secret_file, for a server that has yet to join.
 # Set-up: quorum.max_log_size, so that the log is cut.
+# Set-up: quorum.debug_apply_fails, to stop a member.
 # Set-up: replicate_ddl = off, for roles on the witness.
 use strict;
 use warnings;
@@ -26,14 +27,16 @@ $c->ddl(q(CREATE TABLE t (id int PRIMARY KEY); CREATE ROLE app LOGIN; GRANT ALL 
 	SELECT quorum.create_feed('feed', 'p')));
 
 # Changes each answer, so that an old one does not pass.
-my ($round, $lease, $xact) = 0;
+my ($round, $lease, $xact, $held, $elected) = 0;
 sub go_on
 {
 	$n1->safe_psql($db, "ROLLBACK PREPARED 'g$round'; SELECT quorum.lease_close('$lease')") if $round;
 	$round++;
 	$lease = $n1->safe_psql($db, "SELECT quorum.lease_open('10 min', 'l$round')");
 	$xact = $n1->safe_psql($db, "SET quorum.idempotency_key = 'k$round'; INSERT INTO t VALUES (-$round); SELECT quorum.last_xact_id()");
-	$n1->safe_psql($db, "SELECT quorum.election_campaign('chief', 'v$round', lease => '$lease'); SELECT quorum.register_set('r$round', '1');
+	($held, $elected) = split /\n/, $n1->safe_psql($db, "SELECT quorum.advisory_lock('held', '$lease');
+		SELECT quorum.election_campaign('chief', 'v$round', lease => '$lease')");
+	$n1->safe_psql($db, "SELECT quorum.register_set('r$round', '1');
 		SELECT quorum.latch_create('l$round', 1); SELECT quorum.start_saga('s$round', '{NULL}'); CREATE TABLE t$round ();
 		BEGIN; INSERT INTO t VALUES ($round); PREPARE TRANSACTION 'g$round'");
 }
@@ -46,18 +49,53 @@ my @relations = split /\n/, $n1->safe_psql($db, q(SELECT relname FROM pg_class W
 push @own, grep { /^stat_/ } @relations;
 my %is_own = map { $_ => 1 } @own;
 
-sub questions
+# The functions that tell of the cluster's state, each with a call.
+sub calls
 {
-	return ((map { "SELECT count(*) FROM quorum.$_" } grep { !$is_own{$_} } @relations), 'SELECT gid FROM pg_prepared_xacts',
-		map { "SELECT $_" } "value FROM quorum.election_leader('chief')", "quorum.register_get('r$round')", "quorum.xact_status('$xact')",
-		"quorum.latch_await('l$round', '0')", "quorum.lease_renew('$lease') IS NULL");
+	return (election_leader => "value FROM quorum.election_leader('chief')", register_get => "quorum.register_get('r$round')",
+		xact_status => "quorum.xact_status('$xact')", latch_await => "quorum.latch_await('l$round', '0')",
+		lease_renew => "quorum.lease_renew('$lease') IS NULL", check_fence => "quorum.check_fence('held', $held) IS NULL",
+		election_check_fence => "quorum.election_check_fence('chief', $elected) IS NULL",
+		feed_changes => "count(*) FROM quorum.feed_changes('feed')");
 }
 
+sub questions
+{
+	my %calls = calls();
+
+	return ((map { "SELECT count(*) FROM quorum.$_" } grep { !$is_own{$_} } @relations), 'SELECT gid FROM pg_prepared_xacts',
+		map { "SELECT $calls{$_}" } sort keys %calls);
+}
+
+# The other functions that are not immutable. These describe the server, the session or their arguments.
+my @local_functions = qw(capture_copied_rows check_database cluster_version current_token current_xact_id current_xact_id_if_assigned currval
+  election_observe hlc_in_range_interval hlc_mi_interval hlc_now hlc_observe hlc_pl_interval interval_pl_hlc is_writer lamport_drop lamport_observe
+  lamport_tick lamport_value last_xact_id lastval lock_safe_time lost_locks next_id pg_get_publication_tables pg_sequence_last_value prepare_gid
+  read_info require_version snapshot_index table_digest transaction_hlc transaction_was_duplicate vclock_recv vclock_send);
+
+# These have checks of their own below.
+my @guards = qw(dumped_state require_writer verify);
+
+# These change something, or wait for it.
+my @commands = qw(add_database add_schema add_table advisory_lock advisory_lock_many advisory_lock_shared advisory_unlock advisory_unlock_all
+  advisory_unlock_shared advisory_unlock_token advisory_xact_lock advisory_xact_lock_shared alter_member break_lock cancel_saga confirm_feed
+  create_cluster create_feed drop_feed election_campaign election_resign execute_ddl execute_on fail_step fence_table finish_restore finish_step
+  force_new_cluster join_cluster join_token latch_count_down latch_create latch_drop lease_close lease_open leave_cluster move_writer nextval
+  pg_advisory_lock pg_advisory_lock_shared pg_advisory_unlock pg_advisory_unlock_all pg_advisory_unlock_shared pg_advisory_xact_lock
+  pg_advisory_xact_lock_shared pg_logical_emit_message pg_notify pg_try_advisory_lock pg_try_advisory_lock_shared pg_try_advisory_xact_lock
+  pg_try_advisory_xact_lock_shared register_cas register_delete register_set remove_member remove_schema remove_table resolve_conflict
+  resolve_prepared_xacts resync_large_objects resync_table retry_saga run_saga semaphore_acquire semaphore_release set_merge set_merge_function
+  set_writers setval skip_entry skip_step start_saga transfer_leadership try_advisory_lock try_advisory_lock_shared try_advisory_xact_lock
+  try_advisory_xact_lock_shared unfence_table wait_for wait_sent);
+
+# $timeout: for each question. They are rolled back, since a transaction that has checked a fence commits as a write.
 sub answers
 {
-	return split /\n/, $_[0]->safe_psql($db, join '', map { qq(DO \$\$ DECLARE a text; BEGIN
-		BEGIN EXECUTE \$q\$$_\$q\$ INTO a; EXCEPTION WHEN OTHERS THEN a := SQLSTATE; END; PERFORM set_config('test.answer', 'is ' || coalesce(a, 'null'), false);
-		END \$\$; SHOW test.answer;) } questions());
+	my ($node, $timeout) = @_;
+
+	return split /\n/, $node->safe_psql($db, "SET statement_timeout = '" . ($timeout // '1min') . "';" . join '', map { qq(BEGIN; DO \$\$ DECLARE a text; BEGIN
+		BEGIN EXECUTE \$q\$$_\$q\$ INTO a; EXCEPTION WHEN OTHERS OR query_canceled THEN a := SQLSTATE; END; PERFORM set_config('test.answer', 'is ' || coalesce(a, 'null'), false);
+		END \$\$; SHOW test.answer; ROLLBACK;) } questions());
 }
 
 # $refusal: what may come in place of the answer. A removed member has always had 25006 for requests.
@@ -76,6 +114,28 @@ sub examine
 		return $wrong eq '';
 	}, 15, 1_000_000);
 	is($wrong, '', "$state: no wrong answer");
+	describes_itself($node, $state);
+}
+
+# One that lags may wait in vain. Its views, and what reads them, may answer as of its applied index,
+# at which this round's latch did not exist. The registers that it lists are those that it has accepted.
+sub examine_lagging
+{
+	my ($node, $state, $former, $right) = @_;
+	my @questions = questions();
+	my @got = answers($node, '1s');
+
+	is(join('', map { "$questions[$_] $got[$_], and in the cluster $right->[$_]\n" } grep {
+		$got[$_] ne $right->[$_] && $got[$_] !~ /^is (55000|25006|57014|Q0010)$/
+		  && "$questions[$_] $got[$_]" !~ /latch_await.* is 42704$|quorum\.registers is \d$/
+		  && ($got[$_] ne $former->[$_] || $questions[$_] !~ /FROM quorum\./) } 0 .. $#questions), '', "$state: no wrong answer");
+	describes_itself($node, $state);
+}
+
+sub describes_itself
+{
+	my ($node, $state) = @_;
+
 	is(($c->try_sql($node, join '', map { "SELECT count(x) FROM quorum.$_ x;" } @own, qw[check_database() _cluster() cluster_version()]))[2], '',
 		"$state: it describes itself");
 }
@@ -102,6 +162,52 @@ sub join_as { $_[0]->safe_psql($db, sprintf "SELECT quorum.join_cluster('%s', ki
 
 go_on();
 examine($n2, 'data member', 'none');
+
+is_deeply([ sort split /\n/, $n1->safe_psql($db, q(SELECT DISTINCT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND proname !~ '^_'
+		AND provolatile <> 'i' AND prorettype <> 'trigger'::regtype AND coalesce(obj_description(oid, 'pg_proc'), '') !~* 'old name')) ],
+	[ sort @local_functions, @guards, @commands, keys %{ { calls() } } ], 'each public function is in one of the lists of this test');
+
+# --- a data member that falls behind ---
+
+my $y = $c->add_node(name => 'y', conf => "quorum.debug_apply_fails = 'poison'\n");
+$y->start;
+$y->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+join_as($y, 'data');
+$c->ddl('CREATE TABLE poison (id int PRIMARY KEY)');
+my @former = answers($n1);
+$n1->safe_psql($db, 'INSERT INTO poison VALUES (1)');
+$c->wait_until('it has stopped', sub { $c->ask($y, 'SELECT count(stopped_index) FROM quorum.members') });
+go_on();
+my @right = answers($n1);
+examine_lagging($y, 'stopped', \@former, \@right);
+
+$y->stop;
+$y->append_conf('postgresql.conf', "quorum.debug_apply_fails = ''\n");
+$y->start;
+$c->settle;
+$y->stop;
+@former = @right;
+go_on();
+@right = answers($n1);
+$_->stop for $n1, $n2;
+$y->start;
+examine_lagging($y, 'in a minority', \@former, \@right);
+$y->stop;
+$_->start for $n1, $n2;
+$c->wait_for_leader;
+
+my $meta = $y->data_dir . '/pg_quorum/log/meta';
+my $garbage = "\xa5" x -s $meta;
+truncate $meta, 0;
+append_to_file($meta, $garbage);
+$y->start;
+$c->wait_until('it is fenced', sub { $c->ask($y, 'SELECT role FROM quorum.status') eq 'fenced' });
+examine($y, 'fenced');
+cannot_finish($y, 'fenced');
+gives_no_all_clear($y, 'fenced');
+$y->stop('immediate');
+$c->remove_node($y);
+$n1->safe_psql($db, q(SELECT quorum.remove_member('y')));
 
 # --- one server through its life ---
 
@@ -147,7 +253,7 @@ $c->wait_until('it has room', sub { $c->ask($x, 'SELECT count(*) FROM pg_prepare
 $c->wait_until('the others know', sub { $c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE check_name = 'prepared')) eq '0' });
 
 go_on();
-examine($x, 'read-only');
+examine($x, 'read-only', '55000|Q0010');    # it has joined after the feed began
 {
 	local $ENV{PGAPPNAME} = 'pg_quorum x';
 	$c->fails_with($x, $_, '25006', qr/is read-only/, "read-only: a member's application_name does not allow $_")
@@ -160,7 +266,7 @@ $c->wait_until('it knows', sub { $c->ask($x, 'SELECT role FROM quorum.status') e
 go_on();
 examine($x, 'removed', '55000|25006');
 cannot_finish($x, 'removed');
-is($c->ask($x, 'SET quorum.allow_stale_state = on; SELECT count(*) FROM quorum.sagas'), 2, 'removed: it shows what it has on request');
+is($c->ask($x, 'SET quorum.allow_stale_state = on; SELECT count(*) FROM quorum.sagas'), $round - 1, 'removed: it shows what it has on request');
 command_ok([ 'pg_dump', '-f', '/dev/null', '-d', $x->connstr($db) ], 'removed: it can be dumped');
 
 $x->stop;

@@ -25,6 +25,7 @@
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
 #include "node/node.h"
+#include "rows/own_relations.h"
 
 #define MIN_TTL_US			(100 * INT64CONST(1000))
 #define RENEW_TIMEOUT_US	(10 * USECS_PER_SEC)
@@ -235,6 +236,7 @@ lock_wait_for_token(uint64 token)
 
 	if ((int64) token <= 0)
 		return false;
+	known_state_check_call("its locks");
 	if (node_wait_applied(token, node_monotonic_us() + TOKEN_PATIENCE_US))
 		return true;
 
