@@ -111,8 +111,12 @@ scenario('a member pauses', rows(), sub {
 	is($c->error_of($session, kilobytes(15000)), '', 'the origin does not wait');
 	kill 'CONT', $pid;
 	$c->wait_until('it gets the rest', sub {
+		my $has_rest = $c->ask($other, q(SELECT pg_relation_size('wide') > 15000 * 1000)) eq 't';
+
+		# COMMIT would not wait long for a member that is still at work.
 		$session->query_safe(rows());
-		return $c->ask($other, q(SELECT pg_relation_size('wide') > 15000 * 1000)) eq 't';
+		streamed();
+		return $has_rest;
 	});
 }, 'committed');
 scenario('a member hangs', rows(), sub {
