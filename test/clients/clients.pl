@@ -9,6 +9,7 @@ use strict;
 use warnings;
 
 use Dealer;
+use File::Path qw(rmtree);
 use FindBin;
 use lib $FindBin::Bin;
 use HAProxy;
@@ -94,6 +95,7 @@ sub on_cluster
 	(do $more or die "$more: $@$!")->($c) if $more;
 	Members::equal_after_join($c, $client, init => \@init);
 	$_->stop('immediate') for $c->nodes;
+	rmtree([ map { $_->basedir } $c->nodes ]) if Test::More->builder->is_passing;    # all clients' would take 20 GB
 	return $result;
 }
 
