@@ -11,13 +11,14 @@ my $TABLE = qr/<!-- (\w+) -->((?:(?!<!--).)*)<!-- end -->/s;
 my %results = join('', <STDIN>) =~ /$TABLE/g;
 my %tables;
 
-# Text, part, and a pattern for its rows.
+# Text, part, a pattern for its rows, and the column unless it is the last.
 my @HEADLINES = (
 	[ 'single-row UPDATE with 1, 4, 16, 64 and 256 clients', 'small', 'UPDATE, .*commits/s' ],
 	[ 'the same with 1 and 64 clients, where flushes cost nothing', 'memory', 'UPDATE' ],
 	[ 'order entry in the shape of TPC-C, with 1, 12 and 48 clients', 'application', 'order entry' ],
 	[ "sysbench's `oltp_read_write` with 64 clients", 'sysbench', '`oltp' ],
 	[ 'COPY of a million rows', 'larger', 'COPY' ],
+	[ 'a migration of 400 statements', 'schema', 'a migration', 4 ],
 	[ 'strong reads on the leader and on a follower', 'reads', 'strong' ]);
 
 sub headline
@@ -26,9 +27,9 @@ sub headline
 
 	for (@HEADLINES)
 	{
-		my ($text, $part, $rows) = @$_;
+		my ($text, $part, $rows, $column) = @$_;
 
-		$table .= "| $text | " . join(', ', $tables{$part} =~ /^\| $rows.* (\S+) \|$/mg) . " |\n";
+		$table .= "| $text | " . join(', ', map { (split / ?\| ?/)[ $column // -1 ] } $tables{$part} =~ /^(\| $rows.*)$/mg) . " |\n";
 	}
 	return "$table\n";
 }
