@@ -16,6 +16,7 @@
 use strict;
 use warnings;
 
+use List::Util qw(uniq);
 use MemberDiff;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -53,15 +54,16 @@ my @SLICE = qw(enum copyselect insert_conflict index_including constraints typed
 my $SETTINGS = join '', map { "ALTER DATABASE $db SET $_;\n" }
   q(lc_messages TO 'C'), q(lc_monetary TO 'C'), q(lc_numeric TO 'C'), q(lc_time TO 'C'), q(bytea_output TO 'hex'),
   q(timezone_abbreviations TO 'Default');
-my $CONF = "shared_buffers = '128MB'\nmax_prepared_transactions = 2\nmax_worker_processes = 16\n"
+my $CONF = "shared_buffers = '128MB'\nmax_prepared_transactions = 3\nmax_worker_processes = 16\n"
   . "log_line_prefix = '%m [%p] %b %a %e '\nlog_statement = none\n";
 
 sub scheduled
 {
 	my $file = "$inputs/" . ($suite eq 'regress' ? 'parallel_schedule' : 'isolation_schedule');
-	my %base = map { $_ => 1 } @BASE;
+	my @files = map { /^test:\s*(.*)/ ? split(' ', $1) : () } split /\n/, slurp_file($file);
 
-	return (@BASE, grep { !$base{$_} } map { /^test:\s*(.*)/ ? split(' ', $1) : () } split /\n/, slurp_file($file));
+	# Not every major schedules it.
+	return uniq(@BASE, @files, $suite eq 'isolation' ? 'prepared-transactions' : ());
 }
 
 # A later line replaces an earlier one.
