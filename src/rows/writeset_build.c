@@ -113,6 +113,7 @@ static int	marks_size = 0;
 
 /* While rows go elsewhere (writeset_divert): the write set's own buffer. */
 static bool diverted = false;
+static int	diverted_level = 0;	/* an index's function may begin deeper ones */
 static uint32 diverted_records = 0;
 static char *kept_buffer = NULL;
 static Size kept_len = 0;
@@ -286,7 +287,7 @@ writeset_subcommit(int nest_level)
 
 	if (!active || nmarks == 0 || marks[nmarks - 1].level < nest_level)
 		return;
-	Assert(!diverted);
+	Assert(!diverted || nest_level > diverted_level);
 	mark = &marks[nmarks - 1];
 	mark->level = nest_level - 1;
 	if (mark->level <= 1 || (nmarks > 1 && marks[nmarks - 2].level == mark->level))
@@ -300,7 +301,8 @@ writeset_subabort(int nest_level)
 
 	if (!active)
 		return;
-	writeset_divert_end();
+	if (nest_level <= diverted_level)
+		writeset_divert_end();
 	while (nmarks > 0 && marks[nmarks - 1].level >= nest_level)
 		mark = &marks[--nmarks];
 	if (mark == NULL)
@@ -488,6 +490,7 @@ writeset_divert(void)
 	buffer = NULL;
 	buffer_len = buffer_size = 0;
 	diverted_records = 0;
+	diverted_level = GetCurrentTransactionNestLevel();
 	diverted = true;
 	stretch++;
 }

@@ -75,6 +75,10 @@ same_rows('v', 'CONCURRENTLY, with many rows');
 is(on_all('SELECT id FROM v WHERE id = 2900'), '2900 2900 2900', 'its index has them');
 run($n3, 'BEGIN; SAVEPOINT s; REFRESH MATERIALIZED VIEW v; ROLLBACK TO s; INSERT INTO t VALUES (4); COMMIT');
 is(on_all('SELECT count(*) FROM v'), '3000 3000 3000', 'a refresh that is rolled back');
+run($n1, q(CREATE FUNCTION catches(a int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1 / (a - a); EXCEPTION WHEN OTHERS THEN RETURN a; END';
+	CREATE MATERIALIZED VIEW caught AS SELECT generate_series(1, 3) AS a; CREATE UNIQUE INDEX ON caught (catches(a))));
+run($n1, 'REFRESH MATERIALIZED VIEW caught');
+is(on_all('SELECT sum(a) FROM caught'), '6 6 6', 'an index whose function catches an error');
 run($n3, 'REFRESH MATERIALIZED VIEW v WITH NO DATA');
 is(on_all('TABLE v'), '55000 55000 55000', 'WITH NO DATA');
 
