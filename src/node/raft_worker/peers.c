@@ -218,6 +218,7 @@ peer_keep(Worker *w, const RaftMember *m)
 void
 peer_sync(Worker *w)
 {
+	static bool was_member = false; /* by the committed configuration of the last call */
 	const RaftConf *confs[2] = {raft_conf(w->raft), raft_committed_conf(w->raft)};
 	uint32		ids[NODE_MAX_MEMBERS];
 	int			nids = 0;
@@ -244,9 +245,12 @@ peer_sync(Worker *w)
 		{
 			peer->gone_us = w->now_us;
 			node_shared->sql_key_is_stale = true;
-			readmission_note_removed(confs[1], peer);
+			/* One from before our time may only have been left behind by a forced cluster. Pings tell of the others. */
+			if (was_member)
+				readmission_note_removed(confs[1], peer);
 		}
 	}
+	was_member = raft_conf_find(confs[1], w->id) != NULL;
 	clock_set_peers(ids, nids);
 	readmission_note_returned(confs[1]);
 	readmission_renew_ticket(w);

@@ -48,7 +48,7 @@ sub all_vote
 
 $_->append_conf('postgresql.conf', "quorum.secret_file = '@{[ set_secret($_, 'correct') ]}'\nquorum.http_address = '127.0.0.1:$http{ $_->name }'") for $c->nodes;
 configure_addresses($c->nodes);
-$c->copy_dir($n3->data_dir, $n3->basedir . '/empty');
+$c->copy_dir($_->data_dir, $_->basedir . '/empty') for $n2, $n3;
 $c->restart($c->nodes);
 all_vote('formed');
 $c->ddl('CREATE TABLE t (body text); ALTER TABLE t ALTER body SET STORAGE EXTERNAL');
@@ -128,9 +128,14 @@ $c->settle;
 $_->stop('immediate') for $n2, $n3;
 $c->poll_no_quorum($n1);
 $n1->safe_psql($db, 'SELECT quorum.force_new_cluster()');
-$c->copy_dir($n3->basedir . '/empty', $n3->data_dir);
-configure_addresses($n3);
-$c->restart($n3);
-$c->comes_to_be($n3, 'SELECT count(*) FROM t', 3003, 'wiped, it joins the forced cluster by quorum.peers');
+
+# The first to return finds the former members in the log, and must not take them for removed.
+for my $node ($n2, $n3)
+{
+	$c->copy_dir($node->basedir . '/empty', $node->data_dir);
+	configure_addresses($node);
+	$c->restart($node);
+	$c->comes_to_be($node, 'SELECT count(*) FROM t', 3003, 'wiped, ' . $node->name . ' joins the forced cluster by quorum.peers');
+}
 
 done_testing();
