@@ -324,7 +324,6 @@ struct SimNode
 	bool		is_witness;		/* its row stands for no tables: it gives no image */
 	bool		lost;			/* cannot go on; waits to be removed and replaced */
 	bool		recovering;		/* lost acknowledged entries, gets them again; may not vote */
-	bool		salvaged;		/* at any time: what it says of its loss may still be under way */
 	bool		impostor;		/* came back with an empty disk under its old id */
 
 	/* what a member that lost its disk had acknowledged (the oracle's memory) */
@@ -494,6 +493,8 @@ struct SimWorld
 	int			nnodes;
 	bool		excluded[SIM_MAX_MACHINES]; /* liveness phase: stays away */
 	int			machine_of[SIM_MAX_IDS];	/* by member id; -1: none */
+	/* by id, at any time: what it said of its loss can outlast its disk in the network */
+	bool		salvaged[SIM_MAX_IDS];
 	SimLink		links[SIM_MAX_MACHINES][SIM_MAX_MACHINES];
 	RaftConf	first_conf;
 	SimOracle	oracle;

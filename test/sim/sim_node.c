@@ -115,7 +115,7 @@ sim_node_create(SimNode *node, uint32_t id, const RaftConf *conf)
 	node->id = id;
 	node->is_witness = raft_conf_find(conf, id)->kind == RAFT_KIND_WITNESS;
 	node->damage = SIM_SOUND;
-	node->lost = node->recovering = node->salvaged = false;
+	node->lost = node->recovering = false;
 	node->crash_after = -1;
 	memcpy(node->instance, raft_conf_find(conf, id)->instance, RAFT_INSTANCE_LEN);
 	memcpy(identity.instance_id, node->instance, RAFT_INSTANCE_LEN);
@@ -379,7 +379,7 @@ accept_salvaged(SimNode *node, const Found *found)
 				  "salvage: n%u: entry %lu is not what it was", node->id, (unsigned long) i);
 	}
 	world->stats.salvaged++;
-	node->salvaged = true;
+	world->salvaged[node->id] = true;
 	if (node->ghost_id != node->id)
 		sim_shadow_copy(&node->ghost, &node->durable);
 	node->ghost_id = node->id;

@@ -468,8 +468,7 @@ check_peers(SimWorld *world, SimNode *node)
 		SIM_CHECK(world, status.match < status.next,
 				  "match: n%u has match %lu, next %lu for n%u", node->id, U(status.match),
 				  U(status.next), id);
-		SIM_CHECK(world, status.match >= node->seen_match[id] ||
-				  (sim_node_of(world, id) != NULL && sim_node_of(world, id)->salvaged),
+		SIM_CHECK(world, status.match >= node->seen_match[id] || world->salvaged[id],
 				  "match: n%u takes match of n%u back from %lu to %lu", node->id, id,
 				  U(node->seen_match[id]), U(status.match));
 		/* a leader of the past may not have heard that its entries were cut since */

@@ -27,6 +27,7 @@ static const struct
 	{"a wiped member does not lead while its removal is uncommitted", 1406, 0},
 	{"a witness keeps what only a minority has applied", 1798410087416171, 0},
 	{"a disk that was set back repeats no term, and the split is noticed", 77, 0},
+	{"a report of lost entries arrives after its sender was wiped", 1798559077472567, 12000},
 };
 
 #endif							/* SIM_REGRESSIONS_H */
