@@ -50,7 +50,8 @@ sub prepared
 
 sub relations
 {
-	return qq(SELECT substring(query_to_xml('TABLE ' || relname, false, true, '')::text, '<id>([0-9]+)') FROM pg_class WHERE relname ^@ '$_[0]');
+	return qq(SELECT coalesce(substring(query_to_xml('TABLE ' || relname, false, true, '')::text, '<id>([0-9]+)'), replace(relname, '$_[0]', '-'))
+		FROM pg_class WHERE relname ^@ '$_[0]');
 }
 
 # run: # is the number. left: the numbers that have taken effect; a negative one has done so in part.
@@ -350,7 +351,8 @@ sub judge_effects
 	{
 		my $count = delete $count{ $op->{id} } // 0;
 
-		next if $op->{verdict} eq 'L';
+		# A server that joins gets its source's local tables without their rows.
+		delete $count{ -$op->{id} }, next if $op->{verdict} eq 'L';
 
 		# An unknown one has to stay as it was first seen, on any member.
 		my $wanted = $KINDS{$kind}{leaves_nothing} ? 0 : { A => 1, R => 0 }->{ $op->{verdict} } // ($self->{seen}{ $op->{id} } //= $count && 1);
