@@ -12,7 +12,7 @@
 #	PGQ_OUT			where outputs and differences of files that differ are put
 #
 # Set-up: max_worker_processes, since select_parallel needs four slots besides ours.
-# Set-up: quorum.max_locks_per_role, since btree_index locks 80,000 rows with quorum.row_locks = cluster.
+# Set-up: quorum.max_locks_per_role and read_timeout, since btree_index locks 80,000 rows with quorum.row_locks = cluster.
 use strict;
 use warnings;
 
@@ -154,7 +154,7 @@ sub found_cluster
 
 	# A loaded machine must not move the writer.
 	$mode = "quorum.writers = one\nquorum.writer_timeout = 60s" if $settings->has('writers=one');
-	$c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "${CONF}quorum.max_locks_per_role = 0\nquorum.database = '$db'\n$mode\n");
+	$c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "${CONF}quorum.max_locks_per_role = 0\nquorum.read_timeout = '5min'\nquorum.database = '$db'\n$mode\n");
 	for my $node ($c->nodes)
 	{
 		create_database($node);
