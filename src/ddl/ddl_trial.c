@@ -313,6 +313,7 @@ run_statements(const void *records, Size len)
 	.kind = WS_KIND_TRANSACTION,.nrecords = PG_UINT32_MAX};
 	WsRecord   *record = apply_make_record();
 
+	WAIT_POINT("trying");
 	while (rd.pos < rd.len && ws_read_record(&rd, record))
 	{
 		if (record->type == 'M')
@@ -355,11 +356,14 @@ ddltrial_await(uint64 index)
 
 static LOCKTAG awaited;
 
-/* In a timer's handler, since the error of a lock timeout does not name the lock. */
+/*
+ * In a timer's handler, since the error of a lock timeout does not name the lock.
+ * After FATAL the timer runs on until the process is gone.
+ */
 static void
 sample_awaited_lock(void)
 {
-	const LOCK *lock = *(LOCK *volatile *) &MyProc->waitLock;
+	const LOCK *lock = MyProc == NULL ? NULL : *(LOCK *volatile *) &MyProc->waitLock;
 
 	if (lock != NULL)
 		awaited = lock->tag;

@@ -13,6 +13,8 @@
  *					EIO
  *		hung		while it exists, syncs of such files hang
  *		hung_wal	while it exists, writes of WAL hang
+ *		slow_exit	if it exists, a process takes half a second more to exit, and
+ *					its timers go on
  *		disk_free	percent of every file system that statvfs() reports as free
  *		clock		microseconds, decimal, signed, added to the wall clock
  *		silent		while it exists, lookups of names that end in ".test" hang; they
@@ -56,6 +58,19 @@ fault_path(char *path, size_t size, const char *name)
 		return false;
 	snprintf(path, size, "%s/%s", dir, name);
 	return true;
+}
+
+__attribute__((destructor))
+static void
+exit_slowly(void)
+{
+	char		path[1024];
+	struct timespec left = {.tv_nsec = 500000000};
+
+	if (!fault_path(path, sizeof(path), "slow_exit") || access(path, F_OK) != 0)
+		return;
+	while (nanosleep(&left, &left) != 0 && errno == EINTR)
+		continue;
 }
 
 static bool

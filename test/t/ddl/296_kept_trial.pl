@@ -11,7 +11,7 @@ use Test::More;
 use WireClient;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "quorum.max_log_size = '16MB'")->found;
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, faults => 1, conf => "quorum.max_log_size = '16MB'")->found;
 my ($first, $origin, $member) = $c->nodes;
 my $WORKER = q(FROM pg_stat_activity WHERE backend_type = 'pg_quorum trial worker');
 my $column = 'c0';
@@ -120,6 +120,21 @@ ok(!propose(), 'a transaction ends without an entry');
 finish();
 $c->comes_to_be($member, "SELECT count(backend_xid) $WORKER", 0, 'so does its trial');
 is(made_by(), '', 'and leaves nothing');
+
+# FATAL leaves the timers of a trial running. A reader prevents one that is kept.
+my ($logged, $reader) = (-s $member->logfile, WireClient->new($member));
+$reader->run('BEGIN; TABLE other');
+$c->hold_at($member, 'trying');
+$client = IPC::Run::start([ 'psql', '-Xqc', 'ALTER TABLE other ADD terminated int', $origin->connstr($db) ], '2>', \my $warning);
+my $trying = $c->wait_held_at($member, 'trying');
+$reader->run('ROLLBACK');
+$c->fault($member, 'slow_exit');
+$member->safe_psql($db, "SELECT pg_terminate_backend($trying, 60000)");
+$c->no_fault($member, 'slow_exit');
+$c->release_at($member, 'trying');
+$client->finish;
+$c->settle;
+unlike(PostgreSQL::Test::Utils::slurp_file($member->logfile, $logged), qr/terminated by signal/, 'a trial that is terminated exits in order');
 
 # A build takes time for rows, so it is left to the apply worker.
 $c->hold_at($member, 'index-worker');
