@@ -66,6 +66,7 @@
 #include "rows/large/large_xact.h"
 #include "pg/client_socket.h"
 #include "pg/hidden_indexes.h"
+#include "pg/snapshot_swap.h"
 #include "node/node.h"
 #include "node/trial_relay.h"
 #include "rows/locks/row_window.h"
@@ -499,7 +500,9 @@ xact_event(XactEvent event, void *arg)
 static void
 subxact_event(SubXactEvent event, SubTransactionId mine, SubTransactionId parent, void *arg)
 {
-	if (event == SUBXACT_EVENT_COMMIT_SUB)
+	if (event == SUBXACT_EVENT_START_SUB)
+		snapshot_swap_subtransaction_begins();
+	else if (event == SUBXACT_EVENT_COMMIT_SUB)
 		xact_subcommit();
 	else if (event == SUBXACT_EVENT_ABORT_SUB)
 		xact_subabort(mine);

@@ -16,6 +16,10 @@
  * functions, COPY, EXPLAIN, portals) simply pops the top of the stack, so it
  * pops the replacement.
  *
+ * A stable function pushes none. If PL/pgSQL calls it in a simple expression,
+ * we replace that expression's snapshot, which nothing has registered. It may
+ * belong to an outer subtransaction, and a cursor pushes it a second time.
+ *
  *-------------------------------------------------------------------------
  */
 #ifndef PGQ_PG_SNAPSHOT_SWAP_H
@@ -30,10 +34,15 @@
 extern bool snapshot_swap_is_possible(const QueryDesc *query, Portal utility_portal);
 extern void snapshot_swap_query(QueryDesc *query);
 
+/* Can a later query get the same snapshot, although this one does not share it? */
+extern bool snapshot_may_be_borrowed(const QueryDesc *query);
+
 /* Has anything else registered its snapshot, such as a running query? */
 extern bool snapshot_is_shared(const QueryDesc *query);
 
 /* snapshot_swap_query() for the snapshot that a utility command will use; false: it is fixed. */
 extern bool snapshot_swap_utility(void);
+
+extern void snapshot_swap_subtransaction_begins(void);
 
 #endif							/* PGQ_PG_SNAPSHOT_SWAP_H */

@@ -24,6 +24,17 @@ define_settings(void)
 	xact_status_define_settings();
 }
 
+/* COMMIT PREPARED seals no write set, and no table can be read when its token is made. */
+static PlannedStmt *
+before_utility(PlannedStmt *pstmt)
+{
+	Node	   *stmt = pstmt->utilityStmt;
+
+	if (IsA(stmt, TransactionStmt) && castNode(TransactionStmt, stmt)->gid != NULL && read_level_applies())
+		(void) token_key_load();
+	return pstmt;
+}
+
 static void
 execute_utility(const Utility *u)
 {
@@ -94,6 +105,7 @@ const Feature consistency_feature = {
 	.before_query = read_before_query,
 	.skips_table = idempotency_skips_table,
 	.skips_schema = idempotency_skips_schema,
+	.before_utility = before_utility,
 	.execute_utility = execute_utility,
 	.object_access = read_object_access,
 	.relation_invalidated = token_key_relation_invalidated,

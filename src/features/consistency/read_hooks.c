@@ -27,7 +27,9 @@
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
+#include "storage/sinval.h"
 #include "tcop/utility.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "tcop/pquery.h"
 #include "utils/portal.h"
@@ -46,6 +48,7 @@
 #include "lib/process_frame.h"
 #include "rows/tables.h"
 #include "membership/tablesync/tablesync.h"
+#include "xact/state.h"
 
 #define KNOWN_MAX	8
 
@@ -54,6 +57,10 @@ typedef struct Known
 {
 	Snapshot	snapshot;
 	ReadReached reached;
+
+	/* See is_borrowed(). The first is 0 unless it may be. */
+	uint32		lxid;
+	CommandId	command;
 } Known;
 
 static Known known[KNOWN_MAX];
@@ -100,14 +107,49 @@ forget_all(void)
 	nknown = next_known = 0;
 }
 
-static void
-read_hooks_remember(Snapshot snapshot, const ReadReached *reached)
+static Known *
+place_for_known(void)
 {
-	read_hooks_forget(snapshot);
-	known[next_known].snapshot = snapshot;
-	known[next_known].reached = *reached;
+	for (int i = 0; i < nknown; i++)
+		if (known[i].snapshot == NULL)
+			return &known[i];
+	if (nknown < KNOWN_MAX)
+		return &known[nknown++];
 	next_known = (next_known + 1) % KNOWN_MAX;
-	nknown = Max(nknown, next_known == 0 ? KNOWN_MAX : next_known);
+	return &known[next_known];
+}
+
+static void
+read_hooks_remember(const QueryDesc *query, const ReadReached *reached)
+{
+	const PlannedStmt *stmt = query->plannedstmt;
+	Known	   *place;
+
+	read_hooks_forget(query->snapshot);
+	place = place_for_known();
+	*place = (Known) {.snapshot = query->snapshot,.reached = *reached,.command = query->snapshot->curcid};
+
+	/* A stable function runs nothing but plain queries. */
+	if (stmt->commandType != CMD_SELECT || stmt->hasModifyingCTE || stmt->rowMarks != NIL ||
+		!snapshot_may_be_borrowed(query) || IsInParallelMode())
+		return;
+	place->lxid = compat_proc_lxid(MyProc);
+	(void) GetCurrentCommandId(true);
+	CommandCounterIncrement();
+}
+
+/*
+ * Has an earlier query used this very snapshot, as in a stable function that
+ * no query has called? We have advanced the command counter since, so a new
+ * snapshot at the same address has another value.
+ */
+static bool
+is_borrowed(Snapshot snapshot)
+{
+	for (int i = 0; i < nknown; i++)
+		if (known[i].snapshot == snapshot)
+			return known[i].lxid == compat_proc_lxid(MyProc) && known[i].command == snapshot->curcid;
+	return false;
 }
 
 static const ReadReached *
@@ -189,16 +231,22 @@ serve_fixed(QueryDesc *query, ReadLevel level)
 	read_reach(level, &reached);
 	if (!read_snapshot_holds(query->snapshot, reached.index))
 		read_report_too_old(level, reached.index);
-	read_hooks_remember(query->snapshot, &reached);
+	read_hooks_remember(query, &reached);
 	read_note(&reached);
+	if (level == READ_CAUSAL)
+		token_saw(node_snapshot_index());
 }
 
 static void
 read_hooks_serve(QueryDesc *query, ReadLevel level)
 {
+	const PlannedStmt *stmt = query->plannedstmt;
+	uint64		invalidations = SharedInvalidMessageCounter;
 	ReadReached reached;
 
-	if (!snapshot_swap_is_possible(query, read_utility_portal))
+	if (level == READ_CAUSAL && (stmt->rowMarks != NIL || stmt->resultRelations != NIL))
+		token_follows_updates();
+	if (!snapshot_swap_is_possible(query, read_utility_portal) || is_borrowed(query->snapshot))
 	{
 		if (IsolationUsesXactSnapshot())
 			serve_in_transaction(query->snapshot, level);
@@ -212,10 +260,15 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 	read_reach(level, &reached);
 	reached.index = Max(reached.index, node_snapshot_index());
 	if (!read_snapshot_holds(query->snapshot, reached.index))
+	{
+		AcceptInvalidationMessages();
+		if (invalidations != SharedInvalidMessageCounter)
+			read_check_plan(query, level);
 		snapshot_swap_query(query);
+	}
 	if (!read_reach_merged(query->plannedstmt->relationOids, level, query->snapshot))
 		snapshot_swap_query(query);
-	read_hooks_remember(query->snapshot, &reached);
+	read_hooks_remember(query, &reached);
 	read_note(&reached);
 	if (level == READ_CAUSAL)
 		token_saw(node_snapshot_index());
@@ -233,7 +286,7 @@ serve_or_replay(QueryDesc *query, ReadLevel level)
 	PG_CATCH();
 	{
 		MemoryContextSwitchTo(context);
-		if (geterrcode() != ERRCODE_T_R_SERIALIZATION_FAILURE || !IsolationUsesXactSnapshot() || !replay_postpones_error())
+		if (geterrcode() != ERRCODE_T_R_SERIALIZATION_FAILURE || xact.state != XACT_LOST || !replay_postpones_error())
 			PG_RE_THROW();
 	}
 	PG_END_TRY();
@@ -246,7 +299,7 @@ examine_query(QueryDesc *query, int eflags)
 
 	if (snapshot == InvalidSnapshot)
 		return;
-	if (unlikely(nknown > 0 || exempt_snapshot != NULL) && !snapshot_is_shared(query))
+	if (unlikely(nknown > 0 || exempt_snapshot != NULL) && !snapshot_is_shared(query) && !is_borrowed(snapshot))
 		read_hooks_forget(snapshot);
 	if (likely(!may_have_to_wait()) || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0 ||
 		!read_level_applies() || InNoForceRLSOperation())

@@ -93,6 +93,9 @@ extern void token_repeated(uint64 index);
 /* A causal read has shown entries up to index. */
 extern void token_saw(uint64 index);
 
+/* It locks or changes rows, and so can see versions that its snapshot lacks. They count when the transaction ends. */
+extern void token_follows_updates(void);
+
 extern const char *token_current(void);
 
 /* ERROR if it is negative. */

@@ -60,8 +60,10 @@ static uint64 seen_committed = 0;	/* by the transaction in progress, decided
 static HlcTimestamp seen_timestamp;
 static bool report_due = false;
 static bool reporting = false;
+static bool follows_updates = false;
 
 static CausalToken pending;
+static char pending_text[TOKEN_TEXT_LEN + 1];
 static bool has_pending = false;
 
 /* the text for shown_index, once made */
@@ -241,6 +243,13 @@ token_saw(uint64 index)
 		report_due = true;
 }
 
+void
+token_follows_updates(void)
+{
+	(void) token_key_load();
+	follows_updates = true;
+}
+
 /* ---------- commits ---------- */
 
 void
@@ -262,6 +271,7 @@ token_entry_decided(uint64 index, RaftTimestamp timestamp)
 		seen_timestamp.node = timestamp.node;
 	}
 	seen_committed = index;
+	has_pending = false;		/* a valid token is older than our entry */
 }
 
 void
@@ -279,9 +289,18 @@ token_repeated(uint64 index)
 	report_due = true;
 }
 
+static void
+note_followed_updates(void)
+{
+	if (follows_updates && seen_committed == 0)
+		token_repeated(node_snapshot_index());
+	follows_updates = false;
+}
+
 void
 token_committed(void)
 {
+	note_followed_updates();
 	if ((report_due || seen_committed != 0) && !IsParallelWorker() && !replication_is_applying())
 		token_session_report();
 	seen_committed = 0;
@@ -290,6 +309,7 @@ token_committed(void)
 void
 token_aborted(void)
 {
+	note_followed_updates();
 	seen_committed = 0;
 }
 
@@ -343,6 +363,7 @@ assign_token(const char *newval, void *extra)
 			 (!has_pending || set->token.index > pending.index))
 	{
 		pending = set->token;
+		strlcpy(pending_text, newval, sizeof(pending_text));
 		has_pending = true;
 	}
 }
@@ -350,12 +371,8 @@ assign_token(const char *newval, void *extra)
 static const char *
 show_token(void)
 {
-	const char *text = token_current();
-
 	/* set, but it could not be checked yet */
-	if (has_pending && quorum_causal_token && quorum_causal_token[0] != '\0')
-		return quorum_causal_token;
-	return text;
+	return has_pending && pending.index > seen ? pending_text : token_current();
 }
 
 void

@@ -364,6 +364,55 @@ for my $format (qw(json xml yaml))
 like($follower->safe_psql($db, 'SET quorum.read_consistency = strong; SELECT 1 FROM r LIMIT 1; SELECT level, served_index <= known_commit_index, served_index > 0, waited >= interval \'0\', staleness < interval \'5s\', node_name FROM quorum.read_info()'),
 	qr/^strong\|t\|t\|t\|t\|@{[$follower->name]}$/m, 'read_info');
 
+# --- what a statement had settled before its wait: the snapshot of a stable function, and the plan ---
+
+$c->ddl(q(
+	CREATE FUNCTION two_reads() RETURNS text LANGUAGE plpgsql STABLE AS
+		'DECLARE x int := (SELECT v FROM r WHERE id = 1); BEGIN PERFORM pg_advisory_xact_lock_shared(1); RETURN (SELECT v - x FROM r WHERE id = 1); END';
+	CREATE FUNCTION in_loop() RETURNS text LANGUAGE plpgsql STABLE AS
+		'DECLARE x int; BEGIN FOR x IN SELECT v FROM r WHERE id = 1 LOOP PERFORM pg_advisory_xact_lock_shared(1); RETURN (SELECT v - x FROM r WHERE id = 1); END LOOP; END';
+	CREATE FUNCTION catches() RETURNS text LANGUAGE plpgsql STABLE AS
+		'BEGIN RETURN (SELECT v / 0 FROM r WHERE id = 1); EXCEPTION WHEN division_by_zero THEN RETURN 0; END';
+	CREATE FUNCTION calls(which text) RETURNS text LANGUAGE plpgsql SET quorum.read_consistency = strong SET quorum.cluster_advisory_locks = off AS
+		'BEGIN RETURN CASE which WHEN ''two_reads'' THEN two_reads() WHEN ''in_loop'' THEN in_loop() ELSE catches() END; END';
+	CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE first PARTITION OF parted FOR VALUES FROM (0) TO (10);
+	CREATE TABLE part (id int PRIMARY KEY); CREATE TABLE parent (id int); CREATE TABLE heir (id int PRIMARY KEY);
+	INSERT INTO part VALUES (10); INSERT INTO heir VALUES (10);
+));
+
+sub until_cells_wait
+{
+	my ($count, $type) = @_;
+
+	$c->wait_until("$count cells wait: $type", sub {
+		$c->ask($follower, "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'cell' AND state = 'active' AND wait_event_type = '$type'") eq $count });
+}
+
+sub answer_of { $_[0]{handle}->finish; return $_[0]{out} . $_[0]{err} =~ s/.*ERROR:  (\w{5}):.*/$1/sr; }
+
+my $gate = $c->session($follower);
+$gate->query('SET quorum.cluster_advisory_locks = off; SELECT pg_advisory_lock(1)');
+hold($follower, 'on');
+$leader->safe_psql($db, 'ALTER TABLE parted ATTACH PARTITION part FOR VALUES FROM (10) TO (20); ALTER TABLE heir INHERIT parent');
+change();
+my @stable = map { begin($follower, $_, "SELECT calls('$_');\n") } qw(two_reads in_loop);
+my $catcher = begin($follower, 'catches', "SELECT calls('catches');\n");
+my @planned = map { begin($follower, $_->[0], "\\set VERBOSITY verbose\n$_->[1]\n") }
+  [ 'a new partition', 'SET quorum.read_consistency = strong; TABLE parted;' ],
+  [ 'a new child', 'SET quorum.read_consistency = strong; TABLE parent;' ],
+  [ 'a new partition of a kept plan', 'PREPARE p AS TABLE parted; EXECUTE p; SET quorum.read_consistency = strong; EXECUTE p;' ],
+  [ 'in a block', 'SET quorum.read_consistency = strong; BEGIN; TABLE parted;' ];
+until_cells_wait(@stable + 1 + @planned, 'Extension');
+hold($follower, 'off');
+like(answer_of(pop @planned), qr/^(?:10\n|40001)$/, 'a block does not miss a new partition');
+is(answer_of($_), "10\n", "a strong read has the rows of $_->{name}") for @planned;
+is(answer_of($catcher), "0\n", 'an exception block leaves the snapshot that it has replaced to its caller');
+until_cells_wait(scalar @stable, 'Lock');
+change();
+$c->settle;
+$gate->quit;
+is(answer_of($_), "0\n", "a stable function in a simple expression keeps one snapshot: $_->{name}") for @stable;
+
 # --- a reader that waits and has what a schema change needs gives way ---
 
 hold($follower, 'on');

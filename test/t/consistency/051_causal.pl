@@ -11,7 +11,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3);
+my $c = QuorumCluster->new(nodes => 3, conf => 'max_prepared_transactions = 1');
 
 $c->found;
 $c->ddl('CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL)');
@@ -165,6 +165,41 @@ my $newer = token_of($leader, 'UPDATE t SET v = 3 WHERE id = 5');
 is($session->query("BEGIN; SET LOCAL quorum.causal_token = '$newer'; ROLLBACK; SELECT quorum.wait_for(quorum.current_token(), '10s')"), 't', 'ROLLBACK does not take it back');
 my $after = $session->query('SHOW quorum.causal_token');
 isnt($after, $new, 'nothing goes back');
+
+{
+	local $ENV{PGOPTIONS} = "-c quorum.causal_token=$old";
+	like($leader->safe_psql($db, "UPDATE t SET v = 4 WHERE id = 5;\nSHOW quorum.causal_token;\nRESET ALL;\nSHOW quorum.causal_token;", timeout => 60),
+		qr/\A(?!\Q$old\E)(.{66})\n\1\z/, 'nor to the token of the connection');
+	is($leader->safe_psql($db, "SET quorum.causal_token = '$token';\nSHOW quorum.causal_token;", timeout => 60), $old, 'nor from it');
+}
+
+# --- less usual ways to see or commit something ---
+
+$c->ddl(q(CREATE FUNCTION stable() RETURNS int LANGUAGE plpgsql STABLE AS 'BEGIN RETURN (SELECT v FROM t WHERE id = 8); END'));
+
+sub covers
+{
+	my ($text, $what) = @_;
+
+	$c->fails_with($third, "SET quorum.read_timeout = '20ms'; SET quorum.read_consistency = causal; SET quorum.causal_token = '$text'; TABLE t",
+		'55000', undef, "the token covers $what");
+}
+
+hold($third, 'on');
+$leader->safe_psql($db, q(BEGIN; UPDATE t SET v = 1 WHERE id = 8; PREPARE TRANSACTION 'p'));
+covers(token_of($leader, q(COMMIT PREPARED 'p')), 'COMMIT PREPARED');
+covers(token_of($leader, 'SET quorum.read_consistency = causal; SELECT stable() FROM pg_settings LIMIT 1'), 'a stable function of a query that does not wait');
+hold($third, 'off');
+$c->settle;
+hold($third, 'on');
+$session->query('BEGIN; UPDATE t SET v = 2 WHERE id = 8');
+my $locker = $c->session($leader);
+$locker->query_until(qr/begun/, "SET quorum.read_consistency = causal;\n\\echo begun\nSELECT v FROM t WHERE id = 8 FOR UPDATE \\gset\n");
+$c->wait_until('it waits for the row', sub { $c->ask($leader, 'SELECT count(*) FROM pg_locks WHERE NOT granted') eq '1' });
+$session->query('COMMIT');
+covers($locker->query('SHOW quorum.causal_token'), 'the version of a row that FOR UPDATE has waited for');
+$locker->quit;
+hold($third, 'off');
 
 # --- not to be made up ---
 
