@@ -138,6 +138,9 @@ sub shift_in { return "SET TimeZone = '$_[0]'; INSERT INTO shift VALUES ('2026-0
 $a->query('CREATE TABLE shift (at timestamptz, token int); ' . shift_in('Asia/Tokyo', 35) . q(; SELECT quorum.fence_table('shift', 'at', 'token')));
 is(join(' ', map { state_of_error($a, shift_in(@$_)) || 'ok' } [ 'Europe/Berlin', 34 ], [ 'Europe/Berlin', 37 ], [ 'UTC', 36 ], [ 'Asia/Tokyo', 36 ]),
 	'Q0001 ok Q0001 Q0001', 'a resource is the same in all time zones');
+is(state_of_error($a, q(CREATE ROLE clerk; CREATE TABLE desk (name text, token int); ALTER TABLE desk OWNER TO clerk;
+	SELECT quorum.fence_table('desk', 'name', 'token'); INSERT INTO desk VALUES ('d', 2))), '', 'a superuser fences the table of another role');
+is(state_of_error($a, q(INSERT INTO desk VALUES ('d', 1))), 'Q0001', 'and the fence holds');
 $_->quit for $a, $b;
 $c->settle;
 $c->tables_equal([qw(account job job_fence quorum.lock_grant quorum.lock_memory quorum.lock_loss)], 'tables equal');

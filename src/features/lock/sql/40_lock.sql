@@ -529,6 +529,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $fence$
 DECLARE
 	rel_schema name;
 	rel_name name;
+	rel_owner name;
 	memory_name text;
 	memory_id integer;
 	column_type regtype;
@@ -536,7 +537,7 @@ BEGIN
 	IF rel IS NULL OR key_expression IS NULL OR token_column IS NULL THEN
 		RAISE null_value_not_allowed USING MESSAGE = 'arguments of quorum.fence_table must not be null';
 	END IF;
-	SELECT n.nspname, c.relname INTO rel_schema, rel_name
+	SELECT n.nspname, c.relname, pg_get_userbyid(c.relowner) INTO rel_schema, rel_name, rel_owner
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = rel;
 	IF NOT EXISTS (SELECT FROM quorum.replicated_table WHERE relid = rel) THEN
 		RAISE feature_not_supported USING
@@ -579,6 +580,9 @@ BEGIN
 		'INSERT INTO %I.%I SELECT resource, max(t) FROM (SELECT (%s), %I FROM %s AS %I OFFSET 0) AS fence(r, t), '
 		'LATERAL (VALUES (r::text COLLATE "C"), (quorum._fixed_resource(r))) AS texts(resource) WHERE resource IS NOT NULL AND t IS NOT NULL GROUP BY 1',
 		rel_schema, memory_name, key_expression, token_column, rel, rel_name);
+	IF rel_owner <> current_user THEN
+		PERFORM quorum.execute_ddl(format('ALTER TABLE %I.%I OWNER TO %I', rel_schema, memory_name, rel_owner));
+	END IF;
 	SELECT table_id INTO STRICT memory_id FROM quorum.replicated_table
 	WHERE relid = format('%I.%I', rel_schema, memory_name)::regclass;
 	PERFORM quorum.execute_ddl(format(
