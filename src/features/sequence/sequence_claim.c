@@ -367,9 +367,11 @@ sequence_set(Relation rel, int64 value, bool is_called)
 		uint64		index = 0;
 
 		writer_check_client();
+		node_require_applying();
 		granted = logentry_submit_certified(set_statement(name, value, is_called), key_of(name),
 											former_key_of(name, node_applied_index()), snapshot_index, &index);
-		(void) node_wait_applied(index, 0);
+		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
+			node_require_applying();
 	}
 	sequence_direct_covered(RelationGetRelid(rel));
 }
