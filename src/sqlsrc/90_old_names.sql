@@ -83,6 +83,16 @@ BEGIN
 END
 $$;
 
+-- Waits until later statements see the cluster's latches. A standby answers with what it has.
+CREATE FUNCTION quorum._latch_catch_up() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET quorum.read_consistency = strong AS $$
+BEGIN
+	IF current_setting('transaction_isolation') IN ('read committed', 'read uncommitted') AND NOT pg_is_in_recovery() THEN
+		PERFORM FROM pg_extension;
+	END IF;
+END
+$$;
+
 CREATE FUNCTION quorum._latch_remaining(name text) RETURNS bigint
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -118,6 +128,7 @@ BEGIN
 	END IF;
 	PERFORM quorum.require_version('1.1', 'a latch');
 	IF action <> 'create' THEN
+		PERFORM quorum._latch_catch_up();
 		PERFORM quorum._latch_remaining(name);
 	END IF;
 	PERFORM quorum._submit_statement(format('SELECT quorum._latch_change(%L, %L, %s, %L, %L, %L, %L, %L)',
@@ -173,9 +184,11 @@ BEGIN
 	IF wait < interval '0' THEN
 		RAISE invalid_parameter_value USING MESSAGE = 'time to wait for a latch must not be negative';
 	END IF;
+	PERFORM quorum._latch_catch_up();
 	WHILE quorum._latch_remaining(name) > 0 LOOP
 		IF clock_timestamp() - start >= wait THEN
-			RETURN false;
+			PERFORM quorum._latch_catch_up();
+			RETURN quorum._latch_remaining(name) = 0;
 		END IF;
 		PERFORM quorum._pause(clock_timestamp() - start);
 	END LOOP;

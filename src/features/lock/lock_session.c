@@ -39,6 +39,7 @@
 #include "tcop/utility.h"
 #include "utils/inval.h"
 #include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "features/lock/lock.h"
 #include "features/lock/lock_internal.h"
@@ -108,6 +109,7 @@ lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, Loc
 {
 	int			saved = quorum_commit_timeout_ms;
 
+	lock_require_applying();
 	rec->op = LK_OP_GRANT;
 	rec->deadlock_ms = (uint32) DeadlockTimeout;
 	rec->max_hold_ms = (uint32) quorum_lock_max_hold_ms;
@@ -127,6 +129,34 @@ lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, Loc
 	}
 	PG_END_TRY();
 	return answer->result;
+}
+
+static void
+wait_within_lock_timeout(uint64 index, int64 timeout_ms)
+{
+	lock_arm_timeout(true);
+	PG_TRY();
+	{
+		lock_wait_applied(index, timeout_ms);
+	}
+	PG_CATCH();
+	{
+		lock_arm_timeout(false);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	lock_arm_timeout(false);
+}
+
+/* The previous holder's migration may take long to apply, so a request without a limit has none here. */
+void
+lock_wait_grant(uint64 index, int64 wait_us)
+{
+	if (wait_us == 0)
+		lock_wait_applied(index, quorum_commit_timeout_ms);
+	else if (node_applied_index() < index)
+		wait_within_lock_timeout(index, wait_us < 0 || quorum_commit_timeout_ms == 0 ? 0 : Max(wait_us / 1000, quorum_commit_timeout_ms));
+	AcceptInvalidationMessages();	/* the previous holder may have changed the schema */
 }
 
 static LockName
@@ -271,10 +301,27 @@ is_wanted(const Wanted *wanted, const LockKey *keys, const LockKey *key)
 	return false;
 }
 
+/*
+ * The leader counts from the grant. That is later than our request, and after a
+ * long wait its timestamp gives a better bound.
+ */
+static int64
+end_of_hold(const LockAnswer *answer, uint32 max_hold_ms, int64 requested_us)
+{
+	int64		now_us;
+	int64		age_us;
+
+	if (max_hold_ms == 0)
+		return 0;
+	now_us = node_monotonic_us();
+	age_us = GetCurrentTimestamp() - answer->timestamp_us + quorum_max_clock_offset_ms * INT64CONST(1000);
+	return (age_us < 0 ? requested_us : Max(requested_us, now_us - age_us)) + max_hold_ms * INT64CONST(1000);
+}
+
 /* Record all granted keys before anything can fail. */
 static void
 note_granted(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope,
-			 const LockAnswer *answer)
+			 const LockAnswer *answer, int64 held_until_us)
 {
 	for (int i = 0; i < wanted->count; i++)
 	{
@@ -284,30 +331,30 @@ note_granted(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope,
 
 		lock->drop = wanted->drops[i];
 		lock->index = answer->index;
+		lock->held_until_us = held_until_us;
 		lock_session_note(&name, key, answer->token, scope);
 	}
 }
 
 /* Wait until the previous holder's writes are visible. */
 static void
-await_rows(const LockAnswer *answer)
+await_rows(const LockAnswer *answer, int64 wait_us)
 {
 	uint64		index = answer->rows_index;
 
 	lock_settles_at(answer->index);
 	if (answer->index > GRANT_LAG_MAX)
 		index = Max(index, answer->index - GRANT_LAG_MAX);
-	(void) node_wait_applied(index, 0);
-	AcceptInvalidationMessages();	/* the previous holder may have changed the schema */
+	lock_wait_grant(index, wait_us);
 }
 
 /* Likewise, but release the lock on failure. */
 static void
-await_rows_or_release(Wanted *wanted, const LockKey *keys, uint8 mode, const LockAnswer *answer)
+await_rows_or_release(Wanted *wanted, const LockKey *keys, uint8 mode, const LockAnswer *answer, int64 wait_us)
 {
 	PG_TRY();
 	{
-		await_rows(answer);
+		await_rows(answer, wait_us);
 	}
 	PG_CATCH();
 	{
@@ -349,6 +396,7 @@ keep_granted(Wanted *wanted, const LockKey *keys, uint8 mode, uint64 granted)
 static bool
 lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope, int64 wait_us, int at_most)
 {
+	int64		requested_us = node_monotonic_us();
 	LockAnswer	answer;
 	LkRecord	rec;
 
@@ -374,8 +422,8 @@ lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope 
 	}
 	if (at_most > 0)
 		keep_granted(wanted, keys, mode, answer.granted);
-	note_granted(wanted, keys, mode, scope, &answer);
-	await_rows_or_release(wanted, keys, mode, &answer);
+	note_granted(wanted, keys, mode, scope, &answer, end_of_hold(&answer, rec.max_hold_ms, requested_us));
+	await_rows_or_release(wanted, keys, mode, &answer, wait_us);
 	return true;
 }
 

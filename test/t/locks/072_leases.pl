@@ -114,6 +114,7 @@ my $s = $nodes[1]->background_psql($db, on_error_stop => 0);
 $s->query("SET quorum.lock_max_hold = '500ms'");
 $begun = QuorumCluster::now();
 $s->query("SELECT quorum.advisory_lock('held')");
+is($s->query("SELECT quorum.lock_safe_time() <= '500ms'"), 't', 'a lock is not safe beyond quorum.lock_max_hold');
 $took = time_until_free('held', $begun);
 cmp_ok($took, '>=', 0.5, sprintf('quorum.lock_max_hold of 0.5 s: taken away after %.2f s', $took));
 ok(QuorumCluster::poll(sub { $s->query("SELECT count(*) FROM quorum.lost_locks()") eq '1' }), 'the session can tell');

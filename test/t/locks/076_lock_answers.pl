@@ -16,7 +16,7 @@ quorum.lease_timeout = '2s'
 ));
 
 $c->found;
-$c->ddl('CREATE TABLE seen (id int PRIMARY KEY)');
+$c->ddl('CREATE TABLE seen (id int PRIMARY KEY); CREATE SEQUENCE counter');
 
 my $leader = $c->wait_for_leader;
 my ($here, $there) = $c->others($leader);
@@ -43,6 +43,7 @@ sub is_free
 my $s = session($here);
 my $lease = $here->safe_psql($db, q(SELECT quorum.lease_open('10 min')));
 my $spare = $here->safe_psql($db, q(SELECT quorum.lease_open('10 min')));
+$here->safe_psql($db, "SELECT quorum.advisory_lock('kept', '$lease'), quorum.latch_create('renewed', 1), quorum.latch_count_down('renewed')");
 my $held = $here->safe_psql($db, "SELECT quorum.advisory_lock('held', '$lease')");
 $c->settle;
 # what sessions do at first may need what the apply worker does
@@ -66,7 +67,19 @@ is(state_of_error($s, "SELECT quorum.advisory_unlock_token('five', $token)"), '5
 	'a token that this server has not heard of yet is not called bad');
 is(state_of_error($s, "SELECT quorum.check_fence('five', $token)"), '57014', 'nor stale');
 is($s->query("SELECT quorum.advisory_unlock_token('five', $token + 1000000000)"), 'f', 'one that is made up is');
-is_free($_, "$_ is free") for qw(one two three four held);
+is(state_of_error($s, "SELECT quorum.advisory_lock_many('{more,kept}', '$lease')"), '40003', 'a second hold of a lease stays, and says so');
+
+# without a statement_timeout that would end these waits
+$there->safe_psql($db, q(SELECT quorum.latch_drop('renewed'), quorum.latch_create('renewed', 1), quorum.latch_create('new', 1)));
+for ([ lock_timeout => '55P03', q(advisory_lock('six')) ], [ lock_timeout => '55P03', "advisory_lock('seven', '$lease')" ],
+	[ 'quorum.commit_timeout' => '55000', q(try_advisory_lock('eight')) ], [ 'quorum.commit_timeout' => '(40003|55000)', q(lease_open('1 s')) ],
+	map { [ 'quorum.read_timeout' => '55000', $_ ] } "check_fence('five', $token)", q(latch_await('renewed', '0')), q(latch_await('new')), q(latch_count_down('new')))
+{
+	my ($setting, $state, $call) = @$_;
+
+	like(($c->try_sql($here, "SET statement_timeout = '30s'; SET $setting = '200ms'; SELECT quorum.$call"))[0], qr/^$state$/, "$setting ends " . $call =~ s/, .*/)/r);
+}
+is_free($_, "$_ is free") for qw(one two three four held six seven eight);
 is(($c->try_sql($there, "SELECT quorum.lease_renew('$spare')"))[0], '22023', 'the lease is closed');
 ok(QuorumCluster::poll(sub { $c->ask($there, "SELECT quorum.election_campaign('$_', NULL, '0') > 0") eq 't' }, 30),
 	"$_ is vacant") for 'boss', 'boss 2';
@@ -131,6 +144,22 @@ is($s->query(q(SELECT quorum.lock_safe_time() > '0')), 'f', 'nor when it is know
 is($s->query(q(SELECT count(*) FROM quorum.lost_locks())), '1', 'which can be asked');
 is($s->query(q(SELECT quorum.try_advisory_lock('away') IS NULL)), 't', 'it is the other one\'s');
 $_->quit for $s, $rival;
+
+# --- a member that has stopped at an entry takes no lock from the others, and says so ---
+
+$here->safe_psql($db, q(ALTER SYSTEM SET quorum.debug_apply_fails = 'seen'));
+$here->reload;
+$c->wait_until('it has stopped', sub {
+	$there->safe_psql($db, 'UPDATE seen SET id = id + 1');
+	$c->ask($here, 'SELECT count(stopped_index) FROM quorum.members') eq '1' });
+$token = $there->safe_psql($db, "SELECT quorum.advisory_xact_lock('fence')");
+is(($c->try_sql($here, "SET statement_timeout = '30s'; SELECT $_"))[0], '55000', 'stopped: ' . s/\(.*//r)
+  for 'pg_try_advisory_lock(7)', q(quorum.advisory_lock('fence')), "quorum.check_fence('fence', $token)", q(quorum.lease_open('1 s')), q(quorum.latch_create('late', 1));
+is(($c->try_sql($here, q(SET statement_timeout = '30s'; SELECT setval('counter', 5))))[0], '25006', 'stopped: setval');
+is(($c->try_sql($there, "SELECT quorum.check_fence('fence', $token)"))[0], '', 'it has made no token stale');
+is($here->safe_psql($db, "SELECT quorum.lease_renew('$lease') > '0'"), 't', 'a lease can still be renewed there');
+$here->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_apply_fails');
+$here->reload;
 
 $c->settle;
 $c->tables_equal([qw(quorum.lock_grant quorum.lock_memory quorum.lock_lease quorum.lock_loss quorum.election_value)],

@@ -117,8 +117,8 @@ sub examine
 	describes_itself($node, $state);
 }
 
-# One that lags may wait in vain. Its views, and what reads them, may answer as of its applied index,
-# at which this round's latch did not exist. The registers that it lists are those that it has accepted.
+# One that lags may wait in vain. Its views, and what reads them, may answer as of its applied index.
+# The registers that it lists are those that it has accepted.
 sub examine_lagging
 {
 	my ($node, $state, $former, $right) = @_;
@@ -127,7 +127,7 @@ sub examine_lagging
 
 	is(join('', map { "$questions[$_] $got[$_], and in the cluster $right->[$_]\n" } grep {
 		$got[$_] ne $right->[$_] && $got[$_] !~ /^is (55000|25006|57014|Q0010)$/
-		  && "$questions[$_] $got[$_]" !~ /latch_await.* is 42704$|quorum\.registers is \d$/
+		  && "$questions[$_] $got[$_]" !~ /quorum\.registers is \d$/
 		  && ($got[$_] ne $former->[$_] || $questions[$_] !~ /FROM quorum\./) } 0 .. $#questions), '', "$state: no wrong answer");
 	describes_itself($node, $state);
 }

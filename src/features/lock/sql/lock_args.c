@@ -26,6 +26,7 @@
 #include "rows/capture.h"
 
 #define MAX_WAIT_DAYS	366
+#define RECHECK_US		INT64CONST(100000)
 
 void
 lock_require_cluster(void)
@@ -230,6 +231,38 @@ lock_check_result(const LockAnswer *answer)
 	}
 }
 
+/* ---------- waiting for the apply worker ---------- */
+
+void
+lock_require_applying(void)
+{
+	uint64		index = node_stopped_index();
+
+	node_require_member();
+	if (index != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this member cannot use the cluster's locks, since it cannot apply entry " UINT64_FORMAT " of the log", index),
+				 errhint("Use another member. See column detail of quorum.status.")));
+}
+
+void
+lock_wait_applied(uint64 index, int64 timeout_ms)
+{
+	int64		deadline_us = timeout_ms == 0 ? PG_INT64_MAX : node_monotonic_us() + timeout_ms * 1000;
+
+	while (!node_wait_applied(index, Min(deadline_us, node_monotonic_us() + RECHECK_US)))
+	{
+		lock_require_applying();
+		if (node_monotonic_us() >= deadline_us)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this member has not applied entry " UINT64_FORMAT " of the log in time", index),
+					 errdetail("Its tables are at entry " UINT64_FORMAT ".", node_applied_index()),
+					 errhint("Retry, or use another member.")));
+	}
+}
+
 void
 lock_wait_effect(uint64 index)
 {
@@ -237,7 +270,7 @@ lock_wait_effect(uint64 index)
 
 	PG_TRY();
 	{
-		(void) node_wait_applied(index, 0);
+		lock_wait_applied(index, quorum_commit_timeout_ms);
 	}
 	PG_CATCH();
 	{

@@ -30,7 +30,6 @@
 #define MIN_TTL_US			(100 * INT64CONST(1000))
 #define RENEW_TIMEOUT_US	(10 * USECS_PER_SEC)
 #define TOKEN_PATIENCE_US	(20 * INT64CONST(1000))
-#define TOKEN_TIMEOUT_US	(10 * USECS_PER_SEC)
 
 PG_FUNCTION_INFO_V1(quorum_lease_open);
 PG_FUNCTION_INFO_V1(quorum_lease_renew);
@@ -61,6 +60,7 @@ quorum_lease_open(PG_FUNCTION_ARGS)
 				 errmsg("time to live of a lease is out of range"),
 				 errdetail("It can be from 100 milliseconds to quorum.max_lease_time (%d s).", quorum_max_lease_time_s)));
 
+	lock_require_applying();
 	id = DatumGetUUIDP(DirectFunctionCall1(gen_random_uuid, (Datum) 0));
 	memset(&rec, 0, sizeof(rec));
 	rec.op = LK_OP_LEASE_OPEN;
@@ -169,19 +169,19 @@ token_of_lease(const LockKey *key, uint8 mode, const pg_uuid_t *lease)
 
 /*
  * Wait until the previous holder's writes are visible, or release the lock on
- * failure. A lock that the lease already held is kept.
+ * failure. If the lease already held one of the keys, the grant is kept.
  */
 static void
-wait_granted(const LockAnswer *answer)
+wait_granted(const LockAnswer *answer, bool was_held, int64 wait_us)
 {
-	if (answer->token != answer->index)
+	if (was_held || answer->token != answer->index)
 	{
 		lock_wait_effect(answer->index);
 		return;
 	}
 	PG_TRY();
 	{
-		(void) node_wait_applied(answer->index, 0);
+		lock_wait_grant(answer->index, wait_us);
 	}
 	PG_CATCH();
 	{
@@ -197,6 +197,7 @@ lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, const pg_uuid
 					   int64 wait_us, uint64 *tokens)
 {
 	LkItem	   *items = palloc0(nkeys * sizeof(LkItem));
+	bool		was_held = false;	/* the answer tells that of the first key only */
 	LkRecord	rec;
 	LockAnswer	answer;
 
@@ -211,6 +212,7 @@ lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, const pg_uuid
 		items[i].mode = mode;
 		items[i].len = keys[i].len;
 		items[i].key = keys[i].data;
+		was_held = was_held || (i > 0 && token_of_lease(&keys[i], mode, lease) != 0);
 	}
 	rec.nitems = (uint16) nkeys;
 	if (lock_request_with_timeout(&rec, items, wait_us, &answer) != LOCK_GRANTED)
@@ -218,7 +220,7 @@ lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, const pg_uuid
 		lock_check_result(&answer);
 		return false;
 	}
-	wait_granted(&answer);
+	wait_granted(&answer, was_held, wait_us);
 	tokens[0] = answer.token;
 	for (int i = 1; i < nkeys; i++)
 	{
@@ -241,13 +243,16 @@ lock_wait_for_token(uint64 token)
 		return true;
 
 	/* Is the token bogus, or is this member behind? */
-	if (!node_read_index(node_monotonic_us() + TOKEN_TIMEOUT_US, &known))
+	if (!node_read_index(quorum_read_timeout_ms == 0 ? 0 : node_monotonic_us() + quorum_read_timeout_ms * INT64CONST(1000), &known))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("whether token " INT64_FORMAT " is valid cannot be determined now", lock_show_token(token)),
 				 errdetail("This server has no contact with a majority of the cluster."),
 				 errhint("Retry when quorum.status shows has_quorum.")));
-	return token <= known && node_wait_applied(token, 0);
+	if (token > known)
+		return false;
+	lock_wait_applied(token, quorum_read_timeout_ms);
+	return true;
 }
 
 /* _wait_for_token(token) - the same for SQL. */

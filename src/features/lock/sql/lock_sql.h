@@ -67,9 +67,15 @@ extern char *lock_show_key(const LockKey *key); /* for messages */
 /* Everything but LOCK_GRANTED, TAKEN, TIMED_OUT and NOT_HELD is an error. */
 extern void lock_check_result(const LockAnswer *answer);
 
+/* Raises 55000 if this member has stopped at an entry. For requests whose answer it would have to apply. */
+extern void lock_require_applying(void);
+
+/* Wait until the entry is applied here. Raises 55000 after timeout_ms (0 for none), or if this member stops. */
+extern void lock_wait_applied(uint64 index, int64 timeout_ms);
+
 /*
- * Wait until the entry is applied here. It is already committed, so any error
- * meanwhile is reported as 40003.
+ * The same after other requests than grants, until quorum.commit_timeout. The entry is
+ * committed, so any error meanwhile is reported as 40003.
  */
 extern void lock_wait_effect(uint64 index);
 
@@ -112,6 +118,9 @@ extern bool lock_wait_safe(int64 patience_us);
 
 /* The answer to a request, with lock_timeout and a bound where there is no quorum. */
 extern LockResult lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer);
+
+/* lock_wait_applied() after a grant, within the limits of its request. */
+extern void lock_wait_grant(uint64 index, int64 wait_us);
 
 /* True when the tables still have this session's grant, or cannot know of it yet. */
 extern bool lock_is_held(const LocalLock *lock);

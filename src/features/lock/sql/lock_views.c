@@ -320,24 +320,28 @@ quorum_lock_history(PG_FUNCTION_ARGS)
 /* ---------- what this session may rely on ---------- */
 
 static void
-check_if_lost(LocalLock *lock, void *arg)
+limit_safe_time(LocalLock *lock, void *arg)
 {
-	bool	   *lost = arg;
+	int64	   *safe_us = arg;
 
-	*lost |= lock->token != 0 && !lock_is_held(lock);
+	if (lock->token == 0)
+		return;
+	if (!lock_is_held(lock))
+		*safe_us = 0;
+	else if (lock->held_until_us != 0)
+		*safe_us = Min(*safe_us, lock->held_until_us - node_monotonic_us());
 }
 
 /*
  * lock_safe_time() - for how long the locks that this session holds are certainly
  * its own, whatever happens to the network: from when the last confirmed renewal
- * of the server's lease was sent, on the monotonic clock. Zero: may be lost, or one
- * of them is. NULL: it holds none.
+ * of the server's lease was sent, on the monotonic clock, and within
+ * quorum.lock_max_hold. Zero: may be lost, or one of them is. NULL: it holds none.
  */
 Datum
 quorum_lock_safe_time(PG_FUNCTION_ARGS)
 {
 	int64		safe_us;
-	bool		lost = false;
 
 	lock_require_cluster();
 	if (lock_local_count() == 0)
@@ -349,8 +353,8 @@ quorum_lock_safe_time(PG_FUNCTION_ARGS)
 	 * Check after reading the time: any earlier loss is in the tables by
 	 * then.
 	 */
-	lock_local_each(check_if_lost, &lost);
-	PG_RETURN_INTERVAL_P(interval_from_us(lost ? 0 : Max(safe_us, 0)));
+	lock_local_each(limit_safe_time, &safe_us);
+	PG_RETURN_INTERVAL_P(interval_from_us(Max(safe_us, 0)));
 }
 
 static void
