@@ -1,5 +1,7 @@
 # Causal tokens: given out with each commit by the protocol itself, good on every
 # member, over failover and restarts; and not to be made up.
+#
+# Set-up: max_prepared_transactions, since COMMIT PREPARED gives a token too.
 use strict;
 use warnings;
 
