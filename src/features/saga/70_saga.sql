@@ -85,7 +85,8 @@ COMMENT ON COLUMN quorum.sagas.next_try IS 'when the next attempt is due';
 COMMENT ON COLUMN quorum.sagas.error IS 'the last error';
 GRANT SELECT ON quorum.sagas TO PUBLIC;
 
--- The name that stays right under any search_path, of a function that can be a step.
+-- The name that stays right under any search_path, of a function that can be a step. The real name
+-- of a temporary schema would soon be that of another role's session.
 CREATE FUNCTION quorum._step_function(step regproc) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -94,7 +95,8 @@ BEGIN
 		RAISE undefined_function USING MESSAGE = format('function %s cannot be a step of a saga', step),
 			HINT = format('Define it as %s(ctx jsonb) RETURNS jsonb.', step);
 	END IF;
-	RETURN (SELECT format('%s.%I', pronamespace::regnamespace, proname) FROM pg_proc WHERE oid = step);
+	RETURN (SELECT format('%s.%I', regexp_replace(pronamespace::regnamespace::text, '^pg_temp_[0-9]+$', 'pg_temp'), proname)
+		FROM pg_proc WHERE oid = step);
 END
 $$;
 
@@ -108,6 +110,10 @@ BEGIN
 		RAISE invalid_parameter_value USING MESSAGE = 'the arrays of steps and undo functions must have one dimension';
 	ELSIF cardinality(undo) > cardinality(steps) THEN
 		RAISE invalid_parameter_value USING MESSAGE = 'a saga cannot have more undo functions than steps';
+	ELSIF array_lower(undo, 1) < array_lower(steps, 1) OR array_upper(undo, 1) > array_upper(steps, 1) THEN
+		RAISE invalid_parameter_value USING MESSAGE = 'an undo function has a subscript that no step has',
+			DETAIL = format('The steps have %s, the undo functions %s.', array_dims(steps), array_dims(undo)),
+			HINT = 'Let both arrays begin at 1.';
 	ELSIF NOT (SELECT rolcanlogin FROM pg_roles WHERE rolname = current_user) THEN
 		RAISE object_not_in_prerequisite_state USING
 			MESSAGE = format('role "%s" cannot own a saga', current_user),
@@ -116,7 +122,7 @@ BEGIN
 	END IF;
 	INSERT INTO quorum.saga (name, input) VALUES (name, input) ON CONFLICT DO NOTHING;
 	IF NOT FOUND THEN
-		IF EXISTS (SELECT FROM quorum.saga s WHERE s.name = name) THEN
+		IF EXISTS (SELECT FROM quorum.saga s WHERE s.name = name AND s.owner = current_user) THEN
 			RETURN false;
 		END IF;
 		-- another role's: "exists already" would pass for "has been started"

@@ -118,5 +118,12 @@ $one->safe_psql($db, q(BEGIN; SET ROLE app;
 	SELECT quorum.start_saga('canceled', '{NULL,NULL,NULL}', '{NULL,visit,visit}'), quorum.finish_step('canceled', 1), quorum.cancel_saga('canceled'); COMMIT));
 $c->comes_to_be($one, outcome($_), 'compensated|1', "an outside step is undone: $_ at once") for qw(failed canceled);
 $c->fails_with($one, q(SELECT quorum.start_saga('square', '{{visit},{visit}}')), '22023', qr/one dimension/, 'steps are a list');
+$c->fails_with($one, q(SELECT quorum.start_saga('shifted', '[0:1]={do_step,visit}', '{undo_step,visit}')), '22023', qr/subscript/,
+	'no step gets the undo of another');
+$c->fails_with($one, q(SELECT quorum.start_saga('role', '{visit}')), '42710', qr/another role/, "seeing another role's saga is not having started it");
+is($one->safe_psql($db, q(BEGIN; CREATE FUNCTION pg_temp.mine(ctx jsonb) RETURNS jsonb LANGUAGE sql AS 'SELECT ctx';
+	DO $$ BEGIN PERFORM quorum.start_saga('temporary', '{pg_temp.mine}'); PERFORM quorum._run_saga_step('temporary'); END $$;
+	SELECT action, state FROM quorum.saga_step WHERE saga = 'temporary'; ROLLBACK)), 'pg_temp.mine|done',
+	"a temporary step is not looked for in a schema that another session can get");
 
 done_testing();
