@@ -338,7 +338,7 @@ refuse_prepare_with_id(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot PREPARE a transaction whose id was requested"),
-				 errdetail("quorum.execute_on, quorum.prepare_gid and quorum.current_xact_id do that. Its status would not tell whether it has committed."),
+				 errdetail("quorum.prepare_gid and quorum.current_xact_id do that. Its status would not tell whether it has committed."),
 				 errhint("Use COMMIT.")));
 }
 

@@ -30,6 +30,18 @@ REVOKE ALL ON FUNCTION quorum._query_servers(name[], text) FROM PUBLIC;
 CREATE FUNCTION quorum._gid_xact_id(gid text) RETURNS text LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
 RETURN regexp_replace(split_part(gid, '/', 3), '^([0-9]+-[0-9]+-[0-9]+)-[0-9a-f]{16}$', '\1');
 
+CREATE FUNCTION quorum._member_xact_status(node_id bigint, xid bigint) RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_member_xact_status' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+
+-- As xact_status(). An id NODE:XID is of a transaction that the commit on its own member decides.
+CREATE FUNCTION quorum._gid_status(gid text, decide boolean) RETURNS text
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN id ~ '^[0-9]+:[0-9]+$'
+		THEN coalesce(quorum._member_xact_status(split_part(id, ':', 1)::bigint, split_part(id, ':', 2)::bigint), 'unknown')
+		ELSE quorum.xact_status(id, decide) END
+	FROM quorum._gid_xact_id(gid) id
+$$;
+
 -- The servers that are queried. Their answers can abort transactions, so the right to create a
 -- foreign server must not be enough to add one.
 CREATE FUNCTION quorum._resolved_servers() RETURNS SETOF name
@@ -64,7 +76,7 @@ BEGIN
 				detail := 'belongs to another cluster';
 			ELSE
 				BEGIN
-					status := quorum.xact_status(quorum._gid_xact_id(gid));
+					status := quorum._gid_status(gid, decide => false);
 				EXCEPTION WHEN OTHERS THEN
 					detail := SQLERRM;
 				END;
@@ -108,7 +120,7 @@ BEGIN
 	FOR x IN SELECT * FROM quorum._prepared_xacts(server) p
 		WHERE p.status IS NOT NULL AND p.prepared <= clock_timestamp() - min_age LOOP
 		CONTINUE WHEN x.server = ANY (silent);
-		command := CASE quorum.xact_status(quorum._gid_xact_id(x.gid), decide => true)
+		command := CASE quorum._gid_status(x.gid, decide => true)
 			WHEN 'committed' THEN 'COMMIT' WHEN 'aborted' THEN 'ROLLBACK' END;
 		CONTINUE WHEN command IS NULL;
 		BEGIN

@@ -18,9 +18,13 @@
  * So a remote transaction that is prepared waits for the cluster's majority,
  * and never for a particular server.
  *
- * Asking for this transaction's id, which the gid needs, makes it propose an
- * entry even where nothing replicated was changed; otherwise nothing would
- * record the decision.
+ * The transaction proposes an entry even where nothing replicated was changed;
+ * otherwise nothing would record the decision.
+ *
+ * The log cannot decide for a transaction whose changes here are all to ordinary
+ * or asynchronous tables: they are lost unless this server commits. So its local
+ * commit is the decision, and the gid names this member and PostgreSQL's own
+ * transaction id. The resolver has to ask this very member.
  *
  * A transaction that repeats an idempotency key commits without an effect. So
  * its remote parts are not prepared, and no entry has the id in its gid.
@@ -35,6 +39,7 @@
 
 #include "access/htup_details.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "commands/defrem.h"
 #include "executor/spi.h"
 #include "fmgr.h"
@@ -42,11 +47,13 @@
 #include "funcapi.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "parser/parser.h"
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
+#include "utils/snapmgr.h"
 #include "utils/uuid.h"
 
 #include "compat.h"
@@ -55,14 +62,26 @@
 #include "node/remote/remote.h"
 #include "lib/subxact.h"
 #include "node/node.h"
+#include "node/remote/member_conn.h"
+#include "node/version.h"
+#include "rows/capture.h"
+#include "rows/session.h"
+#include "rows/writeset_build.h"
 #include "xact/state.h"
 
 /* For what takes no time there: ending a transaction, and the resolver's questions. */
 #define SHORT_TIMEOUT_US	INT64CONST(5000000)
+#define MEMBER_TIMEOUT_MS	2000
 
 #define GID_QUERY			"SELECT quorum._gid_prefix() || quorum.current_xact_id()"
+#define LOCAL_GID_QUERY		"SELECT quorum._gid_prefix() || $1 || ':' || pg_current_xact_id()"
+#define BEGUN_QUERY			"SELECT pg_catalog.date_part('epoch', pg_catalog.now())"
+
+/* With a nesting level. Statements of the user may have savepoints of their own. */
+#define SAVEPOINT_NAME		"pg_quorum_level_%d"
 
 PG_FUNCTION_INFO_V1(quorum_execute_on);
+PG_FUNCTION_INFO_V1(quorum_member_xact_status);
 PG_FUNCTION_INFO_V1(quorum_prepare_gid);
 PG_FUNCTION_INFO_V1(quorum_query_server);
 PG_FUNCTION_INFO_V1(quorum_query_servers);
@@ -80,8 +99,9 @@ typedef struct Participant
 
 static List *participants = NIL;
 static char *gid = NULL;		/* of this transaction, without the
-								 * participant's number */
+								 * participant's number; set at COMMIT */
 static bool client_has_gid = false;
+static bool is_decided_here = false;	/* by the local commit, not the log */
 
 static bool
 repeats_key(void)
@@ -306,7 +326,40 @@ static void
 follow_savepoints(Participant *p)
 {
 	for (; p->level < GetCurrentTransactionNestLevel(); p->level++)
-		PQclear(two_phase_run(p->server, p->conn, psprintf("SAVEPOINT s%d", p->level + 1)));
+		PQclear(two_phase_run(p->server, p->conn, psprintf("SAVEPOINT " SAVEPOINT_NAME, p->level + 1)));
+}
+
+typedef struct RemoteText
+{
+	const char *sql;
+	bool		ends_transaction;
+} RemoteText;
+
+static void
+parse_text(void *arg)
+{
+	RemoteText *parsed = arg;
+	ListCell   *lc;
+
+	foreach(lc, raw_parser(parsed->sql, RAW_PARSE_DEFAULT))
+	{
+		const TransactionStmt *stmt = (TransactionStmt *) lfirst_node(RawStmt, lc)->stmt;
+
+		if (IsA(stmt, TransactionStmt) &&
+			(stmt->kind == TRANS_STMT_COMMIT || stmt->kind == TRANS_STMT_ROLLBACK || stmt->kind == TRANS_STMT_PREPARE))
+			parsed->ends_transaction = true;
+	}
+}
+
+/* The same text for as long as the transaction there lasts. */
+static char *
+begun_at(Participant *p)
+{
+	PGresult   *result = two_phase_run(p->server, p->conn, BEGUN_QUERY);
+	char	   *begun = pstrdup(PQgetvalue(result, 0, 0));
+
+	PQclear(result);
+	return begun;
 }
 
 /*
@@ -321,17 +374,30 @@ quorum_execute_on(PG_FUNCTION_ARGS)
 	Participant *p;
 	PGresult   *result;
 	int64		rows;
+	RemoteText	parsed = {sql};
+	const char *begun = NULL;
+	bool		is_parsed;
 
 	if (repeats_key())
 		PG_RETURN_INT64(0);
+	is_parsed = subxact_try(parse_text, &parsed) == NULL;
+	if (parsed.ends_transaction)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_TRANSACTION_TERMINATION),
+				 errmsg("a statement must not end the transaction on server \"%s\"", server),
+				 errdetail("Nothing of this text was run."),
+				 errhint("Leave out COMMIT, ROLLBACK and PREPARE TRANSACTION. The transaction there ends with this server's own.")));
 	p = participant_for(server);
-	if (gid == NULL)
-		gid = MemoryContextStrdup(TopTransactionContext, internal_sql_value(GID_QUERY));
+	(void) commit_xact_id();	/* for current_xact_id_if_assigned() */
 	follow_savepoints(p);
+
+	/* The other server may be of a newer major. Then we can only tell afterwards. */
+	if (!is_parsed)
+		begun = begun_at(p);
 	result = two_phase_run(p->server, p->conn, sql);
 	rows = PQcmdTuples(result)[0] ? strtoll(PQcmdTuples(result), NULL, 10) : PQntuples(result);
 	PQclear(result);
-	if (PQtransactionStatus(p->conn->pg) != PQTRANS_INTRANS)
+	if (PQtransactionStatus(p->conn->pg) != PQTRANS_INTRANS || (begun != NULL && strcmp(begun, begun_at(p)) != 0))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_TRANSACTION_TERMINATION),
 				 errmsg("the statement has ended the transaction on server \"%s\"", p->server),
@@ -360,20 +426,15 @@ two_phase_withdraw_gid(void)
 		xact.id = (RaftXactId) {0};
 }
 
-/*
- * Before the proposal. An error aborts the transaction: what is prepared by then
- * is rolled back in two_phase_end().
- */
+/* An error aborts the transaction: what is prepared by then is rolled back in two_phase_end(). */
 static void
-two_phase_prepare(void)
+prepare_participants(void)
 {
 	/* statement_timeout does not cover a COMMIT. */
-	int64		deadline_us = participants == NIL || quorum_commit_timeout_ms == 0 ? REMOTE_WHILE_ALIVE :
+	int64		deadline_us = quorum_commit_timeout_ms == 0 ? REMOTE_WHILE_ALIVE :
 		node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
 	ListCell   *lc;
 
-	if (repeats_key())
-		return;
 	foreach(lc, participants)
 	{
 		Participant *p = lfirst(lc);
@@ -399,6 +460,55 @@ two_phase_prepare(void)
 	}
 }
 
+/* A client that has the transaction's id relies on the log's answer. */
+static bool
+may_decide_here(void)
+{
+	return mixed_has_ordinary_change() && !mixed_has_replicated_change() && !writeset_has_records() && !xact.id_is_given_out &&
+		xact.prepare.gid == NULL && TransactionIdIsValid(GetTopTransactionIdIfAny()) && cluster_version_at_least(PGQ_V1_2);
+}
+
+/* True: it needs an entry. */
+static bool
+two_phase_before_commit(void)
+{
+	if (participants == NIL || repeats_key())
+		return false;
+	is_decided_here = may_decide_here();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	gid = MemoryContextStrdup(TopTransactionContext,
+							  is_decided_here ? internal_sql_value(LOCAL_GID_QUERY, SQL_INT8(node_id())) : internal_sql_value(GID_QUERY));
+	PopActiveSnapshot();
+	if (!is_decided_here)
+		return true;
+
+	/* After a crash, no other transaction may get that id, and no commit that was seen may be missing. */
+	XLogFlush(XactLastRecEnd);
+	ForceSyncCommit();
+	prepare_participants();
+
+	/* What it has locked or read in replicated tables is certified all the same. */
+	return writeset_has_keys() || IsolationIsSerializable();
+}
+
+static void
+two_phase_before_proposal(void)
+{
+	if (gid != NULL && !is_decided_here)
+		prepare_participants();
+}
+
+static void
+two_phase_refuse_prepare(void)
+{
+	if (participants != NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot PREPARE a transaction that has used quorum.execute_on"),
+				 errdetail("Its parts on other servers would not learn whether it has committed."),
+				 errhint("Use COMMIT.")));
+}
+
 /*
  * Once this transaction's locks are gone: the apply worker may need them, and must not wait
  * for another server.
@@ -406,6 +516,7 @@ two_phase_prepare(void)
 static void
 two_phase_end(bool is_commit)
 {
+	const bool	commits = is_decided_here ? is_commit : xact.entry.index != 0;
 	ResourceOwner owner = CurrentResourceOwner;
 	ListCell   *lc;
 
@@ -416,11 +527,11 @@ two_phase_end(bool is_commit)
 		Participant *p = lfirst(lc);
 		char		sql[256];
 
-		if (p->gid != NULL && !xact.entry.is_in_doubt)
+		if (p->gid != NULL && (is_decided_here || !xact.entry.is_in_doubt))
 		{
-			snprintf(sql, sizeof(sql), "%s PREPARED '%s'", xact.entry.index != 0 ? "COMMIT" : "ROLLBACK", p->gid);
+			snprintf(sql, sizeof(sql), "%s PREPARED '%s'", commits ? "COMMIT" : "ROLLBACK", p->gid);
 			if (!run_bounded(p->conn, sql))
-				ereport(xact.entry.index != 0 ? WARNING : LOG,
+				ereport(commits ? WARNING : LOG,
 						(errmsg("the transaction's part on server \"%s\" will be finished later", p->server),
 						 errdetail("%s was not answered there. The cluster's leader repeats it.", sql)));
 		}
@@ -429,7 +540,7 @@ two_phase_end(bool is_commit)
 	CurrentResourceOwner = owner;
 	participants = NIL;			/* its memory goes with the transaction */
 	gid = NULL;
-	client_has_gid = false;
+	client_has_gid = is_decided_here = false;
 }
 
 /* A savepoint was rolled back to, or released. */
@@ -441,14 +552,14 @@ two_phase_end_subxact(int nest_level, bool is_commit)
 	foreach(lc, participants)
 	{
 		Participant *p = lfirst(lc);
-		char		sql[64];
+		char		sql[128];
 
 		if (p->level < nest_level)
 			continue;
 		if (is_commit)
-			snprintf(sql, sizeof(sql), "RELEASE SAVEPOINT s%d", nest_level);
+			snprintf(sql, sizeof(sql), "RELEASE SAVEPOINT " SAVEPOINT_NAME, nest_level);
 		else
-			snprintf(sql, sizeof(sql), "ROLLBACK TO SAVEPOINT s%d; RELEASE SAVEPOINT s%d", nest_level, nest_level);
+			snprintf(sql, sizeof(sql), "ROLLBACK TO SAVEPOINT " SAVEPOINT_NAME "; RELEASE SAVEPOINT " SAVEPOINT_NAME, nest_level, nest_level);
 
 		/*
 		 * where that fails, the remote transaction is lost, and PREPARE says
@@ -626,10 +737,29 @@ quorum_query_servers(PG_FUNCTION_ARGS)
 	return (Datum) 0;
 }
 
+/* _member_xact_status(node_id, xid) - what pg_xact_status() says on that member; NULL if it does not answer */
+Datum
+quorum_member_xact_status(PG_FUNCTION_ARGS)
+{
+	char	   *sql = psprintf("SELECT pg_xact_status('" INT64_FORMAT "') FROM quorum.status WHERE node_id = " INT64_FORMAT,
+							   PG_GETARG_INT64(1), PG_GETARG_INT64(0));
+	MemberAnswer *answers;
+	int			n;
+
+	node_require_member();
+	answers = member_query_cluster("pg_quorum query", NIL, sql, MEMBER_TIMEOUT_MS, &n);
+	for (int i = 0; i < n; i++)
+		if (answers[i].rows != NULL && answers[i].rows->n == 1 && member_value(answers[i].rows, 0, 0) != NULL)
+			PG_RETURN_TEXT_P(cstring_to_text(member_value(answers[i].rows, 0, 0)));
+	PG_RETURN_NULL();
+}
+
 /* The other servers prepare first, so that they can be committed even if this session dies after the proposal. */
 const Feature two_phase_feature = {
+	.before_commit = two_phase_before_commit,
 	.before_seal = two_phase_withdraw_gid,
-	.before_proposal = two_phase_prepare,
+	.before_proposal = two_phase_before_proposal,
+	.before_prepare = two_phase_refuse_prepare,
 	.subtransaction_end = two_phase_end_subxact,
 	.locks_released = two_phase_end,
 };

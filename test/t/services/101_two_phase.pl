@@ -51,7 +51,13 @@ $c->fails_with($one, 'BEGIN; ' . transfer(-5000) . '; COMMIT', '23514', qr/credi
 $crm->safe_psql('postgres', 'CREATE TABLE late (id int UNIQUE DEFERRABLE INITIALLY DEFERRED)');
 $c->fails_with($one, q(BEGIN; SELECT quorum.execute_on('crm', 'INSERT INTO late VALUES (1), (1)'); COMMIT), '23505', qr/late/, 'one at COMMIT, too');
 $c->fails_with($one, q(SELECT quorum.execute_on('nowhere', 'SELECT 1')), '42704', qr/nowhere/, 'unknown server');
-$c->fails_with($one, q(SELECT quorum.execute_on('crm', 'COMMIT')), '2D000', qr/crm/, 'a COMMIT there is refused');
+$c->fails_with($one, 'BEGIN; ' . transfer(1) . qq(; SELECT quorum.execute_on('crm', \$\$$_\$\$); COMMIT), '2D000', qr/crm/, "refused there: $_")
+  for 'COMMIT', 'COMMIT AND CHAIN', 'ROLLBACK AND CHAIN', 'ABORT; BEGIN', 'BEGIN; SELECT 1; END', q(PREPARE TRANSACTION 'x'; BEGIN);
+$c->fails_with($one, q(SELECT quorum.execute_on('crm', 'SELEKT')), '42601', qr/on server "crm"/, 'what cannot be parsed here is left to that server');
+$c->fails_with($one, 'BEGIN; ' . transfer(1) . q(; SELECT quorum.execute_on('crm', 'SET standard_conforming_strings = off');
+	SELECT quorum.execute_on('crm', $$SELECT '\''; ROLLBACK AND CHAIN$$); COMMIT), '2D000', qr/has ended/, 'and checked afterwards');
+$one->safe_psql($db, 'BEGIN; SAVEPOINT a; ' . transfer(1) . q(; SELECT quorum.execute_on('crm', 'SAVEPOINT s2; ROLLBACK TO s2'); ROLLBACK TO a; COMMIT));
+is(amounts(), '980 1021', 'neither these nor a savepoint there leave one half');
 $c->fails_with($one, q(SELECT quorum.execute_on('self', 'SELECT 1')), '55000', qr/max_prepared_transactions/, 'prepared transactions are needed');
 
 is($one->safe_psql($db, q(BEGIN ISOLATION LEVEL SERIALIZABLE;
@@ -110,6 +116,41 @@ is($crm->safe_psql('postgres', $prepared), '0', 'nothing was prepared for it');
 $c->fails_with($one, 'BEGIN; ' . transfer(10) . q(; PREPARE TRANSACTION 'x'), '0A000', undef, 'cannot itself be prepared');
 $c->fails_with($one, q(BEGIN; SELECT quorum.prepare_gid(); PREPARE TRANSACTION 'x'), '0A000', qr/id was requested/, 'nor one whose id others have');
 is(amounts(), '980 1021', 'and nothing was changed');
+
+# where only an ordinary table is changed here, this server's commit decides
+$c->ddl(q(CREATE TABLE note (n int); SELECT quorum.remove_table('note'); CREATE TABLE cart (n int PRIMARY KEY); SELECT quorum.add_table('cart', asynchronous => true)));
+$crm->safe_psql('postgres', 'CREATE TABLE note (n int)');
+my $notes = q(SELECT string_agg(n::text, ' ' ORDER BY n) FROM note);
+sub noted { return "INSERT INTO $_[0] VALUES ($_[1]); SELECT quorum.execute_on('crm', 'INSERT INTO note VALUES ($_[1])')" }
+
+$one->safe_psql($db, 'SET quorum.debug_fail_decided = on; BEGIN; ' . noted('note', 1) . '; COMMIT; BEGIN; ' . noted('cart', 2) . '; COMMIT');
+$c->fails_with($one, 'SET quorum.debug_fail_decided = on; BEGIN; SELECT FROM account FOR UPDATE; ' . noted('note', 3) . '; COMMIT',
+	'40003', undef, 'its locks need an entry, after which it fails');
+is($one->safe_psql($db, "SELECT ($notes), n FROM cart") . '|' . $crm->safe_psql('postgres', $notes), '1|2|1 2', 'ordinary and asynchronous tables: both halves or none');
+$c->fails_with($one, 'BEGIN; ' . noted('note', 4) . q(; PREPARE TRANSACTION 'x'), '0A000', qr/execute_on/, 'nor can that be prepared');
+
+# a second part waits at its PREPARE, so that the first stays prepared
+$c->ddl(sprintf q(CREATE SERVER again FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'postgres');
+	CREATE USER MAPPING FOR CURRENT_USER SERVER again), $crm->host, $crm->port);
+my $rival = $crm->background_psql('postgres');
+$rival->query_safe('BEGIN; INSERT INTO late VALUES (1)');
+my $waiting = IPC::Run::start([ 'psql', '-XqAt', '-d', $two->connstr($db), '-c',
+		noted('note', 5) . q(; SELECT quorum.execute_on('again', 'INSERT INTO late VALUES (1)')) ], '>', \my $waiting_out, '2>', \my $waiting_err);
+$c->wait_until('the first part is prepared', sub { $crm->safe_psql('postgres', $prepared) eq '1' });
+my ($open_gid, $open_status) = split /\|/, $three->safe_psql($db, 'SELECT gid, status FROM quorum.prepared_xacts');
+is("$open_status " . $three->safe_psql($db, 'SELECT quorum.resolve_prepared_xacts()'), 'in progress 0', 'another member asks this one, and waits');
+$rival->query_safe('ROLLBACK');
+$rival->quit;
+$waiting->finish;
+
+# what a crash would have left: of that transaction, of one that was rolled back, and of an unknown member
+my $aborted = $two->safe_psql($db, 'BEGIN; SELECT pg_current_xact_id(); ROLLBACK');
+my %left = (6 => $open_gid, 7 => $open_gid =~ s/:\d+/:$aborted/r, 8 => $open_gid =~ s/\d+:/99:/r);
+$crm->safe_psql('postgres', "BEGIN; INSERT INTO note VALUES ($_); PREPARE TRANSACTION '$left{$_}'") for sort keys %left;
+$three->safe_psql($db, 'SELECT quorum.resolve_prepared_xacts()');
+is($crm->safe_psql('postgres', $notes) . ' ' . $three->safe_psql($db, 'SELECT status FROM quorum.prepared_xacts'), '1 2 5 6 unknown',
+	'they are finished as their member says');
+$crm->safe_psql('postgres', "ROLLBACK PREPARED '$left{8}'");
 
 # two databases of one server in one transaction; what waits in one is not looked for in the other
 $crm->safe_psql('postgres', 'CREATE DATABASE second');
