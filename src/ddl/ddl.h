@@ -67,6 +67,15 @@ extern void ddlkeys_note_utility(void);
 /* Adds the keys that only a prepared transaction needs, or refuses it. */
 extern void ddlkeys_before_prepare(bool has_local_part);
 
+/* ---------- ddl_exprs.c ---------- */
+
+/*
+ * Could this expression yield a different value on another server, given the
+ * same time and settings? If strict, distrust user functions marked IMMUTABLE;
+ * that is for callers that can send the values instead.
+ */
+extern bool ddl_expr_differs(Node *expr, bool strict);
+
 /* ---------- ddl_rows.c ---------- */
 
 extern void ddlrows_before_commit(void);	/* may throw */

@@ -90,14 +90,7 @@ extern void ddl_reach_locked(DdlPlan *plan, Oid relid, bool children);
 
 /* ---------- ddl_exprs.c ---------- */
 
-/*
- * Could this expression yield a different value on another server, given the
- * same time and settings? If strict, distrust user functions marked IMMUTABLE;
- * that is for callers that can send the values instead.
- */
-extern bool ddl_expr_differs(Node *expr, bool strict);
-
-/* Parts of that: it computes with this server's OIDs; a constraint of this domain may not hold elsewhere. */
+/* Parts of ddl_expr_differs(): it computes with this server's OIDs; a constraint of this domain may not hold elsewhere. */
 extern bool ddl_expr_sees_oids(Node *expr);
 extern bool ddl_domain_differs(Oid type);
 

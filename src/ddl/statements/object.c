@@ -101,7 +101,7 @@ rename_done(Node *node)
 
 	if (stmt->renameType == OBJECT_SCHEMA)
 		schema_renamed(stmt->subname, stmt->newname);
-	else if (stmt->renameType == OBJECT_COLUMN)
+	else if (stmt->renameType == OBJECT_COLUMN || stmt->renameType == OBJECT_ATTRIBUTE)
 		FEATURES_CALL(column_renamed, stmt->relation, stmt->subname, stmt->newname);
 }
 

@@ -24,6 +24,8 @@
 
 #include "features/async/async_change.h"
 #include "features/async/async_quota.h"
+#include "features/async/async_tables.h"
+#include "features/async/row_code.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 #include "node/apply_conflict.h"
@@ -71,8 +73,10 @@ layout_of(RelPlan *plan)
 	{
 		Relation	rel = relation_open(plan->relid, NoLock);
 		MemoryContext caller = MemoryContextSwitchTo(plan->context);
+		ImageLayout *layout = row_image_layout(rel);
 
-		plan->layout = row_image_layout(rel);
+		row_code_for_writer(layout, rel);
+		plan->layout = layout;
 		MemoryContextSwitchTo(caller);
 		relation_close(rel, NoLock);
 	}
@@ -88,10 +92,13 @@ async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, C
 	const char **new_values = new_row ? row_image_values(layout, new_row) : NULL;
 	const char *old_key = old_row ? row_image_key(layout, old_values) : NULL;
 	const char *new_key = new_row ? row_image_key(layout, new_values) : NULL;
+	const List *code;
 
 	if (!node_is_member())
 		node_require_member();
 	node_require_data_member();
+	if (layout->nkeys == 0)
+		async_table_check(plan->relid);
 
 	/* Rows are merged by key, so a key change is a delete plus an insert. */
 	if (old_row && (new_row == NULL || strcmp(old_key, new_key) != 0))
@@ -99,8 +106,11 @@ async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, C
 		record_change(plan, old_key, old_values, NULL, command, command + 1);
 		old_values = NULL;
 	}
-	if (new_row)
-		record_change(plan, new_key, old_values, new_values, command, superseded_by(new_row));
+	if (new_row == NULL)
+		return;
+	record_change(plan, new_key, old_values, new_values, command, superseded_by(new_row));
+	if ((code = row_code_affected(layout, old_values, new_values)) != NIL)
+		row_code_check(code, plan->relid, new_row);
 }
 
 static bool

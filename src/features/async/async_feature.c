@@ -63,6 +63,7 @@ const Feature async_feature = {
 	.apply_record = async_batch_apply,
 	.before_table_change = async_check_late_changes,
 	.table_event = table_event,
+	.schema_event = async_tables_check_keys,
 	.column_renamed = async_tables_rename_column,
 	.capture_row = async_capture,
 	.lock_tables = async_tables_lock,

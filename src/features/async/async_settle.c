@@ -48,6 +48,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
+#include "node/version.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_settle);
 
@@ -253,13 +254,34 @@ async_table_check(Oid relid)
 	internal_sql_end(&saved);
 }
 
+/* A statement that does not name a table can take its primary key along, with the type or collation of a column. */
+void
+async_tables_check_keys(SchemaEvent event, Node *stmt)
+{
+	bool		cascades = IsA(stmt, DropOwnedStmt) || (IsA(stmt, DropStmt) && castNode(DropStmt, stmt)->behavior == DROP_CASCADE);
+	ListCell   *lc;
+
+	if (event != SCHEMA_CHANGE_SENT || !cascades || !OidIsValid(relid_by_name("quorum", "async_table")))
+		return;
+	foreach(lc, internal_sql_column("SELECT relid::oid FROM quorum.replicated_table WHERE asynchronous AND relid IS NOT NULL "
+									"AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = relid AND indisprimary)"))
+		async_table_check(atooid(lfirst(lc)));
+}
+
 /* ---------- on every member ---------- */
 
+/* The relation may be a composite type, whose typed tables change with it. */
 void
 async_tables_rename_column(const RangeVar *table, const char *name, const char *new_name)
 {
-	(void) internal_sql_value("SELECT quorum._async_rename_column($1, $2, nullif($3, ''))",
-							  SQL_OID(RangeVarGetRelid(table, NoLock, true)), SQL_TEXT(name), SQL_TEXT(new_name));
+	Oid			relid = RangeVarGetRelid(table, NoLock, true);
+
+	if (get_rel_relkind(relid) != RELKIND_COMPOSITE_TYPE)
+		(void) internal_sql_value("SELECT quorum._async_rename_column($1, $2, nullif($3, ''))",
+								  SQL_OID(relid), SQL_TEXT(name), SQL_TEXT(new_name));
+	else if (cluster_version_at_least(PGQ_V1_2))
+		(void) internal_sql_value("SELECT quorum._async_rename_column(oid, $2, nullif($3, '')) FROM pg_class WHERE reloftype = $1",
+								  SQL_OID(get_rel_type_id(relid)), SQL_TEXT(name), SQL_TEXT(new_name));
 }
 
 /* ---------- in the apply worker ---------- */

@@ -16,9 +16,13 @@
 #include "storage/lockdefs.h"
 
 #include "entry/entry.h"
+#include "feature.h"
 
 /* ERROR if it is an asynchronous table and has what such a table must not have. */
 extern void async_table_check(Oid relid);
+
+/* The same for all that a statement may have left without a primary key. */
+extern void async_tables_check_keys(SchemaEvent event, Node *stmt);
 
 /*
  * Before a statement that changes these tables, locked in this mode, and this type if it is

@@ -8,7 +8,8 @@
  * All rows of a table are tried in one subtransaction. If the data causes an
  * error, each row gets a subtransaction of its own, and the changes of a row
  * that fails are recorded as rejected. Every member stores the log row before
- * it puts its pending changes on top, so the same rows fail everywhere.
+ * it puts its pending changes on top, or rehearses that where the table shows it
+ * already. So the same rows fail everywhere.
  *
  *-------------------------------------------------------------------------
  */
@@ -360,6 +361,7 @@ static bool
 merge_uncontested_row(RowPass *pass, RowChanges *row)
 {
 	ItemPointer tids = palloc_array(ItemPointerData, row->nchanges);
+	MergeValues log_row;
 
 	async_scan_range(&pass->pending, row->row_id, row->row_id);
 	for (int i = 0; i < row->nchanges; i++)
@@ -372,7 +374,9 @@ merge_uncontested_row(RowPass *pass, RowChanges *row)
 	}
 	for (int i = 0; i < row->nchanges; i++)
 		simple_heap_delete(pass->pending.heap, &tids[i]);
-	(void) advance_log_row(pass, row, merge_table_read_image(pass->table, row->changes[0].old_image, NULL));
+	(void) merge_table_read_key(pass->table, row->key); /* fails for a former label of an enum */
+	log_row = merge_table_read_image(pass->table, row->changes[0].old_image, NULL);
+	merge_table_rehearse(pass->table, log_row, advance_log_row(pass, row, log_row));
 	return true;
 }
 
@@ -381,15 +385,20 @@ merge_row(RowPass *pass, RowChanges *row)
 {
 	MergeTable *table = pass->table;
 	AsyncChange *first;
+	MergeValues log_row;
 
 	/* A value that names an object is rejected if that is gone, and its row must go here too. */
-	if (table->entry->node_id == node_id() && table->asynchronous && !table->layout->names_objects && merge_uncontested_row(pass, row))
+	if (table->entry->node_id == node_id() && table->asynchronous && !table->layout->names_objects && row->rejected == NULL &&
+		merge_uncontested_row(pass, row))
 		return;
 
 	/* In this order: once the row is locked, all its changes are visible. */
 	pass->locked = merge_table_lock_row(table, row->key);
 	first = first_pending(pass, row);
-	pass->shown = advance_log_row(pass, row, first && table->asynchronous ? read_log_row(pass, first) : pass->locked);
+	log_row = first && table->asynchronous ? read_log_row(pass, first) : pass->locked;
+	pass->shown = advance_log_row(pass, row, log_row);
+	if (log_row != pass->locked)
+		merge_table_rehearse(table, log_row, pass->shown);
 	write_shown_row(pass);
 	if (first)
 		delete_pending(pass, row);
@@ -662,7 +671,7 @@ for_pending_rows(uint32 table_id, RowAction action)
 	if (action == lock_and_replay_row)
 		mark_forbidden_changes(table);
 	rows = pending_rows(table_id, &nrows);
-	if (table->asynchronous && try_rows(table, action, rows, nrows) != NULL)
+	if (table->asynchronous && table->obstacle == NULL && try_rows(table, action, rows, nrows) != NULL)
 		for (int i = 0; i < nrows; i++)
 			(void) try_rows(table, action, &rows[i], 1);
 	merge_table_close(table);

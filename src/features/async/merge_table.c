@@ -35,6 +35,8 @@
 #include "lib/code_limit.h"
 #include "lib/subxact.h"
 #include "features/async/merge_table.h"
+#include "features/async/row_code.h"
+#include "ddl/ddl.h"
 #include "rows/tally.h"
 #include "node/version.h"
 
@@ -51,6 +53,18 @@ typedef struct ChangeConversion
 	const AsyncChange *from;
 	MergeChange *to;
 } ChangeConversion;
+
+typedef struct RowEvaluation
+{
+	MergeTable *table;
+	const List *code;
+} RowEvaluation;
+
+typedef struct Evaluation
+{
+	void		(*function) (void *arg);
+	void	   *arg;
+} Evaluation;
 
 typedef struct KeyConversion
 {
@@ -93,6 +107,26 @@ merge_try(const MergeTable *table, void (*function) (void *arg), void *arg)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not merge a change due to a concurrent insert")));
 	return edata->message;
+}
+
+static void
+run_evaluation(void *arg)
+{
+	const Evaluation *evaluation = arg;
+
+	code_limit_run(evaluation->function, evaluation->arg, false);
+}
+
+/*
+ * For a function that only evaluates the table's types and expressions. Much code in C reports
+ * bad data as an internal error, which would otherwise have the batch tried again forever.
+ */
+static const char *
+try_evaluation(const MergeTable *table, void (*function) (void *arg), void *arg)
+{
+	Evaluation	evaluation = {function, arg};
+
+	return merge_try(table, run_evaluation, &evaluation);
 }
 
 /* ---------- from text to tuples ---------- */
@@ -165,6 +199,25 @@ compute_generated(MergeTable *table)
 		ExecComputeStoredGenerated(table->target, table->estate, table->new_slot, CMD_INSERT);
 }
 
+static void
+run_row_code(void *arg)
+{
+	const RowEvaluation *evaluation = arg;
+
+	compute_generated(evaluation->table);
+	row_code_run(evaluation->code, evaluation->table->estate, evaluation->table->new_slot);
+}
+
+/* Completes new_slot. Index expressions are tried here, so that their errors count as the row's. */
+static void
+complete_row(MergeTable *table, const List *code)
+{
+	RowEvaluation evaluation = {table, code};
+
+	if (table->layout->code != NIL)
+		code_limit_run(run_row_code, &evaluation, false);
+}
+
 /* ---------- validation ---------- */
 
 /* Returns the values as the table would store them. ERROR if it would not. */
@@ -199,12 +252,18 @@ validate_merged_row(void *table, MergeValues values)
 {
 	RowCheck	check = {table, values};
 
-	return merge_try(table, run_row_check, &check) == NULL ? check.values : NULL;
+	return try_evaluation(table, run_row_check, &check) == NULL ? check.values : NULL;
+}
+
+static bool
+default_differs(Expr *expr)
+{
+	return published_cluster_version() >= PGQ_V1_2 ? ddl_expr_differs((Node *) expr, false) : contain_volatile_functions((Node *) expr);
 }
 
 /*
- * Defaults of the columns that were added after the image was made. A volatile
- * one would differ between members, and gives NULL.
+ * Defaults of the columns that were added after the image was made. One that
+ * could differ between members gives NULL.
  */
 static MergeValues
 missing_values(MergeTable *table, const char *image)
@@ -223,7 +282,7 @@ missing_values(MergeTable *table, const char *image)
 		int			at = table->layout->columns[i].attnum - 1;
 		Expr	   *expr = bms_is_member(i, present) ? NULL : (Expr *) build_column_default(table->rel, at + 1);
 
-		if (expr && !contain_volatile_functions((Node *) expr))
+		if (expr && !default_differs(expr))
 			slot->tts_values[at] = ExecEvalExpr(ExecInitExpr(expression_planner(expr), NULL),
 												GetPerTupleExprContext(table->estate), &slot->tts_isnull[at]);
 	}
@@ -317,7 +376,7 @@ merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to)
 	{
 		ChangeConversion conversion = {table, from, to};
 
-		return merge_try(table, convert_change, &conversion);
+		return try_evaluation(table, convert_change, &conversion);
 	}
 	read_change(table, from, to, NULL);
 	return NULL;
@@ -345,7 +404,7 @@ merge_table_forbids(MergeTable *table, const AsyncChange *change)
 
 	/* An old row with a former label of an enum differs from the log row. So the merged row is validated. */
 	old_row.values = read.old_values;
-	return read.old_values == NULL || merge_try(table, run_row_input, &old_row) == NULL;
+	return read.old_values == NULL || try_evaluation(table, run_row_input, &old_row) == NULL;
 }
 
 static void
@@ -392,20 +451,27 @@ find_row(MergeTable *table, ItemPointer tid)
 	return found;
 }
 
+bool
+merge_table_read_key(MergeTable *table, const char *key)
+{
+	for (int k = 0; k < table->layout->nkeys; k++)
+	{
+		char	   *value = row_image_next_key_value(&key);
+
+		if (value == NULL)
+			return false;
+		table->scan_keys[k].sk_argument = merge_table_input(table, table->layout->keys[k], value);
+	}
+	return true;
+}
+
 MergeValues
 merge_table_lock_row(MergeTable *table, const char *key)
 {
-	const char *rest = key;
 	ItemPointerData tid;
 
-	for (int k = 0; k < table->layout->nkeys; k++)
-	{
-		char	   *value = row_image_next_key_value(&rest);
-
-		if (value == NULL)
-			return NULL;		/* from before the primary key was changed */
-		table->scan_keys[k].sk_argument = merge_table_input(table, table->layout->keys[k], value);
-	}
+	if (!merge_table_read_key(table, key))
+		return NULL;
 	while (find_row(table, &tid))
 	{
 		TM_FailureData failure;
@@ -424,7 +490,7 @@ merge_table_lock_row(MergeTable *table, const char *key)
 		if (strcmp(key, row_image_key(table->layout, values)) == 0)
 			return values;
 		if (!failure.traversed)
-			break;				/* as above */
+			break;				/* from before the primary key was changed */
 	}
 	return NULL;
 }
@@ -444,14 +510,34 @@ merge_table_write_row(MergeTable *table, MergeValues locked, MergeValues values)
 		return;
 	}
 	(void) form_row(table, values, locked);
-	compute_generated(table);
+	complete_row(table, row_code_affected(table->layout, locked, values));
 	if (locked == NULL)
 		simple_table_tuple_insert(table->rel, table->new_slot);
 	else if (compat_table_tuple_update(table->rel, table->old_slot, table->new_slot, GetCurrentCommandId(true),
 									   GetActiveSnapshot(), &indexes, &only_summarizing) != TM_Ok)
 		elog(ERROR, "locked row was concurrently updated");
+	if (indexes && table->index_error)
+		ereport(ERROR, (errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION), errmsg_internal("%s", table->index_error)));
 	if (indexes)
 		(void) compat_insert_index_tuples(table->target, table->new_slot, table->estate, only_summarizing);
+}
+
+void
+merge_table_rehearse(MergeTable *table, MergeValues log_row, MergeValues values)
+{
+	const List *code;
+
+	if (values == NULL || merge_values_equal(&table->rules, log_row, values))
+		return;
+	if ((code = row_code_affected(table->layout, log_row, values)) != NIL)
+	{
+		(void) form_row(table, values, NULL);
+		complete_row(table, code);
+		return;
+	}
+	for (int i = 0; i < table->layout->ncolumns; i++)
+		if (values[i] != NULL && (log_row == NULL || !row_image_same_value(log_row[i], values[i])))
+			(void) merge_table_input(table, i, values[i]);
 }
 
 /* ---------- opening ---------- */
@@ -460,6 +546,7 @@ static void
 describe_columns(MergeTable *table)
 {
 	table->layout = row_image_layout(table->rel);
+	row_code_for_merge(table->layout, table->rel);
 	table->columns = palloc0_array(MergeColumn, table->layout->ncolumns);
 	for (int i = 0; i < table->layout->ncolumns; i++)
 	{
@@ -535,6 +622,17 @@ open_primary_key(MergeTable *table)
 	table->primary_key = index;
 }
 
+/* Opening an index calls those of its functions whose arguments are constant. The relcache keeps the results. */
+static void
+try_indexes(void *rel)
+{
+	ResultRelInfo *target = makeNode(ResultRelInfo);
+
+	InitResultRelInfo(target, rel, 0, NULL, 0);
+	ExecOpenIndices(target, false);
+	ExecCloseIndices(target);
+}
+
 MergeTable *
 merge_table_open(uint32 table_id, LOCKMODE lockmode)
 {
@@ -551,14 +649,18 @@ merge_table_open(uint32 table_id, LOCKMODE lockmode)
 	table->new_slot = MakeSingleTupleTableSlot(desc, &TTSOpsVirtual);
 	describe_columns(table);
 	read_options(table);
+	if (table->layout->nkeys == 0)
+		table->obstacle = "it has no primary key";
 
-	/* Opening the indexes already evaluates their constant expressions. */
 	user_code_begin(&table->caller, table->rel->rd_rel->relowner);
 	row_image_fix_settings();
 	table->estate = CreateExecutorState();
 	table->target = makeNode(ResultRelInfo);
 	InitResultRelInfo(table->target, table->rel, 0, NULL, 0);
-	ExecOpenIndices(table->target, false);
+	if (table->layout->code != NIL)
+		table->index_error = try_evaluation(table, try_indexes, table->rel);
+	if (table->index_error == NULL)
+		ExecOpenIndices(table->target, false);
 	if (table->obstacle == NULL)
 		open_primary_key(table);
 	return table;

@@ -45,7 +45,7 @@ typedef struct MergeTable
 	bool		asynchronous;	/* false: no longer; the changes are late ones */
 	HlcTimestamp since;			/* when it last became asynchronous */
 	bool		has_function;
-	char	   *obstacle;		/* why late changes cannot be merged, or NULL */
+	char	   *obstacle;		/* why changes cannot be merged, or NULL */
 
 	Relation	rel;
 	ImageLayout *layout;
@@ -55,6 +55,7 @@ typedef struct MergeTable
 
 	EState	   *estate;
 	ResultRelInfo *target;
+	const char *index_error;	/* why its indexes are not open, or NULL */
 	Relation	primary_key;	/* NULL only with an obstacle */
 	ScanKeyData scan_keys[INDEX_MAX_KEYS];
 	TupleTableSlot *old_slot;	/* the locked row; holds no buffer pin */
@@ -94,11 +95,20 @@ extern bool merge_table_forbids(MergeTable *table, const AsyncChange *change);
 /* The key as this server writes it: another major may quote the names in it otherwise. */
 extern const char *merge_table_own_key(MergeTable *table, const char *key);
 
+/* Fills scan_keys. False if it is from before the primary key was changed. */
+extern bool merge_table_read_key(MergeTable *table, const char *key);
+
 /* Locks the row with this key and returns it, or NULL. */
 extern MergeValues merge_table_lock_row(MergeTable *table, const char *key);
 
 /* Replaces what merge_table_lock_row() has just returned. Fires no triggers. */
 extern void merge_table_write_row(MergeTable *table, MergeValues locked, MergeValues values);
+
+/*
+ * For a member whose table may show the change already, and so will not be written: throws
+ * what merge_table_write_row() throws on the others.
+ */
+extern void merge_table_rehearse(MergeTable *table, MergeValues log_row, MergeValues values);
 
 /*
  * Runs the function in a subtransaction. Returns the message of an error that the

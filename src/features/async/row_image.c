@@ -232,7 +232,7 @@ row_image_write(StringInfo to, const ImageLayout *layout, const char **values, c
 
 	for (int i = 0; values != NULL && i < layout->ncolumns; i++)
 	{
-		if (unless && (values[i] && unless[i] ? strcmp(values[i], unless[i]) == 0 : values[i] == unless[i]))
+		if (unless && row_image_same_value(values[i], unless[i]))
 			continue;
 		row_image_append(to, layout->columns[i].name, values[i]);
 		written++;

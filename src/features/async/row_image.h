@@ -39,11 +39,19 @@ typedef struct ImageLayout
 								 * lc_monetary */
 	bool		names_objects;	/* text may be quoted otherwise by another
 								 * major */
+	List	   *code;			/* see row_code.h */
 	int			nkeys;
 	int			keys[INDEX_MAX_KEYS];	/* indexes into columns */
 	int			ncolumns;
 	ImageColumn columns[FLEXIBLE_ARRAY_MEMBER];
 } ImageLayout;
+
+/* Either may be NULL. */
+static inline bool
+row_image_same_value(const char *a, const char *b)
+{
+	return a && b ? strcmp(a, b) == 0 : a == b;
+}
 
 extern ImageLayout *row_image_layout(Relation rel);
 

@@ -44,6 +44,22 @@ my %cases = (
 	and_back => [ q(UPDATE @ SET v = 'late', n = 1), $SYNC . q(UPDATE @ SET v = 'new'; SELECT quorum.add_table('@', asynchronous => true)),
 		'(1,new,1)', 'update_origin_differs late' ],
 	made_unique => [ q(INSERT INTO @ VALUES (2, '1', 0)), $SYNC . 'ALTER TABLE @ ADD UNIQUE (v)', '(1,1,0)', 'rejected 1' ],
+	own_default => [ q(INSERT INTO @ VALUES (2, 'b', 0)),
+		q(ALTER TABLE @ ADD c text; ALTER TABLE @ ALTER c SET DEFAULT current_setting('port')), '(1,1,0,) (2,b,0,)', '' ],
+	key_relabeled => [ q(UPDATE @ SET v = 'a'), q(ALTER TYPE tag RENAME VALUE '1' TO 'one'), '(one,1,0)', 'rejected a' ],
+	typed => [ q(UPDATE @ SET v = 'a', n = n + 1), q(ALTER TYPE shape RENAME ATTRIBUTE v TO w CASCADE; ALTER TYPE shape RENAME ATTRIBUTE n TO m CASCADE;
+		UPDATE @ SET m = m + 10), '(1,a,11)', '' ],
+	stricter => [ q(INSERT INTO @ VALUES (2, 'two', 0), (3, '3', 0); UPDATE @ SET v = 'one' WHERE id = 1),
+		q(CREATE OR REPLACE FUNCTION size(text) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1::int; END'),
+		'(1,1,0) (3,3,0)', 'rejected one,rejected two' ],
+	stricter_inside => [ q(INSERT INTO @ VALUES (2, 'b', 0, '{two}')), 'SELECT', '(1,1,0,)', 'rejected b' ],	# by the same function
+	unfoldable => [ q(INSERT INTO @ VALUES (2, 'b', 0)),
+		q(CREATE OR REPLACE FUNCTION one() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1 / 0; END'), '(1,1,0)', 'rejected b' ],
+	# acldefault() raises XX000 for an unknown letter, as much code in C does for bad data
+	internal_check => [ q(INSERT INTO @ VALUES (2, 'z', 0)),
+		q(ALTER TABLE @ ADD CHECK (v = '1' OR acldefault(v::"char", 10) IS NOT NULL)), '(1,1,0)', 'rejected z' ],
+	internal_index => [ q(INSERT INTO @ VALUES (2, 'z', 0)),
+		q(CREATE INDEX ON @ (cardinality(acldefault(v::"char", 10))) WHERE v <> '1'), '(1,1,0)', 'rejected z' ],
 	recreated => [ 'UPDATE @ SET n = 1', q(DROP TABLE @; CREATE TABLE @ (id int PRIMARY KEY); SELECT quorum.add_table('@', asynchronous => true)), '', '' ],
 );
 
@@ -58,7 +74,13 @@ $n1->safe_psql($db, for_all(sub { q(CREATE TABLE @ (id int PRIMARY KEY, v text, 
 	SELECT quorum.add_table('@', asynchronous => true)) }));
 $n1->safe_psql($db, q(ALTER TABLE indexed DROP n, ADD n int DEFAULT 0; CREATE TYPE label AS ENUM ('1'); ALTER TABLE relabeled DROP v, DROP n, ADD v label DEFAULT '1', ADD n int DEFAULT 0;
 	ALTER TABLE tightened ADD CONSTRAINT rule CHECK (v <> ''); ALTER TABLE tightened_later ADD CONSTRAINT rule CHECK (v <> '');
-	CREATE DOMAIN word AS text; ALTER TABLE domain_checked ALTER v TYPE word; CREATE TABLE gone (); ALTER TABLE object_gone ADD r regclass));
+	CREATE DOMAIN word AS text; ALTER TABLE domain_checked ALTER v TYPE word; CREATE TABLE gone (); ALTER TABLE object_gone ADD r regclass;
+	CREATE TYPE tag AS ENUM ('1'); DROP TABLE key_relabeled; CREATE TABLE key_relabeled (id tag PRIMARY KEY, v text, n int);
+	INSERT INTO key_relabeled VALUES ('1', '1', 0); SELECT quorum.add_table('key_relabeled', asynchronous => true);
+	CREATE TYPE shape AS (id int, v text, n int); ALTER TABLE typed ALTER n TYPE int; ALTER TABLE typed OF shape; SELECT quorum.set_merge('typed', 'n', 'counter');
+	CREATE FUNCTION size(text) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN length($1); END'; CREATE INDEX ON stricter (size(v));
+	CREATE DOMAIN sized AS text CHECK (public.size(VALUE) > 0); ALTER TABLE stricter_inside ADD r sized[];
+	CREATE FUNCTION one() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'; CREATE INDEX ON unfoldable ((id + one()))));
 $c->settle;
 
 my $holder = $c->hold_changes($away);
@@ -71,6 +93,7 @@ $c->merged;
 is($n1->safe_psql($db, q(SELECT holds_back FROM quorum.async_status WHERE node_name = 'n3')), 't', 'timestamps are kept for a member that is away');
 $c->restart($away);
 $c->merged;
+$c->ddl(q(CREATE OR REPLACE FUNCTION one() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1'));	# the planner calls it, too
 
 for my $name (sort keys %cases)
 {
@@ -103,6 +126,25 @@ $c->fails_with($n2, $_, '0A000', qr/HINT/, "refused: $_")
 
 is(($c->try_sql($n2, q(CREATE DOMAIN country AS char(2); CREATE TABLE countries (id country PRIMARY KEY);
 	SELECT quorum.add_table('countries', asynchronous => true))))[0], '', 'a key of a fixed length is accepted');
+
+$c->fails_with($n2, 'DROP DOMAIN country CASCADE', '0A000', qr/"countries".*no primary key/, 'a key is not dropped with its type');
+
+# --- a writer keeps no row that the merge on other members would reject, or store otherwise ---
+
+$n1->safe_psql($db, q(CREATE FUNCTION inner_part(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
+	CREATE FUNCTION by_path(int) RETURNS int IMMUTABLE STRICT LANGUAGE sql AS 'SELECT inner_part($1)';
+	CREATE FUNCTION day(timestamptz) RETURNS date IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1::date; END';
+	CREATE DOMAIN positive AS int CHECK (by_path(VALUE) > 0);
+	CREATE TABLE evaluated (id int PRIMARY KEY, b int, c positive[], t timestamptz, d date GENERATED ALWAYS AS (day(t)) STORED);
+	CREATE INDEX ON evaluated (by_path(b)) WHERE b IS NOT NULL;
+	SELECT quorum.add_table('evaluated', asynchronous => true)));
+$c->fails_with($n1, "INSERT INTO evaluated $_", '42883', qr/inner_part.*as other members will/s, "a function needs the search_path: $_")
+  for '(id, b) VALUES (1, 1)', q((id, c) VALUES (1, '{1}'));
+$c->fails_with($n1, q(SET TimeZone = 'Asia/Tokyo'; INSERT INTO evaluated (id, t) VALUES (1, '2020-01-02 01:00')),
+	'0A000', qr/generated column "d"/, 'a generated column depends on the time zone');
+$n1->safe_psql($db, q(ALTER FUNCTION by_path SET search_path = public; INSERT INTO evaluated VALUES (1, 1, '{1}', '2020-01-02 12:00 UTC')));
+$c->merged;
+is($n2->safe_psql($db, 'SELECT b, c, d FROM evaluated'), '1|{1}|2020-01-02', 'with settings of its own, the function works');
 
 # --- a schema change merges other tables, too, whose owners must not reach into its session ---
 
