@@ -132,12 +132,15 @@ $c->fails_with($n2, 'DROP DOMAIN country CASCADE', '0A000', qr/"countries".*no p
 # --- a writer keeps no row that the merge on other members would reject, or store otherwise ---
 
 $n1->safe_psql($db, q(CREATE FUNCTION inner_part(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
-	CREATE FUNCTION by_path(int) RETURNS int IMMUTABLE STRICT LANGUAGE sql AS 'SELECT inner_part($1)';
+	CREATE FUNCTION by_path(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1';
 	CREATE FUNCTION day(timestamptz) RETURNS date IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1::date; END';
 	CREATE DOMAIN positive AS int CHECK (by_path(VALUE) > 0);
 	CREATE TABLE evaluated (id int PRIMARY KEY, b int, c positive[], t timestamptz, d date GENERATED ALWAYS AS (day(t)) STORED);
 	CREATE INDEX ON evaluated (by_path(b)) WHERE b IS NOT NULL;
 	SELECT quorum.add_table('evaluated', asynchronous => true)));
+
+# From PostgreSQL 17 on, CREATE INDEX would have refused this body.
+$c->ddl(q(CREATE OR REPLACE FUNCTION by_path(int) RETURNS int IMMUTABLE STRICT LANGUAGE sql AS 'SELECT inner_part($1)'));
 $c->fails_with($n1, "INSERT INTO evaluated $_", '42883', qr/inner_part.*as other members will/s, "a function needs the search_path: $_")
   for '(id, b) VALUES (1, 1)', q((id, c) VALUES (1, '{1}'));
 $c->fails_with($n1, q(SET TimeZone = 'Asia/Tokyo'; INSERT INTO evaluated (id, t) VALUES (1, '2020-01-02 01:00')),
