@@ -136,7 +136,10 @@ $one->must('INSERT INTO cart VALUES (1, 1)');
 ok(observe('SELECT count(*) = 1 FROM cart'), 'an asynchronous table');
 $observer->must(q(SELECT quorum.start_saga('trip', ARRAY['step'])));
 ok(observe(q(SELECT state = 'done' FROM quorum.sagas)), 'a saga');
-ok(QuorumCluster::poll(sub { `curl -s --noproxy '*' http://$http/metrics` =~ /applied_index/ }), 'the HTTP worker');
+
+# Under Valgrind the metrics can take longer than the worker allows a query.
+my ($route, $answer) = $valgrind ? ('ready', qr/^ready$/) : ('metrics', qr/applied_index/);
+ok(QuorumCluster::poll(sub { `curl -s --noproxy '*' http://$http/$route` =~ $answer }), 'the HTTP worker');
 
 # --- table sync ---
 
