@@ -20,19 +20,22 @@
 
 /*
  * Row types and array types follow their objects. `name` is the same in all majors. Scripts
- * can be expected to create the same only if they have the same `script`.
+ * can be expected to create the same only if they have the same `script`. `owner` is null for
+ * the bootstrap superuser, which has no entries in pg_shdepend.
  */
 #define MEMBERS \
 	"SELECT e.oid AS extension, extname, extversion || ' ' || current_setting('server_version_num')::int / 10000 AS script, " \
 	"classid, objid, translate(replace(type, ' object', ''), '-', ' ') AS type, identity, " \
-	"regexp_replace(identity, '\"|pg_catalog[.]', '', 'g') AS name " \
+	"regexp_replace(identity, '\"|pg_catalog[.]', '', 'g') AS name, " \
+	"(SELECT pg_get_userbyid(s.refobjid) FROM pg_shdepend s JOIN pg_database db ON db.oid = dbid " \
+	"WHERE (s.classid, s.objid, s.deptype, datname) = (d.classid, d.objid, 'o', current_database())) AS owner " \
 	"FROM pg_depend d JOIN pg_extension e ON e.oid = refobjid, pg_identify_object(classid, objid, 0) " \
 	"WHERE deptype = 'e' AND NOT EXISTS (SELECT FROM pg_depend i " \
 	"WHERE (i.classid, i.objid, i.deptype) = (d.classid, d.objid, 'i') AND i.classid <> 'pg_class'::regclass)"
 
 #define WITH_BOTH \
 	"WITH here AS MATERIALIZED (" MEMBERS "), there AS MATERIALIZED (SELECT * FROM json_to_recordset($1::json) " \
-	"m(extname name, script text, objid bigint, type text, name text)) "
+	"m(extname name, script text, objid bigint, type text, name text, owner name)) "
 
 /* Each range reaches to the next member, so that neighbors merge: the result has to fit into a startup packet. */
 static const char *const added_members =
@@ -56,11 +59,14 @@ static const char *const add_members =
 "FROM (" MEMBERS ") m, pg_identify_object_as_address(classid, objid, 0) a, "
 "format('pg_get_object_address(%L, %L, %L)', a.type, object_names, object_args) address WHERE objid::bigint <@ ";
 
-/* Here the scripts run as the bootstrap superuser, which has no entries in pg_shdepend. A sequence follows its table. */
+/*
+ * Here the scripts run as the bootstrap superuser, unless the extension was here before. Members that
+ * are still to be added get their owners from the dump. A sequence follows its table.
+ */
 static const char *const set_owners =
-"SELECT format('ALTER %s %s OWNER TO %I', replace(type, 'composite ', ''), identity, pg_get_userbyid(refobjid)) "
-"FROM (" MEMBERS ") m JOIN pg_shdepend USING (classid, objid) JOIN pg_database d ON d.oid = dbid "
-"WHERE deptype = 'o' AND datname = current_database() AND extname <> 'pg_quorum' AND type <> 'user mapping' ORDER BY type = 'sequence'";
+WITH_BOTH "SELECT format('ALTER %s %s OWNER TO %I', replace(type, 'composite ', ''), identity, coalesce(there.owner, pg_get_userbyid(10))) "
+"FROM here JOIN there USING (extname, type, name) WHERE here.owner IS DISTINCT FROM there.owner "
+"AND extname <> 'pg_quorum' AND type <> 'user mapping' ORDER BY type = 'sequence'";
 
 static char *
 new_extensions(void)
@@ -127,7 +133,7 @@ tablesync_compare_extensions(TablesyncSource *source)
 	source->added_members = internal_sql_value(added_members, SQL_TEXT(there));
 	if (source->added_members != NULL)
 		source->add_commands = commands_from(source, psprintf("%s'%s'::int8multirange", add_members, source->added_members));
-	source->add_commands = list_concat(source->add_commands, commands_from(source, set_owners));
+	source->add_commands = list_concat(source->add_commands, internal_sql_column(set_owners, SQL_TEXT(there)));
 	return source->added_members != NULL;
 }
 

@@ -57,11 +57,12 @@ WITH_OWNED "SELECT statement FROM ("
 
 /* There is no ALTER EXTENSION ... OWNER TO. The bootstrap superuser has no entries in pg_shdepend. */
 static const char *const extension_owners =
-"SELECT format('WITH e AS (UPDATE pg_extension SET extowner = r.oid FROM pg_authid r "
-"WHERE extname = %L AND rolname = %L AND extowner = 10 AND r.oid <> 10 RETURNING pg_extension.tableoid, pg_extension.oid, r.tableoid, r.oid) "
-"INSERT INTO pg_shdepend SELECT d.oid, class, id, 0, role_class, role_id, ''o'' "
-"FROM e e(class, id, role_class, role_id), pg_database d WHERE datname = current_database()', extname, pg_get_userbyid(extowner)) "
-"FROM pg_extension WHERE extowner <> 10 AND extname <> 'pg_quorum'";
+"SELECT format('WITH e(class, id, role_class, role_id, db) AS (UPDATE pg_extension x SET extowner = r.oid FROM pg_authid r, pg_database d "
+"WHERE extname = %L AND %s AND extowner <> r.oid AND datname = current_database() RETURNING x.tableoid, x.oid, r.tableoid, r.oid, d.oid), "
+"former AS (DELETE FROM pg_shdepend USING e WHERE (dbid, classid, objid, deptype) = (db, class, id, ''o'')) "
+"INSERT INTO pg_shdepend SELECT db, class, id, 0, role_class, role_id, ''o'' FROM e WHERE role_id <> 10', "
+"extname, CASE extowner WHEN 10 THEN 'r.oid = 10' ELSE format('rolname = %L', pg_get_userbyid(extowner)) END) "
+"FROM pg_extension WHERE extname <> 'pg_quorum'";
 
 /* ALTER ROLE ALL SET, in the stored form, whose lists need no quoting. Ours stay if we have any. */
 static const char *const settings_of_all_roles =

@@ -107,6 +107,7 @@ $c->ddl(q(
 	SET ROLE installer;
 	CREATE EXTENSION seg;
 	RESET ROLE;
+	CREATE EXTENSION lo;
 	ALTER FUNCTION seg_size OWNER TO cook;
 	ALTER TABLE unit OWNER TO chef;
 	REVOKE TEMPORARY ON DATABASE "shop-prod" FROM PUBLIC;
@@ -140,6 +141,9 @@ $two->safe_psql($db, q(
 	CREATE TABLE event (at timestamptz PRIMARY KEY, parent int REFERENCES parent) PARTITION BY RANGE (at);
 	CREATE TABLE event_2024 PARTITION OF event FOR VALUES FROM ('2024-01-01 00:00+01') TO ('2025-01-01 00:00+01');
 ));
+
+# And two of the extensions, with other owners.
+$two->safe_psql($db, 'CREATE ROLE installer SUPERUSER; SET ROLE installer; CREATE EXTENSION tcn; CREATE EXTENSION lo');
 my $join = $c->join_sql($one);
 if ($has_timeout)
 {
@@ -171,6 +175,8 @@ is($two->safe_psql($db, q(SELECT extowner::regrole, refobjid::regrole FROM pg_ex
 	'chef|chef', 'and its owner');
 my $owners = q(SELECT pg_describe_object(classid, objid, 0), refobjid::regrole FROM pg_shdepend WHERE deptype = 'o'
 	AND (classid, objid) IN (SELECT classid, objid FROM pg_depend WHERE deptype = 'e') AND dbid <> 0 ORDER BY 1);
+my $of_extensions = 'SELECT extname, extowner::regrole, refobjid::regrole FROM pg_extension LEFT JOIN pg_shdepend ON objid = oid ORDER BY 1';
+is($two->safe_psql($db, $of_extensions), $one->safe_psql($db, $of_extensions), 'so have all, also those that it had before');
 is($two->safe_psql($db, $owners), $one->safe_psql($db, $owners), 'its objects have their owners');
 $two->safe_psql($db, q(INSERT INTO unit (name) VALUES ('yard'); DELETE FROM factor WHERE unit = 2));
 $c->settle;
