@@ -80,6 +80,8 @@ PG_FUNCTION_INFO_V1(quorum_do_resync);
 #define HERE_PATIENCE_US	INT64CONST(60000000)	/* until the apply worker
 													 * takes a request */
 #define MESSAGE_LEN			512
+#define APPLICATION_NAME	"pg_quorum repair"
+#define ANSWER_TIMEOUT_MS	10000
 
 /* ---------- a request of a session here, where the log does not get to ---------- */
 
@@ -305,6 +307,49 @@ check_source_is_sound(TablesyncSource *source, uint32 table_id, uint32 node)
 				 errdetail("Repair that first, or name another source.")));
 }
 
+/* Its rows would be of a later entry than its snapshot, and we would apply the changes between once more. */
+static void
+check_source_is_not_ahead(TablesyncSource *source, uint32 table_id)
+{
+	if (member_query(source->conn, psprintf("SELECT FROM quorum.resync_state WHERE table_id = %u AND ahead_until > " UINT64_FORMAT,
+											table_id, source->point.index))->n > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("member \"%s\" is still catching up after its own repair of the table", source->sql.name),
+				 errdetail("Try again later, or name another source.")));
+}
+
+/* One that has changed ordinary tables can only commit as a whole, so the source's rows must not have its changes yet. */
+static void
+check_no_prepared_has_ended(TablesyncSource *source, Oid relid)
+{
+	ListCell   *lc;
+
+	if (!catalog_version_at_least(PGQ_V1_1))
+		return;
+	foreach(lc, internal_sql_column("WITH l AS MATERIALIZED (TABLE pg_locks) SELECT entry FROM quorum._prepared p "
+									"WHERE local_node = $1 AND EXISTS (SELECT FROM l own JOIN l held USING (virtualtransaction) "
+									"WHERE own.transactionid = p.xmax AND held.mode NOT IN ('AccessShareLock', 'RowShareLock') "
+									"AND $2 IN (held.relation, pg_partition_root(held.relation)))",
+									SQL_INT8(node_id()), SQL_OID(relid)))
+	{
+		if (member_query(source->conn, psprintf("SELECT FROM quorum._prepared WHERE entry = %s", (char *) lfirst(lc)))->n == 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("a prepared transaction that has changed both this table and ordinary tables has already ended on member \"%s\"",
+							source->sql.name),
+					 errdetail("Try again when it has ended here. If this member has stopped before that, use quorum.skip_entry first.")));
+	}
+}
+
+/* On that member: is its table known or suspected to differ? Returns a row if so. */
+static char *
+doubt_query(uint32 table_id, uint32 node)
+{
+	return psprintf("SELECT WHERE %u IN (SELECT table_id FROM quorum.difference WHERE node_id = %u%s)", table_id, node,
+					cluster_version_at_least(PGQ_V1_2) ? " UNION ALL TABLE quorum._unverified" : "");
+}
+
 /*
  * Copy the table from member `node` as of index `least` or later, and return
  * the actual index in *until. Returns a description of the changes, or NULL if
@@ -348,6 +393,10 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 		schema_check_sync(&source);
 	}
 	check_source_definition(&source, table_id, tablesync_describe_here("quorum._table_definition", relid));
+	check_source_is_not_ahead(&source, table_id);
+	check_no_prepared_has_ended(&source, relid);
+	if (member_query(source.conn, doubt_query(table_id, node))->n > 0)
+		unverified_note_doubtful_repair(table_id);
 
 	internal_sql_begin(&saved);
 	(void) set_config_option("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
@@ -420,9 +469,10 @@ quorum_do_resync(PG_FUNCTION_ARGS)
 	char		message[MESSAGE_LEN];
 
 	logentry_require_applying("_resync");
-	if ((uint32) PG_GETARG_INT64(1) == node_id() &&
-		!try_repair(table_id, (uint32) PG_GETARG_INT64(2), logentry_current_index() - 1, false, message))
-		unverified_note_failed_repair(table_id);
+	if ((uint32) PG_GETARG_INT64(1) != node_id())
+		unverified_note_repair_elsewhere(table_id);
+	else if (!try_repair(table_id, (uint32) PG_GETARG_INT64(2), logentry_current_index() - 1, false, message))
+		unverified_note_doubtful_repair(table_id);
 	PG_RETURN_VOID();
 }
 
@@ -654,13 +704,27 @@ member_named(List *parties, const char *name)
 			 node_names_witness(name) ? errdetail("A witness does not count, since it has no tables.") : 0));
 }
 
+/* Only the member itself knows whether it has copied the table from a marked one (unverified.h). */
+static bool
+is_trusted(const RepairMember *party, uint32 table_id)
+{
+	int			n;
+	MemberAnswer *answer;
+
+	if (party->marked || party->stopped || !party->reachable)
+		return false;
+	answer = member_query_cluster(APPLICATION_NAME, list_make1(party->name), doubt_query(table_id, party->node_id), ANSWER_TIMEOUT_MS, &n);
+	member_disconnect_named(APPLICATION_NAME);
+	return n == 1 && answer->rows != NULL && answer->rows->n == 0;
+}
+
 /*
- * Choose the source: the named member, or else one that is not marked as
- * differing and has not stopped applying. A stopped member lacks acknowledged
+ * Choose the source: the named member, or else one that is not known or suspected
+ * to differ, and has not stopped applying. A stopped member lacks acknowledged
  * writes even if it agrees with the majority.
  */
 static RepairMember *
-choose_source(List *parties, const char *name, const char *target)
+choose_source(List *parties, uint32 table_id, const char *name, const char *target)
 {
 	bool		any = false;
 	RepairMember *best = NULL;
@@ -681,7 +745,7 @@ choose_source(List *parties, const char *name, const char *target)
 		RepairMember *party = lfirst(lc);
 
 		any |= party->marked || party->stopped;
-		if (best == NULL && !party->marked && !party->stopped && party->reachable && (target == NULL || strcmp(party->name, target) != 0))
+		if (best == NULL && (target == NULL || strcmp(party->name, target) != 0) && is_trusted(party, table_id))
 			best = party;
 	}
 	if (!any || best == NULL)
@@ -796,7 +860,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 				 errdetail("What this member has written and not sent yet would be lost."),
 				 errhint("Rejoin the member to the cluster.")));
 	parties = await_members(table_id);
-	source = choose_source(parties, from, member);
+	source = choose_source(parties, table_id, from, member);
 	targets = choose_targets(parties, member, source);
 
 	if (is_stopped_here())

@@ -24,6 +24,7 @@
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -34,11 +35,13 @@
 #include "rows/store/apply.h"
 #include "rows/store/apply_bulk.h"
 #include "rows/tables.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "membership/tablesync/tablesync_internal.h"
 
 #define STAGE		"pg_quorum_resync"
 #define HERE		"pg_quorum_resync_here"
+#define NO_KEY		"false"
 #define FETCH_ROWS	1000
 
 /* ---------- SQL ---------- */
@@ -80,7 +83,7 @@ same_key(Relation rel)
 	StringInfoData text;
 
 	if (!OidIsValid(identity))
-		return "false";
+		return NO_KEY;
 	index = index_open(identity, AccessShareLock);
 	initStringInfo(&text);
 	for (int i = 0; i < index->rd_index->indnkeyatts; i++)
@@ -193,13 +196,34 @@ store_rows(Relation rel, List *columns, const char *query)
 
 /* ---------- a table ---------- */
 
+/* Rows are matched by the condition `key`. */
+static void
+store_differences(Relation rel, List *columns, const char *key, uint64 *deleted, uint64 *inserted)
+{
+	*deleted += delete_rows(rel, psprintf("SELECT t.ctid FROM pg_temp." HERE " t WHERE NOT EXISTS "
+										  "(SELECT 1 FROM pg_temp." STAGE " s WHERE %s AND ROW(%s)::record *= ROW(%s)::record)",
+										  key, qualified_list("s", columns), qualified_list("t", columns)));
+	CommandCounterIncrement();
+	*inserted += store_rows(rel, columns, psprintf("SELECT %s FROM pg_temp." STAGE " s "
+												   "WHERE NOT EXISTS (SELECT 1 FROM pg_temp." HERE " t WHERE %s)",
+												   qualified_list("s", columns), key));
+	CommandCounterIncrement();
+}
+
+/* Under a broken unique index, two equal rows match the same one of the source. */
+static bool
+has_duplicates(void)
+{
+	internal_sql_execute("SELECT WHERE (SELECT count(*) FROM pg_temp." HERE ") > (SELECT count(*) FROM pg_temp." STAGE ")");
+	return SPI_processed > 0;
+}
+
 static void
 repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, uint64 *deleted, uint64 *inserted)
 {
 	Relation	rel = table_open(relid, RowExclusiveLock);
 	char	   *name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
 												  RelationGetRelationName(rel));
-	List	   *columns = unit->columns;
 	char	   *key = same_key(rel);
 	Oid			owner = rel->rd_rel->relowner;
 	SavedRole	saved;
@@ -209,13 +233,9 @@ repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, u
 	tablesync_copy_rows(source->conn, unit, RangeVarGetRelid(makeRangeVar("pg_temp", STAGE, -1), NoLock, false));
 	CommandCounterIncrement();
 	internal_sql_run("ANALYZE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
-	*deleted += delete_rows(rel, psprintf("SELECT t.ctid FROM pg_temp." HERE " t WHERE NOT EXISTS "
-										  "(SELECT 1 FROM pg_temp." STAGE " s WHERE %s AND ROW(%s)::record *= ROW(%s)::record)",
-										  key, qualified_list("s", columns), qualified_list("t", columns)));
-	CommandCounterIncrement();
-	*inserted += store_rows(rel, columns, psprintf("SELECT %s FROM pg_temp." STAGE " s "
-												   "WHERE NOT EXISTS (SELECT 1 FROM pg_temp." HERE " t WHERE %s)",
-												   qualified_list("s", columns), key));
+	store_differences(rel, unit->columns, key, deleted, inserted);
+	if (has_duplicates())
+		store_differences(rel, unit->columns, NO_KEY, deleted, inserted);
 	user_code_end(&saved);
 	CommandCounterIncrement();
 	internal_sql_run("DROP VIEW pg_temp." HERE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
@@ -229,8 +249,12 @@ repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *i
 {
 	Oid			root = tables_oid_of(table_id);
 	List	   *tree = find_all_inheritors(root, RowExclusiveLock, NULL);
+	int			nest_level = NewGUCNestLevel();
 	ListCell   *lc;
 
+	/* An index may be what is damaged. */
+	set_nested_option("enable_indexscan", "off");
+	set_nested_option("enable_bitmapscan", "off");
 	*deleted = *inserted = 0;
 	foreach(lc, tablesync_source_units(source, table_id))
 	{
@@ -244,4 +268,5 @@ repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *i
 					 errmsg("partition \"%s.%s\" is missing on this member", unit->schema, unit->name)));
 		repair_relation(source, relid, unit, deleted, inserted);
 	}
+	AtEOXact_GUC(true, nest_level);
 }

@@ -7,12 +7,14 @@
  */
 #include "postgres.h"
 
+#include "utils/array.h"
+
 #include "lib/internal_sql.h"
 #include "membership/unverified.h"
 #include "node/node.h"
 #include "node/version.h"
 
-/* How far the cluster was when the copy was complete, or the repair failed. */
+/* How far the cluster was when the copy was complete, or at a doubtful repair. */
 static int64 copied_at = 0;
 
 static bool
@@ -38,7 +40,7 @@ unverified_note_copy(void)
 }
 
 void
-unverified_note_failed_repair(uint32 table_id)
+unverified_note_doubtful_repair(uint32 table_id)
 {
 	if (!keeps_list())
 		return;
@@ -55,6 +57,14 @@ unverified_note_marks(Datum table_ids)
 								  "WHERE NOT EXISTS (SELECT FROM quorum._members() WHERE node_id = $2 AND is_voter) "
 								  "OR $3 ON CONFLICT DO NOTHING",
 								  SQL_ARG(INT4ARRAYOID, table_ids), SQL_INT8(node_id()), SQL_BOOL((int64) node_applied_index() < copied_at));
+}
+
+void
+unverified_note_repair_elsewhere(uint32 table_id)
+{
+	Datum		id = Int32GetDatum((int32) table_id);
+
+	unverified_note_marks(PointerGetDatum(construct_array(&id, 1, INT4OID, sizeof(int32), true, TYPALIGN_INT)));
 }
 
 /* An earlier comparison may have seen other rows than we have. */

@@ -19,11 +19,14 @@
 extern void unverified_note_copy(void);
 extern void unverified_note_marks(Datum table_ids);
 
+/* A repair needs no mark, and mends only its target, not the copies that were made of that before. */
+extern void unverified_note_repair_elsewhere(uint32 table_id);
+
 /*
- * Likewise. After a crash, or on a disk that was set back, a repair that had succeeded
- * is run again, and may fail. The entry that has cleared the mark follows all the same.
+ * Our repair has failed, or its source may be damaged. After a crash, or on a disk that was set
+ * back, one that had succeeded is run again. The entry that has cleared the mark follows all the same.
  */
-extern void unverified_note_failed_repair(uint32 table_id);
+extern void unverified_note_doubtful_repair(uint32 table_id);
 
 /* Those tables were compared on those members (a bigint[]). */
 extern void unverified_note_compared(Datum table_ids, Datum node_ids);

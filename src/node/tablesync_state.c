@@ -170,18 +170,17 @@ compare_sources(const void *a, const void *b)
 	return x->id < y->id ? -1 : 1;
 }
 
-NodeTablesyncSource *
-node_tablesync_sources(int *count)
+/* Returns their number. A data member that is a learner has yet to catch up. */
+static int
+list_sources(RaftMemberKind kind, NodeTablesyncSource *sources)
 {
-	NodeTablesyncSource *sources = palloc(sizeof(NodeTablesyncSource) * NODE_MAX_MEMBERS);
 	int			n = 0;
 
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
 	for (int i = 0; i < node_shared->status.nmembers; i++)
 	{
 		const NodeMemberStatus *m = &node_shared->status.members[i];
 
-		if (m->id == node_id() || m->is_learner || m->kind == RAFT_KIND_WITNESS || !m->reachable ||
+		if (m->id == node_id() || m->kind != kind || (m->is_learner && kind == RAFT_KIND_DATA) || !m->reachable ||
 			!m->has_applied || m->sql.port == 0)
 			continue;
 		sources[n].sql = m->sql;
@@ -190,9 +189,20 @@ node_tablesync_sources(int *count)
 		sources[n].applied_index = m->applied_index;
 		n++;
 	}
-	LWLockRelease(node_shared->status_lock);
 	qsort(sources, n, sizeof(NodeTablesyncSource), compare_sources);
-	*count = n;
+	return n;
+}
+
+/* Read-only members come last, since they may be far away. */
+NodeTablesyncSource *
+node_tablesync_sources(int *count)
+{
+	NodeTablesyncSource *sources = palloc(sizeof(NodeTablesyncSource) * NODE_MAX_MEMBERS);
+
+	LWLockAcquire(node_shared->status_lock, LW_SHARED);
+	*count = list_sources(RAFT_KIND_DATA, sources);
+	*count += list_sources(RAFT_KIND_READ_ONLY, sources + *count);
+	LWLockRelease(node_shared->status_lock);
 	return sources;
 }
 

@@ -1,5 +1,7 @@
 # A member whose table differs gets it again from another one: while everybody
 # writes, on request of any member, and where it has stopped because of it.
+#
+# Set-up: max_prepared_transactions, for one that ends during a repair.
 use strict;
 use warnings;
 
@@ -8,7 +10,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3);
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "max_prepared_transactions = 1\n");
 my ($one, $two, $three) = $c->nodes;
 
 sub resync
@@ -110,6 +112,49 @@ for my $change ('ALTER TABLE price ALTER cents TYPE bigint USING cents * 100', '
 }
 $c->schemas_equal('and so are their schemas');
 
+# --- the source's rows must not have changes that the target would apply again ---
+
+sub stop_at_update
+{
+	my ($sql, @nodes) = @_;
+
+	$c->behind_the_back($_, 'DELETE FROM bag WHERE id = 1') for @nodes;
+	$one->safe_psql($db, "UPDATE bag SET v = v + 1 WHERE id = 1; $sql");
+	return map { my $node = $_; $c->wait_until('it has stopped', sub { $c->ask($node, 'SELECT detail FROM quorum.status') =~ /stopped at entry (\d+)/ && $1 }) } @nodes;
+}
+
+$c->ddl('CREATE TABLE bag (id int, v int); INSERT INTO bag VALUES (1, 0); CREATE UNLOGGED TABLE own (id int)');
+$c->hold_at($three, 'apply-row', '*: price *');
+stop_at_update('UPDATE price SET cents = 1; INSERT INTO bag VALUES (2, 0)', $two, $three);
+resync($three, q('bag', 'n1'), 'the first of two');
+$c->wait_held_at($three, 'apply-row');
+$c->wait_until('the second knows', sub { $c->ask($two, 'SELECT count(stopped_index) FROM quorum.members') eq '1' });
+$c->fails_with($two, q(SELECT quorum.resync_table('bag', 'n3')), '55000', qr/still catching up/, 'a table that is ahead is no source');
+$c->release_at($three, 'apply-row');
+resync($two, q('bag', 'n1'), 'the second of two');
+$c->settle;
+
+$three->safe_psql($db, q(BEGIN; INSERT INTO own VALUES (3); INSERT INTO bag VALUES (3, 0); PREPARE TRANSACTION 'both'));
+$c->settle;
+my ($stopped_at) = stop_at_update(q(COMMIT PREPARED 'both'), $three);
+$c->fails_with($three, q(SELECT quorum.resync_table('bag', 'n1')), '55000', qr/prepared transaction .* has already ended/,
+	'nor one with the rows of a transaction that is prepared here with ordinary tables');
+$three->safe_psql($db, "SELECT quorum.skip_entry($stopped_at, 'test')");
+$c->settle;
+resync($one, q('bag', 'n1', 'n3'), 'when that has ended');
+is($c->ask($_, 'SELECT array_agg(id ORDER BY id) FROM bag'), '{1,2,3}', $_->name . ' has each row once') for $c->nodes;
+is($c->ask($three, 'TABLE own'), 3, 'the ordinary table has its row, too');
+
+# --- a unique index has let a duplicate in, and the source is a read-only member ---
+
+my $MAKE_READY = q(UPDATE pg_index SET indisready = %s WHERE indrelid = 'price'::regclass);
+$c->ddl(q(SELECT quorum.alter_member('n3', kind => 'read_only')));
+$c->behind_the_back($two, sprintf "$MAKE_READY; INSERT INTO price SELECT * FROM price WHERE id = 1; $MAKE_READY", 'false', 'true');
+resync($one, q('price', 'n3', 'n2'), 'from a read-only member');
+$c->tables_equal('price', 'the duplicate is gone');
+$c->ddl(q(SELECT quorum.alter_member('n3', kind => 'data')));
+$c->wait_until('it votes', sub { $c->ask($one, 'SELECT bool_and(is_voter) FROM quorum.members') eq 't' });
+
 # --- what goes wrong is undone, and stops nobody ---
 
 $c->behind_the_back($two, q(UPDATE t SET v = 'wrong' WHERE id = 5));
@@ -166,6 +211,18 @@ $c->settle;
 $two->append_conf('postgresql.conf', "quorum.copy_conninfo = ''\n");
 $two->reload;
 $c->comes_to_be($one, 'SELECT node_name, rel FROM quorum.differences', 'n2|unread', 'the member is marked');
+
+# --- or its source has been damaged since ---
+
+$c->behind_the_back($two, 'INSERT INTO unread VALUES (2)');
+$c->ddl(q(SELECT quorum.verify('unread')));
+$c->behind_the_back($three, 'DELETE FROM unread WHERE id = 1');
+$c->ddl(q(SELECT quorum.verify('unread')));
+$two->stop;
+$c->copy_dir($snapshot, $two->data_dir);
+$two->start;
+$c->settle;
+is($c->ask($two, q(SELECT node_name FROM quorum.verify('unread') WHERE same)), 'n1', 'the copy has no vote against the good table');
 
 for my $node ($c->nodes)
 {

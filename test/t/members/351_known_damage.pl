@@ -130,7 +130,10 @@ $c->comes_to_be($n3, q(SELECT count(*) FROM quorum.health WHERE check_name = 'di
 
 $c->behind_the_back($n3, 'DELETE FROM t WHERE id = 2');
 $c->ddl(q(SELECT quorum.verify('t')));
+$c->ddl('CREATE TABLE u AS SELECT 1 AS id');
+$c->behind_the_back($n3, 'DELETE FROM u');
 $n3->backup('again');
+$c->ddl(q(SELECT quorum.resync_table('u', 'n1', 'n3')));
 lose($n2);
 $n2 = PostgreSQL::Test::Cluster->new('unverified');
 $n2->init_from_backup($n3, 'again');
@@ -139,6 +142,9 @@ $n2->append_conf('postgresql.conf', "quorum.node_name = 'n2'\n");
 $c->hold_at($n2, 'verify');
 $n2->start;
 $n2->safe_psql($db, $c->join_sql($n1, replace => 1));
+is($c->ask($n2, 'SELECT rel FROM quorum._unverified JOIN quorum.tables USING (table_id) ORDER BY rel::text'), "t\nu",
+	'it also doubts a table that was repaired after its backup, without a mark');
+$c->fails_with($n1, q(SELECT quorum.resync_table('t', target => 'n1')), '55000', qr/not known which member/, 'no repair chooses it as the source');
 $n1->stop;
 $c->release_at($n2, 'verify');
 $c->wait_until('they have a leader', sub { $c->ask($n3, 'SELECT leader FROM quorum.status') =~ /n[23]/ });
