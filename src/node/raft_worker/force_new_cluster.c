@@ -46,6 +46,15 @@ id_out(const uint8 *id, char *out)
 		out += sprintf(out, "%s%02x", i == 4 || i == 6 || i == 8 || i == 10 ? "-" : "", id[i]);
 }
 
+/* A server that hangs keeps its connections. */
+static bool
+peer_answers(Worker *w, uint32 id)
+{
+	TpPeerStats stats;
+
+	return peer_is_up(w, id) && tp_peer_stats(w->tp, id, &stats) && w->now_us - stats.last_contact_us <= REPLACE_SILENCE_US;
+}
+
 /* Do enough voters answer to make a majority? One that has lost entries does not vote. */
 static bool
 majority_is_up(Worker *w)
@@ -61,7 +70,7 @@ majority_is_up(Worker *w)
 		if (!m->voter && !m->voter_outgoing)
 			continue;
 		voters++;
-		up += m->id == w->id ? !w->recovering : peer_is_up(w, m->id) && !peer_find(w, m->id)->recovering;
+		up += m->id == w->id ? !w->recovering : peer_answers(w, m->id) && !peer_find(w, m->id)->recovering;
 	}
 	return 2 * up > voters;
 }
