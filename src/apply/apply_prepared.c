@@ -523,8 +523,11 @@ prepared_work(void)
 		send_image();
 	if (node_tablesync_wanted(&least) || node_has_former_tables())
 	{
-		/* No native transaction may outlast the tables' rows, or wait for a decision that will not arrive. */
-		roll_back_natives(true, InvalidTransactionId);
+		/*
+		 * No native transaction may outlast the tables' rows, or wait for a decision that will
+		 * not arrive. It still can on a halted member, and on a copy that begins a new cluster.
+		 */
+		roll_back_natives(node_tablesync_wanted(&least) || node_is_removed(), InvalidTransactionId);
 		pg_atomic_write_u32(&prepared_state->must_yield, 0);
 		return RETRY_US / 1000;
 	}

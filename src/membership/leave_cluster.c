@@ -25,6 +25,7 @@
 #include "utils/guc.h"
 
 #include "membership/leave_cluster.h"
+#include "membership/tablesync/tablesync.h"
 #include "prepared/prepared_table.h"
 #include "rows/tables.h"
 #include "ddl/ddl.h"
@@ -81,6 +82,25 @@ refuse_drop_on_member(void)
 				 errhint("To restore a dump over this database, use \"pg_quorum restore --clean\".")));
 }
 
+/* Such a one keeps its locks until it is decided, except on a removed member (apply/apply_prepared.c). */
+static void
+refuse_drop_with_local_part(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, node_is_removed() ? NIL : prepared_rows(NULL))
+	{
+		const PreparedRow *row = lfirst(lc);
+
+		if (row->local_node == node_id() && TransactionIdIsValid(row->native_xid))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_IN_USE),
+					 errmsg("cannot drop extension pg_quorum while transaction \"%s\" is prepared", row->gid),
+					 errdetail("It has changed both replicated and ordinary tables."),
+					 errhint("Call quorum.force_new_cluster, finish the transaction, and call quorum.leave_cluster.")));
+	}
+}
+
 bool
 leave_drops_extension(const DropStmt *stmt)
 {
@@ -93,8 +113,16 @@ leave_before_drop(const DropStmt *stmt)
 	if (!leave_drops_extension(stmt))
 		return;
 	refuse_drop_on_member();
-	if (superuser())			/* other roles must not lock the tables */
-		release_tables();
+	if (!superuser())			/* other roles must not lock the tables */
+		return;
+	refuse_drop_with_local_part();
+	if (!tablesync_has_whole_tables())
+		ereport(WARNING,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the replicated tables of this server lack rows"),
+				 errdetail("They were in the middle of a table sync."),
+				 errhint("Do not use them as a copy of the cluster's.")));
+	release_tables();
 }
 
 void

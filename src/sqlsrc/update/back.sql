@@ -14,7 +14,8 @@ END
 $$;
 
 DELETE FROM quorum._added_table WHERE version = '1.2';
-DELETE FROM quorum._local_table WHERE rel IN ('quorum._unlogged_copy'::regclass, 'quorum._register_census'::regclass);
+DELETE FROM quorum._local_table WHERE rel IN ('quorum._unlogged_copy'::regclass, 'quorum._register_census'::regclass,
+	'quorum._former_cluster'::regclass);
 
 ALTER TABLE quorum.lock_grant DISABLE ROW LEVEL SECURITY;
 ALTER TABLE quorum.lock_lease DISABLE ROW LEVEL SECURITY;

@@ -2,6 +2,8 @@
 #
 # Set-up: quorum.max_log_size, so that a member falls behind the log.
 # Set-up: quorum.debug_apply_hold, for a commit that is only in a member's log.
+# Set-up: max_prepared_transactions, quorum.mixed_transactions, for one with an ordinary table.
+# Set-up: quorum.secret_file, to halt a member.
 use strict;
 use warnings;
 
@@ -11,7 +13,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(wait_points => 1, conf => "quorum.max_log_size = '16MB'\n")->found;
+my $c = QuorumCluster->new(wait_points => 1, conf => "quorum.max_log_size = '16MB'\nmax_prepared_transactions = 2\n")->found;
 my ($n1, $n2, $n3) = $c->nodes;
 my $FORCE = 'SELECT quorum.force_new_cluster()';
 
@@ -45,6 +47,7 @@ $early->promote;
 $c->fails_with($early, $FORCE, '55000', qr/tables are incomplete/, 'nor begin a cluster with them');
 $early->restart;
 $c->fails_with($early, 'TABLE t', '55000', qr/being loaded/, 'they stay closed');
+like(($c->try_sql($early, 'DROP EXTENSION pg_quorum CASCADE'))[2], qr/WARNING: .*tables of this server lack rows/, 'and do not become ordinary ones in silence');
 $early->stop('immediate');
 
 my $late = copy_of($n3, 'late', has_streaming => 1);
@@ -55,6 +58,20 @@ $late->promote;
 like($c->ask($late, "$FORCE; TABLE t"), qr/^1\|0$/m, 'a backup of that time will do if its WAL goes further');
 $late->stop('immediate');
 
+# --- a prepared transaction with an ordinary table, on a member that is halted for a while ---
+
+$c->ddl(q(CREATE TABLE w (gid text); CREATE TABLE own (gid text); SELECT quorum.remove_table('own')));
+$n3->safe_psql($db, q(SET quorum.mixed_transactions = allow;
+	BEGIN; INSERT INTO w VALUES ('both'); INSERT INTO own VALUES ('both'); PREPARE TRANSACTION 'both';
+	BEGIN; INSERT INTO w VALUES ('plain'); PREPARE TRANSACTION 'plain'));
+$n3->append_conf('postgresql.conf', "quorum.secret_file = 'missing'");
+$n3->restart;
+$c->comes_to_be($n3, q(SELECT count(*) FROM pg_locks WHERE pid IS NULL AND locktype = 'transactionid'), 1,
+	'a halted member keeps what it could not prepare again');
+$n3->append_conf('postgresql.conf', "quorum.secret_file = ''");
+$n3->restart;
+$c->settle;
+
 # --- a repair, which leaves a table ahead of the others ---
 
 $c->behind_the_back($n3, 'DELETE FROM t; DELETE FROM u');
@@ -62,12 +79,22 @@ $n1->safe_psql($db, 'UPDATE t SET v = 1; UPDATE u SET v = 1;' . 'UPDATE t SET v 
 $c->wait_until('it has stopped', sub { $c->ask($n3, 'SELECT detail FROM quorum.status') =~ /stopped at/ });
 $n3->safe_psql($db, q(SELECT quorum.resync_table('t', 'n1')));
 my $ahead = copy_of($n3, 'ahead');
+$c->fails_with($ahead, 'DROP EXTENSION pg_quorum', '55006', qr/"both" is prepared/, 'so does a backup');
 $ahead->safe_psql($db, $FORCE);
+is($c->ask($ahead, q(COMMIT PREPARED 'both'; TABLE w UNION ALL TABLE own)), "both\nboth", 'and commits all of it');
+$n1->safe_psql($db, q(ROLLBACK PREPARED 'both'; ROLLBACK PREPARED 'plain'));
 my $clone = copy_of($ahead, 'clone');
 $c->join_node($clone, $ahead);
 $ahead->safe_psql($db, 'INSERT INTO t VALUES (2, 0)');
 $c->settle($ahead, $clone);
 $c->tables_equal('t', 'entries of the new cluster are not taken for those that the table has', $ahead, $clone);
+
+# --- a backup of the old cluster whose WAL goes past the call: that leaves the directory pg_quorum as it was ---
+
+$clone->stop;
+$c->copy_dir($n3->backup_dir . '/ahead/pg_quorum', $clone->data_dir . '/pg_quorum');
+$clone->start;
+$c->fails_with($clone, $c->join_sql($n1), '55000', qr/have gone on in another cluster/, 'it does not join the old cluster');
 $_->stop('immediate') for $ahead, $clone, $n3;
 
 # --- the server has another id afterwards, as after pg_upgrade ---
