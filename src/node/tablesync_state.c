@@ -350,7 +350,7 @@ node_tablesync_over(void)
 bool
 node_tablesync_was_loaded(NodeTablesyncPoint *point)
 {
-	TablesyncPhase phase;
+	TablesyncPhase phase = TABLESYNC_WANTED;
 	char		error[NODE_DETAIL_LEN];
 
 	return node_tablesync_mark_read(&phase, point, error) && phase == TABLESYNC_LOADED;
