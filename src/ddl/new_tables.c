@@ -76,6 +76,7 @@ newtables_before_commit(void)
 {
 	List	   *relids = xact.new_tables;
 	List	   *due = NIL;
+	List	   *partitions = NIL;
 	ListCell   *lc;
 
 	foreach(lc, xact.without_statement)
@@ -92,10 +93,16 @@ newtables_before_commit(void)
 		if (newtables_is_due(rel))
 			due = lappend_oid(due, lfirst_oid(lc));
 		else if (rel->rd_rel->relispartition && tables_id_of(rel) != 0)
-			table_command_check_partitions(lfirst_oid(lc));	/* CREATE SCHEMA or a script may have made it */
+			partitions = lappend_oid(partitions, lfirst_oid(lc));
 		else
 			note_left_out(rel);
 		relation_close(rel, NoLock);
+	}
+	/* CREATE SCHEMA or a script may have made them */
+	foreach(lc, partitions)
+	{
+		table_command_check_partitions(lfirst_oid(lc));
+		table_command_check_foreign_keys(lfirst_oid(lc), due);
 	}
 	xact.new_tables = NIL;
 	table_command_add_all(due, ROWS_HERE);

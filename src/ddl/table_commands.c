@@ -359,9 +359,8 @@ table_command_check_partitions(Oid relid)
 	}
 }
 
-/* Foreign keys must reference replicated tables, or those that are being added. */
 static void
-check_foreign_keys(Relation rel, List *added)
+check_own_foreign_keys(Relation rel, List *added)
 {
 	ListCell   *lc;
 
@@ -383,6 +382,27 @@ check_foreign_keys(Relation rel, List *added)
 	}
 }
 
+/* The table with its partitions, which can have foreign keys of their own, and be referred to. */
+static List *
+with_partitions(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, AccessShareLock, NULL) : list_make1_oid(relid);
+}
+
+void
+table_command_check_foreign_keys(Oid relid, List *added)
+{
+	ListCell   *lc;
+
+	foreach(lc, with_partitions(relid))
+	{
+		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
+
+		check_own_foreign_keys(rel, added);
+		relation_close(rel, NoLock);
+	}
+}
+
 void
 table_command_check_here(const char *objects)
 {
@@ -396,21 +416,24 @@ table_command_check_here(const char *objects)
 				 errhint("Connect to that database, or change quorum.database.")));
 }
 
-/* The foreign keys of replicated tables must stay within. */
-static void
-check_not_referenced(Relation rel)
+void
+table_command_check_unreferenced(Oid relid)
 {
-	char	   *found = internal_sql_value("SELECT r.schema_name || '.' || r.table_name FROM pg_catalog.pg_constraint c "
-										   "JOIN quorum.replicated_table r ON r.relid = c.conrelid "
-										   "WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 LIMIT 1",
-										   SQL_OID(RelationGetRelid(rel)));
+	List	   *leaving = with_partitions(relid);
+	ListCell   *lc;
 
-	if (found)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("replicated table \"%s\" has a foreign key to table \"%s\"",
-						found, RelationGetRelationName(rel)),
-				 errhint("Remove that table from the cluster first, or drop the foreign key.")));
+	foreach(lc, internal_sql_column("SELECT DISTINCT conrelid FROM pg_constraint WHERE contype = 'f' AND "
+									"(confrelid = $1 OR confrelid IN (SELECT relid FROM pg_partition_tree($1))) ORDER BY 1", SQL_OID(relid)))
+	{
+		Oid			other = atooid(lfirst(lc));
+
+		if (!list_member_oid(leaving, other) && tables_id_of_oid(other) != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("replicated table \"%s.%s\" has a foreign key to table \"%s\"",
+							get_namespace_name(get_rel_namespace(other)), get_rel_name(other), get_rel_name(relid)),
+					 errhint("Remove that table from the cluster first, or drop the foreign key.")));
+	}
 }
 
 /* ---------- checking the other members ---------- */
@@ -548,7 +571,7 @@ check_table_to_add(Oid relid, List *added, AddedRows where)
 
 	check_kind(rel);
 	keys_check_table(relid);
-	check_foreign_keys(rel, added);
+	table_command_check_foreign_keys(relid, added);
 	table_command_check_partitions(relid);
 	mixed_replicated_change();
 	if (where == ROWS_HERE)
@@ -688,7 +711,7 @@ quorum_remove_table(PG_FUNCTION_ARGS)
 				 errmsg("table \"%s\" is not a replicated table", RelationGetRelationName(rel)),
 				 errhint("quorum.tables lists them.")));
 	table_command_check_permission(relid);
-	check_not_referenced(rel);
+	table_command_check_unreferenced(relid);
 	relation_close(rel, NoLock);
 	table_command_remove(relid);
 	PG_RETURN_VOID();

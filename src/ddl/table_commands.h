@@ -53,6 +53,12 @@ extern void table_command_check_admin(const char *owned);
 /* ERROR where the table's partitioning means something else on each server. */
 extern void table_command_check_partitions(Oid relid);
 
+/* ERROR if it or a partition refers to an ordinary table that is not being added. The table is locked. */
+extern void table_command_check_foreign_keys(Oid relid, List *added);
+
+/* ERROR if another replicated table refers to it or a partition. For one that becomes ordinary. */
+extern void table_command_check_unreferenced(Oid relid);
+
 /* Replace the table's triggers. */
 extern void table_command_make_triggers(uint32 table_id, Relation rel, bool asynchronous);
 

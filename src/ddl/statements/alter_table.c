@@ -645,9 +645,12 @@ detach_sent(const Alter *alter, AlterTableCmd *command)
 {
 	Oid			table = ddl_relid(partition_of(command));
 
-	if (alter->plan->replicated && OidIsValid(table) && get_rel_relkind(table) != RELKIND_FOREIGN_TABLE &&
-		schema_is_replicated(get_rel_namespace(table)))
+	if (!alter->plan->replicated || !OidIsValid(table) || get_rel_relkind(table) == RELKIND_FOREIGN_TABLE)
+		return;
+	if (schema_is_replicated(get_rel_namespace(table)))
 		table_command_add(table, ROWS_EVERYWHERE);
+	else
+		table_command_check_unreferenced(table);
 }
 
 static void
