@@ -256,16 +256,17 @@ ddlrows_note_ordinary_scan(const DdlPlan *plan)
 		Oid			relid = lfirst_oid(named);
 		char		relkind = get_rel_relkind(relid);
 
-		if (relkind != RELKIND_RELATION && relkind != RELKIND_PARTITIONED_TABLE)
+		if (relkind != RELKIND_RELATION && relkind != RELKIND_PARTITIONED_TABLE && relkind != RELKIND_FOREIGN_TABLE)
 			continue;
 
 		/*
 		 * partitions are replicated with their table; inheritance children
 		 * need not be
 		 */
-		foreach(lc, relkind == RELKIND_RELATION ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+		foreach(lc, relkind != RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
 		{
-			if (tables_id_of_oid(lfirst_oid(lc)) == 0 && !newtables_will_be_replicated(lfirst_oid(lc)))
+			if (get_rel_relkind(lfirst_oid(lc)) != RELKIND_FOREIGN_TABLE && tables_id_of_oid(lfirst_oid(lc)) == 0 &&
+				!newtables_will_be_replicated(lfirst_oid(lc)))
 				delivery_note(FACT_ORDINARY_SCAN);
 		}
 	}

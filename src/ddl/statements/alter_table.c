@@ -18,6 +18,7 @@
 #include "catalog/index.h"
 #include "catalog/partition.h"
 #include "catalog/pg_constraint.h"
+#include "catalog/pg_depend.h"
 #include "catalog/pg_inherits.h"
 #include "commands/tablecmds.h"
 #include "commands/tablespace.h"
@@ -804,6 +805,26 @@ alter_table_route(Node *node)
 	return enable != NULL && ddl_is_own_trigger(enable->name, stmt->relation) ? DDL_SKIPPED : DDL_REPLICATED;
 }
 
+/* The relation and its children; for a composite type, its typed tables and theirs. Any may be replicated. */
+static List *
+altered_tables(Oid relid)
+{
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	if (get_rel_relkind(relid) != RELKIND_COMPOSITE_TYPE)
+		return find_all_inheritors(relid, NoLock, NULL);
+	foreach(lc, ddl_dependents(TypeRelationId, get_rel_type_id(relid), 0))
+	{
+		const FormData_pg_depend *user = lfirst(lc);
+
+		if (user->classid == RelationRelationId &&
+			GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(user->objid)) == user->refobjid)
+			tables = list_concat(tables, find_all_inheritors(user->objid, NoLock, NULL));
+	}
+	return tables;
+}
+
 void
 alter_table_search(DdlPlan *plan)
 {
@@ -822,8 +843,8 @@ alter_table_search(DdlPlan *plan)
 	relid = ddl_relid(stmt->relation);
 	if (OidIsValid(relid) && plan->lockmode == AccessExclusiveLock)
 	{
-		if (stmt->relation->inh && get_rel_relkind(relid) == RELKIND_RELATION)
-			foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+		if (stmt->objtype == OBJECT_TYPE || (stmt->relation->inh && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE))
+			foreach(lc, altered_tables(relid))
 				ddl_search_if_replicated(plan, lfirst_oid(lc));
 		ddl_search_type_users(plan, get_rel_type_id(relid));
 	}
@@ -894,10 +915,8 @@ alter_table_computed(DdlPlan *plan)
 {
 	const AlterTableStmt *stmt = castNode(AlterTableStmt, plan->stmt);
 	Oid			relid = ddl_relid(stmt->relation);
-	List	   *tables = NIL;
-	ListCell   *lc;
 
-	if (plan->relids == NIL || !OidIsValid(relid) || (stmt->objtype != OBJECT_TABLE && stmt->objtype != OBJECT_TYPE))
+	if (plan->relids == NIL || !OidIsValid(relid))
 		return NIL;
 	RUN_STEPS(computed, plan, plan->stmt, NULL);
 	if (!plan->computes_rows)
@@ -905,13 +924,7 @@ alter_table_computed(DdlPlan *plan)
 	if (tables_is_asynchronous_oid(relid))
 		ddl_refuse("the rows of an asynchronous table cannot be computed again by a schema change",
 				   "Add the column without a default, and fill it with an UPDATE.");
-	/* ALTER TYPE ... CASCADE changes typed tables */
-	foreach(lc, plan->relids)
-	{
-		if (GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(lfirst_oid(lc))) == get_rel_type_id(relid))
-			tables = list_concat(tables, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
-	}
-	return list_concat(tables, find_all_inheritors(relid, NoLock, NULL));
+	return altered_tables(relid);
 }
 
 void

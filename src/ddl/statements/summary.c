@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_inherits.h"
 #include "parser/parse_utilcmd.h"
 
 #include "ddl/statement_summary.h"
@@ -97,6 +98,20 @@ ddl_index_of(const Node *statement, Oid relid)
 	elog(ERROR, "statement creates no index");
 }
 
+/* Such a child keeps its default, which SET DEFAULT would replace. */
+static bool
+merges_with_child(Oid relid, const char *column)
+{
+	ListCell   *lc;
+
+	foreach(lc, get_attnum(relid, column) > 0 ? NIL : find_all_inheritors(relid, NoLock, NULL))
+	{
+		if (get_attnum(lfirst_oid(lc), column) > 0)
+			return true;
+	}
+	return false;
+}
+
 void
 ddl_rewrite_row_values(Node *node, Oid relid, void (*rewrite) (Node *raw))
 {
@@ -113,7 +128,7 @@ ddl_rewrite_row_values(Node *node, Oid relid, void (*rewrite) (Node *raw))
 
 		if (command->subtype == AT_AlterColumnType)
 			rewrite(column->raw_default);
-		if (value == NULL || (command->missing_ok && get_attnum(relid, column->colname) > 0))
+		if (value == NULL || (command->missing_ok && get_attnum(relid, column->colname) > 0) || merges_with_child(relid, column->colname))
 			continue;
 		written = copyObject(value->raw_expr);
 		rewrite(value->raw_expr);
