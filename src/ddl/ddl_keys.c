@@ -669,31 +669,49 @@ add_referenced(Oid class_id, Oid object_id, bool exclusive, uint64 start_index)
 		ddltwins_use_relation(object_id, start_index);
 }
 
+/* ALTER TABLE also changes temporary children, and their constraints and defaults. */
+static bool
+is_of_temporary_table(Oid class_id, Oid object_id)
+{
+	ListCell   *lc;
+
+	if (class_id == RelationRelationId)
+		return is_temporary(class_id, object_id);
+	foreach(lc, ddl_dependencies(class_id, object_id))
+	{
+		const FormData_pg_depend *owner = lfirst(lc);
+
+		if (owner->deptype != DEPENDENCY_NORMAL && owner->refclassid == RelationRelationId && is_temporary(owner->refclassid, owner->refobjid))
+			return true;
+	}
+	return false;
+}
+
 /*
  * No other session could run such a statement, not even this server's apply worker after a
- * crash. The trial would show it, but only if another member answers.
+ * crash. The trial would show it, but only if another member answers, and has no permanent
+ * object of that name.
  */
 static void
-check_not_temporary(const FormData_pg_depend *dependency)
+check_not_temporary(const DdlPlan *plan, const FormData_pg_depend *dependency)
 {
 	ObjectAddress address;
 
 	ObjectAddressSet(address, dependency->refclassid, dependency->refobjid);
-	/* parts of a temporary child table depend on that table */
-	if ((address.classId == RelationRelationId && get_rel_relkind(address.objectId) != RELKIND_SEQUENCE &&
-		 dependency->classid != PolicyRelationId && dependency->classid != RewriteRelationId) ||
-		address.classId == NamespaceRelationId || dependency->deptype != DEPENDENCY_NORMAL ||
-		!is_temporary(address.classId, address.objectId))
+	if (address.classId == NamespaceRelationId || dependency->deptype != DEPENDENCY_NORMAL ||
+		!is_temporary(address.classId, address.objectId) || is_of_temporary_table(dependency->classid, dependency->objid))
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("a replicated table cannot depend on temporary %s", getObjectDescription(&address, false)),
+			 errmsg("%s cannot depend on temporary %s", plan->replicated ? "a replicated table" : "a relation that all members have",
+					getObjectDescription(&address, false)),
 			 errhint("Create that object in a permanent schema.")));
 }
 
 static void
-add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicated)
+add_dependencies(const DdlPlan *plan, const ObjectAddress *object, bool of_relation)
 {
+	const uint64 start_index = plan->start_index;
 	Oid			here[] = {MyDatabaseId, object->classId, object->objectId};
 	ListCell   *lc;
 
@@ -701,8 +719,8 @@ add_dependencies(const ObjectAddress *object, uint64 start_index, bool replicate
 	{
 		const FormData_pg_depend *dependency = lfirst(lc);
 
-		if (replicated)
-			check_not_temporary(dependency);
+		if (of_relation)
+			check_not_temporary(plan, dependency);
 		add_referenced(dependency->refclassid, dependency->refobjid,
 					   dependency->refclassid == RelationRelationId && excludes_relation(dependency), start_index);
 	}
@@ -771,7 +789,7 @@ ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names)
 			relation_close(rel, NoLock);
 		add_hiding_objects(object.classId, identity, plan->start_index);
 		ddlkeys_add_property(plan, object.classId, identity);
-		add_dependencies(&object, plan->start_index, false);	/* the grantees among them */
+		add_dependencies(plan, &object, false);	/* the grantees among them */
 	}
 }
 
@@ -820,7 +838,7 @@ ddlkeys_end(DdlPlan *plan)
 			object->objectId = GetAttrDefaultOid(object->objectId, object->objectSubId);
 		else
 			add_object(object, true, node_snapshot_index(), ddltwins_of_result(plan));
-		add_dependencies(object, plan->start_index, plan->replicated);
+		add_dependencies(plan, object, plan->replicated || plan->permanent > 0);
 		add_grantable(object, plan->start_index);
 		implied_keys_of_result(plan, object);
 		if (implied_keys_needs_definitions(plan->stmt))

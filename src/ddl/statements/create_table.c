@@ -178,6 +178,19 @@ create_table_adapt(Node *stmt)
 
 /* ---------- CREATE SCHEMA, with the statements in it ---------- */
 
+static bool
+grants_on_temporary(const GrantStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->objects)
+	{
+		if (IsA(lfirst(lc), RangeVar) && isAnyTempNamespace(get_rel_namespace(ddl_relid(lfirst_node(RangeVar, lc)))))
+			return true;
+	}
+	return false;
+}
+
 void
 create_schema_check(DdlPlan *plan)
 {
@@ -185,6 +198,8 @@ create_schema_check(DdlPlan *plan)
 
 	foreach(lc, castNode(CreateSchemaStmt, plan->stmt)->schemaElts)
 	{
+		if (IsA(lfirst(lc), GrantStmt) && plan->route != DDL_LOCAL && grants_on_temporary(lfirst(lc)))
+			ddl_refuse("GRANT on a temporary table cannot be replicated as part of CREATE SCHEMA", "Use a statement of its own.");
 		if (!IsA(lfirst(lc), CreateStmt))
 			continue;
 		check_parents(lfirst(lc));

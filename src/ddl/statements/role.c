@@ -160,6 +160,7 @@ reassign_owned_reach(DdlPlan *plan)
 void
 owned_keys(DdlPlan *plan)
 {
+	plan->had_permanent = true; /* no hook reports privileges and large objects */
 	ddlkeys_add_roles(IsA(plan->stmt, DropOwnedStmt) ? castNode(DropOwnedStmt, plan->stmt)->roles :
 					  castNode(ReassignOwnedStmt, plan->stmt)->roles, true, plan->start_index);
 }
