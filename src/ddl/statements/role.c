@@ -61,6 +61,8 @@ find_literal(const char *text, int from, int *start, int *end)
 	while (token != 0 && (is_word(text +from + at, "encrypted") || is_word(text +from + at, "password")));
 	*start = from + at;
 	token = core_yylex(&value, &at, scanner);
+	if (token == ScanKeywordTokens[ScanKeywordLookup("uescape", &ScanKeywords)] && core_yylex(&value, &at, scanner) != 0)
+		token = core_yylex(&value, &at, scanner);
 	*end = token == 0 ? (int) strlen(text) : from + at;
 	scanner_finish(scanner);
 }
