@@ -303,6 +303,13 @@ names_new_table(const DdlPlan *plan)
 	return false;
 }
 
+void
+ddl_add_setting(DdlPlan *plan, const char *name, const char *value)
+{
+	if (value != NULL && value[0] != '\0')
+		plan->settings = lappend(lappend(plan->settings, pstrdup(name)), pstrdup(value));
+}
+
 static void
 send_statement(DdlPlan *plan)
 {
@@ -326,11 +333,12 @@ send_statement(DdlPlan *plan)
 			keys_add_table_as_locked((uint32) lfirst_int(id), lfirst_oid(relid));
 	}
 	ddlrows_empty(plan);
+	ddl_add_setting(plan, SCRIPT_SETTINGS, plan->ops->runs_script ? script_settings_pack() : NULL);
+	ddl_add_setting(plan, TYPE_OIDS, plan->type_oids->data);
 	if (plan->sent_as_own)
 		ddl_put_own_statement(text);
 	else
-		ddl_put_script_statement(text, !plan->replicated && !names_new_table(plan), plan->ops->runs_script ? script_settings_pack() : NULL,
-								 plan->type_oids->len > 0 ? plan->type_oids->data : NULL);
+		ddl_put_statement(text, !plan->replicated && !names_new_table(plan), plan->settings);
 	ddlguard_forget_dropped_tables();
 	ddl_note_catalog(plan->stmt);
 	ddlrows_fill(plan);

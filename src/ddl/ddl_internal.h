@@ -30,6 +30,9 @@ extern void ddl_note_catalog(Node *stmt);
 /* The record of a statement that has done its work, and its keys. Idempotent. */
 extern void ddl_send(DdlPlan *plan);
 
+/* While it is being sent: one more setting for its record, unless the value is NULL or empty. */
+extern void ddl_add_setting(DdlPlan *plan, const char *name, const char *value);
+
 /* ---------- changed_tree.c ---------- */
 
 /* Has PostgreSQL made it for another statement, whose text stands for both? */

@@ -60,6 +60,7 @@ typedef struct DdlPlan
 	bool		commits_next;	/* it is done, and was its whole transaction */
 	bool		sent;			/* its record is written */
 	bool		sent_as_own;	/* without the issuer's role and search path */
+	List	   *settings;		/* for ddl_put_statement() */
 	XLogRecPtr	wal_end;		/* of this process, before it ran */
 
 	/* from the search */

@@ -57,7 +57,9 @@ static const char *const sent_settings[] = {
 	"xmloption",
 };
 
-StaticAssertDecl(lengthof(sent_settings) + 6 <= WS_MAX_SETTINGS, "the reader bounds the number of settings");
+#define MAX_MORE_SETTINGS 5
+
+StaticAssertDecl(lengthof(sent_settings) + 4 + MAX_MORE_SETTINGS <= WS_MAX_SETTINGS, "the reader bounds the number of settings");
 
 List *
 ddl_sent_settings(void)
@@ -97,11 +99,10 @@ owner_relied_on(void)
 }
 
 static void
-put_record(const char *role, const char *search_path, const char *text, bool may_fail, CommandId command,
-		   const char *script_settings, const char *type_oids)
+put_record(const char *role, const char *search_path, const char *text, bool may_fail, CommandId command, List *more)
 {
 	const char *owner = role[0] != '\0' ? owner_relied_on() : NULL;
-	int			nsettings = 3 + (script_settings != NULL) + (type_oids != NULL) + (owner != NULL);
+	int			nsettings = 3 + list_length(more) / 2 + (owner != NULL);
 
 	for (int i = 0; i < lengthof(sent_settings); i++)
 		if (GetConfigOption(sent_settings[i], true, false) != NULL)
@@ -125,26 +126,24 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 	}
 	if (owner != NULL)
 		put_setting(OWNS_DATABASE, owner);
-	if (script_settings != NULL)
-		put_setting(SCRIPT_SETTINGS, script_settings);
-	if (type_oids != NULL)
-		put_setting(TYPE_OIDS, type_oids);
+	for (int i = 0; i < list_length(more); i += 2)
+		put_setting(list_nth(more, i), list_nth(more, i + 1));
 	writeset_put_string(text);
 	writeset_end();
 	writeset_contents.statements = true;
 }
 
 void
-ddl_put_script_statement(const char *text, bool may_fail, const char *script_settings, const char *type_oids)
+ddl_put_statement(const char *text, bool may_fail, List *more)
 {
-	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false),
-			   script_settings, type_oids);
+	Assert(list_length(more) <= 2 * MAX_MORE_SETTINGS);
+	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false), more);
 }
 
 void
 ddl_put_own_statement_at(const char *text, CommandId command)
 {
-	put_record("", "pg_catalog, pg_temp", text, false, command, NULL, NULL);
+	put_record("", "pg_catalog, pg_temp", text, false, command, NIL);
 }
 
 void

@@ -22,12 +22,12 @@
 #define TYPE_OIDS		"type_oids"
 
 /*
- * Append an 'X' record. ddl_put_script_statement() records the text with the current
- * role and settings; may_fail lets a member continue if it fails there, and is
- * for statements that affect no replicated table. ddl_put_own_statement()
- * records an internal call, to be run as superuser.
+ * Append an 'X' record. ddl_put_statement() records the text with the current role and
+ * settings, and more settings, as names and values in turn; may_fail lets a member continue
+ * if it fails there, and is for statements that affect no replicated table.
+ * ddl_put_own_statement() records an internal call, to be run as superuser.
  */
-extern void ddl_put_script_statement(const char *text, bool may_fail, const char *script_settings, const char *type_oids);
+extern void ddl_put_statement(const char *text, bool may_fail, List *more);
 extern List *ddl_sent_settings(void);	/* the names of those that any statement has */
 extern void ddl_put_own_statement(const char *text);
 extern void ddl_put_own_statement_at(const char *text, CommandId command);
