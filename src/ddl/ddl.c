@@ -23,7 +23,7 @@
  * separately, since event triggers do not fire in the apply worker. It follows
  * the outer statement if that has already changed something
  * (statement_triggers.c). Extension scripts run as part of CREATE or ALTER
- * EXTENSION.
+ * EXTENSION (script_statements.c).
  *
  *-------------------------------------------------------------------------
  */
@@ -130,8 +130,8 @@ make_plain(DdlPlan *plan, bool is_top_level)
 			 errdetail("Writers of the table wait until it is done.")));
 }
 
-static void
-search(DdlPlan *plan)
+void
+ddl_search(DdlPlan *plan)
 {
 	if (plan->ops->relation != 0)
 		ddl_search_name(plan, *(RangeVar **) ((char *) plan->stmt + plan->ops->relation));
@@ -192,7 +192,7 @@ begin_replicated(DdlPlan *plan)
 	{
 		/* as a replicated table it is changed on all members */
 		table_command_add(plan->joins, ROWS_HERE);
-		search(plan);
+		ddl_search(plan);
 	}
 	Assert(list_length(plan->relids) == list_length(plan->table_ids));
 	DDL_STEP(plan, prepare);
@@ -210,7 +210,7 @@ search_current_catalog(DdlPlan *plan)
 {
 	DdlPlan		probe = *plan;
 
-	search(&probe);
+	ddl_search(&probe);
 	if (choose_route(&probe) > DDL_LOCAL)
 	{
 		node_require_member();
@@ -220,7 +220,7 @@ search_current_catalog(DdlPlan *plan)
 	}
 	if (node_in_cluster() && node_is_member() && !XactReadOnly)
 		plan->job_objects = indexjob_settle_at_origin(plan);
-	search(plan);
+	ddl_search(plan);
 }
 
 /* The statement text for other members; NULL if it created only temporary objects. */
@@ -335,6 +335,7 @@ send_statement(DdlPlan *plan)
 	ddlrows_empty(plan);
 	ddl_add_setting(plan, SCRIPT_SETTINGS, plan->ops->runs_script ? script_settings_pack() : NULL);
 	ddl_add_setting(plan, TYPE_OIDS, plan->type_oids->data);
+	script_send_triggers(plan);
 	if (plan->sent_as_own)
 		ddl_put_own_statement(text);
 	else

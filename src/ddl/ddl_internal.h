@@ -18,6 +18,9 @@
 
 /* ---------- ddl.c ---------- */
 
+/* Finds the relations that it names. */
+extern void ddl_search(DdlPlan *plan);
+
 /* Before it runs: settles plan->route, refuses what cannot be replicated, and takes DDL locks. */
 extern void ddl_examine(DdlPlan *plan, bool is_top_level);
 
@@ -37,6 +40,14 @@ extern void ddl_add_setting(DdlPlan *plan, const char *name, const char *value);
 
 /* Has PostgreSQL made it for another statement, whose text stands for both? */
 extern bool ddl_is_part(const struct Utility *u);
+
+/* ---------- script_statements.c ---------- */
+
+/* In place of type_oids_execute(), while the script of ddl_running runs. */
+extern void script_run_statement(DdlPlan *plan, struct Utility *u);
+
+/* Before the record of the statement that has run the script. */
+extern void script_send_triggers(DdlPlan *plan);
 
 /* ---------- issuer.c ---------- */
 

@@ -80,7 +80,7 @@ static const DdlOps statements[] = {
 	},
 	[T_CreateTrigStmt] = {
 		DDL_REPLICATED,.route_of = create_trigger_route,
-		NAMES(CreateTrigStmt, relation),.lockmode = ShareRowExclusiveLock,.privilege = ACL_TRIGGER,
+		NAMES(CreateTrigStmt, relation),.check = create_trigger_check,.lockmode = ShareRowExclusiveLock,.privilege = ACL_TRIGGER,
 		.skippable = always,
 	},
 	[T_RuleStmt] = {DDL_REPLICATED, NAMES(RuleStmt, relation),.skippable = always},
@@ -103,7 +103,8 @@ static const DdlOps statements[] = {
 	},
 	[T_AlterObjectSchemaStmt] = {
 		DDL_REPLICATED,
-		.jobs = set_schema_jobs,.search = set_schema_search,.reach = set_schema_reach,.skippable = set_schema_skippable,
+		.jobs = set_schema_jobs,.search = set_schema_search,.prepare = set_schema_prepare,
+		.reach = set_schema_reach,.skippable = set_schema_skippable,
 	},
 	[T_AlterOwnerStmt] = {
 		DDL_REPLICATED,.route_of = owner_route,

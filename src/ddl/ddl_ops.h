@@ -103,6 +103,10 @@ typedef struct DdlPlan
 	List	   *computed;		/* replicated tables that have them */
 	List	   *scripted;		/* relations that the script of an extension
 								 * has changed */
+
+	/* triggers within its script (script_statements.c) */
+	int			event_triggers; /* those that are running */
+	bool		needs_triggers; /* one has issued a schema statement */
 } DdlPlan;
 
 typedef void (*DdlStep) (DdlPlan *plan);

@@ -29,6 +29,7 @@ typedef struct StatementSummary
 								 * column */
 	const char *clusters_on;
 	RangeVar   *attached_index;
+	RangeVar   *partition;		/* a table that it attaches or detaches */
 	bool		sets_replica_identity;
 	bool		enables_trigger_always;
 } StatementSummary;

@@ -79,6 +79,18 @@ call_event_trigger(DdlPlan *plan, FunctionCallInfo fcinfo)
 	return result;
 }
 
+/* If the script catches an error, the count stays too high. The other members then fire triggers needlessly. */
+static Datum
+call_within_script(DdlPlan *script, FunctionCallInfo fcinfo)
+{
+	Datum		result;
+
+	script->event_triggers++;
+	result = FunctionCallInvoke(fcinfo);
+	script->event_triggers--;
+	return result;
+}
+
 static Datum
 call_in_order(FunctionCallInfo fcinfo)
 {
@@ -88,6 +100,8 @@ call_in_order(FunctionCallInfo fcinfo)
 		PG_RETURN_VOID();
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_running != NULL && ddl_running->depth == ddl_utility_depth)
 		return call_event_trigger(ddl_running, fcinfo);
+	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_running != NULL && creating_extension)
+		return call_within_script(ddl_running, fcinfo);
 	if (CALLED_AS_TRIGGER(fcinfo) && TRIGGER_FIRED_BY_TRUNCATE(((TriggerData *) fcinfo->context)->tg_event) &&
 		TRIGGER_FIRED_AFTER(((TriggerData *) fcinfo->context)->tg_event))
 		truncate_note_done();

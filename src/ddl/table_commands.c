@@ -147,7 +147,7 @@ execute_own(Oid relid, Oid role, const char *sql)
 	 * Keep the application's event triggers from firing; internal_sql_end()
 	 * restores the setting.
 	 */
-	if (!replication_is_applying())
+	if (SessionReplicationRole != SESSION_REPLICATION_ROLE_REPLICA)
 		(void) set_config_option("session_replication_role", "replica", PGC_SUSET, PGC_S_SESSION,
 								 GUC_ACTION_SAVE, true, 0, false);
 	ddl_depth++;

@@ -59,6 +59,12 @@ needs_examining(const Utility *u)
 		(ddl_depth == user_ddl_depth && u->context != PROCESS_UTILITY_TOPLEVEL && !ddl_is_part(u));
 }
 
+static bool
+is_of_replicated_script(const DdlPlan *plan)
+{
+	return creating_extension && ddl_running != NULL && ddl_depth == user_ddl_depth && plan->route == DDL_REPLICATED;
+}
+
 static void
 run_schema_statement(DdlPlan *plan, Utility *u)
 {
@@ -67,6 +73,11 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 
 	if (plan->route == DDL_SKIPPED)
 		return;
+	if (is_of_replicated_script(plan))
+	{
+		script_run_statement(plan, u);
+		return;
+	}
 	if (!needs_examining(u))
 	{
 		type_oids_execute(u);
@@ -176,7 +187,7 @@ run_applied_statement(const DdlOps *ops, Utility *u)
 		type_oids_execute(u);
 
 	/* We added WITH NO DATA, but SPI still expects a row count. */
-	if (u->qc != NULL && IsA(stmt, CreateTableAsStmt))
+	if (u->qc != NULL && IsA(stmt, CreateTableAsStmt) && castNode(CreateTableAsStmt, stmt)->into->skipData)
 		SetQueryCompletion(u->qc, CMDTAG_SELECT, 0);
 	SetUserIdAndSecContext(user, restrictions);
 	indexjob_follow(job_objects);

@@ -290,12 +290,12 @@ create_as_sent(DdlPlan *plan)
 		viewrows_send(plan->made, plan->start_index, false, false);
 }
 
-/* The rows of a materialized view follow. */
+/* The rows of a materialized view follow. A script or a function may go on to read what it creates. */
 bool
 create_as_adapt(Node *stmt)
 {
 	ddl_adapt_tablespace(&castNode(CreateTableAsStmt, stmt)->into->tableSpaceName);
-	castNode(CreateTableAsStmt, stmt)->into->skipData = true;
+	castNode(CreateTableAsStmt, stmt)->into->skipData |= ddl_depth == 0;
 	return true;
 }
 
@@ -383,4 +383,12 @@ create_trigger_route(Node *node)
 	const CreateTrigStmt *stmt = castNode(CreateTrigStmt, node);
 
 	return ddl_is_own_trigger(stmt->trigname, stmt->relation) ? DDL_SKIPPED : DDL_REPLICATED;
+}
+
+/* Within another statement it is not skipped, and would replace ours. */
+void
+create_trigger_check(DdlPlan *plan)
+{
+	if (plan->replicated)
+		ddl_refuse_own_trigger(castNode(CreateTrigStmt, plan->stmt)->trigname);
 }

@@ -8,9 +8,14 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_extension.h"
+#include "commands/extension.h"
 
 #include "ddl/schema_commands.h"
 #include "ddl/statements/statements.h"
+#include "ddl/table_commands.h"
 #include "feature.h"
 #include "lib/commit_queue.h"
 #include "rows/cover.h"
@@ -125,6 +130,27 @@ set_schema_search(DdlPlan *plan)
 		ddl_search_name(plan, stmt->relation);
 	if (OidIsValid(schema) && node_is_member() && schema_is_replicated(schema) && ddl_may_join(ddl_relid(stmt->relation)))
 		plan->joins = ddl_relid(stmt->relation);
+}
+
+/* The tables of an extension move with it. */
+void
+set_schema_prepare(DdlPlan *plan)
+{
+	const AlterObjectSchemaStmt *stmt = castNode(AlterObjectSchemaStmt, plan->stmt);
+	List	   *joining = NIL;
+	ListCell   *lc;
+
+	if (stmt->objectType != OBJECT_EXTENSION || !schema_is_replicated(get_namespace_oid(stmt->newschema, true)))
+		return;
+	foreach(lc, ddl_dependents(ExtensionRelationId, get_extension_oid(strVal(stmt->object), true), 0))
+	{
+		const FormData_pg_depend *member = lfirst(lc);
+
+		if (member->classid == RelationRelationId && member->deptype == DEPENDENCY_EXTENSION && ddl_may_join(member->objid) &&
+			!schema_is_replicated(get_rel_namespace(member->objid)))
+			joining = lappend_oid(joining, member->objid);
+	}
+	table_command_add_all(joining, ROWS_HERE);
 }
 
 void

@@ -91,6 +91,7 @@ extern void create_view_search(DdlPlan *plan);
 extern void create_sequence_search(DdlPlan *plan);
 extern bool alter_sequence_adapt(Node *node);
 extern DdlRoute create_trigger_route(Node *node);
+extern void create_trigger_check(DdlPlan *plan);
 
 /* drop.c */
 extern DdlRoute drop_route(Node *node);
@@ -133,6 +134,7 @@ extern void rename_jobs(Node *node, IndexJobNeeds *needs);
 extern void rename_done(Node *node);
 extern bool rename_skippable(Node *stmt);
 extern void set_schema_search(DdlPlan *plan);
+extern void set_schema_prepare(DdlPlan *plan);
 extern void set_schema_reach(DdlPlan *plan);
 extern void set_schema_jobs(Node *stmt, IndexJobNeeds *needs);
 extern bool set_schema_skippable(Node *stmt);

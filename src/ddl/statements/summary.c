@@ -29,8 +29,11 @@ summarize_subcommand(StatementSummary *summary, const AlterTableStmt *stmt, cons
 			summary->index_computes |= type == CONSTR_EXCLUSION;
 			break;
 		case AT_AttachPartition:
+		case AT_DetachPartition:
 			if (stmt->objtype == OBJECT_INDEX)
 				summary->attached_index = castNode(PartitionCmd, command->def)->name;
+			else
+				summary->partition = castNode(PartitionCmd, command->def)->name;
 			break;
 		case AT_ChangeOwner:
 			summary->new_owner = command->newowner;

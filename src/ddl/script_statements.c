@@ -1,0 +1,115 @@
+/*-------------------------------------------------------------------------
+ *
+ * script_statements.c
+ *		The statements of an extension's script, at the origin.
+ *
+ * They get no records, since each member runs the script. So nothing can be sent
+ * between them, as it is when a table becomes replicated or ordinary, and such
+ * a statement is refused. The steps "check" and "done" run as for any other.
+ *
+ * Triggers do not fire on the other members, which get the tables that they have
+ * written. If one issues a schema statement here, they have to fire there too.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "commands/extension.h"
+#include "commands/trigger.h"
+#include "tcop/utility.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+
+#include "ddl/ddl_internal.h"
+#include "ddl/statement_summary.h"
+#include "ddl/type_oids.h"
+#include "node/version.h"
+#include "rows/tables.h"
+#include "xact/state.h"
+
+/* A table's side is its number if it is replicated, or one of these. */
+#define SIDE_ORDINARY	0
+#define SIDE_DUE		(-1)	/* ordinary, where new tables are replicated */
+#define SIDE_UNLOGGED	(-2)	/* and replicated */
+
+static int
+side_of(Oid relid)
+{
+	const uint32 table_id = tables_id_of_oid(relid);
+	const char	kind = get_rel_relkind(relid);
+	const bool	is_table = kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE;
+	const bool	is_logged = is_table && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT;
+
+	if (table_id != 0)
+		return is_table && !is_logged ? SIDE_UNLOGGED : (int) table_id;
+	return is_logged && !get_rel_relispartition(relid) && newtables_is_in_replicated_place(relid) ? SIDE_DUE : SIDE_ORDINARY;
+}
+
+/* Those that the statement can take to another side. */
+static List *
+movable_tables(const DdlPlan *plan)
+{
+	const StatementSummary summary = ddl_summarize(plan->stmt);
+	Oid			partition = summary.partition != NULL ? RangeVarGetRelid(summary.partition, NoLock, true) : InvalidOid;
+
+	if (summary.altered == NULL && !IsA(plan->stmt, AlterObjectSchemaStmt))
+		return NIL;
+	return list_concat(list_concat_copy(plan->relids, plan->named), OidIsValid(partition) ? list_make1_oid(partition) : NIL);
+}
+
+static void
+check_side(Oid relid, int before)
+{
+	const int	after = side_of(relid);
+	const bool	was_ordinary = before == SIDE_ORDINARY || before == SIDE_DUE;
+
+	if (after == before || (was_ordinary && after == SIDE_ORDINARY))
+		return;
+	if (!was_ordinary || !list_member_oid(xact.new_tables, relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the script of an extension cannot change whether table \"%s\" is replicated", get_rel_name(relid)),
+				 errdetail("Each member runs the script, and would be left with rows of its own."),
+				 was_ordinary ? errhint("Make that change, or call quorum.add_table, before the script runs.") :
+				 errhint("Call quorum.remove_table before the script runs.")));
+	(void) ddlrows_note_script(relid);	/* a new partition brings rows along */
+}
+
+void
+script_run_statement(DdlPlan *plan, struct Utility *u)
+{
+	DdlPlan    *script = ddl_running;
+	List	   *tables;
+	List	   *sides = NIL;
+	ListCell   *lc;
+
+	Assert(creating_extension);
+	plan->tag = GetCommandTagName(CreateCommandTag(plan->stmt));
+	ddl_search(plan);
+	if ((script->event_triggers > 0 || DatumGetInt32(OidFunctionCall0(F_PG_TRIGGER_DEPTH)) > 0) &&
+		(plan->temporary == 0 || plan->permanent > 0) && SessionReplicationRole != SESSION_REPLICATION_ROLE_REPLICA)
+		script->needs_triggers = true;
+	if (plan->relids != NIL)
+		DDL_STEP(plan, check);
+	tables = movable_tables(plan);
+	foreach(lc, tables)
+		sides = lappend_int(sides, side_of(lfirst_oid(lc)));
+
+	type_oids_execute(u);
+	CommandCounterIncrement();
+
+	foreach(lc, tables)
+		check_side(lfirst_oid(lc), list_nth_int(sides, foreach_current_index(lc)));
+	ddlguard_forget_dropped_tables();
+	ddl_note_catalog(plan->stmt);
+}
+
+/* Version 1.1 would also fire the triggers of CREATE EXTENSION itself. */
+void
+script_send_triggers(DdlPlan *plan)
+{
+	if (plan->needs_triggers && cluster_version_at_least(PGQ_V1_2))
+		ddl_add_setting(plan, "session_replication_role", "origin");
+}
