@@ -242,6 +242,8 @@ function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 		statement_triggers_intercept(function);
 	if (event == FHET_START)
 		user_code_guard(function);
+	if (event == FHET_END)
+		statement_triggers_returned();
 }
 
 /* Before a query with result relations starts. True: it is to change nothing. */

@@ -38,6 +38,7 @@
 #include "tcop/utility.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/syscache.h"
 
 #include "ddl/other_extensions.h"
@@ -285,6 +286,47 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 			ddltrial_before_job(ddl_text(plan));
 		plan->job = indexjob_before(plan->stmt);
 	}
+}
+
+/* Leaves in plan->reached those of its relations that the role owns. */
+static void
+search_owned(DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	ddl_search(plan);
+	foreach(lc, list_concat_copy(plan->relids, plan->named))
+	{
+		if (compat_owns_relation(lfirst_oid(lc), GetUserId()))
+			plan->reached = lappend_oid(plan->reached, lfirst_oid(lc));
+	}
+}
+
+/* The steps so far hold if the statement still means the same relations, and has gained no right to change them. */
+void
+ddl_follow_issuer(DdlPlan *plan)
+{
+	DdlPlan		former = ddl_plan(plan->pstmt, plan->query);
+	DdlPlan		current = former;
+	MemoryContext old;
+
+	if (ddl_is_issuer_now(plan->issuer))
+		return;
+	former.issuer = plan->issuer;
+	ddl_as_issuer(&former, search_owned);
+	search_owned(&current);
+	if (!equal(former.relids, current.relids) || !equal(former.named, current.named) || former.type != current.type ||
+		list_difference_oid(current.reached, former.reached) != NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("an event trigger has changed the role or the search path of this %s, and it cannot be replicated", plan->tag),
+				 errdetail("The statement now names other relations, or its role has become their owner."),
+				 errhint("Set the role and the search path before the statement.")));
+
+	old = MemoryContextSwitchTo(GetMemoryChunkContext(plan->issuer));
+	plan->issuer = ddl_issuer_now();
+	ddlkeys_begin(plan);
+	MemoryContextSwitchTo(old);
 }
 
 /* ---------- after ---------- */

@@ -91,6 +91,9 @@ extern void newtables_before_commit(void);	/* may throw */
 extern bool statement_triggers_watch(Oid function);
 extern void statement_triggers_intercept(FmgrInfo *function);
 
+/* After any call, when its SET clauses and SECURITY DEFINER are undone. */
+extern void statement_triggers_returned(void);
+
 /* ---------- temp_conflict.c ---------- */
 
 /*

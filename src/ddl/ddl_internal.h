@@ -24,6 +24,9 @@ extern void ddl_search(DdlPlan *plan);
 /* Before it runs: settles plan->route, refuses what cannot be replicated, and takes DDL locks. */
 extern void ddl_examine(DdlPlan *plan, bool is_top_level);
 
+/* After a ddl_command_start trigger, which may have changed the role or the settings. */
+extern void ddl_follow_issuer(DdlPlan *plan);
+
 /* After it ran: the record and its keys. */
 extern void ddl_done(DdlPlan *plan);
 
@@ -55,6 +58,7 @@ extern void script_send_triggers(DdlPlan *plan);
 typedef struct DdlIssuer DdlIssuer;
 
 extern DdlIssuer *ddl_issuer_now(void);
+extern bool ddl_is_issuer_now(const DdlIssuer *issuer);
 extern void ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan));
 
 /* ---------- ddl_catalog.c: copies of rows, as Form_pg_* ---------- */

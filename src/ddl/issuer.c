@@ -35,6 +35,17 @@ ddl_issuer_now(void)
 	return issuer;
 }
 
+bool
+ddl_is_issuer_now(const DdlIssuer *issuer)
+{
+	for (int i = 0; i < list_length(issuer->names); i++)
+	{
+		if (strcmp(list_nth(issuer->values, i), GetConfigOption(list_nth(issuer->names, i), false, false)) != 0)
+			return false;
+	}
+	return issuer->user == GetUserId();
+}
+
 static void
 restore_setting(const char *name, const char *value)
 {

@@ -73,6 +73,7 @@ call_event_trigger(DdlPlan *plan, FunctionCallInfo fcinfo)
 		ddl_send(plan);
 	result = FunctionCallInvoke(fcinfo);
 	plan->unfinished = false;
+	plan->start_trigger_ends = strcmp(event, "ddl_command_start") == 0;
 	if (strcmp(event, "table_rewrite") != 0)
 		plan->wal_end = XactLastRecEnd; /* the statement has written none of
 										 * that */
@@ -125,4 +126,13 @@ void
 statement_triggers_intercept(FmgrInfo *function)
 {
 	call_wrapper_put_on(&wrapper, function);
+}
+
+void
+statement_triggers_returned(void)
+{
+	if (ddl_running == NULL || !ddl_running->start_trigger_ends)
+		return;
+	ddl_running->start_trigger_ends = false;
+	ddl_follow_issuer(ddl_running);
 }
