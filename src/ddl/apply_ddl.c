@@ -385,6 +385,7 @@ apply_statement(WsRecord *rec)
 	Assert(replication_is_applying());
 	conflict_note_table(NULL);
 	type_oids_expect(NULL);
+	column_values_expect(NULL);
 	user_code_begin_for(&saved, own ? InvalidOid : role);
 	for (uint32 i = 0; i < rec->nsettings; i++)
 	{
@@ -401,6 +402,8 @@ apply_statement(WsRecord *rec)
 			script_settings = value;
 		else if (strcmp(name, TYPE_OIDS) == 0)
 			type_oids_expect(value);
+		else if (strcmp(name, COLUMN_VALUES) == 0)
+			column_values_expect(value);
 		else if (strcmp(name, "session_authorization") != 0)
 			set_for_statement(name, value);
 		else if (!own)

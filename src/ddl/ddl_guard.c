@@ -65,6 +65,12 @@ note_change(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 	ddlkeys_note(ddl_running, access, class_id, object_id, sub_id);
 	if (access != OAT_DROP && class_id == RelationRelationId && sub_id != 0)
 		(void) ddlrows_note_script(object_id);
+	if (access == OAT_POST_CREATE && class_id == RelationRelationId && sub_id != 0 && ddl_running->new_columns != NULL)
+	{
+		const ObjectAddress column = {class_id, object_id, sub_id};
+
+		add_exact_object_address(&column, ddl_running->new_columns);
+	}
 	if (access != OAT_POST_CREATE || class_id != RelationRelationId || sub_id != 0)
 		return;
 

@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "catalog/objectaccess.h"
+#include "lib/stringinfo.h"
 #include "nodes/parsenodes.h"
 
 #include "ddl/ddl.h"
@@ -137,6 +138,10 @@ extern char *ddl_text_with_current_value(char *text, int offset, const VariableS
 extern char *ddl_text_with_bound(const DdlPlan *plan, char *written, Oid partition, const PartitionBoundSpec *bound);
 extern char *ddl_text_of_table(Oid relid);
 
+/* A list of any strings, and its items, whose number is a multiple of group. */
+extern void ddl_text_add_item(StringInfo list, const char *item);
+extern List *ddl_text_items(const char *list, int group);
+
 /* Until AtEOXact_GUC() of the result, constants are printed so that they read the same. */
 extern int	ddl_text_print_exactly(void);
 
@@ -173,6 +178,19 @@ extern void ddlrows_empty(DdlPlan *plan);
 extern void ddlrows_fill(DdlPlan *plan);
 extern void ddlrows_note_scan(const DdlPlan *plan);
 extern void ddlrows_note_ordinary_scan(const DdlPlan *plan);
+
+/* ---------- column_values.c ---------- */
+
+/* Before a statement that adds columns to these tables. Afterwards: has it added this one? */
+extern void column_values_before(DdlPlan *plan, List *tables);
+extern bool column_values_is_new(const DdlPlan *plan, Oid relid, const char *name);
+
+/* Adds the values of these columns to the record. False: all rows have to be sent. */
+extern bool column_values_send(DdlPlan *plan, List *tables, List *names);
+
+/* On the other members: the setting of the record, or NULL; a raw expression for the column, or NULL. */
+extern void column_values_expect(const char *list);
+extern Node *column_values_literal(const char *name);
 
 /* ---------- concurrent_index.c ---------- */
 

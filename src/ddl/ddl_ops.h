@@ -101,6 +101,10 @@ typedef struct DdlPlan
 	/* rows that it has computed (ddl_rows.c) */
 	bool		builds_index;
 	bool		computes_rows;
+	List	   *replaced_defaults;	/* ADD COLUMNs that differ, before SET DEFAULT */
+	List	   *filled;			/* names of new columns whose defaults may differ */
+	struct ObjectAddresses *new_columns;	/* these two: column_values.c */
+	List	   *storage;
 	List	   *computed;		/* replicated tables that have them */
 	List	   *scripted;		/* relations that the script of an extension
 								 * has changed */

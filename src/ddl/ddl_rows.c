@@ -7,7 +7,7 @@
  * A new column's default or the USING of a new type may be volatile, or depend
  * on the session. Then the record that empties the table goes before the
  * statement, and its rows follow it. What depends on the moment alone (now())
- * comes out the same.
+ * comes out the same, and a stable default is sent as its value (column_values.c).
  *
  * The script of an extension runs on every member, and so changes rows there
  * by itself. Its changes are not captured; the tables are emptied and sent

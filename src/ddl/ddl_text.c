@@ -21,6 +21,7 @@
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
+#include "utils/varlena.h"
 
 #include "ddl/ddl_internal.h"
 #include "lib/backend_util.h"
@@ -72,6 +73,26 @@ ddl_text_of_table(Oid relid)
 
 	AtEOXact_GUC(true, nest_level);
 	return definition;
+}
+
+/* ---------- lists in the settings of a record ---------- */
+
+void
+ddl_text_add_item(StringInfo list, const char *item)
+{
+	appendStringInfo(list, "%s%s", list->len > 0 ? "," : "", quote_identifier(item));
+}
+
+List *
+ddl_text_items(const char *list, int group)
+{
+	List	   *items;
+
+	if (!SplitGUCList(pstrdup(list), ',', &items) || list_length(items) % group != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("a list among the settings of another member's statement is malformed")));
+	return items;
 }
 
 /* ---------- SET ... FROM CURRENT ---------- */

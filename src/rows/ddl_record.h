@@ -21,6 +21,9 @@
 /* Among the settings of a statement that creates types: their OIDs (ddl/type_oids.h, 1.2). */
 #define TYPE_OIDS		"type_oids"
 
+/* Among those of ALTER TABLE: what its new columns contain (ddl/column_values.c, 1.2). */
+#define COLUMN_VALUES	"column_values"
+
 /*
  * Append an 'X' record. ddl_put_statement() records the text with the current role and
  * settings, and more settings, as names and values in turn; may_fail lets a member continue

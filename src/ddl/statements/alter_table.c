@@ -122,12 +122,6 @@ foreign_keys_reach(const Alter *alter, AlterTableCmd *command)
 }
 
 static void
-add_column_computed(const Alter *alter, AlterTableCmd *command)
-{
-	alter->plan->computes_rows |= ddl_column_differs(alter->relid, castNode(ColumnDef, command->def)->colname);
-}
-
-static void
 rewrites_jobs(const Alter *alter, AlterTableCmd *command)
 {
 	alter->needs->rebuilt = alter->stmt->relation;
@@ -170,6 +164,30 @@ first_adding(const AlterTableStmt *stmt, const char *name)
 			return command;
 	}
 	return NULL;
+}
+
+static void
+add_column_before(const Alter *alter, AlterTableCmd *command)
+{
+	if (alter->plan->new_columns == NULL)
+		column_values_before(alter->plan, find_all_inheritors(alter->relid, NoLock, NULL));
+}
+
+/* Only a DEFAULT clause can be replaced by its value. */
+static void
+add_column_computed(const Alter *alter, AlterTableCmd *command)
+{
+	DdlPlan    *plan = alter->plan;
+	const ColumnDef *column = castNode(ColumnDef, command->def);
+	const bool	is_replaced = list_member_ptr(plan->replaced_defaults, command);
+
+	if (first_adding(alter->stmt, column->colname) != command || !column_values_is_new(plan, alter->relid, column->colname) ||
+		!(is_replaced || ddl_column_differs(alter->relid, column->colname)))
+		return;
+	if (ddl_column_constraint(column, CONSTR_DEFAULT) != NULL)
+		plan->filled = lappend(plan->filled, column->colname);
+	else
+		plan->computes_rows = true;
 }
 
 /* The origin has emptied it, or a trial is going to. Children may have defaults of their own. */
@@ -243,11 +261,19 @@ adapt_constraint(Node *node)
 static void
 add_column_adapt(const Alter *alter, AlterTableCmd *command)
 {
+	const ColumnDef *column = castNode(ColumnDef, command->def);
+	Constraint *value = ddl_column_constraint(column, CONSTR_DEFAULT);
+	Node	   *literal = first_adding(alter->stmt, column->colname) == command ? column_values_literal(column->colname) : NULL;
 	ListCell   *lc;
 
-	if (apply_rows_are_checked)
+	if (value != NULL && literal != NULL)
+	{
+		alter->stmt->cmds = lcons(ddl_set_default(column->colname, value->raw_expr), alter->stmt->cmds);
+		value->raw_expr = literal;
+	}
+	else if (apply_rows_are_checked)
 		split_off_default(alter->stmt, command);
-	foreach(lc, castNode(ColumnDef, command->def)->constraints)
+	foreach(lc, column->constraints)
 		adapt_constraint(lfirst(lc));
 }
 
@@ -277,15 +303,17 @@ add_constraint_trial(const Alter *alter, AlterTableCmd *command)
 static void
 set_default_before(const Alter *alter, AlterTableCmd *command)
 {
-	const AlterTableCmd *add = first_adding(alter->stmt, command->name);
+	AlterTableCmd *add = first_adding(alter->stmt, command->name);
 	const ColumnDef *column = add ? castNode(ColumnDef, add->def) : NULL;
 	const Constraint *value = add ? ddl_column_constraint(column, CONSTR_DEFAULT) : NULL;
 	Oid			type = add ? LookupTypeNameOid(NULL, column->typeName, true) : InvalidOid;
 
-	if (value != NULL)
-		alter->plan->computes_rows |= ddl_value_differs(alter->relid, value->raw_expr, column->typeName);
-	else if (add != NULL)		/* serial is no type, and a domain may have a default */
-		alter->plan->computes_rows |= !OidIsValid(type) || ddl_expr_differs(get_typdefault(type), true);
+	if (add == NULL)
+		return;
+	/* serial is no type, and a domain may have a default */
+	if (value != NULL ? ddl_value_differs(alter->relid, value->raw_expr, column->typeName) :
+		!OidIsValid(type) || ddl_expr_differs(get_typdefault(type), true))
+		alter->plan->replaced_defaults = lappend(alter->plan->replaced_defaults, add);
 }
 
 static List *
@@ -682,7 +710,7 @@ static const Subcommand subcommands[] = {
 	/* columns */
 	[AT_AddColumn] = {ALTER_LOCKING,
 		.search = foreign_keys_search,.check = foreign_keys_check,.reach = foreign_keys_reach,
-	.computed = add_column_computed,.jobs = add_column_jobs,.adapt = add_column_adapt},
+	.before = add_column_before,.computed = add_column_computed,.jobs = add_column_jobs,.adapt = add_column_adapt},
 	[AT_AlterColumnType] = {ALTER_LOCKING,
 	.reach = column_type_reach,.before = column_type_before,.jobs = column_type_jobs,.trial = column_type_trial},
 	[AT_SetExpression] = {ALTER_LOCKING,
@@ -919,11 +947,13 @@ alter_table_computed(DdlPlan *plan)
 	if (plan->relids == NIL || !OidIsValid(relid))
 		return NIL;
 	RUN_STEPS(computed, plan, plan->stmt, NULL);
-	if (!plan->computes_rows)
+	if (!plan->computes_rows && plan->filled == NIL)
 		return NIL;
 	if (tables_is_asynchronous_oid(relid))
 		ddl_refuse("the rows of an asynchronous table cannot be computed again by a schema change",
 				   "Add the column without a default, and fill it with an UPDATE.");
+	if (!plan->computes_rows && column_values_send(plan, altered_tables(relid), plan->filled))
+		return NIL;
 	return altered_tables(relid);
 }
 
