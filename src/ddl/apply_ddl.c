@@ -280,6 +280,12 @@ run_if_possible(char *statement)
 				 errhint("It affects no replicated table. If it is needed, fix the cause and run it on this server.")));
 }
 
+bool
+apply_is_decided(void)
+{
+	return MyProcPort == NULL && !replication_in_trial() && !handover_is_trial();
+}
+
 /*
  * It is too late to object. Functions that fail here must not stop the
  * member: as for a row (apply_index.c), they cost their index.
@@ -426,7 +432,7 @@ apply_statement(WsRecord *rec)
 			run_if_possible(statement);
 		else if (own)
 			run_command(statement);
-		else if (MyProcPort == NULL && !is_tried)
+		else if (apply_is_decided())
 			run_decided(statement);
 		else
 			apply_ddl_run(statement);

@@ -192,6 +192,14 @@ extern bool column_values_send(DdlPlan *plan, List *tables, List *names);
 extern void column_values_expect(const char *list);
 extern Node *column_values_literal(const char *name);
 
+/* ---------- own_rows.c ---------- */
+
+/* Is it a table whose rows are each member's own? */
+extern bool own_rows_in(Oid relid);
+
+/* For a CHECK constraint of the log. Before the decision, false is an ERROR. */
+extern bool own_rows_satisfy(HeapTuple constraint);
+
 /* ---------- concurrent_index.c ---------- */
 
 /* how the text of a job begins */
@@ -227,6 +235,9 @@ extern void ddl_adapt_tablespace(char **name);
 
 /* While apply_statement() runs a statement, of a user or our own. */
 extern bool apply_in_statement;
+
+/* Is it too late to object to that statement? */
+extern bool apply_is_decided(void);
 
 /* ---------- ddl_skip.c ---------- */
 

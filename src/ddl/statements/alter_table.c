@@ -258,6 +258,47 @@ adapt_constraint(Node *node)
 	}
 }
 
+static bool
+is_unscanned_check(const Constraint *constraint)
+{
+	return IsA(constraint, Constraint) && constraint->contype == CONSTR_CHECK && constraint->skip_validation && constraint->initially_valid;
+}
+
+/* PostgreSQL may have chosen the name, so we take all valid checks that this transaction has written. */
+static void
+validate_new_checks(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, ddl_catalog_rows(ConstraintRelationId, ConstraintRelidTypidNameIndexId, Anum_pg_constraint_conrelid, 1, &relid))
+	{
+		const FormData_pg_constraint *constraint = lfirst(lc);
+		HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint->oid));
+
+		if (constraint->convalidated && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data)))
+			(void) ddl_mark_validated(constraint->oid);
+	}
+}
+
+/* After adapt_constraint(): the origin has not seen the rows of parents and children that are not replicated. */
+static void
+checks_done(const Alter *alter, AlterTableCmd *command)
+{
+	bool		has_check = false;
+	ListCell   *lc;
+
+	foreach(lc, IsA(command->def, ColumnDef) ? castNode(ColumnDef, command->def)->constraints : list_make1(command->def))
+		has_check |= is_unscanned_check(lfirst(lc));
+	if (!has_check || !OidIsValid(alter->relid))
+		return;
+	CommandCounterIncrement();
+	foreach(lc, find_all_inheritors(alter->relid, NoLock, NULL))
+	{
+		if (own_rows_in(lfirst_oid(lc)))
+			validate_new_checks(lfirst_oid(lc));
+	}
+}
+
 static void
 add_column_adapt(const Alter *alter, AlterTableCmd *command)
 {
@@ -710,7 +751,7 @@ static const Subcommand subcommands[] = {
 	/* columns */
 	[AT_AddColumn] = {ALTER_LOCKING,
 		.search = foreign_keys_search,.check = foreign_keys_check,.reach = foreign_keys_reach,
-	.before = add_column_before,.computed = add_column_computed,.jobs = add_column_jobs,.adapt = add_column_adapt},
+	.before = add_column_before,.computed = add_column_computed,.done = checks_done,.jobs = add_column_jobs,.adapt = add_column_adapt},
 	[AT_AlterColumnType] = {ALTER_LOCKING,
 	.reach = column_type_reach,.before = column_type_before,.jobs = column_type_jobs,.trial = column_type_trial},
 	[AT_SetExpression] = {ALTER_LOCKING,
@@ -733,7 +774,7 @@ static const Subcommand subcommands[] = {
 	/* constraints */
 	[AT_AddConstraint] = {ALTER_LOCKING,
 		.search = foreign_keys_search,.check = foreign_keys_check,.reach = foreign_keys_reach,
-	.before = add_constraint_before,.adapt = add_constraint_adapt,.trial = add_constraint_trial},
+	.before = add_constraint_before,.done = checks_done,.adapt = add_constraint_adapt,.trial = add_constraint_trial},
 	[AT_ValidateConstraint] = {ALTER_LIGHT,.search = validate_search,.sent = validate_sent,.adapt = validate_adapt,.trial = leave_out},
 	[AT_DropConstraint] = {ALTER_LOCKING,.reach = drop_constraint_reach},
 	[AT_AlterConstraint] = {ALTER_LOCKING,.reach = alter_constraint_reach},

@@ -198,7 +198,7 @@ ddl_adapt_tablespace(char **name)
 		*name = NULL;
 }
 
-/* False: it is no check constraint, or one that children do not inherit. */
+/* Unless this member's own rows violate it. False: it is no check constraint, or one that children do not inherit. */
 bool
 ddl_mark_validated(Oid constraint)
 {
@@ -208,8 +208,8 @@ ddl_mark_validated(Oid constraint)
 
 	if (form == NULL || form->contype != CONSTRAINT_CHECK)
 		return false;
+	form->convalidated = own_rows_satisfy(tuple);
 	catalog = table_open(ConstraintRelationId, RowExclusiveLock);
-	form->convalidated = true;
 	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
 	if (OidIsValid(form->conrelid))
 		CacheInvalidateRelcacheByRelid(form->conrelid);

@@ -1,0 +1,160 @@
+/*-------------------------------------------------------------------------
+ *
+ * own_rows.c
+ *		A new CHECK constraint, and the rows that only this member has.
+ *
+ * The origin has validated the replicated rows, so the other members add the
+ * constraint without a scan. By inheritance or a domain it can also cover unlogged
+ * and ordinary tables, whose rows the origin has not seen. We scan those.
+ *
+ * While the transaction is applied ahead, a violation is the client's error. After
+ * the decision it leaves the constraint NOT VALID here, so that no plan relies on it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/tableam.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_type.h"
+#include "executor/executor.h"
+#include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
+#include "rewrite/rewriteHandler.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "ddl/ddl_internal.h"
+#include "ddl/unlogged_rows.h"
+#include "lib/subxact.h"
+#include "rows/store/apply.h"
+#include "rows/tables.h"
+
+bool
+own_rows_in(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) != RELPERSISTENCE_TEMP && tables_id_of_oid(relid) == 0;
+}
+
+/* Virtual generated columns are stored as NULL. */
+static Node *
+expand_virtual(Node *node, void *context)
+{
+	Relation	rel = context;
+
+	if (node != NULL && IsA(node, Var) && ((Var *) node)->varattno > 0)
+	{
+		const char	generated = TupleDescAttr(RelationGetDescr(rel), ((Var *) node)->varattno - 1)->attgenerated;
+
+		if (generated != '\0' && generated != ATTRIBUTE_GENERATED_STORED)
+			return build_column_default(rel, ((Var *) node)->varattno);
+	}
+	return expression_tree_mutator(node, expand_virtual, context);
+}
+
+static Node *
+condition_of(HeapTuple constraint)
+{
+	bool		isnull;
+
+	return stringToNode(TextDatumGetCString(SysCacheGetAttr(CONSTROID, constraint, Anum_pg_constraint_conbin, &isnull)));
+}
+
+static bool
+has_violation(Relation rel, AttrNumber domain_column, HeapTuple constraint)
+{
+	EState	   *estate = CreateExecutorState();
+	ExprContext *context = GetPerTupleExprContext(estate);
+	ExprState  *condition = ExecPrepareCheck(list_make1(expand_virtual(condition_of(constraint), rel)), estate);
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	TupleTableSlot *row = table_slot_create(rel, NULL);
+	TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
+	bool		found = false;
+
+	context->ecxt_scantuple = row;
+	while (!found && table_scan_getnextslot(scan, ForwardScanDirection, row))
+	{
+		CHECK_FOR_INTERRUPTS();
+		if (domain_column != InvalidAttrNumber)
+			context->domainValue_datum = slot_getattr(row, domain_column, &context->domainValue_isNull);
+		found = !ExecCheck(condition, context);
+		ResetExprContext(context);
+	}
+	table_endscan(scan);
+	ExecDropSingleTupleTableSlot(row);
+	UnregisterSnapshot(snapshot);
+	FreeExecutorState(estate);
+	return found;
+}
+
+/* For a domain, writers are kept out as by ALTER DOMAIN itself. */
+static void
+check_table(Oid relid, AttrNumber domain_column, HeapTuple constraint)
+{
+	Relation	rel = own_rows_in(relid) ? try_table_open(relid, domain_column != InvalidAttrNumber ? ShareLock : AccessShareLock) : NULL;
+
+	if (rel == NULL)
+		return;
+	unlogged_discard_on_reader(relid);
+	if (has_violation(rel, domain_column, constraint))
+		ereport(ERROR,
+				(errcode(ERRCODE_CHECK_VIOLATION),
+				 errmsg("check constraint \"%s\" is violated by some row of table \"%s\"",
+						NameStr(((Form_pg_constraint) GETSTRUCT(constraint))->conname), RelationGetRelationName(rel)),
+				 errdetail("The table is not replicated, so each member has its own rows.")));
+	table_close(rel, NoLock);
+}
+
+static void
+check_domain(Oid domain, HeapTuple constraint)
+{
+	ListCell   *lc;
+
+	check_stack_depth();
+	foreach(lc, ddl_dependents(TypeRelationId, domain, 0))
+	{
+		const FormData_pg_depend *user = lfirst(lc);
+
+		if (user->classid == TypeRelationId && GetSysCacheOid1(TYPEOID, Anum_pg_type_typbasetype, ObjectIdGetDatum(user->objid)) == domain)
+			check_domain(user->objid, constraint);
+		else if (user->classid == RelationRelationId && user->objsubid > 0 && get_atttype(user->objid, (AttrNumber) user->objsubid) == domain)
+			check_table(user->objid, (AttrNumber) user->objsubid, constraint);
+	}
+}
+
+static void
+check_constraint(void *arg)
+{
+	HeapTuple	constraint = arg;
+	const FormData_pg_constraint *form = (Form_pg_constraint) GETSTRUCT(constraint);
+
+	if (OidIsValid(form->contypid))
+		check_domain(form->contypid, constraint);
+	else
+		check_table(form->conrelid, InvalidAttrNumber, constraint);
+}
+
+bool
+own_rows_satisfy(HeapTuple constraint)
+{
+	const FormData_pg_constraint *form = (Form_pg_constraint) GETSTRUCT(constraint);
+	ErrorData  *edata;
+
+	if (!apply_in_statement || replication_in_trial() || !(OidIsValid(form->contypid) || own_rows_in(form->conrelid)))
+		return true;
+	edata = subxact_try(check_constraint, constraint);
+	if (edata == NULL)
+		return true;
+	if (!apply_is_decided())
+		ReThrowError(edata);
+	ereport(WARNING,
+			(errcode(edata->sqlerrcode),
+			 errmsg("constraint \"%s\" stays NOT VALID on this member: %s", NameStr(form->conname), edata->message),
+			 errhint("Correct the rows, and run VALIDATE CONSTRAINT.")));
+	return false;
+}
