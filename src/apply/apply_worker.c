@@ -60,6 +60,7 @@
 #include "node/flow_control.h"
 #include "node/node.h"
 #include "ddl/ddl.h"
+#include "ddl/ddl_trial.h"
 #include "node/remote/member_role.h"
 #include "node/stats.h"
 #include "pg/lock_group.h"
@@ -301,8 +302,13 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 }
 
 static bool
-is_transient_error(int sqlstate)
+is_transient_error(const ErrorData *edata)
 {
+	const int	sqlstate = edata->sqlerrcode;
+
+	/* a GRANT that changed nothing has no entry, but writes its catalog row */
+	if (sqlstate == ERRCODE_INTERNAL_ERROR)
+		return !ddltrial_is_objection(sqlstate, edata->message);
 	return sqlstate == ERRCODE_T_R_SERIALIZATION_FAILURE ||
 		sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED ||
 		sqlstate == ERRCODE_QUERY_CANCELED ||
@@ -347,7 +353,7 @@ report_failure(uint64 index, bool in_batch, const ErrorData *edata)
 	repair_note_stopped(true);
 	if (temp_conflict_resolve(edata) && apply_failures <= QUIET_TEMP_CONFLICTS)
 		return;
-	if (apply_failures == 1 && (in_batch || is_transient_error(edata->sqlerrcode) || is_row_clash(edata->sqlerrcode)))
+	if (apply_failures == 1 && (in_batch || is_transient_error(edata) || is_row_clash(edata->sqlerrcode)))
 		return;
 	snprintf(reason, sizeof(reason), "stopped at entry " UINT64_FORMAT ": %s",
 			 index, failure_message(edata));

@@ -182,6 +182,14 @@ lock_tables(DdlPlan *plan)
 	FEATURES_CALL(rewind_tables, plan->rewound);
 }
 
+void
+ddl_note_start(DdlPlan *plan)
+{
+	CommandCounterIncrement();
+	plan->first_command = GetCurrentCommandId(false);
+	plan->wal_end = XactLastRecEnd;
+}
+
 /* Before a statement that goes into the log. */
 static void
 begin_replicated(DdlPlan *plan)
@@ -202,7 +210,7 @@ begin_replicated(DdlPlan *plan)
 	ddlkeys_begin(plan);
 	plan->issuer = ddl_issuer_now();
 	plan->type_oids = makeStringInfo();
-	plan->wal_end = XactLastRecEnd;
+	ddl_note_start(plan);
 }
 
 /* Only the search tells whether the statement needs the cluster, and so has to wait. */
@@ -364,6 +372,8 @@ send_statement(DdlPlan *plan)
 
 	if (text == NULL)
 		return;
+	if (IsA(plan->stmt, GrantStmt))
+		plan->effect = grant_effect(plan);
 	ddlkeys_end(plan);
 	forboth(id, plan->table_ids, relid, plan->relids)
 	{
@@ -374,6 +384,10 @@ send_statement(DdlPlan *plan)
 		else
 			keys_add_table_as_locked((uint32) lfirst_int(id), lfirst_oid(relid));
 	}
+
+	/* Its keys stand for the catalog rows that it has locked. They count only if the transaction is proposed anyway. */
+	if (plan->effect == GRANT_CHANGES_NOTHING)
+		return;
 	ddlrows_empty(plan);
 	ddl_add_setting(plan, SCRIPT_SETTINGS, plan->ops->runs_script ? script_settings_pack() : NULL);
 	ddl_add_setting(plan, TYPE_OIDS, plan->type_oids->data);
@@ -416,7 +430,7 @@ ddl_done(DdlPlan *plan)
 	if (plan->route == DDL_REPLICATED)
 	{
 		ddl_send(plan);
-		if (!plan->sent)
+		if (!plan->sent || plan->effect == GRANT_CHANGES_NOTHING)
 			ddl_require_current_catalog(plan);
 		indexjob_follow(plan->job_objects);
 		FEATURES_CALL(schema_event, SCHEMA_CHANGE_SENT, plan->stmt);

@@ -27,7 +27,7 @@ ddl_catalog_rows(Oid catalog_id, Oid index, AttrNumber first, int nkeys, const O
 	Assert(nkeys <= lengthof(keys));
 	for (int i = 0; i < nkeys; i++)
 		ScanKeyInit(&keys[i], (AttrNumber) (first + i), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(values[i]));
-	scan = systable_beginscan(catalog, index, true, NULL, nkeys, keys);
+	scan = systable_beginscan(catalog, index, OidIsValid(index), NULL, nkeys, keys);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 		rows = lappend(rows, GETSTRUCT(heap_copytuple(tuple)));
 	systable_endscan(scan);

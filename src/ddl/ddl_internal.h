@@ -25,6 +25,9 @@ extern void ddl_search(DdlPlan *plan);
 /* Before it runs: settles plan->route, refuses what cannot be replicated, and takes DDL locks. */
 extern void ddl_examine(DdlPlan *plan, bool is_top_level);
 
+/* What has been written so far is not its work. */
+extern void ddl_note_start(DdlPlan *plan);
+
 /* After a ddl_command_start trigger, which may have changed the role or the settings. */
 extern void ddl_follow_issuer(DdlPlan *plan);
 
@@ -64,7 +67,7 @@ extern void ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan));
 
 /* ---------- ddl_catalog.c: copies of rows, as Form_pg_* ---------- */
 
-/* Those with these OIDs in consecutive columns; the one whose first column is this OID, or NULL. */
+/* Those with these OIDs in consecutive columns, by an index if one is given; the one whose first column is this OID, or NULL. */
 extern List *ddl_catalog_rows(Oid catalog_id, Oid index, AttrNumber first, int nkeys, const Oid *values);
 extern void *ddl_catalog_row(Oid catalog_id, Oid index, Oid object_id);
 
@@ -162,6 +165,11 @@ extern void ddlkeys_change_rights(List *losers, DropBehavior behavior);
 extern void ddlkeys_add_words(const char *words, bool changes);
 extern void ddlkeys_add_index_table(Oid relid);
 extern void ddlkeys_add_filled_view(Oid relid, uint64 start_index);
+
+/* ---------- grant_effect.c ---------- */
+
+/* After GRANT or REVOKE. ERROR if another member might record another grantor. */
+extern GrantEffect grant_effect(const DdlPlan *plan);
 
 /* ---------- new_tables.c ---------- */
 

@@ -42,6 +42,14 @@ typedef struct IndexJobNeeds
 	const RangeVar *rebuilt;	/* it rebuilds the indexes of this table */
 } IndexJobNeeds;
 
+/* Of GRANT and REVOKE. That on several objects is the first of their effects in this order. */
+typedef enum GrantEffect
+{
+	GRANT_CHANGES_RIGHTS = 0,
+	GRANT_STORES_DEFAULTS,		/* where the catalog had NULL for them */
+	GRANT_CHANGES_NOTHING
+} GrantEffect;
+
 /* One statement at its origin, from its examination to its record. */
 typedef struct DdlPlan
 {
@@ -63,6 +71,8 @@ typedef struct DdlPlan
 	bool		sent_as_own;	/* without the issuer's role and search path */
 	List	   *settings;		/* for ddl_put_statement() */
 	XLogRecPtr	wal_end;		/* of this process, before it ran */
+	CommandId	first_command;
+	GrantEffect effect;
 
 	/* from the search */
 	List	   *relids;			/* replicated tables it names, locked */

@@ -205,7 +205,7 @@ is_on_relations(const GrantStmt *stmt)
 	return stmt->objtype == OBJECT_TABLE || stmt->objtype == OBJECT_SEQUENCE;
 }
 
-/* REVOKE on a table also takes what was granted on its columns. */
+/* None of these waits before the commit, so they can follow the statement. */
 static void
 grant_twins(const DdlPlan *plan, const GrantStmt *stmt)
 {
@@ -222,7 +222,6 @@ grant_twins(const DdlPlan *plan, const GrantStmt *stmt)
 	}
 	else if (is_on_relations(stmt))
 	{
-		note_subject(RIGHTS_ON_COLUMNS, InvalidOid, TWIN_RELIES);
 		foreach(lc, list_concat_copy(plan->relids, plan->named))
 			note_subject(RIGHTS_ON_RELATION, lfirst_oid(lc), TWIN_CHANGES);
 		if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA)
@@ -280,8 +279,10 @@ ddltwins_begin(const DdlPlan *plan)
 	cover_lock_twin(keys_seed(0, 'C'), will_exclude_all(plan) ? TWIN_EXCLUDES : TWIN_RELIES);
 	membership_twins(plan->stmt);
 	rely_on_rights(plan);
-	if (IsA(plan->stmt, GrantStmt))
-		grant_twins(plan, castNode(GrantStmt, plan->stmt));
+
+	/* REVOKE on a table also takes what was granted on its columns. */
+	if (IsA(plan->stmt, GrantStmt) && !castNode(GrantStmt, plan->stmt)->is_grant && is_on_relations(castNode(GrantStmt, plan->stmt)))
+		note_subject(RIGHTS_ON_COLUMNS, InvalidOid, TWIN_RELIES);
 }
 
 void
@@ -292,6 +293,8 @@ ddltwins_end(const DdlPlan *plan)
 
 	if (!cover_applies())
 		return;
+	if (IsA(plan->stmt, GrantStmt) && plan->effect == GRANT_CHANGES_RIGHTS)
+		grant_twins(plan, castNode(GrantStmt, plan->stmt));
 	forboth(id, plan->table_ids, relid, plan->relids)
 	{
 		Twin		twin = keeps_names(plan->stmt) ? TWIN_RELIES : TWIN_ALTERS;

@@ -17,7 +17,6 @@
  */
 #include "postgres.h"
 
-#include "access/xlog.h"
 #include "catalog/pg_type.h"
 #include "commands/event_trigger.h"
 #include "commands/extension.h"
@@ -75,8 +74,7 @@ call_event_trigger(DdlPlan *plan, FunctionCallInfo fcinfo)
 	plan->unfinished = false;
 	plan->start_trigger_ends = strcmp(event, "ddl_command_start") == 0;
 	if (strcmp(event, "table_rewrite") != 0)
-		plan->wal_end = XactLastRecEnd; /* the statement has written none of
-										 * that */
+		ddl_note_start(plan);
 	return result;
 }
 

@@ -322,7 +322,7 @@ grant_unreported(DdlPlan *plan)
 		ddlkeys_add_property(plan, InvalidOid, "parameters");
 	else if (stmt->targtype == ACL_TARGET_OBJECT && !IsA(linitial(stmt->objects), RangeVar))
 		ddlkeys_add_unreported(plan, stmt->objtype, stmt->objects);
-	if (!stmt->is_grant)
+	if (!stmt->is_grant && plan->effect == GRANT_CHANGES_RIGHTS)
 		ddlkeys_change_rights(stmt->grantees, stmt->behavior);
 }
 

@@ -1,0 +1,249 @@
+/*-------------------------------------------------------------------------
+ *
+ * grant_effect.c
+ *		What a GRANT or REVOKE has changed.
+ *
+ * PostgreSQL writes the object's catalog row even if the privileges stay as they
+ * are, and no hook reports it. So we compare the rows with their former versions.
+ * Both are read with one snapshot, which for the former ones ends before the
+ * statement's commands. Other transactions' changes are therefore on both sides.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_parameter_acl.h"
+#include "catalog/pg_proc.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "ddl/ddl_internal.h"
+
+/* The privileges in one catalog row, of an object or a column. */
+typedef struct RightsRow
+{
+	ItemPointerData version;
+	Oid			owner;			/* invalid for a column or a parameter */
+	Acl		   *acl;			/* NULL: the default ones */
+} RightsRow;
+
+static List *
+read_rows(Oid catalog_id, Oid index, AttrNumber acl_column, AttrNumber owner_column, Oid object_id, Snapshot snapshot)
+{
+	Relation	catalog = table_open(catalog_id, AccessShareLock);
+	List	   *rows = NIL;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
+	scan = systable_beginscan(catalog, index, true, snapshot, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		RightsRow  *row = palloc0_object(RightsRow);
+		bool		isnull;
+		Datum		acl = heap_getattr(tuple, acl_column, RelationGetDescr(catalog), &isnull);
+
+		row->version = tuple->t_self;
+		row->acl = isnull ? NULL : DatumGetAclPCopy(acl);
+		if (owner_column != InvalidAttrNumber)
+			row->owner = DatumGetObjectId(heap_getattr(tuple, owner_column, RelationGetDescr(catalog), &isnull));
+		rows = lappend(rows, row);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return rows;
+}
+
+/* The object's row, and then those of its columns. */
+static List *
+rows_of(Oid class_id, Oid object_id, Snapshot snapshot)
+{
+	List	   *rows;
+
+	if (class_id == ParameterAclRelationId)
+		return read_rows(class_id, ParameterAclOidIndexId, Anum_pg_parameter_acl_paracl, InvalidAttrNumber, object_id, snapshot);
+	rows = read_rows(class_id, get_object_oid_index(class_id), get_object_attnum_acl(class_id), get_object_attnum_owner(class_id),
+					 object_id, snapshot);
+	if (class_id != RelationRelationId)
+		return rows;
+	return list_concat(rows, read_rows(AttributeRelationId, AttributeRelidNumIndexId, Anum_pg_attribute_attacl, InvalidAttrNumber,
+									   object_id, snapshot));
+}
+
+/* ---------- the grantor ---------- */
+
+static AclMode
+named_privileges(const GrantStmt *stmt)
+{
+	AclMode		named = stmt->privileges == NIL ? ACLITEM_ALL_PRIV_BITS : ACL_NO_RIGHTS;
+	ListCell   *lc;
+
+	foreach(lc, stmt->privileges)
+	{
+		const char *name = lfirst_node(AccessPriv, lc)->priv_name;
+
+		named |= name == NULL ? ACLITEM_ALL_PRIV_BITS :
+			ACLITEM_GET_PRIVS(*DatumGetAclItemP(DirectFunctionCall4(makeaclitem, ObjectIdGetDatum(ACL_ID_PUBLIC), ObjectIdGetDatum(GetUserId()),
+																	CStringGetTextDatum(name), BoolGetDatum(false))));
+	}
+	return named;
+}
+
+/*
+ * Among the groups of the role that could grant, PostgreSQL chooses by OID. Another member could record
+ * another grantor, and keep the privilege when it is revoked.
+ */
+static void
+check_grantor(const GrantStmt *stmt, List *rows)
+{
+	const Oid	owner = ((RightsRow *) linitial(rows))->owner;
+	AclMode		named;
+	AclMode		own = ACL_NO_RIGHTS;
+	AclMode		inherited = ACL_NO_RIGHTS;
+	List	   *groups = NIL;
+	ListCell   *lc;
+
+	if (superuser() || owner == GetUserId())
+		return;
+	named = named_privileges(stmt);
+	if (OidIsValid(owner) && has_privs_of_role(GetUserId(), owner))
+	{
+		groups = list_make1_oid(owner);
+		inherited = named;
+	}
+	foreach(lc, rows)
+	{
+		const Acl  *acl = ((RightsRow *) lfirst(lc))->acl;
+
+		for (int i = 0; acl != NULL && i < ACL_NUM(acl); i++)
+		{
+			const AclItem item = ACL_DAT(acl)[i];
+			const AclMode options = ACLITEM_GET_GOPTIONS(item) & named;
+
+			if (item.ai_grantee == GetUserId())
+				own |= options;
+			else if (options != ACL_NO_RIGHTS && has_privs_of_role(GetUserId(), item.ai_grantee))
+			{
+				groups = list_append_unique_oid(groups, item.ai_grantee);
+				inherited |= options;
+			}
+		}
+	}
+	if (list_length(groups) > 1 && (inherited & ~own) != ACL_NO_RIGHTS)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("members could choose different grantors for this statement"),
+				 errdetail("The current role has the grant option through both \"%s\" and \"%s\".",
+						   GetUserNameFromId(linitial_oid(groups), false), GetUserNameFromId(lsecond_oid(groups), false)),
+				 errhint("Choose one of them with SET ROLE.")));
+}
+
+/* ---------- the effect ---------- */
+
+static bool
+is_on_functions(const GrantStmt *stmt)
+{
+	return stmt->objtype == OBJECT_FUNCTION || stmt->objtype == OBJECT_PROCEDURE || stmt->objtype == OBJECT_ROUTINE;
+}
+
+static GrantEffect
+effect_on_row(const GrantStmt *stmt, const RightsRow *before, const RightsRow *after)
+{
+	if (before->acl == NULL && after->acl != NULL && OidIsValid(before->owner) &&
+		aclequal(acldefault(is_on_functions(stmt) ? OBJECT_FUNCTION : stmt->objtype, before->owner), after->acl))
+		return GRANT_STORES_DEFAULTS;
+	return (before->acl == NULL) == (after->acl == NULL) && aclequal(before->acl, after->acl) ? GRANT_CHANGES_NOTHING : GRANT_CHANGES_RIGHTS;
+}
+
+static GrantEffect
+effect_on_object(const DdlPlan *plan, Oid class_id, Oid object_id, Snapshot now)
+{
+	const GrantStmt *stmt = castNode(GrantStmt, plan->stmt);
+	SnapshotData earlier = *now;
+	GrantEffect effect = GRANT_CHANGES_NOTHING;
+	List	   *after = rows_of(class_id, object_id, now);
+	List	   *before;
+	bool		is_written = false;
+
+	earlier.curcid = plan->first_command;
+	before = rows_of(class_id, object_id, &earlier);
+	if (list_length(before) != list_length(after))
+		return GRANT_CHANGES_RIGHTS;
+	for (int i = 0; i < list_length(before); i++)
+	{
+		RightsRow  *old = list_nth(before, i);
+		RightsRow  *new = list_nth(after, i);
+		const GrantEffect on_row = effect_on_row(stmt, old, new);
+
+		is_written |= !ItemPointerEquals(&old->version, &new->version);
+		effect = Min(effect, on_row);
+	}
+	if (effect == GRANT_CHANGES_RIGHTS)
+		check_grantor(stmt, before);
+
+	/* The name may have come to mean another object since the statement looked it up. */
+	return is_written || stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA ? effect : GRANT_CHANGES_RIGHTS;
+}
+
+/* Those of all kinds: the others are the same on both sides. */
+static GrantEffect
+effect_in_schema(const DdlPlan *plan, Oid schema, Snapshot now)
+{
+	const bool	functions = is_on_functions(castNode(GrantStmt, plan->stmt));
+	const Oid	class_id = functions ? ProcedureRelationId : RelationRelationId;
+	GrantEffect effect = GRANT_CHANGES_NOTHING;
+	ListCell   *lc;
+
+	foreach(lc, ddl_catalog_rows(class_id, InvalidOid, get_object_attnum_namespace(class_id), 1, &schema))
+	{
+		const GrantEffect on_object = effect_on_object(plan, class_id, *(const Oid *) lfirst(lc), now);
+
+		effect = Min(effect, on_object);
+	}
+	return effect;
+}
+
+static GrantEffect
+effect_on_name(const DdlPlan *plan, Node *name, Snapshot now)
+{
+	const GrantStmt *stmt = castNode(GrantStmt, plan->stmt);
+	const bool	is_type = stmt->objtype == OBJECT_TYPE || stmt->objtype == OBJECT_DOMAIN;
+	ObjectAddress object = {RelationRelationId, InvalidOid, 0};
+	Relation	rel;
+
+	if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA)
+		return effect_in_schema(plan, LookupExplicitNamespace(strVal(name), false), now);
+	if (IsA(name, RangeVar))
+		object.objectId = RangeVarGetRelid(castNode(RangeVar, name), NoLock, true);
+	else if (stmt->objtype != OBJECT_LARGEOBJECT)
+		object = get_object_address(stmt->objtype, is_type ? (Node *) makeTypeNameFromNameList((List *) name) : name, &rel, AccessShareLock, true);
+	return OidIsValid(object.objectId) ? effect_on_object(plan, object.classId, object.objectId, now) : GRANT_CHANGES_RIGHTS;
+}
+
+GrantEffect
+grant_effect(const DdlPlan *plan)
+{
+	Snapshot	now = RegisterSnapshot(GetLatestSnapshot());
+	GrantEffect effect = GRANT_CHANGES_NOTHING;
+	ListCell   *lc;
+
+	foreach(lc, castNode(GrantStmt, plan->stmt)->objects)
+	{
+		const GrantEffect on_name = effect_on_name(plan, lfirst(lc), now);
+
+		effect = Min(effect, on_name);
+	}
+	UnregisterSnapshot(now);
+	return effect;
+}
