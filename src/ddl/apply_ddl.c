@@ -386,6 +386,7 @@ apply_statement(WsRecord *rec)
 	char	   *volatile script_settings = NULL;
 	char	   *volatile own_search_path = NULL;
 	char	   *volatile restore_owner = NULL;
+	char	   *volatile index_names = NULL;
 
 	Assert(rec->type == 'X');
 	Assert(replication_is_applying());
@@ -410,6 +411,8 @@ apply_statement(WsRecord *rec)
 			type_oids_expect(value);
 		else if (strcmp(name, COLUMN_VALUES) == 0)
 			column_values_expect(value);
+		else if (strcmp(name, INDEX_NAMES) == 0)
+			index_names = value;
 		else if (strcmp(name, "session_authorization") != 0)
 			set_for_statement(name, value);
 		else if (!own)
@@ -436,6 +439,8 @@ apply_statement(WsRecord *rec)
 			run_decided(statement);
 		else
 			apply_ddl_run(statement);
+		if (index_names != NULL)
+			index_names_apply(index_names);
 	}
 	PG_FINALLY();
 	{

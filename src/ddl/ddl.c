@@ -374,6 +374,7 @@ send_statement(DdlPlan *plan)
 		return;
 	if (IsA(plan->stmt, GrantStmt))
 		plan->effect = grant_effect(plan);
+	index_names_send(plan);
 	ddlkeys_end(plan);
 	forboth(id, plan->table_ids, relid, plan->relids)
 	{

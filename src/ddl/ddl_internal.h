@@ -200,6 +200,15 @@ extern bool column_values_send(DdlPlan *plan, List *tables, List *names);
 extern void column_values_expect(const char *list);
 extern Node *column_values_literal(const char *name);
 
+/* ---------- index_names.c ---------- */
+
+/* After the statement, before ddlkeys_end(): the tables whose new indexes might get other names elsewhere. */
+extern List *index_names_numbered(const DdlPlan *plan);
+extern void index_names_send(DdlPlan *plan);
+
+/* On the other members, after the statement. */
+extern void index_names_apply(const char *list);
+
 /* ---------- own_rows.c ---------- */
 
 /* Is it a table whose rows are each member's own? */

@@ -96,6 +96,7 @@ typedef struct DdlPlan
 	bool		fills_view;		/* CREATE MATERIALIZED VIEW with data */
 	List	   *dropped_temporary;	/* places in the list of what DROP names */
 	bool		copies_temporary;	/* CREATE TABLE (LIKE ...) */
+	bool		copies_indexes;
 	struct StringInfoData *type_oids;	/* those that it draws (type_oids.h) */
 
 	/* from the object access hook, while it runs */

@@ -24,6 +24,9 @@
 /* Among those of ALTER TABLE: what its new columns contain (ddl/column_values.c, 1.2). */
 #define COLUMN_VALUES	"column_values"
 
+/* Among those of a statement that makes partitions: the names of their indexes (ddl/index_names.c, 1.2). */
+#define INDEX_NAMES		"index_names"
+
 /*
  * Append an 'X' record. ddl_put_statement() records the text with the current role and
  * settings, and more settings, as names and values in turn; may_fail lets a member continue

@@ -73,6 +73,7 @@ create_table_search(DdlPlan *plan)
 	}
 	plan->permanent++;
 	plan->copies_temporary = copies_temporary(stmt);
+	plan->copies_indexes = copied_tables(stmt, CREATE_TABLE_LIKE_INDEXES, NoLock) != NIL;
 	if (stmt->partbound)
 		ddl_search_names(plan, stmt->inhRelations);
 	else if (stmt->relation->relpersistence == RELPERSISTENCE_PERMANENT && schema_is_replicated_name(stmt->relation))
@@ -150,7 +151,7 @@ create_table_keys(DdlPlan *plan)
 char *
 create_table_text(const DdlPlan *plan)
 {
-	if (plan->copies_temporary && OidIsValid(plan->made))
+	if (OidIsValid(plan->made) && (plan->copies_temporary || (plan->copies_indexes && index_names_numbered(plan) != NIL)))
 		return ddl_text_of_table(plan->made);
 	return ddl_text_with_bound(plan, ddl_text_as_written(plan), plan->made, ((CreateStmt *) plan->stmt)->partbound);
 }

@@ -1,0 +1,151 @@
+/*-------------------------------------------------------------------------
+ *
+ * index_names.c
+ *		The names of indexes that PostgreSQL copies from another table.
+ *
+ * LIKE and a new partition copy indexes in the order of their OIDs, and number the
+ * names that would be equal. A member that has joined has another order, so
+ * that orders_a_idx and orders_a_idx1 could be swapped there.
+ *
+ * LIKE is then sent as the table's definition. For partitions the setting INDEX_NAMES
+ * lists schema, table, the index of the root table, and the name of its part.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/objectaddress.h"
+#include "catalog/partition.h"
+#include "commands/defrem.h"
+#include "commands/tablecmds.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "ddl/ddl_internal.h"
+#include "ddl/statement_summary.h"
+#include "lib/backend_util.h"
+#include "node/version.h"
+
+#define FIELDS	4
+
+static bool
+is_index(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_INDEX || get_rel_relkind(relid) == RELKIND_PARTITIONED_INDEX;
+}
+
+static List *
+indexes_of(Oid relid)
+{
+	Relation	rel = table_open(relid, AccessShareLock);
+	List	   *indexes = RelationGetIndexList(rel);
+
+	table_close(rel, NoLock);
+	return indexes;
+}
+
+/* NULL unless it is part of another index. */
+static char *
+name_of_root(Oid index)
+{
+	return get_rel_relispartition(index) ? get_rel_name(llast_oid(get_partition_ancestors(index))) : NULL;
+}
+
+/* ---------- at the origin ---------- */
+
+List *
+index_names_numbered(const DdlPlan *plan)
+{
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	foreach(lc, cluster_version_at_least(PGQ_V1_2) ? plan->changed : NIL)
+	{
+		const ObjectAddress *object = lfirst(lc);
+		const char *name = object->classId == RelationRelationId && is_index(object->objectId) ? get_rel_name(object->objectId) : NULL;
+
+		if (name != NULL && isdigit((unsigned char) name[strlen(name) - 1]) &&
+			list_length(indexes_of(IndexGetRelation(object->objectId, false))) > 1)
+			tables = list_append_unique_oid(tables, IndexGetRelation(object->objectId, false));
+	}
+	return tables;
+}
+
+void
+index_names_send(DdlPlan *plan)
+{
+	StringInfoData list;
+	ListCell   *table;
+	ListCell   *index;
+
+	if (!IsA(plan->stmt, CreateStmt) && !IsA(plan->stmt, CreateSchemaStmt) && !plan->ops->runs_script && ddl_summarize(plan->stmt).partition == NULL)
+		return;
+	initStringInfo(&list);
+	foreach(table, index_names_numbered(plan))
+	{
+		foreach(index, indexes_of(lfirst_oid(table)))
+		{
+			const char *root = name_of_root(lfirst_oid(index));
+
+			if (root == NULL)
+				continue;
+			ddl_text_add_item(&list, get_namespace_name(get_rel_namespace(lfirst_oid(table))));
+			ddl_text_add_item(&list, get_rel_name(lfirst_oid(table)));
+			ddl_text_add_item(&list, root);
+			ddl_text_add_item(&list, get_rel_name(lfirst_oid(index)));
+		}
+	}
+	ddl_add_setting(plan, INDEX_NAMES, list.data);
+}
+
+/* ---------- on the other members ---------- */
+
+static void
+rename_index(Oid index, const char *name)
+{
+	RenameRelationInternal(index, name, true, true);
+	CommandCounterIncrement();
+}
+
+/* An index that has the name gets ours instead. Anything else that has it is this member's own, and keeps it. */
+static void
+give_name(Oid index, List *siblings, const char *name)
+{
+	const Oid	schema = get_rel_namespace(index);
+	const Oid	holder = get_relname_relid(name, schema);
+	const char *former = get_rel_name(index);
+
+	if (holder == index || (OidIsValid(holder) && !list_member_oid(siblings, holder)))
+		return;
+	if (OidIsValid(holder))
+		rename_index(holder, ChooseRelationName("pg_quorum", NULL, "idx", schema, true));
+	rename_index(index, name);
+	if (OidIsValid(holder))
+		rename_index(holder, former);
+}
+
+/* The statement may have been skipped, and the table be missing. */
+void
+index_names_apply(const char *list)
+{
+	List	   *items = ddl_text_items(list, FIELDS);
+
+	CommandCounterIncrement();
+	for (int first = 0; first < list_length(items); first += FIELDS)
+	{
+		const Oid	relid = relid_by_name(list_nth(items, first), list_nth(items, first + 1));
+		List	   *indexes = get_rel_relispartition(relid) ? indexes_of(relid) : NIL;
+		ListCell   *lc;
+
+		foreach(lc, indexes)
+		{
+			const char *root = name_of_root(lfirst_oid(lc));
+
+			if (root != NULL && strcmp(root, list_nth(items, first + 2)) == 0)
+				give_name(lfirst_oid(lc), indexes, list_nth(items, first + 3));
+		}
+	}
+}
