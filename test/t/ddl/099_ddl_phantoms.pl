@@ -44,6 +44,10 @@ for (
 	[ $create, 'ALTER DEFAULT PRIVILEGES GRANT INSERT ON TABLES TO app' ],
 	# the privilege returns, so that it is not the trial that objects
 	[ "SET LOCAL ROLE app; $create", 'REVOKE CREATE ON SCHEMA public FROM app; GRANT CREATE ON SCHEMA public TO app' ],
+	# these take no right: alone, with a row, and where the catalog had NULL for the default privileges
+	(map { [ "SET LOCAL ROLE app; $create", "SET client_min_messages = error; SET ROLE app; $_", '' ] } 'REVOKE ALL ON SCHEMA public FROM PUBLIC',
+		'BEGIN; REVOKE ALL ON SCHEMA public FROM PUBLIC; RESET ROLE; INSERT INTO t VALUES (2); COMMIT', 'REVOKE ALL ON FUNCTION f FROM PUBLIC'),
+	[ $create, 'GRANT USAGE ON ALL SEQUENCES IN SCHEMA public TO app; GRANT CREATE ON SCHEMA public TO app', '' ],
 	[ 'SET LOCAL ROLE admin; ALTER TABLE t ADD w int', 'ALTER ROLE admin NOSUPERUSER; ALTER ROLE admin SUPERUSER' ],
 	[ $like, 'CREATE INDEX ON t (id)' ],
 	[ $like, 'CREATE INDEX CONCURRENTLY ON t (id)' ],

@@ -51,6 +51,49 @@ $c->ddl(q(INSERT INTO neighbor.job VALUES (4, 'd')));
 is($reader->query_safe(q(SELECT c_invalidations('neighbor.job') > 0)), 't', 'an applied row invalidates the caches of its extension');
 $reader->quit;
 
+# --- statements within a script ---
+
+sub script { return "SET application.script = \$script\$$_[0]\$script\$; CREATE EXTENSION any_script"; }
+sub on_all { my ($sql) = @_; $c->settle; return join ' ', map { $c->ask($_, $sql) } $c->nodes; }
+
+$c->ddl(q(CREATE SCHEMA scratch; CREATE SCHEMA named; SELECT quorum.add_database('{scratch}'), quorum.add_schema('named');
+	CREATE TABLE whole (id int) PARTITION BY LIST (id); CREATE TABLE part PARTITION OF whole FOR VALUES IN (1); CREATE TABLE plain (id int);
+	CREATE TABLE scratch.own (id int PRIMARY KEY); CREATE UNLOGGED TABLE quick (id int); CREATE TABLE doomed ()));
+$c->fails_with($n1, script($_), '0A000', qr/is (?:not )?replicated.*HINT/s, "no $_ in a script")
+  for 'ALTER TABLE whole DETACH PARTITION part', 'ALTER TABLE whole ATTACH PARTITION scratch.own DEFAULT', 'ALTER TABLE plain SET UNLOGGED',
+  'ALTER TABLE quick SET LOGGED', 'ALTER TABLE scratch.own SET SCHEMA public', 'ALTER TABLE scratch.own INHERIT plain',
+  'ALTER TABLE plain ADD FOREIGN KEY (id) REFERENCES scratch.own';
+my $replacing = q(CREATE OR REPLACE TRIGGER "!pg_quorum_capture" BEFORE UPDATE ON plain FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger());
+$c->fails_with($n1, $_, '0A000', qr/belongs to pg_quorum/, 'our trigger is not replaced from within another statement')
+  for script($replacing), "CREATE FUNCTION pg_temp.replaces() RETURNS int LANGUAGE sql AS '$replacing; SELECT 1'; CREATE TABLE x AS SELECT pg_temp.replaces()";
+
+$c->ddl(script(q(ALTER TABLE plain DISABLE TRIGGER ALL; ALTER TABLE plain ENABLE TRIGGER ALL; ALTER SCHEMA named RENAME TO renamed;
+	DROP TABLE doomed; DO $$ BEGIN PERFORM 1 / 0; EXCEPTION WHEN division_by_zero THEN NULL; END $$;
+	CREATE TABLE late (id int); INSERT INTO late SELECT 2 + random() * 1e9; ALTER TABLE whole ATTACH PARTITION late DEFAULT;
+	CREATE TEMP TABLE names AS SELECT 'listed' AS name; DO $$ BEGIN EXECUTE (SELECT format('CREATE VIEW %I AS SELECT', name) FROM names); END $$;
+	DROP TABLE names)));
+$c->schemas_equal('a script leaves the same triggers, and reads what CREATE TABLE AS has stored');
+$c->tables_equal('whole', 'a partition that it has made has the same rows');
+is(on_all(q(SELECT count(relid), (TABLE quorum.replicated_schema) FROM quorum.replicated_table WHERE table_name = 'doomed')), '0|renamed 0|renamed 0|renamed',
+	'all know what it has dropped and renamed');
+
+$c->ddl('DROP EXTENSION any_script; SET search_path = scratch;' . script('CREATE TABLE moving (id int)')
+	  . '; ALTER EXTENSION any_script SET SCHEMA public; INSERT INTO public.moving VALUES (1)');
+is(on_all('TABLE moving'), '1 1 1', 'a table that moves with its extension becomes replicated');
+
+$c->ddl(q(DROP EXTENSION any_script; CREATE TABLE audit (id serial PRIMARY KEY, tag text); INSERT INTO audit (tag) VALUES ('first');
+	CREATE FUNCTION protect() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO audit (tag) VALUES (tg_tag);
+		EXECUTE (SELECT format('ALTER TABLE %s ENABLE ROW LEVEL SECURITY', object_identity) FROM pg_event_trigger_ddl_commands()); END $$;
+	CREATE EVENT TRIGGER protect ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION protect();
+	CREATE FUNCTION make_view() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN CREATE VIEW made AS SELECT; RETURN NULL; END';
+	CREATE TRIGGER make_view AFTER INSERT ON plain EXECUTE FUNCTION make_view()));
+$c->ddl(script('CREATE TABLE guarded ()') . '; DROP EVENT TRIGGER protect');
+is(on_all(q(SELECT relrowsecurity, (SELECT count(*) FROM audit) FROM pg_class WHERE relname = 'guarded')), 't|2 t|2 t|2',
+	'what an event trigger does within a script takes effect once on all members');
+$c->ddl('DROP EXTENSION any_script;' . script('INSERT INTO plain VALUES (1)'));
+is(on_all(q(SELECT to_regclass('made'))), 'made made made', "and so does what a table's trigger does");
+$c->ddl('DROP EXTENSION any_script');
+
 # --- objects that are added to an extension, as pgmq does with each queue, or taken from it ---
 
 $c->ddl(q(BEGIN; CREATE EXTENSION tablefunc; CREATE SCHEMA mq; CREATE TYPE mq.state AS ENUM ('new');

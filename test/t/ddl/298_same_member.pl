@@ -32,6 +32,9 @@ sub side_by_side
 	my ($table, @texts) = @_;
 	my @sql = map { s/\bT\b/$table/r =~ s/#/++$number/er } @texts;
 
+	# One that changes nothing would not be proposed.
+	$second->run("REVOKE SELECT ON $table FROM reader") if "@sql" =~ /GRANT/;
+	$second->run('GRANT USAGE ON LANGUAGE sql TO reader') if "@sql" =~ /REVOKE/;
 	$c->hold_at($node, 'tried', 'first: *');
 	$first->post(simple($sql[0]));
 	$c->wait_held_at($node, 'tried');

@@ -125,6 +125,10 @@ same_rows([qw(v needs_key spread)], 'after a catch-up');
 $c->ddl(q(CREATE DOMAIN low AS int; CREATE TABLE odd AS SELECT '{9}'::low[] AS a, 1 AS n;
 	CREATE FUNCTION fickle() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'; CREATE INDEX ON odd ((n + fickle()));
 	ALTER DOMAIN low ADD CHECK (VALUE < 5) NOT VALID; CREATE OR REPLACE FUNCTION fickle() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1 / 0; END'));
+# A server that joins creates these in the order of their names.
+$c->ddl(q(CREATE TABLE indexed (a int) PARTITION BY LIST (a); CREATE UNIQUE INDEX indexed_z ON indexed (a) WHERE a > 0; CREATE INDEX indexed_b ON indexed (a);
+	CREATE ROLE zoe; CREATE ROLE abe; CREATE ROLE both_groups IN ROLE zoe, abe; GRANT SELECT ON indexed TO zoe, abe WITH GRANT OPTION;
+	GRANT INSERT ON indexed TO abe WITH GRANT OPTION));
 my $n4 = $c->add_node;
 $n4->start;
 $c->hold_at($_, 'discard-caches') for $c->nodes;
@@ -137,6 +141,10 @@ same_rows([qw(v needs_key spread)], 'after a join');
 is(on_all('TABLE emptied'), '55000 55000 55000 55000', 'a view without data stays so');
 run($n4, 'INSERT INTO t VALUES (1); REFRESH MATERIALIZED VIEW v');
 same_rows('v', 'the new member refreshes it');
+$c->fails_with($n1, 'SET ROLE both_groups; GRANT SELECT ON indexed TO kim', '0A000', qr/different grantors.*SET ROLE/s, 'no grantor is chosen by its OID');
+$c->ddl(q(CREATE TABLE indexed_1 PARTITION OF indexed FOR VALUES IN (1); CREATE TABLE indexed_2 (a int); ALTER TABLE indexed ATTACH PARTITION indexed_2 DEFAULT;
+	CREATE TABLE indexed_3 (LIKE indexed INCLUDING ALL); SET ROLE both_groups; GRANT INSERT ON indexed TO kim));
+is(on_all(q(SELECT count(*) FROM pg_indexes WHERE indexname ~ '^indexed_._a_idx$' AND indexdef ~ 'UNIQUE')), '3 3 3 3', 'nor the name of a copied index');
 run($n1, q(SELECT quorum.remove_member('n4')));
 $n4->stop;
 $c->remove_node($n4);
@@ -242,6 +250,44 @@ run($n1, 'ALTER TABLE own_rows ADD n int DEFAULT noted()');
 is(on_all('SELECT count(*) FROM calls'), '1 1 1', "a default for a member's own rows changes no replicated table");
 $c->ddl('DROP TABLE own_rows');
 
+alike('children of foreign and typed tables', q(CREATE FOREIGN TABLE far (id int) SERVER n1; CREATE TABLE near () INHERITS (far);
+	CREATE TYPE shape AS (id int); CREATE UNLOGGED TABLE shaped OF shape; CREATE TABLE shaped_too () INHERITS (shaped);
+	INSERT INTO near VALUES (1); INSERT INTO shaped_too VALUES (1);
+	ALTER FOREIGN TABLE far ADD r float8 DEFAULT random(); ALTER TYPE shape ADD ATTRIBUTE r chance CASCADE;
+	CREATE SEQUENCE ticket; ALTER TABLE near ADD n bigint DEFAULT 7; ALTER TABLE far ADD n bigint DEFAULT nextval('ticket');
+	CREATE ROLE escaped PASSWORD U&'a!0062' UESCAPE '!' LOGIN), qw(near shaped_too));
+
+# --- a stable default rewrites nothing ---
+
+$c->ddl(q(CREATE TABLE kept (id int, r float8 DEFAULT random()) PARTITION BY LIST (id); CREATE TABLE kept_1 PARTITION OF kept FOR VALUES IN (1);
+	CREATE TABLE kept_2 PARTITION OF kept DEFAULT; INSERT INTO kept VALUES (1), (2);
+	CREATE FUNCTION tenant() RETURNS text STABLE RETURN current_setting('app.tenant', true)));
+my $older = $c->session($n2);
+$older->query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+alike('stable defaults', q(ALTER TABLE kept ADD IF NOT EXISTS r float8 DEFAULT random(), ADD nothing text DEFAULT tenant(); SET app.tenant = 'a", ''b';
+	ALTER TABLE kept ADD who text NOT NULL DEFAULT tenant(), ADD UNIQUE (id, who), ADD pid int DEFAULT pg_backend_pid(), ALTER pid SET DEFAULT 0,
+		ADD rel regclass DEFAULT 'kept'), 'kept');
+is($older->query('SET enable_seqscan = off; SELECT count(*), min(who), count(nothing), min(rel::text) FROM kept WHERE id > 0 AND pid > 0'), q(2|a", 'b|0|kept),
+	'an older snapshot on another member sees the rows with their values');
+$older->quit;
+alike('those that are not sent as values', q(SET app.tenant = 'c'; SET array_nulls = off; ALTER TABLE kept ADD list text[] DEFAULT ARRAY[tenant(), NULL];
+	ALTER TABLE kept ADD again text DEFAULT tenant(), ALTER r TYPE numeric), 'kept');
+
+# --- a CHECK that a replicated table shares with an unlogged one ---
+
+$c->ddl(q(CREATE DOMAIN small AS int; CREATE DOMAIN tiny AS small; CREATE TABLE checked (v tiny); CREATE UNLOGGED TABLE checked_own () INHERITS (checked)));
+run($n2, 'INSERT INTO checked_own VALUES (9)');
+$c->fails_with($n1, "BEGIN; $_; COMMIT", '23514', qr/checked_own.*"n2"/s, $_)
+  for 'ALTER TABLE checked ADD CHECK (v < 9)', 'ALTER TABLE checked ADD w int DEFAULT 9 CHECK (v < w)', 'ALTER DOMAIN small ADD CHECK (VALUE < 9)',
+  'ALTER TABLE checked ADD CONSTRAINT late CHECK (v < 9) NOT VALID; ALTER TABLE checked VALIDATE CONSTRAINT late',
+  'ALTER DOMAIN small ADD CONSTRAINT late CHECK (VALUE < 9) NOT VALID; ALTER DOMAIN small VALIDATE CONSTRAINT late',
+  QuorumCluster::major() >= 18 ? 'ALTER TABLE checked ADD g int GENERATED ALWAYS AS (9) VIRTUAL, ADD CHECK (v < g)' : ();
+alike('checks that all rows satisfy', 'ALTER TABLE checked ADD CHECK (v < 10); ALTER DOMAIN small ADD CHECK (VALUE < 10)');
+run($n1, 'SET quorum.apply_ahead_size = -1; ALTER TABLE checked ADD CONSTRAINT late CHECK (v < 9)');
+is(on_all(q(SELECT count(*), (SELECT count(*) FROM pg_constraint WHERE conname = 'late' AND NOT convalidated) FROM checked WHERE v >= 9)), '0|0 1|1 0|0',
+	'after the decision it stays NOT VALID where a row violates it');
+$c->ddl('DROP TABLE checked CASCADE');
+
 # --- what the trial cannot see ---
 
 $c->ddl(q(CREATE TABLE codes AS SELECT 1 AS a, 1 AS b, 1 AS c; CREATE TABLE twice AS VALUES (1), (1); CREATE MATERIALIZED VIEW of_twice AS TABLE twice;
@@ -268,7 +314,24 @@ alike('children of a new table', 'BEGIN; CREATE TABLE base (id int); ALTER TABLE
 	CREATE TABLE scratch.heir () INHERITS (base); INSERT INTO scratch.heir VALUES (3); COMMIT', 'base');
 alike('a partition of an ordinary table moves', 'ALTER TABLE scratch.moving SET SCHEMA public');
 
+# --- foreign keys of partitions ---
+
+$c->ddl(q(CREATE TABLE scratch.target (id int PRIMARY KEY); CREATE TABLE target (id int PRIMARY KEY) PARTITION BY LIST (id);
+	CREATE TABLE scratch.target_1 PARTITION OF target DEFAULT; CREATE TABLE source (id int) PARTITION BY LIST (id);
+	CREATE TABLE source_1 PARTITION OF source (FOREIGN KEY (id) REFERENCES scratch.target_1) FOR VALUES IN (1)));
+$c->fails_with($n1, $_, '0A000', qr/has a foreign key/, $_) for 'ALTER TABLE target DETACH PARTITION scratch.target_1', q(SELECT quorum.remove_table('target')),
+  "BEGIN; $new_table; CREATE TABLE fresh_1 PARTITION OF fresh DEFAULT; ALTER TABLE fresh_1 ADD FOREIGN KEY (id) REFERENCES scratch.target; COMMIT",
+  'CREATE SCHEMA fresh CREATE TABLE p PARTITION OF public.source (FOREIGN KEY (id) REFERENCES scratch.target) DEFAULT';
+
 # --- event triggers ---
+
+$c->ddl(q(CREATE TABLE zoned AS SELECT '2020-01-01'::timestamp AS at; CREATE VIEW scratch.zoned AS SELECT; GRANT ALL ON SCHEMA scratch TO kim;
+	CREATE FUNCTION switch() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN EXECUTE 'SET LOCAL ' || current_setting('app.switch'); END$$;
+	CREATE EVENT TRIGGER switch ON ddl_command_start EXECUTE FUNCTION switch()));
+$c->fails_with($n1, q(SET app.switch = 'search_path = scratch'; ALTER TABLE zoned RENAME TO other), '0A000', qr/has changed the role or the search path/,
+	'a trigger does not make a statement mean another table');
+alike('a trigger that changes the role or a setting', q(SET app.switch = 'ROLE kim'; CREATE TABLE of_kim (); SET app.switch = 'search_path = scratch';
+	CREATE VIEW elsewhere AS SELECT; SET app.switch = 'TimeZone = 9'; ALTER TABLE zoned ALTER at TYPE timestamptz; DROP EVENT TRIGGER switch), 'zoned');
 
 $c->ddl(q(TRUNCATE calls; CREATE FUNCTION remember() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN
 		IF tg_tag <> 'CREATE TABLE AS' THEN CREATE TEMP TABLE former ON COMMIT DROP AS SELECT noted(); END IF; END$$;
@@ -285,7 +348,14 @@ is(on_all('SELECT count(*) FROM calls'), '1 1 1', 'a trigger that is enabled ALW
 my $hiding = 'CREATE DOMAIN pg_temp.chance AS int; CREATE TEMP TABLE codes (); CREATE FUNCTION pg_temp.brief() RETURNS int RETURN 1';
 $c->fails_with($n1, "$hiding; $_", '0A000', qr/temporary.*HINT/s, $_) for 'DROP DOMAIN chance, low CASCADE', 'GRANT ALL ON DOMAIN chance, low TO kim',
   'CREATE POLICY p ON numbered USING (EXISTS (TABLE codes))', 'CREATE SCHEMA fresh CREATE TABLE t (LIKE codes)',
-  'CREATE OR REPLACE FUNCTION weigh(mood) RETURNS float8 RETURN (SELECT count(*) FROM codes)';
+  'CREATE OR REPLACE FUNCTION weigh(mood) RETURNS float8 RETURN (SELECT count(*) FROM codes)', 'CREATE VIEW typed_so AS SELECT NULL::codes IS NULL',
+  q(ALTER TABLE kept ALTER rel SET DEFAULT 'codes'), 'CREATE SCHEMA fresh GRANT ALL ON codes TO kim';
+run($n1, q(GRANT SELECT ON codes TO zoe; SET ROLE zoe; SELECT lo_create(7); CREATE TEMP TABLE of_zoe (); RESET ROLE; REASSIGN OWNED BY zoe TO abe;
+	ALTER TABLE of_zoe OWNER TO zoe; DROP OWNED BY zoe));
+is(on_all(q(SELECT has_table_privilege('zoe', 'codes', 'SELECT'), lomowner::regrole FROM pg_largeobject_metadata)), 'f|abe f|abe f|abe',
+	'DROP OWNED and REASSIGN OWNED of a role that has only a temporary table');
+alike('privileges that change in a column, an option or for the owner alone', q(GRANT UPDATE (a) ON codes TO abe; GRANT UPDATE (a) ON codes TO abe WITH GRANT OPTION;
+	GRANT SELECT (b) ON codes TO zoe; REVOKE ALL ON ALL TABLES IN SCHEMA public FROM zoe; REVOKE ALL ON of_kim FROM kim; REVOKE ALL ON zoned FROM PUBLIC));
 alike('statements on them', "$hiding; COMMENT ON DOMAIN chance IS 'mine'; GRANT ALL ON FUNCTION pg_temp.brief TO kim;
 	CREATE OR REPLACE FUNCTION pg_temp.brief() RETURNS int RETURN 2; DISCARD TEMP");
 is(on_all(q(SELECT obj_description('chance'::regtype) IS NULL)), 't t t', 'leave the permanent ones alone');

@@ -215,6 +215,10 @@ is(on_all('SELECT count(*) FROM child JOIN bulk1 USING (id)'), '1 1', 'the row t
 
 # --- its statements keep their rights, also for a member that runs them later ---
 
+$c->ddl(join ';', map { "GRANT ALL ON $_ TO stranger" } 'SCHEMA public', 'FUNCTION unrelated', "DATABASE $db");
+prepare($n1, 'a', 'GRANT ALL ON SCHEMA public TO stranger');
+$c->fails_with($n2, 'REVOKE ALL ON SCHEMA public FROM stranger', '40001', qr/prepared transaction "a"/, 'a prepared GRANT that changes nothing still holds its catalog row');
+commit('a');
 my @of_others = ('GRANT team TO stranger', 'REVOKE team FROM stranger', 'GRANT stranger TO ann', 'REVOKE ALL ON SCHEMA public FROM stranger',
 	'REVOKE ALL ON FUNCTION unrelated FROM stranger', "REVOKE ALL ON DATABASE $db FROM stranger");
 for ([ 'ann', @of_others ], [ 'NONE', 'REVOKE stranger FROM ann', 'REVOKE ALL ON FUNCTION unrelated FROM PUBLIC' ])

@@ -32,7 +32,7 @@ must($one, q{
 	CREATE TABLE booking (during int4range, EXCLUDE USING gist (during WITH &&));
 	CREATE TABLE price (m money UNIQUE);
 	CREATE TABLE pair (a int, b int); CREATE UNIQUE INDEX ON pair (a) WHERE b = 1; CREATE UNIQUE INDEX ON pair (a) WHERE b = 2;
-	CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0); GRANT TRIGGER ON t TO app;
+	CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0); GRANT TRIGGER ON t TO app; GRANT UPDATE ON t TO guest;
 	CREATE TABLE p (id int PRIMARY KEY) PARTITION BY LIST (id);
 	CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1); CREATE TABLE p2 PARTITION OF p DEFAULT;
 	CREATE TYPE mood AS ENUM ('sad');
@@ -66,12 +66,16 @@ my @of_schema = (
 	[ 'CREATE TABLE u# (m mood)', "ALTER TYPE mood ADD VALUE '#'" ],
 	[ 'CREATE TABLE u# ()', 'REVOKE ALL ON FUNCTION f FROM PUBLIC' ],
 	[ 'SET LOCAL ROLE app; CREATE TABLE u# ()', 'REVOKE CREATE ON SCHEMA public FROM guest' ],
-	[ ('SET LOCAL ROLE app; CREATE FUNCTION f#() RETURNS int RETURN 1; REVOKE ALL ON FUNCTION f# FROM PUBLIC') x 2 ]);
+	[ ('SET LOCAL ROLE app; CREATE FUNCTION f#() RETURNS int RETURN 1; REVOKE ALL ON FUNCTION f# FROM PUBLIC') x 2 ],
+	[ 'SET LOCAL ROLE app; CREATE TABLE u# ()', 'INSERT INTO same VALUES (#); SET LOCAL ROLE guest; REVOKE ALL ON SCHEMA public FROM app' ]);
 
 sub side_by_side
 {
 	my ($texts, @ends) = @_;
 	my @sql = numbered(@$texts);
+
+	# so that they change something each time
+	must($one, 'REVOKE SELECT ON t FROM guest; GRANT ALL ON FUNCTION f TO PUBLIC; GRANT CREATE ON SCHEMA public TO guest') if "@sql" =~ /GRANT|REVOKE/;
 	my @got = map { ($one, $two)[$_]->run("BEGIN; SET LOCAL lock_timeout = '5s'; $sql[$_]") } 0, 1;
 
 	push @got, ($two, $one)[ $_ % 2 ]->run($ends[$_]) for 0 .. $#ends;
