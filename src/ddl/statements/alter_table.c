@@ -12,7 +12,6 @@
 #include "postgres.h"
 
 #include "access/relation.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/heap.h"
 #include "catalog/index.h"
@@ -23,7 +22,6 @@
 #include "commands/tablecmds.h"
 #include "commands/tablespace.h"
 #include "parser/parse_type.h"
-#include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/syscache.h"
 
@@ -127,19 +125,6 @@ rewrites_jobs(const Alter *alter, AlterTableCmd *command)
 	alter->needs->rebuilt = alter->stmt->relation;
 }
 
-Constraint *
-ddl_column_constraint(const ColumnDef *column, ConstrType type)
-{
-	ListCell   *lc;
-
-	foreach(lc, column->constraints)
-	{
-		if (lfirst_node(Constraint, lc)->contype == type)
-			return lfirst(lc);
-	}
-	return NULL;
-}
-
 /* A volatile default does not count: the table is empty then (ddl_rows.c). */
 static void
 add_column_jobs(const Alter *alter, AlterTableCmd *command)
@@ -148,22 +133,6 @@ add_column_jobs(const Alter *alter, AlterTableCmd *command)
 
 	if (ddl_column_constraint(column, CONSTR_GENERATED) != NULL || get_typtype(LookupTypeNameOid(NULL, column->typeName, true)) == TYPTYPE_DOMAIN)
 		rewrites_jobs(alter, command);
-}
-
-/* The first ADD COLUMN of this name in the statement, or NULL. */
-static AlterTableCmd *
-first_adding(const AlterTableStmt *stmt, const char *name)
-{
-	ListCell   *lc;
-
-	foreach(lc, stmt->cmds)
-	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
-		if (command->subtype == AT_AddColumn && strcmp(castNode(ColumnDef, command->def)->colname, name) == 0)
-			return command;
-	}
-	return NULL;
 }
 
 static void
@@ -181,64 +150,13 @@ add_column_computed(const Alter *alter, AlterTableCmd *command)
 	const ColumnDef *column = castNode(ColumnDef, command->def);
 	const bool	is_replaced = list_member_ptr(plan->replaced_defaults, command);
 
-	if (first_adding(alter->stmt, column->colname) != command || !column_values_is_new(plan, alter->relid, column->colname) ||
+	if (ddl_first_adding(alter->stmt, column->colname) != command || !column_values_is_new(plan, alter->relid, column->colname) ||
 		!(is_replaced || ddl_column_differs(alter->relid, column->colname)))
 		return;
 	if (ddl_column_constraint(column, CONSTR_DEFAULT) != NULL)
 		plan->filled = lappend(plan->filled, column->colname);
 	else
 		plan->computes_rows = true;
-}
-
-/* The origin has emptied it, or a trial is going to. Children may have defaults of their own. */
-static bool
-is_empty_without_children(Oid relid)
-{
-	bool		empty = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE || find_inheritance_children(relid, NoLock) == NIL;
-	ListCell   *lc;
-
-	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
-	{
-		Relation	rel = table_open(lfirst_oid(lc), NoLock);
-
-		if (rel->rd_rel->relkind == RELKIND_RELATION && !replication_in_trial())
-			empty &= RelationGetNumberOfBlocks(rel) == 0;
-		table_close(rel, NoLock);
-	}
-	return empty;
-}
-
-AlterTableCmd *
-ddl_set_default(char *column, Node *raw)
-{
-	AlterTableCmd *set = makeNode(AlterTableCmd);
-
-	set->subtype = AT_ColumnDefault;
-	set->name = column;
-	set->def = raw;
-	return set;
-}
-
-/*
- * ADD COLUMN evaluates a stable default even if there is no row, and that may need the origin's
- * session, or write. SET DEFAULT does not. It runs after ADD COLUMN wherever it stands, so it
- * goes first, ahead of any SET DEFAULT of the user.
- */
-static void
-split_off_default(AlterTableStmt *stmt, const AlterTableCmd *add)
-{
-	ColumnDef  *column = castNode(ColumnDef, add->def);
-	Oid			relid = RangeVarGetRelid(stmt->relation, AccessExclusiveLock, true);
-	Constraint *value = ddl_column_constraint(column, CONSTR_DEFAULT);
-
-	if (!OidIsValid(relid) || value == NULL)
-		return;
-	if (add->missing_ok && (first_adding(stmt, column->colname) != add || get_attnum(relid, column->colname) != InvalidAttrNumber))
-		return;
-	if (!is_empty_without_children(relid))
-		return;
-	column->constraints = list_delete_ptr(column->constraints, value);
-	stmt->cmds = lcons(ddl_set_default(column->colname, value->raw_expr), stmt->cmds);
 }
 
 /* The origin has checked the rows; some that they refer to may follow in the same entry. */
@@ -264,22 +182,6 @@ is_unscanned_check(const Constraint *constraint)
 	return IsA(constraint, Constraint) && constraint->contype == CONSTR_CHECK && constraint->skip_validation && constraint->initially_valid;
 }
 
-/* PostgreSQL may have chosen the name, so we take all valid checks that this transaction has written. */
-static void
-validate_new_checks(Oid relid)
-{
-	ListCell   *lc;
-
-	foreach(lc, ddl_catalog_rows(ConstraintRelationId, ConstraintRelidTypidNameIndexId, Anum_pg_constraint_conrelid, 1, &relid))
-	{
-		const FormData_pg_constraint *constraint = lfirst(lc);
-		HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint->oid));
-
-		if (constraint->convalidated && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data)))
-			(void) ddl_mark_validated(constraint->oid);
-	}
-}
-
 /* After adapt_constraint(): the origin has not seen the rows of parents and children that are not replicated. */
 static void
 checks_done(const Alter *alter, AlterTableCmd *command)
@@ -295,7 +197,7 @@ checks_done(const Alter *alter, AlterTableCmd *command)
 	foreach(lc, find_all_inheritors(alter->relid, NoLock, NULL))
 	{
 		if (own_rows_in(lfirst_oid(lc)))
-			validate_new_checks(lfirst_oid(lc));
+			ddl_validate_new_checks(lfirst_oid(lc));
 	}
 }
 
@@ -304,7 +206,7 @@ add_column_adapt(const Alter *alter, AlterTableCmd *command)
 {
 	const ColumnDef *column = castNode(ColumnDef, command->def);
 	Constraint *value = ddl_column_constraint(column, CONSTR_DEFAULT);
-	Node	   *literal = first_adding(alter->stmt, column->colname) == command ? column_values_literal(column->colname) : NULL;
+	Node	   *literal = ddl_first_adding(alter->stmt, column->colname) == command ? column_values_literal(column->colname) : NULL;
 	ListCell   *lc;
 
 	if (value != NULL && literal != NULL)
@@ -313,7 +215,7 @@ add_column_adapt(const Alter *alter, AlterTableCmd *command)
 		value->raw_expr = literal;
 	}
 	else if (apply_rows_are_checked)
-		split_off_default(alter->stmt, command);
+		ddl_split_off_default(alter->stmt, command);
 	foreach(lc, column->constraints)
 		adapt_constraint(lfirst(lc));
 }
@@ -344,7 +246,7 @@ add_constraint_trial(const Alter *alter, AlterTableCmd *command)
 static void
 set_default_before(const Alter *alter, AlterTableCmd *command)
 {
-	AlterTableCmd *add = first_adding(alter->stmt, command->name);
+	AlterTableCmd *add = ddl_first_adding(alter->stmt, command->name);
 	const ColumnDef *column = add ? castNode(ColumnDef, add->def) : NULL;
 	const Constraint *value = add ? ddl_column_constraint(column, CONSTR_DEFAULT) : NULL;
 	Oid			type = add ? LookupTypeNameOid(NULL, column->typeName, true) : InvalidOid;

@@ -218,6 +218,22 @@ ddl_mark_validated(Oid constraint)
 	return !form->connoinherit;
 }
 
+/* PostgreSQL may have chosen the name, so we take all valid checks that this transaction has written. */
+void
+ddl_validate_new_checks(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, ddl_catalog_rows(ConstraintRelationId, ConstraintRelidTypidNameIndexId, Anum_pg_constraint_conrelid, 1, &relid))
+	{
+		const FormData_pg_constraint *constraint = lfirst(lc);
+		HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint->oid));
+
+		if (constraint->convalidated && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data)))
+			(void) ddl_mark_validated(constraint->oid);
+	}
+}
+
 /* ---------- in the trial: tables without their rows ---------- */
 
 static void

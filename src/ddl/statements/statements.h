@@ -43,11 +43,16 @@ extern void ddl_check_referenced(List *elements, bool replicated);
 extern bool ddl_may_refer_to(Oid relid);
 extern void ddl_reach_referenced(DdlPlan *plan, List *elements);
 extern bool ddl_mark_validated(Oid constraint);
+extern void ddl_validate_new_checks(Oid relid);
 extern void ddl_empty_for_trial(Oid relid);
 
-/* alter_table.c */
+/* defaults.c */
 extern Constraint *ddl_column_constraint(const ColumnDef *column, ConstrType type);
 extern AlterTableCmd *ddl_set_default(char *column, Node *raw);
+extern AlterTableCmd *ddl_first_adding(const AlterTableStmt *stmt, const char *name);
+extern void ddl_split_off_default(AlterTableStmt *stmt, const AlterTableCmd *add);
+
+/* alter_table.c */
 extern DdlRoute alter_table_route(Node *node);
 extern void alter_table_search(DdlPlan *plan);
 extern void alter_table_check(DdlPlan *plan);
