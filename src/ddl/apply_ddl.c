@@ -64,6 +64,7 @@
 PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 
 bool		apply_in_statement = false;
+bool		apply_is_decided = false;
 bool		apply_in_user_statement = false;
 
 /* ---------- TRUNCATE ---------- */
@@ -280,12 +281,6 @@ run_if_possible(char *statement)
 				 errhint("It affects no replicated table. If it is needed, fix the cause and run it on this server.")));
 }
 
-bool
-apply_is_decided(void)
-{
-	return MyProcPort == NULL && !replication_in_trial() && !handover_is_trial();
-}
-
 /*
  * It is too late to object. Functions that fail here must not stop the
  * member: as for a row (apply_index.c), they cost their index.
@@ -421,6 +416,7 @@ apply_statement(WsRecord *rec)
 	set_for_statement("search_path", zero_terminated(rec->search_path));
 	start_time_set(transaction_time, statement_time);
 	apply_in_statement = true;
+	apply_is_decided = MyProcPort == NULL && !is_tried;
 	apply_in_user_statement = !own;
 	apply_rows_are_checked = !own && !rec->may_fail;
 	PG_TRY();
@@ -435,7 +431,7 @@ apply_statement(WsRecord *rec)
 			run_if_possible(statement);
 		else if (own)
 			run_command(statement);
-		else if (apply_is_decided())
+		else if (apply_is_decided)
 			run_decided(statement);
 		else
 			apply_ddl_run(statement);

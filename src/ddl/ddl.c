@@ -353,13 +353,6 @@ names_new_table(const DdlPlan *plan)
 	return false;
 }
 
-void
-ddl_add_setting(DdlPlan *plan, const char *name, const char *value)
-{
-	if (value != NULL && value[0] != '\0')
-		plan->settings = lappend(lappend(plan->settings, pstrdup(name)), pstrdup(value));
-}
-
 static void
 send_statement(DdlPlan *plan)
 {

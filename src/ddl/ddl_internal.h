@@ -40,9 +40,6 @@ extern void ddl_note_catalog(Node *stmt);
 /* The record of a statement that has done its work, and its keys. Idempotent. */
 extern void ddl_send(DdlPlan *plan);
 
-/* While it is being sent: one more setting for its record, unless the value is NULL or empty. */
-extern void ddl_add_setting(DdlPlan *plan, const char *name, const char *value);
-
 /* ---------- changed_tree.c ---------- */
 
 /* Has PostgreSQL made it for another statement, whose text stands for both? */
@@ -140,6 +137,9 @@ extern int	ddl_text_range(const DdlPlan *plan, int *len);
 extern char *ddl_text_with_current_value(char *text, int offset, const VariableSetStmt *set);
 extern char *ddl_text_with_bound(const DdlPlan *plan, char *written, Oid partition, const PartitionBoundSpec *bound);
 extern char *ddl_text_of_table(Oid relid);
+
+/* While it is being sent: one more setting for its record, unless the value is NULL or empty. */
+extern void ddl_add_setting(DdlPlan *plan, const char *name, const char *value);
 
 /* A list of any strings, and its items, whose number is a multiple of group. */
 extern void ddl_text_add_item(StringInfo list, const char *item);
@@ -253,8 +253,8 @@ extern void ddl_adapt_tablespace(char **name);
 /* While apply_statement() runs a statement, of a user or our own. */
 extern bool apply_in_statement;
 
-/* Is it too late to object to that statement? */
-extern bool apply_is_decided(void);
+/* Meanwhile: it is too late to object to that statement. */
+extern bool apply_is_decided;
 
 /* ---------- ddl_skip.c ---------- */
 

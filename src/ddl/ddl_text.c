@@ -75,7 +75,14 @@ ddl_text_of_table(Oid relid)
 	return definition;
 }
 
-/* ---------- lists in the settings of a record ---------- */
+/* ---------- the settings of a record ---------- */
+
+void
+ddl_add_setting(DdlPlan *plan, const char *name, const char *value)
+{
+	if (value != NULL && value[0] != '\0')
+		plan->settings = lappend(lappend(plan->settings, pstrdup(name)), pstrdup(value));
+}
 
 void
 ddl_text_add_item(StringInfo list, const char *item)

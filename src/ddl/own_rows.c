@@ -150,7 +150,7 @@ own_rows_satisfy(HeapTuple constraint)
 	edata = subxact_try(check_constraint, constraint);
 	if (edata == NULL)
 		return true;
-	if (!apply_is_decided())
+	if (!apply_is_decided)
 		ReThrowError(edata);
 	ereport(WARNING,
 			(errcode(edata->sqlerrcode),
