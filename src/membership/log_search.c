@@ -80,7 +80,8 @@ static bool
 search_arrived(uint64 *index, uint64 last, uint32 table_id)
 {
 	RlogReader *reader = log_search_open();
-	uint64		committed = Min(last, node_known_commit_index());
+	uint64		known = node_known_commit_index();
+	uint64		committed = Min(last, known);
 	char		error[RLOG_ERROR_LEN];
 	RlogRecord	entry;
 	bool		found = false;

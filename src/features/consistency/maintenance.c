@@ -36,6 +36,7 @@
 #include "features/consistency/xact_status_sql.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/wait_point.h"
 #include "membership/tablesync/tablesync.h"
 #include "node/remote/sql_probe.h"
 #include "node/node.h"
@@ -117,6 +118,7 @@ maintenance_archive(int64 now_us)
 	{
 		key_history_save(Max(archived + 1, node_log_first_index()), end);
 		node_set_archived_index(end);
+		WAIT_POINT("archived");
 		return end > archived;
 	}
 	retry_us = now_us + RETRY_US;
@@ -227,6 +229,7 @@ maintenance_main(Datum arg)
 				maintenance_connect();
 			MemoryContextReset(context);
 			MemoryContextSwitchTo(context);
+			WAIT_POINT("archiving");
 			if (maintenance_archive(now_us) || maintenance_expire_staged_rows(now_us))
 				sleep_ms = 0;
 			if (now_us >= expire_us && maintenance_expire())

@@ -10,6 +10,7 @@
 
 #include "miscadmin.h"
 
+#include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
@@ -203,6 +204,9 @@ needed_of_witness(Worker *w)
 void
 truncate_log(Worker *w)
 {
+	/* Each is read once: other processes raise them, and a second look could pass the other limits. */
+	const uint64 committed = pg_atomic_read_u64(&node_shared->commit_index);
+	const uint64 archived = pg_atomic_read_u64(&node_shared->archived_index);
 	uint64		keep = pg_atomic_read_u64(&node_shared->flushed_index) + 1;
 	uint64		bytes = rlog_bytes(w->log);
 	uint64		limit = (uint64) quorum_max_log_size_mb * 1024 * 1024;
@@ -216,7 +220,7 @@ truncate_log(Worker *w)
 	/* a start reads transaction ids and keys from what is left */
 	keep = Min(keep, rlog_tail_index(w->log, spare));
 	keep = Min(keep, w->committed + 1);
-	keep = Min(keep, pg_atomic_read_u64(&node_shared->commit_index) + 1);
+	keep = Min(keep, committed + 1);
 	keep = Min(keep, needed_for_tablesync(w));
 	if (node_is_witness())
 		keep = Min(keep, needed_of_witness(w));
@@ -244,10 +248,11 @@ truncate_log(Worker *w)
 	}
 
 	/* Transaction statuses must be archived first (xact_status_wait.c). */
-	if (keep > pg_atomic_read_u64(&node_shared->archived_index) + 1)
+	if (keep > archived + 1)
 	{
 		node_want_archived(keep - 1);
-		keep = pg_atomic_read_u64(&node_shared->archived_index) + 1;
+		WAIT_POINT("archive-wanted");
+		keep = archived + 1;
 	}
 	if (keep <= before)
 		return;

@@ -63,7 +63,21 @@ $c->restart($source);
 
 # --- the source is lost during the copy ---
 
+# The witness archives transaction statuses, beyond what it may drop, just while it considers its log.
+$c->settle;
+$c->hold_at($witness, 'archiving');
+$source->safe_psql($db, 'UPDATE item SET note = note WHERE id = 1');
+my $applied = $c->settle;
+$c->wait_until('the witness knows how far the others are',
+	sub { $c->ask($witness, "SELECT min(applied_index) >= $applied FROM quorum.members") eq 't' });
 miss('CREATE TABLE second AS SELECT 2 AS id; DELETE FROM item WHERE id = 99');
+$c->wait_held_at($witness, 'archiving');
+$c->hold_at($witness, $_) for qw(archive-wanted archived);
+$c->wait_held_at($witness, 'archive-wanted');
+$c->release_at($witness, 'archiving');
+$c->wait_held_at($witness, 'archived');
+$c->release_at($witness, $_) for qw(archive-wanted archived);
+$c->wait_until('the source leads', sub { $c->wait_for_leader == $source });
 lose_source_at('catch-up-saving');
 is($c->ask($late, 'SET quorum.read_consistency = eventual; SELECT count(*) FROM item'), 99, 'the old rows are there during the copy');
 $c->release_at($late, 'catch-up-saving');
