@@ -114,7 +114,8 @@ BEGIN ATOMIC
 					E'\n' ORDER BY CASE WHEN relispartition OR p.parents IS NULL THEN attnum END, attname)
 				FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)),
 		CASE relkind WHEN 'v' THEN quorum._print('view', c.oid) WHEN 'm' THEN quorum._print('view', c.oid)
-			WHEN 'p' THEN quorum._print('partition key', c.oid) ELSE '' END || coalesce(pg_get_expr(relpartbound, 0), ''),
+			WHEN 'p' THEN quorum._print('partition key', c.oid) ELSE '' END ||
+			CASE WHEN relpartbound IS NULL THEN '' ELSE quorum._print('expression', 0, relpartbound) END,
 		-- From 16 on, only a view that CREATE OR REPLACE RULE has made has OLD and NEW. It prints qualifiers, until it is dumped.
 		CASE WHEN relkind <> 'v' OR (SELECT ev_action::text LIKE '%:aliasname old %' FROM pg_rewrite WHERE ev_class = 'pg_roles'::regclass) THEN ''
 			ELSE (SELECT '' FROM pg_rewrite WHERE ev_class = c.oid AND ev_type = '1' AND ev_action::text NOT LIKE '%:aliasname old %') END
@@ -144,10 +145,10 @@ BEGIN ATOMIC
 	UNION ALL
 	-- DEFAULT NULL is stored only if it needs a cast.
 	SELECT d.tableoid, d.oid, relnamespace, adrelid, 0::oid, NULL, '',
-		CASE WHEN strpos(adbin::text, '{VAR ') > 0 THEN quorum._print('expression', adrelid, adbin) ELSE pg_get_expr(adbin, 0, true) END, ''
+		quorum._print('expression', CASE WHEN strpos(adbin::text, '{VAR ') > 0 THEN adrelid ELSE 0 END, adbin), ''
 	FROM pg_attrdef d JOIN pg_class c ON c.oid = adrelid
 	WHERE CASE WHEN strpos(adbin::text, ':constisnull true') > 0 AND strpos(adbin::text, '{VAR ') = 0
-		THEN quorum._without_casts(pg_get_expr(adbin, 0, true)) <> 'NULL' ELSE true END
+		THEN quorum._without_casts(quorum._print('expression', 0, adbin)) <> 'NULL' ELSE true END
 	UNION ALL
 	-- NOT NULL is a constraint only in newer majors. Inherited ones are named and validated in several ways.
 	SELECT tableoid, oid, connamespace, conrelid, 0::oid, NULL, concat_ws('|', contype, condeferrable, condeferred),
@@ -178,8 +179,8 @@ BEGIN ATOMIC
 				rngsubdiff, quorum._object_name('pg_opclass'::regclass, rngsubopc)) FROM pg_range WHERE rngtypid = t.oid)
 			WHEN 'c' THEN (SELECT string_agg(concat_ws('|', attname, format_type(atttypid, atttypmod), attcollation::regcollation), ',' ORDER BY attnum)
 				FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 AND NOT attisdropped) END),
-		CASE typtype WHEN 'd' THEN concat(pg_get_expr(typdefaultbin, 0, true),
-			(SELECT string_agg(' ' || conname || ' ' || pg_get_constraintdef(oid, true), '' ORDER BY conname)
+		CASE typtype WHEN 'd' THEN concat(quorum._print('expression', 0, typdefaultbin),
+			(SELECT string_agg(' ' || conname || ' ' || quorum._print('constraint', oid), '' ORDER BY conname)
 				FROM pg_constraint WHERE contypid = t.oid AND contype = 'c')) ELSE '' END, ''
 	FROM pg_type t
 	WHERE t.oid >= 16384 AND typisdefined AND typtype <> 'm' AND typarray <> 0
@@ -191,7 +192,8 @@ BEGIN ATOMIC
 			proargnames, probin, md5(prosrc), quorum._options(proconfig),
 			(SELECT concat_ws('|', aggkind, aggtransfn, aggfinalfn, aggcombinefn, aggserialfn, aggdeserialfn, aggmtransfn, aggminvtransfn,
 				aggmfinalfn, aggsortop::regoperator, aggtranstype::regtype, agginitval, aggminitval) FROM pg_aggregate WHERE aggfnoid = p.oid)),
-		coalesce(pg_get_expr(proargdefaults, 0, true), '') || CASE WHEN prosqlbody IS NULL THEN '' ELSE quorum._print('function', p.oid) END, ''
+		CASE WHEN proargdefaults IS NULL THEN '' ELSE quorum._print('expression', 0, proargdefaults) END ||
+			CASE WHEN prosqlbody IS NULL THEN '' ELSE quorum._print('function', p.oid) END, ''
 	FROM pg_proc p WHERE p.oid >= 16384
 	UNION ALL
 	SELECT tableoid, oid, oprnamespace, 0::oid, oprowner, NULL, concat_ws('|', oprcode, oprrest, oprjoin, oprcanmerge, oprcanhash), '', ''

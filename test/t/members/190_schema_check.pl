@@ -7,6 +7,7 @@
 use strict;
 use warnings;
 
+use PlainSession;
 use QuorumCluster;
 use Test::More;
 
@@ -189,6 +190,17 @@ $c->ddl(sprintf q(CREATE VIEW untried AS SELECT '%s'::text), 'too long for the t
 $c->comes_to_be($n3, $trials, 'n1 warning t', 'health says that its trial could not be made, and why');
 configure(q(quorum.copy_conninfo = ''), $n1);
 $c->comes_to_be($n3, $trials, '', 'that goes when the cause does');
+
+# --- objects that go while they are listed ---
+
+my $lister = PlainSession->new($n1);
+$c->ddl(q(CREATE TYPE fleeting AS ENUM ('a'); CREATE DOMAIN fleeting_domain AS fleeting DEFAULT 'a';
+	CREATE TABLE fleeting_table (k fleeting DEFAULT 'a') PARTITION BY LIST (k); CREATE TABLE fleeting_a PARTITION OF fleeting_table FOR VALUES IN ('a');
+	CREATE FUNCTION fleeting_function(k fleeting DEFAULT 'a') RETURNS int RETURN 1));
+$lister->must('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT');
+$c->ddl('DROP TABLE fleeting_table; DROP TYPE fleeting CASCADE');
+is($lister->run('SELECT quorum._schema_listing()')->{error} || '', '', 'a type can be dropped while expressions with its values are printed');
+$lister->must('ROLLBACK');
 
 # --- rights ---
 
