@@ -84,8 +84,14 @@ $c->fails_with($n2, "$subscribe WITH (two_phase)", '0A000', qr/cannot use two_ph
 
 # --- kill -9 ---
 
+# PostgreSQL drops the slot of a finished copy before that is durable, and after a crash in between
+# never finishes the table. So no other copy runs at the first kill, and the earlier ones are flushed.
+$n2->safe_psql($db, 'ALTER SYSTEM SET max_sync_workers_per_subscription = 1; SELECT pg_reload_conf()');
+$c->comes_to_be($n2, 'SHOW max_sync_workers_per_subscription', 1, 'one table is copied at a time');
 $c->hold_at($n2, 'subscription-decided', '*: pgbench_history');
 $n2->safe_psql($db, $subscribe);
+$c->wait_held_at($n2, 'subscription-decided');
+$n2->safe_psql($db, 'ALTER SYSTEM RESET max_sync_workers_per_subscription; SELECT pg_switch_wal()');
 kill_after_decision();
 caught_up();
 pass('the copy is finished although its transaction has not committed locally');
