@@ -55,7 +55,7 @@ my @cases = (
 	[ $enum, "ALTER TABLE t ADD a e[]; INSERT INTO t VALUES (1, '{a}')", $relabel, '|40001' ],
 	[ "$enum; CREATE TYPE c AS (a e)", "ALTER TABLE t ADD a c; INSERT INTO t VALUES (1, '(a)')", $relabel, '|40001' ],
 	[ 'CREATE TYPE c AS (a int); CREATE TABLE t ()', "ALTER TABLE t ADD a c[]; INSERT INTO t VALUES ('{(1)}')",
-		'ALTER TYPE c ADD ATTRIBUTE b int' ]);
+		'ALTER TYPE c ADD ATTRIBUTE b int', 'unless c is locked' ]);
 
 sub in_new_schema
 {
@@ -90,6 +90,10 @@ for (@cases, [ 'CREATE TABLE t (a int CHECK (a > 0))', $like, 'CREATE TABLE m (L
 	my ($open, $second, $errors) = in_new_schema(@$_);
 
 	$one->must("BEGIN; $open");
+
+	# Only some minor releases of PostgreSQL keep a lock on a composite type whose values they have read.
+	$errors = $one->must(q(SELECT count(*) FROM pg_locks WHERE pid = pg_backend_pid() AND relation = 'c'::regclass)) ? '|' : '|40001'
+	  if ($errors // '') eq 'unless c is locked';
 	$two->post($second);
 	my $outcome = run_behind($one);
 	is($one->run('COMMIT')->{state} . '|' . $outcome->(), $errors // '|', "$open | $second");
