@@ -39,7 +39,7 @@ sub catches_up
 	$c->restart($late);
 	local $QuorumCluster::PATIENCE_S = 900;    # a suite leaves tens of thousands of statements to run
 	$c->settle;
-	like(slurp_file($late->logfile, $logged), qr/completed table sync/, "$client: a member catches up by a table sync");
+	ok(QuorumCluster::poll(sub { slurp_file($late->logfile, $logged) =~ /completed table sync/ }), "$client: a member catches up by a table sync");
 }
 
 # The further arguments are those of add_node().
