@@ -208,6 +208,7 @@ typedef struct TablesyncStatement
 	Node	   *stmt;
 	RangeVar   *target;			/* the relation that it is about, or NULL */
 	const RoleSpec *next_owner; /* of the next OWNER TO in the script, or NULL */
+	const char *grantor;		/* of a GRANT, unless that is the owner */
 	bool		may_exist;		/* what it creates, and that is no error */
 	bool		postponed;		/* see tablesync_postpone.c */
 	bool		is_due;			/* not to be postponed again */

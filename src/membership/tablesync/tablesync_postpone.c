@@ -71,6 +71,9 @@ tablesync_must_postpone(const TablesyncStatement *statement)
 {
 	Node	   *stmt = statement->stmt;
 
+	/* The grantor may need privileges that are postponed. */
+	if (statement->grantor != NULL)
+		return true;
 	if (statement->target != NULL)
 		return tablesync_was_here(RelationRelationId, RangeVarGetRelid(statement->target, NoLock, true)) &&
 			!adds_to_table(statement);

@@ -203,10 +203,20 @@ statement_text(const char *script, const RawStmt *raw)
 				psprintf("CREATE OR REPLACE %s", create + strlen("\nCREATE "));
 }
 
+/* A dump names a grantor other than the owner by SET SESSION AUTHORIZATION. */
+static const char *
+grantor_after(Node *stmt, const char *before)
+{
+	if (IsA(stmt, VariableSetStmt) && strcmp(((VariableSetStmt *) stmt)->name, "session_authorization") == 0)
+		return ExtractSetVariableArgs((VariableSetStmt *) stmt);
+	return before;
+}
+
 List *
 tablesync_parse(char *script)
 {
 	List	   *statements = NIL;
+	const char *grantor = NULL;
 	int			owned = 0;
 	ListCell   *lc;
 
@@ -216,12 +226,14 @@ tablesync_parse(char *script)
 		RawStmt    *raw = lfirst_node(RawStmt, lc);
 		TablesyncStatement *statement;
 
+		grantor = grantor_after(raw->stmt, grantor);
 		if (!is_of_interest(raw->stmt) || !blank_servers_own_option(script, raw->stmt))
 			continue;
 		statement = palloc0(sizeof(TablesyncStatement));
 		statement->text = statement_text(script, raw);
 		statement->stmt = raw->stmt;
 		statement->target = target_of(raw->stmt);
+		statement->grantor = IsA(raw->stmt, GrantStmt) ? grantor : NULL;
 		statements = lappend(statements, statement);
 		while (owned < list_length(statements) && ddl_summarize(raw->stmt).new_owner != NULL)
 			((TablesyncStatement *) list_nth(statements, owned++))->next_owner = ddl_summarize(raw->stmt).new_owner;
@@ -341,6 +353,16 @@ run_dumped_statement(const Script *script, const TablesyncStatement *statement)
 	Node	   *stmt = statement->stmt;
 	int			nest_level;
 
+	if (statement->grantor != NULL)
+	{
+		SavedRole	saved;
+
+		user_code_begin(&saved, get_role_oid(statement->grantor, false));
+		execute_for(GetUserId(), statement->text);
+		user_code_end(&saved);
+		return;
+	}
+
 	/* It is meant for the statements that follow, and the door would take it back. */
 	if (IsA(stmt, VariableSetStmt))
 	{
@@ -413,6 +435,11 @@ statement_has_failed(Script *script, const TablesyncStatement *statement, ErrorD
 	const TablesyncRelation *replicated = replicated_target(script, statement);
 
 	if (was_there(statement, edata))
+		return;
+
+	/* The grantor has since lost the use of the schema, so the owner stands in. */
+	if (statement->grantor != NULL && edata->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE &&
+		tablesync_run_statement(statement->text) == NULL)
 		return;
 
 	/* Lack of memory, say, is no reason to leave anything out. */
@@ -508,6 +535,7 @@ tablesync_copy_roles(TablesyncSource *source)
 	char	   *script = tablesync_dump_roles(source);
 	List	   *known = NIL;
 	List	   *postponed = NIL;
+	const char *grantor = NULL;
 	ListCell   *lc;
 
 	blank_psql_lines(script);
@@ -518,12 +546,14 @@ tablesync_copy_roles(TablesyncSource *source)
 		TablesyncStatement *statement = palloc0_object(TablesyncStatement);
 		ErrorData  *edata;
 
+		grantor = grantor_after(raw->stmt, grantor);
 		if (IsA(raw->stmt, CreateRoleStmt) && OidIsValid(get_role_oid(role, true)))
 			known = lappend(known, (char *) role);
 		if (role != NULL ? list_member_cstring(known, role) : !IsA(raw->stmt, GrantRoleStmt) && !IsA(raw->stmt, GrantStmt))
 			continue;
 		statement->text = statement_text(script, raw);
 		statement->stmt = raw->stmt;
+		statement->grantor = IsA(raw->stmt, GrantStmt) ? grantor : NULL;
 		statement->postponed = role == NULL && tablesync_must_postpone(statement);
 		if (statement->postponed)
 		{

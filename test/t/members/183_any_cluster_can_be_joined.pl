@@ -118,8 +118,23 @@ $c->ddl(q(
 	COMMENT ON SCHEMA public IS 'of the cluster';
 	GRANT EXECUTE ON FUNCTION pg_stat_reset() TO cook;
 	ALTER DEFAULT PRIVILEGES GRANT USAGE ON TYPES TO cook;
-	GRANT SELECT ON filler TO cook;
+	GRANT SELECT ON filler, wine TO cook;
 	COMMENT ON TABLE filler IS 'of the cluster';
+
+	CREATE ROLE waiter; CREATE ROLE guest; CREATE SCHEMA cellar; CREATE TABLE cellar.cask ();
+	GRANT USAGE ON SCHEMA cellar TO waiter WITH GRANT OPTION;
+	GRANT SELECT ON wine, child, cellar.cask TO waiter WITH GRANT OPTION;
+	GRANT EXECUTE ON FUNCTION pg_stat_reset() TO waiter WITH GRANT OPTION;
+	GRANT SET ON PARAMETER log_statement TO waiter WITH GRANT OPTION;
+	GRANT CREATE ON DATABASE "shop-prod" TO waiter WITH GRANT OPTION;
+	SET ROLE waiter;
+	GRANT SELECT ON wine, cellar.cask TO guest;
+	GRANT SELECT (id) ON child TO guest;
+	GRANT EXECUTE ON FUNCTION pg_stat_reset() TO guest;
+	GRANT SET ON PARAMETER log_statement TO guest;
+	GRANT CREATE ON DATABASE "shop-prod" TO guest;
+	RESET ROLE;
+	REVOKE USAGE ON SCHEMA cellar FROM waiter;
 ));
 my @tables = ('dish', '"mené"', qw(wine child event visit shift unit factor));
 
@@ -181,6 +196,16 @@ is($two->safe_psql($db, $owners), $one->safe_psql($db, $owners), 'its objects ha
 $two->safe_psql($db, q(INSERT INTO unit (name) VALUES ('yard'); DELETE FROM factor WHERE unit = 2));
 $c->settle;
 $c->tables_equal([qw(unit factor)], 'and its tables are replicated');
+
+my $of_guest = q(SELECT has_table_privilege('guest', 'wine', 'SELECT'), has_column_privilege('guest', 'child', 'id', 'SELECT'),
+	has_function_privilege('guest', 'pg_stat_reset()', 'EXECUTE'), has_parameter_privilege('guest', 'log_statement', 'SET'),
+	has_database_privilege('guest', current_database(), 'CREATE'), has_table_privilege('guest', 'cellar.cask', 'SELECT'));
+is($two->safe_psql($db, $of_guest), 't|t|t|t|t|t', 'privileges that were passed on have come');
+$c->ddl(q(SET ROLE waiter; REVOKE SELECT (id) ON child FROM guest; RESET ROLE; REVOKE SELECT ON wine FROM waiter CASCADE;
+	REVOKE ALL ON FUNCTION pg_stat_reset() FROM waiter CASCADE; REVOKE ALL ON PARAMETER log_statement FROM waiter CASCADE;
+	REVOKE ALL ON DATABASE "shop-prod" FROM waiter CASCADE));
+is($two->safe_psql($db, $of_guest), 'f|f|f|f|f|t', 'and end with those of their grantor');
+$c->ddl('DROP SCHEMA cellar CASCADE');
 
 # --- repair ---
 
