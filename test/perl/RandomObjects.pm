@@ -133,7 +133,10 @@ sub create_statement
 		"CREATE FUNCTION $new() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.journal (what) VALUES (TG_OP); RETURN NULL; END';\n"
 		  . "CREATE TRIGGER $name AFTER UPDATE ON $table EXECUTE FUNCTION $new()",
 		"CREATE COLLATION $new FROM \"C\"", "CREATE TEXT SEARCH CONFIGURATION $new (COPY = english)", "CREATE PUBLICATION $name FOR TABLE $table WITH (publish = 'insert')",
-		"ALTER TABLE $table ADD $name " . pick(qw(hstore citext ltree), $self->any('type')));
+		"ALTER TABLE $table ADD $name " . pick(qw(hstore citext ltree), $self->any('type')),
+		"SET LOCAL app.number = $n;\nALTER TABLE $table ADD $name text DEFAULT current_setting('app.number');\n"
+		  . "ALTER TABLE $table ALTER $name DROP DEFAULT",
+		"CREATE TABLE $new " . pick('OF ' . $self->any('type'), "() INHERITS ($table)"));
 }
 
 # On an object of any type.
@@ -158,15 +161,65 @@ sub sure
 	}
 }
 
-sub statement
+# The objects of a script leave their extension, so that a dump shows them.
+my $DISSOLVE_EXTENSION = <<'SQL';
+DO $$ DECLARE member text; BEGIN
+	FOR member IN SELECT replace(type, 'statistics object', 'statistics') || ' ' || identity FROM pg_depend, pg_identify_object(classid, objid, 0)
+		WHERE deptype = 'e' AND refobjid = (SELECT oid FROM pg_extension WHERE extname = 'any_script') AND identity NOT LIKE '%[]'
+			AND NOT EXISTS (SELECT FROM pg_depend i WHERE (i.classid, i.objid, i.deptype) = (pg_depend.classid, pg_depend.objid, 'i') AND type = 'type')
+	LOOP EXECUTE 'ALTER EXTENSION any_script DROP ' || member; END LOOP;
+END $$;
+DROP EXTENSION any_script
+SQL
+
+sub under_event_trigger
+{
+	my ($event, $body, $statement) = @_;
+
+	return "CREATE FUNCTION model.fire() RETURNS event_trigger LANGUAGE plpgsql AS \$body\$ BEGIN\n"
+	  . "IF current_setting('app.armed') = 'on' THEN SET LOCAL app.armed = off; $body; END IF; END \$body\$;\n"
+	  . "SET LOCAL app.armed = off; CREATE EVENT TRIGGER fire ON $event EXECUTE FUNCTION model.fire(); SET LOCAL app.armed = on;\n"
+	  . "$statement;\nSET LOCAL app.armed = off; RESET ROLE; DROP FUNCTION model.fire() CASCADE";
+}
+
+# The other members run a schema statement's text again, without what has surrounded it at the origin.
+sub surround
+{
+	my ($self, $statement) = @_;
+	my $quoted = "\$statement\$$statement\$statement\$";
+	my $table = $self->table;
+	my $role = 'SET LOCAL ROLE ' . $self->any('role');
+
+	# Before 17, DROP ROLE leaves what a script has granted in pg_init_privs, and a dump shows the role's OID.
+	my @script = $statement =~ /GRANT|REVOKE/ ? () : "SET LOCAL application.script = $quoted;\nCREATE EXTENSION any_script;\n$DISSOLVE_EXTENSION";
+
+	return pick(@script,
+		"DO \$do\$ BEGIN BEGIN EXECUTE $quoted; RAISE no_data_found; EXCEPTION WHEN no_data_found THEN END; EXECUTE $quoted; END \$do\$",
+		under_event_trigger('ddl_command_start', pick($role, 'SET LOCAL search_path = ' . $self->any('schema') . ', public'), $statement),
+		under_event_trigger(pick('ddl_command_end', 'sql_drop'),
+			"INSERT INTO public.journal (what) VALUES (tg_tag); " . $self->create_statement, $statement),
+		"CREATE TEMPORARY TABLE $table (LIKE $table) ON COMMIT DROP;\n$statement");
+}
+
+sub schema_statement
 {
 	my ($self) = @_;
 	my $r = rand();
+	my $as_role = pick('', '', 'SET LOCAL ROLE ' . $self->any('role') . ";\n");
 
-	return $self->sure('dml') if $r < 0.2;
-	return $self->sure('ddl') if $r < 0.42;
-	return pick('', '', 'SET LOCAL ROLE ' . $self->any('role') . ";\n") . $self->create_statement if $r < 0.64;
-	return $r < 0.74 ? $self->role_statement : $r < 0.84 ? $self->privilege_statement : $r < 0.88 ? $self->database_statement : $self->change_statement;
+	return $self->sure('ddl') if $r < 0.28;
+	return $as_role . $self->create_statement if $r < 0.55;
+	return $self->role_statement if $r < 0.67;
+	return $as_role . $self->privilege_statement if $r < 0.8;
+	return $r < 0.85 ? $self->database_statement : $self->change_statement;
+}
+
+sub statement
+{
+	my ($self) = @_;
+
+	return $self->sure('dml') if chance(0.2);
+	return chance(0.25) ? $self->surround($self->schema_statement) : $self->schema_statement;
 }
 
 1;
