@@ -271,8 +271,9 @@ next_of_table_way(RowSearch *search)
 	if (rel->scan == NULL)
 	{
 		rel->scan = table_beginscan_strat(rel->rel, search->snapshot, 0, NULL, true, false);
-		if (rel->is_heap && has_block(rel, search->habit->found_in))
-			heap_setscanlimits(rel->scan, search->habit->found_in, InvalidBlockNumber);
+		search->habit->scanned_last = rel->is_heap && has_block(rel, search->habit->found_in) ? search->habit->found_in : 0;
+		if (search->habit->scanned_last > 0)
+			heap_setscanlimits(rel->scan, search->habit->scanned_last, InvalidBlockNumber);
 		search->whole_lap = true;
 	}
 	found = table_scan_getnextslot(rel->scan, ForwardScanDirection, rel->found_slot);
@@ -296,7 +297,11 @@ step_table_way(RowSearch *search)
 	{
 		BlockNumber block = ItemPointerGetBlockNumber(&rel->found_slot->tts_tid);
 
-		habit->blocks_scanned += block != habit->scanned_last;
+		/* Empty blocks count too. From PostgreSQL 16 on, a bulk insert leaves many. */
+		if (block < habit->scanned_last)
+			habit->blocks_scanned += Max(rel->nblocks, habit->scanned_last) - habit->scanned_last + block;
+		else
+			habit->blocks_scanned += block - habit->scanned_last;
 		habit->scanned_last = block;
 
 		/* The scan has checked the visibility of the whole page, before our changes. */
