@@ -69,8 +69,12 @@ is(sql($n1, 'TABLE altered'), 1, "the writer's rows stay");
 sql($n1, "$SERIALIZABLE; SELECT pg_advisory_xact_lock(4); TABLE done; ${\ skew(1)}; PREPARE TRANSACTION 'p'");
 my ($spans, $waiter, $vacuum) = map { client($n1, $_) } "$SERIALIZABLE; TABLE t", 'SELECT', 'SELECT';
 $waiter->post(q(SELECT pg_advisory_xact_lock(4); SELECT count(*) FROM quorum._prepared WHERE gid = 'p'));
+$c->wait_until('a session waits for it', sub { sql($n1, q(SELECT count(*) FROM pg_locks WHERE NOT granted AND locktype = 'advisory')) });
 $vacuum->post('VACUUM FULL quorum._prepared');
-$c->wait_until('both wait', sub { sql($n1, 'SELECT count(*) FROM pg_locks WHERE NOT granted') == 2 });
+
+# Whoever comes to that table behind VACUUM makes it yield, and a worker may be first.
+$c->wait_until('VACUUM waits, or has run', sub {
+	sql($n1, q(SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'VACUUM FULL' AND (wait_event_type = 'Lock' OR state = 'idle'))) });
 sql($n1, q(BEGIN; PREPARE TRANSACTION 'behind'; COMMIT PREPARED 'behind'));
 $vacuum->result($QuorumCluster::PATIENCE_S);
 is($spans->run('INSERT INTO done VALUES (3); COMMIT')->{state}, '40001', 'no write skew with one that has yielded since the read');
