@@ -21,7 +21,8 @@ SELECT concat_ws('|', 'object', type, identity) FROM (
 	UNION SELECT tableoid, oid FROM pg_authid WHERE oid >= 16384
 	UNION SELECT tableoid, oid FROM pg_namespace WHERE oid >= 16384
 	UNION SELECT tableoid, oid FROM pg_publication) o, pg_identify_object(classid, objid, 0)
-WHERE identity !~ 'model|pg_t(emp|oast)' AND type <> 'default value' ORDER BY type, identity COLLATE "C";
+WHERE identity !~ 'model|pg_t(emp|oast)' AND type NOT IN ('default value', 'publication relation')
+ORDER BY type, identity COLLATE "C";
 SQL
 
 # What depends on the time, on chance, on sequences or on the order of rows.
