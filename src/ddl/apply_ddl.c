@@ -262,6 +262,46 @@ apply_ddl_run(void *arg)
 	PopActiveSnapshot();
 }
 
+enum Attempt
+{
+	ATTEMPT_KEPT,
+	ATTEMPT_UNDONE,
+	ATTEMPT_WITHOUT_ROWS		/* undone, too */
+};
+
+/* Like subxact_try(), but much code in C reports bad data as an internal error. */
+static ErrorData *
+error_of(char *statement, enum Attempt attempt)
+{
+	Subxact		subxact;
+	ErrorData  *volatile edata = NULL;
+
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		if (attempt == ATTEMPT_WITHOUT_ROWS)
+			ddl_empty_scanned_tables(statement);
+		apply_ddl_run(statement);
+		subxact_end(&subxact, attempt == ATTEMPT_KEPT);
+	}
+	PG_CATCH();
+	{
+		edata = subxact_catch(&subxact);
+	}
+	PG_END_TRY();
+	if (edata != NULL && error_is_transient(edata->sqlerrcode) && edata->sqlerrcode != ERRCODE_INTERNAL_ERROR)
+		ReThrowError(edata);
+	return edata;
+}
+
+/* Rows can cause any SQLSTATE. An internal error may also come from a race, so it has to recur. */
+static bool
+fails_on_rows(char *statement, int sqlstate)
+{
+	return apply_is_decided && ddl_scans_own_table(statement) && error_of(statement, ATTEMPT_WITHOUT_ROWS) == NULL &&
+		(sqlstate != ERRCODE_INTERNAL_ERROR || error_of(statement, ATTEMPT_UNDONE) != NULL);
+}
+
 /*
  * Run a statement that no replicated table depends on. It may legitimately
  * fail on the rows of this server's ordinary tables.
@@ -269,9 +309,9 @@ apply_ddl_run(void *arg)
 static void
 run_if_possible(char *statement)
 {
-	ErrorData  *edata = subxact_try(apply_ddl_run, statement);
+	ErrorData  *edata = error_of(statement, ATTEMPT_KEPT);
 
-	if (edata != NULL && !ddl_may_be_skipped(statement, edata->sqlerrcode))
+	if (edata != NULL && !ddl_may_be_skipped(statement, edata->sqlerrcode) && !fails_on_rows(statement, edata->sqlerrcode))
 		ReThrowError(edata);
 	if (edata != NULL)
 		ereport(WARNING,

@@ -260,4 +260,10 @@ extern bool apply_is_decided;
 
 extern bool ddl_may_be_skipped(const char *statement, int sqlstate);
 
+/* Is it a statement that may be skipped, and reads the rows of its table? */
+extern bool ddl_scans_own_table(const char *statement);
+
+/* Until the rollback. */
+extern void ddl_empty_scanned_tables(const char *statement);
+
 #endif							/* PGQ_DDL_INTERNAL_H */

@@ -17,8 +17,10 @@
 #include "tcop/tcopprot.h"
 
 #include "ddl/ddl_internal.h"
+#include "ddl/statement_summary.h"
+#include "ddl/statements/statements.h"
 
-/* Is the error about rows, or about a table or part of one that this member lacks? */
+/* Is the error plainly about rows, or about a table or part of one that this member lacks? */
 static bool
 comes_from_table(Node *stmt, int sqlstate)
 {
@@ -53,4 +55,37 @@ ddl_may_be_skipped(const char *statement, int sqlstate)
 			return false;
 	}
 	return true;
+}
+
+/* Their names; NIL unless the statement may be skipped. */
+static List *
+scanned_tables(const char *statement)
+{
+	List	   *parsed = pg_parse_query(statement);
+	Node	   *stmt = list_length(parsed) == 1 ? linitial_node(RawStmt, parsed)->stmt : NULL;
+	StatementSummary summary;
+
+	if (stmt == NULL || ddl_ops(stmt)->skippable == NULL || !ddl_ops(stmt)->skippable(stmt))
+		return NIL;
+	if (IsA(stmt, IndexStmt))
+		return list_make1(castNode(IndexStmt, stmt)->relation);
+	summary = ddl_summarize(stmt);
+	if (summary.partition != NULL)
+		return list_make2(summary.altered, summary.partition);
+	return summary.altered != NULL ? list_make1(summary.altered) : NIL;
+}
+
+bool
+ddl_scans_own_table(const char *statement)
+{
+	return scanned_tables(statement) != NIL;
+}
+
+void
+ddl_empty_scanned_tables(const char *statement)
+{
+	ListCell   *lc;
+
+	foreach(lc, scanned_tables(statement))
+		ddl_empty_for_trial(RangeVarGetRelid(lfirst(lc), AccessExclusiveLock, true));
 }

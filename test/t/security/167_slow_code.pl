@@ -143,6 +143,37 @@ $c->comes_to_be($two, 'SELECT v FROM bobs WHERE id = 2', 'after', "a constraint 
 $c->comes_to_be($one, q(SELECT node_name FROM quorum.health WHERE check_name = 'differences' AND state = 'critical' AND detail ~ 'checked'),
 	$two->name, 'the member that has given up on the row says that it differs');
 
+# --- statements that meet rows which only the second member has ---
+
+my $tables = 0;
+
+# In the SQL, # stands for the name of such a table. Returns the SQLSTATE at the origin.
+sub on_own_rows
+{
+	my ($sql) = @_;
+	my $table = 'own' . ++$tables;
+
+	$c->ddl("$ann CREATE UNLOGGED TABLE $table (v text)");
+	run($two, "$ann INSERT INTO $table VALUES ('a b')");
+	my ($state) = $c->try_sql($one, $ann . $sql =~ s/#/$table/gr);
+	$c->settle;
+	return $state;
+}
+
+sub skipped { return scalar(() = slurp_file($two->logfile) =~ /schema statement of another member was skipped/g); }
+
+$c->ddl(qq(CREATE EXTENSION hstore; $ann CREATE FUNCTION perform(statement text) RETURNS int LANGUAGE plpgsql AS 'BEGIN EXECUTE statement; RETURN 1; END'));
+for my $statement (
+	'ALTER TABLE # ALTER v TYPE tsquery USING v::tsquery',
+	'ALTER TABLE # ALTER v TYPE hstore USING v::hstore',
+	q(ALTER TABLE # ADD w int DEFAULT perform('SELECT quorum.advisory_xact_lock(1)')),
+	q(CREATE INDEX ON # (act(CASE v WHEN 'a b' THEN '42501' END))))
+{
+	my $before = skipped();
+
+	is(on_own_rows($statement) . (skipped() - $before), 1, "whatever its error, the member skips $statement");
+}
+
 # --- a statement that is applied from the log, as by a member that was down ---
 
 $c->ddl("$ann CREATE TABLE unending (v text PRIMARY KEY); INSERT INTO unending VALUES ('endless')");
