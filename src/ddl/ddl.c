@@ -58,6 +58,7 @@
 #include "ddl/ddl_trial.h"
 #include "ddl/concurrent_index.h"
 #include "ddl/view_rows.h"
+#include "rows/delivery.h"
 #include "rows/tables.h"
 #include "rows/uncaptured.h"
 
@@ -382,6 +383,10 @@ send_statement(DdlPlan *plan)
 	/* Its keys stand for the catalog rows that it has locked. They count only if the transaction is proposed anyway. */
 	if (plan->effect == GRANT_CHANGES_NOTHING)
 		return;
+
+	/* A member may skip an earlier statement for its own rows, and this one may need it. */
+	if (delivery_has(FACT_ORDINARY_SCAN))
+		delivery_note(FACT_ROW_WORK);
 	ddlrows_empty(plan);
 	ddl_add_setting(plan, SCRIPT_SETTINGS, plan->ops->runs_script ? script_settings_pack() : NULL);
 	ddl_add_setting(plan, TYPE_OIDS, plan->type_oids->data);

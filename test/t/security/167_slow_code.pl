@@ -174,6 +174,9 @@ for my $statement (
 	is(on_own_rows($statement) . (skipped() - $before), 1, "whatever its error, the member skips $statement");
 }
 
+is(on_own_rows('BEGIN; ALTER TABLE # ADD w int NOT NULL; CREATE VIEW of_# AS SELECT w FROM #; COMMIT'), '42703',
+	'a transaction fails if it goes on to need what a member would skip');
+
 # --- a statement that is applied from the log, as by a member that was down ---
 
 $c->ddl("$ann CREATE TABLE unending (v text PRIMARY KEY); INSERT INTO unending VALUES ('endless')");
