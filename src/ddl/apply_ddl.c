@@ -18,6 +18,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_largeobject.h"
 #include "commands/extension.h"
 #include "commands/sequence.h"
 #include "commands/tablecmds.h"
@@ -43,12 +44,14 @@
 #include "rows/store/apply_handover.h"
 #include "ddl/forced_index.h"
 #include "compat.h"
+#include "lib/code_limit.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/ddl_trial.h"
+#include "ddl/schema_commands.h"
 #include "ddl/statement_summary.h"
 #include "node/apply_conflict.h"
 #include "pg/decoding.h"
@@ -496,29 +499,71 @@ apply_statement(WsRecord *rec)
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_DATABASE, quorum_database);	/* it has changed the database itself */
 }
 
+/* ---------- functions that would change this member alone ---------- */
+
 /*
- * A function that a statement calls here, such as the default of an ordinary table, would change
- * this member alone. The tables that a script changes are replaced after it (ddl_rows.c).
+ * Is a user's statement being applied, or an expression of an index evaluated for an applied row?
+ * The tables that a script changes are replaced after it (ddl_rows.c), and so are those of a catch-up.
  */
+static bool
+evaluates_here_alone(void)
+{
+	return ((apply_in_statement && apply_in_user_statement) || (code_limit_is_running() && replication_is_applying())) &&
+		!creating_extension && !schema_log_is_replaying();
+}
+
+static _Noreturn void
+refuse_change(const char *what)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_S_R_E_MODIFYING_SQL_DATA_NOT_PERMITTED),
+			 errmsg("a function of a schema statement or index would change %s on one member alone", what),
+			 errdetail("Each member calls the function for its own rows and indexes."),
+			 errhint("Call the function in an UPDATE instead.")));
+}
+
+/* We write our own tables as internal_sql_begin() does. */
+static void
+refuse_if_replicated(Oid relid)
+{
+	if (tables_id_of_oid(relid) != 0 && !(tables_is_own_namespace(get_rel_namespace(relid)) && superuser() && InNoForceRLSOperation()))
+		refuse_change(psprintf("replicated table \"%s\"", get_rel_name(relid)));
+}
+
 static void
 refuse_replicated_changes(const PlannedStmt *stmt)
 {
 	ListCell   *lc;
 
-	if (!apply_in_user_statement || creating_extension || schema_log_is_replaying())
-		return;
-	foreach(lc, stmt->resultRelations)
-	{
-		Oid			relid = rt_fetch(lfirst_int(lc), stmt->rtable)->relid;
-
-		if (!tables_is_own_namespace(get_rel_namespace(relid)) && tables_id_of_oid(relid) != 0)
-			ereport(ERROR,
-					(errcode(ERRCODE_S_R_E_MODIFYING_SQL_DATA_NOT_PERMITTED),
-					 errmsg("a function of a schema statement would change replicated table \"%s\" on one member alone", get_rel_name(relid)),
-					 errdetail("Each member runs the statement, and calls the function for its own rows."),
-					 errhint("Call the function in an UPDATE instead.")));
-	}
+	foreach(lc, evaluates_here_alone() ? stmt->resultRelations : NIL)
+		refuse_if_replicated(rt_fetch(lfirst_int(lc), stmt->rtable)->relid);
 }
+
+/* DROP OWNED drops large objects by itself. */
+void
+apply_check_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	if (access == OAT_TRUNCATE && evaluates_here_alone())
+		refuse_if_replicated(object_id);
+	if (class_id == LargeObjectRelationId && (access == OAT_POST_CREATE || (access == OAT_DROP && code_limit_is_running())) &&
+		evaluates_here_alone() && schema_is_whole_database())
+		refuse_change("a large object");
+}
+
+/* A temporary function does not outlast the call that creates it (lib/user_code.h). */
+void
+apply_check_nested_statement(Node *stmt)
+{
+	char	   *name;
+
+	if (!code_limit_is_running() || !evaluates_here_alone() || ddl_route(stmt) <= DDL_LOCAL)
+		return;
+	if (!IsA(stmt, CreateFunctionStmt) ||
+		!isTempNamespace(QualifiedNameGetCreationNamespace(castNode(CreateFunctionStmt, stmt)->funcname, &name)))
+		refuse_change("the schema");
+}
+
+/* ---------- queries ---------- */
 
 /*
  * VALIDATE, ATTACH, DETACH and ALTER COLUMN TYPE check foreign keys, although the rows that are
@@ -534,7 +579,7 @@ apply_answers_query(QueryDesc *query)
 	const char *sql = query->sourceText;
 	bool		seeks_parent;
 
-	if (apply_in_statement)
+	if (query->plannedstmt->resultRelations != NIL)
 		refuse_replicated_changes(query->plannedstmt);
 	if (!apply_rows_are_checked || sql == NULL)
 		return false;

@@ -134,6 +134,7 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 	if (access == OAT_FUNCTION_EXECUTE && ddl_running != NULL &&
 		(object_id >= FirstNormalObjectId || func_volatile(object_id) != PROVOLATILE_IMMUTABLE))
 		ddl_running->calls_functions = true;
+	apply_check_object_access(access, class_id, object_id);
 	if (access != OAT_DROP && access != OAT_POST_ALTER && access != OAT_POST_CREATE)
 		return;
 	if (!node_is_loaded() || !IsTransactionState() || !session_in_quorum_database())

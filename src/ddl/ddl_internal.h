@@ -256,6 +256,10 @@ extern bool apply_in_statement;
 /* Meanwhile: it is too late to object to that statement. */
 extern bool apply_is_decided;
 
+/* These refuse what a user's function would change on this member alone. */
+extern void apply_check_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
+extern void apply_check_nested_statement(Node *stmt);
+
 /* ---------- ddl_skip.c ---------- */
 
 extern bool ddl_may_be_skipped(const char *statement, int sqlstate);

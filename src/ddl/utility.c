@@ -162,6 +162,7 @@ run_applied_statement(const DdlOps *ops, Utility *u)
 	Node	   *stmt;
 
 	Assert(ddl_running == NULL);
+	apply_check_nested_statement(u->pstmt->utilityStmt);
 	GetUserIdAndSecContext(&user, &restrictions);
 	u->pstmt = copyObject(u->pstmt);
 	stmt = u->pstmt->utilityStmt;

@@ -63,6 +63,12 @@ code_limit_set_each(int64 limit_ms)
 }
 
 bool
+code_limit_is_running(void)
+{
+	return running;
+}
+
+bool
 code_limit_was_reached(void)
 {
 	bool		result = reached;

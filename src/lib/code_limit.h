@@ -30,6 +30,9 @@ extern void code_limit_set_each(int64 limit_ms);
  */
 extern void code_limit_run(void (*function) (void *arg), void *arg, bool blame_all);
 
+/* Within code_limit_run(), with or without a limit? */
+extern bool code_limit_is_running(void);
+
 /* After an error: did the last call fail for lack of time? True only once. */
 extern bool code_limit_was_reached(void);
 

@@ -177,6 +177,24 @@ for my $statement (
 is(on_own_rows('BEGIN; ALTER TABLE # ADD w int NOT NULL; CREATE VIEW of_# AS SELECT w FROM #; COMMIT'), '42703',
 	'a transaction fails if it goes on to need what a member would skip');
 
+# --- functions that would change one member alone ---
+
+$c->ddl(qq($ann CREATE TABLE kept (id int); INSERT INTO kept VALUES (1); SELECT lo_create(4711);
+	CREATE FUNCTION perform_there(statement text) RETURNS int IMMUTABLE LANGUAGE plpgsql
+	AS 'BEGIN RETURN CASE current_setting(''port'') WHEN ''@{[ $two->port ]}'' THEN public.perform(statement) END; END'));
+my $shared = q(SELECT (SELECT count(*) FROM kept), has_table_privilege('bob', 'kept', 'SELECT'),
+	(SELECT array_agg(oid) FROM pg_largeobject_metadata), (SELECT count(*) FROM quorum.saga));
+
+for my $change ('INSERT INTO public.kept VALUES (2)', 'TRUNCATE public.kept', 'GRANT SELECT ON public.kept TO bob',
+	'SELECT lo_create(0)', 'SELECT lo_unlink(4711)', q(SELECT quorum.start_saga('alone', '{NULL}')))
+{
+	on_own_rows("ALTER TABLE # ADD w int DEFAULT perform(\$\$$change\$\$)");
+	is(run($two, $shared), '1|f|{4711}|0', "a default does not run $change for one member's rows");
+	$c->ddl("$ann CREATE TABLE indexed$tables (v text); CREATE INDEX i$tables ON indexed$tables (perform_there(v));
+		INSERT INTO indexed$tables VALUES (\$\$$change\$\$)");
+	is(valid($tables) . run($two, $shared), 'f1|f|{4711}|0', "$change costs an index whose function runs it");
+}
+
 # --- a statement that is applied from the log, as by a member that was down ---
 
 $c->ddl("$ann CREATE TABLE unending (v text PRIMARY KEY); INSERT INTO unending VALUES ('endless')");
