@@ -7,6 +7,8 @@
  */
 #include "postgres.h"
 
+#include <sys/resource.h>
+
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "commands/extension.h"
@@ -19,10 +21,15 @@
 #include "ddl/other_extensions.h"
 #include "ddl/type_oids.h"
 #include "feature.h"
+#include "lib/monotonic.h"
 #include "node/node.h"
 #include "node/starting.h"
 #include "rows/citus.h"
 #include "rows/delivery.h"
+#include "rows/writeset_build.h"
+
+/* Index expressions are slow from 100 ms on (rows/delivery.c), and statements from a second. */
+#define STATEMENT_DISCOUNT	10
 
 /* The part of ddl_depth that counts users' statements rather than our own. */
 static int	user_ddl_depth = 0;
@@ -65,6 +72,30 @@ is_of_replicated_script(const DdlPlan *plan)
 	return creating_extension && ddl_running != NULL && ddl_depth == user_ddl_depth && plan->route == DDL_REPLICATED;
 }
 
+static int64
+cpu_time_us(void)
+{
+	struct rusage usage;
+
+	(void) getrusage(RUSAGE_SELF, &usage);
+	return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * USECS_PER_SEC + usage.ru_utime.tv_usec + usage.ru_stime.tv_usec;
+}
+
+/*
+ * A statement can be slow without any rows, and would be so in the apply workers, too. Waits for
+ * locks are not repeated there, but those of functions may be.
+ */
+static void
+execute_timed(const DdlPlan *plan, const Utility *u)
+{
+	const int64 begun_us = node_monotonic_us();
+	const int64 begun_cpu_us = cpu_time_us();
+
+	type_oids_execute(u);
+	writeset_contents.evaluation_us +=
+		(plan->calls_functions ? node_monotonic_us() - begun_us : cpu_time_us() - begun_cpu_us) / STATEMENT_DISCOUNT;
+}
+
 static void
 run_schema_statement(DdlPlan *plan, Utility *u)
 {
@@ -100,6 +131,8 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 		u->pstmt = plan->pstmt;
 	if (plan->route == DDL_MAINTENANCE && !IsA(plan->stmt, RefreshMatViewStmt))
 		maintenance_execute(plan, u);
+	else if (plan->route == DDL_REPLICATED)
+		execute_timed(plan, u);
 	else
 		type_oids_execute(u);
 	set_running(plan->outer);

@@ -195,6 +195,13 @@ for my $change ('INSERT INTO public.kept VALUES (2)', 'TRUNCATE public.kept', 'G
 	is(valid($tables) . run($two, $shared), 'f1|f|{4711}|0', "$change costs an index whose function runs it");
 }
 
+# --- a statement that is slow without any rows ---
+
+$c->ddl(qq($ann CREATE TABLE empty (v int); CREATE FUNCTION dawdle() RETURNS bool IMMUTABLE LANGUAGE plpgsql AS \$\$ BEGIN
+	IF current_setting('port') = '@{[ $one->port ]}' THEN PERFORM pg_sleep(1.1); ELSE RAISE LOG 'dawdling'; END IF; RETURN true; END \$\$;
+	CREATE INDEX ON empty (v) WHERE dawdle()));
+like(slurp_file($two->logfile), qr/apply ahead LOG: +dawdling/, 'a slow statement is applied ahead, beside the commits of others');
+
 # --- a statement that is applied from the log, as by a member that was down ---
 
 $c->ddl("$ann CREATE TABLE unending (v text PRIMARY KEY); INSERT INTO unending VALUES ('endless')");
