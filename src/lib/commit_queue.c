@@ -31,6 +31,9 @@ enum QueueWait
 /* The transaction that has last stopped waiting for another role. */
 static LocalTransactionId impatient = InvalidLocalTransactionId;
 
+/* The holder for which this session has last waited briefly, and in vain. */
+static VirtualTransactionId outlaster;
+
 LOCKTAG
 commit_queue_tag(CommitQueueKind kind, uint32 id)
 {
@@ -158,8 +161,25 @@ commit_queue_enter_in_mode(CommitQueueKind kind, bool exclusive, int timeout_ms)
 	(void) queue_acquire(kind, 0, exclusive ? ExclusiveLock : ShareLock, timeout_ms);
 }
 
+static bool
+is_held_by_outlaster(const LOCKTAG *tag, LOCKMODE mode)
+{
+	if (!VirtualTransactionIdIsValid(outlaster))
+		return false;
+	for (const VirtualTransactionId *holder = GetLockConflicts(tag, mode, NULL); VirtualTransactionIdIsValid(*holder); holder++)
+	{
+		if (VirtualTransactionIdEquals(*holder, outlaster))
+			return true;
+	}
+	return false;
+}
+
 void
 commit_queue_enter_briefly(CommitQueueKind kind, bool exclusive)
 {
-	commit_queue_enter_in_mode(kind, exclusive, LockTimeout > 0 ? Min(LockTimeout, BRIEF_MS) : BRIEF_MS);
+	const LOCKTAG tag = commit_queue_tag(kind, 0);
+	const LOCKMODE mode = exclusive ? ExclusiveLock : ShareLock;
+
+	if (!is_held_by_outlaster(&tag, mode) && !queue_acquire(kind, 0, mode, LockTimeout > 0 ? Min(LockTimeout, BRIEF_MS) : BRIEF_MS))
+		outlaster = *GetLockConflicts(&tag, mode, NULL);
 }

@@ -36,7 +36,7 @@ extern bool commit_queue_enter(CommitQueueKind kind, uint32 id, int timeout_ms);
 /* The same for a queue of the whole database, which can be shared. */
 extern void commit_queue_enter_in_mode(CommitQueueKind kind, bool exclusive, int timeout_ms);
 
-/* For one whose holders may go on for any time. */
+/* For one whose holders may go on for any time. A session does not wait twice for the same. */
 extern void commit_queue_enter_briefly(CommitQueueKind kind, bool exclusive);
 
 /*

@@ -59,6 +59,15 @@ is($c->state_of_error($session, 'SELECT pg_advisory_lock(1)'), '', 'a grant coun
 is($n1->safe_psql($db, 'SELECT pg_try_advisory_lock(1)'), 'f', 'and the lock is one of the cluster');
 $session->quit;
 
+# --- the queue of GRANT statements ---
+
+my ($idler, $granter) = map { $c->session($n1) } 1, 2;
+$c->error_of($idler, 'SET ROLE reader; BEGIN \; GRANT SELECT ON pg_class TO reader');
+$granter->query(q(SET log_lock_waits = on; SET deadlock_timeout = '1ms'; SET client_min_messages = log));
+like($c->error_of($granter, q(SET lock_timeout = '1s'; GRANT SELECT ON counted TO reader)), qr/still waiting/, "GRANT waits for another role's open one");
+unlike($c->error_of($granter, 'REVOKE SELECT ON counted FROM reader'), qr/still waiting|ERROR/, 'but only once in a session');
+$_->quit for $idler, $granter;
+
 # --- a connection belongs to a user mapping ---
 
 $n1->safe_psql($db, 'CREATE DATABASE crm');
