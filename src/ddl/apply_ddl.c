@@ -19,9 +19,11 @@
 #include "catalog/pg_database.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
+#include "catalog/pg_tablespace.h"
 #include "commands/extension.h"
 #include "commands/sequence.h"
 #include "commands/tablecmds.h"
+#include "commands/tablespace.h"
 #include "commands/trigger.h"
 #include "executor/spi.h"
 #include "fmgr.h"
@@ -32,6 +34,7 @@
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -243,6 +246,23 @@ set_for_statement(const char *name, const char *value)
 		return;
 	(void) set_config_option(name, value, PGC_SUSET, PGC_S_SESSION,
 							 GUC_ACTION_SAVE, true, may_miss ? DEBUG1 : 0, false);
+}
+
+/*
+ * The setting is this member's, and may be what the database's owner had chosen when this process
+ * began. pg_global, the database's own tablespace, or one that the role may not use, can fail the statement.
+ */
+static void
+avoid_unusable_tablespace(Oid role)
+{
+	const char *name = GetConfigOption("default_tablespace", false, false);
+	const Oid	tablespace = name[0] != '\0' ? get_tablespace_oid(name, true) : InvalidOid;
+
+	if (OidIsValid(tablespace) &&
+		(tablespace == GLOBALTABLESPACE_OID || tablespace == MyDatabaseTableSpace ||
+		 !DatumGetBool(DirectFunctionCall3(has_tablespace_privilege_id_id, ObjectIdGetDatum(role), ObjectIdGetDatum(tablespace),
+										   CStringGetTextDatum("CREATE")))))
+		set_for_statement("default_tablespace", "");
 }
 
 static void
@@ -457,6 +477,7 @@ apply_statement(WsRecord *rec)
 			session_user = get_role_oid(value, false);
 	}
 	set_for_statement("search_path", zero_terminated(rec->search_path));
+	avoid_unusable_tablespace(role);
 	start_time_set(transaction_time, statement_time);
 	apply_in_statement = true;
 	apply_is_decided = MyProcPort == NULL && !is_tried;

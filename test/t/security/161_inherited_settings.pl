@@ -97,6 +97,13 @@ $n1->safe_psql($db, qq(ALTER DATABASE $db RESET quorum.commit_timeout; ALTER DAT
 	CREATE ROLE clerk LOGIN IN ROLE app; SET ROLE clerk; SELECT quorum.start_saga('s', '{step, step}')));
 $c->comes_to_be($n1, q(SELECT string_agg(result::text, ' ') FROM quorum.saga_step), '"clerk" "clerk"', 'a saga runs as its owner');
 
+# The apply worker keeps the value that it has started with.
+$c->ddl("SET ROLE app; ALTER DATABASE $db SET default_tablespace = pg_global");
+$n2->stop('fast');
+start($c, $n2);
+$c->ddl("SET ROLE app; ALTER DATABASE $db RESET default_tablespace; CREATE TABLE placed (id int PRIMARY KEY)");
+is($n2->safe_psql($db, q(SELECT reltablespace FROM pg_class WHERE relname = 'placed')), 0, 'a tablespace that cannot be used is not');
+
 # An administrator's shell gets the database's settings, but for those that the command depends on.
 $n1->safe_psql($db, join '', map { "ALTER DATABASE $db RESET $_;" } grep { !/^(role|search_path)$/ } keys %settings);
 {
