@@ -21,6 +21,9 @@ SELECT '{a:1}x'::vclock;
 SELECT '{"a:1}'::vclock;
 SELECT ('{' || repeat('x', 256) || ':1}')::vclock;
 SELECT ('{' || string_agg('n' || g || ':1', ',') || '}')::vclock IS NULL FROM generate_series(1, 65536) g;
+-- memory for quoted names does not grow with the square of their number
+SELECT (SELECT sum(total_bytes) < 30e6 FROM pg_backend_memory_contexts WHERE c IS NOT NULL) AS small
+FROM (SELECT json_object_agg(g, 1)::text::vclock FROM generate_series(1, 5000) g OFFSET 0) s(c);
 SELECT length(('{' || string_agg('n' || g || ':1', ',') || '}')::vclock::text) FROM generate_series(1, 65535) g;
 -- equal is equal, in whatever order and with zeros it was written
 SELECT '{b:2,a:1,c:0}'::vclock = '{a:1,b:2}'::vclock AS eq, '{a:1}'::vclock <> '{a:2}'::vclock AS ne;

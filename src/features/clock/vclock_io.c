@@ -82,7 +82,7 @@ skip_space(const char **at)
 static char *
 parse_quoted(const char **at, uint32 *length)
 {
-	char	   *name = palloc(strlen(*at) + 1);
+	char	   *name = palloc(VCLOCK_MAX_NAME_LEN);
 
 	*length = 0;
 	while (**at != '"')
@@ -91,7 +91,10 @@ parse_quoted(const char **at, uint32 *length)
 			(*at)++;
 		if (**at == '\0')
 			return NULL;
-		name[(*length)++] = *(*at)++;
+		if (*length < VCLOCK_MAX_NAME_LEN)	/* the caller refuses a longer one */
+			name[*length] = **at;
+		(*length)++;
+		(*at)++;
 	}
 	(*at)++;
 	return name;
