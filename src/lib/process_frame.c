@@ -60,9 +60,8 @@ static const char *const inherited[] = {
 	"wal_skip_threshold",
 	"work_mem",
 
-	/* They concern connections and their passwords. */
+	/* They concern connections. */
 	"application_name",
-	"scram_iterations",
 	"tcp_keepalives_count",
 	"tcp_keepalives_idle",
 	"tcp_keepalives_interval",

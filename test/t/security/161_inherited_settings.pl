@@ -97,12 +97,17 @@ $n1->safe_psql($db, qq(ALTER DATABASE $db RESET quorum.commit_timeout; ALTER DAT
 	CREATE ROLE clerk LOGIN IN ROLE app; SET ROLE clerk; SELECT quorum.start_saga('s', '{step, step}')));
 $c->comes_to_be($n1, q(SELECT string_agg(result::text, ' ') FROM quorum.saga_step), '"clerk" "clerk"', 'a saga runs as its owner');
 
+$c->ddl("SET ROLE app; ALTER DATABASE $db SET scram_iterations = 5000") if QuorumCluster::major() >= 16;
+
 # The apply worker keeps the value that it has started with.
 $c->ddl("SET ROLE app; ALTER DATABASE $db SET default_tablespace = pg_global");
 $n2->stop('fast');
 start($c, $n2);
-$c->ddl("SET ROLE app; ALTER DATABASE $db RESET default_tablespace; CREATE TABLE placed (id int PRIMARY KEY)");
+$c->ddl("SET ROLE app; ALTER DATABASE $db RESET default_tablespace");
+$c->ddl('SET ROLE app; CREATE TABLE placed (id int PRIMARY KEY)');
 is($n2->safe_psql($db, q(SELECT reltablespace FROM pg_class WHERE relname = 'placed')), 0, 'a tablespace that cannot be used is not');
+like($n2->safe_psql($db, q(SELECT rolpassword FROM pg_authid WHERE rolname = 'quorum_member')), qr/^SCRAM-SHA-256\$4096:/,
+	"the owner does not choose how long a start takes to hash the members' password");
 
 # An administrator's shell gets the database's settings, but for those that the command depends on.
 $n1->safe_psql($db, join '', map { "ALTER DATABASE $db RESET $_;" } grep { !/^(role|search_path)$/ } keys %settings);
