@@ -242,6 +242,22 @@ check_quota_stays(const char *role, const char *heir)
 				 errhint("Release them first, or run the statement as a role with CREATEROLE.")));
 }
 
+/* Its steps will run as the heir, so PostgreSQL's rule for functions applies. Before 16, any member can SET ROLE. */
+static void
+check_may_give_sagas(const char *role, const char *heir)
+{
+	/* A saga that is started after this check makes us lose. */
+	add_role_key(role, true, node_snapshot_index());
+	if (query_latest(psprintf("SELECT 1 FROM quorum.saga WHERE owner = %s AND NOT pg_has_role(%u::oid, %s::name, CASE "
+							  "WHEN current_setting('server_version_num')::int >= 160000 THEN 'SET' ELSE 'MEMBER' END) LIMIT 1",
+							  quote_literal_cstr(role), GetUserId(), quote_literal_cstr(heir))) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be able to SET ROLE \"%s\"", heir),
+				 errdetail("Role \"%s\" has sagas, whose steps would run as that role.", role),
+				 errhint("Delete them from quorum.saga first.")));
+}
+
 static void
 pass_owned(List *roles, const char *heir)
 {
@@ -253,6 +269,8 @@ pass_owned(List *roles, const char *heir)
 
 		if (heir != NULL && strcmp(role, heir) == 0)
 			continue;
+		if (heir != NULL)
+			check_may_give_sagas(role, heir);
 		pass_rows(role, heir);
 		if (!owns_any(role, true))
 			continue;

@@ -93,6 +93,16 @@ is(unlock('heir', 'a 2', $tokens[1]), 't', 'the heir releases a lock');
 as('heir', q(SELECT quorum.finish_step('a', 1)));
 $c->comes_to_be($n1, q(SELECT who FROM effect WHERE what = 'a'), 'heir', 'and the saga goes on as the heir');
 
+# Before 16, every member of a role can become it.
+if (QuorumCluster::major() >= 16)
+{
+	$c->ddl(q(CREATE ROLE boss LOGIN CREATEDB; CREATE ROLE clerk LOGIN; GRANT boss TO clerk WITH INHERIT TRUE, SET FALSE;
+		SET ROLE clerk; SELECT quorum.start_saga('gift', '{NULL, step}')));
+	$c->fails_with($n1, 'SET ROLE clerk; REASSIGN OWNED BY clerk TO boss', '42501', qr/SET ROLE/, 'no saga is given to a role that its giver cannot become');
+	$c->ddl('GRANT boss TO clerk WITH SET TRUE; SET ROLE clerk; REASSIGN OWNED BY clerk TO boss');
+	is($n2->safe_psql($db, q(SELECT owner FROM quorum.saga WHERE name = 'gift')), 'boss', 'with that right it is');
+}
+
 # --- DROP OWNED ---
 
 $c->fails_with($n1, 'SET ROLE heir; SELECT quorum.advisory_lock(1); DROP OWNED BY heir', '55006', qr/holds locks/,
