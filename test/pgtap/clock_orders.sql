@@ -3,7 +3,7 @@
 BEGIN;
 SET LOCAL search_path = public, quorum;
 SET LOCAL client_min_messages = warning;
-SELECT plan(31);
+SELECT plan(32);
 
 -- --- hlc: a total order, the one of (time, counter, node) ---
 
@@ -92,6 +92,9 @@ SELECT is((SELECT count(*) FROM v WHERE NOT vclock_prune(v, '{a,c}') <@ v OR vcl
 		OR vclock_get(vclock_prune(v, '{a,c}'), 'c') <> c OR NOT vclock_limit(v, 2) <@ v
 		OR (SELECT count(*) FROM vclock_entries(vclock_limit(v, 2))) > 2),
 	0::bigint, 'vclock: pruned is contained');
+SET LOCAL statement_timeout = '1 min';
+SELECT is(vclock_prune(jsonb_object_agg('n' || g, g)::vclock, array_fill('nxxxxx'::text, '{200000}') || 'n7'::text), '{n7:7}'::vclock,
+	'vclock: pruning does not compare each node with each name') FROM generate_series(1, 65535) g;
 
 SELECT * FROM finish();
 ROLLBACK;

@@ -22,6 +22,7 @@
 #include "features/clock/vclock.h"
 #include "common/hashfn.h"
 #include "funcapi.h"
+#include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 
@@ -313,29 +314,13 @@ vclock_entries(PG_FUNCTION_ARGS)
 
 /* ---------- pruning ---------- */
 
-static bool
-is_listed(const VClockItem *item, const Datum *names, const bool *nulls, int nnames)
-{
-	for (int i = 0; i < nnames; i++)
-	{
-		text	   *name;
-
-		if (nulls[i])
-			continue;
-		name = DatumGetTextPP(names[i]);
-		if (vclock_compare_names(item->name, item->length, VARDATA_ANY(name),
-								 VARSIZE_ANY_EXHDR(name)) == 0)
-			return true;
-	}
-	return false;
-}
-
 /* Keep only the nodes listed. */
 Datum
 vclock_prune(PG_FUNCTION_ARGS)
 {
+	VClock	   *clock = PG_GETARG_VCLOCK_P(0);
 	VClockItem *items;
-	uint32		count = vclock_items(PG_GETARG_VCLOCK_P(0), &items);
+	uint32		count = vclock_items(clock, &items);
 	Datum	   *names;
 	bool	   *nulls;
 	int			nnames;
@@ -343,9 +328,15 @@ vclock_prune(PG_FUNCTION_ARGS)
 	deconstruct_array(PG_GETARG_ARRAYTYPE_P(1), TEXTOID, -1, false, TYPALIGN_INT,
 					  &names, &nulls, &nnames);
 	for (uint32 i = 0; i < count; i++)
+		items[i].counter = 0;
+	for (int i = 0; i < nnames; i++)
 	{
-		if (!is_listed(&items[i], names, nulls, nnames))
-			items[i].counter = 0;
+		text	   *name = nulls[i] ? NULL : DatumGetTextPP(names[i]);
+		int			at = name == NULL ? -1 : vclock_find(clock, VARDATA_ANY(name), VARSIZE_ANY_EXHDR(name));
+
+		CHECK_FOR_INTERRUPTS();
+		if (at >= 0)
+			items[at].counter = clock->entries[at].counter;
 	}
 	PG_RETURN_POINTER(vclock_build(items, count));
 }
