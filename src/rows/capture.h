@@ -78,6 +78,7 @@ extern void notify_before_proposal(void);
 extern void notify_subcommit(int nest_level);
 extern void notify_subabort(int nest_level);
 extern void notify_apply(const WsRecord *record);
+extern void notify_deliver(const char *channel, const char *payload);	/* while applying; dropped if the queue is full */
 
 /* mixed.c */
 extern void mixed_replicated_change(void);

@@ -175,13 +175,18 @@ notify_subabort(int nest_level)
 /* ---------- the apply worker ---------- */
 
 void
-notify_apply(const WsRecord *record)
+notify_deliver(const char *channel, const char *payload)
 {
 	if (queue_usage() > APPLY_WORKER_MAY_FILL)
 		ereport(WARNING,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("pg_quorum: a notification of another member is not delivered here, since the NOTIFY queue is full")));
 	else
-		Async_Notify(pnstrdup(record->channel.data, record->channel.len),
-					 pnstrdup(record->payload.data, record->payload.len));
+		Async_Notify(channel, payload);
+}
+
+void
+notify_apply(const WsRecord *record)
+{
+	notify_deliver(pnstrdup(record->channel.data, record->channel.len), pnstrdup(record->payload.data, record->payload.len));
 }

@@ -1,6 +1,7 @@
 # Elections over three servers.
 #
 # Set-up: quorum.lease_timeout, since leases have to run out.
+# Set-up: max_notify_queue_pages, where the server has it, to fill the queue.
 use strict;
 use warnings;
 
@@ -11,7 +12,7 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3, conf => q(
 quorum.lease_timeout = '1s'
-));
+) . (QuorumCluster::major() >= 17 ? "max_notify_queue_pages = 64\n" : ''));
 
 $c->found;
 
@@ -70,6 +71,19 @@ $_->quit for @observers;
 $c->restart($dead);
 $c->settle;
 $c->wait_until('nobody leads', sub { $c->ask($c->node(1), q(SELECT count(token) FROM quorum.election_leader('boss'))) eq '0' });
+
+SKIP:
+{
+	skip 'the NOTIFY queue has a fixed size of 8 GB', 1 if QuorumCluster::major() < 17;
+	my $idle = $c->session($c->node(2));
+
+	$idle->query('LISTEN other; BEGIN');
+	$c->node(1)->safe_psql($db, q(SELECT quorum.election_campaign(repeat(chr(1), 1000) || g), quorum.election_resign(repeat(chr(1), 1000) || g)
+		FROM generate_series(1, 40) g; SELECT quorum.election_campaign('last', lease => quorum.lease_open('1 h'))));
+	$c->comes_to_be($c->node(2), q(SELECT token IS NOT NULL, pg_notification_queue_usage() > 0.9 FROM quorum.election_leader('last')), 't|t',
+		'a member whose NOTIFY queue is full goes on applying elections');
+	$idle->quit;
+}
 
 $c->settle;
 $c->tables_equal([qw(quorum.election_value quorum.lock_grant quorum.lock_lease)], 'tables equal');

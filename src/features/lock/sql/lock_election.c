@@ -11,7 +11,6 @@
  */
 #include "postgres.h"
 
-#include "commands/async.h"
 #include "common/md5.h"
 #include "fmgr.h"
 #include "lib/stringinfo.h"
@@ -21,6 +20,7 @@
 #include "features/lock/sql/lock_election.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
+#include "rows/capture.h"
 
 #define CHANNEL_PREFIX "quorum_election_"
 
@@ -56,7 +56,7 @@ election_notify(Datum name, uint64 token)
 		appendStringInfo(&payload, ",\"token\":" INT64_FORMAT "}", lock_show_token(token));
 	else
 		appendStringInfoString(&payload, ",\"token\":null}");
-	Async_Notify(channel_of(name), payload.data);
+	notify_deliver(channel_of(name), payload.data);
 }
 
 /* election_channel(name) - where to LISTEN. */
