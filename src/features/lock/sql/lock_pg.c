@@ -138,6 +138,11 @@ is_held_in_cluster(const AdvisoryLock *lock)
 static bool
 counts_in_cluster(const AdvisoryLock *lock)
 {
+	const LocalLock *held = lock != NULL ? find_own_hold(lock) : NULL;
+
+	/* Otherwise the unlock of this hold would release the earlier one in the cluster. */
+	if (held != NULL && held->session_holds > 0)
+		return true;
 	return quorum_cluster_advisory_locks && !replication_is_applying() && session_in_quorum_database() &&
 		(node_in_cluster() || node_is_removed()) && (is_chosen || !writer_is_single() || (lock != NULL && is_held_in_cluster(lock)));
 }
