@@ -220,6 +220,15 @@ execute_on_latest(const char *sql, int nargs, Oid *types, Datum *values)
 	return SPI_execute_snapshot(plan, values, NULL, GetLatestSnapshot(), InvalidSnapshot, false, true, 0);
 }
 
+void
+internal_sql_execute_latest(const char *sql)
+{
+	int			result = execute_on_latest(sql, 0, NULL, NULL);
+
+	if (result < 0)
+		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
+}
+
 List *
 internal_sql_column_with(const char *sql, const SqlArg *args)
 {

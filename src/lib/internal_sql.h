@@ -59,6 +59,7 @@ extern void internal_sql_read_latest(const char *sql, int nargs, Oid *types, Dat
 
 /* Any statement, whose text may vary. */
 extern void internal_sql_execute(const char *sql);
+extern void internal_sql_execute_latest(const char *sql);	/* sees what is committed now */
 
 /* A column of the last result, counted from 1, in SPI's memory; NULL if null or no row. */
 extern char *internal_sql_text(uint64 row, int column);

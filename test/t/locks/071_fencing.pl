@@ -141,6 +141,35 @@ is(join(' ', map { state_of_error($a, shift_in(@$_)) || 'ok' } [ 'Europe/Berlin'
 is(state_of_error($a, q(CREATE ROLE clerk; CREATE TABLE desk (name text, token int); ALTER TABLE desk OWNER TO clerk;
 	SELECT quorum.fence_table('desk', 'name', 'token'); INSERT INTO desk VALUES ('d', 2))), '', 'a superuser fences the table of another role');
 is(state_of_error($a, q(INSERT INTO desk VALUES ('d', 1))), 'Q0001', 'and the fence holds');
+
+# the session has a plan for the former columns
+$a->query('ALTER TABLE desk ALTER token TYPE bigint');
+is(state_of_error($a, q(UPDATE desk SET token = 3)), '', 'the token gets another type');
+$a->query('ALTER TABLE desk RENAME token TO former; ALTER TABLE desk ADD token bigint');
+is(state_of_error($a, q(UPDATE desk SET token = 1)), 'Q0001', 'a new column of its name is the token');
+
+# rows that fence_table's own query could miss
+for my $isolation ('REPEATABLE READ', 'SERIALIZABLE')
+{
+	$a->query("CREATE TABLE shelf (name text, token int); BEGIN ISOLATION LEVEL $isolation; SELECT 1");
+	$c->settle;
+	$b->query(q(INSERT INTO shelf VALUES ('s', 35)));
+	$c->settle;
+	is(join(' ', map { state_of_error($a, $_) || 'ok' } q(SELECT quorum.fence_table('shelf', 'name', 'token'); COMMIT), q(INSERT INTO shelf VALUES ('s', 34))),
+		'ok Q0001', "rows after the snapshot of $isolation count as seen");
+	$a->query('DROP TABLE shelf, shelf_fence');
+}
+$a->query(q(GRANT quorum_admin TO clerk; GRANT CREATE ON SCHEMA public TO clerk; SET ROLE clerk;
+	CREATE TABLE shelf AS SELECT 's' AS name, 35 AS token; ALTER TABLE shelf ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY));
+is(state_of_error($a, q(SELECT quorum.fence_table('shelf', 'name', 'token'); RESET ROLE; INSERT INTO shelf VALUES ('s', 34))),
+	'Q0001', 'so do rows that a policy hides from the owner');
+
+# a second hold, taken with the setting off
+$a->query('SELECT pg_advisory_lock(5); SET quorum.cluster_advisory_locks = off; SELECT pg_advisory_lock(5), pg_advisory_unlock(5)');
+is($b->query('SELECT pg_try_advisory_lock(5)'), 'f', 'its unlock leaves the first hold in the cluster');
+$a->query('SELECT pg_advisory_unlock(5)');
+$c->wait_until('the last unlock releases it', sub { $b->query('SELECT pg_try_advisory_lock(5)') eq 't' });
+$b->query('SELECT pg_advisory_unlock(5)');
 $_->quit for $a, $b;
 $c->settle;
 $c->tables_equal([qw(account job job_fence quorum.lock_grant quorum.lock_memory quorum.lock_loss)], 'tables equal');

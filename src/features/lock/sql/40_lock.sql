@@ -512,6 +512,12 @@ CREATE FUNCTION quorum._fixed_resource(resource "any") RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_fixed_resource' LANGUAGE C STABLE STRICT;
 GRANT EXECUTE ON FUNCTION quorum._fixed_resource("any") TO quorum_admin;
 
+-- As the caller, who sees all committed rows of its own tables, whatever the isolation level and their policies.
+CREATE FUNCTION quorum._execute_on_latest(sql text) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_execute_on_latest' LANGUAGE C VOLATILE STRICT SET row_security = off;
+REVOKE ALL ON FUNCTION quorum._execute_on_latest(text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum._execute_on_latest(text) TO quorum_admin;
+
 -- The table beside rel that remembers the highest token of each resource.
 CREATE FUNCTION quorum._fence_memory(rel regclass) RETURNS regclass
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
@@ -576,10 +582,10 @@ BEGIN
 		'CREATE TABLE %I.%I (resource text COLLATE pg_catalog."C" PRIMARY KEY, token bigint NOT NULL)',
 		rel_schema, memory_name));
 	PERFORM quorum.add_table(format('%I.%I', rel_schema, memory_name)::regclass);
-	EXECUTE format(
+	PERFORM quorum._execute_on_latest(format(
 		'INSERT INTO %I.%I SELECT resource, max(t) FROM (SELECT (%s), %I FROM %s AS %I OFFSET 0) AS fence(r, t), '
 		'LATERAL (VALUES (r::text COLLATE "C"), (quorum._fixed_resource(r))) AS texts(resource) WHERE resource IS NOT NULL AND t IS NOT NULL GROUP BY 1',
-		rel_schema, memory_name, key_expression, token_column, rel, rel_name);
+		rel_schema, memory_name, key_expression, token_column, rel, rel_name));
 	IF rel_owner <> current_user THEN
 		PERFORM quorum.execute_ddl(format('ALTER TABLE %I.%I OWNER TO %I', rel_schema, memory_name, rel_owner));
 	END IF;

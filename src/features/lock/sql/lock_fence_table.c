@@ -55,6 +55,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_fence_row);
 PG_FUNCTION_INFO_V1(quorum_fixed_resource);
+PG_FUNCTION_INFO_V1(quorum_execute_on_latest);
 
 /* The value's text under fixed settings; NULL if the session's settings give the same. */
 static text *
@@ -91,6 +92,18 @@ quorum_fixed_resource(PG_FUNCTION_ARGS)
 	if (fixed == NULL)
 		PG_RETURN_NULL();
 	PG_RETURN_TEXT_P(fixed);
+}
+
+/* _execute_on_latest(sql) - for fence_table(), which must also find rows that its transaction's snapshot lacks */
+Datum
+quorum_execute_on_latest(PG_FUNCTION_ARGS)
+{
+	SavedRole	saved;
+
+	internal_sql_begin_as(&saved, GetUserId());
+	internal_sql_execute_latest(text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	internal_sql_end(&saved);
+	PG_RETURN_VOID();
 }
 
 static void
@@ -181,10 +194,11 @@ fence_trigger_evaluate(TriggerData *data, Datum *resource, int64 *token)
 	bool		no_token;
 	Datum		value;
 
-	/* The plan is kept by its text, so that names the parameter's type. */
-	internal_sql_run(psprintf("/* %u */ SELECT r::pg_catalog.text, t::pg_catalog.int8, r "
+	/* The plan is kept by its text. The regclass makes it this table's, and invalid when the columns change. */
+	internal_sql_run(psprintf("SELECT r::pg_catalog.text, t::pg_catalog.int8, r, '%u'::pg_catalog.regclass "
 							  "FROM (SELECT (%s), %s FROM (SELECT ($1).*) AS %s OFFSET 0) AS fence(r, t)",
-							  type, data->tg_trigger->tgargs[ARG_EXPRESSION], quote_identifier(data->tg_trigger->tgargs[ARG_TOKEN]),
+							  RelationGetRelid(data->tg_relation), data->tg_trigger->tgargs[ARG_EXPRESSION],
+							  quote_identifier(data->tg_trigger->tgargs[ARG_TOKEN]),
 							  quote_identifier(RelationGetRelationName(data->tg_relation))),
 					 1, &type, &row, NULL, SPI_OK_SELECT);
 	*resource = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &no_resource);
