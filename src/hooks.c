@@ -68,6 +68,7 @@
 #include "pg/hidden_indexes.h"
 #include "pg/snapshot_swap.h"
 #include "node/node.h"
+#include "node/plan_basis.h"
 #include "node/trial_relay.h"
 #include "rows/locks/row_window.h"
 #include "rows/session.h"
@@ -203,6 +204,7 @@ may_be_manager(void)
 static PlannedStmt *
 plan_query(Query *parse, const char *query_string, int cursor_options, ParamListInfo params)
 {
+	const PlanBasis basis = plan_basis_now();
 	Oid			owner = user_code_planning_owner(parse);
 	SavedRole	saved;
 	PlannedStmt *plan;
@@ -215,6 +217,7 @@ plan_query(Query *parse, const char *query_string, int cursor_options, ParamList
 	plan = tablesync_plan(prev_planner ? prev_planner : standard_planner, parse, query_string, cursor_options, params);
 	if (OidIsValid(owner))
 		user_code_end(&saved);
+	plan_basis = basis;
 	return plan;
 }
 
@@ -548,6 +551,7 @@ relation_invalidated(Datum arg, Oid relid)
 	tables_relation_invalidated(relid);
 	hidden_indexes_renew();
 	replay_relation_invalidated(relid);
+	plan_basis_note(PLAN_BASIS_RELATIONS, relid);
 	FEATURES_CALL(relation_invalidated, relid);
 }
 
@@ -555,6 +559,12 @@ static void
 sequence_invalidated(Datum arg, int cache, uint32 hash)
 {
 	FEATURES_CALL(relation_invalidated, SequenceRelationId);
+}
+
+static void
+plan_source_invalidated(Datum arg, int cache, uint32 hash)
+{
+	plan_basis_note(cache, hash);
 }
 
 /* ---------- installation ---------- */
@@ -566,6 +576,10 @@ hooks_install_invalidation(void)
 	CacheRegisterSyscacheCallback(SEQRELID, sequence_invalidated, (Datum) 0);
 	CacheRegisterSyscacheCallback(PROCOID, replay_function_invalidated, (Datum) 0);
 	CacheRegisterSyscacheCallback(REPLORIGNAME, ordercommit_origin_invalidated, (Datum) 0);
+	CacheRegisterSyscacheCallback(PROCOID, plan_source_invalidated, (Datum) 0);
+	CacheRegisterSyscacheCallback(NAMESPACEOID, plan_source_invalidated, (Datum) 0);
+	CacheRegisterSyscacheCallback(AUTHOID, plan_source_invalidated, (Datum) 0);
+	CacheRegisterSyscacheCallback(AUTHMEMROLEMEM, plan_source_invalidated, (Datum) 0);
 }
 
 #define INSTALL(hook, saved, function) (saved = hook, hook = function)

@@ -33,7 +33,7 @@ my %level = map { my $level = $_; map { $_ => $level } split ' ', $layers[$level
 my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), qw(
   raft/history.h log/rlog.h entry/certify.h entry/held.h entry/recheck.h entry/writeset.h
   node/apply_conflict.h node/flow_control.h node/formation.h node/mailbox.h node/own_address.h
-  node/prepared_state.h node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h
+  node/plan_basis.h node/prepared_state.h node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h
   node/timeouts.h node/trial_relay.h node/version.h node/writer.h node/clock/clock_shmem.h node/clock/hlc_type.h node/raft_worker/entry_kind.h
   node/raft_worker/former_member.h node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
   rows/capture.h rows/citus.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/locks/row_window.h
@@ -74,6 +74,7 @@ my @one_place = (
 	[qr{^#include "libpq/(?:libpq|libpq-be|auth)\.h"}, qr{^pg/client_socket\.h}, 'it needs the headers of Kerberos; include pg/client_socket.h'],
 	[qr/\bnode_shared\b/, qr{^node/}, 'the layout of shared memory is private to src/node'],
 	[qr/^\t.*\b(?:WaitLatch\w*|pg_usleep)\(/, qr{^(?:lib/sleep\.c|pg/)}, 'wait by lib/sleep.h'],
+	[qr/\bAsync_Notify\(/, qr{^rows/notify\.c}, 'a full NOTIFY queue must not stop the apply worker: use notify_deliver()'],
 	[qr/\bDefineCustom\w+\("/, qr{^(?:settings\.c|old_settings\.c|features/)}, "the kernel's settings are in src/settings.c"]);
 
 sub folder_of { return $_[0] =~ m{^(features/\w+|\w+)/} ? $1 : '.'; }

@@ -6,7 +6,7 @@
  *	read_hooks.c	where a statement meets its level (executor, utility commands)
  *	read_level.c	settings, and the wait that each level asks for
  *	read_snapshot.c	does a snapshot hold an entry; a younger one in its place
- *	read_plan.c		does a plan know all partitions that the wait has brought
+ *	read_plan.c		does a plan know the schema changes that the wait has brought
  *	read_explain.c	what EXPLAIN ANALYZE says about it
  *	read_info.c		SQL functions
  *	token*.c		causal tokens (token.h)
@@ -93,8 +93,8 @@ extern Portal read_utility_portal;
 
 /* ---------- read_plan.c ---------- */
 
-/* After the wait, while the query has its first snapshot. Raises 40001, which allows a replay. */
-extern void read_check_plan(const QueryDesc *query, ReadLevel level);
+/* After the wait for that entry. Raises 40001, which allows a replay. */
+extern void read_check_plan(const PlannedStmt *stmt, ReadLevel level, uint64 index);
 
 /* ---------- read_reads.c ---------- */
 

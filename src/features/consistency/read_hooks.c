@@ -27,9 +27,7 @@
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
-#include "storage/sinval.h"
 #include "tcop/utility.h"
-#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "tcop/pquery.h"
 #include "utils/portal.h"
@@ -39,6 +37,7 @@
 #include "rows/locks/ddl_lock.h"
 #include "features/consistency/read.h"
 #include "features/consistency/token.h"
+#include "pg/open_cursors.h"
 #include "pg/snapshot_swap.h"
 #include "node/node.h"
 #include "node/snapshot_index.h"
@@ -78,6 +77,9 @@ static uint32 transaction_lxid = 0; /* of which transaction that is; 0 none */
 static ReadReached missed;
 static TimestampTz missed_by = 0;
 
+/* The latest transaction that has called a function for large objects. */
+static uint32 large_object_lxid = 0;
+
 /* Even an eventual read waits for what this member had before its start (node/starting.h). */
 static bool
 may_have_to_wait(void)
@@ -101,10 +103,28 @@ read_hooks_forget(Snapshot snapshot)
 			known[i].snapshot = NULL;
 }
 
+/* No query is running, but that of a cursor goes on with the next FETCH. */
 static void
-forget_all(void)
+forget_all_but_cursors(void)
 {
-	nknown = next_known = 0;
+	int			kept = 0;
+	ListCell   *lc;
+
+	foreach(lc, open_cursors())
+	{
+		const QueryDesc *query = GetPortalByName(strVal(lfirst(lc)))->queryDesc;
+
+		for (int i = kept; query != NULL && i < nknown; i++)
+			if (known[i].snapshot == query->snapshot)
+			{
+				const Known of_cursor = known[i];
+
+				known[i] = known[kept];
+				known[kept++] = of_cursor;
+			}
+	}
+	nknown = kept;
+	next_known = 0;
 }
 
 static Known *
@@ -241,7 +261,6 @@ static void
 read_hooks_serve(QueryDesc *query, ReadLevel level)
 {
 	const PlannedStmt *stmt = query->plannedstmt;
-	uint64		invalidations = SharedInvalidMessageCounter;
 	ReadReached reached;
 
 	if (level == READ_CAUSAL && (stmt->rowMarks != NIL || stmt->resultRelations != NIL))
@@ -249,7 +268,10 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 	if (!snapshot_swap_is_possible(query, read_utility_portal) || is_borrowed(query->snapshot))
 	{
 		if (IsolationUsesXactSnapshot())
+		{
 			serve_in_transaction(query->snapshot, level);
+			read_check_plan(stmt, level, transaction_reached.index);
+		}
 		else
 			serve_fixed(query, level);
 		/* a snapshot that has to stay is only held to the session's token */
@@ -258,14 +280,10 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 		return;
 	}
 	read_reach(level, &reached);
+	read_check_plan(stmt, level, reached.index);
 	reached.index = Max(reached.index, node_snapshot_index());
 	if (!read_snapshot_holds(query->snapshot, reached.index))
-	{
-		AcceptInvalidationMessages();
-		if (invalidations != SharedInvalidMessageCounter)
-			read_check_plan(query, level);
 		snapshot_swap_query(query);
-	}
 	if (!read_reach_merged(query->plannedstmt->relationOids, level, query->snapshot))
 		snapshot_swap_query(query);
 	read_hooks_remember(query, &reached);
@@ -407,8 +425,10 @@ read_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
 	const ReadReached *before;
 
-	if (access != OAT_FUNCTION_EXECUTE || quorum_read_consistency == READ_EVENTUAL || !read_function_has_to_wait(object_id) ||
-		!read_level_applies() || InNoForceRLSOperation() || !ActiveSnapshotSet())
+	if (access != OAT_FUNCTION_EXECUTE || !read_function_has_to_wait(object_id))
+		return;
+	large_object_lxid = compat_proc_lxid(MyProc);
+	if (quorum_read_consistency == READ_EVENTUAL || !read_level_applies() || InNoForceRLSOperation() || !ActiveSnapshotSet())
 		return;
 	before = ActivePortal != NULL ? find_known(GetActiveSnapshot()) : NULL;
 	if (before == NULL || before->level != (ReadLevel) quorum_read_consistency)
@@ -436,12 +456,18 @@ DestReceiver *
 read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *dest)
 {
 	if (context == PROCESS_UTILITY_TOPLEVEL && nknown > 0)
-		forget_all();			/* no query is running */
+		forget_all_but_cursors();
 	switch (nodeTag(stmt))
 	{
 		case T_CopyStmt:
 			if (may_have_to_wait())
 				serve_copy((CopyStmt *) stmt);
+			break;
+		case T_CallStmt:
+			/* PL/pgSQL prepares a simple expression once in a transaction, and only that passes read_object_access(). */
+			if (large_object_lxid == compat_proc_lxid(MyProc) && context == PROCESS_UTILITY_TOPLEVEL &&
+				quorum_read_consistency != READ_EVENTUAL && read_level_applies() && ActiveSnapshotSet())
+				serve_active_snapshot(NIL);
 			break;
 		case T_ExecuteStmt:
 		case T_DeclareCursorStmt:

@@ -4,61 +4,114 @@
  *		Detecting plans that are too old for the read level.
  *
  * A statement is planned before it waits. Most schema changes that arrive
- * meanwhile need a lock that it holds, and cancel it. ATTACH PARTITION and
- * INHERIT do not, and the plan would silently lack the new table's rows.
+ * meanwhile need a lock that it holds, and cancel it. Those below do not, and
+ * the plan would silently give the answer of the former schema.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "access/htup_details.h"
-#include "access/table.h"
-#include "access/xact.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
-#include "utils/fmgroids.h"
+#include "miscadmin.h"
 #include "utils/lsyscache.h"
-#include "utils/snapmgr.h"
+#include "utils/rls.h"
+#include "utils/syscache.h"
 
 #include "features/consistency/read.h"
 #include "node/apply_conflict.h"
+#include "node/plan_basis.h"
 
 static bool
-has_child_after(Oid parent, Snapshot snapshot)
+relation_has_changed(const PlanBasis *basis, Oid relid)
 {
-	Relation	inherits = table_open(InheritsRelationId, AccessShareLock);
-	bool		found = false;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&key, Anum_pg_inherits_inhparent, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(parent));
-	scan = systable_beginscan(inherits, InheritsParentIndexId, true, NULL, 1, &key);
-	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		TransactionId xmin = HeapTupleHeaderGetXmin(tuple->t_data);
-
-		found = !TransactionIdIsCurrentTransactionId(xmin) && XidInMVCCSnapshot(xmin, snapshot);
-	}
-	systable_endscan(scan);
-	table_close(inherits, AccessShareLock);
-	return found;
+	return plan_basis_has_changed(basis, PLAN_BASIS_RELATIONS, relid);
 }
 
-void
-read_check_plan(const QueryDesc *query, ReadLevel level)
+static bool
+catalog_row_has_changed(const PlanBasis *basis, int cache, Oid object)
+{
+	return plan_basis_has_changed(basis, cache, GetSysCacheHashValue1(cache, ObjectIdGetDatum(object)));
+}
+
+/* ATTACH PARTITION and INHERIT change both tables. */
+static bool
+has_new_child(const PlanBasis *basis, Oid parent, const List *planned)
 {
 	ListCell   *lc;
 
-	foreach(lc, query->plannedstmt->rtable)
+	if (!relation_has_changed(basis, parent))
+		return false;
+	foreach(lc, find_inheritance_children(parent, NoLock))
+		if (relation_has_changed(basis, lfirst_oid(lc)) && !list_member_oid(planned, lfirst_oid(lc)))
+			return true;
+	return false;
+}
+
+/* Its schema was renamed, or a new table hides it in the search path. */
+static bool
+may_have_lost_name(const PlanBasis *basis, Oid relid)
+{
+	Oid			named = RelnameGetRelid(get_rel_name(relid));
+
+	return catalog_row_has_changed(basis, NAMESPACEOID, get_rel_namespace(relid)) ||
+		(OidIsValid(named) && named != relid && relation_has_changed(basis, named));
+}
+
+static bool
+may_have_other_policies(const PlanBasis *basis, Oid relid)
+{
+	return (plan_basis_has_changed(basis, AUTHMEMROLEMEM, 0) || catalog_row_has_changed(basis, AUTHOID, GetUserId())) &&
+		check_enable_rls(relid, InvalidOid, true) != RLS_NONE;
+}
+
+/* NULL: nothing that concerns the plan. */
+static char *
+describe_change(const PlanBasis *basis, const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->rtable)
 	{
 		const RangeTblEntry *table = lfirst_node(RangeTblEntry, lc);
 
-		if (table->rtekind == RTE_RELATION && has_child_after(table->relid, query->snapshot))
-			ereport(ERROR,
-					(conflict_errcode(),
-					 errmsg("the plan is older than read consistency \"%s\" requires", read_level_name(level)),
-					 errdetail("Table \"%s\" got a partition or child while the statement waited.", get_rel_name(table->relid)),
-					 errhint("The transaction might succeed if retried.")));
+		if (table->rtekind != RTE_RELATION)
+			continue;
+		if (has_new_child(basis, table->relid, stmt->relationOids))
+			return psprintf("Table \"%s\" got a partition or child", get_rel_name(table->relid));
+		if (may_have_lost_name(basis, table->relid))
+			return psprintf("The schema of \"%s\", or another table of that name, was changed", get_rel_name(table->relid));
+		if (may_have_other_policies(basis, table->relid))
+			return psprintf("Roles that select the policies of table \"%s\" were changed", get_rel_name(table->relid));
 	}
+
+	/* The planner may have put a function's body or result in the place of its call. */
+	foreach(lc, stmt->invalItems)
+	{
+		const PlanInvalItem *item = lfirst_node(PlanInvalItem, lc);
+
+		if (item->cacheId == PROCOID && plan_basis_has_changed(basis, PROCOID, item->hashValue))
+			return pstrdup("A function was changed");
+	}
+	return NULL;
+}
+
+void
+read_check_plan(const PlannedStmt *stmt, ReadLevel level, uint64 index)
+{
+	const PlanBasis basis = plan_basis;
+	const char *change;
+
+	if (basis.index >= index)
+		return;
+	plan_basis = plan_basis_now();
+	if (plan_basis.changes == (basis.lxid == plan_basis.lxid ? basis.changes : 0))
+		return;
+	change = describe_change(&basis, stmt);
+	if (change != NULL)
+		ereport(ERROR,
+				(conflict_errcode(),
+				 errmsg("the plan is older than read consistency \"%s\" requires", read_level_name(level)),
+				 errdetail("%s while the statement waited.", change),
+				 errhint("The transaction might succeed if retried.")));
 }

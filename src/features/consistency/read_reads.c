@@ -88,11 +88,12 @@ may_read_by_function(const PlannedStmt *stmt)
 	return !IsA(plan, ProjectSet);
 }
 
-/* Large objects are read without a query. */
+/* Large objects are read and written without a query. */
 bool
 read_function_has_to_wait(Oid function)
 {
-	return function == F_LO_OPEN || function == F_LO_GET_OID || function == F_LO_GET_OID_INT8_INT4 || function == F_LO_EXPORT;
+	return function == F_LO_OPEN || function == F_LO_GET_OID || function == F_LO_GET_OID_INT8_INT4 || function == F_LO_EXPORT ||
+		function == F_LO_PUT || function == F_LO_UNLINK;
 }
 
 static bool

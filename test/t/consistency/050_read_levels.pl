@@ -9,6 +9,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use PlainSession;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -265,6 +266,7 @@ like($err, qr/"strong".*quorum\.read_timeout \(100 ms\).*DETAIL:.*entry \d+.*ent
 $leader->safe_psql($db, 'INSERT INTO r VALUES (0, 0)');
 $c->fails_with($follower, "SET quorum.read_timeout = '20ms'; SET quorum.read_consistency = strong; $_->[1]", '55000', qr/read_timeout/, "$_->[0] waits")
   for [ 'COPY FROM', "COPY child FROM STDIN;\n0\n\\.\n" ], [ 'election_leader', q(SELECT quorum.election_leader('boss')) ],
+  [ 'lo_put', q(SELECT lo_put(77778, 0, '')) ], [ 'lo_unlink', 'SELECT lo_unlink(77778)' ],
   [ 'finish_step', q(SELECT quorum.finish_step('new', 1)) ],
   [ 'a large object that the plan hides', 'SELECT count(lo_get(o)) FROM generate_series(77777, 77777) o WHERE lo_get(o) IS NOT NULL GROUP BY o UNION SELECT 1' ];
 hold($follower, 'off');
@@ -412,6 +414,45 @@ change();
 $c->settle;
 $gate->quit;
 is(answer_of($_), "0\n", "a stable function in a simple expression keeps one snapshot: $_->{name}") for @stable;
+
+# --- other changes that need no lock of the reader: each gives what a later statement would ---
+
+$c->ddl(q(
+	CREATE SCHEMA live; CREATE SCHEMA staged; CREATE TABLE live.t AS SELECT 'old' AS v; CREATE TABLE staged.t AS SELECT 'new' AS v;
+	CREATE SCHEMA front; CREATE TABLE hidden AS SELECT 'old' AS v; CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (20);
+	CREATE FUNCTION inlined() RETURNS text LANGUAGE sql RETURN 'old';
+	CREATE ROLE staff; CREATE ROLE ann IN ROLE staff; CREATE TABLE private AS SELECT 'old' AS v; GRANT SELECT ON private TO ann;
+	ALTER TABLE private ENABLE ROW LEVEL SECURITY; CREATE POLICY of_staff ON private TO staff USING (true);
+	CREATE PROCEDURE reads_object(INOUT x text) LANGUAGE plpgsql AS 'BEGIN x := encode(lo_get(77777), ''escape''); END';
+));
+
+sub strong_session { return PlainSession->new($follower, '-c quorum.read_consistency=strong -c quorum.read_timeout=60s -c application_name=cell'); }
+
+# name, what the session has done before, its statement, a pattern for the answer
+my @changes = (
+	[ 'schemas that trade names', '', 'TABLE live.t', 'new' ],
+	[ 'a table earlier in the search path', 'SET search_path = front, public', 'TABLE hidden', 'new' ],
+	[ 'an inlined function', '', 'SELECT inlined() FROM r WHERE id = 1', 'new' ],
+	[ 'an inlined function in a kept plan', 'PREPARE p AS SELECT inlined() FROM r WHERE id = 1; EXECUTE p', 'EXECUTE p', 'new' ],
+	# the planner calls the function for its estimate, and so waits before the statement has its snapshot
+	[ 'a partition that arrives during planning', '', 'SELECT count(*) FROM parted WHERE id > pl_stable() * 0', '2|40001' ],
+	[ 'the role of a policy', 'SET ROLE ann', 'SELECT count(*) FROM private', '0' ],
+	[ 'a large object in the second CALL', q(BEGIN; CALL reads_object('')), q(CALL reads_object('')), $value + 1 ],
+	[ 'what is not its concern, without a replay', 'SET quorum.replay = off', 'SELECT v FROM r WHERE id = 1', $value + 1 ]);
+my @sessions = map { my $session = strong_session(); $session->must($_->[1]); $session } @changes;
+my $fetcher = strong_session();
+$fetcher->must('BEGIN; DECLARE c CURSOR FOR SELECT pl_stable() FROM r');
+hold($follower, 'on');
+$leader->safe_psql($db, q(BEGIN; ALTER SCHEMA live RENAME TO former; ALTER SCHEMA staged RENAME TO live; CREATE TABLE front.hidden AS SELECT 'new' AS v;
+	CREATE OR REPLACE FUNCTION inlined() RETURNS text LANGUAGE sql RETURN 'new'; REVOKE staff FROM ann;
+	ALTER TABLE parted ATTACH PARTITION late FOR VALUES FROM (20) TO (30); COMMIT));
+change();
+$sessions[$_]->post($changes[$_][2]) for 0 .. $#changes;
+until_cells_wait(scalar @changes, 'Extension');
+hold($follower, 'off');
+like(join('', @{ $sessions[$_]->result(60) }{qw(rows state)}), qr/^(?:$changes[$_][3])$/, "a strong read and $changes[$_][0]") for 0 .. $#changes;
+is(join('', @{ $fetcher->run('FETCH c') }{qw(rows error)}), $value - 1, "a cursor's stable function has reached the level with the cursor");
+$_->must('ROLLBACK') for @sessions, $fetcher;
 
 # --- a reader that waits and has what a schema change needs gives way ---
 
