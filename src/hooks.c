@@ -244,7 +244,10 @@ function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 	if (event == FHET_START && statement_triggers_watch(function->fn_oid))
 		statement_triggers_intercept(function);
 	if (event == FHET_START)
+	{
 		user_code_guard(function);
+		replay_note_function(function->fn_oid); /* with SECURITY DEFINER or SET it has not come to needs_fmgr() */
+	}
 	if (event == FHET_END)
 		statement_triggers_returned();
 }

@@ -22,21 +22,21 @@
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_foreign_table.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "miscadmin.h"
-#include "parser/parsetree.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "lib/internal_sql.h"
 #include "lib/plain_read.h"
 #include "pg/open_cursors.h"
 #include "pg/session_settings.h"
 #include "replay/replay_internal.h"
-#include "rows/capture.h"
-#include "rows/tables.h"
 
 #define MAX_RUNS	10000
 
@@ -84,6 +84,9 @@ static const char *const harmless_libraries[] = {
 
 /* Functions that are not built in and were found harmless, each in the place of its OID's remainder. */
 static Oid	harmless_functions[64];
+
+/* Likewise, partitioned tables that have no foreign partition. */
+static Oid	local_trees[16];
 static bool known_harmless[FirstGenbkiObjectId];
 static bool has_seed = false;
 
@@ -124,6 +127,8 @@ replay_note_caught_error(void)
 bool
 effects_are_undone(void)
 {
+	if (recording.is_block && recording.has_advisory_lock)
+		return false;
 	if (recording.settings_use == (READS_SETTINGS | CHANGES_SETTINGS) && recording.placeholders != session_settings_placeholders())
 		return false;
 	return !recording.forbidden && recording.held_cursors == open_cursors_held_state() && !open_cursors_any_waits();
@@ -227,8 +232,10 @@ replay_note_function(Oid function)
 	if ((built_in ? known_harmless[function] : *place == function) || !is_watching() || !IsTransactionState() ||
 		runs_internal_sql())
 		return;
-	if (!function_is_harmless(function, true))
-		recording.forbidden |= recording.is_block || !function_is_harmless(function, false);
+	if (!function_is_harmless(function, false))
+		recording.forbidden = true;
+	else if (!function_is_harmless(function, true))
+		recording.has_advisory_lock = true;
 	else if (built_in)
 		known_harmless[function] = true;
 	else
@@ -258,18 +265,34 @@ names_nontransactional(const PlannedStmt *stmt)
 	return false;
 }
 
+static bool
+has_foreign_partition(Oid relid)
+{
+	Oid		   *place = &local_trees[relid % lengthof(local_trees)];
+	ListCell   *lc;
+
+	if (*place == relid)
+		return false;
+	foreach(lc, internal_sql_has_rows(ForeignTableRelationId) ? find_all_inheritors(relid, NoLock, NULL) : NIL)
+	{
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_FOREIGN_TABLE)
+			return true;
+	}
+	*place = relid;
+	return false;
+}
+
 /* The plan does not name the partitions that rows are routed to. */
 static pg_noinline bool
 may_reach_nontransactional(const PlannedStmt *stmt)
 {
 	ListCell   *lc;
 
-	foreach(lc, stmt->resultRelations)
+	foreach(lc, stmt->resultRelations != NIL ? stmt->rtable : NIL)
 	{
-		const RangeTblEntry *rte = rt_fetch(lfirst_int(lc), stmt->rtable);
+		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
 
-		if (rte->relkind == RELKIND_PARTITIONED_TABLE &&
-			(!session_in_quorum_database() || !OidIsValid(tables_catalog_oid()) || tables_id_of_oid(rte->relid) == 0))
+		if (rte->relkind == RELKIND_PARTITIONED_TABLE && rte->rellockmode == RowExclusiveLock && has_foreign_partition(rte->relid))
 			return true;
 	}
 	return names_nontransactional(stmt);
@@ -279,6 +302,9 @@ static pg_noinline void
 record_start(const PlannedStmt *stmt)
 {
 	recording_statement(NULL, 0);
+	/* No step repeats what is written outside a portal, as by a domain's check at Bind. */
+	if (stmt->resultRelations != NIL && replay_phase == REPLAY_RECORDING && recording.current == NULL && !recording.committing)
+		recording.forbidden = true;
 	if (is_watching() && may_reach_nontransactional(stmt))
 		recording.forbidden = true;
 }
@@ -414,6 +440,7 @@ replay_relation_invalidated(Oid relid)
 {
 	ListCell   *lc;
 
+	memset(local_trees, 0, sizeof(local_trees));
 	foreach(lc, recording.values)
 	{
 		ValueRun   *run = lfirst(lc);

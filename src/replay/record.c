@@ -24,9 +24,11 @@
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/datum.h"
+#include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "ddl/ddl.h"
 #include "node/apply_conflict.h"
 #include "pg/open_cursors.h"
 #include "replay/replay_internal.h"
@@ -46,7 +48,6 @@ MemoryContext recording_context = NULL;
 
 /* The client's statement, recorded or not. These outlast a transaction. */
 static bool in_statement = false;
-static bool outlasts_transaction = false;
 static bool is_simple = false;
 static int	next_ordinal = 0;	/* within a simple query; -1: not known */
 static bool conforming_strings; /* when its text was parsed */
@@ -79,7 +80,13 @@ recording_shape(TupleDesc desc)
 	uint32		hash = 0;
 
 	for (int i = 0; desc != NULL && i < desc->natts; i++)
-		hash = hash_combine(hash, TupleDescAttr(desc, i)->atttypid);
+	{
+		const FormData_pg_attribute *column = TupleDescAttr(desc, i);
+		const char *name = NameStr(column->attname);
+
+		hash = hash_combine(hash, hash_bytes((const unsigned char *) name, (int) strlen(name)));
+		hash = hash_combine(hash_combine(hash, column->atttypid), column->atttypmod);
+	}
 	return hash;
 }
 
@@ -133,7 +140,7 @@ static ReplayStep *
 make_step(Portal portal, const char *source, uint64 count)
 {
 	ParamListInfo params = is_simple ? NULL : portal->portalParams;
-	int			nformats = is_simple || portal->tupDesc == NULL || portal->formats == NULL ? 0 : portal->tupDesc->natts;
+	int			nformats = is_simple || portal->tupDesc == NULL ? 0 : portal->tupDesc->natts;
 	Size		source_size = source != NULL ? 0 : strlen(portal->sourceText) + 1;
 	Size		name_size = portal->name[0] == '\0' ? 0 : strlen(portal->name) + 1;
 	Size		statement_size = portal->prepStmtName == NULL ? 0 : strlen(portal->prepStmtName) + 1;
@@ -193,6 +200,8 @@ can_record(Portal portal, Node *utility)
 {
 	if (recording.forbidden || !portal->atStart || (is_simple && next_ordinal < 0))
 		return false;
+	if (portal->tupDesc != NULL && portal->formats == NULL)
+		return false;			/* an Execute message names a function's cursor */
 	if (recording.steps == NIL && (!session_in_quorum_database() || TransactionIdIsValid(GetTopTransactionIdIfAny())))
 		return false;
 
@@ -206,7 +215,8 @@ replay_begins_lone_read(void)
 	Portal		portal = ActivePortal;
 	const ParamListInfoData *params = portal->portalParams;
 
-	if (replay_phase != REPLAY_AT_REST || recording.forbidden || portal->strategy != PORTAL_ONE_SELECT || portal->cplan == NULL)
+	if (replay_phase != REPLAY_AT_REST || recording.forbidden || portal->strategy != PORTAL_ONE_SELECT || portal->cplan == NULL ||
+		portal->formats == NULL)
 		return false;
 
 	/* The step may have to be made while an error is reported, where the catalogs cannot be read. */
@@ -240,13 +250,11 @@ recording_statement(Node *utility, uint64 count)
 	if (replay_phase != REPLAY_RECORDING)
 		return;
 	if (in_statement)
-	{
-		recording.forbidden |= outlasts_transaction;
 		return;
-	}
 	if (debug_query_string == NULL)
 	{
-		recording.committing = true;	/* a deferred trigger, at Sync */
+		/* A deferred trigger at Sync, unless it is a FunctionCall message. */
+		recording.committing |= DatumGetInt32(pg_trigger_depth(NULL)) > 0;
 		return;
 	}
 	if (!PortalIsValid(portal) || portal->status != PORTAL_ACTIVE ||
@@ -286,7 +294,7 @@ replay_is_running(void)
 void
 recording_interrupted(void)
 {
-	in_statement = outlasts_transaction = false;
+	in_statement = false;
 	recording.current = NULL;
 	recording.stepless = NULL;
 }
@@ -332,8 +340,7 @@ void
 recording_transaction_end(void)
 {
 	recording_clear();
-	recording.forbidden = chains;
-	outlasts_transaction = in_statement;
+	recording.forbidden = chains || ddl_utility_depth > 0;	/* a procedure goes on */
 	chains = false;
 }
 

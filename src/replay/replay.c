@@ -26,6 +26,7 @@
 
 #include "access/htup_details.h"
 #include "access/xact.h"
+#include "commands/async.h"
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -129,14 +130,15 @@ copy_error(void)
 	return error;
 }
 
-/* A message that has failed before its execution is lost to us. */
+/* A message that has failed before its execution is lost to us. So is a simple query that has executed nothing. */
 static bool
 can_resume(void)
 {
 	const ReplayStep *step = recording.current;
 
 	if (step == NULL)
-		return recording.committing && !recording.is_block;
+		return recording.committing && !recording.is_block &&
+			(debug_query_string == NULL || ((ReplayStep *) llast(recording.steps))->ordinal >= 0);
 	if (step->ordinal >= 0 || client_messages_sync_is_next())
 		return true;
 	failure.own_sync = client_messages_insert_sync();
@@ -361,6 +363,8 @@ while_not_idle(void (*work) (void))
 	disable_timeout(IDLE_IN_TRANSACTION_SESSION_TIMEOUT, true);
 	disable_timeout(IDLE_SESSION_TIMEOUT, true);
 	work();
+	if (notifyInterruptPending)
+		ProcessNotifyInterrupt(false);	/* its own come before ReadyForQuery */
 	MemoryContextSwitchTo(old);
 	if (failure.own_sync)
 		return;

@@ -91,6 +91,7 @@ typedef struct Recording
 	List	   *values;
 	int			values_used;	/* all before this one */
 	bool		reads_old_value;
+	bool		has_advisory_lock;
 } Recording;
 
 extern Recording recording;

@@ -141,6 +141,8 @@ $listener->run('LISTEN news; LISTEN last');
 refused(simple("$ADD RETURNING pg_notify('news', '')"));
 $client->run('NOTIFY last');
 is($listener->replies('A') . ' ' . $listener->replies('A'), 'notify:news notify:last', 'nor a notification');
+$client->run('LISTEN own');
+is(refused(simple("$ADD; NOTIFY own")), 'UPDATE_1 NOTIFY notify:own ready:I', "the session's own comes before it is ready");
 
 start();
 my $idle = 'UPDATE t SET v = 1 WHERE id = 0';
@@ -207,6 +209,15 @@ is(canceled(bound($SHOW) . FLUSH . bound($GATE) . bound($ADD) . SYNC), '1 2 T [1
 like($client->{error}, qr/A replay did not give the results/, 'the error says so');
 is(rows(), '100 0 0', 'nothing of it is done');
 
+$c->ddl(q(CREATE TABLE reordered AS SELECT 1 AS id, 'a' AS a, 'b' AS b));
+$keeper->run("BEGIN; $GATE");
+$client->post(bound("UPDATE reordered SET id = 1 WHERE EXISTS ($GATE) RETURNING *"), SYNC);
+wait_at_gate();
+$winner->run(q(SET quorum.ddl_lock_timeout = 0; ALTER TABLE reordered DROP a, ADD a text DEFAULT 'a'));
+$winner->run('RESET ALL');
+$keeper->run('SET LOCAL quorum.read_consistency = strong; TABLE t; ROLLBACK');
+is($client->replies, '1 2 T error:40001 ready:I', 'nor must the names of the columns that were described to it');
+
 # --- limits ---
 
 start('quorum.replay = off');
@@ -260,6 +271,26 @@ start();
 $client->run(q(CREATE FOREIGN TABLE program (line text) SERVER files OPTIONS (program 'echo')));
 $c->settle;
 is(refused(simple("$ADD AND EXISTS (TABLE program)")), 'error:40001 ready:I', 'nor after reading a foreign table');
+$c->ddl(sprintf q(
+	CREATE EXTENSION postgres_fdw;
+	CREATE SERVER neighbor FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%d', dbname 'template1');
+	CREATE USER MAPPING FOR PUBLIC SERVER neighbor;
+	CREATE TABLE tree (k int) PARTITION BY LIST (k);
+	CREATE TABLE near PARTITION OF tree FOR VALUES IN (1)), $here->host, $here->port);
+$here->safe_psql('template1', 'CREATE TABLE far (k int)');
+start('quorum.mixed_transactions = allow');
+is(refused(simple("INSERT INTO tree VALUES (1); $ADD")), 'INSERT_0_1 UPDATE_1 ready:I', 'a row for a partition is replayed');
+$c->ddl('CREATE FOREIGN TABLE far PARTITION OF tree FOR VALUES IN (2) SERVER neighbor');
+$client->run('INSERT INTO tree VALUES (2)');
+is(refused(simple("INSERT INTO tree VALUES (2); $ADD")), 'INSERT_0_1 error:40001 ready:I', 'but not one for a foreign partition');
+is($here->safe_psql('template1', 'SELECT count(*) FROM far'), 2, 'which gets it once');
+$c->ddl(q(
+	CREATE EXTENSION tcn;
+	ALTER FUNCTION triggered_change_notification SECURITY DEFINER;
+	CREATE TRIGGER in_c AFTER INSERT ON entry FOR EACH ROW EXECUTE FUNCTION triggered_change_notification()));
+start();
+is(refused(simple("INSERT INTO entry VALUES (0); $ADD")), 'INSERT_0_1 error:40001 ready:I', 'no replay after a trigger in C that is SECURITY DEFINER');
+$c->ddl('DROP TRIGGER in_c ON entry');
 start();
 is(refused(simple("PREPARE p AS SELECT; $ADD")), 'PREPARE error:40001 ready:I', 'nor after PREPARE');
 start();
@@ -268,6 +299,33 @@ is(rows(), '100 1 0', 'whose first part is done once');
 start();
 is($client->run("DO \$\$ BEGIN PERFORM nextval('plain'); RAISE serialization_failure; END \$\$") . $client->run("SELECT currval('plain')"),
 	'error:40001 ready:IT [6] SELECT_1 ready:I', "nor of an application's own 40001");
+
+# --- work of a pipeline that is no statement of its own ---
+
+$c->ddl(q{
+	CREATE PROCEDURE goes_on() LANGUAGE plpgsql AS $$ DECLARE x text; BEGIN COMMIT; x = set_config('work_mem', '1MB', true); END $$;
+	CREATE FUNCTION opens() RETURNS refcursor LANGUAGE plpgsql AS $$ DECLARE c refcursor = 'opened'; BEGIN OPEN c FOR EXECUTE 'SELECT 7'; RETURN c; END $$;
+	CREATE FUNCTION counts() RETURNS bool LANGUAGE sql AS 'UPDATE t SET v = v + 1 WHERE id = 2 RETURNING true';
+	CREATE DOMAIN counted AS int CHECK (counts());
+	CREATE FUNCTION waits() RETURNS int LANGUAGE sql AS 'SELECT id FROM gate FOR UPDATE'});
+foreach my $case (
+	[ 'the end of a procedure', \&refused, bound('CALL goes_on()') . bound($ADD) . SYNC ],
+	[ "a function's cursor", \&refused, bound('SELECT opens()') . PlainQuery::message('E', pack 'Z*N', 'opened', 0) . bound($ADD) . SYNC ],
+	[ "a parameter's check that writes", \&refused, bound($ADD) . bound('SELECT $1::counted', 1) . SYNC ],
+	[ 'an empty query', \&refused, bound($ADD) . simple('') ],
+	[ 'a FunctionCall message', \&canceled,
+		bound($ADD) . PlainQuery::message('F', pack 'Nnnn', $c->ask($here, q(SELECT 'waits'::regproc::oid)), 0, 0, 0) ])
+{
+	my ($what, $loses, $messages) = @$case;
+
+	start();
+	like($loses->($messages) . ' ' . rows(), qr/ error:40001 ready:I 100 0 0$/, "no replay without $what");
+}
+$c->ddl(q(
+	CREATE FUNCTION at_last() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM counts(), waits(); RETURN NULL; END';
+	CREATE CONSTRAINT TRIGGER at_last AFTER UPDATE ON t INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.id = 1) EXECUTE FUNCTION at_last()));
+is(canceled(bound($ADD) . SYNC) . ' ' . rows(), '1 2 n UPDATE_1 ready:I 201 2 0', 'a deferred trigger at Sync is replayed');
+$c->ddl('DROP TRIGGER at_last ON t');
 
 # --- blocks ---
 
@@ -342,6 +400,10 @@ foreach my $case (
 	is($client->run('UPDATE t SET v = 1 WHERE id = 2') . ' ' . $client->run('ROLLBACK') . ' ' . rows(),
 		'error:40001 ready:E ROLLBACK ready:I 100 0 0', "a block that $what fails");
 }
+
+start($BLOCKS);
+overtaken('ROLLBACK', "SELECT pg_advisory_xact_lock(1); BEGIN; $ADD");
+is($client->run('COMMIT'), 'error:40001 ready:I', 'so does one that has taken an advisory lock before its BEGIN');
 
 start($BLOCKS);
 $client->run($_) for 'BEGIN', $SHOW, 'SAVEPOINT s';
