@@ -33,6 +33,7 @@
 #include "utils/guc.h"
 #include "utils/resowner.h"
 
+#include "ddl/ddl.h"
 #include "rows/capture.h"
 #include "features/consistency/read.h"
 #include "features/consistency/write.h"
@@ -136,7 +137,8 @@ write_warn(NodeApplied result, const char *message)
 			}
 			else
 			{
-				QueryCancelPending = false;
+				if (ddl_utility_depth == 0) /* a procedure must be stopped */
+					QueryCancelPending = false;
 				ereport(WARNING,
 						(errmsg("canceling the wait for other members due to user request"),
 						 errdetail("The transaction is committed, but may not be applied on %s yet.", whom)));

@@ -130,6 +130,20 @@ sub canceled_too_late
 	return $client->replies;
 }
 
+# The other member does not apply the commit, for which the write level waits.
+sub canceled_after_commit
+{
+	$c->settle;
+	$c->hold_at($other, 'apply-row', '*: t 1');
+	run('SET quorum.write_consistency = applied_all');
+	$client->post(simple(shift));
+	await("mine > 0 FROM t WHERE id = $row");
+	signal('cancel');
+	my $replies = $client->replies;
+	$c->release_at($other, 'apply-row');
+	return $replies;
+}
+
 # --- the matrix ---
 
 # How often the change counts; the status of last_xact_id(); whether transaction_hlc() and the causal token have moved.
@@ -188,6 +202,8 @@ my @endings = (
 	[ 'a cancel that comes too late', sub { canceled_too_late(change()) }, 'UPDATE_1', 'committed' ],
 	[ 'one that comes too late for COMMIT', sub { canceled_too_late(block(), 'COMMIT') }, 'COMMIT', 'committed' ],
 	[ 'one that stops a procedure after its COMMIT', sub { canceled_too_late("DO 'BEGIN @{[ change() ]}; COMMIT; PERFORM pg_sleep(600); END'") },
+		'57014', 'committed' ],
+	[ 'or in the wait of its write level', sub { canceled_after_commit("DO 'BEGIN @{[ change() ]}; COMMIT; PERFORM pg_sleep(600); END'") },
 		'57014', 'committed' ],
 	[ 'termination after the verdict', sub { after_verdict('terminate', change()) }, '40003', 'disconnected' ],
 	[ 'an error after the verdict', sub { run('SET quorum.debug_fail_decided = on', change()) }, '40003', 'decided' ],
