@@ -312,35 +312,41 @@ keys_row_name(RelPlan *plan, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN])
 
 /* ---------- further unique indexes ---------- */
 
-static EState *
-expressions_of(RelPlan *plan, UniqueKey *unique)
+/*
+ * The caller puts it back unless it fails. A function that was interrupted has left its
+ * state in there, and a savepoint may release what that points to.
+ */
+static IndexInfo *
+take_expressions(RelPlan *plan, UniqueKey *unique)
 {
+	IndexInfo  *info = unique->info;
 	MemoryContext old;
 
+	unique->info = NULL;
 	if (plan->estate == NULL)
 	{
 		old = MemoryContextSwitchTo(writeset_context());
 		plan->estate = CreateExecutorState();
 		MemoryContextSwitchTo(old);
 	}
-	if (unique->info == NULL)
+	if (info == NULL)
 	{
 		Relation	index = index_open(unique->indexid, AccessShareLock);
 
 		old = MemoryContextSwitchTo(plan->estate->es_query_cxt);
-		unique->info = BuildIndexInfo(index);
-		unique->info->ii_PredicateState = ExecPrepareQual(unique->info->ii_Predicate, plan->estate);
+		info = BuildIndexInfo(index);
+		info->ii_PredicateState = ExecPrepareQual(info->ii_Predicate, plan->estate);
 		MemoryContextSwitchTo(old);
 		index_close(index, AccessShareLock);
 	}
-	return plan->estate;
+	return info;
 }
 
 /* Evaluate as apply_index.c will, so that any failure happens here first. */
 static bool
 computed_values(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, Datum *values, bool *isnull)
 {
-	EState	   *estate;
+	IndexInfo  *info;
 	ExprContext *econtext;
 	SavedRole	saved;
 	Relation	rel = NULL;
@@ -352,12 +358,13 @@ computed_values(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, Datum *v
 		rel = relation_open(plan->relid, NoLock);
 		user_code_begin(&saved, rel->rd_rel->relowner);
 	}
-	estate = expressions_of(plan, unique);
-	econtext = GetPerTupleExprContext(estate);
+	info = take_expressions(plan, unique);
+	econtext = GetPerTupleExprContext(plan->estate);
 	econtext->ecxt_scantuple = slot;
-	wanted = ExecQual(unique->info->ii_PredicateState, econtext);
+	wanted = ExecQual(info->ii_PredicateState, econtext);
 	if (wanted)
-		FormIndexDatum(unique->info, slot, estate, values, isnull);
+		FormIndexDatum(info, slot, plan->estate, values, isnull);
+	unique->info = info;
 	if (rel)
 	{
 		user_code_end(&saved);
