@@ -148,7 +148,7 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	capture_prepare(plan);
 	claim_await(plan->relid);
 	mixed_replicated_change();
-	copied = ddlrows_will_be_copied(plan->table_id, old_row && rowcodec_identity_dangles(plan, old_row));
+	copied = ddlrows_will_be_copied(plan->table_id, cid, old_row && rowcodec_identity_dangles(plan, old_row));
 
 	snapshot_index = node_snapshot_index();
 	if (old_row == NULL)

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "commands/extension.h"
 #include "utils/memutils.h"
 
@@ -15,6 +16,9 @@
 #include "xact/state.h"
 
 List	  **ddlrows_scripted = NULL;
+
+/* For each of xact.copied_at_commit, the command at which it was added; in TopTransactionContext. */
+static List *copied_since = NIL;
 
 /* Its rows or columns are changed. True: by a script that the other members run, too. */
 bool
@@ -35,18 +39,33 @@ ddlrows_copy_at_commit(uint32 table_id)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
 
-	xact.copied_at_commit = list_append_unique_int(xact.copied_at_commit, (int) table_id);
+	if (!list_member_int(xact.copied_at_commit, (int) table_id))
+	{
+		copied_since = lappend_int(xact.copied_at_commit != NIL ? copied_since : NIL, (int) GetCurrentCommandId(false));
+		xact.copied_at_commit = lappend_int(xact.copied_at_commit, (int) table_id);
+	}
 	MemoryContextSwitchTo(old);
 }
 
 bool
-ddlrows_will_be_copied(uint32 table_id, bool dangling)
+ddlrows_will_be_copied(uint32 table_id, CommandId command, bool dangling)
 {
+	ListCell   *lc;
+
 	if (table_id >= TABLES_FIRST_OWN_ID)
 		return false;
 	if (creating_extension && ddlrows_note_script(tables_oid_of(table_id)))
 		return true;
 	if (dangling)
+	{
 		ddlrows_copy_at_commit(table_id);
-	return list_member_int(xact.copied_at_commit, (int) table_id);
+		return true;
+	}
+	/* An enclosing statement is captured last, and the records of its functions may refer to its rows. */
+	foreach(lc, xact.copied_at_commit)
+	{
+		if (lfirst_int(lc) == (int) table_id)
+			return command >= (CommandId) list_nth_int(copied_since, foreach_current_index(lc));
+	}
+	return false;
 }

@@ -20,8 +20,9 @@ extern void ddlrows_copy_at_commit(uint32 table_id);
 
 /*
  * A change of this table is about to be captured. True: it need not be, since the whole table will be
- * sent. dangling: the identity of the old row is the OID of a dropped object.
+ * sent.  command: that has made the change.  dangling: the identity of the old row is the OID
+ * of a dropped object.
  */
-extern bool ddlrows_will_be_copied(uint32 table_id, bool dangling);
+extern bool ddlrows_will_be_copied(uint32 table_id, CommandId command, bool dangling);
 
 #endif							/* PGQ_COPIED_TABLES_H */

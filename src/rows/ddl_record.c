@@ -30,6 +30,7 @@
 #include "rows/capture.h"
 #include "node/version.h"
 #include "rows/delivery.h"
+#include "rows/former_names.h"
 #include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_statement_settings);
@@ -131,6 +132,7 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 	writeset_put_string(text);
 	writeset_end();
 	writeset_contents.statements = true;
+	former_names_note_statement(command);
 }
 
 void

@@ -26,7 +26,7 @@ static const struct
 
 	/*
 	 * A statement that a trigger runs is ordered after the row that fired it,
-	 * and may change its type or rename its partition.
+	 * and may change its type or make its partition.
 	 */
 	{FACT_TEXT_VALUE | FACT_NESTED_STATEMENT, DELIVERY_CHECK_ROWS},
 

@@ -39,6 +39,7 @@
 #include "utils/rangetypes.h"
 #include "utils/typcache.h"
 
+#include "rows/former_names.h"
 #include "rows/packed_value.h"
 
 bool
@@ -203,7 +204,7 @@ pack_text(StringInfo to, Oid type, Datum value)
 	char	   *text;
 
 	getTypeOutputInfo(type, &output, &varlena);
-	text = OidOutputFunctionCall(output, value);
+	text = former_names_of_value(output, value, OidOutputFunctionCall(output, value));
 
 	pq_sendbytes(to, text, (int) strlen(text) + 1);
 }

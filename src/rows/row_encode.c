@@ -27,6 +27,7 @@
 #include "utils/memutils.h"
 
 #include "rows/delivery.h"
+#include "rows/former_names.h"
 #include "lib/bytes.h"
 #include "node/version.h"
 #include "rows/row_encode.h"
@@ -154,7 +155,7 @@ put_packed(const SendColumn *column, Datum value)
 static void
 put_text(SendColumn *column, Datum value)
 {
-	char	   *text = OutputFunctionCall(&column->output, value);
+	char	   *text = former_names_of_value(column->output.fn_oid, value, OutputFunctionCall(&column->output, value));
 
 	/* all servers have the built-in text search configurations */
 	if (column->names_objects && (column->output.fn_oid != F_REGCONFIGOUT || DatumGetObjectId(value) >= FirstNormalObjectId))
@@ -293,9 +294,10 @@ rowcodec_identity_dangles(RelPlan *plan, TupleTableSlot *row)
 static void
 name_leaf(RelPlan *plan, CommandId cid)
 {
-	char	   *schema = get_namespace_name(get_rel_namespace(plan->relid));
-	char	   *name = get_rel_name(plan->relid);
+	char	   *schema;
+	char	   *name;
 
+	former_names_of_relation(plan->relid, &schema, &name);
 	writeset_begin(cid);
 	writeset_put_byte('P');
 	writeset_put_varint(plan->relid);
@@ -311,6 +313,7 @@ name_leaf(RelPlan *plan, CommandId cid)
 static void
 begin_row(RelPlan *plan, char type, CommandId cid)
 {
+	former_names_begin_row(cid);
 	writeset_begin(cid);
 	if (plan->is_leaf && plan->named_in != writeset_stretch())
 		name_leaf(plan, cid);

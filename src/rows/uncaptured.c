@@ -408,7 +408,7 @@ collect_relation(Oid relid, const TupleCounts *counts)
 	int			ncommands = tally->ncommands;
 
 	PushActiveSnapshot(GetTransactionSnapshot());
-	if (!ddlrows_will_be_copied(tables_id_of(rel), false))
+	if (!ddlrows_will_be_copied(tables_id_of(rel), GetCurrentCommandId(false), false))
 	{
 		collect_truncation(rel, counts, 0);
 		collect_rows(rel, tally, counts);

@@ -41,6 +41,7 @@
 #include "rows/session.h"
 #include "lib/bytes.h"
 #include "node/version.h"
+#include "rows/former_names.h"
 #include "rows/key_history.h"
 #include "rows/large/large_xact.h"
 #include "rows/record_scan.h"
@@ -910,6 +911,7 @@ writeset_reset(void)
 	};
 	if (!active)
 		return;
+	former_names_forget();
 	active = false;
 	diverted = false;
 	kept_buffer = NULL;

@@ -55,6 +55,13 @@ same_after('AFTER TRUNCATE fills the tables again', q(
 	TRUNCATE seed, part_1));
 same_after('a partition is truncated in the middle of an INSERT', q(
 	CREATE FUNCTION fresh() RETURNS int LANGUAGE sql AS 'TRUNCATE part_2; SELECT 2'; INSERT INTO part VALUES (fresh())));
+same_after('a row is updated, and a partition truncated, in the middle of its INSERT', q(
+	CREATE TABLE routed (id int PRIMARY KEY, n int) PARTITION BY LIST (id);
+	CREATE TABLE routed_1 PARTITION OF routed FOR VALUES IN (1); CREATE TABLE routed_2 PARTITION OF routed FOR VALUES IN (2);
+	CREATE FUNCTION revisits(id int) RETURNS int LANGUAGE plpgsql AS 'BEGIN
+		IF id = 2 THEN UPDATE routed SET n = 1; TRUNCATE routed_2; END IF; RETURN id; END';
+	INSERT INTO routed VALUES (2);
+	INSERT INTO routed SELECT revisits(g) FROM generate_series(1, 2) g; UPDATE routed SET n = 2));
 same_after('ddl_command_end writes to the altered table', with_event_trigger('ddl_command_end', '',
 	'INSERT INTO audit VALUES (tg_tag)', 'ALTER TABLE audit ADD a int; ALTER TABLE audit ADD b float8 DEFAULT random()'));
 same_after('ddl_command_start writes and changes the schema', with_event_trigger(q(ddl_command_start WHEN TAG IN ('ALTER TABLE')), '',
@@ -62,8 +69,26 @@ same_after('ddl_command_start writes and changes the schema', with_event_trigger
 same_after('an event trigger has another role and other settings', 'CREATE ROLE app; CREATE SCHEMA app AUTHORIZATION app; ' .
 	with_event_trigger(q(ddl_command_end WHEN TAG IN ('CREATE TABLE')), q(SECURITY DEFINER SET search_path = public SET timezone = 'Asia/Tokyo'),
 		'GRANT SELECT ON ALL TABLES IN SCHEMA app TO PUBLIC', q(SET ROLE app; CREATE TABLE own (at timestamptz DEFAULT '2020-01-01'))));
-$c->fails_with($n1, q(CREATE FUNCTION renames() RETURNS int LANGUAGE sql AS 'ALTER TABLE part_1 RENAME TO x; SELECT 1';
-	INSERT INTO part VALUES (renames())), '42P01', qr/partition "public.x" does not exist/, 'a partition is renamed in the middle of an INSERT');
+same_after('a partition and its schema are renamed in the middle of an INSERT', q(
+	CREATE SCHEMA former; ALTER TABLE part_1 SET SCHEMA former;
+	CREATE FUNCTION renames() RETURNS int LANGUAGE sql AS
+		'ALTER TABLE former.part_1 RENAME TO x; ALTER SCHEMA former RENAME TO latter; ALTER TABLE latter.x SET SCHEMA public; SELECT 1';
+	INSERT INTO part VALUES (renames())));
+same_after('labels are exchanged in the middle of an INSERT or UPDATE', q(
+	CREATE TYPE side AS ENUM ('a', 'b'); CREATE TABLE sides (id int, one side, many side[]);
+	CREATE FUNCTION exchanges() RETURNS int LANGUAGE sql AS $$ ALTER TYPE side RENAME VALUE 'a' TO 'c';
+		ALTER TYPE side RENAME VALUE 'b' TO 'a'; ALTER TYPE side RENAME VALUE 'c' TO 'b'; SELECT 1 $$;
+	INSERT INTO sides VALUES (exchanges(), 'a', '{a}'); UPDATE sides SET id = exchanges() + 1; INSERT INTO sides VALUES (3, 'a', '{b}')));
+$c->ddl('DROP TABLE sides; DROP TYPE side');
+same_after("an index's function is used again after it has failed in a subtransaction", q(
+	CREATE FUNCTION brittle(n int) RETURNS int IMMUTABLE LANGUAGE sql AS $$
+		SELECT n / (current_setting('application_name') <> 'breaks')::int FROM pg_am LIMIT 1 $$;
+	CREATE TABLE indexed (n int); CREATE UNIQUE INDEX ON indexed (brittle(n));
+	DO $$ BEGIN
+		INSERT INTO indexed VALUES (1);
+		BEGIN SET application_name = breaks; DELETE FROM indexed; EXCEPTION WHEN division_by_zero THEN NULL; END;
+		INSERT INTO indexed VALUES (2);
+	END $$));
 
 same_after('SET UNLOGGED does nothing to a partitioned table', q(
 	DO $$ BEGIN ALTER TABLE part SET UNLOGGED; EXCEPTION WHEN wrong_object_type THEN NULL; END $$; INSERT INTO part VALUES (1)));
