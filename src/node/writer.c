@@ -25,6 +25,9 @@ typedef struct WriterState
 	pg_atomic_uint32 retirements;
 	pg_atomic_uint64 retired_us;
 
+	pg_atomic_uint64 last_change;	/* by the apply worker */
+	pg_atomic_uint64 first_xid; /* by the writer worker, before `since` */
+
 	/* These only grow, but see writer_forget_news(). */
 	pg_atomic_uint64 lease_until_us;
 	pg_atomic_uint64 last_appended;
@@ -48,6 +51,8 @@ writer_shmem_init(void)
 	pg_atomic_init_u64(&state->since, 0);
 	pg_atomic_init_u32(&state->retirements, 0);
 	pg_atomic_init_u64(&state->retired_us, node_monotonic_us());	/* it may have written until now */
+	pg_atomic_init_u64(&state->last_change, 0);
+	pg_atomic_init_u64(&state->first_xid, 0);
 	pg_atomic_init_u64(&state->lease_until_us, 0);
 	pg_atomic_init_u64(&state->last_appended, 0);
 	pg_atomic_init_u64(&state->last_admitted, 0);
@@ -154,6 +159,26 @@ writer_retirements(void)
 	return pg_atomic_read_u32(&state->retirements);
 }
 
+void
+writer_note_change(FullTransactionId xid)
+{
+	pg_atomic_write_u64(&state->last_change, U64FromFullTransactionId(xid));
+}
+
+FullTransactionId
+writer_last_change(void)
+{
+	pg_read_barrier();
+	return FullTransactionIdFromU64(pg_atomic_read_u64(&state->last_change));
+}
+
+FullTransactionId
+writer_first_xid(void)
+{
+	pg_read_barrier();
+	return FullTransactionIdFromU64(pg_atomic_read_u64(&state->first_xid));
+}
+
 bool
 writer_has_just_retired(void)
 {
@@ -192,6 +217,8 @@ writer_admit(uint64 since)
 {
 	WriterNews	news = {0};
 
+	/* Turning the mode on lets the member's open transactions go on. */
+	pg_atomic_write_u64(&state->first_xid, writer_appointment().member_since == 0 ? 0 : U64FromFullTransactionId(ReadNextFullTransactionId()));
 	SpinLockAcquire(&state->mutex);
 	if (state->appointment.since == since)
 	{

@@ -16,6 +16,7 @@
 
 #include "postgres.h"
 
+#include "access/transam.h"
 #include "datatype/timestamp.h"
 
 /* Clients' write sets have this key shared, and appointments exclusive. Part of the log's format. */
@@ -71,6 +72,13 @@ extern bool writer_serves_clients(void);
 
 extern void writer_publish(const Appointment *appointment);
 
+/* The transaction that has applied the last change of the appointed member, or of the mode. Noted before that is published. */
+extern void writer_note_change(FullTransactionId xid);
+extern FullTransactionId writer_last_change(void);
+
+/* Lower ids were assigned before the admission, and need not be above those of the former writer. */
+extern FullTransactionId writer_first_xid(void);
+
 /* Does nothing if that appointment has been replaced. */
 extern void writer_admit(uint64 since);
 
@@ -119,6 +127,7 @@ extern void writer_await_lease(void);
 
 /* A transaction that has read while another member was the writer never writes, as on a standby that is promoted. */
 extern void writer_note_read(void);
+extern void writer_note_snapshot(void); /* before each SERIALIZABLE read */
 extern bool writer_has_read_as_reader(void);
 
 /* Before what only the writer may do; raises 25006 elsewhere. The transaction's commit is then fenced. */

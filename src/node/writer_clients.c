@@ -19,6 +19,7 @@
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
+#include "utils/snapmgr.h"
 
 #include "compat.h"
 #include "lib/process_frame.h"
@@ -45,6 +46,10 @@ static bool is_terminated = false;
 
 /* See writer_note_read(). The end of a plain read would not reset a field of `xact`. */
 static LocalTransactionId reader_lxid = InvalidLocalTransactionId;
+
+/* A member that is only nominated counts as a reader once another has been appointed after all. */
+static LocalTransactionId nominee_lxid = InvalidLocalTransactionId;
+static FullTransactionId nominee_change;
 
 void
 writer_clients_shmem_init(void)
@@ -179,17 +184,43 @@ writer_await_lease(void)
 
 /* ---------- writing ---------- */
 
+static bool
+is_current(LocalTransactionId lxid)
+{
+	return LocalTransactionIdIsValid(lxid) && lxid == compat_proc_lxid(MyProc);
+}
+
 void
 writer_note_read(void)
 {
 	if (writer_is_single() && writer_node() != node_id())
 		reader_lxid = compat_proc_lxid(MyProc);
+	else if (writer_is_single() && !writer_is_here() && !is_current(nominee_lxid))
+	{
+		nominee_lxid = compat_proc_lxid(MyProc);
+		nominee_change = writer_last_change();
+	}
+}
+
+/* Parsing or EXPLAIN may have taken it long before the first read, or another transaction. */
+void
+writer_note_snapshot(void)
+{
+	static LocalTransactionId checked_lxid = InvalidLocalTransactionId;
+	FullTransactionId change = writer_last_change();
+
+	if (is_current(checked_lxid) || !FirstSnapshotSet)
+		return;
+	checked_lxid = compat_proc_lxid(MyProc);
+	if (FullTransactionIdIsValid(change) && XidInMVCCSnapshot(XidFromFullTransactionId(change), GetTransactionSnapshot()) &&
+		U64FromFullTransactionId(ReadNextFullTransactionId()) - U64FromFullTransactionId(change) < PG_INT32_MAX)
+		reader_lxid = checked_lxid;
 }
 
 bool
 writer_has_read_as_reader(void)
 {
-	return LocalTransactionIdIsValid(reader_lxid) && reader_lxid == compat_proc_lxid(MyProc);
+	return is_current(reader_lxid) || (is_current(nominee_lxid) && !FullTransactionIdEquals(nominee_change, writer_last_change()));
 }
 
 static void
@@ -238,6 +269,9 @@ require_admission(void)
 	writer_await_lease();
 	xact.writer_since = writer_since();
 	writer_check_client();
+	if (xact.writer_since != 0 && FullTransactionIdIsValid(GetTopFullTransactionIdIfAny()) &&
+		FullTransactionIdPrecedes(GetTopFullTransactionIdIfAny(), writer_first_xid()))
+		reader_lxid = compat_proc_lxid(MyProc);
 	if (xact.writer_since != 0 || !writer_is_single())
 		return;
 	if (frame_kind == FRAME_ROLE)

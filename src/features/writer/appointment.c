@@ -11,6 +11,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 
@@ -109,7 +110,7 @@ void
 appointment_load(void)
 {
 	Appointment appointment = {0};
-	bool		was_single = writer_is_single();
+	Appointment former = writer_appointment();
 	SavedRole	saved;
 
 	if (published_catalog_version() >= PGQ_V1_2)
@@ -125,7 +126,9 @@ appointment_load(void)
 		appointment.xid_ceiling = column_value(7);
 		internal_sql_end(&saved);
 	}
+	if (appointment.node != former.node || appointment.member_since != former.member_since)
+		writer_note_change(GetTopFullTransactionId());
 	writer_publish(&appointment);
-	if (was_single && !writer_is_single() && node_is_member() && !node_is_witness())
+	if (former.node != 0 && !writer_is_single() && node_is_member() && !node_is_witness())
 		close_holders_of_local_locks();
 }

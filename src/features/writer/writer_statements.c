@@ -50,10 +50,11 @@ check_row_locks(const PlannedStmt *stmt)
 	}
 }
 
-/* Is the transaction's snapshot not that of the one writer? */
+/* Is the snapshot of this SERIALIZABLE transaction not that of the one writer? */
 static bool
 is_outside_writer(void)
 {
+	writer_note_snapshot();
 	return (writer_is_single() && !writer_is_here()) || writer_has_read_as_reader();
 }
 

@@ -68,6 +68,8 @@ $c->hold_at($n2, 'writer-appoints');
 my $mover = $c->session($n2);
 $mover->query_until(qr/sent/, "\\echo sent\nSELECT quorum.move_writer('n2');\n");
 $c->wait_held_at($n2, 'writer-appoints');
+my $has_read = $c->session($n2);
+$has_read->query_safe('BEGIN; TABLE steps');
 sql($n1, q(SELECT quorum.move_writer('n1')));
 $mover->quit;
 like($mover->{stderr}, qr/55000: another change of writer/, 'a move that is overtaken says so');
@@ -88,6 +90,8 @@ $c->settle;
 $c->kill9($witness, $n1);
 $c->poll_no_quorum($n2);
 is(($c->try_sql($n2, 'SELECT quorum.force_new_cluster(); CREATE SCHEMA at_once'))[0], '', 'a reader takes writes when force_new_cluster() returns');
+is($c->state_of_error($has_read, 'DELETE FROM steps'), '40001', 'what a transaction has read under a nomination that was overtaken, it has read on a reader');
+$has_read->quit;
 is($c->writer, $n2, 'the survivor of a forced cluster becomes its writer');
 is(sql($n2, q(SELECT nextval('numbers') > drawn FROM counter)), 't', 'and its sequences go on');
 

@@ -40,7 +40,10 @@ $c->ddl(q(
 	CREATE FUNCTION step(jsonb) RETURNS jsonb LANGUAGE sql AS 'INSERT INTO public.done VALUES (1) RETURNING NULL::jsonb'));
 sql($n2, 'INSERT INTO altered VALUES (NULL); INSERT INTO indexed VALUES (1), (1)');
 sql($n2, "$SERIALIZABLE; ${\ skew(1)}; PREPARE TRANSACTION 'p'");
+my $parsed = client($n1, "$SERIALIZABLE; PREPARE q AS TABLE t");
 $c->ddl(q(SELECT quorum.set_writers('one')));
+is($parsed->run('TABLE done')->{state}, '40001', 'a snapshot from when all wrote is not left to PostgreSQL, even if no query has used it');
+$parsed->must('ROLLBACK');
 is(state_on($n1, "$SERIALIZABLE; ${\ skew(2)}; COMMIT"), '40001', 'no write skew with a transaction that was prepared while all wrote');
 sql($n1, q(COMMIT PREPARED 'p'));
 
@@ -98,7 +101,7 @@ for my $change ([ $n1, $n2, q(move_writer('n2')) ], [ $n2, $n1, q(set_writers('a
 	my ($from, $to, $call) = @$change;
 
 	$c->writer;
-	my ($has_read, $has_snapshot) = map { client($to, $_) } 'BEGIN; TABLE t', "$SERIALIZABLE; SELECT";
+	my ($has_read, $has_snapshot, $has_parsed) = map { client($to, $_) } 'BEGIN; TABLE t', "$SERIALIZABLE; SELECT", "$SERIALIZABLE; PREPARE q AS TABLE t";
 	sql($from, "$SERIALIZABLE; SELECT pg_advisory_xact_lock(5), pg_advisory_xact_lock_shared(6); SAVEPOINT s; SELECT pg_advisory_xact_lock(7); ROLLBACK TO s;
 		${\ skew(1)}; PREPARE TRANSACTION 'p'");
 	is(state_on($from, "$SERIALIZABLE; TABLE t; COMMIT"), '', 'on its own writer, a prepared transaction is left to PostgreSQL');
@@ -110,6 +113,7 @@ for my $change ([ $n1, $n2, q(move_writer('n2')) ], [ $n2, $n1, q(set_writers('a
 	is($has_read->run('INSERT INTO done VALUES (2)')->{state}, '40001', "$call: a transaction that has read as a reader's does not write");
 	is($has_read->run('ROLLBACK; INSERT INTO done VALUES (2)')->{state}, '', '... but the next one does');
 	is($has_snapshot->run('TABLE done')->{state}, '40001', "a reader's snapshot does not become a serializable one");
+	is($has_parsed->run('TABLE done')->{state}, '40001', '... nor does one that no query has used');
 
 	is(state_on($to, "$SERIALIZABLE; $_; COMMIT"), '40001', "the prepared changes are not missed by: $_") for skew(2), 'TABLE of_t', 'COPY t TO STDOUT';
 	is(sql($to, 'SELECT pg_try_advisory_xact_lock_shared(5), pg_try_advisory_xact_lock(6), pg_try_advisory_xact_lock_shared(6), pg_try_advisory_xact_lock(7)'),

@@ -163,7 +163,11 @@ my $reader = PlainSession->new($n2);
 $reader->must('BEGIN; LOCK scratch IN ACCESS SHARE MODE');
 for my $node ($n2, $n1)
 {
+	my $early = PlainSession->new($node);
+
+	$early->must('BEGIN; SELECT pg_current_xact_id()');
 	move_to($node);
+	is($early->run('INSERT INTO event DEFAULT VALUES; COMMIT')->{state}, '40001', "an id from a reader's counter does not commit");
 	is_reset($node, 'in spite of a lock on ' . $node->name);
 	work($node);
 	$c->comes_to_be($_, 'COPY scratch TO STDOUT; SELECT 0', 0, $_->name . ' shows no old rows') for $c->others($node);
