@@ -179,12 +179,7 @@ node_commit_order_wait(uint64 index, bool (*must_abort) (void))
 			!writer_prolongs_commit(&deadline_us))
 			return false;
 		if (InterruptPending && !ProcDiePending)
-		{
-			/* barriers, catch-up */
-			HOLD_CANCEL_INTERRUPTS();
-			CHECK_FOR_INTERRUPTS();
-			RESUME_CANCEL_INTERRUPTS();
-		}
+			writer_check_commit_interrupts();
 	}
 }
 

@@ -247,15 +247,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 					sizeof(answer->message));
 		}
 		else if (InterruptPending)
-		{
-			/*
-			 * Process barriers and catchup interrupts, but leave a cancel
-			 * pending.
-			 */
-			HOLD_CANCEL_INTERRUPTS();
-			CHECK_FOR_INTERRUPTS();
-			RESUME_CANCEL_INTERRUPTS();
-		}
+			writer_check_commit_interrupts();
 		if (taken_back == NODE_WITHDRAWN && !canceled)
 		{
 			/* Too late to withdraw; the verdict is usually imminent. */

@@ -135,9 +135,15 @@ extern void writer_require(void);
 
 /*
  * A wait of COMMIT is interrupted or has timed out, and its entry may take effect. True: it has to go on,
- * with this deadline. The cancel is then dropped, and a termination waits for writer_transaction_end().
+ * with this deadline. A cancel or a termination then waits for writer_transaction_end().
  */
 extern bool writer_prolongs_commit(int64 *deadline_us);
+
+/* In such a wait, for all other interrupts. On the writer they are put off, too, except for barriers. */
+extern void writer_check_commit_interrupts(void);
 extern void writer_transaction_end(void);
+
+/* On the writer, waits until reads see this entry. That precedes any report of its commit. */
+extern void writer_await_applied(uint64 index);
 
 #endif							/* PGQ_WRITER_H */

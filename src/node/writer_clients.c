@@ -19,6 +19,7 @@
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
+#include "storage/procsignal.h"
 #include "utils/snapmgr.h"
 
 #include "compat.h"
@@ -30,6 +31,7 @@
 #include "xact/state.h"
 
 #define POLL_MS				5
+#define RECHECK_US			(USECS_PER_SEC / 10)
 #define LOGIN_PATIENCE_US	(2 * WRITER_LEASE_US)
 #define WRITER_HINT			"Connect with a list of all hosts and target_session_attrs=read-write, or through a proxy that asks /writer."
 
@@ -43,6 +45,8 @@ static uint32 retirements = 0;
 /* See writer_prolongs_commit(). */
 static int64 prolonged_until_us = 0;
 static bool is_terminated = false;
+static bool is_canceled = false;
+static bool is_interrupted = false;
 
 /* See writer_note_read(). The end of a plain read would not reset a field of `xact`. */
 static LocalTransactionId reader_lxid = InvalidLocalTransactionId;
@@ -306,10 +310,16 @@ end_of_prolongation(void)
 }
 
 /* One server does not interrupt a commit, and its clients take an error for a rollback. Without a majority, our retirement ends the wait. */
+static bool
+commit_is_shielded(void)
+{
+	return writer_is_here() && node_stopped_index() == 0 && (xact.state == XACT_PROPOSED || xact.state == XACT_DECIDED);
+}
+
 bool
 writer_prolongs_commit(int64 *deadline_us)
 {
-	if (!writer_is_here() || node_stopped_index() != 0 || (xact.state != XACT_PROPOSED && xact.state != XACT_DECIDED))
+	if (!commit_is_shielded())
 		return false;
 	if (prolonged_until_us == 0)
 		prolonged_until_us = end_of_prolongation();
@@ -320,9 +330,32 @@ writer_prolongs_commit(int64 *deadline_us)
 		is_terminated = true;
 		ProcDiePending = false;
 	}
-	QueryCancelPending = false;
+	if (QueryCancelPending)
+	{
+		is_canceled |= !conflict_is_victim();
+		QueryCancelPending = false;
+	}
 	*deadline_us = node_monotonic_us() + POLL_MS * INT64CONST(1000);
 	return true;
+}
+
+/* A lost client or transaction_timeout would end the session. A barrier may be that of the entry before ours. */
+void
+writer_check_commit_interrupts(void)
+{
+	if (!commit_is_shielded())
+	{
+		HOLD_CANCEL_INTERRUPTS();
+		CHECK_FOR_INTERRUPTS();
+		RESUME_CANCEL_INTERRUPTS();
+		return;
+	}
+	is_interrupted = true;
+	InterruptPending = false;
+	if (QueryCancelPending || ProcDiePending)
+		InterruptPending = true;
+	if (ProcSignalBarrierPending)
+		ProcessProcSignalBarrier();
 }
 
 void
@@ -330,10 +363,22 @@ writer_transaction_end(void)
 {
 	writer_spare_client(false);
 	if (is_terminated)
+		ProcDiePending = true;
+	if (is_canceled)
+		QueryCancelPending = true;
+	if (is_terminated || is_canceled || is_interrupted)
 	{
-		ProcDiePending = InterruptPending = true;
+		InterruptPending = true;
 		SetLatch(MyLatch);
 	}
-	is_terminated = false;
+	is_terminated = is_canceled = is_interrupted = false;
 	prolonged_until_us = 0;
+}
+
+/* A writer that does not get there is replaced. */
+void
+writer_await_applied(uint64 index)
+{
+	while (writer_is_here() && node_stopped_index() == 0 && node_applied_index() < index)
+		(void) node_wait_applied(index, node_monotonic_us() + RECHECK_US);
 }

@@ -145,6 +145,7 @@ await_decision(uint64 index)
 	int64		deadline_us = prepared_deadline_us();
 
 	HOLD_CANCEL_INTERRUPTS();
+	writer_await_applied(index);
 	while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC / 10))
 	{
 		if (!QueryCancelPending && (deadline_us == 0 || node_monotonic_us() < deadline_us))

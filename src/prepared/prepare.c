@@ -293,6 +293,18 @@ prepare_seal(NodePart *parts)
 
 /* ---------- after the proposal ---------- */
 
+/* The caller deals with interrupts. */
+static bool
+comes_to_be_applied(uint64 index)
+{
+	bool		is_applied;
+
+	HOLD_INTERRUPTS();
+	is_applied = node_wait_applied(index, node_monotonic_us() + POLL_US);
+	RESUME_INTERRUPTS();
+	return is_applied;
+}
+
 PreparedRow *
 prepare_take_row(const char *gid, uint64 index)
 {
@@ -303,11 +315,19 @@ prepare_take_row(const char *gid, uint64 index)
 	conflict_spare_transaction();
 	conflict_clear_victim();
 	WAIT_POINT("prepare-decided");
-	while (!node_wait_applied(index, node_monotonic_us() + POLL_US))
+	for (;;)
 	{
+		bool		is_applied = comes_to_be_applied(index);
+		bool		gives_up = (ProcDiePending || QueryCancelPending || (deadline_us != 0 && node_monotonic_us() > deadline_us)) &&
+			!writer_prolongs_commit(&deadline_us);
+
+		if (InterruptPending)
+			writer_check_commit_interrupts();
+		if (is_applied)
+			break;
 		if (conflict_is_victim())
 			conflict_raise_if_victim();
-		if (QueryCancelPending || (deadline_us != 0 && node_monotonic_us() > deadline_us))
+		if (gives_up)
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 					 errmsg("this member has not applied the log in time")));

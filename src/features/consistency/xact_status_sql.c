@@ -29,6 +29,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
+#include "node/writer.h"
 #include "log/rlog.h"
 
 #define LOOKUP_TIMEOUT_MS 10000
@@ -283,6 +284,8 @@ quorum_xact_status(PG_FUNCTION_ARGS)
 	switch (xact_status)
 	{
 		case NODE_XACT_STATUS_COMMITTED:
+			if (writer_binds_process())
+				writer_await_applied(node_commit_index());
 			name = "committed";
 			break;
 		case NODE_XACT_STATUS_ABORTED:

@@ -3,6 +3,7 @@
 #
 # Set-up: quorum.writers, which is the subject.
 # Set-up: quorum.writer_timeout, so that a busy machine changes no writer.
+# Set-up: max_prepared_transactions, since those keep advisory locks, too.
 # Set-up: max_worker_processes, which leaves one member without a free slot.
 use strict;
 use warnings;
@@ -11,13 +12,14 @@ use PlainSession;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(nodes => 2, conf => "quorum.writers = one\nquorum.writer_timeout = '10min'\n")->found;
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "quorum.writers = one\nquorum.writer_timeout = '10min'\nmax_prepared_transactions = 2\n")->found;
 my ($n1, $n2) = $c->nodes;
 my $LOCKS = q(SELECT count(*) FROM pg_locks WHERE locktype = 'advisory');
 
 local $SIG{PIPE} = 'IGNORE';
 
 sub sql { return $_[0]->safe_psql('postgres', $_[1]); }
+sub state_on { return PlainSession->new($_[0])->run($_[1])->{state}; }
 sub has_ended { return !eval { $_[0]->must('SELECT 1') }; }
 
 # A session that has run this.
@@ -45,6 +47,53 @@ kill 'INT', $waiter_pid;
 is(($granted // $waiter->result($QuorumCluster::PATIENCE_S))->{state}, '57014', 'a writer that may have a successor passes no lock on');
 $c->resume($n2);
 is(sql($n1, $LOCKS), 0, 'the canceled call leaves none');
+
+# ---------- commits that are interrupted behind an entry which is not applied yet ----------
+
+sub commit_index { return sql($n1, 'SELECT commit_index FROM quorum.status'); }
+
+# A session of that name, whose last statement has put an entry into the log.
+sub waiting
+{
+	my ($name, $setup, $sql) = @_;
+	my $session = client($n1, "SET application_name = $name; $setup");
+	my $before = commit_index();
+
+	$session->{pid} = $session->must('SELECT pg_backend_pid()');
+	$session->post($sql);
+	$c->wait_until("$name waits", sub { commit_index() > $before });
+	return $session;
+}
+
+sql($n1, q(CREATE SEQUENCE s; CREATE TABLE other (a int)));
+sql($n1, q(BEGIN; INSERT INTO other VALUES (1); PREPARE TRANSACTION 'finished'));
+$c->hold_at($n1, 'statement-applied', '*_set_sequence*');
+my $blocker = waiting('blocker', '', q(SELECT setval('s', 1)));
+$c->wait_held_at($n1, 'statement-applied');
+
+my $lost = waiting('lost', 'SET client_connection_check_interval = 10; BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE t; INSERT INTO t VALUES (1)', 'COMMIT');
+my $preparer = waiting('preparer', 'BEGIN; SELECT pg_advisory_xact_lock(5); INSERT INTO other VALUES (2)', q(PREPARE TRANSACTION 'locks'));
+my $finisher = waiting('finisher', '', q(COMMIT PREPARED 'finished'));
+my $looping = waiting('looping', '', 'DO $$ BEGIN INSERT INTO other VALUES (3); COMMIT; PERFORM pg_sleep(5); END $$');
+my $id = $c->wait_until('a commit is in doubt',
+	sub { (client($n1, 'SET quorum.commit_timeout = 300')->run('INSERT INTO other VALUES (4)')->{error} =~ /xact_status\('(.+?)'/)[0] });
+my $asker = client($n1, 'SELECT');
+
+close $lost->{socket};
+kill 'TERM', $preparer->{pid};
+kill 'INT', $finisher->{pid}, $looping->{pid};
+$asker->post(qq(DO \$\$ BEGIN WHILE quorum.xact_status('$id') <> 'committed' LOOP END LOOP; END \$\$; SELECT count(*) FROM other WHERE a = 4));
+my $finished = $finisher->result(0.5);
+is($finished, undef, 'a canceled COMMIT PREPARED reports no commit that reads would miss');
+is(sql($n1, 'SELECT pg_try_advisory_xact_lock(5)'), 'f', 'a terminated PREPARE keeps its advisory lock');
+is(state_on($n1, 'BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE t; INSERT INTO t VALUES (2)'), '40001', 'no write skew with a commit whose client is gone');
+
+$c->release_at($n1, 'statement-applied');
+is(($finished // $finisher->result($QuorumCluster::PATIENCE_S))->{state}, '', 'COMMIT PREPARED succeeds in the end');
+is($asker->result($QuorumCluster::PATIENCE_S)->{rows}, 1, 'reads see what xact_status() has called committed');
+is($looping->result($QuorumCluster::PATIENCE_S)->{state}, '57014', 'a cancel during its COMMIT stops a procedure');
+$c->comes_to_be($n1, q(SELECT count(*) FROM pg_stat_activity WHERE application_name IN ('lost', 'preparer')), 0, 'the interrupted sessions end');
+sql($n1, q(COMMIT PREPARED 'locks'));
 
 # ---------- the caller ----------
 
