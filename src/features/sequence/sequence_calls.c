@@ -41,6 +41,7 @@
 #include "compat.h"
 #include "rows/own_copy.h"
 #include "rows/tables.h"
+#include "rows/writeset_build.h"
 #include "lib/internal_sql.h"
 #include "lib/replace_calls.h"
 #include "features/sequence/sequences.h"
@@ -144,6 +145,22 @@ check_sequence(Oid seq, Oid table)
 	relation_close(rel, NoLock);
 }
 
+/* It may have been this server's own until this OWNED BY. */
+static void
+check_new_owner(Oid seq, List *options)
+{
+	Relation	rel = relation_open(seq, AccessShareLock);
+	ListCell   *lc;
+
+	foreach(lc, options)
+	{
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "owned_by") == 0 && writeset_has_records() &&
+			!sequences_is_new(rel) && sequences_is_shared(rel))
+			sequence_publish_drawn(rel);
+	}
+	relation_close(rel, NoLock);
+}
+
 /* Those that the default of a new column draws from. */
 static void
 check_column(Oid relid, const char *column)
@@ -188,7 +205,10 @@ sequences_after_utility(Node *stmt)
 	CommandCounterIncrement();
 	relid = RangeVarGetRelid(name, NoLock, true);
 	if (OidIsValid(relid) && IsA(stmt, AlterSeqStmt))
+	{
 		check_sequence(relid, InvalidOid);
+		check_new_owner(relid, castNode(AlterSeqStmt, stmt)->options);
+	}
 	else if (OidIsValid(relid))
 		check_table(relid, summary.added_columns);
 	if (summary.altered != NULL)

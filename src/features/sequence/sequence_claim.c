@@ -294,6 +294,12 @@ set_statement(const char *name, int64 value, bool is_called)
 					   quote_literal_cstr(name), value, is_called ? "true" : "false");
 }
 
+static char *
+drawn_statement(const char *name, int kind, int64 value)
+{
+	return log_command_call(&claim_sequence_command, "%s, %u, %d, " INT64_FORMAT ", 1, 1", quote_literal_cstr(name), node_id(), kind, value);
+}
+
 void
 sequence_claim_drawn(Relation rel, bool has_drawn)
 {
@@ -316,8 +322,7 @@ sequence_claim_drawn(Relation rel, bool has_drawn)
 		if (!has_drawn && at.is_called && sequence_direct_is_disturbed(seq))
 			return;				/* that entry came later */
 		granted = logentry_submit_certified(!at.is_called ? set_statement(name, at.last_value, false) :
-											log_command_call(&claim_sequence_command, "%s, %u, %d, " INT64_FORMAT ", 1, 1", quote_literal_cstr(name),
-															 node_id(), at.maybe_set ? CLAIM_OF_SET : CLAIM_OF_DRAWN, at.last_value),
+											drawn_statement(name, at.maybe_set ? CLAIM_OF_SET : CLAIM_OF_DRAWN, at.last_value),
 											key_of(name), former_key_of(name, snapshot_index), snapshot_index, &index);
 		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
 			node_require_applying();
@@ -421,6 +426,16 @@ sequence_publish(Relation rel)
 		ddl_put_own_statement(set_statement(name_of(rel), at.last_value, at.is_called));
 }
 
+void
+sequence_publish_drawn(Relation rel)
+{
+	SequencePosition at;
+
+	sequence_read_position(rel, &at);
+	if (at.is_called)
+		ddl_put_own_statement(drawn_statement(name_of(rel), CLAIM_OF_DRAWN, at.last_value));
+}
+
 /* ---------- the apply worker ---------- */
 
 static void
@@ -487,8 +502,9 @@ quorum_do_claim_sequence(PG_FUNCTION_ARGS)
 
 	logentry_require_applying("_claim_sequence");
 	block.seq = sequence_of_entry(PG_GETARG_TEXT_PP(0), last);
-	if (!OidIsValid(block.seq))
-		PG_RETURN_VOID();		/* dropped or altered meanwhile */
+	if (!OidIsValid(block.seq) || replication_in_trial())
+		PG_RETURN_VOID();		/* dropped or altered meanwhile, or not to be
+								 * rolled back */
 	block.storage = storage_of(block.seq);
 	if (is_own && incarnation == node_incarnation())
 		sequence_blocks_announce(&block);

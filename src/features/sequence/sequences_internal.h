@@ -89,6 +89,9 @@ extern void sequence_add_key(Relation rel);
 /* In the write set of this transaction: the others continue from its value. */
 extern void sequence_publish(Relation rel);
 
+/* Likewise, but a member that has drawn further by itself stays where it is. */
+extern void sequence_publish_drawn(Relation rel);
+
 /* The apply worker's transaction, before any session learns that its entries are applied. */
 extern void sequence_claims_end(bool is_commit);
 

@@ -156,6 +156,9 @@ sub is_reset
 	is(sql($writer, $described), $remembered, "$what: a client still knows the types");
 }
 
+sql($n1, q(CREATE SEQUENCE adopted OWNED BY scratch.body; SELECT nextval('adopted') FROM generate_series(1, 50); ALTER SEQUENCE adopted OWNED BY event.tags));
+$c->comes_to_be($n2, 'SELECT last_value FROM adopted', 50, 'a sequence that becomes shared by OWNED BY goes on from its values on all members');
+
 # A prepared transaction has a lock on the unlogged table of n1, and a reader on that of n2.
 work($n1);
 sql($n1, q(BEGIN; INSERT INTO event VALUES (-1); SELECT FROM scratch; PREPARE TRANSACTION 'open'));
