@@ -90,7 +90,7 @@ restart_sequence(Oid seq)
 	(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(seq), Int64GetDatum(strtoi64(start, NULL, 10)), BoolGetDatum(false));
 }
 
-/* False: a prepared transaction is in the way. A client that is in the way may be waiting for us, so it is disconnected. */
+/* False: a prepared transaction is in the way. A user's session or job may be waiting for us, or never end, so it is terminated. */
 static bool
 lock_for_reset(Oid relid)
 {
@@ -100,7 +100,7 @@ lock_for_reset(Oid relid)
 						   SQL_OID(relid), SQL_OID(MyDatabaseId)) != NULL)
 		return false;
 	(void) internal_sql_value("SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE relation = $1 AND database = $2 "
-							  "AND backend_type = 'client backend' AND usename <> '" MEMBER_ROLE "' AND " BLOCKS_WRITES,
+							  "AND backend_type !~ '^pg_quorum (?!jobs$)' AND usename <> '" MEMBER_ROLE "' AND " BLOCKS_WRITES,
 							  SQL_OID(relid), SQL_OID(MyDatabaseId));
 	LockRelationOid(relid, RowExclusiveLock);
 	return true;

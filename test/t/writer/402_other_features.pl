@@ -140,6 +140,19 @@ is(state_on($n2, "COMMIT PREPARED '$_'"), '', "... and the next writer finishes 
 is(state_on($n1, q(SET statement_timeout = '20s'; SELECT quorum.move_writer('n1'))), '', 'its lock on an index does not hold up a take-over');
 is(sql($n1, q(COMMIT PREPARED 'index'; TABLE indexed; TABLE altered)), '', '... which empties the tables');
 
+# ---------- a saga's step that outlasts its writer ----------
+
+sql($n1, q(CREATE FUNCTION slow_step(jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$ BEGIN
+		LOCK public.altered IN EXCLUSIVE MODE;
+		PERFORM pg_sleep(600) WHERE NOT EXISTS (SELECT FROM public.done WHERE a = 9);
+		RETURN NULL;
+	END $$));
+sql($n1, q(SELECT quorum.start_saga('slow', '{slow_step}')));
+$c->wait_until('it runs', sub { sql($n1, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep')) });
+sql($n1, q(INSERT INTO done VALUES (9); SELECT quorum.move_writer('n2')));
+is(state_on($n2, q(SET statement_timeout = '20s'; SELECT quorum.move_writer('n1'))), '', 'its lock on an unlogged table does not hold up a take-over');
+$c->comes_to_be($n1, q(SELECT state FROM quorum.sagas WHERE name = 'slow'), 'done', '... and it is run again');
+
 # ---------- a smart shutdown ----------
 
 sql($_, q(ALTER SYSTEM SET quorum.writer_timeout = '3s'; SELECT pg_reload_conf())) for $c->nodes;
