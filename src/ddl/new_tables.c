@@ -19,6 +19,7 @@
 
 #include "access/relation.h"
 #include "access/xact.h"
+#include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -42,6 +43,13 @@ newtables_note_without_statement(Oid relid)
 	MemoryContextSwitchTo(old);
 }
 
+/* A partition that is being detached has no ancestors. */
+static Oid
+root_of(Relation partition)
+{
+	return llast_oid(lcons_oid(RelationGetRelid(partition), get_partition_ancestors(RelationGetRelid(partition))));
+}
+
 /* One that stays out says so. */
 static void
 note_left_out(Relation rel)
@@ -50,6 +58,12 @@ note_left_out(Relation rel)
 		schema_is_replicated(RelationGetNamespace(rel)))
 		ereport(NOTICE,
 				(errmsg("table \"%s\" is unlogged, so its rows are not replicated", RelationGetRelationName(rel))));
+	else if (rel->rd_rel->relkind == RELKIND_RELATION && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT && rel->rd_rel->relispartition &&
+			 get_rel_persistence(root_of(rel)) == RELPERSISTENCE_UNLOGGED &&
+			 schema_is_replicated(RelationGetNamespace(rel)))
+		ereport(WARNING,
+				(errmsg("table \"%s\" is a partition of an unlogged table, so its rows are not replicated", RelationGetRelationName(rel)),
+				 errhint("Create the partitioned table without UNLOGGED, or this one with it.")));
 }
 
 /* The other members would not have it, although its schema or parent says that they do. */

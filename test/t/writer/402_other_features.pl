@@ -61,6 +61,13 @@ is(state_on($n2, q(DO $$ BEGIN PERFORM quorum.start_saga('s', '{step}'); CALL qu
 sql($n2, q(SELECT quorum.start_saga('later', '{step}')));
 $c->comes_to_be($n2, q(SELECT state FROM quorum.sagas WHERE name = 'later'), 'done', '... which the writer runs');
 
+SKIP:
+{
+	skip 'partitioned tables cannot be unlogged', 1 if QuorumCluster::major() >= 18;
+	like(PlainSession->new($n1)->run('CREATE UNLOGGED TABLE parts (a int) PARTITION BY LIST (a); CREATE TABLE part PARTITION OF parts DEFAULT')->{notices},
+		qr/"part" is a partition of an unlogged table/, 'a logged table whose rows it will not get says so');
+}
+
 $c->ddl('ALTER TABLE loaded SET UNLOGGED');
 is(sql($n2, 'COPY loaded TO STDOUT'), '', 'SET UNLOGGED leaves it no copy');
 $c->ddl('DELETE FROM loaded; INSERT INTO altered VALUES (1); ALTER TABLE loaded ADD PRIMARY KEY (a); ALTER TABLE altered ADD PRIMARY KEY (a); CREATE UNIQUE INDEX ON indexed (a)');
