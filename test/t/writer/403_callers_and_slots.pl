@@ -4,6 +4,7 @@
 # Set-up: quorum.writers, which is the subject.
 # Set-up: quorum.writer_timeout, so that a busy machine changes no writer.
 # Set-up: max_prepared_transactions, since those keep advisory locks, too.
+# Set-up: quorum.max_member_lag, since the writer's apply worker is held.
 # Set-up: max_worker_processes, which leaves one member without a free slot.
 use strict;
 use warnings;
@@ -12,7 +13,7 @@ use PlainSession;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "quorum.writers = one\nquorum.writer_timeout = '10min'\nmax_prepared_transactions = 2\n")->found;
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "quorum.writers = one\nquorum.writer_timeout = '10min'\nmax_prepared_transactions = 2\nquorum.max_member_lag = 10min\n")->found;
 my ($n1, $n2) = $c->nodes;
 my $LOCKS = q(SELECT count(*) FROM pg_locks WHERE locktype = 'advisory');
 
