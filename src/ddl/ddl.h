@@ -61,6 +61,9 @@ extern void ddlguard_forget_dropped_tables(void);
 /* ddl_keys.c, before the proposal: keys for table locks that have none yet. */
 extern void ddlkeys_add_locked_tables(bool wrote_ordinary);
 
+/* Locks the object, and conflicts with its change on other members. The caller then checks that it still exists. */
+extern void ddlkeys_rely_on(Oid class_id, Oid object_id);
+
 /* This transaction runs a utility statement, which may take such locks. */
 extern void ddlkeys_note_utility(void);
 

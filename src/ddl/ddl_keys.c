@@ -862,6 +862,15 @@ ddlkeys_add_index_table(Oid relid)
 	add_object(&table, true, node_snapshot_index(), TWIN_CHANGES);
 }
 
+void
+ddlkeys_rely_on(Oid class_id, Oid object_id)
+{
+	ObjectAddress object = {class_id, object_id, 0};
+
+	LockDatabaseObject(class_id, object_id, 0, AccessShareLock);
+	add_object(&object, false, node_snapshot_index(), TWIN_RELIES);
+}
+
 /* A materialized view whose rows are sent. */
 void
 ddlkeys_add_filled_view(Oid relid, uint64 start_index)

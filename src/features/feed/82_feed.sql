@@ -229,8 +229,9 @@ END
 $$;
 
 -- After a statement that may have dropped or renamed a publication.
+-- STABLE, to use the snapshot that it is called with: the latest, whatever the isolation level.
 CREATE FUNCTION quorum._check_feeds() RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	feed quorum._feed := (SELECT f FROM quorum._feed f WHERE publication NOT IN (SELECT pubname FROM pg_publication) LIMIT 1);
 BEGIN

@@ -7,18 +7,23 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_publication.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "funcapi.h"
 #include "replication/slot.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 #include "utils/pg_lsn.h"
+#include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "ddl/ddl.h"
 #include "features/feed/feed.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"
+#include "node/snapshot_index.h"
 #include "node/version.h"
 #include "rows/session.h"
 
@@ -71,6 +76,16 @@ feed_name(FunctionCallInfo fcinfo)
 	return quote_literal_cstr(TextDatumGetCString(required_argument(fcinfo, 0, "name")));
 }
 
+static void
+wait_until_applied(uint64 index, int64 deadline_us)
+{
+	if (!node_wait_applied(index, deadline_us))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this member has not applied entry " UINT64_FORMAT " yet", index),
+				 errhint("Try again, or use another member.")));
+}
+
 /* Wait for all that is committed: the consumer may come from a member that is ahead of this one. */
 static void
 catch_up(void)
@@ -80,11 +95,7 @@ catch_up(void)
 
 	if (!node_read_index(deadline_us, &index))
 		node_report_no_quorum("", "This member cannot tell how far the log goes.");
-	if (!node_wait_applied(index, deadline_us))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this member has not applied entry " UINT64_FORMAT " yet", index),
-				 errhint("Try again, or use another member.")));
+	wait_until_applied(index, deadline_us);
 }
 
 static uint64
@@ -106,7 +117,9 @@ Datum
 quorum_create_feed(PG_FUNCTION_ARGS)
 {
 	char	   *name = feed_name(fcinfo);
-	char	   *publication = quote_literal_cstr(NameStr(*DatumGetName(required_argument(fcinfo, 1, "publication"))));
+	char	   *publication = NameStr(*DatumGetName(required_argument(fcinfo, 1, "publication")));
+	Oid			oid;
+	char	   *start;
 
 	check_caller();
 	PreventCommandIfReadOnly("create_feed()");
@@ -117,7 +130,16 @@ quorum_create_feed(PG_FUNCTION_ARGS)
 				 errdetail("Its replication slots would wait for this transaction."),
 				 errhint("Commit first.")));
 	catch_up();
-	PG_RETURN_INT64(strtoi64(internal_sql_get_result(psprintf("SELECT quorum._create_feed(%s, %s)", name, publication)), NULL, 10));
+	oid = get_publication_oid(publication, true);
+	start = internal_sql_get_result(psprintf("SELECT quorum._create_feed(%s, %s)", name, quote_literal_cstr(publication)));
+
+	/* Not earlier: the slots would wait for a transaction that waits for this lock. */
+	ddlkeys_rely_on(PublicationRelationId, oid);
+	if (get_publication_oid(publication, true) != oid)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("publication \"%s\" was concurrently renamed or dropped", publication)));
+	PG_RETURN_INT64(strtoi64(start, NULL, 10));
 }
 
 Datum
@@ -199,6 +221,9 @@ quorum_feed_changes(PG_FUNCTION_ARGS)
 				 errmsg("max_changes must be at least 1")));
 	if (PG_ARGISNULL(1) || internal_sql_get_result(psprintf("SELECT name FROM quorum._feed WHERE name = %s", name)) == NULL)
 		catch_up();
+
+	/* A snapshot sees an entry before it counts as applied. If no rows come, the consumer skips to that snapshot's index. */
+	wait_until_applied(replication_snapshot_index_or_zero(GetLatestSnapshot()), node_monotonic_us() + CATCH_UP_US);
 	InitMaterializedSRF(fcinfo, 0);
 	read.result = result->setResult;
 	read.desc = result->setDesc;

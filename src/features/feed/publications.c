@@ -81,7 +81,11 @@ publications_after_utility(Node *stmt, bool failed)
 
 	if (check != NULL && session_in_quorum_database() && OidIsValid(tables_catalog_oid()) && catalog_version_at_least(PGQ_V1_1))
 	{
+		SavedRole	saved;
+
 		CommandCounterIncrement();
-		(void) internal_sql_get_result(check);
+		internal_sql_begin(&saved);
+		internal_sql_read_latest(check, 0, NULL, NULL);
+		internal_sql_end(&saved);
 	}
 }

@@ -14,7 +14,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "wal_level = logical\nquorum.max_log_size = '16MB'\n");
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "wal_level = logical\nquorum.max_log_size = '16MB'\n");
 my ($n1, $n2, $n3) = $c->nodes;
 
 $c->found;
@@ -138,6 +138,34 @@ $c->fails_with($n1, $_->[0], $_->[1], $_->[2], $_->[0]) for
   [ q(SELECT quorum.feed_changes('all', max_changes => 0)), '22023', qr/at least 1/ ],
   [ 'DROP PUBLICATION shop', '2BP01', qr/feed "all" depends/ ],
   [ 'ALTER PUBLICATION shop RENAME TO other', '2BP01', qr/feed "all" depends/ ];
+
+# --- a feed is created while its publication goes ---
+
+$c->ddl('CREATE PUBLICATION brief');
+my $session = $c->session($n1);
+my $create = q(SELECT quorum.create_feed('brief', 'brief'));
+$session->query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT');
+$n2->safe_psql($db, $create);
+$c->settle;
+is($c->state_of_error($session, 'DROP PUBLICATION brief'), '2BP01', 'a feed keeps its publication from an older snapshot');
+$session->query("ROLLBACK; SELECT quorum.drop_feed('brief'); BEGIN; $create");
+$c->fails_with($n1, 'SET lock_timeout = 10; DROP PUBLICATION brief', '55P03', undef, 'one that is being created locks it');
+$n2->safe_psql($db, 'ALTER PUBLICATION brief RENAME TO gone');
+is($c->state_of_error($session, 'COMMIT'), '40001', 'and conflicts with its renaming on another member');
+$c->settle;
+$session->query('ROLLBACK');
+$session->quit;
+
+# --- an entry that snapshots see before it counts as applied ---
+
+$before = index_now();
+$c->hold_at($n3, 'catalogs-committed');
+$n1->safe_psql($db, 'CREATE TABLE shop.seen AS SELECT 1 AS id');
+$c->wait_held_at($n3, 'catalogs-committed');
+cmp_ok($n3->safe_psql($db, 'SELECT quorum.snapshot_index()'), '>', $before, 'snapshot_index() has an entry');
+$c->fails_with($n3, "SET statement_timeout = 300; SELECT quorum.feed_changes('all', $before)", '57014', undef, 'so feed_changes() waits for it');
+$c->release_at($n3, 'catalogs-committed');
+is(changes($n3, "'all', $before"), 'insert seen {"id": "1"}', 'and delivers it');
 
 # --- confirming ---
 
