@@ -20,12 +20,12 @@ extern const Feature async_feature;
 extern const Feature consistency_feature;
 extern const Feature sequence_feature;
 extern const Feature writer_feature;
+extern const Feature feed_feature;
 extern const Feature subscription_feature;
 extern const Feature two_phase_feature;
 extern const Feature standby_feature;
 extern const Feature register_feature;
 extern const Feature jobs_feature;
-extern const Feature feed_feature;
 extern const Feature monitor_feature;
 
 const Feature *const features[] = {
@@ -36,12 +36,12 @@ const Feature *const features[] = {
 	&consistency_feature,		/* reads wait before sequence executes a COPY */
 	&sequence_feature,
 	&writer_feature,
-	&subscription_feature,		/* sees the records that sequence adds */
+	&feed_feature,
+	&subscription_feature,		/* sees the records that sequence and feed add */
 	&two_phase_feature,			/* waits for other servers, after locks are released */
 	&standby_feature,			/* likewise, and without a time limit */
 	&register_feature,
 	&jobs_feature,
-	&feed_feature,
 	&monitor_feature,
 	NULL
 };

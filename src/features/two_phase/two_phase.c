@@ -40,6 +40,8 @@
 #include "access/htup_details.h"
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "access/xloginsert.h"
+#include "catalog/pg_control.h"
 #include "commands/defrem.h"
 #include "executor/spi.h"
 #include "fmgr.h"
@@ -468,10 +470,37 @@ may_decide_here(void)
 		xact.prepare.gid == NULL && TransactionIdIsValid(GetTopTransactionIdIfAny()) && cluster_version_at_least(PGQ_V1_2);
 }
 
+/* Recovery knows only the ids that are in the WAL, and the transaction may have written none. */
+static void
+flush_xid(void)
+{
+	char		filler = 0;
+
+	XLogBeginInsert();
+	XLogRegisterData(&filler, sizeof(filler));
+	XLogFlush(XLogInsert(RM_XLOG_ID, XLOG_NOOP));
+}
+
+/* With replicated changes, rows/mixed.c has objected already. Under version 1.1 the client has no other choice. */
+static void
+warn_if_not_atomic(void)
+{
+	if (mixed_has_ordinary_change() && !mixed_has_replicated_change() && (xact.id_is_given_out || writeset_has_records()) &&
+		quorum_mixed_transactions != QUORUM_MIXED_ALLOW && cluster_version_at_least(PGQ_V1_2))
+		ereport(WARNING,
+				(errmsg("a crash could keep this transaction's changes on other servers, and lose those on this one"),
+				 errdetail("The log decides a transaction that has requested its id or emitted a message, "
+						   "but does not have the changes of ordinary and asynchronous tables."),
+				 errhint("Use synchronous tables, or quorum.execute_on without quorum.current_xact_id, quorum.prepare_gid and messages. "
+						 "To accept this, set quorum.mixed_transactions to \"allow\".")));
+}
+
 /* True: it needs an entry. */
 static bool
 two_phase_before_commit(void)
 {
+	if ((participants != NIL || client_has_gid) && !repeats_key())
+		warn_if_not_atomic();
 	if (participants == NIL || repeats_key())
 		return false;
 	is_decided_here = may_decide_here();
@@ -483,7 +512,7 @@ two_phase_before_commit(void)
 		return true;
 
 	/* After a crash, no other transaction may get that id, and no commit that was seen may be missing. */
-	XLogFlush(XactLastRecEnd);
+	flush_xid();
 	ForceSyncCommit();
 	prepare_participants();
 

@@ -129,6 +129,15 @@ $c->fails_with($one, 'SET quorum.debug_fail_decided = on; BEGIN; SELECT FROM acc
 is($one->safe_psql($db, "SELECT ($notes), n FROM cart") . '|' . $crm->safe_psql('postgres', $notes), '1|2|1 2', 'ordinary and asynchronous tables: both halves or none');
 $c->fails_with($one, 'BEGIN; ' . noted('note', 4) . q(; PREPARE TRANSACTION 'x'), '0A000', qr/execute_on/, 'nor can that be prepared');
 
+my $remote_read = q(SELECT quorum.execute_on('crm', 'SELECT'));
+my @warned = map { ($c->try_sql($one, "BEGIN; DELETE FROM note WHERE n = 0; $_; COMMIT"))[2] =~ /WARNING.*a crash could/ ? 1 : 0 }
+  $remote_read, "$remote_read, quorum.current_xact_id()", 'SELECT quorum.prepare_gid()', "$remote_read, pg_logical_emit_message(true, '', '')",
+  'SELECT quorum.prepare_gid(); SET LOCAL quorum.mixed_transactions = allow';
+is("@warned", '0 1 1 1 0', 'a warning where the log decides although it lacks the changes');
+$c->ddl(q(CREATE TABLE outbox (n int CHECK (pg_logical_emit_message(true, '', '') IS NOT NULL)); SELECT quorum.remove_table('outbox')));
+$c->fails_with($one, 'SET quorum.debug_fail_decided = on; BEGIN; ' . noted('outbox', 9) . '; COMMIT', '40003', undef, 'a message that is found at COMMIT');
+is($crm->safe_psql('postgres', 'DELETE FROM note WHERE n = 9 RETURNING n'), 9, 'is not delivered without the other half');
+
 # a second part waits at its PREPARE, so that the first stays prepared
 $c->ddl(sprintf q(CREATE SERVER again FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'postgres');
 	CREATE USER MAPPING FOR CURRENT_USER SERVER again), $crm->host, $crm->port);
@@ -151,6 +160,23 @@ $three->safe_psql($db, 'SELECT quorum.resolve_prepared_xacts()');
 is($crm->safe_psql('postgres', $notes) . ' ' . $three->safe_psql($db, 'SELECT status FROM quorum.prepared_xacts'), '1 2 5 6 unknown',
 	'they are finished as their member says');
 $crm->safe_psql('postgres', "ROLLBACK PREPARED '$left{8}'");
+
+# killed between the two parts, before it has written any WAL: no later transaction gets its id
+$rival = $crm->background_psql('postgres');
+$rival->query_safe('BEGIN; INSERT INTO late VALUES (2)');
+$waiting = IPC::Run::start([ 'psql', '-XqAt', '-d', $two->connstr($db), '-c', q(SELECT pg_current_xact_id(); DELETE FROM note WHERE false;
+	SELECT quorum.execute_on('crm', 'INSERT INTO note VALUES (10)'), quorum.execute_on('again', 'INSERT INTO late VALUES (2)')) ], '>', \$waiting_out, '2>', \$waiting_err);
+$c->wait_until('the first part is prepared', sub { $crm->safe_psql('postgres', $prepared) eq '1' });
+$c->pause($two);				# or the session would roll back when the postmaster is gone
+$c->kill9($two);
+$waiting->finish;
+$rival->query_safe('COMMIT');
+$rival->quit;
+$c->restart($two);
+$two->safe_psql($db, 'INSERT INTO note VALUES (0)');
+$c->settle;
+$c->wait_until('it is finished', sub { $c->ask($one, 'SELECT quorum.resolve_prepared_xacts()'); $crm->safe_psql('postgres', $prepared) eq '0' });
+is($crm->safe_psql('postgres', $notes), '1 2 5 6', 'the part of a member that was killed is rolled back when that is back');
 
 # two databases of one server in one transaction; what waits in one is not looked for in the other
 $crm->safe_psql('postgres', 'CREATE DATABASE second');
