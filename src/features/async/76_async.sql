@@ -361,29 +361,44 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT quorum._async_put_command(-id, json_build_object('conflict', id, 'resolved', resolved, 'reason', reason)::text)
 $$;
 
+-- The SQL for a row of a conflict. From version 1.2 on it has each value as text: as JSON, a null of jsonb
+-- would become NULL, a value of json would be reformatted, and an array would lose its bounds.
+CREATE FUNCTION quorum._async_argument(rel regclass, image jsonb, as_text boolean) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN image IS NOT NULL AND as_text
+		THEN format('CAST(%L AS %s)', '(' || string_agg(coalesce('"' || replace(replace(image->>attname, E'\\', E'\\\\'), '"', '""') || '"', ''),
+			',' ORDER BY attnum) || ')', rel)
+		ELSE format('jsonb_populate_record(NULL::%s, %L)', rel, image) END
+	FROM pg_attribute WHERE attrelid = rel AND attnum > 0 AND NOT attisdropped
+$$;
+
 -- Runs as the table's owner. "kept" is the row as it is now, so the result overwrites nothing unseen.
 CREATE FUNCTION quorum._async_call(rel regclass, merge_function text, path text, key jsonb, arguments jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+	base jsonb := nullif(arguments->'base', 'null');
+	lost jsonb := nullif(arguments->'lost', 'null');
+	as_text boolean := arguments ? 'as_text';
 	statement text;
 BEGIN
 	SELECT format($sql$
 		WITH kept AS MATERIALIZED (
-			SELECT t.*::%1$s AS r FROM %1$s t, jsonb_populate_record(NULL::%1$s, $1) k WHERE (%3$s) = (%4$s) FOR UPDATE OF t),
+			SELECT t.*::%1$s AS r FROM %1$s t, %7$s k WHERE (%3$s) = (%4$s) FOR UPDATE OF t),
 		result AS MATERIALIZED (
-			SELECT %2$s(jsonb_populate_record(NULL::%1$s, $2), (SELECT r FROM kept), jsonb_populate_record(NULL::%1$s, $3)) AS r),
+			SELECT %2$s(%8$s, (SELECT r FROM kept), %9$s) AS r),
 		updated AS (
-			UPDATE %1$s t SET (%5$s) = ROW(%6$s) FROM result, jsonb_populate_record(NULL::%1$s, $1) k
+			UPDATE %1$s t SET (%5$s) = ROW(%6$s) FROM result, %7$s k
 			WHERE (%3$s) = (%4$s) AND NOT result.r IS NULL)
 		INSERT INTO %1$s (%5$s) SELECT %6$s FROM result WHERE NOT result.r IS NULL AND NOT EXISTS (SELECT FROM kept) $sql$,
 		rel, merge_function,
 		string_agg(format('t.%I', attname), ', ') FILTER (WHERE key ? attname),
 		string_agg(format('k.%I', attname), ', ') FILTER (WHERE key ? attname),
-		string_agg(format('%I', attname), ', '), string_agg(format('(result.r).%I', attname), ', '))
+		string_agg(format('%I', attname), ', '), string_agg(format('(result.r).%I', attname), ', '),
+		quorum._async_argument(rel, coalesce(lost, base, '{}') || key, as_text),
+		quorum._async_argument(rel, base, as_text), quorum._async_argument(rel, lost, as_text))
 	INTO statement FROM pg_attribute WHERE attrelid = rel AND attnum > 0 AND NOT attisdropped AND attgenerated = '';
 	PERFORM set_config('search_path', path, true);
-	EXECUTE statement USING coalesce(nullif(arguments->'lost', 'null'), nullif(arguments->'base', 'null'), '{}') || key,
-		nullif(arguments->'base', 'null'), nullif(arguments->'lost', 'null');
+	EXECUTE statement;
 END
 $$;
 

@@ -17,7 +17,8 @@ CREATE FUNCTION quorum._async_obstacle(rel oid) RETURNS TABLE (problem text, hin
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 'it is partitioned, or has parents or children', 'Use a plain table.'
 	WHERE EXISTS (SELECT FROM pg_class WHERE oid = rel AND (relkind = 'p' OR relispartition))
-		OR EXISTS (SELECT FROM pg_inherits WHERE rel IN (inhrelid, inhparent))
+		-- not a temporary child, for which its member alone would reject late changes
+		OR EXISTS (SELECT FROM pg_inherits JOIN pg_class ON oid = inhrelid WHERE rel IN (inhrelid, inhparent) AND relpersistence <> 't')
 	UNION ALL
 	SELECT 'it has no primary key', 'Rows are merged by their primary key: add one.'
 	WHERE NOT EXISTS (SELECT FROM pg_index WHERE indrelid = rel AND indisprimary)

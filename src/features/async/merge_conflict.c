@@ -24,6 +24,7 @@
 #include "lib/own_table.h"
 #include "features/async/merge_table.h"
 #include "node/clock/hlc_type.h"
+#include "node/version.h"
 
 /* More than the largest batch can cause (quorum._async_next_batch). */
 #define CONFLICTS_PER_ENTRY 1000000
@@ -63,9 +64,16 @@ text_json(const MergeTable *table, int column, const char *str)
 	return json->data;
 }
 
+/* 0 for SQL's NULL. */
+static Datum
+json_datum(const char *json)
+{
+	return strcmp(json, "null") == 0 ? (Datum) 0 : DirectFunctionCall1(jsonb_in, CStringGetDatum(json));
+}
+
 /* The text must be valid for the column. */
 static const char *
-value_json(MergeTable *table, int column, const char *str)
+natural_json(MergeTable *table, int column, const char *str)
 {
 	Oid			type = str ? table->columns[column].type : InvalidOid;
 
@@ -78,8 +86,37 @@ value_json(MergeTable *table, int column, const char *str)
 	return text_json(table, column, str);
 }
 
+typedef struct ShownValue
+{
+	MergeTable *table;
+	int			column;
+	const char *str;
+	const char *json;
+} ShownValue;
+
+static void
+try_natural_json(void *arg)
+{
+	ShownValue *value = arg;
+
+	value->json = natural_json(value->table, value->column, value->str);
+	(void) json_datum(value->json);
+}
+
+/* Type json takes more than jsonb does. Such a value is shown as a string, or its change would be rejected. */
 static const char *
-row_json(MergeTable *table, MergeValues values, const bool *columns)
+value_json(MergeTable *table, int column, const char *str)
+{
+	Oid			type = table->columns[column].type;
+	ShownValue	value = {table, column, str};
+
+	if ((type != JSONOID && !type_is_array(type)) || published_cluster_version() < PGQ_V1_2)
+		return natural_json(table, column, str);
+	return merge_try(table, try_natural_json, &value) == NULL ? value.json : text_json(table, column, str);
+}
+
+static const char *
+row_json(MergeTable *table, MergeValues values, const bool *columns, bool as_text)
 {
 	StringInfo	pairs = makeStringInfo();
 
@@ -87,7 +124,8 @@ row_json(MergeTable *table, MergeValues values, const bool *columns)
 		return "null";
 	for (int i = 0; i < table->layout->ncolumns; i++)
 		if (columns == NULL || columns[i])
-			merge_json_append(pairs, table->layout->columns[i].name, value_json(table, i, values[i]));
+			merge_json_append(pairs, table->layout->columns[i].name,
+							  as_text ? text_json(table, -1, values[i]) : value_json(table, i, values[i]));
 	return psprintf("{%s}", pairs->data);
 }
 
@@ -119,13 +157,7 @@ key_json(const MergeTable *table, const char *key)
 	return psprintf("{%s}", pairs->data);
 }
 
-/* These two return 0 for SQL's NULL. */
-static Datum
-json_datum(const char *json)
-{
-	return strcmp(json, "null") == 0 ? (Datum) 0 : DirectFunctionCall1(jsonb_in, CStringGetDatum(json));
-}
-
+/* 0 for SQL's NULL. */
 static Datum
 timestamp_datum(const HlcTimestamp *timestamp)
 {
@@ -156,19 +188,22 @@ merge_conflict_record(void *arg, const MergeConflict *conflict)
 {
 	MergeTable *table = arg;
 	Datum		values[CONFLICT_COLUMNS] = {
-		[CONFLICT_KEPT] = json_datum(row_json(table, conflict->kept, conflict->columns)),
-		[CONFLICT_LOST] = json_datum(row_json(table, conflict->lost, conflict->columns)),
-		[CONFLICT_BASE] = json_datum(row_json(table, conflict->base, conflict->columns)),
+		[CONFLICT_KEPT] = json_datum(row_json(table, conflict->kept, conflict->columns, false)),
+		[CONFLICT_LOST] = json_datum(row_json(table, conflict->lost, conflict->columns, false)),
+		[CONFLICT_BASE] = json_datum(row_json(table, conflict->base, conflict->columns, false)),
 		[CONFLICT_KEPT_TIMESTAMP] = timestamp_datum(&conflict->kept_timestamp),
 		[CONFLICT_LOST_TIMESTAMP] = timestamp_datum(&conflict->lost_timestamp),
 	};
 
 	if (table->has_function && table->asynchronous)
 	{
+		bool		as_text = published_cluster_version() >= PGQ_V1_2;	/* see quorum._async_argument() */
+
 		values[CONFLICT_CALL_ON] = Int64GetDatum(conflict->lost_timestamp.node);
-		values[CONFLICT_ARGUMENTS] = json_datum(psprintf("{\"base\": %s, \"lost\": %s}",
-														 row_json(table, conflict->base, NULL),
-														 row_json(table, conflict->lost, NULL)));
+		values[CONFLICT_ARGUMENTS] = json_datum(psprintf("{\"base\": %s, \"lost\": %s%s}",
+														 row_json(table, conflict->base, NULL, as_text),
+														 row_json(table, conflict->lost, NULL, as_text),
+														 as_text ? ", \"as_text\": true" : ""));
 	}
 	insert_conflict(table, table->key, conflict->kind, values);
 }

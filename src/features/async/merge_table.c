@@ -22,6 +22,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "features/async/async_change.h"
@@ -85,7 +86,7 @@ mark_as_different(const MergeTable *table)
 }
 
 const char *
-merge_try(const MergeTable *table, void (*function) (void *arg), void *arg)
+merge_try(MergeTable *table, void (*function) (void *arg), void *arg)
 {
 	ErrorData  *edata;
 
@@ -95,6 +96,9 @@ merge_try(const MergeTable *table, void (*function) (void *arg), void *arg)
 	edata = subxact_try(function, arg);
 	if (edata == NULL)
 		return NULL;
+	if (table->constraints != NULL)
+		MemoryContextDelete(table->constraints_estate->es_query_cxt);
+	table->constraints = NULL;
 	if (!replication_is_applying() && code_limit_was_reached())
 		mark_as_different(table);
 
@@ -122,7 +126,7 @@ run_evaluation(void *arg)
  * bad data as an internal error, which would otherwise have the batch tried again forever.
  */
 static const char *
-try_evaluation(const MergeTable *table, void (*function) (void *arg), void *arg)
+try_evaluation(MergeTable *table, void (*function) (void *arg), void *arg)
 {
 	Evaluation	evaluation = {function, arg};
 
@@ -168,6 +172,27 @@ merge_table_read_image(const MergeTable *table, const char *image, MergeValues o
 	return values;
 }
 
+/* A type may fail to read its own text with an internal error, which would have the batch tried again forever. */
+Datum
+merge_table_input(MergeTable *table, int i, const char *str)
+{
+	MergeColumn *column = &table->columns[i];
+	volatile Datum value = 0;
+
+	PG_TRY();
+	{
+		value = InputFunctionCall(&column->input, unconstify(char *, str), column->ioparam, column->typmod);
+	}
+	PG_CATCH();
+	{
+		if (geterrcode() == ERRCODE_INTERNAL_ERROR)
+			errcode(ERRCODE_INVALID_TEXT_REPRESENTATION);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	return value;
+}
+
 /* Fills new_slot. Values that the locked row has already keep their TOAST pointers. */
 static TupleTableSlot *
 form_row(MergeTable *table, MergeValues values, MergeValues locked)
@@ -190,13 +215,32 @@ form_row(MergeTable *table, MergeValues values, MergeValues locked)
 	return slot;
 }
 
+/*
+ * Fills in the generated columns of new_slot. PostgreSQL prepares them and the constraints at their
+ * first use, and an error leaves that half done. So merge_try() then discards their state.
+ */
 static void
-compute_generated(MergeTable *table)
+compute_row(MergeTable *table, bool check_constraints)
 {
 	TupleConstr *constr = RelationGetDescr(table->rel)->constr;
 
-	if (constr && constr->has_generated_stored)
-		ExecComputeStoredGenerated(table->target, table->estate, table->new_slot, CMD_INSERT);
+	if (constr == NULL)
+		return;
+	if (table->constraints == NULL)
+	{
+		MemoryContext old = MemoryContextSwitchTo(table->estate->es_query_cxt);
+
+		table->constraints_estate = CreateExecutorState();
+		MemoryContextSwitchTo(table->constraints_estate->es_query_cxt);
+		table->constraints = makeNode(ResultRelInfo);
+		InitResultRelInfo(table->constraints, table->rel, 0, NULL, 0);
+		MemoryContextSwitchTo(old);
+	}
+	ResetPerTupleExprContext(table->constraints_estate);
+	if (constr->has_generated_stored)
+		ExecComputeStoredGenerated(table->constraints, table->constraints_estate, table->new_slot, CMD_INSERT);
+	if (check_constraints)
+		ExecConstraints(table->constraints, table->new_slot, table->constraints_estate);
 }
 
 static void
@@ -204,7 +248,7 @@ run_row_code(void *arg)
 {
 	const RowEvaluation *evaluation = arg;
 
-	compute_generated(evaluation->table);
+	compute_row(evaluation->table, false);
 	row_code_run(evaluation->code, evaluation->table->estate, evaluation->table->new_slot);
 }
 
@@ -234,8 +278,7 @@ check_values(MergeTable *table, MergeValues values)
 			domain_check(slot->tts_values[column->att->attnum - 1], values[i] == NULL, column->att->atttypid,
 						 &column->domain_cache, table->estate->es_query_cxt);
 	}
-	compute_generated(table);
-	ExecConstraints(table->target, slot, table->estate);
+	compute_row(table, true);
 	return row_image_values(table->layout, slot);
 }
 
@@ -674,6 +717,8 @@ merge_table_close(MergeTable *table)
 	ExecCloseIndices(table->target);
 	ExecDropSingleTupleTableSlot(table->old_slot);
 	ExecDropSingleTupleTableSlot(table->new_slot);
+	if (table->constraints != NULL)
+		FreeExecutorState(table->constraints_estate);
 	FreeExecutorState(table->estate);
 	user_code_end(&table->caller);
 	table_close(table->rel, NoLock);

@@ -55,6 +55,8 @@ typedef struct MergeTable
 
 	EState	   *estate;
 	ResultRelInfo *target;
+	ResultRelInfo *constraints; /* and generated columns; NULL until needed */
+	EState	   *constraints_estate; /* has its memory */
 	const char *index_error;	/* why its indexes are not open, or NULL */
 	Relation	primary_key;	/* NULL only with an obstacle */
 	ScanKeyData scan_keys[INDEX_MAX_KEYS];
@@ -66,14 +68,6 @@ typedef struct MergeTable
 	const char *key;			/* of the current row */
 } MergeTable;
 
-static inline Datum
-merge_table_input(MergeTable *table, int i, const char *str)
-{
-	MergeColumn *column = &table->columns[i];
-
-	return InputFunctionCall(&column->input, unconstify(char *, str), column->ioparam, column->typmod);
-}
-
 /* merge_table.c */
 
 /* Runs as the table's owner until it is closed. NULL: dropped or removed. */
@@ -82,6 +76,9 @@ extern void merge_table_close(MergeTable *table);
 
 /* By its current or a former name; -1 if it was dropped. */
 extern int	merge_table_column(const MergeTable *table, const char *name, int guess);
+
+/* The value of column i that has this text. */
+extern Datum merge_table_input(MergeTable *table, int i, const char *str);
 
 /* Columns that the image lacks come from "others", if not NULL. */
 extern MergeValues merge_table_read_image(const MergeTable *table, const char *image, MergeValues others);
@@ -114,7 +111,7 @@ extern void merge_table_rehearse(MergeTable *table, MergeValues log_row, MergeVa
  * Runs the function in a subtransaction. Returns the message of an error that the
  * data has caused, or NULL; transient errors are thrown.
  */
-extern const char *merge_try(const MergeTable *table, void (*function) (void *arg), void *arg);
+extern const char *merge_try(MergeTable *table, void (*function) (void *arg), void *arg);
 
 /* merge_types.c */
 extern void merge_types_install(MergeRules *rules);

@@ -155,6 +155,34 @@ $n1->safe_psql($db, q(SELECT quorum.set_merge_function('notes', NULL); BEGIN; SE
 concurrently([ 1, 2 ], q(UPDATE notes SET body = 'x' WHERE id = 1), q(UPDATE notes SET body = 'y' WHERE id = 1));
 everywhere_is('SELECT body FROM notes WHERE id = 1', 'y', 'the function can be removed, and set_merge rolled back');
 
+# --- values that change, or fail, on their way through text and jsonb ---
+
+my $odd = <<'END';
+	'null', '{"b":1,  "a":"\ud83d"}', '[0:1]={"\"\\u0000\"",1}', $$a\"(,'$$
+END
+create_table('odd', 'id int PRIMARY KEY, v text, b jsonb, j json, a json[], s text, q tsquery', qq(
+	CREATE FUNCTION take_lost(base odd, kept odd, lost odd) RETURNS odd LANGUAGE sql RETURN lost;
+	SELECT quorum.set_merge_function('odd', 'take_lost'); INSERT INTO odd VALUES (1)));
+concurrently([ 1, 2 ], "UPDATE odd SET (v, b, j, a, s) = ('one', $odd)", q(UPDATE odd SET v = 'two', j = '1e999999', a = '{}'));
+$c->comes_to_be($n3, 'SELECT count(call_on) FROM quorum.async_conflict', 0, 'a function takes the row that has lost');
+$c->merged;
+everywhere_is(q(SELECT kind, kept->'j' FROM quorum.conflicts WHERE table_name = 'odd'), 'update_origin_differs|"1e999999"',
+	'json that is no jsonb is merged like other values');
+everywhere_is('SELECT v, b, j, a, s FROM odd', $n1->safe_psql($db, "SELECT 'one', $odd"), 'a merge function gets the values as they were written');
+
+$n1->safe_psql($db, 'INSERT INTO odd (id, q) VALUES (2, ' . '!! ' x 40 . "'a'::tsquery), (3, 'a')");
+$c->merged;
+everywhere_is(q(SELECT array_agg(id ORDER BY id), (SELECT reason FROM quorum.conflicts WHERE table_name = 'odd' AND kind = 'rejected') FROM odd),
+	'{1,3}|tsquery stack too small', 'a value that its type cannot read again does not stop the merge');
+
+# --- an expression that fails while it is prepared ---
+
+$n1->safe_psql($db, q(CREATE FUNCTION fits(int) RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN $1 < 10; END'; REVOKE ALL ON FUNCTION fits FROM PUBLIC));
+create_table('denied', 'id int PRIMARY KEY, a int, b int, CHECK (fits(a + b))',
+	'ALTER TABLE denied OWNER TO author; INSERT INTO denied SELECT generate_series(1, 3), 0, 0');
+concurrently([ 1, 2 ], 'UPDATE denied SET a = 6', 'UPDATE denied SET b = 6');
+everywhere_is('SELECT DISTINCT a, b FROM denied', '0|6', 'a CHECK that the owner may not call lets no merged row pass');
+
 # --- a row lock delays the merge, and only what needs the merge ---
 
 $n1->safe_psql($db, q(CREATE TABLE ledger (id int PRIMARY KEY)));
@@ -171,6 +199,20 @@ $locker->quit;
 is($n2->safe_psql($db, "$causal SELECT sum(n) FROM t"), 22, 'the causal read sees the merge');
 $c->merged;
 $c->tables_equal([qw(pairs t kinds notes quorum.conflicts)], 'rows and conflicts are the same on all members');
+
+# --- a late change, while one member has a temporary child of its table ---
+
+create_table('late', 'id int PRIMARY KEY');
+my $parent = $c->session($n2);
+$c->merged;
+$parent->query_safe('CREATE TEMP TABLE child () INHERITS (late)');
+my $sender = $c->hold_changes($n3);
+$n3->safe_psql($db, 'INSERT INTO late VALUES (1)');
+$n1->safe_psql($db, q(SELECT quorum.add_table('late', asynchronous => false)));
+$sender->quit;
+$c->merged;
+everywhere_is('TABLE late', 1, 'a temporary child does not make its member reject a late change');
+$parent->quit;
 
 # --- limits ---
 
