@@ -170,10 +170,11 @@ await_settled_row(const char *gid)
 	return row;
 }
 
+/* A copy of a member has no id until its Raft worker has started, and any local part may then be its own. */
 static bool
 has_local_part(const PreparedRow *row)
 {
-	return row->local_node == node_id();
+	return row->local_node != 0 && (row->local_node == node_id() || node_id() == 0);
 }
 
 /* Only its session's native transaction has predicate and advisory locks (prepared/inherited.h). */
