@@ -239,7 +239,12 @@ finish_jobs_now(const char *ids)
 	{
 		uint64		index = logentry_submit(log_command(LOG_FINISH_INDEX_JOBS, "%u, '%s'", node_id(), ids));
 
-		(void) node_wait_applied(index, 0);
+		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
+		{
+			node_require_member();
+			if (node_stopped_index() != 0)
+				node_require_applying();
+		}
 		AcceptInvalidationMessages();
 		return;
 	}

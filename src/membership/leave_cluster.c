@@ -147,9 +147,13 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 		node_leave();
 		PG_RETURN_VOID();
 	}
-	if (!has_left)
-		(void) node_wait_applied(node_known_commit_index(), 0); /* the log is about to
-																 * go */
+
+	/* The log is about to go. */
+	while (!has_left && !node_wait_applied(node_known_commit_index(), node_monotonic_us() + USECS_PER_SEC))
+	{
+		node_require_member();
+		node_require_applying();
+	}
 	if (!has_left && prepared_rows(NULL) != NIL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),

@@ -56,6 +56,7 @@
 #include "rows/tables.h"
 #include "ddl/ddl.h"
 #include "lib/subxact.h"
+#include "lib/wait_point.h"
 
 #define SOURCE_WAIT_MS		100
 #define OBJECTION_WAIT_MS	1000
@@ -104,6 +105,12 @@ tablesync_resume(void)
 	{
 		volatile bool good = true;
 
+		/* If it joins again, that is with another log and configuration. */
+		if (node_has_former_tables())
+		{
+			free(point.conf);
+			return;
+		}
 		PG_TRY();
 		{
 			StartTransactionCommand();
@@ -489,6 +496,7 @@ tablesync_load(List *candidates, uint64 least)
 	TablesyncSource source;
 	char	   *objection;
 
+	WAIT_POINT("tablesync-attempt");
 	count_attempt();
 	if (candidates == NIL)
 	{
@@ -552,7 +560,7 @@ report_failure(const ErrorData *edata)
 	snprintf(reason, sizeof(reason), TABLESYNC_FAILED "%s%s%s", edata->message,
 			 edata->detail ? ". " : "", edata->detail ? edata->detail : "");
 	node_apply_detail(reason);
-	if (node_applied_index() != 0 && !may_pass(edata->sqlerrcode))
+	if (node_applied_index() != 0 && node_is_member() && !may_pass(edata->sqlerrcode))
 		set_stuck(reason);
 	if (failures > 1 && strcmp(reason, last) == 0)
 		return;
@@ -598,19 +606,22 @@ bool
 tablesync_iteration(void)
 {
 	uint64		least;
+	bool		is_wanted = node_tablesync_wanted(&least);
 	List	   *candidates;
 	volatile bool good = true;
 	volatile bool is_loaded = false;
 
-	if (!node_tablesync_wanted(&least))
+	if (!is_wanted || !node_is_member())
 	{
 		if (is_unfinished)
 		{
-			/* The log has come after all: from a witness, say. */
+			/* The log has come after all, from a witness say, or this server takes no part any more. */
 			tablesync_show_phase(TABLESYNC_IDLE);
 			forget_attempts();
 		}
-		return false;
+		if (is_wanted)
+			apply_pause_ms(SOURCE_WAIT_MS); /* its tables may be closed, so no entry is applied */
+		return is_wanted;
 	}
 	is_unfinished = true;
 	handover_end_trial();

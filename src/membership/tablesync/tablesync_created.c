@@ -74,6 +74,8 @@ tablesync_object_access(ObjectAccessType access, Oid class_id, Oid object_id, in
 {
 	ObjectAddress object = {class_id, object_id, 0};
 
+	if (access == OAT_FUNCTION_EXECUTE)
+		tablesync_guard_check_function(object_id);
 	if (created == NULL || access != OAT_POST_CREATE || sub_id != 0)
 		return;
 

@@ -5,8 +5,8 @@
  *
  * On a joining server each such table has a guard trigger, from the transaction
  * that creates or adopts it to the one that completes the sync. A catch-up closes
- * all replicated tables at once, by a row in quorum._catch_up. The state is thus
- * in the database, and survives crashes and the end of membership.
+ * all replicated tables and large objects at once, by a row in quorum._catch_up. The
+ * state is thus in the database, and survives crashes and the end of membership.
  *
  * The trigger itself rejects writes. Reads are rejected at statement start:
  * queries in ExecutorStart, COPY and schema statements in the utility hook,
@@ -23,17 +23,24 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/parallel.h"
+#include "access/table.h"
 #include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_largeobject.h"
+#include "catalog/pg_largeobject_metadata.h"
+#include "catalog/pg_type.h"
 #include "commands/trigger.h"
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "rows/store/apply.h"
 #include "node/node.h"
@@ -95,6 +102,34 @@ tablesync_is_closed(void)
 	return OidIsValid(relid) && internal_sql_has_rows(relid);
 }
 
+/* Has the catch-up emptied this table, which has then ceased to be replicated? Not by a query, which would come here. */
+static bool
+is_released(Oid relid)
+{
+	Oid			list = relid_by_name("quorum", "_catch_up");
+	Relation	rel;
+	ScanKeyData key;
+	SysScanDesc scan;
+	bool		found;
+
+	/* Without the extension, a user may have made a relation of that name. */
+	if (get_rel_relkind(list) != RELKIND_RELATION || get_atttype(list, 1) != OIDOID)
+		return false;
+	rel = table_open(list, AccessShareLock);
+	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
+	scan = systable_beginscan(rel, InvalidOid, false, SnapshotSelf, 1, &key);
+	found = HeapTupleIsValid(systable_getnext(scan));
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return found;
+}
+
+static bool
+lacks_large_objects(void)
+{
+	return tablesync_is_closed() && internal_sql_has_rows(relid_by_name("quorum", "replicated_database"));
+}
+
 /* The extension's own tables change only in the last transaction, and show what is going on. */
 static bool
 is_unusable(Oid relid)
@@ -105,8 +140,14 @@ is_unusable(Oid relid)
 		return false;
 	if (tablesync_guard_active(relid))
 		return true;
+	if (!OidIsValid(tables_catalog_oid()))
+		return false;
+	if (relid < FirstNormalObjectId)
+		return (relid == LargeObjectRelationId || relid == LargeObjectMetadataRelationId) && lacks_large_objects();
 	table_id = tables_id_of_oid(relid);
-	return table_id != 0 && table_id < TABLES_FIRST_OWN_ID &&
+	if (table_id == 0)
+		return is_released(relid);
+	return table_id < TABLES_FIRST_OWN_ID &&
 		(pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0 || tablesync_is_closed());
 }
 
@@ -201,6 +242,15 @@ tablesync_guard_check_read(Oid relid)
 {
 	if (is_unusable(relid))
 		tablesync_guard_refuse(get_rel_name(relid), "used");
+}
+
+/* Large objects are used without a query. */
+void
+tablesync_guard_check_function(Oid function)
+{
+	if (may_be_any() && function < FirstNormalObjectId && !replication_is_applying() &&
+		strncmp(get_func_name(function), "lo_", strlen("lo_")) == 0)
+		tablesync_guard_check_read(LargeObjectRelationId);
 }
 
 /* ---------- the apply worker ---------- */

@@ -1,7 +1,7 @@
 # A new cluster from a standby, backup or snapshot that was taken in the middle of something.
 #
 # Set-up: quorum.max_log_size, so that a member falls behind the log.
-# Set-up: quorum.debug_apply_hold, for a commit that is only in a member's log.
+# Set-up: quorum.debug_apply_hold, quorum.debug_apply_fails, for a commit that is only in a member's log.
 # Set-up: max_prepared_transactions, quorum.mixed_transactions, for one with an ordinary table.
 # Set-up: quorum.secret_file, to halt a member.
 use strict;
@@ -37,10 +37,13 @@ $c->ddl(q(CREATE TABLE t (id int PRIMARY KEY, v int); CREATE TABLE u (id int PRI
 # --- a catch-up ---
 
 my $early = copy_of($n3, 'early', has_streaming => 1);
-$c->leave_behind($n3, sub { $n1->safe_psql($db, q(COMMENT ON TABLE t IS 'missed')) });
-$c->hold_at($n3, 'statement-applied');
+$c->ddl('CREATE TABLE leaves AS SELECT lo_create(7)');
+$c->leave_behind($n3, sub { $n1->safe_psql($db, q(SELECT quorum.remove_table('leaves'); COMMENT ON TABLE t IS 'missed')) });
+$c->hold_at($n3, 'statement-applied', '*COMMENT*');
 $n3->start;
 $c->wait_held_at($n3, 'statement-applied');
+$c->fails_with($n3, $_, '55000', qr/being loaded/, "the member refuses what it has emptied: $_")
+  for 'TABLE leaves', 'INSERT INTO leaves VALUES (8)', 'SELECT lo_get(7)', 'TABLE pg_largeobject_metadata';
 follow($early);
 $c->fails_with($early, 'TABLE t', '55000', qr/being loaded/, 'a standby does not show the emptied tables');
 $early->promote;
@@ -57,6 +60,21 @@ follow($late);
 $late->promote;
 like($c->ask($late, "$FORCE; TABLE t"), qr/^1\|0$/m, 'a backup of that time will do if its WAL goes further');
 $late->stop('immediate');
+
+# --- a member that is removed during its catch-up ---
+
+$c->leave_behind($n3, sub { });
+$c->hold_at($n3, 'catch-up-loaded');
+$n3->start;
+$c->wait_held_at($n3, 'catch-up-loaded');
+$n1->safe_psql($db, q(SELECT quorum.remove_member('n3')));
+$c->wait_until('it knows', sub { $c->ask($n3, 'SELECT role FROM quorum.status') eq 'removed' });
+$c->release_at($n3, 'catch-up-loaded');
+$c->log_matches($n3, qr/table sync failed: this server takes no part/);
+$c->comes_to_be($n3, 'SELECT *, (SELECT detail FROM quorum.status) FROM t', '1|0|this member was removed from its cluster', 'it serves reads');
+$n3->restart;
+$c->join_node($n3);
+$c->settle;
 
 # --- a prepared transaction with an ordinary table, on a member that is halted for a while ---
 
@@ -116,10 +134,13 @@ $n2->reload;
 $c->wait_until('the setting is read', sub { $c->ask($n2, 'SHOW quorum.debug_apply_hold') eq 'on' });
 $n1->safe_psql($db, 'INSERT INTO t VALUES (3, 0)');
 $_->stop('immediate') for $n2, $n1;
-$n2->append_conf('postgresql.conf', 'quorum.debug_apply_hold = off');
+$n2->append_conf('postgresql.conf', "quorum.debug_apply_hold = off\nquorum.debug_apply_fails = 't'");
 system_or_bail('pg_quorum', 'mark-copy', $n2->data_dir);
 $n2->start;
 $n2->safe_psql($db, $FORCE);
+$c->fails_with($n2, 'SELECT quorum.leave_cluster()', '25006', qr/cannot apply entry/, 'the last member does not wait to leave while it cannot apply that');
+$n2->append_conf('postgresql.conf', "quorum.debug_apply_fails = ''");
+$n2->reload;
 $c->comes_to_be($n2, 'SELECT count(*) FROM t WHERE id = 3', 1, 'a marked snapshot has it from its log');
 
 done_testing();
