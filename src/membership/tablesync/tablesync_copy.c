@@ -212,6 +212,21 @@ tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit)
 									   quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name))))->n == 0;
 }
 
+/*
+ * COPY finds its table and columns, and prints labels of enums, by the present catalogs. After an
+ * exchange of names the rows would be stored under the wrong ones, which the log then exchanges again.
+ */
+static bool
+was_renamed(PGconn *conn, const TablesyncUnit *unit)
+{
+	return member_query(conn,
+						psprintf("SELECT FROM pg_namespace n JOIN pg_class c ON relnamespace = n.oid JOIN pg_attribute ON attrelid = c.oid "
+								 "WHERE nspname = %s AND relname = %s AND attnum >= -1 AND NOT attisdropped AND "
+								 "(pg_identify_object_as_address(c.tableoid, c.oid, attnum)).object_names <> ARRAY[nspname, relname, attname]::text[] "
+								 "UNION ALL SELECT FROM pg_enum WHERE CASE WHEN xmax <> 0 THEN currtid2('pg_enum', ctid) <> ctid END",
+								 quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name)))->n > 0;
+}
+
 /* COPY of a table rejects generated columns, so use a query. */
 static char *
 copy_statement(const TablesyncUnit *unit)
@@ -255,6 +270,11 @@ copy_end(PGconn *conn, const TablesyncUnit *unit, uint64 rows)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("table %s was rewritten at the source after the table sync began",
+						quote_qualified_identifier(unit->schema, unit->name))));
+	if (was_renamed(conn, unit))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("names that the rows of %s depend on were changed at the source after the copy began",
 						quote_qualified_identifier(unit->schema, unit->name))));
 	(void) member_query(conn, "ROLLBACK TO copy; RELEASE copy");
 	/* messages are rows, but for the ends of the binary form */

@@ -1,4 +1,5 @@
 # A table that is rewritten between a table sync's snapshot and its copy does not arrive empty.
+# Names that are exchanged in that time do not put rows in the wrong place.
 use strict;
 use warnings;
 
@@ -6,7 +7,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 1)->found;
+my $c = QuorumCluster->new(nodes => 1, wait_points => 1)->found;
 my $source = $c->node(1);
 
 $c->ddl('CREATE TABLE t (id int PRIMARY KEY, cents int); INSERT INTO t SELECT g, 5 FROM generate_series(1, 100) g');
@@ -32,6 +33,36 @@ $c->settle;
 
 is($late->safe_psql($db, 'SELECT count(*), sum(cents) FROM t'), '100|50000', 'the table has its rows, changed once');
 ok($late->log_contains(qr/rewritten at the source/), 'because the table sync began again');
+
+# --- each exchange of names meets an attempt of its own ---
+
+$c->ddl(q(CREATE TYPE mood AS ENUM ('a', 'b'); CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE b.a AS SELECT 0 AS a; CREATE TABLE a.a AS SELECT 1 AS a;
+	CREATE TABLE a AS SELECT 1 AS a; CREATE TABLE b AS SELECT 2 AS a; CREATE TABLE pair AS SELECT 1 AS a, 2 AS b; CREATE TABLE felt AS SELECT 'a'::mood));
+my $third = $c->add_node;
+my $has_extension = $c->copy_extension($third);
+my @renames = ('TABLE %s RENAME TO %s', 'TABLE pair RENAME %s TO %s', 'SCHEMA %s RENAME TO %s', q(TYPE mood RENAME VALUE '%s' TO '%s'));
+
+$c->hold_at($third, 'join-table');
+$third->start;
+$third->safe_psql($db, 'CREATE EXTENSION pg_quorum') if !$has_extension;
+$joiner = $c->session($third);
+$joiner->query_until(qr/begun/, "\\echo begun\n" . $c->join_sql($source) . ";\n");
+for my $rename (@renames)
+{
+	$c->wait_held_at($third, 'join-table');
+	$source->safe_psql($db, 'BEGIN;' . join('', map { sprintf "ALTER $rename;", @$_ } [qw(a c)], [qw(b a)], [qw(c b)]) . 'COMMIT');
+	$c->settle($source, $late);
+	$c->hold_at($third, 'tablesync-attempt');
+	$c->release_at($third, 'join-table');
+	$c->wait_held_at($third, 'tablesync-attempt');
+	$c->hold_at($third, 'join-table');
+	$c->release_at($third, 'tablesync-attempt');
+}
+$c->release_at($third, 'join-table');
+$joiner->query('SELECT');
+$joiner->quit;
+$c->settle;
+$c->tables_equal([qw(a b pair a.a b.a felt)], 'tables, columns, schemas and labels that exchange their names keep their rows');
 
 $_->stop('immediate') for $c->nodes;
 done_testing();
