@@ -115,6 +115,29 @@ is_truncation(const WsRecord *rec)
 		(rec->type == 'X' && log_command_of(rec->statement.data, rec->statement.len, NULL) == LOG_TRUNCATE_PARTITION);
 }
 
+/*
+ * Of an entry that is skipped. No comparison or repair covers the extension's own tables, such as those of sagas
+ * and idempotency keys. Their rows may be what cannot be applied, so they get one attempt.
+ */
+static void
+apply_own_rows(WsReader rd, uint64 index)
+{
+	static uint64 attempted = 0;
+	WsRecord   *record = apply_scratch;
+	WsReader	chunk = {0};
+
+	if (attempted == index || node_is_witness())
+		return;
+	attempted = index;
+	apply_rows_entry(&rd);
+	while (staged_read_record(&rd, &chunk, record))
+	{
+		if (record->type == 'M' || (strchr("IUD", record->type) != NULL && record->table_id >= TABLES_FIRST_OWN_ID))
+			apply_rows_record(record);
+	}
+	apply_rows_entry_done();
+}
+
 /* The caller checked the type. */
 void
 apply_data(const RlogRecord *entry, Batch *batch)
@@ -138,7 +161,10 @@ apply_data(const RlogRecord *entry, Batch *batch)
 	{
 		/* The other members have run its statements, and so must one that catches up from here. */
 		if (ws_read_open(&rd, entry->data, entry->len) && rd.kind == WS_KIND_TRANSACTION)
+		{
 			schema_log_note(rd, xact_id.node);
+			apply_own_rows(rd, entry->index);
+		}
 		cover_note_applying(&rd);
 		ddl_lock_entry_applied(xact_id);
 		FEATURES_CALL(table_event, TABLES_MISS_ENTRY, InvalidOid);

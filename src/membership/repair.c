@@ -277,15 +277,14 @@ static void
 check_source_definition(TablesyncSource *source, uint32 table_id, const char *definition)
 {
 	MemberRows *rows = member_query(source->conn,
-									psprintf("SELECT quorum._table_definition(c.oid) FROM quorum.replicated_table r "
+									psprintf("SELECT coalesce(quorum._table_definition(c.oid), '') FROM quorum.replicated_table r "
 											 "JOIN pg_class c ON c.oid = r.relid WHERE r.table_id = %u", table_id));
 
 	if (rows->n != 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("member \"%s\" has no such table", source->sql.name)));
-	if (member_value(rows, 0, 0) == NULL ||
-		strcmp(keys_without_quotes(member_value(rows, 0, 0)), keys_without_quotes(definition)) != 0)
+	if (strcmp(keys_without_quotes(member_value(rows, 0, 0)), keys_without_quotes(definition)) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the table is defined differently on member \"%s\"", source->sql.name),
@@ -297,13 +296,15 @@ static void
 check_source_is_sound(TablesyncSource *source, uint32 table_id, uint32 node)
 {
 	MemberRows *rows = member_query(source->conn,
-									psprintf("SELECT rel FROM quorum.differences WHERE node_id = %u "
-											 "EXCEPT SELECT rel FROM quorum.tables WHERE table_id = %u", node, table_id));
+									psprintf("SELECT rel FROM quorum.differences WHERE node_id = %u %s "
+											 "EXCEPT SELECT rel FROM quorum.tables WHERE table_id = %u", node,
+											 cluster_version_at_least(PGQ_V1_2) ? "UNION " UNVERIFIED_TABLES : "", table_id));
 
 	if (rows->n > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("all tables have to be copied, but table %s differs on member \"%s\"", member_value(rows, 0, 0), source->sql.name),
+				 errmsg("all tables have to be copied, but table %s is known or suspected to differ on member \"%s\"",
+						member_value(rows, 0, 0), source->sql.name),
 				 errdetail("Repair that first, or name another source.")));
 }
 
@@ -374,7 +375,9 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 	tablesync_source_open(&source, &sql);
 	LockRelationOid(relid, RowExclusiveLock);
 	tablesync_source_begin(&source, least);
-	statement = log_search_statement(least + 1, source.point.index, may_sync ? 0 : table_id);
+
+	/* Values such as regclass travel as names, which any statement may change. */
+	statement = log_search_statement(least + 1, source.point.index, may_sync || keys_names_objects(get_rel_type_id(relid)) ? 0 : table_id);
 	if (statement != 0 && may_sync)
 	{
 		check_source_is_sound(&source, table_id, node);
@@ -636,6 +639,7 @@ wait_for_table_sync(void)
 
 	while (node_tablesync_wanted(&least))
 	{
+		node_require_member();
 		if (pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -15,6 +15,11 @@
 
 #include "postgres.h"
 
+/* A query for the listed tables that can be compared, as in quorum.differences.rel. */
+#define UNVERIFIED_TABLES \
+	"SELECT CASE table_id WHEN 0 THEN 'pg_largeobject' ELSE rel END " \
+	"FROM quorum._unverified LEFT JOIN quorum.tables USING (table_id) WHERE table_id = 0 OR NOT is_asynchronous"
+
 /* In the apply worker: it has got its tables, or has applied marks of these (an integer[]). */
 extern void unverified_note_copy(void);
 extern void unverified_note_marks(Datum table_ids);

@@ -928,7 +928,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 
 /* ---------- after a repair ---------- */
 
-/* Rows may take long to arrive, but an unreachable member times out. */
+/* Rows may take long to arrive, but an unreachable or stopped member times out. */
 static void
 wait_for_member(uint32 node, const char *name, uint64 index)
 {
@@ -941,8 +941,8 @@ wait_for_member(uint32 node, const char *name, uint64 index)
 		bool		there;
 
 		internal_sql_begin(&saved);
-		internal_sql_read_latest(psprintf("SELECT reachable, applied_index >= " UINT64_FORMAT " FROM quorum._members() WHERE node_id = %u",
-										  index, node), 0, NULL, NULL);
+		internal_sql_read_latest(psprintf("SELECT reachable AND stopped_index IS NULL, applied_index >= " UINT64_FORMAT
+										  " FROM quorum._members() WHERE node_id = %u", index, node), 0, NULL, NULL);
 		reachable = SPI_processed > 0 && internal_sql_text(0, 1)[0] == 't';
 		there = SPI_processed > 0 && internal_sql_text(0, 2) && internal_sql_text(0, 2)[0] == 't';
 		internal_sql_end(&saved);
@@ -953,7 +953,7 @@ wait_for_member(uint32 node, const char *name, uint64 index)
 		if (node_monotonic_us() - seen_us > AWAY_US)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("member \"%s\" cannot be reached", name),
+					 errmsg("member \"%s\" cannot be reached, or has stopped applying the log", name),
 					 errdetail("It repairs the table when it comes to entry " UINT64_FORMAT " of the log.", index)));
 		node_pause(BUSY_PAUSE_MS);
 	}

@@ -31,7 +31,9 @@
 #include "ddl/table_commands.h"
 #include "ddl/unlogged_rows.h"
 #include "feature.h"
+#include "lib/internal_sql.h"
 #include "rows/delivery.h"
+#include "rows/internal_entry.h"
 #include "rows/schema_log.h"
 
 typedef struct Alter
@@ -560,6 +562,21 @@ attach_check(const Alter *alter, AlterTableCmd *command)
 		ddl_check_logged(partition_of(command), false);
 }
 
+/*
+ * Rows pass from one table's number to another's, and the marks of members on which they differ go with them
+ * (membership/verify_mark.c). If the statement is rolled back, the next comparison clears these.
+ */
+static void
+carry_marks(Oid from, Oid to)
+{
+	char	   *marks = internal_sql_value("SELECT format('%L, %L, %L, %L', array_agg($2::int), array_agg(node_id), array_agg(node_name), "
+										   "array_agg('{true}'::text)) FROM quorum.difference WHERE table_id = $1 AND $2 <> 0 HAVING count(*) > 0",
+										   SQL_INT8(tables_id_of_oid(from)), SQL_INT8(tables_id_of_oid(to)));
+
+	if (marks != NULL)
+		(void) logentry_submit(log_command(LOG_MARK, UINT64_FORMAT ", '{}', '{}', %s", node_applied_index(), marks));
+}
+
 /* The partition brings the same rows along on all members, and loses its own number to that of its root. */
 static void
 attach_prepare(const Alter *alter, AlterTableCmd *command)
@@ -572,6 +589,8 @@ attach_prepare(const Alter *alter, AlterTableCmd *command)
 		table_command_add(partition, ROWS_HERE);
 	else
 	{
+		if (OidIsValid(partition) && compat_owns_relation(partition, GetUserId()))
+			carry_marks(partition, alter->relid);
 		stop_replicating(alter->plan, partition);
 		return;
 	}
@@ -620,7 +639,10 @@ detach_sent(const Alter *alter, AlterTableCmd *command)
 	if (!alter->plan->replicated || !OidIsValid(table) || get_rel_relkind(table) == RELKIND_FOREIGN_TABLE)
 		return;
 	if (schema_is_replicated(get_rel_namespace(table)))
+	{
 		table_command_add(table, ROWS_EVERYWHERE);
+		carry_marks(alter->relid, table);
+	}
 	else
 		table_command_check_unreferenced(table);
 }

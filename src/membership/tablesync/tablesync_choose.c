@@ -3,8 +3,8 @@
  * tablesync_choose.c
  *		Choosing the source of a table sync.
  *
- * Any member that has applied enough will do, unless it is known to differ. Only
- * the member itself can say so: our own quorum.difference is old, or empty.
+ * Any member that has applied enough will do, unless it is known to differ or has stopped.
+ * Only the member itself can say so: our own quorum.difference is old, or empty.
  *
  * If all differ, a server without tables takes one of them, and has its copy
  * compared afterwards (quorum._unverified). A member does not give up a table
@@ -15,6 +15,7 @@
 #include "postgres.h"
 
 #include "membership/tablesync/tablesync_internal.h"
+#include "membership/unverified.h"
 
 /* The members that have applied enough, of NodeTablesyncSource. Each attempt begins with another one. */
 List *
@@ -47,6 +48,13 @@ has_schema_difference(PGconn *conn, uint32 node)
 		member_query(conn, psprintf("SELECT FROM quorum._schema_difference WHERE node_id = %u LIMIT 1", node))->n > 0;
 }
 
+/* It may lack a row that the log changes, and no entry can mark it for that. */
+static bool
+has_stopped(PGconn *conn, uint32 node)
+{
+	return member_query(conn, psprintf("SELECT FROM quorum._members() WHERE node_id = %u AND stopped_index IS NOT NULL", node))->n > 0;
+}
+
 /*
  * The tables that are marked on that member or unverified, whether they are marked on this
  * one too, and which of the two it is. Those that are not marked here come first.
@@ -54,9 +62,7 @@ has_schema_difference(PGconn *conn, uint32 node)
 static MemberRows *
 marked_tables(PGconn *conn, uint32 node)
 {
-	const char *unverified = !has_table(conn, "_unverified") ? "" :
-		"UNION ALL SELECT CASE table_id WHEN 0 THEN 'pg_largeobject' ELSE rel END, 'suspected' "
-		"FROM quorum._unverified LEFT JOIN quorum.tables USING (table_id) WHERE table_id = 0 OR NOT is_asynchronous";
+	const char *unverified = !has_table(conn, "_unverified") ? "" : "UNION ALL SELECT *, 'suspected' FROM (" UNVERIFIED_TABLES ") u";
 
 	return member_query(conn, psprintf("SELECT rel, rel IN (SELECT rel FROM quorum.differences WHERE node_id = %u), how "
 									   "FROM (SELECT rel, 'known' FROM quorum.differences WHERE node_id = %u %s) m(rel, how) "
@@ -93,15 +99,19 @@ tablesync_choose(TablesyncSource *source, List *candidates, uint32 named)
 	{
 		const NodeTablesyncSource *candidate = lfirst(lc);
 		MemberRows *marked;
+		bool		is_stopped;
 
 		open_candidate(source, candidate);
 		marked = marked_tables(source->conn, candidate->id);
-		if (marked->n == 0 && !has_schema_difference(source->conn, candidate->id))
+		is_stopped = has_stopped(source->conn, candidate->id);
+		if (marked->n == 0 && !is_stopped && !has_schema_difference(source->conn, candidate->id))
 			return NULL;
 		member_disconnect(source->conn);
 		if (marked->n > 0 && member_value(marked, 0, 1)[0] == 'f' && node_applied_index() != 0)
 			objection = psprintf("table %s is %s to differ on member \"%s\"", member_value(marked, 0, 0),
 								 member_value(marked, 0, 2), candidate->sql.name);
+		else if (is_stopped && node_applied_index() != 0)
+			objection = psprintf("member \"%s\" has stopped applying the log", candidate->sql.name);
 		else if (second_best == NULL)
 			second_best = candidate;
 	}

@@ -145,6 +145,26 @@ resync($one, q('bag', 'n1', 'n3'), 'when that has ended');
 is($c->ask($_, 'SELECT array_agg(id ORDER BY id) FROM bag'), '{1,2,3}', $_->name . ' has each row once') for $c->nodes;
 is($c->ask($three, 'TABLE own'), 3, 'the ordinary table has its row, too');
 
+# --- the source has exchanged the names that a column refers to ---
+
+$c->ddl(q(CREATE VIEW a AS SELECT; CREATE VIEW b AS SELECT; CREATE TABLE named AS SELECT 'a'::regclass AS rel; CREATE TABLE bare ()));
+$c->hold_at($three, 'apply-row', '*: price *');
+$one->safe_psql($db, 'UPDATE price SET cents = 2');
+$c->wait_held_at($three, 'apply-row');
+my $before = $c->state_of($one)->{applied};
+my $repairer = $c->session($one);
+$repairer->query_until(qr/begun/, "\\echo begun\nSELECT quorum.resync_table('named', 'n1', 'n3');\n");
+$c->wait_until('the repair is in the log', sub { $c->state_of($one)->{applied} > $before });
+$three->stop('immediate');
+$one->safe_psql($db, 'BEGIN; ALTER VIEW a RENAME TO c; ALTER VIEW b RENAME TO a; ALTER VIEW c RENAME TO b; COMMIT');
+$c->release_at($three, 'apply-row');
+$three->start;
+$repairer->query('SELECT');
+$repairer->quit;
+$c->settle;
+is($c->ask($three, 'TABLE named'), 'b', 'the repair does not store them under the former names');
+resync($one, q('bare', 'n1', 'n3'), 'a table without columns');
+
 # --- a unique index has let a duplicate in, and the source is a read-only member ---
 
 my $MAKE_READY = q(UPDATE pg_index SET indisready = %s WHERE indrelid = 'price'::regclass);

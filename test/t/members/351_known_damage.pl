@@ -48,7 +48,7 @@ sub skip_on
 {
 	my ($node, $sql) = @_;
 
-	$n1->safe_psql($db, "BEGIN; UPDATE t SET v = v + 1 WHERE id = 2; $sql; COMMIT");
+	$n1->safe_psql($db, "BEGIN; $sql; UPDATE t SET v = v + 1 WHERE id = 2; COMMIT");
 	my $index = $c->wait_until('it has stopped', sub { $c->ask($node, 'SELECT detail FROM quorum.status') =~ /stopped at entry (\d+)/ && $1 });
 	$node->safe_psql($db, "SELECT quorum.skip_entry($index, 'test')");
 	$c->settle;
@@ -77,6 +77,21 @@ lose($n2);
 $n2 = replace('n2');
 is($c->ask($n2, $SOURCE), 'n1', 'a new member copies from a sound one');
 is(verify($n2), 'n1:t n2:t n3:f', 'and has the row');
+
+# --- the marks follow rows into another table ---
+
+$c->ddl(q(CREATE TABLE whole (id int) PARTITION BY LIST (id); CREATE TABLE part AS SELECT 1 AS id));
+$c->behind_the_back($n3, 'DELETE FROM part');
+$c->ddl(q(SELECT quorum.verify('part'); ALTER TABLE whole ATTACH PARTITION part DEFAULT));
+is($c->ask($n1, $MARKS), 'n3:t n3:whole', 'by ATTACH PARTITION');
+$c->ddl(q(ALTER TABLE whole DETACH PARTITION part; DROP TABLE whole));
+is($c->ask($n1, $MARKS), 'n3:part n3:t', 'and by DETACH PARTITION');
+$c->ddl('DROP TABLE part');
+
+# --- what no comparison covers is not skipped ---
+
+skip_on($n3, q(SET LOCAL quorum.idempotency_key = 'once'));
+is($c->ask($n3, 'SELECT count(*) FROM quorum.idempotency'), 1, 'the member has the idempotency key of a skipped entry');
 
 # --- a skipped entry's large objects ---
 
@@ -125,6 +140,27 @@ is($c->ask($_, 'SELECT count(*), (SELECT count(*) FROM pg_largeobject_metadata) 
 $c->ddl(q(SELECT quorum.create_feed('f', 'of_t'); INSERT INTO t VALUES (3, 0)));
 $c->comes_to_be($n3, q(SELECT count(*) FROM quorum.feed_changes('f')), 1, 'the successor serves a feed');
 $c->comes_to_be($n3, q(SELECT count(*) FROM quorum.health WHERE check_name = 'differences' AND state = 'ok'), 3, 'health is ok');
+
+# --- a member that has stopped at a missing row is no source, although it has no mark ---
+
+$c->behind_the_back($n3, 'DELETE FROM t WHERE id = 2');
+$c->leave_behind($n2, sub { });
+$n1->safe_psql($db, 'UPDATE t SET v = v + 1 WHERE id = 2');
+$c->wait_until('it has stopped', sub { $c->ask($n3, 'SELECT detail FROM quorum.status') =~ /stopped at entry/ });
+$n2->start;
+$c->wait_until('it has caught up', sub { $c->ask($n2, 'SELECT phase FROM quorum.join_progress') =~ /log|done/ });
+is($c->ask($n2, $SOURCE), 'n1', 'a member does not catch up from one that has stopped');
+
+# --- nor is one with a table in doubt, for a repair that has to copy all tables ---
+
+$c->hold_at($n2, 'verify');
+$n1->safe_psql($db, q(CREATE TABLE doubted (); COMMENT ON TABLE t IS 'missed'));
+$c->settle($n1, $n2);
+$n2->safe_psql($db, q(INSERT INTO quorum._unverified SELECT table_id FROM quorum.tables WHERE table_name = 'doubted'));
+$c->fails_with($n3, q(SELECT quorum.resync_table('t', 'n2')), '55000', qr/doubted is known or suspected to differ/, 'the repair is refused');
+$c->release_at($n2, 'verify');
+$n3->safe_psql($db, q(SELECT quorum.resync_table('t', 'n1')));
+$c->ddl('DROP TABLE doubted');
 
 # --- a clone that has yet to compare its tables is no source either ---
 
