@@ -59,6 +59,7 @@
 #include "rows/delivery.h"
 #include "rows/large/large_object.h"
 #include "rows/writeset_build.h"
+#include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_resync_large_objects);
 
@@ -81,7 +82,13 @@ static uint64 transient_serial = 0;
 static bool
 is_replicated(void)
 {
-	if (!node_is_loaded() || !session_in_quorum_database() || replication_is_applying() || !schema_is_whole_database())
+	if (!node_is_loaded() || !session_in_quorum_database() || replication_is_applying())
+		return false;
+
+	/* A removed member would bring its changes along when it joins again. */
+	if (node_is_removed() && OidIsValid(tables_catalog_oid()) && internal_sql_value("SELECT 1 FROM quorum.replicated_database") != NULL)
+		node_require_member();
+	if (!schema_is_whole_database())
 		return false;
 	cluster_version_require(PGQ_V1_1, "changing a large object");
 	node_require_member();
