@@ -133,25 +133,18 @@ END
 $$;
 CREATE TRIGGER set_aside BEFORE INSERT ON quorum.dump FOR EACH ROW EXECUTE FUNCTION quorum._set_aside();
 
--- Those that foreign keys refer to come first.
+CREATE FUNCTION quorum._add_tables(rels regclass[]) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_add_tables' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+
 CREATE FUNCTION quorum._restore_replicated_tables() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	missing regclass[];
-	ready regclass[];
 BEGIN
 	PERFORM quorum.add_database(except_schemas) FROM quorum._restored, jsonb_populate_record(NULL::quorum.replicated_database, data)
 	WHERE kind = 'database' AND NOT EXISTS (TABLE quorum.replicated_database) LIMIT 1;
 	PERFORM quorum.add_schema(nspname) FROM pg_namespace
 	WHERE nspname IN (SELECT data->>'schema_name' FROM quorum._restored WHERE kind = 'schema' EXCEPT TABLE quorum.replicated_schema);
-	LOOP
-		missing := ARRAY(SELECT rel FROM quorum._restored, to_regclass(data->>'name') rel WHERE kind = 'table' AND rel IS NOT NULL
-			EXCEPT SELECT rel FROM quorum.tables);
-		EXIT WHEN missing = '{}';
-		ready := ARRAY(SELECT rel FROM unnest(missing) rel WHERE NOT EXISTS (
-			SELECT FROM pg_constraint WHERE conrelid = rel AND confrelid <> rel AND confrelid = ANY (missing)));
-		PERFORM quorum.add_table(rel) FROM unnest(coalesce(nullif(ready, '{}'), missing)) rel;
-	END LOOP;
+	PERFORM quorum._add_tables(ARRAY(SELECT rel FROM quorum._restored, to_regclass(data->>'name') rel WHERE kind = 'table' AND rel IS NOT NULL
+		EXCEPT SELECT rel FROM quorum.tables));
 END
 $$;
 
@@ -251,6 +244,7 @@ COMMENT ON FUNCTION quorum.finish_restore() IS
 	'and makes fencing tokens go on above those of the dumped cluster. For superusers';
 
 REVOKE ALL ON FUNCTION quorum._dumped_registers(), quorum._last_token(), quorum._dumped_state(), quorum._set_aside(),
-	quorum._restore_replicated_tables(), quorum._restore_asynchronous(regclass, jsonb), quorum._set_merge_function_under(regclass, regproc, text),
+	quorum._add_tables(regclass[]), quorum._restore_replicated_tables(),
+	quorum._restore_asynchronous(regclass, jsonb), quorum._set_merge_function_under(regclass, regproc, text),
 	quorum._highest_token(regclass), quorum._restore_fence(regclass, regclass), quorum._restore_register(jsonb),
 	quorum.finish_restore() FROM PUBLIC;

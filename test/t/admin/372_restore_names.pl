@@ -20,12 +20,15 @@ my ($n1, $n2) = map { $c->add_node(init => [ extra => [qw(-E LATIN1 --locale C)]
 my $books = 'U&"b\00fccher"';
 
 $c->found(add_database => 0);
-$c->ddl(q(CREATE TABLE single (id int PRIMARY KEY); SELECT quorum.add_table('single'); INSERT INTO single VALUES (1)));
+$c->ddl(q(CREATE TABLE single (id int PRIMARY KEY); SELECT quorum.add_table('single'); INSERT INTO single VALUES (1);
+	CREATE TABLE ring (id int PRIMARY KEY REFERENCES single) PARTITION BY LIST (id); CREATE TABLE ring_1 PARTITION OF ring DEFAULT;
+	SELECT quorum.add_table('ring'); INSERT INTO ring VALUES (1); ALTER TABLE single ADD next int REFERENCES ring_1));
 system_or_bail('pg_dump', '-Fc', '-f', $dump, '-d', $n1->connstr($db));
-$c->ddl('UPDATE single SET id = 2');
-command_ok(command($db, 'restore', '--clean', $dump), 'restore --clean of a table that was added by itself');
+$c->ddl('INSERT INTO single VALUES (2)');
+command_ok(command($db, 'restore', '--clean', $dump), 'restore --clean of tables that were added singly, and refer to each other');
 $c->settle;
-is($c->ask($n2, 'SELECT id, rel FROM single, quorum.tables'), '1|single', 'reaches the other member');
+is($c->ask($n2, 'SELECT id, rel FROM single, quorum.tables ORDER BY rel::text'), "1|ring\n1|single", 'reaches the other member');
+$c->ddl('DROP TABLE single, ring CASCADE');
 
 $c->ddl(qq(SELECT quorum.add_database(); CREATE TABLE $books (id serial PRIMARY KEY); INSERT INTO $books DEFAULT VALUES;
 	CREATE TABLE quorum_fence AS SELECT 1 AS id; CREATE TABLE "my DATA quorum x" AS SELECT 1 AS id; CREATE TABLE "a\n-- Name: b" AS SELECT 1 AS id;
