@@ -17,7 +17,7 @@ use Carp;
 use File::Basename;
 use File::Path qw(rmtree);
 use LifeClients;
-use List::Util qw(first shuffle);
+use List::Util qw(first shuffle uniq);
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -55,6 +55,7 @@ sub new
 	$self->{is_old} = $args{install_path};
 	$self->configure($_, 'quorum.peers' => join ', ', map { $c->address($_) } $c->nodes) for $c->nodes;
 	$c->ddl('CREATE TABLE life_victim (id int PRIMARY KEY, n int); INSERT INTO life_victim VALUES (1, 0); ALTER TABLE fault_filler ALTER body SET STORAGE EXTERNAL');
+	$c->ddl('CREATE TABLE life_a AS SELECT 1 AS id; CREATE TABLE life_b AS SELECT 2 AS id');
 	$self->{clients} = LifeClients->new($c, $self->data_nodes);
 	$c->wait_until('there is one writer', sub { $self->set_writers($c->node(1), 1) }) if $args{is_single};
 	return $self;
@@ -192,6 +193,15 @@ sub old_server_was_outside
 	return $self->{is_old} ? sub { $self->{clients}->alone_without_warning($node, $began); 1 } : ();
 }
 
+# Steps that may meet a copy which is under way. Earlier releases then mix up the rows.
+sub names_exchanged
+{
+	my ($self, $node) = @_;
+	my $sql = 'BEGIN; ALTER TABLE life_a RENAME TO life_c; ALTER TABLE life_b RENAME TO life_a; ALTER TABLE life_c RENAME TO life_b; COMMIT';
+
+	return $self->{is_old} ? () : ($self->awhile, sub { $self->does(scalar $self->writer($node), $sql); 1 });
+}
+
 # ---------- the events ----------
 
 sub killed
@@ -245,14 +255,15 @@ sub absent
 			$missed //= [ map { glob $_->data_dir . '/pg_quorum/log/log-*' } grep { $_ == $writer || !$_->{is_touched} } $self->data_nodes ];
 			return !grep { -e } @$missed;
 		},
-		sub { $self->up($node) }, $PEAK);
+		sub { $self->up($node) }, $PEAK, $self->names_exchanged($node));
 }
 
 sub wiped
 {
 	my ($self, $node) = @_;
 
-	return (sub { $self->replace_disk($node) && $self->up($node) }, shuffle($PEAK, sub { $self->is_member($node) }), $self->old_server_was_outside($node));
+	return (sub { $self->replace_disk($node) && $self->up($node) }, $self->names_exchanged($node),
+		shuffle($PEAK, sub { $self->is_member($node) }), $self->old_server_was_outside($node));
 }
 
 sub removed
@@ -261,6 +272,7 @@ sub removed
 	my $remove = sprintf q(SELECT quorum.remove_member(node_name) FROM quorum.members WHERE node_name = '%s'), $node->name;
 
 	return (sub { $self->does($self->peer($node), $remove) }, sub { $self->holds($node, q(role = 'removed' FROM quorum.status)) },
+		sub { $self->{is_old} || $self->does($node, 'ALTER SEQUENCE life_sequence RESTART'); 1 },
 		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') }, $self->old_server_was_outside($node));
 }
 
@@ -291,10 +303,11 @@ sub damaged
 	my $name = $node->name;
 	my $other = pick(grep { $_ != $node } $self->data_nodes);
 	my $own = "FROM quorum.members WHERE node_name = '$name'";
+	my $update = q(BEGIN; SET LOCAL quorum.idempotency_key = '%f'; UPDATE life_victim SET n = n + 1; COMMIT);
 	my $skip = "SELECT quorum.skip_entry(stopped_index, 'damage') $own AND stopped_reason ~ 'life_victim'";
 
 	return (sub { $self->make_writer($node) && $self->{cluster}->behind_the_back($node, 'DELETE FROM life_victim') },
-		sub { $self->make_writer($other) && $self->does($other, 'UPDATE life_victim SET n = n + 1') },
+		sub { $self->make_writer($other) && $self->does($other, sprintf $update, now()) },
 		sub { $self->does($node, $skip) && $self->holds($node, "differs AND stopped_index IS NULL $own") }, $PEAK, $self->awhile,
 		sub {
 			my $peer = $self->peer($node);
@@ -538,6 +551,7 @@ sub round
 
 	@lines = $clients->judge(!grep { !$_->{is_touched} } $self->data_nodes);
 	push @lines, map { $_->name . ' has lost the row that was repaired' } grep { $clients->must($_, 'SELECT id FROM life_victim') ne '1' } $self->data_nodes;
+	push @lines, 'the members have different idempotency keys' if uniq(map { $clients->must($_, 'SELECT count(*) FROM quorum.idempotency') } $self->data_nodes) > 1;
 	push @lines, split /\n/, $clients->must(pick($self->data_nodes), 'SELECT * FROM quorum.verify() WHERE same IS NOT TRUE');
 	return @lines if @lines;
 
