@@ -53,8 +53,10 @@ $c->settle;
 
 # --- the quota of registers ---
 
+# A member that has just started may have fetched some from the others.
 run($_, q(INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
-	SELECT node_id, 'many' || i, b, b, 'bob', 1 FROM quorum.status, quorum.hlc_now() b, generate_series(1, 997) i)) for $c->nodes;
+	SELECT node_id, 'many' || i, b, b, 'bob', 1 FROM quorum.status, quorum.hlc_now() b, generate_series(1, 997) i
+	ON CONFLICT DO NOTHING)) for $c->nodes;
 $c->fails_with($one, "$bob $frozen SELECT quorum.register_set('new' || i, '1') FROM generate_series(1, 10) i",
 	'54000', qr/1000 of role "bob"/, 'the quota holds under one snapshot');
 is(run($two, q(SELECT sum(version) FROM generate_series(1, 10) i, quorum.register_get('new' || i))), 2, 'exactly');
