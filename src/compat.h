@@ -129,6 +129,13 @@ typedef int ProcNumber;
 #define compat_table_status_relid(status) ((status)->t_id)
 #endif
 
+/* 16: a membership can be granted without SET */
+#if PG_VERSION_NUM >= 160000
+#define compat_can_set_role(member, role) member_can_set_role(member, role)
+#else
+#define compat_can_set_role(member, role) is_member_of_role(member, role)
+#endif
+
 /* 16: acquired_by argument (216a784829) */
 static inline void
 compat_replorigin_session_setup(RepOriginId node)

@@ -1,6 +1,6 @@
 -- Nothing internal is callable. Functions in C and functions with other rights whose name
 -- begins with an underscore belong to the extension's superuser alone. Others are the parts
--- of a view that every role may read, which PostgreSQL runs with the rights of the reader;
+-- of a policy, or of a view that every role may read, which PostgreSQL runs with the rights of the reader;
 -- and functions in SQL, which do nothing that their caller could not do without them.
 DO $$
 DECLARE
@@ -15,6 +15,7 @@ BEGIN
 					aclexplode(v.relacl) a
 				WHERE d.refclassid = 'pg_proc'::regclass AND d.refobjid = p.oid AND d.classid = 'pg_rewrite'::regclass
 					AND a.grantee = 0 AND a.privilege_type = 'SELECT')
+			AND NOT EXISTS (SELECT FROM pg_depend WHERE refclassid = 'pg_proc'::regclass AND refobjid = p.oid AND classid = 'pg_policy'::regclass)
 	LOOP
 		EXECUTE format('REVOKE ALL ON ROUTINE %s FROM PUBLIC', f);
 	END LOOP;

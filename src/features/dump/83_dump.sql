@@ -97,7 +97,7 @@ BEGIN
 	RETURN QUERY SELECT * FROM quorum._dumped_state() s
 	WHERE CASE s.kind
 		WHEN 'saga' THEN caller.rolbypassrls OR EXISTS (
-			SELECT FROM pg_roles WHERE rolname IN (s.data->>'owner', 'quorum_admin') AND pg_has_role(caller.oid, oid, 'MEMBER'))
+			SELECT FROM pg_roles WHERE rolname IN (s.data->>'owner', 'quorum_admin') AND quorum._acts_as(caller.rolname, oid))
 		WHEN 'register' THEN has_function_privilege(caller.oid, 'quorum.register_get(text)', 'EXECUTE')
 			OR has_table_privilege(caller.oid, 'quorum.register', 'SELECT')
 		ELSE true END

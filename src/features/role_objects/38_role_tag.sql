@@ -17,6 +17,10 @@ INSERT INTO quorum._added_table VALUES ('quorum._retired_tag', '1.1');
 CREATE FUNCTION quorum._role_tag(role name) RETURNS name
 AS 'MODULE_PATHNAME', 'quorum_role_tag' LANGUAGE C STABLE STRICT PARALLEL RESTRICTED;
 
+-- Has the member the role's rights, or can it SET ROLE? From PostgreSQL 16 on, a membership may give neither.
+CREATE FUNCTION quorum._acts_as(member name, role oid) RETURNS boolean
+AS 'MODULE_PATHNAME', 'quorum_acts_as' LANGUAGE C STABLE STRICT PARALLEL SAFE;
+
 -- All tags of all roles. Locks have only the hash.
 CREATE VIEW quorum._tags AS
 SELECT tag, hashtextextended(tag::text COLLATE "C", 0) AS hash, role

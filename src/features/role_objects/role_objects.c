@@ -35,6 +35,7 @@
 #include "utils/rel.h"
 
 #include "rows/store/apply.h"
+#include "compat.h"
 #include "features/role_objects/role_objects.h"
 #include "node/remote/member_conn.h"
 #include "node/version.h"
@@ -48,6 +49,7 @@
 /* Owns the sagas and keys of roles that were dropped unnoticed. No role can have this name. */
 #define DROPPED_ROLE		"pg_dropped_role"
 
+PG_FUNCTION_INFO_V1(quorum_acts_as);
 PG_FUNCTION_INFO_V1(quorum_row_names_role);
 
 /* A statement from the log was checked at its origin. */
@@ -242,15 +244,14 @@ check_quota_stays(const char *role, const char *heir)
 				 errhint("Release them first, or run the statement as a role with CREATEROLE.")));
 }
 
-/* Its steps will run as the heir, so PostgreSQL's rule for functions applies. Before 16, any member can SET ROLE. */
+/* Its steps will run as the heir, so PostgreSQL's rule for functions applies. */
 static void
 check_may_give_sagas(const char *role, const char *heir)
 {
 	/* A saga that is started after this check makes us lose. */
 	add_role_key(role, true, node_snapshot_index());
-	if (query_latest(psprintf("SELECT 1 FROM quorum.saga WHERE owner = %s AND NOT pg_has_role(%u::oid, %s::name, CASE "
-							  "WHEN current_setting('server_version_num')::int >= 160000 THEN 'SET' ELSE 'MEMBER' END) LIMIT 1",
-							  quote_literal_cstr(role), GetUserId(), quote_literal_cstr(heir))) != NULL)
+	if (!compat_can_set_role(GetUserId(), get_role_oid(heir, false)) &&
+		query_latest(psprintf("SELECT 1 FROM quorum.saga WHERE owner = %s LIMIT 1", quote_literal_cstr(role))) != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be able to SET ROLE \"%s\"", heir),
@@ -298,4 +299,12 @@ role_objects_follow(Node *stmt)
 		/* Even if it owns nothing: a register may be on its way. */
 		pass_tags(rename->subname, rename->newname);
 	}
+}
+
+Datum
+quorum_acts_as(PG_FUNCTION_ARGS)
+{
+	Oid			member = get_role_oid(NameStr(*PG_GETARG_NAME(0)), false);
+
+	PG_RETURN_BOOL(has_privs_of_role(member, PG_GETARG_OID(1)) || compat_can_set_role(member, PG_GETARG_OID(1)));
 }

@@ -56,7 +56,8 @@ ALTER TABLE quorum.saga ENABLE ROW LEVEL SECURITY;
 ALTER TABLE quorum.saga_step ENABLE ROW LEVEL SECURITY;
 -- not pg_has_role(owner, ...): that is an error once the owner was dropped
 CREATE POLICY steer ON quorum.saga
-	USING (owner IN (SELECT rolname FROM pg_roles WHERE pg_has_role(oid, 'MEMBER')) OR pg_has_role('quorum_admin', 'MEMBER'));
+	USING (owner IN (SELECT rolname FROM pg_roles WHERE quorum._acts_as(current_user, oid))
+		OR quorum._acts_as(current_user, (SELECT oid FROM pg_roles WHERE rolname = 'quorum_admin')));
 CREATE POLICY own ON quorum.saga AS RESTRICTIVE FOR INSERT WITH CHECK (owner = current_user);
 -- the policy of quorum.saga decides which sagas are seen here
 CREATE POLICY steer ON quorum.saga_step

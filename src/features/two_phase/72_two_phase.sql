@@ -47,7 +47,7 @@ $$;
 CREATE FUNCTION quorum._resolved_servers() RETURNS SETOF name
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT m.srvname FROM pg_user_mappings m JOIN pg_foreign_server s ON s.oid = m.srvid
-	WHERE m.usename = 'quorum_admin' AND pg_has_role(s.srvowner, 'quorum_admin', 'MEMBER') ORDER BY 1
+	WHERE m.usename = 'quorum_admin' AND quorum._acts_as(pg_get_userbyid(s.srvowner), m.umuser) ORDER BY 1
 $$;
 
 -- What is prepared on the servers for which quorum_admin has a user mapping, and what

@@ -101,6 +101,11 @@ if (QuorumCluster::major() >= 16)
 	$c->fails_with($n1, 'SET ROLE clerk; REASSIGN OWNED BY clerk TO boss', '42501', qr/SET ROLE/, 'no saga is given to a role that its giver cannot become');
 	$c->ddl('GRANT boss TO clerk WITH SET TRUE; SET ROLE clerk; REASSIGN OWNED BY clerk TO boss');
 	is($n2->safe_psql($db, q(SELECT owner FROM quorum.saga WHERE name = 'gift')), 'boss', 'with that right it is');
+
+	my $seen = q(SET ROLE clerk; SELECT count(*) FROM quorum.saga WHERE name = 'gift');
+	is($n1->safe_psql($db, $seen), 1, "a role's member sees its sagas");
+	$c->ddl('GRANT boss, quorum_admin TO clerk WITH INHERIT FALSE, SET FALSE');
+	is($n1->safe_psql($db, $seen), 0, 'but not by a membership that gives no rights');
 }
 
 # --- DROP OWNED ---
