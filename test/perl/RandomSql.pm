@@ -19,7 +19,7 @@ SELECT concat_ws('|', 'column', quote_ident(c.relname), c.relkind, quote_ident(a
 FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped JOIN pg_type t ON t.oid = a.atttypid
 WHERE c.relnamespace = 'public'::regnamespace AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' ORDER BY c.relname, a.attnum;
 SELECT concat_ws('|', 'key', conrelid::regclass, (SELECT string_agg(quote_ident(attname), ',' ORDER BY array_position(conkey, attnum))
-	FROM pg_attribute WHERE attrelid = conrelid AND attnum = ANY (conkey)), conname)
+	FROM pg_attribute WHERE attrelid = conrelid AND attnum = ANY (conkey)), quote_ident(conname))
 FROM pg_constraint WHERE contype IN ('p', 'u') AND connamespace = 'public'::regnamespace ORDER BY conname;
 SELECT concat_ws('|', 'part', inhrelid::regclass, inhparent::regclass) FROM pg_inherits WHERE (SELECT relkind FROM pg_class WHERE oid = inhrelid) IN ('r', 'p') ORDER BY 1;
 SELECT concat_ws('|', 'enum', oid::regtype) FROM pg_type WHERE typtype = 'e' AND typnamespace = 'public'::regnamespace ORDER BY typname;
