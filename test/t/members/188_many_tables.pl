@@ -14,7 +14,8 @@ my $tables = $ENV{MANY_TABLES} || 300;
 my $c = QuorumCluster->new(nodes => 1)->found;
 my $source = $c->node(1);
 
-# Takes all but 200 locks, until the session ends. In another database they are the server's own.
+# Takes all but 240 locks, until the session ends. In another database they are the server's own.
+# That is fewer than the tables. The catalogs, which the schema comparison reads, take some 200.
 sub fill_lock_table
 {
 	my ($node) = @_;
@@ -22,7 +23,7 @@ sub fill_lock_table
 
 	$session->query_safe(q(SET client_min_messages = error; DO $$ DECLARE n int := 0; BEGIN
 		BEGIN LOOP PERFORM pg_advisory_lock(n + 1); n := n + 1; END LOOP; EXCEPTION WHEN out_of_memory THEN END;
-		PERFORM pg_advisory_unlock(i) FROM generate_series(1, 200) i; END $$));
+		PERFORM pg_advisory_unlock(i) FROM generate_series(1, 240) i; END $$));
 	return $session;
 }
 
