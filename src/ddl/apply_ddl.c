@@ -560,11 +560,11 @@ refuse_replicated_changes(const PlannedStmt *stmt)
 		refuse_if_replicated(rt_fetch(lfirst_int(lc), stmt->rtable)->relid);
 }
 
-/* DROP OWNED drops large objects by itself. */
+/* The first release has logged a partition's TRUNCATE as a statement. DROP OWNED drops large objects by itself. */
 void
 apply_check_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
-	if (access == OAT_TRUNCATE && evaluates_here_alone())
+	if (access == OAT_TRUNCATE && !(apply_in_statement && ddl_utility_depth == 1) && evaluates_here_alone())
 		refuse_if_replicated(object_id);
 	if (class_id == LargeObjectRelationId && (access == OAT_POST_CREATE || (access == OAT_DROP && code_limit_is_running())) &&
 		evaluates_here_alone() && schema_is_whole_database())
