@@ -183,9 +183,9 @@ node_commit_order_wait(uint64 index, bool (*must_abort) (void))
 	}
 }
 
-/* Which transaction entry `index` is. An older one may be there. */
+/* Which transaction entry `index` is, and how much older the one with its rows. An older entry may be there. */
 static void
-record_commit(uint64 index, FullTransactionId xid)
+record_commit(uint64 index, FullTransactionId xid, int32 rows_age)
 {
 	NodeCommit *commit = &node_shared->commits[index % NODE_COMMIT_ORDER_RING];
 
@@ -193,6 +193,7 @@ record_commit(uint64 index, FullTransactionId xid)
 	pg_write_barrier();
 	pg_atomic_write_u64(&commit->first, pg_atomic_read_u64(&node_shared->applied_index) + 1);
 	pg_atomic_write_u64(&commit->xid, U64FromFullTransactionId(xid));
+	pg_atomic_write_u64(&commit->rows_xid, U64FromFullTransactionId(xid) - rows_age);
 	pg_write_barrier();
 	pg_atomic_write_u64(&commit->index, index);
 }
@@ -205,7 +206,7 @@ node_commit_order_passed(uint64 first, uint64 last)
 
 	/* The apply worker's batches are too small to lap the ring. */
 	for (uint64 i = first; i <= last; i++)
-		record_commit(i, InvalidFullTransactionId);
+		record_commit(i, InvalidFullTransactionId, 0);
 	node_commit_order_done(last);
 }
 
@@ -232,7 +233,7 @@ node_commit_xid(uint64 index, FullTransactionId *xid)
 	if (pg_atomic_read_u64(&commit->index) != index)
 		return false;
 	pg_read_barrier();
-	*xid = FullTransactionIdFromU64(pg_atomic_read_u64(&commit->xid));
+	*xid = FullTransactionIdFromU64(pg_atomic_read_u64(&commit->rows_xid));
 	pg_read_barrier();
 	return pg_atomic_read_u64(&commit->index) == index && FullTransactionIdIsValid(*xid);
 }
@@ -287,7 +288,7 @@ node_commit_order_committing(uint64 index, TransactionId xid, FullTransactionId 
 	NODE_ASSERT(is_unapplied(index));
 	if (announced_index == index)
 		return;
-	record_commit(index, completing_xid);
+	record_commit(index, completing_xid, (int32) (XidFromFullTransactionId(completing_xid) - xid));
 	pg_atomic_write_u32(&node_shared->committing_xid, xid);
 	pg_write_barrier();
 	announced_index = index;

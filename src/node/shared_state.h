@@ -148,6 +148,8 @@ typedef struct NodeCommit
 	pg_atomic_uint64 first;		/* the transaction is that of entries
 								 * first..index */
 	pg_atomic_uint64 xid;		/* FullTransactionId */
+	pg_atomic_uint64 rows_xid;	/* the same, or the prepared transaction that
+								 * commits before it */
 } NodeCommit;
 
 typedef struct NodeVersions

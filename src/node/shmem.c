@@ -106,6 +106,7 @@ node_shmem_init(void)
 		pg_atomic_init_u64(&node_shared->commits[i].index, 0);
 		pg_atomic_init_u64(&node_shared->commits[i].first, 0);
 		pg_atomic_init_u64(&node_shared->commits[i].xid, 0);
+		pg_atomic_init_u64(&node_shared->commits[i].rows_xid, 0);
 	}
 	pg_atomic_init_u64(&node_shared->applied_wanted, PG_UINT64_MAX);
 	node_kind_init();

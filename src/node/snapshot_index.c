@@ -50,8 +50,8 @@ include_empty_entries(uint64 index)
 	return index;
 }
 
-uint64
-replication_snapshot_index_or_zero(Snapshot snapshot)
+static uint64
+find_index(Snapshot snapshot, bool whole_entries)
 {
 	uint64		start = node_start_index();
 	uint64		highest = node_committing_index();
@@ -61,26 +61,43 @@ replication_snapshot_index_or_zero(Snapshot snapshot)
 	for (uint64 i = highest; i > start; i--)
 	{
 		FullTransactionId xid;
+		uint64		first;
 
 		if (highest - i >= NODE_COMMIT_ORDER_RING)
 			return 0;
-		if (node_commit_xid(i, &xid) && is_visible(xid, snapshot, next))
+		if ((whole_entries ? node_commit_covers(i, &first, &xid) : node_commit_xid(i, &xid)) && is_visible(xid, snapshot, next))
 			return include_empty_entries(i);
 	}
 	return include_empty_entries(start);
 }
 
-uint64
-replication_snapshot_index(Snapshot snapshot)
+static uint64
+require_known(uint64 index)
 {
-	uint64		index = replication_snapshot_index_or_zero(snapshot);
-
 	if (index == 0 && node_committing_index() >= NODE_COMMIT_ORDER_RING)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("this transaction's snapshot is too old to determine its log index"),
 				 errhint("Begin a new transaction.")));
 	return index;
+}
+
+uint64
+replication_snapshot_index_or_zero(Snapshot snapshot)
+{
+	return find_index(snapshot, false);
+}
+
+uint64
+replication_snapshot_index(Snapshot snapshot)
+{
+	return require_known(find_index(snapshot, false));
+}
+
+uint64
+replication_snapshot_whole_index(Snapshot snapshot)
+{
+	return require_known(find_index(snapshot, true));
 }
 
 /*

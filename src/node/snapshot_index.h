@@ -16,4 +16,7 @@
 extern uint64 replication_snapshot_index(Snapshot snapshot);
 extern uint64 replication_snapshot_index_or_zero(Snapshot snapshot);	/* if it is too old */
 
+/* For a table sync: COMMIT PREPARED counts only with its row in quorum._schema_log, which commits after the rest. */
+extern uint64 replication_snapshot_whole_index(Snapshot snapshot);
+
 #endif							/* PGQ_SNAPSHOT_INDEX_H */

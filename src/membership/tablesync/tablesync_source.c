@@ -56,7 +56,7 @@ quorum_tablesync_begin(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_TRANSACTION_STATE),
 				 errmsg("a table sync needs a transaction with isolation level REPEATABLE READ")));
-	node_tablesync_position(replication_snapshot_index(GetActiveSnapshot()), &point);
+	node_tablesync_position(replication_snapshot_whole_index(GetActiveSnapshot()), &point);
 	conf = palloc(VARHDRSZ + point.conf_len);
 	SET_VARSIZE(conf, VARHDRSZ + point.conf_len);
 	memcpy(VARDATA(conf), point.conf, point.conf_len);

@@ -89,6 +89,10 @@ prepare($n1, 'crash', 'CREATE TABLE made AS SELECT 1 AS id');
 $c->hold_at($n2, 'prepared-committed');
 $n1->safe_psql($db, q(COMMIT PREPARED 'crash'));
 $c->wait_held_at($n2, 'prepared-committed');
+my $decision = $c->ask($n1, q(SELECT log_index FROM quorum.feed_changes('f', max_changes => 100000) WHERE table_name::text = 'made'));
+is($n2->safe_psql($db, 'SELECT quorum.snapshot_index(), count(*) FROM made'), "$decision|1", 'a snapshot that sees the rows has their index');
+is($n2->safe_psql($db, 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM quorum._tablesync_begin()') =~ s/\|.*//sr, $decision - 1,
+	'a table sync still needs the entry, for its statements');
 $c->kill9($n2);
 $c->release_at($n2, 'prepared-committed');
 $c->restart($n2);
