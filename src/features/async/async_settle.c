@@ -200,7 +200,7 @@ flush_members(void)
 }
 
 List *
-async_tables_lock(Oid type, List *relids, LOCKMODE mode)
+async_tables_lock(Node *stmt, Oid type, List *relids, LOCKMODE mode)
 {
 	List	   *table_ids = NIL;
 	ListCell   *lc;
@@ -213,12 +213,20 @@ async_tables_lock(Oid type, List *relids, LOCKMODE mode)
 			table_ids = list_append_unique_int(table_ids, tables_id_of_oid(lfirst_oid(lc)));
 	}
 	if (table_ids == NIL)
+		mode = ExclusiveLock;	/* the following ones stay readable */
+	foreach(lc, stmt != NULL ? async_tables_affected(stmt) : NIL)
+	{
+		if (tables_is_asynchronous_oid(lfirst_oid(lc)))
+			table_ids = list_append_unique_int(table_ids, tables_id_of_oid(lfirst_oid(lc)));
+	}
+	if (table_ids == NIL)
 		return NIL;
 	if (IsolationUsesXactSnapshot())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the schema of an asynchronous table can only be changed under READ COMMITTED"),
-				 errdetail("Changes from other members must be merged first.")));
+				 errdetail("The statement affects how table \"%s\" is merged, so changes from other members must be merged first.",
+						   get_rel_name(tables_oid_of(linitial_int(table_ids))))));
 
 	foreach(lc, table_ids)
 		wait_for_other_members(lfirst_int(lc), mode);

@@ -24,11 +24,14 @@ extern void async_table_check(Oid relid);
 /* The same for all that a statement may have left without a primary key. */
 extern void async_tables_check_keys(SchemaEvent event, Node *stmt);
 
+/* async_affected.c: the OIDs of those whose merge the statement can affect without changing them. */
+extern List *async_tables_affected(Node *stmt);
+
 /*
- * Before a statement that changes these tables, locked in this mode, and this type if it is
- * valid. Takes DDL locks and keys if it affects asynchronous tables, and returns their ids.
+ * Before a statement (NULL: a command) that changes these tables, locked in this mode, and this
+ * type if it is valid. Takes DDL locks and keys if it affects asynchronous tables, and returns their ids.
  */
-extern List *async_tables_lock(Oid type, List *relids, LOCKMODE mode);
+extern List *async_tables_lock(Node *stmt, Oid type, List *relids, LOCKMODE mode);
 
 /* The same list in the apply worker. */
 extern List *async_tables_of_entry(const WsReader *rd);

@@ -36,6 +36,9 @@ my %cases = (
 	swapped => [ q(UPDATE @ SET v = '7'; INSERT INTO @ VALUES (2, '5', 6)),
 		'ALTER TABLE @ RENAME v TO x; ALTER TABLE @ RENAME n TO v; ALTER TABLE @ RENAME x TO n', '(1,7,0) (2,5,6)', '' ],
 	object_gone => [ q(INSERT INTO @ VALUES (2, 'b', 0, 'gone')), 'DROP TABLE gone', '(1,1,0,)', 'rejected b' ],
+	object_renamed => [ q(UPDATE @ SET v = 'a'), 'ALTER VIEW named RENAME TO called', '(1,1,0,called)', 'rejected a' ],
+	regenerated => [ q(INSERT INTO @ VALUES (2, 'b', 0)),
+		q(CREATE OR REPLACE FUNCTION times(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 * 3'), '(1,1,0,0) (2,b,0,3)', '' ],
 	indexed => [ q(INSERT INTO @ VALUES (2, 'two', 0)), 'CREATE INDEX ON @ ((v::int))', '(1,1,0)', 'rejected two' ],
 	rekeyed => [ q(INSERT INTO @ VALUES (2, '1', 0)), 'ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (v)', '(1,1,0)', 'rejected 1' ],
 	relabeled => [ q(UPDATE @ SET n = 1; INSERT INTO @ VALUES (2, '1', 0)), q(ALTER TYPE label RENAME VALUE '1' TO 'one'), '(1,one,1)', 'rejected 1' ],
@@ -75,6 +78,8 @@ $n1->safe_psql($db, for_all(sub { q(CREATE TABLE @ (id int PRIMARY KEY, v text, 
 $n1->safe_psql($db, q(ALTER TABLE indexed DROP n, ADD n int DEFAULT 0; CREATE TYPE label AS ENUM ('1'); ALTER TABLE relabeled DROP v, DROP n, ADD v label DEFAULT '1', ADD n int DEFAULT 0;
 	ALTER TABLE tightened ADD CONSTRAINT rule CHECK (v <> ''); ALTER TABLE tightened_later ADD CONSTRAINT rule CHECK (v <> '');
 	CREATE DOMAIN word AS text; ALTER TABLE domain_checked ALTER v TYPE word; CREATE TABLE gone (); ALTER TABLE object_gone ADD r regclass;
+	CREATE VIEW named AS SELECT; ALTER TABLE object_renamed ADD r regclass; UPDATE object_renamed SET r = 'named';
+	CREATE FUNCTION times(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 * 2'; ALTER TABLE regenerated ADD g int GENERATED ALWAYS AS (times(id - 1)) STORED;
 	CREATE TYPE tag AS ENUM ('1'); DROP TABLE key_relabeled; CREATE TABLE key_relabeled (id tag PRIMARY KEY, v text, n int);
 	INSERT INTO key_relabeled VALUES ('1', '1', 0); SELECT quorum.add_table('key_relabeled', asynchronous => true);
 	CREATE TYPE shape AS (id int, v text, n int); ALTER TABLE typed ALTER n TYPE int; ALTER TABLE typed OF shape; SELECT quorum.set_merge('typed', 'n', 'counter');
@@ -160,6 +165,49 @@ $victim->query_safe('BEGIN; SELECT FROM quorum.async_progress FOR UPDATE');
 $n1->safe_psql($db, q(INSERT INTO renamed VALUES (2, 'b'); SELECT quorum.wait_sent('1 min')));
 is($victim->query_safe('ALTER TABLE added DROP c; SELECT count(*) FROM renamed; SHOW work_mem; COMMIT'), "2\n4MB", 'their settings do not stay');
 $victim->quit;
+
+# --- a statement that does not name a table, on a member whose merge lags ---
+
+$n1->safe_psql($db, q(CREATE ROLE keeper; CREATE ROLE author; CREATE ROLE stranger; CREATE ROLE grantee; CREATE TABLE target ();
+	CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.two() * $1; END';
+	CREATE FUNCTION two() RETURNS int IMMUTABLE RETURN 2; ALTER FUNCTION two OWNER TO author;
+	CREATE FUNCTION most() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 9; END'; ALTER FUNCTION most OWNER TO author;
+	CREATE FUNCTION fits(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1 < public.most(); END';
+	CREATE TEXT SEARCH CONFIGURATION words (COPY = simple); GRANT CREATE ON SCHEMA public TO author;
+	CREATE TABLE naming (id int PRIMARY KEY, r regclass, a aclitem);
+	CREATE TABLE calling (id int PRIMARY KEY, g int GENERATED ALWAYS AS (twice(id)) STORED); ALTER TABLE calling OWNER TO keeper;
+	CREATE TABLE checking (id int PRIMARY KEY, r regclass, n int CHECK (fits(n)));
+	CREATE TABLE parsing (id int PRIMARY KEY, v text, g tsvector GENERATED ALWAYS AS (to_tsvector('words', v)) STORED);
+	SELECT quorum.add_table(t, asynchronous => true) FROM unnest('{naming, calling, checking, parsing}'::regclass[]) t));
+$c->merged;
+$victim = $n2->background_psql($db);
+for my $case (
+	[ naming => q((1, 'target')), 'ALTER TABLE target RENAME TO moved' ],
+	[ naming => q((2, NULL, makeaclitem('grantee'::regrole, 'keeper'::regrole, 'SELECT', false))), 'ALTER ROLE grantee RENAME TO holder' ],
+	[ calling => '(6)', 'SET LOCAL ROLE author; CREATE OR REPLACE FUNCTION two() RETURNS int IMMUTABLE RETURN 3' ],
+	[ calling => '(3)', 'REVOKE ALL ON FUNCTION twice FROM PUBLIC' ],
+	[ checking => '(4, NULL, 5)', q(SET LOCAL ROLE author; CREATE OR REPLACE FUNCTION most() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 0') ],
+	[ parsing => q((5, 'cats')), 'ALTER TEXT SEARCH CONFIGURATION words ALTER MAPPING FOR asciiword WITH english_stem' ])
+{
+	my ($table, $row, $statement) = @$case;
+	my $query = "SELECT t FROM $table t WHERE id = " . substr($row, 1, 1);
+
+	$victim->query_safe('BEGIN; SELECT FROM quorum.async_progress FOR UPDATE');
+	$n1->safe_psql($db, "INSERT INTO $table VALUES $row");
+	$c->wait_until('the row is merged at its writer', sub { $c->ask($n1, 'SELECT count(*) FROM quorum.async_change WHERE row_id > 0') eq '0' });
+	$victim->query_safe("$statement; COMMIT");
+	$c->merged;
+	is($n2->safe_psql($db, $query), $n1->safe_psql($db, $query) || 'a row', "a change is merged before $statement");
+}
+$victim->quit;
+
+# Only what is ordered with the merge needs READ COMMITTED.
+my $REPEATABLE = 'BEGIN ISOLATION LEVEL REPEATABLE READ';
+$c->fails_with($n1, "$REPEATABLE; ALTER FUNCTION twice STRICT", '0A000', qr/"calling"/, 'the error names the table that is affected');
+is(($c->try_sql($n1, "$REPEATABLE; $_"))[0], '', "no asynchronous table is locked by $_")
+  for 'GRANT SELECT ON moved TO stranger; ALTER TABLE moved ADD v int; CREATE INDEX ON moved (v)',
+  'CREATE FUNCTION pg_temp.twice() RETURNS int RETURN 1; CREATE TEMP TABLE scratch (); CREATE FUNCTION unused() RETURNS int RETURN 1',
+  q(ALTER ROLE keeper NOLOGIN; SET ROLE stranger; DROP TABLE IF EXISTS missing; DROP FUNCTION IF EXISTS missing);
 
 # --- a synchronous write must not miss a row that is still on its way ---
 
