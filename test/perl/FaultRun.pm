@@ -262,6 +262,7 @@ sub change_schema
 		'CREATE INDEX IF NOT EXISTS fault_set_e ON fault_set (e)',
 		'DROP INDEX IF EXISTS fault_set_e');
 
+	$sql = $self->{unnamed}->() if $self->{unnamed} && rand() < 0.5;
 	$self->{cluster}->ask(pick($self->{cluster}->alive), $sql);
 	return sub { };
 }
@@ -756,6 +757,9 @@ my %SCRIPTS = (
 				CREATE TABLE fault_cart (id int PRIMARY KEY, v uuid, n quorum.counter DEFAULT 0, tags quorum.tags DEFAULT '{}');
 				INSERT INTO fault_cart SELECT generate_series(0, 39);
 				SELECT quorum.add_table('fault_cart', asynchronous => true);
+				CREATE FUNCTION fault_version() RETURNS int IMMUTABLE RETURN 0;
+				CREATE TABLE fault_visit (id uuid PRIMARY KEY, version int GENERATED ALWAYS AS (fault_version()) STORED);
+				SELECT quorum.add_table('fault_visit', asynchronous => true);
 				CREATE TABLE fault_written (id int, v uuid, replaced uuid);
 				CREATE TABLE fault_history (LIKE fault_written);
 				SELECT quorum.remove_table('fault_written'); SELECT quorum.remove_table('fault_history');
@@ -769,6 +773,7 @@ my %SCRIPTS = (
 					ELSE UPDATE fault_cart SET v = value, n = n + 1, tags = tags || left(value::text, 13) WHERE id = k;
 					END IF;
 					INSERT INTO fault_written VALUES (k, value, old.v);
+					INSERT INTO fault_visit VALUES (gen_random_uuid());
 				END $f$));
 		},
 		client => qq(BEGIN; CALL fault_write((random() * 19)::int); CALL fault_write((20 + random() * 19)::int); COMMIT; SELECT pg_sleep(0.03);\n) x 5,
@@ -793,7 +798,9 @@ my %SCRIPTS = (
 			UNION ALL SELECT 0, 'nothing was written' WHERE NOT EXISTS (TABLE fault_history)),
 		faults => [qw(crashes partitions pauses clocks tablesync tablesync join join join schema schema schema)],
 		altered => 'fault_cart',
-		tables => [qw(fault_cart quorum.conflicts)],
+		# a statement that changes how a table is merged, and does not name it
+		unnamed => sub { 'CREATE OR REPLACE FUNCTION fault_version() RETURNS int IMMUTABLE RETURN ' . int rand 1000 },
+		tables => [qw(fault_cart fault_visit quorum.conflicts)],
 	},
 );
 
@@ -830,6 +837,7 @@ sub run_script
 
 	return undef unless $workload;
 	local $self->{altered} = $workload->{altered};
+	local $self->{unnamed} = $workload->{unnamed};
 	local $self->{joined} = [];
 	local $self->{far} = $workload->{far} && ($self->{second} //= FaultRun->new(prefix => 'far', conf => $workload->{far}));
 	my $far = $self->{far} && $self->{far}{cluster};
