@@ -19,7 +19,10 @@
 #include "access/transam.h"
 #include "datatype/timestamp.h"
 
-/* Clients' write sets have this key shared, and appointments exclusive. Part of the log's format. */
+/*
+ * Clients' write sets have this key shared, and appointments exclusive. While all members write, they have their member's
+ * variant of it instead (keys_of_member()), which each appointment of another member has. Part of the log's format.
+ */
 #define WRITER_KEY			UINT64CONST(0x7772697465720001)
 
 /* Members rely on each other's value, so another one needs a new cluster version. */

@@ -112,7 +112,7 @@ index_as_writer(void)
 	return index;
 }
 
-/* With this key, the leader refuses a writer that has been replaced. */
+/* With this key, the leader refuses a member that may no longer write. */
 static void
 add_writer_key(void)
 {
@@ -120,6 +120,8 @@ add_writer_key(void)
 
 	if (xact.writer_since != 0)
 		writeset_add_key(WRITER_KEY, false, index, 0);
+	else if (writer_binds_process())
+		writeset_add_key(keys_of_member(WRITER_KEY, node_id()), false, index, 0);
 }
 
 /* Finish the write set. May throw. */

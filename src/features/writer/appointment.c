@@ -41,27 +41,19 @@ compare_keys(const void *a, const void *b)
 	return (*(const uint64 *) a > *(const uint64 *) b) - (*(const uint64 *) a < *(const uint64 *) b);
 }
 
-/*
- * While all members write, their write sets lack the writer's key. So the first
- * appointment also has the keys by which a DDL lock refuses other members' changes.
- */
+/* Refuses the former writer's transactions, and those that other members have sealed while all wrote. */
 static void
-put_fence(StringInfo to, bool is_first, uint32 node)
+put_fence(StringInfo to, uint32 node)
 {
 	const NodeStatus *status = node_status();
-	List	   *tables = is_first ? internal_sql_column("SELECT table_id FROM quorum.replicated_table WHERE relid IS NOT NULL AND NOT asynchronous") : NIL;
-	uint64	   *keys = palloc_array(uint64, 1 + (Size) list_length(tables) * status->nmembers);
+	uint64	   *keys = palloc_array(uint64, 1 + status->nmembers);
 	uint32		nkeys = 0;
-	ListCell   *lc;
 
 	keys[nkeys++] = WRITER_KEY;
-	foreach(lc, tables)
+	for (int i = 0; i < status->nmembers; i++)
 	{
-		for (int i = 0; i < status->nmembers; i++)
-		{
-			if (status->members[i].id != node)
-				keys[nkeys++] = keys_of_member(keys_seed((uint32) strtoul(lfirst(lc), NULL, 10), 'T'), status->members[i].id);
-		}
+		if (status->members[i].id != node)
+			keys[nkeys++] = keys_of_member(WRITER_KEY, status->members[i].id);
 	}
 	qsort(keys, nkeys, sizeof(uint64), compare_keys);
 	ws_put_header(to, WS_FLAG_ALONE, nkeys, PG_INT64_MAX);
@@ -80,7 +72,7 @@ appointment_propose(const Appointment *replaced, uint32 node, int64 nonce)
 	NodeAnswer	answer;
 
 	initStringInfo(&payload);
-	put_fence(&payload, replaced->node == 0, node);
+	put_fence(&payload, node);
 	ws_put_statement(&payload, "", SAFE_SEARCH_PATH,
 					 log_command_call(&appoint_writer_command, UINT64_FORMAT ", %u, " INT64_FORMAT, replaced->since, node, nonce));
 	part.data = payload.data;

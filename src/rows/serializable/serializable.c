@@ -279,6 +279,10 @@ serializable_before_seal(void)
 		return;
 	find_snapshot_index();
 	add_unnoted_reads();
+
+	/* Another member that has been the one writer since the snapshot has left no marks. */
+	if (current.snapshot_index != 0)
+		writeset_add_key(keys_of_member(WRITER_KEY, node_id()), false, current.snapshot_index, 0);
 	above_all = node_snapshot_index() + KEYS_ABOVE_ALL;
 	foreach(lc, used_tables)
 	{

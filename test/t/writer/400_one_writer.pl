@@ -168,13 +168,15 @@ is(on_each('INSERT INTO t DEFAULT VALUES; SELECT writers, writer, quorum.is_writ
 $c->fails_with($n1, q(SELECT quorum.move_writer('n2')), '55000', qr/set_writers/, 'and there is no writer to move');
 
 my @open = map { client($c->node($_), "BEGIN; INSERT INTO parts VALUES (1$_)") } 1 .. 3;
+my %without_table = map { $_ => client($n3, "BEGIN; $_") } q(SELECT lo_put(5, 0, 'x')), 'CREATE TABLE late AS SELECT 1';
 my $apply = pid_of($n3, 'apply');
 $c->settle;
 kill 'STOP', $apply;
 sql($n2, q(SELECT quorum.set_writers('one')));
 like(join(',', map { $c->state_of_error($_, 'COMMIT') } @open), qr/^(25006|40001),,40001$/, "only the new writer's transaction commits, even if a member has not heard of it");
+is($c->state_of_error($without_table{$_}, 'COMMIT'), '40001', "... also one that uses no table: $_") for sort keys %without_table;
 kill 'CONT', $apply;
-$_->quit for @open;
+$_->quit for @open, values %without_table;
 
 $c->kill9($c->nodes);
 $c->restart($c->nodes);

@@ -36,12 +36,15 @@ $c->ddl(q(
 	CREATE TABLE done (a int);
 	CREATE UNLOGGED TABLE altered (a int);
 	CREATE UNLOGGED TABLE indexed (a int);
+	CREATE DOMAIN base AS int; CREATE DOMAIN derived AS base; CREATE UNLOGGED TABLE typed (a derived);
 	CREATE TABLE own (a int); SELECT quorum.remove_table('own');
 	CREATE FUNCTION step(jsonb) RETURNS jsonb LANGUAGE sql AS 'INSERT INTO public.done VALUES (1) RETURNING NULL::jsonb'));
-sql($n2, 'INSERT INTO altered VALUES (NULL); INSERT INTO indexed VALUES (1), (1)');
+sql($n2, 'INSERT INTO altered VALUES (NULL); INSERT INTO indexed VALUES (1), (1); INSERT INTO typed VALUES (NULL)');
 sql($n2, "$SERIALIZABLE; ${\ skew(1)}; PREPARE TRANSACTION 'p'");
 my $parsed = client($n1, "$SERIALIZABLE; PREPARE q AS TABLE t");
+my $goes_on = client($n1, "$SERIALIZABLE; TABLE done");
 $c->ddl(q(SELECT quorum.set_writers('one')));
+is($goes_on->run('INSERT INTO done VALUES (0); COMMIT')->{state}, '', "the first writer's serializable transactions go on");
 is($parsed->run('TABLE done')->{state}, '40001', 'a snapshot from when all wrote is not left to PostgreSQL, even if no query has used it');
 $parsed->must('ROLLBACK');
 is(state_on($n1, "$SERIALIZABLE; ${\ skew(2)}; COMMIT"), '40001', 'no write skew with a transaction that was prepared while all wrote');
@@ -135,13 +138,23 @@ for my $change ([ $n1, $n2, q(move_writer('n2')) ], [ $n2, $n1, q(set_writers('a
 	is($early->run("ROLLBACK; $SERIALIZABLE; ${\ skew(2)}; COMMIT")->{state}, '', 'a later one is not');
 }
 
+# ---------- serializable transactions that outlast a writer ----------
+
+my $until_all = client($n2, "$SERIALIZABLE; TABLE t");
+$c->ddl("SELECT quorum.set_writers('one'); $SERIALIZABLE; ${\ skew(1)}; COMMIT; SELECT quorum.set_writers('all')");
+is($until_all->run('UPDATE t SET v = v + 1 WHERE id = 2; COMMIT')->{state}, '40001', 'no write skew with a writer that has come and gone');
+
+my $until_move = client($n2, "$SERIALIZABLE; TABLE t");
+sql($n1, "SELECT quorum.set_writers('one'); $SERIALIZABLE; ${\ skew(1)}; COMMIT");
+
 # ---------- prepared transactions and unlogged tables ----------
 
-sql($n1, q(SELECT quorum.set_writers('one');
+sql($n1, q(
 	BEGIN; INSERT INTO altered VALUES (2); PREPARE TRANSACTION 'unlogged';
 	BEGIN; SELECT pg_advisory_xact_lock(8), txid_current(); PREPARE TRANSACTION 'lock';
 	INSERT INTO indexed VALUES (3); BEGIN; COMMENT ON INDEX indexed_a_idx IS 'x'; PREPARE TRANSACTION 'index';
 	SELECT quorum.move_writer('n2')));
+is($until_move->run('UPDATE t SET v = v + 1 WHERE id = 2; COMMIT')->{state}, '40001', 'no write skew with the predecessor');
 is(sql($n2, 'SELECT pg_try_advisory_xact_lock(8)'), 'f', 'one that has touched no replicated table keeps its advisory lock');
 is(state_on($n2, "COMMIT PREPARED '$_'"), '', "... and the next writer finishes it: $_") for qw(unlogged lock);
 is(state_on($n1, q(SET statement_timeout = '20s'; SELECT quorum.move_writer('n1'))), '', 'its lock on an index does not hold up a take-over');
