@@ -44,6 +44,7 @@
 #include "rows/writeset_build.h"
 #include "lib/internal_sql.h"
 #include "lib/replace_calls.h"
+#include "features/sequence/sequence_blocks.h"
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
 
@@ -62,6 +63,19 @@ is_filled_here_only(Oid relid)
 		isAnyTempNamespace(get_rel_namespace(relid));
 }
 
+/* OWNED BY may make it shared again. It has moved since the block was claimed. */
+static void
+drop_block_if_local(const RangeVar *name)
+{
+	Relation	rel = relation_openrv_extended(name, AccessShareLock, true);
+
+	if (rel == NULL)
+		return;
+	if (!sequences_is_shared(rel))
+		sequence_blocks_drop(RelationGetRelid(rel));
+	relation_close(rel, AccessShareLock);
+}
+
 PlannedStmt *
 sequences_before_utility(PlannedStmt *pstmt)
 {
@@ -71,6 +85,8 @@ sequences_before_utility(PlannedStmt *pstmt)
 
 	if ((IsA(stmt, TruncateStmt) || GetCommandLogLevel(stmt) == LOGSTMT_DDL) && sequences_session())
 		sequence_await_claim_ahead();
+	if (IsA(stmt, AlterSeqStmt) && sequences_session())
+		drop_block_if_local(castNode(AlterSeqStmt, stmt)->sequence);
 	if (table == NULL)
 		return pstmt;
 	altering_table = true;

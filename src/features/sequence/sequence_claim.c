@@ -33,6 +33,7 @@
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_sequence.h"
 #include "common/hashfn.h"
+#include "common/int.h"
 #include "commands/sequence.h"
 #include "fmgr.h"
 #include "storage/lmgr.h"
@@ -234,6 +235,10 @@ sequence_claim_one(Relation rel, bool wait, uint64 *index, bool *disturbed)
 			report_exhausted(rel, &form);
 		return false;
 	}
+
+	/* last_value is reckoned back from the claims, which cannot pass the start of a cycle. */
+	if (!wait && at.is_called && (block.increment > 0 ? block.first <= at.last_value : block.first >= at.last_value))
+		return false;
 	statement = log_command_call(&claim_sequence_command, "%s, %u, %u, " INT64_FORMAT ", " INT64_FORMAT ", %u",
 							quote_literal_cstr(name), node_id(), node_incarnation(),
 							block.first, block.increment, block.count);
@@ -429,10 +434,12 @@ sequence_publish(Relation rel)
 void
 sequence_publish_drawn(Relation rel)
 {
+	FormData_pg_sequence form = definition_of(RelationGetRelid(rel));
 	SequencePosition at;
 
+	/* After setval(..., false), the values before the next one count as drawn. */
 	sequence_read_position(rel, &at);
-	if (at.is_called)
+	if (at.is_called || (at.last_value != form.seqstart && !pg_sub_s64_overflow(at.last_value, form.seqincrement, &at.last_value)))
 		ddl_put_own_statement(drawn_statement(name_of(rel), CLAIM_OF_DRAWN, at.last_value));
 }
 

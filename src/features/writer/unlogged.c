@@ -5,7 +5,8 @@
  *
  * Unlike recovery we are not alone: readers may use a table, and a prepared
  * transaction may keep its locks until there is a writer. So we wait for neither.
- * No trigger fires, and no user's function runs.
+ * No trigger fires, and no user's function runs. A sequence with a cache goes on,
+ * since sessions that stay would give out their cached values a second time.
  *
  *-------------------------------------------------------------------------
  */
@@ -142,7 +143,8 @@ unlogged_reset(void)
 	jobworker_start_xact();
 	MemoryContextSwitchTo(caller);
 	relids = internal_sql_column("SELECT oid FROM pg_class WHERE relpersistence = 'u' AND relkind IN ('r', 'S') "
-								 "AND relnamespace <> 'quorum'::regnamespace");
+								 "AND relnamespace <> 'quorum'::regnamespace "
+								 "AND oid NOT IN (SELECT seqrelid FROM pg_sequence WHERE seqcache > 1)");
 	jobworker_commit_xact();
 	foreach(lc, relids)
 	{

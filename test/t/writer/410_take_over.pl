@@ -36,11 +36,13 @@ sub join_server
 # ---------- turning the mode on ----------
 
 sql($n2, 'CREATE TEMP TABLE uses_oids (t text PRIMARY KEY)');
-$c->ddl(q(CREATE TYPE older AS ENUM ('a'); CREATE SEQUENCE early;
+$c->ddl(q(CREATE TYPE older AS ENUM ('a'); CREATE SEQUENCE early; CREATE UNLOGGED SEQUENCE cached CACHE 10;
 	CREATE UNLOGGED TABLE scratch (id serial PRIMARY KEY, body text); ALTER TABLE scratch ALTER body SET STORAGE EXTERNAL));
 cmp_ok(sql($n1, q(SELECT 'older'::regtype::oid)), '<', 2**30, 'while all members write, PostgreSQL chooses the OIDs');
 my $draw = q(SELECT max(nextval('early')) FROM generate_series(1, 300));
 my (undef, $drawn) = map { sql($_, "INSERT INTO scratch DEFAULT VALUES; $draw") } $n1, $n2;
+my $has_cache = PlainSession->new($n2);
+$has_cache->must(q(SELECT nextval('cached')));
 
 $c->ddl(q(SELECT quorum.set_writers('one')));
 cmp_ok(sql($n1, q(SELECT nextval('early'))), '>', $drawn, 'the first writer draws above all earlier values');
@@ -57,6 +59,11 @@ is(sql($n1, "SELECT $_"), $drawn, "$_ is the last drawn value")
 is(sql($n1, q(SELECT setval('early', last_value + 5) FROM early; SELECT nextval('early'))), join("\n", $drawn + 5, $drawn + 6), 'setval() goes on from it');
 is(sql($n1, q(CREATE SEQUENCE down INCREMENT -3; SELECT pg_sequence_last_value('down') IS NULL;
 	SELECT min(nextval('down')) FROM generate_series(1, 100); SELECT last_value FROM down)), "t\n-298\n-298", 'likewise downwards');
+sql($n1, 'CREATE SEQUENCE wraps MAXVALUE 3000 CYCLE');
+$c->ddl(q(SELECT max(nextval('wraps')) FROM generate_series(1, 2999)));
+is(sql($n1, 'SELECT last_value FROM wraps'), 2999, '... and at the end of a cycle');
+is(sql($n1, q(ALTER SEQUENCE down OWNED BY scratch.body; SELECT setval('down', -5000); ALTER SEQUENCE down OWNED BY NONE; SELECT nextval('down'))),
+	"-5000\n-5003", 'a sequence that is shared again has no block from before');
 
 # ---------- types ----------
 
@@ -158,6 +165,7 @@ sub is_reset
 
 sql($n1, q(CREATE SEQUENCE adopted OWNED BY scratch.body; SELECT nextval('adopted') FROM generate_series(1, 50); ALTER SEQUENCE adopted OWNED BY event.tags));
 $c->comes_to_be($n2, 'SELECT last_value FROM adopted', 50, 'a sequence that becomes shared by OWNED BY goes on from its values on all members');
+sql($n1, q(CREATE SEQUENCE was_set OWNED BY scratch.body; SELECT setval('was_set', 51, false); ALTER SEQUENCE was_set OWNED BY NONE));
 
 # A prepared transaction has a lock on the unlogged table of n1, and a reader on that of n2.
 work($n1);
@@ -172,6 +180,11 @@ for my $node ($n2, $n1)
 	move_to($node);
 	is($early->run('INSERT INTO event DEFAULT VALUES; COMMIT')->{state}, '40001', "an id from a reader's counter does not commit");
 	is_reset($node, 'in spite of a lock on ' . $node->name);
+	if ($node == $n2)
+	{
+		is(sql($n2, q(SELECT nextval('was_set'))), 51, 'OWNED BY has passed on a value that setval() left to be drawn');
+		is($has_cache->must(q(SELECT nextval('cached'))) . ' ' . sql($n2, q(SELECT nextval('cached'))), '2 11', 'no cached value is given out twice');
+	}
 	work($node);
 	$c->comes_to_be($_, 'COPY scratch TO STDOUT; SELECT 0', 0, $_->name . ' shows no old rows') for $c->others($node);
 }
