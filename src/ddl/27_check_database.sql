@@ -115,6 +115,10 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 		format('ALTER TABLE %s SET LOGGED', r.name)
 	FROM relation r JOIN replicable t ON t.oid = pg_partition_root(r.oid) WHERE r.relkind = 'r' AND r.relpersistence = 'u'
 	UNION ALL
+	SELECT 'warning', 'table ' || r.name, 'is a partition of an unlogged table, so its rows are not replicated',
+		'-- create the partitioned table without UNLOGGED, or this one with it'
+	FROM relation r JOIN relation t ON t.oid = pg_partition_root(r.oid) WHERE r.relkind = 'r' AND r.relpersistence = 'p' AND t.relpersistence = 'u'
+	UNION ALL
 	SELECT 'info', 'table ' || conrelid::regclass,
 		format('has exclusion constraint %I: writers on different servers can conflict although their rows do not', conname), NULL
 	FROM writers, pg_constraint JOIN replicable t ON t.oid = conrelid WHERE contype = 'x' AND are_several
