@@ -621,6 +621,12 @@ attach_jobs(const Alter *alter, AlterTableCmd *command)
 	alter->needs->tables = list_concat(alter->needs->tables, ddl_with_children(partition_of(command)));
 }
 
+static void
+attach_adapt(const Alter *alter, AlterTableCmd *command)
+{
+	unlogged_discard_on_reader(ddl_relid(partition_of(command)));
+}
+
 /* The partition's rows are checked, and those of the default one. */
 static void
 attach_trial(const Alter *alter, AlterTableCmd *command)
@@ -708,7 +714,7 @@ static const Subcommand subcommands[] = {
 	[AT_DropInherit] = {ALTER_LOCKING},
 	[AT_AttachPartition] = {ALTER_LOCKING,
 		.search = attach_search,.check = attach_check,.prepare = attach_prepare,.reach = partition_reach,
-	.sent = attach_sent,.jobs = attach_jobs,.trial = attach_trial},
+	.sent = attach_sent,.jobs = attach_jobs,.adapt = attach_adapt,.trial = attach_trial},
 	[AT_DetachPartition] = {ALTER_LOCKING,.reach = partition_reach,.sent = detach_sent,.adapt = detach_adapt},
 	[AT_DetachPartitionFinalize] = {ALTER_LOCKING,.reach = partition_reach},
 

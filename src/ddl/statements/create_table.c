@@ -8,10 +8,12 @@
 #include "postgres.h"
 
 #include "catalog/dependency.h"
+#include "catalog/partition.h"
 
 #include "ddl/schema_commands.h"
 #include "ddl/implied_keys.h"
 #include "ddl/statements/statements.h"
+#include "ddl/unlogged_rows.h"
 #include "ddl/view_rows.h"
 #include "rows/capture.h"
 #include "rows/schema_log.h"
@@ -173,7 +175,11 @@ create_table_jobs(Node *stmt, IndexJobNeeds *needs)
 bool
 create_table_adapt(Node *stmt)
 {
-	ddl_adapt_tablespace(&castNode(CreateStmt, stmt)->tablespacename);
+	CreateStmt *create = castNode(CreateStmt, stmt);
+
+	if (create->partbound != NULL)
+		unlogged_discard_on_reader(get_default_partition_oid(ddl_relid(linitial(create->inhRelations))));
+	ddl_adapt_tablespace(&create->tablespacename);
 	return true;
 }
 

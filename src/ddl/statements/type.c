@@ -9,18 +9,21 @@
 
 #include "catalog/pg_collation.h"
 #include "catalog/pg_constraint.h"
+#include "catalog/pg_depend.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_ts_config.h"
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
+#include "miscadmin.h"
 #include "parser/parse_type.h"
 #include "utils/builtins.h"
 #include "utils/syscache.h"
 
 #include "rows/store/apply.h"
 #include "ddl/statements/statements.h"
+#include "ddl/unlogged_rows.h"
 #include "lib/internal_sql.h"
 #include "pg/new_enum_values.h"
 #include "rows/capture.h"
@@ -108,6 +111,23 @@ added_domain_check(const AlterDomainStmt *stmt)
 	return stmt->subtype == 'C' && castNode(Constraint, stmt->def)->contype == CONSTR_CHECK ? (Constraint *) stmt->def : NULL;
 }
 
+static void
+discard_unlogged_values(Oid type)
+{
+	ListCell   *lc;
+
+	check_stack_depth();
+	foreach(lc, ddl_dependents(TypeRelationId, type, 0))
+	{
+		const FormData_pg_depend *user = lfirst(lc);
+
+		if (user->classid == TypeRelationId)
+			discard_unlogged_values(user->objid);
+		else if (user->classid == RelationRelationId && user->objsubid > 0)
+			unlogged_discard_on_reader(user->objid);
+	}
+}
+
 /* A check is added as NOT VALID, and marked by alter_domain_done(). */
 bool
 alter_domain_adapt(Node *node)
@@ -115,6 +135,9 @@ alter_domain_adapt(Node *node)
 	AlterDomainStmt *stmt = castNode(AlterDomainStmt, node);
 	Constraint *check = added_domain_check(stmt);
 
+	/* PostgreSQL itself scans for SET NOT NULL and ADD NOT NULL. */
+	if (stmt->subtype == 'O' || (stmt->subtype == 'C' && check == NULL))
+		discard_unlogged_values(domain_of(stmt));
 	if (!apply_rows_are_checked)
 		return true;
 	if (stmt->subtype == 'V')

@@ -66,15 +66,25 @@ $c->comes_to_be($n2, q(SELECT state FROM quorum.sagas WHERE name = 'later'), 'do
 
 SKIP:
 {
-	skip 'partitioned tables cannot be unlogged', 1 if QuorumCluster::major() >= 18;
+	skip 'partitioned tables cannot be unlogged', 4 if QuorumCluster::major() >= 18;
 	like(PlainSession->new($n1)->run('CREATE UNLOGGED TABLE parts (a int) PARTITION BY LIST (a); CREATE TABLE part PARTITION OF parts DEFAULT')->{notices},
 		qr/"part" is a partition of an unlogged table/, 'a logged table whose rows it will not get says so');
+	like(sql($n1, q(SELECT problem FROM quorum.check_database() WHERE object = 'table public.part')), qr/not replicated/, '... and check_database() lists it');
+
+	$c->ddl('CREATE UNLOGGED TABLE split (a int) PARTITION BY LIST (a); CREATE UNLOGGED TABLE rest PARTITION OF split DEFAULT; CREATE UNLOGGED TABLE second (a int)');
+	$c->ddl(q(SELECT quorum.set_writers('all')));
+	sql($n2, 'INSERT INTO split VALUES (1); INSERT INTO second VALUES (1)');
+	$c->ddl(q(SELECT quorum.set_writers('one')));
+	is(state_on($n1, 'CREATE UNLOGGED TABLE first PARTITION OF split FOR VALUES IN (1)'), '', 'its rows in a default partition prevent no other');
+	$c->ddl('ALTER TABLE split ATTACH PARTITION second FOR VALUES IN (2)');
+	is(sql($n2, q(SELECT relispartition FROM pg_class WHERE relname = 'second')), 't', 'it attaches a table in which it has rows that do not fit');
 }
 
 $c->ddl('ALTER TABLE loaded SET UNLOGGED');
 is(sql($n2, 'COPY loaded TO STDOUT'), '', 'SET UNLOGGED leaves it no copy');
 $c->ddl('DELETE FROM loaded; INSERT INTO altered VALUES (1); ALTER TABLE loaded ADD PRIMARY KEY (a); ALTER TABLE altered ADD PRIMARY KEY (a); CREATE UNIQUE INDEX ON indexed (a)');
 is(sql($n2, q(SELECT count(*) FROM pg_indexes WHERE tablename IN ('loaded', 'altered', 'indexed'))), 3, 'its unlogged rows cost it no constraint');
+is(state_on($n1, 'ALTER DOMAIN base SET NOT NULL'), '', '... nor one of a domain');
 is(sql($n1, 'TABLE altered'), 1, "the writer's rows stay");
 
 # ---------- a prepared transaction that yields its locks, as it also does to a table sync ----------
