@@ -2,6 +2,8 @@
 # between members, their connections, asynchronous tables, and differences of their schemas.
 #
 # Set-up: replicate_ddl = off, to make the members differ.
+# Set-up: quorum.writer_timeout and quorum.max_member_lag, since the writer's apply worker is held.
+# Set-up: max_prepared_transactions, for PREPARE TRANSACTION under transaction_timeout.
 use strict;
 use warnings;
 
@@ -15,7 +17,8 @@ my $major = QuorumCluster::major();
 plan skip_all => 'it needs PostgreSQL 17; make check-newest runs it' if $major < 17;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 2, wait_points => 1);
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1,
+	conf => "quorum.writer_timeout = '10min'\nquorum.max_member_lag = 10min\nmax_prepared_transactions = 1\n");
 my ($one, $two) = $c->nodes;
 my $findings = 'SET client_min_messages = error; SELECT DISTINCT detail FROM quorum.verify() WHERE same IS NOT TRUE ORDER BY 1';
 
@@ -190,5 +193,46 @@ $c->wait_until('the INSERT waits or has ended', sub {
 is($changer->run('COMMIT')->{error} . $inserter->result($QuorumCluster::PATIENCE_S)->{error}, '', 'SET EXPRESSION of a partition, beside a writer of another');
 $c->settle;
 is($_->safe_psql($db, 'TABLE split ORDER BY id'), "1|2\n2|2", $_->name . ' has the rows of both') for $one, $two;
+
+# transaction_timeout expires while commits wait behind an entry that is not applied yet.
+local $SIG{PIPE} = 'IGNORE';
+my $writer = $c->writer;
+my $timeout_ms = 250;
+
+sub commit_index { return $c->ask($writer, 'SELECT commit_index FROM quorum.status'); }
+sub has_ended { return $c->ask($writer, "SELECT count(*) FROM pg_stat_activity WHERE pid = $_[0]{pid}") eq '0'; }
+
+# A session whose last statement has put an entry into the log. One that times out before is repeated with more time.
+sub waiting
+{
+	my ($setup, $sql) = @_;
+
+	for (;; $timeout_ms *= 2)
+	{
+		my $session = PlainSession->new($writer);
+		my $before = commit_index();
+
+		$session->{pid} = $session->must("$setup; SELECT pg_backend_pid()") =~ s/\s//gr;
+		$session->post("SET transaction_timeout = $timeout_ms; $sql");
+		$c->wait_until("$sql waits", sub { commit_index() > $before || has_ended($session) });
+		return $session if commit_index() > $before;
+	}
+}
+
+$c->ddl('CREATE SEQUENCE blocking; CREATE TABLE late (a int)');
+my ($blocker, $sleeper) = map { PlainSession->new($writer) } 1, 2;
+$c->hold_at($writer, 'statement-applied', '*_set_sequence*');
+$blocker->post(q(SELECT setval('blocking', 1)));
+$c->wait_held_at($writer, 'statement-applied');
+my %late = map { $_->[1] => waiting("BEGIN; SELECT pg_advisory_xact_lock($_->[0]); INSERT INTO late VALUES ($_->[0])", $_->[2]) }
+  [ 1, 'COMMIT', 'COMMIT' ], [ 2, 'PREPARE TRANSACTION', q(PREPARE TRANSACTION 'late') ];
+
+$sleeper->post("SET transaction_timeout = $timeout_ms; SELECT pg_sleep(600)");
+$sleeper->result($QuorumCluster::PATIENCE_S);
+is($sleeper->{partial}{state}, '25P04', 'transaction_timeout has ended a later transaction');
+is($writer->safe_psql($db, 'SELECT pg_try_advisory_xact_lock(1), pg_try_advisory_xact_lock(2)'), 'f|f', '... but those that the cluster has taken keep their locks');
+$c->release_at($writer, 'statement-applied');
+is(($late{$_}->result($QuorumCluster::PATIENCE_S) // $late{$_}{partial})->{tag}, $_, "$_ reports its success") for sort keys %late;
+is($writer->safe_psql($db, q(COMMIT PREPARED 'late'; SELECT sum(a) FROM late)), 3, 'both take effect');
 
 done_testing();
