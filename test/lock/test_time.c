@@ -185,10 +185,36 @@ test_hold_and_delay(void)
 	bed_end(&bed);
 }
 
+static void
+test_delay_counts_towards_quota(void)
+{
+	Bed			bed;
+	Payload		p;
+	LkItem		item = item_of("k", LK_EXCLUSIVE);
+	LkRecord	rec = {.op = LK_OP_GRANT, .owner = S(1), .nitems = 1, .max_hold_ms = 1,
+	.delay_ms = 3000, .lease_ms = 100000};
+
+	rec.owner.role = 7;
+	bed_init(&bed);
+	lk_set_quotas(bed.ls, 2, 1);
+	make(&p, &rec, &item);
+	CHECK(bed_propose(&bed, 1, &p) != 0);
+	bed.now_us += SECOND;
+	CHECK(expire(&bed, NULL) == 1);
+	CHECK(bed_try(&bed, rec.owner, "other", LK_EXCLUSIVE) == 0 && bed.verdict.refusal == LK_REFUSED_TOO_MANY_OF_ROLE);
+	CHECK(bed_try(&bed, S(2), "second", LK_EXCLUSIVE) != 0);
+	CHECK(bed_try(&bed, S(2), "third", LK_EXCLUSIVE) == 0 && bed.verdict.refusal == LK_REFUSED_TOO_MANY);
+	bed.now_us += 3 * SECOND;
+	lk_tick(bed.ls, bed.now_us);
+	CHECK(bed_try(&bed, rec.owner, "other", LK_EXCLUSIVE) != 0);
+	bed_end(&bed);
+}
+
 void
 test_time(void)
 {
 	CASE(test_server_lease());
 	CASE(test_lease());
 	CASE(test_hold_and_delay());
+	CASE(test_delay_counts_towards_quota());
 }

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * lockquota.c
- *		Quotas on grants, leases and waits, in total and per role.
+ *		Quotas on grants, leases, waits and delays, in total and per role.
  *
  * Every member keeps all of these in memory and in tables, so they must be
  * bounded. The leader refuses requests over quota; entries already in the log
@@ -61,7 +61,7 @@ lk_set_quotas(LkState *ls, uint32_t all, uint32_t of_role)
 bool
 lks_over_quota(const LkState *ls, uint64_t role, uint32_t more, LkRefusal *refusal)
 {
-	uint64_t	used = (uint64_t) ls->ngrants + ls->nleases + ls->nwaits;
+	uint64_t	used = (uint64_t) ls->ngrants + ls->nleases + ls->nwaits + ls->ndelays;
 
 	if (ls->quota != 0 && used + more > ls->quota)
 	{

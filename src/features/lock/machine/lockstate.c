@@ -38,7 +38,7 @@ lk_create(void)
 	link_init(&ls->waiters);
 	link_init(&ls->waited);
 	link_init(&ls->dirty);
-	ls->check_us = ls->due_us = INT64_MAX;
+	ls->check_us = ls->due_us = ls->delay_due_us = INT64_MAX;
 	if (ls->keys == NULL || ls->owners == NULL || ls->waiter_table == NULL)
 	{
 		lk_free(ls);
@@ -447,6 +447,8 @@ static void
 revoke_grant(Entry *e, LkGrant *g, LkReason reason)
 {
 	lockstate_emit(e, LK_GONE, g, NULL, reason);
+	if (link_alone(&g->key->delayed) && g->info.delay_ms != 0)
+		g->key->delay_role = g->info.owner.role;
 	unlink_grant(e->ls, g);
 	if (!lockstate_note(e->ls, e->index, UNDO_GONE, g, NULL, 0))
 		e->no_memory = true;

@@ -81,6 +81,7 @@ typedef struct LkKey
 	Link		delayed;		/* in LkState.delayed */
 	int64_t		delayed_until_us;
 	uint64_t	delay_index;	/* of the entry */
+	uint64_t	delay_role;		/* whose quota a delay counts towards */
 	uint8_t		type;
 	uint16_t	len;
 	char		key[];
@@ -223,6 +224,8 @@ struct LkState
 	uint32_t	ngrants;
 	uint32_t	nleases;
 	uint32_t	nwaits;
+	uint32_t	ndelays;
+	int64_t		delay_due_us;	/* the earliest end; may be too early */
 	LkRole	   *roles[LK_ROLE_BUCKETS];
 	uint32_t	quota;			/* 0: none */
 	uint32_t	role_quota;

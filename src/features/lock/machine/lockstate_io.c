@@ -273,6 +273,7 @@ lk_check(const LkState *ls)
 				owners = 0,
 				grants = 0,
 				waiters = 0,
+				delays = 0,
 				node_grants = 0,
 				session_grants = 0;
 	uint64_t	used = 0;
@@ -280,7 +281,7 @@ lk_check(const LkState *ls)
 	for (int i = 0; i < LK_ROLE_BUCKETS; i++)
 		for (const LkRole *r = ls->roles[i]; r != NULL; r = r->chain)
 			used += r->used;
-	if (used != (uint64_t) ls->ngrants + ls->nleases + ls->nwaits)
+	if (used != (uint64_t) ls->ngrants + ls->nleases + ls->nwaits + ls->ndelays)
 		return "quotas that do not add up";
 	for (uint32_t i = 0; i <= ls->key_mask; i++)
 		for (const LkKey *key = ls->keys[i]; key != NULL; key = key->chain)
@@ -334,7 +335,13 @@ lk_check(const LkState *ls)
 			container(LkWaiter, link, at->next)->since_us < w->since_us)
 			return "waiters out of order";
 	}
-	if (keys != ls->nkeys || owners != ls->nowners || grants != ls->ngrants ||
+	foreach_link(at, &ls->delayed)
+	{
+		if (container(LkKey, delayed, at)->delayed_until_us < ls->delay_due_us)
+			return "a delay that would end late";
+		delays++;
+	}
+	if (keys != ls->nkeys || owners != ls->nowners || grants != ls->ngrants || delays != ls->ndelays ||
 		waiters != ls->nwaiters || node_grants != session_grants)
 		return "a wrong count";
 	if (ls->ngrants == 0 && ls->nwaiters == 0 && ls->nleases == 0 &&

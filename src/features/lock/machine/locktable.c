@@ -207,6 +207,10 @@ lks_set_delay(LkState *ls, LkKey *key, uint32_t delay_ms, uint64_t index, int64_
 		link_before(&ls->delayed, &key->delayed);
 		key->delayed_until_us = until_us;
 		key->delay_index = index;
+		ls->ndelays++;
+		lks_use(ls, key->delay_role, 1);
+		if (until_us < ls->delay_due_us)
+			ls->delay_due_us = until_us;
 	}
 	else if (key->delayed_until_us < until_us)
 	{
@@ -221,6 +225,8 @@ lks_end_delay(LkState *ls, LkKey *key)
 	if (link_alone(&key->delayed))
 		return;
 	link_remove(&key->delayed);
+	ls->ndelays--;
+	lks_use(ls, key->delay_role, -1);
 	lks_mark_dirty(ls, key);
 	lks_key_unref(ls, key);
 }
@@ -228,12 +234,17 @@ lks_end_delay(LkState *ls, LkKey *key)
 void
 lks_end_delays(LkState *ls, int64_t now_us)
 {
+	if (now_us < ls->delay_due_us)
+		return;
+	ls->delay_due_us = INT64_MAX;
 	foreach_link_safe(at, following, &ls->delayed)
 	{
 		LkKey	   *key = container(LkKey, delayed, at);
 
 		if (key->delayed_until_us <= now_us)
 			lks_end_delay(ls, key);
+		else if (key->delayed_until_us < ls->delay_due_us)
+			ls->delay_due_us = key->delayed_until_us;
 	}
 }
 

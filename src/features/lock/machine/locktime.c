@@ -293,14 +293,7 @@ lk_deadline(const LkState *ls)
 		if (ls->scanned_us != 0 && deadline_us < ls->scanned_us + SCAN_US)
 			deadline_us = ls->scanned_us + SCAN_US;
 	}
-	foreach_link(at, &ls->delayed)
-	{
-		const LkKey *key = container(LkKey, delayed, at);
-
-		if (key->delayed_until_us < deadline_us)
-			deadline_us = key->delayed_until_us;
-	}
-	return deadline_us;
+	return ls->delay_due_us < deadline_us ? ls->delay_due_us : deadline_us;
 }
 
 /* ---------- a payload as it is to be appended ---------- */
