@@ -285,19 +285,30 @@ count_rows(LockTable table)
 	return count;
 }
 
-/* A grant makes tokens stale: exclusive ones always, others if it is exclusive. */
+/*
+ * A grant makes tokens stale: exclusive ones always, others if it is exclusive.
+ *
+ * A key can have thousands of shared tokens. An exclusive grant has deleted
+ * those that were released before it, so its token is below every release here.
+ */
 static void
 forget_stale(const LkGrantInfo *grant, Datum key)
 {
 	Relation	rel = lock_table_open(LOCK_MEMORY, RowExclusiveLock);
 	SysScanDesc scan = lock_scan_key(rel, LOCK_MEMORY, grant->key_type, key);
+	TupleDesc	desc = RelationGetDescr(rel);
+	int64		first_release = PG_INT64_MAX;
 	HeapTuple	tuple;
 
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
-		if (grant->mode != LK_EXCLUSIVE &&
-			lock_row_int(tuple, Anum_mode, RelationGetDescr(rel)) != LK_EXCLUSIVE)
+		if (grant->mode != LK_EXCLUSIVE && lock_row_int(tuple, Anum_mode, desc) != LK_EXCLUSIVE)
+		{
+			if (!IgnoreSystemIndexes && lock_row_int(tuple, Anum_token, desc) > first_release)
+				break;			/* the index gives them in the order of tokens */
+			first_release = Min(first_release, lock_row_int(tuple, Anum_memory_released, desc));
 			continue;
+		}
 		CatalogTupleDelete(rel, &tuple->t_self);
 		memory_rows--;
 	}
@@ -644,6 +655,7 @@ apply_entry(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const voi
 	lk_commit(state, node_applied_index());
 	status = lk_append(state, index, xact_id, (int64) timestamp.physical_us, data, len, 0,
 					   lock_apply_collect, &changes);
+	lk_tick(state, PG_INT64_MAX);	/* delays are the Raft worker's concern */
 	in_machine = false;
 	if (status == LK_NO_MEMORY)
 		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
