@@ -68,7 +68,7 @@ lock_holds_shmem_init(void)
 	ctl.keysize = sizeof(HoldKey);
 	ctl.entrysize = sizeof(Hold);
 	holds = ShmemInitHash("pg_quorum lock hold counts", HOLDS_MAX, HOLDS_MAX, &ctl,
-						  HASH_ELEM | HASH_BLOBS);
+						  HASH_ELEM | HASH_BLOBS | HASH_FIXED_SIZE);
 }
 
 static HoldKey
