@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use PlainSession;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -62,6 +63,41 @@ is(anywhere("SELECT quorum.lease_close('$lease')"), 'f', 'closed once');
 is(($c->try_sql($nodes[0], "SELECT quorum.lease_renew('$lease')"))[0], '22023', 'there is nothing to renew');
 is(($c->try_sql($nodes[1], "SELECT quorum.advisory_lock('a', '$lease')"))[0], '22023', 'and nothing to be had under it');
 is(anywhere("SELECT quorum.lease_close('$other')"), 't', 'the other one');
+
+# --- a lease that ends while it waits gets nothing ---
+
+my ($holder, $asker) = map { PlainSession->new($_) } @nodes[ 0, 1 ];
+for my $request (q(advisory_lock('w', '%s')), q(election_campaign('w', 'value', lease => '%s')))
+{
+	my $ended = anywhere(q(SELECT quorum.lease_open('10 min')));
+
+	$holder->must(q(SELECT quorum.advisory_lock('w'), quorum.election_campaign('w')));
+	$asker->post(sprintf "SELECT quorum.$request", $ended);
+	$c->wait_until('the lease waits', sub { $c->ask($nodes[0], 'SELECT count(*) FROM quorum.locks WHERE NOT granted') eq '1' });
+	anywhere("SELECT quorum.lease_close('$ended')");
+	$holder->must('SELECT quorum.advisory_unlock_all()');
+	is($asker->result(60)->{state}, '22023', 'a lease has ended during its ' . $request =~ s/\(.*//r);
+	$c->wait_until('none waits', sub { $c->ask($nodes[0], 'SELECT count(*) FROM quorum.locks') eq '0' });
+}
+
+# --- what a session's many locks cost others ---
+
+my $memory = q(SELECT idx_tup_fetch FROM pg_stat_all_tables WHERE relid = 'quorum.lock_memory'::regclass);
+$holder->must(q(SELECT quorum.advisory_lock_shared('s'), quorum.advisory_unlock_shared('s') FROM generate_series(1, 200)));
+my $fetched = $c->wait_until('the statistics have the releases', sub { $c->ask($nodes[0], "$memory AND n_tup_ins >= 200") });
+cmp_ok($fetched, '<', 2000, 'a shared grant does not read all earlier tokens of its key');
+
+# An exclusive token can lie behind shared ones.
+$holder->must(q(SELECT quorum.advisory_lock_shared('s'), quorum.advisory_lock('s'), quorum.advisory_unlock_shared('s'), quorum.advisory_unlock('s')));
+$c->settle;
+$holder->must(q(SELECT quorum.advisory_lock_shared('s'), quorum.advisory_unlock_shared('s')));
+$c->settle;
+is($c->ask($nodes[0], q(SELECT count(*), count(DISTINCT mode) FROM quorum.lock_memory WHERE key = 's')), '2|1', 'but it forgets the exclusive one');
+
+$holder->must('SELECT quorum.advisory_lock_many(array_agg(g::text)), quorum.advisory_lock_many(array_agg(g::text)) FROM generate_series(1, 4100) g GROUP BY g % 5');
+is($holder->must('SELECT count(*) FROM quorum.locks WHERE hold_count = 2'), 4096, 'hold counts stay within their shared memory');
+$holder->must('SELECT quorum.advisory_unlock_all()');
+$c->settle;
 
 # --- over by itself: not before its time, and soon after ---
 

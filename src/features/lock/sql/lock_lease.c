@@ -16,6 +16,7 @@
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
 
@@ -167,6 +168,22 @@ token_of_lease(const LockKey *key, uint8 mode, const pg_uuid_t *lease)
 	return token;
 }
 
+static bool
+lease_is_in_table(const pg_uuid_t *lease)
+{
+	Relation	rel = lock_table_open(LOCK_LEASE, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	bool		found;
+
+	ScanKeyInit(&key, Anum_lease_id, BTEqualStrategyNumber, F_UUID_EQ, PointerGetDatum(lease));
+	scan = systable_beginscan(rel, lock_table_index(LOCK_LEASE), true, NULL, 1, &key);
+	found = HeapTupleIsValid(systable_getnext(scan));
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return found;
+}
+
 /*
  * Wait until the previous holder's writes are visible, or release the lock on
  * failure. If the lease already held one of the keys, the grant is kept.
@@ -221,6 +238,10 @@ lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, const pg_uuid
 		return false;
 	}
 	wait_granted(&answer, was_held, wait_us);
+
+	/* If the lease has ended while we waited, our entry has granted nothing. */
+	if (!lease_is_in_table(lease))
+		report_no_lease();
 	tokens[0] = answer.token;
 	for (int i = 1; i < nkeys; i++)
 	{
