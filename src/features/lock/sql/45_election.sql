@@ -51,7 +51,7 @@ BEGIN
 	END IF;
 	-- so that there are no more values than leaders, whose number quorum.max_locks bounds
 	DELETE FROM quorum.election_value v
-	WHERE NOT EXISTS (SELECT FROM quorum.lock_grant g WHERE g.key = v.name AND g.key_type = 3 AND quorum._shown_token(g.token) = v.token);
+	WHERE NOT EXISTS (SELECT FROM quorum.lock_grant g WHERE g.key = v.name AND g.key_type = 3 AND g.token + (SELECT quorum._shown_token(0)) = v.token);
 	INSERT INTO quorum.election_value AS v VALUES (name, token, value)
 	ON CONFLICT ON CONSTRAINT election_value_pkey DO UPDATE SET token = excluded.token, value = excluded.value
 		WHERE v.token <= excluded.token;
