@@ -6,7 +6,8 @@
  * Every query, however nested, passes through ExecutorStart after taking its
  * snapshot but before reading anything. There it waits for its level, and gets
  * a newer snapshot if necessary (read_snapshot.c). COPY of a table is handled
- * in the utility hook, and a large object when a function opens it.
+ * in the utility hook, and a large object when a function opens it. That hook
+ * also waits before a statement loads users' code outside of any query.
  *
  * Under REPEATABLE READ and SERIALIZABLE we must wait before the transaction's
  * snapshot is taken: at BEGIN, and again if a setting changes before the first
@@ -26,8 +27,10 @@
 #include "commands/defrem.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
 #include "storage/proc.h"
 #include "tcop/utility.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "tcop/pquery.h"
 #include "utils/portal.h"
@@ -451,12 +454,43 @@ is_analyze(const ExplainStmt *stmt)
 	return analyze;
 }
 
+static bool
+names_function(Node *node, void *context)
+{
+	return node != NULL && (IsA(node, FuncCall) || raw_expression_tree_walker(node, names_function, context));
+}
+
+static bool
+runs_code_outside_query(Node *stmt)
+{
+	if (IsA(stmt, CallStmt))
+		return !tables_is_own_namespace(get_func_namespace(castNode(CallStmt, stmt)->funcexpr->funcid));
+	return IsA(stmt, DoStmt) || (IsA(stmt, ExecuteStmt) && names_function((Node *) castNode(ExecuteStmt, stmt)->params, NULL));
+}
+
+/* By the time that a query inside waits, the code is running and the right to run it has been checked. */
+static void
+serve_code(Node *stmt)
+{
+	ReadReached reached;
+
+	if (!runs_code_outside_query(stmt) || !read_level_applies())
+		return;
+
+	/* BEGIN may have waited for the whole transaction. */
+	if (transaction_lxid != compat_proc_lxid(MyProc) || transaction_reached.level != (ReadLevel) quorum_read_consistency)
+		read_reach((ReadLevel) quorum_read_consistency, &reached);
+	AcceptInvalidationMessages();
+}
+
 /* Also sets read_utility_portal; the caller puts it back. */
 DestReceiver *
 read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *dest)
 {
 	if (context == PROCESS_UTILITY_TOPLEVEL && nknown > 0)
 		forget_all_but_cursors();
+	if (context == PROCESS_UTILITY_TOPLEVEL && quorum_read_consistency != READ_EVENTUAL)
+		serve_code(stmt);
 	switch (nodeTag(stmt))
 	{
 		case T_CopyStmt:

@@ -454,6 +454,30 @@ like(join('', @{ $sessions[$_]->result(60) }{qw(rows state)}), qr/^(?:$changes[$
 is(join('', @{ $fetcher->run('FETCH c') }{qw(rows error)}), $value - 1, "a cursor's stable function has reached the level with the cursor");
 $_->must('ROLLBACK') for @sessions, $fetcher;
 
+# --- code that runs outside of a query ---
+
+$c->ddl(q(
+	CREATE FUNCTION rate() RETURNS text LANGUAGE sql RETURN 'old';
+	CREATE PROCEDURE replaced(INOUT x text) LANGUAGE plpgsql AS 'BEGIN PERFORM FROM r; x := ''old''; END';
+	CREATE PROCEDURE revoked(INOUT x text) LANGUAGE plpgsql SECURITY DEFINER AS 'BEGIN PERFORM FROM r; END';
+	CREATE PROCEDURE echo(INOUT x text) LANGUAGE plpgsql AS 'BEGIN PERFORM FROM r; END';
+));
+my @calls = (
+	[ 'a procedure that was replaced', '', q(CALL replaced('')), 'new' ],
+	[ 'a procedure that was revoked', 'SET ROLE ann', q(CALL revoked('')), '42501' ],
+	[ 'an argument of CALL', '', 'CALL echo(rate())', 'new' ],
+	[ 'an argument of EXECUTE', 'PREPARE p(text) AS SELECT $1 FROM r LIMIT 1', 'EXECUTE p(rate())', 'new' ],
+	[ 'an expression in DO', '', q(DO 'DECLARE x text := rate(); BEGIN PERFORM set_config(''my.v'', x, false) FROM r; END'; SHOW my.v), 'new' ],
+	[ 'a procedure after BEGIN has waited', '', q(BEGIN ISOLATION LEVEL REPEATABLE READ; CALL replaced(''); COMMIT), 'new' ]);
+@sessions = map { my $session = strong_session(); $session->must($_->[1]); $session } @calls;
+hold($follower, 'on');
+$leader->safe_psql($db, q(BEGIN; CREATE OR REPLACE FUNCTION rate() RETURNS text LANGUAGE sql RETURN 'new'; REVOKE ALL ON PROCEDURE revoked FROM PUBLIC;
+	CREATE OR REPLACE PROCEDURE replaced(INOUT x text) LANGUAGE plpgsql AS 'BEGIN PERFORM FROM r; x := ''new''; END'; COMMIT));
+$sessions[$_]->post($calls[$_][2]) for 0 .. $#calls;
+until_cells_wait(scalar @calls, 'Extension');
+hold($follower, 'off');
+is(join('', @{ $sessions[$_]->result(60) }{qw(rows state)}), $calls[$_][3], "a strong read and $calls[$_][0]") for 0 .. $#calls;
+
 # --- a reader that waits and has what a schema change needs gives way ---
 
 hold($follower, 'on');
