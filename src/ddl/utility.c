@@ -119,7 +119,7 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 	plan->outer = ddl_running;
 	if (plan->route != DDL_NONE)
 		ddl_examine(plan, u->context == PROCESS_UTILITY_TOPLEVEL);
-	if ((plan->route == DDL_LOCAL || plan->route == DDL_REPLICATED) && features_skip_schema(plan->replicated))
+	if ((plan->route == DDL_LOCAL || plan->route == DDL_REPLICATED || plan->route == DDL_REFRESH) && features_skip_schema(plan->replicated))
 		return;
 
 	/* What it creates is no part of the statement around it, which would pass for a temporary one. */

@@ -42,6 +42,7 @@
 #include "rows/due_tables.h"
 #include "rows/store/apply.h"
 #include "compat.h"
+#include "feature.h"
 #include "node/starting.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
@@ -392,7 +393,10 @@ quorum_setval(PG_FUNCTION_ARGS)
 	bool		is_called = PG_NARGS() < 3 || PG_GETARG_BOOL(2);
 
 	replace_calls_check_privilege(fcinfo);
-	set_value(seq, value, is_called);
+
+	/* A transaction that is sent again must not set the sequence back. */
+	if (!features_skip_schema(false) || get_rel_relkind(seq) != RELKIND_SEQUENCE || get_rel_persistence(seq) != RELPERSISTENCE_PERMANENT)
+		set_value(seq, value, is_called);
 	if (is_called)
 		sequences_remember(seq, value);
 	PG_RETURN_INT64(value);

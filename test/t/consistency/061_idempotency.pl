@@ -70,6 +70,15 @@ my $add = q(BEGIN; UPDATE account SET v = v + 1 WHERE id = 1; UPDATE account SET
 until_done('transaction', $add, $c->node($_)) for 1 .. 3, 1 .. 3;
 is($c->node(2)->safe_psql($db, 'SELECT v FROM account'), '11', 'a transaction sent six times was applied once');
 
+# Nor does a repetition set a sequence back or refresh a view
+$c->ddl('CREATE SEQUENCE invoice; CREATE MATERIALIZED VIEW balance AS SELECT v FROM account');
+my $import = q(BEGIN; INSERT INTO pay VALUES (999, 1, 'import'); SELECT setval('invoice', 10); REFRESH MATERIALIZED VIEW balance; COMMIT);
+until_done('import', $import, $c->node(1));
+is($c->node(1)->safe_psql($db, q(UPDATE account SET v = -v; SELECT nextval('invoice'))), 11, 'the first transaction sets the sequence');
+until_done('import', $import, $c->node(1));
+is($c->node(1)->safe_psql($db, q(UPDATE account SET v = -v; SELECT nextval('invoice') > 11, v FROM balance)), 't|11',
+	'its repetition leaves the sequence and a materialized view alone');
+
 # The token of a repetition is that of the first
 my $token = $c->node(1)->safe_psql($db, q(SET quorum.idempotency_key = 'token';
 	INSERT INTO pay VALUES (1000, 1, 'n1'); SELECT quorum.last_xact_id()));
