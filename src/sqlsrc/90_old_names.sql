@@ -132,7 +132,7 @@ BEGIN
 		PERFORM quorum._latch_remaining(name);
 	END IF;
 	PERFORM quorum._submit_statement(format('SELECT quorum._latch_change(%L, %L, %s, %L, %L, %L, %L, %L)',
-		action, name, n, call_id, to_json(clock_timestamp()) #>> '{}',	-- the same in every DateStyle
+		action, name, n, call_id, (to_json(clock_timestamp() AT TIME ZONE 'UTC') #>> '{}') || 'Z',	-- readable whatever DateStyle and TimeZone are
 		creator, quota, role_quota));
 	BEGIN
 		SELECT l.remaining, l.created_by = call_id INTO remaining, created FROM quorum.latch l WHERE l.name = $2;

@@ -69,6 +69,7 @@ CREATE TYPE thief.key AS (k pg_catalog.text);
 CREATE FUNCTION thief.as_text(thief.key) RETURNS pg_catalog.text LANGUAGE sql AS 'SELECT thief.take()::text';
 CREATE CAST (thief.key AS pg_catalog.text) WITH FUNCTION thief.as_text(thief.key) AS IMPLICIT;
 SET search_path = pg_temp, thief, pg_catalog;
+SET TimeZone = 'X+16';	-- no server reads a time with that offset
 SET statement_timeout = '300ms';
 SET quorum.read_timeout = '100ms';
 

@@ -479,7 +479,7 @@ REVOKE ALL ON FUNCTION quorum._register_check() FROM PUBLIC;
 -- not come back, so every member has to confirm that it has none, and will accept none. The rows
 -- outlast the attempts of any operation, which finds itself in their ops. Called by the leader.
 CREATE FUNCTION quorum._register_purge(age interval DEFAULT '15 s') RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET TimeZone = 'UTC' AS $$
 DECLARE
 	before timestamptz := quorum.hlc_physical(quorum.hlc_now()) - age;
 	everyone bigint[] := quorum._register_everyone();
