@@ -211,15 +211,18 @@ $$;
 -- One step of a saga, in the caller's transaction. True: there is more to do at once.
 -- Steps that fail say so in the saga; only errors that a retry cures leave here. Only
 -- the owner runs it: the owner's functions would have the rights of any other role.
+-- The search_path is the step's, and may be the choice of the database's owner. So all types
+-- and operators are qualified here, which rules out CASE x WHEN.
 CREATE FUNCTION quorum._run_saga_step(saga text) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
 	s quorum.saga := quorum._saga_for_update(saga);
 	t quorum.saga_step := quorum._saga_current_step(s);
-	own_role text := pg_catalog.current_setting('role');
-	call text;
-	ctx jsonb;
-	result jsonb;
+	own_role pg_catalog.text := pg_catalog.current_setting('role');
+	is_running boolean := s.state OPERATOR(pg_catalog.=) 'running';
+	call pg_catalog.text;
+	ctx pg_catalog.jsonb;
+	result pg_catalog.jsonb;
 BEGIN
 	IF s.owner OPERATOR(pg_catalog.<>) current_user THEN
 		RAISE insufficient_privilege USING MESSAGE = pg_catalog.format('saga "%s" can be run by its owner only', saga),
@@ -230,8 +233,8 @@ BEGIN
 		PERFORM quorum._saga_advance(saga, NULL, NULL, NULL);
 		RETURN false;
 	END IF;
-	call := CASE s.state WHEN 'running' THEN t.action ELSE t.undo END;
-	IF call IS NULL AND s.state OPERATOR(pg_catalog.=) 'running' THEN
+	call := CASE WHEN is_running THEN t.action ELSE t.undo END;
+	IF call IS NULL AND is_running THEN
 		PERFORM quorum._saga_begin_outside(s);
 		UPDATE quorum.saga x SET next_try = 'infinity' WHERE x.name OPERATOR(pg_catalog.=) s.name;
 		RETURN false;				-- until finish_step or fail_step
@@ -260,7 +263,7 @@ BEGIN
 				RETURN false;
 		END;
 	END IF;
-	PERFORM quorum._saga_advance(s.name, t.step, CASE s.state WHEN 'running' THEN 'done' ELSE 'undone' END, result);
+	PERFORM quorum._saga_advance(s.name, t.step, CASE WHEN is_running THEN 'done' ELSE 'undone' END, result);
 	IF EXISTS (SELECT FROM quorum.saga_step x
 		WHERE x.saga OPERATOR(pg_catalog.=) s.name AND x.step OPERATOR(pg_catalog.=) t.step AND x.state OPERATOR(pg_catalog.=) t.state)
 	THEN

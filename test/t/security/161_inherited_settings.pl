@@ -97,6 +97,21 @@ $n1->safe_psql($db, qq(ALTER DATABASE $db RESET quorum.commit_timeout; ALTER DAT
 	CREATE ROLE clerk LOGIN IN ROLE app; SET ROLE clerk; SELECT quorum.start_saga('s', '{step, step}')));
 $c->comes_to_be($n1, q(SELECT string_agg(result::text, ' ') FROM quorum.saga_step), '"clerk" "clerk"', 'a saga runs as its owner');
 
+# The guard does not see built-in functions, so no name in the code around a step may be found on that path.
+$c->ddl(q(SET ROLE app; CREATE SCHEMA nowhere; GRANT USAGE ON SCHEMA nowhere TO PUBLIC;
+	CREATE DOMAIN nowhere.text AS pg_catalog.text CHECK (false); CREATE DOMAIN nowhere.jsonb AS pg_catalog.jsonb CHECK (false);
+	CREATE OPERATOR nowhere.= (LEFTARG = text, RIGHTARG = text, FUNCTION = textne);) . "ALTER DATABASE $db SET search_path = nowhere, pg_catalog");
+$n1->safe_psql($db, q(SELECT quorum.start_saga('root', '{step}')));
+$c->comes_to_be($n1, q(SELECT s.state, t.state, result FROM quorum.saga s JOIN quorum.saga_step t ON saga = name WHERE name = 'root'), 'done|done|"app"',
+	"a superuser's saga uses no types or operators of the database's owner");
+
+# No server reads a time with this offset.
+is($n1->safe_psql($db, q(SET TimeZone = 'X+16'; SET ROLE app; SELECT quorum.latch_create('l', 1);
+	SELECT abs(extract(epoch FROM now() - created_at)) < 600 FROM quorum.latches)), "t\nt", "a session's time zone does not reach the log");
+$n1->safe_psql($db, q(SELECT quorum.register_delete('r')));
+$c->comes_to_be($n1, q(SET TimeZone = 'X+16'; SELECT quorum._register_purge('0'); SELECT count(*) FROM quorum.register WHERE name = 'r'), "\n0",
+	'nor the questions that purge registers');
+
 $c->ddl("SET ROLE app; ALTER DATABASE $db SET scram_iterations = 5000") if QuorumCluster::major() >= 16;
 
 # The apply worker keeps the value that it has started with.
