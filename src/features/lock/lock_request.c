@@ -123,7 +123,7 @@ lock_session_register(void)
 uint64
 lock_own_role(void)
 {
-	return role_tag_hash(role_tag(GetUserNameFromId(GetOuterUserId(), false)));
+	return role_tag_hash(role_committed_tag(GetUserNameFromId(GetOuterUserId(), false)));
 }
 
 void

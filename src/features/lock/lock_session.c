@@ -401,11 +401,11 @@ lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope 
 	LkRecord	rec;
 
 	memset(&rec, 0, sizeof(rec));
-	lock_own_owner(&rec.owner);
 	rec.nitems = (uint16) wanted->count;
 	rec.wanted = (uint16) at_most;
 	PG_TRY();
 	{
+		lock_own_owner(&rec.owner);
 		if (lock_request_with_timeout(&rec, wanted->items, wait_us, &answer) != LOCK_GRANTED)
 			lock_check_result(&answer);
 	}

@@ -177,6 +177,7 @@ register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, i
 {
 	static Oid	types[] = {TEXTOID, INT8OID, JSONBOID, TEXTOID, BOOLOID, NAMEOID};
 	int			from[] = {0, expected, new_value, op};
+	const char *role = GetUserNameFromId(GetUserId(), false);
 	NameData	caller;
 	Datum		args[] = {0, 0, 0, 0, BoolGetDatum(action != REGISTER_READ), NameGetDatum(&caller)};
 	char		nulls[] = "nnnn  ";
@@ -187,7 +188,7 @@ register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, i
 	node_refuse_on_witness();
 	if (action != REGISTER_READ)
 		node_require_data_member();
-	namestrcpy(&caller, role_tag(GetUserNameFromId(GetUserId(), false)));
+	namestrcpy(&caller, action == REGISTER_WRITE ? role_committed_tag(role) : role_tag(role));
 	for (int i = 0; i < lengthof(from); i++)
 	{
 		if (from[i] < 0 || PG_ARGISNULL(from[i]))

@@ -233,11 +233,27 @@ clear_name(const char *name)
 		pass_tags(name, DROPPED_ROLE);
 }
 
+/* Other sessions can take locks with a tag until its retirement commits, and dropped leases stay for a while. */
+static bool
+has_former_locks(const char *role, const char *heir)
+{
+	const char *current = role_tag(role);
+	StringInfoData tags;
+
+	initStringInfo(&tags);
+	for (const char *tag = role; strcmp(tag, current) != 0; tag = role_tag_after(tag))
+		appendStringInfo(&tags, ", %s", quote_literal_cstr(tag));
+	return query_latest(psprintf("SELECT 1 FROM quorum._tags t WHERE tag IN (NULL%s) AND (t.role IS NULL OR t.role = %s) AND hash IN "
+								 "(SELECT role FROM quorum.lock_grant UNION ALL SELECT role FROM quorum.lock_lease) LIMIT 1",
+								 tags.data, heir ? quote_literal_cstr(heir) : "NULL")) != NULL;
+}
+
 /* The lock service counts by tag, so any role could renew its own quota with these statements. */
 static void
 check_quota_stays(const char *role, const char *heir)
 {
-	if (!has_createrole_privilege(GetUserId()) && query_latest(call_with("_locks_would_stay", role, heir))[0] == 't')
+	if (!has_createrole_privilege(GetUserId()) &&
+		(query_latest(call_with("_locks_would_stay", role, heir))[0] == 't' || has_former_locks(role, heir)))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("role \"%s\" holds locks of the cluster", role),

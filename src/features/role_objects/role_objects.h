@@ -17,6 +17,12 @@
 /* What the role of this name marks its registers and locks with. */
 extern const char *role_tag(const char *role);
 
+/* The same for something new, which outlasts a rollback: ERROR if this transaction has changed the tag. */
+extern const char *role_committed_tag(const char *role);
+
+/* The tag that takes the place of this one when it is retired. */
+extern const char *role_tag_after(const char *tag);
+
 /* The form in which locks have a tag. */
 extern uint64 role_tag_hash(const char *tag);
 

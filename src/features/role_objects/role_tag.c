@@ -17,6 +17,7 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "common/hashfn.h"
 #include "fmgr.h"
 #include "utils/builtins.h"
@@ -42,31 +43,66 @@ open_retired(void)
 	return OidIsValid(relid) ? table_open(relid, AccessShareLock) : NULL;
 }
 
+/* Sets *by_us if this transaction has retired it. */
 static bool
-is_retired(Relation rel, const char *tag)
+is_retired(Relation rel, const char *tag, bool *by_us)
 {
 	ScanKeyData key;
 	SysScanDesc scan;
+	HeapTuple	tuple;
 	bool		found;
 
 	ScanKeyInit(&key, Anum_tag, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum(tag));
 	scan = systable_beginscan(rel, get_relname_relid("_retired_tag_pkey", RelationGetNamespace(rel)), true, NULL, 1, &key);
-	found = HeapTupleIsValid(systable_getnext(scan));
+	tuple = systable_getnext(scan);
+	found = HeapTupleIsValid(tuple);
+	*by_us |= found && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));
 	systable_endscan(scan);
 	return found;
 }
 
 const char *
-role_tag(const char *role)
+role_tag_after(const char *tag)
+{
+	return psprintf("pg_" UINT64_FORMAT, role_tag_hash(tag));
+}
+
+static const char *
+find_tag(const char *role, bool *is_uncommitted)
 {
 	Relation	rel = open_retired();
 	const char *tag = role;
 
+	*is_uncommitted = false;
 	if (rel == NULL)
 		return tag;
-	while (is_retired(rel, tag))
-		tag = psprintf("pg_" UINT64_FORMAT, role_tag_hash(tag));
+	while (is_retired(rel, tag, is_uncommitted))
+		tag = role_tag_after(tag);
 	table_close(rel, AccessShareLock);
+	return tag;
+}
+
+const char *
+role_tag(const char *role)
+{
+	bool		is_uncommitted;
+
+	return find_tag(role, &is_uncommitted);
+}
+
+/* After a rollback, what has such a tag would belong to no role, and count for none. */
+const char *
+role_committed_tag(const char *role)
+{
+	bool		is_uncommitted;
+	const char *tag = find_tag(role, &is_uncommitted);
+
+	if (is_uncommitted)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("role \"%s\" cannot get locks, leases or registers in this transaction", role),
+				 errdetail("The transaction has dropped or given away those that it had, and a rollback would not undo new ones."),
+				 errhint("Commit it first.")));
 	return tag;
 }
 

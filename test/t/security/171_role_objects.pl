@@ -112,6 +112,21 @@ if (QuorumCluster::major() >= 16)
 
 $c->fails_with($n1, 'SET ROLE heir; SELECT quorum.advisory_lock(1); DROP OWNED BY heir', '55006', qr/holds locks/,
 	'a role gets no new quota beside the locks that it holds');
+$c->fails_with($n1, "SET ROLE heir; BEGIN; DROP OWNED BY heir; SELECT quorum.$_", '55006', qr/Commit it first/,
+	'nor by a statement that can be rolled back: ' . s/\(.*//r)
+  for 'advisory_lock(2)', q(lease_open('1 s')), q(register_set('stray', '1'));
+
+$c->ddl(q(CREATE ROLE greedy; SET ROLE greedy; SELECT quorum.register_set('g1', '1')));
+my ($dropper, $holder) = map { $c->session($n1) } 1, 2;
+$dropper->query_safe('SET ROLE greedy; BEGIN; DROP OWNED BY greedy');
+$holder->query_safe('SET ROLE greedy; SELECT quorum.advisory_lock(3)');
+$dropper->query_safe(q(COMMIT; SELECT quorum.register_set('g2', '1')));
+$c->settle;
+is($c->state_of_error($dropper, 'DROP OWNED BY greedy'), '55006', 'nor again and again, by locks that it takes meanwhile');
+$holder->query_safe('SELECT quorum.advisory_unlock(3)');
+$c->comes_to_be($n1, 'SET ROLE greedy; DROP OWNED BY greedy; SELECT 1', 1, 'until it has released them');
+$_->quit for $dropper, $holder;
+
 $c->ddl('DROP OWNED BY heir; DROP ROLE heir; CREATE ROLE heir LOGIN');
 is($n2->safe_psql($db, q(SELECT * FROM quorum.register_get('a'))) =~ s/\|.*//r, '', 'a dropped register has no value');
 owners_are('a', '', 'objects are dropped');
