@@ -22,7 +22,7 @@
 static List *unchecked = NIL;	/* of TypeCacheEntry */
 
 Relation
-unchecked_input_relation(Relation rel)
+unchecked_input_relation(Relation rel, bool binary)
 {
 	Relation	plain = palloc(sizeof(RelationData));
 
@@ -32,8 +32,11 @@ unchecked_input_relation(Relation rel)
 	{
 		Form_pg_attribute att = TupleDescAttr(plain->rd_att, i);
 
-		if (!att->attisdropped)
-			att->atttypid = getBaseTypeAndTypmod(att->atttypid, &att->atttypmod);
+		if (att->attisdropped)
+			continue;
+		att->atttypid = getBaseTypeAndTypmod(att->atttypid, &att->atttypmod);
+		if (binary && (att->atttypid == TEXTOID || att->atttypid == VARCHAROID || att->atttypid == BPCHAROID))
+			att->atttypid = BYTEAOID;
 	}
 	return plain;
 }

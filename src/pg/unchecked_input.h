@@ -16,8 +16,11 @@
 
 #include "utils/relcache.h"
 
-/* For BeginCopyFrom(): the same columns, without defaults, generated columns and domains. */
-extern Relation unchecked_input_relation(Relation rel);
+/*
+ * For BeginCopyFrom(): the same columns, without defaults, generated columns and domains. In the
+ * binary format strings are read as bytea, since any role can store one that is invalid in its encoding.
+ */
+extern Relation unchecked_input_relation(Relation rel, bool binary);
 
 /*
  * In between, the domains anywhere within the relation's columns have no constraints.

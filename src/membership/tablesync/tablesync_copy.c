@@ -304,8 +304,10 @@ void
 tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 {
 	Relation	rel = table_open(into, RowExclusiveLock);
-	List	   *options = unit->binary ?
-		list_make1(makeDefElem("format", (Node *) makeString("binary"), -1)) : NIL;
+
+	/* Both sides have one encoding. Naming it would refuse invalid strings, which any role can store. */
+	List	   *options = list_make1(unit->binary ? makeDefElem("format", (Node *) makeString("binary"), -1) :
+									 makeDefElem("encoding", (Node *) makeString("SQL_ASCII"), -1));
 	List	   *names = NIL;
 	CopyFromState state;
 	ApplyBulk  *bulk;
@@ -323,7 +325,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	 * everything.
 	 */
 	user_code_begin(&saved, rel->rd_rel->relowner);
-	state = BeginCopyFrom(make_parsestate(NULL), unchecked_input_relation(rel), NULL, NULL, false,
+	state = BeginCopyFrom(make_parsestate(NULL), unchecked_input_relation(rel, unit->binary), NULL, NULL, false,
 						  copy_source, names, options);
 	bulk = apply_bulk_begin(rel);
 	copy_store_rows(state, rel, bulk);

@@ -70,8 +70,19 @@ $_->safe_psql($db, 'INSERT INTO t VALUES (' . $_->port . ')') for $n1, $n2;
 $c->settle($n1, $n2);
 $c->tables_equal('t', 'restarted members apply the log', $n1, $n2);
 
+# PostgreSQL does not check the encoding of a connection's options, so any role can store such bytes.
+{
+	local $ENV{PGOPTIONS} = "$ENV{PGOPTIONS} -c app.x=caf\xe9 -c quorum.idempotency_key=caf\xe9";
+
+	$n1->safe_psql($db, q(INSERT INTO t VALUES (2, current_setting('app.x')); SET quorum.idempotency_key = '';
+		SELECT quorum.election_campaign(x, x, lease => quorum.lease_open('1 h', x)) FROM current_setting('app.x') x), extra_params => [ '-U', 'app' ]);
+}
+
 $c->join_node($n3);
 $c->settle;
+is($n3->safe_psql($db, 'SELECT textsend(concat(body, key, value)) FROM t, quorum.idempotency, quorum.election_value WHERE id = 2'), '\x' . '636166e9' x 3,
+	'text is copied as it is');
+$c->ddl('DELETE FROM t WHERE id = 2; DELETE FROM quorum.idempotency');
 $c->tables_equal('t', 'a server joins');
 
 $n1->safe_psql($db, $_) for 'ALTER TABLE t ADD n int CHECK (n > 0)', q(CREATE INDEX CONCURRENTLY ON t (id) WHERE days <> '{NULL}'),
