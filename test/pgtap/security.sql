@@ -168,6 +168,7 @@ SELECT is_empty($$
 		AND NOT EXISTS (SELECT FROM pg_depend d JOIN pg_rewrite w ON w.oid = d.objid
 			WHERE d.refclassid = 'pg_proc'::regclass AND d.refobjid = p.oid AND d.classid = 'pg_rewrite'::regclass
 				AND has_table_privilege('public', w.ev_class, 'SELECT'))
+		AND p.oid <> 'quorum._acts_as'::regproc	-- the policy of quorum.saga calls it
 	$$, 'internal functions that could lend rights belong to superusers, those of public views excepted');
 SELECT is_empty($$
 	SELECT p.oid::regprocedure FROM pg_proc p JOIN pg_language l ON l.oid = prolang
