@@ -36,6 +36,7 @@ sub told
 }
 
 my @candidates = map { $_->background_psql($db, on_error_stop => 0) } $c->nodes;
+$candidates[1]->query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
 my $token = $candidates[0]->query(q(SELECT quorum.election_campaign('boss', 'at one')));
 cmp_ok($token, '>', 0, 'elected');
 told('elected', qr/"quorum_election_boss" with payload "\{"election":"boss","token":$token\}"/);
@@ -45,6 +46,8 @@ for my $node ($c->nodes)
 	is($c->ask($node, q(SELECT token, value, node_name FROM quorum.election_leader('boss'))),
 		"$token|at one|n1", $node->name . ' knows the leader');
 }
+is($candidates[1]->query(q(SELECT token, value FROM quorum.election_leader('boss'); COMMIT)), "$token|at one",
+	'so does a transaction with an earlier snapshot');
 is($candidates[1]->query(q(SELECT quorum.election_campaign('boss', 'at two', '100 ms') IS NULL)), 't', 'no second one');
 $candidates[$_]->query_until(qr/sent/, "\\echo sent\nSELECT 'token ' || quorum.election_campaign('boss', 'at ' || $_);\n") for 1, 2;
 $c->wait_until('two stand by', sub { $c->ask($c->leader, q(SELECT count(*) FROM quorum.locks WHERE NOT granted)) eq '2' });

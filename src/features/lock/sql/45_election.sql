@@ -26,11 +26,17 @@ AS 'MODULE_PATHNAME', 'quorum_election_channel' LANGUAGE C IMMUTABLE PARALLEL SA
 COMMENT ON FUNCTION quorum.election_channel(text) IS
 	'the NOTIFY channel on which changes of an election are reported';
 
+CREATE FUNCTION quorum._published_value(name text, token bigint) RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_published_value' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+REVOKE ALL ON FUNCTION quorum._published_value(text, bigint) FROM PUBLIC;
+
+-- quorum.locks is newer than the snapshot, and so must the value be. The join makes the query wait for
+-- its read level, and has the value of a leader that is just being replaced.
 CREATE FUNCTION quorum.election_leader(name text,
 	OUT token bigint, OUT value text, OUT node_name text, OUT pid integer, OUT elected_at timestamptz)
 LANGUAGE sql VOLATILE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 	SELECT quorum._refuse_on_witness();	-- it has the lock, but not the value
-	SELECT l.token, v.value, l.node_name, l.pid, l.acquired_at
+	SELECT l.token, coalesce(quorum._published_value(l.key, l.token), v.value), l.node_name, l.pid, l.acquired_at
 	FROM quorum.locks l
 	LEFT JOIN quorum.election_value v ON v.name = l.key AND v.token = l.token
 	WHERE l.key_type = 'election' AND l.key = election_leader.name AND l.granted

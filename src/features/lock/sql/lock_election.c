@@ -20,6 +20,7 @@
 #include "features/lock/sql/lock_election.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
+#include "lib/internal_sql.h"
 #include "rows/capture.h"
 
 #define CHANNEL_PREFIX "quorum_election_"
@@ -28,6 +29,7 @@ PG_FUNCTION_INFO_V1(quorum_election_channel);
 PG_FUNCTION_INFO_V1(quorum_election_notify);
 PG_FUNCTION_INFO_V1(quorum_election_acquire);
 PG_FUNCTION_INFO_V1(quorum_election_release);
+PG_FUNCTION_INFO_V1(quorum_published_value);
 
 /* The name itself where it fits into an identifier, else a hash of it. */
 static char *
@@ -98,6 +100,18 @@ quorum_election_acquire(PG_FUNCTION_ARGS)
 	if (!acquired)
 		PG_RETURN_NULL();
 	PG_RETURN_INT64(lock_show_token(token));
+}
+
+/* _published_value(name, token) - as it is now, at every isolation level. */
+Datum
+quorum_published_value(PG_FUNCTION_ARGS)
+{
+	const char *value = internal_sql_value("SELECT value FROM quorum.election_value WHERE name = $1 AND token = $2",
+										   SQL_ARG(TEXTOID, PG_GETARG_DATUM(0)), SQL_INT8(PG_GETARG_INT64(1)));
+
+	if (value == NULL)
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(cstring_to_text(value));
 }
 
 /* election_resign(name [, token]) - with a token: what a lease leads. */
