@@ -54,6 +54,7 @@ execute_utility(const Utility *u)
 	}
 	PG_END_TRY();
 	read_after_utility(stmt, u->context);
+	read_note_schema_change(stmt);
 }
 
 /* The entry stands even if the local commit fails. */

@@ -93,6 +93,9 @@ extern Portal read_utility_portal;
 
 /* ---------- read_plan.c ---------- */
 
+/* After a utility statement, on every member. */
+extern void read_note_schema_change(const Node *stmt);
+
 /* After the wait for that entry. Raises 40001, which allows a replay. */
 extern void read_check_plan(const PlannedStmt *stmt, ReadLevel level, uint64 index);
 

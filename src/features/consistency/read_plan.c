@@ -11,9 +11,12 @@
  */
 #include "postgres.h"
 
+#include "access/transam.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_enum.h"
 #include "catalog/pg_inherits.h"
 #include "miscadmin.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rls.h"
 #include "utils/syscache.h"
@@ -65,6 +68,38 @@ may_have_other_policies(const PlanBasis *basis, Oid relid)
 		check_enable_rls(relid, InvalidOid, true) != RLS_NONE;
 }
 
+/*
+ * A plan does not tell which labels the parser has looked up, and the invalidations of a new label look like those of a
+ * renamed one. So a renaming invalidates pg_enum as a whole.
+ */
+void
+read_note_schema_change(const Node *stmt)
+{
+	if (IsA(stmt, AlterEnumStmt) && ((const AlterEnumStmt *) stmt)->oldVal != NULL)
+		CacheInvalidateRelcacheByRelid(EnumRelationId);
+}
+
+/* Where a label can have been looked up: for a column of a type that is not built in, or for such a constant. */
+static bool
+may_use_labels(const PlannedStmt *stmt)
+{
+	static const char constant[] = ":consttype ";
+	ListCell   *lc;
+
+	foreach(lc, stmt->rtable)
+	{
+		const RangeTblEntry *table = lfirst_node(RangeTblEntry, lc);
+
+		for (int column = 1; table->rtekind == RTE_RELATION && column <= list_length(table->eref->colnames); column++)
+			if (get_atttype(table->relid, (AttrNumber) column) >= FirstNormalObjectId)
+				return true;
+	}
+	for (const char *at = nodeToString(stmt); (at = strstr(at, constant)) != NULL; at++)
+		if (atooid(at + strlen(constant)) >= FirstNormalObjectId)
+			return true;
+	return false;
+}
+
 /* NULL: nothing that concerns the plan. */
 static char *
 describe_change(const PlanBasis *basis, const PlannedStmt *stmt)
@@ -84,6 +119,9 @@ describe_change(const PlanBasis *basis, const PlannedStmt *stmt)
 		if (may_have_other_policies(basis, table->relid))
 			return psprintf("Roles that select the policies of table \"%s\" were changed", get_rel_name(table->relid));
 	}
+
+	if (relation_has_changed(basis, EnumRelationId) && may_use_labels(stmt))
+		return pstrdup("A label of an enum was renamed");
 
 	/* The planner may have put a function's body or result in the place of its call. */
 	foreach(lc, stmt->invalItems)

@@ -423,6 +423,7 @@ $c->ddl(q(
 	CREATE FUNCTION inlined() RETURNS text LANGUAGE sql RETURN 'old';
 	CREATE ROLE staff; CREATE ROLE ann IN ROLE staff; CREATE TABLE private AS SELECT 'old' AS v; GRANT SELECT ON private TO ann;
 	ALTER TABLE private ENABLE ROW LEVEL SECURITY; CREATE POLICY of_staff ON private TO staff USING (true);
+	CREATE TYPE side AS ENUM ('live', 'staged'); CREATE TABLE sides (s side, v text); INSERT INTO sides VALUES ('live', 'old'), ('staged', 'new');
 	CREATE PROCEDURE reads_object(INOUT x text) LANGUAGE plpgsql AS 'BEGIN x := encode(lo_get(77777), ''escape''); END';
 ));
 
@@ -436,6 +437,7 @@ my @changes = (
 	[ 'an inlined function in a kept plan', 'PREPARE p AS SELECT inlined() FROM r WHERE id = 1; EXECUTE p', 'EXECUTE p', 'new' ],
 	# the planner calls the function for its estimate, and so waits before the statement has its snapshot
 	[ 'a partition that arrives during planning', '', 'SELECT count(*) FROM parted WHERE id > pl_stable() * 0', '2|40001' ],
+	[ 'labels that trade names', '', q(SELECT v FROM sides WHERE s = 'live'), 'new' ],
 	[ 'the role of a policy', 'SET ROLE ann', 'SELECT count(*) FROM private', '0' ],
 	[ 'a large object in the second CALL', q(BEGIN; CALL reads_object('')), q(CALL reads_object('')), $value + 1 ],
 	[ 'what is not its concern, without a replay', 'SET quorum.replay = off', 'SELECT v FROM r WHERE id = 1', $value + 1 ]);
@@ -445,6 +447,7 @@ $fetcher->must('BEGIN; DECLARE c CURSOR FOR SELECT pl_stable() FROM r');
 hold($follower, 'on');
 $leader->safe_psql($db, q(BEGIN; ALTER SCHEMA live RENAME TO former; ALTER SCHEMA staged RENAME TO live; CREATE TABLE front.hidden AS SELECT 'new' AS v;
 	CREATE OR REPLACE FUNCTION inlined() RETURNS text LANGUAGE sql RETURN 'new'; REVOKE staff FROM ann;
+	ALTER TYPE side RENAME VALUE 'live' TO 'former'; ALTER TYPE side RENAME VALUE 'staged' TO 'live';
 	ALTER TABLE parted ATTACH PARTITION late FOR VALUES FROM (20) TO (30); COMMIT));
 change();
 $sessions[$_]->post($changes[$_][2]) for 0 .. $#changes;
