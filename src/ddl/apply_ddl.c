@@ -35,6 +35,7 @@
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -304,7 +305,7 @@ error_of(char *statement, enum Attempt attempt)
 	{
 		if (attempt == ATTEMPT_WITHOUT_ROWS)
 			ddl_empty_scanned_tables(statement);
-		apply_ddl_run(statement);
+		code_limit_scan(apply_ddl_run, statement, ddl_scanned_pages(statement));
 		subxact_end(&subxact, attempt == ATTEMPT_KEPT);
 	}
 	PG_CATCH();
@@ -526,15 +527,15 @@ apply_statement(WsRecord *rec)
  * Is a user's statement being applied, or an expression of an index evaluated for an applied row?
  * The tables that a script changes are replaced after it (ddl_rows.c), and so are those of a catch-up.
  */
-static bool
-evaluates_here_alone(void)
+bool
+apply_evaluates_here_alone(void)
 {
 	return ((apply_in_statement && apply_in_user_statement) || (code_limit_is_running() && replication_is_applying())) &&
 		!creating_extension && !schema_log_is_replaying();
 }
 
-static _Noreturn void
-refuse_change(const char *what)
+void
+apply_refuse_change(const char *what)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_S_R_E_MODIFYING_SQL_DATA_NOT_PERMITTED),
@@ -548,7 +549,7 @@ static void
 refuse_if_replicated(Oid relid)
 {
 	if (tables_id_of_oid(relid) != 0 && !(tables_is_own_namespace(get_rel_namespace(relid)) && superuser() && InNoForceRLSOperation()))
-		refuse_change(psprintf("replicated table \"%s\"", get_rel_name(relid)));
+		apply_refuse_change(psprintf("replicated table \"%s\"", get_rel_name(relid)));
 }
 
 static void
@@ -556,19 +557,36 @@ refuse_replicated_changes(const PlannedStmt *stmt)
 {
 	ListCell   *lc;
 
-	foreach(lc, evaluates_here_alone() ? stmt->resultRelations : NIL)
+	foreach(lc, apply_evaluates_here_alone() ? stmt->resultRelations : NIL)
 		refuse_if_replicated(rt_fetch(lfirst_int(lc), stmt->rtable)->relid);
 }
 
-/* The first release has logged a partition's TRUNCATE as a statement. DROP OWNED drops large objects by itself. */
+static bool
+changes_large_object(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	if (access == OAT_FUNCTION_EXECUTE)
+		return object_id == F_LO_PUT || object_id == F_LOWRITE || object_id == F_LO_TRUNCATE || object_id == F_LO_TRUNCATE64;
+	return access == OAT_DROP && class_id == LargeObjectRelationId;
+}
+
+/*
+ * Some events count only within a function or a scan: DROP OWNED drops large objects by itself, and a statement prepares
+ * its calls even for an empty table. A setval() that comes here was not replaced by ours, and its sequence is unknown.
+ */
 void
 apply_check_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
-	if (access == OAT_TRUNCATE && !(apply_in_statement && ddl_utility_depth == 1) && evaluates_here_alone())
+	const bool	is_evaluating = code_limit_is_running() || code_limit_is_scanning();
+
+	/* The first release has logged a partition's TRUNCATE as a statement. */
+	if (access == OAT_TRUNCATE && !(apply_in_statement && ddl_utility_depth == 1) && apply_evaluates_here_alone())
 		refuse_if_replicated(object_id);
-	if (class_id == LargeObjectRelationId && (access == OAT_POST_CREATE || (access == OAT_DROP && code_limit_is_running())) &&
-		evaluates_here_alone() && schema_is_whole_database())
-		refuse_change("a large object");
+	if (((access == OAT_POST_CREATE && class_id == LargeObjectRelationId) || (is_evaluating && changes_large_object(access, class_id, object_id))) &&
+		apply_evaluates_here_alone() && schema_is_whole_database())
+		apply_refuse_change("a large object");
+	if (is_evaluating && access == OAT_FUNCTION_EXECUTE && (object_id == F_SETVAL_REGCLASS_INT8 || object_id == F_SETVAL_REGCLASS_INT8_BOOL) &&
+		apply_evaluates_here_alone())
+		apply_refuse_change("a sequence");
 }
 
 /* A temporary function does not outlast the call that creates it (lib/user_code.h). */
@@ -577,11 +595,13 @@ apply_check_nested_statement(Node *stmt)
 {
 	char	   *name;
 
-	if (!code_limit_is_running() || !evaluates_here_alone() || ddl_route(stmt) <= DDL_LOCAL)
+	if (IsA(stmt, CopyStmt) && castNode(CopyStmt, stmt)->is_from && apply_evaluates_here_alone())
+		refuse_if_replicated(RangeVarGetRelid(castNode(CopyStmt, stmt)->relation, RowExclusiveLock, false));
+	if (!code_limit_is_running() || !apply_evaluates_here_alone() || ddl_route(stmt) <= DDL_LOCAL)
 		return;
 	if (!IsA(stmt, CreateFunctionStmt) ||
 		!isTempNamespace(QualifiedNameGetCreationNamespace(castNode(CreateFunctionStmt, stmt)->funcname, &name)))
-		refuse_change("the schema");
+		apply_refuse_change("the schema");
 }
 
 /* ---------- queries ---------- */

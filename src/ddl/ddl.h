@@ -113,6 +113,10 @@ extern void apply_truncate(WsRecord *rec);
 extern void apply_statement(WsRecord *rec);
 extern bool apply_answers_query(QueryDesc *query);
 
+/* Is a function running that the other members do not run alike? It must not change what they share: 2F002. */
+extern bool apply_evaluates_here_alone(void);
+extern _Noreturn void apply_refuse_change(const char *what);
+
 /*
  * changed_tree.c: makes the text of a schema statement agree with its parse tree, or sets
  * u->lacks_text. after_other_hook: another extension's hook has had it before ours.

@@ -14,6 +14,9 @@
  */
 #include "postgres.h"
 
+#include "catalog/heap.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_inherits.h"
 #include "tcop/tcopprot.h"
 
 #include "ddl/ddl_internal.h"
@@ -79,6 +82,25 @@ bool
 ddl_scans_own_table(const char *statement)
 {
 	return scanned_tables(statement) != NIL;
+}
+
+/* A new type checks the foreign keys to its column again. */
+int64
+ddl_scanned_pages(const char *statement)
+{
+	List	   *tables = NIL;
+	int64		pages;
+	ListCell   *lc;
+
+	foreach(lc, scanned_tables(statement))
+	{
+		Oid			relid = RangeVarGetRelid(lfirst(lc), NoLock, true);
+
+		if (OidIsValid(relid))
+			tables = list_concat(tables, find_all_inheritors(relid, NoLock, NULL));
+	}
+	pages = own_rows_pages(tables);
+	return pages > 0 ? pages + own_rows_pages(heap_truncate_find_FKs(tables)) : 0;
 }
 
 void

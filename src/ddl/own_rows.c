@@ -23,6 +23,7 @@
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "rewrite/rewriteHandler.h"
+#include "storage/bufmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -31,14 +32,47 @@
 
 #include "ddl/ddl_internal.h"
 #include "ddl/unlogged_rows.h"
+#include "lib/code_limit.h"
 #include "lib/subxact.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"
+
+typedef struct CheckScan
+{
+	Relation	rel;
+	AttrNumber	domain_column;
+	HeapTuple	constraint;
+	bool		found;			/* a violation */
+} CheckScan;
 
 bool
 own_rows_in(Oid relid)
 {
 	return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) != RELPERSISTENCE_TEMP && tables_id_of_oid(relid) == 0;
+}
+
+static int64
+pages_with_toast(Oid relid)
+{
+	Relation	rel = OidIsValid(relid) ? try_table_open(relid, AccessShareLock) : NULL;
+	int64		pages;
+
+	if (rel == NULL)
+		return 0;
+	pages = RelationGetNumberOfBlocks(rel) + pages_with_toast(rel->rd_rel->reltoastrelid);
+	table_close(rel, AccessShareLock);
+	return pages;
+}
+
+int64
+own_rows_pages(const List *relids)
+{
+	int64		pages = 0;
+	ListCell   *lc;
+
+	foreach(lc, relids)
+		pages += own_rows_in(lfirst_oid(lc)) ? pages_with_toast(lfirst_oid(lc)) : 0;
+	return pages;
 }
 
 /* Virtual generated columns are stored as NULL. */
@@ -92,16 +126,26 @@ has_violation(Relation rel, AttrNumber domain_column, HeapTuple constraint)
 	return found;
 }
 
+static void
+scan_for_violation(void *arg)
+{
+	CheckScan  *scan = arg;
+
+	scan->found = has_violation(scan->rel, scan->domain_column, scan->constraint);
+}
+
 /* For a domain, writers are kept out as by ALTER DOMAIN itself. */
 static void
 check_table(Oid relid, AttrNumber domain_column, HeapTuple constraint)
 {
 	Relation	rel = own_rows_in(relid) ? try_table_open(relid, domain_column != InvalidAttrNumber ? ShareLock : AccessShareLock) : NULL;
+	CheckScan	scan = {rel, domain_column, constraint};
 
 	if (rel == NULL)
 		return;
 	unlogged_discard_on_reader(relid);
-	if (has_violation(rel, domain_column, constraint))
+	code_limit_scan(scan_for_violation, &scan, pages_with_toast(relid));
+	if (scan.found)
 		ereport(ERROR,
 				(errcode(ERRCODE_CHECK_VIOLATION),
 				 errmsg("check constraint \"%s\" is violated by some row of table \"%s\"",

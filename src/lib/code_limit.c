@@ -20,8 +20,10 @@
 #include <limits.h>
 
 #include "miscadmin.h"
+#include "storage/proc.h"
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
+#include "utils/wait_event.h"
 
 #include "lib/code_limit.h"
 #include "lib/monotonic.h"
@@ -31,19 +33,25 @@
 #define TICK_US		(TICK_MS * INT64CONST(1000))
 #define FREE_US		1000		/* of each call: the limit is not for many
 								 * rows */
+#define PAGE_TICKS	1			/* likewise, for each page of a scan */
 
 int			quorum_max_evaluation_time_ms = 5000;
 
 static int64 limit_us = 0;
 static int64 spent_us = 0;
 static bool for_each_call = false;
-static bool running = false;
+static volatile sig_atomic_t running = false;
 static TimeoutId timer = MAX_TIMEOUTS;
 
 /* of the current call; the timer's handler writes ticks and reached */
 static volatile sig_atomic_t ticks;
 static volatile sig_atomic_t ticks_allowed;
 static volatile sig_atomic_t reached = false;
+
+/* of the current scan; the handler of its timer counts down */
+static bool scanning = false;
+static volatile sig_atomic_t scan_ticks_left;
+static TimeoutId scan_timer = MAX_TIMEOUTS;
 
 void
 code_limit_set(int64 limit_ms)
@@ -142,6 +150,15 @@ blame_code(bool blame_all)
 	FreeErrorData(edata);
 }
 
+static _Noreturn void
+report_limit(int64 allowed_us)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+			 errmsg("evaluation took more than %lld ms in a worker that serves all roles", (long long) allowed_us / 1000),
+			 errhint("Make the function faster, or raise quorum.max_evaluation_time.")));
+}
+
 void
 code_limit_run(void (*function) (void *arg), void *arg, bool blame_all)
 {
@@ -178,14 +195,82 @@ code_limit_run(void (*function) (void *arg), void *arg, bool blame_all)
 	{
 		if (failed)
 			FlushErrorState();
-		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("evaluation took more than %lld ms in a worker that serves all roles", (long long) limit_us / 1000),
-				 errhint("Make the function faster, or raise quorum.max_evaluation_time.")));
+		report_limit(limit_us);
 	}
 	if (failed)
 	{
 		blame_code((blame_all || for_each_call) && limit_us > 0);
 		PG_RE_THROW();
 	}
+}
+
+/* ---------- scans ---------- */
+
+bool
+code_limit_is_scanning(void)
+{
+	return scanning;
+}
+
+/* An expression can choose to wait for an advisory lock. */
+static bool
+waits_for_others(void)
+{
+	const uint32 event = MyProc->wait_event_info;
+	const uint32 class = event & 0xFF000000U;
+
+	return class == PG_WAIT_IO || class == PG_WAIT_LWLOCK || (class == PG_WAIT_LOCK && event != (PG_WAIT_LOCK | LOCKTAG_ADVISORY));
+}
+
+/* In a signal handler. If code catches the cancel, a later tick repeats it. */
+static void
+scan_tick(void)
+{
+	if (running || waits_for_others())
+		return;
+	if (scan_ticks_left >= 0)
+		scan_ticks_left--;
+	if (scan_ticks_left < 0)
+		QueryCancelPending = InterruptPending = true;
+}
+
+void
+code_limit_scan(void (*function) (void *arg), void *arg, int64 pages)
+{
+	volatile int allowed = (int) Min(limit_us / TICK_US + pages * PAGE_TICKS, INT_MAX);
+	MemoryContext context = CurrentMemoryContext;
+	volatile bool failed = false;
+
+	if (scanning || pages == 0)
+	{
+		function(arg);
+		return;
+	}
+	if (scan_timer == MAX_TIMEOUTS)
+		scan_timer = RegisterTimeout(USER_TIMEOUT, scan_tick);
+	scan_ticks_left = allowed;
+	if (limit_us > 0)
+		enable_timeout_every(scan_timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), TICK_MS), TICK_MS);
+	scanning = true;
+	PG_TRY();
+	{
+		function(arg);
+	}
+	PG_CATCH();
+	{
+		failed = true;
+	}
+	PG_END_TRY();
+	scanning = false;
+	disable_timeout(scan_timer, false);
+	if (scan_ticks_left < 0)
+	{
+		QueryCancelPending = false;
+		MemoryContextSwitchTo(context);
+		if (failed)
+			FlushErrorState();
+		report_limit(allowed * TICK_US);
+	}
+	if (failed)
+		PG_RE_THROW();
 }

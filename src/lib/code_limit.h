@@ -33,6 +33,14 @@ extern void code_limit_run(void (*function) (void *arg), void *arg, bool blame_a
 /* Within code_limit_run(), with or without a limit? */
 extern bool code_limit_is_running(void);
 
+/*
+ * Runs a scan of that many pages, whose expressions may call built-in functions, which pass no hook. It
+ * fails with 54000 if it takes longer than the limit plus an allowance for each page. Waits for
+ * locks and for the disk do not count, nor does code_limit_run(). Without pages it is a plain call.
+ */
+extern void code_limit_scan(void (*function) (void *arg), void *arg, int64 pages);
+extern bool code_limit_is_scanning(void);
+
 /* After an error: did the last call fail for lack of time? True only once. */
 extern bool code_limit_was_reached(void);
 

@@ -42,6 +42,7 @@
 #include "rows/due_tables.h"
 #include "rows/store/apply.h"
 #include "compat.h"
+#include "ddl/ddl.h"
 #include "feature.h"
 #include "node/starting.h"
 #include "replay/replay.h"
@@ -272,6 +273,20 @@ require_writer(Relation rel)
 	writer_await_lease();
 }
 
+/* Outside a session that takes part in the cluster. */
+static void
+refuse_if_moved_alone(Oid seq)
+{
+	Relation	rel;
+
+	if (!apply_evaluates_here_alone())
+		return;
+	rel = relation_open(seq, AccessShareLock);
+	if (sequences_is_shared(rel) && !sequences_is_new(rel))
+		apply_refuse_change(psprintf("sequence \"%s\"", RelationGetRelationName(rel)));
+	relation_close(rel, AccessShareLock);
+}
+
 static int64
 next_value(Oid seq, bool check_rights)
 {
@@ -280,7 +295,10 @@ next_value(Oid seq, bool check_rights)
 	bool		nearly_empty;
 
 	if (!sequences_session())
+	{
+		refuse_if_moved_alone(seq);
 		return sequences_know_value(seq, nextval_internal(seq, check_rights));
+	}
 	rel = open_sequence(seq);
 	require_writer(rel);
 	if (!sequences_is_shared(rel) || sequences_is_new(rel) ||
@@ -354,6 +372,8 @@ set_value(Oid seq, int64 value, bool is_called)
 		rel = open_sequence(seq);
 		require_writer(rel);
 	}
+	else
+		refuse_if_moved_alone(seq);
 	if (rel && sequences_is_shared(rel) && !sequences_is_new(rel) && is_allowed(seq, ACL_UPDATE))
 	{
 		tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(seq));

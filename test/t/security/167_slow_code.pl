@@ -166,6 +166,7 @@ $c->ddl(qq(CREATE EXTENSION hstore; $ann CREATE FUNCTION perform(statement text)
 for my $statement (
 	'ALTER TABLE # ALTER v TYPE tsquery USING v::tsquery',
 	'ALTER TABLE # ALTER v TYPE hstore USING v::hstore',
+	'ALTER TABLE # ADD CHECK (pg_sleep(length(v)) IS NOT NULL)',
 	q(ALTER TABLE # ADD w int DEFAULT perform('SELECT quorum.advisory_xact_lock(1)')),
 	q(CREATE INDEX ON # (act(CASE v WHEN 'a b' THEN '42501' END))))
 {
@@ -177,23 +178,45 @@ for my $statement (
 is(on_own_rows('BEGIN; ALTER TABLE # ADD w int NOT NULL; CREATE VIEW of_# AS SELECT w FROM #; COMMIT'), '42703',
 	'a transaction fails if it goes on to need what a member would skip');
 
+$c->ddl("$ann CREATE DOMAIN seconds AS int; CREATE TABLE timed (s seconds); CREATE UNLOGGED TABLE small (s seconds); CREATE UNLOGGED TABLE large (s int)");
+run($two, 'INSERT INTO small VALUES (3); INSERT INTO large SELECT (i = 1)::int FROM generate_series(1, 30000) i');
+$c->ddl("SET quorum.apply_ahead_size = -1; $ann ALTER DOMAIN seconds ADD CONSTRAINT sleeps CHECK (pg_sleep(VALUE) IS NOT NULL)");
+is(run($two, q(SELECT convalidated FROM pg_constraint WHERE conname = 'sleeps')), 'f', "built-in functions are limited in a domain's check, too");
+$c->ddl("$ann ALTER TABLE large ADD CONSTRAINT takes_long CHECK (s = 0 OR pg_sleep(s) IS NOT NULL)");
+is(run($two, q(SELECT convalidated FROM pg_constraint WHERE conname = 'takes_long')), 't', 'a larger table gets more time');
+
 # --- functions that would change one member alone ---
 
-$c->ddl(qq($ann CREATE TABLE kept (id int); INSERT INTO kept VALUES (1); SELECT lo_create(4711);
+$c->ddl(qq($ann CREATE TABLE kept (id int); INSERT INTO kept VALUES (1); SELECT lo_create(4711); CREATE SEQUENCE counter;
 	CREATE FUNCTION perform_there(statement text) RETURNS int IMMUTABLE LANGUAGE plpgsql
 	AS 'BEGIN RETURN CASE current_setting(''port'') WHEN ''@{[ $two->port ]}'' THEN public.perform(statement) END; END'));
 my $shared = q(SELECT (SELECT count(*) FROM kept), has_table_privilege('bob', 'kept', 'SELECT'),
-	(SELECT array_agg(oid) FROM pg_largeobject_metadata), (SELECT count(*) FROM quorum.saga));
+	(SELECT array_agg(oid) FROM pg_largeobject_metadata), (SELECT count(*) FROM quorum.saga), length(lo_get(4711)), (SELECT is_called FROM counter));
 
 for my $change ('INSERT INTO public.kept VALUES (2)', 'TRUNCATE public.kept', 'GRANT SELECT ON public.kept TO bob',
-	'SELECT lo_create(0)', 'SELECT lo_unlink(4711)', q(SELECT quorum.start_saga('alone', '{NULL}')))
+	'SELECT lo_create(0)', 'SELECT lo_unlink(4711)', q(SELECT quorum.start_saga('alone', '{NULL}')),
+	q(SELECT lo_put(4711, 0, 'x')), q(SELECT lowrite(lo_open(4711, 131072), 'x')), q(SELECT nextval('public.counter')), q(SELECT setval('public.counter', 7)))
 {
 	on_own_rows("ALTER TABLE # ADD w int DEFAULT perform(\$\$$change\$\$)");
-	is(run($two, $shared), '1|f|{4711}|0', "a default does not run $change for one member's rows");
+	is(run($two, $shared), '1|f|{4711}|0|0|f', "a default does not run $change for one member's rows");
 	$c->ddl("$ann CREATE TABLE indexed$tables (v text); CREATE INDEX i$tables ON indexed$tables (perform_there(v));
 		INSERT INTO indexed$tables VALUES (\$\$$change\$\$)");
-	is(valid($tables) . run($two, $shared), 'f1|f|{4711}|0', "$change costs an index whose function runs it");
+	is(valid($tables) . run($two, $shared), 'f1|f|{4711}|0|0|f', "$change costs an index whose function runs it");
 }
+
+PostgreSQL::Test::Utils::append_to_file(my $file = $two->data_dir . '/one_row', "2\n");
+$c->ddl(qq(CREATE UNLOGGED TABLE loaded (id int);
+	CREATE FUNCTION load(tab text) RETURNS int SECURITY DEFINER LANGUAGE plpgsql AS \$\$ BEGIN EXECUTE format('COPY %s FROM %L', tab, '$file'); RETURN 1; END \$\$));
+for my $statement (q(ALTER TABLE # ADD w int DEFAULT load('public.kept')), q(ALTER TABLE # ADD CHECK (setval('counter', length(v)) > 0)),
+	q(ALTER TABLE # ADD CHECK (lo_put(4711, 0, v::bytea) IS NOT NULL)))
+{
+	my ($before, $skipped) = (run($two, $shared), skipped());
+
+	is(on_own_rows($statement) . (skipped() - $skipped) . run($two, $shared), "1$before", "nothing shared is changed by $statement");
+}
+on_own_rows(q(ALTER TABLE # ADD id serial, ADD w int DEFAULT load('public.loaded')));
+on_own_rows(qq(ALTER TABLE # ADD w int DEFAULT perform('SELECT setval(''public.own${tables}_id_seq'', 7)')));
+is(run($two, "SELECT w FROM own$tables"), 1, "a member's own tables and sequences may be changed");
 
 # --- a statement that is slow without any rows ---
 
