@@ -89,6 +89,13 @@ execute_utility(const Utility *u)
 	lock_after_utility(u->pstmt->utilityStmt);
 }
 
+static void
+object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	lock_pg_object_access(access, class_id, object_id);
+	lock_fence_object_access(access, class_id, object_id);
+}
+
 static bool
 lock_rows(const char *const *names, int n, bool shared, bool nowait)
 {
@@ -104,6 +111,7 @@ lock_free_rows(const char *const *names, int n, int wanted, bool shared, bool *t
 static void
 transaction_end(bool is_commit)
 {
+	lock_fence_transaction_end();
 	if (!is_commit)
 		hot_rows_transaction_end(false);
 }
@@ -138,7 +146,8 @@ const Feature lock_feature = {
 	.entry_kind = &lock_entries,
 	.log_commands = log_commands,
 	.execute_utility = execute_utility,
-	.object_access = lock_pg_object_access,
+	.after_utility = lock_fence_after_utility,
+	.object_access = object_access,
 	.lock_rows = lock_rows,
 	.lock_free_rows = lock_free_rows,
 	.before_commit = lock_fence_is_used,

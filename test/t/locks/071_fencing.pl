@@ -164,6 +164,31 @@ $a->query(q(GRANT quorum_admin TO clerk; GRANT CREATE ON SCHEMA public TO clerk;
 is(state_of_error($a, q(SELECT quorum.fence_table('shelf', 'name', 'token'); RESET ROLE; INSERT INTO shelf VALUES ('s', 34))),
 	'Q0001', 'so do rows that a policy hides from the owner');
 
+# children that inherit, and rows that a new child or partition brings along
+sub states { my ($session, @sql) = @_; return join ' ', map { state_of_error($session, $_) || 'ok' } @sql; }
+is(states($a, q(CREATE TABLE task (name text, token int); CREATE TABLE early (more int) INHERITS (task); ALTER TABLE task OWNER TO clerk;
+	ALTER TABLE early OWNER TO clerk; SELECT quorum.fence_table('task', 'task.name', 'token'); REVOKE quorum_admin FROM clerk),
+	q(SET ROLE clerk; CREATE TABLE later () INHERITS (early); CREATE TEMP TABLE brief () INHERITS (task);
+	CREATE TABLE adopted (token int, name text); INSERT INTO adopted VALUES (50, 'a'), (40, 'a'), (NULL, 'a'), (1, 't'); INSERT INTO task VALUES ('t', 35)),
+	'ALTER TABLE adopted INHERIT task; RESET ROLE', q(INSERT INTO brief VALUES ('t', 34))), 'ok ok ok Q0001', 'a fenced table gets children');
+$c->settle;
+is(states($b, map { "INSERT INTO $_ (name, token) VALUES ('t', 34)" } qw(early later adopted)), 'Q0001 Q0001 Q0001', 'the fence covers them');
+is(states($b, q(INSERT INTO later VALUES ('t', 36)), q(INSERT INTO task VALUES ('t', 35)), 'UPDATE task SET token = 35 WHERE token = 36'),
+	'ok Q0001 Q0001', 'their tokens count for the parent');
+is(states($b, q(INSERT INTO task VALUES ('a', 49))), 'Q0001', 'so do those that a child had before');
+is(states($b, q(SELECT quorum.fence_table('later', 'more', 'token')), q(INSERT INTO later VALUES ('u', 9, 1)), q(INSERT INTO later VALUES ('v', 8, 1)),
+	q(INSERT INTO later VALUES ('u', 8, 2))), 'ok ok Q0001 Q0001', 'a child can have a fence of its own as well');
+is(states($b, 'ALTER TABLE adopted NO INHERIT task', q(INSERT INTO adopted VALUES (1, 't'))), 'ok ok', 'a former child is not fenced');
+$c->settle;
+is($a->query(q(SELECT quorum.unfence_table('task'); SELECT string_agg(tgrelid::regclass::text, ' ') FROM pg_trigger
+	WHERE tgname ~ 'fence' AND tgrelid::regclass::text IN ('early', 'later', 'adopted', 'brief'))) =~ s/^\s+//r, 'later', 'unfence_table leaves only that');
+$a->query(q(CREATE TABLE parted (part int, name text, token int) PARTITION BY LIST (part);
+	CREATE TABLE middle PARTITION OF parted FOR VALUES IN (1, 2) PARTITION BY LIST (part); CREATE TABLE part1 PARTITION OF middle FOR VALUES IN (1);
+	SELECT quorum.fence_table('parted', 'name', 'token'); CREATE TABLE part2 AS SELECT 2 AS part, 'p' AS name, 35 AS token));
+is(states($a, 'ALTER TABLE middle ATTACH PARTITION part2 FOR VALUES IN (2)'), 'ok', 'a partition with rows is attached');
+$c->settle;
+is(states($b, map { "INSERT INTO parted VALUES (1, 'p', $_)" } 34, 35), 'Q0001 ok', 'its tokens count as seen');
+
 # a second hold, taken with the setting off
 $a->query('SELECT pg_advisory_lock(5); SET quorum.cluster_advisory_locks = off; SELECT pg_advisory_lock(5), pg_advisory_unlock(5)');
 is($b->query('SELECT pg_try_advisory_lock(5)'), 'f', 'its unlock leaves the first hold in the cluster');
@@ -172,6 +197,6 @@ $c->wait_until('the last unlock releases it', sub { $b->query('SELECT pg_try_adv
 $b->query('SELECT pg_advisory_unlock(5)');
 $_->quit for $a, $b;
 $c->settle;
-$c->tables_equal([qw(account job job_fence quorum.lock_grant quorum.lock_memory quorum.lock_loss)], 'tables equal');
+$c->tables_equal([qw(account job job_fence parted_fence quorum.lock_grant quorum.lock_memory quorum.lock_loss)], 'tables equal');
 
 done_testing();

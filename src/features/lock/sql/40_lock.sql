@@ -508,6 +508,16 @@ COMMENT ON FUNCTION quorum.fence_row() IS 'trigger that fence_table() puts on a 
 REVOKE ALL ON FUNCTION quorum.fence_row() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.fence_row() TO quorum_admin;
 
+-- Whoever may create a child needs it. It applies only the fences of the table's own ancestors.
+CREATE FUNCTION quorum.inherited_fence_row() RETURNS trigger
+AS 'MODULE_PATHNAME', 'quorum_inherited_fence_row' LANGUAGE C;
+COMMENT ON FUNCTION quorum.inherited_fence_row() IS 'trigger of the children that inherit from a fenced table';
+
+CREATE FUNCTION quorum._fence_children(rel regclass) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_fence_children' LANGUAGE C VOLATILE STRICT;
+REVOKE ALL ON FUNCTION quorum._fence_children(regclass) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum._fence_children(regclass) TO quorum_admin;
+
 CREATE FUNCTION quorum._fixed_resource(resource "any") RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_fixed_resource' LANGUAGE C STABLE STRICT;
 GRANT EXECUTE ON FUNCTION quorum._fixed_resource("any") TO quorum_admin;
@@ -594,6 +604,7 @@ BEGIN
 	PERFORM quorum.execute_ddl(format(
 		'CREATE TRIGGER quorum_fence AFTER INSERT OR UPDATE ON %I.%I FOR EACH ROW EXECUTE FUNCTION quorum.fence_row(%L, %L, %L)',
 		rel_schema, rel_name, memory_id, token_column, key_expression));
+	PERFORM quorum._fence_children(rel);
 END
 $fence$;
 COMMENT ON FUNCTION quorum.fence_table(regclass, text, name) IS
@@ -610,6 +621,7 @@ BEGIN
 			MESSAGE = format('table "%s" has no fence', rel);
 	END IF;
 	PERFORM quorum.execute_ddl(format('DROP TRIGGER quorum_fence ON %s', rel));
+	PERFORM quorum._fence_children(rel);
 	IF memory IS NOT NULL THEN
 		PERFORM quorum.execute_ddl(format('DROP TABLE %s', memory));
 	END IF;

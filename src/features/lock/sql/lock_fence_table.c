@@ -17,7 +17,8 @@
  * that of its session, which is all that earlier versions have stored.
  *
  * This is an AFTER trigger, so that it sees the result of all BEFORE triggers.
- * It does not fire in the apply worker.
+ * It does not fire in the apply worker. A child that inherits has a trigger
+ * without arguments, which applies the fences that its ancestors have now.
  *
  * The resource expression runs with the writer's privileges, like a CHECK
  * constraint. The memory table is accessed as its owner, so writers need no
@@ -53,7 +54,14 @@
 
 #define RAISE_ATTEMPTS	100
 
+typedef struct TableFence
+{
+	Relation	rel;			/* the table that has the trigger */
+	const Trigger *trigger;
+} TableFence;
+
 PG_FUNCTION_INFO_V1(quorum_fence_row);
+PG_FUNCTION_INFO_V1(quorum_inherited_fence_row);
 PG_FUNCTION_INFO_V1(quorum_fixed_resource);
 PG_FUNCTION_INFO_V1(quorum_execute_on_latest);
 
@@ -120,7 +128,7 @@ fence_trigger_refuse(Relation rel, Datum resource, int64 token, int64 seen)
 
 /*
  * Ensure that token is the highest for its resource, and stays so until
- * commit.
+ * commit. Without rel, the token is only raised.
  */
 static void
 fence_trigger_pass(Relation rel, Relation memory, Datum resource, int64 token)
@@ -141,6 +149,8 @@ fence_trigger_pass(Relation rel, Relation memory, Datum resource, int64 token)
 								 * 40001 */
 			internal_sql_run(psprintf("INSERT INTO %s (resource, token) VALUES ($1, $2) ON CONFLICT (resource) DO NOTHING", name),
 							 2, types, values, NULL, SPI_OK_INSERT);
+		else if (token <= seen && rel == NULL)
+			return;
 		else if (token < seen)
 			fence_trigger_refuse(rel, resource, token, seen);
 		else if (token > seen)
@@ -159,7 +169,7 @@ fence_trigger_pass(Relation rel, Relation memory, Datum resource, int64 token)
 }
 
 static void
-check_call(FunctionCallInfo fcinfo)
+check_call(FunctionCallInfo fcinfo, int nargs)
 {
 	TriggerData *data = (TriggerData *) fcinfo->context;
 
@@ -168,7 +178,7 @@ check_call(FunctionCallInfo fcinfo)
 				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
 				 errmsg("quorum.fence_row() was not called by trigger manager")));
 	if (!TRIGGER_FIRED_AFTER(data->tg_event) || !TRIGGER_FIRED_FOR_ROW(data->tg_event) ||
-		data->tg_trigger->tgnargs != NARGS)
+		data->tg_trigger->tgnargs != nargs)
 		ereport(ERROR,
 				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
 				 errmsg("trigger \"%s\" was not made by quorum.fence_table", data->tg_trigger->tgname)));
@@ -184,25 +194,29 @@ row_value(TriggerData *data)
 	return heap_copy_tuple_as_datum(tuple, RelationGetDescr(data->tg_relation));
 }
 
-/* Returns the resource's other text, if it has one. */
-static text *
-fence_trigger_evaluate(TriggerData *data, Datum *resource, int64 *token)
+/* A subquery with the resource r and the token t of these rows. */
+static char *
+fenced_values(const TableFence *fence, const char *rows)
+{
+	return psprintf("(SELECT (%s), %s FROM %s AS %s OFFSET 0) AS fence(r, t)", fence->trigger->tgargs[ARG_EXPRESSION],
+					quote_identifier(fence->trigger->tgargs[ARG_TOKEN]), rows, quote_identifier(RelationGetRelationName(fence->rel)));
+}
+
+/* Leaves the resource's text, the token and the resource in SPI's result. */
+static void
+fence_trigger_evaluate(const TableFence *fence, TriggerData *data)
 {
 	Oid			type = data->tg_relation->rd_rel->reltype;
 	Datum		row = row_value(data);
 	bool		no_resource;
 	bool		no_token;
-	Datum		value;
 
 	/* The plan is kept by its text. The regclass makes it this table's, and invalid when the columns change. */
-	internal_sql_run(psprintf("SELECT r::pg_catalog.text, t::pg_catalog.int8, r, '%u'::pg_catalog.regclass "
-							  "FROM (SELECT (%s), %s FROM (SELECT ($1).*) AS %s OFFSET 0) AS fence(r, t)",
-							  RelationGetRelid(data->tg_relation), data->tg_trigger->tgargs[ARG_EXPRESSION],
-							  quote_identifier(data->tg_trigger->tgargs[ARG_TOKEN]),
-							  quote_identifier(RelationGetRelationName(data->tg_relation))),
+	internal_sql_run(psprintf("SELECT r::pg_catalog.text, t::pg_catalog.int8, r, '%u'::pg_catalog.regclass FROM %s",
+							  RelationGetRelid(data->tg_relation), fenced_values(fence, "(SELECT ($1).*)")),
 					 1, &type, &row, NULL, SPI_OK_SELECT);
-	*resource = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &no_resource);
-	*token = DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2, &no_token));
+	(void) SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &no_resource);
+	(void) SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2, &no_token);
 	if (no_resource || no_token)
 		ereport(ERROR,
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
@@ -212,10 +226,64 @@ fence_trigger_evaluate(TriggerData *data, Datum *resource, int64 *token)
 				 errmsg("row of table \"%s\" names no resource",
 						RelationGetRelationName(data->tg_relation)),
 				 no_token ?
-				 errdetail("Column \"%s\" is NULL.", data->tg_trigger->tgargs[ARG_TOKEN]) :
-				 errdetail("Expression \"%s\" is NULL.", data->tg_trigger->tgargs[ARG_EXPRESSION])));
-	value = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 3, &no_resource);
-	return no_resource ? NULL : fixed_resource(value, SPI_gettypeid(SPI_tuptable->tupdesc, 3));
+				 errdetail("Column \"%s\" is NULL.", fence->trigger->tgargs[ARG_TOKEN]) :
+				 errdetail("Expression \"%s\" is NULL.", fence->trigger->tgargs[ARG_EXPRESSION])));
+}
+
+static Relation
+open_memory(const TableFence *fence)
+{
+	Oid			memory_oid = tables_oid_of((uint32) strtoul(fence->trigger->tgargs[ARG_MEMORY], NULL, 10));
+	Relation	memory = OidIsValid(memory_oid) ? try_relation_open(memory_oid, AccessShareLock) : NULL;
+
+	if (memory == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("the table that remembers the fencing tokens of table \"%s\" is gone",
+						RelationGetRelationName(fence->rel)),
+				 errhint("Use quorum.unfence_table and quorum.fence_table.")));
+	if (memory->rd_rel->relowner != fence->rel->rd_rel->relowner)
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("table \"%s\" cannot remember fencing tokens of table \"%s\"",
+						RelationGetRelationName(memory), RelationGetRelationName(fence->rel)),
+				 errdetail("They have different owners."),
+				 errhint("Have the owner use quorum.unfence_table and quorum.fence_table.")));
+	return memory;
+}
+
+/* fence_trigger_pass() for a row of such a result, under both texts of its resource. */
+static void
+pass_result(Relation rel, Relation memory, HeapTuple row, TupleDesc desc)
+{
+	bool		isnull;
+	Datum		resource = SPI_getbinval(row, desc, 1, &isnull);
+	int64		token = DatumGetInt64(SPI_getbinval(row, desc, 2, &isnull));
+	Datum		value = SPI_getbinval(row, desc, 3, &isnull);
+	text	   *fixed = isnull ? NULL : fixed_resource(value, SPI_gettypeid(desc, 3));
+	SavedRole	owner;
+
+	internal_sql_begin_as(&owner, memory->rd_rel->relowner);
+	if (fixed != NULL)
+		fence_trigger_pass(rel, memory, PointerGetDatum(fixed), token);
+	fence_trigger_pass(rel, memory, resource, token);
+	internal_sql_end(&owner);
+}
+
+static void
+check_row(const TableFence *fence, void *trigger_data)
+{
+	Relation	memory;
+	SavedRole	writer;
+
+	if (fence->trigger->tgenabled == TRIGGER_DISABLED)
+		return;
+	memory = open_memory(fence);
+	internal_sql_begin_as(&writer, GetUserId());
+	fence_trigger_evaluate(fence, trigger_data);
+	pass_result(fence->rel, memory, SPI_tuptable->vals[0], SPI_tuptable->tupdesc);
+	internal_sql_end(&writer);
+	relation_close(memory, AccessShareLock);
 }
 
 /*
@@ -226,43 +294,73 @@ Datum
 quorum_fence_row(PG_FUNCTION_ARGS)
 {
 	TriggerData *data = (TriggerData *) fcinfo->context;
-	Relation	rel;
-	Relation	memory;
-	Oid			memory_oid;
-	SavedRole	writer;
-	SavedRole	owner;
-	Datum		resource;
-	text	   *fixed;
-	int64		token;
+	TableFence	fence;
 
-	check_call(fcinfo);
-	if (replication_is_applying())
-		PG_RETURN_POINTER(NULL);
-	rel = data->tg_relation;
-	memory_oid = tables_oid_of((uint32) strtoul(data->tg_trigger->tgargs[ARG_MEMORY], NULL, 10));
-	memory = OidIsValid(memory_oid) ? try_relation_open(memory_oid, AccessShareLock) : NULL;
-	if (memory == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_UNDEFINED_TABLE),
-				 errmsg("the table that remembers the fencing tokens of table \"%s\" is gone",
-						RelationGetRelationName(rel)),
-				 errhint("Use quorum.unfence_table and quorum.fence_table.")));
-	if (memory->rd_rel->relowner != rel->rd_rel->relowner)
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("table \"%s\" cannot remember fencing tokens of table \"%s\"",
-						RelationGetRelationName(memory), RelationGetRelationName(rel)),
-				 errdetail("They have different owners."),
-				 errhint("Have the owner use quorum.unfence_table and quorum.fence_table.")));
-
-	internal_sql_begin_as(&writer, GetUserId());
-	fixed = fence_trigger_evaluate(data, &resource, &token);
-	user_code_begin(&owner, memory->rd_rel->relowner);
-	if (fixed != NULL)
-		fence_trigger_pass(rel, memory, PointerGetDatum(fixed), token);
-	fence_trigger_pass(rel, memory, resource, token);
-	user_code_end(&owner);
-	internal_sql_end(&writer);
-	relation_close(memory, AccessShareLock);
+	check_call(fcinfo, NARGS);
+	fence = (TableFence) {data->tg_relation, data->tg_trigger};
+	if (!replication_is_applying())
+		check_row(&fence, data);
 	PG_RETURN_POINTER(NULL);
+}
+
+/* ---------- the fences of ancestors ---------- */
+
+static void
+each_fence_above(Oid relid, void (*function) (const TableFence *fence, void *arg), void *arg)
+{
+	ListCell   *lc;
+
+	foreach(lc, lock_fenced_ancestors(relid))
+	{
+		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
+		TriggerDesc *triggers = CopyTriggerDesc(rel->trigdesc);
+
+		for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
+		{
+			const TableFence fence = {rel, &triggers->triggers[i]};
+
+			if (strcmp(fence.trigger->tgname, "quorum_fence") == 0 && fence.trigger->tgnargs == NARGS)
+				function(&fence, arg);
+		}
+		relation_close(rel, NoLock);
+	}
+}
+
+/* inherited_fence_row() - the trigger of a child */
+Datum
+quorum_inherited_fence_row(PG_FUNCTION_ARGS)
+{
+	TriggerData *data = (TriggerData *) fcinfo->context;
+
+	check_call(fcinfo, 0);
+	if (!replication_is_applying())
+		each_fence_above(RelationGetRelid(data->tg_relation), check_row, data);
+	PG_RETURN_POINTER(NULL);
+}
+
+static void
+see_rows(const TableFence *fence, void *table_name)
+{
+	SavedRole	saved;
+	const SPITupleTable *highest;
+
+	internal_sql_begin_as(&saved, GetUserId());
+	internal_sql_execute_latest(psprintf("SELECT DISTINCT ON (1) r::text COLLATE \"C\", t::int8, r FROM %s "
+										 "WHERE r::text IS NOT NULL AND t IS NOT NULL ORDER BY 1, 2 DESC", fenced_values(fence, table_name)));
+	highest = SPI_tuptable;
+	if (highest->numvals > 0)
+	{
+		Relation	memory = open_memory(fence);
+
+		for (uint64 i = 0; i < highest->numvals; i++)
+			pass_result(NULL, memory, highest->vals[i], highest->tupdesc);
+		relation_close(memory, AccessShareLock);
+	}
+	internal_sql_end(&saved);
+}
+
+void
+lock_fence_see_rows(Oid relid)
+{
+	each_fence_above(relid, see_rows, quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)));
 }

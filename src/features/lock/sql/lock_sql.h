@@ -17,6 +17,7 @@
  *	lock_holds.c	counts above one, for other sessions to see
  *	lock_fence.c	check_fence
  *	lock_fence_table.c	fence_table's trigger
+ *	lock_fence_children.c	children and new partitions of a fenced table
  *	lock_statement.c	statements as entries of their own
  *	lock_tables.c, lock_apply.c		the tables, and the apply worker's part
  *
@@ -30,6 +31,7 @@
 #include "catalog/objectaccess.h"
 #include "datatype/timestamp.h"
 #include "fmgr.h"
+#include "nodes/pg_list.h"
 #include "nodes/nodes.h"
 #include "utils/uuid.h"
 
@@ -145,6 +147,20 @@ extern bool lock_release_token(const LockKey *key, uint64 token);
  * must not reject a valid token.
  */
 extern bool lock_wait_for_token(uint64 token);
+
+/* ---------- lock_fence_table.c ---------- */
+
+/* The tokens in the rows of this table count as seen by the fences of its ancestors. */
+extern void lock_fence_see_rows(Oid relid);
+
+/* ---------- lock_fence_children.c ---------- */
+
+/* The OIDs of those of its ancestors that have a fence of their own. */
+extern List *lock_fenced_ancestors(Oid relid);
+
+extern void lock_fence_object_access(ObjectAccessType access, Oid class_id, Oid object_id);
+extern void lock_fence_after_utility(Node *stmt, bool failed);
+extern void lock_fence_transaction_end(void);
 
 /* ---------- lock_holds.c ---------- */
 

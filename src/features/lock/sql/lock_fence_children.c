@@ -1,0 +1,140 @@
+/*-------------------------------------------------------------------------
+ *
+ * lock_fence_children.c
+ *		Keeping a fence whole when a table gets partitions or children.
+ *
+ * PostgreSQL copies a row trigger to partitions, but not to children that
+ * inherit. So we give a trigger to each child that has a fenced ancestor. The
+ * rows that a new partition or child brings along pass no trigger at all.
+ *
+ * Both are dealt with at the origin, after the statement, by statements and
+ * row changes of the same transaction. All state is process-local.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "commands/trigger.h"
+#include "executor/spi.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "ddl/ddl.h"
+#include "features/lock/sql/lock_sql.h"
+#include "lib/internal_sql.h"
+#include "node/node.h"
+#include "node/version.h"
+#include "rows/store/apply.h"
+#include "rows/tables.h"
+#include "settings.h"
+
+#define CHILD_TRIGGER	"quorum_inherited_fence"
+
+PG_FUNCTION_INFO_V1(quorum_fence_children);
+
+/* Tables that have got or lost a parent in the running statement; in TopTransactionContext. */
+static List *moved_tables = NIL;
+
+List *
+lock_fenced_ancestors(Oid relid)
+{
+	List	   *ancestors = NIL;
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column("WITH RECURSIVE above(relid) AS (SELECT $1 UNION SELECT inhparent FROM above JOIN pg_inherits ON inhrelid = relid) "
+									"SELECT relid FROM above JOIN pg_trigger ON tgrelid = relid WHERE relid <> $1 AND tgname = 'quorum_fence' "
+									"AND tgparentid = 0 AND tgfoid = 'quorum.fence_row'::regproc ORDER BY 1", SQL_OID(relid)))
+		ancestors = lappend_oid(ancestors, atooid(lfirst(lc)));
+	return ancestors;
+}
+
+/* As the current role, and on all members. */
+static void
+set_child_trigger(Oid relid, bool wanted)
+{
+	const char *name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid));
+	const char *statement = wanted ?
+		psprintf("CREATE TRIGGER " CHILD_TRIGGER " AFTER INSERT OR UPDATE ON %s FOR EACH ROW EXECUTE FUNCTION quorum.inherited_fence_row()", name) :
+		psprintf("DROP TRIGGER " CHILD_TRIGGER " ON %s", name);
+
+	if (SPI_connect() != SPI_OK_CONNECT ||
+		SPI_execute(psprintf("SELECT quorum.execute_ddl(%s::pg_catalog.text)", quote_literal_cstr(statement)), false, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not run \"%s\"", statement);
+	SPI_finish();
+}
+
+/* Of this table and all below it, exactly those with a fenced ancestor have the trigger afterwards. */
+static void
+set_child_triggers(Oid root)
+{
+	ListCell   *lc;
+
+	if (get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE || get_rel_relispartition(root) || !cluster_version_at_least(PGQ_V1_2))
+		return;
+	foreach(lc, find_all_inheritors(root, AccessShareLock, NULL))
+	{
+		Oid			relid = lfirst_oid(lc);
+		bool		wanted = lock_fenced_ancestors(relid) != NIL;
+
+		if (!isOtherTempNamespace(get_rel_namespace(relid)) && wanted != OidIsValid(get_trigger_oid(relid, CHILD_TRIGGER, true)))
+			set_child_trigger(relid, wanted);
+	}
+}
+
+/* _fence_children(rel) - after the table has got or lost its fence */
+Datum
+quorum_fence_children(PG_FUNCTION_ARGS)
+{
+	if (get_rel_name(PG_GETARG_OID(0)) != NULL)
+		set_child_triggers(PG_GETARG_OID(0));
+	PG_RETURN_VOID();
+}
+
+void
+lock_fence_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	MemoryContext old;
+
+	if (access != OAT_POST_ALTER || class_id != InheritsRelationId || replication_is_applying() || !session_in_quorum_database())
+		return;
+	old = MemoryContextSwitchTo(TopTransactionContext);
+	moved_tables = lappend_oid(moved_tables, object_id);
+	MemoryContextSwitchTo(old);
+}
+
+/* A repair of a stopped member must not need the cluster. */
+void
+lock_fence_after_utility(Node *stmt, bool failed)
+{
+	List	   *tables = moved_tables;
+	ListCell   *lc;
+
+	if (tables == NIL || ddl_depth > 0)
+		return;
+	moved_tables = NIL;
+	if (failed)
+		return;
+	CommandCounterIncrement();
+	if (!OidIsValid(tables_catalog_oid()) || !node_is_member() || node_stopped_index() != 0)
+		return;
+	foreach(lc, tables)
+	{
+		const char	relkind = get_rel_relkind(lfirst_oid(lc));
+
+		if (relkind != RELKIND_RELATION && relkind != RELKIND_PARTITIONED_TABLE && relkind != RELKIND_FOREIGN_TABLE)
+			continue;
+		set_child_triggers(lfirst_oid(lc));
+		if (!IsA(stmt, CreateForeignTableStmt)) /* its server need not answer yet */
+			lock_fence_see_rows(lfirst_oid(lc));
+	}
+}
+
+void
+lock_fence_transaction_end(void)
+{
+	moved_tables = NIL;
+}
