@@ -13,8 +13,13 @@ CREATE FUNCTION quorum._register_op_id(op text) RETURNS text
 LANGUAGE sql STABLE STRICT PARALLEL SAFE
 RETURN left(encode(sha256(convert_to(op, getdatabaseencoding())), 'base64'), 20);
 
+-- As _tag_owner(), by what is committed now: registers are not part of the calling transaction.
+CREATE FUNCTION quorum._register_role(tag name) RETURNS name
+AS 'MODULE_PATHNAME', 'quorum_register_role' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
+
 -- n counts on when the register is deleted, while versions begin again. A row without an id has
--- the highest n and version among the forgotten operations of its kind.
+-- the highest n and version among the forgotten operations of its kind. From version 1.2 on,
+-- the tag of its caller follows the 20 characters of a named operation's id.
 CREATE FUNCTION quorum._register_ops(ops jsonb)
 RETURNS TABLE (n bigint, named boolean, id text, version bigint, value_hash bigint)
 LANGUAGE sql STABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -29,30 +34,42 @@ LANGUAGE sql STABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	GROUP BY kind
 $$;
 
--- What is known of one operation: n, version and value_hash if it is remembered.
-CREATE FUNCTION quorum._register_recall(ops jsonb, op text, OUT n bigint, OUT version bigint, OUT value_hash bigint,
+-- What is known of one operation: n, version and value_hash if it is remembered. Those since the register's
+-- creation, as many as its version says, count for all who may change it. Earlier ones count only for their own role.
+CREATE FUNCTION quorum._register_recall(ops jsonb, op text, caller name, current_version bigint, OUT n bigint, OUT version bigint, OUT value_hash bigint,
 	OUT last_n bigint, OUT forgotten_n bigint, OUT forgotten_version bigint)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	wanted text := quorum._register_op_id(op);
 	kind boolean := quorum._register_op_is_named(op);
+	is_known boolean;
 BEGIN
-	SELECT max(o.n) FILTER (WHERE id = wanted), max(o.version) FILTER (WHERE id = wanted),
-		max(o.value_hash) FILTER (WHERE id = wanted), coalesce(max(o.n), 0),
+	SELECT coalesce(max(o.n), 0), bool_or(left(id, 20) = wanted),
 		coalesce(max(o.n) FILTER (WHERE id IS NULL AND named = kind), 0),
 		coalesce(max(o.version) FILTER (WHERE id IS NULL AND named = kind), 0)
-	INTO n, version, value_hash, last_n, forgotten_n, forgotten_version
+	INTO last_n, is_known, forgotten_n, forgotten_version
 	FROM quorum._register_ops(ops) o;
+	IF is_known THEN
+		SELECT o.n, o.version, o.value_hash INTO n, version, value_hash
+		FROM quorum._register_ops(ops) o, substr(id, 21) tag
+		WHERE CASE WHEN left(id, 20) = wanted
+			THEN o.n > last_n - current_version OR tag IN ('', caller::text) OR quorum._register_role(tag) = quorum._register_role(caller) END
+		ORDER BY o.n LIMIT 1;
+	END IF;
 END
 $$;
 
 -- Adds an operation. For a deletion, version is the one that would have come next.
-CREATE FUNCTION quorum._register_remember(ops jsonb, op text, n bigint, version bigint, value_hash bigint) RETURNS jsonb
+CREATE FUNCTION quorum._register_remember(ops jsonb, op text, n bigint, version bigint, value_hash bigint, caller name) RETURNS jsonb
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 DECLARE
 	kind boolean := quorum._register_op_is_named(op);
+	new_id text := quorum._register_op_id(op);
 BEGIN
+	IF kind AND quorum._version_at_least('1.2') THEN
+		new_id := new_id || caller;
+	END IF;
 	IF jsonb_typeof(ops) = 'object' AND NOT quorum._version_at_least('1.1') THEN
 		RETURN (SELECT coalesce(jsonb_object_agg(k, v), '{}')
 			FROM (SELECT k, v FROM jsonb_each(ops) e(k, v) ORDER BY v::bigint DESC LIMIT 15) e) || jsonb_build_object(op, $4);
@@ -62,7 +79,7 @@ BEGIN
 			SELECT *, id IS NOT NULL
 				AND row_number() OVER (PARTITION BY named ORDER BY n DESC) <= CASE WHEN named THEN 256 ELSE 64 END AS stays
 			FROM (SELECT * FROM quorum._register_ops(ops)
-				UNION ALL SELECT $3, kind, quorum._register_op_id(op), $4, CASE WHEN kind THEN $5 END) o)
+				UNION ALL SELECT $3, kind, new_id, $4, CASE WHEN kind THEN $5 END) o)
 		SELECT jsonb_agg(entry) FROM (
 			SELECT jsonb_build_array(n, named, id, version, value_hash) FROM o WHERE stays
 			UNION ALL

@@ -228,8 +228,8 @@ $$;
 CREATE FUNCTION quorum._register_check_owner(name text, owner name, caller name) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	owner := quorum._tag_owner(owner);
-	caller := quorum._tag_owner(caller);
+	owner := quorum._register_role(owner);
+	caller := quorum._register_role(caller);
 	IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname IN (owner, 'quorum_admin') AND pg_has_role(caller, oid, 'USAGE')) THEN
 		RAISE insufficient_privilege USING MESSAGE = format('permission denied for register "%s"', name),
 			DETAIL = format('It belongs to role "%s".', owner);
@@ -241,7 +241,7 @@ $$;
 CREATE FUNCTION quorum._register_unless_dropped(state jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	IF EXISTS (SELECT FROM quorum._retired_tag WHERE tag = (state->>'owner')::name AND role IS NULL) THEN
+	IF quorum._register_role((state->>'owner')::name) IS NULL THEN
 		RETURN state || '{"value": null, "version": 0, "ops": {}}';
 	END IF;
 	RETURN state;
@@ -298,12 +298,13 @@ BEGIN
 				IF NOT change THEN
 					RETURN;
 				ELSIF version = 0 THEN		-- there is nothing to delete
-					past := quorum._register_recall(best->'ops', op);
+					past := quorum._register_recall(best->'ops', op, caller, version);
 					applied := past.n IS NOT NULL;
 					IF NOT applied AND may_be_repeated AND past.forgotten_version > coalesce(expected, 0) THEN
 						PERFORM quorum._register_report_forgotten(name, op);
+					ELSIF (past.value_hash <> value_hash) IS NOT TRUE THEN		-- or it is refused below
+						RETURN;
 					END IF;
-					RETURN;
 				END IF;
 			END IF;
 		END IF;
@@ -322,7 +323,7 @@ BEGIN
 			IF change THEN
 				PERFORM quorum._register_check_owner(name, owner, caller);
 			END IF;
-			past := quorum._register_recall(ops, op);
+			past := quorum._register_recall(ops, op, caller, version);
 			applied := change AND past.n IS NOT NULL;
 			IF applied THEN		-- by an earlier attempt, whose value may have been replaced since
 				IF past.value_hash <> value_hash THEN
@@ -346,7 +347,7 @@ BEGIN
 					PERFORM quorum._register_refuse(excess);
 				END IF;
 				doubt_n := least(doubt_n, past.last_n + 1); doubt_version := coalesce(doubt_version, version);
-				ops := quorum._register_remember(ops, op, past.last_n + 1, version + 1, value_hash);
+				ops := quorum._register_remember(ops, op, past.last_n + 1, version + 1, value_hash, caller);
 				applied := true; value := new_value; version := CASE special WHEN 'delete' THEN 0 ELSE version + 1 END;
 				best := NULL;
 			ELSIF may_be_repeated AND past.forgotten_version > coalesce(expected, 0) THEN

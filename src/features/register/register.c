@@ -38,6 +38,7 @@ PG_FUNCTION_INFO_V1(quorum_register_cas);
 PG_FUNCTION_INFO_V1(quorum_register_delete);
 PG_FUNCTION_INFO_V1(quorum_ask_acceptors);
 PG_FUNCTION_INFO_V1(quorum_query_self);
+PG_FUNCTION_INFO_V1(quorum_register_role);
 
 #define ROUND_TIMEOUT_MS	1000
 
@@ -150,6 +151,17 @@ quorum_query_self(PG_FUNCTION_ARGS)
 	(void) member_query(conn, text_to_cstring(PG_GETARG_TEXT_PP(0)));
 	member_release(conn);
 	PG_RETURN_VOID();
+}
+
+/* _register_role(tag) - NULL if what has this tag was dropped */
+Datum
+quorum_register_role(PG_FUNCTION_ARGS)
+{
+	char	   *role = internal_sql_value("SELECT quorum._tag_owner($1)", SQL_ARG(NAMEOID, PG_GETARG_DATUM(0)));
+
+	if (role == NULL)
+		PG_RETURN_NULL();
+	return DirectFunctionCall1(namein, CStringGetDatum(role));
 }
 
 /* ---------- what users call ---------- */

@@ -92,6 +92,30 @@ $one->safe_psql($db, q(DELETE FROM quorum.register WHERE name LIKE 'spam%'));
 is($one->safe_psql($db, q(SELECT version FROM quorum.register_get('never'); SELECT count(*) FROM quorum.register WHERE name = 'never')), "0\n0",
 	'reading one that there is not writes nothing');
 
+sub as_role { return $one->safe_psql($db, "SET ROLE $_[0]; SELECT * FROM quorum.register_$_[1]") }
+my ($create, $delete) = (q(cas('reused', 0, '1', op => 'create')), q(delete('reused', op => 'delete')));
+is(as_role('bob', $create) . as_role('NONE', $create), 't|1|1t|1|1', 'whoever may change a register can repeat its operation');
+is(as_role('bob', $delete) . as_role('carol', $delete), 'tf', "a deletion is not taken for another role's");
+$c->fails_with($one, q(SET ROLE bob; SELECT quorum.register_delete('reused', op => 'create')), '22023', qr/another value/, 'nor is a write for a deletion');
+is(as_role('carol', $create) . ' ' . get($two, 'reused'), 't|1|1 1|1', 'another role creates it anew under the same name of the operation');
+is(as_role('carol', $delete) . ' ' . get($two, 'reused'), 't |0', 'and deletes it');
+$c->ddl('ALTER ROLE carol RENAME TO carla');
+is(as_role($_, $create) . ' ' . get($two, 'reused'), 't|1|1 |0', "it still counts once for $_") for qw(bob carla);
+
+# whose it is does not depend on the caller's snapshot
+for my $case ([ 'REASSIGN OWNED BY carla TO bob', '42501 1|1' ], [ 'DROP OWNED BY carla', ' 2|1' ])
+{
+	my ($statement, $outcome) = @$case;
+	my $name = substr $statement, 0, 4;
+	my $early = $c->session($one);
+
+	as_role('carla', "set('$name', '1')");
+	$early->query('SET ROLE carla; BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$c->ddl($statement);
+	is($c->state_of_error($early, "SELECT quorum.register_set('$name', '2')") . ' ' . get($two, $name), $outcome, "a snapshot from before $statement");
+	$early->quit;
+}
+
 # kill -9 when the promise is on disk, and before its answer is heard: it is kept
 my $older = $two->safe_psql($db, 'SELECT quorum.hlc_now()');
 my $promise = q(FROM quorum.register_config, quorum.hlc_now() b, quorum._register_prepare('n', b, version, 'bob'));
