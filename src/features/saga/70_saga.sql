@@ -62,8 +62,9 @@ CREATE POLICY own ON quorum.saga AS RESTRICTIVE FOR INSERT WITH CHECK (owner = c
 -- the policy of quorum.saga decides which sagas are seen here
 CREATE POLICY steer ON quorum.saga_step
 	USING (EXISTS (SELECT FROM quorum.saga s WHERE s.name = saga));
+-- without the lock, the foreign key could find another role's saga that has taken the name since the snapshot
 CREATE POLICY own ON quorum.saga_step AS RESTRICTIVE FOR INSERT
-	WITH CHECK (EXISTS (SELECT FROM quorum.saga s WHERE s.name = saga AND s.owner = current_user));
+	WITH CHECK (EXISTS (SELECT FROM quorum.saga s WHERE s.name = saga AND s.owner = current_user FOR SHARE));
 GRANT SELECT, INSERT (name, input), DELETE, UPDATE (state, attempts, next_try, error) ON quorum.saga TO PUBLIC;
 GRANT SELECT, INSERT (saga, step, action, undo), UPDATE (state, result, note) ON quorum.saga_step TO PUBLIC;
 

@@ -126,4 +126,24 @@ is($one->safe_psql($db, q(BEGIN; CREATE FUNCTION pg_temp.mine(ctx jsonb) RETURNS
 	SELECT action, state FROM quorum.saga_step WHERE saga = 'temporary'; ROLLBACK)), 'pg_temp.mine|done',
 	"a temporary step is not looked for in a schema that another session can get");
 
+# the saga is the role's own in the snapshot of its INSERT, and another role's by the time of the row
+$c->wait_until('no worker changes sagas', sub { $c->ask($one, q(SELECT count(*) FROM quorum.saga WHERE state IN ('running', 'compensating'))) eq '0' });
+my %takes_over = (
+	name => q(DELETE FROM quorum.saga WHERE name = 'name'; SELECT quorum.start_saga('name', '{NULL}')),
+	heir => 'REASSIGN OWNED BY app TO clerk');
+for my $saga (qw(name heir))
+{
+	my ($holder, $adder) = map { $c->session($one) } 1, 2;
+
+	$one->safe_psql($db, "SET ROLE app; SELECT quorum.start_saga('$saga', '{NULL}'), quorum._run_saga_step('$saga')");
+	$_->query('SET quorum.cluster_advisory_locks = off; SET ROLE app') for $holder, $adder;
+	$holder->query('SELECT pg_advisory_lock(42)');
+	$adder->query_until(qr/sent/, "\\echo sent\nINSERT INTO quorum.saga_step (saga, step, action) SELECT '$saga', 2, 'visit' FROM pg_advisory_xact_lock(42);\n");
+	$c->wait_until('the INSERT has its snapshot', sub { $c->ask($one, $runs) });
+	$one->safe_psql($db, $takes_over{$saga});
+	$holder->quit;
+	is($adder->query("\\echo :LAST_ERROR_SQLSTATE"), '42501', "no step gets into a saga that has become another role's: $saga");
+	$adder->quit;
+}
+
 done_testing();
