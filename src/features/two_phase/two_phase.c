@@ -79,6 +79,12 @@
 #define LOCAL_GID_QUERY		"SELECT quorum._gid_prefix() || $1 || ':' || pg_current_xact_id()"
 #define BEGUN_QUERY			"SELECT pg_catalog.date_part('epoch', pg_catalog.now())"
 
+/*
+ * Only the role that prepares can finish, and neither this session nor the resolver will have one
+ * that the user's statements have set. Deferred triggers still run as that role.
+ */
+#define AS_LOGIN_ROLE		"SET CONSTRAINTS ALL IMMEDIATE; RESET ROLE; "
+
 /* With a nesting level. Statements of the user may have savepoints of their own. */
 #define SAVEPOINT_NAME		"pg_quorum_level_%d"
 
@@ -442,12 +448,13 @@ prepare_participants(void)
 		Participant *p = lfirst(lc);
 		char	   *mine = MemoryContextStrdup(TopTransactionContext,
 											   psprintf("%s/%d", gid, foreach_current_index(lc)));
+		const char *first = PQtransactionStatus(p->conn->pg) == PQTRANS_INTRANS ? AS_LOGIN_ROLE : "";
 		PGresult   *result;
 		bool		prepared;
 
 		p->gid = mine;			/* from here on it may exist there */
 		result = check_result(p->server, p->conn,
-							  remote_exec(p->conn, psprintf("PREPARE TRANSACTION '%s'", mine), deadline_us));
+							  remote_exec(p->conn, psprintf("%sPREPARE TRANSACTION '%s'", first, mine), deadline_us));
 
 		/*
 		 * a transaction that has failed there is rolled back, without an

@@ -63,6 +63,15 @@ $c->fails_with($one, q(SELECT quorum.execute_on('self', 'SELECT 1')), '55000', q
 is($one->safe_psql($db, q(BEGIN ISOLATION LEVEL SERIALIZABLE;
 	SELECT quorum.execute_on('crm', $$SELECT WHERE current_setting('transaction_isolation') = 'serializable'$$); COMMIT)), 1, 'SERIALIZABLE holds there, too');
 
+# only the role that has prepared it can finish a part
+$crm->safe_psql('postgres', q(CREATE ROLE clerk; CREATE ROLE shop LOGIN IN ROLE clerk; CREATE TABLE seen (who name); GRANT ALL ON seen TO clerk;
+	CREATE FUNCTION see() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN UPDATE seen SET who = current_user; RETURN NULL; END';
+	CREATE CONSTRAINT TRIGGER see AFTER INSERT ON seen INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION see()));
+$c->ddl(sprintf q(CREATE SERVER shop FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'postgres');
+	CREATE USER MAPPING FOR CURRENT_USER SERVER shop OPTIONS (user 'shop')), $crm->host, $crm->port);
+$one->safe_psql($db, q(SELECT quorum.execute_on('shop', 'SET LOCAL ROLE clerk; INSERT INTO seen VALUES (NULL)')));
+is($crm->safe_psql('postgres', "SELECT who, ($prepared) FROM seen"), 'clerk|0', 'a part that has set its role is committed');
+
 # a transaction that is sent twice with one idempotency key
 $crm->safe_psql('postgres', 'CREATE TABLE charge (key text)');
 my $write = 'UPDATE account SET amount = amount WHERE id = 2';
