@@ -141,6 +141,8 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	if (plan->kind == REL_REPLICATED || plan->asynchronous)
 		uncaptured_before_row(rel, cid, old_row == NULL && made_by(new_row) == cid ? &new_row->tts_tid : NULL);
 	tally_add_command(tally_row(RelationGetRelid(rel), old_row != NULL, new_row != NULL), cid);
+	if (plan->asynchronous && !mixed_has_ordinary_change())	/* a subscription starts no statement */
+		mixed_check_target(plan->relid, REL_ORDINARY);
 	if (plan->asynchronous)
 		FEATURES_CALL(capture_row, plan, old_row, new_row, cid);
 	if (plan->kind != REL_REPLICATED)

@@ -16,6 +16,16 @@ CREATE TABLE quorum._subscription_home (subscription bigint PRIMARY KEY, node_id
 REVOKE ALL ON quorum._subscription_home FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._subscription_home');
 
+-- Progress by transactions whose entries lack their rows, and so must not have their progress either.
+CREATE TABLE quorum._subscription_local_progress (
+	subscription bigint,
+	copied_table bigint,
+	lsn pg_lsn NOT NULL,
+	PRIMARY KEY (subscription, copied_table)
+);
+REVOKE ALL ON quorum._subscription_local_progress FROM PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum._subscription_local_progress');
+
 CREATE FUNCTION quorum._subscription_node(own_node bigint, sub bigint) RETURNS bigint
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce((SELECT node_id FROM quorum._subscription_home WHERE subscription = sub), own_node)
@@ -30,6 +40,7 @@ DECLARE
 BEGIN
 	IF tab = 0 THEN
 		DELETE FROM quorum._subscription_home WHERE subscription NOT IN (SELECT oid::bigint FROM pg_subscription);
+		DELETE FROM quorum._subscription_local_progress WHERE subscription NOT IN (SELECT oid::bigint FROM pg_subscription);
 		INSERT INTO quorum._subscription_home VALUES (sub, node) ON CONFLICT DO NOTHING;
 		DELETE FROM quorum._subscription_progress p WHERE node_id = own_node AND CASE WHEN copied_table = 0
 			THEN subscription NOT IN (SELECT oid::bigint FROM pg_subscription)
@@ -44,7 +55,9 @@ BEGIN
 			SET lsn = CASE WHEN NOT EXISTS (SELECT FROM pg_subscription_rel WHERE (srsubid, srrelid, srsubstate) = (sub::oid, tab::oid, 'i')) THEN p.lsn END
 			RETURNING lsn INTO progress;
 	END IF;
-	RETURN progress;
+	DELETE FROM quorum._subscription_local_progress USING pg_subscription_rel
+	WHERE (subscription, copied_table) = (sub, tab) AND (srsubid, srrelid, srsubstate) = (sub::oid, tab::oid, 'i');
+	RETURN greatest(progress, (SELECT lsn FROM quorum._subscription_local_progress WHERE (subscription, copied_table) = (sub, tab)));
 END
 $$;
 REVOKE ALL ON FUNCTION quorum._subscription_node(bigint, bigint), quorum._subscription_start(bigint, bigint, bigint) FROM PUBLIC;

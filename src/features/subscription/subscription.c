@@ -45,6 +45,7 @@
 #include "rows/session.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
+#include "xact/state.h"
 
 #define FEATURE_NAME	"a subscription to replicated tables"
 
@@ -72,7 +73,7 @@ run_on_progress(const char *sql, int expected, int64 node, XLogRecPtr lsn)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	internal_sql_begin(&saved);
 	internal_sql_run(sql, lengthof(types), types, values, NULL, expected);
-	if (SPI_processed > 0)
+	if (SPI_tuptable != NULL && SPI_processed > 0)
 		lsn = DatumGetLSN(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
 	internal_sql_end(&saved);
 	PopActiveSnapshot();
@@ -179,6 +180,20 @@ before_commit(void)
 	return false;
 }
 
+/*
+ * A transaction without replicated rows can need an entry, as for a notification. Its commit
+ * record then cannot have the worker's origin, and the log must not have its progress.
+ */
+static void
+before_seal(void)
+{
+	if (IsLogicalWorker() && !XLogRecPtrIsInvalid(replorigin_session_origin_lsn) && replorigin_session_origin_lsn != proposed_lsn &&
+		catalog_version_at_least(PGQ_V1_2))
+		(void) run_on_progress("INSERT INTO quorum._subscription_local_progress VALUES ($2, $3, $4) "
+							   "ON CONFLICT (subscription, copied_table) DO UPDATE SET lsn = $4",
+							   SPI_OK_INSERT, node_id(), replorigin_session_origin_lsn);
+}
+
 /* From PostgreSQL 16 on an abort would advance it, too. */
 static void
 before_proposal(void)
@@ -198,6 +213,19 @@ decided(const NodeAnswer *answer)
 	WAIT_POINT_FOR("subscription-decided", "%s", OidIsValid(MyLogicalRepWorker->relid) ? get_rel_name(MyLogicalRepWorker->relid) : "main");
 	replorigin_session_advance(proposed_lsn, InvalidXLogRecPtr);
 	replorigin_session_reset();
+}
+
+/*
+ * With disable_on_error the worker commits once more before it exits. That must not advance
+ * its origin past the transaction that has failed, as it would in PostgreSQL 15.
+ */
+static void
+transaction_end(bool is_commit)
+{
+	if (xact.state != XACT_ABORTED || !IsLogicalWorker())
+		return;
+	replorigin_session_origin_lsn = InvalidXLogRecPtr;
+	detached_origin = InvalidRepOriginId;
 }
 
 /* ---------- statements ---------- */
@@ -229,7 +257,9 @@ before_utility(PlannedStmt *pstmt)
 const Feature subscription_feature = {
 	.before_utility = before_utility,
 	.before_commit = before_commit,
+	.before_seal = before_seal,
 	.before_proposal = before_proposal,
 	.decided = decided,
 	.before_prepare = attach_origin,
+	.transaction_end = transaction_end,
 };

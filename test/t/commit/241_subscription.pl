@@ -4,6 +4,7 @@
 #
 # Set-up: wal_retrieve_retry_interval, so that a worker that has failed starts again soon.
 # Set-up: max_worker_processes, for the workers of the subscription.
+# Set-up: quorum.debug_apply_hold, so that the subscription loses a conflict.
 # Set-up: quorum.max_entry_size, so that a copy and a transaction are sent in chunks.
 use strict;
 use warnings;
@@ -194,5 +195,61 @@ $c->settle;
 is($c->ask($n3, 'SELECT count(DISTINCT id), sum(delta) = (SELECT sum(balance) FROM account) FROM pgbench_history'), ($moved + 20) . '|t',
 	'with new ids, and balances that add up');
 is($c->ask($n1, 'SELECT count(*) FROM quorum.verify() WHERE same IS NOT TRUE'), 0, 'the members are equal');
+
+# --- tables that are not synchronous, and disable_on_error ---
+
+my $kinds = 'CREATE TABLE shared (id int PRIMARY KEY); CREATE TABLE cart (id int PRIMARY KEY); CREATE TABLE note (id int)';
+my $rows = 'SELECT ' . join ', ', map { "ARRAY(TABLE $_ ORDER BY id)" } qw(shared cart note);
+
+$source->safe_psql($db, "SET default_transaction_read_only = off; ALTER DATABASE $db RESET ALL; $kinds; CREATE PUBLICATION kinds FOR TABLE shared, cart, note");
+$c->ddl(qq($kinds; CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NOTIFY note; RETURN NULL; END';
+	CREATE TRIGGER tell AFTER INSERT ON note FOR EACH ROW EXECUTE FUNCTION tell(); ALTER TABLE note ENABLE ALWAYS TRIGGER tell;
+	SELECT quorum.remove_table('note'); SELECT quorum.add_table('cart', asynchronous => true)));
+$n2->safe_psql($db, $subscribe =~ s/moving/kinds/gr . ' WITH (copy_data = off, disable_on_error)');
+
+sub set_on_subscriber
+{
+	my ($name, $value) = @_;
+
+	$n2->safe_psql($db, "ALTER SYSTEM SET $name = '$value'; SELECT pg_reload_conf()");
+	$c->wait_until("$name is loaded", sub { $c->ask($n2, "SHOW $name") eq $value });
+}
+
+sub is_disabled { return $c->comes_to_be($n2, 'SELECT subenabled FROM pg_subscription', 'f', $_[0]) }
+
+sub goes_on
+{
+	$n2->safe_psql($db, 'ALTER SUBSCRIPTION kinds ENABLE');
+	return $c->comes_to_be($n2, $rows, $source->safe_psql($db, $rows), $_[0]);
+}
+
+for my $case ([ 1, 'note' ], [ 2, 'cart' ])
+{
+	my ($id, $table) = @$case;
+
+	$source->safe_psql($db, "BEGIN; INSERT INTO shared VALUES ($id); INSERT INTO $table VALUES ($id); COMMIT");
+	is_disabled("a transaction that a crash could split is refused: $table");
+	set_on_subscriber('quorum.mixed_transactions', 'allow');
+	goes_on("and is not skipped afterwards: $table");
+	set_on_subscriber('quorum.mixed_transactions', 'error');
+}
+
+$c->settle;
+set_on_subscriber('quorum.debug_apply_hold', 'on');
+$n1->safe_psql($db, 'UPDATE shared SET id = id WHERE id = 1');
+$source->safe_psql($db, 'DELETE FROM shared WHERE id = 1');
+is_disabled('a lost conflict disables it, too');
+set_on_subscriber('quorum.debug_apply_hold', 'off');
+$c->settle;
+goes_on('and that transaction is repeated');
+
+# The source forgets what was confirmed, and sends it again.
+$n2->safe_psql($db, 'ALTER SUBSCRIPTION kinds SET (disable_on_error = off)');
+$source->safe_psql($db, 'INSERT INTO note VALUES (3)');
+goes_on('a row of an ordinary table, with a notification');
+$source->stop('immediate');
+$source->start;
+$source->safe_psql($db, 'INSERT INTO note VALUES (4)');
+goes_on('arrives once');
 
 done_testing();
