@@ -53,8 +53,8 @@ viewrows_are_shared(Oid relid)
 		internal_sql_value("SELECT 1 FROM quorum._own_relation WHERE relid = $1", SQL_OID(relid)) == NULL;
 }
 
-static bool
-is_copied(Oid relid)
+bool
+viewrows_are_copied(Oid relid)
 {
 	return cluster_version_at_least(PGQ_V1_2) && viewrows_are_shared(relid);
 }
@@ -74,7 +74,7 @@ viewrows_lock(Oid relid, LOCKMODE lockmode)
 {
 	const char *name;
 
-	if (XactReadOnly || !is_copied(relid) || !compat_may_maintain(relid, GetUserId()))
+	if (XactReadOnly || !viewrows_are_copied(relid) || !compat_may_maintain(relid, GetUserId()))
 		return;
 
 	/* A reader that we would wait for may refresh it too. The apply worker needs the view while we wait below. */
@@ -113,7 +113,7 @@ viewrows_send(Oid relid, uint64 start_index, bool concurrent, bool skip_data)
 		return;
 	CommandCounterIncrement();
 	keys_add_catalog(false);
-	if (is_copied(relid))
+	if (viewrows_are_copied(relid))
 		send_rows(relid, start_index, concurrent);
 	else
 		ddl_put_own_statement(indexjob_refresh_call(relid, concurrent, skip_data));

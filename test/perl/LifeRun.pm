@@ -272,7 +272,7 @@ sub removed
 	my $remove = sprintf q(SELECT quorum.remove_member(node_name) FROM quorum.members WHERE node_name = '%s'), $node->name;
 
 	return (sub { $self->does($self->peer($node), $remove) }, sub { $self->holds($node, q(role = 'removed' FROM quorum.status)) },
-		sub { $self->{is_old} || $self->does($node, 'ALTER SEQUENCE life_sequence RESTART'); 1 },
+		sub { $self->{is_old} || $self->does($node, $_) for 'ALTER SEQUENCE life_sequence RESTART', 'REFRESH MATERIALIZED VIEW life_count'; 1 },
 		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') }, $self->old_server_was_outside($node));
 }
 

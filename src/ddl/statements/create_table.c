@@ -314,6 +314,15 @@ explain_adapt(Node *stmt)
 	return !IsA(explained, CreateTableAsStmt) || create_as_adapt(explained);
 }
 
+/* A removed member would bring its rows along when it joins again. */
+void
+refresh_check(DdlPlan *plan)
+{
+	if (node_is_removed() && quorum_replicate_ddl == QUORUM_DDL_ALL &&
+		viewrows_are_copied(ddl_relid(castNode(RefreshMatViewStmt, plan->stmt)->relation)))
+		node_require_member();
+}
+
 void
 refresh_before(DdlPlan *plan)
 {

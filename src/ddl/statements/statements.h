@@ -90,6 +90,7 @@ extern void create_as_search(DdlPlan *plan);
 extern char *create_as_text(const DdlPlan *plan);
 extern void create_as_sent(DdlPlan *plan);
 extern bool create_as_adapt(Node *stmt);
+extern void refresh_check(DdlPlan *plan);
 extern void refresh_before(DdlPlan *plan);
 extern void refresh_sent(DdlPlan *plan);
 extern void create_view_search(DdlPlan *plan);

@@ -11,7 +11,7 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3, faults => 1)->found;
 my ($n1, $n2, $n3) = $c->nodes;
 
-$c->ddl('CREATE TABLE t (id serial PRIMARY KEY); CREATE SEQUENCE ticket; SELECT lo_create(7)');
+$c->ddl('CREATE TABLE t (id serial PRIMARY KEY); CREATE SEQUENCE ticket; CREATE MATERIALIZED VIEW total AS SELECT count(*) FROM t; SELECT lo_create(7)');
 $n3->stop;
 $n1->safe_psql($db, q(SELECT quorum.remove_member('n3')));
 
@@ -27,7 +27,9 @@ delete $c->{links}{n3};
 $c->restart($n3);
 $c->comes_to_be($n3, 'SELECT role FROM quorum.status', 'removed', 'their refusal tells it of its removal');
 like(($c->try_sql($n3, 'CREATE VIEW late AS SELECT'))[2], qr/WARNING.*on this server only/, 'a client there learns that its statement stays there');
-$c->fails_with($n3, $_, '25006', qr/was removed/, "it could not join again after $_") for 'ALTER SEQUENCE ticket RESTART', 'SELECT lo_unlink(7)';
+$c->fails_with($n3, $_, '25006', qr/was removed/, "it could not join again after $_") for 'ALTER SEQUENCE ticket RESTART', 'SELECT lo_unlink(7)',
+  'REFRESH MATERIALIZED VIEW total';
+is(($c->try_sql($n3, 'CREATE MATERIALIZED VIEW own AS SELECT 1; REFRESH MATERIALIZED VIEW own'))[0], '', 'it refreshes a view of its own');
 ok(slurp_file($_->logfile) !~ /this member was removed/, $_->name . ' is still a member') for $n1, $n2;
 $c->comes_to_be($n2, 'INSERT INTO t DEFAULT VALUES RETURNING true', 't', 'the cluster commits');
 
