@@ -37,6 +37,7 @@ typedef struct NotedStatements
 	uint32		origin;
 	bool		is_replay;
 	List	   *released;
+	Oid			own_rows;
 } NotedStatements;
 
 static NotedStatements *noted = NULL;
@@ -157,4 +158,17 @@ schema_log_released(void)
 {
 	Assert(schema_log_is_replaying());
 	return noted->released;
+}
+
+void
+schema_log_note_own_rows(Oid relid)
+{
+	Assert(schema_log_is_replaying());
+	noted->own_rows = relid;
+}
+
+Oid
+schema_log_own_rows(void)
+{
+	return schema_log_is_replaying() ? noted->own_rows : InvalidOid;
 }

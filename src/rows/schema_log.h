@@ -42,4 +42,8 @@ extern void schema_log_note_release(Oid relid);
 /* The OIDs noted since the replay began. */
 extern List *schema_log_released(void);
 
+/* The table that is being altered, if it has rows which no copy will replace; else InvalidOid. */
+extern void schema_log_note_own_rows(Oid relid);
+extern Oid	schema_log_own_rows(void);
+
 #endif							/* PGQ_SCHEMA_LOG_H */

@@ -161,6 +161,13 @@ add_column_computed(const Alter *alter, AlterTableCmd *command)
 		plan->computes_rows = true;
 }
 
+/* In a catch-up it is empty. No member keeps an ordinary table's references to it valid in any case. */
+static bool
+refers_to_emptied_table(const Constraint *constraint)
+{
+	return constraint->contype == CONSTR_FOREIGN && schema_log_is_replaying() && tables_id_of_oid(ddl_relid(constraint->pktable)) != 0;
+}
+
 /* The origin has checked the rows; some that they refer to may follow in the same entry. */
 static void
 adapt_constraint(Node *node)
@@ -171,7 +178,7 @@ adapt_constraint(Node *node)
 		return;
 	ddl_adapt_tablespace(&constraint->indexspace);
 	if ((constraint->contype == CONSTR_FOREIGN || constraint->contype == CONSTR_CHECK) &&
-		!constraint->skip_validation && apply_rows_are_checked)
+		!constraint->skip_validation && (apply_rows_are_checked || refers_to_emptied_table(constraint)))
 	{
 		constraint->skip_validation = true;
 		constraint->initially_valid = true;
@@ -952,12 +959,28 @@ alter_table_done(Node *stmt)
 
 /* ---------- the statement: on the other members ---------- */
 
+/* The table itself or a child; InvalidOid if there is none. */
+static Oid
+table_with_own_rows(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL)
+	{
+		if (own_rows_in(lfirst_oid(lc)) && internal_sql_has_rows(lfirst_oid(lc)))
+			return lfirst_oid(lc);
+	}
+	return InvalidOid;
+}
+
 bool
 alter_table_adapt(Node *stmt)
 {
 	unlogged_discard_on_reader(ddl_relid(castNode(AlterTableStmt, stmt)->relation));
 	if (AlterTableGetLockLevel(castNode(AlterTableStmt, stmt)->cmds) == AccessExclusiveLock)
 		unlogged_before_rewrite(ddl_relid(castNode(AlterTableStmt, stmt)->relation));
+	if (schema_log_is_replaying() && ddl_depth == 0)
+		schema_log_note_own_rows(table_with_own_rows(ddl_relid(castNode(AlterTableStmt, stmt)->relation)));
 	RUN_STEPS(adapt, NULL, stmt, NULL);
 	return true;
 }

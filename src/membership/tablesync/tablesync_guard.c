@@ -32,6 +32,7 @@
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_largeobject_metadata.h"
 #include "catalog/pg_type.h"
+#include "commands/extension.h"
 #include "commands/trigger.h"
 #include "executor/executor.h"
 #include "fmgr.h"
@@ -42,6 +43,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "ddl/ddl.h"
 #include "rows/store/apply.h"
 #include "node/node.h"
 #include "membership/tablesync/tablesync_guard.h"
@@ -49,11 +51,16 @@
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "rows/schema_log.h"
 #include "rows/tables.h"
 
 #define GUARD_TRIGGER	"!pg_quorum_loading"
 
 PG_FUNCTION_INFO_V1(quorum_loading);
+
+/* In the apply worker: a replayed statement on the first table has read the second, which is emptied. */
+static NameData misled_table;
+static NameData emptied_table;
 
 /* ---------- is a table being loaded? ---------- */
 
@@ -188,18 +195,34 @@ quorum_loading(PG_FUNCTION_ARGS)
 
 /* ---------- where statements meet it ---------- */
 
+/* No error yet: the function could catch it, and the statement would be skipped for it. */
+static void
+note_replayed_read(Oid relid)
+{
+	const char *altered = apply_in_user_statement && !creating_extension ? get_rel_name(schema_log_own_rows()) : NULL;
+
+	if (altered == NULL || !(is_unusable(relid) || list_member_oid(schema_log_released(), relid)))
+		return;
+	namestrcpy(&misled_table, altered);
+	namestrcpy(&emptied_table, get_rel_name(relid));
+}
+
 static pg_noinline void
 check_tables_of_query(const PlannedStmt *plan, int eflags)
 {
 	ListCell   *lc;
 
-	if (replication_is_applying() || IsParallelWorker() || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+	if ((replication_is_applying() && !OidIsValid(schema_log_own_rows())) || IsParallelWorker() || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
 		return;
 	foreach(lc, plan->rtable)
 	{
 		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
 
-		if (rte->rtekind == RTE_RELATION && is_unusable(rte->relid))
+		if (rte->rtekind != RTE_RELATION)
+			continue;
+		if (replication_is_applying())
+			note_replayed_read(rte->relid);
+		else if (is_unusable(rte->relid))
 			tablesync_guard_refuse(get_rel_name(rte->relid), "used");
 	}
 }
@@ -288,6 +311,24 @@ tablesync_guard_close(void)
 {
 	(void) pg_atomic_exchange_u32(&tablesync_shared->guarded, 1);	/* a barrier */
 	(void) internal_sql_get_result("INSERT INTO quorum._catch_up VALUES (0) ON CONFLICT DO NOTHING");
+}
+
+void
+tablesync_guard_begin_entry(void)
+{
+	namestrcpy(&misled_table, "");
+}
+
+/* The rows that the other members' functions have seen at that entry are nowhere to be had. */
+void
+tablesync_guard_check_entry(void)
+{
+	if (NameStr(misled_table)[0] != '\0')
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a missed statement on table \"%s\" reads table \"%s\", which is empty during a catch-up",
+						NameStr(misled_table), NameStr(emptied_table)),
+				 errdetail("It can run once this member's own rows of \"%s\" are saved elsewhere and deleted.", NameStr(misled_table))));
 }
 
 /* What is left of a former attempt. */

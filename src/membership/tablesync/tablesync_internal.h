@@ -360,6 +360,10 @@ extern void tablesync_guard_over(void);
 extern void tablesync_guard_close(void);
 extern bool tablesync_is_closed(void);
 
+/* Around the statements of a missed entry: 55000 if rows that this member keeps were computed from a closed table. */
+extern void tablesync_guard_begin_entry(void);
+extern void tablesync_guard_check_entry(void);
+
 /* ---------- tablesync_state.c ---------- */
 
 extern void tablesync_save_state(PGconn *conn);

@@ -112,8 +112,10 @@ replay_entry(const MemberRows *rows, int i)
 	}
 	error_context_stack = &context;
 	schema_log_begin_replay();
+	tablesync_guard_begin_entry();
 	if (len > 0)
 		apply_stored_write_set(index, (uint32) strtoul(member_value(rows, i, 2), NULL, 10), committed, data, len);
+	tablesync_guard_check_entry();
 	schema_log_store(index, committed);
 	foreach(lc, schema_log_released())
 		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._catch_up VALUES (%u) ON CONFLICT DO NOTHING", lfirst_oid(lc)));

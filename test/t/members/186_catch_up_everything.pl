@@ -48,10 +48,12 @@ $c->ddl(q(
 	CREATE TABLE tally (id int PRIMARY KEY, n quorum.counter); INSERT INTO tally VALUES (1, 0);
 	SELECT quorum.add_table('tally', asynchronous => true);
 	CREATE TABLE cache (k int, v int); SELECT quorum.remove_table('cache');
+	CREATE TABLE draft (id int); CREATE TABLE blank (); SELECT quorum.remove_table('draft'), quorum.remove_table('blank');
+	CREATE FUNCTION last_id() RETURNS int LANGUAGE sql STABLE RETURN (SELECT max(id) FROM account);
 	CREATE SEQUENCE ticket;
 	CREATE EXTENSION citext VERSION '1.4'; CREATE EXTENSION ltree;
 ));
-$late->safe_psql($db, 'INSERT INTO cache VALUES (1, 3)');
+$late->safe_psql($db, 'INSERT INTO cache VALUES (1, 3); INSERT INTO draft VALUES (1)');
 $c->only_on($late, q(CREATE VIEW own_view AS SELECT id FROM account; CREATE TYPE colour AS (own int)));
 my $holder = $c->hold_changes($late);
 $late->safe_psql($db, 'UPDATE tally SET n = n + 1');
@@ -80,6 +82,8 @@ $c->leave_behind($late, sub {
 		CREATE INDEX CONCURRENTLY by_cents ON account (cents);
 		COMMENT ON VIEW balance IS 'new';
 		INSERT INTO account (cents, name) VALUES (1, 'third'); REFRESH MATERIALIZED VIEW total;
+		ALTER TABLE blank ADD seen int DEFAULT last_id(); ALTER TABLE cache ADD FOREIGN KEY (k) REFERENCES account;
+		ALTER TABLE draft ADD seen int DEFAULT last_id();
 		ALTER TABLE cache ALTER v TYPE bigint USING v * 100; ALTER TABLE cache RENAME TO memo;
 		INSERT INTO month VALUES (1), (2); ALTER TABLE month DETACH PARTITION month_1;
 		INSERT INTO leaves DEFAULT VALUES; ALTER TABLE leaves SET UNLOGGED;
@@ -110,6 +114,9 @@ $c->restart($one, $two);
 
 $c->wait_until('it has tried again', sub { apply_health($late) =~ /^critical/ });
 $c->only_on($late, 'ALTER FUNCTION stamp() COST 7; ALTER TYPE colour RENAME TO own_colour');
+$c->wait_until('it has come to its own rows', sub { apply_health($one) =~ /draft|stamp/ });
+like(apply_health($one), qr/^critical.*statement on table "draft" reads table "account"/, 'no value is computed from an emptied table');
+$late->safe_psql($db, 'DELETE FROM draft');
 $c->wait_until('it has got further', sub { apply_health($one) =~ /stamp/ });
 like(apply_health($one), qr/^critical.*schema of this server is not the cluster's: function public.stamp/, 'the result is compared');
 $c->fails_with($late, 'TABLE account', '55000', undef, 'before it serves');
