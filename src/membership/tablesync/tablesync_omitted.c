@@ -12,7 +12,8 @@
  * It omits invalid indexes, although the other members may well have them valid.
  *
  * A table that inherits would get its parents' columns first, even those that
- * they have gained later.
+ * they have gained later. And a restore derives some properties anew, from a
+ * parent, a column or a base type, although the source's object has others.
  *
  *-------------------------------------------------------------------------
  */
@@ -100,6 +101,28 @@ static const char *const not_null_names =
 "FROM (SELECT conrelid, conname, conkey, contype, count(*) OVER (PARTITION BY connamespace, conname) AS namesakes "
 "FROM pg_constraint) c JOIN pg_attribute ON (attrelid, attnum) = (conrelid, conkey[1]) JOIN pg_class r ON r.oid = conrelid "
 "WHERE contype = 'n' AND namesakes > 1 AND relpersistence <> 't'";
+
+/*
+ * What a restore derives: the type of an identity's sequence, which LIKE makes bigint; the storage, compression and
+ * NOT NULL of an inherited column; a domain's default. And a replica identity outlasts its index.
+ */
+static const char *const derived_properties =
+"WITH parent AS (SELECT DISTINCT attname, attstorage, attcompression, attnotnull FROM pg_attribute "
+"WHERE attrelid IN (SELECT inhparent FROM pg_inherits)) "
+"SELECT format('ALTER SEQUENCE %s AS %s MINVALUE %s MAXVALUE %s', seqrelid::regclass, seqtypid::regtype, seqmin, seqmax) "
+"FROM pg_sequence JOIN pg_class c ON c.oid = seqrelid JOIN pg_depend ON (classid, objid, deptype) = (c.tableoid, c.oid, 'i') "
+"JOIN pg_attribute ON (attrelid, attnum) = (refobjid, refobjsubid) WHERE seqtypid <> atttypid AND relpersistence <> 't' "
+"UNION SELECT format('ALTER TABLE ONLY %s ALTER %I %s', c.oid::regclass, a.attname, change) "
+"FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid JOIN parent p USING (attname), LATERAL (VALUES "
+"(relkind = 'r' AND a.attstorage <> p.attstorage, 'SET STORAGE ' || "
+"CASE a.attstorage WHEN 'p' THEN 'PLAIN' WHEN 'e' THEN 'EXTERNAL' WHEN 'm' THEN 'MAIN' ELSE 'EXTENDED' END), "
+"(relkind = 'r' AND a.attcompression = '' AND p.attcompression <> '', 'SET COMPRESSION DEFAULT'), "
+"(p.attnotnull AND NOT a.attnotnull, 'DROP NOT NULL')) v(is_needed, change) "
+"WHERE is_needed AND a.attinhcount > 0 AND NOT a.attisdropped AND NOT relispartition AND relpersistence <> 't' "
+"UNION SELECT format('ALTER DOMAIN %s DROP DEFAULT', d.oid::regtype) FROM pg_type d JOIN pg_type b ON b.oid = d.typbasetype "
+"WHERE d.typdefault IS NULL AND (b.typtype = 'd' OR b.typdefault IS NOT NULL) AND NOT pg_is_other_temp_schema(d.typnamespace) "
+"UNION SELECT format('UPDATE pg_class SET relreplident = ''i'' WHERE oid = to_regclass(%L)', c.oid::regclass) FROM pg_class c "
+"WHERE relreplident = 'i' AND relpersistence <> 't' AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisreplident)";
 
 /* A partitioned index that has all of its parts stays valid when one of them becomes invalid. */
 static const char *const complete_indexes =
@@ -244,5 +267,6 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	*after = list_concat(*after, statements_from(source, settings_of_all_roles));
 	*after = list_concat(*after, statements_from(source, invalid_indexes));
 	*after = list_concat(*after, statements_from(source, not_null_names));
+	*after = list_concat(*after, statements_from(source, derived_properties));
 	*after = list_concat(*after, tablesync_parse(pstrdup(complete_indexes)));
 }

@@ -62,6 +62,18 @@ $one->safe_psql($db, <<'SQL');
 	CREATE TABLE wine (year int) INHERITS (drink);
 	ALTER TABLE drink ADD note text COLLATE "C", ALTER note SET STORAGE EXTERNAL;
 	INSERT INTO wine VALUES ('red', 2020, 'dry');
+	CREATE TABLE sweet (id int GENERATED ALWAYS AS IDENTITY, name text NOT NULL, recipe text);
+	CREATE TABLE sweet_copy (LIKE sweet INCLUDING ALL);
+	CREATE TABLE cake () INHERITS (sweet);
+	CREATE TABLE tart () INHERITS (cake);
+	ALTER TABLE ONLY sweet ALTER recipe SET STORAGE EXTERNAL, ALTER recipe SET COMPRESSION pglz;
+	DO $$ BEGIN ALTER TABLE cake ALTER name DROP NOT NULL; EXCEPTION WHEN invalid_table_definition THEN END $$;	-- not from 18 on
+	CREATE UNIQUE INDEX by_name ON sweet_copy (name);
+	ALTER TABLE sweet_copy REPLICA IDENTITY USING INDEX by_name;
+	DROP INDEX by_name;
+	CREATE DOMAIN grams AS int DEFAULT 100;
+	CREATE DOMAIN pinch AS grams;
+	ALTER DOMAIN pinch DROP DEFAULT;
 	CREATE TABLE no_partitions (id int PRIMARY KEY) PARTITION BY LIST (id);
 
 	CREATE FUNCTION day_of(timestamptz) RETURNS date LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1::date; END';
