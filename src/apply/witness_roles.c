@@ -111,15 +111,28 @@ run_statement(void *arg)
 	PlannedStmt pstmt = {.type = T_PlannedStmt,.commandType = CMD_UTILITY,.utilityStmt = change->stmt};
 
 	standard_ProcessUtility(&pstmt, change->sql, false, PROCESS_UTILITY_QUERY, NULL, NULL, None_Receiver, NULL);
+
+	/* The workers run as that role. PostgreSQL refuses this itself from 16 on. */
+	CommandCounterIncrement();
+	if (!superuser_arg(BOOTSTRAP_SUPERUSERID))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the role of initdb must remain a superuser")));
 }
 
-/* A witness that stopped for this would cost the cluster a vote. Roles that may now have too much are locked out instead. */
+/*
+ * A witness that stopped for this would cost the cluster a vote. Roles that may now have too much are locked out instead.
+ * A group has no login to lose, and its members would keep its rights.
+ */
 static void
 lock_out(const char *name, const char *reason)
 {
 	(void) internal_sql_value("UPDATE pg_authid SET rolcanlogin = false WHERE rolname = $1 RETURNING oid", SQL_TEXT(name));
+	if (!IsReservedName(name) && strcmp(name, "quorum_admin") != 0)
+		(void) internal_sql_value("DELETE FROM pg_auth_members WHERE roleid = $1 RETURNING member", SQL_OID(get_role_oid(name, true)));
 	ereport(WARNING,
-			(errmsg("role \"%s\" cannot log in to this witness, which could not follow a change of it: %s", name, reason)));
+			(errmsg("role \"%s\" cannot log in to this witness, which could not follow a change of it: %s", name, reason),
+			 errdetail("Its members lose their membership, unless it is a predefined role or quorum_admin.")));
 }
 
 static void

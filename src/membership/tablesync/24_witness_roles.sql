@@ -24,7 +24,8 @@ BEGIN
 				EXECUTE statement;
 			END LOOP;
 		ELSIF r.could_login AND (pg_has_role(r.id, 'quorum_admin', 'MEMBER')
-			OR EXISTS (SELECT FROM pg_authid WHERE (rolsuper OR rolcreaterole OR rolreplication) AND pg_has_role(r.id, oid, 'MEMBER')))
+			OR EXISTS (SELECT FROM pg_authid WHERE pg_has_role(r.id, oid, 'MEMBER')
+				AND (rolsuper OR rolcreaterole OR rolreplication OR rolname ~ '^pg_(read|write|execute)_(server_|all_data)')))
 		THEN
 			UPDATE pg_authid SET rolcanlogin = false WHERE oid = r.id;
 			RAISE WARNING 'role % cannot log in to this witness, since the cluster may have dropped it', r.id::regrole;

@@ -336,17 +336,33 @@ for ([ '', 't' ], map { [ $_, 'f' ] } 'SUPERUSER', 'IN ROLE quorum_admin', 'IN R
 	$c->only_on($w, 'DROP ROLE app, app_team');
 }
 
+my $groups = 'CREATE ROLE app_admins IN ROLE quorum_admin; CREATE ROLE clerk LOGIN IN ROLE app_admins; CREATE ROLE app_shell LOGIN IN ROLE pg_execute_server_program';
+$c->ddl($groups);
+$c->only_on($w, "$groups; GRANT CONNECT ON DATABASE $db TO app_admins");
+$c->ddl('DROP ROLE app_admins');
+follows('the end of a group that it cannot drop');
+
 $c->leave_behind($w, sub { $n1->safe_psql($db, q(ALTER ROLE CURRENT_USER PASSWORD 'newer'; ALTER ROLE ops2 RENAME TO ops3; GRANT quorum_admin TO ops3; DROP ROLE steward)) });
 $w->start;
 follows('what it has missed');
 
 $c->leave_behind($w, sub {
-	$n1->safe_psql($db, q(ALTER ROLE CURRENT_USER PASSWORD 'newest'; ALTER ROLE ops3 LOGIN; REVOKE quorum_admin FROM ops3));
+	$n1->safe_psql($db, q(ALTER ROLE CURRENT_USER PASSWORD 'newest'; ALTER ROLE ops3 LOGIN; REVOKE quorum_admin FROM ops3; DROP ROLE app_shell));
 	$c->settle;
 	$_->safe_psql($db, 'UPDATE quorum._schema_log SET statements = NULL') for $n1, $n2;
 });
 $w->start;
 follows('also when those statements were pruned');
+is($c->ask($w, q(SELECT rolcanlogin FROM pg_roles WHERE rolname = 'app_shell')), 'f', 'a role that was dropped meanwhile runs no programs there');
+
+# As if initdb had been given another name there.
+my $superuser = $c->ask($w, 'SELECT quote_ident(current_user)');
+$c->only_on($w, "UPDATE pg_authid SET rolname = 'app_founder' WHERE oid = 10; CREATE ROLE $superuser SUPERUSER LOGIN");
+$c->ddl('CREATE ROLE app_founder SUPERUSER; ALTER ROLE app_founder NOSUPERUSER');
+$w->restart;
+$c->ddl('ALTER ROLE clerk NOLOGIN');
+is($c->ask($w, q(SELECT rolsuper, rolcanlogin FROM pg_roles WHERE rolname IN ('app_founder', 'clerk') ORDER BY rolname)), "t|f\nf|f",
+	'the role of its workers is locked out instead of demoted, and it goes on');
 
 $_->stop('immediate') for $c->alive;
 done_testing();
