@@ -4,7 +4,8 @@
 -- Dumping
 --
 
--- The newest value of each register: of a majority if one answers, and of this server.
+-- The newest value of each register: of a majority if one answers, else of this server. A clone also
+-- has the rows of its source, which no later deletion has reached.
 CREATE FUNCTION quorum._dumped_registers() RETURNS SETOF jsonb
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -29,7 +30,8 @@ BEGIN
 	SELECT jsonb_build_object('name', name, 'owner', role, 'value', value, 'version', version)
 	FROM (
 		SELECT DISTINCT ON (name) * FROM (
-			SELECT r.* FROM unnest(states) s, jsonb_populate_recordset(NULL::quorum.register, s) r UNION ALL TABLE quorum.register) known
+			SELECT r.* FROM unnest(states) s, jsonb_populate_recordset(NULL::quorum.register, s) r
+			UNION ALL SELECT * FROM quorum.register WHERE NOT granted AND node_id = (SELECT quorum._register_last_acceptor())) known
 		ORDER BY name, accepted DESC NULLS LAST) newest, quorum._tag_owner(owner) role
 	WHERE version > 0 AND role IS NOT NULL;
 END
@@ -54,13 +56,24 @@ WHERE tgname = 'quorum_fence' AND tgparentid = 0 AND tgfoid = 'quorum.fence_row'
 	AND encode(tgargs, 'escape') ~ '^\d{1,9}\\000';
 REVOKE ALL ON quorum._fence_trigger FROM PUBLIC;
 
+-- Those of a replicated schema would become replicated by a restore.
+CREATE VIEW quorum._ordinary_table AS
+SELECT c.oid::regclass AS rel, nspname AS schema_name FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+WHERE relkind IN ('r', 'p') AND relpersistence = 'p' AND NOT relispartition AND nspname !~ '^(pg_|quorum$|information_schema$)'
+	AND NOT EXISTS (SELECT FROM quorum.replicated_table WHERE relid = c.oid);
+REVOKE ALL ON quorum._ordinary_table FROM PUBLIC;
+
 CREATE FUNCTION quorum._dumped_state(OUT kind text, OUT data jsonb) RETURNS SETOF record
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 'tokens', jsonb_build_object('last', last) FROM quorum._last_token() last WHERE last > 0
 	UNION ALL
-	SELECT 'database', to_jsonb(d) FROM quorum.replicated_database d
+	SELECT 'database', to_jsonb(d) || jsonb_build_object('ordinary',
+		ARRAY(SELECT rel::text FROM quorum._ordinary_table WHERE schema_name <> ALL (d.except_schemas) ORDER BY 1))
+	FROM quorum.replicated_database d
 	UNION ALL
-	SELECT 'schema', to_jsonb(s) FROM quorum.replicated_schema s
+	SELECT 'schema', to_jsonb(s) || jsonb_build_object('ordinary',
+		ARRAY(SELECT rel::text FROM quorum._ordinary_table WHERE schema_name = s.schema_name ORDER BY 1))
+	FROM quorum.replicated_schema s
 	UNION ALL
 	SELECT 'table', jsonb_strip_nulls(jsonb_build_object('name', relid::regclass, 'asynchronous', asynchronous,
 		'merge_function', a.merge_function, 'search_path', a.search_path,
@@ -148,6 +161,25 @@ BEGIN
 END
 $$;
 
+-- One at a time, since a table stays replicated as long as a replicated one refers to it.
+CREATE FUNCTION quorum._restore_ordinary_tables() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	ordinary regclass[] := ARRAY(SELECT to_regclass(name) FROM quorum._restored, jsonb_array_elements_text(data->'ordinary') name);
+	free regclass;
+BEGIN
+	LOOP
+		SELECT relid INTO free FROM quorum.replicated_table t WHERE relid = ANY (ordinary::oid[]) AND NOT EXISTS (
+			SELECT FROM pg_constraint
+			JOIN quorum._tablesync_relation referring ON referring.relid = conrelid AND referring.table_id <> t.table_id
+			JOIN quorum._tablesync_relation referred ON referred.relid = confrelid AND referred.table_id = t.table_id)
+		LIMIT 1;
+		EXIT WHEN NOT FOUND;
+		PERFORM quorum.remove_table(free);
+	END LOOP;
+END
+$$;
+
 CREATE FUNCTION quorum._restore_asynchronous(rel regclass, data jsonb) RETURNS void
 LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -229,6 +261,7 @@ BEGIN
 	PERFORM quorum._restore_register(data) FROM quorum._restored WHERE kind = 'register';
 
 	PERFORM quorum._restore_replicated_tables();
+	PERFORM quorum._restore_ordinary_tables();
 	PERFORM quorum._restore_asynchronous(to_regclass(data->>'name'), data) FROM quorum._restored WHERE kind = 'table' AND (data->'asynchronous')::boolean;
 	PERFORM quorum._restore_fence(to_regclass(data->>'table'), to_regclass(data->>'memory')) FROM quorum._restored WHERE kind = 'fence';
 	WITH added AS (
@@ -244,7 +277,7 @@ COMMENT ON FUNCTION quorum.finish_restore() IS
 	'and makes fencing tokens go on above those of the dumped cluster. For superusers';
 
 REVOKE ALL ON FUNCTION quorum._dumped_registers(), quorum._last_token(), quorum._dumped_state(), quorum._set_aside(),
-	quorum._add_tables(regclass[]), quorum._restore_replicated_tables(),
+	quorum._add_tables(regclass[]), quorum._restore_replicated_tables(), quorum._restore_ordinary_tables(),
 	quorum._restore_asynchronous(regclass, jsonb), quorum._set_merge_function_under(regclass, regproc, text),
 	quorum._highest_token(regclass), quorum._restore_fence(regclass, regclass), quorum._restore_register(jsonb),
 	quorum.finish_restore() FROM PUBLIC;

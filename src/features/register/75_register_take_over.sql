@@ -1,5 +1,13 @@
 -- Registers after quorum.force_new_cluster(); called by _register_reconfigure() before the new voters count
 
+-- The node_id under which this data directory has last accepted or promised anything.
+CREATE FUNCTION quorum._register_last_acceptor() RETURNS bigint
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT node_id FROM (SELECT node_id, quorum.hlc_physical(accepted) FROM quorum.register UNION ALL TABLE quorum.register_floor) used(node_id, at)
+	WHERE at IS NOT NULL ORDER BY at DESC LIMIT 1
+$$;
+REVOKE ALL ON FUNCTION quorum._register_last_acceptor() FROM PUBLIC;
+
 -- A new cluster begins with what this data directory has accepted last. That is under another node_id
 -- after pg_upgrade, or in a backup whose WAL goes past a join. The other ids will be used again.
 CREATE FUNCTION quorum._register_take_over() RETURNS void
@@ -11,9 +19,7 @@ BEGIN
 	PERFORM FROM quorum.register_config WHERE cluster_id <> (SELECT cluster_id FROM quorum.status) FOR SHARE;
 	IF FOUND THEN
 		LOCK quorum.register IN EXCLUSIVE MODE;
-		SELECT node_id INTO latest
-		FROM (SELECT node_id, quorum.hlc_physical(accepted) FROM quorum.register UNION ALL TABLE quorum.register_floor) used(node_id, at)
-		WHERE at IS NOT NULL ORDER BY at DESC LIMIT 1;
+		latest := quorum._register_last_acceptor();
 		DELETE FROM quorum.register WHERE node_id <> latest;
 		DELETE FROM quorum.register_floor WHERE node_id <> latest;
 		UPDATE quorum.register SET node_id = me WHERE node_id <> me;

@@ -24,6 +24,8 @@ $old->ddl(qq($roles;
 	CREATE FUNCTION keep(base likes, kept likes, lost likes) RETURNS likes RETURN kept;
 	SELECT quorum.add_table('likes', asynchronous => true);
 	SELECT quorum.set_merge('likes', 'best', 'greatest'), quorum.set_merge_function('likes', 'keep');
+	CREATE TABLE batch (id int PRIMARY KEY); CREATE TABLE line (id int REFERENCES batch); INSERT INTO batch VALUES (1);
+	SELECT quorum.remove_table('line'); SELECT quorum.remove_table('batch');
 	CREATE TABLE job (resource text, token bigint);
 	SELECT quorum.fence_table('job', 'resource', 'token');
 	CREATE FUNCTION ship(ctx jsonb) RETURNS jsonb RETURN ctx->'input';
@@ -38,6 +40,10 @@ $old->merged;
 
 sub server { return ('-h', $_[0]->host, '-p', $_[0]->port, '-d', $_[1] // $db); }
 sub rows_of { return $_[0]->safe_psql($_[1] // $db, 'TABLE parent; TABLE cut; TABLE likes; SELECT * FROM job ORDER BY 1'); }
+
+# As a clone has it from its source, where the register was deleted and purged later.
+$o->safe_psql($db, q(INSERT INTO quorum.register SELECT 99, 'purged', promised, accepted, owner, value, version FROM quorum.register WHERE name = 'r'));
+is($o->safe_psql($db, q(SELECT data->>'name' FROM quorum.dumped_state() WHERE kind = 'register')), 'r', 'a dump has no deleted register');
 
 command_ok([ 'pg_dump', server($o), '-Fc', '-f', "$dir/dump" ], 'pg_dump');
 my ($text, $complaint) = run_command([ 'pg_dump', server($o), '-U', 'backup' ]);
@@ -83,6 +89,7 @@ command_ok([ 'pg_quorum', server($n1), 'restore', "$dir/dump" ], 'pg_quorum rest
 $c->settle;
 is(rows_of($n2), rows_of($o), 'the other member has the rows');
 is($n2->safe_psql($db, $state), $o->safe_psql($db, $state), 'and all state that a dump has');
+is($n2->safe_psql($db, q(SELECT rel FROM quorum.tables WHERE table_name IN ('batch', 'line', 'parent'))), 'parent', 'ordinary tables stay so');
 is($n2->safe_psql($db, q(SELECT rel FROM quorum.tables WHERE is_asynchronous; SELECT column_name, method FROM quorum.async_column;
 	SELECT merge_function FROM quorum.async_table)), "likes\nbest|greatest\npublic.keep", 'an asynchronous table is merged as before');
 is($n2->safe_psql($db, q(SET ROLE app; SELECT * FROM quorum.register_cas('r', 2, '3'); SELECT version FROM quorum.register_get('gone'))),
