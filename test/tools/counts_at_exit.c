@@ -4,7 +4,7 @@
  *
  * Most tests end with an immediate shutdown, in which a process leaves by
  * _exit(). gcov would then lose all that the workers have counted.
- * stage.sh exports gcov's function from the library, under another name.
+ * stage.sh gives gcov's function a name that the library's exports.map admits.
  */
 #include <dlfcn.h>
 #include <stddef.h>
@@ -14,7 +14,7 @@
 void
 _exit(int status)
 {
-	void		(*write_counts) (void) = (void (*) (void)) dlsym(RTLD_DEFAULT, "write_gcov_counts");
+	void		(*write_counts) (void) = (void (*) (void)) dlsym(RTLD_DEFAULT, "write_counts_main");
 
 	if (write_counts != NULL)
 		write_counts();

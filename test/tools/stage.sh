@@ -28,7 +28,7 @@ case $checks in
 	none) flags= ;;
 	# A server without assertions has ExceptionalCondition() for this very purpose.
 	assert | valgrind) flags=-DUSE_ASSERT_CHECKING ;;
-	coverage) flags='-DUSE_ASSERT_CHECKING --coverage -O0 -Wl,-u,__gcov_dump,--defsym=write_gcov_counts=__gcov_dump' werror= ;;
+	coverage) flags='-DUSE_ASSERT_CHECKING --coverage -O0 -Wl,-u,__gcov_dump,--defsym=write_counts_main=__gcov_dump' werror= ;;
 	sanitize)
 		flags='-DUSE_ASSERT_CHECKING -fsanitize=address,undefined'
 		werror=	# gcc warns falsely about instrumented code
