@@ -312,7 +312,8 @@ foreach my $case (
 	[ 'the end of a procedure', \&refused, bound('CALL goes_on()') . bound($ADD) . SYNC ],
 	[ "a function's cursor", \&refused, bound('SELECT opens()') . PlainQuery::message('E', pack 'Z*N', 'opened', 0) . bound($ADD) . SYNC ],
 	[ "a parameter's check that writes", \&refused, bound($ADD) . bound('SELECT $1::counted', 1) . SYNC ],
-	[ 'an empty query', \&refused, bound($ADD) . simple('') ],
+	# From 18 on, an empty query does not end a pipeline's transaction.
+	QuorumCluster::major() < 18 ? [ 'an empty query', \&refused, bound($ADD) . simple('') ] : (),
 	[ 'a FunctionCall message', \&canceled,
 		bound($ADD) . PlainQuery::message('F', pack 'Nnnn', $c->ask($here, q(SELECT 'waits'::regproc::oid)), 0, 0, 0) ])
 {
