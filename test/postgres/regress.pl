@@ -271,7 +271,7 @@ for my $i (0 .. $#files)
 	my $diff = $same ? '' : difference($file, $result);
 	my $differ = () = $diff =~ /^(?!\+\+\+ |--- )[+-]/mg;
 	my $known = $known{$file} // 0;
-	my $good = !@lines && ($known eq 'varies' || $differ == $known);
+	my $good = !@lines && ($known eq 'varies' || grep { $differ == $_ } split /\|/, $known);
 	my $verdict = $cause // ($good ? 'good' : @lines ? 'internal error' : 'output differs') . ($differ || $known ? ", $differ lines, $known known" : '');
 	keep_output($file, $diff, @lines) if @lines || $diff;
 	push @lines, split /\n/, $diff;
