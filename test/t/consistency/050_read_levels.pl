@@ -5,6 +5,8 @@
 # The lag is made by quorum.debug_apply_hold. First all cells run against a
 # follower that stays behind, with a short quorum.read_timeout; then again, at
 # the same time, against one that is let go while they wait.
+#
+# Set-up: quorum.max_member_lag, since a busy machine may hold the follower for longer.
 use strict;
 use warnings;
 
@@ -15,7 +17,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3);
+my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_member_lag = 0\n");
 
 $c->found;
 my $leader = $c->wait_for_leader;
