@@ -195,7 +195,8 @@ sub surround
 	my $role = 'SET LOCAL ROLE ' . $self->any('role');
 
 	# Before 17, DROP ROLE leaves what a script has granted in pg_init_privs, and a dump shows the role's OID.
-	my @script = $statement =~ /GRANT|REVOKE/ ? () : "SET LOCAL application.script = $quoted;\nCREATE EXTENSION any_script;\n$DISSOLVE_EXTENSION";
+	# A script that changes the role is refused (doc/limitations.md).
+	my @script = $statement =~ /GRANT|REVOKE|SET LOCAL ROLE/ ? () : "SET LOCAL application.script = $quoted;\nCREATE EXTENSION any_script;\n$DISSOLVE_EXTENSION";
 
 	return pick(@script,
 		"DO \$do\$ BEGIN BEGIN EXECUTE $quoted; RAISE no_data_found; EXCEPTION WHEN no_data_found THEN END; EXECUTE $quoted; END \$do\$",
