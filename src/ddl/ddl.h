@@ -48,6 +48,8 @@ extern int	ddl_depth;
 /* Utility statements of any kind that are running. */
 extern int	ddl_utility_depth;
 
+extern PGDLLEXPORT Datum quorum_execute_ddl(PG_FUNCTION_ARGS);
+
 /* Set inside quorum.execute_ddl(), where every statement is replicated. */
 extern bool ddl_forced;
 

@@ -19,7 +19,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "commands/trigger.h"
-#include "executor/spi.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
@@ -61,10 +61,7 @@ set_child_trigger(Oid relid, bool wanted)
 		psprintf("CREATE TRIGGER " CHILD_TRIGGER " AFTER INSERT OR UPDATE ON %s FOR EACH ROW EXECUTE FUNCTION quorum.inherited_fence_row()", name) :
 		psprintf("DROP TRIGGER " CHILD_TRIGGER " ON %s", name);
 
-	if (SPI_connect() != SPI_OK_CONNECT ||
-		SPI_execute(psprintf("SELECT quorum.execute_ddl(%s::pg_catalog.text)", quote_literal_cstr(statement)), false, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not run \"%s\"", statement);
-	SPI_finish();
+	(void) DirectFunctionCall1(quorum_execute_ddl, CStringGetTextDatum(statement));
 }
 
 /* Of this table and all below it, exactly those with a fenced ancestor have the trigger afterwards. */
