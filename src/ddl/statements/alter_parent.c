@@ -1,0 +1,187 @@
+/*-------------------------------------------------------------------------
+ *
+ * alter_parent.c
+ *		The subcommands of ALTER TABLE that change a parent: INHERIT, ATTACH and DETACH PARTITION.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/partition.h"
+#include "catalog/pg_inherits.h"
+#include "miscadmin.h"
+
+#include "ddl/schema_commands.h"
+#include "ddl/statements/alter_table.h"
+#include "ddl/table_commands.h"
+#include "ddl/unlogged_rows.h"
+#include "feature.h"
+#include "lib/internal_sql.h"
+#include "rows/delivery.h"
+#include "rows/internal_entry.h"
+#include "rows/schema_log.h"
+
+/* The table loses its number, so its DDL lock has to come first. */
+void
+stop_replicating(DdlPlan *plan, Oid relid)
+{
+	if (!OidIsValid(relid) || !compat_owns_relation(relid, GetUserId()) || tables_id_of_oid(relid) == 0)
+		return;
+	ddl_lock_statement(plan);
+	table_command_remove(relid);
+}
+
+/* The child of a replicated table becomes one. */
+void
+inherit_search(const Alter *alter, AlterTableCmd *command)
+{
+	Oid			parent = ddl_relid(castNode(RangeVar, command->def));
+
+	if (OidIsValid(parent) && node_is_member() && (tables_id_of_oid(parent) != 0 || newtables_will_be_replicated(parent)) &&
+		ddl_may_join(alter->relid))
+		alter->plan->joins = alter->relid;
+}
+
+void
+inherit_check(const Alter *alter, AlterTableCmd *command)
+{
+	ddl_check_may_inherit(castNode(RangeVar, command->def));
+}
+
+void
+inherit_sent(const Alter *alter, AlterTableCmd *command)
+{
+	if (alter->plan->replicated && OidIsValid(alter->relid))
+		newtables_note(alter->relid);
+}
+
+RangeVar *
+partition_of(const AlterTableCmd *command)
+{
+	return castNode(PartitionCmd, command->def)->name;
+}
+
+/* A new table that gets a replicated partition has to become replicated now. */
+void
+attach_search(const Alter *alter, AlterTableCmd *command)
+{
+	Oid			root = alter->relid;
+	Oid			partition = ddl_relid(partition_of(command));
+
+	if (!node_is_member() || alter->plan->permanent == 0 || get_rel_relkind(root) != RELKIND_PARTITIONED_TABLE ||
+		!OidIsValid(partition) || get_rel_relispartition(partition) || tables_id_of_oid(root) != 0 || tables_id_of_oid(partition) == 0)
+		return;
+	while (get_rel_relispartition(root))
+		root = get_partition_parent(root, true);
+	if (!newtables_will_be_replicated(root))
+		ddl_refuse(psprintf("replicated table \"%s\" cannot be a partition of \"%s\", which is not replicated",
+							partition_of(command)->relname, alter->stmt->relation->relname),
+				   "Add the partitioned table with quorum.add_table first.");
+	alter->plan->joins = root;
+}
+
+void
+attach_check(const Alter *alter, AlterTableCmd *command)
+{
+	ddl_check_may_inherit(partition_of(command));
+	if (alter->plan->replicated)
+		ddl_check_logged(partition_of(command), false);
+}
+
+/*
+ * Rows pass from one table's number to another's, and the marks of members on which they differ go with them
+ * (membership/verify_mark.c). If the statement is rolled back, the next comparison clears these.
+ */
+static void
+carry_marks(Oid from, Oid to)
+{
+	char	   *marks = internal_sql_value("SELECT format('%L, %L, %L, %L', array_agg($2::int), array_agg(node_id), array_agg(node_name), "
+										   "array_agg('{true}'::text)) FROM quorum.difference WHERE table_id = $1 AND $2 <> 0 HAVING count(*) > 0",
+										   SQL_INT8(tables_id_of_oid(from)), SQL_INT8(tables_id_of_oid(to)));
+
+	if (marks != NULL)
+		(void) logentry_submit(log_command(LOG_MARK, UINT64_FORMAT ", '{}', '{}', %s", node_applied_index(), marks));
+}
+
+/* The partition brings the same rows along on all members, and loses its own number to that of its root. */
+void
+attach_prepare(const Alter *alter, AlterTableCmd *command)
+{
+	Oid			partition = ddl_relid(partition_of(command));
+
+	if (ddl_may_join(partition) && table_command_rows_are_equal(partition))
+		table_command_add(partition, ROWS_REPLACED);
+	else if (ddl_may_join(partition) || newtables_will_be_replicated(partition))
+		table_command_add(partition, ROWS_HERE);
+	else
+	{
+		if (OidIsValid(partition) && compat_owns_relation(partition, GetUserId()))
+			carry_marks(partition, alter->relid);
+		stop_replicating(alter->plan, partition);
+		return;
+	}
+	/* no other member knows it as a replicated table */
+	if (compat_owns_relation(partition, GetUserId()) && tables_id_of_oid(partition) != 0)
+		table_command_remove(partition);
+}
+
+/* The partition gets or loses its part of each foreign key from or to the table. */
+void
+partition_reach(const Alter *alter, AlterTableCmd *command)
+{
+	ddl_reach_foreign_keys(alter->plan, alter->relid, 0);
+	ddl_reach_table(alter->plan, ddl_owned_relid(partition_of(command)));
+}
+
+/* A new table gets the partition before it is replicated. Other members may have rows in it, which the trial does not see. */
+void
+attach_sent(const Alter *alter, AlterTableCmd *command)
+{
+	if (newtables_will_be_replicated(alter->relid) && !newtables_will_be_replicated(ddl_relid(partition_of(command))))
+		delivery_note(FACT_ORDINARY_SCAN);
+}
+
+void
+attach_jobs(const Alter *alter, AlterTableCmd *command)
+{
+	alter->needs->tables = list_concat(alter->needs->tables, ddl_with_children(partition_of(command)));
+}
+
+void
+attach_adapt(const Alter *alter, AlterTableCmd *command)
+{
+	unlogged_discard_on_reader(ddl_relid(partition_of(command)));
+}
+
+/* The partition's rows are checked, and those of the default one. */
+void
+attach_trial(const Alter *alter, AlterTableCmd *command)
+{
+	ddl_empty_for_trial(RangeVarGetRelid(partition_of(command), AccessExclusiveLock, true));
+	if (get_rel_relkind(alter->relid) == RELKIND_PARTITIONED_TABLE)
+		ddl_empty_for_trial(get_default_partition_oid(alter->relid));
+}
+
+/* In a replicated schema it stays replicated, as a table of its own. */
+void
+detach_sent(const Alter *alter, AlterTableCmd *command)
+{
+	Oid			table = ddl_relid(partition_of(command));
+
+	if (!alter->plan->replicated || !OidIsValid(table) || get_rel_relkind(table) == RELKIND_FOREIGN_TABLE)
+		return;
+	if (schema_is_replicated(get_rel_namespace(table)))
+	{
+		table_command_add(table, ROWS_EVERYWHERE);
+		carry_marks(alter->relid, table);
+	}
+	else
+		table_command_check_unreferenced(table);
+}
+
+void
+detach_adapt(const Alter *alter, AlterTableCmd *command)
+{
+	if (tables_id_of_oid(alter->relid) != 0)
+		schema_log_note_release(ddl_relid(partition_of(command)));
+}
