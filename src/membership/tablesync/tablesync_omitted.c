@@ -12,7 +12,7 @@
  * It omits invalid indexes, although the other members may well have them valid.
  *
  * A table that inherits would get its parents' columns first, even those that
- * they have gained later. And a restore derives some properties anew, from a
+ * they have gained later. And a restore derives some properties again, from a
  * parent, a column or a base type, although the source's object has others.
  *
  *-------------------------------------------------------------------------

@@ -508,7 +508,7 @@ COMMENT ON FUNCTION quorum.fence_row() IS 'trigger that fence_table() puts on a 
 REVOKE ALL ON FUNCTION quorum.fence_row() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.fence_row() TO quorum_admin;
 
--- Whoever may create a child needs it. It applies only the fences of the table's own ancestors.
+-- Any role that may create a child needs it. It applies only the fences of the table's own ancestors.
 CREATE FUNCTION quorum.inherited_fence_row() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_inherited_fence_row' LANGUAGE C;
 COMMENT ON FUNCTION quorum.inherited_fence_row() IS 'trigger of the children that inherit from a fenced table';
