@@ -90,7 +90,7 @@ static uint32
 next_table_id(void)
 {
 	uint32		id;
-	uint32		range = 1 << 16;
+	uint32		range = 1 << 20;
 
 	do
 	{
