@@ -112,7 +112,7 @@ index_as_writer(void)
 	return index;
 }
 
-/* With this key, the leader refuses a member that may no longer write. */
+/* With this key, the leader refuses a member that has lost the right to write. */
 static void
 add_writer_key(void)
 {
