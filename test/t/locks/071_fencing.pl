@@ -84,6 +84,7 @@ is(state_of_error($a, 'COMMIT'), 'Q0001', 'granted elsewhere before the COMMIT: 
 is(state_of_error($a, "SELECT quorum.check_fence('race', $token)"), 'Q0001', 'and at once from then on');
 is(state_of_error($b, "BEGIN; SELECT quorum.check_fence('race', $later); UPDATE account SET v = 200 WHERE id = 1; COMMIT"), '',
 	'the newer token passes');
+$c->settle;
 is(state_of_error($a, "BEGIN; SELECT quorum.check_fence('race', $later); UPDATE account SET v = 300 WHERE id = 1; COMMIT"), '',
 	'for a session of another server, too');
 is(state_of_error($a, "BEGIN; SELECT quorum.check_fence('race', $later); INSERT INTO own VALUES (1, 1); COMMIT"), '',
