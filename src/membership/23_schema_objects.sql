@@ -337,6 +337,8 @@ AS $$
 			SELECT classoid, objoid, objsubid, description FROM pg_description WHERE objoid >= 16384 AND classoid <> 'pg_extension'::regclass
 			UNION ALL SELECT classoid, objoid, objsubid, provider || ' ' || label FROM pg_seclabel
 			UNION ALL SELECT classoid, objoid, 0, description FROM pg_shdescription WHERE classoid = 'pg_authid'::regclass
+			UNION ALL SELECT classoid, objoid, 0, label FROM (
+				SELECT classoid, objoid, quorum._since_1_2(provider || ' ' || label) AS label FROM pg_shseclabel) s WHERE label IS NOT NULL
 		) c, concat((SELECT attname FROM pg_attribute WHERE attrelid = objoid AND attnum = objsubid AND objsubid > 0), '|', description) line
 		GROUP BY 1, 2
 	), named AS MATERIALIZED (

@@ -16,6 +16,7 @@
 #include <access/xact.h>
 #include <catalog/indexing.h>
 #include <catalog/pg_type.h>
+#include <commands/seclabel.h>
 #include <commands/tablecmds.h>
 #include <commands/trigger.h>
 #include <executor/spi.h>
@@ -46,9 +47,21 @@ PG_FUNCTION_INFO_V1(neighbor_break_channel);
 PG_FUNCTION_INFO_V1(neighbor_trigger);
 PG_FUNCTION_INFO_V1(neighbor_invalidations);
 
+PGDLLEXPORT void _PG_init(void);
 PGDLLEXPORT void neighbor_worker(Datum database);
 
 #define QUEUE_BYTES 65536
+
+static void
+accept_label(const ObjectAddress *object, const char *label)
+{
+}
+
+void
+_PG_init(void)
+{
+	register_label_provider("neighbor", accept_label);
+}
 
 static HeapTuple
 make_row(Relation rel, Datum id, Datum v)

@@ -518,6 +518,8 @@ role_of(Node *stmt)
 		return ((CreateRoleStmt *) stmt)->role;
 	if (IsA(stmt, CommentStmt) && ((CommentStmt *) stmt)->objtype == OBJECT_ROLE)
 		return strVal(((CommentStmt *) stmt)->object);
+	if (IsA(stmt, SecLabelStmt) && ((SecLabelStmt *) stmt)->objtype == OBJECT_ROLE)
+		return strVal(((SecLabelStmt *) stmt)->object);
 	if (IsA(stmt, AlterRoleStmt))
 		role = ((AlterRoleStmt *) stmt)->role;
 	else if (IsA(stmt, AlterRoleSetStmt))

@@ -2,6 +2,7 @@
 # the extension; make check-clients tries real ones.
 #
 # Set-up: dynamic_library_path, for the functions in C.
+# Set-up: shared_preload_libraries, for a provider of security labels.
 # Set-up: quorum.max_log_size, so that a member needs a table sync.
 use strict;
 use warnings;
@@ -12,7 +13,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => $Neighbor::CONF . "quorum.max_log_size = '16MB'\n")->found;
+my $c = QuorumCluster->new(nodes => 3, conf => $Neighbor::CONF . "shared_preload_libraries = 'pg_quorum, neighbor'\nquorum.max_log_size = '16MB'\n")->found;
 my ($n1, $n2, $n3) = $c->nodes;
 my $path = '"$user", public, app';
 
@@ -23,9 +24,20 @@ $c->ddl($Neighbor::FUNCTIONS . "ALTER DATABASE $db SET search_path = $path");
 $c->fails_with($n1, "CREATE EXTENSION $_", '0A000', qr/extension "$_" does not work in a cluster.*DETAIL.*HINT/s, "$_ is refused") for qw(pgq timescaledb);
 $c->fails_with($n1, 'CREATE EXTENSION pgq_neighbor CASCADE', '0A000', qr/extension "pgq" does not work/, 'and what needs it');
 
+# --- security labels ---
+
+my $labels = q(SELECT string_agg(objtype || ' ' || label, ', ' ORDER BY objtype) FROM pg_seclabels);
+my $labeled = 'column secret, database ours, role trusted, schema open, table changed';
+
+$c->ddl(q(CREATE ROLE cleared; CREATE TABLE classified (v int); CREATE TEMP TABLE draft (); SECURITY LABEL ON TABLE draft IS 'mine';
+	SECURITY LABEL ON ROLE cleared IS 'trusted'; SECURITY LABEL ON SCHEMA public IS 'open'; SECURITY LABEL ON TABLE classified IS 'new';
+	SECURITY LABEL FOR neighbor ON COLUMN classified.v IS 'secret'; SECURITY LABEL ON DATABASE postgres IS 'ours'; DROP TABLE draft));
+is($c->ask($n2, $labels), $labeled =~ s/changed/new/r, 'security labels reach the other members');
+
 # --- scripts ---
 
 $c->leave_behind($n3, sub {
+	$n1->safe_psql($db, q(SECURITY LABEL ON TABLE classified IS 'changed'));
 	$n1->safe_psql($db, q(SET application.region = 'north: 1'; SET enable_hashjoin = off; SET work_mem = '5MB'; SET TimeZone = 'Asia/Tokyo';
 		CREATE EXTENSION neighbor));
 });
@@ -137,7 +149,10 @@ my $contents = q(SELECT extname, pg_describe_object(classid, objid, 0) FROM pg_d
 	WHERE deptype = 'e' AND extname <> 'pg_quorum' ORDER BY 1, 2);
 is($n4->safe_psql($db, $contents), $n1->safe_psql($db, $contents), 'and its extensions have the same contents');
 is($c->ask($_, 'SHOW search_path'), "$path, neighbor", "the database's path on " . $_->name) for $c->nodes;
+is($c->ask($_, $labels), $labeled, 'the security labels on ' . $_->name) for $n3, $n4;
 is($c->ask($n1, 'SELECT count(*) FROM quorum.verify() WHERE same IS NOT TRUE'), 0, 'the members are equal');
+$c->only_on($n4, q(UPDATE pg_shseclabel SET label = 'other' WHERE label = 'trusted'));
+like($c->ask($n1, 'SELECT v FROM quorum.verify() v WHERE NOT same'), qr/cleared/, "verify() compares a role's label");
 
 # --- an asynchronous table is replicated, and its first write says nothing else ---
 
