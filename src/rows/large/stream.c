@@ -33,6 +33,7 @@
 #include "node/remote/member_conn.h"
 #include "rows/capture.h"
 #include "lib/bytes.h"
+#include "lib/wait_point.h"
 #include "node/node.h"
 #include "rows/delivery.h"
 #include "rows/large/large_xact.h"
@@ -62,6 +63,8 @@ MemberGrace *
 stream_grace(void)
 {
 	grace.allowed_us = GRACE_US + (transaction_age_ms() * 1000 - grace.used_us) / 4;
+	if (WAIT_POINT_IS_SET("long-grace"))
+		grace.allowed_us += USECS_PER_HOUR;
 	return &grace;
 }
 

@@ -72,10 +72,13 @@ sub scenario
 {
 	my ($what, $first, $then, $status, $error) = @_;
 
+	# A member that is merely slow must not be given up.
+	$c->hold_at($origin, 'long-grace') if $status eq 'committed';
 	is($c->error_of($session, "BEGIN; $first"), '', "$what: begun");
 	my $xid = streamed();
 	ref $then ? $then->() : $session->query($then);
 	is($c->state_of_error($session, 'COMMIT'), $error // '', "$what: COMMIT");
+	$c->release_at($origin, 'long-grace');
 	ends_as($xid, $status, $what);
 }
 
@@ -106,7 +109,7 @@ scenario('a member crashes', rows(), sub { $c->kill9($others[1]); $session->quer
 scenario('a member pauses', rows(), sub {
 	my $pid = $c->ask($other, "SELECT pid $AHEAD");
 
-	# More than the sockets hold. Had the origin waited for it, it would have given up on it.
+	# More than the sockets hold.
 	kill 'STOP', $pid;
 	is($c->error_of($session, kilobytes(15000)), '', 'the origin does not wait');
 	kill 'CONT', $pid;
