@@ -55,7 +55,9 @@
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/sleep.h"
 #include "lib/unreadable.h"
+#include "lib/wait_point.h"
 #include "node/raft_worker/entry_kind.h"
 #include "node/flow_control.h"
 #include "node/node.h"
@@ -79,6 +81,7 @@
 #define QUIET_TEMP_CONFLICTS	5	/* of one entry, before it counts as a
 									 * stop */
 #define REPEAT_LOG_US		INT64CONST(60000000)
+#define TEST_LATENESS_US	25000
 
 /* As many as fit BATCH_US, judging by the last batch: flow control has to see progress. */
 static uint64 batch_entries = BATCH_ENTRIES;
@@ -394,6 +397,18 @@ count_batch(const Batch *batch)
 	stats_add(STAT_APPLIED_STATEMENTS, batch->statements);
 }
 
+/* For tests: each entry is applied late, as on a busy machine, but no fewer in a second. */
+static void
+be_late_for(uint64 index)
+{
+	static uint64 late_through = 0;
+
+	if (index <= late_through)
+		return;
+	late_through = node_commit_index();
+	node_nap(TEST_LATENESS_US);
+}
+
 /* Apply our entries starting at `first`, or pause after a failure. */
 static void
 apply_from(uint64 first)
@@ -404,6 +419,8 @@ apply_from(uint64 first)
 	volatile bool good = true;
 	Batch		batch;
 
+	if (WAIT_POINT_IS_SET("apply-late"))
+		be_late_for(first);
 	apply_skipped_index = apply_failures > 0 && skip_is_ordered(first) ? first : 0;
 	pgstat_report_activity(STATE_RUNNING, "applying entries of the log");
 	node_apply_busy(first);

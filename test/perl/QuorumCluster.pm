@@ -135,7 +135,8 @@ sub add_node
 
 	$node->init(@{ $args{init} // [] });
 	$self->{has_default_init}{$name} = !$args{init} && !$args{install_path};
-	mkdir $node->data_dir . '/wait_points', 0700 if $self->{wait_points};
+	mkdir $node->data_dir . '/wait_points', 0700 if $self->{wait_points} || $ENV{PGQ_APPLY_LATE};
+	append_to_file($node->data_dir . '/wait_points/apply-late', '') if $ENV{PGQ_APPLY_LATE};
 	$node->append_conf('postgresql.conf', $BASE_CONF . $self->{conf});
 	$node->append_conf('postgresql.conf',
 		"quorum.node_name = '$name'\nquorum.address = '127.0.0.1:$port'\n");
