@@ -263,6 +263,10 @@ SELECT quorum.advisory_unlock('b');
 SELECT count(*) FROM quorum.lost_locks();
 SELECT quorum.lock_safe_time();
 SELECT quorum.check_fence('b', :b);
+SELECT quorum.advisory_lock(4711) > :b AS locked;
+SELECT quorum.break_lock(4711, 'by its number');
+SELECT key_type, key FROM quorum.lost_locks();
+SELECT quorum.advisory_unlock(4711);
 
 -- elections
 SELECT quorum.election_campaign('e', 'host=here') AS e \gset

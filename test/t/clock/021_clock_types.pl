@@ -102,6 +102,24 @@ for my $binary ('false', 'true')
 	$two->safe_psql($db, 'DROP SUBSCRIPTION clocks; TRUNCATE public.streamed');
 }
 
+# --- binary input that no server would write ---
+
+sub copy_vclock
+{
+	my $value = pack 'N (N/a* q>)*', @_ / 2, @_;
+	my $file = $one->basedir . '/vclock';
+
+	open my $out, '>:raw', $file or die "$file: $!";
+	print $out "PGCOPY\n\377\r\n\0", pack 'N N n N/a* s>', 0, 0, 1, $value, -1;
+	close $out;
+	return "CREATE TEMP TABLE received (v quorum.vclock); COPY received FROM '$file' (FORMAT binary); TABLE received";
+}
+
+is($one->safe_psql($db, copy_vclock(b => 2, a => 1)), '{a:1,b:2}', 'a binary vclock is sorted');
+$c->fails_with($one, copy_vclock(a => 1, a => 2), '22P03', qr/appears twice/, 'a node twice');
+$c->fails_with($one, copy_vclock(a => 0), '22P03', qr/not positive/, 'a counter of zero');
+$c->fails_with($one, copy_vclock('' => 1), '22P03', qr/DETAIL/, 'a node without a name');
+
 for my $server ($one, $two)
 {
 	unlike(slurp_file($server->logfile), qr/PANIC|TRAP:|was terminated by signal/, $server->name . ' logged no crash');

@@ -69,6 +69,21 @@ for (@sessions)
 	$c->settle;
 }
 
+# After a join, a restore or this REINDEX, a member has its indexes in another order.
+$c->ddl(q(CREATE TABLE twice (a int NOT NULL CONSTRAINT by_a UNIQUE, b int NOT NULL UNIQUE, v int); INSERT INTO twice VALUES (1, 1), (2, 2)));
+$c->only_on($two, 'REINDEX INDEX CONCURRENTLY by_a');
+for ([ 2, '', 'different rows do not conflict' ], [ 1, '40001', 'one row does' ])
+{
+	my ($row, $state, $what) = @$_;
+	my $session = $c->session($two);
+
+	$session->query_safe("BEGIN; UPDATE twice SET v = 2 WHERE a = $row");
+	$one->safe_psql($db, 'UPDATE twice SET v = 1 WHERE a = 1');
+	is($c->state_of_error($session, 'COMMIT'), $state, "two unique constraints in another order: $what");
+	$session->quit;
+	$c->settle;
+}
+
 # Each member computes the NaN, and processors give it different signs.
 $one->safe_psql($db, KeyCases::in_schema(q(INSERT INTO measured VALUES ('NaN'))));
 $c->settle;

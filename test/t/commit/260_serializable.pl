@@ -212,6 +212,7 @@ my @with_any_plan = (
 	[ 'a read that is rolled back', "SAVEPOINT s; $point; ROLLBACK TO s", set_v(1), set_v(2) ],
 	[ 'an UPDATE that is rolled back', 'SAVEPOINT s; UPDATE t SET other = 1 WHERE w = 1 AND id = 1 RETURNING v; ROLLBACK TO s', set_v(1), set_v(2) ],
 	[ 'an error that is caught', [ 'SAVEPOINT s; SELECT 1 / (v - 10) FROM t WHERE w = 1 AND id = 1', 'ROLLBACK TO s' ], set_v(1) ],
+	[ 'a filter that fails on a new row', 'SELECT FROM heap WHERE 10 / b = 3', 'INSERT INTO heap VALUES (5, 0)', undef, 'INSERT INTO heap VALUES (5, 1)' ],
 	[ 'a savepoint that is read-only', "SAVEPOINT s; SET TRANSACTION READ ONLY; $point; RELEASE s", set_v(1), 'UPDATE heap SET b = 0' ],
 	[ 'more reads than work_mem holds', 'SET LOCAL work_mem = 64; SELECT count(v_of(g)) FROM generate_series(300, 1, -1) g', set_v(1), 'UPDATE t SET other = 1' ],
 	[ 'more changes than are marked', 'SELECT FROM heap WHERE a = 4000', 'INSERT INTO heap SELECT g, g FROM generate_series(1, 4000) g',

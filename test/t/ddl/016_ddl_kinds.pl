@@ -246,6 +246,10 @@ step('a foreign partition', q(CREATE FOREIGN DATA WRAPPER fdw; CREATE SERVER far
 step('a table with a temporary child', q(CREATE TABLE par (v text); CREATE TEMP TABLE chi (PRIMARY KEY (v)) INHERITS (par); ALTER TABLE par ALTER v TYPE int USING length(v)));
 step('tables that change their tablespace', q(SET allow_in_place_tablespaces = on; CREATE TABLESPACE here LOCATION ''; CREATE TABLE spaced (a int) TABLESPACE here;
 	ALTER TABLE ALL IN TABLESPACE here SET TABLESPACE pg_default; DROP TABLESPACE here));
+step('a tablespace that the others lack', q(SET allow_in_place_tablespaces = on; CREATE TABLESPACE here LOCATION '';
+	ALTER TABLE spaced SET TABLESPACE here, ADD b int; ALTER TABLE spaced SET TABLESPACE pg_default; DROP TABLESPACE here));
+step("a schema with another role's table changes its owner", q(CREATE ROLE landlord; CREATE ROLE heir ROLE landlord; GRANT CREATE ON DATABASE postgres TO landlord;
+	CREATE SCHEMA estate AUTHORIZATION landlord; CREATE TABLE estate.rented (); SET ROLE landlord; ALTER SCHEMA estate OWNER TO heir));
 step('a partition bounded by the moment', q(CREATE TABLE p9 PARTITION OF p FOR VALUES FROM (extract(epoch FROM now())::int) TO (2147483647)));
 step('one bounded by chance', q(CREATE TABLE p7 PARTITION OF p FOR VALUES FROM ((random() * 1000)::int + 1000) TO (3000)));
 step('another one that is attached', q(CREATE TABLE p8 (LIKE p9); ALTER TABLE p ATTACH PARTITION p8 FOR VALUES FROM ((random() * 1000)::int + length('()') + 3000) TO (5000)));

@@ -14,7 +14,7 @@ my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_apply_delay = 100ms\n
 my ($origin, undef, $away) = $c->found->nodes;
 
 $c->ddl(q(CREATE TABLE t (id int PRIMARY KEY); CREATE UNLOGGED TABLE u (v int); CREATE UNLOGGED TABLE gone (v int);
-	CREATE ROLE kim LOGIN; CREATE ROLE lee; CREATE SEQUENCE free; CREATE DOMAIN amount AS int; CREATE UNLOGGED TABLE amounts (a amount);
+	CREATE SCHEMA elsewhere; CREATE ROLE kim LOGIN; CREATE ROLE lee; CREATE SEQUENCE free; CREATE DOMAIN amount AS int; CREATE UNLOGGED TABLE amounts (a amount);
 	CREATE FUNCTION f() RETURNS int RETURN 1; CREATE VIEW v AS SELECT 1 AS one));
 
 # Statement, what only the member has, its reason to stop, the repair, and what is true afterwards.
@@ -31,7 +31,9 @@ my @cases = (
 $c->only_on($away, join ';', (map { $_->[1] } @cases), 'INSERT INTO u VALUES (1), (1)', 'DROP TABLE gone');
 $away->stop;
 $c->wait_for_leader;
-$origin->safe_psql($db, join ";\n", 'ALTER TABLE u ADD UNIQUE (v)', 'ALTER TABLE gone ADD w int', 'DROP TABLE gone', map { $_->[0] } @cases);
+my @skipped = ('ALTER TABLE u ADD UNIQUE (v)', 'ALTER TABLE gone ADD w int', q(COMMENT ON COLUMN gone.v IS 'x'), 'GRANT SELECT ON gone TO PUBLIC',
+	'ALTER TABLE gone RENAME v TO x', 'ALTER TABLE gone SET SCHEMA elsewhere', 'DROP TABLE elsewhere.gone');
+$origin->safe_psql($db, join ";\n", @skipped, map { $_->[0] } @cases);
 $away->start;
 
 foreach my $case (@cases)
@@ -45,7 +47,7 @@ foreach my $case (@cases)
 }
 $c->settle;
 is($away->safe_psql($db, $_->[4]), 't', "after the repair it has applied $_->[0]") for @cases;
-is(scalar(() = slurp_file($away->logfile) =~ /schema statement of another member was skipped/g), 3,
+is(scalar(() = slurp_file($away->logfile) =~ /schema statement of another member was skipped/g), scalar @skipped,
 	'only the statements on unreplicated tables were skipped');
 
 # The trial gives up at the session's locks.
