@@ -23,6 +23,7 @@ find "$counts" -name '*.next.gcda' -delete
 
 mkdir -p "$out"
 lcov --quiet --capture --directory "$counts$tree" --base-directory "$tree" --no-external --output-file "$out/lcov.info"
+! grep -qE '^FNDA:(-|[0-9]{14})' "$out/lcov.info" || die "the counts in $out/lcov.info are damaged"
 genhtml --quiet --prefix "$tree" --output-directory "$out" "$out/lcov.info"
 awk -F '[:,]' -v tree="$tree/" '$1 == "SF" { file = substr($2, length(tree) + 1) } $1 == "FNDA" { calls[file " " $3] += $2 }
 	END { for (name in calls) if (calls[name] == 0) print name }' "$out/lcov.info" | sort >"$out/unreached"
