@@ -53,6 +53,7 @@
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "lib/internal_sql.h"
+#include "lib/subxact.h"
 #include "rows/session.h"
 #include "rows/writeset_build.h"
 #include "xact/state.h"
@@ -184,12 +185,18 @@ make_claim(void)
 	}
 }
 
+static bool
+is_too_late(void)
+{
+	return writeset_has_records() || mixed_has_ordinary_change();
+}
+
 static void
 ensure_claim(void)
 {
 	if (claim != CLAIM_NONE)
 		return;
-	if (writeset_has_records() || mixed_has_ordinary_change())
+	if (is_too_late())
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("quorum.idempotency_key must be set before the first change of a transaction"),
@@ -228,6 +235,45 @@ bool
 idempotency_skips_schema(bool replicated)
 {
 	return idempotency_requested() && idempotency_skips(replicated ? REL_REPLICATED : REL_ORDINARY);
+}
+
+/* Certification, which refuses a claim on a member that lags, would come too late. */
+static void
+await_committed_keys(void)
+{
+	int64		deadline_us = quorum_read_timeout_ms == 0 ? 0 : node_monotonic_us() + quorum_read_timeout_ms * INT64CONST(1000);
+	uint64		index;
+
+	node_require_applying();
+	if (!node_read_index(deadline_us, &index) || !node_wait_applied(index, deadline_us))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("could not find out whether idempotency key \"%s\" has committed before", quorum_idempotency_key),
+				 errdetail("This member has not reached the cluster's current state within quorum.read_timeout."),
+				 errhint("Retry on a member for which quorum.health is ok.")));
+}
+
+/* We make the claim, and take it back if it succeeds: the write that the key is meant for may be in a later transaction. */
+bool
+idempotency_is_duplicate(void)
+{
+	Subxact		subxact;
+
+	if (!idempotency_requested() || claim != CLAIM_NONE || is_too_late())
+		return claim == CLAIM_REPEATED;
+	await_committed_keys();
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		ensure_claim();
+		subxact_end(&subxact, claim == CLAIM_REPEATED);
+	}
+	PG_CATCH();
+	{
+		ReThrowError(subxact_catch(&subxact));
+	}
+	PG_END_TRY();
+	return claim == CLAIM_REPEATED;
 }
 
 /* ---------- ends ---------- */

@@ -18,6 +18,9 @@ extern void idempotency_define_settings(void);
 extern bool idempotency_skips_table(Oid relid);
 extern bool idempotency_skips_schema(bool replicated);
 
+/* Before an effect that no rollback undoes. True: the transaction is a duplicate. It uses up no key. */
+extern bool idempotency_is_duplicate(void);
+
 extern void idempotency_committed(bool with_entry);
 extern void idempotency_forget(void);
 extern void idempotency_subcommit(int nest_level);

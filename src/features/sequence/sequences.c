@@ -49,6 +49,7 @@
 #include "rows/capture.h"
 #include "lib/replace_calls.h"
 #include "rows/tables.h"
+#include "features/consistency/idempotency.h"
 #include "features/sequence/sequence_blocks.h"
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
@@ -391,7 +392,10 @@ set_value(Oid seq, int64 value, bool is_called)
 			sequence_renew_storage(rel);
 	}
 	if (good && !sequences_is_new(rel))
-		sequence_set(rel, value, is_called);
+	{
+		if (!idempotency_is_duplicate())
+			sequence_set(rel, value, is_called);
+	}
 	else
 	{
 		if (rel && sequences_is_new(rel))

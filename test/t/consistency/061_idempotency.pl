@@ -11,7 +11,7 @@ use Test::More;
 use Time::HiRes qw(usleep);
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3);
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1);
 my $n = 0;
 
 $c->found;
@@ -78,6 +78,19 @@ is($c->node(1)->safe_psql($db, q(UPDATE account SET v = -v; SELECT nextval('invo
 until_done('import', $import, $c->node(1));
 is($c->node(1)->safe_psql($db, q(UPDATE account SET v = -v; SELECT nextval('invoice') > 11, v FROM balance)), 't|11',
 	'its repetition leaves the sequence and a materialized view alone');
+
+my $early = q(BEGIN; SELECT setval('invoice', 100); INSERT INTO pay VALUES (998, 1, 'import'); COMMIT);
+my $lagging = $c->node(3);
+$c->settle;
+$c->hold_at($lagging, 'apply-row', '*: pay *');
+until_done('early', $early, $c->node(1));
+is($c->node(1)->safe_psql($db, q(SELECT nextval('invoice'))), 101, 'setval() before the first write');
+$c->wait_held_at($lagging, 'apply-row');
+is((with_key($lagging, 'early', "SET quorum.read_timeout = 50; $early"))[0], '55000', 'does not run on a member that may lack the key');
+$c->release_at($lagging, 'apply-row');
+until_done('early', $early, $_) for $c->nodes;
+is($c->node(1)->safe_psql($db, q(SELECT nextval('invoice') > 101)), 't', 'and does nothing in a repetition');
+is(until_done('unused', q(SELECT setval('invoice', 200); INSERT INTO pay VALUES (997, 1, 'import')), $c->node(1))->{duplicate}, 0, 'by itself it uses up no key');
 
 # The token of a repetition is that of the first
 my $token = $c->node(1)->safe_psql($db, q(SET quorum.idempotency_key = 'token';
