@@ -79,26 +79,11 @@ PG_FUNCTION_INFO_V1(quorum_do_remove_table);
 
 #define CATCH_UP_US INT64CONST(5000000)
 
+#define MEMBER_BITS		8		/* the low ones of a table's number */
+#define FIRST_DRAWN		((1 << 16) >> MEMBER_BITS)	/* members of version 1.1 draw below */
+#define LAST_DRAWN		(PG_INT32_MAX >> MEMBER_BITS)
+
 /* ---------- SQL on our own catalog ---------- */
-
-/*
- * Drawn at random: members that create tables concurrently need not coordinate.
- * Should two draw the same number, the table's exclusive key refuses one of them.
- * Three bytes at most in each row's record, for some ten thousand tables.
- */
-static uint32
-next_table_id(void)
-{
-	uint32		id;
-	uint32		range = 1 << 20;
-
-	do
-	{
-		id = 1 + pg_prng_uint32(&pg_global_prng_state) % (range - 1);
-		range = Min(range + (range >> 4), 1 << 30);
-	} while (tables_id_is_taken(id));
-	return id;
-}
 
 /* What all members must agree on, one line an item. */
 static char *
@@ -115,6 +100,29 @@ register_table(uint32 table_id, Relation rel)
 							  SQL_TEXT(get_namespace_name(RelationGetNamespace(rel))), SQL_TEXT(RelationGetRelationName(rel)));
 	tables_forget_caches();
 	CommandCounterIncrement();
+}
+
+/*
+ * Returns the table's number. It ends in this member's, so members need not coordinate, and the lock
+ * orders the sessions of one. Should members whose numbers end alike draw the same, the table's
+ * exclusive key refuses one of them. Three bytes in each row's record, for some thousand tables of each member.
+ */
+static uint32
+register_new_table(Relation rel)
+{
+	uint32		last = (1 << (21 - MEMBER_BITS)) - 1;
+	uint32		table_id;
+
+	LockDatabaseObject(RelationRelationId, tables_catalog_oid(), 1, ExclusiveLock);
+	do
+	{
+		CHECK_FOR_INTERRUPTS();
+		table_id = (uint32) pg_prng_uint64_range(&pg_global_prng_state, FIRST_DRAWN, last) << MEMBER_BITS | node_id() % (1 << MEMBER_BITS);
+		last = Min(last + (last >> 4), LAST_DRAWN);
+	} while (tables_id_is_taken(table_id));
+	register_table(table_id, rel);
+	UnlockDatabaseObject(RelationRelationId, tables_catalog_oid(), 1, ExclusiveLock);
+	return table_id;
 }
 
 void
@@ -598,10 +606,9 @@ add_checked_table(Oid relid, AddedRows where)
 	}
 	LockRelationOid(relid, ShareRowExclusiveLock);
 
-	table_id = next_table_id();
 	rel = drop_leftover_triggers(rel);
+	table_id = register_new_table(rel);
 	table_command_make_triggers(table_id, rel, false);
-	register_table(table_id, rel);
 	FEATURES_CALL(table_event, TABLE_ADDED, relid);
 
 	statement = log_command(staged ? LOG_ADD_TABLE_STAGED : LOG_ADD_TABLE, "%u, %s, %s, %s%s", table_id,

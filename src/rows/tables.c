@@ -443,7 +443,17 @@ tables_registered_id(Oid relid)
 bool
 tables_id_is_taken(uint32 table_id)
 {
-	return look_up(Anum_table_id, UInt32GetDatum(table_id), Anum_table_id) != 0;
+	Relation	catalog = open_catalog(AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	bool		is_taken;
+
+	ScanKeyInit(&key, Anum_table_id, BTEqualStrategyNumber, F_INT4EQ, UInt32GetDatum(table_id));
+	scan = systable_beginscan(catalog, compat_primary_key_index(catalog), true, SnapshotAny, 1, &key);
+	is_taken = HeapTupleIsValid(systable_getnext(scan));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return is_taken;
 }
 
 bool

@@ -73,7 +73,7 @@ extern PlannedStmt *tables_redirect_to_storage(PlannedStmt *pstmt);
 /* The inverse, whatever triggers the relation has; 0: none. Takes linear time. */
 extern uint32 tables_registered_id(Oid relid);
 
-/* Has any table had this number? */
+/* Has any table had this number, or has an open transaction of this member taken it? */
 extern bool tables_id_is_taken(uint32 table_id);
 
 /* Its number stays taken. The caller invalidates the caches. */

@@ -57,6 +57,13 @@ $c->ddl(q(
 ));
 @tables = qw(by_mood odd bumped cut);
 
+# --- members cannot draw the same number for their tables ---
+
+$_->safe_psql($db, 'CREATE TABLE made_on_' . $_->name . ' ()') for $c->nodes;
+$c->settle;
+is($c->ask($c->node(1), q(SELECT count(*) FROM quorum.tables t JOIN quorum.members m ON table_name = 'made_on_' || node_name WHERE table_id % 256 = node_id)),
+	3, "a table's number ends in that of its member");
+
 # --- rows of unusual kinds ---
 
 step('a key of an enum type', q(INSERT INTO by_mood VALUES ('sad', 1), ('happy', 2);
