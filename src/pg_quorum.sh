@@ -561,7 +561,7 @@ await()
 
 upgrade()
 {
-	local attempt safe started
+	local attempt committed safe started
 
 	[ -n "$restart" ] || require_local_server '; or give --restart COMMAND'
 	started=$(ask 'SELECT pg_postmaster_start_time()')
@@ -582,7 +582,10 @@ upgrade()
 		[ "$attempt" -lt 3 ] || die 'could not update the extension'
 	done
 	[ "$(ask "SELECT role = 'stopped' AND cluster_id IS NULL FROM quorum.status")" = f ] || return 0	# no cluster
-	await 'this server does not catch up; see quorum.status' 'SELECT has_quorum AND applied_index >= commit_index FROM quorum.status'
+	await 'this server does not reach a majority; see quorum.status' 'SELECT has_quorum FROM quorum.status'
+	# While others write, it may never have applied the newest entry.
+	committed=$(ask 'SELECT greatest(commit_index, (SELECT max(applied_index) FROM quorum.members)) FROM quorum.status')
+	await 'this server does not catch up; see quorum.status' "SELECT has_quorum AND applied_index >= $committed FROM quorum.status"
 	# After the last member, the cluster's version rises. An update that is still due elsewhere shows in health.
 	await "the cluster's version does not rise; see quorum.health" "SELECT quorum.cluster_version() = current_setting('quorum.version')
 		OR EXISTS (SELECT FROM quorum.members WHERE NOT reachable OR version <> current_setting('quorum.version'))

@@ -230,6 +230,7 @@ SKIP:
 	is(as_app($new, q(SELECT quorum.semaphore_acquire('pool', 1, quorum.lease_open('10 min')) > 0)), 't', 'a semaphore does not');
 
 	# A table sync takes a follower for its source, unless that seems to lag. Then another server tries.
+	$c->release_at($new, 'apply-late');
 	for my $case ([ $bin, $old, $new, '1.0 from 1.1' ], [ $ENV{PGQ_BIN}, $new, $old, '1.1 from 1.0' ])
 	{
 		my ($own_bin, $leader, $source, $what) = @$case;

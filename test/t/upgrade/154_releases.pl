@@ -162,8 +162,10 @@ sub upgrade
 
 	$c->wait_until('the load runs', sub { $c->acknowledged($load) > 10 });
 	wait_until_reached();
+	$c->hold_at($node, 'apply-late');
 	command_ok([ "$bin/pg_quorum", '-d', $node->connstr($db), 'upgrade', '--restart',
 		"$bin/pg_ctl restart -p $bin/postgres -D " . $node->data_dir . ' -l ' . $node->logfile ], $what);
+	$c->release_at($node, 'apply-late');
 	uses_files($node, $bin);
 	$node->_update_pid(1);
 	my $ops = $c->stop_load($load);
@@ -229,7 +231,7 @@ sub rolling_upgrade
 	is(slurp_file(extension_dir($new_bin) . '/' . basename($_)) eq slurp_file($_), 1, basename($_) . ' is as it was released')
 	  for glob extension_dir($old_bin) . '/pg_quorum--*.sql';
 
-	$c = QuorumCluster->new(nodes => 0, prefix => "r${commit}_", conf => "quorum.max_log_size = '16MB'\n");
+	$c = QuorumCluster->new(wait_points => 1, nodes => 0, prefix => "r${commit}_", conf => "quorum.max_log_size = '16MB'\n");
 	$c->add_node(install_path => dirname($old_bin)) for 1 .. 3;
 	my ($one, $two, $three) = $c->found->nodes;
 	my $kept = store_everything($one);
@@ -365,7 +367,7 @@ sub rolling_upgrade
 	ok(!$_->log_contains(qr/terminated by signal (?!9)|cannot be understood/), $_->name . ' has understood everything') for $c->nodes;
 	$_->stop('immediate') for $c->nodes;
 
-	$c = QuorumCluster->new(nodes => 1, prefix => "d${commit}_");
+	$c = QuorumCluster->new(wait_points => 1, nodes => 1, prefix => "d${commit}_");
 	my $node = $c->node(1);
 
 	$node->start;
@@ -381,7 +383,7 @@ sub start_unconverted
 {
 	my ($commit) = @_;
 
-	$c = QuorumCluster->new(nodes => 0, prefix => "s${commit}_");
+	$c = QuorumCluster->new(wait_points => 1, nodes => 0, prefix => "s${commit}_");
 	my $node = $c->add_node(install_path => dirname($bin_of{$commit}));
 
 	$node->start;
