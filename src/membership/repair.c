@@ -66,6 +66,7 @@
 #include "lib/internal_sql.h"
 #include "membership/repair.h"
 #include "rows/internal_entry.h"
+#include "rows/store/apply.h"
 #include "rows/tables.h"
 #include "membership/unverified.h"
 #include "membership/verify.h"
@@ -439,6 +440,7 @@ try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *mess
 		if (ProcDiePending)
 			PG_RE_THROW();
 		edata = subxact_catch(&subxact);
+		apply_rows_forget();
 		if (pg_atomic_read_u32(&prepared_state->must_yield) != 0)
 			ReThrowError(edata);	/* to be repeated without the prepared transaction */
 		member_disconnect_all();
