@@ -22,7 +22,7 @@
 static List *unchecked = NIL;	/* of TypeCacheEntry */
 
 Relation
-unchecked_input_relation(Relation rel, bool binary)
+unchecked_input_relation(Relation rel, CopyForm form)
 {
 	Relation	plain = palloc(sizeof(RelationData));
 
@@ -35,7 +35,7 @@ unchecked_input_relation(Relation rel, bool binary)
 		if (att->attisdropped)
 			continue;
 		att->atttypid = getBaseTypeAndTypmod(att->atttypid, &att->atttypmod);
-		if (binary && (att->atttypid == TEXTOID || att->atttypid == VARCHAROID || att->atttypid == BPCHAROID))
+		if (form == COPY_PACKED || (form == COPY_BINARY && (att->atttypid == TEXTOID || att->atttypid == VARCHAROID || att->atttypid == BPCHAROID)))
 			att->atttypid = BYTEAOID;
 	}
 	return plain;

@@ -16,11 +16,15 @@
 
 #include "utils/relcache.h"
 
-/*
- * For BeginCopyFrom(): the same columns, without defaults, generated columns and domains. In the
- * binary format strings are read as bytea, since any role can store one that is invalid in its encoding.
- */
-extern Relation unchecked_input_relation(Relation rel, bool binary);
+typedef enum CopyForm
+{
+	COPY_TEXT,
+	COPY_BINARY,				/* strings are read as bytea, since they may be invalid in their encoding */
+	COPY_PACKED					/* binary, and all columns are read as bytea */
+} CopyForm;
+
+/* For BeginCopyFrom(): the same columns, without defaults, generated columns and domains. */
+extern Relation unchecked_input_relation(Relation rel, CopyForm form);
 
 /*
  * In between, the domains anywhere within the relation's columns have no constraints.

@@ -131,7 +131,13 @@ $$;
 REVOKE ALL ON FUNCTION quorum._sequence_positions() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._sequence_positions() TO quorum_admin;
 
--- Is the type's binary form free of server-local OIDs?
+-- A value as a table sync sends it (tablesync_value.c).
+CREATE FUNCTION quorum._packed_value(value "any") RETURNS bytea
+AS 'MODULE_PATHNAME', 'quorum_packed_value' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
+REVOKE ALL ON FUNCTION quorum._packed_value("any") FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum._packed_value("any") TO quorum_admin;
+
+-- For a table sync with a member before 1.2: is the type's binary form free of server-local OIDs?
 CREATE FUNCTION quorum._travels_binary(t oid) RETURNS boolean
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	WITH RECURSIVE base AS (

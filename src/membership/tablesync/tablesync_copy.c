@@ -10,8 +10,9 @@
  * exported snapshot exists. The apply worker monitors the workers and the
  * connection that holds that snapshot.
  *
- * We use COPY on both sides, one row at a time: binary unless a column's
- * binary form contains OIDs. The tables have no indexes or triggers yet.
+ * We use COPY on both sides, one row at a time, with the values of tablesync_value.c.
+ * A source before 1.2 sends PostgreSQL's binary form, or text if that contains OIDs.
+ * The tables have no indexes or triggers yet.
  *
  * A worker exits when TablesyncShared.attempt no longer matches its own.
  *
@@ -170,7 +171,7 @@ copy_source(void *to, int least, int most)
 }
 
 static bool
-copy_read_row(CopyFromState state, ApplyBulk *bulk)
+copy_read_row(CopyFromState state, const PackedColumn *packed, ApplyBulk *bulk)
 {
 	MemoryContext values;
 	TupleTableSlot *row = apply_bulk_row(bulk, &values);
@@ -180,17 +181,21 @@ copy_read_row(CopyFromState state, ApplyBulk *bulk)
 	if (WAIT_POINT_IS_SET("discard-caches"))
 		InvalidateSystemCaches();
 	found = NextCopyFrom(state, NULL, row->tts_values, row->tts_isnull);
+	if (found && packed != NULL)
+		tablesync_unpack_row(packed, row);
 	MemoryContextSwitchTo(old);
 	return found;
 }
 
 static void
-copy_store_rows(CopyFromState state, Relation rel, ApplyBulk *bulk)
+copy_store_rows(CopyFromState state, Relation rel, CopyForm form, ApplyBulk *bulk)
 {
+	const PackedColumn *packed = form == COPY_PACKED ? tablesync_packed_columns(RelationGetDescr(rel)) : NULL;
+
 	unchecked_input_begin(rel);
 	PG_TRY();
 	{
-		while (copy_read_row(state, bulk))
+		while (copy_read_row(state, packed, bulk))
 			apply_bulk_store(bulk);
 	}
 	PG_FINALLY();
@@ -229,16 +234,37 @@ was_renamed(PGconn *conn, const TablesyncUnit *unit)
 
 /* COPY of a table rejects generated columns, so use a query. */
 static char *
-copy_statement(const TablesyncUnit *unit)
+copy_statement(const TablesyncUnit *unit, CopyForm form)
 {
-	return psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT%s", tablesync_column_list(unit->columns),
-					quote_qualified_identifier(unit->schema, unit->name), unit->binary ? " (FORMAT binary)" : "");
+	StringInfoData packed;
+	ListCell   *lc;
+
+	initStringInfo(&packed);
+	foreach(lc, unit->columns)
+		appendStringInfo(&packed, "%squorum._packed_value(%s)", packed.len > 0 ? ", " : "", quote_identifier(lfirst(lc)));
+	return psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT%s", form == COPY_PACKED ? packed.data : tablesync_column_list(unit->columns),
+					quote_qualified_identifier(unit->schema, unit->name), form != COPY_TEXT ? " (FORMAT binary)" : "");
 }
 
-static void
+static CopyForm
+unpacked_form(const TablesyncUnit *unit)
+{
+	return unit->binary ? COPY_BINARY : COPY_TEXT;
+}
+
+/* Goes to the rows in the saved copy. False if there are none. */
+static bool
+seek_saved_rows(const TablesyncUnit *unit, bool missing_ok, CopyForm *form)
+{
+	*form = saved_copy_seek(copy_statement(unit, COPY_PACKED), true) ? COPY_PACKED : unpacked_form(unit);
+	return saved_copy_seek(copy_statement(unit, *form), missing_ok);
+}
+
+static CopyForm
 copy_begin(PGconn *conn, const TablesyncUnit *unit)
 {
 	PGresult   *result;
+	CopyForm	form;
 
 	copy_forget_row();
 	copy_conn = conn;
@@ -246,16 +272,17 @@ copy_begin(PGconn *conn, const TablesyncUnit *unit)
 	copy_ended = false;
 	if (conn == NULL)
 	{
-		(void) saved_copy_seek(copy_statement(unit), false);
-		return;
+		(void) seek_saved_rows(unit, false, &form);
+		return form;
 	}
 
 	/* The rollback releases the locks there, which would add up over all tables. */
-	(void) member_query(conn, "SAVEPOINT copy");
-	result = member_exec(conn, copy_statement(unit));
+	form = member_query(conn, "SAVEPOINT copy; SELECT WHERE to_regproc('quorum._packed_value') IS NOT NULL")->n > 0 ? COPY_PACKED : unpacked_form(unit);
+	result = member_exec(conn, copy_statement(unit, form));
 	if (PQresultStatus(result) != PGRES_COPY_OUT)
 		member_remote_error(conn, result, "could not copy rows");
 	PQclear(result);
+	return form;
 }
 
 static void
@@ -284,29 +311,33 @@ copy_end(PGconn *conn, const TablesyncUnit *unit, uint64 rows)
 void
 tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit)
 {
-	copy_begin(conn, unit);
-	saved_copy_put_key(copy_statement(unit));
+	const CopyForm form = copy_begin(conn, unit);
+
+	saved_copy_put_key(copy_statement(unit, form));
 	while (copy_next_row())
 	{
 		CHECK_FOR_INTERRUPTS();
 		saved_copy_put(copy_row, copy_row_len);
 	}
-	copy_end(conn, unit, copy_messages - (unit->binary ? 1 : 0));
+	copy_end(conn, unit, copy_messages - (form != COPY_TEXT ? 1 : 0));
 }
 
 bool
 tablesync_has_saved_rows(const TablesyncUnit *unit)
 {
-	return saved_copy_seek(copy_statement(unit), true);
+	CopyForm	form;
+
+	return seek_saved_rows(unit, true, &form);
 }
 
 void
 tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 {
 	Relation	rel = table_open(into, RowExclusiveLock);
+	const CopyForm form = copy_begin(conn, unit);
 
 	/* Both sides have one encoding. Naming it would refuse invalid strings, which any role can store. */
-	List	   *options = list_make1(unit->binary ? makeDefElem("format", (Node *) makeString("binary"), -1) :
+	List	   *options = list_make1(form != COPY_TEXT ? makeDefElem("format", (Node *) makeString("binary"), -1) :
 									 makeDefElem("encoding", (Node *) makeString("SQL_ASCII"), -1));
 	List	   *names = NIL;
 	CopyFromState state;
@@ -318,17 +349,15 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	foreach(lc, unit->columns)
 		names = lappend(names, makeString(lfirst(lc)));
 
-	copy_begin(conn, unit);
-
 	/*
 	 * Use COPY only as a parser; the source has checked and computed
 	 * everything.
 	 */
 	user_code_begin(&saved, rel->rd_rel->relowner);
-	state = BeginCopyFrom(make_parsestate(NULL), unchecked_input_relation(rel, unit->binary), NULL, NULL, false,
+	state = BeginCopyFrom(make_parsestate(NULL), unchecked_input_relation(rel, form), NULL, NULL, false,
 						  copy_source, names, options);
 	bulk = apply_bulk_begin(rel);
-	copy_store_rows(state, rel, bulk);
+	copy_store_rows(state, rel, form, bulk);
 	rows = apply_bulk_end(bulk);
 	EndCopyFrom(state);
 	user_code_end(&saved);

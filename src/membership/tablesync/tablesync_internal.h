@@ -39,6 +39,7 @@
 
 #include "postgres.h"
 
+#include "executor/tuptable.h"
 #include "nodes/parsenodes.h"
 #include "nodes/pg_list.h"
 #include "port/atomics.h"
@@ -166,7 +167,7 @@ typedef struct TablesyncUnit
 	char	   *schema;
 	char	   *name;
 	List	   *columns;		/* of char *; the stored ones */
-	bool		binary;
+	bool		binary;			/* matters only for a source before 1.2 */
 	uint64		bytes;
 	bool		is_view;		/* may have been rewritten (tablesync_views.c) */
 } TablesyncUnit;
@@ -189,6 +190,16 @@ extern void tablesync_copy_stop(void);
 extern void tablesync_import_snapshot(PGconn *conn, const char *snapshot);
 
 extern PGDLLEXPORT void tablesync_copy_main(Datum arg);
+
+/* ---------- tablesync_value.c ---------- */
+
+typedef struct PackedColumn PackedColumn;
+
+extern bool tablesync_is_packed_column(const Expr *expr);
+extern PackedColumn *tablesync_packed_columns(TupleDesc desc);
+
+/* Replaces each result of quorum._packed_value() by the value. */
+extern void tablesync_unpack_row(const PackedColumn *columns, TupleTableSlot *row);
 
 /* ---------- tablesync_dump.c ---------- */
 
@@ -225,6 +236,11 @@ extern List *tablesync_copy_roles(TablesyncSource *source);
 
 /* Errors are fatal only for the source's replicated tables that were not here before; source may be NULL. */
 extern void tablesync_run_statements(List *statements, bool has_rows, const TablesyncSource *source);
+
+/* ---------- tablesync_grantor.c ---------- */
+
+/* Of the statement's object, and only in its catalog row. Returns the former one, which has to be restored. */
+extern Oid	tablesync_exchange_owner(const GrantStmt *stmt, Oid new_owner);
 
 /* ---------- tablesync_postpone.c ---------- */
 

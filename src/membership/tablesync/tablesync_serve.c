@@ -101,8 +101,8 @@ hide_added_members(Query *query)
 /* ---------- plain scans ---------- */
 
 /*
- * The user's table, if the query is SELECT of columns FROM ONLY that table; or InvalidOid.
- * It must have no expression, which could write to the table while that seems to have no index.
+ * The user's table, if the query is SELECT of plain or packed columns FROM ONLY that table; or InvalidOid.
+ * It must have no other expression, which could write to the table while that seems to have no index.
  */
 static Oid
 scanned_table(const Query *query)
@@ -119,7 +119,9 @@ scanned_table(const Query *query)
 		return InvalidOid;
 	foreach(lc, query->targetList)
 	{
-		if (!IsA(lfirst_node(TargetEntry, lc)->expr, Var))
+		const Expr *expr = lfirst_node(TargetEntry, lc)->expr;
+
+		if (!IsA(expr, Var) && !tablesync_is_packed_column(expr))
 			return InvalidOid;
 	}
 	return constraint_exclusion == CONSTRAINT_EXCLUSION_ON ? InvalidOid : entry->relid;
