@@ -348,6 +348,25 @@ replicated_target(const Script *script, const TablesyncStatement *statement)
 }
 
 static void
+grant_as(Oid grantor, const GrantStmt *stmt, const char *text)
+{
+	SavedRole	saved;
+	Oid			owner;
+
+	/* A parameter has neither owner nor schema. */
+	if (stmt->objtype == OBJECT_PARAMETER_ACL)
+	{
+		user_code_begin(&saved, grantor);
+		execute_for(grantor, text);
+		user_code_end(&saved);
+		return;
+	}
+	owner = tablesync_exchange_owner(stmt, grantor);
+	execute_for(owner, text);
+	(void) tablesync_exchange_owner(stmt, owner);
+}
+
+static void
 run_dumped_statement(const Script *script, const TablesyncStatement *statement)
 {
 	Node	   *stmt = statement->stmt;
@@ -355,11 +374,7 @@ run_dumped_statement(const Script *script, const TablesyncStatement *statement)
 
 	if (statement->grantor != NULL)
 	{
-		SavedRole	saved;
-
-		user_code_begin(&saved, get_role_oid(statement->grantor, false));
-		execute_for(GetUserId(), statement->text);
-		user_code_end(&saved);
+		grant_as(get_role_oid(statement->grantor, false), castNode(GrantStmt, stmt), statement->text);
 		return;
 	}
 
@@ -437,7 +452,7 @@ statement_has_failed(Script *script, const TablesyncStatement *statement, ErrorD
 	if (was_there(statement, edata))
 		return;
 
-	/* The grantor has since lost the use of the schema, so the owner stands in. */
+	/* The grantor has since lost its own privilege on a parameter, so a superuser stands in. */
 	if (statement->grantor != NULL && edata->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE &&
 		tablesync_run_statement(statement->text) == NULL)
 		return;

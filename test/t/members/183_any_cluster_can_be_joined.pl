@@ -136,11 +136,25 @@ $c->ddl(q(
 	CREATE ROLE waiter; CREATE ROLE guest; CREATE SCHEMA cellar; CREATE TABLE cellar.cask ();
 	GRANT USAGE ON SCHEMA cellar TO waiter WITH GRANT OPTION;
 	GRANT SELECT ON wine, child, cellar.cask TO waiter WITH GRANT OPTION;
+	CREATE TYPE cellar.grape AS ENUM (); CREATE SEQUENCE cellar.vintage; CREATE PROCEDURE cellar.press(cellar.grape) LANGUAGE sql AS '';
+	CREATE ROLE heir;
+	GRANT USAGE ON SCHEMA cellar TO heir WITH GRANT OPTION;
+	GRANT ALL ON TYPE cellar.grape TO waiter, heir WITH GRANT OPTION;
+	GRANT ALL ON SEQUENCE cellar.vintage TO waiter WITH GRANT OPTION;
+	GRANT ALL ON PROCEDURE cellar.press TO waiter WITH GRANT OPTION;
+	SET ROLE heir;
+	GRANT USAGE ON SCHEMA cellar TO guest;
+	GRANT ALL ON TYPE cellar.grape TO guest;
+	RESET ROLE;
+	ALTER ROLE heir SUPERUSER;
 	GRANT EXECUTE ON FUNCTION pg_stat_reset() TO waiter WITH GRANT OPTION;
 	GRANT SET ON PARAMETER log_statement TO waiter WITH GRANT OPTION;
 	GRANT CREATE ON DATABASE "shop-prod" TO waiter WITH GRANT OPTION;
 	SET ROLE waiter;
 	GRANT SELECT ON wine, cellar.cask TO guest;
+	GRANT ALL ON TYPE cellar.grape TO guest;
+	GRANT USAGE ON SEQUENCE cellar.vintage TO guest WITH GRANT OPTION;
+	GRANT ALL ON PROCEDURE cellar.press TO guest;
 	GRANT SELECT (id) ON child TO guest;
 	GRANT EXECUTE ON FUNCTION pg_stat_reset() TO guest;
 	GRANT SET ON PARAMETER log_statement TO guest;
@@ -213,10 +227,13 @@ my $of_guest = q(SELECT has_table_privilege('guest', 'wine', 'SELECT'), has_colu
 	has_function_privilege('guest', 'pg_stat_reset()', 'EXECUTE'), has_parameter_privilege('guest', 'log_statement', 'SET'),
 	has_database_privilege('guest', current_database(), 'CREATE'), has_table_privilege('guest', 'cellar.cask', 'SELECT'));
 is($two->safe_psql($db, $of_guest), 't|t|t|t|t|t', 'privileges that were passed on have come');
-$c->ddl(q(SET ROLE waiter; REVOKE SELECT (id) ON child FROM guest; RESET ROLE; REVOKE SELECT ON wine FROM waiter CASCADE;
+my $of_cellar = q(SELECT nspowner::regrole, nspacl, relname, relowner::regrole, relacl, typowner::regrole, typacl, proowner::regrole, proacl
+	FROM pg_namespace n, pg_class, pg_type, pg_proc WHERE (nspname, relnamespace, typname, proname) = ('cellar', n.oid, 'grape', 'press') ORDER BY relname);
+is($two->safe_psql($db, $of_cellar), $one->safe_psql($db, $of_cellar), 'also from a role that has lost the schema, or become a superuser');
+$c->ddl(q(SET ROLE waiter; REVOKE SELECT (id) ON child FROM guest; RESET ROLE; REVOKE SELECT ON wine, cellar.cask FROM waiter CASCADE;
 	REVOKE ALL ON FUNCTION pg_stat_reset() FROM waiter CASCADE; REVOKE ALL ON PARAMETER log_statement FROM waiter CASCADE;
 	REVOKE ALL ON DATABASE "shop-prod" FROM waiter CASCADE));
-is($two->safe_psql($db, $of_guest), 'f|f|f|f|f|t', 'and end with those of their grantor');
+is($two->safe_psql($db, $of_guest), 'f|f|f|f|f|f', 'and end with those of their grantor');
 $c->ddl('DROP SCHEMA cellar CASCADE');
 
 # --- repair ---
