@@ -46,6 +46,7 @@
 #include "node/version.h"
 #include "rows/capture.h"
 #include "lib/backend_util.h"
+#include "lib/subxact.h"
 #include "membership/table_digest.h"
 #include "membership/tablesync/tablesync_guard.h"
 #include "rows/tables.h"
@@ -314,6 +315,34 @@ digest_out(const Digest *digest)
 {
 	return psprintf(UINT64_FORMAT ":%016llx%016llx", digest->rows,
 					(unsigned long long) digest->first, (unsigned long long) digest->second);
+}
+
+/* A value that cannot be printed costs only the digests of its table. */
+void
+digest_append(StringInfo to, Oid relid, ArrayType *bounds)
+{
+	Subxact		subxact;
+
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		int			n;
+		const Digest *digests = digest_table(relid, bounds, &n);
+
+		for (int i = 0; i < n; i++)
+			appendStringInfo(to, " %s", digest_out(&digests[i]));
+		subxact_end(&subxact, true);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata = subxact_catch(&subxact);
+
+		/* Too large an allocation counts as an internal error. */
+		if (error_is_transient(edata->sqlerrcode) && edata->sqlerrcode != ERRCODE_INTERNAL_ERROR)
+			ReThrowError(edata);
+		appendStringInfo(to, " " DIGEST_FAILED "%s", edata->message);
+	}
+	PG_END_TRY();
 }
 
 bool

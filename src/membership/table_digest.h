@@ -10,6 +10,7 @@
 
 #include "postgres.h"
 
+#include "lib/stringinfo.h"
 #include "utils/array.h"
 #include "utils/relcache.h"
 
@@ -32,5 +33,9 @@ extern bool digest_in(const char *text, Digest *digest);
 
 /* Settings under which text forms are the same everywhere; the level to undo them to. */
 extern void digest_fix_settings(void);
+
+/* Appends the digests of digest_table(), each behind a blank; or DIGEST_FAILED and the error. */
+#define DIGEST_FAILED "no digest: "
+extern void digest_append(StringInfo to, Oid relid, ArrayType *bounds);
 
 #endif							/* PGQ_DIGEST_H */

@@ -29,6 +29,7 @@
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "funcapi.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "utils/array.h"
@@ -254,6 +255,9 @@ set_bounds(Subject *subject, List *bounds)
 	{
 		char	   *bound = lfirst(lc);
 
+		/* One query has the bounds of all tables, and must not fail for those of one. */
+		if (strlen(bound) > BLCKSZ || !pg_verifymbstr(bound, (int) strlen(bound), true))
+			continue;
 		if (subject->nbounds == 0 || strcmp(subject->bounds[subject->nbounds - 1], bound) != 0)
 			subject->bounds[subject->nbounds++] = bound;
 	}
@@ -351,8 +355,6 @@ quorum_verify_table(PG_FUNCTION_ARGS)
 	uint32		table_id = (uint32) PG_GETARG_INT32(0);
 	Oid			relid = tables_oid_of(table_id);
 	StringInfoData text;
-	Digest	   *digests;
-	int			n;
 
 	initStringInfo(&text);
 	appendStringInfo(&text, "%u", table_id);
@@ -361,11 +363,7 @@ quorum_verify_table(PG_FUNCTION_ARGS)
 	else if (!cluster_query_locked(table_id) || repair_is_ahead(table_id, cluster_query_index()))
 		appendStringInfoString(&text, " busy");
 	else
-	{
-		digests = digest_table(relid, PG_GETARG_ARRAYTYPE_P(1), &n);
-		for (int i = 0; i < n; i++)
-			appendStringInfo(&text, " %s", digest_out(&digests[i]));
-	}
+		digest_append(&text, relid, PG_GETARG_ARRAYTYPE_P(1));
 	PG_RETURN_TEXT_P(cstring_to_text_with_len(text.data, text.len));
 }
 
@@ -476,6 +474,8 @@ take_answer(Subject *subject, MemberAnswer *answer)
 			have->problem = "the table is missing";
 			have->missing = true;
 		}
+		else if (strncmp(rest, DIGEST_FAILED, strlen(DIGEST_FAILED)) == 0)
+			have->problem = rest + strlen(DIGEST_FAILED);
 		else
 			read_digests(have, subject, rest);
 	}
