@@ -45,7 +45,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	f record;
 BEGIN
-	LOCK quorum._schema_difference IN EXCLUSIVE MODE;
+	LOCK quorum._schema_difference IN SHARE UPDATE EXCLUSIVE MODE;
 	FOR f IN
 		SELECT * FROM unnest(findings) WHERE node_id = (SELECT node_id FROM quorum._status())
 		EXCEPT TABLE quorum._schema_difference ORDER BY 2 LIMIT 100

@@ -51,8 +51,11 @@
 #define MIN_EXPIRE_US	(USECS_PER_SEC / 2)
 #define MAX_EXPIRE_US	(10 * USECS_PER_MINUTE)
 
-/* Table sync and leave_cluster() empty the table; no concurrent batch may survive that. */
-#define LOCK_STATUS_LOG	"LOCK quorum.xact_status_log IN SHARE ROW EXCLUSIVE MODE; "
+/*
+ * Table sync and leave_cluster() empty the table; no concurrent batch may survive that.
+ * Any role could keep us from a stronger mode (rows/private_lock.c).
+ */
+#define LOCK_STATUS_LOG	"LOCK quorum.xact_status_log IN SHARE UPDATE EXCLUSIVE MODE; "
 
 static void
 maintenance_connect(void)

@@ -65,7 +65,7 @@ DECLARE
 BEGIN
 	PERFORM quorum._feed_catch_up(applied);
 	-- Keeps the slot from being dropped. A repair may go on, since creating the slot waits for it.
-	LOCK quorum._feed_slot IN ROW SHARE MODE;
+	PERFORM quorum._private_lock('quorum._feed_slot', exclusive => false);
 	IF slot NOT IN (SELECT slot_name FROM quorum._usable_feed_slot) THEN
 		PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = slot;
 		PERFORM pg_create_logical_replication_slot(slot, 'pgoutput');
@@ -84,14 +84,13 @@ CREATE FUNCTION quorum._drop_feed_slots() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	UPDATE quorum._feed_slot SET unclaimed_since = NULL WHERE unclaimed_since IS NOT NULL AND slot IN (SELECT slot FROM quorum._feed);
-	IF EXISTS (SELECT FROM pg_replication_slots WHERE slot_name ^@ 'pg_quorum_feed_' AND slot_name NOT IN (SELECT slot FROM quorum._feed)) THEN
-		LOCK quorum._feed_slot IN EXCLUSIVE MODE NOWAIT;
+	IF EXISTS (SELECT FROM pg_replication_slots WHERE slot_name ^@ 'pg_quorum_feed_' AND slot_name NOT IN (SELECT slot FROM quorum._feed))
+		AND quorum._private_lock('quorum._feed_slot', exclusive => true, wait => false)
+	THEN
 		PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots
 		WHERE slot_name ^@ 'pg_quorum_feed_' AND NOT active AND slot_name NOT IN (
 			SELECT slot FROM quorum._feed UNION ALL SELECT slot FROM quorum._feed_slot WHERE unclaimed_since > now() - interval '1 min');
 	END IF;
-EXCEPTION WHEN lock_not_available THEN
-	RETURN;
 END
 $$;
 

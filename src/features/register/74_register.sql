@@ -81,7 +81,7 @@ $$;
 CREATE FUNCTION quorum._register_is_recent(node_id bigint, ballot quorum.hlc) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	LOCK quorum.register IN ROW EXCLUSIVE MODE;
+	PERFORM quorum._private_lock('quorum.register', exclusive => false);
 	RETURN NOT EXISTS (SELECT FROM quorum.register_floor f WHERE f.node_id = $1 AND f.promised > quorum.hlc_physical(ballot));
 END
 $$;
@@ -166,7 +166,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 BEGIN
 	SELECT true, s.node_id INTO ok, $3 FROM quorum.status s;
-	LOCK quorum.register IN SHARE MODE;
+	PERFORM quorum._private_lock('quorum.register', exclusive => true);
 	INSERT INTO quorum.register_floor AS f VALUES ($3, before)
 	ON CONFLICT ON CONSTRAINT register_floor_pkey DO UPDATE SET promised = greatest(f.promised, before);
 	SELECT jsonb_build_object('set', coalesce(jsonb_agg(name) FILTER (WHERE version > 0), '[]'),
@@ -186,6 +186,7 @@ REVOKE ALL ON FUNCTION quorum._register_note_census(timestamptz, bigint[], text[
 
 CREATE FUNCTION quorum._register_forget(names text[], before timestamptz, OUT ok boolean, OUT node_id bigint, OUT state jsonb)
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT quorum._private_lock('quorum.register', exclusive => false);
 	DELETE FROM quorum.register WHERE name = ANY (names) AND version = 0 AND quorum._register_is_obsolete(promised, ops, before);
 	SELECT true, node_id, NULL::jsonb FROM quorum.status
 $$;

@@ -18,7 +18,7 @@ DECLARE
 BEGIN
 	PERFORM FROM quorum.register_config WHERE cluster_id <> (SELECT cluster_id FROM quorum.status) FOR SHARE;
 	IF FOUND THEN
-		LOCK quorum.register IN EXCLUSIVE MODE;
+		PERFORM quorum._private_lock('quorum.register', exclusive => true);
 		latest := quorum._register_last_acceptor();
 		DELETE FROM quorum.register WHERE node_id <> latest;
 		DELETE FROM quorum.register_floor WHERE node_id <> latest;

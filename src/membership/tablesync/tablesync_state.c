@@ -142,6 +142,8 @@ tablesync_load_state(const TablesyncSource *source)
 	PGconn	   *conn = source->conn;
 	MemberRows *tables = state_tables(conn);
 
+	/* No batch of the maintenance worker may survive. */
+	(void) internal_sql_get_result("LOCK quorum.xact_status_log IN SHARE UPDATE EXCLUSIVE MODE");
 	for (int i = 0; i < tables->n; i++)
 	{
 		const char *table = member_value(tables, i, 0);

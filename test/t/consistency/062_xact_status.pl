@@ -157,7 +157,7 @@ $c->node(2)->start;
 # While the status log cannot be written the log is kept
 $bare->start;
 my $blocker = $bare->background_psql($db);
-$blocker->query_safe('BEGIN; LOCK quorum.xact_status_log IN SHARE MODE;');
+$blocker->query_safe('BEGIN; PREPARE any_role AS DELETE FROM quorum.xact_status_log; SAVEPOINT s; LOCK quorum.xact_status_log IN SHARE MODE;');
 my $first = (segments($bare))[-1];
 $c->wait_for_leader;
 transactions($c->node(1), 4000);
@@ -165,8 +165,9 @@ $c->settle;
 ok($c->log_matches($bare, qr/could not write the transaction status log.*DETAIL:\s+The Raft log is not truncated/s),
 	'a status log that cannot be written is said');
 ok((grep { $_ eq $first } segments($bare)), 'and keeps the log');
+$blocker->query_safe('ROLLBACK TO s');
+ok($c->wait_until('the log is cut', sub { !grep { $_ eq $first } segments($bare) }), 'until only a lock is left that any role can take');
 $blocker->quit;
-ok($c->wait_until('the log is cut', sub { !grep { $_ eq $first } segments($bare) }), 'until it can be written again');
 is(wrong($bare, $ids), 0, 'with nothing lost');
 
 # Keys and statuses end with the retention, on all members
