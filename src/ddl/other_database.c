@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -157,6 +158,26 @@ protect_own_roles(Node *stmt)
 	return true;
 }
 
+/* The extension's workers and its own SQL run as that role. PostgreSQL refuses this itself from 16 on. */
+static void
+protect_bootstrap_superuser(Node *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, IsA(stmt, AlterRoleStmt) ? castNode(AlterRoleStmt, stmt)->options : NIL)
+	{
+		DefElem    *option = lfirst_node(DefElem, lc);
+
+		if (strcmp(option->defname, "superuser") == 0 && !boolVal(option->arg) && superuser() && node_in_cluster() &&
+			get_rolespec_oid(castNode(AlterRoleStmt, stmt)->role, true) == BOOTSTRAP_SUPERUSERID)
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("role \"%s\" must remain a superuser", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false)),
+					 errdetail("It is the role of initdb, as which pg_quorum works on this member."),
+					 errhint("Keep clients from using it with pg_hba.conf.")));
+	}
+}
+
 /* ---------- the statement ---------- */
 
 /* NULL if it would not mean the same in quorum.database. */
@@ -190,6 +211,7 @@ ddl_run_server_statement(const Utility *u)
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("database \"%s\" cannot be dropped or renamed while this server is a member of a cluster", quorum_database),
 				 errhint("Call quorum.leave_cluster() in that database first.")));
+	protect_bootstrap_superuser(stmt);
 	if (protect_own_roles(stmt))
 		return true;
 	if (quorum_replicate_ddl != QUORUM_DDL_ALL || !IsTransactionState() || session_in_quorum_database())

@@ -14,6 +14,7 @@
 #include "access/table.h"
 #include "access/xlog.h"
 #include "catalog/indexing.h"
+#include "catalog/pg_authid.h"
 #include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -62,6 +63,12 @@ require_quorum_database(void)
 						here ? here : ""),
 				 errhint("Connect to database \"%s\", or change quorum.database and restart.",
 						 quorum_database)));
+	if (!superuser_arg(BOOTSTRAP_SUPERUSERID))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("role \"%s\" is not a superuser", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false)),
+				 errdetail("It is the role of initdb, as which pg_quorum works on this server."),
+				 errhint("Make it one again with ALTER ROLE.")));
 	version_require_fit();
 
 	/* The extension may be newer than what the apply worker has seen. */
