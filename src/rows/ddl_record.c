@@ -20,6 +20,7 @@
 #include "catalog/pg_database.h"
 #include "fmgr.h"
 #include "catalog/pg_authid.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "rows/ddl_record.h"
 #include "utils/acl.h"
@@ -139,6 +140,14 @@ void
 ddl_put_statement(const char *text, bool may_fail, List *more)
 {
 	Assert(list_length(more) <= 2 * MAX_MORE_SETTINGS);
+
+	/* Only dynamic SQL can have them. With such a name pg_dump fails, and so no server could join. */
+	if (!pg_verifymbstr(text, (int) strlen(text), true))
+		ereport(ERROR,
+				(errcode(ERRCODE_CHARACTER_NOT_IN_REPERTOIRE),
+				 errmsg("schema statement has bytes that are invalid in encoding \"%s\"", GetDatabaseEncodingName()),
+				 errdetail("The schema could not be dumped and restored."),
+				 errhint("Correct the values from which the statement was built.")));
 	put_record(GetUserNameFromId(GetUserId(), false), namespace_search_path, text, may_fail, GetCurrentCommandId(false), more);
 }
 

@@ -7,6 +7,10 @@ AS 'MODULE_PATHNAME', 'quorum_saga_quota' LANGUAGE C;
 CREATE TRIGGER quota AFTER INSERT OR UPDATE ON quorum.saga FOR EACH ROW EXECUTE FUNCTION quorum._saga_quota();
 CREATE TRIGGER quota AFTER INSERT OR UPDATE ON quorum.saga_step FOR EACH ROW EXECUTE FUNCTION quorum._saga_quota();
 
+-- For a row of those tables: the share that it needs of the largest row of a dump, and why it would not fit (saga_dump.c).
+CREATE FUNCTION quorum._saga_dump_form(saga_row record, OUT share double precision, OUT problem text)
+AS 'MODULE_PATHNAME', 'quorum_saga_dump_form' LANGUAGE C STABLE STRICT;
+
 CREATE VIEW quorum.storage_usage WITH (security_barrier) AS
 SELECT role, resource, sum(used)::bigint AS used
 FROM (

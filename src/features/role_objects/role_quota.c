@@ -40,6 +40,7 @@
 
 #include "compat.h"
 #include "features/role_objects/role_quota.h"
+#include "features/role_objects/saga_dump.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/stats.h"
@@ -271,6 +272,7 @@ quorum_saga_quota(PG_FUNCTION_ARGS)
 		elog(ERROR, "not called as a trigger");
 	desc = RelationGetDescr(trigger->tg_relation);
 	is_update = TRIGGER_FIRED_BY_UPDATE(trigger->tg_event);
+	saga_require_dumpable(is_update ? trigger->tg_newtuple : trigger->tg_trigtuple, is_update ? trigger->tg_trigtuple : NULL, desc);
 	growth = is_update ? variable_bytes(trigger->tg_newtuple, desc) - variable_bytes(trigger->tg_trigtuple, desc) :
 		variable_bytes(trigger->tg_trigtuple, desc) + SAGA_ROW_BYTES;
 	if (growth <= 0 || quotas == NULL)

@@ -2,6 +2,7 @@
 # The extension's processes and its sessions on other members do not inherit them.
 #
 # Set-up: synchronous_standby_names, naming a standby that is never there.
+# Set-up: replicate_ddl = off, to damage one member.
 use strict;
 use warnings;
 
@@ -76,13 +77,27 @@ $c->tables_equal('t', 'restarted members apply the log', $n1, $n2);
 
 	$n1->safe_psql($db, q(INSERT INTO t VALUES (2, current_setting('app.x')); SET quorum.idempotency_key = '';
 		SELECT quorum.election_campaign(x, x, lease => quorum.lease_open('1 h', x)) FROM current_setting('app.x') x), extra_params => [ '-U', 'app' ]);
+	$n1->safe_psql($db, q(SET quorum.idempotency_key = ''; CREATE TABLE odd_key (k text PRIMARY KEY); INSERT INTO odd_key VALUES (current_setting('app.x'));
+		CREATE TABLE odd AS SELECT x::name, to_json(x), to_jsonb(x), ARRAY[x] FROM current_setting('app.x') x),
+		extra_params => [ '-U', 'app' ]);
+	for my $case ([ 'name', q(DO $$ BEGIN EXECUTE format('CREATE TABLE %I ()', current_setting('app.x')); END $$) ],
+		[ 'saga', q(SELECT quorum.start_saga('odd', '{NULL}', input => to_jsonb(current_setting('app.x')))) ])
+	{
+		is(($c->try_sql($n1, "SET quorum.idempotency_key = ''; $case->[1]", extra_params => [ '-U', 'app' ]))[0], '22021', "a $case->[0] that a dump could not carry is refused");
+	}
 }
+
+# Its text would exceed a gigabyte.
+my $huge = '(SELECT jsonb_agg(1e131071) FROM generate_series(1, 8300))';
+$n1->safe_psql($db, "CREATE TABLE huge AS SELECT $huge AS j");
 
 $c->join_node($n3);
 $c->settle;
 is($n3->safe_psql($db, 'SELECT textsend(concat(body, key, value)) FROM t, quorum.idempotency, quorum.election_value WHERE id = 2'), '\x' . '636166e9' x 3,
 	'text is copied as it is');
-$c->ddl('DELETE FROM t WHERE id = 2; DELETE FROM quorum.idempotency');
+$c->tables_equal('odd', 'also within other types');
+is($n3->safe_psql($db, "SELECT j = $huge FROM huge"), 't', 'and so is a value that cannot be printed');
+$c->ddl('DELETE FROM t WHERE id = 2; DELETE FROM quorum.idempotency; DROP TABLE huge');
 $c->tables_equal('t', 'a server joins');
 
 $n1->safe_psql($db, $_) for 'ALTER TABLE t ADD n int CHECK (n > 0)', q(CREATE INDEX CONCURRENTLY ON t (id) WHERE days <> '{NULL}'),
@@ -95,6 +110,15 @@ $c->behind_the_back($n2, 'DELETE FROM t WHERE id = 1');
 like($n1->safe_psql($db, q(SELECT * FROM quorum.verify('t'))), qr/t\|n2/, 'verify finds a difference');
 $n1->safe_psql($db, q(SELECT quorum.resync_table('t', 'n1', 'n2')));
 $c->tables_equal('t', 'it is repaired');
+
+# One member can neither print nor read the value of this table.
+$c->ddl(q(CREATE TYPE mood AS ENUM ('odd'); CREATE TABLE moody (m mood); INSERT INTO moody VALUES ('odd')));
+$c->only_on($n2, 'DELETE FROM pg_enum');
+is($n1->safe_psql($db, q(SELECT table_name, node_name, detail ~ 'enum' FROM quorum.verify() WHERE digest IS NULL AND table_name ^@ 'public')),
+	'public.moody|n2|t', 'a table without a digest, or with invalid bytes in its key, costs no other its own');
+$c->fails_with($n2, q(SELECT quorum.resync_table('moody', 'n1')), '55000', qr/could not be repaired/, 'a repair fails while it copies');
+$c->ddl('DROP TABLE moody; DROP TYPE mood');
+unlike(slurp_file($n2->logfile), qr/could not apply entry/, 'and its member goes on applying');
 
 $n1->safe_psql($db, q(SELECT quorum.register_set('r', '1')));
 is($n2->safe_psql($db, q(SELECT value FROM quorum.register_get('r'))), 1, 'registers work');
