@@ -85,8 +85,13 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UNION ALL
 	SELECT 'register', * FROM quorum._dumped_registers()
 	UNION ALL
-	SELECT 'saga', jsonb_build_object('owner', owner, 'saga', s, 'steps', ARRAY(SELECT t FROM quorum.saga_step t WHERE saga = s.name ORDER BY step))
-	FROM quorum.saga s
+	SELECT part.* FROM quorum.saga s,
+		LATERAL (SELECT (quorum._saga_dump_form(s)).share + sum((quorum._saga_dump_form(t)).share) > 1 FROM quorum.saga_step t WHERE saga = s.name) form(is_large),
+		LATERAL (
+			SELECT 'saga', jsonb_build_object('owner', owner, 'saga', s,
+				'steps', ARRAY(SELECT t FROM quorum.saga_step t WHERE saga = s.name AND NOT is_large ORDER BY step))
+			UNION ALL
+			SELECT 'steps', jsonb_build_object('owner', owner, 'steps', ARRAY[t]) FROM quorum.saga_step t WHERE saga = s.name AND is_large) part
 	UNION ALL
 	TABLE quorum._restored
 $$;
@@ -97,6 +102,7 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET quor
 DECLARE
 	caller pg_roles := (SELECT r FROM pg_roles r WHERE rolname = coalesce(nullif(current_setting('role'), 'none'), session_user));
 	restricted text := nullif(current_setting('restrict_nonsystem_relation_kind', true), '');
+	unfit record;
 BEGIN
 	PERFORM quorum._refuse_on_witness();	-- its dump would pass for that of an empty database
 	IF current_setting('quorum.peers', true) <> '' AND current_database() = current_setting('quorum.database', true)
@@ -107,11 +113,20 @@ BEGIN
 	END IF;
 	-- pg_dump forbids views, which it could be made to read by other roles. Ours cannot be replaced.
 	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
+	-- A superuser, or an earlier version, can have stored such a saga.
+	FOR unfit IN
+		SELECT * FROM (SELECT name, (quorum._saga_dump_form(s)).problem FROM quorum.saga s
+			UNION SELECT saga, (quorum._saga_dump_form(t)).problem FROM quorum.saga_step t) form
+		WHERE problem IS NOT NULL AND (caller.rolsuper OR caller.rolbypassrls)
+	LOOP
+		RAISE WARNING USING MESSAGE = format('saga "%s" may make this dump or its restore fail', unfit.name),
+			DETAIL = unfit.problem, HINT = 'Delete it from quorum.saga.';
+	END LOOP;
 	RETURN QUERY SELECT * FROM quorum._dumped_state() s
-	WHERE CASE s.kind
-		WHEN 'saga' THEN caller.rolbypassrls OR EXISTS (
+	WHERE CASE
+		WHEN s.kind IN ('saga', 'steps') THEN caller.rolbypassrls OR EXISTS (
 			SELECT FROM pg_roles WHERE rolname IN (s.data->>'owner', 'quorum_admin') AND quorum._acts_as(caller.rolname, oid))
-		WHEN 'register' THEN has_function_privilege(caller.oid, 'quorum.register_get(text)', 'EXECUTE')
+		WHEN s.kind = 'register' THEN has_function_privilege(caller.oid, 'quorum.register_get(text)', 'EXECUTE')
 			OR has_table_privilege(caller.oid, 'quorum.register', 'SELECT')
 		ELSE true END
 	ORDER BY 1, 2;
@@ -123,7 +138,7 @@ COMMENT ON FUNCTION quorum.dumped_state() IS 'what pg_dump writes as the rows of
 -- pg_dump appends the condition to its query. The table itself stays empty.
 CREATE TABLE quorum.dump (kind text NOT NULL, data jsonb NOT NULL);
 COMMENT ON TABLE quorum.dump IS 'internal: carries sagas, registers, fences and the kinds of tables through a dump';
-COMMENT ON COLUMN quorum.dump.kind IS 'tokens, database, schema, table, fence, register or saga';
+COMMENT ON COLUMN quorum.dump.kind IS 'tokens, database, schema, table, fence, register, saga, or steps of a large saga';
 COMMENT ON COLUMN quorum.dump.data IS 'its description, by names';
 GRANT SELECT ON quorum.dump TO PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum.dump');
@@ -241,7 +256,7 @@ CREATE FUNCTION quorum.finish_restore() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	unknown text := (SELECT min(kind) FROM quorum._restored
-		WHERE kind NOT IN ('tokens', 'database', 'schema', 'table', 'fence', 'register', 'saga'));
+		WHERE kind NOT IN ('tokens', 'database', 'schema', 'table', 'fence', 'register', 'saga', 'steps'));
 	last_token bigint := greatest((SELECT max((data->'last')::bigint) FROM quorum._restored WHERE kind = 'tokens'),
 		(SELECT max(quorum._highest_token(to_regclass(data->>'memory'))) FROM quorum._restored WHERE kind = 'fence'));
 BEGIN
@@ -268,7 +283,7 @@ BEGIN
 		INSERT INTO quorum.saga SELECT s.* FROM quorum._restored, jsonb_populate_record(NULL::quorum.saga, data->'saga') s WHERE kind = 'saga'
 		ON CONFLICT DO NOTHING RETURNING name)
 	INSERT INTO quorum.saga_step SELECT s.* FROM quorum._restored, jsonb_populate_recordset(NULL::quorum.saga_step, data->'steps') s
-	WHERE kind = 'saga' AND s.saga IN (TABLE added) ON CONFLICT DO NOTHING;
+	WHERE kind IN ('saga', 'steps') AND s.saga IN (TABLE added) ON CONFLICT DO NOTHING;
 	DELETE FROM quorum._restored;
 END
 $$;

@@ -192,6 +192,41 @@ is(as_bob($one, "BEGIN; LOCK $_"), '42501', "LOCK $_ is refused")
   for 'quorum.saga', 'quorum.saga IN SHARE MODE', 't, quorum.saga IN SHARE UPDATE EXCLUSIVE MODE', 'w';
 is(as_bob($one, 'BEGIN; LOCK quorum.saga IN ROW EXCLUSIVE MODE; LOCK t'), '', 'what blocks no other role is not');
 
+# PostgreSQL takes the lock of a statement before it checks privileges.
+my $preparer = $c->session($one);
+$preparer->query_safe("$bob BEGIN;" . run($one, q(SELECT string_agg(format('PREPARE %I AS DELETE FROM %s', relname, oid::regclass), ';')
+	FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'r')));
+is(($c->try_sql($one, "SET lock_timeout = '20s'; SELECT quorum.$_"))[0], '', "a prepared statement does not hold up $_")
+  for q(_note_differences('{}', '{}')), q(_register_raise_floor(now() - interval '1 h'));
+is(run($one, q(SELECT FROM pg_create_physical_replication_slot('pg_quorum_feed_gone'); SELECT FROM quorum._drop_feed_slots();
+	SELECT count(*) FROM pg_replication_slots)), 0, 'nor keep the slot of a dropped feed');
+$preparer->quit;
+
+# --- what a dump could not hold ---
+
+sub digits { return "(SELECT jsonb_agg(1e131071) FROM generate_series(1, $_[0]))"; }
+$c->fails_with($one, "$ann SELECT quorum.start_saga('unfit', '{NULL}', input => " . digits(8300) . ')', '54000', qr/240 MB as text/,
+	'a small saga with a huge text is refused');
+my $deep = q((repeat('[', 1001) || repeat(']', 1001))::jsonb);
+$c->fails_with($one, "$ann BEGIN; SELECT quorum.start_saga('unfit', '{NULL}'); SELECT quorum.finish_step('unfit', 1, $deep)", '54000', qr/1000 levels/,
+	'so is a result that is nested too deeply');
+run($one, "$ann SELECT quorum.start_saga('unfit', '{NULL}'); RESET SESSION AUTHORIZATION; UPDATE quorum.saga SET input = $deep WHERE name = 'unfit'");
+is(($c->try_sql($one, "$ann SELECT quorum.cancel_saga('unfit')"))[0], '', 'one that is stored already can go on');
+like(($c->try_sql($one, 'SELECT count(*) FROM quorum.dumped_state()'))[2], qr/WARNING:.*saga "unfit" may make this dump/, 'and a dump names it');
+run($one, q(DELETE FROM quorum.saga WHERE name = 'unfit'));
+
+run($one, "BEGIN; $ann SELECT quorum.start_saga('large', '{NULL,NULL}'); RESET SESSION AUTHORIZATION;
+	UPDATE quorum.saga SET state = 'done' WHERE name = 'large'; UPDATE quorum.saga_step SET result = " . digits(1000) . " WHERE saga = 'large'; COMMIT");
+is(run($one, q(SET client_min_messages = error; INSERT INTO quorum.dump SELECT * FROM quorum.dumped_state() WHERE 'large' IN (data#>>'{saga,name}', data#>>'{steps,0,saga}');
+	SELECT string_agg(kind || jsonb_array_length(data->'steps'), ' ' ORDER BY kind) FROM quorum._restored)), 'saga0 steps1 steps1',
+	'steps that are too large together are dumped apart');
+is(run($one, q(DELETE FROM quorum.saga WHERE name = 'large'; SELECT FROM quorum.finish_restore();
+	SELECT count(*) FROM quorum.saga_step WHERE saga = 'large' AND result = ) . digits(1000)), 2, 'and restored');
+
+# --- the role of initdb ---
+
+$c->fails_with($one, 'ALTER ROLE CURRENT_USER NOSUPERUSER', '0A000', qr/must remain a superuser/, 'the role of the workers is not demoted');
+
 # --- NOTIFY: quadratic work would take minutes ---
 
 is(($c->try_sql($one, q(DO $$ BEGIN
