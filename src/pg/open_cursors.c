@@ -88,3 +88,18 @@ open_cursors_close_others(const List *kept)
 	foreach(lc, list_difference(open_cursors(), kept))
 		PortalDrop(GetPortalByName(strVal(lfirst(lc))), false);
 }
+
+Portal
+open_cursors_owner_of(Snapshot snapshot)
+{
+	for (MemoryContext child = top_portal_context()->firstchild; child != NULL; child = child->nextchild)
+	{
+		Portal		portal = GetPortalByName(child->ident);
+
+		if (portal == NULL || portal->portalContext != child)
+			portal = GetPortalByName("");
+		if (portal != NULL && portal->portalSnapshot == snapshot)
+			return portal;
+	}
+	return NULL;
+}

@@ -14,6 +14,7 @@
 #include "postgres.h"
 
 #include "nodes/pg_list.h"
+#include "utils/portal.h"
 
 /* The names of the cursors that are open and not being run. */
 extern List *open_cursors(void);
@@ -26,5 +27,8 @@ extern uint64 open_cursors_held_state(void);
 
 /* Has the client bound a portal, and not executed it? */
 extern bool open_cursors_any_waits(void);
+
+/* The portal that has pushed this snapshot for its utility command, or NULL. */
+extern Portal open_cursors_owner_of(Snapshot snapshot);
 
 #endif							/* PGQ_PG_OPEN_CURSORS_H */

@@ -12,6 +12,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "pg/open_cursors.h"
 #include "pg/snapshot_swap.h"
 
 /* By nesting level: the snapshot that was active when that subtransaction began, or NULL. */
@@ -44,11 +45,13 @@ level_of_active(void)
 	return level;
 }
 
-static void
-note_replaced(int level)
+/* Of the utility command whose snapshot this active one is, or NULL. A portal inside it would have pushed it again. */
+static Portal
+utility_portal_of(Snapshot snapshot)
 {
-	while (++level <= GetCurrentTransactionNestLevel())
-		inherited[level] = GetActiveSnapshot();
+	if (ActivePortal != NULL && ActivePortal->portalSnapshot == snapshot)
+		return ActivePortal;
+	return snapshot->active_count > 1 ? open_cursors_owner_of(snapshot) : NULL;
 }
 
 /* The portal that runs this very query, and is just starting it. */
@@ -61,74 +64,56 @@ is_portals_own(const QueryDesc *query)
 }
 
 bool
-snapshot_swap_is_possible(const QueryDesc *query, Portal utility_portal)
+snapshot_swap_is_possible(const QueryDesc *query)
 {
 	Snapshot	snapshot = query->snapshot;
 
 	if (IsolationUsesXactSnapshot() || query->crosscheck_snapshot != InvalidSnapshot ||
 		!ActiveSnapshotSet() || snapshot != GetActiveSnapshot())
 		return false;
-	if (is_portals_own(query))
-	{
-		/*
-		 * EXECUTE and DECLARE CURSOR lend their own, which reads nothing by
-		 * itself
-		 */
-		bool		held = utility_portal != NULL &&
-			utility_portal->holdSnapshot == snapshot;
-
-		return snapshot->regd_count == (held ? 2 : 1);
-	}
-	return snapshot->active_count == 1 && snapshot->regd_count == 1 &&
-		(ActivePortal == NULL || ActivePortal->portalSnapshot != snapshot);
+	return !snapshot_is_shared(query) && (snapshot->active_count == 1 || is_portals_own(query));
 }
 
-/* Pushing copies the transaction's snapshot, so its command counter may be moved. */
+/* The replacement shows no more of the transaction's own changes. Pushing has copied it. */
 static void
-push_replacement(int level)
+replace_active(Portal owner)
 {
+	const CommandId command = GetActiveSnapshot()->curcid;
+	int			level = owner != NULL ? owner->createLevel : level_of_active();
+
+	PopActiveSnapshot();
 	PushActiveSnapshotWithLevel(GetTransactionSnapshot(), level);
-	note_replaced(level);
-}
-
-static void
-replace_active(void)
-{
-	int			level = level_of_active();
-
-	PopActiveSnapshot();
-	push_replacement(level);
-}
-
-/* The portal has pushed its caller's snapshot again. The bottom of the stack may be a utility command's, and stays. */
-static void
-replace_borrowed(const QueryDesc *query)
-{
-	PopActiveSnapshot();
-	if (GetActiveSnapshot() == query->snapshot && !snapshot_is_shared(query))
-	{
-		int			level = level_of_active();
-
-		PopActiveSnapshot();
-		if (ActiveSnapshotSet())
-		{
-			push_replacement(level);
-			PushActiveSnapshot(GetActiveSnapshot());
-			return;
-		}
-		PushActiveSnapshotWithLevel(query->snapshot, level);
-	}
-	PushCopiedSnapshot(GetTransactionSnapshot());
+	GetActiveSnapshot()->curcid = command;
+	if (owner != NULL)
+		owner->portalSnapshot = GetActiveSnapshot();
+	while (++level <= GetCurrentTransactionNestLevel())
+		inherited[level] = GetActiveSnapshot();
 }
 
 void
 snapshot_swap_query(QueryDesc *query)
 {
-	if (query->snapshot->active_count > 1)
-		replace_borrowed(query);
+	Snapshot	old = query->snapshot;
+	Portal		owner = utility_portal_of(old);
+
+	if (old->active_count == 1)
+		replace_active(owner);
 	else
-		replace_active();
-	UnregisterSnapshot(query->snapshot);
+	{
+		/* The query's portal has pushed its caller's snapshot again. */
+		PopActiveSnapshot();
+		if (GetActiveSnapshot() == old)
+		{
+			replace_active(owner);
+			PushActiveSnapshot(GetActiveSnapshot());
+		}
+		else
+		{
+			PushCopiedSnapshot(GetTransactionSnapshot());
+			GetActiveSnapshot()->curcid = old->curcid;
+		}
+	}
+	UnregisterSnapshot(old);
 	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
 }
 
@@ -138,29 +123,33 @@ snapshot_may_be_borrowed(const QueryDesc *query)
 	return !snapshot_is_shared(query) && (query->snapshot->active_count > 1 || !is_portals_own(query));
 }
 
+/* A utility command that returns rows registers its snapshot, but reads nothing with it. A running query counts twice. */
 bool
 snapshot_is_shared(const QueryDesc *query)
 {
-	return query->snapshot->regd_count > 1;
+	Portal		owner = query->snapshot->regd_count == 2 ? utility_portal_of(query->snapshot) : NULL;
+
+	return query->snapshot->regd_count > 1 && (owner == NULL || owner->holdSnapshot != query->snapshot);
+}
+
+/* Unlike a function's cursor, the portal of EXECUTE is hidden, and that of DECLARE has the command's text. */
+bool
+snapshot_is_lent_by_command(const QueryDesc *query)
+{
+	Portal		owner = is_portals_own(query) ? utility_portal_of(query->snapshot) : NULL;
+
+	return owner != NULL && (!ActivePortal->visible || strcmp(ActivePortal->sourceText, owner->sourceText) == 0);
 }
 
 bool
 snapshot_swap_utility(void)
 {
-	if (IsolationUsesXactSnapshot())
-		return false;
-	if (ActivePortal != NULL && ActivePortal->portalSnapshot == GetActiveSnapshot())
-	{
-		int			level = level_of_active();
+	Snapshot	snapshot = GetActiveSnapshot();
+	Portal		owner = utility_portal_of(snapshot);
 
-		PopActiveSnapshot();
-		ActivePortal->portalSnapshot = NULL;
-		EnsurePortalSnapshotExists();
-		note_replaced(level);
-		return true;
-	}
-	if (GetActiveSnapshot()->active_count != 1 || GetActiveSnapshot()->regd_count != 0)
+	if (IsolationUsesXactSnapshot() || snapshot->active_count != 1 ||
+		snapshot->regd_count != (owner != NULL && owner->holdSnapshot == snapshot ? 1 : 0))
 		return false;
-	replace_active();
+	replace_active(owner);
 	return true;
 }

@@ -11,14 +11,13 @@
  * - either the query's portal pushed it for this query, or only the snapshot
  *   stack and this query refer to it.
  *
- * We never touch the registered snapshot of an outer query, nor that of a
- * utility command's portal. Whatever pushed the old snapshot (SPI, SQL
- * functions, COPY, EXPLAIN, portals) simply pops the top of the stack, so it
- * pops the replacement.
+ * We never touch the registered snapshot of an outer query. Whatever pushed the
+ * old snapshot (SPI, SQL functions, COPY, EXPLAIN, portals) simply pops the top
+ * of the stack, so it pops the replacement.
  *
- * A stable function pushes none. If PL/pgSQL calls it in a simple expression,
- * we replace that expression's snapshot, which nothing has registered. It may
- * belong to an outer subtransaction, and a cursor pushes it a second time.
+ * A stable function pushes none. If a simple expression of PL/pgSQL, the planner
+ * or a utility command calls it, we replace their snapshot, which no query uses. It
+ * may belong to an outer subtransaction, and a cursor pushes it a second time.
  *
  *-------------------------------------------------------------------------
  */
@@ -28,10 +27,9 @@
 #include "postgres.h"
 
 #include "executor/execdesc.h"
-#include "utils/portal.h"
 
-/* Before ExecutorStart. utility_portal: that of a running EXECUTE or DECLARE CURSOR, or NULL. */
-extern bool snapshot_swap_is_possible(const QueryDesc *query, Portal utility_portal);
+/* Before ExecutorStart. */
+extern bool snapshot_swap_is_possible(const QueryDesc *query);
 extern void snapshot_swap_query(QueryDesc *query);
 
 /* Can a later query get the same snapshot, although this one does not share it? */
@@ -39,6 +37,9 @@ extern bool snapshot_may_be_borrowed(const QueryDesc *query);
 
 /* Has anything else registered its snapshot, such as a running query? */
 extern bool snapshot_is_shared(const QueryDesc *query);
+
+/* Is it the query of an EXECUTE or DECLARE CURSOR, with that command's snapshot? */
+extern bool snapshot_is_lent_by_command(const QueryDesc *query);
 
 /* snapshot_swap_query() for the snapshot that a utility command will use; false: it is fixed. */
 extern bool snapshot_swap_utility(void);

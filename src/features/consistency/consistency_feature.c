@@ -39,20 +39,10 @@ static void
 execute_utility(const Utility *u)
 {
 	Node	   *stmt = u->pstmt->utilityStmt;
-	Portal		outer = read_utility_portal;
+	Utility		served = *u;
 
-	PG_TRY();
-	{
-		Utility		served = *u;
-
-		served.dest = read_before_utility(stmt, u->context, u->dest);
-		utility_execute(&served);
-	}
-	PG_FINALLY();
-	{
-		read_utility_portal = outer;
-	}
-	PG_END_TRY();
+	served.dest = read_before_utility(stmt, u->context, u->dest);
+	utility_execute(&served);
 	read_after_utility(stmt, u->context);
 	read_note_schema_change(stmt);
 }

@@ -88,9 +88,6 @@ extern bool read_still_good(ReadLevel level, const ReadReached *reached, Snapsho
 /* Is the entry, and all below, in the snapshot? The entry is applied here. */
 extern bool read_snapshot_holds(Snapshot snapshot, uint64 index);
 
-/* The portal of an EXECUTE or DECLARE CURSOR that is running; NULL: none. */
-extern Portal read_utility_portal;
-
 /* ---------- read_plan.c ---------- */
 
 /* After a utility statement, on every member. */

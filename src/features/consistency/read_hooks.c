@@ -14,7 +14,8 @@
  * query. A query that finds that the snapshot was taken too early, as always
  * without BEGIN, waits and is then replayed, or fails with 40001. Stable
  * functions likewise use their caller's snapshot, so we remember per snapshot
- * which level it reached. Foreign key checks count as part of their statement.
+ * which level it reached. Foreign key checks count as part of their statement, and
+ * so do the actions of rules.
  *
  * With eventual consistency the cost is one comparison per query.
  *
@@ -30,6 +31,7 @@
 #include "nodes/nodeFuncs.h"
 #include "storage/proc.h"
 #include "tcop/utility.h"
+#include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "tcop/pquery.h"
@@ -52,22 +54,24 @@
 #include "membership/tablesync/tablesync.h"
 #include "xact/state.h"
 
-#define KNOWN_MAX	8
-
-/* What queries that may be running have reached, by their snapshot. */
+/* What a statement that may be running has reached. */
 typedef struct Known
 {
-	Snapshot	snapshot;
-	ReadReached reached;
-
-	/* See is_borrowed(). The first is 0 unless it may be. */
+	Snapshot	snapshot;		/* hash key */
 	uint32		lxid;
-	CommandId	command;
+	ReadReached reached;
+	CommandId	lent_at;		/* see is_borrowed(); or InvalidCommandId */
+
+	/* See continues_rule(). */
+	const char *source;			/* NULL: no further query can follow */
+	TimestampTz statement_start;
+	bool		sets_tag;
+	TransactionId xmin;
+	TransactionId xmax;
+	uint32		xcnt;
 } Known;
 
-static Known known[KNOWN_MAX];
-static int	nknown = 0;			/* entries in use */
-static int	next_known = 0;
+static HTAB *known = NULL;
 
 /* Of the latest query that had not to wait, and may be running. */
 static Snapshot exempt_snapshot = NULL;
@@ -92,6 +96,20 @@ may_have_to_wait(void)
 
 /* ---------- what was reached ---------- */
 
+static bool
+knows_any(void)
+{
+	return known != NULL && hash_get_num_entries(known) > 0;
+}
+
+static const Known *
+find_known(Snapshot snapshot)
+{
+	const Known *found = known != NULL ? hash_search(known, &snapshot, HASH_FIND, NULL) : NULL;
+
+	return found != NULL && found->lxid == compat_proc_lxid(MyProc) ? found : NULL;
+}
+
 /*
  * A snapshot's address may be reused once it is freed, so a new query at a
  * known address invalidates what we remembered.
@@ -101,64 +119,78 @@ read_hooks_forget(Snapshot snapshot)
 {
 	if (exempt_snapshot == snapshot)
 		exempt_snapshot = NULL;
-	for (int i = 0; i < nknown; i++)
-		if (known[i].snapshot == snapshot)
-			known[i].snapshot = NULL;
+	if (known != NULL)
+		(void) hash_search(known, &snapshot, HASH_REMOVE, NULL);
 }
 
 /* No query is running, but that of a cursor goes on with the next FETCH. */
 static void
 forget_all_but_cursors(void)
 {
-	int			kept = 0;
+	List	   *kept = NIL;
+	HASH_SEQ_STATUS all;
+	const Known *entry;
 	ListCell   *lc;
 
 	foreach(lc, open_cursors())
 	{
 		const QueryDesc *query = GetPortalByName(strVal(lfirst(lc)))->queryDesc;
 
-		for (int i = kept; query != NULL && i < nknown; i++)
-			if (known[i].snapshot == query->snapshot)
-			{
-				const Known of_cursor = known[i];
-
-				known[i] = known[kept];
-				known[kept++] = of_cursor;
-			}
+		if (query != NULL)
+			kept = lappend(kept, query->snapshot);
 	}
-	nknown = kept;
-	next_known = 0;
+	hash_seq_init(&all, known);
+	while ((entry = hash_seq_search(&all)) != NULL)
+		if (!list_member_ptr(kept, entry->snapshot))
+			(void) hash_search(known, &entry->snapshot, HASH_REMOVE, NULL);
 }
 
 static Known *
-place_for_known(void)
+remember_snapshot(Snapshot snapshot, const ReadReached *reached, bool may_be_borrowed)
 {
-	for (int i = 0; i < nknown; i++)
-		if (known[i].snapshot == NULL)
-			return &known[i];
-	if (nknown < KNOWN_MAX)
-		return &known[nknown++];
-	next_known = (next_known + 1) % KNOWN_MAX;
-	return &known[next_known];
+	Known	   *place;
+
+	if (known == NULL)
+	{
+		HASHCTL		ctl = {.keysize = sizeof(void *),.entrysize = sizeof(Known)};
+
+		known = hash_create("pg_quorum snapshots", 16, &ctl, HASH_ELEM | HASH_BLOBS);
+	}
+	if (exempt_snapshot == snapshot)
+		exempt_snapshot = NULL;
+	place = hash_search(known, &snapshot, HASH_ENTER, NULL);
+	*place = (Known) {.snapshot = snapshot,.lxid = compat_proc_lxid(MyProc),.reached = *reached,.lent_at = InvalidCommandId};
+	if (may_be_borrowed && !IsInParallelMode())
+	{
+		place->lent_at = snapshot->curcid;
+		(void) GetCurrentCommandId(true);
+		CommandCounterIncrement();
+	}
+	return place;
+}
+
+/* The actions of rules have no place in the statement's text. They follow an INSERT, and precede other statements. */
+static bool
+is_original(const PlannedStmt *stmt, bool is_insert)
+{
+	return stmt->canSetTag && stmt->stmt_location >= 0 && (stmt->commandType == CMD_INSERT) == is_insert;
 }
 
 static void
 read_hooks_remember(const QueryDesc *query, const ReadReached *reached)
 {
 	const PlannedStmt *stmt = query->plannedstmt;
-	Known	   *place;
-
-	read_hooks_forget(query->snapshot);
-	place = place_for_known();
-	*place = (Known) {.snapshot = query->snapshot,.reached = *reached,.command = query->snapshot->curcid};
 
 	/* A stable function runs nothing but plain queries. */
-	if (stmt->commandType != CMD_SELECT || stmt->hasModifyingCTE || stmt->rowMarks != NIL ||
-		!snapshot_may_be_borrowed(query) || IsInParallelMode())
-		return;
-	place->lxid = compat_proc_lxid(MyProc);
-	(void) GetCurrentCommandId(true);
-	CommandCounterIncrement();
+	bool		is_plain = stmt->canSetTag && stmt->commandType == CMD_SELECT && !stmt->hasModifyingCTE && stmt->rowMarks == NIL;
+	Known	   *place = remember_snapshot(query->snapshot, reached, is_plain && snapshot_may_be_borrowed(query));
+
+	place->source = is_original(stmt, false) ? NULL : query->sourceText;
+	place->statement_start = GetCurrentStatementStartTimestamp();
+	place->sets_tag = stmt->canSetTag;
+	place->xmin = query->snapshot->xmin;
+	place->xmax = query->snapshot->xmax;
+	place->xcnt = query->snapshot->xcnt;
 }
 
 /*
@@ -169,19 +201,37 @@ read_hooks_remember(const QueryDesc *query, const ReadReached *reached)
 static bool
 is_borrowed(Snapshot snapshot)
 {
-	for (int i = 0; i < nknown; i++)
-		if (known[i].snapshot == snapshot)
-			return known[i].lxid == compat_proc_lxid(MyProc) && known[i].command == snapshot->curcid;
-	return false;
+	const Known *before = find_known(snapshot);
+
+	return before != NULL && before->lent_at == snapshot->curcid;
 }
 
-static const ReadReached *
-find_known(Snapshot snapshot)
+/*
+ * Rules make several queries of a statement. They share its snapshot, whose command counter
+ * is advanced for each, and one of them at most sets the command tag. A function's next statement
+ * with rules can look the same, but only if no transaction has ended on this server in between.
+ */
+static bool
+continues_rule(const QueryDesc *query)
 {
-	for (int i = 0; i < nknown; i++)
-		if (known[i].snapshot == snapshot)
-			return &known[i].reached;
-	return NULL;
+	const Known *before = find_known(query->snapshot);
+
+	return before != NULL && before->source != NULL && before->source == query->sourceText &&
+		!(before->sets_tag && query->plannedstmt->canSetTag) && !is_original(query->plannedstmt, true) &&
+		before->statement_start == GetCurrentStatementStartTimestamp() &&
+		before->xmin == query->snapshot->xmin && before->xmax == query->snapshot->xmax && before->xcnt == query->snapshot->xcnt;
+}
+
+/* Has the statement that owns the snapshot reached this level? Staleness counts from its start. */
+static bool
+owner_has_reached(Snapshot snapshot, ReadLevel level)
+{
+	const Known *owner = find_known(snapshot);
+
+	if (owner != NULL && level == READ_BOUNDED)
+		return owner->reached.as_of_us != 0 &&
+			owner->reached.begun_us - owner->reached.as_of_us <= (int64) quorum_max_staleness_ms * 1000;
+	return owner != NULL && read_still_good(level, &owner->reached, snapshot);
 }
 
 /* ---------- queries ---------- */
@@ -246,10 +296,9 @@ serve_in_transaction(Snapshot snapshot, ReadLevel level)
 static void
 serve_fixed(QueryDesc *query, ReadLevel level)
 {
-	const ReadReached *before = find_known(query->snapshot);
 	ReadReached reached;
 
-	if (before != NULL && read_still_good(level, before, query->snapshot))
+	if (owner_has_reached(query->snapshot, level))
 		return;
 	read_reach(level, &reached);
 	if (!read_snapshot_holds(query->snapshot, reached.index))
@@ -260,15 +309,32 @@ serve_fixed(QueryDesc *query, ReadLevel level)
 		token_saw(node_snapshot_index());
 }
 
+/* PlannedStmt.relationOids also has those that a constant names, and opening one could wait for a lock. */
+static bool
+reach_merged(const QueryDesc *query, ReadLevel level)
+{
+	List	   *relids = NIL;
+	bool		is_merged;
+	ListCell   *lc;
+
+	foreach(lc, query->plannedstmt->rtable)
+		if (lfirst_node(RangeTblEntry, lc)->rtekind == RTE_RELATION)
+			relids = lappend_oid(relids, lfirst_node(RangeTblEntry, lc)->relid);
+	is_merged = read_reach_merged(relids, level, query->snapshot);
+	list_free(relids);
+	return is_merged;
+}
+
 static void
 read_hooks_serve(QueryDesc *query, ReadLevel level)
 {
 	const PlannedStmt *stmt = query->plannedstmt;
+	const bool	borrowed = is_borrowed(query->snapshot);
 	ReadReached reached;
 
 	if (level == READ_CAUSAL && (stmt->rowMarks != NIL || stmt->resultRelations != NIL))
 		token_follows_updates();
-	if (!snapshot_swap_is_possible(query, read_utility_portal) || is_borrowed(query->snapshot))
+	if (!snapshot_swap_is_possible(query) || (borrowed && !snapshot_is_lent_by_command(query)))
 	{
 		if (IsolationUsesXactSnapshot())
 		{
@@ -278,16 +344,24 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 		else
 			serve_fixed(query, level);
 		/* a snapshot that has to stay is only held to the session's token */
-		if (!read_reach_merged(query->plannedstmt->relationOids, level == READ_STRONG ? READ_CAUSAL : level, query->snapshot))
+		if (!reach_merged(query, level == READ_STRONG ? READ_CAUSAL : level))
 			read_report_too_old(level, token_required(1));
 		return;
 	}
-	read_reach(level, &reached);
-	read_check_plan(stmt, level, reached.index);
-	reached.index = Max(reached.index, node_snapshot_index());
-	if (!read_snapshot_holds(query->snapshot, reached.index))
-		snapshot_swap_query(query);
-	if (!read_reach_merged(query->plannedstmt->relationOids, level, query->snapshot))
+	if ((borrowed || continues_rule(query)) && owner_has_reached(query->snapshot, level))
+	{
+		reached = find_known(query->snapshot)->reached;
+		read_check_plan(stmt, level, reached.index);
+	}
+	else
+	{
+		read_reach(level, &reached);
+		read_check_plan(stmt, level, reached.index);
+		reached.index = Max(reached.index, node_snapshot_index());
+		if (!read_snapshot_holds(query->snapshot, reached.index))
+			snapshot_swap_query(query);
+	}
+	if (!reach_merged(query, level))
 		snapshot_swap_query(query);
 	read_hooks_remember(query, &reached);
 	read_note(&reached);
@@ -320,7 +394,7 @@ examine_query(QueryDesc *query, int eflags)
 
 	if (snapshot == InvalidSnapshot)
 		return;
-	if (unlikely(nknown > 0 || exempt_snapshot != NULL) && !snapshot_is_shared(query) && !is_borrowed(snapshot))
+	if (unlikely(knows_any() || exempt_snapshot != NULL) && !snapshot_is_shared(query) && !is_borrowed(snapshot) && !continues_rule(query))
 		read_hooks_forget(snapshot);
 	if (likely(!may_have_to_wait()) || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0 ||
 		!read_level_applies() || InNoForceRLSOperation())
@@ -342,7 +416,7 @@ examine_query(QueryDesc *query, int eflags)
 void
 read_before_query(QueryDesc *query, int eflags)
 {
-	if (nknown > 0 || exempt_snapshot != NULL || quorum_read_consistency != READ_EVENTUAL || !node_replay_is_over)
+	if (knows_any() || exempt_snapshot != NULL || quorum_read_consistency != READ_EVENTUAL || !node_replay_is_over)
 		examine_query(query, eflags);
 }
 
@@ -382,7 +456,7 @@ begins_or_sets(const Node *stmt)
 
 /* For what reads with the active snapshot, and starts no query. */
 static void
-serve_active_snapshot(const List *relids)
+serve_active_snapshot(const List *relids, bool lends_it)
 {
 	ReadLevel	level = (ReadLevel) quorum_read_consistency;
 	ReadReached reached;
@@ -403,6 +477,8 @@ serve_active_snapshot(const List *relids)
 		read_report_too_old(level, token_required(1));
 	if (IsolationUsesXactSnapshot())
 		return;
+	if (lends_it)
+		(void) remember_snapshot(GetActiveSnapshot(), &reached, true);
 	read_note(&reached);
 	if (level == READ_CAUSAL)
 		token_saw(node_snapshot_index());
@@ -419,14 +495,21 @@ serve_copy(const CopyStmt *stmt)
 		return;
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 	if (read_table_has_to_wait(relid))
-		serve_active_snapshot(list_make1_oid(relid));
+		serve_active_snapshot(list_make1_oid(relid), true);
+	else if (!stmt->is_from && !IsolationUsesXactSnapshot())
+	{
+		const ReadReached nothing = {0};
+
+		/* The scan has not registered the snapshot, so the query of an output function must not replace it. */
+		(void) remember_snapshot(GetActiveSnapshot(), &nothing, true);
+	}
 }
 
 /* Drivers call these functions without a query, and so without a portal. A query has mostly waited already. */
 void
 read_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
-	const ReadReached *before;
+	const Known *before;
 
 	if (access != OAT_FUNCTION_EXECUTE || !read_function_has_to_wait(object_id))
 		return;
@@ -434,8 +517,8 @@ read_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 	if (quorum_read_consistency == READ_EVENTUAL || !read_level_applies() || InNoForceRLSOperation() || !ActiveSnapshotSet())
 		return;
 	before = ActivePortal != NULL ? find_known(GetActiveSnapshot()) : NULL;
-	if (before == NULL || before->level != (ReadLevel) quorum_read_consistency)
-		serve_active_snapshot(NIL);
+	if (before == NULL || before->reached.level != (ReadLevel) quorum_read_consistency)
+		serve_active_snapshot(NIL, false);
 }
 
 static bool
@@ -483,11 +566,11 @@ serve_code(Node *stmt)
 	AcceptInvalidationMessages();
 }
 
-/* Also sets read_utility_portal; the caller puts it back. */
 DestReceiver *
 read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *dest)
 {
-	if (context == PROCESS_UTILITY_TOPLEVEL && nknown > 0)
+	/* NOTIFY may be one of the actions of a rule. */
+	if (context == PROCESS_UTILITY_TOPLEVEL && knows_any() && !IsA(stmt, NotifyStmt))
 		forget_all_but_cursors();
 	if (context == PROCESS_UTILITY_TOPLEVEL && quorum_read_consistency != READ_EVENTUAL)
 		serve_code(stmt);
@@ -501,13 +584,7 @@ read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *des
 			/* PL/pgSQL prepares a simple expression once in a transaction, and only that passes read_object_access(). */
 			if (large_object_lxid == compat_proc_lxid(MyProc) && context == PROCESS_UTILITY_TOPLEVEL &&
 				quorum_read_consistency != READ_EVENTUAL && read_level_applies() && ActiveSnapshotSet())
-				serve_active_snapshot(NIL);
-			break;
-		case T_ExecuteStmt:
-		case T_DeclareCursorStmt:
-			/* these open another portal, with this one's snapshot */
-			if (may_have_to_wait())
-				read_utility_portal = ActivePortal;
+				serve_active_snapshot(NIL, false);
 			break;
 		case T_ExplainStmt:
 			if (is_analyze((ExplainStmt *) stmt) && read_level_applies() && node_is_member())

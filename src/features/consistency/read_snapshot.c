@@ -24,8 +24,6 @@
 #define MARGIN	256				/* of the ring, for what is committed while we
 								 * look */
 
-Portal		read_utility_portal = NULL;
-
 static bool
 read_snapshot_sees(Snapshot snapshot, FullTransactionId full)
 {

@@ -90,6 +90,10 @@ my %way = (
 	'writable CTE' => 'CREATE TEMP TABLE z (v int); WITH w AS (INSERT INTO z SELECT v FROM r WHERE id = 1 RETURNING v) SELECT v FROM w;',
 	'UPDATE from' => 'CREATE TEMP TABLE z AS SELECT 0 AS v; UPDATE z SET v = r.v FROM r WHERE r.id = 1 RETURNING z.v;',
 	trigger => 'CREATE TEMP TABLE z (x int); CREATE TRIGGER t BEFORE INSERT ON z FOR EACH ROW EXECUTE FUNCTION see(); INSERT INTO z VALUES (0) RETURNING x;',
+	'default of COPY' => q(CREATE TEMP TABLE z (id int, x int DEFAULT pl_stable()); COPY z (id) FROM PROGRAM 'echo 1'; SELECT x FROM z;),
+	'default of a new column' => 'CREATE TEMP TABLE z AS SELECT; ALTER TABLE z ADD x int DEFAULT pl_stable(); SELECT x FROM z;',
+	rule => 'CREATE TEMP TABLE z (x int); CREATE RULE copies AS ON DELETE TO z DO INSTEAD ' .
+	  '(INSERT INTO z SELECT v FROM r WHERE id = 2; INSERT INTO z SELECT v FROM r WHERE id = 1); DELETE FROM z; SELECT max(x) FROM z;',
 	'row lock' => 'SELECT v FROM r WHERE id = 1 FOR SHARE;',
 	'EXPLAIN ANALYZE' => q(EXPLAIN (ANALYZE, COSTS OFF) SELECT 1 / (CASE WHEN v = :value THEN 1 ELSE 0 END) FROM r WHERE id = 1; SELECT :value;),
 	parallel => 'SET parallel_setup_cost = 0; SET parallel_tuple_cost = 0; SET min_parallel_table_scan_size = 0; SET max_parallel_workers_per_gather = 2; SET enable_indexscan = off; SET enable_bitmapscan = off; SELECT max(v) FROM r WHERE id <= 1;',
@@ -185,8 +189,6 @@ sub expected_let_go
 {
 	my ($level, $iso, $way) = @_;
 
-	# a stable function reads with its caller's snapshot, which may be older than 1 ms by then
-	return qr/^(?:fresh|40001)$/ if $level eq 'bounded_staleness' && $way{$way} =~ /stable/;
 	return qr/^fresh$/ if $iso eq 'READ COMMITTED';
 	# the snapshot is taken before anything can be done, and there is no replay
 	return qr/^(?:fresh|40001)$/ if $way =~ /COPY|CHAIN|late/;
