@@ -12,7 +12,7 @@
  *
  * The scans use SnapshotAny, so they take no predicate locks and PostgreSQL's
  * own serializability check does not notice them. Nothing that they find reaches
- * the client, not even in an error.
+ * the client, not even in an error or a notice.
  *
  *-------------------------------------------------------------------------
  */
@@ -33,6 +33,7 @@
 #include "storage/bufmgr.h"
 #include "utils/datum.h"
 #include "utils/fmgroids.h"
+#include "utils/guc.h"
 #include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -124,6 +125,20 @@ is_sorted_behind(const Repetition *r)
 	return false;
 }
 
+/* It stays set if the filter fails. */
+static bool is_in_filter = false;
+
+static bool
+passes_filter(const Repetition *r)
+{
+	bool		passes;
+
+	is_in_filter = true;
+	passes = ExecQual(r->filter, r->econtext) && !is_sorted_behind(r);
+	is_in_filter = false;
+	return passes;
+}
+
 static void
 count_version(Repetition *r)
 {
@@ -145,7 +160,7 @@ count_version(Repetition *r)
 	}
 	ResetExprContext(r->econtext);
 	old = MemoryContextSwitchTo(r->econtext->ecxt_per_tuple_memory);
-	if (ExecQual(r->filter, r->econtext) && !is_sorted_behind(r))
+	if (passes_filter(r))
 	{
 		uint64		hash = hash_columns(r->row, r->scan->columns);
 		bool		found;
@@ -345,21 +360,28 @@ repeat_finds_the_same(const UsedTable *table)
 {
 	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum repetition", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext old = MemoryContextSwitchTo(context);
+	const int	min_messages = client_min_messages;
 	volatile bool same = false;
 
 	Assert(table->repeatable);
+	is_in_filter = false;
+	client_min_messages = ERROR;
 	PG_TRY();
 	{
 		same = table_is_the_same(table);
 	}
 	PG_CATCH();
 	{
+		int			category = ERRCODE_TO_CATEGORY(geterrcode());
+
+		client_min_messages = min_messages;
 		MemoryContextSwitchTo(old);
-		if (ERRCODE_TO_CATEGORY(geterrcode()) == ERRCODE_DATA_EXCEPTION)
+		if (category == ERRCODE_DATA_EXCEPTION || (is_in_filter && category != ERRCODE_OPERATOR_INTERVENTION))
 			report_changed_row(table);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	client_min_messages = min_messages;
 	MemoryContextSwitchTo(old);
 	MemoryContextDelete(context);
 	return same;
