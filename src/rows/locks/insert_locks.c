@@ -26,6 +26,7 @@
 
 #include "compat.h"
 #include "feature.h"
+#include "lib/subxact.h"
 #include "rows/locks/insert_locks.h"
 #include "rows/keys.h"
 #include "rows/locks/row_window.h"
@@ -97,9 +98,35 @@ insert_locks_choose(ModifyTableState *node)
 
 /* ---------- locks ---------- */
 
+typedef struct Candidate
+{
+	Relation	rel;
+	Oid			indexid;
+	TupleTableSlot *row;
+} Candidate;
+
+static void
+compute_value(void *arg)
+{
+	const Candidate *value = arg;
+	char		name[KEYS_ROW_NAME_LEN];
+
+	(void) keys_value_name(keys_plan(value->rel), value->indexid, value->row, name);
+}
+
+/* An error is left to PostgreSQL. A constraint may refuse the row first, or ON CONFLICT may never insert it. */
+static bool
+has_value(const ResultRelInfo *result, int i, TupleTableSlot *row)
+{
+	const IndexInfo *info = result->ri_IndexRelationInfo[i];
+	Candidate	value = {result->ri_RelationDesc, RelationGetRelid(result->ri_IndexRelationDescs[i]), row};
+
+	return (info->ii_Expressions == NIL && info->ii_Predicate == NIL) || subxact_try(compute_value, &value) == NULL;
+}
+
 /* Those that PostgreSQL checks as the row is inserted. */
 static List *
-immediate_indexes(ResultRelInfo *result, const List *indexes)
+immediate_indexes(ResultRelInfo *result, const List *indexes, TupleTableSlot *row)
 {
 	List	   *immediate = NIL;
 
@@ -109,7 +136,8 @@ immediate_indexes(ResultRelInfo *result, const List *indexes)
 	{
 		Form_pg_index form = result->ri_IndexRelationDescs[i]->rd_index;
 
-		if (form->indisunique && form->indimmediate && form->indisvalid && list_member_oid(indexes, form->indexrelid))
+		if (form->indisunique && form->indimmediate && form->indisvalid && list_member_oid(indexes, form->indexrelid) &&
+			has_value(result, i, row))
 			immediate = lappend_oid(immediate, form->indexrelid);
 	}
 	return immediate;
@@ -146,7 +174,7 @@ void
 insert_locks_take(ModifyTableState *node, const List *chosen, TupleTableSlot *row)
 {
 	ResultRelInfo *result = node->resultRelInfo;
-	List	   *indexes = immediate_indexes(result, chosen);
+	List	   *indexes = immediate_indexes(result, chosen, row);
 	List	   *arbiters = list_difference_oid(indexes, list_difference_oid(indexes, result->ri_onConflictArbiterIndexes));
 	ItemPointerData tid;
 
