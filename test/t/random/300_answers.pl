@@ -21,6 +21,23 @@ $plain_node->init;
 $plain_node->start;
 my ($member, $plain) = map { PlainSession->new($_) } $c->node(1), $plain_node;
 
+# elsewhere() commits in a second session of the same server. Under test.busy, each statement that calls calls() does so once.
+my $ELSEWHERE = <<'SQL';
+CREATE TABLE noise (id int);
+CREATE FUNCTION elsewhere(text DEFAULT 'INSERT INTO noise VALUES (1)') RETURNS int LANGUAGE plpgsql AS
+	$$ BEGIN RETURN length(link.dblink_exec('second', $1)) * 0; END $$;
+CREATE OR REPLACE FUNCTION calls() RETURNS int LANGUAGE plpgsql STABLE AS $$ DECLARE x text; BEGIN
+	IF current_setting('test.busy') NOT IN ('', statement_timestamp()::text) THEN
+		x := elsewhere() || set_config('test.busy', statement_timestamp()::text, false);
+		PERFORM FROM noise;
+	END IF;
+	RETURN length(coalesce(current_setting('test.calls', true), '')); END $$;
+SQL
+
+$_->[0]->must("CREATE SCHEMA link; CREATE EXTENSION dblink SCHEMA link; SET test.busy = '';
+	SELECT link.dblink_connect('second', \$\$" . $_->[1]->connstr($QuorumCluster::DB) . '$$)')
+  for [ $member, $c->node(1) ], [ $plain, $plain_node ];
+
 sub replays { return $member->must('SELECT succeeded FROM quorum.stat_replay'); }
 
 sub answers
@@ -36,7 +53,7 @@ sub new_schema
 {
 	my $schema = RandomQueries::schema();
 
-	$_->must("DROP SCHEMA public CASCADE; CREATE SCHEMA public; $schema") for $member, $plain;
+	$_->must("DROP SCHEMA public CASCADE; CREATE SCHEMA public; $schema $ELSEWHERE") for $member, $plain;
 }
 
 sub answers_alike
@@ -45,6 +62,7 @@ sub answers_alike
 	my $replays = replays();
 
 	note(join ";\n", '-- ' . $settings->name, @statements);
+	$member->must("SET test.busy = 'on'; SET quorum.max_staleness = 0") if $settings->name =~ /read_consistency/ && $settings->name !~ /lose|serializable/;
 	$member->must($settings->sql . $planner);
 	$plain->must($settings->plain->sql . $planner);
 	my ($got) = $settings->during($c, sub { answers($member, @statements) });
@@ -125,6 +143,76 @@ for my $case ([ 'a partial index', q(orders WHERE state = 'open' AND) ], [ 'a co
 			"SELECT (SELECT count(*) FROM $case->[1] c = g AND amount + 1 > 2) FROM generate_series(1, 3) g"), "$case->[0], without $_")
 	  for qw(bitmapscan indexscan);
 }
+
+# --- a statement keeps one snapshot, while others commit ---
+
+$_->must(<<'SQL') for $member, $plain;
+CREATE TABLE few (id int PRIMARY KEY); CREATE TABLE gone (id int); CREATE VIEW of_few AS TABLE few;
+CREATE FUNCTION one_more() RETURNS int LANGUAGE plpgsql AS $$ BEGIN RETURN elsewhere('INSERT INTO few SELECT max(id) + 1 FROM few'); END $$;
+CREATE FUNCTION own_row() RETURNS int LANGUAGE sql AS 'INSERT INTO few VALUES (0) RETURNING 0';
+CREATE FUNCTION size() RETURNS int LANGUAGE plpgsql STABLE AS 'BEGIN RETURN (SELECT count(*) FROM public.few); END';
+CREATE FUNCTION late_size() RETURNS int LANGUAGE plpgsql STABLE AS 'BEGIN RETURN elsewhere() + size(); END';
+CREATE FUNCTION growth() RETURNS int LANGUAGE plpgsql STABLE AS
+	'DECLARE n int := elsewhere(); BEGIN FOR n IN SELECT count(*) FROM few LOOP RETURN one_more() + size() - n; END LOOP; END';
+CREATE FUNCTION deep(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT CASE WHEN $1 > 0 THEN deep($1 - 1) END FROM few LIMIT 1); END';
+CREATE FUNCTION update_view() RETURNS void LANGUAGE sql AS 'SELECT FROM few; UPDATE of_few SET id = 0';
+CREATE FUNCTION says_growth() RETURNS trigger LANGUAGE plpgsql STABLE AS 'BEGIN RETURN CASE said(growth()) WHEN 0 THEN NEW END; END';
+CREATE PROCEDURE echo(INOUT int) LANGUAGE plpgsql AS 'BEGIN END';
+CREATE RULE keep AS ON DELETE TO few DO ALSO INSERT INTO gone VALUES (OLD.id + one_more());
+CREATE RULE three AS ON UPDATE TO of_few DO INSTEAD
+	(UPDATE few SET id = id + one_more() WHERE id = OLD.id; NOTIFY x; INSERT INTO gone VALUES (OLD.id + one_more()); INSERT INTO gone VALUES (-OLD.id));
+CREATE TABLE filled (id int, n int DEFAULT late_size());
+CREATE CONSTRAINT TRIGGER late AFTER INSERT ON filled INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.id = 0) EXECUTE FUNCTION says_growth();
+SQL
+for my $case (
+	[ 'a rule beside DELETE', 'DELETE FROM few', 'TABLE gone', 'TABLE few' ],
+	[ 'a rule in PL/pgSQL', q(DO 'BEGIN DELETE FROM few; END'), 'TABLE gone', 'TABLE few' ],
+	[ 'rules instead of UPDATE', 'UPDATE of_few SET id = 0', 'TABLE gone' ],
+	[ 'rules in an SQL function', 'SELECT update_view()', 'TABLE gone' ],
+	[ "an expression's own change", q(DO 'DECLARE n int := own_row() + late_size(); BEGIN PERFORM said(n); END') ],
+	[ "an argument's change", 'PREPARE own(int) AS SELECT count(*) + $1 FROM few', 'EXECUTE own(own_row() + elsewhere())', 'DEALLOCATE own' ],
+	[ 'a deferred stable trigger', 'INSERT INTO filled VALUES (0, 0)' ],
+	[ 'a stable function in a query', 'SELECT late_size() FROM few' ],
+	[ 'after deep recursion', 'SELECT deep(10), late_size() FROM few' ],
+	[ 'ten cursors', 'BEGIN', (map { "DECLARE c$_ CURSOR FOR SELECT size() FROM few" } 0 .. 9), 'SELECT one_more()', (map { "FETCH c$_" } 0 .. 9), 'COMMIT' ],
+	[ 'a default of COPY', q(COPY filled (id) FROM PROGRAM 'echo 1'), 'TABLE filled' ],
+	[ 'arguments of CALL', 'BEGIN', 'CALL echo(late_size())', 'CALL echo(growth())', 'COMMIT' ],
+	[ 'estimates of the planner', 'COPY (SELECT id FROM few WHERE id = late_size()) TO STDOUT',
+		'PREPARE planned AS SELECT id FROM few WHERE id = late_size()', 'EXECUTE planned', 'DEALLOCATE planned' ],
+	[ 'ALTER TABLE', 'ALTER TABLE few ADD n int DEFAULT size() CHECK (size() + n > 0)', 'TABLE few', 'ALTER TABLE few DROP n' ])
+{
+	my ($name, @statements) = @$case;
+
+	for my $level (qw(strong bounded_staleness))
+	{
+		$_->must('TRUNCATE few, gone, filled; INSERT INTO few VALUES (1)') for $member, $plain;
+		ok(answers_alike(Settings->new("read_consistency=$level"), '', @statements), "$name, $level");
+	}
+}
+ok( answers_alike(Settings->new('read_consistency=strong'), 'SET lock_timeout = 1', q(SELECT elsewhere('CREATE TABLE locked ()'), elsewhere('BEGIN; LOCK locked')),
+		q(SELECT relname FROM pg_class WHERE oid = 'locked'::regclass), q(SELECT elsewhere('COMMIT'))),
+	'a table that a constant names is not locked');
+
+# --- what is evaluated besides the statement does not show ---
+
+$_->must(q(CREATE TABLE codes (code text CHECK (code <> 'x'), id int); CREATE UNIQUE INDEX ON codes ((code::int));
+	ALTER TABLE codes ADD PRIMARY KEY (id); INSERT INTO codes VALUES ('1', 1); CREATE TABLE searches (words text))) for $member, $plain;
+ok(answers_alike(Settings->new('row_locks=cluster'), '', "INSERT INTO codes VALUES ('$_', 1) ON CONFLICT (id) DO UPDATE SET code = '2' RETURNING code"),
+	"a unique value that cannot be computed: $_")
+  for qw(x y);
+
+# Before COMMIT, another transaction adds a row that the condition complains about.
+sub reads_searches
+{
+	my ($function, $words) = @_;
+
+	return 'BEGIN', "SELECT FROM searches WHERE numnode($function('simple', words)) > 0", 'DELETE FROM gone', 'INSERT INTO gone VALUES (1)',
+	  "SELECT elsewhere('BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO searches VALUES (''$words''); COMMIT')", 'COMMIT';
+}
+
+ok(answers_alike(Settings->new('serializable'), '', reads_searches('plainto_tsquery', '?')), 'a repeated scan raises no notice');
+like(answers($member, 'TRUNCATE searches', 'SET default_transaction_isolation = serializable', reads_searches('to_tsquery', 'top secret'), 'RESET ALL'),
+	qr/\A(?!.*secret).*^40001$/ms, 'and its error does not quote a row that the transaction has not seen');
 
 # --- a statement's own DDL lock does not make its snapshot too old ---
 
