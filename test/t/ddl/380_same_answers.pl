@@ -407,7 +407,7 @@ $c->restart($n3);
 $c->wait_until('n3 stops', sub { $c->ask($n3, 'SELECT detail FROM quorum.status') =~ /already exists/ });
 $c->fails_with($n3, $_, '25006', undef, "on a stopped member: $_")
   for 'CREATE TABLE more ()', 'CREATE TABLE IF NOT EXISTS t ()', 'CREATE ROLE more', 'ALTER TABLE t ADD more int', 'TRUNCATE t',
-  'REFRESH MATERIALIZED VIEW v';
+  'REFRESH MATERIALIZED VIEW v', 'CREATE MATERIALIZED VIEW more AS SELECT';
 is(($c->try_sql($n3, $temporary))[0], '', 'temporary tables work there');
 $c->only_on($n3, 'DROP VIEW taken');
 is(on_all('SELECT count(id) FROM taken'), '0 0 0', 'and so does its repair');
