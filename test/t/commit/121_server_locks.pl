@@ -20,7 +20,7 @@ my ($one, $two, $three) = map { $c->session($_) } $c->nodes;
 # Without waiting for the answer; then the rest of what it says.
 sub send_to { my ($s, $sql) = @_; $s->query_until(qr/sent/, "\\echo sent\n$sql;\n"); }
 sub answer_of { my ($s) = @_; return $s->query(q(SELECT 'done')) =~ s/^\s+//r; }
-sub held { return $c->ask($c->node(1), q(SELECT string_agg(key || ' ' || mode, ';' ORDER BY key, mode) FROM quorum.locks WHERE granted)); }
+sub held { $c->settle; return $c->ask($c->node(1), q(SELECT string_agg(key || ' ' || mode, ';' ORDER BY key, mode) FROM quorum.locks WHERE granted)); }
 
 is($one->query('SELECT pg_advisory_lock(17)'), '', 'pg_advisory_lock');
 is($two->query('SELECT pg_try_advisory_lock(17)'), 'f', 'counts on another member');
