@@ -286,6 +286,13 @@ apply_ddl_run(void *arg)
 	PopActiveSnapshot();
 }
 
+/* Built-in functions pass no guard, and may take any time over rows that the origin has not seen. A trial has its own limit. */
+static void
+run_with_limit(char *statement)
+{
+	code_limit_scan(apply_ddl_run, statement, replication_in_trial() ? 0 : ddl_scanned_pages(statement));
+}
+
 enum Attempt
 {
 	ATTEMPT_KEPT,
@@ -305,7 +312,7 @@ error_of(char *statement, enum Attempt attempt)
 	{
 		if (attempt == ATTEMPT_WITHOUT_ROWS)
 			ddl_empty_scanned_tables(statement);
-		code_limit_scan(apply_ddl_run, statement, ddl_scanned_pages(statement));
+		run_with_limit(statement);
 		subxact_end(&subxact, attempt == ATTEMPT_KEPT);
 	}
 	PG_CATCH();
@@ -357,7 +364,7 @@ run_decided(char *statement)
 	ErrorData  *edata;
 
 	if (stmt == NULL || !IsA(stmt, IndexStmt) || !ddl_summarize(stmt).index_computes)
-		apply_ddl_run(statement);
+		run_with_limit(statement);
 	else if ((edata = subxact_try(apply_ddl_run, statement)) != NULL &&
 			 !forced_index_create(stmt, castNode(IndexStmt, stmt)->relation, edata))
 		ReThrowError(edata);
@@ -499,7 +506,7 @@ apply_statement(WsRecord *rec)
 		else if (apply_is_decided)
 			run_decided(statement);
 		else
-			apply_ddl_run(statement);
+			run_with_limit(statement);
 		if (index_names != NULL)
 			index_names_apply(index_names);
 	}

@@ -214,8 +214,8 @@ extern void index_names_apply(const char *list);
 /* Is it a table whose rows are each member's own? */
 extern bool own_rows_in(Oid relid);
 
-/* The size of those among these tables, with TOAST. */
-extern int64 own_rows_pages(const List *relids);
+/* The size of those among these tables, and perhaps of the replicated ones, with TOAST. */
+extern int64 own_rows_pages(const List *relids, bool with_replicated);
 
 /* For a CHECK constraint of the log. Before the decision, false is an ERROR. */
 extern bool own_rows_satisfy(HeapTuple constraint);
@@ -270,7 +270,7 @@ extern bool ddl_may_be_skipped(const char *statement, int sqlstate);
 /* Is it a statement that may be skipped, and reads the rows of its table? */
 extern bool ddl_scans_own_table(const char *statement);
 
-/* How many pages of this member's own rows such a statement may read; 0 for any other. */
+/* How many pages a statement may read, if some have this member's own rows; otherwise 0. */
 extern int64 ddl_scanned_pages(const char *statement);
 
 /* Until the rollback. */

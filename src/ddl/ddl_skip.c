@@ -16,12 +16,12 @@
 
 #include "catalog/heap.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_inherits.h"
 #include "tcop/tcopprot.h"
 
 #include "ddl/ddl_internal.h"
 #include "ddl/statement_summary.h"
 #include "ddl/statements/statements.h"
+#include "rows/tables.h"
 
 /* Is the error plainly about rows, or about a table or part of one that this member lacks? */
 static bool
@@ -60,16 +60,12 @@ ddl_may_be_skipped(const char *statement, int sqlstate)
 	return true;
 }
 
-/* Their names; NIL unless the statement may be skipped. */
+/* Their names. */
 static List *
-scanned_tables(const char *statement)
+tables_of(Node *stmt)
 {
-	List	   *parsed = pg_parse_query(statement);
-	Node	   *stmt = list_length(parsed) == 1 ? linitial_node(RawStmt, parsed)->stmt : NULL;
 	StatementSummary summary;
 
-	if (stmt == NULL || ddl_ops(stmt)->skippable == NULL || !ddl_ops(stmt)->skippable(stmt))
-		return NIL;
 	if (IsA(stmt, IndexStmt))
 		return list_make1(castNode(IndexStmt, stmt)->relation);
 	summary = ddl_summarize(stmt);
@@ -78,29 +74,45 @@ scanned_tables(const char *statement)
 	return summary.altered != NULL ? list_make1(summary.altered) : NIL;
 }
 
+static Node *
+only_statement(const char *statement)
+{
+	List	   *parsed = pg_parse_query(statement);
+
+	return list_length(parsed) == 1 ? linitial_node(RawStmt, parsed)->stmt : NULL;
+}
+
+/* NIL unless the statement may be skipped. */
+static List *
+scanned_tables(const char *statement)
+{
+	Node	   *stmt = only_statement(statement);
+
+	return stmt != NULL && ddl_ops(stmt)->skippable != NULL && ddl_ops(stmt)->skippable(stmt) ? tables_of(stmt) : NIL;
+}
+
 bool
 ddl_scans_own_table(const char *statement)
 {
 	return scanned_tables(statement) != NIL;
 }
 
-/* A new type checks the foreign keys to its column again. */
+/* A new type checks the foreign keys to its column again. An index is not built on children. */
 int64
 ddl_scanned_pages(const char *statement)
 {
+	Node	   *stmt = only_statement(statement);
 	List	   *tables = NIL;
-	int64		pages;
 	ListCell   *lc;
 
-	foreach(lc, scanned_tables(statement))
+	foreach(lc, stmt != NULL ? tables_of(stmt) : NIL)
 	{
 		Oid			relid = RangeVarGetRelid(lfirst(lc), NoLock, true);
 
-		if (OidIsValid(relid))
-			tables = list_concat(tables, find_all_inheritors(relid, NoLock, NULL));
+		if (OidIsValid(relid) && !(IsA(stmt, IndexStmt) && tables_id_of_oid(relid) != 0))
+			tables = list_concat(tables, ddl_altered_tables(relid));
 	}
-	pages = own_rows_pages(tables);
-	return pages > 0 ? pages + own_rows_pages(heap_truncate_find_FKs(tables)) : 0;
+	return own_rows_pages(tables, false) > 0 ? own_rows_pages(list_concat(tables, heap_truncate_find_FKs(tables)), true) : 0;
 }
 
 void

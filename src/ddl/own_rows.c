@@ -65,13 +65,18 @@ pages_with_toast(Oid relid)
 }
 
 int64
-own_rows_pages(const List *relids)
+own_rows_pages(const List *relids, bool with_replicated)
 {
 	int64		pages = 0;
 	ListCell   *lc;
 
 	foreach(lc, relids)
-		pages += own_rows_in(lfirst_oid(lc)) ? pages_with_toast(lfirst_oid(lc)) : 0;
+	{
+		const Oid	relid = lfirst_oid(lc);
+
+		if (own_rows_in(relid) || (with_replicated && get_rel_relkind(relid) == RELKIND_RELATION && tables_id_of_oid(relid) != 0))
+			pages += pages_with_toast(relid);
+	}
 	return pages;
 }
 

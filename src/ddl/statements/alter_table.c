@@ -639,9 +639,8 @@ alter_table_route(Node *node)
 	return enable != NULL && ddl_is_own_trigger(enable->name, stmt->relation) ? DDL_SKIPPED : DDL_REPLICATED;
 }
 
-/* The relation and its children; for a composite type, its typed tables and theirs. Any may be replicated. */
-static List *
-altered_tables(Oid relid)
+List *
+ddl_altered_tables(Oid relid)
 {
 	List	   *tables = NIL;
 	ListCell   *lc;
@@ -678,7 +677,7 @@ alter_table_search(DdlPlan *plan)
 	if (OidIsValid(relid) && plan->lockmode == AccessExclusiveLock)
 	{
 		if (stmt->objtype == OBJECT_TYPE || (stmt->relation->inh && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE))
-			foreach(lc, altered_tables(relid))
+			foreach(lc, ddl_altered_tables(relid))
 				ddl_search_if_replicated(plan, lfirst_oid(lc));
 		ddl_search_type_users(plan, get_rel_type_id(relid));
 	}
@@ -758,9 +757,9 @@ alter_table_computed(DdlPlan *plan)
 	if (tables_is_asynchronous_oid(relid))
 		ddl_refuse("the rows of an asynchronous table cannot be computed again by a schema change",
 				   "Add the column without a default, and fill it with an UPDATE.");
-	if (!plan->computes_rows && column_values_send(plan, altered_tables(relid), plan->filled))
+	if (!plan->computes_rows && column_values_send(plan, ddl_altered_tables(relid), plan->filled))
 		return NIL;
-	return altered_tables(relid);
+	return ddl_altered_tables(relid);
 }
 
 void
@@ -822,9 +821,10 @@ alter_table_trial(Node *node, const char *query)
 	ListCell   *lc;
 
 	/* ALTER TYPE ... CASCADE changes typed tables */
-	foreach(lc, stmt->objtype == OBJECT_TYPE ? ddl_type_users(get_rel_type_id(ddl_relid(stmt->relation))) : NIL)
+	foreach(lc, stmt->objtype == OBJECT_TYPE ? ddl_altered_tables(ddl_relid(stmt->relation)) : NIL)
 	{
-		if (OidIsValid(GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(lfirst_oid(lc)))))
+		if (OidIsValid(GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(lfirst_oid(lc)))) &&
+			get_rel_persistence(lfirst_oid(lc)) != RELPERSISTENCE_TEMP)
 			ddl_empty_for_trial(lfirst_oid(lc));
 	}
 	if (!OidIsValid(relid))

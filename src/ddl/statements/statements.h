@@ -70,6 +70,9 @@ extern bool alter_table_adapt(Node *stmt);
 extern bool alter_table_trial(Node *node, const char *query);
 extern bool alter_table_skippable(Node *stmt);
 
+/* The relation and its children; for a composite type, its typed tables and theirs. Any may be replicated. */
+extern List *ddl_altered_tables(Oid relid);
+
 /* create_table.c */
 extern void create_table_search(DdlPlan *plan);
 extern void create_table_check(DdlPlan *plan);

@@ -128,7 +128,7 @@ discard_unlogged_values(Oid type)
 	}
 }
 
-/* A check is added as NOT VALID, and marked by alter_domain_done(). */
+/* A check is added as NOT VALID, and marked by alter_domain_done(), which scans this member's own rows with a time limit. */
 bool
 alter_domain_adapt(Node *node)
 {
@@ -138,7 +138,7 @@ alter_domain_adapt(Node *node)
 	/* PostgreSQL itself scans for SET NOT NULL and ADD NOT NULL. */
 	if (stmt->subtype == 'O' || (stmt->subtype == 'C' && check == NULL))
 		discard_unlogged_values(domain_of(stmt));
-	if (!apply_rows_are_checked)
+	if (!apply_in_user_statement)
 		return true;
 	if (stmt->subtype == 'V')
 		return !ddl_mark_validated(get_domain_constraint_oid(domain_of(stmt), stmt->name, false));

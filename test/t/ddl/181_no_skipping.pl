@@ -23,8 +23,8 @@ my @cases = (
 		'type "level" already exists', 'DROP TYPE level', q(SELECT 'low'::level < 'high') ],
 	[ 'DROP FUNCTION f', 'CREATE VIEW uses_f AS SELECT f()', 'cannot drop function', 'DROP VIEW uses_f', q(SELECT to_regproc('f') IS NULL) ],
 	[ 'DROP ROLE lee', 'CREATE SCHEMA of_lee AUTHORIZATION lee', 'role "lee" cannot be dropped', 'DROP SCHEMA of_lee', q(SELECT to_regrole('lee') IS NULL) ],
-	[ 'ALTER DOMAIN amount ADD CHECK (VALUE > 0)', 'INSERT INTO amounts VALUES (-1)', 'violate the new constraint', 'DELETE FROM amounts',
-		q(SELECT count(*) = 1 FROM pg_constraint WHERE contypid = 'amount'::regtype) ],
+	[ 'ALTER DOMAIN amount SET NOT NULL', 'INSERT INTO amounts VALUES (NULL)', 'contains null values', 'DELETE FROM amounts',
+		q(SELECT typnotnull FROM pg_type WHERE oid = 'amount'::regtype) ],
 	[ 'CREATE EXTENSION pg_trgm', 'CREATE FUNCTION show_limit() RETURNS real RETURN 1', 'already exists', 'DROP FUNCTION show_limit',
 		q(SELECT 'word' % 'word') ]);
 

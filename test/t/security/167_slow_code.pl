@@ -185,6 +185,31 @@ is(run($two, q(SELECT convalidated FROM pg_constraint WHERE conname = 'sleeps'))
 $c->ddl("$ann ALTER TABLE large ADD CONSTRAINT takes_long CHECK (s = 0 OR pg_sleep(s) IS NOT NULL)");
 is(run($two, q(SELECT convalidated FROM pg_constraint WHERE conname = 'takes_long')), 't', 'a larger table gets more time');
 
+$c->ddl("$ann CREATE DOMAIN unshared AS int; CREATE UNLOGGED TABLE apart (s unshared)");
+run($two, 'INSERT INTO apart VALUES (3)');
+for my $statement ('ADD CONSTRAINT unshared CHECK (pg_sleep(VALUE) IS NOT NULL)', 'VALIDATE CONSTRAINT unshared')
+{
+	$c->ddl("SET quorum.apply_ahead_size = -1; $ann ALTER DOMAIN unshared $statement");
+	is(run($two, q(SELECT convalidated FROM pg_constraint WHERE conname = 'unshared')), 'f', "without a replicated table, the limit holds for $statement");
+}
+
+# These cannot be skipped. The member stops, and goes on when its rows are gone.
+$c->ddl("$ann CREATE TABLE parent (v int); CREATE UNLOGGED TABLE child () INHERITS (parent);
+	CREATE TYPE shape AS (v int); CREATE UNLOGGED TABLE shaped OF shape; CREATE DOMAIN dozing AS text DEFAULT pg_sleep(9)");
+for my $case ([ child => 'TABLE parent ADD w text DEFAULT pg_sleep(9)' ], [ child => 'TABLE parent ALTER v TYPE text USING pg_sleep(v)' ],
+	[ shaped => 'TYPE shape ADD ATTRIBUTE w dozing CASCADE' ])
+{
+	my ($table, $statement) = @$case;
+
+	run($two, "INSERT INTO $table VALUES (9)");
+	run($one, "SET quorum.apply_ahead_size = -1; $ann ALTER $statement");
+	my $index = run($one, 'SELECT applied_index FROM quorum.status');
+	$c->wait_until('the statement has ended', sub { $c->ask($two, "SELECT detail ~ 'stopped' OR applied_index >= $index FROM quorum.status") eq 't' });
+	like($c->ask($two, 'SELECT detail FROM quorum.status'), qr/took more than/, "the limit holds for ALTER $statement");
+	QuorumCluster::poll(sub { ($c->try_sql($two, "TRUNCATE $table"))[0] eq '' });
+	$c->settle;
+}
+
 # --- functions that would change one member alone ---
 
 $c->ddl(qq($ann CREATE TABLE kept (id int); INSERT INTO kept VALUES (1); SELECT lo_create(4711); CREATE SEQUENCE counter;
