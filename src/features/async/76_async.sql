@@ -82,6 +82,11 @@ CREATE TABLE quorum.async_table (
 );
 COMMENT ON TABLE quorum.async_table IS 'internal: merge functions of asynchronous tables';
 
+-- The name that a table's merge function has got since it was set (merge_function.c).
+CREATE TABLE quorum._async_moved_function (table_id integer PRIMARY KEY, name text NOT NULL);
+REVOKE ALL ON quorum._async_moved_function FROM PUBLIC;
+INSERT INTO quorum._added_table VALUES ('quorum._async_moved_function', '1.2');
+
 CREATE TABLE quorum.async_column (
 	table_id integer,
 	column_name text,
@@ -355,6 +360,17 @@ $$;
 -- Merge functions
 --
 
+-- The function that a table has now. If it was dropped, there is only the name that was set.
+CREATE VIEW quorum._async_merge_function AS
+SELECT table_id, p.oid AS function,
+	CASE WHEN p.oid IS NULL THEN merge_function ELSE format('%s.%I', pronamespace::regnamespace, proname) END AS name
+FROM quorum.async_table JOIN quorum.replicated_table USING (table_id) LEFT JOIN quorum._async_moved_function m USING (table_id)
+CROSS JOIN format('(%1$s, %1$s, %1$s)', relid::regclass) arguments
+LEFT JOIN pg_proc p ON p.oid = CASE WHEN relid IS NOT NULL
+	THEN coalesce(to_regprocedure(merge_function || arguments), to_regprocedure(m.name || arguments)) END
+WHERE merge_function IS NOT NULL AND relid IS NOT NULL;
+REVOKE ALL ON quorum._async_merge_function FROM PUBLIC;
+
 -- Needs no quorum. Until it is merged, the command itself marks the conflict on this member.
 CREATE FUNCTION quorum._async_resolve(id bigint, resolved boolean, reason text DEFAULT NULL) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -424,9 +440,9 @@ BEGIN
 	SET LOCAL enable_bitmapscan TO DEFAULT;
 	BEGIN
 		PERFORM _async_run_as_owner(relid, format('SELECT quorum._async_call(%s::oid, %L, %L, %L, %L)',
-			relid, merge_function, search_path, c.key, c.arguments))
-		FROM async_table JOIN replicated_table USING (table_id)
-		WHERE table_id = c.row_id >> 32 AND asynchronous AND relid IS NOT NULL AND merge_function IS NOT NULL;
+			relid, f.name, search_path, c.key, c.arguments))
+		FROM async_table JOIN replicated_table USING (table_id) JOIN _async_merge_function f USING (table_id)
+		WHERE table_id = c.row_id >> 32 AND asynchronous;
 		PERFORM _async_resolve(c.id, FOUND);
 	EXCEPTION
 		WHEN transaction_rollback OR lock_not_available THEN

@@ -154,6 +154,7 @@ CREATE FUNCTION quorum._async_set_merge_function(rel regclass, merge_function oi
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	t pg_class := (SELECT c FROM pg_class c WHERE oid = rel);
+	id integer := (SELECT table_id FROM quorum.replicated_table WHERE relid = rel);
 	qualified text := (SELECT format('%s.%I', pronamespace::regnamespace, proname) FROM pg_proc
 		WHERE oid = merge_function AND prokind = 'f' AND NOT proretset AND prorettype = t.reltype
 			AND pronargs = 3 AND t.reltype = ALL (proargtypes) AND pronamespace <> pg_my_temp_schema());
@@ -165,8 +166,8 @@ BEGIN
 		RAISE insufficient_privilege USING MESSAGE = format('permission denied for function %s', qualified),
 			DETAIL = 'A merge function runs as the owner of the table.';
 	END IF;
-	RETURN format('UPDATE quorum.async_table SET merge_function = %L, search_path = %L WHERE table_id = %s',
-		qualified, path, (SELECT table_id FROM quorum.replicated_table WHERE relid = rel));
+	RETURN format('UPDATE quorum.async_table SET merge_function = %L, search_path = %L WHERE table_id = %s', qualified, path, id)
+		|| CASE WHEN quorum._version_at_least('1.2') THEN format('; DELETE FROM quorum._async_moved_function WHERE table_id = %s', id) ELSE '' END;
 END
 $$;
 

@@ -62,6 +62,7 @@ const Feature async_feature = {
 	.record_type = 'B',
 	.apply_record = async_batch_apply,
 	.before_table_change = async_check_late_changes,
+	.execute_utility = merge_function_follow,
 	.table_event = table_event,
 	.schema_event = async_tables_check_keys,
 	.column_renamed = async_tables_rename_column,

@@ -46,6 +46,9 @@ extern void async_tables_replay(const List *table_ids);
 /* Keeps track of renamed and dropped columns. */
 extern void async_tables_rename_column(const RangeVar *table, const char *name, const char *new_name);
 
+/* merge_function.c: executes the statement, and keeps track of merge functions. */
+extern void merge_function_follow(const Utility *u);
+
 /* Applies a 'B' record. */
 extern void async_batch_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp);
 

@@ -76,7 +76,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	FROM quorum.replicated_schema s
 	UNION ALL
 	SELECT 'table', jsonb_strip_nulls(jsonb_build_object('name', relid::regclass, 'asynchronous', asynchronous,
-		'merge_function', a.merge_function, 'search_path', a.search_path,
+		'merge_function', (SELECT name FROM quorum._async_merge_function f WHERE f.table_id = a.table_id), 'search_path', a.search_path,
 		'merge_methods', (SELECT jsonb_object_agg(column_name, method) FROM quorum.async_column c WHERE c.table_id = a.table_id)))
 	FROM quorum.replicated_table r LEFT JOIN quorum.async_table a ON a.table_id = r.table_id AND asynchronous WHERE relid IS NOT NULL
 	UNION ALL
@@ -204,6 +204,9 @@ BEGIN
 	PERFORM quorum.set_merge(rel, key, value) FROM jsonb_each_text(data->'merge_methods');
 	IF merge_function IS NOT NULL THEN
 		PERFORM quorum._set_merge_function_under(rel, merge_function, data->>'search_path');
+	ELSIF data ? 'merge_function' THEN
+		RAISE WARNING USING MESSAGE = format('merge function %s of table "%s" does not exist', data->>'merge_function', rel),
+			HINT = 'Create it, and call quorum.set_merge_function().';
 	END IF;
 END
 $$;

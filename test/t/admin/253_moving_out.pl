@@ -21,9 +21,10 @@ $old->ddl(qq($roles;
 	CREATE TABLE cut (id int REFERENCES parent) PARTITION BY RANGE (id);
 	CREATE TABLE cut_1 PARTITION OF cut DEFAULT;
 	CREATE TABLE likes (id bigint PRIMARY KEY DEFAULT quorum.next_id(), n quorum.counter, best int, at quorum.hlc);
-	CREATE FUNCTION keep(base likes, kept likes, lost likes) RETURNS likes RETURN kept;
+	CREATE SCHEMA draft; CREATE FUNCTION draft.hold(base likes, kept likes, lost likes) RETURNS likes RETURN kept;
 	SELECT quorum.add_table('likes', asynchronous => true);
-	SELECT quorum.set_merge('likes', 'best', 'greatest'), quorum.set_merge_function('likes', 'keep');
+	SELECT quorum.set_merge('likes', 'best', 'greatest'), quorum.set_merge_function('likes', 'draft.hold');
+	ALTER FUNCTION draft.hold RENAME TO keep; ALTER SCHEMA draft RENAME TO drafted; ALTER FUNCTION drafted.keep SET SCHEMA public;
 	CREATE TABLE batch (id int PRIMARY KEY); CREATE TABLE line (id int REFERENCES batch); INSERT INTO batch VALUES (1);
 	SELECT quorum.remove_table('line'); SELECT quorum.remove_table('batch');
 	CREATE TABLE job (resource text, token bigint);
@@ -139,5 +140,8 @@ my %ran_as = map { $_ => 1 } $messages =~ /run by (\w+)/g;
 is(join(' ', $failure, sort keys %ran_as), ' app', 'finish_restore() runs the code of a role with its rights');
 is($l->safe_psql($db, "$warns; SELECT quorum.advisory_lock('k') > $last; SELECT count(*) FROM quorum.tables WHERE is_asynchronous"),
 	"0\nt\n1", 'tokens go on a second time');
+
+like(($later->try_sql($l, q(INSERT INTO quorum.dump VALUES ('table', '{"name": "public.likes", "asynchronous": true, "merge_function": "public.gone"}');
+	SELECT quorum.finish_restore())))[2], qr/WARNING.*merge function public.gone/, 'a merge function that was dropped is reported');
 
 done_testing();

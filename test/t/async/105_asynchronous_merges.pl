@@ -151,6 +151,15 @@ $c->merged;
 everywhere_is(q(SELECT body, calls, resolved, reason ~ 'cannot set parameter "role"' FROM notes n JOIN quorum.conflicts
 	ON table_name = 'notes' AND key->'id' = to_jsonb(n.id) ORDER BY n.id),
 	"base two one author n1|1|t|\ntwo|0|t|\ntwo|0|f|t\nbase one author n1|1|t|", 'once, as the owner, where the value lost; NULL and errors keep the row');
+for my $case ([ 'ALTER FUNCTION join_notes RENAME TO unite', 'start q p author n1', 'a function that is renamed is still called' ],
+	[ 'CREATE FUNCTION join_notes(notes, notes, notes) RETURNS notes RETURN $3', 'p', '... until another one takes its name' ])
+{
+	$n3->safe_psql($db, "$case->[0]; UPDATE notes SET body = 'start' WHERE id = 1");
+	concurrently([ 1, 2 ], map { "UPDATE notes SET body = '$_' WHERE id = 1" } qw(p q));
+	$c->wait_until('it is called', sub { $c->ask($n3, 'SELECT count(call_on) FROM quorum.async_conflict') eq '0' });
+	$c->merged;
+	everywhere_is('SELECT body FROM notes WHERE id = 1', @$case[ 1, 2 ]);
+}
 $n1->safe_psql($db, q(SELECT quorum.set_merge_function('notes', NULL); BEGIN; SELECT quorum.set_merge('notes', 'body', 'least'); ROLLBACK));
 concurrently([ 1, 2 ], q(UPDATE notes SET body = 'x' WHERE id = 1), q(UPDATE notes SET body = 'y' WHERE id = 1));
 everywhere_is('SELECT body FROM notes WHERE id = 1', 'y', 'the function can be removed, and set_merge rolled back');
