@@ -114,12 +114,12 @@ features_lock_free_rows(const char *const *names, int n, int wanted, bool shared
 }
 
 List *
-features_lock_tables(Node *stmt, Oid type, List *relids, LOCKMODE mode)
+features_lock_tables(Oid type, List *relids, LOCKMODE mode)
 {
 	List	   *table_ids = NIL;
 
 	foreach_feature(feature, lock_tables)
-		table_ids = list_concat(table_ids, feature->lock_tables(stmt, type, relids, mode));
+		table_ids = list_concat(table_ids, feature->lock_tables(type, relids, mode));
 	return table_ids;
 }
 

@@ -153,13 +153,19 @@ typedef struct Feature
 	/*
 	 * A schema statement must see such tables as the log has them. These return
 	 * the ids of those that it affects: at the origin, where it locks them in
-	 * this mode (type: one that it changes, if any; stmt: NULL for a command), and
-	 * in the apply worker. Their pending changes are set aside while the statement runs.
+	 * this mode (type: one that it changes, if any), and in the apply worker.
+	 * Their pending changes are set aside while the statement runs.
 	 */
-	List	   *(*lock_tables) (Node *stmt, Oid type, List *relids, LOCKMODE mode);
+	List	   *(*lock_tables) (Oid type, List *relids, LOCKMODE mode);
 	List	   *(*tables_of_entry) (const struct WsReader *rd);
 	void		(*rewind_tables) (const List *table_ids);
 	void		(*replay_tables) (const List *table_ids);
+
+	/*
+	 * On each member, in whichever process is about to commit an entry with schema
+	 * statements. All earlier entries are applied, and later ones wait.
+	 */
+	void		(*before_schema_commit) (void);
 
 	/* ---------- a session's transaction, in the order of events ---------- */
 
@@ -240,7 +246,7 @@ extern bool features_skip_schema(bool replicated);
 extern PlannedStmt *features_before_utility(PlannedStmt *pstmt);
 extern bool features_lock_rows(const char *const *names, int n, bool shared, bool nowait);
 extern int	features_lock_free_rows(const char *const *names, int n, int wanted, bool shared, bool *taken);
-extern List *features_lock_tables(Node *stmt, Oid type, List *relids, LOCKMODE mode);
+extern List *features_lock_tables(Oid type, List *relids, LOCKMODE mode);
 extern List *features_tables_of_entry(const struct WsReader *rd);
 extern bool features_before_commit(void);
 

@@ -31,6 +31,7 @@
 #include "apply/apply_worker.h"
 #include "compat.h"
 #include "ddl/concurrent_index.h"
+#include "feature.h"
 #include "lib/background_job.h"
 #include "lib/wait_point.h"
 #include "membership/repair.h"
@@ -386,6 +387,8 @@ commit_natively(const PreparedRow *row, const RlogRecord *entry)
 	RaftTimestamp timestamp;
 
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
+	if (has_statements)
+		FEATURES_CALL(before_schema_commit);
 
 	/* Statements leave a row in quorum._schema_log, so only the second commit completes them. */
 	node_commit_order_committing(entry->index, row->native_xid,

@@ -171,13 +171,12 @@ choose_route(DdlPlan *plan)
 static void
 lock_tables(DdlPlan *plan)
 {
-	if (!ddl_is_permitted(plan))
+	if (plan->light || !ddl_is_permitted(plan))
 		return;
 	if (OidIsValid(plan->type) && !compat_owns_type(plan->type, GetUserId()))
 		plan->type = InvalidOid;
-	plan->rewound = features_lock_tables(plan->stmt, plan->type, plan->light ? NIL : plan->relids, plan->lockmode);
-	if (!plan->light)
-		ddl_lock_statement(plan);
+	plan->rewound = features_lock_tables(plan->type, plan->relids, plan->lockmode);
+	ddl_lock_statement(plan);
 	/* a statement of an event trigger finds them rewound already */
 	for (DdlPlan *outer = plan->outer; outer != NULL; outer = outer->outer)
 		plan->rewound = list_difference_int(plan->rewound, outer->rewound);

@@ -707,7 +707,7 @@ quorum_remove_table(PG_FUNCTION_ARGS)
 
 	table_command_check_here("tables");
 	table_command_check_permission(relid);
-	(void) features_lock_tables(NULL, InvalidOid, list_make1_oid(relid), AccessExclusiveLock);
+	(void) features_lock_tables(InvalidOid, list_make1_oid(relid), AccessExclusiveLock);
 	FEATURES_CALL(table_event, TABLE_REMOVING, relid);
 	ddl_lock_acquire(list_make1_oid(relid));
 	rel = relation_open(relid, ShareRowExclusiveLock);

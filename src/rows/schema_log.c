@@ -88,6 +88,12 @@ schema_log_note(WsReader reader, uint32 origin)
 	}
 }
 
+bool
+schema_log_has_notes(void)
+{
+	return noted != NULL && noted->nrecords > 0;
+}
+
 /*
  * The published version runs ahead of the entry that raises it. The table does
  * not, and all earlier entries are committed by now.
@@ -107,7 +113,7 @@ schema_log_store(uint64 index, TimestampTz committed)
 	bool		nulls[lengthof(values)] = {false};
 	Relation	rel;
 
-	if (noted == NULL || noted->nrecords == 0 || !is_kept_by_all(index))
+	if (!schema_log_has_notes() || !is_kept_by_all(index))
 		return;
 	SET_VARSIZE(noted->value.data, noted->value.len);
 	ws_encode_header((uint8 *) VARDATA(noted->value.data), 0, 0, noted->nrecords, 0);

@@ -27,6 +27,9 @@ extern bool schema_log_keeps(const WsRecord *record);
 /* This transaction applies the remaining records of the reader, which member `origin` has written. */
 extern void schema_log_note(WsReader reader, uint32 origin);
 
+/* Are there any that it has yet to store? */
+extern bool schema_log_has_notes(void);
+
 /* It commits as this entry. Does nothing unless statements were noted. */
 extern void schema_log_store(uint64 index, TimestampTz committed);
 

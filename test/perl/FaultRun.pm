@@ -760,6 +760,8 @@ my %SCRIPTS = (
 				CREATE FUNCTION fault_version() RETURNS int IMMUTABLE RETURN 0;
 				CREATE TABLE fault_visit (id uuid PRIMARY KEY, version int GENERATED ALWAYS AS (fault_version()) STORED);
 				SELECT quorum.add_table('fault_visit', asynchronous => true);
+				CREATE TABLE fault_indexed (id int); CREATE INDEX ON fault_indexed (id);
+				CREATE TABLE fault_naming (id uuid PRIMARY KEY, named regclass); SELECT quorum.add_table('fault_naming', asynchronous => true);
 				CREATE TABLE fault_written (id int, v uuid, replaced uuid);
 				CREATE TABLE fault_history (LIKE fault_written);
 				SELECT quorum.remove_table('fault_written'); SELECT quorum.remove_table('fault_history');
@@ -774,6 +776,7 @@ my %SCRIPTS = (
 					END IF;
 					INSERT INTO fault_written VALUES (k, value, old.v);
 					INSERT INTO fault_visit VALUES (gen_random_uuid());
+					INSERT INTO fault_naming SELECT gen_random_uuid(), indexrelid FROM pg_index WHERE indrelid = 'fault_indexed'::regclass;
 				END $f$));
 		},
 		client => qq(BEGIN; CALL fault_write((random() * 19)::int); CALL fault_write((20 + random() * 19)::int); COMMIT; SELECT pg_sleep(0.03);\n) x 5,
@@ -790,17 +793,22 @@ my %SCRIPTS = (
 				AND (n <> cardinality(tags) OR n <> (SELECT count(*) FROM fault_history h WHERE h.id = c.id))
 			UNION ALL (
 				SELECT id, v::text FROM fault_history WHERE v IS NOT NULL
-					AND id NOT IN (SELECT (key->'id')::int FROM quorum.conflicts GROUP BY 1 HAVING count(*) >= 100)
+					AND id NOT IN (SELECT (key->'id')::int FROM quorum.conflicts WHERE table_name = 'fault_cart' GROUP BY 1 HAVING count(*) >= 100)
 				EXCEPT SELECT id, v::text FROM fault_cart
 				EXCEPT SELECT id, replaced::text FROM fault_history
-				EXCEPT SELECT (key->'id')::int, lost->>'v' FROM quorum.conflicts)
-			UNION ALL SELECT 0, reason FROM quorum.conflicts WHERE kind = 'rejected'
+				EXCEPT SELECT (key->'id')::int, lost->>'v' FROM quorum.conflicts WHERE table_name = 'fault_cart')
+			UNION ALL SELECT 0, reason FROM quorum.conflicts WHERE kind = 'rejected' AND table_name <> 'fault_naming'
+			UNION ALL SELECT 0, node_name || ' is marked for ' || rel FROM quorum.differences
 			UNION ALL SELECT 0, 'nothing was written' WHERE NOT EXISTS (TABLE fault_history)),
 		faults => [qw(crashes partitions pauses clocks tablesync tablesync join join join schema schema schema)],
 		altered => 'fault_cart',
 		# a statement that changes how a table is merged, and does not name it
-		unnamed => sub { 'CREATE OR REPLACE FUNCTION fault_version() RETURNS int IMMUTABLE RETURN ' . int rand 1000 },
-		tables => [qw(fault_cart fault_visit quorum.conflicts)],
+		unnamed => sub {
+			sprintf pick('CREATE OR REPLACE FUNCTION fault_version() RETURNS int IMMUTABLE RETURN %d',
+				q(DO $$ BEGIN EXECUTE (SELECT 'ALTER INDEX ' || indexrelid::regclass || ' RENAME TO fault_index_%d'
+					FROM pg_index WHERE indrelid = 'fault_indexed'::regclass); END $$)), rand 1000;
+		},
+		tables => [qw(fault_cart fault_visit fault_naming quorum.conflicts)],
 	},
 );
 

@@ -11,7 +11,9 @@
  * change has the exclusive one. So certification refuses a batch whose sender
  * has not applied the schema change, and a schema change whose session has not
  * merged the batch. Batches wait while a DDL lock is held, so that the latter
- * is rare.
+ * is rare. That session has the merge lock, too, so it cannot let a batch of
+ * another table go first (async_order.c). A batch that uses the catalog therefore
+ * waits for the DDL lock of any asynchronous table, and is refused by it.
  *
  * A late batch changes a table that has become synchronous. The apply worker
  * merges it at its place in the log, and the entry also has the table's
@@ -31,6 +33,7 @@
 #include "rows/store/apply.h"
 #include "rows/locks/ddl_lock.h"
 #include "features/async/async_change.h"
+#include "features/async/async_order.h"
 #include "rows/capture.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
@@ -59,15 +62,17 @@ compare_keys(const void *left, const void *right)
 
 /* Writes the header and the keys. Returns whether the batch is late. */
 static bool
-put_batch_keys(StringInfo to, const List *table_ids, uint64 snapshot_index)
+put_batch_keys(StringInfo to, const List *table_ids, const List *other_ids, uint64 snapshot_index)
 {
 	uint64		ahead = snapshot_index + NEVER_REFUSED;
-	WsKey	   *keys = palloc_array(WsKey, 4 * list_length(table_ids) + 1);
+	WsKey	   *keys = palloc_array(WsKey, 4 * list_length(table_ids) + list_length(other_ids) + 1);
 	const ListCell *lc;
 	bool		late = false;
 	int			n = 0;
 
 	AcceptInvalidationMessages();
+	foreach(lc, other_ids)
+		keys[n++] = (WsKey) {keys_of_member(keys_seed(lfirst_int(lc), 'T'), KEYS_ANY_MEMBER), snapshot_index, false};
 	foreach(lc, table_ids)
 	{
 		Oid			relid = tables_oid_of(lfirst_int(lc));
@@ -121,16 +126,19 @@ quorum_async_submit(PG_FUNCTION_ARGS)
 	bytea	   *changes = PG_GETARG_BYTEA_PP(3);
 	StringInfo	head = makeStringInfo();
 	List	   *table_ids = NIL;
+	List	   *other_ids = NIL;
 	NodePart	parts[2];
 	NodeAnswer	answer;
 	bool		late;
 
 	for (int i = 0; i < ArrayGetNItems(ARR_NDIM(ids), ARR_DIMS(ids)); i++)
 		table_ids = lappend_int(table_ids, ((const int32 *) ARR_DATA_PTR(ids))[i]);
-	if (ddl_lock_is_held(table_ids))
+	if (async_tables_using_catalog(table_ids, USES_CODE) != NIL)
+		other_ids = list_difference_int(tables_asynchronous_ids(), table_ids);
+	if (ddl_lock_is_held(table_ids) || ddl_lock_is_held(other_ids))
 		PG_RETURN_NULL();
 
-	late = put_batch_keys(head, table_ids, async_batch_read_at);
+	late = put_batch_keys(head, table_ids, other_ids, async_batch_read_at);
 	appendStringInfoChar(head, 'B');
 	ws_put_fixed(head, late, 1);
 	ws_put_fixed(head, PG_GETARG_INT64(0), 8);

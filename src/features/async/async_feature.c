@@ -71,4 +71,6 @@ const Feature async_feature = {
 	.tables_of_entry = async_tables_of_entry,
 	.rewind_tables = async_tables_rewind,
 	.replay_tables = async_tables_replay,
+	.before_schema_commit = async_tables_before_schema_commit,
+	.before_commit = async_tables_before_commit,
 };

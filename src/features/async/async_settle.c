@@ -20,6 +20,8 @@
  * long ones before it takes the DDL lock, which delays no other session; the
  * apply workers wait for the rest.
  *
+ * Statements about anything else only wait for the merge (async_order.c).
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -30,6 +32,7 @@
 #include "catalog/pg_type.h"
 #include "commands/cluster.h"
 #include "executor/spi.h"
+#include "miscadmin.h"
 #include "parser/parse_type.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
@@ -41,8 +44,12 @@
 #include "node/apply_conflict.h"
 #include "node/remote/member_conn.h"
 #include "rows/capture.h"
+#include "rows/schema_log.h"
 #include "rows/tables.h"
+#include "rows/writeset_build.h"
 #include "compat.h"
+#include "features/async/async_change.h"
+#include "features/async/async_order.h"
 #include "features/async/async_tables.h"
 #include "rows/locks/ddl_lock.h"
 #include "lib/backend_util.h"
@@ -59,8 +66,18 @@ PG_FUNCTION_INFO_V1(quorum_async_settle);
 #define ASK_WAIT_MS		1000
 #define ASK_AGAIN_MS	100
 
-/* The transaction that holds the merge lock, if it is the current one. */
+/* The last transactions that have had the members send their changes, and that have taken the merge lock. */
+static LocalTransactionId flushed_in = InvalidLocalTransactionId;
 static LocalTransactionId settled_in = InvalidLocalTransactionId;
+
+/* Most databases have never had one, and are spared a scan of all their tables. */
+static List *
+asynchronous_ids(void)
+{
+	const Oid	tables = relid_by_name("quorum", "async_table");
+
+	return OidIsValid(tables) && internal_sql_has_rows(tables) ? tables_asynchronous_ids() : NIL;
+}
 
 /* Runs a query with one argument; returns its first column, as integers. */
 static List *
@@ -81,6 +98,15 @@ async_tables_settle(void)
 	conflict_spare_writers(true);
 	(void) query_ids("SELECT quorum._async_merge_all()", 0);
 	conflict_spare_writers(false);
+	settled_in = compat_proc_lxid(MyProc);
+}
+
+/* A holder of the merge lock would wait in vain. No batch is sent meanwhile (async_entry.c). */
+void
+async_tables_before_schema_commit(void)
+{
+	if (settled_in != compat_proc_lxid(MyProc))
+		async_await_merge();
 }
 
 Datum
@@ -192,15 +218,28 @@ flush_members(void)
 {
 	int			nanswers;
 
-	if (settled_in == compat_proc_lxid(MyProc))
+	if (flushed_in == compat_proc_lxid(MyProc))
 		return;					/* this transaction keeps them from merging */
 	(void) member_query_all(NIL, FLUSH_QUERY, FLUSH_WAIT_MS, &nanswers);
 	(void) query_ids(FLUSH_QUERY, 0);
-	settled_in = compat_proc_lxid(MyProc);
+	flushed_in = compat_proc_lxid(MyProc);
+}
+
+/* A change is rejected if it arrives after an object that it names was renamed or dropped. */
+bool
+async_tables_before_commit(void)
+{
+	if (writeset_contents.statements && async_tables_using_catalog(asynchronous_ids(), USES_NAMES) != NIL)
+	{
+		PushActiveSnapshot(GetTransactionSnapshot());
+		flush_members();
+		PopActiveSnapshot();
+	}
+	return false;
 }
 
 List *
-async_tables_lock(Node *stmt, Oid type, List *relids, LOCKMODE mode)
+async_tables_lock(Oid type, List *relids, LOCKMODE mode)
 {
 	List	   *table_ids = NIL;
 	ListCell   *lc;
@@ -213,20 +252,12 @@ async_tables_lock(Node *stmt, Oid type, List *relids, LOCKMODE mode)
 			table_ids = list_append_unique_int(table_ids, tables_id_of_oid(lfirst_oid(lc)));
 	}
 	if (table_ids == NIL)
-		mode = ExclusiveLock;	/* the following ones stay readable */
-	foreach(lc, stmt != NULL ? async_tables_affected(stmt) : NIL)
-	{
-		if (tables_is_asynchronous_oid(lfirst_oid(lc)))
-			table_ids = list_append_unique_int(table_ids, tables_id_of_oid(lfirst_oid(lc)));
-	}
-	if (table_ids == NIL)
 		return NIL;
 	if (IsolationUsesXactSnapshot())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the schema of an asynchronous table can only be changed under READ COMMITTED"),
-				 errdetail("The statement affects how table \"%s\" is merged, so changes from other members must be merged first.",
-						   get_rel_name(tables_oid_of(linitial_int(table_ids))))));
+				 errdetail("Changes from other members must be merged first.")));
 
 	foreach(lc, table_ids)
 		wait_for_other_members(lfirst_int(lc), mode);
@@ -235,6 +266,8 @@ async_tables_lock(Node *stmt, Oid type, List *relids, LOCKMODE mode)
 	foreach(lc, table_ids)
 		relids = list_append_unique_oid(relids, tables_oid_of(lfirst_int(lc)));
 	ddl_lock_acquire_asynchronous(relids, mode);
+	if (writeset_contents.statements)	/* which our own merge would see */
+		async_tables_before_schema_commit();
 	foreach(lc, table_ids)		/* no upgrade later, as in ddl_lock_apply.c */
 		LockRelationOid(tables_oid_of(lfirst_int(lc)), Max(mode, ExclusiveLock));
 	keys_add_catalog(true);		/* stands for the merge lock */
@@ -294,22 +327,52 @@ async_tables_rename_column(const RangeVar *table, const char *name, const char *
 
 /* ---------- in the apply worker ---------- */
 
+static bool
+is_changed_by(const WsReader *rd, uint32 table_id)
+{
+	const uint64 table_key = keys_seed(table_id, 'T');
+
+	for (uint32 i = 0; i < rd->nkeys; i++)
+		if (ws_read_key(rd, i).key == table_key && ws_read_key(rd, i).exclusive)
+			return true;
+	return false;
+}
+
+/*
+ * Pending changes keep their log rows as text, so the names in those have to be read before a
+ * statement and written after it. That is not worth a writer's transaction: without it, the
+ * merge can undo most changes, and marks this member for the others.
+ */
+static bool
+can_rewind_names(uint32 table_id, bool will_settle)
+{
+	return async_row_exists("async_change_row", ASYNC_FIRST_ROW_ID(table_id), ASYNC_LAST_ROW_ID(table_id), SnapshotSelf) &&
+		async_tables_using_catalog(list_make1_int(table_id), USES_NAMES) != NIL &&
+		(will_settle || async_await_all_merges()) && ConditionalLockRelationOid(tables_oid_of(table_id), ExclusiveLock);
+}
+
 List *
 async_tables_of_entry(const WsReader *rd)
 {
-	/* Most databases have never had one, and are spared a scan of all their tables. */
-	List	   *table_ids = internal_sql_has_rows(relid_by_name("quorum", "async_table")) ? tables_asynchronous_ids() : NIL;
-	ListCell   *lc;
+	const List *all = asynchronous_ids();
+	List	   *table_ids = NIL;
+	const ListCell *lc;
 
-	foreach(lc, table_ids)
+	foreach(lc, all)
 	{
-		uint64		table_key = keys_seed(lfirst_int(lc), 'T');
-		bool		exclusive = false;
+		if (is_changed_by(rd, lfirst_int(lc)))
+			table_ids = lappend_int(table_ids, lfirst_int(lc));
+	}
 
-		for (uint32 i = 0; i < rd->nkeys && !exclusive; i++)
-			exclusive = ws_read_key(rd, i).key == table_key && ws_read_key(rd, i).exclusive;
-		if (!exclusive)
-			table_ids = foreach_delete_current(table_ids, lc);
+	/* The rest is for a transaction that commits at once. */
+	if (all == NIL || MyProcPid != node_apply_pid() || (rd->flags & WS_FLAG_PREPARED) != 0 || schema_log_is_replaying())
+		return table_ids;
+	if (table_ids == NIL)		/* before the statement's locks can block the merge */
+		async_tables_before_schema_commit();
+	foreach(lc, all)
+	{
+		if (!list_member_int(table_ids, lfirst_int(lc)) && can_rewind_names(lfirst_int(lc), table_ids != NIL))
+			table_ids = lappend_int(table_ids, lfirst_int(lc));
 	}
 	return table_ids;
 }

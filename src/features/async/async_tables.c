@@ -73,7 +73,7 @@ set_asynchronous(Oid relid, bool asynchronous)
 
 	indexjob_finish_table(relid);	/* all members merge with the same indexes */
 	mixed_replicated_change();
-	(void) async_tables_lock(NULL, InvalidOid, list_make1_oid(relid), ExclusiveLock);
+	(void) async_tables_lock(InvalidOid, list_make1_oid(relid), ExclusiveLock);
 	ddl_lock_acquire(list_make1_oid(relid));
 	LockRelationOid(relid, ExclusiveLock);
 	keys_add_catalog(false);
@@ -127,7 +127,7 @@ set_option(const char *query, Oid relid, SqlArg second, Datum third)
 				 errhint("Use quorum.add_table with asynchronous => true.")));
 	statement = psprintf("%s; %s", log_command_call(&async_settle_command, "%s", ""),
 						 internal_sql_value(query, SQL_ARG(REGCLASSOID, ObjectIdGetDatum(relid)), second, SQL_ARG(TEXTOID, third)));
-	(void) async_tables_lock(NULL, InvalidOid, list_make1_oid(relid), ExclusiveLock);
+	(void) async_tables_lock(InvalidOid, list_make1_oid(relid), ExclusiveLock);
 	(void) internal_sql_value(statement);
 	ddl_put_own_statement(statement);
 }

@@ -24,17 +24,18 @@ extern void async_table_check(Oid relid);
 /* The same for all that a statement may have left without a primary key. */
 extern void async_tables_check_keys(SchemaEvent event, Node *stmt);
 
-/* async_affected.c: the OIDs of those whose merge the statement can affect without changing them. */
-extern List *async_tables_affected(Node *stmt);
-
 /*
- * Before a statement (NULL: a command) that changes these tables, locked in this mode, and this
- * type if it is valid. Takes DDL locks and keys if it affects asynchronous tables, and returns their ids.
+ * Before a statement that changes these tables, locked in this mode, and this type if it is
+ * valid. Takes DDL locks and keys if it affects asynchronous tables, and returns their ids.
  */
-extern List *async_tables_lock(Node *stmt, Oid type, List *relids, LOCKMODE mode);
+extern List *async_tables_lock(Oid type, List *relids, LOCKMODE mode);
 
-/* The same list in the apply worker. */
+/* The same list in the apply worker, which adds those whose pending changes name objects. */
 extern List *async_tables_of_entry(const WsReader *rd);
+
+/* For a transaction with any schema statement: before its proposal, and before each member commits it. */
+extern bool async_tables_before_commit(void);
+extern void async_tables_before_schema_commit(void);
 
 /* Takes the merge lock and merges all batches that have been filed. */
 extern void async_tables_settle(void);

@@ -19,23 +19,30 @@
 #include "catalog/indexing.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
+#include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
 
 #include "features/async/async_change.h"
+#include "features/async/async_order.h"
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
+#include "lib/internal_sql.h"
 #include "lib/own_table.h"
 #include "features/async/merge_table.h"
 #include "node/clock/hlc_type.h"
 #include "node/node.h"
 #include "pg/start_time.h"
+#include "rows/store/apply.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_merge_batch);
 PG_FUNCTION_INFO_V1(quorum_async_last_written);
 PG_FUNCTION_INFO_V1(quorum_async_rewind);
 PG_FUNCTION_INFO_V1(quorum_async_replay);
+
+/* The failures of an index job after which a merge ceases to wait for it. */
+#define INDEX_ATTEMPTS	3
 
 /* Columns of quorum.async_row. */
 enum
@@ -184,6 +191,36 @@ read_log_row(RowPass *pass, const AsyncChange *first)
 	if (!async_scan_isnull(&pass->pending, Anum_change_log_row))
 		image = VARDATA(DatumGetByteaPCopy(async_scan_value(&pass->pending, Anum_change_log_row)));
 	return merge_table_read_image(pass->table, image, NULL);
+}
+
+/*
+ * The objects that the log row names may have been renamed since it was saved. Where no
+ * pending change has touched a column, the row that the table shows has today's names.
+ */
+static void
+refresh_names(RowPass *pass, const RowChanges *row, MergeValues log_row)
+{
+	const int	ncolumns = pass->table->layout->ncolumns;
+	MergeValues touched = palloc0_array(const char *, ncolumns);
+
+	if (log_row == NULL || pass->locked == NULL)
+		return;
+	for (const AsyncChange *change = first_pending(pass, row); change != NULL; change = next_pending(pass, row))
+	{
+		const char *image = change->new_image;
+		const char *name;
+		const char *value;
+		int			column = -1;
+
+		if (*image == '\0')
+			return;
+		while (row_image_next(&image, &name, &value))
+			if ((column = merge_table_column(pass->table, name, column + 1)) >= 0)
+				touched[column] = name;
+	}
+	for (int i = 0; i < ncolumns; i++)
+		if (touched[i] == NULL && keys_names_objects(pass->table->columns[i].type))
+			log_row[i] = pass->locked[i];
 }
 
 /* Deletes the pending changes that are in the batch. */
@@ -362,6 +399,7 @@ merge_uncontested_row(RowPass *pass, RowChanges *row)
 {
 	ItemPointer tids = palloc_array(ItemPointerData, row->nchanges);
 	MergeValues log_row;
+	MergeValues merged;
 
 	async_scan_range(&pass->pending, row->row_id, row->row_id);
 	for (int i = 0; i < row->nchanges; i++)
@@ -376,7 +414,9 @@ merge_uncontested_row(RowPass *pass, RowChanges *row)
 		simple_heap_delete(pass->pending.heap, &tids[i]);
 	(void) merge_table_read_key(pass->table, row->key); /* fails for a former label of an enum */
 	log_row = merge_table_read_image(pass->table, row->changes[0].old_image, NULL);
-	merge_table_rehearse(pass->table, log_row, advance_log_row(pass, row, log_row));
+	merged = advance_log_row(pass, row, log_row);
+	merge_table_rehearse(pass->table, log_row, merged);
+	merge_table_regenerate(pass->table, row->key, log_row, merged);
 	return true;
 }
 
@@ -396,10 +436,15 @@ merge_row(RowPass *pass, RowChanges *row)
 	pass->locked = merge_table_lock_row(table, row->key);
 	first = first_pending(pass, row);
 	log_row = first && table->asynchronous ? read_log_row(pass, first) : pass->locked;
+	if (log_row != pass->locked && table->layout->names_objects)
+		refresh_names(pass, row, log_row);
 	pass->shown = advance_log_row(pass, row, log_row);
 	if (log_row != pass->locked)
 		merge_table_rehearse(table, log_row, pass->shown);
-	write_shown_row(pass);
+	if (merge_values_equal(&table->rules, pass->locked, pass->shown))
+		merge_table_regenerate(table, row->key, log_row, pass->shown);
+	else
+		write_shown_row(pass);
 	if (first)
 		delete_pending(pass, row);
 
@@ -411,10 +456,17 @@ merge_row(RowPass *pass, RowChanges *row)
 		replay_row(pass, row);
 }
 
-/* The row cannot even be looked up. */
+/*
+ * The row cannot even be looked up, or its log row not be stored. If a name has caused that,
+ * the table still shows our pending change, unless a replay has found that and cleared its hash.
+ */
 static void
 reject_row(RowPass *pass, RowChanges *row)
 {
+	const ImageLayout *layout = pass->table->layout;
+	const AsyncChange *first = layout->names_objects && pass->table->asynchronous ? first_pending(pass, row) : NULL;
+
+	pass->table->may_differ |= first != NULL && first->schema == layout->schema;
 	for (int i = 0; i < row->nchanges; i++)
 		merge_conflict_reject(pass->table, &row->changes[i], row->rejected);
 	delete_pending(pass, row);
@@ -493,6 +545,45 @@ compare_changes(const void *left, const void *right)
 	return order != 0 ? order : hlc_compare(a->timestamp, b->timestamp);
 }
 
+static bool
+mentions(const char *image, const char *word)
+{
+	const char *name;
+	const char *value;
+
+	while (row_image_next(&image, &name, &value))
+		if (value != NULL && strstr(value, word) != NULL)
+			return true;
+	return false;
+}
+
+/*
+ * An index that is built in the background gets its name at no place in the log. The merge
+ * worker tries again when it is there; other processes cannot wait, and none does for a job that fails.
+ */
+static void
+await_named_indexes(MergeTable *table, const AsyncChange *changes, int count)
+{
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column("SELECT index_name FROM quorum.index_job WHERE statement ^@ 'CREATE'"))
+	{
+		int			i = 0;
+
+		while (i < count && !mentions(changes[i].old_image, lfirst(lc)) && !mentions(changes[i].new_image, lfirst(lc)))
+			i++;
+		if (i == count)
+			continue;
+		if (MyBackendType == B_BG_WORKER && !replication_is_applying() &&
+			internal_sql_value("SELECT 1 FROM quorum.index_job WHERE index_name = $1 AND attempts > $2",
+							   SQL_TEXT(lfirst(lc)), SQL_INT8(INDEX_ATTEMPTS)) == NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("a change names index \"%s\", which is not built yet", (const char *) lfirst(lc))));
+		table->may_differ = true;
+	}
+}
+
 /* The changes are sorted, and all of one table. Returns false if that is gone. */
 static bool
 merge_table_changes(MergeEntry *entry, AsyncChange *changes, int count, LOCKMODE lockmode)
@@ -515,7 +606,11 @@ merge_table_changes(MergeEntry *entry, AsyncChange *changes, int count, LOCKMODE
 		rows[nrows - 1].nchanges++;
 	}
 	table->entry = entry;
+	if (table->layout->names_objects)
+		await_named_indexes(table, changes, count);
 	merge_rows(table, rows, nrows);
+	if (table->has_evaluated && table->asynchronous && async_is_overtaken(entry->index))
+		table->may_differ |= async_catalog_use(table->rel) != USES_NO_CATALOG;
 	merge_table_close(table);
 	return true;
 }

@@ -14,6 +14,7 @@
 #include "postgres.h"
 
 #include "access/table.h"
+#include "access/transam.h"
 #include "catalog/pg_type.h"
 #include "executor/nodeModifyTable.h"
 #include "executor/spi.h"
@@ -21,6 +22,7 @@
 #include "rewrite/rewriteHandler.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -76,13 +78,18 @@ typedef struct KeyConversion
 /*
  * Other members may have been faster, and have the row. Going on is safe only
  * once the log says that this member may differ; without a quorum we throw, and
- * the batch is merged again later.
+ * the batch is merged again later. A process that applies an entry cannot wait for another.
  */
 static void
 mark_as_different(const MergeTable *table)
 {
-	(void) logentry_submit(log_command(LOG_MARK, UINT64_FORMAT ", '{}', '{}', '{%u}', '{%u}', ARRAY[%s], ARRAY['{true}']",
-									   node_applied_index(), table->table_id, node_id(), quote_literal_cstr(quorum_node_name)));
+	const char *mark = log_command(LOG_MARK, UINT64_FORMAT ", '{}', '{}', '{%u}', '{%u}', ARRAY[%s], ARRAY['{true}']",
+								   node_applied_index(), table->table_id, node_id(), quote_literal_cstr(quorum_node_name));
+
+	if (replication_is_applying())
+		logentry_send_certified(mark, 0, 0, PG_INT64_MAX);
+	else
+		(void) logentry_submit(mark);
 }
 
 const char *
@@ -130,6 +137,7 @@ try_evaluation(MergeTable *table, void (*function) (void *arg), void *arg)
 {
 	Evaluation	evaluation = {function, arg};
 
+	table->has_evaluated = true;
 	return merge_try(table, run_evaluation, &evaluation);
 }
 
@@ -441,6 +449,8 @@ merge_table_forbids(MergeTable *table, const AsyncChange *change)
 
 	if (change->schema != table->layout->schema)
 		return false;
+	if (table->layout->names_objects)
+		return merge_table_decode(table, change, &read) != NULL;
 	read_change(table, change, &read, NULL);
 	if (read.new_values == NULL || validate_merged_row(table, read.new_values) != NULL)
 		return false;
@@ -477,9 +487,9 @@ merge_table_own_key(MergeTable *table, const char *key)
 
 /* ---------- the heap ---------- */
 
-/* A dirty snapshot could miss a row that is being updated, so this uses MVCC. */
+/* A dirty snapshot could miss a row that is being updated, so this uses MVCC. keep: in old_slot. */
 static bool
-find_row(MergeTable *table, ItemPointer tid)
+find_row(MergeTable *table, ItemPointer tid, bool keep)
 {
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	IndexScanDesc scan = compat_index_beginscan(table->rel, table->primary_key, snapshot, table->layout->nkeys);
@@ -488,7 +498,10 @@ find_row(MergeTable *table, ItemPointer tid)
 	index_rescan(scan, table->scan_keys, table->layout->nkeys, NULL, 0);
 	found = index_getnext_slot(scan, ForwardScanDirection, table->old_slot);
 	*tid = table->old_slot->tts_tid;
-	ExecClearTuple(table->old_slot);
+	if (found && keep)
+		ExecMaterializeSlot(table->old_slot);
+	else
+		ExecClearTuple(table->old_slot);
 	index_endscan(scan);
 	UnregisterSnapshot(snapshot);
 	return found;
@@ -515,7 +528,7 @@ merge_table_lock_row(MergeTable *table, const char *key)
 
 	if (!merge_table_read_key(table, key))
 		return NULL;
-	while (find_row(table, &tid))
+	while (find_row(table, &tid, false))
 	{
 		TM_FailureData failure;
 		TM_Result	result = table_tuple_lock(table->rel, &tid, GetActiveSnapshot(), table->old_slot,
@@ -538,14 +551,12 @@ merge_table_lock_row(MergeTable *table, const char *key)
 	return NULL;
 }
 
-void
-merge_table_write_row(MergeTable *table, MergeValues locked, MergeValues values)
+static void
+store_row(MergeTable *table, MergeValues locked, MergeValues values)
 {
 	bool		indexes = true;
 	bool		only_summarizing = false;
 
-	if (merge_values_equal(&table->rules, locked, values))
-		return;
 	tally_add_command(tally_row(RelationGetRelid(table->rel), locked != NULL, values != NULL), GetCurrentCommandId(true));
 	if (values == NULL)
 	{
@@ -563,6 +574,53 @@ merge_table_write_row(MergeTable *table, MergeValues locked, MergeValues values)
 		ereport(ERROR, (errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION), errmsg_internal("%s", table->index_error)));
 	if (indexes)
 		(void) compat_insert_index_tuples(table->target, table->new_slot, table->estate, only_summarizing);
+}
+
+void
+merge_table_write_row(MergeTable *table, MergeValues locked, MergeValues values)
+{
+	if (!merge_values_equal(&table->rules, locked, values))
+		store_row(table, locked, values);
+}
+
+/* Has old_slot these values, but other generated columns than they give now? */
+static bool
+has_stale_columns(MergeTable *table, MergeValues values)
+{
+	TupleDesc	desc = table->new_slot->tts_tupleDescriptor;
+
+	if (!merge_values_equal(&table->rules, row_image_values(table->layout, table->old_slot), values))
+		return false;
+	(void) form_row(table, values, values);
+	complete_row(table, NIL);
+	for (int i = 0; i < desc->natts; i++)
+	{
+		const FormData_pg_attribute *att = TupleDescAttr(desc, i);
+		const bool	isnull = table->new_slot->tts_isnull[i];
+
+		if (att->attgenerated == ATTRIBUTE_GENERATED_STORED &&
+			(isnull != table->old_slot->tts_isnull[i] ||
+			 (!isnull && !datum_image_eq(table->new_slot->tts_values[i], table->old_slot->tts_values[i], att->attbyval, att->attlen))))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A function may have been replaced since the writer has computed them. That is rare, so
+ * the row is locked only then. One that has changed again is looked at with that change.
+ */
+void
+merge_table_regenerate(MergeTable *table, const char *key, MergeValues log_row, MergeValues values)
+{
+	const TupleConstr *constr = RelationGetDescr(table->rel)->constr;
+	ItemPointerData tid;
+
+	if (constr == NULL || !constr->has_generated_stored || values == NULL || merge_values_equal(&table->rules, log_row, values))
+		return;
+	if (merge_table_read_key(table, key) && find_row(table, &tid, true) && has_stale_columns(table, values) &&
+		merge_values_equal(&table->rules, merge_table_lock_row(table, key), values))
+		store_row(table, values, values);
 }
 
 void
@@ -601,6 +659,7 @@ describe_columns(MergeTable *table)
 		column->type = getBaseTypeAndTypmod(column->att->atttypid, &column->typmod);
 		getTypeInputInfo(column->type, &input, &column->ioparam);
 		fmgr_info(input, &column->input);
+		table->has_evaluated |= column->type >= FirstNormalObjectId && !type_is_enum(column->type);	/* it may contain a domain */
 	}
 	table->rules.ncolumns = table->layout->ncolumns;
 	table->rules.methods = palloc0_array(MergeMethod, table->layout->ncolumns);
@@ -721,6 +780,8 @@ merge_table_close(MergeTable *table)
 		FreeExecutorState(table->constraints_estate);
 	FreeExecutorState(table->estate);
 	user_code_end(&table->caller);
+	if (table->may_differ)
+		mark_as_different(table);
 	table_close(table->rel, NoLock);
 	CommandCounterIncrement();
 }

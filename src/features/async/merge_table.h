@@ -45,6 +45,8 @@ typedef struct MergeTable
 	bool		asynchronous;	/* false: no longer; the changes are late ones */
 	HlcTimestamp since;			/* when it last became asynchronous */
 	bool		has_function;
+	bool		has_evaluated;	/* code or names, which depend on the catalog */
+	bool		may_differ;		/* from other members', after this merge */
 	char	   *obstacle;		/* why changes cannot be merged, or NULL */
 
 	Relation	rel;
@@ -70,7 +72,7 @@ typedef struct MergeTable
 
 /* merge_table.c */
 
-/* Runs as the table's owner until it is closed. NULL: dropped or removed. */
+/* Runs as the table's owner until it is closed. NULL: dropped or removed. Closing marks this member if it may differ. */
 extern MergeTable *merge_table_open(uint32 table_id, LOCKMODE lockmode);
 extern void merge_table_close(MergeTable *table);
 
@@ -106,6 +108,9 @@ extern void merge_table_write_row(MergeTable *table, MergeValues locked, MergeVa
  * what merge_table_write_row() throws on the others.
  */
 extern void merge_table_rehearse(MergeTable *table, MergeValues log_row, MergeValues values);
+
+/* Then, if it was not written: gives it the generated columns that the others have computed. */
+extern void merge_table_regenerate(MergeTable *table, const char *key, MergeValues log_row, MergeValues values);
 
 /*
  * Runs the function in a subtransaction. Returns the message of an error that the

@@ -36,6 +36,7 @@
 #include "rows/store/apply.h"
 #include "rows/store/own_commit.h"
 #include "compat.h"
+#include "feature.h"
 #include "lib/wait_point.h"
 #include "rows/schema_log.h"
 #include "pg/walwriter.h"
@@ -173,6 +174,8 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 				 errmsg("replication origin \"%s\" does not exist", REPLICATION_ORIGIN_NAME),
 				 errdetail("It records which entries of the log are applied on this server."),
 				 errhint("Restart this server: the apply worker creates it.")));
+	if (schema_log_has_notes())
+		FEATURES_CALL(before_schema_commit);
 	schema_log_store(index, timestamp);
 	if (!exit_registered)
 	{

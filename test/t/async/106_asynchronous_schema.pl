@@ -1,5 +1,7 @@
 # Changes of asynchronous tables that arrive after a schema change: no member stops, all
 # agree, and what no longer fits is shown.
+#
+# Set-up: max_prepared_transactions, for statements that are prepared.
 use strict;
 use warnings;
 
@@ -7,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3)->found;
+my $c = QuorumCluster->new(nodes => 3, conf => "max_prepared_transactions = 2\n")->found;
 my ($n1, $n2, $away) = $c->nodes;
 
 my $SYNC = q(SELECT quorum.add_table('@', asynchronous => false););
@@ -37,6 +39,7 @@ my %cases = (
 		'ALTER TABLE @ RENAME v TO x; ALTER TABLE @ RENAME n TO v; ALTER TABLE @ RENAME x TO n', '(1,7,0) (2,5,6)', '' ],
 	object_gone => [ q(INSERT INTO @ VALUES (2, 'b', 0, 'gone')), 'DROP TABLE gone', '(1,1,0,)', 'rejected b' ],
 	object_renamed => [ q(UPDATE @ SET v = 'a'), 'ALTER VIEW named RENAME TO called', '(1,1,0,called)', 'rejected a' ],
+	object_replaced => [ q(UPDATE @ SET v = 'a', r = NULL), 'ALTER VIEW former RENAME TO latter', '(1,1,0,latter)', 'rejected a' ],
 	regenerated => [ q(INSERT INTO @ VALUES (2, 'b', 0)),
 		q(CREATE OR REPLACE FUNCTION times(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 * 3'), '(1,1,0,0) (2,b,0,3)', '' ],
 	indexed => [ q(INSERT INTO @ VALUES (2, 'two', 0)), 'CREATE INDEX ON @ ((v::int))', '(1,1,0)', 'rejected two' ],
@@ -79,6 +82,7 @@ $n1->safe_psql($db, q(ALTER TABLE indexed DROP n, ADD n int DEFAULT 0; CREATE TY
 	ALTER TABLE tightened ADD CONSTRAINT rule CHECK (v <> ''); ALTER TABLE tightened_later ADD CONSTRAINT rule CHECK (v <> '');
 	CREATE DOMAIN word AS text; ALTER TABLE domain_checked ALTER v TYPE word; CREATE TABLE gone (); ALTER TABLE object_gone ADD r regclass;
 	CREATE VIEW named AS SELECT; ALTER TABLE object_renamed ADD r regclass; UPDATE object_renamed SET r = 'named';
+	CREATE VIEW former AS SELECT; ALTER TABLE object_replaced ADD r regclass; UPDATE object_replaced SET r = 'former';
 	CREATE FUNCTION times(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 * 2'; ALTER TABLE regenerated ADD g int GENERATED ALWAYS AS (times(id - 1)) STORED;
 	CREATE TYPE tag AS ENUM ('1'); DROP TABLE key_relabeled; CREATE TABLE key_relabeled (id tag PRIMARY KEY, v text, n int);
 	INSERT INTO key_relabeled VALUES ('1', '1', 0); SELECT quorum.add_table('key_relabeled', asynchronous => true);
@@ -168,46 +172,118 @@ $victim->quit;
 
 # --- a statement that does not name a table, on a member whose merge lags ---
 
-$n1->safe_psql($db, q(CREATE ROLE keeper; CREATE ROLE author; CREATE ROLE stranger; CREATE ROLE grantee; CREATE TABLE target ();
+$n1->safe_psql($db, q(CREATE ROLE keeper; CREATE ROLE author; CREATE ROLE grantee; CREATE TABLE target ();
 	CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.two() * $1; END';
 	CREATE FUNCTION two() RETURNS int IMMUTABLE RETURN 2; ALTER FUNCTION two OWNER TO author;
 	CREATE FUNCTION most() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 9; END'; ALTER FUNCTION most OWNER TO author;
 	CREATE FUNCTION fits(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1 < public.most(); END';
 	CREATE TEXT SEARCH CONFIGURATION words (COPY = simple); GRANT CREATE ON SCHEMA public TO author;
+	CREATE TABLE steps (n int); CREATE INDEX first_name ON steps (n); CREATE TABLE rates AS SELECT 7 AS rate;
+	CREATE FUNCTION rate(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT rate FROM public.rates); END';
 	CREATE TABLE naming (id int PRIMARY KEY, r regclass, a aclitem);
 	CREATE TABLE calling (id int PRIMARY KEY, g int GENERATED ALWAYS AS (twice(id)) STORED); ALTER TABLE calling OWNER TO keeper;
+	CREATE TABLE built_in (id int PRIMARY KEY, g text GENERATED ALWAYS AS (to_hex(id)) STORED); ALTER TABLE built_in OWNER TO keeper;
+	CREATE TABLE reading (id int PRIMARY KEY, g int GENERATED ALWAYS AS (rate(id)) STORED);
 	CREATE TABLE checking (id int PRIMARY KEY, r regclass, n int CHECK (fits(n)));
 	CREATE TABLE parsing (id int PRIMARY KEY, v text, g tsvector GENERATED ALWAYS AS (to_tsvector('words', v)) STORED);
-	SELECT quorum.add_table(t, asynchronous => true) FROM unnest('{naming, calling, checking, parsing}'::regclass[]) t));
+	CREATE TABLE keyed (r regclass PRIMARY KEY);
+	SELECT quorum.add_table(t, asynchronous => true) FROM unnest('{naming, calling, built_in, reading, checking, parsing, keyed}'::regclass[]) t));
 $c->merged;
 $victim = $n2->background_psql($db);
-for my $case (
-	[ naming => q((1, 'target')), 'ALTER TABLE target RENAME TO moved' ],
-	[ naming => q((2, NULL, makeaclitem('grantee'::regrole, 'keeper'::regrole, 'SELECT', false))), 'ALTER ROLE grantee RENAME TO holder' ],
-	[ calling => '(6)', 'SET LOCAL ROLE author; CREATE OR REPLACE FUNCTION two() RETURNS int IMMUTABLE RETURN 3' ],
-	[ calling => '(3)', 'REVOKE ALL ON FUNCTION twice FROM PUBLIC' ],
-	[ checking => '(4, NULL, 5)', q(SET LOCAL ROLE author; CREATE OR REPLACE FUNCTION most() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 0') ],
-	[ parsing => q((5, 'cats')), 'ALTER TEXT SEARCH CONFIGURATION words ALTER MAPPING FOR asciiword WITH english_stem' ])
+my %issuer = map { ($_->name => $c->session($_)) } $n1, $n2;
+my $steps = 0;
+
+# The second member does not merge the row until $victim commits.
+sub lag_behind
 {
-	my ($table, $row, $statement) = @$case;
-	my $query = "SELECT t FROM $table t WHERE id = " . substr($row, 1, 1);
-
 	$victim->query_safe('BEGIN; SELECT FROM quorum.async_progress FOR UPDATE');
-	$n1->safe_psql($db, "INSERT INTO $table VALUES $row");
-	$c->wait_until('the row is merged at its writer', sub { $c->ask($n1, 'SELECT count(*) FROM quorum.async_change WHERE row_id > 0') eq '0' });
-	$victim->query_safe("$statement; COMMIT");
-	$c->merged;
-	is($n2->safe_psql($db, $query), $n1->safe_psql($db, $query) || 'a row', "a change is merged before $statement");
+	$n1->safe_psql($db, "INSERT INTO $_[0]; SELECT quorum.wait_sent('1 min')");
 }
-$victim->quit;
 
-# Only what is ordered with the merge needs READ COMMITTED.
-my $REPEATABLE = 'BEGIN ISOLATION LEVEL REPEATABLE READ';
-$c->fails_with($n1, "$REPEATABLE; ALTER FUNCTION twice STRICT", '0A000', qr/"calling"/, 'the error names the table that is affected');
-is(($c->try_sql($n1, "$REPEATABLE; $_"))[0], '', "no asynchronous table is locked by $_")
-  for 'GRANT SELECT ON moved TO stranger; ALTER TABLE moved ADD v int; CREATE INDEX ON moved (v)',
-  'CREATE FUNCTION pg_temp.twice() RETURNS int RETURN 1; CREATE TEMP TABLE scratch (); CREATE FUNCTION unused() RETURNS int RETURN 1',
-  q(ALTER ROLE keeper NOLOGIN; SET ROLE stranger; DROP TABLE IF EXISTS missing; DROP FUNCTION IF EXISTS missing);
+sub same_row
+{
+	my ($table, $id, $what) = @_;
+
+	$c->merged;
+	is($n2->safe_psql($db, "SELECT t FROM $table t WHERE id = $id"), $n1->safe_psql($db, "SELECT t FROM $table t WHERE id = $id") || 'a row', $what);
+}
+
+my $PREPARE = q(PREPARE TRANSACTION 'p'; COMMIT PREPARED 'p');
+for my $case (
+	[ $n2, naming => q((1, 'target')), 'ALTER TABLE target RENAME TO moved' ],
+	[ $n1, naming => q((2, NULL, makeaclitem('grantee'::regrole, 'keeper'::regrole, 'SELECT', false))), 'ALTER ROLE grantee RENAME TO holder' ],
+	[ $n2, naming => q((3, 'first_name')), 'ALTER INDEX first_name RENAME TO second_name' ],
+	[ $n1, calling => '(6)', 'SET LOCAL ROLE author; CREATE OR REPLACE FUNCTION two() RETURNS int IMMUTABLE RETURN 3', $PREPARE ],
+	[ $n2, calling => '(7)', 'CREATE OR REPLACE FUNCTION two() RETURNS int IMMUTABLE RETURN 4', $PREPARE ],
+	[ $n1, built_in => '(3)', 'REVOKE ALL ON FUNCTION to_hex(int) FROM PUBLIC' ],
+	[ $n1, reading => '(1)', 'ALTER TABLE rates RENAME rate TO old; ALTER TABLE rates ADD rate int DEFAULT 8' ],
+	[ $n2, checking => '(4, NULL, 5)', q(SET LOCAL ROLE author; CREATE OR REPLACE FUNCTION most() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 0') ],
+	[ $n2, parsing => q((5, 'cats')), 'ALTER TEXT SEARCH CONFIGURATION words ALTER MAPPING FOR asciiword WITH english_stem' ])
+{
+	my ($origin, $table, $row, $statement, $end) = @$case;
+	my $issuer = $issuer{ $origin->name };
+
+	lag_behind("$table VALUES $row");
+	$steps++;
+	my $error = $c->error_of($issuer, "BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT INTO steps VALUES ($steps); $statement");
+	$issuer->query_until(qr/ending/, "\\echo ending\n" . ($end // 'COMMIT') . ";\n");
+	$c->wait_until('it is committed', sub { $c->ask($away, 'SELECT max(n) FROM steps') eq $steps }) unless $error;
+	$victim->query_safe('COMMIT');
+	is($error . $c->error_of($issuer, 'SELECT'), '', "any transaction may run $statement");
+	same_row($table, substr($row, 1, 1), "a change is merged before $statement");
+}
+
+# A change of an asynchronous table merges in its own session, and other members' batches wait for it.
+lag_behind('calling VALUES (1)');
+$issuer{n2}->query_safe('BEGIN; CREATE OR REPLACE FUNCTION two() RETURNS int IMMUTABLE RETURN 5');
+$issuer{n2}->query_until(qr/altering/, "\\echo altering\nALTER TABLE added ADD d int;\n");
+$c->wait_until('it has its DDL lock', sub { $c->ask($away, q(SELECT count(*) FROM pg_locks WHERE relation = 'added'::regclass AND mode = 'AccessExclusiveLock')) });
+$victim->query_safe('COMMIT');
+$issuer{n2}->query_safe('SELECT');
+$n1->safe_psql($db, 'INSERT INTO calling VALUES (8)');
+$c->wait_until('a batch is made', sub { $c->ask($n1, 'SELECT EXISTS (TABLE quorum.async_sending) OR NOT EXISTS (TABLE quorum.async_change)') eq 't' });
+$issuer{n2}->query_safe('COMMIT');
+same_row(calling => 8, 'a change that is written meanwhile is merged after it, by its writer too');
+same_row(calling => 1, 'an earlier one is merged before the first statement of its transaction');
+
+$issuer{n2}->query_safe('BEGIN; LOCK TABLE moved IN SHARE UPDATE EXCLUSIVE MODE');
+$n1->safe_psql($db, q(CREATE INDEX CONCURRENTLY unbuilt ON moved ((1)); INSERT INTO naming VALUES (4, 'unbuilt'); SELECT quorum.wait_sent('1 min')));
+$c->wait_until('the third member has the row', sub { $c->ask($away, 'SELECT count(*) FROM naming WHERE id = 4') });
+$issuer{n2}->query_safe('COMMIT');
+same_row(naming => 4, 'a value that names an index waits until that is built');
+
+# Changes that the statement's own member has not sent.
+$n2->safe_psql($db, q(INSERT INTO naming VALUES (5, 'rates'); DELETE FROM naming WHERE id = 4; DROP INDEX unbuilt));
+$c->merged;
+is($n1->safe_psql($db, 'SELECT count(*) FROM naming WHERE id = 4'), 0, 'a change is sent before the object that it names is dropped');
+my $differences = q(SELECT string_agg(node_name || ' ' || rel, ', ' ORDER BY rel::text) FROM quorum.differences);
+is($n1->safe_psql($db, $differences), '', 'no member is marked so far');
+
+$holder = $c->hold_changes($n2);
+$n2->safe_psql($db, q(UPDATE naming SET a = makeaclitem(0, 10, 'SELECT', false) WHERE id = 5; INSERT INTO keyed VALUES ('rates');
+	ALTER TABLE rates RENAME TO prices));
+$holder->quit;
+same_row(naming => 5, 'one that cannot be sent is rejected, and its writer undoes it');
+$c->comes_to_be($n1, $differences, 'n2 keyed', 'a writer that cannot undo it is marked');
+
+$c->ddl('ALTER TABLE prices RENAME TO rates');
+$issuer{n2}->query_safe('BEGIN; LOCK TABLE rates; COMMENT ON TABLE rates IS $$locked$$');
+$n1->safe_psql($db, q(INSERT INTO reading VALUES (2); SELECT quorum.wait_sent('1 min')));
+is($c->error_of($issuer{n2}, 'COMMIT'), '', 'a transaction commits although its own lock holds up the merge');
+$_->quit for values %issuer;
+$c->merged;
+$c->comes_to_be($n1, $differences, 'n2 keyed, n2 reading', 'its member is marked');
+$n1->safe_psql($db, q(SELECT quorum.verify('reading')));
+$c->comes_to_be($n1, $differences, 'n2 keyed', '... until it is found equal');
+
+$n2->safe_psql($db, q(ALTER SYSTEM SET quorum.max_apply_delay = '100ms'; SELECT pg_reload_conf()));
+lag_behind(q(calling VALUES (9); INSERT INTO added (id) VALUES (9)));
+$c->ddl('CREATE OR REPLACE FUNCTION two() RETURNS int IMMUTABLE RETURN 6');
+is($victim->query_safe('COMMIT; SELECT two()'), 6, 'a merge that is held up does not hold up the log for long');
+$victim->quit;
+$c->merged;
+$c->comes_to_be($n1, $differences, 'n2 calling, n2 keyed', 'its member is marked, for tables whose merge has evaluated anything');
+$n2->safe_psql($db, 'ALTER SYSTEM RESET quorum.max_apply_delay; SELECT pg_reload_conf()');
 
 # --- a synchronous write must not miss a row that is still on its way ---
 
