@@ -11,6 +11,21 @@
 #include "node/raft_worker/worker.h"
 
 /*
+ * Is this id of ours one that we have yet to assign? Then an earlier start did,
+ * which may have had the same number as this one. The top bit of a counter only
+ * marks an id that is derived from another (ORPHAN_BIT).
+ */
+static bool
+is_forgotten(RaftXactId xact_id)
+{
+	uint32		incarnation = pg_atomic_read_u32(&node_shared->incarnation);
+
+	if (xact_id.incarnation != incarnation)
+		return xact_id.incarnation > incarnation;
+	return (xact_id.counter & PG_INT64_MAX) > pg_atomic_read_u64(&node_shared->xact_id_counter);
+}
+
+/*
  * Register a newly appended entry. buf is the buffer that holds data, or NULL.
  */
 void
@@ -25,7 +40,7 @@ ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp t
 
 		if (xact_id.node == w->id)
 		{
-			if (xact_id.incarnation > pg_atomic_read_u32(&node_shared->incarnation))
+			if (is_forgotten(xact_id))
 				pg_atomic_write_u32(&node_shared->incarnation, incarnation_raise(xact_id.incarnation));
 			pending_appended(w, index, xact_id, timestamp, result);
 		}

@@ -6,7 +6,7 @@
  * Each incarnation exceeds all earlier ones and is at least the number of
  * seconds since 2020. The latter protects a data directory restored from an
  * old copy, which has forgotten some of its starts. If the clock is wrong too,
- * the log may still show one of our transaction ids with a higher incarnation,
+ * the log may still show one of our transaction ids that we have yet to assign,
  * and we continue from that (incarnation_raise).
  *
  * pg_quorum/boot holds the number (lib/small_file.c).

@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
@@ -36,6 +37,25 @@ is($c->ask($one, $ahead), 0, 'at first the hybrid clock shows the time of day');
 $c->fault($_, clock => -$hour) for $c->nodes;
 commits_go_on('all are set back', $c->nodes);
 $c->comes_to_be($_, "SELECT ($ahead), ($fenced)", '1|0', 'health says so on ' . $_->name) for $c->nodes;
+
+# The clock does not number a start now, so the next one gets the next number. Then the file with that number is lost.
+sub incarnation_after_start
+{
+	$c->restart($three);
+	$c->settle;
+	my $id = $c->wait_until('n3 commits', sub { $c->ask($three, 'BEGIN; INSERT INTO t DEFAULT VALUES; SELECT quorum.current_xact_id(); COMMIT') });
+
+	return (split /-/, $id)[1];
+}
+$three->stop;
+my $forgotten = incarnation_after_start();
+$three->stop;
+unlink $three->data_dir . '/pg_quorum/boot' or die "boot: $!";
+cmp_ok(incarnation_after_start(), '>', $forgotten, 'a member that has forgotten its starts uses no transaction id again');
+like(slurp_file($three->logfile), qr/unknown incarnation of this member\n.*from incarnation $forgotten;/, 'it has learned of them from the log');
+$c->settle;
+$c->tables_equal('t', 'and all have its commits');
+
 $c->no_fault($_, 'clock') for $c->nodes;
 commits_go_on('and forward again', $c->nodes);
 $c->comes_to_be($one, $ahead, 0, 'which ends the warning');
