@@ -180,9 +180,12 @@ runs_short(LamportEntry *entry)
 	return value > entry->start && left < LAMPORT_STEP / 2 && value < PG_INT64_MAX;
 }
 
+#define NEED_DROP	(-1)
+
 /*
  * Limits as they are to be: raised for counters that run short, and for the
- * one named to reach past need. Called with persist_lock held.
+ * one named to reach past need; NEED_DROP leaves that one out. Called with
+ * persist_lock held.
  */
 static int
 plan_limits(LamportCounter *plan, const char *name, int64 need)
@@ -197,8 +200,11 @@ plan_limits(LamportCounter *plan, const char *name, int64 need)
 	{
 		int64		value = pg_atomic_read_u64(&entry->value);
 		int64		limit = pg_atomic_read_u64(&entry->limit);
+		bool		named = name && strcmp(name, entry->name) == 0;
 
-		if (name && strcmp(name, entry->name) == 0 && need > limit)
+		if (named && need == NEED_DROP)
+			continue;
+		if (named && need > limit)
 			limit = limit_above(need);
 		else if (runs_short(entry))
 			limit = limit_above(value);
@@ -447,15 +453,19 @@ lamport_counter_read(const char *name, int64 *value)
 bool
 lamport_counter_drop(const char *name)
 {
+	int64		value;
 	bool		found;
 	bool		done;
 
-	require_counters();
+	if (!lamport_counter_read(name, &value))
+		return false;
+
+	/* The file comes first, so that a failure leaves the counter as it was. */
 	LWLockAcquire(&lamport_shared->persist_lock, LW_EXCLUSIVE);
+	done = write_limits(name, NEED_DROP);
 	LWLockAcquire(&lamport_shared->table_lock, LW_EXCLUSIVE);
-	(void) hash_search(lamport_table, name, HASH_REMOVE, &found);
+	(void) hash_search(lamport_table, name, done ? HASH_REMOVE : HASH_FIND, &found);
 	LWLockRelease(&lamport_shared->table_lock);
-	done = !found || write_limits(NULL, 0);
 	LWLockRelease(&lamport_shared->persist_lock);
 	if (!done)
 		report_unwritable();

@@ -173,6 +173,8 @@ is($node->safe_psql($db, "SELECT hlc_observe('$stamp') > '$stamp', hlc_now() > '
 # --- the bound cannot be written ---
 
 $c->fault($node, 'full');
+$c->fails_with($node, "SELECT $_", '58030', qr/Lamport counters could not be written/, "a full disk: $_")
+  for q(lamport_tick('new')), q(lamport_observe('clean', '1000000000')), q(lamport_drop('clean'));
 $c->wait_until('the clock stops at its bound when the disk is full',
 	sub { ($c->try_sql($node, 'SELECT hlc_now()'))[0] eq '58030' }, 30);
 ok($c->log_matches($node, qr/pg_quorum\/clock\.tmp.*No space left on device/), 'the log says why');
@@ -182,6 +184,12 @@ $c->wait_until('the clock goes on when there is space again',
 	sub { ($c->try_sql($node, 'SELECT hlc_now()'))[0] eq '' }, 30);
 is(status('fenced'), 'f', 'and it could lead');
 pass('a full disk stops the clock at its bound, space starts it again');
+is($node->safe_psql($db, q(SELECT lamport_tick('new'), lamport_tick('clean') BETWEEN '102' AND '999999999')), '1|t',
+	'the calls that failed have neither advanced nor dropped a counter');
+is($node->safe_psql($db, q(SELECT lamport_drop('clean'), lamport_drop('clean'))), 't|f', 'with space, it is dropped');
+$c->kill9($node);
+$c->restart($node);
+is($node->safe_psql($db, q(SELECT lamport_tick('clean'), lamport_tick('new') > '1')), '1|t', 'which outlasts a crash, as the others do');
 
 # --- damaged files ---
 
