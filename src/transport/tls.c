@@ -91,8 +91,25 @@ no_passphrase(char *buf, int size, int for_writing, void *arg)
 	(void) buf;
 	(void) size;
 	(void) for_writing;
-	(void) arg;
+	if (arg != NULL)
+		*(bool *) arg = true;
 	return -1;
+}
+
+static bool
+load_key(SSL_CTX *ctx, const char *key, char *error)
+{
+	bool		wants_passphrase = false;
+	bool		loaded;
+
+	SSL_CTX_set_default_passwd_cb_userdata(ctx, &wants_passphrase);
+	loaded = SSL_CTX_use_PrivateKey_file(ctx, key, SSL_FILETYPE_PEM) == 1;
+	SSL_CTX_set_default_passwd_cb_userdata(ctx, NULL);
+	if (!loaded)
+		snprintf(error, TP_TEXT_LEN, "could not load key file \"%.120s\": %s", key,
+				 wants_passphrase ? "it must not have a passphrase" : tls_why());
+	ERR_clear_error();
+	return loaded;
 }
 
 static bool
@@ -107,10 +124,8 @@ fill_context(SSL_CTX *ctx, const char *cert, const char *key, const char *ca, ch
 
 	if (SSL_CTX_use_certificate_chain_file(ctx, cert) != 1)
 		snprintf(error, TP_TEXT_LEN, "could not load certificate file \"%.120s\": %s", cert, tls_why());
-	else if (!check_key_file(key, error))
+	else if (!check_key_file(key, error) || !load_key(ctx, key, error))
 		return false;
-	else if (SSL_CTX_use_PrivateKey_file(ctx, key, SSL_FILETYPE_PEM) != 1)
-		snprintf(error, TP_TEXT_LEN, "could not load key file \"%.120s\": %s", key, tls_why());
 	else if (SSL_CTX_check_private_key(ctx) != 1)
 		snprintf(error, TP_TEXT_LEN, "key file \"%.120s\" does not match the certificate: %s", key, tls_why());
 	else if (SSL_CTX_load_verify_locations(ctx, ca, NULL) != 1)
@@ -132,7 +147,11 @@ fill_context(SSL_CTX *ctx, const char *cert, const char *key, const char *ca, ch
 static int
 pass_missing_crl(int ok, X509_STORE_CTX *context)
 {
-	return ok || X509_STORE_CTX_get_error(context) == X509_V_ERR_UNABLE_TO_GET_CRL;
+	if (ok || X509_STORE_CTX_get_error(context) != X509_V_ERR_UNABLE_TO_GET_CRL)
+		return ok;
+	/* Or it would be taken for the cause of any later failure. */
+	X509_STORE_CTX_set_error(context, X509_V_OK);
+	return 1;
 }
 
 bool
