@@ -162,17 +162,6 @@ lock_get_lease(FunctionCallInfo fcinfo, int argno)
 
 /* ---------- errors ---------- */
 
-static void
-report_not_member(const char *detail)
-{
-	node_require_member();
-	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("this server does not take part in the cluster at the moment"),
-			 detail[0] ? errdetail("%s", detail) : 0,
-			 errhint("See column detail of quorum.status.")));
-}
-
 void
 lock_check_result(const LockAnswer *answer)
 {
@@ -209,11 +198,11 @@ lock_check_result(const LockAnswer *answer)
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
 					 errmsg("a lease with this id exists already")));
 			break;
+		case LOCK_NOT_MEMBER:
+			node_require_member();
+			/* FALLTHROUGH */
 		case LOCK_NO_QUORUM:
 			node_report_no_quorum(answer->message, "No leader took the request in time.");
-			break;
-		case LOCK_NOT_MEMBER:
-			report_not_member(answer->message);
 			break;
 		case LOCK_UNKNOWN:
 			ereport(ERROR,
