@@ -145,4 +145,29 @@ $n2->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_apply_fails; SELECT pg_relo
 $c->settle;
 $c->tables_equal('other', 'and n2 catches up');
 
+# --- locks from before the 65536 entries that a starting member reads again ---
+
+if ($large)
+{
+	my $lease = $n1->safe_psql($db, q(SELECT quorum.lease_open('1 h')));
+	my $token = $n1->safe_psql($db, "SELECT quorum.advisory_lock('released', '$lease'::uuid)");
+	my $script = PostgreSQL::Test::Utils::tempdir() . '/insert.sql';
+
+	$c->settle;
+	$n1->safe_psql($db, 'ALTER SYSTEM SET quorum.flow_control_lag = 0; SELECT pg_reload_conf()');
+	$n2->safe_psql($db, 'ALTER SYSTEM SET quorum.debug_apply_hold = on');
+	$n2->restart;
+	$c->wait_for_leader;
+	$n1->safe_psql($db, "SELECT quorum.advisory_unlock_token('released', $token); SELECT quorum.advisory_lock('held', '$lease'::uuid)");
+	append_to_file($script, 'INSERT INTO other VALUES (1)');
+	command_ok([ qw(pgbench -n -M prepared -c 50 -t 1400 -f), $script, $n1->connstr($db) ], '70000 entries follow a lock that n2 has not applied');
+	$n2->restart;
+	$c->comes_to_be($n2, 'SELECT commit_index - applied_index > 70000 FROM quorum.status', 't', 'n2 starts with all of them to apply');
+	$n2->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_apply_hold; SELECT pg_reload_conf()');
+	$c->wait_until('n2 catches up', sub { $c->ask($n2, 'SELECT commit_index = applied_index FROM quorum.status') eq 't' }, 600);
+	$c->wait_until('n2 leads', sub { $c->try_sql($n1, q(SELECT quorum.transfer_leadership('n2'))); $c->wait_for_leader->name eq 'n2' });
+	is($n1->safe_psql($db, q(SELECT quorum.try_advisory_lock('held') IS NULL, quorum.try_advisory_lock('released') IS NULL)), 't|f',
+		'as the leader it knows which locks are held');
+}
+
 done_testing();

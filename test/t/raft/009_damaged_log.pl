@@ -217,6 +217,7 @@ overwrite($wanted->{file}, $wanted->{at} + 80, 'rotten');
 $c->restart($behind);
 ok($c->log_matches($victim, qr/the log of this member is damaged at entry $wanted->{index}\n/),
 	'damage in a leader that runs: its log names the entry');
+ok($c->log_matches($victim, qr/entry $wanted->{index} of the log cannot be read, so the log is being checked/), 'it has found that by reading it');
 all_there('damage in a leader that runs');
 $c->wait_until('the one that was behind needs no table sync', sub {
 	$c->ask($behind, 'SELECT detail IS NULL FROM quorum.status') eq 't' });
@@ -237,6 +238,7 @@ overwrite($wanted->{file}, $wanted->{at} + 80, 'rotten');
 kill 'CONT', $applier;
 ok($c->log_matches($victim, qr/the log of this member is damaged at entry $wanted->{index}\n/),
 	'damage before the tables have it: its log names the entry');
+ok($c->log_matches($victim, qr/entry $wanted->{index} .* being checked: the apply worker found it damaged/), 'the apply worker has found that');
 all_there('damage before the tables have it');
 votes_again($victim, 'damage before the tables have it');
 

@@ -128,6 +128,7 @@ all_have('joined again', 1);
 
 crash($c->nodes);
 snapshot($n2);
+$c->copy_dir($n1->data_dir, $n1->basedir . '/before_split');
 $c->restart($n1, $n2);
 commit($n1, 'earlier', 10);
 $n1->safe_psql($db, 'CHECKPOINT');    # or the last ones may be in its log alone, until it is forced
@@ -151,14 +152,26 @@ sub is_split
 
 $c->restart($n1);
 is_split('whole logs');
+ok($c->log_matches($n1, qr/WARNING:  the history has split at entry \d+: member "n1" has commits/), 'so does its log');
 unlike(slurp_file($n1->logfile), qr/this member has forgotten entries/, 'the member that has them is not blamed');
 command_like([ 'pg_dump', $n1->connstr($db), '-t', 't' ], qr/earlier/, 'it can be dumped');
 crash($c->nodes);
 $c->restart($n1);
 is_split('alone after a restart');
 
-# The same, if it would need a table sync, from members that have never met it and have restarted.
+# The split ends if that member is set back to before it.
 crash($n1);
+$c->copy_dir($n1->basedir . '/before_split', $n1->data_dir);
+$c->restart($n2, $n3);
+$c->comes_to_be($_, $split, 'critical|n1|t|t', $_->name . ' remembers the split') for $n2, $n3;
+$c->restart($n1);
+$c->comes_to_be($_, "SELECT count(*) FROM ($split) s", 0, 'set back to before it: no split on ' . $_->name) for $c->nodes;
+commit($n1, 'reunited', 1);
+all_have('later', 20);
+is(rows($n1, 'earlier'), 0, 'the earlier commits are gone with its disk');
+
+# The same, if it would need a table sync, from members that have never met it and have restarted.
+crash($c->nodes);
 set_back($n1);
 unlink $_->data_dir . '/pg_quorum/history' for $n2, $n3;
 $c->restart($n2, $n3);
