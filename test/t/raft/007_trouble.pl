@@ -91,6 +91,18 @@ for my $who ('follower', 'leader')
 	all_there("space on the $who again");
 }
 
+# --- a member has missed more than its connection can queue, which is 32 MB ---
+
+$c->ddl('CREATE TABLE wide (body text); ALTER TABLE wide ALTER body SET STORAGE EXTERNAL');
+my ($away) = $c->others($c->wait_for_leader);
+$away->stop;
+$c->wait_for_leader->safe_psql($db, join '', q(SET quorum.max_entry_size = '64MB'; SET quorum.apply_ahead_size = -1;),
+	map { "INSERT INTO wide VALUES (repeat('x', $_ << 20));" } 1, 1, 32);
+$c->restart($away);
+$c->settle;
+is($away->safe_psql($db, 'SELECT sum(octet_length(body)) >> 20 FROM wide'), 34, 'the leader goes on sending when its queue has drained');
+$c->ddl('DROP TABLE wide');
+
 # --- a clock that is off ---
 
 $c->fault($c->node(2), clock => 200_000);
@@ -186,6 +198,38 @@ else
 {
 	all_there('an old copy has caught up');
 }
+
+# --- a commit that cannot be served is refused at once, not after quorum.commit_timeout ---
+
+my $last = $c->node(1);
+$_->stop for $c->others($last);
+$c->wait_until('there is no leader', sub { $c->ask($last, 'SELECT leader IS NULL AND NOT has_quorum FROM quorum.status') eq 't' });
+$waiting = $c->session($last);
+$waiting->query_until(qr/begun/, "\\echo begun\nSET quorum.commit_timeout = 0; INSERT INTO t VALUES (-10);\n");
+$c->wait_until('the commit waits', sub { $c->ask($last, 'SELECT wait_event FROM quorum.waits') eq 'QuorumMajority' });
+$last->safe_psql($db, q(ALTER SYSTEM SET quorum.secret_file = 'no_such_file'; SELECT pg_reload_conf()));
+$waiting->query('SELECT 1');
+like($waiting->{stderr}, qr/ERROR:  55000.*DETAIL: .*no_such_file/s, 'a member that stops refuses the commits that wait, and says why');
+$waiting->quit;
+$last->safe_psql($db, 'ALTER SYSTEM RESET quorum.secret_file; SELECT pg_reload_conf()');
+$c->wait_until('it runs again', sub { $c->ask($last, 'SELECT role FROM quorum.status') ne 'stopped' });
+
+$last->safe_psql($db, 'SELECT quorum.force_new_cluster()');
+# A full disk soon stops the clock, too. If that comes first, the log is not tried.
+$c->wait_until('its log finds the disk full', sub {
+	$c->no_fault($last, 'full');
+	$last->safe_psql($db, 'INSERT INTO t VALUES (' . ++$n . ')');
+	my $offset = -s $last->logfile;
+
+	$c->fault($last, 'full');
+	$c->try_sql($last, "SET quorum.commit_timeout = '500ms'; INSERT INTO t VALUES (" . ++$n . ')');
+	return slurp_file($last->logfile, $offset) =~ /no space for the log/;
+});
+$c->fails_with($last, 'SET quorum.commit_timeout = 0; INSERT INTO t VALUES (-11)', '55000', qr/DETAIL: .*(?:No space left|bound cannot be written)/,
+	'the only member refuses commits while its disk is full');
+$c->no_fault($last, 'full');
+$c->comes_to_be($last, 'INSERT INTO t VALUES (' . ++$n . ') ON CONFLICT (id) DO UPDATE SET id = t.id RETURNING true', 't', 'and takes them when there is space');
+is($last->safe_psql($db, 'SELECT count(*) FROM t WHERE id IN (-10, -11)'), 0, 'the refused commits have no effect');
 
 for my $server ($c->nodes)
 {
