@@ -44,6 +44,7 @@
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "pgstat.h"
+#include "storage/ipc.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -60,6 +61,7 @@
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/subxact.h"
+#include "lib/wait_point.h"
 #include "node/node.h"
 #include "node/prepared_state.h"
 #include "membership/tablesync/tablesync_internal.h"
@@ -592,10 +594,10 @@ poll_local_repair(uint64 request, HereState *state, char *message)
 }
 
 static void
-withdraw_local_repair(uint64 request)
+withdraw_local_repair(int code, Datum request)
 {
 	SpinLockAcquire(&shared->mutex);
-	if (shared->request == request && shared->state == HERE_REQUESTED)
+	if (shared->request == DatumGetUInt64(request) && shared->state == HERE_REQUESTED)
 		shared->state = HERE_NONE;
 	SpinLockRelease(&shared->mutex);
 }
@@ -608,8 +610,9 @@ repair_here(uint32 table_id, uint32 source)
 	char		message[MESSAGE_LEN];
 	HereState	state;
 
-	PG_TRY();
+	PG_ENSURE_ERROR_CLEANUP(withdraw_local_repair, UInt64GetDatum(request));
 	{
+		WAIT_POINT("repair-requested");
 		while (!poll_local_repair(request, &state, message))
 		{
 			if (state == HERE_NONE || (state == HERE_REQUESTED && node_monotonic_us() > deadline_us))
@@ -620,12 +623,7 @@ repair_here(uint32 table_id, uint32 source)
 			node_pause(20L);
 		}
 	}
-	PG_CATCH();
-	{
-		withdraw_local_repair(request);
-		PG_RE_THROW();
-	}
-	PG_END_TRY();
+	PG_END_ENSURE_ERROR_CLEANUP(withdraw_local_repair, UInt64GetDatum(request));
 	if (message[0] != '\0')
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

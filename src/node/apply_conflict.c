@@ -495,7 +495,8 @@ log_prepared_blocker(uint64 index, int64 now_us)
 	prepared_logged_us = now_us;
 	ereport(LOG,
 			(errmsg("pg_quorum: entry " UINT64_FORMAT " waits for a lock held by a prepared transaction", index),
-			 errhint("Prepared transactions cannot be aborted from outside: see pg_prepared_xacts, and use COMMIT PREPARED or ROLLBACK PREPARED.")));
+			 errhint("Query pg_prepared_xacts in another database than \"%s\" to find it, and use COMMIT PREPARED or ROLLBACK PREPARED.",
+					 quorum_database)));
 }
 
 /* Ask a decided transaction to release a lock that it took only for reading. */

@@ -2,6 +2,7 @@
 # why, and goes on by itself when the cause is gone. The server goes on, too.
 #
 # Set-up: replicate_ddl = off, to make one member lack a table or have another.
+# Set-up: max_prepared_transactions, for one that is in the way.
 use strict;
 use warnings;
 
@@ -10,7 +11,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3);
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "max_prepared_transactions = 1\n");
 my $node = $c->node(3);
 
 $c->found;
@@ -40,6 +41,22 @@ sub goes_on
 	$c->tables_equal('t', "$what: equal when the cause is gone");
 	$c->comes_to_be($node, q(SELECT coalesce(detail, 'nothing') FROM quorum.status), 'nothing', "$what: nothing in the status");
 }
+
+# --- a lock of a prepared transaction that only this member has ---
+
+$c->ddl('CREATE UNLOGGED TABLE scratch (id int)');
+$node->safe_psql($db, q(BEGIN; INSERT INTO scratch VALUES (1); PREPARE TRANSACTION 'local'));
+# A member that is up would object.
+$node->stop('fast');
+$c->wait_for_leader($c->node(1), $c->node(2));
+$c->node(1)->safe_psql($db, 'ALTER TABLE scratch ADD v int DEFAULT 2');
+$c->restart($node);
+ok($c->log_matches($node, qr/entry \d+ waits for a lock held by a prepared transaction\n.*HINT: .*pg_prepared_xacts in another database/),
+	"a prepared transaction: the server's log says what to do");
+is($node->safe_psql('template1', 'SELECT gid FROM pg_prepared_xacts'), 'local', 'a prepared transaction: it is listed there');
+is(($c->try_sql($node, q(COMMIT PREPARED 'local')))[2], '', 'a prepared transaction: it can be committed');
+goes_on('a prepared transaction');
+is($c->ask($node, 'TABLE scratch'), '1|2', 'a prepared transaction: its row has the new column');
 
 # --- a table that is missing here, then one that is different ---
 
@@ -99,6 +116,36 @@ $c->node(2)->safe_psql($db, q(DELETE FROM t WHERE id = 9));
 stops('a lost row that is deleted', qr/row to be deleted is missing from table "t"/);
 $c->behind_the_back($node, q(INSERT INTO t VALUES (9, 'x')));
 goes_on('a lost row that is deleted');
+
+# --- a column of another type ---
+
+$c->behind_the_back($node, q(UPDATE pg_attribute SET atttypid = 'int8'::regtype, attlen = 8, attalign = 'd'
+	WHERE attrelid = 'own.elsewhere'::regclass AND attname = 'id'));
+$c->node(1)->safe_psql($db, 'INSERT INTO own.elsewhere VALUES (1)');
+stops('another type', qr/value for column "id" of table "elsewhere" that this member cannot use/);
+
+# A repair that has not begun ends with its caller.
+my $repair = q(SELECT quorum.resync_table('t', 'n1'));
+$c->hold_at($node, $_) for qw(apply-row repair-requested);
+$c->wait_held_at($node, 'apply-row');
+for my $end (qw(cancel terminate cancel))
+{
+	my $caller = $c->session($node);
+	my $pid = $caller->query('SELECT pg_backend_pid()');
+
+	$caller->query_until(qr/begun/, "\\echo begun\n$repair;\n");
+	$c->wait_until('the repair is requested', sub { grep { $_ == $pid } $c->held_at($node, 'repair-requested') });
+	$c->fails_with($node, $repair, '55006', qr/another table of this member is being repaired/, "one repair at a time, until a $end");
+	$node->safe_psql($db, "SELECT pg_${end}_backend($pid)");
+	$c->wait_until('its caller has ended', sub { !$c->held_at($node, 'repair-requested') });
+	eval { $caller->quit };
+}
+$c->release_at($node, $_) for qw(apply-row repair-requested);
+
+$c->behind_the_back($node, q(UPDATE pg_attribute SET atttypid = 'int4'::regtype, attlen = 4, attalign = 'i'
+	WHERE attrelid = 'own.elsewhere'::regclass AND attname = 'id'));
+goes_on('another type');
+is($c->ask($node, 'TABLE own.elsewhere'), 1, 'another type: the row is there');
 
 # --- the worker itself ---
 
