@@ -237,6 +237,23 @@ write(int fd, const void *buf, size_t len)
 	return real(fd, buf, len);
 }
 
+/* The C library's own calls of write() do not come here. */
+size_t
+fwrite(const void *buf, size_t size, size_t count, FILE *stream)
+{
+	static size_t (*real) (const void *, size_t, size_t, FILE *) = NULL;
+	int			error = write_fault(fileno(stream));
+
+	if (error != 0)
+	{
+		errno = error;
+		return 0;
+	}
+	if (!real)
+		real = NEXT(size_t (*) (const void *, size_t, size_t, FILE *), "fwrite");
+	return real(buf, size, count, stream);
+}
+
 ssize_t
 pwrite(int fd, const void *buf, size_t len, off_t at)
 {

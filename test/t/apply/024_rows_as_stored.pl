@@ -44,6 +44,7 @@ CREATE TABLE booked (id int PRIMARY KEY, r int4range, EXCLUDE USING gist (r WITH
 CREATE FUNCTION cancel_others() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN DELETE FROM booked WHERE r && NEW.r; RETURN NEW; END $$;
 CREATE TRIGGER a BEFORE INSERT ON booked FOR EACH ROW EXECUTE FUNCTION cancel_others();
+CREATE TABLE plot (id int PRIMARY KEY, area circle, EXCLUDE USING gist (area WITH &&));
 
 CREATE TABLE swapped (id int PRIMARY KEY, place int UNIQUE DEFERRABLE, v text);
 CREATE TABLE late_key (id int PRIMARY KEY DEFERRABLE, v text);
@@ -83,7 +84,7 @@ CREATE UNIQUE INDEX ON folded (fold(name)) WHERE fold(name) <> 'none';
 CREATE INDEX ON folded (length(fold(name)));
 SQL
 
-my @tables = qw(checked domains generated address newest booked swapped late_key nested published secured part part_a part_rest
+my @tables = qw(checked domains generated address newest booked plot swapped late_key nested published secured part part_a part_rest
 	"part_Low" part_high keyless keyless_indexed by_unique two_indexes folded);
 s/part_Low/part Low/ for @tables;
 
@@ -104,6 +105,9 @@ my @cases = (
 	['a trigger that replaces the older row', q(INSERT INTO newest VALUES (1, 'a'); INSERT INTO newest VALUES (1, 'b'), (1, 'c'), (1, 'd'), (2, 'x');
 		BEGIN; INSERT INTO newest VALUES (1, 'e'), (2, 'y'), (1, 'f'); UPDATE newest SET v = v || '!' WHERE id = 1;
 		INSERT INTO newest VALUES (1, 'g'), (1, 'h'); DELETE FROM newest WHERE id = 2; INSERT INTO newest VALUES (2, 'z'); COMMIT)],
+	# The second row does not fit the page of the first, and goes to an earlier one.
+	['the same when the index has the newer row first', q(TRUNCATE newest; ALTER TABLE newest ALTER v SET STORAGE PLAIN;
+		INSERT INTO newest VALUES (3, repeat('a', 3000)); INSERT INTO newest VALUES (4, repeat('b', 7000)), (4, repeat('c', 3000)))],
 	['the same with an exclusion constraint', q{INSERT INTO booked VALUES (1, '[1,5)'), (2, '[5,9)'); INSERT INTO booked VALUES (3, '[2,7)'), (4, '[6,8)')}],
 	['values that change places', q(INSERT INTO swapped VALUES (1, 1, 'a'), (2, 2, 'b'), (3, 3, 'c'); UPDATE swapped SET place = 4 - place;
 		UPDATE swapped SET place = place + 1)],
@@ -145,7 +149,8 @@ for my $case (@cases)
 # --- a session that inserts the same value while the row arrives has to give way ---
 
 for my $case (['a deferrable unique value', "swapped VALUES (70, 70, 'x')", "swapped VALUES (71, 70, 'x')"],
-	['an excluded range', "booked VALUES (70, '[70,75]')", "booked VALUES (71, '[72,80]')"])
+	['an excluded range', "booked VALUES (70, '[70,75]')", "booked VALUES (71, '[72,80]')"],
+	['an excluded value in a lossy index', "plot VALUES (70, '(70,70),2')", "plot VALUES (71, '(71,71),2')"])
 {
 	my ($what, $mine, $theirs) = @$case;
 	my $session = $c->session($n2);
@@ -157,6 +162,14 @@ for my $case (['a deferrable unique value', "swapped VALUES (70, 70, 'x')", "swa
 	$c->settle;
 	$c->tables_equal(\@tables, "$what: the log's row is there");
 }
+
+# The index knows only the bounding boxes, which overlap.
+my $neighbor = $c->session($n2);
+$neighbor->query_safe(q(BEGIN; INSERT INTO plot VALUES (1, '(0,0),2')));
+$n1->safe_psql($db, q(INSERT INTO plot VALUES (2, '(3,3),2')));
+$c->settle;
+is($c->error_of($neighbor, 'SELECT 1'), '', 'a session with a value that only the index takes for the same is left alone');
+$neighbor->quit;
 
 # --- what a dump could not restore either ---
 

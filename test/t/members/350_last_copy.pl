@@ -12,7 +12,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "quorum.max_log_size = '16MB'\nmax_prepared_transactions = 2\n");
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1, faults => 1, conf => "quorum.max_log_size = '16MB'\nmax_prepared_transactions = 2\n");
 my $witness = $c->add_node(conf => "quorum.member_kind = witness\n");
 my ($source, $late) = $c->found->nodes;
 my $saved = $late->data_dir . '/pg_quorum/saved_copy';
@@ -47,11 +47,34 @@ $c->ddl(q(CREATE TABLE item (id serial PRIMARY KEY, note text); INSERT INTO item
 	CREATE TABLE month (n int PRIMARY KEY) PARTITION BY LIST (n); CREATE TABLE month_1 PARTITION OF month FOR VALUES IN (1);
 	INSERT INTO month VALUES (1); SELECT lo_from_bytea(4711, 'large')));
 
-# --- the source is lost when the tables have been emptied, and the member crashes ---
+# Its functions fail on the member that catches up.
+$c->ddl(q(CREATE FUNCTION moody(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
+	CREATE TABLE stock (n int PRIMARY KEY); CREATE INDEX by_row ON stock (moody(n)); CREATE INDEX by_constant ON stock (n) WHERE n > moody(2);
+	CREATE UNIQUE INDEX sound ON stock (abs(n)) WHERE n < 3));
 
-miss(q(CREATE TABLE first AS SELECT 1 AS id; ALTER TABLE month DETACH PARTITION month_1; ALTER TABLE month_1 RENAME TO january;
+# --- the disk is full at first; then the source is lost when the tables have been emptied, and the member crashes ---
+
+miss(q(INSERT INTO stock VALUES (1), (2), (3);
+	CREATE OR REPLACE FUNCTION moody(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+		'BEGIN RETURN $1 / ($1 <> 2 OR current_setting(''quorum.node_name'') <> ''n2'')::int; END';
+	CREATE TABLE first AS SELECT 1 AS id; ALTER TABLE month DETACH PARTITION month_1; ALTER TABLE month_1 RENAME TO january;
 	COMMENT ON TABLE first IS 'last'; DELETE FROM item WHERE id = 100));
-lose_source_at('statement-applied', '*COMMENT*');
+$c->hold_at($late, 'catch-up-saving');
+$c->hold_at($late, 'statement-applied', '*COMMENT*');
+$c->restart($late);
+$c->wait_held_at($late, 'catch-up-saving');
+$c->fault($late, 'full');
+$c->release_at($late, 'catch-up-saving');
+$c->comes_to_be($late, q(SELECT detail ~ 'could not write file "pg_quorum/saved_copy.new": No space.*keeps its rows' FROM quorum.status), 't',
+	'the status says that the copy does not fit');
+$c->hold_at($late, 'tablesync-attempt');
+$c->wait_held_at($late, 'tablesync-attempt');
+like(slurp_file($late->logfile), qr/HINT: +Make room for one more copy/, 'and the log what to do');
+is_deeply([ glob "$saved*" ], [], 'the part that was written is removed');
+$c->no_fault($late, 'full');
+$c->release_at($late, 'tablesync-attempt');
+$c->wait_held_at($late, 'statement-applied');
+$c->kill9($source);
 $c->kill9($late);
 $c->release_at($late, 'statement-applied');
 $c->restart($late);
@@ -59,7 +82,15 @@ takes_writes('after the copy');
 is($c->ask($late, q(SELECT count(*), (TABLE first), (TABLE january), encode(lo_get(4711), 'escape'), nextval('item_id_seq') > 100 FROM item)),
 	'99|1|1|large|t', 'it has rows, a detached partition, large objects and sequences');
 ok(!-e $saved, 'the saved copy is removed');
+is($c->ask($late, q(SELECT string_agg(indexrelid::regclass || ' ' || indisvalid, ', ' ORDER BY indexrelid) FROM pg_index
+	WHERE indrelid = 'stock'::regclass AND indislive AND indisready)), 'stock_pkey true, by_row false, by_constant false, sound true',
+	'indexes whose function fails are invalid, and no others');
+like(slurp_file($late->logfile), qr/WARNING: +index "by_row" is marked invalid on this member: division by zero/, 'the log says why');
+is($late->safe_psql($db, 'SET enable_seqscan = off; SELECT n FROM stock WHERE abs(n) = 2 AND n < 3 UNION ALL SELECT n FROM stock WHERE n = 3'), "2\n3",
+	'the valid ones find the rows');
 $c->restart($source);
+$c->settle;
+$c->ddl('DROP TABLE stock');
 
 # --- the source is lost during the copy ---
 

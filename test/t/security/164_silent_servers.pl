@@ -145,6 +145,11 @@ $c->resume($one);
 $one->safe_psql($db, q(SELECT pg_terminate_backend(pid, 100000) FROM pg_stat_activity WHERE wait_event_type = 'Lock'));
 $c->restart($new);
 
+$dump = source_waits_in('shobj_description');
+$one->safe_psql($db, "SELECT pg_terminate_backend($dump, 100000)");
+ok($c->log_matches($new, qr/pg_dump could not read the schema.*\n.*DETAIL: +pg_dump: error: .*terminating connection/),
+	'if pg_dump fails, the log has its message');
+
 source_waits_in('shobj_description');
 $holds_copy->query_safe("BEGIN; REINDEX TABLE $toast");
 $holds_dump->quit;

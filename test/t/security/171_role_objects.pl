@@ -64,6 +64,11 @@ for my $sql ('DROP ROLE ann', 'ALTER ROLE ann RENAME TO bea')
 	like(($n1->psql('template1', "SET quorum.replicate_ddl = off; $sql"))[2], $all, "nor from another database: $sql");
 }
 is(($n1->psql('template1', 'SET quorum.replicate_ddl = off; CREATE ROLE here; ALTER ROLE here RENAME TO there; DROP ROLE there'))[2], '', 'a role without objects can');
+$n1->safe_psql('template1', "SET quorum.replicate_ddl = off; CREATE ROLE unknown; ALTER DATABASE $db ALLOW_CONNECTIONS false");
+like(($n1->psql('template1', 'SET quorum.replicate_ddl = off; DROP ROLE unknown'))[2],
+	qr/ERROR: .*not currently accepting connections.*CONTEXT: +asking database "$db" what role "unknown" owns there/s,
+	"unless the cluster's database cannot be asked");
+$n1->safe_psql('template1', "SET quorum.replicate_ddl = off; ALTER DATABASE $db ALLOW_CONNECTIONS true; DROP ROLE unknown");
 
 # --- RENAME ---
 
