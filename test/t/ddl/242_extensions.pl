@@ -3,6 +3,7 @@
 #
 # Set-up: dynamic_library_path, for the functions in C.
 # Set-up: shared_preload_libraries, for a provider of security labels.
+# Set-up: replicate_ddl = off, to give one member another label.
 # Set-up: quorum.max_log_size, so that a member needs a table sync.
 use strict;
 use warnings;
