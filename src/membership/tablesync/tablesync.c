@@ -503,7 +503,7 @@ tablesync_load(List *candidates, uint64 least)
 		load_saved_copy();
 		return true;
 	}
-	objection = tablesync_choose(&source, candidates, tablesync_preferred_source);
+	objection = tablesync_choose(&source, candidates, least, tablesync_preferred_source);
 	show_source(source.sql.name);
 	if (tablesync_preferred_source == 0 && tablesync_adopt(&source))
 		member_disconnect(source.conn);

@@ -17,6 +17,8 @@
 #include "membership/tablesync/tablesync_internal.h"
 #include "membership/unverified.h"
 
+#define BEHIND_WAIT_US	(10 * USECS_PER_SEC)
+
 /* The members that have applied enough, of NodeTablesyncSource. Each attempt begins with another one. */
 List *
 tablesync_candidates(uint64 least, int attempt)
@@ -32,6 +34,24 @@ tablesync_candidates(uint64 least, int attempt)
 	for (int i = 0; i < good; i++)
 		candidates = lappend(candidates, &sources[(attempt + i) % good]);
 	return candidates;
+}
+
+/* A sound member may be just a moment behind. Returns more than `count` candidates, or NIL. */
+static List *
+await_more_candidates(int count, uint64 least)
+{
+	const int64 deadline_us = node_monotonic_us() + BEHIND_WAIT_US;
+
+	for (;;)
+	{
+		List	   *candidates = tablesync_candidates(least, 0);
+
+		if (list_length(candidates) > count)
+			return candidates;
+		if (list_length(tablesync_candidates(0, 0)) <= count || node_monotonic_us() > deadline_us)
+			return NIL;
+		node_pause(50);
+	}
 }
 
 /* An older version may lack it. */
@@ -82,10 +102,11 @@ open_candidate(TablesyncSource *source, const NodeTablesyncSource *candidate)
  * Returns why its tables must not replace ours, or NULL.
  */
 char *
-tablesync_choose(TablesyncSource *source, List *candidates, uint32 named)
+tablesync_choose(TablesyncSource *source, List *candidates, uint64 least, uint32 named)
 {
 	const NodeTablesyncSource *second_best = NULL;
 	char	   *objection = NULL;
+	List	   *more;
 	ListCell   *lc;
 
 	foreach(lc, candidates)
@@ -115,6 +136,8 @@ tablesync_choose(TablesyncSource *source, List *candidates, uint32 named)
 		else if (second_best == NULL)
 			second_best = candidate;
 	}
+	if (second_best != NULL && (more = await_more_candidates(list_length(candidates), least)) != NIL)
+		return tablesync_choose(source, more, least, named);
 	open_candidate(source, second_best != NULL ? second_best : linitial(candidates));
 	return second_best != NULL ? NULL : objection;
 }

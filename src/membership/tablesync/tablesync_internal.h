@@ -349,7 +349,7 @@ extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource 
 /* ---------- tablesync_choose.c ---------- */
 
 extern List *tablesync_candidates(uint64 least, int attempt);
-extern char *tablesync_choose(TablesyncSource *source, List *candidates, uint32 named);
+extern char *tablesync_choose(TablesyncSource *source, List *candidates, uint64 least, uint32 named);
 
 /* ---------- tablesync.c ---------- */
 

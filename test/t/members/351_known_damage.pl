@@ -74,8 +74,10 @@ is($c->ask($n2, $SOURCE), 'n1', 'until a sound member is back');
 
 $c->try_sql($n1, q(SELECT quorum.transfer_leadership('n1')));
 lose($n2);
+$c->hold_at($n1, 'apply-late');
 $n2 = replace('n2');
-is($c->ask($n2, $SOURCE), 'n1', 'a new member copies from a sound one');
+$c->release_at($n1, 'apply-late');
+is($c->ask($n2, $SOURCE), 'n1', 'a new member copies from a sound one, even if that is a moment behind');
 is(verify($n2), 'n1:t n2:t n3:f', 'and has the row');
 
 # --- the marks follow rows into another table ---
