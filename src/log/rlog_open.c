@@ -324,6 +324,7 @@ follow_records(Recovery *r, Segment *segment, Scan *scan, RlogStatus *status)
 {
 	Rlog	   *log = r->log;
 	uint64_t	at = SEGMENT_HEADER_BYTES;
+	int			rc;
 
 	RLOG_ASSERT(scan->seq == segment->seq);
 	RLOG_ASSERT(scan->size == segment->size);
@@ -333,7 +334,6 @@ follow_records(Recovery *r, Segment *segment, Scan *scan, RlogStatus *status)
 	for (;;)
 	{
 		RecordHeader header;
-		int			rc;
 
 		r->end = (RlogPosition)
 		{
@@ -364,9 +364,9 @@ follow_records(Recovery *r, Segment *segment, Scan *scan, RlogStatus *status)
 	}
 	if (scan->unreadable)
 		r->evidence = "the disk cannot read what lies there";
-	if (search_behind(r, scan, at) < 0)
+	if ((rc = search_behind(r, scan, at)) < 0)
 	{
-		*status = io_failed(r, -EIO, "read");
+		*status = io_failed(r, rc, "read");
 		return LINK_FAILED;
 	}
 	return LINK_ENDS;
@@ -439,9 +439,9 @@ follow_segment(Recovery *r, uint64_t seq, RlogStatus *status)
 	}
 	else if (scan.unreadable)
 		r->evidence = "the disk cannot read the beginning of a segment";
-	else if (search_behind(r, &scan, SEGMENT_HEADER_BYTES) < 0)
+	else if ((rc = search_behind(r, &scan, SEGMENT_HEADER_BYTES)) < 0)
 	{
-		*status = io_failed(r, -EIO, "read");
+		*status = io_failed(r, rc, "read");
 		link = LINK_FAILED;
 	}
 	scan_free(&scan);

@@ -7,6 +7,8 @@
  *
  *-------------------------------------------------------------------------
  */
+#include <errno.h>
+
 #include "harness.h"
 #include "log/rlog_format.h"
 
@@ -433,7 +435,43 @@ numbers_that_would_overflow(void)
 	disk_env_free(de);
 }
 
+static int64_t (*sound_pread) (void *ctx, int fd, void *buf, size_t len, uint64_t offset);
+static int	reads_left;
+
+static int64_t
+failing_pread(void *ctx, int fd, void *buf, size_t len, uint64_t offset)
+{
+	return reads_left-- > 0 ? sound_pread(ctx, fd, buf, len, offset) : -ESTALE;
+}
+
+/* EIO counts as damage. Any other error must be taken neither for that, nor for the end of the log. */
+static void
+reads_fail_while_opening(void)
+{
+	DiskEnv    *de = disk_env_new(33);
+	Rlog	   *log = build_truncated(de);
+	uint64_t	last = rlog_durable_index(log);
+	RlogStatus	status;
+
+	rlog_close(log);
+	sound_pread = de->env.pread;
+	de->env.pread = failing_pread;
+	for (int good = 0;; good++)
+	{
+		reads_left = good;
+		if ((status = try_open(de, &log)) == RLOG_OK)
+			break;
+		CHECK_EQ(status, RLOG_IO_ERROR);
+		CHECK(strstr(last_error, strerror(ESTALE)) != NULL);
+	}
+	CHECK(reads_left >= 0);
+	CHECK_EQ(rlog_durable_index(log), last);
+	rlog_close(log);
+	disk_env_free(de);
+}
+
 const Test	tests_damage[] = {
+	TEST(reads_fail_while_opening),
 	TEST(poisoned_while_a_round_is_out),
 	TEST(numbers_that_would_overflow),
 	TEST(P32_every_byte_of_the_segments),
