@@ -75,7 +75,6 @@ typedef struct RlogEnv
 	int			(*fsync_dir) (void *ctx, const char *path);
 	int			(*rename) (void *ctx, const char *from, const char *to);
 	int			(*unlink) (void *ctx, const char *path);
-	int			(*truncate) (void *ctx, int fd, uint64_t size);
 	int			(*allocate) (void *ctx, int fd, uint64_t size); /* zeros on disk, size
 																 * set */
 	int64_t		(*size) (void *ctx, int fd);

@@ -148,13 +148,6 @@ posix_unlink(void *ctx, const char *path)
 	return unlink(path) == 0 ? 0 : -errno;
 }
 
-static int
-posix_truncate(void *ctx, int fd, uint64_t size)
-{
-	(void) ctx;
-	return ftruncate(fd, (off_t) size) == 0 ? 0 : -errno;
-}
-
 /*
  * Zeros are really written: blocks that are only reserved would have to be
  * marked as written by the first sync of a record, which costs a journal
@@ -236,7 +229,6 @@ rlog_env_posix(void)
 		.fsync_dir = posix_fsync_dir,
 		.rename = posix_rename,
 		.unlink = posix_unlink,
-		.truncate = posix_truncate,
 		.allocate = posix_allocate,
 		.size = posix_size,
 		.mkdir = posix_mkdir,

@@ -146,7 +146,6 @@ disk_env_new(uint64_t seed)
 		.fsync_dir = env_fsync_dir,
 		.rename = env_rename,
 		.unlink = env_unlink,
-		.truncate = env_set_size,
 		.allocate = env_set_size,
 		.size = env_size,
 		.mkdir = env_mkdir,

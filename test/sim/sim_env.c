@@ -105,15 +105,6 @@ env_unlink(void *ctx, const char *path)
 }
 
 static int
-env_truncate(void *ctx, int fd, uint64_t size)
-{
-	SimNode    *node = ctx;
-
-	(void) sim_effect(node, "truncate");
-	return sim_disk_set_size(&node->disk, fd, size);
-}
-
-static int
 env_allocate(void *ctx, int fd, uint64_t size)
 {
 	SimNode    *node = ctx;
@@ -177,7 +168,6 @@ sim_env_init(SimNode *node)
 		.fsync_dir = env_fsync_dir,
 		.rename = env_rename,
 		.unlink = env_unlink,
-		.truncate = env_truncate,
 		.allocate = env_allocate,
 		.size = env_size,
 		.mkdir = env_mkdir,
