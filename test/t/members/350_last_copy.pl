@@ -127,7 +127,7 @@ $c->wait_held_at($late, 'statement-applied');
 # Its saved copy is damaged, too.
 $c->kill9($late);
 my $bytes = slurp_file($saved);
-ok($bytes =~ s/\x00\x03old/\x00\x03odd/, 'the copy was made past the prepared transaction');
+ok($bytes =~ s/\x00\x05old/\x00\x05odd/, 'the copy was made past the prepared transaction');
 unlink $saved;
 append_to_file($saved, $bytes);
 $c->release_at($late, 'statement-applied');
