@@ -1,7 +1,7 @@
 # pg_quorum
 #
 #	make, make install, make installcheck	as for any PostgreSQL extension
-#	make check [FILES=...]	all tests; needs no running server
+#	make check [FILES=...]	all but the long tests; needs no running server
 #	make quick		three minutes of them, for use between commits
 #	make lint [FILES=...]	clang-tidy and shellcheck, on the files that are new since 1.0
 #	make reference		write doc/reference from the COMMENTs and settings
@@ -23,6 +23,7 @@
 #	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18, and check-upgrade
 #	make check-newest [MAJOR=18] [FILES=...]	the SQL layers, and what 16 to 18 have added, on PostgreSQL 18
 #	make check-page		the status page in headless Chromium
+#	make check-releases	clusters of each earlier release are upgraded; make check leaves this out
 #	make check-upgrade	15 to 18 in one cluster, and pg_upgrade
 #	make check-company [MB=350]	a company's database from joining to DROP EXTENSION
 #	make check-monitoring	alert rules and board against Prometheus
@@ -56,7 +57,7 @@ PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quo
 
 OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-power check-soak check-limits check-take-over check-large check-citus check-newest
+OWN_SETUP += check-power check-soak check-limits check-take-over check-large check-citus check-newest check-releases
 OWN_SETUP += check-containers check-forming check-life check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
 OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-deep
 .PHONY: $(OWN_SETUP)
@@ -130,6 +131,9 @@ check-page:
 	@command -v chromium >/dev/null || bash -c '. test/tools/lib.sh; install_packages chromium'
 	@PGQ_PAGE=1 test/tools/run.sh tap test/t/admin/131_http.pl test/t/admin/430_finding_the_writer.pl
 
+check-releases:
+	@test/check 151_from_first_release.pl 154_releases.pl
+
 check-upgrade:
 	@test/tools/majors.sh upgrade
 
@@ -156,7 +160,7 @@ coverage:
 	@test/tools/coverage.sh $(FILES)
 
 # Not check-citus, which needs a server with Citus.
-DEEP = check-assert check-postgres check-settings check-random check-model check-life check-majors check-clients check-crash \
+DEEP = check-assert check-postgres check-settings check-random check-model check-life check-majors check-releases check-clients check-crash \
 	check-fault-hour check-sim check-mutants check-limits check-take-over check-large check-many-tables check-forming check-company \
 	check-monitoring check-page check-vpath check-pgxn check-soak coverage
 DEEP_AS_ROOT = check-power check-containers check-deb

@@ -16,6 +16,7 @@
 #	PGQ_KEEP=1	keep the work directory of a run that passed, too
 #	PGQ_RESULTS	append "LAYER PASSED FAILED" to this file
 #	TAP_JOBS	so many files of layer tap at a time
+#	TAP_EXCEPT	a pattern for files that the whole layer tap leaves out
 #	PROGRESS_SECONDS	how often layer tap says how many files are done (30)
 #	VERBOSE=1	show the output of the runners as it comes
 # and those of stage.sh.
@@ -221,7 +222,7 @@ run_tap()
 
 	copy_tests
 	# 044 needs other majors: majors.sh names it.
-	[ $# -gt 0 ] || set -- $(tap_files $(grep -v '^#' "$repo/test/longest.list") test/t/ | awk '!/044_majors/ && !seen[$0]++')
+	[ $# -gt 0 ] || set -- $(tap_files $(grep -v '^#' "$repo/test/longest.list") test/t/ | awk -v except="044_majors${TAP_EXCEPT:+|$TAP_EXCEPT}" '$0 !~ except && !seen[$0]++')
 	for file; do
 		[ -n "$(tap_files "$file")" ] || die "no test $file"
 	done
