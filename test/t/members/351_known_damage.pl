@@ -50,6 +50,7 @@ sub skip_on
 
 	$n1->safe_psql($db, "BEGIN; $sql; UPDATE t SET v = v + 1 WHERE id = 2; COMMIT");
 	my $index = $c->wait_until('it has stopped', sub { $c->ask($node, 'SELECT detail FROM quorum.status') =~ /stopped at entry (\d+)/ && $1 });
+	$c->wait_until('n1 knows that it has stopped', sub { $c->ask($n1, 'SELECT max(stopped_index) FROM quorum.members') eq $index });
 	$node->safe_psql($db, "SELECT quorum.skip_entry($index, 'test')");
 	$c->settle;
 	$c->wait_until('n1 knows that it goes on', sub { $c->ask($n1, 'SELECT count(stopped_index) FROM quorum.members') eq '0' });
