@@ -219,11 +219,15 @@ schema_check_fetch(const TablesyncSource *source)
 	return member_value(tablesync_query(source->conn, "SELECT quorum._schema_listing()"), 0, 0);
 }
 
+/*
+ * The listing must be a parameter. quorum._print() raises and catches an error for each object,
+ * and each error copies the text of the calling statement into its CONTEXT.
+ */
 void
 schema_check_sync(const TablesyncSource *source)
 {
 	if (source->schema != NULL)
-		(void) internal_sql_get_result(psprintf("SELECT quorum._check_sync(%s)", quote_literal_cstr(source->schema)));
+		(void) internal_sql_value("SELECT quorum._check_sync($1::json)", SQL_TEXT(source->schema));
 	else if (catalog_version_at_least(PGQ_V1_1))
 		(void) internal_sql_get_result("SELECT quorum._add_origins('unknown')");
 }

@@ -108,6 +108,7 @@ $c->restart($n3);
 $n3->safe_psql($db, q(CREATE EXTENSION pg_quorum; CREATE ROLE kim LOGIN PASSWORD 'secret' VALID UNTIL '2100-01-01 00:00+00'));
 $c->fails_with($n3, $c->join_sql($n1), '55000', qr/schema of this server is not the cluster's: function public\.lost\(\) is missing/,
 	'a join that lacks an object fails, and names it');
+ok($c->log_matches($n3, qr/SQL statement "SELECT quorum\._check_sync\(.{0,100}\)"$/m), 'its CONTEXT does not quote the digests of the source');
 is($c->ask($n1, q(SELECT is_voter FROM quorum.members WHERE node_name = 'n3')), 'f', 'that server does not vote');
 $n1->safe_psql($db, 'DROP FUNCTION lost');
 $c->comes_to_be($n1, q(SELECT is_voter FROM quorum.members WHERE node_name = 'n3'), 't', 'it joins once the cause is gone');
