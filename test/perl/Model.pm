@@ -18,6 +18,9 @@ use Test::More;
 # violate a constraint can depend on their order, which differs between servers.
 my $REFUSED = qr/^(?:0A000|55000|23\w{3})/;
 
+# Other members install the origin's version of an extension, which an older major may lack.
+my $TOO_NEW = qr/^22023: extension "\w+" has no installation script .*\nDETAIL:  Member "\w+" cannot execute/;
+
 sub new
 {
 	my ($class, $cluster) = @_;
@@ -69,7 +72,8 @@ sub perform
 	{
 		note($member->name . ': ' . ($instead // $statement));
 		QuorumCluster::poll(sub { ($error = $self->error_of($member, $instead // "BEGIN;\n$statement;\nCOMMIT")) !~ /^40001/ });
-		croak $member->name . " fails in what a plain server runs:\n$statement\n$error" if $error && $error !~ $REFUSED;
+		croak $member->name . " fails in what a plain server runs:\n$statement\n$error"
+		  if $error && $error !~ $REFUSED && !($self->plain > 1 && $error =~ $TOO_NEW);
 		note("refused: $error") if $error;
 		$self->{ $error ? 'refused' : 'performed' }++;
 	}
