@@ -1,5 +1,7 @@
 # A transaction that loses a conflict is run again in its session (quorum.replay): the client gets
 # exactly the messages of a transaction that came later, or else those that it would get without replays.
+#
+# Set-up: quorum.max_member_lag, since a slow server holds its apply worker for longer.
 use strict;
 use warnings;
 
@@ -7,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 use WireClient;
 
-my $c = QuorumCluster->new(nodes => 2);
+my $c = QuorumCluster->new(nodes => 2, conf => "quorum.max_member_lag = 0\n");
 my ($there, $here) = $c->nodes;
 
 $c->found;
