@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "tcop/pquery.h"
 
 #include "lib/subxact.h"
 
@@ -27,11 +28,19 @@ error_is_transient(int sqlstate)
 	}
 }
 
+/*
+ * PostgreSQL admits a subtransaction while a block commits or prepares, but its rollback asserts
+ * that the parent does neither. So outside of a block's statements it gets a parent that is only
+ * ever released.
+ */
 void
 subxact_begin(Subxact *subxact)
 {
 	subxact->context = CurrentMemoryContext;
 	subxact->owner = CurrentResourceOwner;
+	subxact->is_wrapped = IsTransactionBlock() && !IsSubTransaction() && ActivePortal == NULL;
+	if (subxact->is_wrapped)
+		BeginInternalSubTransaction(NULL);
 	BeginInternalSubTransaction(NULL);
 	MemoryContextSwitchTo(subxact->context);
 }
@@ -43,6 +52,8 @@ subxact_end(const Subxact *subxact, bool commit)
 		ReleaseCurrentSubTransaction();
 	else
 		RollbackAndReleaseCurrentSubTransaction();
+	if (subxact->is_wrapped)
+		ReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(subxact->context);
 	CurrentResourceOwner = subxact->owner;
 }

@@ -16,6 +16,7 @@ typedef struct Subxact
 {
 	MemoryContext context;
 	ResourceOwner owner;
+	bool		is_wrapped;		/* in a second one */
 } Subxact;
 
 /* The caller's memory context stays current throughout. */
