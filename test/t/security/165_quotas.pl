@@ -227,12 +227,17 @@ is(run($one, q(DELETE FROM quorum.saga WHERE name = 'large'; SELECT FROM quorum.
 
 $c->fails_with($one, 'ALTER ROLE CURRENT_USER NOSUPERUSER', '0A000', qr/must remain a superuser/, 'the role of the workers is not demoted');
 
-# --- NOTIFY: quadratic work would take minutes ---
+# --- NOTIFY: quadratic work would take hundreds of times as long as the two parts alone ---
 
-is(($c->try_sql($one, q(DO $$ BEGIN
-	PERFORM pg_notify('c', i::text) FROM generate_series(1, 200000) i;
-	FOR i IN 1 .. 200000 LOOP BEGIN NULL; EXCEPTION WHEN OTHERS THEN NULL; END; END LOOP;
-	ROLLBACK; END $$)))[0], '', 'a subtransaction does not pay for earlier notifications');
+my $notify = q(PERFORM pg_notify('c', i::text) FROM generate_series(1, 200000) i;);
+my $subtransactions = 'FOR i IN 1 .. 200000 LOOP BEGIN NULL; EXCEPTION WHEN OTHERS THEN NULL; END; END LOOP;';
+my $begun = QuorumCluster::now();
+
+$one->safe_psql($db, "DO \$\$ BEGIN $subtransactions $notify ROLLBACK; END \$\$", timeout => 600);
+my $alone = QuorumCluster::now() - $begun;
+note(sprintf 'alone: %.1f s', $alone);
+is(($c->try_sql($one, "DO \$\$ BEGIN $notify $subtransactions ROLLBACK; END \$\$", timeout => 30 + int(5 * $alone)))[0], '',
+	'a subtransaction does not pay for earlier notifications');
 
 # --- the rows of deleted registers go ---
 
