@@ -229,8 +229,9 @@ $c->fails_with($one, 'ALTER ROLE CURRENT_USER NOSUPERUSER', '0A000', qr/must rem
 
 # --- NOTIFY: quadratic work would take hundreds of times as long as the two parts alone ---
 
-my $notify = q(PERFORM pg_notify('c', i::text) FROM generate_series(1, 200000) i;);
-my $subtransactions = 'FOR i IN 1 .. 200000 LOOP BEGIN NULL; EXCEPTION WHEN OTHERS THEN NULL; END; END LOOP;';
+# No more notifications: a server built for Valgrind copies its list of them for each.
+my $notify = q(PERFORM pg_notify('c', i::text) FROM generate_series(1, 50000) i;);
+my $subtransactions = 'FOR i IN 1 .. 800000 LOOP BEGIN NULL; EXCEPTION WHEN OTHERS THEN NULL; END; END LOOP;';
 my $begun = QuorumCluster::now();
 
 $one->safe_psql($db, "DO \$\$ BEGIN $subtransactions $notify ROLLBACK; END \$\$", timeout => 600);
