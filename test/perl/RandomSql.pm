@@ -347,12 +347,14 @@ END
 
 # --- a transaction ---
 
-# An UPDATE, in the middle of which two labels change places.
+# An UPDATE, in the middle of which two labels change places. Each has a function of its own:
+# PostgreSQL raises an internal error when two sessions replace the same one.
 sub relabeling
 {
+	my ($update, $number) = @_;
 	my $renames = join '', map { "ALTER TYPE e0 RENAME VALUE '$_->[0]' TO '$_->[1]'; " } [qw(one none)], [qw(two one)], [qw(none two)];
 
-	return $_[0] =~ s/^(UPDATE .*? WHERE )/CREATE OR REPLACE FUNCTION relabels() RETURNS bool LANGUAGE sql AS \$\$ ${renames}SELECT true \$\$;\n$1(SELECT relabels()) AND /r;
+	return $update =~ s/^(UPDATE .*? WHERE )/CREATE OR REPLACE FUNCTION relabels$number() RETURNS bool LANGUAGE sql AS \$\$ ${renames}SELECT true \$\$;\n$1(SELECT relabels$number()) AND /r;
 }
 
 sub transaction
@@ -376,7 +378,7 @@ sub transaction
 		elsif ($r > 0.87) { push @lines, $self->block . ';'; }
 		elsif ($many && $r > 0.82) { push @lines, 'SAVEPOINT s' . ++$points . ';'; }
 		elsif ($points && $r > 0.76) { push @lines, pick('ROLLBACK TO', 'RELEASE') . ' s' . (1 + int(rand($points))) . ';'; }
-		else { push @lines, ($ddl_share && ++$self->{statements} % 5 == 0 ? relabeling($self->dml) : $self->dml) . ';'; }
+		else { push @lines, ($ddl_share && ++$self->{statements} % 5 == 0 ? relabeling($self->dml, $self->{statements}) : $self->dml) . ';'; }
 	}
 	push @lines, chance(0.93) ? 'COMMIT;' : 'ROLLBACK;' if $many;
 	@lines = ('SET ROLE visitor;', @lines, 'RESET ROLE;') if chance(0.08);	# it has no right on any table
