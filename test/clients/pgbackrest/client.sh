@@ -18,9 +18,10 @@ restored()
 	pgbackrest restore --pg1-path="$directory" --archive-mode=off "$@" && start_server "$directory" "$copy" -c "quorum.address=127.0.0.1:$(free_port)"
 }
 
+# A copy is no member, and cannot read at the level that DEAL gives the database.
 on_copy()
 {
-	PGPORT=$copy PGOPTIONS='' "$@"
+	PGPORT=$copy PGOPTIONS=${DEAL:+-c quorum.read_consistency=eventual} "$@"
 }
 
 run_client()
