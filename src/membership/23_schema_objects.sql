@@ -26,6 +26,15 @@ EXCEPTION WHEN raise_exception OR lock_not_available OR internal_error OR undefi
 END
 $$;
 
+-- Printed SQL in which no name contains a quote of either kind, as the next two functions assume.
+CREATE FUNCTION quorum._without_odd_names(printed text) RETURNS text
+LANGUAGE sql IMMUTABLE
+BEGIN ATOMIC
+	SELECT CASE WHEN strpos(printed, '"') = 0 THEN printed ELSE (
+		SELECT string_agg(CASE WHEN token[1] ~ $re$^".*['"].$re$ THEN '"' || md5(token[1]) || '"' ELSE token[1] END, '' ORDER BY n)
+		FROM regexp_matches(printed, $re$'[^']*'|(?:"[^"]*")+|[^'"]+$re$, 'g') WITH ORDINALITY t(token, n)) END;
+END;
+
 -- Printed SQL without what a dump and restore change: casts move, and output columns get names.
 -- Releases also differ in a few noise words.
 CREATE FUNCTION quorum._without_casts(printed text) RETURNS text
@@ -359,7 +368,7 @@ AS $$
 					SELECT t.oid FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE nspname ^@ 'pg_temp_')))
 	), marked AS (
 		SELECT n.*, coalesce(m.origin, i.origin) AS mark, CASE WHEN NOT is_replicated THEN t.origin END AS table_mark,
-			quorum._without_casts(printed) AS bare
+			quorum._without_casts(coalesce(quorum._since_1_2(nullif(quorum._without_odd_names(printed), printed)), printed)) AS bare
 		FROM named n
 		LEFT JOIN (SELECT name, min(origin) AS origin FROM quorum._object_origin GROUP BY name) m ON m.name = n.object
 		LEFT JOIN quorum._object_origin i ON (i.classid, i.objid) = (n.classid, n.objid)

@@ -104,6 +104,7 @@ is((change_schema($old[0], q(
 	CREATE TYPE public.json_table AS ENUM (); CREATE TYPE holder AS (u public.json_table);
 	CREATE FUNCTION holds(OUT u public.json_table, OUT i int) LANGUAGE sql AS 'SELECT NULL::public.json_table, 1';
 	CREATE DOMAIN required AS int NOT NULL;
+	CREATE VIEW "q""q" AS SELECT 1 AS id; CREATE VIEW "it's" AS SELECT id, 5 AS n FROM "q""q"; CREATE VIEW odd AS SELECT id, 'a"b' AS n FROM "it's";
 	GRANT ALL ON person, names TO made)))[0], '', 'objects that majors describe differently');
 is($new[0]->safe_psql($db, $findings), '', 'are the same on all');
 $c->only_on($new[0], q(SET quorum.mixed_transactions = allow;
