@@ -201,7 +201,10 @@ with_added_members(const char *conninfo, const TablesyncSource *source)
 	return text.data;
 }
 
-/* With data, pg_dump 18 would lock all sequences in one query. */
+/*
+ * With data, pg_dump 18 would lock all sequences in one query. A source of an older major would
+ * not quote the names that are keywords here.
+ */
 static void
 write_archive(const TablesyncSource *source)
 {
@@ -216,6 +219,7 @@ write_archive(const TablesyncSource *source)
 	append_argument(&command, psprintf("--dbname=%s application_name='" TABLESYNC_DUMP_NAME "'", shown));
 	append_argument(&command, psprintf("--snapshot=%s", source->snapshot));
 	appendStringInfoString(&command, " --schema-only --no-password --no-subscriptions --exclude-schema=quorum"
+						   " --quote-all-identifiers"
 						   " --lock-wait-timeout=60000 --format=custom --compress=0 --no-sync --file=" DUMP_FILE);
 	(void) run_pg_dump(command.data, source->conninfo, password);
 }
