@@ -172,7 +172,9 @@ is(wrong($bare, $ids), 0, 'with nothing lost');
 
 # Keys and statuses end with the retention, on all members
 $c->node(1)->safe_psql($db, q(SET quorum.idempotency_key = 'k1'; INSERT INTO t VALUES (-1, '')));
+$c->settle;
 is($c->node(2)->psql($db, q(SET quorum.idempotency_key = 'k1'; DELETE FROM t WHERE id = -1)), 0, 'a key');
+$c->settle;
 is($c->node(1)->safe_psql($db, 'SELECT count(*) FROM t WHERE id = -1'), '1', 'is kept');
 for my $node ($c->nodes)
 {
@@ -183,6 +185,7 @@ $c->wait_until('the key is gone', sub { $c->ask($_, 'SELECT count(*) FROM quorum
 $c->wait_until('status logs are empty', sub { !unexpired_rows($_) }) for $c->nodes;
 is($c->node(2)->safe_psql($db, q(SET quorum.idempotency_key = 'k1'; DELETE FROM t WHERE id = -1;
 	SELECT quorum.transaction_was_duplicate())), 'f', 'a key that is past its retention can be used again');
+$c->settle;
 is($c->node(1)->safe_psql($db, 'SELECT count(*) FROM t WHERE id = -1'), '0', 'by a transaction that counts');
 $c->kill9($c->nodes);
 $c->restart($c->nodes);
