@@ -229,7 +229,7 @@ $c->fails_with($one, 'ALTER ROLE CURRENT_USER NOSUPERUSER', '0A000', qr/must rem
 
 # --- NOTIFY: quadratic work would take hundreds of times as long as the two parts alone ---
 
-# No more notifications: a server built for Valgrind copies its list of them for each.
+# The notifications are the fewer, since a server built for Valgrind copies their list for each.
 my $notify = q(PERFORM pg_notify('c', i::text) FROM generate_series(1, 50000) i;);
 my $subtransactions = 'FOR i IN 1 .. 800000 LOOP BEGIN NULL; EXCEPTION WHEN OTHERS THEN NULL; END; END LOOP;';
 my $begun = QuorumCluster::now();
