@@ -88,14 +88,15 @@ BEGIN ATOMIC
 END;
 
 -- A fact that members of version 1.1 leave out of their digests.
-CREATE FUNCTION quorum._since_1_2(fact text) RETURNS text
+CREATE FUNCTION quorum._since_1_2(version text, fact text) RETURNS text
 LANGUAGE sql STABLE STRICT
 BEGIN ATOMIC
-	SELECT fact WHERE quorum._version_number((TABLE quorum._version)) >= '{1,2}';
+	SELECT fact WHERE quorum._version_number(version) >= '{1,2}';
 END;
 
 -- One row for each object that a schema statement can create, and for some that initdb has made.
 --
+--	as_of	the version of the cluster, which decides what is described
 --	rel		the relation that it is, or is a part of
 --	facts	its definition as far as the catalogs' columns show it
 --	printed	the rest, as PostgreSQL prints it; NULL if that cannot be had now
@@ -103,7 +104,7 @@ END;
 --
 -- It is inlined, so that only the columns which the caller uses are computed. Plain tables,
 -- indexes and defaults are described without opening them.
-CREATE FUNCTION quorum._catalog_objects(OUT classid oid, OUT objid oid, OUT namespace oid, OUT rel oid,
+CREATE FUNCTION quorum._catalog_objects(as_of text, OUT classid oid, OUT objid oid, OUT namespace oid, OUT rel oid,
 	OUT owner oid, OUT acl aclitem[], OUT facts text, OUT printed text, OUT exact text) RETURNS SETOF record
 LANGUAGE sql STABLE
 BEGIN ATOMIC
@@ -113,7 +114,7 @@ BEGIN ATOMIC
 	SELECT c.tableoid, c.oid, relnamespace, c.oid, relowner, coalesce(relacl, acldefault('r', relowner)),
 		concat_ws('|', relkind, relpersistence, relrowsecurity, relforcerowsecurity, relreplident, nullif(reloftype, 0)::regtype,
 			quorum._options(reloptions), CASE WHEN relkind IN ('r', 'm') THEN (SELECT amname FROM pg_am WHERE oid = relam) END,
-			quorum._since_1_2((SELECT amname FROM pg_am WHERE oid = relam AND relkind = 'p')), quorum._since_1_2(n.weak_not_nulls),
+			quorum._since_1_2(as_of, (SELECT amname FROM pg_am WHERE oid = relam AND relkind = 'p')), quorum._since_1_2(as_of, n.weak_not_nulls),
 			p.parents, CASE relkind WHEN 'f' THEN (SELECT concat(quorum._object_name('pg_foreign_server'::regclass, ftserver),
 				quorum._options(ftoptions)) FROM pg_foreign_table WHERE ftrelid = c.oid) END,
 			(SELECT string_agg(concat_ws('|', attname, format_type(atttypid, atttypmod), nullif(attcollation, 0)::regcollation,
@@ -263,7 +264,7 @@ BEGIN ATOMIC
 	FROM pg_event_trigger
 	UNION ALL
 	SELECT tableoid, oid, 0::oid, 0::oid, pubowner, NULL, concat(puballtables, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot,
-		quorum._since_1_2(nullif(to_jsonb(p) ->> 'pubgencols', 'n'))), '', ''
+		quorum._since_1_2(as_of, nullif(to_jsonb(p) ->> 'pubgencols', 'n'))), '', ''
 	FROM pg_publication p
 	UNION ALL
 	SELECT p.tableoid, p.oid, relnamespace, prrelid, 0::oid, NULL,
@@ -319,7 +320,7 @@ $$;
 --	digest		NULL: this member does not vote on it now
 --
 -- Catalogs often have no statistics to speak of, and a nested loop would take quadratic time.
-CREATE FUNCTION quorum._schema_objects(OUT classid oid, OUT objid oid, OUT object text, OUT origin text, OUT mark text,
+CREATE FUNCTION quorum._schema_objects(as_of text, OUT classid oid, OUT objid oid, OUT object text, OUT origin text, OUT mark text,
 	OUT tolerated boolean, OUT digest text, OUT exact text) RETURNS SETOF record
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '20ms'
@@ -347,7 +348,7 @@ AS $$
 			UNION ALL SELECT classoid, objoid, objsubid, provider || ' ' || label FROM pg_seclabel
 			UNION ALL SELECT classoid, objoid, 0, description FROM pg_shdescription WHERE classoid = 'pg_authid'::regclass
 			UNION ALL SELECT classoid, objoid, 0, label FROM (
-				SELECT classoid, objoid, quorum._since_1_2(provider || ' ' || label) AS label FROM pg_shseclabel) s WHERE label IS NOT NULL
+				SELECT classoid, objoid, quorum._since_1_2(as_of, provider || ' ' || label) AS label FROM pg_shseclabel) s WHERE label IS NOT NULL
 		) c, concat((SELECT attname FROM pg_attribute WHERE attrelid = objoid AND attnum = objsubid AND objsubid > 0), '|', description) line
 		GROUP BY 1, 2
 	), named AS MATERIALIZED (
@@ -357,7 +358,7 @@ AS $$
 			o.classid = 'pg_type'::regclass AND o.objid IN (
 				SELECT coalesce(nullif(typelem, 0), oid) FROM stored JOIN pg_type ON oid = atttypid) AS is_stored
 		-- OFFSET keeps the other conditions from being planned once for each catalog.
-		FROM (SELECT * FROM quorum._catalog_objects() WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) o
+		FROM (SELECT * FROM quorum._catalog_objects(as_of) WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) o
 		-- An extension or a range type stands for what it has made, except for replicated tables.
 		WHERE (o.classid, o.objid) NOT IN (
 			SELECT e.classid, e.objid FROM of_extension e WHERE e.classid <> 'pg_class'::regclass OR e.objid NOT IN (TABLE replicated)
@@ -368,7 +369,7 @@ AS $$
 					SELECT t.oid FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE nspname ^@ 'pg_temp_')))
 	), marked AS (
 		SELECT n.*, coalesce(m.origin, i.origin) AS mark, CASE WHEN NOT is_replicated THEN t.origin END AS table_mark,
-			quorum._without_casts(coalesce(quorum._since_1_2(nullif(quorum._without_odd_names(printed), printed)), printed)) AS bare
+			quorum._without_casts(coalesce(quorum._since_1_2(as_of, nullif(quorum._without_odd_names(printed), printed)), printed)) AS bare
 		FROM named n
 		LEFT JOIN (SELECT name, min(origin) AS origin FROM quorum._object_origin GROUP BY name) m ON m.name = n.object
 		LEFT JOIN quorum._object_origin i ON (i.classid, i.objid) = (n.classid, n.objid)
@@ -448,11 +449,17 @@ AS $$
 		AND EXISTS (SELECT FROM stored WHERE attcollation = 'default'::regcollation)
 $$;
 
--- This member's answer in a comparison. With index jobs to do, it does not vote on indexes.
-CREATE FUNCTION quorum._schema_listing() RETURNS json
+-- With index jobs to do, a member does not vote on indexes.
+CREATE FUNCTION quorum._schema_listing_as_of(version text) RETURNS json
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT json_build_object('major', current_setting('server_version_num')::integer / 10000,
+	SELECT json_build_object('major', current_setting('server_version_num')::integer / 10000, 'version', version,
 		'has_jobs', EXISTS (SELECT FROM quorum.index_job WHERE NOT statement ^@ 'REFRESH'),
 		'has_findings', EXISTS (TABLE quorum._schema_difference), 'objects', json_agg(o))
-	FROM quorum._schema_objects() o
+	FROM quorum._schema_objects(version) o
+$$;
+
+-- This member's answer in a comparison.
+CREATE FUNCTION quorum._schema_listing() RETURNS json
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT quorum._schema_listing_as_of((TABLE quorum._version))
 $$;

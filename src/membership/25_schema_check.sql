@@ -114,7 +114,7 @@ $$;
 CREATE FUNCTION quorum._check_sync(source json) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '64MB' SET enable_nestloop = off AS $$
 DECLARE
-	here json := quorum._schema_listing();
+	here json := quorum._schema_listing_as_of(source ->> 'version');	-- we may have missed its rise
 	me bigint := (SELECT node_id FROM quorum._status());
 	mine record;
 	findings quorum._schema_difference[];

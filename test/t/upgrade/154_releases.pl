@@ -51,6 +51,8 @@ sub store_everything
 		CREATE TABLE visits (page text PRIMARY KEY, n int NOT NULL);
 		CREATE TABLE "Login" (id serial PRIMARY KEY, name text UNIQUE);
 		CREATE TABLE job (name text PRIMARY KEY, token bigint);
+		CREATE TABLE "it's" (id int PRIMARY KEY);
+		CREATE VIEW odd AS SELECT id FROM "it's" WHERE id::text = 'x';	-- its digest is another in 1.2
 		CREATE VIEW watch AS SELECT count(*) AS checks FROM quorum.health, quorum.members;
 		CREATE FUNCTION step(ctx jsonb) RETURNS jsonb LANGUAGE sql
 			AS $$ INSERT INTO public.event (what) VALUES (ctx->>'key') RETURNING NULL::jsonb $$;
@@ -207,7 +209,7 @@ sub force_table_sync
 	my ($writer) = $c->others($late);
 	my $offset = -s $late->logfile;
 
-	$late->stop;
+	$late->stop if $late->{_pid};
 	$c->wait_for_leader;
 	$writer->safe_psql($db, 'INSERT INTO filler VALUES (1)');
 	my @missed = $c->log_segments($c->others($late));
@@ -221,6 +223,14 @@ sub force_table_sync
 	$on_return->() if $on_return;
 	members_agree($what);
 	ok($late->log_contains(qr/starting table sync/, $offset), 'by a table sync');
+}
+
+sub update_when_asked
+{
+	my ($node) = @_;
+
+	$c->wait_until('it asks for its update', sub { $c->ask($node, 'SELECT detail FROM quorum.status') =~ /ALTER EXTENSION pg_quorum UPDATE/ });
+	$node->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE');
 }
 
 sub rolling_upgrade
@@ -309,13 +319,6 @@ sub rolling_upgrade
 	$spanning->quit;
 	is(write_skew('skew', $one, $three), '40001', 'SERIALIZABLE now holds across members');
 
-	$c->kill9($_) for $c->nodes;
-	$c->restart($c->nodes);
-	$c->wait_for_leader;
-	check_everything($two, $kept, 'everything is there after kill -9 of all members');
-	run_program($three, $kept);
-	$c->merged;
-
 	# The old library on a member, now that it is too late.
 	$three->stop;
 	uses_files($three, $old_bin);
@@ -337,9 +340,20 @@ sub rolling_upgrade
 	$c->copy_dir($three->basedir . '/saved', $three->data_dir);
 	uses_files($three, $new_bin);
 	$three->start;
-	$c->wait_until('it asks for its update', sub { $c->ask($three, 'SELECT detail FROM quorum.status') =~ /ALTER EXTENSION pg_quorum UPDATE/ });
-	$three->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE');
+	update_when_asked($three);
 	$c->comes_to_be($three, 'SELECT quorum.cluster_version()', $current, 'a backup of the old version catches up once it is updated');
+
+	$three->stop;
+	$c->copy_dir($three->basedir . '/saved', $three->data_dir);
+	force_table_sync($three, 'a member that has missed the rise catches up', undef, sub { update_when_asked($three) });
+	is($c->ask($three, 'SELECT count(*) FROM quorum._schema_difference'), 0, 'without a difference in its schema');
+
+	$c->kill9($_) for $c->nodes;
+	$c->restart($c->nodes);
+	$c->wait_for_leader;
+	check_everything($two, $kept, 'everything is there after kill -9 of all members');
+	run_program($three, $kept);
+	$c->merged;
 
 	my $late = $c->add_node(install_path => dirname($old_bin));
 
