@@ -18,6 +18,9 @@ use Test::More;
 # violate a constraint can depend on their order, which differs between servers.
 my $REFUSED = qr/^(?:0A000|55000|23\w{3})/;
 
+# While no member of the oldest major is available, which the test says by {lacks_oldest}.
+my $UNTRIED = qr/^55000: could not check that PostgreSQL \d+ can execute/;
+
 # Other members install the origin's version of an extension, which an older major may lack.
 my $TOO_NEW = qr/^22023: extension "\w+" has no installation script .*\nDETAIL:  Member "\w+" cannot execute/;
 
@@ -75,7 +78,7 @@ sub perform
 		croak $member->name . " fails in what a plain server runs:\n$statement\n$error"
 		  if $error && $error !~ $REFUSED && !($self->plain > 1 && $error =~ $TOO_NEW);
 		note("refused: $error") if $error;
-		$self->{ $error ? 'refused' : 'performed' }++;
+		$self->{ $error ? 'refused' : 'performed' }++ unless $self->{lacks_oldest} && $error =~ $UNTRIED;
 	}
 	$self->error_of($_, $valid && !$error ? 'COMMIT' : 'ROLLBACK') eq '' or croak "no commit of $statement" for $self->plain;
 	return $valid && !$error;

@@ -268,9 +268,11 @@ for (my $n = 1; $good && ($n <= keys %steps || QuorumCluster::now() < $until); $
 	@due = shuffle sort keys %steps if !@due;
 	my ($step, $node, @others) = (shift @due, shuffle $c->nodes);
 
-	# An empty server cannot join a newer major.
-	($node, @others) = (@others, $node)
-	  if $step =~ /wiped|new one/ && $node->pg_version->major < oldest(@others)->pg_version->major;
+	# An empty server cannot join a newer major, and no schema statement runs without the oldest.
+	my $is_oldest = sub { $node->pg_version->major < oldest(@others)->pg_version->major };
+
+	($node, @others) = (@others, $node) if $step =~ /wiped|new one|repaired/ && $is_oldest->();
+	local $model->{lacks_oldest} = $is_oldest->();
 	note("step $n: " . $node->name . " is $step");
 	$steps{$step}->($node, @others);
 	$good = is_right("a member is $step");
