@@ -3,6 +3,7 @@
 # its read would now give something else, and should not be otherwise.
 #
 # Set-up: replicate_ddl = off, for indexes that one member lacks.
+# Set-up: autovacuum = off, since statistics change the plans, and with them what is read.
 use strict;
 use warnings;
 
@@ -10,7 +11,7 @@ use PlainSession;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(nodes => 3, wait_points => 1)->found;
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "autovacuum = off\n")->found;
 
 $c->ddl($c->icu_or_c(<<'SQL'));
 	CREATE EXTENSION citext; CREATE EXTENSION tablefunc; CREATE EXTENSION pg_trgm;
