@@ -250,7 +250,7 @@ $c->fails_with($x, 'TABLE pg_prepared_xacts', '55000', qr/lacks 1 of them/, 'a m
 $x->append_conf('postgresql.conf', "max_prepared_transactions = 2\n");
 $x->restart;
 $c->wait_until('it has room', sub { $c->ask($x, 'SELECT count(*) FROM pg_prepared_xacts') });
-$c->wait_until('the others know', sub { $c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE check_name = 'prepared')) eq '0' });
+$c->wait_until('the others know', sub { $c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE check_name = 'prepared' AND node_name = 'x')) eq '0' });
 
 go_on();
 examine($x, 'read-only', '55000|Q0010');    # it has joined after the feed began
