@@ -55,6 +55,7 @@
 #include "rows/store/apply_handover.h"
 #include "rows/tables.h"
 #include "ddl/ddl.h"
+#include "lib/backend_util.h"
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
 
@@ -158,23 +159,29 @@ array_literal(List *names)
 	return text.data;
 }
 
-static void
+/* Returns those that the copy workers are to leave alone. */
+static List *
 note_units(TablesyncSource *source)
 {
+	List	   *late = NIL;
 	ListCell   *lc;
 
 	foreach(lc, source->units)
 	{
 		TablesyncUnit *unit = lfirst(lc);
+		bool		is_late = tablesync_needs_whole_schema(relid_by_name(unit->schema, unit->name));
 
+		if (is_late)
+			late = lappend(late, unit);
 		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
-												UINT64_FORMAT ", %s)",
+												UINT64_FORMAT ", %s, %s)",
 												foreach_current_index(lc),
 												quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)),
 												quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name),
 												array_literal(unit->columns), unit->binary ? "true" : "false",
-												unit->bytes, was_here(source, unit) ? "false" : "true"));
+												unit->bytes, was_here(source, unit) ? "false" : "true", is_late ? "true" : "false"));
 	}
+	return late;
 }
 
 static void
@@ -348,6 +355,7 @@ load_fresh(TablesyncSource *source)
 	List	   *roles;
 	List	   *before;
 	List	   *after;
+	List	   *late_units;
 	List	   *late_views;
 	char	   *own_defaults = shared_default_privileges(source);
 
@@ -362,7 +370,7 @@ load_fresh(TablesyncSource *source)
 	tablesync_add_omitted(source, &before, &after);
 	roles = tablesync_copy_roles(source);
 	create_schema(source, &before, &after);
-	note_units(source);
+	late_units = note_units(source);
 	tablesync_created_list();
 	tablesync_guard_tables(source, true);
 	tablesync_end();
@@ -373,12 +381,13 @@ load_fresh(TablesyncSource *source)
 	tablesync_begin();
 	tablesync_load_state(source);
 	tablesync_end();
-	if (late_views == NIL)
+	if (late_units == NIL && late_views == NIL)
 		tablesync_source_leave(source);
 
 	tablesync_show_phase(TABLESYNC_INDEXES);
 	node_apply_busy(source->point.index);
 	complete_tables(source, after);
+	tablesync_replace_rows(source, late_units);
 	tablesync_begin();
 	tablesync_note_replacing(); /* Older snapshots could see a partial state. */
 	tablesync_guard_tables(source, false);

@@ -207,6 +207,20 @@ load_units(TablesyncSource *source, bool closed)
 	return swaps;
 }
 
+/* For a join, whose tables are guarded. Outside a transaction. */
+void
+tablesync_replace_rows(const TablesyncSource *source, List *units)
+{
+	ListCell   *lc;
+
+	foreach(lc, units)
+	{
+		tablesync_begin();
+		swap_heaps(load_unit(source, lfirst(lc), false, NIL));
+		tablesync_end();
+	}
+}
+
 /* ---------- all of it ---------- */
 
 /*

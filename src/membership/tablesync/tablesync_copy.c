@@ -50,6 +50,7 @@
 #include "membership/tablesync/tablesync_internal.h"
 #include "lib/background_job.h"
 #include "pg/unchecked_input.h"
+#include "rows/keys.h"
 
 #define MAX_WORKERS			16
 #define RECONNECTS			20	/* in a row, without a table in between */
@@ -82,6 +83,13 @@ tablesync_column_list(List *columns)
 	foreach(lc, columns)
 		appendStringInfo(&text, "%s%s", text.len > 0 ? ", " : "", quote_identifier(lfirst(lc)));
 	return text.data;
+}
+
+/* Its values may name what a dump creates after the rows: an index, or a view that relies on one. */
+bool
+tablesync_needs_whole_schema(Oid relid)
+{
+	return OidIsValid(relid) && keys_names_objects(get_rel_type_id(relid));
 }
 
 /* ---------- one COPY ---------- */

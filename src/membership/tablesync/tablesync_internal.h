@@ -179,6 +179,7 @@ typedef struct TablesyncUnit
  */
 extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern void tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit);
+extern bool tablesync_needs_whole_schema(Oid relid);
 extern bool tablesync_has_saved_rows(const TablesyncUnit *unit);
 extern bool tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit);
 extern List *tablesync_text_array(const char *literal); /* of char * */
@@ -393,6 +394,8 @@ extern bool tablesync_adopt(TablesyncSource *source);
 
 /* lacked_locks: the last attempt has found the lock table full. */
 extern void tablesync_catch_up(TablesyncSource *source, bool lacked_locks);
+
+extern void tablesync_replace_rows(const TablesyncSource *source, List *units);
 
 /* Without a source: the first describes the saved copy, and the second loads it. */
 extern void tablesync_open_saved(TablesyncSource *source);

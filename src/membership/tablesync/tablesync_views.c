@@ -67,7 +67,7 @@ copy_if_shared(PGconn *conn, const TablesyncUnit *view)
 
 /*
  * After the first section, outside a transaction. Returns the views that have to wait:
- * those that were here before, or are created only after a primary key.
+ * those that were here before, are created only after a primary key, or may name one.
  */
 List *
 tablesync_copy_views(const TablesyncSource *source)
@@ -86,7 +86,7 @@ tablesync_copy_views(const TablesyncSource *source)
 
 		tablesync_begin();
 		relid = relid_by_name(view->schema, view->name);
-		if (OidIsValid(relid) && !tablesync_was_here(RelationRelationId, relid))
+		if (OidIsValid(relid) && !tablesync_was_here(RelationRelationId, relid) && !tablesync_needs_whole_schema(relid))
 			copy_view(source->conn, view, relid);
 		else
 			late = lappend(late, view);
