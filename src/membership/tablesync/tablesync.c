@@ -163,23 +163,45 @@ array_literal(List *names)
 static List *
 note_units(TablesyncSource *source)
 {
-	List	   *late = NIL;
+	List	   *naming = NIL;
 	ListCell   *lc;
 
 	foreach(lc, source->units)
 	{
 		TablesyncUnit *unit = lfirst(lc);
-		bool		is_late = tablesync_needs_whole_schema(relid_by_name(unit->schema, unit->name));
+		bool		is_naming = tablesync_names_objects(relid_by_name(unit->schema, unit->name));
 
-		if (is_late)
-			late = lappend(late, unit);
+		if (is_naming)
+			naming = lappend(naming, unit);
 		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
 												UINT64_FORMAT ", %s, %s)",
 												foreach_current_index(lc),
 												quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)),
 												quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name),
 												array_literal(unit->columns), unit->binary ? "true" : "false",
-												unit->bytes, was_here(source, unit) ? "false" : "true", is_late ? "true" : "false"));
+												unit->bytes, was_here(source, unit) ? "false" : "true", is_naming ? "true" : "false"));
+	}
+	return naming;
+}
+
+/* Outside a transaction. Returns those whose rows have to wait for the indexes. */
+static List *
+try_units(const TablesyncSource *source, List *units)
+{
+	List	   *late = NIL;
+	ListCell   *lc;
+
+	foreach(lc, units)
+	{
+		TablesyncUnit *unit = lfirst(lc);
+
+		tablesync_begin();
+		tablesync_show_table(unit->schema, unit->name);
+		if (tablesync_try_rows(source->conn, unit, relid_by_name(unit->schema, unit->name)))
+			pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
+		else
+			late = lappend(late, unit);
+		tablesync_end();
 	}
 	return late;
 }
@@ -355,6 +377,7 @@ load_fresh(TablesyncSource *source)
 	List	   *roles;
 	List	   *before;
 	List	   *after;
+	List	   *naming_units;
 	List	   *late_units;
 	List	   *late_views;
 	char	   *own_defaults = shared_default_privileges(source);
@@ -370,7 +393,7 @@ load_fresh(TablesyncSource *source)
 	tablesync_add_omitted(source, &before, &after);
 	roles = tablesync_copy_roles(source);
 	create_schema(source, &before, &after);
-	late_units = note_units(source);
+	naming_units = note_units(source);
 	tablesync_created_list();
 	tablesync_guard_tables(source, true);
 	tablesync_end();
@@ -378,6 +401,7 @@ load_fresh(TablesyncSource *source)
 	tablesync_show_phase(TABLESYNC_DATA);
 	late_views = tablesync_copy_views(source);
 	tablesync_copy_all(source->conn, source->conninfo, source->snapshot);
+	late_units = try_units(source, naming_units);
 	tablesync_begin();
 	tablesync_load_state(source);
 	tablesync_end();

@@ -45,6 +45,7 @@
 #include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"
+#include "lib/subxact.h"
 #include "lib/wait_point.h"
 #include "membership/tablesync/tablesync.h"
 #include "membership/tablesync/tablesync_internal.h"
@@ -85,9 +86,8 @@ tablesync_column_list(List *columns)
 	return text.data;
 }
 
-/* Its values may name what a dump creates after the rows: an index, or a view that relies on one. */
 bool
-tablesync_needs_whole_schema(Oid relid)
+tablesync_names_objects(Oid relid)
 {
 	return OidIsValid(relid) && keys_names_objects(get_rel_type_id(relid));
 }
@@ -240,6 +240,32 @@ was_renamed(PGconn *conn, const TablesyncUnit *unit)
 								 quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name)))->n > 0;
 }
 
+/* The same for the objects that values name: has one taken the name that another has in the snapshot? */
+static bool
+has_exchanged_objects(PGconn *conn, const TablesyncUnit *unit)
+{
+	static const char query[] =
+		"WITH changed(class, id, namespace, name) AS ("
+		"SELECT tableoid, oid, relnamespace, relname FROM pg_class WHERE xmax <> 0 "
+		"UNION ALL SELECT tableoid, oid, typnamespace, typname FROM pg_type WHERE xmax <> 0 "
+		"UNION ALL SELECT tableoid, oid, pronamespace, proname FROM pg_proc WHERE xmax <> 0 "
+		"UNION ALL SELECT tableoid, oid, collnamespace, collname FROM pg_collation WHERE xmax <> 0 "
+		"UNION ALL SELECT tableoid, oid, cfgnamespace, cfgname FROM pg_ts_config WHERE xmax <> 0 "
+		"UNION ALL SELECT tableoid, oid, dictnamespace, dictname FROM pg_ts_dict WHERE xmax <> 0 "
+		"UNION ALL SELECT tableoid, oid, NULL, nspname FROM pg_namespace WHERE xmax <> 0 "
+		"UNION ALL SELECT tableoid, oid, NULL, rolname FROM pg_authid WHERE xmax <> 0), "
+		"named AS (SELECT class, concat(namespace::regnamespace, '.', quote_ident(c.name)) AS old, "
+		"concat(i.schema, '.', coalesce(i.name, quote_ident(a.object_names[2]))) AS new "
+		"FROM changed c, pg_identify_object(class, id, 0) i, pg_identify_object_as_address(class, id, 0) a) "
+		"SELECT FROM named WHERE new <> old AND (class, new) IN (SELECT class, old FROM named)";
+
+	/* Of the built-in types, only these name objects. */
+	return member_query(conn, psprintf("SELECT FROM pg_attribute WHERE attrelid = %s::regclass AND "
+									   "(atttypid >= %u OR atttypid::regtype::text ~ '^\"?(reg|aclitem)')",
+									   quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)), FirstNormalObjectId))->n > 0 &&
+		member_query(conn, query)->n > 0;
+}
+
 /* COPY of a table rejects generated columns, so use a query. */
 static char *
 copy_statement(const TablesyncUnit *unit, CopyForm form)
@@ -306,7 +332,7 @@ copy_end(PGconn *conn, const TablesyncUnit *unit, uint64 rows)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("table %s was rewritten at the source after the table sync began",
 						quote_qualified_identifier(unit->schema, unit->name))));
-	if (was_renamed(conn, unit))
+	if (was_renamed(conn, unit) || has_exchanged_objects(conn, unit))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("names that the rows of %s depend on were changed at the source after the copy began",
@@ -376,6 +402,42 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	if (conn != NULL)
 		copy_end(conn, unit, rows);
 	table_close(rel, NoLock);
+}
+
+typedef struct Attempt
+{
+	PGconn	   *conn;
+	const TablesyncUnit *unit;
+	Oid			into;
+} Attempt;
+
+static void
+attempt_rows(void *arg)
+{
+	const Attempt *attempt = arg;
+
+	tablesync_copy_rows(attempt->conn, attempt->unit, attempt->into);
+}
+
+/*
+ * False, and nothing is copied, if a value names an object that is not here. A dump
+ * creates indexes after the rows, and so the views and functions that rely on one.
+ */
+bool
+tablesync_try_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
+{
+	Attempt		attempt = {conn, unit, into};
+	ErrorData  *edata = subxact_try(attempt_rows, &attempt);
+
+	if (edata == NULL)
+		return true;
+	apply_rows_forget();
+	if (copy_messages == 0 || copy_ended || ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION)
+		ReThrowError(edata);
+	while (copy_next_row())
+		CHECK_FOR_INTERRUPTS();
+	copy_end(conn, unit, 0);
+	return false;
 }
 
 /* ---------- one table ---------- */

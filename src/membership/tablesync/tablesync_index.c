@@ -27,6 +27,7 @@
 #include "ddl/forced_index.h"
 #include "compat.h"
 #include "ddl/statement_summary.h"
+#include "lib/code_limit.h"
 #include "lib/subxact.h"
 #include "membership/tablesync/tablesync_internal.h"
 
@@ -87,7 +88,7 @@ set_live(Oid table, const char *index, bool live)
 	CommandCounterIncrement();
 }
 
-/* If the usual way fails, the indexes that call functions are built one by one. */
+/* If the usual way fails, the indexes are built one by one, except for plain unique ones. */
 void
 tablesync_swap_heap(Oid relid, Oid new_heap)
 {
@@ -96,10 +97,11 @@ tablesync_swap_heap(Oid relid, Oid new_heap)
 	List	   *indexes;
 	ListCell   *lc;
 
+	code_limit_set_each(quorum_max_evaluation_time_ms);
 	if (subxact_try(swap, heaps) == NULL)
 		return;
 	array = internal_sql_get_result(psprintf("SELECT ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = %u "
-											 "AND indislive AND (indexprs IS NOT NULL OR indpred IS NOT NULL))", relid));
+											 "AND indislive AND (indexprs IS NOT NULL OR indpred IS NOT NULL OR NOT indisunique))", relid));
 	indexes = tablesync_text_array(array);
 	foreach(lc, indexes)
 		set_live(relid, lfirst(lc), false);

@@ -44,13 +44,6 @@ source_views(PGconn *conn)
 	return views;
 }
 
-static void
-copy_view(PGconn *conn, const TablesyncUnit *view, Oid relid)
-{
-	viewrows_reset(relid, true);
-	tablesync_copy_rows(conn, view, relid);
-}
-
 /* Once the schemas are compared: unless it is this server's own. */
 static bool
 copy_if_shared(PGconn *conn, const TablesyncUnit *view)
@@ -59,7 +52,8 @@ copy_if_shared(PGconn *conn, const TablesyncUnit *view)
 
 	if (!catalog_version_at_least(PGQ_V1_2) || !viewrows_are_shared(relid))
 		return false;
-	copy_view(conn, view, relid);
+	viewrows_reset(relid, true);
+	tablesync_copy_rows(conn, view, relid);
 	return true;
 }
 
@@ -67,7 +61,7 @@ copy_if_shared(PGconn *conn, const TablesyncUnit *view)
 
 /*
  * After the first section, outside a transaction. Returns the views that have to wait:
- * those that were here before, are created only after a primary key, or may name one.
+ * those that were here before, are created only after a primary key, or name an index.
  */
 List *
 tablesync_copy_views(const TablesyncSource *source)
@@ -83,12 +77,14 @@ tablesync_copy_views(const TablesyncSource *source)
 	{
 		TablesyncUnit *view = lfirst(lc);
 		Oid			relid;
+		bool		is_new;
 
 		tablesync_begin();
 		relid = relid_by_name(view->schema, view->name);
-		if (OidIsValid(relid) && !tablesync_was_here(RelationRelationId, relid) && !tablesync_needs_whole_schema(relid))
-			copy_view(source->conn, view, relid);
-		else
+		is_new = OidIsValid(relid) && !tablesync_was_here(RelationRelationId, relid);
+		if (is_new)
+			viewrows_reset(relid, true);
+		if (!is_new || !tablesync_try_rows(source->conn, view, relid))
 			late = lappend(late, view);
 		tablesync_end();
 	}

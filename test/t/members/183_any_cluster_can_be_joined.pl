@@ -316,6 +316,9 @@ is($one->safe_psql($db, q(BEGIN; SELECT count(*) > 500 FROM quorum._sequence_pos
 $two->stop;
 $one->safe_psql($db, q(INSERT INTO dish VALUES ('pâté', 'entrée'); INSERT INTO visit VALUES (1, '2024-03-01 15:00+00')));
 $one->safe_psql($db, 'CREATE EXTENSION scripted');
+$one->safe_psql($db, q(CREATE TABLE wide (body text); CREATE INDEX by_body ON wide (body);
+	INSERT INTO wide VALUES (repeat('x', 5000)); ALTER TABLE wide ALTER body SET STORAGE EXTERNAL));
+$one->safe_psql($db, q(INSERT INTO wide SELECT g FROM generate_series(1, 20000) g));    # too many to load in place
 my %missed = map { $_ => 1 } map { glob $_->data_dir . '/pg_quorum/log/log-*' } $one, $three;
 $one->safe_psql($db, q(INSERT INTO filler SELECT i, repeat(md5(i::text), 32) FROM generate_series(1, 4096) i; TRUNCATE filler;) x 12);
 $c->wait_until('the log is cut', sub { !grep { -e } keys %missed });
@@ -323,6 +326,6 @@ $two->start;
 $c->wait_until('it catches up', sub { $c->ask($two, 'SELECT phase FROM quorum.join_progress') eq 'done' }, 180);
 $c->settle;
 $c->tables_equal([ @tables, qw(config history) ], 'a member that fell behind has the same rows');
-is(invalid_indexes($two), 'by_hour', 'and an index whose function fails there is invalid');
+is(invalid_indexes($two), 'by_body by_hour', 'and an index whose key is too large, or whose function fails there, is invalid');
 
 done_testing();

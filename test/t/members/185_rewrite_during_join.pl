@@ -37,10 +37,13 @@ ok($late->log_contains(qr/rewritten at the source/), 'because the table sync beg
 # --- each exchange of names meets an attempt of its own ---
 
 $c->ddl(q(CREATE TYPE mood AS ENUM ('a', 'b'); CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE b.a AS SELECT 0 AS a; CREATE TABLE a.a AS SELECT 1 AS a;
-	CREATE TABLE a AS SELECT 1 AS a; CREATE TABLE b AS SELECT 2 AS a; CREATE TABLE pair AS SELECT 1 AS a, 2 AS b; CREATE TABLE felt AS SELECT 'a'::mood));
+	CREATE TABLE a AS SELECT 1 AS a; CREATE TABLE b AS SELECT 2 AS a; CREATE TABLE pair AS SELECT 1 AS a, 2 AS b; CREATE TABLE felt AS SELECT 'a'::mood;
+	CREATE VIEW va AS SELECT; CREATE VIEW vb AS SELECT; CREATE ROLE ra; CREATE ROLE rb;
+	CREATE TABLE naming AS SELECT 'va'::regclass, '{ra}'::regrole[]));
 my $third = $c->add_node;
 my $has_extension = $c->copy_extension($third);
-my @renames = ('TABLE %s RENAME TO %s', 'TABLE pair RENAME %s TO %s', 'SCHEMA %s RENAME TO %s', q(TYPE mood RENAME VALUE '%s' TO '%s'));
+my @renames = ('TABLE %s RENAME TO %s', 'TABLE pair RENAME %s TO %s', 'SCHEMA %s RENAME TO %s', q(TYPE mood RENAME VALUE '%s' TO '%s'),
+	'VIEW v%s RENAME TO v%s', 'ROLE r%s RENAME TO r%s');
 
 $c->hold_at($third, 'join-table');
 $third->start;
@@ -59,10 +62,10 @@ for my $rename (@renames)
 	$c->release_at($third, 'tablesync-attempt');
 }
 $c->release_at($third, 'join-table');
-$joiner->query('SELECT');
-$joiner->quit;
+$c->wait_until('it has joined', sub { $c->ask($third, 'SELECT role FROM quorum.status') eq 'follower' });
+$joiner->{run}->kill_kill;    # join_cluster() has given up waiting
 $c->settle;
-$c->tables_equal([qw(a b pair a.a b.a felt)], 'tables, columns, schemas and labels that exchange their names keep their rows');
+$c->tables_equal([qw(a b pair a.a b.a felt naming)], 'tables, columns, schemas, labels and named objects that exchange their names keep their rows');
 
 $_->stop('immediate') for $c->nodes;
 done_testing();

@@ -41,14 +41,21 @@ $c->ddl(q(
 	CREATE TABLE pair (id int PRIMARY KEY, n int);
 	INSERT INTO pair VALUES (1, 2);
 	CREATE MATERIALIZED VIEW grouped AS SELECT id, n FROM pair GROUP BY id;
+	CREATE TABLE lang AS SELECT 'english'::regconfig AS config;
+	CREATE FUNCTION words(text) RETURNS tsvector LANGUAGE sql IMMUTABLE AS 'SELECT to_tsvector(config, $1) FROM public.lang';
+	CREATE TABLE doc AS SELECT 'cats' AS body;
+	CREATE INDEX ON doc USING gin (words(body));
 	CREATE TYPE finding AS (rels regclass[], type regtype);
 	CREATE TABLE bloat (rel regclass PRIMARY KEY, n int, note text) PARTITION BY LIST (rel);
 	CREATE TABLE bloat_1 PARTITION OF bloat DEFAULT;
 	CREATE INDEX bloat_mood ON bloat_1 (moody(n));
-	CREATE TABLE report (rel regclass REFERENCES bloat, found finding);
+	CREATE TABLE report (rel regclass REFERENCES bloat, found finding, remark text);
+	CREATE INDEX report_endless ON report (endless(length(remark)));
+	CREATE INDEX report_remark ON report (remark);
 	INSERT INTO bloat SELECT rel, 1, (SELECT string_agg(md5(g::text), '') FROM generate_series(1, 300) g)
 		FROM unnest('{pair_pkey, bloat_pkey, bloat_mood, grouped}'::regclass[]) rel;
-	INSERT INTO report VALUES ('pair_pkey', ('{of_large, sound}', 'grouped'));
+	INSERT INTO report VALUES ('pair_pkey', ('{of_large, sound}', 'grouped'), repeat('x', 5000));
+	ALTER TABLE report ALTER remark SET STORAGE EXTERNAL;
 	CREATE MATERIALIZED VIEW largest AS SELECT 'pair'::regclass, indexrelid::regclass FROM pg_index WHERE indrelid = 'large'::regclass;
 ));
 $c->fails_with($source, 'CREATE INDEX CONCURRENTLY failed ON tick ((1 / (n - 1)))', '22012', undef, 'an index of the source alone');
@@ -70,17 +77,20 @@ is($new->safe_psql($db, 'TABLE moods'), '1', 'a materialized view has the rows o
 $c->comes_to_be($new, 'TABLE grouped', '1|2', 'one that needs a primary key is filled afterwards');
 is($new->safe_psql($db, 'SELECT rel, found, length(note) FROM report JOIN bloat USING (rel); TABLE largest'),
 	qq(pair_pkey|("{of_large,sound}",grouped)|9600\npair|of_large), 'values name indexes, and what else is created late');
+is($new->safe_psql($db, q(SET enable_seqscan = off; SELECT body FROM doc WHERE words(body) @@ 'cat')), 'cats',
+	'a table whose values name other objects is filled before any index is built');
 unlike(slurp_file($new->logfile), qr/CREATE INDEX CONCURRENTLY/, 'no index was left to the index worker');
 is($new->safe_psql($db, 'SELECT indexrelid::regclass::text FROM pg_index WHERE NOT indisvalid ORDER BY 1') =~ tr/\n/ /r,
-	'bloat_mood by_row endless_constant endless_row stock_1_expr_id_idx', 'the indexes with such functions are invalid, and no others');
+	'bloat_mood by_row endless_constant endless_row report_endless report_remark stock_1_expr_id_idx',
+	'the indexes with such functions or oversized keys are invalid, and no others');
 is($new->safe_psql($db, q(SELECT to_regclass('failed'))), '', 'the remains of a failed statement are not copied');
 
 $c->ddl(q(
 	CREATE OR REPLACE FUNCTION moody(int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1; END';
 	CREATE OR REPLACE FUNCTION endless(int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1; END';
-	DROP INDEX failed;
+	DROP INDEX failed, report_remark;
 ));
-$_->safe_psql($db, 'REINDEX TABLE stock_1; REINDEX TABLE tick; REINDEX TABLE bloat_1') for $c->nodes;
+$_->safe_psql($db, 'REINDEX TABLE stock_1; REINDEX TABLE tick; REINDEX TABLE bloat_1; REINDEX TABLE report') for $c->nodes;
 $c->tables_equal([qw(stock tick bloat report)], 'the rows have come');
 is(join("\n", MemberDiff->new($c)->schema), '', 'after REINDEX both members have the same indexes');
 $c->fails_with($new, 'DROP FUNCTION endless', '2BP01', qr/index endless_constant depends/, 'which depend on their functions');
