@@ -315,18 +315,22 @@ FROM quorum.members ORDER BY 1"
 
 check()
 {
-	local worst view=quorum.health
+	local worst view rows='' views=(quorum.health)
 
 	require_extension
-	# quorum.tables is refused on a server that was or is to be a member.
-	[ "$(ask 'SELECT cluster_id IS NULL FROM quorum.status LEFT JOIN quorum.tables ON false' 2>/dev/null)" != t ] || view='quorum.check_database()'
-	if [ "$output" = json ]; then
-		show plain "SELECT coalesce(jsonb_pretty(jsonb_agg(h)), '[]') FROM $view h"
-	else
-		show table "SELECT * FROM $view"
+	# quorum.tables is refused on a server that was or is to be a member. One that waits may have obstacles.
+	if [ "$(ask 'SELECT cluster_id IS NULL FROM quorum.status LEFT JOIN quorum.tables ON false' 2>/dev/null)" = t ]; then
+		views=('quorum.check_database()')
+	elif [ "$(ask 'SELECT cluster_id IS NULL FROM quorum.status')" = t ] && ask 'SELECT FROM quorum.check_database()' >/dev/null 2>&1; then
+		views+=('quorum.check_database()')
 	fi
-	worst=$(ask "SELECT coalesce(max(CASE coalesce(to_jsonb(h)->>'state', to_jsonb(h)->>'severity')
-		WHEN 'warning' THEN 1 WHEN 'critical' THEN 2 WHEN 'error' THEN 2 ELSE 0 END), 0) FROM $view h")
+	for view in "${views[@]}"; do
+		rows+="${rows:+ UNION ALL }SELECT to_jsonb(v) FROM $view v"
+		[ "$output" = json ] || show table "SELECT * FROM $view"
+	done
+	[ "$output" != json ] || show plain "SELECT coalesce(jsonb_pretty(jsonb_agg(h)), '[]') FROM ($rows) r(h)"
+	worst=$(ask "SELECT coalesce(max(CASE coalesce(h->>'state', h->>'severity')
+		WHEN 'warning' THEN 1 WHEN 'critical' THEN 2 WHEN 'error' THEN 2 ELSE 0 END), 0) FROM ($rows) r(h)")
 	return "$worst"
 }
 

@@ -222,6 +222,7 @@ cannot_finish($x, 'wiped');
 gives_no_all_clear($x, 'wiped');
 gives_no_backup($x, 'wiped', qr/has not joined/);
 check_is_critical($x, 'wiped');
+like((run_command([ 'pg_quorum', '-d', $x->connstr($db), 'check' ]))[0], qr/waiting for a cluster.*is a loopback address/s, 'wiped: and shows obstacles, too');
 
 # Those that answer describe the server or the session. Those that would change its membership are left out.
 my @calls = split /\n/, $x->safe_psql($db, q(SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND pronargs = pronargdefaults
