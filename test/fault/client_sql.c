@@ -227,6 +227,8 @@ run(Client *c, bool commits, const char *format,...)
 	c->verdict = V_FAIL;
 	if (state && strcmp(state, "40003") == 0)
 		c->verdict = V_INFO;
+	else if (commits && state && strcmp(state, "57014") == 0 && strstr(sql, "quorum.register_") != NULL)
+		c->verdict = V_INFO;	/* registers are no part of the transaction */
 	else if (commits && (lost || (severity && strcmp(severity, "ERROR") != 0)) &&
 			 !(state && strcmp(state, "40001") == 0))
 		c->verdict = V_INFO;
