@@ -16,6 +16,7 @@ my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "quorum.apply_a
 my ($origin, @others) = $c->nodes;
 my $other = $others[0];
 my $AHEAD = q(FROM pg_stat_activity WHERE application_name = 'pg_quorum apply ahead');
+my $WIDE_SIZE = q(SELECT pg_relation_size('wide'));
 
 $c->found;
 $origin->safe_psql($db, q(
@@ -113,13 +114,12 @@ scenario('a member pauses', rows(), sub {
 	kill 'STOP', $pid;
 	is($c->error_of($session, kilobytes(15000)), '', 'the origin does not wait');
 	kill 'CONT', $pid;
-	$c->wait_until('it gets the rest', sub {
-		my $has_rest = $c->ask($other, q(SELECT pg_relation_size('wide') > 15000 * 1000)) eq 't';
 
-		# COMMIT would not wait long for a member that is still at work.
-		$session->query_safe(rows());
+	# Only new rows move the rest along, and COMMIT would not wait long for a member that has much to do.
+	$c->wait_until('it gets all but the last piece', sub {
+		$session->query_safe(kilobytes(50));
 		streamed();
-		return $has_rest;
+		return $c->ask($origin, $WIDE_SIZE) - $c->ask($other, $WIDE_SIZE) < 64 * 1024;
 	});
 }, 'committed');
 scenario('a member hangs', rows(), sub {
