@@ -590,6 +590,17 @@ sub end_one_writer
 	return $committed ? () : 'the prepared transaction is lost';
 }
 
+# Has one outlasted quorum.max_member_lag? A member that it held back is then out of service.
+sub had_long_fault
+{
+	my ($self) = @_;
+	my $c = $self->{cluster};
+	my $limit_us = 1000 * $c->node(1)->safe_psql($DB, q(SELECT setting FROM pg_settings WHERE name = 'quorum.max_member_lag'));
+	my @times = map { $_->[0] } @{ $self->{events} };
+
+	return scalar grep { $times[$_] - $times[ $_ - 1 ] > $limit_us } 1 .. $#times;
+}
+
 # workload => name; faults => [...]; seconds => n; seed => n; clients => n;
 # levels => 'strong,...'; idle => how many members get no clients. One test.
 # one_writer => 1: clients have a host list and no read level, and all their reads must be strong.
@@ -645,11 +656,13 @@ sub run
 	$c->settle;
 	syswrite $client{in}, "final\n";
 	my %states;
+	my $may_lag = $self->had_long_fault;
 	while (defined(my $line = $self->client_says(\%client, 60)))
 	{
 		last if $line eq 'done';
 		my ($state, $count, $text) = $line =~ /^state (\S+) (\d+) ?(.*)$/ or next;
 		$states{$state} = $count;
+		next if $may_lag && $state eq '25006' && $text =~ /too far behind/;
 		push @wrong, "SQLSTATE $state: $text"
 		  if $state !~ $EXPECTED && $state ne ($EXPECTED_TOO{$workload} // '');
 	}
