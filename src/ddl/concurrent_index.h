@@ -35,6 +35,7 @@ extern char *indexjob_refresh_call(Oid view, bool concurrent, bool skip_data);
 
 /* Finishes the jobs of one table; a session must not have locked it yet. */
 extern void indexjob_finish_table(Oid relid);
+extern void indexjob_finish_all(void);
 
 /* After indexjob_settle(): is it an index that a job builds? Then there is nothing to be run. */
 extern bool indexjob_defer(PlannedStmt *pstmt, const char *query);

@@ -276,6 +276,12 @@ indexjob_finish_table(Oid relid)
 													 relid, BOOTSTRAP_SUPERUSERID)));
 }
 
+void
+indexjob_finish_all(void)
+{
+	finish_jobs_now(internal_sql_get_result("SELECT array_agg(job_id) FROM quorum.index_job"));
+}
+
 bool
 indexjob_any(void)
 {

@@ -12,7 +12,7 @@
  * Integers are 32 bits, high byte first:
  *
  *		in memory	length, bytes
- *		text		string with a terminating zero
+ *		text		string with a terminating zero; a regproc or regoper may have its arguments
  *		array		ndim, ndim x (length, lower bound), a part for each element
  *		composite	number of live attributes, a part for each
  *		range		u8 empty, then for each bound: u8 inclusive, a part (null: infinite)
@@ -28,7 +28,9 @@
 #include "access/htup_details.h"
 #include "access/toast_internals.h"
 #include "access/transam.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
+#include "common/string.h"
 #include "funcapi.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
@@ -39,6 +41,7 @@
 #include "utils/rangetypes.h"
 #include "utils/typcache.h"
 
+#include "node/version.h"
 #include "rows/former_names.h"
 #include "rows/packed_value.h"
 
@@ -100,6 +103,13 @@ value_form(Oid type)
 	if (built_in[type] == 0)
 		built_in[type] = look_up_form(type) + 1;
 	return (ValueForm) (built_in[type] - 1);
+}
+
+/* The name alone cannot be read back once it is overloaded. */
+static Oid
+with_arguments(Oid type)
+{
+	return type == REGPROCOID ? REGPROCEDUREOID : type == REGOPEROID ? REGOPERATOROID : type;
 }
 
 static int
@@ -203,6 +213,8 @@ pack_text(StringInfo to, Oid type, Datum value)
 	bool		varlena;
 	char	   *text;
 
+	if (with_arguments(type) != type && cluster_version_at_least(PGQ_V1_2))
+		type = with_arguments(type);
 	getTypeOutputInfo(type, &output, &varlena);
 	text = former_names_of_value(output, value, OidOutputFunctionCall(output, value));
 
@@ -231,6 +243,30 @@ value_pack(StringInfo to, Oid type, Datum value)
 }
 
 /* ---------- on the other members ---------- */
+
+static bool
+reads_names(Oid type)
+{
+	return type < FirstGenbkiObjectId && (value_is_object_name(type) || value_is_object_name(get_element_type(type)));
+}
+
+Datum
+value_from_text(Oid type, FmgrInfo *input, char *text, Oid ioparam, int32 typmod)
+{
+	Oid			user;
+	int			context;
+	Datum		value;
+
+	if (!reads_names(type))
+		return InputFunctionCall(input, text, ioparam, typmod);
+
+	/* A table's owner needs no USAGE on the schemas that its rows name. An abort restores the role. */
+	GetUserIdAndSecContext(&user, &context);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, context | SECURITY_LOCAL_USERID_CHANGE);
+	value = InputFunctionCall(input, text, ioparam, typmod);
+	SetUserIdAndSecContext(user, context);
+	return value;
+}
 
 struct varlena *
 value_from_compressed(const void *bytes, Size len, uint32 expanded, ToastCompressionId method)
@@ -345,11 +381,14 @@ unpack_in_memory(StringInfo from, const TypeCacheEntry *type)
 static Datum
 unpack_text(StringInfo from, Oid type)
 {
-	Oid			input;
+	char	   *text = pstrdup(pq_getmsgrawstring(from));
+	Oid			function;
 	Oid			ioparam;
+	FmgrInfo	input;
 
-	getTypeInputInfo(type, &input, &ioparam);
-	return OidInputFunctionCall(input, pstrdup(pq_getmsgrawstring(from)), ioparam, -1);
+	getTypeInputInfo(pg_str_endswith(text, ")") ? with_arguments(type) : type, &function, &ioparam);
+	fmgr_info(function, &input);
+	return value_from_text(type, &input, text, ioparam, -1);
 }
 
 Datum

@@ -12,6 +12,7 @@
 
 #include "access/toast_compression.h"
 #include "access/tupmacs.h"
+#include "fmgr.h"
 #include "lib/stringinfo.h"
 
 #include "compat.h"
@@ -37,6 +38,9 @@ extern bool value_is_nan(Datum value, int16 typlen);
 /* Any type. The second: ERROR if the bytes do not suit it. */
 extern void value_pack(StringInfo to, Oid type, Datum value);
 extern Datum value_unpack(StringInfo from, Oid type);
+
+/* InputFunctionCall(), for a value that another member has stored. The type is no domain. */
+extern Datum value_from_text(Oid type, FmgrInfo *input, char *text, Oid ioparam, int32 typmod);
 
 /* A varlena as PostgreSQL compresses it, from a copy of the compressed bytes. */
 extern struct varlena *value_from_compressed(const void *bytes, Size len, uint32 expanded, ToastCompressionId method);

@@ -30,6 +30,7 @@
 #include "features/async/async_change.h"
 #include "node/clock/hlc_type.h"
 #include "rows/internal_entry.h"
+#include "rows/packed_value.h"
 #include "rows/tables.h"
 #include "rows/store/apply.h"
 #include "node/clock/clock_shmem.h"
@@ -189,7 +190,7 @@ merge_table_input(MergeTable *table, int i, const char *str)
 
 	PG_TRY();
 	{
-		value = InputFunctionCall(&column->input, unconstify(char *, str), column->ioparam, column->typmod);
+		value = value_from_text(column->type, &column->input, unconstify(char *, str), column->ioparam, column->typmod);
 	}
 	PG_CATCH();
 	{

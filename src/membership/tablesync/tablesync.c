@@ -400,8 +400,8 @@ load_fresh(TablesyncSource *source)
 
 	tablesync_show_phase(TABLESYNC_DATA);
 	late_views = tablesync_copy_views(source);
+	late_units = try_units(source, naming_units);	/* early, before what they name is changed */
 	tablesync_copy_all(source->conn, source->conninfo, source->snapshot);
-	late_units = try_units(source, naming_units);
 	tablesync_begin();
 	tablesync_load_state(source);
 	tablesync_end();

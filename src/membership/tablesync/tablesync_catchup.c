@@ -160,7 +160,7 @@ load_unit(const TablesyncSource *source, const TablesyncUnit *unit, bool closed,
 	}
 	table_close(rel, NoLock);
 	CommandCounterIncrement();
-	tablesync_copy_rows(closed && tablesync_has_saved_rows(unit) ? NULL : source->conn, unit, into);
+	tablesync_copy_past_jobs(closed && tablesync_has_saved_rows(unit) ? NULL : source->conn, unit, into);
 	if (unit->table_id != 0)
 		pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
 	return swaps;

@@ -43,6 +43,7 @@
 #include "rows/store/apply.h"
 #include "rows/store/apply_bulk.h"
 #include "compat.h"
+#include "ddl/concurrent_index.h"
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"
 #include "lib/subxact.h"
@@ -240,30 +241,49 @@ was_renamed(PGconn *conn, const TablesyncUnit *unit)
 								 quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name)))->n > 0;
 }
 
-/* The same for the objects that values name: has one taken the name that another has in the snapshot? */
+/* The columns whose values name objects, as a list for SQL; NULL if none. A catch-up may not have the table yet. */
+static char *
+naming_columns(PGconn *conn, const char *table)
+{
+	static const char query[] =
+		"WITH RECURSIVE part(name, type) AS (SELECT attname, atttypid FROM pg_attribute WHERE attrelid = %s::regclass "
+		"UNION SELECT name, unnest((SELECT ARRAY[typelem, typbasetype] || ARRAY(SELECT atttypid FROM pg_attribute WHERE attrelid = typrelid) || "
+		"ARRAY(SELECT rngsubtype FROM pg_range WHERE type IN (rngtypid, rngmultitypid)) FROM pg_type WHERE oid = type)) FROM part) "
+		"SELECT string_agg(DISTINCT quote_ident(name), ', ') FROM part "
+		"WHERE type < %u AND type::regtype::text ~ '^\"?(reg|aclitem)' HAVING count(*) > 0";
+	MemberRows *columns = member_query(conn, psprintf(query, quote_literal_cstr(table), FirstNormalObjectId));
+
+	return columns->n > 0 ? member_value(columns, 0, 0) : NULL;
+}
+
+/*
+ * The same for the objects that values name: has one taken the name that another has in the snapshot?
+ * Or has one been dropped since, so that a number was sent where the log will look for a name?
+ */
 static bool
-has_exchanged_objects(PGconn *conn, const TablesyncUnit *unit)
+has_changed_objects(PGconn *conn, const TablesyncUnit *unit)
 {
 	static const char query[] =
 		"WITH changed(class, id, namespace, name) AS ("
 		"SELECT tableoid, oid, relnamespace, relname FROM pg_class WHERE xmax <> 0 "
 		"UNION ALL SELECT tableoid, oid, typnamespace, typname FROM pg_type WHERE xmax <> 0 "
 		"UNION ALL SELECT tableoid, oid, pronamespace, proname FROM pg_proc WHERE xmax <> 0 "
+		"UNION ALL SELECT tableoid, oid, oprnamespace, oprname FROM pg_operator WHERE xmax <> 0 "
 		"UNION ALL SELECT tableoid, oid, collnamespace, collname FROM pg_collation WHERE xmax <> 0 "
 		"UNION ALL SELECT tableoid, oid, cfgnamespace, cfgname FROM pg_ts_config WHERE xmax <> 0 "
 		"UNION ALL SELECT tableoid, oid, dictnamespace, dictname FROM pg_ts_dict WHERE xmax <> 0 "
 		"UNION ALL SELECT tableoid, oid, NULL, nspname FROM pg_namespace WHERE xmax <> 0 "
 		"UNION ALL SELECT tableoid, oid, NULL, rolname FROM pg_authid WHERE xmax <> 0), "
-		"named AS (SELECT class, concat(namespace::regnamespace, '.', quote_ident(c.name)) AS old, "
+		"named AS (SELECT class, id, i.identity IS NULL AS is_gone, concat(namespace::regnamespace, '.', quote_ident(c.name)) AS old, "
 		"concat(i.schema, '.', coalesce(i.name, quote_ident(a.object_names[2]))) AS new "
 		"FROM changed c, pg_identify_object(class, id, 0) i, pg_identify_object_as_address(class, id, 0) a) "
-		"SELECT FROM named WHERE new <> old AND (class, new) IN (SELECT class, old FROM named)";
+		"SELECT FROM named WHERE new <> old AND (class, new) IN (SELECT class, old FROM named) "
+		"UNION ALL (SELECT FROM ONLY %s, regexp_matches(concat_ws(' ', %s), '\\m[0-9]+\\M', 'g') AS \"pg_quorum number\" "
+		"WHERE EXISTS (SELECT FROM named WHERE is_gone) AND \"pg_quorum number\" IN (SELECT ARRAY[id::text] FROM named WHERE is_gone) LIMIT 1)";
+	const char *table = quote_qualified_identifier(unit->schema, unit->name);
+	const char *columns = naming_columns(conn, table);
 
-	/* Of the built-in types, only these name objects. */
-	return member_query(conn, psprintf("SELECT FROM pg_attribute WHERE attrelid = %s::regclass AND "
-									   "(atttypid >= %u OR atttypid::regtype::text ~ '^\"?(reg|aclitem)')",
-									   quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)), FirstNormalObjectId))->n > 0 &&
-		member_query(conn, query)->n > 0;
+	return columns != NULL && member_query(conn, psprintf(query, table, columns))->n > 0;
 }
 
 /* COPY of a table rejects generated columns, so use a query. */
@@ -332,7 +352,7 @@ copy_end(PGconn *conn, const TablesyncUnit *unit, uint64 rows)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("table %s was rewritten at the source after the table sync began",
 						quote_qualified_identifier(unit->schema, unit->name))));
-	if (was_renamed(conn, unit) || has_exchanged_objects(conn, unit))
+	if (was_renamed(conn, unit) || has_changed_objects(conn, unit))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("names that the rows of %s depend on were changed at the source after the copy began",
@@ -364,6 +384,14 @@ tablesync_has_saved_rows(const TablesyncUnit *unit)
 	return seek_saved_rows(unit, true, &form);
 }
 
+static void
+name_unit(void *arg)
+{
+	const TablesyncUnit *unit = arg;
+
+	errcontext("copying the rows of %s", quote_qualified_identifier(unit->schema, unit->name));
+}
+
 void
 tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 {
@@ -373,6 +401,7 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	/* Both sides have one encoding. Naming it would refuse invalid strings, which any role can store. */
 	List	   *options = list_make1(form != COPY_TEXT ? makeDefElem("format", (Node *) makeString("binary"), -1) :
 									 makeDefElem("encoding", (Node *) makeString("SQL_ASCII"), -1));
+	ErrorContextCallback context = {error_context_stack, name_unit, unconstify(TablesyncUnit *, unit)};
 	List	   *names = NIL;
 	CopyFromState state;
 	ApplyBulk  *bulk;
@@ -391,7 +420,9 @@ tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	state = BeginCopyFrom(make_parsestate(NULL), unchecked_input_relation(rel, form), NULL, NULL, false,
 						  copy_source, names, options);
 	bulk = apply_bulk_begin(rel);
+	error_context_stack = &context;
 	copy_store_rows(state, rel, form, bulk);
+	error_context_stack = context.previous;
 	rows = apply_bulk_end(bulk);
 	EndCopyFrom(state);
 	user_code_end(&saved);
@@ -432,12 +463,26 @@ tablesync_try_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 	if (edata == NULL)
 		return true;
 	apply_rows_forget();
-	if (copy_messages == 0 || copy_ended || ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION)
+	if ((conn != NULL && copy_messages == 0) || copy_ended || ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION)
 		ReThrowError(edata);
 	while (copy_next_row())
 		CHECK_FOR_INTERRUPTS();
-	copy_end(conn, unit, 0);
+	if (conn != NULL)
+		copy_end(conn, unit, 0);
 	return false;
+}
+
+/* In a catch-up, a value may name an index that is still a job here. No job runs meanwhile. */
+void
+tablesync_copy_past_jobs(PGconn *conn, const TablesyncUnit *unit, Oid into)
+{
+	if (tablesync_names_objects(into))
+	{
+		if (tablesync_try_rows(conn, unit, into))
+			return;
+		indexjob_finish_all();
+	}
+	tablesync_copy_rows(conn, unit, into);
 }
 
 /* ---------- one table ---------- */

@@ -181,6 +181,7 @@ extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid int
 extern void tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit);
 extern bool tablesync_names_objects(Oid relid);
 extern bool tablesync_try_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
+extern void tablesync_copy_past_jobs(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern bool tablesync_has_saved_rows(const TablesyncUnit *unit);
 extern bool tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit);
 extern List *tablesync_text_array(const char *literal); /* of char * */

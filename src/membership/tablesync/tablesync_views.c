@@ -53,7 +53,7 @@ copy_if_shared(PGconn *conn, const TablesyncUnit *view)
 	if (!catalog_version_at_least(PGQ_V1_2) || !viewrows_are_shared(relid))
 		return false;
 	viewrows_reset(relid, true);
-	tablesync_copy_rows(conn, view, relid);
+	tablesync_copy_past_jobs(conn, view, relid);
 	return true;
 }
 

@@ -450,7 +450,7 @@ text_value(ApplyRel *rel, ApplyColumn *column, const WsColumn *from)
 		getTypeInputInfo(column->type, &function, &column->ioparam);
 		fmgr_info_cxt(function, &column->input, map_context);
 	}
-	return InputFunctionCall(&column->input, text, column->ioparam, column->typmod);
+	return value_from_text(column->type, &column->input, text, column->ioparam, column->typmod);
 }
 
 static void

@@ -39,7 +39,7 @@ ok($late->log_contains(qr/rewritten at the source/), 'because the table sync beg
 $c->ddl(q(CREATE TYPE mood AS ENUM ('a', 'b'); CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE b.a AS SELECT 0 AS a; CREATE TABLE a.a AS SELECT 1 AS a;
 	CREATE TABLE a AS SELECT 1 AS a; CREATE TABLE b AS SELECT 2 AS a; CREATE TABLE pair AS SELECT 1 AS a, 2 AS b; CREATE TABLE felt AS SELECT 'a'::mood;
 	CREATE VIEW va AS SELECT; CREATE VIEW vb AS SELECT; CREATE ROLE ra; CREATE ROLE rb;
-	CREATE TABLE naming AS SELECT 'va'::regclass, '{ra}'::regrole[]));
+	CREATE TABLE naming AS SELECT 'va'::regclass, '{ra}'::regrole[], 't_pkey'::regclass AS copied_last));
 my $third = $c->add_node;
 my $has_extension = $c->copy_extension($third);
 my @renames = ('TABLE %s RENAME TO %s', 'TABLE pair RENAME %s TO %s', 'SCHEMA %s RENAME TO %s', q(TYPE mood RENAME VALUE '%s' TO '%s'),
