@@ -33,7 +33,8 @@ is(($c->try_sql($source, q(INSERT INTO audit VALUES (1, 'private.secret', '(1,{p
 $source->safe_psql($db, q(INSERT INTO visits VALUES (1, 'private.secret', '{private.secret}')));
 $c->wait_until('it is merged', sub { $c->ask($c->node(2), 'SELECT (SELECT count(*) FROM visits) + (SELECT count(*) FROM quorum.conflicts)') });
 $c->settle;
-$c->tables_equal([qw(audit visits)], 'all members have such rows');
+is($c->ask($c->node(2), 'SELECT a.rel, mention, v.rel, rels FROM audit a, visits v'),
+	'private.secret|(1,{private.secret})|private.secret|{private.secret}', 'the other member has such rows');
 
 # --- a join, after names were overloaded, and while what rows name is dropped ---
 
