@@ -195,7 +195,7 @@ read_on_the_third_member_still_takes_one_round_trip(void)
 
 /* The entry is lost, and another one gets its index. */
 static void
-offer_ends_with_its_term(void)
+overwrite_offered_entry(bool with_void_offer)
 {
 	uint64_t	index;
 	RaftMsg		append = message(RAFT_MSG_APPEND, 3, 2, 0);
@@ -206,10 +206,24 @@ offer_ends_with_its_term(void)
 	append.log_term = raft_term(core(2));
 	append.term = append.log_term + 1;
 	append.index = index - 1;
+	append.hint = with_void_offer ? index + 1 : 0;
 	append.entries = entries_of(index, TERMS((int) append.term), &append.nentries);
 	inject(2, append);
 	release_disk(2);
 	CHECK(commit_of(2) < index);
+}
+
+static void
+offer_ends_with_its_term(void)
+{
+	overwrite_offered_entry(false);
+}
+
+/* An offer beyond the entries that came with it is ignored, and so does not replace the old one. */
+static void
+offer_ends_although_none_replaces_it(void)
+{
+	overwrite_offered_entry(true);
 }
 
 /* The follower's disk has only a part of what is offered, and that is of an earlier term. */
@@ -242,6 +256,7 @@ const Test	tests_early_commit[] = {
 	TEST(read_on_the_leader_sees_an_early_commit),
 	TEST(read_on_the_third_member_still_takes_one_round_trip),
 	TEST(offer_ends_with_its_term),
+	TEST(offer_ends_although_none_replaces_it),
 	TEST(P05_early_commit_counts_only_its_own_term),
 	{NULL, NULL}
 };

@@ -624,8 +624,10 @@ P40_smaller_quorum_completes_the_round(void)
 	read_index(1, 1);
 	settle();
 	CHECK(!read_done(1, 1));	/* 1 and 2 of four */
+	hold_disk(1);
 	change(1, IDS(1, 2, 3), 0);
 	CHECK(read_ok(1, 1));		/* at once: the round is answered by a majority of three */
+	release_disk(1);
 	settle();
 	CHECK(commit_of(1) == last_of(1));
 }
