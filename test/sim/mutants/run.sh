@@ -52,7 +52,7 @@ hunt()
 		gcc -o "$build/sim" $(ls "$objects"/*.o | grep -v "/$1\$") "$build/mutant.o" &&
 			nice "$build/sim" hunt "$seeds" "$2"
 	else
-		gcc -I"$src" -I"$sim" -o "$build/tests" "$sim"/../log/{test_*,disk_env}.c "$objects"/sim_{disk,rand}.o \
+		gcc -I"$src" -I"$sim" -I"$sim/../tools" -o "$build/tests" "$sim"/../log/{test_*,disk_env}.c "$sim"/../tools/cases.c "$objects"/sim_{disk,rand}.o \
 			$(ls "$objects"/lib_*.o | grep -v "/$1\$") "$build/mutant.o" &&
 			"$build/tests" "$2" | grep -m 1 "^FAILED $2" || { echo "SURVIVED $2"; false; }
 	fi
