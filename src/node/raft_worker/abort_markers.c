@@ -10,6 +10,7 @@
  */
 #include "postgres.h"
 
+#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 #define MARKER_BUCKETS	256

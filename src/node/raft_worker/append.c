@@ -8,6 +8,7 @@
  */
 #include "postgres.h"
 
+#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 /*

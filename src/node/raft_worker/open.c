@@ -26,6 +26,7 @@
 
 #include "compat.h"
 #include "node/own_address.h"
+#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 #include "node/version.h"

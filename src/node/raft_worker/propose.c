@@ -29,6 +29,7 @@
 #include "compat.h"
 #include "entry/held.h"
 #include "entry/recheck.h"
+#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 #define RETRY_US		INT64CONST(5000)

@@ -16,6 +16,7 @@
 
 #include "miscadmin.h"
 
+#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 #define LOAD_MAX_ENTRIES	4096

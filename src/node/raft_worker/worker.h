@@ -943,13 +943,6 @@ extern void remote_drop(Worker *w);
 extern void ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 								uint8 type, const void *data, Size len, RaftBuf *buf);
 
-/* abort_markers.c */
-extern void xact_status_note_marker(Worker *w, RaftXactId xact_id, uint64 index);
-extern void xact_status_truncated(Worker *w, uint64 from);
-extern bool xact_status_is_aborted(const Worker *w, RaftXactId xact_id);
-extern uint64 abort_marker_index(RaftXactId xact_id);
-extern bool abort_markers_have_room(int most);
-
 /* ---------- worker.c ---------- */
 
 /* Background worker entry point. */

@@ -33,6 +33,7 @@
 #include "miscadmin.h"
 #include "node/timeouts.h"
 
+#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 #define ASK_AGAIN_US	INT64CONST(30000)
