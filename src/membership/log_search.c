@@ -80,8 +80,8 @@ static bool
 search_arrived(uint64 *index, uint64 last, uint32 table_id)
 {
 	RlogReader *reader = log_search_open();
-	uint64		known = node_known_commit_index();
-	uint64		committed = Min(last, known);
+	uint64		durable = node_durable_commit_index();
+	uint64		committed = Min(last, durable);
 	char		error[RLOG_ERROR_LEN];
 	RlogRecord	entry;
 	bool		found = false;

@@ -81,7 +81,7 @@ skip_is_ordered(uint64 index)
 	static uint64 searched;
 	static bool ordered;
 	static RlogReader *reader = NULL;
-	uint64		last = node_known_commit_index();
+	uint64		last = node_durable_commit_index();
 	RlogRecord	entry;
 	char		error[RLOG_ERROR_LEN];
 
@@ -224,7 +224,7 @@ read_changed_tables(uint64 index, bool everywhere)
 	RlogRecord	entry;
 	WsReader	rd;
 
-	if (reader == NULL || rlog_reader_get(reader, index, node_known_commit_index(), &entry, error) != RLOG_OK)
+	if (reader == NULL || rlog_reader_get(reader, index, node_durable_commit_index(), &entry, error) != RLOG_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("could not read entry " UINT64_FORMAT " of the log", index),

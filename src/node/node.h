@@ -153,6 +153,9 @@ extern int	node_member_major(const char *name);	/* its major version; ours
 extern int	node_other_members(uint32 ids[NODE_MAX_MEMBERS]);	/* returns their number */
 extern uint64 node_known_commit_index(void);	/* may be ahead of
 												 * node_commit_index() */
+
+/* How far the log's files may be read. Beyond that they can hold entries that are being replaced. */
+extern uint64 node_durable_commit_index(void);
 extern bool node_cluster_id(pg_uuid_t *id); /* false: none, or not known yet */
 
 /*

@@ -232,6 +232,7 @@ typedef struct NodeShared
 	pg_atomic_uint64 max_loop_us;	/* survives a restart of the worker */
 	pg_atomic_uint64 raft_term;
 	pg_atomic_uint64 raft_commit;	/* may be ahead of commit_index */
+	pg_atomic_uint64 durable_commit;	/* between the two */
 	pg_atomic_uint64 raft_last;
 	pg_atomic_uint32 client_seen;	/* set by sessions, cleared by the Raft
 									 * worker (pacing.c) */

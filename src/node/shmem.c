@@ -120,6 +120,7 @@ node_shmem_init(void)
 	pg_atomic_init_u64(&node_shared->max_loop_us, 0);
 	pg_atomic_init_u64(&node_shared->raft_term, 0);
 	pg_atomic_init_u64(&node_shared->raft_commit, 0);
+	pg_atomic_init_u64(&node_shared->durable_commit, 0);
 	pg_atomic_init_u64(&node_shared->raft_last, 0);
 	pg_atomic_init_u32(&node_shared->client_seen, 0);
 	pg_atomic_init_u64(&node_shared->gathered, 0);
@@ -474,6 +475,12 @@ node_known_commit_index(void)
 {
 	return node_shared ? Max(pg_atomic_read_u64(&node_shared->raft_commit),
 							 pg_atomic_read_u64(&node_shared->applied_index)) : 0;
+}
+
+uint64
+node_durable_commit_index(void)
+{
+	return node_shared ? Max(pg_atomic_read_u64(&node_shared->durable_commit), node_commit_index()) : 0;
 }
 
 bool

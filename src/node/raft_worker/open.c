@@ -321,7 +321,7 @@ create_core(Worker *w)
 			worker_halt(w, "stopped", 2 * INT64CONST(1000000), "out of memory");
 		return false;
 	}
-	w->committed = Min(raft_commit_index(w->raft), disk.last_index);
+	w->noted_commit = w->committed = Min(raft_commit_index(w->raft), disk.last_index);
 	return true;
 }
 

@@ -53,6 +53,7 @@ status_progress(Worker *w)
 	}
 	store_if_changed(&node_shared->log_first, rlog_first_index(w->log));
 	store_if_changed(&node_shared->raft_commit, raft_commit_index(w->raft));
+	store_if_changed(&node_shared->durable_commit, w->committed);
 	store_if_changed(&node_shared->raft_term, raft_term(w->raft));
 }
 

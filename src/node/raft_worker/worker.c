@@ -29,6 +29,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
+#include "lib/wait_point.h"
 #include "node/formation.h"
 #include "node/node.h"
 #include "node/raft_worker/new_address.h"
@@ -265,6 +266,8 @@ worker_iterate(Worker *w)
 {
 	w->now_us = node_monotonic_us();
 	w->late_us = w->awake_us != 0 ? w->now_us - w->awake_us : 0;
+	if (WAIT_POINT_IS_SET("commit-learned") && w->state == WORKER_RUNNING && raft_commit_index(w->raft) > w->committed)
+		WAIT_POINT("commit-learned");
 	w->unfinished = transactions_begin_iteration(w);
 	mailbox_copy_some(w);
 	if (pacing_round_is_due(w))

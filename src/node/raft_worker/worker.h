@@ -584,6 +584,8 @@ struct Worker
 	uint32		id;
 	int64		deadline_us;	/* the core's */
 	uint64		committed;		/* and durable here */
+	uint64		noted_commit;	/* the core's, when its last output was
+								 * processed */
 	bool		needs_tablesync;	/* if so, no commits are published
 									 * (need_tablesync.c) */
 	bool		tablesync_marked;	/* the marker file exists */

@@ -42,16 +42,19 @@
 
 /* ---------- what can be said here ---------- */
 
-/* From this member's log alone; 0: nothing. */
+/*
+ * From this member's log alone; 0: nothing. The core's own commit index would not do: one message
+ * can raise it and replace entries, which we go on finding until ready_process() has run.
+ */
 static XactStatus
 from_log(Worker *w, RaftXactId xact_id)
 {
 	uint64		index = transaction_find(xact_id);
 
 	if (index != 0)
-		return index <= raft_commit_index(w->raft) ? XACT_STATUS_COMMITTED : XACT_STATUS_IN_PROGRESS;
+		return index <= w->noted_commit ? XACT_STATUS_COMMITTED : XACT_STATUS_IN_PROGRESS;
 	index = abort_marker_index(xact_id);
-	if (index != 0 && index <= raft_commit_index(w->raft))
+	if (index != 0 && index <= w->noted_commit)
 		return XACT_STATUS_ABORTED;
 	return 0;
 }
