@@ -361,6 +361,8 @@ typedef struct RaftReady
 	bool		append_pending; /* raft_append_done() is wanted */
 	uint64_t	commit_first;	/* 0: nothing; committed and durable here */
 	uint64_t	commit_last;
+	uint64_t	known_commit;	/* with these writes the log is final up to
+								 * here; 0: no news */
 	const RaftLoad *loads;
 	size_t		nloads;
 	const RaftRead *reads;

@@ -195,6 +195,7 @@ raft_take_ready(Raft *r, RaftReady *out)
 	raft_flush_reads(r);
 
 	hand_out_writes(r, out);
+	out->known_commit = r->hard.commit;
 	more = hand_out_commits(r, out);
 	evict_entries(r);
 

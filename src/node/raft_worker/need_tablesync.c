@@ -155,9 +155,16 @@ tablesync_position(Worker *w, int procno, RaftXactId xact_id, uint64 index)
 static RaftStatus
 tablesync_install(Worker *w, uint64 index, uint64 term, const RaftConf *conf)
 {
+	RaftStatus	status;
+
 	if (index <= raft_commit_index(w->raft))
 		return index + 1 >= rlog_first_index(w->log) ? RAFT_OK : RAFT_INVALID;
-	return raft_installed(w->raft, index, term, conf, w->now_us);
+	status = raft_installed(w->raft, index, term, conf, w->now_us);
+
+	/* We now acknowledge entries that we have not seen, so a refusal would prove nothing. */
+	if (status == RAFT_OK)
+		pending_jump(w, index);
+	return status;
 }
 
 static bool

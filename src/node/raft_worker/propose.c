@@ -427,7 +427,7 @@ propose_forward(Worker *w, Pending *p, uint32 leader)
 		message.xact_id = p->xact_id;
 		message.age_us = w->now_us - p->taken_us;
 		message.is_repeated = p->was_forwarded;
-		p->was_forwarded = true;
+		p->was_forwarded = p->exposed = true;
 		clock_message_timestamp(&timestamp);
 		message.timestamp = from_hlc(timestamp);
 		Assert(message_bound(wire_format(WIRE_FORWARD)) <= FORWARD_FIELDS);

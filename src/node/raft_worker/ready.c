@@ -292,7 +292,7 @@ ready_process(Worker *w)
 			peer_send_raft(w, &out.msgs[i]);
 		if (!write_log(w, &out))
 			return;
-		w->noted_commit = raft_commit_index(w->raft);
+		w->noted_commit = Max(w->noted_commit, out.known_commit);
 		if (out.commit_first != 0)
 		{
 			NODE_ASSERT(out.commit_first <= out.commit_last);
