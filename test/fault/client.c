@@ -58,7 +58,7 @@ void
 begin_record(Client *c)
 {
 	c->verdict = V_OK;
-	c->warned = false;
+	c->warned = c->resolved = false;
 	c->state[0] = '\0';
 	c->begin_us = now_us();
 }
@@ -91,6 +91,12 @@ end_record(Client *c, const char *isolation, const char *ops)
 	{
 		c->process = atomic_fetch_add(&processes, 1);
 		disconnect(c);
+	}
+	/* The session's token lacks that commit (doc/using/consistency.md), so the session ends. */
+	if (c->resolved && c->verdict == V_OK)
+	{
+		disconnect(c);
+		c->session = -1;
 	}
 }
 

@@ -85,6 +85,7 @@ typedef struct Client
 	char		token[512];		/* quorum.causal_token; "" */
 	bool		applied_all;	/* so writes this session */
 	bool		warned;			/* since the transaction began */
+	bool		resolved;		/* the verdict came from quorum.xact_status() */
 	int64_t		begin_us;		/* of the transaction under way */
 	Verdict		verdict;
 	char		state[6];		/* SQLSTATE of what went wrong */

@@ -286,5 +286,5 @@ resolve(Client *c, const char *transaction_token)
 			usleep(RESOLVE_US);
 	}
 	/* what the answer said about the application is lost with it */
-	c->warned = true;
+	c->warned = c->resolved = true;
 }
