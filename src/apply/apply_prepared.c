@@ -546,7 +546,7 @@ prepared_work(void)
 		return LONG_MAX;
 	if (!node_is_member() || repair_wanted_here() || repair_covers_any(node_applied_index() + 1))
 		return RETRY_US / 1000;
-	if (tablesync_is_passing() || node_applied_index() < resume_index)
+	if (tablesync_is_passing() || node_applied_index() < Min(resume_index, node_commit_index()))
 		return DELAY_US / 1000; /* a session that commits that entry does not wake us */
 	if (must_read_table)
 		read_table();

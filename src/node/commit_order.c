@@ -269,6 +269,14 @@ node_forget_progress(void)
 		pg_atomic_write_u64(&node_shared->commits[i].index, 0);
 }
 
+/* See node.h. */
+void
+node_unpublish_after(uint64 last)
+{
+	if (pg_atomic_read_u64(&node_shared->commit_index) > last)
+		pg_atomic_write_u64(&node_shared->commit_index, last);
+}
+
 uint64
 node_committing_index(void)
 {
@@ -396,14 +404,18 @@ node_wait_state(int procno)
 }
 
 bool
-node_anyone_waits(void)
+node_anyone_waits_to_commit(void)
 {
-	if (pg_atomic_read_u64(&node_shared->wait_least) != PG_UINT64_MAX)
-		return true;
 	for (int i = 0; i < MaxBackends; i++)
 		if (node_wait_state(i) == NODE_WAIT_COMMIT_ORDER)
 			return true;
 	return false;
+}
+
+bool
+node_anyone_waits(void)
+{
+	return pg_atomic_read_u64(&node_shared->wait_least) != PG_UINT64_MAX || node_anyone_waits_to_commit();
 }
 
 /* ---------- the apply worker's side ---------- */

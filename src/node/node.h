@@ -375,6 +375,7 @@ extern NodeWaitState node_wait_state(int procno);
  * Lock-free, so the result may be stale.
  */
 extern bool node_anyone_waits(void);
+extern bool node_anyone_waits_to_commit(void);
 
 /* ---------- statuses of transactions (xact_status_wait.c, xact_status_sql.c) ---------- */
 
@@ -538,7 +539,6 @@ extern NodeTablesyncSource *node_tablesync_sources(int *count);
  */
 extern bool node_tablesync_may_adopt(void);
 extern uint64 node_tablesync_term(uint64 index);
-extern void node_tablesync_adopted(void);
 
 /* Is this a halted server that may rejoin with its existing tables? */
 extern bool node_has_former_tables(void);
@@ -583,6 +583,9 @@ extern void node_join(const char *address, const char *token, bool replace, Raft
  * at 1.
  */
 extern void node_forget_progress(void);
+
+/* Another log continues after this entry: forget what the previous one has published beyond it. */
+extern void node_unpublish_after(uint64 last);
 
 /*
  * node_leave() removes this member and returns once that is committed.

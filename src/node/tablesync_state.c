@@ -149,13 +149,6 @@ node_tablesync_may_adopt(void)
 	return pg_atomic_read_u32(&node_shared->tablesync_wanted) == 2;
 }
 
-/* Forget what was published from the previous log. */
-void
-node_tablesync_adopted(void)
-{
-	pg_atomic_write_u64(&node_shared->commit_index, pg_atomic_read_u64(&node_shared->applied_index));
-}
-
 /* Prefer followers, since the leader is busier; then the most advanced. */
 static int
 compare_sources(const void *a, const void *b)

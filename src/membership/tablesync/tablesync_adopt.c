@@ -63,7 +63,7 @@ tablesync_adopt(TablesyncSource *source)
 	tablesync_begin();
 	unverified_note_copy();
 	tablesync_end();
-	node_tablesync_adopted();
+	node_unpublish_after(node_applied_index());
 	node_tablesync_loaded(&point);
 	node_tablesync_done(&point);
 	return true;

@@ -189,6 +189,14 @@ snapshot_has_log(uint64 applied, uint64 *last)
 	return continues;
 }
 
+/* Is a process at work on a published entry, which the new log may lack? */
+static bool
+may_commit_after(uint64 last)
+{
+	return node_commit_index() > last &&
+		(pg_atomic_read_u64(&node_shared->apply_busy_index) != 0 || node_anyone_waits_to_commit());
+}
+
 /* last: the entry that the new cluster begins behind. */
 static bool
 may_force(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole, uint64 *last, bool *tables_count)
@@ -202,7 +210,7 @@ may_force(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole, uint
 	if (w->state != WORKER_RUNNING && !w->may_join_again)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server takes no part in a cluster%s%s", w->detail[0] ? ": " : "", w->detail);
-	else if (w->state != WORKER_RUNNING && (!ready || applied < pg_atomic_read_u64(&node_shared->commit_index)))
+	else if (w->state == WORKER_RUNNING ? may_commit_after(*last) : !ready || applied < node_commit_index())
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server still applies entries of its log: try again");
 	else if (w->state == WORKER_RUNNING && (raft_has_quorum(w->raft, w->now_us) || majority_is_up(w)))
@@ -213,6 +221,9 @@ may_force(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole, uint
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this member's tables are incomplete: %s",
 					   w->state == WORKER_RUNNING ? w->detail : "they were in the middle of a table sync");
+	else if (!*tables_count && rlog_durable_index(w->log) < *last)
+		answer_request(w, procno, xact_id, ERRCODE_IO_ERROR,
+					   "this member's log has entries that are not on disk yet: the disk is slow or full");
 	else
 		return true;
 	return false;
@@ -269,6 +280,7 @@ force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole)
 		answer_request(w, procno, xact_id, ERRCODE_IO_ERROR, "the log could not be changed: %s", error);
 		return;
 	}
+	node_unpublish_after(last);
 	former_member_forget();
 	(void) unlink(WORKER_REMOVED_FILE);
 	worker_open(w);

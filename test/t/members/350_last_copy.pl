@@ -4,6 +4,7 @@
 # Set-up: quorum.member_kind, for the witness.
 # Set-up: quorum.max_log_size, so that a member falls behind the log.
 # Set-up: max_prepared_transactions, for one that holds a table at the source.
+# Set-up: quorum.debug_apply_hold, for commits that a member knows of and has not applied.
 use strict;
 use warnings;
 
@@ -34,6 +35,15 @@ sub lose_source_at
 	$c->restart($late);
 	$c->wait_held_at($late, $point);
 	$c->kill9($source);
+}
+
+sub hold_apply
+{
+	my ($value) = @_;
+
+	$late->append_conf('postgresql.conf', "quorum.debug_apply_hold = $value");
+	$late->reload;
+	$c->wait_until('the setting is read', sub { $c->ask($late, 'SHOW quorum.debug_apply_hold') eq $value });
 }
 
 sub takes_writes
@@ -163,11 +173,22 @@ is($c->ask($source, 'TABLE own ORDER BY 1'), "early\nlate", 'and the source has 
 $c->restart($witness);
 $c->settle;
 $c->ddl(q(SELECT quorum.alter_member('n2', kind => 'read_only')));
-miss('DROP TABLE item');
-lose_source_at('catch-up-saving');
+$c->hold_at($late, 'catch-up-saving');
+$c->leave_behind($late, sub { $source->safe_psql($db, 'DROP TABLE item') }, sub {
+	$c->settle;
+	hold_apply('on');
+	$source->safe_psql($db, 'BEGIN; UPDATE item SET more = more + 1; COMMIT;' x 20);
+	$c->wait_until('it knows of those commits', sub { $c->ask($late, 'SELECT commit_index >= applied_index + 20 FROM quorum.status') eq 't' });
+	$c->pause($late);
+});
+$c->resume($late);
+$c->wait_held_at($late, 'catch-up-saving');
+$c->kill9($source);
 $witness->stop('immediate');
 $c->release_at($late, 'catch-up-saving');
 $c->comes_to_be($late, 'SELECT quorum.force_new_cluster() IS NOT NULL', 't', 'it can be forced to go on with its old rows');
+hold_apply('off');
 takes_writes('alone');
+is($c->ask($late, 'SELECT max(more), bool_and(applied_index <= last_index) FROM item, quorum.status'), '8|t', 'and without what it had not applied');
 
 done_testing();

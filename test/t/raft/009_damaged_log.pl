@@ -304,6 +304,22 @@ $c->settle(@others);
 $c->tables_equal('t', 'metadata gone: their tables are equal', @others);
 is($others[0]->safe_psql($db, "SELECT count(*) FROM t WHERE id BETWEEN 1 AND $n"), $n, 'and hold every acknowledged row');
 
+# --- damage in an entry that the tables do not have yet, and the others are lost ---
+
+$victim = $others[0];
+$applier = $victim->safe_psql($db, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'");
+$has = $victim->safe_psql($db, 'SELECT last_index FROM quorum.status');
+kill 'STOP', $applier;
+write_rows($others[1], 20, 'the last copy');
+$c->wait_until('the log has it', sub { $c->ask($victim, "SELECT commit_index >= $has + 20 FROM quorum.status") eq 't' });
+$c->kill9($others[1]);
+($wanted) = grep { $_->{len} > 100 && $_->{index} > $has + 5 } records($victim);
+overwrite($wanted->{file}, $wanted->{at} + 80, 'rotten');
+kill 'CONT', $applier;
+ok($c->log_matches($victim, qr/the log of this member is damaged at entry $wanted->{index}\n/), 'the last copy: its log is cut');
+$c->comes_to_be($victim, 'SELECT quorum.force_new_cluster() IS NOT NULL', 't', 'it is forced');
+$c->comes_to_be($victim, 'INSERT INTO t VALUES (-3) RETURNING id', -3, 'and takes writes, though it knew of later commits');
+
 for my $node ($c->nodes)
 {
 	unlike(slurp_file($node->logfile), qr/PANIC|TRAP:|was terminated by signal (?:6|11)/,
