@@ -624,7 +624,8 @@ sub run
 	$c->node(1)->safe_psql($DB, join ';', map { "DELETE FROM $_" } grep { !/bank|pair/ } @TABLES);
 	$_->safe_psql($DB, 'DELETE FROM quorum.register') for $c->alive;
 	$c->settle;
-	# a server that is killed may show for a while what it showed before
+	# or one that is killed, and then cannot open its log, shows the rows of the last run
+	$_->safe_psql($DB, 'CHECKPOINT') for $c->alive;
 	my @served = $self->data_nodes;
 	for (1 .. $args{idle} // 0)
 	{
