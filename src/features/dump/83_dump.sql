@@ -256,7 +256,7 @@ END
 $$;
 
 CREATE FUNCTION quorum.finish_restore() RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
 	unknown text := (SELECT min(kind) FROM quorum._restored
 		WHERE kind NOT IN ('tokens', 'database', 'schema', 'table', 'fence', 'register', 'saga', 'steps'));

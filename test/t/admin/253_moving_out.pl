@@ -141,6 +141,10 @@ is(join(' ', $failure, sort keys %ran_as), ' app', 'finish_restore() runs the co
 is($l->safe_psql($db, "$warns; SELECT quorum.advisory_lock('k') > $last; SELECT count(*) FROM quorum.tables WHERE is_asynchronous"),
 	"0\nt\n1", 'tokens go on a second time');
 
+# JIT would take seconds for each ordinary table.
+is($l->safe_psql($db, q(INSERT INTO quorum.dump VALUES ('database', '{"ordinary": ["public.batch"]}');
+	SELECT FROM quorum.finish_restore(); SELECT pg_read_file('/proc/self/maps') ~ 'llvmjit')), 'f', 'it compiles no query');
+
 like(($later->try_sql($l, q(INSERT INTO quorum.dump VALUES ('table', '{"name": "public.likes", "asynchronous": true, "merge_function": "public.gone"}');
 	SELECT quorum.finish_restore())))[2], qr/WARNING.*merge function public.gone/, 'a merge function that was dropped is reported');
 
