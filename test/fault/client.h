@@ -167,6 +167,8 @@ extern void forget_held(Held *list, int *n, int at);
 
 /* The answer to a release: of this grant, or of a key that is not held. Ends the record. */
 extern void record_released(Client *c, const Held *held, PGresult *res, char *ops);
+extern const char *mark_sql(const Client *c);
+extern void note_not_acquired(Client *c, int key, bool shared);
 extern void record_not_held(Client *c, PGresult *res, char *ops);
 extern bool lease_open(Client *c, int ttl_ms, char *ops);
 extern void lease_renew(Client *c, char *ops);

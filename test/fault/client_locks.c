@@ -141,6 +141,38 @@ note_held(Client *c, int key, char kind, int64_t token)
 	};
 }
 
+/* To follow an acquisition in the select list: it leaves a trace that no abort takes back. */
+const char *
+mark_sql(const Client *c)
+{
+	static _Thread_local char sql[32];
+
+	snprintf(sql, sizeof(sql), "setseed(0.%09d)", (int) (c->begin_us % 1000000000));
+	return sql;
+}
+
+/*
+ * As with pg_advisory_lock(), a statement that is canceled after the function has
+ * returned leaves the lock held, here with a token that the client never got.
+ */
+void
+note_not_acquired(Client *c, int key, bool shared)
+{
+	c->asked_key = key;
+	c->asked_shared = shared;
+	if (c->conn && strcmp(c->state, "57014") == 0)
+	{
+		char		sql[96];
+		PGresult   *res;
+
+		snprintf(sql, sizeof(sql), "SELECT random(), %s, random()", mark_sql(c));
+		res = PQexec(c->conn, sql);
+		if (PQntuples(res) != 1 || strcmp(PQgetvalue(res, 0, 0), PQgetvalue(res, 0, 2)) == 0)
+			c->verdict = V_INFO;
+		PQclear(res);
+	}
+}
+
 static void
 acquire(Client *c, char *ops)
 {
@@ -153,10 +185,10 @@ acquire(Client *c, char *ops)
 		return;
 	begin_record(c);
 	if (random_below(c, 2))
-		res = run(c, true, "SELECT quorum.advisory_lock%s(%s)", shared ? "_shared" : "", key_sql(key));
+		res = run(c, true, "SELECT quorum.advisory_lock%s(%s), %s", shared ? "_shared" : "", key_sql(key), mark_sql(c));
 	else
-		res = run(c, true, "SELECT quorum.try_advisory_lock%s(%s, '%d ms')", shared ? "_shared" : "",
-				  key_sql(key), random_below(c, 1500));
+		res = run(c, true, "SELECT quorum.try_advisory_lock%s(%s, '%d ms'), %s", shared ? "_shared" : "",
+				  key_sql(key), random_below(c, 1500), mark_sql(c));
 	if (res && PQgetisnull(res, 0, 0))
 		c->verdict = V_FAIL;
 	if (c->verdict == V_OK)
@@ -167,8 +199,7 @@ acquire(Client *c, char *ops)
 	else
 	{
 		add_op(ops, " %c:%d:?", shared ? 'K' : 'k', key);
-		c->asked_key = key;
-		c->asked_shared = shared;
+		note_not_acquired(c, key, shared);
 	}
 	PQclear(res);
 	end_record(c, "rc", ops);
@@ -189,7 +220,7 @@ acquire_many(Client *c, char *ops)
 		at += snprintf(keys + at, sizeof(keys) - at, "%sk%d", i ? "," : "",
 					   NUMBERS + (first + i) % TEXTS);
 	begin_record(c);
-	res = run(c, true, "SELECT unnest(quorum.advisory_lock_many('{%s}'))", keys);
+	res = run(c, true, "SELECT unnest(quorum.advisory_lock_many('{%s}')), %s", keys, mark_sql(c));
 	for (int i = 0; i < n; i++)
 	{
 		int			key = NUMBERS + (first + i) % TEXTS;
@@ -204,10 +235,7 @@ acquire_many(Client *c, char *ops)
 		note_held(c, key, 'k', tokens[i]);
 	}
 	if (!res)
-	{
-		c->asked_key = NUMBERS + first;
-		c->asked_shared = false;
-	}
+		note_not_acquired(c, NUMBERS + first, false);
 	PQclear(res);
 	end_record(c, "rc", ops);
 }

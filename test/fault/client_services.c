@@ -63,14 +63,14 @@ campaign(Client *c, char *ops)
 		res = run(c, true, "SELECT quorum.election_campaign('k%d', '%d', '%d ms', '%s')", key, value,
 				  wait_ms, c->lease.id);
 	else
-		res = run(c, true, "SELECT quorum.election_campaign('k%d', '%d', '%d ms')", key, value, wait_ms);
+		res = run(c, true, "SELECT quorum.election_campaign('k%d', '%d', '%d ms'), %s", key, value, wait_ms, mark_sql(c));
 	if (res && PQgetisnull(res, 0, 0))
 		c->verdict = V_FAIL;
 	if (c->verdict != V_OK)
 	{
 		add_op(ops, " %c:%d:? w:%d:%d", leased ? 'g' : 'k', key, key, value);
 		if (!leased)
-			c->asked_key = key;
+			note_not_acquired(c, key, false);
 	}
 	else
 	{
