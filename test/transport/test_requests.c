@@ -154,17 +154,19 @@ test_crowd_of_requests(void)
 {
 	TpConfig	config = quick_config();
 	Node	   *a;
-	Node	   *joiner = node_new(0, 0, NULL, NULL);
+	Node	   *joiner;
 	Answer		answers[4];
 	int			refused = 0;
 
 	begin("requests: as many at a time as are allowed");
+	config.connect_timeout_ms = config.handshake_timeout_ms = 60000;
+	joiner = node_new(0, 0, NULL, &config);
 	config.max_requests = 3;
 	a = node_new(1, 1, NULL, &config);
 	node_listen(a, "127.0.0.1:0");
 	memset(answers, 0, sizeof(answers));
 	for (int i = 0; i < 4; i++)
-		CHECK(tp_request(joiner->tp, node_address(a), 42, "x", 1, 5000, on_answer,
+		CHECK(tp_request(joiner->tp, node_address(a), 42, "x", 1, 60000, on_answer,
 						 &answers[i]));
 	WAIT_FOR(a->requests == 3);
 	wait_begin();

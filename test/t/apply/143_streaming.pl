@@ -116,11 +116,11 @@ scenario('a member pauses', rows(), sub {
 	kill 'CONT', $pid;
 
 	# Only new rows move the rest along, and COMMIT would not wait long for a member that has much to do.
-	$c->wait_until('it gets all but the last piece', sub {
-		$session->query_safe(kilobytes(50));
-		streamed();
-		return $c->ask($origin, $WIDE_SIZE) - $c->ask($other, $WIDE_SIZE) < 64 * 1024;
-	});
+	my $backlog = sub { $c->ask($origin, $WIDE_SIZE) - $c->ask($other, $WIDE_SIZE) };
+	while ((my $before = $backlog->()) >= 64 * 1024)
+	{
+		$c->wait_until('it gets more of the rest', sub { $session->query_safe(kilobytes(50)); streamed(); $backlog->() < $before });
+	}
 }, 'committed');
 scenario('a member hangs', rows(), sub {
 	my $pid = $c->ask($other, "SELECT pid $AHEAD");

@@ -8,6 +8,7 @@
 use strict;
 use warnings;
 
+use Links;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -15,6 +16,7 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 2, wait_points => 1, faults => 1, conf => "quorum.max_log_size = '16MB'\nmax_prepared_transactions = 2\n");
 my $witness = $c->add_node(conf => "quorum.member_kind = witness\n");
+my $links = Links->new($c);
 my ($source, $late) = $c->found->nodes;
 my $saved = $late->data_dir . '/pg_quorum/saved_copy';
 
@@ -179,9 +181,9 @@ $c->leave_behind($late, sub { $source->safe_psql($db, 'DROP TABLE item') }, sub 
 	hold_apply('on');
 	$source->safe_psql($db, 'BEGIN; UPDATE item SET more = more + 1; COMMIT;' x 20);
 	$c->wait_until('it knows of those commits', sub { $c->ask($late, 'SELECT commit_index >= applied_index + 20 FROM quorum.status') eq 't' });
-	$c->pause($late);
+	$links->where('refuse', sub { grep { $_ == $late } @_ });
 });
-$c->resume($late);
+$links->mend;
 $c->wait_held_at($late, 'catch-up-saving');
 $c->kill9($source);
 $witness->stop('immediate');
@@ -190,5 +192,6 @@ $c->comes_to_be($late, 'SELECT quorum.force_new_cluster() IS NOT NULL', 't', 'it
 hold_apply('off');
 takes_writes('alone');
 is($c->ask($late, 'SELECT max(more), bool_and(applied_index <= last_index) FROM item, quorum.status'), '8|t', 'and without what it had not applied');
+$links->stop;
 
 done_testing();
