@@ -33,12 +33,37 @@ judge_order(const History *h, Map *last, const Txn *t, int kind)
 	*at = (int) (t - h->txns);
 }
 
+/*
+ * A campaign that is given up may be granted all the same, and is then released at
+ * once (lock.h). So each one that has failed accounts for one token.
+ */
+static bool
+was_given_up(const History *h, Map *used, const Txn *seen)
+{
+	const Op   *op = &seen->ops[0];
+
+	for (int i = 0; i < h->count; i++)
+	{
+		const Txn  *t = &h->txns[i];
+
+		if (t->outcome == OUT_FAIL && t->nops >= 2 && t->ops[1].kind == 'w' && t->ops[1].key == op->key &&
+			t->begin_us <= seen->end_us && map_get(used, i, 0) < 0)
+		{
+			*map_at(used, i, 0) = 1;
+			return true;
+		}
+	}
+	return false;
+}
+
 void
 check_election(const History *h, const CheckOptions *o)
 {
 	Grants	   *g = grants_build(h);
 	Map		   *values = map_new(); /* (election, value) -> campaign */
 	Map		   *last = map_new();
+	Map		   *used = map_new();	/* failed campaigns that account for a token */
+	Map		   *given_up = map_new();	/* (election, token) */
 
 	(void) o;
 	for (int i = 0; i < h->count; i++)
@@ -58,11 +83,17 @@ check_election(const History *h, const CheckOptions *o)
 			op->values[0] == NIL)
 			continue;
 		judge_order(h, last, t, op->kind == 'y');
-		if (!grants_find(g, op->key, op->values[0]) && map_get(g->unknown, op->key, 0) < 0)
+		if (!grants_find(g, op->key, op->values[0]) && map_get(g->unknown, op->key, 0) < 0 &&
+			map_get(given_up, op->key, op->values[0]) < 0)
 		{
-			anomaly("phantom", "election %lld: nobody was elected with token %lld",
-					(long long) op->key, (long long) op->values[0]);
-			anomaly_line(t, "");
+			if (was_given_up(h, used, t))
+				*map_at(given_up, op->key, op->values[0]) = i;
+			else
+			{
+				anomaly("phantom", "election %lld: nobody was elected with token %lld",
+						(long long) op->key, (long long) op->values[0]);
+				anomaly_line(t, "");
+			}
 		}
 		if (op->kind != 'v' || op->values[1] == NIL)
 			continue;
