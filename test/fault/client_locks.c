@@ -243,6 +243,9 @@ acquire_many(Client *c, char *ops)
 void
 record_released(Client *c, const Held *held, PGresult *res, char *ops)
 {
+	/* A cancel may come before the release or after it. */
+	if (!res && strcmp(c->state, "57014") == 0)
+		c->verdict = V_INFO;
 	add_op(ops, " %c:%d:%lld", res && strcmp(PQgetvalue(res, 0, 0), "f") == 0 ? 'x' : 'u',
 		   held->key, (long long) held->token);
 	PQclear(res);
