@@ -402,8 +402,8 @@ raft_log_reserve_handout(RaftLog *log)
  * bytes: of the entries that are handed out. Writing much takes its time on a disk
  * that works: 10 bytes a microsecond are allowed for, 10 MB/s.
  */
-void
-raft_log_push_handout(RaftLog *log, uint64_t term, int64_t now_us, uint64_t bytes)
+uint64_t
+raft_log_push_handout(RaftLog *log, int64_t now_us, uint64_t bytes)
 {
 	RaftHandout *h;
 	int64_t		at_us = now_us;
@@ -413,17 +413,16 @@ raft_log_push_handout(RaftLog *log, uint64_t term, int64_t now_us, uint64_t byte
 	if (log->nout > 0)
 	{
 		h = &log->out[log->out_head + log->nout - 1];
-		RAFT_ASSERT(h->term <= term);
+		RAFT_ASSERT(h->id == log->last_out_id);
 		RAFT_ASSERT(h->upto <= log->handed);
-		if (h->term == term && h->index == log->handed && h->upto == h->index)
-			return;
 		at_us = h->at_us > now_us ? h->at_us : now_us;
 	}
 	h = &log->out[log->out_head + log->nout];
-	h->term = term;
-	h->index = h->upto = log->handed;
+	h->id = ++log->last_out_id;
+	h->upto = log->handed;
 	h->at_us = at_us + (int64_t) (bytes / 10);
 	log->nout++;
+	return h->id;
 }
 
 void
@@ -433,48 +432,18 @@ raft_log_drop_handouts(RaftLog *log)
 }
 
 bool
-raft_log_durable(RaftLog *log, uint64_t term, uint64_t index, bool *again)
+raft_log_durable(RaftLog *log, uint64_t id)
 {
-	size_t		i = 0;
-	bool		clamped;
-
-	*again = false;
-	while (i < log->nout && (log->out[log->out_head + i].term != term ||
-							 log->out[log->out_head + i].index != index))
-		i++;
-	if (i == log->nout)
+	if (log->nout == 0 || id < log->out[log->out_head].id || id > log->last_out_id)
 		return false;
-
-	/* whatever was handed out before it is durable as well */
-	for (size_t j = 0; j <= i; j++)
+	while (log->nout > 0 && log->out[log->out_head].id <= id)
 	{
-		RaftHandout *h = &log->out[log->out_head + j];
+		RaftHandout *h = &log->out[log->out_head++];
 
-		RAFT_ASSERT(h->upto <= log->handed);
-		RAFT_ASSERT(h->upto <= h->index);
-		if (h->upto > log->stable)
-			log->stable = h->upto;
-	}
-	clamped = log->out[log->out_head + i].upto != index;
-	log->out_head += i + 1;
-	log->nout -= i + 1;
-
-	/*
-	 * The same name again. Not cut: says the same, done too. Cut: the log was
-	 * cut and grew to the same length within a term, and the driver may have
-	 * meant the later one; ask it again rather than guess.
-	 */
-	for (size_t j = 0; j < log->nout; j++)
-		if (log->out[log->out_head + j].term == term &&
-			log->out[log->out_head + j].index == index)
-			*again = clamped;
-	while (!clamped && log->nout > 0 && log->out[log->out_head].term == term &&
-		   log->out[log->out_head].index == index)
-	{
-		log->out_head++;
 		log->nout--;
+		RAFT_ASSERT(h->upto >= log->stable);
+		log->stable = h->upto;
 	}
-	RAFT_ASSERT(clamped || log->stable >= index);
 	RAFT_ASSERT(log->stable <= log->handed);
 	return true;
 }

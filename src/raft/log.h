@@ -20,14 +20,14 @@
 
 /*
  * A hand-out to the driver that is not known to be durable yet. `upto` is the
- * index reported, unless the log was cut below it meanwhile: then what is left of
- * it. So a late acknowledgement never vouches for entries that took the place
- * of the written ones (P-17).
+ * log's end at that time, unless the log was cut below it meanwhile: then what is
+ * left of it. So a late acknowledgement never vouches for entries that took the
+ * place of the written ones (P-17). Term and index cannot serve as the id: a vote
+ * and a replaced entry change neither.
  */
 typedef struct RaftHandout
 {
-	uint64_t	term;
-	uint64_t	index;
+	uint64_t	id;
 	uint64_t	upto;
 	int64_t		at_us;			/* when a slow disk has had the time to write
 								 * it */
@@ -60,6 +60,7 @@ typedef struct RaftLog
 	size_t		out_head;
 	size_t		nout;
 	size_t		out_cap;
+	uint64_t	last_out_id;
 } RaftLog;
 
 #define RAFT_ENTRY_OVERHEAD 56	/* of an entry on the wire, see codec.c */
@@ -101,16 +102,13 @@ extern void raft_log_reset(RaftLog *log, uint64_t index, uint64_t term);
 /* Forget the oldest entries above `bytes`, but only durable ones up to keep. */
 extern void raft_log_evict(RaftLog *log, uint64_t bytes, uint64_t keep);
 
-/* Hand-outs. push: room must be reserved. */
+/* Hand-outs. push: room must be reserved; returns the id, never 0. */
 extern bool raft_log_reserve_handout(RaftLog *log);
-extern void raft_log_push_handout(RaftLog *log, uint64_t term, int64_t now_us, uint64_t bytes);
+extern uint64_t raft_log_push_handout(RaftLog *log, int64_t now_us, uint64_t bytes);
 extern void raft_log_drop_handouts(RaftLog *log);
 
-/*
- * True when that hand-out was known; stable has moved then. *again: another one
- * of the same name is left, so the driver may have meant that one.
- */
-extern bool raft_log_durable(RaftLog *log, uint64_t term, uint64_t index, bool *again);
+/* True if that hand-out was pending. It and all older ones are durable then. */
+extern bool raft_log_durable(RaftLog *log, uint64_t id);
 extern bool raft_log_oldest_handout(const RaftLog *log, int64_t *at_us);
 
 #endif							/* PGQ_RAFT_LOG_H */

@@ -433,20 +433,17 @@ raft_recv(Raft *r, RaftMsg *msg, int64_t now_us)
 }
 
 void
-raft_append_done(Raft *r, uint64_t term, uint64_t index, int64_t now_us)
+raft_append_done(Raft *r, uint64_t append_id, int64_t now_us)
 {
-	bool		again;
-
 	set_now(r, now_us);
 
 	/*
-	 * An answer from before a change of term is ignored: what it stands for
-	 * is handed out again by name, with the new term (P-17).
+	 * An answer from before a change of term is ignored: the write of the new
+	 * term stands for the earlier ones, too (P-17).
 	 */
-	if (term != r->hard.term || !raft_log_durable(&r->log, term, index, &again))
+	if (!raft_log_durable(&r->log, append_id))
 		return;
-	RAFT_ASSERT(r->handed_hard.term == term);
-	r->append_again |= again;
+	RAFT_ASSERT(r->handed_hard.term == r->hard.term);
 	r->reset_unsynced = r->reset_unsynced && r->reset_index != 0;
 	if (r->fenced)
 		return;

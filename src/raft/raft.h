@@ -355,10 +355,8 @@ typedef struct RaftReady
 	size_t		nmsgs;
 	RaftMsg    *msgs_after;
 	size_t		nmsgs_after;
-	uint64_t	append_term;	/* give these to raft_append_done() when
-								 * durable */
-	uint64_t	append_index;
-	bool		append_pending; /* raft_append_done() is wanted */
+	uint64_t	append_id;		/* give it to raft_append_done() when durable;
+								 * 0: not wanted */
 	uint64_t	commit_first;	/* 0: nothing; committed and durable here */
 	uint64_t	commit_last;
 	uint64_t	known_commit;	/* with these writes the log is final up to
@@ -431,10 +429,10 @@ extern RaftStatus raft_propose_conf(Raft *r, const RaftConf *target, RaftTimesta
 									RaftXactId xact_id, uint64_t *index);
 
 /*
- * Report that the writes of the ready with this (append_term, append_index)
- * are durable.
+ * Report that the writes of the ready with this append_id, and of all
+ * earlier ones, are durable.
  */
-extern void raft_append_done(Raft *r, uint64_t term, uint64_t index, int64_t now_us);
+extern void raft_append_done(Raft *r, uint64_t append_id, int64_t now_us);
 
 /* Leader only: leave a joint configuration that was made with explicit_leave. */
 extern RaftStatus raft_leave_joint(Raft *r, RaftTimestamp timestamp, RaftXactId xact_id, uint64_t *index);

@@ -169,7 +169,6 @@ struct Raft
 	/* output */
 	RaftOutSet	sets[2];
 	unsigned	filling;		/* which set */
-	bool		append_again;	/* ask for raft_append_done once more */
 	bool		role_changed;
 	bool		conf_changed;
 };

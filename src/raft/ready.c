@@ -77,14 +77,8 @@ hand_out_writes(Raft *r, RaftReady *out)
 	r->reset_index = r->reset_term = 0;
 	r->handed_hard = out->hard;
 
-	if (out->must_sync || r->append_again)
-	{
-		raft_log_push_handout(log, r->hard.term, r->now_us, payload_bytes(out));
-		out->append_pending = true;
-		out->append_term = r->hard.term;
-		out->append_index = log->handed;
-		r->append_again = false;
-	}
+	if (out->must_sync)
+		out->append_id = raft_log_push_handout(log, r->now_us, payload_bytes(out));
 	RAFT_ASSERT(!out->must_sync || log->nout > 0);
 }
 
@@ -224,6 +218,6 @@ raft_take_ready(Raft *r, RaftReady *out)
 	RAFT_ASSERT(r->log.handed == r->log.last_index);
 	RAFT_ASSERT(out->hard.term == r->hard.term);
 	RAFT_ASSERT(out->hard.vote == r->hard.vote);
-	RAFT_ASSERT(!out->must_sync || out->append_pending);
+	RAFT_ASSERT(!out->must_sync || out->append_id != 0);
 	RAFT_ASSERT(!out->install || (out->commit_first == 0 && out->install_from != RAFT_NONE));
 }

@@ -74,8 +74,8 @@ drain(int id)
 			committed = out.commit_last;
 		deadlines[id] = out.next_deadline_us;
 		syncs += out.must_sync;
-		if (out.append_pending)
-			raft_append_done(cores[id], out.append_term, out.append_index, now_us);
+		if (out.append_id != 0)
+			raft_append_done(cores[id], out.append_id, now_us);
 		else if (out.commit_first == 0 || out.next_deadline_us > now_us)
 			break;
 	}

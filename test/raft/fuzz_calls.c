@@ -82,10 +82,8 @@ typedef struct Driver
 	uint64_t	term;
 	struct
 	{
-		uint64_t	term;
-		uint64_t	index;
+		uint64_t	id;
 		uint64_t	last;		/* the log's end, once this write is durable */
-		bool		pending;
 	}			writes[MAX_WRITES];
 	int			nwrites;
 	uint64_t	written;		/* log's end as handed out */
@@ -135,14 +133,11 @@ make_durable(Driver *d, int count)
 {
 	while (count-- > 0 && d->nwrites > 0)
 	{
-		bool		pending = d->writes[0].pending;
-		uint64_t	term = d->writes[0].term;
-		uint64_t	index = d->writes[0].index;
+		uint64_t	id = d->writes[0].id;
 
 		d->durable = d->writes[0].last;
 		memmove(d->writes, d->writes + 1, sizeof(d->writes[0]) * (size_t) --d->nwrites);
-		if (pending)
-			CORE(raft_append_done(d->r, term, index, d->now_us));
+		CORE(raft_append_done(d->r, id, d->now_us));
 	}
 }
 
@@ -176,11 +171,9 @@ take(Driver *d)
 		FUZZ_CHECK(out.entries[i].index == ++d->written);
 	FUZZ_CHECK(failed || d->written == raft_last_index(d->r));
 	FUZZ_CHECK(out.must_sync || out.nentries == 0);
-	if (out.append_pending)
+	if (out.append_id != 0)
 	{
-		d->writes[d->nwrites].pending = true;
-		d->writes[d->nwrites].term = out.append_term;
-		d->writes[d->nwrites].index = out.append_index;
+		d->writes[d->nwrites].id = out.append_id;
 		d->writes[d->nwrites].last = d->written;
 		d->nwrites++;
 	}
@@ -345,7 +338,7 @@ call(Driver *d, Program *p)
 			break;
 		case 11:
 			/* acknowledgements that nobody is owed */
-			raft_append_done(d->r, number(p, raft_term(d->r)) + 1000, 0, d->now_us);
+			raft_append_done(d->r, number(p, 0) | UINT64_C(1) << 62, d->now_us);
 			break;
 		case 12:
 			id = byte(p) % 6;

@@ -472,11 +472,10 @@ finish_write(Node *n)
 		pool_add(w->after[i]);
 	}
 	w->nafter = 0;
-	if (w->pending)
+	if (w->append_id != 0)
 	{
-		trace("  %u durable up to %llu (term %llu)", n->id,
-			  (unsigned long long) w->append_index, (unsigned long long) w->append_term);
-		raft_append_done(n->raft, w->append_term, w->append_index, now_us);
+		trace("  %u has made write %llu durable", n->id, (unsigned long long) w->append_id);
+		raft_append_done(n->raft, w->append_id, now_us);
 		oracle_after(n);
 	}
 	write_free(w);
@@ -496,9 +495,7 @@ take_writes(Node *n, const RaftReady *out)
 	w->reset_index = out->reset_index;
 	w->reset_term = out->reset_term;
 	w->truncate_from = out->truncate_from;
-	w->pending = out->append_pending;
-	w->append_term = out->append_term;
-	w->append_index = out->append_index;
+	w->append_id = out->append_id;
 	if (out->reset_index != 0)
 	{
 		trace("  %u log starts again behind %llu", n->id, (unsigned long long) out->reset_index);
@@ -531,12 +528,12 @@ take_writes(Node *n, const RaftReady *out)
 	/* term, vote and entries are never changed without must_sync */
 	CHECK(out->must_sync || (out->nentries == 0 && out->truncate_from == 0 &&
 							 out->reset_index == 0));
-	CHECK(!out->must_sync || out->append_pending);
+	CHECK(!out->must_sync || out->append_id != 0);
 	CHECK(!out->hard_changed || out->must_sync ||
 		  (out->hard.term == n->hard_out.term && out->hard.vote == n->hard_out.vote));
 	n->syncs += out->must_sync;
 	n->appends += out->nentries > 0;
-	if (!w->must_sync && !w->hard_changed && !w->pending && w->nafter == 0 && w->conf == NULL)
+	if (!w->must_sync && !w->hard_changed && w->append_id == 0 && w->nafter == 0 && w->conf == NULL)
 	{
 		write_free(w);
 		return;
@@ -579,7 +576,7 @@ take_output(Node *n)
 	n->outputs++;
 	busy = out.hard_changed || out.must_sync || out.nmsgs > 0 || out.nmsgs_after > 0 ||
 		out.nentries > 0 || out.truncate_from != 0 || out.commit_first != 0 ||
-		out.nloads > 0 || out.nreads > 0 || out.reset_index != 0 || out.append_pending;
+		out.nloads > 0 || out.nreads > 0 || out.reset_index != 0 || out.append_id != 0;
 	n->deadline_us = out.next_deadline_us;
 	n->install = out.install;
 	n->install_from = out.install_from;

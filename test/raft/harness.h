@@ -73,9 +73,7 @@ typedef struct Write
 	uint64_t	reset_term;
 	uint64_t	truncate_from;
 	Log			entries;		/* base is not used */
-	bool		pending;
-	uint64_t	append_term;
-	uint64_t	append_index;
+	uint64_t	append_id;
 	RaftConf   *conf;
 	Packet	  **after;
 	size_t		nafter;

@@ -545,6 +545,31 @@ P17_late_ack_does_not_vouch_for_the_successor(void)
 	check_converged();
 }
 
+/* A term, a vote and a replaced entry: three writes, after each of which the log has the same length. */
+static void
+P17_write_of_a_vote_does_not_vouch_for_an_entry(void)
+{
+	RaftMsg		ask = message(RAFT_MSG_VOTE, 3, 2, 3);
+
+	follower_with(TERMS(1, 2));
+	hold_disk(2);
+	jump(2 * T_US);
+	inject(2, ask);				/* refused, but the term is new */
+	ask = message(RAFT_MSG_VOTE, 1, 2, 3);
+	ask.index = ask.log_term = 2;
+	inject(2, ask);
+	CHECK(sync_one(2));
+	inject(2, append(3, 2, 3, 1, 1, 2, TERMS(3)));
+	CHECK_EQ(commit_of(2), 2);
+
+	CHECK(sync_one(2));
+	CHECK_EQ(node(2)->hard.vote, 1);
+	CHECK_EQ(log_term(&node(2)->disk, 2), 2);
+	CHECK_EQ(node(2)->applied, 1);
+	release_disk(2);
+	CHECK_EQ(node(2)->applied, 2);
+}
+
 /* Liveness half: after all those overwrites the real write is acknowledged. */
 static void
 P17_entries_are_acknowledged_in_the_end(void)
@@ -857,6 +882,7 @@ const Test	tests_replication[] = {
 	TEST(P15_longer_foreign_tail_does_not_commit),
 	TEST(P17_late_ack_of_an_overwritten_write),
 	TEST(P17_late_ack_does_not_vouch_for_the_successor),
+	TEST(P17_write_of_a_vote_does_not_vouch_for_an_entry),
 	TEST(P17_entries_are_acknowledged_in_the_end),
 	TEST(P18_prev_zero_is_not_a_match_after_compaction),
 	TEST(P18_prev_below_the_first_index),

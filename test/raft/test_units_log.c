@@ -107,12 +107,9 @@ units_log_against_an_array(void)
 			}
 			else if (x % 10 == 7)
 			{
-				bool		again;
-
 				CHECK(raft_log_reserve_handout(&log));
 				log.handed = log.last_index;
-				raft_log_push_handout(&log, term, 0, 0);
-				CHECK(raft_log_durable(&log, term, log.handed, &again));
+				CHECK(raft_log_durable(&log, raft_log_push_handout(&log, 0, 0)));
 				CHECK_EQ(log.stable, m.last);
 				raft_log_evict(&log, (x >> 8) % 2000, m.last);
 			}
@@ -152,38 +149,42 @@ grow(RaftLog *log, uint64_t term, int n)
 	}
 }
 
-static void
-hand(RaftLog *log, uint64_t term)
+static uint64_t
+hand(RaftLog *log)
 {
 	CHECK(raft_log_reserve_handout(log));
 	log->handed = log->last_index;
-	raft_log_push_handout(log, term, 0, 0);
+	return raft_log_push_handout(log, 0, 0);
 }
 
-/* P-17 at its root: the same name of two different writes. */
+/* P-17 at its root: different writes of one term that end at the same index. */
 static void
 units_P17_late_answer_does_not_vouch_for_what_came_after(void)
 {
 	RaftLog		log;
 	RaftDisk	disk = {0};
-	bool		again;
+	uint64_t	entries;
+	uint64_t	vote;
+	uint64_t	replaced;
 
 	disk.first_index = 1;
 	CHECK_EQ(raft_log_init(&log, &disk), RAFT_OK);
 	grow(&log, 4, 10);
-	hand(&log, 5);				/* (5, 10), entries of term 4 */
+	entries = hand(&log);
+	vote = hand(&log);
+	CHECK(raft_log_durable(&log, entries));
+	CHECK_EQ(log.stable, 10);
 	raft_log_truncate(&log, 8);
 	grow(&log, 5, 3);
-	hand(&log, 5);				/* (5, 10) again, 8 to 10 of term 5 */
+	replaced = hand(&log);
 
-	CHECK(raft_log_durable(&log, 5, 10, &again));
+	CHECK(raft_log_durable(&log, vote));
 	CHECK_EQ(log.stable, 7);
-	CHECK(again);				/* which one was meant has to be asked */
-	hand(&log, 5);
-	CHECK(raft_log_durable(&log, 5, 10, &again));
+	CHECK(!raft_log_durable(&log, vote));
+	CHECK_EQ(log.stable, 7);
+	CHECK(raft_log_durable(&log, replaced));
 	CHECK_EQ(log.stable, 10);
-	CHECK(!again);
-	CHECK(!raft_log_durable(&log, 5, 10, &again));
+	CHECK(!raft_log_durable(&log, replaced));
 	raft_log_free(&log);
 }
 
@@ -192,7 +193,6 @@ units_handouts_may_be_answered_together(void)
 {
 	RaftLog		log;
 	RaftDisk	disk = {0};
-	bool		again;
 	int64_t		at;
 
 	disk.first_index = 1;
@@ -200,16 +200,16 @@ units_handouts_may_be_answered_together(void)
 	for (int i = 0; i < 100; i++)
 	{
 		grow(&log, 1, 1);
-		hand(&log, 1);
+		hand(&log);
 	}
-	CHECK(raft_log_durable(&log, 1, 60, &again) && !again);
+	CHECK(raft_log_durable(&log, 60));
 	CHECK_EQ(log.stable, 60);
-	CHECK(!raft_log_durable(&log, 1, 60, &again));	/* known already */
-	CHECK(!raft_log_durable(&log, 1, 30, &again));
-	CHECK(!raft_log_durable(&log, 2, 70, &again));	/* never said */
+	CHECK(!raft_log_durable(&log, 60));	/* known already */
+	CHECK(!raft_log_durable(&log, 30));
+	CHECK(!raft_log_durable(&log, 101));	/* never said */
 	CHECK_EQ(log.stable, 60);
 	CHECK(raft_log_oldest_handout(&log, &at));
-	CHECK(raft_log_durable(&log, 1, 100, &again));
+	CHECK(raft_log_durable(&log, 100));
 	CHECK_EQ(log.stable, 100);
 	CHECK(!raft_log_oldest_handout(&log, &at));
 	raft_log_free(&log);

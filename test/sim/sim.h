@@ -240,9 +240,7 @@ typedef struct SimBatch
 	size_t		msgs_capacity;
 	bool		wanted;			/* there is something to wait for */
 	bool		writes;			/* the log has something to write */
-	bool		done_wanted;
-	uint64_t	done_term;
-	uint64_t	done_index;
+	uint64_t	append_id;
 	SimChanges	changes;
 	uint64_t	conf_index;		/* of the configuration that is saved with it */
 } SimBatch;

@@ -21,6 +21,7 @@
  *	commit-back			the commit index of a process never goes back
  *	old-term-commit		a member commits by counting only in its current term
  *	early-ack			what a member acknowledges is durable on it
+ *	not-durable			... and so is what its core takes for durable
  *	early-vote			a vote is durable before it is told
  *	match				0 <= match < next; what a leader believes matched is there
  *	forgotten			a restart finds what was acknowledged, nothing else
@@ -32,6 +33,7 @@
  *-------------------------------------------------------------------------
  */
 #include "sim.h"
+#include "raft/raft_internal.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -498,6 +500,18 @@ in_step(const SimNode *node)
 }
 
 /* After every input and every output of a core. */
+/* What the core takes for durable is on the disk, and not another entry of that index. */
+static void
+check_stable(SimWorld *world, const SimNode *node)
+{
+	const Raft *r = node->raft;
+	uint64_t	stable = r->log.stable;
+
+	SIM_CHECK(world, r->reset_unsynced || shadow_has(&node->durable, stable, raft_term_at(r, stable)),
+			  "not-durable: n%u counts on %lu/%lu, which its disk lacks", node->id, U(stable),
+			  U(raft_term_at(r, stable)));
+}
+
 void
 sim_oracle_stepped(SimWorld *world, SimNode *node)
 {
@@ -510,6 +524,7 @@ sim_oracle_stepped(SimWorld *world, SimNode *node)
 		return;
 	broken = raft_check_invariants(node->raft);
 	SIM_CHECK(world, broken == NULL, "core: n%u: %s", node->id, broken);
+	check_stable(world, node);
 	if (has_no_single_log(world))
 		return;
 	SIM_CHECK(world, !raft_is_fenced(node->raft) || node->impostor,

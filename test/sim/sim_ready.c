@@ -41,7 +41,8 @@ sim_batch_clear(SimBatch *batch)
 		raft_msg_free(&batch->msgs[i]);
 	batch->nmsgs = 0;
 	sim_changes_clear(&batch->changes);
-	batch->wanted = batch->writes = batch->done_wanted = false;
+	batch->wanted = batch->writes = false;
+	batch->append_id = 0;
 	batch->conf_index = 0;
 }
 
@@ -93,8 +94,8 @@ batch_done(SimNode *node, SimBatch *batch)
 	sim_changes_clear(&batch->changes);
 	if (batch->conf_index > node->conf_saved)
 		node->conf_saved = batch->conf_index;
-	if (batch->done_wanted)
-		raft_append_done(node->raft, batch->done_term, batch->done_index, sim_node_now(node));
+	if (batch->append_id != 0)
+		raft_append_done(node->raft, batch->append_id, sim_node_now(node));
 	sim_oracle_stepped(node->world, node);
 	for (size_t i = 0; i < batch->nmsgs; i++)
 		send_one(node, &batch->msgs[i]);
@@ -193,12 +194,8 @@ io_done(SimNode *node)
 		batch_collect(&node->next, newer.msgs, newer.nmsgs);
 		node->flying.nmsgs = 0;
 		sim_changes_move(&node->next.changes, &node->flying.changes);
-		if (newer.done_wanted)
-		{
-			node->next.done_wanted = true;
-			node->next.done_term = newer.done_term;
-			node->next.done_index = newer.done_index;
-		}
+		if (newer.append_id != 0)
+			node->next.append_id = newer.append_id;
 		if (newer.conf_index > node->next.conf_index)
 			node->next.conf_index = newer.conf_index;
 		node->next.wanted = node->next.writes = true;
@@ -337,11 +334,10 @@ write_log(SimNode *node, const RaftReady *out)
 		node->ghost_id = 0;
 		world->stats.trusted++;
 	}
-	if (out->append_pending)
+	if (out->append_id != 0)
 	{
-		node->next.wanted = node->next.done_wanted = true;
-		node->next.done_term = out->append_term;
-		node->next.done_index = out->append_index;
+		node->next.wanted = true;
+		node->next.append_id = out->append_id;
 	}
 	batch_collect(&node->next, out->msgs_after, out->nmsgs_after);
 }
@@ -377,7 +373,7 @@ take(SimNode *node)
 	raft_take_ready(node->raft, &out);
 	sim_oracle_stepped(world, node);
 	more = out.hard_changed || out.nentries > 0 || out.nmsgs > 0 || out.nmsgs_after > 0 ||
-		out.commit_first != 0 || out.nloads > 0 || out.nreads > 0 || out.append_pending ||
+		out.commit_first != 0 || out.nloads > 0 || out.nreads > 0 || out.append_id != 0 ||
 		out.truncate_from != 0 || out.reset_index != 0 || out.recovered;
 
 	for (size_t i = 0; i < out.nmsgs; i++)

@@ -28,6 +28,7 @@ static const struct
 	{"a witness keeps what only a minority has applied", 1798410087416171, 0},
 	{"a disk that was set back repeats no term, and the split is noticed", 77, 0},
 	{"a report of lost entries arrives after its sender was wiped", 1798559077472567, 12000},
+	{"the write of a vote does not vouch for an entry", 1798641322549691, 12000},
 };
 
 #endif							/* SIM_REGRESSIONS_H */

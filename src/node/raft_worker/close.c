@@ -17,7 +17,8 @@ io_batch_clear(IoBatch *batch)
 	for (size_t i = 0; i < batch->nmsgs; i++)
 		raft_msg_free(&batch->msgs[i]);
 	batch->nmsgs = 0;
-	batch->writes = batch->done_wanted = false;
+	batch->writes = false;
+	batch->append_id = 0;
 	batch->bytes = 0;
 }
 

@@ -64,8 +64,8 @@ batch_done(Worker *w, IoBatch *batch)
 {
 	if (w->raft != NULL)
 	{
-		if (batch->done_wanted)
-			raft_append_done(w->raft, batch->term, batch->index, w->now_us);
+		if (batch->append_id != 0)
+			raft_append_done(w->raft, batch->append_id, w->now_us);
 		for (size_t i = 0; i < batch->nmsgs; i++)
 			peer_send_raft(w, &batch->msgs[i]);
 		batch->nmsgs = 0;
@@ -128,12 +128,7 @@ log_io_finish(Worker *w)
 		w->batch = w->inflight;
 		w->inflight = newer;
 		io_collect_messages(w, newer.msgs, newer.nmsgs);
-		if (newer.done_wanted)
-		{
-			w->batch.done_wanted = true;
-			w->batch.term = newer.term;
-			w->batch.index = newer.index;
-		}
+		w->batch.append_id = Max(w->batch.append_id, newer.append_id);
 		w->batch.writes = true;
 		w->inflight.nmsgs = 0;
 		io_batch_clear(&w->inflight);
@@ -208,7 +203,7 @@ io_start(Worker *w)
 			return false;
 		return log_io_finish(w);	/* back from the pool */
 	}
-	if (!w->batch.writes && w->batch.nmsgs == 0 && !w->batch.done_wanted)
+	if (!w->batch.writes && w->batch.nmsgs == 0 && w->batch.append_id == 0)
 		return false;
 	if (!w->batch.writes)
 	{

@@ -138,12 +138,8 @@ write_log(Worker *w, const RaftReady *out)
 		if (out->must_sync)
 			w->batch.writes = true;
 	}
-	if (out->append_pending)
-	{
-		w->batch.done_wanted = true;
-		w->batch.term = out->append_term;
-		w->batch.index = out->append_index;
-	}
+	if (out->append_id != 0)
+		w->batch.append_id = out->append_id;
 	return true;
 }
 

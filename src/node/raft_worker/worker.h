@@ -546,9 +546,7 @@ typedef struct IoBatch
 	size_t		nmsgs;
 	size_t		cap;
 	bool		writes;			/* something was queued in the log */
-	bool		done_wanted;
-	uint64		term;
-	uint64		index;
+	uint64		append_id;		/* the newest one for raft_append_done(), or 0 */
 	Size		bytes;
 } IoBatch;
 
