@@ -27,13 +27,14 @@
 #include "rows/store/apply.h"
 #include "rows/capture.h"
 #include "lib/background_job.h"
+#include "node/log_cursor.h"
 
 #define LARGE_BYTES		(quorum_debug_always_busy ? 1 : 16 * 1024)
 #define MIN_BACKLOG		(quorum_debug_always_busy ? 1 : 16) /* entries */
 #define GROUP_ENTRIES	64
 #define GROUP_BYTES		(16 * 1024 * 1024)
 
-static RlogReader *reader = NULL;	/* runs ahead of the apply worker's own */
+static LogCursor cursor;		/* runs ahead of the apply worker's own */
 static uint64 planned_index = 0;	/* end of the last group */
 
 bool
@@ -41,19 +42,15 @@ parallel_read_entry(uint64 index, RlogRecord *entry)
 {
 	char		error[RLOG_ERROR_LEN];
 
-	if (reader == NULL && rlog_reader_open(rlog_env_posix(), node_log_dir(), &reader, error) != RLOG_OK)
-		return false;
-	return rlog_reader_peek(reader, index, node_commit_index(), entry, error) == RLOG_OK &&
+	return log_cursor_read(&cursor, index, node_commit_index(), false, entry, error) == RLOG_OK &&
 		entry->type == RAFT_ENTRY_DATA && entry->len <= GROUP_BYTES &&
-		rlog_reader_get(reader, index, node_commit_index(), entry, error) == RLOG_OK;
+		log_cursor_read(&cursor, index, node_commit_index(), true, entry, error) == RLOG_OK;
 }
 
 void
 parallel_close_reader(void)
 {
-	if (reader != NULL)
-		rlog_reader_close(reader);
-	reader = NULL;
+	log_cursor_close(&cursor);
 	planned_index = 0;
 }
 

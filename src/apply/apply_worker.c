@@ -60,6 +60,7 @@
 #include "lib/wait_point.h"
 #include "node/raft_worker/entry_kind.h"
 #include "node/flow_control.h"
+#include "node/log_cursor.h"
 #include "node/node.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_trial.h"
@@ -89,7 +90,7 @@ static uint64 batch_entries = BATCH_ENTRIES;
 static RepOriginId origin = InvalidRepOriginId;
 static uint64 flushed_index = 0;
 
-static RlogReader *reader = NULL;
+static LogCursor cursor;
 
 static char last_reason[NODE_DETAIL_LEN];
 static int64 last_logged_us = 0;
@@ -99,9 +100,7 @@ static int64 last_logged_us = 0;
 static void
 close_reader(void)
 {
-	if (reader)
-		rlog_reader_close(reader);
-	reader = NULL;
+	log_cursor_close(&cursor);
 	parallel_close_reader();
 }
 
@@ -109,23 +108,8 @@ static void
 read_entry(uint64 index, RlogRecord *entry, bool with_data)
 {
 	char		error[RLOG_ERROR_LEN] = "";
-	RlogStatus	status;
+	RlogStatus	status = log_cursor_read(&cursor, index, node_commit_index(), with_data, entry, error);
 
-	if (reader == NULL)
-	{
-		char	   *dir = node_log_dir();
-
-		status = rlog_reader_open(rlog_env_posix(), dir, &reader, error);
-		pfree(dir);
-		if (status != RLOG_OK)
-		{
-			reader = NULL;
-			ereport(ERROR,
-					(errcode(ERRCODE_IO_ERROR),
-					 errmsg("could not open the log for reading: %s", error)));
-		}
-	}
-	status = (with_data ? rlog_reader_get : rlog_reader_peek) (reader, index, node_commit_index(), entry, error);
 	if (status == RLOG_OK)
 		return;
 	close_reader();

@@ -218,7 +218,7 @@ extern RlogStatus rlog_reset(Rlog *log, uint64_t index, uint64_t term);
 extern RlogIo *rlog_io_begin(Rlog *log);
 extern void rlog_io_run(RlogIo *io);
 
-/* RLOG_OK; RLOG_NO_SPACE: see above; RLOG_IO_ERROR: poisoned. Frees io. */
+/* RLOG_OK; RLOG_NO_SPACE: see above; RLOG_IO_ERROR: poisoned. Ends io. */
 extern RlogStatus rlog_io_done(Rlog *log, RlogIo *io);
 extern bool rlog_io_busy(const Rlog *log);
 
@@ -238,8 +238,8 @@ extern RlogStatus rlog_reader_open(const RlogEnv *env, const char *dir, RlogRead
 extern void rlog_reader_close(RlogReader *reader);
 
 /*
- * Discard cached positions after a truncation or reset. Not needed by readers
- * that read only committed entries.
+ * Discard cached positions after a truncation, reset or salvage. Readers of
+ * only committed entries do not need it after a truncation.
  */
 extern void rlog_reader_forget(RlogReader *reader);
 

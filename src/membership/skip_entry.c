@@ -31,6 +31,7 @@
 #include "node/version.h"
 #include "rows/capture.h"
 #include "lib/format.h"
+#include "node/log_cursor.h"
 #include "node/node.h"
 #include "entry/entry.h"
 #include "lib/internal_sql.h"
@@ -80,7 +81,7 @@ skip_is_ordered(uint64 index)
 	static uint64 about = 0;
 	static uint64 searched;
 	static bool ordered;
-	static RlogReader *reader = NULL;
+	static LogCursor cursor;
 	uint64		last = node_durable_commit_index();
 	RlogRecord	entry;
 	char		error[RLOG_ERROR_LEN];
@@ -90,16 +91,14 @@ skip_is_ordered(uint64 index)
 		about = index;
 		searched = index;
 		ordered = false;
+		log_cursor_close(&cursor);	/* a table sync may have come between */
 	}
 	for (int i = 0; i < SEARCH_ENTRIES && !ordered && searched < last; i++)
 	{
-		if (reader == NULL && (reader = log_search_open()) == NULL)
-			return false;
 		/* committed, but maybe not here yet */
-		if (rlog_reader_get(reader, searched + 1, last, &entry, error) != RLOG_OK)
+		if (log_cursor_read(&cursor, searched + 1, last, true, &entry, error) != RLOG_OK)
 		{
-			rlog_reader_close(reader);
-			reader = NULL;
+			log_cursor_close(&cursor);
 			break;
 		}
 		ordered = orders_skip(&entry, index);

@@ -242,6 +242,36 @@ ok($c->log_matches($victim, qr/entry $wanted->{index} .* being checked: the appl
 all_there('damage before the tables have it');
 votes_again($victim, 'damage before the tables have it');
 
+# --- a cut removes the segment that the apply worker reads, with an entry that was never committed ---
+
+$c->ddl('CREATE TABLE bulk (body text); ALTER TABLE bulk ALTER body SET STORAGE EXTERNAL');
+$c->wait_until('each log has a second segment', sub {
+	$victim->safe_psql($db, q(INSERT INTO bulk SELECT repeat('x', 1000000); DELETE FROM bulk;) x 4);
+	return !grep { $c->log_segments($_) < 2 } $c->nodes;
+});
+$c->wait_until('a leader has an entry that the others lack', sub {
+	$c->restart(@others) if $c->alive == 1;
+	$victim = $c->wait_for_leader;
+	@others = $c->others($victim);
+	write_rows($others[0], 1, 'before the lone entry');
+	$c->settle;
+	$c->pause($_) for @others;
+	$c->try_sql($victim, "SET quorum.commit_timeout = '1s'; INSERT INTO t VALUES (-4, 'never committed')");
+	$c->kill9(@others);
+	return slurp_file((records($victim))[-1]{file}) =~ /never committed/;
+});
+$applier = $victim->safe_psql($db, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'");
+($wanted) = reverse grep { $_->{len} > 100 && $_->{file} eq ($c->log_segments($victim))[0] } records($victim);
+overwrite($wanted->{file}, $wanted->{at} + 80, 'rotten');
+$victim->safe_psql($db, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'pg_quorum raft worker'");
+ok($c->log_matches($victim, qr/the log of this member is damaged at entry $wanted->{index}\n/), 'a removed segment: the log is cut before it');
+ok(kill(0, $applier), 'a removed segment: the apply worker goes on');
+$c->restart(@others);
+write_rows($c->wait_for_leader, 2, 'a removed segment');
+all_there('a removed segment');
+is($victim->safe_psql($db, 'SELECT count(*) FROM t WHERE id = -4'), 0, 'a removed segment: its uncommitted entry is not applied');
+votes_again($victim, 'a removed segment');
+
 # --- a torn tail ---
 
 my $torn = ($c->others($c->wait_for_leader))[0];

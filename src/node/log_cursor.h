@@ -1,0 +1,29 @@
+/*-------------------------------------------------------------------------
+ *
+ * log_cursor.h
+ *		Reading committed entries for a long time, outside the Raft worker.
+ *
+ * An RlogReader keeps a segment open. When the Raft worker opens the log again
+ * it may cut that segment off, and commit other entries under its indexes. A
+ * cursor notices that. After a table sync, its owner must close it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_LOG_CURSOR_H
+#define PGQ_LOG_CURSOR_H
+
+#include "log/rlog.h"
+
+/* All zeroes is a closed cursor. */
+typedef struct LogCursor
+{
+	RlogReader *reader;
+	uint64		opened_us;		/* of the log that it has read */
+} LogCursor;
+
+/* As rlog_reader_get(), or without data as rlog_reader_peek(). */
+extern RlogStatus log_cursor_read(LogCursor *cursor, uint64 index, uint64 limit, bool with_data,
+								  RlogRecord *entry, char *error);
+extern void log_cursor_close(LogCursor *cursor);
+
+#endif							/* PGQ_LOG_CURSOR_H */
