@@ -320,9 +320,7 @@ raft_lost_entries(Raft *r, uint64_t index)
 		raft_become_follower(r, r->hard.term, RAFT_NONE);
 	if (r->nonvoting_until < index)
 		r->nonvoting_until = index;
-	if (r->lost_commit < index)
-		r->lost_commit = index;
-	RAFT_ASSERT(r->lost_commit <= r->nonvoting_until);
+	RAFT_ASSERT(raft_is_recovering(r));
 	RAFT_ASSERT(!raft_is_promotable(r));
 }
 

@@ -171,9 +171,9 @@ bool
 raft_history_shows_loss(const RaftHistory *other, const Raft *r, uint64_t known)
 {
 	RAFT_ASSERT(r->log.first_index - 1 <= r->hard.commit);
-	RAFT_ASSERT(r->nonvoting_until != 0 || r->lost_commit <= r->hard.commit);
+	RAFT_ASSERT(r->hard.commit <= r->log.last_index);
 
-	if (known <= r->hard.commit || known <= r->lost_commit || known > RAFT_LIMIT)
+	if (known <= r->hard.commit || known <= r->nonvoting_until || known > RAFT_LIMIT)
 		return false;
 	return known > r->log.last_index || differs(other, known, raft_term_at(r, known));
 }

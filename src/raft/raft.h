@@ -293,8 +293,9 @@ typedef struct RaftDisk
 
 	/*
 	 * If nonzero, entries up to here were acknowledged but some have been
-	 * lost (rlog_salvage). The member neither votes nor campaigns until it
-	 * has them again, which RaftReady.recovered reports.
+	 * lost (rlog_salvage). The member neither votes nor campaigns until its
+	 * log is durable and committed up to here, which RaftReady.recovered
+	 * reports.
 	 */
 	uint64_t	nonvoting_until;
 } RaftDisk;

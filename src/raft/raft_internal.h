@@ -92,7 +92,6 @@ struct Raft
 	bool		fenced;
 	bool		foreign;		/* our id belongs to another instance */
 	uint64_t	nonvoting_until;	/* recovering what the disk lost; 0: no */
-	uint64_t	lost_commit;	/* of that, what is known to be committed */
 
 	RaftLog		log;
 	uint64_t	emitted;		/* committed and durable up to here was handed

@@ -98,7 +98,8 @@ hand_out_commits(Raft *r, RaftReady *out)
 		out->conf_committed = true;
 		r->saved_conf = r->confs.confs[0]->index;
 	}
-	if (r->nonvoting_until != 0 && r->log.stable >= r->nonvoting_until && last >= r->lost_commit && !r->reset_unsynced)
+	/* The log's length proves nothing: one that was set back may have a stale tail. */
+	if (r->nonvoting_until != 0 && last >= r->nonvoting_until && !r->reset_unsynced)
 	{
 		r->nonvoting_until = 0;
 		out->recovered = true;

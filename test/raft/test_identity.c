@@ -70,6 +70,26 @@ P32_trusted_only_when_they_are_on_disk(void)
 	check_converged();
 }
 
+/* A log that was set back can be long enough by its uncommitted tail. */
+static void
+P32_stale_tail_does_not_replace_lost_entries(void)
+{
+	cluster_unstarted(IDS(1, 2, 3), 0);
+	seed_log(1, TERMS(1, 2, 2));
+	seed_log(2, TERMS(1, 2, 2));
+	seed_log(3, TERMS(1, 1, 1, 1));
+	node(3)->nonvoting_until = 3;
+	start_all();
+	CHECK(raft_is_recovering(core(3)));
+	restart(3);
+	CHECK(raft_is_recovering(core(3)));
+	CHECK(!raft_is_promotable(core(3)));
+	elect(1);
+	run(4 * HB_US);
+	CHECK(!raft_is_recovering(core(3)));
+	check_converged();
+}
+
 /* Without 1 the entries exist nowhere: 2 must not be elected with 3's vote. */
 static void
 P32_no_vote_and_no_campaign_before(void)
@@ -562,6 +582,7 @@ P35_follower_with_a_hung_disk(void)
 
 const Test	tests_identity[] = {
 	TEST(P32_lost_entries_are_sent_again),
+	TEST(P32_stale_tail_does_not_replace_lost_entries),
 	TEST(P32_trusted_only_when_they_are_on_disk),
 	TEST(P32_no_vote_and_no_campaign_before),
 	TEST(P32_late_acknowledgement_of_lost_entries),
