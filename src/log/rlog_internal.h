@@ -159,7 +159,8 @@ struct Rlog
 	size_t		nwatched;
 	size_t		watched_size;
 	StepQueue	queue;			/* not handed out yet */
-	RlogIo	   *io;				/* out */
+	RlogIo		round;
+	RlogIo	   *io;				/* &round, while it is out */
 	RlogStatus	health;
 	char		health_text[RLOG_ERROR_LEN];
 	bool		blocked;		/* the head of queue did not fit on the disk */

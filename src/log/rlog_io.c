@@ -277,7 +277,7 @@ rlog_io_run(RlogIo *io)
 RlogIo *
 rlog_io_begin(Rlog *log)
 {
-	RlogIo	   *io;
+	RlogIo	   *io = &log->round;
 	bool		attempt = true;
 
 	if (log->io != NULL || log->health == RLOG_IO_ERROR)
@@ -293,14 +293,15 @@ rlog_io_begin(Rlog *log)
 	}
 	if (log->queue.head == NULL && !(log->spare_wanted && attempt))
 		return NULL;
-	io = calloc(1, sizeof(RlogIo));
-	if (io == NULL)
-		return NULL;			/* the next call may have more luck */
+	memset(io, 0, sizeof(*io));
 	if (attempt)
 		log->begin_calls = 0;
 	io->files = &log->files;
 	io->make_spare = attempt;
 	io->commit = log->meta.commit;
+	/* a reset's commit index is not that of the entries queued before it */
+	if (log->pending_cuts > 0 && io->commit > log->durable_cap)
+		io->commit = log->durable_cap;
 	io->status = RLOG_OK;
 	steps_init(&io->done);
 	io->todo = log->queue;
@@ -389,7 +390,6 @@ rlog_io_done(Rlog *log, RlogIo *io)
 		set_health(log, RLOG_OK, "");
 	rlog_io_requeue(log, io);
 	steps_free(&io->done);
-	free(io);
 	RLOG_ASSERT(status == RLOG_OK || log->health != RLOG_OK);
 	return status;
 }

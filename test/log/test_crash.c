@@ -324,7 +324,45 @@ crash_while_forcing(void)
 	}
 }
 
+/* Uncommitted entries are still queued when a table sync resets the log. */
+static void
+reset_commits_no_entry_that_it_discards(void)
+{
+	bool		died = true;
+
+	for (int64_t at = 0; died; at++)
+	{
+		DiskEnv    *de = disk_env_new(50 + (uint64_t) at);
+		Rlog	   *log;
+		uint64_t	term;
+		uint32_t	vote;
+		uint64_t	commit;
+
+		make_log(de);
+		log = open_log(de);
+		for (uint64_t i = 1; i <= 4; i++)
+			append(log, i, 1, 20);
+		CHECK_EQ(rlog_set_hard_state(log, 1, 0, 4, true), RLOG_OK);
+		CHECK_EQ(round_of_io(log), RLOG_OK);
+		for (uint64_t i = 5; i <= 8; i++)
+			append(log, i, 1, 20);
+		CHECK_EQ(rlog_reset(log, 100, 2), RLOG_OK);
+		de->die_after = at;
+		(void) round_of_io(log);
+		died = de->dead;
+		rlog_close(log);
+		disk_env_crash(de, true);
+
+		log = open_log(de);
+		rlog_hard_state(log, &term, &vote, &commit);
+		CHECK_EQ(commit, rlog_first_index(log) == 1 ? 4 : 100);
+		rlog_close(log);
+		disk_env_free(de);
+	}
+}
+
 const Test	tests_crash[] = {
+	TEST(reset_commits_no_entry_that_it_discards),
 	TEST(crash_while_forcing),
 	TEST(P32_power_cut_at_every_effect),
 	TEST(P36_process_crash_at_every_effect),

@@ -99,6 +99,16 @@ note_health(Worker *w, RlogStatus status)
 	}
 }
 
+static void
+halt_if_poisoned(Worker *w)
+{
+	const char *text;
+
+	if (rlog_health(w->log, &text) == RLOG_IO_ERROR)
+		worker_halt(w, "stopped", 0,
+					"the log cannot be written, this member acknowledges nothing any more: %s", text);
+}
+
 /*
  * Finish the round in w->io. Returns false, with w halted, if the log is
  * unusable.
@@ -136,14 +146,7 @@ log_io_finish(Worker *w)
 		return true;
 	}
 	if (w->raft != NULL)
-	{
-		const char *text = NULL;
-
-		(void) rlog_health(w->log, &text);
-		worker_halt(w, "stopped", 0,
-					"the log cannot be written, this member acknowledges nothing any more: %s",
-					text ? text : "");
-	}
+		halt_if_poisoned(w);
 	return false;
 }
 
@@ -216,7 +219,10 @@ io_start(Worker *w)
 	{
 		if (rlog_durable_index(w->log) < rlog_last_index(w->log) ||
 			rlog_health(w->log, &text) != RLOG_OK)
-			return false;		/* no space: the next attempt comes later */
+		{
+			halt_if_poisoned(w);
+			return false;		/* else no space: the next attempt comes later */
+		}
 		batch_done(w, &w->batch);	/* there was nothing to write after all */
 		return true;
 	}
