@@ -6,7 +6,7 @@
 #	make tools			$(BUILD)/check, client (needs libpq), links
 #	make clean
 
-BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/test-fault
+BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/$(firstword $(shell cd $(here) && pwd -P | cksum))/test-fault
 PG_CONFIG ?= pg_config
 CC = gcc
 CLANG = clang

@@ -4,7 +4,7 @@
 #
 #	make check [SECONDS_EACH=4] [SEED=n]
 
-BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/test-fuzz
+BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/$(firstword $(shell cd $(here) && pwd -P | cksum))/test-fuzz
 SECONDS_EACH ?= 4
 SEED ?= 1
 CC = gcc

@@ -9,7 +9,7 @@
 #	make mutants		each deliberate bug in mutants/ must be caught
 #	make clean
 
-BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/test-sim
+BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/$(firstword $(shell cd $(here) && pwd -P | cksum))/test-sim
 # SEEDS=n: just that many seeds, from SEED (default 1) on
 CHECK_FIRST ?= $(if $(filter-out 0,$(SEED)),$(SEED),1)
 CHECK_SEEDS ?= $(or $(SEEDS),60)

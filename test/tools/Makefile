@@ -1,6 +1,6 @@
 # The programs that TAP tests start. run.sh builds them; they go to $(BUILD).
 
-BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/test-tools
+BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/$(firstword $(shell cd $(here) && pwd -P | cksum))/test-tools
 PG_CONFIG ?= pg_config
 
 here := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))

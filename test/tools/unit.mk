@@ -18,7 +18,7 @@ here := $(abspath $(dir $(firstword $(MAKEFILE_LIST))))
 files = $(patsubst $(top)/%,%,$(sort $(wildcard $(addprefix $(top)/,$(1)))))
 folder := test/$(notdir $(here))
 
-BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/test-$(notdir $(here))
+BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/$(firstword $(shell cd $(here) && pwd -P | cksum))/test-$(notdir $(here))
 FUZZ_SECONDS ?= 30
 FUZZ_LEN ?= 4096
 CC = gcc
