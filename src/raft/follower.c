@@ -306,6 +306,7 @@ raft_recv_heartbeat(Raft *r, const RaftMsg *m)
 
 	resp.type = RAFT_MSG_HEARTBEAT_RESP;
 	resp.context = m->context;
+	resp.hint = r->nonvoting_until;
 	raft_send(r, m->from, &resp, false);
 	return RAFT_OK;
 }

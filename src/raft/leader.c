@@ -228,6 +228,10 @@ raft_recv_heartbeat_resp(Raft *r, const RaftMsg *m)
 	r->dirty = true;
 	raft_rounds_acked(r);
 	RAFT_ASSERT(p->acked_round <= r->round);
+
+	/* It has lost an uncommitted tail, and does not vote until the log is as long again. */
+	if (m->hint > r->log.last_index && r->hard.commit == r->log.last_index)
+		(void) raft_propose(r, RAFT_ENTRY_NOOP, raft_own_timestamp(r), (RaftXactId) {0}, NULL, NULL);
 }
 
 /* ---------- time ---------- */

@@ -204,7 +204,8 @@ typedef struct RaftMsg
 	uint64_t	commit;
 	uint64_t	hint;			/* rejections: where to try next; APPEND: the
 								 * offer of an early commit; READ_INDEX_RESP:
-								 * 1 if index is only offered so far */
+								 * 1 if index is only offered so far;
+								 * HEARTBEAT_RESP: nonvoting_until */
 	uint64_t	context;		/* read round / read id; APPEND: 1 if success
 								 * needs no answer */
 	RaftTimestamp timestamp;

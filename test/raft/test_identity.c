@@ -90,6 +90,29 @@ P32_stale_tail_does_not_replace_lost_entries(void)
 	check_converged();
 }
 
+/* What was lost was never committed, so the next leader's log ends before it. */
+static void
+P32_lost_tail_is_reached_while_nobody_writes(void)
+{
+	uint64_t	last = 0;
+
+	cluster(3);
+	elect(1);
+	isolate(1);
+	for (int i = 0; i < 5; i++)
+		last = propose(1, "never committed");
+	settle();
+	quorum_oracle = false;
+	lose_tail(1, 1);
+	elect(2);
+	heal();
+	restart(1);
+	run(10 * T_US);
+	CHECK(!raft_is_recovering(core(1)));
+	CHECK_EQ(last_of(2), last);
+	check_converged();
+}
+
 /* Without 1 the entries exist nowhere: 2 must not be elected with 3's vote. */
 static void
 P32_no_vote_and_no_campaign_before(void)
@@ -582,6 +605,7 @@ P35_follower_with_a_hung_disk(void)
 
 const Test	tests_identity[] = {
 	TEST(P32_lost_entries_are_sent_again),
+	TEST(P32_lost_tail_is_reached_while_nobody_writes),
 	TEST(P32_stale_tail_does_not_replace_lost_entries),
 	TEST(P32_trusted_only_when_they_are_on_disk),
 	TEST(P32_no_vote_and_no_campaign_before),
