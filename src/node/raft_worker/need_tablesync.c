@@ -8,7 +8,8 @@
  *
  * - the server has just joined, or is in the middle of a catch-up, as recorded
  *   by the marker file (node/tablesync_state.c);
- * - the leader's log no longer reaches back to ours; or
+ * - the leader's log no longer reaches back to ours, even if that has only lost
+ *   entries which our tables have (log_recovery.c); or
  * - our own log no longer reaches back to our tables.
  *
  * Meanwhile we publish no commits and take no proposals. Once the sync is
@@ -92,7 +93,9 @@ tablesync_review(Worker *w)
 	bool		ready = pg_atomic_read_u32(&node_shared->apply_ready) != 0;
 	bool		behind = ready && applied + 1 < first;
 	bool		loading = w->needs_tablesync && pg_atomic_read_u64(&node_shared->tablesync_hold) != 0;
-	bool		needed = w->tablesync_marked || w->tablesync_offered > applied || behind || loading;
+	bool		lost = w->recovering && w->tablesync_offered != 0;
+	bool		needed = w->tablesync_marked || w->tablesync_offered > applied || lost || behind || loading;
+	uint64		least = Max(Max(w->tablesync_least, w->tablesync_offered), first - 1);
 	char		detail[NODE_DETAIL_LEN];
 
 	if (needed && !w->needs_tablesync && !w->tablesync_marked)
@@ -113,7 +116,9 @@ tablesync_review(Worker *w)
 	if (needed == w->needs_tablesync && !needed)
 		return;
 	w->needs_tablesync = needed;
-	notify_apply_worker(w, Max(Max(w->tablesync_least, w->tablesync_offered), first - 1));
+	if (lost)					/* the tables must not go back */
+		least = Max(least, Max(applied, node_commit_index()));
+	notify_apply_worker(w, least);
 }
 
 /* ---------- requests ---------- */
