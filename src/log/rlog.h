@@ -201,10 +201,11 @@ extern RlogStatus rlog_set_conf(Rlog *log, const void *conf, size_t len, uint64_
 
 /*
  * The member continues without the others, under another cluster id: conf is the
- * configuration as of the last entry, all entries count as committed, and as
- * trusted. One write of the metadata: a crash leaves all of it or nothing.
+ * configuration as of index, all entries count as committed, and as trusted. index
+ * is the last one, or that of an rlog_reset() that follows at once. One write of
+ * the metadata, with that reset: a crash leaves all of it or nothing.
  */
-extern RlogStatus rlog_force(Rlog *log, const uint8_t *cluster_id, const void *conf, size_t len);
+extern RlogStatus rlog_force(Rlog *log, const uint8_t *cluster_id, const void *conf, size_t len, uint64_t index);
 
 /*
  * Segments wholly below index may go: first_index is at most index afterwards.

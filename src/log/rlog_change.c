@@ -119,7 +119,7 @@ rlog_set_conf(Rlog *log, const void *conf, size_t len, uint64_t index)
 }
 
 RlogStatus
-rlog_force(Rlog *log, const uint8_t *cluster_id, const void *conf, size_t len)
+rlog_force(Rlog *log, const uint8_t *cluster_id, const void *conf, size_t len, uint64_t index)
 {
 	RlogStatus	status;
 
@@ -131,7 +131,7 @@ rlog_force(Rlog *log, const uint8_t *cluster_id, const void *conf, size_t len)
 	log->meta.nonvoting_until = 0;
 	log->meta.commit = log->last_index;
 	/* queues the metadata as a whole */
-	status = rlog_set_conf(log, conf, len, log->last_index);
+	status = rlog_set_conf(log, conf, len, index);
 	RLOG_ASSERT(status != RLOG_OK || steps_tail(&log->queue)->kind == STEP_META);
 	return status == RLOG_NO_MEMORY ? out_of_memory(log) : status;
 }

@@ -277,8 +277,10 @@ crash_while_forcing(void)
 {
 	static const uint8_t new_id[16] = "another cluster";
 
-	for (int keep_cache = 0; keep_cache < 2; keep_cache++)
+	for (int variant = 0; variant < 4; variant++)
 	{
+		bool		keep_cache = variant & 1;
+		uint64_t	last = variant & 2 ? 30 : 20;	/* 30: the tables are ahead */
 		bool		died = true;
 
 		for (int64_t at = 0; died && at < 100; at++)
@@ -303,7 +305,9 @@ crash_while_forcing(void)
 			CHECK_EQ(round_of_io(log), RLOG_OK);
 
 			de->die_after = at;
-			CHECK_EQ(rlog_force(log, new_id, "new", 3), RLOG_OK);
+			CHECK_EQ(rlog_force(log, new_id, "new", 3, last), RLOG_OK);
+			if (last != 20)
+				CHECK_EQ(rlog_reset(log, last, 1), RLOG_OK);
 			(void) round_of_io(log);
 			died = de->dead;
 			rlog_close(log);
@@ -314,10 +318,10 @@ crash_while_forcing(void)
 			CHECK(forced || memcmp(rlog_identity(log)->cluster_id, old_id, 16) == 0);
 			CHECK(forced || died);
 			CHECK(memcmp(rlog_conf(log, &len, &index), forced ? "new" : "old", 3) == 0);
-			CHECK_EQ(index, forced ? 20 : 5);
+			CHECK_EQ(index, forced ? last : 5);
 			rlog_hard_state(log, &term, &vote, &commit);
-			CHECK(term == 1 && vote == 2 && commit == (forced ? 20 : 7));
-			CHECK_EQ(rlog_last_index(log), 20);
+			CHECK(term == 1 && vote == 2 && commit == (forced ? last : 7));
+			CHECK_EQ(rlog_last_index(log), forced ? last : 20);
 			rlog_close(log);
 			disk_env_free(de);
 		}

@@ -119,7 +119,7 @@ static RlogStatus
 change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_count, uint64 last, char *error)
 {
 	RaftBuf    *conf = make_conf(w, log);
-	RlogStatus	status = RLOG_OK;
+	RlogStatus	status;
 	RlogIo	   *io;
 	uint64_t	term;
 	uint64_t	commit;
@@ -129,10 +129,9 @@ change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_coun
 	if (conf == NULL)
 		return RLOG_NO_MEMORY;
 	rlog_hard_state(log, &term, &vote, &commit);
-	if (tables_count)
+	status = rlog_force(log, cluster_id, conf->data, conf->len, tables_count ? last : rlog_last_index(log));
+	if (status == RLOG_OK && tables_count)
 		status = rlog_reset(log, last, last == 0 ? 0 : term);
-	if (status == RLOG_OK)
-		status = rlog_force(log, cluster_id, conf->data, conf->len);
 	if (status == RLOG_OK && (io = rlog_io_begin(log)) != NULL)
 	{
 		rlog_io_run(io);
