@@ -134,31 +134,25 @@ sub leader_or_any
 	return pick($c->alive);
 }
 
+sub processes_titled
+{
+	my ($self, $node, $title) = @_;
+
+	return grep {
+		my $in;
+		open($in, '<', "/proc/$_/cmdline") && (readline($in) // '') =~ $title
+	} $self->{cluster}->pids($node);
+}
+
 sub worker
 {
 	my ($self, $node, $which) = @_;
 
-	for my $pid ($self->{cluster}->pids($node))
-	{
-		open my $in, '<', "/proc/$pid/cmdline" or next;
-		return $pid if (readline($in) // '') =~ /pg_quorum $which worker/;
-	}
-	return undef;
+	return ($self->processes_titled($node, qr/pg_quorum $which worker/))[0];
 }
 
 # Backends of the clients, and not those of the test itself.
-sub client_backends
-{
-	my ($self, $node) = @_;
-	my @pids;
-
-	for my $pid ($self->{cluster}->pids($node))
-	{
-		open my $in, '<', "/proc/$pid/cmdline" or next;
-		push @pids, $pid if (readline($in) // '') =~ /\[local\]/;
-	}
-	return @pids;
-}
+sub client_backends { return $_[0]->processes_titled($_[1], qr/\[local\]/); }
 
 sub signal_clients
 {
@@ -301,6 +295,13 @@ my %FAULTS = (
 	},
 	terminate => sub { $_[0]->signal_clients('TERM') },
 	cancel => sub { $_[0]->signal_clients('INT') },
+	# The workers that it has started live on.
+	'terminate-worker' => sub {
+		my ($self) = @_;
+		my @workers = $self->processes_titled(pick($self->{cluster}->nodes), qr/: pg_quorum /);
+		kill 'TERM', pick(@workers) if @workers;
+		return sub { };
+	},
 	# no space for the log; then a disk that fails, after which only a restart helps
 	full => sub {
 		my ($self) = @_;
@@ -814,7 +815,7 @@ my %SCRIPTS = (
 			UNION ALL SELECT 0, reason FROM quorum.conflicts WHERE kind = 'rejected' AND table_name <> 'fault_naming'
 			UNION ALL SELECT 0, node_name || ' is marked for ' || rel FROM quorum.differences
 			UNION ALL SELECT 0, 'nothing was written' WHERE NOT EXISTS (TABLE fault_history)),
-		faults => [qw(crashes partitions pauses clocks tablesync tablesync join join join schema schema schema)],
+		faults => [qw(crashes terminate-worker terminate-worker partitions pauses clocks tablesync tablesync join join join schema schema schema)],
 		altered => 'fault_cart',
 		# a statement that changes how a table is merged, and does not name it
 		unnamed => sub {
@@ -825,6 +826,9 @@ my %SCRIPTS = (
 		tables => [qw(fault_cart fault_visit fault_naming quorum.conflicts)],
 	},
 );
+
+my $TWICE = q(SELECT backend_type FROM pg_stat_activity WHERE backend_type ~ '^pg_quorum (feed|merge|trial|writer) worker'
+	GROUP BY 1 HAVING count(*) > 1);
 
 # One session after the other reads an array of numbers, and writes nothing that would flush the WAL.
 sub start_reader
@@ -883,6 +887,7 @@ sub run_script
 	$c->settle;
 	$workload->{gather}->($c, $self->data_nodes) if $workload->{gather};
 	$c->comes_to_be($c->node(1), $workload->{ended}, 't', "$what: everything ends");
+	$c->comes_to_be($_, $TWICE, '', "$what: no worker runs twice on " . $_->name) for $self->data_nodes;
 	if ($far)
 	{
 		$far->comes_to_be($_, 'SELECT count(*) FROM pg_prepared_xacts', 0, "$what: nothing stays prepared on " . $_->name) for $far->nodes;

@@ -32,4 +32,7 @@ extern bool async_has_pending_change(HlcTimestamp before);
  */
 extern bool merge_worker_iteration(uint64 applied_index);	/* false: no slot */
 
+extern Size merge_worker_shmem_size(void);
+extern void merge_worker_shmem_init(void);
+
 #endif							/* PGQ_ASYNC_H */

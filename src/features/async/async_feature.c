@@ -58,6 +58,8 @@ static const LogCommandInfo *const log_commands[] = {&async_settle_command, &set
 
 const Feature async_feature = {
 	.define_settings = define_settings,
+	.shmem_size = merge_worker_shmem_size,
+	.shmem_init = merge_worker_shmem_init,
 	.log_commands = log_commands,
 	.record_type = 'B',
 	.apply_record = async_batch_apply,

@@ -9,6 +9,10 @@
  * that sessions have seen must not go back, nor may the number of a batch be
  * given to other changes.
  *
+ * Only one runs at a time: two would both make the next batch. The scheduler's
+ * handle cannot see to that, since the worker outlives the scheduler, and the
+ * postmaster starts it again after a crash.
+ *
  * In a deadlock with a session the merge must be the victim. Its
  * deadlock_timeout is the shorter one, and its lock_timeout ends a wait before
  * a session that closes the cycle later runs its own check. A batch locks many
@@ -32,6 +36,7 @@
 #include "pgstat.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
+#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -83,6 +88,24 @@ typedef struct MergeTurn
 static List *turns = NIL;
 static MergeTurn *current_turn = NULL;	/* of the last step, if it got that far */
 
+static pg_atomic_flag *is_running;
+
+Size
+merge_worker_shmem_size(void)
+{
+	return sizeof(*is_running);
+}
+
+void
+merge_worker_shmem_init(void)
+{
+	bool		found;
+
+	is_running = ShmemInitStruct("pg_quorum merge worker", merge_worker_shmem_size(), &found);
+	if (!found)
+		pg_atomic_init_flag(is_running);
+}
+
 /* ---------- in the scheduler ---------- */
 
 static bool
@@ -105,7 +128,7 @@ merge_worker_iteration(uint64 applied_index)
 
 	job_worker.due |= applied_index != seen_index;
 	seen_index = applied_index;
-	return jobworker_iteration(&job_worker);
+	return !pg_atomic_unlocked_test_flag(is_running) || jobworker_iteration(&job_worker);
 }
 
 /* ---------- steps ---------- */
@@ -340,6 +363,12 @@ run_round(long last_rest_ms)
 	return Min(sent > 0 ? REST_MIN_MS + sent : Max(2 * last_rest_ms, REST_MIN_MS), REST_MAX_MS);
 }
 
+static void
+at_exit(int code, Datum arg)
+{
+	pg_atomic_clear_flag(is_running);
+}
+
 void
 merge_worker_main(Datum arg)
 {
@@ -351,6 +380,9 @@ merge_worker_main(Datum arg)
 	int64		cleaned_us = node_monotonic_us();
 	long		rest_ms = 0;
 
+	if (!pg_atomic_test_set_flag(is_running))
+		proc_exit(0);
+	on_shmem_exit(at_exit, (Datum) 0);
 	jobworker_begin();
 	frame_fix_settings(settings, lengthof(settings));
 	PortalContext = AllocSetContextCreate(TopMemoryContext, "merge worker vacuum", ALLOCSET_DEFAULT_SIZES);
