@@ -71,7 +71,7 @@ start_parallel_workers(void)
 		if (workers[i].name == NULL)
 			workers[i] = (JobWorker)
 		{
-			"parallel_apply_main", "pg_quorum parallel apply worker", BGW_NEVER_RESTART, always_wanted, true
+			"parallel_apply_main", "pg_quorum parallel apply worker", always_wanted, true
 		};
 		jobworker_iteration(&workers[i]);
 	}

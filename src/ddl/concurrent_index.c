@@ -246,7 +246,6 @@ is_waiting(void)
 static JobWorker job_worker = {
 	.function = "indexjob_main",
 	.name = INDEX_WORKER_TYPE,
-	.restart_s = RETRY_MS / 1000,
 	.is_waiting = is_waiting,
 	.due = true,
 };
@@ -461,7 +460,6 @@ next_job(Job *job, const char *role)
 {
 	Oid			type = TEXTOID;
 	Datum		value = CStringGetTextDatum(role);
-	bool		by_owner = catalog_version_at_least(PGQ_V1_1);
 	SavedRole	saved;
 	Oid			jobs;
 	bool		found;
@@ -469,7 +467,7 @@ next_job(Job *job, const char *role)
 	jobworker_start_xact();
 	jobs = lock_jobs();
 	internal_sql_begin(&saved);
-	internal_sql_run(by_owner ?
+	internal_sql_run(catalog_version_at_least(PGQ_V1_1) ?
 					 "SELECT job_id::text, schema_name, index_name, statement, owner "
 					 "FROM quorum.index_job j JOIN quorum._startable_index_jobs() USING (job_id) "
 					 "WHERE $1 IN ('', pg_get_userbyid(owner)) ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j" :
@@ -630,8 +628,11 @@ indexjob_main(Datum arg)
 		frame_reset_session();
 		pgstat_report_activity(STATE_IDLE, NULL);
 
-		/* The apply worker would start ours again while others are busy. */
-		more = role[0] == '\0' ? is_waiting() : done && node_monotonic_us() < end_us;
+		/*
+		 * The apply worker would start ours again while others are busy. Its
+		 * successor has one of its own.
+		 */
+		more = role[0] == '\0' ? node_apply_pid() == DatumGetInt32(arg) && is_waiting() : done && node_monotonic_us() < end_us;
 		if (more && !done)
 			node_pause(RETRY_MS);
 		MemoryContextReset(job_context);

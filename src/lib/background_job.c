@@ -12,6 +12,7 @@
 #include "libpq/pqsignal.h"
 #include "miscadmin.h"
 #include "postmaster/interrupt.h"
+#include "replication/slot.h"
 #include "storage/latch.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
@@ -62,6 +63,8 @@ jobworker_catch(MemoryContext context)
 	edata = CopyErrorData();
 	FlushErrorState();
 	AbortOutOfAnyTransaction();
+	if (MyReplicationSlot != NULL)	/* no transaction owns it */
+		ReplicationSlotRelease();
 	MemoryContextSwitchTo(context);
 	QueryCancelPending = false;
 	RESUME_INTERRUPTS();
@@ -128,7 +131,8 @@ jobworker_iteration(JobWorker *job)
 		job->due = false;
 		return true;
 	}
-	jobworker_describe(&worker, job->name, job->function, job->restart_s);
+	jobworker_describe(&worker, job->name, job->function, BGW_NEVER_RESTART);
+	worker.bgw_main_arg = Int32GetDatum(MyProcPid);
 	return jobworker_start(&worker, &job->handle);
 }
 

@@ -8,7 +8,9 @@
  * work is therefore lost if either process crashes, or if no worker slot is
  * free at first.
  *
- * A JobWorker is private to the apply worker.
+ * A JobWorker is private to the process that starts the worker, whose pid is the
+ * worker's argument. The postmaster must not restart such a worker: its handle
+ * says "stopped" meanwhile, and is lost in a crash, so there would be two.
  *
  *-------------------------------------------------------------------------
  */
@@ -28,7 +30,6 @@ typedef struct JobWorker
 {
 	const char *function;		/* its entry point, in this library */
 	const char *name;
-	int			restart_s;
 	bool		(*is_waiting) (void);	/* outside a transaction */
 	bool		due;			/* begins true */
 	BackgroundWorkerHandle *handle;

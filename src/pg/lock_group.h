@@ -20,7 +20,10 @@ typedef enum LockGroupResult
 	LOCK_GROUP_IN_ANOTHER,
 } LockGroupResult;
 
-/* Both hold for the rest of the process's life. A pid of 0 is no process. */
+/*
+ * Both hold for the rest of the process's life, and members are terminated when
+ * their leader exits. A pid of 0 is no process.
+ */
 extern void lock_group_lead(void);
 extern LockGroupResult lock_group_join(int leader_pid);
 

@@ -10,8 +10,7 @@
  * given to other changes.
  *
  * Only one runs at a time: two would both make the next batch. The scheduler's
- * handle cannot see to that, since the worker outlives the scheduler, and the
- * postmaster starts it again after a crash.
+ * handle cannot see to that, since the worker can outlive the scheduler.
  *
  * In a deadlock with a session the merge must be the victim. Its
  * deadlock_timeout is the shorter one, and its lock_timeout ends a wait before
@@ -66,7 +65,6 @@ extern PGDLLEXPORT void merge_worker_main(Datum arg);
 #define STEPS_PER_ROUND 16		/* of one kind, so that the others are not
 								 * starved */
 #define VACUUM_CHANGES	50000
-#define RESTART_S		1
 #define TURN_US			INT64CONST(500000)	/* of one owner's merge functions */
 #define TURN_REST_US	(2 * REST_MAX_MS * INT64CONST(1000))
 
@@ -117,7 +115,6 @@ is_needed(void)
 static JobWorker job_worker = {
 	.function = "merge_worker_main",
 	.name = "pg_quorum merge worker",
-	.restart_s = RESTART_S,
 	.is_waiting = is_needed,
 };
 

@@ -118,6 +118,16 @@ job_slots_reap(void)
 }
 
 void
+job_slots_end_workers(int code, Datum arg)
+{
+	ListCell   *lc;
+
+	foreach(lc, queues)
+		if (((JobQueue *) lfirst(lc))->worker != NULL)
+			TerminateBackgroundWorker(((JobQueue *) lfirst(lc))->worker);
+}
+
+void
 job_slots_set_due(const JobKind *kind, List *role_names)
 {
 	List	   *known = NIL;

@@ -24,6 +24,9 @@ typedef struct JobKind
 /* Forget the workers that have exited; true if there were any. */
 extern bool job_slots_reap(void);
 
+/* At its exit: the next one could neither count nor evict them. */
+extern void job_slots_end_workers(int code, Datum arg);
+
 /* These roles, and no others, have jobs of that kind now. */
 extern void job_slots_set_due(const JobKind *kind, List *role_names);
 

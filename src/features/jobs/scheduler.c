@@ -234,6 +234,7 @@ scheduler_main(Datum arg)
 	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "pg_quorum scheduler", ALLOCSET_SMALL_SIZES);
 	Schedule	schedule = {0};
 
+	on_shmem_exit(job_slots_end_workers, (Datum) 0);
 	jobworker_begin();
 	version_await_verdict();
 	for (;;)
