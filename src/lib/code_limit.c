@@ -140,11 +140,15 @@ blame_code(bool blame_all)
 	bool		looks_passing = error_is_transient(sqlstate) || ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_CONNECTION_EXCEPTION ||
 		sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
 
+	/* Users' code has no right to signal us. */
+	bool		is_signal = sqlstate == ERRCODE_QUERY_CANCELED && edata->funcname != NULL &&
+		strcmp(edata->funcname, "ProcessInterrupts") == 0;
+
 	/*
 	 * Any code can provoke the last two. They would pass for damage to this
 	 * member, and for a concurrent insertion of the row that is being stored.
 	 */
-	if ((looks_passing && (blame_all || error_is_raised_by_code(edata))) ||
+	if ((looks_passing && !is_signal && (blame_all || error_is_raised_by_code(edata))) ||
 		sqlstate == ERRCODE_INTERNAL_ERROR || sqlstate == ERRCODE_UNIQUE_VIOLATION)
 		errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION);
 	FreeErrorData(edata);

@@ -26,7 +26,7 @@ extern void code_limit_set_each(int64 limit_ms);
 /*
  * Runs users' code. When the time is up it fails with 54000, whatever it
  * catches. An error of its own never leaves with a SQLSTATE that would have
- * the caller try again. With blame_all, neither does any other error.
+ * the caller try again. With blame_all, neither does any other error but a cancel.
  */
 extern void code_limit_run(void (*function) (void *arg), void *arg, bool blame_all);
 

@@ -155,6 +155,10 @@ frame_begin(ProcessFrame kind)
 
 	frame_kind = kind;
 	pin(fixed, lengthof(fixed));
+
+	/* A function could set these, and end us at each attempt. */
+	setting_lose_effect("exit_on_error");
+	setting_lose_effect("transaction_timeout");
 	if (kind == FRAME_ROLE)
 		return;
 

@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "utils/guc_tables.h"
+#include "utils/memutils.h"
 
 #include "compat.h"
 #include "pg/built_in_settings.h"
@@ -51,6 +52,36 @@ built_in_settings(void)
 		result = lappend(result, found);
 	}
 	return result;
+}
+
+void
+setting_lose_effect(const char *name)
+{
+	int			nsettings;
+	struct config_generic **settings = compat_get_guc_variables(&nsettings);
+
+	for (int i = 0; i < nsettings; i++)
+	{
+		if (strcmp(settings[i]->name, name) != 0)
+			continue;
+		if (settings[i]->vartype == PGC_BOOL)
+		{
+			struct config_bool *setting = (struct config_bool *) settings[i];
+
+			*setting->variable = false;
+			setting->variable = MemoryContextAllocZero(TopMemoryContext, sizeof(bool));
+			setting->assign_hook = NULL;
+		}
+		else
+		{
+			struct config_int *setting = (struct config_int *) settings[i];
+
+			Assert(settings[i]->vartype == PGC_INT);
+			*setting->variable = 0;
+			setting->variable = MemoryContextAllocZero(TopMemoryContext, sizeof(int));
+			setting->assign_hook = NULL;
+		}
+	}
 }
 
 List *

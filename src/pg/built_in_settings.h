@@ -27,6 +27,12 @@ typedef struct BuiltInSetting
  */
 extern List *built_in_settings(void);
 
+/*
+ * For the rest of this process the server takes that boolean or integer setting,
+ * if it has one, as 0. SET and SHOW go on working.
+ */
+extern void setting_lose_effect(const char *name);
+
 /* The names with that prefix which have a value, and no definition. */
 extern List *undefined_settings(const char *prefix);
 

@@ -1,0 +1,72 @@
+# A role's function cannot end a worker by a setting, and is not blamed for an administrator's cancel.
+use strict;
+use warnings;
+
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "quorum.max_evaluation_time = '10min'\n")->found;
+my ($origin, $other) = $c->nodes;
+my $other_port = $other->port;
+
+sub is_valid { return "SELECT indisvalid FROM pg_index WHERE indexrelid = '$_[0]'::regclass"; }
+
+$c->declare_wait_point;
+$c->ddl('CREATE ROLE app LOGIN; GRANT CREATE ON SCHEMA public TO app');
+
+# --- cancels of the apply worker in an index's function ---
+
+$c->ddl(q(SET ROLE app;
+	CREATE FUNCTION held(i int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN PERFORM public.wait_point('index'); RETURN i; END $$;
+	CREATE TABLE item (id int PRIMARY KEY, n int); CREATE UNIQUE INDEX item_n ON item (held(n))));
+for my $id (1, 2)
+{
+	$c->hold_at($other, 'index', 'pg_quorum apply*');
+	$origin->safe_psql($db, "INSERT INTO item VALUES ($id, $id)");
+	kill 'INT', $c->wait_held_at($other, 'index');
+	$c->release_at($other, 'index');
+	$c->settle;
+}
+is($other->safe_psql($db, is_valid('item_n')), 't', 'an index stays valid after two cancels');
+is(($c->try_sql($other, 'INSERT INTO item VALUES (3, 2)'))[0], '23505', 'and knows both rows');
+
+# --- exit_on_error ---
+
+$c->ddl(q(SET ROLE app;
+	CREATE FUNCTION good(jsonb) RETURNS jsonb RETURN NULL::jsonb;
+	CREATE FUNCTION bad(jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$ BEGIN RAISE 'card refused'; END $$;
+	ALTER ROLE app SET exit_on_error = on));
+$origin->safe_psql($db, q(SET ROLE app; SELECT quorum.start_saga('order', '{good, bad}')));
+$c->comes_to_be($origin, 'SELECT state FROM quorum.sagas', 'compensated', "a step's failures are counted despite exit_on_error");
+
+$c->ddl(q(SET ROLE app; CREATE TABLE note (id int PRIMARY KEY, body text); INSERT INTO note VALUES (1, '');
+	CREATE FUNCTION merge_note(base note, kept note, lost note) RETURNS note LANGUAGE plpgsql SET exit_on_error = on
+		AS $$ BEGIN RAISE 'no merge'; END $$));
+$c->ddl(q(SELECT quorum.add_table('note', asynchronous => true)));
+$c->ddl(q(SELECT quorum.set_merge_function('note', 'merge_note')));
+my @holders = map { $c->hold_changes($_) } $c->nodes;
+$_->safe_psql($db, sprintf "UPDATE note SET body = '%s'", $_->name) for $c->nodes;
+$_->quit for @holders;
+$c->comes_to_be($origin, 'SELECT reason FROM quorum.conflicts', 'merge function failed: no merge', "so is a merge function's");
+
+$c->ddl(qq(SET ROLE app;
+	CREATE FUNCTION picky(i int) RETURNS int LANGUAGE plpgsql IMMUTABLE SET exit_on_error = on
+		AS \$\$ BEGIN IF current_setting('port') = '$other_port' THEN RAISE 'not here'; END IF; RETURN i; END \$\$;
+	CREATE TABLE part (id int PRIMARY KEY); CREATE INDEX part_picky ON part (picky(id))));
+$origin->safe_psql($db, 'INSERT INTO part VALUES (1)');
+$c->comes_to_be($other, 'TABLE part', 1, "an index's function does not stop a member with exit_on_error");
+is($other->safe_psql($db, is_valid('part_picky')), 'f', 'but costs the index');
+
+# --- transaction_timeout, from PostgreSQL 17 on ---
+
+$c->ddl(qq(SET ROLE app;
+	CREATE FUNCTION hasty(i int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS \$\$ BEGIN
+		PERFORM set_config(name, '1', true), pg_sleep(0.1) FROM pg_settings
+		WHERE name = 'transaction_timeout' AND current_setting('port') = '$other_port';
+		RETURN i; END \$\$;
+	CREATE TABLE slow (id int PRIMARY KEY); CREATE INDEX ON slow (hasty(id))));
+$origin->safe_psql($db, 'INSERT INTO slow VALUES (1)');
+$c->comes_to_be($other, 'TABLE slow', 1, 'nor with transaction_timeout');
+
+done_testing();
