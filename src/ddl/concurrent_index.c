@@ -248,6 +248,7 @@ static JobWorker job_worker = {
 	.name = INDEX_WORKER_TYPE,
 	.is_waiting = is_waiting,
 	.due = true,
+	.pause_ms = RETRY_MS,
 };
 
 static void
@@ -270,7 +271,7 @@ add_job(const char *schema, const char *name, const char *statement, const char 
 							  "SELECT greatest(max(job_id) + 1, extract(epoch FROM clock_timestamp()) * 1000000), "
 							  "$1, $2, $3, $4::jsonb FROM quorum.index_job",
 							  SQL_TEXT(schema), SQL_TEXT(name), SQL_TEXT(statement), SQL_TEXT(depends_on));
-	job_worker.due = true;
+	indexjob_recheck();
 }
 
 void
@@ -298,6 +299,7 @@ void
 indexjob_recheck(void)
 {
 	job_worker.due = true;
+	job_worker.next_start_us = 0;
 }
 
 bool
@@ -628,13 +630,8 @@ indexjob_main(Datum arg)
 		frame_reset_session();
 		pgstat_report_activity(STATE_IDLE, NULL);
 
-		/*
-		 * The apply worker would start ours again while others are busy. Its
-		 * successor has one of its own.
-		 */
-		more = role[0] == '\0' ? node_apply_pid() == DatumGetInt32(arg) && is_waiting() : done && node_monotonic_us() < end_us;
-		if (more && !done)
-			node_pause(RETRY_MS);
+		/* A job that fails must not keep the slot. */
+		more = done && (role[0] == '\0' || node_monotonic_us() < end_us);
 		MemoryContextReset(job_context);
 	}
 	proc_exit(0);

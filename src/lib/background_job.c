@@ -119,7 +119,7 @@ jobworker_iteration(JobWorker *job)
 	BackgroundWorker worker;
 	pid_t		pid;
 
-	if (!job->due)
+	if (!job->due || node_monotonic_us() < job->next_start_us)
 		return true;
 	if (job->handle && GetBackgroundWorkerPid(job->handle, &pid) != BGWH_STOPPED)
 		return true;			/* check again after it exits */
@@ -132,8 +132,10 @@ jobworker_iteration(JobWorker *job)
 		return true;
 	}
 	jobworker_describe(&worker, job->name, job->function, BGW_NEVER_RESTART);
-	worker.bgw_main_arg = Int32GetDatum(MyProcPid);
-	return jobworker_start(&worker, &job->handle);
+	if (!jobworker_start(&worker, &job->handle))
+		return false;
+	job->next_start_us = node_monotonic_us() + job->pause_ms * INT64CONST(1000);
+	return true;
 }
 
 void

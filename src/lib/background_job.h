@@ -8,9 +8,9 @@
  * work is therefore lost if either process crashes, or if no worker slot is
  * free at first.
  *
- * A JobWorker is private to the process that starts the worker, whose pid is the
- * worker's argument. The postmaster must not restart such a worker: its handle
- * says "stopped" meanwhile, and is lost in a crash, so there would be two.
+ * A JobWorker is private to the process that starts the worker. The postmaster
+ * must not restart such a worker: its handle says "stopped" meanwhile, and is
+ * lost in a crash, so there would be two.
  *
  *-------------------------------------------------------------------------
  */
@@ -32,6 +32,8 @@ typedef struct JobWorker
 	const char *name;
 	bool		(*is_waiting) (void);	/* outside a transaction */
 	bool		due;			/* begins true */
+	int			pause_ms;		/* from one start to the next */
+	int64		next_start_us;
 	BackgroundWorkerHandle *handle;
 } JobWorker;
 

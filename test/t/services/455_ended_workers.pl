@@ -77,23 +77,23 @@ $c->ddl(sprintf q(CREATE FUNCTION picky(i int) RETURNS int LANGUAGE plpgsql IMMU
 	BEGIN IF current_setting('quorum.node_name') = '%s' THEN RAISE 'not here'; END IF; RETURN i; END $$), $other->name);
 $leader->safe_psql($db, 'CREATE INDEX CONCURRENTLY ON item (picky(id))');
 
-sub one_index_worker
+sub no_index_worker_stays
 {
 	my ($when) = @_;
 
 	$c->settle;
 	my $attempts = $other->safe_psql($db, 'SELECT coalesce(max(attempts), 0) FROM quorum.index_job');
 	$c->comes_to_be($other, "SELECT attempts > $attempts + 1 FROM quorum.index_job", 't', "the job is tried again $when");
-	ok(QuorumCluster::poll(sub { pids_titled($other, $index_worker) == 1 }), "one index worker $when");
+	ok(QuorumCluster::poll(sub { !pids_titled($other, 'index worker') }), "and keeps no worker slot meanwhile $when");
 }
 
-replace($other, 'TERM', $index_worker);
-($worker) = pids_titled($other, $index_worker);
-replace($other, 'TERM', 'apply worker');
-ends($worker, 'the index worker leaves its jobs to that of the next apply worker');
-one_index_worker('after both were terminated');
+no_index_worker_stays('at first');
+$c->hold_at($other, 'index-worker');
+replace($other, 'TERM', $_) for $index_worker, 'apply worker';
+$c->release_at($other, 'index-worker');
+no_index_worker_stays('after its worker and the apply worker were terminated');
 replace($other, 'KILL', 'maintenance');
-one_index_worker('after a crash');
+no_index_worker_stays('after a crash');
 $_->stop for $c->nodes;
 
 # --- the PGPROC of an apply worker is not free while a process of its lock group lives ---
