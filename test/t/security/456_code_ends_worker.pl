@@ -1,4 +1,6 @@
 # A role's function cannot end a worker by a setting, and is not blamed for an administrator's cancel.
+#
+# Set-up: quorum.max_evaluation_time, so that a function that the test holds does not run out of time.
 use strict;
 use warnings;
 
