@@ -8,8 +8,8 @@
  *
  * - the server has just joined, or is in the middle of a catch-up, as recorded
  *   by the marker file (node/tablesync_state.c);
- * - the leader's log no longer reaches back to ours, even if that has only lost
- *   entries which our tables have (log_recovery.c); or
+ * - the leader's log begins after the end of ours, also if ours is a salvaged
+ *   one and our tables have the entries between (log_recovery.c); or
  * - our own log no longer reaches back to our tables.
  *
  * Meanwhile we publish no commits and take no proposals. Once the sync is
