@@ -35,6 +35,10 @@ extern void snapshot_swap_query(QueryDesc *query);
 /* Can a later query get the same snapshot, although this one does not share it? */
 extern bool snapshot_may_be_borrowed(const QueryDesc *query);
 
+/* Tells a snapshot from a new one at the same address. No mark is 0. */
+extern uint32 snapshot_set_mark(Snapshot snapshot);
+extern bool snapshot_has_mark(Snapshot snapshot, uint32 mark);
+
 /* Has anything else registered its snapshot, such as a running query? */
 extern bool snapshot_is_shared(const QueryDesc *query);
 

@@ -60,7 +60,7 @@ typedef struct Known
 	Snapshot	snapshot;		/* hash key */
 	uint32		lxid;
 	ReadReached reached;
-	CommandId	lent_at;		/* see is_borrowed(); or InvalidCommandId */
+	uint32		mark;			/* see is_borrowed(); or 0 */
 
 	/* See continues_rule(). */
 	const char *source;			/* NULL: no further query can follow */
@@ -159,13 +159,9 @@ remember_snapshot(Snapshot snapshot, const ReadReached *reached, bool may_be_bor
 	if (exempt_snapshot == snapshot)
 		exempt_snapshot = NULL;
 	place = hash_search(known, &snapshot, HASH_ENTER, NULL);
-	*place = (Known) {.snapshot = snapshot,.lxid = compat_proc_lxid(MyProc),.reached = *reached,.lent_at = InvalidCommandId};
-	if (may_be_borrowed && !IsInParallelMode())
-	{
-		place->lent_at = snapshot->curcid;
-		(void) GetCurrentCommandId(true);
-		CommandCounterIncrement();
-	}
+	*place = (Known) {.snapshot = snapshot,.lxid = compat_proc_lxid(MyProc),.reached = *reached};
+	if (may_be_borrowed)
+		place->mark = snapshot_set_mark(snapshot);
 	return place;
 }
 
@@ -193,17 +189,13 @@ read_hooks_remember(const QueryDesc *query, const ReadReached *reached)
 	place->xcnt = query->snapshot->xcnt;
 }
 
-/*
- * Has an earlier query used this very snapshot, as in a stable function that
- * no query has called? We have advanced the command counter since, so a new
- * snapshot at the same address has another value.
- */
+/* Has an earlier query used this very snapshot, as in a stable function that no query has called? */
 static bool
 is_borrowed(Snapshot snapshot)
 {
 	const Known *before = find_known(snapshot);
 
-	return before != NULL && before->lent_at == snapshot->curcid;
+	return before != NULL && snapshot_has_mark(snapshot, before->mark);
 }
 
 /*
