@@ -546,10 +546,9 @@ lock_settle(void)
  * interrupts.
  */
 static void
-lock_session_unhold(LocalLock *lock)
+lock_session_unhold(LocalLock *lock, bool wait)
 {
 	dsa_pointer drop = lock->drop;
-	uint64		index;
 
 	(void) lock_local_unhold(lock);
 	if (lock->session_holds > 0 || lock->xact_holds > 0)
@@ -558,18 +557,51 @@ lock_session_unhold(LocalLock *lock)
 					   lock->session_holds + lock->xact_holds);
 		return;
 	}
-	post_release(lock, true);
-	index = lock_drop_wait(drop, node_monotonic_us() + RELEASE_WAIT_US, true);
-	lock_settles_at(index);
+	post_release(lock, wait);
+	if (wait)
+		lock_settles_at(lock_drop_wait(drop, node_monotonic_us() + RELEASE_WAIT_US, true));
 }
 
+/* Then the tables show it if it has been revoked, provided that we look afterwards. */
+static bool
+is_safe(const LocalLock *lock)
+{
+	return lock_safe_us() > 0 && (lock->held_until_us == 0 || lock->held_until_us > node_monotonic_us());
+}
+
+/* Waits briefly until the tables show whether it has been revoked. An error gives up the hold. */
+static bool
+await_fate(LocalLock *lock)
+{
+	const int64 deadline_us = node_monotonic_us() + SAFE_WAIT_US + RELEASE_WAIT_US;
+	volatile bool is_known = false;
+	uint64		index;
+
+	PG_TRY();
+	{
+		is_known = (lock_wait_safe(SAFE_WAIT_US) && is_safe(lock)) ||
+			(node_read_index(deadline_us, &index) && node_wait_applied(index, deadline_us));
+	}
+	PG_CATCH();
+	{
+		lock_session_unhold(lock, false);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	return is_known;
+}
+
+/* True promises that nobody else has had the lock since it was acquired. */
 bool
 lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 {
 	LockName	name = name_of(key, mode);
 	LocalLock  *lock;
+	bool		is_certain;
 
 	lock_require_cluster();
+	lock = lock_local_find(&name);
+	is_certain = lock == NULL || is_safe(lock);
 	lock = find_held(&name, key);
 	if (lock == NULL || lock->session_holds == 0 || (token != 0 && lock->token != token))
 	{
@@ -581,8 +613,19 @@ lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 				 errdetail("It is a transaction-level lock, and is released at the end of the transaction.") : 0));
 		return false;
 	}
-	lock_session_unhold(lock);
-	return true;
+	if (!is_certain)
+	{
+		is_certain = await_fate(lock);
+		if (find_held(&name, key) == NULL)
+			return false;
+	}
+	lock_session_unhold(lock, true);
+	if (!is_certain)
+		ereport(WARNING,
+				(errcode(ERRCODE_WARNING),
+				 errmsg("lock \"%s\" may have been taken away from this session", lock_show_key(key)),
+				 errdetail("Its safe time is over, and this server has not caught up with the cluster.")));
+	return is_certain;
 }
 
 static void

@@ -125,6 +125,8 @@ $second->quit;
 
 $token = $s->query(q(SELECT quorum.advisory_lock('away')));
 is($s->query(q(SELECT quorum.lock_safe_time() > '0')), 't', 'held, and safe');
+my $unaware = session($here);
+$unaware->query(q(SELECT quorum.advisory_lock('given up'), quorum.advisory_lock('cancelled')));
 $c->settle;
 $apply = worker_pid($here, 'apply');
 my $raft = worker_pid($here, 'raft');
@@ -138,12 +140,30 @@ is($s->query(q(SELECT quorum.lock_safe_time() > '0')), 'f', 'nothing is safe');
 $s->query("SET quorum.commit_timeout = '2s'");
 is(state_of_error($s, q(SELECT quorum.advisory_lock('away'))), '55000', 'nor acquired again by counting');
 $s->query('RESET quorum.commit_timeout');
+is($unaware->query(q(SELECT quorum.advisory_unlock('given up'))), 'f', 'an unlock does not say that its lock was held');
+$unaware->query(q(SET statement_timeout = '100ms'));
+is(state_of_error($unaware, q(SELECT quorum.advisory_unlock('cancelled'))), '57014', 'one that waits to know can be cancelled');
+$unaware->quit;
 kill 'CONT', $apply;
 $c->settle;
 is($s->query(q(SELECT quorum.lock_safe_time() > '0')), 'f', 'nor when it is known to be lost');
 is($s->query(q(SELECT count(*) FROM quorum.lost_locks())), '1', 'which can be asked');
 is($s->query(q(SELECT quorum.try_advisory_lock('away') IS NULL)), 't', 'it is the other one\'s');
 $_->quit for $s, $rival;
+
+# --- lost to quorum.lock_max_hold, while the tables here lag ---
+
+$s = session($here);
+$s->query(q(SELECT quorum.advisory_lock('kept long')));
+$s->query(q(SET quorum.lock_max_hold = '2s'; SELECT quorum.advisory_lock('brief')));
+$c->settle;
+kill 'STOP', $apply;
+is_free('brief', 'a lock has reached its limit');
+is($s->query(q(SELECT quorum.advisory_unlock('brief'))), 'f', 'and its unlock says so');
+kill 'CONT', $apply;
+$c->settle;
+is($s->query(q(SELECT quorum.advisory_unlock('kept long'))), 't', 'unlike that of a lock without a limit');
+$s->quit;
 
 # --- a member that has stopped at an entry takes no lock from the others, and says so ---
 
