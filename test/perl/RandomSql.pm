@@ -269,7 +269,9 @@ sub create_trigger
 	my ($when, $body) = @{ pick(
 		[ 'BEFORE INSERT OR UPDATE', "DELETE FROM $table WHERE $column = NEW.$column; RETURN NEW;" ],
 		[ 'BEFORE INSERT', "BEGIN " . $self->update($table) . "; EXCEPTION WHEN OTHERS THEN NULL; END; RETURN NEW;" ],
-		[ 'AFTER INSERT OR DELETE', 'BEGIN ' . $self->dml =~ s/^SELECT.*/NULL/sr =~ s/ RETURNING \*$//sr . "; EXCEPTION WHEN OTHERS THEN NULL; END; RETURN NULL;" ],
+		[ 'AFTER INSERT OR DELETE',	# It may insert into its own table, which would multiply with each statement.
+			"IF (SELECT count(*) FROM $table) > 200 THEN RETURN NULL; END IF;\nBEGIN " .
+			  $self->dml =~ s/^SELECT.*/NULL/sr =~ s/ RETURNING \*$//sr . "; EXCEPTION WHEN OTHERS THEN NULL; END; RETURN NULL;" ],
 		[ 'AFTER UPDATE', "INSERT INTO journal (what) VALUES (OLD::text || NEW::text); RETURN NULL;" ],
 		[ 'BEFORE DELETE', "INSERT INTO journal (what) VALUES (OLD::text); RETURN CASE WHEN random() < 0.8 THEN OLD END;" ],
 		[ 'BEFORE INSERT', "NEW.$column := coalesce(NEW.$column, (SELECT max($column) FROM $table)); RETURN NEW;" ]) };
