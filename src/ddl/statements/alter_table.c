@@ -406,6 +406,14 @@ validate_adapt(const Alter *alter, AlterTableCmd *command)
 	}
 }
 
+/* A trial scans no rows. But a table that becomes replicated next has its definition compared. */
+static void
+validate_trial(const Alter *alter, AlterTableCmd *command)
+{
+	if (!OidIsValid(alter->relid) || tables_id_of_oid(alter->relid) != 0 || internal_sql_has_rows(alter->relid))
+		leave_out(alter, command);
+}
+
 /* ENFORCED creates the triggers on both tables, and NOT ENFORCED drops them. */
 static void
 alter_constraint_reach(const Alter *alter, AlterTableCmd *command)
@@ -540,7 +548,7 @@ static const Subcommand subcommands[] = {
 	[AT_AddConstraint] = {ALTER_LOCKING,
 		.search = foreign_keys_search,.check = foreign_keys_check,.reach = foreign_keys_reach,
 	.before = add_constraint_before,.done = checks_done,.adapt = add_constraint_adapt,.trial = add_constraint_trial},
-	[AT_ValidateConstraint] = {ALTER_LIGHT,.search = validate_search,.sent = validate_sent,.adapt = validate_adapt,.trial = leave_out},
+	[AT_ValidateConstraint] = {ALTER_LIGHT,.search = validate_search,.sent = validate_sent,.adapt = validate_adapt,.trial = validate_trial},
 	[AT_DropConstraint] = {ALTER_LOCKING,.reach = drop_constraint_reach},
 	[AT_AlterConstraint] = {ALTER_LOCKING,.reach = alter_constraint_reach},
 

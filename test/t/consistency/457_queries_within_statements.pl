@@ -38,6 +38,16 @@ my $command = q(CREATE TEMP TABLE numbered (); BEGIN; DO $$ BEGIN PERFORM total(
 	SELECT cmin FROM numbered; ROLLBACK);
 is(answer("SET quorum.read_consistency = strong; $command"), '0', 'a read uses up no command id');
 
+for ([ key => 'FOREIGN KEY (id) REFERENCES c' ], [ check => 'CHECK (id > 0)' ])
+{
+	my ($kind, $constraint) = @$_;
+
+	is(answer("BEGIN; CREATE TABLE new_$kind (id int PRIMARY KEY); ALTER TABLE new_$kind ADD CONSTRAINT late $constraint NOT VALID;
+		ALTER TABLE new_$kind VALIDATE CONSTRAINT late; INSERT INTO new_$kind VALUES (20); COMMIT; TABLE new_$kind"), '20',
+		"a new table's $kind is validated in the transaction that fills it");
+}
+$c->settle;
+
 $c->ddl(q(SELECT quorum.set_writers('one'); SELECT quorum.move_writer('n1')));
 cases(Settings->new($_), "one writer, $_") for 'default', 'read_consistency=strong';
 $c->tables_equal('parted', 'members agree');
