@@ -117,31 +117,15 @@ snapshot_swap_query(QueryDesc *query)
 	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
 }
 
-bool
-snapshot_may_be_borrowed(const QueryDesc *query)
-{
-	return !snapshot_is_shared(query) && (query->snapshot->active_count > 1 || !is_portals_own(query));
-}
-
-/*
- * MVCC snapshots do not use this field, and new ones have 0 there. Advancing the command counter would
- * tell them apart too, but would show a schema statement its own unfinished changes.
- */
 uint32
 snapshot_set_mark(Snapshot snapshot)
 {
 	static uint32 latest = 0;
 
-	Assert(snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->copied);
 	latest = latest % PG_UINT32_MAX + 1;
-	snapshot->speculativeToken = latest;
+	if (snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->copied)
+		snapshot->speculativeToken = latest;
 	return latest;
-}
-
-bool
-snapshot_has_mark(Snapshot snapshot, uint32 mark)
-{
-	return mark != 0 && snapshot->speculativeToken == mark;
 }
 
 /* A utility command that returns rows registers its snapshot, but reads nothing with it. A running query counts twice. */
@@ -168,7 +152,7 @@ snapshot_swap_utility(void)
 	Snapshot	snapshot = GetActiveSnapshot();
 	Portal		owner = utility_portal_of(snapshot);
 
-	if (IsolationUsesXactSnapshot() || snapshot->active_count != 1 ||
+	if (IsolationUsesXactSnapshot() || snapshot_mark(snapshot) != 0 || snapshot->active_count != 1 ||
 		snapshot->regd_count != (owner != NULL && owner->holdSnapshot == snapshot ? 1 : 0))
 		return false;
 	replace_active(owner);

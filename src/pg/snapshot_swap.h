@@ -32,12 +32,18 @@
 extern bool snapshot_swap_is_possible(const QueryDesc *query);
 extern void snapshot_swap_query(QueryDesc *query);
 
-/* Can a later query get the same snapshot, although this one does not share it? */
-extern bool snapshot_may_be_borrowed(const QueryDesc *query);
+/*
+ * A snapshot that has been read with gets a mark, which its copies inherit. New ones have 0 in this field,
+ * which MVCC snapshots do not use. Advancing the command counter would tell them apart too, but would
+ * show a schema statement its own unfinished changes.
+ */
+static inline uint32
+snapshot_mark(Snapshot snapshot)
+{
+	return snapshot->speculativeToken;
+}
 
-/* Tells a snapshot from a new one at the same address. No mark is 0. */
 extern uint32 snapshot_set_mark(Snapshot snapshot);
-extern bool snapshot_has_mark(Snapshot snapshot, uint32 mark);
 
 /* Has anything else registered its snapshot, such as a running query? */
 extern bool snapshot_is_shared(const QueryDesc *query);
@@ -45,7 +51,7 @@ extern bool snapshot_is_shared(const QueryDesc *query);
 /* Is it the query of an EXECUTE or DECLARE CURSOR, with that command's snapshot? */
 extern bool snapshot_is_lent_by_command(const QueryDesc *query);
 
-/* snapshot_swap_query() for the snapshot that a utility command will use; false: it is fixed. */
+/* snapshot_swap_query() for the snapshot that a utility command will use; false: it is fixed, or has a mark. */
 extern bool snapshot_swap_utility(void);
 
 extern void snapshot_swap_subtransaction_begins(void);

@@ -105,6 +105,12 @@ extern bool read_has_to_wait(const PlannedStmt *stmt);
 extern bool read_table_has_to_wait(Oid relid);
 extern bool read_function_has_to_wait(Oid function);
 
+/* Is the extension running SQL or users' code for its own purposes? */
+extern bool read_is_for_extension(void);
+
+/* That, or PostgreSQL checks or maintains a foreign key by this query. */
+extern bool read_is_implicit(const QueryDesc *query, int eflags);
+
 /* Does it name no relation but those of pg_catalog? */
 extern bool read_sees_only_catalogs(const PlannedStmt *stmt);
 

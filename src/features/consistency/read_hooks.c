@@ -13,16 +13,17 @@
  * snapshot is taken: at BEGIN, and again if a setting changes before the first
  * query. A query that finds that the snapshot was taken too early, as always
  * without BEGIN, waits and is then replayed, or fails with 40001. Stable
- * functions likewise use their caller's snapshot, so we remember per snapshot
- * which level it reached. Foreign key checks count as part of their statement, and
- * so do the actions of rules.
+ * functions likewise use their caller's snapshot, so we mark each snapshot that
+ * has been read with, and remember which level it reached. The queries of foreign
+ * keys count as part of their statement, and so do the actions of rules.
  *
- * With eventual consistency the cost is one comparison per query.
+ * With eventual consistency the cost is that mark.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include "access/parallel.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "commands/defrem.h"
@@ -34,6 +35,7 @@
 #include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "tcop/pquery.h"
 #include "utils/portal.h"
 #include "utils/snapmgr.h"
@@ -42,7 +44,6 @@
 #include "rows/locks/ddl_lock.h"
 #include "features/consistency/read.h"
 #include "features/consistency/token.h"
-#include "pg/open_cursors.h"
 #include "pg/snapshot_swap.h"
 #include "node/node.h"
 #include "node/snapshot_index.h"
@@ -58,20 +59,17 @@
 typedef struct Known
 {
 	Snapshot	snapshot;		/* hash key */
-	uint32		lxid;
+	uint32		mark;			/* an address is reused, a mark is not */
 	ReadReached reached;
-	uint32		mark;			/* see is_borrowed(); or 0 */
-
-	/* See continues_rule(). */
-	const char *source;			/* NULL: no further query can follow */
-	TimestampTz statement_start;
-	bool		sets_tag;
-	TransactionId xmin;
-	TransactionId xmax;
-	uint32		xcnt;
+	bool		has_rules;		/* further queries of the statement may follow */
 } Known;
 
-static HTAB *known = NULL;
+static HTAB *known = NULL;		/* in the memory of this transaction: */
+static uint32 known_lxid = 0;
+
+/* What was reached last, and the start of the client's message for which it was. */
+static ReadReached latest;
+static TimestampTz latest_for = 0;
 
 /* Of the latest query that had not to wait, and may be running. */
 static Snapshot exempt_snapshot = NULL;
@@ -96,122 +94,60 @@ may_have_to_wait(void)
 
 /* ---------- what was reached ---------- */
 
-static bool
-knows_any(void)
-{
-	return known != NULL && hash_get_num_entries(known) > 0;
-}
-
+/* A copy, such as EXPLAIN makes, has the mark of its original. */
 static const Known *
 find_known(Snapshot snapshot)
 {
-	const Known *found = known != NULL ? hash_search(known, &snapshot, HASH_FIND, NULL) : NULL;
-
-	return found != NULL && found->lxid == compat_proc_lxid(MyProc) ? found : NULL;
-}
-
-/*
- * A snapshot's address may be reused once it is freed, so a new query at a
- * known address invalidates what we remembered.
- */
-static void
-read_hooks_forget(Snapshot snapshot)
-{
-	if (exempt_snapshot == snapshot)
-		exempt_snapshot = NULL;
-	if (known != NULL)
-		(void) hash_search(known, &snapshot, HASH_REMOVE, NULL);
-}
-
-/* No query is running, but that of a cursor goes on with the next FETCH. */
-static void
-forget_all_but_cursors(void)
-{
-	List	   *kept = NIL;
+	const uint32 mark = snapshot_mark(snapshot);
+	const Known *found;
 	HASH_SEQ_STATUS all;
-	const Known *entry;
-	ListCell   *lc;
 
-	foreach(lc, open_cursors())
-	{
-		const QueryDesc *query = GetPortalByName(strVal(lfirst(lc)))->queryDesc;
-
-		if (query != NULL)
-			kept = lappend(kept, query->snapshot);
-	}
+	if (mark == 0 || known_lxid != compat_proc_lxid(MyProc))
+		return NULL;
+	found = hash_search(known, &snapshot, HASH_FIND, NULL);
+	if (found != NULL && found->mark == mark)
+		return found;
 	hash_seq_init(&all, known);
-	while ((entry = hash_seq_search(&all)) != NULL)
-		if (!list_member_ptr(kept, entry->snapshot))
-			(void) hash_search(known, &entry->snapshot, HASH_REMOVE, NULL);
-}
-
-static Known *
-remember_snapshot(Snapshot snapshot, const ReadReached *reached, bool may_be_borrowed)
-{
-	Known	   *place;
-
-	if (known == NULL)
-	{
-		HASHCTL		ctl = {.keysize = sizeof(void *),.entrysize = sizeof(Known)};
-
-		known = hash_create("pg_quorum snapshots", 16, &ctl, HASH_ELEM | HASH_BLOBS);
-	}
-	if (exempt_snapshot == snapshot)
-		exempt_snapshot = NULL;
-	place = hash_search(known, &snapshot, HASH_ENTER, NULL);
-	*place = (Known) {.snapshot = snapshot,.lxid = compat_proc_lxid(MyProc),.reached = *reached};
-	if (may_be_borrowed)
-		place->mark = snapshot_set_mark(snapshot);
-	return place;
-}
-
-/* The actions of rules have no place in the statement's text. They follow an INSERT, and precede other statements. */
-static bool
-is_original(const PlannedStmt *stmt, bool is_insert)
-{
-	return stmt->canSetTag && stmt->stmt_location >= 0 && (stmt->commandType == CMD_INSERT) == is_insert;
+	while ((found = hash_seq_search(&all)) != NULL && found->mark != mark)
+		;
+	if (found != NULL)
+		hash_seq_term(&all);
+	return found;
 }
 
 static void
-read_hooks_remember(const QueryDesc *query, const ReadReached *reached)
+remember_snapshot(Snapshot snapshot, const ReadReached *reached, bool has_rules)
+{
+	Known		entry = {snapshot, snapshot_set_mark(snapshot), *reached, has_rules};
+
+	if (known_lxid != compat_proc_lxid(MyProc))
+	{
+		HASHCTL		ctl = {.keysize = sizeof(void *),.entrysize = sizeof(Known),.hcxt = TopTransactionContext};
+
+		known = hash_create("pg_quorum snapshots", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+		known_lxid = compat_proc_lxid(MyProc);
+	}
+	*(Known *) hash_search(known, &snapshot, HASH_ENTER, NULL) = entry;
+	latest = entry.reached;
+	latest_for = GetCurrentStatementStartTimestamp();
+}
+
+/* A stable function runs nothing but plain queries, and rules make none. */
+static void
+remember_query(const QueryDesc *query, const ReadReached *reached)
 {
 	const PlannedStmt *stmt = query->plannedstmt;
 
-	/* A stable function runs nothing but plain queries. */
-	bool		is_plain = stmt->canSetTag && stmt->commandType == CMD_SELECT && !stmt->hasModifyingCTE && stmt->rowMarks == NIL;
-	Known	   *place = remember_snapshot(query->snapshot, reached, is_plain && snapshot_may_be_borrowed(query));
-
-	place->source = is_original(stmt, false) ? NULL : query->sourceText;
-	place->statement_start = GetCurrentStatementStartTimestamp();
-	place->sets_tag = stmt->canSetTag;
-	place->xmin = query->snapshot->xmin;
-	place->xmax = query->snapshot->xmax;
-	place->xcnt = query->snapshot->xcnt;
+	remember_snapshot(query->snapshot, reached, !stmt->canSetTag || stmt->commandType != CMD_SELECT);
 }
 
-/* Has an earlier query used this very snapshot, as in a stable function that no query has called? */
+/* Rules make several queries of a statement, which share its snapshot. A command may read before it starts its query. */
 static bool
-is_borrowed(Snapshot snapshot)
-{
-	const Known *before = find_known(snapshot);
-
-	return before != NULL && snapshot_has_mark(snapshot, before->mark);
-}
-
-/*
- * Rules make several queries of a statement. They share its snapshot, whose command counter
- * is advanced for each, and one of them at most sets the command tag. A function's next statement
- * with rules can look the same, but only if no transaction has ended on this server in between.
- */
-static bool
-continues_rule(const QueryDesc *query)
+continues_statement(const QueryDesc *query)
 {
 	const Known *before = find_known(query->snapshot);
 
-	return before != NULL && before->source != NULL && before->source == query->sourceText &&
-		!(before->sets_tag && query->plannedstmt->canSetTag) && !is_original(query->plannedstmt, true) &&
-		before->statement_start == GetCurrentStatementStartTimestamp() &&
-		before->xmin == query->snapshot->xmin && before->xmax == query->snapshot->xmax && before->xcnt == query->snapshot->xcnt;
+	return (before != NULL && (before->has_rules || before->snapshot != query->snapshot)) || snapshot_is_lent_by_command(query);
 }
 
 /* Has the statement that owns the snapshot reached this level? Staleness counts from its start. */
@@ -260,10 +196,11 @@ reach_for_transaction(Snapshot snapshot, ReadLevel level, ReadReached *reached)
 	read_report_too_old(level, reached->index);
 }
 
-/* The transaction's snapshot exists, or this query has just had it taken. */
+/* The transaction's snapshot exists. What a cascade calls has a newer one, which says nothing about it. */
 static void
-serve_in_transaction(Snapshot snapshot, ReadLevel level)
+serve_in_transaction(ReadLevel level)
 {
+	Snapshot	snapshot = GetTransactionSnapshot();
 	ReadReached reached;
 
 	if (transaction_lxid == compat_proc_lxid(MyProc) &&
@@ -295,7 +232,7 @@ serve_fixed(QueryDesc *query, ReadLevel level)
 	read_reach(level, &reached);
 	if (!read_snapshot_holds(query->snapshot, reached.index))
 		read_report_too_old(level, reached.index);
-	read_hooks_remember(query, &reached);
+	remember_query(query, &reached);
 	read_note(&reached);
 	if (level == READ_CAUSAL)
 		token_saw(node_snapshot_index());
@@ -321,16 +258,15 @@ static void
 read_hooks_serve(QueryDesc *query, ReadLevel level)
 {
 	const PlannedStmt *stmt = query->plannedstmt;
-	const bool	borrowed = is_borrowed(query->snapshot);
 	ReadReached reached;
 
 	if (level == READ_CAUSAL && (stmt->rowMarks != NIL || stmt->resultRelations != NIL))
 		token_follows_updates();
-	if (!snapshot_swap_is_possible(query) || (borrowed && !snapshot_is_lent_by_command(query)))
+	if (!snapshot_swap_is_possible(query) || (snapshot_mark(query->snapshot) != 0 && !continues_statement(query)))
 	{
 		if (IsolationUsesXactSnapshot())
 		{
-			serve_in_transaction(query->snapshot, level);
+			serve_in_transaction(level);
 			read_check_plan(stmt, level, transaction_reached.index);
 		}
 		else
@@ -340,7 +276,7 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 			read_report_too_old(level, token_required(1));
 		return;
 	}
-	if ((borrowed || continues_rule(query)) && owner_has_reached(query->snapshot, level))
+	if (owner_has_reached(query->snapshot, level))
 	{
 		reached = find_known(query->snapshot)->reached;
 		read_check_plan(stmt, level, reached.index);
@@ -355,7 +291,7 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 	}
 	if (!reach_merged(query, level))
 		snapshot_swap_query(query);
-	read_hooks_remember(query, &reached);
+	remember_query(query, &reached);
 	read_note(&reached);
 	if (level == READ_CAUSAL)
 		token_saw(node_snapshot_index());
@@ -379,19 +315,53 @@ serve_or_replay(QueryDesc *query, ReadLevel level)
 	PG_END_TRY();
 }
 
+/* The stable functions of a cascade use its snapshot, which is newer than that of its statement. */
+static void
+pass_on_to_cascade(const QueryDesc *query)
+{
+	if (query->plannedstmt->commandType != CMD_SELECT && !IsolationUsesXactSnapshot() &&
+		latest_for == GetCurrentStatementStartTimestamp())
+		remember_snapshot(query->snapshot, &latest, false);
+}
+
+/* A worker cannot wait. Its first query is its part of the plan, and has the level that the session has reached. */
+static void
+check_level_in_worker(const QueryDesc *query)
+{
+	static int	reached = READ_STRONG;	/* an index is built without a plan */
+
+	if (query->dest->mydest == DestTupleQueue)
+		reached = quorum_read_consistency;
+	else if (quorum_read_consistency != READ_EVENTUAL && quorum_read_consistency != reached && reached != READ_STRONG &&
+			 !frame_active && session_in_quorum_database() && read_has_to_wait(query->plannedstmt))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot change to read consistency \"%s\" in a parallel worker", read_level_name(quorum_read_consistency)),
+				 errhint("Declare the function PARALLEL RESTRICTED, or set the level for the calling query.")));
+}
+
+/* PL/pgSQL prepares a simple expression once in a transaction, and only that passes read_object_access(). */
+static bool
+may_open_large_object(void)
+{
+	return large_object_lxid == compat_proc_lxid(MyProc) && quorum_read_consistency != READ_EVENTUAL;
+}
+
 static pg_noinline void
 examine_query(QueryDesc *query, int eflags)
 {
+	const PlannedStmt *stmt = query->plannedstmt;
 	Snapshot	snapshot = query->snapshot;
 
-	if (snapshot == InvalidSnapshot)
+	if (!read_level_applies())
 		return;
-	if (unlikely(knows_any() || exempt_snapshot != NULL) && !snapshot_is_shared(query) && !is_borrowed(snapshot) && !continues_rule(query))
-		read_hooks_forget(snapshot);
-	if (likely(!may_have_to_wait()) || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0 ||
-		!read_level_applies() || InNoForceRLSOperation())
+	if (read_is_implicit(query, eflags))
+	{
+		if (!read_is_for_extension())
+			pass_on_to_cascade(query);
 		return;
-	if (!read_has_to_wait(query->plannedstmt))
+	}
+	if (!read_has_to_wait(stmt) && (stmt->commandType == CMD_SELECT || !may_open_large_object()))
 	{
 		if (!snapshot_is_shared(query))
 			exempt_snapshot = snapshot;
@@ -399,17 +369,25 @@ examine_query(QueryDesc *query, int eflags)
 	}
 
 	/* Catalogs do not make such a query wait, nor do those that its stable functions read. */
-	if (snapshot == exempt_snapshot && read_sees_only_catalogs(query->plannedstmt))
+	if (snapshot == exempt_snapshot && snapshot_mark(snapshot) == 0 && read_sees_only_catalogs(stmt))
 		return;
-	if (quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(query->plannedstmt))
+	if (quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(stmt))
 		serve_or_replay(query, (ReadLevel) quorum_read_consistency);
 }
 
 void
 read_before_query(QueryDesc *query, int eflags)
 {
-	if (knows_any() || exempt_snapshot != NULL || quorum_read_consistency != READ_EVENTUAL || !node_replay_is_over)
+	if (query->snapshot == InvalidSnapshot || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+		return;
+	if (unlikely(query->snapshot == exempt_snapshot) && !snapshot_is_shared(query))
+		exempt_snapshot = NULL;
+	if (IsParallelWorker())
+		check_level_in_worker(query);
+	else if (may_have_to_wait())
 		examine_query(query, eflags);
+	else if (query->plannedstmt->relationOids != NIL && snapshot_mark(query->snapshot) == 0 && !read_is_implicit(query, eflags))
+		(void) snapshot_set_mark(query->snapshot);
 }
 
 /* ---------- utility commands ---------- */
@@ -448,14 +426,14 @@ begins_or_sets(const Node *stmt)
 
 /* For what reads with the active snapshot, and starts no query. */
 static void
-serve_active_snapshot(const List *relids, bool lends_it)
+serve_active_snapshot(const List *relids)
 {
 	ReadLevel	level = (ReadLevel) quorum_read_consistency;
 	ReadReached reached;
 	uint64		newest;
 
 	if (IsolationUsesXactSnapshot())
-		serve_in_transaction(GetActiveSnapshot(), level);
+		serve_in_transaction(level);
 	else
 	{
 		read_reach(level, &reached);
@@ -469,8 +447,7 @@ serve_active_snapshot(const List *relids, bool lends_it)
 		read_report_too_old(level, token_required(1));
 	if (IsolationUsesXactSnapshot())
 		return;
-	if (lends_it)
-		(void) remember_snapshot(GetActiveSnapshot(), &reached, true);
+	remember_snapshot(GetActiveSnapshot(), &reached, false);
 	read_note(&reached);
 	if (level == READ_CAUSAL)
 		token_saw(node_snapshot_index());
@@ -486,14 +463,14 @@ serve_copy(const CopyStmt *stmt)
 		!read_level_applies() || !ActiveSnapshotSet())
 		return;
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
-	if (read_table_has_to_wait(relid))
-		serve_active_snapshot(list_make1_oid(relid), true);
+	if (read_table_has_to_wait(relid) || (stmt->is_from && may_open_large_object()))
+		serve_active_snapshot(list_make1_oid(relid));
 	else if (!stmt->is_from && !IsolationUsesXactSnapshot())
 	{
 		const ReadReached nothing = {0};
 
 		/* The scan has not registered the snapshot, so the query of an output function must not replace it. */
-		(void) remember_snapshot(GetActiveSnapshot(), &nothing, true);
+		remember_snapshot(GetActiveSnapshot(), &nothing, false);
 	}
 }
 
@@ -506,11 +483,11 @@ read_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 	if (access != OAT_FUNCTION_EXECUTE || !read_function_has_to_wait(object_id))
 		return;
 	large_object_lxid = compat_proc_lxid(MyProc);
-	if (quorum_read_consistency == READ_EVENTUAL || !read_level_applies() || InNoForceRLSOperation() || !ActiveSnapshotSet())
+	if (quorum_read_consistency == READ_EVENTUAL || !read_level_applies() || read_is_for_extension() || !ActiveSnapshotSet())
 		return;
-	before = ActivePortal != NULL ? find_known(GetActiveSnapshot()) : NULL;
+	before = find_known(GetActiveSnapshot());
 	if (before == NULL || before->reached.level != (ReadLevel) quorum_read_consistency)
-		serve_active_snapshot(NIL, false);
+		serve_active_snapshot(NIL);
 }
 
 static bool
@@ -561,9 +538,6 @@ serve_code(Node *stmt)
 DestReceiver *
 read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *dest)
 {
-	/* NOTIFY may be one of the actions of a rule. */
-	if (context == PROCESS_UTILITY_TOPLEVEL && knows_any() && !IsA(stmt, NotifyStmt))
-		forget_all_but_cursors();
 	if (context == PROCESS_UTILITY_TOPLEVEL && quorum_read_consistency != READ_EVENTUAL)
 		serve_code(stmt);
 	switch (nodeTag(stmt))
@@ -573,10 +547,8 @@ read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *des
 				serve_copy((CopyStmt *) stmt);
 			break;
 		case T_CallStmt:
-			/* PL/pgSQL prepares a simple expression once in a transaction, and only that passes read_object_access(). */
-			if (large_object_lxid == compat_proc_lxid(MyProc) && context == PROCESS_UTILITY_TOPLEVEL &&
-				quorum_read_consistency != READ_EVENTUAL && read_level_applies() && ActiveSnapshotSet())
-				serve_active_snapshot(NIL, false);
+			if (may_open_large_object() && context == PROCESS_UTILITY_TOPLEVEL && read_level_applies() && ActiveSnapshotSet())
+				serve_active_snapshot(NIL);
 			break;
 		case T_ExplainStmt:
 			if (is_analyze((ExplainStmt *) stmt) && read_level_applies() && node_is_member())

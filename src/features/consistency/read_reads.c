@@ -19,6 +19,8 @@
 
 #include "catalog/namespace.h"
 #include "catalog/pg_namespace.h"
+#include "executor/executor.h"
+#include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "nodes/plannodes.h"
 #include "access/transam.h"
@@ -166,6 +168,10 @@ read_has_to_wait(const PlannedStmt *stmt)
 		return false;
 	if (stmt->planTree != NULL && returns_large_object(stmt->planTree))
 		return true;
+
+	/* The functions cannot wait in a worker. */
+	if (stmt->parallelModeNeeded && depends_on_functions(stmt))
+		return true;
 	if (stmt->relationOids == NIL)
 		return may_read_by_function(stmt);
 	foreach(lc, stmt->relationOids)
@@ -188,6 +194,20 @@ read_has_to_wait(const PlannedStmt *stmt)
 			monitoring = is_system_monitor(lfirst_oid(lc));
 	}
 	return temporary ? depends_on_functions(stmt) : !monitoring;
+}
+
+/* A foreign key sets only the first flag, which stays set in the triggers that its cascade fires. */
+bool
+read_is_for_extension(void)
+{
+	return InNoForceRLSOperation() && InSecurityRestrictedOperation();
+}
+
+/* Apart from a foreign key's, only the last query of an SQL function starts without triggers. */
+bool
+read_is_implicit(const QueryDesc *query, int eflags)
+{
+	return ((eflags & EXEC_FLAG_SKIP_TRIGGERS) != 0 && query->dest->mydest != DestSQLFunction) || read_is_for_extension();
 }
 
 bool

@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "access/parallel.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
@@ -21,6 +22,7 @@
 
 #include "features/consistency/read.h"
 #include "features/writer/writer_internal.h"
+#include "lib/process_frame.h"
 #include "prepared/inherited.h"
 #include "rows/session.h"
 #include "rows/tables.h"
@@ -41,7 +43,7 @@ check_row_locks(const PlannedStmt *stmt)
 {
 	ListCell   *lc;
 
-	foreach(lc, InNoForceRLSOperation() ? NIL : stmt->rowMarks)
+	foreach(lc, stmt->rowMarks)
 	{
 		const PlanRowMark *mark = lfirst_node(PlanRowMark, lc);
 
@@ -85,7 +87,7 @@ refuse_unlogged(const PlannedStmt *stmt)
 {
 	ListCell   *lc;
 
-	foreach(lc, InNoForceRLSOperation() ? NIL : stmt->rtable)
+	foreach(lc, stmt->rtable)
 	{
 		const RangeTblEntry *table = lfirst_node(RangeTblEntry, lc);
 
@@ -109,6 +111,12 @@ concerns_session(void)
 	return writer_binds_process() && read_level_applies();
 }
 
+static bool
+is_sessions_worker(void)
+{
+	return IsParallelWorker() && !frame_active && session_in_quorum_database();
+}
+
 void
 writer_before_query(QueryDesc *query, int eflags)
 {
@@ -126,11 +134,14 @@ writer_before_query(QueryDesc *query, int eflags)
 	if (writer_is_here() && !writer_has_lease() && concerns_session() && needs_lease(query))
 		writer_await_lease();
 	writer_check_client();
-	if (stmt->rowMarks != NIL && concerns_session())
+	if (stmt->rowMarks != NIL && concerns_session() && !read_is_implicit(query, eflags))
 		check_row_locks(stmt);
-	if (writer_is_here() || !node_is_member() || !concerns_session())
+	if (writer_is_here() || !node_is_member())
 		return;
-	refuse_unlogged(stmt);
+	if ((concerns_session() || is_sessions_worker()) && !read_is_implicit(query, eflags))
+		refuse_unlogged(stmt);
+	if (!concerns_session())
+		return;
 	if (IsolationUsesXactSnapshot() || read_has_to_wait(stmt))
 		writer_note_read();
 }
