@@ -591,7 +591,7 @@ await_fate(LocalLock *lock)
 	return is_known;
 }
 
-/* True promises that nobody else has had the lock since it was acquired. */
+/* True promises that the lock has not expired. This member may not know of a break_lock() yet. */
 bool
 lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 {

@@ -253,32 +253,65 @@ await_other_writers(const AdvisoryLock *lock, int how)
 	return inherited_await_lock(&lock->tag, lock->lockmode, (how & HOW_TRY) == 0);
 }
 
+/* What the session holds in the cluster, before a call that may find it revoked. */
+static LocalLock
+copy_own_hold(const AdvisoryLock *lock)
+{
+	const LocalLock *held = find_own_hold(lock);
+
+	return held != NULL ? *held : (LocalLock) {0};
+}
+
+/* Holds that were revoked end on this server too. Otherwise their unlock would succeed. */
+static void
+release_revoked(const AdvisoryLock *lock, uint64 token, int64 holds)
+{
+	if (copy_own_hold(lock).token != token)
+		for (int64 i = 0; i < holds; i++)
+			(void) LockRelease(&lock->tag, lock->lockmode, true);
+}
+
 static Datum
 lock_pg_acquire(FunctionCallInfo fcinfo, int how)
 {
 	AdvisoryLock lock;
+	LocalLock	before;
 	bool		session = (how & HOW_XACT) == 0;
+	volatile bool acquired = false;
 
 	get_lock(fcinfo, how, &lock);
 	if (!await_other_writers(&lock, how))
 		PG_RETURN_BOOL(false);
-	if (how & HOW_TRY)
-		PG_RETURN_BOOL(try_lock(&lock, session));
-	wait_for_lock(&lock, session);
-	PG_RETURN_VOID();
+	before = copy_own_hold(&lock);
+	PG_TRY();
+	{
+		if (how & HOW_TRY)
+			acquired = try_lock(&lock, session);
+		else
+			wait_for_lock(&lock, session);
+	}
+	PG_FINALLY();
+	{
+		release_revoked(&lock, before.token, before.session_holds);
+	}
+	PG_END_TRY();
+	return (how & HOW_TRY) ? BoolGetDatum(acquired) : (Datum) 0;
 }
 
 static Datum
 lock_pg_release(FunctionCallInfo fcinfo, int how)
 {
 	AdvisoryLock lock;
-	LocalLock  *held;
+	LocalLock	before;
+	bool		was_held;
 
 	get_lock(fcinfo, how, &lock);
 	if (!LockRelease(&lock.tag, lock.lockmode, true))	/* which warns */
 		PG_RETURN_BOOL(false);
-	held = find_own_hold(&lock);
-	PG_RETURN_BOOL(held == NULL || held->session_holds == 0 || lock_unlock(&lock.key, lock.mode, 0));
+	before = copy_own_hold(&lock);
+	was_held = before.session_holds == 0 || lock_unlock(&lock.key, lock.mode, 0);
+	release_revoked(&lock, before.token, before.session_holds - 1);
+	PG_RETURN_BOOL(was_held);
 }
 
 #define ADVISORY(name, call) \
