@@ -105,6 +105,10 @@ extern bool read_has_to_wait(const PlannedStmt *stmt);
 extern bool read_table_has_to_wait(Oid relid);
 extern bool read_function_has_to_wait(Oid function);
 
+/* Is it a temporary table with triggers or foreign keys? Does the statement change one? They may read anything. */
+extern bool read_is_temporary_with_triggers(Oid relid);
+extern bool read_fires_triggers(const PlannedStmt *stmt);
+
 /* Is the extension running SQL or users' code for its own purposes? */
 extern bool read_is_for_extension(void);
 

@@ -67,9 +67,9 @@ typedef struct Known
 static HTAB *known = NULL;		/* in the memory of this transaction: */
 static uint32 known_lxid = 0;
 
-/* What was reached last, and the start of the client's message for which it was. */
-static ReadReached latest;
-static TimestampTz latest_for = 0;
+/* By level: what was reached last, and the start of the client's message for which it was. */
+static ReadReached latest[READ_STRONG + 1];
+static TimestampTz latest_for[READ_STRONG + 1];
 
 /* Of the latest query that had not to wait, and may be running. */
 static Snapshot exempt_snapshot = NULL;
@@ -128,8 +128,8 @@ remember_snapshot(Snapshot snapshot, const ReadReached *reached, bool has_rules)
 		known_lxid = compat_proc_lxid(MyProc);
 	}
 	*(Known *) hash_search(known, &snapshot, HASH_ENTER, NULL) = entry;
-	latest = entry.reached;
-	latest_for = GetCurrentStatementStartTimestamp();
+	latest[entry.reached.level] = entry.reached;
+	latest_for[entry.reached.level] = GetCurrentStatementStartTimestamp();
 }
 
 /* A stable function runs nothing but plain queries, and rules make none. */
@@ -320,8 +320,8 @@ static void
 pass_on_to_cascade(const QueryDesc *query)
 {
 	if (query->plannedstmt->commandType != CMD_SELECT && !IsolationUsesXactSnapshot() &&
-		latest_for == GetCurrentStatementStartTimestamp())
-		remember_snapshot(query->snapshot, &latest, false);
+		latest_for[quorum_read_consistency] == GetCurrentStatementStartTimestamp())
+		remember_snapshot(query->snapshot, &latest[quorum_read_consistency], false);
 }
 
 /* A worker cannot wait. Its first query is its part of the plan, and has the level that the session has reached. */
@@ -361,7 +361,7 @@ examine_query(QueryDesc *query, int eflags)
 			pass_on_to_cascade(query);
 		return;
 	}
-	if (!read_has_to_wait(stmt) && (stmt->commandType == CMD_SELECT || !may_open_large_object()))
+	if (!read_has_to_wait(stmt) && !read_fires_triggers(stmt))
 	{
 		if (!snapshot_is_shared(query))
 			exempt_snapshot = snapshot;
@@ -463,7 +463,7 @@ serve_copy(const CopyStmt *stmt)
 		!read_level_applies() || !ActiveSnapshotSet())
 		return;
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
-	if (read_table_has_to_wait(relid) || (stmt->is_from && may_open_large_object()))
+	if (read_table_has_to_wait(relid) || (stmt->is_from && (may_open_large_object() || read_is_temporary_with_triggers(relid))))
 		serve_active_snapshot(list_make1_oid(relid));
 	else if (!stmt->is_from && !IsolationUsesXactSnapshot())
 	{

@@ -17,12 +17,15 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "nodes/plannodes.h"
+#include "parser/parsetree.h"
 #include "access/transam.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
@@ -194,6 +197,30 @@ read_has_to_wait(const PlannedStmt *stmt)
 			monitoring = is_system_monitor(lfirst_oid(lc));
 	}
 	return temporary ? depends_on_functions(stmt) : !monitoring;
+}
+
+bool
+read_is_temporary_with_triggers(Oid relid)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	bool		has;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	has = ((Form_pg_class) GETSTRUCT(tuple))->relhastriggers && isTempNamespace(((Form_pg_class) GETSTRUCT(tuple))->relnamespace);
+	ReleaseSysCache(tuple);
+	return has;
+}
+
+bool
+read_fires_triggers(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->resultRelations)
+		if (read_is_temporary_with_triggers(rt_fetch(lfirst_int(lc), stmt->rtable)->relid))
+			return true;
+	return false;
 }
 
 /* A foreign key sets only the first flag, which stays set in the triggers that its cascade fires. */

@@ -19,7 +19,7 @@ my $value = 100;
 $c->declare_wait_point;
 $c->ddl(q(CREATE TABLE r (id int PRIMARY KEY, v int); INSERT INTO r VALUES (1, 100);
 	CREATE TABLE parent (id int PRIMARY KEY); CREATE TABLE child (id int PRIMARY KEY REFERENCES parent ON DELETE CASCADE);
-	INSERT INTO parent VALUES (1), (2); INSERT INTO child VALUES (1), (2);
+	INSERT INTO parent VALUES (1), (2), (3); INSERT INTO child TABLE parent;
 	CREATE FUNCTION v() RETURNS int LANGUAGE plpgsql STABLE PARALLEL SAFE AS 'BEGIN RETURN (SELECT v FROM r); END';
 	CREATE FUNCTION v_strong() RETURNS int LANGUAGE plpgsql STABLE SET quorum.read_consistency = strong AS 'BEGIN RETURN (SELECT v FROM r); END';
 	CREATE FUNCTION volatile_strong() RETURNS int LANGUAGE plpgsql PARALLEL SAFE SET quorum.read_consistency = strong
@@ -64,16 +64,23 @@ sub outcome
 	return $result->{state} || join ' ', "$result->{rows} $result->{notices}" =~ /\b(1\d\d)\b/g;
 }
 
-# A change is acknowledged, and the follower gets it only once the statement waits.
+# A change is acknowledged before the statement or in its pause(), and the follower gets it only once the statement waits.
 sub lagging
 {
 	my ($sql, @before) = @_;
 	my $session = prepared(@before);
 	my $pid = $session->must('SELECT pg_backend_pid()');
+	my $pauses = $sql =~ /pause/;
 
+	if ($pauses)
+	{
+		$c->hold_at($follower, 'between');
+		$session->post($sql);
+		$c->wait_held_at($follower, 'between');
+	}
 	hold('on');
 	change();
-	$session->post($sql);
+	$pauses ? $c->release_at($follower, 'between') : $session->post($sql);
 	$c->wait_until('the statement waits or has ended', sub {
 		$c->ask($follower, "SELECT query <> 'SELECT pg_backend_pid()' AND (state <> 'active' OR wait_event_type = 'Extension')
 			FROM pg_stat_activity WHERE pid = $pid") eq 't' });
@@ -119,6 +126,15 @@ is_fresh(lagging('DELETE FROM parent WHERE id = 1', $eventual), 'also for a leve
 $c->ddl('CREATE OR REPLACE TRIGGER t BEFORE DELETE ON child FOR EACH ROW EXECUTE FUNCTION say_stable()');
 my $got = overtaken('DELETE FROM parent WHERE id = 2');
 is($got, $value - 1, 'a stable one has reached the level with its statement');
+$c->ddl(q(CREATE FUNCTION weaker() RETURNS trigger LANGUAGE plpgsql SET quorum.read_consistency = causal AS 'BEGIN PERFORM FROM r; RETURN OLD; END';
+	CREATE TRIGGER t BEFORE DELETE ON parent FOR EACH ROW EXECUTE FUNCTION weaker()));
+$got = overtaken('DELETE FROM parent WHERE id = 3');
+is($got, $value - 1, 'also after a trigger with a lower level');
+is_fresh(lagging(q(DO 'BEGIN PERFORM FROM r; PERFORM pause(); DELETE FROM a; END'), sprintf $cascade, 'say_stable'),
+	'and not with an earlier statement');
+is_fresh(lagging($_->[1], 'CREATE TEMP TABLE a (id int); CREATE TRIGGER t BEFORE INSERT ON a FOR EACH ROW EXECUTE FUNCTION say_stable()'),
+	"a stable trigger of a temporary table, in $_->[0]")
+  for [ INSERT => 'INSERT INTO a VALUES (1)' ], [ COPY => q(COPY a FROM PROGRAM 'echo 1') ];
 
 my @object = ('CREATE TEMP TABLE a (id int); CREATE TRIGGER t BEFORE INSERT ON a FOR EACH ROW EXECUTE FUNCTION say_object()',
 	'BEGIN', 'INSERT INTO a VALUES (1)');
