@@ -170,13 +170,14 @@ extern LockResult lock_renew_lease(const uint8 *id, int64 timeout_us, int64 *lef
  * After posting with want_wait, call lock_drop_wait() exactly once. It waits
  * until the release is committed, until deadline_us (0 for none), or not at
  * all without a quorum. It returns the entry's index, or 0 if the release is
- * still pending. If `interruptible`, it may throw, which does not stop the
- * release.
+ * still pending or was needless. If `interruptible`, it may throw, which does
+ * not stop the release. It sets *was_revoked, if given, where the log has shown
+ * that the grant was revoked first.
  */
 extern dsa_pointer lock_drop_prepare(uint8 key_type, const char *key, Size len);
 extern void lock_drop_cancel(dsa_pointer drop);
 extern void lock_drop_post(dsa_pointer drop, uint64 token, bool want_wait);
-extern uint64 lock_drop_wait(dsa_pointer drop, int64 deadline_us, bool interruptible);
+extern uint64 lock_drop_wait(dsa_pointer drop, int64 deadline_us, bool interruptible, bool *was_revoked);
 
 /* ---------- non-blocking queries ---------- */
 

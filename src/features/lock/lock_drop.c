@@ -122,7 +122,7 @@ wait_is_over(const LockDrop *drop, int64 deadline_us)
 }
 
 uint64
-lock_drop_wait(dsa_pointer dp, int64 deadline_us, bool interruptible)
+lock_drop_wait(dsa_pointer dp, int64 deadline_us, bool interruptible, bool *was_revoked)
 {
 	LockDrop   *drop = drop_at(dp);
 	volatile uint64 index = 0;
@@ -145,6 +145,10 @@ lock_drop_wait(dsa_pointer dp, int64 deadline_us, bool interruptible)
 		{
 			pg_read_barrier();
 			index = drop->index;
+
+			/* An earlier proposal of unknown outcome may have released it. */
+			if (was_revoked != NULL && drop->proposals == 1)
+				*was_revoked = drop->was_gone;
 		}
 	}
 	PG_FINALLY();

@@ -53,7 +53,9 @@ typedef struct LockDrop
 	uint64		token;
 	uint64		index;			/* of the release's entry; 0: there was
 								 * nothing to release */
+	bool		was_gone;		/* the grant, before that entry */
 	bool		in_flight;		/* Raft worker: part of a proposal */
+	uint32		proposals;		/* how many it has been part of */
 	uint8		key_type;
 	uint16		len;
 	char		key[FLEXIBLE_ARRAY_MEMBER];

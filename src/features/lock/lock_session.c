@@ -191,6 +191,15 @@ forget_lost(LocalLock *lock)
 		lock_drop_cancel(drop);
 }
 
+static void
+warn_revoked(const LockKey *key, uint64 token)
+{
+	ereport(WARNING,
+			(errcode(ERRCODE_WARNING),
+			 errmsg("lock \"%s\" was taken away from this session", lock_show_key(key)),
+			 errdetail("Token " INT64_FORMAT " is not valid any more.", lock_show_token(token))));
+}
+
 /*
  * Find a lock that this session still holds, as far as this member knows. If
  * it was revoked, forget it with a warning and return NULL.
@@ -204,10 +213,7 @@ find_held(const LockName *name, const LockKey *key)
 		return NULL;
 	if (lock_is_held(lock))
 		return lock;
-	ereport(WARNING,
-			(errcode(ERRCODE_WARNING),
-			 errmsg("lock \"%s\" was taken away from this session", lock_show_key(key)),
-			 errdetail("Token " INT64_FORMAT " is not valid any more.", lock_show_token(lock->token))));
+	warn_revoked(key, lock->token);
 	forget_lost(lock);
 	return NULL;
 }
@@ -543,23 +549,25 @@ lock_settle(void)
 
 /*
  * Remove one hold, releasing the lock if it was the last. Processes
- * interrupts.
+ * interrupts. False: the release has found it revoked.
  */
-static void
+static bool
 lock_session_unhold(LocalLock *lock, bool wait)
 {
 	dsa_pointer drop = lock->drop;
+	bool		was_revoked = false;
 
 	(void) lock_local_unhold(lock);
 	if (lock->session_holds > 0 || lock->xact_holds > 0)
 	{
 		lock_holds_set(lock->name.type, lock->name.key, lock->name.len, lock->token,
 					   lock->session_holds + lock->xact_holds);
-		return;
+		return true;
 	}
 	post_release(lock, wait);
 	if (wait)
-		lock_settles_at(lock_drop_wait(drop, node_monotonic_us() + RELEASE_WAIT_US, true));
+		lock_settles_at(lock_drop_wait(drop, node_monotonic_us() + RELEASE_WAIT_US, true, &was_revoked));
+	return !was_revoked;
 }
 
 /* Then the tables show it if it has been revoked, provided that we look afterwards. */
@@ -584,14 +592,14 @@ await_fate(LocalLock *lock)
 	}
 	PG_CATCH();
 	{
-		lock_session_unhold(lock, false);
+		(void) lock_session_unhold(lock, false);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
 	return is_known;
 }
 
-/* True promises that the lock has not expired. This member may not know of a break_lock() yet. */
+/* True promises that the lock has not expired. A member that lags learns of a break_lock() only by the release. */
 bool
 lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 {
@@ -619,7 +627,12 @@ lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 		if (find_held(&name, key) == NULL)
 			return false;
 	}
-	lock_session_unhold(lock, true);
+	token = lock->token;
+	if (!lock_session_unhold(lock, true))
+	{
+		warn_revoked(key, token);
+		return false;
+	}
 	if (!is_certain)
 		ereport(WARNING,
 				(errcode(ERRCODE_WARNING),
@@ -663,7 +676,7 @@ release_unheld(bool wait)
 		}
 		lock->drop = InvalidDsaPointer;
 		post_release(lock, false);	/* it is on its way */
-		index = lock_drop_wait(drop, deadline_us, false);
+		index = lock_drop_wait(drop, deadline_us, false, NULL);
 		lock_settles_at(index);
 
 		/*

@@ -6,6 +6,7 @@
 use strict;
 use warnings;
 
+use PlainSession;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -164,6 +165,43 @@ kill 'CONT', $apply;
 $c->settle;
 is($s->query(q(SELECT quorum.advisory_unlock('kept long'))), 't', 'unlike that of a lock without a limit');
 $s->quit;
+
+# --- broken within its safe time, while the tables here lag ---
+
+$here->safe_psql($db, q(ALTER SYSTEM SET quorum.lease_timeout = '1min'; SELECT pg_reload_conf()));
+$c->wait_until('the lease is long', sub {
+	$c->ask($here, q(SELECT quorum.advisory_xact_lock('long') > 0 AND quorum.lock_safe_time() > '10s')) eq 't' });
+my $watcher = PlainSession->new($here);
+
+# Releases that wait together go into one entry. An unlock waits a second for the leader, so a slower attempt does not count.
+sub unlocks_after_break
+{
+	my @keys = @_;
+	my %holder = map { $_ => PlainSession->new($here) } @keys;
+	my $pids = join ', ', map { $_->must('SELECT pg_backend_pid()') } values %holder;
+	my @answers;
+
+	$c->wait_until('the leader answers in time', sub {
+		$holder{$_}->must("SELECT quorum.advisory_lock('$_')") for @keys;
+		$c->settle;
+		kill 'STOP', $apply;
+		$leader->safe_psql($db, q(SELECT quorum.break_lock('broken', 'a test')));
+		my $begun = QuorumCluster::now();
+		kill 'STOP', $raft;
+		$holder{$_}->post("SELECT quorum.advisory_unlock('$_')") for @keys;
+		$c->wait_until('all are posted', sub {
+			$watcher->must("SELECT count(*) FROM pg_stat_activity
+				WHERE pid IN ($pids) AND query ~ 'unlock' AND (wait_event_type = 'Extension' OR state = 'idle')") == @keys });
+		kill 'CONT', $raft;
+		@answers = map { $holder{$_}->result($QuorumCluster::PATIENCE_S) } @keys;
+		kill 'CONT', $apply;
+		return QuorumCluster::now() - $begun < 1;
+	});
+	return join ', ', map { $_->{rows} . ($_->{notices} =~ /was taken away/ ? ' and a warning' : '') } @answers;
+}
+
+is(unlocks_after_break('broken'), 'f and a warning', 'the unlock of a broken lock says so');
+is(unlocks_after_break(qw(before broken after)), 't, f and a warning, t', 'also beside the releases of other locks');
 
 # --- a member that has stopped at an entry takes no lock from the others, and says so ---
 

@@ -123,9 +123,11 @@ static uint64
 take_in(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const void *data, Size len)
 {
 	Taken		taken = {w, index, 0};
-	LkStatus	status = lk_append(locks.ls, index, xact_id, timestamp.physical_us, data, len,
-								   worker_now_us(w), on_effect, &taken);
+	LkStatus	status;
 
+	lock_own_note_gone_grants(w, xact_id);
+	status = lk_append(locks.ls, index, xact_id, timestamp.physical_us, data, len,
+					   worker_now_us(w), on_effect, &taken);
 	if (status == LK_NO_MEMORY)
 		lock_out_of_memory();
 	if (status == LK_MALFORMED)

@@ -160,6 +160,7 @@ extern void lock_lead_lease_renew(Worker *w, uint32 from, const uint8 *lease, ui
 extern void lock_own_start(Worker *w);
 extern void lock_own_proposal(Worker *w, Pending *p, ProposalEvent event, uint64 index);
 extern void lock_own_renewal(Worker *w, int procno, RaftXactId slot_xact_id, const char *data, Size len);
+extern void lock_own_note_gone_grants(Worker *w, RaftXactId xact_id);
 extern void lock_own_effect(Worker *w, const LkEffect *effect);
 extern void lock_own_live(Worker *w);
 extern void lock_own_begin(Worker *w);	/* before proposals are certified */

@@ -112,6 +112,7 @@ finish_drop(dsa_pointer dp, uint64 index)
 	else
 		lock_shared->in_progress = drop->next;
 	drop->index = index;
+	drop->was_gone |= index == 0;
 	pg_write_barrier();
 	pg_atomic_write_u32(&drop->done, 1);
 	pg_memory_barrier();
@@ -138,6 +139,7 @@ propose_drops(Worker *w, const dsa_pointer *drops, int n)
 		items[i].token = drop->token;
 		items[i].whole = true;
 		drop->in_flight = true;
+		drop->proposals++;
 	}
 	rec.nitems = (uint16_t) n;
 	own = propose_own(w, LOCK_OWN_DROPS, node_fresh_xact_id(), &rec, items, n);
@@ -182,6 +184,22 @@ take_drops(Worker *w)
 	}
 	if (n > 0)
 		propose_drops(w, batch, n);
+}
+
+/* Before an entry changes the state: the leader takes a batch of drops if any one of their grants exists. */
+void
+lock_own_note_gone_grants(Worker *w, RaftXactId xact_id)
+{
+	const Pending *p = xact_id.node == worker_id(w) ? pending_find(w, xact_id) : NULL;
+	const LockOwn *own = p != NULL ? p->own : NULL;
+
+	for (int i = 0; own != NULL && i < own->ndrops; i++)
+	{
+		LockDrop   *drop = drop_at(own->drops[i]);
+		LkGrantInfo grant;
+
+		drop->was_gone = !lk_find_grant(locks.ls, drop->key_type, drop->key, drop->len, drop->token, &grant);
+	}
 }
 
 /* ---------- what sessions have abandoned ---------- */
