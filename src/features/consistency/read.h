@@ -80,6 +80,9 @@ extern bool read_level_applies(void);
  */
 extern void read_reach(ReadLevel level, ReadReached *reached);
 
+/* Has that happened for the client's current message, above eventual? */
+extern bool read_statement_has_waited(void);
+
 /* Does this snapshot, with what it reached earlier, still satisfy the level? */
 extern bool read_still_good(ReadLevel level, const ReadReached *reached, Snapshot snapshot);
 

@@ -347,6 +347,17 @@ may_open_large_object(void)
 	return large_object_lxid == compat_proc_lxid(MyProc) && quorum_read_consistency != READ_EVENTUAL;
 }
 
+/*
+ * A monitoring query that joins catalogs may have the snapshot of a stable function, which a later query must not
+ * replace. So it waits too, unless its statement has been able to do without the cluster so far.
+ */
+static bool
+must_fix_snapshot(const QueryDesc *query)
+{
+	return read_statement_has_waited() && query->plannedstmt->relationOids != NIL && read_sees_only_catalogs(query->plannedstmt) &&
+		snapshot_mark(query->snapshot) == 0 && snapshot_swap_is_possible(query);
+}
+
 static pg_noinline void
 examine_query(QueryDesc *query, int eflags)
 {
@@ -361,7 +372,7 @@ examine_query(QueryDesc *query, int eflags)
 			pass_on_to_cascade(query);
 		return;
 	}
-	if (!read_has_to_wait(stmt) && !read_fires_triggers(stmt))
+	if (!read_has_to_wait(stmt) && !read_fires_triggers(stmt) && !must_fix_snapshot(query))
 	{
 		if (!snapshot_is_shared(query))
 			exempt_snapshot = snapshot;

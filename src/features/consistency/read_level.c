@@ -39,6 +39,9 @@
 int			quorum_read_consistency = READ_EVENTUAL;
 int			quorum_max_staleness_ms = 1000;
 
+/* The start of the client's latest message for which a level above eventual was reached. */
+static TimestampTz waited_for = 0;
+
 static const struct config_enum_entry levels[] = {
 	{"eventual", READ_EVENTUAL, false},
 	{"bounded_staleness", READ_BOUNDED, false},
@@ -266,6 +269,14 @@ read_reach(ReadLevel level, ReadReached *reached)
 	}
 	PG_END_TRY();
 	reached->waited_us = node_monotonic_us() - reached->begun_us;
+	if (level != READ_EVENTUAL)
+		waited_for = GetCurrentStatementStartTimestamp();
+}
+
+bool
+read_statement_has_waited(void)
+{
+	return waited_for != 0 && waited_for == GetCurrentStatementStartTimestamp();
 }
 
 bool
