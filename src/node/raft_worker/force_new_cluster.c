@@ -22,7 +22,8 @@
  *
  * The file pg_quorum/forced holds the new cluster id and a message that
  * quorum.status shows while we are alone. It is written before the metadata,
- * and ignored unless the log has the same id. It is purely informational.
+ * and ignored unless the log has the same id. By it tablesync_open() knows that
+ * the marker of an unfinished table sync is the old cluster's.
  *
  *-------------------------------------------------------------------------
  */
@@ -256,9 +257,7 @@ force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole)
 	file.cluster_id[8] = (file.cluster_id[8] & 0x3f) | 0x80;
 	id_out(w->cluster_id, old_id);
 	id_out(file.cluster_id, new_id);
-	snprintf(file.detail, sizeof(file.detail),
-			 "continues alone after entry " UINT64_FORMAT " of cluster %s (quorum.force_new_cluster)",
-			 last, old_id);
+	snprintf(file.detail, sizeof(file.detail), FORCED_AFTER "%s (quorum.force_new_cluster)", last, old_id);
 	if (!small_file_write(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)))
 	{
 		answer_request(w, procno, xact_id, ERRCODE_IO_ERROR, "could not write file \"%s/%s\": %s",
@@ -271,7 +270,6 @@ force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole)
 					   " in its %s counts as committed. Members of that cluster are refused from now on.",
 					   old_id, last, tables_count ? "tables" : "log")));
 	worker_close(w);
-	node_tablesync_mark_remove();
 	if (!force_log(w, file.cluster_id, tables_count, last, error))
 	{
 		ereport(LOG, (errmsg("it could not be forced: %s", error)));

@@ -34,6 +34,7 @@
 #include "postmaster/postmaster.h"
 #include "utils/varlena.h"
 
+#include "lib/small_file.h"
 #include "node/raft_worker/worker.h"
 
 /* ---------- is one needed? ---------- */
@@ -50,6 +51,19 @@ notify_apply_worker(Worker *w, uint64 least)
 		node_wake_proc(pg_atomic_read_u32(&node_shared->apply_proc));
 }
 
+/* Is the log as quorum.force_new_cluster() has left it, without an entry of the new cluster? */
+static bool
+was_just_forced(Worker *w)
+{
+	ForcedFile	file;
+	char		beginning[NODE_DETAIL_LEN];
+
+	snprintf(beginning, sizeof(beginning), FORCED_AFTER, (uint64) rlog_last_index(w->log));
+	return raft_conf(w->raft)->nmembers == 1 && small_file_get(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)) &&
+		memcmp(file.cluster_id, w->cluster_id, sizeof(file.cluster_id)) == 0 &&
+		strncmp(file.detail, beginning, strlen(beginning)) == 0;
+}
+
 /* Read the marker file after opening the log. Returns false if w is halted. */
 bool
 tablesync_open(Worker *w)
@@ -58,6 +72,9 @@ tablesync_open(Worker *w)
 	NodeTablesyncPoint point;
 	char		error[NODE_DETAIL_LEN];
 
+	/* No earlier, so that a failure or a crash leaves the marker with the old log only. */
+	if (was_just_forced(w))
+		node_tablesync_mark_remove();
 	w->tablesync_marked = node_tablesync_mark_read(&phase, &point, error);
 	if (!w->tablesync_marked && error[0] != '\0')
 	{

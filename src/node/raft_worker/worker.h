@@ -847,6 +847,7 @@ extern void other_version_maintain(Worker *w);
 /* force_new_cluster.c */
 #define FORCED_FILE		"forced"
 #define FORCED_MAGIC	"PGQFORCE"
+#define FORCED_AFTER	"continues alone after entry " UINT64_FORMAT " of cluster "	/* begins the detail */
 
 typedef struct ForcedFile
 {
