@@ -449,11 +449,21 @@ AS $$
 		AND EXISTS (SELECT FROM stored WHERE attcollation = 'default'::regcollation)
 $$;
 
+-- The invalid indexes for which this member commits no values (src/rows/invalid_index.c).
+CREATE VIEW quorum._unenforced_index AS
+SELECT format('%I.%I', nspname, relname) COLLATE "default" AS index_name
+FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_namespace n ON n.oid = relnamespace
+WHERE indisready AND NOT indisvalid AND relkind = 'i' AND relname !~ '_cc(new|old)[0-9]*$'
+	AND (indisexclusion OR indisunique AND (indexprs IS NOT NULL OR indpred IS NOT NULL OR NOT indimmediate))
+	AND coalesce(pg_partition_root(indrelid), indrelid) IN (SELECT relid FROM quorum.replicated_table);
+GRANT SELECT ON quorum._unenforced_index TO PUBLIC;
+
 -- With index jobs to do, a member does not vote on indexes.
 CREATE FUNCTION quorum._schema_listing_as_of(version text) RETURNS json
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT json_build_object('major', current_setting('server_version_num')::integer / 10000, 'version', version,
 		'has_jobs', EXISTS (SELECT FROM quorum.index_job WHERE NOT statement ^@ 'REFRESH'),
+		'unenforced', ARRAY(TABLE quorum._unenforced_index),
 		'has_findings', EXISTS (TABLE quorum._schema_difference), 'objects', json_agg(o))
 	FROM quorum._schema_objects(version) o
 $$;

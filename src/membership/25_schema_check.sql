@@ -94,7 +94,13 @@ BEGIN
 		failures := failures || coalesce(asked.failed, '{}');
 
 		SELECT coalesce(array_agg(d::text), '{}'), coalesce(array_agg((node_id, object, problem)::quorum._schema_difference), '{}')
-		INTO found_now, findings FROM quorum._compare_listings(asked.ids, asked.listings) d
+		INTO found_now, findings FROM (
+			SELECT * FROM quorum._compare_listings(asked.ids, asked.listings)
+			UNION ALL
+			-- quorum.health and tablesync_choose.c know the wording
+			SELECT node_id, 'index ' || index_name, 'is invalid', '', true
+			FROM unnest(asked.ids, asked.listings) u(node_id, listing), json_array_elements_text(listing -> 'unenforced') index_name
+		) d
 		WHERE round < 3 OR d::text IN (SELECT unnest(found_before));
 		found_before := found_now;
 		EXIT WHEN NOT EXISTS (SELECT * FROM unnest(findings) EXCEPT TABLE quorum._schema_difference);

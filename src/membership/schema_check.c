@@ -12,7 +12,8 @@
  *	  Differences are sent to each of them, and show in quorum.health.
  *
  * The leader makes the periodic check. A member that is known to differ makes
- * its own more often, so that its finding goes soon after the repair. Nothing
+ * its own more often, so that its finding goes soon after the repair. So does
+ * one with an invalid unique index, so that the others learn of it. Nothing
  * enters the log while the members agree.
  *
  *-------------------------------------------------------------------------
@@ -42,6 +43,10 @@ PG_FUNCTION_INFO_V1(quorum_ask_members);
 #define RECHECK_REST_FACTOR	5
 #define MAX_INTERVALS		5
 #define VERIFY_COLUMNS		8
+
+#define RECHECK_QUERY \
+	"SELECT count(*) FROM quorum._compare_schemas() " \
+	"WHERE EXISTS (SELECT FROM quorum._schema_difference JOIN quorum._status() USING (node_id))"
 
 typedef struct CheckSchedule
 {
@@ -196,8 +201,7 @@ schema_check_due(void)
 	if (!is_due(&recheck, Min(interval_us, RECHECK_US), RECHECK_REST_FACTOR))
 		return NULL;
 	running = &recheck;
-	return "SELECT count(*) FROM quorum._compare_schemas() "
-		"WHERE EXISTS (SELECT FROM quorum._schema_difference JOIN quorum._status() USING (node_id))";
+	return catalog_version_at_least(PGQ_V1_2) ? RECHECK_QUERY " OR EXISTS (TABLE quorum._unenforced_index)" : RECHECK_QUERY;
 }
 
 void

@@ -414,6 +414,7 @@ plan_unique(RelPlan *plan, Relation rel, Relation index)
 	unique->computed = expressions != NIL || predicate != NIL;
 	unique->user_code = user_code_is_called(expressions) || user_code_is_called(predicate);
 	unique->only_tried = !index->rd_index->indisunique && !index->rd_index->indisexclusion;
+	unique->may_be_given_up = unique->computed || index->rd_index->indisexclusion || !index->rd_index->indimmediate;
 	unique->ncolumns = IndexRelationGetNumberOfKeyAttributes(index);
 	unique->columns = palloc0(sizeof(KeyColumn) * unique->ncolumns);
 	for (i = 0; i < unique->ncolumns; i++)

@@ -526,6 +526,8 @@ add_unique_keys(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 			add_unique_key(plan, unique, old_key, snapshot_index);
 		if (has)
 			add_unique_key(plan, unique, new_key, snapshot_index);
+		if (has && unique->may_be_given_up)
+			keys_rely_on_index(unique->indexid);
 	}
 	forget_expressions(plan);
 }

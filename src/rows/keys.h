@@ -68,6 +68,7 @@ typedef struct UniqueKey
 	bool		user_code;		/* ... that call user-defined functions */
 	bool		only_tried;		/* not unique: evaluated here because members
 								 * will evaluate it */
+	bool		may_be_given_up;	/* see invalid_index.c */
 	int			ncolumns;
 	KeyColumn  *columns;
 	int			nattnums;		/* all columns that it references */
@@ -193,6 +194,9 @@ extern void keys_try_row(RelPlan *plan, TupleTableSlot *row);
 
 /* Of a transaction that will be proposed: waits for its place behind local ones with the same inexact keys. */
 extern void keys_before_commit(void);
+
+/* After that: ERROR if it has added a value to a unique or exclusion index that is invalid here. */
+extern void keys_require_valid_indexes(void);
 
 /*
  * Version 1.0 makes some keys differently. Must a key with this snapshot index

@@ -153,6 +153,7 @@ typedef struct WritesetContents
 	bool		large;			/* has staged records or claims (large_xact.h) */
 	int64		evaluation_us;	/* spent on index expressions of its rows */
 	List	   *queues;			/* ids for keys_before_commit() */
+	List	   *checking_indexes;	/* OIDs for keys_require_valid_indexes() */
 	struct Bitmapset *claimed;	/* table ids (large/claim.c) */
 	CoverState	cover;
 	int			twin_locks;		/* how many it has taken */

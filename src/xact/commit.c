@@ -91,6 +91,7 @@ complete_write_set(void)
 		ddlkeys_add_locked_tables(mixed_has_ordinary_change());
 		cover_before_commit(xact.prepare.gid != NULL);
 		keys_before_commit();	/* last of what waits for long */
+		keys_require_valid_indexes();
 	}
 	if (delivery_has(FACT_OBJECT_NAME))
 		keys_add_names(false);

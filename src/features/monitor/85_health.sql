@@ -197,8 +197,19 @@ WITH s AS MATERIALIZED (
 		CASE WHEN bool_and(object ^@ 'version of ') THEN
 			'Give all members the same version of the C library or ICU; then REINDEX and REFRESH VERSION where it has changed.'
 			ELSE 'quorum.verify() lists all. Correct them on that member with quorum.replicate_ddl = off, or replace the member.' END
-	FROM m JOIN quorum._schema_difference USING (node_id)
+	FROM m JOIN quorum._schema_difference USING (node_id) WHERE problem <> 'is invalid'
 	GROUP BY node_name
+	UNION ALL
+	-- Not critical, or any role's function could take the member out of a load balancer.
+	SELECT 9, 'indexes', node_name, 'warning',
+		'it commits no new values for invalid indexes: ' || array_to_string((array_agg(index_name ORDER BY index_name))[:10], ', ') ||
+			CASE WHEN count(*) > 10 THEN format(', and %s more', count(*) - 10) ELSE '' END,
+		'Its server log says why. Correct the function or the rows, or raise quorum.max_evaluation_time; then run REINDEX INDEX on that member.'
+	FROM (
+		SELECT node_name, index_name FROM m, quorum._unenforced_index WHERE is_self
+		UNION ALL
+		SELECT node_name, substring(object, '^index (.*)') FROM m JOIN quorum._schema_difference USING (node_id) WHERE problem = 'is invalid' AND NOT is_self
+	) i GROUP BY node_name
 	UNION ALL
 	SELECT 9, 'trials', node_name, 'warning', 'its schema statements are not tried on every member: ' || failure,
 		'Members connect to each other as role quorum_member: see pg_hba.conf and ssl there, and quorum.ssl and quorum.copy_conninfo on this one.'

@@ -61,11 +61,12 @@ has_table(PGconn *conn, const char *name)
 	return member_query(conn, psprintf("SELECT WHERE to_regclass('quorum.%s') IS NOT NULL", name))->n > 0;
 }
 
+/* An invalid index does not count, since we build our own. */
 static bool
 has_schema_difference(PGconn *conn, uint32 node)
 {
 	return has_table(conn, "_schema_difference") &&
-		member_query(conn, psprintf("SELECT FROM quorum._schema_difference WHERE node_id = %u LIMIT 1", node))->n > 0;
+		member_query(conn, psprintf("SELECT FROM quorum._schema_difference WHERE node_id = %u AND problem <> 'is invalid' LIMIT 1", node))->n > 0;
 }
 
 /* It may lack a row that the log changes, and no entry can mark it for that. */

@@ -1,0 +1,94 @@
+/*-------------------------------------------------------------------------
+ *
+ * invalid_index.c
+ *		Refusing values that an invalid unique or exclusion index has let in.
+ *
+ * Certification compares a value only with those above its snapshot index. For
+ * all earlier ones the cluster relies on the origin's index. One that this
+ * member has given up (store/apply_index.c, ddl/forced_index.h) lacks rows, so
+ * a transaction that adds a value to it must not commit here.
+ *
+ * The apply worker gives an index up without a lock that excludes writers. So
+ * we look at COMMIT, when all keys have their snapshot indexes, and read
+ * pg_index itself: the caches may not know yet of an entry that counts as applied.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/pg_index.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+
+#include "rows/keys_internal.h"
+#include "rows/writeset_build.h"
+
+void
+keys_rely_on_index(Oid index)
+{
+	MemoryContext old = MemoryContextSwitchTo(writeset_context());
+
+	writeset_contents.checking_indexes = list_append_unique_oid(writeset_contents.checking_indexes, index);
+	MemoryContextSwitchTo(old);
+}
+
+/* False if it has been dropped. */
+static bool
+is_invalid(Oid index)
+{
+	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		invalid;
+
+	InvalidateCatalogSnapshot();
+	ScanKeyInit(&key, Anum_pg_index_indexrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(index));
+	scan = systable_beginscan(catalog, IndexRelidIndexId, true, NULL, 1, &key);
+	tuple = systable_getnext(scan);
+	invalid = HeapTupleIsValid(tuple) && !((Form_pg_index) GETSTRUCT(tuple))->indisvalid;
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return invalid;
+}
+
+/*
+ * REINDEX CONCURRENTLY keeps an invalid index beside the one that counts, and leaves it
+ * there if it fails. quorum._unenforced_index knows these names, too.
+ */
+static bool
+is_made_by_reindex(const char *name)
+{
+	const char *suffix = strrchr(name, '_');
+	const size_t len = strlen("_ccnew");
+
+	return suffix != NULL && (strncmp(suffix, "_ccnew", len) == 0 || strncmp(suffix, "_ccold", len) == 0) &&
+		suffix[len + strspn(suffix + len, "0123456789")] == '\0';
+}
+
+void
+keys_require_valid_indexes(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, writeset_contents.checking_indexes)
+	{
+		const char *name;
+
+		if (!is_invalid(lfirst_oid(lc)))
+			continue;
+		AcceptInvalidationMessages();	/* REINDEX CONCURRENTLY may have renamed it */
+		name = get_rel_name(lfirst_oid(lc));
+		if (name != NULL && !is_made_by_reindex(name))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("cannot commit new values, because index \"%s\" is invalid on this member", name),
+					 errdetail("The index may lack rows, so it cannot enforce its unique or exclusion constraint."),
+					 errhint("Write on another member, or remove the cause that the server log names and run REINDEX on this one.")));
+	}
+}
