@@ -317,6 +317,22 @@ sub damaged
 		});
 }
 
+# The function of a unique index fails there for one row, whose value is then written again.
+sub unindexed
+{
+	my ($self, $node) = @_;
+	my $other = pick(grep { $_ != $node } $self->data_nodes);
+	my $function = q(CREATE OR REPLACE FUNCTION life_key(id int) RETURNS int IMMUTABLE RETURN 1 / (id <> 1 OR current_setting('quorum.node_name') <> '%s')::int);
+	my $prepare = sprintf "$function; CREATE TABLE IF NOT EXISTS life_unique (id int PRIMARY KEY); TRUNCATE life_unique;
+		CREATE UNIQUE INDEX IF NOT EXISTS life_once ON life_unique (life_key(id)); INSERT INTO life_unique VALUES (1)", $node->name;
+
+	return (sub { $self->make_writer($other) && $self->does($other, $prepare) }, sub { $self->make_writer($node) && $self->is_current($node) },
+		$PEAK, $self->awhile,
+		sub { !$self->does($node, 'INSERT INTO life_unique VALUES (2)') or croak $node->name . ' has committed a duplicate' },
+		sub { $self->holds($node, q(detail ~ 'life_once' FROM quorum.health WHERE check_name = 'indexes')) },
+		sub { $self->does(scalar $self->writer(0), sprintf $function, '') }, sub { $self->does($node, 'REINDEX INDEX life_once') });
+}
+
 # One member, or all. They move back afterwards, since the links know only the first addresses.
 sub moved
 {
@@ -439,6 +455,7 @@ my %EVENTS = (
 	appointed => { needs_tables => 1 },
 	switched => { needs_tables => 1, is_new => 1 },
 	damaged => { needs_tables => 1, first => 1 },
+	unindexed => { needs_tables => 1, first => 1 },
 	forced => { needs_tables => 1, first => 1 },
 	diverged => { needs_tables => 1, first => 1 },
 	upgraded => { first => 1 });
