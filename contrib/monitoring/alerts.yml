@@ -40,6 +40,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Rows or objects of member {{ $labels.member }} differ; see quorum.health'
+      - alert: PgQuorumInvalidIndex
+        expr: max by (member) (pg_quorum_health{check="indexes"}) >= 1
+        labels: { severity: warning }
+        annotations:
+          summary: 'Member {{ $labels.member }} commits no new values for an invalid index; quorum.health names it'
       - alert: PgQuorumLag
         expr: max by (member) (pg_quorum_member_lag_seconds) > 10
         for: 1m

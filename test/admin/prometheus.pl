@@ -111,6 +111,12 @@ fires('PgQuorumClock', 'n2');
 $c->no_fault($n2, 'clock');
 
 $c->ddl(q(SELECT quorum.set_writers('all')));
+$c->ddl(q(CREATE FUNCTION picky(n int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS
+		$$ BEGIN RETURN n / (current_setting('quorum.node_name') <> 'n2')::int; END $$;
+	CREATE TABLE indexed (id int PRIMARY KEY); CREATE UNIQUE INDEX ON indexed (picky(id))));
+$n1->safe_psql($db, 'INSERT INTO indexed VALUES (1)');
+fires('PgQuorumInvalidIndex', 'n2');
+
 $c->behind_the_back($n3, 'INSERT INTO t VALUES (2, 0)');
 fires('PgQuorumDifferences', 'n3', sub { $c->ask($n1, 'SELECT quorum.verify()') });
 
