@@ -166,6 +166,8 @@ http_ask_database(const char *path)
 
 	PG_TRY();
 	{
+		QueryCancelPending = false; /* it came while we were idle */
+		RESUME_CANCEL_INTERRUPTS();
 		SetCurrentStatementStartTimestamp();
 		StartTransactionCommand();
 		XactReadOnly = true;
@@ -185,6 +187,7 @@ http_ask_database(const char *path)
 		answer = http_plain(MHD_HTTP_SERVICE_UNAVAILABLE, "the query failed; see the server log");
 	}
 	PG_END_TRY();
+	HOLD_CANCEL_INTERRUPTS();
 	MemoryContextSwitchTo(result);
 	pgstat_report_stat(false);
 	return answer;
@@ -226,6 +229,8 @@ http_serve(void)
 	int			requests = http_listen();
 	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "pg_quorum http request", ALLOCSET_DEFAULT_SIZES);
 
+	/* As in a session, only a query can be canceled. An error elsewhere would end the health checks. */
+	HOLD_CANCEL_INTERRUPTS();
 	ereport(LOG, (errmsg("pg_quorum: health checks, metrics and status page at http://%s/", http_address)));
 	MemoryContextSwitchTo(context);
 	for (;;)
