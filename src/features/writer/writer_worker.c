@@ -26,7 +26,6 @@
 
 #define ROUND_MS		100
 #define HURRY_MS		10		/* while writes wait for us */
-#define RESTART_S		1
 #define PATIENCE_US		USECS_PER_SEC
 #define SLOT_WAIT_US	(6 * USECS_PER_SEC) /* an idle trial worker has left by then */
 
@@ -74,14 +73,17 @@ writer_worker_shmem_init(void)
 	pg_atomic_init_u32(&shared->fitness, WRITER_UNFIT);
 }
 
-/* False: no slot is free. A second worker exits at once. */
+/*
+ * False: no slot is free. A second worker exits at once. writer_worker_ensure()
+ * replaces one that has failed; if the postmaster did so too, they would multiply.
+ */
 static bool
 launch(void)
 {
 	BackgroundWorker worker;
 
 	pg_atomic_write_u64(&shared->launched_us, node_monotonic_us());
-	jobworker_describe(&worker, "pg_quorum writer worker", "writer_worker_main", RESTART_S);
+	jobworker_describe(&worker, "pg_quorum writer worker", "writer_worker_main", BGW_NEVER_RESTART);
 	return jobworker_start(&worker, NULL);
 }
 
