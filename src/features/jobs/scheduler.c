@@ -25,6 +25,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "common/hashfn.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -37,6 +38,7 @@
 #include "feature.h"
 #include "features/async/async.h"
 #include "node/node.h"
+#include "features/jobs/fatal_attempts.h"
 #include "features/jobs/job_slots.h"
 #include "features/register/register.h"
 #include "lib/background_job.h"
@@ -280,15 +282,34 @@ scheduler_register(void)
 
 /* ---------- the worker of a role ---------- */
 
-/* The name of a saga, copied out of SPI's memory; NULL: nothing is due. */
-static void
-keep_name(void *arg)
+typedef struct DueSaga
 {
-	char	  **name = arg;
-	char	   *value = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
+	char	   *name;			/* NULL: none is due */
+	uint64		attempt;		/* a hash that changes with the saga's row */
+} DueSaga;
 
-	if (value)
-		*name = MemoryContextStrdup(TopMemoryContext, value);
+static const char due_saga_query[] = "SELECT name, xmin FROM quorum.saga WHERE name OPERATOR(pg_catalog.=) (SELECT quorum._due_saga())";
+
+static void
+keep_saga(void *arg)
+{
+	DueSaga    *saga = arg;
+
+	if (SPI_processed == 0)
+		return;
+	saga->name = MemoryContextStrdup(TopMemoryContext, SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1));
+	saga->attempt = hash_bytes_extended((const unsigned char *) saga->name, (int) strlen(saga->name),
+										strtou64(SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2), NULL, 10));
+}
+
+static void
+count_failure(const DueSaga *saga, const char *error)
+{
+	Oid			types[] = {TEXTOID, TEXTOID};
+	Datum		values[] = {CStringGetTextDatum(saga->name), CStringGetTextDatum(error)};
+
+	if (scheduler_run("SELECT quorum._saga_failed($1, $2)", 2, types, values, NULL, NULL) != NULL)
+		jobworker_wait(RETRY_MS);
 }
 
 /*
@@ -296,12 +317,20 @@ keep_name(void *arg)
  * Count any other as a failed attempt, or it would be retried forever.
  */
 static void
-run_step(char *saga)
+run_step(const DueSaga *saga)
 {
-	Oid			types[] = {TEXTOID, TEXTOID};
-	Datum		values[] = {CStringGetTextDatum(saga), (Datum) 0};
-	ErrorData  *error = scheduler_run("SELECT quorum._run_saga_step($1)", 1, types, values, NULL, NULL);
+	Oid			type = TEXTOID;
+	Datum		name = CStringGetTextDatum(saga->name);
+	ErrorData  *error;
 
+	if (attempt_was_fatal(saga->attempt))
+	{
+		count_failure(saga, "the step has ended its worker; see the server log");
+		return;
+	}
+	attempt_begin(saga->attempt);
+	error = scheduler_run("SELECT quorum._run_saga_step($1)", 1, &type, &name, NULL, NULL);
+	attempt_end();
 	frame_reset_session();
 	if (error == NULL)
 		return;
@@ -315,9 +344,7 @@ run_step(char *saga)
 			return;
 		}
 	}
-	values[1] = CStringGetTextDatum(psprintf("%s (%s)", error->message, unpack_sql_state(error->sqlerrcode)));
-	if (scheduler_run("SELECT quorum._saga_failed($1, $2)", 2, types, values, NULL, NULL) != NULL)
-		jobworker_wait(RETRY_MS);
+	count_failure(saga, psprintf("%s (%s)", error->message, unpack_sql_state(error->sqlerrcode)));
 }
 
 /* Unless others wait for a slot, it stays for its whole turn: more may become due. */
@@ -334,15 +361,16 @@ scheduler_job_main(Datum others_wait)
 		proc_exit(0);
 	}
 	jobworker_begin_as(role, FRAME_ROLE);
+	fatal_attempts_watch();
 	end_us = node_monotonic_us() + JOBWORKER_TURN_US;
 	while (runs_jobs() && node_monotonic_us() < end_us)
 	{
-		char	   *saga = NULL;
+		DueSaga		saga = {0};
 
-		if (scheduler_run("SELECT quorum._due_saga()", 0, NULL, NULL, keep_name, &saga) != NULL)
+		if (scheduler_run(due_saga_query, 0, NULL, NULL, keep_saga, &saga) != NULL)
 			break;
-		if (saga != NULL)
-			run_step(saga);
+		if (saga.name != NULL)
+			run_step(&saga);
 		else if (DatumGetBool(others_wait))
 			break;
 		else
@@ -357,9 +385,22 @@ fill_report(NodeReport *report)
 	report->worker_shortage_s = job_slots_shortage_s();
 }
 
+static Size
+shmem_size(void)
+{
+	return CACHELINEALIGN(job_slots_shmem_size()) + fatal_attempts_shmem_size();
+}
+
+static void
+shmem_init(void)
+{
+	job_slots_shmem_init();
+	fatal_attempts_shmem_init();
+}
+
 const Feature jobs_feature = {
-	.shmem_size = job_slots_shmem_size,
-	.shmem_init = job_slots_shmem_init,
+	.shmem_size = shmem_size,
+	.shmem_init = shmem_init,
 	.register_workers = scheduler_register,
 	.fill_report = fill_report,
 };
