@@ -131,6 +131,12 @@ error_is_raised_by_code(const ErrorData *edata)
 	return strcmp(edata->domain, PG_TEXTDOMAIN("postgres")) != 0;
 }
 
+bool
+error_is_cancel_signal(const ErrorData *edata)
+{
+	return edata->sqlerrcode == ERRCODE_QUERY_CANCELED && edata->funcname != NULL && strcmp(edata->funcname, "ProcessInterrupts") == 0;
+}
+
 /* In PG_CATCH: give the error another SQLSTATE if its own would mislead. */
 static void
 blame_code(bool blame_all)
@@ -140,15 +146,11 @@ blame_code(bool blame_all)
 	bool		looks_passing = error_is_transient(sqlstate) || ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_CONNECTION_EXCEPTION ||
 		sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
 
-	/* Users' code has no right to signal us. */
-	bool		is_signal = sqlstate == ERRCODE_QUERY_CANCELED && edata->funcname != NULL &&
-		strcmp(edata->funcname, "ProcessInterrupts") == 0;
-
 	/*
 	 * Any code can provoke the last two. They would pass for damage to this
 	 * member, and for a concurrent insertion of the row that is being stored.
 	 */
-	if ((looks_passing && !is_signal && (blame_all || error_is_raised_by_code(edata))) ||
+	if ((looks_passing && !error_is_cancel_signal(edata) && (blame_all || error_is_raised_by_code(edata))) ||
 		sqlstate == ERRCODE_INTERNAL_ERROR || sqlstate == ERRCODE_UNIQUE_VIOLATION)
 		errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION);
 	FreeErrorData(edata);

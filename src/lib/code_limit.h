@@ -47,4 +47,7 @@ extern bool code_limit_was_reached(void);
 /* Has a procedural language made up this error, rather than the server met a condition? */
 extern bool error_is_raised_by_code(const ErrorData *edata);
 
+/* Has this process been canceled? Users' code has no right to signal a worker that serves all. */
+extern bool error_is_cancel_signal(const ErrorData *edata);
+
 #endif							/* PGQ_CODE_LIMIT_H */

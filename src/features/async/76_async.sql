@@ -447,7 +447,7 @@ BEGIN
 	EXCEPTION
 		WHEN transaction_rollback OR lock_not_available THEN
 			RAISE;
-		WHEN OTHERS OR query_canceled OR assert_failure THEN
+		WHEN OTHERS OR assert_failure THEN
 			RAISE WARNING 'merge function failed for conflict %: %', c.id, SQLERRM;
 			PERFORM _async_resolve(c.id, false, 'merge function failed: ' || SQLERRM);
 	END;

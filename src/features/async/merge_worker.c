@@ -410,10 +410,24 @@ merge_worker_main(Datum arg)
 	}
 }
 
+/* A call that is canceled is repeated. Another server's time-out has the same SQLSTATE, but is a failure. */
 static void
 execute_statement(void *statement)
 {
-	internal_sql_execute(statement);
+	MemoryContext context = CurrentMemoryContext;
+
+	PG_TRY();
+	{
+		internal_sql_execute(statement);
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		if (geterrcode() == ERRCODE_QUERY_CANCELED && !error_is_cancel_signal(CopyErrorData()))
+			errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
 }
 
 /* _async_run_as_owner(rel, statement) - for merge functions, with a time limit */

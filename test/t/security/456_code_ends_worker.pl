@@ -1,4 +1,4 @@
-# A role's function cannot end a worker by a setting, and is not blamed for an administrator's cancel.
+# A role's function cannot end a worker by a setting or a signal, and is not blamed for an administrator's cancel.
 #
 # Set-up: quorum.max_evaluation_time, so that a function that the test holds does not run out of time.
 use strict;
@@ -70,5 +70,46 @@ $c->ddl(qq(SET ROLE app;
 	CREATE TABLE slow (id int PRIMARY KEY); CREATE INDEX ON slow (hasty(id))));
 $origin->safe_psql($db, 'INSERT INTO slow VALUES (1)');
 $c->comes_to_be($other, 'TABLE slow', 1, 'nor with transaction_timeout');
+
+# --- a cancel of the merge worker, and merge functions that only claim one or try to end it ---
+
+$c->ddl(q(CREATE EXTENSION dblink;
+	CREATE FUNCTION remote_timeout() RETURNS text SECURITY DEFINER RETURN dblink_exec(
+		format('host=%s port=%s dbname=template1', current_setting('unix_socket_directories'), current_setting('port')),
+		'SET statement_timeout = 1; SELECT pg_sleep(60)')));
+$c->ddl(q(SET ROLE app; CREATE TABLE memo (id int PRIMARY KEY, body text); INSERT INTO memo SELECT generate_series(1, 4), '';
+	CREATE FUNCTION merge_memo(base memo, kept memo, lost memo) RETURNS memo LANGUAGE plpgsql AS $$ BEGIN
+		CASE kept.id
+			WHEN 1 THEN PERFORM public.wait_point('merge');
+			WHEN 2 THEN RAISE query_canceled;
+			WHEN 3 THEN PERFORM public.remote_timeout();
+			WHEN 4 THEN PERFORM pg_terminate_backend(pg_backend_pid());
+		END CASE;
+		RETURN (kept.id, text 'merged'); END $$));
+$c->ddl(q(SELECT quorum.add_table('memo', asynchronous => true)));
+$c->ddl(q(SELECT quorum.set_merge_function('memo', 'merge_memo')));
+$c->hold_at($_, 'merge') for $c->nodes;
+@holders = map { $c->hold_changes($_) } $c->nodes;
+$_->safe_psql($db, sprintf "UPDATE memo SET body = '%s'", $_->name) for $c->nodes;
+$_->quit for @holders;
+kill 'INT', $c->wait_until('the function is called', sub { (map { $c->held_at($_, 'merge') } $c->nodes)[0] });
+$c->release_at($_, 'merge') for $c->nodes;
+$c->comes_to_be($other, 'SELECT body FROM memo WHERE id = 1', 'merged', 'a merge function is called again after a cancel');
+$c->comes_to_be($other, q(SELECT array_agg(key->>'id' ORDER BY key) FROM quorum.conflicts WHERE reason ~ 'query_canceled|statement timeout|terminate'),
+	'{2,3,4}', 'but not after errors of its own');
+$c->merged;
+$c->tables_equal('memo', 'and the members agree');
+
+# --- an index's function that tries to end its process ---
+
+$c->ddl(qq(SET ROLE app;
+	CREATE FUNCTION quits(i int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS \$\$ BEGIN
+		PERFORM pg_terminate_backend(pg_backend_pid()) WHERE current_setting('port') = '$other_port'; RETURN i; END \$\$;
+	CREATE TABLE piece (id int PRIMARY KEY); CREATE INDEX ON piece (quits(id))));
+$origin->safe_psql($db, 'INSERT INTO piece VALUES (1)');
+$c->comes_to_be($other, 'TABLE piece', 1, "a role's function cannot terminate the apply worker");
+$c->fails_with($origin, 'SET ROLE app; CREATE TABLE tried (id int) PARTITION BY LIST ((id + quits(1)))', '42501', qr/to terminate/, 'nor a trial');
+$origin->safe_psql($db, 'SET ROLE app; CREATE INDEX CONCURRENTLY ON piece (quits(-id))');
+$c->comes_to_be($other, q(SELECT bool_or(last_error ~ 'to terminate') FROM quorum.index_job), 't', 'nor an index job');
 
 done_testing();
