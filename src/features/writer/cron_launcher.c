@@ -25,6 +25,7 @@
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/wait_point.h"
 #include "node/starting.h"
 #include "pg/worker_entry.h"
 
@@ -35,13 +36,21 @@
 extern PGDLLEXPORT void cron_launcher_main(Datum arg);
 extern PGDLLEXPORT void cron_ports_main(Datum arg);
 
-/* Set by the launcher when its wait is over, and cleared by the process that ends it. */
-static pg_atomic_uint32 *launcher_pid = NULL;
+typedef struct CronShared
+{
+	/* Set by the launcher when its wait is over, and cleared by the process that ends it. */
+	pg_atomic_uint32 launcher_pid;
+
+	/* Cleared by the launcher, and set by the worker that it then starts, after its commit. */
+	pg_atomic_uint32 ports_are_set;
+} CronShared;
+
+static CronShared *shared = NULL;
 
 Size
 cron_launcher_shmem_size(void)
 {
-	return sizeof(*launcher_pid);
+	return sizeof(CronShared);
 }
 
 void
@@ -49,9 +58,11 @@ cron_launcher_shmem_init(void)
 {
 	bool		found;
 
-	launcher_pid = ShmemInitStruct("pg_quorum cron launcher", cron_launcher_shmem_size(), &found);
-	if (!found)
-		pg_atomic_init_u32(launcher_pid, 0);
+	shared = ShmemInitStruct("pg_quorum cron launcher", cron_launcher_shmem_size(), &found);
+	if (found)
+		return;
+	pg_atomic_init_u32(&shared->launcher_pid, 0);
+	pg_atomic_init_u32(&shared->ports_are_set, false);
 }
 
 /* In any other database, the jobs are each server's own. */
@@ -89,6 +100,7 @@ cron_ports_main(Datum arg)
 	ListCell   *port;
 
 	jobworker_begin();
+	WAIT_POINT("cron-ports");
 	jobworker_start_xact();
 	if (writer_is_here() && OidIsValid(get_extension_oid(CRON_LIBRARY, true)))
 	{
@@ -98,6 +110,7 @@ cron_ports_main(Datum arg)
 									  SQL_INT8(PostPortNumber), SQL_INT8(lfirst_int(port)));
 	}
 	jobworker_commit_xact();
+	pg_atomic_write_u32(&shared->ports_are_set, true);
 }
 
 /* That takes another process, since pg_cron will connect this one to the database. */
@@ -109,12 +122,19 @@ point_jobs_here(void)
 
 	jobworker_describe(&worker, "pg_quorum cron ports", "cron_ports_main", BGW_NEVER_RESTART);
 	worker.bgw_notify_pid = MyProcPid;
+	pg_atomic_write_u32(&shared->ports_are_set, false);
 	if (!jobworker_start(&worker, &handle))
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 				 errmsg("pg_quorum: out of background worker slots, so this member cannot take over the jobs of pg_cron"),
 				 errhint("Raise max_worker_processes.")));
 	(void) WaitForBackgroundWorkerShutdown(handle);
+	if (!pg_atomic_read_u32(&shared->ports_are_set))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pg_quorum: could not give the jobs of pg_cron the port of this member"),
+				 errdetail("No job runs until a restart of the launcher has succeeded in that."),
+				 errhint("If this repeats, see the error of worker \"%s\" in the server log.", worker.bgw_name)));
 }
 
 /* ---------- the launcher ---------- */
@@ -128,7 +148,7 @@ may_start_jobs(void)
 void
 cron_launcher_end_on_reader(void)
 {
-	uint32		pid = may_start_jobs() ? 0 : pg_atomic_exchange_u32(launcher_pid, 0);
+	uint32		pid = may_start_jobs() ? 0 : pg_atomic_exchange_u32(&shared->launcher_pid, 0);
 
 	if (pid != 0)
 		(void) kill((pid_t) pid, SIGTERM);
@@ -138,7 +158,7 @@ cron_launcher_end_on_reader(void)
 static void
 launcher_exits(int code, Datum arg)
 {
-	if (pg_atomic_exchange_u32(launcher_pid, 0) == 0 && code == 0)
+	if (pg_atomic_exchange_u32(&shared->launcher_pid, 0) == 0 && code == 0)
 		proc_exit(1);
 }
 
@@ -154,7 +174,7 @@ cron_launcher_main(Datum arg)
 		jobworker_wait(POLL_MS);
 
 	before_shmem_exit(launcher_exits, (Datum) 0);
-	pg_atomic_write_u32(launcher_pid, MyProcPid);
+	pg_atomic_write_u32(&shared->launcher_pid, MyProcPid);
 	if (writer_is_here() && other_members_ports() != NIL)
 		point_jobs_here();
 
