@@ -278,6 +278,15 @@ sub join_member
 	return sub { };
 }
 
+sub signal_worker
+{
+	my ($self, $signal) = @_;
+	my @workers = $self->processes_titled(pick($self->{cluster}->nodes), qr/: pg_quorum /);
+
+	kill $signal, pick(@workers) if @workers;
+	return sub { };
+}
+
 my %FAULTS = (
 	join => sub { $_[0]->join_member },
 	tablesync => sub { $_[0]->leave_behind },
@@ -296,12 +305,8 @@ my %FAULTS = (
 	terminate => sub { $_[0]->signal_clients('TERM') },
 	cancel => sub { $_[0]->signal_clients('INT') },
 	# The workers that it has started live on.
-	'terminate-worker' => sub {
-		my ($self) = @_;
-		my @workers = $self->processes_titled(pick($self->{cluster}->nodes), qr/: pg_quorum /);
-		kill 'TERM', pick(@workers) if @workers;
-		return sub { };
-	},
+	'terminate-worker' => sub { $_[0]->signal_worker('TERM') },
+	'cancel-worker' => sub { $_[0]->signal_worker('INT') },
 	# no space for the log; then a disk that fails, after which only a restart helps
 	full => sub {
 		my ($self) = @_;
@@ -815,7 +820,7 @@ my %SCRIPTS = (
 			UNION ALL SELECT 0, reason FROM quorum.conflicts WHERE kind = 'rejected' AND table_name <> 'fault_naming'
 			UNION ALL SELECT 0, node_name || ' is marked for ' || rel FROM quorum.differences
 			UNION ALL SELECT 0, 'nothing was written' WHERE NOT EXISTS (TABLE fault_history)),
-		faults => [qw(crashes terminate-worker terminate-worker partitions pauses clocks tablesync tablesync join join join schema schema schema)],
+		faults => [qw(crashes terminate-worker terminate-worker cancel-worker cancel-worker partitions pauses clocks tablesync tablesync join join join schema schema schema)],
 		altered => 'fault_cart',
 		# a statement that changes how a table is merged, and does not name it
 		unnamed => sub {
