@@ -99,7 +99,7 @@ create_if_missing(void)
 	ereport(LOG, (errmsg("pg_quorum: created database \"%s\"", quorum_database)));
 }
 
-/* Tried once for each wish. The new database is not noted as ours, so it stays. */
+/* A failure uses up the wish; an interrupt does not. The new database is not noted as ours, so it stays. */
 static void
 create_again(void)
 {
@@ -110,13 +110,22 @@ create_again(void)
 		made.oid != get_database_oid(quorum_database, true))
 		return;
 	taken.oid = made.oid;
-	save(&taken);
-	if (OidIsValid(get_database_oid(NEXT_DATABASE, true)))
-		dropdb(NEXT_DATABASE, false, false);
-	next_transaction();
-	(void) create_database(NEXT_DATABASE, made.options);
-	next_transaction();
-	dropdb(quorum_database, false, true);
+	PG_TRY();
+	{
+		if (OidIsValid(get_database_oid(NEXT_DATABASE, true)))
+			dropdb(NEXT_DATABASE, false, false);
+		next_transaction();
+		(void) create_database(NEXT_DATABASE, made.options);
+		next_transaction();
+		dropdb(quorum_database, false, true);
+	}
+	PG_CATCH();
+	{
+		if (geterrcode() != ERRCODE_QUERY_CANCELED)
+			save(&taken);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
 	next_transaction();
 	formation_note_extension(false);
 	(void) RenameDatabase(NEXT_DATABASE, quorum_database);

@@ -1,0 +1,51 @@
+# Servers with quorum.peers form a cluster although their set-up workers are interrupted.
+#
+# Set-up: quorum.peers, quorum.secret_file, quorum.database, which are the subject.
+# Set-up: no add_database(), since the servers call it.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB = 'shop';
+my $secret = PostgreSQL::Test::Utils::tempdir . '/secret';
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "quorum.database = 'shop'\nquorum.secret_file = '$secret'\n");
+my ($founder, $copying, $creating) = $c->nodes;
+my $VOTES = q(SELECT is_voter FROM quorum.members JOIN quorum.status USING (node_id));
+
+sub pid_of
+{
+	my ($node, $condition) = @_;
+
+	return $c->wait_until($condition, sub { $node->safe_psql('postgres', "SELECT pid FROM pg_stat_activity WHERE $condition") });
+}
+
+append_to_file($secret, "correct horse battery staple\n");
+chmod 0600, $secret;
+
+# The others have to make their database again, like this one.
+$c->restart($founder);
+$founder->safe_psql('postgres', q(CREATE DATABASE shop TEMPLATE template0 ENCODING LATIN1 LOCALE 'C'));
+$founder->safe_psql($db, 'CREATE TABLE brought AS SELECT 1 AS id');
+$founder->stop;
+$_->append_conf('postgresql.conf', sprintf "quorum.peers = '%s'", join ',', map { $c->address($_) } $c->nodes) for $c->nodes;
+
+$c->restart($copying, $creating);
+my $holder = $creating->background_psql('postgres');
+$holder->query_safe(q(BEGIN; COMMENT ON DATABASE template0 IS 'locked'));
+$c->hold_at($copying, 'join-table');
+kill 'INT', pid_of($copying, q(backend_type = 'pg_quorum member set-up'));
+$c->restart($founder);
+
+kill 'TERM', pid_of($creating, q(backend_type = 'pg_quorum database set-up' AND wait_event_type = 'Lock'));
+$holder->quit;
+$c->wait_held_at($copying, 'join-table');
+kill 'TERM', pid_of($copying, q(backend_type = 'pg_quorum member set-up'));
+$c->release_at($copying, 'join-table');
+
+$c->comes_to_be($copying, $VOTES, 't', 'a server joins although its worker was interrupted in the table sync');
+$c->comes_to_be($creating, $VOTES, 't', 'or while it made the database again');
+
+done_testing();
