@@ -140,6 +140,8 @@ ensure_packages()
 			want+=(postgresql-server-dev-15)
 		[ -e /usr/share/postgresql/15/extension/pgtap.control ] ||
 			want+=(postgresql-15-pgtap)
+		[ -e /usr/share/postgresql/15/extension/pg_cron.control ] ||
+			want+=(postgresql-15-cron)
 	fi
 	[ ${#want[@]} = 0 ] || install_packages "${want[@]}"
 }

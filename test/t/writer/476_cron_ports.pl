@@ -1,5 +1,5 @@
 # A new writer points pg_cron's jobs at its own port, even if the worker for that is terminated.
-# "make check-clients" installs pg_cron, and runs jobs.
+# "make check-clients" also runs jobs.
 #
 # Set-up: shared_preload_libraries, for pg_cron.
 # Set-up: max_worker_processes, for its launcher.
