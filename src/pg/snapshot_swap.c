@@ -117,14 +117,28 @@ snapshot_swap_query(QueryDesc *query)
 	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
 }
 
+/* A static snapshot would pass it on to later statements. */
+static void
+store_token(Snapshot snapshot, uint32 token)
+{
+	if (snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->copied)
+		snapshot->speculativeToken = token;
+}
+
+void
+snapshot_set_exempt(Snapshot snapshot)
+{
+	if (snapshot_mark(snapshot) == 0)
+		store_token(snapshot, SNAPSHOT_EXEMPT);
+}
+
 uint32
 snapshot_set_mark(Snapshot snapshot)
 {
 	static uint32 latest = 0;
 
-	latest = latest % PG_UINT32_MAX + 1;
-	if (snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->copied)
-		snapshot->speculativeToken = latest;
+	latest = latest % (SNAPSHOT_EXEMPT - 1) + 1;
+	store_token(snapshot, latest);
 	return latest;
 }
 

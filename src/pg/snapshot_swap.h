@@ -32,6 +32,17 @@
 extern bool snapshot_swap_is_possible(const QueryDesc *query);
 extern void snapshot_swap_query(QueryDesc *query);
 
+#define SNAPSHOT_EXEMPT		PG_UINT32_MAX
+
+/* Has a query that did not have to wait begun with it? That is no mark, and a mark ends it. */
+static inline bool
+snapshot_is_exempt(Snapshot snapshot)
+{
+	return snapshot->speculativeToken == SNAPSHOT_EXEMPT;
+}
+
+extern void snapshot_set_exempt(Snapshot snapshot);
+
 /*
  * A snapshot that has been read with gets a mark, which its copies inherit. New ones have 0 in this field,
  * which MVCC snapshots do not use. Advancing the command counter would tell them apart too, but would
@@ -40,7 +51,7 @@ extern void snapshot_swap_query(QueryDesc *query);
 static inline uint32
 snapshot_mark(Snapshot snapshot)
 {
-	return snapshot->speculativeToken;
+	return snapshot_is_exempt(snapshot) ? 0 : snapshot->speculativeToken;
 }
 
 extern uint32 snapshot_set_mark(Snapshot snapshot);

@@ -71,9 +71,6 @@ static uint32 known_lxid = 0;
 static ReadReached latest[READ_STRONG + 1];
 static TimestampTz latest_for[READ_STRONG + 1];
 
-/* Of the latest query that had not to wait, and may be running. */
-static Snapshot exempt_snapshot = NULL;
-
 /* The transaction's snapshot: what was reached before it was taken. */
 static ReadReached transaction_reached;
 static uint32 transaction_lxid = 0; /* of which transaction that is; 0 none */
@@ -375,12 +372,12 @@ examine_query(QueryDesc *query, int eflags)
 	if (!read_has_to_wait(stmt) && !read_fires_triggers(stmt) && !must_fix_snapshot(query))
 	{
 		if (!snapshot_is_shared(query))
-			exempt_snapshot = snapshot;
+			snapshot_set_exempt(snapshot);
 		return;
 	}
 
 	/* Catalogs do not make such a query wait, nor do those that its stable functions read. */
-	if (snapshot == exempt_snapshot && snapshot_mark(snapshot) == 0 && read_sees_only_catalogs(stmt))
+	if (snapshot_is_exempt(snapshot) && snapshot_is_shared(query) && read_sees_only_catalogs(stmt))
 		return;
 	if (quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(stmt))
 		serve_or_replay(query, (ReadLevel) quorum_read_consistency);
@@ -391,8 +388,6 @@ read_before_query(QueryDesc *query, int eflags)
 {
 	if (query->snapshot == InvalidSnapshot || (eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
 		return;
-	if (unlikely(query->snapshot == exempt_snapshot) && !snapshot_is_shared(query))
-		exempt_snapshot = NULL;
 	if (IsParallelWorker())
 		check_level_in_worker(query);
 	else if (may_have_to_wait())

@@ -13,6 +13,7 @@ use warnings;
 use IPC::Run ();
 use PlainSession;
 use PostgreSQL::Test::Utils;
+use PlainSession;
 use QuorumCluster;
 use Test::More;
 
@@ -515,6 +516,15 @@ for my $level (qw(strong bounded_staleness))
 is($c->ask($follower, 'SET quorum.read_consistency = causal; SELECT v FROM r WHERE id = 1'), $value,
 	'causal needs none for what is here');
 cmp_ok(QuorumCluster::now() - $begun, '<', 30, 'in time');
+my @views = split /\n/, $c->ask($follower, q(SELECT viewname FROM pg_views WHERE schemaname = 'quorum' AND viewname !~ '^_' ORDER BY 1));
+for my $isolation ('read committed', 'repeatable read')
+{
+	my $monitor = PlainSession->new($follower);
+
+	$monitor->must("SET quorum.read_timeout = '10ms'; SET default_transaction_isolation = '$isolation'; SET quorum.read_consistency = strong");
+	is(join(' ', grep { $monitor->run("TABLE quorum.$_")->{state} } @views), 'prepared_xacts sagas',
+		"$isolation: of the extension's views, only those with programs' data need a quorum for strong");
+}
 $c->restart($leader, $third);
 $c->wait_for_leader;
 is($follower->safe_psql($db, 'SET quorum.read_consistency = strong; SELECT v FROM r WHERE id = 1'), $value,
