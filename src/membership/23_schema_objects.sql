@@ -449,13 +449,27 @@ AS $$
 		AND EXISTS (SELECT FROM stored WHERE attcollation = 'default'::regcollation)
 $$;
 
--- The invalid indexes for which this member commits no values (src/rows/invalid_index.c).
+-- Indexes that are maintained, but may lack rows. A twin has the same definition, as during REINDEX CONCURRENTLY.
+-- Expressions are compared as they are stored, because printing one would lock its table.
+CREATE VIEW quorum._invalid_index AS
+WITH defined AS NOT MATERIALIZED (
+	SELECT indexrelid, indrelid, indisready, indisvalid, relname, relnamespace, relkind,
+		indisexclusion OR indisunique AND (indexprs IS NOT NULL OR indpred IS NOT NULL OR NOT indimmediate) AS may_be_given_up,
+		regexp_replace((indisunique, indnullsnotdistinct, indkey, indcollation, indclass, indexprs, indpred,
+			(SELECT conexclop FROM pg_constraint WHERE conrelid = indrelid AND conindid = indexrelid AND contype = 'x'))::text,
+			' :(location|list_start|list_end) -?[0-9]+', '', 'g') AS definition
+	FROM pg_index i JOIN pg_class c ON c.oid = indexrelid)
+SELECT indexrelid, indrelid, relname, relnamespace, may_be_given_up,
+	ARRAY(SELECT t.indexrelid FROM defined t WHERE t.indrelid = d.indrelid AND t.indisvalid AND t.definition = d.definition) AS valid_twins
+FROM defined d WHERE indisready AND NOT indisvalid AND relkind = 'i';
+REVOKE ALL ON quorum._invalid_index FROM PUBLIC;
+
+-- Those for which this member commits no values (src/rows/invalid_index.c).
 CREATE VIEW quorum._unenforced_index AS
-SELECT format('%I.%I', nspname, relname) COLLATE "default" AS index_name
-FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_namespace n ON n.oid = relnamespace
-WHERE indisready AND NOT indisvalid AND relkind = 'i' AND relname !~ '_cc(new|old)[0-9]*$'
-	AND (indisexclusion OR indisunique AND (indexprs IS NOT NULL OR indpred IS NOT NULL OR NOT indimmediate))
-	AND coalesce(pg_partition_root(indrelid), indrelid) IN (SELECT relid FROM quorum.replicated_table);
+SELECT indexrelid, format('%I.%I', nspname, i.relname) COLLATE "default" AS index_name
+FROM quorum._invalid_index i JOIN pg_namespace n ON n.oid = i.relnamespace JOIN pg_class t ON t.oid = indrelid
+WHERE may_be_given_up AND valid_twins = '{}'
+	AND (t.relkind = 'm' OR coalesce(pg_partition_root(indrelid), indrelid) IN (SELECT relid FROM quorum.replicated_table));
 GRANT SELECT ON quorum._unenforced_index TO PUBLIC;
 
 -- With index jobs to do, a member does not vote on indexes.
@@ -463,7 +477,7 @@ CREATE FUNCTION quorum._schema_listing_as_of(version text) RETURNS json
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT json_build_object('major', current_setting('server_version_num')::integer / 10000, 'version', version,
 		'has_jobs', EXISTS (SELECT FROM quorum.index_job WHERE NOT statement ^@ 'REFRESH'),
-		'unenforced', ARRAY(TABLE quorum._unenforced_index),
+		'unenforced', ARRAY(SELECT index_name FROM quorum._unenforced_index),
 		'has_findings', EXISTS (TABLE quorum._schema_difference), 'objects', json_agg(o))
 	FROM quorum._schema_objects(version) o
 $$;

@@ -21,11 +21,11 @@
 #include "access/table.h"
 #include "catalog/pg_index.h"
 #include "utils/fmgroids.h"
-#include "utils/inval.h"
-#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "rows/keys_internal.h"
+#include "lib/internal_sql.h"
+#include "node/version.h"
+#include "rows/keys.h"
 #include "rows/writeset_build.h"
 
 void
@@ -57,20 +57,6 @@ is_invalid(Oid index)
 	return invalid;
 }
 
-/*
- * REINDEX CONCURRENTLY keeps an invalid index beside the one that counts, and leaves it
- * there if it fails. quorum._unenforced_index knows these names, too.
- */
-static bool
-is_made_by_reindex(const char *name)
-{
-	const char *suffix = strrchr(name, '_');
-	const size_t len = strlen("_ccnew");
-
-	return suffix != NULL && (strncmp(suffix, "_ccnew", len) == 0 || strncmp(suffix, "_ccold", len) == 0) &&
-		suffix[len + strspn(suffix + len, "0123456789")] == '\0';
-}
-
 void
 keys_require_valid_indexes(void)
 {
@@ -80,11 +66,12 @@ keys_require_valid_indexes(void)
 	{
 		const char *name;
 
-		if (!is_invalid(lfirst_oid(lc)))
+		if (!is_invalid(lfirst_oid(lc)) || !catalog_version_at_least(PGQ_V1_2))
 			continue;
-		AcceptInvalidationMessages();	/* REINDEX CONCURRENTLY may have renamed it */
-		name = get_rel_name(lfirst_oid(lc));
-		if (name != NULL && !is_made_by_reindex(name))
+		PushActiveSnapshot(GetTransactionSnapshot());
+		name = internal_sql_value("SELECT index_name FROM quorum._unenforced_index WHERE indexrelid = $1", SQL_OID(lfirst_oid(lc)));
+		PopActiveSnapshot();
+		if (name != NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("cannot commit new values, because index \"%s\" is invalid on this member", name),

@@ -195,7 +195,8 @@ extern void keys_try_row(RelPlan *plan, TupleTableSlot *row);
 /* Of a transaction that will be proposed: waits for its place behind local ones with the same inexact keys. */
 extern void keys_before_commit(void);
 
-/* After that: ERROR if it has added a value to a unique or exclusion index that is invalid here. */
+/* After that: ERROR if it has relied on a unique or exclusion index, by adding a value, and that is invalid here. */
+extern void keys_rely_on_index(Oid index);
 extern void keys_require_valid_indexes(void);
 
 /*

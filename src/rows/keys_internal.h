@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * keys_internal.h
- *		Declarations shared by keyplan.c, key_portable.c, invalid_index.c and keys.c.
+ *		Declarations shared by keyplan.c, key_portable.c and keys.c.
  *
  *-------------------------------------------------------------------------
  */
@@ -17,9 +17,6 @@ extern int	keys_fix_settings(void);
 
 /* The plan for the keys of version 1.0, or NULL if they are not needed. */
 extern RelPlan *keys_former_plan(RelPlan *plan, uint64 snapshot_index);
-
-/* invalid_index.c: the transaction has added a value to this index, so it must be valid at COMMIT. */
-extern void keys_rely_on_index(Oid index);
 
 /* key_portable.c */
 

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
 #include "miscadmin.h"
@@ -17,9 +18,11 @@
 #include "ddl/unlogged_rows.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
+#include "node/version.h"
 #include "rows/delivery.h"
 #include "rows/internal_entry.h"
 #include "rows/schema_log.h"
+#include "rows/store/apply.h"
 
 /* The table loses its number, so its DDL lock has to come first. */
 void
@@ -133,6 +136,15 @@ partition_reach(const Alter *alter, AlterTableCmd *command)
 	ddl_reach_table(alter->plan, ddl_owned_relid(partition_of(command)));
 }
 
+/* The partition gets those of the table's indexes that it lacks. */
+void
+attach_before(const Alter *alter, AlterTableCmd *command)
+{
+	if (get_rel_relkind(alter->relid) == RELKIND_PARTITIONED_TABLE &&
+		internal_sql_value("SELECT 1 FROM pg_index WHERE indrelid = $1", SQL_OID(alter->relid)) != NULL)
+		alter->plan->builds_index = true;
+}
+
 /* A new table gets the partition before it is replicated. Other members may have rows in it, which the trial does not see. */
 void
 attach_sent(const Alter *alter, AlterTableCmd *command)
@@ -160,6 +172,26 @@ attach_trial(const Alter *alter, AlterTableCmd *command)
 	ddl_empty_for_trial(RangeVarGetRelid(partition_of(command), AccessExclusiveLock, true));
 	if (get_rel_relkind(alter->relid) == RELKIND_PARTITIONED_TABLE)
 		ddl_empty_for_trial(get_default_partition_oid(alter->relid));
+}
+
+/* PostgreSQL has built an index in place of an invalid one. Where that is valid, it takes it instead. */
+void
+attach_done(const Alter *alter, AlterTableCmd *command)
+{
+	const char *invalid;
+
+	if (!OidIsValid(alter->relid) || tables_id_of_oid(alter->relid) == 0 || !catalog_version_at_least(PGQ_V1_2) ||
+		(replication_is_applying() && (apply_is_decided || !apply_in_statement)))
+		return;
+	CommandCounterIncrement();
+	invalid = internal_sql_value("SELECT relname FROM quorum._invalid_index i JOIN pg_inherits ON inhrelid = ANY (valid_twins) "
+								 "WHERE indrelid = $1", SQL_OID(ddl_relid(partition_of(command))));
+	if (invalid != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot attach partition \"%s\" while its index \"%s\" is invalid", partition_of(command)->relname, invalid),
+				 errdetail("The members would not end up with the same indexes."),
+				 errhint("Rebuild or drop the index first.")));
 }
 
 /* In a replicated schema it stays replicated, as a table of its own. */

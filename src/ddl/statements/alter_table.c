@@ -557,7 +557,7 @@ static const Subcommand subcommands[] = {
 	[AT_DropInherit] = {ALTER_LOCKING},
 	[AT_AttachPartition] = {ALTER_LOCKING,
 		.search = attach_search,.check = attach_check,.prepare = attach_prepare,.reach = partition_reach,
-	.sent = attach_sent,.jobs = attach_jobs,.adapt = attach_adapt,.trial = attach_trial},
+	.before = attach_before,.sent = attach_sent,.done = attach_done,.jobs = attach_jobs,.adapt = attach_adapt,.trial = attach_trial},
 	[AT_DetachPartition] = {ALTER_LOCKING,.reach = partition_reach,.sent = detach_sent,.adapt = detach_adapt},
 	[AT_DetachPartitionFinalize] = {ALTER_LOCKING,.reach = partition_reach},
 

@@ -30,10 +30,12 @@ extern void attach_search(const Alter *alter, AlterTableCmd *command);
 extern void attach_check(const Alter *alter, AlterTableCmd *command);
 extern void attach_prepare(const Alter *alter, AlterTableCmd *command);
 extern void partition_reach(const Alter *alter, AlterTableCmd *command);
+extern void attach_before(const Alter *alter, AlterTableCmd *command);
 extern void attach_sent(const Alter *alter, AlterTableCmd *command);
 extern void attach_jobs(const Alter *alter, AlterTableCmd *command);
 extern void attach_adapt(const Alter *alter, AlterTableCmd *command);
 extern void attach_trial(const Alter *alter, AlterTableCmd *command);
+extern void attach_done(const Alter *alter, AlterTableCmd *command);
 extern void detach_sent(const Alter *alter, AlterTableCmd *command);
 extern void detach_adapt(const Alter *alter, AlterTableCmd *command);
 

@@ -32,7 +32,7 @@ $later->query('BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT INTO item VALUES (7
 $c->ddl(join '', map { "INSERT INTO $_ VALUES (1, 1);" } qw(item booking part other));
 is($c->state_of_error($earlier, 'COMMIT'), '55000', 'an overlap that was written while the index was valid does not commit');
 is($c->state_of_error($later, 'INSERT INTO item VALUES (2, 1); COMMIT'), '55000', 'nor a duplicate of a transaction that had begun by then');
-$c->fails_with($odd, $_, '55000', qr/index "\w+" is invalid on this member.*HINT: .*REINDEX/s, "refused: $_")
+$c->fails_with($odd, $_, '55000', qr/index "public\.\w+" is invalid on this member.*HINT: .*REINDEX/s, "refused: $_")
   for 'INSERT INTO item VALUES (3, 1)', 'UPDATE item SET n = 1 WHERE id = 9', 'INSERT INTO part VALUES (3, 1)';
 is(state_of($odd, $_), '', "allowed: $_")
   for q(UPDATE item SET note = 'x' WHERE id = 9), 'DELETE FROM item WHERE id = 8', 'INSERT INTO item VALUES (4, NULL)',
@@ -42,6 +42,24 @@ $c->settle;
 is($c->ask($sound, 'SELECT count(*) FROM item WHERE n = 1'), 1, 'and has no duplicate');
 is($c->ask($odd, "SET ROLE pg_monitor; $HEALTH"), "n2|$INVALID", 'health names the indexes at once') or die;
 $c->comes_to_be($sound, $HEALTH, "n2|$INVALID", 'and soon on the other member');
+
+# --- other statements that meet such an index ---
+
+$c->ddl(q(CREATE TABLE leaf (id int, n int); CREATE UNIQUE INDEX leaf_ccnew ON leaf (id, picky(id, n));
+	CREATE TABLE tree (LIKE leaf INCLUDING ALL) PARTITION BY LIST (id);
+	CREATE TABLE bare (LIKE leaf) PARTITION BY LIST (id); CREATE INDEX ON bare (n);
+	CREATE MATERIALIZED VIEW shown AS TABLE leaf; CREATE UNIQUE INDEX ON shown (id); CREATE UNIQUE INDEX ON shown (picky(id, n))));
+$c->ddl('INSERT INTO leaf VALUES (1, 1); REFRESH MATERIALIZED VIEW CONCURRENTLY shown');
+is(state_of($odd, 'INSERT INTO leaf VALUES (3, 3)'), '55000', 'a name like those of REINDEX CONCURRENTLY exempts no index');
+$c->fails_with($sound, "ALTER TABLE $_", '22012', qr/Member "n2"/, "a member objects to building it: $_")
+  for 'leaf ADD copy int GENERATED ALWAYS AS (n) STORED', 'tree ATTACH PARTITION leaf DEFAULT';
+$c->ddl('UPDATE leaf SET id = 2');
+is(state_of($odd, 'REFRESH MATERIALIZED VIEW CONCURRENTLY shown'), '55000', 'a materialized view gets no new value');
+is(state_of($odd, 'REFRESH MATERIALIZED VIEW shown'), '', 'unless its index is built again');
+$c->fails_with($_, 'ALTER TABLE tree ATTACH PARTITION leaf DEFAULT', '55000', qr/"leaf_ccnew" is invalid/,
+	'it cannot become part of a partitioned index, from ' . $_->name) for $sound, $odd;
+is(state_of($sound, 'ALTER TABLE bare ATTACH PARTITION leaf DEFAULT'), '', 'its table can be attached where it would not');
+$c->ddl('DROP TABLE tree, bare CASCADE');
 
 # --- a server that joins cannot build them ---
 
