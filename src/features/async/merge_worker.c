@@ -321,7 +321,7 @@ call_merge_function(void)
 	if (current_turn->used_us > TURN_US || !called)
 	{
 		current_turn->used_us = 0;
-		current_turn->rests_until_us = node_monotonic_us() + (called && took_us > 2 * TURN_US ? 9 * took_us : TURN_REST_US);
+		current_turn->rests_until_us = node_monotonic_us() + (took_us > 2 * TURN_US ? 9 * took_us : TURN_REST_US);
 	}
 	return called;
 }

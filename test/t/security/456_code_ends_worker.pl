@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
@@ -99,6 +100,23 @@ $c->comes_to_be($other, q(SELECT array_agg(key->>'id' ORDER BY key) FROM quorum.
 	'{2,3,4}', 'but not after errors of its own');
 $c->merged;
 $c->tables_equal('memo', 'and the members agree');
+
+# --- a slow merge function that has to be called again ---
+
+$c->ddl(q(
+	CREATE OR REPLACE FUNCTION merge_memo(base memo, kept memo, lost memo) RETURNS memo LANGUAGE plpgsql AS $$ BEGIN
+		RAISE LOG 'called at %', extract(epoch FROM clock_timestamp());
+		PERFORM pg_sleep(1); PERFORM set_config('quorum.cluster_advisory_locks', 'off', true); PERFORM pg_advisory_xact_lock(5);
+		RETURN kept; END $$));
+my @lockers = map { $c->session($_) } $c->nodes;
+$_->query('SET quorum.cluster_advisory_locks = off; SELECT pg_advisory_lock(5)') for @lockers;
+@holders = map { $c->hold_changes($_) } $c->nodes;
+$_->safe_psql($db, sprintf "UPDATE memo SET body = '%s' WHERE id = 1", $_->name) for $c->nodes;
+$_->quit for @holders;
+my $calls = $c->wait_until('it is called again', sub {
+	(grep { @$_ > 1 } map { [ slurp_file($_->logfile) =~ /called at ([\d.]+)/g ] } $c->nodes)[0] });
+cmp_ok($calls->[1] - $calls->[0], '>', 9, 'after a lock time-out it leaves the worker to others for nine times as long');
+$_->quit for @lockers;
 
 # --- an index's function that tries to end its process ---
 
