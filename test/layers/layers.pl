@@ -44,7 +44,8 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), q
   rows/cluster_query.h membership/leave_cluster.h membership/log_secrets.h membership/repair.h membership/skip_entry.h
   prepared/inherited.h prepared/prepared_table.h rows/record_scan.h rows/cover.h xact/recertify.h
   membership/schema_check.h membership/setup.h membership/tablesync/tablesync.h membership/tablesync/tablesync_guard.h membership/tablesync/tablesync_stale.h
-  features/consistency/idempotency.h features/consistency/read.h features/sequence/sequence_blocks.h features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h);
+  features/consistency/idempotency.h features/consistency/read.h features/sequence/sequence_blocks.h features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h
+  features/writer/worker_slot.h);
 
 # These are of no layer.
 my %for_all = map { $_ => 1 } qw(compat.h feature.h settings.h xact/state.h);

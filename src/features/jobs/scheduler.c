@@ -41,6 +41,7 @@
 #include "features/jobs/fatal_attempts.h"
 #include "features/jobs/job_slots.h"
 #include "features/register/register.h"
+#include "features/writer/worker_slot.h"
 #include "lib/background_job.h"
 #include "lib/code_limit.h"
 #include "node/version.h"
@@ -266,7 +267,7 @@ scheduler_main(Datum arg)
 		merges_wait = node_is_member() && node_apply_is_ready() && !node_is_witness() && !merge_worker_iteration(index);
 		MemoryContextSwitchTo(context);
 		checks_registers = register_check_iteration();
-		jobworker_wait(job_slots_assign(merges_wait) || leads || checks_registers ? POLL_MS : IDLE_MS);
+		jobworker_wait(job_slots_assign(merges_wait || writer_lacks_slot()) || leads || checks_registers ? POLL_MS : IDLE_MS);
 		MemoryContextReset(context);
 	}
 }

@@ -22,6 +22,7 @@
 #include "storage/shmem.h"
 #include "utils/guc.h"
 
+#include "features/writer/worker_slot.h"
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
@@ -123,7 +124,7 @@ point_jobs_here(void)
 	jobworker_describe(&worker, "pg_quorum cron ports", "cron_ports_main", BGW_NEVER_RESTART);
 	worker.bgw_notify_pid = MyProcPid;
 	pg_atomic_write_u32(&shared->ports_are_set, false);
-	if (!jobworker_start(&worker, &handle))
+	if (!writer_start_worker(&worker, &handle))
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 				 errmsg("pg_quorum: out of background worker slots, so this member cannot take over the jobs of pg_cron"),

@@ -17,6 +17,7 @@
 #include "utils/memutils.h"
 #include "utils/pidfile.h"
 
+#include "features/writer/worker_slot.h"
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/wait_point.h"
@@ -40,6 +41,7 @@ extern PGDLLEXPORT void writer_worker_main(Datum arg);
 typedef struct WriterWorkerShared
 {
 	pg_atomic_uint64 launched_us;	/* by any process */
+	pg_atomic_uint64 lacks_slot_until_us;	/* likewise */
 	pg_atomic_uint32 fitness;	/* by the worker */
 } WriterWorkerShared;
 
@@ -70,7 +72,23 @@ writer_worker_shmem_init(void)
 	if (found)
 		return;
 	pg_atomic_init_u64(&shared->launched_us, 0);
+	pg_atomic_init_u64(&shared->lacks_slot_until_us, 0);
 	pg_atomic_init_u32(&shared->fitness, WRITER_UNFIT);
+}
+
+bool
+writer_start_worker(BackgroundWorker *worker, BackgroundWorkerHandle **handle)
+{
+	const bool	started = jobworker_start(worker, handle);
+
+	pg_atomic_write_u64(&shared->lacks_slot_until_us, started ? 0 : node_monotonic_us() + SLOT_WAIT_US);
+	return started;
+}
+
+bool
+writer_lacks_slot(void)
+{
+	return node_monotonic_us() < (int64) pg_atomic_read_u64(&shared->lacks_slot_until_us);
 }
 
 /*
@@ -84,7 +102,7 @@ launch(void)
 
 	pg_atomic_write_u64(&shared->launched_us, node_monotonic_us());
 	jobworker_describe(&worker, "pg_quorum writer worker", "writer_worker_main", BGW_NEVER_RESTART);
-	return jobworker_start(&worker, NULL);
+	return writer_start_worker(&worker, NULL);
 }
 
 static bool
