@@ -76,6 +76,7 @@ keys_require_valid_indexes(void)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("cannot commit new values, because index \"%s\" is invalid on this member", name),
 					 errdetail("The index may lack rows, so it cannot enforce its unique or exclusion constraint."),
-					 errhint("Write on another member, or remove the cause that the server log names and run REINDEX on this one.")));
+					 errhint("Write on another member, or remove the cause that the server log names and run REINDEX on this one. "
+							 "If a failed concurrent build has left the index behind, drop it.")));
 	}
 }

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
@@ -174,24 +175,53 @@ attach_trial(const Alter *alter, AlterTableCmd *command)
 		ddl_empty_for_trial(get_default_partition_oid(alter->relid));
 }
 
-/* PostgreSQL has built an index in place of an invalid one. Where that is valid, it takes it instead. */
+static bool
+is_new_index(Oid index)
+{
+	Relation	rel = relation_open(index, AccessShareLock);
+	const bool	is_new = rel->rd_createSubid != InvalidSubTransactionId;
+
+	relation_close(rel, AccessShareLock);
+	return is_new;
+}
+
+/* Has this transaction built a part of a partitioned index in its place, or made it part of a new one? */
+static bool
+has_met_invalid_index(Oid index)
+{
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column("SELECT inhrelid FROM quorum._invalid_index JOIN pg_inherits ON inhrelid = ANY (valid_twins) WHERE indexrelid = $1 "
+									"UNION ALL SELECT inhparent FROM pg_inherits WHERE inhrelid = $1", SQL_OID(index)))
+	{
+		if (is_new_index(atooid(lfirst(lc))))
+			return true;
+	}
+	return false;
+}
+
+/* PostgreSQL treats an invalid index otherwise than the valid one of other members. A new one is invalid only in a trial. */
 void
 attach_done(const Alter *alter, AlterTableCmd *command)
 {
-	const char *invalid;
+	ListCell   *lc;
 
 	if (!OidIsValid(alter->relid) || tables_id_of_oid(alter->relid) == 0 || !catalog_version_at_least(PGQ_V1_2) ||
 		(replication_is_applying() && (apply_is_decided || !apply_in_statement)))
 		return;
 	CommandCounterIncrement();
-	invalid = internal_sql_value("SELECT relname FROM quorum._invalid_index i JOIN pg_inherits ON inhrelid = ANY (valid_twins) "
-								 "WHERE indrelid = $1", SQL_OID(ddl_relid(partition_of(command))));
-	if (invalid != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot attach partition \"%s\" while its index \"%s\" is invalid", partition_of(command)->relname, invalid),
-				 errdetail("The members would not end up with the same indexes."),
-				 errhint("Rebuild or drop the index first.")));
+	foreach(lc, internal_sql_column("SELECT indexrelid FROM quorum._invalid_index WHERE indrelid = ANY (ARRAY(SELECT relid::oid FROM pg_partition_tree($1)))",
+									SQL_OID(ddl_relid(partition_of(command)))))
+	{
+		const Oid	index = atooid(lfirst(lc));
+
+		if (!is_new_index(index) && has_met_invalid_index(index))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("cannot attach partition \"%s\" while its index \"%s\" is invalid", partition_of(command)->relname, get_rel_name(index)),
+					 errdetail("The members might not end up with the same indexes."),
+					 errhint("Rebuild or drop the index first.")));
+	}
 }
 
 /* In a replicated schema it stays replicated, as a table of its own. */

@@ -204,7 +204,8 @@ WITH s AS MATERIALIZED (
 	SELECT 9, 'indexes', node_name, 'warning',
 		'it commits no new values for invalid indexes: ' || array_to_string((array_agg(index_name ORDER BY index_name))[:10], ', ') ||
 			CASE WHEN count(*) > 10 THEN format(', and %s more', count(*) - 10) ELSE '' END,
-		'Its server log says why. Correct the function or the rows, or raise quorum.max_evaluation_time; then run REINDEX INDEX on that member.'
+		'Its server log says why. Correct the function or the rows, or raise quorum.max_evaluation_time; then run REINDEX INDEX on that member. '
+			'If a failed concurrent build has left the index behind, drop it.'
 	FROM (
 		SELECT node_name, index_name FROM m, quorum._unenforced_index WHERE is_self
 		UNION ALL

@@ -21,7 +21,7 @@ $c->ddl(q(
 	CREATE TABLE booking (id int PRIMARY KEY, n int, CONSTRAINT booking_apart EXCLUDE USING gist (int4range(picky(id, n), n + 5) WITH &&));
 	CREATE TABLE part (id int PRIMARY KEY, n int) PARTITION BY LIST (id); CREATE TABLE part_1 PARTITION OF part DEFAULT;
 	CREATE UNIQUE INDEX part_1_n ON part_1 (n) WHERE picky(id, n) > 0;
-	CREATE TABLE other (id int PRIMARY KEY, n int); CREATE INDEX ON other (picky(id, n)); CREATE UNIQUE INDEX other_n ON other (abs(n));
+	CREATE TABLE other (id int PRIMARY KEY, n int); CREATE INDEX ON other (picky(id, n)); CREATE UNIQUE INDEX other_n ON other (id, abs(n));
 	INSERT INTO item VALUES (8, 8), (9, 9)));
 
 # --- the apply worker gives the indexes up ---
@@ -59,6 +59,7 @@ is(state_of($odd, 'REFRESH MATERIALIZED VIEW shown'), '', 'unless its index is b
 $c->fails_with($_, 'ALTER TABLE tree ATTACH PARTITION leaf DEFAULT', '55000', qr/"leaf_ccnew" is invalid/,
 	'it cannot become part of a partitioned index, from ' . $_->name) for $sound, $odd;
 is(state_of($sound, 'ALTER TABLE bare ATTACH PARTITION leaf DEFAULT'), '', 'its table can be attached where it would not');
+$c->fails_with($sound, 'ALTER TABLE tree ATTACH PARTITION bare DEFAULT', '55000', qr/"leaf_ccnew" is invalid/, 'but not by way of that one');
 $c->ddl('DROP TABLE tree, bare CASCADE');
 
 # --- a server that joins cannot build them ---
@@ -85,6 +86,13 @@ $later->query_until(qr/begun/, "\\echo begun\nREINDEX INDEX CONCURRENTLY other_n
 $c->wait_until('it waits', sub { $c->ask($odd, 'SELECT phase FROM pg_stat_progress_create_index') eq 'waiting for old snapshots' });
 is(state_of($odd, 'INSERT INTO other VALUES (5, 5)'), '', 'writers go on during REINDEX CONCURRENTLY');
 is($c->ask($odd, $HEALTH), '', 'and health is ok');
+$odd->safe_psql($db, 'SELECT pg_cancel_backend(pid) FROM pg_stat_progress_create_index');
+$c->wait_until('it has ended', sub { $c->ask($odd, 'SELECT count(*) FROM pg_stat_progress_create_index') eq '0' });
 $_->quit for $earlier, $later;
+$c->ddl('CREATE TABLE others (LIKE other) PARTITION BY LIST (id); CREATE UNIQUE INDEX ON others (id, abs(n))');
+is(state_of($sound, 'ALTER TABLE others ATTACH PARTITION other DEFAULT'), '', 'what a canceled one leaves does not prevent an attach');
+is(state_of($sound, 'BEGIN; CREATE TABLE unused PARTITION OF others FOR VALUES IN (0); CREATE INDEX ON others (n);
+	CREATE TABLE top (LIKE others INCLUDING ALL) PARTITION BY LIST (id); ALTER TABLE top ATTACH PARTITION others DEFAULT; COMMIT'), '',
+	'nor do indexes that a trial has not built');
 
 done_testing();
