@@ -42,9 +42,9 @@ succession_fitness(const NodeMemberStatus *member)
 	return (WriterFitness) member->report.writer_fitness;
 }
 
-/* For how long the writer has been silent or unfit, as far as we have watched it. */
+/* For how long the writer has been silent or less fit than needed, as far as we have watched it. */
 static int64
-missing_us(const Appointment *appointment, const NodeMemberStatus *writer)
+missing_us(const Appointment *appointment, const NodeMemberStatus *writer, WriterFitness needed)
 {
 	static uint64 watched = 0;
 	static int64 watched_us = 0;
@@ -54,16 +54,16 @@ missing_us(const Appointment *appointment, const NodeMemberStatus *writer)
 	/* After a gap, it is this member that has stood still. */
 	if (appointment->since != watched || now_us - watched_us > 2 * WORKER_PING_US)
 		well_us = now_us;
-	else if (writer != NULL && writer->report.writer_fitness != WRITER_UNFIT)
+	else if (writer != NULL && writer->report.writer_fitness >= needed)
 		well_us = Max(well_us, now_us - silence_us(writer));
 	watched = appointment->since;
 	watched_us = now_us;
 	return now_us - well_us;
 }
 
-/* Among equals this member, which usually leads, and otherwise the one of highest priority. */
+/* Among equals this member, which usually leads, and otherwise the one of highest priority. 0: none is that fit. */
 static uint32
-fittest(const NodeStatus *status, uint32 except, WriterFitness own_fitness)
+fittest(const NodeStatus *status, uint32 except, WriterFitness own_fitness, WriterFitness least)
 {
 	WriterFitness best_fitness = node_id() == except ? WRITER_UNFIT : own_fitness;
 	const NodeMemberStatus *best = NULL;
@@ -78,9 +78,9 @@ fittest(const NodeStatus *status, uint32 except, WriterFitness own_fitness)
 			best_fitness = fitness;
 		}
 	}
-	if (best != NULL)
-		return best->id;
-	return best_fitness == WRITER_UNFIT ? 0 : node_id();
+	if (best_fitness < least)
+		return 0;
+	return best != NULL ? best->id : node_id();
 }
 
 /* A leader that is unfit itself may have no worker to appoint anyone. It gets another quorum.writer_timeout. */
@@ -104,15 +104,18 @@ succession_choose(const Appointment *appointment, WriterFitness own_fitness)
 {
 	const NodeStatus *status = node_status();
 	const NodeMemberStatus *writer = succession_member(status, appointment->node);
-	bool		is_missing = missing_us(appointment, writer) > quorum_writer_timeout_ms * INT64CONST(1000);
+
+	/* A last choice keeps all writes waiting, so it stays only while there is no better one. */
+	const WriterFitness needed = fittest(status, appointment->node, own_fitness, WRITER_FIT) != 0 ? WRITER_FIT : WRITER_LAST_CHOICE;
+	bool		is_missing = missing_us(appointment, writer, needed) > quorum_writer_timeout_ms * INT64CONST(1000);
 	bool		may_appoint = leader_fails_to_act(status, is_missing) || node_is_leader();
 
 	if (!may_appoint || !node_has_quorum() || status->nmembers == 0)
 		return 0;
-	if (appointment->node == node_id() && own_fitness != WRITER_UNFIT)
+	if (appointment->node == node_id() && own_fitness >= needed)
 		return 0;
 	if (is_missing || writer == NULL || writer->kind != RAFT_KIND_DATA || writer->port_is_closed ||
 		(writer_news().retired == appointment->since && appointment->node != node_id()))
-		return fittest(status, appointment->node, own_fitness);
+		return fittest(status, appointment->node, own_fitness, needed);
 	return 0;
 }

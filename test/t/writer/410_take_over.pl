@@ -240,16 +240,21 @@ $c->ddl(q(SELECT quorum.set_writers('all')));
 cmp_ok(sql($_, q(SELECT nextval('event_id_seq'))), '>', $drawn, 'when all write again, ' . $_->name . ' draws higher values') for $c->nodes;
 is(sql($writer, q(SELECT quorum.set_writers('one'); SELECT count(*) FROM scratch)) + 0, 2, 'switching the mode keeps unlogged rows');
 
+# ---------- a member whose take-over would take minutes ----------
+
+my ($far) = $c->others($writer);
+
+# It alone sees a ceiling like that of an old cluster.
+$c->behind_the_back($far, 'UPDATE quorum._writer SET xid_ceiling = xid_ceiling + 500000000');
+$far->restart;
+$c->settle;
+$c->fails_with($far, sprintf(q(SELECT quorum.move_writer('%s')), $far->name), '55000', qr/overtaken/, 'a member far below the ceiling is replaced');
+isnt($c->writer->name, $far->name, 'by one that can write');
 if ($is_long)
 {
-	my ($far, @near) = $c->others($writer);
-
-	# It alone sees a ceiling like that of an old cluster, and it will lead.
-	$c->behind_the_back($far, 'UPDATE quorum._writer SET xid_ceiling = xid_ceiling + 500000000');
-	$far->restart;
-	$c->settle;
-	sql($writer, sprintf q(SELECT quorum.alter_member('%s', priority => 9)), $far->name);
-	$c->kill9($writer);
+	# It will lead.
+	sql($c->writer, sprintf q(SELECT quorum.alter_member('%s', priority => 9)), $far->name);
+	$c->kill9($c->writer);
 	isnt($c->writer->name, $far->name, 'a member far below the ceiling is the last choice');
 }
 
