@@ -11,7 +11,10 @@
  *
  * A process cannot drop the database that it is connected to, so all this is done
  * by a worker in template1. It stays no longer than it takes, since it keeps
- * others from copying that. File pg_quorum/database says which database is ours,
+ * others from copying that. It cannot look into the old database, so it keeps that
+ * if anything has been written there since it was found empty.
+ *
+ * File pg_quorum/database says which database is ours,
  * and carries the wish to the worker. After a crash at any point, the next start
  * finds the old database, the new one, or none.
  *
@@ -19,9 +22,12 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_database.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
+#include "storage/lmgr.h"
+#include "storage/procarray.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 
@@ -53,7 +59,7 @@ static const char *const options_query =
 "coalesce(j->>'datlocale', j->>'daticulocale')) || coalesce(' ICU_RULES ' || quote_literal(j->>'daticurules'), '') "
 "FROM pg_catalog.pg_database d, to_jsonb(d) j WHERE datname = current_database()";
 
-PGDLLEXPORT void setup_database_main(Datum again);
+PGDLLEXPORT void setup_database_main(Datum watcher_pid);
 
 static void
 save(const MadeDatabase *made)
@@ -99,12 +105,29 @@ create_if_missing(void)
 	ereport(LOG, (errmsg("pg_quorum: created database \"%s\"", quorum_database)));
 }
 
+/* Either way its processes end, among them the watcher, which then starts over. */
+static bool
+drop_if_unwritten(Oid database, int watcher_pid)
+{
+	int			nsessions;
+	int			nprepared;
+
+	LockSharedObject(DatabaseRelationId, database, 0, AccessExclusiveLock);
+	TerminateOtherDBBackends(database);
+	if (CountOtherDBBackends(database, &nsessions, &nprepared) || !formation_is_unwritten(watcher_pid) ||
+		database != get_database_oid(quorum_database, true))
+		return false;
+	dropdb(quorum_database, false, false);
+	return true;
+}
+
 /* A failure uses up the wish; an interrupt does not. The new database is not noted as ours, so it stays. */
 static void
-create_again(void)
+create_again(int watcher_pid)
 {
 	MadeDatabase made;
 	MadeDatabase taken = {0};
+	volatile bool is_dropped = false;
 
 	if (!small_file_get(MADE_FILE, MADE_MAGIC, &made, sizeof(made)) || made.options[0] == '\0' ||
 		made.oid != get_database_oid(quorum_database, true))
@@ -117,7 +140,7 @@ create_again(void)
 		next_transaction();
 		(void) create_database(NEXT_DATABASE, made.options);
 		next_transaction();
-		dropdb(quorum_database, false, true);
+		is_dropped = drop_if_unwritten(made.oid, watcher_pid);
 	}
 	PG_CATCH();
 	{
@@ -126,6 +149,11 @@ create_again(void)
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	if (!is_dropped)
+	{
+		dropdb(NEXT_DATABASE, true, false);
+		return;
+	}
 	next_transaction();
 	formation_note_extension(false);
 	(void) RenameDatabase(NEXT_DATABASE, quorum_database);
@@ -134,14 +162,14 @@ create_again(void)
 }
 
 void
-setup_database_main(Datum again)
+setup_database_main(Datum watcher_pid)
 {
 	BackgroundWorkerUnblockSignals();
 	frame_require();
 	BackgroundWorkerInitializeConnection("template1", NULL, 0);
 	jobworker_start_xact();
-	if (node_has_no_cluster() && DatumGetBool(again))
-		create_again();
+	if (node_has_no_cluster() && DatumGetInt32(watcher_pid) != 0)
+		create_again(DatumGetInt32(watcher_pid));
 	if (node_has_no_cluster())
 		create_if_missing();
 	jobworker_commit_xact();
@@ -159,9 +187,12 @@ setup_database_register(void)
 
 /* ---------- in quorum.database ---------- */
 
+/* A lock without a process is that of a prepared transaction, which could commit unnoticed. */
 static bool
 is_empty(void)
 {
+	if (internal_sql_value("SELECT 1 FROM pg_locks WHERE pid IS NULL") != NULL)
+		return false;
 	return internal_sql_value("SELECT 1 FROM pg_namespace n WHERE nspname !~ '^(pg_.*|information_schema|quorum)$' AND "
 							  "(nspname <> 'public' OR oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = n.tableoid)) "
 							  "UNION ALL SELECT 1 FROM pg_largeobject_metadata") == NULL;
@@ -198,6 +229,7 @@ setup_database_match(const char *address)
 
 	if (has_tried)
 		return;
+	formation_watch_database();
 	jobworker_start_xact();
 	PG_TRY();
 	{
@@ -211,7 +243,7 @@ setup_database_match(const char *address)
 	jobworker_commit_xact();
 
 	jobworker_describe(&worker, WORKER_NAME, "setup_database_main", 1);
-	worker.bgw_main_arg = BoolGetDatum(true);
+	worker.bgw_main_arg = Int32GetDatum(MyProcPid);
 	worker.bgw_notify_pid = MyProcPid;
 	if (is_wished && jobworker_start(&worker, &handle))
 	{
