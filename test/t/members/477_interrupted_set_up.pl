@@ -2,6 +2,7 @@
 #
 # Set-up: quorum.peers, quorum.secret_file, quorum.database, which are the subject.
 # Set-up: no add_database(), since the servers call it.
+# Set-up: replicate_ddl, without which a server that has yet to join makes no table.
 use strict;
 use warnings;
 
