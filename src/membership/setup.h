@@ -16,7 +16,7 @@ extern void setup_database_register(void);
 
 /*
  * Before joining through that member, outside a transaction. If this database is
- * made again, the calling process is terminated with it.
+ * made again, the calling process exits.
  */
 extern void setup_database_match(const char *address);
 

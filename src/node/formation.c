@@ -12,7 +12,6 @@
 #include "storage/fd.h"
 
 #include "lib/process_frame.h"
-#include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
 
@@ -38,8 +37,6 @@ formation_init(void)
 		(void) unlink(FOUNDING_PATH);
 	pg_atomic_init_u32(&node_shared->formation.decision, FORMATION_WAIT);
 	pg_atomic_init_u32(&node_shared->formation.has_extension, 0);
-	pg_atomic_init_u32(&node_shared->formation.watched, InvalidOid);
-	pg_atomic_init_u32(&node_shared->formation.watcher, 0);
 	pg_atomic_init_u32(&node_shared->formation.founding, access(FOUNDING_PATH, F_OK) == 0 ? FOUNDING_CLOSED : FOUNDING_OVER);
 }
 
@@ -63,28 +60,6 @@ formation_await_extension(void)
 	while (formation_is_due() && pg_atomic_read_u32(&node_shared->formation.has_extension) == 0 &&
 		   !RecoveryInProgress() && !IsBinaryUpgrade && version_fits() && node_monotonic_us() < deadline_us)
 		node_pause(POLL_MS);
-}
-
-void
-formation_watch_database(void)
-{
-	pg_atomic_write_u32(&node_shared->formation.watched, MyDatabaseId);
-	pg_atomic_write_u32(&node_shared->formation.watcher, MyProcPid);
-}
-
-/* The transaction is visible by now, so a watcher that comes later sees it by itself. */
-void
-formation_note_commit(void)
-{
-	if (formation_is_due() && TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
-		pg_atomic_read_u32(&node_shared->formation.watched) == MyDatabaseId)
-		pg_atomic_write_u32(&node_shared->formation.watcher, 0);
-}
-
-bool
-formation_is_unwritten(int watcher_pid)
-{
-	return pg_atomic_read_u32(&node_shared->formation.watcher) == (uint32) watcher_pid;
 }
 
 void

@@ -46,11 +46,6 @@ extern bool formation_is_due(void);
 extern void formation_note_extension(bool exists);
 extern void formation_await_extension(void);
 
-/* Has no write been committed or prepared in a process's database since it began to watch? False after a crash. */
-extern void formation_watch_database(void);
-extern void formation_note_commit(void);
-extern bool formation_is_unwritten(int watcher_pid);
-
 /* peer: the entry of quorum_peers to join through. */
 extern void formation_decide(FormationAction action, int peer);
 extern FormationAction formation_take_decision(int *peer);

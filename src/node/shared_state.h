@@ -197,8 +197,6 @@ typedef struct NodeShared
 		pg_atomic_uint32 decision;	/* the Raft worker's; the set-up worker takes it */
 		pg_atomic_uint32 founding;	/* a Founding; the set-up worker's */
 		pg_atomic_uint32 has_extension; /* the set-up workers' */
-		pg_atomic_uint32 watched;	/* a database; the set-up worker's */
-		pg_atomic_uint32 watcher;	/* its pid; a commit there clears it */
 	}			formation;
 
 	/* progress */

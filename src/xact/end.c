@@ -18,7 +18,6 @@
 #include "lib/user_code.h"
 #include "node/apply_conflict.h"
 #include "node/flow_control.h"
-#include "node/formation.h"
 #include "node/stats.h"
 #include "prepared/prepared.h"
 #include "replay/replay.h"
@@ -126,8 +125,6 @@ notify_modules(void)
 	commit_unwatch_errors();
 	if (index != 0)
 		stats_add(STAT_COMMITS, 1);
-	if (!is_abort)
-		formation_note_commit();
 	update_session();
 	claim_transaction_end(index);
 	ddl_lock_transaction_end(!is_abort && xact.entry.index != 0);
