@@ -553,7 +553,8 @@ is(refused(simple("DO 'DECLARE z text; BEGIN BEGIN SHOW app.z INTO z; EXCEPTION 
 
 sub peak_kb { return (PostgreSQL::Test::Utils::slurp_file('/proc/' . $client->pid . '/status') =~ /VmPeak:\s*(\d+)/)[0]; }
 
-my $UPSERT = 'INSERT INTO t SELECT * FROM (VALUES ' . join(',', map { "($_,1)" } 1 .. 28_000) . ') s (id) WHERE id = 1 ON CONFLICT (id) DO UPDATE SET v = 1';
+# No list is long: a server that is built for Valgrind copies a list for each element that it adds.
+my $UPSERT = 'INSERT INTO t SELECT id FROM (VALUES ' . join(',', map { "($_" . ',1' x 299 . ')' } 1 .. 300) . ') s (id) WHERE id = 1 ON CONFLICT (id) DO UPDATE SET v = 1';
 start();
 hold_apply('on');
 win();
