@@ -58,6 +58,15 @@ sub streamed
 	return $c->ask($other, "SELECT backend_xid $AHEAD");
 }
 
+# Rows are streamed only to the members that the origin knows how to reach.
+sub restart
+{
+	$c->restart(@_);
+	$c->wait_until('the origin reaches the others', sub {
+		$c->ask($origin, q(SELECT count(answer) FROM quorum._ask_members('{n2,n3}', 'SELECT 1', false))) eq '2';
+	});
+}
+
 sub ends_as
 {
 	my ($xid, $status, $what) = @_;
@@ -106,7 +115,7 @@ scenario('rollback to a savepoint', rows() . '; SAVEPOINT s; ' . rows(), 'ROLLBA
 scenario('its table is altered', rows(), 'ALTER TABLE t ALTER n TYPE bigint', 'aborted');
 scenario('an ambiguous key', rows('replaced'), "INSERT INTO replaced VALUES ($next, -1)", 'aborted');
 scenario('a session is terminated', rows(), sub { $other->safe_psql($db, "SELECT pg_terminate_backend(pid) $AHEAD") }, 'aborted');
-scenario('a member crashes', rows(), sub { $c->kill9($others[1]); $session->query(rows()); $c->restart($others[1]) }, 'committed');
+scenario('a member crashes', rows(), sub { $c->kill9($others[1]); $session->query(rows()); restart($others[1]) }, 'committed');
 scenario('a member pauses', rows(), sub {
 	my $pid = $c->ask($other, "SELECT pid $AHEAD");
 
@@ -138,7 +147,7 @@ scenario('a lock wait', rows(), sub { $other->safe_psql($db, "BEGIN; INSERT INTO
 $session->query('BEGIN; ' . rows());
 my $xid = streamed();
 $c->kill9($origin);
-$c->restart($origin);
+restart($origin);
 ends_as($xid, 'aborted', 'the origin crashes');
 $session = $c->session($origin);
 
