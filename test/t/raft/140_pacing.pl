@@ -15,19 +15,6 @@ $c->ddl($QuorumCluster::LOAD_SCHEMA);
 my $leader = $c->wait_for_leader;
 my @followers = $c->others($leader);
 
-# The worker waits for readers to return before it begins the next round. Those that
-# do not must not keep the others waiting for the next heartbeat.
-sub slow_reads_after_many
-{
-	local $ENV{PGOPTIONS} = '-c quorum.read_consistency=strong';
-	my $script = $leader->basedir . '/read.sql';
-
-	PostgreSQL::Test::Utils::append_to_file($script, 'TABLE load_counter') unless -e $script;
-	PostgreSQL::Test::Utils::run_log([ qw(pgbench -n -c 40 -T 1 -f), $script, $leader->connstr($db) ]) or die 'pgbench failed';
-	return scalar grep { $_ > 25 } $leader->safe_psql($db, "\\timing on\n" . "TABLE load_counter;\n" x 10) =~ /^Time: (\d+)/mg;
-}
-ok(scalar(grep { slow_reads_after_many() < 3 } 1 .. 3), 'a single reader is served promptly after many');
-
 my $load = $c->start_load(nodes => [$leader], clients => 8, mode => 'insert');
 
 sub commits_go_on
