@@ -79,8 +79,7 @@
 #define RETRY_LAST_MS		5000
 #define HAND_OVER_RETRY_MS	1000
 #define START_RETRY_LAST_MS 10000
-#define QUIET_TEMP_CONFLICTS	5	/* of one entry, before it counts as a
-									 * stop */
+#define QUIET_CONFLICTS		5	/* of one entry, before it counts as a stop */
 #define REPEAT_LOG_US		INT64CONST(60000000)
 #define TEST_LATENESS_US	25000
 
@@ -262,6 +261,7 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 	batch->first = first;
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
+	deadlock_lock_contested();
 	ddl_lock_begin();
 	for (uint64 index = first; index <= last && !batch->closed; index++)
 	{
@@ -297,7 +297,6 @@ is_transient_error(const ErrorData *edata)
 	if (sqlstate == ERRCODE_INTERNAL_ERROR)
 		return !ddltrial_is_objection(sqlstate, edata->message);
 	return sqlstate == ERRCODE_T_R_SERIALIZATION_FAILURE ||
-		sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED ||
 		sqlstate == ERRCODE_QUERY_CANCELED ||
 		sqlstate == ERRCODE_LOCK_NOT_AVAILABLE;
 }
@@ -338,7 +337,7 @@ report_failure(uint64 index, bool in_batch, const ErrorData *edata)
 
 	apply_failures++;
 	repair_note_stopped(true);
-	if (temp_conflict_resolve(edata) && apply_failures <= QUIET_TEMP_CONFLICTS)
+	if ((edata->sqlerrcode == ERRCODE_T_R_DEADLOCK_DETECTED || temp_conflict_resolve(edata)) && apply_failures <= QUIET_CONFLICTS)
 		return;
 	if (apply_failures == 1 && (in_batch || is_transient_error(edata) || is_row_clash(edata->sqlerrcode)))
 		return;
@@ -364,6 +363,7 @@ report_success(void)
 	if (apply_failures == 0)
 		return;
 	apply_failures = 0;
+	deadlock_forget_contested();
 	repair_note_stopped(false);
 	if (last_reason[0] != '\0')
 		ereport(LOG,
@@ -414,8 +414,10 @@ apply_from(uint64 first)
 	}
 	PG_CATCH();
 	{
-		ErrorData  *edata = apply_clean_up_after_error();
+		ErrorData  *edata;
 
+		deadlock_note_contested();
+		edata = apply_clean_up_after_error();
 		node_apply_busy(0);
 		if (!prepared_must_yield() && !apply_index_has_failed(edata->sqlerrcode))
 			report_failure(node_applied_index() + 1, last > first, edata);

@@ -91,4 +91,10 @@ extern void apply_pause_ms(int64 duration_ms);
 /* witness.c */
 extern bool witness_read_record(WsReader *rd, WsRecord *rec);
 
+/* ---------- apply_deadlock.c ---------- */
+
+extern void deadlock_note_contested(void);
+extern void deadlock_lock_contested(void);
+extern void deadlock_forget_contested(void);
+
 #endif							/* PGQ_APPLY_WORKER_H */

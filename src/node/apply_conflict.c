@@ -514,6 +514,19 @@ ask_for_release(PGPROC *proc, const LOCKTAG *wanted)
 	node_wake_proc(compat_proc_procno(proc) + 1);
 }
 
+static int	blockers_of(int waiter_pid, int **pids);
+
+static bool
+is_blocked_by(int waiter_pid, int blocker_pid)
+{
+	int		   *pids;
+
+	for (int n = blockers_of(waiter_pid, &pids); n > 0; n--)
+		if (pids[n - 1] == blocker_pid)
+			return true;
+	return false;
+}
+
 /*
  * Read-only transactions get a grace period, so that a schema change does not
  * kill every report. It ends as soon as a local session is waiting for the
@@ -549,12 +562,14 @@ is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
 	if (awaited != NULL && (awaited->tag.locktag_type == LOCKTAG_TRANSACTION || awaited->tag.locktag_type == LOCKTAG_TUPLE))
 		return false;
 
+	/* A deadlock. PostgreSQL might abort the apply worker, whose next attempt would meet the next reader. */
+	if (awaited != NULL && is_blocked_by(proc->pid, node_apply_pid()))
+		return false;
+
 	/* An index job has no transaction id while it waits, but is no report: it starts again. */
 	type = GetBackgroundWorkerTypeByPid(proc->pid);
 	return type == NULL || strcmp(type, INDEX_WORKER_TYPE) != 0;
 }
-
-static int	blockers_of(int waiter_pid, int **pids);
 
 /* Decided sessions may keep it from an index by having read that. */
 static void
@@ -688,13 +703,9 @@ conflict_blocks_anyone(void)
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		volatile PGPROC *proc = GetPGProcByNumber(i);
-		int		   *pids;
 
-		if (proc->waitLock == NULL)
-			continue;
-		for (int n = blockers_of(proc->pid, &pids); n > 0; n--)
-			if (pids[n - 1] == MyProcPid)
-				return true;
+		if (proc->waitLock != NULL && is_blocked_by(proc->pid, MyProcPid))
+			return true;
 	}
 	return false;
 }

@@ -1,0 +1,90 @@
+/*-------------------------------------------------------------------------
+ *
+ * apply_deadlock.c
+ *		Getting past an entry that keeps deadlocking.
+ *
+ * A schema change upgrades its lock on a table: from the DDL lock, or from that
+ * of an earlier statement. If a session has read the table and waits to write
+ * it, PostgreSQL refuses the upgrade without a wait, so the Raft worker cannot
+ * cancel the session (node/apply_conflict.c). Under a steady load, each attempt
+ * meets another such session. So we note these tables, and later attempts begin
+ * with the strongest lock on them.
+ *
+ * The error does not say which lock was refused, and we may note a table whose
+ * readers the entry would not have kept out. So the first retry does without.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "apply/apply_entry.h"
+#include "apply/apply_worker.h"
+#include "node/apply_conflict.h"
+#include "pg/held_locks.h"
+
+static List *contested = NIL;	/* relations, in TopMemoryContext */
+
+/* Does a process wait for the relation while it has a lock on it? */
+static bool
+has_waiting_holder(const LockData *all, Oid relid)
+{
+	for (int i = 0; i < all->nelements; i++)
+	{
+		const LockInstanceData *lock = &all->locks[i];
+
+		if (lock->locktag.locktag_type == LOCKTAG_RELATION && lock->locktag.locktag_field1 == MyDatabaseId &&
+			lock->locktag.locktag_field2 == relid && lock->holdMask != 0 && lock->waitLockMode != NoLock)
+			return true;
+	}
+	return false;
+}
+
+/* Call in PG_CATCH, before the abort releases our locks. */
+void
+deadlock_note_contested(void)
+{
+	MemoryContext old;
+	LockData   *all;
+	List	   *held;
+	ListCell   *lc;
+
+	if (apply_failures == 0 || geterrcode() != ERRCODE_T_R_DEADLOCK_DETECTED)
+		return;
+	old = MemoryContextSwitchTo(TopTransactionContext);
+	all = GetLockStatusData();
+	held = held_locks(LOCK_MODES_FROM(RowExclusiveLock));
+	MemoryContextSwitchTo(TopMemoryContext);
+	foreach(lc, held)
+	{
+		const HeldLock *lock = lfirst(lc);
+
+		if (has_waiting_holder(all, lock->relid))
+			contested = list_append_unique_oid(contested, lock->relid);
+	}
+	MemoryContextSwitchTo(old);
+}
+
+/* Call before the transaction takes any other lock. */
+void
+deadlock_lock_contested(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, contested)
+	{
+		conflict_note_table(get_rel_name(lfirst_oid(lc)));
+		LockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
+	}
+}
+
+void
+deadlock_forget_contested(void)
+{
+	list_free(contested);
+	contested = NIL;
+}
