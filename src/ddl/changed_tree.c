@@ -35,7 +35,7 @@
 /* ---------- the text ---------- */
 
 /* The parser holds no resources, so its errors need no subtransaction. */
-static Node *
+Node *
 ddl_parse_one(const char *text)
 {
 	MemoryContext caller = CurrentMemoryContext;

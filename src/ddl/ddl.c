@@ -331,6 +331,7 @@ ddl_follow_issuer(DdlPlan *plan)
 				 errmsg("an event trigger has changed the role or the search path of this %s, and it cannot be replicated", plan->tag),
 				 errdetail("The statement now names other relations, or its role has become their owner."),
 				 errhint("Set the role and the search path before the statement.")));
+	ddl_require_same_reading(plan);
 
 	old = MemoryContextSwitchTo(GetMemoryChunkContext(plan->issuer));
 	plan->issuer = ddl_issuer_now();

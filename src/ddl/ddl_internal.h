@@ -42,6 +42,9 @@ extern void ddl_send(DdlPlan *plan);
 
 /* ---------- changed_tree.c ---------- */
 
+/* NULL unless the text is one valid statement. */
+extern Node *ddl_parse_one(const char *text);
+
 /* Has PostgreSQL made it for another statement, whose text stands for both? */
 extern bool ddl_is_part(const struct Utility *u);
 
@@ -61,6 +64,7 @@ typedef struct DdlIssuer DdlIssuer;
 extern DdlIssuer *ddl_issuer_now(void);
 extern bool ddl_is_issuer_now(const DdlIssuer *issuer);
 extern void ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan));
+extern void ddl_require_same_reading(const DdlPlan *plan);
 
 /* ---------- ddl_catalog.c: copies of rows, as Form_pg_* ---------- */
 

@@ -1,17 +1,19 @@
 /*-------------------------------------------------------------------------
  *
  * issuer.c
- *		Returning to the role and the settings with which a statement was issued.
+ *		The role and the settings with which a statement was issued.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "parser/analyze.h"
 #include "utils/guc.h"
 
 #include "ddl/ddl_internal.h"
 #include "lib/backend_util.h"
+#include "lib/subxact.h"
 #include "rows/ddl_record.h"
 
 struct DdlIssuer
@@ -69,4 +71,61 @@ ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan))
 	work(plan);
 	AtEOXact_GUC(true, nest_level);
 	SetUserIdAndSecContext(user, security_context);
+}
+
+/* Replaces plan->stmt by what PostgreSQL makes of its text before any event trigger fires. */
+static void
+read_text(DdlPlan *plan)
+{
+	char	   *text = ddl_text_as_written(plan);
+	RawStmt    *raw = makeNode(RawStmt);
+
+	plan->stmt = raw->stmt = ddl_parse_one(text);
+	if (raw->stmt != NULL && IsA(raw->stmt, CreateTableAsStmt))
+		plan->stmt = parse_analyze_fixedparams(raw, text, NULL, 0, NULL)->utilityStmt;
+}
+
+static void
+refuse_reading(const DdlPlan *plan, const char *error)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("an event trigger has changed the role or a setting of this %s, and it cannot be replicated", plan->tag),
+			 error != NULL ? errdetail("On the other members it would fail: %s.", error) :
+			 errdetail("On the other members its text would have another meaning."),
+			 errhint("Set the role and the settings before the statement.")));
+}
+
+/*
+ * The text was parsed, and the query of a materialized view analyzed, before a trigger
+ * changed the role or a setting. The other members would do both after that change.
+ */
+void
+ddl_require_same_reading(const DdlPlan *plan)
+{
+	MemoryContext context = CurrentMemoryContext;
+	DdlPlan		former = *plan;
+	DdlPlan		current = *plan;
+
+	if (IsA(plan->stmt, CreateTableAsStmt) && castNode(CreateTableAsStmt, plan->stmt)->objtype == OBJECT_TABLE)
+		return;					/* its query is not sent */
+	ddl_as_issuer(&former, read_text);
+	PG_TRY();
+	{
+		read_text(&current);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata;
+
+		if (error_is_transient(geterrcode()))
+			PG_RE_THROW();
+		MemoryContextSwitchTo(context);
+		edata = CopyErrorData();
+		FlushErrorState();
+		refuse_reading(plan, edata->message);
+	}
+	PG_END_TRY();
+	if (!equal(former.stmt, current.stmt))
+		refuse_reading(plan, NULL);
 }
