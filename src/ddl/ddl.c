@@ -68,6 +68,7 @@ int			ddl_depth = 0;
 int			ddl_utility_depth = 0;
 bool		ddl_forced = false;
 DdlPlan    *ddl_running = NULL;
+DdlPlan    *ddl_followed = NULL;
 
 /* ---------- before ---------- */
 
@@ -209,7 +210,6 @@ begin_replicated(DdlPlan *plan)
 	lock_tables(plan);
 	DDL_STEP(plan, before);
 	ddlkeys_begin(plan);
-	plan->issuer = ddl_issuer_now();
 	plan->type_oids = makeStringInfo();
 	ddl_note_start(plan);
 }
@@ -263,6 +263,8 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 		search_current_catalog(plan);
 
 	plan->route = choose_route(plan);
+	if (plan->route > DDL_LOCAL || (plan->route != DDL_MAINTENANCE && node_in_cluster()))
+		plan->issuer = ddl_issuer_now();
 	if (plan->route == DDL_NONE)
 		return;
 	if (plan->route > DDL_LOCAL)
@@ -311,31 +313,47 @@ search_owned(DdlPlan *plan)
 	}
 }
 
-/* The steps so far hold if the statement still means the same relations, and has gained no right to change them. */
-void
-ddl_follow_issuer(DdlPlan *plan)
+/*
+ * The steps so far hold if the statement still concerns this server alone. Or else, if it
+ * still means the same relations, and has gained no right to change them.
+ */
+static bool
+examination_holds(const DdlPlan *plan)
 {
 	DdlPlan		former = ddl_plan(plan->pstmt, plan->query);
 	DdlPlan		current = former;
+
+	current.tag = plan->tag;
+	search_owned(&current);
+	if (plan->route == DDL_NONE || plan->route == DDL_LOCAL)
+		return choose_route(&current) <= DDL_LOCAL;
+	former.issuer = plan->issuer;
+	ddl_as_issuer(&former, search_owned);
+	return equal(former.relids, current.relids) && equal(former.named, current.named) && former.type == current.type &&
+		list_difference_oid(current.reached, former.reached) == NIL;
+}
+
+/* After a ddl_command_start trigger. */
+void
+ddl_follow_issuer(DdlPlan *plan)
+{
 	MemoryContext old;
 
 	if (ddl_is_issuer_now(plan->issuer))
 		return;
-	former.issuer = plan->issuer;
-	ddl_as_issuer(&former, search_owned);
-	search_owned(&current);
-	if (!equal(former.relids, current.relids) || !equal(former.named, current.named) || former.type != current.type ||
-		list_difference_oid(current.reached, former.reached) != NIL)
+	if (!examination_holds(plan))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("an event trigger has changed the role or the search path of this %s, and it cannot be replicated", plan->tag),
 				 errdetail("The statement now names other relations, or its role has become their owner."),
 				 errhint("Set the role and the search path before the statement.")));
-	ddl_require_same_reading(plan);
+	if (plan->route == DDL_REPLICATED)
+		ddl_require_same_reading(plan);
 
 	old = MemoryContextSwitchTo(GetMemoryChunkContext(plan->issuer));
 	plan->issuer = ddl_issuer_now();
-	ddlkeys_begin(plan);
+	if (plan->route == DDL_REPLICATED)
+		ddlkeys_begin(plan);
 	MemoryContextSwitchTo(old);
 }
 
@@ -442,7 +460,7 @@ ddl_done(DdlPlan *plan)
 	}
 	FEATURES_CALL(replay_tables, plan->rewound);
 	if (plan->route == DDL_REFRESH)
-		DDL_STEP(plan, sent);
+		ddl_as_issuer(plan, plan->ops->sent);
 	uncaptured_after_statement();
 }
 

@@ -38,6 +38,9 @@ extern void ddl_run_utility(struct Utility *u);
 /* The innermost statement that is running and goes into the log; NULL: none. */
 extern struct DdlPlan *ddl_running;
 
+/* The innermost statement, on any route, whose event triggers must not change what it means. */
+extern struct DdlPlan *ddl_followed;
+
 /*
  * Greater than 0 while a statement known to the cluster is running, in a
  * session or the apply worker. Its changes to replicated tables are then

@@ -213,7 +213,10 @@ static const DdlOps statements[] = {
 		DDL_MAINTENANCE,.route_of = cluster_route,
 		NAMES(ClusterStmt, relation),.permits = cluster_permits,.before = cluster_before,.text = cluster_text,
 	},
-	[T_RefreshMatViewStmt] = {DDL_REFRESH,.check = refresh_check,.before = refresh_before,.sent = refresh_sent},
+	[T_RefreshMatViewStmt] = {
+		DDL_REFRESH,
+		NAMES(RefreshMatViewStmt, relation),.check = refresh_check,.before = refresh_before,.sent = refresh_sent,
+	},
 
 	/* rows */
 	[T_CopyStmt] = {DDL_ROWS,.run = copy_run},

@@ -65,7 +65,7 @@ typedef struct DdlPlan
 	int			depth;			/* ddl_utility_depth while it runs */
 	bool		unfinished;		/* a ddl_command_start or table_rewrite
 								 * trigger runs */
-	bool		start_trigger_ends; /* until statement_triggers_returned() */
+	const char *ending_event;	/* until statement_triggers_returned() */
 	bool		commits_next;	/* it is done, and was its whole transaction */
 	bool		sent;			/* its record is written */
 	bool		sent_as_own;	/* without the issuer's role and search path */

@@ -79,10 +79,32 @@ read_text(DdlPlan *plan)
 {
 	char	   *text = ddl_text_as_written(plan);
 	RawStmt    *raw = makeNode(RawStmt);
+	int			nest_level = NewGUCNestLevel();
 
+	set_nested_option("client_min_messages", "error");	/* it has had the notices */
 	plan->stmt = raw->stmt = ddl_parse_one(text);
-	if (raw->stmt != NULL && IsA(raw->stmt, CreateTableAsStmt))
+	if (raw->stmt != NULL && (IsA(raw->stmt, CreateTableAsStmt) || IsA(raw->stmt, ExplainStmt)))
 		plan->stmt = parse_analyze_fixedparams(raw, text, NULL, 0, NULL)->utilityStmt;
+	AtEOXact_GUC(true, nest_level);
+}
+
+/*
+ * A cached CREATE MATERIALIZED VIEW has the constants of the time and the settings at which it
+ * was analyzed. The other members analyze it anew, and so do we, as after an invalidation.
+ */
+PlannedStmt *
+ddl_as_read_now(const DdlPlan *plan, PlannedStmt *pstmt)
+{
+	DdlPlan		current = *plan;
+
+	if (!IsA(plan->stmt, CreateTableAsStmt) || castNode(CreateTableAsStmt, plan->stmt)->objtype != OBJECT_MATVIEW)
+		return pstmt;
+	read_text(&current);
+	if (current.stmt == NULL || equal(current.stmt, pstmt->utilityStmt))
+		return pstmt;
+	pstmt = copyObject(pstmt);
+	pstmt->utilityStmt = current.stmt;
+	return pstmt;
 }
 
 static void

@@ -56,7 +56,7 @@ is_repeating(void)
 bool
 statement_triggers_watch(Oid function)
 {
-	return ((ddl_running != NULL || next_type_chosen != NULL || is_member_session() || is_repeating()) &&
+	return ((ddl_followed != NULL || next_type_chosen != NULL || is_member_session() || is_repeating()) &&
 			get_func_rettype(function) == EVENT_TRIGGEROID) ||
 		(truncate_is_running() && get_func_rettype(function) == TRIGGEROID);
 }
@@ -72,7 +72,6 @@ call_event_trigger(DdlPlan *plan, FunctionCallInfo fcinfo)
 		ddl_send(plan);
 	result = FunctionCallInvoke(fcinfo);
 	plan->unfinished = false;
-	plan->start_trigger_ends = strcmp(event, "ddl_command_start") == 0;
 	if (strcmp(event, "table_rewrite") != 0)
 		ddl_note_start(plan);
 	return result;
@@ -117,6 +116,8 @@ call_trigger(PG_FUNCTION_ARGS)
 	next_type_choose(NULL);
 	result = call_in_order(fcinfo);
 	next_type_choose(chosen);
+	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_followed != NULL && ddl_followed->depth == ddl_utility_depth)
+		ddl_followed->ending_event = ((EventTriggerData *) fcinfo->context)->event;
 	return result;
 }
 
@@ -129,8 +130,13 @@ statement_triggers_intercept(FmgrInfo *function)
 void
 statement_triggers_returned(void)
 {
-	if (ddl_running == NULL || !ddl_running->start_trigger_ends)
+	const char *event = ddl_followed != NULL ? ddl_followed->ending_event : NULL;
+
+	if (event == NULL)
 		return;
-	ddl_running->start_trigger_ends = false;
-	ddl_follow_issuer(ddl_running);
+	ddl_followed->ending_event = NULL;
+	if (strcmp(event, "ddl_command_start") == 0)
+		ddl_follow_issuer(ddl_followed);
+	else if (strcmp(event, "table_rewrite") == 0 && !ddl_is_issuer_now(ddl_followed->issuer))
+		ddl_followed->computes_rows = true; /* under settings that are not sent */
 }

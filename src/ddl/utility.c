@@ -100,6 +100,7 @@ static void
 run_schema_statement(DdlPlan *plan, Utility *u)
 {
 	bool		explained = IsA(plan->stmt, ExplainStmt);
+	DdlPlan    *const followed = ddl_followed;
 	bool		known;
 
 	if (plan->route == DDL_SKIPPED)
@@ -121,14 +122,17 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 		ddl_examine(plan, u->context == PROCESS_UTILITY_TOPLEVEL);
 	if ((plan->route == DDL_LOCAL || plan->route == DDL_REPLICATED || plan->route == DDL_REFRESH) && features_skip_schema(plan->replicated))
 		return;
+	if (!explained)
+		u->pstmt = plan->pstmt;
+	if (plan->route == DDL_REPLICATED)
+		u->pstmt = ddl_as_read_now(plan, u->pstmt);
 
 	/* What it creates is no part of the statement around it, which would pass for a temporary one. */
 	set_running(plan->route == DDL_REPLICATED ? plan : NULL);
+	ddl_followed = plan->issuer != NULL ? plan : NULL;
 	known = plan->route != DDL_NONE && plan->route != DDL_LOCAL;
 	ddl_depth += known;
 	user_ddl_depth += known;
-	if (!explained)
-		u->pstmt = plan->pstmt;
 	if (plan->route == DDL_MAINTENANCE && !IsA(plan->stmt, RefreshMatViewStmt))
 		maintenance_execute(plan, u);
 	else if (plan->route == DDL_REPLICATED)
@@ -136,6 +140,7 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 	else
 		type_oids_execute(u);
 	set_running(plan->outer);
+	ddl_followed = followed;
 	ddl_depth -= known;
 	user_ddl_depth -= known;
 	if (plan->route == DDL_NONE)
@@ -286,6 +291,7 @@ ddl_run_utility(Utility *u)
 	const int	depth = ddl_depth;
 	const int	users = user_ddl_depth;
 	DdlPlan    *const running = ddl_running;
+	DdlPlan    *const followed = ddl_followed;
 
 	PG_TRY();
 	{
@@ -296,6 +302,7 @@ ddl_run_utility(Utility *u)
 		ddl_depth = depth;
 		user_ddl_depth = users;
 		set_running(running);
+		ddl_followed = followed;
 		PG_RE_THROW();
 	}
 	PG_END_TRY();

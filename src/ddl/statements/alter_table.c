@@ -313,8 +313,15 @@ column_type_before(const Alter *alter, AlterTableCmd *command)
 		return;					/* the statement fails */
 	itself->fields = list_make1(makeString(command->name));
 	alter->plan->builds_index = true;
-	if (ddl_value_differs(relid, column->raw_default != NULL ? column->raw_default : (Node *) itself, column->typeName) ||
-		(!tables_is_asynchronous_oid(relid) && check_differs(relid)))
+	if (ddl_value_differs(relid, column->raw_default != NULL ? column->raw_default : (Node *) itself, column->typeName))
+		alter->plan->computes_rows = true;
+}
+
+/* The rewrite has run the table's checks, also those that the statement adds. */
+static void
+column_type_computed(const Alter *alter, AlterTableCmd *command)
+{
+	if (!tables_is_asynchronous_oid(alter->relid) && check_differs(alter->relid))
 		alter->plan->computes_rows = true;
 }
 
@@ -526,7 +533,7 @@ static const Subcommand subcommands[] = {
 		.search = foreign_keys_search,.check = foreign_keys_check,.reach = foreign_keys_reach,
 	.before = add_column_before,.computed = add_column_computed,.done = checks_done,.jobs = add_column_jobs,.adapt = add_column_adapt},
 	[AT_AlterColumnType] = {ALTER_LOCKING,
-	.reach = column_type_reach,.before = column_type_before,.jobs = column_type_jobs,.trial = column_type_trial},
+	.reach = column_type_reach,.before = column_type_before,.computed = column_type_computed,.jobs = column_type_jobs,.trial = column_type_trial},
 	[AT_SetExpression] = {ALTER_LOCKING,
 	.reach = column_type_reach,.computed = set_expression_computed,.jobs = column_type_jobs,.trial = column_type_trial},
 	[AT_ColumnDefault] = {ALTER_LOCKING,.before = set_default_before},

@@ -330,20 +330,6 @@ $c->ddl(q(CREATE TABLE zoned AS SELECT '2020-01-01'::timestamp AS at; CREATE VIE
 	CREATE EVENT TRIGGER switch ON ddl_command_start EXECUTE FUNCTION switch()));
 $c->fails_with($n1, q(SET app.switch = 'search_path = scratch'; ALTER TABLE zoned RENAME TO other), '0A000', qr/has changed the role or the search path/,
 	'a trigger does not make a statement mean another table');
-$c->ddl(q(SET app.switch = 'app.unused = 0'; CREATE SCHEMA closed; CREATE VIEW closed.shut AS SELECT; GRANT SELECT ON closed.shut TO kim));
-for (
-	[ 'another table', 'search_path = scratch', 'MATERIALIZED VIEW public.early1 AS SELECT FROM zoned' ],
-	[ 'no table', 'search_path = closed', 'MATERIALIZED VIEW public.early2 AS SELECT FROM zoned' ],
-	[ 'a schema that the role may not use', 'ROLE kim', 'MATERIALIZED VIEW early3 AS TABLE closed.shut' ],
-	[ 'another time', 'TimeZone = 9', q(MATERIALIZED VIEW early4 AS SELECT timestamptz '2020-01-01') ],
-	[ 'another string', 'standard_conforming_strings = off', q(VIEW early5 AS SELECT 'a\tb') ])
-{
-	$c->fails_with($n1, "SET app.switch = '$_->[1]'; CREATE $_->[2]", '0A000', qr/has changed the role or a setting/,
-		"a trigger does not make the other members find $_->[0] in the text");
-}
-alike('a trigger that leaves a query its meaning', q(SET app.switch = 'search_path = closed, public'; CREATE MATERIALIZED VIEW same AS TABLE t;
-	SET app.switch = 'TimeZone = 9'; DO $$ DECLARE n int = 1; BEGIN CREATE TABLE new_year AS SELECT n, timestamptz '2020-01-01'; END $$;
-	DROP MATERIALIZED VIEW closed.same), 'new_year');
 alike('a trigger that changes the role or a setting', q(SET app.switch = 'ROLE kim'; CREATE TABLE of_kim (); SET app.switch = 'search_path = scratch';
 	CREATE VIEW elsewhere AS SELECT; SET app.switch = 'TimeZone = 9'; ALTER TABLE zoned ALTER at TYPE timestamptz; DROP EVENT TRIGGER switch), 'zoned');
 

@@ -1,0 +1,80 @@
+# The role or a setting changes between the parsing of a statement and its end.
+# Then all members get the same result, or the statement is refused.
+#
+# Set-up: event triggers that run the SET which app.EVENT has.
+use strict;
+use warnings;
+
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 2)->found;
+my $origin = $c->node(1);
+
+$c->ddl(q(CREATE ROLE kim; GRANT ALL ON SCHEMA public TO kim; CREATE SCHEMA other; CREATE SCHEMA empty;
+	CREATE FUNCTION switch() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN
+		EXECUTE coalesce('SET ' || current_setting('app.' || tg_event, true), ''); END$$));
+$c->ddl("CREATE EVENT TRIGGER $_ ON $_ EXECUTE FUNCTION switch()") for qw(ddl_command_start table_rewrite ddl_command_end);
+$c->ddl("SET search_path = $_; CREATE TABLE t (id int PRIMARY KEY, a timestamp, b timestamp); CREATE INDEX i ON t (a); GRANT SELECT ON t TO kim;
+	CREATE MATERIALIZED VIEW counted AS SELECT count(*) FROM t; INSERT INTO t SELECT generate_series(1, 2), '2020-01-01', '2020-01-01'")
+  for qw(public other);
+
+sub gives
+{
+	my ($what, $sql, $query, $wanted) = @_;
+
+	$origin->safe_psql($db, "SET TimeZone = 1; $sql");
+	$c->settle;
+	is_deeply([ map { $_->safe_psql($db, "SET TimeZone = 0; $query") } $c->nodes ], [ ($wanted) x 2 ], $what);
+}
+
+sub refused
+{
+	my ($what, $set, $sql, $before) = @_;
+
+	$c->fails_with($origin, ($before // '') . "; SET app.ddl_command_start = '$set'; $sql", '0A000', qr/event trigger has changed/, "refused: $what");
+}
+
+# --- in the middle, and at the end ---
+
+gives('a rewrite whose trigger sets the time zone', q(SET app.table_rewrite = 'TimeZone = 9'; ALTER TABLE t ALTER a TYPE timestamptz),
+	'SELECT DISTINCT a FROM t', '2019-12-31 15:00:00+00');
+gives('a rewrite whose new check sets it', q(ALTER TABLE t ALTER b TYPE timestamptz, ADD CHECK (set_config('TimeZone', '9', true) <> '')),
+	'SELECT b::time FROM t ORDER BY id', "23:00:00\n15:00:00");
+gives('a refresh whose trigger sets the search path afterwards', q(SET app.ddl_command_end = 'search_path = other'; REFRESH MATERIALIZED VIEW counted),
+	'TABLE counted', 2);
+
+# --- cached statements ---
+
+for my $way ([ procedure => '%s' ], [ EXPLAIN => 'FOR line IN EXPLAIN ANALYZE %s LOOP END LOOP' ])
+{
+	my $create = sprintf $way->[1], q(CREATE MATERIALIZED VIEW cached AS SELECT timestamptz '2020-01-01' AS at);
+
+	$c->ddl("CREATE OR REPLACE PROCEDURE make() LANGUAGE plpgsql AS \$\$DECLARE line text; BEGIN DROP MATERIALIZED VIEW IF EXISTS cached; $create; END\$\$");
+	gives("a cached materialized view: $way->[0]", 'CALL make(); SET TimeZone = 9; CALL make()',
+		q(SELECT at::time, pg_get_viewdef('cached') ~ '15:00' FROM cached), '15:00:00|t');
+}
+
+# --- at the start ---
+
+gives('a query that keeps its meaning', q(SET app.ddl_command_start = 'search_path = empty, public'; CREATE MATERIALIZED VIEW same AS TABLE t),
+	'SELECT count(*) FROM empty.same', 2);
+gives('a query that is not sent', q(SET app.ddl_command_start = 'TimeZone = 9';
+	DO $$DECLARE n int = 1; BEGIN CREATE TABLE dated AS SELECT n, timestamptz '2020-01-01'; END$$), 'TABLE dated', '1|2019-12-31 23:00:00+00');
+gives('a table that stays a temporary one', q(CREATE TEMP TABLE t (); SET app.ddl_command_start = 'search_path = other'; ALTER TABLE t ADD u int;
+	CREATE TABLE public.copied AS SELECT count(u) FROM t), 'TABLE copied', 0);
+
+refused('a query of another table', 'search_path = other', 'CREATE MATERIALIZED VIEW public.v1 AS SELECT FROM t');
+refused('a query of no table', 'search_path = empty', 'CREATE MATERIALIZED VIEW public.v2 AS SELECT FROM t');
+refused('a schema that the role may not use', 'ROLE kim', 'CREATE MATERIALIZED VIEW v3 AS TABLE other.t');
+refused('another time', 'TimeZone = 9', q(CREATE MATERIALIZED VIEW v4 AS SELECT timestamptz '2020-01-01'), 'SET TimeZone = 1');
+refused('another string', 'standard_conforming_strings = off', q(CREATE VIEW v5 AS SELECT 'a\tb'));
+refused($_, 'search_path = other', $_) for 'CREATE INDEX CONCURRENTLY ON t (b)', 'DROP INDEX CONCURRENTLY i', 'REFRESH MATERIALIZED VIEW counted';
+refused('a replicated table for a temporary one', 'search_path = public, pg_temp', 'ALTER TABLE t ADD u int', 'CREATE TEMP TABLE t ()');
+refused('a replicated table in a local statement', 'search_path = other', 'ALTER TABLE t ADD u int',
+	'SET search_path = empty; SET quorum.replicate_ddl = replicated');
+$c->settle;
+$c->schemas_equal('the members have the same schema');
+
+done_testing();
