@@ -327,6 +327,10 @@ examination_holds(const DdlPlan *plan)
 	search_owned(&current);
 	if (plan->route == DDL_NONE || plan->route == DDL_LOCAL)
 		return choose_route(&current) <= DDL_LOCAL;
+	if ((current.temporary > 0) != (plan->temporary > 0))
+		return false;
+	if (ddl_is_issuer_now(plan->issuer))
+		return true;			/* the trigger's own statements are sent first */
 	former.issuer = plan->issuer;
 	ddl_as_issuer(&former, search_owned);
 	return equal(former.relids, current.relids) && equal(former.named, current.named) && former.type == current.type &&
@@ -339,16 +343,19 @@ ddl_follow_issuer(DdlPlan *plan)
 {
 	MemoryContext old;
 
-	if (ddl_is_issuer_now(plan->issuer))
-		return;
+	CommandCounterIncrement();
 	if (!examination_holds(plan))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("an event trigger has changed the role or the search path of this %s, and it cannot be replicated", plan->tag),
+				 errmsg("an event trigger has changed the role or the search path of this %s, or its temporary objects, and it cannot be replicated", plan->tag),
 				 errdetail("The statement now names other relations, or its role has become their owner."),
-				 errhint("Set the role and the search path before the statement.")));
+				 errhint("Make that change before the statement.")));
 	if (plan->route == DDL_REPLICATED)
 		ddl_require_same_reading(plan);
+	if (plan->route == DDL_CONCURRENTLY)
+		plan->job = indexjob_before(plan->stmt);
+	if (ddl_is_issuer_now(plan->issuer))
+		return;
 
 	old = MemoryContextSwitchTo(GetMemoryChunkContext(plan->issuer));
 	plan->issuer = ddl_issuer_now();
@@ -428,12 +435,14 @@ send_statement(DdlPlan *plan)
 void
 ddl_send(DdlPlan *plan)
 {
-	Assert(plan->route == DDL_REPLICATED);
-	Assert(plan->issuer != NULL);
-	if (plan->sent || XactLastRecEnd == plan->wal_end)
+	if (plan->sent || plan->route <= DDL_LOCAL || (plan->route == DDL_REPLICATED && XactLastRecEnd == plan->wal_end))
 		return;
+	Assert(plan->issuer != NULL);
 	plan->sent = true;
-	ddl_as_issuer(plan, send_statement);
+	if (plan->route == DDL_CONCURRENTLY)
+		indexjob_after(plan->stmt, plan->job);
+	else
+		ddl_as_issuer(plan, plan->route == DDL_REFRESH ? plan->ops->sent : send_statement);
 }
 
 void
@@ -443,11 +452,9 @@ ddl_done(DdlPlan *plan)
 	Assert(!plan->unfinished);
 	Assert((plan->job != NULL) == (plan->route == DDL_CONCURRENTLY));
 	Assert(plan->rewound == NIL || plan->route == DDL_REPLICATED);
-	if (plan->route == DDL_CONCURRENTLY)
-		indexjob_after(plan->stmt, plan->job);
+	ddl_send(plan);
 	if (plan->route == DDL_REPLICATED)
 	{
-		ddl_send(plan);
 		if (!plan->sent || plan->effect == GRANT_CHANGES_NOTHING)
 			ddl_require_current_catalog(plan);
 		indexjob_follow(plan->job_objects);
@@ -459,8 +466,6 @@ ddl_done(DdlPlan *plan)
 		origin_note_local();
 	}
 	FEATURES_CALL(replay_tables, plan->rewound);
-	if (plan->route == DDL_REFRESH)
-		ddl_as_issuer(plan, plan->ops->sent);
 	uncaptured_after_statement();
 }
 

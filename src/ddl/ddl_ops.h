@@ -65,6 +65,8 @@ typedef struct DdlPlan
 	int			depth;			/* ddl_utility_depth while it runs */
 	bool		unfinished;		/* a ddl_command_start or table_rewrite
 								 * trigger runs */
+	List	   *half_altered;	/* for ddlrows_half_altered */
+	Node	   *reading;		/* CREATE MATERIALIZED VIEW, as it runs */
 	const char *ending_event;	/* until statement_triggers_returned() */
 	bool		commits_next;	/* it is done, and was its whole transaction */
 	bool		sent;			/* its record is written */

@@ -90,20 +90,21 @@ read_text(DdlPlan *plan)
 
 /*
  * A cached CREATE MATERIALIZED VIEW has the constants of the time and the settings at which it
- * was analyzed. The other members analyze it anew, and so do we, as after an invalidation.
+ * was analyzed. The other members analyze it again, and so do we, as after an invalidation.
  */
 PlannedStmt *
-ddl_as_read_now(const DdlPlan *plan, PlannedStmt *pstmt)
+ddl_as_read_now(DdlPlan *plan, PlannedStmt *pstmt)
 {
 	DdlPlan		current = *plan;
 
 	if (!IsA(plan->stmt, CreateTableAsStmt) || castNode(CreateTableAsStmt, plan->stmt)->objtype != OBJECT_MATVIEW)
 		return pstmt;
 	read_text(&current);
+	plan->reading = current.stmt;
 	if (current.stmt == NULL || equal(current.stmt, pstmt->utilityStmt))
 		return pstmt;
 	pstmt = copyObject(pstmt);
-	pstmt->utilityStmt = current.stmt;
+	pstmt->utilityStmt = copyObject(current.stmt);
 	return pstmt;
 }
 
@@ -112,15 +113,15 @@ refuse_reading(const DdlPlan *plan, const char *error)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("an event trigger has changed the role or a setting of this %s, and it cannot be replicated", plan->tag),
+			 errmsg("an event trigger has changed the meaning of this %s, and it cannot be replicated", plan->tag),
 			 error != NULL ? errdetail("On the other members it would fail: %s.", error) :
-			 errdetail("On the other members its text would have another meaning."),
-			 errhint("Set the role and the settings before the statement.")));
+			 errdetail("The other members would read its text with the role, settings and objects that the trigger has left."),
+			 errhint("Make that change before the statement.")));
 }
 
 /*
  * The text was parsed, and the query of a materialized view analyzed, before a trigger
- * changed the role or a setting. The other members would do both after that change.
+ * changed the role, a setting or an object. The other members would do both after that change.
  */
 void
 ddl_require_same_reading(const DdlPlan *plan)
@@ -131,7 +132,12 @@ ddl_require_same_reading(const DdlPlan *plan)
 
 	if (IsA(plan->stmt, CreateTableAsStmt) && castNode(CreateTableAsStmt, plan->stmt)->objtype == OBJECT_TABLE)
 		return;					/* its query is not sent */
-	ddl_as_issuer(&former, read_text);
+	if (plan->reading != NULL)
+		former.stmt = plan->reading;
+	else if (ddl_is_issuer_now(plan->issuer))
+		return;
+	else
+		ddl_as_issuer(&former, read_text);
 	PG_TRY();
 	{
 		read_text(&current);

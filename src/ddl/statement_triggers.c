@@ -65,14 +65,19 @@ static Datum
 call_event_trigger(DdlPlan *plan, FunctionCallInfo fcinfo)
 {
 	const char *event = ((EventTriggerData *) fcinfo->context)->event;
+	const bool	rewrites = strcmp(event, "table_rewrite") == 0;
 	Datum		result;
 
-	plan->unfinished = strcmp(event, "ddl_command_start") == 0 || strcmp(event, "table_rewrite") == 0;
+	plan->unfinished = strcmp(event, "ddl_command_start") == 0 || rewrites;
 	if (!plan->unfinished)
 		ddl_send(plan);
+	if (rewrites && plan == ddl_running)
+		ddlrows_half_altered = plan->half_altered = plan->table_ids;
 	result = FunctionCallInvoke(fcinfo);
+	ddlrows_half_altered = plan->half_altered = NIL;
 	plan->unfinished = false;
-	if (strcmp(event, "table_rewrite") != 0)
+	plan->ending_event = event;
+	if (!rewrites)
 		ddl_note_start(plan);
 	return result;
 }
@@ -96,8 +101,8 @@ call_in_order(FunctionCallInfo fcinfo)
 		PG_RETURN_VOID();
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && is_repeating())
 		PG_RETURN_VOID();
-	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_running != NULL && ddl_running->depth == ddl_utility_depth)
-		return call_event_trigger(ddl_running, fcinfo);
+	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_followed != NULL && ddl_followed->depth == ddl_utility_depth)
+		return call_event_trigger(ddl_followed, fcinfo);
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_running != NULL && creating_extension)
 		return call_within_script(ddl_running, fcinfo);
 	if (CALLED_AS_TRIGGER(fcinfo) && TRIGGER_FIRED_BY_TRUNCATE(((TriggerData *) fcinfo->context)->tg_event) &&
@@ -116,8 +121,6 @@ call_trigger(PG_FUNCTION_ARGS)
 	next_type_choose(NULL);
 	result = call_in_order(fcinfo);
 	next_type_choose(chosen);
-	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_followed != NULL && ddl_followed->depth == ddl_utility_depth)
-		ddl_followed->ending_event = ((EventTriggerData *) fcinfo->context)->event;
 	return result;
 }
 

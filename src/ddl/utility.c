@@ -39,6 +39,7 @@ set_running(DdlPlan *plan)
 {
 	ddl_running = plan;
 	ddlrows_scripted = plan != NULL ? &plan->scripted : NULL;
+	ddlrows_half_altered = plan != NULL ? plan->half_altered : NIL;
 }
 
 /* EXPLAIN ANALYZE is examined as the statement in it. */
@@ -148,7 +149,7 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 
 	plan->commits_next = u->context == PROCESS_UTILITY_TOPLEVEL && !IsTransactionBlock();
 	ddl_done(plan);
-	if (plan->sent && u->context != PROCESS_UTILITY_TOPLEVEL)
+	if (plan->route == DDL_REPLICATED && plan->sent && u->context != PROCESS_UTILITY_TOPLEVEL)
 		delivery_note(FACT_NESTED_STATEMENT);
 }
 

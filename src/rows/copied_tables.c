@@ -16,21 +16,27 @@
 #include "xact/state.h"
 
 List	  **ddlrows_scripted = NULL;
+List	   *ddlrows_half_altered = NIL;
 
 /* For each of xact.copied_at_commit, the command at which it was added; in TopTransactionContext. */
 static List *copied_since = NIL;
+
+static void
+copy_after_statement(Oid relid)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
+
+	*ddlrows_scripted = list_append_unique_oid(*ddlrows_scripted, relid);
+	MemoryContextSwitchTo(old);
+}
 
 /* Its rows or columns are changed. True: by a script that the other members run, too. */
 bool
 ddlrows_note_script(Oid relid)
 {
-	MemoryContext old;
-
 	if (!creating_extension || ddlrows_scripted == NULL)
 		return false;
-	old = MemoryContextSwitchTo(TopTransactionContext);
-	*ddlrows_scripted = list_append_unique_oid(*ddlrows_scripted, relid);
-	MemoryContextSwitchTo(old);
+	copy_after_statement(relid);
 	return true;
 }
 
@@ -56,6 +62,11 @@ ddlrows_will_be_copied(uint32 table_id, CommandId command, bool dangling)
 		return false;
 	if (creating_extension && ddlrows_note_script(tables_oid_of(table_id)))
 		return true;
+	if (list_member_int(ddlrows_half_altered, (int) table_id))
+	{
+		copy_after_statement(tables_oid_of(table_id));
+		return true;
+	}
 	if (dangling)
 	{
 		ddlrows_copy_at_commit(table_id);

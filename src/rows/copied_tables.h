@@ -15,6 +15,12 @@
 /* Where the running statement collects the relations that a script changes. NULL: none goes into the log. */
 extern List **ddlrows_scripted;
 
+/*
+ * The numbers of its tables, while its table_rewrite trigger runs. A row that is written then
+ * fits neither before nor after the statement, so its table is collected there, too.
+ */
+extern List *ddlrows_half_altered;
+
 extern bool ddlrows_note_script(Oid relid);
 extern void ddlrows_copy_at_commit(uint32 table_id);
 

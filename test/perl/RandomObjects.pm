@@ -203,7 +203,9 @@ sub surround
 		under_event_trigger('ddl_command_start', pick($role, 'SET LOCAL search_path = ' . $self->any('schema') . ', public'), $statement),
 		under_event_trigger(pick('ddl_command_end', 'sql_drop'),
 			"INSERT INTO public.journal (what) VALUES (tg_tag); " . $self->create_statement, $statement),
-		"CREATE TEMPORARY TABLE $table (LIKE $table) ON COMMIT DROP;\n$statement");
+		under_event_trigger(pick('ddl_command_start', 'table_rewrite'), 'SET LOCAL TimeZone = 9', $statement),
+		"CREATE TEMPORARY TABLE $table (LIKE $table) ON COMMIT DROP;\n"
+		  . pick($statement, $statement, under_event_trigger('ddl_command_start', 'SET LOCAL search_path = public, pg_temp', $statement)));
 }
 
 sub schema_statement

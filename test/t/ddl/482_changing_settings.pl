@@ -1,7 +1,7 @@
-# The role or a setting changes between the parsing of a statement and its end.
+# The role, a setting or an object changes between the parsing of a statement and its end.
 # Then all members get the same result, or the statement is refused.
 #
-# Set-up: event triggers that run the SET which app.EVENT has.
+# Set-up: event triggers that run the SET which app.EVENT has, and once the statement of once.EVENT.
 use strict;
 use warnings;
 
@@ -13,7 +13,9 @@ my $c = QuorumCluster->new(nodes => 2)->found;
 my $origin = $c->node(1);
 
 $c->ddl(q(CREATE ROLE kim; GRANT ALL ON SCHEMA public TO kim; CREATE SCHEMA other; CREATE SCHEMA empty;
-	CREATE FUNCTION switch() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN
+	CREATE FUNCTION switch() RETURNS event_trigger LANGUAGE plpgsql AS $$DECLARE once text = current_setting('once.' || tg_event, true); BEGIN
+		PERFORM set_config('once.' || tg_event, '', false);
+		EXECUTE coalesce(once, '');
 		EXECUTE coalesce('SET ' || current_setting('app.' || tg_event, true), ''); END$$));
 $c->ddl("CREATE EVENT TRIGGER $_ ON $_ EXECUTE FUNCTION switch()") for qw(ddl_command_start table_rewrite ddl_command_end);
 $c->ddl("SET search_path = $_; CREATE TABLE t (id int PRIMARY KEY, a timestamp, b timestamp); CREATE INDEX i ON t (a); GRANT SELECT ON t TO kim;
@@ -74,6 +76,25 @@ refused($_, 'search_path = other', $_) for 'CREATE INDEX CONCURRENTLY ON t (b)',
 refused('a replicated table for a temporary one', 'search_path = public, pg_temp', 'ALTER TABLE t ADD u int', 'CREATE TEMP TABLE t ()');
 refused('a replicated table in a local statement', 'search_path = other', 'ALTER TABLE t ADD u int',
 	'SET search_path = empty; SET quorum.replicate_ddl = replicated');
+
+# --- triggers that change the statement's objects ---
+
+$c->ddl('CREATE TABLE audit (v int); INSERT INTO audit VALUES (1), (1); CREATE MATERIALIZED VIEW m AS TABLE audit');
+for (
+	[ 'CREATE TEMP TABLE t ()', 'DROP TABLE pg_temp.t', 'ALTER TABLE t ADD w1 int' ],
+	[ '', 'CREATE TEMP TABLE t ()', 'ALTER TABLE t ADD w2 int' ],
+	[ '', 'ALTER TABLE other.t ADD w3 int', 'CREATE MATERIALIZED VIEW v6 AS TABLE other.t WITH NO DATA' ])
+{
+	$c->fails_with($origin, "$_->[0]; SET once.ddl_command_start = '$_->[1]'; $_->[2]", '0A000', qr/event trigger has changed/, "refused: after $_->[1]");
+}
+gives('a trigger that creates the table', q(SET once.ddl_command_start = 'CREATE TABLE late ()'; ALTER TABLE late ADD v int), 'SELECT count(v) FROM late', 0);
+gives('an index that needs the refreshed rows', q(TRUNCATE audit; SET once.ddl_command_end = 'CREATE UNIQUE INDEX u ON m (v)'; REFRESH MATERIALIZED VIEW m),
+	q(SELECT to_regclass('u')), 'u');
+gives('a view that is renamed after its refresh', q(INSERT INTO audit VALUES (7); SET once.ddl_command_end = 'ALTER MATERIALIZED VIEW m RENAME TO n';
+	REFRESH MATERIALIZED VIEW m), 'TABLE n', 7);
+gives("a row in the table that is rewritten: $_->[0]", "SET once.table_rewrite = 'INSERT INTO audit VALUES (1)'; ALTER TABLE audit ADD $_->[0]",
+	'SELECT count(id), sum(v) FROM audit', $_->[1]) for [ 'id serial', '2|8' ], [ 'twice int GENERATED ALWAYS AS (2 * v) STORED', '3|9' ];
+
 $c->settle;
 $c->schemas_equal('the members have the same schema');
 
