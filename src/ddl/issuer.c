@@ -109,14 +109,9 @@ ddl_as_read_now(DdlPlan *plan, PlannedStmt *pstmt)
 }
 
 static void
-refuse_reading(const DdlPlan *plan, const char *error)
+try_reading(void *plan)
 {
-	ereport(ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("an event trigger has changed the meaning of this %s, and it cannot be replicated", plan->tag),
-			 error != NULL ? errdetail("On the other members it would fail: %s.", error) :
-			 errdetail("The other members would read its text with the role, settings and objects that the trigger has left."),
-			 errhint("Make that change before the statement.")));
+	read_text(plan);
 }
 
 /*
@@ -126,7 +121,7 @@ refuse_reading(const DdlPlan *plan, const char *error)
 void
 ddl_require_same_reading(const DdlPlan *plan)
 {
-	MemoryContext context = CurrentMemoryContext;
+	ErrorData  *error;
 	DdlPlan		former = *plan;
 	DdlPlan		current = *plan;
 
@@ -138,22 +133,12 @@ ddl_require_same_reading(const DdlPlan *plan)
 		return;
 	else
 		ddl_as_issuer(&former, read_text);
-	PG_TRY();
-	{
-		read_text(&current);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *edata;
-
-		if (error_is_transient(geterrcode()))
-			PG_RE_THROW();
-		MemoryContextSwitchTo(context);
-		edata = CopyErrorData();
-		FlushErrorState();
-		refuse_reading(plan, edata->message);
-	}
-	PG_END_TRY();
-	if (!equal(former.stmt, current.stmt))
-		refuse_reading(plan, NULL);
+	error = subxact_try(try_reading, &current);
+	if (error != NULL || !equal(former.stmt, current.stmt))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("an event trigger has changed the meaning of this %s, and it cannot be replicated", plan->tag),
+				 error != NULL ? errdetail("On the other members it would fail: %s.", error->message) :
+				 errdetail("The other members would read its text with the role, settings and objects that the trigger has left."),
+				 errhint("Make that change before the statement.")));
 }

@@ -330,7 +330,8 @@ static void
 set_expression_computed(const Alter *alter, AlterTableCmd *command)
 {
 	alter->plan->builds_index = true;
-	if (ddl_column_differs(alter->relid, command->name) || (!tables_is_asynchronous_oid(alter->relid) && check_differs(alter->relid)))
+	column_type_computed(alter, command);
+	if (ddl_column_differs(alter->relid, command->name))
 		alter->plan->computes_rows = true;
 }
 
