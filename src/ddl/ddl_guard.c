@@ -25,6 +25,7 @@
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
+#include "catalog/pg_type.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
@@ -62,6 +63,12 @@ table_of(Oid relid)
 static void
 note_change(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 {
+	/* The only type that ALTER TABLE creates is that of a rewrite's transient heap. */
+	if ((IsA(ddl_running->stmt, AlterTableStmt) && access == OAT_POST_CREATE && class_id == TypeRelationId) ||
+		(IsA(ddl_running->stmt, CreateTableAsStmt) && OidIsValid(ddl_running->made)))
+		ddl_running->fills_table = true;
+	if (!ddl_running->fills_table)
+		ddl_require_same_settings(ddl_running);
 	ddlkeys_note(ddl_running, access, class_id, object_id, sub_id);
 	if (access != OAT_DROP && class_id == RelationRelationId && sub_id != 0)
 		(void) ddlrows_note_script(object_id);

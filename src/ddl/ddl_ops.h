@@ -109,6 +109,7 @@ typedef struct DdlPlan
 	bool		has_keys;
 	bool		had_permanent;	/* among what it has altered or dropped */
 	bool		replaces_permanent; /* a function */
+	bool		fills_table;	/* so all of its text has been read */
 	bool		calls_functions;	/* of users, or not immutable */
 
 	/* rows that it has computed (ddl_rows.c) */

@@ -14,13 +14,16 @@
 #include "ddl/ddl_internal.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
+#include "pg/session_settings.h"
 #include "rows/ddl_record.h"
 
 struct DdlIssuer
 {
 	Oid			user;
 	int			security_context;
-	List	   *names;			/* of settings */
+	Oid			role;			/* of SET ROLE */
+	int			nest_level;
+	List	   *names;			/* of settings; search_path is the first */
 	List	   *values;
 };
 
@@ -31,21 +34,47 @@ ddl_issuer_now(void)
 	ListCell   *lc;
 
 	GetUserIdAndSecContext(&issuer->user, &issuer->security_context);
+	issuer->role = GetOuterUserId();
+	issuer->nest_level = NewGUCNestLevel() - 1;
+	AtEOXact_GUC(true, issuer->nest_level + 1);
 	issuer->names = lcons(pstrdup("search_path"), ddl_sent_settings());
 	foreach(lc, issuer->names)
 		issuer->values = lappend(issuer->values, pstrdup(GetConfigOption(lfirst(lc), false, false)));
 	return issuer;
 }
 
-bool
-ddl_is_issuer_now(const DdlIssuer *issuer)
+/* Its name, or NULL. The path and the user that PostgreSQL adopts for a part of a statement do not count. */
+static const char *
+changed_setting(const DdlIssuer *issuer)
 {
 	for (int i = 0; i < list_length(issuer->names); i++)
 	{
-		if (strcmp(list_nth(issuer->values, i), GetConfigOption(list_nth(issuer->names, i), false, false)) != 0)
-			return false;
+		const char *name = list_nth(issuer->names, i);
+
+		if (strcmp(list_nth(issuer->values, i), i == 0 ? session_settings_path_at(issuer->nest_level) : GetConfigOption(name, false, false)) != 0)
+			return name;
 	}
-	return issuer->user == GetUserId();
+	return issuer->role != GetOuterUserId() ? "role" : NULL;
+}
+
+bool
+ddl_is_issuer_now(const DdlIssuer *issuer)
+{
+	return changed_setting(issuer) == NULL;
+}
+
+/* PostgreSQL evaluates a default or a partition's bound before it has read the rest of the statement. */
+void
+ddl_require_same_settings(const DdlPlan *plan)
+{
+	const char *name = plan->calls_functions && !plan->unfinished && !plan->sent && !plan->ops->runs_script ? changed_setting(plan->issuer) : NULL;
+
+	if (name != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a function has changed parameter \"%s\" in the middle of this %s, and it cannot be replicated", name, plan->tag),
+				 errdetail("The other members would read all of the statement with the former value."),
+				 errhint("Give the function a SET clause instead, or make that change before the statement.")));
 }
 
 static void

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/namespace.h"
 #include "nodes/makefuncs.h"
 #include "utils/guc_tables.h"
 
@@ -45,6 +46,26 @@ session_settings_placeholders(void)
 	for (int i = 0; i < nsettings; i++)
 		count += (settings[i]->flags & GUC_CUSTOM_PLACEHOLDER) != 0;
 	return count;
+}
+
+const char *
+session_settings_path_at(int nest_level)
+{
+	static const struct config_generic *path = NULL;
+	const char *value = namespace_search_path;
+
+	if (path == NULL)
+	{
+		int			nsettings;
+		struct config_generic **settings = compat_get_guc_variables(&nsettings);
+
+		while (strcmp((*settings)->name, "search_path") != 0)
+			settings++;
+		path = *settings;
+	}
+	for (const GucStack *stack = path->stack; stack != NULL && stack->nest_level > nest_level; stack = stack->prev)
+		value = stack->prior.val.stringval;
+	return value;
 }
 
 /* In reverse alphabetical order: session_authorization resets role. */

@@ -21,6 +21,9 @@ extern List *session_settings_changed(void);
 /* How many names have been set that no library defines. A rollback removes none. */
 extern int	session_settings_placeholders(void);
 
+/* search_path, without the changes of deeper levels of NewGUCNestLevel(). */
+extern const char *session_settings_path_at(int nest_level);
+
 /* What this transaction has set; and the same as SET LOCAL in another one, which may throw. */
 extern List *session_settings_of_transaction(void);
 extern void session_settings_set_local(const List *settings);

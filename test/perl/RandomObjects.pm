@@ -140,6 +140,8 @@ sub create_statement
 		"ALTER TABLE $table ADD $name " . pick(qw(hstore citext ltree), $self->any('type')),
 		"SET LOCAL app.number = $n;\nALTER TABLE $table ADD $name text DEFAULT current_setting('app.number');\n"
 		  . "ALTER TABLE $table ALTER $name DROP DEFAULT",
+		"CREATE FUNCTION $new() RETURNS text STABLE " . pick('', 'SET TimeZone = 0 ') . "RETURN set_config('TimeZone', '9', true);\n"
+		  . "ALTER TABLE $table ADD $name text DEFAULT $new(), ADD CHECK (to_timestamp(0) < '2020-01-01');\nDROP FUNCTION $new CASCADE",
 		"CREATE TABLE $new " . pick('OF ' . $self->any('type'), "() INHERITS ($table)"));
 }
 

@@ -47,6 +47,30 @@ gives('a rewrite whose new check sets it', q(ALTER TABLE t ALTER b TYPE timestam
 gives('a refresh whose trigger sets the search path afterwards', q(SET app.ddl_command_end = 'search_path = other'; REFRESH MATERIALIZED VIEW counted),
 	'TABLE counted', 2);
 
+# --- functions of the statement ---
+
+$c->ddl(q(CREATE TABLE parted (id int) PARTITION BY LIST (id); CREATE TABLE f (id int); INSERT INTO f VALUES (1);
+	CREATE DOMAIN d int; CREATE DOMAIN other.d text;
+	CREATE FUNCTION p(int) RETURNS bool IMMUTABLE RETURN true; CREATE FUNCTION other.p(int) RETURNS bool IMMUTABLE RETURN false;
+	CREATE FUNCTION sets(text, text) RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN PERFORM set_config($1, $2, true); RETURN 1; END';
+	CREATE FUNCTION scoped() RETURNS int STABLE SECURITY DEFINER SET TimeZone = 9 SET search_path = other RETURN 1; CREATE ROLE boss SUPERUSER));
+my $dated = q(CHECK (to_timestamp(id) < '2020-01-01'));
+for (
+	"ALTER TABLE f ADD a1 int DEFAULT sets('TimeZone', '9'), ADD $dated",
+	"ALTER TABLE f ADD a2 int DEFAULT sets('TimeZone', '9'), ADD a3 timestamptz DEFAULT '2020-01-01', ADD a4 int DEFAULT sets('TimeZone', '1')",
+	"ALTER TABLE f ADD a5 int DEFAULT sets('search_path', 'other'), ADD a6 d",
+	"ALTER TABLE f ADD a7 int DEFAULT sets('search_path', 'other'), ADD EXCLUDE (id WITH =) WHERE (p(id))",
+	"ALTER TABLE f ADD a8 int DEFAULT sets('role', 'boss'), OWNER TO CURRENT_USER",
+	"CREATE TABLE p1 PARTITION OF parted ($dated) FOR VALUES IN (sets('TimeZone', '9'))",
+	"CREATE TABLE p2 PARTITION OF parted (FOREIGN KEY (id) REFERENCES t) FOR VALUES IN (length(set_config('search_path', 'other', true)))")
+{
+	$c->fails_with($origin, "SET TimeZone = 1; $_", '0A000', qr/a function has changed parameter/, "refused: $_");
+}
+gives('a function with SET clauses', "ALTER TABLE f OWNER TO kim; ALTER TABLE f ADD b int DEFAULT scoped() UNIQUE, ADD CONSTRAINT dated $dated",
+	q(SELECT b, pg_get_constraintdef(oid) ~ '23:00' FROM f, pg_constraint WHERE conname = 'dated'), '1|t');
+gives('the query of a materialized view', q(CREATE MATERIALIZED VIEW zoned AS SELECT sets('TimeZone', '9')), 'TABLE zoned', 1);
+gives('a rewrite with a new sequence', q(SET app.table_rewrite = 'TimeZone = 9'; ALTER TABLE f ADD s serial), 'SELECT s FROM f', 1);
+
 # --- cached statements ---
 
 for my $way ([ procedure => '%s' ], [ EXPLAIN => 'FOR line IN EXPLAIN ANALYZE %s LOOP END LOOP' ])
