@@ -22,7 +22,7 @@
  * A nested statement, typically from an event trigger, is replicated
  * separately, since event triggers do not fire in the apply worker. It follows
  * the outer statement if that has already changed something
- * (statement_triggers.c). Extension scripts run as part of CREATE or ALTER
+ * (statement_triggers.c, midway.c). Extension scripts run as part of CREATE or ALTER
  * EXTENSION (script_statements.c).
  *
  *-------------------------------------------------------------------------
@@ -209,6 +209,7 @@ begin_replicated(DdlPlan *plan)
 	DDL_STEP(plan, prepare);
 	lock_tables(plan);
 	DDL_STEP(plan, before);
+	DDL_STEP(plan, analyze);
 	ddlkeys_begin(plan);
 	plan->type_oids = makeStringInfo();
 	ddl_note_start(plan);
@@ -327,7 +328,8 @@ examination_holds(const DdlPlan *plan)
 	search_owned(&current);
 	if (plan->route == DDL_NONE || plan->route == DDL_LOCAL)
 		return choose_route(&current) <= DDL_LOCAL;
-	if ((current.temporary > 0) != (plan->temporary > 0))
+	if ((current.temporary > 0) != (plan->temporary > 0) ||
+		(plan->ops->analyze != NULL && list_difference_oid(current.relids, plan->relids) != NIL))
 		return false;
 	if (ddl_is_issuer_now(plan->issuer))
 		return true;			/* the trigger's own statements are sent first */
@@ -347,20 +349,23 @@ ddl_follow_issuer(DdlPlan *plan)
 	if (!examination_holds(plan))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("an event trigger has changed the role or the search path of this %s, or its temporary objects, and it cannot be replicated", plan->tag),
+				 errmsg("an event trigger has changed the role or the search path of this %s, or its objects, and it cannot be replicated", plan->tag),
 				 errdetail("The statement now names other relations, or its role has become their owner."),
 				 errhint("Make that change before the statement.")));
 	if (plan->route == DDL_REPLICATED)
 		ddl_require_same_reading(plan);
 	if (plan->route == DDL_CONCURRENTLY)
 		plan->job = indexjob_before(plan->stmt);
-	if (ddl_is_issuer_now(plan->issuer))
-		return;
 
 	old = MemoryContextSwitchTo(GetMemoryChunkContext(plan->issuer));
-	plan->issuer = ddl_issuer_now();
 	if (plan->route == DDL_REPLICATED)
-		ddlkeys_begin(plan);
+		DDL_STEP(plan, analyze);
+	if (!ddl_is_issuer_now(plan->issuer))
+	{
+		plan->issuer = ddl_issuer_now();
+		if (plan->route == DDL_REPLICATED)
+			ddlkeys_begin(plan);
+	}
 	MemoryContextSwitchTo(old);
 }
 
@@ -394,6 +399,7 @@ send_statement(DdlPlan *plan)
 		return;
 	if (IsA(plan->stmt, GrantStmt))
 		plan->effect = grant_effect(plan);
+	midway_require_independence(plan);
 	index_names_send(plan);
 	ddlkeys_end(plan);
 	forboth(id, plan->table_ids, relid, plan->relids)
@@ -435,6 +441,7 @@ send_statement(DdlPlan *plan)
 void
 ddl_send(DdlPlan *plan)
 {
+	midway_end(plan);
 	if (plan->sent || plan->route <= DDL_LOCAL || (plan->route == DDL_REPLICATED && XactLastRecEnd == plan->wal_end))
 		return;
 	Assert(plan->issuer != NULL);

@@ -32,6 +32,7 @@
 #include "membership/tablesync/tablesync_guard.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
+#include "ddl/statement_summary.h"
 #include "ddl/table_commands.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
@@ -64,7 +65,7 @@ static void
 note_change(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 {
 	/* The only type that ALTER TABLE creates is that of a rewrite's transient heap. */
-	if ((IsA(ddl_running->stmt, AlterTableStmt) && access == OAT_POST_CREATE && class_id == TypeRelationId) ||
+	if ((access == OAT_POST_CREATE && class_id == TypeRelationId && ddl_summarize(ddl_running->stmt).altered != NULL) ||
 		(IsA(ddl_running->stmt, CreateTableAsStmt) && OidIsValid(ddl_running->made)))
 		ddl_running->fills_table = true;
 	if (!ddl_running->fills_table)

@@ -68,6 +68,17 @@ extern PlannedStmt *ddl_as_read_now(DdlPlan *plan, PlannedStmt *pstmt);
 extern void ddl_require_same_settings(const DdlPlan *plan);
 extern void ddl_require_same_reading(const DdlPlan *plan);
 
+/* ---------- midway.c ---------- */
+
+/* The outermost statement that is between its ddl_command_start triggers and its record. */
+extern DdlPlan *ddl_midway;
+
+extern void midway_begin(DdlPlan *plan);
+extern void midway_end(const DdlPlan *plan);
+
+/* Before the record of any statement. */
+extern void midway_require_independence(const DdlPlan *plan);
+
 /* ---------- ddl_catalog.c: copies of rows, as Form_pg_* ---------- */
 
 /* Those with these OIDs in consecutive columns, by an index if one is given; the one whose first column is this OID, or NULL. */

@@ -43,7 +43,7 @@ static const DdlOps statements[] = {
 		DDL_REPLICATED,.route_of = alter_table_route,
 		.jobs = alter_table_jobs,.search = alter_table_search,
 		.check = alter_table_check,.make_plain = alter_table_make_plain,.prepare = alter_table_prepare,
-		.permits = alter_table_permits,.reach = alter_table_reach,.before = alter_table_before,
+		.permits = alter_table_permits,.reach = alter_table_reach,.before = alter_table_before,.analyze = alter_table_analyze,
 		.text = alter_table_text,.computed = alter_table_computed,.done = alter_table_done,.sent = alter_table_sent,
 		.adapt = alter_table_adapt,.trial = alter_table_trial,.skippable = alter_table_skippable,
 	},

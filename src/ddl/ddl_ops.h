@@ -65,7 +65,6 @@ typedef struct DdlPlan
 	int			depth;			/* ddl_utility_depth while it runs */
 	bool		unfinished;		/* a ddl_command_start or table_rewrite
 								 * trigger runs */
-	List	   *half_altered;	/* for ddlrows_half_altered */
 	Node	   *reading;		/* CREATE MATERIALIZED VIEW, as it runs */
 	const char *ending_event;	/* until statement_triggers_returned() */
 	bool		commits_next;	/* it is done, and was its whole transaction */
@@ -160,6 +159,7 @@ typedef struct DdlOps
 	DdlStep		reach;			/* the tables that it locks without naming
 								 * them */
 	DdlStep		before;			/* with the DDL locks held */
+	DdlStep		analyze;		/* again after each ddl_command_start trigger */
 
 	/* Its keys, besides those that ddl_keys.c finds: before it runs, and after. */
 	DdlStep		keys;

@@ -66,15 +66,17 @@ call_event_trigger(DdlPlan *plan, FunctionCallInfo fcinfo)
 {
 	const char *event = ((EventTriggerData *) fcinfo->context)->event;
 	const bool	rewrites = strcmp(event, "table_rewrite") == 0;
+	const bool	starts = strcmp(event, "ddl_command_start") == 0;
 	Datum		result;
 
-	plan->unfinished = strcmp(event, "ddl_command_start") == 0 || rewrites;
-	if (!plan->unfinished)
+	plan->unfinished = starts || rewrites;
+	if (starts)
+		midway_end(plan);
+	else if (!rewrites)
 		ddl_send(plan);
-	if (rewrites && plan == ddl_running)
-		ddlrows_half_altered = plan->half_altered = plan->table_ids;
 	result = FunctionCallInvoke(fcinfo);
-	ddlrows_half_altered = plan->half_altered = NIL;
+	if (starts)
+		midway_begin(plan);
 	plan->unfinished = false;
 	plan->ending_event = event;
 	if (!rewrites)

@@ -39,7 +39,6 @@ set_running(DdlPlan *plan)
 {
 	ddl_running = plan;
 	ddlrows_scripted = plan != NULL ? &plan->scripted : NULL;
-	ddlrows_half_altered = plan != NULL ? plan->half_altered : NIL;
 }
 
 /* EXPLAIN ANALYZE is examined as the statement in it. */
@@ -131,6 +130,7 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 	/* What it creates is no part of the statement around it, which would pass for a temporary one. */
 	set_running(plan->route == DDL_REPLICATED ? plan : NULL);
 	ddl_followed = plan->issuer != NULL ? plan : NULL;
+	midway_begin(plan);
 	known = plan->route != DDL_NONE && plan->route != DDL_LOCAL;
 	ddl_depth += known;
 	user_ddl_depth += known;
@@ -293,6 +293,7 @@ ddl_run_utility(Utility *u)
 	const int	users = user_ddl_depth;
 	DdlPlan    *const running = ddl_running;
 	DdlPlan    *const followed = ddl_followed;
+	const bool	was_midway = ddl_midway != NULL;
 
 	PG_TRY();
 	{
@@ -304,6 +305,8 @@ ddl_run_utility(Utility *u)
 		user_ddl_depth = users;
 		set_running(running);
 		ddl_followed = followed;
+		if (!was_midway)
+			midway_end(ddl_midway);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();

@@ -17,16 +17,17 @@
 
 List	  **ddlrows_scripted = NULL;
 List	   *ddlrows_half_altered = NIL;
+List	  **ddlrows_written_midway = NULL;
 
 /* For each of xact.copied_at_commit, the command at which it was added; in TopTransactionContext. */
 static List *copied_since = NIL;
 
 static void
-copy_after_statement(Oid relid)
+copy_after_statement(List **relids, Oid relid)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
 
-	*ddlrows_scripted = list_append_unique_oid(*ddlrows_scripted, relid);
+	*relids = list_append_unique_oid(*relids, relid);
 	MemoryContextSwitchTo(old);
 }
 
@@ -36,7 +37,7 @@ ddlrows_note_script(Oid relid)
 {
 	if (!creating_extension || ddlrows_scripted == NULL)
 		return false;
-	copy_after_statement(relid);
+	copy_after_statement(ddlrows_scripted, relid);
 	return true;
 }
 
@@ -64,7 +65,7 @@ ddlrows_will_be_copied(uint32 table_id, CommandId command, bool dangling)
 		return true;
 	if (list_member_int(ddlrows_half_altered, (int) table_id))
 	{
-		copy_after_statement(tables_oid_of(table_id));
+		copy_after_statement(ddlrows_written_midway, tables_oid_of(table_id));
 		return true;
 	}
 	if (dangling)

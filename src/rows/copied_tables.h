@@ -16,10 +16,11 @@
 extern List **ddlrows_scripted;
 
 /*
- * The numbers of its tables, while its table_rewrite trigger runs. A row that is written then
- * fits neither before nor after the statement, so its table is collected there, too.
+ * The numbers of the tables that ALTER TABLE is working on (ddl/midway.c). A row that is written
+ * then fits neither before nor after the statement, so its table is collected, too.
  */
 extern List *ddlrows_half_altered;
+extern List **ddlrows_written_midway;
 
 extern bool ddlrows_note_script(Oid relid);
 extern void ddlrows_copy_at_commit(uint32 table_id);

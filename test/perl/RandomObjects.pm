@@ -142,6 +142,9 @@ sub create_statement
 		  . "ALTER TABLE $table ALTER $name DROP DEFAULT",
 		"CREATE FUNCTION $new() RETURNS text STABLE " . pick('', 'SET TimeZone = 0 ') . "RETURN set_config('TimeZone', '9', true);\n"
 		  . "ALTER TABLE $table ADD $name text DEFAULT $new(), ADD CHECK (to_timestamp(0) < '2020-01-01');\nDROP FUNCTION $new CASCADE",
+		"CREATE FUNCTION $new(int) RETURNS int LANGUAGE sql BEGIN ATOMIC UPDATE $table SET $column = $column; SELECT 1; END;\n"
+		  . "CREATE FUNCTION $new() RETURNS int STABLE RETURN $new(1);\n"
+		  . "ALTER TABLE $table ADD $name int DEFAULT $new();\nDROP FUNCTION $new(int) CASCADE",
 		"CREATE TABLE $new " . pick('OF ' . $self->any('type'), "() INHERITS ($table)"));
 }
 
@@ -206,6 +209,7 @@ sub surround
 		under_event_trigger(pick('ddl_command_end', 'sql_drop'),
 			"INSERT INTO public.journal (what) VALUES (tg_tag); " . $self->create_statement, $statement),
 		under_event_trigger(pick('ddl_command_start', 'table_rewrite'), 'SET LOCAL TimeZone = 9', $statement),
+		under_event_trigger('table_rewrite', "EXECUTE $quoted", "ALTER TABLE $table ADD " . $self->odd_name . ' d0'),
 		"CREATE TEMPORARY TABLE $table (LIKE $table) ON COMMIT DROP;\n"
 		  . pick($statement, $statement, under_event_trigger('ddl_command_start', 'SET LOCAL search_path = public, pg_temp', $statement)));
 }

@@ -745,6 +745,11 @@ alter_table_before(DdlPlan *plan)
 	if (AlterTableGetLockLevel(castNode(AlterTableStmt, plan->stmt)->cmds) == AccessExclusiveLock)
 		unlogged_before_rewrite(ddl_owned_relid(castNode(AlterTableStmt, plan->stmt)->relation));
 	RUN_STEPS(ahead, plan, plan->stmt, NULL);
+}
+
+void
+alter_table_analyze(DdlPlan *plan)
+{
 	if (plan->relids != NIL && OidIsValid(ddl_relid(castNode(AlterTableStmt, plan->stmt)->relation)))
 		RUN_STEPS(before, plan, plan->stmt, NULL);
 }

@@ -61,6 +61,7 @@ extern void alter_table_prepare(DdlPlan *plan);
 extern bool alter_table_permits(Node *stmt, Oid relid);
 extern void alter_table_reach(DdlPlan *plan);
 extern void alter_table_before(DdlPlan *plan);
+extern void alter_table_analyze(DdlPlan *plan);
 extern char *alter_table_text(const DdlPlan *plan);
 extern List *alter_table_computed(DdlPlan *plan);
 extern void alter_table_sent(DdlPlan *plan);

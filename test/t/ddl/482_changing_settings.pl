@@ -119,6 +119,35 @@ gives('a view that is renamed after its refresh', q(INSERT INTO audit VALUES (7)
 gives("a row in the table that is rewritten: $_->[0]", "SET once.table_rewrite = 'INSERT INTO audit VALUES (1)'; ALTER TABLE audit ADD $_->[0]",
 	'SELECT count(id), sum(v) FROM audit', $_->[1]) for [ 'id serial', '2|8' ], [ 'twice int GENERATED ALWAYS AS (2 * v) STORED', '3|9' ];
 
+gives('a trigger that makes USING volatile', q(SET once.ddl_command_start = 'CREATE FUNCTION sqrt(int) RETURNS text RETURN current_setting(''quorum.node_name'')';
+	ALTER TABLE f ALTER s TYPE text USING sqrt(s)), 'SELECT s FROM f', 'n1');
+$c->fails_with($origin, q(SET once.ddl_command_start = 'ALTER TABLE f RENAME TO absent'; ALTER TABLE absent ADD r float DEFAULT random()),
+	'0A000', qr/event trigger has changed/, 'refused: a table that gets the name');
+
+# --- changes in the middle ---
+
+$c->ddl(q(CREATE TYPE label AS ENUM ('a', 'b'); CREATE TABLE half AS SELECT 1 AS v;
+	CREATE FUNCTION runs(text) RETURNS int SET search_path = other, public LANGUAGE plpgsql AS 'BEGIN EXECUTE $1; RETURN 1; END';
+	CREATE FUNCTION runs_once(text) RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN runs($1); END'));
+for (
+	[ 'ALTER DOMAIN d SET DEFAULT 2', 'c1 d' ],
+	[ q(ALTER TYPE label RENAME VALUE 'a' TO 'z'; ALTER TYPE label RENAME VALUE 'b' TO 'a'), q(c2 label DEFAULT 'a') ],
+	[ 'CREATE VIEW whole AS TABLE half', 'c3 int' ],
+	[ q(CREATE TEMP TABLE nested AS SELECT runs('CREATE VIEW whole AS TABLE half')), 'c4 int' ],
+	[ 'CREATE TABLE child () INHERITS (half)', 'c5 int' ])
+{
+	$c->fails_with($origin, "SET once.table_rewrite = \$\$$_->[0]\$\$; ALTER TABLE half ADD $_->[1], ALTER v TYPE int USING v + 0",
+		'0A000', qr/in the middle of ALTER TABLE/, "refused in a rewrite: $_->[0]");
+}
+$c->fails_with($origin, "SET search_path = other, public; CREATE MATERIALIZED VIEW v7 AS SELECT runs('$_'), p(v) FROM half",
+	'0A000', qr/in the middle of CREATE MAT/, "refused in a query: $_") for 'ALTER FUNCTION other.p RENAME TO q', 'CREATE TABLE half (v int)';
+gives('statements on other tables', q(SET once.table_rewrite = 'CREATE TABLE notes AS SELECT 5 AS n; CREATE INDEX ON notes (n); GRANT SELECT ON notes TO kim';
+	ALTER TABLE half ALTER v TYPE int USING v + 0), 'SET ROLE kim; TABLE notes', 5);
+gives('a stable default that writes its table', q(ALTER TABLE half ADD d1 int DEFAULT runs_once('UPDATE half SET v = 2')), 'SELECT v FROM half', 2);
+gives('the same within another statement',
+	q(ALTER TABLE half ADD d2 int DEFAULT runs_once('CREATE TEMP TABLE nested AS WITH u AS (UPDATE half SET v = 3) SELECT')), 'SELECT v FROM half', 3);
+gives('a volatile one, whose row the rewrite does not see', q(ALTER TABLE half ADD d3 int DEFAULT runs('UPDATE half SET v = 4')), 'SELECT v FROM half', 3);
+
 $c->settle;
 $c->schemas_equal('the members have the same schema');
 
