@@ -446,6 +446,8 @@ ddl_send(DdlPlan *plan)
 		return;
 	Assert(plan->issuer != NULL);
 	plan->sent = true;
+	if (plan->route == DDL_REFRESH)
+		midway_require_independence(plan);
 	if (plan->route == DDL_CONCURRENTLY)
 		indexjob_after(plan->stmt, plan->job);
 	else

@@ -12,8 +12,12 @@
  */
 #include "postgres.h"
 
+#include <ctype.h>
+
+#include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_depend.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_inherits.h"
 #include "utils/lsyscache.h"
 
 #include "ddl/ddl_internal.h"
@@ -52,42 +56,89 @@ static List *
 relations_of(const DdlPlan *plan)
 {
 	List	   *relids = list_concat_copy(plan->relids, plan->named);
-	ListCell   *lc;
 
-	if (!OidIsValid(plan->made))
-		return relids;
-	foreach(lc, ddl_dependencies(RelationRelationId, plan->made))
-	{
-		const FormData_pg_depend *parent = lfirst(lc);
-
-		if (parent->refclassid == RelationRelationId)
-			relids = lappend_oid(relids, parent->refobjid);
-	}
-	return lappend_oid(relids, plan->made);
+	return OidIsValid(plan->made) ? lappend_oid(relids, plan->made) : relids;
 }
 
-/* Then the new table might hide what the statement means. Literals can name it too. */
 static bool
-may_be_named(Oid relid)
+is_word_byte(char c)
 {
-	const char *name = get_rel_name(relid);
+	return isalnum((unsigned char) c) || c == '_';
+}
 
-	return name == NULL || strcasestr(ddl_text_as_written(ddl_midway), name) != NULL;
+/* Literals count too. */
+static bool
+mentions(const DdlPlan *plan, const char *name)
+{
+	const char *text = ddl_text_as_written(plan);
+	const size_t len = strcspn(name, "\"'");	/* quotes may be doubled */
+
+	for (const char *at = text; *at != '\0'; at++)
+	{
+		if (pg_strncasecmp(at, name, len) == 0 && (at == text || !is_word_byte(at[-1])) && !is_word_byte(at[len]))
+			return true;
+	}
+	return false;
+}
+
+static bool
+mentions_tree(const DdlPlan *plan, Oid relid)
+{
+	ListCell   *lc;
+
+	if (get_rel_name(relid) == NULL)
+		return false;
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	{
+		const char *name = get_rel_name(lfirst_oid(lc));
+
+		if (name != NULL && mentions(plan, name))
+			return true;
+	}
+	return false;
+}
+
+/* A new name might hide what the outer statement means, or have been numbered because of that statement's objects. */
+static bool
+names_may_clash(const DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, plan->changed)
+	{
+		const ObjectAddress *object = lfirst(lc);
+		const char *name = NULL;
+
+		if (object->classId == ConstraintRelationId)
+			name = get_constraint_name(object->objectId);
+		else if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) != RELKIND_TOASTVALUE)
+			name = get_rel_name(object->objectId);
+		if (name != NULL && (mentions(ddl_midway, name) || (isdigit((unsigned char) name[strlen(name) - 1]) && !mentions(plan, name))))
+			return true;
+	}
+	return false;
 }
 
 static bool
 is_independent(const DdlPlan *plan)
 {
 	const List *relids = relations_of(plan);
+	ListCell   *lc;
 
-	if (list_length(list_difference_oid(relids, relations_of(ddl_midway))) != list_length(relids))
-		return false;
-	if (IsA(plan->stmt, CreateStmt) || is_table_of_query(plan->stmt))
-		return !may_be_named(plan->made);
+	/* Those lists lack LIKE, INHERITS and row types. */
+	foreach(lc, relations_of(ddl_midway))
+	{
+		if (list_member_oid(relids, lfirst_oid(lc)) || (IsA(plan->stmt, CreateStmt) && mentions_tree(plan, lfirst_oid(lc))))
+			return false;
+	}
+	if (IsA(plan->stmt, CreateStmt) || IsA(plan->stmt, IndexStmt) || is_table_of_query(plan->stmt))
+		return !names_may_clash(plan);
 	if (IsA(plan->stmt, GrantStmt))
 		return castNode(GrantStmt, plan->stmt)->targtype == ACL_TARGET_OBJECT && castNode(GrantStmt, plan->stmt)->is_grant &&
 			castNode(GrantStmt, plan->stmt)->objtype == OBJECT_TABLE;
-	return IsA(plan->stmt, CommentStmt) || IsA(plan->stmt, IndexStmt);
+	if (plan->route == DDL_REFRESH)
+		return ddl_summarize(ddl_midway->stmt).altered == NULL; /* its rows may have the altered type */
+	return IsA(plan->stmt, CommentStmt);
 }
 
 void

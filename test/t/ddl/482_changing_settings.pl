@@ -134,15 +134,20 @@ for (
 	[ q(ALTER TYPE label RENAME VALUE 'a' TO 'z'; ALTER TYPE label RENAME VALUE 'b' TO 'a'), q(c2 label DEFAULT 'a') ],
 	[ 'CREATE VIEW whole AS TABLE half', 'c3 int' ],
 	[ q(CREATE TEMP TABLE nested AS SELECT runs('CREATE VIEW whole AS TABLE half')), 'c4 int' ],
+	[ 'CREATE TABLE backup (LIKE half INCLUDING DEFAULTS)', 'CHECK (true), ALTER v SET DEFAULT 7' ],
+	[ 'CREATE TABLE half_c (d serial)', 'c_d serial' ],
+	[ 'CREATE TABLE half_c (e int CHECK (e > 0))', 'c_e int CHECK (c_e > 0)' ],
 	[ 'CREATE TABLE child () INHERITS (half)', 'c5 int' ])
 {
 	$c->fails_with($origin, "SET once.table_rewrite = \$\$$_->[0]\$\$; ALTER TABLE half ADD $_->[1], ALTER v TYPE int USING v + 0",
 		'0A000', qr/in the middle of ALTER TABLE/, "refused in a rewrite: $_->[0]");
 }
 $c->fails_with($origin, "SET search_path = other, public; CREATE MATERIALIZED VIEW v7 AS SELECT runs('$_'), p(v) FROM half",
-	'0A000', qr/in the middle of CREATE MAT/, "refused in a query: $_") for 'ALTER FUNCTION other.p RENAME TO q', 'CREATE TABLE half (v int)';
-gives('statements on other tables', q(SET once.table_rewrite = 'CREATE TABLE notes AS SELECT 5 AS n; CREATE INDEX ON notes (n); GRANT SELECT ON notes TO kim';
-	ALTER TABLE half ALTER v TYPE int USING v + 0), 'SET ROLE kim; TABLE notes', 5);
+	'0A000', qr/in the middle of CREATE MAT/, "refused in a query: $_") for 'ALTER FUNCTION other.p RENAME TO q', 'CREATE TABLE half (v int)', 'CREATE INDEX half ON t (id)';
+$c->fails_with($origin, q(CREATE TABLE shape AS SELECT 1 AS v; CREATE MATERIALIZED VIEW shapes AS SELECT shape FROM shape;
+	ALTER TABLE shape ADD w int, ADD CHECK (runs('REFRESH MATERIALIZED VIEW shapes') = 1)), '0A000', qr/in the middle of ALTER TABLE/, 'refused: rows of the altered type');
+gives('statements on other tables', q(SET once.table_rewrite = 'CREATE TABLE hal (id serial PRIMARY KEY, n text); INSERT INTO hal (n) VALUES (5); CREATE INDEX ON hal (n); GRANT SELECT ON hal TO kim';
+	ALTER TABLE half ALTER v TYPE int USING v + 0), 'SET ROLE kim; SELECT n FROM hal', 5);
 gives('a stable default that writes its table', q(ALTER TABLE half ADD d1 int DEFAULT runs_once('UPDATE half SET v = 2')), 'SELECT v FROM half', 2);
 gives('the same within another statement',
 	q(ALTER TABLE half ADD d2 int DEFAULT runs_once('CREATE TEMP TABLE nested AS WITH u AS (UPDATE half SET v = 3) SELECT')), 'SELECT v FROM half', 3);
