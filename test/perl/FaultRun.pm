@@ -712,7 +712,7 @@ my %SCRIPTS = (
 	saga => {
 		begin => sub {
 			my ($c) = @_;
-			$c->ddl(q(CREATE TABLE fault_effect (key text, n int, PRIMARY KEY (key, n));
+			$c->ddl(q(CREATE TABLE fault_effect (key text COLLATE "C", n int, PRIMARY KEY (key, n));
 				CREATE FUNCTION fault_do(ctx jsonb) RETURNS jsonb LANGUAGE plpgsql AS $f$ BEGIN
 					INSERT INTO public.fault_effect VALUES (ctx->>'key', 1);
 					IF hashtext(ctx->>'key') % 7 = 0 OR random() < 0.1 THEN RAISE 'no luck'; END IF;
