@@ -64,11 +64,21 @@ sub error_of
 	return join("\n", $self->ask($node, $sql)) =~ /ERROR:  (.*)/s ? $1 : '';
 }
 
+# All members get one version of an extension, which the oldest major must have. A plain server would take its newest.
+sub with_extension_versions
+{
+	my ($self, $statement) = @_;
+	my $version_of = sub { ($self->ask(($self->plain)[0], "SELECT default_version FROM pg_available_extensions WHERE name = '$_[0]'"))[0] };
+
+	return $statement =~ s/CREATE EXTENSION (\w+)\K/' VERSION "' . $version_of->("$1") . '"'/ger;
+}
+
 # Returns whether it took effect. With `instead`, that is what the member runs, outside a transaction.
 sub perform
 {
 	my ($self, $member, $statement, $instead) = @_;
-	my $valid = !grep { $self->error_of($_, "BEGIN;\n$statement;\nSET CONSTRAINTS ALL IMMEDIATE") } $self->plain;
+	my $for_plain = $self->with_extension_versions($statement);
+	my $valid = !grep { $self->error_of($_, "BEGIN;\n$for_plain;\nSET CONSTRAINTS ALL IMMEDIATE") } $self->plain;
 	my $error = '';
 
 	if ($valid)
