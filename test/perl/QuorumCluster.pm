@@ -651,7 +651,15 @@ sub merged
 	{
 		for my $node ($self->alive)
 		{
-			$self->wait_until($node->name . " has nothing in $left", sub { $self->ask($node, "SELECT count(*) FROM quorum.$left") eq '0' });
+			my ($fewest, $count) = (~0);
+
+			# A backlog may take any time, as long as it shrinks.
+			while ($fewest > 0)
+			{
+				$self->wait_until($node->name . " has less in $left",
+					sub { ($count = $self->ask($node, "SELECT count(*) FROM quorum.$left")) ne '' && $count < $fewest });
+				$fewest = $count;
+			}
 		}
 		$self->settle if $left =~ /change/;
 	}
