@@ -407,7 +407,7 @@ bool
 node_anyone_waits_to_commit(void)
 {
 	for (int i = 0; i < MaxBackends; i++)
-		if (node_wait_state(i) == NODE_WAIT_COMMIT_ORDER)
+		if (i != compat_my_procno() && node_wait_state(i) == NODE_WAIT_COMMIT_ORDER)
 			return true;
 	return false;
 }

@@ -371,7 +371,7 @@ typedef enum NodeWaitState
 extern NodeWaitState node_wait_state(int procno);
 
 /*
- * Is any session waiting for the apply worker, in COMMIT or for a read?
+ * Is any other session waiting for the apply worker, in COMMIT or for a read?
  * Lock-free, so the result may be stale.
  */
 extern bool node_anyone_waits(void);

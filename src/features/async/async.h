@@ -32,6 +32,9 @@ extern bool async_has_pending_change(HlcTimestamp before);
  */
 extern bool merge_worker_iteration(uint64 applied_index);	/* false: no slot */
 
+/* How often the worker has failed to merge a batch, as it does when a lock is in its way. Wraps around. */
+extern uint32 merge_worker_failures(void);
+
 extern Size merge_worker_shmem_size(void);
 extern void merge_worker_shmem_init(void);
 

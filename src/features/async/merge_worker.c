@@ -86,12 +86,18 @@ typedef struct MergeTurn
 static List *turns = NIL;
 static MergeTurn *current_turn = NULL;	/* of the last step, if it got that far */
 
-static pg_atomic_flag *is_running;
+typedef struct MergeWorkerShared
+{
+	pg_atomic_flag is_running;
+	pg_atomic_uint32 failures;	/* of attempts to merge a batch */
+} MergeWorkerShared;
+
+static MergeWorkerShared *shared;
 
 Size
 merge_worker_shmem_size(void)
 {
-	return sizeof(*is_running);
+	return sizeof(*shared);
 }
 
 void
@@ -99,9 +105,18 @@ merge_worker_shmem_init(void)
 {
 	bool		found;
 
-	is_running = ShmemInitStruct("pg_quorum merge worker", merge_worker_shmem_size(), &found);
+	shared = ShmemInitStruct("pg_quorum merge worker", merge_worker_shmem_size(), &found);
 	if (!found)
-		pg_atomic_init_flag(is_running);
+	{
+		pg_atomic_init_flag(&shared->is_running);
+		pg_atomic_init_u32(&shared->failures, 0);
+	}
+}
+
+uint32
+merge_worker_failures(void)
+{
+	return pg_atomic_read_u32(&shared->failures);
 }
 
 /* ---------- in the scheduler ---------- */
@@ -125,7 +140,7 @@ merge_worker_iteration(uint64 applied_index)
 
 	job_worker.due |= applied_index != seen_index;
 	seen_index = applied_index;
-	return !pg_atomic_unlocked_test_flag(is_running) || jobworker_iteration(&job_worker);
+	return !pg_atomic_unlocked_test_flag(&shared->is_running) || jobworker_iteration(&job_worker);
 }
 
 /* ---------- steps ---------- */
@@ -213,6 +228,8 @@ merge_batches(void)
 
 		if (ERRCODE_TO_CATEGORY(step_sqlstate) == ERRCODE_TRANSACTION_ROLLBACK)
 			result = run_step(run_query, query, true);
+		if (step_sqlstate != 0)
+			pg_atomic_fetch_add_u32(&shared->failures, 1);
 		if (result != 1)
 			break;
 	}
@@ -363,7 +380,7 @@ run_round(long last_rest_ms)
 static void
 at_exit(int code, Datum arg)
 {
-	pg_atomic_clear_flag(is_running);
+	pg_atomic_clear_flag(&shared->is_running);
 }
 
 void
@@ -377,7 +394,7 @@ merge_worker_main(Datum arg)
 	int64		cleaned_us = node_monotonic_us();
 	long		rest_ms = 0;
 
-	if (!pg_atomic_test_set_flag(is_running))
+	if (!pg_atomic_test_set_flag(&shared->is_running))
 		proc_exit(0);
 	on_shmem_exit(at_exit, (Datum) 0);
 	jobworker_begin();
