@@ -42,7 +42,7 @@
 /* How long others may wait for us while the merge is blocked. */
 #define STALL_US	INT64CONST(2000000)
 
-/* A batch that fails so often is blocked. Time alone does not tell that from a large one. */
+/* A batch that has failed so often, and just now, is blocked. Time alone does not tell that from a large one. */
 #define BLOCKED_FAILURES	5
 
 /* A pause of the whole machine costs the merge no more. */
@@ -216,19 +216,22 @@ await_batch(int64 last)
 	int64		idle_us = 0;	/* since a batch was merged */
 	int64		stalled_us = 0; /* of that, while others waited */
 	int64		held_up_us = 0; /* in all, while others waited */
-	uint32		earlier_failures = merge_worker_failures();
+	uint32		earlier_failures = merge_worker_failures(); /* of other batches */
+	uint32		seen_failures = earlier_failures;
 
 	while (next != 0 && next <= last)
 	{
 		const int64 limit_us = quorum_max_apply_delay_ms * INT64CONST(1000);
 		const int64 before = next;
-		const bool	is_blocked = merge_worker_failures() - earlier_failures >= BLOCKED_FAILURES;
+		const uint32 failures = merge_worker_failures();
+		const bool	is_blocked = failures != seen_failures && failures - earlier_failures >= BLOCKED_FAILURES;
 		int64		took_us = -node_monotonic_us();
 
 		if (Max(idle_us, held_up_us) > Max(limit_us, STALL_US) || (is_blocked && stalled_us > STALL_US))
 			given_up = next;
 		if (next == given_up)
 			return false;
+		seen_failures = failures;
 		node_pause(ASYNC_POLL_MS);
 		took_us = Min(took_us + node_monotonic_us(), LONGEST_POLL_US);
 		idle_us += took_us;

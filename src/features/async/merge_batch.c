@@ -489,6 +489,7 @@ run_pass(void *arg)
 	for (int i = 0; i < pass->nrows; i++)
 	{
 		MemoryContextSwitchTo(per_row);
+		merge_restart_time_limit();
 		pass->action(pass, &pass->rows[i]);
 		MemoryContextSwitchTo(caller);
 		MemoryContextReset(per_row);

@@ -93,14 +93,20 @@ mark_as_different(const MergeTable *table)
 		(void) logentry_submit(mark);
 }
 
+void
+merge_restart_time_limit(void)
+{
+	/* Sessions, and the apply worker's schema statements, have their own limits. */
+	if (MyBackendType == B_BG_WORKER && !replication_is_applying())
+		code_limit_set(quorum_max_evaluation_time_ms);
+}
+
 const char *
 merge_try(MergeTable *table, void (*function) (void *arg), void *arg)
 {
 	ErrorData  *edata;
 
-	/* Sessions, and the apply worker's schema statements, have their own limits. */
-	if (MyBackendType == B_BG_WORKER && !replication_is_applying())
-		code_limit_set(quorum_max_evaluation_time_ms);
+	merge_restart_time_limit();
 	edata = subxact_try(function, arg);
 	if (edata == NULL)
 		return NULL;

@@ -118,6 +118,9 @@ extern void merge_table_regenerate(MergeTable *table, const char *key, MergeValu
  */
 extern const char *merge_try(MergeTable *table, void (*function) (void *arg), void *arg);
 
+/* Between the rows of one merge_try(): each gets quorum.max_evaluation_time. */
+extern void merge_restart_time_limit(void);
+
 /* merge_types.c */
 extern void merge_types_install(MergeRules *rules);
 extern bool merge_type_is_number(Oid type);

@@ -38,10 +38,15 @@ sub replace_function
 		CREATE TABLE $table (id int PRIMARY KEY, v text GENERATED ALWAYS AS (${table}_value(id)) STORED);
 		SELECT quorum.add_table('$table', asynchronous => true)));
 	$c->merged;
-	$DELAYS{ $case{merge} }[0]->();
+	$DELAYS{$_}[0]->() for $case{merge}, $case{at_first} // ();
 	$n1->safe_psql($db, "INSERT INTO $table VALUES (1); SELECT quorum.wait_sent('1 min')");
 	$issuer->query_until(qr/sent/, "\\echo sent\nCREATE OR REPLACE FUNCTION ${table}_version() RETURNS text IMMUTABLE RETURN 'new';\n");
 	$c->wait_until('it is in the log', sub { $is_replaced->($n1) });
+	if ($case{at_first})
+	{
+		QuorumCluster::poll(sub { $is_replaced->($n2) }, $PAST_SHORT_LIMIT_S);
+		$DELAYS{ $case{at_first} }[1]->();
+	}
 	$waiter->query_until(qr/sent/, "\\echo sent\nINSERT INTO synchronous DEFAULT VALUES;\n") if $case{waiter};
 	QuorumCluster::poll(sub { $is_replaced->($n2) }, $case{overtakes} ? () : $PAST_SHORT_LIMIT_S);
 	$DELAYS{ $case{merge} }[1]->();
@@ -62,9 +67,22 @@ for my $where ([ $n1, 'in the apply worker' ], [ $n2, 'at its origin' ])
 	is(replace_function(origin => $origin, merge => 'blocked', waiter => 1, overtakes => 1), 'old new n2',
 		"a blocked merge does not hold up other sessions $name");
 }
+is(replace_function(origin => $n1, at_first => 'blocked', merge => 'slow', waiter => 1), 'old old nobody',
+	'it waits for a merge that is no longer blocked');
 
 $n2->safe_psql($db, q(ALTER SYSTEM SET quorum.max_apply_delay = '100ms'; SELECT pg_reload_conf()));
 like(replace_function(origin => $n1, merge => 'slow', waiter => 1, overtakes => 1), qr/ n2$/, 'quorum.max_apply_delay ends the wait for a slow merge');
+
+$n2->safe_psql($db, q(ALTER SYSTEM SET quorum.max_evaluation_time = '2s'; SELECT pg_reload_conf()));
+$c->ddl(q(CREATE FUNCTION nap(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+		$$ BEGIN PERFORM pg_sleep(0.1) WHERE current_setting('quorum.node_name') = 'n2'; RETURN $1; END $$;
+	CREATE TABLE napping (id int PRIMARY KEY, v int GENERATED ALWAYS AS (nap(id)) STORED);
+	SELECT quorum.add_table('napping', asynchronous => true)));
+$n1->safe_psql($db, 'INSERT INTO napping SELECT generate_series(1, 30)');
+$c->merged;
+$c->settle;
+is($n2->safe_psql($db, q(SELECT count(*), 'napping'::regclass IN (SELECT rel FROM quorum.differences) FROM napping)), '30|f',
+	'quorum.max_evaluation_time is for each row of a batch');
 
 $_->quit for $locker, $waiter;
 done_testing();
