@@ -261,6 +261,19 @@ sub change_schema
 	return sub { };
 }
 
+# A member replaces a function while it merges a long batch that calls it. Only workload merge has these objects.
+sub change_during_merge
+{
+	my ($self) = @_;
+	my $c = $self->{cluster};
+	my $slow = pick($self->data_nodes);
+
+	$c->ask(pick(grep { $_ != $slow } $self->data_nodes),
+		"INSERT INTO fault_visit SELECT gen_random_uuid(), '${\ $slow->name}' FROM generate_series(1, 80)");
+	$c->ask($slow, 'CREATE OR REPLACE FUNCTION fault_version() RETURNS int IMMUTABLE RETURN ' . int rand 1000);
+	return sub { };
+}
+
 # A new server joins under load. The links do not reach it, and it leaves at the end of the run.
 sub join_member
 {
@@ -291,6 +304,7 @@ my %FAULTS = (
 	join => sub { $_[0]->join_member },
 	tablesync => sub { $_[0]->leave_behind },
 	schema => sub { $_[0]->change_schema },
+	'slow-merge' => sub { $_[0]->change_during_merge },
 	kill => sub { $_[0]->kill_some(pick($_[0]{cluster}->nodes)) },
 	'kill-leader' => sub { $_[0]->kill_some($_[0]->leader_or_any) },
 	'kill-all' => sub { $_[0]->kill_some($_[0]{cluster}->nodes) },
@@ -405,7 +419,7 @@ my %GROUPS = (
 	partitions => [qw(isolate isolate-leader halves one-way ring silence reset)],
 	clocks => [qw(clock clock-far)],
 );
-$GROUPS{all} = [ sort grep { !/^(?:clock-far|tablesync|join)$/ } keys %FAULTS ];
+$GROUPS{all} = [ sort grep { !/^(?:clock-far|tablesync|join|slow-merge)$/ } keys %FAULTS ];
 
 sub faults_named
 {
@@ -706,7 +720,7 @@ sub run
 }
 
 # Workloads that are SQL scripts: clients on all nodes run theirs again and again, under
-# faults, and a query finds what must not be. begin: what it needs, once; client => SQL of
+# faults, and a query finds what must not be. begin: what it needs, once; again: before each later run; client => SQL of
 # one round; far: the settings of a second cluster; gather: collects the history; ended: true when everything has come to rest; wrong: rows are defects.
 my %SCRIPTS = (
 	saga => {
@@ -778,7 +792,11 @@ my %SCRIPTS = (
 				INSERT INTO fault_cart SELECT generate_series(0, 39);
 				SELECT quorum.add_table('fault_cart', asynchronous => true);
 				CREATE FUNCTION fault_version() RETURNS int IMMUTABLE RETURN 0;
-				CREATE TABLE fault_visit (id uuid PRIMARY KEY, version int GENERATED ALWAYS AS (fault_version()) STORED);
+				CREATE FUNCTION fault_nap(member text) RETURNS int IMMUTABLE STRICT LANGUAGE sql AS $f$
+					SELECT count(pg_sleep(0.1)) * 0 FROM pg_stat_get_activity(pg_backend_pid())
+					WHERE backend_type = 'pg_quorum merge worker' AND member = current_setting('quorum.node_name') $f$;
+				CREATE TABLE fault_visit (id uuid PRIMARY KEY, slow_on text, nap int GENERATED ALWAYS AS (fault_nap(slow_on)) STORED,
+					version int GENERATED ALWAYS AS (fault_version()) STORED);
 				SELECT quorum.add_table('fault_visit', asynchronous => true);
 				CREATE TABLE fault_indexed (id int); CREATE INDEX ON fault_indexed (id);
 				CREATE TABLE fault_naming (id uuid PRIMARY KEY, named regclass); SELECT quorum.add_table('fault_naming', asynchronous => true);
@@ -798,6 +816,14 @@ my %SCRIPTS = (
 					INSERT INTO fault_visit VALUES (gen_random_uuid());
 					INSERT INTO fault_naming SELECT gen_random_uuid(), indexrelid FROM pg_index WHERE indrelid = 'fault_indexed'::regclass;
 				END $f$));
+		},
+		# Each change carries its whole set, so sets that went on growing would outrun any merge.
+		again => sub {
+			my ($c, @nodes) = @_;
+
+			$_->safe_psql($DB, 'DELETE FROM fault_written') for @nodes;
+			$c->node(1)->safe_psql($DB, q(UPDATE fault_cart SET n = 0, tags = '{}'));
+			$c->merged;
 		},
 		client => qq(BEGIN; CALL fault_write((random() * 19)::int); CALL fault_write((20 + random() * 19)::int); COMMIT; SELECT pg_sleep(0.03);\n) x 5,
 		rising => 'SELECT array_agg(n ORDER BY id) FROM fault_cart WHERE id < 20',
@@ -820,7 +846,7 @@ my %SCRIPTS = (
 			UNION ALL SELECT 0, reason FROM quorum.conflicts WHERE kind = 'rejected' AND table_name <> 'fault_naming'
 			UNION ALL SELECT 0, node_name || ' is marked for ' || rel FROM quorum.differences
 			UNION ALL SELECT 0, 'nothing was written' WHERE NOT EXISTS (TABLE fault_history)),
-		faults => [qw(crashes terminate-worker terminate-worker cancel-worker cancel-worker partitions pauses clocks tablesync tablesync join join join schema schema schema)],
+		faults => [qw(crashes terminate-worker terminate-worker cancel-worker cancel-worker partitions pauses clocks tablesync tablesync join join join schema schema schema slow-merge)],
 		altered => 'fault_cart',
 		# a statement that changes how a table is merged, and does not name it
 		unnamed => sub {
@@ -874,6 +900,7 @@ sub run_script
 	my $far = $self->{far} && $self->{far}{cluster};
 	$self->{far}{altered} = $workload->{altered} if $far;
 	srand($args{seed});
+	$workload->{again}->($c, $self->data_nodes) if $workload->{again} && $workload->{begun};
 	$workload->{begin}->($c, $far) unless $workload->{begun}++;
 	$c->settle;
 	append_to_file($file, $workload->{client}) unless -e $file;
