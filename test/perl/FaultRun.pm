@@ -926,7 +926,7 @@ sub run_script
 		$far->settle;
 		$far->tables_equal($workload->{tables}, "$what: all servers of the second cluster agree");
 	}
-	my $good = is($c->node(1)->safe_psql($DB, $workload->{wrong}), '', "$what: nothing wrong");
+	my $good = is($c->node(1)->safe_psql($DB, "SET jit = off; $workload->{wrong}"), '', "$what: nothing wrong");
 	$good = is(read_that_fell($_, $file), '', "$what: the reads of ${\ $_->name} never go back") && $good for @watched;
 	$c->settle;
 	$good = $c->tables_equal($workload->{tables}, "$what: all servers agree", $self->data_nodes) && $good;
