@@ -665,6 +665,16 @@ sub merged
 	}
 }
 
+sub restart_merge_worker
+{
+	my ($self, $node) = @_;
+	my $workers = q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum merge worker');
+	my $pid = $self->wait_until('a merge worker runs', sub { $self->ask($node, $workers) });
+
+	$node->safe_psql($DB, "SELECT pg_terminate_backend($pid)");
+	$self->wait_until('another one runs', sub { $self->ask($node, "$workers AND pid <> $pid") });
+}
+
 # The member neither sends nor merges until the returned session quits.
 sub hold_changes
 {

@@ -18,6 +18,9 @@
  * rows and could lose every time, so the attempt after a deadlock locks the
  * tables instead.
  *
+ * It polls for the log. In node_wait_applied() it would count as a session, for
+ * whose sake readers are canceled and schema statements overtake the merge.
+ *
  * Merge functions hold up merging, and each other. So the tables' owners take
  * turns: the functions of one rest after a while, after an error, and for nine
  * times as long as a slow call has taken.
@@ -251,8 +254,7 @@ may_send(void)
 		return true;
 	if (read_index == 0 && !node_read_index(node_monotonic_us() + CATCH_UP_US, &read_index))
 		read_index = 0;
-	else if (node_wait_applied(read_index, node_monotonic_us() + CATCH_UP_US) &&
-			 run_step(run_query, "SELECT quorum._async_adopt($1)::int", read_index) == 1)
+	else if (node_applied_index() >= read_index && run_step(run_query, "SELECT quorum._async_adopt($1)::int", read_index) == 1)
 	{
 		checked_id = id;
 		read_index = 0;
@@ -266,6 +268,7 @@ send_batch(bool *backlog)
 {
 	static int64 submitted_index = 0;
 	int64		count;
+	int64		deadline_us;
 
 	if (submitted_index > (int64) node_applied_index() && submitted_index <= (int64) node_known_commit_index())
 		return 0;
@@ -278,7 +281,9 @@ send_batch(bool *backlog)
 	if (submitted_index == NO_RESULT)
 		return 0;
 	*backlog = run_step(run_query, "SELECT 1 FROM quorum.async_sending WHERE node_id = $1 AND seen IS NULL", node_id()) == 1;
-	(void) node_wait_applied(submitted_index, node_monotonic_us() + CATCH_UP_US);
+	deadline_us = node_monotonic_us() + CATCH_UP_US;
+	while ((int64) node_applied_index() < submitted_index && node_monotonic_us() < deadline_us)
+		node_pause(1);
 	unvacuumed += count;
 	return count;
 }

@@ -42,6 +42,7 @@ sub replace_function
 	$n1->safe_psql($db, "INSERT INTO $table VALUES (1); SELECT quorum.wait_sent('1 min')");
 	$issuer->query_until(qr/sent/, "\\echo sent\nCREATE OR REPLACE FUNCTION ${table}_version() RETURNS text IMMUTABLE RETURN 'new';\n");
 	$c->wait_until('it is in the log', sub { $is_replaced->($n1) });
+	$c->restart_merge_worker($n2) if $case{new_worker};
 	if ($case{at_first})
 	{
 		QuorumCluster::poll(sub { $is_replaced->($n2) }, $PAST_SHORT_LIMIT_S);
@@ -63,6 +64,8 @@ for my $where ([ $n1, 'in the apply worker' ], [ $n2, 'at its origin' ])
 {
 	my ($origin, $name) = @$where;
 
+	is(replace_function(origin => $origin, merge => 'blocked', new_worker => 1), 'old old nobody',
+		"a merge worker that has just started does not count as waiting for it $name");
 	is(replace_function(origin => $origin, merge => 'slow', waiter => 1), 'old old nobody', "it waits for a slow merge $name");
 	is(replace_function(origin => $origin, merge => 'blocked', waiter => 1, overtakes => 1), 'old new n2',
 		"a blocked merge does not hold up other sessions $name");

@@ -1,0 +1,47 @@
+# A reader may hold up a schema change until a session waits for the log. The merge worker is no session.
+#
+# Set-up: quorum.max_apply_delay, so that only a waiting session ends the reader.
+use strict;
+use warnings;
+
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $WATCH_S = 2;
+my $c = QuorumCluster->new(nodes => 2, conf => "quorum.max_apply_delay = '1h'\n")->found;
+my ($n1, $n2) = $c->nodes;
+my $columns = 0;
+
+$c->ddl(q(CREATE TABLE report (); CREATE TABLE synchronous ();
+	CREATE TABLE events (id int PRIMARY KEY); SELECT quorum.add_table('events', asynchronous => true)));
+$n2->safe_psql($db, 'INSERT INTO events VALUES (1)');
+$c->merged;
+
+sub reader_survives
+{
+	my ($event) = @_;
+	my ($issuer, $reader) = map { $c->session($_) } $n1, $n2;
+	my $is_held_up = sub {
+		$c->ask($n2, q(SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)
+			WHERE relation = 'report'::regclass AND NOT granted AND backend_type = 'pg_quorum apply worker'));
+	};
+
+	$reader->query_safe('BEGIN; TABLE report');
+	$issuer->query_until(qr/sent/, "\\echo sent\nALTER TABLE report ADD c" . ++$columns . " int;\n");
+	$c->wait_until('the reader holds up the change', $is_held_up);
+	$event->();
+	my $is_canceled = QuorumCluster::poll(sub { $is_held_up->() eq '0' }, $WATCH_S);
+	$_->quit for $reader, $issuer;
+	$c->merged;
+	return !$is_canceled;
+}
+
+ok(reader_survives(sub {
+	$n2->safe_psql($db, 'INSERT INTO events VALUES (2)');
+	$c->wait_until('the row is sent', sub { $c->ask($n1, 'SELECT id FROM events WHERE id = 2') });
+}), 'a reader outlasts a write to an asynchronous table');
+ok(reader_survives(sub { $c->restart_merge_worker($n2) }), '... and the start of a merge worker');
+ok(!reader_survives(sub { $n2->safe_psql($db, 'INSERT INTO synchronous DEFAULT VALUES') }), '... but not a write to a synchronous table');
+
+done_testing();
