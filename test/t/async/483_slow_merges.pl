@@ -3,6 +3,8 @@
 #
 # Set-up: quorum.max_apply_delay, so that only the short limit ends a wait.
 # Set-up: quorum.max_evaluation_time, so that a merge can be held in a function.
+# Set-up: quorum.schema_check_interval, since a comparison of schemas is a session that waits.
+# Set-up: quorum.max_member_lag, so that the member takes writes however long it is held up.
 use strict;
 use warnings;
 
@@ -11,7 +13,8 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $PAST_SHORT_LIMIT_S = 4;
-my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "quorum.max_apply_delay = '1h'\nquorum.max_evaluation_time = '1h'\n")->found;
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => "quorum.max_apply_delay = '1h'\nquorum.max_evaluation_time = '1h'\n"
+	  . "quorum.schema_check_interval = 0\nquorum.max_member_lag = 0\n")->found;
 my ($n1, $n2) = $c->nodes;
 my ($locker, $waiter) = map { $c->session($n2) } 1, 2;
 my $tables = 0;

@@ -1,6 +1,8 @@
 # A reader may hold up a schema change until a session waits for the log. The merge worker is no session.
 #
 # Set-up: quorum.max_apply_delay, so that only a waiting session ends the reader.
+# Set-up: quorum.schema_check_interval, since a comparison of schemas is a session that waits.
+# Set-up: quorum.max_member_lag, so that the member takes writes however long it is held up.
 use strict;
 use warnings;
 
@@ -9,7 +11,8 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $WATCH_S = 2;
-my $c = QuorumCluster->new(nodes => 2, conf => "quorum.max_apply_delay = '1h'\n")->found;
+my $c = QuorumCluster->new(nodes => 2,
+	conf => "quorum.max_apply_delay = '1h'\nquorum.schema_check_interval = 0\nquorum.max_member_lag = 0\n")->found;
 my ($n1, $n2) = $c->nodes;
 my $columns = 0;
 
@@ -20,7 +23,7 @@ $c->merged;
 
 sub reader_survives
 {
-	my ($event) = @_;
+	my ($event, $watch_s) = @_;
 	my ($issuer, $reader) = map { $c->session($_) } $n1, $n2;
 	my $is_held_up = sub {
 		$c->ask($n2, q(SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)
@@ -31,7 +34,7 @@ sub reader_survives
 	$issuer->query_until(qr/sent/, "\\echo sent\nALTER TABLE report ADD c" . ++$columns . " int;\n");
 	$c->wait_until('the reader holds up the change', $is_held_up);
 	$event->();
-	my $is_canceled = QuorumCluster::poll(sub { $is_held_up->() eq '0' }, $WATCH_S);
+	my $is_canceled = QuorumCluster::poll(sub { $is_held_up->() eq '0' }, $watch_s);
 	$_->quit for $reader, $issuer;
 	$c->merged;
 	return !$is_canceled;
@@ -39,9 +42,12 @@ sub reader_survives
 
 ok(reader_survives(sub {
 	$n2->safe_psql($db, 'INSERT INTO events VALUES (2)');
-	$c->wait_until('the row is sent', sub { $c->ask($n1, 'SELECT id FROM events WHERE id = 2') });
-}), 'a reader outlasts a write to an asynchronous table');
-ok(reader_survives(sub { $c->restart_merge_worker($n2) }), '... and the start of a merge worker');
+	# One batch is under way at a time, and one without rows may have come first.
+	$c->wait_until('a batch is sent', sub { $c->ask($n2, 'SELECT count(*) FROM quorum.async_sending') || $c->ask($n1, 'SELECT id FROM events WHERE id = 2') });
+}, $WATCH_S), 'a reader outlasts a write to an asynchronous table');
+ok(reader_survives(sub { $c->restart_merge_worker($n2) }, $WATCH_S), '... and the start of a merge worker');
 ok(!reader_survives(sub { $n2->safe_psql($db, 'INSERT INTO synchronous DEFAULT VALUES') }), '... but not a write to a synchronous table');
+ok(!reader_survives(sub { $_->safe_psql($db, 'ALTER SYSTEM SET quorum.schema_check_interval = 1; SELECT pg_reload_conf()') for $n1, $n2 }),
+	'... nor a comparison of schemas');
 
 done_testing();
