@@ -1,5 +1,7 @@
 # Local sessions that hold what an entry of the log needs give way: they are
 # aborted with 40001, whatever they are doing, and their connection lives.
+#
+# Set-up: quorum.schema_check_interval, since a comparison of schemas would end a spared reader.
 use strict;
 use warnings;
 
@@ -8,7 +10,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 2);
+my $c = QuorumCluster->new(nodes => 2, conf => "quorum.schema_check_interval = 0\n");
 my ($here, $there) = $c->nodes;
 
 $c->found;

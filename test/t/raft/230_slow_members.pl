@@ -4,6 +4,7 @@
 #
 # Set-up: quorum.http_address, for /ready.
 # Set-up: quorum.max_member_lag, quorum.max_log_size, so that they are reached soon.
+# Set-up: quorum.schema_check_interval, since a comparison of schemas would end a spared reader.
 use strict;
 use warnings;
 
@@ -203,6 +204,7 @@ is(($c->try_sql($n3, 'INSERT INTO quick VALUES (3)'))[0], '', 'and takes writes'
 
 # --- a lag that a reader causes ---
 
+set('quorum.schema_check_interval', '0', $c->alive);
 set('quorum.max_apply_delay', '10min', $n3);
 my $reader = $c->session($n3);
 $reader->query_safe('BEGIN; SELECT count(*) FROM quick');
