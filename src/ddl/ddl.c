@@ -289,7 +289,11 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 	else if (plan->route == DDL_REFRESH)
 		DDL_STEP(plan, before);
 	else if (plan->route == DDL_LOCAL)
+	{
 		mixed_local_ddl(plan->tag);
+		if (IsA(plan->stmt, AlterExtensionStmt))
+			own_update_prepare(castNode(AlterExtensionStmt, plan->stmt));
+	}
 	else if (plan->route == DDL_REPLICATED)
 		begin_replicated(plan);
 	else if (plan->route == DDL_CONCURRENTLY)

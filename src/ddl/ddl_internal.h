@@ -112,6 +112,9 @@ extern void ddl_lock_statement(DdlPlan *plan);
 /* maintenance.c: in place of utility_execute(), for VACUUM, ANALYZE, CLUSTER and REINDEX. */
 extern void maintenance_execute(DdlPlan *plan, struct Utility *u);
 
+/* own_update.c: before ALTER EXTENSION UPDATE; does nothing for other extensions. */
+extern void own_update_prepare(const AlterExtensionStmt *stmt);
+
 /* ---------- ddl_reach.c: these add to plan->reached ---------- */
 
 extern void ddl_reach_table(DdlPlan *plan, Oid relid);

@@ -93,7 +93,7 @@
 
 #define EVERY_TRANSACTION	PG_UINT64_MAX
 #define MAINTENANCE_HINT \
-	"Name one table, and raise quorum.ddl_lock_timeout or quorum.max_apply_delay to the time that it takes."
+	"Raise quorum.ddl_lock_timeout or quorum.max_apply_delay to the time that it takes. If the statement can name a table, name one."
 
 typedef struct ConflictSlot
 {
@@ -536,8 +536,7 @@ is_blocked_by(int waiter_pid, int blocker_pid)
  * Their applications need not know how to retry, so waiting sessions only
  * shorten that grace period.
  *
- * An update of the extension that locks one of our replicated tables asks for
- * the short period. It could never commit under a steady load otherwise.
+ * A transaction that is about to end can ask for the short period.
  *
  * On a member that has stopped, a writer is probably repairing it, and counts as a reader.
  */

@@ -1,0 +1,109 @@
+# An update of the extension locks tables that sessions and the apply worker use all the time
+# (src/ddl/own_update.c). It commits at the first attempt, and no session fails for it.
+#
+# Set-up: quorum.max_apply_delay, quorum.max_member_lag, quorum.commit_timeout, so that a slow update is waited for.
+use strict;
+use warnings;
+
+use List::Util qw(shuffle);
+use PlainSession;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+note 'seed ', srand($ENV{PGQ_SEED} // time);
+my @uses = (
+	q(PERFORM quorum.advisory_xact_lock(id)),
+	q(PERFORM quorum.lease_close(quorum.lease_open('10 min'))),
+	q(PERFORM quorum.start_saga(id, '{step}')),
+	q(PERFORM quorum.register_set(id, '1')),
+	q(PERFORM FROM quorum.locks),
+	q(PERFORM FROM quorum.status));
+
+# n2 stays behind, so that n1 can go back.
+my $c = QuorumCluster->new(nodes => 2,
+	conf => "quorum.max_apply_delay = '1h'\nquorum.max_member_lag = 0\nquorum.commit_timeout = '5min'\n");
+my ($n1, $n2) = $c->nodes;
+$c->restart($c->nodes);
+$_->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.0')) for $c->nodes;
+$n1->safe_psql($db, 'SELECT quorum.create_cluster()');
+$c->join_node($n2);
+$c->ddl(q(SELECT quorum.add_database(); CREATE TABLE t (id text PRIMARY KEY, session int); CREATE TABLE done (session int PRIMARY KEY);
+	CREATE FUNCTION step(jsonb) RETURNS jsonb LANGUAGE sql RETURN $1; CREATE ROLE app));
+my @versions = split /\n/, $n1->safe_psql($db, q(SELECT version FROM pg_available_extension_versions
+	WHERE name = 'pg_quorum' AND version ~ '[.]' ORDER BY string_to_array(version, '.')::int[]));
+my ($oldest, $previous, $latest) = @versions[ 0, -2, -1 ];
+my ($admin, $user) = map { PlainSession->new($n1) } 1, 2;
+my $sessions = 0;
+
+sub update_to { return "ALTER EXTENSION pg_quorum UPDATE TO '$_[0]'"; }
+
+# --- a script closes nothing that was not locked before it ---
+
+$c->ddl(q(CREATE FUNCTION closed() RETURNS SETOF oid LANGUAGE sql AS $$
+		SELECT relation FROM pg_locks WHERE pid = pg_backend_pid() AND mode ~ '^(Share|ShareRowExclusive|Exclusive|AccessExclusive)Lock' $$;
+	CREATE FUNCTION note_open() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+		PERFORM set_config('test.open', ARRAY(SELECT oid FROM pg_class WHERE relkind IN ('r', 'v') EXCEPT SELECT public.closed())::text, false)
+		WHERE current_setting('test.open', true) = '';
+	END $$;
+	CREATE EVENT TRIGGER note_open ON ddl_command_start WHEN TAG IN ('ALTER EXTENSION') EXECUTE FUNCTION note_open()));
+for my $version (@versions[ 1 .. $#versions ])
+{
+	is($admin->must(q(SET test.open = ''; ) . update_to($version)
+		  . q(; SELECT closed::regclass FROM closed() WHERE closed = ANY (current_setting('test.open')::oid[]))),
+		'', "the update to $version takes its locks first");
+}
+$admin->must(update_to($previous));
+
+# --- a transaction in its way ---
+
+$user->must('BEGIN; TABLE quorum.lock_loss');
+is($admin->run(q(SET LOCAL lock_timeout = '1200ms'; ) . update_to($latest))->{state}, '55P03', 'lock_timeout ends its wait');
+is($admin->run(q(SET LOCAL ROLE app; ) . update_to($latest))->{state}, '42501', 'a role without rights does not queue');
+is($admin->run(update_to($previous))->{state}, '', 'nor does an update that has nothing to do');
+$admin->post(update_to($latest));
+$c->wait_until('the update waits', sub { $c->ask($n1, q(SELECT count(*) FROM pg_locks WHERE NOT granted AND mode = 'AccessExclusiveLock')) });
+is($user->run(q(SELECT quorum.start_saga('late', '{step}'); COMMIT))->{error} . $admin->result($QuorumCluster::PATIENCE_S)->{error},
+	'', 'the transaction that it waits for can use its other tables');
+$admin->must(update_to($oldest));
+
+# --- under load ---
+
+sub start_load
+{
+	my ($node, @statements) = @_;
+	my $session = PlainSession->new($node);
+	my $body = join '; ', @statements;
+
+	$sessions++;
+	$session->post(qq(DO \$\$ DECLARE id text; BEGIN
+		WHILE NOT EXISTS (SELECT FROM done WHERE session >= $sessions) LOOP
+			id := set_config('quorum.idempotency_key', gen_random_uuid()::text, true);
+			$body;
+			INSERT INTO t VALUES (id, $sessions);
+			COMMIT;
+			PERFORM pg_sleep(0.02);
+			COMMIT;
+		END LOOP; END \$\$));
+	$c->wait_until("$body runs", sub { $c->ask($n1, "SELECT count(*) FROM t WHERE session = $sessions") });
+	return $session;
+}
+
+sub updates_under_load
+{
+	my ($sql, $what) = @_;
+	my @drawn = shuffle @uses;
+	my @load = (start_load($n2, @uses), start_load($n1, splice @drawn, 0, 1 + rand $#uses), start_load($n1, @drawn));
+
+	is($admin->run($sql)->{error}, '', $what);
+	$n1->safe_psql($db, "INSERT INTO done VALUES ($sessions)");
+	is(join('', map { $_->result($QuorumCluster::PATIENCE_S)->{error} } @load), '', '... and no session fails');
+}
+
+updates_under_load(update_to($latest), "from $oldest to $latest under load");
+updates_under_load(update_to($previous), "back to $previous");
+updates_under_load(update_to($latest), "from $previous to $latest");
+updates_under_load(update_to($oldest), "back to $oldest");
+updates_under_load(update_to($latest) . '; SELECT pg_sleep(3)', 'an update that takes seconds');
+
+done_testing();
