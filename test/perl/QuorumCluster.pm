@@ -33,7 +33,7 @@ use Test::More;
 use Time::HiRes qw(usleep clock_gettime CLOCK_MONOTONIC);
 
 our $DB = 'postgres';
-our $PATIENCE_S = 60;
+our $PATIENCE_S = ($ENV{PGQ_CHECKS} // '') eq 'sanitize' ? 300 : 60;
 
 # PostgreSQL's modules bail out when a server does not start. That is to end this
 # file only, while prove would drop all others.
@@ -558,9 +558,9 @@ sub try_sql
 	my $is_plain = ($more{on_error_stop} // 1) && !grep { !/^(?:on_error_stop|timeout)$/ } keys %more;
 
 	Observer::make_room_for($node, $sql);
-	my ($status, $out, $err) = $is_plain ? PlainQuery::run($node, $DB, $sql, $more{timeout} // 60) : ();
+	my ($status, $out, $err) = $is_plain ? PlainQuery::run($node, $DB, $sql, $more{timeout} // $PATIENCE_S) : ();
 
-	($status, $out, $err) = $node->psql($DB, "\\set VERBOSITY verbose\n$sql", timeout => 60, %more) if ($status // -1) < 0;
+	($status, $out, $err) = $node->psql($DB, "\\set VERBOSITY verbose\n$sql", timeout => $PATIENCE_S, %more) if ($status // -1) < 0;
 	my ($state) = $err =~ /(?:ERROR|FATAL|PANIC):\s+([0-9A-Z]{5}):/;
 
 	$state = $status ? 'XX' . ($status // '') : '' unless defined $state;
