@@ -4,9 +4,12 @@
  *		ALTER EXTENSION pg_quorum UPDATE on a member under load.
  *
  * The scripts lock tables that the apply worker writes, so it waits for the
- * update as it does for maintenance. The update must then wait for nobody: a
+ * update as it does for maintenance. The update must then wait no more: a
  * session that has one of those tables may be waiting for the apply worker.
  * So it takes its locks before the first script, all of them or none.
+ *
+ * What the way back drops is left to its script. Locking that early would only
+ * make more processes wait for a table that is gone when they get it.
  *
  *-------------------------------------------------------------------------
  */
@@ -19,15 +22,20 @@
 #include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "utils/lsyscache.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
 #include "utils/varlena.h"
 
 #include "ddl/ddl_internal.h"
 #include "lib/internal_sql.h"
+#include "lib/sleep.h"
 #include "lib/subxact.h"
 #include "node/apply_conflict.h"
-#include "node/node.h"
 #include "node/starting.h"
 #include "node/version.h"
+
+#define TURN_MS				100
+#define DEADLOCK_CHECK_MS	10
 
 /* What the script to each version closes to writers, views before their tables. 485_update_under_load.pl checks it. */
 static const struct
@@ -42,57 +50,60 @@ static const struct
 };
 
 static List *
-altered_between(uint32 older, uint32 newer)
+relations_to_lock(uint32 from, uint32 to)
 {
+	const Oid	schema = get_namespace_oid("quorum", false);
+	List	   *names = NIL;
 	List	   *relids = NIL;
+	ListCell   *lc;
 
 	for (size_t i = 0; i < lengthof(altered); i++)
 	{
-		List	   *names;
-		ListCell   *lc;
+		List	   *more;
 
-		if (altered[i].version <= older || altered[i].version > newer)
-			continue;
-		(void) SplitIdentifierString(pstrdup(altered[i].relations), ',', &names);
-		foreach(lc, names)
-			relids = list_append_unique_oid(relids, get_relname_relid(lfirst(lc), get_namespace_oid("quorum", false)));
+		if (altered[i].version > Min(from, to) && altered[i].version <= Max(from, to) &&
+			SplitIdentifierString(pstrdup(altered[i].relations), ',', &more))
+			names = list_concat(more, names);
 	}
+	foreach(lc, names)
+		relids = list_append_unique_oid(relids, get_relname_relid(lfirst(lc), schema));
 	return list_delete_oid(relids, InvalidOid);
 }
 
-/* Too short for a session that waits for us to look for a deadlock. */
-static int
-brief_wait_ms(void)
+/* Who finds a deadlock is its victim. We look far more often than others, and lose only an attempt. */
+static TimeoutId
+start_deadlock_checks(void)
 {
-	return Max(DeadlockTimeout / 2, 1);
+	static TimeoutId timer = MAX_TIMEOUTS;
+
+	if (timer == MAX_TIMEOUTS)
+		timer = RegisterTimeout(USER_TIMEOUT, CheckDeadLockAlert);
+	enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), DEADLOCK_CHECK_MS), DEADLOCK_CHECK_MS);
+	return timer;
 }
 
-/*
- * Waits first_ms for the first relation, and others_ms for all others together.
- * Returns the one that was not to be had, and then keeps no lock.
- */
+/* Returns the relation that was not to be had, and then keeps no lock. */
 static Oid
-try_to_lock(const List *relids, int first_ms, int others_ms)
+try_to_lock(const List *relids, TimestampTz until)
 {
 	const int	lock_timeout = LockTimeout;
+	const bool	logs_waits = log_lock_waits;
+	const TimeoutId timer = start_deadlock_checks();
 	volatile int locked = 0;
 	ErrorData  *volatile edata = NULL;
 	Subxact		subxact;
 
 	subxact_begin(&subxact);
+	log_lock_waits = false;		/* it would report each check */
 	PG_TRY();
 	{
-		int64		begun_us;
-
-		LockTimeout = first_ms;
-		LockRelationOid(linitial_oid(relids), AccessExclusiveLock);
-		begun_us = node_monotonic_us();
-		while (++locked < list_length(relids))
+		for (; locked < list_length(relids); locked++)
 		{
-			int			left_ms = others_ms - (int) ((node_monotonic_us() - begun_us) / 1000);
+			long		left_ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), until);
 
-			LockTimeout = Max(left_ms, 1);
+			LockTimeout = (int) Max(left_ms, 1);
 			LockRelationOid(list_nth_oid(relids, locked), AccessExclusiveLock);
+			CHECK_FOR_INTERRUPTS(); /* a timeout may have come with the lock */
 		}
 		subxact_end(&subxact, true);
 	}
@@ -101,33 +112,41 @@ try_to_lock(const List *relids, int first_ms, int others_ms)
 		edata = subxact_catch(&subxact);
 	}
 	PG_END_TRY();
+	disable_timeout(timer, false);
 	LockTimeout = lock_timeout;
-	if (edata != NULL && edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
+	log_lock_waits = logs_waits;
+	if (edata == NULL)
+		return InvalidOid;
+	if (edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE && edata->sqlerrcode != ERRCODE_T_R_DEADLOCK_DETECTED)
 		ReThrowError(edata);
-	return edata != NULL ? list_nth_oid(relids, locked) : InvalidOid;
+	return list_nth_oid(relids, locked);
 }
 
-/* Each attempt begins where the last one failed, and waits longer there if that was its beginning too. */
+/*
+ * Only a long attempt outlasts transactions that overlap. Only a short one does no harm when the
+ * session that we wait for needs one that waits behind us, as a register's caller needs its acceptor.
+ * So attempts take 1, 2, 1, 4, 1, 2, 1, 8, ... turns. Each begins where the last one failed.
+ */
 static void
 lock_all(List *relids)
 {
-	const int64 begun_us = node_monotonic_us();
-	int64		first_ms = brief_wait_ms();
-	int64		left_ms = LockTimeout > 0 ? LockTimeout : PG_INT32_MAX;
-	Oid			busy;
+	const TimestampTz limit = LockTimeout > 0 ? TimestampTzPlusMilliseconds(GetCurrentTimestamp(), LockTimeout) : DT_NOEND;
 
-	while (OidIsValid(busy = try_to_lock(relids, (int) Min(first_ms, left_ms), (int) Min(brief_wait_ms(), left_ms))))
+	for (int64 attempt = 1;; attempt++)
 	{
-		if (LockTimeout > 0)
-			left_ms = LockTimeout - (node_monotonic_us() - begun_us) / 1000;
-		if (left_ms <= 0)
+		TimestampTz until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), TURN_MS * (attempt & -attempt));
+		Oid			busy = try_to_lock(relids, Min(until, limit));
+
+		if (!OidIsValid(busy))
+			return;
+		if (GetCurrentTimestamp() >= limit)
 			ereport(ERROR,
 					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 					 errmsg("canceling statement due to lock timeout"),
 					 errdetail("The update needs \"quorum.%s\", which another transaction is using.", get_rel_name(busy))));
-		if (busy == linitial_oid(relids))
-			first_ms += brief_wait_ms();
 		relids = lcons_oid(busy, list_delete_oid(relids, busy));
+		node_nap(TURN_MS * 1000L);	/* for those that have queued */
+		CHECK_FOR_INTERRUPTS();
 	}
 }
 
@@ -142,7 +161,7 @@ own_update_prepare(const AlterExtensionStmt *stmt)
 		return;
 	from = version_parse(internal_sql_value("SELECT coalesce(min(extversion), '') FROM pg_extension WHERE extname = 'pg_quorum'"));
 	to = stmt->options != NIL ? version_parse(defGetString(linitial(stmt->options))) : library_version();
-	relids = from != 0 && to != 0 ? altered_between(Min(from, to), Max(from, to)) : NIL;
+	relids = from != 0 && to != 0 ? relations_to_lock(from, to) : NIL;
 	if (relids == NIL)
 		return;
 	conflict_maintenance_begins(true);

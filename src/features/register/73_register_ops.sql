@@ -36,8 +36,9 @@ $$;
 
 -- What is known of one operation: n, version and value_hash if it is remembered. Those since the register's
 -- creation, as many as its version says, count for all who may change it. Earlier ones count only for their own role.
-CREATE FUNCTION quorum._register_recall(ops jsonb, op text, caller name, current_version bigint, OUT n bigint, OUT version bigint, OUT value_hash bigint,
-	OUT last_n bigint, OUT forgotten_n bigint, OUT forgotten_version bigint)
+-- The defaults, here and below, serve an operation that began before the update from 1.1.
+CREATE FUNCTION quorum._register_recall(ops jsonb, op text, caller name DEFAULT NULL, current_version bigint DEFAULT NULL,
+	OUT n bigint, OUT version bigint, OUT value_hash bigint, OUT last_n bigint, OUT forgotten_n bigint, OUT forgotten_version bigint)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	wanted text := quorum._register_op_id(op);
@@ -60,7 +61,7 @@ END
 $$;
 
 -- Adds an operation. For a deletion, version is the one that would have come next.
-CREATE FUNCTION quorum._register_remember(ops jsonb, op text, n bigint, version bigint, value_hash bigint, caller name) RETURNS jsonb
+CREATE FUNCTION quorum._register_remember(ops jsonb, op text, n bigint, version bigint, value_hash bigint, caller name DEFAULT '') RETURNS jsonb
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 DECLARE

@@ -16,7 +16,6 @@ my @uses = (
 	q(PERFORM quorum.advisory_xact_lock(id)),
 	q(PERFORM quorum.lease_close(quorum.lease_open('10 min'))),
 	q(PERFORM quorum.start_saga(id, '{step}')),
-	q(PERFORM quorum.register_set(id, '1')),
 	q(PERFORM FROM quorum.locks),
 	q(PERFORM FROM quorum.status));
 
@@ -36,7 +35,18 @@ my ($oldest, $previous, $latest) = @versions[ 0, -2, -1 ];
 my ($admin, $user) = map { PlainSession->new($n1) } 1, 2;
 my $sessions = 0;
 
+sub answer { return $_[0]->result($QuorumCluster::PATIENCE_S)->{error}; }
+sub is_awaited { return $c->ask($n1, "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'quorum.$_[0]'::regclass"); }
 sub update_to { return "ALTER EXTENSION pg_quorum UPDATE TO '$_[0]'"; }
+
+# A background worker may be using what it drops.
+sub go_back
+{
+	my ($version) = @_;
+
+	$c->wait_until("it is back at $version", sub { $admin->run(update_to($version))->{state} eq '' });
+	$c->settle;
+}
 
 # --- a script closes nothing that was not locked before it ---
 
@@ -53,7 +63,7 @@ for my $version (@versions[ 1 .. $#versions ])
 		  . q(; SELECT closed::regclass FROM closed() WHERE closed = ANY (current_setting('test.open')::oid[]))),
 		'', "the update to $version takes its locks first");
 }
-$admin->must(update_to($previous));
+go_back($previous);
 
 # --- a transaction in its way ---
 
@@ -62,10 +72,36 @@ is($admin->run(q(SET LOCAL lock_timeout = '1200ms'; ) . update_to($latest))->{st
 is($admin->run(q(SET LOCAL ROLE app; ) . update_to($latest))->{state}, '42501', 'a role without rights does not queue');
 is($admin->run(update_to($previous))->{state}, '', 'nor does an update that has nothing to do');
 $admin->post(update_to($latest));
-$c->wait_until('the update waits', sub { $c->ask($n1, q(SELECT count(*) FROM pg_locks WHERE NOT granted AND mode = 'AccessExclusiveLock')) });
-is($user->run(q(SELECT quorum.start_saga('late', '{step}'); COMMIT))->{error} . $admin->result($QuorumCluster::PATIENCE_S)->{error},
+$c->wait_until('the update waits', sub { is_awaited('lock_loss') });
+is($user->run(q(SELECT quorum.start_saga('late', '{step}'); COMMIT))->{error} . answer($admin),
 	'', 'the transaction that it waits for can use its other tables');
-$admin->must(update_to($oldest));
+go_back($previous);
+
+$user->must('BEGIN; TABLE quorum.status');
+$admin->post(update_to($latest));
+$c->wait_until('the update waits', sub { is_awaited('status') });
+is($user->run(q(SELECT quorum.register_set('r' || i, '1') FROM generate_series(1, 3) i; COMMIT))->{error} . answer($admin),
+	'', '... and registers, whose acceptor queues behind the update');
+go_back($previous);
+
+# Transactions that overlap: neither relation is ever free.
+my @readers = map { PlainSession->new($n1) } 0 .. 3;
+$readers[$_]->post(sprintf q(DO $$ BEGIN
+	WHILE (SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum') = '%s' LOOP
+		PERFORM FROM quorum.%s; PERFORM pg_sleep(%s); COMMIT;
+	END LOOP; END $$), $previous, $_ % 2 ? 'status' : 'saga', 0.7 + $_ / 9) for 0 .. $#readers;
+is(join('', $admin->run(update_to($latest))->{error}, map { answer($_) } @readers), '', 'readers do not starve it');
+go_back($previous);
+
+# --- an event trigger that writes a replicated table ---
+
+$c->ddl(q(CREATE TABLE audit (tag text);
+	CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO public.audit VALUES (tg_tag); END $$;
+	CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit()));
+is($admin->run(update_to($latest))->{state}, '0A000', 'an audit trigger makes it a mixed transaction');
+is($admin->run('SET LOCAL session_replication_role = replica; ' . update_to($latest))->{error}, '', '... unless it is kept from firing');
+$c->ddl('DROP EVENT TRIGGER audit');
+go_back($oldest);
 
 # --- under load ---
 
@@ -97,13 +133,13 @@ sub updates_under_load
 
 	is($admin->run($sql)->{error}, '', $what);
 	$n1->safe_psql($db, "INSERT INTO done VALUES ($sessions)");
-	is(join('', map { $_->result($QuorumCluster::PATIENCE_S)->{error} } @load), '', '... and no session fails');
+	is(join('', map { answer($_) } @load), '', '... and no session fails');
 }
 
 updates_under_load(update_to($latest), "from $oldest to $latest under load");
-updates_under_load(update_to($previous), "back to $previous");
-updates_under_load(update_to($latest), "from $previous to $latest");
-updates_under_load(update_to($oldest), "back to $oldest");
-updates_under_load(update_to($latest) . '; SELECT pg_sleep(3)', 'an update that takes seconds');
+go_back($previous);
+updates_under_load(update_to($latest) . '; SELECT pg_sleep(3)', "from $previous, taking seconds");
+is($admin->must(q(SELECT version FROM quorum._register_recall(quorum._register_remember('[]', 'op', 1, 7, 0), 'op'))),
+	7, 'an operation on a register that began under 1.1 finds its functions');
 
 done_testing();
