@@ -28,6 +28,7 @@
 #include "access/htup_details.h"
 #include "access/toast_internals.h"
 #include "access/transam.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
 #include "common/string.h"
@@ -42,8 +43,11 @@
 #include "utils/typcache.h"
 
 #include "node/version.h"
+#include "lib/backend_util.h"
 #include "rows/former_names.h"
 #include "rows/packed_value.h"
+
+#define STATUS_COLUMNS_1_1	11	/* of quorum.status */
 
 bool
 value_is_object_name(Oid type)
@@ -150,6 +154,22 @@ pack_array(StringInfo to, ArrayType *array)
 	array_free_iterator(elements);
 }
 
+/* Members update the extension one by one, and so have different row types of a view that has grown. */
+static int
+attributes_to_omit(Oid type, int natts, const bool *isnull)
+{
+	if (natts <= STATUS_COLUMNS_1_1 || get_typ_typrelid(type) != relid_by_name("quorum", "status") || cluster_version_at_least(PGQ_V1_2))
+		return 0;
+	for (int i = STATUS_COLUMNS_1_1; i < natts; i++)
+	{
+		if (isnull[i])
+			continue;
+		cluster_version_require(PGQ_V1_2, "storing a whole row of quorum.status");
+		return 0;				/* it has just risen */
+	}
+	return natts - STATUS_COLUMNS_1_1;
+}
+
 static void
 pack_composite(StringInfo to, Oid type, HeapTupleHeader header)
 {
@@ -157,10 +177,12 @@ pack_composite(StringInfo to, Oid type, HeapTupleHeader header)
 	TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
 	Datum	   *values = palloc_array(Datum, desc->natts);
 	bool	   *isnull = palloc_array(bool, desc->natts);
+	int			omitted;
 
 	heap_deform_tuple(&tuple, desc, values, isnull);
-	pq_sendint32(to, count_live_attributes(desc));
-	for (int i = 0; i < desc->natts; i++)
+	omitted = attributes_to_omit(type, desc->natts, isnull);
+	pq_sendint32(to, count_live_attributes(desc) - omitted);
+	for (int i = 0; i < desc->natts - omitted; i++)
 		if (!TupleDescAttr(desc, i)->attisdropped)
 			pack_part(to, TupleDescAttr(desc, i)->atttypid, values[i], isnull[i]);
 	ReleaseTupleDesc(desc);
@@ -328,13 +350,15 @@ unpack_composite(StringInfo from, Oid type)
 	TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
 	Datum	   *values = palloc0_array(Datum, desc->natts);
 	bool	   *isnull = palloc_array(bool, desc->natts);
+	const int64 omitted = (int64) count_live_attributes(desc) - pq_getmsgint(from, 4);
 	Datum		result;
 
-	unpack_require((int) pq_getmsgint(from, 4) == count_live_attributes(desc), type);
+	/* What an update has added to one of our views is null, as in values that were stored before it. */
+	unpack_require(omitted == 0 || (omitted > 0 && get_rel_namespace(get_typ_typrelid(type)) == get_namespace_oid("quorum", false)), type);
 	for (int i = 0; i < desc->natts; i++)
 	{
 		isnull[i] = true;
-		if (!TupleDescAttr(desc, i)->attisdropped)
+		if (!TupleDescAttr(desc, i)->attisdropped && i < desc->natts - omitted)
 			values[i] = unpack_part(from, TupleDescAttr(desc, i)->atttypid, &isnull[i]);
 	}
 	result = HeapTupleGetDatum(heap_form_tuple(desc, values, isnull));
