@@ -90,7 +90,9 @@ $readers[$_]->post(sprintf q(DO $$ BEGIN
 	WHILE (SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum') = '%s' LOOP
 		PERFORM FROM quorum.%s; PERFORM pg_sleep(%s); COMMIT;
 	END LOOP; END $$), $previous, $_ % 2 ? 'status' : 'saga', 0.7 + $_ / 9) for 0 .. $#readers;
-is(join('', $admin->run(update_to($latest))->{error}, map { answer($_) } @readers), '', 'readers do not starve it');
+$c->wait_until('all read', sub { $c->ask($n1, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep')) eq @readers });
+is(join('', $admin->run('SET LOCAL deadlock_timeout = 2; ' . update_to($latest))->{error}, map { answer($_) } @readers),
+	'', 'readers that outlast its deadlock_timeout do not starve it');
 go_back($previous);
 
 # --- an event trigger that writes a replicated table ---
@@ -138,6 +140,7 @@ sub updates_under_load
 
 updates_under_load(update_to($latest), "from $oldest to $latest under load");
 go_back($previous);
+# The sleep is the subject: it keeps the locks for longer than other transactions are spared.
 updates_under_load(update_to($latest) . '; SELECT pg_sleep(3)', "from $previous, taking seconds");
 is($admin->must(q(SELECT version FROM quorum._register_recall(quorum._register_remember('[]', 'op', 1, 7, 0), 'op'))),
 	7, 'an operation on a register that began under 1.1 finds its functions');
