@@ -35,6 +35,7 @@
 #include "lib/format.h"
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"
+#include "lib/wait_point.h"
 #include "membership/tablesync/tablesync.h"
 #include "node/node.h"
 #include "node/own_address.h"
@@ -42,6 +43,9 @@
 #include "node/writer.h"
 
 #define NOMINATION_PATIENCE_US	INT64CONST(10000000)
+#define CONF_UNKNOWN			PG_UINT64_MAX
+#define CONF_POLL_MS			50
+#define CONF_MAX_POLLS			200
 
 PG_FUNCTION_INFO_V1(quorum_create_cluster);
 PG_FUNCTION_INFO_V1(quorum_remove_member);
@@ -75,9 +79,9 @@ require_quorum_database(void)
 	(void) version_read_catalog();
 }
 
-/* Post a request, and raise an error if the worker reports one. */
-static void
-cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
+/* Post a request, and return the SQLSTATE of the worker's answer. */
+static int
+try_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
 {
 	int			sqlstate;
 
@@ -101,6 +105,12 @@ cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *an
 		default:
 			break;
 	}
+	return sqlstate;
+}
+
+static void
+require_success(int sqlstate, const NodeAnswer *answer)
+{
 	if (sqlstate != 0)
 		ereport(ERROR,
 				(errcode(sqlstate), errmsg("%s", answer->message),
@@ -110,6 +120,13 @@ cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *an
 				 sqlstate == ERRCODE_CONNECTION_FAILURE ?
 				 errhint("Give the quorum.address of a running member. Its port, %d by default, is not the one for SQL.", DEFAULT_PEER_PORT) :
 				 format_says_newer(answer->message) ? errhint(NEWER_HINT) : 0));
+}
+
+/* Post a request, and raise an error if the worker reports one. */
+static void
+cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
+{
+	require_success(try_request(kind, data, len, answer), answer);
 }
 
 /*
@@ -325,17 +342,57 @@ node_join(const char *address, const char *token, bool replace, RaftMemberKind k
 	join_request(NODE_REQ_JOIN, address, token, replace, kind, &answer);
 }
 
+static void
+name_member(NodeAlterRequest *request, const char *name)
+{
+	if (strlcpy(request->name, name, sizeof(request->name)) >= sizeof(request->name))
+		ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT), errmsg("there is no member of that name")));
+}
+
 /*
- * Registers survive one removal that they have not followed yet, but not two.
+ * Registers survive the loss of one vote that they have not followed yet, but not of two.
+ * So the request holds only for the configuration that they have followed.
+ *
+ * A member that waits for a table sync does not learn the current one. It must be able
+ * to leave, so it ends up asking without the condition.
  */
+static void
+request_loss_of_vote(NodeRequestKind kind, NodeAlterRequest *request)
+{
+	NodeAnswer	answer;
+	int			sqlstate;
+	int			polls = 0;
+
+	request->change.conf_index = CONF_UNKNOWN;
+	for (;;)
+	{
+		NodeStatus *status = node_status();
+
+		if (node_has_quorum() && status->conf_index != request->change.conf_index)
+		{
+			request->change.conf_index = status->conf_index;
+			FEATURES_CALL(follow_voters, WARNING);
+			WAIT_POINT("voters-followed");
+			polls = 0;
+		}
+		else if (++polls > CONF_MAX_POLLS)
+			request->change.conf_index = 0;
+		pfree(status);
+		sqlstate = try_request(kind, request, sizeof(*request), &answer);
+		if (sqlstate != ERRCODE_T_R_SERIALIZATION_FAILURE)
+			break;
+		node_pause(CONF_POLL_MS);
+	}
+	require_success(sqlstate, &answer);
+}
+
 static void
 request_removal(const char *name)
 {
-	NodeAnswer	answer;
+	NodeAlterRequest request = {0};
 
-	if (node_has_quorum())
-		FEATURES_CALL(follow_voters, WARNING);
-	cluster_request(NODE_REQ_REMOVE, name, strlen(name), &answer);
+	name_member(&request, name);
+	request_loss_of_vote(NODE_REQ_REMOVE, &request);
 }
 
 Datum
@@ -391,13 +448,11 @@ quorum_alter_member(PG_FUNCTION_ARGS)
 	cluster_version_require(PGQ_V1_1, "quorum.alter_member");
 	if (PG_ARGISNULL(0))
 		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("name of member must not be null")));
-	if (strlcpy(request.name, text_to_cstring(PG_GETARG_TEXT_PP(0)), sizeof(request.name)) >= sizeof(request.name))
-		ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT), errmsg("there is no member of that name")));
-
-	/* To registers, it is like a removal. */
-	if (request.change.kind == RAFT_KIND_READ_ONLY && node_has_quorum())
-		FEATURES_CALL(follow_voters, WARNING);
-	cluster_request(NODE_REQ_ALTER, &request, sizeof(request), &answer);
+	name_member(&request, text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	if (request.change.kind == RAFT_KIND_READ_ONLY)
+		request_loss_of_vote(NODE_REQ_ALTER, &request);
+	else
+		cluster_request(NODE_REQ_ALTER, &request, sizeof(request), &answer);
 
 	/* This member need not be in the majority that has the change; the caller expects to see it. */
 	(void) node_catch_up_briefly();

@@ -19,7 +19,7 @@ typedef enum NodeRequestKind
 	NODE_REQ_PROPOSE = 1,
 	NODE_REQ_CREATE,
 	NODE_REQ_JOIN,
-	NODE_REQ_REMOVE,
+	NODE_REQ_REMOVE,			/* NodeAlterRequest */
 	NODE_REQ_TRANSFER,
 	NODE_REQ_XACT_STATUS,
 	NODE_REQ_FORCE,
@@ -41,9 +41,13 @@ typedef enum NodeRequestKind
 #define ALTERS_PRIORITY 2
 #define ALTERS_ZONE		4
 
-/* Also sent to the leader. */
+/*
+ * Also sent to the leader. If the change takes a vote away, and the leader has another
+ * configuration than that of conf_index, it answers ERRCODE_T_R_SERIALIZATION_FAILURE.
+ */
 typedef struct MemberChange
 {
+	uint64		conf_index;		/* 0: any */
 	uint32		what;			/* ALTERS_... */
 	uint32		kind;
 	uint32		priority;

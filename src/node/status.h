@@ -47,6 +47,7 @@ typedef struct NodeStatus
 	char		role[16];
 	char		leader[NODE_NAME_LEN];	/* empty: none known */
 	char		detail[NODE_DETAIL_LEN];
+	uint64		conf_index;		/* the entry that has these members */
 	int			nmembers;
 	NodeMemberStatus members[NODE_MAX_MEMBERS];
 } NodeStatus;

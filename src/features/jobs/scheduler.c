@@ -37,6 +37,7 @@
 
 #include "feature.h"
 #include "features/async/async.h"
+#include "lib/wait_point.h"
 #include "node/node.h"
 #include "features/jobs/fatal_attempts.h"
 #include "features/jobs/job_slots.h"
@@ -113,6 +114,7 @@ do_housekeeping(void)
 {
 	bool		more = true;
 
+	WAIT_POINT("housekeeping");
 	while (more && scheduler_run("SELECT quorum._housekeeping()", 0, NULL, NULL, keep_flag, &more) == NULL)
 		CHECK_FOR_INTERRUPTS();
 }

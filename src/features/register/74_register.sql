@@ -381,6 +381,7 @@ BEGIN
 			RAISE object_not_in_prerequisite_state USING MESSAGE = 'no majority of the voting members answers',
 				DETAIL = 'Nothing was changed.';
 		END IF;
+		PERFORM quorum._register_request_voters(config);
 		-- another proposer was first: let it finish
 		attempt := attempt + 1;
 		PERFORM pg_sleep(random() * least(0.002 * attempt, 0.1));
@@ -388,23 +389,63 @@ BEGIN
 END
 $$;
 
+-- The row as text, whatever the caller's snapshot: acceptors take no part in rounds of an older version.
+CREATE FUNCTION quorum._register_latest_config() RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_register_latest_config' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
 -- The set of voters as this member has applied it. The first operation of all makes it.
 CREATE FUNCTION quorum._register_config_now() RETURNS quorum.register_config
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	config quorum.register_config;
+	config text := quorum._register_latest_config();
 BEGIN
-	SELECT * INTO config FROM quorum.register_config;
-	IF NOT FOUND THEN
-		PERFORM quorum._query_self('SELECT quorum._register_reconfigure()');
-		SELECT * INTO config FROM quorum.register_config;
-		IF NOT FOUND THEN
-			RAISE serialization_failure USING MESSAGE = 'registers were set up after this transaction''s snapshot', HINT = 'Retry.';
-		END IF;
+	IF config IS NULL THEN
+		PERFORM quorum._query_self('SELECT quorum._register_adopt_voters()');
+		config := quorum._register_latest_config();
 	END IF;
-	RETURN config;
+	RETURN config::quorum.register_config;
 END
 $$;
+
+-- Makes the cluster's voters count, unless they do or a change is under way. Asks no acceptor.
+CREATE FUNCTION quorum._register_adopt_voters() RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	-- first, so that the voters are no older; not locked, since the acceptor on this member has to read it
+	config quorum.register_config := (SELECT c FROM quorum.register_config c);
+	voters bigint[] := (SELECT array_agg(node_id ORDER BY node_id) FROM quorum.members WHERE is_voter);
+	cluster uuid := (SELECT cluster_id FROM quorum.status);
+BEGIN
+	IF config IS NULL THEN
+		INSERT INTO quorum.register_config VALUES (1, cluster, 1, voters, voters) ON CONFLICT DO NOTHING;
+	ELSIF config.cluster_id <> cluster THEN		-- force_new_cluster: the others are gone
+		PERFORM quorum._query_self('SELECT quorum._register_take_over()');
+		UPDATE quorum.register_config SET cluster_id = cluster, version = version + 1, old_voters = voters, new_voters = voters
+		WHERE version = config.version;
+	ELSIF config.old_voters = config.new_voters AND config.new_voters <> voters THEN
+		UPDATE quorum.register_config SET version = version + 1, new_voters = voters WHERE version = config.version;
+	ELSE
+		RETURN false;
+	END IF;
+	RETURN true;
+END
+$$;
+
+-- For a proposer that may lack its majority because those voters are out of date. The scheduler can be
+-- busy for long, and this member need not take writes, so the leader is asked. Waits for one round at most.
+CREATE FUNCTION quorum._register_request_voters(config quorum.register_config) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF config.cluster_id <> (SELECT cluster_id FROM quorum.status) OR
+			config.new_voters <> ARRAY(SELECT node_id FROM quorum.members WHERE is_voter ORDER BY node_id) THEN
+		PERFORM quorum._ask_acceptors('SELECT true, node_id, to_jsonb(quorum._register_adopt_voters()) FROM quorum.status WHERE role = ''leader''',
+			ARRAY[node_id], ARRAY[node_id])
+		FROM quorum.members WHERE role = 'leader';
+	END IF;
+END
+$$;
+REVOKE ALL ON FUNCTION quorum._register_latest_config(), quorum._register_adopt_voters(),
+	quorum._register_request_voters(quorum.register_config) FROM PUBLIC;
 
 -- Follows changes of the voters, one transaction a step: (1) both sets count, (2) every
 -- register is accepted by majorities of both, (3) the new set alone counts. True: a step was
@@ -413,40 +454,29 @@ CREATE FUNCTION quorum._register_reconfigure() RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	config quorum.register_config;
-	voters bigint[] := (SELECT array_agg(node_id ORDER BY node_id) FROM quorum.members WHERE is_voter);
-	cluster uuid := (SELECT cluster_id FROM quorum.status);
 	name text;
 	answer record;
 BEGIN
-	-- not locked: the acceptor on this member has to read it, too
-	SELECT * INTO config FROM quorum.register_config;
-	IF NOT FOUND THEN
-		INSERT INTO quorum.register_config VALUES (1, cluster, 1, voters, voters) ON CONFLICT DO NOTHING;
-		RETURN true;
-	ELSIF config.cluster_id <> cluster THEN		-- force_new_cluster: the others are gone
-		PERFORM quorum._query_self('SELECT quorum._register_take_over()');
-		UPDATE quorum.register_config SET cluster_id = cluster, version = version + 1, old_voters = voters, new_voters = voters
-		WHERE version = config.version;
-		RETURN true;
-	ELSIF config.old_voters <> config.new_voters THEN
-		-- once a round of this version has succeeded, none of the former can add a register
-		PERFORM quorum._register_operate(' ', NULL, NULL, NULL, false, current_user);
-		answer := quorum._ask_acceptors('SELECT true, node_id, jsonb_agg(name) FROM quorum.register RIGHT JOIN quorum.status USING (node_id) GROUP BY node_id',
-			config.old_voters, config.new_voters);
-		IF NOT answer.granted THEN
-			RETURN false;
-		END IF;
-		-- a read under both sets
-		FOR name IN SELECT DISTINCT n FROM unnest(answer.states) s, jsonb_array_elements_text(s) n WHERE n IS NOT NULL LOOP
-			PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, current_user);
-		END LOOP;
-		UPDATE quorum.register_config SET version = version + 1, old_voters = new_voters WHERE version = config.version;
-		RETURN true;
-	ELSIF config.new_voters <> voters THEN
-		UPDATE quorum.register_config SET version = version + 1, new_voters = voters WHERE version = config.version;
+	IF quorum._register_adopt_voters() THEN
 		RETURN true;
 	END IF;
-	RETURN false;
+	SELECT * INTO config FROM quorum.register_config WHERE old_voters <> new_voters;
+	IF NOT FOUND THEN
+		RETURN false;
+	END IF;
+	-- once a round of this version has succeeded, none of the former can add a register
+	PERFORM quorum._register_operate(' ', NULL, NULL, NULL, false, current_user);
+	answer := quorum._ask_acceptors('SELECT true, node_id, jsonb_agg(name) FROM quorum.register RIGHT JOIN quorum.status USING (node_id) GROUP BY node_id',
+		config.old_voters, config.new_voters);
+	IF NOT answer.granted THEN
+		RETURN false;
+	END IF;
+	-- a read under both sets
+	FOR name IN SELECT DISTINCT n FROM unnest(answer.states) s, jsonb_array_elements_text(s) n WHERE n IS NOT NULL LOOP
+		PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, current_user);
+	END LOOP;
+	UPDATE quorum.register_config SET version = version + 1, old_voters = new_voters WHERE version = config.version;
+	RETURN true;
 END
 $$;
 

@@ -1,4 +1,4 @@
--- Registers after quorum.force_new_cluster(); called by _register_reconfigure() before the new voters count
+-- Registers after quorum.force_new_cluster(); called by _register_adopt_voters() before the new voters count
 
 -- The node_id under which this data directory has last accepted or promised anything.
 CREATE FUNCTION quorum._register_last_acceptor() RETURNS bigint

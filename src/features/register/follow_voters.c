@@ -31,6 +31,7 @@ registers_follow_voters(int elevel)
 		int			n;
 		MemberAnswer *step = member_query_cluster("pg_quorum query", list_make1(quorum_node_name),
 												  "SELECT quorum._register_reconfigure() OR old_voters <> new_voters "
+												  "OR new_voters <> ARRAY(SELECT node_id FROM quorum.members WHERE is_voter ORDER BY 1) "
 												  "FROM quorum.register_config", REGISTERS_STEP_MS, &n);
 		bool		answered = n == 1 && step->rows != NULL;
 

@@ -39,6 +39,7 @@ PG_FUNCTION_INFO_V1(quorum_register_delete);
 PG_FUNCTION_INFO_V1(quorum_ask_acceptors);
 PG_FUNCTION_INFO_V1(quorum_query_self);
 PG_FUNCTION_INFO_V1(quorum_register_role);
+PG_FUNCTION_INFO_V1(quorum_register_latest_config);
 
 #define ROUND_TIMEOUT_MS	1000
 
@@ -162,6 +163,17 @@ quorum_register_role(PG_FUNCTION_ARGS)
 	if (role == NULL)
 		PG_RETURN_NULL();
 	return DirectFunctionCall1(namein, CStringGetDatum(role));
+}
+
+/* _register_latest_config() - NULL before the first operation */
+Datum
+quorum_register_latest_config(PG_FUNCTION_ARGS)
+{
+	char	   *config = internal_sql_value("SELECT c FROM quorum.register_config c");
+
+	if (config == NULL)
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(cstring_to_text(config));
 }
 
 /* ---------- what users call ---------- */

@@ -158,7 +158,7 @@ admin_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kind,
 					   w->detail[0] ? ": " : "", w->detail);
 		return;
 	}
-	if (kind == NODE_REQ_ALTER)
+	if (kind != NODE_REQ_TRANSFER)
 	{
 		memcpy(&alter, data, sizeof(alter));
 		data = alter.name;
@@ -368,9 +368,13 @@ others_have_majority(Worker *w, const RaftConf *target)
 static bool
 can_do_without(Worker *w, AdminOp *op, const RaftConf *target)
 {
-	if (count_voters(target) == count_voters(raft_conf(w->raft)) || others_have_majority(w, target))
+	if (count_voters(target) == count_voters(raft_conf(w->raft)))
 		return true;
-	if (w->now_us > op->deadline_us - ADMIN_PATIENCE_US + ABSENCE_PATIENCE_US)
+	if (op->change.conf_index != 0 && op->change.conf_index != raft_conf(w->raft)->index)
+		admin_finish(w, op, ERRCODE_T_R_SERIALIZATION_FAILURE, "the members have changed meanwhile");
+	else if (others_have_majority(w, target))
+		return true;
+	else if (w->now_us > op->deadline_us - ADMIN_PATIENCE_US + ABSENCE_PATIENCE_US)
 		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					 "without the vote of member \"%s\" no majority would be left: first start or remove the members "
 					 "that are down, and let those catch up that are in a table sync", op->name);

@@ -248,6 +248,7 @@ status_publish(Worker *w)
 
 		if (leader != NULL)
 			strlcpy(status->leader, leader->name, sizeof(status->leader));
+		status->conf_index = conf->index;
 		status->nmembers = Min(conf->nmembers, NODE_MAX_MEMBERS);
 		for (int i = 0; i < status->nmembers; i++)
 		{

@@ -111,6 +111,7 @@ static const MessageField admin_fields[] = {
 	INT_FIELD(WireAdmin, change.kind),
 	INT_FIELD(WireAdmin, change.priority),
 	TEXT_FIELD(WireAdmin, change.zone),
+	INT_FIELD(WireAdmin, change.conf_index),
 };
 
 static const MessageField admin_reply_fields[] = {

@@ -201,7 +201,7 @@ typedef struct WireAdmin
 	uint32		kind;			/* AdminKind */
 	char		name[NODE_NAME_LEN];
 	char		address[NODE_ADDRESS_LEN];
-	MemberChange change;		/* ADMIN_ALTER */
+	MemberChange change;		/* ADMIN_ALTER, ADMIN_REMOVE */
 } WireAdmin;
 
 typedef struct WireAdminReply
