@@ -69,6 +69,7 @@ typedef enum TableEvent
 	TABLES_SYNCED,				/* all were replaced by a table sync; no relid */
 	TABLES_OPENED,				/* the apply worker reads ours, first before this
 								 * server acts as a member; no relid */
+	TABLES_RELEASED,			/* the last member leaves; no relid */
 	TABLES_OF_NEW_CLUSTER		/* in its founder; a crash may repeat it; no relid */
 } TableEvent;
 
@@ -202,10 +203,10 @@ typedef struct Feature
 	bool		(*has_file_of_other_version) (char *reason, Size size);
 
 	/*
-	 * In a session, after a join and before a voter goes. Returns once the feature
-	 * counts the current voters only, or reports at elevel that it cannot.
+	 * In a session, after a join (NULL) and before that member loses its vote. Returns
+	 * once the feature counts the current voters only, or can do without that member.
 	 */
-	void		(*follow_voters) (int elevel);
+	void		(*follow_voters) (const char *leaving);
 
 	/* In the maintenance worker, outside a transaction; may wait for the disk. */
 	void		(*maintain) (void);

@@ -371,7 +371,7 @@ request_loss_of_vote(NodeRequestKind kind, NodeAlterRequest *request)
 		if (node_has_quorum() && status->conf_index != request->change.conf_index)
 		{
 			request->change.conf_index = status->conf_index;
-			FEATURES_CALL(follow_voters, WARNING);
+			FEATURES_CALL(follow_voters, request->name);
 			WAIT_POINT("voters-followed");
 			polls = 0;
 		}

@@ -24,6 +24,7 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
+#include "feature.h"
 #include "membership/leave_cluster.h"
 #include "membership/tablesync/tablesync.h"
 #include "prepared/prepared_table.h"
@@ -161,6 +162,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 				 errhint("Finish them with COMMIT PREPARED or ROLLBACK PREPARED.")));
 	release_tables();
 	clear_cluster_state();
+	FEATURES_CALL(table_event, TABLES_RELEASED, InvalidOid);
 	if (!has_left)
 		node_dissolve();
 	PG_RETURN_VOID();

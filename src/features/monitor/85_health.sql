@@ -232,7 +232,7 @@ WITH s AS MATERIALIZED (
 		'Its server log says why. Most likely its max_prepared_transactions is too low: raise that, and restart it.'
 	FROM m, quorum._failed_prepares(node_id) failed WHERE reachable AND failed > 0
 	UNION ALL
-	SELECT 10, 'registers', node_name, 'warning', 'since its start, it has not compared its registers with those of all voting members',
+	SELECT 10, 'registers', node_name, 'warning', 'since its start or join, it has not compared its registers with those of all voting members',
 		'That takes seconds, if all are running and it can log in to their SQL ports. Otherwise see its server log.'
 	FROM m WHERE reachable AND quorum._registers_unchecked(node_id) AND EXISTS (TABLE quorum.register_config)
 	UNION ALL

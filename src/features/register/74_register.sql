@@ -502,6 +502,9 @@ BEGIN
 	PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, current_user, 'rewrite')
 	FROM unnest(states) s, jsonb_each(s->'accepted') e(name, a)
 	GROUP BY name HAVING bool_or(a->1 > '0') AND (count(*) < cardinality(states) OR count(DISTINCT a) > 1);
+	-- what it has under former ids must not come back with quorum.force_new_cluster()
+	DELETE FROM quorum.register r USING quorum.status s JOIN quorum.register_config USING (cluster_id)
+	WHERE r.node_id <> s.node_id AND voters = (SELECT count(*) FROM quorum.members WHERE is_voter);
 	RETURN voters;
 END
 $$;

@@ -11,6 +11,6 @@
 #include "postgres.h"
 
 /* Feature.follow_voters */
-extern void registers_follow_voters(int elevel);
+extern void registers_follow_voters(const char *leaving);
 
 #endif							/* PGQ_FOLLOW_VOTERS_H */

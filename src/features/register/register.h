@@ -13,6 +13,9 @@
 /* May that member's acceptor have forgotten something? */
 extern bool register_is_unchecked(const NodeStatus *status, int64 member);
 
+/* Have this member compare its registers, as after a start. */
+extern void register_check_again(void);
+
 /* In the scheduler, outside a transaction. True: call it again soon. */
 extern bool register_check_iteration(void);
 

@@ -25,7 +25,9 @@
 #include "feature.h"
 #include "features/register/follow_voters.h"
 #include "features/register/register.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
+#include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/version.h"
 
@@ -53,6 +55,12 @@ quorum_registers_unchecked(PG_FUNCTION_ARGS)
 	PG_RETURN_BOOL(register_is_unchecked(node_status(), PG_GETARG_INT64(0)));
 }
 
+void
+register_check_again(void)
+{
+	pg_atomic_write_u32(is_unchecked, 1);
+}
+
 static void
 check_registers(void)
 {
@@ -71,9 +79,8 @@ register_check_main(Datum arg)
 
 /* How many members we can ask; 0 until we have caught up, and so know whether there are registers. */
 static int
-count_askable(void)
+count_askable(uint64 *goal)
 {
-	static uint64 goal = 0;
 	const NodeStatus *status;
 	uint64		highest = node_known_commit_index();
 	uint64		least;
@@ -88,15 +95,16 @@ count_askable(void)
 			count++;
 			highest = Max(highest, m->applied_index);
 		}
-	if (goal == 0 && count >= Min(status->nmembers, 2))
-		goal = highest;
-	return goal != 0 && node_applied_index() >= goal ? count : 0;
+	if (*goal == 0 && count >= Min(status->nmembers, 2))
+		*goal = highest;
+	return *goal != 0 && node_applied_index() >= *goal ? count : 0;
 }
 
 bool
 register_check_iteration(void)
 {
 	static BackgroundWorkerHandle *handle = NULL;
+	static uint64 goal = 0;
 	static int	asked = 0;
 	static int64 pause_us = 0;
 	static int64 next_us = 0;
@@ -105,7 +113,11 @@ register_check_iteration(void)
 	int			askable;
 
 	if (pg_atomic_read_u32(is_unchecked) == 0)
+	{
+		goal = 0;
+		asked = 0;
 		return false;
+	}
 	if (handle != NULL)
 	{
 		if (GetBackgroundWorkerPid(handle, &pid) != BGWH_STOPPED)
@@ -113,7 +125,7 @@ register_check_iteration(void)
 		pfree(handle);
 		handle = NULL;
 	}
-	askable = count_askable();
+	askable = count_askable(&goal);
 	if (askable == 0 || (askable == asked && node_monotonic_us() < next_us))
 		return true;
 	if (!catalog_version_at_least(PGQ_V1_2) ||
@@ -154,9 +166,25 @@ fill_report(NodeReport *report)
 	report->registers_unchecked = pg_atomic_read_u32(is_unchecked);
 }
 
+/* The acceptor's rows are kept by node id, and the next cluster of this server may give it the same one. */
+static void
+table_event(TableEvent event, Oid relid)
+{
+	static const char *const tables[] = {"register", "register_floor"};
+
+	for (int i = 0; event == TABLES_RELEASED && i < lengthof(tables); i++)
+	{
+		Oid			table = relid_by_name("quorum", tables[i]);
+
+		if (OidIsValid(table))
+			(void) internal_sql_delete_rows(table, ExclusiveLock);
+	}
+}
+
 const Feature register_feature = {
 	.shmem_size = shmem_size,
 	.shmem_init = shmem_init,
+	.table_event = table_event,
 	.fill_report = fill_report,
 	.follow_voters = registers_follow_voters,
 };

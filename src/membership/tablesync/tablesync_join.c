@@ -251,7 +251,7 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 		check_first(&sql, kind);
 	node_join(address, token, replace, kind);
 	wait_until_voter();
-	FEATURES_CALL(follow_voters, ERROR);
+	FEATURES_CALL(follow_voters, NULL);
 	error_context_stack = hider.previous;
 	PG_RETURN_VOID();
 }

@@ -947,8 +947,13 @@ admin_confirm_removal(Worker *w)
 	{
 		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
 
-		if (op->kind == ADMIN_REMOVE && op->tried)
+		if (op->kind != ADMIN_REMOVE || !op->tried)
+			continue;
+		if (strcmp(op->name, quorum_node_name) == 0)
 			admin_finish(w, op, 0, "%s", "");
+		else if (op->origin == ADMIN_FROM_SESSION)
+			admin_finish(w, op, ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN,
+						 "this member was removed before it learned whether member \"%s\" is: see quorum.members on another one", op->name);
 	}
 }
 

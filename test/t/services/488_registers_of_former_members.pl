@@ -1,0 +1,46 @@
+# What a server's registers are after it has left, returned, gone on alone, and joined another cluster.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+
+sub get { return $_[0]->safe_psql($db, "SELECT * FROM quorum.register_get('$_[1]')"); }
+
+sub leave
+{
+	my ($node) = @_;
+
+	$node->safe_psql($db, 'SELECT quorum.leave_cluster()');
+	$node->poll_query_until($db, q(SELECT role = 'removed' FROM quorum.status)) or die 'it is still a member';
+}
+
+my $other = QuorumCluster->new(nodes => 1, prefix => 'other')->found;
+my ($founder) = $other->nodes;
+$founder->safe_psql($db, q(SELECT quorum.register_set('k', '"own"')));
+
+my $c = QuorumCluster->new(nodes => 2)->found;
+my ($n1, $n2) = $c->nodes;
+$n2->safe_psql($db, q(SELECT quorum.register_set('k', '"foreign"'), quorum.register_set('deleted', '1')));
+leave($n1);
+$n2->safe_psql($db, q(SELECT quorum.register_delete('deleted'), quorum.register_delete('k')));
+$n1->safe_psql($db, $c->join_sql($n2) =~ s/\)\s*;?\s*$/, kind => 'read_only')/r);
+$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.register WHERE version > 0', 0, 'a member that returns forgets its former values');
+
+leave($n1);
+$n2->safe_psql($db, q(SELECT quorum.register_set('k', '"foreign"')));
+$n1->safe_psql($db, $c->join_sql($n2) =~ s/\)\s*;?\s*$/, kind => 'read_only')/r);
+$c->comes_to_be($n1, 'SELECT name FROM quorum.register WHERE version > 0', 'k', 'and gets the current ones, though no majority needs it');
+leave($n1);
+$n1->safe_psql($db, 'SELECT quorum.force_new_cluster()');
+is(get($n1, 'k') . ' ' . get($n1, 'deleted'), '"foreign"|1 |0', 'with which it goes on alone');
+
+$n2->safe_psql($db, 'SELECT quorum.leave_cluster()');
+$n2->safe_psql($db, $other->join_sql($founder));
+is($n2->safe_psql($db, 'SELECT node_id FROM quorum.status'), 2, 'the last member of a cluster gets the same id in another');
+is(get($founder, 'k'), '"own"|1', 'and brings no value along');
+
+done_testing();
