@@ -484,7 +484,7 @@ on_raft(Worker *w, uint32 from, TpMessage *tp_msg)
 	 */
 	if (msg.from != from || peer == NULL || !history_admits(w, peer, &msg) ||
 		clock_observe(to_hlc(msg.timestamp), from, NULL) == CLOCK_TOO_FAR_AHEAD ||
-		(msg.type == RAFT_MSG_TIMEOUT_NOW && !worker_may_campaign(w)) ||
+		(msg.type == RAFT_MSG_TIMEOUT_NOW && (!worker_may_campaign(w) || clock_is_fenced(NULL, 0))) ||
 		(asks_for_vote && (w->nonvoting_until_us != 0 || (w->recovering && !raft_is_recovering(w->raft)))))
 	{
 		raft_msg_free(&msg);

@@ -189,6 +189,9 @@ sub follower_off
 	$c->fault($off, clock => $seconds * 1_000_000);
 	near_true_time($off, "$what, with the first tick after it");
 	$c->wait_until("$what: " . $off->name . ' fences itself', sub { clock_of($off, 'fenced') eq 't' });
+	my $now = $c->leader;
+	isnt(($c->try_sql($leader, sprintf("SELECT quorum.transfer_leadership('%s')", $off->name)))[0], '', "$what: leadership cannot be given to it")
+	  if $now && $now->name eq $leader->name;
 	like(clock_of($off, 'detail'), qr/quorum\.max_clock_offset/, "$what: clock_status says why");
 	ok($c->log_matches($off, qr/this server's clock differs from a majority/), "$what: its log says so");
 	for my $node ($leader, $other)
@@ -202,9 +205,6 @@ sub follower_off
 	near_true_time($off, $what);
 	write_on($off, $what);
 	sees($_, $what) for $leader, $other;
-	my $now = $c->leader;
-	isnt(($c->try_sql($leader, sprintf("SELECT quorum.transfer_leadership('%s')", $off->name)))[0], '', "$what: leadership cannot be given to it")
-	  if $now && $now->name eq $leader->name;
 	isnt($c->wait_for_leader->name, $off->name, "$what: it does not lead");
 	$c->no_fault($off, 'clock');
 	$c->wait_until("$what: right again, " . $off->name . ' is not fenced', sub { clock_of($off, 'fenced') eq 'f' });
