@@ -203,8 +203,9 @@ typedef struct Feature
 	bool		(*has_file_of_other_version) (char *reason, Size size);
 
 	/*
-	 * In a session, after a join (NULL) and before that member loses its vote. Returns
-	 * once the feature counts the current voters only, or can do without that member.
+	 * In a session, before that member loses its vote, after this one has joined (NULL), or
+	 * after any has got a vote (""). Returns once the feature counts the current voters only,
+	 * or has warned that it does not and can do without that member.
 	 */
 	void		(*follow_voters) (const char *leaving);
 

@@ -436,6 +436,27 @@ read_change(FunctionCallInfo fcinfo)
 	return change;
 }
 
+static bool
+is_about_to_vote(const char *name)
+{
+	NodeStatus *status = node_status();
+	bool		found = false;
+
+	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+		found |= strcmp(m->name, name) == 0 && m->is_learner && m->reachable;
+	pfree(status);
+	return found;
+}
+
+/* The caller may take another member down next. One that is far behind gets its vote in the background. */
+static void
+follow_gain_of_vote(const char *name)
+{
+	for (int polls = 0; polls < CONF_MAX_POLLS && is_about_to_vote(name); polls++)
+		node_pause(CONF_POLL_MS);
+	FEATURES_CALL(follow_voters, "");
+}
+
 /* quorum.alter_member(name, priority, zone, kind) */
 Datum
 quorum_alter_member(PG_FUNCTION_ARGS)
@@ -456,6 +477,8 @@ quorum_alter_member(PG_FUNCTION_ARGS)
 
 	/* This member need not be in the majority that has the change; the caller expects to see it. */
 	(void) node_catch_up_briefly();
+	if ((request.change.what & ALTERS_KIND) != 0 && request.change.kind == RAFT_KIND_DATA)
+		follow_gain_of_vote(request.name);
 	PG_RETURN_VOID();
 }
 

@@ -17,6 +17,11 @@ RETURN left(encode(sha256(convert_to(op, getdatabaseencoding())), 'base64'), 20)
 CREATE FUNCTION quorum._register_role(tag name) RETURNS name
 AS 'MODULE_PATHNAME', 'quorum_register_role' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
 
+-- Does that answer come from a change of the calling transaction, which may be rolled back?
+CREATE FUNCTION quorum._register_tag_is_passing(tag name) RETURNS boolean
+AS 'MODULE_PATHNAME', 'quorum_register_tag_is_passing' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
+REVOKE ALL ON FUNCTION quorum._register_tag_is_passing(name) FROM PUBLIC;
+
 -- n counts on when the register is deleted, while versions begin again. A row without an id has
 -- the highest n and version among the forgotten operations of its kind. From version 1.2 on,
 -- the tag of its caller follows the 20 characters of a named operation's id.

@@ -318,6 +318,11 @@ BEGIN
 			WHERE s->'version' = '0' OR NOT EXISTS (SELECT FROM unnest(answer.states) other
 				WHERE (other->>'deleted_before')::timestamptz > quorum.hlc_physical((s->>'accepted')::quorum.hlc))
 			ORDER BY (s->>'accepted')::quorum.hlc DESC NULLS LAST LIMIT 1;
+			owner := best->>'owner';
+			IF best->'version' > '0' AND quorum._register_tag_is_passing(owner) AND quorum._register_role(owner) IS NULL THEN
+				RAISE object_in_use USING MESSAGE = format('register "%s" cannot be used in this transaction', name),
+					DETAIL = 'The transaction has dropped it, and a rollback would not bring it back.', HINT = 'Commit it first.';
+			END IF;
 			best := quorum._register_unless_dropped(best);
 			value := nullif(best->'value', 'null'); version := best->'version'; ops := best->'ops';
 			owner := CASE WHEN version > 0 THEN best->>'owner' ELSE caller END;

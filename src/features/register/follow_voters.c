@@ -39,7 +39,8 @@ give_up(const char *leaving, const char *cause)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("member \"%s\" is needed until the registers are carried over to the current voters", leaving),
 				 cause != NULL ? errdetail_internal("%s", cause) : 0,
-				 errhint("Let the members log in to each other's SQL ports, and repeat the call.")));
+				 errhint("Let the members log in to each other's SQL ports, and repeat the call. "
+						 "If that member is lost, stop all but one, and call quorum.force_new_cluster there.")));
 	ereport(leaving == NULL ? ERROR : WARNING,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("gave up waiting until the registers are carried over to the current voters"),

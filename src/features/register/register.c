@@ -39,6 +39,7 @@ PG_FUNCTION_INFO_V1(quorum_register_delete);
 PG_FUNCTION_INFO_V1(quorum_ask_acceptors);
 PG_FUNCTION_INFO_V1(quorum_query_self);
 PG_FUNCTION_INFO_V1(quorum_register_role);
+PG_FUNCTION_INFO_V1(quorum_register_tag_is_passing);
 PG_FUNCTION_INFO_V1(quorum_register_latest_config);
 
 #define ROUND_TIMEOUT_MS	1000
@@ -163,6 +164,12 @@ quorum_register_role(PG_FUNCTION_ARGS)
 	if (role == NULL)
 		PG_RETURN_NULL();
 	return DirectFunctionCall1(namein, CStringGetDatum(role));
+}
+
+Datum
+quorum_register_tag_is_passing(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_BOOL(role_tag_is_passing(NameStr(*PG_GETARG_NAME(0))));
 }
 
 /* _register_latest_config() - NULL before the first operation */

@@ -11,7 +11,7 @@ CREATE FUNCTION quorum._register_tags() RETURNS SETOF name
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT owner FROM (
 		SELECT DISTINCT ON (r.name) r.owner, r.is_set
-		FROM quorum.register_config c,
+		FROM CAST(quorum._register_latest_config() AS quorum.register_config) c,
 			quorum._ask_acceptors('SELECT true, node_id, jsonb_agg(jsonb_build_object(''name'', name, ''accepted'', accepted, ''owner'', owner,
 				''is_set'', version > 0)) FROM quorum.register RIGHT JOIN quorum.status USING (node_id) GROUP BY node_id',
 				c.old_voters, c.new_voters) a,

@@ -20,6 +20,9 @@ extern const char *role_tag(const char *role);
 /* The same for something new, which outlasts a rollback: ERROR if this transaction has changed the tag. */
 extern const char *role_committed_tag(const char *role);
 
+/* Has this transaction dropped or given away what has this tag? */
+extern bool role_tag_is_passing(const char *tag);
+
 /* The tag that takes the place of this one when it is retired. */
 extern const char *role_tag_after(const char *tag);
 

@@ -106,6 +106,19 @@ role_committed_tag(const char *role)
 	return tag;
 }
 
+bool
+role_tag_is_passing(const char *tag)
+{
+	Relation	rel = open_retired();
+	bool		by_us = false;
+
+	if (rel == NULL)
+		return false;
+	(void) is_retired(rel, tag, &by_us);
+	table_close(rel, AccessShareLock);
+	return by_us;
+}
+
 uint64
 role_tag_hash(const char *tag)
 {

@@ -1,5 +1,5 @@
-# Registers while voters go: in each way, one after the other and two at once. Housekeeping,
-# which follows the voters in the background, is held up throughout.
+# Registers while voters come and go: in each way, one after the other, two at once, and within a
+# transaction. Housekeeping, which follows the voters in the background, is held up throughout.
 use strict;
 use warnings;
 
@@ -90,11 +90,33 @@ for ([qw(removed one)], [qw(left all)], [qw(read-only all)])
 }
 
 {
-	my $c = QuorumCluster->new(nodes => 1)->found;
-	my $session = PlainSession->new($c->wait_for_leader);
+	my ($c, $leader, @others) = cluster_with_register('all');
 
+	succeeds(takes_vote('read-only', $leader, $_), 'a member becomes read-only') for @others;
+	$leader->safe_psql($db, 'SELECT quorum._register_reconfigure()') for 1 .. 2;
+	$c->settle;
+	$leader->safe_psql($db, sprintf q(SELECT quorum.alter_member('%s', kind => 'data')), $_->name) for @others;
+	$c->comes_to_be($_, 'SELECT bool_and(is_voter) FROM quorum.members', 't', 'and votes again') for @others;
+	$c->kill9($leader);
+	$c->wait_for_leader;
+	reads(PlainSession->new($others[0]), 'the registers can then do without the voter that was alone');
+	$_->stop('immediate') for @others;
+}
+
+{
+	my $c = QuorumCluster->new(nodes => 1)->found;
+	my ($session, $early) = map { PlainSession->new($c->wait_for_leader) } 1 .. 2;
+
+	$session->must($_) for 'CREATE ROLE owner', 'SET ROLE owner';
+	$early->must('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
 	$session->run(q(BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT quorum.register_set('r', '7')));
 	reads($session, "a cluster's first register can be set under SERIALIZABLE");
+	$session->run('COMMIT');
+	is($early->run('DROP ROLE owner')->{state}, '2BP01', 'DROP ROLE sees it under an older snapshot');
+	is($early->run(q(ROLLBACK; BEGIN; DROP OWNED BY owner; SELECT quorum.register_cas('r', 0, '5')))->{state}, '55006',
+		'a transaction that has dropped it cannot replace it');
+	$early->must('ROLLBACK');
+	reads($session, 'so it is there after a rollback');
 }
 
 done_testing();
