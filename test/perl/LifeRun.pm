@@ -18,6 +18,7 @@ use File::Basename;
 use File::Path qw(rmtree);
 use LifeClients;
 use List::Util qw(first shuffle uniq);
+use PlainSession;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -276,6 +277,23 @@ sub removed
 		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') }, $self->old_server_was_outside($node));
 }
 
+# All others are removed by calls that are made at once, and join again. The other event hits the one that stays.
+sub deserted
+{
+	my ($self, $node) = @_;
+	my @others = $self->{cluster}->others($node);
+	my $remove_all = sub {
+		my @calls = map { PlainSession->new($node) } @others;
+
+		$_->{is_touched} = 1 for @others;
+		$calls[$_]->post(sprintf q(SELECT quorum.remove_member('%s')), $others[$_]->name) for keys @others;
+		$_->result($PATIENCE_S) for @calls;
+		return !grep { !$self->holds($_, q(role = 'removed' FROM quorum.status)) } @others;
+	};
+
+	return ($remove_all, $PEAK, $self->awhile, map { my $other = $_; sub { $self->rejoin($other, 'false') } } @others);
+}
+
 sub backup
 {
 	my ($self, $node) = @_;
@@ -456,6 +474,7 @@ my %EVENTS = (
 	switched => { needs_tables => 1, is_new => 1 },
 	damaged => { needs_tables => 1, first => 1 },
 	unindexed => { needs_tables => 1, first => 1 },
+	deserted => { needs_tables => 1, first => 1 },
 	forced => { needs_tables => 1, first => 1 },
 	diverged => { needs_tables => 1, first => 1 },
 	upgraded => { first => 1 });
@@ -468,7 +487,7 @@ sub can_meet
 	my ($self, $one, $other) = @_;
 
 	return 0 if $EVENTS{$other}{first} || ($self->{is_old} && $EVENTS{$other}{is_new});
-	return $EVENTS{$other}{mild} && $other !~ /partitioned|hung/ if $one eq 'forced';
+	return $EVENTS{$other}{mild} && $other !~ /partitioned|hung/ if $one =~ /forced|deserted/;
 	return $EVENTS{$other}{mild} && $other ne 'hung' if $one eq 'diverged';
 	return $EVENTS{$other}{mild} if $one eq 'damaged' && $self->{witness};
 	return $self->{cluster}->nodes > 3 || !$EVENTS{$one}{takes_vote} || !$EVENTS{$other}{takes_vote};
@@ -486,7 +505,7 @@ sub draw_events
 	$_->{is_touched} = 0 for $c->nodes;
 	for my $name (@names)
 	{
-		push @nodes, @nodes && $names[0] eq 'forced' ? $nodes[0] : pick(grep { !$_->{is_touched} } $EVENTS{$name}{needs_tables} ? $self->data_nodes : $c->nodes);
+		push @nodes, @nodes && $names[0] =~ /forced|deserted/ ? $nodes[0] : pick(grep { !$_->{is_touched} } $EVENTS{$name}{needs_tables} ? $self->data_nodes : $c->nodes);
 		$nodes[-1]{is_touched} = 1;
 	}
 	$self->{is_mild} = grep { $EVENTS{$_}{mild} } @names;
