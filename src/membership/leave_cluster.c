@@ -37,22 +37,17 @@
 
 PG_FUNCTION_INFO_V1(quorum_leave_cluster);
 
+/* Also those that are newer than our snapshot, or are created while we wait for the lock of one. */
 static void
 release_tables(void)
 {
 	SavedRole	saved;
-	uint32	   *ids;
-	uint64		n;
+	const char *id = "-1";
 
 	internal_sql_begin(&saved);
-	internal_sql_run("SELECT table_id::text FROM quorum.replicated_table WHERE relid IS NOT NULL ORDER BY table_id",
-					 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	n = SPI_processed;
-	ids = palloc_array(uint32, n + 1);
-	for (uint64 i = 0; i < n; i++)
-		ids[i] = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
-	for (uint64 i = 0; i < n; i++)
-		table_command_remove_here(ids[i]);
+	while ((id = internal_sql_value("SELECT min(table_id) FROM quorum.replicated_table WHERE relid IS NOT NULL AND table_id > $1::bigint",
+									SQL_TEXT(id))) != NULL)
+		table_command_remove_here((uint32) strtoul(id, NULL, 10));
 	internal_sql_end(&saved);
 }
 

@@ -412,7 +412,7 @@ BEGIN
 END
 $$;
 
--- Makes the cluster's voters count, unless they do or a change is under way. Asks no acceptor.
+-- Makes the cluster's voters count, unless they do or a change is under way. Reads no register.
 CREATE FUNCTION quorum._register_adopt_voters() RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -424,7 +424,13 @@ BEGIN
 	IF config IS NULL THEN
 		INSERT INTO quorum.register_config VALUES (1, cluster, 1, voters, voters) ON CONFLICT DO NOTHING;
 	ELSIF config.cluster_id <> cluster THEN		-- force_new_cluster: the others are gone
-		PERFORM quorum._query_self('SELECT quorum._register_take_over()');
+		voters := ARRAY(SELECT min(node_id) FROM quorum.members);	-- any other has joined since, without values
+		IF voters[1] = node_id FROM quorum.status THEN		-- without a round's time limit
+			PERFORM quorum._query_self('SELECT quorum._register_take_over()');
+		ELSIF NOT granted FROM quorum._ask_acceptors(format('SELECT true, node_id, to_jsonb(quorum._register_take_over()::text)
+				FROM quorum.status WHERE node_id = %s', voters[1]), voters, voters) THEN
+			RETURN false;
+		END IF;
 		UPDATE quorum.register_config SET cluster_id = cluster, version = version + 1, old_voters = voters, new_voters = voters
 		WHERE version = config.version;
 	ELSIF config.old_voters = config.new_voters AND config.new_voters <> voters THEN
@@ -465,7 +471,7 @@ BEGIN
 	IF quorum._register_adopt_voters() THEN
 		RETURN true;
 	END IF;
-	SELECT * INTO config FROM quorum.register_config WHERE old_voters <> new_voters;
+	SELECT * INTO config FROM quorum.register_config WHERE old_voters <> new_voters AND cluster_id = (SELECT cluster_id FROM quorum.status);
 	IF NOT FOUND THEN
 		RETURN false;
 	END IF;

@@ -48,25 +48,20 @@ give_up(const char *leaving, const char *cause)
 			 errhint("It continues in the background, and needs half of the former voters; see quorum.members.")));
 }
 
-void
-registers_follow_voters(const char *leaving)
+static void
+carry_over(const char *leaving)
 {
 	int64		deadline_us = node_monotonic_us() + REGISTERS_PATIENCE_US;
-	Oid			config = relid_by_name("quorum", "register_config");
-	bool		in_use = OidIsValid(config) && internal_sql_has_rows(config);
 	int			attempts = 0;
 
-	/* The steps leave a new member without the values that a majority has anyway. */
-	if (in_use && leaving == NULL)
-		register_check_again();
-
 	/* Each step is a transaction. The leader takes the same ones, and may be first. */
-	while (in_use)
+	for (;;)
 	{
 		int			n;
 		MemberAnswer *step = member_query_cluster("pg_quorum query", list_make1(quorum_node_name),
 												  "SELECT quorum._register_reconfigure() OR old_voters <> new_voters "
 												  "OR new_voters <> ARRAY(SELECT node_id FROM quorum.members WHERE is_voter ORDER BY 1) "
+												  "OR cluster_id <> (SELECT cluster_id FROM quorum.status) "
 												  "FROM quorum.register_config", REGISTERS_STEP_MS, &n);
 		bool		answered = n == 1 && step->rows != NULL;
 
@@ -79,4 +74,18 @@ registers_follow_voters(const char *leaving)
 		}
 		node_pause(10L);
 	}
+}
+
+void
+registers_follow_voters(const char *leaving)
+{
+	Oid			config = relid_by_name("quorum", "register_config");
+
+	if (!OidIsValid(config) || !internal_sql_has_rows(config))
+		return;
+	carry_over(leaving);
+
+	/* That leaves a new member without the values that a majority has anyway. */
+	if (leaving == NULL)
+		register_check_again(node_monotonic_us() + REGISTERS_PATIENCE_US);
 }

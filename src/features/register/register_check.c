@@ -56,9 +56,12 @@ quorum_registers_unchecked(PG_FUNCTION_ARGS)
 }
 
 void
-register_check_again(void)
+register_check_again(int64 deadline_us)
 {
 	pg_atomic_write_u32(is_unchecked, 1);
+	while (pg_atomic_read_u32(is_unchecked) != 0 && node_monotonic_us() < deadline_us &&
+		   internal_sql_value("SELECT 1 FROM quorum.members WHERE NOT reachable") == NULL)
+		node_pause(50L);
 }
 
 static void

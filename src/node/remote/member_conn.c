@@ -757,7 +757,11 @@ member_connect_self(void)
 		node_pause(10L);
 	}
 	node_require_member();
-	elog(ERROR, "this server is not among the members");
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this server is not among the members"),
+			 errdetail("Its removal is under way."),
+			 errhint("Use another member.")));
 }
 
 static bool

@@ -104,6 +104,21 @@ for ([qw(removed one)], [qw(left all)], [qw(read-only all)])
 }
 
 {
+	my ($c, $survivor, @lost) = cluster_with_register('all');
+	my $new = $c->add_node;
+
+	$c->kill9($_) for @lost;
+	$c->hold_at($new, 'housekeeping');
+	$new->start;
+	$new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+	$c->wait_until('a new cluster is forced', sub { ($c->try_sql($survivor, 'SELECT quorum.force_new_cluster()'))[0] eq '' });
+	$new->safe_psql($db, $c->join_sql($survivor));
+	succeeds(takes_vote('left', $new, $survivor), 'a forced member leaves as soon as another has joined');
+	reads(PlainSession->new($new), 'that one has the register');
+	$_->stop('immediate') for $survivor, $new;
+}
+
+{
 	my $c = QuorumCluster->new(nodes => 1)->found;
 	my ($session, $early) = map { PlainSession->new($c->wait_for_leader) } 1 .. 2;
 

@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use PlainSession;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -33,7 +34,7 @@ $c->comes_to_be($n1, 'SELECT count(*) FROM quorum.register WHERE version > 0', 0
 leave($n1);
 $n2->safe_psql($db, q(SELECT quorum.register_set('k', '"foreign"')));
 $n1->safe_psql($db, $c->join_sql($n2) =~ s/\)\s*;?\s*$/, kind => 'read_only')/r);
-$c->comes_to_be($n1, 'SELECT name FROM quorum.register WHERE version > 0', 'k', 'and gets the current ones, though no majority needs it');
+is($n1->safe_psql($db, 'SELECT name FROM quorum.register WHERE version > 0'), 'k', 'and has the current ones after its join, though no majority needs it');
 leave($n1);
 $n1->safe_psql($db, 'SELECT quorum.force_new_cluster()');
 is(get($n1, 'k') . ' ' . get($n1, 'deleted'), '"foreign"|1 |0', 'with which it goes on alone');
@@ -42,5 +43,11 @@ $n2->safe_psql($db, 'SELECT quorum.leave_cluster()');
 $n2->safe_psql($db, $other->join_sql($founder));
 is($n2->safe_psql($db, 'SELECT node_id FROM quorum.status'), 2, 'the last member of a cluster gets the same id in another');
 is(get($founder, 'k'), '"own"|1', 'and brings no value along');
+
+my $early = PlainSession->new($n1);
+$early->must('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+$n1->safe_psql($db, 'CREATE TABLE late (id int PRIMARY KEY)');
+$early->must('SELECT quorum.leave_cluster(); COMMIT');
+is($early->run('DROP EXTENSION pg_quorum')->{error}, '', 'the last member also releases a table that is newer than its snapshot');
 
 done_testing();
