@@ -31,7 +31,7 @@ BEGIN
 	FROM (
 		SELECT DISTINCT ON (name) * FROM (
 			SELECT r.* FROM unnest(states) s, jsonb_populate_recordset(NULL::quorum.register, s) r
-			UNION ALL SELECT * FROM quorum.register WHERE NOT granted AND node_id = (SELECT quorum._register_last_acceptor())) known
+			UNION ALL SELECT * FROM quorum._register_last_rows() WHERE NOT granted) known
 		ORDER BY name, accepted DESC NULLS LAST) newest, quorum._tag_owner(owner) role
 	WHERE version > 0 AND role IS NOT NULL;
 END

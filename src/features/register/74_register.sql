@@ -43,6 +43,7 @@ INSERT INTO quorum._local_table VALUES ('quorum._register_census');
 -- Whose majority counts: node_ids of the voters. While they change there are two sets, and
 -- a round needs a majority of the new one and half of the old one. A replicated table, so all members pass through the
 -- same versions; an acceptor takes part only in rounds of the version that it has applied.
+-- After quorum.force_new_cluster() it takes part in none until the ids are those of the new cluster.
 CREATE TABLE quorum.register_config (
 	id integer PRIMARY KEY DEFAULT 1 CHECK (id = 1),
 	cluster_id uuid NOT NULL,
@@ -74,7 +75,7 @@ COMMENT ON COLUMN quorum.registers.accepted_at IS 'time of the ballot that wrote
 -- so once a majority has applied it, no round of the former one can still succeed.
 CREATE FUNCTION quorum._register_config_is(config bigint) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT version = config FROM quorum.register_config FOR SHARE
+	SELECT version = config AND cluster_id = (SELECT s.cluster_id FROM quorum.status s) FROM quorum.register_config FOR SHARE
 $$;
 
 -- The lock keeps the floor from rising before this transaction has ended.
@@ -110,7 +111,7 @@ $$;
 -- What was accepted here, without a promise.
 CREATE FUNCTION quorum._register_read(name text, config bigint, OUT ok boolean, OUT node_id bigint, OUT state jsonb)
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT c.version = config, s.node_id, coalesce(to_jsonb(r), '{"accepted": null, "value": null, "version": 0}')
+	SELECT c.version = config AND c.cluster_id = s.cluster_id, s.node_id, coalesce(to_jsonb(r), '{"accepted": null, "value": null, "version": 0}')
 	FROM quorum.register_config c, quorum.status s LEFT JOIN quorum.register r ON r.node_id = s.node_id AND r.name = $1
 $$;
 

@@ -8,6 +8,16 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 REVOKE ALL ON FUNCTION quorum._register_last_acceptor() FROM PUBLIC;
 
+-- The newest row of each register. Those of former ids fill in for a member that has yet to get all
+-- values after its join. But once it has taken part in a purge, they may be of deleted registers.
+CREATE FUNCTION quorum._register_last_rows() RETURNS SETOF quorum.register
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT DISTINCT ON (name) r.* FROM quorum.register r, quorum._register_last_acceptor() latest
+	WHERE node_id = latest OR NOT EXISTS (SELECT FROM quorum.register_floor f WHERE f.node_id = latest)
+	ORDER BY name, accepted DESC NULLS LAST
+$$;
+REVOKE ALL ON FUNCTION quorum._register_last_rows() FROM PUBLIC;
+
 -- A new cluster begins with what this data directory has accepted last. That is under another node_id
 -- after pg_upgrade, or in a backup whose WAL goes past a join. The other ids will be used again.
 CREATE FUNCTION quorum._register_take_over() RETURNS void
@@ -20,7 +30,8 @@ BEGIN
 	IF FOUND THEN
 		PERFORM quorum._private_lock('quorum.register', exclusive => true);
 		latest := quorum._register_last_acceptor();
-		DELETE FROM quorum.register WHERE node_id <> latest;
+		DELETE FROM quorum.register
+		WHERE (node_id, name) IN (SELECT node_id, name FROM quorum.register EXCEPT SELECT node_id, name FROM quorum._register_last_rows());
 		DELETE FROM quorum.register_floor WHERE node_id <> latest;
 		UPDATE quorum.register SET node_id = me WHERE node_id <> me;
 		UPDATE quorum.register_floor SET node_id = me WHERE node_id <> me;

@@ -83,9 +83,11 @@ registers_follow_voters(const char *leaving)
 
 	if (!OidIsValid(config) || !internal_sql_has_rows(config))
 		return;
-	carry_over(leaving);
 
-	/* That leaves a new member without the values that a majority has anyway. */
+	/* Carrying over leaves a new member without the values that a majority has anyway. */
 	if (leaving == NULL)
-		register_check_again(node_monotonic_us() + REGISTERS_PATIENCE_US);
+		register_check_again();
+	carry_over(leaving);
+	if (leaving == NULL)
+		register_check_wait(node_monotonic_us() + REGISTERS_PATIENCE_US);
 }

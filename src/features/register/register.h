@@ -13,8 +13,11 @@
 /* May that member's acceptor have forgotten something? */
 extern bool register_is_unchecked(const NodeStatus *status, int64 member);
 
-/* Have this member compare its registers, as after a start. Waits for that while it reaches all members. */
-extern void register_check_again(int64 deadline_us);
+/* Have this member compare its registers, as after a start. */
+extern void register_check_again(void);
+
+/* Until it has, or does not reach a member. */
+extern void register_check_wait(int64 deadline_us);
 
 /* In the scheduler, outside a transaction. True: call it again soon. */
 extern bool register_check_iteration(void);

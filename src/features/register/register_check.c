@@ -28,6 +28,7 @@
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/wait_point.h"
 #include "node/node.h"
 #include "node/version.h"
 
@@ -56,9 +57,14 @@ quorum_registers_unchecked(PG_FUNCTION_ARGS)
 }
 
 void
-register_check_again(int64 deadline_us)
+register_check_again(void)
 {
 	pg_atomic_write_u32(is_unchecked, 1);
+}
+
+void
+register_check_wait(int64 deadline_us)
+{
 	while (pg_atomic_read_u32(is_unchecked) != 0 && node_monotonic_us() < deadline_us &&
 		   internal_sql_value("SELECT 1 FROM quorum.members WHERE NOT reachable") == NULL)
 		node_pause(50L);
@@ -67,6 +73,7 @@ register_check_again(int64 deadline_us)
 static void
 check_registers(void)
 {
+	WAIT_POINT("register-check");
 	if (jobworker_execute("SET LOCAL synchronous_commit = local; "
 						  "SELECT WHERE quorum._register_check() = (SELECT count(*) FROM quorum.members WHERE is_voter)"))
 		pg_atomic_write_u32(is_unchecked, 0);
