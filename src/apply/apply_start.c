@@ -122,8 +122,8 @@ wait_for_extension(void)
 }
 
 /*
- * Determine the applied index when there is no log. Replicated tables can then
- * only have come through pg_upgrade, which keeps neither log nor origin. Log
+ * Determine the applied index when there is no log. Replicated tables, or the version of
+ * a cluster, can then only have come through pg_upgrade, which keeps neither log nor origin. Log
  * indexes serve as fencing tokens, so the new log must start above every index
  * of the old one. We derive such an index from the current time, which is safe
  * if the cluster averaged fewer than ENTRIES_PER_S entries per second.
@@ -132,14 +132,16 @@ static uint64
 progress_without_log(uint64 progress)
 {
 	uint64		begins = 0;
+	bool		has_tables;
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	if (internal_sql_has_rows(tables_catalog_oid()))
+	has_tables = internal_sql_has_rows(tables_catalog_oid());
+	if (has_tables || published_cluster_version() > PGQ_V1_0)
 		begins = progress != 0 ? progress : (uint64) (time(NULL) - INDEX_EPOCH_S) * ENTRIES_PER_S;
-	if (begins == 0)			/* log indexes will be used again */
+	if (!has_tables)			/* log indexes may be used again */
 		(void) internal_sql_get_result("DELETE FROM quorum.xact_status_log");
-	if (begins == 0 && catalog_version_at_least(PGQ_V1_1))
+	if (!has_tables && catalog_version_at_least(PGQ_V1_1))
 		(void) internal_sql_get_result("DELETE FROM quorum._schema_log; DELETE FROM quorum._own_commit");
 	PopActiveSnapshot();
 	if (begins != progress)

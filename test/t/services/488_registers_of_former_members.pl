@@ -57,8 +57,8 @@ $_->stop('immediate') for $n1, $n2, $founder;
 $c = QuorumCluster->new(nodes => 2, prefix => 'lost', wait_points => 1)->found;
 my ($lost, $survivor) = $c->nodes;
 $c->hold_at($_, 'housekeeping') for $c->nodes;
-$c->ddl('CREATE TABLE t (id int PRIMARY KEY)');
 $lost->safe_psql($db, q(SELECT quorum.register_set('before', '1')));
+my $token = $lost->safe_psql($db, 'SELECT applied_index FROM quorum.status');
 leave($survivor);
 $c->hold_at($survivor, 'register-check');
 get($lost, 'before');
@@ -72,10 +72,11 @@ $c->wait_until('it has accepted a value under its new id', sub {
 $lost->stop('immediate');
 $survivor->stop('immediate');
 
-# As after pg_upgrade. It gets id 1, which was that of the only voter.
+# As after pg_upgrade, of a cluster without tables. It gets id 1, which was that of the only voter.
 rmtree($survivor->data_dir . '/pg_quorum');
 $survivor->start;
 $survivor->safe_psql($db, 'SELECT quorum.force_new_cluster()');
+cmp_ok($survivor->safe_psql($db, 'SELECT last_index FROM quorum.status'), '>', $token, 'indexes, and so fencing tokens, continue');
 like(get($survivor, 'after'), qr/^2\|/, "a forced member does not pass for the former cluster's voter of its id");
 is(get($survivor, 'before'), '1|1', 'and keeps what it has under a former id alone');
 
