@@ -171,13 +171,6 @@ await_settled_row(const char *gid)
 	return row;
 }
 
-/* A copy of a member has no id until its Raft worker has started, and any local part may then be its own. */
-static bool
-has_local_part(const PreparedRow *row)
-{
-	return row->local_node != 0 && (row->local_node == node_id() || node_id() == 0);
-}
-
 /* Only its session's native transaction has predicate and advisory locks (prepared/inherited.h). */
 static void
 note_remade(const PreparedRow *row)
@@ -316,7 +309,7 @@ roll_back_natives(bool with_local_parts, TransactionId blocker)
 	rows = prepared_rows(NULL);
 	foreach(lc, TransactionIdIsValid(blocker) ? rows : NIL)
 	{
-		if (((PreparedRow *) lfirst(lc))->native_xid != blocker || has_local_part(lfirst(lc)))
+		if (((PreparedRow *) lfirst(lc))->native_xid != blocker || prepared_has_local_part(lfirst(lc)))
 			continue;
 		roll_back_native(await_settled_row(((PreparedRow *) lfirst(lc))->gid));
 		commit_between_entries();
@@ -326,10 +319,10 @@ roll_back_natives(bool with_local_parts, TransactionId blocker)
 	{
 		PreparedRow *row = await_settled_row(((PreparedRow *) lfirst(lc))->gid);
 
-		if (row == NULL || !TransactionIdIsValid(row->native_xid) || (has_local_part(row) && !with_local_parts))
+		if (row == NULL || !TransactionIdIsValid(row->native_xid) || (prepared_has_local_part(row) && !with_local_parts))
 			continue;
 		roll_back_native(row);
-		if (has_local_part(row))
+		if (prepared_has_local_part(row))
 			ereport(WARNING,
 					(errmsg("pg_quorum: prepared transaction \"%s\" has lost its changes of tables that are not replicated", row->gid),
 					 errdetail("This member needs a table sync, or has left its cluster.")));
@@ -439,9 +432,9 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 	if (row != NULL && TransactionIdIsValid(row->native_xid))
 	{
 		/* A repaired table may have its rows already. */
-		if (commit && !is_skipped && (has_local_part(row) || !repair_covers_any(entry->index)))
+		if (commit && !is_skipped && (prepared_has_local_part(row) || !repair_covers_any(entry->index)))
 		{
-			if (has_local_part(row))
+			if (prepared_has_local_part(row))
 				tablesync_end_readers(row->native_xid);
 			commit_natively(row, entry);
 			row = NULL;

@@ -88,7 +88,7 @@ refuse_drop_with_local_part(void)
 	{
 		const PreparedRow *row = lfirst(lc);
 
-		if (row->local_node == node_id() && TransactionIdIsValid(row->native_xid))
+		if (prepared_has_local_part(row) && TransactionIdIsValid(row->native_xid))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("cannot drop extension pg_quorum while transaction \"%s\" is prepared", row->gid),

@@ -263,3 +263,10 @@ prepared_encode_record(const WsPrepared *record)
 	part.len = to.len;
 	return part;
 }
+
+/* A copy of a member has no id until its Raft worker has started, and any local part may then be its own. */
+bool
+prepared_has_local_part(const PreparedRow *row)
+{
+	return row->local_node != 0 && (row->local_node == node_id() || node_id() == 0);
+}

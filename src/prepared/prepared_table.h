@@ -58,4 +58,7 @@ extern LOCKTAG prepared_preparer_tag(uint32 preparer);
 
 extern NodePart prepared_encode_record(const WsPrepared *record);
 
+/* Has it changed ordinary tables of this server? */
+extern bool prepared_has_local_part(const PreparedRow *row);
+
 #endif							/* PGQ_PREPARED_TABLE_H */

@@ -25,6 +25,7 @@
 #include "node/timeouts.h"
 
 #include "compat.h"
+#include "lib/wait_point.h"
 #include "node/own_address.h"
 #include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/history.h"
@@ -406,6 +407,7 @@ worker_open(Worker *w)
 		worker_halt(w, "stopped", 0, "%s", settings_rejected());
 		return;
 	}
+	WAIT_POINT("log-opening");
 	if (is_copy(w) || !open_log(w, reason))
 		return;
 	identity = rlog_identity(w->log);

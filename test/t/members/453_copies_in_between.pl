@@ -96,8 +96,12 @@ $c->behind_the_back($n3, 'DELETE FROM t; DELETE FROM u');
 $n1->safe_psql($db, 'UPDATE t SET v = 1; UPDATE u SET v = 1;' . 'UPDATE t SET v = v + 1;' x 30);
 $c->wait_until('it has stopped', sub { $c->ask($n3, 'SELECT detail FROM quorum.status') =~ /stopped at/ });
 $n3->safe_psql($db, q(SELECT quorum.resync_table('t', 'n1')));
+$c->hold_at($n3, 'log-opening');    # for the copy
 my $ahead = copy_of($n3, 'ahead');
-$c->fails_with($ahead, 'DROP EXTENSION pg_quorum', '55006', qr/"both" is prepared/, 'so does a backup');
+$c->wait_held_at($ahead, 'log-opening');
+$c->fails_with($ahead, q(SET lock_timeout = '10s'; DROP EXTENSION pg_quorum), '55006', qr/"both" is prepared/, 'so does a backup that has yet to learn its id');
+$c->release_at($_, 'log-opening') for $n3, $ahead;
+$c->fails_with($ahead, 'DROP EXTENSION pg_quorum', '55006', qr/"both" is prepared/, 'and afterwards');
 $ahead->safe_psql($db, $FORCE);
 is($c->ask($ahead, q(COMMIT PREPARED 'both'; TABLE w UNION ALL TABLE own)), "both\nboth", 'and commits all of it');
 $n1->safe_psql($db, q(ROLLBACK PREPARED 'both'; ROLLBACK PREPARED 'plain'));
