@@ -202,6 +202,18 @@ CREATE FUNCTION quorum._ask_acceptors(question text, old_voters bigint[], new_vo
 	OUT granted boolean, OUT states jsonb[])
 AS 'MODULE_PATHNAME', 'quorum_ask_acceptors' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
+-- The same, with that much time if it is more than the usual second.
+CREATE FUNCTION quorum._ask_acceptors(question text, old_voters bigint[], new_voters bigint[], timeout_ms integer,
+	OUT granted boolean, OUT states jsonb[])
+AS 'MODULE_PATHNAME', 'quorum_ask_acceptors' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+
+-- A round that runs out of time closes its connections, and new ones are the slowest to answer.
+-- So each gets as long as its operation has taken so far.
+CREATE FUNCTION quorum._register_round_ms(began timestamptz, until timestamptz) RETURNS integer
+LANGUAGE sql
+RETURN 1000 * date_part('epoch', greatest(least(clock_timestamp() - began, until - clock_timestamp()), '0'));
+REVOKE ALL ON FUNCTION quorum._ask_acceptors(text, bigint[], bigint[], integer), quorum._register_round_ms(timestamptz, timestamptz) FROM PUBLIC;
+
 CREATE FUNCTION quorum._query_self(sql text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_query_self' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
@@ -272,7 +284,8 @@ DECLARE
 	in_doubt boolean := false;		-- a value of ours may have been accepted by some,
 	doubt_n bigint;					-- first as this operation of the register,
 	doubt_version bigint;			-- and in place of this version
-	until timestamptz := clock_timestamp() + interval '10 s';
+	began timestamptz := clock_timestamp();
+	until timestamptz := began + interval '10 s';
 	attempt integer := 0;
 BEGIN
 	IF name IS NULL THEN
@@ -292,7 +305,7 @@ BEGIN
 			-- a majority that has accepted the same is a value that was chosen, and none that was
 			-- chosen before is missing there: no ballot is needed, and nothing is written
 			answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_read(%L, %s)', name, config.version),
-				config.old_voters, config.new_voters);
+				config.old_voters, config.new_voters, quorum._register_round_ms(began, until));
 			IF answer.granted AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
 				best := quorum._register_unless_dropped(answer.states[1]);
 				value := nullif(best->'value', 'null'); version := best->'version';
@@ -312,7 +325,7 @@ BEGIN
 		END IF;
 		ballot := quorum.hlc_now();
 		answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_prepare(%L, %L, %s, %L)', name, ballot, config.version, caller),
-			config.old_voters, config.new_voters);
+			config.old_voters, config.new_voters, quorum._register_round_ms(began, until));
 		IF answer.granted THEN
 			-- what was accepted last may have been chosen, and has to stay, unless it is known to have been purged
 			SELECT s INTO best FROM unnest(answer.states) s
@@ -367,7 +380,7 @@ BEGIN
 			in_doubt := in_doubt OR best IS NULL;
 			question := format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, %L, %s, %L)',
 				name, ballot, config.version, owner, coalesce(best->'value', new_value), coalesce(best->'version', to_jsonb(version)), ops);
-			answer := quorum._ask_acceptors(question, config.old_voters, config.new_voters);
+			answer := quorum._ask_acceptors(question, config.old_voters, config.new_voters, quorum._register_round_ms(began, until));
 			IF answer.granted THEN
 				IF special <> '' THEN		-- room is made only where it is accepted
 					PERFORM quorum._ask_acceptors(question, quorum._register_everyone(), quorum._register_everyone());

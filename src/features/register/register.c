@@ -137,7 +137,7 @@ quorum_ask_acceptors(PG_FUNCTION_ARGS)
 	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
 		elog(ERROR, "return type must be a row type");
 	answers = member_query_until(psprintf("SET synchronous_commit = local; %s", question),
-								 ROUND_TIMEOUT_MS, is_granted, &voters, &n);
+								 Max(ROUND_TIMEOUT_MS, PG_NARGS() > 3 ? PG_GETARG_INT32(3) : 0), is_granted, &voters, &n);
 	voters.only_checked = is_granted(answers, n, &voters);
 	values[0] = BoolGetDatum(is_granted(answers, n, &voters));
 	values[1] = states_of(answers, n, &voters);

@@ -132,6 +132,10 @@ for ([qw(removed one)], [qw(left all)], [qw(read-only all)])
 		'a transaction that has dropped it cannot replace it');
 	$early->must('ROLLBACK');
 	reads($session, 'so it is there after a rollback');
+
+	$early->must($_) for 'ALTER SYSTEM SET post_auth_delay = 1', 'SELECT pg_reload_conf()';
+	my $slow = $c->wait_until('logins are slow', sub { my $s = PlainSession->new($c->nodes); $s->must('SHOW post_auth_delay') eq '1s' && $s });
+	reads($slow, 'an acceptor may need more than a second for its first answer');
 }
 
 done_testing();
