@@ -16,7 +16,8 @@ my ($n1, $n2, $n3) = $c->nodes;
 my %http = map { $_->name => PostgreSQL::Test::Cluster::get_free_port() } $c->nodes;
 
 sub address { return $_[0]->name . '.test:' . $c->raft_port($_[0]); }
-sub http { return HTTP::Tiny->new(no_proxy => '127.0.0.1')->get('http://127.0.0.1:' . $http{ $_[0]->name } . $_[1])->{status}; }
+sub get { return HTTP::Tiny->new(no_proxy => '127.0.0.1')->get('http://127.0.0.1:' . $http{ $_[0]->name } . $_[1]); }
+sub http { return get(@_)->{status}; }
 
 sub set_secret
 {
@@ -66,7 +67,7 @@ $c->no_fault($_, 'silent') for $c->nodes;
 
 # --- flushes hang: a small one in the Raft worker's loop, a large one on its thread, or only those of WAL ---
 
-for my $case ([ leader => 1, 'hung' ], [ follower => 400_000, 'hung' ], [ 'leader (WAL)' => 1, 'hung_wal' ])
+for my $case ([ leader => 1, 'hung' ], [ 'leader (thread)' => 400_000, 'hung' ], [ follower => 400_000, 'hung' ], [ 'leader (WAL)' => 1, 'hung_wal' ])
 {
 	my ($role, $bytes, $fault) = @$case;
 	my $leader = $c->wait_for_leader;
@@ -76,8 +77,10 @@ for my $case ([ leader => 1, 'hung' ], [ follower => 400_000, 'hung' ], [ 'leade
 
 	$c->fault($hung, $fault);
 	$other->safe_psql($db, "INSERT INTO t SELECT string_agg(md5(i::text), '') FROM generate_series(0, $bytes / 16) i");
-	ok(QuorumCluster::poll(sub { http($hung, '/ready') == 503 }, 5), "a $role whose disk hangs is not ready");
-	is(http($hung, $_), 503, "$role: nor does it answer $_") for '/leader', '/readable', '/health';
+
+	# The status would not tell: a leader that steps down also answers 503 during the election.
+	ok(QuorumCluster::poll(sub { get($hung, '/ready')->{content} =~ /hangs/ }, 5), "a $role whose disk hangs is not ready");
+	is(http($hung, $_), 503, "$role: nor does it answer $_") for '/ready', '/leader', '/readable', '/health';
 	is($other->safe_psql($db, 'SHOW port', connstr => $both), $other->port, "$role: libpq chooses another");
 	$c->comes_to_be($_, "SELECT state, detail FROM quorum.health WHERE check_name = 'contact' AND node_name = '@{[ $hung->name ]}'",
 		'critical|its disk or Raft worker hangs', "$role: health says so") for $hung, $other;
@@ -135,7 +138,7 @@ for my $node ($n2, $n3)
 	$c->copy_dir($node->basedir . '/empty', $node->data_dir);
 	configure_addresses($node);
 	$c->restart($node);
-	$c->comes_to_be($node, 'SELECT count(*) FROM t', 3003, 'wiped, ' . $node->name . ' joins the forced cluster by quorum.peers');
+	$c->comes_to_be($node, 'SELECT count(*) FROM t', 3004, 'wiped, ' . $node->name . ' joins the forced cluster by quorum.peers');
 }
 
 done_testing();
