@@ -107,10 +107,11 @@ commits('without ahead sessions', 'BEGIN; SET LOCAL quorum.apply_ahead_size = -1
 # ---------- long statements ----------
 
 # The last row of each statement notes whether earlier ones were captured, and so not queued.
+# A vacuum could make room for that row before the others, where UPDATE would find it first.
 $c->ddl(q(
 	CREATE FUNCTION captured(id int) RETURNS int LANGUAGE plpgsql STABLE AS
 		'BEGIN RETURN CASE id WHEN 8000 THEN (SELECT count(*) FROM quorum.transaction_progress) ELSE 0 END; END';
-	CREATE TABLE long (id int PRIMARY KEY, n int, parent int);
+	CREATE TABLE long (id int PRIMARY KEY, n int, parent int) WITH (autovacuum_enabled = off);
 	CREATE FUNCTION note_captured() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.n := captured(NEW.id); RETURN NEW; END';
 	CREATE TRIGGER note_captured BEFORE INSERT ON long FOR EACH ROW EXECUTE FUNCTION note_captured()));
 commits('COPY is captured while it runs', "COPY long (id) FROM PROGRAM 'seq 9000' WHERE id <= 8000", 'SELECT count(*), sum(n) FROM long', '8000|1');
