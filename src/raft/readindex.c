@@ -367,9 +367,14 @@ flush_leader_reads(Raft *r)
 		r->waits.n = first;
 		return;
 	}
-	/* a few rounds at a time; the next heartbeat is one in any case */
-	if (r->round - r->confirmed_round >= RAFT_OPEN_ROUNDS &&
-		r->now_us - r->round_start_us[r->round % RAFT_ROUNDS] < r->cfg.heartbeat_interval_us)
+
+	/*
+	 * A few rounds at a time, and beyond that one per heartbeat interval. That
+	 * counts from the last round for reads: unanswered heartbeats alone may
+	 * keep so many open.
+	 */
+	if (first > 0 && r->round - r->confirmed_round >= RAFT_OPEN_ROUNDS &&
+		r->now_us - r->round_start_us[r->waits.waits[first - 1].round % RAFT_ROUNDS] < r->cfg.heartbeat_interval_us)
 		return;
 	ask_quorum(r);
 	for (size_t i = first; i < r->waits.n; i++)

@@ -548,6 +548,49 @@ P40_read_of_a_learner_of_a_single_voter(void)
 }
 
 static void
+P40_read_of_a_single_voter_whose_learner_is_down(void)
+{
+	cluster_of(IDS(1), IDS(2));
+	run(2 * HB_US);
+	crash(2);
+	run(T_US + HB_US / 2);
+	read_index(1, 1);
+	CHECK(read_ok(1, 1));
+}
+
+/* Answers take six heartbeats, so that as many rounds are always open. Reads keep coming. */
+static void
+P40_reads_with_a_round_trip_of_many_heartbeats(void)
+{
+	Packet	   *late[6][8] = {0};
+
+	cluster(2);
+	elect(1);
+	for (uint64_t beat = 0; beat < 40; beat++)
+	{
+		Packet	  **answers = late[beat % 6];
+
+		for (int i = 0; answers[i] != NULL; i++)
+		{
+			put(answers[i]);
+			answers[i] = NULL;
+		}
+		deliver_all(ANY, 2, 1);
+		read_index(1, beat + 1);
+		deliver_all(ANY, 1, 2);
+		CHECK(count_msgs(ANY, 2, 1) < 8);
+		for (int i = 0; count_msgs(ANY, 2, 1) > 0; i++)
+			answers[i] = take(ANY, 2, 1);
+		elapse(HB_US);
+	}
+	for (uint64_t id = 1; id <= 30; id++)
+		CHECK(read_ok(1, id));
+	for (int beat = 0; beat < 6; beat++)
+		for (int i = 0; late[beat][i] != NULL; i++)
+			packet_free(late[beat][i]);
+}
+
+static void
 P40_read_without_a_leader_is_refused(void)
 {
 	cluster(3);
@@ -937,6 +980,8 @@ const Test	tests_reads[] = {
 	TEST(P39_joint_round_needs_both_halves),
 	TEST(P40_read_of_a_single_voter),
 	TEST(P40_read_of_a_learner_of_a_single_voter),
+	TEST(P40_read_of_a_single_voter_whose_learner_is_down),
+	TEST(P40_reads_with_a_round_trip_of_many_heartbeats),
 	TEST(P40_read_without_a_leader_is_refused),
 	TEST(P40_reads_end_when_the_leader_changes),
 	TEST(P40_lost_requests_and_answers_end),

@@ -582,6 +582,7 @@ extern void sim_client_start(SimWorld *world);
 extern void sim_client_event(SimWorld *world, const SimEvent *event);
 extern void sim_client_forwarded(SimNode *node, const uint8_t *bytes, size_t len);
 extern void sim_client_committed(SimNode *node, uint64_t index, const SimEntry *entry);
+extern void sim_client_read(SimWorld *world, SimNode *node);	/* does nothing with NULL */
 extern void sim_client_read_done(SimNode *node, const RaftRead *read);
 extern void sim_client_node_gone(SimNode *node);
 extern void sim_client_finish(SimWorld *world);	/* a few more operations each, then none */

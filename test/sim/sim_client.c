@@ -171,11 +171,9 @@ sim_client_forwarded(SimNode *node, const uint8_t *bytes, size_t len)
 
 /* ---------- reads ---------- */
 
-static void
-start_read(SimWorld *world)
+void
+sim_client_read(SimWorld *world, SimNode *node)
 {
-	SimNode    *node = pick_member(world);
-
 	if (node == NULL)
 		return;
 	for (int i = 0; i < SIM_MAX_READS; i++)
@@ -289,7 +287,7 @@ sim_client_event(SimWorld *world, const SimEvent *event)
 		attempt(world, number);
 	}
 	else if (may_start)
-		start_read(world);
+		sim_client_read(world, pick_member(world));
 	plan_client(world, number);
 }
 

@@ -4,7 +4,7 @@
  *		The second phase: a random quorum is healed, the rest stays away for
  *		good, and everything that is outstanding must end in bounded time. Then
  *		the cluster is left alone, and must be quiet: same leader, same term, no
- *		sync, nothing in flight.
+ *		sync, nothing in flight. After that each member must still answer a read.
  *
  *-------------------------------------------------------------------------
  */
@@ -251,6 +251,26 @@ catch_up_us(const SimWorld *world)
 	return (int64_t) entries * (world->options.delay_min_us + world->options.delay_max_us);
 }
 
+/* A refusal ends a read too, so that unfinished() does not notice if all are refused. */
+static void
+check_reads_succeed(SimWorld *world)
+{
+	/* A read may take two round trips, and expires after an election timeout. */
+	if (5 * world->options.delay_max_us > world->options.election_timeout_us)
+		return;
+	for (int i = 0; i < world->nnodes; i++)
+	{
+		SimNode    *node = &world->nodes[i];
+		uint64_t	before = world->stats.reads_ok;
+
+		if (node->id == 0 || world->excluded[i])
+			continue;
+		sim_client_read(world, node);
+		run_until(world, world->now_us + world->options.election_timeout_us, true);
+		SIM_CHECK(world, world->stats.reads_ok > before, "liveness: n%u answers no read at rest", node->id);
+	}
+}
+
 void
 sim_liveness(SimWorld *world)
 {
@@ -311,4 +331,5 @@ sim_liveness(SimWorld *world)
 		syncs -= world->nodes[i].disk.syncs;
 	SIM_CHECK(world, syncs == 0, "liveness: %lu syncs at rest", (unsigned long) -syncs);
 	sim_oracle_at_rest(world, leader);
+	check_reads_succeed(world);
 }
