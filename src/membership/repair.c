@@ -380,7 +380,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 	tablesync_source_begin(&source, least);
 
 	/* Values such as regclass travel as names, which any statement may change. */
-	statement = log_search_statement(least + 1, source.point.index, may_sync || keys_names_objects(get_rel_type_id(relid)) ? 0 : table_id);
+	statement = log_search_statement(least + 1, source.point.index, may_sync || keys_relation_names_objects(relid) ? 0 : table_id);
 	if (statement != 0 && may_sync)
 	{
 		check_source_is_sound(&source, table_id, node);

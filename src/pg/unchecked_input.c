@@ -41,6 +41,17 @@ unchecked_input_relation(Relation rel, CopyForm form)
 	return plain;
 }
 
+static List *find_domains(Oid type, List *found);
+
+static List *
+find_domains_in_columns(TupleDesc desc, List *found)
+{
+	for (int i = 0; i < desc->natts; i++)
+		if (!TupleDescAttr(desc, i)->attisdropped)
+			found = find_domains(TupleDescAttr(desc, i)->atttypid, found);
+	return found;
+}
+
 /* The domains anywhere within a type, added to a list. */
 static List *
 find_domains(Oid type, List *found)
@@ -61,9 +72,7 @@ find_domains(Oid type, List *found)
 			{
 				TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
 
-				for (int i = 0; i < desc->natts; i++)
-					if (!TupleDescAttr(desc, i)->attisdropped)
-						found = find_domains(TupleDescAttr(desc, i)->atttypid, found);
+				found = find_domains_in_columns(desc, found);
 				ReleaseTupleDesc(desc);
 				return found;
 			}
@@ -89,7 +98,10 @@ unchecked_input_begin(Relation rel)
 {
 	static bool is_registered = false;
 
-	unchecked = find_domains(rel->rd_rel->reltype, NIL);
+	/* Not by its row type; see keys_relation_names_objects(). */
+	unchecked = find_domains_in_columns(RelationGetDescr(rel), NIL);
+	if (unchecked == NIL)
+		return;
 
 	/* Not in hooks.c: these have to follow the callbacks of the type cache, which exists by now. */
 	if (!is_registered)

@@ -73,10 +73,36 @@ static uint64 generation = 1;	/* of the plans that are valid */
 
 /* ---------- hashing methods ---------- */
 
+static bool
+columns_name_objects(TupleDesc desc)
+{
+	for (int i = 0; i < desc->natts; i++)
+		if (keys_names_objects(TupleDescAttr(desc, i)->atttypid))
+			return true;
+	return false;
+}
+
+/*
+ * Not by its row type: entries of the type cache are never removed, and before PostgreSQL 18
+ * all are visited whenever a relation changes. Work on all tables would take quadratic time.
+ */
+bool
+keys_relation_names_objects(Oid relid)
+{
+	Relation	rel = try_relation_open(relid, AccessShareLock);
+	bool		found;
+
+	if (rel == NULL)
+		return false;
+	found = columns_name_objects(RelationGetDescr(rel));
+	relation_close(rel, AccessShareLock);
+	return found;
+}
+
 bool
 keys_names_objects(Oid type)
 {
-	bool		found = false;
+	bool		found;
 	TupleDesc	desc;
 
 	check_stack_depth();
@@ -93,8 +119,7 @@ keys_names_objects(Oid type)
 			return keys_names_objects(get_multirange_range(type));
 		case TYPTYPE_COMPOSITE:
 			desc = lookup_rowtype_tupdesc(type, -1);
-			for (int i = 0; i < desc->natts; i++)
-				found |= keys_names_objects(TupleDescAttr(desc, i)->atttypid);
+			found = columns_name_objects(desc);
 			ReleaseTupleDesc(desc);
 			return found;
 		default:

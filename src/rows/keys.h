@@ -257,6 +257,7 @@ extern void keys_relation_invalidated(Oid relid);
  * Another member may be unable to read their text form.
  */
 extern bool keys_names_objects(Oid type);
+extern bool keys_relation_names_objects(Oid relid);	/* in any column */
 
 /* Exceeds any possible distance between a snapshot index and certification. */
 #define KEYS_ABOVE_ALL ((uint64) 1 << 30)

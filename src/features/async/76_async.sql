@@ -460,8 +460,10 @@ $$;
 -- through the log and must not count twice.
 --
 
+-- Those with pending changes. Locks on all of them may not fit the lock table.
 CREATE VIEW quorum._async_tables AS
-SELECT table_id FROM quorum.replicated_table WHERE asynchronous AND relid IS NOT NULL;
+SELECT table_id FROM quorum.replicated_table
+WHERE asynchronous AND relid IS NOT NULL AND table_id IN (SELECT row_id >> 32 FROM quorum.async_change);
 
 -- Before this member sends anything; false until the log is merged up to that entry. A clone drops
 -- the changes of the member that it was copied from. Those of a removed member are sent as ours.
@@ -470,6 +472,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, quorum, pg_temp AS $$
 DECLARE
 	me bigint := (SELECT node_id FROM status);
 	peers bigint[] := ARRAY(SELECT node_id FROM members WHERE node_id <> me);
+	rewound integer[];
 BEGIN
 	PERFORM FROM async_progress FOR UPDATE;
 	IF EXISTS (SELECT FROM async_batch WHERE entry <= upto) THEN
@@ -477,9 +480,10 @@ BEGIN
 	END IF;
 	DELETE FROM async_sending WHERE node_id <> me;
 	IF EXISTS (SELECT FROM async_change c WHERE hlc_node(c.timestamp) = ANY (peers)) THEN
-		PERFORM _async_rewind(table_id) FROM _async_tables;
+		rewound := ARRAY(TABLE _async_tables);	-- sessions go on writing the others
+		PERFORM _async_rewind(unnest(rewound));
 		DELETE FROM async_change c WHERE hlc_node(c.timestamp) = ANY (peers);
-		PERFORM _async_replay(table_id) FROM _async_tables;
+		PERFORM _async_replay(unnest(rewound));
 	END IF;
 	RETURN true;
 END

@@ -58,6 +58,7 @@
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
+#include "rows/keys.h"
 
 #define SOURCE_WAIT_MS		100
 #define OBJECTION_WAIT_MS	1000
@@ -169,7 +170,7 @@ note_units(TablesyncSource *source)
 	foreach(lc, source->units)
 	{
 		TablesyncUnit *unit = lfirst(lc);
-		bool		is_naming = tablesync_names_objects(relid_by_name(unit->schema, unit->name));
+		bool		is_naming = keys_relation_names_objects(relid_by_name(unit->schema, unit->name));
 
 		if (is_naming)
 			naming = lappend(naming, unit);
@@ -194,14 +195,16 @@ try_units(const TablesyncSource *source, List *units)
 	foreach(lc, units)
 	{
 		TablesyncUnit *unit = lfirst(lc);
+		bool		is_copied;
 
-		tablesync_begin();
+		tablesync_begin_step();
 		tablesync_show_table(unit->schema, unit->name);
-		if (tablesync_try_rows(source->conn, unit, relid_by_name(unit->schema, unit->name)))
+		is_copied = tablesync_try_rows(source->conn, unit, relid_by_name(unit->schema, unit->name));
+		tablesync_end();
+		if (is_copied)
 			pg_atomic_fetch_add_u32(&tablesync_shared->tables_done, 1);
 		else
 			late = lappend(late, unit);
-		tablesync_end();
 	}
 	return late;
 }
@@ -297,7 +300,7 @@ complete_tables(TablesyncSource *source, List *statements)
 		if (next != NULL &&
 			(list_length(batch) < STATEMENTS_PER_XACT || ((TablesyncStatement *) lfirst(next))->target == NULL))
 			continue;
-		tablesync_begin();
+		tablesync_begin_step();
 		create_objects(batch, true, source);
 		tablesync_created_list();
 		tablesync_end();

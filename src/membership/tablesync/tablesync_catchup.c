@@ -186,25 +186,21 @@ swap_heaps(List *swaps)
 	}
 }
 
-/* In a transaction; another one may be open afterwards. Returns its swaps. */
-static List *
-load_units(TablesyncSource *source, bool closed)
+/* With the tables closed. Outside a transaction. */
+static void
+load_in_steps(const TablesyncSource *source, List *units)
 {
-	List	   *swaps = NIL;
-	ListCell   *lc;
-
-	foreach(lc, closed ? list_concat_copy(source->units, tablesync_released_units(source->conn)) : source->units)
+	for (int first = 0; first < list_length(units); first += TABLES_PER_XACT)
 	{
-		swaps = load_unit(source, lfirst(lc), closed, swaps);
-		if (!closed || (foreach_current_index(lc) + 1) % TABLES_PER_XACT != 0)
-			continue;
-		swap_heaps(swaps);
-		swaps = NIL;
-		tablesync_end_unflushed();
-		tablesync_begin();
+		List	   *swaps = NIL;
+
+		tablesync_begin_step();
 		Assert(tablesync_is_closed());
+		for (int i = first; i < Min(first + TABLES_PER_XACT, list_length(units)); i++)
+			swaps = load_unit(source, list_nth(units, i), true, swaps);
+		swap_heaps(swaps);
+		tablesync_end_unflushed();
 	}
-	return swaps;
 }
 
 /* For a join, whose tables are guarded. Outside a transaction. */
@@ -215,7 +211,7 @@ tablesync_replace_rows(const TablesyncSource *source, List *units)
 
 	foreach(lc, units)
 	{
-		tablesync_begin();
+		tablesync_begin_step();
 		swap_heaps(load_unit(source, lfirst(lc), false, NIL));
 		tablesync_end();
 	}
@@ -329,7 +325,7 @@ tablesync_open_saved(TablesyncSource *source)
 void
 tablesync_load_saved(TablesyncSource *source)
 {
-	List	   *swaps;
+	List	   *units;
 
 	node_tablesync_begun(&source->point);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
@@ -342,18 +338,22 @@ tablesync_load_saved(TablesyncSource *source)
 		tablesync_replay();
 	tablesync_begin();
 	schema_check_sync(source);
+	units = list_concat_copy(source->units, tablesync_released_units(source->conn));
+	tablesync_end();
 	tablesync_show_phase(TABLESYNC_DATA);
-	swaps = load_units(source, true);
+	load_in_steps(source, units);
 	tablesync_load_views();
+	tablesync_begin();
 	tablesync_source_leave(source);
 	node_apply_busy(source->point.index);
-	finish_catch_up(source, swaps, true);
+	finish_catch_up(source, NIL, true);
 }
 
 void
 tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 {
-	List	   *swaps;
+	List	   *swaps = NIL;
+	ListCell   *lc;
 
 	Assert(node_applied_index() != 0);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
@@ -374,7 +374,8 @@ tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 	saved_copy_close();
 	schema_check_sync(source);
 	tablesync_show_phase(TABLESYNC_DATA);
-	swaps = load_units(source, false);
+	foreach(lc, source->units)
+		swaps = load_unit(source, lfirst(lc), false, swaps);
 	node_apply_busy(source->point.index);
 	finish_catch_up(source, swaps, false);
 }

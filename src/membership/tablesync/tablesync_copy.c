@@ -36,7 +36,7 @@
 #include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/fmgroids.h"
-#include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 
@@ -85,12 +85,6 @@ tablesync_column_list(List *columns)
 	foreach(lc, columns)
 		appendStringInfo(&text, "%s%s", text.len > 0 ? ", " : "", quote_identifier(lfirst(lc)));
 	return text.data;
-}
-
-bool
-tablesync_names_objects(Oid relid)
-{
-	return OidIsValid(relid) && keys_names_objects(get_rel_type_id(relid));
 }
 
 /* ---------- one COPY ---------- */
@@ -365,6 +359,8 @@ copy_end(PGconn *conn, const TablesyncUnit *unit, uint64 rows)
 void
 tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit)
 {
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum saved table", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext old = MemoryContextSwitchTo(scratch);
 	const CopyForm form = copy_begin(conn, unit);
 
 	saved_copy_put_key(copy_statement(unit, form));
@@ -374,6 +370,8 @@ tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit)
 		saved_copy_put(copy_row, copy_row_len);
 	}
 	copy_end(conn, unit, copy_messages - (form != COPY_TEXT ? 1 : 0));
+	MemoryContextSwitchTo(old);
+	MemoryContextDelete(scratch);
 }
 
 bool
@@ -476,7 +474,7 @@ tablesync_try_rows(PGconn *conn, const TablesyncUnit *unit, Oid into)
 void
 tablesync_copy_past_jobs(PGconn *conn, const TablesyncUnit *unit, Oid into)
 {
-	if (tablesync_names_objects(into))
+	if (keys_relation_names_objects(into))
 	{
 		if (tablesync_try_rows(conn, unit, into))
 			return;

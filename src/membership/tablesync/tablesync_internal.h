@@ -179,7 +179,6 @@ typedef struct TablesyncUnit
  */
 extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern void tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit);
-extern bool tablesync_names_objects(Oid relid);
 extern bool tablesync_try_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern void tablesync_copy_past_jobs(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern bool tablesync_has_saved_rows(const TablesyncUnit *unit);
@@ -425,6 +424,7 @@ extern MemoryContext tablesync_context; /* reset after each attempt */
 
 /* A transaction of the apply worker's, with a snapshot, in the table sync's memory. */
 extern void tablesync_begin(void);
+extern void tablesync_begin_step(void); /* one of many: in memory that its end frees */
 extern void tablesync_end(void);
 extern void tablesync_end_unflushed(void);	/* a crash may take it back */
 

@@ -80,7 +80,7 @@ empty_tables(void)
 	tablesync_end();
 	foreach(lc, names)
 	{
-		tablesync_begin();
+		tablesync_begin_step();
 		(void) internal_sql_get_result(psprintf("SELECT quorum._truncate_partition(%s, false)", quote_literal_cstr(lfirst(lc))));
 		tablesync_end_unflushed();
 	}
@@ -102,8 +102,7 @@ replay_entry(const MemberRows *rows, int i)
 	ErrorContextCallback context = {error_context_stack, replay_context, &index};
 	ListCell   *lc;
 
-	tablesync_begin();
-	MemoryContextSwitchTo(CurTransactionContext);
+	tablesync_begin_step();
 	Assert(tablesync_is_closed());
 	if (index <= last_entry_here())
 	{

@@ -84,16 +84,19 @@ drop_objects(List *objects, bool tables_and_views)
 	foreach(lc, objects)
 	{
 		ObjectAddress *object = lfirst(lc);
+		bool		is_left = false;
 
-		tablesync_begin();
+		tablesync_begin_step();
 		if (is_table_or_view(object) == tables_and_views && getObjectDescription(object, true) != NULL)
 		{
 			if (subxact_try(drop_object, object) == NULL)
 				dropped = true;
 			else
-				left = lappend(left, object);
+				is_left = true;
 		}
 		tablesync_end();
+		if (is_left)
+			left = lappend(left, object);
 	}
 	if (dropped)
 		drop_objects(left, tables_and_views);

@@ -78,15 +78,17 @@ tablesync_copy_views(const TablesyncSource *source)
 		TablesyncUnit *view = lfirst(lc);
 		Oid			relid;
 		bool		is_new;
+		bool		is_copied;
 
-		tablesync_begin();
+		tablesync_begin_step();
 		relid = relid_by_name(view->schema, view->name);
 		is_new = OidIsValid(relid) && !tablesync_was_here(RelationRelationId, relid);
 		if (is_new)
 			viewrows_reset(relid, true);
-		if (!is_new || !tablesync_try_rows(source->conn, view, relid))
-			late = lappend(late, view);
+		is_copied = is_new && tablesync_try_rows(source->conn, view, relid);
 		tablesync_end();
+		if (!is_copied)
+			late = lappend(late, view);
 	}
 	return late;
 }
@@ -106,6 +108,7 @@ tablesync_copy_late_views(const TablesyncSource *source, List *views)
 									  "FROM pg_class WHERE oid = to_regclass($3) AND relkind = 'm'",
 									  SQL_TEXT(view->schema), SQL_TEXT(view->name),
 									  SQL_TEXT(quote_qualified_identifier(view->schema, view->name)));
+		tablesync_unlock_created();
 	}
 }
 
@@ -120,11 +123,23 @@ tablesync_save_views(PGconn *conn)
 		tablesync_save_rows(conn, lfirst(lc));
 }
 
+/*
+ * Outside a transaction. Each gets its own, for the lock table. Readers see no mixed
+ * state: a view whose refresh was missed cannot be read until it is loaded.
+ */
 void
 tablesync_load_views(void)
 {
+	List	   *views;
 	ListCell   *lc;
 
-	foreach(lc, source_views(NULL))
+	tablesync_begin();
+	views = source_views(NULL);
+	tablesync_end();
+	foreach(lc, views)
+	{
+		tablesync_begin_step();
 		(void) copy_if_shared(NULL, lfirst(lc));
+		tablesync_end_unflushed();
+	}
 }

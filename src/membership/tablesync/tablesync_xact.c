@@ -24,6 +24,7 @@
 #include "compat.h"
 #include "feature.h"
 #include "lib/background_job.h"
+#include "lib/wait_point.h"
 #include "rows/tables.h"
 #include "membership/tablesync/tablesync_internal.h"
 
@@ -34,6 +35,13 @@ tablesync_begin(void)
 {
 	jobworker_start_xact();
 	MemoryContextSwitchTo(tablesync_context);
+}
+
+void
+tablesync_begin_step(void)
+{
+	jobworker_start_xact();
+	MemoryContextSwitchTo(CurTransactionContext);
 }
 
 void
@@ -117,6 +125,7 @@ tablesync_commit(const TablesyncSource *source)
 
 	tablesync_set_sequences(source);
 	tablesync_check_complete(source);
+	WAIT_POINT("tablesync-commit");
 	tables_forget_caches();
 	Assert(!tablesync_is_closed());
 	node_tablesync_loaded(point);

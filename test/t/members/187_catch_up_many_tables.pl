@@ -8,6 +8,7 @@
 use strict;
 use warnings;
 
+use ManyTables;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -15,7 +16,7 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 my $tables = $ENV{MANY_TABLES} || 200;
 my $patience = 180 + $tables / 5;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.max_log_size = '16MB'\n")->found;
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "quorum.max_log_size = '16MB'\n")->found;
 my ($one, undef, $late) = $c->nodes;
 
 # Ten to a transaction.
@@ -57,7 +58,13 @@ catches_up('1|1', 'it has the tables that were created meanwhile');
 is_deeply([ grep { !/^1?$/ } keys %seen ], [], 'and has shown none without its rows');
 
 $c->leave_behind($late, sub { for_each_table('INSERT INTO t# VALUES (7);') });
+$c->hold_at($late, 'tablesync-commit');
 $c->restart($late);
+my $restarted = QuorumCluster::now();
+my ($own, $types) = memory_of_sync($c, $late, $patience);
+note(sprintf 'loading: %.0f s, %d kB', QuorumCluster::now() - $restarted, $own / 1024);
+cmp_ok($own, '<', 2_000_000 + 10_000 * $tables, 'a catch-up keeps little memory for each table');
+cmp_ok($types, '<', 64_000, 'and no row types, which would slow down each further table');
 catches_up('2|7', 'it gets the rows of all of them, without a schema change');
 unlike(slurp_file($late->logfile), qr/out of shared memory/, 'within its lock table');
 

@@ -5,27 +5,15 @@
 use strict;
 use warnings;
 
+use ManyTables;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $tables = $ENV{MANY_TABLES} || 300;
-my $c = QuorumCluster->new(nodes => 1)->found;
+my $c = QuorumCluster->new(nodes => 1, wait_points => 1)->found;
 my $source = $c->node(1);
-
-# Takes all but 240 locks, until the session ends. In another database they are the server's own.
-# That is fewer than the tables. The catalogs, which the schema comparison reads, take some 200.
-sub fill_lock_table
-{
-	my ($node) = @_;
-	my $session = $node->background_psql('template1');
-
-	$session->query_safe(q(SET client_min_messages = error; DO $$ DECLARE n int := 0; BEGIN
-		BEGIN LOOP PERFORM pg_advisory_lock(n + 1); n := n + 1; END LOOP; EXCEPTION WHEN out_of_memory THEN END;
-		PERFORM pg_advisory_unlock(i) FROM generate_series(1, 240) i; END $$));
-	return $session;
-}
 
 # Each with a sequence, an index and a TOAST table, the first thousand with a view; and a tenth as many partitions.
 sub ten_tables
@@ -52,9 +40,14 @@ $new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 my @fillers = $ENV{MANY_TABLES} ? () : map { fill_lock_table($_) } $c->nodes;
 
 $begun = QuorumCluster::now();
-my ($state, undef, $err) = $c->try_sql($new, $c->join_sql($source), timeout => 180 + $tables / 5);
-is($state, '', "it joins a cluster of $tables tables") or die $err;
-note(sprintf 'joining: %.0f s', QuorumCluster::now() - $begun);
+my $patience = 180 + $tables / 5;
+$c->hold_at($new, 'tablesync-commit');
+my $join = IPC::Run::start([ 'psql', '-XAt', '-d', $new->connstr($db), '-c', $c->join_sql($source) ],
+	'&>', \my $output, IPC::Run::timeout($patience));
+my ($own, $types) = memory_of_sync($c, $new, $patience);
+cmp_ok($types, '<', 64_000, 'a join keeps no row types, which would slow down each further table');
+ok($join->finish, "it joins a cluster of $tables tables") or die $output;
+note(sprintf 'joining: %.0f s, %d kB', QuorumCluster::now() - $begun, $own / 1024);
 is($new->safe_psql($db, 'SELECT attempts FROM quorum.join_progress'), '1', 'at the first attempt');
 unlike(slurp_file($new->logfile), qr/WARNING:  (?!out of shared memory)/, 'without a warning');
 $_->quit for @fillers;

@@ -1,0 +1,45 @@
+# A join and a catch-up with more materialized views, and more asynchronous tables,
+# than the lock table has room for.
+#
+# Set-up: quorum.max_log_size, so that a member falls behind the log.
+# Set-up: quorum.member_kind, so that one server makes a majority.
+use strict;
+use warnings;
+
+use ManyTables;
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my ($views, $tables) = (280, 140);
+my $c = QuorumCluster->new(nodes => 1, wait_points => 1, conf => "quorum.max_log_size = '16MB'\n")->found;
+my $source = $c->node(1);
+my $sum = 'SELECT sum(n) FROM (' . join(' UNION ALL ', (map { "TABLE m$_" } 1 .. $views), map { "TABLE a$_" } 1 .. $tables) . ') t';
+
+$c->ddl(join '', map { "CREATE TABLE a$_ (n int PRIMARY KEY); SELECT quorum.add_table('a$_', asynchronous => true);\n" } 1 .. $tables);
+
+# These rely on a primary key, so a join fills them in its last transaction.
+$c->ddl('CREATE TABLE base (id int PRIMARY KEY, n int); INSERT INTO base VALUES (1, 1)');
+$c->ddl(join '', map { "CREATE MATERIALIZED VIEW m$_ AS SELECT n FROM base GROUP BY id;\n" } 1 .. $views);
+$source->safe_psql($db, 'INSERT INTO a1 VALUES (1000)');
+
+my $new = $c->add_node(conf => "quorum.member_kind = read_only\n");
+$new->start;
+$new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+my $filler = fill_lock_table($new);
+my ($state, undef, $err) = $c->try_sql($new, $c->join_sql($source));
+is($state, '', 'a server joins') or diag $err;
+$filler->quit;
+$c->comes_to_be($new, $sum, $views + 1000, 'and has the rows');
+
+$c->leave_behind($new, sub { $source->safe_psql($db, 'UPDATE base SET n = 2; REFRESH MATERIALIZED VIEW m7; INSERT INTO a2 VALUES (1000)') });
+$c->hold_at($new, 'tablesync-attempt');
+$c->restart($new);
+$filler = fill_lock_table($new);
+$c->release_at($new, 'tablesync-attempt');
+$c->comes_to_be($new, 'SELECT n FROM base', 2, 'it catches up');
+$filler->quit;
+$c->comes_to_be($new, $sum, $views + 2001, 'and has the rows again');
+
+done_testing();
