@@ -70,8 +70,8 @@ subxact_catch(const Subxact *subxact)
 	return edata;
 }
 
-ErrorData *
-subxact_try(void (*function) (void *arg), void *arg)
+static ErrorData *
+try_function(void (*function) (void *arg), void *arg, bool commit)
 {
 	Subxact		subxact;
 	ErrorData  *volatile edata = NULL;
@@ -80,7 +80,7 @@ subxact_try(void (*function) (void *arg), void *arg)
 	PG_TRY();
 	{
 		function(arg);
-		subxact_end(&subxact, true);
+		subxact_end(&subxact, commit);
 	}
 	PG_CATCH();
 	{
@@ -90,4 +90,16 @@ subxact_try(void (*function) (void *arg), void *arg)
 	if (edata != NULL && error_is_transient(edata->sqlerrcode))
 		ReThrowError(edata);
 	return edata;
+}
+
+ErrorData *
+subxact_try(void (*function) (void *arg), void *arg)
+{
+	return try_function(function, arg, true);
+}
+
+ErrorData *
+subxact_try_and_undo(void (*function) (void *arg), void *arg)
+{
+	return try_function(function, arg, false);
 }

@@ -35,4 +35,7 @@ extern bool error_is_transient(int sqlstate);
  */
 extern ErrorData *subxact_try(void (*function) (void *arg), void *arg);
 
+/* Also rolls back after success, which releases the function's locks. */
+extern ErrorData *subxact_try_and_undo(void (*function) (void *arg), void *arg);
+
 #endif							/* PGQ_SUBXACT_H */

@@ -241,7 +241,7 @@ verify_sample(const Subject *subject, const char *condition, int wanted)
 {
 	Sample		sample = {subject, condition, wanted, NIL};
 
-	return subject->key != NULL && subxact_try(take_sample, &sample) == NULL ? sample.bounds : NIL;
+	return subject->key != NULL && subxact_try_and_undo(take_sample, &sample) == NULL ? sample.bounds : NIL;
 }
 
 static void

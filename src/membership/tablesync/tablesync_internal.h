@@ -428,6 +428,9 @@ extern void tablesync_begin_step(void); /* one of many: in memory that its end f
 extern void tablesync_end(void);
 extern void tablesync_end_unflushed(void);	/* a crash may take it back */
 
+/* Keeps no lock. Does nothing if there is no such sequence. */
+extern void tablesync_set_sequence(const char *name, const char *value, bool is_called);
+
 /* The last transaction: its commit sets the applied index to that entry. */
 extern void tablesync_commit(const TablesyncSource *source);
 

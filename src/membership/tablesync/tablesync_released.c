@@ -54,8 +54,7 @@ copy_owned_sequences(PGconn *conn, const TablesyncUnit *unit)
 	for (int i = 0; i < rows->n; i++)
 	{
 		if (member_value(rows, i, 1) != NULL)
-			(void) internal_sql_get_result(psprintf("SELECT setval(to_regclass(%s), %s)",
-													quote_literal_cstr(member_value(rows, i, 0)), member_value(rows, i, 1)));
+			tablesync_set_sequence(member_value(rows, i, 0), member_value(rows, i, 1), true);
 	}
 }
 

@@ -418,6 +418,8 @@ try_statements(const Script *script, int first, int count)
 
 	if (!script->has_rows)
 		tablesync_unlock_created_now();
+	else if (((TablesyncStatement *) list_nth(script->statements, first))->is_due)
+		tablesync_unlock_created(); /* all that are due share a transaction */
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
@@ -578,6 +580,7 @@ tablesync_copy_roles(TablesyncSource *source)
 			continue;
 		}
 		edata = tablesync_run_statement(statement->text);
+		tablesync_unlock_created();
 		/* without the statement: there may be a password in it */
 		if (edata != NULL)
 			ereport(LOG,

@@ -96,24 +96,27 @@ holds_row_exclusive(Oid relid)
 	return compat_lock_held_by_me(&tag, RowExclusiveLock);
 }
 
+void
+tablesync_set_sequence(const char *name, const char *value, bool is_called)
+{
+	Oid			relid = RangeVarGetRelid(makeRangeVarFromNameList(textToQualifiedNameList(cstring_to_text(name))), RowExclusiveLock, true);
+
+	if (get_rel_relkind(relid) == RELKIND_SEQUENCE)
+		(void) internal_sql_get_result(psprintf("SELECT setval(%u::oid, %s, %s)", relid, value, is_called ? "true" : "false"));
+
+	/* Ours and that of setval(), which is not transactional. All of them may not fit the lock table. */
+	while (OidIsValid(relid) && holds_row_exclusive(relid))
+		UnlockRelationOid(relid, RowExclusiveLock);
+}
+
 /* Set sequences to the source's values; later entries advance them. */
 static void
 tablesync_set_sequences(const TablesyncSource *source)
 {
-	for (int i = 0; i < source->sequences->n; i++)
-	{
-		List	   *name = textToQualifiedNameList(cstring_to_text(member_value(source->sequences, i, 0)));
-		Oid			relid = RangeVarGetRelid(makeRangeVarFromNameList(name), RowExclusiveLock, true);
+	const MemberRows *rows = source->sequences;
 
-		(void) internal_sql_get_result(psprintf("SELECT setval(oid, %s, %s) FROM pg_class WHERE oid = to_regclass(%s) AND relkind = 'S'",
-												member_value(source->sequences, i, 1),
-												member_value(source->sequences, i, 2)[0] == 't' ? "true" : "false",
-												quote_literal_cstr(member_value(source->sequences, i, 0))));
-
-		/* Ours and that of setval(), which is not transactional. All of them may not fit the lock table. */
-		while (OidIsValid(relid) && holds_row_exclusive(relid))
-			UnlockRelationOid(relid, RowExclusiveLock);
-	}
+	for (int i = 0; i < rows->n; i++)
+		tablesync_set_sequence(member_value(rows, i, 0), member_value(rows, i, 1), member_value(rows, i, 2)[0] == 't');
 	FEATURES_CALL(table_event, TABLES_SYNCED, InvalidOid);
 }
 

@@ -50,6 +50,8 @@ ok($join->finish, "it joins a cluster of $tables tables") or die $output;
 note(sprintf 'joining: %.0f s, %d kB', QuorumCluster::now() - $begun, $own / 1024);
 is($new->safe_psql($db, 'SELECT attempts FROM quorum.join_progress'), '1', 'at the first attempt');
 unlike(slurp_file($new->logfile), qr/WARNING:  (?!out of shared memory)/, 'without a warning');
+is(join('|', $c->try_sql($source, q(SELECT count(*) FROM generate_series(1, 140) i, quorum.verify(('t' || i)::regclass) WHERE same), timeout => $patience)),
+	'|280|', 'verify() of one table after the other keeps no locks');
 $_->quit for @fillers;
 
 my $counts = q(SELECT relkind, count(*) FROM pg_class WHERE relnamespace = 'public'::regnamespace GROUP BY 1 ORDER BY 1);
