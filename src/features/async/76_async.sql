@@ -460,10 +460,9 @@ $$;
 -- through the log and must not count twice.
 --
 
--- Those with pending changes. Locks on all of them may not fit the lock table.
+-- Callers pick those with pending changes: locks on all of them may not fit the lock table.
 CREATE VIEW quorum._async_tables AS
-SELECT table_id FROM quorum.replicated_table
-WHERE asynchronous AND relid IS NOT NULL AND table_id IN (SELECT row_id >> 32 FROM quorum.async_change);
+SELECT table_id FROM quorum.replicated_table WHERE asynchronous AND relid IS NOT NULL;
 
 -- Before this member sends anything; false until the log is merged up to that entry. A clone drops
 -- the changes of the member that it was copied from. Those of a removed member are sent as ours.
@@ -480,7 +479,7 @@ BEGIN
 	END IF;
 	DELETE FROM async_sending WHERE node_id <> me;
 	IF EXISTS (SELECT FROM async_change c WHERE hlc_node(c.timestamp) = ANY (peers)) THEN
-		rewound := ARRAY(TABLE _async_tables);	-- sessions go on writing the others
+		rewound := ARRAY(SELECT table_id FROM _async_tables WHERE table_id IN (SELECT row_id >> 32 FROM async_change));	-- sessions go on writing the others
 		PERFORM _async_rewind(unnest(rewound));
 		DELETE FROM async_change c WHERE hlc_node(c.timestamp) = ANY (peers);
 		PERFORM _async_replay(unnest(rewound));
@@ -507,7 +506,7 @@ AS 'MODULE_PATHNAME', 'quorum_clock_start' LANGUAGE C STABLE;
 -- Nor need it have merged the batches that sessions here have seen, so that is done at once.
 CREATE FUNCTION quorum._async_after_sync() RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, quorum, pg_temp AS $$
-	SELECT _async_rewind(table_id) FROM _async_tables;
+	SELECT _async_rewind(table_id) FROM _async_tables WHERE table_id IN (SELECT row_id >> 32 FROM async_change);
 	DELETE FROM async_change;
 	DELETE FROM async_own o USING async_sending s JOIN async_member m USING (node_id), unnest(s.timestamps) t
 	WHERE s.batch <= m.batch AND o.timestamp = t;
@@ -518,6 +517,6 @@ LANGUAGE sql SET search_path = pg_catalog, quorum, pg_temp AS $$
 	DELETE FROM async_sending s WHERE s.count = 0 OR batch <= (SELECT batch FROM async_member m WHERE m.node_id = s.node_id);
 	INSERT INTO async_change SELECT * FROM async_own;
 	DELETE FROM async_own;
-	SELECT _async_replay(table_id) FROM _async_tables;
+	SELECT _async_replay(table_id) FROM _async_tables WHERE table_id IN (SELECT row_id >> 32 FROM async_change);
 	SELECT _async_merge_all();
 $$;
