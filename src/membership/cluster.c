@@ -173,11 +173,12 @@ status_knows_applied_index(const NodeStatus *status)
 	return node_apply_is_ready();
 }
 
+/* The version is published before its row is committed, which is what SQL goes by. */
 static bool
 status_has_version(const NodeStatus *status)
 {
 	return !version_cluster_is_stale() &&
-		published_cluster_version() >= published_catalog_version();
+		cluster_had_version_at(published_catalog_version(), node_applied_index());
 }
 
 /*

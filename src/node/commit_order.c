@@ -265,6 +265,7 @@ node_forget_progress(void)
 	pg_atomic_write_u64(&node_shared->flushed_index, 0);
 	pg_atomic_write_u64(&node_shared->archived_index, 0);
 	pg_atomic_write_u64(&node_shared->archive_wanted, 0);
+	pg_atomic_write_u64(&node_shared->versions.cluster_index, 0);
 	for (int i = 0; i < NODE_COMMIT_ORDER_RING; i++)
 		pg_atomic_write_u64(&node_shared->commits[i].index, 0);
 }
