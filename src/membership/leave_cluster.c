@@ -23,6 +23,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 
 #include "feature.h"
 #include "membership/leave_cluster.h"
@@ -60,7 +61,12 @@ clear_cluster_state(void)
 	internal_sql_begin(&saved);
 	internal_sql_run("SELECT rel::oid::text FROM quorum._state_table", 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
-		(void) internal_sql_delete_rows(tables_storage_of(atooid(internal_sql_text(i, 1))), ExclusiveLock);
+	{
+		Oid			relid = tables_storage_of(atooid(internal_sql_text(i, 1)));
+
+		(void) internal_sql_delete_rows(relid, ExclusiveLock);
+		CacheInvalidateRelcacheByRelid(relid);	/* sessions cache rows of some */
+	}
 	CommandCounterIncrement();
 	internal_sql_end(&saved);
 	tables_forget_caches();

@@ -580,9 +580,12 @@ extern void node_join(const char *address, const char *token, bool replace, Raft
 
 /*
  * Reset progress after dissolving the cluster: the next cluster's log starts
- * at 1.
+ * at 1. This zeroes each index in shared memory that node_init_index() has set
+ * up, and changes the log's number, by which a process notices that its own are void.
  */
 extern void node_forget_progress(void);
+extern void node_init_index(pg_atomic_uint64 *index);
+extern uint32 node_log_number(void);
 
 /* Another log continues after this entry: forget what the previous one has published beyond it. */
 extern void node_unpublish_after(uint64 last);

@@ -10,6 +10,7 @@
 #include "utils/dsa.h"
 
 #include "lib/shared_part.h"
+#include "node/node.h"
 #include "node/prepared_state.h"
 
 PreparedState *prepared_state = NULL;
@@ -26,7 +27,7 @@ prepared_shmem_init(void)
 	pg_atomic_init_u32(&prepared_state->is_complete, 0);
 	pg_atomic_init_u32(&prepared_state->nfailed, 0);
 	pg_atomic_init_u32(&prepared_state->can_yield, 0);
-	pg_atomic_init_u64(&prepared_state->remade_before, 0);
+	node_init_index(&prepared_state->remade_before);
 	pg_atomic_init_u32(&prepared_state->must_yield, 0);
 	pg_atomic_init_u32(&prepared_state->yield_wanted, 0);
 }

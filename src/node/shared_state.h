@@ -199,6 +199,11 @@ typedef struct NodeShared
 		pg_atomic_uint32 has_extension; /* the set-up workers' */
 	}			formation;
 
+	/* for node_forget_progress(); the list is made at the server's start */
+	pg_atomic_uint32 log_number;
+	int			nindexes;
+	pg_atomic_uint64 *indexes[32];
+
 	/* progress */
 	pg_atomic_uint64 commit_index;
 	pg_atomic_uint64 applied_index;

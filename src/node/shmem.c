@@ -65,15 +65,16 @@ node_shmem_init(void)
 
 	attached_area = NULL;
 	node_wait_events_init();
-	node_reads_shmem_init();
 	node_shared = ShmemInitStruct("pg_quorum node",
 								  add_size(offsetof(NodeShared, slots),
 										   mul_size(MaxBackends, sizeof(NodeSlot))),
 								  &found);
+	if (!found)
+		memset(node_shared, 0, offsetof(NodeShared, slots));
+	node_reads_shmem_init();
 	if (found)
 		return;
 
-	memset(node_shared, 0, offsetof(NodeShared, slots));
 	locks = GetNamedLWLockTranche(NODE_TRANCHE);
 	node_shared->status_lock = &locks[0].lock;
 	node_shared->wait_lock = &locks[2].lock;
@@ -93,13 +94,14 @@ node_shmem_init(void)
 	pg_atomic_init_u32(&node_shared->is_leader, 0);
 	pg_atomic_init_u32(&node_shared->incarnation, 0);
 	pg_atomic_init_u64(&node_shared->xact_id_counter, 0);
+	pg_atomic_init_u32(&node_shared->log_number, 0);
 	pg_atomic_init_u64(&node_shared->commit_index, 0);
-	pg_atomic_init_u64(&node_shared->applied_index, 0);
-	pg_atomic_init_u64(&node_shared->flushed_index, 0);
+	node_init_index(&node_shared->applied_index);
+	node_init_index(&node_shared->flushed_index);
 	pg_atomic_init_u64(&node_shared->suspect_index, 0);
-	pg_atomic_init_u64(&node_shared->committing_index, 0);
+	node_init_index(&node_shared->committing_index);
 	pg_atomic_init_u32(&node_shared->committing_xid, 0);
-	pg_atomic_init_u64(&node_shared->start_index, 0);
+	node_init_index(&node_shared->start_index);
 	for (int i = 0; i < NODE_COMMIT_ORDER_RING; i++)
 	{
 		pg_atomic_init_u32(&node_shared->owner[i], 0);
@@ -114,8 +116,8 @@ node_shmem_init(void)
 	pg_atomic_init_u64(&node_shared->tablesync_least, 0);
 	pg_atomic_init_u64(&node_shared->tablesync_hold, 0);
 	pg_atomic_init_u64(&node_shared->log_first, 0);
-	pg_atomic_init_u64(&node_shared->archived_index, 0);
-	pg_atomic_init_u64(&node_shared->archive_wanted, 0);
+	node_init_index(&node_shared->archived_index);
+	node_init_index(&node_shared->archive_wanted);
 	pg_atomic_init_u32(&node_shared->maintenance_proc, 0);
 	pg_atomic_init_u64(&node_shared->max_loop_us, 0);
 	pg_atomic_init_u64(&node_shared->raft_term, 0);
@@ -631,11 +633,11 @@ node_reads_shmem_init(void)
 	pg_atomic_init_u64(&node_reads->last_ticket, 0);
 	pg_atomic_init_u64(&node_reads->wake_at, 0);
 	pg_atomic_init_u64(&node_reads->begun, 0);
-	pg_atomic_init_u64(&node_reads->done_index, 0);
+	node_init_index(&node_reads->done_index);
 	pg_atomic_init_u64(&node_reads->done_ticket, 0);
 	pg_atomic_init_u32(&node_reads->done_count, 0);
 	pg_atomic_init_u32(&node_reads->any_on_latch, 0);
-	pg_atomic_init_u64(&node_reads->fresh_index, 0);
+	node_init_index(&node_reads->fresh_index);
 	pg_atomic_init_u64(&node_reads->fresh_us, 0);
 	pg_atomic_init_u64(&node_reads->lease_until_us, 0);
 	pg_atomic_init_u64(&node_reads->demand_us, 0);

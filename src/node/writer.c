@@ -54,9 +54,9 @@ writer_shmem_init(void)
 	pg_atomic_init_u64(&state->last_change, 0);
 	pg_atomic_init_u64(&state->first_xid, 0);
 	pg_atomic_init_u64(&state->lease_until_us, 0);
-	pg_atomic_init_u64(&state->last_appended, 0);
-	pg_atomic_init_u64(&state->last_admitted, 0);
-	pg_atomic_init_u64(&state->last_retired, 0);
+	node_init_index(&state->last_appended);
+	node_init_index(&state->last_admitted);
+	node_init_index(&state->last_retired);
 	pg_atomic_init_u32(&state->worker, 0);
 }
 

@@ -41,9 +41,9 @@ cover_shmem_init(void)
 {
 	if (!shared_part(&shared, "pg_quorum cover", sizeof(CoverShared)))
 		return;
-	pg_atomic_init_u64(&shared->lockless_index, 0);
-	pg_atomic_init_u64(&shared->decision_index, 0);
-	pg_atomic_init_u64(&shared->foreign_index, 0);
+	node_init_index(&shared->lockless_index);
+	node_init_index(&shared->decision_index);
+	node_init_index(&shared->foreign_index);
 }
 
 /* ---------- while the transaction runs ---------- */

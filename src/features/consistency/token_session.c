@@ -129,6 +129,19 @@ wait_for_key(int64 deadline_us)
 
 /* ---------- what the session has seen ---------- */
 
+/* A session may outlive its server's cluster. */
+static void
+forget_former_log(void)
+{
+	static uint32 log_number = 0;
+
+	if (likely(log_number == node_log_number()))
+		return;
+	log_number = node_log_number();
+	required = seen = shown_index = 0;
+	shown[0] = '\0';
+}
+
 static void
 take_in(const CausalToken *token)
 {
@@ -169,6 +182,7 @@ check_pending(int64 deadline_us)
 uint64
 token_required(int64 deadline_us)
 {
+	forget_former_log();
 	if (has_pending)
 		check_pending(deadline_us);
 	return required;
@@ -182,6 +196,7 @@ token_current(void)
 	CausalToken token;
 	pg_uuid_t	cluster;
 
+	forget_former_log();
 	if (seen == shown_index || key == NULL || !node_cluster_id(&cluster))
 		return shown;
 	memset(&token, 0, sizeof(token));
@@ -230,6 +245,7 @@ token_saw(uint64 index)
 {
 	HlcTimestamp timestamp;
 
+	forget_former_log();
 	if (index <= seen)
 		return;
 	clock_message_timestamp(&timestamp);
@@ -262,6 +278,7 @@ token_before_propose(void)
 void
 token_entry_decided(uint64 index, RaftTimestamp timestamp)
 {
+	forget_former_log();
 	required = Max(required, index);
 	if (index > seen)
 	{
@@ -279,6 +296,7 @@ token_repeated(uint64 index)
 {
 	HlcTimestamp timestamp;
 
+	forget_former_log();
 	required = Max(required, index);
 	if (index > seen)
 	{
@@ -357,6 +375,7 @@ assign_token(const char *newval, void *extra)
 
 	if (set == NULL || IsParallelWorker())
 		return;
+	forget_former_log();
 	if (set->checked)
 		take_in(&set->token);
 	else if (set->token.index > required &&

@@ -50,7 +50,7 @@ lock_shmem_init(void)
 	pg_atomic_init_u64(&lock_shared->spent, InvalidDsaPointer);
 	lock_shared->in_progress = InvalidDsaPointer;
 	pg_atomic_init_u64(&lock_shared->safe_until_us, 0);
-	pg_atomic_init_u64(&lock_shared->settles_at, 0);
+	node_init_index(&lock_shared->settles_at);
 	lock_shared->handover = InvalidDsaPointer;
 	pg_atomic_init_u32(&lock_shared->handover_ready, 0);
 	pg_atomic_init_u32(&lock_shared->handover_wanted, 0);

@@ -121,8 +121,8 @@ claim_shmem_init(void)
 	if (!shared_part(&shared, "pg_quorum claims", sizeof(ClaimShared)))
 		return;
 	pg_atomic_init_u32(&shared->claimants, 0);
-	pg_atomic_init_u64(&shared->last_index, 0);
-	pg_atomic_init_u64(&shared->doubt_index, 0);
+	node_init_index(&shared->last_index);
+	node_init_index(&shared->doubt_index);
 }
 
 /* Until the transaction ends or is prepared. It is a wait for the cluster, so lock_timeout does not apply. */
