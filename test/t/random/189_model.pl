@@ -52,6 +52,17 @@ sub start_with_database
 	$node->safe_psql('template1', qq(CREATE DATABASE "$db")) if $db ne 'postgres';
 }
 
+# Its log was longer than that of the cluster which the server joins.
+sub dissolve_own_cluster
+{
+	my ($node) = @_;
+
+	$node->safe_psql($db, q(
+		SELECT quorum.create_cluster(); SELECT quorum.add_database(); CREATE TABLE past (id serial PRIMARY KEY);
+		DO 'BEGIN FOR i IN 1..2000 LOOP INSERT INTO past DEFAULT VALUES; COMMIT; END LOOP; END';
+		DROP TABLE past; SELECT quorum.leave_cluster()));
+}
+
 # Under the name of another, if that is given.
 sub new_server
 {
@@ -64,6 +75,7 @@ sub new_server
 	start_with_database($node);
 	$node->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 	$node->restart if $db ne 'postgres';
+	dissolve_own_cluster($node) if $servers % 2 == 0;
 	return $node;
 }
 
@@ -222,6 +234,13 @@ my %steps = (
 		$node->safe_psql($db, "SELECT quorum.resync_table('model.ledger', source => '$others[0]{member}')");
 	});
 
+sub reads_strongly
+{
+	my ($node) = @_;
+
+	return QuorumCluster::poll(sub { $c->ask($node, 'SET quorum.read_consistency = strong; SELECT count(*) FROM model.ledger') eq '2' });
+}
+
 sub is_right
 {
 	my ($what) = @_;
@@ -231,6 +250,7 @@ sub is_right
 
 	push @lines, map { "quorum.health: $_" } split /\n/, $c->node(1)->safe_psql($db, q(SELECT * FROM quorum.health WHERE state = 'critical'));
 	push @lines, split /\n/, $c->node(1)->safe_psql($db, 'SELECT object, problem FROM quorum._check_type_oids()');
+	push @lines, map { $_->name . ' answers no strong read' } grep { !reads_strongly($_) } $c->nodes;
 	ok(!@lines, "$what: all members are as the plain server") and return 1;
 	diag(join "\n", "seed $seed", map { substr $_, 0, 600 } @lines[ 0 .. min($#lines, 19) ]);
 	return 0;
