@@ -35,6 +35,7 @@
 #include "replication/origin.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
+#include "storage/procarray.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -66,6 +67,7 @@
 #include "ddl/ddl_trial.h"
 #include "node/remote/member_role.h"
 #include "node/stats.h"
+#include "node/timeouts.h"
 #include "pg/lock_group.h"
 #include "pg/logical_slots.h"
 #include "membership/tablesync/tablesync.h"
@@ -360,8 +362,11 @@ report_failure(uint64 index, bool in_batch, const ErrorData *edata)
 static void
 report_success(void)
 {
-	if (apply_failures == 0)
+	static bool is_first = true;	/* our predecessor may have reported a failure */
+
+	if (apply_failures == 0 && !is_first)
 		return;
+	is_first = false;
 	apply_failures = 0;
 	deadlock_forget_contested();
 	repair_note_stopped(false);
@@ -526,6 +531,46 @@ hand_over_state(uint64 applied_index)
 }
 
 static void
+exit_without_extension(void)
+{
+	if (!node_is_member() && !node_has_former_tables() && !apply_extension_exists())
+		proc_exit(1);			/* dropped: start again without cached state */
+}
+
+/* The tables have changed other than by entries. */
+static void
+forget_tables(void)
+{
+	uint64		least;
+
+	close_reader();				/* the log may be another one */
+	kinds_forget();
+	prepared_tables_replaced();
+	indexjob_recheck();
+	(void) cluster_version_read();
+	if (!node_tablesync_wanted(&least))
+		report_success();		/* an entry that has failed is behind us */
+}
+
+/* Returns the milliseconds until it should be called again. */
+static long
+follow_dissolution(void)
+{
+	TransactionId xid = node_dissolving_xid();
+
+	if (!TransactionIdIsValid(xid))
+		return LONG_MAX;
+	if (!TransactionIdIsInProgress(xid))
+	{
+		forget_tables();
+		exit_without_extension();
+		hand_over_state(node_applied_index());
+		node_finish_dissolution(xid);
+	}
+	return CATALOG_POLL_MS;
+}
+
+static void
 main_loop(void)
 {
 	int64		next_flush_us = node_monotonic_us() + FLUSH_INTERVAL_MS * INT64CONST(1000);
@@ -533,7 +578,6 @@ main_loop(void)
 	for (;;)
 	{
 		uint64		first;
-		uint64		least;
 		int64		now_us;
 		long		wait;
 		long		other_wait;
@@ -549,15 +593,11 @@ main_loop(void)
 		wait = Min(wait, other_wait);
 		if (repair_wanted_here())
 			serve_repair_request();
+		other_wait = follow_dissolution();
+		wait = Min(wait, other_wait);
 		if (tablesync_iteration())
 		{
-			close_reader();		/* the log may be another one */
-			kinds_forget();		/* a table sync brings tables of its own */
-			prepared_tables_replaced();
-			indexjob_recheck();
-			(void) cluster_version_read();
-			if (!node_tablesync_wanted(&least))
-				report_success();	/* an entry that has failed is behind us */
+			forget_tables();
 			continue;
 		}
 		if (kinds_want_hand_over())
@@ -579,8 +619,7 @@ main_loop(void)
 			publish_flushed();
 			apply_hints_expire();
 			parallel_close_reader();
-			if (!node_is_member() && !node_has_former_tables() && !apply_extension_exists())
-				proc_exit(1);	/* dropped: start again without cached state */
+			exit_without_extension();
 			pgstat_report_stat(true);	/* else its clock stops when we are idle */
 			next_flush_us = now_us + FLUSH_INTERVAL_MS * INT64CONST(1000);
 		}

@@ -16,8 +16,11 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_extension.h"
+#include "commands/extension.h"
 #include "fmgr.h"
 #include "node/timeouts.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 
 #include "apply/apply_worker.h"
@@ -37,6 +40,9 @@ cluster_version_read(void)
 	uint32		cluster = PGQ_V1_0;
 
 	jobworker_start_xact();
+
+	/* DROP EXTENSION takes this lock first, and then those of the tables in any order. */
+	LockDatabaseObject(ExtensionRelationId, get_extension_oid("pg_quorum", true), 0, AccessShareLock);
 	verdict = version_read_catalog();
 	if (verdict == VERSION_FITS && published_catalog_version() >= PGQ_V1_1)
 		cluster = version_parse(internal_sql_get_result("SELECT coalesce((TABLE quorum._version), '1.0')"));

@@ -115,11 +115,12 @@ internal_sql_has_rows(Oid relid)
 	return found;
 }
 
-/* A plan is planned again by PostgreSQL when what it refers to has changed. */
+/* A plan is planned again by PostgreSQL when what it refers to has changed, but keeps the types of its arguments. */
 static SPIPlanPtr
 plan_of(const char *sql, int nargs, Oid *types)
 {
-	uint64		hash = hash_bytes_extended((const unsigned char *) sql, strlen(sql), (uint64) nargs) | 1;
+	uint64		seed = hash_bytes_extended((const unsigned char *) types, nargs * sizeof(Oid), 0);
+	uint64		hash = hash_bytes_extended((const unsigned char *) sql, strlen(sql), seed) | 1;
 	KeptPlan   *place = &kept[hash / 2 % MAX_KEPT];
 	SPIPlanPtr	plan;
 

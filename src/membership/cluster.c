@@ -181,6 +181,14 @@ status_has_version(const NodeStatus *status)
 		cluster_had_version_at(published_catalog_version(), node_applied_index());
 }
 
+/* If this transaction has dissolved a cluster, the apply worker has seen the row that we have deleted. */
+static void
+keep_version_row(void)
+{
+	if (catalog_version_at_least(PGQ_V1_1) && !internal_sql_has_rows(relid_by_name("quorum", "_version")))
+		(void) internal_sql_get_result("INSERT INTO quorum._version SELECT quorum._catalog_version()");
+}
+
 /*
  * Persist the applied index before starting a log that continues from it. The
  * replication origin can lag, because no-op entries do not advance it.
@@ -225,7 +233,10 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 	version_mark_cluster_stale(true);
 	node_wake_apply();
 	if (!version_catalog_is_uncommitted())
+	{
 		wait_for_status(status_has_version, "the new cluster has a version");
+		keep_version_row();
+	}
 	FEATURES_CALL(table_event, TABLES_OF_NEW_CLUSTER, InvalidOid);
 	PG_RETURN_DATUM(cluster_id());
 }
@@ -501,6 +512,7 @@ node_dissolve(void)
 	const Appointment none = {0};
 	NodeAnswer	answer;
 
+	node_begin_dissolution();
 	cluster_request(NODE_REQ_DISSOLVE, NULL, 0, &answer);
 	writer_publish(&none);
 }

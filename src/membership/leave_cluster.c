@@ -164,7 +164,9 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 	release_tables();
 	clear_cluster_state();
 	FEATURES_CALL(table_event, TABLES_RELEASED, InvalidOid);
-	if (!has_left)
+	if (has_left)
+		node_begin_dissolution();
+	else
 		node_dissolve();
 	PG_RETURN_VOID();
 }

@@ -253,34 +253,6 @@ node_commit_covers(uint64 index, uint64 *first, FullTransactionId *xid)
 	return pg_atomic_read_u64(&commit->index) == index && FullTransactionIdIsValid(*xid);
 }
 
-/* See node.h. The commit index goes first: the apply worker looks for what is between. */
-void
-node_forget_progress(void)
-{
-	pg_atomic_write_u64(&node_shared->commit_index, 0);
-	pg_memory_barrier();
-	for (int i = 0; i < node_shared->nindexes; i++)
-		pg_atomic_write_u64(node_shared->indexes[i], 0);
-	for (int i = 0; i < NODE_COMMIT_ORDER_RING; i++)
-		pg_atomic_write_u64(&node_shared->commits[i].index, 0);
-	pg_atomic_fetch_add_u32(&node_shared->log_number, 1);
-}
-
-void
-node_init_index(pg_atomic_uint64 *index)
-{
-	if (node_shared->nindexes == lengthof(node_shared->indexes))
-		elog(FATAL, "too many log indexes in shared memory");
-	pg_atomic_init_u64(index, 0);
-	node_shared->indexes[node_shared->nindexes++] = index;
-}
-
-uint32
-node_log_number(void)
-{
-	return node_shared ? pg_atomic_read_u32(&node_shared->log_number) : 0;
-}
-
 /* See node.h. */
 void
 node_unpublish_after(uint64 last)

@@ -580,12 +580,20 @@ extern void node_join(const char *address, const char *token, bool replace, Raft
 
 /*
  * Reset progress after dissolving the cluster: the next cluster's log starts
- * at 1. This zeroes each index in shared memory that node_init_index() has set
- * up, and changes the log's number, by which a process notices that its own are void.
+ * at 1. See former_log.c.
  */
 extern void node_forget_progress(void);
 extern void node_init_index(pg_atomic_uint64 *index);
 extern uint32 node_log_number(void);
+
+/*
+ * The log goes at once, but the cluster's rows only with the transaction that
+ * has begun the dissolution. The apply worker then reads the tables anew, and
+ * finishes it. Until then, what it has handed over may be the former cluster's.
+ */
+extern void node_begin_dissolution(void);
+extern TransactionId node_dissolving_xid(void); /* invalid if none is unfinished */
+extern void node_finish_dissolution(TransactionId xid);
 
 /* Another log continues after this entry: forget what the previous one has published beyond it. */
 extern void node_unpublish_after(uint64 last);

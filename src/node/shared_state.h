@@ -199,9 +199,10 @@ typedef struct NodeShared
 		pg_atomic_uint32 has_extension; /* the set-up workers' */
 	}			formation;
 
-	/* for node_forget_progress(); the list is made at the server's start */
+	/* former_log.c */
 	pg_atomic_uint32 log_number;
-	int			nindexes;
+	pg_atomic_uint32 dissolving_xid;	/* its session sets, the apply worker clears */
+	int			nindexes;		/* these two are fixed at the server's start */
 	pg_atomic_uint64 *indexes[32];
 
 	/* progress */

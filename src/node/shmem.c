@@ -95,6 +95,7 @@ node_shmem_init(void)
 	pg_atomic_init_u32(&node_shared->incarnation, 0);
 	pg_atomic_init_u64(&node_shared->xact_id_counter, 0);
 	pg_atomic_init_u32(&node_shared->log_number, 0);
+	pg_atomic_init_u32(&node_shared->dissolving_xid, InvalidTransactionId);
 	pg_atomic_init_u64(&node_shared->commit_index, 0);
 	node_init_index(&node_shared->applied_index);
 	node_init_index(&node_shared->flushed_index);

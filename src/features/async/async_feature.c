@@ -13,6 +13,7 @@
 #include "features/async/async_change.h"
 #include "features/async/async_quota.h"
 #include "features/async/async_tables.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "rows/log_command.h"
 #include "rows/tables.h"
@@ -49,6 +50,11 @@ table_event(TableEvent event, Oid relid)
 		(void) internal_sql_get_result("SELECT quorum._async_before_sync()");
 	else if (event == TABLES_SYNCED)
 		(void) internal_sql_get_result("SELECT quorum._async_after_sync()");
+	else if (event == TABLES_RELEASED)
+	{
+		(void) internal_sql_delete_rows(relid_by_name("quorum", "async_sending"), RowExclusiveLock);
+		(void) internal_sql_get_result("INSERT INTO quorum.async_progress VALUES (0, 0, 0, '-infinity')");
+	}
 }
 
 const LogCommandInfo async_settle_command = {"_async_settle"};

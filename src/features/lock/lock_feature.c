@@ -96,6 +96,13 @@ object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 	lock_fence_object_access(access, class_id, object_id);
 }
 
+static void
+table_event(TableEvent event, Oid relid)
+{
+	if (event == TABLES_RELEASED)
+		lock_fence_drop_all();
+}
+
 static bool
 lock_rows(const char *const *names, int n, bool shared, bool nowait)
 {
@@ -148,6 +155,7 @@ const Feature lock_feature = {
 	.execute_utility = execute_utility,
 	.after_utility = lock_fence_after_utility,
 	.object_access = object_access,
+	.table_event = table_event,
 	.lock_rows = lock_rows,
 	.lock_free_rows = lock_free_rows,
 	.before_commit = lock_fence_is_used,

@@ -37,6 +37,7 @@ typedef struct LocalLock
 	uint64		token;			/* 0: reserved, not granted yet */
 	uint64		index;			/* the grant's entry; not in the tables until
 								 * applied */
+	uint32		log_number;		/* of that entry */
 	int64		held_until_us;	/* monotonic: quorum.lock_max_hold is not over
 								 * before; 0 if there is none */
 	dsa_pointer drop;			/* its preallocated release (lock.h) */

@@ -87,6 +87,8 @@ is_in_table(uint8 type, const char *key, Size len, uint64 token)
 bool
 lock_is_held(const LocalLock *lock)
 {
+	if (lock->log_number != node_log_number())
+		return false;
 	return node_applied_index() < lock->index ||
 		is_in_table(lock->name.type, lock->name.key, lock->name.len, lock->token);
 }
@@ -337,6 +339,7 @@ note_granted(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope,
 
 		lock->drop = wanted->drops[i];
 		lock->index = answer->index;
+		lock->log_number = node_log_number();
 		lock->held_until_us = held_until_us;
 		lock_session_note(&name, key, answer->token, scope);
 	}

@@ -35,7 +35,7 @@ table_event(TableEvent event, Oid relid)
 {
 	if (event == TABLE_ADDED || event == TABLE_RESTARTED)
 		sequences_note_table(relid);
-	else if (event == TABLES_SYNCED)
+	else if (event == TABLES_SYNCED || event == TABLES_OF_NEW_CLUSTER)
 		sequence_blocks_drop(InvalidOid);	/* claimed before, elsewhere in the log */
 }
 

@@ -284,6 +284,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	memset(w->cluster_id, 0, sizeof(w->cluster_id));
 	w->id = 0;
 	w->state = WORKER_ALONE;
+	pg_atomic_fetch_add_u32(&node_shared->log_number, 1);
 	pg_atomic_write_u32(&node_shared->id, 0);
 	pg_atomic_write_u32(&node_shared->membership, NODE_NONE);
 	worker_set_detail(w, "");

@@ -32,3 +32,12 @@ BEGIN
 	END LOOP;
 END
 $$;
+
+-- Up to version 1.1, leave_cluster() deletes this row, and the server's next cluster merges nothing.
+DO $$
+BEGIN
+	IF NOT EXISTS (TABLE quorum.async_progress) THEN
+		INSERT INTO quorum.async_progress VALUES (0, 0, 0, '-infinity');
+	END IF;
+END
+$$;

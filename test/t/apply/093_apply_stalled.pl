@@ -163,6 +163,17 @@ $n3->reload;
 $c->settle;
 $c->tables_equal('t', 'what was decided is applied all the same');
 
+# --- the cause ends with the worker ---
+
+fails_on('t', $n3);
+$n1->safe_psql($db, 'UPDATE t SET v = 9 WHERE id = 9');
+$c->comes_to_be($n3, $stopped, 'n3', 'a member stops again');
+$applier = $c->ask($n3, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'));
+kill $_, $applier for qw(STOP TERM);
+fails_on('', $n3);
+kill 'CONT', $applier;
+ok(QuorumCluster::poll(sub { writable($n3) eq 'n3' }), 'it takes writes when the next apply worker has applied the entry');
+
 # --- no quorum ---
 
 $_->stop('fast') for $n1, $n2;

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use PlainSession;
+use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
@@ -47,18 +48,28 @@ sub leave_long_log
 {
 	$old->must('INSERT INTO item DEFAULT VALUES') for 1 .. 200;
 	use_cluster('with a long log', $mover);
-	$old->must($_) for 'DROP TABLE item', 'SELECT quorum.leave_cluster()';
+	$old->must($_) for q(SELECT quorum.advisory_lock('kept')), 'DROP TABLE item', 'SELECT quorum.leave_cluster()';
 	return;
 }
 
 leave_long_log();
-$old->must('DROP EXTENSION pg_quorum');
-$c->comes_to_be($mover, 'SELECT count(*) FROM pg_replication_origin', 0, 'the position in the log goes with the extension');
+$old->must('BEGIN; DROP EXTENSION pg_quorum');
+$c->comes_to_be($mover, q(SELECT wait_event_type FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'), 'Lock',
+	'the apply worker waits for DROP EXTENSION');
+$old->must('COMMIT');
+
+# With new connections: an idle postmaster of PostgreSQL 15 may take a minute to start the worker again.
+$c->wait_until('the position in the log is gone', sub { $mover->safe_psql($db, 'SELECT count(*) FROM pg_replication_origin') == 0 });
+unlike(slurp_file($mover->logfile), qr/relation "quorum._version" does not exist/, 'and does not then look for its version');
 $mover->safe_psql($db, "CREATE EXTENSION pg_quorum; $FOUND");
 use_cluster('founded anew', $mover);
 
 leave_long_log();
 $old->must($c->join_sql($other));
 use_cluster('joined', $other);
+my $holder = PlainSession->new($other);
+
+$holder->must(q(SELECT quorum.advisory_lock('kept')));
+is($old->run(q(SELECT quorum.try_advisory_lock('kept') IS NULL))->{rows}, 't', 'a lock of the former cluster does not count');
 
 done_testing();

@@ -529,12 +529,14 @@ REVOKE ALL ON FUNCTION quorum._execute_on_latest(text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._execute_on_latest(text) TO quorum_admin;
 
 -- The table beside rel that remembers the highest token of each resource.
+-- A fence that is left from a former cluster may have the id of any table.
 CREATE FUNCTION quorum._fence_memory(rel regclass) RETURNS regclass
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	SELECT r.relid::regclass FROM pg_trigger t
 	JOIN quorum.replicated_table r
 		ON r.table_id = split_part(encode(t.tgargs, 'escape'), '\000', 1)::integer
 	WHERE t.tgrelid = rel AND t.tgname = 'quorum_fence'
+		AND ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = r.relid AND attnum IN (1, 2) ORDER BY attnum) = '{resource,token}'
 $$;
 GRANT EXECUTE ON FUNCTION quorum._fence_memory(regclass) TO quorum_admin;
 

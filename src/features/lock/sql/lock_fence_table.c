@@ -31,6 +31,9 @@
 #include "postgres.h"
 
 #include "access/relation.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
 #include "executor/spi.h"
@@ -363,4 +366,19 @@ void
 lock_fence_see_rows(Oid relid)
 {
 	each_fence_above(relid, see_rows, quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)));
+}
+
+void
+lock_fence_drop_all(void)
+{
+	const char *oid;
+
+	while ((oid = internal_sql_value("SELECT min(oid) FROM pg_trigger WHERE tgparentid = 0 AND tgfoid IN (to_regproc($1), to_regproc($2))",
+									 SQL_TEXT("quorum.fence_row"), SQL_TEXT("quorum.inherited_fence_row"))) != NULL)
+	{
+		const ObjectAddress trigger = {TriggerRelationId, atooid(oid), 0};
+
+		performDeletion(&trigger, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
+		CommandCounterIncrement();
+	}
 }

@@ -153,6 +153,9 @@ extern bool lock_wait_for_token(uint64 token);
 /* The tokens in the rows of this table count as seen by the fences of its ancestors. */
 extern void lock_fence_see_rows(Oid relid);
 
+/* On this server alone. The memory tables stay, as ordinary ones. */
+extern void lock_fence_drop_all(void);
+
 /* ---------- lock_fence_children.c ---------- */
 
 /* The OIDs of those of its ancestors that have a fence of their own. */

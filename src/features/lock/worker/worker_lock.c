@@ -303,7 +303,7 @@ begin_state(Worker *w)
 
 	if (locks.ls == NULL)
 	{
-		if (pg_atomic_read_u32(&lock_shared->handover_ready) != 0)
+		if (pg_atomic_read_u32(&lock_shared->handover_ready) != 0 && !TransactionIdIsValid(node_dissolving_xid()))
 			take_handover(w);
 		if (locks.ls == NULL)
 		{

@@ -1,0 +1,66 @@
+# A running server dissolves its cluster and founds another with the same tables, in several ways.
+# Nothing of the former is left but these tables.
+use strict;
+use warnings;
+
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 1)->found;
+my $node = $c->node(1);
+my $LEAVE = 'SELECT quorum.leave_cluster()';
+my $FOUND = 'SELECT quorum.create_cluster(); SELECT quorum.add_database()';
+my $MOVE_ON = q(SELECT setval('item_id_seq', (SELECT max(id) + 1000 FROM item)));
+my $round = 0;
+
+sub answer { return join '', $c->try_sql($node, $_[0]); }
+
+sub use_cluster
+{
+	my ($how) = @_;
+
+	$round++;
+	is(answer(q(SELECT quorum.cluster_version() = current_setting('quorum.version'))), 't', "$how: the version is current");
+	is(answer(q(SELECT quorum.try_advisory_lock('leased', '0', quorum.lease_open('1h')) IS NOT NULL)), 't', "$how: no lock is held");
+	is(answer('INSERT INTO item DEFAULT VALUES RETURNING id / 1000'), $round - 1, "$how: a sequence goes on from its value");
+	is(answer(q(INSERT INTO job VALUES ('r', 1); INSERT INTO child_job VALUES ('r', 1))), '', "$how: no fence is left");
+	$c->try_sql($node, q(SELECT quorum.add_table('cart', asynchronous => true)));
+	is(answer("INSERT INTO cart VALUES ($round); SET quorum.read_consistency = strong; SELECT count(*) FROM cart"), $round,
+		"$how: asynchronous tables are merged");
+	$c->try_sql($node, q(INSERT INTO item SELECT FROM generate_series(1, 40); DROP TABLE IF EXISTS job_fence));
+	is(answer(q(SELECT quorum.fence_table('job', 'resource', 'token'); INSERT INTO job VALUES ('r', 2))), '', "$how: a table can be fenced");
+	return;
+}
+
+$c->ddl('CREATE TABLE item (id serial PRIMARY KEY); CREATE TABLE cart (id int PRIMARY KEY);
+	CREATE TABLE job (resource text, token bigint); CREATE TABLE child_job () INHERITS (job)');
+use_cluster('at first');
+
+$node->safe_psql($db, "$LEAVE; $MOVE_ON; $FOUND");
+use_cluster('after leaving');
+
+$node->safe_psql($db, "BEGIN; $LEAVE; $MOVE_ON; SELECT quorum.create_cluster(); COMMIT; SELECT quorum.add_database()");
+use_cluster('in one transaction');
+
+$node->safe_psql($db, "BEGIN; $LEAVE; ROLLBACK");
+$node->restart;
+$node->safe_psql($db, "$LEAVE; $MOVE_ON; $FOUND");
+use_cluster('after leaving at the second attempt');
+
+$node->safe_psql($db, "$LEAVE; $MOVE_ON; BEGIN; DROP EXTENSION pg_quorum CASCADE; CREATE EXTENSION pg_quorum; COMMIT; $FOUND");
+use_cluster('with the extension created again');
+
+# ---------- what version 1.1 has left behind ----------
+
+my $item_id = $node->safe_psql($db, q(SELECT table_id FROM quorum.replicated_table WHERE relid = 'item'::regclass));
+
+$c->ddl("CREATE TABLE stale (resource text, token bigint);
+	CREATE TRIGGER quorum_fence AFTER INSERT OR UPDATE ON stale FOR EACH ROW EXECUTE FUNCTION quorum.fence_row('$item_id', 'token', 'resource');
+	SELECT quorum.unfence_table('stale')");
+is(answer(q(SELECT to_regclass('item'))), 'item', 'removing a fence of a former cluster drops no table of this one');
+
+$node->safe_psql($db, "$LEAVE; ALTER EXTENSION pg_quorum UPDATE TO '1.1'; DELETE FROM quorum.async_progress; ALTER EXTENSION pg_quorum UPDATE");
+is(answer('SELECT count(*) FROM quorum.async_progress'), 1, 'the update restores the progress of merges');
+
+done_testing();
