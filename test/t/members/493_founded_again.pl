@@ -26,8 +26,8 @@ sub use_cluster
 	is(answer('INSERT INTO item DEFAULT VALUES RETURNING id / 1000'), $round - 1, "$how: a sequence goes on from its value");
 	is(answer(q(INSERT INTO job VALUES ('r', 1); INSERT INTO child_job VALUES ('r', 1))), '', "$how: no fence is left");
 	$c->try_sql($node, q(SELECT quorum.add_table('cart', asynchronous => true)));
-	is(answer("INSERT INTO cart VALUES ($round); SET quorum.read_consistency = strong; SELECT count(*) FROM cart"), $round,
-		"$how: asynchronous tables are merged");
+	$c->try_sql($node, "INSERT INTO cart VALUES ($round)");
+	$c->comes_to_be($node, q(SELECT quorum.wait_sent('1s'), count(*) FROM cart), "t|$round", "$how: asynchronous tables are merged");
 	$c->try_sql($node, q(INSERT INTO item SELECT FROM generate_series(1, 40); DROP TABLE IF EXISTS job_fence));
 	is(answer(q(SELECT quorum.fence_table('job', 'resource', 'token'); INSERT INTO job VALUES ('r', 2))), '', "$how: a table can be fenced");
 	return;
