@@ -17,10 +17,13 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/pg_subscription.h"
 #include "commands/extension.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "postmaster/bgwriter.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
@@ -50,16 +53,25 @@ release_tables(void)
 									SQL_TEXT(id))) != NULL)
 		table_command_remove_here((uint32) strtoul(id, NULL, 10));
 	internal_sql_end(&saved);
+
+	/* Until a checkpoint, the progress of subscriptions into them is durable only in a table of the cluster. */
+	if (CountDBSubscriptions(MyDatabaseId) > 0)
+		RequestCheckpoint(CHECKPOINT_IMMEDIATE | CHECKPOINT_FORCE | CHECKPOINT_WAIT);
 }
 
-/* Empty the extension's tables that log entries maintain. A captured change could not be committed without the log. */
+/*
+ * Empty the extension's tables that log entries maintain, and our notes on how members differ.
+ * A captured change could not be committed without the log.
+ */
 static void
 clear_cluster_state(void)
 {
 	SavedRole	saved;
 
 	internal_sql_begin(&saved);
-	internal_sql_run("SELECT rel::oid::text FROM quorum._state_table", 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	internal_sql_run("SELECT rel::oid::text FROM quorum._state_table UNION ALL SELECT rel::oid::text FROM quorum._local_table "
+					 "WHERE rel IN (to_regclass('quorum._unlogged_copy'), to_regclass('quorum._schema_difference'), 'quorum.resync_state')",
+					 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		Oid			relid = tables_storage_of(atooid(internal_sql_text(i, 1)));

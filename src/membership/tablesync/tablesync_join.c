@@ -218,6 +218,14 @@ hide_statement(void *arg)
 	errhidestmt(true);
 }
 
+static bool
+has_replicated_data(void)
+{
+	return internal_sql_has_rows(tables_catalog_oid()) ||
+		(catalog_version_at_least(PGQ_V1_1) &&
+		 internal_sql_value("SELECT 1 FROM quorum.replicated_database, quorum._version, quorum._large_object LIMIT 1") != NULL);
+}
+
 /* quorum.join_cluster(address, token, replace, kind): returns once we have caught up. Version 1.0 has no kind. */
 Datum
 quorum_join_cluster(PG_FUNCTION_ARGS)
@@ -240,7 +248,13 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 	/* As in pg_restore: the copy takes as long as it takes, and this limit would end the session. */
 	if (GetConfigOption("transaction_timeout", true, false) != NULL)
 		(void) set_config_option("transaction_timeout", "0", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
-	if (node_has_no_cluster() && node_applied_index() != 0 && !internal_sql_has_rows(tables_catalog_oid()))
+	if (TransactionIdIsCurrentTransactionId(node_dissolving_xid()))
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("cannot join a cluster in the transaction that has left one"),
+				 errdetail("The copy of the tables would wait for the end of this transaction."),
+				 errhint("Leave again, commit, and then call quorum.join_cluster.")));
+	if (node_has_no_cluster() && node_applied_index() != 0 && !has_replicated_data())
 	{
 		replorigin_advance(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), 0, InvalidXLogRecPtr, true, true);
 		node_forget_progress();

@@ -225,6 +225,7 @@ join_create_cluster(Worker *w, int procno, RaftXactId xact_id)
 	strlcpy(conf.members[0].address, quorum_address, sizeof(conf.members[0].address));
 
 	node_tablesync_mark_remove();	/* left by a failed attempt to join */
+	node_unpublish_after(node_applied_index());	/* a member that had stopped may have dissolved its log */
 	if (!make_log(&identity, &conf, pg_atomic_read_u64(&node_shared->applied_index), false, error))
 	{
 		answer_request(w, procno, xact_id, ERRCODE_IO_ERROR, "%s", error);
