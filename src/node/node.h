@@ -588,7 +588,7 @@ extern uint32 node_log_number(void);
 
 /*
  * The log goes at once, but the cluster's rows only with the transaction that
- * has begun the dissolution. The apply worker then reads the tables anew, and
+ * has begun the dissolution. The apply worker then reads the tables again, and
  * finishes it. Until then, what it has handed over may be the former cluster's.
  */
 extern void node_begin_dissolution(void);

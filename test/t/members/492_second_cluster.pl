@@ -62,7 +62,7 @@ $old->must('COMMIT');
 $c->wait_until('the position in the log is gone', sub { $mover->safe_psql($db, 'SELECT count(*) FROM pg_replication_origin') == 0 });
 unlike(slurp_file($mover->logfile), qr/relation "quorum._version" does not exist/, 'and does not then look for its version');
 $mover->safe_psql($db, "CREATE EXTENSION pg_quorum; $FOUND");
-use_cluster('founded anew', $mover);
+use_cluster('founded again', $mover);
 
 leave_long_log();
 $old->must($c->join_sql($other));

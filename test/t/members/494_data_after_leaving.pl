@@ -36,10 +36,11 @@ $mover->safe_psql($db, 'DROP SUBSCRIPTION events; DROP TABLE event');
 
 # ---------- large objects and unlogged tables ----------
 
-$mover->safe_psql($db, "$FOUND; SELECT lo_create(4711); CREATE TABLE draft AS SELECT 1 AS id; ALTER TABLE draft SET UNLOGGED");
-$other->safe_psql($db, 'CREATE UNLOGGED TABLE draft (id int)');
+$mover->safe_psql($db, "$FOUND; SELECT lo_create(4711)");
 $c->fails_with($mover, "BEGIN; $LEAVE; " . $c->join_sql($other), '25001', qr/Leave again/, 'a join does not wait for its own transaction');
 $c->fails_with($mover, $c->join_sql($other), '55000', qr/former cluster/, 'nor does it replace the large objects of the former cluster');
+$mover->safe_psql($db, "$LEAVE; $FOUND; CREATE TABLE draft AS SELECT 1 AS id; ALTER TABLE draft SET UNLOGGED");
+$other->safe_psql($db, 'CREATE UNLOGGED TABLE draft (id int)');
 $mover->safe_psql($db, "INSERT INTO quorum.resync_state VALUES (1, 900, 900, true, ''); INSERT INTO quorum._schema_difference VALUES (2, 't', ''); $LEAVE");
 is($c->ask($mover, 'SELECT EXISTS (TABLE quorum.resync_state), EXISTS (TABLE quorum._schema_difference)'), 'f|f', 'the results of repairs and comparisons end');
 $c->join_node($mover, $other);
@@ -59,5 +60,6 @@ $c->wait_until('it is removed', sub { $c->ask($mover, 'SELECT role FROM quorum.s
 $c->wait_until('it has a new extension',
 	sub { ($c->try_sql($mover, 'BEGIN; DROP EXTENSION pg_quorum; CREATE EXTENSION pg_quorum; COMMIT'))[0] eq '' });
 is(($c->try_sql($mover, "$FOUND; INSERT INTO event VALUES (1)"))[0], '', 'a member that had stopped founds a cluster that takes writes');
+$c->comes_to_be($mover, q(SELECT same FROM quorum.verify('event')), 't', 'and that can log in to its member');
 
 done_testing();
