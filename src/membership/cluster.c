@@ -185,7 +185,7 @@ status_has_version(const NodeStatus *status)
 static void
 keep_version_row(void)
 {
-	if (catalog_version_at_least(PGQ_V1_1) && !internal_sql_has_rows(relid_by_name("quorum", "_version")))
+	if (TransactionIdIsCurrentTransactionId(node_dissolving_xid()) && catalog_version_at_least(PGQ_V1_1))
 		(void) internal_sql_get_result("INSERT INTO quorum._version SELECT quorum._catalog_version()");
 }
 
