@@ -24,6 +24,7 @@
 #include "ddl/forward.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
+#include "node/formation.h"
 #include "node/remote/member_role.h"
 #include "node/starting.h"
 #include "rows/store/apply.h"
@@ -214,9 +215,11 @@ ddl_run_server_statement(const Utility *u)
 	protect_bootstrap_superuser(stmt);
 	if (protect_own_roles(stmt))
 		return true;
-	if (quorum_replicate_ddl != QUORUM_DDL_ALL || !IsTransactionState() || session_in_quorum_database())
+	if (quorum_replicate_ddl != QUORUM_DDL_ALL || !IsTransactionState())
 		return false;
-	if (!changes_shared_objects(stmt) || ddl_route(stmt) != DDL_REPLICATED || !node_in_cluster())
+	if (formation_lacks_extension() && ddl_route(stmt) > DDL_LOCAL)
+		formation_report_no_extension("quorum.replicate_ddl");
+	if (session_in_quorum_database() || !changes_shared_objects(stmt) || ddl_route(stmt) != DDL_REPLICATED || !node_in_cluster())
 		return false;
 	statement = IsInTransactionBlock(u->context == PROCESS_UTILITY_TOPLEVEL) ? NULL : text_to_forward(u);
 	if (statement == NULL)

@@ -9,6 +9,7 @@
 
 #include <unistd.h>
 
+#include "commands/extension.h"
 #include "storage/fd.h"
 
 #include "lib/process_frame.h"
@@ -20,6 +21,7 @@
 #include "node/own_address.h"
 #include "node/shared_state.h"
 #include "node/version.h"
+#include "settings.h"
 
 #define FOUNDING_FILE	"founding"
 #define FOUNDING_PATH	SMALL_FILE_DIRECTORY "/" FOUNDING_FILE
@@ -52,14 +54,37 @@ formation_note_extension(bool exists)
 	pg_atomic_write_u32(&node_shared->formation.has_extension, exists);
 }
 
+static bool
+set_up_is_due(void)
+{
+	return formation_is_due() && !RecoveryInProgress() && !IsBinaryUpgrade;
+}
+
 void
 formation_await_extension(void)
 {
 	int64		deadline_us = node_monotonic_us() + EXTENSION_PATIENCE_US;
 
-	while (formation_is_due() && pg_atomic_read_u32(&node_shared->formation.has_extension) == 0 &&
-		   !RecoveryInProgress() && !IsBinaryUpgrade && version_fits() && node_monotonic_us() < deadline_us)
+	while (set_up_is_due() && pg_atomic_read_u32(&node_shared->formation.has_extension) == 0 &&
+		   version_fits() && node_monotonic_us() < deadline_us)
 		node_pause(POLL_MS);
+}
+
+bool
+formation_lacks_extension(void)
+{
+	return set_up_is_due() && MyProcPort != NULL && session_in_quorum_database() &&
+		!OidIsValid(get_extension_oid("pg_quorum", true));
+}
+
+void
+formation_report_no_extension(const char *setting)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this server is not part of a cluster"),
+			 errdetail("It is to become so by quorum.peers, but extension \"pg_quorum\" has not been created yet."),
+			 errhint("See the server log. SET %s = off for what is meant for this server alone.", setting)));
 }
 
 void

@@ -46,6 +46,10 @@ extern bool formation_is_due(void);
 extern void formation_note_extension(bool exists);
 extern void formation_await_extension(void);
 
+/* Has this client come in without it? Then what needs the cluster is refused, unless `setting` is off. */
+extern bool formation_lacks_extension(void);
+extern void formation_report_no_extension(const char *setting);
+
 /* peer: the entry of quorum_peers to join through. */
 extern void formation_decide(FormationAction action, int peer);
 extern FormationAction formation_take_decision(int *peer);

@@ -32,6 +32,7 @@
 #include "features/lock/lock_tables.h"
 #include "prepared/inherited.h"
 #include "rows/store/apply.h"
+#include "node/formation.h"
 #include "node/starting.h"
 #include "rows/capture.h"
 #include "rows/own_copy.h"
@@ -147,13 +148,25 @@ counts_in_cluster(const AdvisoryLock *lock)
 		(node_in_cluster() || node_is_removed()) && (is_chosen || !writer_is_single() || (lock != NULL && is_held_in_cluster(lock)));
 }
 
+static bool
+takes_advisory_lock(Oid function)
+{
+	const char *name = function < FirstGenbkiObjectId ? get_func_name(function) : NULL;
+
+	return name != NULL && strstr(name, "advisory") != NULL && strstr(name, "unlock") == NULL;
+}
+
 /* A call that has passed no planner would not exclude sessions of other members. */
 void
 lock_pg_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
 	const char *name;
 
-	if (access != OAT_FUNCTION_EXECUTE || !OidIsValid(replace_calls_of(object_id)) || own_copy_is_beginning || IsLogicalWorker())
+	if (access != OAT_FUNCTION_EXECUTE)
+		return;
+	if (quorum_cluster_advisory_locks && formation_lacks_extension() && takes_advisory_lock(object_id))
+		formation_report_no_extension("quorum.cluster_advisory_locks");
+	if (!OidIsValid(replace_calls_of(object_id)) || own_copy_is_beginning || IsLogicalWorker())
 		return;
 	name = get_func_name(object_id);
 	if (strstr(name, "advisory") != NULL && counts_in_cluster(NULL))
