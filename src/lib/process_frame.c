@@ -67,6 +67,9 @@ static const char *const inherited[] = {
 	"tcp_keepalives_interval",
 	"tcp_user_timeout",
 
+	/* The HTTP worker has to report the health that sessions see. */
+	"quorum.prepared_warning_age",
+
 	/*
 	 * Nothing of ours depends on these, but functions in indexes often do,
 	 * IMMUTABLE or not. They have to agree with the sessions that use the index.

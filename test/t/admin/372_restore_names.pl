@@ -87,8 +87,13 @@ $c->fails_with($n2, q(INSERT INTO job VALUES ('r', 1)), 'Q0001', undef, 'the fen
 
 $n1->safe_psql($db, q(BEGIN; DELETE FROM cut; PREPARE TRANSACTION U&'b\00fccher'));
 $c->wait_until('health has the name', sub { $c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE check_name = 'prepared')) });
-like(QuorumCluster::poll(sub { HTTP::Tiny->new(no_proxy => '127.0.0.1')->get("http://$http$_")->{content} =~ /(b.{1,4}cher)/ && $1 }),
-	qr/b\xc3\xbccher/, "$_ is in UTF-8") for '/health', '/cluster';
+for my $path ('/health', '/cluster')
+{
+	my $page = $c->wait_until("$path answers", sub { HTTP::Tiny->new(no_proxy => '127.0.0.1')->get("http://$http$path")->{content} =~ /^([{[].*)/s && $1 });
+
+	like($page, qr/prepared for more than 1s;/, "$path obeys quorum.prepared_warning_age");
+	like($page, qr/b\xc3\xbccher/, "$path is in UTF-8");
+}
 like((run_command(command($db, split)))[0], qr/b\xc3\xbccher/, "so is pg_quorum $_") for 'check', 'check -o json', 'status -o json';
 unlike((run_command([ 'pg_quorum', "password=\xfchush" ]))[1], qr/hush/, 'a password in another encoding is hidden');
 
