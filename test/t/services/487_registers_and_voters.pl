@@ -32,6 +32,18 @@ sub cluster_with_register
 	return ($c, $leader, $c->others($leader));
 }
 
+# A write may reach only the two others, and a forced cluster has what its one member has accepted.
+sub accepts
+{
+	my ($c, $node) = @_;
+
+	$c->wait_until('it has accepted the value', sub {
+		return 1 if $c->ask($node, 'SELECT value FROM quorum.register') eq '7';
+		$node->safe_psql($db, q(SELECT quorum.register_set('r', '7')));
+		return 0;
+	});
+}
+
 sub takes_vote
 {
 	my ($way, @members) = @_;
@@ -79,6 +91,7 @@ for ([qw(removed one)], [qw(left all)], [qw(read-only all)])
 {
 	my ($c, $leader, $stays, $other) = cluster_with_register('all');
 
+	accepts($c, $leader);
 	succeeds(takes_vote('read-only', $stays, $leader), 'the leader becomes read-only');
 	succeeds(takes_vote('removed', $stays, $other), 'and another member is removed without a pause');
 	reads(PlainSession->new($leader), 'the read-only member is the first to read the register');
@@ -107,6 +120,7 @@ for ([qw(removed one)], [qw(left all)], [qw(read-only all)])
 	my ($c, $survivor, @lost) = cluster_with_register('all');
 	my $new = $c->add_node;
 
+	accepts($c, $survivor);
 	$c->kill9($_) for @lost;
 	$c->hold_at($new, 'housekeeping');
 	$new->start;
