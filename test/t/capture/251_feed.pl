@@ -246,7 +246,10 @@ $n4->safe_psql($db, 'SELECT quorum.leave_cluster()');
 $c->comes_to_be($n4, 'SELECT count(*) FROM pg_replication_slots', '0', 'a server that has left drops its slots');
 $c->remove_node($n4);
 $n2->safe_psql($db, as_role('consumer', 'SELECT quorum.drop_feed(name) FROM quorum.feeds'));
-$c->comes_to_be($_, q(SELECT count(*) FROM pg_replication_slots), '0', 'dropped feeds leave no slot on ' . $_->name) for $c->nodes;
+{
+	local $QuorumCluster::PATIENCE_S = 60 + $QuorumCluster::PATIENCE_S;    # a slot whose feed was never seen is kept for a minute
+	$c->comes_to_be($_, q(SELECT count(*) FROM pg_replication_slots), '0', 'dropped feeds leave no slot on ' . $_->name) for $c->nodes;
+}
 $c->comes_to_be($n1, q(SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ 'feed'), '0', 'and no worker');
 
 # --- a new log ---

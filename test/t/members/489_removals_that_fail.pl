@@ -21,7 +21,7 @@ sub removal { return sprintf q(SELECT quorum.remove_member('%s')), $_[0]->name; 
 	append_to_file($hba, "local all all reject\n");
 	$closed->restart;
 	$stays->safe_psql($db, removal($gone));
-	my ($state, undef, $error) = $c->try_sql($stays, removal($closed));
+	my ($state, undef, $error) = $c->try_sql($stays, removal($closed), timeout => 40 + $QuorumCluster::PATIENCE_S);    # it may try twice for 20 s
 	like("$state $error", qr/^55000 .*is needed until the registers/s, 'a member stays while the registers cannot do without it');
 
 	rename "$hba.open", $hba or die $!;

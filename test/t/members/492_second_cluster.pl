@@ -59,7 +59,7 @@ $c->comes_to_be($mover, q(SELECT wait_event_type FROM pg_stat_activity WHERE bac
 $old->must('COMMIT');
 
 # With new connections: an idle postmaster of PostgreSQL 15 may take a minute to start the worker again.
-$c->wait_until('the position in the log is gone', sub { $mover->safe_psql($db, 'SELECT count(*) FROM pg_replication_origin') == 0 });
+$c->wait_until('the position in the log is gone', sub { ($c->try_sql($mover, 'SELECT count(*) FROM pg_replication_origin'))[1] eq '0' });
 unlike(slurp_file($mover->logfile), qr/relation "quorum._version" does not exist/, 'and does not then look for its version');
 $mover->safe_psql($db, "CREATE EXTENSION pg_quorum; $FOUND");
 use_cluster('founded again', $mover);

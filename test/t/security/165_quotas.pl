@@ -205,8 +205,11 @@ $preparer->quit;
 # --- what a dump could not hold ---
 
 sub digits { return "(SELECT jsonb_agg(1e131071) FROM generate_series(1, $_[0]))"; }
-$c->fails_with($one, "$ann SELECT quorum.start_saga('unfit', '{NULL}', input => " . digits(8300) . ')', '54000', qr/240 MB as text/,
-	'a small saga with a huge text is refused');
+{
+	local $QuorumCluster::PATIENCE_S = 3 * $QuorumCluster::PATIENCE_S;    # it prints those digits
+	$c->fails_with($one, "$ann SELECT quorum.start_saga('unfit', '{NULL}', input => " . digits(8300) . ')', '54000', qr/240 MB as text/,
+		'a small saga with a huge text is refused');
+}
 my $deep = q((repeat('[', 1001) || repeat(']', 1001))::jsonb);
 $c->fails_with($one, "$ann BEGIN; SELECT quorum.start_saga('unfit', '{NULL}'); SELECT quorum.finish_step('unfit', 1, $deep)", '54000', qr/1000 levels/,
 	'so is a result that is nested too deeply');
