@@ -886,15 +886,8 @@ sub no_fault
 sub pause
 {
 	my ($self, $node) = @_;
-	my @pids = $self->pids($node);
 
-	kill 'STOP', @pids;
-	return if !$ENV{GCOV_PREFIX};
-
-	# One that is writing gcov's counts as it exits has a lock on them, which all others need to exit.
-	poll(sub { !grep { (eval { slurp_file("/proc/$_/status") } // '') =~ /^State:\s+[RSD]/m } @pids });
-	my $locks = slurp_file('/proc/locks');
-	kill 'CONT', grep { $locks =~ /^\d+: POSIX +ADVISORY +WRITE +$_ /m } @pids;
+	kill 'STOP', $self->pids($node);
 }
 
 sub resume

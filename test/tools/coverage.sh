@@ -1,6 +1,6 @@
 #!/bin/bash
 # coverage.sh [WHAT...] - run tests as test/check does, and report which lines and functions of
-# the library their servers have reached. A process that is killed leaves no counts.
+# the library their servers have reached. shared_counts.c says how they count.
 #	OUT		the folder for the report; by default it is kept with the builds
 set -euo pipefail
 # shellcheck source=test/tools/lib.sh
@@ -13,12 +13,15 @@ counts=$(new_work_dir coverage)
 trap 'rm -rf "$counts"' EXIT
 [ $# -gt 0 ] || set -- regress isolation pgtap tap
 
-# The servers' user cannot write where the library is built, so its counts go to that path below GCOV_PREFIX.
+export PGQ_CHECKS=coverage PGQ_COUNTS=$counts/counters
+bin=$("$repo/test/tools/stage.sh" "$counts/stage")
 status=0
-GCOV_PREFIX=$counts PGQ_CHECKS=coverage "$repo/test/check" "$@" || status=$?
+"$repo/test/check" "$@" || status=$?
+[ -s "$PGQ_COUNTS" ] || die "no server has left counts"
+
+# gcov's files go to the path of the build, below GCOV_PREFIX.
+GCOV_PREFIX=$counts LD_PRELOAD=$("$bin/pg_config" --pkglibdir)/pg_quorum.so "$bin/postgres" --version >/dev/null
 tree=$(find "$counts" -type d -name tree -printf '/%P' -quit)
-[ -n "$tree" ] || die "no server has left counts"
-find "$counts" -name '*.next.gcda' -delete
 (cd "$tree" && find src -name '*.gcno' -exec cp --parents -t "$counts$tree" {} +)
 
 mkdir -p "$out"

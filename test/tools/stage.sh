@@ -28,7 +28,7 @@ case $checks in
 	none) flags= ;;
 	# A server without assertions has ExceptionalCondition() for this very purpose.
 	assert | valgrind) flags=-DUSE_ASSERT_CHECKING ;;
-	coverage) flags='-DUSE_ASSERT_CHECKING --coverage -O0 -Wl,-u,__gcov_dump,--defsym=write_counts_main=__gcov_dump' werror= ;;
+	coverage) flags='-DUSE_ASSERT_CHECKING --coverage -O0 -fprofile-update=atomic -fprofile-info-section -fdata-sections' werror= ;;
 	sanitize)
 		flags='-DUSE_ASSERT_CHECKING -fsanitize=address,undefined'
 		werror=	# gcc warns falsely about instrumented code
@@ -131,16 +131,15 @@ preload_sanitizer()
 	chmod 0755 "$bin/postgres"
 }
 
-preload_counts_at_exit()
+link_shared_counts()
 {
-	[ ! -e "$bin/postgres.real" ] || return 0
-	gcc -D_GNU_SOURCE -Wall -Werror -shared -fPIC -o "$bin/counts_at_exit.so" "$repo/test/tools/counts_at_exit.c"
-	mv "$bin/postgres" "$bin/postgres.real"
-	cat >"$bin/postgres" <<-END
-		#!/bin/bash
-		LD_PRELOAD="$bin/counts_at_exit.so \$LD_PRELOAD" exec -a "\$0" "\$0.real" "\$@"
-	END
-	chmod 0755 "$bin/postgres"
+	local from=$repo/test/tools/shared_counts object=$build/shared_counts.o
+
+	export LDFLAGS_SL="$object -Wl,-T,$from.ld"
+	if [ "$from.c" -nt "$object" ] || [ "$from.ld" -nt "$object" ]; then
+		rm -f "$build/tree/pg_quorum.so"
+		gcc -Wall -Wextra -Werror -fPIC -c -o "$object" "$from.c"
+	fi
 }
 
 # Only a postmaster begins with -D. assert-server.sh keeps PostgreSQL's suppressions; VALGRIND_OPTS can name others.
@@ -164,10 +163,10 @@ mkdir -p "$build" "$stage"
 stage=$(cd "$stage" && pwd)
 exec 9>"$build/.lock"
 flock 9
+[ "$checks" != coverage ] || link_shared_counts
 build_extension
 stage_server
 [ "$checks" != sanitize ] || preload_sanitizer
-[ "$checks" != coverage ] || preload_counts_at_exit
 [ "$checks" != valgrind ] || wrap_in_valgrind
 make -s WERROR=$werror -C "$build/tree" PG_CONFIG="$pg_config" DESTDIR="$stage" install >"$build/log" 2>&1 ||
 	{ cat "$build/log" >&2; die "make install into the stage failed"; }
