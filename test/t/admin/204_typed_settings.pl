@@ -61,6 +61,7 @@ $c->fails_with($two, "SELECT quorum.join_cluster('127.0.0.1:$closed', '$token')"
 $one->append_conf('postgresql.conf', "listen_addresses = '127.0.0.1'\n");
 $one->restart;
 $c->fails_with($two, "SELECT quorum.join_cluster('127.0.0.1:${\ $one->port}', '$token')", '08006', qr/HINT:.*not the one for SQL/, 'the port for SQL');
+$c->wait_for_leader($one);
 $c->fails_with($two, "SELECT quorum.join_cluster('127.0.0.1:$closed', 'join_token $token')", '22023', qr/DETAIL: +A token is/, 'a token with its heading');
 $c->fails_with($two, "SELECT quorum.join_cluster('postgres://n1/shop', '$token')", '22023', qr/invalid address/, 'a URL');
 
