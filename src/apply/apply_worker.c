@@ -694,6 +694,7 @@ replication_apply_main(Datum arg)
 	 */
 	if (pg_atomic_exchange_u32(&apply_shared->announced, 1) != 0)
 		progress = node_applied_index();
+	WAIT_POINT("apply-starting");
 	hand_over_state(progress);
 	node_apply_ready(progress);
 	publish_flushed();

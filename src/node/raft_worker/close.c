@@ -78,8 +78,7 @@ worker_halt(Worker *w, const char *role, int64 retry_us, const char *fmt,...)
 	w->halted_role = role;
 	w->retry_open_us = retry_us > 0 ? w->now_us + retry_us : 0;
 	worker_set_detail(w, shown);
-	pg_atomic_write_u32(&node_shared->membership,
-						strcmp(role, "removed") == 0 ? NODE_REMOVED : NODE_FENCED);
+	status_publish(w);
 	if (news)
 		ereport(LOG,
 				(errmsg("this server takes no part in its cluster"),

@@ -287,9 +287,8 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	w->state = WORKER_ALONE;
 	pg_atomic_fetch_add_u32(&node_shared->log_number, 1);
 	pg_atomic_write_u32(&node_shared->id, 0);
-	pg_atomic_write_u32(&node_shared->membership, NODE_NONE);
 	worker_set_detail(w, "");
-	w->status_us = 0;
+	status_publish(w);
 	ereport(LOG, (errmsg("this server no longer belongs to a cluster, its log was removed")));
 	answer_request(w, procno, xact_id, 0, "%s", "");
 }

@@ -235,7 +235,7 @@ open_log(Worker *w, const char *idle_detail)
 		w->state = WORKER_ALONE;
 		w->retry_open_us = 0;
 		worker_set_detail(w, settings_rejected() != NULL ? settings_rejected() : idle_detail);
-		pg_atomic_write_u32(&node_shared->membership, NODE_NONE);
+		status_publish(w);
 		return false;
 	}
 	if (status == RLOG_DAMAGED)
@@ -469,7 +469,7 @@ worker_open(Worker *w)
 	status_progress(w);
 	node_log_opened(rlog_last_index(w->log));
 	pg_atomic_write_u64(&node_shared->responsive_us, node_monotonic_us());
-	pg_atomic_write_u32(&node_shared->membership, NODE_MEMBER);
+	status_publish(w);
 
 	/* alone: there is no session to wait for */
 	if (w->nonvoting_until_us == 0)
@@ -480,6 +480,7 @@ worker_open(Worker *w)
 			(errmsg("member %u of the cluster starts with entries " UINT64_FORMAT " to " UINT64_FORMAT
 					" in its log", w->id,
 					(uint64) rlog_first_index(w->log), (uint64) rlog_last_index(w->log))));
+	WAIT_POINT("log-opened");
 }
 
 /*

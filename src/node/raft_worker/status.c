@@ -228,6 +228,19 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 	}
 }
 
+static NodeMembership
+membership(const Worker *w)
+{
+	if (w->state == WORKER_HALTED)
+		return strcmp(w->halted_role, "removed") == 0 ? NODE_REMOVED : NODE_FENCED;
+	return w->state == WORKER_RUNNING ? NODE_MEMBER : NODE_NONE;
+}
+
+/*
+ * Call this at once when w->state has changed. The membership changes under
+ * the same lock as the list of members, or a session could find itself on a
+ * member without any others, and skip what it owes them.
+ */
 void
 status_publish(Worker *w)
 {
@@ -265,6 +278,7 @@ status_publish(Worker *w)
 	}
 	else if (w->state == WORKER_ALONE)
 		status->nmembers = 0;
+	pg_atomic_write_u32(&node_shared->membership, membership(w));
 	LWLockRelease(node_shared->status_lock);
 	pg_atomic_write_u32(&node_shared->peers_stopped, stopped);
 }

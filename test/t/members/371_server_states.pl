@@ -19,7 +19,7 @@ my $secret = PostgreSQL::Test::Utils::tempdir . '/secret';
 
 append_to_file($secret, "correct horse battery staple\n");
 chmod 0600, $secret;
-my $c = QuorumCluster->new(nodes => 2,
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1,
 	conf => "max_prepared_transactions = 2\nwal_level = logical\nquorum.secret_file = '$secret'\nquorum.max_log_size = '16MB'\n")->found;
 my ($n1, $n2) = $c->nodes;
 
@@ -136,8 +136,9 @@ sub describes_itself
 {
 	my ($node, $state) = @_;
 
-	is(($c->try_sql($node, join '', map { "SELECT count(x) FROM quorum.$_ x;" } @own, qw[check_database() _cluster() cluster_version()]))[2], '',
-		"$state: it describes itself");
+	# A query of no relation that does more than call a function counts as a read, and may wait.
+	is(($c->try_sql($node, join '', map({ "SELECT count(x) FROM quorum.$_ x;" } @own),
+		map { "SELECT quorum.$_();" } qw(check_database _cluster cluster_version)))[2], '', "$state: it describes itself");
 }
 
 sub cannot_finish { $c->fails_with($_[0], "$_ PREPARED 'g$round'", '55000', undef, "$_[1]: $_ PREPARED does not deny the transaction") for qw(COMMIT ROLLBACK); }
@@ -195,6 +196,19 @@ examine_lagging($y, 'in a minority', \@former, \@right);
 $y->stop;
 $_->start for $n1, $n2;
 $c->wait_for_leader;
+
+# Clients are let in while the workers start.
+for my $point (qw(log-opened apply-starting))
+{
+	$c->hold_at($y, $point);
+	$y->start;
+	$c->wait_held_at($y, $point);
+	examine_lagging($y, "held at $point", \@former, \@right);
+	is($y->safe_psql($db, $_), $n1->safe_psql($db, $_), "held at $point: $_")
+	  for 'SELECT cluster_id FROM quorum.status', 'SELECT node_name FROM quorum.members ORDER BY 1';
+	$y->stop('immediate');
+	$c->release_at($y, $point);
+}
 
 my $meta = $y->data_dir . '/pg_quorum/log/meta';
 my $garbage = "\xa5" x -s $meta;
