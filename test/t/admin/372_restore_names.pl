@@ -87,6 +87,14 @@ $c->fails_with($n2, q(INSERT INTO job VALUES ('r', 1)), 'Q0001', undef, 'the fen
 
 $n1->safe_psql($db, q(BEGIN; DELETE FROM cut; PREPARE TRANSACTION U&'b\00fccher'));
 $c->wait_until('health has the name', sub { $c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE check_name = 'prepared')) });
+
+# The HTTP worker ignores such a setting, unless process_frame.c lists it.
+is($c->ask($n1, q(
+	SELECT string_agg(DISTINCT name, ' ') FROM pg_settings,
+		unnest(ARRAY[pg_get_viewdef('quorum.health'), pg_get_viewdef('quorum.metrics'),
+			pg_get_functiondef('quorum._cluster'::regproc), pg_get_functiondef('quorum._http'::regproc)]) body
+	WHERE context = 'user' AND strpos(body, quote_literal(name)) > 0)),
+	'quorum.prepared_warning_age', "of a user's settings, the routes read only the one that is tried here");
 for my $path ('/health', '/cluster')
 {
 	my $page = $c->wait_until("$path answers", sub { HTTP::Tiny->new(no_proxy => '127.0.0.1')->get("http://$http$path")->{content} =~ /^([{[].*)/s && $1 });
