@@ -44,6 +44,7 @@ sub go_on
 # These describe the server that is asked, and have to answer in any state.
 my @own = qw(add_table_progress clock_status dump health index_job join_progress lamport_counters members metrics
   status transaction_progress waits write_set_usage);
+our @own_calls = qw(check_database _cluster cluster_version);
 my @relations = split /\n/, $n1->safe_psql($db, q(SELECT relname FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relname !~ '^_'
 	AND (relkind = 'v' OR has_table_privilege('public', oid, 'SELECT')) ORDER BY 1));
 push @own, grep { /^stat_/ } @relations;
@@ -138,7 +139,7 @@ sub describes_itself
 
 	# A query of no relation that does more than call a function counts as a read, and may wait.
 	is(($c->try_sql($node, join '', map({ "SELECT count(x) FROM quorum.$_ x;" } @own),
-		map { "SELECT quorum.$_();" } qw(check_database _cluster cluster_version)))[2], '', "$state: it describes itself");
+		map { "SELECT quorum.$_();" } @own_calls))[2], '', "$state: it describes itself");
 }
 
 sub cannot_finish { $c->fails_with($_[0], "$_ PREPARED 'g$round'", '55000', undef, "$_[1]: $_ PREPARED does not deny the transaction") for qw(COMMIT ROLLBACK); }
@@ -200,6 +201,8 @@ $c->wait_for_leader;
 # Clients are let in while the workers start.
 for my $point (qw(log-opened apply-starting))
 {
+	local @own_calls = grep { $_ ne 'check_database' } @own_calls;    # It reads the schema, and so waits for the log's replay.
+
 	$c->hold_at($y, $point);
 	$y->start;
 	$c->wait_held_at($y, $point);
