@@ -8,6 +8,7 @@
 # Set-up: quorum.http_address, to ask for readiness.
 # Set-up: quorum.lease_timeout, so that a lost member is replaced soon.
 # Set-up: quorum.copy_conninfo, to keep servers from joining.
+# Set-up: replicate_ddl = off, to remove what obstructs one server.
 use strict;
 use warnings;
 
@@ -74,13 +75,40 @@ sub all_vote
 
 # --- in any order, and killed at any moment ---
 
+# Its set-up cannot create the extension.
+sub obstruct
+{
+	my ($node) = @_;
+
+	$node->append_conf('postgresql.auto.conf', "quorum.peers = ''");
+	$c->restart($node);
+	$node->safe_psql('postgres', "CREATE DATABASE $db; ALTER SYSTEM RESET quorum.peers");
+	$node->safe_psql($db, 'CREATE SCHEMA quorum');
+	$node->stop;
+}
+
+# Clients do not wait for the cluster. Returns the tables that the servers have acknowledged.
+sub create_tables_early
+{
+	return map { ($_->psql($db, sprintf(q(CREATE TABLE early_%1$d (); SELECT 'early_%1$d'), ++$made), timeout => 180))[1] || () } @_;
+}
+
 for my $round (1 .. $ENV{ROUNDS} // 1)
 {
 	my @nodes = map { empty_server($_) } 0 .. 2;
 	my @moments = (q(SELECT 1), q(SELECT 1 FROM quorum.status WHERE detail ~ 'founding|joining' OR cluster_id IS NOT NULL),
 		q(SELECT 1 FROM quorum.members), q(SELECT 1 FROM quorum.members OFFSET 1), q(SELECT 1 FROM quorum.members WHERE is_voter OFFSET 1));
 
+	# Not in the one round of make check: a client of such a server waits for 30 s.
+	my @obstructed = grep { $round > 1 && rand() < 0.04 } @nodes;
+	obstruct($_) for @obstructed;
 	$c->restart($_) for shuffle @nodes;
+	my @tables = create_tables_early(@nodes);
+	for my $node (@obstructed)
+	{
+		ok($c->log_matches($node, qr/"quorum" already exists/), "round $round: a set-up fails");
+		$node->safe_psql($db, 'SET quorum.replicate_ddl = off; DROP SCHEMA quorum');
+	}
 	for my $moment (grep { rand() < 0.7 } @moments)
 	{
 		my $victim = $nodes[ rand @nodes ];
@@ -88,10 +116,12 @@ for my $round (1 .. $ENV{ROUNDS} // 1)
 		$c->wait_until("the moment has come: $moment", sub { grep { $c->ask($_, $moment) ne '' } @nodes }, 180);
 		$c->kill9($victim);
 		$c->restart($victim);
+		push @tables, create_tables_early($nodes[ rand @nodes ]) if rand() < 0.5;
 	}
 	all_vote("round $round: three servers form one cluster", @nodes);
 	$c->ddl('CREATE TABLE t (id serial PRIMARY KEY); INSERT INTO t DEFAULT VALUES');
 	$c->tables_equal('t', "round $round: the whole database is replicated");
+	$c->tables_equal($_, "round $round: all have $_") for @tables;
 	wipe(@nodes);
 }
 
