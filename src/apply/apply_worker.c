@@ -692,11 +692,12 @@ replication_apply_main(Datum arg)
 	 * If only the worker restarted, shared memory is more recent than the
 	 * origin.
 	 */
-	if (pg_atomic_exchange_u32(&apply_shared->announced, 1) != 0)
+	if (pg_atomic_read_u32(&apply_shared->announced) != 0)
 		progress = node_applied_index();
 	WAIT_POINT("apply-starting");
 	hand_over_state(progress);
 	node_apply_ready(progress);
+	pg_atomic_write_u32(&apply_shared->announced, 1);
 	publish_flushed();
 	repair_load();
 	tablesync_resume();

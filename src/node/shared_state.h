@@ -135,7 +135,7 @@ typedef struct NodeSlot
 typedef enum NodeMembership
 {
 	NODE_NONE = 0,				/* no cluster here yet */
-	NODE_STARTING,				/* log exists but is not open yet */
+	NODE_STARTING,				/* a member's log is not open yet */
 	NODE_MEMBER,
 	NODE_REMOVED,
 	NODE_FENCED
@@ -183,6 +183,7 @@ typedef struct NodeShared
 {
 	/* identity: Raft worker writes, anyone reads */
 	pg_atomic_uint32 membership;	/* NodeMembership */
+	pg_atomic_uint32 log_is_missing;	/* at the start of a member; leaving clears it */
 	pg_atomic_uint32 id;
 	pg_atomic_uint32 kind;		/* RaftMemberKind */
 	pg_atomic_uint32 is_leader;

@@ -59,6 +59,7 @@ void
 node_shmem_init(void)
 {
 	bool		is_copy = starts_as_copy();
+	bool		has_log = access(NODE_LOG_DIRECTORY, F_OK) == 0;
 	bool		found;
 	LWLockPadded *locks;
 	dsa_area   *area;
@@ -81,7 +82,8 @@ node_shmem_init(void)
 	pg_atomic_init_u64(&node_shared->wait_least, PG_UINT64_MAX);
 	node_shared->wait_head = NODE_STACK_END;
 	pg_atomic_init_u32(&node_shared->membership,
-					   access(NODE_LOG_DIRECTORY, F_OK) != 0 ? NODE_NONE : is_copy ? NODE_FENCED : NODE_STARTING);
+					   !has_log && former_member_own_id() == 0 ? NODE_NONE : is_copy ? NODE_FENCED : NODE_STARTING);
+	pg_atomic_init_u32(&node_shared->log_is_missing, 0);
 	pg_atomic_init_u64(&node_shared->replay.last_index, 0);
 	pg_atomic_init_u64(&node_shared->replay.opened_us, 0);
 	pg_atomic_init_u64(&node_shared->flow.pause_ns_per_byte, 0);
@@ -301,6 +303,7 @@ node_require_member(void)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this server is not part of a cluster"),
 					 formation_is_due() ? errhint("It is to become so by quorum.peers; see column detail of quorum.status.") :
+					 node_lacks_its_cluster() ? errhint("Its log is missing. Put \"%s\" back, or replace the member.", NODE_LOG_DIRECTORY) :
 					 errhint("Call quorum.create_cluster or quorum.join_cluster first.")));
 	}
 }
@@ -349,7 +352,7 @@ node_takes_writes(void)
 	switch ((NodeMembership) pg_atomic_read_u32(&node_shared->membership))
 	{
 		case NODE_NONE:
-			return !formation_is_due(); /* no tables are replicated */
+			return !node_lacks_its_cluster();	/* no tables are replicated */
 		case NODE_STARTING:
 		case NODE_REMOVED:
 		case NODE_FENCED:
@@ -385,7 +388,7 @@ node_has_former_tables(void)
 bool
 node_is_removed(void)
 {
-	return node_shared != NULL &&
+	return node_shared != NULL && !node_in_cluster() &&
 		pg_atomic_read_u32(&node_shared->membership) == NODE_REMOVED;
 }
 

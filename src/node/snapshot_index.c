@@ -23,6 +23,7 @@
 
 #include "node/node.h"
 #include "node/snapshot_index.h"
+#include "node/starting.h"
 
 PG_FUNCTION_INFO_V1(quorum_snapshot_index);
 
@@ -107,5 +108,6 @@ Datum
 quorum_snapshot_index(PG_FUNCTION_ARGS)
 {
 	node_require_loaded();
+	node_await_applied_state();
 	PG_RETURN_INT64((int64) replication_snapshot_index(GetActiveSnapshot()));
 }

@@ -10,19 +10,31 @@
 #include "access/xlog.h"
 #include "node/timeouts.h"
 
+#include "compat.h"
 #include "node/formation.h"
 #include "node/shared_state.h"
+#include "node/version.h"
 #include "node/writer.h"
 
 #define ADMIT_PATIENCE_US	(2 * USECS_PER_SEC)
 #define POLL_MS				5
 
-bool		node_replay_is_over = false;
+static bool replay_is_over = false; /* which is final */
+static bool has_seen_replay = false;
+static LocalTransactionId replay_ended_in = InvalidLocalTransactionId;
 
 static NodeMembership
 membership(void)
 {
 	return (NodeMembership) pg_atomic_read_u32(&node_shared->membership);
+}
+
+/* A server that has left may still have a member's files, but has no cluster version. */
+bool
+node_lacks_its_cluster(void)
+{
+	return formation_is_due() ||
+		(membership() == NODE_NONE && pg_atomic_read_u32(&node_shared->log_is_missing) != 0 && published_cluster_version() > PGQ_V1_0);
 }
 
 bool
@@ -35,7 +47,7 @@ node_in_cluster(void)
 	if (RecoveryInProgress())
 		return false;
 	node_await_start();
-	return (membership() != NODE_NONE && membership() != NODE_REMOVED) || formation_is_due();
+	return (membership() != NODE_NONE && membership() != NODE_REMOVED) || node_lacks_its_cluster();
 }
 
 void
@@ -63,21 +75,50 @@ replay_end(void)
 	return end;
 }
 
-bool
-node_is_replaying(void)
+static bool
+tables_lack_commits(void)
 {
 	uint64		least;
 
-	if (likely(node_replay_is_over) || node_shared == NULL)
-		return false;
 	if (membership() == NODE_STARTING)
-		return !RecoveryInProgress();
+		return true;
 	pg_read_barrier();
 
 	/* A member that says that it cannot apply the log serves what it has. */
-	node_replay_is_over = membership() != NODE_MEMBER || node_stopped_index() != 0 || node_tablesync_wanted(&least) ||
-		node_applied_index() >= replay_end();
-	return !node_replay_is_over;
+	return membership() == NODE_MEMBER && node_stopped_index() == 0 && !node_tablesync_wanted(&least) &&
+		node_applied_index() < replay_end();
+}
+
+bool
+node_is_replaying(void)
+{
+	if (likely(replay_is_over) || node_shared == NULL || RecoveryInProgress())
+		return false;
+	replay_is_over = !tables_lack_commits();
+	if (!replay_is_over)
+		has_seen_replay = true;
+	else if (has_seen_replay)
+		replay_ended_in = compat_proc_lxid(MyProc);
+	return !replay_is_over;
+}
+
+bool
+node_xact_may_precede_replay(void)
+{
+	return node_is_replaying() || (LocalTransactionIdIsValid(replay_ended_in) && replay_ended_in == compat_proc_lxid(MyProc));
+}
+
+uint64
+node_replayed_index(void)
+{
+	return Min(node_applied_index(), pg_atomic_read_u64(&node_shared->replay.last_index));
+}
+
+void
+node_await_applied_state(void)
+{
+	while (node_is_replaying() && !node_apply_is_ready())
+		node_pause(POLL_MS);
 }
 
 bool

@@ -8,8 +8,8 @@
  *	no cluster			!node_in_cluster(). It behaves like any PostgreSQL.
  *	member				node_is_member().
  *	cannot act now		node_in_cluster() && !node_is_member(): it has not started
- *						in time, is fenced or halted, or has yet to find its
- *						quorum.peers. What counts in the whole
+ *						in time, is fenced or halted, has lost its log, or has yet
+ *						to find its quorum.peers. What counts in the whole
  *						cluster raises 55000 (node_require_member), and never falls
  *						back to counting on this server.
  *
@@ -33,12 +33,21 @@
 extern void node_await_start(void);
 extern bool node_in_cluster(void);
 
+/* It has no log, and is no plain server either. */
+extern bool node_lacks_its_cluster(void);
+
 /* May the tables lack what they had before the server's start? */
 extern bool node_is_replaying(void);
-extern bool node_replay_is_over;	/* it has said no, which is final */
 
 /* Waits until they do not. False if deadline_us (0 for none) passes first. */
 extern bool node_await_replay(int64 deadline_us);
+
+/* May this transaction have a snapshot from that time? A read needs one that holds the index. */
+extern bool node_xact_may_precede_replay(void);
+extern uint64 node_replayed_index(void);
+
+/* Waits only until the apply worker has published the tables' index and their writer. */
+extern void node_await_applied_state(void);
 
 /* Before a client's first statement. */
 extern void node_admit_client(const char *database);

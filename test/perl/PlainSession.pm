@@ -14,15 +14,20 @@ use IO::Socket::UNIX;
 use PlainQuery;
 use QuorumCluster;
 
-sub new
-{
-	my ($class, $node, $options) = @_;
-	my $socket = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or croak "cannot connect: $!";
-	my $self = bless { socket => $socket, buffer => '' }, $class;
+sub new { return ($_[0]->several($_[1], 1, $_[2]))[0]; }
 
-	$self->write_message('', pack('nn(Z*)*', 3, 0, user => scalar getpwuid $>, database => $QuorumCluster::DB, options => $options // '', ''));
-	$self->result($QuorumCluster::PATIENCE_S) or croak 'the server does not answer';
-	return $self;
+# They connect side by side.
+sub several
+{
+	my ($class, $node, $count, $options) = @_;
+	my @sessions = map {
+		my $socket = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or croak "cannot connect: $!";
+		bless { socket => $socket, buffer => '' }, $class;
+	} 1 .. $count;
+
+	$_->write_message('', pack('nn(Z*)*', 3, 0, user => scalar getpwuid $>, database => $QuorumCluster::DB, options => $options // '', '')) for @sessions;
+	$_->result($QuorumCluster::PATIENCE_S) or croak 'the server does not answer' for @sessions;
+	return @sessions;
 }
 
 sub write_message

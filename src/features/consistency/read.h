@@ -107,6 +107,7 @@ extern bool read_has_to_wait(const PlannedStmt *stmt);
 /* The same for one table, and for a built-in function. */
 extern bool read_table_has_to_wait(Oid relid);
 extern bool read_function_has_to_wait(Oid function);
+extern bool read_returns_large_object(const PlannedStmt *stmt);
 
 /* Is it a temporary table with triggers or foreign keys? Does the statement change one? They may read anything. */
 extern bool read_is_temporary_with_triggers(Oid relid);

@@ -86,7 +86,7 @@ static uint32 large_object_lxid = 0;
 static bool
 may_have_to_wait(void)
 {
-	return quorum_read_consistency != READ_EVENTUAL || (node_is_replaying() && !frame_active);
+	return quorum_read_consistency != READ_EVENTUAL || (node_xact_may_precede_replay() && !frame_active);
 }
 
 /* ---------- what was reached ---------- */
@@ -341,7 +341,7 @@ check_level_in_worker(const QueryDesc *query)
 static bool
 may_open_large_object(void)
 {
-	return large_object_lxid == compat_proc_lxid(MyProc) && quorum_read_consistency != READ_EVENTUAL;
+	return large_object_lxid == compat_proc_lxid(MyProc) && may_have_to_wait();
 }
 
 /*
@@ -379,7 +379,7 @@ examine_query(QueryDesc *query, int eflags)
 	/* Catalogs do not make such a query wait, nor do those that its stable functions read. */
 	if (snapshot_is_exempt(snapshot) && snapshot_is_shared(query) && read_sees_only_catalogs(stmt))
 		return;
-	if (quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(stmt))
+	if (quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(stmt) || read_returns_large_object(stmt))
 		serve_or_replay(query, (ReadLevel) quorum_read_consistency);
 }
 
@@ -489,7 +489,7 @@ read_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 	if (access != OAT_FUNCTION_EXECUTE || !read_function_has_to_wait(object_id))
 		return;
 	large_object_lxid = compat_proc_lxid(MyProc);
-	if (quorum_read_consistency == READ_EVENTUAL || !read_level_applies() || read_is_for_extension() || !ActiveSnapshotSet())
+	if (!may_have_to_wait() || !read_level_applies() || read_is_for_extension() || !ActiveSnapshotSet())
 		return;
 	before = find_known(GetActiveSnapshot());
 	if (before == NULL || before->reached.level != (ReadLevel) quorum_read_consistency)

@@ -112,9 +112,13 @@ opens_large_object(Node *node, void *context)
 }
 
 /* A call elsewhere in the plan is found later, when the snapshot cannot be replaced any more. */
-static bool
-returns_large_object(const Plan *plan)
+bool
+read_returns_large_object(const PlannedStmt *stmt)
 {
+	const Plan *plan = stmt->planTree;
+
+	if (plan == NULL)
+		return false;
 	return opens_large_object((Node *) plan->targetlist, NULL) ||
 		(IsA(plan, FunctionScan) && opens_large_object((Node *) ((const FunctionScan *) plan)->functions, NULL));
 }
@@ -169,7 +173,7 @@ read_has_to_wait(const PlannedStmt *stmt)
 
 	if (stmt->commandType == CMD_UTILITY)
 		return false;
-	if (stmt->planTree != NULL && returns_large_object(stmt->planTree))
+	if (read_returns_large_object(stmt))
 		return true;
 
 	/* The functions cannot wait in a worker. */

@@ -24,6 +24,7 @@
 #include "features/writer/writer_internal.h"
 #include "lib/process_frame.h"
 #include "prepared/inherited.h"
+#include "node/starting.h"
 #include "rows/session.h"
 #include "rows/tables.h"
 
@@ -95,13 +96,16 @@ refuse_unlogged(const PlannedStmt *stmt)
 			get_rel_persistence(table->relid) != RELPERSISTENCE_UNLOGGED || table->relkind != RELKIND_RELATION ||
 			tables_is_own_namespace(get_rel_namespace(table->relid)))
 			continue;
-		if (writer_node() == node_id())
-			writer_require();
-		else
+		node_await_applied_state();
+		if (!writer_is_single() || !node_in_cluster())
+			return;
+		if (writer_node() != node_id())
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("cannot read unlogged table \"%s\" on a member that is not the writer", get_rel_name(table->relid)),
 					 errhint("Connect to the writer, or make it a logged table.")));
+		if (node_is_member())
+			writer_require();
 	}
 }
 
@@ -129,18 +133,20 @@ writer_before_query(QueryDesc *query, int eflags)
 	if (IsolationIsSerializable() && concerns_session())
 		check_serializable(stmt->relationOids, is_outside_writer() && read_has_to_wait(stmt) &&
 						   !read_sees_only_catalogs(stmt) && read_may_see_replicated(stmt));
-	if (!writer_is_single())
+
+	/* A member that starts may not know of the writer yet. */
+	if (!writer_is_single() && !node_is_replaying())
 		return;
 	if (writer_is_here() && !writer_has_lease() && concerns_session() && needs_lease(query))
 		writer_await_lease();
 	writer_check_client();
-	if (stmt->rowMarks != NIL && concerns_session() && !read_is_implicit(query, eflags))
+	if (writer_is_single() && stmt->rowMarks != NIL && concerns_session() && !read_is_implicit(query, eflags))
 		check_row_locks(stmt);
-	if (writer_is_here() || !node_is_member())
+	if (writer_is_here())
 		return;
 	if ((concerns_session() || is_sessions_worker()) && !read_is_implicit(query, eflags))
 		refuse_unlogged(stmt);
-	if (!concerns_session())
+	if (!writer_is_single() || !node_is_member() || !concerns_session())
 		return;
 	if (IsolationUsesXactSnapshot() || read_has_to_wait(stmt))
 		writer_note_read();

@@ -15,6 +15,7 @@
 
 #include "node/clock/clock_internal.h"
 #include "lib/small_file.h"
+#include "node/raft_worker/former_member.h"
 
 Size
 clock_shmem_size(void)
@@ -99,7 +100,7 @@ clock_shmem_init(void)
 		memset(shared, 0, sizeof(ClockShared));
 		pg_atomic_init_u64(&shared->word, 0);
 		pg_atomic_init_u64(&shared->bound, 0);
-		pg_atomic_init_u32(&shared->node_id, 0);
+		pg_atomic_init_u32(&shared->node_id, former_member_own_id());
 		pg_atomic_init_u32(&shared->state, CLOCK_STATE_CATCHING_UP);
 		pg_atomic_init_u64(&shared->last_id, 0);
 		pg_atomic_init_u64(&shared->refusals, 0);

@@ -57,6 +57,15 @@ former_member_read(FormerMember *member)
 	return true;
 }
 
+/* The member that this very server was when it last ran, or 0. */
+uint32
+former_member_own_id(void)
+{
+	FormerMember member;
+
+	return former_member_read(&member) && !member.is_copy && strcmp(member.name, quorum_node_name) == 0 ? member.id : 0;
+}
+
 /* A snapshot of a backup is still a backup. */
 bool
 former_member_mark(CopyKind kind)

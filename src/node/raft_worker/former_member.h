@@ -35,6 +35,7 @@ extern void former_member_finish(void); /* complete a swap interrupted by a
 extern bool former_member_mark(CopyKind kind);
 extern bool former_member_note_copy(void);
 extern bool former_member_read(FormerMember *member);
+extern uint32 former_member_own_id(void);
 extern void former_member_write(const Worker *w);
 extern void former_member_forget(void);
 

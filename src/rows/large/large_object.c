@@ -50,6 +50,7 @@
 #include "compat.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
+#include "node/formation.h"
 #include "node/version.h"
 #include "node/writer.h"
 #include "pg/oid_counter.h"
@@ -87,6 +88,10 @@ is_replicated(void)
 
 	/* A removed member would bring its changes along when it joins again. */
 	if (node_is_removed() && OidIsValid(tables_catalog_oid()) && internal_sql_value("SELECT 1 FROM quorum.replicated_database") != NULL)
+		node_require_member();
+
+	/* So would one that has yet to join. */
+	if (formation_is_due() && quorum_replicate_ddl != QUORUM_DDL_OFF && !IsBinaryUpgrade)
 		node_require_member();
 	if (!schema_is_whole_database())
 		return false;

@@ -35,11 +35,11 @@ my $session = do { local $QuorumCluster::PATIENCE_S = 30 + $QuorumCluster::PATIE
 my @refused = (
 	'CREATE TABLE early ()', 'SELECT 1 INTO early', 'EXPLAIN ANALYZE CREATE TABLE early AS SELECT 1', 'EXPLAIN ANALYZE SELECT 1 INTO early',
 	q(DO 'BEGIN CREATE SCHEMA early; END'), 'CREATE ROLE early', 'GRANT ALL ON brought TO PUBLIC', 'DROP TABLE brought',
-	'SELECT pg_advisory_lock(1)', 'SELECT pg_try_advisory_xact_lock_shared(1, 2)');
+	'SELECT pg_advisory_lock(1)', 'SELECT pg_try_advisory_xact_lock_shared(1, 2)', 'SELECT lo_create(0)');
 my @allowed = (
 	'SELECT count(*) FROM brought', 'INSERT INTO brought VALUES (1)', 'TRUNCATE brought', 'ANALYZE brought',
 	'EXPLAIN ANALYZE SELECT 1', 'SELECT pg_advisory_unlock_all()',
-	'SET quorum.replicate_ddl = off; CREATE TABLE mine ()', 'SET quorum.cluster_advisory_locks = off; SELECT pg_advisory_xact_lock(1)');
+	'SET quorum.replicate_ddl = off; CREATE TABLE mine (); SELECT lo_create(0)', 'SET quorum.cluster_advisory_locks = off; SELECT pg_advisory_xact_lock(1)');
 
 sub answer
 {
