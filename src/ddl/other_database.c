@@ -238,6 +238,9 @@ ddl_run_server_statement(const Utility *u)
 void
 ddl_server_statement_done(Node *stmt)
 {
+	/* After a crash, clients log in before the log has brought back what was not flushed. */
+	if (node_is_member() && (IsA(stmt, DropOwnedStmt) || IsA(stmt, ReassignOwnedStmt) || changes_shared_objects(stmt)))
+		ForceSyncCommit();
 	if (IsA(stmt, CreatedbStmt) && quorum_replicate_ddl != QUORUM_DDL_OFF && node_in_cluster())
 		ereport(WARNING,
 				(errmsg("database \"%s\" exists on this server alone", castNode(CreatedbStmt, stmt)->dbname),

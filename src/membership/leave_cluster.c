@@ -149,6 +149,20 @@ leave_object_dropped(Oid class_id, Oid object_id)
 		node_dissolve();
 }
 
+/* The log is about to go. Just after a start, the known commit index lacks its last commits. */
+static void
+await_whole_log(void)
+{
+	uint64		index;
+
+	while (!node_read_index(node_monotonic_us() + USECS_PER_SEC, &index) ||
+		   !node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
+	{
+		node_require_member();
+		node_require_applying();
+	}
+}
+
 Datum
 quorum_leave_cluster(PG_FUNCTION_ARGS)
 {
@@ -162,12 +176,8 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 		PG_RETURN_VOID();
 	}
 
-	/* The log is about to go. */
-	while (!has_left && !node_wait_applied(node_known_commit_index(), node_monotonic_us() + USECS_PER_SEC))
-	{
-		node_require_member();
-		node_require_applying();
-	}
+	if (!has_left)
+		await_whole_log();
 	if (!has_left && prepared_rows(NULL) != NIL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),

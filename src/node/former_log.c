@@ -48,7 +48,6 @@ void
 node_begin_dissolution(void)
 {
 	pg_atomic_write_u32(&node_shared->dissolving_xid, GetCurrentTransactionId());
-	pg_atomic_write_u32(&node_shared->log_is_missing, 0);
 }
 
 TransactionId

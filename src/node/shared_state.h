@@ -183,7 +183,7 @@ typedef struct NodeShared
 {
 	/* identity: Raft worker writes, anyone reads */
 	pg_atomic_uint32 membership;	/* NodeMembership */
-	pg_atomic_uint32 log_is_missing;	/* at the start of a member; leaving clears it */
+	pg_atomic_uint32 log_is_missing;	/* a member has not found it */
 	pg_atomic_uint32 id;
 	pg_atomic_uint32 kind;		/* RaftMemberKind */
 	pg_atomic_uint32 is_leader;

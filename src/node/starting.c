@@ -7,6 +7,8 @@
  */
 #include "postgres.h"
 
+#include "access/transam.h"
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "node/timeouts.h"
 
@@ -29,12 +31,21 @@ membership(void)
 	return (NodeMembership) pg_atomic_read_u32(&node_shared->membership);
 }
 
-/* A server that has left may still have a member's files, but has no cluster version. */
+/* Leaving deletes the cluster's version, which the apply worker publishes a little later. */
+static bool
+has_left(void)
+{
+	TransactionId xid = node_dissolving_xid();
+
+	pg_read_barrier();
+	return published_cluster_version() <= PGQ_V1_0 ||
+		(TransactionIdIsValid(xid) && (TransactionIdIsCurrentTransactionId(xid) || TransactionIdDidCommit(xid)));
+}
+
 bool
 node_lacks_its_cluster(void)
 {
-	return formation_is_due() ||
-		(membership() == NODE_NONE && pg_atomic_read_u32(&node_shared->log_is_missing) != 0 && published_cluster_version() > PGQ_V1_0);
+	return formation_is_due() || (membership() == NODE_NONE && pg_atomic_read_u32(&node_shared->log_is_missing) != 0 && !has_left());
 }
 
 bool

@@ -465,8 +465,7 @@ serve_copy(const CopyStmt *stmt)
 {
 	Oid			relid;
 
-	if (stmt->relation == NULL || (stmt->is_from && quorum_read_consistency == READ_EVENTUAL) ||
-		!read_level_applies() || !ActiveSnapshotSet())
+	if (stmt->relation == NULL || !read_level_applies() || !ActiveSnapshotSet())
 		return;
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 	if (read_table_has_to_wait(relid) || (stmt->is_from && (may_open_large_object() || read_is_temporary_with_triggers(relid))))
@@ -544,7 +543,7 @@ serve_code(Node *stmt)
 DestReceiver *
 read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *dest)
 {
-	if (context == PROCESS_UTILITY_TOPLEVEL && quorum_read_consistency != READ_EVENTUAL)
+	if (context == PROCESS_UTILITY_TOPLEVEL && may_have_to_wait())
 		serve_code(stmt);
 	switch (nodeTag(stmt))
 	{

@@ -23,8 +23,8 @@
 #include "features/consistency/read.h"
 #include "features/writer/writer_internal.h"
 #include "lib/process_frame.h"
-#include "prepared/inherited.h"
 #include "node/starting.h"
+#include "prepared/inherited.h"
 #include "rows/session.h"
 #include "rows/tables.h"
 

@@ -230,9 +230,9 @@ open_log(Worker *w, const char *idle_detail)
 	RlogStatus	status;
 
 	status = rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &w->log, notice, error);
+	pg_atomic_write_u32(&node_shared->log_is_missing, status == RLOG_NOT_FOUND && former_member_own_id() != 0);
 	if (status == RLOG_NOT_FOUND)
 	{
-		pg_atomic_write_u32(&node_shared->log_is_missing, former_member_own_id() != 0);
 		w->state = WORKER_ALONE;
 		w->retry_open_us = 0;
 		worker_set_detail(w, settings_rejected() != NULL ? settings_rejected() : idle_detail);

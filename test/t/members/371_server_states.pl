@@ -10,6 +10,7 @@ use strict;
 use warnings;
 
 use File::Path qw(rmtree);
+use PlainSession;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -93,10 +94,14 @@ my @commands = qw(add_database add_schema add_table advisory_lock advisory_lock_
 sub answers
 {
 	my ($node, $timeout) = @_;
+	my $session = PlainSession->new($node, '-c statement_timeout=' . ($timeout // '1min'));
 
-	return split /\n/, $node->safe_psql($db, "SET statement_timeout = '" . ($timeout // '1min') . "';" . join '', map { qq(BEGIN; DO \$\$ DECLARE a text; BEGIN
-		BEGIN EXECUTE \$q\$$_\$q\$ INTO a; EXCEPTION WHEN OTHERS OR query_canceled THEN a := SQLSTATE; END; PERFORM set_config('test.answer', 'is ' || coalesce(a, 'null'), false);
-		END \$\$; SHOW test.answer; ROLLBACK;) } questions());
+	return map {
+		my $result = $session->run("BEGIN; $_");
+
+		$session->must('ROLLBACK');
+		'is ' . ($result->{state} || $result->{rows});
+	} questions();
 }
 
 # $refusal: what may come in place of the answer. A removed member has always had 25006 for requests.

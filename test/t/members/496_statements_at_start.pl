@@ -17,7 +17,8 @@ my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "max_connection
 my ($one, $two, $late) = $c->nodes;
 
 $c->ddl(q(CREATE TABLE t (round int); INSERT INTO t VALUES (0); CREATE MATERIALIZED VIEW m AS TABLE t; SELECT lo_from_bytea(9000, '0');
-	CREATE TYPE mood AS ENUM ('a'); CREATE SEQUENCE free; CREATE UNLOGGED TABLE u (id int)));
+	CREATE TYPE mood AS ENUM ('a'); CREATE SEQUENCE free; CREATE UNLOGGED TABLE u (id int);
+	CREATE TABLE used (id int PRIMARY KEY); INSERT INTO used VALUES (1), (2), (3); CREATE ROLE app LOGIN));
 my $id = $late->safe_psql($db, 'SELECT node_id FROM quorum.status');
 my $PUT = q(SELECT lo_put(9000, 0, 'x'));
 my $RELABEL = q(UPDATE pg_enum SET enumlabel = 'b' WHERE enumtypid = 'mood'::regtype);
@@ -44,8 +45,11 @@ sub at_start
 # The commit stays in the WAL buffers.
 sub crash_after
 {
+	my ($sql, $origin) = @_;
+
 	kill 'STOP', split /\n/, $late->safe_psql($db, q(CHECKPOINT; SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'));
-	$late->safe_psql($db, $_[0]);
+	($origin // $late)->safe_psql($db, $sql);
+	$c->settle if $origin;
 	$c->kill9($late);
 }
 
@@ -58,11 +62,14 @@ $holder->must('SELECT pg_advisory_lock(1)');
 for my $point (qw(log-opening log-opened apply-starting))
 {
 	$round++;
-	crash_after("UPDATE t SET round = $round RETURNING lo_put(9000, 0, '$round')");
+	$c->ddl("CREATE OR REPLACE PROCEDURE latest(OUT int) LANGUAGE sql AS 'SELECT 0'");
+	crash_after("BEGIN; UPDATE t SET round = $round RETURNING lo_put(9000, 0, '$round'); DELETE FROM used WHERE id = $round;
+		CREATE OR REPLACE PROCEDURE latest(OUT int) LANGUAGE sql AS 'SELECT $round'; COMMIT");
 	at_start($point, 'after a crash',
 		map({ $_ => $round } 'TABLE t', "CREATE TABLE copy_$round AS TABLE t; COMMIT; TABLE copy_$round",
 			'REFRESH MATERIALIZED VIEW m; COMMIT; TABLE m', 'CREATE TEMP TABLE mine AS TABLE t; TABLE mine',
 			'BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE t', q(SELECT encode(lo_get(9000), 'escape')),
+			'CALL latest(NULL)', "COPY used FROM PROGRAM 'echo $round'; SELECT $round",
 			q(SELECT encode(loread(lo_open(9000, 262144), 9), 'escape'))),
 		'SELECT pg_try_advisory_lock(1)' => 'f',
 		$RELABEL => '0A000',
@@ -71,6 +78,16 @@ for my $point (qw(log-opening log-opened apply-starting))
 	$c->settle;
 }
 $holder->must('SELECT pg_advisory_unlock(1)');
+
+for my $origin ($late, $one)
+{
+	$c->ddl('ALTER ROLE app LOGIN');
+	crash_after('ALTER ROLE app NOLOGIN', $origin);
+	$c->hold_at($late, 'apply-starting');
+	$c->restart($late);
+	like(($late->psql($db, 'SELECT', extra_params => [ '-U', 'app' ]))[2], qr/not permitted to log in/, 'a role stays locked out by ' . $origin->name);
+	$c->release_at($late, 'apply-starting');
+}
 
 # --- an apply worker ends before it has been ready ---
 
@@ -113,13 +130,21 @@ $late->stop;
 rmtree($late->data_dir . '/pg_quorum/log');
 at_start('log-opening', 'without its log', 'TABLE t' => -1,
 	map { $_ => '55000' } $PUT, 'SELECT pg_try_advisory_lock(1)', q(SELECT nextval('free')), 'CREATE TABLE own ()', 'CREATE ROLE own');
-is($late->safe_psql($db, 'SELECT quorum.is_writer()'), 'f', 'it draws no writing clients');
+$late->safe_psql($db, 'BEGIN; SELECT quorum.leave_cluster(); ROLLBACK');
+$c->fails_with($late, 'SELECT pg_try_advisory_lock(1)', '55000', qr/log is missing/, 'also if its leaving was rolled back');
+is($late->safe_psql($db, 'SHOW transaction_read_only'), 'on', 'it draws no writing clients');
 $late->safe_psql($db, 'SELECT quorum.leave_cluster()');
 for my $when ('having left', 'after a restart')
 {
 	is(($c->try_sql($late, "BEGIN; CREATE TABLE own (); SELECT pg_advisory_lock(1); $PUT; ROLLBACK"))[0], '', "$when, it is a plain server");
 	$late->restart;
 }
+
+# --- the last member leaves before it knows that its last entry is committed ---
+
+$late->safe_psql($db, 'SELECT quorum.create_cluster(); SELECT quorum.add_database()');
+crash_after('UPDATE t SET round = -2');
+at_start('log-opened', 'alone', 'SELECT FROM quorum.leave_cluster(); COMMIT; TABLE t' => "\n-2");
 
 $_->stop('immediate') for $c->nodes;
 done_testing();
