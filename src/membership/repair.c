@@ -602,18 +602,33 @@ withdraw_local_repair(int code, Datum request)
 	SpinLockRelease(&shared->mutex);
 }
 
-static void
+/* The apply worker takes a request only while it is stopped. */
+static bool
+withdraw_if_resumed(uint64 request)
+{
+	bool		resumed;
+
+	SpinLockAcquire(&shared->mutex);
+	resumed = !shared->stopped && shared->request == request && shared->state == HERE_REQUESTED;
+	if (resumed)
+		shared->state = HERE_NONE;
+	SpinLockRelease(&shared->mutex);
+	return resumed;
+}
+
+/* False if the member applies the log again before the repair has begun. */
+static bool
 repair_here(uint32 table_id, uint32 source)
 {
 	uint64		request = request_local_repair(table_id, source);
 	int64		deadline_us = node_monotonic_us() + HERE_PATIENCE_US;
-	char		message[MESSAGE_LEN];
+	char		message[MESSAGE_LEN] = "";
 	HereState	state;
 
 	PG_ENSURE_ERROR_CLEANUP(withdraw_local_repair, UInt64GetDatum(request));
 	{
 		WAIT_POINT("repair-requested");
-		while (!poll_local_repair(request, &state, message))
+		while (!poll_local_repair(request, &state, message) && !withdraw_if_resumed(request))
 		{
 			if (state == HERE_NONE || (state == HERE_REQUESTED && node_monotonic_us() > deadline_us))
 				ereport(ERROR,
@@ -629,6 +644,7 @@ repair_here(uint32 table_id, uint32 source)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the table could not be repaired on this member"),
 				 errdetail("%s", message)));
+	return state == HERE_DONE;
 }
 
 /* If the repair has turned into one. */
@@ -878,9 +894,11 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this member has stopped applying the log"),
 					 errhint("Call quorum.resync_table on another member, or for this one.")));
-		repair_here(table_id, source->node_id);
-		wait_for_table_sync();
-		PG_RETURN_VOID();
+		if (repair_here(table_id, source->node_id))
+		{
+			wait_for_table_sync();
+			PG_RETURN_VOID();
+		}
 	}
 	foreach(lc, targets)
 	{

@@ -6,6 +6,7 @@
 use strict;
 use warnings;
 
+use PlainSession;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -146,6 +147,22 @@ $c->behind_the_back($node, q(UPDATE pg_attribute SET atttypid = 'int4'::regtype,
 	WHERE attrelid = 'own.elsewhere'::regclass AND attname = 'id'));
 goes_on('another type');
 is($c->ask($node, 'TABLE own.elsewhere'), 1, 'another type: the row is there');
+
+# --- the member goes on just after a repair was requested ---
+
+$c->ddl(q(INSERT INTO t VALUES (901, 'x'), (902, 'x')));
+$c->behind_the_back($node, 'DELETE FROM t WHERE id IN (901, 902)');
+$c->node(1)->safe_psql($db, 'DELETE FROM t WHERE id = 901');
+$c->wait_until('it has stopped', sub { $c->ask($node, 'SELECT count(stopped_index) FROM quorum.members') });
+$c->hold_at($node, $_) for qw(apply-row repair-requested);
+$c->wait_held_at($node, 'apply-row');
+$c->behind_the_back($node, q(INSERT INTO t VALUES (901, 'x')));
+my $caller = PlainSession->new($node);
+$caller->post($repair);
+$c->wait_held_at($node, 'repair-requested');
+$c->release_at($node, $_) for qw(apply-row repair-requested);
+is($caller->result(2 * $QuorumCluster::PATIENCE_S)->{error}, '', 'the repair then goes through the log');
+goes_on('a late repair');
 
 # --- the worker itself ---
 
