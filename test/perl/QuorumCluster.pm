@@ -727,6 +727,17 @@ sub kill9_postmaster
 	$node->{_pid} = undef;
 }
 
+# Kills one process, and returns when its server has recovered. The server still answers until it has noticed.
+sub crash
+{
+	my ($self, $node, $pid) = @_;
+	my $offset = -s $node->logfile;
+
+	kill 'KILL', $pid or croak "process $pid: $!";
+	$self->wait_until($node->name . ' has recovered',
+		sub { slurp_file($node->logfile, $offset) =~ /reinitializing/ && $self->ask($node, 'SELECT 1') });
+}
+
 sub no_process_left
 {
 	my ($self, $node, $bound_s) = @_;

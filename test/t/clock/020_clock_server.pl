@@ -103,10 +103,8 @@ for my $round (1 .. 4)
 my $before = $node->safe_psql($db, 'SELECT hlc_now()');
 my $victim = $node->background_psql($db, on_error_stop => 0);
 my $victim_pid = $victim->query('SELECT pg_backend_pid()');
-kill 'KILL', $victim_pid;
-$c->wait_until('the server has recovered from a crash of a backend',
-	sub { $c->ask($node, "SELECT hlc_now() > '$before'") eq 't' });
-pass('a crashed backend: the clock goes on');
+$c->crash($node, $victim_pid);
+is($node->safe_psql($db, "SELECT hlc_now() > '$before'"), 't', 'a crashed backend: the clock goes on');
 eval { $victim->quit };
 
 # a clean end leaves no gap: nothing to wait for, nothing skipped

@@ -247,7 +247,7 @@ add('caller', $two, 'after a crash of the caller');
 table('backend', 6000, $three);
 ($holder, $adder) = held('backend', $three);
 my $pid = $three->safe_psql($db, q(SELECT pid FROM pg_stat_activity WHERE query LIKE '%add_table%' AND pid <> pg_backend_pid()));
-kill 'KILL', $pid;
+$c->crash($three, $pid);
 eval { $_->quit for $holder, $adder; };
 $c->settle;
 is_clean('the backend crashes');

@@ -181,9 +181,8 @@ $_->quit for @s;
 my $s2 = session($c->node(2));
 $pid = $s2->query("SELECT quorum.advisory_lock('dies'), pg_backend_pid()");
 ($pid) = $pid =~ /\|(\d+)/;
-kill 'KILL', $pid;
+$c->crash($c->node(2), $pid);
 ok(free_soon($c->node(1), 'dies'), 'kill -9 of the holder: free again');
-$c->wait_until('its server is back', sub { $c->ask($c->node(2), 'SELECT 1') eq '1' });
 
 # --- and a whole server; then the leader ---
 
