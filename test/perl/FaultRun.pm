@@ -85,7 +85,7 @@ sub new
 {
 	my ($class, %args) = @_;
 	my $self = bless { tools => $ENV{PGQ_FAULT_TOOLS} // croak('PGQ_FAULT_TOOLS is not set') }, $class;
-	my $c = QuorumCluster->new(nodes => 0, prefix => $args{prefix}, faults => 1,
+	my $c = QuorumCluster->new(nodes => 0, prefix => $args{prefix}, faults => 1, wait_points => 1,
 		conf => $CONF . ($args{conf} // '') . "\n");
 
 	$c->add_node(install_path => $args{install_path}) for 1 .. $args{nodes} // 3;
@@ -177,6 +177,19 @@ sub kill_some
 	return sub { $c->restart(@victims) };
 }
 
+# A killed server lets clients in again while its workers are still starting.
+sub start_slowly
+{
+	my ($self, $node) = @_;
+	my $c = $self->{cluster};
+	my $point = pick(qw(log-opening log-opened apply-starting));
+
+	$c->kill9($node);
+	$c->hold_at($node, $point);
+	$c->restart($node);
+	return sub { $c->release_at($node, $point) };
+}
+
 sub pause_some
 {
 	my ($self, @victims) = @_;
@@ -261,6 +274,19 @@ sub change_schema
 	return sub { };
 }
 
+# A repair of a table that needs none must change nothing that clients see.
+sub repair_table
+{
+	my ($self) = @_;
+	my $c = $self->{cluster};
+	my $source = pick($self->data_nodes);
+	my $target = pick(grep { $_ != $source } $self->data_nodes);
+	my $table = $self->{altered} // pick(grep { $c->ask($source, "SELECT 1 FROM $_ LIMIT 1") } @TABLES) // return sub { };
+
+	$c->ask(pick($self->data_nodes), sprintf "SELECT quorum.resync_table('$table', source => '%s', target => '%s')", $source->name, $target->name);
+	return sub { };
+}
+
 # A member replaces a function while it merges a long batch that calls it. Only workload merge has these objects.
 sub change_during_merge
 {
@@ -304,10 +330,12 @@ my %FAULTS = (
 	join => sub { $_[0]->join_member },
 	tablesync => sub { $_[0]->leave_behind },
 	schema => sub { $_[0]->change_schema },
+	repair => sub { $_[0]->repair_table },
 	'slow-merge' => sub { $_[0]->change_during_merge },
 	kill => sub { $_[0]->kill_some(pick($_[0]{cluster}->nodes)) },
 	'kill-leader' => sub { $_[0]->kill_some($_[0]->leader_or_any) },
 	'kill-all' => sub { $_[0]->kill_some($_[0]{cluster}->nodes) },
+	'slow-start' => sub { $_[0]->start_slowly(rand() < 0.5 ? $_[0]->leader_or_any : pick($_[0]{cluster}->nodes)) },
 	crash => sub {
 		my ($self) = @_;
 		my $node = pick($self->{cluster}->nodes);
@@ -413,7 +441,7 @@ my %OF_LINKS = map { $_ => 1 } qw(isolate isolate-leader halves one-way ring sil
 # Names that stand for several.
 my %GROUPS = (
 	none => [],
-	crashes => [qw(kill kill-leader kill-all crash restart eio)],
+	crashes => [qw(kill kill-leader kill-all slow-start crash restart eio)],
 	disks => [qw(full eio)],
 	pauses => [qw(pause pause-leader pause-worker pause-raft)],
 	partitions => [qw(isolate isolate-leader halves one-way ring silence reset)],
@@ -656,7 +684,7 @@ sub run
 	local $self->{one_writer} = $args{one_writer} && !$args{lie};
 	$self->begin_one_writer if $self->{one_writer};
 	$what .= ' with one writer' if $args{one_writer};
-	my $forgets = grep { /kill|crash|eio|tablesync/ } @faults;
+	my $forgets = grep { /kill|slow-start|crash|eio|tablesync/ } @faults;
 	$client{pid} = open2($client{out}, $client{in}, "$self->{tools}/client", '-w', $workload, '-o', $file,
 		$args{one_writer} ? '-d' : $forgets ? () : '-a', $args{lie} ? '-e' : (),
 		'-c', $args{clients} // 2 * (my @n = $c->nodes), '-s', $seed,
