@@ -47,7 +47,7 @@ sub exit_status
 {
 	my ($i) = @_;
 
-	QuorumCluster::poll(sub { waitpid($pid{$i}, WNOHANG) }, 180) or die "container $i does not end";
+	QuorumCluster::poll(sub { waitpid($pid{$i}, WNOHANG) }, 3 * $QuorumCluster::PATIENCE_S) or die "container $i does not end";
 	delete $pid{$i};
 	return $?;
 }

@@ -85,7 +85,7 @@ $c->settle;
 
 my (undef, %tables) = snapshot_of($c->node(1));
 $c->wait_until('the feed is read to its end',
-	sub { 1 while consume(); $c->ask($c->node(1), "SELECT count(*) FROM quorum.feed_changes('f', $position, 1)") eq '0' }, 180);
+	sub { 1 while consume(); $c->ask($c->node(1), "SELECT count(*) FROM quorum.feed_changes('f', $position, 1)") eq '0' }, 3 * $QuorumCluster::PATIENCE_S);
 
 is_deeply(\@wrong, [], 'transactions come in order, and each change fits');
 is_deeply(\%copy, \%tables, 'the consumer has built equal tables');

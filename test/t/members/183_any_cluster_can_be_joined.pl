@@ -302,7 +302,7 @@ $c->ddl(q(ALTER TYPE course ADD VALUE 'soupe';) . join '', map {
 $c->ddl(q(INSERT INTO many_500 (v) VALUES ('crème')));
 $three->start;
 $three->safe_psql($db, 'DELETE FROM obstacle');
-$c->wait_until('it joins once the cause is gone', sub { $c->ask($three, 'SELECT role FROM quorum.status') eq 'follower' }, 180);
+$c->wait_until('it joins once the cause is gone', sub { $c->ask($three, 'SELECT role FROM quorum.status') eq 'follower' }, 3 * $QuorumCluster::PATIENCE_S);
 unlike(slurp_file($three->logfile), qr/out of shared memory/, '500 tables fit a small lock table');
 $c->only_on($three, 'DROP EVENT TRIGGER obstruct; DROP FUNCTION obstruct; DROP TABLE obstacle');
 $c->settle;
@@ -323,7 +323,7 @@ my %missed = map { $_ => 1 } map { glob $_->data_dir . '/pg_quorum/log/log-*' } 
 $one->safe_psql($db, q(INSERT INTO filler SELECT i, repeat(md5(i::text), 32) FROM generate_series(1, 4096) i; TRUNCATE filler;) x 12);
 $c->wait_until('the log is cut', sub { !grep { -e } keys %missed });
 $two->start;
-$c->wait_until('it catches up', sub { $c->ask($two, 'SELECT phase FROM quorum.join_progress') eq 'done' }, 180);
+$c->wait_until('it catches up', sub { $c->ask($two, 'SELECT phase FROM quorum.join_progress') eq 'done' }, 3 * $QuorumCluster::PATIENCE_S);
 $c->settle;
 $c->tables_equal([ @tables, qw(config history) ], 'a member that fell behind has the same rows');
 is(invalid_indexes($two), 'by_body by_hour', 'and an index whose key is too large, or whose function fails there, is invalid');

@@ -69,7 +69,7 @@ sub all_vote
 	my $votes = 'SELECT count(*) FILTER (WHERE is_voter AND reachable), count(*), current_setting(\'transaction_read_only\') FROM quorum.members';
 	my $n = @nodes;
 
-	$c->wait_until($what, sub { !grep { $c->ask($_, $votes) ne "$n|$n|off" } @nodes }, 180);
+	$c->wait_until($what, sub { !grep { $c->ask($_, $votes) ne "$n|$n|off" } @nodes }, 3 * $QuorumCluster::PATIENCE_S);
 	is(scalar(uniq map { cluster_of($_) } @nodes), 1, $what);
 }
 
@@ -113,7 +113,7 @@ for my $round (1 .. $ENV{ROUNDS} // 1)
 	{
 		my $victim = $nodes[ rand @nodes ];
 
-		$c->wait_until("the moment has come: $moment", sub { grep { $c->ask($_, $moment) ne '' } @nodes }, 180);
+		$c->wait_until("the moment has come: $moment", sub { grep { $c->ask($_, $moment) ne '' } @nodes }, 3 * $QuorumCluster::PATIENCE_S);
 		$c->kill9($victim);
 		$c->restart($victim);
 		push @tables, create_tables_early($nodes[ rand @nodes ]) if rand() < 0.5;
@@ -179,7 +179,7 @@ $c->restart($first);
 $c->wait_until('it votes', sub {
 	$acknowledged++ if $c->ask($second, 'INSERT INTO t DEFAULT VALUES RETURNING 1') eq '1';
 	return $c->ask($first, 'SELECT is_voter FROM quorum.members JOIN quorum.status USING (node_id)') eq 't';
-}, 180);
+}, 3 * $QuorumCluster::PATIENCE_S);
 all_vote('the wiped first member replaces itself under load', $first, $second, $third);
 $c->settle;
 cmp_ok($c->ask($first, 'SELECT count(*) FROM t'), '>=', $acknowledged, '... and has all rows');

@@ -55,7 +55,7 @@ sub outgrow_log
 	$c->wait_until('the log is cut', sub {
 		$node->safe_psql($db, q(INSERT INTO filler SELECT repeat('x', 1000000); DELETE FROM filler;) x 4);
 		return !grep { -e } @before;
-	}, 180);
+	}, 3 * $QuorumCluster::PATIENCE_S);
 }
 
 # --- forming and joining ---

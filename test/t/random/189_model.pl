@@ -94,7 +94,7 @@ sub wait_for_members
 	for my $node (@members)
 	{
 		$c->wait_until($node->name . " serves entry $index",
-			sub { $ask->($node, "applied_index >= $index AND NOT EXISTS (TABLE quorum.index_job)") eq 't' }, 180);
+			sub { $ask->($node, "applied_index >= $index AND NOT EXISTS (TABLE quorum.index_job)") eq 't' }, 3 * $QuorumCluster::PATIENCE_S);
 	}
 }
 
@@ -157,7 +157,7 @@ sub start_under_client
 
 	$c->restart($node);
 	make_writer($node);
-	my $done = QuorumCluster::poll(sub { $client->pump_nb if $client->pumpable; !$client->pumpable }, 180);
+	my $done = QuorumCluster::poll(sub { $client->pump_nb if $client->pumpable; !$client->pumpable }, 3 * $QuorumCluster::PATIENCE_S);
 	$client->kill_kill;
 	$done or $c->wait_until('the client has written: ' . substr($out, -500), sub { 0 }, 0);
 	$model->follow($script);
@@ -169,7 +169,7 @@ sub cut_log
 	my @missed = map { glob $_->data_dir . '/pg_quorum/log/log-*' } @members;
 	my $fill = q(INSERT INTO model.filler SELECT repeat(md5(i::text), 32) FROM generate_series(1, 4096) i; TRUNCATE model.filler);
 
-	$c->wait_until('the log is cut', sub { $model->error_of($member, $fill); !grep { -e } @missed }, 180);
+	$c->wait_until('the log is cut', sub { $model->error_of($member, $fill); !grep { -e } @missed }, 3 * $QuorumCluster::PATIENCE_S);
 }
 
 sub join_through
