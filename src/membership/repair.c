@@ -67,6 +67,7 @@
 #include "membership/tablesync/tablesync_internal.h"
 #include "lib/internal_sql.h"
 #include "membership/repair.h"
+#include "membership/repair_ahead.h"
 #include "rows/internal_entry.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"
@@ -129,115 +130,6 @@ repair_note_stopped(bool stopped)
 	SpinLockAcquire(&shared->mutex);
 	shared->stopped = stopped;
 	SpinLockRelease(&shared->mutex);
-}
-
-/* ---------- tables that are ahead ---------- */
-
-typedef struct Ahead
-{
-	uint32		table_id;
-	uint64		until;			/* entries up to here are in the table */
-} Ahead;
-
-/* private to the apply worker; few, and mostly none */
-static Ahead *ahead = NULL;
-static int	nahead = 0;
-
-static void
-read_ahead(void)
-{
-	SavedRole	saved;
-	MemoryContext old;
-
-	internal_sql_begin(&saved);
-	internal_sql_run(psprintf("SELECT table_id, ahead_until FROM quorum.resync_state WHERE ahead_until > " UINT64_FORMAT,
-							  node_applied_index()), 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	old = MemoryContextSwitchTo(TopMemoryContext);
-	if (ahead)
-		pfree(ahead);
-	ahead = palloc_array(Ahead, SPI_processed + 1);
-	nahead = (int) SPI_processed;
-	MemoryContextSwitchTo(old);
-	for (int i = 0; i < nahead; i++)
-	{
-		ahead[i].table_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
-		ahead[i].until = strtoull(internal_sql_text(i, 2), NULL, 10);
-	}
-	internal_sql_end(&saved);
-}
-
-void
-repair_load(void)
-{
-	jobworker_start_xact();
-	read_ahead();
-	jobworker_commit_xact();
-}
-
-/* quorum.force_new_cluster() on a backup has dropped that entry, and will use its index again. */
-static bool
-is_beyond_log(uint64 index)
-{
-	char	   *query;
-	bool		is_beyond;
-
-	if (!node_is_member() || !node_is_alone())
-		return false;
-	query = psprintf("SELECT FROM quorum._status() WHERE role = 'leader' AND last_index < " UINT64_FORMAT, index);
-	is_beyond = jobworker_execute(query);
-	pfree(query);
-	return is_beyond;
-}
-
-/*
- * Remove obsolete state, which would be misread after joining another cluster.
- */
-void
-repair_tidy(void)
-{
-	for (int i = 0; i < nahead; i++)
-		if (ahead[i].until > node_applied_index() && !is_beyond_log(ahead[i].until))
-			return;
-	if (nahead > 0)
-		(void) jobworker_execute("UPDATE quorum.resync_state SET ahead_until = 0");
-	nahead = 0;
-}
-
-bool
-repair_covers_any(uint64 index)
-{
-	for (int i = 0; i < nahead; i++)
-		if (index <= ahead[i].until)
-			return true;
-	return false;
-}
-
-bool
-repair_covers(uint32 table_id, uint64 index)
-{
-	for (int i = 0; i < nahead; i++)
-		if (ahead[i].table_id == table_id && index <= ahead[i].until)
-			return true;
-	return false;
-}
-
-static void
-repair_remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *message)
-{
-	SavedRole	saved;
-	Oid			types[] = {INT4OID, INT8OID, INT8OID, BOOLOID, TEXTOID};
-	Datum		values[] = {Int32GetDatum((int32) table_id), Int64GetDatum((int64) index),
-	Int64GetDatum((int64) until), BoolGetDatum(good), CStringGetTextDatum(message)};
-
-	internal_sql_begin(&saved);
-	/* a failed try leaves what an earlier one has done */
-	internal_sql_run("INSERT INTO quorum.resync_state AS s (table_id, log_index, ahead_until, good, message) "
-					 "VALUES ($1, $2, $3, $4, $5) ON CONFLICT (table_id) DO UPDATE SET log_index = $2, good = $4, message = $5, "
-					 "ahead_until = CASE WHEN $4 THEN $3 ELSE s.ahead_until END",
-					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
-	CommandCounterIncrement();
-	internal_sql_end(&saved);
-	read_ahead();
 }
 
 /* ---------- the repair ---------- */
