@@ -696,10 +696,10 @@ replication_apply_main(Datum arg)
 		progress = node_applied_index();
 	WAIT_POINT("apply-starting");
 	hand_over_state(progress);
+	repair_load();				/* before readers are let in */
 	node_apply_ready(progress);
 	pg_atomic_write_u32(&apply_shared->announced, 1);
 	publish_flushed();
-	repair_load();
 	tablesync_resume();
 	main_loop();
 }

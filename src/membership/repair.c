@@ -119,6 +119,7 @@ static ResyncShared *shared = NULL;
 void
 repair_shmem_init(void)
 {
+	repair_ahead_shmem_init();
 	if (!shared_part(&shared, "pg_quorum resync", sizeof(ResyncShared)))
 		return;
 	SpinLockInit(&shared->mutex);
@@ -266,6 +267,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("the table is missing on this member")));
+	WAIT_POINT("repairing");
 	find_source(node, &sql);
 	tablesync_source_open(&source, &sql);
 	LockRelationOid(relid, RowExclusiveLock);

@@ -3,30 +3,56 @@
  * repair_ahead.c
  *		Tables that a repair has left ahead of the others (see repair.c).
  *
+ * The apply worker skips the changes that such a table already has. A snapshot
+ * of that time shows parts of transactions, so readers of the table wait
+ * (features/consistency/read_repaired.c).
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/table.h"
 #include "access/xact.h"
 #include "executor/spi.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/shared_part.h"
 #include "membership/repair.h"
 #include "membership/repair_ahead.h"
 #include "node/node.h"
 
-typedef struct Ahead
-{
-	uint32		table_id;
-	uint64		until;			/* entries up to here are in the table */
-} Ahead;
+/* Columns of quorum.resync_state. */
+#define STATE_TABLE_ID		1
+#define STATE_LOG_INDEX		2
+#define STATE_AHEAD_UNTIL	3
+
+#define STILL_AHEAD			PG_UINT64_MAX
+
+/*
+ * A full xid: a snapshot with this xmin or a later one shows no table ahead. 0
+ * if none was since the server's start. Only the apply worker writes it.
+ */
+static pg_atomic_uint64 *level_from = NULL;
 
 /* private to the apply worker; few, and mostly none */
 static Ahead *ahead = NULL;
 static int	nahead = 0;
+
+void
+repair_ahead_shmem_init(void)
+{
+	if (shared_part(&level_from, "pg_quorum tables ahead", sizeof(*level_from)))
+		pg_atomic_init_u64(level_from, 0);
+}
+
+/* ---------- in the apply worker ---------- */
 
 static void
 read_ahead(void)
@@ -49,6 +75,8 @@ read_ahead(void)
 		ahead[i].until = strtoull(internal_sql_text(i, 2), NULL, 10);
 	}
 	internal_sql_end(&saved);
+	if (nahead > 0)
+		pg_atomic_write_u64(level_from, STILL_AHEAD);	/* the commit is a barrier */
 }
 
 void
@@ -86,6 +114,8 @@ repair_tidy(void)
 	if (nahead > 0)
 		(void) jobworker_execute("UPDATE quorum.resync_state SET ahead_until = 0");
 	nahead = 0;
+	if (repair_any_is_ahead())
+		pg_atomic_write_u64(level_from, U64FromFullTransactionId(ReadNextFullTransactionId()));
 }
 
 bool
@@ -123,4 +153,55 @@ repair_remember(uint32 table_id, uint64 index, uint64 until, bool good, const ch
 	CommandCounterIncrement();
 	internal_sql_end(&saved);
 	read_ahead();
+}
+
+/* ---------- in readers ---------- */
+
+bool
+repair_any_is_ahead(void)
+{
+	return pg_atomic_read_u64(level_from) == STILL_AHEAD;
+}
+
+bool
+repair_xact_may_see_ahead(void)
+{
+	const uint64 from = level_from != NULL ? pg_atomic_read_u64(level_from) : 0;
+
+	if (likely(from == 0))
+		return false;
+	if (from == STILL_AHEAD)
+		return true;
+
+	/* The short form of an xid wraps around. */
+	return TransactionIdPrecedes(TransactionXmin, (TransactionId) from) &&
+		U64FromFullTransactionId(ReadNextFullTransactionId()) - from <= PG_INT32_MAX;
+}
+
+/* Not by a query, since one is just starting. */
+List *
+repair_ahead_in(Snapshot snapshot)
+{
+	Relation	rel = table_open(relid_by_name("quorum", "resync_state"), AccessShareLock);
+	TupleDesc	desc = RelationGetDescr(rel);
+	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, snapshot, 0, NULL);
+	List	   *tables = NIL;
+	HeapTuple	tuple;
+	bool		is_null;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		const uint64 until = DatumGetUInt64(heap_getattr(tuple, STATE_AHEAD_UNTIL, desc, &is_null));
+		Ahead	   *table;
+
+		if (until <= DatumGetUInt64(heap_getattr(tuple, STATE_LOG_INDEX, desc, &is_null)))
+			continue;
+		table = palloc_object(Ahead);
+		table->table_id = DatumGetUInt32(heap_getattr(tuple, STATE_TABLE_ID, desc, &is_null));
+		table->until = until;
+		tables = lappend(tables, table);
+	}
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return tables;
 }

@@ -10,7 +10,26 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+#include "utils/snapshot.h"
+
+typedef struct Ahead
+{
+	uint32		table_id;
+	uint64		until;			/* entries up to here are in the table */
+} Ahead;
+
+extern void repair_ahead_shmem_init(void);
+
 /* In the apply worker, in the transaction of a repair that was tried after entry `index`. */
 extern void repair_remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *message);
+
+extern bool repair_any_is_ahead(void);
+
+/* A cheap test for all snapshots that the transaction has taken so far. */
+extern bool repair_xact_may_see_ahead(void);
+
+/* A list of Ahead. Each table is ahead in that snapshot unless it also holds the entry `until`. */
+extern List *repair_ahead_in(Snapshot snapshot);
 
 #endif							/* PGQ_REPAIR_AHEAD_H */

@@ -37,19 +37,21 @@ max_prepared_transactions = 5
 lock_timeout = '10s'
 );
 
+# The accounts are in two tables, so that the total shows if those are at different entries.
 my $SCHEMA = q(
 	CREATE TABLE fault_list (k int PRIMARY KEY, v int[] NOT NULL);
 	CREATE TABLE fault_item (grp int, k int, tag text, v int[] NOT NULL, PRIMARY KEY (grp, k));
 	CREATE TABLE fault_register (k int PRIMARY KEY, v int NOT NULL);
 	CREATE TABLE fault_set (k int, e int, PRIMARY KEY (k, e));
 	CREATE TABLE fault_bank (id int PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0));
+	CREATE TABLE fault_bank_odd (PRIMARY KEY (id)) INHERITS (fault_bank);
 	CREATE TABLE fault_guarded (k int PRIMARY KEY, v int[] NOT NULL);
 	CREATE TABLE fault_pair (pair int, half int, balance bigint NOT NULL, PRIMARY KEY (pair, half));
 	CREATE TABLE fault_job (id int PRIMARY KEY, resource text NOT NULL, token bigint NOT NULL);
 	CREATE TABLE fault_prepared (run int PRIMARY KEY);
 	CREATE TABLE fault_filler (round int, i int, body text, PRIMARY KEY (round, i));
 );
-my @TABLES = qw(fault_list fault_item fault_register fault_set fault_bank fault_guarded fault_pair fault_job fault_filler);
+my @TABLES = qw(fault_list fault_item fault_register fault_set fault_bank fault_bank_odd fault_guarded fault_pair fault_job fault_filler);
 # What the log changes beside them.
 my @OWN_TABLES = qw(fault_job_fence quorum.lock_grant quorum.lock_memory quorum.lock_lease quorum.lock_loss
   quorum.election_value);
@@ -97,7 +99,8 @@ sub new
 	$c->ddl(sprintf "SELECT quorum.alter_member('%s', priority => 1)", $c->node(2)->name) if $args{witness};
 	$c->ddl($SCHEMA);
 	$c->node(1)->safe_psql($DB,
-		"INSERT INTO fault_bank SELECT g, 100 FROM generate_series(0, $ACCOUNTS - 1) g;
+		"INSERT INTO fault_bank SELECT g, 100 FROM generate_series(0, $ACCOUNTS - 1, 2) g;
+		INSERT INTO fault_bank_odd SELECT id + 1, balance FROM fault_bank;
 		INSERT INTO fault_pair SELECT g / 2, g % 2, 100 FROM generate_series(0, 5) g;
 		SELECT quorum.fence_table('fault_job', 'resource', 'token')");
 	$c->settle;

@@ -122,6 +122,9 @@ extern bool read_is_implicit(const QueryDesc *query, int eflags);
 /* Does it name no relation but those of pg_catalog? */
 extern bool read_sees_only_catalogs(const PlannedStmt *stmt);
 
+/* May a parallel worker call a function that is not built in? */
+extern bool read_calls_in_workers(const PlannedStmt *stmt);
+
 /* Does it name a replicated table, or call a function that may? */
 extern bool read_may_see_replicated(const PlannedStmt *stmt);
 
@@ -140,5 +143,9 @@ extern void read_report_late(ReadLevel level, const char *detail);
 
 /* read_async.c. Waits for the merges that a query on these relations needs. False: the snapshot lacks them. */
 extern bool read_reach_merged(const List *relids, ReadLevel level, Snapshot snapshot);
+
+/* read_repaired.c. Likewise for tables that are ahead after a repair. */
+extern bool read_reach_repaired(const List *relids, bool reads_others, Snapshot snapshot);
+extern _Noreturn void read_report_repaired(void);
 
 #endif							/* PGQ_CONSISTENCY_READ_H */

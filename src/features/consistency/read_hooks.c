@@ -52,6 +52,7 @@
 #include "rows/capture.h"
 #include "lib/process_frame.h"
 #include "rows/tables.h"
+#include "membership/repair_ahead.h"
 #include "membership/tablesync/tablesync.h"
 #include "xact/state.h"
 
@@ -82,11 +83,12 @@ static TimestampTz missed_by = 0;
 /* The latest transaction that has called a function for large objects. */
 static uint32 large_object_lxid = 0;
 
-/* Even an eventual read waits for what this member had before its start (node/starting.h). */
+/* Even an eventual read waits for what this member had before its start (node/starting.h), and after a repair. */
 static bool
 may_have_to_wait(void)
 {
-	return quorum_read_consistency != READ_EVENTUAL || (node_xact_may_precede_replay() && !frame_active);
+	return quorum_read_consistency != READ_EVENTUAL || (node_xact_may_precede_replay() && !frame_active) ||
+		(repair_xact_may_see_ahead() && (!frame_active || frame_kind == FRAME_ROLE));
 }
 
 /* ---------- what was reached ---------- */
@@ -236,19 +238,37 @@ serve_fixed(QueryDesc *query, ReadLevel level)
 }
 
 /* PlannedStmt.relationOids also has those that a constant names, and opening one could wait for a lock. */
+static List *
+relations_of(const PlannedStmt *stmt)
+{
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	foreach(lc, stmt->rtable)
+		if (lfirst_node(RangeTblEntry, lc)->rtekind == RTE_RELATION)
+			relids = lappend_oid(relids, lfirst_node(RangeTblEntry, lc)->relid);
+	return relids;
+}
+
 static bool
 reach_merged(const QueryDesc *query, ReadLevel level)
 {
-	List	   *relids = NIL;
-	bool		is_merged;
-	ListCell   *lc;
+	List	   *relids = relations_of(query->plannedstmt);
+	bool		is_merged = read_reach_merged(relids, level, query->snapshot);
 
-	foreach(lc, query->plannedstmt->rtable)
-		if (lfirst_node(RangeTblEntry, lc)->rtekind == RTE_RELATION)
-			relids = lappend_oid(relids, lfirst_node(RangeTblEntry, lc)->relid);
-	is_merged = read_reach_merged(relids, level, query->snapshot);
 	list_free(relids);
 	return is_merged;
+}
+
+/* A function may read any table, and cannot wait in a worker. */
+static bool
+reach_repaired(const QueryDesc *query)
+{
+	List	   *relids = relations_of(query->plannedstmt);
+	bool		is_whole = read_reach_repaired(relids, read_calls_in_workers(query->plannedstmt), query->snapshot);
+
+	list_free(relids);
+	return is_whole;
 }
 
 static void
@@ -271,6 +291,8 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 		/* a snapshot that has to stay is only held to the session's token */
 		if (!reach_merged(query, level == READ_STRONG ? READ_CAUSAL : level))
 			read_report_too_old(level, token_required(1));
+		if (!reach_repaired(query))
+			read_report_repaired();
 		return;
 	}
 	if (owner_has_reached(query->snapshot, level))
@@ -287,6 +309,8 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 			snapshot_swap_query(query);
 	}
 	if (!reach_merged(query, level))
+		snapshot_swap_query(query);
+	while (!reach_repaired(query))
 		snapshot_swap_query(query);
 	remember_query(query, &reached);
 	read_note(&reached);
@@ -451,6 +475,9 @@ serve_active_snapshot(const List *relids)
 	}
 	if (!read_reach_merged(relids, level, GetActiveSnapshot()) && !snapshot_swap_utility())
 		read_report_too_old(level, token_required(1));
+	while (!read_reach_repaired(relids, false, GetActiveSnapshot()))
+		if (!snapshot_swap_utility())
+			read_report_repaired();
 	if (IsolationUsesXactSnapshot())
 		return;
 	remember_snapshot(GetActiveSnapshot(), &reached, false);

@@ -235,7 +235,7 @@ wait_for_level(ReadReached *reached)
 			reach_bounded(deadline_us, reached);
 			break;
 		case READ_EVENTUAL:
-			reached->index = node_replayed_index();
+			reached->index = node_xact_may_precede_replay() ? node_replayed_index() : 0;
 			break;
 	}
 }

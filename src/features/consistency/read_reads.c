@@ -165,6 +165,12 @@ is_system_monitor(Oid relid)
 }
 
 bool
+read_calls_in_workers(const PlannedStmt *stmt)
+{
+	return stmt->parallelModeNeeded && depends_on_functions(stmt);
+}
+
+bool
 read_has_to_wait(const PlannedStmt *stmt)
 {
 	bool		monitoring = false;
@@ -177,7 +183,7 @@ read_has_to_wait(const PlannedStmt *stmt)
 		return true;
 
 	/* The functions cannot wait in a worker. */
-	if (stmt->parallelModeNeeded && depends_on_functions(stmt))
+	if (read_calls_in_workers(stmt))
 		return true;
 	if (stmt->relationOids == NIL)
 		return may_read_by_function(stmt);

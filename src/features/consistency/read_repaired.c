@@ -1,0 +1,83 @@
+/*-------------------------------------------------------------------------
+ *
+ * read_repaired.c
+ *		Reading a table that a repair has left ahead of the others.
+ *
+ * At every level, a statement on such a table waits until the others have
+ * caught up. Statements on other tables see an earlier, whole state, as do
+ * snapshots from before the repair.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "utils/lsyscache.h"
+
+#include "features/consistency/read.h"
+#include "membership/repair_ahead.h"
+#include "node/apply_conflict.h"
+#include "node/node.h"
+#include "rows/tables.h"
+
+#define POLL_US		INT64CONST(50000)
+
+static bool
+is_among(const Ahead *table, const List *relids)
+{
+	const ListCell *lc;
+
+	foreach(lc, relids)
+		if (tables_id_of_oid(lfirst_oid(lc)) == table->table_id)
+			return true;
+	return false;
+}
+
+/* The entry never comes if quorum.force_new_cluster() has dropped it. */
+static void
+await_other_tables(const Ahead *table)
+{
+	const int64 deadline_us = node_monotonic_us() + quorum_read_timeout_ms * INT64CONST(1000);
+
+	while (repair_any_is_ahead() && node_is_member() && !node_wait_applied(table->until, node_monotonic_us() + POLL_US))
+		if (quorum_read_timeout_ms > 0 && node_monotonic_us() >= deadline_us)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this member has not caught up with repaired table \"%s\" within quorum.read_timeout (%d ms)",
+							get_rel_name(tables_oid_of(table->table_id)), quorum_read_timeout_ms),
+					 errdetail("That table is at entry " UINT64_FORMAT " of the log, the others are at entry " UINT64_FORMAT ".",
+							   table->until, node_applied_index()),
+					 errhint("Retry, or use another member; quorum.status shows the progress.")));
+}
+
+bool
+read_reach_repaired(const List *relids, bool reads_others, Snapshot snapshot)
+{
+	bool		is_whole = true;
+	List	   *tables;
+	ListCell   *lc;
+
+	if (!repair_xact_may_see_ahead() || !node_is_member())
+		return true;
+	tables = repair_ahead_in(snapshot);
+	foreach(lc, tables)
+	{
+		const Ahead *table = lfirst(lc);
+
+		if (!reads_others && !is_among(table, relids))
+			continue;
+		await_other_tables(table);
+		is_whole &= read_snapshot_holds(snapshot, table->until);
+	}
+	list_free_deep(tables);
+	return is_whole;
+}
+
+void
+read_report_repaired(void)
+{
+	ereport(ERROR,
+			(conflict_errcode(),
+			 errmsg("could not read a repaired table with a snapshot taken before the other tables had caught up"),
+			 errdetail("The table has changes of transactions that the snapshot shows nowhere else."),
+			 errhint("The transaction might succeed if retried.")));
+}
