@@ -80,7 +80,7 @@ PG_FUNCTION_INFO_V1(quorum_do_resync);
 
 #define FIND_PATIENCE_US	INT64CONST(5000000) /* until it can be reached */
 #define SOURCE_PAUSE_MS		50
-#define LOCK_TIMEOUT		"10s"	/* local sessions that hold rows */
+#define LOCK_TIMEOUT_MS		10000	/* local sessions that hold rows */
 #define HERE_PATIENCE_US	INT64CONST(60000000)	/* until the apply worker
 													 * takes a request */
 #define MESSAGE_LEN			512
@@ -247,6 +247,13 @@ doubt_query(uint32 table_id, uint32 node)
 					cluster_version_at_least(PGQ_V1_2) ? " UNION ALL TABLE quorum._unverified" : "");
 }
 
+/* A member that has stopped spares its writers for a while (node/apply_conflict.c). */
+static int
+lock_timeout_ms(void)
+{
+	return LOCK_TIMEOUT_MS + (node_stopped_index() != 0 ? Min(quorum_max_apply_delay_ms, INT_MAX - LOCK_TIMEOUT_MS) : 0);
+}
+
 /*
  * Copy the table from member `node` as of index `least` or later, and return
  * the actual index in *until. Returns a description of the changes, or NULL if
@@ -299,7 +306,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 		unverified_note_doubtful_repair(table_id);
 
 	internal_sql_begin(&saved);
-	(void) set_config_option("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	(void) set_config_option("lock_timeout", psprintf("%d", lock_timeout_ms()), PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	repair_rows(&source, table_id, &deleted, &inserted);
 	*until = source.point.index;
 	member_disconnect(source.conn);

@@ -14,6 +14,7 @@
 #include "access/genam.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "executor/spi.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -168,8 +169,9 @@ repair_xact_may_see_ahead(void)
 {
 	const uint64 from = level_from != NULL ? pg_atomic_read_u64(level_from) : 0;
 
+	/* A standby has no apply worker to tell. */
 	if (likely(from == 0))
-		return false;
+		return RecoveryInProgress();
 	if (from == STILL_AHEAD)
 		return true;
 

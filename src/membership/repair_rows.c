@@ -127,6 +127,22 @@ create_stage(const char *name, const TablesyncUnit *unit, Oid owner)
 
 /* ---------- rows ---------- */
 
+/*
+ * The row may come back, but no update chain leads there. So we mark it as a
+ * move to another partition does: a concurrent statement that changes or locks
+ * it gets 40001, instead of taking it for deleted.
+ */
+static void
+delete_as_moved(Relation rel, ItemPointer tid)
+{
+	TM_FailureData failure;
+
+	if (table_tuple_delete(rel, tid, GetCurrentCommandId(true), GetActiveSnapshot(), InvalidSnapshot, true, &failure, true) != TM_Ok)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("a row of table \"%s\" was changed during its repair", RelationGetRelationName(rel))));
+}
+
 static uint64
 delete_rows(Relation rel, const char *query)
 {
@@ -143,7 +159,7 @@ delete_rows(Relation rel, const char *query)
 			bool		isnull;
 			Datum		tid = SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &isnull);
 
-			simple_table_tuple_delete(rel, (ItemPointer) DatumGetPointer(tid), GetActiveSnapshot());
+			delete_as_moved(rel, (ItemPointer) DatumGetPointer(tid));
 		}
 		n += SPI_processed;
 		SPI_freetuptable(SPI_tuptable);

@@ -389,8 +389,13 @@ examine_query(QueryDesc *query, int eflags)
 		return;
 	if (read_is_implicit(query, eflags))
 	{
-		if (!read_is_for_extension())
-			pass_on_to_cascade(query);
+		if (read_is_for_extension())
+			return;
+
+		/* The triggers of a cascade see its rows. */
+		if (stmt->commandType != CMD_SELECT && !reach_repaired(query))
+			read_report_repaired();
+		pass_on_to_cascade(query);
 		return;
 	}
 	if (!read_has_to_wait(stmt) && !read_fires_triggers(stmt) && !must_fix_snapshot(query))

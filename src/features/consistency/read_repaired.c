@@ -5,12 +5,14 @@
  *
  * At every level, a statement on such a table waits until the others have
  * caught up. Statements on other tables see an earlier, whole state, as do
- * snapshots from before the repair.
+ * snapshots from before the repair. A standby knows no log indexes, and refuses
+ * the table until its primary has recorded that it is no longer ahead.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "utils/lsyscache.h"
 
 #include "features/consistency/read.h"
@@ -32,13 +34,20 @@ is_among(const Ahead *table, const List *relids)
 	return false;
 }
 
+/* A former member applies what it knows to be committed. Beyond that, it serves what it has. */
+static bool
+can_catch_up(const Ahead *table)
+{
+	return node_is_member() || (table->until <= node_commit_index() && node_stopped_index() == 0);
+}
+
 /* The entry never comes if quorum.force_new_cluster() has dropped it. */
 static void
 await_other_tables(const Ahead *table)
 {
 	const int64 deadline_us = node_monotonic_us() + quorum_read_timeout_ms * INT64CONST(1000);
 
-	while (repair_any_is_ahead() && node_is_member() && !node_wait_applied(table->until, node_monotonic_us() + POLL_US))
+	while (repair_any_is_ahead() && can_catch_up(table) && !node_wait_applied(table->until, node_monotonic_us() + POLL_US))
 		if (quorum_read_timeout_ms > 0 && node_monotonic_us() >= deadline_us)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -56,7 +65,7 @@ read_reach_repaired(const List *relids, bool reads_others, Snapshot snapshot)
 	List	   *tables;
 	ListCell   *lc;
 
-	if (!repair_xact_may_see_ahead() || !node_is_member())
+	if (!repair_xact_may_see_ahead())
 		return true;
 	tables = repair_ahead_in(snapshot);
 	foreach(lc, tables)
@@ -65,8 +74,10 @@ read_reach_repaired(const List *relids, bool reads_others, Snapshot snapshot)
 
 		if (!reads_others && !is_among(table, relids))
 			continue;
+		if (RecoveryInProgress())
+			read_report_repaired();
 		await_other_tables(table);
-		is_whole &= read_snapshot_holds(snapshot, table->until);
+		is_whole &= !can_catch_up(table) || read_snapshot_holds(snapshot, table->until);
 	}
 	list_free_deep(tables);
 	return is_whole;

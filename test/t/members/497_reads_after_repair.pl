@@ -14,7 +14,9 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "max_connections = 40\nquorum.read_timeout = 0\n")->found;
 my ($source, undef, $target) = $c->nodes;
 
-$c->ddl(q(CREATE TABLE credit (id int PRIMARY KEY, n int) PARTITION BY LIST (id); CREATE TABLE credit_1 PARTITION OF credit DEFAULT;
+$c->ddl(q(CREATE TABLE owner (id int PRIMARY KEY); INSERT INTO owner VALUES (1);
+	CREATE TABLE credit (id int PRIMARY KEY REFERENCES owner ON DELETE CASCADE, n int) PARTITION BY LIST (id);
+	CREATE TABLE credit_1 PARTITION OF credit DEFAULT;
 	CREATE TABLE debit (id int PRIMARY KEY, n int); INSERT INTO credit VALUES (1, 0); INSERT INTO debit VALUES (1, 0);
 	CREATE VIEW total AS SELECT c.n + d.n AS n FROM credit c, debit d;
 	CREATE FUNCTION credited() RETURNS int STABLE PARALLEL SAFE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT n FROM credit); END';
@@ -65,6 +67,17 @@ sub totals_are_whole
 	is(answer(shift(@sessions)->result($QuorumCluster::PATIENCE_S)), 0, "$when: $_") for @TOTALS;
 }
 
+my $standby = PostgreSQL::Test::Cluster->new('standby');
+$target->backup('standby');
+$standby->init_from_backup($target, 'standby', has_streaming => 1);
+$standby->start;
+
+sub on_standby
+{
+	$target->wait_for_catchup($standby, 'replay', $target->safe_psql($db, 'SELECT pg_switch_wal()'));
+	return answer(PlainSession->new($standby)->run($_[0]));
+}
+
 my ($before, $between, $importer, $hasty) = PlainSession->several($target, 4);
 $before->must("$REPEATABLE; SELECT 1");
 my $admin = repair_past_a_transfer();
@@ -74,11 +87,16 @@ is(answer($between->run("$REPEATABLE; SELECT n FROM debit")), 0, 'nor does anoth
 my $exported = $between->must('SELECT pg_export_snapshot()');
 is(answer($hasty->run('SELECT has_quorum FROM quorum.status')), 't', 'nor monitoring');
 $hasty->must('SET quorum.read_timeout = 10');
-is(answer($hasty->run($_)), '55000', "the wait has a limit: $_") for 'TABLE credit', 'COPY credit_1 TO STDOUT';
+is(answer($hasty->run($_)), '55000', "the wait has a limit: $_") for 'TABLE credit', 'COPY credit_1 TO STDOUT', 'BEGIN; DELETE FROM owner';
+$hasty->must('ROLLBACK');
+is(on_standby('TABLE total'), '40001', 'a standby refuses the table');
+is(on_standby('SELECT n FROM debit'), 0, 'and no other');
 
 totals_are_whole('after a repair');
 is($admin->result($QuorumCluster::PATIENCE_S)->{state}, '', 'the repair succeeds');
 $c->comes_to_be($target, 'SELECT ahead_until FROM quorum.resync_state', 0, 'no table is ahead any more');
+is(on_standby('TABLE total'), 0, 'nor on the standby');
+$standby->stop;
 
 $importer->must("$REPEATABLE; SET TRANSACTION SNAPSHOT '$exported'");
 is(answer($importer->run('COPY credit_1 TO STDOUT')), '40001', 'a snapshot from that time cannot be dumped');
@@ -110,5 +128,13 @@ is($target->safe_psql($db, 'TABLE total'), 0, 'then both can be read');
 
 $c->settle;
 $c->tables_equal([qw(credit debit audit)], 'the members agree');
+
+# --- a member that leaves while a table is ahead ---
+
+$admin = repair_past_a_transfer();
+$target->safe_psql($db, 'SELECT quorum.leave_cluster()');
+is(answer(PlainSession->new($target, '-c quorum.read_timeout=10')->run('TABLE total')), '55000', 'a former member waits, too');
+$c->release_at($target, 'apply-row');
+is($target->safe_psql($db, 'TABLE total'), 0, 'until it has applied the rest');
 
 done_testing();
