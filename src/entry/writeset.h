@@ -31,7 +31,7 @@
  *		key:	with flag 1 a tuple (old key columns); else varint n, n x varint
  *			position of a key column, whose value has not changed
  *		flags:	1 see key, 2 the old row was made by this transaction, by the command
- *			that follows
+ *			that follows, 4 in 'D': an update has moved it to another partition (1.2)
  *		'T' varint n, n x varint table_id, u8 flags: 1 RESTART IDENTITY, 2 CASCADE (1.2; only for decoding)
  *		'X' u8 may_fail, string role, string search_path, varint nsettings,
  *			nsettings x (string name, string value), string statement
@@ -106,6 +106,7 @@
 #define WS_MAX_DELTA			0x7fffffffu
 #define WS_ROW_HAS_OLD			1
 #define WS_ROW_OWN				2
+#define WS_ROW_MOVED			4
 #define WS_TRUNCATE_RESTART		1
 #define WS_TRUNCATE_CASCADE		2
 
@@ -196,6 +197,7 @@ typedef struct WsRecord
 	uint32_t	command;		/* 'M'; 'U', 'D': see own */
 	bool		own;			/* command made the old row */
 	bool		has_old;		/* old_tuple is present: which row it was */
+	bool		moved;			/* 'D': to another partition */
 	WsTuple		old_tuple;
 	WsTuple		new_tuple;
 	/* 'P' */

@@ -398,6 +398,7 @@ read_old_row(WsReader *rd, WsRecord *rec, uint8_t allowed)
 		return UNKNOWN(rd, "write set has a row with unknown flags");
 	rec->own = (flags & WS_ROW_OWN) != 0;
 	rec->has_old = (flags & WS_ROW_HAS_OLD) != 0;
+	rec->moved = (flags & WS_ROW_MOVED) != 0;
 	return !rec->own || read_varint(rd, &rec->command);
 }
 
@@ -477,7 +478,7 @@ ws_read_record(WsReader *rd, WsRecord *rec)
 				return false;
 			break;
 		case 'D':
-			if (!read_old_row(rd, rec, WS_ROW_OWN) || !read_tuple(rd, &rec->old_tuple))
+			if (!read_old_row(rd, rec, WS_ROW_OWN | WS_ROW_MOVED) || !read_tuple(rd, &rec->old_tuple))
 				return false;
 			rec->has_old = true;
 			break;

@@ -370,11 +370,18 @@ rowcodec_update(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 	writeset_end();
 }
 
+/* Statements that wait for such a row must not take it for deleted, on any member. */
+static bool
+has_moved(TupleTableSlot *row)
+{
+	return TTS_IS_BUFFERTUPLE(row) && HeapTupleHeaderIndicatesMovedPartitions(((BufferHeapTupleTableSlot *) row)->base.tuple->t_data);
+}
+
 void
 rowcodec_delete(RelPlan *plan, TupleTableSlot *row, CommandId made_by, CommandId cid)
 {
 	begin_row(plan, 'D', cid);
-	put_old_row_flags(0, made_by);
+	put_old_row_flags(plan->is_leaf && has_moved(row) && cluster_version_at_least(PGQ_V1_2) ? WS_ROW_MOVED : 0, made_by);
 	put_tuple(plan, row, NULL, true);
 	writeset_end();
 }

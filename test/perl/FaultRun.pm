@@ -37,14 +37,11 @@ max_prepared_transactions = 5
 lock_timeout = '10s'
 );
 
-# The accounts are in two tables, so that the total shows if those are at different entries.
 my $SCHEMA = q(
 	CREATE TABLE fault_list (k int PRIMARY KEY, v int[] NOT NULL);
 	CREATE TABLE fault_item (grp int, k int, tag text, v int[] NOT NULL, PRIMARY KEY (grp, k));
 	CREATE TABLE fault_register (k int PRIMARY KEY, v int NOT NULL);
 	CREATE TABLE fault_set (k int, e int, PRIMARY KEY (k, e));
-	CREATE TABLE fault_bank (id int PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0));
-	CREATE TABLE fault_bank_odd (PRIMARY KEY (id)) INHERITS (fault_bank);
 	CREATE TABLE fault_guarded (k int PRIMARY KEY, v int[] NOT NULL);
 	CREATE TABLE fault_pair (pair int, half int, balance bigint NOT NULL, PRIMARY KEY (pair, half));
 	CREATE TABLE fault_job (id int PRIMARY KEY, resource text NOT NULL, token bigint NOT NULL);
@@ -56,6 +53,16 @@ my @TABLES = qw(fault_list fault_item fault_register fault_set fault_bank fault_
 my @OWN_TABLES = qw(fault_job_fence quorum.lock_grant quorum.lock_memory quorum.lock_lease quorum.lock_loss
   quorum.election_value);
 my $ACCOUNTS = 8;
+
+# The accounts are in one table; in two, whose total shows if they are at different entries; or move between partitions.
+my $BANK = 'CREATE TABLE fault_bank (id int NOT NULL, balance bigint NOT NULL CHECK (balance >= 0))';
+my $OPENED = "SELECT g, 100 FROM generate_series(0, $ACCOUNTS - 1) g";
+my @BANKS = (
+	"$BANK; ALTER TABLE fault_bank ADD PRIMARY KEY (id); CREATE TABLE fault_bank_odd (LIKE fault_bank); INSERT INTO fault_bank $OPENED",
+	"$BANK; ALTER TABLE fault_bank ADD PRIMARY KEY (id); CREATE TABLE fault_bank_odd (PRIMARY KEY (id)) INHERITS (fault_bank);
+		INSERT INTO fault_bank $OPENED WHERE g % 2 = 0; INSERT INTO fault_bank_odd $OPENED WHERE g % 2 = 1",
+	"$BANK PARTITION BY LIST ((balance % 2)); CREATE TABLE fault_bank_odd PARTITION OF fault_bank (PRIMARY KEY (id)) FOR VALUES IN (1);
+		CREATE TABLE fault_bank_even PARTITION OF fault_bank (PRIMARY KEY (id)) DEFAULT; INSERT INTO fault_bank $OPENED");
 
 # Which checkers judge a workload's history.
 my %CHECKERS = (
@@ -97,11 +104,9 @@ sub new
 	$self->{links} = Links->new($c);
 	$c->found;
 	$c->ddl(sprintf "SELECT quorum.alter_member('%s', priority => 1)", $c->node(2)->name) if $args{witness};
-	$c->ddl($SCHEMA);
+	$c->ddl($SCHEMA . $BANKS[0]);
 	$c->node(1)->safe_psql($DB,
-		"INSERT INTO fault_bank SELECT g, 100 FROM generate_series(0, $ACCOUNTS - 1, 2) g;
-		INSERT INTO fault_bank_odd SELECT id + 1, balance FROM fault_bank;
-		INSERT INTO fault_pair SELECT g / 2, g % 2, 100 FROM generate_series(0, 5) g;
+		"INSERT INTO fault_pair SELECT g / 2, g % 2, 100 FROM generate_series(0, 5) g;
 		SELECT quorum.fence_table('fault_job', 'resource', 'token')");
 	$c->settle;
 	return $self;
@@ -673,6 +678,7 @@ sub run
 	$self->{events} = [];
 	# a later run numbers its keys again
 	$c->node(1)->safe_psql($DB, join ';', map { "DELETE FROM $_" } grep { !/bank|pair/ } @TABLES);
+	$c->ddl('DROP TABLE fault_bank_odd, fault_bank; ' . $BANKS[ $seed % @BANKS ]) if $workload eq 'bank';
 	$_->safe_psql($DB, 'DELETE FROM quorum.register') for $c->alive;
 	$c->settle;
 	# or one that is killed, and then cannot open its log, shows the rows of the last run

@@ -235,7 +235,7 @@ apply_delete(ApplyRel *rel, const WsRecord *rec)
 
 	find_row(rel, rec, "deleted");
 	check_result(rel, table_tuple_delete(rel->rel, &rel->found_slot->tts_tid, GetCurrentCommandId(true),
-										 current_snapshot(), InvalidSnapshot, true, &failure, false));
+										 current_snapshot(), InvalidSnapshot, true, &failure, rec->moved));
 }
 
 static void
