@@ -38,6 +38,7 @@
 #include "pgstat.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
+#include "storage/lmgr.h"
 #include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -48,10 +49,12 @@
 #include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/format.h"
 #include "lib/code_limit.h"
 #include "lib/internal_sql.h"
+#include "lib/wait_point.h"
 #include "features/async/async.h"
 #include "node/node.h"
 
@@ -262,6 +265,14 @@ may_send(void)
 	return checked_id == id;
 }
 
+/* A transaction that dissolves the cluster may found another, while we still see the changes of the former. */
+static int64
+run_sending(const char *query, int64 member)
+{
+	LockRelationOid(relid_by_name("quorum", "async_sending"), RowShareLock);
+	return run_query(query, member);
+}
+
 /* Returns the number of changes in the batch, and whether more are waiting. */
 static int64
 send_batch(bool *backlog)
@@ -273,10 +284,11 @@ send_batch(bool *backlog)
 	if (submitted_index > (int64) node_applied_index() && submitted_index <= (int64) node_known_commit_index())
 		return 0;
 	async_batch_read_at = node_applied_index();
-	count = run_step(run_query, "SELECT quorum._async_prepare_batch($1)", node_id());
+	count = run_step(run_sending, "SELECT quorum._async_prepare_batch($1)", node_id());
 	if (count <= 0)
 		return 0;
-	submitted_index = run_step(run_query, "SELECT quorum._async_submit(batch, coalesce(seen, 0), table_ids, changes) "
+	WAIT_POINT("batch-prepared");
+	submitted_index = run_step(run_sending, "SELECT quorum._async_submit(batch, coalesce(seen, 0), table_ids, changes) "
 							   "FROM quorum.async_sending WHERE node_id = $1", node_id());
 	if (submitted_index == NO_RESULT)
 		return 0;

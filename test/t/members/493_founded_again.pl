@@ -3,11 +3,12 @@
 use strict;
 use warnings;
 
+use PlainSession;
 use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 1)->found;
+my $c = QuorumCluster->new(nodes => 1, wait_points => 1)->found;
 my $node = $c->node(1);
 my $LEAVE = 'SELECT quorum.leave_cluster()';
 my $FOUND = 'SELECT quorum.create_cluster(); SELECT quorum.add_database()';
@@ -40,7 +41,16 @@ use_cluster('at first');
 $node->safe_psql($db, "$LEAVE; $MOVE_ON; $FOUND");
 use_cluster('after leaving');
 
-$node->safe_psql($db, "BEGIN; $LEAVE; $MOVE_ON; SELECT quorum.create_cluster(); COMMIT; SELECT quorum.add_database()");
+my $founder = PlainSession->new($node);
+$c->hold_at($node, 'batch-prepared');
+$founder->must(q(SELECT quorum._async_put_command(0, '{}')));    # a sign of life, which locks no table
+my $sender = $c->wait_held_at($node, 'batch-prepared');
+$founder->must("BEGIN; $LEAVE; $MOVE_ON; SELECT quorum.create_cluster()");
+my $last_index = answer('SELECT last_index FROM quorum.status');
+$c->release_at($node, 'batch-prepared');
+$c->wait_until('the merge worker has gone on', sub { answer("SELECT last_index > $last_index OR pg_blocking_pids($sender) <> '{}' FROM quorum.status") eq 't' });
+is(answer('SELECT last_index FROM quorum.status'), $last_index, 'a batch of the former cluster does not get into the log');
+$founder->must($_) for 'COMMIT', 'SELECT quorum.add_database()';
 use_cluster('in one transaction');
 
 $node->safe_psql($db, "BEGIN; $LEAVE; ROLLBACK");
