@@ -55,6 +55,7 @@ repair_ahead_shmem_init(void)
 
 /* ---------- in the apply worker ---------- */
 
+/* Also those that the others have caught up with, which repair_tidy() has yet to record. */
 static void
 read_ahead(void)
 {
@@ -62,8 +63,7 @@ read_ahead(void)
 	MemoryContext old;
 
 	internal_sql_begin(&saved);
-	internal_sql_run(psprintf("SELECT table_id, ahead_until FROM quorum.resync_state WHERE ahead_until > " UINT64_FORMAT,
-							  node_applied_index()), 0, NULL, NULL, NULL, SPI_OK_SELECT);
+	internal_sql_run("SELECT table_id, ahead_until FROM quorum.resync_state WHERE ahead_until > 0", 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	old = MemoryContextSwitchTo(TopMemoryContext);
 	if (ahead)
 		pfree(ahead);

@@ -96,6 +96,11 @@ totals_are_whole('after a repair');
 is($admin->result($QuorumCluster::PATIENCE_S)->{state}, '', 'the repair succeeds');
 $c->comes_to_be($target, 'SELECT ahead_until FROM quorum.resync_state', 0, 'no table is ahead any more');
 is(on_standby('TABLE total'), 0, 'nor on the standby');
+
+# An apply worker has ended just before it could record that.
+$target->safe_psql($db, q(UPDATE quorum.resync_state SET ahead_until = log_index + 1;
+	SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'));
+$c->comes_to_be($target, 'SELECT ahead_until FROM quorum.resync_state', 0, 'the next one does');
 $standby->stop;
 
 $importer->must("$REPEATABLE; SET TRANSACTION SNAPSHOT '$exported'");
