@@ -52,7 +52,7 @@ table_event(TableEvent event, Oid relid)
 		(void) internal_sql_get_result("SELECT quorum._async_after_sync()");
 	else if (event == TABLES_RELEASED)
 	{
-		(void) internal_sql_delete_rows(relid_by_name("quorum", "async_sending"), ExclusiveLock);
+		(void) internal_sql_delete_rows(relid_by_name("quorum", "async_sending"), RowExclusiveLock);
 		(void) internal_sql_get_result("INSERT INTO quorum.async_progress VALUES (0, 0, 0, '-infinity')");
 	}
 }

@@ -269,7 +269,7 @@ may_send(void)
 static int64
 run_sending(const char *query, int64 member)
 {
-	LockRelationOid(relid_by_name("quorum", "async_sending"), RowShareLock);
+	LockRelationOid(relid_by_name("quorum", "async_progress"), RowShareLock);	/* which it has emptied */
 	return run_query(query, member);
 }
 
