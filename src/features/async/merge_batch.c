@@ -306,15 +306,15 @@ write_shown_row(void *arg)
 
 /* ---------- what can be done to a row ---------- */
 
-/* pass->shown is the log row. Saves it, and shows the pending changes on top. */
-static void
+/* pass->shown is the log row. Saves it, and shows the pending changes on top. False if the table is left as it is. */
+static bool
 replay_row(RowPass *pass, RowChanges *row)
 {
 	StringInfo	image;
 	MergeRow	state;
 
 	if (!pass->table->asynchronous || first_pending(pass, row) == NULL)
-		return;
+		return false;
 	image = begin_bytea();
 	(void) row_image_write(image, pass->table->layout, pass->shown, NULL);
 	async_change_set_log_row(&pass->pending, end_bytea(image));
@@ -330,16 +330,16 @@ replay_row(RowPass *pass, RowChanges *row)
 	 * row.
 	 */
 	if (pass->nrows == 1)
-		(void) merge_try(pass->table, write_shown_row, pass);
-	else
-		write_shown_row(pass);
+		return merge_try(pass->table, write_shown_row, pass) == NULL;
+	write_shown_row(pass);
+	return true;
 }
 
 static void
 lock_and_replay_row(RowPass *pass, RowChanges *row)
 {
 	pass->shown = merge_table_lock_row(pass->table, row->key);
-	replay_row(pass, row);
+	(void) replay_row(pass, row);
 }
 
 /* Makes the table show the log row. */
@@ -441,6 +441,15 @@ merge_row(RowPass *pass, RowChanges *row)
 	pass->shown = advance_log_row(pass, row, log_row);
 	if (log_row != pass->locked)
 		merge_table_rehearse(table, log_row, pass->shown);
+
+	/* A running statement would miss a row that is deleted, and then brought back by a pending change. */
+	if (first && pass->shown == NULL)
+	{
+		delete_pending(pass, row);
+		if (!replay_row(pass, row) && pass->locked != NULL)
+			merge_table_write_row(table, merge_table_lock_row(table, row->key), NULL);
+		return;
+	}
 	if (merge_values_equal(&table->rules, pass->locked, pass->shown))
 		merge_table_regenerate(table, row->key, log_row, pass->shown);
 	else
@@ -453,7 +462,7 @@ merge_row(RowPass *pass, RowChanges *row)
 	 * it since.
 	 */
 	if (first || pass->locked == NULL)
-		replay_row(pass, row);
+		(void) replay_row(pass, row);
 }
 
 /*

@@ -325,7 +325,7 @@ apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version,
 	index = identifying_index(rel, values, isnull);
 	rel->found_is_hot = false;
 	if (index < 0)
-		return apply_search_row(rel, tuple, snapshot);
+		return apply_search_row(rel, tuple, version, snapshot);
 	if (version->own || !rel->is_heap ||
 		!(find_hot_row(rel, tuple, version, snapshot) || (rel->in_sequence && find_neighbor(rel, tuple, version, snapshot))))
 	{

@@ -139,6 +139,7 @@ typedef struct ApplyVersion
 {
 	bool		unknown;		/* raise an error rather than choose */
 	CommandId	entry;			/* first command of this entry */
+	CommandId	command;		/* where the record's own command began */
 	bool		own;			/* it was made by this entry, */
 	CommandId	first;			/* by a command from first on */
 	CommandId	end;			/* and below end */
@@ -167,7 +168,7 @@ extern void apply_find_start_probe(ApplyRel *rel, int i, int nkeys, const Datum 
 /* ---------- apply_search.c ---------- */
 
 /* As apply_find_row(), once rel->key_slot is filled. */
-extern bool apply_search_row(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot);
+extern bool apply_search_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, Snapshot snapshot);
 
 /* Likewise, by a hint alone. */
 extern bool apply_search_by_hint(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot);

@@ -76,6 +76,7 @@ static bool is_piece = false;	/* earlier commands are not in the map */
 static CommandId entry_start = 0;
 static Command *commands = NULL;	/* ascending in both; TopMemoryContext */
 static int	ncommands = 0;
+static CommandId command_start = InvalidCommandId;	/* none for rows that a statement loads */
 static int	commands_size = 0;
 
 void
@@ -87,6 +88,7 @@ apply_rows_entry(const WsReader *rd)
 		CommandCounterIncrement();
 	entry_start = is_piece ? FirstCommandId : GetCurrentCommandId(false);
 	ncommands = 0;
+	command_start = InvalidCommandId;
 	apply_map_forget_leaves();
 }
 
@@ -103,7 +105,7 @@ start_command(uint32 origin)
 	}
 	CommandCounterIncrement();
 	commands[ncommands].origin = origin;
-	commands[ncommands++].here = GetCurrentCommandId(false);
+	commands[ncommands++].here = command_start = GetCurrentCommandId(false);
 }
 
 /* Which version of a row the record means. */
@@ -114,6 +116,7 @@ version_of(const WsRecord *rec)
 	int			low = 0;
 	int			high = ncommands;
 
+	version.command = command_start;
 	if (!rec->own)
 		return version;
 	while (low < high)
@@ -352,6 +355,7 @@ apply_rows_end(void)
 {
 	apply_rows_pause();
 	apply_map_close();
+	command_start = InvalidCommandId;
 	CommandCounterIncrement();
 	revisits = 0;
 }

@@ -18,13 +18,15 @@
  *
  * Among rows that are equal in all columns, any will do. The only writer lets
  * transactions change such rows side by side, also prepared ones. So we prefer a
- * row that no other transaction has changed.
+ * row that no other transaction has changed. We also avoid one that the same
+ * command has made: waiting statements would follow its update to the wrong row.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/heapam.h"
+#include "access/xact.h"
 #include "catalog/pg_am.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
@@ -60,13 +62,14 @@ typedef struct RowSearch
 {
 	ApplyRel   *rel;
 	const WsTuple *tuple;
+	CommandId	command;		/* the row was made before this one */
 	Snapshot	snapshot;
 	SearchHabit *habit;
 	bool		may_hint;		/* all columns were sent, and it is a heap */
 	bool		whole_lap;		/* the table scan has begun in this search */
 	int			table_way;
 	Way		   *ways;
-	ItemPointerData taken;		/* the last resort; see is_taken() */
+	ItemPointerData taken;		/* the last resort; see ends_search() */
 } RowSearch;
 
 static bool
@@ -81,11 +84,22 @@ is_taken(const ApplyRel *rel)
 		TransactionIdIsInProgress(HeapTupleHeaderGetRawXmax(header));
 }
 
+static bool
+is_too_new(const RowSearch *search)
+{
+	HeapTupleHeader header;
+
+	if (!search->rel->is_heap)
+		return false;
+	header = ExecFetchSlotHeapTuple(search->rel->found_slot, false, NULL)->t_data;
+	return TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(header)) && HeapTupleHeaderGetCmin(header) >= search->command;
+}
+
 /* For a row with the right values. */
 static bool
 ends_search(RowSearch *search)
 {
-	if (!is_taken(search->rel))
+	if (!is_taken(search->rel) && !is_too_new(search))
 		return true;
 	search->taken = search->rel->found_slot->tts_tid;
 	return false;
@@ -341,10 +355,10 @@ run_race(RowSearch *search, int first)
 }
 
 bool
-apply_search_row(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot)
+apply_search_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, Snapshot snapshot)
 {
 	RowSearch	search = {
-		.rel = rel,.tuple = tuple,.snapshot = snapshot,.habit = apply_hints_habit(rel->relid),
+		.rel = rel,.tuple = tuple,.command = version->command,.snapshot = snapshot,.habit = apply_hints_habit(rel->relid),
 		.may_hint = rel->is_heap && rel->nsent == rel->ncolumns,.table_way = rel->info->ri_NumIndices
 	};
 	int			winner;

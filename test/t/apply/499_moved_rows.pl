@@ -1,5 +1,5 @@
-# A statement that waits for a row which then moves to another partition gets 40001, and one whose row is deleted goes on without it.
-# That is so on the member that applies the change as it is on the one that makes it.
+# A statement that finds its row changed by another member goes on as if the change were local:
+# it follows an update, skips a deleted row, and gets 40001 for one that has moved to another partition.
 use strict;
 use warnings;
 
@@ -54,5 +54,33 @@ for my $change (sort keys %right)
 	$c->release_at($other, 'apply-row');
 	is(answers(@sessions), $right{$change}, "where it is applied: $change");
 }
+
+# The statement has its snapshot before the change is stored. Returns the rows afterwards.
+sub update_across
+{
+	my ($table, $condition, $change) = @_;
+	my $session = PlainSession->new($other);
+
+	$c->hold_at($other, 'begun');
+	$session->post("UPDATE $table SET n = n + 1 WHERE (SELECT wait_point('begun')) = 1 AND $condition");
+	$c->wait_held_at($other, 'begun');
+	$change->();
+	$c->release_at($other, 'begun');
+	return answers($session) . ': ' . $session->must("SELECT string_agg(t::text, ' ' ORDER BY id) FROM $table t");
+}
+
+my $db = $QuorumCluster::DB;
+$c->declare_wait_point;
+
+# A hash index offers the newest of equal rows first.
+$c->ddl('CREATE TABLE keyless (id int, n int); CREATE INDEX ON keyless USING hash (id); INSERT INTO keyless VALUES (1, 0), (2, 0)');
+is(update_across('keyless', 'id >= 2', sub { $c->ddl('UPDATE keyless SET id = id + 1') }),
+	'UPDATE 1: (2,0) (3,1)', 'rows without a key that are equal for a moment');
+
+$c->ddl(q(CREATE TABLE merged (id int PRIMARY KEY, n int); INSERT INTO merged VALUES (1, 0); SELECT quorum.add_table('merged', asynchronous => true)));
+my $holder = $c->hold_changes($other);
+$c->ddl(q(DELETE FROM merged; SELECT quorum.wait_sent('5min')));
+$other->safe_psql($db, 'UPDATE merged SET n = 10');
+is(update_across('merged', 'id = 1', sub { $holder->quit; $c->merged }), 'UPDATE 1: (1,11)', 'a row of an asynchronous table whose deletion loses');
 
 done_testing();
