@@ -82,7 +82,7 @@ build_all(Payload *p)
 	put_u8(p, 'D');
 	put_varint(p, 1);
 	put_varint(p, 0);
-	put_u8(p, 0);
+	put_u8(p, WS_ROW_MOVED);
 	put_varint(p, 1);
 	put_u8(p, 'b');
 	put_bytes(p, "", 0);
@@ -161,7 +161,7 @@ test_everything(void)
 	CHECK(rec.has_old && rec.old_tuple.natts == 2 && old_columns[0].kind == 'u');
 	CHECK(old_columns[1].kind == 'b' && old_columns[1].len == 1 && new_columns[0].kind == 'n');
 
-	CHECK(ws_read_record(&rd, &rec) && rec.type == 'D' && rec.table_id == 1 && !rec.own);
+	CHECK(ws_read_record(&rd, &rec) && rec.type == 'D' && rec.table_id == 1 && !rec.own && rec.moved);
 	CHECK(rec.old_tuple.natts == 1 && old_columns[0].kind == 'b' && old_columns[0].len == 0);
 
 	CHECK(ws_read_record(&rd, &rec) && rec.type == 'T' && rec.ntables == 2);
@@ -470,7 +470,7 @@ test_newer(void)
 		{3, 1, true},
 		{12, 1, true},			/* reserved */
 		{24, 'Z', true},		/* record type */
-		{27, 4, true},			/* row flags */
+		{27, WS_ROW_MOVED << 1, true},	/* row flags */
 		{29, 'z', true},		/* column kind */
 		{0, 0, false},
 		{1, 0, false},
