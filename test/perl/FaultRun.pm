@@ -837,6 +837,9 @@ my %SCRIPTS = (
 				SELECT quorum.add_table('fault_visit', asynchronous => true);
 				CREATE TABLE fault_indexed (id int); CREATE INDEX ON fault_indexed (id);
 				CREATE TABLE fault_naming (id uuid PRIMARY KEY, named regclass); SELECT quorum.add_table('fault_naming', asynchronous => true);
+				CREATE TABLE fault_moving (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), mover text);
+				INSERT INTO fault_moving (mover) VALUES ('n1'), ('n2');
+				SELECT quorum.add_table('fault_moving', asynchronous => true);
 				CREATE TABLE fault_written (id int, v uuid, replaced uuid);
 				CREATE TABLE fault_history (LIKE fault_written);
 				SELECT quorum.remove_table('fault_written'); SELECT quorum.remove_table('fault_history');
@@ -862,7 +865,10 @@ my %SCRIPTS = (
 			$c->node(1)->safe_psql($DB, q(UPDATE fault_cart SET n = 0, tags = '{}'));
 			$c->merged;
 		},
-		client => qq(BEGIN; CALL fault_write((random() * 19)::int); CALL fault_write((20 + random() * 19)::int); COMMIT; SELECT pg_sleep(0.03);\n) x 5,
+		client => qq(BEGIN; CALL fault_write((random() * 19)::int); CALL fault_write((20 + random() * 19)::int); COMMIT; SELECT pg_sleep(0.03);\n) x 5
+		  . q(UPDATE fault_moving SET id = DEFAULT WHERE mover = current_setting('quorum.node_name');
+			INSERT INTO fault_written SELECT -1 FROM (SELECT FROM fault_moving WHERE (SELECT pg_sleep(0.03)) IS NOT NULL
+				AND mover = CASE current_setting('quorum.node_name') WHEN 'n1' THEN 'n2' ELSE 'n1' END FOR SHARE) locked HAVING count(*) <> 1;),
 		rising => 'SELECT array_agg(n ORDER BY id) FROM fault_cart WHERE id < 20',
 		gather => sub {
 			my ($c, @nodes) = @_;
@@ -882,6 +888,7 @@ my %SCRIPTS = (
 				EXCEPT SELECT (key->'id')::int, lost->>'v' FROM quorum.conflicts WHERE table_name = 'fault_cart')
 			UNION ALL SELECT 0, reason FROM quorum.conflicts WHERE kind = 'rejected' AND table_name <> 'fault_naming'
 			UNION ALL SELECT 0, node_name || ' is marked for ' || rel FROM quorum.differences
+			UNION ALL SELECT DISTINCT id, 'a row with a new key was missed, or seen twice' FROM fault_history WHERE id = -1
 			UNION ALL SELECT 0, 'nothing was written' WHERE NOT EXISTS (TABLE fault_history)),
 		faults => [qw(crashes terminate-worker terminate-worker cancel-worker cancel-worker partitions pauses clocks tablesync tablesync join join join schema schema schema slow-merge)],
 		altered => 'fault_cart',
@@ -891,7 +898,7 @@ my %SCRIPTS = (
 				q(DO $$ BEGIN EXECUTE (SELECT 'ALTER INDEX ' || indexrelid::regclass || ' RENAME TO fault_index_%d'
 					FROM pg_index WHERE indrelid = 'fault_indexed'::regclass); END $$)), rand 1000;
 		},
-		tables => [qw(fault_cart fault_visit fault_naming quorum.conflicts)],
+		tables => [qw(fault_cart fault_visit fault_naming fault_moving quorum.conflicts)],
 	},
 );
 

@@ -30,6 +30,7 @@
 #include "rows/tables.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
+#include "node/version.h"
 
 #define LATE_WAIT_MS	2000
 
@@ -40,7 +41,7 @@ static FullTransactionId highest_command_xid;
 /* Changes of this row from command "later" on were made after this one. */
 static void
 record_change(RelPlan *plan, const char *key, const char **old_values, const char **new_values,
-			  CommandId command, CommandId later)
+			  bool moved, CommandId command, CommandId later)
 {
 	int64		row_id = async_row_id(plan->table_id, key);
 
@@ -49,7 +50,7 @@ record_change(RelPlan *plan, const char *key, const char **old_values, const cha
 		highest_command_xid = GetTopFullTransactionId();
 		highest_command = command;
 	}
-	async_quota_charge(plan->relid, async_change_record(row_id, command, plan->layout, key, old_values, new_values));
+	async_quota_charge(plan->relid, async_change_record(row_id, command, plan->layout, key, old_values, new_values, moved));
 	if (later <= highest_command)
 		async_changes_postpone(row_id, later);
 }
@@ -103,12 +104,12 @@ async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, C
 	/* Rows are merged by key, so a key change is a delete plus an insert. */
 	if (old_row && (new_row == NULL || strcmp(old_key, new_key) != 0))
 	{
-		record_change(plan, old_key, old_values, NULL, command, command + 1);
+		record_change(plan, old_key, old_values, NULL, new_row != NULL && cluster_version_at_least(PGQ_V1_2), command, command + 1);
 		old_values = NULL;
 	}
 	if (new_row == NULL)
 		return;
-	record_change(plan, new_key, old_values, new_values, command, superseded_by(new_row));
+	record_change(plan, new_key, old_values, new_values, false, command, superseded_by(new_row));
 	if ((code = row_code_affected(layout, old_values, new_values)) != NIL)
 		row_code_check(code, plan->relid, new_row);
 }

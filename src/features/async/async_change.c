@@ -32,6 +32,7 @@
 #include "node/node.h"
 
 #define CHANGE_HEADER_SIZE	24
+#define CHANGE_MOVED		0x80000000U /* users' table ids are positive int4 */
 #define CHECK_SIZE_BYTES	(32 * 1024) /* bytes a session writes between
 										 * checks */
 
@@ -170,7 +171,8 @@ async_changes_parse(Datum data, int *count)
 		{
 			(int64) get_u64(next), get_u32(next + 8), get_u32(next + 12)
 		};
-		change->table_id = get_u32(next + 16);
+		change->table_id = get_u32(next + 16) & ~CHANGE_MOVED;
+		change->moved = (get_u32(next + 16) & CHANGE_MOVED) != 0;
 		change->schema = get_u32(next + 20);
 		change->key = next + CHANGE_HEADER_SIZE;
 		change->old_image = change->key + strlen(change->key) + 1;
@@ -274,13 +276,13 @@ insert_change(int64 row_id, CommandId command, bytea *data)
 
 Size
 async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, const char *key,
-					const char **old_values, const char **new_values)
+					const char **old_values, const char **new_values, bool moved)
 {
 	StringInfoData data;
 
 	initStringInfo(&data);
 	appendStringInfoSpaces(&data, VARHDRSZ + CHANGE_HEADER_SIZE);
-	put_u32(VARDATA(data.data) + 16, layout ? row_id >> 32 : 0);
+	put_u32(VARDATA(data.data) + 16, (layout ? row_id >> 32 : 0) | (moved ? CHANGE_MOVED : 0));
 	put_u32(VARDATA(data.data) + 20, layout ? layout->schema : 0);
 	appendBinaryStringInfo(&data, key, strlen(key) + 1);
 	(void) row_image_write(&data, layout, old_values, NULL);

@@ -7,7 +7,8 @@
  * A change, in column "data" and in a batch (little-endian):
  *
  *	i64 physical, u32 logical, u32 node		its timestamp
- *	u32 table id	0 for a command, whose JSON text takes the place of the key
+ *	u32 table id	0 for a command, whose JSON text takes the place of the key.
+ *					From version 1.2 on, the highest bit is AsyncChange.moved.
  *	u32 schema		ImageLayout.schema when it was written, or 0: validate it
  *	key				zero-terminated (row_image.h)
  *	old image		all columns; none for INSERT
@@ -52,6 +53,7 @@ typedef struct AsyncChange
 	HlcTimestamp timestamp;
 	uint32		table_id;
 	uint32		schema;
+	bool		moved;			/* a deletion whose row has got another key */
 	const char *key;
 	const char *old_image;
 	const char *new_image;
@@ -96,7 +98,7 @@ extern AsyncChange *async_changes_parse(Datum data, int *count);
  * command. An UPDATE that has changed no value is ignored. Returns its size.
  */
 extern Size async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, const char *key,
-								const char **old_values, const char **new_values);
+								const char **old_values, const char **new_values, bool moved);
 
 /*
  * Reorder this transaction's changes to a row, from that command on, after all

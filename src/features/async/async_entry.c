@@ -165,6 +165,6 @@ quorum_async_submit(PG_FUNCTION_ARGS)
 Datum
 quorum_async_put_command(PG_FUNCTION_ARGS)
 {
-	async_change_record(PG_GETARG_INT64(0), FirstCommandId, NULL, text_to_cstring(PG_GETARG_TEXT_PP(1)), NULL, NULL);
+	async_change_record(PG_GETARG_INT64(0), FirstCommandId, NULL, text_to_cstring(PG_GETARG_TEXT_PP(1)), NULL, NULL, false);
 	PG_RETURN_VOID();
 }

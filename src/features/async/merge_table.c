@@ -558,21 +558,37 @@ merge_table_lock_row(MergeTable *table, const char *key)
 	return NULL;
 }
 
+/*
+ * No update chain leads to a row's new key. So it is marked as if it had moved to another
+ * partition: a running statement gets 40001, instead of taking it for deleted.
+ */
+static void
+delete_row(MergeTable *table)
+{
+	TM_FailureData failure;
+
+	tally_add_command(tally_row(RelationGetRelid(table->rel), true, false), GetCurrentCommandId(true));
+	if (table_tuple_delete(table->rel, &table->old_slot->tts_tid, GetCurrentCommandId(true), GetActiveSnapshot(),
+						   InvalidSnapshot, true, &failure, table->row_has_moved) != TM_Ok)
+		elog(ERROR, "locked row was concurrently updated");
+}
+
+/* A row that takes the key of a moved one must not become its next version. */
 static void
 store_row(MergeTable *table, MergeValues locked, MergeValues values)
 {
+	const bool	is_update = locked != NULL && values != NULL && !table->row_has_moved;
 	bool		indexes = true;
 	bool		only_summarizing = false;
 
-	tally_add_command(tally_row(RelationGetRelid(table->rel), locked != NULL, values != NULL), GetCurrentCommandId(true));
+	if (locked != NULL && !is_update)
+		delete_row(table);
 	if (values == NULL)
-	{
-		simple_table_tuple_delete(table->rel, &table->old_slot->tts_tid, GetActiveSnapshot());
 		return;
-	}
+	tally_add_command(tally_row(RelationGetRelid(table->rel), is_update, true), GetCurrentCommandId(true));
 	(void) form_row(table, values, locked);
 	complete_row(table, row_code_affected(table->layout, locked, values));
-	if (locked == NULL)
+	if (!is_update)
 		simple_table_tuple_insert(table->rel, table->new_slot);
 	else if (compat_table_tuple_update(table->rel, table->old_slot, table->new_slot, GetCurrentCommandId(true),
 									   GetActiveSnapshot(), &indexes, &only_summarizing) != TM_Ok)

@@ -64,6 +64,7 @@ typedef struct MergeTable
 	ScanKeyData scan_keys[INDEX_MAX_KEYS];
 	TupleTableSlot *old_slot;	/* the locked row; holds no buffer pin */
 	TupleTableSlot *new_slot;
+	bool		row_has_moved;	/* the batch gives the current row another key */
 
 	/* for conflicts */
 	MergeEntry *entry;
