@@ -37,6 +37,7 @@ sub partitioned
 # The origin goes straight to each row, in an order that is not the table's.
 my $BY_CTID = q(DO $$ DECLARE at tid; BEGIN FOR at IN SELECT ctid FROM t ORDER BY hashint4(id) LOOP
 	DELETE FROM t WHERE ctid = at; END LOOP; END $$);
+my $BY_ANY_CTID = $BY_CTID =~ s/hashint4\(id\)/hashtid(ctid)/r;
 my $SHUFFLED = q(SET enable_hashjoin = off; SET enable_mergejoin = off; SET enable_material = off;
 	UPDATE t SET v = 1 FROM (SELECT ctid AS at FROM t ORDER BY hashint4(id) OFFSET 0) o WHERE t.ctid = o.at);
 
@@ -67,6 +68,14 @@ our @SHAPES = (
 		schema => sub { keyless($_[0], 'USING gin ((ARRAY[id]))') }, work => sub { one_by_one('DELETE FROM t WHERE ARRAY[id] @> ARRAY[%d]', $_[0] / 100, $_[0]) } },
 	{ name => 'no key, equal rows under a unique index: DELETE', size => 50_000,
 		schema => sub { 'CREATE TABLE t (u int UNIQUE); INSERT INTO t SELECT NULL FROM ' . numbers($_[0]) }, work => sub { 'DELETE FROM t' } },
+	{ name => 'no key: values shift in random order', size => 20_000,
+		schema => sub { 'CREATE TABLE t AS SELECT g AS id FROM ' . numbers($_[0]) }, work => sub { $SHUFFLED =~ s/v = 1/id = id + 1/r } },
+	{ name => 'no key: rows are doubled, and deleted in random order', size => 20_000,
+		schema => sub { keyless($_[0]) }, work => sub { "BEGIN; INSERT INTO t TABLE t; $BY_ANY_CTID; COMMIT" } },
+	{ name => 'no key: equal rows are added singly, and deleted in random order', size => 20_000,
+		schema => sub { 'CREATE TABLE t (id int)' }, work => sub { 'BEGIN;' . "INSERT INTO t VALUES (1);\n" x $_[0] . "$BY_ANY_CTID; COMMIT" } },
+	{ name => 'no key: DELETE after a rewrite', size => 20_000,
+		schema => sub { keyless($_[0]) }, work => sub { 'BEGIN; ALTER TABLE t ALTER v TYPE bigint; DELETE FROM t; COMMIT' } },
 	{ name => 'text key: DELETE of every other row', size => 50_000,
 		schema => sub { 'CREATE TABLE t (id text PRIMARY KEY, v int); INSERT INTO t SELECT md5(g::text), g FROM ' . numbers($_[0]) },
 		work => sub { 'DELETE FROM t WHERE v % 2 = 0' } },

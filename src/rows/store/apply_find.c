@@ -98,8 +98,8 @@ apply_find_is_row(const ApplyRel *rel, const WsTuple *tuple, TupleTableSlot *row
 	return has_same_columns(rel, tuple, row, true) && has_same_columns(rel, tuple, row, false);
 }
 
-static bool
-is_version(const TupleTableSlot *row, const ApplyVersion *version, CommandId *made_by)
+bool
+apply_find_is_version(const TupleTableSlot *row, const ApplyVersion *version, CommandId *made_by)
 {
 	HeapTupleHeader header;
 	bool		own;
@@ -245,7 +245,7 @@ find_by_index(ApplyRel *rel, IndexScanDesc scan, const WsTuple *tuple, const App
 					(errcode(ERRCODE_TRANSACTION_ROLLBACK),
 					 errmsg("key of table \"%s\" is ambiguous without the rest of the transaction",
 							RelationGetRelationName(rel->rel))));
-		meant = !version->unknown && is_version(row, version, &made_by);
+		meant = !version->unknown && apply_find_is_version(row, version, &made_by);
 		if (meant && !version->own)
 			return true;
 
@@ -282,7 +282,7 @@ find_neighbor(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, 
 	{
 		ItemPointerSetOffsetNumber(&tid, OffsetNumberNext(ItemPointerGetOffsetNumber(&tid)));
 		if (table_tuple_fetch_row_version(rel->rel, &tid, snapshot, rel->found_slot) &&
-			apply_find_is_row(rel, tuple, rel->found_slot) && is_version(rel->found_slot, version, &made_by))
+			apply_find_is_row(rel, tuple, rel->found_slot) && apply_find_is_version(rel->found_slot, version, &made_by))
 			return true;
 	}
 	return false;
@@ -308,7 +308,7 @@ find_hot_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, S
 {
 	CommandId	made_by;
 
-	rel->found_is_hot = apply_search_by_hint(rel, tuple, snapshot) && is_version(rel->found_slot, version, &made_by);
+	rel->found_is_hot = apply_search_by_hint(rel, tuple, snapshot) && apply_find_is_version(rel->found_slot, version, &made_by);
 	return rel->found_is_hot;
 }
 

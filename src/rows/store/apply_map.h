@@ -81,6 +81,7 @@ typedef struct ApplyRel
 	ApplyProbe *probes;			/* one for each index */
 	ItemPointerData found_last; /* by its key */
 	bool		in_sequence;	/* that row followed the one before */
+	bool		lacks_versions; /* any of equal rows will do (apply_search.c) */
 	bool		found_is_hot;	/* it has many old versions */
 	TableScanDesc scan;			/* continues where it was */
 	BlockNumber nblocks;		/* it has at least these */
@@ -144,6 +145,9 @@ typedef struct ApplyVersion
 	CommandId	first;			/* by a command from first on */
 	CommandId	end;			/* and below end */
 } ApplyVersion;
+
+/* Sets *made_by if this transaction has made the row. */
+extern bool apply_find_is_version(const TupleTableSlot *row, const ApplyVersion *version, CommandId *made_by);
 
 /*
  * The row with these values (columns that were not sent do not matter) as of the

@@ -18,8 +18,8 @@
  *
  * Among rows that are equal in all columns, any will do. The only writer lets
  * transactions change such rows side by side, also prepared ones. So we prefer a
- * row that no other transaction has changed. We also avoid one that the same
- * command has made: waiting statements would follow its update to the wrong row.
+ * row that no other transaction has changed. Running statements do tell a row
+ * that the entry has made from an older one, so we follow the record in that.
  *
  *-------------------------------------------------------------------------
  */
@@ -62,14 +62,15 @@ typedef struct RowSearch
 {
 	ApplyRel   *rel;
 	const WsTuple *tuple;
-	CommandId	command;		/* the row was made before this one */
+	const ApplyVersion *version;
 	Snapshot	snapshot;
 	SearchHabit *habit;
 	bool		may_hint;		/* all columns were sent, and it is a heap */
 	bool		whole_lap;		/* the table scan has begun in this search */
 	int			table_way;
 	Way		   *ways;
-	ItemPointerData taken;		/* the last resort; see ends_search() */
+	ItemPointerData taken;		/* the last resorts; see ends_search() */
+	ItemPointerData unmeant;
 } RowSearch;
 
 static bool
@@ -84,25 +85,45 @@ is_taken(const ApplyRel *rel)
 		TransactionIdIsInProgress(HeapTupleHeaderGetRawXmax(header));
 }
 
+/* Of a piece we know only that the row is older than the record's command. */
 static bool
-is_too_new(const RowSearch *search)
+is_meant(const RowSearch *search)
 {
-	HeapTupleHeader header;
+	const ApplyVersion *version = search->version;
+	CommandId	made_by = InvalidCommandId;
+	bool		meant = apply_find_is_version(search->rel->found_slot, version, &made_by);
 
-	if (!search->rel->is_heap)
-		return false;
-	header = ExecFetchSlotHeapTuple(search->rel->found_slot, false, NULL)->t_data;
-	return TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(header)) && HeapTupleHeaderGetCmin(header) >= search->command;
+	return version->unknown ? made_by == InvalidCommandId || made_by < version->command : meant;
 }
 
 /* For a row with the right values. */
 static bool
 ends_search(RowSearch *search)
 {
-	if (!is_taken(search->rel) && !is_too_new(search))
+	const ApplyRel *rel = search->rel;
+
+	if (is_taken(rel))
+		search->taken = rel->found_slot->tts_tid;
+	else if (rel->lacks_versions || is_meant(search))
 		return true;
-	search->taken = search->rel->found_slot->tts_tid;
+	else
+		search->unmeant = rel->found_slot->tts_tid;
 	return false;
+}
+
+/* After a rewrite or a load, no row may be of the version meant. One whole scan is enough to learn that. */
+static bool
+fetch_last_resort(RowSearch *search)
+{
+	ApplyRel   *rel = search->rel;
+	ItemPointer tid = &search->taken;
+
+	if (ItemPointerIsValid(&search->unmeant))
+	{
+		rel->lacks_versions = true;
+		tid = &search->unmeant;
+	}
+	return ItemPointerIsValid(tid) && table_tuple_fetch_row_version(rel->rel, tid, search->snapshot, rel->found_slot);
 }
 
 /* ---------- hints ---------- */
@@ -158,21 +179,54 @@ has_block(ApplyRel *rel, uint64 block)
 	return block < rel->nblocks;
 }
 
-bool
-apply_search_by_hint(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot)
+static bool
+follow_hint(ApplyRel *rel, uint32 hash, const WsTuple *tuple, Snapshot snapshot)
 {
-	uint32		hash;
 	ItemPointerData tid;
 
-	if (rel->habit == NULL || !rel->habit->has_hints)
-		return false;
-	hash = hash_of_row(rel, rel->key_slot);
 	while (apply_hints_take(hash, &tid))
 	{
 		if (has_block(rel, ItemPointerGetBlockNumber(&tid)) &&
 			table_tuple_fetch_row_version(rel->rel, &tid, snapshot, rel->found_slot) &&
 			apply_find_is_row(rel, tuple, rel->found_slot))
 			return true;
+	}
+	return false;
+}
+
+bool
+apply_search_by_hint(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot)
+{
+	return rel->habit != NULL && rel->habit->has_hints && follow_hint(rel, hash_of_row(rel, rel->key_slot), tuple, snapshot);
+}
+
+/* made_by is invalid for the rows from before the entry. */
+static uint32
+hash_of_version(uint32 row_hash, CommandId made_by)
+{
+	return hash_combine(row_hash, murmurhash32(made_by));
+}
+
+/* An equal row that will not do gets a hint under its version, so that no other search passes it again. */
+static bool
+search_hints(RowSearch *search)
+{
+	ApplyRel   *rel = search->rel;
+	const ApplyVersion *version = search->version;
+	const uint32 hash = hash_of_row(rel, rel->key_slot);
+
+	while (follow_hint(rel, hash_of_version(hash, version->own ? version->first : InvalidCommandId), search->tuple, search->snapshot))
+		if (ends_search(search))
+			return true;
+	while (follow_hint(rel, hash, search->tuple, search->snapshot))
+	{
+		CommandId	made_by = InvalidCommandId;
+
+		if (ends_search(search))
+			return true;
+		(void) apply_find_is_version(rel->found_slot, version, &made_by);
+		apply_hints_add(search->habit, hash_of_version(hash, made_by >= version->entry ? made_by : InvalidCommandId),
+						&rel->found_slot->tts_tid);
 	}
 	return false;
 }
@@ -358,20 +412,20 @@ bool
 apply_search_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, Snapshot snapshot)
 {
 	RowSearch	search = {
-		.rel = rel,.tuple = tuple,.command = version->command,.snapshot = snapshot,.habit = apply_hints_habit(rel->relid),
+		.rel = rel,.tuple = tuple,.version = version,.snapshot = snapshot,.habit = apply_hints_habit(rel->relid),
 		.may_hint = rel->is_heap && rel->nsent == rel->ncolumns,.table_way = rel->info->ri_NumIndices
 	};
 	int			winner;
 
 	rel->habit = search.habit;
 	search.habit->was_searched = true;
-	if (search.may_hint && apply_search_by_hint(rel, tuple, snapshot) && ends_search(&search))
+	if (search.may_hint && search.habit->has_hints && search_hints(&search))
 		return true;
 	ResetPerTupleExprContext(rel->estate);
 	search.ways = palloc0_array(Way, search.table_way + 1);
 	winner = run_race(&search, Min(search.habit->winner, search.table_way));
 	if (winner < 0)
-		return ItemPointerIsValid(&search.taken) && table_tuple_fetch_row_version(rel->rel, &search.taken, snapshot, rel->found_slot);
+		return fetch_last_resort(&search);
 	search.habit->winner = winner;
 	search.habit->found_in = ItemPointerGetBlockNumber(&rel->found_slot->tts_tid);
 	if (winner == search.table_way)

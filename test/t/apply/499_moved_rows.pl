@@ -1,5 +1,6 @@
 # A statement that finds its row changed by another member goes on as if the change were local:
 # it follows an update, skips a deleted row, and gets 40001 for one that has moved to another partition.
+# A new key in an asynchronous table counts as such a move.
 use strict;
 use warnings;
 
@@ -77,10 +78,46 @@ $c->ddl('CREATE TABLE keyless (id int, n int); CREATE INDEX ON keyless USING has
 is(update_across('keyless', 'id >= 2', sub { $c->ddl('UPDATE keyless SET id = id + 1') }),
 	'UPDATE 1: (2,0) (3,1)', 'rows without a key that are equal for a moment');
 
+# A scan of the table offers the oldest first.
+for my $index ('', 'CREATE INDEX ON twins USING hash (id)')
+{
+	for ([ max => 'UPDATE 1: (1,1)' ], [ min => 'UPDATE 0: (1,0)' ])
+	{
+		my ($which, $answer) = @$_;
+		my $change = "BEGIN; INSERT INTO twins VALUES (1, 0); DELETE FROM twins WHERE ctid = (SELECT $which(ctid) FROM twins); COMMIT";
+
+		$c->ddl("DROP TABLE IF EXISTS twins; CREATE TABLE twins (id int, n int); INSERT INTO twins VALUES (1, 0); $index");
+		is(update_across('twins', 'id = 1', sub { $c->ddl($change) }), $answer, "a duplicate is added, and the row with $which(ctid) deleted; $index");
+	}
+}
+
 $c->ddl(q(CREATE TABLE merged (id int PRIMARY KEY, n int); INSERT INTO merged VALUES (1, 0); SELECT quorum.add_table('merged', asynchronous => true)));
 my $holder = $c->hold_changes($other);
 $c->ddl(q(DELETE FROM merged; SELECT quorum.wait_sent('5min')));
 $other->safe_psql($db, 'UPDATE merged SET n = 10');
 is(update_across('merged', 'id = 1', sub { $holder->quit; $c->merged }), 'UPDATE 1: (1,11)', 'a row of an asynchronous table whose deletion loses');
+$c->merged;
+
+for (
+	[ 'UPDATE merged SET id = 3 WHERE id = 1', '40001: (2,20) (3,10)' ],
+	[ 'UPDATE merged SET id = -id; UPDATE merged SET id = 3 + id', '40001: (1,20) (2,10)' ],
+	[ 'UPDATE merged SET id = 3 WHERE id = 1; UPDATE merged SET id = 1 WHERE id = 3', 'UPDATE 1: (1,11) (2,20)' ],
+	[ 'UPDATE merged SET id = 3 WHERE id = 2; DELETE FROM merged WHERE id = 1', 'UPDATE 0: (3,20)' ])
+{
+	my ($change, $answer) = @$_;
+
+	$c->ddl('DELETE FROM merged; INSERT INTO merged VALUES (1, 10), (2, 20)');
+	$c->merged;
+	is(update_across('merged', 'n = 10', sub { $c->ddl("BEGIN; $change; COMMIT"); $c->merged }), $answer, "asynchronous: $change");
+	$c->merged;
+}
+
+$c->ddl('ALTER TABLE merged ADD long text, ALTER long SET STORAGE EXTERNAL');
+$c->ddl(q(DELETE FROM merged; INSERT INTO merged SELECT g, g, repeat('x', 50000) FROM generate_series(1, 2) g));
+$c->merged;
+$c->ddl('BEGIN; UPDATE merged SET id = -id; UPDATE merged SET id = 3 + id; COMMIT');
+$c->merged;
+is($other->safe_psql($db, q(VACUUM merged; SELECT id, n FROM merged WHERE long = repeat('x', 50000) ORDER BY id)),
+	"1|2\n2|1", 'rows that exchange their keys keep a TOAST value that they have in common');
 
 done_testing();
