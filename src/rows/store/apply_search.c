@@ -33,6 +33,7 @@
 #include "storage/bufmgr.h"
 #include "storage/procarray.h"
 #include "utils/datum.h"
+#include "utils/memutils.h"
 
 #include "rows/store/apply_map.h"
 #include "lib/user_code.h"
@@ -128,10 +129,23 @@ fetch_last_resort(RowSearch *search)
 
 /* ---------- hints ---------- */
 
-/*
- * Of the columns that the last record has sent, or of all. Values that are
- * assembled from parts need not have the image of the stored ones.
- */
+/* A value that is assembled from parts need not have the image of the stored one. */
+static uint32
+hash_of_parts(Oid type, Datum value)
+{
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "packed value", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(scratch);
+	StringInfo	packed = makeStringInfo();
+	uint32		hash;
+
+	value_pack(packed, type, value);
+	hash = hash_bytes((const unsigned char *) packed->data, packed->len);
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(scratch);
+	return hash;
+}
+
+/* Of the columns that the last record has sent, or of all. */
 static uint32
 hash_of_row(const ApplyRel *rel, TupleTableSlot *row)
 {
@@ -143,9 +157,10 @@ hash_of_row(const ApplyRel *rel, TupleTableSlot *row)
 		const ApplyColumn *column = &rel->columns[i];
 		Datum		value = row->tts_values[column->attnum - 1];
 
-		if (row->tts_isnull[column->attnum - 1] || column->form == VALUE_PACKED ||
-			(rel->nsent > 0 && !rel->sent[column->attnum - 1]))
+		if (row->tts_isnull[column->attnum - 1] || (rel->nsent > 0 && !rel->sent[column->attnum - 1]))
 			hash = hash_combine(hash, 0);
+		else if (column->form == VALUE_PACKED)
+			hash = hash_combine(hash, hash_of_parts(column->type, value));
 		else if (column->typbyval)
 			hash = hash_combine(hash, murmurhash32((uint32) value ^ (column->typlen == 8 ? murmurhash32((uint64) value >> 32) : 0)));
 		else
