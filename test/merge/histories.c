@@ -59,6 +59,7 @@ typedef struct Change
 	Row			new_row;
 	int			timestamp;
 	int			seen;
+	bool		moved;
 } Change;
 
 /* The conflicts of one merge, by column. */
@@ -152,13 +153,13 @@ model_columns(State *s, const Change *c, bool stale, const char *kind, Losses *l
 
 		if (c->old_row.exists && mine == base)
 			continue;
-		if (i <= B && both && mine != theirs)
+		if ((i <= B || (i == COUNTER && c->moved)) && both && mine != theirs)
 		{
 			lose(losses, kind, i, later ? s->row : c->new_row, later ? s->written[i] : c->timestamp);
 			if (!later)
 				continue;
 		}
-		next.row.v[i] = i == COUNTER ? theirs + mine - base :
+		next.row.v[i] = i == COUNTER && !c->moved ? theirs + mine - base :
 			i == SET ? (theirs | (mine & ~base)) & ~(base & ~mine) :
 			i == HIGH && both ? greater(theirs, mine) :
 			i == LOW && both ? -greater(-theirs, -mine) : mine;
@@ -303,7 +304,7 @@ merge_both_ways(State *s, const Change *c, bool stale)
 	MergeRules	rules = {COLUMNS, methods, &got, allocate, add_text, compare_text, split_bits, join_bits, validate_values};
 	HlcTimestamp written[COLUMNS] = {0};
 	MergeRow	row = {to_values(s->row), written, {.physical_us = s->deleted}};
-	MergeChange change = {to_values(c->old_row), to_values(c->new_row), {.physical_us = c->timestamp}, stale};
+	MergeChange change = {to_values(c->old_row), to_values(c->new_row), {.physical_us = c->timestamp}, stale, c->moved};
 
 	for (int i = 0; i < COLUMNS; i++)
 		written[i].physical_us = s->written[i];
@@ -429,7 +430,8 @@ write_row(Member *m, int key, int step, bool may_delete)
 		return 0;
 	row.exists = !(may_delete && old_row.exists && below(8) == 0);
 	m->clock = greater(m->clock + 1, step + m->skew);
-	m->pending[m->npending++] = (Change) {key, old_row, row, m->clock * MAX_NODES + m->node, m->applied};
+	m->pending[m->npending++] = (Change) {key, old_row, row, m->clock * MAX_NODES + m->node, m->applied,
+	may_delete && old_row.exists != row.exists && below(2) == 0};
 	m->shown[key] = row;
 	return row.v[COUNTER] - (old_row.exists ? old_row.v[COUNTER] : 0);
 }

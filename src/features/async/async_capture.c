@@ -44,15 +44,16 @@ record_change(RelPlan *plan, const char *key, const char **old_values, const cha
 			  bool moved, CommandId command, CommandId later)
 {
 	int64		row_id = async_row_id(plan->table_id, key);
+	Size		size = async_change_record(row_id, command, plan->layout, key, old_values, new_values, moved);
 
 	if (!FullTransactionIdEquals(highest_command_xid, GetTopFullTransactionId()) || command > highest_command)
 	{
 		highest_command_xid = GetTopFullTransactionId();
 		highest_command = command;
 	}
-	async_quota_charge(plan->relid, async_change_record(row_id, command, plan->layout, key, old_values, new_values, moved));
-	if (later <= highest_command)
-		async_changes_postpone(row_id, later);
+	async_quota_charge(plan->relid, size);
+	if (size > 0 && later <= highest_command)
+		async_changes_postpone(row_id, key, later);
 }
 
 /* The command of this transaction that has updated or deleted the tuple, if any. */
@@ -94,6 +95,7 @@ async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, C
 	const char *old_key = old_row ? row_image_key(layout, old_values) : NULL;
 	const char *new_key = new_row ? row_image_key(layout, new_values) : NULL;
 	const List *code;
+	bool		moved = false;
 
 	if (!node_is_member())
 		node_require_member();
@@ -104,12 +106,13 @@ async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, C
 	/* Rows are merged by key, so a key change is a delete plus an insert. */
 	if (old_row && (new_row == NULL || strcmp(old_key, new_key) != 0))
 	{
-		record_change(plan, old_key, old_values, NULL, new_row != NULL && cluster_version_at_least(PGQ_V1_2), command, command + 1);
+		moved = new_row != NULL && cluster_version_at_least(PGQ_V1_2);
+		record_change(plan, old_key, old_values, NULL, moved, command, command + 1);
 		old_values = NULL;
 	}
 	if (new_row == NULL)
 		return;
-	record_change(plan, new_key, old_values, new_values, false, command, superseded_by(new_row));
+	record_change(plan, new_key, old_values, new_values, moved, command, superseded_by(new_row));
 	if ((code = row_code_affected(layout, old_values, new_values)) != NIL)
 		row_code_check(code, plan->relid, new_row);
 }

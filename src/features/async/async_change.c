@@ -296,8 +296,11 @@ async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, 
 }
 
 void
-async_changes_postpone(int64 row_id, CommandId from)
+async_changes_postpone(int64 row_id, const char *key, CommandId from)
 {
+	bytea	   *data = NULL;
+	CommandId	command = InvalidCommandId;
+	ItemPointerData tid;
 	Snapshot	snapshot;
 	AsyncScan	scan;
 
@@ -312,12 +315,24 @@ async_changes_postpone(int64 row_id, CommandId from)
 	while (async_scan_next(&scan))
 	{
 		FullTransactionId xid = DatumGetFullTransactionId(async_scan_value(&scan, Anum_change_xid));
-		CommandId	command = DatumGetCommandId(async_scan_value(&scan, Anum_change_command));
+		CommandId	next_command = DatumGetCommandId(async_scan_value(&scan, Anum_change_command));
+		bytea	   *next;
 
-		if (!FullTransactionIdEquals(xid, GetTopFullTransactionId()) || command < from)
+		if (!FullTransactionIdEquals(xid, GetTopFullTransactionId()) || (data == NULL && next_command < from))
 			continue;
-		insert_change(row_id, command, DatumGetByteaPCopy(async_scan_value(&scan, Anum_change_data)));
-		simple_heap_delete(scan.heap, &scan.slot->tts_tid);
+		next = DatumGetByteaPCopy(async_scan_value(&scan, Anum_change_data));
+		if (strcmp(VARDATA(next) + CHANGE_HEADER_SIZE, key) != 0)
+			continue;
+
+		/* One step behind the scan, so that the newest stays. */
+		if (data != NULL)
+		{
+			insert_change(row_id, command, data);
+			simple_heap_delete(scan.heap, &tid);
+		}
+		data = next;
+		command = next_command;
+		tid = scan.slot->tts_tid;
 	}
 	async_scan_end(&scan);
 	UnregisterSnapshot(snapshot);

@@ -53,7 +53,7 @@ typedef struct AsyncChange
 	HlcTimestamp timestamp;
 	uint32		table_id;
 	uint32		schema;
-	bool		moved;			/* a deletion whose row has got another key */
+	bool		moved;			/* either half of a change of the key */
 	const char *key;
 	const char *old_image;
 	const char *new_image;
@@ -101,10 +101,11 @@ extern Size async_change_record(int64 row_id, CommandId command, const ImageLayo
 								const char **old_values, const char **new_values, bool moved);
 
 /*
- * Reorder this transaction's changes to a row, from that command on, after all
- * others.
+ * The row's newest change was made before that command of this transaction began. Puts what
+ * has happened to the row since then behind it. That starts with a change by this command or a
+ * higher one, but can go on with lower ones, within which it has run.
  */
-extern void async_changes_postpone(int64 row_id, CommandId from);
+extern void async_changes_postpone(int64 row_id, const char *key, CommandId from);
 
 /* Replaces the scan's current change with one that has this log_row. */
 extern void async_change_set_log_row(AsyncScan *scan, bytea *image);

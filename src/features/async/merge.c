@@ -179,6 +179,9 @@ combine_values(const Merge *m, int column, const char **result)
 	const char *mine = m->change->new_values[column];
 	MergeMethod method = rules->methods[column];
 
+	/* A count that comes from another key is no increment: theirs may include it. */
+	if (method == MERGE_COUNTER && m->change->moved)
+		method = MERGE_LATEST;
 	if (same_text(theirs, mine) && (method != MERGE_COUNTER || mine == NULL))
 		*result = mine;
 	else if (method == MERGE_LATEST)

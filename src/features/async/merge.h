@@ -46,6 +46,7 @@ typedef struct MergeChange
 	HlcTimestamp timestamp;
 	bool		stale;			/* it may be concurrent with writes that have
 								 * no timestamp, and loses every conflict */
+	bool		moved;			/* the row goes to or comes from another key */
 } MergeChange;
 
 typedef struct MergeConflict

@@ -385,7 +385,7 @@ advance_log_row(RowPass *pass, const RowChanges *row, MergeValues log_row)
 			entry->timestamp.physical_us, entry->timestamp.logical, change.timestamp.node
 		};
 		merge_change(&table->rules, &state, &change, merge_conflict_record);
-		table->row_has_moved |= row->changes[i].moved && state.values == NULL;
+		table->row_has_moved |= change.moved && state.values == NULL;
 	}
 	store_timestamps(pass, row, &state);
 	return state.values;

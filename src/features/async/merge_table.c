@@ -428,6 +428,7 @@ const char *
 merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to)
 {
 	to->timestamp = from->timestamp;
+	to->moved = from->moved;
 	/* Synchronous writes leave no timestamps. */
 	to->stale = !table->asynchronous || hlc_compare(from->timestamp, table->since) < 0;
 	if (from->schema != table->layout->schema || table->layout->names_objects)

@@ -120,4 +120,16 @@ $c->merged;
 is($other->safe_psql($db, q(VACUUM merged; SELECT id, n FROM merged WHERE long = repeat('x', 50000) ORDER BY id)),
 	"1|2\n2|1", 'rows that exchange their keys keep a TOAST value that they have in common');
 
+$c->ddl(q(CREATE TABLE counted (id int PRIMARY KEY, n quorum.counter); INSERT INTO counted SELECT generate_series(1, 3), 10;
+	SELECT quorum.add_table('counted', asynchronous => true)));
+$holder = $c->hold_changes($other);
+$other->safe_psql($db, 'UPDATE counted SET id = -id; UPDATE counted SET id = 3 WHERE id = -3');
+$c->ddl(q(UPDATE counted SET n = n + 1 WHERE id > 1; UPDATE counted SET id = -id WHERE id < 3; SELECT quorum.wait_sent('5min')));
+$holder->quit;
+$c->merged;
+is($_->safe_psql($db, q(SELECT string_agg(t::text, ' ' ORDER BY id) FROM counted t)), '(-2,11) (-1,10) (3,11)',
+	'a counter that moves to another key is no increment there, on ' . $_->name) for $origin, $other;
+is($origin->safe_psql($db, q(SELECT key->'id', lost->'n' FROM quorum.conflicts WHERE table_name = 'counted' AND kind = 'insert_exists' ORDER BY 1)),
+	"-2|10\n3|10", 'a value that loses is recorded');
+
 done_testing();
