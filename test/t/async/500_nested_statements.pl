@@ -1,5 +1,5 @@
-# Statements that triggers and functions run within others change the same few rows of an asynchronous table,
-# at random. One member writes, so the other must get the same rows, and no conflict.
+# Statements that triggers and functions run within others change the same few rows, at random: in an
+# asynchronous table, then in synchronous ones. One member writes, so the other must get the same rows, and no conflict.
 #	PGQ_SEED		other statements
 use strict;
 use warnings;
@@ -33,12 +33,12 @@ DECLARE
 		'DELETE FROM nested WHERE trial = $1 AND id IN ($2, $3)',
 		'WITH gone AS (DELETE FROM nested WHERE trial = $1 AND id = $2 RETURNING 1) INSERT INTO nested SELECT $1, $3, $4 FROM gone'];
 BEGIN
-	IF depth < 4 AND random() < chance THEN
+	IF depth < 4 AND random() < chance AND (SELECT count(*) FROM nested WHERE trial = t) < 6 THEN
 		PERFORM set_config('test.depth', (depth + 1)::text, true);
 		EXECUTE statements[1 + floor(random() * cardinality(statements))] || ' RETURNING change($1, 0.4)' USING t, a, b, n;
 		PERFORM set_config('test.depth', depth::text, true);
 	END IF;
-EXCEPTION WHEN unique_violation OR triggered_data_change_violation OR cardinality_violation THEN
+EXCEPTION WHEN unique_violation OR triggered_data_change_violation OR cardinality_violation OR invalid_column_reference THEN
 	NULL;
 END $$;
 
@@ -51,11 +51,20 @@ CREATE TRIGGER before BEFORE INSERT OR UPDATE OR DELETE ON nested FOR EACH ROW E
 CREATE TRIGGER z_after AFTER INSERT OR UPDATE OR DELETE ON nested FOR EACH ROW EXECUTE FUNCTION meddle();
 SQL
 
-$origin->safe_psql($db, "SET test.depth = 0; SELECT setseed($seed % 1e6 / 1e6);"
-	  . join '', map { "SELECT change($_, 1) FROM generate_series(1, 2);" } (1 .. 500) x 2);
-$c->merged;
-cmp_ok($origin->safe_psql($db, 'SELECT count(*) FROM nested'), '>', 100, 'rows remain');
-$c->tables_equal('nested', "the members agree (seed $seed)");
+for (
+	[ 'asynchronous', '' ],
+	[ 'synchronous', q(SELECT quorum.add_table('nested', asynchronous => false)) ],
+	[ 'without a key', 'ALTER TABLE nested DROP CONSTRAINT nested_pkey; CREATE INDEX ON nested (trial)' ])
+{
+	my ($kind, $preparation) = @$_;
+
+	$c->ddl("$preparation; SET test.depth = 4; DELETE FROM nested");
+	$origin->safe_psql($db, "SET test.depth = 0; SELECT setseed($seed % 1e6 / 1e6);"
+		  . join '', map { "SELECT change($_, 1) FROM generate_series(1, 2);" } (1 .. 500) x 2);
+	$c->merged;
+	cmp_ok($origin->safe_psql($db, 'SELECT count(*) FROM nested'), '>', 100, "$kind: rows remain");
+	$c->tables_equal('nested', "$kind: the members agree (seed $seed)");
+}
 is($other->safe_psql($db, 'SELECT count(*) FROM quorum.conflicts'), 0, "no change conflicts with its own member's (seed $seed)");
 
 done_testing();
