@@ -39,12 +39,19 @@ BEGIN
 		PERFORM set_config('test.depth', depth::text, true);
 	END IF;
 EXCEPTION WHEN unique_violation OR triggered_data_change_violation OR cardinality_violation OR invalid_column_reference THEN
-	NULL;
+	IF current_setting('test.on_error', true) = 'raise' THEN RAISE; END IF;
 END $$;
+
+-- A plain server fails an assertion in heap_update() if a BEFORE UPDATE trigger has changed the row and rolled that back.
+CREATE FUNCTION change_or_fail(t int, chance float) RETURNS void SET test.on_error = 'raise' RETURN change(t, chance);
 
 CREATE FUNCTION meddle() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
-	PERFORM change(coalesce(new.trial, old.trial), 0.4);
+	IF tg_when = 'BEFORE' AND tg_op = 'UPDATE' THEN
+		PERFORM change_or_fail(old.trial, 0.4);
+	ELSE
+		PERFORM change(coalesce(new.trial, old.trial), 0.4);
+	END IF;
 	RETURN coalesce(new, old);
 END $$;
 CREATE TRIGGER before BEFORE INSERT OR UPDATE OR DELETE ON nested FOR EACH ROW EXECUTE FUNCTION meddle();
