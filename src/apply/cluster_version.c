@@ -25,7 +25,6 @@
 
 #include "apply/apply_worker.h"
 #include "lib/background_job.h"
-#include "lib/internal_sql.h"
 #include "rows/tables.h"
 #include "rows/internal_entry.h"
 #include "feature.h"
@@ -45,7 +44,7 @@ cluster_version_read(void)
 	LockDatabaseObject(ExtensionRelationId, get_extension_oid("pg_quorum", true), 0, AccessShareLock);
 	verdict = version_read_catalog();
 	if (verdict == VERSION_FITS && published_catalog_version() >= PGQ_V1_1)
-		cluster = version_parse(internal_sql_get_result("SELECT coalesce((TABLE quorum._version), '1.0')"));
+		cluster = version_read_cluster();
 	if (verdict == VERSION_FITS)
 		FEATURES_CALL(table_event, TABLES_OPENED, InvalidOid);
 	jobworker_commit_xact();

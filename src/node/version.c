@@ -27,6 +27,7 @@
 #include "utils/wait_event.h"
 
 #include "lib/backend_util.h"
+#include "lib/internal_sql.h"
 #include "node/shared_state.h"
 
 #define VERDICT_POLL_MS		2
@@ -289,6 +290,13 @@ bool
 version_cluster_is_stale(void)
 {
 	return pg_atomic_read_u32(&node_shared->versions.cluster_is_stale) != 0;
+}
+
+/* As this transaction sees it, on a catalog of 1.1 or later. */
+uint32
+version_read_cluster(void)
+{
+	return version_parse(internal_sql_get_result("SELECT coalesce((TABLE quorum._version), '1.0')"));
 }
 
 /* The entry that has raised the version is at or below this index. */

@@ -79,6 +79,7 @@ extern bool version_catalog_is_uncommitted(void);
 extern void version_publish_verdict(VersionVerdict verdict);
 
 /* The apply worker publishes the cluster's version; a session marks it stale to have it read again. */
+extern uint32 version_read_cluster(void);
 extern void version_publish_cluster(uint32 version, uint64 index);
 extern void version_mark_cluster_stale(bool is_stale);
 extern bool version_cluster_is_stale(void);

@@ -25,6 +25,7 @@
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/wait_point.h"
+#include "node/version.h"
 #include "rows/tables.h"
 #include "membership/tablesync/tablesync_internal.h"
 
@@ -129,6 +130,10 @@ tablesync_commit(const TablesyncSource *source)
 	tablesync_set_sequences(source);
 	tablesync_check_complete(source);
 	WAIT_POINT("tablesync-commit");
+
+	/* A session that sees these tables must act by their version. */
+	if (catalog_version_at_least(PGQ_V1_1))
+		version_publish_cluster(version_read_cluster(), point->index);
 	tables_forget_caches();
 	Assert(!tablesync_is_closed());
 	node_tablesync_loaded(point);
@@ -138,6 +143,7 @@ tablesync_commit(const TablesyncSource *source)
 	(void) replorigin_get_progress(origin, true);
 	Assert(replorigin_get_progress(origin, false) >= point->index);
 	node_tablesync_done(point);
+	WAIT_POINT("tablesync-done");
 	Assert(node_applied_index() >= point->index);
 	node_apply_busy(0);
 }
