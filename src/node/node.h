@@ -533,11 +533,11 @@ extern bool node_tablesync_wanted(uint64 *least);
 extern NodeTablesyncSource *node_tablesync_sources(int *count);
 
 /*
- * May a joining server keep its existing tables instead of running a table
- * sync (former_member.c)? node_tablesync_term() returns the term of an entry,
+ * A joining server may keep its existing tables instead of running a table
+ * sync (former_member.c). node_tablesync_term() returns the term of an entry,
  * or 0 if unknown. The NodeTablesyncPoint has no configuration in this case.
  */
-extern bool node_tablesync_may_adopt(void);
+extern bool node_is_joining(void);
 extern uint64 node_tablesync_term(uint64 index);
 
 /* Is this a halted server that may rejoin with its existing tables? */

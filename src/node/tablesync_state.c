@@ -142,9 +142,9 @@ node_tablesync_is_marked(void)
 
 /* ---------- the required index and the sources ---------- */
 
-/* May existing tables be kept instead of copied? Only when joining. */
+/* Is the table sync of a join still due? Only then may existing tables be kept instead of copied. */
 bool
-node_tablesync_may_adopt(void)
+node_is_joining(void)
 {
 	return pg_atomic_read_u32(&node_shared->tablesync_wanted) == 2;
 }

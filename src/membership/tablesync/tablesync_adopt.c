@@ -41,7 +41,7 @@ tablesync_adopt(TablesyncSource *source)
 	MemberRows *rows;
 	bool		is_closed;
 
-	if (point.index == 0 || !node_tablesync_may_adopt())
+	if (point.index == 0 || !node_is_joining())
 		return false;
 	tablesync_begin();
 	is_closed = tablesync_is_closed();

@@ -37,6 +37,7 @@
 #include "commands/comment.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "storage/smgr.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -79,11 +80,30 @@ typedef struct PageSearch
 static List *transient_objects = NIL;
 static uint64 transient_serial = 0;
 
+/* Objects that this transaction has created while they were not replicated, in TopTransactionContext. */
+static List *local_objects = NIL;
+
+static bool
+is_user_session(void)
+{
+	return node_is_loaded() && session_in_quorum_database() && !replication_is_applying();
+}
+
+/* If so, add_database() waits for this transaction, and then sends its changes. */
+static bool
+database_stays_local(void)
+{
+	if (schema_is_whole_database())
+		return false;
+	LockRelationOid(LargeObjectMetadataRelationId, RowExclusiveLock);
+	return !schema_is_whole_database();
+}
+
 /* Do this session's changes of large objects go into the log? Raises an error if they should and cannot. */
 static bool
 is_replicated(void)
 {
-	if (!node_is_loaded() || !session_in_quorum_database() || replication_is_applying())
+	if (!is_user_session())
 		return false;
 
 	/* A removed member would bring its changes along when it joins again. */
@@ -93,12 +113,13 @@ is_replicated(void)
 	/* So would one that has yet to join. */
 	if (formation_is_due() && quorum_replicate_ddl != QUORUM_DDL_OFF && !IsBinaryUpgrade)
 		node_require_member();
-	if (!schema_is_whole_database())
+	if (database_stays_local())
 		return false;
-	cluster_version_require(PGQ_V1_1, "changing a large object");
 	node_require_member();
 	node_require_applying();
 	writer_require();
+	node_require_joined();
+	cluster_version_require(PGQ_V1_1, "changing a large object");
 	mixed_replicated_change();
 	return true;
 }
@@ -290,14 +311,9 @@ creates_object(Oid function)
 		function == F_LO_IMPORT_TEXT || function == F_LO_IMPORT_TEXT_OID;
 }
 
-void
-large_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+static void
+capture_access(ObjectAccessType access, Oid object_id)
 {
-	/* Members that drew from the same numbers would keep choosing the same OID. */
-	if (access == OAT_FUNCTION_EXECUTE && creates_object(object_id) && node_is_loaded() && node_is_member())
-		oid_counter_enter_range(node_id());
-	if (class_id != LargeObjectRelationId || (access != OAT_POST_CREATE && access != OAT_DROP) || !is_replicated())
-		return;
 	if (is_duplicate())
 	{
 		if (access == OAT_POST_CREATE)
@@ -311,6 +327,60 @@ large_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 		put_record(LO_DROP, object_id, 0, "", 0);
 	else
 		put_rows(LargeObjectMetadataRelationId, object_id);
+}
+
+static void
+forget_local_objects(void *arg)
+{
+	local_objects = NIL;
+}
+
+static void
+note_local(Oid object)
+{
+	static MemoryContextCallback at_end = {.func = forget_local_objects};
+	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
+
+	local_objects = lappend_oid(local_objects, object);
+	if (list_length(local_objects) == 1)
+		MemoryContextRegisterResetCallback(TopTransactionContext, &at_end);
+	MemoryContextSwitchTo(old);
+}
+
+/* A join may have begun or ended since they were created. Its table sync drops all that are not listed. */
+static void
+settle_local_objects(void)
+{
+	bool		joins = node_is_joining() && catalog_version_at_least(PGQ_V1_1);
+	bool		replicated;
+	ListCell   *lc;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	replicated = is_replicated();
+	foreach(lc, replicated || joins ? local_objects : NIL)
+	{
+		if (!is_own_object(lfirst_oid(lc)))
+			continue;
+		if (replicated)
+			capture_access(OAT_POST_CREATE, lfirst_oid(lc));
+		else
+			(void) internal_sql_value("INSERT INTO quorum._own_large_object VALUES ($1) ON CONFLICT DO NOTHING", SQL_OID(lfirst_oid(lc)));
+	}
+	PopActiveSnapshot();
+}
+
+void
+large_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
+{
+	/* Members that drew from the same numbers would keep choosing the same OID. */
+	if (access == OAT_FUNCTION_EXECUTE && creates_object(object_id) && node_is_loaded() && node_is_member())
+		oid_counter_enter_range(node_id());
+	if (class_id != LargeObjectRelationId || (access != OAT_POST_CREATE && access != OAT_DROP))
+		return;
+	if (is_replicated())
+		capture_access(access, object_id);
+	else if (access == OAT_POST_CREATE && is_user_session())
+		note_local(object_id);
 }
 
 static List *
@@ -463,6 +533,8 @@ large_object_before_commit(void)
 	PageSearch	search = {0};
 	LOCKTAG		tag;
 
+	if (local_objects != NIL)
+		settle_local_objects();
 	if (transient_objects != NIL)
 		drop_transient_objects();
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, LargeObjectRelationId);
@@ -493,8 +565,10 @@ replace_elsewhere(void)
 void
 large_object_database_added(void)
 {
-	bool		any = internal_sql_has_rows(LargeObjectMetadataRelationId);
+	bool		any;
 
+	LockRelationOid(LargeObjectMetadataRelationId, ShareLock);	/* see database_stays_local() */
+	any = internal_sql_has_rows(LargeObjectMetadataRelationId);
 	if (cluster_version_at_least(PGQ_V1_1))
 	{
 		(void) internal_sql_get_result("SELECT quorum._check_large_objects()");
