@@ -26,6 +26,7 @@ const LogCommandInfo kernel_commands[LOG_NO_COMMAND] = {
 	[LOG_FILL_VIEW] = {"_fill_view"},
 	[LOG_INDEX_JOB] = {"_index_job",.untried = true},
 	[LOG_NOTE_UNLOGGED_COPY] = {"_note_unlogged_copy"},
+	[LOG_REFUSE_OWN_LARGE_OBJECTS] = {"_refuse_own_large_objects"},
 	[LOG_REFUSE_OWN_ROWS] = {"_refuse_own_rows"},
 	[LOG_REMOVE_SCHEMA] = {"_remove_schema"},
 	[LOG_REMOVE_TABLE] = {"_remove_table"},

@@ -44,6 +44,7 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "feature.h"
+#include "membership/tablesync/tablesync_guard.h"
 #include "node/starting.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
@@ -161,7 +162,7 @@ sequences_is_shared(Relation rel)
 		!IsCatalogRelation(rel) && !tables_is_own_namespace(RelationGetNamespace(rel)) && !extension_keeps_local(seq))
 		shared = (!sequenceIsOwned(seq, DEPENDENCY_AUTO, &table, &column) &&
 				  !sequenceIsOwned(seq, DEPENDENCY_INTERNAL, &table, &column)) ||
-			tables_id_of_oid(table) != 0;
+			tables_id_of_oid(table) != 0 || tablesync_guard_active(table);
 	s->shared = shared;
 	s->table = table;
 	s->table_invalidations = known_sequence(table)->invalidations;

@@ -17,7 +17,9 @@
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -27,6 +29,7 @@
 #include "membership/tablesync/tablesync_guard.h"
 #include "membership/tablesync/tablesync_internal.h"
 #include "rows/capture.h"
+#include "rows/store/apply.h"
 #include "rows/tables.h"
 #include "lib/internal_sql.h"
 
@@ -47,6 +50,13 @@ check_table(const TablesyncSource *source, const TablesyncRelation *r, Oid relid
 				(errcode(ERRCODE_DUPLICATE_TABLE),
 				 errmsg("table \"%s\" on this server is left from a cluster that it was a member of", name),
 				 errhint("Drop it here; its rows come with the table sync.")));
+
+	/* No row may arrive between this check and the guard. The caller of join_cluster() would block the sync. */
+	if (replication_is_applying())
+	{
+		LockRelationOid(relid, ShareRowExclusiveLock);
+		list_free(find_all_inheritors(relid, ShareRowExclusiveLock, NULL));
+	}
 	definition = tablesync_describe_here("quorum._table_definition", relid);
 	wanted = member_value(member_query(source->conn, psprintf("SELECT coalesce(quorum._table_definition(%s), '')",
 															  quote_literal_cstr(name))), 0, 0);

@@ -13,6 +13,7 @@
 
 #include "access/xact.h"
 #include "catalog/pg_largeobject.h"
+#include "miscadmin.h"
 #include "utils/builtins.h"
 
 #include "membership/tablesync/tablesync_internal.h"
@@ -32,8 +33,18 @@ are_replicated(void)
 void
 tablesync_note_own_large_objects(void)
 {
-	if (catalog_version_at_least(PGQ_V1_1) && !are_replicated())
-		(void) internal_sql_get_result("INSERT INTO quorum._own_large_object SELECT oid FROM pg_largeobject_metadata ON CONFLICT DO NOTHING");
+	if (!catalog_version_at_least(PGQ_V1_1) || are_replicated())
+		return;
+
+	/* Any other transaction lists its objects when it commits. */
+	if (node_is_joining() &&
+		internal_sql_value("SELECT 1 FROM pg_locks WHERE database = $1 AND relation = 'pg_largeobject_metadata'::regclass "
+						   "AND mode = 'RowExclusiveLock' AND pid IS NULL", SQL_OID(MyDatabaseId)) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("a prepared transaction of this server has changed large objects"),
+				 errhint("Finish it with COMMIT PREPARED or ROLLBACK PREPARED.")));
+	(void) internal_sql_get_result("INSERT INTO quorum._own_large_object SELECT oid FROM pg_largeobject_metadata ON CONFLICT DO NOTHING");
 }
 
 void

@@ -21,6 +21,7 @@
 
 #include "access/transam.h"
 #include "access/xact.h"
+#include "catalog/pg_class.h"
 #include "nodes/parsenodes.h"
 #include "utils/snapmgr.h"
 
@@ -84,7 +85,7 @@ tablesync_check_query(const PlannedStmt *plan, Snapshot snapshot)
 	{
 		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
 
-		if (rte->rtekind == RTE_RELATION && tables_id_of_oid(rte->relid) != 0)
+		if (rte->rtekind == RTE_RELATION && (tables_id_of_oid(rte->relid) != 0 || rte->relkind == RELKIND_MATVIEW))
 			tablesync_stale_report();
 	}
 }

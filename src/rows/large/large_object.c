@@ -58,8 +58,10 @@
 #include "pg/tuple_counts.h"
 #include "rows/capture.h"
 #include "rows/cover.h"
+#include "rows/ddl_record.h"
 #include "rows/delivery.h"
 #include "rows/large/large_object.h"
+#include "rows/log_command.h"
 #include "rows/writeset_build.h"
 #include "rows/tables.h"
 
@@ -572,6 +574,9 @@ large_object_database_added(void)
 	if (cluster_version_at_least(PGQ_V1_1))
 	{
 		(void) internal_sql_get_result("SELECT quorum._check_large_objects()");
+		if (cluster_version_at_least(PGQ_V1_2))
+			ddl_put_own_statement(log_command(LOG_REFUSE_OWN_LARGE_OBJECTS, "%u, '%s'", node_id(),
+											  internal_sql_value("SELECT quorum._large_object_digest()")));
 		if (any)
 			replace_elsewhere();
 	}
