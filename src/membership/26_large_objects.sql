@@ -70,13 +70,13 @@ $$;
 REVOKE ALL ON FUNCTION quorum._check_large_objects() FROM PUBLIC;
 
 -- The same as a command of the log, for a member that was not asked, or has made an object since.
-CREATE FUNCTION quorum._refuse_own_large_objects(origin bigint, digest text) RETURNS void
+CREATE FUNCTION quorum._refuse_own_large_objects(exempt_node bigint, digest text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	LOCK pg_largeobject_metadata IN SHARE MODE;
-	IF origin <> (SELECT node_id FROM quorum._status()) AND EXISTS (TABLE pg_largeobject_metadata) AND quorum._large_object_digest() <> digest THEN
+	IF exempt_node <> (SELECT node_id FROM quorum._status()) AND EXISTS (TABLE pg_largeobject_metadata) AND quorum._large_object_digest() <> digest THEN
 		RAISE object_not_in_prerequisite_state USING
-			MESSAGE = 'this member has other large objects than the one that has called quorum.add_database()',
+			MESSAGE = 'this member has other large objects than those that quorum.add_database() has sent',
 			DETAIL = 'Large objects of two servers are never merged.',
 			HINT = 'Export what you need of them, and remove them there with lo_unlink().';
 	END IF;

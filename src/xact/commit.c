@@ -294,7 +294,7 @@ arm_local_commit(void)
 	 * Changes to ordinary tables, fenced or not, exist only in our local WAL.
 	 * Later entries wait for us, so we must not wait for a standby here.
 	 */
-	if (!writeset_has_records() || mixed_has_ordinary_change())
+	if (!writeset_has_records() || mixed_has_ordinary_change() || xact.has_local_large_object)
 		synchronous_commit = Min(synchronous, SYNCHRONOUS_COMMIT_LOCAL_FLUSH);
 }
 

@@ -68,6 +68,7 @@ typedef struct Xact
 	bool		needs_writer;	/* has passed writer_require(), in either mode */
 	uint64		writer_since;	/* under this appointment; 0 while all write */
 	bool		allows_uncaptured;	/* a superuser changes this server's tables on purpose */
+	bool		has_local_large_object; /* it has changed one that is not replicated */
 
 	/* These point into TopTransactionContext. */
 	List	   *without_statement;	/* new tables that code in C has made */

@@ -51,6 +51,7 @@
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "rows/large/large_object.h"
 #include "rows/schema_log.h"
 #include "rows/tables.h"
 
@@ -267,12 +268,12 @@ tablesync_guard_check_read(Oid relid)
 		tablesync_guard_refuse(get_rel_name(relid), "used");
 }
 
-/* Large objects are used without a query. */
+/* Large objects are used without a query. One of this server's own may have to make room for the cluster's. */
 void
 tablesync_guard_check_function(Oid function)
 {
 	if (may_be_any() && function < FirstNormalObjectId && !replication_is_applying() &&
-		strncmp(get_func_name(function), "lo_", strlen("lo_")) == 0)
+		strncmp(get_func_name(function), "lo_", strlen("lo_")) == 0 && !(function == F_LO_UNLINK && large_object_any_listed()))
 		tablesync_guard_check_read(LargeObjectRelationId);
 }
 

@@ -61,11 +61,7 @@ store_object(const MemberRows *rows, int i)
 	Oid			object = atooid(member_value(rows, i, 0));
 
 	if (LargeObjectExists(object))
-		ereport(ERROR,
-				(errcode(ERRCODE_DUPLICATE_OBJECT),
-				 errmsg("large object %u exists both on this server and in the cluster", object),
-				 errdetail("Large objects of two servers are never merged."),
-				 errhint("Remove it here with lo_unlink().")));
+		large_object_report_collision(object);
 	large_object_define(object, member_value(rows, i, 1), member_value(rows, i, 2), member_value(rows, i, 3));
 }
 

@@ -64,6 +64,7 @@
 #include "rows/log_command.h"
 #include "rows/writeset_build.h"
 #include "rows/tables.h"
+#include "xact/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_resync_large_objects);
 
@@ -76,6 +77,7 @@ typedef struct PageSearch
 	bool		whole_objects;	/* pages may have been cut off */
 	HTAB	   *objects;		/* then, those found so far */
 	Oid			last_object;
+	Oid			last_apart;
 } PageSearch;
 
 /* Objects that a duplicate has created, in writeset_context() while that has this serial. */
@@ -98,6 +100,7 @@ database_stays_local(void)
 	if (schema_is_whole_database())
 		return false;
 	LockRelationOid(LargeObjectMetadataRelationId, RowExclusiveLock);
+	xact.has_local_large_object = true;
 	return !schema_is_whole_database();
 }
 
@@ -123,6 +126,20 @@ is_replicated(void)
 	node_require_joined();
 	cluster_version_require(PGQ_V1_1, "changing a large object");
 	mixed_replicated_change();
+	return true;
+}
+
+/* Is it an object that this server keeps beside the cluster's? If so, warns. */
+static bool
+stays_apart(Oid object)
+{
+	if (!is_user_session() || !large_object_stays_apart(object) || !schema_is_whole_database())
+		return false;
+	xact.has_local_large_object = true;
+	ereport(WARNING,
+			(errmsg("large object %u changes on this server only", object),
+			 errdetail("The server had it before its large objects were replicated."),
+			 errhint("Remove and create it again, or call quorum.resync_large_objects() here.")));
 	return true;
 }
 
@@ -328,7 +345,10 @@ capture_access(ObjectAccessType access, Oid object_id)
 	if (access == OAT_DROP)
 		put_record(LO_DROP, object_id, 0, "", 0);
 	else
+	{
+		large_object_unlist(object_id);
 		put_rows(LargeObjectMetadataRelationId, object_id);
+	}
 }
 
 static void
@@ -378,6 +398,8 @@ large_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 	if (access == OAT_FUNCTION_EXECUTE && creates_object(object_id) && node_is_loaded() && node_is_member())
 		oid_counter_enter_range(node_id());
 	if (class_id != LargeObjectRelationId || (access != OAT_POST_CREATE && access != OAT_DROP))
+		return;
+	if (access == OAT_DROP && stays_apart(object_id))
 		return;
 	if (is_replicated())
 		capture_access(access, object_id);
@@ -432,7 +454,8 @@ large_object_run_utility(const Utility *u)
 	utility_execute(u);
 	CommandCounterIncrement();
 	foreach(lc, objects)
-		put_rows(LargeObjectMetadataRelationId, oidparse(lfirst(lc)));
+		if (!stays_apart(oidparse(lfirst(lc))))
+			put_rows(LargeObjectMetadataRelationId, oidparse(lfirst(lc)));
 	return true;
 }
 
@@ -457,6 +480,11 @@ note_own_tuple(PageSearch *search)
 
 	if (!table_tuple_satisfies_snapshot(search->catalog, search->slot, SnapshotSelf))
 		return;
+	if (object == search->last_apart || (!found && stays_apart(object)))
+	{
+		search->last_apart = object;
+		return;
+	}
 	if (search->whole_objects)
 		(void) hash_search(search->objects, &object, HASH_ENTER, &found);
 	search->last_object = object;
@@ -528,19 +556,26 @@ search_pages(PageSearch *search)
 	ExecDropSingleTupleTableSlot(search->slot);
 }
 
-/* Readers take the same lock as writers. */
+/* Readers of pages take the same lock as writers. */
+static bool
+may_have_written(Oid catalog)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, catalog);
+	return compat_lock_held_by_me(&tag, RowExclusiveLock);
+}
+
 void
 large_object_before_commit(void)
 {
 	PageSearch	search = {0};
-	LOCKTAG		tag;
 
 	if (local_objects != NIL)
 		settle_local_objects();
 	if (transient_objects != NIL)
 		drop_transient_objects();
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, LargeObjectRelationId);
-	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()) || !compat_lock_held_by_me(&tag, RowExclusiveLock))
+	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()) || !may_have_written(LargeObjectRelationId))
 		return;
 	search.catalog = table_open(LargeObjectRelationId, NoLock);
 	count_written(&search);
@@ -567,6 +602,8 @@ replace_elsewhere(void)
 void
 large_object_database_added(void)
 {
+	/* Should this member apply the entry from the log, it lacks the transaction's changes until then. */
+	uint32		exempt = may_have_written(LargeObjectRelationId) || may_have_written(LargeObjectMetadataRelationId) ? node_id() : 0;
 	bool		any;
 
 	LockRelationOid(LargeObjectMetadataRelationId, ShareLock);	/* see database_stays_local() */
@@ -575,7 +612,7 @@ large_object_database_added(void)
 	{
 		(void) internal_sql_get_result("SELECT quorum._check_large_objects()");
 		if (cluster_version_at_least(PGQ_V1_2))
-			ddl_put_own_statement(log_command(LOG_REFUSE_OWN_LARGE_OBJECTS, "%u, '%s'", node_id(),
+			ddl_put_own_statement(log_command(LOG_REFUSE_OWN_LARGE_OBJECTS, "%u, '%s'", exempt,
 											  internal_sql_value("SELECT quorum._large_object_digest()")));
 		if (any)
 			replace_elsewhere();

@@ -4,8 +4,11 @@
  *		Large objects, which are replicated where the whole database is.
  *
  * They stay in PostgreSQL's catalogs, with the same OID on all members. A change
- * is an 'L' record that says what the object has become, so none can fail for
- * what a member has or lacks.
+ * is an 'L' record that says what the object has become, so none fails for what
+ * a member lacks.
+ *
+ * Those that a server had before are listed in quorum._own_large_object. Their
+ * changes stay there, and a record that would overwrite one stops the member.
  *
  *-------------------------------------------------------------------------
  */
@@ -52,6 +55,12 @@ extern void large_object_database_added(void);
 extern void large_object_define(Oid object, const char *owner, const char *privileges, const char *comment);
 extern void large_object_store_page(Oid object, int32 page, const char *data, Size len);
 extern void large_object_drop(Oid object);
+
+/* The list of this server's own. A row may outlast its object, until the OID is used again. */
+extern bool large_object_any_listed(void);
+extern bool large_object_stays_apart(Oid object);
+extern void large_object_unlist(Oid object);
+extern _Noreturn void large_object_report_collision(Oid object);
 
 /* All members are about to have the same objects. */
 extern void large_object_forget_differences(void);

@@ -35,7 +35,10 @@
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
 #include "node/apply_conflict.h"
+#include "lib/backend_util.h"
+#include "node/version.h"
 #include "rows/large/large_object.h"
+#include "rows/tables.h"
 
 /* Replaces or inserts the row that has the keys, and closes the catalog. */
 static void
@@ -130,6 +133,45 @@ large_object_drop(Oid object)
 	DeleteSecurityLabel(&address);
 }
 
+bool
+large_object_any_listed(void)
+{
+	Oid			list = relid_by_name("quorum", "_own_large_object");
+
+	return OidIsValid(tables_catalog_oid()) && OidIsValid(list) && internal_sql_has_rows(list);
+}
+
+static bool
+is_listed(Oid object)
+{
+	return large_object_any_listed() &&
+		internal_sql_value("SELECT 1 FROM quorum._own_large_object WHERE object = $1", SQL_OID(object)) != NULL;
+}
+
+/* Members of 1.1 send the changes of their own objects like any others. */
+bool
+large_object_stays_apart(Oid object)
+{
+	return published_cluster_version() >= PGQ_V1_2 && is_listed(object);
+}
+
+void
+large_object_unlist(Oid object)
+{
+	if (is_listed(object))
+		(void) internal_sql_value("DELETE FROM quorum._own_large_object WHERE object = $1", SQL_OID(object));
+}
+
+void
+large_object_report_collision(Oid object)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_DUPLICATE_OBJECT),
+			 errmsg("large object %u exists both on this server and in the cluster", object),
+			 errdetail("Large objects of two servers are never merged."),
+			 errhint("Remove it here with lo_unlink().")));
+}
+
 void
 large_object_forget_differences(void)
 {
@@ -172,6 +214,10 @@ apply_define(const WsRecord *record)
 		if (at++ == end)
 			report_unreadable("a large object in the log", "its definition is incomplete", false);
 	}
+	if (!LargeObjectExists(record->object_id))
+		large_object_unlist(record->object_id);
+	else if (large_object_stays_apart(record->object_id))
+		large_object_report_collision(record->object_id);
 	large_object_define(record->object_id, fields[0], fields[1], fields[2]);
 }
 

@@ -1,0 +1,58 @@
+# The large objects that a server had before it joined stay apart from the cluster's.
+#
+# Set-up: quorum.max_log_size, so that the log is cut.
+use strict;
+use warnings;
+
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 1, conf => "quorum.max_log_size = '16MB'\n")->found;
+my ($one, $two, $late) = ($c->node(1), $c->add_node, $c->add_node);
+
+sub content { return $_[0]->safe_psql($db, "SELECT encode(lo_get(oid), 'escape') FROM pg_largeobject_metadata WHERE oid = $_[1]"); }
+
+for my $node ($two, $late)
+{
+	$node->start;
+	$node->safe_psql($db, sprintf q(CREATE EXTENSION pg_quorum; SELECT lo_from_bytea(i, 'own') FROM generate_series(1, %d) i), $node == $late ? 6 : 1);
+	$c->join_node($node);
+}
+
+for my $change (q(SELECT lo_put(1, 0, 'new')), 'SELECT lo_truncate(lo_open(1, 131072), 1)', 'GRANT ALL ON LARGE OBJECT 1 TO PUBLIC', 'SELECT lo_unlink(1)')
+{
+	like(($late->psql($db, $change))[2], qr/WARNING: .* on this server only/, "$change warns");
+	$c->settle;
+	is(content($two, 1), 'own', '... and spares the object of another member');
+}
+is($one->safe_psql($db, 'TABLE pg_largeobject_metadata'), '', 'a member without the object gets none');
+
+$late->safe_psql($db, q(SELECT lo_unlink(2), lo_unlink(3), lo_from_bytea(2, 'again')));
+$c->ddl(q(SELECT lo_from_bytea(3, 'again')));
+$late->safe_psql($db, q(SELECT lo_put(2, 0, 'A'), lo_put(3, 0, 'A')));
+$c->settle;
+is(content($one, $_), 'Again', "an OID that is used again is the cluster's: $_") for 2, 3;
+
+sub collides
+{
+	my ($oid, $how) = @_;
+
+	$c->comes_to_be($late, "SELECT detail ~ 'large object $oid exists both' FROM quorum.status", 't', "$how: a collision is reported");
+	is(($c->try_sql($late, "BEGIN READ WRITE; SELECT lo_unlink($oid); COMMIT"))[1], 1, "$how: the member's object can be removed");
+	$c->settle;
+	is(content($late, $oid), 'x', "$how: then it gets the cluster's");
+}
+
+$one->safe_psql($db, q(SELECT lo_from_bytea(4, 'x')));
+collides(4, 'from the log');
+for my $case ([ 5, '', 'in a catch-up' ], [ 6, 'CREATE TABLE t ()', 'with closed tables' ])
+{
+	my ($oid, $statement, $how) = @$case;
+
+	$c->leave_behind($late, sub { $one->safe_psql($db, "SELECT lo_from_bytea($oid, 'x'); $statement") });
+	$late->start;
+	collides($oid, $how);
+}
+
+done_testing();
