@@ -167,7 +167,7 @@ examine_locks(void)
 	List	   *relids = NIL;
 	ListCell   *lc;
 
-	xact.prepare.has_local_part = mixed_has_ordinary_change();
+	xact.prepare.has_local_part = mixed_has_ordinary_change() || xact.has_local_large_object;
 	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
 	{
 		const HeldLock *lock = lfirst(lc);
@@ -201,7 +201,7 @@ static bool
 has_to_outlast_writer(void)
 {
 	return (xact.writer_since != 0 || writer_is_here()) && xact.prepare.gid != NULL && !xact.prepare.is_empty &&
-		!mixed_has_ordinary_change();
+		!mixed_has_ordinary_change() && !xact.has_local_large_object;
 }
 
 static void
@@ -222,7 +222,8 @@ check_replicable(bool has_fences)
 				 errmsg("cannot PREPARE a transaction that has a fence"),
 				 errdetail("The lock could pass to another holder before COMMIT PREPARED."),
 				 errhint("Use COMMIT.")));
-	if (mixed_has_ordinary_change() && !mixed_has_replicated_change() && quorum_mixed_transactions == QUORUM_MIXED_ERROR)
+	if (((mixed_has_ordinary_change() && !mixed_has_replicated_change()) || xact.has_local_large_object) &&
+		quorum_mixed_transactions == QUORUM_MIXED_ERROR)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot PREPARE a transaction that holds locks of replicated tables and has changed others"),

@@ -100,8 +100,10 @@ database_stays_local(void)
 	if (schema_is_whole_database())
 		return false;
 	LockRelationOid(LargeObjectMetadataRelationId, RowExclusiveLock);
+	if (schema_is_whole_database())
+		return false;
 	xact.has_local_large_object = true;
-	return !schema_is_whole_database();
+	return true;
 }
 
 /* Do this session's changes of large objects go into the log? Raises an error if they should and cannot. */
@@ -135,11 +137,14 @@ stays_apart(Oid object)
 {
 	if (!is_user_session() || !large_object_stays_apart(object) || !schema_is_whole_database())
 		return false;
+	LockRelationOid(LargeObjectMetadataRelationId, RowExclusiveLock);	/* a resync waits for us, or has sent it */
+	if (!large_object_stays_apart(object))
+		return false;
 	xact.has_local_large_object = true;
 	ereport(WARNING,
 			(errmsg("large object %u changes on this server only", object),
 			 errdetail("The server had it before its large objects were replicated."),
-			 errhint("Remove and create it again, or call quorum.resync_large_objects() here.")));
+			 errhint("Remove it and create it again in another transaction, or call quorum.resync_large_objects() here.")));
 	return true;
 }
 
@@ -633,6 +638,8 @@ quorum_resync_large_objects(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("large objects are not replicated in this database"),
 				 errhint("Use quorum.add_database.")));
+	if (large_object_any_listed())
+		LockRelationOid(LargeObjectMetadataRelationId, ShareLock);	/* see stays_apart() */
 	if (!is_duplicate())
 		replace_elsewhere();
 	PG_RETURN_VOID();

@@ -221,6 +221,12 @@ apply_define(const WsRecord *record)
 	large_object_define(record->object_id, fields[0], fields[1], fields[2]);
 }
 
+static bool
+has_replica(Oid object)
+{
+	return LargeObjectExists(object) && !large_object_stays_apart(object);
+}
+
 void
 large_object_apply(const WsRecord *record)
 {
@@ -234,14 +240,15 @@ large_object_apply(const WsRecord *record)
 			apply_define(record);
 			break;
 		case LO_PAGE:
-			if (LargeObjectExists(record->object_id))
+			if (has_replica(record->object_id))
 				large_object_store_page(record->object_id, (int32) record->object_page, record->chunk.data, record->chunk.len);
 			break;
 		case LO_EMPTY:
-			empty_object(record->object_id);
+			if (has_replica(record->object_id))
+				empty_object(record->object_id);
 			break;
 		case LO_DROP:
-			if (LargeObjectExists(record->object_id))
+			if (has_replica(record->object_id))
 				large_object_drop(record->object_id);
 			break;
 		case LO_DROP_ALL:

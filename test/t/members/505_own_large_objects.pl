@@ -1,14 +1,16 @@
 # The large objects that a server had before it joined stay apart from the cluster's.
 #
+# Set-up: max_prepared_transactions, for a prepared transaction.
 # Set-up: quorum.max_log_size, so that the log is cut.
 use strict;
 use warnings;
 
+use PlainSession;
 use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 1, conf => "quorum.max_log_size = '16MB'\n")->found;
+my $c = QuorumCluster->new(nodes => 1, conf => "max_prepared_transactions = 2\nquorum.max_log_size = '16MB'\n")->found;
 my ($one, $two, $late) = ($c->node(1), $c->add_node, $c->add_node);
 
 sub content { return $_[0]->safe_psql($db, "SELECT encode(lo_get(oid), 'escape') FROM pg_largeobject_metadata WHERE oid = $_[1]"); }
@@ -16,7 +18,7 @@ sub content { return $_[0]->safe_psql($db, "SELECT encode(lo_get(oid), 'escape')
 for my $node ($two, $late)
 {
 	$node->start;
-	$node->safe_psql($db, sprintf q(CREATE EXTENSION pg_quorum; SELECT lo_from_bytea(i, 'own') FROM generate_series(1, %d) i), $node == $late ? 6 : 1);
+	$node->safe_psql($db, sprintf q(CREATE EXTENSION pg_quorum; SELECT lo_from_bytea(i, 'own') FROM generate_series(1, %d) i), $node == $late ? 8 : 1);
 	$c->join_node($node);
 }
 
@@ -54,5 +56,27 @@ for my $case ([ 5, '', 'in a catch-up' ], [ 6, 'CREATE TABLE t ()', 'with closed
 	$late->start;
 	collides($oid, $how);
 }
+
+$c->fails_with($late, q(BEGIN; INSERT INTO t DEFAULT VALUES; SELECT lo_put(7, 0, 'O'); PREPARE TRANSACTION 'g'), '0A000', qr/would lose/,
+	'a change of one is not prepared with replicated rows');
+$c->try_sql($late, q(ROLLBACK PREPARED 'g'));
+
+$one->safe_psql($db, 'SELECT lo_create(7)');
+my $stopped = $c->wait_until('it stops', sub { $c->ask($late, 'SELECT max(stopped_index) FROM quorum.members') });
+
+$late->safe_psql($db, "SELECT quorum.skip_entry($stopped, 'to keep the object')");
+$c->ddl(q(SELECT lo_put(7, 0, 'x'); SELECT lo_truncate(lo_open(7, 131072), 0); SELECT lo_unlink(7)));
+is(content($late, 7), 'own', 'after a skipped collision, later entries spare the object');
+
+my ($removing, $sending) = PlainSession->several($late, 2);
+
+$removing->must('BEGIN; SELECT lo_unlink(8)');
+$sending->post('SELECT quorum.resync_large_objects()');
+$c->wait_until('it waits, or has ended', sub {
+	$late->safe_psql($db, q(SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'SELECT quorum.resync' AND wait_event_type IN ('Lock', 'Client'))) });
+$removing->must('COMMIT');
+is($sending->result($QuorumCluster::PATIENCE_S)->{error}, '', 'a resync ends');
+$c->settle;
+is_deeply([ map { content($one, $_) } 7, 8 ], [ 'own', '' ], 'it sends the changes that overlapped it');
 
 done_testing();
