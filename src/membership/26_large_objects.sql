@@ -12,7 +12,26 @@ BEGIN
 END
 $$;
 
--- The others, as large_object_define() takes them.
+-- Those of them whose changes a cluster of 1.1 has been sending, which goes on. Other members can have them: as equal
+-- copies from 1.0, or because 1.1 left an OID listed when it was used again. One member cannot tell. Server-local.
+CREATE TABLE quorum._shared_large_object (object oid PRIMARY KEY);
+REVOKE ALL ON quorum._shared_large_object FROM PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum._shared_large_object');
+DO $$
+BEGIN
+	IF EXISTS (TABLE quorum._version) THEN
+		INSERT INTO quorum._shared_large_object SELECT object FROM quorum._own_large_object JOIN pg_catalog.pg_largeobject_metadata ON oid = object
+		WHERE EXISTS (TABLE quorum.replicated_database);
+	END IF;
+	IF FOUND THEN
+		RAISE WARNING USING MESSAGE = 'this member has large objects that other members may lack',
+			DETAIL = 'It had their OIDs before its large objects were replicated, and does not pass them on in a join or catch-up.',
+			HINT = 'Call quorum.resync_large_objects() on the member that has the right ones.';
+	END IF;
+END
+$$;
+
+-- The cluster's, as large_object_define() takes them.
 CREATE VIEW quorum._large_object AS
 SELECT oid, pg_get_userbyid(lomowner) AS owner, coalesce(lomacl::text, '') AS privileges,
 	coalesce(obj_description(oid, 'pg_largeobject'), '') AS comment

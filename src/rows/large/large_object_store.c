@@ -152,7 +152,8 @@ is_listed(Oid object)
 bool
 large_object_stays_apart(Oid object)
 {
-	return published_cluster_version() >= PGQ_V1_2 && is_listed(object);
+	return published_cluster_version() >= PGQ_V1_2 && is_listed(object) &&
+		internal_sql_value("SELECT 1 FROM quorum._shared_large_object WHERE object = $1", SQL_OID(object)) == NULL;
 }
 
 void
