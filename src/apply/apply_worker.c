@@ -595,6 +595,7 @@ main_loop(void)
 			serve_repair_request();
 		other_wait = follow_dissolution();
 		wait = Min(wait, other_wait);
+		WAIT_POINT("apply-before-sync");
 		if (tablesync_iteration())
 		{
 			forget_tables();

@@ -659,7 +659,11 @@ tablesync_iteration(void)
 			apply_pause_ms(SOURCE_WAIT_MS); /* its tables may be closed, so no entry is applied */
 		return is_wanted;
 	}
-	is_unfinished = true;
+	if (!is_unfinished)
+	{
+		is_unfinished = true;
+		return true;			/* prepared_work() may not have seen it yet */
+	}
 	handover_end_trial();
 	if (tablesync_context == NULL)
 		tablesync_context = AllocSetContextCreate(TopMemoryContext, "tablesync", ALLOCSET_DEFAULT_SIZES);
