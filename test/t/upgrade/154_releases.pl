@@ -392,6 +392,33 @@ sub rolling_upgrade
 	$runs = 0;
 }
 
+# Version 1.1 goes on listing the OID of a server's own large object when the cluster uses it again.
+sub reused_oid
+{
+	my ($commit) = @_;
+
+	$c = QuorumCluster->new(wait_points => 1, nodes => 0, prefix => "o${commit}_");
+	my $one = $c->add_node(install_path => dirname($bin_of{$commit}));
+	my $two = $c->found->add_node(install_path => dirname($bin_of{$commit}));
+
+	$two->start;
+	$two->safe_psql($db, 'SELECT lo_create(1); CREATE EXTENSION pg_quorum');
+	$c->join_node($two);
+	$c->comes_to_be($two, 'SELECT quorum.cluster_version()', '1.1', 'a server with a large object has joined');
+	$two->safe_psql($db, q(SELECT lo_unlink(1); SELECT lo_from_bytea(1, 'abc')));
+	$_->stop for $c->nodes;
+	uses_files($_, $new_bin) for $c->nodes;
+	$c->restart($c->nodes);
+	$c->settle;
+	$_->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE') for $c->nodes;
+	$c->comes_to_be($_, 'SELECT quorum.cluster_version()', $current, $_->name . ' is upgraded') for $c->nodes;
+	$c->ddl(q(SELECT lo_put(1, 0, 'A')));
+	$two->safe_psql($db, q(SELECT lo_put(1, 1, 'B')));
+	$c->settle;
+	is($c->ask($_, q(SELECT encode(lo_get(1), 'escape'))), 'ABc', 'an OID that was used again stays replicated on ' . $_->name) for $c->nodes;
+	$_->stop('immediate') for $c->nodes;
+}
+
 # The new library on data that needs the converter.
 sub start_unconverted
 {
@@ -431,5 +458,6 @@ foreach my $release (@releases)
 
 	note "release $commit";
 	$how eq 'rolling' ? rolling_upgrade($commit, $version) : start_unconverted($commit);
+	reused_oid($commit) if $version eq '1.1';
 }
 done_testing();
