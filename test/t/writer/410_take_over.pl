@@ -23,6 +23,12 @@ sub sql { return $_[0]->safe_psql($db, $_[1]); }
 sub move_to { return sql($_[0], sprintf q(SELECT quorum.move_writer('%s')), $_[0]->name); }
 sub ceiling { return sql($_[0], 'SELECT xid_ceiling FROM quorum._writer'); }
 
+sub follows_ceiling
+{
+	return $c->comes_to_be($_[0], 'SELECT txid_snapshot_xmax(txid_current_snapshot()) > xid_ceiling - 120000 FROM quorum._writer', 't',
+		$_[0]->name . ' follows the ceiling');
+}
+
 sub join_server
 {
 	my $node = $c->add_node;
@@ -213,7 +219,10 @@ for my $i (0 .. $changes - 1)
 	if ($i == 12)
 	{
 		$c->settle;
-		move_to(join_server($old));
+		my $new = join_server($old);
+
+		follows_ceiling($new);	# until then it is the last choice
+		move_to($new);
 	}
 	else { $change->($old, ($c->others($old))[ $i % 2 ]); }
 	is_reset($c->writer, "$what ($i)");
@@ -229,8 +238,7 @@ is(join(' ', grep { !$by_xid{$_} } @ids), '', 'nor does one by xid8, which also 
 is(sql($writer, 'SELECT count(*) FROM (SELECT xid < lag(xid) OVER (ORDER BY id) AS fell FROM event WHERE id > 0) e WHERE fell'), 0, 'transaction ids ascend');
 $c->comes_to_be($standby, 'SELECT count(*) FROM event', scalar @ids, q(a member's hot standby keeps running));
 $standby->stop('immediate');
-$c->comes_to_be($_, 'SELECT txid_snapshot_xmax(txid_current_snapshot()) > xid_ceiling - 120000 FROM quorum._writer', 't', $_->name . ' follows the ceiling')
-  for $c->others($writer);
+follows_ceiling($_) for $c->others($writer);
 
 # ---------- what is no change of writer ----------
 
