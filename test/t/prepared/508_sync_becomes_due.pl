@@ -23,6 +23,9 @@ for my $case ([ COMMIT => 'INSERT INTO t VALUES (1)' ], [ ROLLBACK => 'INSERT IN
 		$c->wait_held_at($late, 'apply-before-sync');
 		$c->pause($late);
 		$c->wait_until('the others commit', sub { $c->ask($one, 'INSERT INTO log_filler VALUES (NULL) RETURNING 1') });
+
+		# More than its sockets hold, or it could follow the log after all.
+		$one->safe_psql($db, q(INSERT INTO log_filler SELECT repeat('x', 1000000); DELETE FROM log_filler;) x 40);
 	});
 	my $offset = -s $late->logfile;
 
