@@ -117,14 +117,6 @@ sub all_keys
 	return \%keys;
 }
 
-sub hold_apply
-{
-	my ($c, $node, $value) = @_;
-
-	$node->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $value; SELECT pg_reload_conf()");
-	$c->wait_until('the setting is loaded', sub { $c->ask($node, 'SHOW quorum.debug_apply_hold') eq $value });
-}
-
 # The statements run on $late before it has applied what $first does. Returns their SQLSTATEs.
 sub unseen
 {
@@ -132,7 +124,7 @@ sub unseen
 	my $no_replay = q(SELECT set_config(name, 'off', false) FROM pg_settings WHERE name = 'quorum.replay');    # 1.0 has none
 
 	$c->settle;
-	hold_apply($c, $late, 'on');
+	$c->hold_apply($late, 'on');
 	$first->();
 	my @runs = map {
 		my $run = { err => '' };
@@ -143,7 +135,7 @@ sub unseen
 	} @statements;
 	# One that is not refused waits for the apply worker.
 	QuorumCluster::poll(sub { !grep { $_->{psql}->pumpable && $_->{psql}->pump_nb && $_->{err} !~ /ERROR/ } @runs });
-	hold_apply($c, $late, 'off');
+	$c->hold_apply($late, 'off');
 	$_->{psql}->finish for @runs;
 	$c->settle;
 	return map { $_->{err} =~ /ERROR:\s+(\w{5})/ ? $1 : '' } @runs;

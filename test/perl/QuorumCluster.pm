@@ -685,6 +685,27 @@ sub hold_changes
 	return $holder;
 }
 
+# Returns when the setting holds for the next entry. The apply worker reads settings between
+# its rounds, and a round can take long, so what a session shows is not enough.
+sub set_for_apply
+{
+	my ($self, $node, $name, $value) = @_;
+	my $sleeps = q(EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker' AND wait_event_type = 'Extension'));
+
+	$sleeps = 'true' if $value eq '' || $value eq 'off';    # it gets work to do
+	$node->safe_psql($DB, "ALTER SYSTEM SET $name = '$value'; SELECT pg_reload_conf()");
+
+	# A new session has the value only after the postmaster has signaled all others.
+	$self->wait_until('the apply worker of ' . $node->name . " has read $name",
+		sub { $node->safe_psql($DB, "SELECT current_setting('$name'), $sleeps") eq "$value|t" });
+}
+
+# hold_apply($node, 'on' or 'off'): the member receives entries, but applies none.
+sub hold_apply { return $_[0]->set_for_apply($_[1], 'quorum.debug_apply_hold', $_[2]) }
+
+# fail_apply($node, $table or ''): the member stops at the next change of that table.
+sub fail_apply { return $_[0]->set_for_apply($_[1], 'quorum.debug_apply_fails', $_[2]) }
+
 # --- processes ---
 
 # Pids that work in the data directory: the postmaster and all of its children.

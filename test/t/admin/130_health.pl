@@ -69,17 +69,14 @@ $c->comes_to_be($n1, q(SELECT sum(lag_seconds), sum(lag_bytes) FROM quorum.membe
 
 # --- a member that stands still ---
 
-$n3->safe_psql($db, q(ALTER SYSTEM SET quorum.debug_apply_fails = 'u'));
-$n3->reload;
-$c->comes_to_be($n3, 'SHOW quorum.debug_apply_fails', 'u', 'n3 is prepared');
+$c->fail_apply($n3, 'u');
 $n1->safe_psql($db, 'UPDATE u SET v = 1 WHERE id = 1');
 for my $node ($c->nodes)
 {
 	$c->comes_to_be($node, health_of('apply', $n3, 'state'), 'critical', 'seen from ' . $node->name . ': n3 stands still');
 	like($node->safe_psql($db, health_of('apply', $n3, q(detail || ' ' || hint))), qr/stopped at entry \d+: .*\bu\b.*skip_entry/s, 'why, and what to do');
 }
-$n3->safe_psql($db, q(ALTER SYSTEM RESET quorum.debug_apply_fails));
-$n3->reload;
+$c->fail_apply($n3, '');
 $c->comes_to_be($n1, $troubles, '', 'all is well again');
 
 # --- disk, clock and differences of one member, seen from another ---

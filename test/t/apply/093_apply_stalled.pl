@@ -38,12 +38,7 @@ sub fails_on
 {
 	my ($table, @nodes) = @_;
 
-	for my $node (@nodes)
-	{
-		$node->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_fails = '$table'");
-		$node->reload;
-		$c->comes_to_be($node, 'SHOW quorum.debug_apply_fails', $table, $node->name . ' is prepared');
-	}
+	$c->fail_apply($_, $table) for @nodes;
 }
 
 my $stopped = q(SELECT string_agg(node_name, ',' ORDER BY node_name) FROM quorum.members WHERE stopped_index IS NOT NULL);
@@ -141,9 +136,7 @@ is($n3->safe_psql($db, 'SELECT count(*) FROM quorum.differences'), '0', 'and fou
 
 # its first write after a start waits for something else
 $n3->safe_psql($db, 'UPDATE t SET v = 4 WHERE id = 4');
-$n3->safe_psql($db, 'ALTER SYSTEM SET quorum.debug_apply_hold = on');
-$n3->reload;
-$c->comes_to_be($n3, 'SHOW quorum.debug_apply_hold', 'on', 'the apply worker is held');
+$c->hold_apply($n3, 'on');
 $n1->safe_psql($db, 'UPDATE t SET v = 5 WHERE id = 5');
 is(($c->try_sql($n3, q(SET quorum.commit_timeout = '300ms'; UPDATE t SET v = 6 WHERE id = 6)))[0], '40003',
 	'by quorum.commit_timeout');
@@ -158,8 +151,7 @@ $c->wait_until('it waits to commit', sub {
 $n3->safe_psql($db, "SELECT pg_cancel_backend($pid)");
 $old->{run}->pump until $old->{stdout} =~ /ended\n/;
 like($old->{stderr}, qr/40003/, 'by a cancel');
-$n3->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_apply_hold');
-$n3->reload;
+$c->hold_apply($n3, 'off');
 $c->settle;
 $c->tables_equal('t', 'what was decided is applied all the same');
 

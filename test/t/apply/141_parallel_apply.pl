@@ -27,20 +27,12 @@ sub change { return "UPDATE $_[0] SET n = n + 1, filler = repeat(md5(filler), 13
 sub release { $c->release_at($late, 'apply-row'); }
 sub in_parallel { return $late->safe_psql($db, 'SELECT applied_in_parallel FROM quorum.stat_replication'); }
 
-sub hold_apply
-{
-	my ($value) = @_;
-
-	$late->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $value; SELECT pg_reload_conf()");
-	$c->wait_until('the setting is loaded', sub { $c->ask($late, 'SHOW quorum.debug_apply_hold') eq $value });
-}
-
 # One transaction for each statement.
 sub backlog
 {
-	hold_apply('on');
+	$c->hold_apply($late, 'on');
 	$origin->safe_psql($db, join ";\n", @_);
-	hold_apply('off');
+	$c->hold_apply($late, 'off');
 }
 
 sub all_equal

@@ -19,14 +19,6 @@ my $CHANGED = "SELECT sum(pg_stat_get_tuples_inserted(oid) + pg_stat_get_tuples_
 my $READ = "SELECT sum(pg_stat_get_tuples_returned(oid) + pg_stat_get_blocks_fetched(oid)) $OURS";
 my $COMMITS = 'SELECT apply_commits FROM quorum.stat_replication';
 
-sub hold_apply
-{
-	my ($value) = @_;
-
-	$follower->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $value; SELECT pg_reload_conf()");
-	$c->wait_until('the setting is loaded', sub { $c->ask($follower, 'SHOW quorum.debug_apply_hold') eq $value });
-}
-
 # Each shape in a schema of its own, so that the statistics of all can arrive together.
 sub run_in
 {
@@ -58,9 +50,9 @@ $_->safe_psql($db, 'SELECT pg_stat_reset()') for $c->nodes;
 
 run_in($_->{in}, $_->{work}->($_->{size})) for grep { !$_->{backlog} } @shapes;
 $c->settle;
-hold_apply('on');
+$c->hold_apply($follower, 'on');
 run_in($_->{in}, $_->{work}->($_->{size})) for grep { $_->{backlog} } @shapes;
-hold_apply('off');
+$c->hold_apply($follower, 'off');
 wait_counted();
 
 # A follower has to look up each row, where a scan at the origin finds a page of them at once.
@@ -94,9 +86,9 @@ sub commits_for_backlog
 	my ($shape, $sql) = @_;
 	my $before = $follower->safe_psql($db, $COMMITS);
 
-	hold_apply('on');
+	$c->hold_apply($follower, 'on');
 	run_in((map { $_->{in} } grep { $_->{name} eq $shape } @shapes), $sql);
-	hold_apply('off');
+	$c->hold_apply($follower, 'off');
 	$c->settle;
 	return $follower->safe_psql($db, $COMMITS) - $before;
 }

@@ -62,10 +62,9 @@ $c->comes_to_be($plain, 'SELECT sum(id) FROM t', '6', 'the subscriber gets the w
 
 # --- one transaction for each entry ---
 
-$n3->safe_psql($db, 'ALTER SYSTEM SET quorum.debug_apply_hold = on; SELECT pg_reload_conf()');
-$c->comes_to_be($n3, 'SHOW quorum.debug_apply_hold', 'on', 'a member stops applying');
+$c->hold_apply($n3, 'on');
 $n1->safe_psql($db, join '', map { "INSERT INTO t VALUES ($_);" } 10 .. 39);
-$n3->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_apply_hold; SELECT pg_reload_conf()');
+$c->hold_apply($n3, 'off');
 $c->settle;
 is(decoded($n3, 'all_changes'), inserted(10 .. 39), 'a backlog arrives transaction by transaction');
 

@@ -199,8 +199,7 @@ $n1->safe_psql($db, q(SELECT quorum.resync_table('shop.t', source => 'n1', targe
 has_gap($n3, $confirmed, 'n1, n2', 'after a repair');
 
 $before = index_now();
-$n3->safe_psql($db, q(ALTER SYSTEM SET quorum.debug_apply_fails = 't'; SELECT pg_reload_conf()));
-$c->comes_to_be($n3, 'SHOW quorum.debug_apply_fails', 't', 'a member cannot apply');
+$c->fail_apply($n3, 't');
 $n1->safe_psql($db, q(UPDATE shop.t SET j = '2'));
 my $stopped = $c->wait_until('it has stopped', sub { $c->ask($n3, 'SELECT max(stopped_index) FROM quorum.members') });
 $n3->safe_psql($db, "SELECT quorum.skip_entry($stopped, 'test'); ALTER SYSTEM RESET quorum.debug_apply_fails; SELECT pg_reload_conf()");

@@ -124,15 +124,6 @@ sub refused
 	return $took;
 }
 
-sub hold
-{
-	my ($on) = @_;
-
-	$c->node(2)->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $on");
-	$c->node(2)->reload;
-	$c->wait_until("apply is held: $on", sub { $c->ask($c->node(2), q(SHOW quorum.debug_apply_hold)) eq $on });
-}
-
 my $session = $c->node(2)->background_psql($db, on_error_stop => 0);
 $session->query('\set VERBOSITY verbose');
 my $again = 0;
@@ -146,10 +137,10 @@ for my $round (1 .. 10)
 }
 cmp_ok($again, '<', 5, "of ten retries $again were refused again");
 # and it is not kept waiting where nothing is applied
-hold('on');
+$c->hold_apply($c->node(2), 'on');
 my $took = refused($session);
 cmp_ok($took, '>=', 0.5, sprintf('what it was refused for is waited for, but not for good: %.2f s', $took));
-hold('off');
+$c->hold_apply($c->node(2), 'off');
 $session->quit;
 $c->settle;
 $c->tables_equal([qw(parent child oncall other)], 'tables equal');

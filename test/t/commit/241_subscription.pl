@@ -235,11 +235,11 @@ for my $case ([ 1, 'note' ], [ 2, 'cart' ])
 }
 
 $c->settle;
-set_on_subscriber('quorum.debug_apply_hold', 'on');
+$c->hold_apply($n2, 'on');
 $n1->safe_psql($db, 'UPDATE shared SET id = id WHERE id = 1');
 $source->safe_psql($db, 'DELETE FROM shared WHERE id = 1');
 is_disabled('a lost conflict disables it, too');
-set_on_subscriber('quorum.debug_apply_hold', 'off');
+$c->hold_apply($n2, 'off');
 $c->settle;
 goes_on('and that transaction is repeated');
 

@@ -160,16 +160,6 @@ sub verdict
 	return $last eq $value ? 'fresh' : "OLD OR WRONG: $last (not $value) $cell->{err}";
 }
 
-sub hold
-{
-	my ($node, $on) = @_;
-
-	$node->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $on");
-	$node->reload;
-	$c->wait_until($node->name . " holds: $on",
-		sub { $c->ask($node, q(SELECT current_setting('quorum.debug_apply_hold'))) eq $on });
-}
-
 # A new value, acknowledged by the leader; its token.
 sub change
 {
@@ -240,7 +230,7 @@ sub bad_in_turn
 	return @bad;
 }
 
-hold($follower, 'on');
+$c->hold_apply($follower, 'on');
 my $token = change();
 for my $level (@levels)
 {
@@ -274,7 +264,7 @@ $c->fails_with($follower, "SET quorum.read_timeout = '20ms'; SET quorum.read_con
   [ 'lo_put', q(SELECT lo_put(77778, 0, '')) ], [ 'lo_unlink', 'SELECT lo_unlink(77778)' ],
   [ 'finish_step', q(SELECT quorum.finish_step('new', 1)) ],
   [ 'a large object that the plan hides', 'SELECT count(lo_get(o)) FROM generate_series(77777, 77777) o WHERE lo_get(o) IS NOT NULL GROUP BY o UNION SELECT 1' ];
-hold($follower, 'off');
+$c->hold_apply($follower, 'off');
 
 # --- let go while they wait: fresh in each cell where that can be ---
 
@@ -288,7 +278,7 @@ for my $level (@levels)
 		# in the transaction's isolation levels most ways differ by nothing
 		my @ways = grep { $iso eq 'READ COMMITTED' || $way{$_} =~ /:iso/ || /simple|table|pl_stable|generic/ } sort keys %way;
 		$c->settle;
-		hold($follower, 'on');
+		$c->hold_apply($follower, 'on');
 		my $token = change();
 		my @cells = map { begin($follower, $_, script($level, $iso, $_, $token, '60s')) } @ways;
 		$c->wait_until('all cells wait or are done', sub {
@@ -298,7 +288,7 @@ for my $level (@levels)
 				WHERE application_name = 'cell' AND state = 'active' AND wait_event_type = 'Extension'));
 			return $waiting >= $open - 1;
 		});
-		hold($follower, 'off');
+		$c->hold_apply($follower, 'off');
 		for my $cell (@cells)
 		{
 			my $got = verdict($cell);
@@ -316,7 +306,7 @@ for my $level (@levels)
 {
 	for my $mode (qw(extended prepared))
 	{
-		hold($follower, 'on');
+		$c->hold_apply($follower, 'on');
 		my $token = change();
 		my $file = $PostgreSQL::Test::Utils::tmp_check . "/script";
 		open my $out, '>', $file or die;
@@ -333,7 +323,7 @@ for my $level (@levels)
 		$c->wait_until('pgbench waits', sub {
 			return $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'bench' AND wait_event_type = 'Extension')) > 0;
 		});
-		hold($follower, 'off');
+		$c->hold_apply($follower, 'off');
 		ok($run->finish, "$level, $mode protocol: fresh") or diag($o, $e);
 	}
 }
@@ -345,7 +335,7 @@ $c->ddl(q(
 	CREATE FUNCTION own_level_stable() RETURNS int LANGUAGE plpgsql STABLE SET quorum.read_consistency = strong AS 'BEGIN RETURN (SELECT v FROM r WHERE id = 1); END';
 	CREATE ROLE strict LOGIN SUPERUSER; ALTER ROLE strict SET quorum.read_consistency = strong;
 ));
-hold($follower, 'on');
+$c->hold_apply($follower, 'on');
 change();
 my @cells = map { begin($follower, $_, "\\set VERBOSITY verbose\n$_;\n") }
   ('SELECT own_level()', 'SELECT own_level_stable() FROM r WHERE id = 2');
@@ -353,7 +343,7 @@ push @cells, begin($follower, 'strict', "\\c - strict\nSELECT v FROM r WHERE id 
 $c->wait_until('the three wait', sub {
 	return $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity
 		WHERE wait_event_type = 'Extension' AND state = 'active' AND backend_type = 'client backend')) == 3; });
-hold($follower, 'off');
+$c->hold_apply($follower, 'off');
 is(verdict($cells[0]), 'fresh', 'a function with a level of its own');
 is(verdict($cells[1]), '40001', 'a stable one that is called with an older snapshot');
 is(verdict($cells[2]), 'fresh', 'a role with a level');
@@ -399,7 +389,7 @@ sub answer_of { $_[0]{handle}->finish; return $_[0]{out} . $_[0]{err} =~ s/.*ERR
 
 my $gate = $c->session($follower);
 $gate->query('SET quorum.cluster_advisory_locks = off; SELECT pg_advisory_lock(1)');
-hold($follower, 'on');
+$c->hold_apply($follower, 'on');
 $leader->safe_psql($db, 'ALTER TABLE parted ATTACH PARTITION part FOR VALUES FROM (10) TO (20); ALTER TABLE heir INHERIT parent');
 change();
 my @stable = map { begin($follower, $_, "SELECT calls('$_');\n") } qw(two_reads in_loop);
@@ -410,7 +400,7 @@ my @planned = map { begin($follower, $_->[0], "\\set VERBOSITY verbose\n$_->[1]\
   [ 'a new partition of a kept plan', 'PREPARE p AS TABLE parted; EXECUTE p; SET quorum.read_consistency = strong; EXECUTE p;' ],
   [ 'in a block', 'SET quorum.read_consistency = strong; BEGIN; TABLE parted;' ];
 until_cells_wait(@stable + 1 + @planned, 'Extension');
-hold($follower, 'off');
+$c->hold_apply($follower, 'off');
 like(answer_of(pop @planned), qr/^(?:10\n|40001)$/, 'a block does not miss a new partition');
 is(answer_of($_), "10\n", "a strong read has the rows of $_->{name}") for @planned;
 is(answer_of($catcher), "0\n", 'an exception block leaves the snapshot that it has replaced to its caller');
@@ -449,7 +439,7 @@ my @changes = (
 my @sessions = map { my $session = strong_session(); $session->must($_->[1]); $session } @changes;
 my $fetcher = strong_session();
 $fetcher->must('BEGIN; DECLARE c CURSOR FOR SELECT pl_stable() FROM r');
-hold($follower, 'on');
+$c->hold_apply($follower, 'on');
 $leader->safe_psql($db, q(BEGIN; ALTER SCHEMA live RENAME TO former; ALTER SCHEMA staged RENAME TO live; CREATE TABLE front.hidden AS SELECT 'new' AS v;
 	CREATE OR REPLACE FUNCTION inlined() RETURNS text LANGUAGE sql RETURN 'new'; REVOKE staff FROM ann;
 	ALTER TYPE side RENAME VALUE 'live' TO 'former'; ALTER TYPE side RENAME VALUE 'staged' TO 'live';
@@ -457,7 +447,7 @@ $leader->safe_psql($db, q(BEGIN; ALTER SCHEMA live RENAME TO former; ALTER SCHEM
 change();
 $sessions[$_]->post($changes[$_][2]) for 0 .. $#changes;
 until_cells_wait(scalar @changes, 'Extension');
-hold($follower, 'off');
+$c->hold_apply($follower, 'off');
 like(join('', @{ $sessions[$_]->result(60) }{qw(rows state)}), qr/^(?:$changes[$_][3])$/, "a strong read and $changes[$_][0]") for 0 .. $#changes;
 is(join('', @{ $fetcher->run('FETCH c') }{qw(rows error)}), $value - 1, "a cursor's stable function has reached the level with the cursor");
 $_->must('ROLLBACK') for @sessions, $fetcher;
@@ -478,17 +468,17 @@ my @calls = (
 	[ 'an expression in DO', '', q(DO 'DECLARE x text := rate(); BEGIN PERFORM set_config(''my.v'', x, false) FROM r; END'; SHOW my.v), 'new' ],
 	[ 'a procedure after BEGIN has waited', '', q(BEGIN ISOLATION LEVEL REPEATABLE READ; CALL replaced(''); COMMIT), 'new' ]);
 @sessions = map { my $session = strong_session(); $session->must($_->[1]); $session } @calls;
-hold($follower, 'on');
+$c->hold_apply($follower, 'on');
 $leader->safe_psql($db, q(BEGIN; CREATE OR REPLACE FUNCTION rate() RETURNS text LANGUAGE sql RETURN 'new'; REVOKE ALL ON PROCEDURE revoked FROM PUBLIC;
 	CREATE OR REPLACE PROCEDURE replaced(INOUT x text) LANGUAGE plpgsql AS 'BEGIN PERFORM FROM r; x := ''new''; END'; COMMIT));
 $sessions[$_]->post($calls[$_][2]) for 0 .. $#calls;
 until_cells_wait(scalar @calls, 'Extension');
-hold($follower, 'off');
+$c->hold_apply($follower, 'off');
 is(join('', @{ $sessions[$_]->result(60) }{qw(rows state)}), $calls[$_][3], "a strong read and $calls[$_][0]") for 0 .. $#calls;
 
 # --- a reader that waits and has what a schema change needs gives way ---
 
-hold($follower, 'on');
+$c->hold_apply($follower, 'on');
 my $reader = begin($follower, 'reader',
 	"\\set VERBOSITY verbose\nSET quorum.read_consistency = strong; BEGIN; SELECT pg_sleep(0); SELECT v FROM r WHERE id = 1; COMMIT;\n");
 $leader->safe_psql($db, 'ALTER TABLE r ADD COLUMN more int');
@@ -496,7 +486,7 @@ my $second = begin($follower, 'second',
 	"\\set VERBOSITY verbose\nSET quorum.read_consistency = eventual; BEGIN; SELECT count(*) FROM r; SET quorum.read_consistency = strong; SELECT v AS second FROM r WHERE id = 1; COMMIT;\n");
 $c->wait_until('the second waits', sub {
 	return $c->ask($follower, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'cell' AND query ~ 'second' AND wait_event_type = 'Extension')) >= 1; });
-hold($follower, 'off');
+$c->hold_apply($follower, 'off');
 is(verdict($second), '40001', 'a reader that holds a lock that the applier needs is aborted');
 like($second->{err}, qr/in favour of/, 'and told why');
 verdict($reader);

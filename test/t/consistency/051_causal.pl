@@ -30,16 +30,6 @@ sub token_of
 	return $out =~ /^token (.*)\z/m ? $1 : undef;
 }
 
-sub hold
-{
-	my ($node, $on) = @_;
-
-	$node->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $on");
-	$node->reload;
-	$c->wait_until($node->name . " holds: $on",
-		sub { $c->ask($node, q(SELECT current_setting('quorum.debug_apply_hold'))) eq $on });
-}
-
 # --- the token ---
 
 my $token = token_of($leader, 'UPDATE t SET v = 1 WHERE id = 1');
@@ -109,7 +99,7 @@ is_deeply([ split /\n/, $o ], \@want, 'the protocol reports it when it moves') o
 
 # --- carried to another member ---
 
-hold($follower, 'on');
+$c->hold_apply($follower, 'on');
 $token = token_of($leader, 'UPDATE t SET v = 100 WHERE id = 2');
 for my $level (qw(causal read_your_writes))
 {
@@ -123,12 +113,12 @@ is($follower->safe_psql($db, "SET quorum.read_timeout = '50ms'; SET quorum.read_
 is($follower->safe_psql($db, "SET quorum.read_consistency = read_your_writes; SELECT v FROM t WHERE id = 2"), '0',
 	'read_your_writes waits for others only for a moment');
 is($follower->safe_psql($db, "SELECT quorum.wait_for('$token', '50ms')"), 'f', 'wait_for tells that it is not there');
-hold($follower, 'off');
+$c->hold_apply($follower, 'off');
 is($follower->safe_psql($db, "SELECT quorum.wait_for('$token', '30s')"), 't', 'and that it is');
 is($follower->safe_psql($db, "SET quorum.causal_token = '$token'; SET quorum.read_consistency = causal; SELECT v FROM t WHERE id = 2"), '100', 'causal has it');
 
 # writes of one's own, wherever they were made; in transactions of all levels
-hold($follower, 'on');
+$c->hold_apply($follower, 'on');
 my $mine = $third->background_psql($db);
 $mine->query("SET quorum.read_consistency = read_your_writes");
 for my $i (1 .. 20)
@@ -139,10 +129,10 @@ for my $i (1 .. 20)
 $mine->query_safe('BEGIN ISOLATION LEVEL REPEATABLE READ');
 is($mine->query_safe('SELECT v FROM t WHERE id = 3'), '20', 'and in REPEATABLE READ');
 $mine->query_safe('COMMIT');
-hold($follower, 'off');
+$c->hold_apply($follower, 'off');
 
 # what a causal reader has seen travels on: three sessions on three members
-hold($third, 'on');
+$c->hold_apply($third, 'on');
 $token = token_of($leader, 'UPDATE t SET v = 7 WHERE id = 4');
 my $seen = token_of($follower, "SET quorum.read_consistency = causal; SET quorum.causal_token = '$token'; SELECT v FROM t WHERE id = 4");
 $c->settle($leader, $follower);
@@ -152,7 +142,7 @@ for my $t ($seen, $unasked)
 	$c->fails_with($third, "SET quorum.read_timeout = '50ms'; SET quorum.read_consistency = causal; SET quorum.causal_token = '$t'; SELECT v FROM t WHERE id = 4;",
 		'55000', undef, 'what was read is not forgotten on the way');
 }
-hold($third, 'off');
+$c->hold_apply($third, 'off');
 is($third->safe_psql($db, "SET quorum.read_consistency = causal; SET quorum.causal_token = '$seen'; SELECT v FROM t WHERE id = 4"), '7', 'and is there');
 
 # monotonic: an older one, none, ROLLBACK and RESET change nothing
@@ -187,13 +177,13 @@ sub covers
 		'55000', undef, "the token covers $what");
 }
 
-hold($third, 'on');
+$c->hold_apply($third, 'on');
 $leader->safe_psql($db, q(BEGIN; UPDATE t SET v = 1 WHERE id = 8; PREPARE TRANSACTION 'p'));
 covers(token_of($leader, q(COMMIT PREPARED 'p')), 'COMMIT PREPARED');
 covers(token_of($leader, 'SET quorum.read_consistency = causal; SELECT stable() FROM pg_settings LIMIT 1'), 'a stable function of a query that does not wait');
-hold($third, 'off');
+$c->hold_apply($third, 'off');
 $c->settle;
-hold($third, 'on');
+$c->hold_apply($third, 'on');
 $session->query('BEGIN; UPDATE t SET v = 2 WHERE id = 8');
 my $locker = $c->session($leader);
 $locker->query_until(qr/begun/, "SET quorum.read_consistency = causal;\n\\echo begun\nSELECT v FROM t WHERE id = 8 FOR UPDATE \\gset\n");
@@ -201,7 +191,7 @@ $c->wait_until('it waits for the row', sub { $c->ask($leader, 'SELECT count(*) F
 $session->query('COMMIT');
 covers($locker->query('SHOW quorum.causal_token'), 'the version of a row that FOR UPDATE has waited for');
 $locker->quit;
-hold($third, 'off');
+$c->hold_apply($third, 'off');
 
 # --- not to be made up ---
 

@@ -31,14 +31,6 @@ $c->ddl(q(CREATE TABLE r (id int PRIMARY KEY, v int); INSERT INTO r VALUES (1, 1
 	CREATE FUNCTION say_object() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE NOTICE 'saw %', encode(lo_get(77777), 'escape'); RETURN NEW; END $$));
 $c->ddl(q(SELECT lo_from_bytea(77777, '100')));
 
-sub hold
-{
-	my ($on) = @_;
-
-	$follower->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $on; SELECT pg_reload_conf()");
-	$c->wait_until("the hold is $on", sub { $c->ask($follower, 'SHOW quorum.debug_apply_hold') eq $on });
-}
-
 sub change
 {
 	$value++;
@@ -78,13 +70,13 @@ sub lagging
 		$session->post($sql);
 		$c->wait_held_at($follower, 'between');
 	}
-	hold('on');
+	$c->hold_apply($follower, 'on');
 	change();
 	$pauses ? $c->release_at($follower, 'between') : $session->post($sql);
 	$c->wait_until('the statement waits or has ended', sub {
 		$c->ask($follower, "SELECT query <> 'SELECT pg_backend_pid()' AND (state <> 'active' OR wait_event_type = 'Extension')
 			FROM pg_stat_activity WHERE pid = $pid") eq 't' });
-	hold('off');
+	$c->hold_apply($follower, 'off');
 	return outcome($session);
 }
 

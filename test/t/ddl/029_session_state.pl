@@ -128,18 +128,10 @@ replicates('a bulk load', 'ALTER TABLE own SET UNLOGGED; INSERT INTO own DEFAULT
 
 # --- keys do not depend on settings, and stand for locks that were taken in passing ---
 
-sub hold_apply
-{
-	my ($hold) = @_;
-
-	$n2->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $hold; SELECT pg_reload_conf()");
-	$c->wait_until('reloaded', sub { $c->ask($n2, 'SHOW quorum.debug_apply_hold') eq $hold });
-}
-
 replicates('unique keys', q(CREATE TABLE named (rel regclass PRIMARY KEY); CREATE TABLE dated (id int PRIMARY KEY, v int, at timestamptz);
 	CREATE UNIQUE INDEX ON dated (v) WHERE at > '2020-01-01 00:00+00';
 	CREATE TYPE mood AS ENUM ('sad'); CREATE TABLE moods (m mood[]); CREATE SEQUENCE drawn));
-hold_apply('on');
+$c->hold_apply($n2, 'on');
 $n1->safe_psql($db, q(SET timezone = 'UTC'; SET quorum.apply_ahead_size = -1; INSERT INTO named VALUES ('t'); INSERT INTO dated VALUES (1, 1, now());
 	SELECT nextval('drawn')));
 like(($c->try_sql($n2, "SET quorum.replay = off; SET quorum.read_timeout = '10ms'; SET quorum.commit_timeout = '20s'; SET quorum.apply_ahead_size = -1; $_"))[0], qr/40001|23505/, "conflicts: $_")
@@ -148,7 +140,7 @@ like(($c->try_sql($n2, "SET quorum.replay = off; SET quorum.read_timeout = '10ms
   q(BEGIN; REINDEX TABLE named; INSERT INTO t VALUES (20, 20); COMMIT), 'DROP SEQUENCE drawn';
 $n1->safe_psql($db, q(ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'));
 like(($c->try_sql($n2, q(SET quorum.replay = off; INSERT INTO moods VALUES ('{sad}'))))[0], qr/40001|22P02/, 'a row with a label that was renamed elsewhere');
-hold_apply('off');
+$c->hold_apply($n2, 'off');
 $c->settle;
 
 # --- locks ---

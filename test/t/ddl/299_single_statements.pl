@@ -26,13 +26,6 @@ $client->run('ALTER TABLE t DROP c');
 
 # ---------- on a member that lags ----------
 
-sub hold_applying
-{
-	$origin->safe_psql('postgres', "ALTER SYSTEM SET quorum.debug_apply_hold = $_[0]");
-	$origin->reload;
-	$c->comes_to_be($origin, 'SHOW quorum.debug_apply_hold', $_[0], "apply hold is $_[0]");
-}
-
 sub is_waiting { return $c->ask($origin, 'SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $_[0]->pid) =~ /Extension|Lock/; }
 
 sub replays { return $origin->safe_psql('postgres', 'SELECT attempts FROM quorum.stat_replay'); }
@@ -43,11 +36,11 @@ sub after_unseen
 	my ($unseen, @messages) = @_;
 
 	$c->settle;
-	hold_applying('on');
+	$c->hold_apply($origin, 'on');
 	$remote->run("BEGIN; $unseen; COMMIT") =~ /COMMIT ready:I$/ or die $remote->{error};
 	$client->post(@messages);
 	$c->wait_until('the statement waits', sub { is_waiting($client) });
-	hold_applying('off');
+	$c->hold_apply($origin, 'off');
 	return $client->replies;
 }
 

@@ -60,9 +60,7 @@ foreach my $round (1 .. 2)
 
 # A replay that takes long.
 $c->ddl('CREATE UNLOGGED TABLE mine (id int)');
-$three->append_conf('postgresql.conf', 'quorum.debug_apply_hold = on');
-$three->reload;
-$c->comes_to_be($three, 'SHOW quorum.debug_apply_hold', 'on', 'n3 applies nothing');
+$c->hold_apply($three, 'on');
 $one->safe_psql($db, 'INSERT INTO t DEFAULT VALUES; DELETE FROM t WHERE id = lastval()');
 my $end = $c->state_of($one)->{commit};
 
@@ -77,8 +75,7 @@ like($c->error_of($reader, $_), qr/55000: this member has not replayed its log/,
   for 'SELECT count(*) FROM t', 'SELECT rows_of_t()', 'COPY t TO STDOUT';
 is($c->error_of($reader, 'TABLE mine; TABLE quorum.health'), '', 'other tables and our views are read at once');
 $reader->quit;
-$three->append_conf('postgresql.conf', 'quorum.debug_apply_hold = off');
-$three->reload;
+$c->hold_apply($three, 'off');
 is($three->safe_psql($db, 'SET quorum.read_timeout = 0; SELECT count(*) FROM t'), 20, 'a read waits for its end');
 
 # ---------- without a majority ----------

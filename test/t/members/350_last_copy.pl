@@ -39,15 +39,6 @@ sub lose_source_at
 	$c->kill9($source);
 }
 
-sub hold_apply
-{
-	my ($value) = @_;
-
-	$late->append_conf('postgresql.conf', "quorum.debug_apply_hold = $value");
-	$late->reload;
-	$c->wait_until('the setting is read', sub { $c->ask($late, 'SHOW quorum.debug_apply_hold') eq $value });
-}
-
 sub takes_writes
 {
 	my ($what) = @_;
@@ -178,7 +169,7 @@ $c->ddl(q(SELECT quorum.alter_member('n2', kind => 'read_only')));
 $c->hold_at($late, 'catch-up-saving');
 $c->leave_behind($late, sub { $source->safe_psql($db, 'DROP TABLE item') }, sub {
 	$c->settle;
-	hold_apply('on');
+	$c->hold_apply($late, 'on');
 	$source->safe_psql($db, 'BEGIN; UPDATE item SET more = more + 1; COMMIT;' x 20);
 	$c->wait_until('it knows of those commits', sub { $c->ask($late, 'SELECT commit_index >= applied_index + 20 FROM quorum.status') eq 't' });
 	$links->where('refuse', sub { grep { $_ == $late } @_ });
@@ -193,7 +184,7 @@ $c->wait_until('forcing it fails', sub { ($c->try_sql($late, 'SELECT quorum.forc
 chmod 0600, $late->data_dir . '/pg_quorum/log/meta';
 ok(-e $late->data_dir . '/pg_quorum/tablesync', 'a failed force_new_cluster() leaves the mark of the table sync');
 $c->comes_to_be($late, 'SELECT quorum.force_new_cluster() IS NOT NULL', 't', 'it can be forced to go on with its old rows');
-hold_apply('off');
+$c->hold_apply($late, 'off');
 takes_writes('alone');
 is($c->ask($late, 'SELECT max(more), bool_and(applied_index <= last_index) FROM item, quorum.status'), '8|t', 'and without what it had not applied');
 $links->stop;

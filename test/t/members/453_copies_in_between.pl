@@ -133,18 +133,15 @@ $without_log->stop('immediate');
 
 # --- a snapshot whose tables lack an acknowledged commit ---
 
-$n2->append_conf('postgresql.conf', 'quorum.debug_apply_hold = on');
-$n2->reload;
-$c->wait_until('the setting is read', sub { $c->ask($n2, 'SHOW quorum.debug_apply_hold') eq 'on' });
+$c->hold_apply($n2, 'on');
 $n1->safe_psql($db, 'INSERT INTO t VALUES (3, 0)');
 $_->stop('immediate') for $n2, $n1;
-$n2->append_conf('postgresql.conf', "quorum.debug_apply_hold = off\nquorum.debug_apply_fails = 't'");
+$n2->append_conf('postgresql.auto.conf', "quorum.debug_apply_hold = off\nquorum.debug_apply_fails = 't'");
 system_or_bail('pg_quorum', 'mark-copy', $n2->data_dir);
 $n2->start;
 $n2->safe_psql($db, $FORCE);
 $c->fails_with($n2, 'SELECT quorum.leave_cluster()', '25006', qr/cannot apply entry/, 'the last member does not wait to leave while it cannot apply that');
-$n2->append_conf('postgresql.conf', "quorum.debug_apply_fails = ''");
-$n2->reload;
+$c->fail_apply($n2, '');
 $c->comes_to_be($n2, 'SELECT count(*) FROM t WHERE id = 3', 1, 'a marked snapshot has it from its log');
 
 done_testing();

@@ -115,35 +115,27 @@ for my $node ($n2, $n3)
 	is($client->run("COMMIT PREPARED 'a'"), 'error:42704 ready:I', 'the first decision counts on ' . $node->name);
 }
 
-sub hold_apply
-{
-	my ($value) = @_;
-
-	$n2->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $value; SELECT pg_reload_conf()");
-	$c->wait_until('the setting is read', sub { $c->ask($n2, 'SHOW quorum.debug_apply_hold') eq $value });
-}
-
 # The rival's entry is in the log, but this member has not seen it.
 prepare('a');
 $c->settle;
-hold_apply('on');
+$c->hold_apply($n2, 'on');
 $n3->safe_psql($db, "ROLLBACK PREPARED 'a'");
 $client->post(simple("COMMIT PREPARED 'a'"));
 $c->wait_until('it waits', sub { $c->ask($n2, 'SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $client->pid) eq 'Extension' });
-hold_apply('off');
+$c->hold_apply($n2, 'off');
 is($client->replies, 'error:42704 ready:I', 'a decision that comes second is refused');
 
 # A DDL lock lies between the two entries.
 prepare('a');
 $c->settle;
-hold_apply('on');
+$c->hold_apply($n2, 'on');
 my $changer = WireClient->new($n3);
 my $before = $c->state_of($n3)->{commit};
 $changer->post(simple('ALTER TABLE account ADD note text'));
 $c->wait_until('the DDL lock is in the log', sub { $c->state_of($n3)->{commit} > $before });
 $client->post(simple("COMMIT PREPARED 'a'"));
 $c->wait_until('the decision is in the log', sub { $c->state_of($n3)->{commit} > $before + 1 });
-hold_apply('off');
+$c->hold_apply($n2, 'off');
 is($client->replies, 'COMMIT_PREPARED ready:I', 'a decision follows an earlier DDL lock');
 is($changer->replies, 'ALTER_TABLE ready:I', '... whose statement follows');
 is_committed('... and all members have it');
@@ -209,8 +201,7 @@ is_committed('a superuser can');
 
 # --- a member gets both entries in one batch ---
 
-$n3->safe_psql($db, 'ALTER SYSTEM SET quorum.debug_apply_hold = on; SELECT pg_reload_conf()');
-$c->comes_to_be($n3, 'SHOW quorum.debug_apply_hold', 'on', 'n3 applies nothing');
+$c->hold_apply($n3, 'on');
 for my $how (qw(COMMIT ROLLBACK COMMIT))
 {
 	prepare('a');
@@ -218,7 +209,7 @@ for my $how (qw(COMMIT ROLLBACK COMMIT))
 }
 prepare('a');
 $commits += 2;
-$n3->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_apply_hold; SELECT pg_reload_conf()');
+$c->hold_apply($n3, 'off');
 is($c->ask($n3, $listed), "a:$me", 'of a name that a batch uses four times, the undecided one stays');
 $n3->safe_psql($db, "COMMIT PREPARED 'a'");
 is_committed('... and the decided ones count');

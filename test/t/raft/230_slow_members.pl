@@ -100,7 +100,7 @@ ok(QuorumCluster::poll(sub {
 cmp_ok($largest, '<', 150, 'and the backlog stays there');
 
 # A pause is no part of the transaction.
-set('quorum.debug_apply_hold', 'on', $n2, $n3);
+$c->hold_apply($_, 'on') for $n2, $n3;
 $c->wait_until('writers pause', sub { $c->ask($n1, $pausing) eq 't' });
 my ($out, $err) = ('', '');
 my $bulk = IPC::Run::start([ 'psql', '-XAt', '-d', $n1->connstr($db) . ' application_name=bulk', '-c',
@@ -116,7 +116,7 @@ $c->wait_until('the procedure pauses', sub {
 	$c->ask($n1, q(SELECT pg_cancel_backend(pid) FROM quorum.waits WHERE application_name = 'bulk' AND wait_event = 'QuorumFlowControl')) });
 $bulk->finish;
 like($err, qr/canceling statement/, 'but it stops a procedure');
-set('quorum.debug_apply_hold', 'off', $n2, $n3);
+$c->hold_apply($_, 'off') for $n2, $n3;
 
 set('quorum.flow_control_lag', '0', $n1);
 $c->comes_to_be($n1, $pausing, 'f', 'the setting turns flow control off');
@@ -130,7 +130,7 @@ set('quorum.flow_control_lag', '1s', $n1);
 
 # --- a majority that stands still, as during one long entry ---
 
-set('quorum.debug_apply_hold', 'on', $n2, $n3);
+$c->hold_apply($_, 'on') for $n2, $n3;
 my $before = paused_seconds();
 $n1->safe_psql($db, 'INSERT INTO quick VALUES (0)');
 $c->wait_until('the others have stood for a while', sub { is_behind($n2) && is_behind($n3) });
@@ -140,7 +140,7 @@ $before = paused_seconds();
 commit_many(1, q(INSERT INTO t (body) VALUES (repeat('x', 500000))));
 cmp_ok(paused_seconds() - $before, '>', 0.1, 'large ones are slowed');
 is(ready($n1), "ready\n200", 'the most advanced member stays in service');
-set('quorum.debug_apply_hold', 'off', $n2, $n3);
+$c->hold_apply($_, 'off') for $n2, $n3;
 $c->settle;
 
 # --- a slow minority ---

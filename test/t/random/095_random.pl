@@ -181,13 +181,12 @@ sub round
 sub backlog
 {
 	my $sql = RandomSql->new;
-	my $hold = sub { $c->node(3)->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $_[0]; SELECT pg_reload_conf()") };
 
 	$sql->learn(join "\n", @{ ($diff->ask_all("SET search_path = public;\n$RandomSql::CATALOG;\nSET search_path = '';"))[0] });
 	my $step = [ [ 1, join '', map { $sql->dml . ";\nINSERT INTO filler VALUES ($_);\n" } 1 .. 40 ] ];
-	$hold->('on');
+	$c->hold_apply($c->node(3), 'on');
 	my @outputs = perform($step);
-	$hold->('off');
+	$c->hold_apply($c->node(3), 'off');
 	my ($kind, @lines) = trouble('', @outputs) or return 1;
 	diag(join "\n", $kind, (map { substr $_, 0, 400 } @lines), text_of($step));
 	return 0;

@@ -43,25 +43,17 @@ sub rows { $c->settle; return $c->ask($there, 'SELECT string_agg(v::text, $$ $$ 
 sub start { $client->run('RESET ALL'); $client->run("SET $_") for @_; $client->run('UPDATE t SET v = 0'); $c->settle; }
 sub win { $winner->run('UPDATE t SET v = v + ' . ($_[0] // 100) . ' WHERE id = 1') eq 'UPDATE_1 ready:I' or die; }
 
-sub hold_apply
-{
-	my ($value) = @_;
-
-	$keeper->run($_) for "ALTER SYSTEM SET quorum.debug_apply_hold = $value", 'SELECT pg_reload_conf()';
-	$c->wait_until('the setting is read', sub { $c->ask($here, 'SHOW quorum.debug_apply_hold') eq $value });
-}
-
 # The messages reach a member that has not applied the winner: certification refuses them.
 sub refused
 {
 	my ($messages, $amount) = @_;
 	my $before = losses();
 
-	hold_apply('on');
+	$c->hold_apply($here, 'on');
 	win($amount);
 	$client->post($messages);
 	$c->wait_until('it has lost', sub { losses() > $before });
-	hold_apply('off');
+	$c->hold_apply($here, 'off');
 	return $client->replies;
 }
 
@@ -225,21 +217,21 @@ is($client->replies, '1 2 T error:40001 ready:I', 'nor must the names of the col
 start('quorum.replay = off');
 is(refused(simple($SHOW)), 'T [1] error:40001 ready:I', 'off');
 start('quorum.max_replays = 1');
-hold_apply('on');
+$c->hold_apply($here, 'on');
 win();
 is($client->run($SHOW), 'T [1] error:40001 ready:I', 'quorum.max_replays');
 like($client->{error}, qr/refused as well: 1\./, 'the error has the number');
-hold_apply('off');
+$c->hold_apply($here, 'off');
 start("quorum.max_replay_size = '64kB'");
 is(refused(simple("$ADD -- " . 'x' x 70_000)), 'error:40001 ready:I', 'quorum.max_replay_size');
 start();
 is(canceled(simple($SLOW), undef, sub { wait_at_gate(); $client->cancel; $client->replies }), 'error:57014 ready:I',
 	'a replay can be canceled');
 start("statement_timeout = '1s'");
-hold_apply('on');
+$c->hold_apply($here, 'on');
 win();
 is($client->run($ADD), 'error:57014 ready:I', 'statement_timeout covers all attempts');
-hold_apply('off');
+$c->hold_apply($here, 'off');
 start();
 like(refused(simple("SELECT pg_sleep(5); COMMIT; SET statement_timeout = '5s'; $ADD")), qr/SET UPDATE_1 ready:I$/, 'but not the earlier statements of a query string');
 is(refused(simple("$ADD; COMMIT; BEGIN; SET LOCAL idle_in_transaction_session_timeout = '10ms'")) =~ s/.* BEGIN //r . ' ' . $client->replies('E'),
@@ -556,10 +548,10 @@ sub peak_kb { return (PostgreSQL::Test::Utils::slurp_file('/proc/' . $client->pi
 # No list is long: a server that is built for Valgrind copies a list for each element that it adds.
 my $UPSERT = 'INSERT INTO t SELECT id FROM (VALUES ' . join(',', map { "($_" . ',1' x 299 . ')' } 1 .. 300) . ') s (id) WHERE id = 1 ON CONFLICT (id) DO UPDATE SET v = 1';
 start();
-hold_apply('on');
+$c->hold_apply($here, 'on');
 win();
 my @peaks = map { $client->run("SET quorum.max_replays = $_"); $client->run($UPSERT); peak_kb() } 1, 5;
-hold_apply('off');
+$c->hold_apply($here, 'off');
 like($client->{error}, qr/refused as well: 5\./, 'a long statement keeps losing');
 cmp_ok($peaks[1] - $peaks[0], '<', 10_000, "and further attempts take no further memory (kB: @peaks)");
 

@@ -232,18 +232,11 @@ path('apply ahead', qr/pg_quorum apply ahead/, sub {
 });
 
 path('parallel apply', qr/parallel apply worker/, sub {
-	my $hold = sub {
-		my ($value) = @_;
-
-		$n3->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $value; SELECT pg_reload_conf()");
-		$c->wait_until('the setting is loaded', sub { $c->ask($n3, 'SHOW quorum.debug_apply_hold') eq $value });
-	};
-
 	$c->wait_until('a parallel worker has committed', sub {
-		$hold->('on');
+		$c->hold_apply($n3, 'on');
 		as_mallory($n1, join ';', map { "UPDATE lair.t SET v = v + 1,
 			filler = (SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 600)) WHERE id = $_" } 1 .. 24);
-		$hold->('off');
+		$c->hold_apply($n3, 'off');
 		$c->settle;
 		return $n3->safe_psql($db, 'SELECT applied_in_parallel > 0 FROM quorum.stat_replication') eq 't';
 	});

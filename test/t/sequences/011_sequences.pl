@@ -114,25 +114,16 @@ is(($c->try_sql($two, join '', map { qq(CREATE SEQUENCE z$_;
 	'', 'a session does not conflict with its own claim of the next block');
 
 # A statement that only locks a sequence keeps a claim from being applied, so it must conflict with it.
-sub hold_apply
-{
-	my ($value) = @_;
-
-	$one->safe_psql($db, "ALTER SYSTEM SET quorum.debug_apply_hold = $value");
-	$one->reload;
-	$c->wait_until('it is set', sub { $c->ask($one, 'SHOW quorum.debug_apply_hold') eq $value });
-}
-
 $c->ddl('CREATE SEQUENCE locked');
 for my $change ('OWNED BY NONE', 'RENAME TO unlocked')
 {
 	my $altering = $c->session($one);
 
 	$altering->query("BEGIN; ALTER SEQUENCE locked $change");
-	hold_apply('on');
+	$c->hold_apply($one, 'on');
 	value_of($two, q(SELECT setval('locked', 7)));
 	is($c->state_of_error($altering, 'COMMIT'), '40001', "$change conflicts with setval() on another member");
-	hold_apply('off');
+	$c->hold_apply($one, 'off');
 	$altering->quit;
 	$c->settle;
 }

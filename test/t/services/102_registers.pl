@@ -16,10 +16,9 @@ my ($one, $two, $three) = $c->nodes;
 sub get { return $_[0]->safe_psql($db, "SELECT value, version FROM quorum.register_get('$_[1]')") }
 
 # an acceptor that has not applied the first set of voters yet
-$three->safe_psql($db, 'ALTER SYSTEM SET quorum.debug_apply_hold = on; SELECT pg_reload_conf()');
-$c->wait_until('the setting is loaded', sub { $c->ask($three, 'SHOW quorum.debug_apply_hold') eq 'on' });
+$c->hold_apply($three, 'on');
 is($one->safe_psql($db, q(SELECT max(quorum.register_set('first', '1')) FROM generate_series(1, 20))), 20, 'one acceptor lags');
-$three->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_apply_hold; SELECT pg_reload_conf()');
+$c->hold_apply($three, 'off');
 $c->settle;
 
 is(get($one, 'a'), '|0', 'never set');

@@ -177,8 +177,7 @@ my @dumped = $c->digests($n1, @tables);
 $n3->stop;
 $c->wait_for_leader;
 run_sql($n1, 'SELECT quorum.transfer_leadership($$n1$$)');
-run_sql($n2, 'ALTER SYSTEM SET quorum.debug_apply_hold = on; SELECT pg_reload_conf()');
-$c->comes_to_be($n2, 'SHOW quorum.debug_apply_hold', 'on', 'n2 stops applying');
+$c->hold_apply($n2, 'on');
 run_sql($n1, 'TRUNCATE again RESTART IDENTITY; TRUNCATE part_high');
 store($n1, 'c');
 run_sql($n1, qq(
