@@ -243,6 +243,30 @@ sub set_clocks
 	return sub { $c->no_fault($node, 'clock') };
 }
 
+# The member has a prepared transaction, and comes back in the middle of a round of its apply worker.
+sub cut_off_in_round
+{
+	my ($self, $node) = @_;
+	my $c = $self->{cluster};
+	my $offset = -s $node->logfile;
+
+	$c->ask($node, q(BEGIN; INSERT INTO fault_prepared VALUES (0); PREPARE TRANSACTION 'away'));
+	my $mend = $self->cut_off('refuse', $node);
+	$c->hold_at($node, 'apply-before-sync');
+	return sub {
+		$mend->();
+		QuorumCluster::poll(sub { $node->log_contains(qr/needs a table sync/, $offset) }, 3);    # it may need none
+		$c->release_at($node, 'apply-before-sync');
+		$c->wait_until('it has caught up, and the transaction has ended', sub {
+			$c->ask(pick($self->data_nodes), q(ROLLBACK PREPARED 'away'));
+			return $c->ask($node, q(SET quorum.read_consistency = strong;
+				SELECT count(*) FROM (SELECT FROM fault_prepared WHERE run = 0 UNION ALL SELECT FROM pg_prepared_xacts WHERE gid = 'away') s)) eq '0';
+		});
+		ok(!$node->log_contains(qr/table sync failed: .*\n.*while deleting tuple .*"_prepared"/, $offset),
+			'no table sync waits for a prepared transaction');
+	};
+}
+
 # While a member is away the log moves on further than it is kept: it gets a table sync.
 sub leave_behind
 {
@@ -250,7 +274,10 @@ sub leave_behind
 	my $c = $self->{cluster};
 	my $victim = pick($c->nodes);
 	my $near = pick(grep { $_ != $victim } $self->data_nodes);
-	my $undo = rand() < 0.5 ? $self->kill_some($victim) : $self->cut_off('refuse', $victim);
+	my @ways = (sub { $self->kill_some($victim) }, sub { $self->cut_off('refuse', $victim) });
+
+	push @ways, sub { $self->cut_off_in_round($victim) } if grep { $_ == $victim } $self->data_nodes;
+	my $undo = pick(@ways)->();
 
 	for (1 .. 26)
 	{
