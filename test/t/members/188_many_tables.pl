@@ -2,6 +2,8 @@
 #
 #	MANY_TABLES		so many, with the default lock tables (make check-many-tables);
 #					else a few hundred, with lock tables that are nearly full
+#
+# Set-up: quorum.schema_check_interval, since a nearly full lock table has room for one reader of all catalogs.
 use strict;
 use warnings;
 
@@ -12,7 +14,7 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $tables = $ENV{MANY_TABLES} || 300;
-my $c = QuorumCluster->new(nodes => 1, wait_points => 1)->found;
+my $c = QuorumCluster->new(nodes => 1, wait_points => 1, conf => $ENV{MANY_TABLES} ? '' : "quorum.schema_check_interval = 0\n")->found;
 my $source = $c->node(1);
 
 # Each with a sequence, an index and a TOAST table, the first thousand with a view; and a tenth as many partitions.

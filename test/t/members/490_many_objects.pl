@@ -3,6 +3,7 @@
 #
 # Set-up: quorum.max_log_size, so that a member falls behind the log.
 # Set-up: quorum.member_kind, so that one server makes a majority.
+# Set-up: quorum.schema_check_interval, since a nearly full lock table has room for one reader of all catalogs.
 use strict;
 use warnings;
 
@@ -13,7 +14,7 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my ($views, $tables, $roles) = (280, 140, 280);
-my $c = QuorumCluster->new(nodes => 1, wait_points => 1, conf => "quorum.max_log_size = '16MB'\n")->found;
+my $c = QuorumCluster->new(nodes => 1, wait_points => 1, conf => "quorum.max_log_size = '16MB'\nquorum.schema_check_interval = 0\n")->found;
 my $source = $c->node(1);
 my $sum = 'SELECT sum(n) FROM (' . join(' UNION ALL ', (map { "TABLE m$_" } 1 .. $views), map { "TABLE a$_" } 1 .. $tables) . ') t';
 
