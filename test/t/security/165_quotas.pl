@@ -45,6 +45,7 @@ ok(QuorumCluster::poll(sub {
 
 	return run($three, q(SELECT version FROM quorum.registers WHERE name = 'missed')) eq $version;
 }), 'the third member has a value');
+my $kept_since = run($three, q(SELECT accepted_at FROM quorum.registers WHERE name = 'missed'));
 $three->stop;
 $c->wait_for_leader;
 is(run($one, "$ann SELECT quorum.register_delete('missed'), quorum.register_delete('It''s A-b')"), 't|t', 'a majority deletes');
@@ -246,12 +247,14 @@ is(($c->try_sql($one, "DO \$\$ BEGIN $notify $subtransactions ROLLBACK; END \$\$
 # --- the rows of deleted registers go ---
 
 my $rows = q(SELECT count(*) FROM quorum.register WHERE name IN ('missed', 'It''s A-b', 'new1', 'newest'));
+# Before the deletion, whether its row has gone already or is aged here.
+my $late = run($three, "SELECT least('$kept_since', now() - interval '1 min')::quorum.hlc");
 my $age = q(UPDATE quorum.register SET promised = (now() - interval '1 min')::quorum.hlc WHERE version = 0);
 QuorumCluster::poll(sub { grep({ run($_, "$age; $rows") } $c->nodes) == 0 }, undef, 500_000);
 $c->comes_to_be($_, $rows, 0, $_->name . ' forgets deleted registers') for $c->nodes;
 is(run($three, q(SELECT * FROM quorum.register_get('missed'))), '|0', 'the value that a member had kept does not come back');
-is(run($three, q(SELECT ok FROM quorum.register_config,
-	quorum._register_accept('missed', (now() - interval '1 min')::quorum.hlc, version, 'bob', '1', 1, '{}'))), 'f', 'nor does a late message bring it');
+is(run($three, qq(SELECT ok FROM quorum.register_config,
+	quorum._register_accept('missed', '$late', version, 'bob', '1', 1, '{}'))), 'f', 'nor does a late message bring it');
 
 # --- with one writer, an idle transaction keeps only its own role's schema statements waiting ---
 
