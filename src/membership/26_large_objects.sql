@@ -17,16 +17,25 @@ $$;
 CREATE TABLE quorum._shared_large_object (object oid PRIMARY KEY);
 REVOKE ALL ON quorum._shared_large_object FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._shared_large_object');
-DO $$
+
+-- Wherever this member can come to be in a cluster of 1.1: the update, a rise of the version, a table sync.
+CREATE FUNCTION quorum._share_large_objects() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	IF EXISTS (TABLE quorum._version) THEN
-		INSERT INTO quorum._shared_large_object SELECT object FROM quorum._own_large_object JOIN pg_catalog.pg_largeobject_metadata ON oid = object
-		WHERE EXISTS (TABLE quorum.replicated_database);
-	END IF;
+	INSERT INTO quorum._shared_large_object SELECT object FROM quorum._own_large_object JOIN pg_largeobject_metadata ON oid = object
+	WHERE EXISTS (SELECT FROM quorum.replicated_database, quorum._version v WHERE v.version = '1.1') ON CONFLICT DO NOTHING;
 	IF FOUND THEN
 		RAISE WARNING USING MESSAGE = 'this member has large objects that other members may lack',
 			DETAIL = 'It had their OIDs before its large objects were replicated, and does not pass them on in a join or catch-up.',
 			HINT = 'Call quorum.resync_large_objects() on the member that has the right ones.';
+	END IF;
+END
+$$;
+REVOKE ALL ON FUNCTION quorum._share_large_objects() FROM PUBLIC;
+DO $$
+BEGIN
+	IF EXISTS (TABLE quorum._version) THEN
+		PERFORM quorum._share_large_objects();
 	END IF;
 END
 $$;

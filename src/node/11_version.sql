@@ -48,6 +48,7 @@ BEGIN
 	IF quorum._version_number(new_version) > quorum._version_number(coalesce((TABLE quorum._version), '1.0')) THEN
 		DELETE FROM quorum._version;
 		INSERT INTO quorum._version VALUES (new_version);
+		PERFORM quorum._share_large_objects();
 		PERFORM quorum._version_raised(new_version);
 	END IF;
 END

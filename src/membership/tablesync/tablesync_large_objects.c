@@ -96,6 +96,8 @@ tablesync_load_large_objects(PGconn *conn)
 		return;
 	tablesync_drop_large_objects();
 	(void) internal_sql_get_result("DELETE FROM quorum._own_large_object WHERE object NOT IN (SELECT oid FROM pg_largeobject_metadata)");
+	if (catalog_version_at_least(PGQ_V1_2))
+		(void) internal_sql_get_result("SELECT quorum._share_large_objects()");
 	scan_large_objects(conn, true);
 	CommandCounterIncrement();
 }

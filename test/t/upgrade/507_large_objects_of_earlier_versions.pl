@@ -35,6 +35,21 @@ $c->ddl(q(SELECT lo_put(1, 0, 'new')));
 is_deeply([ sort map { content($_, 1) } $c->nodes ], [qw(new old)], 'after 1.0 a change stays on its member');
 $_->stop for $c->nodes;
 
+cluster_updated_to();
+$c->node($_)->safe_psql($db, "ALTER EXTENSION pg_quorum UPDATE TO '1.$_'") for 1, 2;
+$c->comes_to_be($_, 'SELECT quorum.cluster_version()', '1.1', 'one member has left out 1.1') for $c->nodes;
+my $new = $c->add_node;
+
+$new->start;
+$new->safe_psql($db, q(CREATE EXTENSION pg_quorum; SELECT lo_from_bytea(1, 'old')));
+$c->join_node($new);
+$c->node(1)->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE');
+$c->comes_to_be($_, 'SELECT quorum.cluster_version()', '1.2', 'another has joined with 1.2') for $c->nodes;
+$c->node(1)->safe_psql($db, q(SELECT lo_put(1, 0, 'new')));
+$c->settle;
+is(content($c->node($_), 1), 'new', "changes still reach member $_") for 2, 3;
+$_->stop for $c->nodes;
+
 like(cluster_updated_to('1.1', '1.2'), qr/WARNING: .*large objects.*resync_large_objects/s, 'the update from 1.1 advises a resync');
 $c->ddl(q(SELECT lo_put(1, 0, 'new'); GRANT SELECT ON LARGE OBJECT 1 TO PUBLIC));
 is_deeply([ map { content($_, 1) } $c->nodes ], [qw(new new)], 'after 1.1 a change reaches all copies');
