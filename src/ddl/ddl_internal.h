@@ -185,6 +185,11 @@ extern void ddlkeys_change_rights(List *losers, DropBehavior behavior);
 extern void ddlkeys_add_words(const char *words, bool changes);
 extern void ddlkeys_add_index_table(Oid relid);
 extern void ddlkeys_add_filled_view(Oid relid, uint64 start_index);
+extern void ddlkeys_add_referenced(Oid class_id, Oid object_id, bool exclusive, uint64 start_index);
+
+/* ---------- local_part_keys.c ---------- */
+
+extern void local_part_add_keys(void);
 
 /* ---------- grant_effect.c ---------- */
 

@@ -657,8 +657,8 @@ excludes_relation(const FormData_pg_depend *dependency)
 		(is_part || keys_rel_kind(dependency->refobjid) != REL_REPLICATED || is_locked(dependency->refobjid, AccessExclusiveLock));
 }
 
-static void
-add_referenced(Oid class_id, Oid object_id, bool exclusive, uint64 start_index)
+void
+ddlkeys_add_referenced(Oid class_id, Oid object_id, bool exclusive, uint64 start_index)
 {
 	ObjectAddress address;
 
@@ -721,11 +721,11 @@ add_dependencies(const DdlPlan *plan, const ObjectAddress *object, bool of_relat
 
 		if (of_relation)
 			check_not_temporary(plan, dependency);
-		add_referenced(dependency->refclassid, dependency->refobjid,
-					   dependency->refclassid == RelationRelationId && excludes_relation(dependency), start_index);
+		ddlkeys_add_referenced(dependency->refclassid, dependency->refobjid,
+							   dependency->refclassid == RelationRelationId && excludes_relation(dependency), start_index);
 	}
 	foreach(lc, ddl_catalog_rows(SharedDependRelationId, SharedDependDependerIndexId, Anum_pg_shdepend_dbid, 3, here))
-		add_referenced(((Form_pg_shdepend) lfirst(lc))->refclassid, ((Form_pg_shdepend) lfirst(lc))->refobjid, false, start_index);
+		ddlkeys_add_referenced(((Form_pg_shdepend) lfirst(lc))->refclassid, ((Form_pg_shdepend) lfirst(lc))->refobjid, false, start_index);
 }
 
 /* The types that an object is made of, at any depth. Rows and literals travel with their labels and parts. */
@@ -751,7 +751,7 @@ add_nested_types(Oid class_id, Oid object_id, uint64 start_index, ObjectAddresse
 		add_exact_object_address(&type, seen);
 		row = get_typ_typrelid(type.objectId);
 		if (!OidIsValid(row) || !cover_has_lock(row, AccessExclusiveLock))
-			add_referenced(TypeRelationId, type.objectId, false, start_index);
+			ddlkeys_add_referenced(TypeRelationId, type.objectId, false, start_index);
 		if (OidIsValid(row))
 		{
 			implied_keys_use_columns(row, start_index);
@@ -876,8 +876,8 @@ void
 ddlkeys_add_filled_view(Oid relid, uint64 start_index)
 {
 	key_history_hold(start_index);
-	add_referenced(RelationRelationId, relid, true, start_index);
-	add_referenced(NamespaceRelationId, get_rel_namespace(relid), false, start_index);
+	ddlkeys_add_referenced(RelationRelationId, relid, true, start_index);
+	ddlkeys_add_referenced(NamespaceRelationId, get_rel_namespace(relid), false, start_index);
 	add_nested_types(RelationRelationId, relid, start_index, new_object_addresses());
 }
 
@@ -944,7 +944,6 @@ ddlkeys_before_prepare(bool has_local_part)
 	RecordScan *scan;
 	const WsRecord *record;
 	NodePart	bytes;
-	ListCell   *lc;
 
 	if (delivery_has(FACT_UNBOUNDED))
 		ereport(ERROR,
@@ -959,13 +958,8 @@ ddlkeys_before_prepare(bool has_local_part)
 				 errdetail("Other members could write rows into the table before COMMIT PREPARED, which would destroy them."),
 				 errhint("Use COMMIT.")));
 
-	/* With a local part it cannot yield its locks to the apply worker. */
-	foreach(lc, has_local_part ? held_locks(LOCK_MODES_FROM(AccessShareLock)) : NIL)
-	{
-		const HeldLock *lock = lfirst(lc);
-
-		add_referenced(RelationRelationId, lock->relid, lock->modes >= LOCKBIT_ON(AccessExclusiveLock), node_snapshot_index());
-	}
+	if (has_local_part)
+		local_part_add_keys();
 	if (!writeset_contents.statements)
 		return;
 	if (delivery_has(FACT_MAY_CALL_CODE))

@@ -42,8 +42,8 @@
  * member that missed the trial may fail when it applies the entry; it then
  * stops there and reports the reason. The exception is an older major version
  * (require_oldest_major). A lock is an objection, too, if the apply worker could not get it
- * either: that of a prepared transaction which is the member's own. So is one that keeps
- * SET LOGGED from looking for rows that it would destroy (unlogged_rows.c).
+ * either: that of a prepared transaction which is the member's own, or has a part that is. So is
+ * one that keeps SET LOGGED from looking for rows that it would destroy (unlogged_rows.c).
  *
  *-------------------------------------------------------------------------
  */
@@ -139,6 +139,8 @@ copy_statements(const NodePart *records, uint32 nrecords, StringInfo to)
 bool
 ddltrial_is_objection(int sqlstate, const char *message)
 {
+	if (message != NULL && strcmp(message, HELD_BY_PREPARED) == 0)
+		return true;
 	switch (ERRCODE_TO_CATEGORY(sqlstate))
 	{
 		case ERRCODE_CONNECTION_EXCEPTION:
@@ -156,7 +158,7 @@ ddltrial_is_objection(int sqlstate, const char *message)
 			return strcmp(message, "tuple concurrently updated") != 0 &&
 				strcmp(message, "tuple concurrently deleted") != 0;
 		default:
-			return sqlstate != ERRCODE_LOCK_NOT_AVAILABLE || strcmp(message, HELD_BY_PREPARED) == 0 || delivery_has(FACT_SET_LOGGED);
+			return sqlstate != ERRCODE_LOCK_NOT_AVAILABLE || delivery_has(FACT_SET_LOGGED);
 	}
 }
 
@@ -385,6 +387,16 @@ object_if_held_by_prepared(void)
 				 errmsg_internal(HELD_BY_PREPARED),
 				 errdetail("Transaction \"%s\" is prepared on that member alone.", gid),
 				 errhint("Finish it there with COMMIT PREPARED or ROLLBACK PREPARED, and retry.")));
+
+	/* The same SQLSTATE as from its keys (local_part_keys.c). */
+	gid = internal_sql_value("SELECT gid FROM pg_prepared_xacts JOIN quorum._prepared USING (gid) WHERE transaction = $1 AND local_node = $2",
+							 SQL_ARG(XIDOID, TransactionIdGetDatum(xid)), SQL_ARG(INT8OID, Int64GetDatum(node_id())));
+	if (gid != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg_internal(HELD_BY_PREPARED),
+				 errdetail("Transaction \"%s\" has changes on that member that are not replicated.", gid),
+				 errhint("Finish it with COMMIT PREPARED or ROLLBACK PREPARED, and retry.")));
 }
 
 static void

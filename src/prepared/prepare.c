@@ -45,6 +45,7 @@
 #include "prepared/prepared_table.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
+#include "rows/large/large_object.h"
 #include "rows/session.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
@@ -222,6 +223,7 @@ check_replicable(bool has_fences)
 				 errmsg("cannot PREPARE a transaction that has a fence"),
 				 errdetail("The lock could pass to another holder before COMMIT PREPARED."),
 				 errhint("Use COMMIT.")));
+	large_object_before_prepare();
 	if (((mixed_has_ordinary_change() && !mixed_has_replicated_change()) || xact.has_local_large_object) &&
 		quorum_mixed_transactions == QUORUM_MIXED_ERROR)
 		ereport(ERROR,

@@ -243,6 +243,12 @@ add_key_of_role(Oid role, bool exclusive)
 		writeset_add_key(keys_hash_name(GetUserNameFromId(role, false), keys_seed(0, 'r')), exclusive, node_snapshot_index(), 0);
 }
 
+void
+large_object_share_role(Oid role)
+{
+	add_key_of_role(role, false);
+}
+
 static void
 put_record(LargeObjectAction action, Oid object, int32 page, const char *data, Size len)
 {
@@ -444,6 +450,7 @@ bool
 large_object_run_utility(const Utility *u)
 {
 	List	   *objects = objects_of_statement(u->pstmt->utilityStmt);
+	List	   *replicas = NIL;
 	ListCell   *lc;
 
 	if (published_cluster_version() >= PGQ_V1_1)
@@ -453,14 +460,17 @@ large_object_run_utility(const Utility *u)
 	if (is_duplicate())
 		return true;
 
-	/* The keys first: a definition has parts that the statement does not lock. */
-	foreach(lc, objects)
-		add_key_of_object(oidparse(lfirst(lc)));
-	utility_execute(u);
-	CommandCounterIncrement();
 	foreach(lc, objects)
 		if (!stays_apart(oidparse(lfirst(lc))))
-			put_rows(LargeObjectMetadataRelationId, oidparse(lfirst(lc)));
+			replicas = lappend_oid(replicas, oidparse(lfirst(lc)));
+
+	/* The keys first: a definition has parts that the statement does not lock. */
+	foreach(lc, replicas)
+		add_key_of_object(lfirst_oid(lc));
+	utility_execute(u);
+	CommandCounterIncrement();
+	foreach(lc, replicas)
+		put_rows(LargeObjectMetadataRelationId, lfirst_oid(lc));
 	return true;
 }
 
@@ -593,11 +603,30 @@ large_object_before_commit(void)
 
 /* ---------- all objects ---------- */
 
+void
+large_object_before_prepare(void)
+{
+	if (!xact.has_local_large_object)
+		return;
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (schema_is_whole_database())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot PREPARE a transaction that uses replicated data and has changed a large object of this server alone"),
+				 errdetail("It could block the log on this member, and a table sync would lose the change."),
+				 errhint("Use two transactions.")));
+	PopActiveSnapshot();
+
+	/* Where none is replicated, only add_database() and statements about roles reach them. */
+	add_key_of_all(false);
+	add_key_of_role(GetUserId(), false);
+}
+
 static void
 replace_elsewhere(void)
 {
-	add_key_of_all(true);
 	large_object_forget_differences();
+	add_key_of_all(true);
 	put_record(LO_DROP_ALL, InvalidOid, 0, "", 0);
 	put_rows(LargeObjectMetadataRelationId, InvalidOid);
 	put_rows(LargeObjectRelationId, InvalidOid);
@@ -615,6 +644,7 @@ large_object_database_added(void)
 	any = internal_sql_has_rows(LargeObjectMetadataRelationId);
 	if (cluster_version_at_least(PGQ_V1_1))
 	{
+		add_key_of_all(true);
 		(void) internal_sql_get_result("SELECT quorum._check_large_objects()");
 		if (cluster_version_at_least(PGQ_V1_2))
 			ddl_put_own_statement(log_command(LOG_REFUSE_OWN_LARGE_OBJECTS, "%u, '%s'", exempt,
@@ -638,8 +668,6 @@ quorum_resync_large_objects(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("large objects are not replicated in this database"),
 				 errhint("Use quorum.add_database.")));
-	if (large_object_any_listed())
-		LockRelationOid(LargeObjectMetadataRelationId, ShareLock);	/* see stays_apart() */
 	if (!is_duplicate())
 		replace_elsewhere();
 	PG_RETURN_VOID();

@@ -46,6 +46,12 @@ extern bool large_object_run_utility(const Utility *u);
 /* Records the pages that the transaction has written. */
 extern void large_object_before_commit(void);
 
+/* Before a replicated PREPARE: keys for its changes of local objects, or an error. */
+extern void large_object_before_prepare(void);
+
+/* The key that meets DROP OWNED and REASSIGN OWNED, but not a change of the role's attributes. */
+extern void large_object_share_role(Oid role);
+
 /* quorum.add_database() has made the whole database replicated. */
 extern void large_object_database_added(void);
 

@@ -25,6 +25,7 @@
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "storage/large_object.h"
+#include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -176,8 +177,22 @@ large_object_report_collision(Oid object)
 void
 large_object_forget_differences(void)
 {
+	const char *orphan;
+	Oid			last = InvalidOid;
+
+	if (large_object_any_listed())
+		LockRelationOid(LargeObjectMetadataRelationId, ShareLock);	/* see stays_apart() */
 	(void) internal_sql_get_result("DELETE FROM quorum._own_large_object");
 	(void) internal_sql_get_result("DELETE FROM quorum.difference WHERE table_id = " CppAsString2(LARGE_OBJECTS_TABLE_ID));
+
+	/* PostgreSQL keeps the pages that one transaction appends while another removes their object. */
+	while ((orphan = internal_sql_value("SELECT loid FROM pg_largeobject WHERE loid > $1 "
+										"AND NOT EXISTS (SELECT FROM pg_largeobject_metadata WHERE oid = loid) ORDER BY 1 LIMIT 1", SQL_OID(last))) != NULL)
+	{
+		last = atooid(orphan);
+		if (!LargeObjectExists(last))	/* the query's snapshot may be old */
+			empty_object(last);
+	}
 }
 
 void

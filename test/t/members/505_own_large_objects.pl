@@ -19,6 +19,7 @@ for my $node ($two, $late)
 {
 	$node->start;
 	$node->safe_psql($db, sprintf q(CREATE EXTENSION pg_quorum; SELECT lo_from_bytea(i, 'own') FROM generate_series(1, %d) i), $node == $late ? 8 : 1);
+	$node->safe_psql($db, q(SELECT lo_create(20); BEGIN; SELECT lo_put(20, 0, 'orphan'); PREPARE TRANSACTION 'g'; SELECT lo_unlink(20); COMMIT PREPARED 'g'));
 	$c->join_node($node);
 }
 
@@ -57,9 +58,13 @@ for my $case ([ 5, '', 'in a catch-up' ], [ 6, 'CREATE TABLE t ()', 'with closed
 	collides($oid, $how);
 }
 
-$c->fails_with($late, q(BEGIN; INSERT INTO t DEFAULT VALUES; SELECT lo_put(7, 0, 'O'); PREPARE TRANSACTION 'g'), '0A000', qr/would lose/,
-	'a change of one is not prepared with replicated rows');
-$c->try_sql($late, q(ROLLBACK PREPARED 'g'));
+for my $mixed (qw(error allow))
+{
+	$c->fails_with($late, qq(SET quorum.mixed_transactions = $mixed; BEGIN; INSERT INTO t DEFAULT VALUES; SELECT lo_put(7, 0, 'O'); PREPARE TRANSACTION 'g'),
+		'0A000', qr/would lose/, "a change of one is not prepared with replicated rows: $mixed");
+	$c->try_sql($late, q(ROLLBACK PREPARED 'g'));
+}
+is(($c->try_sql($late, q(BEGIN; GRANT ALL ON LARGE OBJECT 7 TO PUBLIC; PREPARE TRANSACTION 'g'; COMMIT PREPARED 'g')))[0], '', 'a GRANT alone is prepared');
 
 $one->safe_psql($db, 'SELECT lo_create(7)');
 my $stopped = $c->wait_until('it stops', sub { $c->ask($late, 'SELECT max(stopped_index) FROM quorum.members') });
@@ -70,13 +75,19 @@ is(content($late, 7), 'own', 'after a skipped collision, later entries spare the
 
 my ($removing, $sending) = PlainSession->several($late, 2);
 
+$two->safe_psql($db, q(BEGIN; SELECT lo_put(1, 2048, 'appended'); PREPARE TRANSACTION 'append'));
 $removing->must('BEGIN; SELECT lo_unlink(8)');
 $sending->post('SELECT quorum.resync_large_objects()');
 $c->wait_until('it waits, or has ended', sub {
 	$late->safe_psql($db, q(SELECT count(*) FROM pg_stat_activity WHERE query ^@ 'SELECT quorum.resync' AND wait_event_type IN ('Lock', 'Client'))) });
 $removing->must('COMMIT');
 is($sending->result($QuorumCluster::PATIENCE_S)->{error}, '', 'a resync ends');
+$c->wait_until('another member waits for its writer, or has applied it', sub {
+	$two->safe_psql($db, 'SELECT 1 FROM pg_locks WHERE NOT granted') || content($two, 7) });
+$two->safe_psql($db, q(COMMIT PREPARED 'append'));
 $c->settle;
 is_deeply([ map { content($one, $_) } 7, 8 ], [ 'own', '' ], 'it sends the changes that overlapped it');
+is_deeply([ map { $c->ask($_, 'SELECT loid FROM pg_largeobject EXCEPT SELECT oid FROM pg_largeobject_metadata') } $c->nodes ], [ ('') x 3 ],
+	'no member keeps a page without its object');
 
 done_testing();

@@ -1,0 +1,98 @@
+/*-------------------------------------------------------------------------
+ *
+ * local_part_keys.c
+ *		Keys for the locks of a prepared transaction with a local part.
+ *
+ * It cannot yield to the apply worker, and its decision would come after an
+ * entry that waits for it. So no entry that needs its locks may be accepted.
+ *
+ * A statement has no key for a relation that its origin lacks. It reaches one
+ * here through something that the relation depends on, and has a key for that.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/dependency.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_shdepend.h"
+#include "miscadmin.h"
+#include "utils/lsyscache.h"
+
+#include "ddl/ddl_internal.h"
+#include "lib/backend_util.h"
+#include "node/node.h"
+#include "pg/held_locks.h"
+#include "rows/large/large_object.h"
+#include "rows/tables.h"
+
+static void
+add_dependencies(Oid class_id, Oid object_id, ObjectAddresses *seen)
+{
+	ObjectAddress object = {class_id, object_id, 0};
+	Oid			here[] = {MyDatabaseId, class_id, object_id};
+	ListCell   *lc;
+
+	if (object_address_present(&object, seen))
+		return;
+	add_exact_object_address(&object, seen);
+	check_stack_depth();
+	foreach(lc, ddl_dependencies(class_id, object_id))
+	{
+		const FormData_pg_depend *dependency = lfirst(lc);
+
+		ddlkeys_add_referenced(dependency->refclassid, dependency->refobjid, false, node_snapshot_index());
+		add_dependencies(dependency->refclassid, dependency->refobjid, seen);
+	}
+	foreach(lc, ddl_catalog_rows(SharedDependRelationId, SharedDependDependerIndexId, Anum_pg_shdepend_dbid, 3, here))
+	{
+		const FormData_pg_shdepend *dependency = lfirst(lc);
+
+		if (dependency->refclassid == AuthIdRelationId)
+			large_object_share_role(dependency->refobjid);
+	}
+}
+
+/* With its defaults, constraints, indexes, triggers, rules and policies. */
+static void
+add_own_relation(Oid relid, ObjectAddresses *seen)
+{
+	ListCell   *lc;
+
+	add_dependencies(RelationRelationId, relid, seen);
+	foreach(lc, ddl_dependents(RelationRelationId, relid, 0))
+	{
+		const FormData_pg_depend *part = lfirst(lc);
+
+		if (part->deptype != DEPENDENCY_NORMAL)
+			add_dependencies(part->classid, part->objid, seen);
+	}
+}
+
+/* Not by SQL, whose locks would last until the decision. */
+static bool
+others_may_lack(Oid relid)
+{
+	Oid			key[] = {RelationRelationId, relid};
+
+	return get_rel_relkind(relid) != RELKIND_INDEX && tables_id_of_oid(relid) == 0 &&
+		ddl_catalog_rows(relid_by_name("quorum", "_object_origin"), relid_by_name("quorum", "_object_origin_pkey"), 1, 2, key) != NIL;
+}
+
+void
+local_part_add_keys(void)
+{
+	ObjectAddresses *seen = new_object_addresses();
+	ListCell   *lc;
+
+	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
+	{
+		const HeldLock *lock = lfirst(lc);
+
+		ddlkeys_add_referenced(RelationRelationId, lock->relid, lock->modes >= LOCKBIT_ON(AccessExclusiveLock), node_snapshot_index());
+		if (others_may_lack(lock->relid))
+			add_own_relation(lock->relid, seen);
+	}
+}
