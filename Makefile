@@ -177,7 +177,7 @@ check-citus:
 check-random:
 	@RANDOM_SECONDS=$(or $(SECONDS),600) RANDOM_SHRINK=$(or $(SHRINK),120) $(if $(SEED),PGQ_SEED=$(SEED)) VERBOSE=1 \
 		test/tools/run.sh tap test/t/random/095_random.pl test/t/random/300_answers.pl test/t/writer/470_unlocked_catalogs.pl test/t/async/500_nested_statements.pl \
-		test/t/random/506_clients_of_a_join.pl
+		test/t/random/506_clients_of_a_join.pl test/t/random/510_own_objects.pl
 
 check-model:
 	@MODEL_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) test/tools/majors.sh model

@@ -16,7 +16,7 @@
 #include "ddl/ddl_internal.h"
 
 List *
-ddl_catalog_rows(Oid catalog_id, Oid index, AttrNumber first, int nkeys, const Oid *values)
+ddl_catalog_rows_as_of(Snapshot snapshot, Oid catalog_id, Oid index, AttrNumber first, int nkeys, const Oid *values)
 {
 	Relation	catalog = table_open(catalog_id, AccessShareLock);
 	List	   *rows = NIL;
@@ -27,12 +27,18 @@ ddl_catalog_rows(Oid catalog_id, Oid index, AttrNumber first, int nkeys, const O
 	Assert(nkeys <= lengthof(keys));
 	for (int i = 0; i < nkeys; i++)
 		ScanKeyInit(&keys[i], (AttrNumber) (first + i), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(values[i]));
-	scan = systable_beginscan(catalog, index, OidIsValid(index), NULL, nkeys, keys);
+	scan = systable_beginscan(catalog, index, OidIsValid(index), snapshot, nkeys, keys);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 		rows = lappend(rows, GETSTRUCT(heap_copytuple(tuple)));
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 	return rows;
+}
+
+List *
+ddl_catalog_rows(Oid catalog_id, Oid index, AttrNumber first, int nkeys, const Oid *values)
+{
+	return ddl_catalog_rows_as_of(NULL, catalog_id, index, first, nkeys, values);
 }
 
 void *

@@ -83,6 +83,7 @@ extern void midway_require_independence(const DdlPlan *plan);
 
 /* Those with these OIDs in consecutive columns, by an index if one is given; the one whose first column is this OID, or NULL. */
 extern List *ddl_catalog_rows(Oid catalog_id, Oid index, AttrNumber first, int nkeys, const Oid *values);
+extern List *ddl_catalog_rows_as_of(Snapshot snapshot, Oid catalog_id, Oid index, AttrNumber first, int nkeys, const Oid *values);
 extern void *ddl_catalog_row(Oid catalog_id, Oid index, Oid object_id);
 
 /* Of pg_depend: what depends on the object (sub_id 0: or on any column), and what it depends on. */
@@ -185,6 +186,7 @@ extern void ddlkeys_change_rights(List *losers, DropBehavior behavior);
 extern void ddlkeys_add_words(const char *words, bool changes);
 extern void ddlkeys_add_index_table(Oid relid);
 extern void ddlkeys_add_filled_view(Oid relid, uint64 start_index);
+extern void ddlkeys_add_content_of(Oid schema, uint64 start_index);
 extern void ddlkeys_add_referenced(Oid class_id, Oid object_id, bool exclusive, uint64 start_index);
 
 /* ---------- local_part_keys.c ---------- */

@@ -264,12 +264,21 @@ ddlkeys_add_roles(List *roles, bool exclusive, uint64 start_index)
 	}
 }
 
+/* The schema may be missing. */
+void
+ddlkeys_add_content_of(Oid schema, uint64 start_index)
+{
+	const char *name = get_namespace_name(schema);
+
+	if (name != NULL)
+		add_schema_contents(name, true, false, start_index);
+}
+
 /* An object with privileges, which may be new in its schema. */
 static void
 add_grantable(const ObjectAddress *object, uint64 start_index)
 {
 	Oid			schema = InvalidOid;
-	char	   *name;
 
 	if (object->classId == RelationRelationId)
 		schema = get_rel_namespace(object->objectId);
@@ -280,8 +289,7 @@ add_grantable(const ObjectAddress *object, uint64 start_index)
 	else if (object->classId != NamespaceRelationId)
 		return;
 	add_schema_contents("", true, false, start_index);
-	if ((name = get_namespace_name(schema)) != NULL)
-		add_schema_contents(name, true, false, start_index);
+	ddlkeys_add_content_of(schema, start_index);
 }
 
 /* A relation that the statement did not find. */

@@ -139,7 +139,7 @@ copy_statements(const NodePart *records, uint32 nrecords, StringInfo to)
 bool
 ddltrial_is_objection(int sqlstate, const char *message)
 {
-	if (message != NULL && strcmp(message, HELD_BY_PREPARED) == 0)
+	if ((sqlstate == ERRCODE_LOCK_NOT_AVAILABLE || sqlstate == ERRCODE_T_R_SERIALIZATION_FAILURE) && strcmp(message, HELD_BY_PREPARED) == 0)
 		return true;
 	switch (ERRCODE_TO_CATEGORY(sqlstate))
 	{

@@ -21,8 +21,10 @@
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_statistic_ext.h"
+#include "catalog/pg_type.h"
 #include "parser/scansup.h"
 #include "storage/lmgr.h"
+#include "utils/builtins.h"
 #include "utils/catcache.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
@@ -46,7 +48,8 @@ typedef enum Implied
 	FREED_NAME = 4,
 	TAKEN_NAME = 5,
 	OVERLOADED_NAME = 6,
-	CASTS_AND_OPERATORS = 7
+	CASTS_AND_OPERATORS = 7,
+	VALUES_OF_DOMAIN = 8
 } Implied;
 
 /* So much of a table's name survives in every name that PostgreSQL makes of it. */
@@ -93,6 +96,13 @@ implied_keys_change_column(Oid relid)
 {
 	if (cover_has_lock(relid, AccessExclusiveLock))
 		add_key_of_relation(COLUMNS_OF_ROW_TYPE, relid, TWIN_EXCLUDES, node_snapshot_index());
+}
+
+void
+implied_keys_of_domain(Oid type, bool scans)
+{
+	if (get_typtype(type) == TYPTYPE_DOMAIN)
+		add_key(VALUES_OF_DOMAIN, InvalidOid, format_type_be_qualified(type), scans ? TWIN_CHANGES : TWIN_RELIES, node_snapshot_index());
 }
 
 /* More tables may have come to store the type while the statement waited for its locks. */

@@ -28,6 +28,9 @@ extern void implied_keys_of_result(const DdlPlan *plan, const ObjectAddress *obj
 /* It relies on the columns of this relation's row type. */
 extern void implied_keys_use_columns(Oid relid, uint64 start_index);
 
+/* If the type is a domain: it scans the tables that store it, or keeps one of them locked that other members lack. */
+extern void implied_keys_of_domain(Oid type, bool scans);
+
 /* False if it only names the functions and types in its text, as a signature does. */
 extern bool implied_keys_needs_definitions(Node *stmt);
 

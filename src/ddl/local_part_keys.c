@@ -18,15 +18,31 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_shdepend.h"
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
 
 #include "ddl/ddl_internal.h"
+#include "ddl/implied_keys.h"
 #include "lib/backend_util.h"
 #include "node/node.h"
 #include "pg/held_locks.h"
+#include "pg/snapshot_swap.h"
 #include "rows/large/large_object.h"
 #include "rows/tables.h"
+
+/* As they are, and as they were before this transaction: what it has dropped stays locked. */
+static List *
+catalog_rows(Oid catalog_id, Oid index, AttrNumber first, int nkeys, const Oid *values)
+{
+	List	   *former;
+
+	snapshot_push_without_own_changes();
+	former = ddl_catalog_rows_as_of(GetActiveSnapshot(), catalog_id, index, first, nkeys, values);
+	PopActiveSnapshot();
+	return list_concat(former, ddl_catalog_rows(catalog_id, index, first, nkeys, values));
+}
 
 static void
 add_dependencies(Oid class_id, Oid object_id, ObjectAddresses *seen)
@@ -39,30 +55,46 @@ add_dependencies(Oid class_id, Oid object_id, ObjectAddresses *seen)
 		return;
 	add_exact_object_address(&object, seen);
 	check_stack_depth();
-	foreach(lc, ddl_dependencies(class_id, object_id))
+	if (class_id == TypeRelationId)
+	{
+		Oid			row = get_typ_typrelid(object_id);
+
+		implied_keys_of_domain(object_id, false);
+		if (OidIsValid(row))
+		{
+			ddlkeys_add_referenced(RelationRelationId, row, false, node_snapshot_index());
+			add_dependencies(RelationRelationId, row, seen);
+		}
+	}
+	foreach(lc, catalog_rows(DependRelationId, DependDependerIndexId, Anum_pg_depend_classid, 2, here + 1))
 	{
 		const FormData_pg_depend *dependency = lfirst(lc);
 
 		ddlkeys_add_referenced(dependency->refclassid, dependency->refobjid, false, node_snapshot_index());
 		add_dependencies(dependency->refclassid, dependency->refobjid, seen);
 	}
-	foreach(lc, ddl_catalog_rows(SharedDependRelationId, SharedDependDependerIndexId, Anum_pg_shdepend_dbid, 3, here))
+	foreach(lc, catalog_rows(SharedDependRelationId, SharedDependDependerIndexId, Anum_pg_shdepend_dbid, 3, here))
 	{
 		const FormData_pg_shdepend *dependency = lfirst(lc);
 
-		if (dependency->refclassid == AuthIdRelationId)
+		if (dependency->refclassid == AuthIdRelationId && GetUserNameFromId(dependency->refobjid, true) != NULL)
 			large_object_share_role(dependency->refobjid);
 	}
 }
 
 /* With its defaults, constraints, indexes, triggers, rules and policies. */
 static void
-add_own_relation(Oid relid, ObjectAddresses *seen)
+add_own_relation(const HeldLock *lock, ObjectAddresses *seen)
 {
+	Oid			key[] = {RelationRelationId, lock->relid};
 	ListCell   *lc;
 
-	add_dependencies(RelationRelationId, relid, seen);
-	foreach(lc, ddl_dependents(RelationRelationId, relid, 0))
+	/* It may have changed the row of pg_class, as GRANT ON ALL TABLES does. */
+	foreach(lc, lock->modes >= LOCKBIT_ON(ShareUpdateExclusiveLock) ?
+			catalog_rows(RelationRelationId, ClassOidIndexId, Anum_pg_class_oid, 1, &lock->relid) : NIL)
+		ddlkeys_add_content_of(((Form_pg_class) lfirst(lc))->relnamespace, node_snapshot_index());
+	add_dependencies(RelationRelationId, lock->relid, seen);
+	foreach(lc, catalog_rows(DependRelationId, DependReferenceIndexId, Anum_pg_depend_refclassid, 2, key))
 	{
 		const FormData_pg_depend *part = lfirst(lc);
 
@@ -78,7 +110,7 @@ others_may_lack(Oid relid)
 	Oid			key[] = {RelationRelationId, relid};
 
 	return get_rel_relkind(relid) != RELKIND_INDEX && tables_id_of_oid(relid) == 0 &&
-		ddl_catalog_rows(relid_by_name("quorum", "_object_origin"), relid_by_name("quorum", "_object_origin_pkey"), 1, 2, key) != NIL;
+		catalog_rows(relid_by_name("quorum", "_object_origin"), relid_by_name("quorum", "_object_origin_pkey"), 1, 2, key) != NIL;
 }
 
 void
@@ -93,6 +125,6 @@ local_part_add_keys(void)
 
 		ddlkeys_add_referenced(RelationRelationId, lock->relid, lock->modes >= LOCKBIT_ON(AccessExclusiveLock), node_snapshot_index());
 		if (others_may_lack(lock->relid))
-			add_own_relation(lock->relid, seen);
+			add_own_relation(lock, seen);
 	}
 }

@@ -172,3 +172,10 @@ snapshot_swap_utility(void)
 	replace_active(owner);
 	return true;
 }
+
+void
+snapshot_push_without_own_changes(void)
+{
+	PushCopiedSnapshot(GetLatestSnapshot());
+	GetActiveSnapshot()->curcid = FirstCommandId;
+}

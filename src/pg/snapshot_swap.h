@@ -67,4 +67,7 @@ extern bool snapshot_swap_utility(void);
 
 extern void snapshot_swap_subtransaction_begins(void);
 
+/* Pushes one that shows all that is committed, and nothing of this transaction. */
+extern void snapshot_push_without_own_changes(void);
+
 #endif							/* PGQ_PG_SNAPSHOT_SWAP_H */

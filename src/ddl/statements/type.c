@@ -22,6 +22,7 @@
 #include "utils/syscache.h"
 
 #include "rows/store/apply.h"
+#include "ddl/implied_keys.h"
 #include "ddl/statements/statements.h"
 #include "ddl/unlogged_rows.h"
 #include "lib/internal_sql.h"
@@ -95,8 +96,10 @@ alter_domain_search(DdlPlan *plan)
 void
 alter_domain_sent(DdlPlan *plan)
 {
-	if (strchr("CVO", castNode(AlterDomainStmt, plan->stmt)->subtype) != NULL)
-		delivery_note(FACT_ROW_WORK);
+	if (strchr("CVO", castNode(AlterDomainStmt, plan->stmt)->subtype) == NULL)
+		return;
+	delivery_note(FACT_ROW_WORK);
+	implied_keys_of_domain(plan->type, true);
 }
 
 static Oid
