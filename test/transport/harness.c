@@ -19,7 +19,8 @@
 
 #include "certs.h"
 
-#define WAIT_MS 10000
+/* Less than the times that tests set in order not to reach them: a minute, or half of it with jitter. */
+#define WAIT_MS 25000
 
 uv_loop_t  *loop;
 bool		harness_tls = false;
@@ -281,6 +282,19 @@ node_start(uint32_t id, uint8_t cluster, const char *secret)
 {
 	Node	   *node = node_new(id, cluster, secret, NULL);
 
+	node_listen(node, "127.0.0.1:0");
+	CHECK(node->listen_status == TP_LISTEN_OK && node->port > 0);
+	return node;
+}
+
+Node *
+node_start_patient(uint32_t id)
+{
+	TpConfig	config = quick_config();
+	Node	   *node;
+
+	config.connect_timeout_ms = config.handshake_timeout_ms = config.link_timeout_ms = 60000;
+	node = node_new(id, 1, SECRET_A, &config);
 	node_listen(node, "127.0.0.1:0");
 	CHECK(node->listen_status == TP_LISTEN_OK && node->port > 0);
 	return node;

@@ -103,6 +103,12 @@ extern void node_listen(Node *node, const char *address);
 
 /* node_new and listening on 127.0.0.1, any port. */
 extern Node *node_start(uint32_t id, uint8_t cluster, const char *secret);
+
+/*
+ * One of many members of cluster 1. A single thread makes all their handshakes
+ * at once, so on a busy machine the usual time-outs would end every attempt.
+ */
+extern Node *node_start_patient(uint32_t id);
 extern const char *node_address(const Node *node);
 
 /* a and b know each other. */

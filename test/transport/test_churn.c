@@ -135,7 +135,7 @@ send_something(Node *from, uint32_t to)
 static void
 start_member(int i)
 {
-	members[i] = node_start((uint32_t) i + 1, 1, SECRET_A);
+	members[i] = node_start_patient((uint32_t) i + 1);
 	members[i]->hook = hook;
 	for (int j = 0; j < MEMBERS; j++)
 	{
@@ -203,6 +203,9 @@ something_happens(void)
 static void
 settle(void)
 {
+	/* Burying runs the loop, where a hook could close another member. */
+	for (int i = 0; i < MEMBERS; i++)
+		members[i]->hook = NULL;
 	bury_closed();
 	for (int i = 0; i < MEMBERS; i++)
 	{

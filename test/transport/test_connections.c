@@ -86,18 +86,11 @@ static void
 test_simultaneous(void)
 {
 	Node	   *nodes[5];
-	TpConfig	patient = quick_config();
 	bool		all = true;
 
 	begin("connections: five members that all dial each other at once");
-
-	/* One thread makes all twenty handshakes, and a time-out would count as a failure. */
-	patient.connect_timeout_ms = patient.handshake_timeout_ms = patient.link_timeout_ms = 60000;
 	for (int i = 0; i < 5; i++)
-	{
-		nodes[i] = node_new((uint32_t) i + 1, 1, SECRET_A, &patient);
-		node_listen(nodes[i], "127.0.0.1:0");
-	}
+		nodes[i] = node_start_patient((uint32_t) i + 1);
 	for (int i = 0; i < 5; i++)
 		for (int j = 0; j < i; j++)
 			node_know(nodes[i], nodes[j]);
