@@ -22,8 +22,7 @@
 typedef struct PlanBasis
 {
 	uint64		index;			/* the caches know the entries up to here */
-	LocalTransactionId lxid;
-	int			changes;		/* how many that transaction had noted */
+	uint64		changes;		/* how many the process had noted */
 } PlanBasis;
 
 /* The planner hook sets it last, since planning can run other queries. */

@@ -143,7 +143,7 @@ read_check_plan(const PlannedStmt *stmt, ReadLevel level, uint64 index)
 	if (basis.index >= index)
 		return;
 	plan_basis = plan_basis_now();
-	if (plan_basis.changes == (basis.lxid == plan_basis.lxid ? basis.changes : 0))
+	if (plan_basis.changes == basis.changes)
 		return;
 	change = describe_change(&basis, stmt);
 	if (change != NULL)
