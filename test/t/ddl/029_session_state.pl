@@ -1,6 +1,8 @@
 # What a statement takes from its session (settings, temporary objects, rights) neither
 # stops other members nor makes them differ; and sessions of one member wait for each
 # other's table locks as on a single server.
+#
+# Set-up: quorum.max_member_lag, since a slow server holds its apply worker for longer.
 use strict;
 use warnings;
 
@@ -10,7 +12,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 2);
+my $c = QuorumCluster->new(nodes => 2, conf => "quorum.max_member_lag = 0\n");
 my ($n1, $n2) = $c->nodes;
 
 $c->found;
