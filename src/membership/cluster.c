@@ -173,6 +173,14 @@ status_knows_applied_index(const NodeStatus *status)
 	return node_apply_is_ready();
 }
 
+/* See node.h. The worker cannot start until the extension is committed. */
+void
+node_await_apply_worker(void)
+{
+	if ((node_has_no_cluster() || node_has_former_tables()) && !version_catalog_is_uncommitted())
+		wait_for_status(status_knows_applied_index, "the apply worker has started");
+}
+
 /* The version is published before its row is committed, which is what SQL goes by. */
 static bool
 status_has_version(const NodeStatus *status)
@@ -223,6 +231,7 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 					 errmsg("the first member of a cluster must be a data member"),
 					 errdetail("quorum.member_kind is %s here.", member_kind_name(quorum_member_kind)),
 					 errhint("Create the cluster on another server, and let this one join it.")));
+		node_await_apply_worker();
 		origin_note_existing("founder");
 		save_applied_index();
 	}
@@ -603,8 +612,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be superuser to force a new cluster")));
 	require_quorum_database();
-	if (node_has_no_cluster() || node_has_former_tables())
-		wait_for_status(status_knows_applied_index, "the apply worker has started");
+	node_await_apply_worker();
 	if (node_is_witness())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -568,6 +568,9 @@ extern void node_tablesync_over(void);	/* finished or abandoned */
 /* At startup: had a table sync reached its final transaction? */
 extern bool node_tablesync_was_loaded(NodeTablesyncPoint *point);
 
+/* Before a server outside a cluster begins a log: afterwards node_applied_index() is that of its tables. */
+extern void node_await_apply_worker(void);
+
 /*
  * Joining, from a session. node_join_probe() identifies the server at an
  * address, and returns the kind to join as (kind may be MEMBER_KIND_AUTO);

@@ -24,7 +24,6 @@
 
 #define HISTORY_FILE		"history"
 #define HISTORY_MAGIC		"PGQHISTO"
-#define TABLES_PATIENCE_US	INT64CONST(10000000)
 
 typedef struct Split
 {
@@ -95,13 +94,19 @@ history_load(Worker *w)
 	read_file(w->cluster_id);
 }
 
-/* After a crash, the tables may know of later commits than the log does. */
+/* After a crash, the tables may know of later commits than the log does. 0 if they may have other entries than the log. */
+static uint64
+committed_by_tables(const Rlog *log, bool is_under_repair)
+{
+	uint64		applied = node_applied_index();
+
+	return is_under_repair || applied > rlog_last_index(log) ? 0 : applied;
+}
+
 const RaftHistory *
 history_current(Worker *w)
 {
-	bool		tables_follow_log = !w->needs_tablesync && !w->recovering && node_applied_index() <= rlog_last_index(w->log);
-
-	add_from_log(w->log, Max(w->committed, tables_follow_log ? node_applied_index() : 0));
+	add_from_log(w->log, Max(w->committed, committed_by_tables(w->log, w->needs_tablesync || w->recovering)));
 	return &known.history;
 }
 
@@ -130,6 +135,7 @@ history_save_former(const uint8 *cluster_id)
 
 		rlog_hard_state(log, &hard.term, &hard.vote, &hard.commit);
 		add_from_log(log, Min(hard.commit, node_applied_index()));
+		add_from_log(log, committed_by_tables(log, node_tablesync_is_marked() || rlog_nonvoting_until(log) != 0));
 		rlog_close(log);
 	}
 	write_file();
@@ -270,7 +276,7 @@ history_admits(Worker *w, PeerInfo *peer, const RaftMsg *msg)
 		return true;
 
 	/* Our history is complete only when the apply worker has reported the tables' index. */
-	if (!node_apply_is_ready() && w->now_us - w->listening_us < TABLES_PATIENCE_US && would_overwrite(w, msg))
+	if (!node_apply_is_ready() && would_overwrite(w, msg))
 		return false;
 	if (msg->type == RAFT_MSG_SNAPSHOT && !history_compare(w, peer))
 		return false;
