@@ -174,15 +174,40 @@ sub replace_disk
 	return 1;
 }
 
+# Undef if no member gives a token.
+sub join_statement
+{
+	my ($self, $node, $replace) = @_;
+	my $via = $self->peer($node);
+	my ($address, $token) = split /\|/, $self->attempt($via, q(SELECT current_setting('quorum.address'), quorum.join_token())) // return undef;
+
+	return "SELECT quorum.join_cluster('$address', '$token', replace => $replace)";
+}
+
 sub rejoin
 {
 	my ($self, $node, $replace) = @_;
 
-	return 1 if $self->is_member($node);
-	my $via = $self->peer($node);
-	my ($address, $token) = split /\|/, $self->attempt($via, q(SELECT current_setting('quorum.address'), quorum.join_token())) // return 0;
+	return $self->is_member($node) || $self->does($node, $self->join_statement($node, $replace) // return 0);
+}
 
-	return $self->does($node, "SELECT quorum.join_cluster('$address', '$token', replace => $replace)");
+# Marks a server that is down as a copy, starts it, and asks it to join before its apply worker has started. That need not succeed.
+sub up_as_hasty_copy
+{
+	my ($self, $node) = @_;
+	my $c = $self->{cluster};
+	my $sql = $self->join_statement($node, 'true') // return 0;
+
+	system_or_bail('pg_quorum', 'mark-copy', $node->data_dir);
+	$c->hold_at($node, 'apply-starting');
+	$self->up($node);
+	my $session = PlainSession->new($node);
+
+	$session->post($sql);
+	my $early = $session->result(rand(2));
+	$c->release_at($node, 'apply-starting');
+	$early or $session->result(10);
+	return 1;
 }
 
 # The last step of an event that takes a server out of the cluster before its upgrade.
@@ -429,7 +454,7 @@ sub forced
 		shuffle($PEAK, sub { $self->force($node) }));
 }
 
-# All others are set back while it is down, and go on without its last commits. Either side is kept afterwards.
+# All others are set back while it is down, and go on without its last commits. It returns as a member or as a copy. Either side is kept afterwards.
 sub diverged
 {
 	my ($self, $node) = @_;
@@ -439,6 +464,8 @@ sub diverged
 	my $mark = sub { $self->does($_[0], "INSERT INTO fault_set VALUES ($key, $_[1]) ON CONFLICT DO NOTHING; CHECKPOINT") };
 	my $has_only = sub { $self->holds($_[0], "array_agg(e) = '{$_[1]}' FROM fault_set WHERE k = $key") };
 	my $is_named = sprintf q(state = 'critical' AND detail ~ 'split at entry \d+: member "%s" has commits' FROM quorum.health WHERE check_name = 'history'), $node->name;
+	my @returns = !$keeps_majority || rand() < 0.5 ? shuffle($PEAK, sub { $self->up($node) })
+	  : (sub { $self->up_as_hasty_copy($node) }, $PEAK, sub { $self->holds($node, $is_named) || $self->rejoin($node, 'true') });
 
 	return (
 		sub { $copied = now(); $self->down(@others); $c->copy_dir($_->data_dir, $_->backup_dir . '/snapshot') for @others; $self->up(@others) },
@@ -449,7 +476,7 @@ sub diverged
 			$self->replace_disk($_, $_->backup_dir . '/snapshot') for @others;
 			return $self->up(@others);
 		},
-		sub { $mark->(scalar $self->writer($node), 2) }, shuffle($PEAK, sub { $self->up($node) }),
+		sub { $mark->(scalar $self->writer($node), 2) }, @returns,
 		sub { !grep { !$self->holds($_, $is_named) } $c->nodes },
 		sub { $self->holds($node, q(role = 'fenced' FROM quorum.status)) && $has_only->($node, 1) }, $self->awhile,
 		$keeps_majority ? sub { $self->replace_disk($node) && $self->up($node) }
