@@ -41,6 +41,7 @@
 #include "node/own_address.h"
 #include "node/version.h"
 #include "node/writer.h"
+#include "rows/tables.h"
 
 #define NOMINATION_PATIENCE_US	INT64CONST(10000000)
 #define CONF_UNKNOWN			PG_UINT64_MAX
@@ -173,12 +174,29 @@ status_knows_applied_index(const NodeStatus *status)
 	return node_apply_is_ready();
 }
 
-/* See node.h. The worker cannot start until the extension is committed. */
+/* Has this transaction created the extension, where no earlier one has left an index? */
+static bool
+extension_is_new(void)
+{
+	Relation	tables = table_open(tables_catalog_oid(), AccessShareLock);
+	bool		is_new = tables->rd_createSubid != InvalidSubTransactionId;
+
+	table_close(tables, AccessShareLock);
+	return is_new && replorigin_by_name(REPLICATION_ORIGIN_NAME, true) == InvalidRepOriginId;
+}
+
+/* See node.h. The worker cannot start until a change of the extension is committed. */
 void
 node_await_apply_worker(void)
 {
-	if ((node_has_no_cluster() || node_has_former_tables()) && !version_catalog_is_uncommitted())
+	if (!version_catalog_is_uncommitted())
 		wait_for_status(status_knows_applied_index, "the apply worker has started");
+	else if (!node_apply_is_ready() && !extension_is_new())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the apply worker has not started yet"),
+				 errdetail("It has to find out which entries this server's tables have, and cannot while this transaction changes extension pg_quorum."),
+				 errhint("Commit the change of the extension first.")));
 }
 
 /* The version is published before its row is committed, which is what SQL goes by. */

@@ -568,7 +568,7 @@ extern void node_tablesync_over(void);	/* finished or abandoned */
 /* At startup: had a table sync reached its final transaction? */
 extern bool node_tablesync_was_loaded(NodeTablesyncPoint *point);
 
-/* Before a server outside a cluster begins a log: afterwards node_applied_index() is that of its tables. */
+/* Before a server begins a log: afterwards node_applied_index() is that of its tables. */
 extern void node_await_apply_worker(void);
 
 /*

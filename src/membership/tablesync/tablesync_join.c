@@ -254,7 +254,8 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 				 errmsg("cannot join a cluster in the transaction that has left one"),
 				 errdetail("The copy of the tables would wait for the end of this transaction."),
 				 errhint("Leave again, commit, and then call quorum.join_cluster.")));
-	node_await_apply_worker();
+	if (node_has_no_cluster() || node_has_former_tables())
+		node_await_apply_worker();
 	if (node_has_no_cluster() && node_applied_index() != 0 && !has_replicated_data())
 	{
 		replorigin_advance(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), 0, InvalidXLogRecPtr, true, true);

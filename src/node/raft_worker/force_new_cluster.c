@@ -210,7 +210,7 @@ may_force(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole, uint
 	if (w->state != WORKER_RUNNING && !w->may_join_again)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server takes no part in a cluster%s%s", w->detail[0] ? ": " : "", w->detail);
-	else if (w->state == WORKER_RUNNING ? may_commit_after(*last) : !ready || applied < node_commit_index())
+	else if (w->state == WORKER_RUNNING ? !tables_are_known(w) || may_commit_after(*last) : !ready || applied < node_commit_index())
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server still applies entries of its log: try again");
 	else if (w->state == WORKER_RUNNING && (raft_has_quorum(w->raft, w->now_us) || majority_is_up(w)))

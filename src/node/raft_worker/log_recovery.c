@@ -130,8 +130,7 @@ log_recovery_check(Worker *w)
 			return;
 		}
 	}
-	if (!w->recovering || raft_is_recovering(w->raft) ||
-		pg_atomic_read_u32(&node_shared->apply_ready) == 0)
+	if (!w->recovering || raft_is_recovering(w->raft) || !tables_are_known(w))
 		return;
 	if (durable < pg_atomic_read_u64(&node_shared->applied_index))
 		return;

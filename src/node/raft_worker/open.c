@@ -440,6 +440,8 @@ worker_open(Worker *w)
 		return;
 
 	w->state = WORKER_RUNNING;
+	w->last_at_open = rlog_last_index(w->log);
+	w->tables_checked = w->tablesync_marked;	/* they are replaced anyway */
 	if (node_sends_clear_text())
 		ereport(WARNING,
 				(errmsg("rows cross the network unencrypted: quorum.address \"%s\" is not a loopback address, and quorum.ssl is off",

@@ -54,7 +54,7 @@ propose_may_take(const Worker *w)
 	 * A member that has stopped takes no writes, but quorum.skip_entry() must
 	 * get through however much has been committed since.
 	 */
-	if (pg_atomic_read_u32(&node_shared->apply_ready) == 0 || w->needs_tablesync ||
+	if (!tables_are_known(w) || w->needs_tablesync ||
 		((w->ring_limited || lag > APPLY_LAG_MAX) && w->stopped_index == 0))
 		return false;
 	if (worker_leads(w))

@@ -34,7 +34,7 @@ publish_owners(Worker *w)
 				limit;
 
 	w->ring_limited = false;
-	if (pg_atomic_read_u32(&node_shared->apply_ready) == 0 || w->needs_tablesync)
+	if (!tables_are_known(w) || w->needs_tablesync)
 		return;
 	published = pg_atomic_read_u64(&node_shared->commit_index);
 	if (w->committed <= published)
@@ -96,30 +96,48 @@ publish_commits(Worker *w)
 /*
  * Check that the tables match the log, once the apply worker has reported
  * their index. Returns false if w is halted.
+ *
+ * The log goes on without that report. Entries that it has gained meanwhile
+ * cannot be those in the tables, so the first check leaves them out.
  */
 bool
 check_applied(Worker *w)
 {
+	uint64		last = rlog_last_index(w->log);
 	uint64		applied;
 
-	if (pg_atomic_read_u32(&node_shared->apply_ready) == 0)
+	if (!node_apply_is_ready())
 		return true;
+	pg_read_barrier();
 	applied = pg_atomic_read_u64(&node_shared->applied_index);
-	if (applied > rlog_last_index(w->log) &&
+	if (!w->tables_checked)
+		last = Min(last, w->last_at_open);
+	w->tables_checked = true;
+	if (applied > last &&
 		(w->recovering || w->tablesync_marked || pg_atomic_read_u64(&node_shared->tablesync_hold) != 0))
 		;						/* being repaired by log_recovery.c or
 								 * need_tablesync.c */
-	else if (applied > rlog_last_index(w->log))
+	else if (applied > last)
 	{
+		/* The next start could no longer tell from the log. */
+		if (last < rlog_last_index(w->log))
+			(void) former_member_mark(COPY_BACKUP);
 		worker_halt(w, "fenced", 0,
 					"entries up to " UINT64_FORMAT " were applied here, but the log ends with "
 					UINT64_FORMAT ": log and data directory do not belong together",
-					applied, (uint64) rlog_last_index(w->log));
+					applied, last);
 		w->may_join_again = true;
 	}
 	else
 		tablesync_review(w);
 	return w->state == WORKER_RUNNING;
+}
+
+/* Has the apply worker reported the tables' index, and check_applied() seen it? */
+bool
+tables_are_known(const Worker *w)
+{
+	return w->tables_checked && node_apply_is_ready();
 }
 
 /*

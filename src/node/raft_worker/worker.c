@@ -268,6 +268,8 @@ worker_iterate(Worker *w)
 	w->late_us = w->awake_us != 0 ? w->now_us - w->awake_us : 0;
 	if (WAIT_POINT_IS_SET("commit-learned") && w->state == WORKER_RUNNING && raft_commit_index(w->raft) > w->committed)
 		WAIT_POINT("commit-learned");
+	if (w->state == WORKER_RUNNING && !w->tables_checked)
+		(void) check_applied(w);
 	w->unfinished = transactions_begin_iteration(w);
 	mailbox_copy_some(w);
 	if (pacing_round_is_due(w))

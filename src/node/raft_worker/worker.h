@@ -597,6 +597,8 @@ struct Worker
 	bool		conf_dirty;
 	int64		nonvoting_until_us; /* at the start: see receive.c */
 	bool		recovering;		/* refetching lost entries (log_recovery.c) */
+	uint64		last_at_open;	/* the log's last entry when it was opened */
+	bool		tables_checked; /* against that, by check_applied() */
 	bool		log_failed;		/* a write or fsync failed; never reopen */
 	bool		clock_fenced;
 
@@ -775,6 +777,7 @@ extern void remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len)
 /* publish.c */
 extern void publish_commits(Worker *w);
 extern bool check_applied(Worker *w);
+extern bool tables_are_known(const Worker *w);
 extern void watch_apply(Worker *w);
 extern void truncate_log(Worker *w);
 
