@@ -32,6 +32,7 @@
 #include "feature.h"
 #include "lib/small_file.h"
 #include "lib/backend_util.h"
+#include "lib/flush_wal.h"
 #include "lib/format.h"
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"
@@ -80,6 +81,12 @@ require_quorum_database(void)
 	(void) version_read_catalog();
 }
 
+static bool
+begins_or_removes_log(NodeRequestKind kind)
+{
+	return kind == NODE_REQ_CREATE || kind == NODE_REQ_JOIN || kind == NODE_REQ_FORCE || kind == NODE_REQ_DISSOLVE;
+}
+
 /* Post a request, and return the SQLSTATE of the worker's answer. */
 static int
 try_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
@@ -88,6 +95,10 @@ try_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer
 
 	version_require_fit();
 	writer_spare_client(true);
+
+	/* The last commits are durable only in the old log, and a new one relies on the origin as it is now. */
+	if (begins_or_removes_log(kind) && !RecoveryInProgress())
+		flush_wal();
 	switch (node_request(kind, data, len, CLUSTER_REQUEST_TIMEOUT_MS, answer, &sqlstate))
 	{
 		case NODE_UNAVAILABLE:
@@ -216,7 +227,7 @@ keep_version_row(void)
 }
 
 /*
- * Persist the applied index before starting a log that continues from it. The
+ * Record the applied index before starting a log that continues from it. The
  * replication origin can lag, because no-op entries do not advance it.
  */
 static void
@@ -226,7 +237,6 @@ save_applied_index(void)
 		return;
 	replorigin_advance(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), node_applied_index(),
 					   InvalidXLogRecPtr, false, true);
-	XLogFlush(XactLastRecEnd);
 }
 
 static Datum

@@ -39,9 +39,6 @@
 
 #include "access/htup_details.h"
 #include "access/xact.h"
-#include "access/xlog.h"
-#include "access/xloginsert.h"
-#include "catalog/pg_control.h"
 #include "commands/defrem.h"
 #include "executor/spi.h"
 #include "fmgr.h"
@@ -60,6 +57,7 @@
 
 #include "compat.h"
 #include "feature.h"
+#include "lib/flush_wal.h"
 #include "lib/internal_sql.h"
 #include "node/remote/remote.h"
 #include "lib/subxact.h"
@@ -477,17 +475,6 @@ may_decide_here(void)
 		xact.prepare.gid == NULL && TransactionIdIsValid(GetTopTransactionIdIfAny()) && cluster_version_at_least(PGQ_V1_2);
 }
 
-/* Recovery knows only the ids that are in the WAL, and the transaction may have written none. */
-static void
-flush_xid(void)
-{
-	char		filler = 0;
-
-	XLogBeginInsert();
-	XLogRegisterData(&filler, sizeof(filler));
-	XLogFlush(XLogInsert(RM_XLOG_ID, XLOG_NOOP));
-}
-
 /* With replicated changes, rows/mixed.c has objected already. Under version 1.1 the client has no other choice. */
 static void
 warn_if_not_atomic(void)
@@ -518,8 +505,11 @@ two_phase_before_commit(void)
 	if (!is_decided_here)
 		return true;
 
-	/* After a crash, no other transaction may get that id, and no commit that was seen may be missing. */
-	flush_xid();
+	/*
+	 * After a crash, no other transaction may get that id, and no commit that was seen may be missing.
+	 * Recovery knows only the ids that are in the WAL, and the transaction may have written none.
+	 */
+	flush_wal();
 	ForceSyncCommit();
 	prepare_participants();
 
