@@ -69,6 +69,7 @@ typedef enum TableEvent
 	TABLES_SYNCED,				/* all were replaced by a table sync; no relid */
 	TABLES_OPENED,				/* the apply worker reads ours, first before this
 								 * server acts as a member; no relid */
+	TABLES_LEAVING,				/* this member leaves, and others stay; no relid */
 	TABLES_RELEASED,			/* the last member leaves; no relid */
 	TABLES_OF_NEW_CLUSTER		/* in its founder; a crash may repeat it; no relid */
 } TableEvent;

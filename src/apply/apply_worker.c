@@ -607,7 +607,10 @@ main_loop(void)
 		handover_admit_trial();
 		indexjob_work();
 		if (!quorum_debug_apply_hold && node_apply_next(&first))
+		{
+			former_cluster_note();
 			apply_from(first);
+		}
 		else
 		{
 			pgstat_report_stat(false);

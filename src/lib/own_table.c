@@ -49,7 +49,6 @@ static const TableShape shapes[] = {
 	{"_prepared", true, {TEXTOID, INT8OID, TEXTOID, TIMESTAMPTZOID, INT8OID, INT8OID, BYTEAOID}},
 	{"_own_commit", true, {INT8OID, TIMESTAMPTZOID}},
 	{"_sent_row", true, {OIDOID, BYTEAOID}},
-	{"_former_cluster", true, {UUIDOID}},
 	{"_token_base", false, {INT8OID}},
 	{"token_key", false, {INT4OID, BYTEAOID}},
 };

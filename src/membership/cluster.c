@@ -13,7 +13,6 @@
 
 #include "access/table.h"
 #include "access/xlog.h"
-#include "catalog/indexing.h"
 #include "catalog/pg_authid.h"
 #include "commands/dbcommands.h"
 #include "fmgr.h"
@@ -35,7 +34,6 @@
 #include "lib/flush_wal.h"
 #include "lib/format.h"
 #include "lib/internal_sql.h"
-#include "lib/own_table.h"
 #include "lib/wait_point.h"
 #include "membership/tablesync/tablesync.h"
 #include "node/node.h"
@@ -606,21 +604,6 @@ cluster_id_text(void)
 	return DatumGetCString(DirectFunctionCall1(uuid_out, cluster_id()));
 }
 
-/* For tablesync_join.c. Without the executor, since the transaction may be read-only. */
-static void
-note_former_cluster(void)
-{
-	Datum		id = cluster_id();
-	bool		is_null = false;
-	Relation	rel;
-
-	if (!catalog_version_at_least(PGQ_V1_2))
-		return;
-	rel = own_table_check(table_open(relid_by_name("quorum", "_former_cluster"), RowExclusiveLock));
-	CatalogTupleInsert(rel, own_table_form_tuple(rel, 1, &id, &is_null));
-	table_close(rel, NoLock);
-}
-
 /*
  * quorum.force_new_cluster(): continue as a new single-member cluster, and
  * return its id. For use when the majority is permanently lost, or this server
@@ -655,7 +638,6 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 		require_no_quorum();
 	}
 	old_id = cluster_id_text();
-	note_former_cluster();
 	save_applied_index();
 	tables_are_whole = tablesync_has_whole_tables();
 	cluster_request(NODE_REQ_FORCE, &tables_are_whole, sizeof(tables_are_whole), &answer);

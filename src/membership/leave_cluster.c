@@ -173,6 +173,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 		node_require_member();
 	if (!node_is_alone())
 	{
+		FEATURES_CALL(table_event, TABLES_LEAVING, InvalidOid);
 		node_leave();
 		PG_RETURN_VOID();
 	}
@@ -185,6 +186,10 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 				 errmsg("the last member cannot leave while the cluster has prepared transactions"),
 				 errhint("Finish them with COMMIT PREPARED or ROLLBACK PREPARED.")));
 	release_tables();
+
+	/* A transaction whose locks we have waited for may have left its entry to the apply worker. */
+	if (!has_left)
+		await_whole_log();
 	clear_cluster_state();
 	FEATURES_CALL(table_event, TABLES_RELEASED, InvalidOid);
 	if (has_left)

@@ -10,11 +10,14 @@
 #include "utils/guc.h"
 
 #include "feature.h"
+#include "features/async/async.h"
 #include "features/async/async_change.h"
 #include "features/async/async_quota.h"
 #include "features/async/async_tables.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "lib/sleep.h"
+#include "node/timeouts.h"
 #include "rows/log_command.h"
 #include "rows/tables.h"
 
@@ -37,6 +40,27 @@ define_settings(void)
 	async_quota_define_settings();
 }
 
+/* Only this server has them, and its data directory is likely to go. */
+static void
+await_unsent_changes(void)
+{
+	const HlcTimestamp ever = {.physical_us = PG_INT64_MAX};
+	int64		deadline_us = node_monotonic_us() + CLUSTER_REQUEST_TIMEOUT_MS * INT64CONST(1000);
+
+	while (async_has_pending_change(ever))
+	{
+		if (!node_has_quorum() || node_monotonic_us() >= deadline_us)
+		{
+			ereport(WARNING,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this member has changes of asynchronous tables that it has not sent"),
+					 errhint("They reach the other members only if this server joins again with its tables.")));
+			return;
+		}
+		node_pause(ASYNC_POLL_MS);
+	}
+}
+
 static void
 table_event(TableEvent event, Oid relid)
 {
@@ -50,6 +74,8 @@ table_event(TableEvent event, Oid relid)
 		(void) internal_sql_get_result("SELECT quorum._async_before_sync()");
 	else if (event == TABLES_SYNCED)
 		(void) internal_sql_get_result("SELECT quorum._async_after_sync()");
+	else if (event == TABLES_LEAVING)
+		await_unsent_changes();
 	else if (event == TABLES_RELEASED)
 	{
 		(void) internal_sql_delete_rows(relid_by_name("quorum", "async_sending"), RowExclusiveLock);
