@@ -319,6 +319,15 @@ sub set_back
 	$self->{has_lost_commits} = $self->{must_resubscribe} = 1;
 }
 
+# Since then and until now, these members lacked commits that the cluster keeps. Their reads are not judged.
+sub were_set_back
+{
+	my ($self, $since, @nodes) = @_;
+	my %names = map { $_->name => 1 } @nodes;
+
+	$self->doubt($since, sub { $_[0]{kind} eq 'read' && $names{ $_[0]{client} } }, 'L');
+}
+
 # ---------- the judgment ----------
 
 # What a transaction manager and an administrator would do now.
@@ -429,7 +438,7 @@ sub judge
 		  for grep { !/^(\d+)\|\1\|\1$/ } $self->must($node, 'SELECT count(*), (TABLE life_total), (TABLE life_count) FROM life_row');
 	}
 	push @wrong, $self->judge_values($_, @{ $ops{$_} }) for grep { $KINDS{$_}{distinct} } sort keys %KINDS;
-	push @wrong, $self->judge_read($_, @{ $ops{small} }) for @{ $ops{read} };
+	push @wrong, $self->judge_read($_, @{ $ops{small} }) for grep { $_->{verdict} ne 'L' } @{ $ops{read} };
 	push @wrong, $self->judge_feed($all_touched) unless delete $self->{has_lost_commits};
 	return @wrong;
 }

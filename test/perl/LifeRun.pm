@@ -170,6 +170,7 @@ sub replace_disk
 	rmtree($node->data_dir);
 	$directory ? rename $directory, $node->data_dir : system_or_bail('initdb', '-D', $node->data_dir, '-A', 'trust', '-N');
 	unlink map { $node->data_dir . "/$_" } qw(postgresql.conf postmaster.pid);
+	mkdir $node->data_dir . '/wait_points', 0700;
 	$node->append_conf('postgresql.conf', $conf);
 	return 1;
 }
@@ -454,33 +455,44 @@ sub forced
 		shuffle($PEAK, sub { $self->force($node) }));
 }
 
-# All others are set back while it is down, and go on without its last commits. It returns as a member or as a copy. Either side is kept afterwards.
+# All others are set back while it is down, and go on without its last commits. It returns as a member, as a copy, or with a log
+# that lacks them too. Either side is kept afterwards.
 sub diverged
 {
 	my ($self, $node) = @_;
 	my ($c, $clients) = @$self{qw(cluster clients)};
 	my @others = $c->others($node);
-	my ($keeps_majority, $key, $copied, $current) = (rand() < 0.5, int(rand(2**30)));
+	my ($keeps_majority, $key, $copied, $current, $split) = (rand() < 0.5, int(rand(2**30)));
 	my $mark = sub { $self->does($_[0], "INSERT INTO fault_set VALUES ($key, $_[1]) ON CONFLICT DO NOTHING; CHECKPOINT") };
 	my $has_only = sub { $self->holds($_[0], "array_agg(e) = '{$_[1]}' FROM fault_set WHERE k = $key") };
 	my $is_named = sprintf q(state = 'critical' AND detail ~ 'split at entry \d+: member "%s" has commits' FROM quorum.health WHERE check_name = 'history'), $node->name;
-	my @returns = !$keeps_majority || rand() < 0.5 ? shuffle($PEAK, sub { $self->up($node) })
-	  : (sub { $self->up_as_hasty_copy($node) }, $PEAK, sub { $self->holds($node, $is_named) || $self->rejoin($node, 'true') });
+	my $all_name_it = sub { !grep { !$self->holds($_, $is_named) } $c->nodes };
+	my ($log, $old_log) = ($node->data_dir . '/pg_quorum', $node->backup_dir . '/old_log');
+	my %returns = (
+		member => [ shuffle($PEAK, sub { $self->up($node) }), $all_name_it ],
+		copy => [ sub { $self->up_as_hasty_copy($node) }, $PEAK, sub { $self->holds($node, $is_named) || $self->rejoin($node, 'true') }, $all_name_it ],
+		old_log => [
+			sub { $c->copy_dir($old_log, $log); $c->hold_at($node, 'apply-starting'); $self->up($node) }, $self->awhile,
+			sub { $c->release_at($node, 'apply-starting'); 1 }, $PEAK ]);
+	my $way = $keeps_majority ? pick(sort keys %returns) : 'member';
 
+	note($node->name . " will return: $way");
 	return (
+		$way eq 'old_log' ? sub { $self->down($node); $c->copy_dir($log, $old_log); $self->up($node) } : (),
 		sub { $copied = now(); $self->down(@others); $c->copy_dir($_->data_dir, $_->backup_dir . '/snapshot') for @others; $self->up(@others) },
 		$self->awhile, sub { $current = now(); $self->make_writer($node) && $mark->($node, 1) && $self->is_current($node) },
 		sub {
 			$self->down($c->nodes);
+			$split = now();
 			$clients->set_back($copied) if $keeps_majority;
 			$self->replace_disk($_, $_->backup_dir . '/snapshot') for @others;
 			return $self->up(@others);
 		},
-		sub { $mark->(scalar $self->writer($node), 2) }, @returns,
-		sub { !grep { !$self->holds($_, $is_named) } $c->nodes },
+		sub { $mark->(scalar $self->writer($node), 2) }, @{ $returns{$way} },
 		sub { $self->holds($node, q(role = 'fenced' FROM quorum.status)) && $has_only->($node, 1) }, $self->awhile,
 		$keeps_majority ? sub { $self->replace_disk($node) && $self->up($node) }
-		: (sub { $self->replace_disk($_) for @others; $clients->majority_lost($current); 1 }, sub { $self->force($node) }, sub { $self->up(@others) }),
+		: (sub { $self->replace_disk($_) for @others; $clients->were_set_back($split, @others); $clients->majority_lost($current); 1 },
+			sub { $self->force($node) }, sub { $self->up(@others) }),
 		sub { !grep { !$has_only->($_, $keeps_majority ? 2 : 1) } $self->data_nodes });
 }
 
