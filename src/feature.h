@@ -70,7 +70,9 @@ typedef enum TableEvent
 	TABLES_OPENED,				/* the apply worker reads ours, first before this
 								 * server acts as a member; no relid */
 	TABLES_LEAVING,				/* this member leaves, and others stay; no relid */
-	TABLES_RELEASED,			/* the last member leaves; no relid */
+	TABLES_LEFT,				/* it is removed now; no relid */
+	TABLES_RELEASING,			/* the last member leaves; no relid */
+	TABLES_RELEASED,			/* its tables are ordinary ones now; no relid */
 	TABLES_OF_NEW_CLUSTER		/* in its founder; a crash may repeat it; no relid */
 } TableEvent;
 

@@ -175,6 +175,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 	{
 		FEATURES_CALL(table_event, TABLES_LEAVING, InvalidOid);
 		node_leave();
+		FEATURES_CALL(table_event, TABLES_LEFT, InvalidOid);
 		PG_RETURN_VOID();
 	}
 
@@ -185,6 +186,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("the last member cannot leave while the cluster has prepared transactions"),
 				 errhint("Finish them with COMMIT PREPARED or ROLLBACK PREPARED.")));
+	FEATURES_CALL(table_event, TABLES_RELEASING, InvalidOid);
 	release_tables();
 
 	/* A transaction whose locks we have waited for may have left its entry to the apply worker. */

@@ -40,25 +40,20 @@ define_settings(void)
 	async_quota_define_settings();
 }
 
+static bool
+has_unsent_changes(void)
+{
+	return async_has_pending_change((HlcTimestamp) {.physical_us = PG_INT64_MAX});
+}
+
 /* Only this server has them, and its data directory is likely to go. */
 static void
 await_unsent_changes(void)
 {
-	const HlcTimestamp ever = {.physical_us = PG_INT64_MAX};
 	int64		deadline_us = node_monotonic_us() + CLUSTER_REQUEST_TIMEOUT_MS * INT64CONST(1000);
 
-	while (async_has_pending_change(ever))
-	{
-		if (!node_has_quorum() || node_monotonic_us() >= deadline_us)
-		{
-			ereport(WARNING,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("this member has changes of asynchronous tables that it has not sent"),
-					 errhint("They reach the other members only if this server joins again with its tables.")));
-			return;
-		}
+	while (has_unsent_changes() && node_has_quorum() && node_monotonic_us() < deadline_us)
 		node_pause(ASYNC_POLL_MS);
-	}
 }
 
 static void
@@ -76,6 +71,13 @@ table_event(TableEvent event, Oid relid)
 		(void) internal_sql_get_result("SELECT quorum._async_after_sync()");
 	else if (event == TABLES_LEAVING)
 		await_unsent_changes();
+	else if (event == TABLES_LEFT && has_unsent_changes())
+		ereport(WARNING,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this server has changes of asynchronous tables that the other members may lack"),
+				 errhint("They get them if it joins again with its tables.")));
+	else if (event == TABLES_RELEASING && internal_sql_has_rows(relid_by_name("quorum", "async_batch")))
+		async_tables_settle();
 	else if (event == TABLES_RELEASED)
 	{
 		(void) internal_sql_delete_rows(relid_by_name("quorum", "async_sending"), RowExclusiveLock);

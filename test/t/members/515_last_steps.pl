@@ -46,8 +46,21 @@ my $leaving = posted($leaver, $leave);
 my $early = $leaving->result(3);
 
 $holder->quit;
-is(($early // $leaving->result($QuorumCluster::PATIENCE_S))->{error}, '', 'a member leaves');
+is_deeply([ @{ $early // $leaving->result($QuorumCluster::PATIENCE_S) }{qw(error notices)} ], [ '', '' ], 'a member leaves');
 $c->comes_to_be($founder, 'SELECT count(*) FROM cart', 100, 'its asynchronous writes have gone before it');
+$leaver->stop;
+
+# --- a client writes just before the removal takes effect ---
+
+$leaver = new_member();
+$c->hold_at($leaver, 'voters-followed');
+$leaving = posted($leaver, $leave);
+$c->wait_held_at($leaver, 'voters-followed');
+$holder = $c->hold_changes($leaver);
+sql($leaver, 'INSERT INTO cart VALUES (101)');
+$c->release_at($leaver, 'voters-followed');
+like($leaving->result($QuorumCluster::PATIENCE_S)->{notices}, qr/changes of asynchronous tables/, 'the call warns of what stays behind');
+$holder->quit;
 $leaver->stop;
 
 # --- a new cluster is forced, but the call does not commit; a standby follows ---
@@ -88,6 +101,23 @@ for my $how (sort keys %interruptions)
 	$standby->stop;
 	$founder->psql($db, sprintf "SELECT quorum.remove_member('%s')", $standby->name);
 }
+
+# --- the last member leaves before it has merged another one's changes; the first attempt is rolled back ---
+
+$leaver = new_member();
+my $locker = PlainSession->new($founder);
+
+$locker->must('BEGIN; SELECT FROM cart WHERE n = 1 FOR UPDATE');
+sql($leaver, 'DELETE FROM cart WHERE n = 1', q(SELECT quorum.wait_sent('1 min')), 'DELETE FROM cart WHERE n = 2', $leave);
+$leaver->stop;
+$leaving = posted($founder, "BEGIN; $leave; SELECT count(*) FROM cart WHERE n <= 2");
+$c->wait_until('the leave and the merge wait', sub { $c->ask($founder, 'SELECT count(*) FROM pg_locks WHERE NOT granted') >= 2 });
+$locker->must('COMMIT');
+is($leaving->result($QuorumCluster::PATIENCE_S)->{rows}, "\n0", 'the last member merges what it has received');
+$leaving->must('ROLLBACK');
+sql($founder, $leave);
+is($c->ask($founder, 'SELECT count(*) FROM cart WHERE n <= 2'), 0, 'also when the call is repeated without a log');
+$founder->stop;
 
 # --- the last member leaves, and waits for a transaction whose session ends in its commit ---
 
