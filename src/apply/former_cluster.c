@@ -16,8 +16,7 @@
 #include "apply/apply_worker.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
-#include "lib/small_file.h"
-#include "node/raft_worker/worker.h"
+#include "node/raft_worker/former_member.h"
 #include "node/starting.h"
 
 #define NOTE_QUERY	"INSERT INTO quorum._former_cluster SELECT substring($1 FROM 'of cluster (\\S+)')::uuid EXCEPT TABLE quorum._former_cluster"
@@ -27,18 +26,15 @@ former_cluster_note(void)
 {
 	static int64 seen_us = 0;
 	int64		opened_us = node_log_opened_us();
-	FormerMember member;
-	ForcedFile	forced;
+	char		detail[NODE_DETAIL_LEN];
 
 	if (opened_us == seen_us)
 		return;
 	seen_us = opened_us;
-	if (!small_file_get(FORCED_FILE, FORCED_MAGIC, &forced, sizeof(forced)) || !former_member_read(&member) ||
-		memcmp(forced.cluster_id, member.cluster_id, sizeof(forced.cluster_id)) != 0)
+	if (!former_member_was_forced(detail))
 		return;
-	forced.detail[sizeof(forced.detail) - 1] = '\0';
 	jobworker_start_xact();
 	if (catalog_version_at_least(PGQ_V1_2))
-		(void) internal_sql_value(NOTE_QUERY, SQL_TEXT(forced.detail));
+		(void) internal_sql_value(NOTE_QUERY, SQL_TEXT(detail));
 	jobworker_commit_xact();
 }
