@@ -1,7 +1,7 @@
 # A server is killed just after its log was removed or begun. Its WAL must have all that the old log
 # had committed, and all that the new one relies on.
 #
-# Set-up: nothing writes the WAL in the background, so that a kill loses what was not flushed.
+# Set-up: bgwriter_lru_maxpages, and a stopped WAL writer, so that a kill loses what was not flushed.
 use strict;
 use warnings;
 use PlainSession;
