@@ -43,6 +43,7 @@ my $session = PlainSession->new($first);
 
 $session->must('BEGIN; INSERT INTO price VALUES (1)');
 $second->safe_psql($db, 'INSERT INTO price VALUES (2)');
+$c->settle;	# such keys conflict in any version while both commits are under way
 is($session->run('COMMIT')->{error}, '', 'after a join to a shorter log, different rows do not conflict');
 
 done_testing();
