@@ -25,6 +25,7 @@ typedef struct Batch
 	uint64		rows;
 	uint64		statements;
 	RaftTimestamp timestamp;	/* of the last one with an effect */
+	RaftTermRun term;			/* the last one that may have begun; else zero */
 	bool		has_effect;
 	bool		closed;			/* nothing more in this transaction */
 	bool		handed_over;	/* its one entry was committed by an ahead

@@ -50,6 +50,7 @@
 #include "ddl/concurrent_index.h"
 #include "rows/locks/ddl_lock.h"
 #include "feature.h"
+#include "membership/last_term.h"
 #include "membership/repair.h"
 #include "membership/skip_entry.h"
 #include "node/apply_conflict.h"
@@ -238,6 +239,9 @@ apply_entry(uint64 index, Batch *batch)
 	switch (entry.type)
 	{
 		case RAFT_ENTRY_NOOP:
+			if (entry.term != batch->term.term)
+				batch->term = (RaftTermRun) {index, entry.term};
+			break;
 		case RAFT_ENTRY_CONF:
 			break;
 		case RAFT_ENTRY_DATA:
@@ -275,6 +279,8 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 	}
 	kinds_flush();
 	apply_rows_end();
+	if (batch->term.term != 0)
+		last_term_note(batch->term.first_index, batch->term.term);
 	PopActiveSnapshot();
 	if (batch->has_effect)
 	{
@@ -607,10 +613,7 @@ main_loop(void)
 		handover_admit_trial();
 		indexjob_work();
 		if (!quorum_debug_apply_hold && node_apply_next(&first))
-		{
-			former_cluster_note();
 			apply_from(first);
-		}
 		else
 		{
 			pgstat_report_stat(false);

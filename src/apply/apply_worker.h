@@ -61,11 +61,6 @@ extern bool apply_extension_exists(void);
 /* Waits until entries can be applied, and returns the applied index and the origin that records it. */
 extern uint64 apply_find_start(RepOriginId *origin_id);
 
-/* ---------- former_cluster.c ---------- */
-
-/* Outside a transaction, when an entry is about to be applied. */
-extern void former_cluster_note(void);
-
 /* ---------- cluster_version.c ---------- */
 
 extern VersionVerdict cluster_version_read(void);

@@ -35,6 +35,7 @@
 #include "lib/format.h"
 #include "lib/internal_sql.h"
 #include "lib/wait_point.h"
+#include "membership/last_term.h"
 #include "membership/tablesync/tablesync.h"
 #include "node/node.h"
 #include "node/own_address.h"
@@ -330,21 +331,17 @@ parse_token(const char *token, char **secret, NodeTicket *ticket)
 	return *rest == '\0' && strlen(*secret) % 2 == 0;
 }
 
-/*
- * Build a join request: the replace flag and the kind (a byte each), the join token's ticket,
- * the NUL-terminated address, and the token's secret.
- */
 static void
 join_request(NodeRequestKind kind, const char *address, const char *token, bool replace, int member_kind,
 			 NodeAnswer *answer)
 {
-	NodeTicket	ticket = {0};
+	NodeJoinRequest request = {.replace = replace,.kind = member_kind,.last_term = last_term_of_tables()};
 	char	   *hex = "";
 	char	   *message;
 	Size		len;
 
 	address = normal_address(address);
-	len = 2 + sizeof(ticket) + strlen(address) + 1;
+	len = sizeof(request) + strlen(address) + 1;
 	if (token != NULL)
 		token = clean_token(token);
 	if (token != NULL && is_newer_token(token))
@@ -352,17 +349,15 @@ join_request(NodeRequestKind kind, const char *address, const char *token, bool 
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the token was " WRITTEN_BY_NEWER),
 				 errhint(NEWER_HINT)));
-	if (token != NULL && !parse_token(token, &hex, &ticket))
+	if (token != NULL && !parse_token(token, &hex, &request.ticket))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("this is not a token from quorum.join_token()"),
 				 errdetail("A token is \"%s\" followed by pairs of hexadecimal digits.", NODE_TOKEN_PREFIX),
 				 errhint("Copy the whole result of that function on a member, and nothing else.")));
 	message = palloc(len + strlen(hex) / 2);
-	message[0] = replace ? 1 : 0;
-	message[1] = (char) member_kind;
-	memcpy(message + 2, &ticket, sizeof(ticket));
-	memcpy(message + 2 + sizeof(ticket), address, strlen(address) + 1);
+	memcpy(message, &request, sizeof(request));
+	memcpy(message + sizeof(request), address, strlen(address) + 1);
 	len += hex_decode(hex, strlen(hex), message + len);
 	cluster_request(kind, message, len, answer);
 	explicit_bzero(message, len);

@@ -476,6 +476,15 @@ typedef struct NodeTicket
 	uint8		random[16];
 } NodeTicket;
 
+/* A session's request to join. The NUL-terminated address follows, and then the token's secret. */
+typedef struct NodeJoinRequest
+{
+	bool		replace;
+	int			kind;			/* may be MEMBER_KIND_AUTO in a probe */
+	NodeTicket	ticket;
+	RaftTermRun last_term;		/* of the tables (membership/last_term.h) */
+} NodeJoinRequest;
+
 /* For whom the members' authority has signed the certificate of an SQL port. Sent to other members. */
 typedef enum NodeSqlCertificate
 {

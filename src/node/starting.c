@@ -69,12 +69,6 @@ node_log_opened(uint64 last_index)
 	pg_write_barrier();
 }
 
-int64
-node_log_opened_us(void)
-{
-	return (int64) pg_atomic_read_u64(&node_shared->replay.opened_us);
-}
-
 /*
  * The log learns of a commit only with its next write, so its last entries may
  * have been acknowledged although it does not say so. A leader settles that.
@@ -85,7 +79,7 @@ static uint64
 replay_end(void)
 {
 	uint64		end = Min(pg_atomic_read_u64(&node_shared->replay.last_index), pg_atomic_read_u64(&node_shared->raft_last));
-	int64		open_us = node_monotonic_us() - node_log_opened_us();
+	int64		open_us = node_monotonic_us() - (int64) pg_atomic_read_u64(&node_shared->replay.opened_us);
 
 	if (open_us > DOUBT_TIMEOUTS * (int64) quorum_election_timeout_ms * 1000)
 		return Min(end, node_known_commit_index());

@@ -55,7 +55,4 @@ extern void node_admit_client(const char *database);
 /* In the Raft worker. */
 extern void node_log_opened(uint64 last_index);
 
-/* When that was last called; 0: never. */
-extern int64 node_log_opened_us(void);
-
 #endif							/* PGQ_STARTING_H */

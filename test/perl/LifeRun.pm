@@ -456,21 +456,24 @@ sub forced
 }
 
 # All others are set back while it is down, and go on without its last commits. It returns as a member, as a copy, or with a log
-# that lacks them too. Either side is kept afterwards.
+# that lacks them too, also as a copy. Either side is kept afterwards.
 sub diverged
 {
 	my ($self, $node) = @_;
 	my ($c, $clients) = @$self{qw(cluster clients)};
 	my @others = $c->others($node);
-	my ($keeps_majority, $key, $copied, $current, $split) = (rand() < 0.5, int(rand(2**30)));
+	my ($keeps_majority, $key, $copied, $current, $split, $reached) = (rand() < 0.5, int(rand(2**30)));
 	my $mark = sub { $self->does($_[0], "INSERT INTO fault_set VALUES ($key, $_[1]) ON CONFLICT DO NOTHING; CHECKPOINT") };
 	my $has_only = sub { $self->holds($_[0], "array_agg(e) = '{$_[1]}' FROM fault_set WHERE k = $key") };
 	my $is_named = sprintf q(state = 'critical' AND detail ~ 'split at entry \d+: member "%s" has commits' FROM quorum.health WHERE check_name = 'history'), $node->name;
 	my $all_name_it = sub { !grep { !$self->holds($_, $is_named) } $c->nodes };
 	my ($log, $old_log) = ($node->data_dir . '/pg_quorum', $node->backup_dir . '/old_log');
+	my @as_copy = (sub { $self->up_as_hasty_copy($node) }, $PEAK, sub { $self->holds($node, $is_named) || $self->rejoin($node, 'true') }, $all_name_it);
+	my $cluster_has_overtaken = sub { $self->holds(scalar $self->writer($node), "commit_index > $reached FROM quorum.status") };
 	my %returns = (
 		member => [ shuffle($PEAK, sub { $self->up($node) }), $all_name_it ],
-		copy => [ sub { $self->up_as_hasty_copy($node) }, $PEAK, sub { $self->holds($node, $is_named) || $self->rejoin($node, 'true') }, $all_name_it ],
+		copy => \@as_copy,
+		copy_with_old_log => [ sub { $c->copy_dir($old_log, $log); 1 }, $cluster_has_overtaken, @as_copy ],
 		old_log => [
 			sub { $c->copy_dir($old_log, $log); $c->hold_at($node, 'apply-starting'); $self->up($node) }, $self->awhile,
 			sub { $c->release_at($node, 'apply-starting'); 1 }, $PEAK ]);
@@ -478,9 +481,10 @@ sub diverged
 
 	note($node->name . " will return: $way");
 	return (
-		$way eq 'old_log' ? sub { $self->down($node); $c->copy_dir($log, $old_log); $self->up($node) } : (),
+		$way =~ /old_log/ ? sub { $self->down($node); $c->copy_dir($log, $old_log); $self->up($node) } : (),
 		sub { $copied = now(); $self->down(@others); $c->copy_dir($_->data_dir, $_->backup_dir . '/snapshot') for @others; $self->up(@others) },
 		$self->awhile, sub { $current = now(); $self->make_writer($node) && $mark->($node, 1) && $self->is_current($node) },
+		sub { $reached = $c->ask($node, 'SELECT commit_index FROM quorum.status') },
 		sub {
 			$self->down($c->nodes);
 			$split = now();

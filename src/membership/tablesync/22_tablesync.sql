@@ -17,11 +17,11 @@ REVOKE ALL ON quorum._local_table FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._local_table');
 INSERT INTO quorum._local_table VALUES ('quorum._added_table');
 
--- The clusters that force_new_cluster() has left. Unlike the directory pg_quorum, this reaches standbys and
--- restored backups by WAL (cluster.c, which knows the column). Server-local.
-CREATE TABLE quorum._former_cluster (cluster_id uuid NOT NULL);
-REVOKE ALL ON quorum._former_cluster FROM PUBLIC;
-INSERT INTO quorum._local_table VALUES ('quorum._former_cluster');
+-- The cluster and term of the tables' last entry, and an earlier entry of that term. Unlike the directory pg_quorum,
+-- this reaches standbys and restored backups by WAL (last_term.c, which knows the columns). Server-local.
+CREATE TABLE quorum._last_term (cluster_id uuid NOT NULL, term bigint NOT NULL, first_index bigint NOT NULL);
+REVOKE ALL ON quorum._last_term FROM PUBLIC;
+INSERT INTO quorum._local_table VALUES ('quorum._last_term');
 
 -- Columns with OIDs of relations travel as names. A table behind a view goes by the view's name
 -- (tables_storage_of).

@@ -31,7 +31,6 @@
 #include "lib/internal_sql.h"
 #include "membership/tablesync/tablesync.h"
 #include "membership/tablesync/tablesync_internal.h"
-#include "node/raft_worker/former_member.h"
 #include "node/status.h"
 #include "node/version.h"
 
@@ -79,25 +78,6 @@ check_first(const NodeSqlAddress *sql, RaftMemberKind kind)
 	}
 	PG_END_TRY();
 	subxact_end(&subxact, false);
-}
-
-/*
- * A backup or standby knows its cluster from the files of its base backup. If its WAL goes past
- * quorum.force_new_cluster(), its tables have other entries than that cluster under the same indexes.
- */
-static void
-require_tables_of_own_cluster(void)
-{
-	FormerMember former;
-
-	if (catalog_version_at_least(PGQ_V1_2) && former_member_read(&former) &&
-		internal_sql_value("SELECT 1 FROM quorum._former_cluster WHERE cluster_id = $1",
-						   SQL_ARG(UUIDOID, PointerGetDatum(former.cluster_id))) != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the replicated tables of this server have gone on in another cluster"),
-				 errdetail("Its base backup is from before a call of quorum.force_new_cluster, and its WAL goes past that."),
-				 errhint("Join with a new data directory or another backup, or recover to an earlier time.")));
 }
 
 static void
@@ -261,7 +241,6 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 		replorigin_advance(replorigin_by_name(REPLICATION_ORIGIN_NAME, false), 0, InvalidXLogRecPtr, true, true);
 		node_forget_progress();
 	}
-	require_tables_of_own_cluster();
 	kind = node_join_probe(address, token, replace, kind, &sql);
 	if (!node_has_former_tables())
 		check_first(&sql, kind);

@@ -25,6 +25,7 @@
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/wait_point.h"
+#include "membership/last_term.h"
 #include "node/version.h"
 #include "rows/tables.h"
 #include "membership/tablesync/tablesync_internal.h"
@@ -129,6 +130,7 @@ tablesync_commit(const TablesyncSource *source)
 
 	tablesync_set_sequences(source);
 	tablesync_check_complete(source);
+	last_term_note(point->index, point->term);
 	WAIT_POINT("tablesync-commit");
 
 	/* A session that sees these tables must act by their version. */

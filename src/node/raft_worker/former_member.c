@@ -66,20 +66,6 @@ former_member_own_id(void)
 	return former_member_read(&member) && !member.is_copy && strcmp(member.name, quorum_node_name) == 0 ? member.id : 0;
 }
 
-bool
-former_member_was_forced(char *detail)
-{
-	FormerMember member;
-	ForcedFile	forced;
-
-	if (!small_file_get(FORCED_FILE, FORCED_MAGIC, &forced, sizeof(forced)) || !former_member_read(&member) ||
-		memcmp(forced.cluster_id, member.cluster_id, sizeof(forced.cluster_id)) != 0)
-		return false;
-	forced.detail[sizeof(forced.detail) - 1] = '\0';
-	strlcpy(detail, forced.detail, NODE_DETAIL_LEN);
-	return true;
-}
-
 /* A snapshot of a backup is still a backup. */
 bool
 former_member_mark(CopyKind kind)

@@ -36,9 +36,6 @@ extern bool former_member_mark(CopyKind kind);
 extern bool former_member_note_copy(void);
 extern bool former_member_read(FormerMember *member);
 extern uint32 former_member_own_id(void);
-
-/* Was its cluster forced here? Then detail (NODE_DETAIL_LEN bytes) names the cluster before. */
-extern bool former_member_was_forced(char *detail);
 extern void former_member_write(const Worker *w);
 extern void former_member_forget(void);
 

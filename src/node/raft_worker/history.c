@@ -119,9 +119,12 @@ history_save(Worker *w)
 		write_file();
 }
 
-/* Before a former member, or a copy of one, replaces its log to join again. */
-void
-history_save_former(const uint8 *cluster_id)
+/*
+ * Before a former member, or a copy of one, replaces its log to join again. Its tables may be ahead of that log.
+ * Returns the history's first entry, or 0: a cluster that has yet to commit that has nothing to compare.
+ */
+uint64
+history_save_former(const uint8 *cluster_id, RaftTermRun of_tables)
 {
 	RlogOptions options = {0};
 	char		notice[RLOG_ERROR_LEN];
@@ -138,7 +141,9 @@ history_save_former(const uint8 *cluster_id)
 		add_from_log(log, committed_by_tables(log, node_tablesync_is_marked() || rlog_nonvoting_until(log) != 0));
 		rlog_close(log);
 	}
+	raft_history_add(&known.history, of_tables.first_index, Max(of_tables.first_index, node_applied_index()), of_tables.term);
 	write_file();
+	return known.history.runs[0].first_index;
 }
 
 void

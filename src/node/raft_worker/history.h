@@ -13,7 +13,7 @@
 extern void history_load(Worker *w);
 extern const RaftHistory *history_current(Worker *w);
 extern void history_save(Worker *w);
-extern void history_save_former(const uint8 *cluster_id);
+extern uint64 history_save_former(const uint8 *cluster_id, RaftTermRun of_tables);
 extern void history_forget(void);
 extern bool history_compare(Worker *w, PeerInfo *peer);
 extern bool history_admits(Worker *w, PeerInfo *peer, const RaftMsg *msg);

@@ -53,6 +53,7 @@ typedef struct JoinOp
 	bool		was_member;		/* was a member, or is a copy of one: its
 								 * cluster */
 	uint8		former_cluster[16];
+	RaftTermRun last_term;		/* of its tables */
 	char		seed[NODE_ADDRESS_LEN]; /* the user's */
 	char		address[NODE_ADDRESS_LEN];	/* where to ask now */
 	bool		waiting;		/* a request is in progress */
@@ -310,12 +311,13 @@ join_end(Worker *w)
 		worker_open(w);
 }
 
-/* data: replace flag and kind (a byte each), ticket, NUL-terminated address, optional secret. */
+/* data: a NodeJoinRequest and what follows it. */
 static void
 join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, bool probe)
 {
 	JoinOp	   *op;
-	const Size	head = 2 + sizeof(NodeTicket);
+	NodeJoinRequest request;
+	const Size	head = sizeof(request);
 	Size		address_len = len > head ? strnlen(data + head, len - head) : 0;
 	FormerMember former;
 	char		error[TP_TEXT_LEN];
@@ -347,11 +349,13 @@ join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size
 	op->procno = procno;
 	op->xact_id = xact_id;
 	op->probe = probe;
-	op->replace = data[0] != 0;
-	op->kind = data[1] == (char) MEMBER_KIND_AUTO ? MEMBER_KIND_AUTO : (uint8) data[1];
+	memcpy(&request, data, head);
+	op->replace = request.replace;
+	op->kind = request.kind;
 	if (op->kind == MEMBER_KIND_AUTO && node_is_witness())
 		op->kind = RAFT_KIND_WITNESS;
-	memcpy(&op->ticket, data + 2, sizeof(op->ticket));
+	op->ticket = request.ticket;
+	op->last_term = request.last_term;
 	memcpy(op->seed, data + head, address_len);
 	strlcpy(op->address, op->seed, sizeof(op->address));
 	op->deadline_us = w->now_us + ADMIN_PATIENCE_US;
@@ -457,14 +461,15 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 			 raft_conf_find(&conf, reply->id) == NULL)
 		answer_request(w, op->procno, op->xact_id, ERRCODE_PROTOCOL_VIOLATION,
 					   "the answer of the cluster cannot be understood");
+	else if (op->was_member && history_save_former(op->former_cluster, op->last_term) >= reply->conf_index)
+		answer_request(w, op->procno, op->xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   "the history has split: the tables of this server have commits that the cluster has gone on without; "
+					   "dump them, and join with a new data directory and replace => true");
 	else if (!node_kind_store(raft_conf_find(&conf, reply->id)->kind))
 		answer_request(w, op->procno, op->xact_id, ERRCODE_IO_ERROR, KIND_NOT_STORED, strerror(errno));
 	else
 	{
 		NodeTablesyncPoint wanted = {.index = reply->conf_index};
-
-		if (op->was_member)
-			history_save_former(op->former_cluster);
 
 		/* the log is empty: nothing of it is committed here yet */
 		conf.index = 0;

@@ -15,7 +15,7 @@ $$;
 
 DELETE FROM quorum._added_table WHERE version = '1.2';
 DELETE FROM quorum._local_table WHERE rel IN ('quorum._unlogged_copy'::regclass, 'quorum._register_census'::regclass,
-	'quorum._former_cluster'::regclass, 'quorum._subscription_local_progress'::regclass, 'quorum._shared_large_object'::regclass);
+	'quorum._last_term'::regclass, 'quorum._subscription_local_progress'::regclass, 'quorum._shared_large_object'::regclass);
 
 ALTER TABLE quorum.lock_grant DISABLE ROW LEVEL SECURITY;
 ALTER TABLE quorum.lock_lease DISABLE ROW LEVEL SECURITY;

@@ -63,10 +63,11 @@ like($leaving->result($QuorumCluster::PATIENCE_S)->{notices}, qr/changes of asyn
 $holder->quit;
 $leaver->stop;
 
-# --- a new cluster is forced, but the call does not commit; a standby follows ---
+# --- a new cluster is forced, but the call or a step before it does not commit; a standby follows ---
 
 my %interruptions = (
 	rollback => sub { sql($_[0], "BEGIN; $force; ROLLBACK") },
+	drop => sub { sql($_[0], 'BEGIN; DROP EXTENSION pg_quorum CASCADE; ROLLBACK', $force) },
 	crash => sub {
 		my ($node) = @_;
 

@@ -1,0 +1,63 @@
+/*-------------------------------------------------------------------------
+ *
+ * last_term.c
+ *		See last_term.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "catalog/indexing.h"
+
+#include "lib/backend_util.h"
+#include "lib/internal_sql.h"
+#include "lib/own_table.h"
+#include "membership/last_term.h"
+#include "node/node.h"
+#include "node/raft_worker/former_member.h"
+#include "node/version.h"
+
+#define SQL_CLUSTER_OF(member)	SQL_ARG(UUIDOID, PointerGetDatum((member).cluster_id))
+
+/* Without the executor, which refuses to delete from a published table that has no key. */
+void
+last_term_note(uint64 index, uint64 term)
+{
+	FormerMember self;
+	bool		knows_cluster = former_member_read(&self);
+	Datum		values[] = {PointerGetDatum(self.cluster_id), UInt64GetDatum(term), UInt64GetDatum(index)};
+	bool		nulls[lengthof(values)] = {false};
+	Relation	rel;
+
+	if (!catalog_version_at_least(PGQ_V1_2))
+		return;
+	if (knows_cluster && internal_sql_value("SELECT 1 FROM quorum._last_term WHERE cluster_id = $1 AND term = $2",
+											SQL_CLUSTER_OF(self), SQL_INT8(term)) != NULL)
+		return;
+	rel = own_table_check(table_open(relid_by_name("quorum", "_last_term"), RowExclusiveLock));
+	(void) internal_sql_delete_rows(RelationGetRelid(rel), RowExclusiveLock);
+	if (knows_cluster)
+		CatalogTupleInsert(rel, own_table_form_tuple(rel, lengthof(values), values, nulls));
+	table_close(rel, NoLock);
+}
+
+RaftTermRun
+last_term_of_tables(void)
+{
+	FormerMember former;
+	List	   *noted;
+
+	if (node_applied_index() == 0 || !catalog_version_at_least(PGQ_V1_2) || !former_member_read(&former))
+		return (RaftTermRun) {0};
+	if (internal_sql_value("SELECT 1 FROM quorum._last_term WHERE cluster_id <> $1", SQL_CLUSTER_OF(former)) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the replicated tables of this server have gone on in another cluster"),
+				 errdetail("Its base backup is from before the original began or joined that cluster, and its WAL goes past that."),
+				 errhint("Join with a new data directory or another backup, or recover to an earlier time.")));
+	noted = internal_sql_column("SELECT unnest(ARRAY[first_index, term]) FROM quorum._last_term");
+	if (noted == NIL)
+		return (RaftTermRun) {0};
+	return (RaftTermRun) {strtoull(linitial(noted), NULL, 10), strtoull(lsecond(noted), NULL, 10)};
+}

@@ -1,0 +1,88 @@
+# A standby's tables go on by WAL, while its log stays that of its base backup. It joins
+# with them only if the cluster has committed what they have.
+use strict;
+use warnings;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new->found;
+my ($n1, $n2, $n3) = $c->nodes;
+
+sub crash { $_->stop('immediate') for @_; }
+
+sub standby_of
+{
+	my ($source, $name) = @_;
+	my $node = PostgreSQL::Test::Cluster->new($name);
+
+	$source->backup($name);
+	$node->init_from_backup($source, $name, has_streaming => 1);
+	chmod 0600, $node->data_dir . '/pg_quorum/secret';
+	$c->remove_node($c->adopt_node($node, PostgreSQL::Test::Cluster::get_free_port()));
+	return $node;
+}
+
+sub catch_up_and_promote
+{
+	my ($standby, $source) = @_;
+
+	$standby->start;
+	$source->safe_psql($db, 'CHECKPOINT');
+	$source->wait_for_catchup($standby, 'replay', $source->lsn('flush'));
+	$standby->promote;
+}
+
+sub commit
+{
+	my ($node, $table, $count) = @_;
+
+	$c->wait_for_leader;
+	$node->safe_psql($db, "INSERT INTO $table DEFAULT VALUES;" x $count);
+	$c->settle;
+}
+
+sub is_refused
+{
+	my ($standby, $what) = @_;
+
+	$c->fails_with($standby, $c->join_sql($n2), '55000', qr/history has split/, "$what: it cannot join with its tables");
+	is($c->ask($standby, 'SELECT count(*) FROM earlier'), 20, "$what: and keeps them");
+	$standby->stop;
+	$n2->psql($db, sprintf "SELECT quorum.remove_member('%s')", $standby->name);
+}
+
+$c->ddl('CREATE TABLE earlier (id serial PRIMARY KEY); CREATE TABLE later (id serial PRIMARY KEY)');
+$_->safe_psql($db, q(SELECT pg_create_physical_replication_slot('keeps_wal', true))) for $n1, $n3;
+my ($ahead, $behind, $ahead_later, $behind_later) = map { standby_of($n1, $_) } qw(ahead behind ahead_later behind_later);
+my $sound = standby_of($n3, 'sound');
+
+# n2 forgets the commits that it has made with n1, and goes on with n3.
+crash($c->nodes);
+$c->copy_dir($n2->data_dir, $n2->basedir . '/snapshot');
+$c->restart($n1, $n2);
+commit($n1, 'earlier', 20);
+catch_up_and_promote($_, $n1) for $ahead, $behind;
+crash($n1, $n2);
+$c->restart($n1, $n2);
+$c->wait_until('n1 has the first entry of the next term', sub { $c->ask($n1, q(SET quorum.read_consistency = strong; SELECT count(*) FROM earlier)) });
+catch_up_and_promote($_, $n1) for $ahead_later, $behind_later;
+crash($n1, $n2);
+$c->copy_dir($n2->basedir . '/snapshot', $n2->data_dir);
+$c->restart($n2, $n3);
+commit($n2, 'later', 1);
+$n2->safe_psql($db, q(SELECT quorum.remove_member('n1')));
+
+is_refused($ahead, 'a standby of the other side, with more entries than the cluster');
+is_refused($ahead_later, 'and one that has followed an election since');
+commit($n2, 'later', 40);
+is_refused($behind, 'one with fewer');
+is_refused($behind_later, 'with fewer, and an election since');
+
+catch_up_and_promote($sound, $n3);
+commit($n2, 'later', 1);
+$c->join_node($sound, $n2);
+$c->settle($n2, $n3, $sound);
+$c->tables_equal([qw(earlier later)], 'a standby of this side joins, however many elections it has followed', $n2, $sound);
+
+done_testing();
