@@ -59,13 +59,16 @@ OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
 OWN_SETUP += check-power check-soak check-limits check-take-over check-large check-citus check-newest check-releases
 OWN_SETUP += check-containers check-forming check-life check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
-OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-deep
+OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-long check-deep
 .PHONY: $(OWN_SETUP)
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
 
 check:
 	@test/check $(FILES)
+
+check-long:
+	@test/check $$(awk '/^test/ { print $$1 }' test/long.list)
 
 # with a few seeds of the simulation and one second of each fuzzer
 quick:
@@ -160,7 +163,7 @@ coverage:
 	@test/tools/coverage.sh $(FILES)
 
 # Not check-citus, which needs a server with Citus.
-DEEP = check-assert check-postgres check-settings check-random check-model check-life check-majors check-releases check-clients check-crash \
+DEEP = check-long check-assert check-postgres check-settings check-random check-model check-life check-majors check-releases check-clients check-crash \
 	check-fault-hour check-sim check-mutants check-limits check-take-over check-large check-many-tables check-forming check-company \
 	check-monitoring check-page check-vpath check-pgxn check-soak coverage
 DEEP_AS_ROOT = check-power check-containers check-deb
