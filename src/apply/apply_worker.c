@@ -236,12 +236,13 @@ apply_entry(uint64 index, Batch *batch)
 	}
 	if (entry.index != index)
 		elog(ERROR, "requested entry " UINT64_FORMAT ", got " UINT64_FORMAT, index, entry.index);
+
+	/* The entry that raises the version to 1.2 makes up for the no-op that was not noted. */
+	if (entry.term != batch->term.term && (entry.type == RAFT_ENTRY_NOOP || published_cluster_version() < PGQ_V1_2))
+		batch->term = (RaftTermRun) {index, entry.term};
 	switch (entry.type)
 	{
 		case RAFT_ENTRY_NOOP:
-			if (entry.term != batch->term.term)
-				batch->term = (RaftTermRun) {index, entry.term};
-			break;
 		case RAFT_ENTRY_CONF:
 			break;
 		case RAFT_ENTRY_DATA:

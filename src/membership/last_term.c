@@ -42,6 +42,14 @@ last_term_note(uint64 index, uint64 term)
 	table_close(rel, NoLock);
 }
 
+/* The applied index outlasts a DROP EXTENSION if the same transaction creates it again. */
+static bool
+extension_is_empty(void)
+{
+	return internal_sql_value("SELECT 1 FROM quorum._last_term UNION ALL SELECT 1 FROM quorum._version "
+							  "UNION ALL SELECT 1 FROM quorum.replicated_table LIMIT 1") == NULL;
+}
+
 RaftTermRun
 last_term_of_tables(void)
 {
@@ -50,11 +58,12 @@ last_term_of_tables(void)
 
 	if (node_applied_index() == 0 || !catalog_version_at_least(PGQ_V1_2) || !former_member_read(&former))
 		return (RaftTermRun) {0};
-	if (internal_sql_value("SELECT 1 FROM quorum._last_term WHERE cluster_id <> $1", SQL_CLUSTER_OF(former)) != NULL)
+	if (internal_sql_value("SELECT 1 FROM quorum._last_term WHERE cluster_id <> $1", SQL_CLUSTER_OF(former)) != NULL ||
+		(former.is_copy && extension_is_empty()))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the replicated tables of this server have gone on in another cluster"),
-				 errdetail("Its base backup is from before the original began or joined that cluster, and its WAL goes past that."),
+				 errmsg("the replicated tables of this server have gone on outside their cluster"),
+				 errdetail("Its WAL goes past the point at which the original began or joined another cluster, or dropped the extension."),
 				 errhint("Join with a new data directory or another backup, or recover to an earlier time.")));
 	noted = internal_sql_column("SELECT unnest(ARRAY[first_index, term]) FROM quorum._last_term");
 	if (noted == NIL)

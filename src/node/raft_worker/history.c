@@ -94,19 +94,13 @@ history_load(Worker *w)
 	read_file(w->cluster_id);
 }
 
-/* After a crash, the tables may know of later commits than the log does. 0 if they may have other entries than the log. */
-static uint64
-committed_by_tables(const Rlog *log, bool is_under_repair)
-{
-	uint64		applied = node_applied_index();
-
-	return is_under_repair || applied > rlog_last_index(log) ? 0 : applied;
-}
-
+/* After a crash, the tables may know of later commits than the log does. */
 const RaftHistory *
 history_current(Worker *w)
 {
-	add_from_log(w->log, Max(w->committed, committed_by_tables(w->log, w->needs_tablesync || w->recovering)));
+	bool		tables_follow_log = !w->needs_tablesync && !w->recovering && node_applied_index() <= rlog_last_index(w->log);
+
+	add_from_log(w->log, Max(w->committed, tables_follow_log ? node_applied_index() : 0));
 	return &known.history;
 }
 
@@ -120,7 +114,9 @@ history_save(Worker *w)
 }
 
 /*
- * Before a former member, or a copy of one, replaces its log to join again. Its tables may be ahead of that log.
+ * Before a former member, or a copy of one, replaces its log to join again. Its tables may have
+ * other entries than those that this log has beyond its commit index.
+ *
  * Returns the history's first entry, or 0: a cluster that has yet to commit that has nothing to compare.
  */
 uint64
@@ -138,7 +134,6 @@ history_save_former(const uint8 *cluster_id, RaftTermRun of_tables)
 
 		rlog_hard_state(log, &hard.term, &hard.vote, &hard.commit);
 		add_from_log(log, Min(hard.commit, node_applied_index()));
-		add_from_log(log, committed_by_tables(log, node_tablesync_is_marked() || rlog_nonvoting_until(log) != 0));
 		rlog_close(log);
 	}
 	raft_history_add(&known.history, of_tables.first_index, Max(of_tables.first_index, node_applied_index()), of_tables.term);

@@ -116,7 +116,7 @@ $c->tables_equal('t', 'entries of the new cluster are not taken for those that t
 $clone->stop;
 $c->copy_dir($n3->backup_dir . '/ahead/pg_quorum', $clone->data_dir . '/pg_quorum');
 $clone->start;
-$c->fails_with($clone, $c->join_sql($n1), '55000', qr/have gone on in another cluster/, 'it does not join the old cluster');
+$c->fails_with($clone, $c->join_sql($n1), '55000', qr/have gone on outside their cluster/, 'it does not join the old cluster');
 $_->stop('immediate') for $ahead, $clone, $n3;
 
 # --- the server has another id afterwards, as after pg_upgrade ---

@@ -98,7 +98,7 @@ for my $how (sort keys %interruptions)
 	$standby->promote;
 	$member->stop;
 	sql($founder, ('INSERT INTO t SELECT count(*) FROM t') x 20);
-	$c->fails_with($standby, $c->join_sql($founder), '55000', qr/have gone on in another cluster/, "after a $how, its standby does not join the old cluster");
+	$c->fails_with($standby, $c->join_sql($founder), '55000', qr/have gone on outside their cluster/, "after a $how, its standby does not join the old cluster");
 	$standby->stop;
 	$founder->psql($db, sprintf "SELECT quorum.remove_member('%s')", $standby->name);
 }

@@ -2,11 +2,12 @@
 # with them only if the cluster has committed what they have.
 use strict;
 use warnings;
+use PlainSession;
 use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new->found;
+my $c = QuorumCluster->new;
 my ($n1, $n2, $n3) = $c->nodes;
 
 sub crash { $_->stop('immediate') for @_; }
@@ -52,15 +53,24 @@ sub is_refused
 	$n2->psql($db, sprintf "SELECT quorum.remove_member('%s')", $standby->name);
 }
 
-$c->ddl('CREATE TABLE earlier (id serial PRIMARY KEY); CREATE TABLE later (id serial PRIMARY KEY)');
+# The term in which the commits get lost has begun under version 1.1.
+$c->restart($c->nodes);
+$_->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.1')) for $c->nodes;
+$n1->safe_psql($db, 'SELECT quorum.create_cluster()');
+$c->join_node($_) for $n2, $n3;
+$c->ddl('SELECT quorum.add_database(); CREATE TABLE earlier (id serial PRIMARY KEY); CREATE TABLE later (id serial PRIMARY KEY)');
+$_->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE') for $c->nodes;
+$c->wait_until('the version has risen', sub { !grep { $c->ask($_, q(SELECT quorum.cluster_version() <> '1.1')) ne 't' } $c->nodes });
 $_->safe_psql($db, q(SELECT pg_create_physical_replication_slot('keeps_wal', true))) for $n1, $n3;
 my ($ahead, $behind, $ahead_later, $behind_later) = map { standby_of($n1, $_) } qw(ahead behind ahead_later behind_later);
 my $sound = standby_of($n3, 'sound');
 
 # n2 forgets the commits that it has made with n1, and goes on with n3.
-crash($c->nodes);
+crash($n2);
 $c->copy_dir($n2->data_dir, $n2->basedir . '/snapshot');
-$c->restart($n1, $n2);
+$c->restart($n2);
+$c->settle;
+crash($n3);
 commit($n1, 'earlier', 20);
 catch_up_and_promote($_, $n1) for $ahead, $behind;
 crash($n1, $n2);
@@ -79,10 +89,38 @@ commit($n2, 'later', 40);
 is_refused($behind, 'one with fewer');
 is_refused($behind_later, 'with fewer, and an election since');
 
+$c->adopt_node($sound, $c->raft_port($sound));
 catch_up_and_promote($sound, $n3);
-commit($n2, 'later', 1);
 $c->join_node($sound, $n2);
-$c->settle($n2, $n3, $sound);
+$c->settle;
 $c->tables_equal([qw(earlier later)], 'a standby of this side joins, however many elections it has followed', $n2, $sound);
+
+# --- the log in a base backup ends with entries that are never committed ---
+
+$c->wait_until('n3 leads', sub { $c->ask($n3, q(SELECT quorum.transfer_leadership('n3'); SELECT 1)) });
+my @writers = map { PlainSession->new($n3) } 1 .. 6;
+
+$c->pause($_) for $n2, $sound;
+$writers[$_]->post("INSERT INTO earlier VALUES ($_)") for keys @writers;
+$c->poll_no_quorum($n3);
+$c->kill9($n2, $sound);
+my ($with_tail, $emptied) = map { standby_of($n3, $_) } qw(with_tail emptied);
+
+crash($n3);
+$c->restart($n2, $sound);
+commit($n2, 'later', 1);
+$c->restart($n3);
+$c->settle;
+catch_up_and_promote($with_tail, $n3);
+$c->join_node($with_tail, $n2);
+$c->settle($c->alive, $with_tail);
+$c->tables_equal([qw(earlier later)], 'they are not taken for the commits of its tables', $n2, $with_tail);
+
+# --- the original has made ordinary tables of them ---
+
+$n3->safe_psql($db, 'SELECT quorum.leave_cluster()');
+$n3->safe_psql($db, 'BEGIN; DROP EXTENSION pg_quorum CASCADE; CREATE EXTENSION pg_quorum; COMMIT');
+catch_up_and_promote($emptied, $n3);
+$c->fails_with($emptied, $c->join_sql($n2), '55000', qr/gone on outside/, 'a standby that has followed does not join');
 
 done_testing();
