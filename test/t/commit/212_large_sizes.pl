@@ -5,6 +5,7 @@
 #
 #	LARGE_ROW_BYTES=n	100 by default
 #	LARGE_STEPS=pattern	only these; UPDATE and DELETE include COPY; "other" runs further statements
+#	LARGE_NATIVE=1		for comparison: a primary and two standbys without the extension
 #
 # Set-up: fsync, since the disk is what large transactions can fill.
 # Set-up: shared_buffers, to have the default of PostgreSQL.
@@ -29,16 +30,61 @@ my $row_bytes = $ENV{LARGE_ROW_BYTES} // 100;
 my $rows = int($megabytes * 2**20 / $row_bytes);
 my $db = $QuorumCluster::DB;
 my $steps = $ENV{LARGE_STEPS} // '^(COPY|UPDATE|DELETE|pg_restore)';
+my $native = $ENV{LARGE_NATIVE};
 
 # Without fsync, the kernel collects gigabytes of unwritten pages, behind which the log's flushes then wait.
-my $c = QuorumCluster->new(nodes => 3, conf => "fsync = on\nshared_buffers = 128MB\n");
+my $c = QuorumCluster->new(nodes => $native ? 0 : 3, conf => "fsync = on\nshared_buffers = 128MB\n");
 
 $QuorumCluster::PATIENCE_S = 600 + $megabytes;
 like(`df -k /dev/shm`, qr/ 65536 /, '/dev/shm has 64 MB');
-$c->found;
-my $leader = $c->wait_for_leader;
-my @followers = $c->others($leader);
-$c->ddl('CREATE TABLE large (id bigint PRIMARY KEY, body text); CREATE TABLE small (id serial PRIMARY KEY)');
+
+my @servers = $native ? start_native() : start_members();
+my ($leader, @followers) = my @writers = $native ? ($servers[0]) x 3 : @servers;
+
+ddl('CREATE TABLE large (id bigint PRIMARY KEY, body text); CREATE TABLE small (id serial PRIMARY KEY)');
+
+# The leader comes first.
+sub start_members
+{
+	$c->found;
+	my $first = $c->wait_for_leader;
+
+	return ($first, $c->others($first));
+}
+
+# Any one standby acknowledges a commit.
+sub start_native
+{
+	my $primary = $c->add_node(conf => "shared_preload_libraries = ''\nsynchronous_standby_names = 'ANY 1 (*)'\n");
+	my @standbys = map { PostgreSQL::Test::Cluster->new("standby$_") } 1, 2;
+
+	$primary->start;
+	$primary->backup('base');
+	for my $standby (@standbys)
+	{
+		my $slot = $standby->name;
+
+		$primary->safe_psql($db, "SELECT pg_create_physical_replication_slot('$slot')");
+		$standby->init_from_backup($primary, 'base', has_streaming => 1);
+		$standby->append_conf('postgresql.conf', "primary_slot_name = '$slot'\nmax_standby_streaming_delay = -1\n");
+		$standby->start;
+	}
+	return ($primary, @standbys);
+}
+
+sub settle
+{
+	return $c->settle if !$native;
+	$leader->wait_for_catchup($_) for @servers[ 1, 2 ];
+	return;
+}
+
+sub ddl
+{
+	$leader->safe_psql($db, $_[0]);
+	settle();
+	return;
+}
 
 sub proc_file
 {
@@ -65,6 +111,7 @@ sub memory_of
 # Seconds of CPU time that a server's apply worker has used. Commits wait for all of it, though not at once.
 sub apply_time
 {
+	return 0 if $native;
 	my $pid = $c->ask($_[0], q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'));
 
 	return (split ' ', proc_file("$pid/schedstat"))[0] / 1e9;
@@ -87,13 +134,13 @@ sub watch
 	my ($what, @command) = @_;
 	my ($private, $process, $shared, $slowest, $failed, $took) = (0, '', 0, 0, 0);
 	my $slowest_at = 0;
-	my %applying = map { $_->name => apply_time($_) } $c->nodes;
+	my %applying = map { $_->name => apply_time($_) } @servers;
 	my $slowest_flush = watch_disk();
 	my $begun = time;
 	my $client = IPC::Run::start(\@command, '<', \undef, '>&', \my $output);
 
 	QuorumCluster::poll(sub {
-		for my $node ($c->nodes)
+		for my $node (@writers)
 		{
 			my $before = time;
 			$failed++ if $c->ask($node, 'INSERT INTO small DEFAULT VALUES RETURNING 1') ne '1';
@@ -106,17 +153,17 @@ sub watch
 		$client->pump_nb if $client->pumpable;
 		return 0 if $client->pumpable;
 		$took //= time - $begun;
-		return $c->ask($leader, 'SELECT EXISTS (TABLE quorum.staged_rows)') eq 'f';
+		return $native || $c->ask($leader, 'SELECT EXISTS (TABLE quorum.staged_rows)') eq 'f';
 	}, 10 * $QuorumCluster::PATIENCE_S, 100_000) or die "$what does not end";
 	ok($client->finish, "$what commits") or diag $output;
 	diag sprintf '%s of %d MB: %.0f s; private memory %.0f MB (%s); /dev/shm %.0f MB; slowest other commit %.2f s, after %.0f s; slowest flush of the disk %.2f s; apply worker %.1f s',
 	  $what, $megabytes, $took, $private, $process, $shared, $slowest, $slowest_at, $slowest_flush->(),
-	  max(map { apply_time($_) - $applying{ $_->name } } $c->nodes);
+	  max(map { apply_time($_) - $applying{ $_->name } } @servers);
 	cmp_ok($private, '<', 300, "$what: private memory");
 	cmp_ok($shared, '<', 64, "$what: shared memory");
 	is($failed, 0, "$what: others commit");
 	cmp_ok($slowest, '<', 1, "$what: and are not held up");
-	$c->settle;
+	settle();
 	return;
 }
 
@@ -125,7 +172,7 @@ sub psql { return ('psql', '-Xq', '-v', 'ON_ERROR_STOP=1', '-d', $_[0]->connstr(
 sub has_rows
 {
 	my ($wanted, $what) = @_;
-	my @sums = map { $_->safe_psql($db, 'SELECT count(*), sum(hashtext(id || body)) FROM large') } $c->nodes;
+	my @sums = map { $_->safe_psql($db, 'SELECT count(*), sum(hashtext(id || body)) FROM large') } @servers;
 
 	is_deeply(\@sums, [ ("$wanted|" . $sums[0] =~ s/.*\|//r) x 3 ], "$what: all members have the same rows");
 	return;
@@ -176,15 +223,15 @@ for (
 	my ($what, $preparation, $sql) = @$_;
 
 	next if $what !~ $steps;
-	$c->ddl('DROP TABLE large; INSERT INTO small VALUES (0) ON CONFLICT DO NOTHING');
+	ddl('DROP TABLE large; INSERT INTO small VALUES (0) ON CONFLICT DO NOTHING');
 	$followers[0]->safe_psql($db, $preparation);
-	$c->settle;
+	settle();
 	watch($what, psql($followers[0], $sql));
 	has_rows($rows, $what);
 }
 if ('pg_restore' =~ $steps)
 {
-	$c->ddl('DROP TABLE large');
+	ddl('DROP TABLE large');
 	$leader->safe_psql($db, 'CREATE DATABASE plain');
 	$leader->safe_psql('plain', "CREATE TABLE large (id bigint PRIMARY KEY, body text); COPY large FROM $source");
 	run_log([ 'pg_dump', '-Fc', '-Z1', '-f', $dump, $leader->connstr('plain') ]) or die 'pg_dump failed';
