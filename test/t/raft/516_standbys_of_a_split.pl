@@ -104,14 +104,15 @@ $c->pause($_) for $n2, $sound;
 $writers[$_]->post("INSERT INTO earlier VALUES ($_)") for keys @writers;
 $c->poll_no_quorum($n3);
 $c->kill9($n2, $sound);
-my ($with_tail, $emptied) = map { standby_of($n3, $_) } qw(with_tail emptied);
+my ($with_tail, $overwritten, $emptied) = map { standby_of($n3, $_) } qw(with_tail overwritten emptied);
 
 crash($n3);
+$c->copy_dir($_->data_dir, $_->basedir . '/snapshot') for $n2, $n3;
 $c->restart($n2, $sound);
 commit($n2, 'later', 1);
 $c->restart($n3);
 $c->settle;
-catch_up_and_promote($with_tail, $n3);
+catch_up_and_promote($_, $n3) for $overwritten, $with_tail;
 $c->join_node($with_tail, $n2);
 $c->settle($c->alive, $with_tail);
 $c->tables_equal([qw(earlier later)], 'they are not taken for the commits of its tables', $n2, $with_tail);
@@ -122,5 +123,14 @@ $n3->safe_psql($db, 'SELECT quorum.leave_cluster()');
 $n3->safe_psql($db, 'BEGIN; DROP EXTENSION pg_quorum CASCADE; CREATE EXTENSION pg_quorum; COMMIT');
 catch_up_and_promote($emptied, $n3);
 $c->fails_with($emptied, $c->join_sql($n2), '55000', qr/gone on outside/, 'a standby that has followed does not join');
+
+# --- the cluster is set back, and commits those entries after all ---
+
+crash($n2, $n3, $sound, $with_tail, $emptied);
+$c->copy_dir($_->basedir . '/snapshot', $_->data_dir) for $n2, $n3;
+$c->restart($n2, $n3);
+commit($n2, 'later', 5);
+is($c->ask($n2, 'SELECT count(*) FROM earlier'), scalar @writers, 'the cluster has the entries that the backup\'s log ends with');
+$c->fails_with($overwritten, $c->join_sql($n2), '55000', qr/history has split/, 'they do not hide that a standby has others');
 
 done_testing();
