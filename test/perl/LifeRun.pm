@@ -328,6 +328,29 @@ sub backup
 		sub { $self->replace_disk($node, $node->backup_dir . '/earlier') && $self->up($node) }, $PEAK, sub { $self->rejoin($node, 'true') });
 }
 
+# A base backup with all WAL since, as a standby has it. It is made of a leader that is cut off, so its log ends with an entry that is overwritten.
+sub recovered
+{
+	my ($self, $node) = @_;
+	my ($c, $copy) = ($self->{cluster}, $node->backup_dir . '/recovered');
+	my $links = sub { $_[0] == $node || $_[1] == $node };
+	my $insert = sub { sprintf 'INSERT INTO fault_set VALUES (%d, 0) ON CONFLICT DO NOTHING', rand(2**30) };
+
+	return (sub { $self->make_writer($node) && $self->does($node, sprintf "SELECT quorum.transfer_leadership('%s')", $node->name) },
+		sub { $self->does($node, $insert->()) },
+		sub { $self->links_where('refuse', $links); $self->does($node, $insert->()); 1 },
+		sub { $self->does($node, q(SELECT pg_create_physical_replication_slot('keeps_wal', true))) },
+		sub { $node->backup('recovered'); 1 },
+		sub { $self->does(scalar $self->writer($node), $insert->()) },
+		sub { $self->links_where('mend', $links); 1 }, sub { $self->is_current($node) }, $self->awhile,
+		sub {
+			$self->down($node);
+			$c->copy_dir($node->data_dir . '/pg_wal', "$copy/pg_wal");
+			return $self->replace_disk($node, $copy) && $self->up($node);
+		},
+		$PEAK, sub { $self->rejoin($node, 'true') });
+}
+
 # Without the mark that the manual prescribes, it is safe only once all others have what it has acknowledged.
 sub snapshot
 {
@@ -515,6 +538,7 @@ my %EVENTS = (
 	demoted => { takes_vote => 1, needs_tables => 1 },
 	appointed => { needs_tables => 1 },
 	switched => { needs_tables => 1, is_new => 1 },
+	recovered => { takes_vote => 1, needs_tables => 1, first => 1 },
 	damaged => { needs_tables => 1, first => 1 },
 	unindexed => { needs_tables => 1, first => 1 },
 	deserted => { needs_tables => 1, first => 1 },
