@@ -131,8 +131,9 @@ change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_coun
 		return RLOG_NO_MEMORY;
 	rlog_hard_state(log, &term, &vote, &commit);
 	status = rlog_force(log, cluster_id, conf->data, conf->len, tables_count ? last : rlog_last_index(log));
+	/* A server that has joined, but never heard a leader, knows no term. */
 	if (status == RLOG_OK && tables_count)
-		status = rlog_reset(log, last, last == 0 ? 0 : term);
+		status = rlog_reset(log, last, last == 0 ? 0 : Max(term, 1));
 	if (status == RLOG_OK && (io = rlog_io_begin(log)) != NULL)
 	{
 		rlog_io_run(io);
