@@ -285,12 +285,22 @@ sub absent
 		sub { $self->up($node) }, $PEAK, $self->names_exchanged($node));
 }
 
+# Half of the empty disks have the member's instance id, as an image from before its join does.
 sub wiped
 {
 	my ($self, $node) = @_;
+	my ($directory, $is_image, $id) = ($node->data_dir . '/pg_quorum', !$self->{is_old} && rand() < 0.5);
+	my $own_id = sub { $self->attempt($node, 'SELECT node_id FROM quorum.status') };
+	my $wipe = sub {
+		my $instance = $is_image && slurp_file("$directory/instance");
 
-	return (sub { $self->replace_disk($node) && $self->up($node) }, $self->names_exchanged($node),
-		shuffle($PEAK, sub { $self->is_member($node) }), $self->old_server_was_outside($node));
+		$self->replace_disk($node);
+		mkdir($directory, 0700) and append_to_file("$directory/instance", $instance) if $is_image;
+		return $self->up($node);
+	};
+
+	return (sub { $id = $own_id->() }, $wipe, $self->names_exchanged($node), shuffle($PEAK, sub { $self->is_member($node) }),
+		sub { ($own_id->() || return 0) != $id or croak $node->name . ' has its former id, without that log' }, $self->old_server_was_outside($node));
 }
 
 sub removed

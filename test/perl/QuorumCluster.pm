@@ -158,6 +158,29 @@ sub adopt_node
 	return $node;
 }
 
+# A server from a new base backup, under this name; the options are those of init_from_backup. It is not started, nor asked.
+sub copy_of
+{
+	my ($self, $source, $name, %options) = @_;
+	my $node = PostgreSQL::Test::Cluster->new($name);
+
+	$source->backup($name);
+	$node->init_from_backup($source, $name, %options);
+	chmod 0600, $node->data_dir . '/pg_quorum/secret';
+	$self->remove_node($self->adopt_node($node, PostgreSQL::Test::Cluster::get_free_port()));
+	return $node;
+}
+
+sub catch_up_and_promote
+{
+	my ($self, $standby, $source) = @_;
+
+	$standby->start;
+	$source->safe_psql($DB, 'CHECKPOINT');
+	$source->wait_for_catchup($standby, 'replay', $source->lsn('flush'));
+	$standby->promote;
+}
+
 # It is gone for good: not asked any more. Its address can be used again.
 sub remove_node
 {

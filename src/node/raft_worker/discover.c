@@ -90,7 +90,7 @@ hears_twin(Worker *w, const WireJoin *question)
 		TpPeerStats stats;
 
 		if ((strcmp(m->name, question->name) != 0 && pg_strcasecmp(m->address, question->address) != 0) ||
-			memcmp(m->instance, question->instance, RAFT_INSTANCE_LEN) == 0)
+			admin_has_added(w, m, question->instance))
 			continue;
 		if (m->id == w->id || !tp_peer_stats(w->tp, m->id, &stats) ||
 			w->now_us - Max(stats.last_contact_us, w->listening_us) < twin_silence_us())

@@ -102,6 +102,8 @@ former_member_note_copy(void)
 			kind = COPY_BACKUP;
 	if (kind != COPY_NONE && !former_member_mark(kind))
 		ereport(FATAL, (errmsg("could not note that this data directory is a copy of another member's")));
+	if (kind != COPY_NONE && former_path_exists(NEW_INSTANCE_PATH))
+		(void) durable_unlink(NEW_INSTANCE_PATH, FATAL);	/* the original has drawn it */
 	if (former_path_exists(COPY_SIGNAL_FILE))
 		(void) durable_unlink(COPY_SIGNAL_FILE, FATAL);
 	return member.is_copy != COPY_NONE || kind != COPY_NONE;

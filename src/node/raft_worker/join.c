@@ -599,13 +599,12 @@ join_run(Worker *w)
 /* ---------- joining: the contacted member ---------- */
 
 static bool
-is_taken(const Worker *w, const WireJoin *join)
+is_taken(Worker *w, const WireJoin *join)
 {
 	const RaftConf *conf = raft_conf(w->raft);
 
 	for (uint32 i = 0; i < conf->nmembers; i++)
-		if (strcmp(conf->members[i].name, join->name) == 0 &&
-			memcmp(conf->members[i].instance, join->instance, RAFT_INSTANCE_LEN) != 0)
+		if (strcmp(conf->members[i].name, join->name) == 0 && !admin_has_added(w, &conf->members[i], join->instance))
 			return true;
 	return false;
 }

@@ -59,7 +59,7 @@ reply_to_joiner(Worker *w, AdminOp *op, int sqlstate, const char *message)
 		join_introduce(w, &reply);
 		reply.conf_index = now->index;
 		for (int i = 0; i < now->nmembers; i++)
-			if (memcmp(now->members[i].instance, op->instance, RAFT_INSTANCE_LEN) == 0)
+			if (strcmp(now->members[i].name, op->name) == 0)
 				reply.id = now->members[i].id;
 		memcpy(reply.cluster_id, w->cluster_id, sizeof(reply.cluster_id));
 		conf = raft_conf_encode(now);
@@ -429,6 +429,18 @@ is_gone(Worker *w, AdminOp *op, uint32 id)
 	return false;
 }
 
+/*
+ * Was m added for this server, which asks again because it missed the answer? Copies of
+ * a data directory share its instance id. So that does not suffice if m has a log,
+ * as a voter or a connected member has: whoever asks to join has none.
+ */
+bool
+admin_has_added(Worker *w, const RaftMember *m, const uint8 *instance)
+{
+	return memcmp(m->instance, instance, RAFT_INSTANCE_LEN) == 0 &&
+		!m->voter && !m->voter_outgoing && m->id != w->id && !peer_is_up(w, m->id);
+}
+
 static void
 lead_add(Worker *w, AdminOp *op)
 {
@@ -439,9 +451,8 @@ lead_add(Worker *w, AdminOp *op)
 	if (change_in_progress(w, op))
 		return;
 	m = by_name(&target, op->name);
-	if (m != NULL && memcmp(m->instance, op->instance, RAFT_INSTANCE_LEN) == 0)
+	if (m != NULL && admin_has_added(w, m, op->instance))
 	{
-		/* a retry: the first reply was lost */
 		if (m->kind != op->change.kind)
 			admin_finish(w, op, ERRCODE_DUPLICATE_OBJECT, "an earlier call has added \"%s\" as a member of kind %s",
 						 op->name, member_kind_name(m->kind));

@@ -176,8 +176,9 @@ readmission_has_left(uint32 former_id)
 }
 
 static bool
-was_removed(const RaftConf *conf, const WireJoin *join)
+was_removed(Worker *w, const WireJoin *join)
 {
+	const RaftConf *conf = raft_conf(w->raft);
 	uint32		name_hash = readmission_name_hash(join->name);
 	bool		has_name = false;
 
@@ -185,10 +186,11 @@ was_removed(const RaftConf *conf, const WireJoin *join)
 		has_name |= removed.ids[i] != 0 && removed.name_hashes[i] == name_hash;
 	for (uint32 i = 0; i < conf->nmembers; i++)
 	{
-		if (memcmp(conf->members[i].instance, join->instance, RAFT_INSTANCE_LEN) == 0)
-			return false;		/* it was added, and asks again */
-		if (strcmp(conf->members[i].name, join->name) == 0)
-			has_name = false;	/* another has taken it since */
+		if (strcmp(conf->members[i].name, join->name) != 0)
+			continue;
+		if (admin_has_added(w, &conf->members[i], join->instance))
+			return false;
+		has_name = false;		/* another has taken it since */
 	}
 	return has_name ||
 		(join->former_id != 0 && join->former_id < conf->next_id && raft_conf_find(conf, join->former_id) == NULL);
@@ -208,6 +210,6 @@ is_present_ticket(Worker *w, const NodeTicket *ticket)
 bool
 readmission_allows(Worker *w, const WireJoin *join)
 {
-	return published_cluster_version() < PGQ_V1_1 || join->has_left != 0 || !was_removed(raft_conf(w->raft), join) ||
+	return published_cluster_version() < PGQ_V1_1 || join->has_left != 0 || !was_removed(w, join) ||
 		is_present_ticket(w, &join->ticket);
 }

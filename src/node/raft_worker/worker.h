@@ -825,6 +825,7 @@ extern void admin_request(Worker *w, int procno, RaftXactId xact_id, NodeRequest
 extern void admin_message(Worker *w, uint32 from, const uint8 *data, Size len);
 extern void admin_reply(Worker *w, uint32 from, const uint8 *data, Size len);
 extern void admin_add(Worker *w, uint64 request, const WireJoin *join);
+extern bool admin_has_added(Worker *w, const RaftMember *m, const uint8 *instance);
 extern void admin_run(Worker *w);
 extern void admin_drop(Worker *w);
 extern void admin_announce_address(Worker *w);

@@ -12,28 +12,6 @@ my ($n1, $n2, $n3) = $c->nodes;
 
 sub crash { $_->stop('immediate') for @_; }
 
-sub standby_of
-{
-	my ($source, $name) = @_;
-	my $node = PostgreSQL::Test::Cluster->new($name);
-
-	$source->backup($name);
-	$node->init_from_backup($source, $name, has_streaming => 1);
-	chmod 0600, $node->data_dir . '/pg_quorum/secret';
-	$c->remove_node($c->adopt_node($node, PostgreSQL::Test::Cluster::get_free_port()));
-	return $node;
-}
-
-sub catch_up_and_promote
-{
-	my ($standby, $source) = @_;
-
-	$standby->start;
-	$source->safe_psql($db, 'CHECKPOINT');
-	$source->wait_for_catchup($standby, 'replay', $source->lsn('flush'));
-	$standby->promote;
-}
-
 sub commit
 {
 	my ($node, $table, $count) = @_;
@@ -62,8 +40,8 @@ $c->ddl('SELECT quorum.add_database(); CREATE TABLE earlier (id serial PRIMARY K
 $_->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE') for $c->nodes;
 $c->wait_until('the version has risen', sub { !grep { $c->ask($_, q(SELECT quorum.cluster_version() <> '1.1')) ne 't' } $c->nodes });
 $_->safe_psql($db, q(SELECT pg_create_physical_replication_slot('keeps_wal', true))) for $n1, $n3;
-my ($ahead, $behind, $ahead_later, $behind_later) = map { standby_of($n1, $_) } qw(ahead behind ahead_later behind_later);
-my $sound = standby_of($n3, 'sound');
+my ($ahead, $behind, $ahead_later, $behind_later) = map { $c->copy_of($n1, $_, has_streaming => 1) } qw(ahead behind ahead_later behind_later);
+my $sound = $c->copy_of($n3, 'sound', has_streaming => 1);
 
 # n2 forgets the commits that it has made with n1, and goes on with n3.
 crash($n2);
@@ -72,11 +50,11 @@ $c->restart($n2);
 $c->settle;
 crash($n3);
 commit($n1, 'earlier', 20);
-catch_up_and_promote($_, $n1) for $ahead, $behind;
+$c->catch_up_and_promote($_, $n1) for $ahead, $behind;
 crash($n1, $n2);
 $c->restart($n1, $n2);
 $c->wait_until('n1 has the first entry of the next term', sub { $c->ask($n1, q(SET quorum.read_consistency = strong; SELECT count(*) FROM earlier)) });
-catch_up_and_promote($_, $n1) for $ahead_later, $behind_later;
+$c->catch_up_and_promote($_, $n1) for $ahead_later, $behind_later;
 crash($n1, $n2);
 $c->copy_dir($n2->basedir . '/snapshot', $n2->data_dir);
 $c->restart($n2, $n3);
@@ -90,7 +68,7 @@ is_refused($behind, 'one with fewer');
 is_refused($behind_later, 'with fewer, and an election since');
 
 $c->adopt_node($sound, $c->raft_port($sound));
-catch_up_and_promote($sound, $n3);
+$c->catch_up_and_promote($sound, $n3);
 $c->join_node($sound, $n2);
 $c->settle;
 $c->tables_equal([qw(earlier later)], 'a standby of this side joins, however many elections it has followed', $n2, $sound);
@@ -104,7 +82,7 @@ $c->pause($_) for $n2, $sound;
 $writers[$_]->post("INSERT INTO earlier VALUES ($_)") for keys @writers;
 $c->poll_no_quorum($n3);
 $c->kill9($n2, $sound);
-my ($with_tail, $overwritten, $emptied) = map { standby_of($n3, $_) } qw(with_tail overwritten emptied);
+my ($with_tail, $overwritten, $emptied) = map { $c->copy_of($n3, $_, has_streaming => 1) } qw(with_tail overwritten emptied);
 
 crash($n3);
 $c->copy_dir($_->data_dir, $_->basedir . '/snapshot') for $n2, $n3;
@@ -112,7 +90,7 @@ $c->restart($n2, $sound);
 commit($n2, 'later', 1);
 $c->restart($n3);
 $c->settle;
-catch_up_and_promote($_, $n3) for $overwritten, $with_tail;
+$c->catch_up_and_promote($_, $n3) for $overwritten, $with_tail;
 $c->join_node($with_tail, $n2);
 $c->settle($c->alive, $with_tail);
 $c->tables_equal([qw(earlier later)], 'they are not taken for the commits of its tables', $n2, $with_tail);
@@ -121,7 +99,7 @@ $c->tables_equal([qw(earlier later)], 'they are not taken for the commits of its
 
 $n3->safe_psql($db, 'SELECT quorum.leave_cluster()');
 $n3->safe_psql($db, 'BEGIN; DROP EXTENSION pg_quorum CASCADE; CREATE EXTENSION pg_quorum; COMMIT');
-catch_up_and_promote($emptied, $n3);
+$c->catch_up_and_promote($emptied, $n3);
 $c->fails_with($emptied, $c->join_sql($n2), '55000', qr/gone on outside/, 'a standby that has followed does not join');
 
 # --- the cluster is set back, and commits those entries after all ---
