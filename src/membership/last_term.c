@@ -42,12 +42,17 @@ last_term_note(uint64 index, uint64 term)
 	table_close(rel, NoLock);
 }
 
-/* The applied index outlasts a DROP EXTENSION if the same transaction creates it again. */
-static bool
-extension_is_empty(void)
+bool
+last_term_is_known(void)
 {
-	return internal_sql_value("SELECT 1 FROM quorum._last_term UNION ALL SELECT 1 FROM quorum._version "
-							  "UNION ALL SELECT 1 FROM quorum.replicated_table LIMIT 1") == NULL;
+	return catalog_version_at_least(PGQ_V1_2) && internal_sql_value("SELECT 1 FROM quorum._last_term") != NULL;
+}
+
+/* The applied index can outlast a dissolution, and a DROP EXTENSION whose transaction creates it again. */
+static bool
+cluster_state_is_empty(void)
+{
+	return internal_sql_value("SELECT 1 FROM quorum._version UNION ALL SELECT 1 FROM quorum.replicated_table LIMIT 1") == NULL;
 }
 
 RaftTermRun
@@ -59,11 +64,11 @@ last_term_of_tables(void)
 	if (node_applied_index() == 0 || !catalog_version_at_least(PGQ_V1_2) || !former_member_read(&former))
 		return (RaftTermRun) {0};
 	if (internal_sql_value("SELECT 1 FROM quorum._last_term WHERE cluster_id <> $1", SQL_CLUSTER_OF(former)) != NULL ||
-		(former.is_copy && extension_is_empty()))
+		(former.is_copy && cluster_state_is_empty()))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the replicated tables of this server have gone on outside their cluster"),
-				 errdetail("Its WAL goes past the point at which the original began or joined another cluster, or dropped the extension."),
+				 errdetail("Its WAL goes past the point at which the original dissolved its cluster, began or joined another, or dropped the extension."),
 				 errhint("Join with a new data directory or another backup, or recover to an earlier time.")));
 	noted = internal_sql_column("SELECT unnest(ARRAY[first_index, term]) FROM quorum._last_term");
 	if (noted == NIL)

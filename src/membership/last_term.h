@@ -22,6 +22,9 @@
 /* In the transaction that takes the tables to this entry. */
 extern void last_term_note(uint64 index, uint64 term);
 
+/* False for tables whose last entry was applied under a catalog before 1.2. */
+extern bool last_term_is_known(void);
+
 /*
  * For a former member that joins with its tables: their entries from first_index on
  * have this term. All zero if that is not known. ERROR if they have left its cluster.

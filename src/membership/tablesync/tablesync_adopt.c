@@ -6,7 +6,8 @@
  * The replication origin, which is part of the data directory, gives the
  * tables' log index. If some member's log still reaches back that far, we
  * fetch only that entry's term and start our log after it. Otherwise the
- * tables are replaced as for a member that has fallen behind.
+ * tables are replaced as for a member that has fallen behind. So they are if
+ * they do not tell whose entry that is (last_term.h).
  *
  *-------------------------------------------------------------------------
  */
@@ -15,6 +16,7 @@
 #include "fmgr.h"
 
 #include "node/node.h"
+#include "membership/last_term.h"
 #include "membership/tablesync/tablesync_internal.h"
 #include "membership/unverified.h"
 
@@ -39,15 +41,15 @@ tablesync_adopt(TablesyncSource *source)
 {
 	NodeTablesyncPoint point = {.index = node_applied_index()};
 	MemberRows *rows;
-	bool		is_closed;
+	bool		entry_is_known;
 
 	if (point.index == 0 || !node_is_joining())
 		return false;
 	tablesync_begin();
-	is_closed = tablesync_is_closed();
+	entry_is_known = !tablesync_is_closed() && last_term_is_known();
 	tablesync_end();
-	if (is_closed)
-		return false;			/* its tables are at no entry */
+	if (!entry_is_known)
+		return false;
 
 	/* its log may begin further up, from a former attempt with a table sync */
 	if (point.index + 1 < node_log_first_index())

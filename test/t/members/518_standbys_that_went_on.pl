@@ -1,0 +1,62 @@
+# A standby has followed its member out of the cluster, and has a row that was written there.
+# It does not bring that row back in.
+use strict;
+use warnings;
+use QuorumCluster;
+use Test::More;
+
+my $db = $QuorumCluster::DB;
+my $c = QuorumCluster->new(nodes => 2);
+my ($n1, $n2) = $c->nodes;
+
+sub standby_of
+{
+	my ($source, $name) = @_;
+
+	$source->safe_psql($db, "SELECT pg_create_physical_replication_slot('$name', true)");
+	return $c->copy_of($source, $name, has_streaming => 1);
+}
+
+sub goes_outside
+{
+	my ($source, $standby, $how) = @_;
+
+	$source->safe_psql($db, "SELECT quorum.$how()");
+	$source->safe_psql($db, q(INSERT INTO t VALUES ('outside')));
+	$c->catch_up_and_promote($standby, $source);
+	$source->stop;
+	$c->remove_node($source);
+}
+
+# --- by a forced cluster, of which a catalog of 1.1 keeps no trace ---
+
+$c->restart($c->nodes);
+$_->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.1')) for $c->nodes;
+$n1->safe_psql($db, 'SELECT quorum.create_cluster()');
+$c->join_node($n2);
+$c->ddl(q(SELECT quorum.add_database(); CREATE TABLE t (v text PRIMARY KEY); INSERT INTO t VALUES ('first')));
+my $forced = standby_of($n2, 'forced');
+
+$n2->safe_psql($db, 'SELECT quorum.leave_cluster()');
+$c->wait_until('n2 is removed', sub { $c->ask($n2, 'SELECT role FROM quorum.status') eq 'removed' });
+goes_outside($n2, $forced, 'force_new_cluster');
+$_->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE') for $n1, $forced;
+$n1->safe_psql($db, "INSERT INTO t VALUES ('$_')") for 1 .. 10;
+$c->adopt_node($forced, $c->raft_port($forced));
+$c->join_node($forced);
+$c->settle;
+$c->tables_equal('t', 'tables that do not tell their cluster are replaced');
+
+# --- by leave_cluster() on a member that has lost its log ---
+
+my $left = standby_of($forced, 'left');
+
+$n1->safe_psql($db, q(SELECT quorum.remove_member('forced')));
+$forced->stop;
+system('rm', '-r', $forced->data_dir . '/pg_quorum/log') == 0 or die;
+$forced->start;
+goes_outside($forced, $left, 'leave_cluster');
+$c->fails_with($left, $c->join_sql($n1), '55000', qr/gone on outside/, 'tables that have become ordinary ones cannot join');
+is($c->ask($left, q(SELECT count(*) FROM t WHERE v = 'outside')), 1, 'and keep their rows');
+
+done_testing();
