@@ -609,6 +609,19 @@ spare_maintenance(PGPROC *proc, const LOCKTAG *wanted, int64 busy_us)
 	return busy_us < limit_us;
 }
 
+/*
+ * No reader keeps rows out of a table, except by waiting for a strong lock. That takes no
+ * privilege, since PostgreSQL checks them only with the lock.
+ */
+static void
+pass_with_rows(PGPROC *spared, const LOCKTAG *wanted)
+{
+	PGPROC	   *apply = BackendPidGetProc(node_apply_pid());
+
+	if (apply != NULL && wanted->locktag_type == LOCKTAG_RELATION && apply->waitLockMode <= RowExclusiveLock)
+		(void) lock_queue_overtake(apply, spared);
+}
+
 static void
 resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int64 now_us)
 {
@@ -644,9 +657,12 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 				return;
 			break;
 		case NODE_WAIT_NONE:
-			if (spare_maintenance(proc, wanted, busy_us) || is_spared(proc, busy_us, now_us))
+			if (spare_maintenance(proc, wanted, busy_us))
 				return;
-			break;
+			if (!is_spared(proc, busy_us, now_us))
+				break;
+			pass_with_rows(proc, wanted);
+			return;
 	}
 	conflict_mark_victim(proc, pid, index, now_us);
 }

@@ -46,7 +46,8 @@ lock_queue_overtake(PGPROC *proc, PGPROC *other)
 	partition = LockHashPartitionLock(LockTagHashCode(&tag));
 	LWLockAcquire(partition, LW_EXCLUSIVE);
 	both_wait = proc->waitLock == awaited && other->waitLock == awaited &&
-		memcmp(&awaited->tag, &tag, sizeof(tag)) == 0 && other->waitProcLock->holdMask == 0;
+		memcmp(&awaited->tag, &tag, sizeof(tag)) == 0 &&
+		(other->waitProcLock->holdMask & GetLocksMethodTable(awaited)->conflictTab[proc->waitLockMode]) == 0;
 	if (both_wait)
 	{
 		compat_lock_queue_move_head(awaited, proc);

@@ -19,8 +19,8 @@
 extern bool lock_queue_promote(PGPROC *proc, Oid relid);
 
 /*
- * If both wait for one lock, and the second holds none of it, makes `proc` the
- * first waiter, and grants what can be granted then. proc may be NULL.
+ * If both wait for one lock, and the second holds no mode that keeps `proc` out, makes
+ * `proc` the first waiter, and grants what can be granted then. proc may be NULL.
  */
 extern bool lock_queue_overtake(PGPROC *proc, PGPROC *other);
 
