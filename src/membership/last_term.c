@@ -28,17 +28,19 @@ last_term_note(uint64 index, uint64 term)
 	bool		knows_cluster = former_member_read(&self);
 	Datum		values[] = {PointerGetDatum(self.cluster_id), UInt64GetDatum(term), UInt64GetDatum(index)};
 	bool		nulls[lengthof(values)] = {false};
+	Oid			relid = relid_by_name("quorum", "_last_term");
 	Relation	rel;
 
-	if (!catalog_version_at_least(PGQ_V1_2))
+	/* The catalog may be older than 1.2, or go back while we wait for the lock. */
+	if (!OidIsValid(relid) || (rel = try_table_open(relid, RowExclusiveLock)) == NULL)
 		return;
-	if (knows_cluster && internal_sql_value("SELECT 1 FROM quorum._last_term WHERE cluster_id = $1 AND term = $2",
-											SQL_CLUSTER_OF(self), SQL_INT8(term)) != NULL)
-		return;
-	rel = own_table_check(table_open(relid_by_name("quorum", "_last_term"), RowExclusiveLock));
-	(void) internal_sql_delete_rows(RelationGetRelid(rel), RowExclusiveLock);
-	if (knows_cluster)
-		CatalogTupleInsert(rel, own_table_form_tuple(rel, lengthof(values), values, nulls));
+	if (!knows_cluster || internal_sql_value("SELECT 1 FROM quorum._last_term WHERE cluster_id = $1 AND term = $2",
+											 SQL_CLUSTER_OF(self), SQL_INT8(term)) == NULL)
+	{
+		(void) internal_sql_delete_rows(relid, RowExclusiveLock);
+		if (knows_cluster)
+			CatalogTupleInsert(own_table_check(rel), own_table_form_tuple(rel, lengthof(values), values, nulls));
+	}
 	table_close(rel, NoLock);
 }
 
