@@ -43,7 +43,7 @@
 #include "node/writer.h"
 #include "rows/tables.h"
 
-#define NOMINATION_PATIENCE_US	INT64CONST(10000000)
+#define FORCED_PATIENCE_US	INT64CONST(10000000)
 #define CONF_UNKNOWN			PG_UINT64_MAX
 #define CONF_POLL_MS			50
 #define CONF_MAX_POLLS			200
@@ -581,14 +581,20 @@ require_no_quorum(void)
 }
 
 /*
- * Once this member is nominated as the one writer, its clients' writes wait
- * instead of failing. One that is unfit never is, and has its cluster all the same.
+ * A dump or a clone that follows needs the tables to be in the new cluster, with the whole log.
+ * And once this member is nominated as the one writer, its clients' writes wait instead of
+ * failing. One that is unfit gets to neither, and has its cluster all the same.
  */
 static void
-await_nomination(void)
+await_forced_cluster(void)
 {
-	int64		deadline_us = node_monotonic_us() + NOMINATION_PATIENCE_US;
+	int64		deadline_us = node_monotonic_us() + FORCED_PATIENCE_US;
+	uint64		index;
 
+	if (!node_read_index(deadline_us, &index))
+		return;
+	while (node_applied_index() < index && node_stopped_index() == 0 && node_monotonic_us() < deadline_us)
+		node_pause(10L);
 	while (writer_is_single() && writer_node() != node_id() && node_monotonic_us() < deadline_us)
 		node_pause(10L);
 }
@@ -637,7 +643,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 	tables_are_whole = tablesync_has_whole_tables();
 	cluster_request(NODE_REQ_FORCE, &tables_are_whole, sizeof(tables_are_whole), &answer);
 	wait_for_status(status_leads, "this member leads");
-	await_nomination();
+	await_forced_cluster();
 	new_id = cluster_id_text();
 	ereport(WARNING,
 			(errmsg("this member continues alone, as cluster %s", new_id),

@@ -1,5 +1,5 @@
 # An attempt to join leaves an instance id behind, and perhaps an empty log. Copies of such a
-# server are servers of their own, and it can still begin a new cluster.
+# server are servers of their own, and it can still begin a new cluster, from which a dump or clone can be made at once.
 use strict;
 use warnings;
 use PlainSession;
@@ -101,5 +101,26 @@ joins($_, $forced) for @clones;
 isnt(slurp_file($clones[0]->data_dir . '/pg_quorum/instance'), slurp_file($clones[1]->data_dir . '/pg_quorum/instance'), 'each draws an instance id of its own');
 $c->settle;
 $c->tables_equal('t', 'and has the rows');
+
+# --- a member with a backlog is forced ---
+
+my $last = $clones[0];
+
+$c->hold_apply($last, 'on');
+$forced->safe_psql($db, 'INSERT INTO t DEFAULT VALUES');
+my $index = $c->ask($forced, 'SELECT commit_index FROM quorum.status');
+
+$c->wait_until('it has the entry', sub { $c->ask($last, "SELECT commit_index >= $index FROM quorum.status") eq 't' });
+$_->stop('immediate'), $c->remove_node($_) for $c->others($last);
+$c->poll_no_quorum($last);
+my $former_cluster = $c->ask($last, 'SELECT cluster_id FROM quorum.status');
+my $began = QuorumCluster::now();
+
+$session = PlainSession->new($last);
+$session->post(q(SELECT quorum.force_new_cluster(); SELECT count(*) FROM t));
+$c->wait_until('it leads', sub { $c->ask($last, "SELECT role = 'leader' AND has_quorum AND cluster_id <> '$former_cluster' FROM quorum.status") eq 't' });
+$c->hold_apply($last, 'off');
+ok($session->result($QuorumCluster::PATIENCE_S)->{rows} =~ /\n3\z/ || QuorumCluster::now() - $began > 10,
+	'the call waits up to 10 s until the tables have the whole log');
 
 done_testing();
