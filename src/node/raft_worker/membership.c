@@ -432,7 +432,7 @@ is_gone(Worker *w, AdminOp *op, uint32 id)
 /*
  * Was m added for this server, which asks again because it missed the answer? Copies of
  * a data directory share its instance id. So that does not suffice if m has a log,
- * as a voter or a connected member has: whoever asks to join has none.
+ * as a voter or a connected member has: a server that asks to join has none.
  */
 bool
 admin_has_added(Worker *w, const RaftMember *m, const uint8 *instance)
