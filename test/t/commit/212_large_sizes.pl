@@ -9,6 +9,8 @@
 #
 # Set-up: fsync, since the disk is what large transactions can fill.
 # Set-up: shared_buffers, to have the default of PostgreSQL.
+# Set-up: shared_preload_libraries, empty for the comparison with native replication.
+# Set-up: synchronous_standby_names, for that comparison.
 use strict;
 use warnings;
 
