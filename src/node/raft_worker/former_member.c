@@ -8,7 +8,7 @@
  *								by a member that runs, and by the postmaster of a copy
  *		pg_quorum/instance.new	the new identity; written once, durable before any session
  *								is notified of it, so that a server that asks again after
- *								a crash is recognised as the one that was added
+ *								a crash may replace the learner that was added for it
  *		pg_quorum/log.new		the new log, complete before the next step
  *		pg_quorum/log.old		renamed from log. This is the commit point;
  *								the remaining steps are idempotent
@@ -80,6 +80,32 @@ former_member_mark(CopyKind kind)
 	return small_file_write(MEMBER_FILE, MEMBER_MAGIC, &member, sizeof(member));
 }
 
+/* A copy that was made just after its log has no file yet that says whose that is. */
+static bool
+member_of_log(FormerMember *member)
+{
+	RlogOptions options = {0};
+	char		notice[RLOG_ERROR_LEN];
+	char		error[RLOG_ERROR_LEN];
+	uint64_t	damaged;
+	RlogStatus	status;
+	Rlog	   *log;
+
+	if (former_path_exists(SMALL_FILE_DIRECTORY "/" MEMBER_FILE) || !former_path_exists(NODE_LOG_DIRECTORY))
+		return false;
+	status = rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, notice, error);
+	if (status == RLOG_DAMAGED)
+		status = rlog_salvage(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, &damaged, notice, error);
+	if (status != RLOG_OK)
+		return false;
+	memset(member, 0, sizeof(*member));
+	member->id = rlog_identity(log)->node_id;
+	memcpy(member->cluster_id, rlog_identity(log)->cluster_id, sizeof(member->cluster_id));
+	strlcpy(member->name, quorum_node_name, sizeof(member->name));
+	rlog_close(log);
+	return true;
+}
+
 /*
  * Is this data directory a backup, a standby, rewound or marked? Then its log may
  * not match its tables, and the original may have voted since.
@@ -95,11 +121,13 @@ former_member_note_copy(void)
 
 	if (small_file_check(MEMBER_FILE, MEMBER_MAGIC, sizeof(member)) == SMALL_FILE_NEWER)
 		return former_path_exists(STANDBY_SIGNAL_FILE);
-	if (!former_member_read(&member))
-		return false;
 	for (int i = 0; i < lengthof(signs); i++)
 		if (former_path_exists(signs[i]))
 			kind = COPY_BACKUP;
+	if (kind != COPY_NONE && member_of_log(&member) && !small_file_write(MEMBER_FILE, MEMBER_MAGIC, &member, sizeof(member)))
+		ereport(FATAL, (errmsg("could not note whose data directory this is a copy of")));
+	if (!former_member_read(&member))
+		return false;
 	if (kind != COPY_NONE && !former_member_mark(kind))
 		ereport(FATAL, (errmsg("could not note that this data directory is a copy of another member's")));
 	if (kind != COPY_NONE && former_path_exists(NEW_INSTANCE_PATH))
