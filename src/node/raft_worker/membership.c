@@ -430,9 +430,10 @@ is_gone(Worker *w, AdminOp *op, uint32 id)
 }
 
 /*
- * Was m added for this server, which asks again because it missed the answer? Copies of
- * a data directory share its instance id. So that does not suffice if m has a log,
- * as a voter or a connected member has: a server that asks to join has none.
+ * May m have been added for this server, which asks again because it missed the answer?
+ * Not if m has a log, as a voter or a connected member has. Even otherwise we cannot know,
+ * since copies of a data directory share its instance id. So m is replaced, though
+ * without being asked to: no member id is given out twice.
  */
 bool
 admin_has_added(Worker *w, const RaftMember *m, const uint8 *instance)
@@ -447,23 +448,22 @@ lead_add(Worker *w, AdminOp *op)
 	RaftConf	target = *raft_conf(w->raft);
 	RaftMember	replaced = {0};
 	RaftMember *m;
+	bool		asks_again;
 
 	if (change_in_progress(w, op))
 		return;
 	m = by_name(&target, op->name);
-	if (m != NULL && admin_has_added(w, m, op->instance))
+	asks_again = m != NULL && admin_has_added(w, m, op->instance);
+	if (asks_again && m->kind != op->change.kind)
 	{
-		if (m->kind != op->change.kind)
-			admin_finish(w, op, ERRCODE_DUPLICATE_OBJECT, "an earlier call has added \"%s\" as a member of kind %s",
-						 op->name, member_kind_name(m->kind));
-		else if (raft_conf(w->raft)->index <= raft_commit_index(w->raft))
-			admin_finish(w, op, 0, "%s", "");
+		admin_finish(w, op, ERRCODE_DUPLICATE_OBJECT, "an earlier call has added \"%s\" as a member of kind %s",
+					 op->name, member_kind_name(m->kind));
 		return;
 	}
 	/* A server that has lost its data may have lost its name, too. */
 	if (m == NULL && op->replace)
 		m = by_address(&target, op->address);
-	if (m != NULL && !op->replace)
+	if (m != NULL && !op->replace && !asks_again)
 	{
 		admin_finish(w, op, ERRCODE_DUPLICATE_OBJECT,
 					 JOIN_NAME_IS_TAKEN, op->name);

@@ -31,6 +31,18 @@ sub clone
 	return $node;
 }
 
+# Under the name n3.
+sub twin_of
+{
+	my ($source, $name) = @_;
+	my $node = $c->copy_of($source, $name);
+
+	unlink glob $node->data_dir . '/wait_points/*';
+	$node->append_conf('postgresql.conf', "quorum.node_name = 'n3'");
+	$node->start;
+	return $node;
+}
+
 sub joins
 {
 	my ($node, $via) = @_;
@@ -49,15 +61,23 @@ my $n3 = $c->add_node;
 $n3->start;
 $n3->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 tries_in_vain($n3);
-my $twin = PostgreSQL::Test::Cluster->new('twin');
+my ($early, $twin) = map { twin_of($n3, $_) } qw(early twin);
 
-$n3->backup('image');
-$twin->init_from_backup($n3, 'image');
-$c->remove_node($c->adopt_node($twin, PostgreSQL::Test::Cluster::get_free_port()));
-$twin->append_conf('postgresql.conf', "quorum.node_name = 'n3'");
-$twin->start;
+# One image is admitted first, and a backup is made of it as soon as it has a log.
+my $session = PlainSession->new($early);
+
+$c->hold_at($early, 'log-opening');
+$session->post($c->join_sql($n1));
+$c->wait_held_at($early, 'log-opening');
+my $id = $c->ask($n1, q(SELECT node_id FROM quorum.members WHERE node_name = 'n3'));
+my $restored = twin_of($early, 'restored');
+
+$early->stop('immediate');
+$c->comes_to_be($restored, q(SELECT role, detail ~ 'or a copy' FROM quorum.status), 'stopped|t', 'a backup of a brand-new log is known as a copy');
+$restored->stop;
 $c->join_node($n3, $n1);
-my $id = id_of($n3);
+cmp_ok(id_of($n3), '>', $id, 'a server that may be asking again needs no "replace", but gets a new id');
+$id = id_of($n3);
 
 $n1->safe_psql($db, q(SELECT quorum.alter_member('n3', kind => 'read_only')));
 $c->fails_with($twin, $c->join_sql($n1) =~ s/\)$/, kind => 'read_only')/r, '42710', qr/n3/, 'it is not taken for the running read-only member');
@@ -73,8 +93,8 @@ $twin->stop;
 # --- the cluster is lost just after it has admitted a backup ---
 
 my $backup = clone($n1, 'backup');
-my $session = PlainSession->new($backup);
 
+$session = PlainSession->new($backup);
 $c->hold_at($backup, 'log-opened');
 $session->post($c->join_sql($n1));
 $c->wait_held_at($backup, 'log-opened');
