@@ -7,8 +7,8 @@
  * leader adds it as a learner and answers with the cluster's id, the new
  * member's id and the configuration. Then the new server creates its log and
  * starts. The instance id is made durable before the first request, so that a
- * server that asks again after a crash is recognised as the one that was
- * added.
+ * server that asks again after a crash may take the place of the learner that
+ * was added for it.
  *
  * Files, and what a crash leaves
  *		pg_quorum/instance	16 bytes, written once, before anything else
@@ -442,6 +442,15 @@ try_again(Worker *w, JoinOp *op, const char *address)
 	op->answered = false;
 }
 
+/* Have the tables of a former member entries that the cluster lacks? It has added us by entry conf_index. */
+static bool
+is_beyond_cluster(JoinOp *op, uint64 conf_index)
+{
+	/* Tables that do not know their term have no history to show it later. */
+	return history_save_former(op->former_cluster, op->last_term) >= conf_index ||
+		(op->last_term.term == 0 && node_applied_index() >= conf_index);
+}
+
 static void
 became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 {
@@ -461,7 +470,7 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 			 raft_conf_find(&conf, reply->id) == NULL)
 		answer_request(w, op->procno, op->xact_id, ERRCODE_PROTOCOL_VIOLATION,
 					   "the answer of the cluster cannot be understood");
-	else if (op->was_member && history_save_former(op->former_cluster, op->last_term) >= reply->conf_index)
+	else if (op->was_member && is_beyond_cluster(op, reply->conf_index))
 		answer_request(w, op->procno, op->xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "the history has split: the tables of this server have commits that the cluster has gone on without; "
 					   "dump them, and join with a new data directory and replace => true");

@@ -22,7 +22,7 @@ sub goes_outside
 	my ($source, $standby, $how) = @_;
 
 	$source->safe_psql($db, "SELECT quorum.$how()");
-	$source->safe_psql($db, q(INSERT INTO t VALUES ('outside')));
+	$source->safe_psql($db, q(INSERT INTO t VALUES ('outside');) . q(UPDATE t SET v = v WHERE v = 'outside';) x 20);
 	$c->catch_up_and_promote($standby, $source);
 	$source->stop;
 	$c->remove_node($source);
@@ -41,7 +41,8 @@ $n2->safe_psql($db, 'SELECT quorum.leave_cluster()');
 $c->wait_until('n2 is removed', sub { $c->ask($n2, 'SELECT role FROM quorum.status') eq 'removed' });
 goes_outside($n2, $forced, 'force_new_cluster');
 $_->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE') for $n1, $forced;
-$n1->safe_psql($db, "INSERT INTO t VALUES ('$_')") for 1 .. 10;
+$c->fails_with($forced, $c->join_sql($n1), '55000', qr/history has split/, 'tables with more entries than the cluster cannot join');
+$n1->safe_psql($db, "INSERT INTO t VALUES ('$_')") for 1 .. 40;
 $c->adopt_node($forced, $c->raft_port($forced));
 $c->join_node($forced);
 $c->settle;
