@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * publish.c
- *		Publishing commits to their owners (node/commit_order.c), watching
- *		for a blocked apply worker, and truncating the log.
+ *		Publishing commits to their owners (node/commit_order.c), and
+ *		truncating the log.
  *
  *-------------------------------------------------------------------------
  */
@@ -11,16 +11,12 @@
 #include "miscadmin.h"
 
 #include "lib/wait_point.h"
-#include "node/apply_conflict.h"
 #include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 
-#define WATCH_US			INT64CONST(2000)
-#define WATCH_LONG_US		INT64CONST(10000)
 #define DROP_BYTES			UINT64CONST(33554432)
 #define KEEP_BYTES			UINT64CONST(67108864)	/* log retained even if
 													 * not needed */
-#define WATCH_SHORT_FOR_US	INT64CONST(100000)
 
 /*
  * Record the owner of each committed entry, then publish. Bounded by the ring;
@@ -138,48 +134,6 @@ bool
 tables_are_known(const Worker *w)
 {
 	return w->tables_checked && node_apply_is_ready();
-}
-
-/*
- * While published entries are unapplied, check whether a local session blocks
- * the apply worker, and schedule the next check.
- */
-void
-watch_apply(Worker *w)
-{
-	uint64		busy = pg_atomic_read_u64(&node_shared->apply_busy_index);
-	int64		busy_us;
-
-	if (busy == 0 && pg_atomic_read_u64(&node_shared->commit_index) <=
-		pg_atomic_read_u64(&node_shared->applied_index))
-	{
-		w->watch_us = 0;
-		w->lag_since_us = 0;
-		return;
-	}
-	if (w->lag_since_us == 0)
-		w->lag_since_us = w->now_us;
-	if (busy != 0)
-	{
-		pg_read_barrier();
-		busy_us = node_monotonic_us() -
-			(int64) pg_atomic_read_u64(&node_shared->apply_busy_since_us);
-		if (busy_us >= WATCH_US && w->now_us >= w->watch_us)
-			conflict_apply_watch((int) pg_atomic_read_u32(&node_shared->apply_pid), busy, busy_us);
-		else if (w->watch_us > w->now_us)
-			return;
-		w->watch_us = w->now_us + WATCH_US;
-		return;
-	}
-
-	/*
-	 * A short timeout makes each sleep dearer, as the kernel has to program
-	 * the hardware timer. Entries that sessions commit need none.
-	 */
-	if (w->watched_index > node_applied_index() && w->now_us - w->lag_since_us < WATCH_SHORT_FOR_US)
-		w->watch_us = w->now_us + WATCH_US;
-	else
-		w->watch_us = w->now_us + WATCH_LONG_US;
 }
 
 /*

@@ -36,6 +36,7 @@
 #include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/trials.h"
 #include "node/raft_worker/wal_stall.h"
+#include "node/raft_worker/watch.h"
 #include "node/raft_worker/worker.h"
 #include "node/readindex.h"
 

@@ -778,7 +778,6 @@ extern void remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len)
 extern void publish_commits(Worker *w);
 extern bool check_applied(Worker *w);
 extern bool tables_are_known(const Worker *w);
-extern void watch_apply(Worker *w);
 extern void truncate_log(Worker *w);
 
 /* need_tablesync.c */
