@@ -310,15 +310,15 @@ sub copy_extension
 }
 
 # Start all, create the extension, create the cluster on the first, join the rest,
-# and replicate the database, unless add_database => 0.
+# and replicate the database, unless add_database => 0. With version, the extension has that one.
 sub found
 {
 	my ($self, %args) = @_;
 	my ($first, @rest) = $self->nodes;
-	my @without_extension = grep { !$self->copy_extension($_) } $self->nodes;
+	my @without_extension = grep { $args{version} || !$self->copy_extension($_) } $self->nodes;
 
 	$self->restart($self->nodes);
-	$_->safe_psql($DB, 'CREATE EXTENSION pg_quorum') for @without_extension;
+	$_->safe_psql($DB, 'CREATE EXTENSION pg_quorum' . ($args{version} ? " VERSION '$args{version}'" : '')) for @without_extension;
 	$first->safe_psql($DB, 'SELECT quorum.create_cluster()');
 	$self->wait_until('the first member leads',
 		sub { $self->ask($first, 'SELECT role FROM quorum.status') eq 'leader' });

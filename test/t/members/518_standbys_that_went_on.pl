@@ -30,11 +30,8 @@ sub goes_outside
 
 # --- by a forced cluster, of which a catalog of 1.1 keeps no trace ---
 
-$c->restart($c->nodes);
-$_->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.1')) for $c->nodes;
-$n1->safe_psql($db, 'SELECT quorum.create_cluster()');
-$c->join_node($n2);
-$c->ddl(q(SELECT quorum.add_database(); CREATE TABLE t (v text PRIMARY KEY); INSERT INTO t VALUES ('first')));
+$c->found(version => '1.1');
+$c->ddl(q(CREATE TABLE t (v text PRIMARY KEY); INSERT INTO t VALUES ('first')));
 my $forced = standby_of($n2, 'forced');
 
 $n2->safe_psql($db, 'SELECT quorum.leave_cluster()');

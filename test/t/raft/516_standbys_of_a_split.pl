@@ -32,11 +32,8 @@ sub is_refused
 }
 
 # The term in which the commits get lost has begun under version 1.1.
-$c->restart($c->nodes);
-$_->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.1')) for $c->nodes;
-$n1->safe_psql($db, 'SELECT quorum.create_cluster()');
-$c->join_node($_) for $n2, $n3;
-$c->ddl('SELECT quorum.add_database(); CREATE TABLE earlier (id serial PRIMARY KEY); CREATE TABLE later (id serial PRIMARY KEY)');
+$c->found(version => '1.1');
+$c->ddl('CREATE TABLE earlier (id serial PRIMARY KEY); CREATE TABLE later (id serial PRIMARY KEY)');
 $_->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE') for $c->nodes;
 $c->wait_until('the version has risen', sub { !grep { $c->ask($_, q(SELECT quorum.cluster_version() <> '1.1')) ne 't' } $c->nodes });
 $_->safe_psql($db, q(SELECT pg_create_physical_replication_slot('keeps_wal', true))) for $n1, $n3;

@@ -9,11 +9,8 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 2);
 my ($new, $old) = $c->nodes;
 
-$c->restart($c->nodes);
-$_->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.1')) for $c->nodes;
-$new->safe_psql($db, 'SELECT quorum.create_cluster()');
-$c->join_node($old);
-$c->ddl('SELECT quorum.add_database(); CREATE TABLE history (id int PRIMARY KEY, status quorum.status, several quorum.status[])');
+$c->found(version => '1.1');
+$c->ddl('CREATE TABLE history (id int PRIMARY KEY, status quorum.status, several quorum.status[])');
 $new->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE');
 
 sub record { return "INSERT INTO history SELECT $_[0], s, ARRAY[s] FROM quorum.status s"; }

@@ -9,11 +9,8 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 2);
 my ($old, $new) = $c->nodes;
 
-$c->restart($c->nodes);
-$_->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.1')) for $c->nodes;
-$old->safe_psql($db, 'SELECT quorum.create_cluster()');
-$c->join_node($new);
-$c->ddl('SELECT quorum.add_database(); CREATE TABLE t (id serial PRIMARY KEY)');
+$c->found(version => '1.1');
+$c->ddl('CREATE TABLE t (id serial PRIMARY KEY)');
 $new->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE');
 my $session = PlainSession->new($new);
 
