@@ -45,6 +45,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Member {{ $labels.member }} commits no new values for an invalid index; quorum.health names it'
+      - alert: PgQuorumMergeStalled
+        expr: max by (member) (pg_quorum_health{check="merges"}) >= 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Member {{ $labels.member }} does not merge changes of asynchronous tables; see quorum.health'
       - alert: PgQuorumLag
         expr: max by (member) (pg_quorum_member_lag_seconds) > 10
         for: 1m

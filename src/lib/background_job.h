@@ -23,6 +23,9 @@
 
 #include "lib/process_frame.h"
 
+/* What the type of each of our workers begins with. */
+#define WORKER_TYPE_PREFIX	"pg_quorum "
+
 /* Started by the apply worker and by the scheduler. */
 #define INDEX_WORKER_TYPE	"pg_quorum index worker"
 

@@ -609,19 +609,6 @@ spare_maintenance(PGPROC *proc, const LOCKTAG *wanted, int64 busy_us)
 	return busy_us < limit_us;
 }
 
-/*
- * No reader keeps rows out of a table, except by waiting for a strong lock. That takes no
- * privilege, since PostgreSQL checks them only with the lock.
- */
-static void
-pass_with_rows(PGPROC *spared, const LOCKTAG *wanted)
-{
-	PGPROC	   *apply = BackendPidGetProc(node_apply_pid());
-
-	if (apply != NULL && wanted->locktag_type == LOCKTAG_RELATION && apply->waitLockMode <= RowExclusiveLock)
-		(void) lock_queue_overtake(apply, spared);
-}
-
 static void
 resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int64 now_us)
 {
@@ -661,7 +648,7 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 				return;
 			if (!is_spared(proc, busy_us, now_us))
 				break;
-			pass_with_rows(proc, wanted);
+			(void) lock_queue_pass(BackendPidGetProc(node_apply_pid()));
 			return;
 	}
 	conflict_mark_victim(proc, pid, index, now_us);

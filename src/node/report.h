@@ -42,6 +42,7 @@ typedef struct NodeReport
 	uint32		has_lz4;		/* its server was built with it */
 	uint32		failed_prepares;	/* missing in its pg_prepared_xacts */
 	uint32		registers_unchecked;	/* against other voters, since its start */
+	uint32		merge_stalled_s;	/* for how long its merge has not moved */
 	uint32		writer_fitness; /* see features/writer */
 	uint64		copied_bytes;	/* progress of a running table sync */
 	uint64		copy_total;

@@ -57,6 +57,32 @@ lock_queue_overtake(PGPROC *proc, PGPROC *other)
 	return both_wait;
 }
 
+bool
+lock_queue_pass(PGPROC *proc)
+{
+	LOCK	   *awaited = proc ? *(LOCK *volatile *) &proc->waitLock : NULL;
+	LOCKTAG		tag;
+	LWLock	   *partition;
+	bool		passes;
+
+	if (awaited == NULL)
+		return false;
+	tag = awaited->tag;
+	if (tag.locktag_type != LOCKTAG_RELATION)
+		return false;
+	partition = LockHashPartitionLock(LockTagHashCode(&tag));
+	LWLockAcquire(partition, LW_EXCLUSIVE);
+	passes = proc->waitLock == awaited && memcmp(&awaited->tag, &tag, sizeof(tag)) == 0 && proc->waitLockMode <= RowExclusiveLock &&
+		(awaited->grantMask & GetLocksMethodTable(awaited)->conflictTab[proc->waitLockMode]) == 0;
+	if (passes)
+	{
+		compat_lock_queue_move_head(awaited, proc);
+		ProcLockWakeup(GetLocksMethodTable(awaited), awaited);
+	}
+	LWLockRelease(partition);
+	return passes;
+}
+
 void
 lock_queue_force(PGPROC *proc, Oid relid, LOCKMODE mode)
 {

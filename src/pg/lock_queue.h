@@ -25,6 +25,13 @@ extern bool lock_queue_promote(PGPROC *proc, Oid relid);
 extern bool lock_queue_overtake(PGPROC *proc, PGPROC *other);
 
 /*
+ * Does the process wait for a relation's rows only because others wait for a stronger
+ * lock? It takes no privilege to do so: PostgreSQL checks some only once it has the lock.
+ * This grants it its lock then. proc may be NULL.
+ */
+extern bool lock_queue_pass(PGPROC *proc);
+
+/*
  * If the process waits for this relation of our database in this mode, grants it the
  * lock in spite of its holders. The caller answers for the conflict. proc may be NULL.
  */

@@ -6,6 +6,7 @@ use warnings;
 use HTTP::Tiny;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
+use PlainSession;
 use QuorumCluster;
 use Test::More;
 
@@ -116,6 +117,13 @@ $c->ddl(q(CREATE FUNCTION picky(n int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS
 	CREATE TABLE indexed (id int PRIMARY KEY); CREATE UNIQUE INDEX ON indexed (picky(id))));
 $n1->safe_psql($db, 'INSERT INTO indexed VALUES (1)');
 fires('PgQuorumInvalidIndex', 'n2');
+
+$c->ddl(q(CREATE TABLE merged (id int PRIMARY KEY); SELECT quorum.add_table('merged', asynchronous => true)));
+my $holder = PlainSession->new($n2);
+$holder->must('BEGIN; LOCK merged');
+$n1->safe_psql($db, 'INSERT INTO merged VALUES (1)');
+fires('PgQuorumMergeStalled', 'n2');
+$holder->must('ROLLBACK');
 
 $c->behind_the_back($n3, 'INSERT INTO t VALUES (2, 0)');
 fires('PgQuorumDifferences', 'n3', sub { $c->ask($n1, 'SELECT quorum.verify()') });

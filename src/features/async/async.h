@@ -13,6 +13,7 @@
 #include "utils/snapshot.h"
 
 #include "lib/hlc.h"
+#include "node/report.h"
 
 #define ASYNC_POLL_MS	5
 
@@ -34,6 +35,7 @@ extern bool merge_worker_iteration(uint64 applied_index);	/* false: no slot */
 
 /* How often the worker has failed to merge a batch, as it does when a lock is in its way. Wraps around. */
 extern uint32 merge_worker_failures(void);
+extern void merge_worker_fill_report(NodeReport *report);
 
 extern Size merge_worker_shmem_size(void);
 extern void merge_worker_shmem_init(void);

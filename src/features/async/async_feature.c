@@ -94,6 +94,7 @@ const Feature async_feature = {
 	.define_settings = define_settings,
 	.shmem_size = merge_worker_shmem_size,
 	.shmem_init = merge_worker_shmem_init,
+	.fill_report = merge_worker_fill_report,
 	.log_commands = log_commands,
 	.record_type = 'B',
 	.apply_record = async_batch_apply,

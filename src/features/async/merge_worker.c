@@ -96,6 +96,8 @@ typedef struct MergeWorkerShared
 {
 	pg_atomic_flag is_running;
 	pg_atomic_uint32 failures;	/* of attempts to merge a batch */
+	pg_atomic_uint64 trying_since_us;	/* to merge the next one; 0: not. The
+										 * worker writes it. */
 } MergeWorkerShared;
 
 static MergeWorkerShared *shared;
@@ -116,6 +118,7 @@ merge_worker_shmem_init(void)
 	{
 		pg_atomic_init_flag(&shared->is_running);
 		pg_atomic_init_u32(&shared->failures, 0);
+		pg_atomic_init_u64(&shared->trying_since_us, 0);
 	}
 }
 
@@ -123,6 +126,14 @@ uint32
 merge_worker_failures(void)
 {
 	return pg_atomic_read_u32(&shared->failures);
+}
+
+void
+merge_worker_fill_report(NodeReport *report)
+{
+	int64		since_us = (int64) pg_atomic_read_u64(&shared->trying_since_us);
+
+	report->merge_stalled_s = since_us == 0 ? 0 : (uint32) ((node_monotonic_us() - since_us) / USECS_PER_SEC);
 }
 
 /* ---------- in the scheduler ---------- */
@@ -230,12 +241,17 @@ merge_batches(void)
 
 	for (merged = 0; merged < STEPS_PER_ROUND; merged++)
 	{
-		int64		result = run_step(run_query, query, false);
+		int64		result;
 
+		if (pg_atomic_read_u64(&shared->trying_since_us) == 0)
+			pg_atomic_write_u64(&shared->trying_since_us, node_monotonic_us());
+		result = run_step(run_query, query, false);
 		if (ERRCODE_TO_CATEGORY(step_sqlstate) == ERRCODE_TRANSACTION_ROLLBACK)
 			result = run_step(run_query, query, true);
 		if (step_sqlstate != 0)
 			pg_atomic_fetch_add_u32(&shared->failures, 1);
+		else
+			pg_atomic_write_u64(&shared->trying_since_us, 0);
 		if (result != 1)
 			break;
 	}
@@ -397,6 +413,9 @@ run_round(long last_rest_ms)
 static void
 at_exit(int code, Datum arg)
 {
+	/* After a failure, the next worker meets the same batch. */
+	if (code == 0)
+		pg_atomic_write_u64(&shared->trying_since_us, 0);
 	pg_atomic_clear_flag(&shared->is_running);
 }
 

@@ -13,6 +13,10 @@ AS 'MODULE_PATHNAME', 'quorum_reports' LANGUAGE C VOLATILE STRICT PARALLEL RESTR
 CREATE FUNCTION quorum._worker_shortage(node_id bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_worker_shortage' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
+-- For how many seconds that member has tried to merge one batch of asynchronous changes.
+CREATE FUNCTION quorum._merge_stall(node_id bigint) RETURNS bigint
+AS 'MODULE_PATHNAME', 'quorum_merge_stall' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 -- Why that member cannot connect to the SQL port of another one, or NULL.
 CREATE FUNCTION quorum._sql_failure(node_id bigint) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_sql_failure' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
@@ -119,6 +123,11 @@ WITH s AS MATERIALIZED (
 				'It cannot catch up, and does not serve. Remove the cause there if you can. Otherwise give it a new data directory, and call quorum.join_cluster() with replace => true.'
 			ELSE 'Remove the cause there, and it goes on by itself; or pass the entry over with quorum.skip_entry().' END
 	FROM m WHERE reachable
+	UNION ALL
+	-- Not critical, or any role's row lock could take the member out of a load balancer.
+	SELECT 4, 'merges', node_name, 'warning', format('its merge of asynchronous tables has not moved for %s s', seconds),
+		'Look there for a transaction that locks such a table or its rows: pg_blocking_pids() of the merge worker names it. Otherwise see its server log.'
+	FROM m, quorum._merge_stall(node_id) seconds WHERE reachable AND seconds >= 10
 	UNION ALL
 	SELECT 5, 'clock', node_name,
 		CASE WHEN clock_fenced THEN 'critical' WHEN abs(clock_offset) > max_offset / 2 THEN 'warning' ELSE 'ok' END,

@@ -23,6 +23,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_reports);
 PG_FUNCTION_INFO_V1(quorum_worker_shortage);
+PG_FUNCTION_INFO_V1(quorum_merge_stall);
 PG_FUNCTION_INFO_V1(quorum_sql_failure);
 PG_FUNCTION_INFO_V1(quorum_slot_names);
 PG_FUNCTION_INFO_V1(quorum_is_behind);
@@ -114,6 +115,13 @@ Datum
 quorum_worker_shortage(PG_FUNCTION_ARGS)
 {
 	PG_RETURN_INT64(member_status(PG_GETARG_INT64(0))->report.worker_shortage_s);
+}
+
+/* _merge_stall(node_id) - in seconds, as that member reports it */
+Datum
+quorum_merge_stall(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT64(member_status(PG_GETARG_INT64(0))->report.merge_stalled_s);
 }
 
 /* _sql_failure(node_id) - why that member cannot connect to another one, or NULL */

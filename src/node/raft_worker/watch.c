@@ -7,8 +7,13 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
+
+#include "compat.h"
+#include "lib/background_job.h"
 #include "node/apply_conflict.h"
 #include "node/raft_worker/watch.h"
+#include "pg/lock_queue.h"
 
 #define WATCH_US			INT64CONST(2000)
 #define WATCH_LONG_US		INT64CONST(10000)
@@ -54,4 +59,37 @@ watch_apply(Worker *w)
 		w->watch_us = w->now_us + WATCH_US;
 	else
 		w->watch_us = w->now_us + WATCH_LONG_US;
+}
+
+static bool
+is_our_worker(int pid)
+{
+	const char *type = GetBackgroundWorkerTypeByPid(pid);
+
+	return type != NULL && strncmp(type, WORKER_TYPE_PREFIX, strlen(WORKER_TYPE_PREFIX)) == 0;
+}
+
+/*
+ * Our other workers serve all roles too, so none of them stays behind a session that only
+ * waits for a lock. One that has passed is likely to need that again soon.
+ */
+void
+watch_workers(Worker *w)
+{
+	static int64 next_us = 0;
+	static int64 alert_until_us = 0;
+
+	if (w->now_us >= next_us)
+	{
+		next_us = w->now_us + WATCH_LONG_US;
+		for (int i = 0; i < MaxBackends; i++)
+		{
+			PGPROC	   *proc = GetPGProcByNumber(i);
+
+			if (proc->waitLock != NULL && proc->waitLockMode <= RowExclusiveLock && is_our_worker(proc->pid) && lock_queue_pass(proc))
+				alert_until_us = w->now_us + WATCH_SHORT_FOR_US;
+		}
+	}
+	if (w->watch_us == 0 && w->now_us < alert_until_us)
+		w->watch_us = next_us;
 }

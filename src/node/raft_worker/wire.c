@@ -92,6 +92,7 @@ static const MessageField ping_fields[] = {
 	INT_FIELD(WirePing, report.writer_fitness),
 	INT_FIELD(WirePing, writer.admitted),
 	INT_FIELD(WirePing, writer.retired),
+	INT_FIELD(WirePing, report.merge_stalled_s),
 };
 
 static const MessageField pong_fields[] = {

@@ -322,6 +322,7 @@ worker_iterate(Worker *w)
 		peer_ping(w);
 		tp_flush(w->tp);
 		watch_apply(w);
+		watch_workers(w);
 	}
 	read_wake();
 	worker_maintain(w);
