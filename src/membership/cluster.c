@@ -259,6 +259,12 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 					 errdetail("quorum.member_kind is %s here.", member_kind_name(quorum_member_kind)),
 					 errhint("Create the cluster on another server, and let this one join it.")));
 		node_await_apply_worker();
+		if (!tablesync_has_whole_tables())
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this server's tables are incomplete"),
+					 errdetail("They were in the middle of a table sync."),
+					 errhint("Begin the cluster on another server, or on another backup.")));
 		origin_note_existing("founder");
 		save_applied_index();
 	}
@@ -631,7 +637,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 				 errmsg("a witness cannot begin a new cluster"),
 				 errdetail("It has no tables."),
 				 errhint("Call quorum.force_new_cluster on a member that has them, or on a restored backup.")));
-	if (node_has_no_cluster() && node_applied_index() != 0 && tablesync_has_whole_tables())
+	if (node_has_no_cluster() && node_applied_index() != 0)
 		return quorum_create_cluster(fcinfo);
 	if (!node_has_former_tables())
 	{

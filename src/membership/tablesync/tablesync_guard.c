@@ -56,6 +56,8 @@
 #include "rows/tables.h"
 
 #define GUARD_TRIGGER	"!pg_quorum_loading"
+#define GUARDED_TABLES \
+	"SELECT tgrelid FROM pg_trigger WHERE tgname = '" GUARD_TRIGGER "' AND tgfoid = 'quorum._loading()'::regprocedure"
 
 PG_FUNCTION_INFO_V1(quorum_loading);
 
@@ -108,6 +110,12 @@ tablesync_is_closed(void)
 	Oid			relid = relid_by_name("quorum", "_catch_up");
 
 	return OidIsValid(relid) && internal_sql_has_rows(relid);
+}
+
+bool
+tablesync_is_loading(void)
+{
+	return tablesync_is_closed() || (may_be_any() && internal_sql_get_result(GUARDED_TABLES " LIMIT 1") != NULL);
 }
 
 /* Has the catch-up emptied this table, which has then ceased to be replicated? Not by a query, which would come here. */
@@ -337,8 +345,7 @@ void
 tablesync_guard_drop_all(void)
 {
 	(void) internal_sql_get_result("DO $$ DECLARE t regclass; BEGIN "
-								   "FOR t IN SELECT tgrelid FROM pg_trigger WHERE tgname = '" GUARD_TRIGGER "' "
-								   "AND tgfoid = 'quorum._loading()'::regprocedure LOOP "
+								   "FOR t IN " GUARDED_TABLES " LOOP "
 								   "EXECUTE format('DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s', t); END LOOP; END $$");
 }
 

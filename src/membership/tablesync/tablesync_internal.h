@@ -378,6 +378,9 @@ extern void tablesync_guard_over(void);
 extern void tablesync_guard_close(void);
 extern bool tablesync_is_closed(void);
 
+/* That, or a table has the guard of a first copy. */
+extern bool tablesync_is_loading(void);
+
 /* Around the statements of a missed entry: 55000 if rows that this member keeps were computed from a closed table. */
 extern void tablesync_guard_begin_entry(void);
 extern void tablesync_guard_check_entry(void);

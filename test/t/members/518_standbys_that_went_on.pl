@@ -1,12 +1,13 @@
 # A standby has followed its member out of the cluster, and has a row that was written there.
-# It does not bring that row back in.
+# It does not bring that row back in. Nor does one that has followed half a join begin a cluster.
 use strict;
 use warnings;
+use PlainSession;
 use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 2);
+my $c = QuorumCluster->new(nodes => 2, wait_points => 1);
 my ($n1, $n2) = $c->nodes;
 
 sub standby_of
@@ -56,5 +57,21 @@ $forced->start;
 goes_outside($forced, $left, 'leave_cluster');
 $c->fails_with($left, $c->join_sql($n1), '55000', qr/gone on outside/, 'tables that have become ordinary ones cannot join');
 is($c->ask($left, q(SELECT count(*) FROM t WHERE v = 'outside')), 1, 'and keep their rows');
+
+# --- into a first copy ---
+
+my $joiner = $c->add_node(name => 'joiner');
+
+$joiner->start;
+$joiner->safe_psql($db, 'CREATE EXTENSION pg_quorum');
+my $halfway = standby_of($joiner, 'halfway');
+my $session = PlainSession->new($joiner);
+
+$c->hold_at($joiner, 'tablesync-commit');
+$session->post($c->join_sql($n1));
+$c->wait_held_at($joiner, 'tablesync-commit');
+$c->catch_up_and_promote($halfway, $joiner);
+$c->fails_with($halfway, "SELECT quorum.$_()", '55000', qr/incomplete/, "$_ refuses tables in the middle of a first copy")
+  for qw(force_new_cluster create_cluster);
 
 done_testing();
