@@ -62,6 +62,11 @@ CREATE TABLE quorum.async_member (
 );
 COMMENT ON TABLE quorum.async_member IS 'internal: the last merged batch of each member';
 
+-- Merged changes that were not sent under their author's id. Several copies of a former member may have them.
+CREATE TABLE quorum._async_adopted (written quorum.hlc PRIMARY KEY);
+REVOKE ALL ON quorum._async_adopted FROM PUBLIC;
+INSERT INTO quorum._added_table VALUES ('quorum._async_adopted', '1.2');
+
 -- Timestamps and tombstones of rows that some member may not have seen (merge_batch.c).
 CREATE TABLE quorum.async_row (
 	row_id bigint NOT NULL,
@@ -514,6 +519,7 @@ LANGUAGE sql SET search_path = pg_catalog, quorum, pg_temp AS $$
 	-- It cannot have sent what was written since our start, however far our clock was behind.
 	DELETE FROM async_own o USING async_sending s JOIN async_member m USING (node_id)
 	WHERE s.batch < m.batch AND hlc_node(o.timestamp) = node_id AND o.timestamp <= m.sent_at AND hlc_physical(o.timestamp) < _clock_start();
+	DELETE FROM async_own o USING _async_adopted WHERE o.timestamp = written;
 	DELETE FROM async_sending s WHERE s.count = 0 OR batch <= (SELECT batch FROM async_member m WHERE m.node_id = s.node_id);
 	INSERT INTO async_change SELECT * FROM async_own;
 	DELETE FROM async_own;

@@ -33,6 +33,7 @@
 #include "features/async/merge_table.h"
 #include "node/clock/hlc_type.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "pg/start_time.h"
 #include "rows/store/apply.h"
 
@@ -645,6 +646,22 @@ merge_other_changes(const AsyncChange *changes, int count, Oid hlc_type)
 	internal_sql_end(&saved);
 }
 
+/* Leaves out what another copy of its author has sent before. Returns how many changes remain. */
+static int
+drop_repeated(AsyncChange *changes, int count, uint32 sender, Oid hlc_type)
+{
+	int			kept = 0;
+
+	for (int i = 0; i < count; i++)
+	{
+		if (changes[i].timestamp.node == sender ||
+			internal_sql_value("INSERT INTO quorum._async_adopted VALUES ($1) ON CONFLICT DO NOTHING RETURNING 1",
+							   SQL_ARG(hlc_type, HlcPGetDatum(&changes[i].timestamp))) != NULL)
+			changes[kept++] = changes[i];
+	}
+	return kept;
+}
+
 /*
  * _async_merge_batch(entry, timestamp, node_id, changes, lock_tables) - returns the
  * number of conflicts, or NULL if the batch had no rows.
@@ -658,6 +675,8 @@ quorum_async_merge_batch(PG_FUNCTION_ARGS)
 	int			count;
 	AsyncChange *changes = async_changes_parse(PG_GETARG_DATUM(3), &count);
 
+	if (published_cluster_version() >= PGQ_V1_2)
+		count = drop_repeated(changes, count, entry.node_id, get_fn_expr_argtype(fcinfo->flinfo, 1));
 	qsort(changes, count, sizeof(AsyncChange), compare_changes);
 
 	/*
