@@ -264,9 +264,13 @@ prepared_encode_record(const WsPrepared *record)
 	return part;
 }
 
-/* A copy of a member has no id until its Raft worker has started, and any local part may then be its own. */
+/*
+ * On a copy of a member any local part may be its own: its WAL may have gone on under a
+ * later id than its files have, and until its Raft worker has started it knows none.
+ */
 bool
 prepared_has_local_part(const PreparedRow *row)
 {
-	return row->local_node != 0 && (row->local_node == node_id() || node_id() == 0);
+	return row->local_node != 0 &&
+		(row->local_node == node_id() || node_id() == 0 || (node_has_former_tables() && !node_is_removed()));
 }
