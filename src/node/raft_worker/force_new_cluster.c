@@ -208,7 +208,9 @@ may_force(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole, uint
 	*tables_count = w->state != WORKER_RUNNING || applied > rlog_last_index(w->log) ||
 		(w->needs_tablesync && applied + 1 < rlog_first_index(w->log));
 	*last = *tables_count ? applied : rlog_last_index(w->log);
-	if (w->state != WORKER_RUNNING && !w->may_join_again)
+	if (w->join != NULL)
+		answer_request(w, procno, xact_id, ERRCODE_OBJECT_IN_USE, "this server is still trying to join a cluster: try again");
+	else if (w->state != WORKER_RUNNING && !w->may_join_again)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server takes no part in a cluster%s%s", w->detail[0] ? ": " : "", w->detail);
 	else if (w->state == WORKER_RUNNING ? !tables_are_known(w) || may_commit_after(*last) : !ready || applied < node_commit_index())
@@ -271,6 +273,7 @@ force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole)
 					   " in its %s counts as committed. Members of that cluster are refused from now on.",
 					   old_id, last, tables_count ? "tables" : "log")));
 	worker_close(w);
+	(void) unlink(SMALL_FILE_DIRECTORY "/" NODE_LEFT_FILE); /* the id stays, but has not left this cluster */
 	if (!force_log(w, file.cluster_id, tables_count, last, error))
 	{
 		ereport(LOG, (errmsg("it could not be forced: %s", error)));

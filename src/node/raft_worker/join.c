@@ -41,6 +41,7 @@
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
 #define KIND_NOT_STORED		"could not record the kind of this member: %s"
 #define KIND_NEEDS_VERSION	"a witness or read-only member requires version 1.1 of pg_quorum on all members"
+#define LOG_NOT_CREATED		"the log could not be created: %.200s"
 #define RETRY_US			INT64CONST(200000)
 
 typedef struct JoinOp
@@ -113,18 +114,39 @@ save_first_conf(const RaftConf *conf, uint64 behind, char *error)
 	return status == RLOG_OK;
 }
 
+static bool
+create_new_log(const RlogIdentity *identity, char *reason)
+{
+	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
+
+	if (access(NEW_LOG_DIRECTORY, F_OK) != 0 || rmtree(NEW_LOG_DIRECTORY, true))
+		return rlog_create(rlog_env_posix(), NEW_LOG_DIRECTORY, &options, identity, reason) == RLOG_OK;
+	snprintf(reason, RLOG_ERROR_LEN, "could not remove directory \"%s\"", NEW_LOG_DIRECTORY);
+	return false;
+}
+
+/* Each request that is granted uses up a member id, so we make none that we know to be in vain. */
+static bool
+can_make_log(char *reason)
+{
+	RlogIdentity trial = {.node_id = 1};
+	bool		can = create_new_log(&trial, reason);
+
+	if (access(NEW_LOG_DIRECTORY, F_OK) == 0)
+		(void) rmtree(NEW_LOG_DIRECTORY, true);
+	return can;
+}
+
 /* Create the log of a new member, atomically. */
 static bool
 make_log(const RlogIdentity *identity, const RaftConf *conf, uint64 behind, bool was_member, char *error)
 {
-	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
 	char		reason[RLOG_ERROR_LEN] = "";
 
-	if (access(NEW_LOG_DIRECTORY, F_OK) == 0 && !rmtree(NEW_LOG_DIRECTORY, true))
-		snprintf(reason, sizeof(reason), "could not remove directory \"%s\"", NEW_LOG_DIRECTORY);
-	else if (rlog_create(rlog_env_posix(), NEW_LOG_DIRECTORY, &options, identity,
-						 reason) == RLOG_OK && save_first_conf(conf, behind, reason))
+	if (create_new_log(identity, reason) && save_first_conf(conf, behind, reason))
 	{
+		if (!was_member)
+			former_member_forget(); /* of a copy that lacks the log */
 		if (was_member ? former_member_swap() : rename(NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY) == 0)
 		{
 			fsync_fname(NODE_DIRECTORY, true);
@@ -133,7 +155,7 @@ make_log(const RlogIdentity *identity, const RaftConf *conf, uint64 behind, bool
 		snprintf(reason, sizeof(reason), "could not rename \"%s\": %s",
 				 NEW_LOG_DIRECTORY, strerror(errno));
 	}
-	snprintf(error, NODE_DETAIL_LEN, "the log could not be created: %.200s", reason);
+	snprintf(error, NODE_DETAIL_LEN, LOG_NOT_CREATED, reason);
 	return false;
 }
 
@@ -297,17 +319,20 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 /* ---------- joining: the new server ---------- */
 
 static void
-join_end(Worker *w)
+join_free(Worker *w)
 {
-	bool		was_member = w->join->was_member;
-
 	free(w->join->reply);
 	explicit_bzero(w->join->secret, sizeof(w->join->secret));
 	free(w->join);
 	w->join = NULL;
+}
 
-	/* The join failed; return to the previous state. */
-	if (was_member && w->state == WORKER_HALTED)
+/* There is no new log; return to the previous state. */
+static void
+join_end(Worker *w)
+{
+	join_free(w);
+	if (w->state == WORKER_HALTED)
 		worker_open(w);
 }
 
@@ -320,7 +345,7 @@ join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size
 	const Size	head = sizeof(request);
 	Size		address_len = len > head ? strnlen(data + head, len - head) : 0;
 	FormerMember former;
-	char		error[TP_TEXT_LEN];
+	char		error[Max(TP_TEXT_LEN, RLOG_ERROR_LEN)];
 
 	if (w->state == WORKER_ALONE && pg_atomic_read_u64(&node_shared->applied_index) != 0)
 	{
@@ -330,6 +355,11 @@ join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size
 	}
 	if (!join_ready(w, procno, xact_id))
 		return;
+	if (!probe && !can_make_log(error))
+	{
+		answer_request(w, procno, xact_id, ERRCODE_IO_ERROR, LOG_NOT_CREATED, error);
+		return;
+	}
 	op = calloc(1, sizeof(JoinOp));
 	if (op == NULL || address_len == 0 || address_len >= sizeof(op->seed) ||
 		head + address_len + 1 > len || len - head - address_len - 1 > sizeof(op->secret))
@@ -487,7 +517,14 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 			!make_log(&identity, &conf, 0, op->was_member, error))
 			answer_request(w, op->procno, op->xact_id, ERRCODE_IO_ERROR, "%s", error);
 		else
-			begin_membership(w, op->procno, op->xact_id);
+		{
+			int			procno = op->procno;
+			RaftXactId	xact_id = op->xact_id;
+
+			join_free(w);
+			begin_membership(w, procno, xact_id);
+			return;
+		}
 	}
 	join_end(w);
 }

@@ -392,6 +392,9 @@ worker_open(Worker *w)
 	char		reason[NODE_DETAIL_LEN];
 
 	Assert(w->raft == NULL && w->log == NULL);
+	if (w->join != NULL)
+		return;					/* it has our identity now, and opens the log
+								 * when it ends */
 	w->state = WORKER_HALTED;
 	w->retry_open_us = 0;
 	w->may_join_again = false;

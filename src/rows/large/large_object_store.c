@@ -149,12 +149,13 @@ is_listed(Oid object)
 		internal_sql_value("SELECT 1 FROM quorum._own_large_object WHERE object = $1", SQL_OID(object)) != NULL;
 }
 
-/* Members of 1.1 send the changes of their own objects like any others. */
+/* Members of 1.1 send the changes of their own objects like any others. One that cannot join has to be able to remove them. */
 bool
 large_object_stays_apart(Oid object)
 {
-	return published_cluster_version() >= PGQ_V1_2 && is_listed(object) &&
-		internal_sql_value("SELECT 1 FROM quorum._shared_large_object WHERE object = $1", SQL_OID(object)) == NULL;
+	if (published_cluster_version() < PGQ_V1_2)
+		return node_is_joining() && node_stopped_index() != 0 && is_listed(object);
+	return is_listed(object) && internal_sql_value("SELECT 1 FROM quorum._shared_large_object WHERE object = $1", SQL_OID(object)) == NULL;
 }
 
 void
