@@ -32,6 +32,18 @@ PG_MODULE_MAGIC;
 
 void		_PG_init(void);
 
+/*
+ * The log's flushes queue behind whatever the kernel has collected for the disk, which after
+ * a bulk write can take longer than an election timeout. So backends hand their pages over as
+ * they go, like the checkpointer. Any value that the administrator has set ranks higher.
+ */
+static void
+pace_writes(void)
+{
+	SetConfigOption("backend_flush_after", pstrdup(GetConfigOption("checkpoint_flush_after", false, false)),
+					PGC_POSTMASTER, PGC_S_DYNAMIC_DEFAULT);
+}
+
 void
 _PG_init(void)
 {
@@ -51,6 +63,7 @@ _PG_init(void)
 	if (!process_shared_preload_libraries_in_progress || IsBinaryUpgrade)
 		return;
 
+	pace_writes();
 	hooks_install();
 	kinds_register();
 	node_register_workers();

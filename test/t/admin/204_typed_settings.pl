@@ -1,6 +1,6 @@
 # What people type for addresses, TLS, tokens and secrets works, or is refused by name.
 #
-# Set-up: quorum.ssl, quorum.address, quorum.listen_address, quorum.http_address, quorum.peers, quorum.secret_file, which are the subject.
+# Set-up: quorum.ssl, quorum.address, quorum.listen_address, quorum.http_address, quorum.peers, quorum.secret_file, checkpoint_flush_after, backend_flush_after, which are the subject.
 use strict;
 use warnings;
 
@@ -103,6 +103,11 @@ $three->append_conf('postgresql.conf', sprintf "quorum.ssl = off\nlisten_address
 $three->restart;
 $c->try_sql($three, 'SELECT quorum.create_cluster()');
 $c->comes_to_be($three, q(SELECT detail ~ 'that is the port for SQL' FROM quorum.status), 't', 'a server that is to listen on its SQL port');
+
+restart_with("checkpoint_flush_after = 128kB\n");
+is($two->safe_psql($db, 'SHOW backend_flush_after'), '128kB', 'backends pace their writes as the checkpointer does');
+restart_with("backend_flush_after = 0\n");
+is($two->safe_psql($db, 'SHOW backend_flush_after'), 0, 'unless they are told otherwise');
 
 $_->stop('immediate') for $c->nodes;
 done_testing();
