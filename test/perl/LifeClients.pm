@@ -33,7 +33,8 @@ my $SCHEMA = q(
 	CREATE TABLE life_object (object oid);
 	CREATE TABLE life_step (id bigint);
 	CREATE TABLE life_moved (id bigint);
-	CREATE TABLE life_async (id bigint PRIMARY KEY); SELECT quorum.add_table('life_async', asynchronous => true);
+	CREATE TABLE life_async (id bigint PRIMARY KEY, n int);
+	SELECT quorum.add_table('life_async', asynchronous => true); SELECT quorum.set_merge('life_async', 'n', 'counter');
 	CREATE SEQUENCE life_sequence;
 	CREATE MATERIALIZED VIEW life_count AS SELECT count(*) FROM life_row;
 	CREATE FUNCTION life_step(ctx jsonb) RETURNS jsonb LANGUAGE sql
@@ -86,7 +87,8 @@ my %KINDS = (
 	register => { run => q(SELECT quorum.register_set('CLIENT', '#')) },
 	saga => { run => q(SELECT quorum.start_saga('#', '{life_step, life_step}')),
 		left => 'SELECT CASE count(*) WHEN 2 THEN id ELSE -id END FROM life_step GROUP BY id' },
-	async => { run => 'INSERT INTO life_async VALUES (#)', left => 'SELECT id FROM life_async' },
+	async => { run => 'BEGIN; INSERT INTO life_async VALUES (#, 0); UPDATE life_async SET n = n + 1 WHERE id = #; COMMIT',
+		left => 'SELECT CASE n WHEN 1 THEN id ELSE -id END FROM life_async' },
 	subscription => { run => 'INSERT INTO life_moved VALUES (#)', left => 'SELECT id FROM life_moved' });
 
 # The last ones are those of a server that has been wiped.

@@ -185,11 +185,20 @@ sub join_statement
 	return "SELECT quorum.join_cluster('$address', '$token', replace => $replace)";
 }
 
+# Some servers reload their configuration all the while.
 sub rejoin
 {
 	my ($self, $node, $replace) = @_;
 
-	return $self->is_member($node) || $self->does($node, $self->join_statement($node, $replace) // return 0);
+	return 1 if $self->is_member($node);
+	my $sql = $self->join_statement($node, $replace) // return 0;
+
+	return $self->does($node, $sql) if $self->{is_old} || rand() < 0.5 || !$self->does($node, 'SELECT');
+	my ($session, $until, $result) = (PlainSession->new($node), now() + 12);
+
+	$session->post("SET statement_timeout = '10s'; $sql");
+	kill 'HUP', $node->{_pid} until ($result = $session->result(0.002)) || now() > $until;
+	return $result && !$result->{state};
 }
 
 # Marks a server that is down as a copy, starts it, and asks it to join before its apply worker has started. That need not succeed.
@@ -359,6 +368,20 @@ sub recovered
 			return $self->replace_disk($node, $copy) && $self->up($node);
 		},
 		$PEAK, sub { $self->rejoin($node, 'true') });
+}
+
+# A base backup has changes that the member sends only under its next id. It is put back when the log of that is gone.
+sub outlived
+{
+	my ($self, $node) = @_;
+	my $links = sub { $_[0] == $node || $_[1] == $node };
+	my ($remove, $knows) = $self->removed($node);
+	my ($goes_down, $log_is_cut) = $self->absent($node);
+
+	return (sub { $self->links_where('refuse', $links); 1 }, sub { $self->{is_single} || $self->holds($node, 'bool_or(unsent > 0) FROM quorum.async_status') },
+		sub { $node->backup('outlived'); 1 }, $remove, sub { $self->links_where('mend', $links); 1 }, $knows,
+		sub { $self->rejoin($node, 'false') }, sub { $self->holds($node, 'quorum.wait_sent()') }, $goes_down, $log_is_cut,
+		sub { $self->replace_disk($node, $node->backup_dir . '/outlived') && $self->up($node) }, $PEAK, sub { $self->rejoin($node, 'true') });
 }
 
 # Without the mark that the manual prescribes, it is safe only once all others have what it has acknowledged.
@@ -549,6 +572,7 @@ my %EVENTS = (
 	appointed => { needs_tables => 1 },
 	switched => { needs_tables => 1, is_new => 1 },
 	recovered => { takes_vote => 1, needs_tables => 1, first => 1 },
+	outlived => { takes_vote => 1, needs_tables => 1, first => 1 },
 	damaged => { needs_tables => 1, first => 1 },
 	unindexed => { needs_tables => 1, first => 1 },
 	deserted => { needs_tables => 1, first => 1 },
