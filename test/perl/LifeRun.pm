@@ -375,10 +375,12 @@ sub outlived
 {
 	my ($self, $node) = @_;
 	my $links = sub { $_[0] == $node || $_[1] == $node };
+	my $clients = $self->{clients};
 	my ($remove, $knows) = $self->removed($node);
 	my ($goes_down, $log_is_cut) = $self->absent($node);
 
-	return (sub { $self->links_where('refuse', $links); 1 }, sub { $self->{is_single} || $self->holds($node, 'bool_or(unsent > 0) FROM quorum.async_status') },
+	return (sub { $self->links_where('refuse', $links); 1 },
+		sub { $clients->operate($node, 'async', $clients->{first_id} + 900_000); 1 },
 		sub { $node->backup('outlived'); 1 }, $remove, sub { $self->links_where('mend', $links); 1 }, $knows,
 		sub { $self->rejoin($node, 'false') }, sub { $self->holds($node, 'quorum.wait_sent()') }, $goes_down, $log_is_cut,
 		sub { $self->replace_disk($node, $node->backup_dir . '/outlived') && $self->up($node) }, $PEAK, sub { $self->rejoin($node, 'true') });
