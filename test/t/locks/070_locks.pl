@@ -201,7 +201,10 @@ for my $which ('a follower', 'the leader')
 	$c->wait_until('it waits', sub { waiters($leader, 'server') == 1 });
 	$begun = QuorumCluster::now();
 	my $safe_s = $holder->query('SELECT extract(epoch FROM quorum.lock_safe_time())');
+	my $offset = -s $node->logfile;
+	$c->pause($node);	# a session that outlives its postmaster ends in order, and gives back its locks
 	$c->kill9($node);
+	ok(!$node->log_contains(qr/unexpected postmaster exit/, $offset), "$which dies before its sessions can end");
 	my ($got) = $waiter->query('SELECT 1') =~ /token (\d+)/;
 	my $took = QuorumCluster::now() - $begun;
 	cmp_ok($got // 0, '>', $token, "$which dies with a lock: it goes to who waits elsewhere");
