@@ -565,7 +565,7 @@ await()
 
 upgrade()
 {
-	local attempt committed safe started
+	local attempt committed heard safe started
 
 	[ -n "$restart" ] || require_local_server '; or give --restart COMMAND'
 	started=$(ask 'SELECT pg_postmaster_start_time()')
@@ -586,14 +586,17 @@ upgrade()
 		[ "$attempt" -lt 3 ] || die 'could not update the extension'
 	done
 	[ "$(ask "SELECT role = 'stopped' AND cluster_id IS NULL FROM quorum.status")" = f ] || return 0	# no cluster
+	# Until then, a member may not have connected yet, or its report may be from before its own update.
+	heard="to_timestamp($(ask 'SELECT extract(epoch FROM now()) + 3'))"
 	await 'this server does not reach a majority; see quorum.status' 'SELECT has_quorum FROM quorum.status'
 	# While others write, it may never have applied the newest entry.
 	committed=$(ask 'SELECT greatest(commit_index, (SELECT max(applied_index) FROM quorum.members)) FROM quorum.status')
 	await 'this server does not catch up; see quorum.status' "SELECT has_quorum AND applied_index >= $committed FROM quorum.status"
 	# After the last member, the cluster's version rises. An update that is still due elsewhere shows in health.
 	await "the cluster's version does not rise; see quorum.health" "SELECT quorum.cluster_version() = current_setting('quorum.version')
-		OR EXISTS (SELECT FROM quorum.members WHERE NOT reachable OR version <> current_setting('quorum.version'))
-		OR EXISTS (SELECT FROM quorum._reports() r, quorum.status s WHERE r.node_id <> s.node_id AND r.detail IS NOT NULL)"
+		OR EXISTS (SELECT FROM quorum.members WHERE version <> current_setting('quorum.version') OR NOT reachable AND now() > $heard)
+		OR EXISTS (SELECT FROM quorum._reports() r JOIN quorum.members m USING (node_id), quorum.status s
+			WHERE r.node_id <> s.node_id AND r.detail IS NOT NULL AND m.last_contact > $heard)"
 	ask "SELECT 'The cluster''s version is ' || quorum.cluster_version() || '.'" >&2
 	status
 }
