@@ -181,6 +181,7 @@ sub kill_some
 	my ($self, @victims) = @_;
 	my $c = $self->{cluster};
 
+	$c->kill9_postmaster($_) for grep { defined $_->{_pid} } @victims;	# the children outlive it for a moment
 	$c->kill9(@victims);
 	return sub { $c->restart(@victims) };
 }

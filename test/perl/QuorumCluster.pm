@@ -752,6 +752,8 @@ sub kill9
 {
 	my ($self, @nodes) = @_;
 
+	Observer::leave($_) for @nodes;
+	$self->pause($_) for @nodes;	# or sessions would outlive the postmaster, and end in order
 	$self->kill9_postmaster($_) for grep { defined $_->{_pid} } @nodes;
 	for my $node (@nodes)
 	{

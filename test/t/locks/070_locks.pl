@@ -202,7 +202,6 @@ for my $which ('a follower', 'the leader')
 	$begun = QuorumCluster::now();
 	my $safe_s = $holder->query('SELECT extract(epoch FROM quorum.lock_safe_time())');
 	my $offset = -s $node->logfile;
-	$c->pause($node);	# a session that outlives its postmaster ends in order, and gives back its locks
 	$c->kill9($node);
 	ok(!$node->log_contains(qr/unexpected postmaster exit/, $offset), "$which dies before its sessions can end");
 	my ($got) = $waiter->query('SELECT 1') =~ /token (\d+)/;
