@@ -241,7 +241,7 @@ dist:
 	git archive --format=zip --prefix=pg_quorum-$(PGQ_VERSION).0/ -o $(or $(DIST_DIR),.)/pg_quorum-$(PGQ_VERSION).0.zip HEAD
 
 next-version:
-	@src/sqlsrc/update/next-version.sh $(VERSION)
+	@src/upgrade/update/next-version.sh $(VERSION)
 
 else
 
@@ -249,12 +249,12 @@ EXTENSION = pg_quorum
 MODULE_big = pg_quorum
 OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c src/*/*/*.c src/*/*/*/*.c))
 $(shell mkdir -p $(sort $(dir $(OBJS))))
-DATA = $(call ours,src/sqlsrc/released/pg_quorum--* src/first_release/*.sql)
+DATA = $(call ours,src/upgrade/released/pg_quorum--* src/upgrade/first_release/*.sql)
 ifneq ($(wildcard $(here)README.md),)	# the tests build without
 DOCS = $(call ours,README.md CHANGELOG.md contrib/citus/* contrib/haproxy/* contrib/monitoring/*)
 MANUAL = $(call ours,doc/*.md doc/*/*)
 endif
-LAST_RELEASE := $(shell ls $(here)src/sqlsrc/released | sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)
+LAST_RELEASE := $(shell ls $(here)src/upgrade/released | sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)
 INSTALL_SQL = pg_quorum--$(PGQ_VERSION).sql
 UPDATE_SQL = pg_quorum--$(LAST_RELEASE)--$(PGQ_VERSION).sql
 BACK_SQL = pg_quorum--$(PGQ_VERSION)--$(LAST_RELEASE).sql
@@ -332,16 +332,16 @@ SQL_PARTS := $(wildcard $(addprefix $(here),$(addsuffix /[0-9][0-9]_*.sql,src/* 
 $(INSTALL_SQL): $(foreach name,$(sort $(notdir $(SQL_PARTS))),$(filter %/$(name),$(SQL_PARTS)))
 	cat $^ > $@
 
-RELEASED_SQL = $(here)src/sqlsrc/released/pg_quorum--$(LAST_RELEASE).sql
+RELEASED_SQL = $(here)src/upgrade/released/pg_quorum--$(LAST_RELEASE).sql
 
-$(UPDATE_SQL): $(here)src/sqlsrc/update/script.pl $(RELEASED_SQL) $(INSTALL_SQL) $(here)src/sqlsrc/update/before.sql
+$(UPDATE_SQL): $(here)src/upgrade/update/script.pl $(RELEASED_SQL) $(INSTALL_SQL) $(here)src/upgrade/update/before.sql
 	perl $^ > $@
 
-$(BACK_SQL): $(here)src/sqlsrc/update/script.pl $(INSTALL_SQL) $(RELEASED_SQL) $(here)src/sqlsrc/update/back.sql
+$(BACK_SQL): $(here)src/upgrade/update/script.pl $(INSTALL_SQL) $(RELEASED_SQL) $(here)src/upgrade/update/back.sql
 	perl $^ > $@
 
 # the shell command
-pg_quorum: src/pg_quorum.sh src/first_release/convert.sh src/features/standby/recover.sh
+pg_quorum: src/pg_quorum.sh src/upgrade/first_release/convert.sh src/features/standby/recover.sh
 	sed $(foreach part,$(wordlist 2,3,$^),-e '/^# The Makefile inserts/r $(part)') -e 's/@VERSION@/$(PGQ_VERSION)/' $< > $@ && chmod 755 $@
 
 # Only what PostgreSQL looks up by name is visible to other libraries in a backend.

@@ -731,7 +731,7 @@ upgrade()
 	status
 }
 
-# The Makefile inserts src/first_release/convert.sh and src/features/standby/recover.sh here.
+# The Makefile inserts src/upgrade/first_release/convert.sh and src/features/standby/recover.sh here.
 
 # takes FORM LEAST [MOST]: the command has so many arguments. One more might have been meant to name a server.
 takes()

@@ -29,7 +29,7 @@
 #include "pg/built_in_settings.h"
 #include "node/version.h"
 #include "node/node.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "rows/serializable/serializable.h"
 #include "rows/own_relations.h"
 

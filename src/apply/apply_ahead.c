@@ -74,12 +74,12 @@
 #include "pg/client_socket.h"
 #include "lib/spare_workers.h"
 #include "lib/subxact.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/flow_control.h"
 #include "node/node.h"
 #include "lib/wait_point.h"
 #include "node/trial_relay.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
 PG_FUNCTION_INFO_V1(quorum_apply_ahead_receive);

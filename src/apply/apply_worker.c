@@ -15,7 +15,7 @@
  *
  * Each replicated database has a worker that runs this loop. A batch also ends
  * before an entry of another database, whose worker then gets the apply turn
- * (node/apply_turn.h). Home's worker does the work that concerns the whole member.
+ * (node/databases/apply_turn.h). Home's worker does the work that concerns the whole member.
  *
  * An entry that cannot be applied is never skipped. The worker stops there,
  * reports the reason in quorum.status and the server log, and retries with
@@ -49,8 +49,8 @@
 #include "utils/timestamp.h"
 
 #include "apply/apply_entry.h"
-#include "node/apply_turn.h"
-#include "node/databases.h"
+#include "node/databases/apply_turn.h"
+#include "node/databases/databases.h"
 #include "rows/store/apply_handover.h"
 #include "apply/apply_worker.h"
 #include "apply/prefetch.h"
@@ -59,10 +59,10 @@
 #include "ddl/index_jobs/concurrent_index.h"
 #include "rows/locks/ddl_lock.h"
 #include "feature.h"
-#include "membership/heal.h"
-#include "membership/last_term.h"
-#include "membership/repair.h"
-#include "membership/skip_entry.h"
+#include "repair/heal.h"
+#include "copy/last_term.h"
+#include "repair/repair.h"
+#include "repair/skip_entry.h"
 #include "node/apply_conflict.h"
 #include "compat.h"
 #include "lib/background_job.h"
@@ -80,7 +80,7 @@
 #include "node/stats.h"
 #include "node/timeouts.h"
 #include "pg/logical_slots.h"
-#include "membership/tablesync/tablesync.h"
+#include "copy/tablesync.h"
 #include "log/rlog.h"
 
 #define BATCH_ENTRIES		256

@@ -25,7 +25,7 @@
 
 #include "apply/apply_worker.h"
 #include "lib/background_job.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/formation.h"
 #include "rows/tables.h"
 #include "rows/internal_entry.h"

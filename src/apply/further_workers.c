@@ -21,8 +21,8 @@
 #include "lib/background_job.h"
 #include "lib/sleep.h"
 #include "lib/spare_workers.h"
-#include "node/apply_turn.h"
-#include "node/databases.h"
+#include "node/databases/apply_turn.h"
+#include "node/databases/databases.h"
 
 #define START_POLL_MS		1
 #define REQUEST_RETRY_MS	10

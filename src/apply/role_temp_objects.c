@@ -17,7 +17,7 @@
 #include "ddl/ddl.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 
 #define MESSAGE_OF_DROP_ROLE	"role \"%s\" cannot be dropped because some objects depend on it"
 

@@ -24,7 +24,7 @@
 #include "utils/timeout.h"
 
 #include "apply/apply_worker.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/store/apply.h"
 #include "rows/store/apply_handover.h"
 #include "ddl/ddl.h"

@@ -5,7 +5,7 @@
  *
  * A witness has no schema. It keeps only the state that it needs to lead (locks,
  * whose entries are of their own kind, prepared transactions, the writer, and the cluster's version) and to be an
- * acceptor of registers. membership/tablesync/tablesync_state.c lists the tables. Users' statements
+ * acceptor of registers. copy/tablesync_state.c lists the tables. Users' statements
  * go to witness_roles.c. All other records are skipped; they stay in its log for the data members.
  *
  *-------------------------------------------------------------------------

@@ -34,7 +34,7 @@
 #include "lib/monotonic.h"
 #include "lib/sleep.h"
 #include "node/apply_conflict.h"
-#include "node/apply_turn.h"
+#include "node/databases/apply_turn.h"
 #include "node/node.h"
 #include "node/remote/member_role.h"
 #include "rows/internal_entry.h"

@@ -22,7 +22,7 @@
 
 #include "ddl/statements/statements.h"
 #include "node/node.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "settings.h"
 
 #define RECHECK_US		INT64CONST(500000)

@@ -12,7 +12,7 @@
  * changes.
  *
  * The commit adds the digests of what has changed, which the others compare
- * with their own result (membership/result_check.c).
+ * with their own result (compare/result_check.c).
  *
  * If a statement computes row values (a volatile default, USING), the others
  * run it on an empty table and then receive our rows (ddl_rows.c). New tables
@@ -46,7 +46,7 @@
 
 #include "ddl/other_extensions.h"
 #include "ddl/statement_summary.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/store/apply.h"
 #include "compat.h"
 #include "ddl/object_origin.h"
@@ -54,7 +54,7 @@
 #include "node/node.h"
 #include "node/starting.h"
 #include "node/version.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"

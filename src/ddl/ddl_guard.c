@@ -29,8 +29,8 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "membership/tablesync/tablesync_guard.h"
-#include "node/databases.h"
+#include "copy/tablesync_guard.h"
+#include "node/databases/databases.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/statement_summary.h"

@@ -21,7 +21,7 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/forward.h"
 #include "node/remote/member_conn.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 /* Besides those that go into the log with a statement. */
 static const char *const forwarded_settings[] = {

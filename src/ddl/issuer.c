@@ -15,7 +15,7 @@
  *
  * The text may still mean something else on the other members, as when a function in a default
  * changes a setting for the rest of the text. The comparison of results then refuses the statement
- * (membership/result_check.c). Members before 1.3 do not compare; see before_1_3.c.
+ * (compare/result_check.c). Members before 1.3 do not compare; see before_1_3.c.
  *
  *-------------------------------------------------------------------------
  */

@@ -36,7 +36,7 @@
 #include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "lib/backend_util.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "rows/locks/ddl_lock.h"
 #include "feature.h"
 #include "node/apply_conflict.h"

@@ -10,7 +10,7 @@
  * members therefore see the nested changes first, and then all of the outer statement.
  *
  * A nested schema statement may have another result in that order. The trial or the comparison of
- * results (membership/result_check.c) then refuses the transaction. Neither looks at rows. A row
+ * results (compare/result_check.c) then refuses the transaction. Neither looks at rows. A row
  * that is written into a table which is half altered fits neither the old nor the new definition,
  * so such a table is sent whole after the statement (rows/copied_tables.h).
  *

@@ -26,7 +26,7 @@
 #include "ddl/statements/statements.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/formation.h"
 #include "node/remote/member_role.h"
 #include "node/starting.h"

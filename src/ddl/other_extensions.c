@@ -31,7 +31,7 @@
 #include "ddl/ddl.h"
 #include "ddl/other_extensions.h"
 #include "lib/internal_sql.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/version.h"
 #include "pg/session_settings.h"
 #include "rows/session.h"

@@ -30,7 +30,7 @@
 #include "ddl/type_oids.h"
 #include "node/version.h"
 #include "rows/tables.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 /* A table's side is its number if it is replicated, or one of these. */
 #define SIDE_ORDINARY	0

@@ -32,7 +32,7 @@
 
 #include "ddl/ddl_internal.h"
 #include "ddl/type_oids.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "pg/next_type.h"
 #include "rows/store/apply.h"
 

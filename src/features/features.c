@@ -17,7 +17,7 @@ extern const Feature role_objects_feature;
 extern const Feature clock_feature;
 extern const Feature lock_feature;
 extern const Feature async_feature;
-extern const Feature consistency_feature;
+extern const Feature reads_feature;
 extern const Feature sequence_feature;
 extern const Feature writer_feature;
 extern const Feature databases_feature;
@@ -36,7 +36,7 @@ const Feature *const features[] = {
 	&clock_feature,
 	&lock_feature,
 	&async_feature,
-	&consistency_feature,		/* reads wait before sequence executes a COPY */
+	&reads_feature,				/* reads wait before sequence executes a COPY */
 	&sequence_feature,
 	&writer_feature,
 	&databases_feature,			/* a new cluster needs its writer first */

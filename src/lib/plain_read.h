@@ -26,7 +26,7 @@
 #include "tcop/pquery.h"
 
 #include "lib/process_frame.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 /* For the inline functions below. A built-in function's volatility is 0 until it is noted. */
 extern char plain_read_volatility[FirstGenbkiObjectId];

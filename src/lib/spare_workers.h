@@ -9,7 +9,7 @@
  *
  * Jobs in several databases can take all slots, so that no worker is spare. An apply
  * worker or a take-over then "demands" a slot, and the scheduler ends a job for it
- * (features/jobs/job_slots.c). A chore in another database ends too (node/database_visit.c).
+ * (background/job_slots.c). A chore in another database ends too (node/databases/database_visit.c).
  *
  * Shared state is one entry for each spare worker, and the time of the last demand,
  * under a spinlock. A crash leaves nothing.

@@ -86,7 +86,7 @@
 #include "pg/held_locks.h"
 #include "pg/lock_queue.h"
 #include "settings.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 #define SIGNAL_INTERVAL_US		INT64CONST(20000)	/* between two wake-ups of
 													 * one victim */

@@ -20,9 +20,9 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
-#include "node/apply_turn.h"
+#include "node/databases/apply_turn.h"
 #include "node/shared_state.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 static inline pg_atomic_uint32 *
 owner_of(uint64 index)

@@ -5,7 +5,7 @@
  *
  * The Raft worker of a server without a cluster asks the peers and decides what
  * to do (raft_worker/discover.c). The set-up worker does it, by the functions
- * that an administrator would call (membership/setup.c).
+ * that an administrator would call (cluster/setup.c).
  *
  * A new cluster is "being founded" until a majority of the list votes, and takes
  * no writes of clients so long. Otherwise its first members could acknowledge a

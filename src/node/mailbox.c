@@ -20,7 +20,7 @@
 #include "compat.h"
 #include "node/flow_control.h"
 #include "node/shared_state.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 #define CANCEL_PATIENCE_US	INT64CONST(1000000)
 

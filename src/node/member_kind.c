@@ -20,7 +20,7 @@
 #include "storage/fd.h"
 
 #include "lib/small_file.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/shared_state.h"
 #include "pg/client_socket.h"
 

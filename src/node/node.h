@@ -456,7 +456,7 @@ typedef struct NodeJoinRequest
 	bool		replace;
 	int			kind;			/* may be MEMBER_KIND_AUTO in a probe */
 	NodeTicket	ticket;
-	RaftTermRun last_term;		/* of the tables (membership/last_term.h) */
+	RaftTermRun last_term;		/* of the tables (copy/last_term.h) */
 } NodeJoinRequest;
 
 /* For whom the members' authority has signed the certificate of an SQL port. Sent to other members. */

@@ -12,7 +12,7 @@
 
 #include "lib/format.h"
 #include "lib/process_frame.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/node.h"
 #include "node/require.h"
 #include "node/status.h"

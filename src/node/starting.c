@@ -13,11 +13,11 @@
 #include "node/timeouts.h"
 
 #include "compat.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/formation.h"
 #include "node/shared_state.h"
 #include "node/version.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 #define ADMIT_PATIENCE_US	(2 * USECS_PER_SEC)
 #define POLL_MS				5

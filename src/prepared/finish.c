@@ -16,7 +16,7 @@
 
 #include "feature.h"
 #include "lib/internal_sql.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
 #include "prepared/prepared_table.h"

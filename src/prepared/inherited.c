@@ -15,7 +15,7 @@
 #include "lib/database_number.h"
 #include "node/prepared_state.h"
 #include "node/starting.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "pg/held_locks.h"
 #include "prepared/inherited.h"
 #include "prepared/prepared_table.h"

@@ -38,7 +38,7 @@
 #include "node/clock/watermark.h"
 #include "node/status.h"
 #include "node/version.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "pg/early_unlock.h"
 #include "pg/held_locks.h"
 #include "prepared/inherited.h"

@@ -30,7 +30,7 @@
 
 #include "ddl/ddl.h"
 #include "node/apply_conflict.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "pg/open_cursors.h"
 #include "replay/replay_internal.h"
 #include "rows/capture.h"

@@ -53,7 +53,7 @@
 #include "pg/start_time.h"
 #include "replay/replay_internal.h"
 #include "settings.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_stat_replay);
 

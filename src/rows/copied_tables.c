@@ -13,7 +13,7 @@
 
 #include "rows/copied_tables.h"
 #include "rows/tables.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 List	  **ddlrows_scripted = NULL;
 List	   *ddlrows_half_altered = NIL;

@@ -66,7 +66,7 @@
 #include "lib/commit_queue.h"
 #include "lib/shared_part.h"
 #include "node/version.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "pg/early_unlock.h"
 #include "rows/capture.h"
 #include "rows/cover.h"

@@ -36,7 +36,7 @@
 #include "rows/delivery.h"
 #include "rows/former_names.h"
 #include "rows/writeset_build.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_statement_settings);
 

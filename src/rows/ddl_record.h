@@ -41,7 +41,7 @@ extern List *ddl_sent_settings(void);	/* the names of those that any statement h
 extern void ddl_put_own_statement(const char *text);
 extern void ddl_put_own_statement_at(const char *text, CommandId command);
 
-/* The commit sends the digests of this object, if it exists then (membership/result_check.c). */
+/* The commit sends the digests of this object, if it exists then (compare/result_check.c). */
 extern void ddl_note_touched(Oid class_id, Oid object_id);
 
 extern void ddl_put_truncate(List *numbers, uint8 flags, CommandId command);

@@ -29,7 +29,7 @@
 #include "rows/citus.h"
 #include "rows/due_tables.h"
 #include "rows/tables.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 /* ---------- schemas ---------- */
 

@@ -24,7 +24,7 @@
 #include "compat.h"
 #include "lib/process_frame.h"
 #include "lib/user_code.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/own_relations.h"
 #include "rows/tables.h"
 

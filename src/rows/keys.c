@@ -70,7 +70,7 @@
 #include "lib/monotonic.h"
 #include "lib/user_code.h"
 #include "rows/cover.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 #define QUEUES_PER_INDEX	16	/* the lock table is small */
 

@@ -25,7 +25,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/process_frame.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/node.h"
 #include "node/version.h"
 #include "rows/own_relations.h"

@@ -48,7 +48,7 @@
 #include "rows/due_tables.h"
 #include "rows/session.h"
 #include "rows/tables.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 static char other_what[2 * NAMEDATALEN + 32];
 static bool other_is_foreign = false;

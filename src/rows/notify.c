@@ -36,7 +36,7 @@
 #include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/store/apply.h"
 #include "node/starting.h"
 #include "rows/capture.h"
@@ -44,8 +44,8 @@
 #include "rows/writeset_build.h"
 #include "lib/replace_calls.h"
 #include "node/node.h"
-#include "node/writer.h"
-#include "xact/state.h"
+#include "node/writer/writer.h"
+#include "xact_state/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_pg_notify);
 

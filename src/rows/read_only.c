@@ -21,11 +21,11 @@
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
 
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "pg/client_socket.h"
 #include "pg/read_only_display.h"
 #include "compat.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "rows/capture.h"
 #include "rows/session.h"
 #include "rows/tables.h"

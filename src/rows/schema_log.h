@@ -4,7 +4,7 @@
  *		The schema statements of committed entries, kept beyond the Raft log.
  *
  * A member that finds the log truncated runs the missed ones to catch up
- * (membership/tablesync/tablesync_replay.c). Each member stores them in
+ * (copy/tablesync_replay.c). Each member stores them in
  * quorum._schema_log, in the very transaction that commits the entry there. So
  * the table says which statements a database reflects, after any crash and in
  * any snapshot.

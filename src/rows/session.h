@@ -12,7 +12,7 @@
 
 #include "raft/raft.h"
 #include "node/node.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 /* ---------- commit.c ---------- */
 

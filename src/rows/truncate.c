@@ -34,7 +34,7 @@
 #include "rows/tables.h"
 #include "rows/tally.h"
 #include "rows/truncate.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 

@@ -48,7 +48,7 @@
 
 #include "compat.h"
 #include "feature.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/starting.h"
 #include "rows/capture.h"
 #include "rows/copied_tables.h"

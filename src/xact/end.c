@@ -13,7 +13,7 @@
 
 #include "databases/database_sessions.h"
 #include "ddl/ddl.h"
-#include "node/database_news.h"
+#include "node/databases/database_news.h"
 #include "rows/locks/ddl_lock.h"
 #include "ddl/type_oids.h"
 #include "feature.h"

@@ -13,7 +13,7 @@
 #include "access/xact.h"
 
 #include "node/node.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 /* ---------- commit.c ---------- */
 

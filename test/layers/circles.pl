@@ -14,8 +14,8 @@ use warnings;
 my $src = shift or die "usage: circles.pl SRC\n";
 my (%owner, %names, %arrows);
 
-my $may_have_circles = qr/node|rows|ddl|membership|apply|features/;
-my @replication = qw(rows ddl membership apply);
+my $may_have_circles = qr/node|rows|ddl|copy|compare|repair|cluster|apply|background|features/;
+my @replication = qw(rows ddl copy compare repair cluster apply);
 my %may_be_called_from_below = map { $_ => 1 } (
 	# Checks in the table of statements: a table that a sync loads, and DROP EXTENSION.
 	qw(tablesync_guard_active tablesync_guard_check_copy tablesync_guard_check_schema tablesync_check_snapshot tablesync_skips_lock),

@@ -24,33 +24,33 @@ sub below_src { return map { substr $_, length "$src/" } glob "$src/$_[0]"; }
 # The files at the top of src call the whole kernel. Features come in the order of their list.
 my @listed = slurp('features/features.c') =~ /^\t&(\w+)_feature,/gm;
 my %is_listed = map { ("features/$_" => 1) } @listed;
-my @layers = (qw(pg lib raft log entry transport member node), 'rows ddl prepared databases membership apply', 'replay', 'xact', '.',
-	(map { "features/$_" } @listed), (grep { !$is_listed{$_} && -d "$src/$_" } below_src('features/*')),
-	'features', 'first_release');
+my @layers = (qw(pg lib raft log entry transport member xact_state node), 'rows ddl prepared databases copy compare repair cluster apply', 'replay', 'xact', '.',
+	(map { $_ eq 'jobs' ? 'background' : "features/$_" } @listed), (grep { !$is_listed{$_} && -d "$src/$_" } below_src('features/*')),
+	'features', 'upgrade');
 my %level = map { my $level = $_; map { $_ => $level } split ' ', $layers[$level] } 0 .. $#layers;
 
 # What other folders may include, besides FOLDER/FOLDER.h and all of pg and lib. The rest is private.
 my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), qw(
   raft/history.h log/rlog.h entry/certify.h entry/held.h entry/recheck.h entry/space_effect.h entry/writeset.h
-  node/apply_conflict.h node/apply_turn.h node/database_news.h node/databases.h node/flow_control.h node/formation.h node/log_cursor.h node/log_room.h node/mailbox.h node/own_address.h
+  node/apply_conflict.h node/databases/apply_turn.h node/databases/database_news.h node/databases/databases.h node/flow_control.h node/formation.h node/log_cursor.h node/log_room.h node/mailbox.h node/own_address.h
   member/cause.h member/permits.h member/state.h node/require.h
   node/plan_basis.h node/prepared_state.h node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h
-  node/timeouts.h node/trial_relay.h node/version.h node/writer.h node/writer_fitness.h node/session_errors.h node/clock/clock_shmem.h node/clock/hlc_type.h node/clock/watermark.h node/unsent.h node/raft_worker/entry_kind.h
+  node/timeouts.h node/trial_relay.h node/version.h node/writer/writer.h node/writer/writer_fitness.h node/writer/session_errors.h node/clock/clock_shmem.h node/clock/hlc_type.h node/clock/watermark.h node/unsent.h node/raft_worker/entry_kind.h
   node/raft_worker/former_member.h node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
   rows/capture.h rows/citus.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/locks/row_window.h
   rows/large/large_object.h rows/large/large_xact.h rows/own_copy.h rows/own_relations.h rows/schema_log.h rows/session.h rows/large/staged_rows.h rows/tables.h rows/tally.h rows/uncaptured.h rows/writeset_build.h rows/writeset_put.h
   rows/store/apply_handover.h rows/store/apply.h rows/store/apply_bulk.h rows/serializable/serializable.h apply/apply_worker.h apply/prefetch.h ddl/index_jobs/forced_index.h rows/store/own_commit.h rows/store/commit_time.h
   ddl/index_jobs/concurrent_index.h rows/locks/ddl_lock.h ddl/remote/ddl_trial.h ddl/object_origin.h ddl/other_extensions.h ddl/tables/schema_commands.h ddl/statement_summary.h ddl/tables/table_commands.h ddl/type_oids.h ddl/values/view_rows.h
   rows/copied_tables.h rows/ddl_record.h rows/due_tables.h rows/forget_database.h rows/truncate.h
-  rows/cluster_query.h membership/heal.h membership/last_term.h membership/leave_cluster.h membership/log_secrets.h membership/repair.h membership/repair_ahead.h membership/result_check.h membership/skip_entry.h
+  rows/cluster_query.h repair/heal.h copy/last_term.h cluster/leave_cluster.h cluster/log_secrets.h repair/repair.h repair/repair_ahead.h compare/result_check.h repair/skip_entry.h
   databases/database_sessions.h databases/database_statements.h databases/database_names.h databases/local_database.h
   prepared/inherited.h prepared/prepared_table.h rows/record_scan.h rows/cover.h xact/recertify.h
-  membership/schema_check.h membership/surveyed.h membership/verify_background.h membership/setup.h membership/tablesync/tablesync.h membership/tablesync/tablesync_guard.h membership/tablesync/tablesync_stale.h
-  features/consistency/idempotency.h features/consistency/read.h features/sequence/sequence_blocks.h features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h
+  compare/schema_check.h node/databases/surveyed.h compare/verify_background.h cluster/setup.h copy/tablesync.h copy/tablesync_guard.h copy/tablesync_stale.h
+  features/reads/idempotency.h features/reads/read.h features/sequence/sequence_blocks.h features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h
   features/writer/worker_slot.h);
 
 # These are of no layer.
-my %for_all = map { $_ => 1 } qw(compat.h feature.h settings.h xact/state.h);
+my %for_all = map { $_ => 1 } qw(compat.h feature.h settings.h xact_state/state.h);
 
 # What plain C may use of lib.
 my %plain_lib = map { $_ => 1 } qw(lib/bytes.h lib/crc32c.h lib/format.h lib/hlc.h lib/splitmix.h);
@@ -62,10 +62,10 @@ my $plain_c = qr{^(?:raft|log|entry|features/lock/machine)/};
 my %runs_others_sql = map { $_ => 1 } (
 	'lib/internal_sql.c',
 	'ddl/ddl.c', 'ddl/remote/apply_ddl.c',				# statements of users, as those users
-	'membership/tablesync/tablesync_schema.c',			# another member's dump, which sets roles itself
-	'membership/repair_rows.c',					# cursors, between internal_sql_switch_role() and internal_sql_restore_role()
+	'copy/tablesync_schema.c',			# another member's dump, which sets roles itself
+	'repair/repair_rows.c',					# cursors, between internal_sql_switch_role() and internal_sql_restore_role()
 	'features/saga/run_saga.c',					# the client's own saga, as the client
-	'features/jobs/scheduler.c',				# connected as the role whose saga it is
+	'background/scheduler.c',				# connected as the role whose saga it is
 );
 
 # What has one place: the code, the files that may have it, and the advice.

@@ -11,7 +11,7 @@ use File::Find;
 
 chdir(shift // '') or die "usage: manual.pl ROOT\n";
 my @files = grep { -f } glob '*';
-find({ no_chdir => 1, wanted => sub { push @files, $_ if -f && -T && !m{^src/sqlsrc/released/|\.[od]$} } }, qw(contrib doc sql src test));
+find({ no_chdir => 1, wanted => sub { push @files, $_ if -f && -T && !m{^src/upgrade/released/|\.[od]$} } }, qw(contrib doc sql src test));
 my @pages = grep { /\.md$/ } @files;
 my @manual = ('README.md', grep { m{^doc/} } @pages);
 my ($passed, $failed) = (0, 0);

@@ -16,7 +16,7 @@ use File::Find;
 chdir(shift // '') or die "usage: readmes.pl ROOT\n";
 
 # "make next-version" adds files to this folder, so its README may name them by a pattern.
-my $generated = 'src/sqlsrc/released';
+my $generated = 'src/upgrade/released';
 
 # Headers of PostgreSQL and of libraries that a README mentions.
 my %foreign = map { $_ => 1 } qw(postgres.h);

@@ -44,7 +44,7 @@ ok(run('make next-version'), 'the next version is begun') or diag slurp('../outp
 my $next = agrees('the next version');
 
 is($next, $version =~ s/(\d+)$/$1 + 1/er, 'it is the next minor one');
-is(join(' ', grep { slurp("src/sqlsrc/released/$_") eq $built{$_} } sort keys %built), join(' ', sort keys %built), 'the scripts are frozen');
+is(join(' ', grep { slurp("src/upgrade/released/$_") eq $built{$_} } sort keys %built), join(' ', sort keys %built), 'the scripts are frozen');
 like(slurp('test/releases'), qr/^[0-9a-f]+\t\Q$version\E\trolling\n\z/m, 'the commit is among the releases');
 
 run(q(echo 'CREATE VIEW quorum.added AS SELECT 1;' >src/sqlsrc/89_added.sql && make scripts)) or die slurp('../output');

@@ -28,7 +28,7 @@
  *
  * The apply worker starts one index worker on demand. So that a long job holds up
  * only its own role, the scheduler adds one for each other owner whose jobs wait
- * (features/jobs/scheduler.c). During a job a worker holds two session locks: one for the
+ * (background/scheduler.c). During a job a worker holds two session locks: one for the
  * owner, which keeps other workers off its jobs, and one on quorum.index_job,
  * which tells the apply worker whom to cancel. The table is this server's own.
  *
@@ -69,7 +69,7 @@
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
-#include "membership/tablesync/tablesync_guard.h"
+#include "copy/tablesync_guard.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/index_jobs/concurrent_index.h"
 #include "lib/background_job.h"

@@ -108,7 +108,7 @@ attach_check(const Alter *alter, AlterTableCmd *command)
 
 /*
  * ATTACH and DETACH move rows from one table's number to another's. If members are marked as
- * differing in the first table (membership/verify_mark.c), the differing rows may be among those,
+ * differing in the first table (compare/verify_mark.c), the differing rows may be among those,
  * so mark the second table too. Otherwise such a member could become the source of a repair.
  *
  * The marks are an entry of their own. If the statement is rolled back, the next comparison clears

@@ -23,8 +23,8 @@
 #include "ddl/statement_summary.h"
 #include "ddl/statements/statements.h"
 #include "lib/process_frame.h"
-#include "membership/leave_cluster.h"
-#include "node/databases.h"
+#include "cluster/leave_cluster.h"
+#include "node/databases/databases.h"
 #include "rows/capture.h"
 
 DdlRoute

@@ -21,7 +21,7 @@
 #include "feature.h"
 #include "lib/commit_queue.h"
 #include "lib/process_frame.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/cover.h"
 
 /* Tablespaces and subscriptions are local. So is a RENAME of a database, unless src/databases has taken it. */

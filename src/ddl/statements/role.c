@@ -19,7 +19,7 @@
 
 #include "ddl/statements/statements.h"
 #include "entry/writeset.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 
 /* ---------- CREATE ROLE, ALTER ROLE: a password is sent as its verifier ---------- */
 

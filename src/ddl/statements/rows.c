@@ -17,7 +17,7 @@
 #include "ddl/statements/statements.h"
 #include "feature.h"
 #include "lib/disk_reserve.h"
-#include "membership/tablesync/tablesync.h"
+#include "copy/tablesync.h"
 #include "rows/capture.h"
 #include "rows/large/large_xact.h"
 #include "rows/session.h"

@@ -21,7 +21,7 @@
 #include "utils/syscache.h"
 
 #include "ddl/statements/statements.h"
-#include "membership/tablesync/tablesync_guard.h"
+#include "copy/tablesync_guard.h"
 
 /* ---------- names ---------- */
 

@@ -47,7 +47,7 @@
 #include "rows/log_command.h"
 #include "rows/uncaptured.h"
 #include "rows/writeset_build.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_hide_rows);
 PG_FUNCTION_INFO_V1(quorum_show_rows);

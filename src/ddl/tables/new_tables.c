@@ -32,7 +32,7 @@
 #include "ddl/tables/schema_commands.h"
 #include "ddl/tables/table_commands.h"
 #include "rows/tables.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 void
 newtables_note_without_statement(Oid relid)

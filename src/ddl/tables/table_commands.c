@@ -53,7 +53,7 @@
 #include "utils/partcache.h"
 #include "utils/snapmgr.h"
 
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/internal_entry.h"
 #include "rows/store/apply.h"
 #include "compat.h"
@@ -61,7 +61,7 @@
 #include "lib/backend_util.h"
 #include "rows/cluster_query.h"
 #include "node/node.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "rows/capture.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/tables/table_commands.h"

@@ -37,7 +37,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/version.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "pg/held_locks.h"
 #include "prepared/inherited.h"
 #include "rows/capture.h"

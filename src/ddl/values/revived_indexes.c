@@ -26,7 +26,7 @@
 #include "lib/backend_util.h"
 #include "lib/user_code.h"
 #include "node/node.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 

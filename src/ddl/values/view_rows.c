@@ -35,7 +35,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/apply_conflict.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/version.h"
 #include "pg/decoding.h"
 #include "rows/capture.h"

@@ -56,7 +56,7 @@
 #include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/version.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 #include "rows/store/apply_handover.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_settle);

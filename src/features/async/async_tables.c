@@ -21,7 +21,7 @@
 #include "utils/rel.h"
 
 #include "ddl/index_jobs/concurrent_index.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/capture.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"

@@ -22,7 +22,7 @@
 #include "node/apply_conflict.h"
 #include "node/clock/hlc_type.h"
 #include "node/clock/watermark.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/snapshot_index.h"
 #include "node/version.h"
 #include "pg/snapshot_swap.h"

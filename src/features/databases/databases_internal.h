@@ -14,7 +14,7 @@
 #include "executor/execdesc.h"
 #include "nodes/parsenodes.h"
 
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/log_command.h"
 
 /* databases_are_all() is true in every mode but DATABASES_HOME. */

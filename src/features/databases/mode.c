@@ -19,7 +19,7 @@
 #include "lib/shared_part.h"
 #include "lib/wait_point.h"
 #include "node/version.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_set_databases);

@@ -6,7 +6,7 @@
  * That happens by quorum.set_databases(), and when this server ceases to have a
  * cluster: its last member leaves, or a former member drops the extension. Those
  * two can be rolled back, so the further databases follow only after the commit,
- * in the apply worker. The flag of node/databases.h outlives the row of the mode
+ * in the apply worker. The flag of node/databases/databases.h outlives the row of the mode
  * until then, and so shows after a crash that this is still to do.
  *
  *-------------------------------------------------------------------------
@@ -25,8 +25,8 @@
 #include "lib/sleep.h"
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
-#include "membership/leave_cluster.h"
-#include "node/apply_turn.h"
+#include "cluster/leave_cluster.h"
+#include "node/databases/apply_turn.h"
 #include "node/node.h"
 #include "rows/forget_database.h"
 #include "rows/store/apply.h"

@@ -25,7 +25,7 @@
 #include "node/node.h"
 #include "node/status.h"
 #include "node/version.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "settings.h"
 
 #define RESUME_PAUSE_MS		3000

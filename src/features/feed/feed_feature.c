@@ -17,7 +17,7 @@
 #include "feature.h"
 #include "features/feed/feed.h"
 #include "lib/internal_sql.h"
-#include "node/apply_turn.h"
+#include "node/databases/apply_turn.h"
 #include "node/version.h"
 #include "pg/logical_slots.h"
 

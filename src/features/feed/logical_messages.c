@@ -38,7 +38,7 @@
 #include "lib/replace_calls.h"
 #include "node/starting.h"
 #include "node/version.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
 #include "rows/session.h"

@@ -34,7 +34,7 @@
 #include "rows/store/apply.h"
 #include "rows/writeset_build.h"
 #include "settings.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_put_messages);
 

@@ -48,13 +48,13 @@
 #include "features/lock/lock_tables.h"
 #include "features/lock/sql/lock_sql.h"
 #include "node/apply_conflict.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "pg/held_locks.h"
 #include "prepared/prepared_table.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 /* How long unlocking all locks waits to learn whether one of them was lost. */
 #define UNLOCK_ALL_WAIT_US	INT64CONST(1500000)

@@ -39,7 +39,7 @@
 #include "lib/internal_sql.h"
 #include "lib/wait_point.h"
 #include "member/permits.h"
-#include "membership/tablesync/tablesync.h"
+#include "copy/tablesync.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"

@@ -28,7 +28,7 @@
 #include "node/formation.h"
 #include "node/node.h"
 #include "node/status.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 #ifdef HTTP_CAN_BE_BUILT
 

@@ -17,8 +17,8 @@
 #include "node/node.h"
 #include "features/monitor/monitor.h"
 #include "node/remote/sql_probe.h"
-#include "membership/heal.h"
-#include "membership/tablesync/tablesync.h"
+#include "repair/heal.h"
+#include "copy/tablesync.h"
 #include "node/stats.h"
 #include "node/status.h"
 

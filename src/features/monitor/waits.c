@@ -15,7 +15,7 @@
 #include "utils/builtins.h"
 
 #include "compat.h"
-#include "node/apply_turn.h"
+#include "node/databases/apply_turn.h"
 #include "node/flow_control.h"
 #include "node/node.h"
 

@@ -38,7 +38,7 @@
 #include "utils/inval.h"
 #include "utils/rel.h"
 
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/store/apply.h"
 #include "compat.h"
 #include "features/role_objects/role_objects.h"

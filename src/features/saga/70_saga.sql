@@ -385,7 +385,7 @@ END
 $$;
 COMMENT ON FUNCTION quorum.skip_step(text, integer, text) IS 'counts the current step, or its undoing, as done';
 
--- The background worker's question (src/features/jobs/scheduler.c): which saga of its role is due?
+-- The background worker's question (src/background/scheduler.c): which saga of its role is due?
 CREATE FUNCTION quorum._due_saga() RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT name FROM quorum.saga

@@ -38,7 +38,7 @@
 
 #include "ddl/ddl.h"
 #include "ddl/statement_summary.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "rows/own_copy.h"

@@ -57,7 +57,7 @@
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
 #include "node/node.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "rows/internal_entry.h"
 #include "rows/writeset_build.h"
 

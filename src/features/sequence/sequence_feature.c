@@ -12,7 +12,7 @@
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
 #include "rows/log_command.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 static void
 after_utility(Node *stmt, bool failed)

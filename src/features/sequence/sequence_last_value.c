@@ -22,7 +22,7 @@
 #include "features/sequence/sequences_internal.h"
 #include "lib/process_frame.h"
 #include "lib/replace_calls.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 PG_FUNCTION_INFO_V1(quorum_sequence_last_value);
 PG_FUNCTION_INFO_V1(quorum_sequence_last_value_column);

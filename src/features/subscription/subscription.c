@@ -40,14 +40,14 @@
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
 #include "lib/wait_point.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/starting.h"
 #include "node/version.h"
 #include "rows/due_tables.h"
 #include "rows/session.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 #define FEATURE_NAME	"a subscription to replicated tables"
 

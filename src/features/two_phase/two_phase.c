@@ -67,7 +67,7 @@
 #include "rows/capture.h"
 #include "rows/session.h"
 #include "rows/writeset_build.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 /* For what takes no time there: ending a transaction, and the resolver's questions. */
 #define SHORT_TIMEOUT_US	INT64CONST(5000000)

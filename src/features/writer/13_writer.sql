@@ -1,6 +1,6 @@
 -- One writer (src/features/writer/README.md)
 
--- The last appointment, as struct Appointment describes it (src/node/writer.h). Without a row all members write.
+-- The last appointment, as struct Appointment describes it (src/node/writer/writer.h). Without a row all members write.
 CREATE TABLE quorum._writer (
 	node_id bigint NOT NULL,
 	since bigint NOT NULL,

@@ -1,4 +1,4 @@
--- Who would take over from the one writer, for quorum.health (src/node/writer_fitness.h)
+-- Who would take over from the one writer, for quorum.health (src/node/writer/writer_fitness.h)
 
 -- The judgment of each member. A member "serves" if it is a worthy successor.
 CREATE FUNCTION quorum._writer_candidates(
@@ -44,7 +44,7 @@ SELECT 'writer', node_name, 'warning',
 	CASE fitness WHEN 'unfit' THEN 'The reason is that ' || obstacle || '. ' ELSE '' END || advice
 FROM other WHERE reachable AND is_voter AND NOT serves
 UNION ALL
--- The texts are those of OBSTACLE_INDEX and OBSTACLE_DATABASE in src/node/writer_fitness.c.
+-- The texts are those of OBSTACLE_INDEX and OBSTACLE_DATABASE in src/node/writer/writer_fitness.c.
 SELECT 'indexes', node_name, 'warning', obstacle, advice FROM member WHERE obstacle ^@ 'it has yet to build an index'
 UNION ALL
 SELECT 'databases', node_name, 'warning', obstacle, advice FROM member WHERE obstacle ^@ 'it cannot examine a database'

@@ -28,7 +28,7 @@
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/wait_point.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/starting.h"
 #include "pg/worker_entry.h"
 

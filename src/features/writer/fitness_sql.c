@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * fitness_sql.c
- *		The judgment of node/writer_fitness.h, for quorum.health and the command.
+ *		The judgment of node/writer/writer_fitness.h, for quorum.health and the command.
  *
  *-------------------------------------------------------------------------
  */

@@ -28,7 +28,7 @@
 #include "lib/internal_sql.h"
 #include "node/remote/member_conn.h"
 #include "node/remote/remote.h"
-#include "node/session_errors.h"
+#include "node/writer/session_errors.h"
 
 /* A login takes a connection slot for a moment, and may be logged. So it is rare without a reason. */
 #define ROUTINE_US		USECS_PER_MINUTE

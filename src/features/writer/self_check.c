@@ -5,11 +5,11 @@
  *
  * The writer worker examines its own server, on the writer and on the readers
  * alike, and publishes the gravest obstacle. The Raft worker puts that into the
- * member's report, from which all members judge it (node/writer_fitness.h).
+ * member's report, from which all members judge it (node/writer/writer_fitness.h).
  *
  * An error in a session is weak evidence, since a role can raise any SQLSTATE,
  * and can fill a disk for a moment. So most errors only make the probes more
- * thorough. Only those that node/session_errors.c finds to be the server's own
+ * thorough. Only those that node/writer/session_errors.c finds to be the server's own
  * count by themselves, and only if they keep coming.
  *
  *-------------------------------------------------------------------------
@@ -26,9 +26,9 @@
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "member/permits.h"
-#include "membership/surveyed.h"
-#include "node/database_news.h"
-#include "node/session_errors.h"
+#include "node/databases/surveyed.h"
+#include "node/databases/database_news.h"
+#include "node/writer/session_errors.h"
 #include "node/version.h"
 
 #define PROBE_INTERVAL_US	USECS_PER_SEC

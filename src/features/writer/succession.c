@@ -3,7 +3,7 @@
  * succession.c
  *		When the writer is replaced, and by which member.
  *
- * The writer is replaced by the best other member (node/writer_fitness.h), once
+ * The writer is replaced by the best other member (node/writer/writer_fitness.h), once
  * that has been the better one for quorum.writer_timeout without a break. So a
  * fault that all members share changes nothing, and neither does one that passes.
  *

@@ -40,8 +40,8 @@
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/spare_workers.h"
-#include "membership/surveyed.h"
-#include "node/databases.h"
+#include "node/databases/surveyed.h"
+#include "node/databases/databases.h"
 #include "node/remote/member_role.h"
 
 #define BLOCKS_WRITES	"mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')"

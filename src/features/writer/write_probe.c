@@ -27,7 +27,7 @@
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
-#include "membership/surveyed.h"
+#include "node/databases/surveyed.h"
 #include "pg/xid_counter.h"
 
 /* Base backups and pg_checksums skip a file of this prefix, should a crash leave it behind. */

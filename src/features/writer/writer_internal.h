@@ -12,8 +12,8 @@
 
 #include "feature.h"
 #include "node/status.h"
-#include "node/writer.h"
-#include "node/writer_fitness.h"
+#include "node/writer/writer.h"
+#include "node/writer/writer_fitness.h"
 #include "rows/log_command.h"
 
 /* ---------- appointment.c ---------- */

@@ -15,7 +15,7 @@
 #include "features/writer/writer_internal.h"
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/starting.h"
 #include "node/timeouts.h"
 #include "node/version.h"

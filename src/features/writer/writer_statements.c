@@ -20,10 +20,10 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
-#include "features/consistency/read.h"
+#include "features/reads/read.h"
 #include "features/writer/writer_internal.h"
 #include "lib/process_frame.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/starting.h"
 #include "prepared/inherited.h"
 #include "rows/session.h"

@@ -15,7 +15,7 @@
 #include "lib/backend_util.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_hlc_now);
 PG_FUNCTION_INFO_V1(quorum_hlc_observe);

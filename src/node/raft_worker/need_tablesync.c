@@ -3,7 +3,7 @@
  * need_tablesync.c
  *		The Raft worker's part in a table sync.
  *
- * The apply worker performs the sync (membership/tablesync/tablesync.c). One is needed
+ * The apply worker performs the sync (copy/tablesync.c). One is needed
  * when
  *
  * - the server has just joined, or is in the middle of a catch-up, as recorded

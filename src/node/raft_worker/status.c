@@ -28,7 +28,7 @@
 #include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/wal_stall.h"
 #include "node/raft_worker/worker.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 /* The directories that a member writes to, apart from tablespaces. */
 static const char *const written_to[] = {".", "pg_wal", NODE_LOG_DIRECTORY};

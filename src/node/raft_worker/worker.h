@@ -36,7 +36,7 @@
 #include "transport/transport.h"
 #include "node/raft_worker/entry_kind.h"
 #include "node/raft_worker/former_member.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 #define INCARNATION_FILE		"boot"
 #define INCARNATION_MAGIC		"PGQSTART"

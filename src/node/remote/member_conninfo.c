@@ -16,7 +16,7 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/remote/remote.h"
 #include "node/remote/member_conn.h"
 #include "node/remote/member_role.h"

@@ -23,7 +23,7 @@
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
 
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/remote/sql_probe.h"
 #include "node/shared_state.h"
 #include "node/version.h"

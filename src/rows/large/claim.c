@@ -72,7 +72,7 @@
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 #include "settings.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 #define MAX_CLAIMS_AT_ONCE	1024
 
@@ -98,7 +98,7 @@
 typedef struct Contest
 {
 	DatabaseTable table;		/* id 0: none */
-	uint32		large_query;	/* of the loser (xact/state.h) */
+	uint32		large_query;	/* of the loser (xact_state/state.h) */
 	bool		claims_at_once; /* it has lost although it had claimed the table */
 	int64		since_us;
 } Contest;

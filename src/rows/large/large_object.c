@@ -50,7 +50,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/due_tables.h"
 #include "rows/store/apply.h"
 #include "compat.h"
@@ -58,7 +58,7 @@
 #include "lib/internal_sql.h"
 #include "node/formation.h"
 #include "node/version.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "pg/oid_counter.h"
 #include "pg/tuple_counts.h"
 #include "rows/capture.h"
@@ -69,7 +69,7 @@
 #include "rows/log_command.h"
 #include "rows/writeset_build.h"
 #include "rows/tables.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_resync_large_objects);
 

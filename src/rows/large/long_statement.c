@@ -44,7 +44,7 @@
 #include "rows/own_copy.h"
 #include "rows/tables.h"
 #include "settings.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_capture_copied_rows);
 

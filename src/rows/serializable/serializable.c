@@ -38,7 +38,7 @@
 #include "node/snapshot_index.h"
 #include "node/apply_conflict.h"
 #include "node/version.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 #include "pg/predicate_locks.h"
 #include "rows/capture.h"
 #include "rows/key_history.h"

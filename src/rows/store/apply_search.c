@@ -37,7 +37,7 @@
 
 #include "rows/store/apply_map.h"
 #include "lib/user_code.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 #define SHORT_SEARCH	32		/* steps of the last winner alone */
 #define WINNER_STEPS	8		/* then, for each step of another way */

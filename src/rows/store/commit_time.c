@@ -16,7 +16,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "node/node.h"
 #include "node/version.h"
 #include "rows/store/commit_time.h"

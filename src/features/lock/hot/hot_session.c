@@ -22,7 +22,7 @@
 #include "node/apply_conflict.h"
 #include "node/mailbox.h"
 #include "rows/session.h"
-#include "xact/state.h"
+#include "xact_state/state.h"
 
 /* Ends a deadlock that passes through something that neither we nor the leader see. */
 #define LONGEST_WAIT_US		INT64CONST(60000000)

@@ -20,7 +20,7 @@
 #include "utils/timestamp.h"
 
 #include "lib/database_number.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "rows/store/apply.h"
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"

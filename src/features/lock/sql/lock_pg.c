@@ -31,7 +31,7 @@
 #include "compat.h"
 #include "features/lock/lock_tables.h"
 #include "lib/database_number.h"
-#include "node/databases.h"
+#include "node/databases/databases.h"
 #include "prepared/inherited.h"
 #include "rows/store/apply.h"
 #include "node/formation.h"
@@ -40,7 +40,7 @@
 #include "rows/own_copy.h"
 #include "lib/replace_calls.h"
 #include "features/lock/sql/lock_sql.h"
-#include "node/writer.h"
+#include "node/writer/writer.h"
 
 #define HOW_TRY		0x1
 #define HOW_SHARED	0x2

@@ -1,0 +1,91 @@
+-- Taking and storing the survey of a further database (surveys.c). quorum._surveyed shows the results.
+
+-- In a further database: what the tables say that src/node/databases/database_news.c watches.
+CREATE FUNCTION quorum._survey_work() RETURNS jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+DECLARE
+	marks jsonb;
+	schema_differences jsonb;
+	is_damaged boolean := false;
+	index_jobs bigint := (SELECT count(*) FROM quorum.index_job);
+	index_owners oid[];
+	missing_index text;
+	failing_job text;
+	maintenance_jobs bigint := (SELECT count(*) FROM quorum._maintenance_job);
+	maintenance_owners oid[];
+	maintenance_runs boolean;
+	maintenance_trouble text;
+	incomparable text[];
+BEGIN
+	-- A new process has no plans, and planning is most of the cost. So we look first whether there is anything.
+	IF EXISTS (TABLE quorum.difference) OR EXISTS (TABLE quorum._schema_difference) OR EXISTS (TABLE quorum._result_mark) THEN
+		marks := (SELECT jsonb_agg(d ORDER BY node_id, rel) FROM (SELECT node_id, rel::text FROM quorum.differences) d);
+		schema_differences := (SELECT jsonb_agg(d ORDER BY d) FROM quorum._schema_difference d);
+		is_damaged := EXISTS (SELECT FROM quorum._local_findings('', '', ''));
+	END IF;
+	IF index_jobs > 0 THEN
+		index_owners := ARRAY(SELECT DISTINCT owner FROM quorum._startable_index_jobs() ORDER BY 1);
+		failing_job := (SELECT format('%I.%I', schema_name, index_name) FROM quorum.index_job WHERE attempts >= 3 ORDER BY job_id LIMIT 1);
+	END IF;
+	IF maintenance_jobs > 0 THEN
+		maintenance_owners := ARRAY(SELECT oid FROM pg_roles WHERE rolname IN (SELECT quorum._maintenance_owners()) ORDER BY 1);
+		maintenance_runs := EXISTS (SELECT FROM quorum._maintenance_state WHERE pid IS NOT NULL AND is_running);
+		maintenance_trouble := quorum._maintenance_trouble(
+			extract(epoch FROM current_setting('quorum.maintenance_warning_age')::interval)::integer);
+	END IF;
+	IF index_jobs + maintenance_jobs > 0 THEN
+		missing_index := quorum._missing_index();
+	END IF;
+	IF EXISTS (SELECT FROM quorum._comparison WHERE failures >= 10) THEN
+		incomparable := ARRAY(SELECT relid::regclass::text FROM quorum._comparison JOIN quorum._comparable USING (table_id)
+			WHERE failures >= 10 ORDER BY table_id LIMIT 10);
+	END IF;
+	RETURN jsonb_build_object('marks', marks, 'schema_differences', schema_differences, 'is_damaged', is_damaged,
+		'comparison_round', (SELECT requested_at FROM quorum._comparison WHERE table_id = 0), 'incomparable_tables', incomparable,
+		'comparison_is_due', EXISTS (SELECT FROM quorum._comparison JOIN quorum._comparable USING (table_id) WHERE is_requested OR relation IS NOT NULL),
+		'has_unverified', EXISTS (TABLE quorum._unverified), 'has_staged_rows', EXISTS (TABLE quorum.staged_rows),
+		'index_jobs', index_jobs, 'index_owners', index_owners, 'missing_index', missing_index, 'failing_job', failing_job,
+		'has_requests', EXISTS (TABLE quorum._maintenance_request), 'maintenance_jobs', maintenance_jobs,
+		'maintenance_owners', maintenance_owners, 'maintenance_runs', maintenance_runs, 'maintenance_trouble', maintenance_trouble);
+END
+$$;
+
+-- In a further database: what the catalogs say, and what changes only slowly.
+CREATE FUNCTION quorum._survey_catalog() RETURNS jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+DECLARE
+	unenforced text[];
+	inventory jsonb;
+BEGIN
+	IF EXISTS (SELECT FROM pg_index WHERE NOT indisvalid) THEN
+		unenforced := (SELECT array_agg(index_name ORDER BY index_name) FROM quorum._unenforced_index);
+	END IF;
+	inventory := (SELECT jsonb_agg(i ORDER BY check_name, name) FROM quorum._versions_inventory() i);
+	RETURN jsonb_build_object('unenforced_indexes', unenforced, 'inventory', inventory,
+		'risky_privileges', ARRAY(SELECT quorum._risky_privileges() ORDER BY 1),
+		'needs_trimming',
+			(SELECT max(committed) - min(committed) > interval '20 min' FROM quorum._commit_time) OR
+			(SELECT sum(length(statements)) FROM quorum._schema_log) > pg_size_bytes(current_setting('quorum.max_schema_log_size')))
+		|| (SELECT jsonb_build_object(
+			'has_unlogged', bool_or(relpersistence = 'u' AND relnamespace <> 'quorum'::regnamespace),
+			'tablespaces', array_agg(DISTINCT reltablespace) FILTER (WHERE relfilenode <> 0 AND relpersistence <> 't'))
+		FROM pg_class);
+END
+$$;
+
+-- At home: adds new facts to a database's row, or notes that its surveys fail. Writes nothing unless
+-- something has changed, and returns whether it has. The counter is 0 if the catalogs were not read.
+CREATE FUNCTION quorum._note_survey(number oid, new_facts jsonb, counter bigint, is_failure boolean) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	former quorum._survey := (SELECT s FROM quorum._survey s WHERE database = number);
+	survey quorum._survey := (number, coalesce(former.facts, '{}') || new_facts, coalesce(nullif(counter, 0), former.catalog_news), is_failure);
+BEGIN
+	IF survey IS NOT DISTINCT FROM former THEN
+		RETURN false;
+	END IF;
+	DELETE FROM quorum._survey WHERE database = number;
+	INSERT INTO quorum._survey SELECT survey.*;
+	RETURN true;
+END
+$$;

@@ -1,0 +1,891 @@
+/*-------------------------------------------------------------------------
+ *
+ * object_digest.c
+ *		The digests of one object and its parts, which are the same on all members.
+ *
+ * 23_schema_objects.sql describes all objects of the database at once, which takes milliseconds
+ * even for one. Each schema change needs the digests of a few objects on every member
+ * (result_check.c), so this file reads their catalog rows by index instead.
+ *
+ * A "whole" is an object that can be listed by itself, such as a table or a function. Its "parts"
+ * are what has a name only within a table: indexes, constraints, triggers, rules, policies and
+ * statistics objects. The whole and each part get a digest, so that an error can name the part, and
+ * so that a part can be optional.
+ *
+ * A description lists columns of those rows, with names in the place of OIDs. Nothing in it may
+ * depend on the numbers of columns, on the major version, or on whether the object was made by its
+ * statement or restored from a dump: a needless difference would refuse a user's statement. The
+ * digests are in the log, so a release that describes more must wait for the cluster's version.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/partition.h"
+#include "catalog/pg_aggregate.h"
+#include "catalog/pg_am.h"
+#include "catalog/pg_amop.h"
+#include "catalog/pg_amproc.h"
+#include "catalog/pg_attrdef.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_cast.h"
+#include "catalog/pg_collation.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_conversion.h"
+#include "catalog/pg_database.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_description.h"
+#include "catalog/pg_enum.h"
+#include "catalog/pg_event_trigger.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_foreign_data_wrapper.h"
+#include "catalog/pg_foreign_server.h"
+#include "catalog/pg_foreign_table.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_opclass.h"
+#include "catalog/pg_operator.h"
+#include "catalog/pg_opfamily.h"
+#include "catalog/pg_partitioned_table.h"
+#include "catalog/pg_policy.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_publication.h"
+#include "catalog/pg_range.h"
+#include "catalog/pg_rewrite.h"
+#include "catalog/pg_seclabel.h"
+#include "catalog/pg_sequence.h"
+#include "catalog/pg_statistic_ext.h"
+#include "catalog/pg_transform.h"
+#include "catalog/pg_trigger.h"
+#include "catalog/pg_ts_config.h"
+#include "catalog/pg_ts_config_map.h"
+#include "catalog/pg_ts_dict.h"
+#include "catalog/pg_ts_parser.h"
+#include "catalog/pg_ts_template.h"
+#include "catalog/pg_type.h"
+#include "catalog/pg_user_mapping.h"
+#include "catalog/system_fk_info.h"
+#include "executor/spi.h"
+#include "port/pg_crc32c.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "lib/backend_util.h"
+#include "compare/object_digest.h"
+#include "rows/due_tables.h"
+#include "rows/tables.h"
+
+#define MAX_COLUMNS	24
+
+/* The privileges of PostgreSQL 15. From 17 on, ALL includes MAINTAIN. */
+#define COMMON_PRIVILEGES	((ACL_ALTER_SYSTEM << 1) - 1)
+
+typedef struct Column
+{
+	AttrNumber	number;
+	Oid			type;
+	Oid			refers_to;		/* the catalog that has its OIDs */
+	bool		is_unordered;	/* an array of options */
+} Column;
+
+/* Which rows of a catalog belong to an object, and what counts in them. */
+typedef struct Rows
+{
+	Oid			catalog;
+	Oid			index;			/* its first column has the object's OID */
+	AttrNumber	key;			/* that column's number in the catalog */
+	const char *names;
+	ObjectType	acl_type;		/* for the privileges that NULL stands for */
+
+	/* Looked up at the first use, since the numbers depend on the major. */
+	TupleDesc	descriptor;
+	int			ncolumns;
+	Column	   *columns;
+} Rows;
+
+/* The objects that are no parts of others. */
+static Rows wholes[] = {
+	{RelationRelationId, ClassOidIndexId, 1,
+	"relkind relpersistence relowner relacl relam reloftype reloptions relrowsecurity relforcerowsecurity relreplident relpartbound", OBJECT_TABLE},
+	{TypeRelationId, TypeOidIndexId, 1,
+	"typtype typowner typacl typnotnull typbasetype typtypmod typcollation typlen typinput typoutput typreceive typsend", OBJECT_TYPE},
+	{ProcedureRelationId, ProcedureOidIndexId, 1,
+		"prokind proowner proacl prolang prosecdef proleakproof proisstrict provolatile proparallel procost prorows prosupport "
+	"proretset prorettype proallargtypes proargmodes proargnames proargdefaults probin prosrc proconfig", OBJECT_FUNCTION},
+	{NamespaceRelationId, NamespaceOidIndexId, 1, "nspowner nspacl", OBJECT_SCHEMA},
+	{AuthIdRelationId, AuthIdOidIndexId, 1,
+	"rolsuper rolinherit rolcreaterole rolcreatedb rolcanlogin rolreplication rolbypassrls rolconnlimit rolvaliduntil"},
+	{DatabaseRelationId, DatabaseOidIndexId, 1, "datdba datacl datistemplate datallowconn datconnlimit", OBJECT_DATABASE},
+	{OperatorRelationId, OperatorOidIndexId, 1, "oprowner oprcode oprrest oprjoin oprcanmerge oprcanhash"},
+	{OperatorClassRelationId, OpclassOidIndexId, 1, "opcowner opcfamily opcintype opcdefault"},
+	{OperatorFamilyRelationId, OpfamilyOidIndexId, 1, "opfowner"},
+	{CastRelationId, CastOidIndexId, 1, "castfunc castcontext castmethod"},
+	{CollationRelationId, CollationOidIndexId, 1, "collowner collprovider collisdeterministic collcollate collctype"},
+	{ConversionRelationId, ConversionOidIndexId, 1, "conowner conforencoding contoencoding conproc condefault"},
+	{TSConfigRelationId, TSConfigOidIndexId, 1, "cfgowner cfgparser"},
+	{TSDictionaryRelationId, TSDictionaryOidIndexId, 1, "dictowner dicttemplate dictinitoption"},
+	{TSParserRelationId, TSParserOidIndexId, 1, "prsstart prstoken prsend prsheadline prslextype"},
+	{TSTemplateRelationId, TSTemplateOidIndexId, 1, "tmplinit tmpllexize"},
+	{TransformRelationId, TransformOidIndexId, 1, "trffromsql trftosql"},
+	{LanguageRelationId, LanguageOidIndexId, 1, "lanowner lanacl lanpltrusted lanplcallfoid", OBJECT_LANGUAGE},
+	{AccessMethodRelationId, AmOidIndexId, 1, "amtype amhandler"},
+	{ForeignDataWrapperRelationId, ForeignDataWrapperOidIndexId, 1, "fdwowner fdwacl fdwhandler fdwvalidator fdwoptions", OBJECT_FDW},
+	{ForeignServerRelationId, ForeignServerOidIndexId, 1, "srvowner srvacl srvfdw srvtype srvversion srvoptions", OBJECT_FOREIGN_SERVER},
+	{UserMappingRelationId, UserMappingOidIndexId, 1, "umoptions"},
+	{EventTriggerRelationId, EventTriggerOidIndexId, 1, "evtowner evtevent evtfoid evtenabled evttags"},
+	{PublicationRelationId, PublicationObjectIndexId, 1, "pubowner puballtables pubinsert pubupdate pubdelete pubtruncate pubviaroot"},
+
+	/* A dump has no owner for an extension, and a newer major may lack its version. */
+	{ExtensionRelationId, ExtensionOidIndexId, 1, "extnamespace"},
+};
+
+/* The rows of other catalogs that belong to an object of that class, in any order. */
+static struct
+{
+	Oid			class_id;
+	Rows		rows;
+	char		relkind;		/* if only relations of one kind have such rows */
+}			details[] = {
+	{RelationRelationId, {InheritsRelationId, InheritsRelidSeqnoIndexId, Anum_pg_inherits_inhrelid, "inhparent"}},
+	{RelationRelationId, {SequenceRelationId, SequenceRelidIndexId, 1, "seqtypid seqstart seqincrement seqmin seqmax seqcache seqcycle"}, RELKIND_SEQUENCE},
+	{RelationRelationId, {ForeignTableRelationId, ForeignTableRelidIndexId, 1, "ftserver ftoptions"}, RELKIND_FOREIGN_TABLE},
+	{TypeRelationId, {RangeRelationId, RangeTypidIndexId, 1, "rngsubtype rngmultitypid rngcollation rngsubopc rngcanonical rngsubdiff"}},
+	{ProcedureRelationId, {AggregateRelationId, AggregateFnoidIndexId, 1,
+			"aggkind aggtransfn aggfinalfn aggcombinefn aggserialfn aggdeserialfn aggmtransfn aggminvtransfn aggmfinalfn aggsortop "
+	"aggtranstype agginitval aggminitval"}},
+	{OperatorFamilyRelationId, {AccessMethodOperatorRelationId, AccessMethodStrategyIndexId, Anum_pg_amop_amopfamily,
+	"amopstrategy amoppurpose amopopr"}},
+	{OperatorFamilyRelationId, {AccessMethodProcedureRelationId, AccessMethodProcedureIndexId, Anum_pg_amproc_amprocfamily, "amprocnum amproc"}},
+	{TSConfigRelationId, {TSConfigMapRelationId, TSConfigMapIndexId, 1, "maptokentype mapseqno mapdict"}},
+};
+
+#define ATTRIBUTE	"attname atttypid atttypmod attcollation attnotnull attgenerated attacl attoptions attfdwoptions"
+
+static Rows attributes = {AttributeRelationId, AttributeRelidNumIndexId, 1, ATTRIBUTE};
+static Rows stored_attributes = {AttributeRelationId, AttributeRelidNumIndexId, 1, ATTRIBUTE " attstorage attcompression attstattarget"};
+static Rows defaults = {AttrDefaultRelationId, AttrDefaultIndexId, Anum_pg_attrdef_adrelid, "adbin"};
+static Rows labels = {EnumRelationId, EnumTypIdSortOrderIndexId, Anum_pg_enum_enumtypid, "enumlabel"};
+static Rows domain_defaults = {TypeRelationId, TypeOidIndexId, 1, "typdefaultbin"};
+static Rows domain_constraints = {ConstraintRelationId, ConstraintTypidIndexId, Anum_pg_constraint_contypid, "conname"};
+static Rows index_relations = {RelationRelationId, ClassOidIndexId, 1, "relam reloptions"};
+static Rows dependencies = {DependRelationId, DependDependerIndexId, 1, ""};
+static Rows comments = {DescriptionRelationId, DescriptionObjIndexId, 1, "description"};
+static Rows security_labels = {SecLabelRelationId, SecLabelObjectIndexId, 1, "provider label"};
+
+/* The parts of a relation. */
+static Rows indexes = {IndexRelationId, IndexIndrelidIndexId, Anum_pg_index_indrelid,
+"indisunique indnullsnotdistinct indisclustered indisreplident indnkeyatts indoption indclass indcollation indexprs indpred"};
+static Rows constraints = {ConstraintRelationId, ConstraintRelidTypidNameIndexId, Anum_pg_constraint_conrelid, "contype condeferrable condeferred"};
+static Rows triggers = {TriggerRelationId, TriggerRelidNameIndexId, Anum_pg_trigger_tgrelid, "tgenabled"};
+static Rows rules = {RewriteRelationId, RewriteRelRulenameIndexId, Anum_pg_rewrite_ev_class, "ev_enabled"};
+static Rows policies = {PolicyRelationId, PolicyPolrelidPolnameIndexId, Anum_pg_policy_polrelid, "polcmd polpermissive polroles polqual polwithcheck"};
+static Rows statistics = {StatisticExtRelationId, StatisticExtRelidIndexId, Anum_pg_statistic_ext_stxrelid, "stxnamespace stxowner stxkind stxstattarget"};
+
+/* What is known of an object or a part so far. */
+typedef struct Description
+{
+	Oid			relid;			/* the relation whose columns its expressions use */
+	StringInfoData facts;
+	List	   *unordered;		/* more facts, as strings; repetitions do not count */
+	bool		has_sql;		/* some of the facts are printed SQL */
+} Description;
+
+/* ---------- reading catalogs ---------- */
+
+/* Copies of the rows whose first one or two indexed columns have these OIDs, in the index's order. */
+List *
+catalog_rows_by_oid(Relation catalog, Oid index, AttrNumber key, Oid first, Oid second)
+{
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	List	   *tuples = NIL;
+
+	ScanKeyInit(&keys[0], key, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(first));
+	ScanKeyInit(&keys[1], (AttrNumber) (key + 1), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(second));
+	scan = systable_beginscan(catalog, index, true, NULL, OidIsValid(second) ? 2 : 1, keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		tuples = lappend(tuples, heap_copytuple(tuple));
+	systable_endscan(scan);
+	return tuples;
+}
+
+/*
+ * The catalog to which the OIDs in a column refer, by PostgreSQL's own list of such references; or
+ * InvalidOid.
+ */
+static Oid
+referenced_catalog(Oid catalog, const char *column)
+{
+	const char *wanted = psprintf("{%s}", column);
+
+	for (int i = 0; i < lengthof(sys_fk_relationships); i++)
+	{
+		if (sys_fk_relationships[i].fk_table == catalog && strcmp(sys_fk_relationships[i].fk_columns, wanted) == 0)
+			return sys_fk_relationships[i].pk_table;
+	}
+	return InvalidOid;
+}
+
+static void
+look_up_columns(Rows *rows, TupleDesc descriptor)
+{
+	char	   *rest;
+	MemoryContext old;
+
+	rows->columns = MemoryContextAlloc(CacheMemoryContext, MAX_COLUMNS * sizeof(Column));
+	rows->ncolumns = 0;
+	for (char *name = strtok_r(pstrdup(rows->names), " ", &rest); name != NULL; name = strtok_r(NULL, " ", &rest))
+	{
+		Column	   *column = &rows->columns[rows->ncolumns++];
+
+		Assert(rows->ncolumns <= MAX_COLUMNS);
+		column->number = (AttrNumber) SPI_fnumber(descriptor, name);
+		Assert(column->number > 0);
+		column->type = SPI_gettypeid(descriptor, column->number);
+		column->refers_to = referenced_catalog(rows->catalog, name);
+		column->is_unordered = strstr(name, "options") != NULL || strcmp(name, "proconfig") == 0 || strcmp(name, "polroles") == 0;
+	}
+
+	/* The descriptor is set last, since it says that the lookup is complete. */
+	old = MemoryContextSwitchTo(CacheMemoryContext);
+	rows->descriptor = CreateTupleDescCopy(descriptor);
+	MemoryContextSwitchTo(old);
+}
+
+static List *
+rows_of_pair(Rows *rows, Oid first, Oid second)
+{
+	Relation	catalog = table_open(rows->catalog, AccessShareLock);
+	List	   *tuples = catalog_rows_by_oid(catalog, rows->index, rows->key, first, second);
+
+	if (rows->descriptor == NULL)
+		look_up_columns(rows, RelationGetDescr(catalog));
+	table_close(catalog, AccessShareLock);
+	return tuples;
+}
+
+#define rows_of(rows, object_id)	rows_of_pair(rows, object_id, InvalidOid)
+#define FORM(catalog, tuple)		((const FormData_##catalog *) GETSTRUCT((HeapTuple) (tuple)))
+
+static Rows *
+rows_of_class(Oid class_id)
+{
+	for (int i = 0; i < lengthof(wholes); i++)
+	{
+		if (wholes[i].catalog == class_id)
+			return &wholes[i];
+	}
+	return NULL;
+}
+
+/* A column of an object's row that has an OID. InvalidOid if the object does not exist. */
+Oid
+catalog_oid_in_row(Oid class_id, Oid index, Oid object_id, AttrNumber column)
+{
+	Relation	catalog = table_open(class_id, AccessShareLock);
+	List	   *tuples = catalog_rows_by_oid(catalog, index, 1, object_id, InvalidOid);
+	bool		isnull;
+	Datum		value = tuples != NIL ? heap_getattr(linitial(tuples), column, RelationGetDescr(catalog), &isnull) : ObjectIdGetDatum(InvalidOid);
+
+	table_close(catalog, AccessShareLock);
+	return DatumGetObjectId(value);
+}
+
+/* ---------- which objects there are ---------- */
+
+ObjectAddress
+object_digest_whole(Oid class_id, Oid object_id)
+{
+	static const struct
+	{
+		Oid			class_id;
+		Oid			index;
+		AttrNumber	column;
+		Oid			whole_class_id;
+	}			parts[] = {
+		{ConstraintRelationId, ConstraintOidIndexId, Anum_pg_constraint_conrelid, RelationRelationId},
+		{ConstraintRelationId, ConstraintOidIndexId, Anum_pg_constraint_contypid, TypeRelationId},
+		{AttrDefaultRelationId, AttrDefaultOidIndexId, Anum_pg_attrdef_adrelid, RelationRelationId},
+		{TriggerRelationId, TriggerOidIndexId, Anum_pg_trigger_tgrelid, RelationRelationId},
+		{RewriteRelationId, RewriteOidIndexId, Anum_pg_rewrite_ev_class, RelationRelationId},
+		{PolicyRelationId, PolicyOidIndexId, Anum_pg_policy_polrelid, RelationRelationId},
+		{StatisticExtRelationId, StatisticExtOidIndexId, Anum_pg_statistic_ext_stxrelid, RelationRelationId},
+		{AccessMethodOperatorRelationId, AccessMethodOperatorOidIndexId, Anum_pg_amop_amopfamily, OperatorFamilyRelationId},
+		{AccessMethodProcedureRelationId, AccessMethodProcedureOidIndexId, Anum_pg_amproc_amprocfamily, OperatorFamilyRelationId},
+	};
+	const Rows *rows = rows_of_class(class_id);
+	const char	kind = class_id == RelationRelationId ? get_rel_relkind(object_id) : '\0';
+
+	if (kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX)
+		return object_digest_whole(class_id, IndexGetRelation(object_id, true));
+	if (class_id == RelationRelationId)
+		return kind != '\0' && kind != RELKIND_TOASTVALUE ? (ObjectAddress) {class_id, object_id, 0} : InvalidObjectAddress;
+	if (rows != NULL)
+		return OidIsValid(catalog_oid_in_row(class_id, rows->index, object_id, 1)) ? (ObjectAddress) {class_id, object_id, 0} : InvalidObjectAddress;
+	for (int i = 0; i < lengthof(parts); i++)
+	{
+		const Oid	whole = parts[i].class_id == class_id ? catalog_oid_in_row(class_id, parts[i].index, object_id, parts[i].column) : InvalidOid;
+
+		if (OidIsValid(whole))
+			return object_digest_whole(parts[i].whole_class_id, whole);
+	}
+	return InvalidObjectAddress;
+}
+
+/* ---------- names ---------- */
+
+char *
+object_label(const ObjectAddress *object)
+{
+	return psprintf("%s %s", getObjectTypeDescription(object, false), printed_sql_plain_identity(object->classId, object->objectId));
+}
+
+/* The OIDs of PostgreSQL's own types and first collations are fixed, and cost less than their names. */
+static const char *
+name_of(Oid class_id, Oid object_id)
+{
+	if (!OidIsValid(object_id))
+		return "";
+	if (object_id < FirstGenbkiObjectId && (class_id == TypeRelationId || class_id == CollationRelationId))
+		return psprintf("%u", object_id);
+	return printed_sql_plain_identity(class_id, object_id);
+}
+
+/* ---------- describing values ---------- */
+
+static Description
+begin_description(Oid relid)
+{
+	Description description = {.relid = relid};
+
+	initStringInfo(&description.facts);
+	return description;
+}
+
+static void
+put_fact(Description *description, const char *fact)
+{
+	appendStringInfoString(&description->facts, fact);
+	appendStringInfoChar(&description->facts, '|');
+}
+
+static int
+compare_strings(const ListCell *a, const ListCell *b)
+{
+	return strcmp(lfirst(a), lfirst(b));
+}
+
+static void
+put_unordered(Description *description, List *facts)
+{
+	list_sort(facts, compare_strings);
+	for (int i = 0; i < list_length(facts); i++)
+	{
+		if (i == 0 || strcmp(list_nth(facts, i - 1), list_nth(facts, i)) != 0)
+			put_fact(description, list_nth(facts, i));
+	}
+}
+
+/* Takes the result of a function such as pg_get_expr(). */
+static void
+put_printed(Description *description, Datum sql)
+{
+	printed_sql_append_essence(&description->facts, TextDatumGetCString(sql), &description->unordered);
+	description->has_sql = true;
+}
+
+static void
+put_definition(Description *description, Oid printer, Oid object_id)
+{
+	put_printed(description, OidFunctionCall2(printer, ObjectIdGetDatum(object_id), BoolGetDatum(true)));
+}
+
+/*
+ * Adds what each grantee may do. The grantors are left out, since a dump may change them. So the
+ * items of one grantee are merged; put_unordered() then drops the repetitions.
+ */
+static void
+put_privileges(Description *description, const Acl *acl)
+{
+	List	   *privileges = NIL;
+
+	for (int i = 0; i < ACL_NUM(acl); i++)
+	{
+		const Oid	grantee = ACL_DAT(acl)[i].ai_grantee;
+		uint32		granted = 0;
+		uint32		grantable = 0;
+
+		for (const AclItem *item = ACL_DAT(acl); item < ACL_DAT(acl) + ACL_NUM(acl); item++)
+		{
+			granted |= item->ai_grantee == grantee ? ACLITEM_GET_PRIVS(*item) & COMMON_PRIVILEGES : 0;
+			grantable |= item->ai_grantee == grantee ? ACLITEM_GET_GOPTIONS(*item) & COMMON_PRIVILEGES : 0;
+		}
+		if (granted != 0)
+			privileges = lappend(privileges, psprintf("%s %x %x", name_of(AuthIdRelationId, grantee), granted, grantable));
+	}
+	put_unordered(description, privileges);
+}
+
+/* An array of OIDs or of options. Recent minor versions keep pg_attver among a column's options. */
+static void
+put_array(Description *description, const Column *column, Datum array)
+{
+	ArrayIterator iterator = array_create_iterator(DatumGetArrayTypeP(array), 0, NULL);
+	List	   *items = NIL;
+	Datum		value;
+	bool		isnull;
+
+	while (array_iterate(iterator, &value, &isnull))
+	{
+		const char *item = OidIsValid(column->refers_to) ? name_of(column->refers_to, DatumGetObjectId(value)) :
+			printed_sql_plain_option(TextDatumGetCString(value));
+
+		if (!column->is_unordered)
+			put_fact(description, item);
+		else if (strncmp(item, "pg_attver=", strlen("pg_attver=")) != 0)
+			items = lappend(items, pstrdup(item));
+	}
+	put_unordered(description, items);
+}
+
+/* Adds the value of one catalog column, in a form that does not depend on this server's OIDs. */
+static void
+put_value(Description *description, const Column *column, Datum value)
+{
+	Oid			output;
+	bool		is_varlena;
+	const char *printed;
+
+	if (column->type == ACLITEMARRAYOID)
+		put_privileges(description, DatumGetAclP(value));
+	else if (column->type == PG_NODE_TREEOID)
+	{
+		/* With a relation, printing takes as long as that has columns. */
+		const Oid	relid = strstr(TextDatumGetCString(value), "{VAR ") != NULL ? description->relid : InvalidOid;
+
+		put_printed(description, OidFunctionCall3(F_PG_GET_EXPR_PG_NODE_TREE_OID_BOOL, value, ObjectIdGetDatum(relid), BoolGetDatum(true)));
+	}
+	else if (column->type == OIDOID || column->type == REGPROCOID)
+		appendStringInfoString(&description->facts, name_of(column->refers_to, DatumGetObjectId(value)));
+	else if (OidIsValid(column->refers_to) || column->is_unordered)
+		put_array(description, column, value);
+	else if (column->type == BOOLOID || column->type == CHAROID)
+		appendStringInfoChar(&description->facts, DatumGetChar(value));
+	else
+	{
+		getTypeOutputInfo(column->type, &output, &is_varlena);
+		printed = OidOutputFunctionCall(output, value);
+
+		/* Newer majors have NULL for a statistics target of -1. */
+		if (strcmp(printed, "-1") != 0)
+			appendStringInfoString(&description->facts, printed);
+	}
+}
+
+/*
+ * Adds the listed columns of a catalog row. Privileges that are NULL mean the owner's defaults,
+ * which another member may have spelled out, so we spell them out too. For that, each list names
+ * the owner before the privileges.
+ */
+static void
+put_row(Description *description, const Rows *rows, HeapTuple tuple)
+{
+	const bool	is_sequence = rows->catalog == RelationRelationId && FORM(pg_class, tuple)->relkind == RELKIND_SEQUENCE;
+	Oid			owner = InvalidOid;
+
+	for (const Column *column = rows->columns; column < rows->columns + rows->ncolumns; column++)
+	{
+		bool		isnull;
+		const Datum value = heap_getattr(tuple, column->number, rows->descriptor, &isnull);
+
+		if (column->refers_to == AuthIdRelationId && column->type == OIDOID)
+			owner = DatumGetObjectId(value);
+		if (!isnull)
+			put_value(description, column, value);
+		else if (column->type == ACLITEMARRAYOID && OidIsValid(owner))
+			put_privileges(description, acldefault(is_sequence ? OBJECT_SEQUENCE : rows->acl_type, owner));
+		appendStringInfoChar(&description->facts, '|');
+	}
+}
+
+/* Ends a description, which must not be used afterwards. */
+static char *
+digest_of(Description *description)
+{
+	pg_crc32c	crc;
+
+	put_unordered(description, description->unordered);
+	INIT_CRC32C(crc);
+	COMP_CRC32C(crc, description->facts.data, description->facts.len);
+	FIN_CRC32C(crc);
+	pfree(description->facts.data);
+	return psprintf("%08x", crc);
+}
+
+/* Adds a row whose place among the others does not count. */
+static void
+add_row(Description *description, const char *name, const Rows *rows, HeapTuple tuple)
+{
+	Description row = begin_description(description->relid);
+
+	put_fact(&row, name);
+	put_row(&row, rows, tuple);
+	description->unordered = lappend(description->unordered, digest_of(&row));
+}
+
+/* ---------- describing objects ---------- */
+
+/*
+ * Adds the full names of the functions, operators and relations that an object uses. Its printed
+ * SQL does not identify those: we have removed the qualifiers, and it never shows which overloaded
+ * function or which index is meant.
+ */
+static void
+add_dependencies(Description *description, Oid class_id, Oid object_id)
+{
+	ListCell   *lc;
+
+	foreach(lc, rows_of_pair(&dependencies, class_id, object_id))
+	{
+		const FormData_pg_depend *dependency = FORM(pg_depend, lfirst(lc));
+		const Oid	used = dependency->refclassid;
+
+		if (dependency->deptype == DEPENDENCY_NORMAL && dependency->refobjid >= FirstNormalObjectId &&
+			(used == ProcedureRelationId || used == OperatorRelationId || (used == RelationRelationId && dependency->refobjid != description->relid)))
+			description->unordered = lappend(description->unordered, printed_sql_plain_identity(used, dependency->refobjid));
+	}
+}
+
+static void
+add_comments(Description *description, Oid class_id, Oid object_id)
+{
+	Rows	   *const catalogs[] = {&comments, &security_labels};
+	ListCell   *lc;
+
+	for (int i = 0; i < lengthof(catalogs); i++)
+	{
+		foreach(lc, rows_of_pair(catalogs[i], object_id, class_id))
+		{
+			/* Both catalogs begin with the same columns. */
+			const int	column = FORM(pg_description, lfirst(lc))->objsubid;
+
+			add_row(description, column > 0 ? get_attname(object_id, (AttrNumber) column, false) : "", catalogs[i], lfirst(lc));
+		}
+	}
+}
+
+static void
+describe_columns(Description *description, const FormData_pg_class *relation)
+{
+	const char	kind = relation->relkind;
+	Rows	   *rows = kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE || kind == RELKIND_MATVIEW ? &stored_attributes : &attributes;
+
+	/* A dump can change the order of the columns of an inheritance child. */
+	const bool	is_ordered = relation->relispartition || !has_superclass(relation->oid);
+	ListCell   *lc;
+
+	foreach(lc, rows_of(rows, relation->oid))
+	{
+		const FormData_pg_attribute *attribute = FORM(pg_attribute, lfirst(lc));
+		Description column;
+
+		if (attribute->attnum <= 0 || attribute->attisdropped)
+			continue;
+		column = begin_description(relation->oid);
+		put_row(&column, rows, lfirst(lc));
+
+		/* From 17 on, a partition shows the identity of its parent. */
+		if (!relation->relispartition)
+			appendStringInfoChar(&column.facts, attribute->attidentity);
+		if (is_ordered)
+			put_fact(description, digest_of(&column));
+		else
+			description->unordered = lappend(description->unordered, digest_of(&column));
+	}
+	foreach(lc, rows_of(&defaults, relation->oid))
+	{
+		Description value = begin_description(relation->oid);
+
+		/* DEFAULT NULL is stored only if it needs a cast. */
+		put_row(&value, &defaults, lfirst(lc));
+		if (strcmp(value.facts.data, "NULL|") == 0)
+			continue;
+		put_fact(&value, get_attname(relation->oid, FORM(pg_attrdef, lfirst(lc))->adnum, false));
+		add_dependencies(&value, AttrDefaultRelationId, FORM(pg_attrdef, lfirst(lc))->oid);
+		description->unordered = lappend(description->unordered, digest_of(&value));
+	}
+}
+
+static void
+describe_relation(Description *description, const FormData_pg_class *relation)
+{
+	Oid			table;
+	int32		column;
+
+	if (relation->relkind != RELKIND_SEQUENCE)
+		describe_columns(description, relation);
+	else if (sequenceIsOwned(relation->oid, DEPENDENCY_AUTO, &table, &column) ||
+			 sequenceIsOwned(relation->oid, DEPENDENCY_INTERNAL, &table, &column))
+	{
+		put_fact(description, name_of(RelationRelationId, table));
+		put_fact(description, get_attname(table, (AttrNumber) column, false));
+	}
+	if (relation->relkind == RELKIND_PARTITIONED_TABLE)
+		put_printed(description, OidFunctionCall1(F_PG_GET_PARTKEYDEF, ObjectIdGetDatum(relation->oid)));
+}
+
+static void
+describe_type(Description *description, Oid type_id)
+{
+	ListCell   *lc;
+
+	foreach(lc, rows_of(&labels, type_id))
+		put_row(description, &labels, lfirst(lc));
+	foreach(lc, rows_of(&domain_defaults, type_id))
+		put_row(description, &domain_defaults, lfirst(lc));
+	foreach(lc, rows_of(&domain_constraints, type_id))
+	{
+		const FormData_pg_constraint *constraint = FORM(pg_constraint, lfirst(lc));
+		Description check = begin_description(InvalidOid);
+
+		/* NOT NULL is a constraint only in newer majors. */
+		if (constraint->contype != CONSTRAINT_CHECK)
+			continue;
+		put_row(&check, &domain_constraints, lfirst(lc));
+		put_definition(&check, F_PG_GET_CONSTRAINTDEF_OID_BOOL, constraint->oid);
+		add_dependencies(&check, ConstraintRelationId, constraint->oid);
+		description->unordered = lappend(description->unordered, digest_of(&check));
+	}
+}
+
+static void
+describe_function(Description *description, HeapTuple function)
+{
+	if (!heap_attisnull(function, Anum_pg_proc_prosqlbody, NULL))
+		put_printed(description, OidFunctionCall1(F_PG_GET_FUNCTION_SQLBODY, ObjectIdGetDatum(FORM(pg_proc, function)->oid)));
+	add_dependencies(description, ProcedureRelationId, FORM(pg_proc, function)->oid);
+}
+
+/* ---------- describing the parts of a relation ---------- */
+
+/* These return the name of the part, or NULL if it is left out. */
+typedef const char *(*PartDescriber) (Description *description, HeapTuple part);
+
+static const char *
+describe_index(Description *description, HeapTuple part)
+{
+	const FormData_pg_index *index = FORM(pg_index, part);
+	ListCell   *lc;
+
+	foreach(lc, rows_of(&index_relations, index->indexrelid))
+		put_row(description, &index_relations, lfirst(lc));
+	for (int i = 0; i < index->indnatts; i++)
+		put_fact(description, index->indkey.values[i] > 0 ? get_attname(index->indrelid, index->indkey.values[i], false) : "");
+	if (get_rel_relispartition(index->indexrelid))
+		put_fact(description, name_of(RelationRelationId, get_partition_parent(index->indexrelid, true)));
+	return psprintf("index %s", get_rel_name(index->indexrelid));
+}
+
+static const char *
+describe_constraint(Description *description, HeapTuple part)
+{
+	const FormData_pg_constraint *constraint = FORM(pg_constraint, part);
+	const char *name = NameStr(constraint->conname);
+	int			len = (int) strlen(name);
+
+	/* Majors name and validate inherited constraints in several ways. A trigger stands for its constraint. */
+	if (OidIsValid(constraint->conparentid) || constraint->coninhcount > 0 || constraint->contype == CONSTRAINT_TRIGGER)
+		return NULL;
+
+	/* NOT NULL is a constraint only from 18 on, which also has forms that earlier majors lack. */
+	if (constraint->contype == 'n' && constraint->convalidated && !constraint->connoinherit)
+		return NULL;
+	if (constraint->contype != CONSTRAINT_PRIMARY && constraint->contype != CONSTRAINT_UNIQUE)
+		put_definition(description, F_PG_GET_CONSTRAINTDEF_OID_BOOL, constraint->oid);
+
+	/* Majors number the foreign keys of partitions differently, and later names avoid those. */
+	while (constraint->contype == CONSTRAINT_FOREIGN && len > 1 && (isdigit((unsigned char) name[len - 1]) || name[len - 1] == '_'))
+		len--;
+	return psprintf("constraint %.*s", len, name);
+}
+
+/* A dump does not say whether the triggers of a foreign key are enabled. */
+static const char *
+describe_trigger(Description *description, HeapTuple part)
+{
+	const FormData_pg_trigger *trigger = FORM(pg_trigger, part);
+
+	if (trigger->tgisinternal || strncmp(NameStr(trigger->tgname), "!pg_quorum", strlen("!pg_quorum")) == 0)
+		return NULL;
+	put_definition(description, F_PG_GET_TRIGGERDEF_OID_BOOL, trigger->oid);
+	return psprintf("trigger %s", NameStr(trigger->tgname));
+}
+
+static const char *
+describe_rule(Description *description, HeapTuple part)
+{
+	const FormData_pg_rewrite *rule = FORM(pg_rewrite, part);
+
+	if (rule->ev_type == '0' + CMD_SELECT)
+	{
+		put_definition(description, F_PG_GET_VIEWDEF_OID_BOOL, rule->ev_class);
+		return "the query";
+	}
+	put_definition(description, F_PG_GET_RULEDEF_OID_BOOL, rule->oid);
+	return psprintf("rule %s", NameStr(rule->rulename));
+}
+
+static const char *
+describe_policy(Description *description, HeapTuple part)
+{
+	return psprintf("policy %s", NameStr(FORM(pg_policy, part)->polname));
+}
+
+static const char *
+describe_statistics(Description *description, HeapTuple part)
+{
+	const FormData_pg_statistic_ext *object = FORM(pg_statistic_ext, part);
+
+	put_printed(description, OidFunctionCall1(F_PG_GET_STATISTICSOBJDEF_COLUMNS, ObjectIdGetDatum(object->oid)));
+	return psprintf("statistics object %s", NameStr(object->stxname));
+}
+
+/*
+ * Adds a part to a list of PartDigests. Foreign keys can have the same name once
+ * describe_constraint() has removed their numbers. Such parts share the sum of their digests, which
+ * does not depend on their order.
+ */
+static List *
+add_part(List *parts, const char *name, const char *digest)
+{
+	PartDigest *part;
+	ListCell   *lc;
+
+	foreach(lc, parts)
+	{
+		part = lfirst(lc);
+		if (strcmp(part->name, name) != 0)
+			continue;
+		if (part->digest[0] == DIGEST_OPTIONAL[0] || digest[0] == DIGEST_OPTIONAL[0])
+			part->digest = DIGEST_OPTIONAL;
+		else
+			part->digest = psprintf("%08x", (uint32) (strtoul(part->digest, NULL, 16) + strtoul(digest, NULL, 16)));
+		return parts;
+	}
+	part = palloc_object(PartDigest);
+	part->name = name;
+	part->digest = digest;
+	return lappend(parts, part);
+}
+
+static List *
+add_parts(List *parts, Oid relid, Rows *rows, PartDescriber describe)
+{
+	ListCell   *lc;
+
+	foreach(lc, rows_of(rows, relid))
+	{
+		/* The row of each kind of part begins with its OID. */
+		const ObjectAddress part = {rows == &indexes ? RelationRelationId : rows->catalog, *(const Oid *) GETSTRUCT((HeapTuple) lfirst(lc)), 0};
+		Description description = begin_description(relid);
+		const char *name = describe(&description, lfirst(lc));
+
+		if (name == NULL)
+			continue;
+
+		/* A failed concurrent build leaves an invalid index on its member only. */
+		if (rows == &indexes && !FORM(pg_index, lfirst(lc))->indisvalid && get_rel_relkind(part.objectId) == RELKIND_INDEX)
+		{
+			parts = add_part(parts, name, DIGEST_OPTIONAL);
+			continue;
+		}
+		put_row(&description, rows, lfirst(lc));
+		if (description.has_sql)
+			add_dependencies(&description, part.classId, part.objectId);
+
+		/* When a column changes its type, only older majors give such an index its parent's comment. */
+		if (rows != &indexes || !get_rel_relispartition(part.objectId))
+			add_comments(&description, part.classId, part.objectId);
+		parts = add_part(parts, name, psprintf("%s%s", object_is_shared(&part) ? "" : DIGEST_OPTIONAL, digest_of(&description)));
+	}
+	return parts;
+}
+
+/*
+ * Under a nondeterministic collation, the hash of a text is that of ICU's sort key, which changes
+ * between versions of ICU. A member with another version would look for a row in another partition
+ * than the origin has put it in. So the hash of a sample is a part of such a table. Unlike the
+ * collation's version, it differs only if rows would really go elsewhere.
+ */
+static List *
+add_partition_hash(List *parts, Oid relid)
+{
+	HeapTuple	key = SearchSysCacheCopy1(PARTRELID, ObjectIdGetDatum(relid));
+	const char *sample = "abcdefghijklmnopqrstuvwxyz ABC 0123456789 .,-_@";
+	const oidvector *collations;
+	bool		isnull;
+
+	if (key == NULL || FORM(pg_partitioned_table, key)->partstrat != PARTITION_STRATEGY_HASH)
+		return parts;
+	collations = (oidvector *) DatumGetPointer(SysCacheGetAttr(PARTRELID, key, Anum_pg_partitioned_table_partcollation, &isnull));
+	for (int i = 0; i < collations->dim1; i++)
+		if (OidIsValid(collations->values[i]) && !get_collation_isdeterministic(collations->values[i]))
+			parts = add_part(parts, "ICU's hash for the partitions",
+							 psprintf("%08x", DatumGetUInt32(DirectFunctionCall1Coll(hashtext, collations->values[i], CStringGetTextDatum(sample)))));
+	return parts;
+}
+
+List *
+object_digests(const ObjectAddress *whole)
+{
+	const Oid	relid = whole->classId == RelationRelationId ? whole->objectId : InvalidOid;
+	Rows	   *rows = rows_of_class(whole->classId);
+	List	   *tuples = rows_of(rows, whole->objectId);
+	Description description = begin_description(relid);
+	List	   *parts;
+	ListCell   *lc;
+
+	if (tuples == NIL)
+		elog(ERROR, "cache lookup failed for object %u of catalog %u", whole->objectId, whole->classId);
+	put_row(&description, rows, linitial(tuples));
+	for (int i = 0; i < lengthof(details); i++)
+	{
+		if (details[i].class_id != whole->classId || (details[i].relkind != '\0' && details[i].relkind != get_rel_relkind(relid)))
+			continue;
+		foreach(lc, rows_of(&details[i].rows, whole->objectId))
+			add_row(&description, "", &details[i].rows, lfirst(lc));
+	}
+	if (whole->classId == RelationRelationId)
+		describe_relation(&description, FORM(pg_class, linitial(tuples)));
+	else if (whole->classId == TypeRelationId)
+		describe_type(&description, whole->objectId);
+	else if (whole->classId == ProcedureRelationId)
+		describe_function(&description, linitial(tuples));
+
+	/* The comments of extensions and of schema public come with the major. */
+	if (whole->classId != ExtensionRelationId && whole->objectId >= FirstNormalObjectId)
+		add_comments(&description, whole->classId, whole->objectId);
+
+	parts = add_part(NIL, "", digest_of(&description));
+	if (!OidIsValid(relid))
+		return parts;
+	parts = add_partition_hash(parts, relid);
+	parts = add_parts(parts, relid, &indexes, describe_index);
+	parts = add_parts(parts, relid, &constraints, describe_constraint);
+	parts = add_parts(parts, relid, &triggers, describe_trigger);
+	parts = add_parts(parts, relid, &rules, describe_rule);
+	parts = add_parts(parts, relid, &policies, describe_policy);
+	return add_parts(parts, relid, &statistics, describe_statistics);
+}

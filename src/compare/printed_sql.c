@@ -1,0 +1,212 @@
+/*-------------------------------------------------------------------------
+ *
+ * printed_sql.c
+ *		Reducing SQL that PostgreSQL has printed to what all members have in common.
+ *
+ * Two members can print the same definition differently. Majors differ in qualifiers, quotes,
+ * parentheses and a few noise words. A member that has joined has read the definition from a dump,
+ * which moves casts and gives names to output columns. We leave all that out, as the functions in
+ * 23_schema_objects.sql do. Their regular expressions are too slow to run at each commit.
+ *
+ * The result is only ever hashed, so it need not be valid SQL. Leaving out too much can hide a
+ * difference between members; keeping too much would make a correct schema change fail. So in doubt
+ * we leave out.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "lib/stringinfo.h"
+
+#include "compare/object_digest.h"
+
+/* Advances over the prefix, if the text begins with it. */
+static bool
+skip(const char **at, const char *prefix)
+{
+	if (strncmp(*at, prefix, strlen(prefix)) != 0)
+		return false;
+	*at += strlen(prefix);
+	return true;
+}
+
+static bool
+is_word_byte(char c)
+{
+	return isalnum((unsigned char) c) || c == '_' || IS_HIGHBIT_SET(c);
+}
+
+/* Like skip(), but the words must not be the beginning of a longer one. */
+static bool
+skip_words(const char **at, const char *words)
+{
+	const char *end = *at;
+
+	if (!skip(&end, words) || is_word_byte(*end))
+		return false;
+	*at = end;
+	return true;
+}
+
+/* The end of the literal or the quoted name that begins here. A doubled quote continues it. */
+static const char *
+end_of_quoted(const char *at)
+{
+	const char	quote = *at;
+
+	Assert(quote == '\'' || quote == '"');
+	while (*at == quote)
+	{
+		const char *closing = strchr(at + 1, quote);
+
+		at = closing != NULL ? closing + 1 : at + strlen(at);
+	}
+	return at;
+}
+
+static bool
+begins_name(char c)
+{
+	return c == '"' || (is_word_byte(c) && !isdigit((unsigned char) c));
+}
+
+/* Reads a name or keyword, and returns it without its qualifiers and quotes. */
+static char *
+read_name(const char **at)
+{
+	const char *start;
+	int			quotes;
+
+	do
+	{
+		start = *at;
+		quotes = *start == '"';
+		if (quotes > 0)
+			*at = end_of_quoted(start);
+		while (is_word_byte(**at))
+			(*at)++;
+	} while (skip(at, "."));
+	return pnstrdup(start + quotes, Max(*at - start - 2 * quotes, 0));
+}
+
+/*
+ * Reads the type of a cast, with its modifier, further words and brackets, as in "timestamp(3) with
+ * time zone[]". Returns the first word of its name.
+ */
+static char *
+read_type(const char **at)
+{
+	static const char *const words[] = {
+		" varying", " precision", " year", " month", " day", " hour", " minute", " second", " to",
+		" with time zone", " without time zone",
+	};
+	char	   *name = read_name(at);
+	const char *before;
+
+	do
+	{
+		const size_t modifier = **at == '(' ? strspn(*at + 1, "-0123456789,") : 0;
+
+		before = *at;
+		if (modifier > 0 && before[modifier + 1] == ')')
+			*at += modifier + 2;
+		for (int i = 0; i < lengthof(words); i++)
+			(void) skip_words(at, words[i]);
+		(void) skip(at, "[]");
+	} while (*at != before);
+	return name;
+}
+
+/*
+ * Appends the names, literals and operators of `sql` to `to`, without blanks, parentheses,
+ * qualifiers and aliases.
+ *
+ * A dump and restore can move a cast, but keeps its type. So the types go to *cast_types, which the
+ * caller treats as a set. The types text and unknown are left out, since a restore can turn one
+ * into the other.
+ */
+void
+printed_sql_append_essence(StringInfo to, const char *sql, List **cast_types)
+{
+	const char *at = sql;
+
+	while (*at != '\0')
+	{
+		const char *start = at;
+
+		if (skip_words(&at, " ON TRUE") || skip_words(&at, " ON true") || skip_words(&at, " NO INDENT"))
+			continue;
+		if (skip(&at, "::"))
+		{
+			char	   *type = read_type(&at);
+
+			if (strcmp(type, "text") != 0 && strcmp(type, "unknown") != 0)
+				*cast_types = lappend(*cast_types, type);
+		}
+		else if (skip(&at, " AS "))
+			(void) read_name(&at);
+		else if (skip(&at, "UPDATE ") || skip(&at, "INTO ") || skip(&at, "DELETE FROM "))
+		{
+			/* Only some releases print AS before the alias of a statement's target. */
+			(void) skip(&at, "ONLY ");
+			appendStringInfo(to, "%c%s", *start, read_name(&at));
+			(void) skip(&at, " AS ");
+		}
+		else if (*at == '\'')
+		{
+			at = end_of_quoted(at);
+			appendBinaryStringInfo(to, start, (int) (at - start));
+		}
+		else if (begins_name(*at))
+			appendStringInfoString(to, read_name(&at));
+		else if (strchr(" \t\n()", *at++) == NULL)
+			appendStringInfoChar(to, *start);
+	}
+}
+
+/*
+ * The qualified name of an object in a form that all majors share: without "pg_catalog.", and
+ * without quotes around plain words. Each major has more keywords to quote, and more types that it
+ * names without their schema.
+ */
+char *
+printed_sql_plain_identity(Oid class_id, Oid object_id)
+{
+	static const char system_schema[] = "pg_catalog.";
+	const ObjectAddress object = {class_id, object_id, 0};
+	char	   *identity = getObjectIdentity(&object, false);
+	char	   *to = identity;
+
+	for (const char *at = identity; *at != '\0';)
+	{
+		const size_t word = *at == '"' ? strspn(at + 1, "abcdefghijklmnopqrstuvwxyz_") : 0;
+
+		if (*at == 'p' && strncmp(at, system_schema, strlen(system_schema)) == 0)
+			at += strlen(system_schema);
+		else if (word > 0 && at[word + 1] == '"')
+		{
+			memmove(to, at + 1, word);
+			to += word;
+			at += word + 2;
+		}
+		else
+			*to++ = *at++;
+	}
+	*to = '\0';
+	return identity;
+}
+
+/* A dump changes the blanks and quotes in a list such as that of search_path. */
+char *
+printed_sql_plain_option(char *option)
+{
+	char	   *to = option;
+
+	for (const char *at = option; *at != '\0'; at++)
+	{
+		if (*at != ' ' && *at != '"')
+			*to++ = *at;
+	}
+	*to = '\0';
+	return option;
+}

@@ -1,0 +1,302 @@
+/*-------------------------------------------------------------------------
+ *
+ * schema_check.c
+ *		Checking that all members have the same objects.
+ *
+ * Each member lists its objects with their digests (23_schema_objects.sql),
+ * and the listings are compared in SQL (25_schema_check.sql). That happens
+ *
+ *	- at the end of a table sync, against the source's snapshot. A difference
+ *	  fails the attempt, so the member does not serve;
+ *	- in quorum.verify(), after a repair and periodically, among all members.
+ *	  Differences are sent to each of them, and show in quorum.health.
+ *
+ * The leader makes the periodic check. A member that is known to differ makes
+ * its own more often, so that its finding goes soon after the repair. So does
+ * one with an invalid unique index, so that the others learn of it. A table
+ * sync clears the findings only on its own member, so the others ask whether
+ * theirs still hold. Nothing enters the log while the members agree.
+ *
+ * The further databases take turns, in the periodic check and in those that
+ * follow a finding.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "executor/spi.h"
+#include "funcapi.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+
+#include "compat.h"
+#include "lib/internal_sql.h"
+#include "node/databases/surveyed.h"
+#include "rows/cluster_query.h"
+#include "compare/schema_check.h"
+#include "node/remote/sql_probe.h"
+#include "copy/tablesync_internal.h"
+#include "node/status.h"
+#include "node/version.h"
+
+PG_FUNCTION_INFO_V1(quorum_ask_members);
+
+#define APPLICATION_NAME	"pg_quorum schema check"
+#define ANSWER_TIMEOUT_MS	60000
+#define RECHECK_US			(5 * USECS_PER_SEC)
+#define REST_FACTOR			30	/* times as long as the last check took */
+#define RECHECK_REST_FACTOR	5
+#define FURTHER_REST_FACTOR	100
+#define MAX_INTERVALS		5
+#define VERIFY_COLUMNS		8
+
+#define REGULAR_QUERY	"SELECT count(*) FROM quorum._compare_schemas()"
+#define COPIES_QUERY	"SELECT count(*) FROM quorum._verify_copies() WHERE EXISTS (TABLE quorum._unverified)"
+#define OR_UNENFORCED	" OR EXISTS (TABLE quorum._unenforced_index)"
+
+#define RECHECK_QUERY \
+	"SELECT count(*) FROM quorum._compare_schemas() " \
+	"WHERE EXISTS (SELECT FROM quorum._schema_difference JOIN quorum._status() USING (node_id))"
+
+/* Compares if we have a finding about another member which that member does not have itself. */
+#define OUTDATED_QUERY \
+	"SELECT count(*) FROM quorum._compare_schemas() WHERE CASE " \
+	"WHEN EXISTS (SELECT FROM quorum._schema_difference d, quorum._status() s WHERE d.node_id <> s.node_id) THEN EXISTS (" \
+	"SELECT FROM quorum._ask_members(ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL), " \
+	"'SELECT count(*) FROM quorum._schema_difference JOIN quorum._status() USING (node_id)', false) " \
+	"JOIN quorum._schema_difference USING (node_id) WHERE answer = '0') END"
+
+typedef struct CheckSchedule
+{
+	int64		ended_us;
+	int64		took_us;
+	uint32		turn;			/* of the further databases */
+} CheckSchedule;
+
+/* In the maintenance worker. */
+static CheckSchedule regular;
+static CheckSchedule recheck;
+static CheckSchedule outdated;
+static CheckSchedule copies;	/* unverified.h */
+static CheckSchedule further_regular;
+static CheckSchedule further_doubts;
+static int64 further_count = 1; /* as the last periodic check has found */
+static CheckSchedule *running = NULL;
+static int64 began_us = 0;
+
+static Datum
+text_or_null(const char *value, bool *is_null)
+{
+	*is_null = value == NULL;
+	return *is_null ? (Datum) 0 : CStringGetTextDatum(value);
+}
+
+static bool
+has_our_version(const char *name)
+{
+	NodeStatus *status = node_status();
+	bool		same = strcmp(name, quorum_node_name) == 0;
+
+	for (int i = 0; i < status->nmembers; i++)
+	{
+		const NodeMemberStatus *member = &status->members[i];
+
+		same |= strcmp(member->name, name) == 0 && member->report.catalog_version == published_catalog_version();
+	}
+	pfree(status);
+	return same;
+}
+
+/*
+ * _ask_members(node_names, query, at_one_index) - runs the query on those members, and returns the
+ * first value of each answer.
+ */
+Datum
+quorum_ask_members(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+	ArrayIterator iterator = array_create_iterator(PG_GETARG_ARRAYTYPE_P(0), 0, NULL);
+	char	   *query = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	List	   *names = NIL;
+	Datum		name;
+	bool		isnull;
+	uint64		index = 0;
+	MemberAnswer *answers;
+	int			nanswers;
+
+	node_require(NEED_MEMBERSHIP);
+	InitMaterializedSRF(fcinfo, 0);
+
+	/*
+	 * Witnesses have no schema, and the digests of another version mean something else. If fewer
+	 * than two members are left, there is nothing to compare.
+	 */
+	while (array_iterate(iterator, &name, &isnull))
+		if (!isnull && has_our_version(TextDatumGetCString(name)) && !node_names_witness(TextDatumGetCString(name)))
+			names = lappend(names, TextDatumGetCString(name));
+	if (list_length(names) < 2)
+		return (Datum) 0;
+	if (PG_GETARG_BOOL(2))
+		answers = cluster_query_among(names, query, NIL, ANSWER_TIMEOUT_MS, &index, &nanswers);
+	else
+	{
+		answers = member_query_cluster(APPLICATION_NAME, names, query, ANSWER_TIMEOUT_MS, &nanswers);
+		member_disconnect_named(APPLICATION_NAME);
+	}
+	sql_probe_note(answers, nanswers);
+	for (int i = 0; i < nanswers; i++)
+	{
+		const MemberRows *rows = answers[i].rows;
+		Datum		values[5];
+		bool		nulls[5] = {false};
+
+		values[0] = Int64GetDatum(answers[i].node_id);
+		values[1] = CStringGetTextDatum(answers[i].node_name);
+		values[2] = Int64GetDatum((int64) index);
+		nulls[2] = index == 0;
+		values[3] = text_or_null(rows != NULL && rows->n > 0 ? member_value(rows, 0, 0) : NULL, &nulls[3]);
+		values[4] = text_or_null(rows == NULL ? answers[i].message : NULL, &nulls[4]);
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	}
+	return (Datum) 0;
+}
+
+/* ---------- quorum.verify() ---------- */
+
+/* There is no digest in these rows: one of a password or an option would help to guess it. */
+void
+schema_check_verify(ReturnSetInfo *result)
+{
+	SavedRole	saved;
+	const char *first = NULL;
+
+	if (!catalog_version_at_least(PGQ_V1_1))
+		return;
+	internal_sql_begin(&saved);
+	internal_sql_execute("SELECT coalesce(object, 'schema'), node_name, CASE WHEN object IS NOT NULL THEN false END, "
+						 "log_index, NULL::bigint, NULL::text, NULL::text[], concat(object || ' ', problem) "
+						 "FROM quorum._compare_schemas()");
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		Datum		values[VERIFY_COLUMNS];
+		bool		nulls[VERIFY_COLUMNS];
+
+		heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, values, nulls);
+		if (result != NULL)
+			tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+
+		/* A row with a verdict is a difference; the warning names the first. */
+		if (first == NULL && !nulls[2])
+			first = psprintf("On member \"%s\", %s.", internal_sql_text(i, 2), internal_sql_text(i, VERIFY_COLUMNS));
+	}
+	if (first != NULL)
+		ereport(WARNING,
+				(errmsg("the schema is not the same on all members"),
+				 errdetail_internal("%s", first),
+				 errhint("See quorum.health.")));
+	internal_sql_end(&saved);
+}
+
+/* ---------- periodically ---------- */
+
+/* A check that takes long is made less often, within limits. */
+static bool
+is_due(const CheckSchedule *schedule, int64 pause_us, int rest_factor)
+{
+	int64		rest_us = Min(rest_factor * schedule->took_us, MAX_INTERVALS * quorum_schema_check_interval_s * USECS_PER_SEC);
+
+	return node_monotonic_us() >= schedule->ended_us + Max(pause_us, rest_us);
+}
+
+/* Returns the query of the check that the maintenance worker should run now, or NULL. */
+const char *
+schema_check_due(void)
+{
+	int64		interval_us = quorum_schema_check_interval_s * USECS_PER_SEC;
+
+	began_us = node_monotonic_us();
+	if (regular.ended_us == 0)
+		regular.ended_us = recheck.ended_us = further_regular.ended_us = began_us;
+
+	/* Copies that may be damaged are compared even if periodic checks are off (unverified.h). */
+	if (catalog_version_at_least(PGQ_V1_2) && began_us >= copies.ended_us + Max(RECHECK_US, RECHECK_REST_FACTOR * copies.took_us))
+	{
+		running = &copies;
+		return COPIES_QUERY;
+	}
+
+	/* So are the schemas after a repair. */
+	if (catalog_version_at_least(PGQ_V1_3) && !member_is(MEMBER_WITNESS) &&
+		began_us >= outdated.ended_us + Max(RECHECK_US, RECHECK_REST_FACTOR * outdated.took_us))
+	{
+		running = &outdated;
+		return OUTDATED_QUERY;
+	}
+
+	/* In a further database, one visit makes all the checks that depend on a finding. */
+	if (surveys_are_kept() && began_us >= further_doubts.ended_us + Max(RECHECK_US, RECHECK_REST_FACTOR * further_doubts.took_us))
+	{
+		running = &further_doubts;
+		return psprintf("SELECT %s",
+						surveyed_chore(&running->turn, "has_unverified OR schema_differences IS NOT NULL OR unenforced_indexes IS NOT NULL",
+									   interval_us == 0 ? "$$" COPIES_QUERY "; " OUTDATED_QUERY "$$" :
+									   "$$" COPIES_QUERY "; " OUTDATED_QUERY "; " RECHECK_QUERY OR_UNENFORCED "$$"));
+	}
+	if (interval_us == 0 || member_is(MEMBER_WITNESS) || !catalog_version_at_least(PGQ_V1_1))
+		return NULL;
+	if (member_leads() && is_due(&regular, interval_us, REST_FACTOR))
+	{
+		running = &regular;
+		return REGULAR_QUERY;
+	}
+
+	/* Each further database is due once in an interval, but an idle server must stay nearly idle. */
+	if (member_leads() && surveys_are_kept() && is_due(&further_regular, interval_us / further_count, FURTHER_REST_FACTOR))
+	{
+		running = &further_regular;
+		return psprintf("SELECT (SELECT count(*) FROM quorum._surveyed) FROM %s",
+						surveyed_chore(&running->turn, "inventory IS NOT NULL", "$$" REGULAR_QUERY "$$"));
+	}
+
+	/*
+	 * Any member runs this often. Its WHERE clause makes it do nothing unless there is a finding.
+	 */
+	if (!is_due(&recheck, Min(interval_us, RECHECK_US), RECHECK_REST_FACTOR))
+		return NULL;
+	running = &recheck;
+	return catalog_version_at_least(PGQ_V1_2) ? RECHECK_QUERY OR_UNENFORCED : RECHECK_QUERY;
+}
+
+void
+schema_check_done(uint64 result)
+{
+	if (running == &further_regular && result > 0)
+		further_count = (int64) result;
+	running->ended_us = node_monotonic_us();
+	running->took_us = running->ended_us - began_us;
+}
+
+/* ---------- after a table sync ---------- */
+
+/* NULL if either side has version 1.0. */
+char *
+schema_check_fetch(const TablesyncSource *source)
+{
+	if (!catalog_version_at_least(PGQ_V1_1) ||
+		member_value(tablesync_query(source->conn, "SELECT to_regproc('quorum._schema_listing')"), 0, 0) == NULL)
+		return NULL;
+	return member_value(tablesync_query(source->conn, "SELECT quorum._schema_listing()"), 0, 0);
+}
+
+/*
+ * The listing must be a parameter. quorum._print() raises and catches an error for each object,
+ * and each error copies the text of the calling statement into its CONTEXT.
+ */
+void
+schema_check_sync(const TablesyncSource *source)
+{
+	if (source->schema != NULL)
+		(void) internal_sql_value("SELECT quorum._check_sync($1::json)", SQL_TEXT(source->schema));
+	else if (catalog_version_at_least(PGQ_V1_1))
+		(void) internal_sql_get_result("SELECT quorum._add_origins('unknown')");
+}

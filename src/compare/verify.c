@@ -1,0 +1,987 @@
+/*-------------------------------------------------------------------------
+ *
+ * verify.c
+ *		quorum.verify(): checking that all members have the same rows.
+ *
+ * All members compute digests at the same log index (cluster_query.c),
+ * splitting each table into RANGES key ranges. The caller picks the bounds
+ * from a sample of its own rows; any bounds work as long as all members use
+ * the same. The majority's digest is taken as correct. Differing ranges are
+ * compared again with finer bounds, at a later index, until they are small or
+ * stop shrinking.
+ *
+ * A member that is marked for the table has no vote, nor has one that may have copied
+ * it from such a member (unverified.h): their agreement proves nothing. If no member with
+ * a vote answers, all members have to, and only unanimity clears them.
+ *
+ * The findings are written to the log (quorum._mark), so that every member
+ * shows them in quorum.differences and the affected member logs them.
+ *
+ * The background comparison (verify_background.c) does the same for one part of a table at a time.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/relation.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_largeobject.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "storage/latch.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/wait_event.h"
+
+#include "compat.h"
+#include "lib/database_number.h"
+#include "node/databases/databases.h"
+#include "node/version.h"
+#include "node/node.h"
+#include "compare/table_digest.h"
+#include "rows/cluster_query.h"
+#include "rows/capture.h"
+#include "lib/backend_util.h"
+#include "lib/internal_sql.h"
+#include "lib/subxact.h"
+#include "lib/wait_point.h"
+#include "rows/internal_entry.h"
+#include "rows/own_relations.h"
+#include "rows/large/large_object.h"
+#include "rows/tables.h"
+#include "compare/schema_check.h"
+#include "compare/verify_internal.h"
+
+PG_FUNCTION_INFO_V1(quorum_verify);
+
+#define RANGES			64		/* of a table, in one round */
+#define SAMPLE_ROWS		30000
+#define SMALL_RANGE		50		/* rows: not divided any more */
+#define MARK_WAIT_US	INT64CONST(10000000)
+#define BUSY_ROUNDS		10		/* retries for tables locked by a rewrite */
+#define BUSY_PAUSE_MS	100
+#define AWAY_US			INT64CONST(10000000)
+
+/* ---------- what is to be compared ---------- */
+
+Subject *
+verify_make_subject(uint32 table_id, Oid relid)
+{
+	Subject    *subject = palloc0_object(Subject);
+	Relation	rel = relation_open(relid, AccessShareLock);
+	Oid			identity = digest_range_index(rel);
+	Relation	index;
+	StringInfoData order;
+	StringInfoData text;
+
+	subject->table_id = table_id;
+	subject->relid = relid;
+	subject->name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
+											   RelationGetRelationName(rel));
+	if (!OidIsValid(identity))
+	{
+		relation_close(rel, AccessShareLock);
+		return subject;
+	}
+	index = index_open(identity, AccessShareLock);
+	initStringInfo(&order);
+	initStringInfo(&text);
+	for (int i = 0; i < index->rd_index->indnkeyatts; i++)
+	{
+		const char *name = quote_identifier(get_attname(relid, index->rd_index->indkey.values[i], false));
+
+		appendStringInfo(&order, "%s%s", i > 0 ? ", " : "", name);
+		appendStringInfo(&text, "%s%s::text", i > 0 ? ", " : "", name);
+	}
+	subject->key_order = order.data;
+	subject->key = psprintf("(%s)", order.data);
+	subject->key_text = text.data;
+
+	index_close(index, AccessShareLock);
+	relation_close(rel, AccessShareLock);
+	return subject;
+}
+
+uint32
+verify_table_id(Oid relid)
+{
+	uint32		table_id = tables_id_of_oid(relid);
+
+	if (table_id == 0 || tables_oid_of(table_id) != relid)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table \"%s\" is not a replicated table", get_rel_name(relid)),
+				 errhint("quorum.tables lists them.")));
+	return table_id;
+}
+
+static List *
+find_subjects(Oid only)
+{
+	SavedRole	saved;
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *subjects = NIL;
+	List	   *ids = NIL;
+	List	   *relids = NIL;
+	ListCell   *id;
+	ListCell   *relid;
+
+	if (OidIsValid(only))
+		return list_make1(verify_make_subject(verify_table_id(only), only));
+	internal_sql_begin(&saved);
+	internal_sql_read_latest("SELECT table_id, rel::oid FROM quorum.tables WHERE NOT is_asynchronous ORDER BY 1", 0, NULL, NULL);
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		MemoryContext old = MemoryContextSwitchTo(caller);
+
+		ids = lappend_int(ids, atoi(internal_sql_text(i, 1)));
+		relids = lappend_oid(relids, (Oid) strtoul(internal_sql_text(i, 2), NULL, 10));
+		MemoryContextSwitchTo(old);
+	}
+	internal_sql_end(&saved);
+	forboth(id, ids, relid, relids)
+		subjects = lappend(subjects, verify_make_subject((uint32) lfirst_int(id), lfirst_oid(relid)));
+	return subjects;
+}
+
+/* ---------- bounds ---------- */
+
+typedef struct Sample
+{
+	const Subject *subject;
+	const char *condition;
+	int			wanted;
+	List	   *bounds;
+} Sample;
+
+static void
+take_sample(void *arg)
+{
+	Sample	   *sample = arg;
+	const Subject *subject = sample->subject;
+	MemoryContext caller = CurrentMemoryContext;
+	SavedRole	saved;
+	StringInfoData sql;
+
+	internal_sql_begin_as(&saved, user_code_owner_of(subject->relid));
+	digest_fix_settings();
+	initStringInfo(&sql);
+	appendStringInfo(&sql, "SELECT ARRAY[%s]::text FROM (SELECT %s, row_number() OVER (ORDER BY %s) AS \"pgq n\", "
+					 "count(*) OVER () AS \"pgq c\" FROM %s",
+					 subject->key_text, subject->key_order, subject->key_order, subject->name);
+	if (sample->condition)
+		appendStringInfo(&sql, " WHERE %s", sample->condition);
+	else
+	{
+		internal_sql_read_latest(psprintf("SELECT sum(greatest(reltuples, 0))::float8 FROM pg_class WHERE oid IN "
+										  "(SELECT relid FROM pg_partition_tree(%u) UNION SELECT %u)",
+										  subject->relid, subject->relid), 0, NULL, NULL);
+		if (atof(internal_sql_text(0, 1)) > SAMPLE_ROWS)
+			appendStringInfo(&sql, " TABLESAMPLE SYSTEM (%f)",
+							 Max(100.0 * SAMPLE_ROWS / atof(internal_sql_text(0, 1)), 0.001));
+	}
+	appendStringInfo(&sql, ") s WHERE \"pgq n\" %% ((\"pgq c\" + %d) / %d) = 0 ORDER BY \"pgq n\"",
+					 sample->wanted - 1, sample->wanted);
+	internal_sql_read_latest(sql.data, 0, NULL, NULL);
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		MemoryContext old = MemoryContextSwitchTo(caller);
+
+		sample->bounds = lappend(sample->bounds, pstrdup(internal_sql_text(i, 1)));
+		MemoryContextSwitchTo(old);
+	}
+	internal_sql_end(&saved);
+}
+
+/* None if the owner may not read the table, or its key has no operators in pg_catalog. Any bounds will do. */
+static List *
+verify_sample(const Subject *subject, const char *condition, int wanted)
+{
+	Sample		sample = {subject, condition, wanted, NIL};
+
+	return subject->key != NULL && subxact_try_and_undo(take_sample, &sample) == NULL ? sample.bounds : NIL;
+}
+
+static void
+set_bounds(Subject *subject, List *bounds)
+{
+	ListCell   *lc;
+
+	subject->nbounds = 0;
+	subject->bounds = palloc_array(char *, list_length(bounds) + 1);
+	foreach(lc, bounds)
+	{
+		char	   *bound = lfirst(lc);
+
+		/* One query has the bounds of all tables, and must not fail for those of one. */
+		if (strlen(bound) > BLCKSZ || !pg_verifymbstr(bound, (int) strlen(bound), true))
+			continue;
+		if (subject->nbounds == 0 || strcmp(subject->bounds[subject->nbounds - 1], bound) != 0)
+			subject->bounds[subject->nbounds++] = bound;
+	}
+}
+
+static void
+deconstruct_text(char *literal, Datum **texts, int *n)
+{
+	Oid			in;
+	Oid			ioparam;
+
+	getTypeInputInfo(TEXTARRAYOID, &in, &ioparam);
+	deconstruct_array(DatumGetArrayTypeP(OidInputFunctionCall(in, literal, ioparam, -1)),
+					  TEXTOID, -1, false, TYPALIGN_INT, texts, NULL, n);
+}
+
+/* "(a, b) >= ('1', 'x')" */
+static void
+put_condition(StringInfo to, const Subject *subject, const char *operator, char *bound)
+{
+	Datum	   *texts;
+	int			n;
+
+	deconstruct_text(bound, &texts, &n);
+	appendStringInfo(to, "%s %s (", subject->key, operator);
+	for (int i = 0; i < n; i++)
+		appendStringInfo(to, "%s%s", i > 0 ? ", " : "",
+						 quote_literal_cstr(TextDatumGetCString(texts[i])));
+	appendStringInfoChar(to, ')');
+}
+
+/* Ranges first..last as a condition. */
+static char *
+describe_ranges(const Subject *subject, int first, int last)
+{
+	char	   *low = subject->part != NULL ? subject->part->low : NULL;
+	char	   *high = subject->part != NULL ? subject->part->high : NULL;
+	StringInfoData text;
+
+	if (first > 0)
+		low = subject->bounds[first - 1];
+	if (last < subject->nbounds)
+		high = subject->bounds[last];
+	initStringInfo(&text);
+	if (low != NULL)
+		put_condition(&text, subject, ">=", low);
+	if (low != NULL && high != NULL)
+		appendStringInfoString(&text, " AND ");
+	if (high != NULL)
+		put_condition(&text, subject, "<", high);
+	if (text.len == 0)
+		appendStringInfoString(&text, "true");
+	return text.data;
+}
+
+/* Conditions for a list of range numbers, neighbours in one. */
+static List *
+describe_all(const Subject *subject, List *numbers)
+{
+	List	   *texts = NIL;
+	int			first = -1;
+	int			last = -1;
+	ListCell   *lc;
+
+	foreach(lc, numbers)
+	{
+		if (first >= 0 && lfirst_int(lc) != last + 1)
+			texts = lappend(texts, describe_ranges(subject, first, last));
+		if (first < 0 || lfirst_int(lc) != last + 1)
+			first = lfirst_int(lc);
+		last = lfirst_int(lc);
+	}
+	if (first >= 0)
+		texts = lappend(texts, describe_ranges(subject, first, last));
+	return texts;
+}
+
+/* ---------- the question (verify_answer.c answers it) ---------- */
+
+static char *
+bounds_literal(const Subject *subject)
+{
+	Datum	   *texts = palloc_array(Datum, subject->nbounds + 1);
+	Oid			out;
+	bool		varlena;
+
+	for (int i = 0; i < subject->nbounds; i++)
+		texts[i] = CStringGetTextDatum(subject->bounds[i]);
+	getTypeOutputInfo(TEXTARRAYOID, &out, &varlena);
+	return OidOutputFunctionCall(out, PointerGetDatum(construct_array(texts, subject->nbounds, TEXTOID,
+																	  -1, false, TYPALIGN_INT)));
+}
+
+char *
+verify_literal(const char *value)
+{
+	return value != NULL ? quote_literal_cstr(value) : "NULL";
+}
+
+static char *
+make_query(List *subjects, bool repair_result, List **table_ids)
+{
+	const TablePart *part = ((Subject *) linitial(subjects))->part;
+	StringInfoData sql;
+	ListCell   *lc;
+
+	*table_ids = NIL;
+	initStringInfo(&sql);
+	if (part != NULL)
+		appendStringInfo(&sql, "SELECT quorum._verify_part(id, bounds, %s, %s, %s, %s) FROM (VALUES ",
+						 verify_literal(part->partition), verify_literal(part->key),
+						 verify_literal(part->low), verify_literal(part->high));
+	else
+		appendStringInfoString(&sql, "SELECT quorum._verify_table(id, bounds) FROM (VALUES ");
+	foreach(lc, subjects)
+	{
+		Subject    *subject = lfirst(lc);
+
+		appendStringInfo(&sql, "%s(%u, %s::text[])", lc == list_head(subjects) ? "" : ", ",
+						 subject->table_id, quote_literal_cstr(bounds_literal(subject)));
+		*table_ids = lappend_int(*table_ids, (int) subject->table_id);
+	}
+	appendStringInfoString(&sql, ") AS v (id, bounds)");
+	if (cluster_version_at_least(PGQ_V1_2))
+		appendStringInfoString(&sql, " UNION ALL SELECT table_id || ' unverified' FROM quorum._unverified");
+	if (repair_result)
+		appendStringInfo(&sql, " UNION ALL SELECT 'resync ' || CASE WHEN good THEN 'good ' ELSE 'failed ' END || message "
+						 "FROM quorum.resync_state WHERE table_id = %u",
+						 ((Subject *) linitial(subjects))->table_id);
+	return sql.data;
+}
+
+/* ---------- answers ---------- */
+
+static bool
+same_digest(const Digest *a, const Digest *b)
+{
+	return a->rows == b->rows && a->first == b->first && a->second == b->second;
+}
+
+static void
+read_digests(Have *have, Subject *subject, char *text)
+{
+	int			n = subject->nbounds + 1;
+	char	   *save = NULL;
+	Digest	   *digests = palloc0_array(Digest, n);
+
+	for (int i = 0; i < n; i++)
+	{
+		char	   *word = strtok_r(i == 0 ? text : NULL, " ", &save);
+
+		if (word == NULL || !digest_in(word, &digests[i]))
+		{
+			have->problem = "gave an answer that cannot be understood";
+			return;
+		}
+		have->total.rows += digests[i].rows;
+		have->total.first += digests[i].first;
+		have->total.second += digests[i].second;
+	}
+	have->ranges = digests;
+	subject->altered |= strtok_r(NULL, " ", &save) != NULL;
+}
+
+/* Takes the words in front of an answer of _verify_part(), and returns the rest. */
+static char *
+read_cost(Have *have, const Subject *subject, char *row)
+{
+	char	   *rest = row + strlen("part ");
+	int64		bytes = strtoi64(rest, &rest, 10);
+	int64		cpu_us = strtoi64(rest, &rest, 10);
+
+	subject->outcome->bytes = Max(subject->outcome->bytes, bytes);
+	subject->outcome->cpu_us = Max(subject->outcome->cpu_us, cpu_us);
+	have->key_order = strtok_r(rest, " ", &rest);
+	return rest;
+}
+
+static void
+take_answer(Subject *subject, MemberAnswer *answer)
+{
+	Have	   *have = palloc0_object(Have);
+	char	   *prefix = psprintf("%u ", subject->table_id);
+
+	have->node_name = answer->node_name;
+	have->node_id = answer->node_id;
+	have->problem = answer->rows ? "gave no answer for this table" : answer->message;
+	for (int i = 0; answer->rows != NULL && i < answer->rows->n; i++)
+	{
+		char	   *row = member_value(answer->rows, i, 0);
+		char	   *rest;
+
+		if (row && subject->part != NULL && strncmp(row, "part ", strlen("part ")) == 0)
+			row = read_cost(have, subject, row);
+		if (row && strncmp(row, "resync ", 7) == 0)
+			have->repair_result = row + 7;
+		if (row == NULL || strncmp(row, prefix, strlen(prefix)) != 0)
+			continue;
+		rest = pstrdup(row + strlen(prefix));
+		if (strcmp(rest, "unverified") == 0)
+		{
+			have->unverified = true;
+			continue;
+		}
+		have->problem = NULL;
+		if (strcmp(rest, "busy") == 0)
+		{
+			have->problem = "its definition was being changed";
+			subject->busy = true;
+		}
+		else if (strcmp(rest, "missing") == 0)
+		{
+			have->problem = "the table is missing";
+			have->missing = true;
+		}
+		else if (strncmp(rest, DIGEST_FAILED, strlen(DIGEST_FAILED)) == 0)
+			have->problem = rest + strlen(DIGEST_FAILED);
+		else
+			read_digests(have, subject, rest);
+	}
+	subject->have = lappend(subject->have, have);
+}
+
+/* Do they say the same? */
+static bool
+verify_agree(const Have *a, const Have *b)
+{
+	if (a->hash != NULL && b->hash != NULL && strcmp(a->hash, b->hash) != 0)
+		return false;
+	return a->missing == b->missing && (a->missing || same_digest(&a->total, &b->total));
+}
+
+static bool
+verify_counts(const Have *have)
+{
+	return have->ranges != NULL || have->missing;
+}
+
+static bool
+has_vote(const Have *have)
+{
+	return verify_counts(have) && !have->suspect;
+}
+
+static void
+find_suspects(Subject *subject)
+{
+	SavedRole	saved;
+	ListCell   *lc;
+
+	internal_sql_begin(&saved);
+	internal_sql_read_latest(psprintf("SELECT node_id FROM quorum.difference WHERE table_id = %u", subject->table_id), 0, NULL, NULL);
+	foreach(lc, subject->have)
+	{
+		Have	   *have = lfirst(lc);
+
+		have->suspect = have->unverified;
+		for (uint64 i = 0; i < SPI_processed; i++)
+			have->suspect |= have->node_id == (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+		have->suspect &= have->node_id != subject->trusted;
+	}
+	internal_sql_end(&saved);
+}
+
+/* A member that has the right rows, or NULL. */
+static const Have *
+find_right(Subject *subject)
+{
+	int			members;
+	int			answers = 0;
+	int			votes = 0;
+	ListCell   *lc;
+	ListCell   *lc2;
+
+	pfree(node_sql_addresses(true, &members));
+	find_suspects(subject);
+	foreach(lc, subject->have)
+	{
+		answers += verify_counts(lfirst(lc));
+		votes += has_vote(lfirst(lc));
+	}
+	subject->undecided = votes == 0 && answers < members;
+	foreach(lc, subject->have)
+	{
+		int			equal = 0;
+		int			equal_votes = 0;
+
+		foreach(lc2, subject->have)
+		{
+			if (!verify_counts(lfirst(lc)) || !verify_counts(lfirst(lc2)) || !verify_agree(lfirst(lc), lfirst(lc2)))
+				continue;
+			equal++;
+			equal_votes += has_vote(lfirst(lc2));
+		}
+		if (2 * equal_votes > votes || (equal > 0 && equal == answers))
+			return lfirst(lc);
+	}
+	return NULL;
+}
+
+static void
+find_majority(Subject *subject)
+{
+	const Have *right = find_right(subject);
+	ListCell   *lc;
+	ListCell   *lc2;
+
+	subject->split = right == NULL;
+	subject->refine = false;
+	foreach(lc, subject->have)
+	{
+		Have	   *have = lfirst(lc);
+
+		have->differs = verify_counts(have) && !subject->undecided && (right == NULL || !verify_agree(have, right));
+		for (int i = 0; have->differs && have->hash == NULL && i <= subject->nbounds; i++)
+		{
+			uint64		rows = 0;
+			bool		different = false;
+
+			/* without a majority: wherever not all are the same */
+			foreach(lc2, subject->have)
+			{
+				Have	   *other = lfirst(lc2);
+
+				if (have->ranges == NULL || other->ranges == NULL || (right != NULL && other != right))
+					continue;
+				different |= !same_digest(&have->ranges[i], &other->ranges[i]);
+				rows = Max(rows, Max(have->ranges[i].rows, other->ranges[i].rows));
+			}
+			if (!different)
+				continue;
+			have->different = lappend_int(have->different, i);
+			subject->refine |= rows > SMALL_RANGE;
+		}
+	}
+}
+
+/* Finer bounds where members differ. False: there are none. */
+bool
+verify_refine(Subject *subject)
+{
+	Bitmapset  *numbers = NULL;
+	List	   *bounds = NIL;
+	int			number = -1;
+	int			share;
+	ListCell   *lc;
+
+	foreach(lc, subject->have)
+	{
+		ListCell   *lc2;
+
+		foreach(lc2, ((Have *) lfirst(lc))->different)
+			numbers = bms_add_member(numbers, lfirst_int(lc2));
+	}
+	if (bms_is_empty(numbers) || subject->key == NULL)
+		return false;
+	share = Max(RANGES / bms_num_members(numbers), 2);
+	while ((number = bms_next_member(numbers, number)) >= 0)
+	{
+		if (number > 0)
+			bounds = lappend(bounds, subject->bounds[number - 1]);
+		bounds = list_concat(bounds, verify_sample(subject, describe_ranges(subject, number, number), share));
+		if (number < subject->nbounds)
+			bounds = lappend(bounds, subject->bounds[number]);
+	}
+	set_bounds(subject, bounds);
+	return true;
+}
+
+/* ---------- marks ---------- */
+
+typedef struct Lists
+{
+	StringInfoData tables;
+	StringInfoData nodes;
+	StringInfoData names;
+	StringInfoData ranges;
+	int			n;
+} Lists;
+
+static char *
+array_literal(List *texts)
+{
+	Datum	   *datums = palloc_array(Datum, list_length(texts) + 1);
+	int			n = 0;
+	Oid			out;
+	bool		varlena;
+	ListCell   *lc;
+
+	foreach(lc, texts)
+		datums[n++] = CStringGetTextDatum(lfirst(lc));
+	getTypeOutputInfo(TEXTARRAYOID, &out, &varlena);
+	return OidOutputFunctionCall(out, PointerGetDatum(construct_array(datums, n, TEXTOID,
+																	  -1, false, TYPALIGN_INT)));
+}
+
+static bool
+has_marks(void)
+{
+	SavedRole	saved;
+	bool		any;
+
+	internal_sql_begin(&saved);
+	internal_sql_read_latest(psprintf("SELECT table_id FROM quorum.difference %s LIMIT 1",
+									  catalog_version_at_least(PGQ_V1_2) ? "UNION ALL TABLE quorum._unverified" : ""), 0, NULL, NULL);
+	any = SPI_processed > 0;
+	internal_sql_end(&saved);
+	return any;
+}
+
+bool
+verify_covers_whole_table(const Subject *subject)
+{
+	const TablePart *part = subject->part;
+
+	return part == NULL || (part->partition == NULL && part->key == NULL);
+}
+
+/* Let all members know; what is the same now loses its mark. The entry's index, or 0. */
+uint64
+verify_mark_table(const Subject *subject)
+{
+	Lists		l = {0};
+	StringInfoData targets;
+	ListCell   *lc;
+
+	initStringInfo(&targets);
+	initStringInfo(&l.tables);
+	initStringInfo(&l.nodes);
+	initStringInfo(&l.names);
+	initStringInfo(&l.ranges);
+	foreach(lc, subject->have)
+	{
+		const Have *have = lfirst(lc);
+		const char *comma = l.n > 0 ? ", " : "";
+
+		if (!verify_counts(have))
+			continue;
+		appendStringInfo(&targets, "%s%u", targets.len > 0 ? ", " : "", have->node_id);
+		if (!have->differs)
+			continue;
+		appendStringInfo(&l.tables, "%s%u", comma, subject->table_id);
+		appendStringInfo(&l.nodes, "%s%u", comma, have->node_id);
+		appendStringInfo(&l.names, "%s%s", comma, quote_literal_cstr(have->node_name));
+		appendStringInfo(&l.ranges, "%s%s", comma,
+						 quote_literal_cstr(array_literal(describe_all(subject, have->different))));
+		l.n++;
+	}
+	if (targets.len == 0 || subject->undecided)
+		return 0;
+
+	/* The marks of former members go as well. */
+	foreach(lc, internal_sql_column("SELECT node_id FROM quorum.difference EXCEPT SELECT node_id FROM quorum._members()"))
+		appendStringInfo(&targets, ", %s", (char *) lfirst(lc));
+
+	/* A member that has the right rows in one part may differ in another, and keeps its mark. */
+	if (!verify_covers_whole_table(subject))
+		resetStringInfo(&targets);
+	return logentry_submit(log_command(LOG_MARK, UINT64_FORMAT ", ARRAY[%u], ARRAY[%s]::bigint[], "
+									   "ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[], ARRAY[%s]::text[]",
+									   subject->index, subject->table_id, targets.data, l.tables.data,
+									   l.nodes.data, l.names.data, l.ranges.data));
+}
+
+/* ---------- verify ---------- */
+
+static bool
+any_differs(const Subject *subject)
+{
+	ListCell   *lc;
+
+	foreach(lc, subject->have)
+		if (((Have *) lfirst(lc))->differs)
+			return true;
+	return false;
+}
+
+/* One cluster query about all of these; the answers are in the subjects. */
+void
+verify_query_digests(List *subjects, bool repair_result)
+{
+	List	   *table_ids;
+	char	   *query = make_query(subjects, repair_result, &table_ids);
+	uint64		index;
+	int			nanswers;
+	List	   *members = ((Subject *) linitial(subjects))->members;
+	MemberAnswer *answers = members != NIL ? cluster_query_in_background(members, query, table_ids, &index, &nanswers) :
+		cluster_query(query, table_ids, &index, &nanswers);
+	ListCell   *lc;
+
+	foreach(lc, subjects)
+	{
+		Subject    *subject = lfirst(lc);
+
+		subject->index = index;
+		subject->busy = subject->altered = false;
+		subject->have = NIL;
+		for (int i = 0; i < nanswers; i++)
+			take_answer(subject, &answers[i]);
+		find_majority(subject);
+		subject->busy |= subject->altered && any_differs(subject);
+	}
+}
+
+static void
+verify_compare(List *subjects, bool repair_result)
+{
+	List	   *now = subjects;
+
+	for (int round = 1; now != NIL; round++)
+	{
+		List	   *next = NIL;
+		bool		busy = false;
+		ListCell   *lc;
+
+		verify_query_digests(now, repair_result);
+		foreach(lc, now)
+		{
+			Subject    *subject = lfirst(lc);
+
+			busy |= subject->busy;
+			if (subject->busy ? round < BUSY_ROUNDS :
+				subject->refine && round < VERIFY_ROUNDS && verify_refine(subject))
+				next = lappend(next, subject);
+		}
+		now = next;
+		if (busy && now != NIL)
+		{
+			node_pause(BUSY_PAUSE_MS);
+		}
+	}
+}
+
+static void
+put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
+{
+	Datum		values[8];
+	bool		nulls[8] = {false};
+	List	   *ranges = describe_all(subject, have->different);
+	Datum	   *texts = palloc_array(Datum, list_length(ranges) + 1);
+	int			n = 0;
+	ListCell   *lc;
+
+	foreach(lc, ranges)
+		texts[n++] = CStringGetTextDatum(lfirst(lc));
+	values[0] = CStringGetTextDatum(subject->name);
+	values[1] = CStringGetTextDatum(have->node_name);
+	values[2] = BoolGetDatum(!have->differs);
+	nulls[2] = !verify_counts(have) || subject->undecided;
+	values[3] = Int64GetDatum((int64) subject->index);
+	values[4] = Int64GetDatum((int64) have->total.rows);
+	values[5] = CStringGetTextDatum(have->hash != NULL ? have->hash : digest_out(&have->total));
+	nulls[4] = nulls[5] = have->ranges == NULL;
+	values[6] = PointerGetDatum(construct_array(texts, n, TEXTOID, -1, false, TYPALIGN_INT));
+	nulls[6] = n == 0 || !may_read_table(subject->relid);
+	if (have->problem)
+		values[7] = CStringGetTextDatum(have->problem);
+	else if (subject->undecided)
+		values[7] = CStringGetTextDatum("only members that are known or suspected to differ have answered");
+	else if (have->differs && have->hash != NULL)
+		values[7] = CStringGetTextDatum("quorum.resync_large_objects() on a member that has the right ones repairs them");
+	else if (have->differs && subject->split)
+		values[7] = CStringGetTextDatum("no majority of the members has the same");
+	else
+		nulls[7] = true;
+	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+}
+
+static void
+query_large_objects(Subject *subject)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	internal_sql_execute("SELECT node_name, m.node_id, c.log_index, c.row_count, c.digest, concat(c.detail) "
+						 "FROM quorum._compare_large_objects() c JOIN quorum._members() m USING (node_name) ORDER BY 1");
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		MemoryContext old = MemoryContextSwitchTo(caller);
+		Have	   *have = palloc0_object(Have);
+
+		have->node_name = pstrdup(internal_sql_text(i, 1));
+		have->node_id = (uint32) strtoul(internal_sql_text(i, 2), NULL, 10);
+		if (internal_sql_text(i, 5) == NULL)
+			have->problem = pstrdup(internal_sql_text(i, 6));
+		else
+		{
+			subject->index = strtou64(internal_sql_text(i, 3), NULL, 10);
+			have->total.rows = strtou64(internal_sql_text(i, 4), NULL, 10);
+			have->ranges = &have->total;
+			have->hash = pstrdup(internal_sql_text(i, 5));
+			have->unverified = strcmp(internal_sql_text(i, 6), "unverified") == 0;
+		}
+		subject->have = lappend(subject->have, have);
+		MemoryContextSwitchTo(old);
+	}
+	internal_sql_end(&saved);
+}
+
+/* Marks them like a table. The index of that entry, or 0. */
+static uint64
+verify_large_objects(ReturnSetInfo *result, bool marked)
+{
+	Subject		subject = {.table_id = LARGE_OBJECTS_TABLE_ID,.name = "large objects"};
+	ListCell   *lc;
+
+	if (!catalog_version_at_least(PGQ_V1_1))
+		return 0;
+	query_large_objects(&subject);
+	find_majority(&subject);
+	foreach(lc, subject.have)
+	{
+		const Have *have = lfirst(lc);
+
+		put_result(result, &subject, have);
+		marked |= have->differs;
+		if (have->differs)
+			ereport(WARNING,
+					(errmsg("the large objects of member \"%s\" are not those of the majority", have->node_name),
+					 errhint("Call quorum.resync_large_objects() on a member that has the right ones.")));
+	}
+	return marked ? verify_mark_table(&subject) : 0;
+}
+
+/*
+ * verify(rel) - one row a table and member, and one for each other object that differs.
+ */
+Datum
+quorum_verify(PG_FUNCTION_ARGS)
+{
+	Oid			only = PG_ARGISNULL(0) ? InvalidOid : PG_GETARG_OID(0);
+	List	   *subjects;
+	ListCell   *lc;
+	ListCell   *lc2;
+	bool		marked;
+	bool		only_view = get_rel_relkind(only) == RELKIND_MATVIEW;
+	uint64		last = 0;
+
+	node_require(NEED_STORAGE);
+	known_state_check_call("its tables");
+	if (!session_in_replicated_database())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
+	InitMaterializedSRF(fcinfo, 0);
+	WAIT_POINT("verify");
+	subjects = only == LargeObjectRelationId || only_view ? NIL : find_subjects(only);
+	foreach(lc, subjects)
+		set_bounds(lfirst(lc), verify_sample(lfirst(lc), NULL, RANGES));
+	verify_compare(subjects, false);
+	marked = has_marks();
+	foreach(lc, subjects)
+	{
+		Subject    *subject = lfirst(lc);
+		bool		differs = any_differs(subject);
+
+		foreach(lc2, subject->have)
+			put_result((ReturnSetInfo *) fcinfo->resultinfo, subject, lfirst(lc2));
+		if (differs)
+			ereport(WARNING,
+					(errmsg("table %s is not the same on all members", subject->name),
+					 errhint("See quorum.differences; quorum.resync_table repairs a member's table.")));
+		if (differs || marked)
+		{
+			uint64		index = verify_mark_table(subject);
+
+			last = Max(last, index);
+		}
+	}
+	if (!OidIsValid(only) || only == LargeObjectRelationId)
+	{
+		uint64		index = verify_large_objects((ReturnSetInfo *) fcinfo->resultinfo, marked);
+
+		last = Max(last, index);
+	}
+	if (!OidIsValid(only) || only_view)
+	{
+		uint64		index = verify_views((ReturnSetInfo *) fcinfo->resultinfo, only);
+
+		last = Max(last, index);
+	}
+	if (!OidIsValid(only))
+		schema_check_verify((ReturnSetInfo *) fcinfo->resultinfo);
+	/* so that the caller sees the marks; they are in the log in any case */
+	(void) node_wait_applied(last, node_monotonic_us() + MARK_WAIT_US);
+	return (Datum) 0;
+}
+
+/* ---------- after a repair ---------- */
+
+/* Rows may take long to arrive, but an unreachable or stopped member times out. */
+static void
+wait_for_member(uint32 node, const char *name, uint64 index)
+{
+	int64		seen_us = node_monotonic_us();
+
+	for (;;)
+	{
+		SavedRole	saved;
+		bool		reachable;
+		bool		there;
+
+		internal_sql_begin(&saved);
+		internal_sql_read_latest(psprintf("SELECT reachable AND stopped_index IS NULL, applied_index >= " UINT64_FORMAT
+										  " FROM quorum._members() WHERE node_id = %u", index, node), 0, NULL, NULL);
+		reachable = SPI_processed > 0 && internal_sql_text(0, 1)[0] == 't';
+		there = SPI_processed > 0 && internal_sql_text(0, 2) && internal_sql_text(0, 2)[0] == 't';
+		internal_sql_end(&saved);
+		if (there)
+			return;
+		if (reachable)
+			seen_us = node_monotonic_us();
+		if (node_monotonic_us() - seen_us > AWAY_US)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("member \"%s\" cannot be reached, or has stopped applying the log", name),
+					 errdetail("It repairs the table when it comes to entry " UINT64_FORMAT " of the log.", index)));
+		node_pause(BUSY_PAUSE_MS);
+	}
+}
+
+static void
+report_repair(const Have *have)
+{
+	bool		good = have->repair_result && strncmp(have->repair_result, "good ", 5) == 0;
+
+	if (!good)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the table could not be repaired on member \"%s\"", have->node_name),
+				 errdetail("%s", have->problem ? have->problem :
+						   have->repair_result && strchr(have->repair_result, ' ') ? strchr(have->repair_result, ' ') + 1 : "It gave no answer.")));
+	if (have->differs)
+		ereport(WARNING,
+				(errmsg("the table on member \"%s\" still differs from the majority's", have->node_name),
+				 errhint("See quorum.verify.")));
+	ereport(NOTICE, (errmsg("member \"%s\": %s", have->node_name, have->repair_result + 5)));
+}
+
+void
+verify_repaired(Oid relid, uint64 index, uint32 node, const char *name, uint32 source)
+{
+	Subject    *subject = verify_make_subject(verify_table_id(relid), relid);
+	uint64		marked = 0;
+	ListCell   *lc;
+
+	subject->trusted = source;
+	wait_for_member(node, name, index);
+	set_bounds(subject, verify_sample(subject, NULL, RANGES));
+	verify_compare(list_make1(subject), true);
+	if (has_marks())
+		marked = verify_mark_table(subject);
+	(void) node_wait_applied(marked, node_monotonic_us() + MARK_WAIT_US);
+	foreach(lc, subject->have)
+	{
+		if (((Have *) lfirst(lc))->node_id == node)
+			report_repair(lfirst(lc));
+	}
+	schema_check_verify(NULL);
+}

@@ -1,0 +1,531 @@
+/*-------------------------------------------------------------------------
+ *
+ * verify_background.c
+ *		Comparing the members' rows in the background.
+ *
+ * quorum.verify() reads all rows under one snapshot, which on a large database would hold back
+ * VACUUM for hours. Here the same work is cut into small pieces, and paced by quorum.verify_rate:
+ *
+ *	round	makes all tables due. Each member asks for one soon after its start, and the leader
+ *			does every quorum.verify_interval.
+ *	pass	goes through one table once, partition by partition and in the order of its key.
+ *	step	compares one part of one table (table_part.h) on all members, at one log index and
+ *			under a snapshot of its own. It marks a member that differs, as quorum.verify() does.
+ *
+ * The leader's maintenance worker takes the steps. Each goes to the table that has waited longest,
+ * so neither a huge table nor one that fails holds up the others.
+ *
+ * Requests and progress are entries of the log, and every member keeps them in quorum._comparison
+ * (26_background.sql). A new leader therefore goes on where the last one has stopped. All other
+ * state only paces the maintenance worker.
+ *
+ * Each further database has its own quorum._comparison, and begins a round when it finds that home
+ * has begun one. The maintenance worker visits it for each step.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "access/table.h"
+#include "catalog/pg_class.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/timestamp.h"
+
+#include "compat.h"
+#include "lib/internal_sql.h"
+#include "lib/shared_part.h"
+#include "lib/subxact.h"
+#include "lib/wait_point.h"
+#include "node/databases/surveyed.h"
+#include "compare/table_digest.h"
+#include "compare/verify.h"
+#include "compare/verify_background.h"
+#include "node/node.h"
+#include "node/status.h"
+#include "node/version.h"
+#include "rows/internal_entry.h"
+
+PG_FUNCTION_INFO_V1(quorum_request_comparison);
+PG_FUNCTION_INFO_V1(quorum_compare_next_part);
+
+#define START_DELAY_US		(10 * USECS_PER_SEC)	/* a starting server has other work */
+#define IDLE_US				(2 * USECS_PER_SEC)
+#define ABSENCE_US			(30 * USECS_PER_SEC)	/* see members_to_compare() */
+#define MAX_LAG_US			(2 * USECS_PER_SEC)
+#define POLL_MS				10
+
+/* The size of a step. It holds a snapshot and a lock, and pauses applying for a round trip. */
+#define STEPS_PER_SECOND	2
+#define MIN_STEP_BYTES		(INT64CONST(64) * 1024)
+#define MAX_STEP_BYTES		(INT64CONST(4) * 1024 * 1024)
+#define FIRST_STEP_ROWS		256
+#define MAX_STEP_ROWS		200000
+#define MAX_STEP_GROWTH		8
+
+/* What cannot be divided is read at once, if it has no more than the rate allows in this time. */
+#define UNDIVIDED_SECONDS	60
+
+/* While clients commit this often, the comparison keeps to a share of the processors, which grows with a higher rate. */
+#define BUSY_ENTRIES_PER_S	50
+#define BUSY_SHARE			0.005
+#define BUSY_SHARE_RATE_KB	8192
+#define STEP_OVERHEAD_US	6000	/* of processor time, beside reading rows */
+
+/*
+ * A visit for a small table is all overhead, so the pause after it is several times as long. A visit
+ * that takes more than MAX_VISIT_US has mostly waited, and that time does not count.
+ */
+#define VISIT_REST_FACTOR	10
+#define MAX_VISIT_US		INT64CONST(50000)
+
+/* A row of quorum._next_comparison(), and what the step makes of it. */
+typedef struct ComparisonStep
+{
+	uint32		table_id;		/* as in quorum._comparison; 0: the large objects */
+	Oid			relid;			/* of the partition, view or table; invalid: none is left */
+	char	   *name;			/* of that relation */
+	char	   *next_name;		/* of the one that follows it in this table, or NULL */
+	int64		size;			/* of that relation, in bytes */
+	int			rows;			/* how many a range should have */
+	TablePart	part;
+	PartOutcome outcome;
+	char	   *omission;		/* why the relation is left out, or NULL */
+} ComparisonStep;
+
+/*
+ * This is in shared memory because a step in a further database has a process of its own. The
+ * maintenance worker waits for that process, so no lock is needed. A crash leaves nothing.
+ */
+typedef struct ComparisonPace
+{
+	int64		asked_us;		/* when the maintenance worker has last asked for a step */
+	int64		next_step_us;
+	uint64		awaited_index;	/* our last entry; the next step reads its effect */
+	int64		looked_us;		/* these two are for cluster_is_busy() */
+	uint64		looked_index;
+	int64		incomplete_since_us;	/* for members_to_compare() */
+} ComparisonPace;
+
+static ComparisonPace *pace = NULL;
+static bool has_requested = false;	/* a round, since this process began */
+
+void
+verify_background_shmem_init(void)
+{
+	(void) shared_part(&pace, "pg_quorum comparison", sizeof(ComparisonPace));
+}
+
+static int64
+bytes_per_second(void)
+{
+	return (int64) quorum_verify_rate_kb * 1024;
+}
+
+/* ---------- pace ---------- */
+
+/*
+ * Have clients committed much since the last call? A few of the entries are the comparison's own,
+ * and must not make an idle cluster look busy.
+ */
+static bool
+cluster_is_busy(void)
+{
+	const int	own_entries = 4;
+	int64		now_us = node_monotonic_us();
+	int64		entries = (int64) (node_applied_index() - pace->looked_index) - own_entries;
+	bool		is_busy = pace->looked_us != 0 && entries * USECS_PER_SEC > BUSY_ENTRIES_PER_S * (now_us - pace->looked_us);
+
+	pace->looked_us = now_us;
+	pace->looked_index = node_applied_index();
+	return is_busy;
+}
+
+/*
+ * The time from the beginning of this step to that of the next. It keeps the bytes that are read
+ * within quorum.verify_rate. While clients are busy, it also keeps the processor time within its
+ * share, because rows that are in memory cost little else.
+ */
+static int64
+price_of_step_us(const PartOutcome *outcome)
+{
+	double		seconds = (double) Max(outcome->bytes, MIN_STEP_BYTES) / (double) bytes_per_second();
+	double		processors = (double) Max(sysconf(_SC_NPROCESSORS_ONLN), 1);
+	double		share = processors * BUSY_SHARE * Max(quorum_verify_rate_kb, BUSY_SHARE_RATE_KB) / BUSY_SHARE_RATE_KB;
+	double		by_processor_us = cluster_is_busy() ? (double) (outcome->cpu_us + STEP_OVERHEAD_US) / share : 0;
+
+	return (int64) Max(seconds * USECS_PER_SEC, by_processor_us);
+}
+
+/*
+ * The number of rows that would have given the last range the right size. That range may be
+ * untypical, as when most of its rows were dead, so the number grows by a limited factor.
+ */
+static int
+rows_of_next_range(const ComparisonStep *step)
+{
+	int64		wanted_bytes = Min(Max(bytes_per_second() / STEPS_PER_SECOND, MIN_STEP_BYTES), MAX_STEP_BYTES);
+	int64		rows = step->rows * wanted_bytes / Max(step->outcome.bytes, 1);
+
+	return (int) Max(Min(rows, Min((int64) step->rows * MAX_STEP_GROWTH, MAX_STEP_ROWS)), 1);
+}
+
+/* ---------- who takes part ---------- */
+
+/*
+ * A step waits until each member has reached its log index, so it asks only members that will do so
+ * promptly.
+ */
+static bool
+keeps_up(const NodeMemberStatus *member)
+{
+	return member->reachable && member->stopped_index == 0 && member->report.copy_phase[0] == '\0' &&
+		!member->is_behind && member->lag_us < MAX_LAG_US;
+}
+
+/*
+ * The names of the members that a step should ask, or NIL if it has to wait. If only two members
+ * are compared and they differ, neither has a majority, and both are marked. A member that restarts
+ * or lags is soon back to decide that, so we wait for ABSENCE_US before we do without it.
+ */
+static List *
+members_to_compare(void)
+{
+	NodeStatus *status = node_status();
+	List	   *names = NIL;
+	bool		is_complete = true;
+
+	for (int i = 0; i < status->nmembers; i++)
+	{
+		NodeMemberStatus *member = &status->members[i];
+
+		if (node_names_witness(member->name))
+			continue;
+		if (keeps_up(member))
+			names = lappend(names, member->name);
+		else
+			is_complete = false;
+	}
+	if (is_complete)
+		pace->incomplete_since_us = 0;
+	else if (pace->incomplete_since_us == 0)
+		pace->incomplete_since_us = node_monotonic_us();
+	if (!is_complete && node_monotonic_us() < pace->incomplete_since_us + ABSENCE_US)
+		return NIL;
+	return list_length(names) >= 2 ? names : NIL;
+}
+
+/* ---------- a step ---------- */
+
+static char *
+copy_column(MemoryContext context, int column)
+{
+	const char *value = internal_sql_text(0, column);
+
+	return value != NULL ? MemoryContextStrdup(context, value) : NULL;
+}
+
+/* Fills in the table and the place at which its pass goes on. Returns false if no table is due. */
+static bool
+choose_step(ComparisonStep *step)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	SavedRole	saved;
+	bool		found;
+
+	internal_sql_begin(&saved);
+	internal_sql_execute("SELECT table_id, relid, name, next_name, is_partition, key, next_key, range_rows "
+						 "FROM quorum._next_comparison()");
+	found = SPI_processed > 0;
+	if (found)
+	{
+		step->table_id = (uint32) strtoul(internal_sql_text(0, 1), NULL, 10);
+		step->relid = (Oid) strtoul(internal_sql_text(0, 2), NULL, 10);
+		step->name = copy_column(caller, 3);
+		step->next_name = copy_column(caller, 4);
+		step->part.partition = internal_sql_text(0, 5)[0] == 't' ? step->name : NULL;
+		step->part.key = copy_column(caller, 6);
+		step->part.low = copy_column(caller, 7);
+		step->rows = step->part.low != NULL ? pg_strtoint32(internal_sql_text(0, 8)) : FIRST_STEP_ROWS;
+	}
+	internal_sql_end(&saved);
+	return found;
+}
+
+/*
+ * Sets the size of the relation, its key, and the end of the range. The caller rolls our
+ * subtransaction back, so that we hold no lock on the relation while the members are asked.
+ */
+static void
+measure_part(void *arg)
+{
+	ComparisonStep *step = arg;
+	Relation	rel = table_open(step->relid, AccessShareLock);
+	const char *former_key = step->part.key;
+	SavedRole	saved;
+
+	step->size = DatumGetInt64(DirectFunctionCall1(pg_table_size, ObjectIdGetDatum(step->relid)));
+
+	/* Reading, comparing and printing keys can run functions of the table's owner. */
+	user_code_begin(&saved, rel->rd_rel->relowner);
+	digest_fix_settings();
+	step->part.key = rel->rd_rel->relkind == RELKIND_RELATION && step->table_id != 0 ? part_key(rel) : NULL;
+
+	/* If the table has got another key since the last step, the saved place means nothing. */
+	if (step->part.key == NULL || former_key == NULL || strcmp(step->part.key, former_key) != 0)
+		step->part.low = NULL;
+
+	/*
+	 * A small table is read whole, without its index. Only a step that has compared all of a table
+	 * can clear a mark.
+	 */
+	if (step->part.low == NULL && step->size <= MIN_STEP_BYTES)
+		step->part.key = NULL;
+	if (step->part.key != NULL)
+		step->part.high = part_find_end(rel, step->part.low, step->rows);
+	user_code_end(&saved);
+	table_close(rel, NoLock);
+}
+
+/*
+ * Compares a whole relation in one step, or leaves it out if its snapshot would be held for too
+ * long. `reason` says why the relation cannot be divided. Large objects and materialized views have
+ * comparisons of their own.
+ */
+static void
+compare_undivided(ComparisonStep *step, List *members, const char *reason)
+{
+	step->part.key = step->part.low = step->part.high = NULL;
+	if (step->size > bytes_per_second() * UNDIVIDED_SECONDS)
+		step->omission = psprintf("%s is too large for one snapshot, and %s", step->name, reason);
+	else if (step->table_id == 0 || get_rel_relkind(step->relid) == RELKIND_MATVIEW)
+	{
+		int64		began_us = node_monotonic_us();
+
+		step->outcome.problem = internal_sql_value("SELECT quorum._compare_undivided($1)", SQL_OID(step->relid));
+		step->outcome.bytes = step->size;
+
+		/*
+		 * This comparison reports no processor time, so the time that has passed stands in. For a
+		 * small relation that time is mostly round trips, and is not counted.
+		 */
+		step->outcome.cpu_us = step->size > MIN_STEP_BYTES ? node_monotonic_us() - began_us : 0;
+	}
+	else
+		verify_part(step->table_id, step->relid, &step->part, members, &step->outcome);
+}
+
+static void
+compare_part(ComparisonStep *step, List *members)
+{
+	ErrorData  *error = subxact_try_and_undo(measure_part, step);
+
+	/* The saved key may no longer fit the column's type. The relation then begins again. */
+	if (error != NULL)
+	{
+		step->outcome.problem = error->message;
+		step->part.low = NULL;
+	}
+	else if (step->part.key == NULL)
+		compare_undivided(step, members, "has no key that divides it");
+	else
+	{
+		verify_part(step->table_id, step->relid, &step->part, members, &step->outcome);
+
+		/*
+		 * The same bounds may enclose other rows on each member. A whole relation needs no bounds.
+		 */
+		if (step->outcome.order_is_doubtful)
+			compare_undivided(step, members, "the members may sort its key differently");
+	}
+}
+
+/*
+ * An error is recorded as a failed step of this table. If it escaped, no progress would be noted,
+ * and the same table would be chosen again and again as the one that has waited longest.
+ */
+static void
+try_to_compare_part(ComparisonStep *step, List *members)
+{
+	Subxact		subxact;
+
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		compare_part(step, members);
+		subxact_end(&subxact, true);
+	}
+	PG_CATCH();
+	{
+		step->outcome.problem = subxact_catch(&subxact)->message;
+	}
+	PG_END_TRY();
+}
+
+static char *
+time_literal(void)
+{
+	return psprintf("to_timestamp(%.6f)",
+					(double) (GetCurrentTimestamp() - SetEpochTimestamp()) / USECS_PER_SEC);
+}
+
+/*
+ * Sends all members the place at which the table's next step begins. A step that has failed is
+ * repeated. One that has reached the end of its relation is followed by the next partition, or else
+ * ends the pass.
+ */
+static void
+submit_progress(const ComparisonStep *step)
+{
+	bool		failed = step->outcome.problem != NULL;
+	const char *next_key = failed ? step->part.low : step->part.high;
+	const char *next_name = failed || next_key != NULL ? step->name : step->next_name;
+
+	pace->awaited_index = logentry_submit(log_command(LOG_NOTE_COMPARISON, "%u, %s, %s, %s, %s, %d, " INT64_FORMAT ", %s, %s",
+												step->table_id, time_literal(), verify_literal(next_name),
+												verify_literal(step->part.key), verify_literal(next_key),
+												failed ? step->rows : rows_of_next_range(step),
+												failed ? 0 : step->outcome.rows,
+												verify_literal(step->outcome.problem), verify_literal(step->omission)));
+}
+
+static void
+submit_request(const char *time)
+{
+	pace->awaited_index = logentry_submit(log_command(LOG_BEGIN_COMPARISON, "%s", time));
+}
+
+static void
+follow_round(Datum home_round)
+{
+	const char *time = internal_sql_value("SELECT quote_literal(to_json($1) #>> '{}') WHERE NOT EXISTS "
+										  "(SELECT FROM quorum._comparison WHERE table_id = 0 AND requested_at = $1)",
+										  SQL_ARG(TIMESTAMPTZOID, home_round));
+
+	if (time != NULL)
+		submit_request(psprintf("%s::timestamptz", time));
+}
+
+/*
+ * _request_comparison() - after this member's start, makes all tables due. Its files may have been
+ * damaged or replaced while it was down. The maintenance worker needs a number as the result of
+ * this function and the next, and ignores it.
+ */
+Datum
+quorum_request_comparison(PG_FUNCTION_ARGS)
+{
+	node_require(NEED_STORAGE);
+	if (list_length(internal_sql_column("SELECT node_id FROM quorum._member_traits() WHERE kind <> 'witness'")) > 1)
+	{
+		submit_request(time_literal());
+		has_requested = true;
+	}
+	PG_RETURN_INT32(0);
+}
+
+/*
+ * _compare_next_part(home_round) - takes a step, or begins a round, if one is due. The argument is
+ * for a further database, and says when home's last round was requested.
+ */
+Datum
+quorum_compare_next_part(PG_FUNCTION_ARGS)
+{
+	int64		began_us = node_monotonic_us();
+	ComparisonStep step = {0};
+	List	   *members;
+
+	node_require(NEED_STORAGE);
+	members = members_to_compare();
+	if (members == NIL || quorum_verify_rate_kb == 0)
+		PG_RETURN_INT32(0);
+
+	/* A table whose steps keep failing must not keep the other tables from their next round. */
+	if (!PG_ARGISNULL(0))
+		follow_round(PG_GETARG_DATUM(0));
+	else if (internal_sql_value("SELECT 1 WHERE quorum._comparison_round_is_due()") != NULL)
+		submit_request(time_literal());
+	if (!choose_step(&step))
+		PG_RETURN_INT32(0);
+	WAIT_POINT_FOR("background-step", "%s", step.name != NULL ? step.name : "");
+
+	/*
+	 * No relation is left if the table has no partitions, or its last ones were dropped during the
+	 * pass. The step then only ends the pass, and needs no pause.
+	 */
+	if (OidIsValid(step.relid))
+		try_to_compare_part(&step, members);
+	submit_progress(&step);
+	pace->next_step_us = OidIsValid(step.relid) ? began_us + price_of_step_us(&step.outcome) : began_us;
+	if (!session_in_home_database() && step.outcome.bytes < MIN_STEP_BYTES)
+		pace->next_step_us = Max(pace->next_step_us, began_us + VISIT_REST_FACTOR * Min(node_monotonic_us() - pace->asked_us, MAX_VISIT_US));
+	PG_RETURN_INT32(1);
+}
+
+/* ---------- in the maintenance worker's loop ---------- */
+
+static bool
+has_tables(void)
+{
+	return member_may(NEED_STORAGE);
+}
+
+/* Home and the further databases take turns at being asked first. */
+static const char *
+next_step_query(void)
+{
+	static const char at_home[] = "quorum._compare_next_part()";
+	static uint32 turn = 0;
+	static bool home_is_first = false;
+	const char *elsewhere;
+
+	if (!surveys_are_kept())
+		return psprintf("SELECT %s", at_home);
+	elsewhere = surveyed_chore(&turn, "database IN (TABLE quorum._database_to_compare)",
+							   "(SELECT format('SELECT quorum._compare_next_part(%L)', to_json(requested_at) #>> '{}') "
+							   "FROM quorum._comparison WHERE table_id = 0)");
+	home_is_first = !home_is_first;
+	return psprintf("SELECT CASE WHEN %s > 0 THEN 1 ELSE %s END", home_is_first ? at_home : elsewhere, home_is_first ? elsewhere : at_home);
+}
+
+const char *
+verify_background_due(long *sleep_ms)
+{
+	static int64 started_us = 0;
+	static int	paced_at_rate = 0;
+	int64		now_us = node_monotonic_us();
+
+	if (started_us == 0)
+		started_us = now_us;
+
+	/* A pause that was worked out for a low rate can be very long. */
+	if (paced_at_rate != quorum_verify_rate_kb)
+		pace->next_step_us = 0;
+	paced_at_rate = quorum_verify_rate_kb;
+
+	if (quorum_verify_rate_kb == 0 || !member_may(NEED_SHARED_JOB) || published_cluster_version() < PGQ_V1_3 ||
+		now_us < started_us + Min(START_DELAY_US, quorum_verify_interval_s * USECS_PER_SEC))
+		return NULL;
+
+	/* Any member makes its one request. After that only the leader has anything to do. */
+	if (!has_tables() || (has_requested && !member_leads()))
+		return NULL;
+
+	/* Until our last entry is applied, quorum._comparison would give us the same step again. */
+	if (now_us < pace->next_step_us || node_applied_index() < pace->awaited_index)
+	{
+		*sleep_ms = Min(*sleep_ms, Max((pace->next_step_us - now_us) / 1000 + 1, POLL_MS));
+		return NULL;
+	}
+
+	/* This pause holds if there is nothing to do, or after an error. A step sets its own. */
+	pace->next_step_us = now_us + IDLE_US;
+	pace->asked_us = now_us;
+	*sleep_ms = 0;
+	return has_requested ? next_step_query() : "SELECT quorum._request_comparison()";
+}

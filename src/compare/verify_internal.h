@@ -1,0 +1,68 @@
+/*-------------------------------------------------------------------------
+ *
+ * verify_internal.h
+ *		The comparison of one table, as verify.c and verify_part.c share it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_VERIFY_INTERNAL_H
+#define PGQ_VERIFY_INTERNAL_H
+
+#include "postgres.h"
+
+#include "compare/table_digest.h"
+#include "compare/verify.h"
+
+#define VERIFY_ROUNDS	4		/* in which a difference is narrowed down */
+#define UNKNOWN_ORDER	"unknown"	/* for a NULL of quorum._key_order() */
+
+typedef struct Have
+{
+	char	   *node_name;
+	uint32		node_id;
+	Digest	   *ranges;			/* NULL: no digest, see problem */
+	Digest		total;
+	char	   *hash;			/* of large objects, beside their number */
+	char	   *problem;		/* why there is none */
+	bool		missing;		/* the table does not exist there */
+	bool		unverified;
+	bool		suspect;		/* that, or marked: it has no vote */
+	bool		differs;
+	List	   *different;		/* of ranges, by number */
+	char	   *repair_result;	/* of its last repair, if requested */
+	char	   *key_order;		/* of a part: quorum._key_order(), or NULL */
+} Have;
+
+typedef struct Subject
+{
+	uint32		table_id;
+	Oid			relid;
+	char	   *name;
+	char	   *key;			/* "(a, b)"; NULL: the table has none, and is
+								 * compared as a whole */
+	char	   *key_order;		/* "a, b" */
+	char	   *key_text;		/* "a::text, b::text" */
+	int			nbounds;
+	char	  **bounds;			/* as arrays, in text form */
+	uint64		index;
+	bool		busy;
+	bool		refine;
+	bool		split;			/* no majority */
+	bool		undecided;		/* a member that could decide has not answered */
+	uint32		trusted;		/* has a vote in any case; or 0 */
+	List	   *have;
+	bool		altered;		/* a member has seen a schema change after `index` */
+
+	/* in the background, or else NULL; relid and name are then those of the part's relation */
+	const TablePart *part;
+	List	   *members;
+	PartOutcome *outcome;
+} Subject;
+
+extern Subject *verify_make_subject(uint32 table_id, Oid relid);
+extern void verify_query_digests(List *subjects, bool repair_result);
+extern bool verify_refine(Subject *subject);
+extern bool verify_covers_whole_table(const Subject *subject);
+extern uint64 verify_mark_table(const Subject *subject);
+
+#endif							/* PGQ_VERIFY_INTERNAL_H */

@@ -1,0 +1,589 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_internal.h
+ *		Declarations shared by the files of src/copy.
+ *
+ *	tablesync.c		main loop of a sync, in the apply worker
+ *	tablesync_choose.c	which member is the source
+ *	tablesync_source.c	SQL functions that the source member runs
+ *	tablesync_serve.c	the sessions that serve it there
+ *	tablesync_yield.c	prepared transactions that block those
+ *	tablesync_dump.c	running pg_dump
+ *	tablesync_schema.c	pg_dump's statements: parse, filter, run
+ *	tablesync_omitted.c	what pg_dump leaves out
+ *	tablesync_views.c	materialized views
+ *	tablesync_extensions.c	objects that were added to an extension
+ *	tablesync_index.c	indexes that cannot be built from the rows
+ *	tablesync_created.c	what an attempt has created
+ *	tablesync_postpone.c	statements that could not be undone
+ *	tablesync_undo.c	removing that after a failure
+ *	tablesync_copy.c	rows, table by table, in several workers
+ *	tablesync_catchup.c	a member that has tables
+ *	tablesync_rebuild.c	a member whose schema has to be replaced
+ *	tablesync_further.c	a worker for each further database
+ *	tablesync_databases.c	creating, renaming and dropping those
+ *	tablesync_saved.c	the copy that it keeps in a file
+ *	tablesync_released.c	its tables that have ceased to be replicated
+ *	tablesync_replay.c	the schema statements that it has missed
+ *	tablesync_unchanged.c	making do without them under version 1.0
+ *	tablesync_guard.c	denying access to tables that are being loaded
+ *	tablesync_stale.c	rejecting snapshots from before a sync
+ *	tablesync_adopt.c	a server that joins with tables of the cluster
+ *	tablesync_state.c	the extension's own tables, and sequences
+ *	tablesync_check.c	obstacles, reported before anything is done
+ *	tablesync_join.c	quorum.join_cluster
+ *	tablesync_progress.c	shared memory, quorum.join_progress
+ *	tablesync_xact.c	local transactions
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PGQ_TABLESYNC_INTERNAL_H
+#define PGQ_TABLESYNC_INTERNAL_H
+
+#include "postgres.h"
+
+#include "executor/tuptable.h"
+#include "nodes/parsenodes.h"
+#include "nodes/pg_list.h"
+#include "port/atomics.h"
+#include "storage/s_lock.h"
+#include "utils/rel.h"
+
+#include "lib/internal_sql.h"
+#include "node/node.h"
+#include "copy/tablesync.h"
+#include "node/remote/member_conn.h"
+
+#define TABLESYNC_CONNINFO_LEN	(2 * MAX_COPY_CONNINFO_LEN)
+#define TABLESYNC_NAME_LEN		(2 * NAMEDATALEN + 8)
+
+/* application_name of pg_dump */
+#define TABLESYNC_DUMP_NAME		"pg_quorum dump"
+
+/* In its session: TablesyncSource.added_members */
+#define TABLESYNC_ADDED_MEMBERS	"pg_quorum_dump.added_members"
+
+/* The locale of row d of pg_database. en_US.UTF-8 and en_US.utf8 count as equal. */
+#define TABLESYNC_LOCALE \
+	"concat_ws(', ', lower(replace(d.datcollate, '-', '')), lower(replace(d.datctype, '-', '')), " \
+	"CASE to_jsonb(d) ->> 'datlocprovider' WHEN 'i' THEN 'ICU' WHEN 'b' THEN 'builtin' END, " \
+	"coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale'))"
+
+/* ---------- shared memory (tablesync_progress.c) ---------- */
+
+typedef enum TablesyncPhaseShown
+{
+	TABLESYNC_IDLE = 0,			/* none since this server started */
+	TABLESYNC_CONNECT,
+	TABLESYNC_SCHEMA,
+	TABLESYNC_DATA,
+	TABLESYNC_INDEXES,
+	TABLESYNC_LOG				/* in the tables; the log follows */
+} TablesyncPhaseShown;
+
+/*
+ * Zero at the server's start. The apply worker writes, its copy workers add to
+ * the counters and leave their error; sessions read. The counters are atomic,
+ * the rest is under the mutex. A crash starts with nothing: the tables and the
+ * mark (node/tablesync_state.c) say how far it had come.
+ */
+typedef struct TablesyncShared
+{
+	slock_t		mutex;
+	TablesyncPhaseShown phase;
+	uint64		entry;
+	uint32		attempts;
+	int64		begun_us;
+	int64		copy_begun_us;
+	int64		copy_ended_us;
+	uint32		tables_total;
+	uint64		bytes_total;
+	char		source[NODE_NAME_LEN];
+	NameData	database;
+	char		table[TABLESYNC_NAME_LEN];
+	pg_atomic_uint32 tables_done;
+	pg_atomic_uint64 bytes;
+	pg_atomic_uint64 rows;
+	pg_atomic_uint32 guarded;	/* tablesync_guard.c */
+	pg_atomic_uint32 further_are_closed;	/* tablesync_guard_close_further() */
+	pg_atomic_uint32 is_stuck;	/* a catch-up keeps failing */
+	pg_atomic_uint32 rebuild_is_wanted; /* any process: quorum._own_repair may have one */
+	pg_atomic_uint64 replaced_xid;	/* tablesync_stale.c; 0: none since server
+									 * start */
+
+	/* for copy workers, of this attempt only */
+	pg_atomic_uint32 attempt;	/* 0: stop */
+	char		conninfo[TABLESYNC_CONNINFO_LEN];
+	char		snapshot[64];
+	int			error_sqlstate; /* 0 none: the first that a worker met */
+	char		error[NODE_DETAIL_LEN];
+} TablesyncShared;
+
+extern TablesyncShared *tablesync_shared;
+
+/* How quorum.status.detail begins while an attempt has failed. */
+#define TABLESYNC_FAILED	"table sync failed: "
+#define TABLESYNC_NO_SOURCE	"no source for a table sync is reachable now"
+
+extern void tablesync_show_phase(TablesyncPhaseShown phase);
+extern void tablesync_show_database(const char *name);
+extern void tablesync_show_table(const char *schema, const char *name);
+
+typedef struct TablesyncProgress
+{
+	TablesyncPhaseShown phase;
+	const char *phase_name;
+	char		source[NODE_NAME_LEN];
+	char		table[TABLESYNC_NAME_LEN];
+	uint64		entry;
+	uint32		attempts;
+	uint32		tables_done;
+	uint32		tables_total;
+	uint64		bytes;
+	uint64		bytes_total;
+	uint64		rows;
+	int64		elapsed_us;
+	uint64		rate;			/* bytes a second; 0 not known */
+	int64		remaining_us;	/* of the copying; -1 not known */
+} TablesyncProgress;
+
+extern void tablesync_get_progress(TablesyncProgress *p);
+
+/* How far it is, as a sentence; NULL: none has been begun. */
+extern char *tablesync_progress_text(void);
+
+/* ---------- tablesync_saved.c ---------- */
+
+extern void saved_copy_begin(void);
+extern void saved_copy_put_key(const char *key);
+extern void saved_copy_put(const void *data, Size len);
+extern void saved_copy_finish(void);
+extern bool saved_copy_is_pending(void);
+extern void saved_copy_open(void);
+extern bool saved_copy_seek(const char *key, bool missing_ok);
+extern char *saved_copy_get(int *len);
+extern void saved_copy_close(void);
+extern void saved_copy_tidy(void);	/* also removes one that is not pending */
+
+/*
+ * Each further database has a file of its own, whose name has a number that the home database's file records.
+ * Home's worker calls saved_copy_begin_further() when it saves, and saved_copy_has_further() when it has opened its file.
+ * saved_copy_verify_further() checks all files, before anything is dropped.
+ */
+extern void saved_copy_begin_further(void);
+extern bool saved_copy_has_further(void);
+extern uint64 saved_copy_number(void);
+extern void saved_copy_verify_further(List *databases);
+
+/* Makes this process use the file of that further database. */
+extern void saved_copy_choose(uint64 number, Oid database);
+
+/* What a program has printed. The first does nothing unless a copy is being saved. */
+extern void saved_copy_put_text(const char *key, const char *value);
+extern char *saved_copy_get_text(const char *key);
+
+/* Like member_query(). Here and in tablesync_copy_rows(), a conn of NULL stands for the saved copy. */
+extern MemberRows *tablesync_query(PGconn *conn, const char *sql);
+
+typedef void (*TablesyncVisitor) (const MemberRows *rows, int row);
+extern void tablesync_scan(PGconn *conn, const char *cursor, const char *sql, int batch_rows, TablesyncVisitor visit);
+
+/* ---------- tablesync_copy.c ---------- */
+
+/* A table or partition that holds rows, as the source has it. */
+typedef struct TablesyncUnit
+{
+	uint32		table_id;
+	char	   *schema;
+	char	   *name;
+	List	   *columns;		/* of char *; the stored ones */
+	bool		binary;			/* matters only for a source before 1.2 */
+	uint64		bytes;
+	bool		is_view;		/* may have been rewritten (tablesync_views.c) */
+} TablesyncUnit;
+
+/*
+ * Copy the rows visible to the connection's snapshot into relation `into`.
+ * Initial sync, catch-up and repair all use this, and differ only in the
+ * target (README.md).
+ */
+extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
+extern void tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit);
+extern bool tablesync_try_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
+extern void tablesync_copy_past_jobs(PGconn *conn, const TablesyncUnit *unit, Oid into);
+extern bool tablesync_has_saved_rows(const TablesyncUnit *unit);
+extern bool tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit);
+extern List *tablesync_text_array(const char *literal); /* of char * */
+extern char *tablesync_column_list(List *columns);
+
+/* Rows of quorum._tablesync_table, all of them; `holder` must stay alive meanwhile. */
+extern void tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot);
+extern void tablesync_copy_stop(void);
+extern void tablesync_import_snapshot(PGconn *conn, const char *snapshot);
+
+extern PGDLLEXPORT void tablesync_copy_main(Datum arg);
+
+/* ---------- tablesync_value.c ---------- */
+
+typedef struct PackedColumn PackedColumn;
+
+extern bool tablesync_is_packed_column(const Expr *expr);
+extern PackedColumn *tablesync_packed_columns(TupleDesc desc, bool may_dangle);
+
+/* Replaces each result of quorum._packed_value() by the value. */
+extern void tablesync_unpack_row(const PackedColumn *columns, TupleTableSlot *row);
+
+/* ---------- tablesync_dump.c ---------- */
+
+typedef struct TablesyncSource TablesyncSource;
+
+extern void tablesync_check_programs(void);
+
+/* The scripts for before and after the rows. The first has the settings of the database. */
+extern void tablesync_dump(const TablesyncSource *source, char **before, char **after);
+extern char *tablesync_dump_roles(const TablesyncSource *source);
+
+/* Raises 40001 if a dump would not show the schema as of the snapshot. */
+extern void tablesync_check_not_changed(const TablesyncSource *source);
+
+/* ---------- tablesync_schema.c ---------- */
+
+typedef struct TablesyncStatement
+{
+	char	   *text;
+	Node	   *stmt;
+	RangeVar   *target;			/* the relation that it is about, or NULL */
+	const RoleSpec *next_owner; /* of the next OWNER TO in the script, or NULL */
+	const char *grantor;		/* of a GRANT, unless that is the owner */
+	bool		may_exist;		/* what it creates, and that is no error */
+	bool		postponed;		/* see tablesync_postpone.c */
+	bool		is_due;			/* not to be postponed again */
+} TablesyncStatement;
+
+/* The statements of a script that are to be run. Changes the text. */
+extern List *tablesync_parse(char *script);
+
+/*
+ * Creates missing roles as on the source: attributes, passwords, settings, memberships.
+ * Returns the statements that are postponed.
+ */
+extern List *tablesync_copy_roles(TablesyncSource *source);
+
+/* Errors are fatal only for the source's replicated tables that were not here before; source may be NULL. */
+extern void tablesync_run_statements(List *statements, bool has_rows, const TablesyncSource *source);
+
+/* ---------- tablesync_grantor.c ---------- */
+
+/* Of the statement's object, and only in its catalog row. Returns the former one, which has to be restored. */
+extern Oid	tablesync_exchange_owner(const GrantStmt *stmt, Oid new_owner);
+
+/* ---------- tablesync_postpone.c ---------- */
+
+extern bool tablesync_must_postpone(const TablesyncStatement *statement);
+extern bool tablesync_concerns_own_object(const TablesyncStatement *statement);
+
+/* ---------- tablesync_views.c ---------- */
+
+extern List *tablesync_copy_views(const TablesyncSource *source);
+extern void tablesync_copy_late_views(const TablesyncSource *source, List *views);
+extern void tablesync_save_views(PGconn *conn);
+extern void tablesync_load_views(void);
+
+/* ---------- tablesync_omitted.c ---------- */
+
+extern void tablesync_add_omitted(const TablesyncSource *source, List **before, List **after);
+
+/* ---------- tablesync_extensions.c ---------- */
+
+extern List *tablesync_extension_part(List *statements);
+extern bool tablesync_compare_extensions(TablesyncSource *source);
+extern void tablesync_complete_extensions(const TablesyncSource *source);
+
+/* ---------- tablesync_index.c ---------- */
+
+extern bool tablesync_force_on_index(const TablesyncStatement *statement);
+extern void tablesync_swap_heap(Oid relid, Oid new_heap);
+
+/* ---------- tablesync_created.c ---------- */
+
+/* Between these, objects that this process creates are noted. */
+extern void tablesync_created_begin(void);
+extern void tablesync_created_end(void);
+
+extern bool tablesync_was_here(Oid class_id, Oid object_id);
+extern void tablesync_created_note(Oid class_id, Oid object_id);	/* one that is not noted by itself */
+extern void tablesync_created_list(void);
+extern void tablesync_unlock_created(void);
+extern void tablesync_unlock_created_now(void);
+
+/* ---------- tablesync_undo.c ---------- */
+
+extern void tablesync_undo(void);
+
+/* From an array, or NULL, with elements of the form "class OID". A list of ObjectAddress. */
+extern List *tablesync_parse_objects(const char *array);
+
+/* ---------- tablesync_source.c: queries to the source ---------- */
+
+/* Have this member catch up to that source's entry at least, from that node if possible. */
+extern void tablesync_order(const TablesyncSource *source, uint32 node);
+extern uint32 tablesync_preferred_source;	/* that node, until the sync is done; 0: none */
+
+typedef struct TablesyncRelation
+{
+	uint32		table_id;
+	char	   *schema;
+	char	   *name;
+	char		relkind;
+	bool		is_root;
+	/* roots */
+	bool		here;			/* in this server, before anything is done
+								 * (tablesync_check) */
+	char	   *owner_table;	/* of a sequence, or NULL */
+} TablesyncRelation;
+
+/* The schema statements between this member's state and the source's. */
+typedef enum TablesyncMissed
+{
+	MISSED_NONE,
+	MISSED_SOME,				/* and the source has them */
+	MISSED_PRUNED,
+	MISSED_NEVER_KEPT,			/* our state is one of version 1.0 */
+	MISSED_DIVERGED,			/* the source has not had our last one */
+	MISSED_IGNORED,				/* a rebuild copies their result */
+	MISSED_IN_ANY_DATABASE		/* likewise, for a member that is merely behind */
+} TablesyncMissed;
+
+/* A further database of the source. */
+typedef struct TablesyncDatabase
+{
+	Oid			oid;
+	NameData	name;
+	bool		allows_connections;
+	bool		is_template;
+	char	   *fingerprint;	/* its encoding and locale, for comparison */
+	char	   *options;		/* the same, for CREATE DATABASE */
+} TablesyncDatabase;
+
+struct TablesyncSource
+{
+	NodeSqlAddress sql;
+	char	   *conninfo;
+	PGconn	   *conn;			/* in its transaction, if begun */
+	char	   *snapshot;
+	NodeTablesyncPoint point;
+	List	   *relations;		/* of TablesyncRelation */
+	TablesyncRelation **by_name;	/* the same, sorted */
+	List	   *units;			/* of TablesyncUnit, largest first */
+	TablesyncMissed missed;		/* in a catch-up */
+	bool		skips_jobs;		/* our index jobs come from the statements that we replay */
+	MemberRows *sequences;		/* name, last_value, is_called */
+	char	   *analyzed_foreign;	/* array of the names of foreign tables
+									 * that have statistics, or NULL */
+	char	   *schema;			/* quorum._schema_listing(), or NULL */
+	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
+								 * to point */
+	char	   *added_members;	/* ranges of OIDs of what was added to extensions, or NULL */
+	List	   *add_commands;	/* that add those here, and set owners */
+	List	   *shared_roles;	/* in a rebuild: names of our roles that become as they are there */
+	bool		trusts_source;	/* an administrator has named it */
+	char	   *losses;			/* what a rebuild would lose in further databases, or NULL */
+	char	   *difference;		/* one that remains in a further database, or NULL */
+	bool		has_all;		/* in home: the cluster replicates all databases */
+	List	   *databases;		/* in home: of TablesyncDatabase */
+	const TablesyncDatabase *further;	/* the one that this process copies; NULL in home */
+};
+
+#define tablesync_rebuilds(source) ((source)->missed >= MISSED_IGNORED)
+
+extern void tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql);
+extern void tablesync_source_open_in(TablesyncSource *source, const NodeSqlAddress *sql, const char *further);
+
+/* Before the snapshot is taken, if further databases may be copied from it. */
+extern void tablesync_source_hold_databases(const TablesyncSource *source);
+
+/* Take the snapshot that all further queries see, at entry `least` or later. */
+extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
+
+/* table_id: of which replicated table; 0: of all. */
+extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_id);
+extern void tablesync_source_relations(TablesyncSource *source);
+extern void tablesync_source_leave(TablesyncSource *source);
+extern void tablesync_source_describe(TablesyncSource *source);
+extern char *tablesync_query_here(const char *query);
+extern char *tablesync_describe_here(const char *function, Oid relid);
+extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);
+
+/* ---------- tablesync_choose.c ---------- */
+
+extern List *tablesync_candidates(uint64 least, int attempt);
+extern char *tablesync_choose(TablesyncSource *source, List *candidates, uint64 least, uint32 named);
+
+/* In a further database: ERROR if a table is in doubt on that member, and not on this one. */
+extern void tablesync_require_sound(PGconn *conn, uint32 node, const char *name);
+
+/* ---------- tablesync_databases.c ---------- */
+
+extern void tablesync_list_databases(TablesyncSource *source);
+extern bool tablesync_home_oid_is_taken(const TablesyncSource *source);
+extern Oid	tablesync_free_database_oid(const TablesyncSource *source); /* here and there */
+extern void tablesync_check_home_oid(const TablesyncSource *source);
+extern void tablesync_require_empty_databases(void);
+extern List *tablesync_kept_databases(const TablesyncSource *source, StringInfo losses);
+extern void tablesync_match_databases(const TablesyncSource *source);
+extern List *tablesync_undo_databases(List *objects);
+extern Oid	tablesync_rehearsal_database(const TablesyncSource *source, const TablesyncDatabase *database);
+extern void tablesync_drop_rehearsal_database(void);
+
+/* ---------- tablesync_further.c ---------- */
+
+extern void tablesync_check_databases(const TablesyncSource *source);
+extern void tablesync_save_databases(TablesyncSource *source);
+extern void tablesync_load_databases(TablesyncSource *source);
+
+/* ---------- tablesync.c ---------- */
+
+/* The source's schema, as lists of TablesyncStatement. */
+typedef struct TablesyncScripts
+{
+	List	   *roles;			/* those that are postponed */
+	List	   *before;			/* the rows */
+	List	   *after;
+	char	   *own_defaults;	/* a condition on pg_default_acl */
+} TablesyncScripts;
+
+extern void tablesync_fetch_scripts(const TablesyncSource *source, TablesyncScripts *scripts);
+
+/* Creates the schema, or only its extensions, in a transaction that the caller rolls back. */
+extern void tablesync_rehearse(TablesyncSource *source, TablesyncScripts *scripts, bool is_whole);
+
+/* In the worker of a further database, whose source is open. */
+extern void tablesync_load_further(TablesyncSource *source);
+
+/* Parts of an attempt. The last belongs in a PG_CATCH block. */
+extern void tablesync_enter_context(void);
+extern void tablesync_count_attempt(void);
+extern void tablesync_describe_for_saving(TablesyncSource *source);
+extern void tablesync_forget_failures(void);
+extern ErrorData *tablesync_catch(void);
+
+/* ---------- tablesync_rebuild.c ---------- */
+
+extern bool rebuild_is_loading(void);
+extern void rebuild_save(TablesyncSource *source);
+extern void rebuild_dismantle(const TablesyncSource *source);
+extern void rebuild_before_roles(TablesyncSource *source);
+extern void rebuild_after_roles(const TablesyncSource *source);
+extern char *rebuild_begin_last(const TablesyncSource *source);
+extern void rebuild_drop_roles(const char *roles);
+extern void rebuild_end(const TablesyncSource *source);
+
+/* ---------- tablesync_check.c ---------- */
+
+/* ERROR when the source's tables cannot come into this server, which is joining. */
+extern void tablesync_check(TablesyncSource *source);
+
+/* The part of that which does not concern this server's tables. */
+extern void tablesync_check_server(const TablesyncSource *source);
+
+/* ---------- schema_check.c ---------- */
+
+extern char *schema_check_fetch(const TablesyncSource *source);
+
+/* In the last transaction: ERROR, naming the objects, unless this server has those of the source. */
+extern void schema_check_sync(const TablesyncSource *source);
+
+/* ---------- tablesync_guard.c ---------- */
+
+extern void tablesync_guard_tables(const TablesyncSource *source, bool on);
+extern void tablesync_guard_drop_all(void);
+extern void tablesync_guard_review(void);
+extern void tablesync_guard_over(void);
+
+/* All replicated tables at once, from this transaction's commit until quorum._catch_up is emptied. */
+extern void tablesync_guard_close(void);
+extern bool tablesync_is_closed(void);
+
+/* Closes the replicated tables of all further databases to clients, or opens them. A complete sync opens them too. */
+extern void tablesync_guard_close_further(bool are_closed);
+
+/* That, or a table has the guard of a first copy. */
+extern bool tablesync_is_loading(void);
+
+/* Around the statements of a missed entry: 55000 if rows that this member keeps were computed from a closed table. */
+extern void tablesync_guard_begin_entry(void);
+extern void tablesync_guard_check_entry(void);
+
+/* ---------- tablesync_state.c ---------- */
+
+extern void tablesync_save_state(PGconn *conn);
+extern void tablesync_load_state(const TablesyncSource *source);
+
+/* ---------- tablesync_adopt.c ---------- */
+
+extern bool tablesync_adopt(TablesyncSource *source);
+
+/* ---------- tablesync_catchup.c ---------- */
+
+/* lacked_locks: the last attempt has found the lock table full. */
+extern void tablesync_catch_up(TablesyncSource *source, bool lacked_locks);
+
+extern bool tablesync_fits_lock_table(const TablesyncSource *source);
+extern void tablesync_save_copy(const TablesyncSource *source);
+extern void tablesync_replace_rows(const TablesyncSource *source, List *units);
+
+/* Without a source: the first describes the saved copy, and the second loads it. */
+extern void tablesync_open_saved(TablesyncSource *source);
+extern void tablesync_load_saved(TablesyncSource *source);
+
+/* ---------- tablesync_released.c ---------- */
+
+extern void tablesync_save_released(PGconn *conn);
+extern List *tablesync_released_units(PGconn *conn);
+
+/* ---------- tablesync_replay.c ---------- */
+
+extern TablesyncMissed tablesync_find_missed(const TablesyncSource *source);
+extern void tablesync_save_missed(PGconn *conn);
+extern void tablesync_try_stopped_entry(const TablesyncSource *source);
+extern void tablesync_replay(void);
+extern void tablesync_replay_roles(const TablesyncSource *source);
+
+/* ---------- tablesync_unchanged.c ---------- */
+
+extern void tablesync_require_unchanged(const TablesyncSource *source);
+
+/* ---------- tablesync_xact.c ---------- */
+
+extern MemoryContext tablesync_context; /* reset after each attempt */
+
+/* A transaction of the apply worker's, with a snapshot, in the table sync's memory. */
+extern void tablesync_begin(void);
+extern void tablesync_lift_limits(bool is_lifted);
+extern void tablesync_begin_step(void); /* one of many: in memory that its end frees */
+extern void tablesync_end(void);
+extern void tablesync_end_unflushed(void);	/* a crash may take it back */
+
+/* Keeps no lock. Does nothing if there is no such sequence. */
+extern void tablesync_set_sequence(const char *name, const char *value, bool is_called);
+
+/* The last transaction: in the home database, its commit sets the applied index to that entry. */
+extern void tablesync_commit(const TablesyncSource *source);
+
+/* ---------- repair_rows.c ---------- */
+
+/* The table's rows become those that the source's snapshot shows; with SPI connected. */
+extern void repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *inserted);
+
+/* ---------- tablesync_large_objects.c; all in a transaction ---------- */
+
+/* Before anything is changed. */
+extern void tablesync_note_own_large_objects(void);
+extern void tablesync_check_large_objects(PGconn *conn);
+extern void tablesync_save_large_objects(PGconn *conn);
+extern void tablesync_drop_large_objects(void);
+
+/* After the extension's own tables. */
+extern void tablesync_load_large_objects(PGconn *conn);
+
+#endif							/* PGQ_TABLESYNC_INTERNAL_H */

@@ -1,0 +1,653 @@
+/*-------------------------------------------------------------------------
+ *
+ * tablesync_schema.c
+ *		Copying the schema of replicated tables with pg_dump.
+ *
+ * The script of pg_dump (tablesync_dump.c) is split by the parser and run
+ * statement by statement. Errors for objects other than relations (types,
+ * functions, extensions) are tolerated, since they may already exist or not be
+ * needed. If a replicated table does need one, its own statement fails, and that
+ * is an error.
+ *
+ * The script needs a superuser, but most of it is users' text (lib/user_text.h).
+ * Constraints are not validated: the source has done that for the same rows.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
+#include "parser/parser.h"
+#include "parser/scanner.h"
+#include "tcop/tcopprot.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/resowner.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "rows/store/apply.h"
+#include "ddl/index_jobs/forced_index.h"
+#include "compat.h"
+#include "lib/backend_util.h"
+#include "lib/code_limit.h"
+#include "lib/subxact.h"
+#include "lib/user_code.h"
+#include "lib/user_text.h"
+#include "node/node.h"
+#include "node/remote/member_role.h"
+#include "copy/tablesync.h"
+#include "copy/tablesync_internal.h"
+#include "ddl/statement_summary.h"
+
+#define MAX_PER_SUBXACT		1024	/* statements */
+
+/* ---------- reading its script ---------- */
+
+/* The first backslash outside of literals, names and comments; NULL if there is none. */
+static char *
+find_psql_command(char *script)
+{
+	core_yy_extra_type extra;
+	core_yyscan_t scanner = scanner_init(script, &extra, &ScanKeywords, ScanKeywordTokens);
+	core_YYSTYPE value;
+	YYLTYPE		location;
+	int			token;
+
+	do
+		token = core_yylex(&value, &location, scanner);
+	while (token != 0 && token != '\\');
+	scanner_finish(scanner);
+	return token != 0 ? script + location : NULL;
+}
+
+/* Blank out the commands for psql: \connect, \encoding, \restrict and so on. */
+static void
+blank_psql_lines(char *script)
+{
+	while ((script = find_psql_command(script)) != NULL)
+		memset(script, ' ', strcspn(script, "\n"));
+}
+
+/* The relation that the statement is about, if any. */
+static RangeVar *
+target_of(Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_CreateStmt:
+		case T_CreateForeignTableStmt:
+			return ((CreateStmt *) stmt)->relation;
+		case T_CreateSeqStmt:
+			return ((CreateSeqStmt *) stmt)->sequence;
+		case T_AlterSeqStmt:
+			return ((AlterSeqStmt *) stmt)->sequence;
+		case T_IndexStmt:
+			return ((IndexStmt *) stmt)->relation;
+		case T_DeleteStmt:
+			return ((DeleteStmt *) stmt)->relation;
+		case T_CreateTrigStmt:
+			return ((CreateTrigStmt *) stmt)->relation;
+		case T_RuleStmt:
+			return ((RuleStmt *) stmt)->relation;
+		case T_ViewStmt:
+			return ((ViewStmt *) stmt)->view;
+		case T_CreateTableAsStmt:
+			return ((CreateTableAsStmt *) stmt)->into->rel;
+		case T_CreatePolicyStmt:
+			return ((CreatePolicyStmt *) stmt)->table;
+		case T_CreateStatsStmt:
+			{
+				List	   *from = ((CreateStatsStmt *) stmt)->relations;
+
+				return from != NIL && IsA(linitial(from), RangeVar) ? linitial(from) : NULL;
+			}
+		case T_CommentStmt:
+			return ddl_relation_of_object(((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
+		case T_SecLabelStmt:
+			return ddl_relation_of_object(((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
+		case T_GrantStmt:
+			{
+				GrantStmt  *grant = (GrantStmt *) stmt;
+
+				if (grant->targtype == ACL_TARGET_OBJECT && grant->objects != NIL &&
+					(grant->objtype == OBJECT_TABLE || grant->objtype == OBJECT_SEQUENCE))
+					return linitial(grant->objects);
+				return NULL;
+			}
+		default:
+			return ddl_summarize(stmt).alters_type ? NULL : ddl_summarize(stmt).altered;
+	}
+}
+
+/*
+ * Recent minor versions of PostgreSQL keep a number of their own among a column's options. A
+ * pg_dump that does not know of it writes it out, and its server refuses it.
+ *
+ * Overwrites that option in the script with blanks. False if there is no other.
+ */
+static bool
+blank_servers_own_option(char *script, Node *stmt)
+{
+	List	   *options = ddl_summarize(stmt).column_options;
+	ListCell   *lc;
+
+	foreach(lc, options)
+	{
+		char	   *from = script + lfirst_node(DefElem, lc)->location;
+		char	   *to = from + strcspn(from, ",)");
+
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "pg_attver") != 0)
+			continue;
+		if (list_length(options) == 1)
+			return false;
+		/* with one comma */
+		if (*to == ',')
+			to++;
+		else
+			while (*from != ',')
+				from--;
+		memset(from, ' ', to - from);
+	}
+	return true;
+}
+
+static bool
+is_of_interest(Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_VariableSetStmt:
+			/* a table's access method; all else is about the script's reading */
+			return strcmp(((VariableSetStmt *) stmt)->name, "default_table_access_method") == 0;
+		case T_SelectStmt:
+		case T_CreateSubscriptionStmt:
+		case T_CreatedbStmt:
+			return false;
+		case T_CreateExtensionStmt:
+			return strcmp(((CreateExtensionStmt *) stmt)->extname, "pg_quorum") != 0;
+		case T_CommentStmt:
+			return ((CommentStmt *) stmt)->objtype != OBJECT_EXTENSION ||
+				strcmp(strVal(((CommentStmt *) stmt)->object), "pg_quorum") != 0;
+		default:
+			return true;
+	}
+}
+
+/* Replace an existing function, since the source's version may be newer. */
+static char *
+statement_text(const char *script, const RawStmt *raw)
+{
+	int			len = raw->stmt_len > 0 ? raw->stmt_len : (int) strlen(script + raw->stmt_location);
+	char	   *text = pnstrdup(script + raw->stmt_location, len);
+	char	   *create;
+
+	if (!IsA(raw->stmt, CreateFunctionStmt) || ((CreateFunctionStmt *) raw->stmt)->replace)
+		return text;
+
+	/*
+	 * from PostgreSQL 18 on, the text does not include the comment that
+	 * precedes it
+	 */
+	create = strstr(psprintf("\n%s", text), "\nCREATE ");
+	return create == NULL ? text :
+				psprintf("CREATE OR REPLACE %s", create + strlen("\nCREATE "));
+}
+
+/* A dump names a grantor other than the owner by SET SESSION AUTHORIZATION. */
+static const char *
+grantor_after(Node *stmt, const char *before)
+{
+	if (IsA(stmt, VariableSetStmt) && strcmp(((VariableSetStmt *) stmt)->name, "session_authorization") == 0)
+		return ExtractSetVariableArgs((VariableSetStmt *) stmt);
+	return before;
+}
+
+List *
+tablesync_parse(char *script)
+{
+	List	   *statements = NIL;
+	const char *grantor = NULL;
+	int			owned = 0;
+	ListCell   *lc;
+
+	blank_psql_lines(script);
+	foreach(lc, raw_parser(script, RAW_PARSE_DEFAULT))
+	{
+		RawStmt    *raw = lfirst_node(RawStmt, lc);
+		TablesyncStatement *statement;
+
+		grantor = grantor_after(raw->stmt, grantor);
+		if (!is_of_interest(raw->stmt) || !blank_servers_own_option(script, raw->stmt))
+			continue;
+		statement = palloc0(sizeof(TablesyncStatement));
+		statement->text = statement_text(script, raw);
+		statement->stmt = raw->stmt;
+		statement->target = target_of(raw->stmt);
+		statement->grantor = IsA(raw->stmt, GrantStmt) ? grantor : NULL;
+		statements = lappend(statements, statement);
+		while (owned < list_length(statements) && ddl_summarize(raw->stmt).new_owner != NULL)
+			((TablesyncStatement *) list_nth(statements, owned++))->next_owner = ddl_summarize(raw->stmt).new_owner;
+	}
+	return statements;
+}
+
+/* ---------- running it ---------- */
+
+static void
+execute_for(Oid owner, const char *text)
+{
+	SavedRole	saved;
+	int			result;
+
+	user_code_begin_for(&saved, owner);
+	if (SPI_connect() != SPI_OK_CONNECT)
+		elog(ERROR, "SPI_connect failed");
+	result = SPI_execute(text, false, 0);
+	if (result < 0)
+		elog(ERROR, "could not run \"%s\": %s", text, SPI_result_code_string(result));
+	SPI_finish();
+	user_code_end(&saved);
+}
+
+ErrorData *
+tablesync_run_statement(const char *text)
+{
+	Subxact		subxact;
+	ErrorData  *volatile edata = NULL;
+
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		execute_for(BOOTSTRAP_SUPERUSERID, text);
+		subxact_end(&subxact, true);
+	}
+	PG_CATCH();
+	{
+		edata = subxact_catch(&subxact);
+	}
+	PG_END_TRY();
+	return edata;
+}
+
+/* Whose object the statement creates or changes. pg_dump names the owner right after creating it. */
+static Oid
+owner_of(const TablesyncStatement *statement)
+{
+	Oid			relid = statement->target ? RangeVarGetRelid(statement->target, NoLock, true) : InvalidOid;
+
+	if (OidIsValid(relid))
+		return user_code_owner_of(relid);
+	if (IsA(statement->stmt, AlterDomainStmt))
+	{
+		TypeName   *name = makeTypeNameFromNameList(((AlterDomainStmt *) statement->stmt)->typeName);
+
+		return GetSysCacheOid1(TYPEOID, Anum_pg_type_typowner, ObjectIdGetDatum(LookupTypeNameOid(NULL, name, true)));
+	}
+	return statement->next_owner ? get_rolespec_oid(statement->next_owner, true) : InvalidOid;
+}
+
+/* Functions in an index may rely on the checks of domains, but not before there are rows. */
+static void
+hide_checks(bool has_rows)
+{
+	if (has_rows)
+		user_text_hide_checks();
+	else
+		user_text_hide_all_checks();
+}
+
+static bool
+already_exists(int sqlstate)
+{
+	return sqlstate == ERRCODE_DUPLICATE_OBJECT || sqlstate == ERRCODE_DUPLICATE_TABLE ||
+		sqlstate == ERRCODE_DUPLICATE_FUNCTION || sqlstate == ERRCODE_DUPLICATE_SCHEMA;
+}
+
+/* A second primary key has an error code of its own. */
+static bool
+was_there(const TablesyncStatement *statement, const ErrorData *edata)
+{
+	Oid			relid = statement->target ? RangeVarGetRelid(statement->target, NoLock, true) : InvalidOid;
+
+	return (statement->may_exist || tablesync_was_here(RelationRelationId, relid)) &&
+		(already_exists(edata->sqlerrcode) || edata->sqlerrcode == ERRCODE_INVALID_TABLE_DEFINITION);
+}
+
+/* A list of statements, and how to run them. */
+typedef struct Script
+{
+	List	   *statements;
+	bool		has_rows;
+	const TablesyncSource *source;
+	const char *first_skipped;	/* the first error that was tolerated */
+} Script;
+
+/* The replicated relation that the statement is about, or NULL. An index is its table's. */
+static const TablesyncRelation *
+replicated_target(const Script *script, const TablesyncStatement *statement)
+{
+	const RangeVar *target = statement->target;
+	Oid			relid;
+
+	if (target == NULL || target->schemaname == NULL || script->source == NULL)
+		return NULL;
+	relid = RangeVarGetRelid(target, NoLock, true);
+	if (get_rel_relkind(relid) != RELKIND_INDEX && get_rel_relkind(relid) != RELKIND_PARTITIONED_INDEX)
+		return tablesync_source_relation(script->source, target->schemaname, target->relname);
+	return tablesync_source_relation(script->source, target->schemaname, get_rel_name(IndexGetRelation(relid, false)));
+}
+
+static void
+grant_as(Oid grantor, const GrantStmt *stmt, const char *text)
+{
+	SavedRole	saved;
+	Oid			owner;
+
+	/* A parameter has neither owner nor schema. */
+	if (stmt->objtype == OBJECT_PARAMETER_ACL)
+	{
+		user_code_begin(&saved, grantor);
+		execute_for(grantor, text);
+		user_code_end(&saved);
+		return;
+	}
+	owner = tablesync_exchange_owner(stmt, grantor);
+	execute_for(owner, text);
+	(void) tablesync_exchange_owner(stmt, owner);
+}
+
+static void
+run_dumped_statement(const Script *script, const TablesyncStatement *statement)
+{
+	Node	   *stmt = statement->stmt;
+	int			nest_level;
+
+	if (statement->grantor != NULL)
+	{
+		grant_as(get_role_oid(statement->grantor, false), castNode(GrantStmt, stmt), statement->text);
+		return;
+	}
+
+	/* It is meant for the statements that follow, and the door would take it back. */
+	if (IsA(stmt, VariableSetStmt))
+	{
+		(void) set_config_option(((VariableSetStmt *) stmt)->name, ExtractSetVariableArgs((VariableSetStmt *) stmt),
+								 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, LOG, false);
+		return;
+	}
+
+	/* The table of an extension may be published, and have no replica identity. */
+	if (IsA(stmt, DeleteStmt))
+	{
+		(void) internal_sql_delete_rows(RangeVarGetRelid(statement->target, RowExclusiveLock, false), NoLock);
+		return;
+	}
+
+	/* The time limit for users' functions would not hold in parallel workers. */
+	nest_level = NewGUCNestLevel();
+	if (ddl_summarize(statement->stmt).index_computes)
+		set_nested_option("max_parallel_maintenance_workers", "0");
+
+	/* A table that is not replicated may have been here before, with rows. */
+	apply_rows_are_checked = statement->target == NULL || replicated_target(script, statement) != NULL;
+	execute_for(owner_of(statement), statement->text);
+	AtEOXact_GUC(true, nest_level);
+
+	/* The constraints of a new domain are a user's from its OWNER TO on. */
+	if (IsA(stmt, AlterDomainStmt) ||
+		(IsA(stmt, AlterOwnerStmt) && ((AlterOwnerStmt *) stmt)->objectType == OBJECT_DOMAIN))
+		hide_checks(script->has_rows);
+}
+
+/* Runs that many statements in one subtransaction. Returns the error, or NULL. */
+static ErrorData *
+try_statements(const Script *script, int first, int count)
+{
+	Subxact		subxact;
+	ErrorData  *volatile edata = NULL;
+
+	if (!script->has_rows)
+		tablesync_unlock_created_now();
+	else if (((TablesyncStatement *) list_nth(script->statements, first))->is_due)
+		tablesync_unlock_created(); /* all that are due share a transaction */
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		for (int i = first; i < first + count; i++)
+		{
+			TablesyncStatement *statement = list_nth(script->statements, i);
+
+			if (script->source != NULL && tablesync_rebuilds(script->source) && tablesync_concerns_own_object(statement))
+				continue;
+			if (!statement->is_due && tablesync_must_postpone(statement))
+				statement->postponed = true;
+			else
+				run_dumped_statement(script, statement);
+			if (!script->has_rows)
+				tablesync_unlock_created();
+		}
+		subxact_end(&subxact, true);
+	}
+	PG_CATCH();
+	{
+		edata = subxact_catch(&subxact);
+	}
+	PG_END_TRY();
+	apply_rows_are_checked = false;
+	return edata;
+}
+
+/* Returns if the table sync can go on. */
+static void
+statement_has_failed(Script *script, const TablesyncStatement *statement, ErrorData *edata)
+{
+	const TablesyncRelation *replicated = replicated_target(script, statement);
+
+	if (was_there(statement, edata))
+		return;
+
+	/* The grantor has since lost its own privilege on a parameter, so a superuser stands in. */
+	if (statement->grantor != NULL && edata->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE &&
+		tablesync_run_statement(statement->text) == NULL)
+		return;
+
+	/* Lack of memory, say, is no reason to leave anything out. */
+	if (error_is_transient(edata->sqlerrcode) && !error_is_raised_by_code(edata) &&
+		ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_INTERNAL_ERROR && edata->sqlerrcode != ERRCODE_UNDEFINED_FILE)
+		ReThrowError(edata);
+	if (script->has_rows && !already_exists(edata->sqlerrcode) &&
+		(forced_index_create(statement->stmt, statement->target, edata) || tablesync_force_on_index(statement)))
+		return;
+	if (replicated != NULL && !replicated->here)
+		ereport(ERROR,
+				(errcode(edata->sqlerrcode),
+				 errmsg("could not copy the schema of table \"%s.%s\": %s",
+						statement->target->schemaname, statement->target->relname, edata->message),
+				 edata->detail ? errdetail_internal("%s", edata->detail) :
+				 script->first_skipped ? errdetail("An earlier statement had failed: %s.", script->first_skipped) : 0,
+				 edata->hint ? errhint("%s", edata->hint) : 0,
+				 errcontext("statement \"%s\"", statement->text)));
+	if (already_exists(edata->sqlerrcode))
+		return;
+
+	/* Whatever needs it fails by itself. */
+	if (script->first_skipped == NULL)
+		script->first_skipped = pstrdup(edata->message);
+	ereport(LOG,
+			(errcode(edata->sqlerrcode),
+			 errmsg("pg_quorum: a statement of the cluster's schema was skipped: %s", edata->message),
+			 errdetail_internal("%s", statement->text)));
+}
+
+/*
+ * The end of a subtransaction takes time in proportion to the relations that its transaction has
+ * created. So cheap statements share one, the more of them the longer none has failed.
+ */
+void
+tablesync_run_statements(List *statements, bool has_rows, const TablesyncSource *source)
+{
+	Script		script = {statements, has_rows, source};
+	int			done = 0;
+	int			count = 1;
+
+	hide_checks(has_rows);
+	code_limit_set_each(quorum_max_evaluation_time_ms);
+	while (done < list_length(statements))
+	{
+		ErrorData  *edata;
+
+		CHECK_FOR_INTERRUPTS();
+		count = Min(count, list_length(statements) - done);
+		edata = try_statements(&script, done, count);
+		if (edata != NULL && count == 1)
+			statement_has_failed(&script, list_nth(statements, done), edata);
+
+		/* A cancel comes only once. */
+		else if (edata != NULL && ERRCODE_TO_CATEGORY(edata->sqlerrcode) == ERRCODE_OPERATOR_INTERVENTION)
+			ReThrowError(edata);
+		if (edata == NULL || count == 1)
+			done += count;
+		count = edata != NULL || has_rows ? 1 : Min(2 * count, MAX_PER_SUBXACT);
+		if (edata != NULL)
+			FreeErrorData(edata);
+	}
+	code_limit_set(0);
+	user_text_show_checks();
+}
+
+/* ---------- roles ---------- */
+
+/* The role that the statement of pg_dumpall is about; NULL for others. */
+static const char *
+role_of(Node *stmt)
+{
+	const RoleSpec *role = NULL;
+
+	if (IsA(stmt, CreateRoleStmt))
+		return ((CreateRoleStmt *) stmt)->role;
+	if (IsA(stmt, CommentStmt) && ((CommentStmt *) stmt)->objtype == OBJECT_ROLE)
+		return strVal(((CommentStmt *) stmt)->object);
+	if (IsA(stmt, SecLabelStmt) && ((SecLabelStmt *) stmt)->objtype == OBJECT_ROLE)
+		return strVal(((SecLabelStmt *) stmt)->object);
+	if (IsA(stmt, AlterRoleStmt))
+		role = ((AlterRoleStmt *) stmt)->role;
+	else if (IsA(stmt, AlterRoleSetStmt))
+		role = ((AlterRoleSetStmt *) stmt)->role;
+	return role != NULL && role->roletype == ROLESPEC_CSTRING ? role->rolename : NULL;
+}
+
+/*
+ * In a further database. The home database has copied the roles, but in a rehearsal it has rolled
+ * them back. Objects need no more than an owner of the right name then.
+ */
+static void
+create_missing_roles(const TablesyncSource *source)
+{
+	MemberRows *roles = tablesync_query(source->conn, "SELECT rolname, rolsuper FROM pg_roles WHERE rolname !~ '^pg_'");
+
+	for (int i = 0; i < roles->n; i++)
+	{
+		if (!OidIsValid(get_role_oid(member_value(roles, i, 0), true)))
+			(void) internal_sql_get_result(psprintf("CREATE ROLE %s %s", quote_identifier(member_value(roles, i, 0)),
+													member_value(roles, i, 1)[0] == 't' ? "SUPERUSER" : ""));
+		tablesync_unlock_created();
+	}
+}
+
+/* In a cluster that replicates all databases, every role is the cluster's, except for those of initdb and quorum_member. */
+static bool
+is_taken_over(const TablesyncSource *source, const char *role)
+{
+	return source->has_all && !tablesync_rebuilds(source) && get_role_oid(role, false) >= FirstNormalObjectId && strcmp(role, MEMBER_ROLE) != 0;
+}
+
+/* For a role that exists here, in place of its CREATE ROLE. A dump has no statement for what is at its default, so we reset that. */
+static char *
+reset_statements(const char *role)
+{
+	const char *name = quote_identifier(role);
+
+	return psprintf("UPDATE pg_authid SET rolpassword = NULL, rolvaliduntil = NULL, rolconnlimit = -1 WHERE oid = %u; "
+					"ALTER ROLE %s RESET ALL; COMMENT ON ROLE %s IS NULL", get_role_oid(role, false), name, name);
+}
+
+/*
+ * Existing roles are left unchanged, including their passwords: they may be
+ * the administrator's choice, and the superuser has the same name everywhere.
+ *
+ * A rebuild changes those that are the cluster's, too. It postpones all but their attributes,
+ * because its last transaction removes their memberships, settings and comments first.
+ * A join changes those that it takes over, and postpones all of that, since it may yet fail.
+ */
+List *
+tablesync_copy_roles(TablesyncSource *source)
+{
+	char	   *script;
+	List	   *known = NIL;
+	List	   *taken_over = NIL;
+	List	   *postponed = NIL;
+	const char *grantor = NULL;
+	ListCell   *lc;
+
+	if (source->further != NULL)
+	{
+		create_missing_roles(source);
+		return NIL;
+	}
+	script = tablesync_dump_roles(source);
+	blank_psql_lines(script);
+	foreach(lc, raw_parser(script, RAW_PARSE_DEFAULT))
+	{
+		RawStmt    *raw = lfirst_node(RawStmt, lc);
+		const char *role = role_of(raw->stmt);
+		TablesyncStatement *statement = palloc0_object(TablesyncStatement);
+		ErrorData  *edata;
+
+		grantor = grantor_after(raw->stmt, grantor);
+		if (IsA(raw->stmt, CreateRoleStmt) && OidIsValid(get_role_oid(role, true)))
+		{
+			if (is_taken_over(source, role))
+			{
+				statement->text = reset_statements(role);
+				statement->stmt = raw->stmt;
+				statement->postponed = true;
+				postponed = lappend(postponed, statement);
+				taken_over = lappend(taken_over, (char *) role);
+			}
+			else if (!list_member_cstring(source->shared_roles, role))
+				known = lappend(known, (char *) role);
+			continue;
+		}
+		if (role != NULL ? list_member_cstring(known, role) : !IsA(raw->stmt, GrantRoleStmt) && !IsA(raw->stmt, GrantStmt))
+			continue;
+		statement->text = statement_text(script, raw);
+		statement->stmt = raw->stmt;
+		statement->grantor = IsA(raw->stmt, GrantStmt) ? grantor : NULL;
+		statement->postponed = tablesync_rebuilds(source) ? !IsA(raw->stmt, CreateRoleStmt) && !IsA(raw->stmt, AlterRoleStmt) :
+			role != NULL ? list_member_cstring(taken_over, role) : tablesync_must_postpone(statement);
+		if (statement->postponed)
+		{
+			postponed = lappend(postponed, statement);
+			continue;
+		}
+		edata = tablesync_run_statement(statement->text);
+		tablesync_unlock_created();
+		/* without the statement: there may be a password in it */
+		if (edata != NULL)
+			ereport(LOG,
+					(errcode(edata->sqlerrcode),
+					 errmsg("pg_quorum: could not copy a role from the cluster: %s", edata->message)));
+	}
+	return postponed;
+}

@@ -1,0 +1,281 @@
+/*-------------------------------------------------------------------------
+ *
+ * read_reads.c
+ *		Deciding which statements read levels apply to.
+ *
+ * Some statements must answer at once whatever the state of the cluster: those
+ * that read nothing (SELECT now()), those that use only temporary tables, and
+ * monitoring queries. The latter use schema quorum or the statistics views,
+ * and otherwise at most system catalogs. Sagas and the values of elections are
+ * in that schema too, but are programs' data.
+ *
+ * A plan lists its relations, but only hashes of the user-defined functions it
+ * depends on. A statement without relations may read through such a function,
+ * so we inspect a few simple plan shapes to identify them.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
+#include "executor/executor.h"
+#include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
+#include "nodes/plannodes.h"
+#include "parser/parsetree.h"
+#include "access/transam.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "features/reads/read.h"
+#include "rows/capture.h"
+#include "rows/tables.h"
+
+static bool
+is_foreign_function(Oid function, void *context)
+{
+	return function >= FirstNormalObjectId &&
+		!tables_is_own_namespace(get_func_namespace(function));
+}
+
+static bool
+calls_others(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	if (check_functions_in_node(node, is_foreign_function, context))
+		return true;
+	return expression_tree_walker(node, calls_others, context);
+}
+
+static bool
+depends_on_functions(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->invalItems)
+	{
+		if (lfirst_node(PlanInvalItem, lc)->cacheId == PROCOID)
+			return true;
+	}
+	return false;
+}
+
+/* Could a function in it read something? */
+static bool
+may_read_by_function(const PlannedStmt *stmt)
+{
+	Plan	   *plan = stmt->planTree;
+	ListCell   *lc;
+
+	if (!depends_on_functions(stmt))
+		return false;
+	if (plan == NULL || stmt->subplans != NIL || plan->lefttree != NULL ||
+		plan->righttree != NULL || plan->initPlan != NIL)
+		return true;
+	if (calls_others((Node *) plan->targetlist, NULL) || calls_others((Node *) plan->qual, NULL))
+		return true;
+	if (IsA(plan, Result))
+		return calls_others(((Result *) plan)->resconstantqual, NULL);
+	if (IsA(plan, FunctionScan))
+	{
+		foreach(lc, ((FunctionScan *) plan)->functions)
+		{
+			if (calls_others(((RangeTblFunction *) lfirst(lc))->funcexpr, NULL))
+				return true;
+		}
+		return false;
+	}
+	return !IsA(plan, ProjectSet);
+}
+
+/* Large objects are read and written without a query. */
+bool
+read_function_has_to_wait(Oid function)
+{
+	return function == F_LO_OPEN || function == F_LO_GET_OID || function == F_LO_GET_OID_INT8_INT4 || function == F_LO_EXPORT ||
+		function == F_LO_PUT || function == F_LO_UNLINK;
+}
+
+static bool
+opens_large_object(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	if (IsA(node, FuncExpr) && read_function_has_to_wait(((FuncExpr *) node)->funcid))
+		return true;
+	return expression_tree_walker(node, opens_large_object, context);
+}
+
+/* A call elsewhere in the plan is found later, when the snapshot cannot be replaced any more. */
+bool
+read_returns_large_object(const PlannedStmt *stmt)
+{
+	const Plan *plan = stmt->planTree;
+
+	if (plan == NULL)
+		return false;
+	return opens_large_object((Node *) plan->targetlist, NULL) ||
+		(IsA(plan, FunctionScan) && opens_large_object((Node *) ((const FunctionScan *) plan)->functions, NULL));
+}
+
+static bool
+has_name(Oid relid, const char *wanted)
+{
+	char	   *name = get_rel_name(relid);
+	bool		has = name != NULL && strcmp(name, wanted) == 0;
+
+	if (name != NULL)
+		pfree(name);
+	return has;
+}
+
+/* Of the relations in schema quorum. */
+static bool
+shows_sagas(Oid relid)
+{
+	return has_name(relid, "saga") || has_name(relid, "saga_step") || has_name(relid, "saga_retry") ||
+		has_name(relid, "sagas");
+}
+
+bool
+read_table_has_to_wait(Oid relid)
+{
+	Oid			namespace_id = get_rel_namespace(relid);
+
+	return !isTempNamespace(namespace_id) && (!tables_is_own_namespace(namespace_id) || shows_sagas(relid));
+}
+
+/* pg_stat_activity, similar views, and those that show locks. */
+static bool
+is_system_monitor(Oid relid)
+{
+	char	   *name = get_rel_name(relid);
+	bool		is = name != NULL && (strncmp(name, "pg_stat_", 8) == 0 ||
+									  strncmp(name, "pg_statio_", 10) == 0 ||
+									  strcmp(name, "pg_locks") == 0 ||
+									  strcmp(name, "pg_settings") == 0);
+
+	if (name != NULL)
+		pfree(name);
+	return is;
+}
+
+bool
+read_may_share_snapshot(const PlannedStmt *stmt)
+{
+	return stmt->commandType == CMD_SELECT && depends_on_functions(stmt);
+}
+
+bool
+read_calls_in_workers(const PlannedStmt *stmt)
+{
+	return stmt->parallelModeNeeded && depends_on_functions(stmt);
+}
+
+bool
+read_has_to_wait(const PlannedStmt *stmt)
+{
+	bool		monitoring = false;
+	bool		temporary = true;
+	ListCell   *lc;
+
+	if (stmt->commandType == CMD_UTILITY)
+		return false;
+	if (read_returns_large_object(stmt))
+		return true;
+
+	/* The functions cannot wait in a worker. */
+	if (read_calls_in_workers(stmt))
+		return true;
+	if (stmt->relationOids == NIL)
+		return may_read_by_function(stmt);
+	foreach(lc, stmt->relationOids)
+	{
+		Oid			namespace_id = get_rel_namespace(lfirst_oid(lc));
+
+		/* The planner lists every constant of type oid, too. */
+		if (!OidIsValid(namespace_id) || isTempNamespace(namespace_id))
+			continue;
+		temporary = false;
+		if (tables_is_own_namespace(namespace_id))
+		{
+			if (has_name(lfirst_oid(lc), "election_value"))
+				return true;
+			monitoring |= !shows_sagas(lfirst_oid(lc));
+		}
+		else if (namespace_id != PG_CATALOG_NAMESPACE)
+			return true;
+		else if (!monitoring)
+			monitoring = is_system_monitor(lfirst_oid(lc));
+	}
+	return temporary ? depends_on_functions(stmt) : !monitoring;
+}
+
+bool
+read_is_temporary_with_triggers(Oid relid)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	bool		has;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	has = ((Form_pg_class) GETSTRUCT(tuple))->relhastriggers && isTempNamespace(((Form_pg_class) GETSTRUCT(tuple))->relnamespace);
+	ReleaseSysCache(tuple);
+	return has;
+}
+
+bool
+read_fires_triggers(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->resultRelations)
+		if (read_is_temporary_with_triggers(rt_fetch(lfirst_int(lc), stmt->rtable)->relid))
+			return true;
+	return false;
+}
+
+/* A foreign key sets only the first flag, which stays set in the triggers that its cascade fires. */
+bool
+read_is_for_extension(void)
+{
+	return InNoForceRLSOperation() && InSecurityRestrictedOperation();
+}
+
+/* Apart from a foreign key's, only the last query of an SQL function starts without triggers. */
+bool
+read_is_implicit(const QueryDesc *query, int eflags)
+{
+	return ((eflags & EXEC_FLAG_SKIP_TRIGGERS) != 0 && query->dest->mydest != DestSQLFunction) || read_is_for_extension();
+}
+
+bool
+read_sees_only_catalogs(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->relationOids)
+	{
+		Oid			namespace_id = get_rel_namespace(lfirst_oid(lc));
+
+		if (OidIsValid(namespace_id) && namespace_id != PG_CATALOG_NAMESPACE)
+			return false;
+	}
+	return true;
+}
+
+bool
+read_may_see_replicated(const PlannedStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->relationOids)
+		if (tables_id_of_oid(lfirst_oid(lc)) != 0 || get_rel_relkind(lfirst_oid(lc)) == RELKIND_MATVIEW)
+			return true;
+	return depends_on_functions(stmt);
+}

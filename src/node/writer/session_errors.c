@@ -1,0 +1,144 @@
+/*-------------------------------------------------------------------------
+ *
+ * session_errors.c
+ *		Errors of sessions that suggest a fault of this server; see session_errors.h.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+#include "miscadmin.h"
+#include "port/atomics.h"
+
+#include "lib/monotonic.h"
+#include "lib/shared_part.h"
+#include "node/databases/databases.h"
+#include "node/writer/session_errors.h"
+#include "node/writer/writer.h"
+#include "pg/client_socket.h"
+
+/* Errors persist if they have come for LASTING_US, and never further apart than GAP_US. */
+#define GAP_US		(5 * USECS_PER_SEC / 2)
+#define LASTING_US	(2 * USECS_PER_SEC)
+
+typedef struct SessionErrors
+{
+	pg_atomic_uint64 suspicious_us; /* the last one of any kind; 0: none */
+	pg_atomic_uint64 first_own_us;	/* the current series of the server's own */
+	pg_atomic_uint64 last_own_us;
+	pg_atomic_uint64 failed_login_us;	/* the last one */
+} SessionErrors;
+
+static SessionErrors *errors = NULL;
+
+void
+session_errors_shmem_init(void)
+{
+	if (!shared_part(&errors, "pg_quorum session errors", sizeof(SessionErrors)))
+		return;
+	pg_atomic_init_u64(&errors->suspicious_us, 0);
+	pg_atomic_init_u64(&errors->first_own_us, 0);
+	pg_atomic_init_u64(&errors->last_own_us, 0);
+	pg_atomic_init_u64(&errors->failed_login_us, 0);
+}
+
+static bool
+is_suspicious(int sqlstate)
+{
+	const int	category = ERRCODE_TO_CATEGORY(sqlstate);
+
+	return category == ERRCODE_INSUFFICIENT_RESOURCES || category == ERRCODE_PROGRAM_LIMIT_EXCEEDED ||
+		category == ERRCODE_SYSTEM_ERROR || category == ERRCODE_INTERNAL_ERROR;
+}
+
+static bool
+comes_from(const ErrorData *edata, const char *file)
+{
+	return edata->filename != NULL && strcmp(edata->filename, file) == 0;
+}
+
+/* A role can fill a disk for a moment, use up file descriptors, or have a file dropped under its feet. */
+static bool
+could_role_cause(int error_number)
+{
+	return error_number == ENOSPC || error_number == EDQUOT || error_number == EMFILE || error_number == ENFILE ||
+		error_number == ENOMEM || error_number == ENOENT;
+}
+
+/* RAISE can forge the SQLSTATE and the message, but not the source file of PostgreSQL that an error comes from. */
+static bool
+is_of_servers_making(const ErrorData *edata)
+{
+	if (comes_from(edata, "md.c"))
+		return edata->message_id != NULL && strstr(edata->message_id, "%m") != NULL && !could_role_cause(edata->saved_errno);
+	if (comes_from(edata, "bufmgr.c"))
+		return edata->sqlerrcode == ERRCODE_DATA_CORRUPTED;
+	if (comes_from(edata, "multixact.c"))
+		return edata->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED;
+	return false;
+}
+
+/*
+ * Of class 53, a role can use up the connections and the lock table. 42501 stands for a file that
+ * the server may not open, or a library that it may not load; the probe's role needs no privilege.
+ */
+bool
+session_errors_login_is_broken(int sqlstate)
+{
+	return ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_SYSTEM_ERROR || ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_INTERNAL_ERROR ||
+		sqlstate == ERRCODE_INSUFFICIENT_RESOURCES || sqlstate == ERRCODE_DISK_FULL || sqlstate == ERRCODE_INSUFFICIENT_PRIVILEGE;
+}
+
+bool
+session_errors_login_failed_since(int64 since_us)
+{
+	return (int64) pg_atomic_read_u64(&errors->failed_login_us) > since_us;
+}
+
+static bool
+is_recent(pg_atomic_uint64 *at, int64 period_us)
+{
+	const int64 at_us = (int64) pg_atomic_read_u64(at);
+
+	return at_us != 0 && node_monotonic_us() - at_us < period_us;
+}
+
+void
+session_errors_note(const ErrorData *edata)
+{
+	if (edata->elevel < ERROR || MyBackendType != B_BACKEND || !writer_is_single() || MyProcPort == NULL ||
+		MyProcPort->database_name == NULL || !database_name_is_replicated(MyProcPort->database_name))
+		return;
+	if (!IsNormalProcessingMode() && session_errors_login_is_broken(edata->sqlerrcode))
+		pg_atomic_write_u64(&errors->failed_login_us, node_monotonic_us());
+	if (is_suspicious(edata->sqlerrcode))
+		pg_atomic_write_u64(&errors->suspicious_us, node_monotonic_us());
+	if (!is_of_servers_making(edata))
+		return;
+	if (!is_recent(&errors->last_own_us, GAP_US))
+		pg_atomic_write_u64(&errors->first_own_us, node_monotonic_us());
+	pg_write_barrier();
+	pg_atomic_write_u64(&errors->last_own_us, node_monotonic_us());
+}
+
+bool
+session_errors_within(int64 period_us)
+{
+	return is_recent(&errors->suspicious_us, period_us);
+}
+
+bool
+session_errors_persist(void)
+{
+	const int64 last_us = (int64) pg_atomic_read_u64(&errors->last_own_us);
+
+	pg_read_barrier();
+	return node_monotonic_us() - last_us < GAP_US && last_us - (int64) pg_atomic_read_u64(&errors->first_own_us) >= LASTING_US;
+}
+
+void
+session_errors_begin_again(void)
+{
+	pg_atomic_write_u64(&errors->first_own_us, node_monotonic_us());
+}

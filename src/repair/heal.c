@@ -1,0 +1,600 @@
+/*-------------------------------------------------------------------------
+ *
+ * heal.c
+ *		A member that cannot apply the log, or that differs, repairs itself.
+ *
+ * Each member looks after itself, in its maintenance worker:
+ *
+ *	what is wrong							action
+ *	a lock; a lack of resources or files	the apply worker retries; nothing is copied
+ *	a missing or duplicate row; a mark		quorum.resync_table() (repair.c)
+ *	any other error; a schema that differs	a rebuild (tablesync/tablesync_rebuild.c)
+ *
+ * The worker looks for such "findings" in rounds, about once a second. A rebuild waits until its
+ * cause has lasted for quorum.auto_repair_delay, since an administrator may be correcting the fault
+ * by hand. This file keeps those times, and drives the functions of 27_repairs.sql, which have all
+ * other rules. What holds a repair back is the "obstacle". It goes into the member's report, so that
+ * quorum.health shows it on every member.
+ *
+ * All of this happens at home. The functions visit a further database to look at its tables, and
+ * to have one of them repaired.
+ *
+ * Only one member of the cluster is repaired at a time: the one that has "the turn". A member notes
+ * its repair in quorum._own_repair before it takes the turn, and the row stays unreported until the
+ * log has the outcome. So after any crash the member finds that it has to finish the repair, or to
+ * give the turn back. Without that row, the other members could wait for the turn forever.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "mb/pg_wchar.h"
+#include "utils/memutils.h"
+
+#include "lib/background_job.h"
+#include "lib/database_object.h"
+#include "lib/internal_sql.h"
+#include "lib/shared_part.h"
+#include "lib/wait_point.h"
+#include "repair/heal.h"
+#include "copy/tablesync.h"
+#include "node/remote/member_conn.h"
+#include "node/status.h"
+#include "node/version.h"
+#include "rows/internal_entry.h"
+
+PG_FUNCTION_INFO_V1(quorum_ask_member);
+PG_FUNCTION_INFO_V1(quorum_version_allows_repairs);
+PG_FUNCTION_INFO_V1(quorum_submit_repair);
+PG_FUNCTION_INFO_V1(quorum_wake_rebuild);
+PG_FUNCTION_INFO_V1(quorum_repair_obstacle);
+
+#define ROUND_US		USECS_PER_SEC
+#define IDLE_ROUND_US	(5 * USECS_PER_SEC)	/* while no entry is applied, and nothing is wrong */
+#define REST_FACTOR		10		/* times as long as a round that has not helped */
+#define MAX_REST_US		(10 * USECS_PER_MINUTE)
+#define APPLY_WAIT_US	(30 * USECS_PER_SEC)
+
+/* An entry that clashes with a local session's row fails only until that session is canceled. */
+#define ROW_DELAY_US	USECS_PER_SEC
+
+/* quorum._repair_health knows this wording. */
+#define TURNED_OFF		"quorum.auto_repair is off"
+
+/* Why the apply worker has stopped applying. */
+typedef struct Stop
+{
+	char		reason[NODE_DETAIL_LEN];	/* empty: it is applying */
+	int64		since_us;		/* when the delay before a repair began */
+	bool		copy_may_help;	/* false: only retrying is of use */
+	DatabaseNumber database;	/* of the apply worker */
+	NameData	schema;			/* these two name the table that a row does not fit into */
+	NameData	table;
+} Stop;
+
+/*
+ * The apply worker writes the stop, and the process in heal_work() the obstacle, both under the
+ * mutex. A crash leaves nothing, so the delay begins again.
+ */
+typedef struct HealShared
+{
+	slock_t		mutex;
+	Stop		stop;
+	char		obstacle[REPORT_FAILURE_LEN];
+} HealShared;
+
+/* A row of quorum._findings(). */
+typedef struct Finding
+{
+	char	   *kind;			/* "stop", "schema" or "mark" */
+	DatabaseTable table;		/* number 0: only a rebuild would do */
+	char	   *table_name;
+	char	   *cause;
+	bool		is_of_rows;		/* rows differ, so a second member must confirm the source */
+} Finding;
+
+static HealShared *shared = NULL;
+
+void
+heal_shmem_init(void)
+{
+	if (shared_part(&shared, "pg_quorum heal", sizeof(HealShared)))
+		SpinLockInit(&shared->mutex);
+}
+
+/* ---------- what the apply worker has met ---------- */
+
+/*
+ * Could a copy from another member cure this error of the apply worker? Not if the error is about a
+ * lock, a connection, resources, files, or a format that this version cannot read: the copy would
+ * meet the same trouble. Any other error may come from rows or a schema that differ from the other
+ * members'.
+ */
+static bool
+copy_may_help(const ErrorData *edata)
+{
+	switch (ERRCODE_TO_CATEGORY(edata->sqlerrcode))
+	{
+		case ERRCODE_CONNECTION_EXCEPTION:
+		case ERRCODE_TRANSACTION_ROLLBACK:
+		case ERRCODE_INSUFFICIENT_RESOURCES:
+		case ERRCODE_PROGRAM_LIMIT_EXCEEDED:
+		case ERRCODE_OPERATOR_INTERVENTION:
+		case ERRCODE_SYSTEM_ERROR:
+		case ERRCODE_CONFIG_FILE_ERROR:
+			return false;
+		default:
+			return edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
+				edata->sqlerrcode != ERRCODE_OBJECT_IN_USE &&
+				(member_causes_in_text(edata->message) & FORMAT_CAUSES) == 0;
+	}
+}
+
+static Stop
+current_stop(void)
+{
+	Stop		stop;
+
+	SpinLockAcquire(&shared->mutex);
+	stop = shared->stop;
+	SpinLockRelease(&shared->mutex);
+	return stop;
+}
+
+void
+heal_note_stop(const char *reason, const ErrorData *edata, bool is_of_log)
+{
+	const Stop	last = current_stop();
+	Stop		stop = {0};
+
+	if (edata != NULL)
+	{
+		strlcpy(stop.reason, reason,
+				pg_mbcliplen(reason, (int) strlen(reason), NODE_DETAIL_LEN - 1) + 1);
+		stop.database = my_database_number();
+		stop.copy_may_help = !is_of_log && copy_may_help(edata);
+
+		/*
+		 * The apply worker reports each failed attempt, and the text may change from one to the
+		 * next. So another text does not restart the delay, or the delay might never end. But the
+		 * time spent waiting for a lock, say, must not count toward a rebuild for the error that
+		 * follows.
+		 */
+		stop.since_us = last.reason[0] != '\0' && last.copy_may_help == stop.copy_may_help ?
+			last.since_us : node_monotonic_us();
+
+		/* With the name of the table, a copy of that table is tried before a rebuild. */
+		if (repair_is_row_clash(edata) && edata->schema_name != NULL)
+		{
+			namestrcpy(&stop.schema, edata->schema_name);
+			namestrcpy(&stop.table, edata->table_name);
+		}
+	}
+	SpinLockAcquire(&shared->mutex);
+	shared->stop = stop;
+	SpinLockRelease(&shared->mutex);
+}
+
+void
+heal_note_failed_sync(const char *reason, const ErrorData *edata)
+{
+	ErrorData	without_table = *edata;
+
+	/*
+	 * If the histories have split, this member may have changes that exist nowhere else. A rebuild
+	 * would erase them, so we report the error like an unreadable log, which no copy can help. The
+	 * wording is that of require_statements() in tablesync/tablesync_catchup.c.
+	 */
+	const bool	has_split = strstr(edata->message, "has had schema changes that") != NULL;
+
+	/*
+	 * Without the name of a table the error is no clash of rows (repair_is_row_clash()), so the
+	 * only repair that is considered is a rebuild.
+	 */
+	without_table.table_name = NULL;
+	heal_note_stop(reason, &without_table, has_split);
+}
+
+/* ---------- why it does not heal ---------- */
+
+/*
+ * Publishes why this member does not heal, or with "" that nothing holds it back. Logs each change
+ * once.
+ */
+static void
+set_obstacle(const char *obstacle)
+{
+	char		clipped[REPORT_FAILURE_LEN];
+	bool		is_new;
+
+	strlcpy(clipped, obstacle,
+			pg_mbcliplen(obstacle, (int) strlen(obstacle), REPORT_FAILURE_LEN - 1) + 1);
+	SpinLockAcquire(&shared->mutex);
+	is_new = strcmp(shared->obstacle, clipped) != 0;
+	strlcpy(shared->obstacle, clipped, sizeof(shared->obstacle));
+	SpinLockRelease(&shared->mutex);
+	if (is_new && obstacle[0] != '\0')
+		ereport(LOG, (errmsg("pg_quorum: this member cannot heal: %s", obstacle)));
+}
+
+void
+heal_fill_report(NodeReport *report)
+{
+	SpinLockAcquire(&shared->mutex);
+	strlcpy(report->repair_obstacle, shared->obstacle, sizeof(report->repair_obstacle));
+	SpinLockRelease(&shared->mutex);
+}
+
+/* ---------- one round ---------- */
+
+/*
+ * Runs one statement in a transaction of its own. Returns its first value, in the caller's memory.
+ */
+static char *
+run_alone(const char *sql)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	char	   *value;
+
+	jobworker_start_xact();
+	MemoryContextSwitchTo(caller);
+	value = internal_sql_value(sql);
+	jobworker_commit_xact();
+	MemoryContextSwitchTo(caller);
+	return value;
+}
+
+/* What is wrong with this member, as a list of Findings, the gravest first. */
+static List *
+read_findings(const Stop *stop)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID, OIDOID};
+	Datum		values[] = {CStringGetTextDatum(node_readable_detail(stop->reason)), CStringGetTextDatum(NameStr(stop->schema)),
+	CStringGetTextDatum(NameStr(stop->table)), ObjectIdGetDatum(stop->database)};
+	List	   *findings = NIL;
+	SavedRole	saved;
+
+	jobworker_start_xact();
+	internal_sql_begin(&saved);
+	internal_sql_run("SELECT kind, coalesce(table_id, 0), coalesce(table_name, ''), cause, is_of_rows, database "
+					 "FROM quorum._findings($1, $2, $3, $4)", lengthof(types), types, values, NULL, SPI_OK_SELECT);
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		MemoryContext old = MemoryContextSwitchTo(caller);
+		Finding    *finding = palloc_object(Finding);
+
+		finding->kind = pstrdup(internal_sql_text(i, 1));
+		finding->table.database = atooid(internal_sql_text(i, 6));
+		finding->table.id = pg_strtoint32(internal_sql_text(i, 2));
+		finding->table_name = pstrdup(internal_sql_text(i, 3));
+		finding->cause = pstrdup(internal_sql_text(i, 4));
+		finding->is_of_rows = internal_sql_text(i, 5)[0] == 't';
+		findings = lappend(findings, finding);
+		MemoryContextSwitchTo(old);
+	}
+	internal_sql_end(&saved);
+	jobworker_commit_xact();
+	MemoryContextSwitchTo(caller);
+	return findings;
+}
+
+/*
+ * A member that has stopped applying before the end of an upgrade never reaches the entry that
+ * raises the cluster's version. So the report of any member counts.
+ */
+static bool
+version_allows_repairs(void)
+{
+	const NodeStatus *status = node_status();
+
+	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	{
+		if (m->report.cluster_version >= PGQ_V1_3)
+			return true;
+	}
+	return cluster_version_at_least(PGQ_V1_3);
+}
+
+/*
+ * Begins the repair for a finding that has lasted for that long, and returns NULL. Otherwise
+ * returns the obstacle, or "" if it is merely too early. Beginning means only that
+ * quorum._own_repair has the row; the caller carries the repair out.
+ */
+static const char *
+try_finding(const Finding *finding, const Stop *stop, int64 lasted_us)
+{
+	const bool	is_old = lasted_us >= quorum_auto_repair_delay_s * USECS_PER_SEC;
+
+	if (!quorum_auto_repair)
+		return TURNED_OFF;
+	if (strcmp(finding->kind, "stop") == 0)
+	{
+		/*
+		 * A lock or a lack of memory is often gone soon, so it is reported only once it has lasted.
+		 */
+		if (!stop->copy_may_help)
+			return is_old ? psprintf("it keeps trying, since a copy would not help: %s", node_readable_detail(stop->reason)) : "";
+		if (lasted_us < ROW_DELAY_US)
+			return "";
+	}
+
+	/* The turn is a log command that earlier versions cannot apply. */
+	if (!version_allows_repairs())
+		return is_old ? "the cluster's version is below 1.3" : "";
+	return run_alone(psprintf("SELECT quorum._try_repair(nullif(%u, 0), nullif(%s, ''), %s, '%d', '%d', '%u')",
+							  finding->table.id, quote_literal_cstr(finding->table_name),
+							  quote_literal_cstr(finding->cause), finding->is_of_rows, is_old, finding->table.database));
+}
+
+/*
+ * Returns the method of the repair that this member is running, "table" or "rebuild", or NULL if
+ * there is none. If a repair has ended and the log does not say so yet, this submits the outcome,
+ * which frees the turn.
+ */
+static const char *
+running_repair(void)
+{
+	const char *state = run_alone("SELECT CASE outcome WHEN 'running' THEN method ELSE 'ended' END "
+								  "FROM quorum._own_repair WHERE NOT is_reported");
+
+	if (state == NULL || strcmp(state, "ended") != 0)
+		return state;
+	(void) run_alone("SELECT quorum._report_repair()");
+	return NULL;
+}
+
+/*
+ * Carries out the repair of a table that quorum._own_repair describes. An error becomes its
+ * outcome.
+ */
+static void
+repair_table_now(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	ErrorData  *volatile edata = NULL;
+
+	PG_TRY();
+	{
+		WAIT_POINT("heal-table");
+		(void) run_alone("SELECT quorum._repair_table()");
+	}
+	PG_CATCH();
+	{
+		edata = jobworker_catch(caller);
+	}
+	PG_END_TRY();
+	if (edata != NULL)
+		tablesync_note_failed_repair(edata);
+
+	/* If the entry still fails, the apply worker says so again, and the delay begins again. */
+	heal_note_stop(NULL, NULL, false);
+}
+
+/*
+ * Finishes what an earlier round has left, or begins at most one repair. Returns true if something
+ * is wrong, or has been until now.
+ */
+static bool
+heal_round(void)
+{
+	static int64 found_us = 0;	/* since when there have been findings; 0: there are none */
+	const char *obstacle = "";
+	const char *method = running_repair();
+	const Stop	stop = current_stop();
+	List	   *findings = method == NULL ? read_findings(&stop) : NIL;
+	ListCell   *lc;
+
+	/*
+	 * The repair of a table begins and ends within one round. If one is still running now, a crash
+	 * or an error has interrupted that round, and we end the repair so that the turn is freed. A
+	 * rebuild is the apply worker's job, which has to be reminded after a restart.
+	 */
+	if (method != NULL && strcmp(method, "table") == 0)
+		(void) run_alone("SELECT quorum._end_repair('failed', 'it was interrupted')");
+	else if (method != NULL)
+		tablesync_wake_rebuild();
+
+	/* The delay counts from the first of an unbroken series of rounds with findings. */
+	if (findings == NIL || found_us == 0)
+		found_us = findings == NIL ? 0 : node_monotonic_us();
+	foreach(lc, findings)
+	{
+		const int64 since_us = stop.reason[0] != '\0' ? stop.since_us : found_us;
+		const char *why_not = try_finding(lfirst(lc), &stop, node_monotonic_us() - since_us);
+
+		/* Another finding may be repairable all the same. We report the obstacle of the gravest. */
+		if (why_not != NULL)
+		{
+			obstacle = obstacle[0] != '\0' ? obstacle : why_not;
+			continue;
+		}
+		set_obstacle("");
+		found_us = 0;
+		method = running_repair();
+		if (method != NULL && strcmp(method, "table") == 0)
+			repair_table_now();
+		else
+			tablesync_wake_rebuild();
+
+		/* Free the turn at once if the repair has ended, rather than in the next round. */
+		(void) running_repair();
+		WAIT_POINT("heal-ended");
+		return true;
+	}
+	set_obstacle(obstacle);
+	return findings != NIL || method != NULL;
+}
+
+void
+heal_work(void)
+{
+	static MemoryContext context = NULL;
+	static int64 next_us = 0;
+	static int64 idle_until_us = 0;
+	static uint64 idle_at_index = 0;
+	MemoryContext caller = CurrentMemoryContext;
+	const int64 began_us = node_monotonic_us();
+	const uint64 applied = node_applied_index();
+	volatile bool is_troubled = true;
+	int64		rest_us;
+
+	Assert(!IsTransactionState());
+	if (began_us < next_us || member_is(MEMBER_WITNESS) || !catalog_version_at_least(PGQ_V1_3))
+		return;
+
+	/*
+	 * New findings mostly come with an entry, so a sound member of an idle cluster looks less
+	 * often.
+	 */
+	if (began_us < idle_until_us && applied == idle_at_index && !member_is(MEMBER_CANNOT_APPLY))
+		return;
+	if (context == NULL)
+		context = AllocSetContextCreate(TopMemoryContext, "pg_quorum heal", ALLOCSET_SMALL_SIZES);
+	MemoryContextSwitchTo(context);
+	PG_TRY();
+	{
+		is_troubled = heal_round();
+	}
+	PG_CATCH();
+	{
+		const ErrorData *edata = jobworker_catch(context);
+
+		/*
+		 * A lock or a conflict is no obstacle that an administrator should hear of. An update of
+		 * the extension, for example, locks the tables that a round reads.
+		 */
+		if (edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
+			ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_TRANSACTION_ROLLBACK)
+			set_obstacle(edata->message);
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(caller);
+	MemoryContextReset(context);
+
+	/*
+	 * A round that ends at an obstacle may have compared all rows or listed the schema on several
+	 * members. The next one will probably do the same, so we rest in proportion to the cost.
+	 */
+	rest_us = shared->obstacle[0] != '\0' ? REST_FACTOR * (node_monotonic_us() - began_us) : 0;
+	next_us = node_monotonic_us() + Max(ROUND_US, Min(rest_us, MAX_REST_US));
+	idle_until_us = is_troubled ? 0 : began_us + IDLE_ROUND_US;
+	idle_at_index = applied;
+}
+
+/* ---------- SQL functions ---------- */
+
+static PGconn *
+connect_to_member(const char *name)
+{
+	int			count;
+	const NodeSqlAddress *members = node_sql_addresses(false, &count);
+
+	for (int i = 0; i < count; i++)
+	{
+		if (strcmp(members[i].name, name) == 0 && members[i].port != 0)
+			return member_connect_to(member_conninfo(&members[i]), name, members[i].password);
+	}
+	ereport(ERROR,
+			(errcode(ERRCODE_CONNECTION_FAILURE),
+			 errmsg("member \"%s\" cannot be reached", name)));
+}
+
+static pg_noinline MemberRows *
+query_and_disconnect(PGconn *conn, const char *query)
+{
+	MemberRows *volatile rows = NULL;
+
+	PG_TRY();
+	{
+		rows = member_query(conn, query);
+	}
+	PG_CATCH();
+	{
+		member_disconnect(conn);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	member_disconnect(conn);
+	return rows;
+}
+
+/*
+ * _ask_member(node_name, query) - the first value of the answer. An error there is raised here.
+ * With a NULL name the query runs over a second connection to this server, and so commits whatever
+ * becomes of the caller's transaction.
+ */
+Datum
+quorum_ask_member(PG_FUNCTION_ARGS)
+{
+	const char *query = PG_ARGISNULL(1) ? "" : text_to_cstring(PG_GETARG_TEXT_PP(1));
+	MemberRows *rows;
+	PGconn	   *conn;
+
+	node_require(NEED_MEMBERSHIP);
+	if (PG_ARGISNULL(0))
+	{
+		conn = member_connect_self();
+		rows = member_query(conn, query);
+		member_release(conn);
+	}
+	else
+		rows = query_and_disconnect(connect_to_member(text_to_cstring(PG_GETARG_TEXT_PP(0))), query);
+	if (rows->n == 0 || rows->ncols == 0 || member_value(rows, 0, 0) == NULL)
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(cstring_to_text(member_value(rows, 0, 0)));
+}
+
+/* _version_allows_repairs() */
+Datum
+quorum_version_allows_repairs(PG_FUNCTION_ARGS)
+{
+	node_require_loaded();
+	PG_RETURN_BOOL(version_allows_repairs());
+}
+
+/*
+ * _submit_repair(repair, replaced) - submits quorum._note_repair(), and waits until this member has
+ * applied it. Only then can the caller read in quorum._repair whether the repair has got the turn.
+ * `replaced` is the id of a running repair from which it takes the turn over, or 0.
+ */
+Datum
+quorum_submit_repair(PG_FUNCTION_ARGS)
+{
+	const char *repair = quote_literal_cstr(text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	uint64		index;
+
+	cluster_version_require(PGQ_V1_3, "repairing a member");
+	index = logentry_submit(log_command(LOG_NOTE_REPAIR, "%s, " INT64_FORMAT, repair, PG_GETARG_INT64(1)));
+	if (!node_wait_applied(index, node_monotonic_us() + APPLY_WAIT_US))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("member \"%s\" has not applied entry " UINT64_FORMAT " in time", quorum_node_name, index)));
+	PG_RETURN_VOID();
+}
+
+/* _wake_rebuild() */
+Datum
+quorum_wake_rebuild(PG_FUNCTION_ARGS)
+{
+	node_require(NEED_MEMBERSHIP);
+	tablesync_wake_rebuild();
+	PG_RETURN_VOID();
+}
+
+/* _repair_obstacle(node_id) */
+Datum
+quorum_repair_obstacle(PG_FUNCTION_ARGS)
+{
+	const NodeStatus *status = node_status();
+
+	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	{
+		if (m->id == PG_GETARG_INT64(0) && m->report.repair_obstacle[0] != '\0')
+			PG_RETURN_TEXT_P(cstring_to_text(m->report.repair_obstacle));
+	}
+	PG_RETURN_NULL();
+}

@@ -1,0 +1,870 @@
+/*-------------------------------------------------------------------------
+ *
+ * repair.c
+ *		quorum.resync_table(): repairing a table from another member's copy.
+ *
+ * A log entry (quorum._resync) names the table, the target and the source. It
+ * carries the table's exclusive key, so no session on the target can hold a
+ * lock on the table while waiting to commit after it. Other members ignore the
+ * entry. The target's apply worker, in the entry's transaction,
+ *
+ * - opens a transaction on the source with a snapshot at least as recent as
+ *   its own applied index;
+ * - copies the source's rows into a temporary table;
+ * - deletes the rows that differ and inserts those that are missing.
+ *
+ * The source keeps applying, so its snapshot may be at a later index, leaving
+ * the repaired table ahead of the others. quorum.resync_state, a local table,
+ * records that index, and the apply worker skips this table's changes up to
+ * there. All of this commits atomically with the entry.
+ *
+ * A schema statement must not run on rows that already reflect it. So the table
+ * is never ahead of one that concerns it: such a repair fails.
+ *
+ * Applying pauses on the target during the copy. On failure the repair is
+ * rolled back, the error is recorded and the entry counts as applied, so a
+ * failed repair never stops a member.
+ *
+ * A member that has stopped applying would never reach such an entry. There
+ * the session asks the apply worker directly (ResyncShared), which repairs the
+ * table at its current position. If schema statements lie between that and the
+ * source, the whole member catches up by a table sync instead.
+ *
+ * Afterwards a cluster query fetches the result and all members' digests.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_type.h"
+#include "commands/dbcommands.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "pgstat.h"
+#include "storage/ipc.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/resowner.h"
+#include "utils/snapmgr.h"
+
+#include "lib/database_number.h"
+#include "lib/database_object.h"
+#include "lib/shared_part.h"
+#include "node/databases/apply_turn.h"
+#include "node/databases/databases.h"
+#include "node/version.h"
+#include "rows/capture.h"
+#include "compat.h"
+#include "feature.h"
+#include "lib/background_job.h"
+#include "lib/subxact.h"
+#include "lib/wait_point.h"
+#include "node/node.h"
+#include "node/prepared_state.h"
+#include "copy/tablesync_internal.h"
+#include "lib/internal_sql.h"
+#include "repair/repair.h"
+#include "repair/repair_ahead.h"
+#include "rows/internal_entry.h"
+#include "rows/store/apply.h"
+#include "rows/tables.h"
+#include "copy/unverified.h"
+#include "compare/verify.h"
+#include "repair/log_search.h"
+
+PG_FUNCTION_INFO_V1(quorum_resync_table);
+PG_FUNCTION_INFO_V1(quorum_do_resync);
+
+#define FIND_PATIENCE_US	INT64CONST(5000000) /* until it can be reached */
+#define SOURCE_PAUSE_MS		50
+#define LOCK_TIMEOUT_MS		10000	/* local sessions that hold rows */
+#define HERE_PATIENCE_US	INT64CONST(60000000)	/* until the apply worker
+													 * takes a request */
+#define MESSAGE_LEN			512
+#define APPLICATION_NAME	"pg_quorum repair"
+#define ANSWER_TIMEOUT_MS	10000
+
+/* ---------- a request of a session here, where the log does not get to ---------- */
+
+typedef enum HereState
+{
+	HERE_NONE,
+	HERE_REQUESTED,				/* session */
+	HERE_WORKING,				/* apply worker */
+	HERE_DONE					/* set by the apply worker; the session resets
+								 * it */
+} HereState;
+
+/*
+ * A direct repair request, protected by the mutex. There is one at a time; a
+ * session that exits withdraws its request unless it was already taken.
+ */
+typedef struct ResyncShared
+{
+	slock_t		mutex;
+	HereState	state;
+	uint64		request;		/* a counter, so that a session cannot take
+								 * another's answer */
+	DatabaseTable table;
+	uint32		source;
+	bool		stopped;
+	char		message[MESSAGE_LEN];
+} ResyncShared;
+
+static ResyncShared *shared = NULL;
+
+void
+repair_shmem_init(void)
+{
+	repair_ahead_shmem_init();
+	if (!shared_part(&shared, "pg_quorum resync", sizeof(ResyncShared)))
+		return;
+	SpinLockInit(&shared->mutex);
+}
+
+void
+repair_note_stopped(bool stopped)
+{
+	SpinLockAcquire(&shared->mutex);
+	shared->stopped = stopped;
+	SpinLockRelease(&shared->mutex);
+}
+
+bool
+repair_is_row_clash(const ErrorData *edata)
+{
+	return edata->table_name != NULL &&
+		(edata->sqlerrcode == ERRCODE_UNIQUE_VIOLATION || edata->sqlerrcode == ERRCODE_EXCLUSION_VIOLATION ||
+		 edata->sqlerrcode == ERRCODE_DATA_CORRUPTED);
+}
+
+/* ---------- the repair ---------- */
+
+static bool
+is_reachable(uint32 node, NodeSqlAddress *sql)
+{
+	int			n;
+	NodeTablesyncSource *sources = node_tablesync_sources(&n);
+	bool		found = false;
+
+	for (int i = 0; i < n && !found; i++)
+	{
+		found = sources[i].id == node;
+		if (found)
+			*sql = sources[i].sql;
+	}
+	pfree(sources);
+	return found;
+}
+
+/* It may just have been started, as we may have. */
+static void
+find_source(uint32 node, NodeSqlAddress *sql)
+{
+	int64		deadline_us = node_monotonic_us() + FIND_PATIENCE_US;
+
+	while (!is_reachable(node, sql))
+	{
+		if (node_monotonic_us() > deadline_us)
+			ereport(ERROR,
+					(errcode(ERRCODE_CONNECTION_FAILURE),
+					 errmsg("source member %u cannot be reached", node)));
+		node_pause(SOURCE_PAUSE_MS);
+	}
+}
+
+/* ERROR unless the source defines the table as this member does. */
+static void
+check_source_definition(TablesyncSource *source, uint32 table_id, const char *definition)
+{
+	MemberRows *rows = member_query(source->conn,
+									psprintf("SELECT coalesce(quorum._table_definition(c.oid), '') FROM quorum.replicated_table r "
+											 "JOIN pg_class c ON c.oid = r.relid WHERE r.table_id = %u", table_id));
+
+	if (rows->n != 1)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("member \"%s\" has no such table", source->sql.name)));
+	if (strcmp(keys_without_quotes(member_value(rows, 0, 0)), keys_without_quotes(definition)) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the table is defined differently on member \"%s\"", source->sql.name),
+				 errhint("A schema change may be in progress; try again.")));
+}
+
+/* A table sync would bring all of its tables. */
+static void
+check_source_is_sound(TablesyncSource *source, uint32 table_id, uint32 node)
+{
+	MemberRows *rows = member_query(source->conn,
+									psprintf("SELECT rel FROM quorum.differences WHERE node_id = %u %s "
+											 "EXCEPT SELECT rel FROM quorum.tables WHERE table_id = %u", node,
+											 cluster_version_at_least(PGQ_V1_2) ? "UNION " UNVERIFIED_TABLES : "", table_id));
+
+	if (rows->n > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("all tables have to be copied, but table %s is known or suspected to differ on member \"%s\"",
+						member_value(rows, 0, 0), source->sql.name),
+				 errdetail("Repair that first, or name another source.")));
+}
+
+/* Its rows would be of a later entry than its snapshot, and we would apply the changes between once more. */
+static void
+check_source_is_not_ahead(TablesyncSource *source, uint32 table_id)
+{
+	if (member_query(source->conn, psprintf("SELECT FROM quorum.resync_state WHERE table_id = %u AND ahead_until > " UINT64_FORMAT,
+											table_id, source->point.index))->n > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("member \"%s\" is still catching up after its own repair of the table", source->sql.name),
+				 errdetail("Try again later, or name another source.")));
+}
+
+/* One that has changed ordinary tables can only commit as a whole, so the source's rows must not have its changes yet. */
+static void
+check_no_prepared_has_ended(TablesyncSource *source, Oid relid)
+{
+	ListCell   *lc;
+
+	if (!catalog_version_at_least(PGQ_V1_1))
+		return;
+	foreach(lc, internal_sql_column("WITH l AS MATERIALIZED (TABLE pg_locks) SELECT entry FROM quorum._prepared p "
+									"WHERE local_node = $1 AND EXISTS (SELECT FROM l own JOIN l held USING (virtualtransaction) "
+									"WHERE own.transactionid = p.xmax AND held.mode NOT IN ('AccessShareLock', 'RowShareLock') "
+									"AND $2 IN (held.relation, pg_partition_root(held.relation)))",
+									SQL_INT8(node_id()), SQL_OID(relid)))
+	{
+		if (member_query(source->conn, psprintf("SELECT FROM quorum._prepared WHERE entry = %s", (char *) lfirst(lc)))->n == 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("a prepared transaction that has changed both this table and ordinary tables has already ended on member \"%s\"",
+							source->sql.name),
+					 errdetail("Try again when it has ended here. If this member has stopped before that, use quorum.skip_entry first.")));
+	}
+}
+
+/* On that member: is its table known or suspected to differ? Returns a row if so. */
+static char *
+doubt_query(uint32 table_id, uint32 node)
+{
+	return psprintf("SELECT WHERE %u IN (SELECT table_id FROM quorum.difference WHERE node_id = %u%s)", table_id, node,
+					cluster_version_at_least(PGQ_V1_2) ? " UNION ALL TABLE quorum._unverified" : "");
+}
+
+/* A member that has stopped spares its writers for a while (node/apply_conflict.c). */
+static int
+lock_timeout_ms(void)
+{
+	return LOCK_TIMEOUT_MS + (member_is(MEMBER_CANNOT_APPLY) ? Min(quorum_max_apply_delay_ms, INT_MAX - LOCK_TIMEOUT_MS) : 0);
+}
+
+/*
+ * We connect to the source by our database's name. But the source is further on in the log, and may
+ * have dropped or renamed the database. Each attempt would then fail, and none would lead to a rebuild.
+ */
+static void
+require_database_at_source(const NodeSqlAddress *sql)
+{
+	const char *name = get_database_name(MyDatabaseId);
+	PGconn	   *home = member_connect_to(psprintf("%s client_encoding=SQL_ASCII", member_conninfo_in(sql, quorum_database)), sql->name, sql->password);
+	const MemberRows *rows = member_query(home, psprintf("SELECT datname FROM pg_database WHERE oid = %u", MyDatabaseId));
+
+	member_disconnect(home);
+
+	/* quorum._needs_rebuild() knows the wording. */
+	if (rows->n == 0 || strcmp(member_value(rows, 0, 0), name) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("only a rebuild can repair the table, since member \"%s\" has dropped or renamed database \"%s\"", sql->name, name),
+				 errdetail("Call quorum.rebuild() in database \"%s\".", quorum_database)));
+}
+
+/*
+ * Copy the table from member `node` as of index `least` or later, and return
+ * the actual index in *until. Returns a description of the changes, or NULL if
+ * may_sync and a table sync has been ordered.
+ */
+static char *
+repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *until)
+{
+	Oid			relid = tables_oid_of(table_id);
+	NodeSqlAddress sql;
+	TablesyncSource source;
+	uint64		statement;
+	uint64		deleted;
+	uint64		inserted;
+	SavedRole	saved;
+
+	if (!OidIsValid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("the table is missing on this member")));
+	WAIT_POINT("repairing");
+	find_source(node, &sql);
+	if (session_in_further_database())
+		require_database_at_source(&sql);
+	tablesync_source_open(&source, &sql);
+	LockRelationOid(relid, RowExclusiveLock);
+	tablesync_source_begin(&source, least);
+
+	/* Values such as regclass travel as names, which any statement may change. */
+	statement = log_search_statement(least + 1, source.point.index, may_sync || keys_relation_names_objects(relid) ? 0 : table_id);
+	if (statement != 0 && may_sync && databases_are_all())
+	{
+		/* With further databases there is no catch-up. The repair can go on without one, unless a statement concerns this table. */
+		may_sync = false;
+		if (!keys_relation_names_objects(relid))
+			statement = log_search_statement(least + 1, source.point.index, table_id);
+
+		/* quorum._needs_rebuild() knows the wording. */
+		if (statement != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("only a rebuild can repair the table, since member \"%s\" has changed the schema or copied the database in entry " UINT64_FORMAT,
+							sql.name, statement),
+					 errdetail("Call quorum.rebuild() in database \"%s\".", quorum_database)));
+	}
+	if (statement != 0 && may_sync)
+	{
+		check_source_is_sound(&source, table_id, node);
+		tablesync_order(&source, node);
+		member_disconnect(source.conn);
+		return NULL;
+	}
+	if (statement != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("member \"%s\" has already changed the table's schema%s, in entry " UINT64_FORMAT,
+						sql.name, session_in_further_database() ? " or copied its database" : "", statement),
+				 errdetail("Try again when this member has applied that entry. If it cannot, replace the member.")));
+	if (may_sync)				/* the member is about to serve again */
+	{
+		source.schema = schema_check_fetch(&source);
+		schema_check_sync(&source);
+	}
+	check_source_definition(&source, table_id, tablesync_describe_here("quorum._table_definition", relid));
+	check_source_is_not_ahead(&source, table_id);
+	check_no_prepared_has_ended(&source, relid);
+	if (member_query(source.conn, doubt_query(table_id, node))->n > 0)
+		unverified_note_doubtful_repair(table_id);
+
+	internal_sql_begin(&saved);
+	(void) set_config_option("lock_timeout", psprintf("%d", lock_timeout_ms()), PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	repair_rows(&source, table_id, &deleted, &inserted);
+	*until = source.point.index;
+	member_disconnect(source.conn);
+	internal_sql_end(&saved);
+	FEATURES_CALL(table_event, TABLE_REPAIRED, relid);
+	return psprintf(UINT64_FORMAT " rows deleted, " UINT64_FORMAT " inserted, as member \"%s\" had them at entry " UINT64_FORMAT,
+					deleted, inserted, sql.name, *until);
+}
+
+/*
+ * Likewise, but roll back on error and describe it in message. Call in a
+ * transaction, after entry `index`.
+ */
+static bool
+try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *message)
+{
+	Subxact		subxact;
+	volatile bool good = false;
+	uint64	   *until = palloc0_object(uint64);
+
+	subxact_begin(&subxact);
+	PG_TRY();
+	{
+		const char *changes = repair_table(table_id, node, index, may_sync, until);
+
+		strlcpy(message, changes != NULL ? changes : "", MESSAGE_LEN);
+		subxact_end(&subxact, true);
+		good = true;
+	}
+	PG_CATCH();
+	{
+		ErrorData  *edata;
+
+		if (ProcDiePending)
+			PG_RE_THROW();
+		edata = subxact_catch(&subxact);
+		apply_rows_forget();
+		if (pg_atomic_read_u32(&prepared_state->must_yield) != 0)
+			ReThrowError(edata);	/* to be repeated without the prepared transaction */
+		member_disconnect_all();
+		QueryCancelPending = false;
+		snprintf(message, MESSAGE_LEN, "%s%s%s", edata->message, edata->detail ? ": " : "",
+				 edata->detail ? edata->detail : "");
+		FreeErrorData(edata);
+	}
+	PG_END_TRY();
+	if (good && message[0] == '\0')
+		return true;			/* the table sync follows */
+	/* a failed try leaves the table, and what is applied to it, as they are */
+	repair_remember(table_id, index, good ? *until : 0, good, message);
+	ereport(LOG,
+			((good ?
+			  errmsg("pg_quorum: replicated table \"%s\" was repaired: %s",
+					 get_rel_name(tables_oid_of(table_id)), message) :
+			  errmsg("pg_quorum: replicated table \"%s\" could not be repaired: %s",
+					 get_rel_name(tables_oid_of(table_id)), message)),
+			 errhidecontext(true)));
+	return good;
+}
+
+/*
+ * _resync(table_id, target, source) - part of the log.
+ */
+Datum
+quorum_do_resync(PG_FUNCTION_ARGS)
+{
+	uint32		table_id = (uint32) PG_GETARG_INT32(0);
+	char		message[MESSAGE_LEN];
+
+	logentry_require_applying("_resync");
+	if ((uint32) PG_GETARG_INT64(1) != node_id())
+		unverified_note_repair_elsewhere(table_id);
+	else if (!try_repair(table_id, (uint32) PG_GETARG_INT64(2), logentry_current_index() - 1, false, message))
+		unverified_note_doubtful_repair(table_id);
+	PG_RETURN_VOID();
+}
+
+/* ---------- where the log does not get to ---------- */
+
+bool
+repair_wanted_here(void)
+{
+	const DatabaseNumber here = my_database_number();
+	bool		wanted;
+
+	SpinLockAcquire(&shared->mutex);
+	wanted = shared->stopped && shared->state == HERE_REQUESTED && shared->table.database == here;
+	SpinLockRelease(&shared->mutex);
+	return wanted || (here == HOME_DATABASE && tablesync_rebuild_is_wanted());
+}
+
+static void
+finish_local_repair(uint64 request, const char *message)
+{
+	SpinLockAcquire(&shared->mutex);
+	if (shared->state == HERE_WORKING && shared->request == request)
+	{
+		strlcpy(shared->message, message, sizeof(shared->message));
+		shared->state = HERE_DONE;
+	}
+	SpinLockRelease(&shared->mutex);
+}
+
+void
+repair_requested_here(void)
+{
+	const DatabaseNumber here = my_database_number();
+	volatile uint32 table_id = 0;
+	volatile uint32 source = 0;
+	volatile uint64 request = 0;
+	char		message[MESSAGE_LEN];
+	bool		good;
+
+	SpinLockAcquire(&shared->mutex);
+	if (shared->state == HERE_REQUESTED && shared->table.database == here)
+	{
+		shared->state = HERE_WORKING;
+		table_id = shared->table.id;
+		source = shared->source;
+		request = shared->request;
+	}
+	SpinLockRelease(&shared->mutex);
+	if (table_id == 0)
+		return;
+	PG_TRY();
+	{
+		jobworker_start_xact();
+		good = try_repair(table_id, source, node_applied_index(), cluster_version_at_least(PGQ_V1_1), message);
+		jobworker_commit_xact();
+		finish_local_repair(request, good ? "" : message);
+	}
+	PG_CATCH();
+	{
+		finish_local_repair(request, "the apply worker failed; see the server log");
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
+static bool
+is_stopped_here(void)
+{
+	bool		stopped;
+
+	SpinLockAcquire(&shared->mutex);
+	stopped = shared->stopped;
+	SpinLockRelease(&shared->mutex);
+	return stopped;
+}
+
+static uint64
+request_local_repair(uint32 table_id, uint32 source)
+{
+	const DatabaseTable table = table_here(table_id);
+	volatile uint64 request = 0;
+
+	SpinLockAcquire(&shared->mutex);
+	if (shared->state == HERE_NONE || shared->state == HERE_DONE)
+	{
+		shared->state = HERE_REQUESTED;
+		shared->table = table;
+		shared->source = source;
+		request = ++shared->request;
+	}
+	SpinLockRelease(&shared->mutex);
+	if (request == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("another table of this member is being repaired")));
+
+	/* The member may have stopped at an entry of another database, and ours may have no worker. */
+	apply_worker_request(table.database);
+	return request;
+}
+
+/* True when it is answered; the state afterwards is another request's. */
+static bool
+poll_local_repair(uint64 request, HereState *state, char *message)
+{
+	bool		done = false;
+
+	SpinLockAcquire(&shared->mutex);
+	*state = shared->request == request ? shared->state : HERE_NONE;
+	if (*state == HERE_DONE)
+	{
+		memcpy(message, shared->message, MESSAGE_LEN);
+		shared->state = HERE_NONE;
+		done = true;
+	}
+	SpinLockRelease(&shared->mutex);
+	return done;
+}
+
+static void
+withdraw_local_repair(int code, Datum request)
+{
+	SpinLockAcquire(&shared->mutex);
+	if (shared->request == DatumGetUInt64(request) && shared->state == HERE_REQUESTED)
+		shared->state = HERE_NONE;
+	SpinLockRelease(&shared->mutex);
+}
+
+/* The apply worker takes a request only while it is stopped. */
+static bool
+withdraw_if_resumed(uint64 request)
+{
+	bool		resumed;
+
+	SpinLockAcquire(&shared->mutex);
+	resumed = !shared->stopped && shared->request == request && shared->state == HERE_REQUESTED;
+	if (resumed)
+		shared->state = HERE_NONE;
+	SpinLockRelease(&shared->mutex);
+	return resumed;
+}
+
+/* False if the member applies the log again before the repair has begun. */
+static bool
+repair_here(uint32 table_id, uint32 source)
+{
+	uint64		request = request_local_repair(table_id, source);
+	int64		deadline_us = node_monotonic_us() + HERE_PATIENCE_US;
+	char		message[MESSAGE_LEN] = "";
+	HereState	state;
+
+	PG_ENSURE_ERROR_CLEANUP(withdraw_local_repair, UInt64GetDatum(request));
+	{
+		WAIT_POINT("repair-requested");
+		while (!poll_local_repair(request, &state, message) && !withdraw_if_resumed(request))
+		{
+			if (state == HERE_NONE || (state == HERE_REQUESTED && node_monotonic_us() > deadline_us))
+				ereport(ERROR,
+						(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						 errmsg("the apply worker did not take the request"),
+						 errhint("See column detail of quorum.status.")));
+			node_pause(20L);
+		}
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(withdraw_local_repair, UInt64GetDatum(request));
+	if (message[0] != '\0')
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the table could not be repaired on this member"),
+				 errdetail("%s", message)));
+	return state == HERE_DONE;
+}
+
+/* If the repair has turned into one. */
+static void
+wait_for_table_sync(void)
+{
+	while (member_is(MEMBER_SYNCING))
+	{
+		node_require(NEED_MEMBERSHIP);
+		if (pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the table sync that is to repair this member keeps failing"),
+					 errhint("It continues in the background; quorum.health says why it fails.")));
+		node_pause(20L);
+	}
+}
+
+/* ---------- resync_table ---------- */
+
+typedef struct RepairMember
+{
+	uint32		node_id;
+	char	   *name;
+	bool		reachable;
+	bool		marked;
+	bool		stopped;		/* at an entry that it cannot apply */
+	uint64		applied;
+} RepairMember;
+
+static List *
+find_members(uint32 table_id)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *parties = NIL;
+	SavedRole	saved;
+
+	internal_sql_begin(&saved);
+	internal_sql_read_latest(psprintf("SELECT m.node_id, m.node_name, m.reachable, coalesce(m.applied_index, 0), d.node_id IS NOT NULL, "
+									  "m.stopped_index IS NOT NULL "
+									  "FROM quorum._members() m LEFT JOIN quorum.difference d ON d.node_id = m.node_id AND d.table_id = %u "
+									  "ORDER BY 4 DESC, 1", table_id), 0, NULL, NULL);
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		MemoryContext old = MemoryContextSwitchTo(caller);
+		RepairMember *party = palloc_object(RepairMember);
+
+		party->node_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+		party->name = pstrdup(internal_sql_text(i, 2));
+		party->reachable = internal_sql_text(i, 3)[0] == 't';
+		party->applied = strtoull(internal_sql_text(i, 4), NULL, 10);
+		party->marked = internal_sql_text(i, 5)[0] == 't';
+		party->stopped = internal_sql_text(i, 6)[0] == 't';
+		if (!node_names_witness(party->name))
+			parties = lappend(parties, party);
+		MemoryContextSwitchTo(old);
+	}
+	internal_sql_end(&saved);
+	return parties;
+}
+
+static RepairMember *
+member_named(List *parties, const char *name)
+{
+	ListCell   *lc;
+
+	foreach(lc, parties)
+	{
+		if (strcmp(((RepairMember *) lfirst(lc))->name, name) == 0)
+			return lfirst(lc);
+	}
+	ereport(ERROR,
+			(errcode(ERRCODE_UNDEFINED_OBJECT),
+			 errmsg("there is no member named \"%s\"", name),
+			 node_names_witness(name) ? errdetail("A witness does not count, since it has no tables.") : 0));
+}
+
+/* Only the member itself knows whether it has copied the table from a marked one (unverified.h). */
+static bool
+is_trusted(const RepairMember *party, uint32 table_id)
+{
+	int			n;
+	MemberAnswer *answer;
+
+	if (party->marked || party->stopped || !party->reachable)
+		return false;
+	answer = member_query_cluster(APPLICATION_NAME, list_make1(party->name), doubt_query(table_id, party->node_id), ANSWER_TIMEOUT_MS, &n);
+	member_disconnect_named(APPLICATION_NAME);
+	return n == 1 && answer->rows != NULL && answer->rows->n == 0;
+}
+
+/*
+ * Choose the source: the named member, or else one that is not known or suspected
+ * to differ, and has not stopped applying. A stopped member lacks acknowledged
+ * writes even if it agrees with the majority.
+ */
+static RepairMember *
+choose_source(List *parties, uint32 table_id, const char *name, const char *target)
+{
+	bool		any = false;
+	RepairMember *best = NULL;
+	ListCell   *lc;
+
+	if (name)
+	{
+		best = member_named(parties, name);
+		if (best->stopped)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("member \"%s\" cannot be the source: it does not apply the log", best->name),
+					 errhint("Take them from a member that does, see quorum.members.")));
+		return best;
+	}
+	foreach(lc, parties)
+	{
+		RepairMember *party = lfirst(lc);
+
+		any |= party->marked || party->stopped;
+		if (best == NULL && (target == NULL || strcmp(party->name, target) != 0) && is_trusted(party, table_id))
+			best = party;
+	}
+	if (!any || best == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("it is not known which member has the right rows"),
+				 errhint("Compare them with quorum.verify, or name the member: quorum.resync_table(rel, source => ...).")));
+	return best;
+}
+
+/* The targets: the named member, else those that are marked, else this one. */
+static List *
+choose_targets(List *parties, const char *name, const RepairMember *source)
+{
+	List	   *targets = NIL;
+	ListCell   *lc;
+
+	if (name)
+		targets = list_make1(member_named(parties, name));
+	else
+	{
+		foreach(lc, parties)
+		{
+			if (((RepairMember *) lfirst(lc))->marked && lfirst(lc) != source)
+				targets = lappend(targets, lfirst(lc));
+		}
+		if (targets == NIL)
+			targets = list_make1(member_named(parties, quorum_node_name));
+	}
+	foreach(lc, targets)
+	{
+		RepairMember *party = lfirst(lc);
+
+		if (party == source)
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("member \"%s\" cannot be its own source", party->name)));
+		if (!party->reachable)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("member \"%s\" cannot be reached", party->name)));
+	}
+	return targets;
+}
+
+/* With the exclusive key of the table, above every use of it so far. */
+static uint64
+put_in_log(uint32 table_id, const RepairMember *target, const RepairMember *source)
+{
+	return logentry_submit_key(log_command(LOG_RESYNC, "%u, %u, %u", table_id,
+										   target->node_id, source->node_id),
+							   keys_seed(table_id, 'T'));
+}
+
+/* A member that has just been started shows as reachable a moment later. */
+static List *
+await_members(uint32 table_id)
+{
+	int64		deadline_us = node_monotonic_us() + USECS_PER_SEC;
+
+	for (;;)
+	{
+		List	   *parties = find_members(table_id);
+		bool		all_reachable = true;
+		ListCell   *lc;
+
+		foreach(lc, parties)
+			all_reachable &= ((RepairMember *) lfirst(lc))->reachable;
+		if (all_reachable || node_monotonic_us() > deadline_us)
+			return parties;
+		node_pause(SOURCE_PAUSE_MS);
+	}
+}
+
+static char *
+optional_text(FunctionCallInfo fcinfo, int n)
+{
+	return PG_ARGISNULL(n) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(n));
+}
+
+/*
+ * resync_table(rel, source, target) - the table's rows on that member (those that
+ * are marked, else this one) become those of member `source`.
+ */
+Datum
+quorum_resync_table(PG_FUNCTION_ARGS)
+{
+	Oid			relid;
+	uint32		table_id;
+	char	   *from = optional_text(fcinfo, 1);
+	char	   *member = optional_text(fcinfo, 2);
+	List	   *parties;
+	RepairMember *source;
+	List	   *targets;
+	ListCell   *lc;
+
+	if (PG_ARGISNULL(0))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("the table must not be null")));
+	relid = PG_GETARG_OID(0);
+	node_require(NEED_MEMBERSHIP);
+	if (!session_in_replicated_database())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
+	table_id = verify_table_id(relid);
+	if (tables_is_asynchronous_oid(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("asynchronous table \"%s\" cannot be replaced by another member's", get_rel_name(relid)),
+				 errdetail("What this member has written and not sent yet would be lost."),
+				 errhint("Rejoin the member to the cluster.")));
+	parties = await_members(table_id);
+	source = choose_source(parties, table_id, from, member);
+	targets = choose_targets(parties, member, source);
+
+	if (is_stopped_here())
+	{
+		/*
+		 * the log continues elsewhere: what can be repaired from here is this
+		 * member
+		 */
+		if (list_length(targets) != 1 || strcmp(((RepairMember *) linitial(targets))->name, quorum_node_name) != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this member has stopped applying the log"),
+					 errhint("Call quorum.resync_table on another member, or for this one.")));
+		if (repair_here(table_id, source->node_id))
+		{
+			wait_for_table_sync();
+			PG_RETURN_VOID();
+		}
+	}
+	foreach(lc, targets)
+	{
+		const RepairMember *target = lfirst(lc);
+
+		verify_repaired(relid, put_in_log(table_id, target, source), target->node_id, target->name,
+						from != NULL ? source->node_id : 0);
+	}
+	if (catalog_version_at_least(PGQ_V1_1))
+		(void) internal_sql_get_result("SELECT count(*) FROM quorum._compare_schemas()");
+	PG_RETURN_VOID();
+}
