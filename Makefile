@@ -1,62 +1,7 @@
 # pg_quorum
 #
-# "make help" prints this comment. These ten targets matter most:
-#
-#	make			build the extension
-#	make install		install it for the server of pg_config, or of PG_CONFIG=...
-#	make demo		three servers, writes on each, the leader killed
-#	make cluster [WRITERS=one]	three servers left running; make cluster-stop ends them
-#	make check [FILES=...]	every layer and every feature in five minutes; needs no running server
-#	make check-world	every test file on PostgreSQL 15; prints the ten slowest
-#	make installcheck	pg_regress against the running server that PGHOST and PGPORT name
-#	make lint [FILES=...]	clang-tidy and shellcheck, on the files that are new since 1.0
-#	make check-releases	clusters and programs of each earlier release, on today's build
-#	make bench		against one primary with two synchronous standbys
-#
-# The other targets:
-#
-#	make quick		the same as make check
-#	make check-long		the TAP files that take longest (test/long.list)
-#	make reference		write doc/reference from the COMMENTs and settings
-#	make demo-asynchronous	writes without a majority, and their merge
-#	make check-crash ROUNDS=100	random crash points under load
-#	make check-power [ROUNDS=20]	power cuts under load; as root
-#	make check-soak [HOURS=3] [MINUTES=n]	steady load; memory, files and tables must not grow
-#	make check-take-over	twenty changes of writer, with crashes and a join
-#	make check-old-database [MILLIONS=1000]	how long a new member takes to use up that many transaction ids
-#	make check-limits	sizes that take minutes: thousands of tables in one statement, a long backlog
-#	make check-fault, check-fault-hour	histories under faults (doc/internals/testing.md)
-#	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers; then the next two
-#	make check-caches, check-valgrind	every hook and worker with debug_discard_caches, and under Valgrind
-#	make check-settings [SETTINGS=...] [FILES=...]	PostgreSQL's regression suite under each setting, beside a plain server
-#	make check-settings-slice [SEED=n]	some files of it, under drawn settings
-#	make coverage [FILES=...] [OUT=folder]	which lines the tests reach
-#	make check-deep [TARGETS=...]	all the long targets, one after the other
-#	make check-majors [MAJORS=...] [FILES=...]	the suites on PostgreSQL 16, 17 and 18, and check-upgrade
-#	make check-newest [MAJOR=18] [FILES=...]	the SQL layers, and what 16 to 18 have added, on PostgreSQL 18
-#	make check-page		the status page in headless Chromium
-#	make check-upgrade	15 to 18 in one cluster, and pg_upgrade
-#	make check-company [MB=350]	a company's database from joining to DROP EXTENSION
-#	make check-monitoring	alert rules and board against Prometheus
-#	make check-deb, check-vpath, check-pgxn	build, install and use HEAD that way
-#	make check-forming [ROUNDS=50]	clusters form by quorum.peers while their servers are killed
-#	make check-containers	contrib/container in network namespaces; as root
-#	make check-postgres [SUITE=regress|isolation] [WRITERS=one] [FILES=...]	PostgreSQL's own suites, all tables replicated
-#	make check-clients [CLIENTS="django knex"] [DEAL=1|WRITERS=one]	third-party clients, on a plain server and on a cluster
-#	make check-citus [SECONDS=20]	clusters as workers of the Citus that PG_CONFIG has
-#	make check-random SECONDS=600 [SEED=n] [WRITERS=one] [DATABASES=all]	random schemas and transactions, all members compared
-#	make check-model [SECONDS=600] [SEED=n] [MAJORS=...] [STEPS=sabotaged] [DATABASES=all]	members that join, fall behind and are harmed, against a plain server
-#	make check-life [SECONDS=600] [SEED=n] [EVENTS=a,b] [DATABASES=all]	all state at once, under two events at a time
-#	make check-many-tables [TABLES=20000]	a table sync with the default lock table
-#	make check-large [MEGABYTES=2048]	transactions of that size: memory, other commits, pg_restore
-#	make check-scenarios [FILES=...]	stories about the consensus core
-#	make check-sim [SEEDS=n] [STEPS=n] [SEED=n]	simulation of core and log
-#	make check-mutants	deliberate bugs, each of which the tests must catch
-#	make dist		the archive for PGXN
-#	make next-version [VERSION=2.0]	freeze HEAD as a release, and begin the next version
-#
-# Only make, make install and make installcheck need PGXS; the others do their own
-# set-up, packages included (CONTRIBUTING.md), and build in scratch directories.
+# This file builds and installs the extension with PGXS, and makes releases. "make help" lists
+# all targets, and test/Makefile has those that test.
 
 # In another folder, make -f FOLDER/Makefile builds there (VPATH): names are as in the source tree.
 here := $(dir $(firstword $(MAKEFILE_LIST)))
@@ -65,177 +10,12 @@ ours = $(patsubst $(here)%,%,$(sort $(wildcard $(addprefix $(here),$(1)))))
 # The control file has the version; everything else takes it from there.
 PGQ_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(here)pg_quorum.control)
 
-OWN_SETUP = check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
-	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench dist
-OWN_SETUP += check-power check-soak check-limits check-take-over check-old-database check-large check-citus check-newest check-releases
-OWN_SETUP += check-containers check-forming check-life check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn next-version lint quick reference
-OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-long check-deep check-world help
+# These targets need no PGXS. A tree that is only built may lack the folder test.
+OWN_SETUP = dist next-version
 .PHONY: $(OWN_SETUP)
+-include $(here)test/Makefile
 
 ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
-
-check:
-	@test/check $(FILES)
-
-quick:
-	@test/check
-
-check-world:
-	@TAP_SLOWEST=10 test/check unit sim regress isolation pgtap surface tap
-
-check-long:
-	@test/check $$(test/tools/suite.pl long)
-
-help:
-	@sed -n '3,/^$$/s/^# \?//p' $(here)Makefile | sed '1s/^.*comment\. //' | \
-		awk -F '\t+' 'NF > 2 { printf "  %-32s %s\n", $$2, $$3; next } { print }'
-
-reference:
-	@test/tools/run.sh surface --write
-
-lint:
-	@test/lint/run.sh $(FILES)
-
-demo demo-asynchronous cluster cluster-stop:
-	@test/tools/cluster.sh $@
-
-check-crash:
-	@ROUNDS=$(or $(ROUNDS),100) test/tools/run.sh tap test/t/raft/003_crash.pl
-
-check-power:
-	@test -x /usr/sbin/mkfs.ext4 || bash -c '. test/tools/lib.sh; install_packages e2fsprogs'
-	@ROUNDS=$(or $(ROUNDS),20) VERBOSE=1 unshare --mount perl test/power/disks.pl 3 test/tools/run.sh tap test/power/power_cut.pl
-
-check-soak:
-	@SOAK_HOURS=$(or $(HOURS),3) SOAK_MINUTES=$(MINUTES) SOAK_LEAK=$(LEAK) VERBOSE=1 test/tools/run.sh tap test/soak/soak.pl
-
-check-take-over:
-	@TAKE_OVER_CHANGES=20 test/tools/run.sh tap test/t/writer/410_take_over.pl
-
-check-old-database:
-	@XID_GAP_MILLIONS=$(or $(MILLIONS),1000) VERBOSE=1 test/tools/run.sh tap test/bench/old_database.pl
-
-check-limits:
-	@LARGE=1 test/tools/run.sh tap test/t/commit/231_limits.pl
-
-check-fault:
-	@RUNS=$(RUNS) test/fault/run.sh '$(WORKLOAD)' '$(FAULT)' $(or $(SECONDS),30) $(SEED)
-
-# 24 rounds of all workloads
-check-fault-hour:
-	@RUNS=24 test/fault/run.sh '$(WORKLOAD)' '$(FAULT)' 25 $(SEED)
-
-# PG_CONFIG: of a server of your own, instead of the one that is built into the cache.
-ON_ASSERT_SERVER = pg_config=$(or $(PG_CONFIG),$$(test/tools/assert-server.sh)) || exit; \
-	$$pg_config --configure | grep -q enable-cassert || \
-		{ echo "$$pg_config is not that of a PostgreSQL configured with --enable-cassert" >&2; exit 1; }; \
-	PG_CONFIG=$$pg_config COPT=$${COPT:--O1}
-
-check-assert:
-	@$(ON_ASSERT_SERVER) PGQ_CHECKS=sanitize test/check $(or $(FILES),regress isolation pgtap tap)
-	@$(if $(FILES),,test/tools/deep.sh check-caches check-valgrind)
-
-check-caches:
-	@$(ON_ASSERT_SERVER) PGQ_DISCARD_CACHES=1 test/check 301_caches.pl
-
-check-valgrind:
-	@$(ON_ASSERT_SERVER) PGQ_CHECKS=valgrind PGQ_VALGRIND=1 test/check $(or $(FILES),301_caches.pl)
-
-check-majors:
-	@test/tools/majors.sh all $(FILES)
-
-# Without optimization, for a quick build. 320_endings.pl has the cases of transaction_timeout.
-check-newest:
-	@pg_config=$$(test/tools/find-postgres.sh $(or $(MAJOR),18)) || { echo '0 passed, 1 failed'; exit 1; }; \
-	PG_CONFIG=$$pg_config COPT=$${COPT:--O0} test/check $(or $(FILES),regress isolation pgtap test/t/majors 254_newer_majors.pl 320_endings.pl 600_heal.pl)
-
-check-page:
-	@command -v chromium >/dev/null || bash -c '. test/tools/lib.sh; install_packages chromium'
-	@PGQ_PAGE=1 test/tools/run.sh tap test/t/admin/131_http.pl test/t/admin/430_finding_the_writer.pl
-
-check-releases:
-	@test/check 154_releases.pl 151_from_first_release.pl \
-		$(addprefix test/compat/,first_manuals.pl regress.pl manual.pl isolation.pl pgtap.pl)
-
-check-upgrade:
-	@test/tools/majors.sh upgrade
-
-check-company:
-	@COMPANY_MB=$(or $(MB),350) PG_TEST_TIMEOUT_DEFAULT=1800 test/tools/run.sh tap test/t/admin/036_company.pl
-
-check-monitoring:
-	@command -v prometheus >/dev/null || bash -c '. test/tools/lib.sh; install_packages prometheus'
-	@test/tools/run.sh tap test/admin/prometheus.pl
-
-check-deb check-vpath check-pgxn:
-	@test/admin/package.sh $(@:check-%=%)
-
-check-postgres:
-	@SUITE='$(SUITE)' WRITERS='$(WRITERS)' test/postgres/run.sh $(FILES)
-
-check-settings:
-	@SETTINGS='$(or $(SETTINGS),each)' test/postgres/run.sh $(FILES)
-
-check-settings-slice:
-	@PGQ_SEED=$(or $(SEED),1) test/postgres/run.sh
-
-coverage:
-	@test/tools/coverage.sh $(FILES)
-
-# Not check-citus, which needs a server with Citus.
-DEEP = check-world check-assert check-postgres check-settings check-random check-model check-life check-majors check-releases check-clients check-crash \
-	check-fault-hour check-sim check-mutants check-limits check-take-over check-old-database check-large check-many-tables check-forming check-company \
-	check-monitoring check-page check-vpath check-pgxn check-soak coverage
-DEEP_AS_ROOT = check-power check-containers check-deb
-
-check-deep:
-	@test/tools/deep.sh $(or $(TARGETS),$(DEEP) $(if $(filter 0,$(shell id -u)),$(DEEP_AS_ROOT)))
-
-check-clients:
-	@test/clients/run.sh $(CLIENTS)
-
-check-citus:
-	@CITUS_SECONDS=$(or $(SECONDS),20) test/citus/run.sh
-
-check-random:
-	@RANDOM_SECONDS=$(or $(SECONDS),600) RANDOM_SHRINK=$(or $(SHRINK),120) $(if $(SEED),PGQ_SEED=$(SEED)) VERBOSE=1 \
-		test/tools/run.sh tap test/t/random/095_random.pl test/t/random/300_answers.pl test/t/writer/470_unlocked_catalogs.pl test/t/async/500_nested_statements.pl \
-		test/t/random/506_clients_of_a_join.pl test/t/random/510_own_objects.pl
-
-check-model:
-	@MODEL_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) $(if $(STEPS),MODEL_STEPS='$(STEPS)') test/tools/majors.sh model
-
-check-life:
-	@LIFE_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) $(if $(EVENTS),LIFE_EVENTS='$(EVENTS)') VERBOSE=1 \
-		test/tools/run.sh tap test/t/random/352_life.pl
-
-check-forming:
-	@ROUNDS=$(or $(ROUNDS),50) test/tools/run.sh tap test/t/members/203_from_configuration.pl
-
-check-containers:
-	@test/admin/containers.sh
-
-check-many-tables:
-	@MANY_TABLES=$(or $(TABLES),20000) test/tools/run.sh tap test/t/members/187_catch_up_many_tables.pl test/t/members/188_many_tables.pl
-
-check-large:
-	@LARGE_MEGABYTES=$(or $(MEGABYTES),2048) VERBOSE=1 test/tools/run.sh tap test/t/commit/212_large_sizes.pl
-
-check-scenarios:
-	@$(MAKE) -s -C test/scenario check $(if $(FILES),FILES='$(abspath $(FILES))')
-
-# SEED: the first one; SEEDS: how many, and no fresh ones; STEPS: of each
-check-sim:
-	@$(MAKE) -s -C test/sim check $(if $(SEED),CHECK_FIRST=$(SEED)) \
-		$(if $(SEEDS)$(SEED),CHECK_SEEDS=$(or $(SEEDS),1) CHECK_SECONDS=0) $(if $(STEPS),STEPS=$(STEPS))
-
-check-mutants:
-	@$(MAKE) -s -C test/merge mutants
-	@$(MAKE) -s -C test/raft mutants
-	@$(MAKE) -s -C test/sim mutants
-
-bench:
-	@test/bench/run.sh
 
 dist:
 	git archive --format=zip --prefix=pg_quorum-$(PGQ_VERSION).0/ -o $(or $(DIST_DIR),.)/pg_quorum-$(PGQ_VERSION).0.zip HEAD
@@ -290,7 +70,7 @@ override ISOLATION_TESTDB := postgres
 # The server's headers are not ours to hold to -Wextra; -isystem says so. No
 # bitcode: inlining our entry points into queries gains nothing.
 PG_CPPFLAGS = -DPGQ_VERSION='"$(PGQ_VERSION)"' -I$(here)src -isystem $(includedir_server) -I$(includedir)
-# WERROR=-Werror is for our own tests (test/tools/stage.sh), not for a compiler that we have not seen.
+# WERROR=-Werror is for our own tests (test/lib/tools/stage.sh), not for a compiler that we have not seen.
 PG_CFLAGS = -std=gnu11 -Wall -Wextra $(WERROR) -Wno-unused-parameter \
 	-Wno-sign-compare -Wno-missing-field-initializers -fno-semantic-interposition -fno-plt -MMD -MP
 override with_llvm := no
@@ -304,7 +84,7 @@ docmoduledir := extension/pg_quorum
 ifdef NO_INSTALLCHECK
 .PHONY: installcheck
 installcheck:
-	@$(here)test/tools/installcheck.sh '$(bindir)' $(top_builddir)/src/test/regress/pg_regress $(EXTRA_REGRESS_OPTS) -- $(REGRESS)
+	@$(here)test/lib/tools/installcheck.sh '$(bindir)' $(top_builddir)/src/test/regress/pg_regress $(EXTRA_REGRESS_OPTS) -- $(REGRESS)
 endif
 
 # PGXS would put all pages into one folder, and so break their links.

@@ -3,9 +3,9 @@
  * wait_point.h
  *		Named places at which a test can hold a process.
  *
- * They exist only in the builds of test/tools/stage.sh, which defines
+ * They exist only in the builds of test/lib/tools/stage.sh, which defines
  * PGQ_WAIT_POINTS. In any other they are no code, and their arguments are not
- * evaluated. A test's side is hold_at() in test/perl/QuorumCluster.pm.
+ * evaluated. A test's side is hold_at() in test/lib/perl/QuorumCluster.pm.
  *
  * A process that is held takes interrupts, unless these are held off, and
  * leaves its latch alone.

@@ -5,7 +5,7 @@
  *
  * A row says what its state allows, and everything else is refused. So a new
  * state refuses every caller until its row says otherwise. doc/reference/states.md
- * shows a part of this table, and test/layers/states.pl compares the two.
+ * shows a part of this table, and test/source/layers/states.pl compares the two.
  *
  *-------------------------------------------------------------------------
  */

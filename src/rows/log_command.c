@@ -3,7 +3,7 @@
  * log_command.c
  *		The kernel's commands in the log, and the text of all commands.
  *
- * test/layers/commands.pl checks that each of these functions exists.
+ * test/source/layers/commands.pl checks that each of these functions exists.
  *
  *-------------------------------------------------------------------------
  */

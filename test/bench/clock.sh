@@ -5,7 +5,7 @@
 # is the built-in type of the same size that is passed by reference, too. On a
 # private staged server with a cluster of one (stage.sh: PGQ_BUILD, PG_CONFIG).
 set -euo pipefail
-. "$(dirname "$0")/../tools/lib.sh"
+. "$(dirname "$0")/../lib/tools/lib.sh"
 
 seconds=${1:-5}
 work=$(new_work_dir clockbench)
@@ -22,7 +22,7 @@ trap clean_up EXIT
 
 ensure_packages
 mkdir "$work/stage"
-bin=$(PGQ_CHECKS=none "$repo/test/tools/stage.sh" "$work/stage")
+bin=$(PGQ_CHECKS=none "$repo/test/lib/tools/stage.sh" "$work/stage")
 port=$(perl -MIO::Socket::INET -e 'print IO::Socket::INET->new(Listen => 1,
 	LocalAddr => "127.0.0.1")->sockport')
 cd "$work"

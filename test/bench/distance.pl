@@ -1,6 +1,6 @@
 # distance.pl - part "distance" of run.sh: how many round trips a client waits for when the servers are far apart.
 #
-# All connections between the servers, to peer ports and to SQL ports, pass through test/fault/links.c, which delays
+# All connections between the servers, to peer ports and to SQL ports, pass through test/long/fault/links.c, which delays
 # their data. Clients are next to their server. A figure is the median time of a statement, divided by the round trip.
 use strict;
 use warnings;

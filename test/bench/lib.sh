@@ -1,6 +1,6 @@
 # lib.sh - what the benchmarks share: a work directory, the staged server in it,
 # and an end of all that runs there. Sourced.
-. "$(dirname "$0")/../tools/lib.sh"
+. "$(dirname "$0")/../lib/tools/lib.sh"
 
 # What is measured is what users install.
 export PGQ_CHECKS=none
@@ -31,7 +31,7 @@ bench_begin()
 	trap bench_clean_up EXIT
 	trap 'exit 130' INT TERM
 	mkdir "$work/stage"
-	bin=$("$repo/test/tools/stage.sh" "$work/stage")
+	bin=$("$repo/test/lib/tools/stage.sh" "$work/stage")
 	install -m 644 "$repo/test/bench/$2" "$repo/test/bench/Bench.pm" "$work/"
 	cd "$work"
 }

@@ -60,7 +60,7 @@ wait_for()
 # ---------- PostgreSQL: three members, and one server for pg_advisory_lock ----------
 
 mkdir stage
-bin=$("$repo/test/tools/stage.sh" "$work/stage")
+bin=$("$repo/test/lib/tools/stage.sh" "$work/stage")
 
 sql()
 {

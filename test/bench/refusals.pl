@@ -1,7 +1,7 @@
 # How many SERIALIZABLE transactions of the order-entry load are refused, with quorum.serializable = cluster
 # and with local. Twelve clients write on three members, and do not retry.
 #
-#	VERBOSE=1 test/tools/run.sh tap test/bench/refusals.pl
+#	VERBOSE=1 test/lib/tools/run.sh tap test/bench/refusals.pl
 #	TRANSACTIONS	of each client in one round (250)
 #	ROUNDS			of each side (3)
 #	OPTIONS			of the sessions (-c enable_seqscan=off). If the small tables are scanned,

@@ -38,7 +38,7 @@ case "${BENCH:-} $parts" in
 			install_packages mariadb-server galera-4 sysbench rsync lsof ;;
 esac
 bench_begin bench bench.pl
-install -m 644 "$repo"/test/bench/order-entry/*.sql "$repo/contrib/citus/clusters.sql" "$repo/test/perl/ApplyShapes.pm" .
+install -m 644 "$repo"/test/bench/order-entry/*.sql "$repo/contrib/citus/clusters.sql" "$repo/test/lib/perl/ApplyShapes.pm" .
 MEMORY_DIR=$(PGQ_TMP=/dev/shm new_work_dir memory)
 export MEMORY_DIR
 trap 'bench_clean_up; work=$MEMORY_DIR bench_clean_up' EXIT
@@ -62,10 +62,10 @@ scripts='serial failover patroni distance schema citus prepared shapes registers
 	fi
 	if [[ $parts == *failover* || $parts == *databases* || $parts == *distance* || $parts == *patroni* ]]; then
 		install -m 644 "$repo"/test/bench/{Outage.pm,OneWriter.pm,Patroni.pm,pulse.py} "$repo/contrib/haproxy/haproxy.cfg" .
-		gcc -O1 "$repo/test/fault/links.c" -o links
-		gcc -O1 -shared -fPIC "$repo/test/tools/faults.c" -o faults.so -ldl
+		gcc -O1 "$repo/test/long/fault/links.c" -o links
+		gcc -O1 -shared -fPIC "$repo/test/lib/tools/faults.c" -o faults.so -ldl
 	fi
-	[[ $parts != *cold* ]] || gcc -O2 -shared -fPIC "$repo/test/tools/slow_reads.c" -o slow_reads.so -ldl
+	[[ $parts != *cold* ]] || gcc -O2 -shared -fPIC "$repo/test/lib/tools/slow_reads.c" -o slow_reads.so -ldl
 	for part in $scripts; do
 		[[ ${parts/counts/serial} != *$part* ]] || PARTS=$parts measure "$part"
 	done

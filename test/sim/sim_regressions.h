@@ -4,7 +4,7 @@
  *		Seeds that once failed, with the name of what they found.
  *
  * A seed leads to the same run only as long as nothing is drawn differently;
- * where a bug has a deterministic test of its own in test/raft or test/log,
+ * where a bug has a deterministic test of its own in test/unit/raft or test/unit/log,
  * that is the lasting one.
  *
  *-------------------------------------------------------------------------

@@ -5,7 +5,7 @@
  *
  * The result depends on the arguments alone, so members that merge the same
  * changes in the same order arrive at the same rows and the same conflicts.
- * test/merge runs this code against a model, without a server.
+ * test/unit/merge runs this code against a model, without a server.
  *
  *-------------------------------------------------------------------------
  */

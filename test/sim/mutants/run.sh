@@ -4,7 +4,7 @@
 #
 # core.txt and log.txt hold the bugs:
 #	mutant NAME FILE [SEED]	FILE below src; first seed to try, 1
-#	mutant NAME FILE TEST	too rare for the simulator: this test of test/log must fail
+#	mutant NAME FILE TEST	too rare for the simulator: this test of test/unit/log must fail
 #	<<<<				the text to replace, which must occur exactly once
 #	====				what to put there
 #	>>>>
@@ -52,7 +52,7 @@ hunt()
 		gcc -o "$build/sim" $(ls "$objects"/*.o | grep -v "/$1\$") "$build/mutant.o" &&
 			nice "$build/sim" hunt "$seeds" "$2"
 	else
-		gcc -I"$src" -I"$sim" -I"$sim/../tools" -o "$build/tests" "$sim"/../log/{test_*,disk_env}.c "$sim"/../tools/cases.c "$objects"/sim_{disk,rand}.o \
+		gcc -I"$src" -I"$sim" -I"$sim/../lib/tools" -o "$build/tests" "$sim"/../unit/log/{test_*,disk_env}.c "$sim"/../lib/tools/cases.c "$objects"/sim_{disk,rand}.o \
 			$(ls "$objects"/lib_*.o | grep -v "/$1\$") "$build/mutant.o" &&
 			"$build/tests" "$2" | grep -m 1 "^FAILED $2" || { echo "SURVIVED $2"; false; }
 	fi

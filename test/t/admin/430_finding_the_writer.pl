@@ -51,7 +51,7 @@ soon_like(sub { command($n3, 'status') }, qr/n1 +\| \w+, writer .*\n n2 +\| \w+ 
 is($n1->safe_psql($db, $findings), 'info|table public.scratch', 'check_database() does not warn of what one writer preserves');
 if ($ENV{PGQ_PAGE})
 {
-	my ($page) = run_command([ 'perl', "$ENV{PGQ_TEST_DIR}/tools/screenshot.pl", url($n2, '/'), $n2->basedir . '/page.png', 8 ]);
+	my ($page) = run_command([ 'perl', "$ENV{PGQ_TEST_DIR}/lib/tools/screenshot.pl", url($n2, '/'), $n2->basedir . '/page.png', 8 ]);
 
 	like($page, qr/n1 writes, .*^n1\t\w+, writer\t/ms, 'the status page marks the writer');
 }

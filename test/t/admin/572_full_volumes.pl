@@ -1,6 +1,6 @@
 # When the volumes of all members are full, the statements that free space work, as on one server.
 #
-# test/tools/faults.c fakes the volumes. To check that fake against real file systems, mount
+# test/lib/tools/faults.c fakes the volumes. To check that fake against real file systems, mount
 # 150 MB or more on each of FOLDER/n1, FOLDER/n2 and FOLDER/n3, and set FULL_VOLUMES=FOLDER.
 #
 # Set-up: autovacuum = off, so that only the test takes and frees space.

@@ -1,4 +1,4 @@
-# Applying does no more work than writing did, whatever the shape (test/perl/ApplyShapes.pm).
+# Applying does no more work than writing did, whatever the shape (test/lib/perl/ApplyShapes.pm).
 # Work is what PostgreSQL counts: rows and index entries read, and buffers, for table t with
 # its partitions and indexes, and for the list of partitions. "make bench" measures CPU time.
 #

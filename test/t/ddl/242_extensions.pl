@@ -1,4 +1,4 @@
-# Scripts, tables and caches of other extensions, through a catch-up and a join. test/tools/extensions has
+# Scripts, tables and caches of other extensions, through a catch-up and a join. test/lib/tools/extensions has
 # the extension; make check-clients tries real ones.
 #
 # Set-up: dynamic_library_path, for the functions in C.

@@ -1,5 +1,5 @@
 # Rooms are booked under transaction locks while servers stand still and are cut off
-# (test/perl/FaultBookings.pm). No night may be booked twice.
+# (test/lib/perl/FaultBookings.pm). No night may be booked twice.
 use strict;
 use warnings;
 

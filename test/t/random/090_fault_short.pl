@@ -1,12 +1,12 @@
 # Histories of clients on all nodes while servers are killed, stopped and cut
-# off, judged by the checkers of test/fault: some seconds of each workload. With an odd
+# off, judged by the checkers of test/long/fault: some seconds of each workload. With an odd
 # seed, and in a last run that leaves one member idle, any load counts as heavy. One run has one writer.
 #
 #	FAULT_WORKLOADS, FAULT_FAULTS	names, separated by commas
 #	FAULT_SECONDS, PGQ_SEED			of one run
 #	FAULT_NODES, FAULT_CLIENTS, FAULT_LEVELS, FAULT_CONF
 #	FAULT_WITNESS					the last member is a witness
-#	FAULT_WRITERS					one: the workloads of test/fault/client have one writer
+#	FAULT_WRITERS					one: the workloads of test/long/fault/client have one writer
 #	FAULT_LIE						reads are eventual, whatever they are called: must fail
 #	FAULT_RUNS						how often, with seeds that follow
 # (make check-fault; doc/internals/testing.md)

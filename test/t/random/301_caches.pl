@@ -2,7 +2,7 @@
 # It looks for pointers that outlive a cache entry or a memory context (make check-assert).
 #
 #	PGQ_DISCARD_CACHES=1	all processes drop their caches at every chance; needs a server with assertions
-#	PGQ_VALGRIND=1			the servers run under Valgrind (test/tools/stage.sh)
+#	PGQ_VALGRIND=1			the servers run under Valgrind (test/lib/tools/stage.sh)
 # Neither holds while the cluster is set up. Without them the tour takes seconds.
 #
 # Set-up: wal_level, max_prepared_transactions, max_worker_processes, quorum.http_address, so that all workers run.

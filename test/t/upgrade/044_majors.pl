@@ -1,5 +1,5 @@
 # A major upgrade without downtime: servers of newer majors join a running cluster and
-# replace its members one after the other, under load. test/tools/majors.sh stages the
+# replace its members one after the other, under load. test/lib/tools/majors.sh stages the
 # other majors and names them: PGQ_MAJORS="17=/path/bin 18=/path/bin".
 #
 # Set-up: replicate_ddl = off, to make the members differ.
@@ -13,7 +13,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-plan skip_all => 'run by test/tools/majors.sh (make check-upgrade)'
+plan skip_all => 'run by test/lib/tools/majors.sh (make check-upgrade)'
   unless $ENV{PGQ_MAJORS};
 
 my $db = $QuorumCluster::DB;

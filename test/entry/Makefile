@@ -1,7 +1,0 @@
-# Write sets and certification. Targets: ../tools/unit.mk
-
-subject = src/entry/writeset_read.c src/entry/certify.c src/entry/held.c src/entry/recheck.c src/raft/buf.c
-shared = test/entry/payload.c
-FLAGS = -Wdeclaration-after-statement
-
-include $(dir $(lastword $(MAKEFILE_LIST)))../tools/unit.mk

@@ -1,0 +1,52 @@
+#!/usr/bin/perl
+#
+# suite.pl SUITE - print the TAP files of a suite, one a line.
+#
+#	check		the files of test/check.list (make check)
+#	long		the files of test/long.list (make check-long)
+#	world		every file in test/t (make check-world)
+#	ci NUMBER	what .ci/run adds to make check and make check-releases
+#
+# The suite ci has only a third of the files that long.list marks "rotates". NUMBER, which .ci/run
+# takes from the commit, chooses the third. In every suite the files of long.list come first,
+# because a long file that started last would run alone while the other cores are idle.
+#
+use strict;
+use warnings;
+
+use File::Find;
+use FindBin;
+
+my $THIRDS = 3;
+my ($suite, $number) = @ARGV;
+
+chdir "$FindBin::Bin/../../.." or die "$FindBin::Bin: $!\n";
+
+# The lines of a list, each as a file and the word behind it.
+sub read_list
+{
+	my ($list) = @_;
+
+	open my $in, '<', "test/$list" or die "test/$list: $!\n";
+	return map { [ /^(\S+)\s*(\S*)/ ] } grep { /^[^#\s]/ } <$in>;
+}
+
+my @long = read_list('long.list');
+my @rotating = map { $_->[0] } grep { $_->[1] eq 'rotates' } @long;
+my %is_long = map { $_->[0] => 1 } @long;
+my %in_check = map { $_->[0] => 1 } read_list('check.list');
+my %in_releases = map { $_->[0] => 1 } grep { $_->[1] eq 'releases' } @long;
+my %turn_of = map { $rotating[$_] => $_ % $THIRDS } 0 .. $#rotating;
+my @short;
+
+find({ no_chdir => 1, wanted => sub { push @short, $_ if /\.pl$/ && !$is_long{$_} } }, 'test/t');
+
+my %belongs = (
+	check => sub { $in_check{$_} },
+	long => sub { $is_long{$_} },
+	world => sub { 1 },
+	ci => sub { !$in_check{$_} && !$in_releases{$_} && (!exists $turn_of{$_} || $turn_of{$_} == $number % $THIRDS) });
+
+die "usage: suite.pl check|long|world|ci NUMBER\n"
+  unless $belongs{ $suite // '' } && ($suite ne 'ci' || ($number // '') =~ /^\d+$/);
+print "$_\n" for grep { $belongs{$suite}->() } (map { $_->[0] } @long), sort @short;

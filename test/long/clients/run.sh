@@ -1,0 +1,53 @@
+#!/bin/bash
+# run.sh [CLIENT|failover|replay|two-phase|cost|outages]... - third-party clients against a plain server and against
+# a cluster; all by default. DEAL=1: with connections to all members in turn.
+# WRITERS=one: with one writer, behind HAProxy.
+# Clients that make their own databases always have one writer, and quorum.databases = all; HOMES names the home databases to try.
+# See doc/internals/testing.md.
+set -euo pipefail
+. "$(dirname "$0")/../../lib/tools/lib.sh"
+
+cd "$repo/test/long/clients"
+all="$(dirname -- */client.sh | xargs) failover replay two-phase"
+case ${WRITERS:-all}${DEAL:+,dealt} in
+	all | all,dealt) all+=" cost" ;;
+	one) all+=" outages" ;;
+	*) die "WRITERS is \"all\" or \"one\", and DEAL needs \"all\"" ;;
+esac
+files=()
+export CLIENTS= GUIDES= PGQ_EXTENSIONS= CLIENT_CACHE=$(cache_dir)/clients VERBOSE=${VERBOSE-1}
+for name in ${*:-$all}; do
+	[[ " $all " = *" $name "* ]] || die "unknown client \"$name\"; there are: $all"
+	case $name in
+		outages)
+			export RECONNECTING=${TESTS:-$(grep -l '^keep_working(' -- */client.sh | xargs dirname)}
+			for client in $RECONNECTING; do
+				./driver.sh "$client" install_client >&2
+			done
+			files+=(test/long/clients/outages.pl)
+			;;
+		replay)
+			./driver.sh pg install_client >&2
+			;&
+		two-phase)
+			require_packages python3-psycopg
+			;&
+		failover)
+			require_packages pgbouncer libpostgresql-jdbc-java
+			command -v javac >/dev/null || install_packages default-jdk-headless
+			;&
+		cost)
+			files+=("test/long/clients/$name.pl")
+			;;
+		*)
+			./driver.sh "$name" install_client >&2
+			if grep -q '^follow_guide(' "$name/client.sh"; then
+				GUIDES+=" $name"
+			else
+				CLIENTS+=" $name"
+			fi
+			[ ! -d "$CLIENT_CACHE/$name/extension" ] || PGQ_EXTENSIONS+=" $CLIENT_CACHE/$name/extension"
+			;;
+	esac
+done
+exec "$repo/test/lib/tools/run.sh" tap "${files[@]}" ${CLIENTS:+test/long/clients/clients.pl} ${GUIDES:+test/long/clients/guides.pl}

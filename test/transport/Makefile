@@ -1,7 +1,0 @@
-# Connections between members, on loopback. Targets: ../tools/unit.mk
-
-subject = src/transport/*.c src/lib/crc32c.c src/lib/message.c
-FLAGS = -Wdeclaration-after-statement
-LIBS = -luv -lssl -lcrypto -lpthread
-
-include $(dir $(lastword $(MAKEFILE_LIST)))../tools/unit.mk

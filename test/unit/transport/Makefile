@@ -1,0 +1,7 @@
+# Connections between members, on loopback. Targets: ../../lib/tools/unit.mk
+
+subject = src/transport/*.c src/lib/crc32c.c src/lib/message.c
+FLAGS = -Wdeclaration-after-statement
+LIBS = -luv -lssl -lcrypto -lpthread
+
+include $(dir $(lastword $(MAKEFILE_LIST)))../../lib/tools/unit.mk
