@@ -15,7 +15,6 @@
 #
 # The other targets:
 #
-#	make quick		the same as make check
 #	make check-long		the TAP files that take longest (test/long.list)
 #	make reference		write doc/reference from the COMMENTs and settings
 #	make demo-asynchronous	writes without a majority, and their merge
@@ -61,7 +60,7 @@
 OWN_SETUP += check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench
 OWN_SETUP += check-power check-soak check-limits check-take-over check-old-database check-large check-citus check-newest check-releases
-OWN_SETUP += check-containers check-forming check-life check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn lint quick reference
+OWN_SETUP += check-containers check-forming check-life check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn lint reference
 OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-long check-deep check-world help
 .PHONY: $(OWN_SETUP)
 
@@ -69,9 +68,6 @@ ifneq ($(filter $(OWN_SETUP),$(MAKECMDGOALS)),)
 
 check:
 	@test/check $(FILES)
-
-quick:
-	@test/check
 
 check-world:
 	@TAP_SLOWEST=10 test/check unit sim regress isolation pgtap surface tap
