@@ -89,7 +89,7 @@ demo demo-asynchronous cluster cluster-stop:
 	@test/lib/tools/cluster.sh $@
 
 check-crash:
-	@ROUNDS=$(or $(ROUNDS),100) test/lib/tools/run.sh tap test/t/raft/003_crash.pl
+	@ROUNDS=$(or $(ROUNDS),100) test/lib/tools/run.sh tap test/t/node/003_crash.pl
 
 check-power:
 	@test -x /usr/sbin/mkfs.ext4 || bash -c '. test/lib/tools/lib.sh; install_packages e2fsprogs'
@@ -99,13 +99,13 @@ check-soak:
 	@SOAK_HOURS=$(or $(HOURS),3) SOAK_MINUTES=$(MINUTES) SOAK_LEAK=$(LEAK) VERBOSE=1 test/lib/tools/run.sh tap test/long/soak/soak.pl
 
 check-take-over:
-	@TAKE_OVER_CHANGES=20 test/lib/tools/run.sh tap test/t/writer/410_take_over.pl
+	@TAKE_OVER_CHANGES=20 test/lib/tools/run.sh tap test/t/writer/410_take_over_looks_like_a_restart.pl
 
 check-old-database:
 	@XID_GAP_MILLIONS=$(or $(MILLIONS),1000) VERBOSE=1 test/lib/tools/run.sh tap test/bench/old_database.pl
 
 check-limits:
-	@LARGE=1 test/lib/tools/run.sh tap test/t/commit/231_limits.pl
+	@LARGE=1 test/lib/tools/run.sh tap test/t/rows/231_sizes_at_and_past_the_limits.pl
 
 check-fault:
 	@RUNS=$(RUNS) test/long/fault/run.sh '$(WORKLOAD)' '$(FAULT)' $(or $(SECONDS),30) $(SEED)
@@ -125,32 +125,32 @@ check-assert:
 	@$(if $(FILES),,test/lib/tools/deep.sh check-caches check-valgrind)
 
 check-caches:
-	@$(ON_ASSERT_SERVER) PGQ_DISCARD_CACHES=1 test/check 301_caches.pl
+	@$(ON_ASSERT_SERVER) PGQ_DISCARD_CACHES=1 test/check 301_hooks_survive_discarded_caches.pl
 
 check-valgrind:
-	@$(ON_ASSERT_SERVER) PGQ_CHECKS=valgrind PGQ_VALGRIND=1 test/check $(or $(FILES),301_caches.pl)
+	@$(ON_ASSERT_SERVER) PGQ_CHECKS=valgrind PGQ_VALGRIND=1 test/check $(or $(FILES),301_hooks_survive_discarded_caches.pl)
 
 check-majors:
 	@test/lib/tools/majors.sh all $(FILES)
 
-# Without optimization, for a quick build. 320_endings.pl has the cases of transaction_timeout.
+# Without optimization, for a quick build. 320_every_ending_of_a_transaction.pl has the cases of transaction_timeout.
 check-newest:
 	@pg_config=$$(test/lib/tools/find-postgres.sh $(or $(MAJOR),18)) || { echo '0 passed, 1 failed'; exit 1; }; \
-	PG_CONFIG=$$pg_config COPT=$${COPT:--O0} test/check $(or $(FILES),regress isolation pgtap test/t/majors 254_newer_majors.pl 320_endings.pl 600_heal.pl)
+	PG_CONFIG=$$pg_config COPT=$${COPT:--O0} test/check $(or $(FILES),regress isolation pgtap test/t/majors 254_origins_and_slots_from_16_on.pl 320_every_ending_of_a_transaction.pl 600_member_heals_itself.pl)
 
 check-page:
 	@command -v chromium >/dev/null || bash -c '. test/lib/tools/lib.sh; install_packages chromium'
-	@PGQ_PAGE=1 test/lib/tools/run.sh tap test/t/admin/131_http.pl test/t/admin/430_finding_the_writer.pl
+	@PGQ_PAGE=1 test/lib/tools/run.sh tap test/t/monitor/131_http.pl test/t/monitor/430_clients_find_the_writer.pl
 
 check-releases:
-	@test/check 154_releases.pl 151_from_first_release.pl \
+	@test/check 154_earlier_releases_upgrade.pl 151_first_release_is_converted.pl \
 		$(addprefix test/long/compat/,first_manuals.pl regress.pl manual.pl isolation.pl pgtap.pl)
 
 check-upgrade:
 	@test/lib/tools/majors.sh upgrade
 
 check-company:
-	@COMPANY_MB=$(or $(MB),350) PG_TEST_TIMEOUT_DEFAULT=1800 test/lib/tools/run.sh tap test/t/admin/036_company.pl
+	@COMPANY_MB=$(or $(MB),350) PG_TEST_TIMEOUT_DEFAULT=1800 test/lib/tools/run.sh tap test/t/cluster/036_company.pl
 
 check-monitoring:
 	@command -v prometheus >/dev/null || bash -c '. test/lib/tools/lib.sh; install_packages prometheus'
@@ -188,27 +188,27 @@ check-citus:
 
 check-random:
 	@RANDOM_SECONDS=$(or $(SECONDS),600) RANDOM_SHRINK=$(or $(SHRINK),120) $(if $(SEED),PGQ_SEED=$(SEED)) VERBOSE=1 \
-		test/lib/tools/run.sh tap test/t/random/095_random.pl test/t/random/300_answers.pl test/t/writer/470_unlocked_catalogs.pl test/t/async/500_nested_statements.pl \
-		test/t/random/506_clients_of_a_join.pl test/t/random/510_own_objects.pl
+		test/lib/tools/run.sh tap test/t/random/095_random.pl test/t/random/300_settings_do_not_change_answers.pl test/t/writer/470_catalog_races_keep_members_equal.pl test/t/async/500_nested_statements_merge_equally.pl \
+		test/t/random/506_clients_of_a_join.pl test/t/random/510_prepared_beside_local_objects.pl
 
 check-model:
 	@MODEL_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) $(if $(STEPS),MODEL_STEPS='$(STEPS)') test/lib/tools/majors.sh model
 
 check-life:
 	@LIFE_SECONDS=$(or $(SECONDS),600) $(if $(SEED),PGQ_SEED=$(SEED)) $(if $(EVENTS),LIFE_EVENTS='$(EVENTS)') VERBOSE=1 \
-		test/lib/tools/run.sh tap test/t/random/352_life.pl
+		test/lib/tools/run.sh tap test/t/random/352_life_under_overlapping_events.pl
 
 check-forming:
-	@ROUNDS=$(or $(ROUNDS),50) test/lib/tools/run.sh tap test/t/members/203_from_configuration.pl
+	@ROUNDS=$(or $(ROUNDS),50) test/lib/tools/run.sh tap test/t/cluster/203_forming_by_peers.pl
 
 check-containers:
 	@test/long/admin/containers.sh
 
 check-many-tables:
-	@MANY_TABLES=$(or $(TABLES),20000) test/lib/tools/run.sh tap test/t/members/187_catch_up_many_tables.pl test/t/members/188_many_tables.pl
+	@MANY_TABLES=$(or $(TABLES),20000) test/lib/tools/run.sh tap test/t/copy/187_catch_up_many_tables.pl test/t/copy/188_join_with_many_tables.pl
 
 check-large:
-	@LARGE_MEGABYTES=$(or $(MEGABYTES),2048) VERBOSE=1 test/lib/tools/run.sh tap test/t/commit/212_large_sizes.pl
+	@LARGE_MEGABYTES=$(or $(MEGABYTES),2048) VERBOSE=1 test/lib/tools/run.sh tap test/t/rows/212_large_loads_in_bounded_memory.pl
 
 check-scenarios:
 	@$(MAKE) -s -C test/unit/scenario check $(if $(FILES),FILES='$(abspath $(FILES))')

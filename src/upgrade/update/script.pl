@@ -12,7 +12,7 @@
 # blocks of TO always run, so they must be idempotent. Unchanged statements are
 # left out, which keeps the privileges that an administrator has changed.
 #
-# Statements are compared as text. test/t/upgrade/150_versions.pl compares the results.
+# Statements are compared as text. test/t/upgrade/150_updated_equals_created.pl compares the results.
 use strict;
 use warnings;
 

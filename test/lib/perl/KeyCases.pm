@@ -1,5 +1,5 @@
 # KeyCases - tables whose certification keys could differ between members, for
-# 192_portable_keys.pl on one major and 044_majors.pl on several.
+# 192_keys_are_equal_on_all_majors.pl on one major and 044_majors.pl on several.
 package KeyCases;
 
 use strict;

@@ -54,7 +54,7 @@ for major in ${MAJORS:-16 17 18}; do
 done
 
 if [ "$mode" = model ]; then
-	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/random/189_model.pl || status=1
+	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/random/189_members_equal_a_plain_server.pl || status=1
 elif [ -n "$newer" ]; then
 	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/upgrade/044_majors.pl test/t/upgrade/045_pg_upgrade.pl | sed "s/^/major upgrade, /" || status=1
 else

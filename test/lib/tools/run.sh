@@ -3,7 +3,7 @@
 # tests, or some files of it, on a private staged server (stage.sh).
 #
 #	test/lib/tools/run.sh regress sql/status.sql
-#	test/lib/tools/run.sh tap test/t/commit/001_statements.pl
+#	test/lib/tools/run.sh tap test/t/rows/001_statements.pl
 #	test/lib/tools/run.sh surface --append	list what is public and not listed yet
 #	test/lib/tools/run.sh surface --write	write doc/reference (make reference)
 #

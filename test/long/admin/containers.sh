@@ -5,7 +5,7 @@
 # No container engine takes part. A container is a set of namespaces around a staged server
 # (stage.sh); its arguments, host name, probes and the secret's mode are read from those files.
 # HAProxy runs on the client's machine, with their variables and a name server of its own.
-# 391_init_scripts.pl has the variables and init scripts of the official image.
+# 391_init_scripts_run_once.pl has the variables and init scripts of the official image.
 set -euo pipefail
 # shellcheck source=test/long/admin/machines.sh
 . "$(dirname "$0")/machines.sh" containers

@@ -40,7 +40,7 @@ test_in_stage()
 	find "$PGQ_STAGE" -not -type d -name 'pg_quorum*' -delete
 	DESTDIR=$PGQ_STAGE MAKEFLAGS=-j${JOBS:-2} quietly "$@"
 	check_installed "$PGQ_STAGE"
-	"$repo/test/lib/tools/run.sh" tap test/t/admin/132_command.pl
+	"$repo/test/lib/tools/run.sh" tap test/t/command/132_command.pl
 }
 
 # In a mount namespace of its own, so that nothing else on this machine sees the package.

@@ -1,4 +1,4 @@
--- What PostgreSQL 16 has added. 310_release_notes.pl describes the format.
+-- What PostgreSQL 16 has added. 310_new_features_answer_as_on_one_server.pl describes the format.
 
 -- case: options of role memberships
 CREATE ROLE team; CREATE ROLE heir; CREATE ROLE actor; CREATE ROLE warden

@@ -1,4 +1,4 @@
--- What PostgreSQL 17 has added. 310_release_notes.pl describes the format.
+-- What PostgreSQL 17 has added. 310_new_features_answer_as_on_one_server.pl describes the format.
 
 -- case: a value that is added to a new enum, in a schema statement
 CREATE TYPE e AS ENUM ('a'); ALTER TYPE e ADD VALUE 'b'; CREATE TABLE t (v e DEFAULT 'b'); CREATE VIEW v AS SELECT 'b'::e

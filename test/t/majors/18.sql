@@ -1,4 +1,4 @@
--- What PostgreSQL 18 has added. 310_release_notes.pl describes the format.
+-- What PostgreSQL 18 has added. 310_new_features_answer_as_on_one_server.pl describes the format.
 
 -- case: NOT NULL NOT VALID on a unique column
 CREATE TABLE t (email text UNIQUE, n int); INSERT INTO t VALUES (NULL, 1), (NULL, 2), (NULL, 3), (NULL, 4), ('a', 5)

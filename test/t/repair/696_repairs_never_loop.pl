@@ -1,5 +1,5 @@
 # A member never repairs itself in a loop. A fault that keeps coming back, or that a rebuild cannot
-# remove, ends with a reason in health. (602_repair_guards.pl has the limit of one rebuild a day.)
+# remove, ends with a reason in health. (602_refused_healing_is_explained.pl has the limit of one rebuild a day.)
 #
 # Set-up: replicate_ddl = off, to make a member differ.
 # Set-up: quorum.auto_repair_delay and quorum.schema_check_interval, so that a repair is due quickly.

@@ -9,4 +9,4 @@ use QuorumCluster;    # its set-up cannot wait until the test is loaded
 
 $ENV{DATABASES} = 'all';
 $ENV{MODEL_STEPS} = 'sabotaged in|past the log';
-require "$FindBin::RealBin/../random/189_model.pl";
+require "$FindBin::RealBin/../random/189_members_equal_a_plain_server.pl";

@@ -1,6 +1,6 @@
 # Each question about the cluster, in each state of a server that is, was or is to be a member, gets
 # the cluster's answer or an error. Views and functions are taken from the catalog. A witness follows changes of roles.
-# Each kind of operation has the outcome that StateMatrix.pm lists; 550_more_states.pl has its other rows.
+# Each kind of operation has the outcome that StateMatrix.pm lists; 550_answers_in_rare_states.pl has its other rows.
 #
 # Set-up: max_prepared_transactions, wal_level, for a prepared transaction and a feed.
 # Set-up: quorum.peers, quorum.secret_file, for a server that has yet to join.

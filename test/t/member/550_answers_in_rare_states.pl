@@ -1,4 +1,4 @@
-# The rows of StateMatrix.pm that 371_server_states.pl does not reach.
+# The rows of StateMatrix.pm that 371_answers_in_every_state.pl does not reach.
 #
 # Set-up: max_prepared_transactions, for the operations on prepared transactions.
 # Set-up: quorum.peers, quorum.secret_file, to stop a cluster while it is being founded.
