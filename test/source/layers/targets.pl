@@ -55,6 +55,12 @@ my %in_ci = map { $_ => 1 } suite('check'), map { suite('ci', $_) } 0 .. 2;
 check(map { "make check-world leaves out $_" } grep { !$in_world{$_} } @tap);
 check(map { ".ci/run never runs $_" } grep { !$in_ci{$_} && index($releases_rule, base_name($_)) < 0 } @tap);
 
+# A folder of TAP files is named after a folder of the source, unless its subject cuts across them.
+my %cuts_across = map { $_ => 1 } qw(command containers majors manual random security);
+
+check(map { "test/t/$_ is named after no folder of src or src/features" }
+	grep { !$cuts_across{$_} && !-d "src/$_" && !-d "src/features/$_" } map { base_name($_) } glob 'test/t/*');
+
 # A file that skips itself on PostgreSQL 15 has to name the target that runs it instead.
 my %is_target = map { $_ => 1 } map { split ' ' } $makefile =~ /^([-\w ]+):(?!=)/gm;
 
