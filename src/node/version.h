@@ -32,6 +32,7 @@
 #define PGQ_V1_1	101
 #define PGQ_V1_2	102
 #define PGQ_V1_3	103
+#define PGQ_V1_4	104
 
 #define VERSION_FORMAT			"%u.%u"
 #define VERSION_ARGS(version)	(uint32) (version) / 100, (uint32) (version) % 100
