@@ -737,8 +737,10 @@ for my $name (split ' ', $ENV{PARTS})
 	print "<!-- $name -->\n";
 	my ($begun, $stolen) = (time, stolen_seconds());
 	$parts{$name}->();
-	printf "\nThe host withheld %.0f %% of a core meanwhile.\n", 100 * (stolen_seconds() - $stolen) / (time - $begun)
-	  if time - $begun > 1;    # else it has shown another part's measurements
 	print "\n<!-- end -->\n";
+
+	# This line tells whether to trust the run. It stands outside the table, which goes into the manual.
+	printf "The host withheld %.0f %% of a core meanwhile.\n", 100 * (stolen_seconds() - $stolen) / (time - $begun)
+	  if time - $begun > 1;    # else it has shown another part's measurements
 }
 stop_cluster($_) for grep { $_ } $quorum, $native;

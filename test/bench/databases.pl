@@ -80,11 +80,9 @@ sub print_rates
 		$rates{ $_->[0] }[$round] = rate(@$_[ 1 .. $#$_ ]) for shuffle @loads;
 	}
 	print "| single-row UPDATE, $CLIENTS clients | commits/s | ratio |\n| --- | --- | --- |\n";
-	for my $name (map { $_->[0] } @loads)
-	{
-		printf "| %s | %.0f | %.2f |\n", $name, median(@{ $rates{$name} }[ 1 .. $rounds ]),
-		  median(map { $rates{$name}[$_] / $rates{ $loads[0][0] }[$_] } 1 .. $rounds);
-	}
+	my @medians = map { median(@{ $rates{ $_->[0] } }[ 1 .. $rounds ]) } @loads;
+
+	printf "| %s | %.0f | %.2f |\n", $loads[$_][0], $medians[$_], $medians[$_] / $medians[0] for keys @loads;
 }
 
 # Waits until a failover would work. Returns the writer, then the others.
