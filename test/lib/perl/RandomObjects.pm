@@ -233,7 +233,7 @@ sub surround
 	my $role = 'SET LOCAL ROLE ' . $self->any('role');
 
 	# Before 17, DROP ROLE leaves what a script has granted in pg_init_privs, and a dump shows the role's OID.
-	# A script that changes the role is refused (doc/limitations.md).
+	# A script that changes the role is refused (doc/reference/special-cases.md).
 	my @script = $statement =~ /GRANT|REVOKE|SET LOCAL ROLE/ ? () : "SET LOCAL application.script = $quoted;\nCREATE EXTENSION any_script;\n$DISSOLVE_EXTENSION";
 
 	return pick(@script,
