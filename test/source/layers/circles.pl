@@ -1,67 +1,62 @@
 #!/usr/bin/perl
 #
-# circles.pl SRC - which files call one another in a circle?
+# circles.pl SRC - which files call upward, or one another in a circle?
 #
 # An arrow goes from a file to each one whose functions it names. Files that reach
 # each other both ways cannot be understood, tested or changed one at a time. That
 # is allowed within one folder of those named below. A subfolder counts as another.
 #
-# Within the layer of replication a folder calls only those before it. The exceptions are listed here.
+# No file names a function of a higher layer. A declaration counts too, since it would let a file
+# make such a call without an include that layers.pl could see.
 #
 use strict;
 use warnings;
 
-my $src = shift or die "usage: circles.pl SRC\n";
-my (%owner, %names, %arrows);
+use FindBin;
+use lib $FindBin::Bin;
+use Layers;
+
+read_layers(shift);
 
 my $may_have_circles = qr/node|rows|ddl|copy|compare|repair|cluster|apply|background|features/;
-my @replication = qw(rows ddl copy compare repair cluster apply);
-my %may_be_called_from_below = map { $_ => 1 } (
-	# Checks in the table of statements: a table that a sync loads, and DROP EXTENSION.
-	qw(tablesync_guard_active tablesync_guard_check_copy tablesync_guard_check_schema tablesync_check_snapshot tablesync_skips_lock),
-	qw(leave_before_drop leave_drops_extension),
+my (%owner, %variable_owner, %names, %declared, %arrows, @wrong);
 
-	# A table sync runs in the apply worker.
-	qw(apply_clean_up_after_error apply_stored_write_set apply_pause_ms));
-my %rank = map { $replication[$_] => $_ } 0 .. $#replication;
-my %upward;
-
-# Without comments, strings and directives.
-sub code
+foreach my $file (below_src('*.[ch]'))
 {
-	my ($file) = @_;
+	my $text = without_comments($file) =~ s{'(?:\\.|[^'\\])'|"(?:\\.|[^"\\])*"|^\s*#[^\n]*}{ }gmr;
 
-	open my $in, '<', $file or die "$file: $!\n";
-	my $text = do { local $/; <$in> };
-	$text =~ s{/\*.*?\*/|"(?:\\.|[^"\\])*"|^\s*#[^\n]*}{ }gms;
-	return $text =~ s/\b(?:FEATURES_CALL\(|foreach_\w+\(\w+, )\w+//gr;	# members of structs
-}
-
-foreach my $file (glob "$src/{,*/,*/*/,*/*/*/}*.c")
-{
-	my $text = code($file);
-	my $name = $file =~ s{^\Q$src\E/}{}r;
+	$text =~ s/\b(?:FEATURES_CALL\(|foreach_\w+\(\w+, )\w+//g;	# members of structs
+	$declared{$file} = [$text =~ /^extern [^;(\[]*?(\w+)[;(\[]/gm];
+	next if $file =~ /\.h$/;
 
 	# a function of others: its name begins a line, its type stands above
-	$owner{$2} = $name while $text =~ /^((?!static|typedef)\w[\w \t*]*)\n(\w+)\(/gm;
+	$owner{$2} = $file while $text =~ /^((?!static|typedef)\w[\w \t*]*)\n(\w+)\(/gm;
+	$variable_owner{$_} = $file
+	  for $text =~ /^(?!static|typedef|extern)\w[\w \t*]*[ \t*](\w+)(?:\[[^\n]*?\])?(?: =|;)/gm;
+
 	# not members of structs, nor functions of its own that have the same name
 	my %own = map { $_ => 1 } $text =~ /^static[^\n;=]*\n(\w+)\(/gm;
-	$names{$name}{$1}++ while $text =~ /(?<![.>\w])(\w+)/g;
-	delete $names{$name}{$_} for keys %own;
+	$names{$file}{$1}++ while $text =~ /(?<![.>\w])(\w+)/g;
+	delete $names{$file}{$_} for keys %own;
 }
-foreach my $file (keys %names)
+foreach my $file (sort keys %names)
 {
-	foreach my $function (keys %{ $names{$file} })
+	foreach my $function (sort keys %{ $names{$file} })
 	{
 		my $other = $owner{$function};
 
 		next if !defined $other || $other eq $file;
 		$arrows{$file}{$other} = $function;
-
-		my ($from, $to) = map { $rank{s{/.*}{}r} } $file, $other;
-
-		$upward{$function} = $file if defined $from && defined $to && $to > $from;
+		push @wrong, "src/$file calls $function() of a higher layer" if is_above($other, $file);
 	}
+}
+
+# The list of the features is how they register. The kernel sees only their structs in it.
+delete $variable_owner{features};
+foreach my $file (sort keys %declared)
+{
+	push @wrong, map { "src/$file declares $_ of a higher layer" }
+	  grep { is_above($owner{$_} // $variable_owner{$_} // $file, $file) } @{ $declared{$file} };
 }
 
 # Tarjan's strongly connected components.
@@ -100,17 +95,10 @@ sub folder_of { return $_[0] =~ m{^($may_have_circles.*)/} ? $1 : $_[0]; }
 
 foreach my $circle (@circles)
 {
-	print "these files call one another in a circle:\n";
 	foreach my $file (@$circle)
 	{
-		print "  $file calls $arrows{$file}{$_}() of $_\n" for grep { $arrows{$file}{$_} } @$circle;
+		push @wrong, map { "in a circle: $file calls $arrows{$file}{$_}() of $_" }
+		  grep { $arrows{$file}{$_} } @$circle;
 	}
 }
-my @wrong = (
-	(map { "$upward{$_} calls $_() of $owner{$_}, a later folder" } grep { !$may_be_called_from_below{$_} } sort keys %upward),
-	(map { "$_() needs no exception any more" } grep { !$upward{$_} } sort keys %may_be_called_from_below));
-
-print map { "  $_\n" } @wrong;
-my $failed = !!@circles + !!@wrong;
-printf "circles: %d passed, %d failed\n", 2 - $failed, $failed;
-exit($failed ? 1 : 0);
+conclude('circles', @wrong);

@@ -7,30 +7,15 @@
 use strict;
 use warnings;
 
-my $src = shift or die "usage: layers.pl SRC\n";
+use FindBin;
+use lib $FindBin::Bin;
+use Layers;
 
-sub slurp
-{
-	my ($file) = @_;
-
-	open my $in, '<', "$src/$file" or die "$src/$file: $!\n";
-	local $/;
-	return scalar <$in>;
-}
-
-sub below_src { return map { substr $_, length "$src/" } glob "$src/$_[0]"; }
-
-# From the bottom up. The folders of one layer may use one another, and those of lower layers.
-# The files at the top of src call the whole kernel. Features come in the order of their list.
-my @listed = slurp('features/features.c') =~ /^\t&(\w+)_feature,/gm;
-my %is_listed = map { ("features/$_" => 1) } @listed;
-my @layers = (qw(pg lib raft log entry transport member xact_state node), 'rows ddl prepared databases copy compare repair cluster apply', 'replay', 'xact', '.',
-	(map { $_ eq 'jobs' ? 'background' : "features/$_" } @listed), (grep { !$is_listed{$_} && -d "$src/$_" } below_src('features/*')),
-	'features', 'upgrade');
-my %level = map { my $level = $_; map { $_ => $level } split ' ', $layers[$level] } 0 .. $#layers;
+my $src = read_layers(shift);
 
 # What other folders may include, besides FOLDER/FOLDER.h and all of pg and lib. The rest is private.
-my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), qw(
+my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } layers()), qw(
+  compat.h settings.h feature.h hooks.h xact_state/state.h copy/unverified.h compare/verify.h
   raft/history.h log/rlog.h entry/certify.h entry/held.h entry/recheck.h entry/space_effect.h entry/writeset.h
   node/apply_conflict.h node/databases/apply_turn.h node/databases/database_news.h node/databases/databases.h node/flow_control.h node/formation.h node/log_cursor.h node/log_room.h node/mailbox.h node/own_address.h
   member/cause.h member/permits.h member/state.h node/require.h
@@ -48,9 +33,6 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } keys %level), q
   compare/schema_check.h node/databases/surveyed.h compare/verify_background.h cluster/setup.h copy/tablesync.h copy/tablesync_guard.h copy/tablesync_stale.h
   features/reads/idempotency.h features/reads/read.h features/sequence/sequence_blocks.h features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h
   features/writer/worker_slot.h);
-
-# These are of no layer.
-my %for_all = map { $_ => 1 } qw(compat.h feature.h settings.h xact_state/state.h);
 
 # What plain C may use of lib.
 my %plain_lib = map { $_ => 1 } qw(lib/bytes.h lib/crc32c.h lib/format.h lib/hlc.h lib/splitmix.h);
@@ -81,28 +63,24 @@ my @one_place = (
 	[qr/\bAsync_Notify\(/, qr{^rows/notify\.c}, 'a full NOTIFY queue must not stop the apply worker: use notify_deliver()'],
 	[qr/\bDefineCustom\w+\("/, qr{^(?:settings\.c|features/)}, "the kernel's settings are in src/settings.c"]);
 
-sub folder_of { return $_[0] =~ m{^(features/\w+|\w+)/} ? $1 : '.'; }
-sub is_public { return $public{ $_[0] } || $for_all{ $_[0] } || $_[0] =~ m{^(?:pg|lib)/}; }
+sub is_public { return $public{ $_[0] } || $_[0] =~ m{^(?:pg|lib)/}; }
 
 # Why the file may not include this header of ours, if so.
 sub objection
 {
 	my ($file, $header) = @_;
-	my ($own, $other) = (folder_of($file), folder_of($header));
+	my ($own, $other) = (layer_of($file), layer_of($header));
 
 	return 'is private, and this header is public' if is_public($file) && $file =~ /\.h$/ && !is_public($header);
-	return if $own eq $other || $for_all{$header};
+	return if $own eq $other;
 	return 'is not plain C' if $file =~ $plain_c && $other eq 'lib' && !$plain_lib{$header};
-	return 'is of a higher layer' if $level{$other} > $level{$own};
-	return is_public($header) ? undef : "is private (or missing from the list in $0)";
+	return 'is of a higher layer' if is_above($header, $file);
+	return is_public($header) ? undef : 'is private (or missing from the list in layers.pl)';
 }
 
-my @files = below_src('{,*/,*/*/,*/*/*/}*.[ch]');
-my %folders = map { folder_of($_) => 1 } @files;
-my @wrong = map { "src/$_ has no README.md" } grep { $_ ne '.' && !-e "$src/$_/README.md" } sort keys %level;
+my @wrong = map { "src/$_ has no README.md" } grep { -d "$src/$_" && !-e "$src/$_/README.md" } layers();
 
-defined $level{$_} or die "src/$_ has no place in the order of $0\n" for keys %folders;
-foreach my $file (@files)
+foreach my $file (below_src('*.[ch]'))
 {
 	my $number = 0;
 
@@ -114,7 +92,7 @@ foreach my $file (@files)
 		  if $line =~ /\bSPI_(?:execute|exec|prepare|cursor_open)\w*\(/ && !$runs_others_sql{$file};
 		push @wrong, map { "$at: $_->[2]" } grep { $line =~ $_->[0] && $file !~ $_->[1] } @one_place;
 		push @wrong, "$at: $1 is missing from features/features.c"
-		  if $line =~ /^const Feature (\w+)_feature\b/ && !$is_listed{"features/$1"};
+		  if $line =~ /^const Feature (\w+)_feature\b/ && !is_listed("features/$1");
 		my ($header) = $line =~ /^\s*#\s*include\s+["<]([^">]+)[">]/ or next;
 
 		push @wrong, "$at: $header is not plain C" if $file =~ $plain_c && $header =~ m{^(?:postgres|uv|c|time)\.h$|^sys/time};
@@ -124,6 +102,4 @@ foreach my $file (@files)
 	}
 }
 
-print map { "  $_\n" } @wrong;
-printf "layers: %d passed, %d failed\n", @wrong ? (0, 1) : (1, 0);
-exit(@wrong ? 1 : 0);
+conclude('layers', @wrong);
