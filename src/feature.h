@@ -25,6 +25,7 @@
 #include "raft/raft.h"
 #include "rows/keys.h"
 
+struct Chore;
 struct EntryKind;
 struct Feature;
 struct LogCommandInfo;
@@ -217,6 +218,9 @@ typedef struct Feature
 	 * or has warned that it does not and can do without that member.
 	 */
 	void		(*follow_voters) (const char *leaving);
+
+	/* Its periodic work (node/chore.h). The list ends with a row that has no name. */
+	const struct Chore *chores;
 
 	/* In the maintenance worker, outside a transaction; may wait for the disk. */
 	void		(*maintain) (void);

@@ -211,27 +211,28 @@ internal_sql_get_result(const char *sql)
 }
 
 static int
-execute_on_latest(const char *sql, int nargs, Oid *types, Datum *values)
+execute_on_latest(const char *sql, int nargs, Oid *types, Datum *values, bool keeps_plan)
 {
-	SPIPlanPtr	plan;
+	SPIPlanPtr	plan = keeps_plan || nargs > 0 ? plan_of(sql, nargs, types) : NULL;
 
 	if (!IsolationUsesXactSnapshot() || IsInParallelMode())
-		return execute_plan(sql, nargs, types, values, NULL, false);
-	plan = nargs == 0 ? SPI_prepare(sql, 0, NULL) : plan_of(sql, nargs, types);
+		return plan ? SPI_execute_plan(plan, values, NULL, false, 0) : SPI_execute(sql, false, 0);
+	if (plan == NULL)
+		plan = SPI_prepare(sql, 0, NULL);
 	return SPI_execute_snapshot(plan, values, NULL, GetLatestSnapshot(), InvalidSnapshot, false, true, 0);
 }
 
 void
 internal_sql_execute_latest(const char *sql)
 {
-	int			result = execute_on_latest(sql, 0, NULL, NULL);
+	int			result = execute_on_latest(sql, 0, NULL, NULL, false);
 
 	if (result < 0)
 		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
 }
 
-List *
-internal_sql_column_with(const char *sql, const SqlArg *args)
+static List *
+first_column(const char *sql, const SqlArg *args, bool keeps_plan)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	Oid			types[MAX_ARGS];
@@ -248,13 +249,27 @@ internal_sql_column_with(const char *sql, const SqlArg *args)
 		values[n] = args[n].value;
 	}
 	internal_sql_begin(&saved);
-	if ((result = execute_on_latest(sql, n, types, values)) < 0)
+	if ((result = execute_on_latest(sql, n, types, values, keeps_plan)) < 0)
 		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
 	MemoryContextSwitchTo(caller);
 	for (uint64 row = 0; SPI_tuptable != NULL && row < SPI_processed; row++)
 		column = lappend(column, internal_sql_text(row, 1));
 	internal_sql_end(&saved);
 	return column;
+}
+
+List *
+internal_sql_column_with(const char *sql, const SqlArg *args)
+{
+	return first_column(sql, args, false);
+}
+
+List *
+internal_sql_kept_column(const char *sql)
+{
+	static const SqlArg none = {0};
+
+	return first_column(sql, &none, true);
 }
 
 char *

@@ -93,6 +93,14 @@ typedef struct SqlArg
 extern List *internal_sql_column_with(const char *sql, const SqlArg *args);
 extern char *internal_sql_first(const List *column);
 
+/*
+ * The same for one frequent statement without parameters, whose plan is to be kept for the life of
+ * the process. Its text must be a constant.
+ */
+extern List *internal_sql_kept_column(const char *sql);
+
+#define internal_sql_kept_value(sql) internal_sql_first(internal_sql_kept_column(sql))
+
 /* What a function such as pg_get_indexdef returns for that object; "" for NULL. Needs no internal_sql_begin(). */
 extern char *internal_sql_call_text(const char *function, Oid object);
 
