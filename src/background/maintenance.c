@@ -161,10 +161,8 @@ maintenance_expire(void)
 	uint64		count;
 
 	(void) maintenance_run(psprintf(LOCK_STATUS_LOG "SELECT 0 FROM quorum._xact_status_expire(%s)", before), &count);
-	if (catalog_version_at_least(PGQ_V1_1))
-		(void) maintenance_run(PRUNE_SCHEMA_LOG, &count);
-	if (catalog_version_at_least(PGQ_V1_3))
-		(void) maintenance_run(TRIM_COMMIT_TIMES, &count);
+	(void) maintenance_run(PRUNE_SCHEMA_LOG, &count);
+	(void) maintenance_run(TRIM_COMMIT_TIMES, &count);
 	if (surveys_are_kept())
 		(void) maintenance_run("SELECT count(quorum._visit_in_turn(0, ARRAY[database], $$" PRUNE_SCHEMA_LOG "; " TRIM_COMMIT_TIMES "$$)) "
 							   "FROM quorum._surveyed WHERE needs_trimming", &count);

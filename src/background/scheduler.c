@@ -223,7 +223,7 @@ read_due_index_jobs(void *arg)
 static void
 schedule_index_jobs(Schedule *schedule, uint64 index)
 {
-	if (!member_may(NEED_JOB) || !catalog_version_at_least(PGQ_V1_1))
+	if (!member_may(NEED_JOB))
 	{
 		job_slots_set_due(&index_jobs, HOME_DATABASE, NIL);
 		schedule->index_job_index = 0;
@@ -329,7 +329,7 @@ count_failure(const DueSaga *saga, const char *error, int sqlerrcode)
 {
 	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID};
 	Datum		values[] = {CStringGetTextDatum(saga->name), CStringGetTextDatum(error), CStringGetTextDatum(unpack_sql_state(sqlerrcode))};
-	const char *sql = catalog_version_at_least(PGQ_V1_3) ? "SELECT quorum._saga_failed($1, $2, $3)" : "SELECT quorum._saga_failed($1, $2)";
+	const char *sql = "SELECT quorum._saga_failed($1, $2, $3)";
 
 	if (scheduler_run(sql, lengthof(types), types, values, NULL, NULL) != NULL)
 		jobworker_wait(RETRY_MS);
@@ -351,8 +351,7 @@ run_step(DueSaga *saga)
 		count_failure(saga, "the step has ended its worker; see the server log", ERRCODE_ADMIN_SHUTDOWN);
 		return;
 	}
-	if (catalog_version_at_least(PGQ_V1_3))
-		(void) scheduler_run("SELECT quorum._saga_time_left($1)", 1, &type, &name, keep_time_left, saga);
+	(void) scheduler_run("SELECT quorum._saga_time_left($1)", 1, &type, &name, keep_time_left, saga);
 	attempt_begin(saga->attempt);
 
 	/* A step that hangs would otherwise outlast its deadline, and hold up the role's other sagas. */

@@ -411,7 +411,8 @@ surveys_work(const JobKind *index_jobs, const JobKind *maintenance_jobs)
 	int64		now_us;
 	ListCell   *lc;
 
-	if ((!databases_are_all() && databases == NIL) || published_catalog_version() < PGQ_V1_3)
+	/* The extension may have been dropped since the last round. */
+	if ((!databases_are_all() && databases == NIL) || published_catalog_version() == 0)
 		return round;
 	database_news_listen();
 	LockTimeout = LOCK_TIMEOUT_MS;

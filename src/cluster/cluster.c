@@ -223,7 +223,7 @@ status_has_version(const NodeStatus *status)
 static void
 keep_version_row(void)
 {
-	if (TransactionIdIsCurrentTransactionId(member_dissolving_xid()) && catalog_version_at_least(PGQ_V1_1))
+	if (TransactionIdIsCurrentTransactionId(member_dissolving_xid()))
 		(void) internal_sql_get_result("INSERT INTO quorum._version SELECT quorum._catalog_version()");
 }
 
@@ -529,7 +529,6 @@ quorum_alter_member(PG_FUNCTION_ARGS)
 
 	require_quorum_database();
 	node_require(NEED_MEMBERSHIP);
-	cluster_version_require(PGQ_V1_1, "quorum.alter_member");
 	if (PG_ARGISNULL(0))
 		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("name of member must not be null")));
 	name_member(&request, text_to_cstring(PG_GETARG_TEXT_PP(0)));

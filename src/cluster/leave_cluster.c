@@ -73,9 +73,8 @@ clear_cluster_state(void)
 
 	internal_sql_begin(&saved);
 	internal_sql_run("SELECT rel::oid::text FROM quorum._state_table UNION ALL SELECT rel::oid::text FROM quorum._local_table "
-					 "WHERE rel IN (to_regclass('quorum._unlogged_copy'), to_regclass('quorum._schema_difference'), "
-					 "to_regclass('quorum._result_mark'), "
-					 "to_regclass('quorum._shared_large_object'), 'quorum.resync_state')",
+					 "WHERE rel IN ('quorum._unlogged_copy', 'quorum._schema_difference', "
+					 "'quorum._result_mark', 'quorum._shared_large_object', 'quorum.resync_state')",
 					 0, NULL, NULL, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{

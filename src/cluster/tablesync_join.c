@@ -33,7 +33,6 @@
 #include "copy/tablesync.h"
 #include "copy/tablesync_internal.h"
 #include "node/status.h"
-#include "node/version.h"
 
 #define POLL_MS			20
 #define NOTICE_US		INT64CONST(2000000)
@@ -214,11 +213,10 @@ static bool
 has_replicated_data(void)
 {
 	return internal_sql_has_rows(tables_catalog_oid()) ||
-		(catalog_version_at_least(PGQ_V1_1) &&
-		 internal_sql_value("SELECT 1 FROM quorum.replicated_database, quorum._version, quorum._large_object LIMIT 1") != NULL);
+		internal_sql_value("SELECT 1 FROM quorum.replicated_database, quorum._version, quorum._large_object LIMIT 1") != NULL;
 }
 
-/* quorum.join_cluster(address, token, replace, kind): returns once we have caught up. Version 1.0 has no kind. */
+/* quorum.join_cluster(address, token, replace, kind): returns once we have caught up. */
 Datum
 quorum_join_cluster(PG_FUNCTION_ARGS)
 {
@@ -234,7 +232,7 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 		token = NULL;
 	if (token != NULL)
 		error_context_stack = &hider;
-	if (PG_NARGS() > 3 && !PG_ARGISNULL(3))
+	if (!PG_ARGISNULL(3))
 		kind = member_kind_parse(text_to_cstring(PG_GETARG_TEXT_PP(3)));
 
 	/* As in pg_restore: the copy takes as long as it takes, and this limit would end the session. */

@@ -87,13 +87,6 @@ BEGIN ATOMIC
 	FROM unnest(options) u, replace(u, ', ', ',') o WHERE NOT u ^@ 'pg_attver=';
 END;
 
--- A fact that members of version 1.1 leave out of their digests.
-CREATE FUNCTION quorum._since_1_2(version text, fact text) RETURNS text
-LANGUAGE sql STABLE STRICT
-BEGIN ATOMIC
-	SELECT fact WHERE quorum._version_number(version) >= '{1,2}';
-END;
-
 -- One row for each object that a schema statement can create, and for some that initdb has made.
 --
 --	as_of	the version of the cluster, which decides what is described
@@ -114,7 +107,7 @@ BEGIN ATOMIC
 	SELECT c.tableoid, c.oid, relnamespace, c.oid, relowner, coalesce(relacl, acldefault('r', relowner)),
 		concat_ws('|', relkind, relpersistence, relrowsecurity, relforcerowsecurity, relreplident, nullif(reloftype, 0)::regtype,
 			quorum._options(reloptions), CASE WHEN relkind IN ('r', 'm') THEN (SELECT amname FROM pg_am WHERE oid = relam) END,
-			quorum._since_1_2(as_of, (SELECT amname FROM pg_am WHERE oid = relam AND relkind = 'p')), quorum._since_1_2(as_of, n.weak_not_nulls),
+			(SELECT amname FROM pg_am WHERE oid = relam AND relkind = 'p'), n.weak_not_nulls,
 			p.parents, CASE relkind WHEN 'f' THEN (SELECT concat(quorum._object_name('pg_foreign_server'::regclass, ftserver),
 				quorum._options(ftoptions)) FROM pg_foreign_table WHERE ftrelid = c.oid) END,
 			(SELECT string_agg(concat_ws('|', attname, format_type(atttypid, atttypmod), nullif(attcollation, 0)::regcollation,
@@ -162,7 +155,7 @@ BEGIN ATOMIC
 	UNION ALL
 	-- NOT NULL is a constraint only in newer majors. Inherited ones are named and validated in several ways.
 	SELECT tableoid, oid, connamespace, conrelid, 0::oid, NULL, concat_ws('|', contype, condeferrable, condeferred,
-			CASE WHEN contype = 'f' AND quorum._version_number(as_of) >= '{1,3}' THEN conindid::regclass END),
+			CASE WHEN contype = 'f' THEN conindid::regclass END),
 		CASE WHEN contype IN ('p', 'u') THEN '' ELSE quorum._print('constraint', oid) END, ''
 	FROM pg_constraint WHERE contype IN ('p', 'u', 'x', 'f', 'c') AND conrelid <> 0 AND conparentid = 0 AND coninhcount = 0 AND oid >= 16384
 	UNION ALL
@@ -265,7 +258,7 @@ BEGIN ATOMIC
 	FROM pg_event_trigger
 	UNION ALL
 	SELECT tableoid, oid, 0::oid, 0::oid, pubowner, NULL, concat(puballtables, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot,
-		quorum._since_1_2(as_of, nullif(to_jsonb(p) ->> 'pubgencols', 'n'))), '', ''
+		nullif(to_jsonb(p) ->> 'pubgencols', 'n')), '', ''
 	FROM pg_publication p
 	UNION ALL
 	SELECT p.tableoid, p.oid, relnamespace, prrelid, 0::oid, NULL,
@@ -351,13 +344,12 @@ AS $$
 			SELECT classoid, objoid, objsubid, description FROM pg_description WHERE objoid >= 16384 AND classoid <> 'pg_extension'::regclass
 			UNION ALL SELECT classoid, objoid, objsubid, provider || ' ' || label FROM pg_seclabel
 			UNION ALL SELECT classoid, objoid, 0, description FROM pg_shdescription WHERE classoid = 'pg_authid'::regclass
-			UNION ALL SELECT classoid, objoid, 0, label FROM (
-				SELECT classoid, objoid, quorum._since_1_2(as_of, provider || ' ' || label) AS label FROM pg_shseclabel) s WHERE label IS NOT NULL
+			UNION ALL SELECT classoid, objoid, 0, provider || ' ' || label FROM pg_shseclabel
 		) c, concat((SELECT attname FROM pg_attribute WHERE attrelid = objoid AND attnum = objsubid AND objsubid > 0), '|', description) line
 		GROUP BY 1, 2
 	), named AS MATERIALIZED (
 		-- Only older majors have the word "on" in the name of a transform.
-		SELECT o.*, CASE WHEN o.classid = 'pg_transform'::regclass AND quorum._version_number(as_of) >= '{1,3}'
+		SELECT o.*, CASE WHEN o.classid = 'pg_transform'::regclass
 				THEN replace(quorum._object_name(o.classid, o.objid), ' on language ', ' language ')
 				ELSE quorum._object_name(o.classid, o.objid) END AS object,
 			o.rel IN (TABLE replicated) AS is_replicated,
@@ -380,7 +372,7 @@ AS $$
 		SELECT n.*, CASE WHEN n.classid = 'pg_authid'::regclass AND quorum._databases_mode() <> 'home'
 				THEN CASE i.origin WHEN 'witness' THEN 'witness' WHEN 'dropped' THEN 'local' ELSE 'cluster' END ELSE coalesce(m.origin, i.origin) END AS mark,
 			CASE WHEN NOT is_replicated THEN t.origin END AS table_mark,
-			quorum._without_casts(coalesce(quorum._since_1_2(as_of, nullif(quorum._without_odd_names(printed), printed)), printed)) AS bare
+			quorum._without_casts(coalesce(quorum._without_odd_names(printed), printed)) AS bare
 		FROM named n
 		LEFT JOIN (SELECT name, min(origin) AS origin FROM quorum._object_origin GROUP BY name) m ON m.name = n.object
 		LEFT JOIN quorum._object_origin i ON (i.classid, i.objid) = (n.classid, n.objid)

@@ -266,12 +266,3 @@ BEGIN
 	PERFORM quorum._note_differences(ARRAY[me], findings);
 END
 $$;
-
--- An update from 1.0: nothing says how the objects of a member were made.
-DO $$
-BEGIN
-	IF EXISTS (TABLE quorum.replicated_table) AND NOT EXISTS (TABLE quorum._object_origin) THEN
-		PERFORM quorum._add_origins('unknown');
-	END IF;
-END
-$$;

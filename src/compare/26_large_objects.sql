@@ -18,7 +18,8 @@ CREATE TABLE quorum._shared_large_object (object oid PRIMARY KEY);
 REVOKE ALL ON quorum._shared_large_object FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._shared_large_object');
 
--- Wherever this member can come to be in a cluster of 1.1: the update, a rise of the version, a table sync.
+-- Wherever this member can come to a state of 1.1: an old entry that raises the version, or a table
+-- sync from a member that has not yet applied the next such entry.
 CREATE FUNCTION quorum._share_large_objects() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -32,13 +33,6 @@ BEGIN
 END
 $$;
 REVOKE ALL ON FUNCTION quorum._share_large_objects() FROM PUBLIC;
-DO $$
-BEGIN
-	IF EXISTS (TABLE quorum._version) THEN
-		PERFORM quorum._share_large_objects();
-	END IF;
-END
-$$;
 
 -- The cluster's, as large_object_define() takes them.
 CREATE VIEW quorum._large_object AS

@@ -67,7 +67,6 @@
 #include "compare/result_check.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "rows/internal_entry.h"
 #include "rows/schema_log.h"
 #include "rows/store/apply.h"
@@ -513,7 +512,7 @@ result_check_note_drop(Oid class_id, Oid object_id, int sub_id, int flags)
 	MemoryContext old;
 
 	if (!(is_origin || (apply_in_user_statement && replication_is_applying())) || creating_extension ||
-		(flags & PERFORM_DELETION_INTERNAL) != 0 || !cluster_version_at_least(PGQ_V1_3))
+		(flags & PERFORM_DELETION_INTERNAL) != 0)
 		return;
 	whole = object_digest_whole(class_id, object_id);
 	is_part = sub_id != 0 || whole.classId != class_id || whole.objectId != object_id;
@@ -623,7 +622,7 @@ result_check_before_commit(void)
 	Survey		survey;
 	ListCell   *lc;
 
-	if (!writeset_contents.statements || xact.touched == NIL || !cluster_version_at_least(PGQ_V1_3))
+	if (!writeset_contents.statements || xact.touched == NIL)
 		return;
 	CommandCounterIncrement();
 

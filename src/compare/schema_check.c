@@ -52,11 +52,11 @@ PG_FUNCTION_INFO_V1(quorum_ask_members);
 
 #define REGULAR_QUERY	"SELECT count(*) FROM quorum._compare_schemas()"
 #define COPIES_QUERY	"SELECT count(*) FROM quorum._verify_copies() WHERE EXISTS (TABLE quorum._unverified)"
-#define OR_UNENFORCED	" OR EXISTS (TABLE quorum._unenforced_index)"
 
 #define RECHECK_QUERY \
 	"SELECT count(*) FROM quorum._compare_schemas() " \
-	"WHERE EXISTS (SELECT FROM quorum._schema_difference JOIN quorum._status() USING (node_id))"
+	"WHERE EXISTS (SELECT FROM quorum._schema_difference JOIN quorum._status() USING (node_id)) " \
+	"OR EXISTS (TABLE quorum._unenforced_index)"
 
 /* Compares if we have a finding about another member which that member does not have itself. */
 #define OUTDATED_QUERY \
@@ -170,8 +170,6 @@ schema_check_verify(ReturnSetInfo *result)
 	SavedRole	saved;
 	const char *first = NULL;
 
-	if (!catalog_version_at_least(PGQ_V1_1))
-		return;
 	internal_sql_begin(&saved);
 	internal_sql_execute("SELECT coalesce(object, 'schema'), node_name, CASE WHEN object IS NOT NULL THEN false END, "
 						 "log_index, NULL::bigint, NULL::text, NULL::text[], concat(object || ' ', problem) "
@@ -219,14 +217,14 @@ schema_check_due(void)
 		regular.ended_us = recheck.ended_us = further_regular.ended_us = began_us;
 
 	/* Copies that may be damaged are compared even if periodic checks are off (unverified.h). */
-	if (catalog_version_at_least(PGQ_V1_2) && began_us >= copies.ended_us + Max(RECHECK_US, RECHECK_REST_FACTOR * copies.took_us))
+	if (began_us >= copies.ended_us + Max(RECHECK_US, RECHECK_REST_FACTOR * copies.took_us))
 	{
 		running = &copies;
 		return COPIES_QUERY;
 	}
 
 	/* So are the schemas after a repair. */
-	if (catalog_version_at_least(PGQ_V1_3) && !member_is(MEMBER_WITNESS) &&
+	if (!member_is(MEMBER_WITNESS) &&
 		began_us >= outdated.ended_us + Max(RECHECK_US, RECHECK_REST_FACTOR * outdated.took_us))
 	{
 		running = &outdated;
@@ -240,9 +238,9 @@ schema_check_due(void)
 		return psprintf("SELECT %s",
 						surveyed_chore(&running->turn, "has_unverified OR schema_differences IS NOT NULL OR unenforced_indexes IS NOT NULL",
 									   interval_us == 0 ? "$$" COPIES_QUERY "; " OUTDATED_QUERY "$$" :
-									   "$$" COPIES_QUERY "; " OUTDATED_QUERY "; " RECHECK_QUERY OR_UNENFORCED "$$"));
+									   "$$" COPIES_QUERY "; " OUTDATED_QUERY "; " RECHECK_QUERY "$$"));
 	}
-	if (interval_us == 0 || member_is(MEMBER_WITNESS) || !catalog_version_at_least(PGQ_V1_1))
+	if (interval_us == 0 || member_is(MEMBER_WITNESS))
 		return NULL;
 	if (member_leads() && is_due(&regular, interval_us, REST_FACTOR))
 	{
@@ -264,7 +262,7 @@ schema_check_due(void)
 	if (!is_due(&recheck, Min(interval_us, RECHECK_US), RECHECK_REST_FACTOR))
 		return NULL;
 	running = &recheck;
-	return catalog_version_at_least(PGQ_V1_2) ? RECHECK_QUERY OR_UNENFORCED : RECHECK_QUERY;
+	return RECHECK_QUERY;
 }
 
 void
@@ -278,13 +276,9 @@ schema_check_done(uint64 result)
 
 /* ---------- after a table sync ---------- */
 
-/* NULL if either side has version 1.0. */
 char *
 schema_check_fetch(const TablesyncSource *source)
 {
-	if (!catalog_version_at_least(PGQ_V1_1) ||
-		member_value(tablesync_query(source->conn, "SELECT to_regproc('quorum._schema_listing')"), 0, 0) == NULL)
-		return NULL;
 	return member_value(tablesync_query(source->conn, "SELECT quorum._schema_listing()"), 0, 0);
 }
 
@@ -295,8 +289,5 @@ schema_check_fetch(const TablesyncSource *source)
 void
 schema_check_sync(const TablesyncSource *source)
 {
-	if (source->schema != NULL)
-		(void) internal_sql_value("SELECT quorum._check_sync($1::json)", SQL_TEXT(source->schema));
-	else if (catalog_version_at_least(PGQ_V1_1))
-		(void) internal_sql_get_result("SELECT quorum._add_origins('unknown')");
+	(void) internal_sql_value("SELECT quorum._check_sync($1::json)", SQL_TEXT(source->schema));
 }

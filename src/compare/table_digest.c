@@ -48,7 +48,6 @@
 #include "utils/varlena.h"
 
 #include "compat.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
@@ -308,15 +307,14 @@ digest_relation(Digest *digests, const Ranges *ranges, Relation rel, Relation ro
 			continue;
 		getTypeOutputInfo(TupleDescAttr(desc, i)->atttypid, &output, &varlena);
 		fmgr_info(output, &outputs[ncolumns]);
-		forms[ncolumns] = keys_names_objects(TupleDescAttr(desc, i)->atttypid) && cluster_version_at_least(PGQ_V1_1) ?
-			FORM_UNQUOTED : FORM_TEXT;
+		forms[ncolumns] = keys_names_objects(TupleDescAttr(desc, i)->atttypid) ? FORM_UNQUOTED : FORM_TEXT;
 		if (forms[ncolumns] == FORM_UNQUOTED && part != NULL)
 			forms[ncolumns] = FORM_NAMES_ONLY;
 		/* A rewrite can leave values in a virtual column, which nothing reads or copies. They count as NULL. */
-		if (TupleDescAttr(desc, i)->attgenerated == ATTRIBUTE_GENERATED_VIRTUAL && cluster_version_at_least(PGQ_V1_2))
+		if (TupleDescAttr(desc, i)->attgenerated == ATTRIBUTE_GENERATED_VIRTUAL)
 			columns[ncolumns++] = -1;
 		/* So do a view's names of objects that some members may lack. */
-		else if (forms[ncolumns] == FORM_UNQUOTED && root->rd_rel->relkind == RELKIND_MATVIEW && cluster_version_at_least(PGQ_V1_3))
+		else if (forms[ncolumns] == FORM_UNQUOTED && root->rd_rel->relkind == RELKIND_MATVIEW)
 		{
 			forms[ncolumns] = FORM_COMMON_NAME;
 			columns[ncolumns++] = may_name_common_object(TupleDescAttr(desc, i)->atttypid) ? map->attnums[i] - 1 : -1;
@@ -352,8 +350,7 @@ digest_fix_settings(void)
 	set_nested_option("TimeZone", "UTC");
 	set_nested_option("extra_float_digits", "3");
 	set_nested_option("bytea_output", "hex");
-	if (cluster_version_at_least(PGQ_V1_1))
-		set_nested_option("lc_monetary", "C");
+	set_nested_option("lc_monetary", "C");
 }
 
 /* The relation that has the rows of this part. */

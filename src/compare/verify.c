@@ -44,7 +44,6 @@
 #include "compat.h"
 #include "lib/database_number.h"
 #include "node/databases/databases.h"
-#include "node/version.h"
 #include "node/node.h"
 #include "compare/table_digest.h"
 #include "rows/cluster_query.h"
@@ -347,8 +346,7 @@ make_query(List *subjects, bool repair_result, List **table_ids)
 		*table_ids = lappend_int(*table_ids, (int) subject->table_id);
 	}
 	appendStringInfoString(&sql, ") AS v (id, bounds)");
-	if (cluster_version_at_least(PGQ_V1_2))
-		appendStringInfoString(&sql, " UNION ALL SELECT table_id || ' unverified' FROM quorum._unverified");
+	appendStringInfoString(&sql, " UNION ALL SELECT table_id || ' unverified' FROM quorum._unverified");
 	if (repair_result)
 		appendStringInfo(&sql, " UNION ALL SELECT 'resync ' || CASE WHEN good THEN 'good ' ELSE 'failed ' END || message "
 						 "FROM quorum.resync_state WHERE table_id = %u",
@@ -627,8 +625,8 @@ has_marks(void)
 	bool		any;
 
 	internal_sql_begin(&saved);
-	internal_sql_read_latest(psprintf("SELECT table_id FROM quorum.difference %s LIMIT 1",
-									  catalog_version_at_least(PGQ_V1_2) ? "UNION ALL TABLE quorum._unverified" : ""), 0, NULL, NULL);
+	internal_sql_read_latest("SELECT table_id FROM quorum.difference "
+							 "UNION ALL TABLE quorum._unverified LIMIT 1", 0, NULL, NULL);
 	any = SPI_processed > 0;
 	internal_sql_end(&saved);
 	return any;
@@ -831,8 +829,6 @@ verify_large_objects(ReturnSetInfo *result, bool marked)
 	Subject		subject = {.table_id = LARGE_OBJECTS_TABLE_ID,.name = "large objects"};
 	ListCell   *lc;
 
-	if (!catalog_version_at_least(PGQ_V1_1))
-		return 0;
 	query_large_objects(&subject);
 	find_majority(&subject);
 	foreach(lc, subject.have)

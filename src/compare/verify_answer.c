@@ -20,7 +20,6 @@
 
 #include "lib/internal_sql.h"
 #include "compare/verify_internal.h"
-#include "node/version.h"
 #include "rows/cluster_query.h"
 #include "rows/tables.h"
 
@@ -52,9 +51,8 @@ repair_has_passed(uint32 table_id, uint64 index)
 static bool
 schema_was_altered(void)
 {
-	return catalog_version_at_least(PGQ_V1_1) &&
-		internal_sql_value("SELECT entry FROM quorum._schema_log WHERE entry >= $1 LIMIT 1",
-						   SQL_INT8((int64) cluster_query_index())) != NULL;
+	return internal_sql_value("SELECT entry FROM quorum._schema_log WHERE entry >= $1 LIMIT 1",
+							  SQL_INT8((int64) cluster_query_index())) != NULL;
 }
 
 static char *

@@ -49,7 +49,6 @@
 #include "compare/verify_background.h"
 #include "node/node.h"
 #include "node/status.h"
-#include "node/version.h"
 #include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_request_comparison);
@@ -508,7 +507,7 @@ verify_background_due(long *sleep_ms)
 		pace->next_step_us = 0;
 	paced_at_rate = quorum_verify_rate_kb;
 
-	if (quorum_verify_rate_kb == 0 || !member_may(NEED_SHARED_JOB) || published_cluster_version() < PGQ_V1_3 ||
+	if (quorum_verify_rate_kb == 0 || !member_may(NEED_SHARED_JOB) ||
 		now_us < started_us + Min(START_DELAY_US, quorum_verify_interval_s * USECS_PER_SEC))
 		return NULL;
 

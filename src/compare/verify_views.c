@@ -16,7 +16,6 @@
 #include "ddl/values/view_rows.h"
 #include "lib/internal_sql.h"
 #include "compare/verify.h"
-#include "node/version.h"
 #include "rows/internal_entry.h"
 
 #define VERIFY_COLUMNS	8
@@ -28,8 +27,6 @@ verify_views(ReturnSetInfo *result, Oid only)
 	SavedRole	saved;
 	char	   *mark = NULL;
 
-	if (!cluster_version_at_least(PGQ_V1_2))
-		return 0;
 	internal_sql_begin(&saved);
 	internal_sql_execute(psprintf("SELECT * FROM quorum._compare_views(%u, %d)", only, VIEWS_TABLE_ID));
 	for (uint64 i = 0; i < SPI_processed; i++)

@@ -46,7 +46,7 @@ CREATE TABLE quorum._tablesync_table (
 	schema_name text NOT NULL,
 	table_name text NOT NULL,
 	columns text[] NOT NULL,
-	is_binary boolean NOT NULL,
+	is_binary boolean NOT NULL,	-- unused; one INSERT serves this catalog and that of 1.3
 	bytes bigint NOT NULL,
 	created boolean NOT NULL,	-- by us: goes away if it is begun again
 	done boolean NOT NULL DEFAULT false
@@ -155,30 +155,15 @@ AS 'MODULE_PATHNAME', 'quorum_packed_value' LANGUAGE C STABLE STRICT PARALLEL UN
 REVOKE ALL ON FUNCTION quorum._packed_value("any") FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum._packed_value("any") TO quorum_admin;
 
--- For a table sync with a member before 1.2: is the type's binary form free of server-local OIDs?
-CREATE FUNCTION quorum._travels_binary(t oid) RETURNS boolean
-LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
-	WITH RECURSIVE base AS (
-		SELECT oid, typtype, typbasetype, typname, typelem FROM pg_type WHERE oid = t
-		UNION ALL
-		SELECT p.oid, p.typtype, p.typbasetype, p.typname, p.typelem
-		FROM base b JOIN pg_type p ON p.oid = b.typbasetype WHERE b.typtype = 'd'
-	)
-	SELECT coalesce(bool_and(typtype = 'e' OR
-		(oid < 16384 AND typtype IN ('b', 'r', 'm') AND typname !~ '^_?(reg|aclitem)')), false)
-	FROM base WHERE typtype <> 'd'
-$$;
-
 -- What is to be copied: tables and partitions that hold rows.
 CREATE VIEW quorum._tablesync_unit AS
 SELECT r.table_id, r.relid, r.schema_name, r.relation_name AS table_name,
 	coalesce(c.columns, '{}') AS columns,
-	coalesce(c.is_binary, true) AS is_binary,
+	true AS is_binary,	-- a member of 1.3 selects this column, but does not use the value
 	pg_table_size(r.relid) AS bytes
 FROM quorum._tablesync_relation r
 LEFT JOIN LATERAL (
-	SELECT array_agg(attname ORDER BY attnum) FILTER (WHERE attgenerated IN ('', 's')) AS columns,
-		bool_and(quorum._travels_binary(atttypid)) AS is_binary
+	SELECT array_agg(attname ORDER BY attnum) FILTER (WHERE attgenerated IN ('', 's')) AS columns
 	FROM pg_attribute WHERE attrelid = r.relid AND attnum > 0 AND NOT attisdropped
 ) c ON true
 WHERE r.relkind = 'r';

@@ -16,7 +16,6 @@
 #include "copy/last_term.h"
 #include "node/node.h"
 #include "node/raft_worker/former_member.h"
-#include "node/version.h"
 
 #define SQL_CLUSTER_OF(member)	SQL_ARG(UUIDOID, PointerGetDatum((member).cluster_id))
 
@@ -31,7 +30,7 @@ last_term_note(uint64 index, uint64 term)
 	Oid			relid = relid_by_name("quorum", "_last_term");
 	Relation	rel;
 
-	/* The catalog may be older than 1.2, or go back while we wait for the lock. */
+	/* After a dissolution the extension may be dropped, also while we wait for the lock. */
 	if (!OidIsValid(relid) || (rel = try_table_open(relid, RowExclusiveLock)) == NULL)
 		return;
 	if (!knows_cluster || internal_sql_value("SELECT 1 FROM quorum._last_term WHERE cluster_id = $1 AND term = $2",
@@ -47,7 +46,7 @@ last_term_note(uint64 index, uint64 term)
 bool
 last_term_is_known(void)
 {
-	return catalog_version_at_least(PGQ_V1_2) && internal_sql_value("SELECT 1 FROM quorum._last_term") != NULL;
+	return internal_sql_value("SELECT 1 FROM quorum._last_term") != NULL;
 }
 
 /* The applied index can outlast a dissolution, and a DROP EXTENSION whose transaction creates it again. */
@@ -63,7 +62,7 @@ last_term_of_tables(void)
 	FormerMember former;
 	List	   *noted;
 
-	if (node_applied_index() == 0 || !catalog_version_at_least(PGQ_V1_2) || !former_member_read(&former))
+	if (node_applied_index() == 0 || !former_member_read(&former))
 		return (RaftTermRun) {0};
 	if (internal_sql_value("SELECT 1 FROM quorum._last_term WHERE cluster_id <> $1", SQL_CLUSTER_OF(former)) != NULL ||
 		(former.is_copy && cluster_state_is_empty()))

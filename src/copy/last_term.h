@@ -22,7 +22,7 @@
 /* In the transaction that takes the tables to this entry. */
 extern void last_term_note(uint64 index, uint64 term);
 
-/* False for tables whose last entry was applied under a catalog before 1.2. */
+/* False for tables whose last entry was applied by a release that noted no term. */
 extern bool last_term_is_known(void);
 
 /*

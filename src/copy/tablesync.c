@@ -199,12 +199,12 @@ note_units(TablesyncSource *source)
 
 		if (is_naming)
 			naming = lappend(naming, unit);
-		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, %s, "
+		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, true, "
 												UINT64_FORMAT ", %s, %s)",
 												foreach_current_index(lc),
 												quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)),
 												quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name),
-												array_literal(unit->columns), unit->binary ? "true" : "false",
+												array_literal(unit->columns),
 												unit->bytes, was_here(source, unit) ? "false" : "true", is_naming ? "true" : "false"));
 	}
 	return naming;
@@ -641,6 +641,9 @@ load_saved_copy(void)
  *
  * Each database keeps only its own schema statements, and those on roles and on
  * databases would have to run in the order of the log. So with further databases there is no catch-up.
+ *
+ * Statements are kept only from the first entry on that raises the cluster's version. So there is
+ * no catch-up from tables that lack that entry either, as those of an old backup can.
  */
 static bool
 needs_rebuild(TablesyncSource *source)
@@ -648,8 +651,9 @@ needs_rebuild(TablesyncSource *source)
 	tablesync_begin();
 	if (rebuild_is_loading())
 		source->missed = MISSED_IGNORED;
-	else if (source->has_all || databases_are_all())
-		source->missed = MISSED_IN_ANY_DATABASE;
+	else if (source->has_all || databases_are_all() ||
+			 internal_sql_value("TABLE quorum._version") == NULL)
+		source->missed = MISSED_NOT_REPLAYABLE;
 	tablesync_end();
 	source->trusts_source = tablesync_preferred_source != 0;
 	return tablesync_rebuilds(source);

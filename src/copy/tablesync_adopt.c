@@ -52,8 +52,8 @@ tablesync_adopt(TablesyncSource *source)
 	if (!entry_is_known)
 		return false;
 
-	/* quorum.set_databases() changes the databases outside the log. A member before version 1.3 lacks the setting. */
-	rows = member_query(source->conn, "SELECT WHERE current_setting('quorum._status_databases', true) NOT IN ('', 'home')");
+	/* quorum.set_databases() changes the databases outside the log. */
+	rows = member_query(source->conn, "SELECT WHERE current_setting('quorum._status_databases') NOT IN ('', 'home')");
 	if ((rows->n > 0) != databases_are_all())
 		return false;
 

@@ -42,7 +42,6 @@
 #include "copy/tablesync_stale.h"
 #include "node/apply_conflict.h"
 #include "node/status.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "rows/store/apply.h"
@@ -79,9 +78,7 @@ typedef struct SavedPoint
 static void
 require_statements(const TablesyncSource *source, TablesyncMissed missed)
 {
-	if (missed == MISSED_NEVER_KEPT)
-		tablesync_require_unchanged(source);
-	else if (missed == MISSED_PRUNED || missed == MISSED_DIVERGED)
+	if (missed == MISSED_PRUNED || missed == MISSED_DIVERGED)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 missed == MISSED_PRUNED ?
@@ -313,7 +310,7 @@ tablesync_open_saved(TablesyncSource *source)
 				 errmsg("the saved copy of entry " UINT64_FORMAT " is too old for this member", saved->index)));
 	strlcpy(source->sql.name, saved->source, sizeof(source->sql.name));
 	source->missed = saved->missed;
-	source->skips_jobs = saved->missed != MISSED_NEVER_KEPT && !tablesync_rebuilds(source);
+	source->skips_jobs = !tablesync_rebuilds(source);
 	source->point.index = saved->index;
 	source->point.term = saved->term;
 	source->point.conf_index = saved->conf_index;
@@ -363,9 +360,9 @@ tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 	require_statements(source, source->missed);
 	if (source->missed == MISSED_SOME && !tablesync_is_closed())
 		tablesync_try_stopped_entry(source);
-	source->skips_jobs = source->missed != MISSED_NEVER_KEPT;
+	source->skips_jobs = true;
 	if (source->missed == MISSED_SOME || tablesync_is_closed() || saved_copy_is_pending() ||
-		(catalog_version_at_least(PGQ_V1_1) && (lacked_locks || !tablesync_fits_lock_table(source))))
+		lacked_locks || !tablesync_fits_lock_table(source))
 	{
 		tablesync_save_copy(source);
 		saved_copy_finish();

@@ -65,19 +65,11 @@ await_more_candidates(int count, uint64 least)
 	}
 }
 
-/* The candidate may run an older version, whose catalog lacks that table of ours. */
-static bool
-has_table(PGconn *conn, const char *name)
-{
-	return member_query(conn, psprintf("SELECT WHERE to_regclass('quorum.%s') IS NOT NULL", name))->n > 0;
-}
-
 /* An invalid index does not count, since we build the indexes ourselves. */
 static bool
 has_schema_difference(PGconn *conn, uint32 node)
 {
-	return has_table(conn, "_schema_difference") &&
-		member_query(conn, psprintf("SELECT FROM quorum._schema_difference WHERE node_id = %u AND problem <> 'is invalid' LIMIT 1", node))->n > 0;
+	return member_query(conn, psprintf("SELECT FROM quorum._schema_difference WHERE node_id = %u AND problem <> 'is invalid' LIMIT 1", node))->n > 0;
 }
 
 /*
@@ -98,11 +90,11 @@ has_stopped(PGconn *conn, uint32 node)
 static MemberRows *
 marked_tables(PGconn *conn, uint32 node)
 {
-	const char *unverified = !has_table(conn, "_unverified") ? "" : "UNION ALL SELECT *, 'suspected' FROM (" UNVERIFIED_TABLES ") u";
-
 	return member_query(conn, psprintf("SELECT rel, rel IN (SELECT rel FROM quorum.differences WHERE node_id = %u), how "
-									   "FROM (SELECT rel, 'known' FROM quorum.differences WHERE node_id = %u %s) m(rel, how) "
-									   "ORDER BY 2, 3, 1", node_id(), node, unverified));
+									   "FROM (SELECT rel, 'known' FROM quorum.differences WHERE node_id = %u "
+									   "UNION ALL SELECT *, 'suspected' "
+									   "FROM (" UNVERIFIED_TABLES ") u) m(rel, how) "
+									   "ORDER BY 2, 3, 1", node_id(), node));
 }
 
 void

@@ -11,7 +11,6 @@
  * connection that holds that snapshot.
  *
  * We use COPY on both sides, one row at a time, with the values of tablesync_value.c.
- * A source before 1.2 sends PostgreSQL's binary form, or text if that contains OIDs.
  * The tables have no indexes or triggers yet.
  *
  * A worker exits when TablesyncShared.attempt no longer matches its own.
@@ -184,16 +183,16 @@ copy_read_row(CopyFromState state, const PackedColumn *packed, ApplyBulk *bulk)
 	if (WAIT_POINT_IS_SET("discard-caches"))
 		InvalidateSystemCaches();
 	found = NextCopyFrom(state, NULL, row->tts_values, row->tts_isnull);
-	if (found && packed != NULL)
+	if (found)
 		tablesync_unpack_row(packed, row);
 	MemoryContextSwitchTo(old);
 	return found;
 }
 
 static void
-copy_store_rows(CopyFromState state, Relation rel, CopyForm form, ApplyBulk *bulk, bool may_dangle)
+copy_store_rows(CopyFromState state, Relation rel, ApplyBulk *bulk, bool may_dangle)
 {
-	const PackedColumn *packed = form == COPY_PACKED ? tablesync_packed_columns(RelationGetDescr(rel), may_dangle) : NULL;
+	const PackedColumn *packed = tablesync_packed_columns(RelationGetDescr(rel), may_dangle);
 
 	unchecked_input_begin(rel);
 	PG_TRY();
@@ -282,7 +281,7 @@ has_changed_objects(PGconn *conn, const TablesyncUnit *unit)
 
 /* COPY of a table rejects generated columns, so use a query. */
 static char *
-copy_statement(const TablesyncUnit *unit, CopyForm form)
+copy_statement(const TablesyncUnit *unit)
 {
 	StringInfoData packed;
 	ListCell   *lc;
@@ -290,29 +289,14 @@ copy_statement(const TablesyncUnit *unit, CopyForm form)
 	initStringInfo(&packed);
 	foreach(lc, unit->columns)
 		appendStringInfo(&packed, "%squorum._packed_value(%s)", packed.len > 0 ? ", " : "", quote_identifier(lfirst(lc)));
-	return psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT%s", form == COPY_PACKED ? packed.data : tablesync_column_list(unit->columns),
-					quote_qualified_identifier(unit->schema, unit->name), form != COPY_TEXT ? " (FORMAT binary)" : "");
+	return psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT (FORMAT binary)", packed.data,
+					quote_qualified_identifier(unit->schema, unit->name));
 }
 
-static CopyForm
-unpacked_form(const TablesyncUnit *unit)
-{
-	return unit->binary ? COPY_BINARY : COPY_TEXT;
-}
-
-/* Goes to the rows in the saved copy. False if there are none. */
-static bool
-seek_saved_rows(const TablesyncUnit *unit, bool missing_ok, CopyForm *form)
-{
-	*form = saved_copy_seek(copy_statement(unit, COPY_PACKED), true) ? COPY_PACKED : unpacked_form(unit);
-	return saved_copy_seek(copy_statement(unit, *form), missing_ok);
-}
-
-static CopyForm
+static void
 copy_begin(PGconn *conn, const TablesyncUnit *unit)
 {
 	PGresult   *result;
-	CopyForm	form;
 
 	copy_forget_row();
 	copy_conn = conn;
@@ -320,17 +304,16 @@ copy_begin(PGconn *conn, const TablesyncUnit *unit)
 	copy_ended = false;
 	if (conn == NULL)
 	{
-		(void) seek_saved_rows(unit, false, &form);
-		return form;
+		(void) saved_copy_seek(copy_statement(unit), false);
+		return;
 	}
 
 	/* The rollback releases the locks there, which would add up over all tables. */
-	form = member_query(conn, "SAVEPOINT copy; SELECT WHERE to_regproc('quorum._packed_value') IS NOT NULL")->n > 0 ? COPY_PACKED : unpacked_form(unit);
-	result = member_exec(conn, copy_statement(unit, form));
+	(void) member_query(conn, "SAVEPOINT copy");
+	result = member_exec(conn, copy_statement(unit));
 	if (PQresultStatus(result) != PGRES_COPY_OUT)
 		member_remote_error(conn, result, "could not copy rows");
 	PQclear(result);
-	return form;
 }
 
 static void
@@ -361,15 +344,15 @@ tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit)
 {
 	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum saved table", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext old = MemoryContextSwitchTo(scratch);
-	const CopyForm form = copy_begin(conn, unit);
 
-	saved_copy_put_key(copy_statement(unit, form));
+	copy_begin(conn, unit);
+	saved_copy_put_key(copy_statement(unit));
 	while (copy_next_row())
 	{
 		CHECK_FOR_INTERRUPTS();
 		saved_copy_put(copy_row, copy_row_len);
 	}
-	copy_end(conn, unit, copy_messages - (form != COPY_TEXT ? 1 : 0));
+	copy_end(conn, unit, copy_messages - 1);
 	MemoryContextSwitchTo(old);
 	MemoryContextDelete(scratch);
 }
@@ -377,9 +360,7 @@ tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit)
 bool
 tablesync_has_saved_rows(const TablesyncUnit *unit)
 {
-	CopyForm	form;
-
-	return seek_saved_rows(unit, true, &form);
+	return saved_copy_seek(copy_statement(unit), true);
 }
 
 static void
@@ -395,11 +376,7 @@ static void
 copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into, bool may_dangle)
 {
 	Relation	rel = table_open(into, RowExclusiveLock);
-	const CopyForm form = copy_begin(conn, unit);
-
-	/* Both sides have one encoding. Naming it would refuse invalid strings, which any role can store. */
-	List	   *options = list_make1(form != COPY_TEXT ? makeDefElem("format", (Node *) makeString("binary"), -1) :
-									 makeDefElem("encoding", (Node *) makeString("SQL_ASCII"), -1));
+	List	   *options = list_make1(makeDefElem("format", (Node *) makeString("binary"), -1));
 	ErrorContextCallback context = {error_context_stack, name_unit, unconstify(TablesyncUnit *, unit)};
 	List	   *names = NIL;
 	CopyFromState state;
@@ -408,6 +385,7 @@ copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into, bool may_dangle)
 	SavedRole	saved;
 	uint64		rows;
 
+	copy_begin(conn, unit);
 	foreach(lc, unit->columns)
 		names = lappend(names, makeString(lfirst(lc)));
 
@@ -416,11 +394,11 @@ copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into, bool may_dangle)
 	 * everything.
 	 */
 	user_code_begin(&saved, rel->rd_rel->relowner);
-	state = BeginCopyFrom(make_parsestate(NULL), unchecked_input_relation(rel, form), NULL, NULL, false,
+	state = BeginCopyFrom(make_parsestate(NULL), unchecked_input_relation(rel), NULL, NULL, false,
 						  copy_source, names, options);
 	bulk = apply_bulk_begin(rel);
 	error_context_stack = &context;
-	copy_store_rows(state, rel, form, bulk, may_dangle);
+	copy_store_rows(state, rel, bulk, may_dangle);
 	error_context_stack = context.previous;
 	rows = apply_bulk_end(bulk);
 	EndCopyFrom(state);
@@ -506,7 +484,7 @@ copy_one_table(PGconn *conn, int32 *last)
 	internal_sql_begin(&saved);
 	internal_sql_run("UPDATE quorum._tablesync_table SET done = true WHERE unit = (SELECT unit FROM quorum._tablesync_table "
 					 "WHERE unit > $1 AND NOT done ORDER BY unit LIMIT 1 FOR UPDATE SKIP LOCKED) "
-					 "RETURNING relid, schema_name, table_name, columns, is_binary, unit",
+					 "RETURNING relid, schema_name, table_name, columns, unit",
 					 1, &type, &after, NULL, SPI_OK_UPDATE_RETURNING);
 	found = SPI_processed > 0;
 	if (found)
@@ -515,10 +493,9 @@ copy_one_table(PGconn *conn, int32 *last)
 			.schema = internal_sql_text(0, 2),
 			.name = internal_sql_text(0, 3),
 			.columns = tablesync_text_array(internal_sql_text(0, 4)),
-			.binary = internal_sql_text(0, 5)[0] == 't',
 		};
 
-		*last = pg_strtoint32(internal_sql_text(0, 6));
+		*last = pg_strtoint32(internal_sql_text(0, 5));
 		WAIT_POINT_FOR("join-table", "%s", unit.name);
 		tablesync_show_table(unit.schema, unit.name);
 		pgstat_report_activity(STATE_RUNNING, psprintf("copying rows of %s.%s", unit.schema, unit.name));

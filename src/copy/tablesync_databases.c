@@ -50,7 +50,7 @@ tablesync_list_databases(TablesyncSource *source)
 
 	if (source->conn == NULL)
 		source->has_all = saved_copy_has_further();
-	else if (member_query(source->conn, "SELECT WHERE to_regclass('quorum._databases') IS NOT NULL")->n > 0)
+	else
 	{
 		rows = member_query(source->conn, "TABLE quorum._databases");
 		source->has_all = rows->n > 0;

@@ -25,7 +25,6 @@
  *	tablesync_saved.c	the copy that it keeps in a file
  *	tablesync_released.c	its tables that have ceased to be replicated
  *	tablesync_replay.c	the schema statements that it has missed
- *	tablesync_unchanged.c	making do without them under version 1.0
  *	tablesync_guard.c	denying access to tables that are being loaded
  *	tablesync_stale.c	rejecting snapshots from before a sync
  *	tablesync_adopt.c	a server that joins with tables of the cluster
@@ -197,7 +196,6 @@ typedef struct TablesyncUnit
 	char	   *schema;
 	char	   *name;
 	List	   *columns;		/* of char *; the stored ones */
-	bool		binary;			/* matters only for a source before 1.2 */
 	uint64		bytes;
 	bool		is_view;		/* may have been rewritten (tablesync_views.c) */
 } TablesyncUnit;
@@ -342,16 +340,15 @@ typedef struct TablesyncRelation
 	char	   *owner_table;	/* of a sequence, or NULL */
 } TablesyncRelation;
 
-/* The schema statements between this member's state and the source's. */
+/* The schema statements between this member's state and the source's. Saved copies store these. */
 typedef enum TablesyncMissed
 {
 	MISSED_NONE,
 	MISSED_SOME,				/* and the source has them */
 	MISSED_PRUNED,
-	MISSED_NEVER_KEPT,			/* our state is one of version 1.0 */
-	MISSED_DIVERGED,			/* the source has not had our last one */
+	MISSED_DIVERGED = 4,		/* the source has not had our last one */
 	MISSED_IGNORED,				/* a rebuild copies their result */
-	MISSED_IN_ANY_DATABASE		/* likewise, for a member that is merely behind */
+	MISSED_NOT_REPLAYABLE		/* likewise, for a member that is merely behind */
 } TablesyncMissed;
 
 /* A further database of the source. */
@@ -380,7 +377,7 @@ struct TablesyncSource
 	MemberRows *sequences;		/* name, last_value, is_called */
 	char	   *analyzed_foreign;	/* array of the names of foreign tables
 									 * that have statistics, or NULL */
-	char	   *schema;			/* quorum._schema_listing(), or NULL */
+	char	   *schema;			/* quorum._schema_listing() */
 	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
 								 * to point */
 	char	   *added_members;	/* ranges of OIDs of what was added to extensions, or NULL */
@@ -410,7 +407,6 @@ extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_
 extern void tablesync_source_relations(TablesyncSource *source);
 extern void tablesync_source_leave(TablesyncSource *source);
 extern void tablesync_source_describe(TablesyncSource *source);
-extern char *tablesync_query_here(const char *query);
 extern char *tablesync_describe_here(const char *function, Oid relid);
 extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);
 
@@ -548,10 +544,6 @@ extern void tablesync_save_missed(PGconn *conn);
 extern void tablesync_try_stopped_entry(const TablesyncSource *source);
 extern void tablesync_replay(void);
 extern void tablesync_replay_roles(const TablesyncSource *source);
-
-/* ---------- tablesync_unchanged.c ---------- */
-
-extern void tablesync_require_unchanged(const TablesyncSource *source);
 
 /* ---------- tablesync_xact.c ---------- */
 

@@ -20,7 +20,6 @@
 #include "utils/builtins.h"
 
 #include "copy/tablesync_internal.h"
-#include "node/version.h"
 #include "rows/large/large_object.h"
 
 #define ROWS_PER_FETCH	1000
@@ -32,8 +31,7 @@
 static bool
 are_replicated(void)
 {
-	return catalog_version_at_least(PGQ_V1_1) &&
-		internal_sql_get_result("SELECT 1 FROM quorum.replicated_database, quorum._version") != NULL;
+	return internal_sql_get_result("SELECT 1 FROM quorum.replicated_database, quorum._version") != NULL;
 }
 
 /*
@@ -43,7 +41,7 @@ are_replicated(void)
 void
 tablesync_note_own_large_objects(void)
 {
-	if (!catalog_version_at_least(PGQ_V1_1) || are_replicated())
+	if (are_replicated())
 		return;
 
 	/* Any other transaction lists its objects when it commits. */
@@ -108,7 +106,7 @@ scan_large_objects(PGconn *conn, bool store)
 void
 tablesync_save_large_objects(PGconn *conn)
 {
-	if (member_query(conn, "SELECT FROM quorum.replicated_database WHERE to_regclass('quorum._large_object') IS NOT NULL")->n > 0)
+	if (member_query(conn, "SELECT FROM quorum.replicated_database")->n > 0)
 		scan_large_objects(conn, false);
 }
 
@@ -119,8 +117,7 @@ tablesync_load_large_objects(PGconn *conn)
 		return;
 	tablesync_drop_large_objects();
 	(void) internal_sql_get_result("DELETE FROM quorum._own_large_object WHERE object NOT IN (SELECT oid FROM pg_largeobject_metadata)");
-	if (catalog_version_at_least(PGQ_V1_2))
-		(void) internal_sql_get_result("SELECT quorum._share_large_objects()");
+	(void) internal_sql_get_result("SELECT quorum._share_large_objects()");
 	scan_large_objects(conn, true);
 	CommandCounterIncrement();
 }

@@ -215,8 +215,6 @@ keep_script_settings(const TablesyncSource *source)
 {
 	MemberRows *rows;
 
-	if (tablesync_query(source->conn, "SELECT WHERE to_regclass('quorum._script_settings') IS NOT NULL")->n == 0)
-		return;					/* version 1.0 */
 	rows = tablesync_query(source->conn, "SELECT extension, settings FROM quorum._script_settings");
 	for (int i = 0; i < rows->n; i++)
 		script_settings_keep(member_value(rows, i, 0), member_value(rows, i, 1));
@@ -227,8 +225,6 @@ keep_type_oids(const TablesyncSource *source)
 {
 	MemberRows *rows;
 
-	if (tablesync_query(source->conn, "SELECT WHERE to_regclass('quorum._type_oids') IS NOT NULL")->n == 0)
-		return;					/* before version 1.2 */
 	rows = tablesync_query(source->conn, "SELECT string_agg(format('%I,%I,%s', schema, name, oids), ',') FROM quorum._type_oids");
 	type_oids_expect_catalog(member_value(rows, 0, 0));
 }

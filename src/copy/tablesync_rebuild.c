@@ -17,8 +17,9 @@
  * 5. It loads the saved copy as a joining server loads its source (tablesync.c).
  *
  * Each further database goes through steps 2 and 3 before any database takes step 4, and through
- * steps 4 and 5 after the home database has taken step 4 (tablesync_further.c). With further
- * databases, a member that is merely behind takes steps 2 to 5, without a row in quorum._own_repair.
+ * steps 4 and 5 after the home database has taken step 4 (tablesync_further.c). A member that is
+ * merely behind but cannot catch up, as with further databases, takes steps 2 to 5 without a row in
+ * quorum._own_repair.
  *
  * A failure or a crash before step 4 leaves the member as it was. From then on there is no way
  * back, and none is needed: each further attempt begins with step 4 again, from the saved copy or,
@@ -45,7 +46,6 @@
 #include "lib/wait_point.h"
 #include "copy/tablesync_internal.h"
 #include "node/databases/apply_turn.h"
-#include "node/version.h"
 #include "rows/tables.h"
 
 /* The attempts to save a copy, counting those that a crash has ended. */
@@ -460,7 +460,7 @@ try_to_prepare(int attempt)
 bool
 rebuild_is_loading(void)
 {
-	return catalog_version_at_least(PGQ_V1_3) && internal_sql_value("SELECT 1 FROM " RUNNING_REBUILD " AND is_loading") != NULL;
+	return internal_sql_value("SELECT 1 FROM " RUNNING_REBUILD " AND is_loading") != NULL;
 }
 
 /*
@@ -474,8 +474,6 @@ begin_attempt(void)
 {
 	char	   *attempt;
 
-	if (!catalog_version_at_least(PGQ_V1_3))
-		return 0;
 	tablesync_begin();
 	attempt = internal_sql_value("UPDATE quorum._own_repair SET attempts = attempts + 1, is_loading = false "
 								 "WHERE method = 'rebuild' AND outcome = 'running' AND NOT (is_loading AND $1) RETURNING attempts",

@@ -52,12 +52,7 @@ source_has(const TablesyncSource *source, const char *condition)
 TablesyncMissed
 tablesync_find_missed(const TablesyncSource *source)
 {
-	uint64		last;
-
-	/* Statements are kept from the entry on that raises the cluster's version. */
-	if (!catalog_version_at_least(PGQ_V1_1) || internal_sql_get_result("TABLE quorum._version") == NULL)
-		return MISSED_NEVER_KEPT;
-	last = last_entry_here();
+	uint64		last = last_entry_here();
 
 	/* A row without statements marks where the source has removed old ones. */
 	if (source_has(source, psprintf("entry > " UINT64_FORMAT " AND statements IS NULL", last)))
@@ -241,8 +236,7 @@ tablesync_replay_roles(const TablesyncSource *source)
 	{
 		rows = member_query(source->conn, "SELECT json_agg(r) FROM (SELECT *, ARRAY(SELECT pg_get_userbyid(roleid) "
 							"FROM pg_auth_members WHERE member = a.oid) AS member_of FROM pg_authid a) r");
-		if (catalog_version_at_least(PGQ_V1_2))
-			(void) internal_sql_value("SELECT quorum._align_roles($1::json)", SQL_TEXT(member_value(rows, 0, 0)));
+		(void) internal_sql_value("SELECT quorum._align_roles($1::json)", SQL_TEXT(member_value(rows, 0, 0)));
 		return;
 	}
 	do

@@ -209,7 +209,7 @@ tablesync_source_open_in(TablesyncSource *source, const NodeSqlAddress *sql, con
 								GetDatabaseEncodingName());
 	source->conn = member_connect_to(source->conninfo, sql->name, sql->password);
 
-	/* A member of version 1.0 leaves these to its configuration. Not every major has both. */
+	/* The source's configuration must not decide these. Not every major has both. */
 	(void) member_query(source->conn, "SELECT set_config(name, '0', false) FROM pg_settings "
 						"WHERE name IN ('transaction_timeout', 'quote_all_identifiers')");
 
@@ -240,11 +240,11 @@ tablesync_source_open_in(TablesyncSource *source, const NodeSqlAddress *sql, con
 				 errhint("Create this server's database with the same encoding.")));
 }
 
-/* An older source lacks the function, and has no further databases. A witness copies none. */
+/* A witness copies no further databases. */
 void
 tablesync_source_hold_databases(const TablesyncSource *source)
 {
-	if (!member_is(MEMBER_WITNESS) && member_query(source->conn, "SELECT WHERE to_regproc('quorum._hold_databases') IS NOT NULL")->n > 0)
+	if (!member_is(MEMBER_WITNESS))
 		(void) member_query(source->conn, "SELECT quorum._hold_databases()");
 }
 
@@ -341,7 +341,7 @@ List *
 tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 {
 	MemberRows *rows = tablesync_query(source->conn,
-									   psprintf("SELECT table_id, schema_name, table_name, columns, is_binary, bytes "
+									   psprintf("SELECT table_id, schema_name, table_name, columns, bytes "
 												"FROM quorum._tablesync_unit WHERE %u IN (0, table_id) ORDER BY bytes DESC, relid",
 												table_id));
 	List	   *units = NIL;
@@ -354,8 +354,7 @@ tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 		u->schema = member_value(rows, i, 1);
 		u->name = member_value(rows, i, 2);
 		u->columns = tablesync_text_array(member_value(rows, i, 3));
-		u->binary = member_value(rows, i, 4)[0] == 't';
-		u->bytes = to_uint64(member_value(rows, i, 5));
+		u->bytes = to_uint64(member_value(rows, i, 4));
 		units = lappend(units, u);
 	}
 	return units;
@@ -393,25 +392,19 @@ tablesync_source_describe(TablesyncSource *source)
 }
 
 /*
- * The result of a query that describes objects, for comparison with the
+ * The result of a function that describes a relation, for comparison with the
  * source's. Constants in it are printed as in a member's connection.
  */
 char *
-tablesync_query_here(const char *query)
+tablesync_describe_here(const char *function, Oid relid)
 {
 	int			nest_level = NewGUCNestLevel();
 	char	   *description;
 
 	cluster_query_fix_settings();
-	description = internal_sql_get_result(query);
+	description = internal_sql_get_result(psprintf("SELECT coalesce(%s(%u), '')", function, relid));
 	AtEOXact_GUC(true, nest_level);
 	return description;
-}
-
-char *
-tablesync_describe_here(const char *function, Oid relid)
-{
-	return tablesync_query_here(psprintf("SELECT coalesce(%s(%u), '')", function, relid));
 }
 
 void

@@ -192,8 +192,8 @@ tablesync_undo(void)
 	}
 
 	/*
-	 * Take the newest object first, since it may depend on older ones. Version 1.0 has listed only
-	 * the tables that it copied, hence the second list.
+	 * Take the newest object first, since it may depend on older ones. A join that a server of 1.0
+	 * has left unfinished lists only the tables that it copied, hence the second list.
 	 */
 	objects = objects_of("SELECT array_agg(object ORDER BY unit, n DESC) FROM quorum._tablesync_table, "
 						 "unnest(columns) WITH ORDINALITY o(object, n) WHERE unit < 0");

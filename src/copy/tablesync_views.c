@@ -21,7 +21,6 @@
 #include "ddl/values/view_rows.h"
 #include "lib/backend_util.h"
 #include "copy/tablesync_internal.h"
-#include "node/version.h"
 
 /*
  * The source's populated views, as a list of TablesyncUnit. A view that the source has yet to
@@ -52,15 +51,14 @@ source_views(PGconn *conn)
 
 /*
  * Replaces the view's rows by the source's. Returns false, and does nothing, if the view is local
- * to this server or our catalog is too old to tell. Call it only after the schemas have been
- * compared.
+ * to this server. Call it only after the schemas have been compared.
  */
 static bool
 copy_if_shared(PGconn *conn, const TablesyncUnit *view)
 {
 	Oid			relid = relid_by_name(view->schema, view->name);
 
-	if (!catalog_version_at_least(PGQ_V1_2) || !viewrows_are_shared(relid))
+	if (!viewrows_are_shared(relid))
 		return false;
 	viewrows_reset(relid, true);
 	tablesync_copy_past_jobs(conn, view, relid);

@@ -134,7 +134,7 @@ tablesync_set_sequences(const TablesyncSource *source)
 
 	for (int i = 0; i < rows->n; i++)
 		tablesync_set_sequence(member_value(rows, i, 0), member_value(rows, i, 1), member_value(rows, i, 2)[0] == 't');
-	if (source->analyzed_foreign != NULL && catalog_version_at_least(PGQ_V1_3))
+	if (source->analyzed_foreign != NULL)
 		(void) internal_sql_value("SELECT quorum._analyze_foreign_tables($1::text[])", SQL_TEXT(source->analyzed_foreign));
 	FEATURES_CALL(table_event, TABLES_SYNCED, InvalidOid);
 }
@@ -160,8 +160,7 @@ tablesync_commit(const TablesyncSource *source)
 	WAIT_POINT("tablesync-commit");
 
 	/* A session that sees these tables must act by their version. */
-	if (catalog_version_at_least(PGQ_V1_1))
-		version_publish_cluster(version_read_cluster(), point->index);
+	version_publish_cluster(version_read_cluster(), point->index);
 	tables_forget_caches();
 	Assert(!tablesync_is_closed());
 	node_tablesync_loaded(point);

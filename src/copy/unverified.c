@@ -12,7 +12,6 @@
 #include "lib/internal_sql.h"
 #include "copy/unverified.h"
 #include "node/node.h"
-#include "node/version.h"
 
 /* How far the cluster was when the copy was complete, or at a doubtful repair. */
 static int64 copied_at = 0;
@@ -20,7 +19,7 @@ static int64 copied_at = 0;
 static bool
 keeps_list(void)
 {
-	return catalog_version_at_least(PGQ_V1_2) && !member_is(MEMBER_WITNESS);
+	return !member_is(MEMBER_WITNESS);
 }
 
 static void

@@ -22,7 +22,7 @@
 static List *unchecked = NIL;	/* of TypeCacheEntry */
 
 Relation
-unchecked_input_relation(Relation rel, CopyForm form)
+unchecked_input_relation(Relation rel)
 {
 	Relation	plain = palloc(sizeof(RelationData));
 
@@ -32,10 +32,7 @@ unchecked_input_relation(Relation rel, CopyForm form)
 	{
 		Form_pg_attribute att = TupleDescAttr(plain->rd_att, i);
 
-		if (att->attisdropped)
-			continue;
-		att->atttypid = getBaseTypeAndTypmod(att->atttypid, &att->atttypmod);
-		if (form == COPY_PACKED || (form == COPY_BINARY && (att->atttypid == TEXTOID || att->atttypid == VARCHAROID || att->atttypid == BPCHAROID)))
+		if (!att->attisdropped)
 			att->atttypid = BYTEAOID;
 	}
 	return plain;

@@ -3,9 +3,9 @@
  * unchecked_input.h
  *		Reading rows with COPY's parser without checking their domains.
  *
- * For a column that is a domain, the parser gets a copy of the relcache entry
- * with the base type. For domains inside other types, we hide the constraints
- * in the type cache.
+ * The parser gets a copy of the relcache entry in which all columns are bytea,
+ * and the caller converts the values. For domains inside other types, we hide
+ * the constraints in the type cache.
  *
  *-------------------------------------------------------------------------
  */
@@ -16,15 +16,8 @@
 
 #include "utils/relcache.h"
 
-typedef enum CopyForm
-{
-	COPY_TEXT,
-	COPY_BINARY,				/* strings are read as bytea, since they may be invalid in their encoding */
-	COPY_PACKED					/* binary, and all columns are read as bytea */
-} CopyForm;
-
-/* For BeginCopyFrom(): the same columns, without defaults, generated columns and domains. */
-extern Relation unchecked_input_relation(Relation rel, CopyForm form);
+/* For BeginCopyFrom(): the same columns, all of type bytea, and none with a default or generated. */
+extern Relation unchecked_input_relation(Relation rel);
 
 /*
  * In between, the domains anywhere within the relation's columns have no constraints.

@@ -504,10 +504,6 @@ $$;
 CREATE FUNCTION quorum._wake_rebuild() RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_wake_rebuild' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
--- Does any member know that the cluster's version is 1.3 or later? One that has stopped applying may not.
-CREATE FUNCTION quorum._version_allows_repairs() RETURNS boolean
-AS 'MODULE_PATHNAME', 'quorum_version_allows_repairs' LANGUAGE C VOLATILE PARALLEL RESTRICTED;
-
 -- The apply worker does the rebuild, once it finds a row in quorum._own_repair. That row must
 -- commit while the caller's transaction is still open, and we must see its changes at any isolation
 -- level. So this function writes and reads the row over a second connection to this server:
@@ -525,7 +521,6 @@ BEGIN
 			HINT = 'See quorum.status. A server that takes no part has to join again.';
 	END IF;
 	PERFORM quorum._refuse_on_witness();
-	PERFORM quorum.require_version('1.3') WHERE NOT quorum._version_allows_repairs();
 	IF source IS NOT NULL AND source NOT IN (SELECT node_name FROM quorum.members WHERE kind <> 'witness') THEN
 		RAISE undefined_object USING MESSAGE = format('there is no member named "%s" that has tables', source);
 	ELSIF source = me.node_name THEN

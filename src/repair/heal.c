@@ -43,7 +43,6 @@
 #include "copy/tablesync.h"
 #include "node/remote/member_conn.h"
 #include "node/status.h"
-#include "node/version.h"
 #include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_ask_member);
@@ -283,23 +282,6 @@ read_findings(const Stop *stop)
 }
 
 /*
- * A member that has stopped applying before the end of an upgrade never reaches the entry that
- * raises the cluster's version. So the report of any member counts.
- */
-static bool
-version_allows_repairs(void)
-{
-	const NodeStatus *status = node_status();
-
-	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
-	{
-		if (m->report.cluster_version >= PGQ_V1_3)
-			return true;
-	}
-	return cluster_version_at_least(PGQ_V1_3);
-}
-
-/*
  * Begins the repair for a finding that has lasted for that long, and returns NULL. Otherwise
  * returns the obstacle, or "" if it is merely too early. Beginning means only that
  * quorum._own_repair has the row; the caller carries the repair out.
@@ -321,10 +303,6 @@ try_finding(const Finding *finding, const Stop *stop, int64 lasted_us)
 		if (lasted_us < ROW_DELAY_US)
 			return "";
 	}
-
-	/* The turn is a log command that earlier versions cannot apply. */
-	if (!version_allows_repairs())
-		return is_old ? "the cluster's version is below 1.3" : "";
 	return run_alone(psprintf("SELECT quorum._try_repair(nullif(%u, 0), nullif(%s, ''), %s, '%d', '%d', '%u')",
 							  finding->table.id, quote_literal_cstr(finding->table_name),
 							  quote_literal_cstr(finding->cause), finding->is_of_rows, is_old, finding->table.database));
@@ -443,7 +421,7 @@ heal_work(void)
 	int64		rest_us;
 
 	Assert(!IsTransactionState());
-	if (began_us < next_us || member_is(MEMBER_WITNESS) || !catalog_version_at_least(PGQ_V1_3))
+	if (began_us < next_us || member_is(MEMBER_WITNESS))
 		return;
 
 	/*
@@ -548,12 +526,11 @@ quorum_ask_member(PG_FUNCTION_ARGS)
 	PG_RETURN_TEXT_P(cstring_to_text(member_value(rows, 0, 0)));
 }
 
-/* _version_allows_repairs() */
+/* quorum.rebuild() of the catalog of 1.3 calls this function, until the extension is updated. */
 Datum
 quorum_version_allows_repairs(PG_FUNCTION_ARGS)
 {
-	node_require_loaded();
-	PG_RETURN_BOOL(version_allows_repairs());
+	PG_RETURN_BOOL(true);
 }
 
 /*
@@ -567,7 +544,6 @@ quorum_submit_repair(PG_FUNCTION_ARGS)
 	const char *repair = quote_literal_cstr(text_to_cstring(PG_GETARG_TEXT_PP(0)));
 	uint64		index;
 
-	cluster_version_require(PGQ_V1_3, "repairing a member");
 	index = logentry_submit(log_command(LOG_NOTE_REPAIR, "%s, " INT64_FORMAT, repair, PG_GETARG_INT64(1)));
 	if (!node_wait_applied(index, node_monotonic_us() + APPLY_WAIT_US))
 		ereport(ERROR,

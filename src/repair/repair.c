@@ -60,7 +60,6 @@
 #include "lib/shared_part.h"
 #include "node/databases/apply_turn.h"
 #include "node/databases/databases.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "feature.h"
@@ -205,9 +204,9 @@ static void
 check_source_is_sound(TablesyncSource *source, uint32 table_id, uint32 node)
 {
 	MemberRows *rows = member_query(source->conn,
-									psprintf("SELECT rel FROM quorum.differences WHERE node_id = %u %s "
-											 "EXCEPT SELECT rel FROM quorum.tables WHERE table_id = %u", node,
-											 cluster_version_at_least(PGQ_V1_2) ? "UNION " UNVERIFIED_TABLES : "", table_id));
+									psprintf("SELECT rel FROM quorum.differences WHERE node_id = %u "
+											 "UNION " UNVERIFIED_TABLES " "
+											 "EXCEPT SELECT rel FROM quorum.tables WHERE table_id = %u", node, table_id));
 
 	if (rows->n > 0)
 		ereport(ERROR,
@@ -235,8 +234,6 @@ check_no_prepared_has_ended(TablesyncSource *source, Oid relid)
 {
 	ListCell   *lc;
 
-	if (!catalog_version_at_least(PGQ_V1_1))
-		return;
 	foreach(lc, internal_sql_column("WITH l AS MATERIALIZED (TABLE pg_locks) SELECT entry FROM quorum._prepared p "
 									"WHERE local_node = $1 AND EXISTS (SELECT FROM l own JOIN l held USING (virtualtransaction) "
 									"WHERE own.transactionid = p.xmax AND held.mode NOT IN ('AccessShareLock', 'RowShareLock') "
@@ -256,8 +253,8 @@ check_no_prepared_has_ended(TablesyncSource *source, Oid relid)
 static char *
 doubt_query(uint32 table_id, uint32 node)
 {
-	return psprintf("SELECT WHERE %u IN (SELECT table_id FROM quorum.difference WHERE node_id = %u%s)", table_id, node,
-					cluster_version_at_least(PGQ_V1_2) ? " UNION ALL TABLE quorum._unverified" : "");
+	return psprintf("SELECT WHERE %u IN (SELECT table_id FROM quorum.difference WHERE node_id = %u "
+					"UNION ALL TABLE quorum._unverified)", table_id, node);
 }
 
 /* A member that has stopped spares its writers for a while (node/apply_conflict.c). */
@@ -486,7 +483,7 @@ repair_requested_here(void)
 	PG_TRY();
 	{
 		jobworker_start_xact();
-		good = try_repair(table_id, source, node_applied_index(), cluster_version_at_least(PGQ_V1_1), message);
+		good = try_repair(table_id, source, node_applied_index(), true, message);
 		jobworker_commit_xact();
 		finish_local_repair(request, good ? "" : message);
 	}
@@ -864,7 +861,6 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 		verify_repaired(relid, put_in_log(table_id, target, source), target->node_id, target->name,
 						from != NULL ? source->node_id : 0);
 	}
-	if (catalog_version_at_least(PGQ_V1_1))
-		(void) internal_sql_get_result("SELECT count(*) FROM quorum._compare_schemas()");
+	(void) internal_sql_get_result("SELECT count(*) FROM quorum._compare_schemas()");
 	PG_RETURN_VOID();
 }

@@ -29,7 +29,6 @@
 #include "node/databases/databases.h"
 #include "rows/store/apply.h"
 #include "node/status.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "lib/format.h"
 #include "node/log_cursor.h"
@@ -379,16 +378,14 @@ quorum_do_skip_entry(PG_FUNCTION_ARGS)
 					 "SELECT t, n, m, $1, '{true}', $2 FROM unnest($3) t, unnest($4, $5) AS d (n, m) "
 					 "ON CONFLICT (table_id, node_id) DO UPDATE SET skipped = excluded.skipped",
 					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
-	if (catalog_version_at_least(PGQ_V1_1))
-	{
-		/* Until the next comparison of schemas (schema_check.c), which such a row brings about. */
-		internal_sql_run("INSERT INTO quorum._schema_difference SELECT n, 'the schema change of entry ' || entry, 'was skipped' "
-						 "FROM quorum._schema_log, unnest($4) n WHERE entry = $1 AND (SELECT count(*) FROM quorum._members()) > 1",
-						 lengthof(types), types, values, NULL, SPI_OK_INSERT);
-		if (PG_GETARG_INT64(1) == 0)
-			internal_sql_run("UPDATE quorum._schema_log SET statements = '' WHERE entry = $1 AND statements IS NOT NULL",
-							 1, types, values, NULL, SPI_OK_UPDATE);
-	}
+
+	/* Until the next comparison of schemas (schema_check.c), which such a row brings about. */
+	internal_sql_run("INSERT INTO quorum._schema_difference SELECT n, 'the schema change of entry ' || entry, 'was skipped' "
+					 "FROM quorum._schema_log, unnest($4) n WHERE entry = $1 AND (SELECT count(*) FROM quorum._members()) > 1",
+					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
+	if (PG_GETARG_INT64(1) == 0)
+		internal_sql_run("UPDATE quorum._schema_log SET statements = '' WHERE entry = $1 AND statements IS NOT NULL",
+						 1, types, values, NULL, SPI_OK_UPDATE);
 	internal_sql_end(&saved);
 	unverified_note_marks(PG_GETARG_DATUM(3));
 	ereport(LOG,
