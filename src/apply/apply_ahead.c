@@ -167,7 +167,7 @@ ahead_catch_up(uint64 applied_index, bool patience)
 		if (member_is(MEMBER_SYNCING))
 			ahead_fail(ERRCODE_CANNOT_CONNECT_NOW, "this member is copying the tables");
 		if (member_is(MEMBER_CANNOT_APPLY) || (quorum_debug_apply_hold && before < applied_index))
-			ahead_fail(ERRCODE_CANNOT_CONNECT_NOW, AHEAD_LAGS_BEHIND);
+			ahead_fail(ERRCODE_CANNOT_CONNECT_NOW, "this member lags behind");
 
 		/* A member that is out of service for its lag holds up no transaction that can do without it. */
 		if (!patience && !is_current)
@@ -175,7 +175,7 @@ ahead_catch_up(uint64 applied_index, bool patience)
 		if (node_wait_applied(applied_index, node_monotonic_us() + CATCH_UP_US))
 			break;
 		if (node_applied_index() == before && (!node_apply_is_busy() || !is_current))
-			ahead_fail(ERRCODE_CANNOT_CONNECT_NOW, AHEAD_LAGS_BEHIND);
+			ahead_fail(ERRCODE_CANNOT_CONNECT_NOW, "this member lags behind");
 		if (!patience)
 			ahead_give_up("this member is still applying earlier entries");
 	}

@@ -32,6 +32,7 @@
 #include "apply/apply_worker.h"
 #include "rows/store/own_commit.h"
 #include "lib/background_job.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "rows/tables.h"
@@ -136,6 +137,13 @@ wait_for_extension(void)
 	}
 }
 
+/* A cluster without replicated tables leaves only its version in the database. */
+static bool
+has_cluster_version(void)
+{
+	return internal_sql_has_rows(relid_by_name("quorum", "_version"));
+}
+
 /*
  * Determine the applied index when there is no log. Replicated tables, or the version of
  * a cluster, can then only have come through pg_upgrade, which keeps neither log nor origin. Log
@@ -152,12 +160,12 @@ progress_without_log(uint64 progress)
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	has_tables = internal_sql_has_rows(tables_catalog_oid());
-	if (has_tables || published_cluster_version() > PGQ_V1_0)
+	if (has_tables || has_cluster_version())
 		begins = progress != 0 ? progress : (uint64) (time(NULL) - INDEX_EPOCH_S) * ENTRIES_PER_S;
 	if (!has_tables)			/* log indexes may be used again */
-		(void) internal_sql_get_result("DELETE FROM quorum.xact_status_log");
-	if (!has_tables && catalog_version_at_least(PGQ_V1_1))
-		(void) internal_sql_get_result("DELETE FROM quorum._schema_log; DELETE FROM quorum._own_commit");
+		(void) internal_sql_get_result("DELETE FROM quorum.xact_status_log; "
+									   "DELETE FROM quorum._schema_log; "
+									   "DELETE FROM quorum._own_commit");
 	PopActiveSnapshot();
 	if (begins != progress)
 	{
@@ -181,7 +189,7 @@ progress_is_lost(void)
 	origin = replorigin_by_name(REPLICATION_ORIGIN_NAME, true);
 	is_lost = (origin == InvalidRepOriginId || replorigin_get_progress(origin, false) == 0) &&
 		access(node_log_dir(), F_OK) == 0 && !node_tablesync_is_marked() &&
-		(published_cluster_version() > PGQ_V1_0 || internal_sql_has_rows(tables_catalog_oid()));
+		(has_cluster_version() || internal_sql_has_rows(tables_catalog_oid()));
 	jobworker_commit_xact();
 	return is_lost;
 }

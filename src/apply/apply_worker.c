@@ -311,8 +311,7 @@ apply_entry(uint64 index, Batch *batch)
 	if (database_of(&entry) != my_database_number() && index != apply_skipped_index)
 		report_unreadable_entry(index, "entry is of a database that this member does not replicate", false);
 
-	/* The entry that raises the version to 1.2 makes up for the no-op that was not noted. */
-	if (entry.term != batch->term.term && (entry.type == RAFT_ENTRY_NOOP || published_cluster_version() < PGQ_V1_2))
+	if (entry.type == RAFT_ENTRY_NOOP)
 		batch->term = (RaftTermRun) {index, entry.term};
 	switch (entry.type)
 	{

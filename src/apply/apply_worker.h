@@ -23,9 +23,6 @@
 /* How long the origin and an ahead session wait for each other, in addition to the work. */
 #define AHEAD_PATIENCE_MS	30000
 
-/* Before version 1.3, only this text shows that a member does not apply the log. */
-#define AHEAD_LAGS_BEHIND	"this member lags behind"
-
 /* What a member is asked to apply before the decision. */
 typedef struct AheadRequest
 {

@@ -364,8 +364,6 @@ ddl_follow_issuer(DdlPlan *plan)
 				 errmsg("an event trigger has changed the role or the search path of this %s, or its objects, and it cannot be replicated", plan->tag),
 				 errdetail("The statement now names other relations, or its role has become their owner."),
 				 errhint("Make that change before the statement.")));
-	if (plan->route == DDL_REPLICATED)
-		ddl_require_same_reading(plan);
 	if (plan->route == DDL_CONCURRENTLY)
 		plan->job = indexjob_before(plan->stmt);
 

@@ -33,7 +33,6 @@
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"
-#include "ddl/statement_summary.h"
 #include "ddl/tables/table_commands.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
@@ -63,12 +62,6 @@ table_of(Oid relid)
 static void
 note_change(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 {
-	/* The only type that ALTER TABLE creates is that of a rewrite's transient heap. */
-	if ((access == OAT_POST_CREATE && class_id == TypeRelationId && ddl_summarize(ddl_running->stmt).altered != NULL) ||
-		(IsA(ddl_running->stmt, CreateTableAsStmt) && OidIsValid(ddl_running->made)))
-		ddl_running->fills_table = true;
-	if (!ddl_running->fills_table)
-		ddl_require_same_settings(ddl_running);
 	ddlkeys_note(ddl_running, access, class_id, object_id, sub_id);
 	if (access != OAT_DROP && class_id == RelationRelationId && sub_id != 0)
 		(void) ddlrows_note_script(object_id);
@@ -140,10 +133,7 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 {
 	if (access == OAT_FUNCTION_EXECUTE && ddl_running != NULL &&
 		(object_id >= FirstNormalObjectId || func_volatile(object_id) != PROVOLATILE_IMMUTABLE))
-	{
 		ddl_running->calls_functions = true;
-		ddl_running->calls_users_functions |= object_id >= FirstNormalObjectId;
-	}
 	apply_check_object_access(access, class_id, object_id);
 	if (access != OAT_DROP && access != OAT_POST_ALTER && access != OAT_POST_CREATE)
 		return;

@@ -83,13 +83,6 @@ extern DdlIssuer *ddl_issuer_now(void);
 extern bool ddl_is_issuer_now(const DdlIssuer *issuer);
 extern void ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan));
 extern PlannedStmt *ddl_as_read_now(DdlPlan *plan, PlannedStmt *pstmt);
-extern void ddl_read_text(DdlPlan *plan);
-
-/* ---------- before_1_3.c ---------- */
-
-extern void ddl_require_independence(const DdlPlan *plan);
-extern void ddl_require_same_settings(const DdlPlan *plan);
-extern void ddl_require_same_reading(const DdlPlan *plan);
 
 /* ---------- midway.c ---------- */
 

@@ -65,7 +65,6 @@ typedef struct DdlPlan
 	int			depth;			/* ddl_utility_depth while it runs */
 	bool		unfinished;		/* a ddl_command_start or table_rewrite
 								 * trigger runs */
-	Node	   *reading;		/* CREATE MATERIALIZED VIEW, as it runs */
 	const char *ending_event;	/* until statement_triggers_returned() */
 	bool		commits_next;	/* it is done, and was its whole transaction */
 	bool		sent;			/* its record is written */
@@ -111,9 +110,7 @@ typedef struct DdlPlan
 	bool		has_keys;
 	bool		had_permanent;	/* among what it has altered or dropped */
 	bool		replaces_permanent; /* a function */
-	bool		fills_table;	/* so all of its text has been read */
 	bool		calls_functions;	/* of users, or not immutable */
-	bool		calls_users_functions;
 
 	/* rows that it has computed (ddl_rows.c) */
 	bool		computes_rows;

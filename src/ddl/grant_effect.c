@@ -32,7 +32,6 @@
 #include "utils/snapmgr.h"
 
 #include "ddl/ddl_internal.h"
-#include "node/version.h"
 
 /* The privileges in one catalog row, of an object or a column. */
 typedef struct RightsRow
@@ -274,12 +273,8 @@ grant_examine(DdlPlan *plan)
 	Comparison	comparison = {.plan = plan,.now = RegisterSnapshot(GetLatestSnapshot())};
 
 	plan->effect = effect_of_statement(&comparison);
-
-	/* Until all members have 1.2, each runs the statement, as version 1.1 does. */
-	if (comparison.grantor_may_differ && plan->effect != GRANT_CHANGES_NOTHING &&
-		cluster_version_at_least(PGQ_V1_2))
+	if (comparison.grantor_may_differ && plan->effect != GRANT_CHANGES_NOTHING)
 	{
-		cluster_version_require(PGQ_V1_3, "GRANT or REVOKE with a grant option from several roles");
 		comparison.changes = makeStringInfo();
 		(void) effect_of_statement(&comparison);
 		plan->privilege_changes = comparison.changes->data;

@@ -15,7 +15,7 @@
  *
  * The text may still mean something else on the other members, as when a function in a default
  * changes a setting for the rest of the text. The comparison of results then refuses the statement
- * (compare/result_check.c). Members before 1.3 do not compare; see before_1_3.c.
+ * (compare/result_check.c).
  *
  *-------------------------------------------------------------------------
  */
@@ -107,22 +107,24 @@ ddl_as_issuer(DdlPlan *plan, void (*work) (DdlPlan *plan))
 }
 
 /*
- * Sets plan->reading to what the text means under the current role and settings, or to NULL if it
- * is not one valid statement. This goes as far as PostgreSQL goes before it fires an event trigger:
- * it parses every statement, and analyzes those that contain a query.
+ * Returns what the text means under the current role and settings, or NULL if it is not one valid
+ * statement. This goes as far as PostgreSQL goes before it fires an event trigger: it parses every
+ * statement, and analyzes those that contain a query.
  */
-void
-ddl_read_text(DdlPlan *plan)
+static Node *
+read_text(const DdlPlan *plan)
 {
 	char	   *text = ddl_text_as_written(plan);
 	RawStmt    *raw = makeNode(RawStmt);
 	int			nest_level = NewGUCNestLevel();
+	Node	   *reading;
 
 	/* The client has had the notices of the first reading, and must not get them twice. */
 	set_nested_option("client_min_messages", "error");
 	raw->stmt = ddl_parse_one(text);
-	plan->reading = raw->stmt != NULL ? parse_analyze_fixedparams(raw, text, NULL, 0, NULL)->utilityStmt : NULL;
+	reading = raw->stmt != NULL ? parse_analyze_fixedparams(raw, text, NULL, 0, NULL)->utilityStmt : NULL;
 	AtEOXact_GUC(true, nest_level);
+	return reading;
 }
 
 /*
@@ -135,16 +137,18 @@ ddl_read_text(DdlPlan *plan)
 PlannedStmt *
 ddl_as_read_now(DdlPlan *plan, PlannedStmt *pstmt)
 {
+	Node	   *reading;
+
 	if (!IsA(plan->stmt, CreateTableAsStmt) || castNode(CreateTableAsStmt, plan->stmt)->objtype != OBJECT_MATVIEW)
 		return pstmt;
-	ddl_read_text(plan);
+	reading = read_text(plan);
 
 	/* ddl_examine() has normally refused a text that is not one valid statement. */
-	if (plan->reading == NULL || equal(plan->reading, pstmt->utilityStmt))
+	if (reading == NULL || equal(reading, pstmt->utilityStmt))
 		return pstmt;
 
 	/* The original may belong to the plan cache, and running a statement can change its tree. */
 	pstmt = copyObject(pstmt);
-	pstmt->utilityStmt = copyObject(plan->reading);
+	pstmt->utilityStmt = reading;
 	return pstmt;
 }

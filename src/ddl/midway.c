@@ -76,5 +76,4 @@ midway_check(const DdlPlan *plan)
 	if (plan->route == DDL_REFRESH && ddl_summarize(ddl_midway->stmt).altered != NULL)
 		ddl_refuse(psprintf("this %s cannot be replicated in the middle of %s", plan->tag, ddl_midway->tag),
 				   "Run it before or after that statement, or in a ddl_command_end trigger.");
-	ddl_require_independence(plan);
 }

@@ -26,10 +26,10 @@
 
 #include "rows/store/apply.h"
 #include "ddl/object_origin.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/starting.h"
-#include "node/version.h"
 
 /* Class and OID in turn. CREATE INDEX CONCURRENTLY outlasts its transaction, so these must, too. */
 static List *created = NIL;
@@ -59,9 +59,8 @@ origin_forget(void)
 static void
 set_origins(const char *classes, const char *objects, int count, const char *origin)
 {
-	if (catalog_version_at_least(PGQ_V1_1))
-		(void) internal_sql_get_result(psprintf("SELECT quorum._set_origins('{%s}', '{%s}', array_fill('%s'::text, '{%d}'))",
-												classes, objects, origin, count));
+	(void) internal_sql_get_result(psprintf("SELECT quorum._set_origins('{%s}', '{%s}', array_fill('%s'::text, '{%d}'))",
+											classes, objects, origin, count));
 }
 
 void
@@ -73,6 +72,10 @@ origin_note_local(void)
 
 	/* A former member may come back with all that it has. */
 	if (count == 0 || (!node_in_cluster() && node_applied_index() == 0))
+		return;
+
+	/* The statement may have dropped the extension. */
+	if (!OidIsValid(relid_by_name("quorum", "_object_origin")))
 		return;
 	initStringInfo(&classes);
 	initStringInfo(&objects);
@@ -99,7 +102,6 @@ origin_note_replicated(Node *stmt)
 void
 origin_note_existing(const char *origin)
 {
-	if (catalog_version_at_least(PGQ_V1_1))
-		(void) internal_sql_get_result(psprintf("DELETE FROM quorum._object_origin; SELECT quorum._add_origins(%s)",
-												quote_literal_cstr(origin)));
+	(void) internal_sql_get_result(psprintf("DELETE FROM quorum._object_origin; SELECT quorum._add_origins(%s)",
+											quote_literal_cstr(origin)));
 }

@@ -30,12 +30,11 @@
 
 #include "ddl/ddl.h"
 #include "ddl/other_extensions.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/databases/databases.h"
-#include "node/version.h"
 #include "pg/session_settings.h"
 #include "rows/session.h"
-#include "rows/tables.h"
 
 /* ---------- the settings of a script ---------- */
 
@@ -69,8 +68,6 @@ script_settings_pack(void)
 	StringInfoData packed;
 	ListCell   *lc;
 
-	if (!cluster_version_at_least(PGQ_V1_1))
-		return NULL;
 	initStringInfo(&packed);
 	pack_string(&packed, GetConfigOptionResetString("search_path"));
 	foreach(lc, list_concat(session_settings_changed(), ddl_sent_settings()))
@@ -91,9 +88,8 @@ script_settings_pack(void)
 void
 script_settings_keep(const char *extension, const char *packed)
 {
-	if (packed != NULL && catalog_version_at_least(PGQ_V1_1))
-		(void) internal_sql_value("INSERT INTO quorum._script_settings VALUES ($1, $2) ON CONFLICT (extension) DO UPDATE SET settings = $2",
-								  SQL_TEXT(extension), SQL_TEXT(packed));
+	(void) internal_sql_value("INSERT INTO quorum._script_settings VALUES ($1, $2) ON CONFLICT (extension) DO UPDATE SET settings = $2",
+							  SQL_TEXT(extension), SQL_TEXT(packed));
 }
 
 /*
@@ -107,7 +103,7 @@ script_settings_object_access(ObjectAccessType access, Oid class_id, Oid object_
 	const Oid	outer_extension = CurrentExtensionObject;
 
 	if (access != OAT_POST_CREATE || class_id != ExtensionRelationId || !session_in_replicated_database() ||
-		!OidIsValid(tables_catalog_oid()))
+		!OidIsValid(relid_by_name("quorum", "_script_settings")))
 		return;
 
 	/* Make the new row of pg_extension visible, so that we can read the name. */
@@ -134,7 +130,7 @@ script_settings_substitute(const Node *stmt)
 
 	if (settings_in_force != NULL)
 		return NULL;
-	if (IsA(stmt, CreateExtensionStmt) && catalog_version_at_least(PGQ_V1_1) &&
+	if (IsA(stmt, CreateExtensionStmt) &&
 		(kept = internal_sql_value("SELECT settings FROM quorum._script_settings WHERE extension = $1",
 								   SQL_TEXT(((const CreateExtensionStmt *) stmt)->extname))) != NULL)
 		return kept;

@@ -28,7 +28,6 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/statement_summary.h"
 #include "ddl/type_oids.h"
-#include "node/version.h"
 #include "rows/tables.h"
 #include "xact_state/state.h"
 
@@ -113,10 +112,9 @@ script_run_statement(DdlPlan *plan, struct Utility *u)
 	ddl_note_catalog(plan->stmt);
 }
 
-/* Version 1.1 would also fire the triggers of CREATE EXTENSION itself. */
 void
 script_send_triggers(DdlPlan *plan)
 {
-	if (plan->needs_triggers && cluster_version_at_least(PGQ_V1_2))
+	if (plan->needs_triggers)
 		ddl_add_setting(plan, "session_replication_role", "origin");
 }

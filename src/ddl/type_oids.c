@@ -76,7 +76,6 @@ draw_for_record(List *names, Oid *oids)
 {
 	DdlPlan    *plan = ddl_running;
 
-	/* One writer implies version 1.2, whose members understand TYPE_OIDS. */
 	if (plan == NULL || (plan->depth != ddl_utility_depth && !creating_extension) || !writer_is_single())
 		return false;
 	appendStringInfo(plan->type_oids, "%s-,%s", plan->type_oids->len > 0 ? "," : "", quote_identifier(strVal(llast(names))));

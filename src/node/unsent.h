@@ -41,7 +41,7 @@ typedef struct UnsentPeer
 	char		name[NODE_NAME_LEN];
 	bool		is_voter;
 	bool		is_witness;
-	bool		can_be_asked;	/* it is connected, and its version understands us */
+	bool		can_be_asked;	/* it is connected */
 	bool		can_send;		/* it has a majority, and applies the log */
 	int64		unanswered_us;	/* of our first question since its last answer, or 0 */
 	int64		answered_us;	/* of the last question that it has answered */

@@ -25,7 +25,6 @@
 #include "node/starting.h"
 #include "node/status.h"
 #include "node/timeouts.h"
-#include "node/version.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
 #include "rows/own_relations.h"
@@ -38,7 +37,7 @@
 bool
 prepared_are_replicated(void)
 {
-	return node_in_cluster() && OidIsValid(tables_catalog_oid()) && cluster_version_at_least(PGQ_V1_1);
+	return node_in_cluster() && OidIsValid(tables_catalog_oid());
 }
 
 int64

@@ -37,7 +37,6 @@
 #include "node/apply_conflict.h"
 #include "node/clock/watermark.h"
 #include "node/status.h"
-#include "node/version.h"
 #include "node/writer/writer.h"
 #include "pg/early_unlock.h"
 #include "pg/held_locks.h"
@@ -230,7 +229,6 @@ check_replicable(bool has_fences)
 				 errdetail("Only the statement PREPARE TRANSACTION is replicated.")));
 	node_require(NEED_CHANGE);
 	writer_require();
-	cluster_version_require(PGQ_V1_1, "PREPARE TRANSACTION on replicated tables");
 	if (has_fences)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -314,8 +312,7 @@ prepare_seal(NodePart *parts)
 	};
 
 	/* The session holds back the watermark until the entry is decided, and the entry from then on. */
-	if (published_cluster_version() >= PGQ_V1_3)
-		record.floor = floor_of_transaction();
+	record.floor = floor_of_transaction();
 
 	/* Put the 'R' record between the keys and the other records, and count it in the header. */
 	head[2] |= WS_FLAG_PREPARED | WS_FLAG_ALONE;

@@ -20,8 +20,7 @@
  *		10	2		length of address
  *		12	16		instance
  *		28			name, address
- *	and its traits, unless they are all zero, so that version 1.0 can read
- *	whatever it could have written
+ *	and its traits, unless they are all zero
  *		0	1		kind
  *		1	1		length of zone
  *		2	4		priority

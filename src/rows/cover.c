@@ -65,7 +65,6 @@
 #include "compat.h"
 #include "lib/commit_queue.h"
 #include "lib/shared_part.h"
-#include "node/version.h"
 #include "node/writer/writer.h"
 #include "pg/early_unlock.h"
 #include "rows/capture.h"
@@ -341,10 +340,10 @@ cover_has_key(uint64 key, uint16 flags)
 	 * have kept the rows apart.
 	 *
 	 * The next proposal says by WS_FLAG_PASSES_HELD that the session has checked the prepared
-	 * transactions. A leader before version 1.2 does not know that flag, and would refuse us again.
+	 * transactions.
 	 */
 	if (origin != NULL && origin->kind == KEY_MEMBER && (flags & WS_FLAG_PREPARED) != 0)
-		return published_cluster_version() >= PGQ_V1_2;
+		return true;
 
 	/*
 	 * Otherwise we must know what the key stands for, and both sides must rest on local locks. The

@@ -31,7 +31,6 @@
 #include "utils/syscache.h"
 
 #include "rows/capture.h"
-#include "node/version.h"
 #include "pg/session_settings.h"
 #include "rows/delivery.h"
 #include "rows/former_names.h"
@@ -95,7 +94,7 @@ owner_relied_on(void)
 	HeapTuple	database;
 	const char *owner = NULL;
 
-	if (superuser() || !is_member_of_role(GetUserId(), ROLE_PG_DATABASE_OWNER) || !cluster_version_at_least(PGQ_V1_2))
+	if (superuser() || !is_member_of_role(GetUserId(), ROLE_PG_DATABASE_OWNER))
 		return NULL;
 	database = SearchSysCache1(DATABASEOID, ObjectIdGetDatum(MyDatabaseId));
 	if (!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(database->t_data)))

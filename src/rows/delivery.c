@@ -9,7 +9,6 @@
 
 #include "storage/proc.h"
 
-#include "node/version.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
 #include "rows/writeset_build.h"
@@ -89,7 +88,7 @@ delivery_choose(Size bytes, bool is_tried)
 int
 delivery_lock_wait_ms(void)
 {
-	if (!delivery_has(FACT_SET_LOGGED) || !cluster_version_at_least(PGQ_V1_3))
+	if (!delivery_has(FACT_SET_LOGGED))
 		return 0;
 	if (LockTimeout > 0)
 		return LockTimeout;

@@ -24,7 +24,6 @@
 #include "utils/snapmgr.h"
 
 #include "lib/internal_sql.h"
-#include "node/version.h"
 #include "rows/keys.h"
 #include "rows/writeset_build.h"
 
@@ -66,7 +65,7 @@ keys_require_valid_indexes(void)
 	{
 		const char *name;
 
-		if (!is_invalid(lfirst_oid(lc)) || !catalog_version_at_least(PGQ_V1_2))
+		if (!is_invalid(lfirst_oid(lc)))
 			continue;
 
 		/* Not every invalid index forbids the commit. The view lists those that do. */

@@ -15,12 +15,6 @@
  * disagree on the result (key_portable.c), the column is left out of the key,
  * which causes false conflicts but never misses one.
  *
- * Version 1.0 takes any hash function, and knows an index by its deparsed
- * definition. Until the cluster has version 1.1 a transaction has the keys of
- * both versions, so that it meets those of either. Only a key whose snapshot
- * index is above the entry that raised the version does without: from there on
- * the leader takes no entry from a member of 1.0.
- *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -53,12 +47,10 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/relcache.h"
-#include "utils/ruleutils.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
-#include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "rows/keys.h"
@@ -262,7 +254,7 @@ plan_text_form(RelPlan *plan, KeyColumn *column, Oid type)
 
 	getTypeOutputInfo(type, &output, &varlena);
 	fmgr_info_cxt(output, &column->function, plan->context);
-	column->method = !plan->as_in_1_0 && keys_names_objects(type) ? HASH_NAME : HASH_TEXT;
+	column->method = keys_names_objects(type) ? HASH_NAME : HASH_TEXT;
 	column->needs_settings = category != TYPCATEGORY_ENUM && category != TYPCATEGORY_STRING;
 }
 
@@ -289,8 +281,7 @@ plan_key_column(RelPlan *plan, KeyColumn *column, Relation rel, Relation index, 
 	else if (get_typtype(index->rd_opcintype[i]) == TYPTYPE_PSEUDO &&
 			 !OidIsValid(lookup_type_cache(getBaseType(type), TYPECACHE_HASH_EXTENDED_PROC)->hash_extended_proc))
 		column->method = HASH_NONE;
-	if (!plan->as_in_1_0)
-		column->method = keys_portable_method(column, type, index, i);
+	column->method = keys_portable_method(column, type, index, i);
 }
 
 /* ---------- columns ---------- */
@@ -337,12 +328,6 @@ plan_send_columns(RelPlan *plan, Relation rel, Relation root)
 
 /* ---------- keys ---------- */
 
-static uint64
-hash_text(const char *text, uint64 seed)
-{
-	return hash_bytes_extended((const unsigned char *) text, strlen(text), seed);
-}
-
 uint64
 keys_mix(uint64 a, uint64 b)
 {
@@ -386,31 +371,6 @@ keys_fix_settings(void)
 	return nest_level;
 }
 
-/* Version 1.0 identifies an index by its definition. */
-static uint64
-deparsed_seed(uint32 table_id, Relation index)
-{
-	uint64		seed = keys_seed(table_id, index->rd_index->indisexclusion ? 'X' : 'U');
-	int			nest_level = keys_fix_settings();
-	char	   *columns = pg_get_indexdef_columns(RelationGetRelid(index), false);
-	bool		isnull;
-	Datum		predicate;
-
-	seed = hash_text(columns, seed);
-	pfree(columns);
-	predicate = SysCacheGetAttr(INDEXRELID, index->rd_indextuple,
-								Anum_pg_index_indpred, &isnull);
-	if (!isnull)
-	{
-		Datum		condition = DirectFunctionCall2(pg_get_expr, predicate,
-													ObjectIdGetDatum(index->rd_index->indrelid));
-
-		seed = hash_text(TextDatumGetCString(condition), keys_mix(seed, 'P'));
-	}
-	AtEOXact_GUC(true, nest_level);
-	return seed;
-}
-
 static void
 add_attnums(List **attnums, Node *expression)
 {
@@ -441,7 +401,7 @@ plan_unique(RelPlan *plan, Relation rel, Relation index)
 	int			i = 0;
 
 	unique->indexid = RelationGetRelid(index);
-	unique->seed = plan->as_in_1_0 ? deparsed_seed(plan->table_id, index) : keys_portable_seed(plan->table_id, rel, index);
+	unique->seed = keys_portable_seed(plan->table_id, rel, index);
 	unique->nulls_distinct = !index->rd_index->indnullsnotdistinct;
 	unique->computed = expressions != NIL || predicate != NIL;
 	unique->user_code = user_code_is_called(expressions) || user_code_is_called(predicate);
@@ -467,7 +427,7 @@ plan_unique(RelPlan *plan, Relation rel, Relation index)
 	list_free(attnums);
 
 	/* Such as those over two fields of one JSON column. */
-	for (UniqueKey *other = plan->uniques; other < unique && !plan->as_in_1_0; other++)
+	for (UniqueKey *other = plan->uniques; other < unique; other++)
 		if (other->seed == unique->seed && unique->computed && !other->only_tried && !unique->only_tried)
 			other->inexact = unique->inexact = true;
 }
@@ -488,9 +448,7 @@ plan_identity(RelPlan *plan, Relation rel, Relation index)
 	for (int i = 0; i < plan->nidentity; i++)
 	{
 		plan_key_column(plan, &plan->identity[i], rel, index, i);
-		if (plan->identity[i].method == HASH_NONE && plan->as_in_1_0)
-			plan->coarse = true;
-		else if (plan->identity[i].method == HASH_NONE || plan->identity[i].method == HASH_CITEXT)
+		if (plan->identity[i].method == HASH_NONE || plan->identity[i].method == HASH_CITEXT)
 		{
 			plan_text_form(plan, &plan->identity[i], indexed_type(rel, index, i));
 			by_text = true;
@@ -519,10 +477,7 @@ plan_whole_row(RelPlan *plan, Relation rel)
 
 		send->is_key = true;
 		if (TupleDescAttr(RelationGetDescr(rel), send->attnum - 1)->attgenerated == ATTRIBUTE_GENERATED_VIRTUAL)
-		{
-			plan->differs_in_1_1 = true;
 			continue;
-		}
 		if (send->form != VALUE_IN_MEMORY && send->output.fn_oid != F_ENUM_OUT)
 			continue;
 		column->attnum = send->attnum;
@@ -530,7 +485,7 @@ plan_whole_row(RelPlan *plan, Relation rel)
 		column->function = send->output;
 		column->typlen = send->typlen;
 		column->typbyval = send->typbyval;
-		if (!plan->as_in_1_0 && (getBaseType(send->type) == FLOAT4OID || getBaseType(send->type) == FLOAT8OID))
+		if (getBaseType(send->type) == FLOAT4OID || getBaseType(send->type) == FLOAT8OID)
 			column->method = HASH_FLOAT_IMAGE;
 		plan->nidentity++;
 	}
@@ -565,17 +520,6 @@ plan_key_attnums(RelPlan *plan, Relation rel)
 	bms_free(columns);
 }
 
-/* Up to version 1.1, a NOT NULL that is NOT VALID makes a unique column fit for the identity. */
-static bool
-has_unvalidated_key(const RelPlan *plan, Relation rel)
-{
-	for (int i = 0; i < plan->nkey_attnums; i++)
-		if (TupleDescAttr(RelationGetDescr(rel), plan->key_attnums[i] - 1)->attnotnull &&
-			!compat_column_has_no_nulls(rel, plan->key_attnums[i]))
-			return true;
-	return false;
-}
-
 static void
 plan_indexes(RelPlan *plan, Relation rel)
 {
@@ -604,7 +548,6 @@ plan_indexes(RelPlan *plan, Relation rel)
 	if (plan->nidentity == 0)
 		plan_whole_row(plan, rel);
 	plan_key_attnums(plan, rel);
-	plan->differs_in_1_1 |= !plan->has_primary_key && plan->nuniques > 0 && has_unvalidated_key(plan, rel);
 }
 
 /* The top of a partition tree. */
@@ -778,33 +721,6 @@ keys_plan(Relation rel)
 	made.generation = generation;
 	*plan = made;
 	return plan;
-}
-
-bool
-keys_meet_version_1_0(uint64 snapshot_index)
-{
-	return !cluster_had_version_at(PGQ_V1_1, snapshot_index);
-}
-
-RelPlan *
-keys_former_plan(RelPlan *plan, uint64 snapshot_index)
-{
-	if (plan->as_in_1_0 || !keys_meet_version_1_0(snapshot_index))
-		return NULL;
-	if (plan->former == NULL)
-	{
-		RelPlan    *former = MemoryContextAllocZero(plan->context, sizeof(RelPlan));
-		Relation	rel = relation_open(plan->relid, NoLock);
-
-		former->relid = plan->relid;
-		former->context = plan->context;
-		former->table_id = plan->table_id;
-		former->as_in_1_0 = true;
-		plan_replicated(former, rel);
-		relation_close(rel, NoLock);
-		plan->former = former;
-	}
-	return plan->former;
 }
 
 RelPlan *

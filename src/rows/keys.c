@@ -60,7 +60,6 @@
 #include "rows/capture.h"
 #include "compat.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "rows/delivery.h"
 #include "rows/keys.h"
 #include "rows/keys_internal.h"
@@ -227,8 +226,6 @@ add_row_keys(RelPlan *plan, uint64 table_key, TupleTableSlot *slot, Use row, Use
 	uint64		hash;
 
 	add_table_key(plan, table_key, plan->coarse && (row == USE_EXCLUSIVE || identity == USE_EXCLUSIVE), snapshot_index);
-	if (plan->differs_in_1_1 && !cluster_had_version_at(PGQ_V1_2, snapshot_index))
-		add_table_key(plan, table_key, true, snapshot_index);
 	if (plan->coarse || claim_covers(plan->table_id))
 		return;
 	hash = identity_hash(plan, slot);
@@ -252,10 +249,7 @@ keys_add_lock(RelPlan *plan, TupleTableSlot *slot, LockTupleMode mode, uint64 sn
 	 * transaction
 	 */
 	uint64		table_key = plan->has_primary_key && !plan->coarse ? plan->lockers_key : plan->table_key;
-	RelPlan    *former = keys_former_plan(plan, snapshot_index);
 
-	if (former != NULL)
-		keys_add_lock(former, slot, mode, snapshot_index);
 	enter_transaction(plan);
 	switch (mode)
 	{
@@ -280,11 +274,7 @@ keys_row_name(RelPlan *plan, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN])
 	AttrNumber	column = plan->nidentity == 1 ? plan->identity[0].attnum : 0;
 	Datum		value = 0;
 	bool		isnull = true;
-	RelPlan    *former = keys_former_plan(plan, node_applied_index());
 
-	/* Where the two names of a row miss each other, certification does not. */
-	if (former != NULL)
-		plan = former;
 	name += pg_ulltoa_n(plan->table_id, name);
 	*name = '\0';
 	if (plan->coarse || plan->keyless)
@@ -510,8 +500,6 @@ add_unique_keys(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 		bool		had = false;
 		bool		has = false;
 
-		if (unique->only_tried && plan->as_in_1_0)
-			continue;
 		if (old_row && new_row &&
 			same_images(old_row, new_row, unique->attnums, unique->nattnums))
 			continue;
@@ -550,10 +538,6 @@ keys_try_row(RelPlan *plan, TupleTableSlot *row)
 void
 keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 {
-	RelPlan    *former = keys_former_plan(plan, snapshot_index);
-
-	if (former != NULL)
-		keys_add_insert(former, row, snapshot_index);
 	enter_transaction(plan);
 
 	/*
@@ -571,10 +555,6 @@ keys_add_insert(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 void
 keys_add_delete(RelPlan *plan, TupleTableSlot *row, uint64 snapshot_index)
 {
-	RelPlan    *former = keys_former_plan(plan, snapshot_index);
-
-	if (former != NULL)
-		keys_add_delete(former, row, snapshot_index);
 	enter_transaction(plan);
 	add_row_keys(plan, plan->table_key, row, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
 	if (plan->nuniques > 0)
@@ -587,10 +567,7 @@ keys_add_update(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 	bool		identity_changed = false;
 	bool		key_changed = !same_images(old_row, new_row,
 										   plan->key_attnums, plan->nkey_attnums);
-	RelPlan    *former = keys_former_plan(plan, snapshot_index);
 
-	if (former != NULL)
-		(void) keys_add_update(former, old_row, new_row, snapshot_index);
 	enter_transaction(plan);
 	if (key_changed)
 		for (int i = 0; i < plan->nidentity && !identity_changed; i++)

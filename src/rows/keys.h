@@ -103,8 +103,6 @@ typedef struct RelPlan
 	MemoryContext context;
 
 	/* the rest is for REL_REPLICATED only */
-	bool		as_in_1_0;		/* its keys are those of version 1.0 */
-	struct RelPlan *former;		/* such a plan of this table, once needed */
 	bool		no_late_changes;	/* checked by async_check_late_changes() */
 	uint32		table_id;
 	bool		is_leaf;		/* a partition */
@@ -123,7 +121,6 @@ typedef struct RelPlan
 	bool		keyless;		/* no identity index: the whole row is the
 								 * identity */
 	bool		has_primary_key;	/* as its identity */
-	bool		differs_in_1_1; /* that version may choose another identity */
 	Oid			identity_index;
 	int			nidentity;
 	KeyColumn  *identity;
@@ -198,12 +195,6 @@ extern void keys_before_commit(void);
 /* After that: ERROR if it has relied on a unique or exclusion index, by adding a value, and that is invalid here. */
 extern void keys_rely_on_index(Oid index);
 extern void keys_require_valid_indexes(void);
-
-/*
- * Version 1.0 makes some keys differently. Must a key with this snapshot index
- * be made in that way, too?
- */
-extern bool keys_meet_version_1_0(uint64 snapshot_index);
 
 /* For names as PostgreSQL prints them: the same whichever of them it quotes. */
 extern char *keys_without_quotes(const char *name);

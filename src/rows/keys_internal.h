@@ -15,9 +15,6 @@
 /* Makes values and names print alike in all sessions, until AtEOXact_GUC() with the result. */
 extern int	keys_fix_settings(void);
 
-/* The plan for the keys of version 1.0, or NULL if they are not needed. */
-extern RelPlan *keys_former_plan(RelPlan *plan, uint64 snapshot_index);
-
 /* key_portable.c */
 
 /*

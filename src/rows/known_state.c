@@ -27,7 +27,6 @@
 #include "lib/process_frame.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "rows/own_relations.h"
 #include "rows/tables.h"
 #include "settings.h"
@@ -175,10 +174,6 @@ known_state_check(List *permissions)
 		else if (get_rel_relkind(wanted->relid) == RELKIND_VIEW)
 			only_named = true;	/* quorum.health may be made of any others */
 	}
-
-	/* Functions of earlier catalogs do not set quorum.allow_stale_state for themselves. */
-	if (own == NIL || !catalog_version_at_least(PGQ_V1_2))
-		return;
 	foreach(lc, own)
 	{
 		const CompatPermission *wanted = lfirst(lc);

@@ -46,13 +46,10 @@
 #include "utils/rangetypes.h"
 #include "utils/typcache.h"
 
-#include "node/version.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
 #include "rows/former_names.h"
 #include "rows/packed_value.h"
-
-#define STATUS_COLUMNS_1_1	11	/* of quorum.status */
 
 /* No text of a regclass begins like this. */
 #define TOAST_PREFIX		"TOAST "
@@ -165,22 +162,6 @@ pack_array(StringInfo to, ArrayType *array)
 	array_free_iterator(elements);
 }
 
-/* Members update the extension one by one, and so have different row types of a view that has grown. */
-static int
-attributes_to_omit(Oid type, int natts, const bool *isnull)
-{
-	if (natts <= STATUS_COLUMNS_1_1 || get_typ_typrelid(type) != relid_by_name("quorum", "status") || cluster_version_at_least(PGQ_V1_2))
-		return 0;
-	for (int i = STATUS_COLUMNS_1_1; i < natts; i++)
-	{
-		if (isnull[i])
-			continue;
-		cluster_version_require(PGQ_V1_2, "storing a whole row of quorum.status");
-		return 0;				/* it has just risen */
-	}
-	return natts - STATUS_COLUMNS_1_1;
-}
-
 static void
 pack_composite(StringInfo to, Oid type, HeapTupleHeader header)
 {
@@ -188,12 +169,10 @@ pack_composite(StringInfo to, Oid type, HeapTupleHeader header)
 	TupleDesc	desc = lookup_rowtype_tupdesc(type, -1);
 	Datum	   *values = palloc_array(Datum, desc->natts);
 	bool	   *isnull = palloc_array(bool, desc->natts);
-	int			omitted;
 
 	heap_deform_tuple(&tuple, desc, values, isnull);
-	omitted = attributes_to_omit(type, desc->natts, isnull);
-	pq_sendint32(to, count_live_attributes(desc) - omitted);
-	for (int i = 0; i < desc->natts - omitted; i++)
+	pq_sendint32(to, count_live_attributes(desc));
+	for (int i = 0; i < desc->natts; i++)
 		if (!TupleDescAttr(desc, i)->attisdropped)
 			pack_part(to, TupleDescAttr(desc, i)->atttypid, values[i], isnull[i]);
 	ReleaseTupleDesc(desc);
@@ -249,7 +228,7 @@ with_toast_parent(Oid relid, char *text)
 	const char *name = get_rel_namespace(relid) == PG_TOAST_NAMESPACE ? get_rel_name(relid) : NULL;
 	Oid			parent;
 
-	if (name == NULL || !cluster_version_at_least(PGQ_V1_3))
+	if (name == NULL)
 		return text;
 	parent = atooid(name + strlen("pg_toast_"));
 	if (get_rel_name(parent) == NULL)
@@ -274,8 +253,7 @@ pack_text(StringInfo to, Oid type, Datum value)
 	bool		varlena;
 	char	   *text;
 
-	if (with_arguments(type) != type && cluster_version_at_least(PGQ_V1_2))
-		type = with_arguments(type);
+	type = with_arguments(type);
 	getTypeOutputInfo(type, &output, &varlena);
 	text = value_text_to_send(output, value, OidOutputFunctionCall(output, value));
 
@@ -392,7 +370,7 @@ value_from_name_or_dangling(Oid type, FmgrInfo *input, char *text)
 	if ((error = subxact_try(look_up_name, &lookup)) == NULL && !number_names_object(&lookup))
 		return lookup.value;
 
-	/* Before version 1.3 a name comes without argument types. An ambiguous one is not missing. */
+	/* Stored entries up to version 1.2 lack argument types. An ambiguous name is not missing. */
 	if (error != NULL && error->sqlerrcode == ERRCODE_AMBIGUOUS_FUNCTION)
 		ReThrowError(error);
 

@@ -29,7 +29,6 @@
 #include "rows/delivery.h"
 #include "rows/former_names.h"
 #include "lib/bytes.h"
-#include "node/version.h"
 #include "rows/row_encode.h"
 #include "rows/writeset_build.h"
 
@@ -116,7 +115,7 @@ put_compressed(const SendColumn *column, Datum value)
 	uint8		expanded[4];
 
 	if (column->typlen != -1 || column->in_btree || toast_get_compression_id(stored) != TOAST_PGLZ_COMPRESSION_ID ||
-		toast_raw_datum_size(value) > MAX_EXPANSION * toast_datum_size(value) || !cluster_version_at_least(PGQ_V1_1))
+		toast_raw_datum_size(value) > MAX_EXPANSION * toast_datum_size(value))
 		return false;
 	compressed = detoast_external_attr(stored);
 	len = VARSIZE(compressed) - VARHDRSZ_COMPRESSED;
@@ -162,7 +161,7 @@ text_of(const RelPlan *plan, SendColumn *column, Datum value)
 	const Oid	output = column->output.fn_oid;
 
 	if ((output == F_REGPROCOUT || output == F_REGOPEROUT) &&
-		get_rel_relkind(plan->relid) == RELKIND_MATVIEW && cluster_version_at_least(PGQ_V1_3))
+		get_rel_relkind(plan->relid) == RELKIND_MATVIEW)
 		return OidOutputFunctionCall(output == F_REGPROCOUT ? F_REGPROCEDUREOUT : F_REGOPERATOROUT, value);
 	return value_text_to_send(output, value, OutputFunctionCall(&column->output, value));
 }
@@ -396,7 +395,7 @@ void
 rowcodec_delete(RelPlan *plan, TupleTableSlot *row, CommandId made_by, CommandId cid)
 {
 	begin_row(plan, 'D', cid);
-	put_old_row_flags(plan->is_leaf && has_moved(row) && cluster_version_at_least(PGQ_V1_2) ? WS_ROW_MOVED : 0, made_by);
+	put_old_row_flags(plan->is_leaf && has_moved(row) ? WS_ROW_MOVED : 0, made_by);
 	put_tuple(plan, row, NULL, true);
 	writeset_end();
 }

@@ -25,7 +25,6 @@
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "rows/schema_log.h"
 #include "rows/writeset_put.h"
 
@@ -112,14 +111,14 @@ schema_log_has_notes(void)
 }
 
 /*
- * The published version can rise before the entry that raises it is applied. The table does
- * not, and all earlier entries are committed by now.
+ * A stored log can have entries of version 1.0, which members of that version have applied without
+ * keeping them. Such a cluster has no row in quorum._version. All earlier entries are committed by
+ * now, so each member finds the same.
  */
 static bool
-is_kept_by_all(uint64 index)
+is_kept_by_all(void)
 {
-	return cluster_had_version_at(PGQ_V1_1, index - 1) ||
-		(catalog_version_at_least(PGQ_V1_1) && internal_sql_has_rows(relid_by_name("quorum", "_version")));
+	return internal_sql_has_rows(relid_by_name("quorum", "_version"));
 }
 
 /* Without the executor: in a session, the transaction is decided already. */
@@ -130,7 +129,7 @@ schema_log_store(uint64 index, TimestampTz committed)
 	bool		nulls[lengthof(values)] = {false};
 	Relation	rel;
 
-	if (!schema_log_has_notes() || !is_kept_by_all(index))
+	if (!schema_log_has_notes() || !is_kept_by_all())
 		return;
 	pg_atomic_write_u64(latest_of_server, index);
 	SET_VARSIZE(noted->value.data, noted->value.len);

@@ -28,7 +28,6 @@
 #include "rows/store/apply.h"
 #include "feature.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "rows/log_command.h"
 #include "rows/tables.h"
@@ -171,7 +170,7 @@ static uint8
 truncate_flags(const TruncateStmt *stmt)
 {
 	return (stmt->restart_seqs ? WS_TRUNCATE_RESTART : 0) |
-		(stmt->behavior == DROP_CASCADE && cluster_version_at_least(PGQ_V1_2) ? WS_TRUNCATE_CASCADE : 0);
+		(stmt->behavior == DROP_CASCADE ? WS_TRUNCATE_CASCADE : 0);
 }
 
 /* TRUNCATE names a partition of a replicated table itself. */

@@ -40,7 +40,6 @@
 
 #include "rows/session.h"
 #include "lib/bytes.h"
-#include "node/version.h"
 #include "rows/former_names.h"
 #include "rows/key_history.h"
 #include "rows/large/large_xact.h"
@@ -222,13 +221,11 @@ writeset_spill(Size len)
 	large_xact_report_size(spilled + buffer_len);
 }
 
-/* Version 1.0 takes a transaction only as one entry. */
 bool
 writeset_exceeds_limit(uint64 bytes)
 {
-	if (quorum_max_transaction_size_kb != TRANSACTION_SIZE_UNLIMITED_KB)
-		return bytes > (uint64) quorum_max_transaction_size_kb * 1024;
-	return bytes > (uint64) TRANSACTION_SIZE_V1_0_KB * 1024 && !cluster_version_at_least(PGQ_V1_1);
+	return quorum_max_transaction_size_kb != TRANSACTION_SIZE_UNLIMITED_KB &&
+		bytes > (uint64) quorum_max_transaction_size_kb * 1024;
 }
 
 int
@@ -250,8 +247,6 @@ check_size(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("the write set of the transaction exceeds quorum.max_transaction_size (%d kB)", writeset_limit_kb()),
-				 quorum_max_transaction_size_kb == TRANSACTION_SIZE_UNLIMITED_KB ?
-				 errdetail("That is its default until all members have version 1.1.") : 0,
 				 errhint("Change fewer rows in one transaction, or have a superuser raise quorum.max_transaction_size.")));
 	if (nrecords >= MAX_RECORDS)
 		ereport(ERROR,

@@ -39,7 +39,6 @@
 #include "rows/capture.h"
 #include "rows/delivery.h"
 #include "rows/key_history.h"
-#include "rows/locks/ddl_lock.h"
 #include "rows/session.h"
 #include "xact/xact.h"
 
@@ -206,30 +205,19 @@ ask_in_sessions(Sending *sending, List *members, int lock_wait_ms, bool insists,
 	const MemberUpload upload = {"SELECT quorum._apply_ahead_receive($1)", sending->parts, sending->nparts};
 	const RaftXactId xact_id = commit_xact_id();
 	const bool	try_rows = insists || sending->delivery == DELIVERY_CHECK_ROWS;
-	char	   *call = psprintf("quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", %s",
-								xact_id.node, xact_id.incarnation, xact_id.counter, node_snapshot_index(),
-								try_rows ? "true" : "false");
-	const bool	is_current = cluster_version_at_least(PGQ_V1_3);
-	const int64 begun_ms = elapsed_ms(sending);
-	char	   *sql;
+	char	   *sql = psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT
+							   ", %s, %d, %s)",
+							   xact_id.node, xact_id.incarnation, xact_id.counter,
+							   node_snapshot_index(), try_rows ? "true" : "false", lock_wait_ms,
+							   insists ? "true" : "false");
 	MemberAnswer *answers;
 	int			nanswers;
 
-	if (is_current)
-		sql = psprintf("SELECT %s, %d, %s)", call, lock_wait_ms, insists ? "true" : "false");
-	else if (insists)
-		sql = old_trial_insist(members, call, lock_wait_ms);
-	else
-		sql = psprintf("SELECT %s)", call);
 	answers = member_start_all(AHEAD_APPLICATION_NAME, members, sql, &upload, timeout_ms, grace, &nanswers);
 	if (sending->is_trial)
 		sql_probe_note(answers, nanswers);
 	for (int i = 0; i < nanswers; i++)
-	{
-		if (!is_current)
-			old_trial_read_answer(&answers[i], insists && elapsed_ms(sending) - begun_ms >= lock_wait_ms);
 		take_answer(sending, &answers[i], try_rows);
-	}
 }
 
 /* Returns the members whose trial worker has not answered. */
@@ -390,7 +378,6 @@ insist(Sending *sending, List *members, bool has_waited)
 static void
 send_to_all(Sending *sending)
 {
-	const bool	is_current = cluster_version_at_least(PGQ_V1_3);
 	const int	lock_wait_ms = first_lock_wait_ms(sending);
 	const int	timeout_ms = (int) Min(AHEAD_PATIENCE_MS + 3 * sending->took_ms + lock_wait_ms, INT_MAX);
 
@@ -402,18 +389,13 @@ send_to_all(Sending *sending)
 		return;
 	if (members != NIL)
 		note_streamed(sending, members);
-	else if (sending->delivery == DELIVERY_LOG && is_current && sending->bytes < TRIAL_MAX_BYTES)
+	else if (sending->delivery == DELIVERY_LOG && sending->bytes < TRIAL_MAX_BYTES)
 	{
 		members = ask_workers(sending, lock_wait_ms);
 		if (members == NIL)
 			return;
 	}
-
-	/* With DDL locks, a member of version 1.2 that has given up at a lock answers as if it had not. */
-	if (sending->is_trial && !is_current && ddl_lock_first_index() != 0 && !delivery_has(FACT_SET_LOGGED))
-		insist(sending, members, false);
-	else
-		ask_in_sessions(sending, members, lock_wait_ms, false, timeout_ms, grace);
+	ask_in_sessions(sending, members, lock_wait_ms, false, timeout_ms, grace);
 }
 
 void

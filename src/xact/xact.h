@@ -41,16 +41,6 @@ extern void xact_discard_session(void);
 extern void lost_protect_next_attempt(void);
 extern void lost_await_winner(void);
 
-/* ---------- old_trial.c ---------- */
-
-struct MemberAnswer;
-
-/* Prepares these members for a trial that insists, and returns its query. `call` lacks the closing parenthesis. */
-extern char *old_trial_insist(List *members, const char *call, int lock_wait_ms);
-
-/* Gives the answer the SQLSTATE of this version. is_late: the time for its locks is over. */
-extern void old_trial_read_answer(struct MemberAnswer *answer, bool is_late);
-
 /* ---------- send_ahead.c ---------- */
 
 /* At the origin, with the sealed write set. ERROR if a member objects to a statement. */

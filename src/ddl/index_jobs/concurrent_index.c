@@ -74,7 +74,6 @@
 #include "ddl/index_jobs/concurrent_index.h"
 #include "lib/background_job.h"
 #include "node/status.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "lib/internal_sql.h"
 #include "lib/user_text.h"
@@ -463,7 +462,7 @@ lock_owner(Oid jobs, Oid owner)
 	return LockAcquire(&tag, ExclusiveLock, true, true) != LOCKACQUIRE_NOT_AVAIL;
 }
 
-/* Of that role, or of any for an empty name. The catalog of 1.0 does not tell owners apart. */
+/* Of that role, or of any for an empty name. */
 static bool
 next_job(Job *job, const char *role)
 {
@@ -476,14 +475,9 @@ next_job(Job *job, const char *role)
 	jobworker_start_xact();
 	jobs = lock_jobs();
 	internal_sql_begin(&saved);
-	internal_sql_run(catalog_version_at_least(PGQ_V1_1) ?
-					 "SELECT job_id::text, schema_name, index_name, statement, owner "
+	internal_sql_run("SELECT job_id::text, schema_name, index_name, statement, owner "
 					 "FROM quorum.index_job j JOIN quorum._startable_index_jobs() USING (job_id) "
-					 "WHERE $1 IN ('', pg_get_userbyid(owner)) ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j" :
-					 "SELECT job_id::text, schema_name, index_name, statement, 0 FROM quorum.index_job j "
-					 "WHERE NOT EXISTS (SELECT FROM quorum.index_job e WHERE e.job_id < j.job_id "
-					 "AND e.schema_name = j.schema_name AND e.index_name = j.index_name) "
-					 "ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j",
+					 "WHERE $1 IN ('', pg_get_userbyid(owner)) ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j",
 					 1, &type, &value, NULL, SPI_OK_SELECT);
 	found = SPI_processed > 0 && lock_owner(jobs, atooid(internal_sql_text(0, 5)));
 	if (found)

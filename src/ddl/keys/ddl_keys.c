@@ -86,7 +86,6 @@
 #include "compat.h"
 #include "lib/commit_queue.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/keys/ddl_twins.h"
 #include "ddl/keys/implied_keys.h"
@@ -121,7 +120,7 @@ identity_of(const ObjectAddress *object)
 	}
 }
 
-/* Only for text that no major quotes, and to meet the keys of version 1.0. */
+/* Only for text that no major quotes. */
 static uint64
 key_of(Oid class_id, const char *identity)
 {
@@ -135,8 +134,6 @@ add_identity(Oid class_id, const char *identity, bool exclusive, uint64 snapshot
 	const uint64 seed = !OidIsValid(class_id) || IsSharedRelation(class_id) ? keys_seed_shared('O') : keys_seed(0, 'O');
 
 	cover_add_key(keys_mix(seed ^ class_id, keys_hash_name(identity, 0)), exclusive, snapshot_index, origin, twin);
-	if (keys_meet_version_1_0(snapshot_index))
-		writeset_add_key(key_of(class_id, identity), exclusive, snapshot_index, origin);
 }
 
 /* Returns its identity; NULL if the statement has created and dropped it. */
@@ -416,7 +413,7 @@ queue_for_statement(const DdlPlan *plan)
 
 /* ---------- before and during the statement ---------- */
 
-#define KEY_OF_ALL_NAMES	keys_seed_shared('m')	/* version 1.1 has no finer ones */
+#define KEY_OF_ALL_NAMES	keys_seed_shared('m')
 #define KEY_OF_ALL_CODE		keys_mix(KEY_OF_ALL_NAMES, 0)
 #define WORD_BYTES			32	/* PostgreSQL truncates names, too */
 #define PROPERTY_OF			"of %s"
@@ -569,8 +566,8 @@ ddlkeys_change_rights(List *losers, DropBehavior behavior)
 	uint64		future = node_snapshot_index() + KEYS_ABOVE_ALL;
 	ListCell   *lc;
 
-	/* A transaction that version 1.1 has prepared can outlast the upgrade. */
-	add_key_of_rights(cluster_version_at_least(PGQ_V1_2) ? KEY_OF_ALL_NAMES : keys_seed(0, 'C'), true, future);
+	/* A stored prepared transaction of version 1.1 holds this key, and no keys of rights. */
+	add_key_of_rights(KEY_OF_ALL_NAMES, true, future);
 	add_key_of_rights(KEY_OF_ALL_RIGHTS, true, future);
 	foreach(lc, losers)
 	{
@@ -919,7 +916,7 @@ hold_for_statement(const WsRecord *record)
 								 (int) record->statement.len, record->statement.data);
 
 	ddlkeys_add_words(words, false);
-	if (!cluster_version_at_least(PGQ_V1_2) || strstr(words, "&\"") != NULL)	/* U&"..." can spell any name */
+	if (strstr(words, "&\"") != NULL)	/* U&"..." can spell any name */
 		share_or_mark(KEY_OF_ALL_NAMES, false);
 }
 
@@ -931,9 +928,6 @@ ddlkeys_before_prepare(bool has_local_part)
 	const WsRecord *record;
 	NodePart	bytes;
 
-	/* A member of version 1.2 would not keep writers away from the table (unlogged_rows.c). */
-	if (delivery_has(FACT_SET_LOGGED))
-		cluster_version_require(PGQ_V1_3, "PREPARE TRANSACTION after SET LOGGED");
 	if (has_local_part)
 		local_part_add_keys();
 	if (!writeset_contents.statements)

@@ -46,7 +46,6 @@
 #include "ddl/remote/ddl_trial.h"
 #include "lib/bytes.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
 
@@ -268,7 +267,7 @@ object_if_held_by_prepared(void)
 	TransactionId xid = awaited.locktag_lockmethodid == 0 ? InvalidTransactionId : held_locks_prepared_blocker(&awaited, MyProc->waitLockMode);
 	const char *gid;
 
-	if (!TransactionIdIsValid(xid) || !catalog_version_at_least(PGQ_V1_1))
+	if (!TransactionIdIsValid(xid))
 		return;
 	gid = internal_sql_value("SELECT gid FROM pg_prepared_xacts WHERE transaction = $1 AND gid NOT IN (SELECT gid FROM quorum._prepared)",
 							 SQL_ARG(XIDOID, TransactionIdGetDatum(xid)));

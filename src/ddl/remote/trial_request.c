@@ -29,7 +29,6 @@
 #include "lib/bytes.h"
 #include "node/snapshot_index.h"
 #include "node/trial_relay.h"
-#include "node/version.h"
 #include "rows/writeset_put.h"
 
 #define HEAD_SIZE	25
@@ -109,7 +108,6 @@ trial_workers_ask(RaftXactId xact_id, int lock_wait_ms, const NodePart *parts, i
 {
 	int			nmembers;
 	NodeSqlAddress *members = node_sql_addresses(false, &nmembers);
-	bool		have_workers = cluster_version_at_least(PGQ_V1_1);
 	TrialReply	replies[NODE_MAX_MEMBERS];
 	char	   *names[NODE_MAX_MEMBERS];
 	int			nreplies = 0;
@@ -119,8 +117,8 @@ trial_workers_ask(RaftXactId xact_id, int lock_wait_ms, const NodePart *parts, i
 	*others = NIL;
 	for (int i = 0; i < nmembers; i++)
 	{
-		/* Version 1.0 has no trial worker. Port 0 means that we cannot reach the member now. */
-		if (!have_workers || members[i].port == 0)
+		/* Port 0 means that we cannot reach the member now. */
+		if (members[i].port == 0)
 		{
 			*others = lappend(*others, members[i].name);
 			continue;

@@ -26,7 +26,6 @@
 #include "ddl/tables/unlogged_rows.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
 #include "rows/internal_entry.h"
@@ -210,7 +209,7 @@ attach_done(const Alter *alter, AlterTableCmd *command)
 	ListCell   *lc;
 
 	/* Only the origin and a trial can object. Once the entry is decided, it is too late. */
-	if (!OidIsValid(alter->relid) || tables_id_of_oid(alter->relid) == 0 || !catalog_version_at_least(PGQ_V1_2) ||
+	if (!OidIsValid(alter->relid) || tables_id_of_oid(alter->relid) == 0 ||
 		(replication_is_applying() && (apply_is_decided || !apply_in_statement)))
 		return;
 	CommandCounterIncrement();

@@ -47,7 +47,6 @@
 #include "ddl/tables/unlogged_rows.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
-#include "node/version.h"
 #include "rows/delivery.h"
 #include "rows/internal_entry.h"
 #include "rows/schema_log.h"
@@ -161,9 +160,7 @@ columns_analyze(const Alter *alter, AlterTableCmd *command)
  * value may be enough, which then replaces the clause. The default of a domain needs all rows.
  *
  * Even an immutable function can give another value in another major. But the rows of an
- * asynchronous table cannot be sent, so there we trust such a function. Members before 1.2 need all
- * rows in place of the value, which is worth it only for users' functions: those are often declared
- * IMMUTABLE just to be accepted.
+ * asynchronous table cannot be sent, so there we trust such a function.
  */
 static void
 add_column_computed(const Alter *alter, AlterTableCmd *command)
@@ -171,8 +168,7 @@ add_column_computed(const Alter *alter, AlterTableCmd *command)
 	DdlPlan    *plan = alter->plan;
 	const ColumnDef *column = castNode(ColumnDef, command->def);
 	const Constraint *value = ddl_column_constraint(column, CONSTR_DEFAULT);
-	const bool	can_send = !tables_is_asynchronous_oid(alter->relid) &&
-		(cluster_version_at_least(PGQ_V1_2) || plan->calls_users_functions);
+	const bool	can_send = !tables_is_asynchronous_oid(alter->relid);
 	Oid			type;
 	Node	   *of_type;
 

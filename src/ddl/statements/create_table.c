@@ -302,7 +302,7 @@ void
 refresh_check(DdlPlan *plan)
 {
 	if (node_is(MEMBER_REMOVED) && quorum_replicate_ddl == QUORUM_DDL_ALL &&
-		viewrows_are_copied(ddl_relid(castNode(RefreshMatViewStmt, plan->stmt)->relation)))
+		viewrows_are_shared(ddl_relid(castNode(RefreshMatViewStmt, plan->stmt)->relation)))
 		node_require(NEED_MEMBERSHIP);
 }
 

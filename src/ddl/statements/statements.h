@@ -181,7 +181,6 @@ extern void lock_table_run(DdlPlan *plan, struct Utility *u);
 /* type.c */
 extern void alter_enum_search(DdlPlan *plan);
 extern void alter_enum_done(Node *stmt);
-extern void alter_enum_sent(DdlPlan *plan);
 extern void alter_enum_jobs(Node *stmt, IndexJobNeeds *needs);
 extern void alter_domain_search(DdlPlan *plan);
 extern void alter_domain_sent(DdlPlan *plan);

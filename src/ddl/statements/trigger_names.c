@@ -18,7 +18,6 @@
 #include "utils/lsyscache.h"
 
 #include "ddl/ddl_internal.h"
-#include "node/version.h"
 #include "rows/capture.h"
 
 #define ALIAS_PREFIX	"!internal trigger "
@@ -97,8 +96,7 @@ trigger_names_replace(Node *stmt, char *text)
 			ddl_catalog_row(TriggerRelationId, TriggerOidIndexId, atooid(strrchr(name, '_') + 1));
 		const char *quoted = has_alias(trigger) ? strstr(text, psprintf("\"%s\"", name)) : NULL;
 
-		/* Older members know no aliases. They object in the trial unless they have that name. */
-		if (quoted != NULL && cluster_version_at_least(PGQ_V1_3))
+		if (quoted != NULL)
 			text = psprintf("%.*s\"%s\"%s", (int) (quoted - text), text, alias_of(trigger), quoted + strlen(name) + 2);
 	}
 	return text;

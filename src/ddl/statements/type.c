@@ -10,7 +10,6 @@
 #include "catalog/pg_collation.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_depend.h"
-#include "catalog/pg_enum.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_ts_config.h"
 #include "catalog/pg_type.h"
@@ -29,7 +28,6 @@
 #include "pg/new_enum_values.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
-#include "node/version.h"
 
 /* ---------- ALTER TYPE ... ADD VALUE, RENAME VALUE ---------- */
 
@@ -62,18 +60,6 @@ alter_enum_done(Node *stmt)
 {
 	if (replication_is_applying())
 		new_enum_values_allow();
-}
-
-/* Members of version 1.1 cannot store such a value, and must say so before the decision. */
-void
-alter_enum_sent(DdlPlan *plan)
-{
-	const AlterEnumStmt *stmt = castNode(AlterEnumStmt, plan->stmt);
-	Oid			type = typenameTypeId(NULL, makeTypeNameFromNameList(stmt->typeName));
-	Oid			value = GetSysCacheOid2(ENUMTYPOIDNAME, Anum_pg_enum_oid, ObjectIdGetDatum(type), CStringGetDatum(stmt->newVal));
-
-	if (stmt->oldVal == NULL && !EnumUncommitted(value) && !cluster_version_at_least(PGQ_V1_2))
-		delivery_note(FACT_OBJECT_NAME);
 }
 
 /* ---------- ALTER DOMAIN ---------- */
@@ -260,7 +246,7 @@ create_extension_check(DdlPlan *plan)
 {
 	const CreateExtensionStmt *stmt = castNode(CreateExtensionStmt, plan->stmt);
 
-	if (plan->route == DDL_REPLICATED && catalog_version_at_least(PGQ_V1_1) && !OidIsValid(get_extension_oid(stmt->extname, true)))
+	if (plan->route == DDL_REPLICATED && !OidIsValid(get_extension_oid(stmt->extname, true)))
 		(void) internal_sql_get_result(psprintf("SELECT quorum._check_extension(%s)", quote_literal_cstr(stmt->extname)));
 }
 

@@ -41,7 +41,6 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/tables/table_commands.h"
 #include "ddl/tables/unlogged_rows.h"
-#include "node/version.h"
 #include "pg/decoding.h"
 #include "rows/internal_entry.h"
 #include "rows/log_command.h"
@@ -63,15 +62,13 @@ bool		ddlrows_are_replaced = false;
 void
 ddlrows_hide(void)
 {
-	if (cluster_version_at_least(PGQ_V1_2))
-		ddl_put_own_statement(log_command(LOG_HIDE_ROWS, "%s", ""));
+	ddl_put_own_statement(log_command(LOG_HIDE_ROWS, "%s", ""));
 }
 
 void
 ddlrows_show(Oid relid, bool emptied)
 {
-	if (cluster_version_at_least(PGQ_V1_2))
-		ddl_put_own_statement(log_command(LOG_SHOW_ROWS, "%u, %s", tables_id_of_oid(relid), emptied ? "true" : "false"));
+	ddl_put_own_statement(log_command(LOG_SHOW_ROWS, "%u, %s", tables_id_of_oid(relid), emptied ? "true" : "false"));
 }
 
 Datum

@@ -82,7 +82,7 @@ PG_FUNCTION_INFO_V1(quorum_do_remove_table);
 #define CATCH_UP_US INT64CONST(5000000)
 
 #define MEMBER_BITS		8		/* the low ones of a table's number */
-#define FIRST_DRAWN		((1 << 16) >> MEMBER_BITS)	/* members of version 1.1 draw below */
+#define FIRST_DRAWN		((1 << 16) >> MEMBER_BITS)	/* stored tables may have the lower numbers */
 #define LAST_DRAWN		(PG_INT32_MAX >> MEMBER_BITS)
 
 /* ---------- SQL on our own catalog ---------- */

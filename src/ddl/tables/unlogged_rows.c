@@ -36,7 +36,6 @@
 #include "ddl/tables/unlogged_rows.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
-#include "node/version.h"
 #include "node/writer/writer.h"
 #include "pg/held_locks.h"
 #include "prepared/inherited.h"
@@ -100,7 +99,7 @@ name_arguments(Oid relid)
 void
 unlogged_send_note(Oid relid)
 {
-	if (!cluster_version_at_least(PGQ_V1_2) || !is_unlogged_table(relid))
+	if (!is_unlogged_table(relid))
 		return;
 	ddl_put_own_statement(log_command(LOG_NOTE_UNLOGGED_COPY, "%s", name_arguments(relid)));
 	note_copy(relid);
@@ -155,7 +154,7 @@ unlogged_before_commit(void)
 		Oid			relid = ((HeldLock *) lfirst(lc))->relid;
 		ListCell   *xid;
 
-		if (!is_unlogged_table(relid) || !catalog_version_at_least(PGQ_V1_2))
+		if (!is_unlogged_table(relid))
 			continue;
 		PushActiveSnapshot(GetTransactionSnapshot());
 		foreach(xid, copy_xids(relid))
@@ -170,15 +169,12 @@ unlogged_before_commit(void)
 void
 unlogged_send_check(Oid relid)
 {
-	const char *origin;
-
 	if (writer_is_single())
 		return;					/* only the writer's rows count */
-	if (!cluster_version_at_least(PGQ_V1_2) || !is_unlogged_table(relid))
+	if (!is_unlogged_table(relid))
 		return;
-	origin = cluster_version_at_least(PGQ_V1_3) ? psprintf(", %u", node_id()) : "";
-	ddl_put_own_statement(log_command(LOG_REFUSE_OWN_ROWS, "%s, %s%s", name_arguments(relid),
-									  quote_literal_cstr(latest_digest(relid)), origin));
+	ddl_put_own_statement(log_command(LOG_REFUSE_OWN_ROWS, "%s, %s, %u", name_arguments(relid),
+									  quote_literal_cstr(latest_digest(relid)), node_id()));
 	delivery_note(FACT_ROW_WORK);
 	if (ddl_is_new_relation(relid))
 		return;
@@ -237,7 +233,7 @@ unlogged_before_rewrite(Oid relid)
 {
 	List	   *xids;
 
-	if (!is_unlogged_table(relid) || !catalog_version_at_least(PGQ_V1_2))
+	if (!is_unlogged_table(relid))
 		return;
 	xids = copy_xids(relid);
 	if (xids != NIL && !has_own_rows(relid, xids))

@@ -33,7 +33,6 @@
 
 #include "ddl/ddl_internal.h"
 #include "lib/internal_sql.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
 
@@ -164,10 +163,10 @@ column_values_send(DdlPlan *plan, List *tables, List *names)
 	ListCell   *lc;
 
 	/*
-	 * Older members do not know the setting. And if a table has new storage, another part of the
-	 * statement has rewritten it, so the value is in the rows and not in the catalog.
+	 * If a table has new storage, another part of the statement has rewritten it, so the value is
+	 * in the rows and not in the catalog.
 	 */
-	if (!cluster_version_at_least(PGQ_V1_2) || !equal(plan->storage, storage_of(tables)))
+	if (!equal(plan->storage, storage_of(tables)))
 		return false;
 	initStringInfo(&list);
 	foreach(lc, names)

@@ -22,7 +22,6 @@
 #include "utils/lsyscache.h"
 
 #include "ddl/ddl_internal.h"
-#include "node/version.h"
 #include "rows/log_command.h"
 
 static Bitmapset *
@@ -64,7 +63,7 @@ equal_indexes_send(const List *changed)
 			ddl_catalog_row(ConstraintRelationId, ConstraintOidIndexId, object->objectId);
 
 		if (key != NULL && key->contype == CONSTRAINT_FOREIGN && !OidIsValid(key->conparentid) &&
-			equal_index_may_exist(key->conindid) && cluster_version_at_least(PGQ_V1_3))
+			equal_index_may_exist(key->conindid))
 			ddl_put_own_statement(log_command(LOG_USE_INDEX, "%s, %s, %s", quote_literal_cstr(ddl_qualified_name(key->conrelid)),
 											  quote_literal_cstr(NameStr(key->conname)), quote_literal_cstr(ddl_qualified_name(key->conindid))));
 	}

@@ -32,7 +32,6 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/statement_summary.h"
 #include "lib/backend_util.h"
-#include "node/version.h"
 
 #define FIELDS	4
 
@@ -61,7 +60,7 @@ index_names_numbered(const DdlPlan *plan)
 	List	   *tables = NIL;
 	ListCell   *lc;
 
-	foreach(lc, cluster_version_at_least(PGQ_V1_2) ? plan->changed : NIL)
+	foreach(lc, plan->changed)
 	{
 		const ObjectAddress *object = lfirst(lc);
 		const char *name = object->classId == RelationRelationId && ddl_is_index(object->objectId) ? get_rel_name(object->objectId) : NULL;
@@ -92,7 +91,7 @@ tables_with_choice(const DdlPlan *plan)
 	}
 	foreach(lc, indexes)
 	{
-		if (get_rel_relispartition(lfirst_oid(lc)) && equal_index_may_exist(lfirst_oid(lc)) && cluster_version_at_least(PGQ_V1_2))
+		if (get_rel_relispartition(lfirst_oid(lc)) && equal_index_may_exist(lfirst_oid(lc)))
 			tables = list_append_unique_oid(tables, IndexGetRelation(lfirst_oid(lc), false));
 	}
 	return tables;

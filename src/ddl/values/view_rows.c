@@ -12,7 +12,7 @@
  * no slot. After CONCURRENTLY, or if that would cancel readers, rows are deleted and inserted.
  *
  * A view that was created on one server alone has no such rows. Members that have
- * one of that name refresh it in an index job, as all views are before version 1.2.
+ * one of that name refresh it in an index job.
  *
  *-------------------------------------------------------------------------
  */
@@ -36,7 +36,6 @@
 #include "lib/internal_sql.h"
 #include "node/apply_conflict.h"
 #include "node/databases/databases.h"
-#include "node/version.h"
 #include "pg/decoding.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
@@ -54,12 +53,6 @@ viewrows_are_shared(Oid relid)
 		internal_sql_value("SELECT 1 FROM quorum._own_relation WHERE relid = $1", SQL_OID(relid)) == NULL;
 }
 
-bool
-viewrows_are_copied(Oid relid)
-{
-	return cluster_version_at_least(PGQ_V1_2) && viewrows_are_shared(relid);
-}
-
 static char *
 column_types(Oid relid)
 {
@@ -75,7 +68,7 @@ viewrows_lock(Oid relid, LOCKMODE lockmode)
 {
 	const char *name;
 
-	if (XactReadOnly || !viewrows_are_copied(relid) || !compat_may_maintain(relid, GetUserId()))
+	if (XactReadOnly || !viewrows_are_shared(relid) || !compat_may_maintain(relid, GetUserId()))
 		return;
 
 	/* A reader that we would wait for may refresh it too. The apply worker needs the view while we wait below. */
@@ -119,7 +112,7 @@ viewrows_send(Oid relid, uint64 start_index, bool concurrent, bool skip_data)
 		return;
 	CommandCounterIncrement();
 	keys_add_catalog(false);
-	if (viewrows_are_copied(relid))
+	if (viewrows_are_shared(relid))
 		send_rows(relid, start_index, concurrent);
 	else
 		ddl_put_own_statement(indexjob_refresh_call(relid, concurrent, skip_data));
@@ -131,8 +124,6 @@ viewrows_send_scripted(uint64 start_index)
 {
 	ListCell   *lc;
 
-	if (!cluster_version_at_least(PGQ_V1_2))
-		return;
 	foreach(lc, internal_sql_column("SELECT oid FROM pg_class WHERE relkind = 'm' AND xmin = $1 EXCEPT TABLE quorum._own_relation",
 									SQL_ARG(XIDOID, TransactionIdGetDatum(GetCurrentTransactionId()))))
 	{

@@ -15,11 +15,8 @@
 /* Stands for all materialized views in quorum.difference. */
 #define VIEWS_TABLE_ID	2147483647
 
-/* Is it a materialized view, and not one of this server alone? Needs the catalog of 1.2. */
+/* Is it a materialized view, and not one of this server alone? */
 extern bool viewrows_are_shared(Oid relid);
-
-/* Likewise, and the cluster's version sends its rows. */
-extern bool viewrows_are_copied(Oid relid);
 
 /* Before REFRESH. */
 extern void viewrows_lock(Oid relid, LOCKMODE lockmode);

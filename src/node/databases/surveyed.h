@@ -12,13 +12,12 @@
 
 #include "member/state.h"
 #include "node/databases/databases.h"
-#include "node/version.h"
 
 /* A witness replicates all databases, too, but has only home. */
 static inline bool
 surveys_are_kept(void)
 {
-	return databases_are_all() && !member_is(MEMBER_WITNESS) && catalog_version_at_least(PGQ_V1_3);
+	return databases_are_all() && !member_is(MEMBER_WITNESS);
 }
 
 /*

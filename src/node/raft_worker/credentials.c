@@ -114,7 +114,7 @@ credentials_sql_password(const WireSqlLogin *login, char *password)
 	if (!is_password_of(login, mac))
 		apply_mask(mac, login->mask);
 
-	/* A member of 1.0 sends no check, and has one secret: the oldest. */
+	/* A member that has yet to get the new secret has only our old one. */
 	if (!is_password_of(login, mac))
 		derive(old_secret.len > 0 ? &old_secret : &secret, login->key, mac);
 	password[hex_encode((const char *) mac, sizeof(mac), password)] = '\0';
@@ -165,40 +165,40 @@ use_secrets(Worker *w, const Secret *current, const Secret *old)
 	tp_set_old_secret(w->tp, old_secret.bytes, old_secret.len);
 }
 
-/* ASCII in UTF-16, as Windows PowerShell writes it. True if it was that. */
-static bool
+/* ASCII in UTF-16, as Windows PowerShell writes it. */
+static void
 narrow_secret(Secret *given)
 {
 	if (given->len < 2 + 2 * TP_SECRET_MIN_BYTES || given->len % 2 != 0 || memcmp(given->bytes, "\xff\xfe", 2) != 0)
-		return false;
+		return;
 	for (size_t i = 3; i < given->len; i += 2)
 	{
 		if (given->bytes[i] != 0)
-			return false;
+			return;
 	}
 	given->len = given->len / 2 - 1;
 	for (size_t i = 0; i < given->len; i++)
 		given->bytes[i] = given->bytes[2 + 2 * i];
-	return true;
 }
 
-/* Drop what editors add: a byte order mark, and white space around it. True if there was any. */
-static bool
+/* Drop what editors add: a byte order mark, and white space around it. */
+static void
 trim_secret(Secret *given)
 {
-	bool		was_wide = narrow_secret(given);
-	size_t		from = given->len >= 3 && memcmp(given->bytes, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
-	size_t		to = given->len;
+	size_t		from;
+	size_t		to;
 
+	narrow_secret(given);
+	from = given->len >= 3 && memcmp(given->bytes, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	to = given->len;
 	while (from < to && given->bytes[from] != '\0' && strchr(BLANKS, given->bytes[from]) != NULL)
 		from++;
 	while (from < to && given->bytes[to - 1] != '\0' && strchr(BLANKS, given->bytes[to - 1]) != NULL)
 		to--;
-	if (to - from == given->len || to - from < TP_SECRET_MIN_BYTES)
-		return was_wide;
+	if (to - from < TP_SECRET_MIN_BYTES)
+		return;
 	memmove(given->bytes, given->bytes + from, to - from);
 	given->len = to - from;
-	return true;
 }
 
 /* An old secret that cannot be read is no reason to stop this member. */
@@ -217,7 +217,7 @@ read_old_secret(const char *path, Secret *old)
 		ereport(LOG,
 				(errmsg("the old secret in file \"%s\" is accepted, too", old_path),
 				 errhint("When all members have the new one, remove the file and reload the configuration.")));
-	(void) trim_secret(old);
+	trim_secret(old);
 }
 
 static bool
@@ -231,11 +231,7 @@ load_secret(Worker *w, char *error)
 	{
 		if (tp_read_secret_file(path, current.bytes, &current.len, error) != TP_SECRET_OK)
 			return false;
-
-		/* Version 1.0 takes the file as it is. */
-		old = current;
-		if (!trim_secret(&current))
-			old.len = 0;
+		trim_secret(&current);
 		read_old_secret(path, &old);
 	}
 	use_secrets(w, &current, &old);
@@ -487,13 +483,12 @@ quorum_join_token(PG_FUNCTION_ARGS)
 	if (path != NULL && tp_read_secret_file(path, own.bytes, &own.len, error) != TP_SECRET_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("%s", error)));
-	if (cluster_version_at_least(PGQ_V1_1))
-		(void) trim_secret(&own);
+	trim_secret(&own);
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
 	ticket = node_shared->ticket;
 	LWLockRelease(node_shared->status_lock);
 	token = psprintf(NODE_TOKEN_PREFIX "%s", as_hex(own.bytes, own.len));
-	if (ticket.removals > 0 && cluster_version_at_least(PGQ_V1_1))
+	if (ticket.removals > 0)
 		token = psprintf("%s-%s", token, as_hex(&ticket, sizeof(ticket)));
 	PG_RETURN_TEXT_P(cstring_to_text(token));
 }

@@ -20,7 +20,7 @@
  * If the file pg_quorum/dry_run exists, the server only writes its decision there,
  * "found" or "join", and shuts down. A container's entry point learns so whether
  * to run the init scripts: only the founder may have rows. After "join", two more lines name
- * the cluster's database and bootstrap superuser. They are empty for a member before 1.3.
+ * the cluster's database and bootstrap superuser.
  *
  *-------------------------------------------------------------------------
  */

@@ -394,10 +394,6 @@ floors_run(Worker *w)
 		awake_since_us = w->now_us;
 	next_round_us = w->now_us + ROUND_US;
 
-	/* A member of an earlier version would neither send floors nor give its transactions the key. */
-	if (published_cluster_version() < PGQ_V1_3)
-		return;
-
 	/*
 	 * A member without contact to a leader cannot tell if its wall clock is wrong, and has nowhere
 	 * to send a floor. So it does not tick.

@@ -26,8 +26,7 @@ typedef struct FormerMember
 	uint32		id;
 	uint8		cluster_id[16];
 	char		name[NODE_NAME_LEN];
-	uint32		is_copy;		/* a CopyKind; to version 1.1, both are
-								 * backups */
+	uint32		is_copy;		/* a CopyKind */
 } FormerMember;
 
 extern void former_member_finish(void); /* complete a swap interrupted by a

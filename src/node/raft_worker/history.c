@@ -281,7 +281,7 @@ history_admits(Worker *w, PeerInfo *peer, const RaftMsg *msg)
 	if (msg->type == RAFT_MSG_SNAPSHOT && !history_compare(w, peer))
 		return false;
 
-	/* The leader's entries may not be committed yet, and before version 1.2 it sends no history. */
+	/* The leader's entries may not be committed yet, so its history need not show the split. */
 	index = raft_history_split_by(history_current(w), w->raft, msg);
 	if (index != 0)
 		begin_split(w, peer, index, msg->term);

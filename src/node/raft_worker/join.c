@@ -41,7 +41,6 @@
 
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
 #define KIND_NOT_STORED		"could not record the kind of this member: %s"
-#define KIND_NEEDS_VERSION	"a witness or read-only member requires version 1.1 of pg_quorum on all members"
 #define LOG_NOT_CREATED		"the log could not be created: %.200s"
 #define RETRY_US			INT64CONST(200000)
 
@@ -537,9 +536,9 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 static bool
 kind_fits(Worker *w, JoinOp *op, uint32 kind)
 {
-	/* A member of version 1.0 overlooks the kind that was asked for. */
-	if (kind > RAFT_KIND_READ_ONLY || (op->kind != MEMBER_KIND_AUTO && kind != op->kind))
-		answer_request(w, op->procno, op->xact_id, ERRCODE_FEATURE_NOT_SUPPORTED, KIND_NEEDS_VERSION);
+	if (kind > RAFT_KIND_READ_ONLY)
+		answer_request(w, op->procno, op->xact_id, ERRCODE_FEATURE_NOT_SUPPORTED,
+					   "the answer to the request to join was " WRITTEN_BY_NEWER);
 	else if (node_applied_index() != 0 && member_is(MEMBER_WITNESS) != (kind == RAFT_KIND_WITNESS))
 		answer_request(w, op->procno, op->xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server %s; to join as a member of kind %s it needs a new data directory",
@@ -696,7 +695,7 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 		snprintf(reply.message, sizeof(reply.message),
 				 "the request to join was %s than the cluster runs, which is %s",
 				 join->version > WIRE_JOIN_VERSION ? WRITTEN_BY_NEWER : WRITTEN_BY_EARLIER, library_version_text());
-	else if (Max(join->catalog_version, PGQ_V1_0) < published_cluster_version())
+	else if (join->catalog_version < published_cluster_version())
 	{
 		reply.sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED;
 		snprintf(reply.message, sizeof(reply.message),
@@ -705,11 +704,6 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 	}
 	else if (join->kind > RAFT_KIND_READ_ONLY)
 		strlcpy(reply.message, "the request to join was " WRITTEN_BY_NEWER, sizeof(reply.message));
-	else if (join->kind != RAFT_KIND_DATA && published_cluster_version() < PGQ_V1_1)
-	{
-		reply.sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED;
-		strlcpy(reply.message, KIND_NEEDS_VERSION, sizeof(reply.message));
-	}
 	else if (strcmp(join->name, name) != 0)
 	{
 		reply.sqlstate = ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION;

@@ -26,22 +26,21 @@
 /* By position in quorum.peers. */
 static bool is_asked[NODE_MAX_MEMBERS];
 
-/* The address is empty from a member before version 1.2. */
 void
 new_address_try(Worker *w, const PeerInfo *peer, const char *address)
 {
-	if (!peer->up && address[0] != '\0')
+	if (!peer->up)
 		(void) tp_peer_add(w->tp, peer->id, address);
 }
 
-/* Tell the peer's address to those that report not to reach it. Members before version 1.2 ignore that. */
+/* Tell the peer's address to those that report not to reach it. */
 void
 new_address_pass_on(Worker *w, const PeerInfo *peer, const char *address)
 {
 	const RaftMember *m = raft_conf_find(raft_conf(w->raft), peer->id);
 	WireAdmin	wire = {.kind = ADMIN_ADDRESS};
 
-	if (m == NULL || address[0] == '\0')
+	if (m == NULL)
 		return;
 	strlcpy(wire.name, m->name, sizeof(wire.name));
 	strlcpy(wire.address, address, sizeof(wire.address));

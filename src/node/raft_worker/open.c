@@ -44,7 +44,7 @@ core_config(RaftConfig *config)
 	config->election_timeout_us =
 		election_timeout_us();
 	config->lease_reads = quorum_leader_lease;
-	config->early_commit = published_cluster_version() >= PGQ_V1_1;
+	config->early_commit = true;
 }
 
 static void

@@ -74,11 +74,6 @@ peer_send(Worker *w, uint32 id, uint8 type, const void *data, Size len)
 	};
 
 	Assert(len >= size);
-
-	/* Even in a cluster of version 1.3 a member can start with an older library. Such messages are repeated. */
-	if (type >= WIRE_FLOOR && type <= WIRE_UNSENT &&
-		(peer_find(w, id) == NULL || !peer_find(w, id)->has_1_3))
-		return false;
 	return tp_send(w->tp, id, (uint8) type, TP_URGENT, parts, len > size ? 2 : 1, NULL, NULL) == TP_SEND_OK;
 }
 
@@ -264,11 +259,11 @@ peer_sync(Worker *w)
 }
 
 /*
- * Transfer leadership to a member other than the given one: the highest in rank of
- * those that keep up, or else the most up-to-date.
+ * Transfer leadership to another member: the highest in rank of those that keep up,
+ * or else the most up-to-date.
  */
 void
-worker_hand_over(Worker *w, uint32 except)
+worker_hand_over(Worker *w)
 {
 	const RaftConf *conf = raft_conf(w->raft);
 	uint32		best = RAFT_NONE;
@@ -281,7 +276,7 @@ worker_hand_over(Worker *w, uint32 except)
 		uint64		rank = raft_caught_up(w->raft, m->id) ? raft_member_rank(m) + 1 : 0;
 		RaftPeerStatus peer;
 
-		if (m->voter && m->id != w->id && m->id != except && !peer_is_unfit(w, m->id) && raft_peer_status(w->raft, m->id, &peer) &&
+		if (m->voter && m->id != w->id && !peer_is_unfit(w, m->id) && raft_peer_status(w->raft, m->id, &peer) &&
 			peer.recent_active && peer.replicating && (rank > best_rank || (rank == best_rank && peer.match >= best_match)))
 		{
 			best = m->id;

@@ -256,7 +256,7 @@ may_be_forgotten(Worker *w, uint32 from, const WireForward *forward)
 {
 	RaftPeerStatus origin;
 
-	/* Version 1.0 does not say whether it repeats. */
+	/* An old proposal may also have been appended while its origin was the leader. */
 	return (forward->is_repeated != 0 || forward->age_us > election_timeout_us()) &&
 		raft_peer_status(w->raft, from, &origin) && origin.match + 1 < transaction_ids_floor();
 }

@@ -210,10 +210,8 @@ is_present_ticket(Worker *w, const NodeTicket *ticket)
 	return found && ticket->removals >= count_removals(raft_conf(w->raft));
 }
 
-/* Members of 1.0 neither make tickets nor show them. */
 bool
 readmission_allows(Worker *w, const WireJoin *join)
 {
-	return published_cluster_version() < PGQ_V1_1 || join->has_left != 0 || !was_removed(w, join) ||
-		is_present_ticket(w, &join->ticket);
+	return join->has_left != 0 || !was_removed(w, join) || is_present_ticket(w, &join->ticket);
 }

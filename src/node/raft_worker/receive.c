@@ -181,7 +181,6 @@ static void
 on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size rest_len)
 {
 	PeerInfo   *peer = peer_find(w, from);
-	RaftPeerStatus status;
 	WirePing	ping = *message;
 	WirePong	pong;
 
@@ -209,8 +208,6 @@ on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size
 	peer->applied_us = w->now_us;
 	w->status_dirty |= peer->report.writer_fitness != ping.report.writer_fitness ||
 		peer->report.writer_obstacle != ping.report.writer_obstacle;
-	if ((ping.report.causes & CAUSES_ARE_STATED) == 0)
-		ping.report.causes = member_causes_in_text(ping.report.detail) | member_causes_in_text(ping.stopped_reason);
 	peer->report = ping.report;
 	full_disk_review_room(w);
 	writer_hear(ping.writer);
@@ -236,30 +233,10 @@ on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size
 	ping.version[sizeof(ping.version) - 1] = '\0';
 	strlcpy(peer->version, ping.version, sizeof(peer->version));
 	peer->library_version = version_parse(ping.version);
-	peer->has_1_3 = peer->library_version >= PGQ_V1_3;
 
 	/* Trust its commit index only as far as its log goes. */
 	if (ping.committed_index <= ping.last_index)
 		peer->known_index = Max(peer->known_index, ping.committed_index);
-
-	/*
-	 * The peer has less than it acknowledged to us, so it is an old copy. The
-	 * core's progress never goes back within a term (P-14 in
-	 * doc/internals/raft-pitfalls.md), so a new leader must catch it up. That is
-	 * unnecessary if the peer's core informs ours, as it does after damage,
-	 * and always from version 1.2 on.
-	 */
-	if (worker_leads(w) && !ping.recovering && peer->library_version < PGQ_V1_2 &&
-		raft_peer_status(w->raft, from, &status) &&
-		ping.last_index < Min(status.match, w->committed) &&
-		raft_transferee(w->raft) == RAFT_NONE)
-	{
-		ereport(LOG,
-				(errmsg("member %u has forgotten entries that it had acknowledged; transferring leadership",
-						from)));
-		peer->known_index = Max(peer->known_index, Min(status.match, w->committed));
-		worker_hand_over(w, from);
-	}
 	if (!peer->heard)
 	{
 		peer->heard = true;
@@ -357,7 +334,7 @@ cb_peer_up(void *user, uint32_t id)
 	if (peer->port_is_closed)
 		w->status_us = 0;		/* or it would be replaced as the writer meanwhile */
 	peer->port_is_closed = false;
-	peer->full = peer->held = peer->has_1_3 = false;
+	peer->full = peer->held = false;
 	peer->says_removed = false;
 	applied_peer_changed(peer);
 	w->status_dirty = true;

@@ -26,7 +26,7 @@
  * the leader sends it no more, provided that a majority commits without it. It
  * then is like an absent member, down to the table sync.
  *
- * None of this affects safety. A member of version 1.0 reports no backlog.
+ * None of this affects safety.
  *
  *-------------------------------------------------------------------------
  */

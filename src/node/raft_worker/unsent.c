@@ -141,15 +141,6 @@ follow_configuration(Worker *w)
 	peers_changed = true;
 }
 
-/* Until its first ping we do not know a member's version, and assume the cluster's. */
-static bool
-can_be_asked(Worker *w, uint32 id)
-{
-	const PeerInfo *info = peer_find(w, id);
-
-	return info != NULL && info->up && Max(info->library_version, published_cluster_version()) >= PGQ_V1_3;
-}
-
 static void
 ask(Worker *w, UnsentPeer *peer, bool is_urgent)
 {
@@ -179,7 +170,7 @@ unsent_run(Worker *w)
 	follow_configuration(w);
 	for (UnsentPeer *peer = peers.peer; peer < peers.peer + peers.count; peer++)
 	{
-		if (peer->can_be_asked != can_be_asked(w, peer->id))
+		if (peer->can_be_asked != peer_is_up(w, peer->id))
 		{
 			peer->can_be_asked = !peer->can_be_asked;
 			peer->unanswered_us = 0;

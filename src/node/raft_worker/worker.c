@@ -135,7 +135,7 @@ begin_shutdown(Worker *w)
 	w->leaving = true;
 	w->leave_deadline_us = w->now_us + LEAVE_US;
 	if (worker_leads(w))
-		worker_hand_over(w, RAFT_NONE);
+		worker_hand_over(w);
 }
 
 static bool
@@ -191,7 +191,7 @@ check_apply_stopped(Worker *w)
 		w->status_dirty = true;
 	}
 	if (index != 0 && worker_leads(w) && raft_transferee(w->raft) == RAFT_NONE)
-		worker_hand_over(w, RAFT_NONE);
+		worker_hand_over(w);
 }
 
 /* Periodic work that is not needed in every iteration. */
@@ -235,7 +235,7 @@ worker_maintain(Worker *w)
 		/* a leader that is fenced, behind, hanging or without log space hands over */
 		if (worker_leads(w) && raft_transferee(w->raft) == RAFT_NONE &&
 			(w->clock_fenced || w->slow.own.is_behind || member_is(MEMBER_HANGING) || w->health != RLOG_OK))
-			worker_hand_over(w, RAFT_NONE);
+			worker_hand_over(w);
 
 		/* a leader that has stopped applying cannot serve its sessions */
 		if (!member_is(MEMBER_APPLY_STARTING))
@@ -246,7 +246,7 @@ worker_maintain(Worker *w)
 				 w->now_us - w->apply_missing_us > APPLY_PATIENCE_US)
 		{
 			w->apply_missing_us = w->now_us;
-			worker_hand_over(w, RAFT_NONE);
+			worker_hand_over(w);
 		}
 
 		/* no other member could take them either */

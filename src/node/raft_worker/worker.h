@@ -176,7 +176,7 @@ typedef struct WirePing
 	Backlog		backlog;
 	WriterNews	writer;
 	char		address[NODE_ADDRESS_LEN];	/* the sender's quorum.address */
-	/* from version 1.2 on, its RaftHistory follows */
+	/* its RaftHistory follows */
 } WirePing;
 
 typedef struct WirePong
@@ -243,7 +243,7 @@ typedef struct WireAnswer
 typedef struct WireJoin
 {
 	uint32		version;		/* WIRE_JOIN_VERSION */
-	uint32		catalog_version;	/* 0 from a server of 1.0 */
+	uint32		catalog_version;
 	uint32		probe;			/* only identify yourself, or WIRE_PROBE_STANDING */
 	uint32		replace;
 	uint8		instance[RAFT_INSTANCE_LEN];
@@ -259,7 +259,7 @@ typedef struct WireJoin
 #define WIRE_JOIN_VERSION 3
 #define WIRE_PROBE_STANDING 2
 
-/* The answer to that probe (discover.c). Of version 1.0, only members answer. */
+/* The answer to that probe (discover.c). */
 typedef enum WireStanding
 {
 	STANDING_MEMBER = 0,
@@ -449,7 +449,6 @@ typedef struct PeerInfo
 	uint64		wants_reported; /* what we last sent it */
 	char		version[32];
 	uint32		library_version;	/* the same as a number */
-	bool		has_1_3;		/* by a ping over this connection */
 	int64		applied_us;		/* when it reported applied_index */
 	NodeReport	report;
 	Backlog		backlog;
@@ -799,7 +798,7 @@ extern void wire_check(void);
 
 /* peers.c */
 extern bool tablesync_outlasts_log(const Worker *w, const PeerInfo *peer);
-extern void worker_hand_over(Worker *w, uint32 except);
+extern void worker_hand_over(Worker *w);
 extern void peer_keep(Worker *w, const RaftMember *m);
 extern void peer_sync(Worker *w);
 extern PeerInfo *peer_find(Worker *w, uint32 id);

@@ -26,7 +26,6 @@
 #include "node/databases/databases.h"
 #include "node/remote/sql_probe.h"
 #include "node/shared_state.h"
-#include "node/version.h"
 
 PG_FUNCTION_INFO_V1(quorum_probe_sql_ports);
 
@@ -83,7 +82,7 @@ sql_probe_due(void)
 	wanted = node_shared->sql_probe_wanted;
 	LWLockRelease(node_shared->status_lock);
 	wanted |= databases_are_all() && !member_is(MEMBER_WITNESS) && node_monotonic_us() >= next_regular_us;
-	if (!wanted || node_monotonic_us() < next_us || !catalog_version_at_least(PGQ_V1_1))
+	if (!wanted || node_monotonic_us() < next_us)
 		return NULL;
 	return "SELECT quorum._probe_sql_ports()";
 }

@@ -20,7 +20,10 @@
 
 #define POLL_MS			50
 
-/* The values of NodeReport.writer_fitness, which is all that a member of version 1.2 sends and reads. */
+/*
+ * The values of NodeReport.writer_fitness. It tells a fit member from one that has not examined
+ * itself yet, and stands in for an obstacle that only a later version knows.
+ */
 #define COARSE_UNFIT		0
 #define COARSE_LAST_CHOICE	1
 #define COARSE_FIT			2
@@ -148,7 +151,7 @@ is_marked(const uint32 *ids, uint32 id)
 
 /* ---------- the judgment ---------- */
 
-/* For a member of an earlier version, or an obstacle of a later one, we go by the coarse fitness. */
+/* Without an obstacle that we know, we go by the coarse fitness. */
 static WriterObstacle
 reported_obstacle(const NodeReport *report)
 {

@@ -9,8 +9,7 @@
  *
  * Each member examines itself (features/writer/self_check.c), and reports its
  * gravest obstacle. The member that judges it adds what is known from outside:
- * its kind, its silence, its backlog and its marks. A member of version 1.2 reports
- * no obstacle but a coarse fitness, so it is judged mostly from outside.
+ * its kind, its silence, its backlog and its marks.
  *
  *-------------------------------------------------------------------------
  */

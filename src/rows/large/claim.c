@@ -62,7 +62,6 @@
 #include "lib/database_object.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
-#include "node/version.h"
 #include "prepared/prepared_table.h"
 #include "rows/capture.h"
 #include "rows/cover.h"
@@ -400,7 +399,7 @@ claim_largest_tables(void)
 	 * If the last attempt has left many keys, wait until they have grown by half. Otherwise each
 	 * further row would try again.
 	 */
-	if (likely(writeset_key_count() < Max(limit, keys_left + keys_left / 2)) || !cluster_version_at_least(PGQ_V1_1))
+	if (likely(writeset_key_count() < Max(limit, keys_left + keys_left / 2)))
 		return;
 	scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum claim", ALLOCSET_DEFAULT_SIZES);
 	old = MemoryContextSwitchTo(scratch);
@@ -471,8 +470,7 @@ claim_if_contested(Oid relid)
 	 * The table may be claimed already. And this kind of claim serves only to make other members
 	 * wait, which quorum.ddl_lock_timeout = 0 forbids.
 	 */
-	if (claim_covers(table_id) || bms_is_member((int) table_id, contested) || quorum_ddl_lock_timeout_ms == 0 ||
-		!cluster_version_at_least(PGQ_V1_1))
+	if (claim_covers(table_id) || bms_is_member((int) table_id, contested) || quorum_ddl_lock_timeout_ms == 0)
 		return;
 
 	/*

@@ -57,7 +57,6 @@
 #include "feature.h"
 #include "lib/internal_sql.h"
 #include "node/formation.h"
-#include "node/version.h"
 #include "node/writer/writer.h"
 #include "pg/oid_counter.h"
 #include "pg/tuple_counts.h"
@@ -134,7 +133,6 @@ is_replicated(void)
 	node_require(NEED_WRITE);
 	writer_require();
 	node_require(NEED_TABLES);
-	cluster_version_require(PGQ_V1_1, "changing a large object");
 	mixed_replicated_change();
 	return true;
 }
@@ -409,7 +407,7 @@ note_local(Oid object)
 static void
 settle_local_objects(void)
 {
-	bool		joins = member_is(MEMBER_LOADING) && catalog_version_at_least(PGQ_V1_1);
+	bool		joins = member_is(MEMBER_LOADING);
 	bool		replicated;
 	ListCell   *lc;
 
@@ -483,7 +481,7 @@ large_object_run_utility(const Utility *u)
 	List	   *replicas = NIL;
 	ListCell   *lc;
 
-	if (published_cluster_version() >= PGQ_V1_1)
+	if (node_in_cluster())
 		add_keys_of_disposed_roles(u->pstmt->utilityStmt);
 	if (objects == NIL || !is_replicated())
 		return false;
@@ -717,20 +715,12 @@ large_object_database_added(void)
 
 	LockRelationOid(LargeObjectMetadataRelationId, ShareLock);	/* see database_stays_local() */
 	any = internal_sql_has_rows(LargeObjectMetadataRelationId);
-	if (cluster_version_at_least(PGQ_V1_1))
-	{
-		add_key_of_all(true);
-		(void) internal_sql_get_result("SELECT quorum._check_large_objects()");
-		if (cluster_version_at_least(PGQ_V1_2))
-			ddl_put_own_statement(log_command(LOG_REFUSE_OWN_LARGE_OBJECTS, "%u, '%s'", exempt,
-											  internal_sql_value("SELECT quorum._large_object_digest()")));
-		if (any)
-			replace_elsewhere();
-	}
-	else if (any)
-		ereport(WARNING,
-				(errmsg("large objects of this database are not replicated"),
-				 errhint("Call quorum.resync_large_objects() here when all members have version 1.1.")));
+	add_key_of_all(true);
+	(void) internal_sql_get_result("SELECT quorum._check_large_objects()");
+	ddl_put_own_statement(log_command(LOG_REFUSE_OWN_LARGE_OBJECTS, "%u, '%s'", exempt,
+									  internal_sql_value("SELECT quorum._large_object_digest()")));
+	if (any)
+		replace_elsewhere();
 }
 
 /* resync_large_objects() - all other members get this one's in place of theirs. */

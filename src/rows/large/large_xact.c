@@ -22,7 +22,6 @@
 
 #include "compat.h"
 #include "lib/wait_point.h"
-#include "node/version.h"
 #include "rows/large/chunk_compression.h"
 #include "rows/large/large_xact.h"
 #include "rows/record_scan.h"
@@ -130,7 +129,7 @@ large_xact_before_commit(void)
 	Size		taken_bytes = 0;
 	uint32		taken_records = 0;
 
-	if (total <= (uint64) quorum_max_entry_size_kb * 1024 || !cluster_version_at_least(PGQ_V1_1))
+	if (total <= (uint64) quorum_max_entry_size_kb * 1024)
 		return;
 	node_require(NEED_WRITE);
 	large_xact_report_size(total);

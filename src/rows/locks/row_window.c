@@ -42,7 +42,6 @@
 #include "feature.h"
 #include "pg/rescan_count.h"
 #include "node/starting.h"
-#include "node/version.h"
 #include "rows/keys.h"
 #include "rows/locks/read_ahead.h"
 #include "rows/locks/row_window.h"
@@ -91,9 +90,7 @@ row_window_is_wanted(void)
 		return false;
 
 	/* No subscription or job of another member writes there, so the writer's own locks suffice. */
-	if (session_in_further_database())
-		return false;
-	return quorum_row_locks == QUORUM_ROW_LOCKS_CLUSTER || cluster_version_at_least(PGQ_V1_1);
+	return !session_in_further_database();
 }
 
 RowWindow *

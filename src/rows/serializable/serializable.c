@@ -37,7 +37,6 @@
 #include "lib/monotonic.h"
 #include "node/snapshot_index.h"
 #include "node/apply_conflict.h"
-#include "node/version.h"
 #include "node/writer/writer.h"
 #include "pg/predicate_locks.h"
 #include "rows/capture.h"
@@ -80,7 +79,7 @@ takes_part(void)
 	if (!current.decided)
 	{
 		current.writer_since = quorum_serializable_is_chosen ? 0 : writer_since();
-		current.takes_part = quorum_serializable == SERIALIZABLE_CLUSTER && current.writer_since == 0 && cluster_version_at_least(PGQ_V1_1);
+		current.takes_part = quorum_serializable == SERIALIZABLE_CLUSTER && current.writer_since == 0;
 		current.decided = true;
 	}
 	return current.takes_part;

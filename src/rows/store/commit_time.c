@@ -18,7 +18,6 @@
 #include "lib/own_table.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "rows/store/commit_time.h"
 
 /* The stored time can be up to a second before the last commit, so a shorter gap means nothing. */
@@ -36,7 +35,7 @@ commit_time_note(TimestampTz committed)
 	if (member_is(MEMBER_SYNCING) || !node_commit_order_begins_second(committed / USECS_PER_SEC))
 		return;
 
-	/* The catalog may be older than 1.3, or go back while we wait for the lock. */
+	/* The extension may be dropped, also while we wait for the lock. */
 	relid = relid_by_name("quorum", "_commit_time");
 	if (!OidIsValid(relid) || (rel = try_table_open(relid, RowExclusiveLock)) == NULL)
 		return;
@@ -88,10 +87,8 @@ void
 commit_time_report(TimestampTz before)
 {
 	const char *target = GetConfigOption("recovery_target_time", false, false);
-	const char *reached = NULL;
+	const char *reached = last_commit_before(before);
 
-	if (catalog_version_at_least(PGQ_V1_3))
-		reached = last_commit_before(before);
 	if (reached != NULL && (target[0] == '\0' || parse_time(target) - parse_time(reached) < SUSPICIOUS_GAP_US))
 		ereport(NOTICE,
 				(errmsg("the tables have the cluster's commits up to %s", timestamptz_to_str(parse_time(reached))),

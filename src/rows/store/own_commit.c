@@ -29,7 +29,6 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"
-#include "node/version.h"
 #include "pg/logical_slots.h"
 
 /* What a subscription writes has come from elsewhere, and must not be sent back there. */
@@ -55,7 +54,7 @@ own_commit_store(uint64 index, TimestampTz timestamp)
 	/*
 	 * While the progress is 0, own_commit_progress() would ignore the row, so use the normal way.
 	 */
-	if (!is_local_change() || !logical_slots_in_use() || published_cluster_version() < PGQ_V1_1 ||
+	if (!is_local_change() || !logical_slots_in_use() ||
 		replorigin_get_progress(ordercommit_origin(), false) == 0)
 		return false;
 	rel = own_table_check(table_open(relid_by_name("quorum", OWN_COMMIT_TABLE), RowExclusiveLock));
@@ -70,7 +69,7 @@ own_commit_progress(uint64 origin_progress)
 	uint64		highest;
 
 	/* An origin that was reset says that the rows are of another log. */
-	if (origin_progress == 0 || !catalog_version_at_least(PGQ_V1_1))
+	if (origin_progress == 0)
 		return origin_progress;
 	highest = strtou64(internal_sql_get_result("SELECT coalesce(max(entry), 0) FROM quorum." OWN_COMMIT_TABLE), NULL, 10);
 	return Max(origin_progress, highest);
