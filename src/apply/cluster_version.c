@@ -74,7 +74,7 @@ raise_when_agreed(void)
 		return;
 	due_us = now_us + AGREEMENT_US;
 	statement = log_command(LOG_RAISE_VERSION, "'" VERSION_FORMAT "'", VERSION_ARGS(version));
-	logentry_send_certified(statement, 0, 0, PG_INT64_MAX);
+	logentry_send_certified(statement, 0, PG_INT64_MAX);
 	pfree(statement);
 }
 

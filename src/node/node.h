@@ -462,8 +462,7 @@ typedef struct NodeJoinRequest
 /* For whom the members' authority has signed the certificate of an SQL port. Sent to other members. */
 typedef enum NodeSqlCertificate
 {
-	SQL_CERTIFICATE_UNKNOWN = 0,	/* a member of 1.0 does not say */
-	SQL_CERTIFICATE_FOREIGN,	/* for neither of these, or it has not */
+	SQL_CERTIFICATE_FOREIGN = 1,	/* for neither of these, or it has not */
 	SQL_CERTIFICATE_OF_HOST,	/* of the member's quorum.address */
 	SQL_CERTIFICATE_OF_NAME		/* the member's quorum.node_name */
 } NodeSqlCertificate;

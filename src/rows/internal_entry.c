@@ -4,7 +4,7 @@
  *		Log entries for internal statements; see internal_entry.h.
  *
  * The payload is a write set with one 'X' record, an empty role and at most
- * two keys of its own. A key whose snapshot index lies in the future is never refused.
+ * one key of its own. A key whose snapshot index lies in the future is never refused.
  *
  *-------------------------------------------------------------------------
  */
@@ -23,16 +23,16 @@
 
 /* key 0: none. */
 static void
-put_payload(StringInfo to, const char *statement, uint64 key, uint64 former_key, uint64 snapshot_index)
+put_payload(StringInfo to, const char *statement, uint64 key, uint64 snapshot_index)
 {
 	const LogCommandInfo *command = log_command_find(statement, strlen(statement));
-	const WsKey keys[] = {{key, snapshot_index, true}, {former_key, snapshot_index, true}};
-	int			nkeys = key == 0 ? 0 : former_key == 0 || former_key == key ? 1 : 2;
+	const WsKey only_key = {key, snapshot_index, true};
 
 	if (command == NULL)
 		elog(ERROR, "statement is no command of the log");
 	initStringInfo(to);
-	ws_put_head(to, my_database_number(), command->stands_alone ? WS_FLAG_ALONE : 0, keys, nkeys);
+	ws_put_head(to, my_database_number(), command->stands_alone ? WS_FLAG_ALONE : 0,
+				&only_key, key != 0 ? 1 : 0);
 	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
 }
 
@@ -78,13 +78,13 @@ propose(RaftXactId xact_id, const NodePart *parts, int nparts, uint32 handled, N
 }
 
 static NodeVerdict
-propose_statement(RaftXactId xact_id, const char *statement, uint64 key, uint64 former_key, uint64 snapshot_index,
+propose_statement(RaftXactId xact_id, const char *statement, uint64 key, uint64 snapshot_index,
 				  uint32 handled, NodeAnswer *answer)
 {
 	StringInfoData payload;
 	NodePart	part;
 
-	put_payload(&payload, statement, key, former_key, snapshot_index);
+	put_payload(&payload, statement, key, snapshot_index);
 	part.data = payload.data;
 	part.len = payload.len;
 	(void) propose(xact_id, &part, 1, handled, answer);
@@ -96,7 +96,7 @@ propose_statement(RaftXactId xact_id, const char *statement, uint64 key, uint64 
 NodeVerdict
 logentry_propose(RaftXactId xact_id, const char *statement, uint32 handled, NodeAnswer *answer)
 {
-	return propose_statement(xact_id, statement, 0, 0, 0, handled, answer);
+	return propose_statement(xact_id, statement, 0, 0, handled, answer);
 }
 
 void
@@ -119,28 +119,28 @@ logentry_submit_key(const char *statement, uint64 key)
 {
 	uint64		index;
 
-	(void) logentry_submit_certified(statement, key, 0, PG_INT64_MAX, &index);
+	(void) logentry_submit_certified(statement, key, PG_INT64_MAX, &index);
 	return index;
 }
 
 bool
-logentry_submit_certified(const char *statement, uint64 key, uint64 former_key, uint64 snapshot_index, uint64 *index)
+logentry_submit_certified(const char *statement, uint64 key, uint64 snapshot_index, uint64 *index)
 {
 	NodeAnswer	answer;
 
 	node_require(NEED_MEMBERSHIP);
-	(void) propose_statement(node_next_xact_id(), statement, key, former_key, snapshot_index, VERDICT(NODE_REFUSED), &answer);
+	(void) propose_statement(node_next_xact_id(), statement, key, snapshot_index, VERDICT(NODE_REFUSED), &answer);
 	*index = answer.verdict == NODE_COMMITTED ? answer.index : answer.conflict_index;
 	return answer.verdict == NODE_COMMITTED;
 }
 
 void
-logentry_send_certified(const char *statement, uint64 key, uint64 former_key, uint64 snapshot_index)
+logentry_send_certified(const char *statement, uint64 key, uint64 snapshot_index)
 {
 	StringInfoData payload;
 	NodePart	part;
 
-	put_payload(&payload, statement, key, former_key, snapshot_index);
+	put_payload(&payload, statement, key, snapshot_index);
 	part.data = payload.data;
 	part.len = payload.len;
 	(void) node_send_off(node_next_xact_id(), &part, 1, SEND_PATIENCE_US);

@@ -43,13 +43,13 @@ extern uint64 logentry_submit_key(const char *statement, uint64 key);
 /*
  * Likewise, certified as if the exclusive key had been read at
  * snapshot_index. Returns false if refused, with the conflicting entry in
- * *index. former_key, unless 0, is the same key as version 1.0 makes it.
+ * *index.
  */
-extern bool logentry_submit_certified(const char *statement, uint64 key, uint64 former_key,
-									  uint64 snapshot_index, uint64 *index);
+extern bool logentry_submit_certified(const char *statement, uint64 key, uint64 snapshot_index,
+									  uint64 *index);
 
 /* The same without waiting for the verdict. */
-extern void logentry_send_certified(const char *statement, uint64 key, uint64 former_key, uint64 snapshot_index);
+extern void logentry_send_certified(const char *statement, uint64 key, uint64 snapshot_index);
 
 /* For the functions that such statements call: ERROR outside the apply worker. */
 extern void logentry_require_applying(const char *function);

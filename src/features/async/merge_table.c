@@ -88,7 +88,7 @@ mark_as_different(const MergeTable *table)
 								   node_applied_index(), table->table_id, node_id(), quote_literal_cstr(quorum_node_name));
 
 	if (replication_is_applying())
-		logentry_send_certified(mark, 0, 0, PG_INT64_MAX);
+		logentry_send_certified(mark, 0, PG_INT64_MAX);
 	else
 		(void) logentry_submit(mark);
 }

@@ -32,7 +32,6 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_sequence.h"
-#include "common/hashfn.h"
 #include "common/int.h"
 #include "commands/sequence.h"
 #include "fmgr.h"
@@ -194,15 +193,6 @@ key_of(const char *name)
 	return keys_mix(keys_seed(0, 'N'), keys_hash_name(name, 0));
 }
 
-/* The same as version 1.0 makes it, with the quotes; 0 if that is not needed. */
-static uint64
-former_key_of(const char *name, uint64 snapshot_index)
-{
-	if (!keys_meet_version_1_0(snapshot_index))
-		return 0;
-	return keys_mix(keys_seed(0, 'N'), hash_bytes_extended((const unsigned char *) name, strlen(name), 0));
-}
-
 static void
 report_exhausted(Relation rel, const FormData_pg_sequence *form)
 {
@@ -252,9 +242,9 @@ sequence_claim_one(Relation rel, bool wait, uint64 *index, bool *disturbed)
 							quote_literal_cstr(name), node_id(), node_incarnation(),
 							block.first, block.increment, block.count);
 	if (wait)
-		return logentry_submit_certified(statement, key_of(name), former_key_of(name, snapshot_index), snapshot_index, index);
+		return logentry_submit_certified(statement, key_of(name), snapshot_index, index);
 	sequence_blocks_note_ahead(RelationGetRelid(rel), moves);
-	logentry_send_certified(statement, key_of(name), former_key_of(name, snapshot_index), snapshot_index);
+	logentry_send_certified(statement, key_of(name), snapshot_index);
 	return false;
 }
 
@@ -339,7 +329,7 @@ sequence_claim_drawn(Relation rel, bool has_drawn)
 			return;				/* that entry came later */
 		granted = logentry_submit_certified(!at.is_called ? set_statement(name, at.last_value, false) :
 											drawn_statement(name, at.maybe_set ? CLAIM_OF_SET : CLAIM_OF_DRAWN, at.last_value),
-											key_of(name), former_key_of(name, snapshot_index), snapshot_index, &index);
+											key_of(name), snapshot_index, &index);
 		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
 			node_require(NEED_WRITE);
 	}
@@ -390,7 +380,7 @@ sequence_set(Relation rel, int64 value, bool is_called)
 		writer_check_client();
 		node_require(NEED_WRITE);
 		granted = logentry_submit_certified(set_statement(name, value, is_called), key_of(name),
-											former_key_of(name, node_applied_index()), snapshot_index, &index);
+											snapshot_index, &index);
 		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
 			node_require(NEED_WRITE);
 	}
@@ -446,12 +436,9 @@ sequence_add_key(Relation rel)
 {
 	char	   *name = committed_name_of(rel);
 	uint64		snapshot_index = node_applied_index();
-	uint64		former_key = former_key_of(name, snapshot_index);
 	uint32		origin = writeset_origin(RelationGetRelid(rel), RelationRelationId, KEY_OBJECT);
 
 	writeset_add_key(key_of(name), true, snapshot_index, origin);
-	if (former_key != 0)
-		writeset_add_key(former_key, true, snapshot_index, origin);
 }
 
 void

@@ -112,7 +112,7 @@ append_tls(StringInfo to, const NodeSqlAddress *sql)
 	bool		by_name = sql->certificate == SQL_CERTIFICATE_OF_NAME && is_numeric_host(sql->host);
 
 	conninfo_append(to, "sslmode", "require");
-	if (sql->certificate == SQL_CERTIFICATE_UNKNOWN || is_configured(own_route))
+	if (is_configured(own_route))
 		return;
 	conninfo_append(to, "gssencmode", "disable");	/* or it would replace TLS */
 	if (!by_name && sql->certificate != SQL_CERTIFICATE_OF_HOST)
