@@ -10,7 +10,7 @@
 #	make check-world	every test file on PostgreSQL 15; prints the ten slowest
 #	make installcheck	pg_regress against the running server that PGHOST and PGPORT name
 #	make lint [FILES=...]	clang-tidy and shellcheck, on the files that are new since 1.0
-#	make check-releases	clusters and programs of each earlier release, on today's build
+#	make check-releases	clusters of each earlier release, and the last release's manual, on today's build
 #	make bench		against one primary with two synchronous standbys
 #
 # The other targets:
@@ -143,8 +143,7 @@ check-page:
 	@PGQ_PAGE=1 test/lib/tools/run.sh tap test/t/monitor/131_http.pl test/t/monitor/430_clients_find_the_writer.pl
 
 check-releases:
-	@test/check 154_earlier_releases_upgrade.pl 151_first_release_is_converted.pl \
-		$(addprefix test/long/compat/,first_manuals.pl regress.pl manual.pl isolation.pl pgtap.pl)
+	@test/check 154_earlier_releases_upgrade.pl 151_first_release_is_converted.pl test/long/compat/manual.pl
 
 check-upgrade:
 	@test/lib/tools/majors.sh upgrade

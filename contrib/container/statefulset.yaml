@@ -10,7 +10,6 @@ apiVersion: v1
 kind: Service
 metadata:
   name: db
-  labels: { step: last }              # an upgrade applies this when HAProxy runs
 spec:
   selector: { app: db-proxy }
   ports:
@@ -70,11 +69,6 @@ data:
         http-check connect default
         http-check send meth GET uri "$QUORUM_WRITER_PATH"
         http-check expect error-status L7OKC ! string "waits for its lease"
-    .if defined(QUORUM_OLD_MEMBERS)
-        http-check expect status 200,404
-        http-check connect default
-        http-check send meth GET uri /ready
-    .endif
         http-check expect status 200
         http-check set-var(proc.quorum_writers) srv_id,cpl,and(proc.quorum_writers)
         default-server inter 500ms fastinter 100ms downinter 200ms
@@ -165,7 +159,6 @@ spec:
           env:                        # HAProxy uses no search domains
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: QUORUM_DNS, value: 'on' }
-            - { name: QUORUM_OLD_MEMBERS, value: 'on' }
             - { name: QUORUM_MEMBER_1, value: 'db-0.db-members.$(NAMESPACE).svc.cluster.local:5432' }
             - { name: QUORUM_MEMBER_2, value: 'db-1.db-members.$(NAMESPACE).svc.cluster.local:5432' }
             - { name: QUORUM_MEMBER_3, value: 'db-2.db-members.$(NAMESPACE).svc.cluster.local:5432' }

@@ -55,9 +55,4 @@ update_check_order(const AlterExtensionStmt *stmt)
 	wanted = stmt->options != NIL ? version_parse(defGetString(linitial(stmt->options))) : library_version();
 	if (session_in_home_database())
 		refuse_older_databases(wanted);
-	else if (wanted != 0 && wanted < published_catalog_version())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("extension pg_quorum cannot be older here than in database \"%s\"", quorum_database),
-				 errhint("Go back in that database first.")));
 }

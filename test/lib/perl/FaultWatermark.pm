@@ -48,8 +48,7 @@ sub poll_once
 	my @ways = ("SELECT $next, array_to_string(ARRAY($rows), E'\\n')",
 		map { "BEGIN ISOLATION LEVEL $_; SELECT $next; SELECT pg_sleep(0.05); $rows; COMMIT" } 'REPEATABLE READ', 'SERIALIZABLE READ ONLY');
 
-	# Releases before 1.3 find the operators only through the search_path.
-	my ($status, $out) = PlainQuery::run($node, $DB, ($ENV{FAULT_LIE} ? 'SET search_path = public, quorum;' : '') . $ways[ rand @ways ], 2);
+	my ($status, $out) = PlainQuery::run($node, $DB, $ways[ rand @ways ], 2);
 	return $status == 0 ? grep { length } split /[|\n]/, $out : ();
 }
 

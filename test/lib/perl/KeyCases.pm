@@ -121,7 +121,7 @@ sub all_keys
 sub unseen
 {
 	my ($c, $first, $late, @statements) = @_;
-	my $no_replay = q(SELECT set_config(name, 'off', false) FROM pg_settings WHERE name = 'quorum.replay');    # 1.0 has none
+	my $no_replay = 'SET quorum.replay = off';
 
 	$c->settle;
 	$c->hold_apply($late, 'on');

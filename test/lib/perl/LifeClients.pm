@@ -29,9 +29,6 @@ my %sessions;
 # For each kind of lost lock, the session that holds this client's lock between two operations.
 my %holders;
 
-# During an upgrade, only the members that have been updated keep the promises of version 1.3.
-my $IS_UPDATED = q((SELECT extversion::numeric >= 1.3 FROM pg_extension WHERE extname = 'pg_quorum'));
-
 # What each database has. The first two tables are for the events.
 my $COMMON_SCHEMA = q(
 	CREATE TABLE life_victim (id int PRIMARY KEY, n int); INSERT INTO life_victim VALUES (1, 0);
@@ -86,7 +83,7 @@ sub lost_lock
 # run: # is the number. code: in its place, for an operation that needs several sessions.
 # left: the numbers that have taken effect; a negative one has done so in part.
 # once: for each client and round. two_steps: an error leaves open whether it was prepared. ends_session: which releases its lock.
-# is_serializable: readers refuse it, and so do all others once one is prepared. is_new: version 1.2 refuses it.
+# is_serializable: readers refuse it, and so do all others once one is prepared.
 # is_shared: it is run only in further databases, and what it leaves belongs to none of them.
 my %KINDS = (
 	small => { run => 'BEGIN; INSERT INTO life_row VALUES (#); UPDATE life_total SET n = n + 1; COMMIT', left => 'SELECT id FROM life_row' },
@@ -102,7 +99,7 @@ my %KINDS = (
 	lasting_change => { once => 1,
 		run => q(SET lock_timeout = '100ms'; BEGIN; ALTER TABLE life_held ADD c# int; PREPARE TRANSACTION 'lasting #'),
 		left => q(SELECT substr(attname, 2) FROM pg_attribute WHERE attrelid = 'life_held'::regclass AND attnum > 1) },
-	lasting_schema => { once => 1, is_new => 1,
+	lasting_schema => { once => 1,
 		run => q(SET lock_timeout = '100ms'; BEGIN; CREATE SCHEMA life_schema_#; CREATE UNLOGGED TABLE life_schema_#.t AS SELECT # AS id;
 			ALTER TABLE life_schema_#.t SET LOGGED; GRANT SELECT ON ALL TABLES IN SCHEMA life_schema_# TO PUBLIC;
 			ALTER DEFAULT PRIVILEGES IN SCHEMA life_schema_# GRANT SELECT ON TABLES TO PUBLIC; PREPARE TRANSACTION 'lasting #'),
@@ -113,8 +110,8 @@ my %KINDS = (
 		left => q(SELECT substr(conname, 2) FROM pg_constraint WHERE conrelid = 'life_row'::regclass AND contype = 'c') },
 	view => { run => 'CREATE MATERIALIZED VIEW life_view_# AS SELECT # AS id', left => relations('life_view_') },
 	refresh => { run => 'REFRESH MATERIALIZED VIEW life_count' },
-	names => { once => 1, run => q(DO $$BEGIN IF quorum.cluster_version()::numeric >= 1.3 THEN
-		CREATE MATERIALIZED VIEW life_names_# AS SELECT relid::regclass FROM pg_stat_all_tables; END IF; END$$) },
+	names => { once => 1, run =>
+		'CREATE MATERIALIZED VIEW life_names_# AS SELECT relid::regclass FROM pg_stat_all_tables' },
 	no_change => { run => 'DROP TABLE IF EXISTS public.life_none' },
 	large_object => { run => q(INSERT INTO life_object VALUES (lo_from_bytea(0, '#'))),
 		left => q(SELECT CASE WHEN loid = object THEN encode(data, 'escape') ELSE '-1' END FROM pg_largeobject FULL JOIN life_object ON loid = object) },
@@ -135,16 +132,16 @@ my %KINDS = (
 	saga => { run => q(SELECT quorum.start_saga('#', '{life_step, life_step}')),
 		left => 'SELECT CASE count(*) WHEN 2 THEN id ELSE -id END FROM life_step GROUP BY id' },
 	# Its step fails six times, so the saga is undone if a member has lost its rules.
-	patient_saga => { run => q(DO $$BEGIN IF quorum.cluster_version()::numeric >= 1.3 THEN
+	patient_saga => { run => q(DO $$BEGIN
 			PERFORM quorum.start_saga('#', '{life_seventh}'), quorum.set_saga_retry('#', attempts => 0, first_pause => '5 ms');
-			ELSE INSERT INTO life_patient VALUES (#); END IF; END$$), left => 'TABLE life_patient' },
+			END$$), left => 'TABLE life_patient' },
 	async => { run => q(BEGIN; INSERT INTO life_async VALUES (#, 0); UPDATE life_async SET n = n + 1 WHERE id = #;
 			DO $$BEGIN PERFORM pg_logical_emit_message(true, 'life', ''); END$$; COMMIT),
 		left => 'SELECT CASE n WHEN 1 THEN id ELSE -id END FROM life_async' },
 	# The watermark stays below a timestamp of an open transaction, whatever happens to the member.
-	watermark => { run => q(DO $$DECLARE drawn quorum.hlc := quorum.hlc_now(); BEGIN IF quorum.cluster_version()::numeric >= 1.3 THEN
+	watermark => { run => q(DO $$DECLARE drawn quorum.hlc := quorum.hlc_now(); BEGIN
 			SET LOCAL quorum.read_timeout = '1s'; PERFORM pg_sleep(0.05);
-			IF quorum.hlc_watermark() >= drawn THEN INSERT INTO life_drawn VALUES (-#); END IF; END IF;
+			IF quorum.hlc_watermark() >= drawn THEN INSERT INTO life_drawn VALUES (-#); END IF;
 			INSERT INTO life_drawn VALUES (#); END$$), left => 'TABLE life_drawn' },
 	strong_async => { run => q(BEGIN; SET LOCAL quorum.read_timeout = '1s'; SET LOCAL quorum.read_consistency = strong;
 			SELECT FROM life_async LIMIT 1; COMMIT) },
@@ -317,7 +314,7 @@ sub lose_lock
 	@result = query((shuffle $self->members)[0], "SELECT quorum.break_lock('$key', 'a test'); SELECT quorum.advisory_xact_lock('$key')", 2);
 	return @result if $result[0] != 0;
 	delete $holders{$kind};
-	@result = send_to($session, "INSERT INTO life_fenced SELECT -$id, '$kind' WHERE $IS_UPDATED; COMMIT");
+	@result = send_to($session, "INSERT INTO life_fenced SELECT -$id, '$kind'; COMMIT");
 	return @result if $result[0] == 2;
 	@result = send_to($session, "ROLLBACK; $steps{recover}" =~ s/KEY/$key/r =~ s/WRITE/INSERT INTO life_fenced VALUES ($id, '$kind')/r);
 	$acquire->("lost after $id");
@@ -341,7 +338,7 @@ sub leave_queue
 	# Only a holder that has lost its lock lets the waiter get an answer.
 	@result = send_to($waiter, "SELECT quorum.advisory_lock($key, $lease)", rand(0.2));
 	return @result if $result[0] == 3;
-	my $is_promised = $result[0] == 0 ? 'false' : $IS_UPDATED;
+	my $is_promised = $result[0] == 0 ? 'false' : 'true';
 
 	close $waiter->{socket};
 	return send_to($holder, qq(SELECT quorum.advisory_unlock($key);
@@ -484,14 +481,6 @@ sub doubt
 	my $until = QuorumCluster::now();
 
 	push @{ $self->{doubts} }, sub { $_[0]{ended} > $since && $_[0]{began} < $until && $which->($_[0]) ? $verdict // 'U' : () };
-}
-
-# Removed or wiped, a server of version 1.1 changes its schema alone, and does not say so.
-sub alone_without_warning
-{
-	my ($self, $node, $since) = @_;
-
-	$self->doubt($since, sub { $_[0]{kind} =~ /^(?:table|constraint|view)$/ && $_[0]{client} eq $node->name }, 'L');
 }
 
 # Its asynchronous changes may not have been sent.
@@ -663,7 +652,7 @@ sub judge
 	{
 		my $kind = $KINDS{ $op->{kind} } // $LifeDatabases::KIND;
 
-		next if $op->{state} eq '0A000' && ($kind->{is_serializable} || ($kind->{is_new} && $ENV{PGQ_RELEASES}));
+		next if $op->{state} eq '0A000' && $kind->{is_serializable};
 		push @wrong, "$op->{client}: $op->{kind} $op->{id} in $op->{database} has failed with $op->{state}: $op->{value}"
 		  if $op->{state} ne '' && $op->{state} !~ $EXPECTED && !$self->{expected}{ $op->{state} } && $op->{state} ne ($kind->{may_give} // '');
 		($op->{verdict}) = (map({ $_->($op) } @{ $self->{doubts} }), 'A') if $op->{verdict} eq 'A';

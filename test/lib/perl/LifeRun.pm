@@ -71,7 +71,7 @@ sub new
 	$c->ddl('CREATE TABLE life_a AS SELECT 1 AS id; CREATE TABLE life_b AS SELECT 2 AS id');
 	$c->ddl("CREATE FUNCTION reach_xid_limit(text) RETURNS void AS '$ENV{PGQ_TEST_DIR}/xid_limits.so' LANGUAGE c");
 	$c->ddl("CREATE FUNCTION skip_xids(int) RETURNS void AS '$ENV{PGQ_TEST_DIR}/xid_limits.so' LANGUAGE c");
-	$self->differ_on_purpose if !$self->{is_old};
+	$self->differ_on_purpose;
 	$self->{clients} = LifeClients->new($c, $self->data_nodes);
 	$c->wait_until('there is one writer', sub { $self->set_writers($c->node(1), 1) }) if $args{is_single} && !$self->{is_single};
 	return $self;
@@ -168,7 +168,7 @@ sub is_passed_over
 	my ($self, $node, $why) = @_;
 
 	return sub {
-		return 1 if !$self->{is_single} || $self->{is_old} || $self->data_nodes < 3;
+		return 1 if !$self->{is_single} || $self->data_nodes < 3;
 		my $writer = $self->writer($node) // return 0;
 		my $place = sprintf q(SELECT fitness <> 'fit' FROM quorum._writer_candidates() JOIN quorum.members USING (node_id) WHERE node_name = '%s'), $node->name;
 
@@ -353,7 +353,7 @@ sub absent
 sub wiped
 {
 	my ($self, $node) = @_;
-	my ($directory, $is_image, $id) = ($node->data_dir . '/pg_quorum', !$self->{is_old} && rand() < 0.5);
+	my ($directory, $is_image, $id) = ($node->data_dir . '/pg_quorum', rand() < 0.5);
 	my $own_id = sub { $self->attempt($node, 'SELECT node_id FROM quorum.status') };
 	my $wipe = sub {
 		my $instance = $is_image && slurp_file("$directory/instance");
@@ -364,7 +364,7 @@ sub wiped
 	};
 
 	return (sub { $id = $own_id->() }, $wipe, $self->names_exchanged($node), shuffle($PEAK, sub { $self->is_member($node) }),
-		sub { ($own_id->() || return 0) != $id or croak $node->name . ' has its former id, without that log' }, $self->old_server_was_outside($node));
+		sub { ($own_id->() || return 0) != $id or croak $node->name . ' has its former id, without that log' });
 }
 
 sub removed
@@ -374,8 +374,8 @@ sub removed
 	my $there = $self->in($self->draw_database);
 
 	return (sub { $self->does($self->peer($node), $remove) }, sub { $self->holds($node, q(role = 'removed' FROM quorum.status)) },
-		sub { $self->{is_old} || $there->does($node, $_) for 'ALTER SEQUENCE life_sequence RESTART', 'REFRESH MATERIALIZED VIEW life_count'; 1 },
-		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') }, $self->old_server_was_outside($node));
+		sub { $there->does($node, $_) for 'ALTER SEQUENCE life_sequence RESTART', 'REFRESH MATERIALIZED VIEW life_count'; 1 },
+		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') });
 }
 
 # All others are removed by calls that are made at once, and join again. The other event hits the one that stays.
@@ -546,7 +546,7 @@ sub moved
 {
 	my ($self, $node) = @_;
 	my $c = $self->{cluster};
-	my @nodes = $self->{is_mild} && !$self->{is_old} && rand() < 0.5 ? $c->nodes : $node;
+	my @nodes = $self->{is_mild} && rand() < 0.5 ? $c->nodes : $node;
 	my %first = map { $_->name => $c->address($_) } $c->nodes;
 	my $move = sub {
 		my %address = (%first, @_);
@@ -671,24 +671,24 @@ my %EVENTS = (
 	killed => { mild => 1 },
 	paused => { mild => 1 },
 	partitioned => { mild => 1 },
-	hung => { mild => 1, is_new => 1 },
+	hung => { mild => 1 },
 	moved => {},
 	absent => {},
 	wiped => { takes_vote => 1 },
 	removed => { takes_vote => 1 },
 	backup => { takes_vote => 1, needs_tables => 1 },
-	snapshot => { takes_vote => 1, needs_tables => 1, is_new => 1 },
+	snapshot => { takes_vote => 1, needs_tables => 1 },
 	demoted => { takes_vote => 1, needs_tables => 1 },
 	appointed => { needs_tables => 1, one_writer => 1 },
-	failed_over => { one_writer => 1, is_new => 1 },
+	failed_over => { one_writer => 1 },
 	map({ $_ => { needs_tables => 1, one_writer => 1, first => 1, meets_mild => 1 } } qw(full wrapped deaf forkless lagging aged crammed)),
 	unjoined => { takes_vote => 1, needs_tables => 1, first => 1, meets_mild => 1 },
-	maintained => { needs_tables => 1, is_new => 1, first => 1, meets_mild => 1 },
-	switched => { needs_tables => 1, is_new => 1, one_database => 1 },
+	maintained => { needs_tables => 1, first => 1, meets_mild => 1 },
+	switched => { needs_tables => 1, one_database => 1 },
 	recovered => { takes_vote => 1, needs_tables => 1, first => 1 },
 	outlived => { takes_vote => 1, needs_tables => 1, first => 1 },
 	damaged => { needs_tables => 1, first => 1 },
-	sabotaged => { needs_tables => 1, is_new => 1, first => 1, meets_mild => 1 },
+	sabotaged => { needs_tables => 1, first => 1, meets_mild => 1 },
 	unindexed => { needs_tables => 1, first => 1 },
 	deserted => { needs_tables => 1, first => 1 },
 	widened => { needs_tables => 1, first => 1, one_writer => 1, one_database => 1 },
@@ -703,7 +703,7 @@ sub can_meet
 {
 	my ($self, $one, $other) = @_;
 
-	return 0 if $EVENTS{$other}{first} || ($self->{is_old} && $EVENTS{$other}{is_new});
+	return 0 if $EVENTS{$other}{first};
 	return $EVENTS{$other}{mild} if $EVENTS{$one}{meets_mild};
 	return $EVENTS{$other}{mild} && $other !~ /partitioned|hung/ if $one =~ /forced|deserted|widened/;
 	return $EVENTS{$other}{mild} && $other ne 'hung' if $one eq 'diverged';

@@ -195,15 +195,6 @@ sub up_as_hasty_copy
 	return 1;
 }
 
-# The last step of an event that takes a server out of the cluster before its upgrade.
-sub old_server_was_outside
-{
-	my ($self, $node) = @_;
-	my $began = now();
-
-	return $self->{is_old} ? sub { $self->{clients}->alone_without_warning($node, $began); 1 } : ();
-}
-
 # Steps that may meet a copy which is under way. Earlier releases then mix up the rows.
 sub names_exchanged
 {

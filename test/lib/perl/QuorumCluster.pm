@@ -348,6 +348,12 @@ sub copy_extension
 	return 1;
 }
 
+# The version of the last release. Its catalog is the only earlier one that the library runs.
+sub last_release
+{
+	return (PostgreSQL::Test::Utils::slurp_file("$ENV{PGQ_TEST_DIR}/releases") =~ /^\w+\t(\S+)/mg)[-1];
+}
+
 # Start all, create the extension, create the cluster on the first, join the rest,
 # and replicate the database, unless add_database => 0. With version, the extension has that one.
 sub found

@@ -303,62 +303,6 @@ for member in "${members[@]}"; do
 	eventually "the stop signal shuts $member down cleanly" 'database system is shut down' tail -n 1 "$member.log"
 done
 
-# --- today's manifest over the running pods of version 1.1, in the manual's order of steps ---
-
-upgrade_from_1_1()
-{
-	local commit=$1 new_image=$image new_arguments=("${arguments[@]}") selector member old_bin old_files
-
-	wipe "${members[@]}"
-	old_bin=$(RELEASES=$commit "$repo/test/lib/tools/release.sh" "$work/releases" | sed 's/.*=//; s/ $//')
-	old_files=$work/releases/$commit/source/contrib/container
-	chmod +x "$old_files/entrypoint.sh"
-	image=$old_files:$old_bin
-	mapfile -t arguments < <(files=$old_files manifest statefulset.yaml "${pod}['containers'][0]['args']")
-	start "${members[@]}"
-	eventually 'three pods of 1.1 form a cluster' '^3\|1\.1$' \
-		sql db-0 'SELECT count(*), min(version) FROM quorum.members WHERE is_voter AND reachable'
-	sql db-0 'CREATE TABLE t (id serial PRIMARY KEY)'
-
-	selector=$(sed -n "s/^kubectl apply -f .* -l 'step!=\(.*\)'.*/\1/p" "$repo/doc/operating/containers.md")
-	eventually "the manual's first step leaves out service db, and nothing else" '^Service db$' manifest statefulset.yaml \
-		"[d['kind'] + ' ' + d['metadata']['name'] for d in documents if d['metadata'].get('labels', {}).get('step') == '$selector']"
-	start_proxy "${variables[@]}"
-	eventually 'HAProxy sends writes to a member of 1.1' '^1\.1$' \
-		by_service db 'INSERT INTO t DEFAULT VALUES RETURNING (SELECT min(version) FROM quorum.members)'
-	eventually 'and reads' '^t$' by_service db-read 'SELECT count(*) > 0 FROM t'
-
-	# Member db-0 runs, but is not ready without a majority.
-	set_cable db-1 down
-	set_cable db-2 down
-	eventually 'but none to one that is not ready' 'server closed the connection' by_service db 'SELECT 1'
-	set_cable db-1 up
-	set_cable db-2 up
-
-	image=$new_image arguments=("${new_arguments[@]}")
-	for member in db-2 db-1 db-0; do
-		power_off "$member"
-		eventually "service db takes writes while $member is replaced" '^[0-9]+$' by_service db 'INSERT INTO t DEFAULT VALUES RETURNING id'
-		start "$member"
-		eventually "$member is ready with the new image, before its extension is updated" '^200 alive$' probes "$member"
-		eventually "and takes writes, as service db of 1.1 expects of $member" '^[0-9]+$' sql "$member" 'INSERT INTO t DEFAULT VALUES RETURNING id'
-	done
-	for member in "${members[@]}"; do
-		sql "$member" 'ALTER EXTENSION pg_quorum UPDATE'
-	done
-	eventually 'the upgraded cluster still has all members as writers' '^t\|all$' \
-		by_service db "SELECT quorum.cluster_version() = current_setting('quorum.version'), writers FROM quorum.status"
-	sql db-2 "SELECT quorum.set_writers('one')" >/dev/null
-	eventually 'with one writer, service db leads to that one' '^db-2$' \
-		by_service db 'INSERT INTO t DEFAULT VALUES RETURNING (SELECT node_name FROM quorum.status)'
-}
-
-if git -C "$repo" cat-file -e 'b53d0596^{commit}' 2>/dev/null; then
-	upgrade_from_1_1 b53d0596
-else
-	say 'skipped - the upgrade from 1.1 needs the git history'
-fi
-
 # --- certificates instead of the secret, and IPv6 ---
 
 wipe "${members[@]}"

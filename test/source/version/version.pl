@@ -8,6 +8,8 @@ use warnings;
 use File::Temp qw(tempdir);
 use Test::More;
 
+my $DIFFERENCES = 'test/long/compat/differences.list';
+
 sub slurp
 {
 	open my $in, '<', $_[0] or die "$_[0]: $!\n";
@@ -34,7 +36,8 @@ my $scratch = tempdir(CLEANUP => 1);
 delete @ENV{qw(MAKEFLAGS MAKELEVEL MFLAGS)};
 mkdir "$scratch/tree";
 system('cp', '-r', qw(Makefile META.json CHANGELOG.md debian src), glob('*.control'), "$scratch/tree") == 0 or die;
-system('install', '-D', 'test/releases', "$scratch/tree/test/releases") == 0 or die;
+system('install', '-D', $_, "$scratch/tree/$_") == 0 or die for 'test/releases', $DIFFERENCES;
+system("printf '\nReason: none\n' >>'$scratch/tree/$DIFFERENCES'") == 0 or die;
 chdir "$scratch/tree" or die;
 run('git init && git add . && git -c user.name=test -c user.email=test@localhost commit -m release && make scripts') or die slurp('../output');
 my %built = map { $_ => slurp($_) } glob 'pg_quorum--*.sql';
@@ -45,14 +48,15 @@ my $next = agrees('the next version');
 
 is($next, $version =~ s/(\d+)$/$1 + 1/er, 'it is the next minor one');
 is(join(' ', grep { slurp("src/upgrade/released/$_") eq $built{$_} } sort keys %built), join(' ', sort keys %built), 'the scripts are frozen');
+is(join(' ', map { /--([\d.]+)\.sql/ } grep { !/--.*--/ } glob 'src/upgrade/released/*.sql'), "1.0 $version",
+	'only the install scripts that are still read are kept');
+unlike(slurp($DIFFERENCES), qr/^Reason/m, 'the differences to the former manual are gone');
 like(slurp('test/releases'), qr/^[0-9a-f]+\t\Q$version\E\trolling\n\z/m, 'the commit is among the releases');
 
 run(q(echo 'CREATE VIEW quorum.added AS SELECT 1;' >src/sqlsrc/89_added.sql && make scripts)) or die slurp('../output');
-my ($update, $back) = map { slurp("pg_quorum--$_.sql") } "$version--$next", "$next--$version";
+my $update = slurp("pg_quorum--$version--$next.sql");
 
 is(join(' ', $update =~ /^((?:CREATE|ALTER|DROP) (?:VIEW|TABLE) .*)/mg), 'CREATE VIEW quorum.added AS SELECT 1;', 'the update script has what is new');
-is(join(' ', $back =~ /^((?:CREATE|ALTER|DROP) (?:VIEW|TABLE) .*)/mg), 'DROP VIEW IF EXISTS quorum.added;', 'the way back drops it');
-like($back, qr/cannot go back/, "and is closed once the cluster's version has risen");
 
 chdir '/';
 done_testing();

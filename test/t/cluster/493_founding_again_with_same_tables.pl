@@ -61,7 +61,7 @@ use_cluster('after leaving at the second attempt');
 $node->safe_psql($db, "$LEAVE; $MOVE_ON; BEGIN; DROP EXTENSION pg_quorum CASCADE; CREATE EXTENSION pg_quorum; COMMIT; $FOUND");
 use_cluster('with the extension created again');
 
-# ---------- what version 1.1 has left behind ----------
+# ---------- a fence that an earlier release has left behind ----------
 
 my $item_id = $node->safe_psql($db, q(SELECT table_id FROM quorum.replicated_table WHERE relid = 'item'::regclass));
 
@@ -69,8 +69,5 @@ $c->ddl("CREATE TABLE stale (resource text, token bigint);
 	CREATE TRIGGER quorum_fence AFTER INSERT OR UPDATE ON stale FOR EACH ROW EXECUTE FUNCTION quorum.fence_row('$item_id', 'token', 'resource');
 	SELECT quorum.unfence_table('stale')");
 is(answer(q(SELECT to_regclass('item'))), 'item', 'removing a fence of a former cluster drops no table of this one');
-
-$node->safe_psql($db, "$LEAVE; ALTER EXTENSION pg_quorum UPDATE TO '1.1'; DELETE FROM quorum.async_progress; ALTER EXTENSION pg_quorum UPDATE");
-is(answer('SELECT count(*) FROM quorum.async_progress'), 1, 'the update restores the progress of merges');
 
 done_testing();

@@ -29,16 +29,16 @@ sub goes_outside
 	$c->remove_node($source);
 }
 
-# --- by a forced cluster, of which a catalog of 1.1 keeps no trace ---
+# --- by a forced cluster, of which tables that an earlier release has written keep no trace ---
 
-$c->found(version => '1.1');
+$c->found;
 $c->ddl(q(CREATE TABLE t (v text PRIMARY KEY); INSERT INTO t VALUES ('first')));
 my $forced = standby_of($n2, 'forced');
 
 $n2->safe_psql($db, 'SELECT quorum.leave_cluster()');
 $c->wait_until('n2 is removed', sub { $c->ask($n2, 'SELECT role FROM quorum.status') eq 'removed' });
 goes_outside($n2, $forced, 'force_new_cluster');
-$_->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE') for $n1, $forced;
+$forced->safe_psql($db, 'DELETE FROM quorum._last_term');
 $c->fails_with($forced, $c->join_sql($n1), '55000', qr/history has split/, 'tables with more entries than the cluster cannot join');
 $n1->safe_psql($db, "INSERT INTO t VALUES ('$_')") for 1 .. 40;
 $c->adopt_node($forced, $c->raft_port($forced));

@@ -79,9 +79,9 @@ is_removed($n2);
 $c->fails_with($n2, sprintf("SELECT quorum.join_cluster('%s')", $c->address($next)), '28000', qr/new token/, 'it needs a token to come back');
 $_->stop for $c->nodes;
 
-# --- a backup from before add_database(), in a cluster of 1.1 ---
+# --- a backup from before add_database(), whose tables lack their last term ---
 
-my $old = QuorumCluster->new(nodes => 1, prefix => 'old')->found(version => '1.1', add_database => 0);
+my $old = QuorumCluster->new(nodes => 1, prefix => 'old')->found(add_database => 0);
 my $founder = $old->node(1);
 
 $founder->safe_psql($db, q(SELECT lo_from_bytea(4711, 'first')));
@@ -89,6 +89,7 @@ my $early = $old->copy_of($founder, 'early');
 
 $founder->safe_psql($db, $_) for 'SELECT quorum.add_database()', q(SELECT lo_put(4711, 0, 'later'));
 $early->start;
+$early->safe_psql($db, 'DELETE FROM quorum._last_term');
 $old->adopt_node($early, $old->raft_port($early));
 $old->fails_with($early, $old->join_sql($founder), '55000', qr/large object 4711 exists both/, 'its large object is in the way');
 ok(QuorumCluster::poll(sub { $early->psql($db, 'SELECT lo_unlink(4711)', stderr => \my $error) == 0 }), 'and can be removed, as the hint says');

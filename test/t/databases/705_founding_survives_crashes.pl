@@ -111,8 +111,6 @@ is(sql($odd, 'INSERT INTO t DEFAULT VALUES RETURNING id'), 11, 'sequences go on'
 
 $c->fails_with($node, q(SELECT quorum.set_writers('all')), '0A000', qr/set_databases\('home'\)/, 'all members cannot write');
 $c->in('app')->fails_with($node, 'DROP EXTENSION pg_quorum CASCADE', '0A000', qr/in this database/, 'the extension cannot be dropped in a further database');
-$c->fails_with($node, q(ALTER EXTENSION pg_quorum UPDATE TO '1.2'), '55000', qr/cannot go back/, 'there is no way back to version 1.2');
-$c->in('app')->fails_with($node, q(ALTER EXTENSION pg_quorum UPDATE TO '1.2'), '55000', qr/cannot be older/, 'nor in a further database');
 $c->fails_with($node, q(SELECT quorum.set_databases('some')), '22023', qr/Valid values/, 'an unknown value');
 $c->fails_with($node, 'SELECT quorum.set_databases(NULL)', '22004', undef, 'a null');
 $c->fails_with($node, q(SET ROLE owner; SELECT quorum.set_databases('home')), '42501', undef, 'a role without rights');

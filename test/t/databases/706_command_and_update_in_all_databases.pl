@@ -34,7 +34,7 @@ $one->safe_psql('postgres', 'CREATE DATABASE a');
 $one->safe_psql('a', 'CREATE TABLE t (id serial PRIMARY KEY)');
 $one->safe_psql('postgres', 'CREATE DATABASE b TEMPLATE a');
 $one->stop;
-$c->found;
+$c->found(version => QuorumCluster::last_release());
 $one->backup('base');
 
 # --- the command ---
@@ -49,19 +49,15 @@ $two->safe_psql('postgres', q(SELECT quorum.move_writer('n1')));
 
 # --- updating ---
 
-# No earlier release can replicate all databases, so a database gets an earlier version while the library is not loaded.
 my $VERSION = q(SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum');
-my $current = $two->safe_psql('postgres', $VERSION);
+my $current = $two->safe_psql('postgres', 'SHOW quorum.version');
 
 $c->settle;
-$two->stop;
-IPC::Run::run([ 'postgres', '--single', '-D', $two->data_dir, '-c', 'shared_preload_libraries=', '-c', 'exit_on_error=on', 'b' ],
-	'<', \qq(DELETE FROM quorum._version\nALTER EXTENSION pg_quorum UPDATE TO '1.2'\n), '>&', \$output) or die $output;
-$c->restart($two);
-$c->fails_with($two, 'ALTER EXTENSION pg_quorum UPDATE', '55000', qr/Database "b" has version 1\.2/, 'home is not updated while another database is older');
+$c->fails_with($two, 'ALTER EXTENSION pg_quorum UPDATE', '55000', qr/Database "b" has version \d/, 'home is not updated while another database is older');
 ($status) = command('-h', $two->host, '-p', $two->port, 'upgrade', '--restart', 'pg_ctl -w -D ' . $two->data_dir . ' -l ' . $two->logfile . ' restart');
 $two->_update_pid(1);
 is("$status " . in_each($two, $VERSION, 'postgres', @further), "0 $current $current $current $current", 'pg_quorum upgrade updates all databases');
+in_each($one, 'ALTER EXTENSION pg_quorum UPDATE', @further, 'postgres');
 
 # --- point-in-time recovery ---
 

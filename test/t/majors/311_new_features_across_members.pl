@@ -62,25 +62,14 @@ sub closed_by
 	return $session->result($QuorumCluster::PATIENCE_S)->{error} || $closed;
 }
 
-# --- while members of 1.1 may be there ---
-
-$c->restart($c->nodes);
-$_->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.1')) for $c->nodes;
-$one->safe_psql($db, 'SELECT quorum.create_cluster()');
-$c->join_node($two);
-$c->ddl('SELECT quorum.add_database(); CREATE EXTENSION btree_gist');
-
-since 18, 'version 1.1 knows rows by a column that is NOT NULL NOT VALID', sub {
-	$c->ddl('CREATE TABLE mail (id int UNIQUE, n int); INSERT INTO mail VALUES (1, 0), (2, 0); ALTER TABLE mail ADD CONSTRAINT given NOT NULL id NOT VALID');
-	conflicts('UPDATE mail SET n = 1 WHERE id = 1', 'UPDATE mail SET n = 1 WHERE id = 2', 'so all writers conflict');
-};
-
-$_->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE') for $c->nodes;
-$c->wait_until('the version rises', sub { !grep { $c->ask($_, q(SELECT quorum.cluster_version() <> '1.1')) ne 't' } $c->nodes });
+$c->found;
+$c->ddl('CREATE EXTENSION btree_gist');
 
 # --- conflicts ---
 
 since 18, 'validating NOT NULL', sub {
+	$c->ddl('CREATE TABLE mail (id int UNIQUE, n int); INSERT INTO mail VALUES (1, 0), (2, 0);
+		ALTER TABLE mail ADD CONSTRAINT given NOT NULL id NOT VALID');
 	conflicts('ALTER TABLE mail VALIDATE CONSTRAINT given', 'INSERT INTO mail VALUES (3, 0)', 'conflicts with writers if rows get another identity');
 	$c->ddl('CREATE TABLE keyed (id int PRIMARY KEY, v int UNIQUE); ALTER TABLE keyed ADD CONSTRAINT given NOT NULL v NOT VALID');
 	my $session = PlainSession->new($one);

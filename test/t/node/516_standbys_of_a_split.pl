@@ -31,11 +31,8 @@ sub is_refused
 	$n2->psql($db, sprintf "SELECT quorum.remove_member('%s')", $standby->name);
 }
 
-# The term in which the commits get lost has begun under version 1.1.
-$c->found(version => '1.1');
+$c->found;
 $c->ddl('CREATE TABLE earlier (id serial PRIMARY KEY); CREATE TABLE later (id serial PRIMARY KEY)');
-$_->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE') for $c->nodes;
-$c->wait_until('the version has risen', sub { !grep { $c->ask($_, q(SELECT quorum.cluster_version() <> '1.1')) ne 't' } $c->nodes });
 $_->safe_psql($db, q(SELECT pg_create_physical_replication_slot('keeps_wal', true))) for $n1, $n3;
 my ($ahead, $behind, $ahead_later, $behind_later) = map { $c->copy_of($n1, $_, has_streaming => 1) } qw(ahead behind ahead_later behind_later);
 my $sound = $c->copy_of($n3, 'sound', has_streaming => 1);

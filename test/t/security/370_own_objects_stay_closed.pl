@@ -94,7 +94,7 @@ is(deviations('created'), '', 'default privileges neither add nor take away');
 is($node->safe_psql('created', q(CREATE TABLE t (); SELECT has_table_privilege('app', 't', 'DELETE'))), 't', 'and go on to hold for other objects');
 
 my $on_purpose = "+ trusted: EXECUTE quorum._leases()\n+ trusted: EXECUTE quorum.join_token()\n+ trusted: SELECT quorum.idempotency";
-for my $version (split /\n/, $node->safe_psql($db, q(SELECT version FROM pg_available_extension_versions WHERE name = 'pg_quorum' AND NOT installed)))
+for my $version (QuorumCluster::last_release())
 {
 	my $name = "from_$version" =~ tr/./_/r;
 

@@ -1,4 +1,4 @@
-# An updated extension equals a freshly created one, in both directions. A library
+# An updated extension equals a freshly created one. A library
 # that cannot run its catalog starts no worker, and says what to do.
 # Set-up: quorum.http_address, since its worker must not start either.
 use strict;
@@ -58,13 +58,10 @@ foreach my $version (@earlier)
 
 	$node->safe_psql($db, "CREATE DATABASE $name");
 	$node->safe_psql($name, "CREATE EXTENSION pg_quorum VERSION '$version'");
-	my $before = contents($name);
-
 	$node->safe_psql($name, 'ALTER EXTENSION pg_quorum UPDATE');
 	equal($fresh, contents($name), "updated from $version, it equals a fresh one");
-	$node->safe_psql($name, "ALTER EXTENSION pg_quorum UPDATE TO '$version'");
-	equal($before, contents($name), "taken back, it equals a fresh $version");
 
+	$node->safe_psql($name, "DROP EXTENSION pg_quorum; CREATE EXTENSION pg_quorum VERSION '$version'");
 	$node->safe_psql($name, 'REVOKE SELECT ON quorum.health FROM PUBLIC; ALTER EXTENSION pg_quorum UPDATE');
 	is($node->safe_psql($name, q(SELECT has_table_privilege('public', 'quorum.health', 'SELECT'))), 'f',
 		'an update keeps what the administrator has revoked');
@@ -72,24 +69,17 @@ foreach my $version (@earlier)
 
 # ---------- a cluster of one ----------
 
-$node->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.0'; SELECT quorum.create_cluster(); SELECT quorum.add_database();
+my $last = QuorumCluster::last_release();
+
+$node->safe_psql($db, qq(CREATE EXTENSION pg_quorum VERSION '$last'; SELECT quorum.create_cluster(); SELECT quorum.add_database();
 	CREATE TABLE t (id int PRIMARY KEY, at quorum.hlc DEFAULT quorum.hlc_now()); INSERT INTO t VALUES (1); CREATE ROLE kim));
-like($c->ask($node, 'SELECT detail FROM quorum.status'), qr/still 1\.0: run ALTER EXTENSION pg_quorum UPDATE/,
-	'the library runs on the catalog of 1.0, and asks for the update');
-my $witness = $c->add_node(conf => "quorum.http_address = ''\n");
-$witness->start;
-$c->fails_with($witness, 'CREATE EXTENSION pg_quorum;' . $c->join_sql($node) =~ s/\)$/, kind => 'witness')/r, '0A000', qr/requires version 1\.1/,
-	'a cluster of version 1.0 takes no witness');
-$witness->stop;
-$c->remove_node($witness);
-$node->safe_psql($db, 'GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean) TO kim; ALTER EXTENSION pg_quorum UPDATE');
-is($c->ask($node, q(SELECT has_function_privilege('kim', 'quorum.join_cluster(text, text, boolean, text)', 'EXECUTE'))), 't',
-	'a function that gains an argument keeps its privileges');
-like($c->ask($node, q(SELECT detail FROM quorum.health WHERE check_name = 'privileges')), qr/kim has EXECUTE/, 'health names that one');
+like($c->ask($node, 'SELECT detail FROM quorum.status'), qr/still \Q$last\E: run ALTER EXTENSION pg_quorum UPDATE/,
+	'the library runs on the catalog of the last release, and asks for the update');
+$node->safe_psql($db, 'GRANT EXECUTE ON FUNCTION quorum.join_cluster TO kim; ALTER EXTENSION pg_quorum UPDATE');
+like($c->ask($node, q(SELECT detail FROM quorum.health WHERE check_name = 'privileges')), qr/kim has EXECUTE/, 'the update keeps a privilege, and health names it');
 $node->safe_psql($db, 'REVOKE EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) FROM kim');
 $c->comes_to_be($node, 'SET ROLE kim; SELECT quorum.cluster_version()', $current, "the cluster's version follows");
 $c->comes_to_be($node, q(SELECT count(*) FROM quorum.health WHERE state <> 'ok' AND check_name <> 'disk'), 0, 'and all is well');
-$c->fails_with($node, q(ALTER EXTENSION pg_quorum UPDATE TO '1.0'), '55000', qr/version has risen/, 'there is no way back then');
 $c->fails_with($node, q(SET ROLE kim; SELECT quorum._raise_version('1.1')), '42501', undef, 'only the log raises it');
 $c->fails_with($node, q(SELECT quorum.require_version('99.0')), '0A000', qr/Member "n1" has version \Q$current\E/, 'a later version is required');
 $c->fails_with($node, "SELECT quorum.require_version('$_')", '22023', undef, "\"$_\" is no version") for '', '1', '1.', 'x.1', '1.100', '1.1.0';

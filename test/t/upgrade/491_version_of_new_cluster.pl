@@ -35,7 +35,7 @@ $first->safe_psql($db, 'SELECT quorum.add_database(); CREATE TABLE long_log (n i
 $first->safe_psql($db, 'DROP TABLE long_log; SELECT quorum.leave_cluster()');
 is(create_with_late_commit(), $current, 'also on the last member of another cluster');
 
-# Version 1.0 takes all rows for one if their key has no hash function.
+# The index at which the former cluster's version rose says nothing about the next cluster.
 $first->safe_psql($db, 'SELECT quorum.leave_cluster()');
 $second->safe_psql($db, "$CREATE; SELECT quorum.add_database(); CREATE TABLE price (amount money PRIMARY KEY)");
 $first->safe_psql($db, $c->join_sql($second));

@@ -33,14 +33,16 @@ sub psql_command
 	return sprintf 'psql -XAtq -h %s -p %d -d %s -c "%s"', $node->host, $node->port, $db, $sql;
 }
 
-$c->found(version => '1.1');
+my $old = QuorumCluster::last_release();
+
+$c->found(version => $old);
 my $current = $n1->safe_psql($db, 'SHOW quorum.version');
 
 $n5->stop;
 $_->safe_psql($db, $UPDATE) for $n2, $n3, $n4;
-is(upgrade($n1, 'true'), '1.1', 'it returns while a member is not reached');
+is(upgrade($n1, 'true'), $old, 'it returns while a member is not reached');
 $n5->start;
-is(upgrade($n2, 'true'), '1.1', 'and while one is not updated');
+is(upgrade($n2, 'true'), $old, 'and while one is not updated');
 
 # n5 is updated just after it has told n3 that it is not.
 my $heard = psql_command($n3, q(SELECT count(*) FROM quorum._reports() WHERE detail ~ 'ALTER EXTENSION'));

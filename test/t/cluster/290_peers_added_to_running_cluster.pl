@@ -1,22 +1,16 @@
-# A running cluster of version 1.0 gets quorum.peers with its upgrade, and from then on heals itself.
+# A cluster that was formed by SQL gets quorum.peers member by member, and from then on heals itself.
 #
 # Set-up: quorum.peers, quorum.secret_file, quorum.address, quorum.node_name, which are the subject.
 # Set-up: quorum.lease_timeout, so that a lost member is replaced soon.
 use strict;
 use warnings;
 
-use File::Basename;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my ($old_bin) = ($ENV{PGQ_RELEASES} // '') =~ /\b9a7ddf9=(\S+)/;
-
-plan skip_all => 'this source tree has no git history' unless $old_bin;
-
-my $c = QuorumCluster->new(nodes => 0, conf => "quorum.lease_timeout = 2s\n");
-$c->add_node(install_path => dirname($old_bin)) for 1 .. 3;
+my $c = QuorumCluster->new(nodes => 3, conf => "quorum.lease_timeout = 2s\n");
 my ($one, $two, $three) = $c->found->nodes;
 my $secret = PostgreSQL::Test::Utils::tempdir . '/secret';
 my $lines = sprintf "quorum.peers = '%s'\nquorum.secret_file = '$secret'\n", join ', ', map { $c->address($_) } $c->nodes;
@@ -28,16 +22,14 @@ my $cluster = $c->ask($one, 'SELECT cluster_id FROM quorum.status');
 append_to_file($secret, slurp_file($one->data_dir . '/pg_quorum/secret'));
 chmod 0600, $secret;
 
-sub upgrade
+sub add_peers
 {
 	my ($node, $voters) = @_;
 
 	$node->stop;
-	$node->{_install_path} = undef;
 	$node->append_conf('postgresql.conf', $lines);
 	$c->restart($node);
-	$c->wait_until('it is updated', sub { ($c->try_sql($node, 'ALTER EXTENSION pg_quorum UPDATE'))[0] eq '' });
-	$c->comes_to_be($node, $members, $voters, $node->name . ' is upgraded, and the same member');
+	$c->comes_to_be($node, $members, $voters, $node->name . ' has the setting, and is the same member');
 }
 
 # An empty server at that one's address, with nothing but the common lines and that name.
@@ -54,12 +46,12 @@ sub wipe
 	return $empty;
 }
 
-upgrade($one, 'n1 n2 n3');
+add_peers($one, 'n1 n2 n3');
 $three = wipe($three, 'n3');
-$c->comes_to_be($one, $members, 'n1 n2 n3', 'a wiped member replaces itself beside a member of 1.0');
+$c->comes_to_be($one, $members, 'n1 n2 n3', 'a wiped member replaces itself beside a member without the setting');
 $c->comes_to_be($three, 'TABLE t', 1, '... and has the rows');
 
-upgrade($two, 'n1 n2 n3');
+add_peers($two, 'n1 n2 n3');
 $one = wipe($one, 'renamed');
 $c->comes_to_be($two, $members, 'n2 n3 renamed', 'one that comes back under another name takes the place at its address');
 is($c->ask($one, 'SELECT cluster_id, id FROM quorum.status, t'), "$cluster|1", '... in the same cluster');

@@ -1,8 +1,5 @@
-# Members before 1.3 do not compare results. Until the cluster has that version, it refuses what
-# only that comparison makes safe, and sends no command that they do not know. What is harmless
-# keeps working meanwhile.
-#
-# Set-up: no add_database(), since the cluster begins with version 1.2.
+# Functions and event triggers may run statements and change settings in the middle of a schema
+# statement, since the members compare its result.
 use strict;
 use warnings;
 
@@ -10,14 +7,9 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 1);
+my $c = QuorumCluster->new(nodes => 1)->found;
 my $node = $c->node(1);
-my $LISTINGS = q(SELECT count(*) > 0 FROM quorum._schema_log WHERE position('_check_result' IN statements) > 0);
 
-$c->restart($node);
-$node->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.2'));
-$node->safe_psql($db, 'SELECT quorum.create_cluster()');
-$node->safe_psql($db, q(SELECT quorum.add_schema('public')));
 $c->ddl(q(CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE TABLE other (id int REFERENCES t);
 	CREATE ROLE kim; GRANT CREATE ON SCHEMA public TO kim; CREATE MATERIALIZED VIEW one AS SELECT 1;
 	CREATE FUNCTION runs(text) RETURNS int LANGUAGE plpgsql AS 'BEGIN EXECUTE $1; RETURN 1; END';
@@ -30,7 +22,7 @@ my $column = 'n0';
 # A setting has the nested statement, since the outer one must not mention what that creates.
 sub midway { return "SET app.start = ''; SET app.nested = '$_[0]'; ALTER TABLE t ADD " . $column++ . " int DEFAULT runs(current_setting('app.nested'))" }
 
-my @harmless = (
+my @statements = (
 	(map { midway($_) } 'CREATE TABLE log (id serial PRIMARY KEY)', 'CREATE INDEX ON other (id)', 'GRANT SELECT ON other TO kim',
 		'COMMENT ON TABLE other IS NULL', 'CREATE SEQUENCE numbers', 'CREATE VIEW others AS TABLE other'),
 	q(SET app.start = ''; CREATE MATERIALIZED VIEW fresh AS SELECT runs('REFRESH MATERIALIZED VIEW public.one')),
@@ -38,20 +30,14 @@ my @harmless = (
 	q(SET app.start = 'SET LOCAL ROLE kim'; CREATE VIEW kims AS SELECT 1),
 	q(SET app.start = 'SET LOCAL TimeZone = 9'; CREATE MATERIALIZED VIEW timeless AS SELECT 1),
 	q(SET app.start = 'SET LOCAL TimeZone = 9'; CREATE TABLE made AS SELECT timestamptz '2020-01-01'),
-	qq(ALTER TABLE other DISABLE TRIGGER "$trigger"));
-my @statements = (
+	qq(ALTER TABLE other DISABLE TRIGGER "$trigger"),
 	(map { midway($_) } 'ALTER TABLE other ADD b int', 'CREATE TABLE twin (LIKE t)', 'CREATE VIEW whole AS TABLE t', 'REVOKE SELECT ON other FROM kim'),
 	'ALTER TABLE t ADD c int DEFAULT moves(), ADD d int',
 	q(SET app.start = 'SET LOCAL standard_conforming_strings = off'; CREATE VIEW escaped AS SELECT 'a\tb'),
 	q(SET app.start = 'SET LOCAL TimeZone = 9'; SET TimeZone = 1; CREATE MATERIALIZED VIEW timed AS SELECT timestamptz '2020-01-01'));
 
-is(($c->try_sql($node, $_))[2], '', "accepted in version 1.2: $_") for @harmless;
-$c->fails_with($node, $_, '0A000', qr/1\.3/, "refused in version 1.2: $_") for @statements;
-is($node->safe_psql($db, $LISTINGS), 'f', 'no result is sent');
-
-$node->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE');
-$c->wait_until('the cluster has version 1.3', sub { $c->ask($node, q(SELECT quorum._version_at_least('1.3'))) eq 't' });
-is(($c->try_sql($node, $_))[0], '', "accepted in version 1.3: $_") for @statements;
-is($node->safe_psql($db, $LISTINGS), 't', 'results are sent');
+is(($c->try_sql($node, $_))[0], '', "accepted: $_") for @statements;
+is($node->safe_psql($db, q(SELECT count(*) > 0 FROM quorum._schema_log
+	WHERE position('_check_result' IN statements) > 0)), 't', 'results are sent');
 
 done_testing();
