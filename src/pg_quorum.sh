@@ -443,7 +443,7 @@ warn_each()
 }
 
 # The copy of another database stays as it is today. A role that may only replicate gets no
-# answer, and neither does a member before version 1.3.
+# answer.
 databases_in_copy()
 {
 	local member=$1 replicated
@@ -479,17 +479,16 @@ clone()
 	hide_passwords "Check port and addresses in its configuration, start it, and: pg_quorum join '$member'"
 }
 
-# The column is missing before version 1.2.
 has_one_writer()
 {
 	local writers
 
-	writers=$(ask "SELECT to_jsonb(s)->>'writers' FROM quorum.status s") || exit
+	writers=$(ask "SELECT writers FROM quorum.status") || exit
 	[ "$writers" = one ]
 }
 
 # Among the fit members of highest priority, the first that has no maintenance jobs left.
-# Prints nothing if there is none, or before version 1.3.
+# Prints nothing if there is none.
 maintained_successor()
 {
 	ask "SELECT node_name FROM (
@@ -685,10 +684,10 @@ await()
 }
 
 # They come before the home database, whose version is that of the member. Workers do it, since
-# some databases allow no connections. The column is missing before version 1.3.
+# some databases allow no connections.
 update_further_databases()
 {
-	[ "$(ask "SELECT to_jsonb(s)->>'databases' <> 'home' FROM quorum.status s")" = t ] || return 0
+	[ "$(ask "SELECT databases <> 'home' FROM quorum.status")" = t ] || return 0
 	sql plain "SELECT quorum._visit(d, 'ALTER EXTENSION pg_quorum UPDATE') FROM quorum._further_databases() d
 WHERE quorum._visit(d, 'SELECT 1 FROM pg_extension WHERE extname = ''pg_quorum''') IS NOT NULL" >/dev/null
 }

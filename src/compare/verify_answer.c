@@ -71,8 +71,6 @@ answer_for_table(uint32 table_id, const TablePart *part, ArrayType *bounds)
 	else
 	{
 		digest_append(&text, relid, part, bounds);
-
-		/* Earlier versions ignore what follows the digests. */
 		if (strstr(text.data, DIGEST_FAILED) == NULL && schema_was_altered())
 			appendStringInfoString(&text, " altered");
 	}

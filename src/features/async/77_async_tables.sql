@@ -167,7 +167,7 @@ BEGIN
 			DETAIL = 'A merge function runs as the owner of the table.';
 	END IF;
 	RETURN format('UPDATE quorum.async_table SET merge_function = %L, search_path = %L WHERE table_id = %s', qualified, path, id)
-		|| CASE WHEN quorum._version_at_least('1.2') THEN format('; DELETE FROM quorum._async_moved_function WHERE table_id = %s', id) ELSE '' END;
+		|| format('; DELETE FROM quorum._async_moved_function WHERE table_id = %s', id);
 END
 $$;
 

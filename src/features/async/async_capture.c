@@ -32,7 +32,6 @@
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "node/unsent.h"
-#include "node/version.h"
 
 #define LATE_WAIT_MS	2000
 
@@ -111,7 +110,7 @@ async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, C
 	/* Rows are merged by key, so a key change is a delete plus an insert. */
 	if (old_row && (new_row == NULL || strcmp(old_key, new_key) != 0))
 	{
-		moved = new_row != NULL && cluster_version_at_least(PGQ_V1_2);
+		moved = new_row != NULL;
 		record_change(plan, old_key, old_values, NULL, moved, command, command + 1);
 		old_values = NULL;
 	}

@@ -8,7 +8,7 @@
  *
  *	i64 physical, u32 logical, u32 node		its timestamp
  *	u32 table id	0 for a command, whose JSON text takes the place of the key.
- *					From version 1.2 on, the highest bit is AsyncChange.moved.
+ *					The highest bit is AsyncChange.moved.
  *	u32 schema		ImageLayout.schema when it was written, or 0: validate it
  *	key				zero-terminated (row_image.h)
  *	old image		all columns; none for INSERT

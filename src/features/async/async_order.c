@@ -34,7 +34,6 @@
 #include "lib/user_code.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 #include "settings.h"
@@ -163,7 +162,7 @@ has_change_of(Datum batch, const List *table_ids)
 static bool
 has_schema_change_after(int64 entry)
 {
-	return catalog_version_at_least(PGQ_V1_1) && async_row_exists("_schema_log_pkey", entry + 1, PG_INT64_MAX, SnapshotSelf);
+	return async_row_exists("_schema_log_pkey", entry + 1, PG_INT64_MAX, SnapshotSelf);
 }
 
 /* The last one with changes of these tables; 0 if there is none, or if one was waited for in vain already. */

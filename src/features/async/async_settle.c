@@ -327,7 +327,11 @@ async_tables_check_keys(SchemaEvent event, Node *stmt)
 
 /* ---------- on every member ---------- */
 
-/* The relation may be a composite type, whose typed tables change with it. */
+/*
+ * The relation may be a composite type, whose typed tables change with it. An entry of 1.1 or
+ * earlier that is still in the log must leave the former names of their columns as it has done on
+ * the other members.
+ */
 void
 async_tables_rename_column(const RangeVar *table, const char *name, const char *new_name)
 {

@@ -675,6 +675,7 @@ quorum_async_merge_batch(PG_FUNCTION_ARGS)
 	int			count;
 	AsyncChange *changes = async_changes_parse(PG_GETARG_DATUM(3), &count);
 
+	/* Other members have merged a batch of 1.1 or earlier with its repeated changes. */
 	if (published_cluster_version() >= PGQ_V1_2)
 		count = drop_repeated(changes, count, entry.node_id, get_fn_expr_argtype(fcinfo->flinfo, 1));
 	qsort(changes, count, sizeof(AsyncChange), compare_changes);

@@ -110,6 +110,7 @@ value_json(MergeTable *table, int column, const char *str)
 	Oid			type = table->columns[column].type;
 	ShownValue	value = {table, column, str};
 
+	/* A batch of 1.1 or earlier must give the conflict that the other members have stored. */
 	if ((type != JSONOID && !type_is_array(type)) || published_cluster_version() < PGQ_V1_2)
 		return natural_json(table, column, str);
 	return merge_try(table, try_natural_json, &value) == NULL ? value.json : text_json(table, column, str);
@@ -197,7 +198,8 @@ merge_conflict_record(void *arg, const MergeConflict *conflict)
 
 	if (table->has_function && table->asynchronous)
 	{
-		bool		as_text = published_cluster_version() >= PGQ_V1_2;	/* see quorum._async_argument() */
+		/* See quorum._async_argument(). A batch of 1.1 or earlier gives JSON on all members. */
+		bool		as_text = published_cluster_version() >= PGQ_V1_2;
 
 		values[CONFLICT_CALL_ON] = Int64GetDatum(conflict->lost_timestamp.node);
 		values[CONFLICT_ARGUMENTS] = json_datum(psprintf("{\"base\": %s, \"lost\": %s%s}",

@@ -313,6 +313,7 @@ validate_merged_row(void *table, MergeValues values)
 	return try_evaluation(table, run_row_check, &check) == NULL ? check.values : NULL;
 }
 
+/* A batch of 1.1 or earlier must get the defaults that it has got on the other members. */
 static bool
 default_differs(Expr *expr)
 {
@@ -413,6 +414,7 @@ convert_change(void *arg)
 	const AsyncChange *from = &renamed;
 	MergeChange *to = conversion->to;
 
+	/* Other members have merged a batch of 1.1 or earlier without following renames. */
 	if (from->schema != table->layout->schema && published_cluster_version() >= PGQ_V1_2)
 		follow_renames(table, &renamed);
 	read_change(table, from, to, missing_values(table, *from->old_image ? from->old_image : from->new_image));

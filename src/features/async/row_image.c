@@ -115,6 +115,8 @@ row_image_layout(Relation rel)
 	TupleDesc	desc = RelationGetDescr(rel);
 	ImageLayout *layout = palloc0(offsetof(ImageLayout, columns) + desc->natts * sizeof(ImageColumn));
 	int			nest_level = NewGUCNestLevel();
+
+	/* A batch of 1.0 must be merged by the keys that the other members have used for it. */
 	bool		is_portable = published_cluster_version() >= PGQ_V1_1;
 
 	row_image_fix_settings();	/* for the names of types */

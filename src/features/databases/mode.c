@@ -86,10 +86,11 @@ mode_named(const char *name)
 	elog(ERROR, "unknown mode of databases \"%s\"", name);
 }
 
+/* The extension need not exist. */
 DatabasesMode
 mode_stored(void)
 {
-	const char *name = published_catalog_version() >= PGQ_V1_3 ? internal_sql_value("TABLE quorum._databases") : NULL;
+	const char *name = published_catalog_version() != 0 ? internal_sql_value("TABLE quorum._databases") : NULL;
 
 	return name != NULL ? mode_named(name) : DATABASES_HOME;
 }

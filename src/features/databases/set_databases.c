@@ -194,7 +194,6 @@ quorum_set_databases(PG_FUNCTION_ARGS)
 	(void) node_catch_up_briefly();	/* a canceled call may have left its entry */
 	if (mode_current() == wanted)
 		PG_RETURN_VOID();
-	cluster_version_require(PGQ_V1_3, "replicating all databases");
 	if (!writer_is_single())
 		refuse_all_writers("Call quorum.set_writers('one') first.");
 	require_only_copy();
@@ -232,7 +231,6 @@ set_databases_check_founder(void)
 				 errmsg("cannot replicate all databases in the transaction that has created or updated the extension"),
 				 errdetail("The other databases need the extension's roles, and cannot see them yet."),
 				 errhint("Commit that statement, and then call quorum.create_cluster().")));
-	cluster_version_require(PGQ_V1_3, "replicating all databases");
 	if (strcmp(GetConfigOption("quorum.writers", false, false), "one") != 0)
 		refuse_all_writers("Set quorum.writers to \"one\", or quorum.databases to \"home\", and reload the configuration.");
 	founding_check();

@@ -280,7 +280,6 @@ BEGIN
 		RAISE feature_not_supported USING MESSAGE = 'the dump has state that only the home database can keep',
 			DETAIL = format('It has these kinds: %s.', for_home), HINT = format('Restore it into database "%s".', current_setting('quorum.database'));
 	END IF;
-	PERFORM quorum.require_version('1.1', 'finish_restore()');
 
 	-- These two are no part of the transaction, and come before it holds any locks.
 	IF is_home AND last_token > quorum._last_token() THEN
@@ -296,7 +295,6 @@ BEGIN
 	END IF;
 	PERFORM quorum._restore_asynchronous(to_regclass(data->>'name'), data) FROM quorum._restored WHERE kind = 'table' AND (data->'asynchronous')::boolean;
 	PERFORM quorum._restore_fence(to_regclass(data->>'table'), to_regclass(data->>'memory')) FROM quorum._restored WHERE kind = 'fence';
-	PERFORM quorum.require_version('1.3', 'restoring allowed differences') FROM quorum._restored WHERE kind = 'drift';
 	INSERT INTO quorum._allowed_drift SELECT a.* FROM quorum._restored, jsonb_populate_record(NULL::quorum._allowed_drift, data) a
 	WHERE kind = 'drift' ON CONFLICT DO NOTHING;
 	WITH added AS (

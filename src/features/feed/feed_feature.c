@@ -18,15 +18,13 @@
 #include "features/feed/feed.h"
 #include "lib/internal_sql.h"
 #include "node/databases/apply_turn.h"
-#include "node/version.h"
 #include "pg/logical_slots.h"
 
 /* The feed worker opens them again, from the index that the member has then. */
 static void
 close_feeds(void)
 {
-	if (catalog_version_at_least(PGQ_V1_1))
-		(void) internal_sql_get_result("LOCK quorum._feed_slot IN SHARE ROW EXCLUSIVE MODE; DELETE FROM quorum._feed_slot");
+	(void) internal_sql_get_result("LOCK quorum._feed_slot IN SHARE ROW EXCLUSIVE MODE; DELETE FROM quorum._feed_slot");
 }
 
 /* Does a decoded DELETE say which row it was? */

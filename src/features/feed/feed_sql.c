@@ -25,7 +25,6 @@
 #include "node/node.h"
 #include "node/remote/member_conn.h"
 #include "node/snapshot_index.h"
-#include "node/version.h"
 #include "rows/session.h"
 
 #define CATCH_UP_US		(10 * USECS_PER_SEC)
@@ -56,7 +55,6 @@ check_caller(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
-	cluster_version_require(PGQ_V1_1, "change feeds");
 }
 
 static Datum

@@ -25,7 +25,6 @@
 #include "lib/background_job.h"
 #include "lib/process_frame.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "pg/logical_slots.h"
 
 #define ROUND_MS		1000
@@ -65,12 +64,6 @@ try_step(const char *sql)
 	return found;
 }
 
-static bool
-member_serves(void)
-{
-	return member_may(NEED_JOB) && catalog_version_at_least(PGQ_V1_1);
-}
-
 /* ---------- the feed worker ---------- */
 
 static void
@@ -99,14 +92,14 @@ feed_worker_main(Datum arg)
 	do
 	{
 		MemoryContextSwitchTo(context);
-		if (member_serves())
+		if (member_may(NEED_JOB))
 			tend_slots();
 		else if (node_may(NEED_JOIN))
 			(void) try_step("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name ^@ '" FEED_SLOT_PREFIX "'");
 		jobworker_wait(ROUND_MS);
 		MemoryContextReset(context);
 	} while (kill(DatumGetInt32(arg), 0) == 0 &&
-			 (logical_slots_have_prefix(FEED_SLOT_PREFIX) || (member_serves() && try_step("SELECT FROM quorum._feed"))));
+			 (logical_slots_have_prefix(FEED_SLOT_PREFIX) || (member_may(NEED_JOB) && try_step("SELECT FROM quorum._feed"))));
 }
 
 /* ---------- in the maintenance worker ---------- */
@@ -137,8 +130,7 @@ send_messages(void)
 	bool		has_sent;
 
 	do
-		has_sent = OidIsValid(MyDatabaseId) && member_serves() && catalog_version_at_least(PGQ_V1_3) &&
-			member_may(NEED_PROMPT_WRITE) &&
+		has_sent = OidIsValid(MyDatabaseId) && member_may(NEED_JOB) && member_may(NEED_PROMPT_WRITE) &&
 			try_step("SELECT quorum._send_messages() WHERE EXISTS (TABLE quorum._unsent_message)");
 	while (has_sent && node_monotonic_us() < until_us);
 }
@@ -158,7 +150,7 @@ feed_maintain(void)
 	next_us = node_monotonic_us() + ROUND_MS * INT64CONST(1000);
 	if (!XLogLogicalInfoActive())
 		return;
-	if (index != seen_index && OidIsValid(MyDatabaseId) && member_serves())
+	if (index != seen_index && OidIsValid(MyDatabaseId) && member_may(NEED_JOB))
 	{
 		if (seen_index == 0)
 			(void) try_step("SELECT quorum._hide_from_decoding()");
@@ -168,7 +160,7 @@ feed_maintain(void)
 	}
 
 	/* Without a worker, slots would hold WAL forever: do its work here. */
-	if ((logical_slots_have_prefix(FEED_SLOT_PREFIX) || (has_feeds && member_serves())) &&
-		!start_worker() && OidIsValid(MyDatabaseId) && member_serves())
+	if ((logical_slots_have_prefix(FEED_SLOT_PREFIX) || (has_feeds && member_may(NEED_JOB))) &&
+		!start_worker() && OidIsValid(MyDatabaseId) && member_may(NEED_JOB))
 		tend_slots();
 }

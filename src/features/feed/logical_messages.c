@@ -80,8 +80,6 @@ is_for_cluster(void)
 static const char *
 why_not_replicated(void)
 {
-	if (!cluster_version_at_least(PGQ_V1_2))
-		return "Not all members have version 1.2.";
 	if (member_kind() != RAFT_KIND_DATA)
 		return "This kind of member takes no writes.";
 	if (replorigin_session_origin != InvalidRepOriginId && !IsLogicalWorker())
@@ -122,9 +120,12 @@ send_message(const char *prefix, const bytea *content, bool is_text)
 {
 	const char *reason = why_not_replicated();
 
+	/* An entry of 1.1 or earlier has no record for the message that its statement emits. */
+	if (replication_is_applying())
+		return !cluster_version_at_least(PGQ_V1_2);
+
 	/* After a change of an ordinary or asynchronous table it is too late to claim an idempotency key. */
-	if (replication_is_applying() ? cluster_version_at_least(PGQ_V1_2) :
-		reason == NULL && features_skip_schema(!mixed_has_ordinary_change()))
+	if (reason == NULL && features_skip_schema(!mixed_has_ordinary_change()))
 		return false;
 	if (reason == NULL)
 		put_message(prefix, content, is_text);

@@ -23,7 +23,6 @@
 #include "features/feed/feed.h"
 #include "lib/internal_sql.h"
 #include "lib/replace_calls.h"
-#include "node/version.h"
 #include "rows/session.h"
 #include "rows/tables.h"
 
@@ -80,7 +79,7 @@ publications_after_utility(Node *stmt, bool failed)
 {
 	const char *check = failed || replication_is_applying() ? NULL : check_for(stmt);
 
-	if (check != NULL && session_in_home_database() && OidIsValid(tables_catalog_oid()) && catalog_version_at_least(PGQ_V1_1))
+	if (check != NULL && session_in_home_database() && OidIsValid(tables_catalog_oid()))
 	{
 		SavedRole	saved;
 

@@ -28,7 +28,6 @@
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "rows/record_scan.h"
 #include "rows/store/apply.h"
@@ -83,7 +82,7 @@ unsent_messages_before_commit(void)
 	int			count;
 
 	/* The progress of a subscription and an id that was given out depend on an entry. */
-	if (!writeset_has_records() || !member_may(NEED_MEMBERSHIP) || !catalog_version_at_least(PGQ_V1_3) ||
+	if (!writeset_has_records() || !member_may(NEED_MEMBERSHIP) ||
 		IsLogicalWorker() || xact.id_is_given_out || writeset_contents.large ||
 		writeset_taken_bytes() > 0 || (reason = reason_to_wait()) == NULL)
 		return;

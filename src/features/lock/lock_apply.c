@@ -37,7 +37,6 @@
 #include "lib/unreadable.h"
 #include "features/lock/lock_internal.h"
 #include "features/lock/sql/lock_election.h"
-#include "node/version.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
 #include "node/raft_worker/entry_kind.h"
@@ -575,11 +574,8 @@ grant_is_over(const Change *change, Datum key, const LkRecord *rec, uint64 index
 	lock_apply_remember(&change->grant, key, index, timestamp);
 	if (is_loss(change->reason))
 		insert_loss(&change->grant, key, change->reason, rec, index, n, timestamp);
-	if (change->grant.key_type != LK_KEY_ELECTION)
-		return;
-	if (election_take_held_back(change->grant.token))
-		election_notify(key, change->grant.token);
-	election_notify(key, 0);
+	if (change->grant.key_type == LK_KEY_ELECTION)
+		election_notify(key, 0);
 }
 
 /* The value becomes visible together with the grant. A witness has the lock, but not the value. */
@@ -588,10 +584,7 @@ announce_leader(Datum name, uint64 token, const LkRecord *rec)
 {
 	if ((rec->flags & LK_VALUE) == 0 || member_kind() == RAFT_KIND_WITNESS)
 	{
-		if (member_kind() == RAFT_KIND_WITNESS || cluster_version_at_least(PGQ_V1_3))
-			election_notify(name, token);
-		else
-			election_hold_back(name, token);
+		election_notify(name, token);
 		return;
 	}
 	insert_deferred_rows();
@@ -711,17 +704,10 @@ lock_apply_forget(void)
 	loss_rows = -1;
 }
 
-static bool
-between_batches(void)
-{
-	election_announce_overdue();
-	return lock_hand_over_wanted();
-}
-
 const EntryApplySide lock_apply_side = {
 	.apply = apply_entry,
 	.flush = insert_deferred_rows,
 	.forget = lock_apply_forget,
 	.hand_over = hand_over,
-	.between_batches = between_batches,
+	.between_batches = lock_hand_over_wanted,
 };

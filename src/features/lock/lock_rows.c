@@ -18,7 +18,6 @@
 #include "rows/capture.h"
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
-#include "node/version.h"
 
 static bool released_with_entry = false;
 
@@ -112,7 +111,7 @@ lock_rows_before_seal(void)
 {
 	uint64		last_token = 0;
 
-	if (lock_local_count() == 0 || !cluster_version_at_least(PGQ_V1_1))
+	if (lock_local_count() == 0)
 		return;
 	lock_local_each(find_last_token, &last_token);
 	released_with_entry = last_token != 0 && last_token != PG_UINT64_MAX;

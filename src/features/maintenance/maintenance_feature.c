@@ -16,7 +16,6 @@
 #include "features/maintenance/maintenance_internal.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
-#include "node/version.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"
 
@@ -46,7 +45,7 @@ define_settings(void)
 static bool
 catalog_has_jobs(void)
 {
-	return IsTransactionState() && OidIsValid(tables_catalog_oid()) && catalog_version_at_least(PGQ_V1_3);
+	return IsTransactionState() && OidIsValid(tables_catalog_oid());
 }
 
 /*

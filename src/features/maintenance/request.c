@@ -55,7 +55,6 @@
 #include "member/permits.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "node/writer/writer.h"
 #include "pg/session_settings.h"
 #include "rows/session.h"
@@ -491,7 +490,7 @@ static bool
 is_passed_on(Node *stmt)
 {
 	return is_for_other_members(stmt) && writer_binds_process() && session_in_replicated_database() &&
-		member_may(NEED_MEMBERSHIP) && !node_is_alone() && published_cluster_version() >= PGQ_V1_3;
+		member_may(NEED_MEMBERSHIP) && !node_is_alone();
 }
 
 /*

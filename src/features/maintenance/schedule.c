@@ -32,7 +32,6 @@
 #include "member/permits.h"
 #include "node/databases/databases.h"
 #include "node/status.h"
-#include "node/version.h"
 #include "node/writer/writer.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
@@ -292,7 +291,7 @@ look_at_tables(uint64 surveyed_index, List **roles)
 
 	jobworker_start_xact();
 	MemoryContextSwitchTo(caller);
-	if (OidIsValid(tables_catalog_oid()) && catalog_version_at_least(PGQ_V1_3))
+	if (OidIsValid(tables_catalog_oid()))
 	{
 		if (has_rows("_maintenance_job"))
 			*roles = watch_jobs(&summary);
@@ -377,7 +376,7 @@ maintenance_schedule(uint64 surveyed_index, bool *is_busy)
 	List	   *roles = NIL;
 
 	*is_busy = false;
-	if (!member_may(NEED_JOB) || published_catalog_version() < PGQ_V1_3)
+	if (!member_may(NEED_JOB))
 		return NIL;
 
 	/* Nothing wakes us for the requests of a prepared transaction, so we also look while the log grows. */

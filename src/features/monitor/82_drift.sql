@@ -454,7 +454,6 @@ BEGIN
 			HINT = 'Connect to the replicated database of a member.';
 	END IF;
 	PERFORM quorum._refuse_on_witness();
-	PERFORM quorum.require_version('1.3', 'allowing differences between members');
 	RETURN CASE check_name WHEN 'settings' THEN lower(name) ELSE name END;
 END
 $$;

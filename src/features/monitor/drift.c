@@ -29,7 +29,6 @@
 #include "node/remote/member_conn.h"
 #include "node/starting.h"
 #include "node/status.h"
-#include "node/version.h"
 #include "pg/foreign_catalog.h"
 #include "settings.h"
 
@@ -69,8 +68,7 @@ void
 drift_fill_report(NodeReport *report)
 {
 	server_settings_publish();
-	if (published_catalog_version() >= PGQ_V1_3)
-		report->inventory_checksum = pg_atomic_read_u64(own_checksum);
+	report->inventory_checksum = pg_atomic_read_u64(own_checksum);
 }
 
 /* ---------- in the maintenance worker ---------- */
@@ -145,7 +143,7 @@ drift_maintain(void)
 	/* A witness never serves clients, and lacks the table of the differences that are intended. */
 	if (!OidIsValid(MyDatabaseId) || !member_may(NEED_JOB))
 		return;
-	if (member_is(MEMBER_WITNESS) || !catalog_version_at_least(PGQ_V1_3))
+	if (member_is(MEMBER_WITNESS))
 		return;
 	generation = server_settings_generation();
 	signature = members_signature();
@@ -226,7 +224,7 @@ drift_table_event(TableEvent event, Oid relid)
 {
 	const char *names;
 
-	if (event != TABLES_LEAVING || !catalog_version_at_least(PGQ_V1_3))
+	if (event != TABLES_LEAVING)
 		return;
 	names = internal_sql_value("SELECT string_agg(quote_ident(name), ', ' ORDER BY name) "
 							   "FROM quorum._other_databases() WHERE has_tables");

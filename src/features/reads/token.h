@@ -12,7 +12,7 @@
  *	8	cluster		first bytes of the cluster's id
  *	u64 index
  *	i64 physical, u32 logical, u32 node		clock timestamp (HLC)
- *	u32 node, u64 word		for each mark (1.3)
+ *	u32 node, u64 word		for each mark
  *	16	mac			HMAC-SHA256 of the above, cut, with the cluster's key
  *
  * A mark stands for changes of asynchronous tables that may not be in the log yet

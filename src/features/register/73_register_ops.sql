@@ -1,9 +1,9 @@
 -- The operations that a register remembers, so that one that is repeated counts once. They
 -- are accepted together with its value (74_register.sql).
 --
--- Version 1.0 has an object with the last 16, and the version that each has made. From 1.1 on it
--- is an array of arrays, the rows of _register_ops(). Operations that their callers have named are
--- kept apart from those named here, which are many and seldom repeated.
+-- They are an array of arrays, the rows of _register_ops(). A register that version 1.0 has written
+-- last has an object instead, with the last 16 and the version that each has made. Operations that
+-- their callers have named are kept apart from those named here, which are many and seldom repeated.
 
 CREATE FUNCTION quorum._register_op_is_named(op text) RETURNS boolean
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
@@ -23,8 +23,8 @@ AS 'MODULE_PATHNAME', 'quorum_register_tag_is_passing' LANGUAGE C STABLE STRICT 
 REVOKE ALL ON FUNCTION quorum._register_tag_is_passing(name) FROM PUBLIC;
 
 -- n counts on when the register is deleted, while versions begin again. A row without an id has
--- the highest n and version among the forgotten operations of its kind. From version 1.2 on,
--- the tag of its caller follows the 20 characters of a named operation's id.
+-- the highest n and version among the forgotten operations of its kind. The tag of its caller
+-- follows the 20 characters of a named operation's id, unless version 1.1 has stored it.
 CREATE FUNCTION quorum._register_ops(ops jsonb)
 RETURNS TABLE (n bigint, named boolean, id text, version bigint, value_hash bigint)
 LANGUAGE sql STABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -41,7 +41,7 @@ $$;
 
 -- What is known of one operation: n, version and value_hash if it is remembered. Those since the register's
 -- creation, as many as its version says, count for all who may change it. Earlier ones count only for their own role.
--- The defaults, here and below, serve an operation that began before the update from 1.1.
+-- The defaults, here and below, stay because CREATE OR REPLACE cannot remove one.
 CREATE FUNCTION quorum._register_recall(ops jsonb, op text, caller name DEFAULT NULL, current_version bigint DEFAULT NULL,
 	OUT n bigint, OUT version bigint, OUT value_hash bigint, OUT last_n bigint, OUT forgotten_n bigint, OUT forgotten_version bigint)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -73,12 +73,8 @@ DECLARE
 	kind boolean := quorum._register_op_is_named(op);
 	new_id text := quorum._register_op_id(op);
 BEGIN
-	IF kind AND quorum._version_at_least('1.2') THEN
+	IF kind THEN
 		new_id := new_id || caller;
-	END IF;
-	IF jsonb_typeof(ops) = 'object' AND NOT quorum._version_at_least('1.1') THEN
-		RETURN (SELECT coalesce(jsonb_object_agg(k, v), '{}')
-			FROM (SELECT k, v FROM jsonb_each(ops) e(k, v) ORDER BY v::bigint DESC LIMIT 15) e) || jsonb_build_object(op, $4);
 	END IF;
 	RETURN (
 		WITH o AS (

@@ -550,7 +550,7 @@ DECLARE
 	partial text[];
 BEGIN
 	-- Rows that only other members have are rare, and looked for once a minute.
-	IF NOT quorum._version_at_least('1.1') OR extract(second FROM now()) > 5 AND
+	IF extract(second FROM now()) > 5 AND
 			NOT EXISTS (SELECT FROM quorum.register WHERE version = 0 AND quorum._register_is_obsolete(promised, ops, before)) THEN
 		RETURN;
 	END IF;
@@ -562,12 +562,10 @@ BEGIN
 	IF NOT answer.granted THEN
 		RETURN;
 	END IF;
-	IF quorum._version_at_least('1.2') THEN
-		partial := ARRAY(SELECT name FROM unnest(answer.states) s, jsonb_array_elements_text(s->'set') name
-			GROUP BY name HAVING count(*) < cardinality(answer.states));
-		IF NOT granted FROM quorum._ask_acceptors(format('SELECT * FROM quorum._register_note_census(%L, %L, %L)', before, everyone, partial), everyone, everyone) THEN
-			RETURN;
-		END IF;
+	partial := ARRAY(SELECT name FROM unnest(answer.states) s, jsonb_array_elements_text(s->'set') name
+		GROUP BY name HAVING count(*) < cardinality(answer.states));
+	IF NOT granted FROM quorum._ask_acceptors(format('SELECT * FROM quorum._register_note_census(%L, %L, %L)', before, everyone, partial), everyone, everyone) THEN
+		RETURN;
 	END IF;
 	SELECT array_agg(name) FILTER (WHERE is_set), array_agg(name) FILTER (WHERE NOT is_set) INTO disputed, unset
 	FROM (

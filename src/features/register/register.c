@@ -30,7 +30,6 @@
 #include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"
-#include "node/version.h"
 
 PG_FUNCTION_INFO_V1(quorum_register_get);
 PG_FUNCTION_INFO_V1(quorum_register_set);
@@ -303,6 +302,5 @@ quorum_register_cas(PG_FUNCTION_ARGS)
 Datum
 quorum_register_delete(PG_FUNCTION_ARGS)
 {
-	cluster_version_require(PGQ_V1_1, "quorum.register_delete");
 	PG_RETURN_DATUM(register_operate(fcinfo, REGISTER_DELETE, 1, -1, 2).values[0]);
 }

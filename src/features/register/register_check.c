@@ -30,7 +30,6 @@
 #include "lib/internal_sql.h"
 #include "lib/wait_point.h"
 #include "node/node.h"
-#include "node/version.h"
 
 #define RETRY_MIN_US	INT64CONST(1000000)
 #define RETRY_MAX_US	INT64CONST(60000000)
@@ -140,9 +139,8 @@ register_check_iteration(void)
 	if (askable == 0 || (askable == asked && node_monotonic_us() < next_us))
 		return true;
 
-	/* The catalog has no such check yet, or no register can exist. */
-	if (!catalog_version_at_least(PGQ_V1_2) ||
-		!jobworker_execute("SELECT FROM quorum.register_config WHERE quorum._version_at_least('1.1')"))
+	/* Without that row no register can exist. */
+	if (!jobworker_execute("SELECT FROM quorum.register_config"))
 	{
 		pg_atomic_write_u32(is_unchecked, 0);
 		return false;

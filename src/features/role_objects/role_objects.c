@@ -43,7 +43,6 @@
 #include "compat.h"
 #include "features/role_objects/role_objects.h"
 #include "node/remote/member_conn.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "ddl/ddl.h"
 #include "lib/internal_sql.h"
@@ -61,8 +60,7 @@ PG_FUNCTION_INFO_V1(quorum_row_names_role);
 static bool
 is_in_charge(void)
 {
-	return MyBackendType == B_BACKEND && member_may(NEED_MEMBERSHIP) && !replication_is_applying() &&
-		(session_in_home_database() ? cluster_version_at_least(PGQ_V1_1) : published_cluster_version() >= PGQ_V1_1);
+	return MyBackendType == B_BACKEND && member_may(NEED_MEMBERSHIP) && !replication_is_applying();
 }
 
 static void

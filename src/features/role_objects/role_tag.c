@@ -34,7 +34,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_role_tag);
 
-/* NULL on the catalog of 1.0, where no tag is retired. */
+/* NULL while a catalog of 1.0 is being converted or dumped. No tag is retired there. */
 static Relation
 open_retired(void)
 {

@@ -42,14 +42,11 @@
 #include "lib/wait_point.h"
 #include "node/databases/databases.h"
 #include "node/starting.h"
-#include "node/version.h"
 #include "rows/due_tables.h"
 #include "rows/session.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 #include "xact_state/state.h"
-
-#define FEATURE_NAME	"a subscription to replicated tables"
 
 static bool has_started = false;
 static bool must_flush = true;
@@ -129,7 +126,7 @@ start_worker(void)
 	/* Those of PostgreSQL 16 share their leader's origin, which could not be detached. */
 	if (GetConfigOption(parallel, true, false) != NULL)
 		SetConfigOption(parallel, "0", PGC_SIGHUP, PGC_S_OVERRIDE);
-	if (node_in_cluster() && OidIsValid(tables_catalog_oid()) && cluster_version_at_least(PGQ_V1_1))
+	if (node_in_cluster() && OidIsValid(tables_catalog_oid()))
 		restore_progress();
 }
 
@@ -139,7 +136,6 @@ store_progress(void)
 	/* The copy of a table is no transaction of the publisher. Its origin stands at the copy's snapshot. */
 	bool		is_copy = XLogRecPtrIsInvalid(replorigin_session_origin_lsn);
 
-	cluster_version_require(PGQ_V1_1, FEATURE_NAME);
 	if (home_node == 0)
 		home_node = strtoi64(internal_sql_get_result(psprintf("SELECT quorum._subscription_node(%u, %u)", node_id(), MyLogicalRepWorker->subid)), NULL, 10);
 	proposed_lsn = is_copy ? replorigin_session_get_progress(false) : replorigin_session_origin_lsn;
@@ -192,8 +188,7 @@ before_commit(void)
 static void
 before_seal(void)
 {
-	if (IsLogicalWorker() && !XLogRecPtrIsInvalid(replorigin_session_origin_lsn) && replorigin_session_origin_lsn != proposed_lsn &&
-		catalog_version_at_least(PGQ_V1_2))
+	if (IsLogicalWorker() && !XLogRecPtrIsInvalid(replorigin_session_origin_lsn) && replorigin_session_origin_lsn != proposed_lsn)
 		(void) run_on_progress("INSERT INTO quorum._subscription_local_progress VALUES ($2, $3, $4) "
 							   "ON CONFLICT (subscription, copied_table) DO UPDATE SET lsn = $4",
 							   SPI_OK_INSERT, node_id(), replorigin_session_origin_lsn);
@@ -250,8 +245,6 @@ before_utility(PlannedStmt *pstmt)
 	if ((!IsA(stmt, CreateSubscriptionStmt) && !IsA(stmt, AlterSubscriptionStmt)) || !session_in_home_database() ||
 		!node_in_cluster() || !schema_is_whole_database())
 		return pstmt;
-	if (IsA(stmt, CreateSubscriptionStmt))
-		cluster_version_require(PGQ_V1_1, FEATURE_NAME);
 	foreach(lc, IsA(stmt, CreateSubscriptionStmt) ? castNode(CreateSubscriptionStmt, stmt)->options : castNode(AlterSubscriptionStmt, stmt)->options)
 	{
 		if (strcmp(lfirst_node(DefElem, lc)->defname, "two_phase") == 0 && defGetBoolean(lfirst(lc)))

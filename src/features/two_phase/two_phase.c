@@ -63,7 +63,6 @@
 #include "lib/subxact.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"
-#include "node/version.h"
 #include "rows/capture.h"
 #include "rows/session.h"
 #include "rows/writeset_build.h"
@@ -472,15 +471,15 @@ static bool
 may_decide_here(void)
 {
 	return mixed_has_ordinary_change() && !mixed_has_replicated_change() && !writeset_has_records() && !xact.id_is_given_out &&
-		xact.prepare.gid == NULL && TransactionIdIsValid(GetTopTransactionIdIfAny()) && cluster_version_at_least(PGQ_V1_2);
+		xact.prepare.gid == NULL && TransactionIdIsValid(GetTopTransactionIdIfAny());
 }
 
-/* With replicated changes, rows/mixed.c has objected already. Under version 1.1 the client has no other choice. */
+/* With replicated changes, rows/mixed.c has objected already. */
 static void
 warn_if_not_atomic(void)
 {
 	if (mixed_has_ordinary_change() && !mixed_has_replicated_change() && (xact.id_is_given_out || writeset_has_records()) &&
-		quorum_mixed_transactions != QUORUM_MIXED_ALLOW && cluster_version_at_least(PGQ_V1_2))
+		quorum_mixed_transactions != QUORUM_MIXED_ALLOW)
 		ereport(WARNING,
 				(errmsg("a crash could keep this transaction's changes on other servers, and lose those on this one"),
 				 errdetail("The log decides a transaction that has requested its id or emitted a message, "

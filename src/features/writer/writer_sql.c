@@ -209,7 +209,6 @@ set_writers(bool is_single, bool is_founding)
 				 errhint("Call quorum.set_databases('home') first.")));
 	if (is_single)
 	{
-		cluster_version_require(PGQ_V1_2, "one writer");
 		node_require(NEED_WRITE);
 		if (!is_founding)		/* the set-up's workers have yet to free their slots */
 			writer_worker_reserve();
@@ -326,7 +325,6 @@ quorum_move_writer(PG_FUNCTION_ARGS)
 	if (chosen.obstacle == OBSTACLE_XIDS)
 	{
 		Assert(force);
-		cluster_version_require(PGQ_V1_3, "letting transaction ids go back");
 		ereport(WARNING,
 				(errmsg("transaction ids go back when member \"%s\" becomes the writer", name),
 				 errhint("Reset the position of clients that poll by transaction id, or they will miss rows.")));

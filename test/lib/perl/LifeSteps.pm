@@ -150,7 +150,7 @@ sub rejoin
 	return 1 if $self->is_member($node);
 	my $sql = $self->join_statement($node, $replace) // return 0;
 
-	return $self->does($node, $sql) if $self->{is_old} || rand() < 0.5 || !$self->does($node, 'SELECT');
+	return $self->does($node, $sql) if rand() < 0.5 || !$self->does($node, 'SELECT');
 	my ($session, $until, $result) = (PlainSession->new($node), now() + 12);
 
 	$session->post("SET statement_timeout = '10s'; $sql");
@@ -201,7 +201,7 @@ sub names_exchanged
 	my ($self, $node) = @_;
 	my $sql = 'BEGIN; ALTER TABLE life_a RENAME TO life_c; ALTER TABLE life_b RENAME TO life_a; ALTER TABLE life_c RENAME TO life_b; COMMIT';
 
-	return $self->{is_old} ? () : ($self->awhile, sub { $self->does(scalar $self->writer($node), $sql); 1 });
+	return ($self->awhile, sub { $self->does(scalar $self->writer($node), $sql); 1 });
 }
 
 1;

@@ -30,7 +30,7 @@
  *		u32 delay_ms		lock delay after an involuntary loss, 0: none
  *		u32 lease_ms		of the origin's server lease (quorum.lease_timeout)
  *		u16 wanted			with LK_FREE: how many of the keys at most, else 0
- *		u16 length, value	only with LK_VALUE, from cluster version 1.3 on
+ *		u16 length, value	only with LK_VALUE
  *		u16 nitems			each: u8 key_type, u8 mode, u16 length, bytes of the key
  *							mode 0: not granted (LK_FREE)
  *	'R' release, of single grants

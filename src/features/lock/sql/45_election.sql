@@ -92,8 +92,7 @@ BEGIN
 	IF token IS NULL OR value IS NULL THEN
 		RETURN token;
 	END IF;
-	-- A new grant has brought the value along. But a leader that campaigns again gets none,
-	-- and grants carry no value before the cluster has version 1.3.
+	-- A new grant has brought the value along. But a leader that campaigns again gets none.
 	PERFORM quorum._submit_statement(
 		format('SELECT quorum._election_value(%L, %s, %L)', name, token, value));
 	RETURN token;

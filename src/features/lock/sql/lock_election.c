@@ -21,12 +21,12 @@
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
 #include "lib/internal_sql.h"
-#include "node/version.h"
 #include "rows/capture.h"
 
 #define CHANNEL_PREFIX "quorum_election_"
 
 PG_FUNCTION_INFO_V1(quorum_election_channel);
+PG_FUNCTION_INFO_V1(quorum_election_notify);
 PG_FUNCTION_INFO_V1(quorum_election_acquire);
 PG_FUNCTION_INFO_V1(quorum_election_release);
 PG_FUNCTION_INFO_V1(quorum_published_value);
@@ -68,6 +68,14 @@ election_publish(Datum name, uint64 token, text *value)
 							  SQL_INT8(lock_show_token(token)), SQL_ARG(TEXTOID, PointerGetDatum(value)));
 }
 
+/* _election_notify(name, token) - announces a leader whose value has been stored. */
+Datum
+quorum_election_notify(PG_FUNCTION_ARGS)
+{
+	election_notify(PG_GETARG_DATUM(0), lock_get_token(fcinfo, 1));
+	PG_RETURN_VOID();
+}
+
 /* election_channel(name) - where to LISTEN. */
 Datum
 quorum_election_channel(PG_FUNCTION_ARGS)
@@ -85,8 +93,7 @@ get_value(FunctionCallInfo fcinfo, int argno)
 {
 	const text *value;
 
-	/* The catalog of version 1.2 does not pass it. */
-	if (PG_NARGS() <= argno || PG_ARGISNULL(argno))
+	if (PG_ARGISNULL(argno))
 		return NULL;
 	value = PG_GETARG_TEXT_PP(argno);
 	if (VARSIZE_ANY_EXHDR(value) > LK_MAX_VALUE_LEN)
@@ -94,7 +101,7 @@ get_value(FunctionCallInfo fcinfo, int argno)
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("value of a candidate is too long"),
 				 errdetail("The limit is 8 kB.")));
-	return cluster_version_at_least(PGQ_V1_3) ? value : NULL;
+	return value;
 }
 
 /* _election_acquire(name, wait, lease, value) - wait NULL: until elected. The token. */

@@ -19,13 +19,4 @@ extern void election_notify(Datum name, uint64 token);
 /* In the apply worker: stores the value of the leader with this token, and notifies. */
 extern void election_publish(Datum name, uint64 token, text *value);
 
-/* lock_announce.c: the leader with this token is announced by its value, or else after a moment. */
-extern void election_hold_back(Datum name, uint64 token);
-
-/* True: that announcement was still held back, and is now up to the caller. */
-extern bool election_take_held_back(uint64 token);
-
-/* Outside a transaction. Announces the leaders whose value has not come in time. */
-extern void election_announce_overdue(void);
-
 #endif							/* PGQ_LOCK_ELECTION_H */

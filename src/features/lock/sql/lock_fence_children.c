@@ -28,7 +28,6 @@
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
-#include "node/version.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"
 #include "settings.h"
@@ -74,7 +73,7 @@ set_child_triggers(Oid root)
 {
 	ListCell   *lc;
 
-	if (get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE || get_rel_relispartition(root) || !cluster_version_at_least(PGQ_V1_2))
+	if (get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE || get_rel_relispartition(root))
 		return;
 	foreach(lc, find_all_inheritors(root, AccessShareLock, NULL))
 	{

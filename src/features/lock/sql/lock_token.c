@@ -33,7 +33,7 @@ lock_token_base(void)
 	bool		isnull;
 
 	if (!OidIsValid(relid))
-		return 0;				/* the catalog of version 1.0 */
+		return 0;				/* a catalog of 1.0 is being converted or dumped */
 	rel = own_table_check(table_open(relid, AccessShareLock));
 	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
 	tuple = systable_getnext(scan);

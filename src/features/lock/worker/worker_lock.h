@@ -170,9 +170,8 @@ extern void lock_lead_lease_renew(Worker *w, uint32 from, const uint8 *lease, ui
 /* worker_lock_idle.c */
 extern void lock_idle_message(Worker *w, uint32 from, const WireLock *wire, const uint8 *data, Size len);
 extern void lock_idle_closed(void);
-extern void lock_idle_lead(const Worker *w);
+extern void lock_idle_lead(void);
 extern void lock_idle_run(Worker *w);
-extern bool lock_idle_may_confirm(void);
 
 /* A round tells a majority of these renewals. It takes over the list, which is malloc'ed. */
 extern void lock_idle_begin_round(Worker *w, LkIdle *renewed, size_t count);

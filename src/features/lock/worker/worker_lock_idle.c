@@ -17,7 +17,7 @@
  * A member that has answered takes no message of an earlier term. It forgets all idle times when
  * the configuration changes, since majorities of distant configurations need not overlap.
  *
- * All this begins with cluster version 1.3. The state is private to the Raft worker.
+ * The state is private to the Raft worker.
  *
  *-------------------------------------------------------------------------
  */
@@ -25,7 +25,6 @@
 
 #include "features/lock/worker/worker_lock.h"
 #include "lib/bytes.h"
-#include "node/version.h"
 
 #define REPEAT_US		INT64CONST(100000)
 
@@ -52,7 +51,6 @@ static struct
 	uint64		heard_id;
 
 	/* on the leader */
-	uint64		lead_index;		/* the commit index when it began to lead */
 	uint64		last_id;		/* of a message */
 	int64		send_us;		/* when to ask or broadcast again */
 	bool		has_resumed;	/* step 3 is done */
@@ -243,45 +241,18 @@ lock_idle_closed(void)
 
 /* ---------- on the leader ---------- */
 
-/*
- * A list from another leader proves that the cluster has version 1.3, even if we have not applied
- * that yet.
- */
-static bool
-is_in_use(void)
-{
-	return published_cluster_version() >= PGQ_V1_3 || idle.heard_term != 0;
-}
-
 void
-lock_idle_lead(const Worker *w)
+lock_idle_lead(void)
 {
-	idle.lead_index = raft_commit_index(worker_raft(w));
 	idle.has_resumed = false;
 	idle.answered.count = 0;
 	idle.send_us = 0;
-}
-
-/*
- * May the leader begin to confirm renewals? Not while it cannot tell whether step 2 is needed. It
- * may have yet to apply the entry that has raised the cluster's version, although the other members
- * have idle times from its predecessor.
- */
-bool
-lock_idle_may_confirm(void)
-{
-	return node_applied_index() >= idle.lead_index || published_catalog_version() < PGQ_V1_3 || is_in_use();
 }
 
 void
 lock_idle_begin_round(Worker *w, LkIdle *renewed, size_t count)
 {
 	lock_idle_end_round();
-	if (!is_in_use())
-	{
-		free(renewed);
-		return;
-	}
 	idle.renewed = renewed;
 	idle.nrenewed = count;
 	idle.noted.count = 0;
@@ -324,8 +295,6 @@ lock_idle_run(Worker *w)
 	const int64 now_us = worker_now_us(w);
 	size_t		count;
 
-	if (!is_in_use())
-		return;
 	follow_configuration(w);
 	if (!idle.has_resumed && is_majority(w, &idle.answered))
 	{

@@ -95,7 +95,7 @@ lock_lead_check(Worker *w)
 	locks.leading = true;
 	locks.lead_term = raft_term(worker_raft(w));
 	lk_lead(locks.ls, worker_now_us(w));
-	lock_idle_lead(w);
+	lock_idle_lead();
 	locks.broadcast_us = 0;
 	locks.broadcast_any = true; /* Supersede the previous leader's report. */
 	locks.stale_us = worker_now_us(w) + PARKED_STALE_US;
@@ -326,8 +326,7 @@ lock_lead_confirm(Worker *w)
 	if (dlist_is_empty(&locks.confirm_next))
 		return;
 	locks.confirm_us = worker_now_us(w);
-	if (lock_idle_may_confirm())
-		begin_confirm_round(w);
+	begin_confirm_round(w);
 }
 
 /* The core's answers to reads; others' are among them. */
