@@ -22,7 +22,7 @@
 #include "utils/guc.h"
 #include "utils/uuid.h"
 
-#include "apply/prefetch.h"
+#include "apply_entry/prefetch.h"
 #include "compat.h"
 #include "lib/code_limit.h"
 #include "node/own_address.h"

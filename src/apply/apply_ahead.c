@@ -58,7 +58,7 @@
 #include "utils/timestamp.h"
 
 #include "rows/store/apply_handover.h"
-#include "apply/apply_entry.h"
+#include "apply_entry/apply_entry.h"
 #include "apply/apply_worker.h"
 #include "rows/store/apply.h"
 #include "rows/locks/ddl_lock.h"

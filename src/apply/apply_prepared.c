@@ -54,7 +54,7 @@
 #include "node/prepared_state.h"
 #include "pg/logical_slots.h"
 #include "prepared/prepared.h"
-#include "prepared/prepared_table.h"
+#include "rows/prepared_table.h"
 #include "rows/cover.h"
 #include "rows/schema_log.h"
 #include "rows/store/apply.h"

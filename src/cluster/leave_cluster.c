@@ -32,7 +32,7 @@
 #include "lib/process_frame.h"
 #include "cluster/leave_cluster.h"
 #include "copy/tablesync.h"
-#include "prepared/prepared_table.h"
+#include "rows/prepared_table.h"
 #include "rows/tables.h"
 #include "ddl/ddl.h"
 #include "ddl/tables/table_commands.h"

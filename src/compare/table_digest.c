@@ -53,7 +53,7 @@
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
 #include "compare/table_digest.h"
-#include "copy/tablesync_guard.h"
+#include "rows/loading/tablesync_guard.h"
 #include "pg/lock_queue.h"
 #include "rows/packed_value.h"
 #include "rows/tables.h"

@@ -57,7 +57,7 @@
 #include "ddl/ddl.h"
 #include "copy/tablesync.h"
 #include "copy/tablesync_internal.h"
-#include "copy/tablesync_stale.h"
+#include "rows/loading/tablesync_stale.h"
 #include "rows/tables.h"
 #include "ddl/ddl.h"
 #include "lib/backend_util.h"

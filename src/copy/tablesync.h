@@ -18,8 +18,8 @@
 #include "rows/cluster_query.h"
 #include "repair/repair.h"
 #include "repair/skip_entry.h"
-#include "copy/tablesync_guard.h"
-#include "copy/tablesync_stale.h"
+#include "rows/loading/tablesync_guard.h"
+#include "rows/loading/tablesync_stale.h"
 
 /* ---------- tablesync_progress.c ---------- */
 

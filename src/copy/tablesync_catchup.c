@@ -39,7 +39,7 @@
 #include "ddl/ddl.h"
 #include "feature.h"
 #include "repair/repair.h"
-#include "copy/tablesync_stale.h"
+#include "rows/loading/tablesync_stale.h"
 #include "node/apply_conflict.h"
 #include "node/status.h"
 #include "rows/capture.h"

@@ -26,7 +26,7 @@
 
 #include "compat.h"
 #include "lib/backend_util.h"
-#include "copy/tablesync_guard.h"
+#include "rows/loading/tablesync_guard.h"
 #include "copy/tablesync_internal.h"
 #include "rows/capture.h"
 #include "rows/store/apply.h"

@@ -29,7 +29,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "copy/tablesync_guard.h"
+#include "rows/loading/tablesync_guard.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "ddl/ddl_internal.h"

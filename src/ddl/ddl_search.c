@@ -33,7 +33,7 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/tables/schema_commands.h"
 #include "ddl/statement_summary.h"
-#include "copy/tablesync_guard.h"
+#include "rows/loading/tablesync_guard.h"
 #include "rows/tables.h"
 
 /* The table that an index, a sequence or a table itself belongs to. */

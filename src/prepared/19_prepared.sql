@@ -1,4 +1,4 @@
--- The cluster's undecided prepared transactions (src/prepared/prepared_table.c, which knows the columns).
+-- The cluster's undecided prepared transactions (src/rows/prepared_table.c, which knows the columns).
 CREATE TABLE quorum._prepared (
 	gid text COLLATE "C" PRIMARY KEY,
 	entry bigint NOT NULL,

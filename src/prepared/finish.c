@@ -19,7 +19,7 @@
 #include "node/writer/writer.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
-#include "prepared/prepared_table.h"
+#include "rows/prepared_table.h"
 #include "rows/own_relations.h"
 #include "rows/session.h"
 #include "rows/store/apply.h"

@@ -18,7 +18,7 @@
 #include "node/writer/writer.h"
 #include "pg/held_locks.h"
 #include "prepared/inherited.h"
-#include "prepared/prepared_table.h"
+#include "rows/prepared_table.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"

@@ -43,7 +43,7 @@
 #include "prepared/inherited.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
-#include "prepared/prepared_table.h"
+#include "rows/prepared_table.h"
 #include "rows/capture.h"
 #include "rows/keys.h"
 #include "rows/large/large_object.h"

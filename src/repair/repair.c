@@ -71,7 +71,7 @@
 #include "copy/tablesync_internal.h"
 #include "lib/internal_sql.h"
 #include "repair/repair.h"
-#include "repair/repair_ahead.h"
+#include "apply_entry/repair_ahead.h"
 #include "rows/internal_entry.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"

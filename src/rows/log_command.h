@@ -22,7 +22,7 @@ typedef struct LogCommandInfo
 	bool		stands_alone;	/* needs all earlier entries committed and
 								 * visible */
 	bool		untried;		/* a transaction needs no trial for its sake */
-	bool		for_witness;	/* a witness runs it too (apply/witness.c) */
+	bool		for_witness;	/* a witness runs it too (apply_entry/witness.c) */
 } LogCommandInfo;
 
 typedef enum LogCommand

@@ -42,7 +42,7 @@
 #include "lib/bytes.h"
 #include "lib/commit_queue.h"
 #include "lib/shared_part.h"
-#include "prepared/prepared_table.h"
+#include "rows/prepared_table.h"
 #include "rows/key_history.h"
 #include "rows/cover.h"
 #include "xact/recertify.h"

@@ -69,7 +69,7 @@
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
-#include "copy/tablesync_guard.h"
+#include "rows/loading/tablesync_guard.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/index_jobs/concurrent_index.h"
 #include "lib/background_job.h"

@@ -21,7 +21,7 @@
 #include "utils/syscache.h"
 
 #include "ddl/statements/statements.h"
-#include "copy/tablesync_guard.h"
+#include "rows/loading/tablesync_guard.h"
 
 /* ---------- names ---------- */
 

@@ -26,7 +26,7 @@
 #include "node/snapshot_index.h"
 #include "node/version.h"
 #include "pg/snapshot_swap.h"
-#include "prepared/prepared_table.h"
+#include "rows/prepared_table.h"
 #include "rows/capture.h"
 
 PG_FUNCTION_INFO_V1(quorum_hlc_watermark);

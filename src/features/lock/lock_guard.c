@@ -50,7 +50,7 @@
 #include "node/apply_conflict.h"
 #include "node/writer/writer.h"
 #include "pg/held_locks.h"
-#include "prepared/prepared_table.h"
+#include "rows/prepared_table.h"
 #include "rows/capture.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"

@@ -4,7 +4,7 @@
 CREATE FUNCTION quorum._flow_wait_us() RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_flow_wait_us' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
--- How many pages this server has requested in advance for applying (src/apply/prefetch.c).
+-- How many pages this server has requested in advance for applying (src/apply_entry/prefetch.c).
 CREATE FUNCTION quorum._prefetched_pages() RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_prefetched_pages' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 

@@ -53,7 +53,7 @@
 #include "rows/capture.h"
 #include "lib/process_frame.h"
 #include "rows/tables.h"
-#include "repair/repair_ahead.h"
+#include "apply_entry/repair_ahead.h"
 #include "copy/tablesync.h"
 #include "xact_state/state.h"
 

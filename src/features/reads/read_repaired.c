@@ -16,7 +16,7 @@
 #include "utils/lsyscache.h"
 
 #include "features/reads/read.h"
-#include "repair/repair_ahead.h"
+#include "apply_entry/repair_ahead.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "rows/tables.h"

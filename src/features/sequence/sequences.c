@@ -45,7 +45,7 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "feature.h"
-#include "copy/tablesync_guard.h"
+#include "rows/loading/tablesync_guard.h"
 #include "node/starting.h"
 #include "replay/replay.h"
 #include "rows/capture.h"

@@ -62,7 +62,7 @@
 #include "lib/database_object.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
-#include "prepared/prepared_table.h"
+#include "rows/prepared_table.h"
 #include "rows/capture.h"
 #include "rows/cover.h"
 #include "rows/key_history.h"

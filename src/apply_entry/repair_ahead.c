@@ -33,7 +33,7 @@
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "repair/repair.h"
-#include "repair/repair_ahead.h"
+#include "apply_entry/repair_ahead.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
 

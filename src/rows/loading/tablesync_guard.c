@@ -51,7 +51,7 @@
 #include "rows/store/apply.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
-#include "copy/tablesync_guard.h"
+#include "rows/loading/tablesync_guard.h"
 #include "copy/tablesync_internal.h"
 #include "lib/backend_util.h"
 #include "lib/background_job.h"

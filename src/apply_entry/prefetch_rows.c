@@ -43,7 +43,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
-#include "apply/prefetch.h"
+#include "apply_entry/prefetch.h"
 #include "compat.h"
 #include "pg/btree_pages.h"
 #include "rows/packed_value.h"

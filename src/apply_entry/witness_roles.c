@@ -24,7 +24,7 @@
 #include "utils/guc.h"
 #include "utils/snapmgr.h"
 
-#include "apply/witness_roles.h"
+#include "apply_entry/witness_roles.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "node/remote/member_role.h"

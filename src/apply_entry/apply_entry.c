@@ -16,9 +16,9 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply_entry.h"
+#include "apply_entry/apply_entry.h"
 #include "apply/apply_worker.h"
-#include "apply/prefetch.h"
+#include "apply_entry/prefetch.h"
 #include "ddl/ddl.h"
 #include "node/databases/apply_turn.h"
 #include "rows/locks/ddl_lock.h"

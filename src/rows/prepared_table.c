@@ -30,7 +30,7 @@
 #include "lib/commit_queue.h"
 #include "lib/own_table.h"
 #include "node/prepared_state.h"
-#include "prepared/prepared_table.h"
+#include "rows/prepared_table.h"
 #include "rows/store/apply.h"
 #include "rows/writeset_put.h"
 

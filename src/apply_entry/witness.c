@@ -13,7 +13,7 @@
 #include "postgres.h"
 
 #include "apply/apply_worker.h"
-#include "apply/witness_roles.h"
+#include "apply_entry/witness_roles.h"
 #include "rows/log_command.h"
 #include "rows/tables.h"
 

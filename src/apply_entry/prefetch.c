@@ -30,7 +30,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "apply/prefetch.h"
+#include "apply_entry/prefetch.h"
 #include "lib/database_number.h"
 #include "lib/subxact.h"
 #include "lib/wait_point.h"

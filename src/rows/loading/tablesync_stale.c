@@ -26,7 +26,7 @@
 #include "utils/snapmgr.h"
 
 #include "copy/tablesync_internal.h"
-#include "copy/tablesync_stale.h"
+#include "rows/loading/tablesync_stale.h"
 #include "node/apply_conflict.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"
