@@ -20,10 +20,7 @@
 #include "storage/lockdefs.h"
 #include "tcop/utility.h"
 
-#include "node/node.h"
-#include "node/report.h"
 #include "raft/raft.h"
-#include "rows/keys.h"
 
 struct Chore;
 struct EntryKind;
@@ -180,7 +177,7 @@ typedef struct Feature
 
 	/* ---------- a session's transaction, in the order of events ---------- */
 
-	/* From here to locks_released, none is called for the commit of a plain read (lib/plain_read.h). */
+	/* From here to locks_released, none is called for the commit of a plain read (xact_state/plain_read.h). */
 
 	/* May add records. True: it needs an entry even if it has none. */
 	bool		(*before_commit) (void);

@@ -16,7 +16,7 @@
  * These hooks run for every statement, so the path for statements that touch
  * no replicated table is kept short: a plan without result relations and row
  * marks needs no work, and any other costs one hash lookup per relation. The
- * commit of a plain read (lib/plain_read.h) calls no module but src/replay.
+ * commit of a plain read (xact_state/plain_read.h) calls no module but src/replay.
  *
  *-------------------------------------------------------------------------
  */
@@ -98,7 +98,7 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "hooks.h"
-#include "lib/plain_read.h"
+#include "xact_state/plain_read.h"
 #include "lib/process_frame.h"
 #include "lib/replace_calls.h"
 #include "lib/user_code.h"

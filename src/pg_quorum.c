@@ -15,6 +15,8 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
+#include "node/own_address.h"
+#include "rows/serializable/serializable.h"
 #include "rows/store/apply.h"
 #include "feature.h"
 #include "cluster/setup.h"
@@ -79,9 +81,10 @@ _PG_init(void)
 	settings_note_given();
 	frame_define_settings();
 	user_code_define_settings();
-	settings_define();
+	settings_define(serializable_show_setting);
 	FEATURES_CALL(define_settings);
 	settings_settle();
+	own_address_settle();
 	MarkGUCPrefixReserved("quorum");
 
 	hooks_install_invalidation();

@@ -15,6 +15,7 @@
 
 #include "catalog/pg_authid.h"
 #include "commands/dbcommands.h"
+#include "datatype/timestamp.h"
 #include "libpq-fe.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
@@ -35,6 +36,7 @@
 
 char	   *quorum_database = NULL;
 char	   *quorum_node_name = NULL;
+char		settings_host_name[NODE_NAME_LEN];
 const char *quorum_address = NULL;
 const char *quorum_listen_address = NULL;
 const uint8 *quorum_cluster_id = NULL;
@@ -64,6 +66,7 @@ int			quorum_max_replays = 100;
 int			quorum_max_replay_size_kb = 16 * 1024;
 int			quorum_serializable = SERIALIZABLE_CLUSTER;
 bool		quorum_serializable_is_chosen = false;
+bool		quorum_allow_stale_state = false;
 int			quorum_mixed_transactions = QUORUM_MIXED_ERROR;
 int			quorum_replicate_ddl = QUORUM_DDL_ALL;
 bool		quorum_require_same_result = true;
@@ -155,9 +158,6 @@ static const struct config_enum_entry ddl_values[] = {
 	{NULL, 0, false}
 };
 
-/* Boot value of quorum.node_name; kept for the life of the process. */
-static char host_name[NODE_NAME_LEN];
-
 /* Any value but the built-in one has an extra, which PostgreSQL restores with it. */
 static bool
 check_serializable(int *value, void **extra, GucSource source)
@@ -169,12 +169,6 @@ static void
 assign_serializable(int value, void *extra)
 {
 	quorum_serializable_is_chosen = extra != NULL;
-}
-
-static const char *
-show_serializable(void)
-{
-	return quorum_serializable == SERIALIZABLE_CLUSTER && (quorum_serializable_is_chosen || !writer_is_single()) ? "cluster" : "local";
 }
 
 static bool
@@ -309,12 +303,13 @@ define_member(void)
 	GucContext	at_start = process_shared_preload_libraries_in_progress ?
 		PGC_POSTMASTER : PGC_SIGHUP;
 
-	if (gethostname(host_name, sizeof(host_name) - 1) != 0 || host_name[0] == '\0')
-		strlcpy(host_name, "localhost", sizeof(host_name));
+	if (gethostname(settings_host_name, sizeof(settings_host_name) - 1) != 0 ||
+		settings_host_name[0] == '\0')
+		strlcpy(settings_host_name, "localhost", sizeof(settings_host_name));
 
 	DefineCustomStringVariable("quorum.version",
 							   "Shows the version of the loaded library.",
-							   NULL, &version_setting, library_version_text(),
+							   NULL, &version_setting, PGQ_VERSION,
 							   PGC_INTERNAL, GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.database",
 							   "The database whose tables take part in the cluster.",
@@ -322,7 +317,7 @@ define_member(void)
 							   at_start, 0, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.node_name",
 							   "Unique name of this member.",
-							   NULL, &quorum_node_name, host_name,
+							   NULL, &quorum_node_name, settings_host_name,
 							   at_start, 0, check_node_name, NULL, NULL);
 	DefineCustomStringVariable("quorum.address",
 							   "host:port on which this member listens and is reached by the others.",
@@ -549,7 +544,7 @@ define_sizes(void)
 
 /* What statements do. */
 static void
-define_behavior(void)
+define_behavior(GucShowHook show_serializable)
 {
 	DefineCustomEnumVariable("quorum.replicate_ddl",
 							 "Sets which schema statements are replicated.",
@@ -634,12 +629,12 @@ define_debugging(void)
 }
 
 void
-settings_define(void)
+settings_define(GucShowHook show_serializable)
 {
 	define_member();
 	define_times();
 	define_sizes();
-	define_behavior();
+	define_behavior(show_serializable);
 	define_debugging();
 }
 
@@ -666,6 +661,17 @@ settings_note_given(void)
 
 		vital[i].given = value != NULL ? pstrdup(value) : NULL;
 	}
+}
+
+bool
+settings_was_given(const char *name)
+{
+	for (int i = 0; i < lengthof(vital); i++)
+	{
+		if (strcmp(vital[i].name, name) == 0)
+			return vital[i].given != NULL;
+	}
+	elog(ERROR, "the given value of setting \"%s\" is not noted", name);
 }
 
 /* It also only warns of a name that we do not know, such as quorum.sslmode or quorum.listen_addresses. */
@@ -699,7 +705,6 @@ settings_settle(void)
 								  GUC_ACTION_SET, false, DEBUG5, false) == 0)
 			snprintf(rejected, sizeof(rejected), "the value of %s was rejected, see the server log: correct it, and restart the server", vital[i].name);
 	}
-	own_address_settle(host_name, vital[0].given != NULL && address_setting[0] != '\0', vital[1].given != NULL);
 }
 
 const char *

@@ -10,6 +10,8 @@
 
 #include "postgres.h"
 
+#include "utils/guc.h"
+
 /* Values of quorum.max_transaction_size. */
 #define TRANSACTION_SIZE_UNLIMITED_KB	PG_INT32_MAX
 #define TRANSACTION_SIZE_V1_0_KB		(128 * 1024)
@@ -19,6 +21,7 @@
 
 extern char *quorum_database;
 extern char *quorum_node_name;
+extern char settings_host_name[];	/* the boot value of quorum.node_name */
 extern int	quorum_member_kind; /* RaftMemberKind, or MEMBER_KIND_AUTO */
 extern const char *quorum_address;	/* as announced (node/own_address.h) */
 extern const char *quorum_listen_address;
@@ -78,6 +81,15 @@ typedef enum QuorumReplay
 	QUORUM_REPLAY_TRANSACTION
 } QuorumReplay;
 
+typedef enum SerializableScope
+{
+	SERIALIZABLE_LOCAL,
+	SERIALIZABLE_CLUSTER
+} SerializableScope;
+
+extern int	quorum_serializable;
+extern bool quorum_serializable_is_chosen;	/* otherwise it is "local" with one writer */
+extern bool quorum_allow_stale_state;
 extern int	quorum_row_locks;
 extern int	quorum_replay;
 extern int	quorum_max_replays;
@@ -86,6 +98,7 @@ extern int	quorum_mixed_transactions;
 extern int	quorum_replicate_ddl;
 extern bool quorum_require_same_result;
 extern int	quorum_apply_ahead_size_kb;
+extern int	quorum_prefetch_distance;	/* in rows */
 extern int	quorum_max_parallel_apply_workers;
 
 #define MAX_PARALLEL_APPLY_WORKERS 16
@@ -111,11 +124,15 @@ extern int	quorum_auto_repair_delay_s;
 
 #define MAX_COPY_CONNINFO_LEN 2048
 
-extern void settings_define(void);
+/* The show hook needs the state of the cluster, which only a higher layer knows. */
+extern void settings_define(GucShowHook show_serializable);
 
 /* Before and after all settings are defined. */
 extern void settings_note_given(void);
 extern void settings_settle(void);
+
+/* Did the configuration have a value for this setting, which is one that identifies the member? */
+extern bool settings_was_given(const char *name);
 
 /* Why this server must take no part in a cluster, or NULL. */
 extern const char *settings_rejected(void);

@@ -12,9 +12,6 @@
 
 #include "entry/entry.h"
 
-/* quorum.prefetch_distance, in rows; defined in settings.c */
-extern int	quorum_prefetch_distance;
-
 /* ---------- prefetch.c ---------- */
 
 /*

@@ -17,6 +17,7 @@
 #include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "cluster/cluster.h"
 #include "ddl/object_origin.h"
 #include "node/mailbox.h"
 #include "node/status.h"

@@ -28,6 +28,7 @@
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 
+#include "cluster/cluster.h"
 #include "databases/local_database.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"

@@ -23,6 +23,7 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
+#include "cluster/cluster.h"
 #include "feature.h"
 #include "node/clock/clock_shmem.h"
 #include "lib/backend_util.h"

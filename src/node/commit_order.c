@@ -374,38 +374,6 @@ node_commit_order_abandon(void)
 	}
 }
 
-NodeWaitState
-node_wait_state(int procno)
-{
-	/* a racy peek: the detector looks again before it acts */
-	switch (node_shared->slots[procno].state)
-	{
-		case SLOT_POSTED:
-		case SLOT_TAKING:
-		case SLOT_TAKEN:
-			return NODE_WAIT_VERDICT;
-		case SLOT_DECIDED:
-			return NODE_WAIT_COMMIT_ORDER;
-		default:
-			return NODE_WAIT_NONE;
-	}
-}
-
-bool
-node_anyone_waits_to_commit(void)
-{
-	for (int i = 0; i < MaxBackends; i++)
-		if (i != compat_my_procno() && node_wait_state(i) == NODE_WAIT_COMMIT_ORDER)
-			return true;
-	return false;
-}
-
-bool
-node_anyone_waits(void)
-{
-	return pg_atomic_read_u64(&node_shared->wait_least) != PG_UINT64_MAX || node_anyone_waits_to_commit();
-}
-
 /* ---------- the apply worker's side ---------- */
 
 void
@@ -428,12 +396,6 @@ node_apply_ready(uint64 applied_index)
 	member_set_apply_ready(true);
 	node_wake_waiters(pg_atomic_read_u64(&node_shared->applied_index));
 	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
-}
-
-int
-node_apply_pid(void)
-{
-	return (int) pg_atomic_read_u32(&node_shared->apply_pid);
 }
 
 void
@@ -504,6 +466,14 @@ node_apply_next(uint64 *index)
 		return false;
 	*index = next;
 	return true;
+}
+
+uint64
+node_neglected_entry(void)
+{
+	uint64		index;
+
+	return pg_atomic_read_u64(&node_shared->apply_busy_index) == 0 && node_apply_next(&index) ? index : 0;
 }
 
 uint64

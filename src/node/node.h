@@ -29,6 +29,7 @@
 #include "postgres.h"
 
 #include "access/transam.h"
+#include "lib/member_limits.h"
 #include "lib/sleep.h"
 #include "port/atomics.h"
 #include "storage/latch.h"
@@ -44,10 +45,6 @@
 
 #define NODE_COMMIT_ORDER_RING		16384	/* max. entries published but not
 											 * applied */
-#define NODE_MAX_MEMBERS	64
-#define NODE_NAME_LEN		64
-#define NODE_ADDRESS_LEN	256
-#define NODE_DETAIL_LEN		256
 
 #define NODE_DIRECTORY		"pg_quorum"
 #define NODE_LEFT_FILE		"left"	/* a small file: the id with which this server has left by itself */
@@ -60,14 +57,10 @@
 #define NODE_REASON_LEN		160 /* why a member stopped applying */
 #define NODE_MESSAGE_LEN	1024	/* long enough to describe a deadlock */
 
-/* ---------- addresses and join tokens ---------- */
-
-/* address.c */
-extern bool node_parse_address(const char *address, char *host, Size host_size, int *port);
+/* ---------- names and join tokens ---------- */
 
 /* Is this data directory that of a member with this name? Needs no shared memory. */
 extern bool node_had_name(const char *name);
-extern bool node_is_loopback(const char *host);
 
 /*
  * Prefix of the result of quorum.join_token(). The secret as hex follows, if
@@ -419,6 +412,9 @@ extern void node_log_suspect(uint64 index);
  */
 extern bool node_apply_next(uint64 *index);
 
+/* The next entry, if it is left to the apply worker and that has not begun it; otherwise 0. Commits queue behind it. */
+extern uint64 node_neglected_entry(void);
+
 /*
  * Largest i such that first..i are all published and belong to the apply
  * worker.
@@ -546,19 +542,6 @@ extern void node_tablesync_over(void);	/* finished or abandoned */
 /* At startup: had a table sync reached its final transaction? */
 extern bool node_tablesync_was_loaded(NodeTablesyncPoint *point);
 
-/* Before a server begins a log: afterwards node_applied_index() is that of its tables. */
-extern void node_await_apply_worker(void);
-
-/*
- * Joining, from a session. node_join_probe() identifies the server at an
- * address, and returns the kind to join as (kind may be MEMBER_KIND_AUTO);
- * node_join() returns once this server is a learner; node_joined() is true once
- * it is a voter, or a read-only member that has caught up.
- */
-extern RaftMemberKind node_join_probe(const char *address, const char *token, bool replace, int kind,
-									  NodeSqlAddress *sql);
-extern void node_join(const char *address, const char *token, bool replace, RaftMemberKind kind);
-
 /*
  * Reset progress after dissolving the cluster: the next cluster's log starts
  * at 1. See former_log.c.
@@ -570,12 +553,6 @@ extern uint32 node_log_number(void);
 /* Another log continues after this entry: forget what the previous one has published beyond it. */
 extern void node_unpublish_after(uint64 last);
 
-/*
- * node_leave() removes this member and returns once that is committed.
- * node_dissolve() removes the log and the cluster of a sole member.
- */
-extern void node_leave(bool force);	/* even if that leaves no writer */
-extern void node_dissolve(void);
 extern bool node_catch_up_briefly(void);
 
 /* While it is false, detail (NODE_DETAIL_LEN) and causes say how far the join has come. */

@@ -220,6 +220,44 @@ node_is_loaded(void)
 	return node_shared != NULL;
 }
 
+int
+node_apply_pid(void)
+{
+	return (int) pg_atomic_read_u32(&node_shared->apply_pid);
+}
+
+NodeWaitState
+node_wait_state(int procno)
+{
+	/* a racy peek: the detector looks again before it acts */
+	switch (node_shared->slots[procno].state)
+	{
+		case SLOT_POSTED:
+		case SLOT_TAKING:
+		case SLOT_TAKEN:
+			return NODE_WAIT_VERDICT;
+		case SLOT_DECIDED:
+			return NODE_WAIT_COMMIT_ORDER;
+		default:
+			return NODE_WAIT_NONE;
+	}
+}
+
+bool
+node_anyone_waits_to_commit(void)
+{
+	for (int i = 0; i < MaxBackends; i++)
+		if (i != compat_my_procno() && node_wait_state(i) == NODE_WAIT_COMMIT_ORDER)
+			return true;
+	return false;
+}
+
+bool
+node_anyone_waits(void)
+{
+	return pg_atomic_read_u64(&node_shared->wait_least) != PG_UINT64_MAX || node_anyone_waits_to_commit();
+}
+
 void
 node_require_loaded(void)
 {

@@ -36,7 +36,7 @@
 #include "utils/syscache.h"
 
 #include "lib/internal_sql.h"
-#include "lib/plain_read.h"
+#include "xact_state/plain_read.h"
 #include "pg/open_cursors.h"
 #include "pg/session_settings.h"
 #include "replay/replay_internal.h"

@@ -24,7 +24,7 @@ extern void replay_before_run(uint64 count);
 extern void replay_before_utility(Node *stmt);
 
 /*
- * The client executes a plain read (lib/plain_read.h) without a row limit. True: it is
+ * The client executes a plain read (xact_state/plain_read.h) without a row limit. True: it is
  * a lone read, the first statement since the session was idle, and needs no replay_before_run().
  */
 extern bool replay_begins_lone_read(void);

@@ -31,8 +31,6 @@
 #include "rows/tables.h"
 #include "settings.h"
 
-bool		quorum_allow_stale_state = false;
-
 /* Why a server may not know. A data member, and a server that has nothing to do with a cluster, have none of them. */
 #define ON_READ_ONLY	0x01
 #define ON_WITNESS		0x02

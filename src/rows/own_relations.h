@@ -12,7 +12,6 @@
 
 #include "nodes/pg_list.h"
 
-extern bool quorum_allow_stale_state;
 
 /* These two take a list of CompatPermission that PostgreSQL has accepted. */
 extern bool own_rights_check(List *permissions, bool report);

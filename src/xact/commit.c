@@ -32,7 +32,7 @@
 #include "entry/recheck.h"
 #include "feature.h"
 #include "lib/bytes.h"
-#include "lib/plain_read.h"
+#include "xact_state/plain_read.h"
 #include "lib/wait_point.h"
 #include "compare/result_check.h"
 #include "node/apply_conflict.h"

@@ -16,7 +16,8 @@
 #include "nodes/pg_list.h"
 
 #include "lib/hlc.h"
-#include "node/node.h"
+#include "lib/member_limits.h"
+#include "raft/raft.h"
 
 /* The order matters: a transaction is open up to XACT_LOST, and over from XACT_COMMITTED on. */
 typedef enum XactState

@@ -39,6 +39,7 @@
 #include "storage/lmgr.h"
 #include "utils/syscache.h"
 
+#include "rows/keys.h"
 #include "rows/store/apply.h"
 #include "ddl/tables/schema_commands.h"
 #include "ddl/statements/alter_table.h"

@@ -17,6 +17,7 @@
 
 #include <ctype.h>
 
+#include "features/clock/hlc_io.h"
 #include "node/clock/hlc_type.h"
 #include "features/clock/soft_input.h"
 #include "libpq/pqformat.h"
@@ -33,7 +34,7 @@ PG_FUNCTION_INFO_V1(hlc_send);
 
 /* ---------- output ---------- */
 
-void
+static void
 hlc_to_text(HlcTimestamp timestamp, char *buf)
 {
 	int64		days = timestamp.physical_us / USECS_PER_DAY;

@@ -10,6 +10,7 @@
  */
 #include "postgres.h"
 
+#include "features/clock/hlc_io.h"
 #include "node/clock/hlc_type.h"
 #include "common/hashfn.h"
 #include "utils/fmgrprotos.h"

@@ -13,6 +13,7 @@
 
 #include "feature.h"
 #include "features/databases/databases_internal.h"
+#include "node/node.h"
 #include "node/version.h"
 
 static const char *

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "executor/executor.h"
 #include "storage/shmem.h"
 #include "utils/guc.h"
 

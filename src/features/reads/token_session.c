@@ -43,7 +43,7 @@
 #include "features/lock/lock.h"
 #include "pg/client_socket.h"
 #include "lib/format.h"
-#include "lib/plain_read.h"
+#include "xact_state/plain_read.h"
 #include "node/node.h"
 #include "node/version.h"
 

@@ -326,7 +326,7 @@ check_apply_worker(Finding *finding, int64 now_us)
 {
 	static uint64 watched = 0;
 	static int64 since_us = 0;
-	const uint64 neglected = writer_is_here() ? writer_neglected_entry() : 0;
+	const uint64 neglected = writer_is_here() ? node_neglected_entry() : 0;
 
 	if (neglected != watched)
 		since_us = now_us;

@@ -27,9 +27,4 @@
 
 #define HLC_TEXT_LEN			64
 
-extern void hlc_to_text(HlcTimestamp timestamp, char *buf); /* HLC_TEXT_LEN bytes */
-
-/* ERROR 22008 unless within the type's range. */
-extern void hlc_check_range(int64 physical_us);
-
 #endif							/* PGQ_HLC_TYPE_H */

@@ -20,7 +20,7 @@
 #include "access/xact.h"
 #include "storage/proc.h"
 
-#include "lib/plain_read.h"
+#include "xact_state/plain_read.h"
 #include "lib/shared_part.h"
 #include "node/clock/clock_internal.h"
 #include "node/clock/watermark.h"

@@ -45,6 +45,7 @@
 #include "utils/guc.h"
 
 #include "compat.h"
+#include "lib/address.h"
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"
 

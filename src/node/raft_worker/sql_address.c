@@ -11,6 +11,7 @@
 #include "postmaster/postmaster.h"
 #include "utils/varlena.h"
 
+#include "lib/address.h"
 #include "node/raft_worker/worker.h"
 
 /*

@@ -141,14 +141,6 @@ writer_has_worker(void)
 	return pg_atomic_read_u32(&state->worker) != 0;
 }
 
-uint64
-writer_neglected_entry(void)
-{
-	uint64		index;
-
-	return pg_atomic_read_u64(&node_shared->apply_busy_index) == 0 && node_apply_next(&index) ? index : 0;
-}
-
 /* ---------- news ---------- */
 
 WriterNews

@@ -99,9 +99,6 @@ extern void writer_forget_news(void);
 /* In the Raft worker, before it publishes the commit: that entry may be an appointment. */
 extern void writer_note_appended(uint64 index);
 
-/* The next entry, if it is left to the apply worker and that has not begun it; otherwise 0. Commits queue behind it. */
-extern uint64 writer_neglected_entry(void);
-
 /* The process that is woken at each change. False: there is one already. */
 extern bool writer_attach_worker(void);
 extern bool writer_has_worker(void);

@@ -41,6 +41,7 @@
 #include "lib/unreadable.h"
 #include "node/apply_conflict.h"
 #include "lib/backend_util.h"
+#include "node/node.h"
 #include "node/version.h"
 #include "rows/large/large_object.h"
 #include "rows/tables.h"

@@ -407,3 +407,10 @@ serializable_recheck(uint8 *head, NodeAnswer *answer)
 	recheck_advance_some(head, index, table->read_keys.keys, table->read_keys.n);
 	return true;
 }
+
+const char *
+serializable_show_setting(void)
+{
+	return quorum_serializable == SERIALIZABLE_CLUSTER &&
+		(quorum_serializable_is_chosen || !writer_is_single()) ? "cluster" : "local";
+}

@@ -17,14 +17,8 @@
 #include "node/node.h"
 
 /* quorum.serializable */
-typedef enum SerializableScope
-{
-	SERIALIZABLE_LOCAL,
-	SERIALIZABLE_CLUSTER
-} SerializableScope;
-
-extern int	quorum_serializable;
-extern bool quorum_serializable_is_chosen;	/* otherwise it is "local" with one writer */
+/* For SHOW quorum.serializable, whose default depends on whether the cluster has one writer. */
+extern const char *serializable_show_setting(void);
 
 /*
  * These three are for a session in the replicated database, and only while

@@ -9,7 +9,7 @@
 
 #include "utils/lsyscache.h"
 
-#include "lib/plain_read.h"
+#include "xact_state/plain_read.h"
 
 char		plain_read_volatility[FirstGenbkiObjectId];
 
