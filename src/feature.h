@@ -16,7 +16,7 @@
 #include "postgres.h"
 
 #include "catalog/objectaccess.h"
-#include "executor/execdesc.h"
+#include "executor/executor.h"
 #include "storage/lockdefs.h"
 #include "tcop/utility.h"
 

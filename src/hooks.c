@@ -48,6 +48,7 @@
 #include "node/databases/apply_turn.h"
 #include "node/databases/database_news.h"
 #include "node/databases/databases.h"
+#include "node/remote/member_conn.h"
 #include "node/version.h"
 #include "rows/store/apply_handover.h"
 #include "rows/store/apply.h"
@@ -439,8 +440,13 @@ run_utility(Utility *u)
 			notify_issued(castNode(NotifyStmt, stmt)->conditionname, castNode(NotifyStmt, stmt)->payload);
 		FEATURES_CALL(schema_event, SCHEMA_CHANGE_LOCAL, stmt);
 	}
-	else if (replication_is_applying() || !large_object_run_utility(u))
+	else if (replication_is_applying())
 		ddl_run_utility(u);
+	else if (!tablesync_skips_lock(stmt) && !large_object_run_utility(u))
+	{
+		leave_before_drop(stmt);
+		ddl_run_utility(u);
+	}
 	ddl_server_statement_done(stmt);
 	database_warn_if_local(stmt);
 	serializable_after_utility(stmt);

@@ -23,16 +23,12 @@
 #include "utils/guc.h"
 #include "utils/uuid.h"
 
-#include "apply_entry/prefetch.h"
 #include "compat.h"
+#include "lib/address.h"
 #include "lib/code_limit.h"
-#include "node/own_address.h"
 #include "pg/built_in_settings.h"
-#include "node/version.h"
-#include "node/node.h"
-#include "node/writer/writer.h"
-#include "rows/serializable/serializable.h"
-#include "rows/own_relations.h"
+#include "raft/raft.h"
+#include "settings.h"
 
 char	   *quorum_database = NULL;
 char	   *quorum_node_name = NULL;

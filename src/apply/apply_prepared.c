@@ -43,6 +43,8 @@
 #include "utils/snapmgr.h"
 
 #include "apply/apply_worker.h"
+#include "apply_entry/apply_entry.h"
+#include "apply_entry/repair_ahead.h"
 #include "compat.h"
 #include "ddl/index_jobs/concurrent_index.h"
 #include "feature.h"

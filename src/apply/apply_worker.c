@@ -49,6 +49,7 @@
 #include "utils/timestamp.h"
 
 #include "apply_entry/apply_entry.h"
+#include "apply_entry/repair_ahead.h"
 #include "node/databases/apply_turn.h"
 #include "node/databases/databases.h"
 #include "rows/store/apply_handover.h"
@@ -88,6 +89,7 @@
 #define BATCH_US			INT64CONST(200000)
 #define SMALL_ENTRY_BYTES	(Size) (16 * 1024)
 #define FLUSH_INTERVAL_MS	2000
+#define PAUSE_POLL_MS		100
 #define RETRY_FIRST_MS		5
 #define RETRY_LAST_MS		5000
 #define HAND_OVER_RETRY_MS	1000
@@ -96,6 +98,7 @@
 #define REPEAT_LOG_US		INT64CONST(60000000)
 #define TEST_LATENESS_US	25000
 
+static int	apply_failures = 0; /* of the current entry */
 /* As many as fit BATCH_US, judging by the last batch: flow control has to see progress. */
 static uint64 batch_entries = BATCH_ENTRIES;
 
@@ -495,6 +498,28 @@ leave_to_other_worker(uint64 index)
 	return true;
 }
 
+/* Has the entry that cannot be applied been dealt with, or does another apply worker want to do that? */
+static bool
+stopped_entry_resolved(void)
+{
+	return repair_wanted_here() || apply_turn_others_wait() ||
+		(apply_failures > 0 && skip_is_ordered(node_applied_index() + 1));
+}
+
+/*
+ * Sleep for the full time despite latch wakeups, unless there is work that
+ * could resolve the failure.
+ */
+static void
+apply_pause_ms(int64 duration_ms)
+{
+	int64		end_us = node_monotonic_us() + duration_ms * 1000;
+	int64		left_us;
+
+	while ((left_us = end_us - node_monotonic_us()) > 0 && !stopped_entry_resolved())
+		jobworker_wait(Min(left_us / 1000 + 1, PAUSE_POLL_MS));
+}
+
 /* Apply our entries starting at `first`, or pass the turn on, or pause after a failure. */
 static void
 apply_from(uint64 first)
@@ -715,11 +740,14 @@ work_for_member(void)
 static bool
 replace_tables(void)
 {
+	int64		pause_ms;
+
 	WAIT_POINT("apply-before-sync");
 	if (tablesync_prepare_rebuild())
 		return true;
-	if (!tablesync_iteration())
+	if (!tablesync_iteration(&pause_ms))
 		return false;
+	apply_pause_ms(pause_ms);
 	forget_tables();
 	heal_failed_catch_up();
 	return true;

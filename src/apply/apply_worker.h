@@ -121,18 +121,6 @@ extern void apply_undecided_commit(uint64 index, TimestampTz commit_time);
 /* the apply worker's entry point */
 extern PGDLLEXPORT void replication_apply_main(Datum arg);
 
-/* ---------- apply_entry.c ---------- */
-
-/* A row of quorum._schema_log, or with index PG_UINT64_MAX one of quorum._prepared, in the current transaction. */
-extern void apply_stored_write_set(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len);
-
-/* For a table sync, which runs in the apply worker. The first belongs in a PG_CATCH block. */
-extern ErrorData *apply_clean_up_after_error(void);
-extern void apply_pause_ms(int64 duration_ms);
-
-/* witness.c */
-extern bool witness_read_record(WsReader *rd, WsRecord *rec);
-
 /* ---------- apply_deadlock.c ---------- */
 
 extern void deadlock_note_contested(void);

@@ -17,18 +17,15 @@
 #include "utils/timestamp.h"
 
 #include "apply_entry/apply_entry.h"
-#include "apply/apply_worker.h"
 #include "apply_entry/prefetch.h"
+#include "apply_entry/repair_ahead.h"
 #include "ddl/ddl.h"
-#include "node/databases/apply_turn.h"
 #include "rows/locks/ddl_lock.h"
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/code_limit.h"
 #include "lib/unreadable.h"
 #include "lib/wait_point.h"
-#include "repair/repair.h"
-#include "repair/skip_entry.h"
 #include "node/apply_conflict.h"
 #include "node/raft_worker/entry_kind.h"
 #include "pg/decoding.h"
@@ -41,7 +38,6 @@
 #include "rows/store/apply.h"
 #include "rows/tables.h"
 
-int			apply_failures = 0;
 uint64		apply_skipped_index = 0;
 WsRecord   *apply_scratch = NULL;
 bool		apply_is_at_statement = false;
@@ -293,29 +289,6 @@ apply_stored_write_set(uint64 index, uint32 origin_node, TimestampTz committed, 
 
 /* ---------- after a failure ---------- */
 
-/* Has the entry that cannot be applied been dealt with, or does another apply worker want to do that? */
-static bool
-stopped_entry_resolved(void)
-{
-	return repair_wanted_here() || apply_turn_others_wait() ||
-		(apply_failures > 0 && skip_is_ordered(node_applied_index() + 1));
-}
-
-/*
- * Sleep for the full time despite latch wakeups, unless there is work that
- * could resolve the failure.
- */
-void
-apply_pause_ms(int64 duration_ms)
-{
-	int64		end_us = node_monotonic_us() + duration_ms * 1000;
-	int64		left_us;
-
-	while ((left_us = end_us - node_monotonic_us()) > 0 && !stopped_entry_resolved())
-		jobworker_wait(Min(left_us / 1000 + 1, PAUSE_POLL_MS));
-}
-
-/* Abort the transaction and reset all apply state. Call in PG_CATCH. */
 ErrorData *
 apply_clean_up_after_error(void)
 {

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * apply_entry.h
- *		What apply_entry.c and apply_worker.c share. The variables are process-local.
+ *		Applying one entry. The variables are process-local.
  *
  *-------------------------------------------------------------------------
  */
@@ -10,11 +10,11 @@
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
+
 #include "entry/entry.h"
 #include "log/rlog.h"
 #include "raft/raft.h"
-
-#define PAUSE_POLL_MS		100
 
 typedef struct Batch
 {
@@ -32,8 +32,7 @@ typedef struct Batch
 								 * session */
 } Batch;
 
-extern int	apply_failures;		/* of the current entry */
-extern uint64 apply_skipped_index;	/* see skip_entry.h; 0: none */
+extern uint64 apply_skipped_index;	/* see repair/skip_entry.h; 0: none */
 extern WsRecord *apply_scratch; /* the record that is being read */
 
 /* After an error in apply_data(): did a statement fail, rather than a row? */
@@ -41,5 +40,14 @@ extern bool apply_is_at_statement;
 
 extern void apply_data(const RlogRecord *entry, Batch *batch);
 extern void report_unreadable_entry(uint64 index, const char *why, bool newer);
+
+/* A row of quorum._schema_log, or with index PG_UINT64_MAX one of quorum._prepared, in the current transaction. */
+extern void apply_stored_write_set(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len);
+
+/* In a PG_CATCH block: aborts the transaction, and resets all that applying keeps in this process. */
+extern ErrorData *apply_clean_up_after_error(void);
+
+/* witness.c */
+extern bool witness_read_record(WsReader *rd, WsRecord *rec);
 
 #endif							/* PGQ_APPLY_ENTRY_H */

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * repair_ahead.c
- *		Tables that a repair has brought to a later log index than the other tables (see repair.c).
+ *		Tables that a repair has brought to a later log index than the other tables (see repair/repair.c).
  *
  * A repair copies one table from another member, which may have applied more of the log than we
  * have. The table then already has the changes of entries that we have yet to apply. Until our
@@ -32,7 +32,6 @@
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
-#include "repair/repair.h"
 #include "apply_entry/repair_ahead.h"
 #include "node/databases/databases.h"
 #include "node/node.h"

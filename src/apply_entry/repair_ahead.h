@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * repair_ahead.h
- *		Tables that a repair has brought further on in the log than the others (see repair.c).
+ *		Tables that a repair has brought further on in the log than the others (see repair/repair.c).
  *
  *-------------------------------------------------------------------------
  */
@@ -20,6 +20,14 @@ typedef struct Ahead
 } Ahead;
 
 extern void repair_ahead_shmem_init(void);
+
+/* At the apply worker's start, and now and then; outside a transaction. May throw. */
+extern void repair_load(void);
+extern void repair_tidy(void);
+
+/* Does a repaired table already include the changes of entry `index`? */
+extern bool repair_covers(uint32 table_id, uint64 index);
+extern bool repair_covers_any(uint64 index);
 
 /* In the apply worker, in the transaction of a repair that was tried after entry `index`. */
 extern void repair_remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *message);

@@ -12,7 +12,7 @@
  */
 #include "postgres.h"
 
-#include "apply/apply_worker.h"
+#include "apply_entry/apply_entry.h"
 #include "apply_entry/witness_roles.h"
 #include "rows/log_command.h"
 #include "rows/tables.h"

@@ -150,16 +150,12 @@ warn_of_peers(void)
 				 errhint("To make it a plain server, remove quorum.peers and quorum.writers from its configuration, and restart it.")));
 }
 
-bool
-leave_drops_extension(const DropStmt *stmt)
-{
-	return stmt->removeType == OBJECT_EXTENSION && list_member(stmt->objects, makeString("pg_quorum"));
-}
-
 void
-leave_before_drop(const DropStmt *stmt)
+leave_before_drop(const Node *stmt)
 {
-	if (!leave_drops_extension(stmt))
+	const DropStmt *drop = IsA(stmt, DropStmt) ? (const DropStmt *) stmt : NULL;
+
+	if (drop == NULL || !ddl_drops_own_extension(drop) || ddl_skips_own_drop(drop))
 		return;
 	refuse_drop_in_further_database();
 	refuse_drop_on_member();

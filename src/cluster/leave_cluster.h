@@ -13,8 +13,7 @@
 #include "nodes/parsenodes.h"
 
 /* DROP EXTENSION pg_quorum: before the statement, and after its dependency checks. */
-extern bool leave_drops_extension(const DropStmt *stmt);
-extern void leave_before_drop(const DropStmt *stmt);
+extern void leave_before_drop(const Node *stmt);
 extern void leave_object_dropped(Oid class_id, Oid object_id);
 
 /* Makes the tables of this database ordinary ones, and empties the extension's, on this server alone. */

@@ -29,12 +29,12 @@
 #include "utils/builtins.h"
 
 #include "cluster/cluster.h"
+#include "copy/tablesync_source.h"
 #include "databases/local_database.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/small_file.h"
 #include "cluster/setup.h"
-#include "copy/tablesync_internal.h"
 #include "node/formation.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"

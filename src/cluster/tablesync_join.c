@@ -24,6 +24,7 @@
 #include "utils/timestamp.h"
 
 #include "cluster/cluster.h"
+#include "copy/tablesync_source.h"
 #include "feature.h"
 #include "node/clock/clock_shmem.h"
 #include "lib/backend_util.h"
@@ -32,7 +33,6 @@
 #include "compat.h"
 #include "lib/internal_sql.h"
 #include "copy/tablesync.h"
-#include "copy/tablesync_internal.h"
 #include "node/status.h"
 
 #define POLL_MS			20

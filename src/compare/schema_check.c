@@ -7,7 +7,7 @@
  * and the listings are compared in SQL (25_schema_check.sql). That happens
  *
  *	- at the end of a table sync, against the source's snapshot. A difference
- *	  fails the attempt, so the member does not serve;
+ *	  fails the attempt, so the member does not serve (copy/tablesync_check.c);
  *	- in quorum.verify(), after a repair and periodically, among all members.
  *	  Differences are sent to each of them, and show in quorum.health.
  *
@@ -35,7 +35,6 @@
 #include "rows/cluster_query.h"
 #include "compare/schema_check.h"
 #include "node/remote/sql_probe.h"
-#include "copy/tablesync_internal.h"
 #include "node/status.h"
 #include "node/version.h"
 
@@ -272,22 +271,4 @@ schema_check_done(uint64 result)
 		further_count = (int64) result;
 	running->ended_us = node_monotonic_us();
 	running->took_us = running->ended_us - began_us;
-}
-
-/* ---------- after a table sync ---------- */
-
-char *
-schema_check_fetch(const TablesyncSource *source)
-{
-	return member_value(tablesync_query(source->conn, "SELECT quorum._schema_listing()"), 0, 0);
-}
-
-/*
- * The listing must be a parameter. quorum._print() raises and catches an error for each object,
- * and each error copies the text of the calling statement into its CONTEXT.
- */
-void
-schema_check_sync(const TablesyncSource *source)
-{
-	(void) internal_sql_value("SELECT quorum._check_sync($1::json)", SQL_TEXT(source->schema));
 }

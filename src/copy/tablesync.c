@@ -48,8 +48,10 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
-#include "apply/apply_worker.h"
+#include "apply_entry/apply_entry.h"
+#include "apply_entry/repair_ahead.h"
 #include "ddl/object_origin.h"
+#include "lib/background_job.h"
 #include "node/databases/apply_turn.h"
 #include "node/clock/clock_shmem.h"
 #include "node/databases/databases.h"
@@ -153,7 +155,7 @@ tablesync_resume(void)
 		PG_END_TRY();
 		done = good;
 		if (!good)
-			apply_pause_ms(DONE_RETRY_MS);
+			jobworker_wait(DONE_RETRY_MS);
 	}
 	free(point.conf);
 	saved_copy_tidy();
@@ -161,6 +163,23 @@ tablesync_resume(void)
 }
 
 /* ---------- a server that has nothing yet ---------- */
+
+/* Installs or removes the guards of the source's tables, in a transaction. */
+static void
+guard_tables(const TablesyncSource *source, bool on)
+{
+	ListCell   *lc;
+
+	foreach(lc, source->relations)
+	{
+		const TablesyncRelation *r = lfirst(lc);
+
+		if (r->relkind != RELKIND_RELATION && r->relkind != RELKIND_PARTITIONED_TABLE)
+			continue;
+		tablesync_guard_table(quote_qualified_identifier(r->schema, r->name), on);
+		tablesync_unlock_created();
+	}
+}
 
 static bool
 was_here(const TablesyncSource *source, const TablesyncUnit *unit)
@@ -469,7 +488,7 @@ finish_fresh(TablesyncSource *source, const TablesyncScripts *scripts, List *lat
 
 	tablesync_begin();
 	tablesync_note_replacing(); /* Older snapshots could see a partial state. */
-	tablesync_guard_tables(source, false);
+	guard_tables(source, false);
 	if (tablesync_rebuilds(source))
 		extra_roles = rebuild_begin_last(source);
 	else if (source->has_all)
@@ -483,7 +502,7 @@ finish_fresh(TablesyncSource *source, const TablesyncScripts *scripts, List *lat
 	else if (extra_roles != NULL)
 		rebuild_drop_roles(extra_roles);
 	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
-	schema_check_sync(source);
+	tablesync_check_schema(source);
 	tablesync_copy_late_views(source, late_views);
 	if (source->further != NULL)
 		source->difference = internal_sql_value("SELECT min(object || ' ' || problem) FROM quorum._own_schema_differences()");
@@ -520,7 +539,7 @@ load_fresh(TablesyncSource *source)
 	create_schema(source, &scripts, true);
 	naming_units = note_units(source);
 	tablesync_created_list();
-	tablesync_guard_tables(source, true);
+	guard_tables(source, true);
 	tablesync_end();
 	if (source->has_all)
 		tablesync_load_databases(source);
@@ -878,7 +897,7 @@ retry_pause_ms(void)
 }
 
 bool
-tablesync_iteration(void)
+tablesync_iteration(int64 *pause_ms)
 {
 	uint64		least;
 	bool		is_wanted = node_tablesync_wanted(&least);
@@ -886,6 +905,7 @@ tablesync_iteration(void)
 	volatile bool good = true;
 	volatile bool is_loaded = false;
 
+	*pause_ms = 0;
 	if (is_wanted)
 		apply_workers_end_all();	/* which leaves the apply turn with us */
 	if (!is_wanted || !member_may(NEED_MEMBERSHIP))
@@ -897,7 +917,7 @@ tablesync_iteration(void)
 			forget_attempts();
 		}
 		if (is_wanted)
-			apply_pause_ms(SOURCE_WAIT_MS); /* its tables may be closed, so no entry is applied */
+			*pause_ms = SOURCE_WAIT_MS; /* its tables may be closed, so no entry is applied */
 		return is_wanted;
 	}
 	if (!is_unfinished)
@@ -912,7 +932,7 @@ tablesync_iteration(void)
 		MemoryContextSwitchTo(TopMemoryContext);
 		MemoryContextReset(tablesync_context);
 		node_apply_trouble(CAUSE_NO_SYNC_SOURCE, TABLESYNC_NO_SOURCE);
-		apply_pause_ms(SOURCE_WAIT_MS);
+		*pause_ms = SOURCE_WAIT_MS;
 		return true;
 	}
 	pgstat_report_activity(STATE_RUNNING, "table sync");
@@ -948,8 +968,8 @@ tablesync_iteration(void)
 		forget_attempts();
 	}
 	else if (good)
-		apply_pause_ms(OBJECTION_WAIT_MS);
+		*pause_ms = OBJECTION_WAIT_MS;
 	else
-		apply_pause_ms(retry_pause_ms());
+		*pause_ms = retry_pause_ms();
 	return true;
 }

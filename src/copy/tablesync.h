@@ -15,26 +15,13 @@
 #include "optimizer/planner.h"
 #include "utils/snapshot.h"
 
-#include "rows/cluster_query.h"
-#include "repair/repair.h"
-#include "repair/skip_entry.h"
 #include "rows/loading/tablesync_guard.h"
+#include "rows/loading/tablesync_progress.h"
 #include "rows/loading/tablesync_stale.h"
-
-/* ---------- tablesync_progress.c ---------- */
-
-extern void tablesync_shmem_init(void);
-
-/* For the member's report; an empty phase: no tables are being copied. Does not throw. */
-extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *bytes_total);
-
-/* In any process: quorum._own_repair has a new rebuild. The second is true until the apply worker has looked. */
-extern void tablesync_wake_rebuild(void);
-extern bool tablesync_rebuild_is_wanted(void);
 
 /* ---------- tablesync_serve.c ---------- */
 
-extern bool tablesync_skips_lock(const LockStmt *stmt);
+extern bool tablesync_skips_lock(const Node *stmt);
 extern void tablesync_query_has_run(const QueryDesc *query, uint64 count);
 extern PlannedStmt *tablesync_plan(planner_hook_type next, Query *query, const char *query_string, int cursor_options,
 								   ParamListInfo params);
@@ -88,9 +75,9 @@ extern const ErrorData *tablesync_catch_up_error(void);
 
 /*
  * In the apply worker: run a table sync if one is needed, else return false.
- * Throws only FATAL.
+ * The caller is to pause for *pause_ms before the next call. Throws only FATAL.
  */
-extern bool tablesync_iteration(void);
+extern bool tablesync_iteration(int64 *pause_ms);
 
 /* In a transaction of any process: are the tables open, with no saved copy to replace them? */
 extern bool tablesync_has_whole_tables(void);

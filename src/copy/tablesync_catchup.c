@@ -36,9 +36,9 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "apply_entry/repair_ahead.h"
 #include "ddl/ddl.h"
 #include "feature.h"
-#include "repair/repair.h"
 #include "rows/loading/tablesync_stale.h"
 #include "node/apply_conflict.h"
 #include "node/status.h"
@@ -334,7 +334,7 @@ tablesync_load_saved(TablesyncSource *source)
 	if (source->missed == MISSED_SOME)
 		tablesync_replay();
 	tablesync_begin();
-	schema_check_sync(source);
+	tablesync_check_schema(source);
 	units = list_concat_copy(source->units, tablesync_released_units(source->conn));
 	tablesync_end();
 	tablesync_show_phase(TABLESYNC_DATA);
@@ -372,7 +372,7 @@ tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 		return;
 	}
 	saved_copy_close();
-	schema_check_sync(source);
+	tablesync_check_schema(source);
 	tablesync_show_phase(TABLESYNC_DATA);
 	foreach(lc, source->units)
 		swaps = load_unit(source, lfirst(lc), false, swaps);

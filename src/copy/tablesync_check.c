@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * tablesync_check.c
- *		Checking the preconditions of a table sync.
+ *		Checking the preconditions of a table sync, and the schema that results.
  *
  * The joining session runs these checks before the server becomes a member,
  * and the apply worker repeats them. An existing table of the same name is
@@ -179,4 +179,22 @@ tablesync_check(TablesyncSource *source)
 							quote_qualified_identifier(root->schema, root->name)),
 					 errhint("Rename or drop it here.")));
 	}
+}
+
+/* ---------- the result ---------- */
+
+char *
+tablesync_fetch_schema(const TablesyncSource *source)
+{
+	return member_value(tablesync_query(source->conn, "SELECT quorum._schema_listing()"), 0, 0);
+}
+
+/*
+ * The listing must be a parameter. quorum._print() raises and catches an error for each object,
+ * and each error copies the text of the calling statement into its CONTEXT.
+ */
+void
+tablesync_check_schema(const TablesyncSource *source)
+{
+	(void) internal_sql_value("SELECT quorum._check_sync($1::json)", SQL_TEXT(source->schema));
 }

@@ -25,13 +25,9 @@
  *	tablesync_saved.c	the copy that it keeps in a file
  *	tablesync_released.c	its tables that have ceased to be replicated
  *	tablesync_replay.c	the schema statements that it has missed
- *	tablesync_guard.c	denying access to tables that are being loaded
- *	tablesync_stale.c	rejecting snapshots from before a sync
  *	tablesync_adopt.c	a server that joins with tables of the cluster
  *	tablesync_state.c	the extension's own tables, and sequences
  *	tablesync_check.c	obstacles, reported before anything is done
- *	tablesync_join.c	quorum.join_cluster
- *	tablesync_progress.c	shared memory, quorum.join_progress
  *	tablesync_xact.c	local transactions
  *
  *-------------------------------------------------------------------------
@@ -44,17 +40,13 @@
 #include "executor/tuptable.h"
 #include "nodes/parsenodes.h"
 #include "nodes/pg_list.h"
-#include "port/atomics.h"
-#include "storage/s_lock.h"
 #include "utils/rel.h"
 
+#include "copy/tablesync_source.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
 #include "copy/tablesync.h"
 #include "node/remote/member_conn.h"
-
-#define TABLESYNC_CONNINFO_LEN	(2 * MAX_COPY_CONNINFO_LEN)
-#define TABLESYNC_NAME_LEN		(2 * NAMEDATALEN + 8)
 
 /* application_name of pg_dump */
 #define TABLESYNC_DUMP_NAME		"pg_quorum dump"
@@ -67,89 +59,6 @@
 	"concat_ws(', ', lower(replace(d.datcollate, '-', '')), lower(replace(d.datctype, '-', '')), " \
 	"CASE to_jsonb(d) ->> 'datlocprovider' WHEN 'i' THEN 'ICU' WHEN 'b' THEN 'builtin' END, " \
 	"coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale'))"
-
-/* ---------- shared memory (tablesync_progress.c) ---------- */
-
-typedef enum TablesyncPhaseShown
-{
-	TABLESYNC_IDLE = 0,			/* none since this server started */
-	TABLESYNC_CONNECT,
-	TABLESYNC_SCHEMA,
-	TABLESYNC_DATA,
-	TABLESYNC_INDEXES,
-	TABLESYNC_LOG				/* in the tables; the log follows */
-} TablesyncPhaseShown;
-
-/*
- * Zero at the server's start. The apply worker writes, its copy workers add to
- * the counters and leave their error; sessions read. The counters are atomic,
- * the rest is under the mutex. A crash starts with nothing: the tables and the
- * mark (node/tablesync_state.c) say how far it had come.
- */
-typedef struct TablesyncShared
-{
-	slock_t		mutex;
-	TablesyncPhaseShown phase;
-	uint64		entry;
-	uint32		attempts;
-	int64		begun_us;
-	int64		copy_begun_us;
-	int64		copy_ended_us;
-	uint32		tables_total;
-	uint64		bytes_total;
-	char		source[NODE_NAME_LEN];
-	NameData	database;
-	char		table[TABLESYNC_NAME_LEN];
-	pg_atomic_uint32 tables_done;
-	pg_atomic_uint64 bytes;
-	pg_atomic_uint64 rows;
-	pg_atomic_uint32 guarded;	/* tablesync_guard.c */
-	pg_atomic_uint32 further_are_closed;	/* tablesync_guard_close_further() */
-	pg_atomic_uint32 is_stuck;	/* a catch-up keeps failing */
-	pg_atomic_uint32 rebuild_is_wanted; /* any process: quorum._own_repair may have one */
-	pg_atomic_uint64 replaced_xid;	/* tablesync_stale.c; 0: none since server
-									 * start */
-
-	/* for copy workers, of this attempt only */
-	pg_atomic_uint32 attempt;	/* 0: stop */
-	char		conninfo[TABLESYNC_CONNINFO_LEN];
-	char		snapshot[64];
-	int			error_sqlstate; /* 0 none: the first that a worker met */
-	char		error[NODE_DETAIL_LEN];
-} TablesyncShared;
-
-extern TablesyncShared *tablesync_shared;
-
-/* How quorum.status.detail begins while an attempt has failed. */
-#define TABLESYNC_FAILED	"table sync failed: "
-#define TABLESYNC_NO_SOURCE	"no source for a table sync is reachable now"
-
-extern void tablesync_show_phase(TablesyncPhaseShown phase);
-extern void tablesync_show_database(const char *name);
-extern void tablesync_show_table(const char *schema, const char *name);
-
-typedef struct TablesyncProgress
-{
-	TablesyncPhaseShown phase;
-	const char *phase_name;
-	char		source[NODE_NAME_LEN];
-	char		table[TABLESYNC_NAME_LEN];
-	uint64		entry;
-	uint32		attempts;
-	uint32		tables_done;
-	uint32		tables_total;
-	uint64		bytes;
-	uint64		bytes_total;
-	uint64		rows;
-	int64		elapsed_us;
-	uint64		rate;			/* bytes a second; 0 not known */
-	int64		remaining_us;	/* of the copying; -1 not known */
-} TablesyncProgress;
-
-extern void tablesync_get_progress(TablesyncProgress *p);
-
-/* How far it is, as a sentence; NULL: none has been begun. */
-extern char *tablesync_progress_text(void);
 
 /* ---------- tablesync_saved.c ---------- */
 
@@ -189,30 +98,12 @@ extern void tablesync_scan(PGconn *conn, const char *cursor, const char *sql, in
 
 /* ---------- tablesync_copy.c ---------- */
 
-/* A table or partition that holds rows, as the source has it. */
-typedef struct TablesyncUnit
-{
-	uint32		table_id;
-	char	   *schema;
-	char	   *name;
-	List	   *columns;		/* of char *; the stored ones */
-	uint64		bytes;
-	bool		is_view;		/* may have been rewritten (tablesync_views.c) */
-} TablesyncUnit;
-
-/*
- * Copy the rows visible to the connection's snapshot into relation `into`.
- * Initial sync, catch-up and repair all use this, and differ only in the
- * target (README.md).
- */
-extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern void tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit);
 extern bool tablesync_try_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern void tablesync_copy_past_jobs(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern bool tablesync_has_saved_rows(const TablesyncUnit *unit);
 extern bool tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit);
 extern List *tablesync_text_array(const char *literal); /* of char * */
-extern char *tablesync_column_list(List *columns);
 
 /* Rows of quorum._tablesync_table, all of them; `holder` must stay alive meanwhile. */
 extern void tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot);
@@ -232,10 +123,6 @@ extern PackedColumn *tablesync_packed_columns(TupleDesc desc, bool may_dangle);
 extern void tablesync_unpack_row(const PackedColumn *columns, TupleTableSlot *row);
 
 /* ---------- tablesync_dump.c ---------- */
-
-typedef struct TablesyncSource TablesyncSource;
-
-extern void tablesync_check_programs(void);
 
 /* The scripts for before and after the rows. The first has the settings of the database. */
 extern void tablesync_dump(const TablesyncSource *source, char **before, char **after);
@@ -323,91 +210,17 @@ extern List *tablesync_parse_objects(const char *array);
 
 /* ---------- tablesync_source.c: queries to the source ---------- */
 
-/* Have this member catch up to that source's entry at least, from that node if possible. */
-extern void tablesync_order(const TablesyncSource *source, uint32 node);
-extern uint32 tablesync_preferred_source;	/* that node, until the sync is done; 0: none */
-
-typedef struct TablesyncRelation
-{
-	uint32		table_id;
-	char	   *schema;
-	char	   *name;
-	char		relkind;
-	bool		is_root;
-	/* roots */
-	bool		here;			/* in this server, before anything is done
-								 * (tablesync_check) */
-	char	   *owner_table;	/* of a sequence, or NULL */
-} TablesyncRelation;
-
-/* The schema statements between this member's state and the source's. Saved copies store these. */
-typedef enum TablesyncMissed
-{
-	MISSED_NONE,
-	MISSED_SOME,				/* and the source has them */
-	MISSED_PRUNED,
-	MISSED_DIVERGED = 4,		/* the source has not had our last one */
-	MISSED_IGNORED,				/* a rebuild copies their result */
-	MISSED_NOT_REPLAYABLE		/* likewise, for a member that is merely behind */
-} TablesyncMissed;
-
-/* A further database of the source. */
-typedef struct TablesyncDatabase
-{
-	Oid			oid;
-	NameData	name;
-	bool		allows_connections;
-	bool		is_template;
-	char	   *fingerprint;	/* its encoding and locale, for comparison */
-	char	   *options;		/* the same, for CREATE DATABASE */
-} TablesyncDatabase;
-
-struct TablesyncSource
-{
-	NodeSqlAddress sql;
-	char	   *conninfo;
-	PGconn	   *conn;			/* in its transaction, if begun */
-	char	   *snapshot;
-	NodeTablesyncPoint point;
-	List	   *relations;		/* of TablesyncRelation */
-	TablesyncRelation **by_name;	/* the same, sorted */
-	List	   *units;			/* of TablesyncUnit, largest first */
-	TablesyncMissed missed;		/* in a catch-up */
-	bool		skips_jobs;		/* our index jobs come from the statements that we replay */
-	MemberRows *sequences;		/* name, last_value, is_called */
-	char	   *analyzed_foreign;	/* array of the names of foreign tables
-									 * that have statistics, or NULL */
-	char	   *schema;			/* quorum._schema_listing() */
-	char	   *status_tail;	/* rows that quorum.xact_status_log lacks up
-								 * to point */
-	char	   *added_members;	/* ranges of OIDs of what was added to extensions, or NULL */
-	List	   *add_commands;	/* that add those here, and set owners */
-	List	   *shared_roles;	/* in a rebuild: names of our roles that become as they are there */
-	bool		trusts_source;	/* an administrator has named it */
-	char	   *losses;			/* what a rebuild would lose in further databases, or NULL */
-	char	   *difference;		/* one that remains in a further database, or NULL */
-	bool		has_all;		/* in home: the cluster replicates all databases */
-	List	   *databases;		/* in home: of TablesyncDatabase */
-	const TablesyncDatabase *further;	/* the one that this process copies; NULL in home */
-};
+extern uint32 tablesync_preferred_source;	/* of tablesync_order(), until the sync is done; 0: none */
 
 #define tablesync_rebuilds(source) ((source)->missed >= MISSED_IGNORED)
 
-extern void tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql);
 extern void tablesync_source_open_in(TablesyncSource *source, const NodeSqlAddress *sql, const char *further);
 
 /* Before the snapshot is taken, if further databases may be copied from it. */
 extern void tablesync_source_hold_databases(const TablesyncSource *source);
 
-/* Take the snapshot that all further queries see, at entry `least` or later. */
-extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
-
-/* table_id: of which replicated table; 0: of all. */
-extern List *tablesync_source_units(const TablesyncSource *source, uint32 table_id);
-extern void tablesync_source_relations(TablesyncSource *source);
 extern void tablesync_source_leave(TablesyncSource *source);
 extern void tablesync_source_describe(TablesyncSource *source);
-extern char *tablesync_describe_here(const char *function, Oid relid);
 extern const TablesyncRelation *tablesync_source_relation(const TablesyncSource *source, const char *schema, const char *name);
 
 /* ---------- tablesync_choose.c ---------- */
@@ -420,11 +233,7 @@ extern void tablesync_require_sound(PGconn *conn, uint32 node, const char *name)
 
 /* ---------- tablesync_databases.c ---------- */
 
-extern void tablesync_list_databases(TablesyncSource *source);
-extern bool tablesync_home_oid_is_taken(const TablesyncSource *source);
-extern Oid	tablesync_free_database_oid(const TablesyncSource *source); /* here and there */
 extern void tablesync_check_home_oid(const TablesyncSource *source);
-extern void tablesync_require_empty_databases(void);
 extern List *tablesync_kept_databases(const TablesyncSource *source, StringInfo losses);
 extern void tablesync_match_databases(const TablesyncSource *source);
 extern List *tablesync_undo_databases(List *objects);
@@ -433,7 +242,6 @@ extern void tablesync_drop_rehearsal_database(void);
 
 /* ---------- tablesync_further.c ---------- */
 
-extern void tablesync_check_databases(const TablesyncSource *source);
 extern void tablesync_save_databases(TablesyncSource *source);
 extern void tablesync_load_databases(TablesyncSource *source);
 
@@ -476,39 +284,8 @@ extern void rebuild_end(const TablesyncSource *source);
 
 /* ---------- tablesync_check.c ---------- */
 
-/* ERROR when the source's tables cannot come into this server, which is joining. */
-extern void tablesync_check(TablesyncSource *source);
-
 /* The part of that which does not concern this server's tables. */
 extern void tablesync_check_server(const TablesyncSource *source);
-
-/* ---------- schema_check.c ---------- */
-
-extern char *schema_check_fetch(const TablesyncSource *source);
-
-/* In the last transaction: ERROR, naming the objects, unless this server has those of the source. */
-extern void schema_check_sync(const TablesyncSource *source);
-
-/* ---------- tablesync_guard.c ---------- */
-
-extern void tablesync_guard_tables(const TablesyncSource *source, bool on);
-extern void tablesync_guard_drop_all(void);
-extern void tablesync_guard_review(void);
-extern void tablesync_guard_over(void);
-
-/* All replicated tables at once, from this transaction's commit until quorum._catch_up is emptied. */
-extern void tablesync_guard_close(void);
-extern bool tablesync_is_closed(void);
-
-/* Closes the replicated tables of all further databases to clients, or opens them. A complete sync opens them too. */
-extern void tablesync_guard_close_further(bool are_closed);
-
-/* That, or a table has the guard of a first copy. */
-extern bool tablesync_is_loading(void);
-
-/* Around the statements of a missed entry: 55000 if rows that this member keeps were computed from a closed table. */
-extern void tablesync_guard_begin_entry(void);
-extern void tablesync_guard_check_entry(void);
 
 /* ---------- tablesync_state.c ---------- */
 
@@ -561,11 +338,6 @@ extern void tablesync_set_sequence(const char *name, const char *value, bool is_
 
 /* The last transaction: in the home database, its commit sets the applied index to that entry. */
 extern void tablesync_commit(const TablesyncSource *source);
-
-/* ---------- repair_rows.c ---------- */
-
-/* The table's rows become those that the source's snapshot shows; with SPI connected. */
-extern void repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *inserted);
 
 /* ---------- tablesync_large_objects.c; all in a transaction ---------- */
 

@@ -39,7 +39,6 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "apply/apply_worker.h"
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/subxact.h"

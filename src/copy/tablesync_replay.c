@@ -24,7 +24,7 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
-#include "apply/apply_worker.h"
+#include "apply_entry/apply_entry.h"
 #include "lib/backend_util.h"
 #include "copy/tablesync_internal.h"
 #include "rows/schema_log.h"

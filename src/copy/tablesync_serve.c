@@ -56,9 +56,10 @@ is_dumping(void)
 }
 
 bool
-tablesync_skips_lock(const LockStmt *stmt)
+tablesync_skips_lock(const Node *stmt)
 {
-	return stmt->mode == AccessShareLock && is_dumping();
+	return IsA(stmt, LockStmt) && ((const LockStmt *) stmt)->mode == AccessShareLock &&
+		is_dumping();
 }
 
 /*

@@ -37,6 +37,7 @@
 #include "node/status.h"
 #include "node/version.h"
 #include "pg/foreign_snapshot.h"
+#include "rows/cluster_query.h"
 
 #define BEGIN_TIMEOUT_US (30 * USECS_PER_SEC)
 
@@ -381,7 +382,7 @@ tablesync_source_describe(TablesyncSource *source)
 
 	/* The rollback releases the locks on nearly all catalogs, and leaves the room to pg_dump. */
 	(void) tablesync_query(source->conn, "SAVEPOINT describe");
-	source->schema = schema_check_fetch(source);
+	source->schema = tablesync_fetch_schema(source);
 	(void) tablesync_query(source->conn, "ROLLBACK TO describe; RELEASE describe");
 	tablesync_source_relations(source);
 	source->units = tablesync_source_units(source, 0);

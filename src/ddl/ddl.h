@@ -114,9 +114,6 @@ extern bool temp_conflict_resolve(const ErrorData *cause);
 
 /* ---------- apply_ddl.c ---------- */
 
-/* While apply_statement() runs a statement of a user; stays set if that fails. */
-extern bool apply_in_user_statement;
-
 /* While it runs any statement: it is too late to object to that. */
 extern bool apply_is_decided;
 
@@ -139,5 +136,7 @@ extern void ddl_reconcile_text(struct Utility *u, bool after_other_hook);
 
 /* own_extension.c */
 extern PlannedStmt *ddl_place_own_extension(PlannedStmt *pstmt);
+extern bool ddl_drops_own_extension(const DropStmt *stmt);
+extern bool ddl_skips_own_drop(const DropStmt *stmt);
 
 #endif							/* PGQ_DDL_H */

@@ -28,7 +28,6 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
-#include "ddl/ddl.h"
 #include "entry/held.h"
 #include "lib/bytes.h"
 #include "lib/commit_queue.h"
@@ -274,7 +273,6 @@ prepare_needs_entry(bool has_fences)
 
 	/* Lock the table now. After the proposal, the apply worker may be waiting for us. */
 	prepared_table_lock();
-	ddlkeys_before_prepare(xact.prepare.has_local_part);
 	inherited_add_keys();
 
 	/*

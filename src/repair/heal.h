@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "node/report.h"
+#include "repair/repair.h"
 
 extern void heal_shmem_init(void);
 

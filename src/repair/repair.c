@@ -55,11 +55,13 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
+#include "copy/tablesync_source.h"
 #include "lib/database_number.h"
 #include "lib/database_object.h"
 #include "lib/shared_part.h"
 #include "node/databases/apply_turn.h"
 #include "node/databases/databases.h"
+#include "repair/repair_rows.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "feature.h"
@@ -68,11 +70,11 @@
 #include "lib/wait_point.h"
 #include "node/node.h"
 #include "node/prepared_state.h"
-#include "copy/tablesync_internal.h"
 #include "lib/internal_sql.h"
 #include "repair/repair.h"
 #include "apply_entry/repair_ahead.h"
 #include "rows/internal_entry.h"
+#include "rows/loading/tablesync_progress.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"
 #include "copy/unverified.h"
@@ -345,8 +347,8 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 				 errdetail("Try again when this member has applied that entry. If it cannot, replace the member.")));
 	if (may_sync)				/* the member is about to serve again */
 	{
-		source.schema = schema_check_fetch(&source);
-		schema_check_sync(&source);
+		source.schema = tablesync_fetch_schema(&source);
+		tablesync_check_schema(&source);
 	}
 	check_source_definition(&source, table_id, tablesync_describe_here("quorum._table_definition", relid));
 	check_source_is_not_ahead(&source, table_id);

@@ -17,14 +17,6 @@ extern bool repair_is_row_clash(const ErrorData *edata);
 
 /* ---------- in the apply worker ---------- */
 
-/* At its start, and now and then; outside a transaction. May throw. */
-extern void repair_load(void);
-extern void repair_tidy(void);
-
-/* Does a repaired table already include the changes of entry `index`? */
-extern bool repair_covers(uint32 table_id, uint64 index);
-extern bool repair_covers_any(uint64 index);
-
 /*
  * Outside a transaction, at an entry that cannot be applied: does a session ask
  * for a table to be repaired at this point? Also true if a rebuild is to begin.

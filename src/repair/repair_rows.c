@@ -32,12 +32,13 @@
 #include "utils/typcache.h"
 #include "utils/snapmgr.h"
 
+#include "copy/tablesync_source.h"
+#include "repair/repair_rows.h"
 #include "rows/store/apply.h"
 #include "rows/store/apply_bulk.h"
 #include "rows/tables.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
-#include "copy/tablesync_internal.h"
 
 #define STAGE		"pg_quorum_resync"
 #define HERE		"pg_quorum_resync_here"

@@ -382,6 +382,7 @@ xact_pre_prepare(void)
 	FEATURES_CALL(before_prepare);
 	if (!prepare_needs_entry(has_fences))
 		return;
+	ddlkeys_before_prepare(xact.prepare.has_local_part);
 	large_xact_before_commit();
 	propose_write_set(true, &answer);
 	prepare_decided(&answer);

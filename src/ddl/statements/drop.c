@@ -22,9 +22,6 @@
 #include "ddl/tables/schema_commands.h"
 #include "ddl/statement_summary.h"
 #include "ddl/statements/statements.h"
-#include "lib/process_frame.h"
-#include "cluster/leave_cluster.h"
-#include "node/databases/databases.h"
 #include "rows/capture.h"
 
 DdlRoute
@@ -36,10 +33,9 @@ drop_route(Node *node)
 	if (stmt->removeType == OBJECT_TRIGGER && list_length(stmt->objects) == 1 && (stmt->missing_ok || !check_function_bodies) &&
 		ddl_is_own_trigger(strVal(llast(linitial(stmt->objects))), ddl_relation_of_object(OBJECT_TRIGGER, linitial(stmt->objects))))
 		return DDL_SKIPPED;
-	if (leave_drops_extension(stmt) && list_length(stmt->objects) == 1 && stmt->behavior == DROP_RESTRICT && !check_function_bodies &&
-		session_in_further_database() && !frame_is_trusted)
-		return DDL_SKIPPED;		/* the restore goes on with CREATE EXTENSION IF NOT EXISTS */
-	if (leave_drops_extension(stmt) && !member_may(NEED_MEMBERSHIP))
+	if (ddl_skips_own_drop(stmt))
+		return DDL_SKIPPED;
+	if (ddl_drops_own_extension(stmt) && !member_may(NEED_MEMBERSHIP))
 		return DDL_LOCAL;
 	return stmt->concurrent ? DDL_CONCURRENTLY : DDL_REPLICATED;
 }
@@ -50,7 +46,6 @@ drop_search(DdlPlan *plan)
 	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
 	ListCell   *lc;
 
-	leave_before_drop(stmt);
 	plan->light = stmt->removeType == OBJECT_STATISTIC_EXT;
 	foreach(lc, stmt->objects)
 	{

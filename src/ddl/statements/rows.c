@@ -17,9 +17,10 @@
 #include "ddl/statements/statements.h"
 #include "feature.h"
 #include "lib/disk_reserve.h"
-#include "copy/tablesync.h"
 #include "rows/capture.h"
 #include "rows/large/large_xact.h"
+#include "rows/loading/tablesync_guard.h"
+#include "rows/loading/tablesync_stale.h"
 #include "rows/session.h"
 
 /*
@@ -170,8 +171,6 @@ lock_table_run(DdlPlan *plan, Utility *u)
 	const LockStmt *stmt = castNode(LockStmt, plan->stmt);
 	ListCell   *lc;
 
-	if (tablesync_skips_lock(stmt))
-		return;
 	ddlkeys_note_utility();
 	rowlocks_protect_own_tables(stmt);
 	plan->lockmode = stmt->mode;

@@ -19,7 +19,6 @@
 #include "lib/internal_sql.h"
 #include "node/databases/apply_turn.h"
 #include "node/report.h"
-#include "node/version.h"
 #include "pg/logical_slots.h"
 
 /* The feed worker opens them again, from the index that the member has then. */

@@ -7,7 +7,6 @@
  */
 #include "postgres.h"
 
-#include "executor/executor.h"
 #include "storage/shmem.h"
 #include "utils/guc.h"
 

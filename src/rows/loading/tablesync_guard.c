@@ -47,12 +47,11 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "ddl/ddl.h"
+#include "rows/loading/tablesync_progress.h"
 #include "rows/store/apply.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "rows/loading/tablesync_guard.h"
-#include "copy/tablesync_internal.h"
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
@@ -298,32 +297,19 @@ tablesync_guard_check_function(Oid function)
 
 /* ---------- the apply worker ---------- */
 
-/*
- * Install or remove the guard. Call in a transaction; the table lock ensures
- * that later users see the change.
- */
+/* Call in a transaction. The table lock ensures that later users see the change. */
 void
-tablesync_guard_tables(const TablesyncSource *source, bool on)
+tablesync_guard_table(const char *name, bool on)
 {
-	ListCell   *lc;
-
-	if (on)
-		(void) pg_atomic_exchange_u32(&tablesync_shared->guarded, 1);	/* a barrier */
-	foreach(lc, source->relations)
+	if (!on)
 	{
-		const TablesyncRelation *r = lfirst(lc);
-		char	   *name = quote_qualified_identifier(r->schema, r->name);
-
-		if (r->relkind != RELKIND_RELATION && r->relkind != RELKIND_PARTITIONED_TABLE)
-			continue;
-		if (on)
-			(void) internal_sql_get_result(psprintf("CREATE TRIGGER \"" GUARD_TRIGGER "\" BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON %s "
-													"EXECUTE FUNCTION quorum._loading(); "
-													"ALTER TABLE ONLY %s ENABLE ALWAYS TRIGGER \"" GUARD_TRIGGER "\"", name, name));
-		else
-			(void) internal_sql_get_result(psprintf("DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s", name));
-		tablesync_unlock_created();
+		(void) internal_sql_get_result(psprintf("DROP TRIGGER \"" GUARD_TRIGGER "\" ON %s", name));
+		return;
 	}
+	(void) pg_atomic_exchange_u32(&tablesync_shared->guarded, 1);	/* a barrier */
+	(void) internal_sql_get_result(psprintf("CREATE TRIGGER \"" GUARD_TRIGGER "\" BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON %s "
+											"EXECUTE FUNCTION quorum._loading(); "
+											"ALTER TABLE ONLY %s ENABLE ALWAYS TRIGGER \"" GUARD_TRIGGER "\"", name, name));
 }
 
 void

@@ -16,8 +16,7 @@
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/shared_part.h"
-#include "copy/tablesync.h"
-#include "copy/tablesync_internal.h"
+#include "rows/loading/tablesync_progress.h"
 
 TablesyncShared *tablesync_shared = NULL;
 

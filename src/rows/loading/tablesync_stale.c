@@ -25,7 +25,7 @@
 #include "nodes/parsenodes.h"
 #include "utils/snapmgr.h"
 
-#include "copy/tablesync_internal.h"
+#include "rows/loading/tablesync_progress.h"
 #include "rows/loading/tablesync_stale.h"
 #include "node/apply_conflict.h"
 #include "rows/store/apply.h"

@@ -35,6 +35,9 @@ extern void apply_shmem_init(void);
 /* True in the apply worker while it applies: capture does nothing. */
 extern bool replication_is_applying(void);
 
+/* While apply_statement() runs a statement of a user; stays set if that fails. */
+extern bool apply_in_user_statement;
+
 /* The rows that the running statement would validate have been, where they come from. */
 extern bool apply_rows_are_checked;
 
