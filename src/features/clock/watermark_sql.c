@@ -91,7 +91,6 @@ find_watermark(Snapshot snapshot)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
-	cluster_version_require(PGQ_V1_3, "quorum.hlc_watermark()");
 
 	/* The leader cuts off silent members only while some client uses the watermark. */
 	watermark_note_use();

@@ -171,7 +171,7 @@ read_missing_index(void)
 	const char *name = internal_sql_value("SELECT format('%I.%I', schema_name, index_name) FROM quorum.index_job "
 										  "WHERE statement ^@ $1 ORDER BY job_id LIMIT 1", SQL_TEXT("CREATE"));
 
-	if (name == NULL && catalog_version_at_least(PGQ_V1_3))
+	if (name == NULL)
 		name = internal_sql_value("SELECT 'for the new version of collation ' || object::regcollation "
 								  "FROM quorum._maintenance_job WHERE relid = $1 LIMIT 1", SQL_OID(InvalidOid));
 	if (name == NULL && surveys_are_kept())

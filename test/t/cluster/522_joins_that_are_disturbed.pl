@@ -91,8 +91,7 @@ $founder->safe_psql($db, $_) for 'SELECT quorum.add_database()', q(SELECT lo_put
 $early->start;
 $early->safe_psql($db, 'DELETE FROM quorum._last_term');
 $old->adopt_node($early, $old->raft_port($early));
-$old->fails_with($early, $old->join_sql($founder), '55000', qr/large object 4711 exists both/, 'its large object is in the way');
-ok(QuorumCluster::poll(sub { $early->psql($db, 'SELECT lo_unlink(4711)', stderr => \my $error) == 0 }), 'and can be removed, as the hint says');
-$old->comes_to_be($early, q(SELECT encode(data, 'escape') FROM pg_largeobject), 'later', 'then it gets that of the cluster');
+$old->join_node($early, $founder);
+$old->comes_to_be($early, q(SELECT encode(data, 'escape') FROM pg_largeobject), 'later', 'its large object becomes that of the cluster');
 
 done_testing();

@@ -75,7 +75,7 @@ $node->safe_psql($db, qq(CREATE EXTENSION pg_quorum VERSION '$last'; SELECT quor
 	CREATE TABLE t (id int PRIMARY KEY, at quorum.hlc DEFAULT quorum.hlc_now()); INSERT INTO t VALUES (1); CREATE ROLE kim));
 like($c->ask($node, 'SELECT detail FROM quorum.status'), qr/still \Q$last\E: run ALTER EXTENSION pg_quorum UPDATE/,
 	'the library runs on the catalog of the last release, and asks for the update');
-$node->safe_psql($db, 'GRANT EXECUTE ON FUNCTION quorum.join_cluster TO kim; ALTER EXTENSION pg_quorum UPDATE');
+$node->safe_psql($db, 'GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) TO kim; ALTER EXTENSION pg_quorum UPDATE');
 like($c->ask($node, q(SELECT detail FROM quorum.health WHERE check_name = 'privileges')), qr/kim has EXECUTE/, 'the update keeps a privilege, and health names it');
 $node->safe_psql($db, 'REVOKE EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) FROM kim');
 $c->comes_to_be($node, 'SET ROLE kim; SELECT quorum.cluster_version()', $current, "the cluster's version follows");

@@ -19,36 +19,22 @@ my @uses = (
 	q(PERFORM FROM quorum.locks),
 	q(PERFORM FROM quorum.status));
 
-# n2 stays behind, so that n1 can go back.
 my $c = QuorumCluster->new(nodes => 2,
 	conf => "quorum.max_apply_delay = '1h'\nquorum.max_member_lag = 0\nquorum.commit_timeout = '5min'\n");
 my ($n1, $n2) = $c->nodes;
-$c->restart($c->nodes);
-$_->safe_psql($db, q(CREATE EXTENSION pg_quorum VERSION '1.0')) for $c->nodes;
-$n1->safe_psql($db, 'SELECT quorum.create_cluster()');
-$c->join_node($n2);
-$c->ddl(q(SELECT quorum.add_database(); CREATE TABLE t (id text PRIMARY KEY, session int); CREATE TABLE done (session int PRIMARY KEY);
+
+$c->found(version => QuorumCluster::last_release());
+$c->ddl(q(CREATE TABLE t (id text PRIMARY KEY, session int); CREATE TABLE done (session int PRIMARY KEY);
 	CREATE FUNCTION step(jsonb) RETURNS jsonb LANGUAGE sql RETURN $1; CREATE ROLE app));
-my @versions = split /\n/, $n1->safe_psql($db, q(SELECT version FROM pg_available_extension_versions
-	WHERE name = 'pg_quorum' AND version ~ '[.]' ORDER BY string_to_array(version, '.')::int[]));
-my ($oldest, $latest) = @versions[ 0, -1 ];
-# The cases below use relations that the update to 1.2 alters, so they begin before that version.
-my $earlier = '1.1';
+my $UPDATE = 'ALTER EXTENSION pg_quorum UPDATE';
+
+# No script leads back, so all updates but the last are rolled back.
+my $TRIAL = "$UPDATE; ROLLBACK";
 my ($admin, $user) = map { PlainSession->new($n1) } 1, 2;
 my $sessions = 0;
 
 sub answer { return $_[0]->result($QuorumCluster::PATIENCE_S)->{error}; }
-sub is_awaited { return $c->ask($n1, "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'quorum.$_[0]'::regclass"); }
-sub update_to { return "ALTER EXTENSION pg_quorum UPDATE TO '$_[0]'"; }
-
-# A background worker may be using what it drops.
-sub go_back
-{
-	my ($version) = @_;
-
-	$c->wait_until("it is back at $version", sub { $admin->run(update_to($version))->{state} eq '' });
-	$c->settle;
-}
+sub is_awaited { return $c->ask($n1, "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = '$_[0]'::regclass"); }
 
 # --- a script closes nothing that was not locked before it ---
 
@@ -59,66 +45,46 @@ $c->ddl(q(CREATE FUNCTION closed() RETURNS SETOF oid LANGUAGE sql AS $$
 		WHERE current_setting('test.open', true) = '';
 	END $$;
 	CREATE EVENT TRIGGER note_open ON ddl_command_start WHEN TAG IN ('ALTER EXTENSION') EXECUTE FUNCTION note_open()));
-for my $version (@versions[ 1 .. $#versions ])
-{
-	is($admin->must(q(SET test.open = ''; ) . update_to($version)
-		  . q(; SELECT closed::regclass FROM closed() WHERE closed = ANY (current_setting('test.open')::oid[]))),
-		'', "the update to $version takes its locks first");
-}
-go_back($earlier);
+$admin->must("BEGIN; SET test.open = ''; $UPDATE");
+is($admin->must(q(SELECT closed::regclass FROM closed() WHERE closed = ANY (current_setting('test.open')::oid[]))),
+	'', 'the update takes its locks first');
+my $closed = $admin->must('SELECT ARRAY(SELECT closed())');
+
+$admin->must('ROLLBACK');
+$c->ddl('DROP EVENT TRIGGER note_open');
+my @closed = split /\n/, $n1->safe_psql($db, qq(SELECT format('quorum.%I', relname) FROM pg_class
+	WHERE oid = ANY ('$closed') AND relkind IN ('r', 'v') ORDER BY relkind, relname));
 
 # --- a transaction in its way ---
 
-$user->must('BEGIN; TABLE quorum.lock_loss');
-is($admin->run(q(SET LOCAL lock_timeout = '1200ms'; ) . update_to($latest))->{state}, '55P03', 'lock_timeout ends its wait');
-is($admin->run(q(SET LOCAL ROLE app; ) . update_to($latest))->{state}, '42501', 'a role without rights does not queue');
-is($admin->run(update_to($earlier))->{state}, '', 'nor does an update that has nothing to do');
-$admin->post(update_to($latest));
-$c->wait_until('the update waits', sub { is_awaited('lock_loss') });
-is($user->run(q(SELECT quorum.start_saga('late', '{step}'); COMMIT))->{error} . answer($admin),
-	'', 'the transaction that it waits for can use its other tables');
-go_back($earlier);
+SKIP:
+{
+	skip 'the update alters fewer than two relations' if @closed < 2;
+	my ($one, $other) = @closed[ 0, -1 ];
 
-$user->must('BEGIN; TABLE quorum.status');
-$admin->post(update_to($latest));
-$c->wait_until('the update waits', sub { is_awaited('status') });
-is($user->run(q(SELECT quorum.register_set('r' || i, '1') FROM generate_series(1, 3) i; COMMIT))->{error} . answer($admin),
-	'', '... and registers, whose acceptor queues behind the update');
-go_back($earlier);
+	$user->must("BEGIN; LOCK $one IN ACCESS SHARE MODE");
+	is($admin->run("SET LOCAL lock_timeout = '1200ms'; $UPDATE")->{state}, '55P03', 'lock_timeout ends its wait');
+	is($admin->run("SET LOCAL ROLE app; $UPDATE")->{state}, '42501', 'a role without rights does not queue');
+	is($admin->run("$UPDATE TO '${\ QuorumCluster::last_release()}'")->{state}, '', 'nor does an update that has nothing to do');
+	$admin->post($TRIAL);
+	$c->wait_until('the update waits', sub { is_awaited($one) });
+	is($user->run('LOCK ' . join(', ', @closed) . ' IN ACCESS SHARE MODE')->{error},
+		'', 'the transaction that it waits for can use its other relations');
+	is($user->run(q(SELECT quorum.register_set('r' || i, '1') FROM generate_series(1, 3) i; COMMIT))->{error} . answer($admin),
+		'', '... and registers, which need other sessions');
 
-# Transactions that overlap: neither relation is ever free.
-my @readers = map { PlainSession->new($n1) } 0 .. 3;
-$readers[$_]->post(sprintf q(DO $$ BEGIN
-	WHILE (SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum') = '%s' LOOP
-		PERFORM FROM quorum.%s; PERFORM pg_sleep(%s); COMMIT;
-	END LOOP; END $$), $earlier, $_ % 2 ? 'status' : 'saga', 0.7 + $_ / 9) for 0 .. $#readers;
-$c->wait_until('all read', sub { $c->ask($n1, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep')) eq @readers });
-is(join('', $admin->run('SET LOCAL deadlock_timeout = 2; ' . update_to($latest))->{error}, map { answer($_) } @readers),
-	'', 'readers that outlast its deadlock_timeout do not starve it');
-go_back($earlier);
+	# Transactions that overlap: neither relation is ever free.
+	my @readers = map { PlainSession->new($n1) } 0 .. 3;
+	$readers[$_]->post(sprintf q(DO $$ BEGIN
+		WHILE NOT EXISTS (TABLE done) LOOP
+			LOCK %s IN ACCESS SHARE MODE; PERFORM pg_sleep(%s); COMMIT;
+		END LOOP; END $$), $_ % 2 ? $one : $other, 0.7 + $_ / 9) for 0 .. $#readers;
+	$c->wait_until('all read', sub { $c->ask($n1, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep')) eq @readers });
+	my $error = $admin->run("SET LOCAL deadlock_timeout = 2; $TRIAL")->{error};
 
-# --- an event trigger that writes a replicated table ---
-
-$c->ddl(q(CREATE TABLE audit (tag text);
-	CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO public.audit VALUES (tg_tag); END $$;
-	CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit()));
-is($admin->run(update_to($latest))->{state}, '0A000', 'an audit trigger makes it a mixed transaction');
-is($admin->run('SET LOCAL session_replication_role = replica; ' . update_to($latest))->{error}, '', '... unless it is kept from firing');
-$c->ddl('DROP EVENT TRIGGER audit');
-
-# --- the apply worker reads the cluster's version while the way back drops the table with that version ---
-
-$c->ddl(q(CREATE FUNCTION await_apply_worker() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
-		WHILE NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type ~ 'apply' AND pg_backend_pid() = ANY (pg_blocking_pids(pid))) LOOP
-			PERFORM pg_sleep(0.02), pg_stat_clear_snapshot();
-		END LOOP;
-	END $$;
-	CREATE EVENT TRIGGER await_apply_worker ON ddl_command_start WHEN TAG IN ('ALTER EXTENSION') EXECUTE FUNCTION await_apply_worker()));
-my $offset = -s $n1->logfile;
-go_back($oldest);
-ok(!$n1->log_contains(qr/apply worker.*ERROR|deadlock detected/, $offset),
-	'the way back neither deadlocks with the apply worker nor makes the worker fail');
-$c->ddl('DROP EVENT TRIGGER await_apply_worker');
+	$n1->safe_psql($db, 'INSERT INTO done VALUES (0)');
+	is(join('', $error, map { answer($_) } @readers), '', 'readers that outlast its deadlock_timeout do not starve it');
+}
 
 # --- under load ---
 
@@ -153,13 +119,15 @@ sub updates_under_load
 	is(join('', map { answer($_) } @load), '', '... and no session fails');
 }
 
-updates_under_load(update_to($latest), "from $oldest to $latest under load");
-go_back($versions[-2]);
-updates_under_load(update_to($latest), 'from the last release under load');
-go_back($earlier);
 # The sleep is the subject: it keeps the locks for longer than other transactions are spared.
-updates_under_load(update_to($latest) . '; SELECT pg_sleep(3)', "from $earlier, taking seconds");
-is($admin->must(q(SELECT version FROM quorum._register_recall(quorum._register_remember('[]', 'op', 1, 7, 0), 'op'))),
-	7, 'an operation on a register that began under 1.1 finds its functions');
+updates_under_load("$UPDATE; SELECT pg_sleep(3); ROLLBACK", 'an update that takes seconds');
+
+# --- an event trigger that writes a replicated table ---
+
+$c->ddl(q(CREATE TABLE audit (tag text);
+	CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO public.audit VALUES (tg_tag); END $$;
+	CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit()));
+is($admin->run($UPDATE)->{state}, '0A000', 'an audit trigger makes it a mixed transaction');
+updates_under_load("SET LOCAL session_replication_role = replica; $UPDATE", 'it commits if that trigger is kept from firing');
 
 done_testing();
