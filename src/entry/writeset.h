@@ -257,6 +257,9 @@ extern uint32_t ws_database_of(const void *data, size_t len);
 extern bool ws_is_ddl_lock(const void *data, size_t len);
 extern WsKey ws_read_key(const WsReader *rd, uint32_t i);
 
+/* The number of records, by a header that is not checked. */
+extern uint32_t ws_read_nrecords(const void *header);
+
 /*
  * Do both have a key that is exclusive in at least one of them? Marks,
  * whose snapshot index is above `index`, that of the later entry, do not count.
@@ -268,5 +271,12 @@ extern bool ws_read_record(WsReader *rd, WsRecord *rec);
 
 /* False unless the entry has WS_FLAG_PREPARED and is well-formed so far. Leaves *rd behind the record. */
 extern bool ws_read_prepared(WsReader *rd, const void *data, size_t len, WsPrepared *record);
+
+/* ---------- writing: plain C, too (writeset_write.c) ---------- */
+
+/* These write WS_HEADER_SIZE and WS_KEY_SIZE bytes, and return the place after them. */
+extern uint8_t *ws_write_header(uint8_t *to, uint16_t flags, uint32_t nkeys, uint32_t nrecords,
+								uint32_t database, uint64_t max_snapshot_index);
+extern uint8_t *ws_write_key(uint8_t *to, WsKey key, uint64_t max_snapshot_index);
 
 #endif							/* PGQ_WRITESET_H */

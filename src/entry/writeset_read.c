@@ -20,6 +20,12 @@
 
 /* ---------- header and keys ---------- */
 
+uint32_t
+ws_read_nrecords(const void *header)
+{
+	return get_u32((const uint8_t *) header + 8);
+}
+
 bool
 ws_read_open(WsReader *rd, const void *data, size_t len)
 {
@@ -42,7 +48,7 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 	rd->kind = p[1];
 	rd->flags = get_u16(p + 2);
 	rd->nkeys = get_u32(p + 4);
-	rd->nrecords = get_u32(p + 8);
+	rd->nrecords = ws_read_nrecords(p);
 	rd->database = get_u32(p + 12);
 	rd->max_snapshot_index = get_u64(p + 16);
 	if (rd->nkeys > (len - WS_HEADER_SIZE) / WS_KEY_SIZE)

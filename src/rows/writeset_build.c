@@ -794,12 +794,9 @@ encode_head(uint8 *to, const BuildKey *array, uint32 n, uint32 records)
 	to += WS_HEADER_SIZE;
 	for (uint32 i = 0; i < n; i++)
 	{
-		uint64		delta = max_snapshot_index - key_snapshot_index(&array[i]);
+		const WsKey key = {array[i].key, key_snapshot_index(&array[i]), key_exclusive(&array[i])};
 
-		if (delta >= WS_MAX_DELTA)
-			delta = WS_MAX_DELTA;
-		to = put_u64(to, array[i].key);
-		to = put_u32(to, (uint32) delta << 1 | (key_exclusive(&array[i]) ? 1 : 0));
+		to = ws_write_key(to, key, max_snapshot_index);
 	}
 	return head;
 }

@@ -16,7 +16,6 @@
 #include "node/node.h"
 
 #define DATABASE_KEYS	UINT64CONST(0x6461746100000000)
-#define DATABASE_OFFSET	12		/* in the header */
 
 void
 ws_put_varint(StringInfo to, uint64 value)
@@ -45,22 +44,7 @@ ws_put_string(StringInfo to, const char *text)
 void
 ws_encode_header(uint8 *to, uint16 flags, uint32 nkeys, uint32 nrecords, uint64 max_snapshot_index)
 {
-	*to++ = WS_VERSION;
-	*to++ = WS_KIND_TRANSACTION;
-	to = put_int(to, flags, 2);
-	to = put_u32(to, nkeys);
-	to = put_u32(to, nrecords);
-	to = put_u32(to, my_database_number());
-	put_u64(to, max_snapshot_index);
-}
-
-void
-ws_put_header(StringInfo to, uint16 flags, uint32 nkeys, uint64 snapshot_index)
-{
-	uint8		header[WS_HEADER_SIZE];
-
-	ws_encode_header(header, flags, nkeys, 1, snapshot_index);
-	appendBinaryStringInfo(to, (char *) header, sizeof(header));
+	(void) ws_write_header(to, flags, nkeys, nrecords, my_database_number(), max_snapshot_index);
 }
 
 uint64
@@ -72,10 +56,12 @@ ws_database_key(DatabaseNumber database)
 static int
 compare_keys(const void *a, const void *b)
 {
-	uint64		left = ((const WsKey *) a)->key;
-	uint64		right = ((const WsKey *) b)->key;
+	const WsKey *left = a;
+	const WsKey *right = b;
 
-	return left < right ? -1 : left > right;
+	if (left->key != right->key)
+		return left->key < right->key ? -1 : 1;
+	return left->exclusive - right->exclusive;
 }
 
 void
@@ -83,6 +69,8 @@ ws_put_head(StringInfo to, DatabaseNumber database, uint16 flags, const WsKey *k
 {
 	WsKey	   *all = palloc_array(WsKey, nkeys + 1);
 	uint64		highest = 0;
+	uint8		header[WS_HEADER_SIZE];
+	uint8		key[WS_KEY_SIZE];
 
 	for (int i = 0; i < nkeys; i++)
 		all[i] = keys[i];
@@ -99,12 +87,12 @@ ws_put_head(StringInfo to, DatabaseNumber database, uint16 flags, const WsKey *k
 	for (int i = 0; i < nkeys; i++)
 		highest = Max(highest, all[i].snapshot_index);
 
-	ws_put_header(to, flags, nkeys, highest);
-	put_u32((uint8 *) to->data + to->len - WS_HEADER_SIZE + DATABASE_OFFSET, database);
+	(void) ws_write_header(header, flags, nkeys, 1, database, highest);
+	appendBinaryStringInfo(to, (char *) header, sizeof(header));
 	for (int i = 0; i < nkeys; i++)
 	{
-		ws_put_fixed(to, all[i].key, 8);
-		ws_put_fixed(to, Min(highest - all[i].snapshot_index, WS_MAX_DELTA) << 1 | all[i].exclusive, 4);
+		(void) ws_write_key(key, all[i], highest);
+		appendBinaryStringInfo(to, (char *) key, sizeof(key));
 	}
 	pfree(all);
 }

@@ -31,9 +31,6 @@ extern uint64 ws_database_key(DatabaseNumber database);
 /* Header and keys of a write set with one record, with the key of its database among them. */
 extern void ws_put_head(StringInfo to, DatabaseNumber database, uint16 flags, const WsKey *keys, int nkeys);
 
-/* Only the header, for an entry of the home database. The caller writes the keys next. */
-extern void ws_put_header(StringInfo to, uint16 flags, uint32 nkeys, uint64 snapshot_index);
-
 /* The record: a statement that the apply worker runs; role "": as itself. */
 extern void ws_put_statement(StringInfo to, const char *role, const char *search_path,
 							 const char *statement);

@@ -44,7 +44,6 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/remote/ddl_trial.h"
-#include "lib/bytes.h"
 #include "node/node.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
@@ -65,7 +64,7 @@ ddltrial_is_needed(const NodePart *parts)
 
 	if (!writeset_contents.statements || node_is_alone())
 		return false;
-	rd.nrecords = get_u32((const uint8 *) parts[0].data + 8);
+	rd.nrecords = ws_read_nrecords(parts[0].data);
 	record = apply_make_record();
 	while (ws_read_record(&rd, record))
 	{

@@ -51,15 +51,6 @@ PG_FUNCTION_INFO_V1(quorum_async_put_command);
 
 uint64		async_batch_read_at = 0;
 
-static int
-compare_keys(const void *left, const void *right)
-{
-	const WsKey *a = left;
-	const WsKey *b = right;
-
-	return a->key != b->key ? (a->key < b->key ? -1 : 1) : a->exclusive - b->exclusive;
-}
-
 /* Writes the header and the keys. Returns whether the batch is late. */
 static bool
 put_batch_keys(StringInfo to, const List *table_ids, const List *other_ids, uint64 snapshot_index)
@@ -105,13 +96,7 @@ put_batch_keys(StringInfo to, const List *table_ids, const List *other_ids, uint
 	{
 		keys_seed(0, 'C'), ahead, false
 	};
-	qsort(keys, n, sizeof(WsKey), compare_keys);
-	ws_put_header(to, 0, n, ahead);
-	for (int i = 0; i < n; i++)
-	{
-		ws_put_fixed(to, keys[i].key, 8);
-		ws_put_fixed(to, (ahead - keys[i].snapshot_index) << 1 | keys[i].exclusive, 4);
-	}
+	ws_put_head(to, HOME_DATABASE, 0, keys, n);
 	return late;
 }
 

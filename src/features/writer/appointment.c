@@ -35,33 +35,23 @@ appointment_catch_up(int64 patience_us)
 	return node_read_index(deadline_us, &index) && node_wait_applied(index, deadline_us);
 }
 
-static int
-compare_keys(const void *a, const void *b)
-{
-	return (*(const uint64 *) a > *(const uint64 *) b) - (*(const uint64 *) a < *(const uint64 *) b);
-}
-
 /* Refuses the former writer's transactions, and those that other members have sealed while all wrote. */
 static void
 put_fence(StringInfo to, uint32 node)
 {
 	const NodeStatus *status = node_status();
-	uint64	   *keys = palloc_array(uint64, 1 + status->nmembers);
-	uint32		nkeys = 0;
+	WsKey	   *keys = palloc_array(WsKey, 1 + status->nmembers);
+	int			nkeys = 0;
 
-	keys[nkeys++] = WRITER_KEY;
+	keys[nkeys++] = (WsKey) {WRITER_KEY, PG_INT64_MAX, true};
 	for (int i = 0; i < status->nmembers; i++)
 	{
-		if (status->members[i].id != node)
-			keys[nkeys++] = keys_of_member(WRITER_KEY, status->members[i].id);
+		const uint32 id = status->members[i].id;
+
+		if (id != node)
+			keys[nkeys++] = (WsKey) {keys_of_member(WRITER_KEY, id), PG_INT64_MAX, true};
 	}
-	qsort(keys, nkeys, sizeof(uint64), compare_keys);
-	ws_put_header(to, WS_FLAG_ALONE, nkeys, PG_INT64_MAX);
-	for (uint32 i = 0; i < nkeys; i++)
-	{
-		ws_put_fixed(to, keys[i], 8);
-		ws_put_fixed(to, 1, 4); /* at the header's index, exclusive */
-	}
+	ws_put_head(to, HOME_DATABASE, WS_FLAG_ALONE, keys, nkeys);
 }
 
 uint64

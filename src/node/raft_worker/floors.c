@@ -26,7 +26,7 @@
  */
 #include "postgres.h"
 
-#include "lib/bytes.h"
+#include "lib/database_number.h"
 #include "node/raft_worker/full_disk.h"
 #include "node/raft_worker/floors.h"
 
@@ -112,11 +112,8 @@ floors_appended(Worker *w, uint64 index, RaftTimestamp timestamp, const void *pa
 {
 	WsReader	entry;
 
-	/*
-	 * This runs for every entry. Those that we look for have no records, so we test the header's
-	 * nrecords (entry/writeset.h) before we parse anything.
-	 */
-	if (len < WS_HEADER_SIZE || get_u32((const uint8 *) payload + 8) != 0 || !ws_read_open(&entry, payload, len))
+	/* This runs for every entry, so those that have records are ruled out before any parsing. */
+	if (len < WS_HEADER_SIZE || ws_read_nrecords(payload) != 0 || !ws_read_open(&entry, payload, len))
 		return;
 	for (uint32 i = 0; i < entry.nkeys; i++)
 	{
@@ -296,24 +293,28 @@ compare_ids(const void *a, const void *b)
 }
 
 /*
- * Appends an entry without records that has the keys of these members, in the layout of
- * entry/writeset.h. If that is not possible now, the next round tries again.
+ * Appends an entry without records that has the keys of these members. If that is not possible now,
+ * the next round tries again.
  */
 static void
 cut_off(Worker *w, uint32 *ids, int count)
 {
-	uint8		entry[WS_HEADER_SIZE + NODE_MAX_MEMBERS * WS_KEY_SIZE] = {WS_VERSION, WS_KIND_TRANSACTION};
-	uint8	   *end = entry + WS_HEADER_SIZE;
+	uint8		entry[WS_HEADER_SIZE + NODE_MAX_MEMBERS * WS_KEY_SIZE];
+	const uint64 index = raft_last_index(w->raft);
+	uint8	   *end;
 	RaftBuf    *buf;
 
 	/* An entry with keys would make the certification of a large transaction begin again. */
 	if (w->certifying.counter != 0)
 		return;
 	qsort(ids, count, sizeof(uint32), compare_ids);
-	put_u32(entry + 4, count);
-	put_u64(entry + 16, raft_last_index(w->raft));
+	end = ws_write_header(entry, 0, count, 0, HOME_DATABASE, index);
 	for (int i = 0; i < count; i++)
-		end = put_u32(put_u64(end, FLOOR_KEY(ids[i])), 1);
+	{
+		const WsKey key = {FLOOR_KEY(ids[i]), index, true};
+
+		end = ws_write_key(end, key, index);
+	}
 	buf = raft_buf_new(entry, end - entry);
 	if (buf != NULL && full_disk_allows_proposal(w, buf))
 		(void) propose_append(w, node_fresh_xact_id(), buf);
