@@ -10,73 +10,77 @@
  */
 #include "postgres.h"
 
+#include "common/hashfn.h"
+#include "port/pg_bitutils.h"
+#include "utils/memutils.h"
+
 #include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
-#define MARKER_BUCKETS	256
-
 typedef struct Marker
 {
-	struct Marker *chain;
 	RaftXactId	xact_id;
 	uint64		index;
+	char		status;			/* of simplehash.h */
 } Marker;
 
-static Marker *markers[MARKER_BUCKETS];
-static int	nmarkers = 0;
-
-static Marker *
-find_marker(RaftXactId xact_id)
+/* An ERROR must not pass through libuv. */
+static void *
+allocate_or_exit(Size size)
 {
-	Marker	   *m = markers[xact_id.counter % MARKER_BUCKETS];
+	void	   *memory = MemoryContextAllocExtended(TopMemoryContext, size,
+													MCXT_ALLOC_NO_OOM | MCXT_ALLOC_ZERO);
 
-	while (m != NULL && !raft_xact_id_equal(m->xact_id, xact_id))
-		m = m->chain;
-	return m;
+	if (memory == NULL)
+		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+	return memory;
 }
+
+#define SH_PREFIX			markers
+#define SH_ELEMENT_TYPE		Marker
+#define SH_KEY_TYPE			RaftXactId
+#define SH_KEY				xact_id
+#define SH_HASH_KEY(tb, id)	hash_bytes((const unsigned char *) &(id), sizeof(RaftXactId))
+#define SH_EQUAL(tb, a, b)	raft_xact_id_equal(a, b)
+#define SH_RAW_ALLOCATOR	allocate_or_exit
+#define SH_SCOPE			static inline
+#define SH_DECLARE
+#define SH_DEFINE
+#include "lib/simplehash.h"
+
+static markers_hash *markers = NULL;	/* until the first marker */
 
 /* Drop the markers whose entries are in [from, upto). */
 static void
 drop_markers(uint64 from, uint64 upto)
 {
-	for (int i = 0; i < MARKER_BUCKETS && nmarkers > 0; i++)
+	markers_iterator iterator;
+	Marker	   *m;
+
+	if (markers == NULL)
+		return;
+	markers_start_iterate(markers, &iterator);
+	while ((m = markers_iterate(markers, &iterator)) != NULL)
 	{
-		Marker	  **at = &markers[i];
-
-		while (*at != NULL)
-		{
-			Marker	   *m = *at;
-
-			if (m->index >= from && m->index < upto)
-			{
-				*at = m->chain;
-				free(m);
-				nmarkers--;
-			}
-			else
-				at = &m->chain;
-		}
+		if (m->index >= from && m->index < upto)
+			markers_delete_item(markers, m);
 	}
 }
 
-/* A marker's entry is in the log now. */
+/* A marker's entry is in the log now. Of several for one transaction, the first counts. */
 void
 xact_status_note_marker(Worker *w, RaftXactId xact_id, uint64 index)
 {
-	Marker	   *m = find_marker(xact_id);
+	Marker	   *m;
+	bool		found;
 
-	if (m != NULL)
-		return;					/* the first one counts */
-	if (nmarkers % 1024 == 1023)
+	if (markers == NULL)
+		markers = markers_create(16, NULL);
+	if (markers->members % 1024 == 1023)
 		drop_markers(0, node_log_first_index());
-	m = malloc(sizeof(Marker));
-	if (m == NULL)
-		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	m->xact_id = xact_id;
-	m->index = index;
-	m->chain = markers[xact_id.counter % MARKER_BUCKETS];
-	markers[xact_id.counter % MARKER_BUCKETS] = m;
-	nmarkers++;
+	m = markers_insert(markers, xact_id, &found);
+	if (!found)
+		m->index = index;
 }
 
 /* Entries at and above from are not in the log any more. */
@@ -89,14 +93,14 @@ xact_status_truncated(Worker *w, uint64 from)
 bool
 xact_status_is_aborted(const Worker *w, RaftXactId xact_id)
 {
-	return nmarkers > 0 && find_marker(xact_id) != NULL;
+	return abort_marker_index(xact_id) != 0;
 }
 
 /* The index of the transaction's abort marker, or 0. */
 uint64
 abort_marker_index(RaftXactId xact_id)
 {
-	Marker	   *marker = find_marker(xact_id);
+	Marker	   *marker = markers != NULL ? markers_lookup(markers, xact_id) : NULL;
 
 	return marker != NULL ? marker->index : 0;
 }
@@ -105,7 +109,7 @@ abort_marker_index(RaftXactId xact_id)
 bool
 abort_markers_have_room(int most)
 {
-	if (nmarkers >= most)
+	if (markers != NULL && markers->members >= most)
 		drop_markers(0, node_log_first_index());
-	return nmarkers < most;
+	return markers == NULL || markers->members < most;
 }
