@@ -12,6 +12,7 @@
 
 #include "catalog/namespace.h"
 #include "datatype/timestamp.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
@@ -77,6 +78,28 @@ static inline void
 set_nested_option(const char *name, const char *value)
 {
 	(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+}
+
+/*
+ * Replaces by "?" each byte that is no part of a character of this database. If the text is known
+ * to have another encoding, that is each byte beyond ASCII. One such byte in a table or view would
+ * make each query fail that sends it to a client.
+ */
+static inline void
+replace_foreign_bytes(char *bytes, int len, bool has_other_encoding)
+{
+	for (int i = 0; i < len; i++)
+	{
+		int			width;
+
+		if (!IS_HIGHBIT_SET(bytes[i]))
+			continue;
+		width = pg_encoding_verifymbchar(GetDatabaseEncoding(), bytes + i, len - i);
+		if (width < 0 || has_other_encoding)
+			bytes[i] = '?';
+		else
+			i += width - 1;
+	}
 }
 
 #endif							/* PGQ_BACKEND_UTIL_H */

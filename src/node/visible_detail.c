@@ -11,11 +11,11 @@
 
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
-#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
 
+#include "lib/backend_util.h"
 #include "node/node.h"
 
 /* The warning at COMMIT comes when catalogs cannot be read any more. */
@@ -31,10 +31,8 @@ char *
 node_readable_detail(const char *detail)
 {
 	char	   *copy = pstrdup(detail);
-	const int	len = (int) strlen(copy);
 
-	for (int good = 0; (good += pg_encoding_verifymbstr(GetDatabaseEncoding(), copy + good, len - good)) < len;)
-		copy[good] = '?';
+	replace_foreign_bytes(copy, (int) strlen(copy), false);
 	return copy;
 }
 

@@ -13,7 +13,6 @@
 
 #include "access/xact.h"
 #include "commands/dbcommands.h"
-#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/guc.h"
@@ -24,6 +23,7 @@
 #include "ddl/object_origin.h"
 #include "ddl/tables/table_commands.h"
 #include "features/databases/databases_internal.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"
@@ -97,12 +97,10 @@ try_this_database(const char *unused)
 static void
 append_problem(StringInfo problems, char *sentence)
 {
-	const bool	is_valid = pg_verifymbstr(sentence, (int) strlen(sentence), true);
-
+	replace_foreign_bytes(sentence, (int) strlen(sentence), false);
 	if (problems->len > 0)
 		appendStringInfoChar(problems, '\n');
-	for (const char *c = sentence; *c != '\0'; c++)
-		appendStringInfoChar(problems, is_valid || !IS_HIGHBIT_SET(*c) ? *c : '?');
+	appendStringInfoString(problems, sentence);
 }
 
 static void

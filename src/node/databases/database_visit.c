@@ -27,6 +27,7 @@
 #include "utils/memutils.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/monotonic.h"
@@ -195,17 +196,6 @@ start_worker(DatabaseNumber database, dsm_segment *segment)
 	return handle;
 }
 
-/* Bytes of another encoding would make the caller's tables and views unreadable. */
-static void
-reduce_to_ascii(StringInfo message)
-{
-	for (int i = 0; i < message->len; i++)
-	{
-		if (IS_HIGHBIT_SET(message->data[i]))
-			message->data[i] = '?';
-	}
-}
-
 /*
  * A chore that is not short is given up when another process demands a slot. The chore may be waiting
  * for an entry, which the apply worker cannot apply without the chore's slot.
@@ -233,7 +223,7 @@ receive_result(shm_mq_handle *queue, const Visit *visit, char **result)
 		initStringInfo(&message);
 		appendBinaryStringInfo(&message, data, (int) len);
 		if (visit->is_chore && visit->encoding != GetDatabaseEncoding())
-			reduce_to_ascii(&message);
+			replace_foreign_bytes(message.data, message.len, true);
 		kind = pq_getmsgbyte(&message);
 		if (kind == MESSAGE_RESULT)
 		{
