@@ -54,7 +54,7 @@ sub after_sync
 		is($result->{error} || $result->{rows}, $right{$statement}, "$what: $statement");
 	}
 
-	# Version 1.0 takes all rows for one if their key has no hash function.
+	# The key of this table has no hash function.
 	$one->safe_psql($db, "INSERT INTO price VALUES (-$round); ROLLBACK PREPARED 'g$round'");
 	is($session{ $statements[0] }->run('COMMIT')->{error}, '', "$what: different rows do not conflict");
 	$c->settle;
