@@ -167,6 +167,11 @@ shmem_request(void)
 	shared_parts();
 	foreach_feature(feature, shmem_size)
 		RequestAddinShmemSpace(feature->shmem_size());
+	foreach_feature(feature, shmem_init)
+	{
+		if (feature->shmem_size == NULL)
+			feature->shmem_init();
+	}
 }
 
 static void

@@ -98,7 +98,6 @@ static const LogCommandInfo *const log_commands[] = {&set_databases_command, NUL
 
 const Feature databases_feature = {
 	.define_settings = define_settings,
-	.shmem_size = mode_shmem_size,
 	.shmem_init = mode_shmem_init,
 	.log_commands = log_commands,
 	.before_query = clients_before_query,

@@ -30,7 +30,6 @@ typedef enum DatabasesMode
 
 extern const LogCommandInfo set_databases_command;
 
-extern Size mode_shmem_size(void);
 extern void mode_shmem_init(void);
 
 extern DatabasesMode mode_current(void);

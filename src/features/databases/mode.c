@@ -35,12 +35,6 @@ const LogCommandInfo set_databases_command = {"_set_databases",.stands_alone = t
 static const char *const names[] = {"home", "founding", "all", "releasing"};
 static SharedMode *shared = NULL;
 
-Size
-mode_shmem_size(void)
-{
-	return sizeof(SharedMode);
-}
-
 void
 mode_shmem_init(void)
 {

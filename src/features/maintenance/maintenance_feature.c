@@ -108,7 +108,6 @@ static const LogCommandInfo *const log_commands[] = {&maintain_command, NULL};
 
 const Feature maintenance_feature = {
 	.define_settings = define_settings,
-	.shmem_size = maintenance_shmem_size,
 	.shmem_init = maintenance_shmem_init,
 	.log_commands = log_commands,
 	.execute_utility = execute_utility,

@@ -38,7 +38,6 @@ extern void maintenance_execute_and_request(const Utility *u);
 extern int	quorum_maintenance_warning_age_s;
 extern const LogCommandInfo maintain_command;
 
-extern Size maintenance_shmem_size(void);
 extern void maintenance_shmem_init(void);
 extern void maintenance_fill_report(NodeReport *report);
 

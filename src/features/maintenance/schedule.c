@@ -19,7 +19,6 @@
 #include "funcapi.h"
 #include "mb/pg_wchar.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "compat.h"
@@ -27,6 +26,7 @@
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/shared_part.h"
 #include "lib/sleep.h"
 #include "lib/wait_point.h"
 #include "member/permits.h"
@@ -75,22 +75,11 @@ static MaintenanceShared *shared = NULL;
 static bool transaction_has_work = false;
 static uint64 commit_count = 0;
 
-Size
-maintenance_shmem_size(void)
-{
-	return sizeof(MaintenanceShared);
-}
-
 void
 maintenance_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum maintenance jobs", sizeof(MaintenanceShared), &found);
-	if (found)
-		return;
-	memset(shared, 0, sizeof(MaintenanceShared));
-	SpinLockInit(&shared->mutex);
+	if (shared_part(&shared, "pg_quorum maintenance jobs", sizeof(MaintenanceShared)))
+		SpinLockInit(&shared->mutex);
 }
 
 static MaintenanceShared

@@ -20,12 +20,12 @@
 #include "common/hashfn.h"
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 
 #include "features/monitor/monitor.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/shared_part.h"
 #include "node/remote/member_conn.h"
 #include "node/starting.h"
 #include "node/status.h"
@@ -48,19 +48,10 @@ PG_FUNCTION_INFO_V1(quorum_database_has_tables);
 
 static pg_atomic_uint64 *own_checksum = NULL;
 
-Size
-drift_shmem_size(void)
-{
-	return MAXALIGN(sizeof(pg_atomic_uint64));
-}
-
 void
 drift_shmem_init(void)
 {
-	bool		found;
-
-	own_checksum = ShmemInitStruct("pg_quorum inventory", drift_shmem_size(), &found);
-	if (!found)
+	if (shared_part(&own_checksum, "pg_quorum inventory", sizeof(pg_atomic_uint64)))
 		pg_atomic_init_u64(own_checksum, 0);
 }
 

@@ -18,13 +18,11 @@
 extern void monitor_fill_report(NodeReport *report);
 
 /* server_settings.c */
-extern Size server_settings_shmem_size(void);
 extern void server_settings_shmem_init(void);
 extern void server_settings_publish(void);	/* in the Raft worker */
 extern uint64 server_settings_generation(void); /* rises with each reload */
 
 /* drift.c */
-extern Size drift_shmem_size(void);
 extern void drift_shmem_init(void);
 extern void drift_fill_report(NodeReport *report);
 extern void drift_maintain(void);

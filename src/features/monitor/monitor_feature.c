@@ -10,12 +10,6 @@
 #include "feature.h"
 #include "features/monitor/monitor.h"
 
-static Size
-shmem_size(void)
-{
-	return server_settings_shmem_size() + drift_shmem_size();
-}
-
 static void
 shmem_init(void)
 {
@@ -25,7 +19,6 @@ shmem_init(void)
 
 const Feature monitor_feature = {
 	.define_settings = monitor_define_settings,
-	.shmem_size = shmem_size,
 	.shmem_init = shmem_init,
 	.register_workers = monitor_register_worker,
 	.after_utility = drift_after_utility,

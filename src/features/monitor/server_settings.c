@@ -17,13 +17,13 @@
 
 #include "fmgr.h"
 #include "storage/lwlock.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
 #include "features/monitor/monitor.h"
+#include "lib/shared_part.h"
 #include "pg/built_in_settings.h"
 
 PG_FUNCTION_INFO_V1(quorum_server_settings);
@@ -41,24 +41,13 @@ typedef struct SharedSettings
 
 static SharedSettings *shared = NULL;
 
-Size
-server_settings_shmem_size(void)
-{
-	return sizeof(SharedSettings);
-}
-
 void
 server_settings_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum server settings", sizeof(SharedSettings), &found);
-	if (!found)
-	{
-		memset(shared, 0, sizeof(SharedSettings));
+	if (shared_part(&shared, "pg_quorum server settings", sizeof(SharedSettings)))
 		LWLockInitialize(&shared->lock, LWLockNewTrancheId());
-	}
-	LWLockRegisterTranche(shared->lock.tranche, "pg_quorum_settings");
+	if (shared != NULL)
+		LWLockRegisterTranche(shared->lock.tranche, "pg_quorum_settings");
 }
 
 void

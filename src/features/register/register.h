@@ -25,7 +25,6 @@ extern bool register_check_iteration(void);
 
 typedef struct RegisterTurn RegisterTurn;
 
-extern Size register_turn_shmem_size(void);
 extern void register_turn_shmem_init(void);
 
 /* Wait for this session's turn to change that register. NULL: the session goes on without one. */

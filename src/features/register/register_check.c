@@ -20,7 +20,6 @@
 
 #include "fmgr.h"
 #include "storage/ipc.h"
-#include "storage/shmem.h"
 
 #include "feature.h"
 #include "features/register/follow_voters.h"
@@ -28,6 +27,7 @@
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/shared_part.h"
 #include "lib/wait_point.h"
 #include "node/node.h"
 
@@ -156,20 +156,11 @@ register_check_iteration(void)
 	return true;
 }
 
-static Size
-shmem_size(void)
-{
-	return CACHELINEALIGN(sizeof(pg_atomic_uint32)) + register_turn_shmem_size();
-}
-
 /* A server that has yet to join gets a new id, under which it has accepted nothing. */
 static void
 shmem_init(void)
 {
-	bool		found;
-
-	is_unchecked = ShmemInitStruct("pg_quorum registers", sizeof(pg_atomic_uint32), &found);
-	if (!found)
+	if (shared_part(&is_unchecked, "pg_quorum registers", sizeof(pg_atomic_uint32)))
 		pg_atomic_init_u32(is_unchecked, access(node_log_dir(), F_OK) == 0);
 	register_turn_shmem_init();
 }
@@ -196,7 +187,6 @@ table_event(TableEvent event, Oid relid)
 }
 
 const Feature register_feature = {
-	.shmem_size = shmem_size,
 	.shmem_init = shmem_init,
 	.table_event = table_event,
 	.fill_report = fill_report,

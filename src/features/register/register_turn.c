@@ -21,10 +21,10 @@
 #include "common/hashfn.h"
 #include "port/atomics.h"
 #include "storage/condition_variable.h"
-#include "storage/shmem.h"
 
 #include "compat.h"
 #include "features/register/register.h"
+#include "lib/shared_part.h"
 #include "lib/sleep.h"
 
 #define TURN_US		INT64CONST(1000000)
@@ -43,19 +43,12 @@ static RegisterTurn *turns;
 /* The end of this session's latest turn, by which the session knows the turn for its own. */
 static uint64 own_end_us;
 
-Size
-register_turn_shmem_size(void)
-{
-	return TURNS * sizeof(RegisterTurn);
-}
-
 void
 register_turn_shmem_init(void)
 {
-	bool		found;
-
-	turns = ShmemInitStruct("pg_quorum register turns", register_turn_shmem_size(), &found);
-	for (int i = 0; i < TURNS && !found; i++)
+	if (!shared_part(&turns, "pg_quorum register turns", TURNS * sizeof(RegisterTurn)))
+		return;
+	for (int i = 0; i < TURNS; i++)
 	{
 		pg_atomic_init_u64(&turns[i].ends_us, 0);
 		ConditionVariableInit(&turns[i].is_free);

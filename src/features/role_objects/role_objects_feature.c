@@ -37,7 +37,6 @@ static const LogCommandInfo *const log_commands[] = {&pass_tags_command, NULL};
 
 const Feature role_objects_feature = {
 	.define_settings = role_quota_define_settings,
-	.shmem_size = role_quota_shmem_size,
 	.shmem_init = role_quota_shmem_init,
 	.log_commands = log_commands,
 	.object_access = object_access,

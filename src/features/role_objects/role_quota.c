@@ -32,7 +32,6 @@
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "storage/procarray.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -42,6 +41,7 @@
 #include "features/role_objects/role_quota.h"
 #include "features/role_objects/saga_dump.h"
 #include "lib/internal_sql.h"
+#include "lib/shared_part.h"
 #include "node/node.h"
 #include "node/stats.h"
 
@@ -96,22 +96,13 @@ role_quota_define_settings(void)
 							NULL, &max_saga_kb, max_saga_kb, -1, INT_MAX, PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
 }
 
-Size
-role_quota_shmem_size(void)
-{
-	return offsetof(QuotaShared, open) + sizeof(QuotaOpen) * QUOTA_KINDS * OPEN_PLACES;
-}
-
 void
 role_quota_shmem_init(void)
 {
-	bool		found;
+	const Size	size = offsetof(QuotaShared, open) + sizeof(QuotaOpen) * QUOTA_KINDS * OPEN_PLACES;
 
-	quotas = ShmemInitStruct("pg_quorum quotas of roles", role_quota_shmem_size(), &found);
-	if (found)
-		return;
-	memset(quotas, 0, role_quota_shmem_size());
-	SpinLockInit(&quotas->mutex);
+	if (shared_part(&quotas, "pg_quorum quotas of roles", size))
+		SpinLockInit(&quotas->mutex);
 }
 
 static QuotaOpen

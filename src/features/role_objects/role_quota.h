@@ -17,7 +17,6 @@ typedef enum QuotaKind
 } QuotaKind;
 
 extern void role_quota_define_settings(void);
-extern Size role_quota_shmem_size(void);
 extern void role_quota_shmem_init(void);
 
 /*

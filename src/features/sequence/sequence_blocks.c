@@ -18,10 +18,10 @@
 #include "postgres.h"
 
 #include "common/hashfn.h"
-#include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "features/sequence/sequence_blocks.h"
+#include "lib/shared_part.h"
 #include "node/node.h"
 
 #define BUCKETS			512
@@ -69,21 +69,11 @@ typedef struct SharedBlocks
 
 static SharedBlocks *shared = NULL;
 
-Size
-sequence_blocks_shmem_size(void)
-{
-	return MAXALIGN(sizeof(SharedBlocks));
-}
-
 void
 sequence_blocks_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum sequences", sequence_blocks_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&shared, "pg_quorum sequences", sizeof(SharedBlocks)))
 		return;
-	memset(shared, 0, sequence_blocks_shmem_size());
 	pg_atomic_init_u64(&shared->wait_us, 0);
 	pg_atomic_init_u64(&shared->ahead_seq, 0);
 	pg_atomic_init_u64(&shared->ahead_sent_us, 0);

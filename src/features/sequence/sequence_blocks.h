@@ -29,7 +29,6 @@ typedef struct SequenceBlock
 	uint32		count;
 } SequenceBlock;
 
-extern Size sequence_blocks_shmem_size(void);
 extern void sequence_blocks_shmem_init(void);
 
 /*

@@ -87,7 +87,6 @@ transaction_end(bool is_commit)
 }
 
 const Feature sequence_feature = {
-	.shmem_size = sequence_blocks_shmem_size,
 	.shmem_init = sequence_blocks_shmem_init,
 	.log_commands = log_commands,
 	.before_query = before_query,

@@ -20,13 +20,13 @@
 #include "postmaster/interrupt.h"
 #include "postmaster/postmaster.h"
 #include "storage/ipc.h"
-#include "storage/shmem.h"
 #include "utils/guc.h"
 
 #include "features/writer/worker_slot.h"
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/shared_part.h"
 #include "lib/wait_point.h"
 #include "node/databases/databases.h"
 #include "node/starting.h"
@@ -50,19 +50,10 @@ typedef struct CronShared
 
 static CronShared *shared = NULL;
 
-Size
-cron_launcher_shmem_size(void)
-{
-	return sizeof(CronShared);
-}
-
 void
 cron_launcher_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum cron launcher", cron_launcher_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&shared, "pg_quorum cron launcher", sizeof(CronShared)))
 		return;
 	pg_atomic_init_u32(&shared->launcher_pid, 0);
 	pg_atomic_init_u32(&shared->ports_are_set, false);

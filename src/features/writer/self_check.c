@@ -20,11 +20,11 @@
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/shared_part.h"
 #include "member/permits.h"
 #include "node/databases/surveyed.h"
 #include "node/databases/database_news.h"
@@ -71,21 +71,11 @@ typedef struct SelfCheckShared
 
 static SelfCheckShared *shared = NULL;
 
-Size
-self_check_shmem_size(void)
-{
-	return sizeof(SelfCheckShared);
-}
-
 void
 self_check_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum writer self-check", sizeof(SelfCheckShared), &found);
-	if (found)
+	if (!shared_part(&shared, "pg_quorum writer self-check", sizeof(SelfCheckShared)))
 		return;
-	memset(shared, 0, sizeof(SelfCheckShared));
 	SpinLockInit(&shared->mutex);
 	shared->finding.obstacle = OBSTACLE_NO_WORKER;
 }

@@ -7,6 +7,8 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
+
 #include "utils/guc.h"
 
 #include "features/writer/writer_internal.h"
@@ -28,18 +30,12 @@ define_settings(void)
 	writer_define_status();
 }
 
-/* This is our first call after all libraries are loaded. */
-static Size
-request_shmem(void)
-{
-	cron_launcher_install();
-	return CACHELINEALIGN(writer_worker_shmem_size()) + CACHELINEALIGN(xid_ceiling_shmem_size()) +
-		CACHELINEALIGN(self_check_shmem_size()) + cron_launcher_shmem_size();
-}
-
 static void
 shmem_init(void)
 {
+	/* This is our first call after all libraries are loaded. */
+	if (process_shmem_requests_in_progress)
+		cron_launcher_install();
 	writer_worker_shmem_init();
 	xid_ceiling_shmem_init();
 	self_check_shmem_init();
@@ -70,7 +66,6 @@ static const LogCommandInfo *const log_commands[] = {
 
 const Feature writer_feature = {
 	.define_settings = define_settings,
-	.shmem_size = request_shmem,
 	.shmem_init = shmem_init,
 	.log_commands = log_commands,
 	.before_query = writer_before_query,

@@ -31,7 +31,6 @@ extern void appointment_load(void);
 
 /* ---------- cron_launcher.c ---------- */
 
-extern Size cron_launcher_shmem_size(void);
 extern void cron_launcher_shmem_init(void);
 extern void cron_launcher_install(void);
 
@@ -57,7 +56,6 @@ extern const char *postmaster_probe(void);
 
 /* ---------- self_check.c ---------- */
 
-extern Size self_check_shmem_size(void);
 extern void self_check_shmem_init(void);
 
 /* In each round of the worker, outside a transaction. `known` is an obstacle that the worker has met itself. */
@@ -124,7 +122,6 @@ extern const LogCommandInfo forget_xid_ceiling_command;
 extern uint64 xid_ceiling_first_xid(const Appointment *appointment);
 extern bool xid_ceiling_is_far(const Appointment *appointment);
 
-extern Size xid_ceiling_shmem_size(void);
 extern void xid_ceiling_shmem_init(void);
 
 /*
@@ -158,7 +155,6 @@ extern void write_probe_commit(bool is_suspected);
 
 /* ---------- writer_worker.c ---------- */
 
-extern Size writer_worker_shmem_size(void);
 extern void writer_worker_shmem_init(void);
 extern void writer_worker_ensure(void);
 

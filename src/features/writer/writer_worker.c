@@ -12,12 +12,12 @@
 
 #include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/shmem.h"
 #include "utils/memutils.h"
 
 #include "features/writer/worker_slot.h"
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
+#include "lib/shared_part.h"
 #include "lib/wait_point.h"
 #include "node/starting.h"
 #include "node/version.h"
@@ -53,19 +53,10 @@ typedef struct Candidacy
 	bool		has_failed;		/* the last round, with an error */
 } Candidacy;
 
-Size
-writer_worker_shmem_size(void)
-{
-	return sizeof(WriterWorkerShared);
-}
-
 void
 writer_worker_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum writer worker", sizeof(WriterWorkerShared), &found);
-	if (found)
+	if (!shared_part(&shared, "pg_quorum writer worker", sizeof(WriterWorkerShared)))
 		return;
 	pg_atomic_init_u64(&shared->launched_us, 0);
 	pg_atomic_init_u64(&shared->lacks_slot_until_us, 0);

@@ -19,12 +19,12 @@
 #include "access/twophase.h"
 #include "access/xact.h"
 #include "miscadmin.h"
-#include "storage/shmem.h"
 
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/disk_reserve.h"
 #include "lib/internal_sql.h"
+#include "lib/shared_part.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/prepared_state.h"
@@ -49,19 +49,10 @@ const LogCommandInfo forget_xid_ceiling_command = {"_forget_xid_ceiling",.stands
 /* In shared memory.  Only the writer worker writes it, without a lock, and it is never 0. */
 static pg_atomic_uint64 *xids_per_second = NULL;
 
-Size
-xid_ceiling_shmem_size(void)
-{
-	return sizeof(*xids_per_second);
-}
-
 void
 xid_ceiling_shmem_init(void)
 {
-	bool		found;
-
-	xids_per_second = ShmemInitStruct("pg_quorum xid rate", xid_ceiling_shmem_size(), &found);
-	if (!found)
+	if (shared_part(&xids_per_second, "pg_quorum xid rate", sizeof(*xids_per_second)))
 		pg_atomic_init_u64(xids_per_second, ASSUMED_XIDS_PER_SECOND);
 }
 
