@@ -1,11 +1,5 @@
 -- Replicating every database of a server (src/features/databases/README.md)
 
--- At most one row, and only in the home database. Without a row no other database is replicated.
-CREATE TABLE quorum._databases (state text NOT NULL CHECK (state IN ('founding', 'all', 'releasing')));
-REVOKE ALL ON quorum._databases FROM PUBLIC;
-GRANT SELECT ON quorum._databases TO PUBLIC;	-- the schema comparison reads the mode with the rights of its caller
-INSERT INTO quorum._added_table VALUES ('quorum._databases', '1.3');
-
 -- The log's command.
 CREATE FUNCTION quorum._set_databases(state text, node bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_set_databases' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
@@ -17,7 +11,3 @@ COMMENT ON FUNCTION quorum.set_databases(text) IS
 	'and closes the connections to the other databases. A rollback does not undo it';
 REVOKE ALL ON FUNCTION quorum.set_databases(text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.set_databases(text) TO quorum_admin;
-
--- A column of quorum.status.
-CREATE FUNCTION quorum._databases_mode() RETURNS text
-LANGUAGE sql STABLE PARALLEL RESTRICTED RETURN nullif(current_setting('quorum._status_databases', true), '');

@@ -1,18 +1,5 @@
 -- One writer (src/features/writer/README.md)
 
--- The last appointment, as struct Appointment describes it (src/node/writer/writer.h). Without a row all members write.
-CREATE TABLE quorum._writer (
-	node_id bigint NOT NULL,
-	since bigint NOT NULL,
-	nonce bigint NOT NULL,
-	former bigint NOT NULL,
-	member_since bigint NOT NULL,
-	taken_over bigint NOT NULL DEFAULT 0,
-	xid_ceiling bigint NOT NULL DEFAULT 0
-);
-REVOKE ALL ON quorum._writer FROM PUBLIC;
-INSERT INTO quorum._added_table VALUES ('quorum._writer', '1.2');
-
 CREATE FUNCTION quorum._store_writer(replaced bigint, node bigint, new_nonce bigint, entry bigint) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	INSERT INTO quorum._writer SELECT 0, 0, 0, 0, 0 WHERE NOT EXISTS (TABLE quorum._writer);
@@ -58,9 +45,3 @@ COMMENT ON FUNCTION quorum.is_writer() IS 'whether this member takes writes now;
 CREATE FUNCTION quorum.require_writer() RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_require_writer' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.require_writer() IS 'raises 25006 if the cluster has one writer, and that is not this member';
-
--- Columns of quorum.status.
-CREATE FUNCTION quorum._writers() RETURNS text
-LANGUAGE sql STABLE PARALLEL RESTRICTED RETURN nullif(current_setting('quorum._status_writers', true), '');
-CREATE FUNCTION quorum._writer_name() RETURNS text
-LANGUAGE sql STABLE PARALLEL RESTRICTED RETURN nullif(current_setting('quorum._status_writer', true), '');
