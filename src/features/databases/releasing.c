@@ -50,7 +50,10 @@ release_this_database(const char *condition)
 	if (OidIsValid(get_extension_oid("pg_quorum", true)) && internal_sql_value(condition) != NULL)
 	{
 		leave_release_database();
-		database_dump_state_again();
+
+		/* Dumps of a further database leave out quorum.dump. This one may become a home database. */
+		(void) internal_sql_get_result("UPDATE pg_extension SET extconfig = array_replace(extconfig, "
+									   "0::oid, 'quorum.dump'::regclass::oid) WHERE extname = 'pg_quorum'");
 		if (subxact_try(drop_extension, NULL) != NULL)
 			ereport(NOTICE,
 					(errmsg("database \"%s\" keeps extension pg_quorum, because other objects depend on it", get_database_name(MyDatabaseId))));

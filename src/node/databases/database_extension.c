@@ -35,20 +35,15 @@ installed_version(void)
 
 /*
  * The owner of a database expects to restore its dumps. But only a superuser may comment on the extension, or
- * write to quorum.dump, whose rows describe what only the home database has. So pg_dump is to find neither.
+ * write to its one configuration table, whose rows describe what only the home database has. So pg_dump is to find neither.
  * It passes over a configuration table that does not exist.
  */
 static void
 keep_out_of_dumps(void)
 {
 	(void) internal_sql_get_result("COMMENT ON EXTENSION pg_quorum IS NULL");
-	(void) internal_sql_get_result("UPDATE pg_extension SET extconfig = array_replace(extconfig, 'quorum.dump'::regclass::oid, 0::oid) WHERE extname = 'pg_quorum'");
-}
-
-void
-database_dump_state_again(void)
-{
-	(void) internal_sql_get_result("UPDATE pg_extension SET extconfig = array_replace(extconfig, 0::oid, 'quorum.dump'::regclass::oid) WHERE extname = 'pg_quorum'");
+	(void) internal_sql_get_result("UPDATE pg_extension SET extconfig = '{0}' "
+								   "WHERE extname = 'pg_quorum' AND cardinality(extconfig) = 1");
 }
 
 void

@@ -73,9 +73,6 @@ extern char *database_install_extension(const char *unused);
 /* Creates or updates the extension, and stores the cluster's version, in the caller's transaction. It replicates no tables. */
 extern void database_create_extension(void);
 
-/* Dumps of a further database leave out quorum.dump. This undoes that in a released one, which may become a home database. */
-extern void database_dump_state_again(void);
-
 /* ---------- database_visit.c ---------- */
 
 /* Runs outside a transaction, as the bootstrap superuser. May return NULL. */
