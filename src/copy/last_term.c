@@ -19,6 +19,8 @@
 
 #define SQL_CLUSTER_OF(member)	SQL_ARG(UUIDOID, PointerGetDatum((member).cluster_id))
 
+static const TableShape last_term_shape = {true, {UUIDOID, INT8OID, INT8OID}};
+
 /* Without the executor, which refuses to delete from a published table that has no key. */
 void
 last_term_note(uint64 index, uint64 term)
@@ -38,7 +40,8 @@ last_term_note(uint64 index, uint64 term)
 	{
 		(void) internal_sql_delete_rows(relid, RowExclusiveLock);
 		if (knows_cluster)
-			CatalogTupleInsert(own_table_check(rel), own_table_form_tuple(rel, lengthof(values), values, nulls));
+			CatalogTupleInsert(own_table_check(rel,
+											   &last_term_shape), own_table_form_tuple(rel, lengthof(values), values, nulls));
 	}
 	table_close(rel, NoLock);
 }

@@ -42,6 +42,9 @@ enum
 	COLUMN_GID, COLUMN_ENTRY, COLUMN_OWNER, COLUMN_PREPARED, COLUMN_PREPARER, COLUMN_LOCAL_NODE, COLUMN_PAYLOAD, NCOLUMNS
 };
 
+static const TableShape prepared_shape = {true,
+{TEXTOID, INT8OID, TEXTOID, TIMESTAMPTZOID, INT8OID, INT8OID, BYTEAOID}};
+
 /*
  * VACUUM FULL and REINDEX of the table wait for native transactions, which wait
  * for a session to finish them. So a session does not join the queue, but has them
@@ -88,7 +91,7 @@ prepared_table_open(LOCKMODE mode)
 	if (!OidIsValid(relid))
 		return NULL;
 	lock_outside_queue(relid, mode);
-	rel = own_table_check(table_open(relid, NoLock));
+	rel = own_table_check(table_open(relid, NoLock), &prepared_shape);
 	PushActiveSnapshot(IsInParallelMode() ? GetActiveSnapshot() : GetLatestSnapshot());
 	return rel;
 }

@@ -45,6 +45,8 @@ static NotedStatements *noted = NULL;
 /* The last entry that any database has stored since the server's start. Only the process that is next in commit order writes it. */
 static pg_atomic_uint64 *latest_of_server = NULL;
 
+static const TableShape schema_log_shape = {true, {INT8OID, TIMESTAMPTZOID, INT8OID, BYTEAOID}};
+
 void
 schema_log_shmem_init(void)
 {
@@ -140,7 +142,8 @@ schema_log_store(uint64 index, TimestampTz committed)
 	values[3] = PointerGetDatum(noted->value.data);
 
 	PushActiveSnapshot(GetLatestSnapshot());	/* for TOAST */
-	rel = own_table_check(table_open(relid_by_name("quorum", "_schema_log"), RowExclusiveLock));
+	rel = own_table_check(table_open(relid_by_name("quorum", "_schema_log"), RowExclusiveLock),
+						  &schema_log_shape);
 	CatalogTupleInsert(rel, own_table_form_tuple(rel, lengthof(values), values, nulls));
 	table_close(rel, NoLock);
 	PopActiveSnapshot();

@@ -64,6 +64,8 @@ typedef struct NumberEntry
 	Oid			relid;
 } NumberEntry;
 
+static const TableShape replicated_table_shape = {false, {INT4OID, OIDOID}};
+
 static void
 drop_numbers(void)
 {
@@ -339,7 +341,7 @@ tables_identity_index(Relation rel)
 static Relation
 open_catalog(LOCKMODE mode)
 {
-	return own_table_check(table_open(tables_catalog_oid(), mode));
+	return own_table_check(table_open(tables_catalog_oid(), mode), &replicated_table_shape);
 }
 
 /*

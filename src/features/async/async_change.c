@@ -41,6 +41,20 @@
  */
 #define PARSE_PADDING		(CHANGE_HEADER_SIZE + 8)
 
+static const TableShape change_shape = {true,
+{HLC_COLUMN, INT8OID, XID8OID, CIDOID, BOOLOID, BYTEAOID, BYTEAOID}};
+static const TableShape row_shape = {true, {INT8OID, INT8OID, HLC_COLUMN, TEXTOID, BYTEAOID}};
+static const TableShape batch_shape = {false, {INT8OID}};
+
+/* The name of each index begins with that of its table. */
+static const TableShape *
+shape_of(const char *index)
+{
+	if (strstr(index, "async_change") == index)
+		return &change_shape;
+	return strstr(index, "async_row") == index ? &row_shape : &batch_shape;
+}
+
 /* ---------- scans ---------- */
 
 Oid
@@ -54,7 +68,8 @@ async_scan_begin(AsyncScan *scan, const char *index, bool ranged, Snapshot snaps
 {
 	Oid			index_oid = async_relation_oid(index);
 
-	scan->heap = own_table_check(table_open(IndexGetRelation(index_oid, false), AccessShareLock));
+	scan->heap = own_table_check(table_open(IndexGetRelation(index_oid, false), AccessShareLock),
+								 shape_of(index));
 	scan->index = index_open(index_oid, AccessShareLock);
 	scan->scan = compat_index_beginscan(scan->heap, scan->index, snapshot, ranged ? 2 : 0);
 	scan->slot = table_slot_create(scan->heap, NULL);
@@ -234,7 +249,8 @@ index_change(Relation heap, HeapTuple tuple, const char *name, Datum first, Datu
 static void
 store_change(Datum *values, ItemPointer replaced)
 {
-	Relation	heap = own_table_check(table_open(async_relation_oid("async_change"), RowExclusiveLock));
+	Relation	heap = own_table_check(table_open(async_relation_oid("async_change"), RowExclusiveLock),
+									   &change_shape);
 	bool		nulls[Natts_change] = {[Anum_change_log_row - 1] = values[Anum_change_log_row - 1] == 0};
 	HeapTuple	tuple = own_table_form_tuple(heap, Natts_change, values, nulls);
 	Datum		timestamp = values[Anum_change_timestamp - 1];

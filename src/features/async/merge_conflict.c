@@ -49,6 +49,10 @@ enum
 	CONFLICT_COLUMNS
 };
 
+static const TableShape async_conflict_shape = {true,
+{INT8OID, TIMESTAMPTZOID, INT8OID, JSONBOID, TEXTOID, BOOLOID, INT8OID, JSONBOID,
+JSONBOID, JSONBOID, JSONBOID, HLC_COLUMN, HLC_COLUMN, TEXTOID}};
+
 /* A number if the column is numeric, otherwise a string. Never fails. */
 static const char *
 text_json(const MergeTable *table, int column, const char *str)
@@ -169,7 +173,8 @@ static void
 insert_conflict(MergeTable *table, const char *key, const char *kind, Datum *values)
 {
 	MergeEntry *entry = table->entry;
-	Relation	conflicts = own_table_check(table_open(async_relation_oid("async_conflict"), RowExclusiveLock));
+	Relation	conflicts = own_table_check(table_open(async_relation_oid("async_conflict"), RowExclusiveLock),
+											&async_conflict_shape);
 	bool		nulls[CONFLICT_COLUMNS] = {false};
 
 	values[CONFLICT_ID] = Int64GetDatum(entry->index * CONFLICTS_PER_ENTRY + ++entry->nconflicts);

@@ -29,6 +29,8 @@
 #include "lib/own_table.h"
 #include "pg/logical_slots.h"
 
+static const TableShape sent_row_shape = {true, {OIDOID, BYTEAOID}};
+
 /* NULL: there is no feed. */
 static Relation
 begin_writing(void)
@@ -39,7 +41,8 @@ begin_writing(void)
 		return NULL;
 	CommandCounterIncrement();
 	PushActiveSnapshot(GetLatestSnapshot());
-	return own_table_check(table_open(relid_by_name("quorum", SENT_ROW_TABLE), RowExclusiveLock));
+	return own_table_check(table_open(relid_by_name("quorum", SENT_ROW_TABLE), RowExclusiveLock),
+						   &sent_row_shape);
 }
 
 static void

@@ -25,6 +25,18 @@ static const char *const table_names[] = {
 	"lock_grant", "lock_memory", "lock_lease", "lock_loss"
 };
 
+static const TableShape table_shapes[] = {
+	{true,
+	{TEXTOID, INT2OID, INT8OID, INT2OID, INT8OID, INT8OID, INT8OID, INT8OID, UUIDOID,
+	INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, TIMESTAMPTZOID, INT8OID}},
+	{true, {TEXTOID, INT2OID, INT8OID, INT2OID, INT8OID, TIMESTAMPTZOID}},
+	{true,
+	{UUIDOID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, TIMESTAMPTZOID, TEXTOID, INT8OID}},
+	{true,
+	{INT8OID, INT4OID, TEXTOID, INT2OID, INT8OID, INT2OID, INT8OID, INT8OID, UUIDOID,
+	INT2OID, TIMESTAMPTZOID, TEXTOID, TEXTOID}}
+};
+
 static const char *const index_names[] = {
 	"lock_grant_pkey", "lock_memory_pkey", "lock_lease_pkey", "lock_loss_pkey"
 };
@@ -46,7 +58,8 @@ find_relation(const char *name)
 Relation
 lock_table_open(LockTable table, LOCKMODE mode)
 {
-	return own_table_check(table_open(find_relation(table_names[table]), mode));
+	return own_table_check(table_open(find_relation(table_names[table]), mode),
+						   &table_shapes[table]);
 }
 
 Oid

@@ -73,6 +73,9 @@ typedef struct StatementStart
 /* Set while we note the finished part of a statement that has failed. */
 static const StatementStart *failed_statement = NULL;
 
+static const TableShape maintenance_request_shape = {true,
+{OIDOID, TEXTOID, TEXTOID, TEXTOID, INT4OID, TEXTARRAYOID}};
+
 /* ---------- what a failed statement has finished ---------- */
 
 /* This takes no lock on the table, since that lock may be what the statement has failed to get. */
@@ -139,7 +142,8 @@ is_processed_since(Oid relid, const char *command, const StatementStart *start)
 static void
 store_request(Oid object, const char *command, const char *options, const char *columns)
 {
-	Relation	rel = own_table_check(table_open(relid_by_name("quorum", "_maintenance_request"), RowExclusiveLock));
+	Relation	rel = own_table_check(table_open(relid_by_name("quorum", "_maintenance_request"), RowExclusiveLock),
+									  &maintenance_request_shape);
 	const bool	is_analyze = strcmp(command, "ANALYZE") == 0;
 	Datum		values[] = {
 		ObjectIdGetDatum(object), CStringGetTextDatum(command), CStringGetTextDatum(options),

@@ -65,6 +65,8 @@ static bool known = false;
 static bool is_current = false; /* no invalidation has come since it was read */
 static Oid	table_oid = InvalidOid;
 
+static const TableShape token_key_shape = {false, {INT4OID, BYTEAOID}};
+
 Size
 token_key_shmem_size(void)
 {
@@ -121,7 +123,8 @@ read_table(void)
 
 	if (rel == NULL)
 		return false;
-	scan = systable_beginscan(own_table_check(rel), InvalidOid, false, NULL, 0, NULL);
+	scan = systable_beginscan(own_table_check(rel,
+											  &token_key_shape), InvalidOid, false, NULL, 0, NULL);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		bool		isnull;

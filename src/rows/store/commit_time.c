@@ -23,6 +23,8 @@
 /* The stored time can be up to a second before the last commit, so a shorter gap means nothing. */
 #define SUSPICIOUS_GAP_US	(2 * USECS_PER_SEC)
 
+static const TableShape commit_time_shape = {true, {TIMESTAMPTZOID}};
+
 void
 commit_time_note(TimestampTz committed)
 {
@@ -45,7 +47,8 @@ commit_time_note(TimestampTz committed)
 		(void) internal_sql_delete_rows(relid, RowExclusiveLock);
 
 	/* A consumer of logical decoding must not find this row in a client's transaction. */
-	heap_insert(own_table_check(rel), own_table_form_tuple(rel, 1, &value, &isnull),
+	heap_insert(own_table_check(rel,
+								&commit_time_shape), own_table_form_tuple(rel, 1, &value, &isnull),
 				GetCurrentCommandId(true), HEAP_INSERT_NO_LOGICAL, NULL);
 	table_close(rel, NoLock);
 }

@@ -31,6 +31,8 @@
 #include "lib/own_table.h"
 #include "pg/logical_slots.h"
 
+static const TableShape own_commit_shape = {true, {INT8OID, TIMESTAMPTZOID}};
+
 /* What a subscription writes has come from elsewhere, and must not be sent back there. */
 static bool
 is_local_change(void)
@@ -57,7 +59,8 @@ own_commit_store(uint64 index, TimestampTz timestamp)
 	if (!is_local_change() || !logical_slots_in_use() ||
 		replorigin_get_progress(ordercommit_origin(), false) == 0)
 		return false;
-	rel = own_table_check(table_open(relid_by_name("quorum", OWN_COMMIT_TABLE), RowExclusiveLock));
+	rel = own_table_check(table_open(relid_by_name("quorum", OWN_COMMIT_TABLE), RowExclusiveLock),
+						  &own_commit_shape);
 	simple_heap_insert(rel, own_table_form_tuple(rel, lengthof(values), values, nulls));
 	table_close(rel, NoLock);
 	return true;

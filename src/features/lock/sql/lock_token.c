@@ -22,6 +22,8 @@
 #include "lib/backend_util.h"
 #include "lib/own_table.h"
 
+static const TableShape token_base_shape = {false, {INT8OID}};
+
 uint64
 lock_token_base(void)
 {
@@ -34,7 +36,7 @@ lock_token_base(void)
 
 	if (!OidIsValid(relid))
 		return 0;				/* a catalog of 1.0 is being converted or dumped */
-	rel = own_table_check(table_open(relid, AccessShareLock));
+	rel = own_table_check(table_open(relid, AccessShareLock), &token_base_shape);
 	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
 	tuple = systable_getnext(scan);
 	if (HeapTupleIsValid(tuple))
