@@ -89,12 +89,6 @@ AS 'MODULE_PATHNAME', 'quorum_add_table' LANGUAGE C VOLATILE STRICT PARALLEL UNS
 COMMENT ON FUNCTION quorum.add_table(regclass) IS
 	'replicates a table with its rows and partitions. For its owner, as a member of quorum_admin';
 
--- asynchronous: written without a quorum (doc/using/asynchronous.md)
-CREATE FUNCTION quorum.add_table(rel regclass, asynchronous boolean) RETURNS void
-AS 'MODULE_PATHNAME', 'quorum_add_table_kind' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION quorum.add_table(regclass, boolean) IS
-	'replicates a table, or changes its kind; an asynchronous one is written without a majority, and merged';
-
 CREATE FUNCTION quorum.remove_table(rel regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_remove_table' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.remove_table(regclass) IS
@@ -111,9 +105,6 @@ AS 'MODULE_PATHNAME', 'quorum_do_add_table' LANGUAGE C VOLATILE STRICT PARALLEL 
 
 CREATE FUNCTION quorum._remove_table(table_id integer) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_remove_table' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-
-CREATE FUNCTION quorum._set_asynchronous(table_id integer, asynchronous boolean, since text) RETURNS void
-AS 'MODULE_PATHNAME', 'quorum_do_set_asynchronous' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 -- part of the log: partitions have no numbers of their own
 CREATE FUNCTION quorum._truncate_partition(name text, restart_identity boolean) RETURNS void

@@ -238,3 +238,13 @@ AS 'MODULE_PATHNAME', 'quorum_wait_sent' LANGUAGE C STRICT;
 COMMENT ON FUNCTION quorum.wait_sent(interval) IS
 	'waits until this member''s changes of asynchronous tables are in the log, and moves the causal token there; '
 	'false after timeout';
+
+-- asynchronous: written without a quorum (doc/using/asynchronous.md)
+CREATE FUNCTION quorum.add_table(rel regclass, asynchronous boolean) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_add_table_kind' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.add_table(regclass, boolean) IS
+	'replicates a table, or changes its kind; an asynchronous one is written without a majority, and merged';
+
+-- The log's command.
+CREATE FUNCTION quorum._set_asynchronous(table_id integer, asynchronous boolean, since text) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_do_set_asynchronous' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
