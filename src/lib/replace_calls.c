@@ -142,7 +142,8 @@ wrap_last_value(Var *var, replace_rte_variables_context *context)
 
 	if (var->varattno != SEQ_COL_LASTVAL || !OidIsValid(replace_calls_of(F_PG_SEQUENCE_LAST_VALUE)))
 		return (Node *) copyObject(var);
-	ours = GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum("pg_sequence_last_value"),
+	ours = GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid,
+						   CStringGetDatum(get_func_name(F_PG_SEQUENCE_LAST_VALUE)),
 						   PointerGetDatum(buildoidvector(types, lengthof(types))), ObjectIdGetDatum(get_namespace_oid("quorum", false)));
 	return (Node *) makeFuncExpr(ours, INT8OID, list_make2(sequence_constant(rte->relid), copyObject(var)),
 								 InvalidOid, InvalidOid, COERCE_EXPLICIT_CALL);
