@@ -40,8 +40,8 @@ last_term_note(uint64 index, uint64 term)
 	{
 		(void) internal_sql_delete_rows(relid, RowExclusiveLock);
 		if (knows_cluster)
-			CatalogTupleInsert(own_table_check(rel,
-											   &last_term_shape), own_table_form_tuple(rel, lengthof(values), values, nulls));
+			CatalogTupleInsert(own_table_check(rel, &last_term_shape),
+							   own_table_form_tuple(rel, lengthof(values), values, nulls));
 	}
 	table_close(rel, NoLock);
 }

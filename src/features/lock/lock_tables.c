@@ -25,6 +25,7 @@ static const char *const table_names[] = {
 	"lock_grant", "lock_memory", "lock_lease", "lock_loss"
 };
 
+/* In the same order. */
 static const TableShape table_shapes[] = {
 	{true,
 	{TEXTOID, INT2OID, INT8OID, INT2OID, INT8OID, INT8OID, INT8OID, INT8OID, UUIDOID,

@@ -123,8 +123,8 @@ read_table(void)
 
 	if (rel == NULL)
 		return false;
-	scan = systable_beginscan(own_table_check(rel,
-											  &token_key_shape), InvalidOid, false, NULL, 0, NULL);
+	scan = systable_beginscan(own_table_check(rel, &token_key_shape),
+							  InvalidOid, false, NULL, 0, NULL);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		bool		isnull;

@@ -35,8 +35,8 @@ installed_version(void)
 
 /*
  * The owner of a database expects to restore its dumps. But only a superuser may comment on the extension, or
- * write to its one configuration table, whose rows describe what only the home database has. So pg_dump is to find neither.
- * It passes over a configuration table that does not exist.
+ * write to its one configuration table, whose rows describe what only the home database has. So
+ * pg_dump is to find neither. It passes over a configuration table that does not exist.
  */
 static void
 keep_out_of_dumps(void)
