@@ -47,8 +47,8 @@ commit_time_note(TimestampTz committed)
 		(void) internal_sql_delete_rows(relid, RowExclusiveLock);
 
 	/* A consumer of logical decoding must not find this row in a client's transaction. */
-	heap_insert(own_table_check(rel,
-								&commit_time_shape), own_table_form_tuple(rel, 1, &value, &isnull),
+	heap_insert(own_table_check(rel, &commit_time_shape),
+				own_table_form_tuple(rel, 1, &value, &isnull),
 				GetCurrentCommandId(true), HEAP_INSERT_NO_LOGICAL, NULL);
 	table_close(rel, NoLock);
 }
