@@ -497,7 +497,7 @@ define_sizes(void)
 							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_transaction_size",
 							"Largest write set of one transaction.",
-							"The highest value means no limit, or 128MB while the cluster has version 1.0.",
+							"The highest value means no limit.",
 							&quorum_max_transaction_size_kb,
 							TRANSACTION_SIZE_V1_0_KB, 64, TRANSACTION_SIZE_UNLIMITED_KB,
 							PGC_SUSET, GUC_UNIT_KB, check_transaction_size, NULL, NULL);

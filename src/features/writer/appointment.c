@@ -95,7 +95,8 @@ appointment_load(void)
 	Appointment former = writer_appointment();
 	SavedRole	saved;
 
-	if (published_catalog_version() >= PGQ_V1_2)
+	/* The extension need not exist. */
+	if (published_catalog_version() != 0)
 	{
 		internal_sql_begin(&saved);
 		internal_sql_execute("SELECT node_id, since, nonce, former, member_since, taken_over, xid_ceiling FROM quorum._writer");
