@@ -114,7 +114,8 @@ $(INSTALL_SQL): $(foreach name,$(sort $(notdir $(SQL_PARTS))),$(filter %/$(name)
 
 RELEASED_SQL = $(here)src/upgrade/released/pg_quorum--$(LAST_RELEASE).sql
 
-$(UPDATE_SQL): $(here)src/upgrade/update/script.pl $(RELEASED_SQL) $(INSTALL_SQL) $(here)src/upgrade/update/before.sql
+$(UPDATE_SQL): $(here)src/upgrade/update/script.pl $(RELEASED_SQL) $(INSTALL_SQL) \
+		$(here)src/upgrade/update/before.sql $(here)src/upgrade/update/after.sql
 	perl $^ > $@
 
 $(BACK_SQL): $(here)src/upgrade/update/script.pl $(INSTALL_SQL) $(RELEASED_SQL) $(here)src/upgrade/update/back.sql

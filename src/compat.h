@@ -498,23 +498,6 @@ compat_check_server_usage(Oid serverid, const char *name)
 #define compat_may_execute(oid) (pg_proc_aclcheck(oid, GetUserId(), ACL_EXECUTE) == ACLCHECK_OK)
 #endif
 
-/*
- * 16: settings whose source is not PGC_S_DEFAULT are on a list that guc.c keeps
- * to itself; config_file is always on it. We take none off, since our caller may
- * be walking the list. PGC_S_DYNAMIC_DEFAULT shows as "default", too.
- */
-static inline void
-compat_set_guc_source(struct config_generic *setting, GucSource source)
-{
-#if PG_VERSION_NUM >= 160000
-	if (setting->source != PGC_S_DEFAULT)
-		source = Max(source, PGC_S_DYNAMIC_DEFAULT);
-	else if (source != PGC_S_DEFAULT)
-		dlist_insert_after(&find_option("config_file", false, false, ERROR)->nondef_link, &setting->nondef_link);
-#endif
-	setting->source = source;
-}
-
 /* The foreign key that ALTER CONSTRAINT makes ENFORCED or NOT ENFORCED, or NULL. 18: these are new */
 #if PG_VERSION_NUM >= 180000
 #define compat_enforced_constraint(command) \

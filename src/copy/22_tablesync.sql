@@ -23,10 +23,9 @@ CREATE TABLE quorum._last_term (cluster_id uuid NOT NULL, term bigint NOT NULL, 
 REVOKE ALL ON quorum._last_term FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._last_term');
 
--- Columns with OIDs of relations travel as names. A table behind a view goes by the view's name
--- (tables_storage_of).
+-- Columns with OIDs of relations travel as names.
 CREATE VIEW quorum._state_table AS
-SELECT CASE c.relname WHEN '_idempotency' THEN to_regclass('quorum.idempotency') ELSE c.oid::regclass END AS rel,
+SELECT c.oid::regclass AS rel,
 	coalesce(array_agg(a.attname ORDER BY a.attnum) FILTER (WHERE a.attname = 'relid' OR a.atttypid = 'regclass'::regtype), '{}') AS relid_columns,
 	array_agg(a.attname ORDER BY a.attnum) AS columns
 FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
@@ -238,14 +237,14 @@ CREATE FUNCTION quorum._join_progress(
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_join_progress' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
--- The database that it is copying. 90_old_names.sql adds the column for it, behind the one with an old name.
+-- The database that it is copying.
 CREATE FUNCTION quorum._join_database() RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_join_database' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
 CREATE VIEW quorum.join_progress AS
 SELECT phase, source, entry, current_table AS table_name, tables_done, tables_total,
 	bytes_done AS bytes, bytes_total, rows_done AS rows, bytes_per_second AS rate,
-	elapsed, remaining AS estimated_time, attempts
+	elapsed, remaining AS estimated_time, attempts, quorum._join_database() AS database
 FROM quorum._join_progress();
 COMMENT ON VIEW quorum.join_progress IS
 	'this server''s current or last table sync; no row if it has had none since its start';
@@ -262,6 +261,8 @@ COMMENT ON COLUMN quorum.join_progress.rate IS 'bytes per second';
 COMMENT ON COLUMN quorum.join_progress.elapsed IS 'time since this attempt began';
 COMMENT ON COLUMN quorum.join_progress.estimated_time IS 'time until all rows are copied';
 COMMENT ON COLUMN quorum.join_progress.attempts IS 'attempts since the server started';
+COMMENT ON COLUMN quorum.join_progress.database IS
+	'the database that is being copied; the totals grow as each one is reached';
 GRANT SELECT ON quorum.join_progress TO PUBLIC;
 
 -- The term of an entry, for a server that joins with its tables at that index.

@@ -155,6 +155,9 @@ tablesync_load_state(const TablesyncSource *source)
 			continue;
 		if (!is_kept_here(member_value(tables, i, 3)))
 			continue;
+		/* A source of 1.3 has latches. Its own update will keep them. */
+		if (!OidIsValid(relid) && strcmp(member_value(tables, i, 3), "latch") == 0)
+			continue;
 		if (!OidIsValid(relid) || !has_columns(relid, columns))
 			report_other_version(psprintf("table %s of the source was " WRITTEN_BY_NEWER, table), NULL);
 		(void) internal_sql_get_result(psprintf("DELETE FROM %s", table));

@@ -53,6 +53,8 @@ static const struct
 	"idempotency, _idempotency, index_job, replicated_database, saga, saga_step, xact_status_log"},
 	{PGQ_V1_2, "metrics, health, status, differences, saga, saga_step, lock_lease, lock_grant, lock_loss, token_key"},
 	{PGQ_V1_3, "metrics, health, members, status, join_progress, saga, saga_step"},
+	{PGQ_V1_4, "metrics, health, join_progress, stat_replication, locks, lock_history, latches, "
+	"sequence_claim, _state_table, idempotency, _idempotency, latch"},
 };
 
 static List *

@@ -48,6 +48,6 @@ const Feature *const features[] = {
 	&maintenance_feature,
 	&jobs_feature,
 	&monitor_feature,
-	&old_names_feature,			/* last, since its aliases need the other settings */
+	&old_names_feature,			/* in src/upgrade; needs the settings of the others */
 	NULL
 };

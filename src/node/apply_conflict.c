@@ -151,7 +151,6 @@ typedef struct ConflictShared
 	ConflictSlot slots[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends */
 } ConflictShared;
 
-PG_FUNCTION_INFO_V1(quorum_spare_transaction);
 
 static ConflictShared *shared = NULL;
 
@@ -410,14 +409,6 @@ conflict_stop_sparing_transaction(void)
 
 	if (slot != NULL)
 		pg_atomic_write_u64(&slot->spared, 0);
-}
-
-/* _spare_transaction() - see is_spared(). */
-Datum
-quorum_spare_transaction(PG_FUNCTION_ARGS)
-{
-	conflict_spare_transaction();
-	PG_RETURN_VOID();
 }
 
 void

@@ -39,8 +39,8 @@ static const char *const functions_for_all[] = {
 	"hlc*", "id_*", "interval_pl_hlc*", "lamport_*", "max", "min", "next_id", "transaction_hlc", "vclock_*",
 
 	/* Transactions and reads. */
-	"current_token", "current_xact_id", "current_xact_id_if_assigned", "last_xact_id", "outcome", "read_info",
-	"transaction_token", "wait_for", "xact_status",
+	"current_token", "current_xact_id", "current_xact_id_if_assigned", "last_xact_id", "read_info",
+	"wait_for", "xact_status",
 
 	/* The member. */
 	"cluster_version", "is_writer", "require_version", "require_writer",
@@ -61,7 +61,7 @@ static const char *const relations_for_all[] = {
 
 	/* Each database has rows of its own. */
 	"add_table_progress", "difference", "differences", "dump", "index_job", "maintenance_jobs", "replicated_database",
-	"replicated_schema", "replicated_table", "resync_state", "sequence_claim", "staged_rows", "tables", "verify_progress",
+	"replicated_schema", "replicated_table", "resync_state", "staged_rows", "tables", "verify_progress",
 	NULL
 };
 

@@ -61,9 +61,9 @@ extern uint32 tables_id_of_oid(Oid relid);
 extern Oid	tables_oid_of(uint32 table_id);
 
 /*
- * One of the extension's tables may stand behind a view that has taken over its
- * name, and is then called _NAME. Members know it by the view's name. Returns
- * the table for such a view, and the argument for a table.
+ * In the catalog of 1.3, quorum.idempotency is a view of the table
+ * quorum._idempotency. Members know that table by the view's name. Returns the
+ * table for such a view, and the argument for a table.
  */
 extern Oid	tables_storage_of(Oid relid);
 

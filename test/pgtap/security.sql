@@ -181,8 +181,7 @@ SELECT is_empty($$
 	$$, 'functions in SQL and those with other rights search pg_temp last');
 SELECT set_eq($$ SELECT proname::text FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef $$,
 	ARRAY['cancel_maintenance_job', 'allow_drift', 'disallow_drift',
-		'election_campaign', 'election_leader', '_prepared_xacts', 'resolve_prepared_xacts', 'dumped_state', '_check_type_oids', 'rebuild',
-		'latch_create', 'latch_count_down', 'latch_drop', 'semaphore_acquire', 'semaphore_release'],
+		'election_campaign', 'election_leader', '_prepared_xacts', 'resolve_prepared_xacts', 'dumped_state', '_check_type_oids', 'rebuild'],
 	'functions that are SECURITY DEFINER: doc/internals/privileges.md says why');
 SELECT is_empty($$
 	SELECT c.oid::regclass FROM pg_class c, aclexplode(c.relacl) a

@@ -183,10 +183,9 @@ subtransaction_end(int nest_level, bool is_commit)
 
 /* SQL functions send these, through quorum._submit_statement(). */
 static const LogCommandInfo election_value_command = {"_election_value"};
-static const LogCommandInfo latch_change_command = {"_latch_change"};
 static const LogCommandInfo token_base_command = {"_raise_token_base",.stands_alone = true,.for_witness = true};
 
-static const LogCommandInfo *const log_commands[] = {&election_value_command, &latch_change_command, &token_base_command, NULL};
+static const LogCommandInfo *const log_commands[] = {&election_value_command, &token_base_command, NULL};
 
 const Feature lock_feature = {
 	.define_settings = define_settings,

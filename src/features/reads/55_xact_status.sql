@@ -9,6 +9,11 @@ CREATE TABLE quorum.idempotency (
 	committed_at timestamptz NOT NULL,
 	PRIMARY KEY (role, key)
 );
+COMMENT ON TABLE quorum.idempotency IS 'idempotency keys of committed transactions';
+COMMENT ON COLUMN quorum.idempotency.role IS 'the role whose key it is';
+COMMENT ON COLUMN quorum.idempotency.key IS 'the key';
+COMMENT ON COLUMN quorum.idempotency.xact_id IS 'the transaction that used it';
+COMMENT ON COLUMN quorum.idempotency.committed_at IS 'when that committed';
 CREATE INDEX idempotency_committed_at ON quorum.idempotency (committed_at);
 SELECT quorum._replicate_own_table('quorum.idempotency', 1);
 -- keys may stand for money: only who may see everything sees them

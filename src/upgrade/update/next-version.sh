@@ -19,7 +19,7 @@ fi
 # The scripts as this release builds them never change again.
 MAKEFLAGS='' make -s scripts
 mv pg_quorum--"$released".sql pg_quorum--"$released"--*.sql pg_quorum--*--"$released".sql src/upgrade/released/
-sed -i '/^$/,$d' src/upgrade/update/before.sql src/upgrade/update/back.sql
+sed -i '/^$/,$d' src/upgrade/update/before.sql src/upgrade/update/after.sql src/upgrade/update/back.sql
 printf '%s\t%s\trolling\n' "$(git rev-parse --short HEAD)" "$released" >>test/releases
 
 sed -i "s/^default_version = .*/default_version = '$next'/" pg_quorum.control

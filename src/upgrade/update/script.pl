@@ -1,16 +1,18 @@
 #!/usr/bin/perl
 #
-# script.pl FROM TO FIRST - print the script that turns an extension made by the
+# script.pl FROM TO FIRST LAST - print the script that turns an extension made by the
 # install script FROM into one made by TO. It consists of
 #
 #	- FIRST, for what cannot be derived;
 #	- each statement of TO that FROM lacks, with CREATE OR REPLACE where the
 #	  object exists. A table that exists is left to FIRST;
-#	- DROP for each object that only FROM creates.
+#	- DROP for each object that only FROM creates;
+#	- LAST, for what needs the new objects.
 #
-# What FIRST drops is created again, with its privileges and comment. The DO
-# blocks of TO always run, so they must be idempotent. Unchanged statements are
-# left out, which keeps the privileges that an administrator has changed.
+# What FIRST drops, or moves to another schema, is created again, with its
+# privileges and comment. The DO blocks of TO always run, so they must be
+# idempotent. Unchanged statements are left out, which keeps the privileges that
+# an administrator has changed.
 #
 # Statements are compared as text. test/t/upgrade/150_updated_equals_created.pl compares the results.
 use strict;
@@ -80,14 +82,18 @@ sub statements
 
 sub dropped_names
 {
-	return map { $_ => 1 } map { $_->{plain} =~ s/$PARENS//gr =~ /\bquorum\.\w+/g } grep { $_->{plain} =~ /^DROP (?!POLICY|TRIGGER)/ } @_;
+	return map { $_ => 1 } map { $_->{plain} =~ s/$PARENS//gr =~ /\bquorum\.\w+/g }
+	  grep { $_->{plain} =~ /^DROP (?!POLICY|TRIGGER)|^ALTER .* SET SCHEMA / } @_;
 }
 
-die "usage: script.pl FROM TO FIRST\n" unless @ARGV == 3;
-my ($from, $to, $first) = map { [ statements(slurp($_)) ] } @ARGV;
+die "usage: script.pl FROM TO FIRST LAST\n" unless @ARGV >= 3;
+my ($from, $to, $first, $last) = map { [ statements(slurp($_)) ] } @ARGV;
 my %had_statement = map { $_->{plain} => 1 } @$from;
-my %had_object = map { $_->{object} => 1 } @$from;
-my %has_object = map { $_->{object} => 1 } @$to;
+
+# The last statement that defines each object.
+my %had_object = map { $_->{object} => $_ } @$from;
+my %has_object = map { $_->{object} => $_ } @$to;
+
 my %has_routine = map { $_->{name} => 1 } grep { $_->{object} =~ /\)$/ } @$to;
 
 # Gone when the derived part begins: dropped by FIRST, or only a tool of the install script.
@@ -101,6 +107,8 @@ sub is_needed
 	return 1 if /^DO / || $gone{ $statement->{name} };
 	return 0 if $statement->{kind} eq 'TABLE' && $had_object{ $statement->{object} };
 	return 1 if !$had_statement{$_};
+	return $_ ne $had_object{ $statement->{object} }{plain}
+	  if $statement->{object} && $statement == $has_object{ $statement->{object} };
 	return /^(GRANT|REVOKE|COMMENT|DROP) / && grep { $gone{$_} } s/ IS '.*|$PARENS//gsr =~ /\bquorum\.\w+/g;
 }
 
@@ -115,6 +123,14 @@ sub replacing
 	return $statement->{text};
 }
 
+# FIRST may have moved the object within a DO block.
+sub dropping
+{
+	my ($statement) = @_;
+
+	return "DROP $statement->{kind} IF EXISTS" . substr($statement->{object}, length $statement->{kind}) . ';';
+}
+
 # A routine whose arguments change goes first, since its successor may have the same types.
 my @obsolete = reverse grep { $_->{object} && !$has_object{ $_->{object} } && !$gone{ $_->{name} } } @$from;
 my %commented = map { $_->{plain} =~ /^COMMENT ON (.*?) IS /s ? ($1 => 1) : () } @$to;
@@ -126,6 +142,7 @@ print "$_\n\n" for
   q(SELECT pg_catalog.set_config('search_path', 'quorum, pg_temp', true);),
   (map { "COMMENT ON $_ IS NULL;" } @uncommented),
   (map { $_->{text} } @$first),
-  (map { "DROP $_->{object};" } grep { $has_routine{ $_->{name} } } @obsolete),
+  (map { dropping($_) } grep { $has_routine{ $_->{name} } } @obsolete),
   (map { replacing($_) } grep { is_needed($_) } @$to),
-  (map { "DROP $_->{kind} IF EXISTS" . substr($_->{object}, length $_->{kind}) . ';' } grep { !$has_routine{ $_->{name} } } @obsolete);
+  (map { dropping($_) } grep { !$has_routine{ $_->{name} } } @obsolete),
+  (map { $_->{text} } @$last);

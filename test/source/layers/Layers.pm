@@ -42,7 +42,7 @@ sub read_layers
 
 	%is_listed = map { $_ => 1 } @listed;
 	@layers = (@kernel, (grep { -d "$src/$_" } @listed), (grep { !$is_listed{$_} } @folders),
-		qw(features upgrade));
+		qw(upgrade features));
 	%level = map { $layers[$_] => $_ } 0 .. $#layers;
 	return $src;
 }

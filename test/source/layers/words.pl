@@ -23,7 +23,7 @@ my @retired = map { /`([\w ]+)`/g } $glossary =~ /\|([^|\n]*)\|$/mg;
 my @ambiguous = map { /`([\w ']+)`/g } $glossary =~ /rejects these phrases in the manual:(.*?)\n\n/s;
 die "doc/internals/glossary.md lists no words to reject\n" unless @retired && @ambiguous;
 
-my @manual = grep { !/glossary|old.names/ } glob 'README.md doc/*.md doc/*/*.md';
+my @manual = grep { !/glossary/ } glob 'README.md doc/*.md doc/*/*.md';
 my @source = grep { !/old.names/ } glob 'src/{,*/,*/*/,*/*/*/}{*.c,*.h,*.md,[0-9]*.sql}';
 my $failed = 0;
 

@@ -46,7 +46,6 @@ my @SUBJECTS = (
 	[ 'Monitoring', 'operating/monitoring', qr/^http|^allow_stale_state$|_drift$/ ],
 	[ 'Versions', 'operating/upgrade', qr/version/ ]);
 my $SUPPORT = [ 'Support functions of types and triggers', undef, qr/^capture_/ ];
-my $OLD = [ 'Old names', 'reference/old-names' ];
 
 sub slurp
 {
@@ -90,7 +89,7 @@ sub by_subject
 	for my $object (@objects)
 	{
 		my $name = $object->{name} =~ s/^quorum\.//r;
-		my $subject = ($object->{comment} // '') =~ /^old /i ? $OLD : $object->{is_support} ? $SUPPORT : first { $name =~ $_->[2] } @SUBJECTS, $SUPPORT;
+		my $subject = $object->{is_support} ? $SUPPORT : first { $name =~ $_->[2] } @SUBJECTS, $SUPPORT;
 
 		push @{ $subject ? $of{$subject} //= [] : \@unplaced }, $object;
 	}
@@ -98,7 +97,7 @@ sub by_subject
 		my ($title, $page) = @$_;
 
 		"\n## $title\n\n" . ($page ? "See [$page](../$page.md).\n\n" : '') . $make_table->(@{ $of{$_} });
-	} grep { $of{$_} } @SUBJECTS, $SUPPORT, $OLD;
+	} grep { $of{$_} } @SUBJECTS, $SUPPORT;
 }
 
 # 60000 ms is 1min, as SHOW has it.
@@ -187,8 +186,10 @@ sub relation_section
 
 sub views_page
 {
-	my @internal = grep { $_->{kind} eq 'r' && $_->{who} eq 'superuser' } objects('relation');
-	my @public = grep { $_->{kind} ne 'r' || $_->{who} ne 'superuser' } objects('relation');
+	# A superuser's table is internal unless its columns are described.
+	my $is_internal = sub { $_->{kind} eq 'r' && $_->{who} eq 'superuser' && !$_->{columns}[0]{comment} };
+	my @internal = grep { $is_internal->() } objects('relation');
+	my @public = grep { !$is_internal->() } objects('relation');
 
 	return "# Views and tables\n\nAll are in schema `quorum`:\n"
 	  . join(",\n", map { "[$_->{name}](#$_->{name})" } @public) . ".\n"

@@ -116,7 +116,7 @@ if ($append)
 	close $file or die "$list: $!\n";
 	print STDERR map { "appended: $_\n" } splice @unlisted;
 }
-print STDERR "Programs rely on these, which have vanished or changed; bring them back (doc/reference/old-names.md):\n", map { "  $_\n" } @gone
+print STDERR "Programs rely on these, which have vanished or changed; bring them back (see CONTRIBUTING.md):\n", map { "  $_\n" } @gone
   if @gone;
 print STDERR "These are public and not listed; \"test/lib/tools/run.sh surface --append\" lists them, as a promise:\n", map { "  $_\n" } @unlisted
   if @unlisted;

@@ -32,16 +32,16 @@ my %sides = (
 	works => [qw(
 		add_database add_schema add_table cancel_maintenance_job capture.* check_database cluster_version current_token
 		current_xact_id.* currval dumped_state execute_ddl finish_restore hlc.* id_.* interval_pl_hlc.* is_writer lamport_.*
-		last_xact_id lastval max min next_id nextval outcome pg_.* read_info remove_schema remove_table require_version
-		require_writer resync_large_objects resync_table setval table_digest transaction_hlc transaction_token vclock_.* verify
+		last_xact_id lastval max min next_id nextval pg_.* read_info remove_schema remove_table require_version
+		require_writer resync_large_objects resync_table setval table_digest transaction_hlc vclock_.* verify
 		wait_for xact_status
 
 		add_table_progress clock_status difference differences dump index_job join_progress maintenance_jobs members
-		replicated_database replicated_schema replicated_table resync_state sequence_claim staged_rows stat_replay
+		replicated_database replicated_schema replicated_table resync_state staged_rows stat_replay
 		stat_replication status tables transaction_progress verify_progress waits write_set_usage)],
 	refused => [qw(
 		advisory_.* try_advisory_.* break_lock check_fence election_.* fence_row fence_table inherited_fence_row unfence_table
-		lease_.* lock_.* lost_locks latch.* semaphore_.* leases locks stat_hot_rows
+		lease_.* lock_.* lost_locks leases locks stat_hot_rows
 		.*saga.* fail_permanently fail_step finish_step skip_step register.* storage_usage
 		async_.* conflicts resolve_conflict set_merge.* wait_sent
 		confirm_feed create_feed drop_feed feed_changes feeds snapshot_index

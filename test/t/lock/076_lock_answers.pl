@@ -47,7 +47,7 @@ sub is_free
 my $s = session($here);
 my $lease = $here->safe_psql($db, q(SELECT quorum.lease_open('10 min')));
 my $spare = $here->safe_psql($db, q(SELECT quorum.lease_open('10 min')));
-$here->safe_psql($db, "SELECT quorum.advisory_lock('kept', '$lease'), quorum.latch_create('renewed', 1), quorum.latch_count_down('renewed')");
+$here->safe_psql($db, "SELECT quorum.advisory_lock('kept', '$lease')");
 my $held = $here->safe_psql($db, "SELECT quorum.advisory_lock('held', '$lease')");
 $c->settle;
 # what sessions do at first may need what the apply worker does
@@ -74,10 +74,9 @@ is($s->query("SELECT quorum.advisory_unlock_token('five', $token + 1000000000)")
 is(state_of_error($s, "SELECT quorum.advisory_lock_many('{more,kept}', '$lease')"), '40003', 'a second hold of a lease stays, and says so');
 
 # without a statement_timeout that would end these waits
-$there->safe_psql($db, q(SELECT quorum.latch_drop('renewed'), quorum.latch_create('renewed', 1), quorum.latch_create('new', 1)));
 for ([ lock_timeout => '55P03', q(advisory_lock('six')) ], [ lock_timeout => '55P03', "advisory_lock('seven', '$lease')" ],
 	[ 'quorum.commit_timeout' => '55000', q(try_advisory_lock('eight')) ], [ 'quorum.commit_timeout' => '(40003|55000)', q(lease_open('1 s')) ],
-	map { [ 'quorum.read_timeout' => '55000', $_ ] } "check_fence('five', $token)", q(latch_await('renewed', '0')), q(latch_await('new')), q(latch_count_down('new')))
+	[ 'quorum.read_timeout' => '55000', "check_fence('five', $token)" ])
 {
 	my ($setting, $state, $call) = @$_;
 
@@ -215,7 +214,7 @@ $c->wait_until('it has stopped', sub {
 	$c->ask($here, 'SELECT count(stopped_index) FROM quorum.members') eq '1' });
 $token = $there->safe_psql($db, "SELECT quorum.advisory_xact_lock('fence')");
 is(($c->try_sql($here, "SET statement_timeout = '30s'; SELECT $_"))[0], '55000', 'stopped: ' . s/\(.*//r)
-  for 'pg_try_advisory_lock(7)', q(quorum.advisory_lock('fence')), "quorum.check_fence('fence', $token)", q(quorum.lease_open('1 s')), q(quorum.latch_create('late', 1));
+  for 'pg_try_advisory_lock(7)', q(quorum.advisory_lock('fence')), "quorum.check_fence('fence', $token)", q(quorum.lease_open('1 s'));
 is(($c->try_sql($here, q(SET statement_timeout = '30s'; SELECT setval('counter', 5))))[0], '25006', 'stopped: setval');
 is(($c->try_sql($there, "SELECT quorum.check_fence('fence', $token)"))[0], '', 'it has made no token stale');
 is($here->safe_psql($db, "SELECT quorum.lease_renew('$lease') > '0'"), 't', 'a lease can still be renewed there');

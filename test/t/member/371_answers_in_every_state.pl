@@ -44,7 +44,7 @@ sub go_on
 	($held, $elected) = split /\n/, $n1->safe_psql($db, "SELECT quorum.advisory_lock('held', '$lease');
 		SELECT quorum.election_campaign('chief', 'v$round', lease => '$lease')");
 	$n1->safe_psql($db, "SELECT quorum.register_set('r$round', '1');
-		SELECT quorum.latch_create('l$round', 1); SELECT quorum.start_saga('s$round', '{NULL}'); CREATE TABLE t$round ();
+		SELECT quorum.start_saga('s$round', '{NULL}'); CREATE TABLE t$round ();
 		BEGIN; INSERT INTO t VALUES ($round); PREPARE TRANSACTION 'g$round'");
 }
 
@@ -61,7 +61,7 @@ my %is_own = map { $_ => 1 } @own;
 sub calls
 {
 	return (election_leader => "value FROM quorum.election_leader('chief')", register_get => "quorum.register_get('r$round')",
-		xact_status => "quorum.xact_status('$xact')", latch_await => "quorum.latch_await('l$round', '0')",
+		xact_status => "quorum.xact_status('$xact')",
 		lease_renew => "quorum.lease_renew('$lease') IS NULL", check_fence => "quorum.check_fence('held', $held) IS NULL",
 		election_check_fence => "quorum.election_check_fence('chief', $elected) IS NULL",
 		feed_changes => "count(*) FROM quorum.feed_changes('feed')");
@@ -89,11 +89,11 @@ my @guards = qw(dumped_state require_writer verify);
 my @commands = qw(add_database add_schema add_table advisory_lock advisory_lock_many advisory_lock_shared advisory_unlock advisory_unlock_all
   advisory_unlock_shared advisory_unlock_token advisory_xact_lock advisory_xact_lock_shared alter_member break_lock cancel_maintenance_job cancel_saga confirm_feed
   create_cluster create_feed drop_feed election_campaign election_resign execute_ddl execute_on fail_step fence_table finish_restore finish_step
-  force_new_cluster join_cluster join_token latch_count_down latch_create latch_drop lease_close lease_open leave_cluster move_writer nextval
+  force_new_cluster join_cluster join_token lease_close lease_open leave_cluster move_writer nextval
   pg_advisory_lock pg_advisory_lock_shared pg_advisory_unlock pg_advisory_unlock_all pg_advisory_unlock_shared pg_advisory_xact_lock
   pg_advisory_xact_lock_shared pg_logical_emit_message pg_notify pg_try_advisory_lock pg_try_advisory_lock_shared pg_try_advisory_xact_lock
   pg_try_advisory_xact_lock_shared rebuild register_cas register_delete register_set remove_member remove_schema remove_table resolve_conflict
-  resolve_prepared_xacts resync_large_objects resync_table retry_saga run_saga semaphore_acquire semaphore_release set_merge set_merge_function
+  resolve_prepared_xacts resync_large_objects resync_table retry_saga run_saga set_merge set_merge_function
   set_databases set_writers setval skip_entry skip_step start_saga transfer_leadership try_advisory_lock try_advisory_lock_shared try_advisory_xact_lock
   try_advisory_xact_lock_shared allow_drift disallow_drift fail_permanently set_saga_retry unfence_table wait_for wait_sent);
 
@@ -179,7 +179,7 @@ go_on();
 examine($n2, 'data member', 'none');
 
 is_deeply([ sort split /\n/, $n1->safe_psql($db, q(SELECT DISTINCT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND proname !~ '^_'
-		AND provolatile <> 'i' AND prorettype <> 'trigger'::regtype AND coalesce(obj_description(oid, 'pg_proc'), '') !~* 'old name')) ],
+		AND provolatile <> 'i' AND prorettype <> 'trigger'::regtype)) ],
 	[ sort @local_functions, @guards, @commands, keys %{ { calls() } } ], 'each public function is in one of the lists of this test');
 
 # --- a data member that falls behind ---
@@ -261,7 +261,7 @@ like((run_command([ 'pg_quorum', '-d', $x->connstr($db), 'check' ]))[0], qr/wait
 
 # Those that answer describe the server or the session. Those that would change its membership are left out.
 my @calls = split /\n/, $x->safe_psql($db, q(SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND pronargs = pronargdefaults
-	AND proname !~ '^_|^(create|force_new|leave)_cluster$' AND obj_description(oid, 'pg_proc') !~* 'old name' ORDER BY 1));
+	AND proname !~ '^_|^(create|force_new|leave)_cluster$' ORDER BY 1));
 is(join(' ', grep { ($c->try_sql($x, "SELECT quorum.$_()"))[0] eq '' } @calls),
 	'capture_copied_rows check_database cluster_version current_token current_xact_id_if_assigned hlc_now is_writer last_xact_id next_id '
 	  . 'pg_advisory_unlock_all read_info resolve_prepared_xacts snapshot_index transaction_hlc transaction_was_duplicate',

@@ -144,8 +144,6 @@ $c->comes_to_be($n1, q(SELECT s.state, t.state, result FROM quorum.saga s JOIN q
 	"a superuser's saga uses no types or operators of the database's owner");
 
 # No server reads a time with this offset.
-is($n1->safe_psql($db, q(SET TimeZone = 'X+16'; SET ROLE app; SELECT quorum.latch_create('l', 1);
-	SELECT abs(extract(epoch FROM now() - created_at)) < 600 FROM quorum.latches)), "t\nt", "a session's time zone does not reach the log");
 $n1->safe_psql($db, q(SELECT quorum.register_delete('r')));
 $c->comes_to_be($n1, q(SET TimeZone = 'X+16'; SELECT quorum._register_purge('0'); SELECT count(*) FROM quorum.register WHERE name = 'r'), "\n0",
 	'nor the questions that purge registers');

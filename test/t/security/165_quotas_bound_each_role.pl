@@ -177,15 +177,6 @@ is(run($three, q(SELECT max(id), bool_or(resolved) FROM quorum.conflicts WHERE t
 is(run($three, q(SELECT count(*) FROM quorum.conflicts WHERE table_name = 'anns')), 3, 'and so do those of another role');
 $c->tables_equal(['quorum.conflicts'], 'on all members alike');
 
-# --- latches ---
-
-run($one, q(ALTER SYSTEM SET quorum.max_locks_per_role = 3; SELECT pg_reload_conf()));
-$c->comes_to_be($one, 'SHOW quorum.max_locks_per_role', 3, 'a role may have three latches');
-sub latches { return "SELECT quorum.latch_create('$_[0]' || i, 1) FROM generate_series(1, $_[1]) i"; }
-run($one, "$bob $frozen" . latches('b', 5));
-$c->fails_with($one, $bob . latches('c', 1), '53400', qr/too many latches/, 'a further one is refused');
-is(run($one, "$ann" . latches('a', 1) . '; SELECT count(*) FROM quorum.latches'), "t\n4", 'the limit is for each role, and holds under one snapshot');
-
 # --- LOCK TABLE ---
 
 run($one, "$bob CREATE VIEW v AS SELECT 1 WHERE EXISTS (TABLE quorum.saga); CREATE VIEW w AS TABLE v");

@@ -100,7 +100,7 @@ for my $version (QuorumCluster::last_release())
 
 	database($name, defaults('app') . "CREATE EXTENSION pg_quorum VERSION '$version';
 		GRANT EXECUTE ON FUNCTION quorum.join_token, quorum._leases TO trusted; GRANT SELECT ON quorum.idempotency TO trusted;
-		ALTER EXTENSION pg_quorum UPDATE; REVOKE ALL ON quorum._idempotency FROM trusted");
+		ALTER EXTENSION pg_quorum UPDATE");
 	is(deviations($name), $on_purpose, "after an update from $version only what was granted on purpose is left");
 	database("restored_$name", $everything);
 	system_or_bail('pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr($name));

@@ -505,7 +505,7 @@ sub start_unconverted
 	uses_files($node, $new_bin);
 	$node->start;
 	$c->fails_with($node, $_, '55000', qr/earlier version.*pg_quorum upgrade/, "$_ says what to run")
-	  for 'INSERT INTO t VALUES (2)', 'TABLE quorum.members', 'TABLE quorum.locks', q(SELECT quorum.join_cluster('127.0.0.1:1', true));
+	  for 'INSERT INTO t VALUES (2)', 'TABLE quorum.members', 'TABLE quorum.locks', q(SELECT quorum.join_cluster('127.0.0.1:1', replace => true));
 	$c->comes_to_be($node, q(SELECT detail ~ 'pg_quorum upgrade' FROM quorum.status), 't', 'so does quorum.status');
 	$c->comes_to_be($node, q(SELECT count(*) FROM pg_stat_activity WHERE backend_type LIKE 'pg_quorum%'), 0, 'no worker runs');
 	is($node->safe_psql($db, 'TABLE t'), $rows, 'its tables can be read');

@@ -405,9 +405,9 @@ SELECT l.key_type, l.key, l.mode, l.granted, m.node_name, l.pid, l.lease, l.toke
 	l.acquired_at, l.expires_in, l.queue_position, l.waited
 FROM quorum._locks() l LEFT JOIN quorum._members() m ON m.node_id = l.node_id;
 COMMENT ON VIEW quorum.locks IS 'locks of the cluster that are held, and who waits for them';
-COMMENT ON COLUMN quorum.locks.key_type IS 'text, bigint, election, pg_advisory, row or semaphore';
+COMMENT ON COLUMN quorum.locks.key_type IS 'text, bigint, election, pg_advisory or row';
 COMMENT ON COLUMN quorum.locks.key IS 'the lock''s key';
-COMMENT ON COLUMN quorum.locks.mode IS 'exclusive, shared or permit';
+COMMENT ON COLUMN quorum.locks.mode IS 'exclusive or shared';
 COMMENT ON COLUMN quorum.locks.granted IS 'false for a request that waits';
 COMMENT ON COLUMN quorum.locks.node_name IS 'member of the session that asked';
 COMMENT ON COLUMN quorum.locks.pid IS 'process of that session';

@@ -36,7 +36,6 @@
 PG_FUNCTION_INFO_V1(quorum_lease_open);
 PG_FUNCTION_INFO_V1(quorum_lease_renew);
 PG_FUNCTION_INFO_V1(quorum_lease_close);
-PG_FUNCTION_INFO_V1(quorum_wait_for_token);
 PG_FUNCTION_INFO_V1(quorum_break_lock_text);
 PG_FUNCTION_INFO_V1(quorum_break_lock_int8);
 
@@ -318,14 +317,6 @@ lock_wait_for_token(uint64 token)
 		return false;
 	lock_wait_applied(token, quorum_read_timeout_ms);
 	return true;
-}
-
-/* _wait_for_token(token) - the same for SQL. */
-Datum
-quorum_wait_for_token(PG_FUNCTION_ARGS)
-{
-	lock_require_cluster();
-	PG_RETURN_BOOL(lock_wait_for_token(lock_get_token(fcinfo, 0)));
 }
 
 typedef enum TokenOwner

@@ -1,0 +1,131 @@
+/*-------------------------------------------------------------------------
+ *
+ * old_names_feature.c
+ *		Old names in configuration files, dumps and log entries.
+ *
+ * The update script converts what the catalogs hold. But a setting's old name
+ * can also be stored where that script does not reach: in a configuration
+ * file, in a dump, and in a schema statement that waits in the log. PostgreSQL
+ * would ignore the first and fail at the others. So we give the value to the
+ * setting's successor, and warn. SET and SHOW do not know the old names.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "nodes/parsenodes.h"
+#include "utils/guc.h"
+
+#include "feature.h"
+#include "rows/log_command.h"
+
+typedef struct RenamedSetting
+{
+	const char *old_name;
+	const char *name;
+} RenamedSetting;
+
+static const RenamedSetting renamed_settings[] = {
+	{"quorum.ddl_gate_timeout", "quorum.ddl_lock_timeout"},
+	{"quorum.outcome_retention", "quorum.xact_status_retention"},
+};
+
+static void
+warn_of_old_name(const RenamedSetting *setting)
+{
+	ereport(WARNING,
+			(errmsg("setting %s has been renamed to %s", setting->old_name, setting->name),
+			 errhint("Use the new name.")));
+}
+
+/*
+ * An old name in the configuration is a placeholder until the prefix "quorum" is reserved. Its
+ * value becomes the successor's default, which survives a reload and yields to the new name.
+ */
+static void
+take_configured_values(void)
+{
+	for (int i = 0; i < lengthof(renamed_settings); i++)
+	{
+		const RenamedSetting *setting = &renamed_settings[i];
+		const char *value = GetConfigOption(setting->old_name, true, false);
+
+		if (value == NULL || value[0] == '\0')
+			continue;
+		warn_of_old_name(setting);
+		(void) set_config_option(setting->name, value, PGC_SIGHUP, PGC_S_DYNAMIC_DEFAULT,
+								 GUC_ACTION_SET, true, WARNING, false);
+	}
+}
+
+/* Returns the SET and RESET clauses by which a statement changes stored settings. */
+static List *
+stored_settings(Node *stmt)
+{
+	List	   *options = NIL;
+	List	   *clauses = NIL;
+	ListCell   *lc;
+
+	if (IsA(stmt, AlterRoleSetStmt))
+		return list_make1(castNode(AlterRoleSetStmt, stmt)->setstmt);
+	if (IsA(stmt, AlterDatabaseSetStmt))
+		return list_make1(castNode(AlterDatabaseSetStmt, stmt)->setstmt);
+	if (IsA(stmt, CreateFunctionStmt))
+		options = castNode(CreateFunctionStmt, stmt)->options;
+	else if (IsA(stmt, AlterFunctionStmt))
+		options = castNode(AlterFunctionStmt, stmt)->actions;
+	foreach(lc, options)
+	{
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "set") == 0)
+			clauses = lappend(clauses, lfirst_node(DefElem, lc)->arg);
+	}
+	return clauses;
+}
+
+/* Returns NULL unless the clause has an old name. RESET ALL has no name. */
+static const RenamedSetting *
+renamed_setting_of(const VariableSetStmt *clause)
+{
+	for (int i = 0; clause->name != NULL && i < lengthof(renamed_settings); i++)
+	{
+		if (pg_strcasecmp(clause->name, renamed_settings[i].old_name) == 0)
+			return &renamed_settings[i];
+	}
+	return NULL;
+}
+
+/* Returns the statement, or a copy with the new names, since the caller's tree may be cached. */
+static PlannedStmt *
+rename_stored_settings(PlannedStmt *pstmt)
+{
+	bool		has_old_name = false;
+	ListCell   *lc;
+
+	foreach(lc, stored_settings(pstmt->utilityStmt))
+		has_old_name |= renamed_setting_of(lfirst_node(VariableSetStmt, lc)) != NULL;
+	if (!has_old_name)
+		return pstmt;
+
+	pstmt = copyObject(pstmt);
+	foreach(lc, stored_settings(pstmt->utilityStmt))
+	{
+		VariableSetStmt *clause = lfirst_node(VariableSetStmt, lc);
+		const RenamedSetting *setting = renamed_setting_of(clause);
+
+		if (setting == NULL)
+			continue;
+		warn_of_old_name(setting);
+		clause->name = pstrdup(setting->name);
+	}
+	return pstmt;
+}
+
+/* The latch functions of 1.3's catalog send this command, also through this library. */
+static const LogCommandInfo latch_change_command = {"_latch_change"};
+static const LogCommandInfo *const log_commands[] = {&latch_change_command, NULL};
+
+const Feature old_names_feature = {
+	.define_settings = take_configured_values,
+	.log_commands = log_commands,
+	.before_utility = rename_stored_settings,
+};
