@@ -16,7 +16,7 @@
 #include "utils/memutils.h"
 
 #include "feature.h"
-#include "lib/internal_sql.h"
+#include "node/status_log.h"
 #include "node/writer/writer.h"
 #include "prepared/listing.h"
 #include "prepared/prepared.h"
@@ -51,7 +51,6 @@ error_for_manager(void *arg)
 static void
 note_doubt(const char *gid)
 {
-	const char *id = node_xact_id_out(xact.entry.id);
 	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
 
 	if (strcmp(gid, doubted_gid) != 0)
@@ -60,7 +59,8 @@ note_doubt(const char *gid)
 		doubted_ids = NIL;
 		strlcpy(doubted_gid, gid, sizeof(doubted_gid));
 	}
-	doubted_ids = lappend(doubted_ids, pstrdup(id));
+	doubted_ids = lappend(doubted_ids,
+						  memcpy(palloc(sizeof(RaftXactId)), &xact.entry.id, sizeof(RaftXactId)));
 	MemoryContextSwitchTo(old);
 }
 
@@ -76,7 +76,11 @@ earlier_attempt_has_committed(const char *gid)
 
 	foreach(lc, quorum_xa_errors && strcmp(gid, doubted_gid) == 0 ? doubted_ids : NIL)
 	{
-		if (strcmp(internal_sql_value("SELECT quorum.xact_status($1)", SQL_TEXT(lfirst(lc))), "committed") != 0)
+		const RaftXactId *id = lfirst(lc);
+		char		role[NAMEDATALEN];
+
+		node_require(NEED_MEMBERSHIP);
+		if (status_log_find(*id, false, true, role) != NODE_XACT_STATUS_COMMITTED)
 			continue;
 		doubted_gid[0] = '\0';
 		return true;

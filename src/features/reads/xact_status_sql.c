@@ -3,13 +3,6 @@
  * xact_status_sql.c
  *		quorum.xact_status(): the status of a transaction, by its id.
  *
- * The Raft workers know recent ids (node/raft_worker/xact_status.c). Older ones are looked up
- * in the transaction status log (src/features/reads/55_xact_status.sql):
- *	- found: committed, whatever the state of the cluster;
- *	- absent from all entries up to some index: if the leader's map of ids begins no
- *	  later, the leader decides that it is aborted;
- *	- expired, or every member's status log has a gap: unknown.
- *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -18,10 +11,8 @@
 
 #include "funcapi.h"
 #include "miscadmin.h"
-#include "lib/background_job.h"
-#include "node/databases/databases.h"
-#include "node/remote/member_conn.h"
 #include "node/timeouts.h"
+#include "node/status_log.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -31,12 +22,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
-#include "node/writer/writer.h"
-#include "log/rlog.h"
 
-#define LOOKUP_TIMEOUT_MS 10000
-
-PG_FUNCTION_INFO_V1(quorum_log_xact_ids);
 PG_FUNCTION_INFO_V1(quorum_xact_status);
 
 int			quorum_xact_status_retention_s = 7 * 24 * 3600;
@@ -49,106 +35,6 @@ xact_status_define_settings(void)
 							NULL, &quorum_xact_status_retention_s,
 							7 * 24 * 3600, 1, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
-}
-
-/* Entries of one origin whose transaction ids have consecutive counters. */
-typedef struct XactIdRun
-{
-	uint64		first_index;	/* 0: unused */
-	uint64		last_index;
-	RaftXactId	first_id;
-	RaftXactId	next_id;		/* that would extend the run */
-	TimestampTz newest;
-} XactIdRun;
-
-static void
-put_run(ReturnSetInfo *result, const XactIdRun *run)
-{
-	Datum		values[] = {
-		Int64GetDatum(run->first_index), Int64GetDatum(run->last_index),
-		Int64GetDatum(run->first_id.node), Int64GetDatum(run->first_id.incarnation),
-		Int64GetDatum(run->first_id.counter), Int64GetDatum(run->next_id.counter - 1),
-		TimestampTzGetDatum(run->newest)
-	};
-	bool		nulls[lengthof(values)] = {false};
-
-	if (run->first_index != 0)
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
-}
-
-static void
-put_xact_ids(ReturnSetInfo *result, RlogReader *reader, uint64 first, uint64 last)
-{
-	XactIdRun	runs[NODE_MAX_MEMBERS] = {0};
-
-	for (uint64 index = first; index <= last; index++)
-	{
-		char		error[RLOG_ERROR_LEN] = "";
-		RlogRecord	entry;
-		RlogStatus	status = rlog_reader_peek(reader, index, last, &entry, error);
-		RaftXactId	xact_id = {0};
-		RaftTimestamp timestamp;
-		XactIdRun  *run;
-
-		if (status == RLOG_COMPACTED || status == RLOG_END)
-			break;
-		if (status == RLOG_DAMAGED)
-			node_log_suspect(index);
-		if (status != RLOG_OK)
-			ereport(ERROR,
-					(errcode(status == RLOG_DAMAGED ? ERRCODE_DATA_CORRUPTED : ERRCODE_IO_ERROR),
-					 errmsg("could not read entry " UINT64_FORMAT " of the log: %s", index, error)));
-		/* the id in a NOOP marks an abort */
-		if (entry.type == RAFT_ENTRY_DATA)
-			memcpy(&xact_id, entry.xact_id, sizeof(xact_id));
-		memcpy(&timestamp, entry.timestamp, sizeof(timestamp));
-		run = &runs[xact_id.node % lengthof(runs)];
-		if (run->first_index == 0 || !raft_xact_id_equal(xact_id, run->next_id))
-		{
-			put_run(result, run);
-			*run = (XactIdRun)
-			{
-				.first_index = index,.first_id = xact_id,.next_id = xact_id
-			};
-		}
-		run->last_index = index;
-		run->next_id.counter++;
-		run->newest = Max(run->newest, timestamp.physical_us);
-		CHECK_FOR_INTERRUPTS();
-	}
-	for (int i = 0; i < lengthof(runs); i++)
-		put_run(result, &runs[i]);
-}
-
-/*
- * _log_xact_ids(first_index, last_index) - one row for each run
- */
-Datum
-quorum_log_xact_ids(PG_FUNCTION_ARGS)
-{
-	char		error[RLOG_ERROR_LEN] = "";
-	RlogReader *reader;
-
-	node_require(NEED_MEMBERSHIP);
-	InitMaterializedSRF(fcinfo, 0);
-	if (PG_GETARG_INT64(0) > PG_GETARG_INT64(1))
-		return (Datum) 0;
-	if (rlog_reader_open(rlog_env_posix(), node_log_dir(), &reader, error) != RLOG_OK)
-		ereport(ERROR,
-				(errcode(ERRCODE_IO_ERROR),
-				 errmsg("could not open the log for reading: %s", error)));
-	PG_TRY();
-	{
-		put_xact_ids((ReturnSetInfo *) fcinfo->resultinfo, reader,
-					 Max((uint64) PG_GETARG_INT64(0), node_log_first_index()),
-					 Min((uint64) PG_GETARG_INT64(1), node_commit_index()));
-	}
-	PG_FINALLY();
-	{
-		rlog_reader_close(reader);
-	}
-	PG_END_TRY();
-	return (Datum) 0;
 }
 
 /*
@@ -175,107 +61,6 @@ xact_status_begin_cluster(void)
 	internal_sql_end(&saved);
 }
 
-/* Where to look for an id, cheapest first. */
-typedef enum LookupScope
-{
-	LOOKUP_TABLE,
-	LOOKUP_TAIL,				/* and the entries that are not in the table
-								 * yet */
-	LOOKUP_MEMBERS				/* both, on all other members */
-} LookupScope;
-
-/* True: committed. Otherwise *absent_upto is raised to what the status log can rule out. */
-static bool
-status_log_lookup(RaftXactId xact_id, LookupScope scope, uint64 *absent_upto)
-{
-	char	   *sql = psprintf("SELECT * FROM quorum._xact_status_lookup(%u, %u, " INT64_FORMAT ", " INT64_FORMAT ")",
-							   xact_id.node, xact_id.incarnation, (int64) xact_id.counter,
-							   scope == LOOKUP_TABLE ? 0 : PG_INT64_MAX);
-	bool		committed = false;
-
-	if (scope == LOOKUP_MEMBERS)
-	{
-		int			n;
-		MemberAnswer *answers = member_query_all(NIL, sql, LOOKUP_TIMEOUT_MS, &n);
-
-		for (int i = 0; i < n; i++)
-		{
-			if (answers[i].rows == NULL)
-				continue;
-			committed |= member_value(answers[i].rows, 0, 0)[0] == 't';
-			*absent_upto = Max(*absent_upto, strtou64(member_value(answers[i].rows, 0, 1), NULL, 10));
-		}
-	}
-	else
-	{
-		SavedRole	saved;
-
-		internal_sql_begin(&saved);
-		internal_sql_read_latest(sql, 0, NULL, NULL);
-		committed = internal_sql_text(0, 1)[0] == 't';
-		*absent_upto = Max(*absent_upto, strtou64(internal_sql_text(0, 2), NULL, 10));
-		internal_sql_end(&saved);
-	}
-	if (scope == LOOKUP_TAIL)
-		node_want_archived(node_applied_index());	/* spares the next caller
-													 * the reading */
-	return committed;
-}
-
-/* A DatabaseVisitor. It takes a scope and an id, and returns absent_upto, or NULL if the transaction has committed. */
-static char *
-look_up_for_visitor(const char *argument)
-{
-	RaftXactId	xact_id;
-	const char *code;
-	uint64		absent_upto = 0;
-	bool		committed;
-
-	if (!node_xact_id_in(argument + 1, &xact_id, &code))
-		elog(ERROR, "invalid transaction id");
-	jobworker_start_xact();
-	committed = status_log_lookup(xact_id, (LookupScope) (argument[0] - '0'), &absent_upto);
-	jobworker_commit_xact();
-	return committed ? NULL : psprintf(UINT64_FORMAT, absent_upto);
-}
-
-/* As status_log_lookup(). The home database has the status log for all databases. */
-static bool
-look_up_at_home(RaftXactId xact_id, LookupScope scope, uint64 *absent_upto)
-{
-	const char *result;
-
-	if (!session_in_further_database())
-		return status_log_lookup(xact_id, scope, absent_upto);
-	result = database_visit(HOME_DATABASE, look_up_for_visitor, psprintf("%d%s", scope, node_xact_id_out(xact_id)));
-	if (result != NULL)
-		*absent_upto = Max(*absent_upto, strtou64(result, NULL, 10));
-	return result == NULL;
-}
-
-static NodeXactStatus
-find_xact_status(RaftXactId xact_id, bool decide, bool may_abort, char *role)
-{
-	NodeXactStatus status = node_ask_xact_status(xact_id, false, 0, decide, may_abort, role);
-	uint64		absent_upto = 0;
-
-	if (status != NODE_XACT_STATUS_EVIDENCE && status != NODE_XACT_STATUS_UNKNOWN)
-		return status;
-	for (LookupScope scope = LOOKUP_TABLE; scope <= LOOKUP_MEMBERS; scope++)
-	{
-		uint64		known = absent_upto;
-
-		if (look_up_at_home(xact_id, scope, &absent_upto))
-			return NODE_XACT_STATUS_COMMITTED;
-		if (absent_upto == known)
-			continue;
-		status = node_ask_xact_status(xact_id, true, absent_upto, decide, may_abort, role);
-		if (status != NODE_XACT_STATUS_EVIDENCE)
-			return status;
-	}
-	return NODE_XACT_STATUS_UNKNOWN;
-}
-
 /* Only the role whose transaction it is, its members and quorum_admin may abort it. */
 static void
 check_may_decide(const char *id, const char *role)
@@ -300,7 +85,7 @@ decide_xact_status(const char *id, RaftXactId xact_id, bool may_abort)
 {
 	int64		deadline_us = node_monotonic_us() + XACT_STATUS_PATIENCE_US;
 	char		role[NAMEDATALEN] = "";
-	NodeXactStatus xact_status = find_xact_status(xact_id, false, may_abort, role);
+	NodeXactStatus xact_status = status_log_find(xact_id, false, may_abort, role);
 
 	while (xact_status == NODE_XACT_STATUS_IN_PROGRESS && node_monotonic_us() < deadline_us)
 	{
@@ -310,7 +95,7 @@ decide_xact_status(const char *id, RaftXactId xact_id, bool may_abort)
 			check_may_decide(id, role);
 		else
 			node_pause(10L);
-		xact_status = find_xact_status(xact_id, open, may_abort, role);
+		xact_status = status_log_find(xact_id, open, may_abort, role);
 	}
 	return xact_status;
 }
@@ -337,12 +122,10 @@ quorum_xact_status(PG_FUNCTION_ARGS)
 				 errhint("A transaction id is what quorum.current_xact_id() or the HINT of an error with SQLSTATE 40003 gave.")));
 	may_abort = xact_id_may_abort(xact_id, code);
 	xact_status = PG_GETARG_BOOL(1) ? decide_xact_status(id, xact_id, may_abort) :
-		find_xact_status(xact_id, false, may_abort, role);
+		status_log_find(xact_id, false, may_abort, role);
 	switch (xact_status)
 	{
 		case NODE_XACT_STATUS_COMMITTED:
-			if (writer_binds_process())
-				writer_await_applied(node_commit_index());
 			name = "committed";
 			break;
 		case NODE_XACT_STATUS_ABORTED:
