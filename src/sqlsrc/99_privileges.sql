@@ -22,13 +22,6 @@ BEGIN
 END
 $$;
 
--- pg_read_all_data does not pass these. The id of a lease would let it release another role's locks,
--- and the key would let it end another role's transaction.
-ALTER TABLE quorum.lock_grant ENABLE ROW LEVEL SECURITY;
-ALTER TABLE quorum.lock_lease ENABLE ROW LEVEL SECURITY;
-ALTER TABLE quorum.lock_loss ENABLE ROW LEVEL SECURITY;
-ALTER TABLE quorum.token_key ENABLE ROW LEVEL SECURITY;
-
 -- A GRANT or REVOKE in an update records all privileges of the object as initial ones, which dumps
 -- leave out. Those of roles that this script does not name are an administrator's.
 DO $$

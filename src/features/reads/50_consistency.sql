@@ -8,6 +8,8 @@ CREATE TABLE quorum.token_key (
 );
 COMMENT ON TABLE quorum.token_key IS 'internal: the key that authenticates causal tokens';
 REVOKE ALL ON quorum.token_key FROM PUBLIC;
+-- pg_read_all_data does not pass this. The key would let it end another role's transaction.
+ALTER TABLE quorum.token_key ENABLE ROW LEVEL SECURITY;
 
 -- part of the log, refused outside the apply worker
 CREATE FUNCTION quorum._set_token_key(key text) RETURNS void

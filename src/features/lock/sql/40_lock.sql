@@ -630,3 +630,8 @@ BEGIN
 END
 $fence$;
 COMMENT ON FUNCTION quorum.unfence_table(regclass) IS 'undoes fence_table(), and forgets the tokens that were seen';
+
+-- pg_read_all_data does not pass these. The id of a lease would let it release another role's locks.
+ALTER TABLE quorum.lock_grant ENABLE ROW LEVEL SECURITY;
+ALTER TABLE quorum.lock_lease ENABLE ROW LEVEL SECURITY;
+ALTER TABLE quorum.lock_loss ENABLE ROW LEVEL SECURITY;
