@@ -25,7 +25,7 @@
 #include "copy/unverified.h"
 #include "rows/tables.h"
 
-/* What a witness keeps up to date (apply/witness.c). */
+/* What a witness keeps up to date (apply_entry/witness.c). */
 static const char *const witness_tables[] = {
 	"_databases", "_prepared", "_retired_tag", "_token_base", "_version", "_writer", "lock_grant", "lock_lease", "lock_loss",
 	"lock_memory", "register_config", "xact_status_log"
