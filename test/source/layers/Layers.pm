@@ -15,9 +15,9 @@ our @EXPORT = qw(read_layers slurp below_src layers layer_of is_above is_kernel 
 
 # From the bottom up. A layer is a folder with its subfolders, or a file at the top of src with its
 # header. The features follow, in the order of their list.
-my @kernel = qw(compat pg lib raft log entry transport settings feature member xact_state node rows
-  prepared ddl databases apply_entry copy compare repair cluster apply replay xact background
-  hooks pg_quorum);
+my @kernel = qw(sqlsrc compat pg lib raft log entry transport settings feature member xact_state
+  node rows prepared ddl databases apply_entry copy compare repair cluster apply replay xact
+  background hooks pg_quorum);
 
 my ($src, @layers, %level, %is_listed);
 
