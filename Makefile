@@ -37,8 +37,7 @@ endif
 LAST_RELEASE := $(shell ls $(here)src/upgrade/released | sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)
 INSTALL_SQL = pg_quorum--$(PGQ_VERSION).sql
 UPDATE_SQL = pg_quorum--$(LAST_RELEASE)--$(PGQ_VERSION).sql
-BACK_SQL = pg_quorum--$(PGQ_VERSION)--$(LAST_RELEASE).sql
-DATA_built = $(INSTALL_SQL) $(UPDATE_SQL) $(BACK_SQL)
+DATA_built = $(INSTALL_SQL) $(UPDATE_SQL)
 SCRIPTS_built = pg_quorum
 SHLIB_LINK = -luv -lssl -lcrypto $(libpq) -Wl,--version-script=exports.map
 SHLIB_PREREQS = exports.map
@@ -116,9 +115,6 @@ RELEASED_SQL = $(here)src/upgrade/released/pg_quorum--$(LAST_RELEASE).sql
 
 $(UPDATE_SQL): $(here)src/upgrade/update/script.pl $(RELEASED_SQL) $(INSTALL_SQL) \
 		$(here)src/upgrade/update/before.sql $(here)src/upgrade/update/after.sql
-	perl $^ > $@
-
-$(BACK_SQL): $(here)src/upgrade/update/script.pl $(INSTALL_SQL) $(RELEASED_SQL) $(here)src/upgrade/update/back.sql
 	perl $^ > $@
 
 # the shell command

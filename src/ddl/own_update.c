@@ -8,11 +8,10 @@
  * session that has one of those tables may be waiting for the apply worker.
  * So it takes its locks before the first script, all of them or none.
  *
- * What the way back drops is left to its script. Locking that early would only
- * make more processes wait for a table that is gone when they get it. The apply
- * worker, though, reads such a table again and again while versions differ. The
- * worker locks the extension before it does (cluster_version_read()), so the
- * update locks the extension too, and the worker waits while it holds no table.
+ * The apply worker reads the cluster's version again and again while versions
+ * differ. The worker locks the extension before it does (cluster_version_read()),
+ * so the update locks the extension too, and the worker waits while it holds no
+ * table.
  *
  *-------------------------------------------------------------------------
  */
@@ -48,13 +47,8 @@ static const struct
 	uint32		version;
 	const char *relations;
 }			altered[] = {
-	{PGQ_V1_1, "metrics, health, add_table_progress, async_status, conflicts, differences, join_progress, lock_history, lock_usage, "
-		"locks, members, registers, stat_replication, _tablesync_relation, _state_table, "
-	"idempotency, _idempotency, index_job, replicated_database, saga, saga_step, xact_status_log"},
-	{PGQ_V1_2, "metrics, health, status, differences, saga, saga_step, lock_lease, lock_grant, lock_loss, token_key"},
-	{PGQ_V1_3, "metrics, health, members, status, join_progress, saga, saga_step"},
 	{PGQ_V1_4, "metrics, health, join_progress, stat_replication, locks, lock_history, latches, "
-	"sequence_claim, _state_table, idempotency, _idempotency, latch"},
+	"sequence_claim, _state_table, idempotency, _idempotency, latch, _tablesync_unit, saga_retry"},
 };
 
 static List *
@@ -69,7 +63,7 @@ relations_to_lock(uint32 from, uint32 to)
 	{
 		List	   *more;
 
-		if (altered[i].version > Min(from, to) && altered[i].version <= Max(from, to) &&
+		if (altered[i].version > from && altered[i].version <= to &&
 			SplitIdentifierString(pstrdup(altered[i].relations), ',', &more))
 			names = list_concat(more, names);
 	}

@@ -35,16 +35,6 @@ COMMENT ON COLUMN quorum.saga_retry.began IS 'the time from which the timeout co
 SELECT quorum._replicate_own_table('quorum.saga_retry', 8);
 INSERT INTO quorum._added_table VALUES ('quorum.saga_retry', '1.3');
 
--- Roles may write this table directly, so the table itself keeps its rows from members that lack it.
-CREATE FUNCTION quorum._saga_retry_version() RETURNS trigger
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-	PERFORM quorum.require_version('1.3', 'quorum.set_saga_retry');
-	RETURN NEW;
-END
-$$;
-CREATE TRIGGER version BEFORE INSERT ON quorum.saga_retry FOR EACH ROW EXECUTE FUNCTION quorum._saga_retry_version();
-
 -- The policy of quorum.saga decides which sagas a role sees here.
 ALTER TABLE quorum.saga_retry ENABLE ROW LEVEL SECURITY;
 CREATE POLICY steer ON quorum.saga_retry

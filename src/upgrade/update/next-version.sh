@@ -18,8 +18,15 @@ fi
 
 # The scripts as this release builds them never change again.
 MAKEFLAGS='' make -s scripts
-mv pg_quorum--"$released".sql pg_quorum--"$released"--*.sql pg_quorum--*--"$released".sql src/upgrade/released/
-sed -i '/^$/,$d' src/upgrade/update/before.sql src/upgrade/update/after.sql src/upgrade/update/back.sql
+mv pg_quorum--"$released".sql pg_quorum--*--"$released".sql src/upgrade/released/
+
+# The next update script is derived from this install script, and the converter reads that of 1.0.
+former=$(tail -n 1 test/releases | cut -f 2)
+rm "src/upgrade/released/pg_quorum--$former.sql"
+
+# What stands below the first empty line concerns only the former release.
+sed -i '/^$/,$d' src/upgrade/update/before.sql src/upgrade/update/after.sql \
+	test/long/compat/differences.list
 printf '%s\t%s\trolling\n' "$(git rev-parse --short HEAD)" "$released" >>test/releases
 
 sed -i "s/^default_version = .*/default_version = '$next'/" pg_quorum.control

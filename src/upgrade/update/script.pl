@@ -14,7 +14,7 @@
 # idempotent. Unchanged statements are left out, which keeps the privileges that
 # an administrator has changed.
 #
-# Statements are compared as text. test/t/upgrade/150_updated_equals_created.pl compares the results.
+# Statements are compared as text. test/t/upgrade/150_updated_equals_created.pl compares the result.
 use strict;
 use warnings;
 
@@ -86,7 +86,7 @@ sub dropped_names
 	  grep { $_->{plain} =~ /^DROP (?!POLICY|TRIGGER)|^ALTER .* SET SCHEMA / } @_;
 }
 
-die "usage: script.pl FROM TO FIRST LAST\n" unless @ARGV >= 3;
+die "usage: script.pl FROM TO FIRST LAST\n" unless @ARGV == 4;
 my ($from, $to, $first, $last) = map { [ statements(slurp($_)) ] } @ARGV;
 my %had_statement = map { $_->{plain} => 1 } @$from;
 
