@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * stubs.c
- *		C functions that the released scripts name, and that this version lacks.
+ *		C functions that the released scripts name for the sake of old names.
  *
  * PostgreSQL looks up a function's symbol at CREATE FUNCTION, so the released
  * scripts run only if the library has these symbols. This library also serves
@@ -15,7 +15,6 @@
 
 PG_FUNCTION_INFO_V1(quorum_spare_transaction);
 PG_FUNCTION_INFO_V1(quorum_wait_for_token);
-PG_FUNCTION_INFO_V1(quorum_version_allows_repairs);
 
 /*
  * _spare_transaction() - the released scripts call this while they run, so it must succeed. It
@@ -26,13 +25,6 @@ Datum
 quorum_spare_transaction(PG_FUNCTION_ARGS)
 {
 	PG_RETURN_VOID();
-}
-
-/* _version_allows_repairs() - quorum.rebuild() calls this until the extension is updated. */
-Datum
-quorum_version_allows_repairs(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(true);
 }
 
 /* _wait_for_token(token) - only semaphore_acquire() and semaphore_release() call this. */
