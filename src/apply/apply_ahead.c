@@ -411,7 +411,7 @@ session_answer(const AheadRequest *request, const ErrorData *failure)
 }
 
 /*
- * _apply_ahead(node, incarnation, counter, applied_index, try_rows [, lock_wait_ms, insists]);
+ * _apply_ahead(node, incarnation, counter, applied_index, try_rows, lock_wait_ms, insists);
  * the last statement of its session
  */
 Datum
@@ -419,10 +419,13 @@ quorum_apply_ahead(PG_FUNCTION_ARGS)
 {
 	AheadRequest request = session_request(fcinfo);
 
+	/* The catalog of the last release also declares this function with five arguments. */
+	if (PG_NARGS() != 7)
+		elog(ERROR, "quorum._apply_ahead() needs seven arguments");
 	request.applied_index = (uint64) PG_GETARG_INT64(3);
 	request.try_rows = PG_GETARG_BOOL(4);
-	request.lock_wait_ms = PG_NARGS() > 5 ? PG_GETARG_INT32(5) : 0;
-	request.insists = PG_NARGS() > 6 && PG_GETARG_BOOL(6);
+	request.lock_wait_ms = PG_GETARG_INT32(5);
+	request.insists = PG_GETARG_BOOL(6);
 	request.write_set.data = write_set.data;
 	request.write_set.len = write_set.len;
 	session_answer(&request, ahead_apply(&request));

@@ -49,20 +49,9 @@ AS 'MODULE_PATHNAME', 'quorum_do_add_schema' LANGUAGE C VOLATILE STRICT PARALLEL
 CREATE FUNCTION quorum._remove_schema(name name) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_remove_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- Members before version 1.3 call it before they propose a schema change.
-CREATE FUNCTION quorum._try_statements(applied_index bigint, statements bytea) RETURNS void
-AS 'MODULE_PATHNAME', 'quorum_try_statements' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-REVOKE ALL ON FUNCTION quorum._try_statements(bigint, bytea) FROM PUBLIC;
-
 -- Applies the write set of another member's transaction that is not decided yet, and
--- commits when its entry is next in the log (src/apply/apply_ahead.c).
-CREATE FUNCTION quorum._apply_ahead(node bigint, incarnation bigint, counter bigint, applied_index bigint,
-	try_rows boolean) RETURNS void
-AS 'MODULE_PATHNAME', 'quorum_apply_ahead' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-REVOKE ALL ON FUNCTION quorum._apply_ahead(bigint, bigint, bigint, bigint, boolean) FROM PUBLIC;
-
--- The same, but it waits so long for each lock. If it insists, those who hold one for too long are
--- canceled.
+-- commits when its entry is next in the log (src/apply/apply_ahead.c). It waits lock_wait_ms for each
+-- lock. If it insists, those who hold one for too long are canceled.
 CREATE FUNCTION quorum._apply_ahead(node bigint, incarnation bigint, counter bigint, applied_index bigint,
 	try_rows boolean, lock_wait_ms integer, insists boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

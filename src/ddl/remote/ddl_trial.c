@@ -26,7 +26,6 @@
 #include "catalog/namespace.h"
 #include "commands/defrem.h"
 #include "commands/tablecmds.h"
-#include "fmgr.h"
 #include "miscadmin.h"
 #include "parser/parse_utilcmd.h"
 #include "storage/proc.h"
@@ -47,8 +46,6 @@
 #include "node/node.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
-
-PG_FUNCTION_INFO_V1(quorum_try_statements);
 
 #define JOB_LOCK_TIMEOUT	"500ms"
 #define LOCK_SAMPLE_MS		100
@@ -179,28 +176,6 @@ ddltrial_before_job(const char *statement)
 
 static bool defines_only = false;
 
-/*
- * An origin before version 1.3 may send statements without the rows between them, which is nothing
- * that we could apply. It takes this SQLSTATE to mean that the real rows are needed, and then has us
- * apply the whole transaction ahead.
- */
-static _Noreturn void
-ask_for_write_set(void)
-{
-	ereport(ERROR,
-			(errcode(ERRCODE_CHECK_VIOLATION),
-			 errmsg("statements are tried only with the rows of their transaction")));
-}
-
-/* _try_statements(applied_index, statements) - for such an origin; without statements, nothing */
-Datum
-quorum_try_statements(PG_FUNCTION_ARGS)
-{
-	if (VARSIZE_ANY_EXHDR(PG_GETARG_BYTEA_PP(1)) > 0)
-		ask_for_write_set();
-	PG_RETURN_VOID();
-}
-
 void
 ddltrial_check_job(const NodePart *records)
 {
@@ -213,7 +188,7 @@ ddltrial_check_job(const NodePart *records)
 		parsed = pg_parse_query(pnstrdup(record->statement.data, record->statement.len));
 	stmt = list_length(parsed) == 1 ? linitial_node(RawStmt, parsed)->stmt : NULL;
 	if (stmt == NULL || !IsA(stmt, IndexStmt) || !((IndexStmt *) stmt)->concurrent || ((IndexStmt *) stmt)->unique)
-		ask_for_write_set();
+		elog(ERROR, "trial without a transaction is not of CREATE INDEX CONCURRENTLY");
 
 	replication_begin_ahead();
 	SetConfigOption("lock_timeout", JOB_LOCK_TIMEOUT, PGC_SUSET, PGC_S_OVERRIDE);

@@ -14,6 +14,7 @@
 #include "fmgr.h"
 
 PG_FUNCTION_INFO_V1(quorum_spare_transaction);
+PG_FUNCTION_INFO_V1(quorum_try_statements);
 PG_FUNCTION_INFO_V1(quorum_wait_for_token);
 
 /*
@@ -25,6 +26,13 @@ Datum
 quorum_spare_transaction(PG_FUNCTION_ARGS)
 {
 	PG_RETURN_VOID();
+}
+
+/* _try_statements(applied_index, statements) - only members before 1.3 call this. */
+Datum
+quorum_try_statements(PG_FUNCTION_ARGS)
+{
+	elog(ERROR, "quorum._try_statements() has been removed");
 }
 
 /* _wait_for_token(token) - only semaphore_acquire() and semaphore_release() call this. */
