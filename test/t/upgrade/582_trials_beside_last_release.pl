@@ -24,9 +24,11 @@ $new->{_install_path} = dirname($ENV{PGQ_BIN});
 $c->restart($new);
 $c->wait_for_leader;
 $c->settle;
-$c->wait_until('the members reach each other', sub { !grep { $c->ask($_, 'SELECT bool_and(reachable) FROM quorum.members') ne 't' } $c->nodes });
+# A member that has just restarted is asked only when the other one can query it.
+$c->wait_until('the members reach each other', sub {
+	!grep { $c->ask($_, q(SELECT count(answer) FROM quorum._ask_members('{n1, n2}', 'SELECT 1', false))) ne '2' } $c->nodes });
 
-for my $case ([ $old, $new, 1 ], [ $new, $old, 2 ])
+for my $case ([ $new, $old, 1 ], [ $old, $new, 2 ])
 {
 	my ($origin, $other, $id) = @$case;
 	my ($name, $insert) = ($other->name, "INSERT INTO t VALUES ($id)");

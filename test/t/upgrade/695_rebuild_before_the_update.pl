@@ -1,4 +1,5 @@
 # A member is rebuilt while it still has the catalog of the last release, from an updated source.
+# An updated member is rebuilt from a source that has that catalog.
 use strict;
 use warnings;
 
@@ -18,6 +19,8 @@ for my $case ([ $n3, $n1 ], [ $n1, $n2 ])
 {
 	my ($member, $source) = map { $_->name } @$case;
 
+	$c->wait_until('no member has the turn to be repaired', sub {
+		$c->ask($n2, q(SELECT count(*) FROM quorum.repairs WHERE outcome = 'running')) eq '0' });
 	$c->settle;
 	$c->behind_the_back($case->[0], 'DELETE FROM t');
 	is(($c->try_sql($case->[0], "SELECT quorum.rebuild('$source')"))[0], '',
