@@ -1,4 +1,4 @@
-# Tap - runs a release's test that prints TAP, and returns its failures as differences.
+# Tap - runs a release's test that prints TAP, and returns the names of its failed tests.
 package Tap;
 
 use strict;
@@ -7,11 +7,11 @@ use warnings;
 use IPC::Run;
 use TAP::Parser;
 
-# A failed test is a difference, with the diagnostics as its result. So is a run that breaks off.
-sub differences
+# A run that breaks off counts as a failed test too. The whole output goes to our log.
+sub failures
 {
 	my ($file, @command) = @_;
-	my (@found, $failure);
+	my @failed;
 
 	IPC::Run::run(\@command, '<', \undef, '>&', \my $output, IPC::Run::timeout(900));
 	print "The output of $file:\n$output";
@@ -19,19 +19,10 @@ sub differences
 
 	while (my $line = $parser->next)
 	{
-		undef $failure if $line->is_test || $line->is_plan;
-		if ($line->is_test && !$line->is_ok)
-		{
-			push @found, $failure = { file => $file, statement => $line->description =~ s/^- //r, was => ['ok'], now => ['not ok'] };
-		}
-		elsif ($failure && $line->is_comment && $line->comment !~ /^(?:Failed test|at \S+ line \d+|Looks like|$)/)
-		{
-			push @{ $failure->{now} }, $line->comment;
-		}
+		push @failed, $line->description =~ s/^- //r if $line->is_test && !$line->is_ok;
 	}
-	push @found, { file => $file, statement => 'the end', was => ['all tests run'], now => [ grep { defined } (split /\n/, $output)[ -3 .. -1 ], 'broken off' ] }
-	  unless $parser->tests_run && $parser->is_good_plan;
-	return @found;
+	push @failed, 'the run has broken off' unless $parser->tests_run && $parser->is_good_plan;
+	return @failed;
 }
 
 1;

@@ -27,6 +27,12 @@ chdir "$top/test" or die "$top/test: $!";
 
 # Up to 1.3 the modules are in test/perl.
 my @include = map { ('-I', "$top/test/$_") } qw(lib/perl perl);
+my @failed;
 
-differences_are_listed($release, \@files, map { Tap::differences($_, $^X, @include, "$top/$_") } @files);
+ok(scalar @files, 'the release has tests of its manual');
+for my $file (@files)
+{
+	push @failed, map { "$file: $_" } Tap::failures($file, $^X, @include, "$top/$file");
+}
+differences_are_listed(@failed);
 done_testing();
