@@ -21,9 +21,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "access/htup_details.h"
-#include "access/table.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
@@ -71,48 +68,15 @@
 #include "catalog/pg_ts_template.h"
 #include "catalog/pg_type.h"
 #include "catalog/pg_user_mapping.h"
-#include "catalog/system_fk_info.h"
-#include "executor/spi.h"
-#include "port/pg_crc32c.h"
-#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
-#include "utils/memutils.h"
-#include "utils/rel.h"
 #include "utils/syscache.h"
 
 #include "lib/backend_util.h"
+#include "compare/description.h"
 #include "compare/object_digest.h"
 #include "rows/due_tables.h"
 #include "rows/tables.h"
-
-#define MAX_COLUMNS	24
-
-/* The privileges of PostgreSQL 15. From 17 on, ALL includes MAINTAIN. */
-#define COMMON_PRIVILEGES	((ACL_ALTER_SYSTEM << 1) - 1)
-
-typedef struct Column
-{
-	AttrNumber	number;
-	Oid			type;
-	Oid			refers_to;		/* the catalog that has its OIDs */
-	bool		is_unordered;	/* an array of options */
-} Column;
-
-/* Which rows of a catalog belong to an object, and what counts in them. */
-typedef struct Rows
-{
-	Oid			catalog;
-	Oid			index;			/* its first column has the object's OID */
-	AttrNumber	key;			/* that column's number in the catalog */
-	const char *names;
-	ObjectType	acl_type;		/* for the privileges that NULL stands for */
-
-	/* Looked up at the first use, since the numbers depend on the major. */
-	TupleDesc	descriptor;
-	int			ncolumns;
-	Column	   *columns;
-} Rows;
 
 /* The objects that are no parts of others. */
 static Rows wholes[] = {
@@ -192,93 +156,6 @@ static Rows rules = {RewriteRelationId, RewriteRelRulenameIndexId, Anum_pg_rewri
 static Rows policies = {PolicyRelationId, PolicyPolrelidPolnameIndexId, Anum_pg_policy_polrelid, "polcmd polpermissive polroles polqual polwithcheck"};
 static Rows statistics = {StatisticExtRelationId, StatisticExtRelidIndexId, Anum_pg_statistic_ext_stxrelid, "stxnamespace stxowner stxkind stxstattarget"};
 
-/* What is known of an object or a part so far. */
-typedef struct Description
-{
-	Oid			relid;			/* the relation whose columns its expressions use */
-	StringInfoData facts;
-	List	   *unordered;		/* more facts, as strings; repetitions do not count */
-	bool		has_sql;		/* some of the facts are printed SQL */
-} Description;
-
-/* ---------- reading catalogs ---------- */
-
-/* Copies of the rows whose first one or two indexed columns have these OIDs, in the index's order. */
-List *
-catalog_rows_by_oid(Relation catalog, Oid index, AttrNumber key, Oid first, Oid second)
-{
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	List	   *tuples = NIL;
-
-	ScanKeyInit(&keys[0], key, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(first));
-	ScanKeyInit(&keys[1], (AttrNumber) (key + 1), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(second));
-	scan = systable_beginscan(catalog, index, true, NULL, OidIsValid(second) ? 2 : 1, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		tuples = lappend(tuples, heap_copytuple(tuple));
-	systable_endscan(scan);
-	return tuples;
-}
-
-/*
- * The catalog to which the OIDs in a column refer, by PostgreSQL's own list of such references; or
- * InvalidOid.
- */
-static Oid
-referenced_catalog(Oid catalog, const char *column)
-{
-	const char *wanted = psprintf("{%s}", column);
-
-	for (int i = 0; i < lengthof(sys_fk_relationships); i++)
-	{
-		if (sys_fk_relationships[i].fk_table == catalog && strcmp(sys_fk_relationships[i].fk_columns, wanted) == 0)
-			return sys_fk_relationships[i].pk_table;
-	}
-	return InvalidOid;
-}
-
-static void
-look_up_columns(Rows *rows, TupleDesc descriptor)
-{
-	char	   *rest;
-	MemoryContext old;
-
-	rows->columns = MemoryContextAlloc(CacheMemoryContext, MAX_COLUMNS * sizeof(Column));
-	rows->ncolumns = 0;
-	for (char *name = strtok_r(pstrdup(rows->names), " ", &rest); name != NULL; name = strtok_r(NULL, " ", &rest))
-	{
-		Column	   *column = &rows->columns[rows->ncolumns++];
-
-		Assert(rows->ncolumns <= MAX_COLUMNS);
-		column->number = (AttrNumber) SPI_fnumber(descriptor, name);
-		Assert(column->number > 0);
-		column->type = SPI_gettypeid(descriptor, column->number);
-		column->refers_to = referenced_catalog(rows->catalog, name);
-		column->is_unordered = strstr(name, "options") != NULL || strcmp(name, "proconfig") == 0 || strcmp(name, "polroles") == 0;
-	}
-
-	/* The descriptor is set last, since it says that the lookup is complete. */
-	old = MemoryContextSwitchTo(CacheMemoryContext);
-	rows->descriptor = CreateTupleDescCopy(descriptor);
-	MemoryContextSwitchTo(old);
-}
-
-static List *
-rows_of_pair(Rows *rows, Oid first, Oid second)
-{
-	Relation	catalog = table_open(rows->catalog, AccessShareLock);
-	List	   *tuples = catalog_rows_by_oid(catalog, rows->index, rows->key, first, second);
-
-	if (rows->descriptor == NULL)
-		look_up_columns(rows, RelationGetDescr(catalog));
-	table_close(catalog, AccessShareLock);
-	return tuples;
-}
-
-#define rows_of(rows, object_id)	rows_of_pair(rows, object_id, InvalidOid)
-#define FORM(catalog, tuple)		((const FormData_##catalog *) GETSTRUCT((HeapTuple) (tuple)))
-
 static Rows *
 rows_of_class(Oid class_id)
 {
@@ -288,19 +165,6 @@ rows_of_class(Oid class_id)
 			return &wholes[i];
 	}
 	return NULL;
-}
-
-/* A column of an object's row that has an OID. InvalidOid if the object does not exist. */
-Oid
-catalog_oid_in_row(Oid class_id, Oid index, Oid object_id, AttrNumber column)
-{
-	Relation	catalog = table_open(class_id, AccessShareLock);
-	List	   *tuples = catalog_rows_by_oid(catalog, index, 1, object_id, InvalidOid);
-	bool		isnull;
-	Datum		value = tuples != NIL ? heap_getattr(linitial(tuples), column, RelationGetDescr(catalog), &isnull) : ObjectIdGetDatum(InvalidOid);
-
-	table_close(catalog, AccessShareLock);
-	return DatumGetObjectId(value);
 }
 
 /* ---------- which objects there are ---------- */
@@ -342,207 +206,6 @@ object_digest_whole(Oid class_id, Oid object_id)
 			return object_digest_whole(parts[i].whole_class_id, whole);
 	}
 	return InvalidObjectAddress;
-}
-
-/* ---------- names ---------- */
-
-char *
-object_label(const ObjectAddress *object)
-{
-	return psprintf("%s %s", getObjectTypeDescription(object, false), printed_sql_plain_identity(object->classId, object->objectId));
-}
-
-/* The OIDs of PostgreSQL's own types and first collations are fixed, and cost less than their names. */
-static const char *
-name_of(Oid class_id, Oid object_id)
-{
-	if (!OidIsValid(object_id))
-		return "";
-	if (object_id < FirstGenbkiObjectId && (class_id == TypeRelationId || class_id == CollationRelationId))
-		return psprintf("%u", object_id);
-	return printed_sql_plain_identity(class_id, object_id);
-}
-
-/* ---------- describing values ---------- */
-
-static Description
-begin_description(Oid relid)
-{
-	Description description = {.relid = relid};
-
-	initStringInfo(&description.facts);
-	return description;
-}
-
-static void
-put_fact(Description *description, const char *fact)
-{
-	appendStringInfoString(&description->facts, fact);
-	appendStringInfoChar(&description->facts, '|');
-}
-
-static int
-compare_strings(const ListCell *a, const ListCell *b)
-{
-	return strcmp(lfirst(a), lfirst(b));
-}
-
-static void
-put_unordered(Description *description, List *facts)
-{
-	list_sort(facts, compare_strings);
-	for (int i = 0; i < list_length(facts); i++)
-	{
-		if (i == 0 || strcmp(list_nth(facts, i - 1), list_nth(facts, i)) != 0)
-			put_fact(description, list_nth(facts, i));
-	}
-}
-
-/* Takes the result of a function such as pg_get_expr(). */
-static void
-put_printed(Description *description, Datum sql)
-{
-	printed_sql_append_essence(&description->facts, TextDatumGetCString(sql), &description->unordered);
-	description->has_sql = true;
-}
-
-static void
-put_definition(Description *description, Oid printer, Oid object_id)
-{
-	put_printed(description, OidFunctionCall2(printer, ObjectIdGetDatum(object_id), BoolGetDatum(true)));
-}
-
-/*
- * Adds what each grantee may do. The grantors are left out, since a dump may change them. So the
- * items of one grantee are merged; put_unordered() then drops the repetitions.
- */
-static void
-put_privileges(Description *description, const Acl *acl)
-{
-	List	   *privileges = NIL;
-
-	for (int i = 0; i < ACL_NUM(acl); i++)
-	{
-		const Oid	grantee = ACL_DAT(acl)[i].ai_grantee;
-		uint32		granted = 0;
-		uint32		grantable = 0;
-
-		for (const AclItem *item = ACL_DAT(acl); item < ACL_DAT(acl) + ACL_NUM(acl); item++)
-		{
-			granted |= item->ai_grantee == grantee ? ACLITEM_GET_PRIVS(*item) & COMMON_PRIVILEGES : 0;
-			grantable |= item->ai_grantee == grantee ? ACLITEM_GET_GOPTIONS(*item) & COMMON_PRIVILEGES : 0;
-		}
-		if (granted != 0)
-			privileges = lappend(privileges, psprintf("%s %x %x", name_of(AuthIdRelationId, grantee), granted, grantable));
-	}
-	put_unordered(description, privileges);
-}
-
-/* An array of OIDs or of options. Recent minor versions keep pg_attver among a column's options. */
-static void
-put_array(Description *description, const Column *column, Datum array)
-{
-	ArrayIterator iterator = array_create_iterator(DatumGetArrayTypeP(array), 0, NULL);
-	List	   *items = NIL;
-	Datum		value;
-	bool		isnull;
-
-	while (array_iterate(iterator, &value, &isnull))
-	{
-		const char *item = OidIsValid(column->refers_to) ? name_of(column->refers_to, DatumGetObjectId(value)) :
-			printed_sql_plain_option(TextDatumGetCString(value));
-
-		if (!column->is_unordered)
-			put_fact(description, item);
-		else if (strncmp(item, "pg_attver=", strlen("pg_attver=")) != 0)
-			items = lappend(items, pstrdup(item));
-	}
-	put_unordered(description, items);
-}
-
-/* Adds the value of one catalog column, in a form that does not depend on this server's OIDs. */
-static void
-put_value(Description *description, const Column *column, Datum value)
-{
-	Oid			output;
-	bool		is_varlena;
-	const char *printed;
-
-	if (column->type == ACLITEMARRAYOID)
-		put_privileges(description, DatumGetAclP(value));
-	else if (column->type == PG_NODE_TREEOID)
-	{
-		/* With a relation, printing takes as long as that has columns. */
-		const Oid	relid = strstr(TextDatumGetCString(value), "{VAR ") != NULL ? description->relid : InvalidOid;
-
-		put_printed(description, OidFunctionCall3(F_PG_GET_EXPR_PG_NODE_TREE_OID_BOOL, value, ObjectIdGetDatum(relid), BoolGetDatum(true)));
-	}
-	else if (column->type == OIDOID || column->type == REGPROCOID)
-		appendStringInfoString(&description->facts, name_of(column->refers_to, DatumGetObjectId(value)));
-	else if (OidIsValid(column->refers_to) || column->is_unordered)
-		put_array(description, column, value);
-	else if (column->type == BOOLOID || column->type == CHAROID)
-		appendStringInfoChar(&description->facts, DatumGetChar(value));
-	else
-	{
-		getTypeOutputInfo(column->type, &output, &is_varlena);
-		printed = OidOutputFunctionCall(output, value);
-
-		/* Newer majors have NULL for a statistics target of -1. */
-		if (strcmp(printed, "-1") != 0)
-			appendStringInfoString(&description->facts, printed);
-	}
-}
-
-/*
- * Adds the listed columns of a catalog row. Privileges that are NULL mean the owner's defaults,
- * which another member may have spelled out, so we spell them out too. For that, each list names
- * the owner before the privileges.
- */
-static void
-put_row(Description *description, const Rows *rows, HeapTuple tuple)
-{
-	const bool	is_sequence = rows->catalog == RelationRelationId && FORM(pg_class, tuple)->relkind == RELKIND_SEQUENCE;
-	Oid			owner = InvalidOid;
-
-	for (const Column *column = rows->columns; column < rows->columns + rows->ncolumns; column++)
-	{
-		bool		isnull;
-		const Datum value = heap_getattr(tuple, column->number, rows->descriptor, &isnull);
-
-		if (column->refers_to == AuthIdRelationId && column->type == OIDOID)
-			owner = DatumGetObjectId(value);
-		if (!isnull)
-			put_value(description, column, value);
-		else if (column->type == ACLITEMARRAYOID && OidIsValid(owner))
-			put_privileges(description, acldefault(is_sequence ? OBJECT_SEQUENCE : rows->acl_type, owner));
-		appendStringInfoChar(&description->facts, '|');
-	}
-}
-
-/* Ends a description, which must not be used afterwards. */
-static char *
-digest_of(Description *description)
-{
-	pg_crc32c	crc;
-
-	put_unordered(description, description->unordered);
-	INIT_CRC32C(crc);
-	COMP_CRC32C(crc, description->facts.data, description->facts.len);
-	FIN_CRC32C(crc);
-	pfree(description->facts.data);
-	return psprintf("%08x", crc);
-}
-
-/* Adds a row whose place among the others does not count. */
-static void
-add_row(Description *description, const char *name, const Rows *rows, HeapTuple tuple)
-{
-	Description row = begin_description(description->relid);
-
-	put_fact(&row, name);
-	put_row(&row, rows, tuple);
-	description->unordered = lappend(description->unordered, digest_of(&row));
 }
 
 /* ---------- describing objects ---------- */
