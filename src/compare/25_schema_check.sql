@@ -71,7 +71,10 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET jit = off SET w
 		SELECT node_id, l.* FROM unnest(node_ids, listings) u(node_id, listing),
 			json_to_record(listing) l(major integer, has_jobs boolean, objects json)
 	), have AS MATERIALIZED (
-		SELECT node_id, o.* FROM member, json_to_recordset(objects) o(object text, origin text, tolerated boolean, digest text, exact text)
+		SELECT node_id, object, origin, tolerated, coalesce(definition, digest) AS digest,
+			coalesce(layout, exact) AS exact
+		FROM member, json_to_recordset(objects) o(object text, origin text, tolerated boolean,
+			definition text, layout text, digest text, exact text)
 	), suspect AS MATERIALIZED (
 		SELECT object, bool_or(origin = 'cluster') AS required, bool_or(tolerated) AS tolerated FROM have GROUP BY object
 		HAVING count(*) < cardinality(node_ids) OR min(digest) <> max(digest) OR min(exact) <> max(exact)
@@ -94,11 +97,13 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET jit = off SET w
 $$;
 
 -- A member's answer in a comparison, with the newest of its marks and, if asked for, _logged_results().
-CREATE FUNCTION quorum._schema_evidence(with_log boolean) RETURNS json
+-- There is none for an asker of another version, which may not have heard of our update yet.
+CREATE FUNCTION quorum._schema_evidence(with_log boolean, askers_version text) RETURNS json
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT json_build_object('listing', quorum._schema_listing(), 'mark', (SELECT max(after_index) FROM quorum._result_mark),
 		'logged', (SELECT json_agg(r) FROM quorum._logged_results() r WHERE with_log))
 	WHERE NOT EXISTS (SELECT FROM quorum._join_progress() WHERE phase NOT IN ('log', 'done'))
+		AND askers_version = (SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum')
 $$;
 
 -- The objects in which a member contradicts the digests that an origin has logged, while another
@@ -162,6 +167,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 DECLARE
 	names text[] := ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL);
+	our_version text := (SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum');
 	answered text[];
 	failures jsonb := '{}';
 	asked record;
@@ -177,7 +183,8 @@ BEGIN
 			array_agg(answer::json) FILTER (WHERE answer IS NOT NULL) AS evidence,
 			array_agg(node_id) FILTER (WHERE mark IS NOT NULL) AS marked, array_agg(mark) FILTER (WHERE mark IS NOT NULL) AS marks,
 			max(log_index) AS log_index, jsonb_object_agg(node_name, failure) FILTER (WHERE failure IS NOT NULL) AS failed
-		INTO asked FROM quorum._ask_members(coalesce(answered, names), format('SELECT quorum._schema_evidence(%L)', with_log), round > 1),
+		INTO asked FROM quorum._ask_members(coalesce(answered, names),
+				format('SELECT quorum._schema_evidence(%L, %L)', with_log, our_version), round > 1),
 			CAST(answer::json ->> 'mark' AS bigint) mark;
 		answered := coalesce(asked.names, '{}');
 		failures := failures || coalesce(asked.failed, '{}');
@@ -221,6 +228,9 @@ $$;
 
 -- At the end of a table sync: raises an error unless this server has what its source has. The
 -- copies get the origins that they have there. What this server had before stays its own if it differs.
+--
+-- A source of 1.3 has digests of another kind in the place of definitions. Of such an object we
+-- learn only whether both servers have it. So what was known against this server stays known.
 CREATE FUNCTION quorum._check_sync(source json) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '64MB' SET enable_nestloop = off AS $$
 DECLARE
@@ -232,20 +242,29 @@ DECLARE
 BEGIN
 	-- A dump does not say which of two equal indexes a foreign key uses.
 	PERFORM quorum._use_index(k ->> 0, k ->> 1, k ->> 2) FROM json_array_elements(source -> 'key_indexes') k;
-	here := quorum._schema_listing_as_of(source ->> 'version');	-- we may have missed its rise
+	here := quorum._schema_listing();
 	SELECT array_agg(classid) FILTER (WHERE changes) AS classids, array_agg(objid) FILTER (WHERE changes) AS objids,
-		array_agg(mark) FILTER (WHERE changes) AS marks, json_agg(o) AS objects INTO mine
+		array_agg(mark) FILTER (WHERE changes) AS marks, json_agg(o) AS objects,
+		count(*) FILTER (WHERE NOT is_comparable) AS incomparable INTO mine
 	FROM (
 		WITH h AS (SELECT * FROM json_to_recordset(here -> 'objects')
-			o(classid oid, objid oid, object text, origin text, mark text, tolerated boolean, digest text, exact text)
-		), s AS (SELECT * FROM json_to_recordset(source -> 'objects') o(object text, origin text, mark text, digest text))
-		SELECT h.classid, h.objid, object, h.tolerated, h.digest, h.exact, s.mark,
+			o(classid oid, objid oid, object text, origin text, mark text, tolerated boolean,
+				definition text, layout text, digest text, exact text)
+		), s AS (SELECT * FROM json_to_recordset(source -> 'objects')
+			o(object text, origin text, mark text, definition text, digest text, exact text))
+		SELECT h.classid, h.objid, object, h.tolerated, s.mark, is_comparable,
+			-- The source's own values keep what cannot be compared from counting as a difference.
+			CASE WHEN is_comparable THEN coalesce(h.definition, h.digest)
+				ELSE s.digest END AS digest,
+			CASE WHEN is_comparable THEN coalesce(h.layout, h.exact) ELSE s.exact END AS exact,
 			CASE WHEN is_copy THEN s.origin ELSE h.origin END AS origin,
 			is_copy AND h.classid <> 0 AND s.mark IS DISTINCT FROM h.mark AS changes
 		FROM h LEFT JOIN s USING (object),
+			LATERAL (SELECT h.definition IS NULL OR s.digest IS NULL) k(is_comparable),
 			LATERAL (SELECT CASE WHEN s.origin IS NULL THEN false
 				WHEN h.mark IS DISTINCT FROM 'local' AND (h.classid <> 0 OR NOT h.tolerated) THEN true
-				ELSE h.digest = s.digest AND 'password of ' || object NOT IN (
+				ELSE coalesce(h.definition = s.definition, h.digest = s.digest)
+					AND 'password of ' || object NOT IN (
 					SELECT object FROM h JOIN s USING (object) WHERE h.classid = 0 AND h.digest <> s.digest) END IS TRUE) c(is_copy)
 	) o;
 	PERFORM quorum._set_origins(mine.classids, mine.objids, mine.marks);
@@ -262,7 +281,14 @@ BEGIN
 				ELSE format('%s more: %s.', cardinality(fatal) - 1, array_to_string(fatal[2:10], ', ')) END,
 			HINT = 'The server log names statements that have failed. Correct the object here with quorum.replicate_ddl = off.';
 	END IF;
-	DELETE FROM quorum._result_mark;
+	IF mine.incomparable > 0 THEN
+		RAISE LOG 'pg_quorum: the definitions of % objects are not compared with the source''s',
+			mine.incomparable USING DETAIL = 'The source has another version of pg_quorum.';
+		findings := ARRAY(SELECT unnest(findings)
+			UNION SELECT d FROM quorum._schema_difference d WHERE node_id = me);
+	ELSE
+		DELETE FROM quorum._result_mark;
+	END IF;
 	PERFORM quorum._note_differences(ARRAY[me], findings);
 END
 $$;

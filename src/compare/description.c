@@ -45,9 +45,13 @@ typedef struct Column
 
 /* ---------- reading catalogs ---------- */
 
-/* Copies of the rows whose first one or two indexed columns have these OIDs, in the index's order. */
+/*
+ * Copies of the rows whose first one or two indexed columns have these OIDs, in the index's order.
+ * In pg_attribute, the second is a column's number. Without a snapshot, the newest rows are read.
+ */
 List *
-catalog_rows_by_oid(Relation catalog, Oid index, AttrNumber key, Oid first, Oid second)
+catalog_rows_by_oid(Relation catalog, Snapshot snapshot, Oid index, AttrNumber key, Oid first,
+					Oid second)
 {
 	ScanKeyData keys[2];
 	SysScanDesc scan;
@@ -55,8 +59,13 @@ catalog_rows_by_oid(Relation catalog, Oid index, AttrNumber key, Oid first, Oid 
 	List	   *tuples = NIL;
 
 	ScanKeyInit(&keys[0], key, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(first));
-	ScanKeyInit(&keys[1], (AttrNumber) (key + 1), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(second));
-	scan = systable_beginscan(catalog, index, true, NULL, OidIsValid(second) ? 2 : 1, keys);
+	if (index == AttributeRelidNumIndexId)
+		ScanKeyInit(&keys[1], Anum_pg_attribute_attnum, BTEqualStrategyNumber, F_INT2EQ,
+					Int16GetDatum((int16) second));
+	else
+		ScanKeyInit(&keys[1], (AttrNumber) (key + 1), BTEqualStrategyNumber, F_OIDEQ,
+					ObjectIdGetDatum(second));
+	scan = systable_beginscan(catalog, index, true, snapshot, OidIsValid(second) ? 2 : 1, keys);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 		tuples = lappend(tuples, heap_copytuple(tuple));
 	systable_endscan(scan);
@@ -90,14 +99,18 @@ look_up_columns(Rows *rows, TupleDesc descriptor)
 	rows->ncolumns = 0;
 	for (char *name = strtok_r(pstrdup(rows->names), " ", &rest); name != NULL; name = strtok_r(NULL, " ", &rest))
 	{
-		Column	   *column = &rows->columns[rows->ncolumns++];
+		Column	   *column = &rows->columns[rows->ncolumns];
 
-		Assert(rows->ncolumns <= MAX_COLUMNS);
-		column->number = (AttrNumber) SPI_fnumber(descriptor, name);
-		Assert(column->number > 0);
+		Assert(rows->ncolumns < MAX_COLUMNS);
+		column->number = (AttrNumber) SPI_fnumber(descriptor, name + (name[0] == '?'));
+		Assert(column->number > 0 || name[0] == '?');
+		if (column->number <= 0)
+			continue;
+		rows->ncolumns++;
 		column->type = SPI_gettypeid(descriptor, column->number);
 		column->refers_to = referenced_catalog(rows->catalog, name);
-		column->is_unordered = strstr(name, "options") != NULL || strcmp(name, "proconfig") == 0 || strcmp(name, "polroles") == 0;
+		column->is_unordered = strstr(name, "options") != NULL || strcmp(name, "proconfig") == 0 ||
+			strcmp(name, "polroles") == 0;
 	}
 
 	/* The descriptor is set last, since it says that the lookup is complete. */
@@ -106,11 +119,13 @@ look_up_columns(Rows *rows, TupleDesc descriptor)
 	MemoryContextSwitchTo(old);
 }
 
-List *
-rows_of_pair(Rows *rows, Oid first, Oid second)
+static List *
+read_rows(const Description *description, Rows *rows, Oid index, AttrNumber key, Oid first,
+		  Oid second)
 {
+	Snapshot	snapshot = description->scrutiny != NULL ? description->scrutiny->snapshot : NULL;
 	Relation	catalog = table_open(rows->catalog, AccessShareLock);
-	List	   *tuples = catalog_rows_by_oid(catalog, rows->index, rows->key, first, second);
+	List	   *tuples = catalog_rows_by_oid(catalog, snapshot, index, key, first, second);
 
 	if (rows->descriptor == NULL)
 		look_up_columns(rows, RelationGetDescr(catalog));
@@ -118,12 +133,29 @@ rows_of_pair(Rows *rows, Oid first, Oid second)
 	return tuples;
 }
 
+List *
+rows_of_pair(const Description *description, Rows *rows, Oid first, Oid second)
+{
+	return read_rows(description, rows, rows->index, rows->key, first, second);
+}
+
+/* The row that begins with this OID, through the given index. Raises an error if it is gone. */
+HeapTuple
+row_by_oid(const Description *description, Rows *rows, Oid index, Oid object_id)
+{
+	List	   *tuples = read_rows(description, rows, index, 1, object_id, InvalidOid);
+
+	if (tuples == NIL)
+		elog(ERROR, "cache lookup failed for object %u of catalog %u", object_id, rows->catalog);
+	return linitial(tuples);
+}
+
 /* A column of an object's row that has an OID. InvalidOid if the object does not exist. */
 Oid
 catalog_oid_in_row(Oid class_id, Oid index, Oid object_id, AttrNumber column)
 {
 	Relation	catalog = table_open(class_id, AccessShareLock);
-	List	   *tuples = catalog_rows_by_oid(catalog, index, 1, object_id, InvalidOid);
+	List	   *tuples = catalog_rows_by_oid(catalog, NULL, index, 1, object_id, InvalidOid);
 	bool		isnull;
 	Datum		value = tuples != NIL ? heap_getattr(linitial(tuples), column, RelationGetDescr(catalog), &isnull) : ObjectIdGetDatum(InvalidOid);
 
@@ -139,23 +171,51 @@ object_label(const ObjectAddress *object)
 	return psprintf("%s %s", getObjectTypeDescription(object, false), printed_sql_plain_identity(object->classId, object->objectId));
 }
 
-/* The OIDs of PostgreSQL's own types and first collations are fixed, and cost less than their names. */
+/*
+ * The OIDs of PostgreSQL's own types and first collations are fixed, and cost less than their
+ * names. But that of ucs_basic is fixed only from 16 on, so a scrutiny takes collations' names.
+ */
 const char *
-name_of(Oid class_id, Oid object_id)
+name_of(const Description *description, Oid class_id, Oid object_id)
 {
+	const bool	is_fixed = class_id == TypeRelationId ||
+		(class_id == CollationRelationId &&
+		 (description->scrutiny == NULL || object_id == DEFAULT_COLLATION_OID));
+	const char *name;
+
 	if (!OidIsValid(object_id))
 		return "";
-	if (object_id < FirstGenbkiObjectId && (class_id == TypeRelationId || class_id == CollationRelationId))
+	if (object_id < FirstGenbkiObjectId && is_fixed)
 		return psprintf("%u", object_id);
-	return printed_sql_plain_identity(class_id, object_id);
+
+	/* For a type or a function that has been dropped, PostgreSQL returns an empty name. */
+	name = printed_sql_plain_identity(class_id, object_id);
+	if (name[0] == '\0')
+		elog(ERROR, "cache lookup failed for object %u of catalog %u", object_id, class_id);
+	return name;
+}
+
+/* Unlike get_attname(), this keeps to the snapshot. Number 0 has an empty name. */
+const char *
+name_of_column(const Description *description, Oid relid, int number)
+{
+	static Rows columns = {AttributeRelationId, AttributeRelidNumIndexId, 1, ""};
+	List	   *tuples;
+
+	if (number <= 0)
+		return "";
+	tuples = rows_of_pair(description, &columns, relid, number);
+	if (tuples == NIL)
+		elog(ERROR, "cache lookup failed for attribute %d of relation %u", number, relid);
+	return NameStr(FORM(pg_attribute, linitial(tuples))->attname);
 }
 
 /* ---------- describing values ---------- */
 
 Description
-begin_description(Oid relid)
+begin_description(Scrutiny *scrutiny, Oid relid)
 {
-	Description description = {.relid = relid};
+	Description description = {.scrutiny = scrutiny,.relid = relid};
 
 	initStringInfo(&description.facts);
 	return description;
@@ -185,12 +245,34 @@ put_unordered(Description *description, List *facts)
 	}
 }
 
+/*
+ * Takes text that only members of one major can compare. The checksums are added up, since the
+ * details of an object come in any order. The length of the facts tells where the text belongs.
+ */
+void
+put_layout(Description *description, const StringInfoData *layout)
+{
+	pg_crc32c	crc = (pg_crc32c) description->facts.len;
+
+	Assert(description->scrutiny != NULL);
+	COMP_CRC32C(crc, layout->data, layout->len);
+	FIN_CRC32C(crc);
+	description->scrutiny->layout += crc;
+}
+
 /* Takes the result of a function such as pg_get_expr(). */
 void
 put_printed(Description *description, Datum sql)
 {
-	printed_sql_append_essence(&description->facts, TextDatumGetCString(sql), &description->unordered);
+	StringInfo	layout = description->scrutiny != NULL ? makeStringInfo() : NULL;
+
+	printed_sql_append_essence(&description->facts, layout, TextDatumGetCString(sql),
+							   &description->unordered);
 	description->has_sql = true;
+	if (layout == NULL)
+		return;
+	put_layout(description, layout);
+	description->scrutiny->has_printed = true;
 }
 
 void
@@ -220,7 +302,10 @@ put_privileges(Description *description, const Acl *acl)
 			grantable |= item->ai_grantee == grantee ? ACLITEM_GET_GOPTIONS(*item) & COMMON_PRIVILEGES : 0;
 		}
 		if (granted != 0)
-			privileges = lappend(privileges, psprintf("%s %x %x", name_of(AuthIdRelationId, grantee), granted, grantable));
+			privileges = lappend(privileges,
+								 psprintf("%s %x %x",
+										  name_of(description, AuthIdRelationId, grantee),
+										  granted, grantable));
 	}
 	put_unordered(description, privileges);
 }
@@ -236,8 +321,9 @@ put_array(Description *description, const Column *column, Datum array)
 
 	while (array_iterate(iterator, &value, &isnull))
 	{
-		const char *item = OidIsValid(column->refers_to) ? name_of(column->refers_to, DatumGetObjectId(value)) :
-			printed_sql_plain_option(TextDatumGetCString(value));
+		const char *item = OidIsValid(column->refers_to) ?
+			name_of(description, column->refers_to, DatumGetObjectId(value)) :
+			printed_sql_plain_option(TextDatumGetCString(value), description->scrutiny != NULL);
 
 		if (!column->is_unordered)
 			put_fact(description, item);
@@ -265,7 +351,8 @@ put_value(Description *description, const Column *column, Datum value)
 		put_printed(description, OidFunctionCall3(F_PG_GET_EXPR_PG_NODE_TREE_OID_BOOL, value, ObjectIdGetDatum(relid), BoolGetDatum(true)));
 	}
 	else if (column->type == OIDOID || column->type == REGPROCOID)
-		appendStringInfoString(&description->facts, name_of(column->refers_to, DatumGetObjectId(value)));
+		appendStringInfoString(&description->facts,
+							   name_of(description, column->refers_to, DatumGetObjectId(value)));
 	else if (OidIsValid(column->refers_to) || column->is_unordered)
 		put_array(description, column, value);
 	else if (column->type == BOOLOID || column->type == CHAROID)
@@ -290,15 +377,19 @@ void
 put_row(Description *description, const Rows *rows, HeapTuple tuple)
 {
 	const bool	is_sequence = rows->catalog == RelationRelationId && FORM(pg_class, tuple)->relkind == RELKIND_SEQUENCE;
+	const bool	omits_owner = description->scrutiny != NULL && description->scrutiny->omits_owner;
 	Oid			owner = InvalidOid;
 
 	for (const Column *column = rows->columns; column < rows->columns + rows->ncolumns; column++)
 	{
 		bool		isnull;
 		const Datum value = heap_getattr(tuple, column->number, rows->descriptor, &isnull);
+		const bool	is_owner = column->refers_to == AuthIdRelationId && column->type == OIDOID;
 
-		if (column->refers_to == AuthIdRelationId && column->type == OIDOID)
+		if (is_owner)
 			owner = DatumGetObjectId(value);
+		if (omits_owner && (is_owner || (column->type == ACLITEMARRAYOID && OidIsValid(owner))))
+			continue;
 		if (!isnull)
 			put_value(description, column, value);
 		else if (column->type == ACLITEMARRAYOID && OidIsValid(owner))
@@ -307,7 +398,7 @@ put_row(Description *description, const Rows *rows, HeapTuple tuple)
 	}
 }
 
-/* Ends a description, which must not be used afterwards. */
+/* Ends a description, to which no fact may be added afterwards. */
 char *
 digest_of(Description *description)
 {
@@ -325,7 +416,7 @@ digest_of(Description *description)
 void
 add_row(Description *description, const char *name, const Rows *rows, HeapTuple tuple)
 {
-	Description row = begin_description(description->relid);
+	Description row = begin_detail(description);
 
 	put_fact(&row, name);
 	put_row(&row, rows, tuple);

@@ -3,19 +3,17 @@
  * object_digest.c
  *		The digests of one object and its parts, which are the same on all members.
  *
- * 23_schema_objects.sql describes all objects of the database at once, which takes milliseconds
- * even for one. Each schema change needs the digests of a few objects on every member
- * (result_check.c), so this file reads their catalog rows by index instead.
+ * Each schema change needs the digests of a few objects on every member (result_check.c), so this
+ * file reads their catalog rows by index. The comparison of schemas builds on the same descriptions
+ * (schema_digest.c).
  *
  * A "whole" is an object that can be listed by itself, such as a table or a function. Its "parts"
  * are what has a name only within a table: indexes, constraints, triggers, rules, policies and
  * statistics objects. The whole and each part get a digest, so that an error can name the part, and
  * so that a part can be optional.
  *
- * A description lists columns of those rows, with names in the place of OIDs. Nothing in it may
- * depend on the numbers of columns, on the major version, or on whether the object was made by its
- * statement or restored from a dump: a needless difference would refuse a user's statement. The
- * digests are in the log, so a release that describes more must wait for the cluster's version.
+ * The digests are in the log, so their values must stay. A further fact is either left to the
+ * comparison of schemas, or waits for the cluster's version.
  *
  *-------------------------------------------------------------------------
  */
@@ -121,7 +119,6 @@ static struct
 	Rows		rows;
 	char		relkind;		/* if only relations of one kind have such rows */
 }			details[] = {
-	{RelationRelationId, {InheritsRelationId, InheritsRelidSeqnoIndexId, Anum_pg_inherits_inhrelid, "inhparent"}},
 	{RelationRelationId, {SequenceRelationId, SequenceRelidIndexId, 1, "seqtypid seqstart seqincrement seqmin seqmax seqcache seqcycle"}, RELKIND_SEQUENCE},
 	{RelationRelationId, {ForeignTableRelationId, ForeignTableRelidIndexId, 1, "ftserver ftoptions"}, RELKIND_FOREIGN_TABLE},
 	{TypeRelationId, {RangeRelationId, RangeTypidIndexId, 1, "rngsubtype rngmultitypid rngcollation rngsubopc rngcanonical rngsubdiff"}},
@@ -138,6 +135,7 @@ static struct
 
 static Rows attributes = {AttributeRelationId, AttributeRelidNumIndexId, 1, ATTRIBUTE};
 static Rows stored_attributes = {AttributeRelationId, AttributeRelidNumIndexId, 1, ATTRIBUTE " attstorage attcompression attstattarget"};
+static Rows parents = {InheritsRelationId, InheritsRelidSeqnoIndexId, 1, "inhparent"};
 static Rows defaults = {AttrDefaultRelationId, AttrDefaultIndexId, Anum_pg_attrdef_adrelid, "adbin"};
 static Rows labels = {EnumRelationId, EnumTypIdSortOrderIndexId, Anum_pg_enum_enumtypid, "enumlabel"};
 static Rows domain_defaults = {TypeRelationId, TypeOidIndexId, 1, "typdefaultbin"};
@@ -220,53 +218,81 @@ add_dependencies(Description *description, Oid class_id, Oid object_id)
 {
 	ListCell   *lc;
 
-	foreach(lc, rows_of_pair(&dependencies, class_id, object_id))
+	foreach(lc, rows_of_pair(description, &dependencies, class_id, object_id))
 	{
 		const FormData_pg_depend *dependency = FORM(pg_depend, lfirst(lc));
 		const Oid	used = dependency->refclassid;
 
 		if (dependency->deptype == DEPENDENCY_NORMAL && dependency->refobjid >= FirstNormalObjectId &&
 			(used == ProcedureRelationId || used == OperatorRelationId || (used == RelationRelationId && dependency->refobjid != description->relid)))
-			description->unordered = lappend(description->unordered, printed_sql_plain_identity(used, dependency->refobjid));
+			description->unordered = lappend(description->unordered,
+											 pstrdup(name_of(description, used,
+															 dependency->refobjid)));
 	}
 }
 
-static void
+/* The comments of extensions and of schema public come with the major. */
+void
 add_comments(Description *description, Oid class_id, Oid object_id)
 {
 	Rows	   *const catalogs[] = {&comments, &security_labels};
 	ListCell   *lc;
 
+	if (class_id == ExtensionRelationId || object_id < FirstNormalObjectId)
+		return;
 	for (int i = 0; i < lengthof(catalogs); i++)
 	{
-		foreach(lc, rows_of_pair(catalogs[i], object_id, class_id))
+		/* Both catalogs begin with the same columns. */
+		foreach(lc, rows_of_pair(description, catalogs[i], object_id, class_id))
 		{
-			/* Both catalogs begin with the same columns. */
 			const int	column = FORM(pg_description, lfirst(lc))->objsubid;
 
-			add_row(description, column > 0 ? get_attname(object_id, (AttrNumber) column, false) : "", catalogs[i], lfirst(lc));
+			add_row(description, name_of_column(description, object_id, column), catalogs[i],
+					lfirst(lc));
 		}
 	}
 }
 
+/* Returns false for DEFAULT NULL, which is stored only if it needs a cast. */
+static bool
+put_default(Description *description, HeapTuple tuple)
+{
+	const FormData_pg_attrdef *value = FORM(pg_attrdef, tuple);
+
+	description->relid = value->adrelid;
+	put_row(description, &defaults, tuple);
+	if (strcmp(description->facts.data, "NULL|") == 0)
+		return false;
+	put_fact(description, name_of_column(description, value->adrelid, value->adnum));
+	add_dependencies(description, AttrDefaultRelationId, value->oid);
+	return true;
+}
+
+bool
+describe_default(Description *description, Oid default_id)
+{
+	return put_default(description,
+					   row_by_oid(description, &defaults, AttrDefaultOidIndexId, default_id));
+}
+
 static void
-describe_columns(Description *description, const FormData_pg_class *relation)
+describe_columns(Description *description, const FormData_pg_class *relation, bool has_parents)
 {
 	const char	kind = relation->relkind;
 	Rows	   *rows = kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE || kind == RELKIND_MATVIEW ? &stored_attributes : &attributes;
 
 	/* A dump can change the order of the columns of an inheritance child. */
-	const bool	is_ordered = relation->relispartition || !has_superclass(relation->oid);
+	const bool	is_ordered = relation->relispartition || !has_parents;
 	ListCell   *lc;
 
-	foreach(lc, rows_of(rows, relation->oid))
+	foreach(lc, rows_of(description, rows, relation->oid))
 	{
 		const FormData_pg_attribute *attribute = FORM(pg_attribute, lfirst(lc));
 		Description column;
 
 		if (attribute->attnum <= 0 || attribute->attisdropped)
 			continue;
-		column = begin_description(relation->oid);
+		column = begin_detail(description);
 		put_row(&column, rows, lfirst(lc));
 
 		/* From 17 on, a partition shows the identity of its parent. */
@@ -277,34 +303,54 @@ describe_columns(Description *description, const FormData_pg_class *relation)
 		else
 			description->unordered = lappend(description->unordered, digest_of(&column));
 	}
-	foreach(lc, rows_of(&defaults, relation->oid))
-	{
-		Description value = begin_description(relation->oid);
 
-		/* DEFAULT NULL is stored only if it needs a cast. */
-		put_row(&value, &defaults, lfirst(lc));
-		if (strcmp(value.facts.data, "NULL|") == 0)
+	/* The comparison of schemas lists each default by itself. */
+	if (description->scrutiny != NULL)
+		return;
+	foreach(lc, rows_of(description, &defaults, relation->oid))
+	{
+		Description value = begin_detail(description);
+
+		if (put_default(&value, lfirst(lc)))
+			description->unordered = lappend(description->unordered, digest_of(&value));
+	}
+}
+
+/* The column that a sequence belongs to, if any. */
+static void
+describe_owning_column(Description *description, Oid sequence)
+{
+	ListCell   *lc;
+
+	foreach(lc, rows_of_pair(description, &dependencies, RelationRelationId, sequence))
+	{
+		const FormData_pg_depend *on = FORM(pg_depend, lfirst(lc));
+
+		if (on->refclassid != RelationRelationId ||
+			(on->deptype != DEPENDENCY_AUTO && on->deptype != DEPENDENCY_INTERNAL))
 			continue;
-		put_fact(&value, get_attname(relation->oid, FORM(pg_attrdef, lfirst(lc))->adnum, false));
-		add_dependencies(&value, AttrDefaultRelationId, FORM(pg_attrdef, lfirst(lc))->oid);
-		description->unordered = lappend(description->unordered, digest_of(&value));
+		put_fact(description, name_of(description, RelationRelationId, on->refobjid));
+		put_fact(description, name_of_column(description, on->refobjid, on->refobjsubid));
 	}
 }
 
 static void
 describe_relation(Description *description, const FormData_pg_class *relation)
 {
-	Oid			table;
-	int32		column;
+	List	   *inherited = rows_of(description, &parents, relation->oid);
+	ListCell   *lc;
 
-	if (relation->relkind != RELKIND_SEQUENCE)
-		describe_columns(description, relation);
-	else if (sequenceIsOwned(relation->oid, DEPENDENCY_AUTO, &table, &column) ||
-			 sequenceIsOwned(relation->oid, DEPENDENCY_INTERNAL, &table, &column))
+	foreach(lc, inherited)
 	{
-		put_fact(description, name_of(RelationRelationId, table));
-		put_fact(description, get_attname(table, (AttrNumber) column, false));
+		if (description->scrutiny != NULL)
+			put_row(description, &parents, lfirst(lc));
+		else
+			add_row(description, "", &parents, lfirst(lc));
 	}
+	if (relation->relkind == RELKIND_SEQUENCE)
+		describe_owning_column(description, relation->oid);
+	else
+		describe_columns(description, relation, inherited != NIL);
 	if (relation->relkind == RELKIND_PARTITIONED_TABLE)
 		put_printed(description, OidFunctionCall1(F_PG_GET_PARTKEYDEF, ObjectIdGetDatum(relation->oid)));
 }
@@ -314,14 +360,14 @@ describe_type(Description *description, Oid type_id)
 {
 	ListCell   *lc;
 
-	foreach(lc, rows_of(&labels, type_id))
+	foreach(lc, rows_of(description, &labels, type_id))
 		put_row(description, &labels, lfirst(lc));
-	foreach(lc, rows_of(&domain_defaults, type_id))
+	foreach(lc, rows_of(description, &domain_defaults, type_id))
 		put_row(description, &domain_defaults, lfirst(lc));
-	foreach(lc, rows_of(&domain_constraints, type_id))
+	foreach(lc, rows_of(description, &domain_constraints, type_id))
 	{
 		const FormData_pg_constraint *constraint = FORM(pg_constraint, lfirst(lc));
-		Description check = begin_description(InvalidOid);
+		Description check = begin_detail(description);
 
 		/* NOT NULL is a constraint only in newer majors. */
 		if (constraint->contype != CONSTRAINT_CHECK)
@@ -341,6 +387,35 @@ describe_function(Description *description, HeapTuple function)
 	add_dependencies(description, ProcedureRelationId, FORM(pg_proc, function)->oid);
 }
 
+HeapTuple
+describe_whole(Description *description, Oid class_id, Oid object_id)
+{
+	Rows	   *rows = rows_of_class(class_id);
+	HeapTuple	tuple;
+	ListCell   *lc;
+
+	if (rows == NULL)
+		elog(ERROR, "the objects of catalog %u have no digest", class_id);
+	tuple = row_by_oid(description, rows, rows->index, object_id);
+	description->relid = class_id == RelationRelationId ? object_id : InvalidOid;
+	put_row(description, rows, tuple);
+	for (int i = 0; i < lengthof(details); i++)
+	{
+		if (details[i].class_id != class_id ||
+			(details[i].relkind != '\0' && details[i].relkind != FORM(pg_class, tuple)->relkind))
+			continue;
+		foreach(lc, rows_of(description, &details[i].rows, object_id))
+			add_row(description, "", &details[i].rows, lfirst(lc));
+	}
+	if (class_id == RelationRelationId)
+		describe_relation(description, FORM(pg_class, tuple));
+	else if (class_id == TypeRelationId)
+		describe_type(description, object_id);
+	else if (class_id == ProcedureRelationId)
+		describe_function(description, tuple);
+	return tuple;
+}
+
 /* ---------- describing the parts of a relation ---------- */
 
 /* These return the name of the part, or NULL if it is left out. */
@@ -350,15 +425,17 @@ static const char *
 describe_index(Description *description, HeapTuple part)
 {
 	const FormData_pg_index *index = FORM(pg_index, part);
-	ListCell   *lc;
+	HeapTuple	relation = row_by_oid(description, &index_relations, ClassOidIndexId,
+									  index->indexrelid);
 
-	foreach(lc, rows_of(&index_relations, index->indexrelid))
-		put_row(description, &index_relations, lfirst(lc));
+	put_row(description, &index_relations, relation);
 	for (int i = 0; i < index->indnatts; i++)
-		put_fact(description, index->indkey.values[i] > 0 ? get_attname(index->indrelid, index->indkey.values[i], false) : "");
-	if (get_rel_relispartition(index->indexrelid))
-		put_fact(description, name_of(RelationRelationId, get_partition_parent(index->indexrelid, true)));
-	return psprintf("index %s", get_rel_name(index->indexrelid));
+		put_fact(description,
+				 name_of_column(description, index->indrelid, index->indkey.values[i]));
+	if (FORM(pg_class, relation)->relispartition)
+		put_fact(description, name_of(description, RelationRelationId,
+									  get_partition_parent(index->indexrelid, true)));
+	return psprintf("index %s", NameStr(FORM(pg_class, relation)->relname));
 }
 
 static const char *
@@ -425,6 +502,59 @@ describe_statistics(Description *description, HeapTuple part)
 	return psprintf("statistics object %s", NameStr(object->stxname));
 }
 
+typedef struct PartKind
+{
+	Oid			class_id;
+	Oid			oid_index;
+	Rows	   *rows;
+	PartDescriber describe;
+} PartKind;
+
+static const PartKind part_kinds[] = {
+	{RelationRelationId, IndexRelidIndexId, &indexes, describe_index},
+	{ConstraintRelationId, ConstraintOidIndexId, &constraints, describe_constraint},
+	{TriggerRelationId, TriggerOidIndexId, &triggers, describe_trigger},
+	{RewriteRelationId, RewriteOidIndexId, &rules, describe_rule},
+	{PolicyRelationId, PolicyOidIndexId, &policies, describe_policy},
+	{StatisticExtRelationId, StatisticExtOidIndexId, &statistics, describe_statistics},
+};
+
+/* The row of each kind of part begins with its OID. */
+#define OID_OF_PART(tuple)	(*(const Oid *) GETSTRUCT((HeapTuple) (tuple)))
+
+/* Continues the description of a part that its PartDescriber has begun. */
+static void
+complete_part(Description *description, const PartKind *kind, HeapTuple part)
+{
+	put_row(description, kind->rows, part);
+	if (description->has_sql)
+		add_dependencies(description, kind->class_id, OID_OF_PART(part));
+}
+
+/*
+ * Describes one part with the name of its relation, but without comments. Returns false if parts
+ * like this one are left out. The class of relations stands for indexes.
+ */
+bool
+describe_part(Description *description, Oid class_id, Oid object_id)
+{
+	const PartKind *kind = part_kinds;
+	HeapTuple	part;
+	bool		isnull;
+
+	while (kind->class_id != class_id)
+		kind++;
+	Assert(kind < part_kinds + lengthof(part_kinds));
+	part = row_by_oid(description, kind->rows, kind->oid_index, object_id);
+	description->relid = DatumGetObjectId(heap_getattr(part, kind->rows->key,
+													   kind->rows->descriptor, &isnull));
+	if (kind->describe(description, part) == NULL)
+		return false;
+	complete_part(description, kind, part);
+	put_fact(description, name_of(description, RelationRelationId, description->relid));
+	return true;
+}
+
 /*
  * Adds a part to a list of PartDigests. Foreign keys can have the same name once
  * describe_constraint() has removed their numbers. Such parts share the sum of their digests, which
@@ -454,16 +584,16 @@ add_part(List *parts, const char *name, const char *digest)
 }
 
 static List *
-add_parts(List *parts, Oid relid, Rows *rows, PartDescriber describe)
+add_parts(List *parts, const Description *whole, const PartKind *kind)
 {
+	const Rows *rows = kind->rows;
 	ListCell   *lc;
 
-	foreach(lc, rows_of(rows, relid))
+	foreach(lc, rows_of(whole, kind->rows, whole->relid))
 	{
-		/* The row of each kind of part begins with its OID. */
-		const ObjectAddress part = {rows == &indexes ? RelationRelationId : rows->catalog, *(const Oid *) GETSTRUCT((HeapTuple) lfirst(lc)), 0};
-		Description description = begin_description(relid);
-		const char *name = describe(&description, lfirst(lc));
+		const ObjectAddress part = {kind->class_id, OID_OF_PART(lfirst(lc)), 0};
+		Description description = begin_detail(whole);
+		const char *name = kind->describe(&description, lfirst(lc));
 
 		if (name == NULL)
 			continue;
@@ -474,9 +604,7 @@ add_parts(List *parts, Oid relid, Rows *rows, PartDescriber describe)
 			parts = add_part(parts, name, DIGEST_OPTIONAL);
 			continue;
 		}
-		put_row(&description, rows, lfirst(lc));
-		if (description.has_sql)
-			add_dependencies(&description, part.classId, part.objectId);
+		complete_part(&description, kind, lfirst(lc));
 
 		/* When a column changes its type, only older majors give such an index its parent's comment. */
 		if (rows != &indexes || !get_rel_relispartition(part.objectId))
@@ -513,42 +641,16 @@ add_partition_hash(List *parts, Oid relid)
 List *
 object_digests(const ObjectAddress *whole)
 {
-	const Oid	relid = whole->classId == RelationRelationId ? whole->objectId : InvalidOid;
-	Rows	   *rows = rows_of_class(whole->classId);
-	List	   *tuples = rows_of(rows, whole->objectId);
-	Description description = begin_description(relid);
+	Description description = begin_description(NULL, InvalidOid);
 	List	   *parts;
-	ListCell   *lc;
 
-	if (tuples == NIL)
-		elog(ERROR, "cache lookup failed for object %u of catalog %u", whole->objectId, whole->classId);
-	put_row(&description, rows, linitial(tuples));
-	for (int i = 0; i < lengthof(details); i++)
-	{
-		if (details[i].class_id != whole->classId || (details[i].relkind != '\0' && details[i].relkind != get_rel_relkind(relid)))
-			continue;
-		foreach(lc, rows_of(&details[i].rows, whole->objectId))
-			add_row(&description, "", &details[i].rows, lfirst(lc));
-	}
-	if (whole->classId == RelationRelationId)
-		describe_relation(&description, FORM(pg_class, linitial(tuples)));
-	else if (whole->classId == TypeRelationId)
-		describe_type(&description, whole->objectId);
-	else if (whole->classId == ProcedureRelationId)
-		describe_function(&description, linitial(tuples));
-
-	/* The comments of extensions and of schema public come with the major. */
-	if (whole->classId != ExtensionRelationId && whole->objectId >= FirstNormalObjectId)
-		add_comments(&description, whole->classId, whole->objectId);
-
+	(void) describe_whole(&description, whole->classId, whole->objectId);
+	add_comments(&description, whole->classId, whole->objectId);
 	parts = add_part(NIL, "", digest_of(&description));
-	if (!OidIsValid(relid))
+	if (!OidIsValid(description.relid))
 		return parts;
-	parts = add_partition_hash(parts, relid);
-	parts = add_parts(parts, relid, &indexes, describe_index);
-	parts = add_parts(parts, relid, &constraints, describe_constraint);
-	parts = add_parts(parts, relid, &triggers, describe_trigger);
-	parts = add_parts(parts, relid, &rules, describe_rule);
-	parts = add_parts(parts, relid, &policies, describe_policy);
-	return add_parts(parts, relid, &statistics, describe_statistics);
+	parts = add_partition_hash(parts, description.relid);
+	for (int i = 0; i < lengthof(part_kinds); i++)
+		parts = add_parts(parts, &description, &part_kinds[i]);
+	return parts;
 }

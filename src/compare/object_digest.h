@@ -13,6 +13,7 @@
 #include "catalog/objectaddress.h"
 #include "lib/stringinfo.h"
 #include "nodes/pg_list.h"
+#include "utils/snapshot.h"
 
 /*
  * A digest begins with this if other members may lack the part, or have it in another form. The
@@ -47,13 +48,15 @@ extern char *object_label(const ObjectAddress *object);
  */
 extern List *object_digests(const ObjectAddress *whole);
 
-/* For object_sharing.c: reading a catalog by an index on OIDs. */
-extern List *catalog_rows_by_oid(Relation catalog, Oid index, AttrNumber key, Oid first, Oid second);
+/* description.c: reading a catalog by an index on OIDs. */
+extern List *catalog_rows_by_oid(Relation catalog, Snapshot snapshot, Oid index, AttrNumber key,
+								 Oid first, Oid second);
 extern Oid	catalog_oid_in_row(Oid class_id, Oid index, Oid object_id, AttrNumber column);
 
 /* printed_sql.c: what a dump, a restore and another major leave alike. */
-extern void printed_sql_append_essence(StringInfo to, const char *sql, List **cast_types);
+extern void printed_sql_append_essence(StringInfo to, StringInfo layout, const char *sql,
+									   List **cast_types);
 extern char *printed_sql_plain_identity(Oid class_id, Oid object_id);
-extern char *printed_sql_plain_option(char *option);
+extern char *printed_sql_plain_option(char *option, bool keeps_blanks);
 
 #endif							/* PGQ_OBJECT_DIGEST_H */

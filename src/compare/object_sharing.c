@@ -40,7 +40,9 @@ static const char *
 creator_of(const ObjectAddress *object)
 {
 	Relation	table = table_open(relid_by_name("quorum", "_object_origin"), AccessShareLock);
-	List	   *tuples = catalog_rows_by_oid(table, relid_by_name("quorum", "_object_origin_pkey"), 1, object->classId, object->objectId);
+	List	   *tuples = catalog_rows_by_oid(table, NULL,
+											 relid_by_name("quorum", "_object_origin_pkey"), 1,
+											 object->classId, object->objectId);
 	const char *creator = object->classId == AuthIdRelationId ? "local" : "cluster";
 
 	if (tuples != NIL)
@@ -67,7 +69,9 @@ static bool
 stands_for_itself(const ObjectAddress *object)
 {
 	Relation	catalog = table_open(DependRelationId, AccessShareLock);
-	List	   *tuples = catalog_rows_by_oid(catalog, DependDependerIndexId, Anum_pg_depend_classid, object->classId, object->objectId);
+	List	   *tuples = catalog_rows_by_oid(catalog, NULL, DependDependerIndexId,
+											 Anum_pg_depend_classid, object->classId,
+											 object->objectId);
 	ListCell   *lc;
 
 	table_close(catalog, AccessShareLock);

@@ -5,8 +5,7 @@
  *
  * Two members can print the same definition differently. Majors differ in qualifiers, quotes,
  * parentheses and a few noise words. A member that has joined has read the definition from a dump,
- * which moves casts and gives names to output columns. We leave all that out, as the functions in
- * 23_schema_objects.sql do. Their regular expressions are too slow to run at each commit.
+ * which moves casts and gives names to output columns. We leave all that out.
  *
  * The result is only ever hashed, so it need not be valid SQL. Leaving out too much can hide a
  * difference between members; keeping too much would make a correct schema change fail. So in doubt
@@ -117,6 +116,28 @@ read_type(const char **at)
 	return name;
 }
 
+/* Advances over a noise word, a cast or an alias, if the text begins with one. */
+static bool
+skip_noise(const char **at, bool keeps_keywords, List **cast_types)
+{
+	if (skip(at, "::"))
+	{
+		char	   *type = read_type(at);
+
+		if (strcmp(type, "text") != 0 && strcmp(type, "unknown") != 0)
+			*cast_types = lappend(*cast_types, type);
+		return true;
+	}
+	if (skip(at, " AS "))
+	{
+		/* Only keywords, such as MATERIALIZED, are printed in capitals without quotes. */
+		if (!keeps_keywords || **at < 'A' || **at > 'Z')
+			(void) read_name(at);
+		return true;
+	}
+	return skip_words(at, " ON TRUE") || skip_words(at, " ON true") || skip_words(at, " NO INDENT");
+}
+
 /*
  * Appends the names, literals and operators of `sql` to `to`, without blanks, parentheses,
  * qualifiers and aliases.
@@ -124,33 +145,28 @@ read_type(const char **at)
  * A dump and restore can move a cast, but keeps its type. So the types go to *cast_types, which the
  * caller treats as a set. The types text and unknown are left out, since a restore can turn one
  * into the other.
+ *
+ * The comparison of schemas also passes `layout`, which gets the same with parentheses and
+ * qualifiers. The keywords after AS and ONLY then count too, which the digests in the log lack.
  */
 void
-printed_sql_append_essence(StringInfo to, const char *sql, List **cast_types)
+printed_sql_append_essence(StringInfo to, StringInfo layout, const char *sql, List **cast_types)
 {
 	const char *at = sql;
 
 	while (*at != '\0')
 	{
 		const char *start = at;
+		bool		is_target = false;
 
-		if (skip_words(&at, " ON TRUE") || skip_words(&at, " ON true") || skip_words(&at, " NO INDENT"))
+		if (skip_noise(&at, layout != NULL, cast_types))
 			continue;
-		if (skip(&at, "::"))
+		if (skip(&at, "UPDATE ") || skip(&at, "INTO ") || skip(&at, "DELETE FROM "))
 		{
-			char	   *type = read_type(&at);
-
-			if (strcmp(type, "text") != 0 && strcmp(type, "unknown") != 0)
-				*cast_types = lappend(*cast_types, type);
-		}
-		else if (skip(&at, " AS "))
-			(void) read_name(&at);
-		else if (skip(&at, "UPDATE ") || skip(&at, "INTO ") || skip(&at, "DELETE FROM "))
-		{
-			/* Only some releases print AS before the alias of a statement's target. */
-			(void) skip(&at, "ONLY ");
+			if (skip(&at, "ONLY ") && layout != NULL)
+				appendStringInfoString(to, "ONLY");
 			appendStringInfo(to, "%c%s", *start, read_name(&at));
-			(void) skip(&at, " AS ");
+			is_target = true;
 		}
 		else if (*at == '\'')
 		{
@@ -161,6 +177,12 @@ printed_sql_append_essence(StringInfo to, const char *sql, List **cast_types)
 			appendStringInfoString(to, read_name(&at));
 		else if (strchr(" \t\n()", *at++) == NULL)
 			appendStringInfoChar(to, *start);
+		if (layout != NULL && strchr(" \t\n", *start) == NULL)
+			appendBinaryStringInfo(layout, start, (int) (at - start));
+
+		/* Only some releases print AS before the alias of a statement's target. */
+		if (is_target)
+			(void) skip(&at, " AS ");
 	}
 }
 
@@ -196,15 +218,18 @@ printed_sql_plain_identity(Oid class_id, Oid object_id)
 	return identity;
 }
 
-/* A dump changes the blanks and quotes in a list such as that of search_path. */
+/*
+ * A dump changes the quotes, and the blanks after the commas, in a list such as that of
+ * search_path. The digests in the log lack all other blanks too.
+ */
 char *
-printed_sql_plain_option(char *option)
+printed_sql_plain_option(char *option, bool keeps_blanks)
 {
 	char	   *to = option;
 
 	for (const char *at = option; *at != '\0'; at++)
 	{
-		if (*at != ' ' && *at != '"')
+		if (*at == ' ' ? keeps_blanks && to > option && to[-1] != ',' : *at != '"')
 			*to++ = *at;
 	}
 	*to = '\0';

@@ -11,13 +11,15 @@
 --
 -- All that is the cluster's is dropped, with three exceptions that would take local things along:
 -- schemas that the source has too; extensions that are equal and have no replicated tables; and
--- tables that are not replicated, are equal, and may have rows.
+-- tables that are not replicated, are equal, and may have rows. Such a table is also kept if the
+-- source's digest is of another kind (quorum._check_sync()), unless it is known to differ.
 CREATE FUNCTION quorum._rebuild_objects(source json, OUT classid oid, OUT objid oid, OUT object text,
 	OUT is_local boolean, OUT is_dropped boolean, OUT is_lost boolean, OUT keeps_rows boolean) RETURNS SETOF record
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '64MB' SET enable_nestloop = off AS $$
 	WITH RECURSIVE there AS MATERIALIZED (
 		-- The source's objects.
-		SELECT DISTINCT ON (object) * FROM json_to_recordset(source -> 'objects') o(object text, origin text, tolerated boolean, digest text, exact text)
+		SELECT DISTINCT ON (object) * FROM json_to_recordset(source -> 'objects')
+			o(object text, origin text, tolerated boolean, definition text, digest text, exact text)
 	), replicated AS MATERIALIZED (
 		-- The tables that are replicated now, or were before an earlier attempt, or were loaded by
 		-- that attempt.
@@ -26,16 +28,21 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = 
 		-- This server's objects. Where it is unknown who created one, it counts as local unless the
 		-- source has it too.
 		SELECT h.*, c.rel, t.object IS NOT NULL AS is_there, t.tolerated AS is_tolerated_there,
-			h.digest = t.digest IS TRUE AND (h.classid <> 'pg_extension'::regclass OR h.exact = t.exact) AS is_equal,
+			coalesce(h.definition = t.definition, h.digest = t.digest) IS TRUE
+				AND (h.classid <> 'pg_extension'::regclass OR h.exact = t.exact) AS is_equal,
+			h.definition IS NOT NULL AND t.digest IS NOT NULL
+				AND h.object NOT IN (SELECT object FROM quorum._own_schema_differences())
+				AS may_be_equal,
 			CASE WHEN h.origin = 'cluster' OR t.object = 'schema public' THEN false
 				WHEN h.origin = 'unknown' THEN t.object IS NULL ELSE t.origin IS DISTINCT FROM 'cluster' END AS is_local
-		FROM quorum._schema_objects(source ->> 'version') h
-		JOIN (SELECT classid, objid, rel FROM quorum._catalog_objects(NULL) OFFSET 0) c USING (classid, objid) LEFT JOIN there t USING (object)
+		FROM quorum._schema_objects() h
+		JOIN (SELECT classid, objid, rel FROM quorum._catalog_objects() OFFSET 0) c USING (classid, objid) LEFT JOIN there t USING (object)
 	), kept_table AS MATERIALIZED (
 		-- The third exception: ordinary tables that the source would create just so, but without
 		-- our rows.
 		SELECT objid FROM here JOIN pg_class c ON (c.tableoid, c.oid) = (classid, objid)
-		WHERE is_equal AND is_tolerated_there AND objid NOT IN (TABLE replicated)
+		WHERE (is_equal OR may_be_equal) AND is_tolerated_there
+			AND objid NOT IN (TABLE replicated)
 			AND CASE relkind WHEN 'r' THEN pg_relation_size(objid) > 0 ELSE relkind = 'p' END
 	), extension_with_tables AS MATERIALIZED (
 		-- These are dropped even if they are equal, since their tables cannot be dropped without
@@ -56,7 +63,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = 
 			WHEN 'pg_database'::regclass THEN false
 			WHEN 'pg_namespace'::regclass THEN NOT is_there
 			WHEN 'pg_extension'::regclass THEN NOT is_equal OR objid IN (TABLE extension_with_tables)
-			ELSE NOT (is_equal AND rel IN (TABLE kept_table)) END
+			ELSE NOT ((is_equal OR may_be_equal) AND rel IN (TABLE kept_table)) END
 		UNION
 		SELECT e.classid, e.objid FROM dropped d JOIN edge e ON (from_class, from_id) = (d.classid, d.objid)
 	)
@@ -137,7 +144,7 @@ $$;
 CREATE FUNCTION quorum._extra_roles(source json) RETURNS oid[]
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT ARRAY(
-		SELECT objid FROM quorum._schema_objects(source ->> 'version') WHERE classid = 'pg_authid'::regclass AND origin = 'cluster'
+		SELECT objid FROM quorum._schema_objects() WHERE classid = 'pg_authid'::regclass AND origin = 'cluster'
 			AND object NOT IN (SELECT object FROM json_to_recordset(source -> 'objects') o(object text)))
 $$;
 
@@ -191,6 +198,8 @@ DECLARE
 	db pg_database := (SELECT d FROM pg_database d WHERE datname = current_database());
 	o record;
 BEGIN
+	PERFORM quorum._clear_schema_differences();
+
 	-- Memberships between the cluster's roles come back with the dump; those in local roles stay.
 	-- Only from PostgreSQL 16 on does a membership have an OID and dependencies, hence the detour
 	-- through jsonb.
@@ -276,6 +285,6 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = 
 			OR NOT extensions_only AND classid IN ('pg_proc'::regclass, 'pg_type'::regclass, 'pg_collation'::regclass, 'pg_ts_dict'::regclass))
 		EXCEPT
 		SELECT quorum._object_name(classid, objid)
-		FROM (SELECT classid, objid FROM quorum._catalog_objects(NULL) WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) o
+		FROM (SELECT classid, objid FROM quorum._catalog_objects() WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) o
 	) missing ORDER BY NOT object ^@ 'extension ', 1 LIMIT 1
 $$;

@@ -190,8 +190,8 @@ tablesync_fetch_schema(const TablesyncSource *source)
 }
 
 /*
- * The listing must be a parameter. quorum._print() raises and catches an error for each object,
- * and each error copies the text of the calling statement into its CONTEXT.
+ * The listing must be a parameter, since an error copies the text of the calling statement into its
+ * CONTEXT.
  */
 void
 tablesync_check_schema(const TablesyncSource *source)

@@ -214,8 +214,9 @@ $lister->must('ROLLBACK');
 $c->ddl('CREATE ROLE steward IN ROLE quorum_admin; CREATE ROLE nobody');
 is($n1->safe_psql($db, q(SET ROLE steward; SET client_min_messages = error;
 	SELECT count(*), count(digest) FROM quorum.verify() WHERE table_name LIKE 'password%')), '1|0', 'an administrator gets no digest of a password');
-is($n1->safe_psql($db, q(SET ROLE steward; SELECT count(*) FROM quorum._schema_objects(quorum.cluster_version()) WHERE object LIKE 'password%')), 0, 'nor from the listing');
+$c->fails_with($n1, 'SET ROLE steward; SELECT quorum._schema_listing()', '42501', undef,
+	'nor from the listing');
 $c->fails_with($n1, "SET ROLE nobody; SELECT quorum.$_", '42501', undef, "others may not call $_")
-  for '_schema_listing()', q(_schema_listing_as_of('1.3')), '_compare_schemas()', q(_note_differences('{}', '{}')), q(_add_origins('local'));
+  for '_schema_listing()', q(_object_digests('{}', '{}', '{}')), '_compare_schemas()', q(_note_differences('{}', '{}')), q(_add_origins('local'));
 
 done_testing();

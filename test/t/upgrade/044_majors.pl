@@ -83,6 +83,35 @@ $old[0]->safe_psql($db, q(
 		ts timestamptz, d date, iv interval, b boolean, u uuid, j jsonb, a int[], m mood, r int4range, mr int4multirange,
 		bits bit(3), net cidr, by bytea, big text, twice int GENERATED ALWAYS AS (i * 2) STORED);
 	CREATE TABLE person (id serial PRIMARY KEY, name varchar(80) UNIQUE)));
+
+# A join fails unless each of these has the same digest after a dump, and in a newer major.
+$old[0]->safe_psql($db, q{
+	CREATE SCHEMA varied; SET search_path = varied;
+	CREATE TABLE t (id serial PRIMARY KEY, u text COLLATE ucs_basic UNIQUE, r numeric(5, 2) DEFAULT 1,
+		v varchar(3) DEFAULT NULL CHECK (v IN ('a', 'b')), who name DEFAULT current_user,
+		at timestamp(3) DEFAULT (now() AT TIME ZONE 'UTC'),
+		a bigint[] DEFAULT ARRAY[1, 2]::bigint[],
+		span int4range, EXCLUDE USING gist (span WITH &&));
+	CREATE TABLE heir (n int NOT NULL CHECK (n BETWEEN 1 AND 2.5)) INHERITS (t);
+	CREATE TABLE p (k int PRIMARY KEY, t int REFERENCES t) PARTITION BY RANGE (k);
+	CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (-1) TO (MAXVALUE);
+	CREATE INDEX ON t (lower(v) text_pattern_ops DESC) INCLUDE (r) WHERE r > 0;
+	CREATE STATISTICS st ON r, (id + 1) FROM t;
+	CREATE VIEW v AS WITH w AS MATERIALIZED (SELECT id, NULL AS nothing, 'x' AS x FROM ONLY t)
+		SELECT w.*, extract(year FROM at), substring(u FROM 2), ROW(1, 'a')::text, r::float8 * 2 AS d,
+			CASE WHEN v = ANY (ARRAY['a', 'b']) THEN 1::bigint ELSE 2 END, coalesce(v, 'z')
+		FROM w JOIN t USING (id) LEFT JOIN LATERAL (VALUES (1), (2.5)) l(n) ON true;
+	CREATE RULE r AS ON UPDATE TO v DO INSTEAD UPDATE ONLY t x SET r = 1 WHERE x.id = old.id;
+	CREATE POLICY own ON t USING (who = current_user AND id IN (SELECT k FROM p));
+	CREATE FUNCTION f(n bigint DEFAULT 1) RETURNS int SET search_path = 'a b', varied
+		BEGIN ATOMIC INSERT INTO p AS q VALUES (n) ON CONFLICT (k) DO UPDATE SET t = q.k RETURNING k; END;
+	CREATE AGGREGATE total(int) (SFUNC = int4pl, STYPE = int, INITCOND = 0);
+	CREATE DOMAIN d AS varchar(5) NOT NULL DEFAULT 'a' CHECK (VALUE ~ '^a');
+	CREATE TYPE c AS (d d, u text COLLATE "POSIX"); COMMENT ON COLUMN c.d IS 'd';
+	CREATE TYPE span AS RANGE (subtype = text, collation = ucs_basic);
+	CREATE COLLATION o FROM "C"; CREATE TEXT SEARCH CONFIGURATION ts (COPY = english);
+	CREATE PUBLICATION varied FOR TABLE ONLY t (id, r) WHERE (id > 0);
+	ALTER DEFAULT PRIVILEGES IN SCHEMA varied GRANT ALL ON TABLES TO pg_monitor});
 $old[0]->safe_psql($db, 'SELECT quorum.create_cluster(); SELECT quorum.add_database()');
 $c->join_node($_) for @old[ 1, 2 ];
 
