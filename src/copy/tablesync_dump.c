@@ -168,8 +168,14 @@ end_pg_dump(int code, Datum pid)
 		(void) kill(DatumGetInt32(pid), SIGKILL);
 }
 
+/*
+ * A failure of the program is an error with that SQLSTATE. The exit status does not tell a lost
+ * connection from other trouble, and the complaint is translated and can quote any name. So each
+ * failure of a program that connects counts as one of the connection: it gets further attempts,
+ * and does not lead to a rebuild, which would need the same program.
+ */
 static char *
-run_pg_dump(const char *command, const char *conninfo, const char *password)
+run_pg_dump(const char *command, int sqlstate, const char *conninfo, const char *password)
 {
 	FILE	   *stream;
 	pid_t		pid;
@@ -198,8 +204,7 @@ run_pg_dump(const char *command, const char *conninfo, const char *password)
 		char	   *complaint = first_error_line();
 
 		ereport(ERROR,
-				(errcode(strstr(complaint, "onnection") != NULL ? ERRCODE_CONNECTION_FAILURE :
-						 ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),
+				(errcode(sqlstate),
 				 errmsg("pg_dump could not read the schema of the source member"),
 				 errdetail_internal("%s", complaint[0] ? complaint : wait_result_to_str(status))));
 	}
@@ -250,7 +255,7 @@ write_archive(const TablesyncSource *source)
 	/* A role's name can be invalid in the encoding of a further database, and pg_dump would replace its bytes. */
 	if (source->further != NULL)
 		appendStringInfoString(&command, " --encoding=SQL_ASCII");
-	(void) run_pg_dump(command.data, source->conninfo, password);
+	(void) run_pg_dump(command.data, ERRCODE_CONNECTION_FAILURE, source->conninfo, password);
 }
 
 static char *
@@ -261,7 +266,7 @@ read_archive(const TablesyncSource *source, const char *options)
 	initStringInfo(&command);
 	append_argument(&command, program_path("pg_restore"));
 	appendStringInfo(&command, " %s --no-tablespaces --file=- " DUMP_FILE, options);
-	return run_pg_dump(command.data, source->conninfo, NULL);
+	return run_pg_dump(command.data, ERRCODE_EXTERNAL_ROUTINE_EXCEPTION, source->conninfo, NULL);
 }
 
 /*
@@ -402,7 +407,9 @@ dump_roles(const TablesyncSource *source)
 	append_argument(&command, psprintf("--database=%s", quorum_database));
 	appendStringInfo(&command, " --roles-only --no-password%s",
 					 member_value(may, 0, 0)[0] == 't' ? "" : " --no-role-passwords");
-	return psprintf("%s%s", run_pg_dump(command.data, source->conninfo, password),
+	return psprintf("%s%s",
+					run_pg_dump(command.data, ERRCODE_CONNECTION_FAILURE,
+								source->conninfo, password),
 					member_value(grants, 0, 0) ? member_value(grants, 0, 0) : "");
 }
 

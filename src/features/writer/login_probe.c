@@ -34,10 +34,6 @@
 #define ROUTINE_US		USECS_PER_MINUTE
 #define SUSPECTED_US	USECS_PER_SEC
 
-/* What precedes the SQLSTATE in libpq's verbose message, after the translated severity. */
-#define BEFORE_SQLSTATE ":  "
-#define SQLSTATE_LEN	5
-
 static Remote *login = NULL;	/* while it is under way */
 static int64 begun_us = 0;		/* the last one */
 static bool is_due = false;
@@ -130,20 +126,6 @@ begin_login(const NodeSqlAddress *address)
 	MemoryContextSwitchTo(caller);
 }
 
-/* Only the SQLSTATE is kept, since every role may read quorum.health. */
-static void
-note_refusal(const char *message)
-{
-	for (const char *at = message; (at = strstr(at, BEFORE_SQLSTATE)) != NULL; at++)
-	{
-		const char *code = at + strlen(BEFORE_SQLSTATE);
-
-		if (strlen(code) > SQLSTATE_LEN && code[SQLSTATE_LEN] == ':' &&
-			session_errors_login_is_broken(MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])))
-			snprintf(failure, sizeof(failure), "SQLSTATE %.*s", SQLSTATE_LEN, code);
-	}
-}
-
 /* Takes the steps for which the socket is ready. */
 static void
 advance_login(void)
@@ -155,13 +137,13 @@ advance_login(void)
 
 		if (!is_ready && node_monotonic_us() < login->deadline_us)
 			return;
-		if (login->pg != NULL)
-			(void) PQsetErrorVerbosity(login->pg, PQERRORS_VERBOSE);
 		remote_advance(login, is_ready);
 	}
 	failure[0] = '\0';
-	if (login->state == REMOTE_FAILED)
-		note_refusal(remote_reason(login));
+
+	/* Only the SQLSTATE is kept, since every role may read quorum.health. */
+	if (session_errors_login_is_broken(login->refusal))
+		snprintf(failure, sizeof(failure), "SQLSTATE %s", unpack_sql_state(login->refusal));
 	remote_close(login);
 	login = NULL;
 }

@@ -368,11 +368,11 @@ member_query(PGconn *conn, const char *sql)
 
 /* ---------- several connections at a time ---------- */
 
+/* Has pg_hba.conf, the password or the role kept us out? */
 static bool
-is_refusal(const char *message)
+is_not_admitted(const Remote *remote)
 {
-	return strstr(message, "pg_hba.conf") != NULL || strstr(message, "authentication") != NULL ||
-		strstr(message, "password") != NULL || strstr(message, "role \"") != NULL;
+	return ERRCODE_TO_CATEGORY(remote->refusal) == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION;
 }
 
 char *
@@ -384,7 +384,7 @@ member_refusal(const NodeSqlAddress *sql, const char *database)
 	PG_TRY();
 	{
 		remote_connect(&remote, 1, node_monotonic_us() + REFUSAL_PATIENCE_US);
-		if (remote->state == REMOTE_FAILED && is_refusal(remote_reason(remote)))
+		if (remote->state == REMOTE_FAILED && is_not_admitted(remote))
 			reason = remote_reason(remote);
 	}
 	PG_FINALLY();
@@ -404,7 +404,7 @@ task_not_connected(Task *task, const char *reason)
 	answer->message = psprintf("could not connect to the SQL port of member \"%s\": %s",
 							   answer->node_name, reason);
 	answer->detail = pstrdup("Members read each other's tables over ordinary connections.");
-	answer->hint = pstrdup(is_refusal(reason) ?
+	answer->hint = pstrdup(task->c != NULL && is_not_admitted(task->c->remote) ?
 						   "Let role " MEMBER_ROLE " in from this server by pg_hba.conf there (scram-sha-256), or set quorum.copy_conninfo (user, passfile, sslmode, ...) here." :
 						   "Set quorum.copy_conninfo if another host, port or user is to be used.");
 	if (task->c != NULL)

@@ -21,6 +21,8 @@
  */
 #include "postgres.h"
 
+#include <ctype.h>
+
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "storage/latch.h"
@@ -37,6 +39,10 @@
 
 /* How long an interrupt that cannot be served waits for the answer. */
 #define GRACE_US			USECS_PER_SEC
+
+/* What precedes the SQLSTATE in libpq's verbose message, after the translated severity. */
+#define BEFORE_SQLSTATE		":  "
+#define SQLSTATE_LEN		5
 
 void
 conninfo_append(StringInfo conninfo, const char *keyword, const char *value)
@@ -128,6 +134,24 @@ remote_hang_up(Remote *remote)
 		explicit_bzero(remote->attempt, strlen(remote->attempt));
 }
 
+/* Leaves out the line by which libpq's verbose message names the server's source file. */
+static void
+append_without_location(StringInfo reason, const char *message)
+{
+	for (const char *line = message; *line != '\0';)
+	{
+		const char *end = line + strcspn(line, "\n");
+		const char *number = end;
+
+		while (number > line && isdigit((unsigned char) number[-1]))
+			number--;
+		end += *end == '\n';
+		if (number - line < 3 || memcmp(number - 3, ".c:", 3) != 0)
+			appendBinaryStringInfo(reason, line, (int) (end - line));
+		line = end;
+	}
+}
+
 /* Note why the current lookup or address has failed. NULL: it has not answered in time. */
 static void
 remote_attempt_failed(Remote *remote, const char *reason)
@@ -139,7 +163,7 @@ remote_attempt_failed(Remote *remote, const char *reason)
 		appendStringInfo(&remote->reason, "connection to server at \"%s\", port %s failed: timeout expired\n",
 						 PQhost(remote->pg), PQport(remote->pg));
 	else
-		appendStringInfoString(&remote->reason, reason);
+		append_without_location(&remote->reason, reason);
 	remote_hang_up(remote);
 }
 
@@ -173,6 +197,8 @@ remote_try_address(Remote *remote, const char *address)
 		remote_attempt_failed(remote, PQerrorMessage(remote->pg));
 		return false;
 	}
+	(void) PQsetErrorVerbosity(remote->pg, PQERRORS_VERBOSE);
+	remote->heard = 0;
 	remote->socket = PQsocket(remote->pg);
 	remote->events = WL_SOCKET_WRITEABLE;
 	return true;
@@ -244,12 +270,33 @@ remote_close(Remote *remote)
 	MemoryContextDelete(remote->context);
 }
 
+/*
+ * libpq gives the SQLSTATE of a refused login only within its verbose message. Each step of
+ * connecting adds at most one refusal to that message. The first SQLSTATE in the addition is the
+ * server's, since what follows can quote the name of a database or a role.
+ */
+static void
+remote_note_refusal(Remote *remote)
+{
+	const char *message = PQerrorMessage(remote->pg);
+	const Size	len = strlen(message);
+	const char *code = strstr(message + Min(remote->heard, len), BEFORE_SQLSTATE);
+
+	remote->heard = len;
+	code = code != NULL ? code + strlen(BEFORE_SQLSTATE) : "";
+	if (strlen(code) > SQLSTATE_LEN && code[SQLSTATE_LEN] == ':')
+		remote->refusal = MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4]);
+	else if (PQstatus(remote->pg) == CONNECTION_BAD && PQconnectionNeedsPassword(remote->pg))
+		remote->refusal = ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION;
+}
+
 /* False: this address has failed. */
 static bool
 remote_poll(Remote *remote)
 {
 	PostgresPollingStatusType status = PQconnectPoll(remote->pg);
 
+	remote_note_refusal(remote);
 	if (status == PGRES_POLLING_FAILED || (status == PGRES_POLLING_OK && PQsetnonblocking(remote->pg, 1) != 0))
 	{
 		remote_attempt_failed(remote, PQerrorMessage(remote->pg));
@@ -258,7 +305,9 @@ remote_poll(Remote *remote)
 	if (status == PGRES_POLLING_OK)
 	{
 		remote->state = REMOTE_CONNECTED;
+		remote->refusal = 0;
 		resetStringInfo(&remote->reason);
+		(void) PQsetErrorVerbosity(remote->pg, PQERRORS_DEFAULT);
 	}
 	remote->socket = PQsocket(remote->pg);
 	remote->events = status == PGRES_POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE;
@@ -360,7 +409,7 @@ remote_is_alive(const char *conninfo)
 static bool
 remote_give_up(Remote *remote, const char *reason)
 {
-	appendStringInfoString(&remote->reason, reason);
+	append_without_location(&remote->reason, reason);
 	remote->state = REMOTE_FAILED;
 	return false;
 }

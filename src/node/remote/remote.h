@@ -36,6 +36,12 @@ typedef struct Remote
 	char	   *conninfo;
 	int64		timeout_us;		/* its connect_timeout */
 
+	/*
+	 * The SQLSTATE of the last refusal of a login, or 0 if no server has refused. A server that
+	 * asks for a password which we lack counts as 28000.
+	 */
+	int			refusal;
+
 	/* While it is connecting: what to wait for, and until when. */
 	pgsocket	socket;
 	uint32		events;			/* WL_SOCKET_... */
@@ -50,6 +56,7 @@ typedef struct Remote
 	NameLookup *lookup;			/* of that host, or NULL */
 	List	   *addresses;		/* of that host, not tried yet */
 	char	   *attempt;		/* conninfo, narrowed down to one address */
+	Size		heard;			/* bytes of libpq's message that were searched for a SQLSTATE */
 	StringInfoData reason;
 } Remote;
 
