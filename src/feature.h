@@ -207,7 +207,7 @@ typedef struct Feature
 
 	/* In the Raft worker, where they must not throw. The first is called once a second. */
 	void		(*fill_report) (struct NodeReport *report);
-	bool		(*has_file_of_other_version) (char *reason, Size size);
+	FormatVerdict (*check_file_version) (char *reason, Size size);
 
 	/*
 	 * In a session, before that member loses its vote, after this one has joined (NULL), or

@@ -67,6 +67,7 @@
 #include "node/apply_conflict.h"
 #include "compat.h"
 #include "lib/background_job.h"
+#include "lib/code_limit.h"
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"
 #include "lib/unreadable.h"
@@ -143,7 +144,7 @@ read_entry(uint64 index, RlogRecord *entry, bool with_data)
 				 errmsg("entry " UINT64_FORMAT " is not in this member's log any more", index),
 				 errhint("Rejoin this server to the cluster.")));
 	if (status == RLOG_NEWER)
-		report_other_version(error, NULL);
+		report_newer_version(error, NULL);
 	if (status == RLOG_DAMAGED)
 		node_log_suspect(index);
 	ereport(ERROR,
@@ -408,6 +409,15 @@ failure_hint(const ErrorData *edata)
 	return edata->hint;
 }
 
+static MemberCauses
+cause_of_failure(const ErrorData *edata)
+{
+	if (error_is_of_newer_version(edata))
+		return CAUSE_NEWER_FORMAT;
+	return edata->sqlerrcode == ERRCODE_DISK_FULL && !error_is_raised_by_code(edata) ?
+		CAUSE_DISK_FULL : 0;
+}
+
 /* Report a failure in quorum.status, and in the server log if it is new. in_batch: a later entry may be to blame. */
 static void
 report_failure(uint64 index, bool in_batch, const ErrorData *edata)
@@ -426,7 +436,7 @@ report_failure(uint64 index, bool in_batch, const ErrorData *edata)
 		return;
 	snprintf(reason, sizeof(reason), "stopped at entry " UINT64_FORMAT "%s: %s",
 			 index, of_database, failure_message(edata));
-	node_apply_stopped_by(index, edata->sqlerrcode == ERRCODE_DISK_FULL ? CAUSE_DISK_FULL : 0, reason);
+	node_apply_stopped_by(index, cause_of_failure(edata), reason);
 	heal_note_stop(reason, edata, log_is_unreadable);
 	if (strcmp(reason, last_reason) == 0 && now_us - last_logged_us < REPEAT_LOG_US)
 		return;

@@ -110,6 +110,11 @@ AS 'MODULE_PATHNAME', 'quorum_states' LANGUAGE C VOLATILE STRICT PARALLEL RESTRI
 CREATE FUNCTION quorum._refuse_on_witness() RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_refuse_on_witness' LANGUAGE C VOLATILE PARALLEL RESTRICTED;
 
+-- The causes of that member's trouble, by their names in src/member/cause.c. 0 stands for this
+-- server.
+CREATE FUNCTION quorum._causes(node_id bigint) RETURNS text[]
+AS 'MODULE_PATHNAME', 'quorum_causes' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 CREATE VIEW quorum.members AS SELECT * FROM quorum._members();
 COMMENT ON VIEW quorum.members IS 'the members, as this one sees them';
 COMMENT ON COLUMN quorum.members.node_name IS 'name of the member';

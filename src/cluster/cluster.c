@@ -133,7 +133,9 @@ require_success(int sqlstate, const NodeAnswer *answer)
 						 "quorum.join_cluster(address, token).") :
 				 sqlstate == ERRCODE_CONNECTION_FAILURE ?
 				 errhint("Give the quorum.address of a running member. Its port, %d by default, is not the one for SQL.", DEFAULT_PEER_PORT) :
-				 format_says_newer(answer->message) ? errhint(NEWER_HINT) : 0));
+				 sqlstate == ERRCODE_FEATURE_NOT_SUPPORTED ||
+				 (member_causes(CAUSES_OF_RAFT_WORKER) & CAUSE_NEWER_FORMAT) != 0 ?
+				 errhint(NEWER_HINT) : 0));
 }
 
 /* Post a request, and raise an error if the worker reports one. */

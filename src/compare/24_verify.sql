@@ -163,7 +163,8 @@ CREATE TABLE quorum.resync_state (
 	log_index bigint NOT NULL,
 	ahead_until bigint NOT NULL,
 	good boolean NOT NULL,
-	message text NOT NULL
+	message text NOT NULL,
+	code text						-- the SQLSTATE of the last repair, if that is known
 );
 COMMENT ON TABLE quorum.resync_state IS 'internal: results of repairs on this member';
 REVOKE ALL ON quorum.resync_state FROM PUBLIC;

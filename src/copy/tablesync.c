@@ -52,6 +52,7 @@
 #include "apply_entry/repair_ahead.h"
 #include "ddl/object_origin.h"
 #include "lib/background_job.h"
+#include "lib/unreadable.h"
 #include "node/databases/apply_turn.h"
 #include "node/clock/clock_shmem.h"
 #include "node/databases/databases.h"
@@ -767,12 +768,12 @@ next_candidates(uint64 least)
 
 /* A member that cannot catch up is stopped, as one that cannot apply an entry, and does not serve. */
 static void
-set_stuck(const char *reason)
+set_stuck(MemberCauses causes, const char *reason)
 {
 	bool		was_stuck = pg_atomic_exchange_u32(&tablesync_shared->is_stuck, reason != NULL) != 0;
 
 	if (reason != NULL)
-		node_apply_stopped_by(node_applied_index() + 1, CAUSE_SYNC_FAILED, reason);
+		node_apply_stopped_by(node_applied_index() + 1, causes, reason);
 	else if (was_stuck)
 		node_apply_stopped(0, NULL);
 }
@@ -804,14 +805,16 @@ report_failure(const ErrorData *edata)
 {
 	static char last[NODE_DETAIL_LEN];
 	char		reason[NODE_DETAIL_LEN];
+	const MemberCauses causes = CAUSE_SYNC_FAILED |
+		(error_is_of_newer_version(edata) ? CAUSE_NEWER_FORMAT : 0);
 
 	failures++;
 	last_sqlstate = edata->sqlerrcode;
 	snprintf(reason, sizeof(reason), TABLESYNC_FAILED "%s%s%s", edata->message,
 			 edata->detail ? ". " : "", edata->detail ? edata->detail : "");
-	node_apply_trouble(CAUSE_SYNC_FAILED, reason);
+	node_apply_trouble(causes, reason);
 	if (node_applied_index() != 0 && member_may(NEED_MEMBERSHIP) && !may_pass(edata->sqlerrcode))
-		set_stuck(reason);
+		set_stuck(causes, reason);
 	if (failures > 1 && strcmp(reason, last) == 0)
 		return;
 	strlcpy(last, reason, sizeof(last));
@@ -849,7 +852,7 @@ forget_attempts(void)
 	is_unfinished = false;
 	failures = 0;
 	keep_last_error(NULL);
-	set_stuck(NULL);
+	set_stuck(0, NULL);
 	node_apply_detail(NULL);
 }
 

@@ -66,7 +66,7 @@ extern void tablesync_object_access(ObjectAccessType access, Oid class_id, Oid o
 extern bool tablesync_prepare_rebuild(void);
 
 /* Ends the repair in quorum._own_repair, which has changed nothing. */
-extern void tablesync_note_failed_repair(const ErrorData *edata);
+extern void tablesync_note_failed_repair(const ErrorData *edata, bool was_taking_turn);
 
 /* ---------- tablesync.c ---------- */
 

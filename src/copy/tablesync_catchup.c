@@ -46,6 +46,7 @@
 #include "compat.h"
 #include "rows/store/apply.h"
 #include "lib/backend_util.h"
+#include "lib/own_error.h"
 #include "lib/user_code.h"
 #include "lib/wait_point.h"
 #include "copy/tablesync_internal.h"
@@ -80,7 +81,8 @@ require_statements(const TablesyncSource *source, TablesyncMissed missed)
 {
 	if (missed == MISSED_PRUNED || missed == MISSED_DIVERGED)
 		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				(errcode(missed == MISSED_PRUNED ? ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE :
+				 		 ERRCODE_QUORUM_HISTORY_SPLIT),
 				 missed == MISSED_PRUNED ?
 				 errmsg("this member has missed more schema changes than quorum.max_schema_log_size keeps") :
 				 errmsg("this member has had schema changes that member \"%s\" has not", source->sql.name),

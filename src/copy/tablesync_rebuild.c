@@ -333,9 +333,12 @@ check_snapshot(const TablesyncSource *source)
 				 errmsg("this member is the writer")));
 }
 
-/* Steps 1 to 3. Once this has returned, the member needs a table sync, and has a copy for it. */
+/*
+ * Steps 1 to 3. Once this has returned, the member needs a table sync, and has a copy for it. After
+ * an error, is_taking_turn says whether quorum._take_turn() has raised it.
+ */
 static void
-prepare_rebuild(void)
+prepare_rebuild(volatile bool *is_taking_turn)
 {
 	TablesyncSource source;
 	uint64		least = 0;
@@ -352,8 +355,10 @@ prepare_rebuild(void)
 	 * rebuild go on without the turn then: if an administrator has requested it, or if this member
 	 * cannot catch up, and so may be the one that the majority lacks.
 	 */
+	*is_taking_turn = true;
 	(void) member_query(source.conn, internal_sql_value("SELECT format('SELECT quorum._take_turn(%L, %L)', to_json(o), requested OR $1) "
 														"FROM " RUNNING_REBUILD, SQL_BOOL(needs_sync)));
+	*is_taking_turn = false;
 	tablesync_end();
 
 	/*
@@ -392,15 +397,16 @@ prepare_rebuild(void)
 
 /*
  * Outside a transaction. A repair that did not get the turn is forgotten, so that it does not count
- * toward the limit of quorum._repair_limit(). quorum._take_turn() has the wording that we look for.
+ * toward the limit of quorum._repair_limit(). Other steps can fail with 55006, too, when the
+ * member has the turn and must give it back.
  */
 void
-tablesync_note_failed_repair(const ErrorData *edata)
+tablesync_note_failed_repair(const ErrorData *edata, bool was_taking_turn)
 {
 	MemoryContext caller = CurrentMemoryContext;
 
 	jobworker_start_xact();
-	if (edata->sqlerrcode == ERRCODE_OBJECT_IN_USE && strstr(edata->message, "has the turn") != NULL)
+	if (was_taking_turn && edata->sqlerrcode == ERRCODE_OBJECT_IN_USE)
 		(void) internal_sql_value("DELETE FROM quorum._own_repair");
 	else
 		(void) internal_sql_value("SELECT quorum._end_repair('failed', concat_ws(': ', $1, nullif($2, '')))",
@@ -417,6 +423,7 @@ static bool
 try_to_prepare(int attempt)
 {
 	ErrorData  *volatile edata = NULL;
+	volatile bool is_taking_turn = false;
 	bool		is_final;
 
 	tablesync_lift_limits(true);
@@ -427,7 +434,7 @@ try_to_prepare(int attempt)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("it was interrupted %d times", MAX_ATTEMPTS)));
-		prepare_rebuild();
+		prepare_rebuild(&is_taking_turn);
 	}
 	PG_CATCH();
 	{
@@ -446,7 +453,7 @@ try_to_prepare(int attempt)
 		 ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_CONNECTION_EXCEPTION &&
 		 edata->sqlerrcode != ERRCODE_QUERY_CANCELED);
 	if (is_final)
-		tablesync_note_failed_repair(edata);
+		tablesync_note_failed_repair(edata, is_taking_turn);
 	else
 		ereport(LOG, (errmsg("pg_quorum: could not save a copy for the rebuild, and tries again: %s", edata->message)));
 	FreeErrorData(edata);
@@ -511,11 +518,12 @@ tablesync_prepare_rebuild(void)
 		 * members do not wait for it, and it does not lead.
 		 *
 		 * A member that has stopped at an entry keeps its reason. But the reason of a failed
-		 * catch-up is replaced, since quorum._known_repair would take "table sync failed" for a
+		 * catch-up is replaced, since quorum._known_repair would take CAUSE_SYNC_FAILED for a
 		 * failure of this rebuild.
 		 */
 		if (!was_stopped || member_is(MEMBER_SYNCING))
-			node_apply_stopped(node_applied_index() + 1, "this member is being rebuilt");
+			node_apply_stopped_by(node_applied_index() + 1, CAUSE_REBUILD,
+								  "this member is being rebuilt");
 		pgstat_report_activity(STATE_RUNNING, "saving a copy for a rebuild");
 		if (try_to_prepare(attempt))
 		{

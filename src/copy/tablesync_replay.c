@@ -31,7 +31,6 @@
 #include "rows/tables.h"
 
 #define ENTRIES_PER_FETCH	64
-#define TRIED				"the statements have been tried"
 
 /* In microseconds, as TimestampTz counts them. */
 #define COMMITTED_US	"(extract(epoch FROM committed - timestamptz '2000-01-01 00:00+00') * 1000000)::bigint"
@@ -172,6 +171,7 @@ tablesync_try_stopped_entry(const TablesyncSource *source)
 											 "WHERE entry = " UINT64_FORMAT " AND statements <> ''", index));
 	ErrorContextCallback context = {error_context_stack, missed_entry_context, &index};
 	ErrorData  *volatile edata = NULL;
+	volatile bool has_worked = false;
 
 	if (rows->n == 0)
 		return;
@@ -185,7 +185,8 @@ tablesync_try_stopped_entry(const TablesyncSource *source)
 		error_context_stack = context.previous;
 
 		/* Only an error undoes all that applying keeps in this process. */
-		elog(ERROR, TRIED);
+		has_worked = true;
+		elog(ERROR, "the statements have been tried");
 	}
 	PG_CATCH();
 	{
@@ -194,7 +195,7 @@ tablesync_try_stopped_entry(const TablesyncSource *source)
 	PG_END_TRY();
 	node_apply_busy(0);
 	tablesync_begin();
-	if (strcmp(edata->message, TRIED) != 0 && !is_error_of_rows(edata))
+	if (!has_worked && !is_error_of_rows(edata))
 		ReThrowError(edata);
 	FreeErrorData(edata);
 }

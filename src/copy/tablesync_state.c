@@ -159,7 +159,8 @@ tablesync_load_state(const TablesyncSource *source)
 		if (!OidIsValid(relid) && strcmp(member_value(tables, i, 3), "latch") == 0)
 			continue;
 		if (!OidIsValid(relid) || !has_columns(relid, columns))
-			report_other_version(psprintf("table %s of the source was " WRITTEN_BY_NEWER, table), NULL);
+			report_newer_version(psprintf("table %s of the source was " WRITTEN_BY_NEWER, table),
+								 NULL);
 		(void) internal_sql_get_result(psprintf("DELETE FROM %s", table));
 		if (relid_columns != NIL)
 			load_with_relations(conn, table, columns, relid_columns);

@@ -7,16 +7,14 @@
  * written by a newer version. It is never treated as damage: nothing is cut,
  * replaced or skipped. doc/internals/formats.md lists the formats.
  *
- * The libraries report it as text, and so do members up to 1.2. So the wording
- * is an interface, which member/cause.c turns into a code.
+ * A reader reports that by a code, such as a FormatVerdict. The phrases below are only for people.
  *
  *-------------------------------------------------------------------------
  */
 #ifndef PGQ_FORMAT_H
 #define PGQ_FORMAT_H
 
-#include <stdbool.h>
-#include <string.h>
+#include <stddef.h>
 
 typedef enum FormatVerdict
 {
@@ -34,19 +32,11 @@ typedef enum FormatVerdict
 #define EARLIER_HINT \
 	"Stop all members and run \"pg_quorum upgrade\" on each."
 
-static inline bool
-format_says_newer(const char *reason)
-{
-	return strstr(reason, WRITTEN_BY_NEWER) != NULL;
-}
-
-/* The hint for a reason that speaks of another version; else `otherwise`. */
+/* What to do about data of another version; NULL for the other verdicts. */
 static inline const char *
-format_hint(const char *reason, const char *otherwise)
+format_hint(FormatVerdict verdict)
 {
-	if (format_says_newer(reason))
-		return NEWER_HINT;
-	return strstr(reason, WRITTEN_BY_EARLIER) != NULL ? EARLIER_HINT : otherwise;
+	return verdict == FORMAT_NEWER ? NEWER_HINT : verdict == FORMAT_EARLIER ? EARLIER_HINT : NULL;
 }
 
 #endif							/* PGQ_FORMAT_H */

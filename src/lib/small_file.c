@@ -306,17 +306,18 @@ small_file_read(const char *name, const char *magic, void *payload, Size max_len
 	const char *damage = NULL;
 	SmallFileResult result = load(name, magic, payload, max_len, len, &damage);
 	char		reason[MAXPGPATH];
+	FormatVerdict verdict = small_file_describe_version(name, result, reason, sizeof(reason));
 
 	if (result == SMALL_FILE_DAMAGED)
 		ereport(LOG,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("file \"%s/%s\" cannot be used: %s", SMALL_FILE_DIRECTORY, name, damage),
 				 errdetail("The file is damaged or unreadable.")));
-	else if (small_file_describe_version(name, result, reason, sizeof(reason)))
+	else if (verdict != FORMAT_OK)
 		ereport(LOG,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("%s", reason),
-				 errhint("%s", format_hint(reason, ""))));
+				 errhint("%s", format_hint(verdict))));
 	return result;
 }
 
@@ -328,12 +329,12 @@ small_file_check(const char *name, const char *magic, Size max_len)
 	return load(name, magic, NULL, max_len, NULL, &damage);
 }
 
-bool
+FormatVerdict
 small_file_describe_version(const char *name, SmallFileResult result, char *reason, Size size)
 {
 	if (result != SMALL_FILE_NEWER && result != SMALL_FILE_EARLIER)
-		return false;
+		return FORMAT_OK;
 	snprintf(reason, size, "file \"%s/%s\" was %s", SMALL_FILE_DIRECTORY, name,
 			 result == SMALL_FILE_NEWER ? WRITTEN_BY_NEWER : WRITTEN_BY_EARLIER);
-	return true;
+	return result == SMALL_FILE_NEWER ? FORMAT_NEWER : FORMAT_EARLIER;
 }

@@ -14,6 +14,8 @@
 
 #include "postgres.h"
 
+#include "lib/format.h"
+
 #define SMALL_FILE_DIRECTORY	"pg_quorum"
 #define SMALL_FILE_MAGIC_LEN	8
 
@@ -47,8 +49,9 @@ extern SmallFileResult small_file_read(const char *name, const char *magic,
 /* What small_file_read() would return. Logs nothing. */
 extern SmallFileResult small_file_check(const char *name, const char *magic, Size max_len);
 
-/* "file ... was written by ..." for SMALL_FILE_NEWER and _EARLIER. False for other results. */
-extern bool small_file_describe_version(const char *name, SmallFileResult result, char *reason, Size size);
+/* Writes "file ... was written by ..." for a file of another version. Otherwise gives FORMAT_OK. */
+extern FormatVerdict small_file_describe_version(const char *name, SmallFileResult result,
+												 char *reason, Size size);
 
 /* small_file_read() for content of one size. */
 static inline bool

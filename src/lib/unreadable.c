@@ -9,21 +9,40 @@
 
 #include "lib/unreadable.h"
 
+/* An error names the function that reports it. RAISE cannot forge that name. */
 void
-report_other_version(const char *message, const char *detail)
+report_newer_version(const char *message, const char *detail)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("%s", message),
 			 detail != NULL ? errdetail("%s", detail) : 0,
-			 errhint("%s", format_hint(message, NEWER_HINT))));
+			 errhint(NEWER_HINT)));
+}
+
+bool
+error_is_of_newer_version(const ErrorData *edata)
+{
+	return edata->funcname != NULL && strcmp(edata->funcname, "report_newer_version") == 0;
+}
+
+void
+report_other_version(FormatVerdict verdict, const char *message)
+{
+	Assert(verdict == FORMAT_NEWER || verdict == FORMAT_EARLIER);
+	if (verdict == FORMAT_NEWER)
+		report_newer_version(message, NULL);
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("%s", message),
+			 errhint(EARLIER_HINT)));
 }
 
 void
 report_unreadable(const char *what, const char *why, bool newer)
 {
 	if (newer)
-		report_other_version(psprintf("%s was " WRITTEN_BY_NEWER, what), psprintf("The %s.", why));
+		report_newer_version(psprintf("%s was " WRITTEN_BY_NEWER, what), psprintf("The %s.", why));
 	ereport(ERROR,
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("%s is damaged: %s", what, why)));

@@ -10,7 +10,6 @@
 #include "port/atomics.h"
 #include "storage/shmem.h"
 
-#include "lib/format.h"
 #include "member/cause.h"
 
 #define SOURCES		(CAUSES_OF_APPLY_WORKER + 1)
@@ -19,21 +18,22 @@ static const struct
 {
 	MemberCause cause;
 	const char *name;
-	const char *wording;		/* by which members up to 1.2 tell of it */
 	const char *detail;
 }			cause_table[] = {
-	{CAUSE_NEWER_FORMAT, "newer format", WRITTEN_BY_NEWER, "It has data that was " WRITTEN_BY_NEWER "."},
-	{CAUSE_EARLIER_FORMAT, "earlier format", WRITTEN_BY_EARLIER, "It has data that was " WRITTEN_BY_EARLIER "."},
-	{CAUSE_HISTORY_SPLIT, "history split", "the history has split", "It has commits that the leader lacks."},
-	{CAUSE_AUTHENTICATION, "authentication", "authentication with member ", NULL},
-	{CAUSE_HANG, "hang", MEMBER_HANGS_TEXT, NULL},
-	{CAUSE_SYNC_FAILED, "sync failed", "table sync failed", NULL},
-	{CAUSE_NO_SYNC_SOURCE, "no sync source", NULL, NULL},
-	{CAUSE_COPY, "copy", NULL, "Its data directory is a copy or a restored backup, or the member was renamed."},
-	{CAUSE_CONTRADICTION, "contradiction", NULL, "Its log is damaged, or does not belong to its tables."},
-	{CAUSE_REMOVAL, "removal", NULL, NULL},
-	{CAUSE_DISK_FULL, "disk full", "No space left on device", NULL},
-	{CAUSE_FAILURE, "failure", NULL, NULL},
+	{CAUSE_NEWER_FORMAT, "newer format", "It has data that was " WRITTEN_BY_NEWER "."},
+	{CAUSE_EARLIER_FORMAT, "earlier format", "It has data that was " WRITTEN_BY_EARLIER "."},
+	{CAUSE_HISTORY_SPLIT, "history split", "It has commits that the leader lacks."},
+	{CAUSE_AUTHENTICATION, "authentication", NULL},
+	{CAUSE_HANG, "hang", NULL},
+	{CAUSE_SYNC_FAILED, "sync failed", NULL},
+	{CAUSE_NO_SYNC_SOURCE, "no sync source", NULL},
+	{CAUSE_COPY, "copy", "Its data directory is a copy or a restored backup, or the member was renamed."},
+	{CAUSE_CONTRADICTION, "contradiction", "Its log is damaged, or does not belong to its tables."},
+	{CAUSE_REMOVAL, "removal", NULL},
+	{CAUSE_DISK_FULL, "disk full", NULL},
+	{CAUSE_REBUILD, "rebuild", NULL},
+	{CAUSE_REPAIR_IS_OFF, "repair is off", NULL},
+	{CAUSE_FAILURE, "failure", NULL},
 };
 
 static pg_atomic_uint32 *shared = NULL;
@@ -65,19 +65,6 @@ MemberCauses
 member_causes(CauseSource source)
 {
 	return pg_atomic_read_u32(&shared[source]);
-}
-
-MemberCauses
-member_causes_in_text(const char *words)
-{
-	MemberCauses causes = 0;
-
-	for (int i = 0; i < lengthof(cause_table); i++)
-	{
-		if (cause_table[i].wording != NULL && strstr(words, cause_table[i].wording) != NULL)
-			causes |= cause_table[i].cause;
-	}
-	return causes;
 }
 
 const char *

@@ -16,6 +16,8 @@
 
 #include "postgres.h"
 
+#include "lib/format.h"
+
 /* Members send these bits to each other in their reports, so the values are final. */
 typedef enum MemberCause
 {
@@ -30,19 +32,17 @@ typedef enum MemberCause
 	CAUSE_COPY = 0x0100,		/* the data directory is a copy, or was set back */
 	CAUSE_CONTRADICTION = 0x0200,	/* of the log with itself or the tables */
 	CAUSE_REMOVAL = 0x0400,
-	CAUSE_DISK_FULL = 0x0800	/* an entry cannot be applied for lack of space */
+	CAUSE_DISK_FULL = 0x0800,	/* an entry cannot be applied for lack of space */
+	CAUSE_REBUILD = 0x1000,		/* it has stopped applying in order to be rebuilt */
+	CAUSE_REPAIR_IS_OFF = 0x2000	/* quorum.auto_repair keeps it from healing; only in reports */
 } MemberCause;
 
 /* A set of causes. */
 typedef uint32 MemberCauses;
 
-/* In a report. Without it, the report is that of a member which sends only a text. */
+/* Each report has this bit. A member that misses it there may look for causes in the text. */
 #define CAUSES_ARE_STATED	((MemberCauses) 1 << 30)
 
-/* The libraries report these two only in words (lib/format.h). */
-#define FORMAT_CAUSES		((MemberCauses) (CAUSE_NEWER_FORMAT | CAUSE_EARLIER_FORMAT))
-
-/* Members up to 1.2, and their quorum.health, recognize this wording. */
 #define MEMBER_HANGS_TEXT	"this member's disk or Raft worker hangs"
 
 typedef enum CauseSource
@@ -56,8 +56,13 @@ extern void member_causes_shmem_init(void);
 extern void member_set_causes(CauseSource source, MemberCauses causes);
 extern MemberCauses member_causes(CauseSource source);
 
-/* The only function that recognizes causes by their wording. */
-extern MemberCauses member_causes_in_text(const char *words);
+/* The cause of a halt at data that cannot be read. */
+static inline MemberCause
+member_cause_of_format(FormatVerdict verdict)
+{
+	return verdict == FORMAT_NEWER ? CAUSE_NEWER_FORMAT :
+		verdict == FORMAT_EARLIER ? CAUSE_EARLIER_FORMAT : CAUSE_FAILURE;
+}
 
 /* For quorum.health. NULL if no cause has this bit. */
 extern const char *member_cause_name(MemberCauses bit);

@@ -416,8 +416,6 @@ node_apply_detail(const char *reason)
 void
 node_apply_trouble(MemberCauses causes, const char *reason)
 {
-	if (reason != NULL)
-		causes |= member_causes_in_text(reason) & FORMAT_CAUSES;
 	LWLockAcquire(node_shared->status_lock, LW_EXCLUSIVE);
 	member_set_causes(CAUSES_OF_APPLY_WORKER, causes);
 	strlcpy(node_shared->apply_detail, reason ? reason : "",

@@ -112,7 +112,8 @@ report_stopped(MemberNeed need)
 					 (causes & CAUSE_NEWER_FORMAT) != 0 ? NEWER_HINT :
 					 (causes & CAUSE_EARLIER_FORMAT) != 0 ? EARLIER_HINT :
 					 (causes & CAUSE_DISK_FULL) != 0 ? "This one goes on by itself when its disk has room." :
-					 strcmp(reason, "this member is being rebuilt") == 0 ? "This one serves again when its rebuild is complete." :
+					 (causes & CAUSE_REBUILD) != 0 ?
+					 "This one serves again when its rebuild is complete." :
 					 "An administrator can remove the cause, or call quorum.skip_entry here.")));
 }
 

@@ -341,7 +341,8 @@ typedef enum TablesyncPhase
 } TablesyncPhase;
 
 extern bool node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point, char *error);
-extern bool node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char *error);
+extern bool node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point,
+									 FormatVerdict *verdict, char *error);
 extern void node_tablesync_mark_remove(void);
 
 /* version.c */

@@ -38,6 +38,7 @@
 #include "storage/fd.h"
 
 #include "lib/small_file.h"
+#include "lib/unreadable.h"
 #include "log/rlog.h"
 #include "node/shared_state.h"
 
@@ -84,17 +85,18 @@ node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point,
 }
 
 /*
- * Returns false if the file is missing (error is empty) or unreadable.
+ * Returns false if the file is missing (FORMAT_OK) or unreadable (error says why).
  * point->conf is malloc'd, or NULL.
  */
 bool
-node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char *error)
+node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point,
+						 FormatVerdict *verdict, char *error)
 {
 	TablesyncFile *file = calloc(1, sizeof(TablesyncFile));
 	Size		len = 0;
 	SmallFileResult result = SMALL_FILE_DAMAGED;
 
-	error[0] = '\0';
+	*verdict = FORMAT_OK;
 	memset(point, 0, sizeof(*point));
 	if (file != NULL)
 		result = small_file_read(TABLESYNC_FILE, TABLESYNC_MAGIC, file, sizeof(TablesyncFile), &len);
@@ -112,9 +114,13 @@ node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point, char 
 		point->conf_len = file->conf_len;
 		memcpy(point->conf, file->conf, file->conf_len);
 	}
-	else if (result != SMALL_FILE_ABSENT &&
-			 !small_file_describe_version(TABLESYNC_FILE, result, error, NODE_DETAIL_LEN))
+	else if (result == SMALL_FILE_NEWER || result == SMALL_FILE_EARLIER)
+		*verdict = small_file_describe_version(TABLESYNC_FILE, result, error, NODE_DETAIL_LEN);
+	else if (result != SMALL_FILE_ABSENT)
+	{
+		*verdict = FORMAT_DAMAGED;
 		snprintf(error, NODE_DETAIL_LEN, "could not read file \"%s\": it is damaged", NODE_TABLESYNC_FILE);
+	}
 	free(file);
 	return point->conf != NULL;
 }
@@ -242,6 +248,8 @@ tablesync_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the Raft worker did not answer"),
 				 errhint("See the server log and column detail of quorum.status.")));
+	if (sqlstate == ERRCODE_FEATURE_NOT_SUPPORTED)
+		report_newer_version(answer->message, NULL);
 	if (sqlstate != 0)
 		ereport(ERROR, (errcode(sqlstate), errmsg("%s", answer->message)));
 }
@@ -338,6 +346,7 @@ node_tablesync_was_loaded(NodeTablesyncPoint *point)
 {
 	TablesyncPhase phase = TABLESYNC_WANTED;
 	char		error[NODE_DETAIL_LEN];
+	FormatVerdict verdict;
 
-	return node_tablesync_mark_read(&phase, point, error) && phase == TABLESYNC_LOADED;
+	return node_tablesync_mark_read(&phase, point, &verdict, error) && phase == TABLESYNC_LOADED;
 }

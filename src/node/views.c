@@ -31,6 +31,7 @@ PG_FUNCTION_INFO_V1(quorum_status);
 PG_FUNCTION_INFO_V1(quorum_members);
 PG_FUNCTION_INFO_V1(quorum_member_traits);
 PG_FUNCTION_INFO_V1(quorum_states);
+PG_FUNCTION_INFO_V1(quorum_causes);
 PG_FUNCTION_INFO_V1(quorum_write_sets);
 
 static NodeStatus *
@@ -233,4 +234,33 @@ quorum_write_sets(PG_FUNCTION_ARGS)
 			tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
 	}
 	return (Datum) 0;
+}
+
+/* _causes(node_id) - the names of the causes of that member's trouble; 0 stands for this server */
+Datum
+quorum_causes(PG_FUNCTION_ARGS)
+{
+	int64		id = PG_GETARG_INT64(0);
+	ArrayBuildState *names = initArrayResult(TEXTOID, CurrentMemoryContext, false);
+	const NodeStatus *status;
+	MemberCauses causes = 0;
+
+	node_require_loaded();
+	status = node_status();
+	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	{
+		if (m->id == id)
+			causes = m->report.causes;
+	}
+	if (id == 0 || id == node_id())
+		causes = node_own_causes() | (causes & CAUSE_REPAIR_IS_OFF);
+	for (MemberCauses bit = 1; bit != 0; bit <<= 1)
+	{
+		const char *name = member_cause_name(causes & bit);
+
+		if (name != NULL)
+			(void) accumArrayResult(names, CStringGetTextDatum(name), false, TEXTOID,
+									CurrentMemoryContext);
+	}
+	PG_RETURN_DATUM(makeArrayResult(names, CurrentMemoryContext));
 }

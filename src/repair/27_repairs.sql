@@ -37,8 +37,10 @@ INSERT INTO quorum._local_table VALUES ('quorum._own_repair');
 -- copy that it has saved, only its status reports say so; that is the column "failure".
 CREATE VIEW quorum._known_repair AS
 SELECT r.*, CASE WHEN outcome = 'running' AND method = 'rebuild' THEN (
-		SELECT 'cannot load the copy that it has saved: ' || substring(stopped_reason, '^table sync failed: (.*)')
-		FROM quorum._members() m WHERE m.node_id = r.node_id AND reachable) END AS failure
+		SELECT 'cannot load the copy that it has saved: ' ||
+			substr(stopped_reason, strpos(stopped_reason, ':') + 2)
+		FROM quorum._members() m WHERE m.node_id = r.node_id AND reachable
+			AND 'sync failed' = ANY (quorum._causes(m.node_id))) END AS failure
 FROM (
 	TABLE quorum._repair
 	UNION ALL
@@ -119,8 +121,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	WHERE outcome = 'running' AND node_id <> node AND (reachable OR (method = 'rebuild' AND NOT is_requested))
 $$;
 
--- Takes the turn for a repair, or raises an error whose wording tablesync_note_failed_repair()
--- knows. It runs on the source, since the member that asks may be unable to apply the log.
+-- Takes the turn for a repair, or raises 55006. It runs on the source, since the member that asks
+-- may be unable to apply the log. A member of the last release also goes by the error's message.
 --
 -- Without a majority no entry commits, so no turn can be had. is_urgent says to go on without one,
 -- because the member that asks may be the one that the majority lacks.
@@ -310,7 +312,9 @@ BEGIN
 			flaws := concat_ws(', ', flaws, format('"%s" %s', m.node_name, flaw));
 		END IF;
 	END LOOP;
-	flaws := coalesce(flaws, 'there is no other member with tables');
+	IF sound = '{}' THEN
+		flaws := coalesce(flaws, 'there is no other member with tables');
+	END IF;
 END
 $$;
 
@@ -416,13 +420,27 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	FROM quorum._repair WHERE node_id = node AND table_id IS NOT DISTINCT FROM of_table AND database = of_database AND NOT requested
 $$;
 
--- True if a copy of the table has been tried for this very cause. Either the cause has come back
--- after a successful copy, or the copy has failed because the table's definition differs. Another
--- copy would fare no better.
+-- True if this very cause has come back after a successful copy of the table. Only members of the
+-- last release call this, on their source.
 CREATE FUNCTION quorum._needs_rebuild(node bigint, old_cause text) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT EXISTS (SELECT FROM quorum._repair WHERE (node_id, method, cause) = (node, 'table', old_cause)
-		AND (outcome = 'repaired' OR detail ~ 'is defined differently|the schema of this server|is missing on this member|only a rebuild'))
+	SELECT EXISTS (SELECT FROM quorum._repair
+		WHERE (node_id, method, cause, outcome) = (node, 'table', old_cause, 'repaired'))
+$$;
+
+-- True if this member has tried a copy of the table for this very cause, and another copy would
+-- fare no better: the cause has come back, or the copy has failed because the schemas differ
+-- (Q0031). The source has the history, and this member the code. A failure without a code is
+-- tried again.
+CREATE FUNCTION quorum._copy_is_futile(node bigint, of_table integer, of_database oid,
+	old_cause text, source text) RETURNS boolean
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT quorum._ask_member(source, format($q$SELECT EXISTS (SELECT FROM quorum._repair
+			WHERE (node_id, method, cause) = (%s, 'table', %L)
+				AND (outcome = 'repaired' OR outcome = 'failed' AND %L))$q$,
+		node, old_cause, code IS NOT DISTINCT FROM 'Q0031'))::boolean
+	FROM quorum._ask_database(of_database,
+		format('SELECT max(code) FROM quorum.resync_state WHERE table_id = %s', of_table)) code
 $$;
 
 -- Begins the repair for one finding and returns NULL, or returns the obstacle. may_rebuild says
@@ -445,12 +463,14 @@ BEGIN
 	source := sources.sound[1];
 	IF source IS NULL THEN
 		RETURN 'no other member is sound: ' || sources.flaws;
-	ELSIF table_id IS NOT NULL AND quorum._ask_member(source, format('SELECT quorum._needs_rebuild(%s, %L)', me.node_id, cause))::boolean THEN
+	ELSIF table_id IS NOT NULL
+		AND quorum._copy_is_futile(me.node_id, table_id, database, cause, source)
+	THEN
 		RETURN quorum._try_repair(NULL, NULL, cause, is_of_rows, may_rebuild);
 	-- With one other member, a difference does not show which of the two has the right rows.
 	ELSIF is_of_rows AND cardinality(sources.sound) < 2 THEN
 		RETURN format('no second member confirms that "%s" has the right rows', source) ||
-			CASE WHEN sources.flaws ^@ '"' THEN ': ' || sources.flaws ELSE '' END;
+			coalesce(': ' || sources.flaws, '');
 	END IF;
 
 	-- The history is read on the source, since ours is out of date if we have stopped applying.
@@ -472,6 +492,10 @@ BEGIN
 		RETURN format('no two other members agree on the rows of %s', coalesce(table_name, 'all tables'));
 	END IF;
 	PERFORM quorum._cease_writing(source);
+	-- If this copy fails before it gets a code, that of an earlier one must not count for it.
+	PERFORM quorum._ask_database(database, format(
+		'UPDATE quorum.resync_state SET code = NULL WHERE table_id = %s RETURNING code', table_id))
+	WHERE table_id IS NOT NULL;
 	PERFORM quorum._begin_repair(CASE WHEN table_id IS NULL THEN 'rebuild' ELSE 'table' END, table_id, table_name, cause, source, false, false, database);
 	RETURN NULL;
 END
@@ -484,13 +508,12 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET temp_file_limit = -1 AS $
 	SELECT message FROM quorum.resync_state WHERE table_id = of_table AND good;
 $$;
 
--- Carries out the repair of a table that _try_repair() has begun.
+-- Carries out the repair of a table that _try_repair() has begun, and that has got the turn.
 CREATE FUNCTION quorum._repair_table() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	r quorum._own_repair := (SELECT o FROM quorum._own_repair o);
 BEGIN
-	PERFORM quorum._ask_member(r.source, format('SELECT quorum._take_turn(%L, false)', to_json(r)));
 	PERFORM quorum._end_repair('repaired',
 		quorum._ask_database(r.database, format('SELECT quorum._resync_by_number(%s, %L, %L)', r.table_id, r.source, r.node_name)));
 END
@@ -584,7 +607,9 @@ AS 'MODULE_PATHNAME', 'quorum_repair_obstacle' LANGUAGE C VOLATILE STRICT PARALL
 CREATE VIEW quorum._repair_health AS
 SELECT 'repair' AS check_name, m.node_name,
 	CASE WHEN r.failure IS NOT NULL THEN 'critical'
-		WHEN r.outcome = 'running' OR obstacle <> 'quorum.auto_repair is off' THEN 'warning'
+		WHEN r.outcome = 'running' THEN 'warning'
+		WHEN obstacle IS NOT NULL AND 'repair is off' <> ALL (quorum._causes(m.node_id))
+			THEN 'warning'
 		WHEN obstacle IS NULL AND r.outcome <> 'repaired' AND is_faulty THEN 'warning' ELSE 'ok' END AS state,
 	CASE WHEN r.failure IS NOT NULL THEN format('is being rebuilt, and %s', r.failure)
 		WHEN r.outcome = 'running' THEN format('is being %s from "%s": %s', done, r.source, r.cause)

@@ -8,7 +8,9 @@
  *	what is wrong							action
  *	a lock; a lack of resources or files	the apply worker retries; nothing is copied
  *	a missing or duplicate row; a mark		quorum.resync_table() (repair.c)
- *	any other error; a schema that differs	a rebuild (tablesync/tablesync_rebuild.c)
+ *	another error of data or schema			a rebuild (copy/tablesync_rebuild.c)
+ *	a schema that differs					a rebuild
+ *	a split history; an unknown SQLSTATE	the apply worker retries; nothing is copied
  *
  * The worker looks for such "findings" in rounds, about once a second. A rebuild waits until its
  * cause has lasted for quorum.auto_repair_delay, since an administrator may be correcting the fault
@@ -38,6 +40,7 @@
 #include "lib/database_object.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
+#include "lib/unreadable.h"
 #include "lib/wait_point.h"
 #include "repair/heal.h"
 #include "copy/tablesync.h"
@@ -60,7 +63,7 @@ PG_FUNCTION_INFO_V1(quorum_repair_obstacle);
 /* An entry that clashes with a local session's row fails only until that session is canceled. */
 #define ROW_DELAY_US	USECS_PER_SEC
 
-/* quorum._repair_health knows this wording. */
+/* A member of the last release shows this obstacle as "ok" only if it has these very words. */
 #define TURNED_OFF		"quorum.auto_repair is off"
 
 /* Why the apply worker has stopped applying. */
@@ -107,28 +110,42 @@ heal_shmem_init(void)
 /* ---------- what the apply worker has met ---------- */
 
 /*
- * Could a copy from another member cure this error of the apply worker? Not if the error is about a
- * lock, a connection, resources, files, or a format that this version cannot read: the copy would
- * meet the same trouble. Any other error may come from rows or a schema that differ from the other
- * members'.
+ * Could a copy from another member cure this error of the apply worker? Only if the error can come
+ * from rows or a schema that differ from the other members'. With a lock, a connection, resources,
+ * files or a format that this version cannot read, the copy would meet the same trouble. And a copy
+ * overwrites data, so a class that is not listed here gets none. That includes
+ * ERRCODE_QUORUM_HISTORY_SPLIT.
  */
 static bool
 copy_may_help(const ErrorData *edata)
 {
 	switch (ERRCODE_TO_CATEGORY(edata->sqlerrcode))
 	{
-		case ERRCODE_CONNECTION_EXCEPTION:
-		case ERRCODE_TRANSACTION_ROLLBACK:
-		case ERRCODE_INSUFFICIENT_RESOURCES:
-		case ERRCODE_PROGRAM_LIMIT_EXCEEDED:
-		case ERRCODE_OPERATOR_INTERVENTION:
-		case ERRCODE_SYSTEM_ERROR:
-		case ERRCODE_CONFIG_FILE_ERROR:
-			return false;
-		default:
+		case ERRCODE_FEATURE_NOT_SUPPORTED:
+			return !error_is_of_newer_version(edata);
+		case ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE:
 			return edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
-				edata->sqlerrcode != ERRCODE_OBJECT_IN_USE &&
-				(member_causes_in_text(edata->message) & FORMAT_CAUSES) == 0;
+				edata->sqlerrcode != ERRCODE_OBJECT_IN_USE;
+		case ERRCODE_INVALID_GRANTOR:
+		case ERRCODE_INVALID_ROLE_SPECIFICATION:
+		case ERRCODE_CASE_NOT_FOUND:
+		case ERRCODE_CARDINALITY_VIOLATION:
+		case ERRCODE_DATA_EXCEPTION:
+		case ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION:
+		case ERRCODE_TRIGGERED_DATA_CHANGE_VIOLATION:
+		case ERRCODE_DEPENDENT_PRIVILEGE_DESCRIPTORS_STILL_EXIST:
+		case ERRCODE_SQL_ROUTINE_EXCEPTION:
+		case ERRCODE_EXTERNAL_ROUTINE_EXCEPTION:
+		case ERRCODE_EXTERNAL_ROUTINE_INVOCATION_EXCEPTION:
+		case ERRCODE_INVALID_CATALOG_NAME:
+		case ERRCODE_INVALID_SCHEMA_NAME:
+		case ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION:
+		case ERRCODE_WITH_CHECK_OPTION_VIOLATION:
+		case ERRCODE_PLPGSQL_ERROR:
+		case ERRCODE_INTERNAL_ERROR:
+			return true;
+		default:
+			return false;
 	}
 }
 
@@ -183,18 +200,11 @@ heal_note_failed_sync(const char *reason, const ErrorData *edata)
 	ErrorData	without_table = *edata;
 
 	/*
-	 * If the histories have split, this member may have changes that exist nowhere else. A rebuild
-	 * would erase them, so we report the error like an unreadable log, which no copy can help. The
-	 * wording is that of require_statements() in tablesync/tablesync_catchup.c.
-	 */
-	const bool	has_split = strstr(edata->message, "has had schema changes that") != NULL;
-
-	/*
 	 * Without the name of a table the error is no clash of rows (repair_is_row_clash()), so the
 	 * only repair that is considered is a rebuild.
 	 */
 	without_table.table_name = NULL;
-	heal_note_stop(reason, &without_table, has_split);
+	heal_note_stop(reason, &without_table, false);
 }
 
 /* ---------- why it does not heal ---------- */
@@ -225,6 +235,8 @@ heal_fill_report(NodeReport *report)
 	SpinLockAcquire(&shared->mutex);
 	strlcpy(report->repair_obstacle, shared->obstacle, sizeof(report->repair_obstacle));
 	SpinLockRelease(&shared->mutex);
+	if (report->repair_obstacle[0] != '\0' && !quorum_auto_repair)
+		report->causes |= CAUSE_REPAIR_IS_OFF;
 }
 
 /* ---------- one round ---------- */
@@ -334,10 +346,15 @@ repair_table_now(void)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	ErrorData  *volatile edata = NULL;
+	volatile bool is_taking_turn = true;
 
 	PG_TRY();
 	{
 		WAIT_POINT("heal-table");
+		(void) run_alone("SELECT quorum._ask_member(source, "
+						 "format('SELECT quorum._take_turn(%L, false)', to_json(o))) "
+						 "FROM quorum._own_repair o");
+		is_taking_turn = false;
 		(void) run_alone("SELECT quorum._repair_table()");
 	}
 	PG_CATCH();
@@ -346,7 +363,7 @@ repair_table_now(void)
 	}
 	PG_END_TRY();
 	if (edata != NULL)
-		tablesync_note_failed_repair(edata);
+		tablesync_note_failed_repair(edata, is_taking_turn);
 
 	/* If the entry still fails, the apply worker says so again, and the delay begins again. */
 	heal_note_stop(NULL, NULL, false);

@@ -58,6 +58,7 @@
 #include "copy/tablesync_source.h"
 #include "lib/database_number.h"
 #include "lib/database_object.h"
+#include "lib/own_error.h"
 #include "lib/shared_part.h"
 #include "node/databases/apply_turn.h"
 #include "node/databases/databases.h"
@@ -70,6 +71,7 @@
 #include "lib/wait_point.h"
 #include "node/node.h"
 #include "node/prepared_state.h"
+#include "node/version.h"
 #include "lib/internal_sql.h"
 #include "repair/repair.h"
 #include "apply_entry/repair_ahead.h"
@@ -196,7 +198,7 @@ check_source_definition(TablesyncSource *source, uint32 table_id, const char *de
 				 errmsg("member \"%s\" has no such table", source->sql.name)));
 	if (strcmp(keys_without_quotes(member_value(rows, 0, 0)), keys_without_quotes(definition)) != 0)
 		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				(errcode(ERRCODE_QUORUM_NEEDS_REBUILD),
 				 errmsg("the table is defined differently on member \"%s\"", source->sql.name),
 				 errhint("A schema change may be in progress; try again.")));
 }
@@ -279,21 +281,27 @@ require_database_at_source(const NodeSqlAddress *sql)
 
 	member_disconnect(home);
 
-	/* quorum._needs_rebuild() knows the wording. */
 	if (rows->n == 0 || strcmp(member_value(rows, 0, 0), name) != 0)
 		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				(errcode(ERRCODE_QUORUM_NEEDS_REBUILD),
 				 errmsg("only a rebuild can repair the table, since member \"%s\" has dropped or renamed database \"%s\"", sql->name, name),
 				 errdetail("Call quorum.rebuild() in database \"%s\".", quorum_database)));
 }
 
+/* What a repair tells its caller, also if it fails. */
+typedef struct RepairAttempt
+{
+	uint64		until;			/* the index at which the table was copied */
+	bool		is_checking_schema;
+} RepairAttempt;
+
 /*
  * Copy the table from member `node` as of index `least` or later, and return
- * the actual index in *until. Returns a description of the changes, or NULL if
+ * the actual index in attempt. Returns a description of the changes, or NULL if
  * may_sync and a table sync has been ordered.
  */
 static char *
-repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *until)
+repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, RepairAttempt *attempt)
 {
 	Oid			relid = tables_oid_of(table_id);
 	NodeSqlAddress sql;
@@ -305,7 +313,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 
 	if (!OidIsValid(relid))
 		ereport(ERROR,
-				(errcode(ERRCODE_UNDEFINED_TABLE),
+				(errcode(ERRCODE_QUORUM_NEEDS_REBUILD),
 				 errmsg("the table is missing on this member")));
 	WAIT_POINT("repairing");
 	find_source(node, &sql);
@@ -324,10 +332,9 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 		if (!keys_relation_names_objects(relid))
 			statement = log_search_statement(least + 1, source.point.index, table_id);
 
-		/* quorum._needs_rebuild() knows the wording. */
 		if (statement != 0)
 			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					(errcode(ERRCODE_QUORUM_NEEDS_REBUILD),
 					 errmsg("only a rebuild can repair the table, since member \"%s\" has changed the schema or copied the database in entry " UINT64_FORMAT,
 							sql.name, statement),
 					 errdetail("Call quorum.rebuild() in database \"%s\".", quorum_database)));
@@ -348,7 +355,9 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 	if (may_sync)				/* the member is about to serve again */
 	{
 		source.schema = tablesync_fetch_schema(&source);
+		attempt->is_checking_schema = true;
 		tablesync_check_schema(&source);
+		attempt->is_checking_schema = false;
 	}
 	check_source_definition(&source, table_id, tablesync_describe_here("quorum._table_definition", relid));
 	check_source_is_not_ahead(&source, table_id);
@@ -359,12 +368,30 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, uint64 *
 	internal_sql_begin(&saved);
 	(void) set_config_option("lock_timeout", psprintf("%d", lock_timeout_ms()), PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	repair_rows(&source, table_id, &deleted, &inserted);
-	*until = source.point.index;
+	attempt->until = source.point.index;
 	member_disconnect(source.conn);
 	internal_sql_end(&saved);
 	FEATURES_CALL(table_event, TABLE_REPAIRED, relid);
 	return psprintf(UINT64_FORMAT " rows deleted, " UINT64_FORMAT " inserted, as member \"%s\" had them at entry " UINT64_FORMAT,
-					deleted, inserted, sql.name, *until);
+					deleted, inserted, sql.name, attempt->until);
+}
+
+/*
+ * The SQLSTATE that is stored for a failed repair. ERRCODE_QUORUM_NEEDS_REBUILD leads to a rebuild,
+ * so a user's function, as of an index, must not be able to claim it. The check of the schema runs
+ * no such function, and has the SQLSTATE that a joining server's client gets.
+ */
+static int
+failure_code(const ErrorData *edata, const RepairAttempt *attempt)
+{
+	const int	code = edata->sqlerrcode;
+
+	if (attempt->is_checking_schema && code == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+		return ERRCODE_QUORUM_NEEDS_REBUILD;
+	if (code == ERRCODE_QUORUM_NEEDS_REBUILD &&
+		!error_comes_from(edata, "repair.c") && !error_comes_from(edata, "repair_rows.c"))
+		return ERRCODE_EXTERNAL_ROUTINE_EXCEPTION;
+	return code;
 }
 
 /*
@@ -376,12 +403,13 @@ try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *mess
 {
 	Subxact		subxact;
 	volatile bool good = false;
-	uint64	   *until = palloc0_object(uint64);
+	volatile int code = 0;
+	RepairAttempt *attempt = palloc0_object(RepairAttempt);
 
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
-		const char *changes = repair_table(table_id, node, index, may_sync, until);
+		const char *changes = repair_table(table_id, node, index, may_sync, attempt);
 
 		strlcpy(message, changes != NULL ? changes : "", MESSAGE_LEN);
 		subxact_end(&subxact, true);
@@ -401,13 +429,17 @@ try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *mess
 		QueryCancelPending = false;
 		snprintf(message, MESSAGE_LEN, "%s%s%s", edata->message, edata->detail ? ": " : "",
 				 edata->detail ? edata->detail : "");
+		code = failure_code(edata, attempt);
 		FreeErrorData(edata);
 	}
 	PG_END_TRY();
 	if (good && message[0] == '\0')
 		return true;			/* the table sync follows */
 	/* a failed try leaves the table, and what is applied to it, as they are */
-	repair_remember(table_id, index, good ? *until : 0, good, message);
+	repair_remember(table_id, index, good ? attempt->until : 0, good, message);
+	if (catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("UPDATE quorum.resync_state SET code = $1 WHERE table_id = $2",
+								  SQL_TEXT(unpack_sql_state(code)), SQL_INT8(table_id));
 	ereport(LOG,
 			((good ?
 			  errmsg("pg_quorum: replicated table \"%s\" was repaired: %s",

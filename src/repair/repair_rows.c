@@ -39,6 +39,7 @@
 #include "rows/tables.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "lib/own_error.h"
 
 #define STAGE		"pg_quorum_resync"
 #define HERE		"pg_quorum_resync_here"
@@ -284,7 +285,7 @@ repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *i
 
 		if (!list_member_oid(tree, relid))
 			ereport(ERROR,
-					(errcode(ERRCODE_UNDEFINED_TABLE),
+					(errcode(ERRCODE_QUORUM_NEEDS_REBUILD),
 					 errmsg("partition \"%s.%s\" is missing on this member", unit->schema, unit->name)));
 		repair_relation(source, relid, unit, deleted, inserted);
 	}

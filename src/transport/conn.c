@@ -125,6 +125,16 @@ log_unknown_peer(Conn *conn, const char *why)
 			   "connection from %s: %s", host, why);
 }
 
+const char *
+tp_conn_note_error(Conn *conn, int status)
+{
+	if (status == UV_ECONNREFUSED)
+		conn->loss = TP_LOSS_PORT_CLOSED;
+	else if (status == UV_EPROTO && tp_stream_has_failed(&conn->stream))
+		conn->loss = TP_LOSS_TLS;
+	return tp_stream_error(&conn->stream, status);
+}
+
 void
 tp_conn_drop(Conn *conn, const char *why)
 {
@@ -235,7 +245,7 @@ tp_conn_flush(Conn *conn)
 		int			status = tp_stream_write(&conn->stream, batch->bufs, batch->nbufs);
 
 		if (status < 0)
-			tp_conn_break(conn, tp_stream_error(&conn->stream, status));
+			tp_conn_break(conn, tp_conn_note_error(conn, status));
 		else if (status == 1)
 			conn->writing_batch = true;
 		else
@@ -267,7 +277,7 @@ on_written(void *owner, int status)
 		return;
 	if (status < 0)
 	{
-		tp_conn_drop(conn, tp_stream_error(&conn->stream, status));
+		tp_conn_drop(conn, tp_conn_note_error(conn, status));
 		return;
 	}
 	if (conn->writing_batch)
@@ -289,7 +299,7 @@ on_connect(void *owner, int status)
 		return;
 	if (status < 0)
 	{
-		tp_conn_drop(conn, tp_stream_error(&conn->stream, status));
+		tp_conn_drop(conn, tp_conn_note_error(conn, status));
 		return;
 	}
 	(void) uv_tcp_nodelay(&conn->stream.tcp, 1);

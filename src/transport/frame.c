@@ -64,7 +64,7 @@ tp_frame_parse(const uint8_t *buf, size_t len, size_t max_payload, Frame *frame,
 	if (!known)
 	{
 		*error = "a frame was " WRITTEN_BY_NEWER;
-		return FRAME_BAD;
+		return FRAME_NEWER;
 	}
 
 	frame->kind = (FrameKind) buf[8];

@@ -65,6 +65,7 @@ typedef enum FrameStatus
 {
 	FRAME_OK,					/* FRAME_HEADER_LEN + len bytes consumed */
 	FRAME_MORE,					/* *need bytes are required to continue */
+	FRAME_NEWER,				/* intact, but of an unknown kind; *error says so */
 	FRAME_BAD					/* *error says why */
 } FrameStatus;
 

@@ -55,7 +55,7 @@ send_raw(Conn *conn)
 	status = tp_stream_write(&conn->stream, &buf, 1);
 	if (status < 0)
 	{
-		tp_conn_drop(conn, tp_stream_error(&conn->stream, status));
+		tp_conn_drop(conn, tp_conn_note_error(conn, status));
 		return false;
 	}
 	return true;
@@ -239,7 +239,7 @@ tp_input_start(Conn *conn)
 		return;
 	status = tp_stream_read(&conn->stream);
 	if (status < 0)
-		tp_conn_drop(conn, tp_stream_error(&conn->stream, status));
+		tp_conn_drop(conn, tp_conn_note_error(conn, status));
 }
 
 /* ---------- reading ---------- */
@@ -311,10 +311,14 @@ take_preamble(Conn *conn)
 	int			found = tp_hs_preamble(conn->in + conn->in_start,
 									   conn->in_end - conn->in_start);
 
-	if (found == 0)
-		tp_conn_malformed(conn, is_tls_record(conn->in[conn->in_start]) ?
-						  "the other side uses TLS (quorum.ssl has to be the same on all members)" :
-						  "not the pg_quorum protocol");
+	if (found == 0 && is_tls_record(conn->in[conn->in_start]))
+	{
+		conn->loss = TP_LOSS_TLS;
+		tp_conn_malformed(conn,
+						  "the other side uses TLS (quorum.ssl has to be the same on all members)");
+	}
+	else if (found == 0)
+		tp_conn_malformed(conn, "not the pg_quorum protocol");
 	if (found != 2)
 		return false;
 	conn->in_start += FRAME_PREAMBLE_LEN;
@@ -338,6 +342,10 @@ parse_input(Conn *conn)
 							   max, &frame, &conn->in_need, &error))
 		{
 			case FRAME_MORE:
+				return;
+			case FRAME_NEWER:
+				conn->loss = TP_LOSS_NEWER;
+				tp_conn_malformed(conn, error);
 				return;
 			case FRAME_BAD:
 				tp_conn_malformed(conn, error);
@@ -371,7 +379,7 @@ tp_input_read(void *owner, ssize_t nread)
 	{
 		tp_conn_drop(conn, nread == UV_EOF ? "closed by the other side" :
 					 nread == UV_ENOBUFS ? "out of memory" :
-					 tp_stream_error(&conn->stream, (int) nread));
+					 tp_conn_note_error(conn, (int) nread));
 		return;
 	}
 	conn->in_end += (size_t) nread;

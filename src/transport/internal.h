@@ -78,6 +78,7 @@ struct Conn
 	bool		wants_writable; /* tp_send said full */
 	bool		writing_batch;
 	bool		refused_by_us;
+	TpLoss		loss;			/* set before it is dropped */
 	const char *broken;			/* to be dropped from the loop, and why */
 	char		address[TP_ADDRESS_LEN];	/* numeric, of the other side */
 	int			handles;		/* not closed yet */
@@ -115,6 +116,9 @@ extern void tp_conn_close(Conn *conn);
 
 /* Close, log, and notify the owner. Only from inside uv_run. */
 extern void tp_conn_drop(Conn *conn, const char *why);
+
+/* The text for that error of the stream. Notes the kind of the error in conn->loss. */
+extern const char *tp_conn_note_error(Conn *conn, int status);
 
 /* The same, because of something that the protocol does not allow. */
 extern void tp_conn_malformed(Conn *conn, const char *what);

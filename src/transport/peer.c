@@ -25,7 +25,7 @@
 
 #include "transport/internal.h"
 
-static void dial_next_address(Peer *peer, const char *why);
+static void dial_next_address(Peer *peer, TpLoss loss, const char *why);
 
 Peer *
 tp_peer_find(const Transport *tp, uint32_t member_id)
@@ -73,7 +73,7 @@ back_off(Peer *peer)
 }
 
 static void
-dial_failed(Peer *peer, const char *why)
+dial_failed(Peer *peer, TpLoss loss, const char *why)
 {
 	Transport  *tp = peer->tp;
 
@@ -81,7 +81,7 @@ dial_failed(Peer *peer, const char *why)
 	back_off(peer);
 	tp_log(tp, TP_LOG_INFO, "could not connect to member %u at %s: %s", peer->id,
 		   peer->address, why);
-	tp->callbacks.peer_down(tp->user, peer->id, false, why);
+	tp->callbacks.peer_down(tp->user, peer->id, false, loss, why);
 }
 
 static void
@@ -98,10 +98,10 @@ dial_refused(Peer *peer, TpRefusal refusal, bool by_us, const char *detail, cons
 }
 
 /*
- * Try the addresses of the peer's host in turn; why: the last attempt's error.
+ * Try the addresses of the peer's host in turn; loss and why: the last attempt's error.
  */
 static void
-dial_next_address(Peer *peer, const char *why)
+dial_next_address(Peer *peer, TpLoss loss, const char *why)
 {
 	Transport  *tp = peer->tp;
 
@@ -115,6 +115,7 @@ dial_next_address(Peer *peer, const char *why)
 			why = tp_refusal_text(TP_REFUSED_LOOPBACK);
 			continue;
 		}
+		loss = TP_LOSS_OTHER;
 		peer->out = tp_conn_dial(tp, addr, TP_PURPOSE_PEER, peer->id, &why);
 		if (peer->out != NULL)
 		{
@@ -127,7 +128,7 @@ dial_next_address(Peer *peer, const char *why)
 	if (why == tp_refusal_text(TP_REFUSED_LOOPBACK))
 		dial_refused(peer, TP_REFUSED_LOOPBACK, true, "", why);
 	else
-		dial_failed(peer, why);
+		dial_failed(peer, loss, why);
 }
 
 static void
@@ -142,11 +143,11 @@ peer_resolved(void *arg, const char *error, const Addresses *addresses)
 	/* While the name service is down, what it said before is worth a try. */
 	else if (peer->addresses.n == 0)
 	{
-		dial_failed(peer, error);
+		dial_failed(peer, TP_LOSS_OTHER, error);
 		return;
 	}
 	peer->address_at = 0;
-	dial_next_address(peer, "no address");
+	dial_next_address(peer, TP_LOSS_OTHER, "no address");
 }
 
 static void
@@ -165,13 +166,13 @@ peer_dial(Peer *peer)
 	if (tp_address_numeric(host, port, &peer->addresses))
 	{
 		peer->address_at = 0;
-		dial_next_address(peer, "no address");
+		dial_next_address(peer, TP_LOSS_OTHER, "no address");
 		return;
 	}
 	peer->state = TP_PEER_CONNECTING;
 	peer->resolve = tp_resolve(tp, host, port, peer_resolved, peer, &error);
 	if (peer->resolve == NULL)
-		dial_failed(peer, error);
+		dial_failed(peer, TP_LOSS_OTHER, error);
 }
 
 static void
@@ -260,7 +261,7 @@ tp_peer_conn_up(Peer *peer, Conn *conn)
 }
 
 static void
-report_lost(Peer *peer, const char *why)
+report_lost(Peer *peer, TpLoss loss, const char *why)
 {
 	Transport  *tp = peer->tp;
 
@@ -269,7 +270,7 @@ report_lost(Peer *peer, const char *why)
 	peer->down_reported = true;
 	tp_log_change(tp, "lost the connection with member %u at %s: %s", peer->id,
 				  peer->address, why);
-	tp->callbacks.peer_down(tp->user, peer->id, true, why);
+	tp->callbacks.peer_down(tp->user, peer->id, true, loss, why);
 }
 
 void
@@ -283,7 +284,7 @@ tp_peer_conn_lost(Peer *peer, Conn *conn, bool was_up, const char *why)
 		peer->in = NULL;
 		set_error(peer, why);
 		if (!stale)
-			report_lost(peer, why);
+			report_lost(peer, conn->loss, why);
 		return;
 	}
 
@@ -294,12 +295,12 @@ tp_peer_conn_lost(Peer *peer, Conn *conn, bool was_up, const char *why)
 		set_error(peer, why);
 		peer->state = TP_PEER_WAITING;
 		back_off(peer);
-		report_lost(peer, why);
+		report_lost(peer, conn->loss, why);
 	}
 	else if (conn->hs.state == HS_FAILED && conn->hs.refusal != TP_REFUSED_PROTOCOL)
 		dial_refused(peer, conn->hs.refusal, conn->refused_by_us, conn->hs.detail, why);
 	else
-		dial_next_address(peer, why);
+		dial_next_address(peer, conn->loss, why);
 }
 
 void

@@ -111,6 +111,15 @@ typedef enum TpRefusal
 								 * identity */
 } TpRefusal;
 
+/* Why a connection has failed or dropped, as far as the user can act on it. */
+typedef enum TpLoss
+{
+	TP_LOSS_OTHER,
+	TP_LOSS_PORT_CLOSED,		/* the host answers, and nothing listens on the port */
+	TP_LOSS_TLS,				/* TLS has failed, or only one side uses it */
+	TP_LOSS_NEWER				/* a frame was written by a newer version */
+} TpLoss;
+
 /* A message fragment: "the shared secrets differ". Never NULL. */
 extern const char *tp_refusal_text(TpRefusal why);
 
@@ -181,7 +190,7 @@ typedef struct TpCallbacks
 	 * connection is not reported). Otherwise: an attempt to reach it failed.
 	 */
 	void		(*peer_down) (void *user, uint32_t member_id, bool was_established,
-							  const char *why);
+							  TpLoss loss, const char *why);
 
 	/*
 	 * An outgoing handshake was refused by either side: by_us, and the reason

@@ -426,7 +426,7 @@ run_command(char *statement)
 		if (lacks_own_object(edata, statement))
 		{
 			FlushErrorState();
-			report_other_version("a command in the log was " WRITTEN_BY_NEWER,
+			report_newer_version("a command in the log was " WRITTEN_BY_NEWER,
 								 psprintf("On this member, %s.", edata->message));
 		}
 		MemoryContextSwitchTo(error_context);

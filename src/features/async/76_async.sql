@@ -157,6 +157,10 @@ $$;
 -- and cached plans are held to index scans.
 --
 
+-- Raises the error for a command that only a newer version knows.
+CREATE FUNCTION quorum._async_unknown_command(request text) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_async_unknown_command' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+
 CREATE FUNCTION quorum._async_run_command(written quorum.hlc, request jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, quorum, pg_temp AS $$
 BEGIN
@@ -173,10 +177,7 @@ BEGIN
 			call_on = NULL, arguments = NULL
 		WHERE id = (request->'conflict')::bigint;
 	ELSIF request <> '{}' THEN
-		RAISE feature_not_supported USING
-			MESSAGE = 'a batch of asynchronous changes was written by a newer version of pg_quorum',
-			DETAIL = format('Its command %s is unknown.', request),
-			HINT = 'Install that version of pg_quorum or a later one on this server, restart it, and run ALTER EXTENSION pg_quorum UPDATE.';
+		PERFORM quorum._async_unknown_command(request::text);
 	END IF;
 	DELETE FROM async_change c WHERE c.timestamp = written;
 END

@@ -51,15 +51,16 @@
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
-#include "lib/format.h"
 #include "lib/code_limit.h"
 #include "lib/internal_sql.h"
+#include "lib/unreadable.h"
 #include "lib/wait_point.h"
 #include "features/async/async.h"
 #include "node/node.h"
 #include "node/unsent.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
+PG_FUNCTION_INFO_V1(quorum_async_unknown_command);
 
 extern PGDLLEXPORT void merge_worker_main(Datum arg);
 
@@ -199,6 +200,16 @@ run_vacuum(const char *table, int64 dead_rows)
 								 * check again */
 }
 
+/* _async_unknown_command(request) - raises the error by which run_step() knows a newer version */
+Datum
+quorum_async_unknown_command(PG_FUNCTION_ARGS)
+{
+	report_newer_version("a batch of asynchronous changes was " WRITTEN_BY_NEWER,
+						 psprintf("Its command %s is unknown.",
+								  text_to_cstring(PG_GETARG_TEXT_PP(0))));
+	PG_RETURN_VOID();
+}
+
 static int64
 run_step(int64 (*step) (const char *text, int64 argument), const char *text, int64 argument)
 {
@@ -225,8 +236,8 @@ run_step(int64 (*step) (const char *text, int64 argument), const char *text, int
 			EmitErrorReport();
 		edata = jobworker_catch(TopMemoryContext);
 		/* This lasts until the server is restarted with another version. */
-		if (format_says_newer(edata->message))
-			node_apply_detail(edata->message);
+		if (error_is_of_newer_version(edata))
+			node_apply_trouble(CAUSE_NEWER_FORMAT, edata->message);
 		FreeErrorData(edata);
 		if (!expected)
 			node_nap(RETRY_MS * 1000L);

@@ -17,6 +17,6 @@ const Feature clock_feature = {
 	.before_seal = watermark_before_seal,
 	.decided = watermark_decided,
 	.transaction_end = watermark_transaction_end,
-	.has_file_of_other_version = lamport_file_is_of_other_version,
+	.check_file_version = lamport_check_file_version,
 	.maintain = lamport_renew_ahead,
 };

@@ -14,6 +14,8 @@
 
 #include "postgres.h"
 
+#include "lib/format.h"
+
 #define LAMPORT_NAME_LEN		64	/* with the terminating zero */
 #define LAMPORT_MAX_COUNTERS	1024
 #define LAMPORT_MAX_PER_ROLE	128
@@ -47,6 +49,6 @@ extern int	lamport_counter_list(LamportCounter *counters);
 extern Size lamport_shmem_size(void);
 extern void lamport_shmem_init(void);
 extern void lamport_renew_ahead(void);
-extern bool lamport_file_is_of_other_version(char *reason, Size size);
+extern FormatVerdict lamport_check_file_version(char *reason, Size size);
 
 #endif							/* PGQ_LAMPORT_H */

@@ -110,8 +110,8 @@ recover_counters(void)
 	pfree(counters);
 }
 
-bool
-lamport_file_is_of_other_version(char *reason, Size size)
+FormatVerdict
+lamport_check_file_version(char *reason, Size size)
 {
 	SmallFileResult result = small_file_check(LAMPORT_FILE_NAME, LAMPORT_FILE_MAGIC,
 											  sizeof(LamportCounter) * LAMPORT_MAX_COUNTERS);
@@ -300,10 +300,13 @@ static void
 require_counters(void)
 {
 	char		reason[MAXPGPATH];
+	FormatVerdict verdict = FORMAT_OK;
 
 	clock_require_loaded();
-	if (lamport_shared->broken && lamport_file_is_of_other_version(reason, sizeof(reason)))
-		report_other_version(reason, NULL);
+	if (lamport_shared->broken)
+		verdict = lamport_check_file_version(reason, sizeof(reason));
+	if (verdict != FORMAT_OK)
+		report_other_version(verdict, reason);
 	if (lamport_shared->broken)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),

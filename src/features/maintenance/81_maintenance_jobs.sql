@@ -276,9 +276,9 @@ CREATE VIEW quorum._maintenance_health AS
 SELECT 'maintenance' AS check_name, node_name, CASE trouble WHEN '' THEN 'ok' ELSE 'warning' END AS state,
 	CASE WHEN trouble <> '' THEN trouble || '; ' ELSE '' END ||
 		CASE WHEN jobs > 0 THEN 'jobs left: ' || jobs ELSE 'new jobs are on their way' END AS detail,
-	CASE WHEN trouble LIKE '% keeps yielding to other work%'
-		THEN 'The table is too busy on that member. Run the statement there yourself, with quorum.replicate_maintenance = off. '
-		ELSE 'See quorum.maintenance_jobs on that member, and look there for long transactions. ' END ||
+	'See quorum.maintenance_jobs on that member, and look there for long transactions. '
+		'If a job keeps yielding, run its statement there yourself, with '
+		'quorum.replicate_maintenance = off. ' ||
 		'A job is tried until it is done, or until quorum.cancel_maintenance_job() removes it.' ||
 		CASE WHEN EXISTS (TABLE quorum._surveyed) THEN ' The count is for all databases, but quorum.maintenance_jobs and '
 			'that function know only the jobs of the database that you are connected to.' ELSE '' END AS hint

@@ -37,10 +37,6 @@ AS 'MODULE_PATHNAME', 'quorum_is_behind' LANGUAGE C VOLATILE STRICT PARALLEL RES
 CREATE FUNCTION quorum._log_awaits_tables(node_id bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_log_awaits_tables' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
--- The causes of that member's trouble, by their names in src/member/cause.c. 0 stands for this server.
-CREATE FUNCTION quorum._causes(node_id bigint) RETURNS text[]
-AS 'MODULE_PATHNAME', 'quorum_causes' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
-
 -- What to do about the gravest of these causes; NULL if only the server log can tell.
 CREATE FUNCTION quorum._cause_hint(causes text[]) RETURNS text LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
 SET search_path = pg_catalog, pg_temp AS $$
@@ -195,7 +191,7 @@ WITH s AS MATERIALIZED (
 			ELSE coalesce('it applies nothing, and commits nothing, until ' || awaited, 'the log is being applied') END,
 		CASE WHEN stopped_index IS NULL THEN 'That normally passes by itself. If it lasts, see quorum.status and quorum.join_progress there, and its server log.'
 			WHEN causes && '{newer format, earlier format}' THEN quorum._cause_hint(causes)
-			WHEN stopped_reason = 'this member is being rebuilt'
+			WHEN 'rebuild' = ANY (causes)
 				OR node_id IN (SELECT node_id FROM quorum._known_repair WHERE method = 'rebuild' AND outcome = 'running') THEN
 				'It is being rebuilt, and serves no clients until that is complete. See the check "repair".'
 			WHEN 'disk full' = ANY (causes) THEN

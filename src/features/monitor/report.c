@@ -7,10 +7,8 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_type.h"
 #include "fmgr.h"
 #include "funcapi.h"
-#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
@@ -34,7 +32,6 @@ PG_FUNCTION_INFO_V1(quorum_slot_names);
 PG_FUNCTION_INFO_V1(quorum_is_behind);
 PG_FUNCTION_INFO_V1(quorum_log_awaits_tables);
 PG_FUNCTION_INFO_V1(quorum_lacks_log_space);
-PG_FUNCTION_INFO_V1(quorum_causes);
 PG_FUNCTION_INFO_V1(quorum_failed_prepares);
 PG_FUNCTION_INFO_V1(quorum_failing_job);
 
@@ -190,26 +187,6 @@ Datum
 quorum_lacks_log_space(PG_FUNCTION_ARGS)
 {
 	PG_RETURN_BOOL(member_status(PG_GETARG_INT64(0))->report.lacks_log_space != 0);
-}
-
-/* _causes(node_id) - the names of the causes of that member's trouble; 0 stands for this server */
-Datum
-quorum_causes(PG_FUNCTION_ARGS)
-{
-	int64		id = PG_GETARG_INT64(0);
-	ArrayBuildState *names = initArrayResult(TEXTOID, CurrentMemoryContext, false);
-	MemberCauses causes;
-
-	node_require_loaded();
-	causes = id == 0 || id == node_id() ? node_own_causes() : member_status(id)->report.causes;
-	for (MemberCauses bit = 1; bit != 0; bit <<= 1)
-	{
-		const char *name = member_cause_name(causes & bit);
-
-		if (name != NULL)
-			(void) accumArrayResult(names, CStringGetTextDatum(name), false, TEXTOID, CurrentMemoryContext);
-	}
-	PG_RETURN_DATUM(makeArrayResult(names, CurrentMemoryContext));
 }
 
 /* _failed_prepares(node_id) - as that member reports it */

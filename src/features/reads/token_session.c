@@ -99,17 +99,21 @@ find_fault(const CausalToken *token, const uint8 *key)
 	return NULL;
 }
 
+static const char newer_fault[] = "It was " WRITTEN_BY_NEWER ".";
+
 /* Why token_decode() has refused this text. */
 static const char *
 decoding_fault(const char *text)
 {
-	return token_is_newer(text) ? "It was " WRITTEN_BY_NEWER "." : "It is not a well-formed token.";
+	return token_is_newer(text) ? newer_fault : "It is not a well-formed token.";
 }
 
 static const char *
 fault_hint(const char *fault)
 {
-	return format_hint(fault, "Tokens come from quorum.causal_token or quorum.current_token(), on any member of this cluster.");
+	return fault == newer_fault ? NEWER_HINT :
+		"Tokens come from quorum.causal_token or quorum.current_token(), "
+		"on any member of this cluster.";
 }
 
 static void

@@ -11,6 +11,10 @@ AS 'MODULE_PATHNAME', 'quorum_writer_candidates' LANGUAGE C VOLATILE STRICT PARA
 CREATE FUNCTION quorum._writer_fitness(node_id bigint) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_writer_fitness' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
+-- The check of quorum.health that also shows that member's obstacle, or NULL.
+CREATE FUNCTION quorum._obstacle_check(node_id bigint) RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_obstacle_check' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 -- Is that member's volume too full for its log to grow? Its acknowledgements then count for no ordinary commit (src/node/log_room.h).
 CREATE FUNCTION quorum._lacks_log_space(node_id bigint) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_lacks_log_space' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
@@ -44,10 +48,8 @@ SELECT 'writer', node_name, 'warning',
 	CASE fitness WHEN 'unfit' THEN 'The reason is that ' || obstacle || '. ' ELSE '' END || advice
 FROM other WHERE reachable AND is_voter AND NOT serves
 UNION ALL
--- The texts are those of OBSTACLE_INDEX and OBSTACLE_DATABASE in src/node/writer/writer_fitness.c.
-SELECT 'indexes', node_name, 'warning', obstacle, advice FROM member WHERE obstacle ^@ 'it has yet to build an index'
-UNION ALL
-SELECT 'databases', node_name, 'warning', obstacle, advice FROM member WHERE obstacle ^@ 'it cannot examine a database'
+SELECT name, node_name, 'warning', obstacle, advice
+FROM member, quorum._obstacle_check(node_id) name WHERE name IS NOT NULL
 UNION ALL
 SELECT 'successor', NULL, state, detail, hint
 FROM outlook, LATERAL (

@@ -15,6 +15,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_writer_candidates);
 PG_FUNCTION_INFO_V1(quorum_writer_fitness);
+PG_FUNCTION_INFO_V1(quorum_obstacle_check);
 
 static Datum
 text_or_empty(const char *string)
@@ -69,4 +70,24 @@ quorum_writer_fitness(PG_FUNCTION_ARGS)
 			PG_RETURN_INT64(status->nmembers - i);
 	}
 	PG_RETURN_INT64(0);
+}
+
+/* _obstacle_check(node_id) - the check that also shows that member's obstacle, or NULL */
+Datum
+quorum_obstacle_check(PG_FUNCTION_ARGS)
+{
+	const NodeStatus *status;
+	const WriterCandidate *candidates;
+
+	node_require_loaded();
+	status = node_status();
+	candidates = writer_candidates(status);
+	for (const WriterCandidate *c = candidates; c < candidates + status->nmembers; c++)
+	{
+		if (c->member->id == PG_GETARG_INT64(0) && c->obstacle == OBSTACLE_INDEX)
+			PG_RETURN_TEXT_P(cstring_to_text("indexes"));
+		if (c->member->id == PG_GETARG_INT64(0) && c->obstacle == OBSTACLE_DATABASE)
+			PG_RETURN_TEXT_P(cstring_to_text("databases"));
+	}
+	PG_RETURN_NULL();
 }

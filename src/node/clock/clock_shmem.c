@@ -89,8 +89,8 @@ clock_is_loaded(void)
 
 /* ---------- the persisted bound ---------- */
 
-bool
-clock_file_is_of_other_version(char *reason, Size size)
+FormatVerdict
+clock_check_file_version(char *reason, Size size)
 {
 	SmallFileResult result = small_file_check(CLOCK_FILE_NAME, CLOCK_FILE_MAGIC, sizeof(ClockFile));
 
@@ -290,6 +290,7 @@ void
 clock_report(ClockVerdict verdict)
 {
 	char		reason[MAXPGPATH];
+	FormatVerdict format;
 
 	switch (verdict)
 	{
@@ -308,8 +309,9 @@ clock_report(ClockVerdict verdict)
 					 errmsg("the clock has not caught up after a crash yet")));
 			break;
 		case CLOCK_BROKEN:
-			if (clock_file_is_of_other_version(reason, sizeof(reason)))
-				report_other_version(reason, NULL);
+			format = clock_check_file_version(reason, sizeof(reason));
+			if (format != FORMAT_OK)
+				report_other_version(format, reason);
 			ereport(ERROR,
 					(errcode(ERRCODE_IO_ERROR),
 					 errmsg("the clock's persisted bound could not be read or written"),

@@ -130,6 +130,6 @@ extern int64 clock_offset_us(void);
 extern void clock_require_loaded(void);
 
 /* Was the file of the clock written by another version? */
-extern bool clock_file_is_of_other_version(char *reason, Size size);
+extern FormatVerdict clock_check_file_version(char *reason, Size size);
 
 #endif							/* PGQ_CLOCK_SHMEM_H */

@@ -65,7 +65,8 @@ worker_halt(Worker *w, MemberCause cause, int64 retry_us, const char *fmt,...)
 	va_end(args);
 
 	/* quorum.status has no column for a hint */
-	hint = format_hint(detail, NULL);
+	hint = cause == CAUSE_NEWER_FORMAT ? NEWER_HINT :
+		cause == CAUSE_EARLIER_FORMAT ? EARLIER_HINT : NULL;
 	strlcpy(shown, detail, sizeof(shown));
 	if (hint != NULL)
 	{
@@ -87,12 +88,19 @@ worker_halt(Worker *w, MemberCause cause, int64 retry_us, const char *fmt,...)
 				 hint != NULL ? errhint("%s", hint) : 0));
 }
 
+/* The cause of a halt after the log has given that status. */
+MemberCause
+worker_cause_of_log(RlogStatus status)
+{
+	return status == RLOG_NEWER ? CAUSE_NEWER_FORMAT : CAUSE_FAILURE;
+}
+
 /* Halt because of something in the log that cannot be read. */
 void
 worker_halt_unreadable(Worker *w, const char *what, FormatVerdict verdict)
 {
 	Assert(verdict != FORMAT_OK);
-	worker_halt(w, CAUSE_FAILURE, 0, "%s %s", what,
+	worker_halt(w, member_cause_of_format(verdict), 0, "%s %s", what,
 				verdict == FORMAT_NEWER ? "was " WRITTEN_BY_NEWER :
 				verdict == FORMAT_EARLIER ? "was " WRITTEN_BY_EARLIER : "is damaged");
 }

@@ -260,7 +260,11 @@ force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole)
 	file.cluster_id[8] = (file.cluster_id[8] & 0x3f) | 0x80;
 	id_out(w->cluster_id, old_id);
 	id_out(file.cluster_id, new_id);
-	snprintf(file.detail, sizeof(file.detail), FORCED_AFTER "%s (quorum.force_new_cluster)", last, old_id);
+	file.last_index = last;
+	snprintf(file.detail, sizeof(file.detail),
+			 "continues alone after entry " UINT64_FORMAT
+			 " of cluster %s (quorum.force_new_cluster)",
+			 last, old_id);
 	if (!small_file_write(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)))
 	{
 		answer_request(w, procno, xact_id, ERRCODE_IO_ERROR, "could not write file \"%s/%s\": %s",

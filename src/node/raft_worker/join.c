@@ -178,7 +178,7 @@ join_ready(Worker *w, int procno, RaftXactId xact_id)
 	else if (w->join != NULL)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_IN_USE,
 					   "this server is already joining a cluster");
-	else if (other_version_has_file(error) ||
+	else if (other_version_check_files(error) != FORMAT_OK ||
 			 !instance_get(w->state == WORKER_HALTED ? INSTANCE_NEW_FILE : INSTANCE_FILE,
 						   w->instance, error))
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, "%s", error);

@@ -57,7 +57,8 @@ log_recovery_open(Worker *w, const RlogOptions *options, const char *error)
 					"the log's metadata is gone, and with it this member's votes (%.90s): join again with an empty data directory, by quorum.join_cluster(address, true)",
 					reason);
 	else
-		worker_halt(w, CAUSE_FAILURE, 2 * INT64CONST(1000000), "the log cannot be opened: %s", reason);
+		worker_halt(w, worker_cause_of_log(status), 2 * INT64CONST(1000000),
+					"the log cannot be opened: %s", reason);
 	return status;
 }
 

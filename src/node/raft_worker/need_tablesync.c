@@ -56,12 +56,10 @@ static bool
 was_just_forced(Worker *w)
 {
 	ForcedFile	file;
-	char		beginning[NODE_DETAIL_LEN];
 
-	snprintf(beginning, sizeof(beginning), FORCED_AFTER, (uint64) rlog_last_index(w->log));
 	return raft_conf(w->raft)->nmembers == 1 && small_file_get(FORCED_FILE, FORCED_MAGIC, &file, sizeof(file)) &&
 		memcmp(file.cluster_id, w->cluster_id, sizeof(file.cluster_id)) == 0 &&
-		strncmp(file.detail, beginning, strlen(beginning)) == 0;
+		file.last_index == rlog_last_index(w->log);
 }
 
 /* Read the marker file after opening the log. Returns false if w is halted. */
@@ -71,14 +69,15 @@ tablesync_open(Worker *w)
 	TablesyncPhase phase;
 	NodeTablesyncPoint point;
 	char		error[NODE_DETAIL_LEN];
+	FormatVerdict verdict;
 
 	/* No earlier, so that a failure or a crash leaves the marker with the old log only. */
 	if (was_just_forced(w))
 		node_tablesync_mark_remove();
-	w->tablesync_marked = node_tablesync_mark_read(&phase, &point, error);
-	if (!w->tablesync_marked && error[0] != '\0')
+	w->tablesync_marked = node_tablesync_mark_read(&phase, &point, &verdict, error);
+	if (verdict != FORMAT_OK)
 	{
-		worker_halt(w, CAUSE_FAILURE, 0, "%s", error);
+		worker_halt(w, member_cause_of_format(verdict), 0, "%s", error);
 		return false;
 	}
 	w->tablesync_least = w->tablesync_marked && phase == TABLESYNC_WANTED ? point.index : 0;

@@ -165,12 +165,15 @@ load_confs(Worker *w, uint64 as_of, RaftConf **confs, size_t *nconfs)
 	{
 		RlogRecord	rec;
 		char		error[RLOG_ERROR_LEN] = "";
+		RlogStatus	status;
 
 		if (indexes[i] <= as_of)
 			continue;
-		if (rlog_reader_get(w->reader, indexes[i], last, &rec, error) != RLOG_OK)
+		status = rlog_reader_get(w->reader, indexes[i], last, &rec, error);
+		if (status != RLOG_OK)
 		{
-			worker_halt(w, CAUSE_FAILURE, 0, "entry " UINT64_FORMAT " of the log cannot be read: %s",
+			worker_halt(w, worker_cause_of_log(status), 0,
+						"entry " UINT64_FORMAT " of the log cannot be read: %s",
 						(uint64) indexes[i], error);
 			return false;
 		}
@@ -199,10 +202,13 @@ feed_tail(Worker *w)
 		RaftXactId	xact_id;
 		RaftTimestamp timestamp;
 		char		error[RLOG_ERROR_LEN] = "";
+		RlogStatus	status;
 
-		if (rlog_reader_get(w->reader, i, last, &rec, error) != RLOG_OK)
+		status = rlog_reader_get(w->reader, i, last, &rec, error);
+		if (status != RLOG_OK)
 		{
-			worker_halt(w, CAUSE_FAILURE, 0, "entry " UINT64_FORMAT " of the log cannot be read: %s",
+			worker_halt(w, worker_cause_of_log(status), 0,
+						"entry " UINT64_FORMAT " of the log cannot be read: %s",
 						i, error);
 			return false;
 		}
@@ -220,9 +226,9 @@ feed_tail(Worker *w)
 	return true;
 }
 
-/* idle_detail is what to show if there is no log. */
+/* idle_detail is what to show if there is no log, and verdict says of which version that speaks. */
 static bool
-open_log(Worker *w, const char *idle_detail)
+open_log(Worker *w, FormatVerdict verdict, const char *idle_detail)
 {
 	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
 	char		notice[RLOG_ERROR_LEN] = "";
@@ -235,7 +241,8 @@ open_log(Worker *w, const char *idle_detail)
 	{
 		w->state = WORKER_ALONE;
 		w->retry_open_us = 0;
-		worker_set_detail(w, settings_rejected() != NULL ? settings_rejected() : idle_detail);
+		worker_set_trouble(w, verdict != FORMAT_OK ? member_cause_of_format(verdict) : 0,
+						   settings_rejected() != NULL ? settings_rejected() : idle_detail);
 		status_publish(w);
 		return false;
 	}
@@ -247,7 +254,7 @@ open_log(Worker *w, const char *idle_detail)
 	else if (status != RLOG_OK)
 	{
 		w->log = NULL;
-		worker_halt(w, CAUSE_FAILURE, status == RLOG_NEWER ? 0 : 2 * INT64CONST(1000000),
+		worker_halt(w, worker_cause_of_log(status), status == RLOG_NEWER ? 0 : 2 * USECS_PER_SEC,
 					"the log cannot be opened: %s", error);
 		return false;
 	}
@@ -390,6 +397,7 @@ worker_open(Worker *w)
 	const RlogIdentity *identity;
 	char		error[TP_TEXT_LEN];
 	char		reason[NODE_DETAIL_LEN];
+	FormatVerdict verdict;
 
 	Assert(w->raft == NULL && w->log == NULL);
 	if (w->join != NULL)
@@ -401,9 +409,10 @@ worker_open(Worker *w)
 	if (w->log_failed)
 		return;					/* a failed sync cannot be trusted until a
 								 * restart */
-	if (other_version_has_file(reason) && file_exists(NODE_LOG_DIRECTORY))
+	verdict = other_version_check_files(reason);
+	if (verdict != FORMAT_OK && file_exists(NODE_LOG_DIRECTORY))
 	{
-		worker_halt(w, CAUSE_FAILURE, 0, "%s", reason);
+		worker_halt(w, member_cause_of_format(verdict), 0, "%s", reason);
 		return;
 	}
 	if (settings_rejected() != NULL && file_exists(NODE_LOG_DIRECTORY))
@@ -412,7 +421,7 @@ worker_open(Worker *w)
 		return;
 	}
 	WAIT_POINT("log-opening");
-	if (is_copy(w) || !open_log(w, reason))
+	if (is_copy(w) || !open_log(w, verdict, reason))
 		return;
 	identity = rlog_identity(w->log);
 	memcpy(w->cluster_id, identity->cluster_id, sizeof(w->cluster_id));

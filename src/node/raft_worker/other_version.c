@@ -23,28 +23,40 @@
 /* When the last message of a newer version came; 0 if it is long ago. */
 static int64 heard_us = 0;
 
-static bool
-is_of_other_version(const char *name, const char *magic, Size max_len, char *reason)
+/*
+ * Is one of the small files of another version? Then reason names that file. The log and the marker
+ * of a table sync are checked when they are opened.
+ */
+FormatVerdict
+other_version_check_files(char *reason)
 {
-	return small_file_describe_version(name, small_file_check(name, magic, max_len), reason, NODE_DETAIL_LEN);
-}
-
-/* The log and the marker of a table sync are checked when they are opened. */
-bool
-other_version_has_file(char *reason)
-{
-	reason[0] = '\0';
-	foreach_feature(feature, has_file_of_other_version)
+	static const struct
 	{
-		if (feature->has_file_of_other_version(reason, NODE_DETAIL_LEN))
-			return true;
+		const char *name;
+		const char *magic;
+		Size		max_len;
+	}			files[] = {
+		{INCARNATION_FILE, INCARNATION_MAGIC, sizeof(uint32)},
+		{MEMBER_FILE, MEMBER_MAGIC, sizeof(FormerMember)},
+		{INSTANCE_FILE, INSTANCE_MAGIC, RAFT_INSTANCE_LEN},
+		{INSTANCE_NEW_FILE, INSTANCE_MAGIC, RAFT_INSTANCE_LEN},
+		{FORCED_FILE, FORCED_MAGIC, sizeof(ForcedFile)},
+	};
+	FormatVerdict verdict = FORMAT_OK;
+
+	reason[0] = '\0';
+	foreach_feature(feature, check_file_version)
+	{
+		if (verdict == FORMAT_OK)
+			verdict = feature->check_file_version(reason, NODE_DETAIL_LEN);
 	}
-	return is_of_other_version(INCARNATION_FILE, INCARNATION_MAGIC, sizeof(uint32), reason) ||
-		is_of_other_version(MEMBER_FILE, MEMBER_MAGIC, sizeof(FormerMember), reason) ||
-		is_of_other_version(INSTANCE_FILE, INSTANCE_MAGIC, RAFT_INSTANCE_LEN, reason) ||
-		is_of_other_version(INSTANCE_NEW_FILE, INSTANCE_MAGIC, RAFT_INSTANCE_LEN, reason) ||
-		is_of_other_version(FORCED_FILE, FORCED_MAGIC, sizeof(ForcedFile), reason) ||
-		clock_file_is_of_other_version(reason, NODE_DETAIL_LEN);
+	for (int i = 0; verdict == FORMAT_OK && i < lengthof(files); i++)
+	{
+		SmallFileResult result = small_file_check(files[i].name, files[i].magic, files[i].max_len);
+
+		verdict = small_file_describe_version(files[i].name, result, reason, NODE_DETAIL_LEN);
+	}
+	return verdict != FORMAT_OK ? verdict : clock_check_file_version(reason, NODE_DETAIL_LEN);
 }
 
 /* This member has sent something that only a newer version knows. */
@@ -62,7 +74,7 @@ other_version_heard(Worker *w, uint32 member)
 				 errmsg("%s", reason),
 				 errhint(NEWER_HINT)));
 	heard_us = w->now_us;
-	worker_set_detail(w, reason);
+	worker_set_trouble(w, CAUSE_NEWER_FORMAT, reason);
 }
 
 /* Called periodically while the member is running. */
@@ -72,6 +84,6 @@ other_version_maintain(Worker *w)
 	if (heard_us == 0 || w->now_us - heard_us < QUIET_US)
 		return;
 	heard_us = 0;
-	if (format_says_newer(w->detail))
+	if (w->detail_causes == CAUSE_NEWER_FORMAT)
 		worker_set_detail(w, "");
 }

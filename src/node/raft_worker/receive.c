@@ -345,7 +345,7 @@ cb_peer_up(void *user, uint32_t id)
 }
 
 static void
-cb_peer_down(void *user, uint32_t id, bool was_established, const char *why)
+cb_peer_down(void *user, uint32_t id, bool was_established, TpLoss loss, const char *why)
 {
 	Worker	   *w = user;
 	PeerInfo   *peer = peer_find(w, id);
@@ -353,15 +353,15 @@ cb_peer_down(void *user, uint32_t id, bool was_established, const char *why)
 
 	if (peer == NULL || w->raft == NULL)
 		return;
-	if (format_says_newer(why))
+	if (loss == TP_LOSS_NEWER)
 		other_version_heard(w, id);
 	if (!tp_peer_stats(w->tp, id, &stats) || stats.state != TP_PEER_UP)
 		peer->up = false;
 	if (!was_established)
 	{
 		/* A failure of TLS comes before the handshake, and so is no TpRefusal. */
-		strlcpy(peer->refusal, strstr(why, "TLS") != NULL ? why : "", sizeof(peer->refusal));
-		peer->port_is_closed = strstr(why, uv_strerror(UV_ECONNREFUSED)) != NULL;
+		strlcpy(peer->refusal, loss == TP_LOSS_TLS ? why : "", sizeof(peer->refusal));
+		peer->port_is_closed = loss == TP_LOSS_PORT_CLOSED;
 		w->status_dirty = true;
 		return;
 	}

@@ -19,6 +19,13 @@ worker_entropy(Worker *w)
 void
 worker_set_detail(Worker *w, const char *detail)
 {
+	worker_set_trouble(w, 0, detail);
+}
+
+void
+worker_set_trouble(Worker *w, MemberCauses causes, const char *detail)
+{
+	w->detail_causes = causes;
 	if (detail[0] == '\0')
 		detail = w->default_detail;
 	if (strcmp(w->detail, detail) == 0)

@@ -106,11 +106,11 @@ role_name(const Worker *w)
 	return self == NULL || (!self->voter && !self->voter_outgoing) ? "learner" : "follower";
 }
 
-/* The gravest trouble, in NODE_DETAIL_LEN bytes. Older members know the wordings. */
+/* The gravest trouble, in NODE_DETAIL_LEN bytes. */
 static MemberCauses
 describe_trouble(const Worker *w, char *detail)
 {
-	MemberCauses causes = member_causes_in_text(w->detail) & FORMAT_CAUSES;
+	MemberCauses causes = w->detail_causes;
 
 	strlcpy(detail, w->detail, NODE_DETAIL_LEN);
 	if (w->state != WORKER_RUNNING)
@@ -185,9 +185,10 @@ status_report(Worker *w)
 		if (conf->members[i].id != w->id && !peer_is_up(w, conf->members[i].id))
 			len += snprintf(report->not_reached + len, sizeof(report->not_reached) - len, "%s%s",
 							len > 0 ? ", " : "", conf->members[i].name);
-	report->causes = CAUSE_HANG;
 	if (!member_is(MEMBER_HANGING) || (w->io == NULL && wal_responsive_us(w->now_us) == w->now_us))
-		report->causes = describe_trouble(w, detail);
+		report->causes |= describe_trouble(w, detail);
+	else
+		report->causes |= CAUSE_HANG;
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
 	strlcpy(report->failing_job, node_shared->failing_jobs[node_shared->failing_jobs[0][0] == '\0'], sizeof(report->failing_job));
 	report->causes |= member_causes(CAUSES_OF_APPLY_WORKER) | CAUSES_ARE_STATED;

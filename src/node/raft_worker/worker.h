@@ -682,6 +682,7 @@ struct Worker
 	bool		status_dirty;
 	int64		status_us;
 	char		detail[NODE_DETAIL_LEN];
+	MemberCauses detail_causes;	/* of the trouble that detail describes */
 	char		default_detail[NODE_DETAIL_LEN];	/* shown while there is no
 													 * other detail */
 	bool		forced_shown;	/* it is force_new_cluster.c's */
@@ -837,18 +838,18 @@ extern void discover_answer(Worker *w, const WireJoin *question, WireJoinReply *
 extern void join_request(Worker *w, uint64 request, const char *name, const WireJoin *join);
 
 /* other_version.c; reason has NODE_DETAIL_LEN bytes */
-extern bool other_version_has_file(char *reason);
+extern FormatVerdict other_version_check_files(char *reason);
 extern void other_version_maintain(Worker *w);
 
 /* force_new_cluster.c */
 #define FORCED_FILE		"forced"
 #define FORCED_MAGIC	"PGQFORCE"
-#define FORCED_AFTER	"continues alone after entry " UINT64_FORMAT " of cluster "	/* begins the detail */
 
 typedef struct ForcedFile
 {
 	uint8		cluster_id[16];
-	char		detail[NODE_DETAIL_LEN];
+	char		detail[NODE_DETAIL_LEN - sizeof(uint64)];
+	uint64		last_index;		/* of the former cluster; 0 in a file that does not tell */
 } ForcedFile;
 
 extern void force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole);
@@ -893,6 +894,7 @@ extern void answer_slot_va(int procno, RaftXactId xact_id, int sqlstate, const c
 extern void answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const char *fmt,...) pg_attribute_printf(5, 6);
 extern bool worker_leads(const Worker *w);
 extern void worker_set_detail(Worker *w, const char *detail);
+extern void worker_set_trouble(Worker *w, MemberCauses causes, const char *detail);
 extern uint64 worker_entropy(Worker *w);
 
 /* receive.c */
@@ -902,6 +904,7 @@ extern void peer_maintain(Worker *w);
 
 /* close.c */
 extern void worker_halt_removed(Worker *w);
+extern MemberCause worker_cause_of_log(RlogStatus status);
 extern void worker_halt_unreadable(Worker *w, const char *what, FormatVerdict verdict);
 extern void worker_halt(Worker *w, MemberCause cause, int64 retry_us, const char *fmt,...) pg_attribute_printf(4, 5);
 extern void worker_close(Worker *w);

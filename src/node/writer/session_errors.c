@@ -13,6 +13,7 @@
 
 #include "lib/monotonic.h"
 #include "lib/shared_part.h"
+#include "lib/own_error.h"
 #include "node/databases/databases.h"
 #include "node/writer/session_errors.h"
 #include "node/writer/writer.h"
@@ -52,12 +53,6 @@ is_suspicious(int sqlstate)
 		category == ERRCODE_SYSTEM_ERROR || category == ERRCODE_INTERNAL_ERROR;
 }
 
-static bool
-comes_from(const ErrorData *edata, const char *file)
-{
-	return edata->filename != NULL && strcmp(edata->filename, file) == 0;
-}
-
 /* A role can fill a disk for a moment, use up file descriptors, or have a file dropped under its feet. */
 static bool
 could_role_cause(int error_number)
@@ -66,15 +61,15 @@ could_role_cause(int error_number)
 		error_number == ENOMEM || error_number == ENOENT;
 }
 
-/* RAISE can forge the SQLSTATE and the message, but not the source file of PostgreSQL that an error comes from. */
+/* Goes by the source file, since a role's function can raise any SQLSTATE. */
 static bool
 is_of_servers_making(const ErrorData *edata)
 {
-	if (comes_from(edata, "md.c"))
+	if (error_comes_from(edata, "md.c"))
 		return edata->message_id != NULL && strstr(edata->message_id, "%m") != NULL && !could_role_cause(edata->saved_errno);
-	if (comes_from(edata, "bufmgr.c"))
+	if (error_comes_from(edata, "bufmgr.c"))
 		return edata->sqlerrcode == ERRCODE_DATA_CORRUPTED;
-	if (comes_from(edata, "multixact.c"))
+	if (error_comes_from(edata, "multixact.c"))
 		return edata->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED;
 	return false;
 }

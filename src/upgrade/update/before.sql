@@ -132,3 +132,6 @@ BEGIN
 	END LOOP;
 END
 $$;
+
+-- An earlier repair has no code, so a copy of the table is tried again before a rebuild.
+ALTER TABLE quorum.resync_state ADD COLUMN code text;

@@ -86,9 +86,9 @@ on_up(void *user, uint32_t id)
 }
 
 static void
-on_down(void *user, uint32_t id, bool was_established, const char *why)
+on_down(void *user, uint32_t id, bool was_established, TpLoss loss, const char *why)
 {
-	(void) user, (void) id, (void) was_established, (void) why;
+	(void) user, (void) id, (void) was_established, (void) loss, (void) why;
 	up = false;
 }
 

@@ -80,7 +80,7 @@ check_refused_as_newer(DiskEnv *de)
 	Rlog	   *log;
 
 	CHECK_EQ(try_open(de, &log), RLOG_NEWER);
-	CHECK(format_says_newer(last_error));
+	CHECK(strstr(last_error, WRITTEN_BY_NEWER) != NULL);
 	CHECK_EQ(rlog_salvage(&de->env, DIR_NAME, &options, &log, &damaged, last_notice, last_error), RLOG_NEWER);
 	CHECK_EQ(disk_digest(de), before);
 	disk_env_free(de);

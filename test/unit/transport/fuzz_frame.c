@@ -62,7 +62,7 @@ parse(const uint8_t *bytes, size_t len, Assembly *lanes, size_t *arrived, bool *
 			FUZZ_CHECK(need > len && need <= FRAME_HEADER_LEN + TP_FRAME_MAX_BYTES);
 			break;
 		}
-		if (status == FRAME_BAD)
+		if (status == FRAME_BAD || status == FRAME_NEWER)
 			break;
 		FUZZ_CHECK(frame.payload + frame.len <= bytes + len);
 		bytes += FRAME_HEADER_LEN + frame.len;

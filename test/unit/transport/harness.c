@@ -107,7 +107,7 @@ on_up(void *user, uint32_t member_id)
 }
 
 static void
-on_down(void *user, uint32_t member_id, bool was_established, const char *why)
+on_down(void *user, uint32_t member_id, bool was_established, TpLoss loss, const char *why)
 {
 	Node	   *node = user;
 
@@ -116,6 +116,7 @@ on_down(void *user, uint32_t member_id, bool was_established, const char *why)
 		node->downs++;
 	else
 		node->failures++;
+	node->loss = loss;
 	snprintf(node->down_why, sizeof(node->down_why), "%s", why);
 }
 

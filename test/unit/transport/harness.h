@@ -50,6 +50,7 @@ typedef struct Node
 	TpRefusal	refusal;
 	bool		refused_by_us;
 	char		refusal_detail[TP_TEXT_LEN];
+	TpLoss		loss;
 	char		down_why[TP_TEXT_LEN];
 
 	Received   *received;

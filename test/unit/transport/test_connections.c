@@ -44,6 +44,7 @@ test_reconnect(void)
 	CHECK(a->downs == 1);		/* two connections dropped, one report */
 	CHECK(node_logged(a, "lost the connection with member 2"));
 	CHECK(node_logged(a, "connection refused"));
+	CHECK(a->loss == TP_LOSS_PORT_CLOSED);
 
 	b = restart_on(2, port, 0);
 	CHECK(tp_peer_add(b->tp, 1, node_address(a)));

@@ -85,9 +85,9 @@ test_frames(void)
 	for (int i = 0; i < 2; i++)
 	{
 		len = make_frame(buf, FRAME_DATA + i, i == 0 ? FRAME_ALL_FLAGS + 1 : 0, 7, 5, "hello", 5);
-		CHECK(tp_frame_parse(buf, len, 64, &frame, &need, &error) == FRAME_BAD && format_says_newer(error));
+		CHECK(tp_frame_parse(buf, len, 64, &frame, &need, &error) == FRAME_NEWER);
 		buf[0] ^= 1;
-		CHECK(tp_frame_parse(buf, len, 64, &frame, &need, &error) == FRAME_BAD && !format_says_newer(error));
+		CHECK(tp_frame_parse(buf, len, 64, &frame, &need, &error) == FRAME_BAD);
 	}
 
 	/* Refused by its header alone. */
