@@ -135,6 +135,7 @@ ensure_packages()
 	perl -MIPC::Run -e1 2>/dev/null || want+=(libipc-run-perl)
 	perl -MIO::Socket::SSL -e1 2>/dev/null || want+=(libio-socket-ssl-perl)
 	command -v prove >/dev/null || want+=(perl)
+	[ -e /usr/share/i18n/locales/de_DE ] || want+=(locales)
 	if [ -z "${PG_CONFIG:-}" ]; then
 		[ -x /usr/lib/postgresql/15/bin/postgres ] || want+=(postgresql-15)
 		[ -e /usr/include/postgresql/15/server/postgres.h ] ||

@@ -98,7 +98,7 @@ copy_dir()
 # Sets bin. A stage is used again as it is, but for the extension.
 stage_server()
 {
-	local prefix
+	local prefix translations
 
 	bin=$stage$("$pg_config" --bindir)
 	[ ! -x "$bin/postgres" ] || return 0
@@ -112,6 +112,12 @@ stage_server()
 	copy_dir --bindir -rL
 	copy_dir --pkglibdir -rs
 	copy_dir --sharedir -rs
+	# The translations of messages. The system's folder has those of all its programs.
+	translations=$("$pg_config" --localedir)
+	if [ -d "$translations" ] && [ ! -e "$stage$translations" ]; then
+		mkdir -p "$(dirname "$stage$translations")"
+		ln -s "$translations" "$stage$translations"
+	fi
 	# should the system have one
 	find "$stage" -not -type d -name 'pg_quorum*' -delete
 }

@@ -15,6 +15,7 @@ check:
 	@perl $(here)statements.pl $(here)../../../src $(or $(PG_CONFIG),pg_config)
 	@perl $(here)states.pl $(here)../../..
 	@perl $(here)words.pl $(here)../../..
+	@perl $(here)wording.pl $(here)../../..
 	@perl $(here)manual.pl $(here)../../..
 	@perl $(here)readmes.pl $(here)../../..
 	@perl $(here)setup.pl $(here)../..
