@@ -350,7 +350,7 @@ DECLARE
 	state bigint := hashtext(concat_ws(' ', quota, (SELECT max(id) FROM async_conflict)));
 BEGIN
 	IF state = checked OR (pg_total_relation_size('async_conflict') > quota) IS NOT TRUE OR (SELECT role FROM status) <> 'leader'
-		OR NOT _version_at_least('1.1') OR EXISTS (SELECT FROM async_change WHERE row_id = 0)
+		OR EXISTS (SELECT FROM async_change WHERE row_id = 0)
 	THEN
 		RETURN checked;
 	END IF;
@@ -383,8 +383,9 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT quorum._async_put_command(-id, json_build_object('conflict', id, 'resolved', resolved, 'reason', reason)::text)
 $$;
 
--- The SQL for a row of a conflict. From version 1.2 on it has each value as text: as JSON, a null of jsonb
--- would become NULL, a value of json would be reformatted, and an array would lose its bounds.
+-- The SQL for a row of a conflict. It has each value as text: as JSON, a null of jsonb would become
+-- NULL, a value of json would be reformatted, and an array would lose its bounds. Conflicts that
+-- were merged before version 1.2 are stored as JSON, and lack as_text.
 CREATE FUNCTION quorum._async_argument(rel regclass, image jsonb, as_text boolean) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN image IS NOT NULL AND as_text

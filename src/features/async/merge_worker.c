@@ -379,7 +379,7 @@ run_call(const char *query, int64 member)
 	foreach(lc, turns)
 		if (((MergeTurn *) lfirst(lc))->rests_until_us > node_monotonic_us())
 			appendStringInfo(&resting, "%s%u", resting.len > 0 ? "," : "", ((MergeTurn *) lfirst(lc))->owner);
-	if (resting.len == 0 || !catalog_version_at_least(PGQ_V1_1))
+	if (resting.len == 0)
 		return run_query(query, member);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	called = internal_sql_get_result(psprintf("SELECT quorum._async_call_next(" INT64_FORMAT ", '{%s}')", member, resting.data));
@@ -417,7 +417,7 @@ trim_conflicts(void)
 	static int64 due_us = 0;
 	int64		begun_us = node_monotonic_us();
 
-	if (begun_us < due_us || !catalog_version_at_least(PGQ_V1_1))
+	if (begun_us < due_us)
 		return;
 	checked = run_step(run_query, "SELECT quorum._async_trim_conflicts($1)", checked);
 	due_us = begun_us + 10 * (node_monotonic_us() - begun_us);

@@ -45,7 +45,6 @@
 #include "lib/format.h"
 #include "xact_state/plain_read.h"
 #include "node/node.h"
-#include "node/version.h"
 
 PG_FUNCTION_INFO_V1(quorum_current_token);
 PG_FUNCTION_INFO_V1(quorum_wait_for);
@@ -304,9 +303,7 @@ token_current(void)
 	memcpy(token.cluster, cluster.data, TOKEN_CLUSTER_LEN);
 	token.index = seen;
 	token.timestamp = seen_timestamp;
-
-	/* A member of an earlier version would refuse a token with marks. */
-	token.nmarks = published_cluster_version() >= PGQ_V1_3 ? nmarks : 0;
+	token.nmarks = nmarks;
 	memcpy(token.marks, marks, token.nmarks * sizeof(UnsentMark));
 	token_encode(&token, key, shown);
 	shown_index = seen;
