@@ -61,12 +61,6 @@ GRANT EXECUTE ON FUNCTION quorum.remove_member(text) TO quorum_admin;
 GRANT EXECUTE ON FUNCTION quorum.leave_cluster() TO quorum_admin;
 GRANT EXECUTE ON FUNCTION quorum.transfer_leadership(text) TO quorum_admin;
 
-CREATE FUNCTION quorum.xact_status(id text, decide boolean DEFAULT false) RETURNS text
-AS 'MODULE_PATHNAME', 'quorum_xact_status' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION quorum.xact_status(text, boolean) IS
-	'committed, aborted, in progress or unknown. decide: abort it if it has not reached COMMIT, which its role and '
-	'quorum_admin may do';
-
 CREATE FUNCTION quorum._status(
 	OUT cluster_id uuid, OUT node_name text, OUT node_id bigint, OUT role text,
 	OUT leader text, OUT term bigint, OUT commit_index bigint, OUT applied_index bigint,

@@ -32,3 +32,9 @@ RETURNS TABLE (level text, served_index bigint, known_commit_index bigint,
 AS 'MODULE_PATHNAME', 'quorum_read_info' LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 1;
 COMMENT ON FUNCTION quorum.read_info() IS
 	'level, log index, greatest possible age and wait of the session''s last statement that had a read level';
+
+CREATE FUNCTION quorum.xact_status(id text, decide boolean DEFAULT false) RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_xact_status' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.xact_status(text, boolean) IS
+	'committed, aborted, in progress or unknown. decide: abort it if it has not reached COMMIT, which its role and '
+	'quorum_admin may do';
