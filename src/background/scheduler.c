@@ -44,7 +44,7 @@
 #include "lib/spare_workers.h"
 #include "lib/wait_point.h"
 #include "node/node.h"
-#include "background/fatal_attempts.h"
+#include "features/saga/fatal_attempts.h"
 #include "background/job_slots.h"
 #include "features/maintenance/maintenance.h"
 #include "features/register/register.h"

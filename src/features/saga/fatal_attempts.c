@@ -15,7 +15,7 @@
 #include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 
-#include "background/fatal_attempts.h"
+#include "features/saga/fatal_attempts.h"
 #include "node/writer/writer.h"
 
 #define MAX_NOTES	256
