@@ -219,8 +219,11 @@ typedef struct Feature
 	/* Its periodic work (node/chore.h). The list ends with a row that has no name. */
 	const struct Chore *chores;
 
-	/* In the maintenance worker, outside a transaction; may wait for the disk. */
-	void		(*maintain) (void);
+	/*
+	 * In a transaction of a further database: an SQL expression of type jsonb with facts for its
+	 * survey (background/surveys.c), or NULL. Facts that change slowly wait for reads_catalog.
+	 */
+	const char *(*survey_facts) (bool reads_catalog);
 
 	/* The code at the end of a transaction id's text, of NODE_XACT_CODE_LEN bytes. */
 	void		(*xact_id_code) (RaftXactId xact_id, char *code);

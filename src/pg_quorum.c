@@ -15,6 +15,7 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
+#include "background/background.h"
 #include "node/own_address.h"
 #include "rows/serializable/serializable.h"
 #include "rows/store/apply.h"
@@ -62,6 +63,8 @@ register_workers(void)
 	worker_limit_suspend();
 	node_register_workers();
 	setup_register_workers();
+	maintenance_register_worker();
+	scheduler_register_worker();
 	FEATURES_CALL(register_workers);
 	configured = worker_limit_resume(ON_DEMAND_WORKERS);
 

@@ -46,10 +46,10 @@
 #include "apply_entry/apply_entry.h"
 #include "apply_entry/repair_ahead.h"
 #include "compat.h"
-#include "ddl/index_jobs/concurrent_index.h"
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/wait_point.h"
+#include "node/databases/database_news.h"
 #include "repair/repair.h"
 #include "copy/tablesync.h"
 #include "node/mailbox.h"
@@ -539,7 +539,7 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 	/* The native transaction has committed, now or before a crash. Only the bookkeeping is left. */
 	schema_log_note(rd, xact_id.node);
 	if (apply_has_statements(entry->data, entry->len))
-		indexjob_recheck();
+		database_news_note_work();	/* they may have added index jobs */
 	return false;
 }
 

@@ -57,7 +57,6 @@
 #include "apply_entry/prefetch.h"
 #include "rows/store/apply.h"
 #include "rows/store/commit_time.h"
-#include "ddl/index_jobs/concurrent_index.h"
 #include "rows/locks/ddl_lock.h"
 #include "feature.h"
 #include "repair/heal.h"
@@ -291,8 +290,6 @@ apply_entry(uint64 index, Batch *batch)
 		Assert(batch->entries == 0);
 		batch->closed = batch->handed_over = true;
 		ddl_lock_entry_applied(xact_id);
-		if (pg_atomic_exchange_u32(&apply_shared->has_new_jobs, 0) != 0)
-			indexjob_recheck();
 		return;
 	}
 	if (apply_failures == 0 && parallel_is_wanted(&entry) && !member_is(MEMBER_WITNESS) && !repair_covers_any(index))
@@ -688,7 +685,6 @@ forget_tables(void)
 	close_reader();				/* the log may be another one */
 	kinds_forget();
 	prepared_tables_replaced();
-	indexjob_recheck();
 	(void) cluster_version_read();
 	if (!member_is(MEMBER_SYNCING))
 		report_success();		/* an entry that has failed is behind us */
@@ -698,6 +694,17 @@ forget_tables(void)
 static void
 heal_failed_catch_up(void)
 {
+	static const Chore table[] = {
+		{
+			.name = "heal this member",
+			.worker = CHORE_IN_OWN_WORKER,
+			.plan = heal_plan,
+			.run = heal_run,
+			.failed = heal_failed,
+		},
+		{0}
+	};
+	static List *chores = NIL;
 	const ErrorData *edata = tablesync_catch_up_error();
 
 	if (edata != NULL)
@@ -706,7 +713,10 @@ heal_failed_catch_up(void)
 
 		snprintf(reason, sizeof(reason), "it cannot catch up: %s", edata->message);
 		heal_note_failed_sync(reason, edata);
-		heal_work();
+		if (chores == NIL)
+			chores = chores_add(NIL, table, CHORE_IN_OWN_WORKER, NULL);
+		if (!member_is(MEMBER_WITNESS))
+			(void) chores_run(chores, 0);
 	}
 	else if (!member_is(MEMBER_SYNCING))
 		heal_note_stop(NULL, NULL, false);
@@ -816,7 +826,6 @@ main_loop(void)
 				hand_over_state(node_applied_index());
 		}
 		repair_tidy();
-		indexjob_work();
 		if (!quorum_debug_apply_hold && apply_turn_is_mine() && node_apply_next(&first))
 		{
 			apply_from(first);
@@ -986,7 +995,5 @@ apply_undecided_commit(uint64 index, TimestampTz commit_time)
 	Assert(undecided.has_effect);
 	Assert(index == node_applied_index() + 1);
 	count_batch(&undecided);
-	if (indexjob_were_added())
-		pg_atomic_write_u32(&apply_shared->has_new_jobs, 1);
 	ordercommit_arm(index, commit_time);
 }

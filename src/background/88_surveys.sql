@@ -1,4 +1,5 @@
 -- Taking and storing the survey of a further database (surveys.c). quorum._surveyed shows the results.
+-- Features add facts of their own (Feature.survey_facts).
 
 -- In a further database: what the tables say that src/node/databases/database_news.c watches.
 CREATE FUNCTION quorum._survey_work() RETURNS jsonb
@@ -9,12 +10,7 @@ DECLARE
 	is_damaged boolean := false;
 	index_jobs bigint := (SELECT count(*) FROM quorum.index_job);
 	index_owners oid[];
-	missing_index text;
 	failing_job text;
-	maintenance_jobs bigint := (SELECT count(*) FROM quorum._maintenance_job);
-	maintenance_owners oid[];
-	maintenance_runs boolean;
-	maintenance_trouble text;
 	incomparable text[];
 BEGIN
 	-- A new process has no plans, and planning is most of the cost. So we look first whether there is anything.
@@ -27,15 +23,6 @@ BEGIN
 		index_owners := ARRAY(SELECT DISTINCT owner FROM quorum._startable_index_jobs() ORDER BY 1);
 		failing_job := (SELECT format('%I.%I', schema_name, index_name) FROM quorum.index_job WHERE attempts >= 3 ORDER BY job_id LIMIT 1);
 	END IF;
-	IF maintenance_jobs > 0 THEN
-		maintenance_owners := ARRAY(SELECT oid FROM pg_roles WHERE rolname IN (SELECT quorum._maintenance_owners()) ORDER BY 1);
-		maintenance_runs := EXISTS (SELECT FROM quorum._maintenance_state WHERE pid IS NOT NULL AND is_running);
-		maintenance_trouble := quorum._maintenance_trouble(
-			extract(epoch FROM current_setting('quorum.maintenance_warning_age')::interval)::integer);
-	END IF;
-	IF index_jobs + maintenance_jobs > 0 THEN
-		missing_index := quorum._missing_index();
-	END IF;
 	IF EXISTS (SELECT FROM quorum._comparison WHERE failures >= 10) THEN
 		incomparable := ARRAY(SELECT relid::regclass::text FROM quorum._comparison JOIN quorum._comparable USING (table_id)
 			WHERE failures >= 10 ORDER BY table_id LIMIT 10);
@@ -44,9 +31,7 @@ BEGIN
 		'comparison_round', (SELECT requested_at FROM quorum._comparison WHERE table_id = 0), 'incomparable_tables', incomparable,
 		'comparison_is_due', EXISTS (SELECT FROM quorum._comparison JOIN quorum._comparable USING (table_id) WHERE is_requested OR relation IS NOT NULL),
 		'has_unverified', EXISTS (TABLE quorum._unverified), 'has_staged_rows', EXISTS (TABLE quorum.staged_rows),
-		'index_jobs', index_jobs, 'index_owners', index_owners, 'missing_index', missing_index, 'failing_job', failing_job,
-		'has_requests', EXISTS (TABLE quorum._maintenance_request), 'maintenance_jobs', maintenance_jobs,
-		'maintenance_owners', maintenance_owners, 'maintenance_runs', maintenance_runs, 'maintenance_trouble', maintenance_trouble);
+		'index_jobs', index_jobs, 'index_owners', index_owners, 'failing_job', failing_job);
 END
 $$;
 
@@ -55,14 +40,11 @@ CREATE FUNCTION quorum._survey_catalog() RETURNS jsonb
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
 	unenforced text[];
-	inventory jsonb;
 BEGIN
 	IF EXISTS (SELECT FROM pg_index WHERE NOT indisvalid) THEN
 		unenforced := (SELECT array_agg(index_name ORDER BY index_name) FROM quorum._unenforced_index);
 	END IF;
-	inventory := (SELECT jsonb_agg(i ORDER BY check_name, name) FROM quorum._versions_inventory() i);
-	RETURN jsonb_build_object('unenforced_indexes', unenforced, 'inventory', inventory,
-		'risky_privileges', ARRAY(SELECT quorum._risky_privileges() ORDER BY 1),
+	RETURN jsonb_build_object('unenforced_indexes', unenforced,
 		'needs_trimming',
 			(SELECT max(committed) - min(committed) > interval '20 min' FROM quorum._commit_time) OR
 			(SELECT sum(length(statements)) FROM quorum._schema_log) > pg_size_bytes(current_setting('quorum.max_schema_log_size')))

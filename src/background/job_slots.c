@@ -19,16 +19,13 @@
  * These rules do not hold when a slot is demanded (lib/spare_workers.h). The youngest
  * worker is then terminated at once, and its slot is given to no job for a while.
  *
- * The scheduler alone writes the shared state, one atomic for quorum.health.
- * The rest is private to it, and a restart only forgets who was slow.
+ * The state is private to the scheduler, and a restart only forgets who was slow.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "port/atomics.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
@@ -65,35 +62,6 @@ typedef struct JobQueue
 /* In the order in which they get a slot; in TopMemoryContext. */
 static List *queues = NIL;
 
-/* Since when jobs have lacked a slot of max_worker_processes; 0: they do not. */
-static pg_atomic_uint64 *short_since_us = NULL;
-
-Size
-job_slots_shmem_size(void)
-{
-	return sizeof(pg_atomic_uint64);
-}
-
-void
-job_slots_shmem_init(void)
-{
-	bool		found;
-
-	short_since_us = ShmemInitStruct("pg_quorum job slots", job_slots_shmem_size(), &found);
-
-	/* The scheduler may not get a slot itself. */
-	if (!found)
-		pg_atomic_init_u64(short_since_us, node_monotonic_us());
-}
-
-uint32
-job_slots_shortage_s(void)
-{
-	int64		since_us = (int64) pg_atomic_read_u64(short_since_us);
-
-	return since_us == 0 ? 0 : (uint32) ((node_monotonic_us() - since_us) / 1000000);
-}
-
 static void
 move_queue(JobQueue *queue, bool to_front)
 {
@@ -114,12 +82,9 @@ job_slots_reap(void)
 	foreach(lc, list_copy(queues))
 	{
 		JobQueue   *queue = lfirst(lc);
-		pid_t		pid;
 
-		if (queue->worker == NULL || GetBackgroundWorkerPid(queue->worker, &pid) != BGWH_STOPPED)
+		if (queue->worker == NULL || jobworker_is_running(&queue->worker))
 			continue;
-		pfree(queue->worker);
-		queue->worker = NULL;
 
 		/* A worker that has ended by itself shows that its role's jobs are short again. */
 		queue->evictions = queue->evicted ? Min(queue->evictions + 1, MAX_DOUBLINGS) : 0;
@@ -341,9 +306,6 @@ job_slots_assign(bool own_work_waits)
 	else if (claimant != NULL && evict_worker(claimant->evictions, now_us))
 		move_queue(claimant, true);
 
-	if (!no_slot)
-		pg_atomic_write_u64(short_since_us, 0);
-	else if (pg_atomic_read_u64(short_since_us) == 0)
-		pg_atomic_write_u64(short_since_us, now_us);
+	worker_slots_note_shortage(no_slot);
 	return any_left || (running > 0 && databases_are_all());
 }

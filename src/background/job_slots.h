@@ -42,10 +42,4 @@ extern void job_slots_keep_databases(const List *numbers);
  */
 extern bool job_slots_assign(bool own_work_waits);
 
-extern Size job_slots_shmem_size(void);
-extern void job_slots_shmem_init(void);
-
-/* For how long jobs have lacked a slot of max_worker_processes; 0 if they do not. */
-extern uint32 job_slots_shortage_s(void);
-
 #endif							/* PGQ_JOB_SLOTS_H */

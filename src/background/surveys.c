@@ -10,11 +10,12 @@
  *
  * A survey is taken
  *
- *	at once		of a new database, after a change of marks or jobs, while a maintenance job runs,
+ *	at once		of a new database, after a change of marks or jobs, while a feature's job runs,
  *				and after a survey that has failed;
- *	at leisure	after a change of the catalogs or a reload, and while jobs wait. Temporary tables can
- *				change the catalogs all the time, so these surveys keep to a share of the time;
+ *	at leisure	after a change of the catalogs or a reload, and while jobs wait;
  *	in turn		of one database now and then, for what nothing announces, such as a new library.
+ *
+ * Each of the three is a chore (kernel_chores.c). Features add facts by Feature.survey_facts.
  *
  * The state here is private, and only paces the visits. A new scheduler surveys all databases.
  *
@@ -24,12 +25,13 @@
 
 #include "access/xact.h"
 #include "commands/extension.h"
-#include "storage/proc.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "background/job_slots.h"
+#include "background/kernel_chores.h"
 #include "background/surveys.h"
-#include "features/maintenance/maintenance.h"
+#include "feature.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/wait_point.h"
@@ -38,12 +40,9 @@
 #include "node/databases/database_news.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
-#include "node/status.h"
-#include "node/version.h"
 
-/* The scheduler has other duties. It begins no visit after ROUND_US, and waits for no lock longer than this. */
+/* The scheduler has other duties. It begins no visit after ROUND_US. */
 #define ROUND_US			(USECS_PER_SEC / 5)
-#define LOCK_TIMEOUT_MS		1000
 
 /* The least time from one survey of a database to the next. */
 #define PROMPT_GAP_US		(USECS_PER_SEC / 5)
@@ -54,64 +53,58 @@
 /* A lock or a DROP DATABASE makes a survey fail too, so only a failure that lasts this long is news. */
 #define LASTING_US			(5 * USECS_PER_SEC)
 
-/* The pauses between surveys of any databases: at leisure as a multiple of the last one's time, and in turn. */
-#define LEISURE_REST_FACTOR 20
-#define ROUTINE_REST_US		(10 * USECS_PER_SEC)
-
-/* The length of a database's turn, in which its maintenance jobs get workers while those of other databases wait. */
-#define MAINTENANCE_TURN_US (10 * USECS_PER_SEC)
-
 /* Times are on the monotonic clock. */
 typedef struct Surveyed
 {
 	DatabaseNumber database;
 	DatabaseNews seen;			/* 0: never */
 	int64		visited_us;
-	int64		catalog_read_us;
+	int64		catalog_read_us;	/* 0: never, and a prompt survey will read them */
 	int64		retry_us;		/* after a failure, no survey is taken before this time */
 	int64		failing_us;		/* since when its surveys fail; 0: the last one has not */
 	bool		is_failure_stored;
-	bool		is_watched;		/* it has requests to send, or a job that may have to yield */
-	bool		has_jobs;
+	int			reasons;		/* SurveyReason */
 } Surveyed;
-
-typedef enum Urgency
-{
-	URGENCY_NONE,
-	URGENCY_ROUTINE,
-	URGENCY_LEISURE,
-	URGENCY_PROMPT
-} Urgency;
 
 /* In TopMemoryContext. */
 static List *databases = NIL;
 
-static int64 next_leisure_us = 0;
-static int64 next_routine_us = 0;
-
-/* The database whose maintenance jobs get workers; HOME_DATABASE stands for none. */
-static DatabaseNumber maintained = HOME_DATABASE;
-
-/* Has the table changed since the scheduler last read the jobs from it? */
-static bool has_changed = true;
+/* For the functions of these names. */
+static uint64 changes = 0;
+static uint64 surveyed_index = 0;
 
 /* ---------- in the visiting worker ---------- */
 
+/* The argument is "catalog" if the survey is to read the catalogs too. */
 static char *
-survey_here(const char *query)
+survey_here(const char *extent)
 {
+	MemoryContext caller = CurrentMemoryContext;
+	const bool	reads_catalog = strcmp(extent, "catalog") == 0;
+	StringInfoData query;
 	bool		has_extension;
 
+	initStringInfo(&query);
+	appendStringInfo(&query, "SELECT quorum._survey_work()%s",
+					 reads_catalog ? " || quorum._survey_catalog()" : "");
 	StartTransactionCommand();
 	has_extension = OidIsValid(get_extension_oid("pg_quorum", true));
+	foreach_feature(feature, survey_facts)
+	{
+		const char *facts = has_extension ? feature->survey_facts(reads_catalog) : NULL;
+
+		if (facts != NULL)
+			appendStringInfo(&query, " || %s", facts);
+	}
 	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
 
 	/* A new database. The installation will count as a change of its catalogs. */
 	if (!has_extension)
 		return pstrdup("{}");
 	WAIT_POINT("survey");
-	maintenance_attend();
-	return visit_with_sql(query);
+	(void) chores_run(chores_add_features(NIL, CHORE_IN_SURVEY), 0);
+	return visit_with_sql(query.data);
 }
 
 /* ---------- the list of databases ---------- */
@@ -147,7 +140,7 @@ update_databases(List *numbers)
 			continue;
 		databases = foreach_delete_current(databases, lc);
 		pfree(surveyed);
-		has_changed = true;
+		changes++;
 	}
 	reload_time = PgReloadTime;
 	for (int i = 0; i < list_length(numbers) && list_length(databases) < list_length(numbers); i++)
@@ -156,6 +149,7 @@ update_databases(List *numbers)
 			continue;
 		databases = lappend(databases, palloc0_object(Surveyed));
 		((Surveyed *) llast(databases))->database = list_nth_oid(numbers, i);
+		changes++;
 	}
 	MemoryContextSwitchTo(old);
 }
@@ -174,39 +168,48 @@ has_unseen_catalog(const Surveyed *surveyed)
 	return surveyed->seen.catalog != database_news(surveyed->database).catalog;
 }
 
-static Urgency
-urgency_of(const Surveyed *surveyed, int64 now_us)
+static bool
+is_due_at_once(const Surveyed *surveyed, int64 now_us)
 {
-	const int64 age_us = now_us - surveyed->visited_us;
-
-	if (now_us < surveyed->retry_us)
-		return URGENCY_NONE;
-	if (age_us >= PROMPT_GAP_US &&
-		(has_unseen_work(surveyed) || surveyed->is_watched || surveyed->database == maintained || surveyed->failing_us != 0))
-		return URGENCY_PROMPT;
-	if (now_us >= next_leisure_us && age_us >= LEISURE_GAP_US && (has_unseen_catalog(surveyed) || surveyed->has_jobs))
-		return URGENCY_LEISURE;
-	return now_us >= next_routine_us && now_us - surveyed->catalog_read_us >= ROUTINE_GAP_US ? URGENCY_ROUTINE : URGENCY_NONE;
+	return now_us - surveyed->visited_us >= PROMPT_GAP_US &&
+		(has_unseen_work(surveyed) || (surveyed->reasons & SURVEY_FOR_RUNNING_JOBS) != 0 ||
+		 surveyed->failing_us != 0);
 }
 
-/* Of the most urgent databases, the one that has waited longest. NULL if none is due. */
-static Surveyed *
-choose_database(int64 now_us, Urgency *urgency)
+static bool
+is_due_at_leisure(const Surveyed *surveyed, int64 now_us)
 {
+	return surveyed->catalog_read_us != 0 && now_us - surveyed->catalog_read_us >= LEISURE_GAP_US &&
+		(has_unseen_catalog(surveyed) || surveyed->reasons != 0);
+}
+
+static bool
+is_due_in_turn(const Surveyed *surveyed, int64 now_us)
+{
+	return surveyed->catalog_read_us != 0 && now_us - surveyed->catalog_read_us >= ROUTINE_GAP_US;
+}
+
+/*
+ * Of the databases that are due, the one that has waited longest, or NULL. Prompt surveys do not
+ * read the catalogs, and so must not count as a database's turn for the others.
+ */
+static Surveyed *
+choose_database(bool (*is_due) (const Surveyed *surveyed, int64 now_us))
+{
+	const int64 now_us = node_monotonic_us();
 	Surveyed   *chosen = NULL;
 	ListCell   *lc;
 
-	*urgency = URGENCY_NONE;
 	foreach(lc, databases)
 	{
 		Surveyed   *surveyed = lfirst(lc);
-		const Urgency own = urgency_of(surveyed, now_us);
 
-		if (own > *urgency || (own == *urgency && chosen != NULL && surveyed->visited_us < chosen->visited_us))
-		{
+		if (now_us < surveyed->retry_us || !is_due(surveyed, now_us))
+			continue;
+		if (chosen == NULL ||
+			(is_due == is_due_at_once ? surveyed->visited_us < chosen->visited_us :
+			 surveyed->catalog_read_us < chosen->catalog_read_us))
 			chosen = surveyed;
-			*urgency = own;
-		}
 	}
 	return chosen;
 }
@@ -219,8 +222,9 @@ store_survey(DatabaseNumber database, const char *facts, uint64 catalog_news, bo
 	MemoryContext caller = CurrentMemoryContext;
 
 	jobworker_start_xact();
-	has_changed |= internal_sql_value("SELECT 1 WHERE quorum._note_survey($1, $2::jsonb, $3, $4)", SQL_OID(database),
-									  SQL_TEXT(facts), SQL_INT8(catalog_news), SQL_BOOL(has_failed)) != NULL;
+	changes += internal_sql_value("SELECT 1 WHERE quorum._note_survey($1, $2::jsonb, $3, $4)",
+								  SQL_OID(database), SQL_TEXT(facts), SQL_INT8(catalog_news),
+								  SQL_BOOL(has_failed)) != NULL;
 	jobworker_commit_xact();
 	MemoryContextSwitchTo(caller);
 }
@@ -243,14 +247,14 @@ take_survey(Surveyed *surveyed, bool reads_catalog)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	const DatabaseNews news = database_news(surveyed->database);
-	const char *query = reads_catalog ? "SELECT quorum._survey_work() || quorum._survey_catalog()" : "SELECT quorum._survey_work()";
+	const char *extent = reads_catalog ? "catalog" : "work";
 	volatile VisitOutcome outcome = VISIT_CLOSED;
 	const char *volatile error = "it is locked, or its directory is missing";
 	char	   *facts = NULL;
 
 	PG_TRY();
 	{
-		outcome = database_try_visit(surveyed->database, survey_here, query, &facts);
+		outcome = database_try_visit(surveyed->database, survey_here, extent, &facts);
 	}
 	PG_CATCH();
 	{
@@ -275,180 +279,145 @@ take_survey(Surveyed *surveyed, bool reads_catalog)
 	return outcome;
 }
 
-/* Returns false if a survey has found no worker slot. */
-static bool
-take_due_surveys(void)
-{
-	const int64 end_us = node_monotonic_us() + ROUND_US;
-	Surveyed   *surveyed;
-	Urgency		urgency;
+/* ---------- the chores ---------- */
 
-	for (int64 now_us; (now_us = node_monotonic_us()) < end_us && (surveyed = choose_database(now_us, &urgency)) != NULL;)
+bool
+surveys_plan_prompt(ChoreRun *run)
+{
+	run->is_busy = false;
+	if (databases_are_all() || databases != NIL)
 	{
-		/* Prompt surveys can follow each other so closely that a database never gets one at leisure. */
-		const bool	reads_catalog = urgency != URGENCY_PROMPT || surveyed->catalog_read_us == 0 || surveyed->failing_us != 0 ||
-			(now_us >= next_leisure_us && has_unseen_catalog(surveyed));
+		ListCell   *lc;
 
-		if (take_survey(surveyed, reads_catalog) == VISIT_NO_SLOT)
-			return false;
-		if (reads_catalog && surveyed->failing_us == 0)
-			next_leisure_us = now_us + LEISURE_REST_FACTOR * Min(surveyed->visited_us - now_us, USECS_PER_SEC);
-		if (urgency == URGENCY_ROUTINE)
-			next_routine_us = now_us + ROUTINE_REST_US;
+		foreach(lc, databases)
+			run->is_busy |= has_unseen_work(lfirst(lc)) ||
+				(((Surveyed *) lfirst(lc))->reasons & SURVEY_FOR_RUNNING_JOBS) != 0;
+		return true;
 	}
-	return true;
+	surveyed_index = node_applied_index();
+	return false;
 }
 
-/* ---------- the jobs ---------- */
-
-/*
- * Maintenance can wait, and should not take the disks from clients. So the further databases take
- * turns, in the order of their numbers. A job that is running goes on when its turn is over.
- */
-static bool
-pass_maintenance_turn(void)
-{
-	static int64 turn_ends_us = 0;
-	const DatabaseNumber former = maintained;
-	const bool	is_over = node_monotonic_us() >= turn_ends_us;
-	const char *next;
-
-	if (!has_changed && (maintained == HOME_DATABASE || !is_over))
-		return false;
-	next = internal_sql_value("SELECT database FROM quorum._surveyed WHERE maintenance_owners <> '{}' "
-							  "ORDER BY database = $1 AND NOT $2 DESC, database <= $1, database LIMIT 1",
-							  SQL_OID(former), SQL_BOOL(is_over));
-	maintained = next != NULL ? atooid(next) : HOME_DATABASE;
-	if (is_over || maintained != former)
-		turn_ends_us = node_monotonic_us() + MAINTENANCE_TURN_US;
-	return maintained != former;
-}
-
-static List *
-role_names(const char *query, DatabaseNumber database)
-{
-	return internal_sql_column(query, SQL_OID(database));
-}
-
-static List *
-databases_where(const char *query)
-{
-	List	   *numbers = NIL;
-	ListCell   *lc;
-
-	/* A statement without a parameter would be planned each time. */
-	foreach(lc, internal_sql_column(query, SQL_OID(HOME_DATABASE)))
-		numbers = lappend_oid(numbers, atooid(lfirst(lc)));
-	return numbers;
-}
-
-/* In a transaction: passes on what the table says about jobs. */
 static void
-publish_jobs(const JobKind *index_jobs, const JobKind *maintenance_jobs)
+list_databases(void)
 {
-	const List *with_jobs = databases_where("SELECT database FROM quorum._surveyed WHERE database <> $1 AND index_jobs + maintenance_jobs > 0");
-	const List *watched = databases_where("SELECT database FROM quorum._surveyed WHERE database <> $1 AND (has_requests OR maintenance_runs)");
-	ListCell   *lc;
-
-	foreach(lc, databases)
-	{
-		Surveyed   *surveyed = lfirst(lc);
-		const DatabaseNumber database = surveyed->database;
-
-		/* Without a majority no request can be sent, and that can last. */
-		surveyed->is_watched = list_member_oid(watched, database) && member_may(NEED_SHARED_JOB);
-		surveyed->has_jobs = list_member_oid(with_jobs, database) || list_member_oid(watched, database);
-		job_slots_set_due(index_jobs, database, !surveyed->has_jobs ? NIL :
-						  role_names("SELECT pg_get_userbyid(unnest(index_owners)) FROM quorum._surveyed WHERE database = $1", database));
-		job_slots_set_due(maintenance_jobs, database, database != maintained ? NIL :
-						  role_names("SELECT pg_get_userbyid(unnest(maintenance_owners)) FROM quorum._surveyed WHERE database = $1", database));
-	}
-	node_note_failing_job(true, internal_sql_value("SELECT failing_job || place FROM quorum._surveyed "
-												   "WHERE database <> $1 AND failing_job IS NOT NULL ORDER BY database LIMIT 1",
-												   SQL_OID(HOME_DATABASE)));
-	maintenance_note_news();
-}
-
-/* ---------- a round ---------- */
-
-static bool
-run_round(const JobKind *index_jobs, const JobKind *maintenance_jobs)
-{
+	static uint64 tidied_at_changes = PG_UINT64_MAX;
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *numbers;
-	bool		has_slots;
 
 	jobworker_start_xact();
 	numbers = member_may(NEED_JOB) && surveys_are_kept() ? further_databases() : NIL;
 	update_databases(numbers);
 	job_slots_keep_databases(numbers);
-	if (has_changed && numbers != NIL)
-		(void) internal_sql_value("DELETE FROM quorum._survey WHERE database NOT IN (SELECT quorum._further_databases())");
+	if (tidied_at_changes != changes && numbers != NIL)
+	{
+		(void) internal_sql_kept_column("DELETE FROM quorum._survey WHERE database "
+										"NOT IN (SELECT quorum._further_databases())");
+		tidied_at_changes = changes;
+	}
 	jobworker_commit_xact();
 	MemoryContextSwitchTo(caller);
-
-	has_slots = take_due_surveys();
-
-	jobworker_start_xact();
-	if (pass_maintenance_turn() || has_changed)
-		publish_jobs(index_jobs, maintenance_jobs);
-	jobworker_commit_xact();
-	MemoryContextSwitchTo(caller);
-	has_changed = false;
-	return has_slots;
 }
 
-SurveyRound
-surveys_work(const JobKind *index_jobs, const JobKind *maintenance_jobs)
+/* Moves surveys_index() on if no database has work that its survey lacks. */
+static void
+note_progress(void)
 {
-	static uint64 surveyed_index = 0;
-	static bool has_failed = false;
-	MemoryContext caller = CurrentMemoryContext;
-	const int	lock_timeout = LockTimeout;
-	volatile bool has_slots = true;
-	SurveyRound round = {node_applied_index()};
-	bool		is_current = true;
-	int64		now_us;
+	/* A transaction counts its changes before its entry is applied, so the index is read first. */
+	const uint64 index = node_applied_index();
+	const int64 now_us = node_monotonic_us();
 	ListCell   *lc;
 
-	/* The extension may have been dropped since the last round. */
-	if ((!databases_are_all() && databases == NIL) || published_catalog_version() == 0)
-		return round;
-	database_news_listen();
-	LockTimeout = LOCK_TIMEOUT_MS;
-	PG_TRY();
-	{
-		has_slots = run_round(index_jobs, maintenance_jobs);
-		has_failed = false;
-	}
-	PG_CATCH();
-	{
-		const ErrorData *error = jobworker_catch(caller);
-
-		if (!has_failed)
-			ereport(LOG, (errmsg("pg_quorum: could not store what was found in the further databases: %s", error->message)));
-		has_failed = true;
-	}
-	PG_END_TRY();
-	LockTimeout = lock_timeout;
-
-	/* A transaction counts its changes before its entry is applied. So we read the index before the counters. */
-	round.index = node_applied_index();
-	round.lacks_slot = !has_slots;
-	now_us = node_monotonic_us();
 	foreach(lc, databases)
 	{
-		const Surveyed *surveyed = lfirst(lc);
+		if (has_unseen_work(lfirst(lc)))
+			return;
+	}
+	surveyed_index = index;
+	database_news_note_heard(now_us);
+}
 
-		is_current &= !has_unseen_work(surveyed);
-		round.is_busy |= surveyed->is_watched;
-	}
-	if (is_current)
+void
+surveys_take_prompt(ChoreRun *run)
+{
+	const int64 end_us = node_monotonic_us() + ROUND_US;
+	Surveyed   *surveyed;
+
+	list_databases();
+	while (!run->lacks_slot && node_monotonic_us() < end_us &&
+		   (surveyed = choose_database(is_due_at_once)) != NULL)
 	{
-		surveyed_index = round.index;
-		database_news_note_heard(now_us);
+		const bool	reads_catalog = surveyed->catalog_read_us == 0 || surveyed->failing_us != 0;
+
+		run->lacks_slot = take_survey(surveyed, reads_catalog) == VISIT_NO_SLOT;
 	}
-	round.index = Min(round.index, surveyed_index);
-	round.is_busy = (round.is_busy || !is_current || maintained != HOME_DATABASE) && !has_failed;
-	return round;
+	note_progress();
+}
+
+bool
+surveys_plan_leisure(ChoreRun *run)
+{
+	return choose_database(is_due_at_leisure) != NULL;
+}
+
+void
+surveys_take_leisure(ChoreRun *run)
+{
+	const VisitOutcome outcome = take_survey(choose_database(is_due_at_leisure), true);
+
+	/* A visit that has only waited is no reason to keep the other databases waiting. */
+	run->rest_factor = outcome == VISIT_DONE ? run->chore->rest_factor : 0;
+	run->lacks_slot = outcome == VISIT_NO_SLOT;
+}
+
+bool
+surveys_plan_routine(ChoreRun *run)
+{
+	return choose_database(is_due_in_turn) != NULL;
+}
+
+void
+surveys_take_routine(ChoreRun *run)
+{
+	run->lacks_slot = take_survey(choose_database(is_due_in_turn), true) == VISIT_NO_SLOT;
+}
+
+/* ---------- for other chores ---------- */
+
+uint64
+surveys_changes(void)
+{
+	return changes;
+}
+
+uint64
+surveys_index(void)
+{
+	return surveyed_index;
+}
+
+void
+surveys_watch(SurveyReason reason, const List *numbers)
+{
+	ListCell   *lc;
+
+	foreach(lc, databases)
+	{
+		Surveyed   *surveyed = lfirst(lc);
+
+		surveyed->reasons &= ~reason;
+		if (list_member_oid(numbers, surveyed->database))
+			surveyed->reasons |= reason;
+	}
+}
+
+List *
+surveyed_databases(const char *query)
+{
+	List	   *numbers = NIL;
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_kept_column(query))
+		numbers = lappend_oid(numbers, atooid(lfirst(lc)));
+	return numbers;
 }

@@ -10,19 +10,30 @@
 
 #include "postgres.h"
 
-#include "background/job_slots.h"
+#include "nodes/pg_list.h"
 
-typedef struct SurveyRound
+#include "lib/database_number.h"
+
+/* Why a database is surveyed again although it has not changed. */
+typedef enum SurveyReason
 {
-	uint64		index;			/* the surveys have the effects of the log up to here */
-	bool		is_busy;		/* the next round should come soon */
-	bool		lacks_slot;
-} SurveyRound;
+	SURVEY_FOR_INDEX_JOBS = 1 << 0, /* at leisure */
+	SURVEY_FOR_WAITING_JOBS = 1 << 1,	/* likewise, for the jobs of a feature */
+	SURVEY_FOR_RUNNING_JOBS = 1 << 2	/* several times a second */
+} SurveyReason;
 
-/*
- * In each round of the scheduler, outside a transaction. Takes the surveys that are due, and tells
- * job_slots.c which roles have jobs of these two kinds in each further database. Does not throw.
- */
-extern SurveyRound surveys_work(const JobKind *index_jobs, const JobKind *maintenance_jobs);
+/* ---------- for chores of the scheduler ---------- */
+
+/* A counter that rises when quorum._surveyed may have changed. It is 0 until there is a survey. */
+extern uint64 surveys_changes(void);
+
+/* The surveys have the effects of the log up to this index. */
+extern uint64 surveys_index(void);
+
+/* The reason holds for the databases of these numbers, and for no others. */
+extern void surveys_watch(SurveyReason reason, const List *numbers);
+
+/* In a transaction: the database numbers that a query returns. Its text must be a constant. */
+extern List *surveyed_databases(const char *query);
 
 #endif							/* PGQ_SURVEYS_H */

@@ -30,8 +30,9 @@
 #include "utils/builtins.h"
 
 #include "compat.h"
+#include "lib/background_job.h"
 #include "lib/internal_sql.h"
-#include "node/databases/surveyed.h"
+#include "node/databases/databases.h"
 #include "rows/cluster_query.h"
 #include "compare/schema_check.h"
 #include "node/remote/sql_probe.h"
@@ -42,20 +43,8 @@ PG_FUNCTION_INFO_V1(quorum_ask_members);
 
 #define APPLICATION_NAME	"pg_quorum schema check"
 #define ANSWER_TIMEOUT_MS	60000
-#define RECHECK_US			(5 * USECS_PER_SEC)
-#define REST_FACTOR			30	/* times as long as the last check took */
-#define RECHECK_REST_FACTOR	5
-#define FURTHER_REST_FACTOR	100
 #define MAX_INTERVALS		5
 #define VERIFY_COLUMNS		8
-
-#define REGULAR_QUERY	"SELECT count(*) FROM quorum._compare_schemas()"
-#define COPIES_QUERY	"SELECT count(*) FROM quorum._verify_copies() WHERE EXISTS (TABLE quorum._unverified)"
-
-#define RECHECK_QUERY \
-	"SELECT count(*) FROM quorum._compare_schemas() " \
-	"WHERE EXISTS (SELECT FROM quorum._schema_difference JOIN quorum._status() USING (node_id)) " \
-	"OR EXISTS (TABLE quorum._unenforced_index)"
 
 /* Compares if we have a finding about another member which that member does not have itself. */
 #define OUTDATED_QUERY \
@@ -65,23 +54,8 @@ PG_FUNCTION_INFO_V1(quorum_ask_members);
 	"'SELECT count(*) FROM quorum._schema_difference JOIN quorum._status() USING (node_id)', false) " \
 	"JOIN quorum._schema_difference USING (node_id) WHERE answer = '0') END"
 
-typedef struct CheckSchedule
-{
-	int64		ended_us;
-	int64		took_us;
-	uint32		turn;			/* of the further databases */
-} CheckSchedule;
-
-/* In the maintenance worker. */
-static CheckSchedule regular;
-static CheckSchedule recheck;
-static CheckSchedule outdated;
-static CheckSchedule copies;	/* unverified.h */
-static CheckSchedule further_regular;
-static CheckSchedule further_doubts;
-static int64 further_count = 1; /* as the last periodic check has found */
-static CheckSchedule *running = NULL;
-static int64 began_us = 0;
+/* In the maintenance worker: the number of further databases at the last periodic check. */
+static int64 further_count = 1;
 
 static Datum
 text_or_null(const char *value, bool *is_null)
@@ -197,78 +171,58 @@ schema_check_verify(ReturnSetInfo *result)
 /* ---------- periodically ---------- */
 
 /* A check that takes long is made less often, within limits. */
-static bool
-is_due(const CheckSchedule *schedule, int64 pause_us, int rest_factor)
+bool
+schema_check_plan(ChoreRun *run)
 {
-	int64		rest_us = Min(rest_factor * schedule->took_us, MAX_INTERVALS * quorum_schema_check_interval_s * USECS_PER_SEC);
-
-	return node_monotonic_us() >= schedule->ended_us + Max(pause_us, rest_us);
+	run->period_ms = quorum_schema_check_interval_s * INT64CONST(1000);
+	run->max_rest_ms = MAX_INTERVALS * run->period_ms;
+	return run->period_ms != 0;
 }
 
-/* Returns the query of the check that the maintenance worker should run now, or NULL. */
-const char *
-schema_check_due(void)
+/* Each further database is due once in an interval. */
+bool
+schema_check_plan_further(ChoreRun *run)
 {
-	int64		interval_us = quorum_schema_check_interval_s * USECS_PER_SEC;
+	const bool	is_on = schema_check_plan(run);
 
-	began_us = node_monotonic_us();
-	if (regular.ended_us == 0)
-		regular.ended_us = recheck.ended_us = further_regular.ended_us = began_us;
+	run->period_ms /= further_count;
+	return is_on;
+}
 
-	/* Copies that may be damaged are compared even if periodic checks are off (unverified.h). */
-	if (began_us >= copies.ended_us + Max(RECHECK_US, RECHECK_REST_FACTOR * copies.took_us))
-	{
-		running = &copies;
-		return COPIES_QUERY;
-	}
+bool
+schema_check_plan_recheck(ChoreRun *run)
+{
+	const bool	is_on = schema_check_plan(run);
 
-	/* So are the schemas after a repair. */
-	if (!member_is(MEMBER_WITNESS) &&
-		began_us >= outdated.ended_us + Max(RECHECK_US, RECHECK_REST_FACTOR * outdated.took_us))
-	{
-		running = &outdated;
-		return OUTDATED_QUERY;
-	}
-
-	/* In a further database, one visit makes all the checks that depend on a finding. */
-	if (surveys_are_kept() && began_us >= further_doubts.ended_us + Max(RECHECK_US, RECHECK_REST_FACTOR * further_doubts.took_us))
-	{
-		running = &further_doubts;
-		return psprintf("SELECT %s",
-						surveyed_chore(&running->turn, "has_unverified OR schema_differences IS NOT NULL OR unenforced_indexes IS NOT NULL",
-									   interval_us == 0 ? "$$" COPIES_QUERY "; " OUTDATED_QUERY "$$" :
-									   "$$" COPIES_QUERY "; " OUTDATED_QUERY "; " RECHECK_QUERY "$$"));
-	}
-	if (interval_us == 0 || member_is(MEMBER_WITNESS))
-		return NULL;
-	if (member_leads() && is_due(&regular, interval_us, REST_FACTOR))
-	{
-		running = &regular;
-		return REGULAR_QUERY;
-	}
-
-	/* Each further database is due once in an interval, but an idle server must stay nearly idle. */
-	if (member_leads() && surveys_are_kept() && is_due(&further_regular, interval_us / further_count, FURTHER_REST_FACTOR))
-	{
-		running = &further_regular;
-		return psprintf("SELECT (SELECT count(*) FROM quorum._surveyed) FROM %s",
-						surveyed_chore(&running->turn, "inventory IS NOT NULL", "$$" REGULAR_QUERY "$$"));
-	}
-
-	/*
-	 * Any member runs this often. Its WHERE clause makes it do nothing unless there is a finding.
-	 */
-	if (!is_due(&recheck, Min(interval_us, RECHECK_US), RECHECK_REST_FACTOR))
-		return NULL;
-	running = &recheck;
-	return RECHECK_QUERY;
+	run->period_ms = Min(run->period_ms, SCHEMA_RECHECK_MS);
+	return is_on;
 }
 
 void
-schema_check_done(uint64 result)
+schema_check_outdated(ChoreRun *run)
 {
-	if (running == &further_regular && result > 0)
-		further_count = (int64) result;
-	running->ended_us = node_monotonic_us();
-	running->took_us = running->ended_us - began_us;
+	(void) chore_sql(run, OUTDATED_QUERY);
+}
+
+void
+schema_check_further(ChoreRun *run)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	int			count;
+
+	jobworker_start_xact();
+	count = list_length(further_databases());
+	jobworker_commit_xact();
+	MemoryContextSwitchTo(caller);
+	further_count = Max(count, 1);
+	(void) chore_sql(run, SCHEMA_CHECK_QUERY);
+}
+
+/* In a further database, one visit makes all the checks that depend on a finding. */
+void
+schema_check_further_findings(ChoreRun *run)
+{
+	(void) chore_sql(run, quorum_schema_check_interval_s == 0 ?
+					 SCHEMA_COPIES_QUERY "; " OUTDATED_QUERY :
+					 SCHEMA_COPIES_QUERY "; " OUTDATED_QUERY "; " SCHEMA_RECHECK_QUERY);
 }

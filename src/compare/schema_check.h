@@ -12,14 +12,30 @@
 
 #include "nodes/execnodes.h"
 
+#include "node/chore.h"
+
 /* Compare the members now, with a WARNING if they differ. result: that of quorum.verify(), or NULL. */
 extern void schema_check_verify(ReturnSetInfo *result);
 
-/*
- * For the maintenance worker: the query to run if a check is due, else NULL. It returns
- * one number. schema_check_done() schedules the next one.
- */
-extern const char *schema_check_due(void);
-extern void schema_check_done(uint64 result);
+/* ---------- chores (background/kernel_chores.c) ---------- */
+
+/* The period of the checks that follow a finding. */
+#define SCHEMA_RECHECK_MS	5000
+
+#define SCHEMA_CHECK_QUERY	"SELECT count(*) FROM quorum._compare_schemas()"
+
+/* These two do nothing unless this member has a doubtful copy (copy/unverified.h), or a finding. */
+#define SCHEMA_COPIES_QUERY \
+	"SELECT count(*) FROM quorum._verify_copies() WHERE EXISTS (TABLE quorum._unverified)"
+#define SCHEMA_RECHECK_QUERY \
+	SCHEMA_CHECK_QUERY " WHERE EXISTS (SELECT FROM quorum._schema_difference " \
+	"JOIN quorum._status() USING (node_id)) OR EXISTS (TABLE quorum._unenforced_index)"
+
+extern bool schema_check_plan(ChoreRun *run);
+extern bool schema_check_plan_further(ChoreRun *run);
+extern bool schema_check_plan_recheck(ChoreRun *run);
+extern void schema_check_outdated(ChoreRun *run);
+extern void schema_check_further(ChoreRun *run);
+extern void schema_check_further_findings(ChoreRun *run);
 
 #endif							/* PGQ_SCHEMA_CHECK_H */

@@ -54,8 +54,8 @@
 PG_FUNCTION_INFO_V1(quorum_request_comparison);
 PG_FUNCTION_INFO_V1(quorum_compare_next_part);
 
-#define START_DELAY_US		(10 * USECS_PER_SEC)	/* a starting server has other work */
-#define IDLE_US				(2 * USECS_PER_SEC)
+#define START_DELAY_MS		10000	/* a starting server has other work */
+#define IDLE_MS				2000
 #define ABSENCE_US			(30 * USECS_PER_SEC)	/* see members_to_compare() */
 #define MAX_LAG_US			(2 * USECS_PER_SEC)
 #define POLL_MS				10
@@ -105,7 +105,7 @@ typedef struct ComparisonStep
 typedef struct ComparisonPace
 {
 	int64		asked_us;		/* when the maintenance worker has last asked for a step */
-	int64		next_step_us;
+	int64		pause_ms;		/* from the end of the last step to the next */
 	uint64		awaited_index;	/* our last entry; the next step reads its effect */
 	int64		looked_us;		/* these two are for cluster_is_busy() */
 	uint64		looked_index;
@@ -437,6 +437,7 @@ quorum_compare_next_part(PG_FUNCTION_ARGS)
 {
 	int64		began_us = node_monotonic_us();
 	ComparisonStep step = {0};
+	int64		price_us;
 	List	   *members;
 
 	node_require(NEED_STORAGE);
@@ -460,71 +461,62 @@ quorum_compare_next_part(PG_FUNCTION_ARGS)
 	if (OidIsValid(step.relid))
 		try_to_compare_part(&step, members);
 	submit_progress(&step);
-	pace->next_step_us = OidIsValid(step.relid) ? began_us + price_of_step_us(&step.outcome) : began_us;
+	price_us = OidIsValid(step.relid) ? price_of_step_us(&step.outcome) : 0;
 	if (!session_in_home_database() && step.outcome.bytes < MIN_STEP_BYTES)
-		pace->next_step_us = Max(pace->next_step_us, began_us + VISIT_REST_FACTOR * Min(node_monotonic_us() - pace->asked_us, MAX_VISIT_US));
+		price_us = Max(price_us, VISIT_REST_FACTOR *
+					   Min(node_monotonic_us() - pace->asked_us, MAX_VISIT_US));
+	price_us -= node_monotonic_us() - began_us;
+	pace->pause_ms = Max(price_us / 1000, 1);
 	PG_RETURN_INT32(1);
 }
 
-/* ---------- in the maintenance worker's loop ---------- */
-
-static bool
-has_tables(void)
-{
-	return member_may(NEED_STORAGE);
-}
+/* ---------- the chore ---------- */
 
 /* Home and the further databases take turns at being asked first. */
 static const char *
-next_step_query(void)
+next_step_query(uint64 count)
 {
 	static const char at_home[] = "quorum._compare_next_part()";
-	static uint32 turn = 0;
-	static bool home_is_first = false;
+	const bool	home_is_first = count % 2 == 0;
 	const char *elsewhere;
 
 	if (!surveys_are_kept())
 		return psprintf("SELECT %s", at_home);
-	elsewhere = surveyed_chore(&turn, "database IN (TABLE quorum._database_to_compare)",
+	elsewhere = surveyed_visit((uint32) count, "database IN (TABLE quorum._database_to_compare)",
 							   "(SELECT format('SELECT quorum._compare_next_part(%L)', to_json(requested_at) #>> '{}') "
 							   "FROM quorum._comparison WHERE table_id = 0)");
-	home_is_first = !home_is_first;
 	return psprintf("SELECT CASE WHEN %s > 0 THEN 1 ELSE %s END", home_is_first ? at_home : elsewhere, home_is_first ? elsewhere : at_home);
 }
 
-const char *
-verify_background_due(long *sleep_ms)
+bool
+verify_background_plan(ChoreRun *run)
 {
-	static int64 started_us = 0;
 	static int	paced_at_rate = 0;
-	int64		now_us = node_monotonic_us();
-
-	if (started_us == 0)
-		started_us = now_us;
 
 	/* A pause that was worked out for a low rate can be very long. */
 	if (paced_at_rate != quorum_verify_rate_kb)
-		pace->next_step_us = 0;
+		pace->pause_ms = POLL_MS;
 	paced_at_rate = quorum_verify_rate_kb;
-
-	if (quorum_verify_rate_kb == 0 || !member_may(NEED_SHARED_JOB) ||
-		now_us < started_us + Min(START_DELAY_US, quorum_verify_interval_s * USECS_PER_SEC))
-		return NULL;
+	run->period_ms = run->count > 0 ? pace->pause_ms :
+		Min(START_DELAY_MS, quorum_verify_interval_s * INT64CONST(1000));
 
 	/* Any member makes its one request. After that only the leader has anything to do. */
-	if (!has_tables() || (has_requested && !member_leads()))
-		return NULL;
+	return quorum_verify_rate_kb != 0 && (!has_requested || member_leads());
+}
+
+void
+verify_background_step(ChoreRun *run)
+{
+	static uint64 steps = 0;
 
 	/* Until our last entry is applied, quorum._comparison would give us the same step again. */
-	if (now_us < pace->next_step_us || node_applied_index() < pace->awaited_index)
-	{
-		*sleep_ms = Min(*sleep_ms, Max((pace->next_step_us - now_us) / 1000 + 1, POLL_MS));
-		return NULL;
-	}
+	pace->pause_ms = POLL_MS;
+	if (node_applied_index() < pace->awaited_index)
+		return;
 
 	/* This pause holds if there is nothing to do, or after an error. A step sets its own. */
-	pace->next_step_us = now_us + IDLE_US;
-	pace->asked_us = now_us;
-	*sleep_ms = 0;
-	return has_requested ? next_step_query() : "SELECT quorum._request_comparison()";
+	pace->pause_ms = IDLE_MS;
+	pace->asked_us = node_monotonic_us();
+	(void) chore_sql(run, has_requested ? next_step_query(steps++) :
+					 "SELECT quorum._request_comparison()");
 }

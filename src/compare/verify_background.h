@@ -10,12 +10,12 @@
 
 #include "postgres.h"
 
+#include "node/chore.h"
+
 extern void verify_background_shmem_init(void);
 
-/*
- * The query that the maintenance worker should run now, or NULL. Lowers *sleep_ms if the next one
- * is due earlier.
- */
-extern const char *verify_background_due(long *sleep_ms);
+/* The chore that takes the steps. */
+extern bool verify_background_plan(ChoreRun *run);
+extern void verify_background_step(ChoreRun *run);
 
 #endif							/* PGQ_VERIFY_BACKGROUND_H */

@@ -4,8 +4,7 @@
  *		The list of features.
  *
  * Its order is that of the calls, and that of the layers: a feature may include
- * the public headers of those before it. Sagas have nothing to
- * register.
+ * the public headers of those before it.
  *
  *-------------------------------------------------------------------------
  */
@@ -27,7 +26,7 @@ extern const Feature two_phase_feature;
 extern const Feature standby_feature;
 extern const Feature register_feature;
 extern const Feature maintenance_feature;
-extern const Feature jobs_feature;
+extern const Feature saga_feature;
 extern const Feature monitor_feature;
 extern const Feature old_names_feature;
 
@@ -46,7 +45,7 @@ const Feature *const features[] = {
 	&standby_feature,			/* likewise, and without a time limit */
 	&register_feature,
 	&maintenance_feature,
-	&jobs_feature,
+	&saga_feature,
 	&monitor_feature,
 	&old_names_feature,			/* in src/upgrade; needs the settings of the others */
 	NULL

@@ -118,28 +118,32 @@ jobworker_start(BackgroundWorker *worker, BackgroundWorkerHandle **handle)
 }
 
 bool
+jobworker_is_running(BackgroundWorkerHandle **handle)
+{
+	pid_t		pid;
+
+	if (*handle != NULL && GetBackgroundWorkerPid(*handle, &pid) == BGWH_STOPPED)
+	{
+		pfree(*handle);
+		*handle = NULL;
+	}
+	return *handle != NULL;
+}
+
+bool
 jobworker_iteration(JobWorker *job)
 {
 	BackgroundWorker worker;
-	pid_t		pid;
 
-	if (!job->due || node_monotonic_us() < job->next_start_us)
-		return true;
-	if (job->handle && GetBackgroundWorkerPid(job->handle, &pid) != BGWH_STOPPED)
+	if (!job->due || jobworker_is_running(&job->handle))
 		return true;			/* check again after it exits */
-	if (job->handle)
-		pfree(job->handle);
-	job->handle = NULL;
 	if (!job->is_waiting())
 	{
 		job->due = false;
 		return true;
 	}
 	jobworker_describe(&worker, job->name, job->function, BGW_NEVER_RESTART);
-	if (!jobworker_start(&worker, &job->handle))
-		return false;
-	job->next_start_us = node_monotonic_us() + job->pause_ms * INT64CONST(1000);
-	return true;
+	return jobworker_start(&worker, &job->handle);
 }
 
 void

@@ -3,10 +3,10 @@
  * background_job.h
  *		Background workers that start on demand and exit when idle.
  *
- * Work is queued in a table. The apply worker checks the queue at startup,
- * after each insertion ("due"), and whenever the job worker has exited. No
- * work is therefore lost if either process crashes, or if no worker slot is
- * free at first.
+ * Work is queued in a table or in memory. The process that starts the worker
+ * checks the queue after each insertion ("due"), and whenever the worker has
+ * exited. No work is therefore lost if either process crashes, or if no worker
+ * slot is free at first.
  *
  * A JobWorker is private to the process that starts the worker. The postmaster
  * must not restart such a worker: its handle says "stopped" meanwhile, and is
@@ -28,7 +28,7 @@
 
 #define APPLY_WORKER_TYPE	"pg_quorum apply worker"
 
-/* Started by the apply worker and by the scheduler. */
+/* Runs index jobs or maintenance jobs. */
 #define INDEX_WORKER_TYPE	"pg_quorum index worker"
 
 typedef struct JobWorker
@@ -36,9 +36,7 @@ typedef struct JobWorker
 	const char *function;		/* its entry point, in this library */
 	const char *name;
 	bool		(*is_waiting) (void);	/* outside a transaction */
-	bool		due;			/* begins true */
-	int			pause_ms;		/* from one start to the next */
-	int64		next_start_us;
+	bool		due;
 	BackgroundWorkerHandle *handle;
 } JobWorker;
 
@@ -57,8 +55,11 @@ extern void jobworker_describe(BackgroundWorker *worker, const char *name, const
  */
 extern bool jobworker_start(BackgroundWorker *worker, BackgroundWorkerHandle **handle);
 
+/* False if there is no handle, or if its worker has ended. The handle is then freed and NULL. */
+extern bool jobworker_is_running(BackgroundWorkerHandle **handle);
+
 /*
- * In the apply worker, once in each iteration of its loop, outside a
+ * Starts the worker if it is due and has work. Call it in each iteration of a loop, outside a
  * transaction. False: the worker is needed, but no slot is free.
  */
 extern bool jobworker_iteration(JobWorker *job);

@@ -19,6 +19,8 @@
 #include "lib/shared_part.h"
 #include "lib/spare_workers.h"
 
+#define QUIET_SPELL_US	(3 * USECS_PER_SEC)
+
 typedef struct SpareWorker
 {
 	PGPROC	   *proc;			/* NULL: the entry is free */
@@ -29,9 +31,10 @@ typedef struct SpareWorkers
 {
 	slock_t		mutex;
 	int			dismissed_pid;	/* of the last one */
-	uint64		dismissals;
 	int64		last_dismissal_us;
 	int64		demanded_us;
+	int64		short_since_us; /* of jobs that lack a slot; 0: none does */
+	int64		dismissing_since_us;	/* the first dismissal after a quiet spell */
 	SpareWorker workers[FLEXIBLE_ARRAY_MEMBER]; /* max_worker_processes of them */
 } SpareWorkers;
 
@@ -43,8 +46,13 @@ static SpareWorker *my_entry = NULL;
 void
 spare_workers_shmem_init(void)
 {
-	if (shared_part(&shared, "pg_quorum spare workers", offsetof(SpareWorkers, workers) + max_worker_processes * sizeof(SpareWorker)))
-		SpinLockInit(&shared->mutex);
+	if (!shared_part(&shared, "pg_quorum spare workers",
+					 offsetof(SpareWorkers, workers) + max_worker_processes * sizeof(SpareWorker)))
+		return;
+	SpinLockInit(&shared->mutex);
+
+	/* The scheduler, which would report a shortage, may not get a slot itself. */
+	shared->short_since_us = node_monotonic_us();
 }
 
 static void
@@ -116,7 +124,8 @@ spare_worker_dismiss(void)
 		proc = oldest->proc;
 		oldest->proc = NULL;
 		shared->dismissed_pid = proc->pid;
-		shared->dismissals++;
+		if (now_us - shared->last_dismissal_us > QUIET_SPELL_US)
+			shared->dismissing_since_us = now_us;
 		shared->last_dismissal_us = now_us;
 	}
 	SpinLockRelease(&shared->mutex);
@@ -155,18 +164,6 @@ spare_workers_keep_slot_free(void)
 		(void) spare_worker_dismiss();
 }
 
-uint64
-spare_worker_dismissals(int64 *last_us)
-{
-	uint64		dismissals;
-
-	SpinLockAcquire(&shared->mutex);
-	dismissals = shared->dismissals;
-	*last_us = shared->last_dismissal_us;
-	SpinLockRelease(&shared->mutex);
-	return dismissals;
-}
-
 void
 worker_slot_demand(void)
 {
@@ -186,4 +183,31 @@ worker_slot_demanded_us(void)
 	demanded_us = shared->demanded_us;
 	SpinLockRelease(&shared->mutex);
 	return demanded_us;
+}
+
+void
+worker_slots_note_shortage(bool is_short)
+{
+	const int64 now_us = node_monotonic_us();
+
+	SpinLockAcquire(&shared->mutex);
+	if (!is_short || shared->short_since_us == 0)
+		shared->short_since_us = is_short ? now_us : 0;
+	SpinLockRelease(&shared->mutex);
+}
+
+uint32
+worker_slots_shortage_s(void)
+{
+	const int64 now_us = node_monotonic_us();
+	int64		lasted_us = 0;
+
+	/* One dismissal after a burst of work is no shortage, so only the time between them counts. */
+	SpinLockAcquire(&shared->mutex);
+	if (now_us - shared->last_dismissal_us <= QUIET_SPELL_US)
+		lasted_us = shared->last_dismissal_us - shared->dismissing_since_us;
+	if (shared->short_since_us != 0)
+		lasted_us = Max(lasted_us, now_us - shared->short_since_us);
+	SpinLockRelease(&shared->mutex);
+	return (uint32) (lasted_us / USECS_PER_SEC);
 }

@@ -11,7 +11,7 @@
  * worker or a take-over then "demands" a slot, and the scheduler ends a job for it
  * (background/job_slots.c). A chore in another database ends too (node/databases/database_visit.c).
  *
- * Shared state is one entry for each spare worker, and the time of the last demand,
+ * Shared state is one entry for each spare worker, and the times of demands and shortages,
  * under a spinlock. A crash leaves nothing.
  *
  *-------------------------------------------------------------------------
@@ -38,13 +38,16 @@ extern bool spare_worker_dismiss(void);
  */
 extern void spare_workers_keep_slot_free(void);
 
-/* How many workers have been dismissed since the server's start, and when the last one was (monotonic, 0: never). */
-extern uint64 spare_worker_dismissals(int64 *last_us);
-
 /* Has a job or a chore ended for its slot. It is for work without which the member is of no use, and does not wait. */
 extern void worker_slot_demand(void);
 
 /* When worker_slot_demand() was last called (monotonic, 0: never). */
 extern int64 worker_slot_demanded_us(void);
+
+/* In each round of the scheduler: has a job or a worker of ours found no slot? */
+extern void worker_slots_note_shortage(bool is_short);
+
+/* For how long that has been so, or spare workers have been dismissed without a quiet spell. */
+extern uint32 worker_slots_shortage_s(void);
 
 #endif							/* PGQ_SPARE_WORKERS_H */

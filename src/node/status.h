@@ -59,8 +59,8 @@ extern NodeStatus *node_status(void);
 extern bool member_is_responsive(const NodeMemberStatus *member);
 
 /*
- * For this member's report: the relation of an index job that keeps failing, or NULL. Home's apply
- * worker notes that of home, and the scheduler one of the further databases.
+ * For this member's report: the relation of an index job that keeps failing, or NULL. The scheduler
+ * notes one of home, and one of the further databases.
  */
 extern void node_note_failing_job(bool is_further, const char *relation);
 

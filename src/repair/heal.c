@@ -34,7 +34,6 @@
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
-#include "utils/memutils.h"
 
 #include "lib/background_job.h"
 #include "lib/database_object.h"
@@ -54,10 +53,10 @@ PG_FUNCTION_INFO_V1(quorum_submit_repair);
 PG_FUNCTION_INFO_V1(quorum_wake_rebuild);
 PG_FUNCTION_INFO_V1(quorum_repair_obstacle);
 
-#define ROUND_US		USECS_PER_SEC
-#define IDLE_ROUND_US	(5 * USECS_PER_SEC)	/* while no entry is applied, and nothing is wrong */
+#define ROUND_MS		1000
+#define IDLE_ROUND_MS	5000	/* while no entry is applied, and nothing is wrong */
 #define REST_FACTOR		10		/* times as long as a round that has not helped */
-#define MAX_REST_US		(10 * USECS_PER_MINUTE)
+#define MAX_REST_MS		(10 * 60 * 1000)
 #define APPLY_WAIT_US	(30 * USECS_PER_SEC)
 
 /* An entry that clashes with a local session's row fails only until that session is canceled. */
@@ -78,7 +77,7 @@ typedef struct Stop
 } Stop;
 
 /*
- * The apply worker writes the stop, and the process in heal_work() the obstacle, both under the
+ * The apply worker writes the stop, and the process in heal_run() the obstacle, both under the
  * mutex. A crash leaves nothing, so the delay begins again.
  */
 typedef struct HealShared
@@ -424,60 +423,38 @@ heal_round(void)
 	return findings != NIL || method != NULL;
 }
 
-void
-heal_work(void)
+bool
+heal_plan(ChoreRun *run)
 {
-	static MemoryContext context = NULL;
-	static int64 next_us = 0;
-	static int64 idle_until_us = 0;
-	static uint64 idle_at_index = 0;
-	MemoryContext caller = CurrentMemoryContext;
-	const int64 began_us = node_monotonic_us();
-	const uint64 applied = node_applied_index();
-	volatile bool is_troubled = true;
-	int64		rest_us;
-
-	Assert(!IsTransactionState());
-	if (began_us < next_us || member_is(MEMBER_WITNESS))
-		return;
-
-	/*
-	 * New findings mostly come with an entry, so a sound member of an idle cluster looks less
-	 * often.
-	 */
-	if (began_us < idle_until_us && applied == idle_at_index && !member_is(MEMBER_CANNOT_APPLY))
-		return;
-	if (context == NULL)
-		context = AllocSetContextCreate(TopMemoryContext, "pg_quorum heal", ALLOCSET_SMALL_SIZES);
-	MemoryContextSwitchTo(context);
-	PG_TRY();
-	{
-		is_troubled = heal_round();
-	}
-	PG_CATCH();
-	{
-		const ErrorData *edata = jobworker_catch(context);
-
-		/*
-		 * A lock or a conflict is no obstacle that an administrator should hear of. An update of
-		 * the extension, for example, locks the tables that a round reads.
-		 */
-		if (edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
-			ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_TRANSACTION_ROLLBACK)
-			set_obstacle(edata->message);
-	}
-	PG_END_TRY();
-	MemoryContextSwitchTo(caller);
-	MemoryContextReset(context);
-
 	/*
 	 * A round that ends at an obstacle may have compared all rows or listed the schema on several
 	 * members. The next one will probably do the same, so we rest in proportion to the cost.
 	 */
-	rest_us = shared->obstacle[0] != '\0' ? REST_FACTOR * (node_monotonic_us() - began_us) : 0;
-	next_us = node_monotonic_us() + Max(ROUND_US, Min(rest_us, MAX_REST_US));
-	idle_until_us = is_troubled ? 0 : began_us + IDLE_ROUND_US;
-	idle_at_index = applied;
+	run->period_ms = ROUND_MS;
+	run->rest_factor = shared->obstacle[0] != '\0' ? REST_FACTOR : 0;
+	run->max_rest_ms = MAX_REST_MS;
+
+	/* New findings mostly come with an entry, so a sound member looks less often without one. */
+	run->idle_ms = member_is(MEMBER_CANNOT_APPLY) ? ROUND_MS : IDLE_ROUND_MS;
+	return true;
+}
+
+void
+heal_run(ChoreRun *run)
+{
+	run->is_idle = !heal_round();
+}
+
+/*
+ * A lock or a conflict is no obstacle that an administrator should hear of. An update of the
+ * extension, for example, locks the tables that a round reads.
+ */
+void
+heal_failed(ChoreRun *run, const ErrorData *edata)
+{
+	if (edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
+		ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_TRANSACTION_ROLLBACK)
+		set_obstacle(edata->message);
 }
 
 /* ---------- SQL functions ---------- */

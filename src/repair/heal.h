@@ -10,6 +10,7 @@
 
 #include "postgres.h"
 
+#include "node/chore.h"
 #include "node/report.h"
 #include "repair/repair.h"
 
@@ -25,11 +26,12 @@ extern void heal_note_stop(const char *reason, const ErrorData *edata, bool is_o
 extern void heal_note_failed_sync(const char *reason, const ErrorData *edata);
 
 /*
- * Looks for something to repair, and repairs it. Call it often, outside a transaction: in the
- * maintenance worker, or in the apply worker while a table sync keeps that one from its work.
- * Throws only FATAL.
+ * The chore that looks for something to repair, and repairs it. The maintenance worker runs it, and
+ * the apply worker does while a table sync keeps that one from its work.
  */
-extern void heal_work(void);
+extern bool heal_plan(ChoreRun *run);
+extern void heal_run(ChoreRun *run);
+extern void heal_failed(ChoreRun *run, const ErrorData *edata);
 
 /* In the Raft worker. */
 extern void heal_fill_report(NodeReport *report);

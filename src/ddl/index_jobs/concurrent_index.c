@@ -26,10 +26,9 @@
  *
  * For schema statements that come while jobs wait, see index_job_settle.c.
  *
- * The apply worker starts one index worker on demand. So that a long job holds up
- * only its own role, the scheduler adds one for each other owner whose jobs wait
- * (background/scheduler.c). During a job a worker holds two session locks: one for the
- * owner, which keeps other workers off its jobs, and one on quorum.index_job,
+ * So that a long job holds up only its own role, the scheduler starts a worker for each owner
+ * whose jobs wait (background/index_workers.c). During a job a worker holds two session locks:
+ * one for the owner, which keeps other workers off its jobs, and one on quorum.index_job,
  * which tells the apply worker whom to cancel. The table is this server's own.
  *
  *-------------------------------------------------------------------------
@@ -69,11 +68,11 @@
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
+#include "node/databases/database_news.h"
 #include "rows/loading/tablesync_guard.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/index_jobs/concurrent_index.h"
 #include "lib/background_job.h"
-#include "node/status.h"
 #include "rows/capture.h"
 #include "lib/internal_sql.h"
 #include "lib/user_text.h"
@@ -82,9 +81,6 @@
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_do_index_job);
-
-#define RETRY_MS	5000
-#define LASTING_FAILURES	3	/* of a job, before quorum.health names it */
 
 /* CREATE INDEX on tables up to this size is carried out with its transaction. */
 #define BUILD_AT_ONCE_BLOCKS	1024
@@ -226,32 +222,7 @@ indexjob_after(Node *stmt, IndexJob *job)
 		PopActiveSnapshot();
 }
 
-/* ---------- the apply worker ---------- */
-
-static bool
-is_waiting(void)
-{
-	bool		found;
-
-	jobworker_start_xact();
-	found = indexjob_any();
-
-	/* While there are jobs, we come here after each attempt, and once more when they have gone. */
-	if (session_in_home_database())
-		node_note_failing_job(false, !found ? NULL :
-							  internal_sql_value("SELECT format('%I.%I', schema_name, index_name) FROM quorum.index_job "
-												 "WHERE attempts >= $1 ORDER BY job_id LIMIT 1", SQL_ARG(INT4OID, Int32GetDatum(LASTING_FAILURES))));
-	jobworker_commit_xact();
-	return found;
-}
-
-static JobWorker job_worker = {
-	.function = "indexjob_main",
-	.name = INDEX_WORKER_TYPE,
-	.is_waiting = is_waiting,
-	.due = true,
-	.pause_ms = RETRY_MS,
-};
+/* ---------- adding jobs ---------- */
 
 static void
 add_job(const char *schema, const char *name, const char *statement, const char *depends_on)
@@ -276,7 +247,7 @@ add_job(const char *schema, const char *name, const char *statement, const char 
 							  "SELECT greatest(max(job_id) + 1, extract(epoch FROM clock_timestamp()) * 1000000), "
 							  "$1, $2, $3, $4::jsonb FROM quorum.index_job",
 							  SQL_TEXT(schema), SQL_TEXT(name), SQL_TEXT(statement), SQL_TEXT(depends_on));
-	indexjob_recheck();
+	database_news_note_work();
 }
 
 void
@@ -298,28 +269,6 @@ quorum_do_index_job(PG_FUNCTION_ARGS)
 		(void) internal_sql_value("DELETE FROM quorum.index_job WHERE schema_name = $1 AND index_name = $2", SQL_TEXT(schema), SQL_TEXT(name));
 	add_job(schema, name, statement, text_to_cstring(PG_GETARG_TEXT_PP(3)));
 	PG_RETURN_VOID();
-}
-
-void
-indexjob_recheck(void)
-{
-	job_worker.due = true;
-	job_worker.next_start_us = 0;
-}
-
-bool
-indexjob_were_added(void)
-{
-	bool		added = job_worker.due;
-
-	job_worker.due = false;
-	return added;
-}
-
-void
-indexjob_work(void)
-{
-	jobworker_iteration(&job_worker);
 }
 
 /* ---------- the apply worker: CREATE INDEX on a large table ---------- */
@@ -462,7 +411,7 @@ lock_owner(Oid jobs, Oid owner)
 	return LockAcquire(&tag, ExclusiveLock, true, true) != LOCKACQUIRE_NOT_AVAIL;
 }
 
-/* Of that role, or of any for an empty name. */
+/* Of that role. */
 static bool
 next_job(Job *job, const char *role)
 {
@@ -477,7 +426,8 @@ next_job(Job *job, const char *role)
 	internal_sql_begin(&saved);
 	internal_sql_run("SELECT job_id::text, schema_name, index_name, statement, owner "
 					 "FROM quorum.index_job j JOIN quorum._startable_index_jobs() USING (job_id) "
-					 "WHERE $1 IN ('', pg_get_userbyid(owner)) ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j",
+					 "WHERE pg_get_userbyid(owner) = $1 "
+					 "ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j",
 					 1, &type, &value, NULL, SPI_OK_SELECT);
 	found = SPI_processed > 0 && lock_owner(jobs, atooid(internal_sql_text(0, 5)));
 	if (found)
@@ -623,7 +573,7 @@ indexjob_main(Datum arg)
 		pgstat_report_activity(STATE_IDLE, NULL);
 
 		/* A job that fails must not keep the slot. */
-		more = done && (role[0] == '\0' || node_monotonic_us() < end_us);
+		more = done && node_monotonic_us() < end_us;
 		MemoryContextReset(job_context);
 	}
 	proc_exit(0);

@@ -47,13 +47,6 @@ extern bool indexjob_defer(PlannedStmt *pstmt, const char *query);
 extern IndexStmt *indexjob_transform(IndexStmt *stmt, const char *statement, LOCKMODE lockmode, Oid *table);
 extern void indexjob_execute(const char *statement, ProcessUtilityContext context);
 
-/* The apply worker, outside a transaction: have waiting jobs done. */
-extern void indexjob_work(void);
-extern void indexjob_recheck(void); /* rows came with a table sync */
-
-/* Another process, before it commits an entry: may it have added jobs since the last call? */
-extern bool indexjob_were_added(void);
-
 extern PGDLLEXPORT void indexjob_main(Datum arg);
 extern bool indexjob_is_worker;
 

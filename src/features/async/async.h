@@ -13,6 +13,7 @@
 #include "utils/snapshot.h"
 
 #include "lib/hlc.h"
+#include "node/chore.h"
 #include "node/report.h"
 
 #define ASYNC_POLL_MS	5
@@ -36,11 +37,8 @@ extern bool async_has_written(void);
  */
 extern HlcWord async_commit_reading(void);
 
-/*
- * In the scheduler, in each iteration of its loop and outside a transaction: starts the
- * worker where there are asynchronous tables. They come and go with entries of the log.
- */
-extern bool merge_worker_iteration(uint64 applied_index);	/* false: no slot */
+/* Starting the worker where there are asynchronous tables, and its own periodic work. */
+extern const Chore merge_worker_chores[];
 
 /* How often the worker has failed to merge a batch, as it does when a lock is in its way. Wraps around. */
 extern uint32 merge_worker_failures(void);

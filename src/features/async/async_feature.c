@@ -112,4 +112,5 @@ const Feature async_feature = {
 	.before_schema_commit = async_tables_before_schema_commit,
 	.before_commit = async_tables_before_commit,
 	.transaction_end = async_transaction_end,
+	.chores = merge_worker_chores,
 };

@@ -45,6 +45,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "background/background.h"
 #include "features/async/async_change.h"
 #include "node/version.h"
 #include "rows/capture.h"
@@ -64,7 +65,7 @@ PG_FUNCTION_INFO_V1(quorum_async_unknown_command);
 
 extern PGDLLEXPORT void merge_worker_main(Datum arg);
 
-#define CLEANUP_US		INT64CONST(2000000)
+#define CLEANUP_MS		2000
 #define CATCH_UP_US		INT64CONST(200000)
 #define REST_MIN_MS		10
 #define REST_MAX_MS		100
@@ -154,14 +155,14 @@ static JobWorker job_worker = {
 	.is_waiting = is_needed,
 };
 
-bool
-merge_worker_iteration(uint64 applied_index)
+static void
+start_worker(ChoreRun *run)
 {
-	static uint64 seen_index = 0;
-
-	job_worker.due |= applied_index != seen_index;
-	seen_index = applied_index;
-	return !pg_atomic_unlocked_test_flag(&shared->is_running) || jobworker_iteration(&job_worker);
+	if (!pg_atomic_unlocked_test_flag(&shared->is_running))
+		return;
+	job_worker.due = true;
+	run->lacks_slot = !jobworker_iteration(&job_worker);
+	run->is_idle = !job_worker.due;
 }
 
 /* ---------- steps ---------- */
@@ -409,20 +410,6 @@ call_merge_function(void)
 	return called;
 }
 
-/* This reads all conflicts, so it may take a tenth of our time at most. */
-static void
-trim_conflicts(void)
-{
-	static int64 checked = 0;
-	static int64 due_us = 0;
-	int64		begun_us = node_monotonic_us();
-
-	if (begun_us < due_us)
-		return;
-	checked = run_step(run_query, "SELECT quorum._async_trim_conflicts($1)", checked);
-	due_us = begun_us + 10 * (node_monotonic_us() - begun_us);
-}
-
 /*
  * A transaction's changes have timestamps from before its commit. So one that committed before our
  * reading of the clock, and before the oldest pending change was made, has been through the log.
@@ -484,6 +471,79 @@ run_round(long last_rest_ms)
 	return Min(sent > 0 ? REST_MIN_MS + sent : Max(2 * last_rest_ms, REST_MIN_MS), REST_MAX_MS);
 }
 
+/* ---------- chores ---------- */
+
+/* A server that is joining has only some of its tables. */
+static bool
+is_ready(ChoreRun *run)
+{
+	return member_may(NEED_MEMBERSHIP) && node_applied_index() > 0;
+}
+
+static void
+exit_if_needless(void)
+{
+	if (!is_needed())
+		proc_exit(0);
+}
+
+static void
+trim_conflicts(void)
+{
+	static int64 checked = 0;
+
+	checked = run_step(run_query, "SELECT quorum._async_trim_conflicts($1)", checked);
+}
+
+static void
+clean_up(ChoreRun *run)
+{
+	const long *rest_ms = run->arg;
+
+	(void) run_step(run_query, "SELECT quorum._async_cleanup($1)", node_id());
+	if (*rest_ms > 0 && unvacuumed != 0)
+		unvacuumed = run_step(run_vacuum, "quorum.async_change", unvacuumed);
+}
+
+const Chore merge_worker_chores[] = {
+	{
+		.name = "start the merge worker",
+		.worker = CHORE_IN_SCHEDULER,
+		.needs = CHORE_NEEDS(MERGE),
+		.retry_ms = RETRY_MS,
+		.run = start_worker,
+		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
+	},
+	{
+		.name = "look for asynchronous tables",
+		.worker = CHORE_IN_OWN_WORKER,
+		.starts_late = true,
+		.period_ms = CLEANUP_MS,
+		.call = exit_if_needless,
+	},
+	{
+		/* This reads all conflicts. */
+		.name = "delete old conflicts",
+		.worker = CHORE_IN_OWN_WORKER,
+		.starts_late = true,
+		.period_ms = CLEANUP_MS,
+		.rest_factor = 9,
+		.plan = is_ready,
+		.call = trim_conflicts,
+	},
+	{
+		.name = "clean up after merging",
+		.worker = CHORE_IN_OWN_WORKER,
+		.starts_late = true,
+		.period_ms = CLEANUP_MS,
+		.plan = is_ready,
+		.run = clean_up,
+	},
+	{0}
+};
+
+/* ---------- the worker ---------- */
+
 static void
 at_exit(int code, Datum arg)
 {
@@ -502,8 +562,8 @@ merge_worker_main(Datum arg)
 		{"lock_timeout", "100ms"},
 		{"quorum.commit_timeout", "3s"},
 	};
-	int64		cleaned_us = node_monotonic_us();
 	long		rest_ms = 0;
+	const List *chores = chores_add(NIL, merge_worker_chores, CHORE_IN_OWN_WORKER, &rest_ms);
 
 	if (!pg_atomic_test_set_flag(&shared->is_running))
 		proc_exit(0);
@@ -515,23 +575,8 @@ merge_worker_main(Datum arg)
 	PortalContext = AllocSetContextCreate(TopMemoryContext, "merge worker vacuum", ALLOCSET_DEFAULT_SIZES);
 	for (;;)
 	{
-		/* A server that is joining has only some of its tables. */
-		bool		ready = member_may(NEED_MEMBERSHIP) && node_applied_index() > 0;
-
-		rest_ms = ready ? run_round(rest_ms) : REST_MAX_MS;
-		if (node_monotonic_us() - cleaned_us > CLEANUP_US)
-		{
-			if (!is_needed())
-				proc_exit(0);
-			if (ready)
-			{
-				trim_conflicts();
-				(void) run_step(run_query, "SELECT quorum._async_cleanup($1)", node_id());
-			}
-			if (rest_ms > 0 && unvacuumed != 0)
-				unvacuumed = run_step(run_vacuum, "quorum.async_change", unvacuumed);
-			cleaned_us = node_monotonic_us();
-		}
+		rest_ms = is_ready(NULL) ? run_round(rest_ms) : REST_MAX_MS;
+		(void) chores_run(chores, 0);
 		pgstat_report_stat(false);
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();

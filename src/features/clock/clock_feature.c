@@ -10,6 +10,15 @@
 #include "feature.h"
 #include "features/clock/lamport.h"
 #include "features/clock/watermark_commit.h"
+#include "node/chore.h"
+
+static const Chore chores[] = {
+	{
+		.name = "renew the bounds of Lamport clocks",
+		.call = lamport_renew_ahead,
+	},
+	{0}
+};
 
 const Feature clock_feature = {
 	.shmem_size = lamport_shmem_size,
@@ -18,5 +27,5 @@ const Feature clock_feature = {
 	.decided = watermark_decided,
 	.transaction_end = watermark_transaction_end,
 	.check_file_version = lamport_check_file_version,
-	.maintain = lamport_renew_ahead,
+	.chores = chores,
 };

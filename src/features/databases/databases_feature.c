@@ -13,6 +13,7 @@
 
 #include "feature.h"
 #include "features/databases/databases_internal.h"
+#include "node/chore.h"
 #include "node/node.h"
 #include "node/version.h"
 
@@ -96,6 +97,17 @@ table_event(TableEvent event, Oid relid)
 
 static const LogCommandInfo *const log_commands[] = {&set_databases_command, NULL};
 
+static const Chore chores[] = {
+	{
+		.name = "resume quorum.set_databases()",
+		.needs = CHORE_NEEDS(JOB),
+		.period_ms = 3000,
+		.plan = set_databases_plan_resume,
+		.call = set_databases_resume,
+	},
+	{0}
+};
+
 const Feature databases_feature = {
 	.define_settings = define_settings,
 	.shmem_init = mode_shmem_init,
@@ -105,5 +117,5 @@ const Feature databases_feature = {
 	.object_access = object_access,
 	.table_event = table_event,
 	.locks_released = releasing_await,
-	.maintain = set_databases_resume,
+	.chores = chores,
 };

@@ -14,6 +14,7 @@
 #include "executor/execdesc.h"
 #include "nodes/parsenodes.h"
 
+#include "node/chore.h"
 #include "node/databases/databases.h"
 #include "rows/log_command.h"
 
@@ -89,6 +90,7 @@ extern void set_databases_check_founder(void);
 extern void set_databases_of_founder(void);
 
 /* In the maintenance worker: has a worker finish a change that was interrupted. */
+extern bool set_databases_plan_resume(ChoreRun *run);
 extern void set_databases_resume(void);
 
 /* ---------- update.c ---------- */

@@ -28,7 +28,6 @@
 #include "node/writer/writer.h"
 #include "settings.h"
 
-#define RESUME_PAUSE_MS		3000
 
 PG_FUNCTION_INFO_V1(quorum_set_databases);
 
@@ -56,10 +55,11 @@ finish_change(void)
 
 /* ---------- resuming ---------- */
 
-static bool
-change_is_unfinished(void)
+bool
+set_databases_plan_resume(ChoreRun *run)
 {
-	return (mode_current() == DATABASES_FOUNDING || mode_current() == DATABASES_RELEASING) && writer_is_here() && member_may(NEED_JOB);
+	return (mode_current() == DATABASES_FOUNDING || mode_current() == DATABASES_RELEASING) &&
+		writer_is_here();
 }
 
 void
@@ -76,15 +76,14 @@ set_databases_worker_main(Datum arg)
 void
 set_databases_resume(void)
 {
-	static JobWorker worker = {
-		.function = "set_databases_worker_main",
-		.name = WORKER_TYPE_PREFIX "databases worker",
-		.is_waiting = change_is_unfinished,
-		.pause_ms = RESUME_PAUSE_MS,
-	};
+	static BackgroundWorkerHandle *handle = NULL;
+	BackgroundWorker worker;
 
-	worker.due = true;
-	(void) jobworker_iteration(&worker);
+	if (jobworker_is_running(&handle))
+		return;
+	jobworker_describe(&worker, WORKER_TYPE_PREFIX "databases worker", "set_databases_worker_main",
+					   BGW_NEVER_RESTART);
+	(void) jobworker_start(&worker, &handle);
 }
 
 /* ---------- changing ---------- */

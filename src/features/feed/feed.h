@@ -18,6 +18,7 @@
 #include "utils/tuplestore.h"
 
 #include "entry/entry.h"
+#include "node/chore.h"
 
 /* How the names of the feeds' slots begin. */
 #define FEED_SLOT_PREFIX	"pg_quorum_feed_"
@@ -88,7 +89,7 @@ extern void feed_note_message(const char *prefix, const bytea *content, bool is_
 
 /* ---------- feed_worker.c ---------- */
 
-extern void feed_maintain(void);
+extern const Chore feed_chores[];
 
 /* ---------- logical_messages.c ---------- */
 

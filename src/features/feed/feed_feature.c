@@ -93,5 +93,5 @@ const Feature feed_feature = {
 	.before_commit = logical_message_before_commit,
 	.transaction_end = logical_message_transaction_end,
 	.fill_report = report_slots,
-	.maintain = feed_maintain,
+	.chores = feed_chores,
 };

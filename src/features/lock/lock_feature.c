@@ -13,6 +13,7 @@
 #include "feature.h"
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
+#include "node/chore.h"
 #include "rows/log_command.h"
 
 int			quorum_lease_timeout_ms = 10000;
@@ -187,6 +188,16 @@ static const LogCommandInfo token_base_command = {"_raise_token_base",.stands_al
 
 static const LogCommandInfo *const log_commands[] = {&election_value_command, &token_base_command, NULL};
 
+static const Chore chores[] = {
+	{
+		.name = "close the leases of dropped roles",
+		.worker = CHORE_IN_HOUSEKEEPER,
+		.if_sql = "SELECT FROM quorum._dropped_leases LIMIT 1",
+		.sql = "SELECT count(quorum.lease_close(lease)) FROM quorum._dropped_leases",
+	},
+	{0}
+};
+
 const Feature lock_feature = {
 	.define_settings = define_settings,
 	.shmem_size = shmem_size,
@@ -209,4 +220,5 @@ const Feature lock_feature = {
 	.transaction_end = transaction_end,
 	.committed = committed,
 	.locks_released = lock_rows_transaction_end,
+	.chores = chores,
 };

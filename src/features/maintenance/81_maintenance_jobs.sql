@@ -267,6 +267,33 @@ BEGIN
 END
 $$;
 
+-- In a further database: this feature's facts for the survey (src/background/surveys.c).
+CREATE FUNCTION quorum._survey_maintenance() RETURNS jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+DECLARE
+	jobs bigint := (SELECT count(*) FROM quorum._maintenance_job);
+	owners oid[];
+	runs boolean;
+	trouble text;
+	missing_index text;
+BEGIN
+	-- A new process has no plans, and planning is most of the cost. So we look first for any jobs.
+	IF jobs > 0 THEN
+		owners := ARRAY(SELECT oid FROM pg_roles
+			WHERE rolname IN (SELECT quorum._maintenance_owners()) ORDER BY 1);
+		runs := EXISTS (SELECT FROM quorum._maintenance_state WHERE pid IS NOT NULL AND is_running);
+		trouble := quorum._maintenance_trouble(extract(
+			epoch FROM current_setting('quorum.maintenance_warning_age')::interval)::integer);
+	END IF;
+	IF jobs > 0 OR EXISTS (TABLE quorum.index_job) THEN
+		missing_index := quorum._missing_index();
+	END IF;
+	RETURN jsonb_build_object('has_requests', EXISTS (TABLE quorum._maintenance_request),
+		'maintenance_jobs', jobs, 'maintenance_owners', owners, 'maintenance_runs', runs,
+		'maintenance_trouble', trouble, 'missing_index', missing_index);
+END
+$$;
+
 -- That member's last report. It is not current if it is older than the last request that was applied here.
 CREATE FUNCTION quorum._maintenance_report(node_id bigint, OUT jobs bigint, OUT trouble text, OUT is_current boolean)
 AS 'MODULE_PATHNAME', 'quorum_maintenance_report' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;

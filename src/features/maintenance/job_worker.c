@@ -47,6 +47,8 @@
 #include "rows/store/apply.h"
 
 /* Members rely on each other to use the same name. */
+extern PGDLLEXPORT void maintenance_job_main(Datum arg);
+
 #define TURN_LOCK			"pg_quorum maintenance"
 
 /* In this many attempts a job that locks writers out yields to the apply worker, before it insists. */

@@ -16,6 +16,8 @@
 #include "features/maintenance/maintenance_internal.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "node/databases/database_news.h"
+#include "node/version.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"
 
@@ -56,7 +58,7 @@ static void
 defer_collation_refresh(const AlterCollationStmt *stmt)
 {
 	(void) internal_sql_value("SELECT quorum._add_collation_jobs($1)", SQL_OID(get_collation_oid(stmt->collname, false)));
-	maintenance_note_work();
+	database_news_note_work();
 }
 
 /* Runs a utility statement that has come through the log. */
@@ -100,8 +102,15 @@ table_event(TableEvent event, Oid relid)
 	if (event == TABLES_SYNCED && catalog_has_jobs())
 	{
 		(void) internal_sql_value("SELECT quorum._add_jobs_after_sync()");
-		maintenance_note_work();
+		database_news_note_work();
 	}
+}
+
+/* In the catalog of 1.3, quorum._survey_work() has these facts. */
+static const char *
+survey_facts(bool reads_catalog)
+{
+	return catalog_version_at_least(PGQ_V1_4) ? "quorum._survey_maintenance()" : NULL;
 }
 
 static const LogCommandInfo *const log_commands[] = {&maintain_command, NULL};
@@ -114,4 +123,6 @@ const Feature maintenance_feature = {
 	.table_event = table_event,
 	.transaction_end = maintenance_transaction_end,
 	.fill_report = maintenance_fill_report,
+	.chores = maintenance_chores,
+	.survey_facts = survey_facts,
 };

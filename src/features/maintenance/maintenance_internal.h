@@ -11,7 +11,7 @@
 #include "postgres.h"
 
 #include "feature.h"
-#include "features/maintenance/maintenance.h"
+#include "node/chore.h"
 #include "node/report.h"
 #include "nodes/nodes.h"
 #include "rows/log_command.h"
@@ -41,8 +41,8 @@ extern const LogCommandInfo maintain_command;
 extern void maintenance_shmem_init(void);
 extern void maintenance_fill_report(NodeReport *report);
 
-/* This transaction has added requests or jobs. The scheduler is woken when it commits. */
-extern void maintenance_note_work(void);
+extern const Chore maintenance_chores[];
+
 extern void maintenance_transaction_end(bool is_commit);
 
 /* Grows when this process commits a transaction that has run a utility statement. */

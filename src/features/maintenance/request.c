@@ -53,6 +53,7 @@
 #include "lib/own_table.h"
 #include "lib/subxact.h"
 #include "member/permits.h"
+#include "node/databases/database_news.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "node/writer/writer.h"
@@ -154,7 +155,7 @@ store_request(Oid object, const char *command, const char *options, const char *
 
 	simple_heap_insert(rel, own_table_form_tuple(rel, lengthof(values), values, nulls));
 	table_close(rel, NoLock);
-	maintenance_note_work();
+	database_news_note_work();
 }
 
 /*

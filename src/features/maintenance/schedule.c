@@ -11,6 +11,9 @@
  * The scheduler looks at the tables while they have rows, and when it is woken for new ones. It sums
  * the jobs up for the member's report, from which quorum.health knows about all members.
  *
+ * In a further database, the visit that takes its survey sends the requests. The surveys say which
+ * roles have jobs there.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -18,33 +21,37 @@
 #include "access/htup_details.h"
 #include "funcapi.h"
 #include "mb/pg_wchar.h"
-#include "storage/proc.h"
 #include "storage/spin.h"
 
+#include "background/background.h"
+#include "background/job_slots.h"
+#include "background/surveys.h"
 #include "compat.h"
 #include "features/maintenance/maintenance_internal.h"
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
-#include "lib/sleep.h"
 #include "lib/wait_point.h"
 #include "member/permits.h"
+#include "node/databases/database_news.h"
 #include "node/databases/databases.h"
 #include "node/status.h"
 #include "node/writer/writer.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
-#include "settings.h"
 
 PG_FUNCTION_INFO_V1(quorum_maintain);
 PG_FUNCTION_INFO_V1(quorum_maintenance_report);
 
 /* Between two looks at jobs that all have to wait, and after an error. */
-#define PAUSE_US		USECS_PER_SEC
+#define PAUSE_MS		1000
 
 /* The scheduler has other duties, so it waits no longer than this for a lock or for the cluster. */
 #define PATIENCE_MS		2000
+
+/* For so long the jobs of one further database get workers, while those of the others wait. */
+#define TURN_MS			10000
 
 /* What the scheduler has found when it last looked at the jobs. */
 typedef struct JobSummary
@@ -59,8 +66,6 @@ typedef struct MaintenanceShared
 {
 	slock_t		mutex;
 	JobSummary	summary;		/* written by the scheduler */
-	uint32		scheduler;		/* its process number plus one, likewise */
-	bool		has_news;		/* set by a process that has committed requests or jobs */
 	uint64		last_request;	/* the last entry with requests; written by the apply worker */
 	uint64		sent_index;		/* the last one that this member has sent; by the scheduler or its visit */
 	int64		resend_us;		/* likewise */
@@ -71,8 +76,9 @@ int			quorum_maintenance_warning_age_s = 60;
 /* The command has an entry to itself, since quorum_maintain() needs the index of that entry. */
 const LogCommandInfo maintain_command = {"_maintain",.stands_alone = true};
 
+static const JobKind maintenance_jobs = {INDEX_WORKER_TYPE, "maintenance_job_main"};
+
 static MaintenanceShared *shared = NULL;
-static bool transaction_has_work = false;
 static uint64 commit_count = 0;
 
 void
@@ -95,39 +101,16 @@ read_shared(void)
 
 /* ---------- new work ---------- */
 
-void
-maintenance_note_work(void)
-{
-	transaction_has_work = true;
-}
-
-void
-maintenance_note_news(void)
-{
-	SpinLockAcquire(&shared->mutex);
-	shared->has_news = true;
-	SpinLockRelease(&shared->mutex);
-}
-
 uint64
 maintenance_commit_count(void)
 {
 	return commit_count;
 }
 
-/*
- * Wakes the scheduler only now, since it could not have seen the new rows before the commit. After
- * an abort that is needless, and harmless.
- */
 void
 maintenance_transaction_end(bool is_commit)
 {
 	commit_count += is_commit;
-	if (likely(!transaction_has_work))
-		return;
-	transaction_has_work = false;
-	maintenance_note_news();
-	node_wake_proc(read_shared().scheduler);
 }
 
 static void
@@ -152,7 +135,7 @@ quorum_maintain(PG_FUNCTION_ARGS)
 	(void) internal_sql_value("SELECT quorum._accept_maintenance($1::jsonb, $2)",
 							  SQL_ARG(TEXTOID, PG_GETARG_DATUM(1)), SQL_BOOL(PG_GETARG_INT64(0) == node_id()));
 	set_last_request(logentry_current_index());
-	maintenance_note_work();
+	database_news_note_work();
 	PG_RETURN_VOID();
 }
 
@@ -240,7 +223,7 @@ watch_jobs(JobSummary *summary)
 	const char *trouble = internal_sql_value("SELECT quorum._maintenance_trouble($1::integer)",
 											 SQL_INT8(quorum_maintenance_warning_age_s));
 
-	summary->jobs = atooid(internal_sql_value("SELECT count(*) FROM quorum._maintenance_job WHERE job_id > $1", SQL_INT8(0)));
+	summary->jobs = atooid(internal_sql_kept_value("SELECT count(*) FROM quorum._maintenance_job"));
 	set_trouble(summary, trouble);
 	make_jobs_yield();
 	return internal_sql_column("SELECT quorum._maintenance_owners()");
@@ -249,45 +232,65 @@ watch_jobs(JobSummary *summary)
 static void
 add_surveyed_jobs(JobSummary *summary)
 {
-	summary->jobs += atooid(internal_sql_value("SELECT coalesce(sum(maintenance_jobs), $1) FROM quorum._surveyed", SQL_INT8(0)));
-	set_trouble(summary, internal_sql_value("SELECT maintenance_trouble || place FROM quorum._surveyed "
-											"WHERE maintenance_trouble <> $1 ORDER BY database LIMIT 1", SQL_TEXT("")));
+	summary->jobs += atooid(internal_sql_kept_value("SELECT coalesce(sum(maintenance_jobs), 0) "
+													"FROM quorum._surveyed"));
+	set_trouble(summary, internal_sql_kept_value("SELECT maintenance_trouble || place "
+												 "FROM quorum._surveyed "
+												 "WHERE maintenance_trouble <> '' "
+												 "ORDER BY database LIMIT 1"));
 }
 
 /* The survey that follows will tell the scheduler about the jobs that are left. */
-static bool
+static void
 look_in_further_database(void)
 {
-	jobworker_start_xact();
 	if (has_rows("_maintenance_job"))
 		make_jobs_yield();
 	if (has_rows("_maintenance_request"))
 		send_requests();
-	jobworker_commit_xact();
-	return false;
 }
 
+/* The value of surveys_changes() that the summary has counted. */
+static uint64 counted_changes = 0;
+
 /*
- * One transaction that reads the jobs and sends the requests. Returns whether any job or request is
- * left. *roles is in the caller's memory.
+ * A summary that is older than the last request must not wait, since quorum.health counts it as
+ * not current. Nothing wakes us for the requests of a prepared transaction, so we also look while
+ * the log grows, and until the surveys have caught up with it.
  */
 static bool
-look_at_tables(uint64 surveyed_index, List **roles)
+plan_look(ChoreRun *run)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	JobSummary	summary = {surveyed_index};
+	const MaintenanceShared last = read_shared();
+
+	if (last.summary.index < last.last_request || counted_changes != surveys_changes())
+		run->period_ms = 0;
+	if (run->period_ms == 0 || last.summary.index != surveys_index())
+		run->is_idle = false;
+	return true;
+}
+
+/* Reads the jobs, and sends the requests. */
+static void
+look_at_home(ChoreRun *run)
+{
+	JobSummary	summary = {surveys_index()};
+	List	   *roles = NIL;
 	bool		has_requests = false;
 
-	jobworker_start_xact();
-	MemoryContextSwitchTo(caller);
+	counted_changes = surveys_changes();
 	if (OidIsValid(tables_catalog_oid()))
 	{
 		if (has_rows("_maintenance_job"))
-			*roles = watch_jobs(&summary);
+			roles = watch_jobs(&summary);
 		has_requests = has_rows("_maintenance_request");
 		if (databases_are_all())
 			add_surveyed_jobs(&summary);
 	}
+	job_slots_set_due(&maintenance_jobs, HOME_DATABASE, roles);
+	run->is_busy = has_requests || summary.jobs > 0;
+	run->is_idle = !run->is_busy;
+	run->period_ms = roles != NIL ? 0 : PAUSE_MS;
 
 	/* Publish the summary first, since sending fails while there is no majority. */
 	SpinLockAcquire(&shared->mutex);
@@ -295,91 +298,111 @@ look_at_tables(uint64 surveyed_index, List **roles)
 	SpinLockRelease(&shared->mutex);
 	if (has_requests)
 		send_requests();
-	jobworker_commit_xact();
-	MemoryContextSwitchTo(caller);
-	return has_requests || summary.jobs > 0;
+}
+
+static void
+no_jobs_at_home(void)
+{
+	job_slots_set_due(&maintenance_jobs, HOME_DATABASE, NIL);
+}
+
+/* ---------- the turns of further databases ---------- */
+
+typedef struct MaintenanceTurn
+{
+	DatabaseNumber database;	/* whose jobs get workers; HOME_DATABASE stands for none */
+	int64		ends_us;
+	uint64		seen_changes;	/* surveys_changes() at the last look */
+} MaintenanceTurn;
+
+static MaintenanceTurn turn = {HOME_DATABASE};
+
+static bool
+plan_turn(ChoreRun *run)
+{
+	return turn.seen_changes != surveys_changes() ||
+		(turn.database != HOME_DATABASE && node_monotonic_us() >= turn.ends_us);
+}
+
+/* A database is surveyed often while a job there may have to yield, or a request waits. */
+static void
+watch_further_databases(void)
+{
+	List	   *active = surveyed_databases("SELECT database FROM quorum._surveyed "
+											"WHERE has_requests OR maintenance_runs");
+
+	surveys_watch(SURVEY_FOR_WAITING_JOBS,
+				  surveyed_databases("SELECT database FROM quorum._surveyed "
+									 "WHERE has_requests OR maintenance_jobs > 0"));
+
+	/* Without a majority no request can be sent, and that can last. */
+	surveys_watch(SURVEY_FOR_RUNNING_JOBS,
+				  lappend_oid(member_may(NEED_SHARED_JOB) ? active : NIL, turn.database));
 }
 
 /*
- * Calls look_at_tables() with a limit on waiting, and catches its errors. After an error this
- * returns true, so that we look again.
+ * Maintenance can wait, and should not take the disks from clients. So the further databases take
+ * turns, in the order of their numbers. A job that is running goes on when its turn is over.
  */
-static bool
-try_to_look(uint64 surveyed_index, List **roles)
+static void
+pass_turn(void)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	const int	lock_timeout = LockTimeout;
-	const int	commit_timeout = quorum_commit_timeout_ms;
-	volatile bool has_work = true;
+	const DatabaseNumber former = turn.database;
+	const bool	is_over = node_monotonic_us() >= turn.ends_us;
+	const char *next;
 
-	LockTimeout = quorum_commit_timeout_ms = PATIENCE_MS;
-	PG_TRY();
+	next = internal_sql_value("SELECT database FROM quorum._surveyed "
+							  "WHERE maintenance_owners <> '{}' ORDER BY "
+							  "database = $1 AND NOT $2 DESC, database <= $1, database LIMIT 1",
+							  SQL_OID(former), SQL_BOOL(is_over));
+	turn.database = next != NULL ? atooid(next) : HOME_DATABASE;
+	if (is_over || turn.database != former)
+		turn.ends_us = node_monotonic_us() + TURN_MS * INT64CONST(1000);
+	if (former != HOME_DATABASE && former != turn.database)
+		job_slots_set_due(&maintenance_jobs, former, NIL);
+	if (turn.database != HOME_DATABASE)
+		job_slots_set_due(&maintenance_jobs, turn.database,
+						  internal_sql_column("SELECT pg_get_userbyid(unnest(maintenance_owners)) "
+											  "FROM quorum._surveyed WHERE database = $1",
+											  SQL_OID(turn.database)));
+	watch_further_databases();
+	turn.seen_changes = surveys_changes();
+}
+
+const Chore maintenance_chores[] = {
 	{
-		has_work = session_in_home_database() ? look_at_tables(surveyed_index, roles) : look_in_further_database();
-	}
-	PG_CATCH();
+		.name = "choose the further database whose maintenance jobs run",
+		.worker = CHORE_IN_SCHEDULER,
+		.needs = CHORE_NEEDS(JOB),
+		.plan = plan_turn,
+		.call = pass_turn,
+		.in_transaction = true,
+		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
+	},
 	{
-		const ErrorData *error = jobworker_catch(caller);
-
-		ereport(LOG,
-				(errcode(error->sqlerrcode),
-				 errmsg("pg_quorum: maintenance jobs are delayed: %s", error->message)));
-	}
-	PG_END_TRY();
-	LockTimeout = lock_timeout;
-	quorum_commit_timeout_ms = commit_timeout;
-	return has_work;
-}
-
-/*
- * Is there a reason to look at once? Besides a wake-up, a summary that is older than the last
- * request is one, since quorum.health counts it as not current. Also publishes our process number
- * for later wake-ups.
- */
-static bool
-take_news(void)
-{
-	bool		has_news;
-
-	SpinLockAcquire(&shared->mutex);
-	has_news = shared->has_news || shared->summary.index < shared->last_request;
-	shared->has_news = false;
-	shared->scheduler = compat_my_procno() + 1;
-	SpinLockRelease(&shared->mutex);
-	return has_news;
-}
-
-void
-maintenance_attend(void)
-{
-	List	   *unused = NIL;
-
-	(void) try_to_look(0, &unused);
-}
-
-List *
-maintenance_schedule(uint64 surveyed_index, bool *is_busy)
-{
-	static bool has_work = true;
-	static int64 next_us = 0;
-	List	   *roles = NIL;
-
-	*is_busy = false;
-	if (!member_may(NEED_JOB))
-		return NIL;
-
-	/* Nothing wakes us for the requests of a prepared transaction, so we also look while the log grows. */
-	if (take_news() ||
-		(node_monotonic_us() >= next_us && (has_work || read_shared().summary.index != surveyed_index)))
+		.name = "attend to maintenance jobs",
+		.worker = CHORE_IN_SCHEDULER,
+		.needs = CHORE_NEEDS(JOB),
+		.after_news = true,
+		.after_jobs = true,
+		.retry_ms = PAUSE_MS,
+		.plan = plan_look,
+		.otherwise = no_jobs_at_home,
+		.run = look_at_home,
+		.in_transaction = true,
+		.lock_timeout_ms = PATIENCE_MS,
+		.commit_timeout_ms = PATIENCE_MS,
+	},
 	{
-		has_work = try_to_look(surveyed_index, &roles);
-
-		/* A round without a look returns no roles, so we must not pause while one needs a worker. */
-		next_us = roles != NIL ? 0 : node_monotonic_us() + PAUSE_US;
-	}
-	*is_busy = has_work;
-	return roles;
-}
+		.name = "attend to the maintenance jobs of a further database",
+		.worker = CHORE_IN_SURVEY,
+		.call = look_in_further_database,
+		.in_transaction = true,
+		.lock_timeout_ms = PATIENCE_MS,
+		.commit_timeout_ms = PATIENCE_MS,
+	},
+	{0}
+};
 
 /* ---------- the report ---------- */
 

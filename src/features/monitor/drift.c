@@ -19,11 +19,9 @@
 
 #include "common/hashfn.h"
 #include "fmgr.h"
-#include "miscadmin.h"
 #include "utils/builtins.h"
 
 #include "features/monitor/monitor.h"
-#include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "node/remote/member_conn.h"
@@ -39,12 +37,8 @@ PG_FUNCTION_INFO_V1(quorum_database_has_tables);
 #define FETCH_TIMEOUT_MS	3000
 
 /* Nothing tells us of a new table in another database, or of a new library, so we look again. */
-#define ROUND_US			(5 * USECS_PER_SEC)
-#define LOOK_US				(USECS_PER_SEC / 2)
-
-/* A round is followed by a pause that is this many times as long, within a limit. */
-#define REST_FACTOR			3
-#define MAX_REST_US			(15 * USECS_PER_SEC)
+#define ROUND_MS			5000
+#define EARLY_ROUND_MS		500
 
 static pg_atomic_uint64 *own_checksum = NULL;
 
@@ -81,80 +75,48 @@ members_signature(void)
 	return signature;
 }
 
-/* False if the round has failed. Only the first failure in a row is logged. */
+/* What the last round has begun with. After a failure, a reload stays unseen. */
+static uint64 seen_signature = 0;
+static uint64 seen_generation = 0;
+
+/*
+ * A round needs the server's settings, which the Raft worker may not have published yet. It begins
+ * early after a reload here, or when another member reports a new inventory.
+ */
 static bool
-run_round(bool has_reloaded)
+plan_round(ChoreRun *run)
 {
-	static bool has_failed = false;
-	MemoryContext context = CurrentMemoryContext;
+	const uint64 generation = server_settings_generation();
+	const bool	has_news = generation != seen_generation || members_signature() != seen_signature;
 
-	PG_TRY();
-	{
-		int64		checksum;
-
-		jobworker_start_xact();
-		checksum = pg_strtoint64(internal_sql_value("SELECT quorum._compare_inventories($1)",
-													SQL_BOOL(has_reloaded)));
-		jobworker_commit_xact();
-		pg_atomic_write_u64(own_checksum, (uint64) checksum);
-		has_failed = false;
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = jobworker_catch(context);
-
-		if (!has_failed)
-			ereport(LOG,
-					(errmsg("pg_quorum: could not compare the members' configurations: %s",
-							error->message)));
-		FreeErrorData(error);
-		has_failed = true;
-	}
-	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	return !has_failed;
+	run->period_ms = has_news ? EARLY_ROUND_MS : ROUND_MS;
+	return generation != 0;
 }
 
-void
-drift_maintain(void)
+static void
+run_round(ChoreRun *run)
 {
-	static int64 next_look_us = 0;
-	static int64 next_round_us = 0;
-	static uint64 seen_signature = 0;
-	static uint64 seen_generation = 0;
-	const int64 began_us = node_monotonic_us();
-	uint64		generation;
-	uint64		signature;
-	int64		ended_us;
+	const uint64 generation = server_settings_generation();
 
-	if (began_us < next_look_us)
-		return;
-	next_look_us = began_us + LOOK_US;
-
-	/* A witness never serves clients, and lacks the table of the differences that are intended. */
-	if (!OidIsValid(MyDatabaseId) || !member_may(NEED_JOB))
-		return;
-	if (member_is(MEMBER_WITNESS))
-		return;
-	generation = server_settings_generation();
-	signature = members_signature();
-
-	/*
-	 * A round needs the server's settings, which the Raft worker may not have published yet. It
-	 * begins early after a reload here, or when another member reports a new inventory.
-	 */
-	if (generation == 0 ||
-		(began_us < next_round_us && generation == seen_generation && signature == seen_signature))
-		return;
-
-	/* After a failure the reload stays unseen, so that the next round reads the configuration. */
-	if (run_round(generation != seen_generation))
-		seen_generation = generation;
-	seen_signature = signature;
-	ended_us = node_monotonic_us();
-	next_round_us = ended_us + ROUND_US;
-	next_look_us = ended_us + Min(Max(LOOK_US, REST_FACTOR * (ended_us - began_us)), MAX_REST_US);
+	seen_signature = members_signature();
+	pg_atomic_write_u64(own_checksum, chore_sql(run, generation != seen_generation ?
+												"SELECT quorum._compare_inventories(true)" :
+												"SELECT quorum._compare_inventories(false)"));
+	seen_generation = generation;
 }
+
+const Chore drift_chores[] = {
+	{
+		/* A witness serves no clients, and lacks the table of the differences that are intended. */
+		.name = "compare the members' configurations",
+		.needs = CHORE_NEEDS_DATA,
+		.rest_factor = 3,
+		.max_rest_ms = 15 * 1000,
+		.plan = plan_round,
+		.run = run_round,
+	},
+	{0}
+};
 
 /* _fetch_inventory(node_name) - that member's own row of quorum._inventory, or an error */
 Datum

@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "feature.h"
+#include "node/chore.h"
 #include "node/node.h"
 #include "node/report.h"
 
@@ -25,7 +26,7 @@ extern uint64 server_settings_generation(void); /* rises with each reload */
 /* drift.c */
 extern void drift_shmem_init(void);
 extern void drift_fill_report(NodeReport *report);
-extern void drift_maintain(void);
+extern const Chore drift_chores[];
 extern void drift_after_utility(Node *stmt, bool failed);
 extern void drift_table_event(TableEvent event, Oid relid);
 

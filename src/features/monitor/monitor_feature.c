@@ -9,12 +9,24 @@
 
 #include "feature.h"
 #include "features/monitor/monitor.h"
+#include "node/version.h"
 
 static void
 shmem_init(void)
 {
 	server_settings_shmem_init();
 	drift_shmem_init();
+}
+
+/* In the catalog of 1.3, quorum._survey_catalog() has these facts. */
+static const char *
+survey_facts(bool reads_catalog)
+{
+	if (!reads_catalog || !catalog_version_at_least(PGQ_V1_4))
+		return NULL;
+	return "jsonb_build_object('inventory', "
+		"(SELECT jsonb_agg(i ORDER BY check_name, name) FROM quorum._versions_inventory() i), "
+		"'risky_privileges', ARRAY(SELECT quorum._risky_privileges() ORDER BY 1))";
 }
 
 const Feature monitor_feature = {
@@ -24,5 +36,6 @@ const Feature monitor_feature = {
 	.after_utility = drift_after_utility,
 	.table_event = drift_table_event,
 	.fill_report = monitor_fill_report,
-	.maintain = drift_maintain,
+	.chores = drift_chores,
+	.survey_facts = survey_facts,
 };

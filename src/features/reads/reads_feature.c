@@ -119,7 +119,6 @@ const Feature reads_feature = {
 	.define_settings = define_settings,
 	.shmem_size = token_key_shmem_size,
 	.shmem_init = token_key_shmem_init,
-	.register_workers = maintenance_register_worker,
 	.log_commands = log_commands,
 	.before_query = read_before_query,
 	.skips_table = idempotency_skips_table,
@@ -139,4 +138,5 @@ const Feature reads_feature = {
 	.committed = committed,
 	.locks_released = write_locks_released,
 	.xact_id_code = xact_id_code,
+	.chores = xact_status_chores,
 };

@@ -10,6 +10,7 @@
 
 #include "postgres.h"
 
+#include "node/chore.h"
 #include "node/node.h"
 
 extern int	quorum_xact_status_retention_s;
@@ -22,8 +23,7 @@ extern void xact_id_code(RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]);
 extern bool xact_id_may_abort(RaftXactId xact_id, const char *code);
 extern bool xact_id_may_be_foreign(RaftXactId xact_id, const char *code);
 
-/* maintenance.c */
-extern void maintenance_register_worker(void);
-extern PGDLLEXPORT void maintenance_main(Datum arg);
+/* xact_status_chores.c */
+extern const Chore xact_status_chores[];
 
 #endif							/* PGQ_XACT_STATUS_SQL_H */

@@ -20,9 +20,6 @@ extern void register_check_again(void);
 /* Until it has, or does not reach a member. */
 extern void register_check_wait(int64 deadline_us);
 
-/* In the scheduler, outside a transaction. True: call it again soon. */
-extern bool register_check_iteration(void);
-
 typedef struct RegisterTurn RegisterTurn;
 
 extern void register_turn_shmem_init(void);

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "fmgr.h"
+#include "miscadmin.h"
 #include "storage/ipc.h"
 
 #include "feature.h"
@@ -29,10 +30,11 @@
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "lib/wait_point.h"
+#include "node/chore.h"
 #include "node/node.h"
 
-#define RETRY_MIN_US	INT64CONST(1000000)
-#define RETRY_MAX_US	INT64CONST(60000000)
+#define RETRY_MIN_MS	1000
+#define RETRY_MAX_MS	60000
 
 PG_FUNCTION_INFO_V1(quorum_registers_unchecked);
 extern PGDLLEXPORT void register_check_main(Datum arg);
@@ -108,52 +110,65 @@ count_askable(uint64 *goal)
 	return *goal != 0 && node_applied_index() >= *goal ? count : 0;
 }
 
-bool
-register_check_iteration(void)
+/* The scheduler's attempts at a check. */
+typedef struct CheckAttempts
 {
-	static BackgroundWorkerHandle *handle = NULL;
-	static uint64 goal = 0;
-	static int	asked = 0;
-	static int64 pause_us = 0;
-	static int64 next_us = 0;
-	BackgroundWorker worker;
-	pid_t		pid;
-	int			askable;
+	uint64		goal;			/* for count_askable() */
+	int			askable;		/* in this round */
+	int			asked;			/* by the last attempt */
+	int64		pause_ms;		/* after that attempt */
+	BackgroundWorkerHandle *worker;
+} CheckAttempts;
 
-	if (pg_atomic_read_u32(is_unchecked) == 0)
-	{
-		goal = 0;
-		asked = 0;
+static CheckAttempts attempts;
+
+static bool
+plan_check(ChoreRun *run)
+{
+	run->is_busy = pg_atomic_read_u32(is_unchecked) != 0;
+	if (!run->is_busy)
+		attempts.goal = attempts.asked = 0;
+	if (!run->is_busy || jobworker_is_running(&attempts.worker))
 		return false;
-	}
-	if (handle != NULL)
-	{
-		if (GetBackgroundWorkerPid(handle, &pid) != BGWH_STOPPED)
-			return true;
-		pfree(handle);
-		handle = NULL;
-	}
-	askable = count_askable(&goal);
 
 	/* Try at once when the number of members that can be asked has changed, else after a pause. */
-	if (askable == 0 || (askable == asked && node_monotonic_us() < next_us))
-		return true;
+	attempts.askable = count_askable(&attempts.goal);
+	run->period_ms = attempts.askable == attempts.asked ? attempts.pause_ms : 0;
+	return attempts.askable > 0;
+}
 
-	/* Without that row no register can exist. */
-	if (!jobworker_execute("SELECT FROM quorum.register_config"))
+static void
+start_check(ChoreRun *run)
+{
+	BackgroundWorker worker;
+
+	if (chore_sql(run, "SELECT count(*) FROM quorum.register_config") == 0)
 	{
 		pg_atomic_write_u32(is_unchecked, 0);
-		return false;
+		return;
 	}
-	pause_us = askable == asked ? Min(2 * pause_us, RETRY_MAX_US) : RETRY_MIN_US;
-	next_us = node_monotonic_us() + pause_us;
-	asked = askable;
+	attempts.pause_ms = attempts.askable == attempts.asked ?
+		Min(2 * attempts.pause_ms, RETRY_MAX_MS) : RETRY_MIN_MS;
+	attempts.asked = attempts.askable;
 	jobworker_describe(&worker, "pg_quorum register check", "register_check_main", BGW_NEVER_RESTART);
 
 	/* Without a free worker slot, do the check here, although that holds up the scheduler. */
-	if (!jobworker_start(&worker, &handle))
+	if (!jobworker_start(&worker, &attempts.worker))
 		check_registers();
-	return true;
+}
+
+static void
+tend_registers(ChoreRun *run)
+{
+	while (chore_sql(run, "SELECT quorum._register_reconfigure()::int") != 0)
+		CHECK_FOR_INTERRUPTS();
+
+	/* Registers that DROP OWNED has dropped are read as deleted, and so written back. */
+	(void) chore_sql(run, "SELECT quorum._register_operate("
+					 "name, NULL, NULL, NULL, false, owner, 'rewrite') "
+					 "FROM quorum.register JOIN quorum.status USING (node_id) WHERE version > 0 "
+					 "AND owner IN (SELECT tag FROM quorum._retired_tag t WHERE t.role IS NULL); "
+					 "SELECT quorum._register_purge()");
 }
 
 /* A server that has yet to join gets a new id, under which it has accepted nothing. */
@@ -186,9 +201,27 @@ table_event(TableEvent event, Oid relid)
 	}
 }
 
+static const Chore chores[] = {
+	{
+		.name = "check the registers",
+		.worker = CHORE_IN_SCHEDULER,
+		.retry_ms = RETRY_MIN_MS,
+		.plan = plan_check,
+		.run = start_check,
+	},
+	{
+		.name = "look after the registers",
+		.worker = CHORE_IN_HOUSEKEEPER,
+		.if_sql = "SELECT FROM quorum.register_config LIMIT 1",
+		.run = tend_registers,
+	},
+	{0}
+};
+
 const Feature register_feature = {
 	.shmem_init = shmem_init,
 	.table_event = table_event,
 	.fill_report = fill_report,
 	.follow_voters = registers_follow_voters,
+	.chores = chores,
 };

@@ -385,7 +385,19 @@ END
 $$;
 COMMENT ON FUNCTION quorum.skip_step(text, integer, text) IS 'counts the current step, or its undoing, as done';
 
--- The background worker's question (src/background/scheduler.c): which saga of its role is due?
+-- The scheduler's question: when is the next step of each role due, in ms from now?
+CREATE FUNCTION quorum._due_jobs(OUT role name, OUT due_in_ms bigint) RETURNS SETOF record
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	-- '-infinity', which the owner may write there, has no difference to now
+	RETURN QUERY SELECT owner, ceil(extract(epoch FROM greatest(min(next_try), now()) - now()) * 1000)::bigint
+	FROM quorum.saga JOIN pg_roles ON rolname = owner AND rolcanlogin
+	WHERE state IN ('running', 'compensating') AND next_try < 'infinity' GROUP BY owner;
+END
+$$;
+REVOKE ALL ON FUNCTION quorum._due_jobs() FROM PUBLIC;
+
+-- The background worker's question (saga_worker.c): which saga of its role is due?
 CREATE FUNCTION quorum._due_saga() RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT name FROM quorum.saga

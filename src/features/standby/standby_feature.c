@@ -9,6 +9,15 @@
 
 #include "feature.h"
 #include "features/standby/standby.h"
+#include "node/chore.h"
+
+static const Chore chores[] = {
+	{
+		.name = "note the place of the WAL archive",
+		.call = own_archive_note,
+	},
+	{0}
+};
 
 const Feature standby_feature = {
 	.shmem_init = own_archive_identify,	/* the control file is there by then */
@@ -16,5 +25,5 @@ const Feature standby_feature = {
 	.committed = sync_standby_committed,
 	.locks_released = sync_standby_wait,
 	.fill_report = own_archive_report,
-	.maintain = own_archive_note,
+	.chores = chores,
 };

@@ -59,6 +59,7 @@
 #include "feature.h"
 #include "lib/flush_wal.h"
 #include "lib/internal_sql.h"
+#include "node/chore.h"
 #include "node/remote/remote.h"
 #include "lib/subxact.h"
 #include "node/node.h"
@@ -779,6 +780,16 @@ quorum_member_xact_status(PG_FUNCTION_ARGS)
 	PG_RETURN_NULL();
 }
 
+static const Chore chores[] = {
+	{
+		.name = "resolve prepared transactions on other servers",
+		.worker = CHORE_IN_HOUSEKEEPER,
+		.if_sql = "SELECT FROM pg_user_mappings WHERE usename = 'quorum_admin' LIMIT 1",
+		.sql = "SELECT quorum.resolve_prepared_xacts(min_age => '10 s')",
+	},
+	{0}
+};
+
 /* The other servers prepare first, so that they can be committed even if this session dies after the proposal. */
 const Feature two_phase_feature = {
 	.before_commit = two_phase_before_commit,
@@ -787,4 +798,5 @@ const Feature two_phase_feature = {
 	.before_prepare = two_phase_refuse_prepare,
 	.subtransaction_end = two_phase_end_subxact,
 	.locks_released = two_phase_end,
+	.chores = chores,
 };

@@ -22,7 +22,6 @@
 #include "storage/ipc.h"
 #include "utils/guc.h"
 
-#include "features/writer/worker_slot.h"
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"

@@ -13,6 +13,7 @@
 
 #include "features/writer/writer_internal.h"
 #include "lib/database_number.h"
+#include "node/chore.h"
 
 static void
 define_settings(void)
@@ -64,6 +65,19 @@ static const LogCommandInfo *const log_commands[] = {
 	&appoint_writer_command, &raise_xid_ceiling_command, &forget_xid_ceiling_command, NULL
 };
 
+static const Chore chores[] = {
+	{
+		.name = "start the writer worker",
+		.call = writer_worker_ensure,
+	},
+	{
+		.name = "make room for the writer's workers",
+		.worker = CHORE_IN_SCHEDULER,
+		.run = writer_ask_for_slot,
+	},
+	{0}
+};
+
 const Feature writer_feature = {
 	.define_settings = define_settings,
 	.shmem_init = shmem_init,
@@ -75,5 +89,5 @@ const Feature writer_feature = {
 	.before_seal = xid_ceiling_await,
 	.transaction_end = transaction_end,
 	.fill_report = self_check_fill_report,
-	.maintain = writer_worker_ensure,
+	.chores = chores,
 };

@@ -11,6 +11,8 @@
 #include "postgres.h"
 
 #include "feature.h"
+#include "lib/background_job.h"
+#include "node/chore.h"
 #include "node/status.h"
 #include "node/writer/writer.h"
 #include "node/writer/writer_fitness.h"
@@ -157,6 +159,12 @@ extern void write_probe_commit(bool is_suspected);
 
 extern void writer_worker_shmem_init(void);
 extern void writer_worker_ensure(void);
+
+/* jobworker_start(), for a caller that tries again each second. */
+extern bool writer_start_worker(BackgroundWorker *worker, BackgroundWorkerHandle **handle);
+
+/* A chore: if that has just failed, the scheduler ends the job of a role to make room. */
+extern void writer_ask_for_slot(ChoreRun *run);
 
 /*
  * Starts it before the first appointment, which would stop all writes if no slot were free. Raises

@@ -14,7 +14,6 @@
 #include "storage/ipc.h"
 #include "utils/memutils.h"
 
-#include "features/writer/worker_slot.h"
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/shared_part.h"
@@ -71,10 +70,12 @@ writer_start_worker(BackgroundWorker *worker, BackgroundWorkerHandle **handle)
 	return started;
 }
 
-bool
-writer_lacks_slot(void)
+void
+writer_ask_for_slot(ChoreRun *run)
 {
-	return node_monotonic_us() < (int64) pg_atomic_read_u64(&shared->lacks_slot_until_us);
+	const int64 until_us = (int64) pg_atomic_read_u64(&shared->lacks_slot_until_us);
+
+	run->lacks_slot = node_monotonic_us() < until_us;
 }
 
 /*

@@ -135,6 +135,12 @@ has_written(Oid schema, const char *table)
 }
 
 void
+database_news_note_work(void)
+{
+	changes_work = true;
+}
+
+void
 database_news_pre_commit(void)
 {
 	SharedInvalidationMessage *messages;
@@ -145,7 +151,8 @@ database_news_pre_commit(void)
 		return;
 	changes_catalog = xactGetCommittedInvalidationMessages(&messages, &of_init_file) > 0;
 	schema = get_namespace_oid("quorum", true);
-	changes_work = changes_marks = has_written(schema, "difference");
+	changes_marks = has_written(schema, "difference");
+	changes_work |= changes_marks;
 	for (size_t i = 0; i < lengthof(work_tables) && !changes_work; i++)
 		changes_work = has_written(schema, work_tables[i]);
 }

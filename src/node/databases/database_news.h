@@ -31,6 +31,12 @@ extern void database_news_shmem_init(void);
 
 extern DatabaseNews database_news(DatabaseNumber database);
 
+/*
+ * This transaction adds work for the scheduler, which is woken at the commit. Only the home
+ * database depends on this call, since its commits are not searched for such changes.
+ */
+extern void database_news_note_work(void);
+
 /* Makes this process the one that is woken for each change of work. */
 extern void database_news_listen(void);
 

@@ -21,15 +21,16 @@ surveys_are_kept(void)
 }
 
 /*
- * An SQL expression for the maintenance worker. It runs a query in one of the databases that meet
- * a condition on quorum._surveyed, another one with each call. `query` is an expression of type
- * text. The value is the query's number, or 0 if no database was visited.
+ * An SQL expression for a chore. It runs a query in one of the databases that meet a condition on
+ * quorum._surveyed, another one for each turn. `query` is an expression of type text. The value is
+ * the query's number, or 0 if no database was visited.
  */
 static inline char *
-surveyed_chore(uint32 *turn, const char *condition, const char *query)
+surveyed_visit(uint32 turn, const char *condition, const char *query)
 {
-	return psprintf("quorum._visit_in_turn(%u, ARRAY(SELECT database FROM quorum._surveyed WHERE %s ORDER BY 1), %s)",
-					(*turn)++, condition, query);
+	return psprintf("quorum._visit_in_turn(%u, "
+					"ARRAY(SELECT database FROM quorum._surveyed WHERE %s ORDER BY 1), %s)",
+					turn, condition, query);
 }
 
 #endif							/* PGQ_SURVEYED_H */

@@ -22,6 +22,7 @@
 #include "compat.h"
 #include "feature.h"
 #include "lib/small_file.h"
+#include "lib/spare_workers.h"
 #include "node/prepared_state.h"
 #include "node/raft_worker/full_disk.h"
 #include "node/raft_worker/history.h"
@@ -180,6 +181,7 @@ status_report(Worker *w)
 	report->writer_since = writer_since();
 	report_disk(report);
 	full_disk_fill_report(w, report);
+	report->worker_shortage_s = worker_slots_shortage_s();
 	FEATURES_CALL(fill_report, report);
 	for (int i = 0; i < conf->nmembers && len < sizeof(report->not_reached) - 1; i++)
 		if (conf->members[i].id != w->id && !peer_is_up(w, conf->members[i].id))

@@ -37,9 +37,7 @@ PG_FUNCTION_INFO_V1(quorum_probe_sql_ports);
 
 /* In the maintenance worker. */
 static int	failures = 0;		/* in a row */
-static int64 next_us = 0;
-static int64 next_regular_us = 0;
-static int	interval_s = 1;		/* short at first, when the members are just finding each other */
+static int	interval_s = 0;		/* short at first, when the members are just finding each other */
 static int	next_database = 0;	/* a position among the further databases */
 
 bool
@@ -73,18 +71,16 @@ sql_probe_note(const MemberAnswer *answers, int nanswers)
 	LWLockRelease(node_shared->status_lock);
 }
 
-const char *
-sql_probe_due(void)
+bool
+sql_probe_plan(ChoreRun *run)
 {
 	bool		wanted;
 
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
 	wanted = node_shared->sql_probe_wanted;
 	LWLockRelease(node_shared->status_lock);
-	wanted |= databases_are_all() && !member_is(MEMBER_WITNESS) && node_monotonic_us() >= next_regular_us;
-	if (!wanted || node_monotonic_us() < next_us)
-		return NULL;
-	return "SELECT quorum._probe_sql_ports()";
+	run->period_ms = (wanted ? Min(failures, MAX_PAUSE_S) : interval_s) * INT64CONST(1000);
+	return wanted || (databases_are_all() && !member_is(MEMBER_WITNESS));
 }
 
 /* Probes one further database, and the same again next time if a member refuses it. */
@@ -122,11 +118,9 @@ quorum_probe_sql_ports(PG_FUNCTION_ARGS)
 	failure = first_failure(answers, nanswers);
 	if (failure == NULL)
 		failure = further_failure();
-	next_regular_us = node_monotonic_us() + interval_s * USECS_PER_SEC;
-	interval_s = Min(2 * interval_s, MAX_INTERVAL_S);
+	interval_s = Min(Max(2 * interval_s, 1), MAX_INTERVAL_S);
 	shown = failure != NULL ? failure : "";
 	failures = failure != NULL ? failures + 1 : 0;
-	next_us = node_monotonic_us() + Min(failures, MAX_PAUSE_S) * USECS_PER_SEC;
 	if (failures == LASTING_FAILURES)
 		ereport(LOG,
 				(errmsg("pg_quorum: %s", failure),

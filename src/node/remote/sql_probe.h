@@ -10,6 +10,7 @@
 
 #include "postgres.h"
 
+#include "node/chore.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"
 #include "node/report.h"
@@ -17,8 +18,8 @@
 /* For callers that go on without a member's answer: have failed connections looked into. */
 extern void sql_probe_note(const MemberAnswer *answers, int nanswers);
 
-/* For the maintenance worker: the query to run if a probe is due, else NULL. */
-extern const char *sql_probe_due(void);
+/* When the chore that calls quorum._probe_sql_ports() is due. */
+extern bool sql_probe_plan(ChoreRun *run);
 
 /* In the Raft worker. */
 extern void sql_probe_fill_report(NodeReport *report);

@@ -24,7 +24,6 @@ typedef struct ApplyShared
 								 * start */
 	pg_atomic_uint32 failed_starts; /* consecutive; determines the backoff */
 	pg_atomic_uint32 has_reported_failure;	/* by any apply worker, and not yet taken back */
-	pg_atomic_uint32 has_new_jobs;	/* set by a process that commits an entry in the apply worker's place */
 } ApplyShared;
 
 /* ---------- applying.c ---------- */

@@ -118,7 +118,6 @@ apply_shmem_init(void)
 	pg_atomic_init_u32(&apply_shared->announced, 0);
 	pg_atomic_init_u32(&apply_shared->failed_starts, 0);
 	pg_atomic_init_u32(&apply_shared->has_reported_failure, 0);
-	pg_atomic_init_u32(&apply_shared->has_new_jobs, 0);
 }
 
 WsRecord *

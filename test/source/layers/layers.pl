@@ -32,7 +32,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } layers()), qw(
   prepared/inherited.h rows/prepared_table.h rows/record_scan.h rows/cover.h xact/recertify.h
   compare/schema_check.h node/databases/surveyed.h compare/verify_background.h cluster/setup.h copy/tablesync.h rows/loading/tablesync_guard.h rows/loading/tablesync_stale.h
   features/reads/idempotency.h features/reads/read.h features/sequence/sequence_blocks.h features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h
-  features/writer/worker_slot.h);
+  node/chore.h background/job_slots.h background/surveys.h);
 
 # What plain C may use of lib.
 my %plain_lib = map { $_ => 1 } qw(lib/bytes.h lib/crc32c.h lib/format.h lib/hlc.h lib/splitmix.h);
@@ -47,7 +47,7 @@ my %runs_others_sql = map { $_ => 1 } (
 	'copy/tablesync_schema.c',			# another member's dump, which sets roles itself
 	'repair/repair_rows.c',					# cursors, between internal_sql_switch_role() and internal_sql_restore_role()
 	'features/saga/run_saga.c',					# the client's own saga, as the client
-	'background/scheduler.c',				# connected as the role whose saga it is
+	'features/saga/saga_worker.c',			# connected as the role whose saga it is
 );
 
 # What has one place: the code, the files that may have it, and the advice.

@@ -72,7 +72,6 @@ $long->quit;
 
 # --- an index job that fails for ever ---
 
-my $index_worker = 'index worker(?! of)';
 $c->ddl(sprintf q(CREATE FUNCTION picky(i int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$
 	BEGIN IF current_setting('quorum.node_name') = '%s' THEN RAISE 'not here'; END IF; RETURN i; END $$), $other->name);
 $leader->safe_psql($db, 'CREATE INDEX CONCURRENTLY ON item (picky(id))');
@@ -89,9 +88,9 @@ sub no_index_worker_stays
 
 no_index_worker_stays('at first');
 $c->hold_at($other, 'index-worker');
-replace($other, 'TERM', $_) for $index_worker, 'apply worker';
+replace($other, 'TERM', $_) for 'index worker of', 'scheduler';
 $c->release_at($other, 'index-worker');
-no_index_worker_stays('after its worker and the apply worker were terminated');
+no_index_worker_stays('after its worker and the scheduler were terminated');
 replace($other, 'KILL', 'maintenance');
 no_index_worker_stays('after a crash');
 $_->stop for $c->nodes;

@@ -84,7 +84,7 @@ sql('copy', q(INSERT INTO quorum.staged_rows SELECT 'left', 1, 1, node_id, '3', 
 $copy->comes_to_be($n1, 'SELECT count(*) FROM quorum.staged_rows', 0, 'staged rows of an ended transaction are removed');
 
 $n2->safe_psql('app', q(INSERT INTO quorum._commit_time VALUES (now() - interval '1 h'), (now())));
-$n2->safe_psql('postgres', 'ALTER SYSTEM SET quorum.xact_status_retention = 10; SELECT pg_reload_conf()');
+$n2->safe_psql('postgres', 'SELECT pg_reload_conf()');	# A reload has the databases surveyed again.
 $app->comes_to_be($n2, q(SELECT count(*) FROM quorum._commit_time WHERE committed < now() - interval '30 min'), 0, 'old commit times are removed');
 
 # --- the take-over ---

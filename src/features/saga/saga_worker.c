@@ -1,0 +1,249 @@
+/*-------------------------------------------------------------------------
+ *
+ * saga_worker.c
+ *		Running the steps of sagas in the background.
+ *
+ * While its member is leader, or the one writer, the scheduler asks quorum._due_jobs() which roles
+ * have steps due, and has a background worker started for each (background/job_slots.c). That
+ * worker connects as the role, so saga code runs with exactly the role's privileges and settings.
+ * It runs one statement per transaction.
+ *
+ * Sagas are in replicated tables, and a step counts only when its transaction commits.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "common/hashfn.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "storage/ipc.h"
+#include "utils/memutils.h"
+#include "utils/timeout.h"
+
+#include "background/background.h"
+#include "background/job_slots.h"
+#include "feature.h"
+#include "features/saga/fatal_attempts.h"
+#include "lib/background_job.h"
+#include "lib/code_limit.h"
+#include "lib/internal_sql.h"
+#include "lib/monotonic.h"
+
+extern PGDLLEXPORT void saga_worker_main(Datum others_wait);
+
+#define POLL_MS			50		/* of a worker, for its role's next step */
+#define RETRY_MS		1000	/* after an error */
+
+static const JobKind saga_jobs = {JOBS_WORKER_TYPE, "saga_worker_main"};
+
+/* ---------- in the scheduler ---------- */
+
+static bool
+plan_steps(ChoreRun *run)
+{
+	run->is_busy = scheduler_acts_for_cluster();
+	return run->is_busy;
+}
+
+static void
+find_due_steps(ChoreRun *run)
+{
+	List	   *roles = NIL;
+	ListCell   *lc;
+
+	run->is_idle = true;
+	run->idle_ms = 0;
+
+	/* The catalog of 1.3 also has a row for housekeeping, under the empty name. */
+	foreach(lc, internal_sql_kept_column("SELECT least(due_in_ms, 2147483647) || ' ' || role "
+										 "FROM quorum._due_jobs() WHERE role <> ''"))
+	{
+		char	   *rest;
+		const int64 in_ms = strtoi64(lfirst(lc), &rest, 10);
+
+		if (in_ms <= 0)
+			roles = lappend(roles, rest + 1);
+		else if (run->idle_ms == 0 || in_ms < run->idle_ms)
+			run->idle_ms = in_ms;
+	}
+	job_slots_set_due(&saga_jobs, HOME_DATABASE, roles);
+}
+
+static void
+no_due_steps(void)
+{
+	job_slots_set_due(&saga_jobs, HOME_DATABASE, NIL);
+}
+
+/* ---------- the worker of a role ---------- */
+
+/*
+ * One query in a transaction of its own; the callback reads the result in SPI's
+ * memory. Returns the error, which is in the server's log then, or NULL.
+ */
+static ErrorData *
+run_as_role(const char *sql, int nargs, Oid *types, Datum *values,
+			void (*result) (void *arg), void *arg)
+{
+	MemoryContext old = CurrentMemoryContext;
+	ErrorData  *volatile error = NULL;
+
+	PG_TRY();
+	{
+		jobworker_start_xact();
+		SPI_connect();
+		pgstat_report_activity(STATE_RUNNING, sql);
+		SPI_execute_with_args(sql, nargs, types, values, NULL, false, 0);
+		if (result)
+			result(arg);
+		SPI_finish();
+		jobworker_commit_xact();
+	}
+	PG_CATCH();
+	{
+		EmitErrorReport();
+		error = jobworker_catch(old);
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(old);
+	pgstat_report_stat(false);
+	pgstat_report_activity(STATE_IDLE, NULL);
+	return error;
+}
+
+typedef struct DueSaga
+{
+	char	   *name;			/* NULL: none is due */
+	uint64		attempt;		/* a hash that changes with the saga's row */
+	int			time_left_ms;	/* until the step's deadline; 0: it has none, or is past it */
+} DueSaga;
+
+static const char due_saga_query[] = "SELECT name, xmin FROM quorum.saga "
+"WHERE name OPERATOR(pg_catalog.=) (SELECT quorum._due_saga())";
+
+static void
+keep_saga(void *arg)
+{
+	DueSaga    *saga = arg;
+
+	if (SPI_processed == 0)
+		return;
+	saga->name = MemoryContextStrdup(TopMemoryContext, internal_sql_text(0, 1));
+	saga->attempt = hash_bytes_extended((const unsigned char *) saga->name, strlen(saga->name),
+										strtou64(internal_sql_text(0, 2), NULL, 10));
+}
+
+static void
+keep_time_left(void *arg)
+{
+	((DueSaga *) arg)->time_left_ms = pg_strtoint32(internal_sql_text(0, 1));
+}
+
+static void
+count_failure(const DueSaga *saga, const char *error, int sqlerrcode)
+{
+	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID};
+	Datum		values[] = {CStringGetTextDatum(saga->name), CStringGetTextDatum(error),
+	CStringGetTextDatum(unpack_sql_state(sqlerrcode))};
+	const char *sql = "SELECT quorum._saga_failed($1, $2, $3)";
+
+	if (run_as_role(sql, lengthof(types), types, values, NULL, NULL) != NULL)
+		jobworker_wait(RETRY_MS);
+}
+
+/*
+ * An error that escapes the step may be a conflict, or the cluster's fault.
+ * Count any other as a failed attempt, or it would be retried forever.
+ */
+static void
+run_step(DueSaga *saga)
+{
+	Oid			type = TEXTOID;
+	Datum		name = CStringGetTextDatum(saga->name);
+	ErrorData  *error;
+
+	if (attempt_was_fatal(saga->attempt))
+	{
+		count_failure(saga, "the step has ended its worker; see the server log",
+					  ERRCODE_ADMIN_SHUTDOWN);
+		return;
+	}
+	(void) run_as_role("SELECT quorum._saga_time_left($1)", 1, &type, &name, keep_time_left, saga);
+	attempt_begin(saga->attempt);
+
+	/* A step that hangs would outlast its deadline, and hold up the role's other sagas. */
+	if (saga->time_left_ms > 0)
+		enable_timeout_after(STATEMENT_TIMEOUT, saga->time_left_ms);
+	error = run_as_role("SELECT quorum._run_saga_step($1)", 1, &type, &name, NULL, NULL);
+	disable_timeout(STATEMENT_TIMEOUT, true);
+	if (get_timeout_indicator(STATEMENT_TIMEOUT, true))
+		QueryCancelPending = false; /* the step ended just in time */
+	attempt_end();
+	frame_reset_session();
+	if (error == NULL)
+		return;
+	if (!error_is_raised_by_code(error))
+	{
+		if (error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE ||
+			error->sqlerrcode == ERRCODE_T_R_DEADLOCK_DETECTED)
+			return;
+		if (error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE ||
+			error->sqlerrcode == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
+		{
+			jobworker_wait(RETRY_MS);
+			return;
+		}
+	}
+	count_failure(saga, psprintf("%s (%s)", error->message, unpack_sql_state(error->sqlerrcode)),
+				  error->sqlerrcode);
+}
+
+/* Unless others wait for a slot, it stays for its whole turn: more may become due. */
+void
+saga_worker_main(Datum others_wait)
+{
+	const char *role = MyBgworkerEntry->bgw_extra;
+	int64		end_us;
+
+	jobworker_begin_as(role, FRAME_ROLE);
+	fatal_attempts_watch();
+	end_us = node_monotonic_us() + JOBWORKER_TURN_US;
+	while (scheduler_acts_for_cluster() && node_monotonic_us() < end_us)
+	{
+		DueSaga		saga = {0};
+
+		if (run_as_role(due_saga_query, 0, NULL, NULL, keep_saga, &saga) != NULL)
+			break;
+		if (saga.name != NULL)
+			run_step(&saga);
+		else if (DatumGetBool(others_wait))
+			break;
+		else
+			jobworker_wait(POLL_MS);
+	}
+	proc_exit(0);
+}
+
+static const Chore chores[] = {
+	{
+		.name = "look for steps of sagas",
+		.worker = CHORE_IN_SCHEDULER,
+		.needs = CHORE_NEEDS(MERGE),
+		.after_jobs = true,
+		.retry_ms = RETRY_MS,
+		.plan = plan_steps,
+		.otherwise = no_due_steps,
+		.run = find_due_steps,
+		.in_transaction = true,
+		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
+	},
+	{0}
+};
+
+const Feature saga_feature = {
+	.shmem_size = fatal_attempts_shmem_size,
+	.shmem_init = fatal_attempts_shmem_init,
+	.chores = chores,
+};
