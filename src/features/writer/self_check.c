@@ -12,6 +12,9 @@
  * thorough. Only those that node/writer/session_errors.c finds to be the server's own
  * count by themselves, and only if they keep coming.
  *
+ * Each step of a round gets the SelfCheck, and adds to its finding. The steps that run SQL or
+ * wait for the disk are chores of this worker alone, so no other periodic work can delay them.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -19,19 +22,16 @@
 #include "mb/pg_wchar.h"
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
-#include "storage/proc.h"
 
 #include "features/writer/writer_internal.h"
-#include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "member/permits.h"
 #include "node/databases/surveyed.h"
 #include "node/databases/database_news.h"
 #include "node/writer/session_errors.h"
-#include "node/version.h"
 
-#define PROBE_INTERVAL_US	USECS_PER_SEC
+#define PROBE_INTERVAL_MS	1000
 
 /* For so long after a session's error, the probes are thorough. */
 #define SUSPICION_US		(5 * USECS_PER_SEC)
@@ -69,7 +69,46 @@ typedef struct SelfCheckShared
 	int64		alive_us;		/* when the worker has last shown that it runs; 0: never */
 } SelfCheckShared;
 
+/* What the steps of a round pass on to each other, and to the next round. Times are monotonic. */
+typedef struct SelfCheck
+{
+	/* Valid during a round. The finding only gets graver. */
+	const Appointment *appointment;
+	int64		now_us;
+	Finding		finding;
+
+	/* The probes */
+	List	   *probe_chores;
+	bool		is_suspected;	/* the write probes are to be thorough */
+	Finding		storage;		/* these two are the results of the last write probes */
+	Finding		commits;
+	Finding		last_failure;	/* of any probe; a reader keeps it for RECOVERY_US */
+	int64		failed_us;
+
+	/* Sessions' errors */
+	uint64		judged_since;	/* the appointment that the last round has seen */
+	int64		quarantine_until_us;
+
+	/* The apply worker */
+	uint64		neglected_entry;	/* 0: none */
+	int64		neglected_since_us;
+
+	/* What the tables say about this member */
+	List	   *mark_chores;
+	bool		rows_differ;
+	bool		marks_are_current;	/* the last attempt to read them has succeeded */
+	bool		awaits_marks;	/* a further database has one that no survey has yet */
+	bool		has_flaws;
+	char		missing_index[REPORT_TEXT_LEN];
+	NameData	unexamined_database;
+
+	WriterObstacle logged;		/* the last one that the server's log has named */
+} SelfCheck;
+
 static SelfCheckShared *shared = NULL;
+
+/* That of the writer worker. Only the functions that other files call use this name. */
+static SelfCheck own_check;
 
 void
 self_check_shmem_init(void)
@@ -107,25 +146,7 @@ self_check_state(void)
 	return member_is(MEMBER_SYNCING) ? OBSTACLE_COPYING : OBSTACLE_NO_SERVICE;
 }
 
-/* ---------- steps that may fail ---------- */
-
-typedef enum CheckStep
-{
-	STEP_STORAGE,
-	STEP_COMMIT,
-	STEP_SETTINGS,
-	STEP_LOGIN,
-	STEP_MARKS,
-	STEP_FLAWS
-} CheckStep;
-
-/* What the last STEP_MARKS and STEP_FLAWS have found about this member. */
-static bool rows_differ = false;
-static bool has_flaws = false;
-static bool marks_are_current = false;
-static bool awaits_marks = false;
-static char missing_index[REPORT_TEXT_LEN] = "";
-static NameData unexamined_database;
+/* ---------- the chores ---------- */
 
 static List *
 query_ids(const char *sql)
@@ -133,163 +154,249 @@ query_ids(const char *sql)
 	List	   *ids = NIL;
 	ListCell   *lc;
 
-	/* A statement without a parameter would be planned each time. */
-	foreach(lc, internal_sql_column(sql, SQL_INT8(0)))
+	foreach(lc, internal_sql_kept_column(sql))
 		ids = lappend_oid(ids, atooid(lfirst(lc)));
 	return ids;
 }
 
-static void
-read_marks(void)
+static bool
+has_row(const char *sql)
 {
-	const bool	of_all = surveys_are_kept();
-	List	   *marked;
-
-	jobworker_start_xact();
-	marked = query_ids(of_all ? "SELECT DISTINCT node_id FROM quorum._all_differences WHERE node_id > $1" :
-					   "SELECT DISTINCT node_id FROM quorum.differences WHERE node_id > $1");
-	rows_differ = list_member_oid(marked, node_id());
-	writer_publish_marks(marked, query_ids(of_all ? "SELECT DISTINCT node_id FROM quorum._all_schema_differences WHERE node_id > $1" :
-										   "SELECT DISTINCT node_id FROM quorum._schema_difference WHERE node_id > $1"));
-	jobworker_commit_xact();
+	return internal_sql_kept_column(sql) != NIL;
 }
 
-/* An index that was built with another version of its collation is as good as missing. See also quorum._missing_index(). */
-static void
-read_missing_index(void)
+/* The survey with a further database's mark comes a moment after the entry. */
+static bool
+plan_marks(ChoreRun *run)
 {
-	const char *name = internal_sql_value("SELECT format('%I.%I', schema_name, index_name) FROM quorum.index_job "
-										  "WHERE statement ^@ $1 ORDER BY job_id LIMIT 1", SQL_TEXT("CREATE"));
+	run->idle_ms = PROBE_INTERVAL_MS;
+	if (((const SelfCheck *) run->arg)->awaits_marks)
+		run->is_idle = false;
+	return true;
+}
 
-	if (name == NULL)
-		name = internal_sql_value("SELECT 'for the new version of collation ' || object::regcollation "
-								  "FROM quorum._maintenance_job WHERE relid = $1 LIMIT 1", SQL_OID(InvalidOid));
+#define MARKED_IN(view) "SELECT DISTINCT node_id FROM quorum." view
+
+/* Marks of rows come by the log, and must count before the next failover. */
+static void
+read_marks(ChoreRun *run)
+{
+	SelfCheck  *check = run->arg;
+	const bool	of_all = surveys_are_kept();
+	List	   *by_rows = query_ids(of_all ? MARKED_IN("_all_differences") :
+									MARKED_IN("differences"));
+
+	check->rows_differ = list_member_oid(by_rows, node_id());
+	writer_publish_marks(by_rows, query_ids(of_all ? MARKED_IN("_all_schema_differences") :
+											MARKED_IN("_schema_difference")));
+	check->marks_are_current = true;
+	run->is_idle = true;
+}
+
+static void
+marks_failed(ChoreRun *run, const ErrorData *error)
+{
+	((SelfCheck *) run->arg)->marks_are_current = false;
+}
+
+/* An index that was built with another version of its collation is as good as missing. */
+static void
+read_missing_index(SelfCheck *check)
+{
+	const char *name = internal_sql_kept_value("SELECT quorum._missing_index()");
+
 	if (name == NULL && surveys_are_kept())
-		name = internal_sql_value("SELECT missing_index || place FROM quorum._surveyed WHERE missing_index <> $1 ORDER BY database LIMIT 1",
-								  SQL_TEXT(""));
+		name = internal_sql_kept_value("SELECT missing_index || place FROM quorum._surveyed "
+									   "WHERE missing_index <> '' ORDER BY database LIMIT 1");
 	if (name == NULL)
 		name = "";
-	strlcpy(missing_index, name, pg_mbcliplen(name, (int) strlen(name), REPORT_TEXT_LEN - 1) + 1);
+	strlcpy(check->missing_index, name,
+			pg_mbcliplen(name, (int) strlen(name), REPORT_TEXT_LEN - 1) + 1);
 }
 
 static void
-read_unexamined_database(void)
+read_unexamined_database(SelfCheck *check)
 {
 	const char *name = !surveys_are_kept() ? NULL :
-		internal_sql_value("SELECT datname FROM quorum._survey JOIN pg_database d ON d.oid = database "
-						   "WHERE has_failed = $1 ORDER BY database LIMIT 1", SQL_BOOL(true));
+		internal_sql_kept_value("SELECT datname FROM quorum._survey JOIN pg_database d "
+								"ON d.oid = database WHERE has_failed ORDER BY database LIMIT 1");
 
-	namestrcpy(&unexamined_database, name != NULL ? name : "");
+	namestrcpy(&check->unexamined_database, name != NULL ? name : "");
 }
 
 /* These are known only here. The view is costly, so it is read only if some index is invalid. */
 static void
-read_flaws(void)
+read_flaws(ChoreRun *run)
 {
-	jobworker_start_xact();
-	has_flaws = query_ids("SELECT 1 FROM quorum._unverified WHERE table_id >= $1 LIMIT 1") != NIL ||
-		(query_ids("SELECT 1 FROM pg_index WHERE NOT indisvalid AND indexrelid > $1 LIMIT 1") != NIL &&
-		 query_ids("SELECT 1 FROM quorum._unenforced_index WHERE indexrelid > $1 LIMIT 1") != NIL) ||
-		(surveys_are_kept() &&
-		 query_ids("SELECT 1 FROM quorum._surveyed WHERE database > $1 AND (has_unverified OR unenforced_indexes IS NOT NULL) LIMIT 1") != NIL);
-	read_missing_index();
-	read_unexamined_database();
-	jobworker_commit_xact();
-}
+	SelfCheck  *check = run->arg;
 
-/* Returns the step's error, or NULL. The error is not logged, since it would come each second. */
-static const ErrorData *
-try_step(CheckStep step, bool is_suspected)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	const int	lock_timeout = LockTimeout;
-	const ErrorData *volatile error = NULL;
-
-	LockTimeout = LOCK_TIMEOUT_MS;
-	PG_TRY();
-	{
-		if (step == STEP_STORAGE)
-			write_probe_storage(is_suspected);
-		else if (step == STEP_COMMIT)
-			write_probe_commit(is_suspected);
-		else if (step == STEP_SETTINGS)
-			login_probe_read_settings();
-		else if (step == STEP_LOGIN)
-			login_probe_run();
-		else if (step == STEP_MARKS)
-			read_marks();
-		else
-			read_flaws();
-	}
-	PG_CATCH();
-	{
-		error = jobworker_catch(caller);
-	}
-	PG_END_TRY();
-	LockTimeout = lock_timeout;
-	MemoryContextSwitchTo(caller);
-	return error;
+	check->has_flaws = has_row("SELECT FROM quorum._unverified LIMIT 1") ||
+		(has_row("SELECT FROM pg_index WHERE NOT indisvalid LIMIT 1") &&
+		 has_row("SELECT FROM quorum._unenforced_index LIMIT 1")) ||
+		(surveys_are_kept() && has_row("SELECT FROM quorum._surveyed WHERE has_unverified "
+									   "OR unenforced_indexes IS NOT NULL LIMIT 1"));
+	read_missing_index(check);
+	read_unexamined_database(check);
 }
 
 /* A lock timeout, a cancel or a conflict with the apply worker says nothing about the server. */
-static bool
-is_failure(const ErrorData *error)
+static void
+note_probe_error(Finding *result, WriterObstacle obstacle, const ErrorData *error)
 {
-	return error != NULL && error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE && error->sqlerrcode != ERRCODE_QUERY_CANCELED &&
-		ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_TRANSACTION_ROLLBACK;
+	if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
+		error->sqlerrcode != ERRCODE_QUERY_CANCELED &&
+		ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_TRANSACTION_ROLLBACK)
+		set_finding(result, obstacle, error->message);
 }
 
-/* ---------- the checks ---------- */
+static void
+probe_storage(ChoreRun *run)
+{
+	SelfCheck  *check = run->arg;
+
+	set_finding(&check->storage, OBSTACLE_NONE, "");
+	write_probe_storage(check->is_suspected);
+}
 
 static void
-check_probes(Finding *finding, const Appointment *appointment, int64 now_us)
+storage_failed(ChoreRun *run, const ErrorData *error)
 {
-	static Finding writes = {OBSTACLE_NONE};	/* the result of the last write probes */
-	static Finding last_failure = {OBSTACLE_NONE};
-	static int64 next_us = 0;
-	static int64 failed_us = 0;
-	const char *no_connection = postmaster_probe();
-	const char *no_login;
+	note_probe_error(&((SelfCheck *) run->arg)->storage, OBSTACLE_STORAGE, error);
+}
 
-	(void) try_step(STEP_SETTINGS, false);
-	(void) try_step(STEP_LOGIN, false);
-	no_login = login_probe_failure();
-	if (now_us >= next_us)
+static bool
+storage_works(ChoreRun *run)
+{
+	return ((const SelfCheck *) run->arg)->storage.obstacle == OBSTACLE_NONE;
+}
+
+static void
+probe_commit(ChoreRun *run)
+{
+	SelfCheck  *check = run->arg;
+
+	Assert(check->storage.obstacle == OBSTACLE_NONE);
+	set_finding(&check->commits, OBSTACLE_NONE, "");
+	write_probe_commit(check->is_suspected);
+}
+
+static void
+commit_failed(ChoreRun *run, const ErrorData *error)
+{
+	note_probe_error(&((SelfCheck *) run->arg)->commits, OBSTACLE_COMMITS, error);
+}
+
+#define OF_SELF_CHECK	.worker = CHORE_IN_OWN_WORKER, .lock_timeout_ms = LOCK_TIMEOUT_MS
+
+static const Chore probe_chores[] = {
 	{
-		const bool	is_suspected = writes.obstacle != OBSTACLE_NONE || session_errors_within(SUSPICION_US);
-		const ErrorData *error;
+		.name = "read the settings that clients get",
+		OF_SELF_CHECK,
+		.call = login_probe_read_settings,
+		.is_quiet = true,
+	},
+	{
+		.name = "probe a login",
+		OF_SELF_CHECK,
+		.call = login_probe_run,
+		.is_quiet = true,
+	},
+	{
+		.name = "probe the storage",
+		OF_SELF_CHECK,
+		.period_ms = PROBE_INTERVAL_MS,
+		.run = probe_storage,
+		.failed = storage_failed,
+	},
+	{
+		.name = "probe a commit",
+		OF_SELF_CHECK,
+		.period_ms = PROBE_INTERVAL_MS,
+		.plan = storage_works,
+		.run = probe_commit,
+		.failed = commit_failed,
+	},
+	{
+		.name = "look for flaws of this member's schema",
+		OF_SELF_CHECK,
+		.period_ms = PROBE_INTERVAL_MS,
+		.run = read_flaws,
+		.in_transaction = true,
+		.is_quiet = true,
+	},
+	{0}
+};
 
-		if (is_failure(error = try_step(STEP_STORAGE, is_suspected)))
-			set_finding(&writes, OBSTACLE_STORAGE, error->message);
-		else if (is_failure(error = try_step(STEP_COMMIT, is_suspected)))
-			set_finding(&writes, OBSTACLE_COMMITS, error->message);
-		else
-			set_finding(&writes, OBSTACLE_NONE, "");
-		(void) try_step(STEP_FLAWS, false);
-		next_us = now_us + PROBE_INTERVAL_US;
-	}
+static const Chore mark_chores[] = {
+	{
+		.name = "read the members' marks",
+		OF_SELF_CHECK,
+		.plan = plan_marks,
+		.run = read_marks,
+		.in_transaction = true,
+		.failed = marks_failed,
+	},
+	{0}
+};
+
+/* ---------- the steps of a round ---------- */
+
+static bool
+is_appointed(const SelfCheck *check)
+{
+	Assert(check->appointment != NULL);
+	return check->appointment->node == node_id();
+}
+
+/* Runs the probes that are due. Returns the first failure among the latest results of all. */
+static Finding
+run_probes(SelfCheck *check)
+{
+	const char *no_connection = postmaster_probe();
+	Finding		failure = {OBSTACLE_NONE};
+
+	check->is_suspected = check->storage.obstacle != OBSTACLE_NONE ||
+		check->commits.obstacle != OBSTACLE_NONE || session_errors_within(SUSPICION_US);
+	(void) chores_run(check->probe_chores, 0);
+	Assert(check->storage.obstacle == OBSTACLE_NONE || check->storage.obstacle == OBSTACLE_STORAGE);
+	Assert(check->commits.obstacle == OBSTACLE_NONE || check->commits.obstacle == OBSTACLE_COMMITS);
+
 	if (no_connection != NULL)
-		set_finding(&last_failure, OBSTACLE_CONNECTIONS, no_connection);
-	else if (writes.obstacle != OBSTACLE_NONE)
-		last_failure = writes;
-	else if (no_login != NULL)
-		set_finding(&last_failure, OBSTACLE_LOGINS, no_login);
-	else if (appointment->node == node_id() || now_us - failed_us > RECOVERY_US)
-		last_failure.obstacle = OBSTACLE_NONE;
-	if (no_connection != NULL || no_login != NULL || writes.obstacle != OBSTACLE_NONE)
-		failed_us = now_us;
-	add_finding(finding, last_failure.obstacle, last_failure.detail);
+		set_finding(&failure, OBSTACLE_CONNECTIONS, no_connection);
+	else if (check->storage.obstacle != OBSTACLE_NONE)
+		failure = check->storage;
+	else if (check->commits.obstacle != OBSTACLE_NONE)
+		failure = check->commits;
+	else if (login_probe_failure() != NULL)
+		set_finding(&failure, OBSTACLE_LOGINS, login_probe_failure());
+	return failure;
+}
+
+static void
+check_probes(SelfCheck *check)
+{
+	const Finding failure = run_probes(check);
+	Finding    *last = &check->last_failure;
+
+	Assert(check->failed_us <= check->now_us);
+	if (failure.obstacle != OBSTACLE_NONE)
+	{
+		*last = failure;
+		check->failed_us = check->now_us;
+	}
+	else if (is_appointed(check) || check->now_us - check->failed_us > RECOVERY_US)
+		last->obstacle = OBSTACLE_NONE;
+	add_finding(&check->finding, last->obstacle, last->detail);
 
 	/* A full disk or a wraparound stop soon leads to a graver obstacle, which it then explains. */
-	if (last_failure.obstacle != OBSTACLE_NONE && writer_obstacle_fitness(finding->obstacle) == WRITER_UNFIT)
-		set_finding(finding, finding->obstacle, last_failure.detail);
+	if (last->obstacle != OBSTACLE_NONE &&
+		writer_obstacle_fitness(check->finding.obstacle) == WRITER_UNFIT)
+		set_finding(&check->finding, check->finding.obstacle, last->detail);
 }
 
 static void
-check_sessions(Finding *finding, const Appointment *appointment, int64 now_us)
+check_sessions(SelfCheck *check)
 {
-	static int64 quarantine_until_us = 0;
-	static uint64 judged_since = 0;
 	bool		persist;
 
 	/*
@@ -297,14 +404,15 @@ check_sessions(Finding *finding, const Appointment *appointment, int64 now_us)
 	 * from before must not count either, or a member that is appointed right after its repair
 	 * would be replaced again.
 	 */
-	if (appointment->node == node_id() && appointment->since != judged_since)
+	if (is_appointed(check) && check->appointment->since != check->judged_since)
 		session_errors_begin_again();
-	judged_since = appointment->since;
+	check->judged_since = check->appointment->since;
 	persist = session_errors_persist();
-	if (appointment->node == node_id())
-		quarantine_until_us = persist ? now_us + QUARANTINE_US : 0;
-	if (persist || now_us < quarantine_until_us)
-		add_finding(finding, OBSTACLE_SESSION_ERRORS, "");
+	if (is_appointed(check))
+		check->quarantine_until_us = persist ? check->now_us + QUARANTINE_US : 0;
+	Assert(check->quarantine_until_us <= check->now_us + QUARANTINE_US);
+	if (persist || check->now_us < check->quarantine_until_us)
+		add_finding(&check->finding, OBSTACLE_SESSION_ERRORS, "");
 }
 
 /*
@@ -312,17 +420,16 @@ check_sessions(Finding *finding, const Appointment *appointment, int64 now_us)
  * entry takes once it is begun must not count, since a role's function can prolong that.
  */
 static void
-check_apply_worker(Finding *finding, int64 now_us)
+check_apply_worker(SelfCheck *check)
 {
-	static uint64 watched = 0;
-	static int64 since_us = 0;
 	const uint64 neglected = writer_is_here() ? node_neglected_entry() : 0;
 
-	if (neglected != watched)
-		since_us = now_us;
-	watched = neglected;
-	if (neglected != 0 && now_us - since_us > NEGLECT_US)
-		add_finding(finding, OBSTACLE_APPLY_HANGS, "");
+	if (neglected != check->neglected_entry)
+		check->neglected_since_us = check->now_us;
+	check->neglected_entry = neglected;
+	Assert(check->neglected_since_us <= check->now_us);
+	if (neglected != 0 && check->now_us - check->neglected_since_us > NEGLECT_US)
+		add_finding(&check->finding, OBSTACLE_APPLY_HANGS, "");
 }
 
 /*
@@ -330,7 +437,7 @@ check_apply_worker(Finding *finding, int64 now_us)
  * those commits to wait, and another writer would confirm commits that the standbys lack.
  */
 static void
-check_standbys(Finding *finding)
+check_standbys(SelfCheck *check)
 {
 	SyncRepStandbyData *standbys;
 
@@ -338,65 +445,54 @@ check_standbys(Finding *finding)
 	if (SyncRepConfig == NULL || max_wal_senders == 0)
 		return;
 	if (SyncRepGetCandidateStandbys(&standbys) < SyncRepConfig->num_sync)
-		add_finding(finding, OBSTACLE_STANDBYS, "");
+		add_finding(&check->finding, OBSTACLE_STANDBYS, "");
 	pfree(standbys);
 }
 
-/* Marks of rows come by the log, and must count before the next failover. */
 static void
-check_marks(Finding *finding, int64 now_us)
+check_marks(SelfCheck *check)
 {
-	static uint64 read_at_index = 0;
-	static int64 next_us = 0;
-	const uint64 applied = node_applied_index();
-	const ErrorData *error = NULL;
+	Finding    *finding = &check->finding;
 
-	/* The survey with a further database's mark comes a moment after the entry. */
-	if (awaits_marks)
-		next_us = 0;
-	awaits_marks = database_news_has_unheard_marks();
-	if ((applied != read_at_index || now_us >= next_us) && (error = try_step(STEP_MARKS, false)) == NULL)
-	{
-		read_at_index = applied;
-		next_us = now_us + PROBE_INTERVAL_US;
-	}
-
-	marks_are_current = error == NULL;
+	check->awaits_marks = database_news_has_unheard_marks();
+	(void) chores_run(check->mark_chores, 0);
 
 	/* A reader that cannot tell whether it is marked must not pass for sound. */
-	if (error != NULL && writer_node() != node_id())
+	if (!check->marks_are_current && writer_node() != node_id())
 		add_finding(finding, OBSTACLE_WORKER_FAILS, "it cannot read quorum.differences");
-	if (rows_differ)
+	if (check->rows_differ)
 		add_finding(finding, OBSTACLE_ROWS_DIFFER, "");
-	if (NameStr(unexamined_database)[0] != '\0')
-		add_finding(finding, OBSTACLE_DATABASE, NameStr(unexamined_database));
-	if (has_flaws)
+	if (NameStr(check->unexamined_database)[0] != '\0')
+		add_finding(finding, OBSTACLE_DATABASE, NameStr(check->unexamined_database));
+	if (check->has_flaws)
 		add_finding(finding, OBSTACLE_SCHEMA, "");
-	if (self_check_lacks_index())
-		add_finding(finding, OBSTACLE_INDEX, missing_index);
+	if (check->missing_index[0] != '\0')
+		add_finding(finding, OBSTACLE_INDEX, check->missing_index);
 }
 
 bool
 self_check_lacks_index(void)
 {
-	return missing_index[0] != '\0';
+	return own_check.missing_index[0] != '\0';
 }
 
 bool
 self_check_awaits_marks(void)
 {
-	return awaits_marks;
+	return own_check.awaits_marks;
 }
 
 bool
 self_check_may_be_marked(void)
 {
-	return rows_differ || !marks_are_current;
+	return own_check.rows_differ || !own_check.marks_are_current;
 }
 
 static void
-check_xids(Finding *finding, const Appointment *appointment)
+check_xids(SelfCheck *check)
 {
+	const Appointment *appointment = check->appointment;
+	Finding    *finding = &check->finding;
 	double		millions;
 	int64		seconds;
 
@@ -412,17 +508,18 @@ check_xids(Finding *finding, const Appointment *appointment)
 
 /* Other obstacles have messages of their own, or pass too quickly to be of interest. */
 static void
-log_change(const Finding *finding)
+log_change(SelfCheck *check)
 {
-	static WriterObstacle logged = OBSTACLE_NONE;
+	const Finding *finding = &check->finding;
 	NodeMemberStatus self = {0};
 	WriterCandidate candidate = {&self, writer_obstacle_fitness(finding->obstacle), finding->obstacle};
 
-	if (finding->obstacle == logged || (candidate.fitness != WRITER_FAILING && finding->obstacle != OBSTACLE_NONE))
+	if (finding->obstacle == check->logged ||
+		(candidate.fitness != WRITER_FAILING && finding->obstacle != OBSTACLE_NONE))
 		return;
-	logged = finding->obstacle;
+	check->logged = finding->obstacle;
 	writer_report_obstacle(&self.report, finding->obstacle, finding->detail);
-	if (logged == OBSTACLE_NONE)
+	if (check->logged == OBSTACLE_NONE)
 		ereport(LOG, (errmsg("pg_quorum: this member is fit to be the writer again")));
 	else
 		ereport(LOG,
@@ -430,34 +527,52 @@ log_change(const Finding *finding)
 				 errhint("%s", writer_obstacle_hint(&candidate))));
 }
 
-void
-self_check_run(const Appointment *appointment, WriterObstacle known)
+static void
+run_steps(SelfCheck *check)
 {
-	const int64 now_us = node_monotonic_us();
-	Finding		finding = {known};
-
-	self_check_note_progress();
 	if (self_check_state() == OBSTACLE_COPYING)
-		add_finding(&finding, OBSTACLE_COPYING, "");
+		add_finding(&check->finding, OBSTACLE_COPYING, "");
 	else if (postmaster_is_stopping())
-		add_finding(&finding, OBSTACLE_STOPPING, "");
+		add_finding(&check->finding, OBSTACLE_STOPPING, "");
 	else if (member_kind() == RAFT_KIND_DATA)
 	{
-		check_xids(&finding, appointment);
-		check_probes(&finding, appointment, now_us);
-		check_sessions(&finding, appointment, now_us);
-		check_apply_worker(&finding, now_us);
-		check_standbys(&finding);
+		check_xids(check);
+		check_probes(check);
+		check_sessions(check);
+		check_apply_worker(check);
+		check_standbys(check);
 
 		/* This comes last, since it is often disregarded, and must not hide an equally grave obstacle. */
 		if (login_probe_finds_read_only())
-			add_finding(&finding, OBSTACLE_READ_ONLY, "");
+			add_finding(&check->finding, OBSTACLE_READ_ONLY, "");
 	}
-	if (finding.obstacle != OBSTACLE_COPYING)
-		check_marks(&finding, now_us);
-	log_change(&finding);
+	if (check->finding.obstacle != OBSTACLE_COPYING)
+		check_marks(check);
+	log_change(check);
+}
+
+void
+self_check_run(const Appointment *appointment, WriterObstacle known)
+{
+	SelfCheck  *check = &own_check;
+
+	StaticAssertStmt(OBSTACLE_NONE == 0, "a zeroed Finding has no obstacle");
+	Assert(appointment->node != 0);
+	if (check->probe_chores == NIL)
+	{
+		check->probe_chores = chores_add(NIL, probe_chores, CHORE_IN_OWN_WORKER, check);
+		check->mark_chores = chores_add(NIL, mark_chores, CHORE_IN_OWN_WORKER, check);
+	}
+	check->appointment = appointment;
+	check->now_us = node_monotonic_us();
+	set_finding(&check->finding, known, "");
+	self_check_note_progress();
+
+	run_steps(check);
+	Assert(writer_obstacle_fitness(check->finding.obstacle) <= writer_obstacle_fitness(known));
+	check->appointment = NULL;
 	SpinLockAcquire(&shared->mutex);
-	shared->finding = finding;
+	shared->finding = check->finding;
 	SpinLockRelease(&shared->mutex);
 }
 
