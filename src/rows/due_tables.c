@@ -62,7 +62,7 @@ bool
 schema_is_whole_database(void)
 {
 	return schemas_are_known() &&
-		internal_sql_value("SELECT 1 FROM quorum.replicated_database WHERE $1", SQL_BOOL(true)) != NULL;
+		internal_sql_kept_value("SELECT 1 FROM quorum.replicated_database") != NULL;
 }
 
 /* ---------- tables ---------- */

@@ -116,9 +116,11 @@ probe_further_tablespaces(int nblocks)
 
 	jobworker_start_xact();
 	MemoryContextSwitchTo(caller);
-	places = internal_sql_column("SELECT concat(min(database), ' ', coalesce(nullif(used, $1), dattablespace)) "
-								 "FROM quorum._surveyed JOIN pg_database d ON d.oid = database, unnest(tablespaces) used "
-								 "GROUP BY coalesce(nullif(used, $1), dattablespace)", SQL_OID(InvalidOid));
+	places = internal_sql_kept_column("SELECT concat(min(database), ' ', space) "
+									  "FROM quorum._surveyed JOIN pg_database d "
+									  "ON d.oid = database, unnest(tablespaces) used, "
+									  "coalesce(nullif(used, 0), dattablespace) space "
+									  "GROUP BY space");
 	jobworker_commit_xact();
 	MemoryContextSwitchTo(caller);
 	foreach(lc, places)
