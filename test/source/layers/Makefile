@@ -9,6 +9,7 @@ check:
 	@perl $(here)layers.pl $(here)../../../src
 	@perl $(here)circles.pl $(here)../../../src
 	@perl $(here)pointers.pl $(here)../../../src
+	@perl $(here)timers.pl $(here)../../../src
 	@perl $(here)layout.pl $(here)../../../src
 	@perl $(here)commands.pl $(here)../../../src
 	@perl $(here)private.pl $(here)../../..
