@@ -15,9 +15,6 @@
 #include "node/node.h"
 #include "node/report.h"
 
-/* report.c */
-extern void monitor_fill_report(NodeReport *report);
-
 /* server_settings.c */
 extern void server_settings_shmem_init(void);
 extern void server_settings_publish(void);	/* in the Raft worker */

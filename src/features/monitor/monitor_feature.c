@@ -9,7 +9,11 @@
 
 #include "feature.h"
 #include "features/monitor/monitor.h"
+#include "node/remote/sql_probe.h"
+#include "node/stats.h"
 #include "node/version.h"
+#include "repair/heal.h"
+#include "rows/loading/tablesync_progress.h"
 
 static void
 shmem_init(void)
@@ -27,6 +31,19 @@ survey_facts(bool reads_catalog)
 	return "jsonb_build_object('inventory', "
 		"(SELECT jsonb_agg(i ORDER BY check_name, name) FROM quorum._versions_inventory() i), "
 		"'risky_privileges', ARRAY(SELECT quorum._risky_privileges() ORDER BY 1))";
+}
+
+/* In the Raft worker (node/report.h). */
+static void
+monitor_fill_report(NodeReport *report)
+{
+	report->commits = stats_get(STAT_COMMITS);
+	report->conflicts = stats_get(STAT_REFUSED) + stats_get(STAT_ABORTED_BY_APPLY);
+	sql_probe_fill_report(report);
+	drift_fill_report(report);
+	heal_fill_report(report);
+	tablesync_progress_brief(report->copy_phase, sizeof(report->copy_phase),
+							 &report->copied_bytes, &report->copy_total);
 }
 
 const Feature monitor_feature = {

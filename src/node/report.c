@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * report.c
- *		Members' status reports, for quorum.health and the metrics.
+ *		Members' status reports in SQL, for repairs, quorum.health and the metrics.
  *
  *-------------------------------------------------------------------------
  */
@@ -13,11 +13,6 @@
 #include "utils/timestamp.h"
 
 #include "node/node.h"
-#include "features/monitor/monitor.h"
-#include "node/remote/sql_probe.h"
-#include "repair/heal.h"
-#include "copy/tablesync.h"
-#include "node/stats.h"
 #include "node/status.h"
 
 #define REPORT_COLUMNS	15
@@ -34,19 +29,6 @@ PG_FUNCTION_INFO_V1(quorum_log_awaits_tables);
 PG_FUNCTION_INFO_V1(quorum_lacks_log_space);
 PG_FUNCTION_INFO_V1(quorum_failed_prepares);
 PG_FUNCTION_INFO_V1(quorum_failing_job);
-
-/* In the Raft worker (node/report.h). */
-void
-monitor_fill_report(NodeReport *report)
-{
-	report->commits = stats_get(STAT_COMMITS);
-	report->conflicts = stats_get(STAT_REFUSED) + stats_get(STAT_ABORTED_BY_APPLY);
-	sql_probe_fill_report(report);
-	drift_fill_report(report);
-	heal_fill_report(report);
-	tablesync_progress_brief(report->copy_phase, sizeof(report->copy_phase),
-							 &report->copied_bytes, &report->copy_total);
-}
 
 static Datum
 text_or_null(const char *text, bool *is_null)
