@@ -8,6 +8,7 @@ here := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))
 check:
 	@perl $(here)layers.pl $(here)../../../src
 	@perl $(here)circles.pl $(here)../../../src
+	@perl $(here)sql_objects.pl $(here)../../../src
 	@perl $(here)pointers.pl $(here)../../../src
 	@perl $(here)timers.pl $(here)../../../src
 	@perl $(here)layout.pl $(here)../../../src
