@@ -70,7 +70,6 @@ PG_FUNCTION_INFO_V1(quorum_truncate_partition);
 
 bool		apply_in_statement = false;
 bool		apply_is_decided = false;
-bool		apply_in_user_statement = false;
 
 /* ---------- TRUNCATE ---------- */
 

@@ -24,6 +24,7 @@
 
 ApplyShared *apply_shared = NULL;
 bool		apply_rows_are_checked = false;
+bool		apply_in_user_statement = false;
 
 static bool applying = false;
 static bool is_ahead = false;
