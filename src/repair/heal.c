@@ -45,6 +45,7 @@
 #include "copy/tablesync.h"
 #include "node/remote/member_conn.h"
 #include "node/status.h"
+#include "repair/repair.h"
 #include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_ask_member);

@@ -12,7 +12,6 @@
 
 #include "node/chore.h"
 #include "node/report.h"
-#include "repair/repair.h"
 
 extern void heal_shmem_init(void);
 
