@@ -9,8 +9,10 @@
  * same log index everywhere, and a table sync copies it. The call is
  * idempotent, so it is simply sent again until it has been applied.
  *
- * A member that goes back to an earlier version while the last one is updated
- * may lose the race. It then stops at that entry until it is updated again.
+ * Up to the last release, the version rises at once and whatever the others
+ * report, since no member takes writes before. So a converted cluster needs only
+ * a majority. A member whose catalog is older than the new version stops at that
+ * entry until it is updated.
  *
  *-------------------------------------------------------------------------
  */
@@ -46,7 +48,7 @@ cluster_version_read(void)
 	LockDatabaseObject(ExtensionRelationId, get_extension_oid("pg_quorum", true), 0, AccessShareLock);
 	verdict = version_read_catalog();
 	formation_publish_superuser();
-	if (verdict == VERSION_FITS && published_catalog_version() >= PGQ_V1_1)
+	if (verdict == VERSION_FITS && published_catalog_version() != 0)
 		cluster = version_read_cluster();
 	if (verdict == VERSION_FITS)
 		FEATURES_CALL(table_event, TABLES_OPENED, InvalidOid);
@@ -69,7 +71,7 @@ raise_when_agreed(void)
 		return;
 	}
 	if (due_us == 0)
-		due_us = now_us + (node_is_alone() ? 0 : AGREEMENT_US);
+		due_us = now_us + (node_is_alone() || member_is(MEMBER_UPGRADING) ? 0 : AGREEMENT_US);
 	if (now_us < due_us)
 		return;
 	due_us = now_us + AGREEMENT_US;

@@ -188,6 +188,24 @@ const MemberPermits member_permits[MEMBER_NO_STATE] = {
 		.hint = "Use another member. See quorum.members for the lag.",
 	},
 
+	/*
+	 * The log has entries of an earlier version up to here, and new ones would follow today's
+	 * rules. The first leader ends this state, so sessions wait. A new cluster and a new member
+	 * pass through it too, since they begin without a version.
+	 */
+	[MEMBER_UPGRADING] = {
+		.name = "upgrading",
+		.allows = ALL_BUT(N(CHANGE) | N(WRITE) | N(LOCK) | N(JOB) | N(SHARED_JOB) | N(MERGE) |
+						  N(APPOINT) | WRITERS_COME),
+		.waits = N(CHANGE) | N(WRITE) | N(LOCK),
+		.wait_ms = 10000,
+		.read_only = N(CHANGE) | N(WRITE),
+		.summary = "the cluster's version has yet to rise on this member",
+		.message = "this member takes no writes until the cluster's version has risen",
+		.hint = "That needs a majority of upgraded members. Stop the others, "
+		"run \"pg_quorum upgrade -D DIRECTORY\" on each, and start them.",
+	},
+
 	/* The founder becomes the one writer before the others vote. */
 	[MEMBER_FOUNDING] = {
 		.name = "founding",

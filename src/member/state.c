@@ -154,6 +154,8 @@ holds(MemberState state, MemberStates suspects)
 			return (suspects & S(PLAIN)) == 0;	/* the kind is stored before the log is */
 		case MEMBER_BEHIND:
 			return pg_atomic_read_u64(shared->applied_index) < member_behind_until();
+		case MEMBER_UPGRADING:
+			return (suspects & S(LOADING)) == 0;	/* the version comes with the tables */
 		case MEMBER_HANGING:
 			return node_monotonic_us() - (int64) pg_atomic_read_u64(&shared->responsive_us) > HANG_US;
 		case MEMBER_SEEKING:
@@ -406,6 +408,12 @@ void
 member_set_cluster_tables(bool has_them)
 {
 	pg_atomic_write_u32(&shared->has_cluster_tables, has_them);
+}
+
+void
+member_set_upgrading(bool is_upgrading)
+{
+	set_suspects(S(UPGRADING), is_upgrading ? S(UPGRADING) : 0);
 }
 
 void

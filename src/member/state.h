@@ -62,6 +62,7 @@ typedef enum MemberState
 	MEMBER_SYNCING,				/* it needs a table sync; also while loading */
 	MEMBER_CANNOT_APPLY,
 	MEMBER_BEHIND,				/* by more than quorum.max_member_lag */
+	MEMBER_UPGRADING,			/* the cluster's version is below the last release */
 	MEMBER_FOUNDING,			/* no majority of quorum.peers votes yet */
 	MEMBER_HANGING,				/* its disk or Raft worker has stood still */
 	MEMBER_SEEKING,				/* it has not reached a majority since its start */
@@ -138,6 +139,7 @@ extern bool member_stop_before_start(void);
 extern void member_set_apply_ready(bool is_ready);
 extern bool member_set_stopped(uint64 index);	/* true: that is a change */
 extern void member_set_cluster_tables(bool has_them);
+extern void member_set_upgrading(bool is_upgrading);
 extern void member_finish_dissolution(TransactionId xid);
 
 /* The value of quorum.writers in this process; the setting's assign hook. */

@@ -14,7 +14,6 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_language.h"
-#include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "miscadmin.h"
 #include "postmaster/interrupt.h"
@@ -123,13 +122,7 @@ read_catalog(void)
 			catalog.verdict = VERSION_UNKNOWN;
 		else if (catalog.version > library_version())
 			catalog.verdict = VERSION_NEWER;
-
-		/*
-		 * The first release calls itself 1.0 as well. It has a table of its own,
-		 * and lies outside pg_catalog until its conversion is complete.
-		 */
-		else if (((Form_pg_extension) GETSTRUCT(tuple))->extnamespace != PG_CATALOG_NAMESPACE ||
-				 OidIsValid(relid_by_name("quorum", "_image_table")))
+		else if (catalog.version < PGQ_LAST_RELEASE)
 			catalog.verdict = VERSION_UNCONVERTED;
 	}
 	systable_endscan(scan);
@@ -179,7 +172,7 @@ advice_for(VersionVerdict verdict, uint32 catalog)
 			return advice;
 		case VERSION_UNCONVERTED:
 			return "extension pg_quorum was created by an earlier version, whose data version " PGQ_VERSION " must convert: "
-				"stop all members, and run \"pg_quorum upgrade\" on each";
+				"stop all members, and run \"pg_quorum upgrade -D DIRECTORY\" on each";
 		case VERSION_UNKNOWN:
 			return "extension pg_quorum has a version that the library, version " PGQ_VERSION ", cannot run: "
 				"install the version that pg_extension.extversion names, or run ALTER EXTENSION pg_quorum UPDATE, and restart the server";
@@ -254,11 +247,18 @@ version_require_fit(void)
 		report_misfit(ERROR, published_verdict(), published_catalog_version());
 }
 
+void
+version_require_converted(void)
+{
+	if (published_verdict() == VERSION_UNCONVERTED)
+		report_misfit(ERROR, VERSION_UNCONVERTED, published_catalog_version());
+}
+
 /*
- * Since 1.0, a function in C keeps its arguments and results. The release
- * before declares some of them differently, so that a call could crash. There,
- * only the support of our types is left, with which the data can be dumped,
- * and quorum.status.
+ * An unconverted catalog lacks tables that our functions in C use, and the first
+ * release declares some of these functions differently, so that a call could
+ * crash. There, only the support of our types is left, with which the tables can
+ * be read, and quorum.status.
  */
 void
 version_check_function(Oid function)
@@ -277,7 +277,7 @@ version_check_function(Oid function)
 		strcmp(NameStr(form->proname), "_status") != 0 && form->pronamespace == get_namespace_oid("quorum", true);
 	ReleaseSysCache(tuple);
 	if (is_suspect && read_catalog().verdict == VERSION_UNCONVERTED)
-		report_misfit(ERROR, VERSION_UNCONVERTED, PGQ_V1_0);
+		report_misfit(ERROR, VERSION_UNCONVERTED, published_catalog_version());
 }
 
 void
@@ -292,7 +292,7 @@ version_cluster_is_stale(void)
 	return pg_atomic_read_u32(&node_shared->versions.cluster_is_stale) != 0;
 }
 
-/* As this transaction sees it, on a catalog of 1.1 or later. */
+/* As this transaction sees it. A new cluster has no row yet, and one of 1.0 never had one. */
 uint32
 version_read_cluster(void)
 {
@@ -309,4 +309,5 @@ version_publish_cluster(uint32 version, uint64 index)
 	pg_write_barrier();
 	pg_atomic_write_u32(&node_shared->versions.cluster, version);
 	member_set_cluster_tables(version > PGQ_V1_0);
+	member_set_upgrading(version < PGQ_LAST_RELEASE);
 }

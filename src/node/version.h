@@ -4,7 +4,7 @@
  *		The versions of the library, of the catalog and of the cluster.
  *
  * The library runs on the catalog (pg_extension.extversion) of its own version
- * and of every earlier one since 1.0. A member's version is that of its catalog.
+ * and of the last release. A member's version is that of its catalog.
  * The cluster's version is the lowest of its members, once a log entry has
  * raised it (apply/cluster_version.c). It never falls. So
  *
@@ -12,6 +12,12 @@
  *
  * and whatever other members must understand is used only from the cluster's
  * version on that introduced it.
+ *
+ * Older data is converted while all members are stopped (src/upgrade/stopped).
+ * That leaves the cluster's version as it was, because members may have stopped at
+ * different entries, and each entry has to be applied under the same version on
+ * all of them. Until the first leader has raised the version, a member only
+ * applies its log (MEMBER_UPGRADING).
  *
  * The apply worker compares library and catalog when the server starts. The
  * other workers wait for its verdict, and all of them exit if it is negative.
@@ -34,6 +40,12 @@
 #define PGQ_V1_3	103
 #define PGQ_V1_4	104
 
+/*
+ * The last release: the oldest catalog that this library runs, and the oldest
+ * library that it works with. "make next-version" sets it.
+ */
+#define PGQ_LAST_RELEASE	PGQ_V1_3
+
 #define VERSION_FORMAT			"%u.%u"
 #define VERSION_ARGS(version)	(uint32) (version) / 100, (uint32) (version) % 100
 
@@ -42,7 +54,7 @@ typedef enum VersionVerdict
 	VERSION_UNCHECKED = 0,
 	VERSION_FITS,				/* or there is no catalog */
 	VERSION_NEWER,				/* the catalog is newer than the library */
-	VERSION_UNCONVERTED,		/* it is of the release before 1.0 */
+	VERSION_UNCONVERTED,		/* it is older than the last release */
 	VERSION_UNKNOWN				/* it is of no release */
 } VersionVerdict;
 
@@ -68,8 +80,8 @@ extern uint32 published_catalog_version(void);
 extern uint32 published_cluster_version(void);
 
 /*
- * The version that all members have; 0 if one cannot be reached. *behind, if
- * not NULL, gets a palloc'd description of those below `wanted`.
+ * The version to which the cluster may rise; 0 while the members are not known.
+ * *behind, if not NULL, gets a palloc'd description of those below `wanted`.
  */
 extern uint32 members_version(uint32 wanted, char **behind);
 
@@ -96,7 +108,10 @@ extern const char *version_advice(void);
 extern bool version_fits(void);
 extern void version_require_fit(void);
 
-/* The same before a function of ours is called that the catalog may declare differently. */
+/* The same for VERSION_UNCONVERTED alone. */
+extern void version_require_converted(void);
+
+/* The same before a function of ours is called that may not fit the catalog. */
 extern void version_check_function(Oid function);
 
 #endif							/* PGQ_VERSION_H */

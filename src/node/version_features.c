@@ -19,12 +19,13 @@ PG_FUNCTION_INFO_V1(quorum_require_version);
 static uint32
 member_version(const NodeMemberStatus *member)
 {
+	const uint32 library = version_parse(member->version);
+
 	if (member->id == node_id())
 		return published_catalog_version();
-	if (!member->reachable)
-		return 0;
-	/* 1.0 does not report its catalog. */
-	return version_parse(member->version) == PGQ_V1_0 ? PGQ_V1_0 : member->report.catalog_version;
+	if (library != 0 && library < PGQ_LAST_RELEASE)
+		return library;
+	return member->reachable ? member->report.catalog_version : 0;
 }
 
 uint32
@@ -37,10 +38,6 @@ members_version(uint32 wanted, char **behind)
 	if (behind != NULL)
 		initStringInfo(&text);
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-
-	/* The members are not known yet, so nothing may be assumed of their versions. */
-	if (status->nmembers == 0)
-		lowest = 0;
 	for (int i = 0; i < status->nmembers; i++)
 	{
 		const NodeMemberStatus *member = &status->members[i];
@@ -55,6 +52,12 @@ members_version(uint32 wanted, char **behind)
 		else
 			appendStringInfo(&text, "has version " VERSION_FORMAT ".", VERSION_ARGS(version));
 	}
+
+	/*
+	 * No member holds the cluster below the last release. An older library is
+	 * shut out in any case, and a member that is away finds the rise in the log.
+	 */
+	lowest = status->nmembers == 0 ? 0 : Max(lowest, PGQ_LAST_RELEASE);
 	LWLockRelease(node_shared->status_lock);
 	if (behind != NULL)
 		*behind = text.data;

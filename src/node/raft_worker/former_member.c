@@ -6,6 +6,8 @@
  *		pg_quorum/member		whose data directory this is (FormerMember), so that a
  *								copy is known even where the copied log is torn. Written
  *								by a member that runs, and by the postmaster of a copy
+ *		pg_quorum/backup		stands for the mark in that file while it has the format of
+ *								the first release
  *		pg_quorum/instance.new	the new identity; written once, durable before any session
  *								is notified of it, so that a server that asks again after
  *								a crash may replace the learner that was added for it
@@ -37,6 +39,8 @@
 #define INSTANCE_PATH		SMALL_FILE_DIRECTORY "/" INSTANCE_FILE
 #define NEW_INSTANCE_PATH	SMALL_FILE_DIRECTORY "/" INSTANCE_NEW_FILE
 #define COPY_SIGNAL_FILE	NODE_DIRECTORY "/copy"	/* by pg_quorum mark-copy */
+#define BACKUP_FILE			"backup"
+#define BACKUP_PATH			NODE_DIRECTORY "/" BACKUP_FILE
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
 #define OLD_LOG_DIRECTORY	NODE_DIRECTORY "/log.old"
 
@@ -115,7 +119,9 @@ member_of_log(FormerMember *member)
 bool
 former_member_note_copy(void)
 {
-	static const char *const signs[] = {BACKUP_LABEL_FILE, STANDBY_SIGNAL_FILE, RECOVERY_SIGNAL_FILE};
+	static const char *const signs[] = {
+		BACKUP_LABEL_FILE, STANDBY_SIGNAL_FILE, RECOVERY_SIGNAL_FILE, BACKUP_PATH
+	};
 	CopyKind	kind = former_path_exists(COPY_SIGNAL_FILE) ? COPY_SNAPSHOT : COPY_NONE;
 	FormerMember member;
 
@@ -124,6 +130,10 @@ former_member_note_copy(void)
 	for (int i = 0; i < lengthof(signs); i++)
 		if (former_path_exists(signs[i]))
 			kind = COPY_BACKUP;
+	if (kind == COPY_BACKUP &&
+		small_file_check(MEMBER_FILE, MEMBER_MAGIC, sizeof(member)) == SMALL_FILE_EARLIER &&
+		!small_file_write(BACKUP_FILE, NULL, "", 0))
+		ereport(FATAL, (errmsg("could not note that this data directory is a backup")));
 	if (kind != COPY_NONE && member_of_log(&member) && !small_file_write(MEMBER_FILE, MEMBER_MAGIC, &member, sizeof(member)))
 		ereport(FATAL, (errmsg("could not note whose data directory this is a copy of")));
 	if (!former_member_read(&member))
@@ -134,6 +144,8 @@ former_member_note_copy(void)
 		(void) durable_unlink(NEW_INSTANCE_PATH, FATAL);	/* the original has drawn it */
 	if (former_path_exists(COPY_SIGNAL_FILE))
 		(void) durable_unlink(COPY_SIGNAL_FILE, FATAL);
+	if (former_path_exists(BACKUP_PATH))
+		(void) durable_unlink(BACKUP_PATH, FATAL);
 	return member.is_copy != COPY_NONE || kind != COPY_NONE;
 }
 
