@@ -36,8 +36,11 @@ usage()
 	  upgrade                   after a new version was installed: restarts this server without
 	                            a leader being missed, and updates the extension in each replicated database
 	                            (--restart COMMAND: instead of pg_ctlcluster or pg_ctl).
-	                            Converts a stopped server of the first release (by default
-	                            that of $PGDATA, or Debian's cluster)
+	                            That needs a cluster of version @LAST_RELEASE@. Stop all members of an
+	                            older one, and upgrade each with -D
+	  upgrade -D DIR            brings every database of a stopped server or restored backup
+	                            from any earlier version to this one; can be repeated. By
+	                            default, DIR is $PGDATA or Debian's cluster
 
 	MEMBER is a connection string: 'host=10.0.0.1 user=postgres dbname=shop'.
 
@@ -730,7 +733,7 @@ upgrade()
 	status
 }
 
-# The Makefile inserts src/upgrade/first_release/convert.sh and src/features/standby/recover.sh here.
+# The Makefile inserts the shell files of src/upgrade and src/features/standby here.
 
 # takes FORM LEAST [MOST]: the command has so many arguments. One more might have been meant to name a server.
 takes()
@@ -769,7 +772,7 @@ case $command in
 		require_extension
 		status
 		;;
-	upgrade) upgrade_first_release; choose_database; upgrade ;;
+	upgrade) upgrade_unless_rolling; upgrade ;;
 	mark-copy) mark_copy "${words[1]}" ;;
 	clone | backup | recover) "$command" "${words[@]:1}" ;;
 	*) choose_database; "$command" "${words[@]:1}" ;;

@@ -341,5 +341,7 @@ major=$(<"$PGDATA/PG_VERSION")
 # Kubernetes opens a volume to its fsGroup.
 chmod 00700 "$PGDATA"
 require_library
+# Only on request, since the old image cannot run the volume afterwards.
+[ -z "${QUORUM_UPGRADE:-}" ] || pg_quorum upgrade -D "$PGDATA"
 unset POSTGRES_PASSWORD
 exec postgres "$@"

@@ -13,6 +13,7 @@
 #include "access/transam.h"
 #include "access/twophase.h"
 #include "lib/ilist.h"
+#include "miscadmin.h"
 #include "port/pg_bitutils.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
@@ -58,9 +59,9 @@ in_fast_path(LOCKMASK wanted)
 	return held;
 }
 
-/* Our PROCLOCKs of this type. Only we remove them. */
+/* Its PROCLOCKs of this type. The caller makes sure that no other process removes them. */
 static List *
-in_shared_table(LockTagType type)
+in_shared_table(PGPROC *proc, LockTagType type)
 {
 	List	   *held = NIL;
 
@@ -68,7 +69,7 @@ in_shared_table(LockTagType type)
 	for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++)
 	{
 		/* PostgreSQL 15 has a SHM_QUEUE, whose layout is the same. */
-		dlist_head *list = (dlist_head *) &MyProc->myProcLocks[partition];
+		dlist_head *list = (dlist_head *) &proc->myProcLocks[partition];
 		dlist_iter	iter;
 
 		if (dlist_is_empty(list))
@@ -92,7 +93,7 @@ held_locks(LOCKMASK wanted)
 	List	   *held = in_fast_path(wanted);
 	ListCell   *lc;
 
-	foreach(lc, in_shared_table(LOCKTAG_RELATION))
+	foreach(lc, in_shared_table(MyProc, LOCKTAG_RELATION))
 	{
 		const PROCLOCK *lock = lfirst(lc);
 
@@ -118,7 +119,7 @@ held_locks_advisory(bool of_session)
 	List	   *held = NIL;
 	ListCell   *lc;
 
-	foreach(lc, in_shared_table(LOCKTAG_ADVISORY))
+	foreach(lc, in_shared_table(MyProc, LOCKTAG_ADVISORY))
 	{
 		const PROCLOCK *lock = lfirst(lc);
 
@@ -157,6 +158,60 @@ held_locks_prepared_blocker(const LOCKTAG *tag, LOCKMODE mode)
 	LWLockRelease(LockHashPartitionLockByIndex(partition));
 	LWLockRelease(TwoPhaseStateLock);
 	return blocker;
+}
+
+static List *
+add_prepared_locks(List *held, const PROCLOCK *proclock, LOCKMASK wanted)
+{
+	const LOCKTAG *tag = &proclock->tag.myLock->tag;
+
+	if (tag->locktag_field1 != MyDatabaseId || tag->locktag_field2 < FirstNormalObjectId)
+		return held;
+	for (LOCKMODE mode = AccessShareLock; mode <= MaxLockMode; mode++)
+	{
+		PreparedLock *lock;
+
+		if ((proclock->holdMask & wanted & LOCKBIT_ON(mode)) == 0)
+			continue;
+		lock = palloc_object(PreparedLock);
+		lock->xid = proclock->tag.myProc->xid;
+		lock->relid = tag->locktag_field2;
+		lock->mode = mode;
+		held = lappend(held, lock);
+	}
+	return held;
+}
+
+List *
+held_locks_of_prepared(LOCKMASK wanted)
+{
+	List	   *held = NIL;
+	ListCell   *lc;
+
+	Assert(!IsPostmasterEnvironment);
+	for (int i = 0; i < max_prepared_xacts; i++)
+	{
+		foreach(lc, in_shared_table(&PreparedXactProcs[i], LOCKTAG_RELATION))
+			held = add_prepared_locks(held, lfirst(lc), wanted);
+	}
+	return held;
+}
+
+/* COMMIT PREPARED does the same for each lock, with lock.c's TwoPhaseLockRecord. */
+void
+held_locks_release_prepared(const PreparedLock *lock)
+{
+	struct
+	{
+		LOCKTAG		locktag;
+		LOCKMODE	lockmode;
+	}			record = {.lockmode = lock->mode};
+
+	Assert(!IsPostmasterEnvironment);
+	SET_LOCKTAG_RELATION(record.locktag, MyDatabaseId, lock->relid);
+	LWLockAcquire(TwoPhaseStateLock, LW_EXCLUSIVE);
+	lock_twophase_postcommit(lock->xid, 0, &record, sizeof(record));
+	LWLockRelease(TwoPhaseStateLock);
 }
 
 int64

@@ -22,6 +22,13 @@ typedef struct HeldLock
 	LOCKMASK	modes;
 } HeldLock;
 
+typedef struct PreparedLock
+{
+	TransactionId xid;
+	Oid			relid;
+	LOCKMODE	mode;
+} PreparedLock;
+
 #define LOCK_MODES_FROM(mode)	(-LOCKBIT_ON(mode))
 
 /* Those of the wanted modes, without system catalogs. A relation may occur twice. */
@@ -32,6 +39,13 @@ extern List *held_locks_advisory(bool of_session);
 
 /* A prepared transaction whose lock conflicts with this request, or InvalidTransactionId. */
 extern TransactionId held_locks_prepared_blocker(const LOCKTAG *tag, LOCKMODE mode);
+
+/*
+ * For a single-user backend: the PreparedLocks of the wanted modes on this database's relations,
+ * without system catalogs. One that is released is held again after the next start.
+ */
+extern List *held_locks_of_prepared(LOCKMASK wanted);
+extern void held_locks_release_prepared(const PreparedLock *lock);
 
 /* How often this process has acquired RowExclusiveLock, which it holds. */
 extern int64 held_locks_times_acquired(Oid relid);

@@ -28,7 +28,7 @@ BEGIN
 	END IF;
 
 	-- This is no error, because the types work, and a dump must restore on such a server.
-	-- The conversion of the first release leaves the library out on purpose (src/upgrade/first_release/convert.sh).
+	-- The upgrade of a stopped server leaves the library out on purpose (src/upgrade/stopped).
 	IF (SELECT context <> 'postmaster' FROM pg_catalog.pg_settings WHERE name = 'quorum.database')
 		AND pg_catalog.current_setting('application_name') <> 'pg_quorum conversion' THEN
 		RAISE WARNING object_not_in_prerequisite_state USING

@@ -278,7 +278,7 @@ $$;
 
 -- Converts the catalog and, if asked to, stages the files. Until those are installed, the extension is
 -- not in pg_catalog, for which the library starts no worker. It ends at 1.1, the first version that
--- has latches and the old names again; later versions update from there.
+-- has latches and the old names again; the ordinary update leads on from there.
 CREATE PROCEDURE pg_temp.convert(with_files boolean) LANGUAGE plpgsql AS $$
 DECLARE
 	is_member boolean := current_database() = current_setting('quorum.database');
@@ -327,7 +327,5 @@ BEGIN
 		PERFORM pg_temp.install_files();
 	END IF;
 	UPDATE pg_extension SET extnamespace = 'pg_catalog'::regnamespace WHERE extname = 'pg_quorum';
-	COMMIT;
-	ALTER EXTENSION pg_quorum UPDATE;
 END
 $$;
