@@ -717,6 +717,10 @@ upgrade()
 		update_further_databases && sql plain 'ALTER EXTENSION pg_quorum UPDATE' && break
 		[ "$attempt" -lt 3 ] || die 'could not update the extension'
 	done
+	if (require_local_server) 2>/dev/null; then
+		directory=$(ask 'SHOW data_directory')
+		ask "$files_with_old_settings" | rename_settings
+	fi
 	[ "$(ask "SELECT role = 'stopped' AND cluster_id IS NULL FROM quorum.status")" = f ] || return 0	# no cluster
 	# Until then, a member may not have connected yet, or its report may be from before its own update.
 	heard="to_timestamp($(ask 'SELECT extract(epoch FROM now()) + 3'))"

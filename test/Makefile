@@ -143,7 +143,8 @@ check-page:
 	@PGQ_PAGE=1 test/lib/tools/run.sh tap test/t/monitor/131_http.pl test/t/monitor/430_clients_find_the_writer.pl
 
 check-releases:
-	@test/check 154_earlier_releases_upgrade.pl 151_first_release_is_converted.pl test/long/compat/manual.pl
+	@test/check 155_older_releases_upgrade_stopped.pl 154_earlier_releases_upgrade.pl \
+		151_first_release_is_converted.pl test/long/compat/manual.pl
 
 check-upgrade:
 	@test/lib/tools/majors.sh upgrade

@@ -214,6 +214,7 @@ upgrade_stopped_server()
 		if [ "$name" = "$home" ]; then last=("$name"); else ordered+=("$name"); fi
 	done
 	change_databases update update_database "${ordered[@]}" "${last[@]}"
+	single_user "${old[0]}" "$files_with_old_settings" | rename_settings
 	echo 'This server is upgraded to @VERSION@. If its cluster was older than @LAST_RELEASE@,' \
 		'it takes writes when a majority of the members are upgraded and run.'
 }

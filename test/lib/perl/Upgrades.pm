@@ -86,6 +86,7 @@ sub store_old_names
 	my ($node) = @_;
 
 	return if $c->ask($node, q(SELECT to_regclass('quorum.latches'))) eq '';
+	$node->append_conf('postgresql.conf', "quorum.outcome_retention = '3d'");
 	$c->ddl(q(SELECT quorum.latch_create('gate', 3);
 		ALTER ROLE kim SET quorum.ddl_gate_timeout = '7s';
 		CREATE VIEW waits AS SELECT turn_waits FROM quorum.stat_replication));
@@ -99,11 +100,14 @@ sub check_old_names
 	return subtest 'what was stored under old names is kept on ' . $node->name => sub {
 		like($said, qr/WARNING: +$_/, "the user is told: $_")
 		  for 'the settings of role kim had old names.*\nDETAIL: +They were',
+		  'the settings in \S+postgresql.conf had old names',
 		  'the stored latches are kept.*\nDETAIL.*\nHINT', 'view \S+stat_replication is kept';
 		my ($table) = $said =~ /kept in the ordinary table (\S+)/;
 
 		is($node->safe_psql($db, "SELECT name FROM $table"), 'gate', 'the latch');
 		is(as_kim($node, 'SHOW quorum.ddl_lock_timeout'), '7s', 'the setting');
+		like(slurp_file($node->data_dir . '/postgresql.conf'), qr/^quorum.xact_status_retention = '3d'/m,
+			'the one in a file');
 		is($node->safe_psql($db, 'SELECT turn_waits >= 0 FROM waits'), 't', 'the view');
 	};
 }
@@ -216,17 +220,19 @@ sub members_agree
 	$c->tables_equal([ qw(event part visits job load filler), map { "made_$_" } 1 .. $runs ], $what);
 }
 
+# The dump may have old names, so it goes through the last release, as the changelog says.
 sub check_dump
 {
 	my ($dump, $kept, $prefix) = @_;
 	my $node = QuorumCluster->new(nodes => 1, prefix => $prefix)->node(1);
 
 	$node->start;
-	$node->safe_psql($db, 'CREATE ROLE kim');
-	my ($code, $said) = pg_quorum('-d', $node->connstr($db), 'restore', $dump);
-
-	is($code, 0, 'the dump restores') or diag($said);
-	is($node->safe_psql($db, 'TABLE event ORDER BY id'), $kept->{rows}, 'with its rows');
+	$node->safe_psql($db,
+		"CREATE ROLE kim; CREATE EXTENSION pg_quorum VERSION '${\ QuorumCluster::last_release()}'");
+	command_ok([ 'pg_restore', '--exit-on-error', '-d', $node->connstr($db), $dump ],
+		'the dump restores');
+	is($node->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE; TABLE event ORDER BY id'),
+		$kept->{rows}, 'with its rows');
 	$node->stop('immediate');
 }
 
