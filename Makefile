@@ -118,8 +118,12 @@ $(UPDATE_SQL): $(here)src/upgrade/update/script.pl $(RELEASED_SQL) $(INSTALL_SQL
 	perl $^ > $@
 
 # the shell command
-pg_quorum: src/pg_quorum.sh src/upgrade/first_release/convert.sh src/features/standby/recover.sh
-	sed $(foreach part,$(wordlist 2,3,$^),-e '/^# The Makefile inserts/r $(part)') -e 's/@VERSION@/$(PGQ_VERSION)/' $< > $@ && chmod 755 $@
+SHELL_PARTS = $(addprefix $(here)src/,upgrade/stopped/stopped.sh upgrade/first_release/convert.sh \
+	upgrade/old_names/rename_settings.sh features/standby/recover.sh)
+
+pg_quorum: src/pg_quorum.sh $(SHELL_PARTS) $(here)pg_quorum.control
+	sed $(foreach part,$(SHELL_PARTS),-e '/^# The Makefile inserts/r $(part)') $< | \
+		sed 's/@VERSION@/$(PGQ_VERSION)/g; s/@LAST_RELEASE@/$(LAST_RELEASE)/g' > $@ && chmod 755 $@
 
 # Only what PostgreSQL looks up by name is visible to other libraries in a backend.
 exports.map: $(OBJS)

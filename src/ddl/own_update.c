@@ -167,7 +167,12 @@ own_update_prepare(const AlterExtensionStmt *stmt)
 	uint32		to;
 	List	   *relids;
 
-	if (strcmp(stmt->extname, "pg_quorum") != 0 || !node_in_cluster() || !superuser() || XactReadOnly)
+	if (strcmp(stmt->extname, "pg_quorum") != 0)
+		return;
+
+	/* Who tries to upgrade an older cluster member by member is to keep the way back. */
+	version_require_converted();
+	if (!node_in_cluster() || !superuser() || XactReadOnly)
 		return;
 	from = version_parse(internal_sql_value("SELECT coalesce(min(extversion), '') FROM pg_extension WHERE extname = 'pg_quorum'"));
 	to = stmt->options != NIL ? version_parse(defGetString(linitial(stmt->options))) : library_version();

@@ -27,7 +27,14 @@ rm "src/upgrade/released/pg_quorum--$former.sql"
 # What stands below the first empty line concerns only the former release.
 sed -i '/^$/,$d' src/upgrade/update/before.sql src/upgrade/update/after.sql \
 	test/long/compat/differences.list
+
+# Only the last release is upgraded while its cluster runs.
+sed -i 's/\trolling$/\tstopped/' test/releases
 printf '%s\t%s\trolling\n' "$(git rev-parse --short HEAD)" "$released" >>test/releases
+name=PGQ_V${released/./_}
+sed -i -e "s/^\(#define PGQ_LAST_RELEASE\t\).*/\1$name/" \
+	-e "/^#define $name\t/a #define PGQ_V${next/./_}\t$((${next%.*} * 100 + 10#${next#*.}))" \
+	src/node/version.h
 
 sed -i "s/^default_version = .*/default_version = '$next'/" pg_quorum.control
 sed -i "/meta-spec/,\$!s/\"version\": \"$released.0\"/\"version\": \"$next.0\"/" META.json

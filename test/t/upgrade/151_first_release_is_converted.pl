@@ -204,10 +204,11 @@ my $state = q(
 	SELECT lease, name, ttl, opened_at FROM quorum.leases ORDER BY 1;
 	SELECT key_type, key, token, cause, reason FROM quorum.lock_history WHERE lease IS NOT NULL ORDER BY token;
 	SELECT token, value FROM unnest('{a,b,c}'::text[]) r, quorum.election_leader('chair ' || r);
-	SELECT * FROM quorum.latches ORDER BY 1;
-	SELECT key, token, committed_at FROM quorum.idempotency ORDER BY 1;
+	SELECT name, remaining FROM LATCHES ORDER BY 1;
+	SELECT key, XACT_ID, committed_at FROM quorum.idempotency ORDER BY 1;
 	SELECT * FROM here.recent ORDER BY 1);
-my $old_state = run_sql($n1, $state);
+my $old_state = run_sql($n1, $state =~ s/LATCHES/quorum.latches/r =~ s/XACT_ID/token/r);
+$state = $state =~ s/LATCHES/quorum_kept.latch/r =~ s/XACT_ID/xact_id/r;
 my @old_rows = $c->digests($n1, @tables);
 my $lamport = run_sql($n1, "SELECT quorum.lamport_value('events')");
 my $last_token = run_sql($n1, 'SELECT commit_index FROM quorum.status');
@@ -252,16 +253,17 @@ install_new($n1, $n2);
 {
 	local $ENV{PGDATA} = $n2->data_dir;
 
-	upgrade_says([], 0, qr/database shop.*WARNING: .*secret.*database postgres.*is converted/s, 'a killed member is converted, in $PGDATA');
-	upgrade_says([], 0, qr/nothing to convert/, 'a second run is harmless');
+	upgrade_says([], 0, qr/database shop.*WARNING: .*secret.*database postgres.*is upgraded/s, 'a killed member is converted, in $PGDATA');
+	upgrade_says([], 0, qr/nothing to upgrade/, 'a second run is harmless');
 }
 
 $c->restart($n1);
-upgrade_says([ '-h', $n1->host, '-p', $n1->port ], 0, qr/is converted/, 'a server that runs the new library on the old data is converted');
+upgrade_says([ '-h', $n1->host, '-p', $n1->port ], 0, qr/is upgraded/, 'a server that runs the new library on the old data is converted');
 $n1->_update_pid(1);
 $c->restart($n2);
 $c->settle;
-is(run_sql($n2, 'SELECT quorum.cluster_version(), count(*) > 0 FROM quorum.clock_status'), '1.1|t', 'a majority has all features without the third member');
+$c->comes_to_be($n2, 'SELECT quorum.cluster_version(), count(*) > 0 FROM quorum.clock_status',
+	QuorumCluster::last_release() . '|t', 'a majority works without the third member');
 
 # With the same secret, only the instance ids keep the versions apart.
 $n3->append_conf('postgresql.conf', sprintf "quorum.secret_file = '%s/pg_quorum/secret'", $n1->data_dir);
@@ -276,7 +278,7 @@ my $obstacle = $n3->data_dir . '/pg_quorum/secret';
 mkdir $obstacle;
 upgrade_says([ '-D', $n3->data_dir ], 64, qr/could not .* "pg_quorum\/secret".*run pg_quorum upgrade again/s, 'the files cannot be installed');
 rmdir $obstacle;
-upgrade_says([ '-D', $n3->data_dir ], 0, qr/is converted/, 'the next run finishes the conversion');
+upgrade_says([ '-D', $n3->data_dir ], 0, qr/is upgraded/, 'the next run finishes the conversion');
 $c->restart($n3);
 $c->settle;
 
@@ -291,7 +293,7 @@ my $catalog = q(
 		(SELECT string_agg(tgname || tgenabled::text, ',' ORDER BY tgname) FROM pg_trigger WHERE tgrelid = objid AND NOT tgisinternal))
 	FROM member LEFT JOIN pg_init_privs ON (classoid, objoid, objsubid) = (classid, objid, 0)
 	UNION ALL SELECT extversion || extnamespace::regnamespace FROM pg_extension WHERE extname = 'pg_quorum'
-	UNION ALL SELECT nspname FROM pg_namespace WHERE nspname ~ '^quorum'
+	UNION ALL SELECT nspname FROM pg_namespace WHERE nspname ~ '^quorum(?!_kept$)'
 	UNION ALL SELECT count(*)::text FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace ORDER BY 1);
 my @fresh = split /\n/, $n1->safe_psql('postgres', "SET search_path = ''; CREATE EXTENSION pg_quorum; $catalog");
 is_deeply([ split /\n/, $n2->safe_psql($_, "SET search_path = ''; $catalog") ], \@fresh, "the extension in database $_ equals a fresh one")
@@ -301,7 +303,7 @@ for my $node ($c->nodes)
 {
 	is_deeply([ $c->digests($node, @tables) ], \@old_rows, $node->name . ' has every acknowledged row');
 	is(run_sql($node, $state), $old_state, $node->name . ' has members, locks, leases, elections, latches and keys');
-	is(run_sql($node, "SELECT " . join(', ', map { "quorum.outcome('$_')" } @xact{qw(a b c)}, $aborted)),
+	is(run_sql($node, "SELECT " . join(', ', map { "quorum.xact_status('$_')" } @xact{qw(a b c)}, $aborted)),
 		'committed|committed|committed|aborted', $node->name . ' knows the transactions');
 	$c->comes_to_be($node, "SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('late_v')", 't', $node->name . ' builds the last index');
 }
@@ -315,23 +317,25 @@ is(run_sql($n2, q(SELECT count(*) FROM here.watch; TABLE here.on_keys; SELECT DI
 is(run_sql($n2, q(SELECT has_table_privilege('app', 'quorum.idempotency', 'SELECT'), has_table_privilege('app', 'quorum.leases', 'SELECT'),
 	has_function_privilege('app', 'quorum.break_lock(text, text)', 'EXECUTE'),
 	has_function_privilege('app', 'quorum.resync_table(regclass, text, text)', 'EXECUTE'),
-	has_function_privilege('app', 'quorum.latch_drop(text)', 'EXECUTE'), has_function_privilege('app', 'quorum.lease_close(uuid)', 'EXECUTE'))),
-	't|t|t|t|f|f', 'privileges are as the administrator left them');
+	has_function_privilege('app', 'quorum.lease_close(uuid)', 'EXECUTE'))),
+	't|t|t|t|f', 'privileges are as the administrator left them');
 is(join(' ', map { run_sql($_, "SELECT current_setting('quorum.commit_timeout'), current_setting('quorum.replicate_ddl')") } $n1, $n3),
 	'0|replicated 7s|replicated', 'the old defaults are kept, and so is a chosen value');
 
-# --- the old program goes on ---
+# --- the program goes on ---
 
 is(run_sql($n2, qq(SET ROLE app; SET quorum.idempotency_key = 'key $_'; INSERT INTO item (name) VALUES ('twice');
 	SELECT quorum.transaction_was_duplicate())), 't', "key $_ still counts once") for qw(a c);
 is(run_sql($n3, qq(SET ROLE app;
-	SELECT quorum.try_advisory_lock('lock c') IS NULL, quorum.semaphore_acquire('pool c', 3, '$lease{a}', 2, '0') IS NULL,
+	SELECT quorum.try_advisory_lock('lock c') IS NULL,
 		quorum.election_campaign('chair c', NULL, '0') IS NULL, quorum.lease_renew('$lease{c}') > '0';
 	SELECT quorum.check_fence('lock c', $token{c}{lock}), quorum.election_check_fence('chair c', $token{c}{election});
-	SELECT quorum.advisory_unlock_token('lock c', $token{c}{lock}), quorum.semaphore_release('pool c', $token{c}{permit}),
-		quorum.election_resign('chair c', $token{c}{election}), quorum.latch_count_down('latch c');
-	SELECT quorum.advisory_lock('lock c') > $last_token, quorum.semaphore_acquire('pool c', 3, '$lease{a}', 3, '0') > $last_token)),
-	"t|t|t|t\n|\nt|t|t|2\nt|t", 'locks, permits and offices exclude others until they are released, and tokens grow');
+	SELECT quorum.advisory_unlock_token('lock c', $token{c}{lock}),
+		quorum.election_resign('chair c', $token{c}{election});
+	SELECT quorum.advisory_lock('lock c') > $last_token)),
+	"t|t|t\n|\nt|t\nt", 'locks and offices exclude others until they are released, and tokens grow');
+is(run_sql($n3, qq(SELECT quorum.advisory_unlock_token(key, token) FROM quorum.locks
+	WHERE key ^@ 'quorum.semaphore/' AND token = $token{c}{permit})), 't', 'a permit has become a lock');
 $c->fails_with($n2, "UPDATE fenced.guarded SET token = 1 WHERE resource = 'c'", 'Q0001', undef, 'a fenced table refuses a stale token');
 
 my $highest = run_sql($n1, 'SELECT max(id) FROM item');
@@ -342,7 +346,7 @@ is(run_sql($n2, "SELECT nextval('again_id_seq') > max(id), nextval('late_id_seq'
 run_sql($n1, "SELECT nextval('here.own')");
 $c->settle;
 is(run_sql($n2, "SELECT nextval('here.own')"), 501, "a sequence that was each member's own does not go back");
-store($n2, 'd');
+run_sql($n2, q(SET ROLE app; INSERT INTO item (name) VALUES ('d'); INSERT INTO event (note) VALUES ('d')));
 $c->ddl('CREATE TABLE newer (id int PRIMARY KEY); INSERT INTO newer VALUES (1)');
 push @tables, 'newer';
 
@@ -356,8 +360,8 @@ run_sql($n4, 'CREATE EXTENSION pg_quorum');
 $c->join_node($n4);
 $c->settle;
 $c->tables_equal(\@tables, 'the members agree after kill -9, and with a new one');
-is(run_sql($n4, "SELECT quorum.outcome('$xact{a}'), quorum.outcome('$xact{c}'), (SELECT remaining FROM quorum.latches WHERE name = 'latch a')"),
-	'committed|committed|3', 'the new member has the old statuses and latches');
+is(run_sql($n4, "SELECT quorum.xact_status('$xact{a}'), quorum.xact_status('$xact{c}')"),
+	'committed|committed', 'the new member has the old statuses');
 is(run_sql($n1, 'SELECT bool_and(same) FROM quorum.verify()'), 't', 'the consistency check passes');
 $_->stop('immediate') for $c->nodes;
 
@@ -367,7 +371,7 @@ my $single = old_server();
 run_sql($single, "SELECT quorum.lamport_observe('n', 41::quorum.lamport)");
 $single->stop;
 install_new($single);
-upgrade_says([ '-D', $single->data_dir ], 0, qr/is converted/, 'an extension without a cluster is converted');
+upgrade_says([ '-D', $single->data_dir ], 0, qr/is upgraded/, 'an extension without a cluster is converted');
 $c->restart($single);
 is(run_sql($single, "SELECT quorum.create_cluster() IS NOT NULL; SELECT quorum.lamport_value('n')"), "t\n42", 'and can found one');
 $single->stop('immediate');
@@ -391,12 +395,12 @@ my @archived = map { run_sql($alone, "BEGIN; $insert; $_") } qw(COMMIT ROLLBACK 
 run_sql($alone, $archive);
 $alone->stop;
 install_new($alone);
-upgrade_says([ '-D', $alone->data_dir ], 0, qr/\A(?!.*WARNING).*is converted/s, 'a cluster of one is converted, with a secret of its own');
+upgrade_says([ '-D', $alone->data_dir ], 0, qr/\A(?!.*WARNING).*is upgraded/s, 'a cluster of one is converted, with a secret of its own');
 $c->restart($alone);
 $c->wait_for_leader($alone);
 is(run_sql($alone, 'INSERT INTO t DEFAULT VALUES; SELECT count(*) FROM t'), 6, 'and takes writes');
 
-# The log still has these entries, so quorum.outcome would not look at the status log.
+# The log still has these entries, so quorum.xact_status would not look at the status log.
 sub logged_status
 {
 	return run_sql($alone, sprintf "SELECT CASE WHEN committed THEN 'committed' WHEN absent_upto > $index THEN 'aborted' ELSE 'unknown' END
@@ -415,7 +419,10 @@ for my $case ([ 'plain', 'psql', '-X', '-v', 'ON_ERROR_STOP=1', '-f' ], [ 'custo
 {
 	my ($format, @command) = @$case;
 
+	# The dump has old names, so it goes through the last release, as the changelog says.
+	run_sql($plain, "CREATE EXTENSION pg_quorum VERSION '${\ QuorumCluster::last_release()}'");
 	$plain->command_ok([ @command, "$tmp/dump.$format", '-d', $DB ], "the first release's dump restores, $format");
+	run_sql($plain, 'ALTER EXTENSION pg_quorum UPDATE');
 	is_deeply([ $c->digests($plain, @tables[ 0 .. $#dumped ]) ], \@dumped, 'with all rows');
 	is(run_sql($plain, "SELECT extnamespace::regnamespace FROM pg_extension WHERE extname = 'pg_quorum'"), 'pg_catalog', 'in pg_catalog');
 	last if $format eq 'custom';
