@@ -4,7 +4,7 @@
  *		Letting an update script past the locks of prepared transactions.
  *
  * A prepared transaction keeps its locks over a restart, among them those on the
- * views and tables that an update script alters. Nobody can finish the transaction
+ * views and tables that an update script alters. The transaction cannot be finished
  * while the cluster is stopped, and a rollback would lose its changes of ordinary
  * tables. So the single-user backend removes these locks from its own lock table.
  * The transaction's record is untouched, and the next start acquires them again.
