@@ -89,7 +89,9 @@ forks_timeline(void)
 void
 own_archive_identify(void)
 {
-	if (!IsUnderPostmaster && forks_timeline() && file_exists(SMALL_FILE_DIRECTORY) && system_identifier_renew())
+	if (IsUnderPostmaster || process_shmem_requests_in_progress)
+		return;
+	if (forks_timeline() && file_exists(SMALL_FILE_DIRECTORY) && system_identifier_renew())
 		ereport(LOG,
 				(errmsg("pg_quorum: this copy of a member has the new system identifier " UINT64_FORMAT, GetSystemIdentifier())));
 }
