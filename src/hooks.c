@@ -269,10 +269,10 @@ static bool
 needs_fmgr(Oid function)
 {
 	plain_read_ends();			/* built-in functions do not come here */
-	version_check_function(function);
 	replay_note_function(function);	/* triggers pass no other hook */
 	return (prev_needs_fmgr && prev_needs_fmgr(function)) || statement_triggers_watch(function) ||
 		user_code_is_guarded(function) || home_only_function(function) ||
+		version_refuses_function(function) ||
 		(session_in_replicated_database() && replace_calls_in_body(function));
 }
 
@@ -287,6 +287,7 @@ function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 		statement_triggers_intercept(function);
 	if (event == FHET_START)
 	{
+		version_check_function(function->fn_oid);
 		user_code_guard(function);
 		replay_note_function(function->fn_oid); /* with SECURITY DEFINER or SET it has not come to needs_fmgr() */
 

@@ -260,23 +260,29 @@ version_require_converted(void)
  * crash. There, only the support of our types is left, with which the tables can
  * be read, and quorum.status.
  */
-void
-version_check_function(Oid function)
+bool
+version_refuses_function(Oid function)
 {
 	HeapTuple	tuple;
 	Form_pg_proc form;
 	bool		is_suspect;
 
 	if (published_verdict() == VERSION_FITS || !IsTransactionState())
-		return;
+		return false;
 	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
 	if (!HeapTupleIsValid(tuple))
-		return;
+		return false;
 	form = (Form_pg_proc) GETSTRUCT(tuple);
 	is_suspect = form->prolang == ClanguageId && (form->provolatile == PROVOLATILE_VOLATILE || form->proretset) &&
 		strcmp(NameStr(form->proname), "_status") != 0 && form->pronamespace == get_namespace_oid("quorum", true);
 	ReleaseSysCache(tuple);
-	if (is_suspect && read_catalog().verdict == VERSION_UNCONVERTED)
+	return is_suspect && read_catalog().verdict == VERSION_UNCONVERTED;
+}
+
+void
+version_check_function(Oid function)
+{
+	if (version_refuses_function(function))
 		report_misfit(ERROR, VERSION_UNCONVERTED, published_catalog_version());
 }
 

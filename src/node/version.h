@@ -112,6 +112,7 @@ extern void version_require_fit(void);
 extern void version_require_converted(void);
 
 /* The same before a function of ours is called that may not fit the catalog. */
+extern bool version_refuses_function(Oid function);
 extern void version_check_function(Oid function);
 
 #endif							/* PGQ_VERSION_H */
