@@ -131,6 +131,13 @@ report_refusal(MemberState state, MemberNeed need)
 		version_require_fit();
 	if (state == MEMBER_FENCED || state == MEMBER_STOPPED)
 		detail = member_cause_detail(member_causes(CAUSES_OF_RAFT_WORKER));
+	if (state == MEMBER_UPGRADING)
+	{
+		char	   *behind;
+
+		(void) members_version(PGQ_LAST_RELEASE, &behind);
+		detail = behind[0] != '\0' ? behind : NULL;
+	}
 	ereport(ERROR,
 			(errcode(member_refusal_code(state, need)),
 			 errmsg("%s", row->message != NULL ? row->message : row->summary),

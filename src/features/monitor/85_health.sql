@@ -256,7 +256,8 @@ WITH s AS MATERIALIZED (
 	UNION ALL
 	SELECT 8, 'versions', node_name, 'critical',
 		format('runs pg_quorum %s, but the cluster''s version is %s; the other members ignore it', version, cluster),
-		format('Install pg_quorum %s or later there, and restart it.', cluster)
+		format('Install pg_quorum %s there, stop it, and run "pg_quorum upgrade -D DIRECTORY".',
+			current_setting('quorum.version'))
 	FROM m, quorum.cluster_version() cluster WHERE quorum._version_number(version) < quorum._version_number(cluster)
 	UNION ALL
 	SELECT 8, 'versions', s.node_name, 'critical',

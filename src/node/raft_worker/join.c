@@ -695,6 +695,13 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 		snprintf(reply.message, sizeof(reply.message),
 				 "the request to join was %s than the cluster runs, which is %s",
 				 join->version > WIRE_JOIN_VERSION ? WRITTEN_BY_NEWER : WRITTEN_BY_EARLIER, library_version_text());
+	else if (join->catalog_version < PGQ_LAST_RELEASE)
+	{
+		reply.sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED;
+		snprintf(reply.message, sizeof(reply.message),
+				 "the cluster runs a newer version of pg_quorum, %s: install that on this server, "
+				 "stop it, and run \"pg_quorum upgrade -D DIRECTORY\"", library_version_text());
+	}
 	else if (join->catalog_version < published_cluster_version())
 	{
 		reply.sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED;

@@ -10,6 +10,11 @@
  * A message of a newer version is dropped. Its sender may repeat it for as long
  * as it runs, so quorum.status shows that until it has been quiet for a while.
  *
+ * A peer whose library is older than the last release counts as down, since it
+ * would write entries by other rules. Only pings pass, from which we learn of its upgrade.
+ * Ours say that we have stopped applying, and why. Every release logs that reason,
+ * and then goes on without waiting for us.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -17,6 +22,7 @@
 #include "feature.h"
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"
+#include "node/version.h"
 
 #define QUIET_US	INT64CONST(60000000)
 
@@ -86,4 +92,79 @@ other_version_maintain(Worker *w)
 	heard_us = 0;
 	if (w->detail_causes == CAUSE_NEWER_FORMAT)
 		worker_set_detail(w, "");
+}
+
+/* ---------- peers that are too old ---------- */
+
+bool
+other_version_is_too_old(const PeerInfo *peer)
+{
+	return peer->library_version != 0 && peer->library_version < PGQ_LAST_RELEASE;
+}
+
+static bool
+is_connected(const Worker *w, const PeerInfo *peer)
+{
+	TpPeerStats stats;
+
+	return tp_peer_stats(w->tp, peer->id, &stats) && stats.state == TP_PEER_UP;
+}
+
+static void
+describe_peer(const Worker *w, const PeerInfo *peer, char *detail, Size size)
+{
+	const RaftMember *m = raft_conf_find(raft_conf(w->raft), peer->id);
+
+	snprintf(detail, size,
+			 "member \"%s\" runs pg_quorum %s, with which version %s cannot work: "
+			 "stop that member, and run \"pg_quorum upgrade -D DIRECTORY\" there",
+			 m != NULL ? m->name : "", peer->version, library_version_text());
+}
+
+/* Takes the version from a peer's ping. */
+void
+other_version_note_peer(Worker *w, PeerInfo *peer, const char *version)
+{
+	const bool	was_too_old = other_version_is_too_old(peer);
+	char		detail[NODE_DETAIL_LEN];
+
+	strlcpy(peer->version, version, sizeof(peer->version));
+	peer->library_version = version_parse(version);
+	if (other_version_is_too_old(peer) == was_too_old)
+		return;
+	w->ping_us = w->status_us = 0;
+	w->status_dirty = true;
+	peer->up = was_too_old && is_connected(w, peer);
+	if (peer->up)
+		raft_peer_up(w->raft, peer->id, w->now_us);
+	if (was_too_old)
+		return;
+	describe_peer(w, peer, detail, sizeof(detail));
+	ereport(WARNING, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("%s", detail)));
+}
+
+void
+other_version_fill_ping(const PeerInfo *peer, WirePing *ping)
+{
+	if (!other_version_is_too_old(peer))
+		return;
+	ping->stopped_index = ping->applied_index + 1;
+	snprintf(ping->stopped_reason, sizeof(ping->stopped_reason),
+			 "it runs pg_quorum %s, which cannot work with version %s: stop all members, "
+			 "and run \"pg_quorum upgrade -D DIRECTORY\" on each",
+			 library_version_text(), peer->version);
+}
+
+/* Describes the first such peer that runs, in NODE_DETAIL_LEN bytes. False if there is none. */
+bool
+other_version_describe_peer(const Worker *w, char *detail)
+{
+	for (const PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
+	{
+		if (!other_version_is_too_old(peer) || peer->gone_us != 0 || !is_connected(w, peer))
+			continue;
+		describe_peer(w, peer, detail, NODE_DETAIL_LEN);
+		return true;
+	}
+	return false;
 }

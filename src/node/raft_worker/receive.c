@@ -118,6 +118,7 @@ send_ping(Worker *w, PeerInfo *peer)
 	tablesync_socket_dir(ping.socket_dir, sizeof(ping.socket_dir));
 	ping.stopped_index = w->stopped_index;
 	strlcpy(ping.stopped_reason, w->stopped_reason, sizeof(ping.stopped_reason));
+	other_version_fill_ping(peer, &ping);
 	ping.report = w->report;
 	ping.writer = writer_news();
 	ping.backlog = w->slow.own;
@@ -153,7 +154,7 @@ peer_ping(Worker *w)
 		/* the leader knows at first hand what a peer has acknowledged */
 		if (raft_peer_status(w->raft, peer->id, &status))
 			peer->known_index = Max(peer->known_index, Min(status.match, w->committed));
-		if (peer->up || history_is_split_from(peer->id))
+		if (peer->up || history_is_split_from(peer->id) || other_version_is_too_old(peer))
 			send_ping(w, peer);
 	}
 	w->status_dirty = true;		/* last_contact and the like */
@@ -185,6 +186,10 @@ on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size
 	WirePong	pong;
 
 	if (peer == NULL)
+		return;
+	ping.version[sizeof(ping.version) - 1] = '\0';
+	other_version_note_peer(w, peer, ping.version);
+	if (other_version_is_too_old(peer))
 		return;
 	new_address_try(w, peer, ping.address);
 	new_address_pass_on(w, peer, ping.address);
@@ -230,9 +235,6 @@ on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size
 		peer->stopped_index = ping.stopped_index;
 		peer_report_stopped(w, peer);
 	}
-	ping.version[sizeof(ping.version) - 1] = '\0';
-	strlcpy(peer->version, ping.version, sizeof(peer->version));
-	peer->library_version = version_parse(ping.version);
 
 	/* Trust its commit index only as far as its log goes. */
 	if (ping.committed_index <= ping.last_index)
@@ -329,7 +331,7 @@ cb_peer_up(void *user, uint32_t id)
 
 	if (peer == NULL || w->raft == NULL)
 		return;
-	peer->up = !history_is_split_from(id);
+	peer->up = !history_is_split_from(id) && !other_version_is_too_old(peer);
 	peer->refusal[0] = '\0';
 	if (peer->port_is_closed)
 		w->status_us = 0;		/* or it would be replaced as the writer meanwhile */
@@ -521,15 +523,16 @@ on_forward(Worker *w, uint32 from, TpMessage *msg)
 }
 
 /*
- * A member whose library has gone back below the cluster's version would misread
- * the log, and write entries by the old rules. It gets no majority.
+ * A member whose library is below the cluster's version or the last release would
+ * misread the log, and write entries by the old rules. It gets no majority.
  */
 static bool
 is_outdated(Worker *w, uint32 id)
 {
 	const PeerInfo *peer = peer_find(w, id);
 
-	return peer != NULL && peer->library_version != 0 && peer->library_version < published_cluster_version();
+	return peer != NULL && peer->library_version != 0 &&
+		peer->library_version < Max(published_cluster_version(), PGQ_LAST_RELEASE);
 }
 
 static void

@@ -118,6 +118,8 @@ describe_trouble(const Worker *w, char *detail)
 		return w->state == WORKER_HALTED ? causes | w->halt_cause : causes;
 	if (history_describe_split(w, detail))
 		return CAUSE_HISTORY_SPLIT;
+	if (detail[0] == '\0' && other_version_describe_peer(w, detail))
+		return causes;
 	for (const PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
 	{
 		const RaftMember *m = raft_conf_find(raft_conf(w->raft), peer->id);
@@ -250,6 +252,7 @@ fill_member(Worker *w, const RaftMember *m, NodeMemberStatus *to)
 	peer = peer_find(w, m->id);
 	if (peer != NULL)
 	{
+		to->reachable &= !other_version_is_too_old(peer);
 		to->has_applied = peer->has_applied;
 		to->applied_index = peer->applied_index;
 		to->report = peer->report;

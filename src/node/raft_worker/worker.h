@@ -840,6 +840,10 @@ extern void join_request(Worker *w, uint64 request, const char *name, const Wire
 /* other_version.c; reason has NODE_DETAIL_LEN bytes */
 extern FormatVerdict other_version_check_files(char *reason);
 extern void other_version_maintain(Worker *w);
+extern bool other_version_is_too_old(const PeerInfo *peer);
+extern void other_version_note_peer(Worker *w, PeerInfo *peer, const char *version);
+extern void other_version_fill_ping(const PeerInfo *peer, WirePing *ping);
+extern bool other_version_describe_peer(const Worker *w, char *detail);
 
 /* force_new_cluster.c */
 #define FORCED_FILE		"forced"
