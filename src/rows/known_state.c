@@ -27,6 +27,7 @@
 #include "lib/process_frame.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "rows/own_relations.h"
 #include "rows/tables.h"
 #include "settings.h"
@@ -140,16 +141,18 @@ require_state(int states, const char *what)
 {
 	int			state = server_state();
 
-	if ((state & ~states) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this server does not know the cluster's state of %s", what),
-				 errdetail("%s", state == ON_READ_ONLY ? "This member is read-only." :
-						   state == ON_WITNESS ? "This member is a witness." :
-						   state == ON_STANDBY ? "This server is a standby." :
-						   state == ON_JOINING ? "It has not finished joining; see quorum.status." :
-						   "It takes no part in the cluster; see quorum.status."),
-				 errhint("Use a data member. To work with what this server has, SET quorum.allow_stale_state = on.")));
+	if ((state & ~states) == 0)
+		return;
+	version_require_converted();
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this server does not know the cluster's state of %s", what),
+			 errdetail("%s", state == ON_READ_ONLY ? "This member is read-only." :
+					   state == ON_WITNESS ? "This member is a witness." :
+					   state == ON_STANDBY ? "This server is a standby." :
+					   state == ON_JOINING ? "It has not finished joining; see quorum.status." :
+					   "It takes no part in the cluster; see quorum.status."),
+			 errhint("Use a data member. To work with what this server has, SET quorum.allow_stale_state = on.")));
 }
 
 void
