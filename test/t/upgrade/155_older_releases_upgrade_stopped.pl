@@ -4,7 +4,6 @@
 # Set-up: quorum.max_log_size, so that a member needs a table sync.
 # Set-up: max_prepared_transactions, for those that stay open during the upgrade.
 # Set-up: quorum.debug_apply_hold, to stop a member with entries that it has not applied.
-# Set-up: replicate_ddl = off, for a table that one member has alone.
 use strict;
 use warnings;
 
@@ -165,7 +164,7 @@ sub prepare_transactions
 			replicated => "SET LOCAL quorum.idempotency_key = 'prepared'; INSERT INTO part VALUES (11);
 				SELECT quorum.start_saga('prepared', ARRAY['step'], ARRAY[NULL])"));
 
-	$c->only_on($node, 'CREATE TABLE own (n int)');
+	$c->ddl(q(CREATE TABLE own (n int); SELECT quorum.remove_table('own')));
 	$node->safe_psql($db, "BEGIN; $statements{$_}; PREPARE TRANSACTION '$_'") for keys %statements;
 	return sort keys %statements;
 }
@@ -238,7 +237,7 @@ sub whole_cluster
 	members_agree('all members have the same rows');
 	is($c->ask($three, 'SELECT n FROM visits'), 101 + $runs, 'every asynchronous change has counted once');
 	is($one->safe_psql($db, 'SELECT bool_and(same) FROM quorum.verify()'), 't', 'and compare equal');
-	$c->only_on($one, 'ALTER DATABASE closed ALLOW_CONNECTIONS true');
+	$one->safe_psql($db, 'ALTER DATABASE closed ALLOW_CONNECTIONS true');
 	is($one->safe_psql('closed', "$VERSION; SELECT count(*) FROM t"), "$current\n1",
 		'another database is updated too');
 	ok(!$_->log_contains(qr/terminated by signal (?!9)|cannot be understood|cannot apply entry/),
@@ -284,7 +283,7 @@ sub interrupt_upgrade
 	my ($node) = @_;
 	my $said = '';
 
-	# The second database is updated first, and the trial of the home database comes before that.
+	# Database template1 is updated by then.
 	my $run = IPC::Run::start([ "$new_bin/pg_quorum", 'upgrade', '-D', $node->data_dir ], '>&', \$said);
 
 	$run->pump until $said =~ /update database $db in/;
