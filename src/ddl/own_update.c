@@ -48,7 +48,7 @@ static const struct
 	const char *relations;
 }			altered[] = {
 	{PGQ_V1_4, "metrics, health, join_progress, stat_replication, locks, lock_history, latches, "
-	"sequence_claim, _state_table, idempotency, _idempotency, latch, _tablesync_unit, saga_retry"},
+	"sequence_claim, _state_table, idempotency, _idempotency, latch, _tablesync_unit, saga_retry, resync_state"},
 };
 
 static List *
