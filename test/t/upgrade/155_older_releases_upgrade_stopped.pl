@@ -35,7 +35,7 @@ sub old_cluster
 {
 	my ($release, $prefix, $nodes) = @_;
 
-	$c = QuorumCluster->new(wait_points => 1, nodes => 0, prefix => "$prefix$release->{commit}_",
+	$c = QuorumCluster->new(nodes => 0, prefix => "$prefix$release->{commit}_",
 		conf => "quorum.max_log_size = '16MB'\nmax_prepared_transactions = 4\n");
 	return map { $c->add_node(install_path => dirname($release->{bin})) } 1 .. $nodes;
 }
@@ -278,6 +278,29 @@ sub one_member_too_early
 	$c->remove_node($new);
 }
 
+# Releases have no wait points, so an index holds up the copy of table t.
+sub kill_in_table_sync
+{
+	my ($release, $joiner, $source) = @_;
+	my $joining = PlainSession->new($joiner);
+
+	$source->safe_psql($db, qq(CREATE FUNCTION slow(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS \$\$ BEGIN
+			PERFORM pg_sleep(600) WHERE current_setting('quorum.node_name') = '${\ $joiner->name}'
+				AND current_setting('quorum.version') = '$release->{version}';
+			RETURN n;
+		END \$\$;
+		CREATE INDEX ON t (slow(id))));
+	$joining->post($c->join_sql($source));
+	$c->wait_until('the copy is under way', sub {
+		$c->ask($joiner, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep')) });
+	kill_servers($joiner);
+	uses_files($joiner, $new_bin);
+	$c->restart($joiner);
+	like(($c->try_sql($joiner, 'TABLE t'))[0], qr/^(55000|42P01)$/,
+		'without the command, a member in the middle of a table sync shows no partial table');
+	$joiner->stop;
+}
+
 sub interrupt_upgrade
 {
 	my ($node) = @_;
@@ -304,14 +327,7 @@ sub mishaps
 	$c->join_node($_) for $witness, $reader;
 	$one->safe_psql('template1', 'CREATE EXTENSION pg_quorum');
 
-	$c->hold_at($joiner, 'tablesync-commit');
-	my $joining = PlainSession->new($joiner);
-
-	$joining->post($c->join_sql($one));
-	$c->wait_held_at($joiner, 'tablesync-commit');
-	kill_servers($joiner);
-	$c->release_at($joiner, 'tablesync-commit');
-
+	kill_in_table_sync($release, $joiner, $one);
 	one_member_too_early($release, $one, $two, $three);
 	$_->stop for $one, $two, $reader;
 	interrupt_upgrade($one);
