@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # the options and helpers are those of pg_quorum.sh
+# shellcheck shell=bash disable=SC2154,SC2034 # it shares variables with the other parts
 #
 # The part of "pg_quorum upgrade" that converts a stopped server of the first release to 1.1.
 # The Makefile inserts it into the shell command, beside src/upgrade/stopped/stopped.sh.

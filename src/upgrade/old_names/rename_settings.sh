@@ -1,10 +1,11 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034 # the other parts of the command use the query
 #
 # The part of "pg_quorum upgrade" that renames settings in configuration files. The Makefile
 # inserts it into the shell command.
 
-files_with_old_settings="SELECT DISTINCT sourcefile AS answer FROM pg_file_settings WHERE lower(name)
-	IN ('quorum.ddl_gate_timeout', 'quorum.outcome_retention', 'quorum.sequence_stride')"
+files_with_old_settings="SELECT DISTINCT sourcefile AS answer FROM pg_file_settings
+	WHERE lower(name) IN
+		('quorum.ddl_gate_timeout', 'quorum.outcome_retention', 'quorum.sequence_stride')"
 
 # Reads the names of files. One that cannot be changed is no obstacle, since the library gives
 # the value of an old name to its successor.

@@ -71,7 +71,7 @@ stopped_pass_prepared_locks(PG_FUNCTION_ARGS)
 	if (IsPostmasterEnvironment)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the locks of prepared transactions can be passed only in single-user mode"),
+				 errmsg("prepared transactions' locks can be passed only in single-user mode"),
 				 errhint("Stop the server, and run \"pg_quorum upgrade -D DIRECTORY\".")));
 	foreach(lc, held_locks_of_prepared(ROW_MODES))
 	{

@@ -26,12 +26,13 @@ find_directory()
 
 	! is_connection_string && [ -z "${PGSERVICE:-}${PGHOSTADDR:-}" ] || return 0
 	is_local_host "$host" || return 0
-	if answers && { [ -n "$host$port" ] || [ -z "${PGDATA:-}" ] || [ -e "$PGDATA/postmaster.pid" ]; }; then
+	if answers && [[ -n $host$port || -z ${PGDATA:-} || -e ${PGDATA:-}/postmaster.pid ]]; then
 		return 0
 	fi
 	directory=${PGDATA:-}
 	if [ -z "$directory" ] && command -v pg_lsclusters >/dev/null; then
-		directory=$(pg_lsclusters -h | awk -v name="${PGCLUSTER:-}" -v port="${port:-5432}" -v given="$host$port" '
+		directory=$(pg_lsclusters -h |
+			awk -v name="${PGCLUSTER:-}" -v port="${port:-5432}" -v given="$host$port" '
 			{ only = $6 } (name ? $1 "/" $2 == name : $3 == port) { found = $6 }
 			END { print found ? found : NR == 1 && given name == "" ? only : "" }')
 	fi
@@ -82,7 +83,8 @@ is_running()
 messages()
 {
 	LC_ALL=C awk -v level="^($1):" '/^[A-Z]+:  / {
-		if (!/^(DETAIL|HINT):/) shown = $0 ~ level } shown && /^([A-Z]+:  |\t)/ && !/^\t *[0-9]+: |^\t----/'
+		if (!/^(DETAIL|HINT):/) shown = $0 ~ level }
+		shown && /^([A-Z]+:  |\t)/ && !/^\t *[0-9]+: |^\t----/'
 }
 
 # backend DATABASE [ARGUMENT...]: runs its input in single-user mode, and prints the values of
@@ -134,7 +136,7 @@ EXCEPTION WHEN lock_not_available THEN
 		MESSAGE = 'a prepared transaction has changed an object that the update changes too',
 		DETAIL = (SELECT format('The database has these: %s.', string_agg(quote_literal(gid), ', '))
 			FROM pg_prepared_xacts WHERE database = current_database()),
-		HINT = 'Finish the transaction with the former version of pg_quorum, or replace this member.';
+		HINT = 'Finish the transaction with the former version, or replace this member.';
 END
 \$\$"
 
@@ -183,8 +185,8 @@ find_old_databases()
 		die "could not open $directory"
 	while IFS= read -r name; do
 		kind=$(single_user "$name" "SELECT CASE WHEN $is_first_release THEN 'first' ELSE 'old' END
-			AS answer FROM pg_extension WHERE extname = 'pg_quorum' AND extversion <> '@VERSION@'") ||
-			die "could not open database $name"
+			AS answer FROM pg_extension
+			WHERE extname = 'pg_quorum' AND extversion <> '@VERSION@'") || die "could not open database $name"
 		[ "$kind" != first ] || first+=("$name")
 		[ -z "$kind" ] || old+=("$name")
 	done <<<"$list"
@@ -252,8 +254,9 @@ is_too_old()
 # Returns if the server that runs can be upgraded while its cluster takes writes.
 require_last_release()
 {
-	local home library catalog query="SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'"
-	local advice='stop all members, run pg_quorum upgrade -D DIRECTORY on each, and start them again'
+	local home library catalog
+	local query="SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'"
+	local advice='stop all members, run pg_quorum upgrade -D DIRECTORY on each, and start them'
 
 	library=$(ask "SELECT current_setting('quorum.version', true)")
 	home=$(ask "SELECT coalesce(current_setting('quorum.database', true), current_database())")
