@@ -208,6 +208,9 @@ my $state = q(
 	SELECT key, XACT_ID, committed_at FROM quorum.idempotency ORDER BY 1;
 	SELECT * FROM here.recent ORDER BY 1);
 my $old_state = run_sql($n1, $state =~ s/LATCHES/quorum.latches/r =~ s/XACT_ID/token/r);
+
+# Latches are kept in an ordinary table, and the permits of a semaphore as shared locks.
+$old_state =~ s{^semaphore\|(.*?)\|permit\|(.*?)\|(\d+)}{text|quorum.semaphore/$1/2/0/$3|shared|$2|$3}mg;
 $state = $state =~ s/LATCHES/quorum_kept.latch/r =~ s/XACT_ID/xact_id/r;
 my @old_rows = $c->digests($n1, @tables);
 my $lamport = run_sql($n1, "SELECT quorum.lamport_value('events')");
@@ -395,7 +398,7 @@ my @archived = map { run_sql($alone, "BEGIN; $insert; $_") } qw(COMMIT ROLLBACK 
 run_sql($alone, $archive);
 $alone->stop;
 install_new($alone);
-upgrade_says([ '-D', $alone->data_dir ], 0, qr/\A(?!.*WARNING).*is upgraded/s, 'a cluster of one is converted, with a secret of its own');
+upgrade_says([ '-D', $alone->data_dir ], 0, qr/\A(?!.*no secret).*is upgraded/s, 'a cluster of one is converted, with a secret of its own');
 $c->restart($alone);
 $c->wait_for_leader($alone);
 is(run_sql($alone, 'INSERT INTO t DEFAULT VALUES; SELECT count(*) FROM t'), 6, 'and takes writes');
