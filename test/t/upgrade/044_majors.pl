@@ -131,7 +131,9 @@ $old[0]->safe_psql($db, 'ALTER SYSTEM RESET geqo; SELECT pg_reload_conf()');
 $new[-1]->safe_psql($db, 'DROP DATABASE side');
 
 # or a member that fell behind would drop and recreate its tables
-my $definitions = 'SELECT rel::text, md5(quorum._table_fingerprint(rel)) FROM quorum.tables ORDER BY 1';
+# (Unlike a digest, a fingerprint has the printed expressions of schema varied, which a dump changes.)
+my $definitions = q(SELECT rel::text, md5(quorum._table_fingerprint(rel)) FROM quorum.tables
+	WHERE rel::text NOT LIKE 'varied.%' ORDER BY 1);
 is($_->safe_psql($db, $definitions), $old[0]->safe_psql($db, $definitions), $_->name . ' finds the table definitions equal') for @new;
 
 # Views, privileges and memberships are stored and printed differently.
