@@ -391,6 +391,26 @@ sub caught_in_a_rolling_upgrade
 	stop_all();
 }
 
+# The update cannot see the view, so it must not pass this transaction's locks.
+sub prepared_view
+{
+	my ($release) = @_;
+
+	old_cluster($release, 'v', 0);
+	my $node = old_server($release);
+
+	$node->safe_psql($db,
+		q(BEGIN; CREATE VIEW v AS SELECT node_name FROM quorum.status; PREPARE TRANSACTION 'viewer'));
+	$node->stop;
+	command_says($node, 64, qr/a prepared transaction has changed.*'viewer'/s,
+		'a prepared view of an object that the update changes is refused');
+	$node->start;
+	is($node->safe_psql($db, "COMMIT PREPARED 'viewer'; $VERSION"), $release->{version},
+		'the old version can finish the transaction');
+	$node->stop;
+	upgrade($node, 'then the server is upgraded');
+}
+
 # The archive has a commit from after the target, which must stay out.
 sub point_in_time
 {
@@ -457,6 +477,7 @@ foreach my $release (@releases)
 	whole_cluster($release);
 	reused_oid($release) if $release->{version} eq '1.1';
 	next if $release != $releases[-1] || $release->{version} =~ /^1\.[01]$/;
+	prepared_view($release);
 	point_in_time($release);
 	mishaps($release);
 	caught_in_a_rolling_upgrade($release) if $rolling;
