@@ -356,8 +356,11 @@ prepare_rebuild(volatile bool *is_taking_turn)
 	 * cannot catch up, and so may be the one that the majority lacks.
 	 */
 	*is_taking_turn = true;
-	(void) member_query(source.conn, internal_sql_value("SELECT format('SELECT quorum._take_turn(%L, %L)', to_json(o), requested OR $1) "
-														"FROM " RUNNING_REBUILD, SQL_BOOL(needs_sync)));
+	(void) member_query(source.conn,
+						internal_sql_value("SELECT format('SELECT quorum._take_turn(%L, %L)', "
+										   "to_jsonb(o) || jsonb_build_object('version', "
+										   "quorum._catalog_version()), requested OR $1) "
+										   "FROM " RUNNING_REBUILD, SQL_BOOL(needs_sync)));
 	*is_taking_turn = false;
 	tablesync_end();
 

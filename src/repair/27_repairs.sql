@@ -126,12 +126,21 @@ $$;
 --
 -- Without a majority no entry commits, so no turn can be had. is_urgent says to go on without one,
 -- because the member that asks may be the one that the majority lacks.
+--
+-- A catalog of 1.3 cannot read our digests, so it would drop each table that is not replicated as
+-- one that differs, with its rows. Its healing waits then, but a requested rebuild would not.
 CREATE FUNCTION quorum._take_turn(repair json, is_urgent boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	r quorum._repair := json_populate_record(NULL::quorum._repair, repair);
 	running bigint := (SELECT id FROM quorum._repair WHERE outcome = 'running' AND (node_id, started) <> (r.node_id, r.started));
 BEGIN
+	IF r.requested AND r.method = 'rebuild' AND coalesce(repair ->> 'version', '1.3') = '1.3' THEN
+		RAISE feature_not_supported USING
+			MESSAGE = format('member "%s" has to be upgraded before it is rebuilt from this one',
+				r.node_name),
+			DETAIL = 'Run pg_quorum upgrade there, or name a source that has its version.';
+	END IF;
 	IF is_urgent AND NOT (SELECT has_quorum FROM quorum._status()) THEN
 		RETURN;
 	END IF;

@@ -149,11 +149,9 @@ is($n3->safe_psql($db, q(SELECT quorum._rebuild_losses(
 		quorum._ask_member('n1', 'SELECT quorum._schema_listing()')::json))),
 	'the local rows of table public.scratch', 'local rows keep it from rebuilding itself');
 
-$c->only_on($n3, 'CREATE VIEW own AS SELECT NULL::citext AS c');
-rebuilds($n3, $n1);
-is($n3->safe_psql($db, "SELECT count(*), ($OWN) FROM own"), '1|',
-	'an equal extension is kept, with what depends on it');
-$c->only_on($n3, 'DROP VIEW own');
+like(($c->try_sql($n3, q(SELECT quorum.rebuild('n1'))))[2], qr/has to be upgraded before it is rebuilt/,
+	'a rebuild on request is refused');
+is($n3->safe_psql($db, 'TABLE scratch'), 7, 'so the local rows are still there');
 
 my $n5 = joins($old_bin, $n3, $n1);
 
@@ -162,7 +160,7 @@ my $n5 = joins($old_bin, $n3, $n1);
 install($_), update($_) for $n3, $n5;
 $c->comes_to_be($_, $FINDINGS, '', 'no finding is left on ' . $_->name) for $c->nodes;
 is($n1->safe_psql($db, $VERIFY), '', 'the members agree');
-is($n1->safe_psql($db, 'SELECT count(*) FROM quorum.repairs'), 2, 'none was repaired unasked');
+is($n1->safe_psql($db, 'SELECT count(*) FROM quorum.repairs WHERE NOT requested'), 0, 'none was repaired unasked');
 is(join(' ', map { slurp_file($_->logfile) =~ /member is not the cluster's: (.*)/g } $c->others($n1)),
 	'', 'and no other member ever had a finding');
 
