@@ -639,12 +639,12 @@ restore()
 	fi
 	[ "$(ask "SELECT cluster_id IS NOT NULL AND current_database() = current_setting('quorum.database') FROM quorum.status")" = t ] ||
 		in_further_database || die 'this database has the extension, but no cluster; call quorum.create_cluster() first, or use pg_restore'
+	list=$(restorable_entries "$dump")
 	if [ -n "$clean" ]; then
-		list=$(pg_restore -l "$dump" | entries_without "$extension_entries")
-		restore_over "$dump" "$list"
+		restore_over "$dump" "$(entries_without "$extension_entries" <<<"$list")"
 	else
-		run pg_restore "${server[@]}" "${database[@]}" -e "$dump"
-	fi
+		run pg_restore "${server[@]}" "${database[@]}" -e -L <(echo "$list") "$dump"
+	fi || fail_restore "$dump"
 	sql plain 'SELECT quorum.finish_restore()' >/dev/null
 }
 

@@ -34,7 +34,8 @@ BEGIN
 		END IF;
 
 		EXECUTE format('ALTER TABLE %s OWNER TO %s', v.new::regclass, v.relowner::regrole);
-		UPDATE pg_class SET relacl = coalesce(v.relacl, acldefault('r', relowner)) WHERE oid = v.new;
+		UPDATE pg_class SET relacl = coalesce(v.relacl, acldefault('r', relowner))
+		WHERE oid = v.new;
 		UPDATE pg_attribute n SET attacl = o.attacl FROM pg_attribute o
 		WHERE (n.attrelid, o.attrelid, n.attname) = (v.new, v.old, o.attname)
 			AND coalesce(n.attacl, o.attacl) IS NOT NULL;
@@ -108,8 +109,10 @@ BEGIN
 			f.proname, pg_get_function_arguments(f.oid), pg_get_function_result(f.oid),
 			format('BEGIN RAISE feature_not_supported USING MESSAGE = %L, HINT = %L; END',
 				format('function quorum.%s has been removed', f.proname),
-				CASE WHEN f.proname ^@ 'latch' THEN 'Use a counter in a replicated table, and NOTIFY.'
-				ELSE 'Use quorum.try_advisory_lock(key, wait, lease) with a key for each permit.' END));
+				CASE WHEN f.proname ^@ 'latch'
+				THEN 'Use a counter in a replicated table, and NOTIFY.'
+				ELSE 'Use quorum.try_advisory_lock(key, wait, lease) with a key for each permit.'
+				END));
 	END LOOP;
 END
 $$;
@@ -143,8 +146,8 @@ BEGIN
 		BEGIN
 			IF o.type = 'table' AND has_latches THEN
 				RAISE WARNING 'the stored latches are kept in the ordinary table %', o.identity
-					USING DETAIL = 'The table is not replicated, so a member that joins gets no rows.',
-					HINT = 'Copy the counters that you need into a replicated table, and drop this one.';
+					USING DETAIL = 'The table is not replicated, so a new member gets no rows.',
+					HINT = 'Copy what you need into a replicated table, and drop this one.';
 			ELSE
 				EXECUTE format('DROP %s %s', o.type, o.identity);
 				CONTINUE;
@@ -171,7 +174,8 @@ BEGIN
 	-- Logical decoding skips the extension's tables by this field.
 	UPDATE pg_class c SET relrewrite = 0 FROM pg_class t
 	WHERE t.relnamespace = old_schema AND c.oid IN (t.oid, t.reltoastrelid) AND c.relrewrite <> 0;
-	PERFORM quorum._set_origins(classes, objects, array_fill('local'::text, ARRAY[cardinality(objects)]));
+	PERFORM quorum._set_origins(classes, objects,
+		array_fill('local'::text, ARRAY[cardinality(objects)]));
 END
 $$;
 

@@ -26,8 +26,8 @@ BEGIN
 			SELECT oid, NULL, NULL, proconfig, pg_describe_object(tableoid, oid, 0)
 			FROM pg_proc WHERE proconfig IS NOT NULL
 		) s (function, database, role, settings, description)
-		WHERE EXISTS (
-			SELECT FROM unnest(settings) item WHERE lower(split_part(item, '=', 1)) = ANY (old_names))
+		WHERE EXISTS (SELECT FROM unnest(settings) item
+			WHERE lower(split_part(item, '=', 1)) = ANY (old_names))
 	LOOP
 		SELECT array_agg(name || value ORDER BY n) INTO renamed FROM (
 			SELECT DISTINCT ON (1) CASE WHEN i IS NULL THEN given ELSE new_names[i] END,
