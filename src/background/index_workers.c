@@ -60,8 +60,8 @@ index_workers_plan_further(ChoreRun *run)
 void
 index_workers_further(void)
 {
-	const List *with_jobs = surveyed_databases("SELECT database FROM quorum._surveyed "
-											   "WHERE index_jobs > 0");
+	const List *with_jobs = query_numbers("SELECT database FROM quorum._surveyed "
+										  "WHERE index_jobs > 0");
 	ListCell   *lc;
 
 	foreach(lc, further_databases())

@@ -149,7 +149,7 @@ const Chore kernel_chores[] = {
 		.needs = CHORE_NEEDS_DATA,
 		.period_ms = SCHEMA_RECHECK_MS,
 		.rest_factor = 5,
-		.run = schema_check_outdated,
+		.sql = SCHEMA_OUTDATED_QUERY,
 	},
 	{
 		.name = "check the findings in a further database",

@@ -219,14 +219,9 @@ choose_database(bool (*is_due) (const Surveyed *surveyed, int64 now_us))
 static void
 store_survey(DatabaseNumber database, const char *facts, uint64 catalog_news, bool has_failed)
 {
-	MemoryContext caller = CurrentMemoryContext;
-
-	jobworker_start_xact();
-	changes += internal_sql_value("SELECT 1 WHERE quorum._note_survey($1, $2::jsonb, $3, $4)",
-								  SQL_OID(database), SQL_TEXT(facts), SQL_INT8(catalog_news),
-								  SQL_BOOL(has_failed)) != NULL;
-	jobworker_commit_xact();
-	MemoryContextSwitchTo(caller);
+	changes += jobworker_value("SELECT 1 WHERE quorum._note_survey($1, $2::jsonb, $3, $4)",
+							   SQL_OID(database), SQL_TEXT(facts), SQL_INT8(catalog_news),
+							   SQL_BOOL(has_failed)) != NULL;
 }
 
 /* The error may quote what not every role may read, so it goes only into the server's log. */
@@ -412,7 +407,7 @@ surveys_watch(SurveyReason reason, const List *numbers)
 }
 
 List *
-surveyed_databases(const char *query)
+query_numbers(const char *query)
 {
 	List	   *numbers = NIL;
 	ListCell   *lc;

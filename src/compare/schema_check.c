@@ -32,7 +32,6 @@
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
-#include "node/databases/databases.h"
 #include "rows/cluster_query.h"
 #include "compare/schema_check.h"
 #include "node/remote/sql_probe.h"
@@ -45,14 +44,6 @@ PG_FUNCTION_INFO_V1(quorum_ask_members);
 #define ANSWER_TIMEOUT_MS	60000
 #define MAX_INTERVALS		5
 #define VERIFY_COLUMNS		8
-
-/* Compares if we have a finding about another member which that member does not have itself. */
-#define OUTDATED_QUERY \
-	"SELECT count(*) FROM quorum._compare_schemas() WHERE CASE " \
-	"WHEN EXISTS (SELECT FROM quorum._schema_difference d, quorum._status() s WHERE d.node_id <> s.node_id) THEN EXISTS (" \
-	"SELECT FROM quorum._ask_members(ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL), " \
-	"'SELECT count(*) FROM quorum._schema_difference JOIN quorum._status() USING (node_id)', false) " \
-	"JOIN quorum._schema_difference USING (node_id) WHERE answer = '0') END"
 
 /* In the maintenance worker: the number of further databases at the last periodic check. */
 static int64 further_count = 1;
@@ -199,22 +190,11 @@ schema_check_plan_recheck(ChoreRun *run)
 }
 
 void
-schema_check_outdated(ChoreRun *run)
-{
-	(void) chore_sql(run, OUTDATED_QUERY);
-}
-
-void
 schema_check_further(ChoreRun *run)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	int			count;
+	const List *numbers = jobworker_column("SELECT quorum._further_databases()");
 
-	jobworker_start_xact();
-	count = list_length(further_databases());
-	jobworker_commit_xact();
-	MemoryContextSwitchTo(caller);
-	further_count = Max(count, 1);
+	further_count = Max(list_length(numbers), 1);
 	(void) chore_sql(run, SCHEMA_CHECK_QUERY);
 }
 
@@ -223,6 +203,6 @@ void
 schema_check_further_findings(ChoreRun *run)
 {
 	(void) chore_sql(run, quorum_schema_check_interval_s == 0 ?
-					 SCHEMA_COPIES_QUERY "; " OUTDATED_QUERY :
-					 SCHEMA_COPIES_QUERY "; " OUTDATED_QUERY "; " SCHEMA_RECHECK_QUERY);
+					 SCHEMA_COPIES_QUERY "; " SCHEMA_OUTDATED_QUERY :
+					 SCHEMA_COPIES_QUERY "; " SCHEMA_OUTDATED_QUERY "; " SCHEMA_RECHECK_QUERY);
 }

@@ -88,6 +88,20 @@ jobworker_execute(const char *sql)
 	return found;
 }
 
+List *
+jobworker_column_with(const char *sql, const SqlArg *args)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *column;
+
+	jobworker_start_xact();
+	MemoryContextSwitchTo(caller);
+	column = internal_sql_column_with(sql, args);
+	jobworker_commit_xact();
+	MemoryContextSwitchTo(caller);
+	return column;
+}
+
 bool
 jobworker_reload_config(void)
 {

@@ -21,6 +21,7 @@
 
 #include "postmaster/bgworker.h"
 
+#include "lib/internal_sql.h"
 #include "lib/process_frame.h"
 
 /* What the type of each of our workers begins with. */
@@ -75,6 +76,13 @@ extern ErrorData *jobworker_catch(MemoryContext context);
 
 /* Internal SQL in a transaction of its own. True if it returned or changed a row. */
 extern bool jobworker_execute(const char *sql);
+
+/* internal_sql_column() and internal_sql_value() in a transaction of their own. */
+#define jobworker_column(sql, ...) \
+	jobworker_column_with(sql, (const SqlArg[]) {{0}, ##__VA_ARGS__, {0}} + 1)
+#define jobworker_value(...) internal_sql_first(jobworker_column(__VA_ARGS__))
+
+extern List *jobworker_column_with(const char *sql, const SqlArg *args);
 
 /* Reads the configuration if a SIGHUP is pending; true if so. */
 extern bool jobworker_reload_config(void);

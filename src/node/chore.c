@@ -166,23 +166,18 @@ chore_has_work(const Chore *chore)
 uint64
 chore_sql(ChoreRun *run, const char *sql)
 {
-	MemoryContext caller = CurrentMemoryContext;
 	const char *surveyed = run->chore->surveyed;
 	const char *value;
-	uint64		number;
 
 	Assert(!IsTransactionState());
 	if (surveyed != NULL)
 		sql = psprintf("SELECT %s", surveyed_visit(run->turn++, surveyed, quote_literal_cstr(sql)));
-	jobworker_start_xact();
+	SetCurrentStatementStartTimestamp();
 	pgstat_report_activity(STATE_RUNNING, sql);
-	value = internal_sql_value(sql);
-	number = value != NULL ? strtou64(value, NULL, 10) : 0;
-	jobworker_commit_xact();
-	MemoryContextSwitchTo(caller);
+	value = jobworker_value(sql);
 	pgstat_report_stat(false);
 	pgstat_report_activity(STATE_IDLE, NULL);
-	return number;
+	return value != NULL ? strtou64(value, NULL, 10) : 0;
 }
 
 static void

@@ -241,23 +241,6 @@ heal_fill_report(NodeReport *report)
 
 /* ---------- one round ---------- */
 
-/*
- * Runs one statement in a transaction of its own. Returns its first value, in the caller's memory.
- */
-static char *
-run_alone(const char *sql)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	char	   *value;
-
-	jobworker_start_xact();
-	MemoryContextSwitchTo(caller);
-	value = internal_sql_value(sql);
-	jobworker_commit_xact();
-	MemoryContextSwitchTo(caller);
-	return value;
-}
-
 /* What is wrong with this member, as a list of Findings, the gravest first. */
 static List *
 read_findings(const Stop *stop)
@@ -315,9 +298,11 @@ try_finding(const Finding *finding, const Stop *stop, int64 lasted_us)
 		if (lasted_us < ROW_DELAY_US)
 			return "";
 	}
-	return run_alone(psprintf("SELECT quorum._try_repair(nullif(%u, 0), nullif(%s, ''), %s, '%d', '%d', '%u')",
-							  finding->table.id, quote_literal_cstr(finding->table_name),
-							  quote_literal_cstr(finding->cause), finding->is_of_rows, is_old, finding->table.database));
+	return jobworker_value(psprintf("SELECT quorum._try_repair(nullif(%u, 0), nullif(%s, ''), %s, "
+									"'%d', '%d', '%u')",
+									finding->table.id, quote_literal_cstr(finding->table_name),
+									quote_literal_cstr(finding->cause), finding->is_of_rows, is_old,
+									finding->table.database));
 }
 
 /*
@@ -328,12 +313,12 @@ try_finding(const Finding *finding, const Stop *stop, int64 lasted_us)
 static const char *
 running_repair(void)
 {
-	const char *state = run_alone("SELECT CASE outcome WHEN 'running' THEN method ELSE 'ended' END "
-								  "FROM quorum._own_repair WHERE NOT is_reported");
+	const char *state = jobworker_value("SELECT CASE outcome WHEN 'running' THEN method "
+										"ELSE 'ended' END FROM quorum._own_repair WHERE NOT is_reported");
 
 	if (state == NULL || strcmp(state, "ended") != 0)
 		return state;
-	(void) run_alone("SELECT quorum._report_repair()");
+	(void) jobworker_value("SELECT quorum._report_repair()");
 	return NULL;
 }
 
@@ -351,11 +336,11 @@ repair_table_now(void)
 	PG_TRY();
 	{
 		WAIT_POINT("heal-table");
-		(void) run_alone("SELECT quorum._ask_member(source, "
-						 "format('SELECT quorum._take_turn(%L, false)', to_json(o))) "
-						 "FROM quorum._own_repair o");
+		(void) jobworker_value("SELECT quorum._ask_member(source, "
+							   "format('SELECT quorum._take_turn(%L, false)', to_json(o))) "
+							   "FROM quorum._own_repair o");
 		is_taking_turn = false;
-		(void) run_alone("SELECT quorum._repair_table()");
+		(void) jobworker_value("SELECT quorum._repair_table()");
 	}
 	PG_CATCH();
 	{
@@ -389,7 +374,7 @@ heal_round(void)
 	 * rebuild is the apply worker's job, which has to be reminded after a restart.
 	 */
 	if (method != NULL && strcmp(method, "table") == 0)
-		(void) run_alone("SELECT quorum._end_repair('failed', 'it was interrupted')");
+		(void) jobworker_value("SELECT quorum._end_repair('failed', 'it was interrupted')");
 	else if (method != NULL)
 		tablesync_wake_rebuild();
 
@@ -485,13 +470,11 @@ query_and_disconnect(PGconn *conn, const char *query)
 	{
 		rows = member_query(conn, query);
 	}
-	PG_CATCH();
+	PG_FINALLY();
 	{
 		member_disconnect(conn);
-		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	member_disconnect(conn);
 	return rows;
 }
 

@@ -258,16 +258,13 @@ run_job(const MaintenanceJob *job)
 
 	/* By this name quorum._maintenance_state knows that the job is running. */
 	pgstat_report_appname(psprintf("maintenance job " INT64_FORMAT, job->id));
-	start_xact();
-	statement = internal_sql_value("SELECT quorum._begin_maintenance_job($1)", SQL_INT8(job->id));
-	commit_xact();
+	statement = jobworker_value("SELECT quorum._begin_maintenance_job($1)", SQL_INT8(job->id));
 
 	/* There is no statement if the table is gone, or if nothing is left to run for the job. */
 	if (statement != NULL)
 		run_statement(job, statement);
-	start_xact();
-	(void) internal_sql_value("DELETE FROM quorum._maintenance_job WHERE job_id = $1", SQL_INT8(job->id));
-	commit_xact();
+	(void) jobworker_value("DELETE FROM quorum._maintenance_job WHERE job_id = $1",
+						   SQL_INT8(job->id));
 }
 
 /*
@@ -287,10 +284,8 @@ postpone_job(const MaintenanceJob *job, const ErrorData *error)
 			 errmsg("pg_quorum: maintenance job " INT64_FORMAT " has failed: %s", job->id, error->message),
 			 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
 			 errhint("It will be tried again; see quorum.maintenance_jobs.")));
-	start_xact();
-	(void) internal_sql_value("SELECT quorum._postpone_maintenance_job($1, $2, $3)",
-							  SQL_INT8(job->id), SQL_TEXT(error->message), SQL_BOOL(!has_yielded && job->attempts > 0));
-	commit_xact();
+	(void) jobworker_value("SELECT quorum._postpone_maintenance_job($1, $2, $3)", SQL_INT8(job->id),
+						   SQL_TEXT(error->message), SQL_BOOL(!has_yielded && job->attempts > 0));
 }
 
 static void

@@ -23,6 +23,7 @@
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 
+#include "background/surveys.h"
 #include "features/writer/writer_internal.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
@@ -148,17 +149,6 @@ self_check_state(void)
 
 /* ---------- the chores ---------- */
 
-static List *
-query_ids(const char *sql)
-{
-	List	   *ids = NIL;
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_kept_column(sql))
-		ids = lappend_oid(ids, atooid(lfirst(lc)));
-	return ids;
-}
-
 static bool
 has_row(const char *sql)
 {
@@ -183,12 +173,12 @@ read_marks(ChoreRun *run)
 {
 	SelfCheck  *check = run->arg;
 	const bool	of_all = surveys_are_kept();
-	List	   *by_rows = query_ids(of_all ? MARKED_IN("_all_differences") :
-									MARKED_IN("differences"));
+	List	   *by_rows = query_numbers(of_all ? MARKED_IN("_all_differences") :
+										MARKED_IN("differences"));
 
 	check->rows_differ = list_member_oid(by_rows, node_id());
-	writer_publish_marks(by_rows, query_ids(of_all ? MARKED_IN("_all_schema_differences") :
-											MARKED_IN("_schema_difference")));
+	writer_publish_marks(by_rows, query_numbers(of_all ? MARKED_IN("_all_schema_differences") :
+												MARKED_IN("_schema_difference")));
 	check->marks_are_current = true;
 	run->is_idle = true;
 }

@@ -170,16 +170,12 @@ static char *
 reset_this_database(const char *unused)
 {
 	MemoryContext caller = CurrentMemoryContext;
-	List	   *relids;
 	ListCell   *lc;
 
-	jobworker_start_xact();
-	MemoryContextSwitchTo(caller);
-	relids = internal_sql_column("SELECT oid FROM pg_class WHERE relpersistence = 'u' AND relkind IN ('r', 'S') "
+	foreach(lc, jobworker_column("SELECT oid FROM pg_class "
+								 "WHERE relpersistence = 'u' AND relkind IN ('r', 'S') "
 								 "AND relnamespace IS DISTINCT FROM to_regnamespace('quorum') "
-								 "AND oid NOT IN (SELECT seqrelid FROM pg_sequence WHERE seqcache > 1)");
-	jobworker_commit_xact();
-	foreach(lc, relids)
+								 "AND oid NOT IN (SELECT seqrelid FROM pg_sequence WHERE seqcache > 1)"))
 	{
 		jobworker_start_xact();
 		reset_relation(atooid(lfirst(lc)));
@@ -194,19 +190,12 @@ reset_this_database(const char *unused)
 static List *
 databases_to_visit(DatabaseNumber after)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	List	   *numbers;
-
 	if (!surveys_are_kept())
 		return NIL;
-	jobworker_start_xact();
-	MemoryContextSwitchTo(caller);
-	numbers = internal_sql_column("SELECT number FROM quorum._further_databases() number WHERE number > $1 EXCEPT "
-								  "SELECT database FROM quorum._surveyed WHERE NOT has_unlogged AND catalog_news = quorum._catalog_news(database) "
-								  "ORDER BY 1", SQL_OID(after));
-	jobworker_commit_xact();
-	MemoryContextSwitchTo(caller);
-	return numbers;
+	return jobworker_column("SELECT number FROM quorum._further_databases() number WHERE number > $1 "
+							"EXCEPT SELECT database FROM quorum._surveyed WHERE NOT has_unlogged "
+							"AND catalog_news = quorum._catalog_news(database) ORDER BY 1",
+							SQL_OID(after));
 }
 
 Oid

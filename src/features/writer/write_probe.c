@@ -62,15 +62,9 @@ write_blocks(const char *directory, int nblocks)
 static bool
 has_our_tables(Oid tablespace)
 {
-	bool		found;
-
-	if (tablespace == MyDatabaseTableSpace || tablespace == GLOBALTABLESPACE_OID)
-		return true;
-	jobworker_start_xact();
-	found = internal_sql_value("SELECT 1 FROM pg_class WHERE reltablespace = $1 AND relfilenode <> 0 AND relpersistence <> 't' LIMIT 1",
-							   SQL_OID(tablespace)) != NULL;
-	jobworker_commit_xact();
-	return found;
+	return tablespace == MyDatabaseTableSpace || tablespace == GLOBALTABLESPACE_OID ||
+		jobworker_value("SELECT 1 FROM pg_class WHERE reltablespace = $1 AND relfilenode <> 0 "
+						"AND relpersistence <> 't' LIMIT 1", SQL_OID(tablespace)) != NULL;
 }
 
 /* Has the write failed only because the database has no directory in a tablespace that is there? */
@@ -93,14 +87,12 @@ report_unwritable(const char *directory, int error)
 static void
 probe_tablespace(Oid tablespace, int nblocks)
 {
-	MemoryContext caller = CurrentMemoryContext;
 	char	   *directory = GetDatabasePath(tablespace == GLOBALTABLESPACE_OID ? InvalidOid : MyDatabaseId, tablespace);
 	const int	error = write_blocks(directory, nblocks);
 
 	/* The second test saves a scan of pg_class each second. */
 	if (error != 0 && !is_unused(directory, error) && has_our_tables(tablespace))
 		report_unwritable(directory, error);
-	MemoryContextSwitchTo(caller);
 }
 
 /*
