@@ -18,6 +18,7 @@
 #include "executor/spi.h"
 #include "fmgr.h"
 
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "compare/verify_internal.h"
 #include "rows/cluster_query.h"
@@ -86,12 +87,6 @@ quorum_verify_table(PG_FUNCTION_ARGS)
 	PG_RETURN_TEXT_P(cstring_to_text(answer_for_table((uint32) PG_GETARG_INT32(0), NULL, PG_GETARG_ARRAYTYPE_P(1))));
 }
 
-static char *
-text_argument(FunctionCallInfo fcinfo, int n)
-{
-	return PG_ARGISNULL(n) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(n));
-}
-
 /*
  * _verify_part(table_id, bounds, partition, key, low, high) - likewise. The answer begins with the
  * bytes that it has read, its processor time, and how this member sorts the key.
@@ -99,7 +94,10 @@ text_argument(FunctionCallInfo fcinfo, int n)
 Datum
 quorum_verify_part(PG_FUNCTION_ARGS)
 {
-	TablePart	part = {text_argument(fcinfo, 2), text_argument(fcinfo, 3), text_argument(fcinfo, 4), text_argument(fcinfo, 5)};
+	TablePart	part = {
+		text_argument_or_null(fcinfo, 2), text_argument_or_null(fcinfo, 3),
+		text_argument_or_null(fcinfo, 4), text_argument_or_null(fcinfo, 5)
+	};
 	int64		bytes_before = digest_bytes;
 	int64		pages_before = pgBufferUsage.shared_blks_read;
 	clock_t		began = clock();

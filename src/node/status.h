@@ -55,6 +55,18 @@ typedef struct NodeStatus
 /* A copy, palloc'ed. */
 extern NodeStatus *node_status(void);
 
+/* NULL if no member has that id. */
+static inline const NodeMemberStatus *
+status_find_member(const NodeStatus *status, int64 id)
+{
+	for (int i = 0; i < status->nmembers; i++)
+	{
+		if (status->members[i].id == id)
+			return &status->members[i];
+	}
+	return NULL;
+}
+
 /* A frozen server keeps its connections, and so stays reachable. Only its silence gives it away. */
 extern bool member_is_responsive(const NodeMemberStatus *member);
 

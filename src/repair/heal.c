@@ -543,12 +543,9 @@ quorum_wake_rebuild(PG_FUNCTION_ARGS)
 Datum
 quorum_repair_obstacle(PG_FUNCTION_ARGS)
 {
-	const NodeStatus *status = node_status();
+	const NodeMemberStatus *member = status_find_member(node_status(), PG_GETARG_INT64(0));
 
-	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
-	{
-		if (m->id == PG_GETARG_INT64(0) && m->report.repair_obstacle[0] != '\0')
-			PG_RETURN_TEXT_P(cstring_to_text(m->report.repair_obstacle));
-	}
-	PG_RETURN_NULL();
+	if (member == NULL || member->report.repair_obstacle[0] == '\0')
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(cstring_to_text(member->report.repair_obstacle));
 }

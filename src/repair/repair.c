@@ -56,6 +56,7 @@
 #include "utils/snapmgr.h"
 
 #include "copy/tablesync_source.h"
+#include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/database_object.h"
 #include "lib/own_error.h"
@@ -828,12 +829,6 @@ await_members(uint32 table_id)
 	}
 }
 
-static char *
-optional_text(FunctionCallInfo fcinfo, int n)
-{
-	return PG_ARGISNULL(n) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(n));
-}
-
 /*
  * resync_table(rel, source, target) - the table's rows on that member (those that
  * are marked, else this one) become those of member `source`.
@@ -843,8 +838,8 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 {
 	Oid			relid;
 	uint32		table_id;
-	char	   *from = optional_text(fcinfo, 1);
-	char	   *member = optional_text(fcinfo, 2);
+	char	   *from = text_argument_or_null(fcinfo, 1);
+	char	   *member = text_argument_or_null(fcinfo, 2);
 	List	   *parties;
 	RepairMember *source;
 	List	   *targets;

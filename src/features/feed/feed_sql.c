@@ -20,6 +20,7 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "features/feed/feed.h"
+#include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
@@ -55,16 +56,6 @@ check_caller(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
-}
-
-static Datum
-required_argument(FunctionCallInfo fcinfo, int n, const char *name)
-{
-	if (PG_ARGISNULL(n))
-		ereport(ERROR,
-				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-				 errmsg("argument \"%s\" must not be null", name)));
-	return PG_GETARG_DATUM(n);
 }
 
 /* As an SQL literal. */
@@ -239,14 +230,12 @@ quorum_feed_quiet_until(PG_FUNCTION_ARGS)
 	FeedRead	read = {.max_changes = 1};
 	Datum		values[2];
 	bool		nulls[lengthof(values)] = {false};
-	TupleDesc	desc;
 
 	check_caller();
-	(void) get_call_result_type(fcinfo, NULL, &desc);
 	read_feed(feed_name(fcinfo), psprintf(INT64_FORMAT, PG_GETARG_INT64(1)), &read);
 	values[0] = LSNGetDatum(read.quiet_until);
 	values[1] = BoolGetDatum(read.changes > 0);
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(desc, values, nulls)));
+	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
 }
 
 /* ---------- for 82_feed.sql ---------- */
@@ -283,15 +272,9 @@ quorum_feed_ask(PG_FUNCTION_ARGS)
 		const MemberRows *rows = answers[i].rows;
 		const char *texts[] = {answers[i].node_name, rows != NULL && rows->n > 0 ? member_value(rows, 0, 0) : NULL,
 		rows == NULL ? answers[i].message : NULL};
-		Datum		values[lengthof(texts)];
-		bool		nulls[lengthof(texts)];
+		AttInMetadata *columns = TupleDescGetAttInMetadata(result->setDesc);
 
-		for (int j = 0; j < lengthof(texts); j++)
-		{
-			nulls[j] = texts[j] == NULL;
-			values[j] = nulls[j] ? (Datum) 0 : CStringGetTextDatum(texts[j]);
-		}
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		tuplestore_puttuple(result->setResult, BuildTupleFromCStrings(columns, (char **) texts));
 	}
 	return (Datum) 0;
 }

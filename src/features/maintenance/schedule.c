@@ -18,8 +18,6 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
-#include "funcapi.h"
 #include "mb/pg_wchar.h"
 #include "storage/spin.h"
 
@@ -420,24 +418,16 @@ maintenance_fill_report(NodeReport *report)
 Datum
 quorum_maintenance_report(PG_FUNCTION_ARGS)
 {
-	const NodeStatus *status;
-	TupleDesc	desc;
+	const NodeMemberStatus *member;
+	Datum		values[3];
+	bool		nulls[lengthof(values)] = {false};
 
 	node_require_loaded();
-	status = node_status();
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
-	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
-	{
-		Datum		values[3];
-		bool		nulls[lengthof(values)] = {false};
-
-		if (m->id != PG_GETARG_INT64(0))
-			continue;
-		values[0] = Int64GetDatum(m->report.maintenance_jobs);
-		values[1] = CStringGetTextDatum(m->report.maintenance_trouble);
-		values[2] = BoolGetDatum(m->report.maintenance_index >= read_shared().last_request);
-		PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(desc, values, nulls)));
-	}
-	PG_RETURN_NULL();
+	member = status_find_member(node_status(), PG_GETARG_INT64(0));
+	if (member == NULL)
+		PG_RETURN_NULL();
+	values[0] = Int64GetDatum(member->report.maintenance_jobs);
+	values[1] = CStringGetTextDatum(member->report.maintenance_trouble);
+	values[2] = BoolGetDatum(member->report.maintenance_index >= read_shared().last_request);
+	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
 }

@@ -18,7 +18,6 @@
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "fmgr.h"
-#include "funcapi.h"
 #include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
@@ -27,6 +26,7 @@
 #include "ddl/ddl.h"
 #include "features/register/register.h"
 #include "features/role_objects/role_objects.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"
@@ -129,18 +129,15 @@ quorum_ask_acceptors(PG_FUNCTION_ARGS)
 	Voters		voters = {{PG_GETARG_ARRAYTYPE_P(1), PG_GETARG_ARRAYTYPE_P(2)}, node_status(), true};
 	Datum		values[2];
 	bool		nulls[2] = {false, false};
-	TupleDesc	desc;
 	MemberAnswer *answers;
 	int			n;
 
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
 	answers = member_query_until(psprintf("SET synchronous_commit = local; %s", question),
 								 Max(ROUND_TIMEOUT_MS, PG_NARGS() > 3 ? PG_GETARG_INT32(3) : 0), is_granted, &voters, &n);
 	voters.only_checked = is_granted(answers, n, &voters);
 	values[0] = BoolGetDatum(is_granted(answers, n, &voters));
 	values[1] = states_of(answers, n, &voters);
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls)));
+	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
 }
 
 /* A statement in a transaction of its own, on this server. */
@@ -257,23 +254,13 @@ register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, i
 	return result;
 }
 
-static Datum
-make_row(FunctionCallInfo fcinfo, Datum *values, bool *nulls)
-{
-	TupleDesc	desc;
-
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
-	return HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls));
-}
-
 /* register_get(name) */
 Datum
 quorum_register_get(PG_FUNCTION_ARGS)
 {
 	Operated	result = register_operate(fcinfo, REGISTER_READ, -1, -1, -1);
 
-	PG_RETURN_DATUM(make_row(fcinfo, result.values + 1, result.nulls + 1));
+	PG_RETURN_DATUM(function_result_row(fcinfo, result.values + 1, result.nulls + 1));
 }
 
 /* register_set(name, value) */
@@ -295,7 +282,7 @@ quorum_register_cas(PG_FUNCTION_ARGS)
 		fcinfo->args[1].isnull = false;
 	}
 	result = register_operate(fcinfo, REGISTER_WRITE, 1, 2, 3);
-	PG_RETURN_DATUM(make_row(fcinfo, result.values, result.nulls));
+	PG_RETURN_DATUM(function_result_row(fcinfo, result.values, result.nulls));
 }
 
 /* register_delete(name, expected_version, op) */

@@ -44,10 +44,9 @@ static pg_atomic_uint32 *is_unchecked;
 bool
 register_is_unchecked(const NodeStatus *status, int64 member)
 {
-	for (int i = 0; i < status->nmembers; i++)
-		if (status->members[i].id == member)
-			return status->members[i].report.registers_unchecked != 0;
-	return false;
+	const NodeMemberStatus *found = status_find_member(status, member);
+
+	return found != NULL && found->report.registers_unchecked != 0;
 }
 
 Datum

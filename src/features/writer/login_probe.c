@@ -158,7 +158,7 @@ login_probe_run(void)
 	if (login == NULL && now_us - begun_us >= SUSPECTED_US)
 	{
 		const NodeStatus *status = node_status();
-		const NodeMemberStatus *self = succession_member(status, node_id());
+		const NodeMemberStatus *self = status_find_member(status, node_id());
 
 		if (self == NULL || self->sql.port == 0 || (now_us - begun_us < ROUTINE_US && !is_suspected(status)))
 			return;

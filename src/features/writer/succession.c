@@ -26,17 +26,6 @@ int			quorum_writer_timeout_ms = 3000;
 
 static int64 sound_seen_us = 0;
 
-const NodeMemberStatus *
-succession_member(const NodeStatus *status, uint32 node)
-{
-	for (int i = 0; i < status->nmembers; i++)
-	{
-		if (status->members[i].id == node)
-			return &status->members[i];
-	}
-	return NULL;
-}
-
 /* The Raft worker renews our own report only once a second, and we know better. */
 static const NodeStatus *
 current_status(void)
@@ -146,7 +135,7 @@ uint32
 succession_choose(const Appointment *appointment)
 {
 	const NodeStatus *status = current_status();
-	const NodeMemberStatus *writer = succession_member(status, appointment->node);
+	const NodeMemberStatus *writer = status_find_member(status, appointment->node);
 	const WriterCandidate best = writer_best_candidate(status, appointment->node);
 	const bool	is_missing = missing_us(appointment, writer, best.fitness) > quorum_writer_timeout_ms * INT64CONST(1000);
 
@@ -163,7 +152,7 @@ void
 succession_log(const Appointment *replaced, uint32 successor)
 {
 	const NodeStatus *status = current_status();
-	const NodeMemberStatus *next = succession_member(status, successor);
+	const NodeMemberStatus *next = status_find_member(status, successor);
 	const char *obstacles = writer_describe_obstacles(status, 0);
 
 	if (next != NULL && successor != replaced->node)

@@ -83,8 +83,6 @@ extern void self_check_fill_report(NodeReport *report);
 
 extern int	quorum_writer_timeout_ms;
 
-extern const NodeMemberStatus *succession_member(const NodeStatus *status, uint32 node);
-
 /* In each round of the worker: the member that this one should appoint now, or 0. */
 extern uint32 succession_choose(const Appointment *appointment);
 

@@ -13,6 +13,7 @@
 
 #include "features/sequence/sequence_blocks.h"
 #include "features/writer/writer_internal.h"
+#include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
 #include "node/databases/databases.h"
@@ -100,7 +101,7 @@ known_writer(const NodeStatus *status)
 	const WriterNews news = writer_news();
 
 	if (news.admitted <= writer_appointment().since || news.admitted == news.retired)
-		return succession_member(status, admitted_node());
+		return status_find_member(status, admitted_node());
 	for (const NodeMemberStatus *member = status->members; member < status->members + status->nmembers; member++)
 	{
 		if (member->report.writer_since == news.admitted && member_is_responsive(member))
@@ -226,18 +227,10 @@ writer_founded(void)
 		set_writers(true, true);
 }
 
-static char *
-text_argument(FunctionCallInfo fcinfo, const char *name)
-{
-	if (PG_ARGISNULL(0))
-		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("argument \"%s\" must not be null", name)));
-	return text_to_cstring(PG_GETARG_TEXT_PP(0));
-}
-
 Datum
 quorum_set_writers(PG_FUNCTION_ARGS)
 {
-	char	   *mode = text_argument(fcinfo, "writers");
+	char	   *mode = TextDatumGetCString(required_argument(fcinfo, 0, "writers"));
 
 	if (pg_strcasecmp(mode, "one") != 0 && pg_strcasecmp(mode, "all") != 0)
 		ereport(ERROR,
@@ -311,7 +304,7 @@ await_fit_member(const char *name, bool force)
 Datum
 quorum_move_writer(PG_FUNCTION_ARGS)
 {
-	char	   *name = text_argument(fcinfo, "name");
+	char	   *name = TextDatumGetCString(required_argument(fcinfo, 0, "name"));
 	const bool	force = PG_NARGS() > 1 && !PG_ARGISNULL(1) && PG_GETARG_BOOL(1);
 	Appointment current = current_appointment();
 	WriterCandidate chosen;
