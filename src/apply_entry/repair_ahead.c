@@ -210,19 +210,15 @@ repair_covers(uint32 table_id, uint64 index)
 void
 repair_remember(uint32 table_id, uint64 index, uint64 until, bool good, const char *message)
 {
-	SavedRole	saved;
-	Oid			types[] = {INT4OID, INT8OID, INT8OID, BOOLOID, TEXTOID};
-	Datum		values[] = {Int32GetDatum((int32) table_id), Int64GetDatum((int64) index),
-	Int64GetDatum((int64) until), BoolGetDatum(good), CStringGetTextDatum(message)};
-
-	internal_sql_begin(&saved);
 	/* a failed try leaves what an earlier one has done */
-	internal_sql_run("INSERT INTO quorum.resync_state AS s (table_id, log_index, ahead_until, good, message) "
-					 "VALUES ($1, $2, $3, $4, $5) ON CONFLICT (table_id) DO UPDATE SET log_index = $2, good = $4, message = $5, "
-					 "ahead_until = CASE WHEN $4 THEN $3 ELSE s.ahead_until END",
-					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
+	(void) internal_sql_value("INSERT INTO quorum.resync_state AS s "
+							  "(table_id, log_index, ahead_until, good, message) "
+							  "VALUES ($1, $2, $3, $4, $5) ON CONFLICT (table_id) DO UPDATE "
+							  "SET log_index = $2, good = $4, message = $5, "
+							  "ahead_until = CASE WHEN $4 THEN $3 ELSE s.ahead_until END",
+							  SQL_ARG(INT4OID, Int32GetDatum((int32) table_id)), SQL_INT8(index),
+							  SQL_INT8(until), SQL_BOOL(good), SQL_TEXT(message));
 	CommandCounterIncrement();
-	internal_sql_end(&saved);
 	read_ahead();
 }
 

@@ -25,6 +25,7 @@
 
 #include "access/genam.h"
 #include "access/relation.h"
+#include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_type.h"
@@ -36,6 +37,7 @@
 #include "storage/latch.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -125,29 +127,15 @@ verify_table_id(Oid relid)
 static List *
 find_subjects(Oid only)
 {
-	SavedRole	saved;
-	MemoryContext caller = CurrentMemoryContext;
 	List	   *subjects = NIL;
-	List	   *ids = NIL;
-	List	   *relids = NIL;
-	ListCell   *id;
-	ListCell   *relid;
+	ListCell   *lc;
 
 	if (OidIsValid(only))
 		return list_make1(verify_make_subject(verify_table_id(only), only));
-	internal_sql_begin(&saved);
-	internal_sql_read_latest("SELECT table_id, rel::oid FROM quorum.tables WHERE NOT is_asynchronous ORDER BY 1", 0, NULL, NULL);
-	for (uint64 i = 0; i < SPI_processed; i++)
-	{
-		MemoryContext old = MemoryContextSwitchTo(caller);
-
-		ids = lappend_int(ids, atoi(internal_sql_text(i, 1)));
-		relids = lappend_oid(relids, (Oid) strtoul(internal_sql_text(i, 2), NULL, 10));
-		MemoryContextSwitchTo(old);
-	}
-	internal_sql_end(&saved);
-	forboth(id, ids, relid, relids)
-		subjects = lappend(subjects, verify_make_subject((uint32) lfirst_int(id), lfirst_oid(relid)));
+	foreach(lc, internal_sql_column("SELECT concat(table_id, ' ', rel::oid) FROM quorum.tables "
+									"WHERE NOT is_asynchronous ORDER BY table_id"))
+		subjects = lappend(subjects, verify_make_subject((uint32) atoi(lfirst(lc)),
+														 atooid(strchr(lfirst(lc), ' '))));
 	return subjects;
 }
 
@@ -214,8 +202,7 @@ set_bounds(Subject *subject, List *bounds)
 {
 	ListCell   *lc;
 
-	subject->nbounds = 0;
-	subject->bounds = palloc_array(char *, list_length(bounds) + 1);
+	subject->bounds = NIL;
 	foreach(lc, bounds)
 	{
 		char	   *bound = lfirst(lc);
@@ -223,30 +210,21 @@ set_bounds(Subject *subject, List *bounds)
 		/* One query has the bounds of all tables, and must not fail for those of one. */
 		if (strlen(bound) > BLCKSZ || !pg_verifymbstr(bound, (int) strlen(bound), true))
 			continue;
-		if (subject->nbounds == 0 || strcmp(subject->bounds[subject->nbounds - 1], bound) != 0)
-			subject->bounds[subject->nbounds++] = bound;
+		if (subject->bounds == NIL || strcmp(llast(subject->bounds), bound) != 0)
+			subject->bounds = lappend(subject->bounds, bound);
 	}
-}
-
-static void
-deconstruct_text(char *literal, Datum **texts, int *n)
-{
-	Oid			in;
-	Oid			ioparam;
-
-	getTypeInputInfo(TEXTARRAYOID, &in, &ioparam);
-	deconstruct_array(DatumGetArrayTypeP(OidInputFunctionCall(in, literal, ioparam, -1)),
-					  TEXTOID, -1, false, TYPALIGN_INT, texts, NULL, n);
 }
 
 /* "(a, b) >= ('1', 'x')" */
 static void
 put_condition(StringInfo to, const Subject *subject, const char *operator, char *bound)
 {
+	Datum		array = OidInputFunctionCall(F_ARRAY_IN, bound, TEXTOID, -1);
 	Datum	   *texts;
 	int			n;
 
-	deconstruct_text(bound, &texts, &n);
+	deconstruct_array(DatumGetArrayTypeP(array), TEXTOID, -1, false, TYPALIGN_INT,
+					  &texts, NULL, &n);
 	appendStringInfo(to, "%s %s (", subject->key, operator);
 	for (int i = 0; i < n; i++)
 		appendStringInfo(to, "%s%s", i > 0 ? ", " : "",
@@ -263,9 +241,9 @@ describe_ranges(const Subject *subject, int first, int last)
 	StringInfoData text;
 
 	if (first > 0)
-		low = subject->bounds[first - 1];
-	if (last < subject->nbounds)
-		high = subject->bounds[last];
+		low = list_nth(subject->bounds, first - 1);
+	if (last < list_length(subject->bounds))
+		high = list_nth(subject->bounds, last);
 	initStringInfo(&text);
 	if (low != NULL)
 		put_condition(&text, subject, ">=", low);
@@ -303,17 +281,9 @@ describe_all(const Subject *subject, List *numbers)
 /* ---------- the question (verify_answer.c answers it) ---------- */
 
 static char *
-bounds_literal(const Subject *subject)
+array_literal(List *texts)
 {
-	Datum	   *texts = palloc_array(Datum, subject->nbounds + 1);
-	Oid			out;
-	bool		varlena;
-
-	for (int i = 0; i < subject->nbounds; i++)
-		texts[i] = CStringGetTextDatum(subject->bounds[i]);
-	getTypeOutputInfo(TEXTARRAYOID, &out, &varlena);
-	return OidOutputFunctionCall(out, PointerGetDatum(construct_array(texts, subject->nbounds, TEXTOID,
-																	  -1, false, TYPALIGN_INT)));
+	return OidOutputFunctionCall(F_ARRAY_OUT, PointerGetDatum(strlist_to_textarray(texts)));
 }
 
 char *
@@ -342,7 +312,7 @@ make_query(List *subjects, bool repair_result, List **table_ids)
 		Subject    *subject = lfirst(lc);
 
 		appendStringInfo(&sql, "%s(%u, %s::text[])", lc == list_head(subjects) ? "" : ", ",
-						 subject->table_id, quote_literal_cstr(bounds_literal(subject)));
+						 subject->table_id, quote_literal_cstr(array_literal(subject->bounds)));
 		*table_ids = lappend_int(*table_ids, (int) subject->table_id);
 	}
 	appendStringInfoString(&sql, ") AS v (id, bounds)");
@@ -365,7 +335,7 @@ same_digest(const Digest *a, const Digest *b)
 static void
 read_digests(Have *have, Subject *subject, char *text)
 {
-	int			n = subject->nbounds + 1;
+	int			n = list_length(subject->bounds) + 1;
 	char	   *save = NULL;
 	Digest	   *digests = palloc0_array(Digest, n);
 
@@ -469,21 +439,17 @@ has_vote(const Have *have)
 static void
 find_suspects(Subject *subject)
 {
-	SavedRole	saved;
+	const List *marked = internal_sql_column("SELECT node_id FROM quorum.difference "
+											 "WHERE table_id = $1", SQL_INT8(subject->table_id));
 	ListCell   *lc;
 
-	internal_sql_begin(&saved);
-	internal_sql_read_latest(psprintf("SELECT node_id FROM quorum.difference WHERE table_id = %u", subject->table_id), 0, NULL, NULL);
 	foreach(lc, subject->have)
 	{
 		Have	   *have = lfirst(lc);
 
-		have->suspect = have->unverified;
-		for (uint64 i = 0; i < SPI_processed; i++)
-			have->suspect |= have->node_id == (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
-		have->suspect &= have->node_id != subject->trusted;
+		have->suspect = have->node_id != subject->trusted &&
+			(have->unverified || list_member_cstring(marked, psprintf("%u", have->node_id)));
 	}
-	internal_sql_end(&saved);
 }
 
 /* A member that has the right rows, or NULL. */
@@ -536,7 +502,7 @@ find_majority(Subject *subject)
 		Have	   *have = lfirst(lc);
 
 		have->differs = verify_counts(have) && !subject->undecided && (right == NULL || !verify_agree(have, right));
-		for (int i = 0; have->differs && have->hash == NULL && i <= subject->nbounds; i++)
+		for (int i = 0; have->differs && have->hash == NULL && i <= list_length(subject->bounds); i++)
 		{
 			uint64		rows = 0;
 			bool		different = false;
@@ -582,10 +548,10 @@ verify_refine(Subject *subject)
 	while ((number = bms_next_member(numbers, number)) >= 0)
 	{
 		if (number > 0)
-			bounds = lappend(bounds, subject->bounds[number - 1]);
+			bounds = lappend(bounds, list_nth(subject->bounds, number - 1));
 		bounds = list_concat(bounds, verify_sample(subject, describe_ranges(subject, number, number), share));
-		if (number < subject->nbounds)
-			bounds = lappend(bounds, subject->bounds[number]);
+		if (number < list_length(subject->bounds))
+			bounds = lappend(bounds, list_nth(subject->bounds, number));
 	}
 	set_bounds(subject, bounds);
 	return true;
@@ -602,34 +568,11 @@ typedef struct Lists
 	int			n;
 } Lists;
 
-static char *
-array_literal(List *texts)
-{
-	Datum	   *datums = palloc_array(Datum, list_length(texts) + 1);
-	int			n = 0;
-	Oid			out;
-	bool		varlena;
-	ListCell   *lc;
-
-	foreach(lc, texts)
-		datums[n++] = CStringGetTextDatum(lfirst(lc));
-	getTypeOutputInfo(TEXTARRAYOID, &out, &varlena);
-	return OidOutputFunctionCall(out, PointerGetDatum(construct_array(datums, n, TEXTOID,
-																	  -1, false, TYPALIGN_INT)));
-}
-
 static bool
 has_marks(void)
 {
-	SavedRole	saved;
-	bool		any;
-
-	internal_sql_begin(&saved);
-	internal_sql_read_latest("SELECT table_id FROM quorum.difference "
-							 "UNION ALL TABLE quorum._unverified LIMIT 1", 0, NULL, NULL);
-	any = SPI_processed > 0;
-	internal_sql_end(&saved);
-	return any;
+	return internal_sql_value("SELECT table_id FROM quorum.difference "
+							  "UNION ALL TABLE quorum._unverified LIMIT 1") != NULL;
 }
 
 bool
@@ -761,12 +704,7 @@ put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
 	Datum		values[8];
 	bool		nulls[8] = {false};
 	List	   *ranges = describe_all(subject, have->different);
-	Datum	   *texts = palloc_array(Datum, list_length(ranges) + 1);
-	int			n = 0;
-	ListCell   *lc;
 
-	foreach(lc, ranges)
-		texts[n++] = CStringGetTextDatum(lfirst(lc));
 	values[0] = CStringGetTextDatum(subject->name);
 	values[1] = CStringGetTextDatum(have->node_name);
 	values[2] = BoolGetDatum(!have->differs);
@@ -775,8 +713,8 @@ put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
 	values[4] = Int64GetDatum((int64) have->total.rows);
 	values[5] = CStringGetTextDatum(have->hash != NULL ? have->hash : digest_out(&have->total));
 	nulls[4] = nulls[5] = have->ranges == NULL;
-	values[6] = PointerGetDatum(construct_array(texts, n, TEXTOID, -1, false, TYPALIGN_INT));
-	nulls[6] = n == 0 || !may_read_table(subject->relid);
+	values[6] = PointerGetDatum(strlist_to_textarray(ranges));
+	nulls[6] = ranges == NIL || !may_read_table(subject->relid);
 	if (have->problem)
 		values[7] = CStringGetTextDatum(have->problem);
 	else if (subject->undecided)
@@ -919,19 +857,14 @@ wait_for_member(uint32 node, const char *name, uint64 index)
 
 	for (;;)
 	{
-		SavedRole	saved;
-		bool		reachable;
-		bool		there;
+		const char *state = internal_sql_value("SELECT CASE WHEN applied_index >= $1 THEN 'there' "
+											   "WHEN reachable AND stopped_index IS NULL THEN 'on' "
+											   "END FROM quorum._members() WHERE node_id = $2",
+											   SQL_INT8(index), SQL_INT8(node));
 
-		internal_sql_begin(&saved);
-		internal_sql_read_latest(psprintf("SELECT reachable AND stopped_index IS NULL, applied_index >= " UINT64_FORMAT
-										  " FROM quorum._members() WHERE node_id = %u", index, node), 0, NULL, NULL);
-		reachable = SPI_processed > 0 && internal_sql_text(0, 1)[0] == 't';
-		there = SPI_processed > 0 && internal_sql_text(0, 2) && internal_sql_text(0, 2)[0] == 't';
-		internal_sql_end(&saved);
-		if (there)
+		if (state != NULL && strcmp(state, "there") == 0)
 			return;
-		if (reachable)
+		if (state != NULL)
 			seen_us = node_monotonic_us();
 		if (node_monotonic_us() - seen_us > AWAY_US)
 			ereport(ERROR,

@@ -42,8 +42,7 @@ typedef struct Subject
 								 * compared as a whole */
 	char	   *key_order;		/* "a, b" */
 	char	   *key_text;		/* "a::text, b::text" */
-	int			nbounds;
-	char	  **bounds;			/* as arrays, in text form */
+	List	   *bounds;			/* as arrays, in text form */
 	uint64		index;
 	bool		busy;
 	bool		refine;

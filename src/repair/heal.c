@@ -313,8 +313,8 @@ try_finding(const Finding *finding, const Stop *stop, int64 lasted_us)
 static const char *
 running_repair(void)
 {
-	const char *state = jobworker_value("SELECT CASE outcome WHEN 'running' THEN method "
-										"ELSE 'ended' END FROM quorum._own_repair WHERE NOT is_reported");
+	const char *state = jobworker_value("SELECT CASE outcome WHEN 'running' THEN method ELSE "
+										"'ended' END FROM quorum._own_repair WHERE NOT is_reported");
 
 	if (state == NULL || strcmp(state, "ended") != 0)
 		return state;

@@ -152,31 +152,23 @@ repair_is_row_clash(const ErrorData *edata)
 
 /* ---------- the repair ---------- */
 
-static bool
-is_reachable(uint32 node, NodeSqlAddress *sql)
-{
-	int			n;
-	NodeTablesyncSource *sources = node_tablesync_sources(&n);
-	bool		found = false;
-
-	for (int i = 0; i < n && !found; i++)
-	{
-		found = sources[i].id == node;
-		if (found)
-			*sql = sources[i].sql;
-	}
-	pfree(sources);
-	return found;
-}
-
 /* It may just have been started, as we may have. */
-static void
-find_source(uint32 node, NodeSqlAddress *sql)
+static const NodeSqlAddress *
+find_source(uint32 node)
 {
 	int64		deadline_us = node_monotonic_us() + FIND_PATIENCE_US;
 
-	while (!is_reachable(node, sql))
+	for (;;)
 	{
+		int			n;
+		NodeTablesyncSource *sources = node_tablesync_sources(&n);
+
+		for (int i = 0; i < n; i++)
+		{
+			if (sources[i].id == node)
+				return &sources[i].sql;
+		}
+		pfree(sources);
 		if (node_monotonic_us() > deadline_us)
 			ereport(ERROR,
 					(errcode(ERRCODE_CONNECTION_FAILURE),
@@ -317,7 +309,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, RepairAt
 				(errcode(ERRCODE_QUORUM_NEEDS_REBUILD),
 				 errmsg("the table is missing on this member")));
 	WAIT_POINT("repairing");
-	find_source(node, &sql);
+	sql = *find_source(node);
 	if (session_in_further_database())
 		require_database_at_source(&sql);
 	tablesync_source_open(&source, &sql);

@@ -112,21 +112,15 @@ skip_is_ordered(uint64 index)
 static List *
 tables_of_statement(const WsReader *rd, List *ids)
 {
-	SavedRole	saved;
-	MemoryContext caller = CurrentMemoryContext;
+	ListCell   *lc;
 
-	internal_sql_begin(&saved);
-	internal_sql_read_latest("SELECT table_id FROM quorum.replicated_table", 0, NULL, NULL);
-	for (uint64 i = 0; i < SPI_processed; i++)
+	foreach(lc, internal_sql_column("SELECT table_id FROM quorum.replicated_table"))
 	{
-		uint32		table_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
-		MemoryContext old = MemoryContextSwitchTo(caller);
+		const int	table_id = pg_strtoint32(lfirst(lc));
 
-		if (log_search_excludes_table(rd, table_id))
-			ids = list_append_unique_int(ids, (int) table_id);
-		MemoryContextSwitchTo(old);
+		if (log_search_excludes_table(rd, (uint32) table_id))
+			ids = list_append_unique_int(ids, table_id);
 	}
-	internal_sql_end(&saved);
 	return ids;
 }
 

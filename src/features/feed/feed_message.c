@@ -52,6 +52,17 @@ string_value(char *string)
 	return value;
 }
 
+/* A NULL string becomes JSON's null. */
+static void
+push_pair(JsonbParseState **state, char *key, char *string)
+{
+	JsonbValue	name = string_value(key);
+	JsonbValue	value = string != NULL ? string_value(string) : (JsonbValue) {.type = jbvNull};
+
+	(void) pushJsonbValue(state, WJB_KEY, &name);
+	(void) pushJsonbValue(state, WJB_VALUE, &value);
+}
+
 /* Of an old row, the replica identity is all that is known. */
 static Datum
 row_object(const LogicalRepRelation *rel, const LogicalRepTupleData *row, bool is_old)
@@ -61,15 +72,10 @@ row_object(const LogicalRepRelation *rel, const LogicalRepTupleData *row, bool i
 	(void) pushJsonbValue(&state, WJB_BEGIN_OBJECT, NULL);
 	for (int i = 0; i < row->ncols; i++)
 	{
-		JsonbValue	name = string_value(rel->attnames[i]);
-		JsonbValue	value = {.type = jbvNull};
-
 		if (row->colstatus[i] == LOGICALREP_COLUMN_UNCHANGED || (is_old && !bms_is_member(i, rel->attkeys)))
 			continue;
-		if (row->colstatus[i] != LOGICALREP_COLUMN_NULL)
-			value = string_value(row->colvalues[i].data);
-		(void) pushJsonbValue(&state, WJB_KEY, &name);
-		(void) pushJsonbValue(&state, WJB_VALUE, &value);
+		push_pair(&state, rel->attnames[i],
+				  row->colstatus[i] != LOGICALREP_COLUMN_NULL ? row->colvalues[i].data : NULL);
 	}
 	return JsonbPGetDatum(JsonbValueToJsonb(pushJsonbValue(&state, WJB_END_OBJECT, NULL)));
 }
@@ -149,16 +155,6 @@ feed_message_store(StringInfo message, HTAB *relations, Tuplestorestate *to, Tup
 			store_change(&change, rel->described, to, desc);
 	}
 	return list_length(change.relids);
-}
-
-static void
-push_pair(JsonbParseState **state, char *key, char *string)
-{
-	JsonbValue	name = string_value(key);
-	JsonbValue	value = string_value(string);
-
-	(void) pushJsonbValue(state, WJB_KEY, &name);
-	(void) pushJsonbValue(state, WJB_VALUE, &value);
 }
 
 /* Whatever bytea_output is on this member. */

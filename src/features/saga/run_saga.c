@@ -13,7 +13,6 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "fmgr.h"
@@ -22,6 +21,7 @@
 #include "utils/builtins.h"
 
 #include "lib/code_limit.h"
+#include "lib/subxact.h"
 
 PG_FUNCTION_INFO_V1(quorum_run_saga);
 
@@ -33,11 +33,10 @@ PG_FUNCTION_INFO_V1(quorum_run_saga);
 static bool
 run_step(const char *saga)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
+	Subxact		subxact;
 	volatile bool has_more = false;
 
-	BeginInternalSubTransaction(NULL);
+	subxact_begin(&subxact);
 	PG_TRY();
 	{
 		Oid			type = TEXTOID;
@@ -49,22 +48,13 @@ run_step(const char *saga)
 			elog(ERROR, "could not run a step of a saga");
 		has_more = DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
 		SPI_freetuptable(SPI_tuptable);
-		ReleaseCurrentSubTransaction();
+		subxact_end(&subxact, true);
 	}
 	PG_CATCH();
 	{
-		ErrorData  *error;
-
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		FlushErrorState();
-		RollbackAndReleaseCurrentSubTransaction();
-		CurrentResourceOwner = owner;
-		ReThrowError(error);
+		ReThrowError(subxact_catch(&subxact));
 	}
 	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
 	return has_more;
 }
 
