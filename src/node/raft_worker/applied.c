@@ -36,19 +36,15 @@
 /* ---------- subscriptions of other members ---------- */
 
 void
-applied_ask(Worker *w, uint32 from, const uint8 *data, Size len)
+applied_ask(Worker *w, uint32 from, const WireAppliedAsk *ask)
 {
 	PeerInfo   *peer = peer_find(w, from);
-	WireAppliedAsk ask;
 
-	if (len != sizeof(ask) || peer == NULL)
-		return;
-	memcpy(&ask, data, sizeof(ask));
-	if (ask.upto == 0 || ask.from > ask.upto)
+	if (peer == NULL || ask->upto == 0 || ask->from > ask->upto)
 		return;
 	w->napplied_wants++;
-	peer->wants_from = ask.from;
-	peer->wants_upto = ask.upto;
+	peer->wants_from = ask->from;
+	peer->wants_upto = ask->upto;
 	peer->wants_reported = 0;
 }
 
@@ -110,18 +106,16 @@ applied_peer_changed(PeerInfo *peer)
 }
 
 void
-applied_reported(Worker *w, uint32 from, const uint8 *data, Size len)
+applied_reported(Worker *w, uint32 from, const WireApplied *wire)
 {
 	PeerInfo   *peer = peer_find(w, from);
-	WireApplied wire;
 
-	if (len != sizeof(wire) || peer == NULL)
+	if (peer == NULL)
 		return;
-	memcpy(&wire, data, sizeof(wire));
 	peer->has_applied = true;
-	peer->applied_index = wire.index;
+	peer->applied_index = wire->index;
 	peer->applied_us = w->now_us;
-	peer->reported_applied = wire.index;
+	peer->reported_applied = wire->index;
 }
 
 static bool

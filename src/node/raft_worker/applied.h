@@ -29,7 +29,7 @@ extern void applied_expect(Worker *w, int procno, RaftXactId xact_id);
 extern void applied_run(Worker *w);
 extern void applied_drop(Worker *w, const char *why);
 extern void applied_peer_changed(PeerInfo *peer);
-extern void applied_ask(Worker *w, uint32 from, const uint8 *data, Size len);
-extern void applied_reported(Worker *w, uint32 from, const uint8 *data, Size len);
+extern void applied_ask(Worker *w, uint32 from, const WireAppliedAsk *ask);
+extern void applied_reported(Worker *w, uint32 from, const WireApplied *wire);
 
 #endif							/* PGQ_WORKER_APPLIED_H */

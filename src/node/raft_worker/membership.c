@@ -182,37 +182,32 @@ admin_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kind,
 }
 
 void
-admin_message(Worker *w, uint32 from, const uint8 *data, Size len)
+admin_message(Worker *w, uint32 from, const WireAdmin *wire)
 {
-	WireAdmin	wire;
 	AdminOp    *op;
 	const RaftMember *self;
 
-	if (len != sizeof(wire))
-		return;
-	memcpy(&wire, data, sizeof(wire));
-	wire.name[sizeof(wire.name) - 1] = wire.address[sizeof(wire.address) - 1] = '\0';
-	if (wire.kind > ADMIN_ALTER)
+	if (wire->kind > ADMIN_ALTER)
 		other_version_heard(w, from);
-	if (wire.kind != ADMIN_REMOVE && wire.kind != ADMIN_TRANSFER && wire.kind != ADMIN_ADDRESS &&
-		(wire.kind != ADMIN_ALTER || wire.change.kind > RAFT_KIND_READ_ONLY))
+	if (wire->kind != ADMIN_REMOVE && wire->kind != ADMIN_TRANSFER && wire->kind != ADMIN_ADDRESS &&
+		(wire->kind != ADMIN_ALTER || wire->change.kind > RAFT_KIND_READ_ONLY))
 		return;
 	self = raft_conf_find(raft_conf(w->raft), from);
-	if (wire.kind == ADMIN_ADDRESS && (self == NULL || !tp_address_valid(wire.address)))
+	if (wire->kind == ADMIN_ADDRESS && (self == NULL || !tp_address_valid(wire->address)))
 		return;
-	if (wire.kind == ADMIN_ADDRESS && strcmp(self->name, wire.name) != 0)
+	if (wire->kind == ADMIN_ADDRESS && strcmp(self->name, wire->name) != 0)
 	{
-		new_address_passed_on(w, &wire);
+		new_address_passed_on(w, wire);
 		return;
 	}
-	op = new_op(w, wire.kind, ADMIN_FROM_MEMBER);
+	op = new_op(w, wire->kind, ADMIN_FROM_MEMBER);
 	if (op == NULL)
 		return;
 	op->member = from;
-	op->member_op = wire.id;
-	op->change = wire.change;
-	strlcpy(op->name, wire.name, sizeof(op->name));
-	strlcpy(op->address, wire.address, sizeof(op->address));
+	op->member_op = wire->id;
+	op->change = wire->change;
+	strlcpy(op->name, wire->name, sizeof(op->name));
+	strlcpy(op->address, wire->address, sizeof(op->address));
 }
 
 void
@@ -759,28 +754,23 @@ demote_outlasted(Worker *w)
 /* ---------- elsewhere ---------- */
 
 void
-admin_reply(Worker *w, uint32 from, const uint8 *data, Size len)
+admin_reply(Worker *w, uint32 from, const WireAdminReply *reply)
 {
-	WireAdminReply reply;
 	dlist_mutable_iter iter;
 
-	if (len != sizeof(reply))
-		return;
-	memcpy(&reply, data, sizeof(reply));
-	reply.message[sizeof(reply.message) - 1] = '\0';
 	dlist_foreach_modify(iter, &w->admin)
 	{
 		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
 
-		if (op->id != reply.id || op->request_term == 0)
+		if (op->id != reply->id || op->request_term == 0)
 			continue;
-		if (reply.sqlstate == ADMIN_TRY_AGAIN)
+		if (reply->sqlstate == ADMIN_TRY_AGAIN)
 			op->request_term = 0;
-		else if (op->kind == ADMIN_REMOVE && op->repeated && reply.sqlstate == ERRCODE_UNDEFINED_OBJECT)
+		else if (op->kind == ADMIN_REMOVE && op->repeated && reply->sqlstate == ERRCODE_UNDEFINED_OBJECT)
 			admin_finish(w, op, 0, "%s", "");	/* removed by the previous
 												 * leader */
 		else
-			admin_finish(w, op, reply.sqlstate, "%s", reply.message);
+			admin_finish(w, op, reply->sqlstate, "%s", reply->message);
 		return;
 	}
 }

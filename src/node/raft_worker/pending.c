@@ -249,7 +249,6 @@ remote_free(Worker *w, RemoteProposal *rp)
 {
 	dlist_delete(&rp->link);
 	w->remote_bytes -= rp->data->len;
-	w->nremote--;
 	raft_buf_unref(rp->data);
 	free(rp);
 }

@@ -298,7 +298,6 @@ remote_forward(Worker *w, uint32 from, const WireForward *forward, const uint8 *
 	}
 	rp->form = ws_read_open(&rp->reader, rp->data->data, len) ? ENTRY_UNFINISHED : ENTRY_MALFORMED;
 	w->remote_bytes += len;
-	w->nremote++;
 	dlist_push_tail(&w->remote, &rp->link);
 	(void) node_gather(!kind_of(rp->data->data, len)->changes_no_rows);
 }
@@ -507,31 +506,27 @@ propose_withdraw(Worker *w, Pending *p)
  * several copies: queued, parked, or in the log.
  */
 void
-remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len)
+remote_withdraw(Worker *w, uint32 from, const WireWithdraw *wire)
 {
-	WireWithdraw wire;
 	dlist_mutable_iter iter;
 
-	if (len < sizeof(wire))
-		return;
-	memcpy(&wire, data, sizeof(wire));
-	if (!worker_leader_ready(w) || wire.term != raft_term(w->raft))
+	if (!worker_leader_ready(w) || wire->term != raft_term(w->raft))
 	{
-		send_state(w, from, wire.term, wire.xact_id, NODE_UNAVAILABLE);
+		send_state(w, from, wire->term, wire->xact_id, NODE_UNAVAILABLE);
 		return;
 	}
 	dlist_foreach_modify(iter, &w->remote)
 	{
 		RemoteProposal *rp = dlist_container(RemoteProposal, link, iter.cur);
 
-		if (rp->from == from && raft_xact_id_equal(rp->xact_id, wire.xact_id))
+		if (rp->from == from && raft_xact_id_equal(rp->xact_id, wire->xact_id))
 			remote_free(w, rp);
 	}
-	kinds_withdraw(w, wire.xact_id);
+	kinds_withdraw(w, wire->xact_id);
 
 	/* If it is in the log, its origin will see it there and clean up. */
-	if (transaction_find(wire.xact_id) == 0)
-		send_state(w, from, wire.term, wire.xact_id, WIRE_VERDICT_WITHDRAWN);
+	if (transaction_find(wire->xact_id) == 0)
+		send_state(w, from, wire->term, wire->xact_id, WIRE_VERDICT_WITHDRAWN);
 }
 
 /*
@@ -552,25 +547,22 @@ is_for_earlier_attempt(const Pending *p, const WireVerdict *v)
 
 /* The leader's answer to a proposal that it did not append. */
 void
-propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len)
+propose_verdict(Worker *w, uint32 from, const WireVerdict *v)
 {
-	WireVerdict v;
 	Pending    *p;
 	NodeAnswer	answer;
 
-	Assert(len == sizeof(v));
-	memcpy(&v, data, sizeof(v));
-	p = pending_find(w, v.xact_id);
+	p = pending_find(w, v->xact_id);
 	if (p == NULL || (p->state != PENDING_SENT && p->state != PENDING_PARKED) ||
-		p->sent_term != v.term)
+		p->sent_term != v->term)
 		return;
-	if (v.verdict == WIRE_VERDICT_PARKED)
+	if (v->verdict == WIRE_VERDICT_PARKED)
 	{
 		if (!p->withdrawn && p->state == PENDING_SENT)
 			pending_set_state(w, p, PENDING_PARKED);
 		return;
 	}
-	if (v.verdict == WIRE_VERDICT_WITHDRAWN)
+	if (v->verdict == WIRE_VERDICT_WITHDRAWN)
 	{
 		if (p->withdrawn)
 		{
@@ -579,17 +571,16 @@ propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len)
 		}
 		return;
 	}
-	if (v.verdict == NODE_REFUSED)
+	if (v->verdict == NODE_REFUSED)
 	{
-		if (is_for_earlier_attempt(p, &v))
+		if (is_for_earlier_attempt(p, v))
 			return;
 		memset(&answer, 0, sizeof(answer));
 		answer.verdict = NODE_REFUSED;
-		answer.conflict_key = v.conflict_key;
-		answer.conflict_index = v.conflict_index;
-		answer.conflict_node = v.conflict_node;
-		v.message[sizeof(v.message) - 1] = '\0';
-		strlcpy(answer.message, v.message, sizeof(answer.message));
+		answer.conflict_key = v->conflict_key;
+		answer.conflict_index = v->conflict_index;
+		answer.conflict_node = v->conflict_node;
+		strlcpy(answer.message, v->message, sizeof(answer.message));
 		answer_pending(w, p, &answer);
 		return;
 	}

@@ -38,15 +38,6 @@
 #define KEEP_MIN_BYTES	(Size) (256 * 1024) /* larger messages are not copied */
 #define GONE_US			INT64CONST(20000000)
 
-static bool
-is_zero(const uint8 *bytes, Size len)
-{
-	for (Size i = 0; i < len; i++)
-		if (bytes[i] != 0)
-			return false;
-	return true;
-}
-
 static void
 review_nonvoting(Worker *w)
 {
@@ -187,7 +178,6 @@ on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size
 
 	if (peer == NULL)
 		return;
-	ping.version[sizeof(ping.version) - 1] = '\0';
 	other_version_note_peer(w, peer, ping.version);
 	if (other_version_is_too_old(peer))
 		return;
@@ -219,16 +209,13 @@ on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size
 	peer->backlog = ping.backlog;
 	peer->idle = ping.idle != 0;
 	peer->reported_applied = ping.applied_index;
-	peer->incarnation = ping.incarnation;
 	peer->tablesync_index = ping.tablesync_index;
 	if (peer->sql_port != ping.sql_port || memcmp(&peer->sql_login, &ping.sql_login, sizeof(WireSqlLogin)) != 0)
 		w->status_dirty = true;
 	peer->sql_port = ping.sql_port;
 	peer->sql_login = ping.sql_login;
 	readmission_take_ping(w, peer, &ping);
-	ping.socket_dir[sizeof(ping.socket_dir) - 1] = '\0';
 	strlcpy(peer->socket_dir, ping.socket_dir, sizeof(peer->socket_dir));
-	ping.stopped_reason[sizeof(ping.stopped_reason) - 1] = '\0';
 	strlcpy(peer->stopped_reason, ping.stopped_reason, sizeof(peer->stopped_reason));
 	if (peer->stopped_index != ping.stopped_index)
 	{
@@ -284,6 +271,7 @@ cb_accept_peer(void *user, const TpIdentity *who, TpPurpose purpose, const char 
 {
 	Worker	   *w = user;
 	const RaftMember *m;
+	static const uint8 unknown[RAFT_INSTANCE_LEN];
 
 	if (purpose == TP_PURPOSE_JOIN)
 		return TP_ACCEPT;
@@ -304,7 +292,7 @@ cb_accept_peer(void *user, const TpIdentity *who, TpPurpose purpose, const char 
 			return TP_REFUSED_REMOVED;
 		return TP_ACCEPT;
 	}
-	if (!is_zero(m->instance, sizeof(m->instance)) &&
+	if (memcmp(m->instance, unknown, sizeof(unknown)) != 0 &&
 		memcmp(m->instance, who->instance_id, sizeof(m->instance)) != 0)
 	{
 		snprintf(detail, TP_TEXT_LEN, "member %u is another server", who->member_id);
@@ -570,7 +558,7 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 	switch ((WireType) msg->type)
 	{
 		case WIRE_VERDICT:
-			propose_verdict(w, from, message.bytes, format->size);
+			propose_verdict(w, from, (const WireVerdict *) message.bytes);
 			break;
 		case WIRE_PING:
 			on_ping(w, from, (const WirePing *) message.bytes, rest, msg->data + msg->len - rest);
@@ -579,25 +567,25 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 			on_pong(w, from, (const WirePong *) message.bytes);
 			break;
 		case WIRE_ADMIN:
-			admin_message(w, from, message.bytes, format->size);
+			admin_message(w, from, (const WireAdmin *) message.bytes);
 			break;
 		case WIRE_ADMIN_REPLY:
-			admin_reply(w, from, message.bytes, format->size);
+			admin_reply(w, from, (const WireAdminReply *) message.bytes);
 			break;
 		case WIRE_ASK:
-			xact_status_ask(w, from, message.bytes, format->size);
+			xact_status_ask(w, from, (const WireAsk *) message.bytes);
 			break;
 		case WIRE_ANSWER:
-			xact_status_answer(w, from, message.bytes, format->size);
+			xact_status_answer(w, from, (const WireAnswer *) message.bytes);
 			break;
 		case WIRE_APPLIED_ASK:
-			applied_ask(w, from, message.bytes, format->size);
+			applied_ask(w, from, (const WireAppliedAsk *) message.bytes);
 			break;
 		case WIRE_APPLIED:
-			applied_reported(w, from, message.bytes, format->size);
+			applied_reported(w, from, (const WireApplied *) message.bytes);
 			break;
 		case WIRE_WITHDRAW:
-			remote_withdraw(w, from, message.bytes, format->size);
+			remote_withdraw(w, from, (const WireWithdraw *) message.bytes);
 			break;
 		case WIRE_FLOOR:
 			floors_hear(w, from, (const WireFloor *) message.bytes);

@@ -396,7 +396,6 @@ typedef struct XactStatusOp
 	bool		origin_done;	/* the transaction id's origin has said it is
 								 * not pending */
 	uint32		request_member;
-	uint64		request_term;
 	int64		request_us;
 	int64		deadline_us;
 } XactStatusOp;
@@ -432,7 +431,6 @@ typedef struct PeerInfo
 	char		socket_dir[WIRE_SOCKET_DIR_LEN];
 	uint64		stopped_index;	/* it cannot apply this entry; 0 */
 	char		stopped_reason[NODE_REASON_LEN];
-	uint32		incarnation;
 	bool		heard;			/* a ping came since we started */
 	bool		says_removed;
 	bool		says_unknown;	/* this and the next: see newcomer.c */
@@ -627,7 +625,6 @@ struct Worker
 	Pending    *buckets[WORKER_PENDING_BUCKETS];
 	dlist_head	remote;
 	Size		remote_bytes;
-	int			nremote;
 	int		   *posted;			/* procnos whose proposals were not taken yet */
 	int			nposted;
 	bool	   *is_posted;
@@ -764,9 +761,9 @@ extern void propose_run(Worker *w);
 extern bool propose_may_take(const Worker *w);
 extern void remote_forward(Worker *w, uint32 from, const WireForward *forward,
 						   const uint8 *data, Size len, RaftBuf *kept);
-extern void propose_verdict(Worker *w, uint32 from, const uint8 *data, Size len);
+extern void propose_verdict(Worker *w, uint32 from, const WireVerdict *v);
 extern bool propose_has_work(const Worker *w);
-extern void remote_withdraw(Worker *w, uint32 from, const uint8 *data, Size len);
+extern void remote_withdraw(Worker *w, uint32 from, const WireWithdraw *wire);
 
 /* publish.c */
 extern void publish_commits(Worker *w);
@@ -815,8 +812,8 @@ extern void peers_report_fitness(Worker *w);
 extern void join_introduce(const Worker *w, WireJoinReply *reply);
 extern void admin_request(Worker *w, int procno, RaftXactId xact_id, NodeRequestKind kind,
 						  const char *data, Size len);
-extern void admin_message(Worker *w, uint32 from, const uint8 *data, Size len);
-extern void admin_reply(Worker *w, uint32 from, const uint8 *data, Size len);
+extern void admin_message(Worker *w, uint32 from, const WireAdmin *wire);
+extern void admin_reply(Worker *w, uint32 from, const WireAdminReply *reply);
 extern void admin_add(Worker *w, uint64 request, const WireJoin *join);
 extern bool admin_has_added(Worker *w, const RaftMember *m, const uint8 *instance);
 extern void admin_run(Worker *w);
@@ -862,8 +859,8 @@ extern void force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_a
 extern void xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id,
 							  const NodeXactStatusRequest *request);
 extern void xact_status_run(Worker *w);
-extern void xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len);
-extern void xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len);
+extern void xact_status_ask(Worker *w, uint32 from, const WireAsk *ask);
+extern void xact_status_answer(Worker *w, uint32 from, const WireAnswer *answer);
 
 /* readindex.c */
 extern void read_init(Worker *w);

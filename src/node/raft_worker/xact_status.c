@@ -151,22 +151,18 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 /* ---------- queries of other members ---------- */
 
 void
-xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
+xact_status_ask(Worker *w, uint32 from, const WireAsk *ask)
 {
-	WireAsk		ask;
 	WireAnswer	answer;
 	XactStatusOp *op;
 
-	if (len != sizeof(ask))
-		return;
-	memcpy(&ask, data, sizeof(ask));
-	if (ask.origin == QUERY_AS_ORIGIN)
+	if (ask->origin == QUERY_AS_ORIGIN)
 	{
 		memset(&answer, 0, sizeof(answer));
-		answer.id = ask.id;
-		answer.xact_status = from_log(w, ask.xact_id);
+		answer.id = ask->id;
+		answer.xact_status = from_log(w, ask->xact_id);
 		if (answer.xact_status == 0)
-			answer.xact_status = as_origin(w, ask.xact_id, ask.decide != 0, answer.role);
+			answer.xact_status = as_origin(w, ask->xact_id, ask->decide != 0, answer.role);
 		(void) peer_send(w, from, WIRE_ANSWER, &answer, sizeof(answer));
 		return;
 	}
@@ -177,10 +173,10 @@ xact_status_ask(Worker *w, uint32 from, const uint8 *data, Size len)
 		return;
 	op->procno = -1;
 	op->request_member = from;
-	op->id = ask.id;
-	op->xact_id = ask.xact_id;
-	op->absent_upto = ask.absent_upto;
-	op->may_abort = ask.may_abort != 0;
+	op->id = ask->id;
+	op->xact_id = ask->xact_id;
+	op->absent_upto = ask->absent_upto;
+	op->may_abort = ask->may_abort != 0;
 	dlist_push_tail(&w->xact_status, &op->link);
 }
 
@@ -250,21 +246,17 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 }
 
 void
-xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len)
+xact_status_answer(Worker *w, uint32 from, const WireAnswer *answer)
 {
-	WireAnswer	answer;
 	dlist_mutable_iter iter;
 
-	if (len != sizeof(answer))
-		return;
-	memcpy(&answer, data, sizeof(answer));
 	dlist_foreach_modify(iter, &w->xact_status)
 	{
 		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
 
-		if (op->procno < 0 || op->id != answer.id || op->request_member != from)
+		if (op->procno < 0 || op->id != answer->id || op->request_member != from)
 			continue;
-		if (answer.xact_status == XACT_STATUS_NOT_HERE)
+		if (answer->xact_status == XACT_STATUS_NOT_HERE)
 		{
 			if (!op->origin_done)
 			{
@@ -276,8 +268,8 @@ xact_status_answer(Worker *w, uint32 from, const uint8 *data, Size len)
 		}
 		else
 		{
-			strlcpy(op->role, answer.role, sizeof(op->role));
-			xact_status_finish(w, op, answer.xact_status);
+			strlcpy(op->role, answer->role, sizeof(op->role));
+			xact_status_finish(w, op, answer->xact_status);
 		}
 		return;
 	}
