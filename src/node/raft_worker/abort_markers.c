@@ -69,7 +69,7 @@ drop_markers(uint64 from, uint64 upto)
 
 /* A marker's entry is in the log now. Of several for one transaction, the first counts. */
 void
-xact_status_note_marker(Worker *w, RaftXactId xact_id, uint64 index)
+xact_status_note_marker(RaftXactId xact_id, uint64 index)
 {
 	Marker	   *m;
 	bool		found;
@@ -88,12 +88,6 @@ void
 xact_status_truncated(Worker *w, uint64 from)
 {
 	drop_markers(from, PG_UINT64_MAX);
-}
-
-bool
-xact_status_is_aborted(const Worker *w, RaftXactId xact_id)
-{
-	return abort_marker_index(xact_id) != 0;
 }
 
 /* The index of the transaction's abort marker, or 0. */

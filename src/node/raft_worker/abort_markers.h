@@ -10,9 +10,8 @@
 
 #include "node/raft_worker/worker.h"
 
-extern void xact_status_note_marker(Worker *w, RaftXactId xact_id, uint64 index);
+extern void xact_status_note_marker(RaftXactId xact_id, uint64 index);
 extern void xact_status_truncated(Worker *w, uint64 from);
-extern bool xact_status_is_aborted(const Worker *w, RaftXactId xact_id);
 extern uint64 abort_marker_index(RaftXactId xact_id);
 extern bool abort_markers_have_room(int most);
 

@@ -51,7 +51,7 @@ ready_note_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp t
 			w->rows_index = Max(w->rows_index, index);
 	}
 	else if (type == RAFT_ENTRY_NOOP && xact_id.node != 0)
-		xact_status_note_marker(w, xact_id, index);
+		xact_status_note_marker(xact_id, index);
 }
 
 bool

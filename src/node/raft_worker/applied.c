@@ -174,22 +174,10 @@ name_missing(Worker *w, uint64 index, char *names)
 }
 
 static void
-applied_answer(int procno, RaftXactId xact_id, NodeApplied xact_status, const char *message)
-{
-	NodeAnswer	reply;
-
-	memset(&reply, 0, sizeof(reply));
-	reply.verdict = NODE_COMMITTED;
-	reply.index = xact_status;
-	strlcpy(reply.message, message, sizeof(reply.message));
-	node_answer_slot(procno, xact_id, &reply, 0);
-}
-
-static void
 applied_finish(AppliedOp *op, NodeApplied xact_status, const char *message)
 {
 	if (op->procno >= 0)
-		applied_answer(op->procno, op->slot_xact_id, xact_status, message);
+		answer_slot(op->procno, op->slot_xact_id, NODE_COMMITTED, xact_status, message);
 	dlist_delete(&op->link);
 	free(op);
 }
@@ -211,9 +199,9 @@ applied_begin(Worker *w, int procno, RaftXactId slot_xact_id, const char *data, 
 	if (op == NULL || len != sizeof(op->request) || w->state != WORKER_RUNNING)
 	{
 		free(op);
-		applied_answer(procno, slot_xact_id, NODE_APPLIED_HALTED,
-					   w->state == WORKER_RUNNING ? "out of memory" :
-					   "this server takes no part in its cluster any more");
+		answer_slot(procno, slot_xact_id, NODE_COMMITTED, NODE_APPLIED_HALTED,
+					w->state == WORKER_RUNNING ? "out of memory" :
+					"this server takes no part in its cluster any more");
 		return;
 	}
 	op->procno = procno;

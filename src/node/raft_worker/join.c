@@ -551,7 +551,6 @@ kind_fits(Worker *w, JoinOp *op, uint32 kind)
 static void
 join_probed(Worker *w, JoinOp *op, const WireJoinReply *reply)
 {
-	NodeAnswer	answer = {.verdict = NODE_COMMITTED,.index = reply->kind};
 	NodeSqlAddress sql;
 
 	if (!kind_fits(w, op, reply->kind))
@@ -565,7 +564,7 @@ join_probed(Worker *w, JoinOp *op, const WireJoinReply *reply)
 	LWLockAcquire(node_shared->status_lock, LW_EXCLUSIVE);
 	node_shared->probed = sql;
 	LWLockRelease(node_shared->status_lock);
-	node_answer_slot(op->procno, op->xact_id, &answer, 0);
+	answer_slot(op->procno, op->xact_id, NODE_COMMITTED, reply->kind, "");
 	join_end(w);
 }
 

@@ -90,9 +90,7 @@ reply_to_joiner(Worker *w, AdminOp *op, int sqlstate, const char *message)
 }
 
 /* The op has come to its end. */
-static void admin_finish(Worker *w, AdminOp *op, int sqlstate, const char *fmt,...) pg_attribute_printf(4, 5);
-
-static void
+static pg_attribute_printf(4, 5) void
 admin_finish(Worker *w, AdminOp *op, int sqlstate, const char *fmt,...)
 {
 	char		message[NODE_DETAIL_LEN];
@@ -104,7 +102,7 @@ admin_finish(Worker *w, AdminOp *op, int sqlstate, const char *fmt,...)
 	switch (op->origin)
 	{
 		case ADMIN_FROM_SESSION:
-			answer_slot_va(op->procno, op->slot_xact_id, sqlstate, message);
+			answer_request(w, op->procno, op->slot_xact_id, sqlstate, "%s", message);
 			break;
 		case ADMIN_FROM_MEMBER:
 			{
@@ -942,7 +940,7 @@ admin_drop(Worker *w)
 		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
 
 		if (op->origin == ADMIN_FROM_SESSION)
-			answer_slot_va(op->procno, op->slot_xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+			answer_request(w, op->procno, op->slot_xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 						   "this server takes no part in its cluster any more");
 		op_free(op);
 	}
@@ -951,7 +949,7 @@ admin_drop(Worker *w)
 		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
 
 		if (op->procno >= 0)
-			answer_slot_va(op->procno, op->slot_xact_id, 0, "unknown");
+			answer_request(w, op->procno, op->slot_xact_id, 0, "unknown");
 		dlist_delete(&op->link);
 		free(op);
 	}

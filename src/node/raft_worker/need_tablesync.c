@@ -144,7 +144,6 @@ static void
 tablesync_position(Worker *w, int procno, RaftXactId xact_id, uint64 index)
 {
 	RaftBuf    *conf;
-	NodeAnswer	answer;
 
 	if (w->state != WORKER_RUNNING || w->needs_tablesync)
 	{
@@ -166,10 +165,7 @@ tablesync_position(Worker *w, int procno, RaftXactId xact_id, uint64 index)
 	memcpy(node_shared->tablesync_conf, conf->data, conf->len);
 	LWLockRelease(node_shared->status_lock);
 	raft_buf_unref(conf);
-	memset(&answer, 0, sizeof(answer));
-	answer.verdict = NODE_COMMITTED;
-	answer.index = raft_term_at(w->raft, index);
-	node_answer_slot(procno, xact_id, &answer, 0);
+	answer_slot(procno, xact_id, NODE_COMMITTED, raft_term_at(w->raft, index), "");
 }
 
 /* Restart the log after this entry, unless it already contains it. */

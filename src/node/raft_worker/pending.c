@@ -202,17 +202,12 @@ pending_forget_log(Worker *w)
 void
 pending_give_up(Worker *w, const char *why)
 {
-	NodeAnswer	answer;
-
-	memset(&answer, 0, sizeof(answer));
-	answer.verdict = NODE_UNKNOWN;
-	strlcpy(answer.message, why, sizeof(answer.message));
 	while (!dlist_is_empty(&w->queued))
 	{
 		Pending    *p = dlist_head_element(Pending, link, &w->queued);
 
 		if (p->procno >= 0)
-			node_answer_slot(p->procno, p->xact_id, &answer, 0);
+			answer_slot(p->procno, p->xact_id, NODE_UNKNOWN, 0, why);
 		pending_free(w, p);
 	}
 }
@@ -225,23 +220,19 @@ pending_give_up(Worker *w, const char *why)
 void
 pending_jump(Worker *w, uint64 index)
 {
-	NodeAnswer	answer;
+	const char *why = "this member's tables were replaced by a table sync meanwhile";
 
-	memset(&answer, 0, sizeof(answer));
-	answer.verdict = NODE_UNKNOWN;
-	strlcpy(answer.message, "this member's tables were replaced by a table sync meanwhile",
-			sizeof(answer.message));
 	while (!dlist_is_empty(&w->appended))
 	{
 		Pending    *p = dlist_head_element(Pending, link, &w->appended);
 
 		if (p->index > index)
 			break;
-		node_answer_slot(p->procno, p->xact_id, &answer, 0);
+		answer_slot(p->procno, p->xact_id, NODE_UNKNOWN, 0, why);
 		pending_free(w, p);
 	}
 	pending_requeue(w);
-	pending_give_up(w, answer.message);
+	pending_give_up(w, why);
 }
 
 void

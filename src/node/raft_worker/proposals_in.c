@@ -368,7 +368,6 @@ mailbox_refuse_posted(Worker *w, const char *why)
 		int			procno = w->posted[i];
 		NodeRequestKind kind;
 		RaftXactId	xact_id;
-		NodeAnswer	answer;
 		bool		gone;
 		RaftBuf    *buf;
 
@@ -385,10 +384,7 @@ mailbox_refuse_posted(Worker *w, const char *why)
 				remember_posted(w, procno);
 			continue;
 		}
-		memset(&answer, 0, sizeof(answer));
-		answer.verdict = NODE_UNAVAILABLE;
-		strlcpy(answer.message, why, sizeof(answer.message));
-		node_answer_slot(procno, xact_id, &answer, 0);
+		answer_slot(procno, xact_id, NODE_UNAVAILABLE, 0, why);
 		raft_buf_unref(buf);
 	}
 }

@@ -90,7 +90,7 @@ propose_certify(Worker *w, uint32 from, RaftXactId xact_id, RaftBuf *data, int64
 		return VERDICT_RETRY;
 	memset(answer, 0, sizeof(*answer));
 	answer->verdict = NODE_REFUSED;
-	if (xact_status_is_aborted(w, xact_id))
+	if (abort_marker_index(xact_id) != 0)
 	{
 		strlcpy(answer->message, "The transaction was aborted by quorum.xact_status().",
 				sizeof(answer->message));
@@ -215,12 +215,8 @@ send_verdict(Worker *w, uint32 to, uint64 term, RaftXactId xact_id, const NodeAn
 static void
 send_state(Worker *w, uint32 to, uint64 term, RaftXactId xact_id, uint32 verdict)
 {
-	WireVerdict v;
+	WireVerdict v = {.term = term,.xact_id = xact_id,.verdict = verdict};
 
-	memset(&v, 0, sizeof(v));
-	v.term = term;
-	v.xact_id = xact_id;
-	v.verdict = verdict;
 	(void) peer_send(w, to, WIRE_VERDICT, &v, sizeof(v));
 }
 
@@ -240,11 +236,7 @@ propose_refuse(Worker *w, uint32 from, uint64 term, RaftXactId xact_id, const No
 static void
 ask_to_resend(Worker *w, uint32 to, uint64 term, RaftXactId xact_id)
 {
-	NodeAnswer	answer;
-
-	memset(&answer, 0, sizeof(answer));
-	answer.verdict = NODE_UNAVAILABLE;
-	send_verdict(w, to, term, xact_id, &answer);
+	send_state(w, to, term, xact_id, NODE_UNAVAILABLE);
 }
 
 /*

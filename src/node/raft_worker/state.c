@@ -53,26 +53,25 @@ worker_leader_ready(const Worker *w)
 	return commit > 0 && raft_term_at(w->raft, commit) == raft_term(w->raft);
 }
 
+/* Gives a session its verdict. What index and message mean depends on the request. */
 void
-answer_slot_va(int procno, RaftXactId xact_id, int sqlstate, const char *message)
+answer_slot(int procno, RaftXactId xact_id, NodeVerdict verdict, uint64 index, const char *message)
 {
-	NodeAnswer	answer;
+	NodeAnswer	answer = {.verdict = verdict,.index = index};
 
-	memset(&answer, 0, sizeof(answer));
-	answer.verdict = sqlstate == 0 ? NODE_COMMITTED : NODE_REFUSED;
 	strlcpy(answer.message, message, sizeof(answer.message));
-	node_answer_slot(procno, xact_id, &answer, sqlstate);
+	node_answer_slot(procno, xact_id, &answer, 0);
 }
 
 /* The final answer to a session's request. sqlstate 0: done. */
 void
 answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const char *fmt,...)
 {
-	char		message[NODE_DETAIL_LEN];
+	NodeAnswer	answer = {.verdict = sqlstate == 0 ? NODE_COMMITTED : NODE_REFUSED};
 	va_list		args;
 
 	va_start(args, fmt);
-	vsnprintf(message, sizeof(message), fmt, args);
+	vsnprintf(answer.message, NODE_DETAIL_LEN, fmt, args);
 	va_end(args);
-	answer_slot_va(procno, xact_id, sqlstate, message);
+	node_answer_slot(procno, xact_id, &answer, sqlstate);
 }

@@ -173,13 +173,12 @@ static void
 finish_own(OwnTrial *trial)
 {
 	NodeSlot   *slot = &node_shared->slots[trial->procno];
-	NodeAnswer	answer = {.verdict = NODE_COMMITTED,.index = trial->len};
 
 	SpinLockAcquire(&slot->mutex);
 	if (slot->state == SLOT_TAKEN && raft_xact_id_equal(slot->xact_id, trial->slot_xact_id))
 		memcpy(slot->small, trial->replies, trial->len);
 	SpinLockRelease(&slot->mutex);
-	node_answer_slot(trial->procno, trial->slot_xact_id, &answer, 0);
+	answer_slot(trial->procno, trial->slot_xact_id, NODE_COMMITTED, trial->len, "");
 	dlist_delete(&trial->link);
 	free(trial);
 }

@@ -890,8 +890,8 @@ extern void status_progress(Worker *w);
 extern void status_publish(Worker *w);
 
 /* state.c */
-extern void answer_slot_va(int procno, RaftXactId xact_id, int sqlstate, const char *message)
-			pg_attribute_printf(4, 0);
+extern void answer_slot(int procno, RaftXactId xact_id, NodeVerdict verdict, uint64 index,
+						const char *message);
 extern void answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const char *fmt,...) pg_attribute_printf(5, 6);
 extern bool worker_leads(const Worker *w);
 extern void worker_set_detail(Worker *w, const char *detail);

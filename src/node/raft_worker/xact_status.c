@@ -129,7 +129,7 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 		if (raft_xact_id_equal(dlist_container(RemoteProposal, link, iter.cur)->xact_id, xact_id))
 			return XACT_STATUS_IN_PROGRESS;
 	}
-	if (xact_status_is_aborted(w, xact_id))
+	if (abort_marker_index(xact_id) != 0)
 		return XACT_STATUS_NOT_HERE;	/* as soon as it is committed */
 	if (absent_upto + 1 < transaction_ids_floor())
 		return XACT_STATUS_EVIDENCE;
@@ -143,7 +143,7 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 		if (w->fed_from == 0)
 			w->fed_from = index;
 		w->fed_to = index;
-		xact_status_note_marker(w, xact_id, index);
+		xact_status_note_marker(xact_id, index);
 	}
 	return XACT_STATUS_NOT_HERE;
 }
@@ -182,24 +182,11 @@ xact_status_ask(Worker *w, uint32 from, const WireAsk *ask)
 
 /* ---------- queries of sessions ---------- */
 
-/* The final answer to a session. */
-static void
-answer_session(Worker *w, int procno, RaftXactId slot_xact_id, XactStatus xact_status, const char *role)
-{
-	NodeAnswer	answer;
-
-	memset(&answer, 0, sizeof(answer));
-	answer.verdict = NODE_COMMITTED;
-	answer.index = xact_status;
-	strlcpy(answer.message, role, sizeof(answer.message));
-	node_answer_slot(procno, slot_xact_id, &answer, 0);
-}
-
 static void
 xact_status_finish(Worker *w, XactStatusOp *op, XactStatus xact_status)
 {
 	if (op->procno >= 0)
-		answer_session(w, op->procno, op->slot_xact_id, xact_status, op->role);
+		answer_slot(op->procno, op->slot_xact_id, NODE_COMMITTED, xact_status, op->role);
 	else
 	{
 		WireAnswer	answer;
@@ -222,7 +209,7 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 	if (op == NULL || w->state != WORKER_RUNNING)
 	{
 		free(op);
-		answer_session(w, procno, slot_xact_id, XACT_STATUS_UNKNOWN, "");
+		answer_slot(procno, slot_xact_id, NODE_COMMITTED, XACT_STATUS_UNKNOWN, "");
 		return;
 	}
 	/* Member ids are assigned in sequence; this one does not exist yet. */
