@@ -91,8 +91,7 @@ make_conf(const Worker *w, const Rlog *log)
 	RaftConf	conf;
 	const RaftMember *self = NULL;
 
-	memset(&conf, 0, sizeof(conf));
-	conf.next_id = w->id + 1;
+	conf_of_founder(&conf, w->id, rlog_identity(log)->instance_id);
 	/* Each configuration after the saved one may have assigned a member id. */
 	if (saved != NULL && raft_conf_decode(saved, len, &old))
 	{
@@ -104,12 +103,6 @@ make_conf(const Worker *w, const Rlog *log)
 		conf.members[0].priority = self->priority;
 		strlcpy(conf.members[0].zone, self->zone, sizeof(conf.members[0].zone));
 	}
-	conf.nmembers = 1;
-	conf.members[0].id = w->id;
-	conf.members[0].voter = true;
-	memcpy(conf.members[0].instance, rlog_identity(log)->instance_id, RAFT_INSTANCE_LEN);
-	strlcpy(conf.members[0].name, quorum_node_name, sizeof(conf.members[0].name));
-	strlcpy(conf.members[0].address, quorum_address, sizeof(conf.members[0].address));
 	return raft_conf_encode(&conf);
 }
 
@@ -117,15 +110,13 @@ make_conf(const Worker *w, const Rlog *log)
  * If tables_count, the new log begins after `last`, the tables' applied index.
  */
 static RlogStatus
-change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_count, uint64 last, char *error)
+change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_count, uint64 last)
 {
 	RaftBuf    *conf = make_conf(w, log);
 	RlogStatus	status;
-	RlogIo	   *io;
 	uint64_t	term;
 	uint64_t	commit;
 	uint32_t	vote;
-	const char *text = NULL;
 
 	if (conf == NULL)
 		return RLOG_NO_MEMORY;
@@ -134,13 +125,6 @@ change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_coun
 	/* A server that has joined, but never heard a leader, knows no term. */
 	if (status == RLOG_OK && tables_count)
 		status = rlog_reset(log, last, last == 0 ? 0 : Max(term, 1));
-	if (status == RLOG_OK && (io = rlog_io_begin(log)) != NULL)
-	{
-		rlog_io_run(io);
-		status = rlog_io_done(log, io);
-	}
-	if (status != RLOG_OK && rlog_health(log, &text) != RLOG_OK && text !=NULL)
-		strlcpy(error, text, RLOG_ERROR_LEN);
 	raft_buf_unref(conf);
 	return status;
 }
@@ -161,9 +145,7 @@ force_log(const Worker *w, const uint8 *cluster_id, bool tables_count, uint64 la
 		status = rlog_salvage(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, &damaged, notice, error);
 	if (status != RLOG_OK)
 		return false;
-	status = change_log(w, log, cluster_id, tables_count, last, error);
-	rlog_close(log);
-	return status == RLOG_OK;
+	return log_finish_change(log, change_log(w, log, cluster_id, tables_count, last), error);
 }
 
 /*
@@ -251,13 +233,8 @@ force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole)
 	if (w->state != WORKER_RUNNING && snapshot_has_log(last, &last))
 		tables_count = false;
 	memset(&file, 0, sizeof(file));
-	if (!pg_strong_random(file.cluster_id, sizeof(file.cluster_id)))
-	{
-		answer_request(w, procno, xact_id, ERRCODE_INTERNAL_ERROR, "could not get random bytes");
+	if (!draw_cluster_id(w, procno, xact_id, file.cluster_id))
 		return;
-	}
-	file.cluster_id[6] = (file.cluster_id[6] & 0x0f) | 0x40;
-	file.cluster_id[8] = (file.cluster_id[8] & 0x3f) | 0x80;
 	id_out(w->cluster_id, old_id);
 	id_out(file.cluster_id, new_id);
 	file.last_index = last;
@@ -288,9 +265,5 @@ force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole)
 	node_unpublish_after(last);
 	former_member_forget();
 	(void) unlink(WORKER_REMOVED_FILE);
-	worker_open(w);
-	if (w->state == WORKER_RUNNING)
-		answer_request(w, procno, xact_id, 0, "%s", "");
-	else
-		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, "%s", w->detail);
+	begin_membership(w, procno, xact_id);
 }

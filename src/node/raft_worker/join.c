@@ -76,6 +76,27 @@ typedef struct JoinOp
 
 /* ---------- on disk ---------- */
 
+/*
+ * Makes the changes to a log durable if their status is RLOG_OK, and closes the log. On failure,
+ * error gets the log's own reason if it has one.
+ */
+bool
+log_finish_change(Rlog *log, RlogStatus status, char *error)
+{
+	RlogIo	   *io;
+	const char *text = NULL;
+
+	if (status == RLOG_OK && (io = rlog_io_begin(log)) != NULL)
+	{
+		rlog_io_run(io);
+		status = rlog_io_done(log, io);
+	}
+	if (status != RLOG_OK && rlog_health(log, &text) != RLOG_OK && text != NULL)
+		strlcpy(error, text, RLOG_ERROR_LEN);
+	rlog_close(log);
+	return status == RLOG_OK;
+}
+
 /* behind: the tables' applied index in a former cluster, or 0 */
 static bool
 save_first_conf(const RaftConf *conf, uint64 behind, char *error)
@@ -84,7 +105,6 @@ save_first_conf(const RaftConf *conf, uint64 behind, char *error)
 	char		notice[RLOG_ERROR_LEN];
 	RaftBuf    *buf;
 	Rlog	   *log;
-	RlogIo	   *io;
 	RlogStatus	status;
 
 	status = rlog_open(rlog_env_posix(), NEW_LOG_DIRECTORY, &options, &log, notice, error);
@@ -98,20 +118,7 @@ save_first_conf(const RaftConf *conf, uint64 behind, char *error)
 	if (status == RLOG_OK)
 		status = rlog_set_conf(log, buf->data, buf->len, behind);
 	raft_buf_unref(buf);
-	if (status == RLOG_OK && (io = rlog_io_begin(log)) != NULL)
-	{
-		rlog_io_run(io);
-		status = rlog_io_done(log, io);
-	}
-	if (status != RLOG_OK)
-	{
-		const char *text = NULL;
-
-		if (rlog_health(log, &text) != RLOG_OK && text !=NULL)
-			strlcpy(error, text, RLOG_ERROR_LEN);
-	}
-	rlog_close(log);
-	return status == RLOG_OK;
+	return log_finish_change(log, status, error);
 }
 
 static bool
@@ -188,7 +195,7 @@ join_ready(Worker *w, int procno, RaftXactId xact_id)
 }
 
 /* The log exists: start participating. */
-static void
+void
 begin_membership(Worker *w, int procno, RaftXactId xact_id)
 {
 	worker_open(w);
@@ -200,6 +207,30 @@ begin_membership(Worker *w, int procno, RaftXactId xact_id)
 }
 
 /* ---------- founding ---------- */
+
+/* Draws a version 4 UUID. If that fails, sends the session an error. */
+bool
+draw_cluster_id(Worker *w, int procno, RaftXactId xact_id, uint8 *id)
+{
+	if (!pg_strong_random(id, sizeof(w->cluster_id)))
+	{
+		answer_request(w, procno, xact_id, ERRCODE_INTERNAL_ERROR, "could not get random bytes");
+		return false;
+	}
+	id[6] = (id[6] & 0x0f) | 0x40;
+	id[8] = (id[8] & 0x3f) | 0x80;
+	return true;
+}
+
+/* Makes a configuration whose only member is this server. */
+void
+conf_of_founder(RaftConf *conf, uint32 id, const uint8 *instance)
+{
+	*conf = (RaftConf) {.next_id = id + 1,.nmembers = 1,.members = {{.id = id,.voter = true}}};
+	memcpy(conf->members[0].instance, instance, RAFT_INSTANCE_LEN);
+	strlcpy(conf->members[0].name, quorum_node_name, sizeof(conf->members[0].name));
+	strlcpy(conf->members[0].address, quorum_address, sizeof(conf->members[0].address));
+}
 
 void
 join_create_cluster(Worker *w, int procno, RaftXactId xact_id)
@@ -227,25 +258,12 @@ join_create_cluster(Worker *w, int procno, RaftXactId xact_id)
 		return;
 	}
 	memset(&identity, 0, sizeof(identity));
-	if (!pg_strong_random(identity.cluster_id, sizeof(identity.cluster_id)))
-	{
-		answer_request(w, procno, xact_id, ERRCODE_INTERNAL_ERROR, "could not get random bytes");
+	if (!draw_cluster_id(w, procno, xact_id, identity.cluster_id))
 		return;
-	}
-	/* a version 4 UUID */
-	identity.cluster_id[6] = (identity.cluster_id[6] & 0x0f) | 0x40;
-	identity.cluster_id[8] = (identity.cluster_id[8] & 0x3f) | 0x80;
 	memcpy(identity.instance_id, w->instance, sizeof(identity.instance_id));
 	identity.node_id = 1;
 
-	memset(&conf, 0, sizeof(conf));
-	conf.next_id = 2;
-	conf.nmembers = 1;
-	conf.members[0].id = 1;
-	conf.members[0].voter = true;
-	memcpy(conf.members[0].instance, w->instance, RAFT_INSTANCE_LEN);
-	strlcpy(conf.members[0].name, quorum_node_name, sizeof(conf.members[0].name));
-	strlcpy(conf.members[0].address, quorum_address, sizeof(conf.members[0].address));
+	conf_of_founder(&conf, identity.node_id, w->instance);
 
 	node_tablesync_mark_remove();	/* left by a failed attempt to join */
 	node_unpublish_after(node_applied_index());	/* a member that had stopped may have dissolved its log */
@@ -339,9 +357,12 @@ join_end(Worker *w)
 		worker_open(w);
 }
 
-/* data: a NodeJoinRequest and what follows it. */
-static void
-join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, bool probe)
+/*
+ * data: a NodeJoinRequest and what follows it. A probe only identifies the server and checks
+ * whether the name is free: nothing changes.
+ */
+void
+join_begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len, bool probe)
 {
 	JoinOp	   *op;
 	NodeJoinRequest request;
@@ -399,19 +420,6 @@ join_begin_one(Worker *w, int procno, RaftXactId xact_id, const char *data, Size
 	w->id = 0;
 	memset(w->cluster_id, 0, sizeof(w->cluster_id));
 	worker_set_identity(w);
-}
-
-void
-join_begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len)
-{
-	join_begin_one(w, procno, xact_id, data, len, false);
-}
-
-/* Only identify the server and check whether the name is free: nothing changes. */
-void
-join_probe(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len)
-{
-	join_begin_one(w, procno, xact_id, data, len, true);
 }
 
 static void
@@ -484,7 +492,8 @@ is_beyond_cluster(JoinOp *op, uint64 conf_index)
 		(op->last_term.term == 0 && node_applied_index() >= conf_index);
 }
 
-static void
+/* If not, sends the session an error. */
+static bool
 became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 {
 	RlogIdentity identity;
@@ -526,10 +535,10 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 
 			join_free(w);
 			begin_membership(w, procno, xact_id);
-			return;
+			return true;
 		}
 	}
-	join_end(w);
+	return false;
 }
 
 /* May this server join as the kind that the cluster has named? If not, sends the session an error. */
@@ -554,10 +563,7 @@ join_probed(Worker *w, JoinOp *op, const WireJoinReply *reply)
 	NodeSqlAddress sql;
 
 	if (!kind_fits(w, op, reply->kind))
-	{
-		join_end(w);
 		return;
-	}
 	memset(&sql, 0, sizeof(sql));
 	strlcpy(sql.name, reply->name, sizeof(sql.name));
 	tablesync_sql_address(op->address, reply->socket_dir, reply->sql_port, &reply->sql_login, &sql);
@@ -565,7 +571,6 @@ join_probed(Worker *w, JoinOp *op, const WireJoinReply *reply)
 	node_shared->probed = sql;
 	LWLockRelease(node_shared->status_lock);
 	answer_slot(op->procno, op->xact_id, NODE_COMMITTED, reply->kind, "");
-	join_end(w);
 }
 
 static void
@@ -584,41 +589,32 @@ check_answer(Worker *w, JoinOp *op)
 		return;
 	}
 	if (op->status != TP_ACCEPT)
-	{
 		answer_request(w, op->procno, op->xact_id, tp_is_authentication_failure(op->status) ?
 					   ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION : ERRCODE_CONNECTION_FAILURE,
 					   "could not join the cluster at \"%s\": %s", op->address,
 					   op->error[0] ? op->error : tp_refusal_text(op->status));
-		join_end(w);
-		return;
-	}
-	if (op->reply == NULL ||
-		(op->conf = message_decode(wire_format(WIRE_JOIN_REPLY), op->reply, op->reply_len, &reply)) == NULL)
-	{
+	else if (op->reply == NULL ||
+			 (op->conf = message_decode(wire_format(WIRE_JOIN_REPLY), op->reply, op->reply_len,
+										&reply)) == NULL)
 		answer_request(w, op->procno, op->xact_id, ERRCODE_PROTOCOL_VIOLATION,
 					   "the answer of \"%s\" cannot be understood", op->address);
-		join_end(w);
+	else if (reply.sqlstate < 0)
+	{
+		try_again(w, op, reply.address[0] ? reply.address : op->seed);
 		return;
 	}
-	if (reply.sqlstate == 0 && op->was_member &&
-		memcmp(reply.cluster_id, op->former_cluster, sizeof(reply.cluster_id)) != 0)
-	{
+	else if (reply.sqlstate > 0)
+		answer_request(w, op->procno, op->xact_id, reply.sqlstate, "%s", reply.message);
+	else if (op->was_member &&
+			 memcmp(reply.cluster_id, op->former_cluster, sizeof(reply.cluster_id)) != 0)
 		answer_request(w, op->procno, op->xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "the replicated tables of this server belong to a different cluster than the one at \"%s\"; "
 					   "to join that one it needs a new data directory", op->address);
-		join_end(w);
-	}
-	else if (reply.sqlstate == 0 && op->probe)
+	else if (op->probe)
 		join_probed(w, op, &reply);
-	else if (reply.sqlstate == 0)
-		became_member(w, op, &reply);
-	else if (reply.sqlstate < 0)
-		try_again(w, op, reply.address[0] ? reply.address : op->seed);
-	else
-	{
-		answer_request(w, op->procno, op->xact_id, reply.sqlstate, "%s", reply.message);
-		join_end(w);
-	}
+	else if (became_member(w, op, &reply))
+		return;
+	join_end(w);
 }
 
 void
@@ -649,12 +645,9 @@ join_run(Worker *w)
 static bool
 is_taken(Worker *w, const WireJoin *join)
 {
-	const RaftConf *conf = raft_conf(w->raft);
+	const RaftMember *m = member_by_name(raft_conf(w->raft), join->name);
 
-	for (uint32 i = 0; i < conf->nmembers; i++)
-		if (strcmp(conf->members[i].name, join->name) == 0 && !admin_has_added(w, &conf->members[i], join->instance))
-			return true;
-	return false;
+	return m != NULL && !admin_has_added(w, m, join->instance);
 }
 
 /* Unless it has asked for one, a server takes the kind of the member that it replaces. */

@@ -177,7 +177,9 @@ take_request(Worker *w, int procno)
 			join_create_cluster(w, procno, xact_id);
 			break;
 		case NODE_REQ_JOIN:
-			join_begin(w, procno, xact_id, (const char *) buf->data, buf->len);
+		case NODE_REQ_PROBE:
+			join_begin(w, procno, xact_id, (const char *) buf->data, buf->len,
+					   kind == NODE_REQ_PROBE);
 			break;
 		case NODE_REQ_REMOVE:
 		case NODE_REQ_TRANSFER:
@@ -203,9 +205,6 @@ take_request(Worker *w, int procno)
 			break;
 		case NODE_REQ_DISSOLVE:
 			join_dissolve(w, procno, xact_id);
-			break;
-		case NODE_REQ_PROBE:
-			join_probe(w, procno, xact_id, (const char *) buf->data, buf->len);
 			break;
 		case NODE_REQ_TABLESYNC_AT:
 		case NODE_REQ_TABLESYNC_BEGUN:

@@ -823,10 +823,14 @@ extern void admin_confirm_removal(Worker *w);
 
 /* join.c */
 extern void join_create_cluster(Worker *w, int procno, RaftXactId xact_id);
-extern void join_begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len);
-extern void join_probe(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len);
+extern void join_begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len,
+					   bool probe);
 extern void join_dissolve(Worker *w, int procno, RaftXactId xact_id);
 extern void join_run(Worker *w);
+extern bool log_finish_change(Rlog *log, RlogStatus status, char *error);
+extern bool draw_cluster_id(Worker *w, int procno, RaftXactId xact_id, uint8 *id);
+extern void conf_of_founder(RaftConf *conf, uint32 id, const uint8 *instance);
+extern void begin_membership(Worker *w, int procno, RaftXactId xact_id);
 
 /* discover.c */
 extern void discover_run(Worker *w);
