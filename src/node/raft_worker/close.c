@@ -23,19 +23,6 @@ io_batch_clear(IoBatch *batch)
 	batch->bytes = 0;
 }
 
-/* Wait for any log I/O in progress. The core no longer needs its result. */
-void
-io_wait(Worker *w)
-{
-	while (w->io_posted)
-		uv_run(&w->loop, UV_RUN_ONCE);
-	if (w->io != NULL)
-	{
-		(void) rlog_io_done(w->log, w->io);
-		w->io = NULL;
-	}
-}
-
 static void
 tablesync_close(Worker *w)
 {
@@ -117,7 +104,13 @@ worker_close(Worker *w)
 	kinds_closed(w);
 	writer_forget_news();
 	read_forget(w);
-	io_wait(w);
+
+	/* Wait for any log I/O in progress. The core no longer needs its result. */
+	while (w->io_posted)
+		uv_run(&w->loop, UV_RUN_ONCE);
+	if (w->io != NULL)
+		(void) rlog_io_done(w->log, w->io);
+	w->io = NULL;
 	io_batch_clear(&w->batch);
 	io_batch_clear(&w->inflight);
 	if (raft != NULL)

@@ -44,12 +44,6 @@
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
 #define OLD_LOG_DIRECTORY	NODE_DIRECTORY "/log.old"
 
-static bool
-former_path_exists(const char *path)
-{
-	return access(path, F_OK) == 0;
-}
-
 /* ---------- whose data directory this is ---------- */
 
 bool
@@ -95,7 +89,7 @@ member_of_log(FormerMember *member)
 	RlogStatus	status;
 	Rlog	   *log;
 
-	if (former_path_exists(SMALL_FILE_DIRECTORY "/" MEMBER_FILE) || !former_path_exists(NODE_LOG_DIRECTORY))
+	if (file_exists(SMALL_FILE_DIRECTORY "/" MEMBER_FILE) || !file_exists(NODE_LOG_DIRECTORY))
 		return false;
 	status = rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, notice, error);
 	if (status == RLOG_DAMAGED)
@@ -122,13 +116,13 @@ former_member_note_copy(void)
 	static const char *const signs[] = {
 		BACKUP_LABEL_FILE, STANDBY_SIGNAL_FILE, RECOVERY_SIGNAL_FILE, BACKUP_PATH
 	};
-	CopyKind	kind = former_path_exists(COPY_SIGNAL_FILE) ? COPY_SNAPSHOT : COPY_NONE;
+	CopyKind	kind = file_exists(COPY_SIGNAL_FILE) ? COPY_SNAPSHOT : COPY_NONE;
 	FormerMember member;
 
 	if (small_file_check(MEMBER_FILE, MEMBER_MAGIC, sizeof(member)) == SMALL_FILE_NEWER)
-		return former_path_exists(STANDBY_SIGNAL_FILE);
+		return file_exists(STANDBY_SIGNAL_FILE);
 	for (int i = 0; i < lengthof(signs); i++)
-		if (former_path_exists(signs[i]))
+		if (file_exists(signs[i]))
 			kind = COPY_BACKUP;
 	if (kind == COPY_BACKUP &&
 		small_file_check(MEMBER_FILE, MEMBER_MAGIC, sizeof(member)) == SMALL_FILE_EARLIER &&
@@ -140,11 +134,11 @@ former_member_note_copy(void)
 		return false;
 	if (kind != COPY_NONE && !former_member_mark(kind))
 		ereport(FATAL, (errmsg("could not note that this data directory is a copy of another member's")));
-	if (kind != COPY_NONE && former_path_exists(NEW_INSTANCE_PATH))
+	if (kind != COPY_NONE && file_exists(NEW_INSTANCE_PATH))
 		(void) durable_unlink(NEW_INSTANCE_PATH, FATAL);	/* the original has drawn it */
-	if (former_path_exists(COPY_SIGNAL_FILE))
+	if (file_exists(COPY_SIGNAL_FILE))
 		(void) durable_unlink(COPY_SIGNAL_FILE, FATAL);
-	if (former_path_exists(BACKUP_PATH))
+	if (file_exists(BACKUP_PATH))
 		(void) durable_unlink(BACKUP_PATH, FATAL);
 	return member.is_copy != COPY_NONE || kind != COPY_NONE;
 }
@@ -192,9 +186,9 @@ instance_get(const char *name, uint8 *instance, char *error)
 void
 former_member_finish(void)
 {
-	if (!former_path_exists(OLD_LOG_DIRECTORY))
+	if (!file_exists(OLD_LOG_DIRECTORY))
 		return;
-	if (!former_path_exists(NODE_LOG_DIRECTORY) && rename(NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY) != 0)
+	if (!file_exists(NODE_LOG_DIRECTORY) && rename(NEW_LOG_DIRECTORY, NODE_LOG_DIRECTORY) != 0)
 	{
 		ereport(LOG,
 				(errcode_for_file_access(),
@@ -206,7 +200,7 @@ former_member_finish(void)
 				(errcode_for_file_access(),
 				 errmsg("could not remove file \"%s\": %m", WORKER_REMOVED_FILE)));
 	former_member_forget();
-	if (former_path_exists(NEW_INSTANCE_PATH) && rename(NEW_INSTANCE_PATH, INSTANCE_PATH) != 0)
+	if (file_exists(NEW_INSTANCE_PATH) && rename(NEW_INSTANCE_PATH, INSTANCE_PATH) != 0)
 		ereport(LOG,
 				(errcode_for_file_access(),
 				 errmsg("could not rename \"%s\" to \"%s\": %m", NEW_INSTANCE_PATH, INSTANCE_PATH)));
@@ -223,7 +217,7 @@ former_member_swap(void)
 		return false;
 	fsync_fname(NODE_DIRECTORY, true);
 	former_member_finish();
-	return former_path_exists(NODE_LOG_DIRECTORY);
+	return file_exists(NODE_LOG_DIRECTORY);
 }
 
 /* See node.h. */

@@ -52,8 +52,8 @@ last_term(void)
 	return raft_history_term(&known.history, known.history.last_index);
 }
 
-static void
-read_file(const uint8 *cluster_id)
+void
+history_load(const uint8 *cluster_id)
 {
 	if (!small_file_get(HISTORY_FILE, HISTORY_MAGIC, &known, sizeof(known)) ||
 		memcmp(known.cluster_id, cluster_id, sizeof(known.cluster_id)) != 0)
@@ -86,12 +86,6 @@ add_from_log(const Rlog *log, uint64 committed)
 
 		raft_history_add(&known.history, runs[i].first_index, Min(last, committed), runs[i].term);
 	}
-}
-
-void
-history_load(Worker *w)
-{
-	read_file(w->cluster_id);
 }
 
 /* After a crash, the tables may know of later commits than the log does. */
@@ -127,7 +121,7 @@ history_save_former(const uint8 *cluster_id, RaftTermRun of_tables)
 	char		error[RLOG_ERROR_LEN];
 	Rlog	   *log;
 
-	read_file(cluster_id);
+	history_load(cluster_id);
 	if (rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, notice, error) == RLOG_OK)
 	{
 		RaftHardState hard;
@@ -222,11 +216,9 @@ begin_split(Worker *w, PeerInfo *peer, uint64 index, uint64 other_term)
 static void
 end_split(Worker *w, PeerInfo *peer, Split *split)
 {
-	TpPeerStats stats;
-
 	*split = known.splits[--known.nsplits];
 	write_file();
-	peer->up = tp_peer_stats(w->tp, peer->id, &stats) && stats.state == TP_PEER_UP;
+	peer->up = peer_is_connected(w, peer);
 	peer->known_index = 0;
 	w->status_dirty = true;
 }

@@ -10,7 +10,7 @@
 
 #include "node/raft_worker/worker.h"
 
-extern void history_load(Worker *w);
+extern void history_load(const uint8 *cluster_id);
 extern const RaftHistory *history_current(Worker *w);
 extern void history_save(Worker *w);
 extern uint64 history_save_former(const uint8 *cluster_id, RaftTermRun of_tables);

@@ -62,7 +62,6 @@ reply_to_joiner(Worker *w, AdminOp *op, int sqlstate, const char *message)
 		for (int i = 0; i < now->nmembers; i++)
 			if (strcmp(now->members[i].name, op->name) == 0)
 				reply.id = now->members[i].id;
-		memcpy(reply.cluster_id, w->cluster_id, sizeof(reply.cluster_id));
 		conf = raft_conf_encode(now);
 		if (conf == NULL)
 			return;				/* the requester will retry */
@@ -225,8 +224,8 @@ admin_add(Worker *w, uint64 request, const WireJoin *join)
 
 /* ---------- on the leader ---------- */
 
-static RaftMember *
-by_name(const RaftConf *conf, const char *name)
+RaftMember *
+member_by_name(const RaftConf *conf, const char *name)
 {
 	for (uint32 i = 0; i < conf->nmembers; i++)
 		if (strcmp(conf->members[i].name, name) == 0)
@@ -234,8 +233,8 @@ by_name(const RaftConf *conf, const char *name)
 	return NULL;
 }
 
-static RaftMember *
-by_address(const RaftConf *conf, const char *address)
+RaftMember *
+member_by_address(const RaftConf *conf, const char *address)
 {
 	for (uint32 i = 0; i < conf->nmembers; i++)
 		if (pg_strcasecmp(conf->members[i].address, address) == 0)
@@ -379,10 +378,8 @@ static void
 lead_remove(Worker *w, AdminOp *op)
 {
 	RaftConf	target = *raft_conf(w->raft);
-	const RaftMember *m = by_name(&target, op->name);
+	const RaftMember *m = member_by_name(&target, op->name);
 
-	if (change_in_progress(w, op))
-		return;
 	if (m == NULL)
 	{
 		if (op->tried && raft_conf(w->raft)->index <= raft_commit_index(w->raft))
@@ -444,9 +441,7 @@ lead_add(Worker *w, AdminOp *op)
 	RaftMember *m;
 	bool		asks_again;
 
-	if (change_in_progress(w, op))
-		return;
-	m = by_name(&target, op->name);
+	m = member_by_name(&target, op->name);
 	asks_again = m != NULL && admin_has_added(w, m, op->instance);
 	if (asks_again && m->kind != op->change.kind)
 	{
@@ -456,7 +451,7 @@ lead_add(Worker *w, AdminOp *op)
 	}
 	/* A server that has lost its data may have lost its name, too. */
 	if (m == NULL && op->replace)
-		m = by_address(&target, op->address);
+		m = member_by_address(&target, op->address);
 	if (m != NULL && !op->replace && !asks_again)
 	{
 		admin_finish(w, op, ERRCODE_DUPLICATE_OBJECT,
@@ -507,10 +502,8 @@ static void
 lead_address(Worker *w, AdminOp *op)
 {
 	RaftConf	target = *raft_conf(w->raft);
-	RaftMember *m = by_name(&target, op->name);
+	RaftMember *m = member_by_name(&target, op->name);
 
-	if (change_in_progress(w, op))
-		return;
 	if (m == NULL || strcmp(m->address, op->address) == 0)
 	{
 		admin_finish(w, op, 0, "%s", "");
@@ -541,11 +534,9 @@ static void
 lead_alter(Worker *w, AdminOp *op)
 {
 	RaftConf	target = *raft_conf(w->raft);
-	RaftMember *m = by_name(&target, op->name);
+	RaftMember *m = member_by_name(&target, op->name);
 	const char *objection;
 
-	if (change_in_progress(w, op))
-		return;
 	if (m == NULL)
 	{
 		admin_finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
@@ -620,7 +611,7 @@ lead_transfer(Worker *w, AdminOp *op)
 	}
 	if (op->name[0] != '\0')
 	{
-		m = by_name(conf, op->name);
+		m = member_by_name(conf, op->name);
 		if (m == NULL)
 		{
 			admin_finish(w, op, ERRCODE_UNDEFINED_OBJECT, "there is no member named \"%s\"", op->name);
@@ -656,16 +647,11 @@ lead_transfer(Worker *w, AdminOp *op)
 	}
 	if (raft_transferee(w->raft) != RAFT_NONE)
 		return;					/* wait for the change in progress */
-	switch (raft_transfer(w->raft, m->id, w->now_us))
-	{
-		case RAFT_OK:
-			op->target = m->id;
-			break;
-		default:
-			admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-						 "leadership cannot be handed over now");
-			break;
-	}
+	if (raft_transfer(w->raft, m->id, w->now_us) == RAFT_OK)
+		op->target = m->id;
+	else
+		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					 "leadership cannot be handed over now");
 }
 
 /* As of its last report. In a very busy cluster, many entries are a short time. */
@@ -805,7 +791,7 @@ ask_leader(Worker *w, AdminOp *op)
 		op->repeated = op->tried;
 
 		/* the removal of an unknown name must fail, however often it is sent */
-		if (op->kind != ADMIN_REMOVE || by_name(raft_conf(w->raft), op->name) != NULL)
+		if (op->kind != ADMIN_REMOVE || member_by_name(raft_conf(w->raft), op->name) != NULL)
 			op->tried = true;
 	}
 }
@@ -832,7 +818,7 @@ admin_step(Worker *w, AdminOp *op)
 			op->request_term = 0;
 			op->target = 0;
 		}
-		if (!worker_leader_ready(w))
+		if (!worker_leader_ready(w) || change_in_progress(w, op))
 			return;
 		switch (op->kind)
 		{

@@ -81,12 +81,9 @@ on_answer(void *arg, TpRefusal status, const char *error, TpMessage *msg)
 static uint32
 member_at(const Worker *w, const char *address)
 {
-	const RaftConf *conf = raft_conf(w->raft);
+	const RaftMember *m = member_by_address(raft_conf(w->raft), address);
 
-	for (uint32 i = 0; i < conf->nmembers; i++)
-		if (pg_strcasecmp(conf->members[i].address, address) == 0)
-			return conf->members[i].id;
-	return RAFT_NONE;
+	return m != NULL ? m->id : RAFT_NONE;
 }
 
 static bool

@@ -37,7 +37,7 @@
 /* ---------- settings ---------- */
 
 static void
-core_config(RaftConfig *config)
+core_config(const Worker *w, RaftConfig *config)
 {
 	raft_config_default(config);
 	config->heartbeat_interval_us = (int64) quorum_heartbeat_interval_ms * 1000;
@@ -45,29 +45,8 @@ core_config(RaftConfig *config)
 		election_timeout_us();
 	config->lease_reads = quorum_leader_lease;
 	config->early_commit = true;
-}
-
-static void
-configure_core(Worker *w)
-{
-	RaftConfig	config;
-
-	core_config(&config);
-	config.id = w->id;
-	memcpy(config.instance, w->instance, sizeof(config.instance));
-	raft_set_config(w->raft, &config);
-}
-
-/* What the core may do depends on the cluster's version. */
-void
-worker_follow_version(Worker *w)
-{
-	static uint32 version = 0;
-
-	if (version == published_cluster_version())
-		return;
-	version = published_cluster_version();
-	configure_core(w);
+	config->id = w->id;
+	memcpy(config->instance, w->instance, sizeof(config->instance));
 }
 
 /* The configuration files were read again. */
@@ -75,6 +54,7 @@ void
 worker_configure(Worker *w)
 {
 	char		error[TP_TEXT_LEN];
+	RaftConfig	config;
 
 	discover_configure();
 	if (w->state == WORKER_HALTED)
@@ -89,7 +69,8 @@ worker_configure(Worker *w)
 		worker_halt(w, CAUSE_FAILURE, 0, "%s", error);
 		return;
 	}
-	configure_core(w);
+	core_config(w, &config);
+	raft_set_config(w->raft, &config);
 }
 
 /* ---------- listening ---------- */
@@ -138,6 +119,19 @@ worker_listen(Worker *w)
 
 /* ---------- what is on disk ---------- */
 
+/* False: w is halted. */
+static bool
+read_entry(Worker *w, uint64 index, uint64 last, RlogRecord *rec)
+{
+	char		error[RLOG_ERROR_LEN] = "";
+	RlogStatus	status = rlog_reader_get(w->reader, index, last, rec, error);
+
+	if (status != RLOG_OK)
+		worker_halt(w, worker_cause_of_log(status), 0,
+					"entry " UINT64_FORMAT " of the log cannot be read: %s", index, error);
+	return status == RLOG_OK;
+}
+
 /* Decode a configuration from the log. False: w is halted. */
 static bool
 read_conf(Worker *w, const void *data, size_t len, uint64 index, RaftConf *conf)
@@ -164,20 +158,11 @@ load_confs(Worker *w, uint64 as_of, RaftConf **confs, size_t *nconfs)
 	for (size_t i = 0; i < n && *confs != NULL; i++)
 	{
 		RlogRecord	rec;
-		char		error[RLOG_ERROR_LEN] = "";
-		RlogStatus	status;
 
 		if (indexes[i] <= as_of)
 			continue;
-		status = rlog_reader_get(w->reader, indexes[i], last, &rec, error);
-		if (status != RLOG_OK)
-		{
-			worker_halt(w, worker_cause_of_log(status), 0,
-						"entry " UINT64_FORMAT " of the log cannot be read: %s",
-						(uint64) indexes[i], error);
-			return false;
-		}
-		if (!read_conf(w, rec.data, rec.len, rec.index, &(*confs)[*nconfs]))
+		if (!read_entry(w, indexes[i], last, &rec) ||
+			!read_conf(w, rec.data, rec.len, rec.index, &(*confs)[*nconfs]))
 			return false;
 		(*nconfs)++;
 	}
@@ -201,17 +186,9 @@ feed_tail(Worker *w)
 		RlogRecord	rec;
 		RaftXactId	xact_id;
 		RaftTimestamp timestamp;
-		char		error[RLOG_ERROR_LEN] = "";
-		RlogStatus	status;
 
-		status = rlog_reader_get(w->reader, i, last, &rec, error);
-		if (status != RLOG_OK)
-		{
-			worker_halt(w, worker_cause_of_log(status), 0,
-						"entry " UINT64_FORMAT " of the log cannot be read: %s",
-						i, error);
+		if (!read_entry(w, i, last, &rec))
 			return false;
-		}
 		if (rec.type > RAFT_ENTRY_CONF)
 		{
 			worker_halt_unreadable(w, "an entry of the log", FORMAT_NEWER);
@@ -284,9 +261,7 @@ create_core(Worker *w)
 	RaftStatus	status = RAFT_NO_MEMORY;
 
 	memset(&disk, 0, sizeof(disk));
-	core_config(&config);
-	config.id = w->id;
-	memcpy(config.instance, w->instance, sizeof(config.instance));
+	core_config(w, &config);
 
 	rlog_hard_state(w->log, &disk.hard.term, &disk.hard.vote, &disk.hard.commit);
 	disk.first_index = rlog_first_index(w->log);
@@ -370,12 +345,6 @@ is_copy(Worker *w)
 				member.name, quorum_node_name);
 	w->may_join_again = true;
 	return true;
-}
-
-static bool
-file_exists(const char *path)
-{
-	return access(path, F_OK) == 0;
 }
 
 void
@@ -478,7 +447,7 @@ worker_open(Worker *w)
 	clock_set_node(w->id);
 	worker_set_identity(w);
 	readmission_load();
-	history_load(w);
+	history_load(w->cluster_id);
 	peer_sync(w);
 	worker_listen(w);
 	status_progress(w);

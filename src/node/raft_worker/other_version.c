@@ -102,14 +102,6 @@ other_version_is_too_old(const PeerInfo *peer)
 	return peer->library_version != 0 && peer->library_version < PGQ_LAST_RELEASE;
 }
 
-static bool
-is_connected(const Worker *w, const PeerInfo *peer)
-{
-	TpPeerStats stats;
-
-	return tp_peer_stats(w->tp, peer->id, &stats) && stats.state == TP_PEER_UP;
-}
-
 static void
 describe_peer(const Worker *w, const PeerInfo *peer, char *detail, Size size)
 {
@@ -134,7 +126,7 @@ other_version_note_peer(Worker *w, PeerInfo *peer, const char *version)
 		return;
 	w->ping_us = w->status_us = 0;
 	w->status_dirty = true;
-	peer->up = was_too_old && is_connected(w, peer);
+	peer->up = was_too_old && peer_is_connected(w, peer);
 	if (peer->up)
 		raft_peer_up(w->raft, peer->id, w->now_us);
 	if (was_too_old)
@@ -161,7 +153,7 @@ other_version_describe_peer(const Worker *w, char *detail)
 {
 	for (const PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
 	{
-		if (!other_version_is_too_old(peer) || peer->gone_us != 0 || !is_connected(w, peer))
+		if (!other_version_is_too_old(peer) || peer->gone_us != 0 || !peer_is_connected(w, peer))
 			continue;
 		describe_peer(w, peer, detail, NODE_DETAIL_LEN);
 		return true;

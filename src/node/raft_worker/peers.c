@@ -40,6 +40,15 @@ peer_is_up(Worker *w, uint32 id)
 	return peer != NULL && peer->up;
 }
 
+/* Does the transport reach it? It may count as down all the same. */
+bool
+peer_is_connected(const Worker *w, const PeerInfo *peer)
+{
+	TpPeerStats stats;
+
+	return tp_peer_stats(w->tp, peer->id, &stats) && stats.state == TP_PEER_UP;
+}
+
 /* ---------- non-voting until recovered ---------- */
 
 bool

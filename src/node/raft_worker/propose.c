@@ -61,8 +61,7 @@ propose_may_take(const Worker *w)
 		return false;
 	if (worker_leads(w))
 		return propose_may_append(w);
-	return raft_leader(w->raft) != RAFT_NONE &&
-		peer_is_up((Worker *) w, raft_leader(w->raft));
+	return peer_is_up((Worker *) w, raft_leader(w->raft));
 }
 
 /* ---------- the table of proposals ---------- */

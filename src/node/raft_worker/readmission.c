@@ -182,18 +182,15 @@ was_removed(Worker *w, const WireJoin *join)
 {
 	const RaftConf *conf = raft_conf(w->raft);
 	uint32		name_hash = readmission_name_hash(join->name);
+	const RaftMember *m = member_by_name(conf, join->name);
 	bool		has_name = false;
 
 	for (int i = 0; i < WIRE_REMOVED_MAX; i++)
 		has_name |= removed.ids[i] != 0 && removed.name_hashes[i] == name_hash;
-	for (uint32 i = 0; i < conf->nmembers; i++)
-	{
-		if (strcmp(conf->members[i].name, join->name) != 0)
-			continue;
-		if (admin_has_added(w, &conf->members[i], join->instance))
-			return false;
+	if (m != NULL && admin_has_added(w, m, join->instance))
+		return false;
+	if (m != NULL)
 		has_name = false;		/* another has taken it since */
-	}
 	return has_name ||
 		(join->former_id != 0 && join->former_id < conf->next_id && raft_conf_find(conf, join->former_id) == NULL);
 }

@@ -339,13 +339,12 @@ cb_peer_down(void *user, uint32_t id, bool was_established, TpLoss loss, const c
 {
 	Worker	   *w = user;
 	PeerInfo   *peer = peer_find(w, id);
-	TpPeerStats stats;
 
 	if (peer == NULL || w->raft == NULL)
 		return;
 	if (loss == TP_LOSS_NEWER)
 		other_version_heard(w, id);
-	if (!tp_peer_stats(w->tp, id, &stats) || stats.state != TP_PEER_UP)
+	if (!peer_is_connected(w, peer))
 		peer->up = false;
 	if (!was_established)
 	{

@@ -275,7 +275,6 @@ worker_iterate(Worker *w)
 		mailbox_collect(w);
 	if (w->state == WORKER_RUNNING)
 	{
-		worker_follow_version(w);
 		/* before any message about this iteration's input leaves */
 		read_publish_lease(w);
 		pacing_begin(w);

@@ -24,6 +24,7 @@
 #include "lib/splitmix.h"
 #include "node/node.h"
 
+#include <unistd.h>
 #include <uv.h>
 
 #include "node/clock/clock_shmem.h"
@@ -708,6 +709,12 @@ from_hlc(HlcTimestamp timestamp)
 	};
 }
 
+static inline bool
+file_exists(const char *path)
+{
+	return access(path, F_OK) == 0;
+}
+
 /* incarnation.c */
 extern uint32 seconds_since_2020(void);
 extern uint32 incarnation_start(void);
@@ -718,7 +725,6 @@ extern void worker_open(Worker *w);
 extern void worker_set_identity(Worker *w);
 extern void worker_listen(Worker *w);
 extern void worker_configure(Worker *w);
-extern void worker_follow_version(Worker *w);
 extern RlogStatus worker_save_conf(Worker *w);
 
 /* readmission.c */
@@ -801,6 +807,7 @@ extern void peer_keep(Worker *w, const RaftMember *m);
 extern void peer_sync(Worker *w);
 extern PeerInfo *peer_find(Worker *w, uint32 id);
 extern bool peer_is_up(Worker *w, uint32 id);
+extern bool peer_is_connected(const Worker *w, const PeerInfo *peer);
 
 extern void peer_send_raft(Worker *w, RaftMsg *msg);
 extern bool worker_may_campaign(const Worker *w);
@@ -816,6 +823,8 @@ extern void admin_message(Worker *w, uint32 from, const WireAdmin *wire);
 extern void admin_reply(Worker *w, uint32 from, const WireAdminReply *reply);
 extern void admin_add(Worker *w, uint64 request, const WireJoin *join);
 extern bool admin_has_added(Worker *w, const RaftMember *m, const uint8 *instance);
+extern RaftMember *member_by_name(const RaftConf *conf, const char *name);
+extern RaftMember *member_by_address(const RaftConf *conf, const char *address);
 extern void admin_run(Worker *w);
 extern void admin_drop(Worker *w);
 extern void admin_announce_address(Worker *w);
@@ -914,7 +923,6 @@ extern void worker_halt_unreadable(Worker *w, const char *what, FormatVerdict ve
 extern void worker_halt(Worker *w, MemberCause cause, int64 retry_us, const char *fmt,...) pg_attribute_printf(4, 5);
 extern void worker_close(Worker *w);
 extern void io_batch_clear(IoBatch *batch);
-extern void io_wait(Worker *w);
 
 /* sql_address.c */
 extern void tablesync_socket_dir(char *dir, Size size);
