@@ -140,8 +140,9 @@ node_post(NodeRequestKind kind, RaftXactId xact_id, const NodePart *parts, int n
 
 /* Withdraw the post, unless the worker has already taken it. */
 bool
-node_withdraw_post(NodeSlot *slot)
+node_post_withdraw(void)
 {
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
 	bool		done = false;
 
 	SpinLockAcquire(&slot->mutex);
@@ -154,19 +155,7 @@ node_withdraw_post(NodeSlot *slot)
 	return done;
 }
 
-static void
-release_payload(NodeSlot *slot)
-{
-	dsa_pointer large = slot->large;
-
-	if (DsaPointerIsValid(large))
-	{
-		slot->large = InvalidDsaPointer;
-		node_payload_free(large, slot->len);
-	}
-}
-
-bool
+static bool
 node_answered(const NodeSlot *slot)
 {
 	NodeSlotState state = *(volatile const NodeSlotState *) &slot->state;
@@ -210,7 +199,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 		else if (QueryCancelPending)
 			taken_back = NODE_WITHDRAWN;
 
-		if (taken_back != 0 && node_withdraw_post(slot))
+		if (taken_back != 0 && node_post_withdraw())
 		{
 			answer->verdict = taken_back;
 			break;
@@ -238,7 +227,7 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 
 		if (!in_doubt && !node_sleep_until(deadline_us, QUORUM_WAIT_COMMIT))
 		{
-			if (node_withdraw_post(slot))
+			if (node_post_withdraw())
 			{
 				answer->verdict = NODE_UNAVAILABLE;
 				break;
@@ -263,7 +252,13 @@ mailbox_propose(RaftXactId xact_id, const NodePart *parts, int nparts, bool appl
 		memcpy(answer, &slot->answer, offsetof(NodeAnswer, message));	/* it has none */
 	else if (answer->verdict == 0)
 		*answer = slot->answer;
-	release_payload(slot);
+	if (DsaPointerIsValid(slot->large))
+	{
+		dsa_pointer large = slot->large;
+
+		slot->large = InvalidDsaPointer;
+		node_payload_free(large, slot->len);
+	}
 	Assert(answer->verdict != 0);
 	Assert(answer->verdict != NODE_COMMITTED || answer->index != 0);
 	if (answer->verdict == NODE_COMMITTED)
@@ -315,7 +310,7 @@ node_send_off(RaftXactId xact_id, const NodePart *parts, int nparts, int64 patie
 								 * it */
 	}
 	/* If it was taken the worker keeps proposing it; otherwise withdraw it. */
-	if (state == SLOT_POSTED && !node_withdraw_post(slot))
+	if (state == SLOT_POSTED && !node_post_withdraw())
 		state = SLOT_TAKEN;
 	node_commit_order_abandon();
 	return state != SLOT_POSTED;
@@ -348,7 +343,7 @@ node_request(NodeRequestKind kind, const void *data, Size len, int timeout_ms,
 		{
 			if (!node_sleep_until(deadline_us, QUORUM_WAIT_OTHER))
 			{
-				answer->verdict = node_withdraw_post(slot) ? NODE_UNAVAILABLE : NODE_UNKNOWN;
+				answer->verdict = node_post_withdraw() ? NODE_UNAVAILABLE : NODE_UNKNOWN;
 				break;
 			}
 			CHECK_FOR_INTERRUPTS();
@@ -391,7 +386,7 @@ node_request_held(NodeRequestKind kind, const void *data, Size len, int64 deadli
 		if (*interrupted ||
 			!node_sleep_until(deadline_us, kind == NODE_REQ_APPLIED ? QUORUM_WAIT_MEMBERS_APPLY : QUORUM_WAIT_OTHER))
 		{
-			answer->verdict = node_withdraw_post(slot) ? NODE_UNAVAILABLE : NODE_UNKNOWN;
+			answer->verdict = node_post_withdraw() ? NODE_UNAVAILABLE : NODE_UNKNOWN;
 			break;
 		}
 	}
@@ -407,12 +402,6 @@ bool
 node_has_post(void)
 {
 	return node_shared->slots[compat_my_procno()].state != SLOT_FREE;
-}
-
-bool
-node_post_withdraw(void)
-{
-	return node_withdraw_post(&node_shared->slots[compat_my_procno()]);
 }
 
 bool

@@ -33,8 +33,8 @@ NodeReads  *node_reads = NULL;
 /*
  * Try to read under the leader's lease. See readindex.h for why this is safe.
  */
-static bool
-lease_read(uint64 *index)
+bool
+node_freshness_is_now(uint64 *index)
 {
 	uint64		commit;
 	int64		until_us;
@@ -142,7 +142,7 @@ node_read_index(int64 deadline_us, uint64 *index)
 	ReadSlot   *slot = &node_reads->slots[compat_my_procno()];
 	uint64		ticket;
 
-	if (lease_read(index))
+	if (node_freshness_is_now(index))
 		return true;
 
 	ticket = pg_atomic_fetch_add_u64(&node_reads->last_ticket, 1) + 1;
@@ -177,12 +177,6 @@ node_freshness(int64 *as_of_us, uint64 *index)
 	pg_read_barrier();
 	*index = pg_atomic_read_u64(&node_reads->fresh_index);
 	return *as_of_us != 0;
-}
-
-bool
-node_freshness_is_now(uint64 *index)
-{
-	return lease_read(index);
 }
 
 /*

@@ -352,8 +352,6 @@ extern void version_shmem_init(NodeVersions *versions);
 extern void node_wake_waiters(uint64 applied);
 
 /* mailbox.c */
-extern bool node_withdraw_post(NodeSlot *slot);
-extern bool node_answered(const NodeSlot *slot);
 
 /*
  * Like node_request(), for callers that hold interrupts and must not throw.

@@ -104,8 +104,7 @@ quorum_status(PG_FUNCTION_ARGS)
 char *
 node_describe_stopped_peers(void)
 {
-	char		apply_detail[NODE_DETAIL_LEN];
-	NodeStatus *status = copy_status(apply_detail);
+	NodeStatus *status = node_status();
 	StringInfoData text;
 
 	initStringInfo(&text);

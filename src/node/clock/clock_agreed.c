@@ -31,15 +31,15 @@
 #define SPREAD_US			(CLOCK_BOUND_AHEAD_US + INT64CONST(3000000))
 
 /* What counters can add until the next ping. A client gains less by it than the wall clock does. */
-#define COUNTED_US			INT64CONST(1000)
+#define COUNTED_US		INT64CONST(1000)
 
-static int
-later_first(const void *a, const void *b)
+int
+clock_compare_us(const void *a, const void *b)
 {
 	int64		left = *(const int64 *) a;
 	int64		right = *(const int64 *) b;
 
-	return (left < right) - (left > right);
+	return (left > right) - (left < right);
 }
 
 /*
@@ -59,11 +59,11 @@ clock_agree(int64 *clocks_us, int nclocks, int in_contact)
 		clock_shared->bare_since_us = now_us;
 	if (nclocks < majority)
 		return;					/* silence changes nothing */
-	qsort(clocks_us, nclocks, sizeof(int64), later_first);
+	qsort(clocks_us, nclocks, sizeof(int64), clock_compare_us);
 	if (clock_shared->bare_since_us != 0 && now_us - clock_shared->bare_since_us > BARE_MAJORITY_US)
 		majority = 1;
-	if (clocks_us[majority - 1] > (int64) pg_atomic_read_u64(&clock_shared->agreed_us))
-		pg_atomic_write_u64(&clock_shared->agreed_us, (uint64) clocks_us[majority - 1]);
+	if (clocks_us[nclocks - majority] > (int64) pg_atomic_read_u64(&clock_shared->agreed_us))
+		pg_atomic_write_u64(&clock_shared->agreed_us, (uint64) clocks_us[nclocks - majority]);
 }
 
 /* Is this a time that the cluster has reached, whatever the wall clock says? */
@@ -75,5 +75,5 @@ clock_is_agreed(int64 physical_us, bool of_member)
 
 	if (lead_us <= 0)
 		return false;
-	return physical_us <= agreed_us + (of_member ? Min(lead_us, SPREAD_US) + (int64) quorum_max_clock_offset_ms * 1000 : COUNTED_US);
+	return physical_us <= agreed_us + (of_member ? Min(lead_us, SPREAD_US) + clock_max_offset_us() : COUNTED_US);
 }

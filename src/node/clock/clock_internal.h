@@ -176,6 +176,7 @@ extern int64 clock_physical_us(void);
 
 /* clock_agreed.c */
 extern void clock_agree(int64 *clocks_us, int nclocks, int in_contact);
+extern int	clock_compare_us(const void *a, const void *b);	/* for qsort() of int64 */
 extern bool clock_is_agreed(int64 physical_us, bool of_member);
 
 #endif							/* PGQ_CLOCK_INTERNAL_H */

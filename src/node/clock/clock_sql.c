@@ -27,16 +27,10 @@ HlcTimestamp
 clock_next(void)
 {
 	HlcTimestamp timestamp;
-	ClockVerdict verdict;
 
 	clock_require_loaded();
-	verdict = clock_now(&timestamp);
-	if (unlikely(verdict == CLOCK_NOT_READY))
-	{
-		clock_wait_ready();
-		verdict = clock_now(&timestamp);
-	}
-	clock_report(verdict);
+	clock_wait_ready();
+	clock_report(clock_now(&timestamp));
 	return timestamp;
 }
 

@@ -230,22 +230,19 @@ off_from(const ClockPeer *peer, int64 clock_ahead_us)
 		clock_ahead_us - peer->best.offset_us > limit_us;
 }
 
-static int
-compare_int64(const void *a, const void *b)
-{
-	int64		left = *(const int64 *) a;
-	int64		right = *(const int64 *) b;
-
-	return left < right ? -1 : (left > right ? 1 : 0);
-}
-
 /* The smaller of the two in the middle, should their number be even. */
 static int64
 clock_watch_median(int64 *values, int count)
 {
 	Assert(count > 0);
-	qsort(values, count, sizeof(int64), compare_int64);
+	qsort(values, count, sizeof(int64), clock_compare_us);
 	return values[(count - 1) / 2];
+}
+
+static bool
+is_fresh(const ClockPeer *peer, int64 now_us)
+{
+	return peer->nsamples > 0 && now_us - peer->last_contact_mono_us <= CLOCK_PEER_FRESH_US;
 }
 
 int64
@@ -260,7 +257,7 @@ clock_offset_us(void)
 	{
 		const ClockPeer *peer = &clock_shared->peers[i];
 
-		if (peer->nsamples > 0 && now_us - peer->last_contact_mono_us <= CLOCK_PEER_FRESH_US)
+		if (is_fresh(peer, now_us))
 			offsets_us[count++] = peer->best.offset_us;
 	}
 	LWLockRelease(&clock_shared->peers_lock);
@@ -273,12 +270,6 @@ typedef enum FenceChange
 	FENCE_UP,
 	FENCE_DOWN
 } FenceChange;
-
-static bool
-is_fresh(const ClockPeer *peer, int64 now_us)
-{
-	return peer->nsamples > 0 && now_us - peer->last_contact_mono_us <= CLOCK_PEER_FRESH_US;
-}
 
 /* With peers_lock held. */
 static void
