@@ -47,12 +47,7 @@ typedef struct Answer
 	bool		is_asked;
 	int64		at_us;			/* 0: none yet */
 	bool		is_valid;		/* else `error` says why */
-	WireStanding standing;
-	uint32		list_checksum;
-	uint32		kind;
-	uint8		cluster_id[16];
-	char		database[NAMEDATALEN];
-	char		superuser[NAMEDATALEN];
+	WireJoinReply reply;		/* the last valid one */
 	char		error[TP_TEXT_LEN];
 } Answer;
 
@@ -135,14 +130,8 @@ on_answer(void *arg, TpRefusal status, const char *error, TpMessage *msg)
 	answer->is_valid = status == TP_ACCEPT && msg != NULL &&
 		message_decode(wire_format(WIRE_JOIN_REPLY), msg->data, msg->len, &reply) != NULL;
 	strlcpy(answer->error, error != NULL && error[0] != '\0' ? error : tp_refusal_text(status), sizeof(answer->error));
-	if (!answer->is_valid)
-		return;
-	answer->standing = (WireStanding) reply.standing;
-	answer->list_checksum = reply.list_checksum;
-	answer->kind = reply.kind;
-	strlcpy(answer->database, reply.database, sizeof(answer->database));
-	strlcpy(answer->superuser, reply.superuser, sizeof(answer->superuser));
-	memcpy(answer->cluster_id, reply.cluster_id, sizeof(answer->cluster_id));
+	if (answer->is_valid)
+		answer->reply = reply;
 }
 
 static void
@@ -163,13 +152,13 @@ ask(Worker *w, int peer)
 static bool
 says(const Worker *w, int peer, WireStanding standing)
 {
-	return answers[peer].is_valid && w->now_us - answers[peer].at_us < FRESH_US && answers[peer].standing == standing;
+	return answers[peer].is_valid && w->now_us - answers[peer].at_us < FRESH_US && answers[peer].reply.standing == standing;
 }
 
 static bool
 is_wanted_cluster(const uint8 *id)
 {
-	return quorum_cluster_id == NULL || memcmp(id, quorum_cluster_id, sizeof(answers[0].cluster_id)) == 0;
+	return quorum_cluster_id == NULL || memcmp(id, quorum_cluster_id, sizeof(answers[0].reply.cluster_id)) == 0;
 }
 
 /* Why this peer keeps us from founding a cluster, or NULL. */
@@ -177,7 +166,7 @@ static const char *
 objection_of(const Worker *w, int peer)
 {
 	if (says(w, peer, STANDING_NEVER))
-		return answers[peer].list_checksum == quorum_peers.checksum ? NULL : "has another quorum.peers";
+		return answers[peer].reply.list_checksum == quorum_peers.checksum ? NULL : "has another quorum.peers";
 	if (says(w, peer, STANDING_NO_QUORUM))
 		return "is a member of a cluster that has no majority; bring its other members back, or call quorum.force_new_cluster() there";
 	if (says(w, peer, STANDING_FORMER))
@@ -193,7 +182,7 @@ find_founder(void)
 {
 	for (int i = 0; i < quorum_peers.count; i++)
 	{
-		if ((i == quorum_peers.own ? wanted_kind() : answers[i].kind) == RAFT_KIND_DATA)
+		if ((i == quorum_peers.own ? wanted_kind() : answers[i].reply.kind) == RAFT_KIND_DATA)
 			return i;
 	}
 	return -1;
@@ -211,7 +200,7 @@ must_wait(Worker *w, char *reason)
 		 * Any objection is enough to wait. For the message, prefer a peer that has given a definite
 		 * answer to one that is silent or busy.
 		 */
-		if (i != quorum_peers.own && objection_of(w, i) != NULL && (worst < 0 || (answers[i].is_valid && answers[i].standing != STANDING_BUSY)))
+		if (i != quorum_peers.own && objection_of(w, i) != NULL && (worst < 0 || (answers[i].is_valid && answers[i].reply.standing != STANDING_BUSY)))
 			worst = i;
 	}
 	if (worst >= 0)
@@ -236,7 +225,7 @@ carry_out(FormationAction action, int peer)
 	char		lines[2 * NAMEDATALEN + 8] = "found\n";
 
 	if (action != FORMATION_CREATE)
-		snprintf(lines, sizeof(lines), "join\n%s\n%s\n", answers[peer].database, answers[peer].superuser);
+		snprintf(lines, sizeof(lines), "join\n%s\n%s\n", answers[peer].reply.database, answers[peer].reply.superuser);
 	if (access(SMALL_FILE_DIRECTORY "/" DRY_RUN_FILE, F_OK) != 0)
 		formation_decide(action, peer);
 	else if (small_file_write(DRY_RUN_FILE, NULL, lines, strlen(lines)))
@@ -266,7 +255,7 @@ decide(Worker *w)
 	{
 		int			peer = (first + i) % quorum_peers.count;
 
-		if ((says(w, peer, STANDING_MEMBER) || says(w, peer, STANDING_FOUNDING)) && is_wanted_cluster(answers[peer].cluster_id))
+		if ((says(w, peer, STANDING_MEMBER) || says(w, peer, STANDING_FOUNDING)) && is_wanted_cluster(answers[peer].reply.cluster_id))
 		{
 			carry_out(says(w, peer, STANDING_MEMBER) ? FORMATION_JOIN : FORMATION_JOIN_FOUNDING, peer);
 			worker_set_detail(w, "joining the cluster of quorum.peers");

@@ -29,6 +29,7 @@
 #include "lib/database_number.h"
 #include "node/raft_worker/full_disk.h"
 #include "node/raft_worker/floors.h"
+#include "utils/builtins.h"
 
 #define ROUND_US	INT64CONST(200000)
 
@@ -286,12 +287,6 @@ is_silent(const Worker *w, const PeerInfo *peer, const FloorMember *m)
 	return peer->gone_us != 0 || w->now_us - last_us > patience_us();
 }
 
-static int
-compare_ids(const void *a, const void *b)
-{
-	return (*(const uint32 *) a > *(const uint32 *) b) - (*(const uint32 *) a < *(const uint32 *) b);
-}
-
 /*
  * Appends an entry without records that has the keys of these members. If that is not possible now,
  * the next round tries again.
@@ -307,7 +302,7 @@ cut_off(Worker *w, uint32 *ids, int count)
 	/* An entry with keys would make the certification of a large transaction begin again. */
 	if (w->certifying.counter != 0)
 		return;
-	qsort(ids, count, sizeof(uint32), compare_ids);
+	qsort(ids, count, sizeof(uint32), oid_cmp);
 	end = ws_write_header(entry, 0, count, 0, HOME_DATABASE, index);
 	for (int i = 0; i < count; i++)
 	{

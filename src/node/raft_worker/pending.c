@@ -171,22 +171,13 @@ pending_truncated(Worker *w, uint64 from)
 void
 pending_requeue(Worker *w)
 {
-	while (!dlist_is_empty(&w->parked))
+	while (!dlist_is_empty(&w->parked) || !dlist_is_empty(&w->sent))
 	{
-		Pending    *p = dlist_tail_element(Pending, link, &w->parked);
+		dlist_head *from = dlist_is_empty(&w->parked) ? &w->sent : &w->parked;
+		Pending    *p = dlist_tail_element(Pending, link, from);
 
 		pending_set_state(w, p, PENDING_QUEUED);
-		dlist_delete(&p->link);
-		dlist_push_head(&w->queued, &p->link);
-	}
-	while (!dlist_is_empty(&w->sent))
-	{
-		Pending    *p = dlist_tail_element(Pending, link, &w->sent);
-
-		dlist_delete(&p->link);
-		p->state = PENDING_QUEUED;
-		p->waits_for = 0;
-		dlist_push_head(&w->queued, &p->link);
+		dlist_move_head(&w->queued, &p->link);
 	}
 }
 

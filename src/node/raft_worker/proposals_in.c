@@ -308,56 +308,12 @@ mailbox_collect(Worker *w)
 
 /*
  * Take the waiting proposals. The caller has checked that we can act on them.
+ *
+ * With a refusal, fail them instead, because this member will not be running
+ * soon. They were never taken, so they are certainly not in the log.
  */
 void
-mailbox_take_posted(Worker *w)
-{
-	int			kept = 0;
-
-	for (int i = 0; i < w->nposted; i++)
-	{
-		int			procno = w->posted[i];
-		NodeRequestKind kind;
-		RaftXactId	xact_id;
-		bool		gone;
-		RaftBuf    *buf = NULL;
-
-		if (is_large(procno))
-		{
-			if (begin_large(w, procno))
-				w->is_posted[procno] = false;
-			else
-				w->posted[kept++] = procno;
-			continue;
-		}
-
-		/* a slot may have been withdrawn and posted again, with a request */
-		if (node_shared->slots[procno].kind == NODE_REQ_PROPOSE)
-			buf = mailbox_take(procno, &kind, &xact_id, false, &gone);
-		else
-		{
-			w->is_posted[procno] = false;
-			take_request(w, procno);
-			continue;
-		}
-		if (buf == NULL && !gone)
-		{
-			w->posted[kept++] = procno;
-			continue;
-		}
-		w->is_posted[procno] = false;
-		if (buf != NULL)
-			(void) pending_add(w, procno, xact_id, buf);
-	}
-	w->nposted = kept;
-}
-
-/*
- * Fail the posted proposals, because this member will not be running soon.
- * They were never taken, so they are certainly not in the log.
- */
-void
-mailbox_refuse_posted(Worker *w, const char *why)
+mailbox_take_posted(Worker *w, const char *refusal)
 {
 	int			n = w->nposted;
 
@@ -371,6 +327,13 @@ mailbox_refuse_posted(Worker *w, const char *why)
 		RaftBuf    *buf;
 
 		w->is_posted[procno] = false;
+		if (refusal == NULL && is_large(procno))
+		{
+			if (!begin_large(w, procno))
+				remember_posted(w, procno);
+			continue;
+		}
+		/* a slot may have been withdrawn and posted again, with a request */
 		if (node_shared->slots[procno].kind != NODE_REQ_PROPOSE)
 		{
 			take_request(w, procno);
@@ -381,9 +344,13 @@ mailbox_refuse_posted(Worker *w, const char *why)
 		{
 			if (!gone)
 				remember_posted(w, procno);
-			continue;
 		}
-		answer_slot(procno, xact_id, NODE_UNAVAILABLE, 0, why);
-		raft_buf_unref(buf);
+		else if (refusal == NULL)
+			(void) pending_add(w, procno, xact_id, buf);
+		else
+		{
+			answer_slot(procno, xact_id, NODE_UNAVAILABLE, 0, refusal);
+			raft_buf_unref(buf);
+		}
 	}
 }

@@ -628,7 +628,7 @@ void
 propose_run(Worker *w)
 {
 	if (w->nposted > 0 && propose_may_take(w))
-		mailbox_take_posted(w);
+		mailbox_take_posted(w, NULL);
 	if (!dlist_is_empty(&w->sent))
 		resend_stale(w);
 	if (!dlist_is_empty(&w->parked))
@@ -651,6 +651,6 @@ propose_run(Worker *w)
 	}
 	memset(&w->certifying, 0, sizeof(w->certifying));
 	certify_remote(w);			/* sends everything back */
-	if (raft_leader(w->raft) != RAFT_NONE && peer_is_up(w, raft_leader(w->raft)))
+	if (peer_is_up(w, raft_leader(w->raft)))
 		forward_queued(w);
 }

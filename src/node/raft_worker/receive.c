@@ -170,69 +170,68 @@ peer_report_stopped(Worker *w, const PeerInfo *peer)
 }
 
 static void
-on_ping(Worker *w, uint32 from, const WirePing *message, const uint8 *rest, Size rest_len)
+on_ping(Worker *w, uint32 from, const WirePing *ping, const uint8 *rest, Size rest_len)
 {
 	PeerInfo   *peer = peer_find(w, from);
-	WirePing	ping = *message;
 	WirePong	pong;
 
 	if (peer == NULL)
 		return;
-	other_version_note_peer(w, peer, ping.version);
+	other_version_note_peer(w, peer, ping->version);
 	if (other_version_is_too_old(peer))
 		return;
-	new_address_try(w, peer, ping.address);
-	new_address_pass_on(w, peer, ping.address);
+	new_address_try(w, peer, ping->address);
+	new_address_pass_on(w, peer, ping->address);
 	raft_history_decode(&peer->history, rest, rest_len);
 	if (!history_compare(w, peer))
 		return;
-	peer->committed_index = Min(Max(ping.committed_index, peer->history.last_index), ping.last_index);
-	peer->recovering = ping.recovering != 0;
+	peer->committed_index = Min(Max(ping->committed_index, peer->history.last_index), ping->last_index);
+	peer->recovering = ping->recovering != 0;
 
-	pong.sent_us = ping.sent_us;
+	pong.sent_us = ping->sent_us;
 	pong.wall_us = clock_wall_us();
 	pong.clock_us = clock_reached_us();
-	pong.lead_us = slow_members_lead_over(w, ping.applied_index);
+	pong.lead_us = slow_members_lead_over(w, ping->applied_index);
 	pong.applied_index = node_applied_index();
 	(void) peer_send(w, from, WIRE_PONG, &pong, sizeof(pong));
 
-	if (!peer->has_applied || peer->applied_index != ping.applied_index)
+	if (!peer->has_applied || peer->applied_index != ping->applied_index)
 		w->status_dirty = true;
 	peer->has_applied = true;
-	peer->applied_index = ping.applied_index;
+	peer->applied_index = ping->applied_index;
 	peer->applied_us = w->now_us;
-	w->status_dirty |= peer->report.writer_fitness != ping.report.writer_fitness ||
-		peer->report.writer_obstacle != ping.report.writer_obstacle;
-	peer->report = ping.report;
+	w->status_dirty |= peer->report.writer_fitness != ping->report.writer_fitness ||
+		peer->report.writer_obstacle != ping->report.writer_obstacle;
+	peer->report = ping->report;
 	full_disk_review_room(w);
-	writer_hear(ping.writer);
-	peer->backlog = ping.backlog;
-	peer->idle = ping.idle != 0;
-	peer->reported_applied = ping.applied_index;
-	peer->tablesync_index = ping.tablesync_index;
-	if (peer->sql_port != ping.sql_port || memcmp(&peer->sql_login, &ping.sql_login, sizeof(WireSqlLogin)) != 0)
+	writer_hear(ping->writer);
+	peer->backlog = ping->backlog;
+	peer->idle = ping->idle != 0;
+	peer->reported_applied = ping->applied_index;
+	peer->tablesync_index = ping->tablesync_index;
+	if (peer->sql_port != ping->sql_port || memcmp(&peer->sql_login, &ping->sql_login, sizeof(WireSqlLogin)) != 0)
 		w->status_dirty = true;
-	peer->sql_port = ping.sql_port;
-	peer->sql_login = ping.sql_login;
-	readmission_take_ping(w, peer, &ping);
-	strlcpy(peer->socket_dir, ping.socket_dir, sizeof(peer->socket_dir));
-	strlcpy(peer->stopped_reason, ping.stopped_reason, sizeof(peer->stopped_reason));
-	if (peer->stopped_index != ping.stopped_index)
+	peer->sql_port = ping->sql_port;
+	peer->sql_login = ping->sql_login;
+	readmission_take_ping(w, peer, ping);
+	strlcpy(peer->socket_dir, ping->socket_dir, sizeof(peer->socket_dir));
+	strlcpy(peer->stopped_reason, ping->stopped_reason, sizeof(peer->stopped_reason));
+	if (peer->stopped_index != ping->stopped_index)
 	{
-		peer->stopped_index = ping.stopped_index;
+		peer->stopped_index = ping->stopped_index;
 		peer_report_stopped(w, peer);
 	}
 
 	/* Trust its commit index only as far as its log goes. */
-	if (ping.committed_index <= ping.last_index)
-		peer->known_index = Max(peer->known_index, ping.committed_index);
+	if (ping->committed_index <= ping->last_index)
+		peer->known_index = Max(peer->known_index, ping->committed_index);
 	if (!peer->heard)
 	{
 		peer->heard = true;
 		/* send it what we know of it immediately */
 		send_ping(w, peer);
 	}
-	log_recovery_compare(w, peer, ping.known_index);
+	log_recovery_compare(w, peer, ping->known_index);
 	review_nonvoting(w);
 }
 
@@ -491,24 +490,6 @@ report_dropped_message(uint32 from, uint8 type)
 	reported[type] = true;
 }
 
-static void
-on_forward(Worker *w, uint32 from, TpMessage *msg)
-{
-	WireForward forward;
-	const uint8 *payload = message_decode(wire_format(WIRE_FORWARD), msg->data, msg->len, &forward);
-	Size		head = payload - msg->data;
-	RaftBuf    *kept;
-
-	if (payload == NULL)
-	{
-		report_dropped_message(from, msg->type);
-		return;
-	}
-	kept = keep_message(msg);
-	remote_forward(w, from, &forward, msg->data + head, msg->len - head, kept);
-	raft_buf_unref(kept);
-}
-
 /*
  * A member whose library is below the cluster's version or the last release would
  * misread the log, and write entries by the old rules. It gets no majority.
@@ -533,17 +514,14 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 		uint8		bytes[WIRE_MAX_FIELDS];
 	}			message;
 	const uint8 *rest;
+	Size		rest_len;
+	RaftBuf    *kept;
 
 	if (w->raft == NULL || (msg->type != WIRE_PING && (is_outdated(w, from) || history_is_split_from(from))))
 		return;
 	if (msg->type == WIRE_RAFT)
 	{
 		on_raft(w, from, msg);
-		return;
-	}
-	if (msg->type == WIRE_FORWARD)
-	{
-		on_forward(w, from, msg);
 		return;
 	}
 	if (format == NULL)
@@ -554,13 +532,19 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 		report_dropped_message(from, msg->type);
 		return;
 	}
+	rest_len = msg->data + msg->len - rest;
 	switch ((WireType) msg->type)
 	{
+		case WIRE_FORWARD:
+			kept = keep_message(msg);
+			remote_forward(w, from, (const WireForward *) message.bytes, rest, rest_len, kept);
+			raft_buf_unref(kept);
+			break;
 		case WIRE_VERDICT:
 			propose_verdict(w, from, (const WireVerdict *) message.bytes);
 			break;
 		case WIRE_PING:
-			on_ping(w, from, (const WirePing *) message.bytes, rest, msg->data + msg->len - rest);
+			on_ping(w, from, (const WirePing *) message.bytes, rest, rest_len);
 			break;
 		case WIRE_PONG:
 			on_pong(w, from, (const WirePong *) message.bytes);
@@ -599,13 +583,13 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 			unsent_answered(w, from, (const WireUnsent *) message.bytes);
 			break;
 		case WIRE_TRIAL:
-			trials_asked(w, from, (const WireTrial *) message.bytes, rest, msg->data + msg->len - rest);
+			trials_asked(w, from, (const WireTrial *) message.bytes, rest, rest_len);
 			break;
 		case WIRE_TRIAL_ANSWER:
-			trials_answered(from, (const WireTrial *) message.bytes, rest, msg->data + msg->len - rest);
+			trials_answered(from, (const WireTrial *) message.bytes, rest, rest_len);
 			break;
 		default:
-			kinds_message(w, msg->type, from, message.bytes, rest, msg->data + msg->len - rest);
+			kinds_message(w, msg->type, from, message.bytes, rest, rest_len);
 			break;
 	}
 }

@@ -252,7 +252,7 @@ worker_maintain(Worker *w)
 		/* no other member could take them either */
 		if (worker_leads(w) && !full_disk_allows_append(w) && w->nposted > 0 &&
 			raft_conf(w->raft)->nmembers == 1)
-			mailbox_refuse_posted(w, w->detail);
+			mailbox_take_posted(w, w->detail);
 	}
 	else if (w->state == WORKER_HALTED && w->retry_open_us != 0 &&
 			 w->now_us >= w->retry_open_us)
@@ -306,7 +306,7 @@ worker_iterate(Worker *w)
 	{
 		pending_give_up(w, w->detail);
 		if (w->nposted > 0)
-			mailbox_refuse_posted(w, w->detail);
+			mailbox_take_posted(w, w->detail);
 	}
 	if (w->join != NULL)
 		join_run(w);

@@ -387,12 +387,8 @@ typedef struct XactStatusOp
 	dlist_node	link;
 	int			procno;
 	RaftXactId	slot_xact_id;
-	RaftXactId	xact_id;
-	bool		looked;			/* as in NodeXactStatusRequest */
-	bool		decide;
-	bool		may_abort;
+	NodeXactStatusRequest query;
 	char		role[NAMEDATALEN];	/* for the answer */
-	uint64		absent_upto;
 	uint64		id;
 	bool		origin_done;	/* the transaction id's origin has said it is
 								 * not pending */
@@ -758,9 +754,8 @@ extern bool io_start(Worker *w);
 /* proposals_in.c */
 extern void mailbox_init(Worker *w);
 extern void mailbox_collect(Worker *w);
-extern void mailbox_take_posted(Worker *w);
+extern void mailbox_take_posted(Worker *w, const char *refusal);
 extern void mailbox_copy_some(Worker *w);
-extern void mailbox_refuse_posted(Worker *w, const char *why);
 
 /* propose.c */
 extern void propose_run(Worker *w);

@@ -113,8 +113,9 @@ as_origin(Worker *w, RaftXactId xact_id, bool decide, char *role)
 
 /* As the leader: the final status, or NOT_HERE: not yet. */
 static XactStatus
-as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
+as_leader(Worker *w, const NodeXactStatusRequest *query)
 {
+	RaftXactId	xact_id = query->xact_id;
 	XactStatus	xact_status = from_log(w, xact_id);
 	HlcTimestamp timestamp;
 	uint64_t	index;
@@ -131,9 +132,9 @@ as_leader(Worker *w, RaftXactId xact_id, uint64 absent_upto, bool may_abort)
 	}
 	if (abort_marker_index(xact_id) != 0)
 		return XACT_STATUS_NOT_HERE;	/* as soon as it is committed */
-	if (absent_upto + 1 < transaction_ids_floor())
+	if (query->absent_upto + 1 < transaction_ids_floor())
 		return XACT_STATUS_EVIDENCE;
-	if (!may_abort)
+	if (!query->may_abort)
 		return XACT_STATUS_IN_PROGRESS;
 	if (!abort_markers_have_room(MAX_MARKERS))
 		return XACT_STATUS_UNKNOWN;
@@ -174,9 +175,9 @@ xact_status_ask(Worker *w, uint32 from, const WireAsk *ask)
 	op->procno = -1;
 	op->request_member = from;
 	op->id = ask->id;
-	op->xact_id = ask->xact_id;
-	op->absent_upto = ask->absent_upto;
-	op->may_abort = ask->may_abort != 0;
+	op->query.xact_id = ask->xact_id;
+	op->query.absent_upto = ask->absent_upto;
+	op->query.may_abort = ask->may_abort != 0;
 	dlist_push_tail(&w->xact_status, &op->link);
 }
 
@@ -220,13 +221,9 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 					   "no member of this cluster has assigned this transaction id");
 		return;
 	}
-	op->looked = request->looked;
-	op->decide = request->decide;
-	op->may_abort = request->may_abort;
-	op->absent_upto = request->absent_upto;
+	op->query = *request;
 	op->procno = procno;
 	op->slot_xact_id = slot_xact_id;
-	op->xact_id = xact_id;
 	op->id = ++w->next_op;
 	op->deadline_us = w->now_us + XACT_STATUS_PATIENCE_US;
 	dlist_push_tail(&w->xact_status, &op->link);
@@ -248,7 +245,7 @@ xact_status_answer(Worker *w, uint32 from, const WireAnswer *answer)
 			if (!op->origin_done)
 			{
 				op->origin_done = true;
-				op->may_abort = true;
+				op->query.may_abort = true;
 				op->request_us = 0;
 			}
 			op->request_member = 0;
@@ -269,11 +266,11 @@ xact_status_ask_one(Worker *w, XactStatusOp *op, uint32 whom, QueryAs as)
 
 	memset(&wire, 0, sizeof(wire));
 	wire.id = op->id;
-	wire.xact_id = op->xact_id;
+	wire.xact_id = op->query.xact_id;
 	wire.origin = as;
-	wire.decide = op->decide;
-	wire.may_abort = op->may_abort;
-	wire.absent_upto = op->absent_upto;
+	wire.decide = op->query.decide;
+	wire.may_abort = op->query.may_abort;
+	wire.absent_upto = op->query.absent_upto;
 	if (peer_send(w, whom, WIRE_ASK, &wire, sizeof(wire)))
 	{
 		op->request_member = whom;
@@ -281,75 +278,55 @@ xact_status_ask_one(Worker *w, XactStatusOp *op, uint32 whom, QueryAs as)
 	}
 }
 
-static void
+/* Advances the query of a session. Returns its answer, or XACT_STATUS_NOT_HERE: not yet. */
+static XactStatus
 xact_status_step(Worker *w, XactStatusOp *op)
 {
-	XactStatus	xact_status;
+	XactStatus	xact_status = from_log(w, op->query.xact_id);
 	uint32		leader;
 
-	if (op->procno < 0)
-	{
-		xact_status_finish(w, op, as_leader(w, op->xact_id, op->absent_upto, op->may_abort));
-		return;
-	}
-	xact_status = from_log(w, op->xact_id);
 	if (xact_status != 0)
-	{
-		xact_status_finish(w, op, xact_status);
-		return;
-	}
-	if (!op->looked && transaction_ids_floor() > 1)
-	{
-		xact_status_finish(w, op, XACT_STATUS_EVIDENCE);
-		return;
-	}
+		return xact_status;
+	if (!op->query.looked && transaction_ids_floor() > 1)
+		return XACT_STATUS_EVIDENCE;
 	if (w->now_us >= op->deadline_us)
-	{
-		xact_status_finish(w, op, XACT_STATUS_UNKNOWN);
-		return;
-	}
+		return XACT_STATUS_UNKNOWN;
+
 	if (!op->origin_done)
 	{
-		if (op->xact_id.node == w->id)
+		if (op->query.xact_id.node == w->id)
 		{
-			xact_status = as_origin(w, op->xact_id, op->decide, op->role);
+			xact_status = as_origin(w, op->query.xact_id, op->query.decide, op->role);
 			if (xact_status != XACT_STATUS_NOT_HERE)
-			{
-				xact_status_finish(w, op, xact_status);
-				return;
-			}
+				return xact_status;
 			op->origin_done = true;
-			op->may_abort = true;
+			op->query.may_abort = true;
 		}
-		else if (!peer_is_up(w, op->xact_id.node) ||
+		else if (!peer_is_up(w, op->query.xact_id.node) ||
 				 (op->request_us != 0 && w->now_us - op->request_us > ORIGIN_WAIT_US))
 		{
 			op->origin_done = true;
 			/* a server that was removed cannot have anything committed */
-			op->may_abort |= raft_conf_find(raft_committed_conf(w->raft), op->xact_id.node) == NULL;
+			op->query.may_abort |= raft_conf_find(raft_committed_conf(w->raft), op->query.xact_id.node) == NULL;
 		}
 		else if (op->request_us == 0)
 		{
-			xact_status_ask_one(w, op, op->xact_id.node, QUERY_AS_ORIGIN);
-			return;
+			xact_status_ask_one(w, op, op->query.xact_id.node, QUERY_AS_ORIGIN);
+			return XACT_STATUS_NOT_HERE;
 		}
 		else
-			return;
+			return XACT_STATUS_NOT_HERE;
 		op->request_us = 0;
 		op->request_member = 0;
 	}
 
 	if (worker_leads(w))
-	{
-		xact_status = as_leader(w, op->xact_id, op->absent_upto, op->may_abort);
-		if (xact_status != XACT_STATUS_NOT_HERE)
-			xact_status_finish(w, op, xact_status);
-		return;
-	}
+		return as_leader(w, &op->query);
 	leader = raft_leader(w->raft);
 	if (leader != RAFT_NONE && peer_is_up(w, leader) &&
 		w->now_us - op->request_us > (op->request_member != 0 ? ORIGIN_WAIT_US : ASK_AGAIN_US))
 		xact_status_ask_one(w, op, leader, QUERY_AS_LEADER);
+	return XACT_STATUS_NOT_HERE;
 }
 
 void
@@ -358,5 +335,11 @@ xact_status_run(Worker *w)
 	dlist_mutable_iter iter;
 
 	dlist_foreach_modify(iter, &w->xact_status)
-		xact_status_step(w, dlist_container(XactStatusOp, link, iter.cur));
+	{
+		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
+		XactStatus	status = op->procno < 0 ? as_leader(w, &op->query) : xact_status_step(w, op);
+
+		if (op->procno < 0 || status != XACT_STATUS_NOT_HERE)
+			xact_status_finish(w, op, status);
+	}
 }
