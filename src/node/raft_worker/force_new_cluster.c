@@ -132,20 +132,11 @@ change_log(const Worker *w, Rlog *log, const uint8 *cluster_id, bool tables_coun
 static bool
 force_log(const Worker *w, const uint8 *cluster_id, bool tables_count, uint64 last, char *error)
 {
-	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
-	char		notice[RLOG_ERROR_LEN];
-	uint64_t	damaged;
-	RlogStatus	status;
 	Rlog	   *log;
 
 	strlcpy(error, "out of memory", RLOG_ERROR_LEN);
-	status = rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, notice, error);
-	if (status == RLOG_DAMAGED && tables_count) /* A copy of the log may be
-												 * torn. */
-		status = rlog_salvage(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, &damaged, notice, error);
-	if (status != RLOG_OK)
-		return false;
-	return log_finish_change(log, change_log(w, log, cluster_id, tables_count, last), error);
+	return log_open_aside(NODE_LOG_DIRECTORY, tables_count, &log, error) &&
+		log_finish_change(log, change_log(w, log, cluster_id, tables_count, last), error);
 }
 
 /*
@@ -155,15 +146,13 @@ force_log(const Worker *w, const uint8 *cluster_id, bool tables_count, uint64 la
 static bool
 snapshot_has_log(uint64 applied, uint64 *last)
 {
-	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
-	char		notice[RLOG_ERROR_LEN];
 	char		error[RLOG_ERROR_LEN];
 	FormerMember member;
 	Rlog	   *log;
 	bool		continues;
 
 	if (!former_member_read(&member) || member.is_copy != COPY_SNAPSHOT ||
-		rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, notice, error) != RLOG_OK)
+		!log_open_aside(NODE_LOG_DIRECTORY, false, &log, error))
 		return false;
 	continues = rlog_first_index(log) <= applied + 1 && applied <= rlog_last_index(log);
 	if (continues)

@@ -82,19 +82,12 @@ former_member_mark(CopyKind kind)
 static bool
 member_of_log(FormerMember *member)
 {
-	RlogOptions options = {0};
-	char		notice[RLOG_ERROR_LEN];
 	char		error[RLOG_ERROR_LEN];
-	uint64_t	damaged;
-	RlogStatus	status;
 	Rlog	   *log;
 
 	if (file_exists(SMALL_FILE_DIRECTORY "/" MEMBER_FILE) || !file_exists(NODE_LOG_DIRECTORY))
 		return false;
-	status = rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, notice, error);
-	if (status == RLOG_DAMAGED)
-		status = rlog_salvage(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, &damaged, notice, error);
-	if (status != RLOG_OK)
+	if (!log_open_aside(NODE_LOG_DIRECTORY, true, &log, error))
 		return false;
 	memset(member, 0, sizeof(*member));
 	member->id = rlog_identity(log)->node_id;

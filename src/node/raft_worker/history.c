@@ -116,13 +116,11 @@ history_save(Worker *w)
 uint64
 history_save_former(const uint8 *cluster_id, RaftTermRun of_tables)
 {
-	RlogOptions options = {0};
-	char		notice[RLOG_ERROR_LEN];
 	char		error[RLOG_ERROR_LEN];
 	Rlog	   *log;
 
 	history_load(cluster_id);
-	if (rlog_open(rlog_env_posix(), NODE_LOG_DIRECTORY, &options, &log, notice, error) == RLOG_OK)
+	if (log_open_aside(NODE_LOG_DIRECTORY, false, &log, error))
 	{
 		RaftHardState hard;
 

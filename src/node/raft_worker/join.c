@@ -76,6 +76,20 @@ typedef struct JoinOp
 
 /* ---------- on disk ---------- */
 
+/* Opens a log on which no member runs. A copy of a log may be torn, and is then salvaged. */
+bool
+log_open_aside(const char *directory, bool may_be_torn, Rlog **log, char *error)
+{
+	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
+	char		notice[RLOG_ERROR_LEN];
+	uint64_t	damaged;
+	RlogStatus	status = rlog_open(rlog_env_posix(), directory, &options, log, notice, error);
+
+	if (status == RLOG_DAMAGED && may_be_torn)
+		status = rlog_salvage(rlog_env_posix(), directory, &options, log, &damaged, notice, error);
+	return status == RLOG_OK;
+}
+
 /*
  * Makes the changes to a log durable if their status is RLOG_OK, and closes the log. On failure,
  * error gets the log's own reason if it has one.
@@ -101,14 +115,11 @@ log_finish_change(Rlog *log, RlogStatus status, char *error)
 static bool
 save_first_conf(const RaftConf *conf, uint64 behind, char *error)
 {
-	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
-	char		notice[RLOG_ERROR_LEN];
 	RaftBuf    *buf;
 	Rlog	   *log;
 	RlogStatus	status;
 
-	status = rlog_open(rlog_env_posix(), NEW_LOG_DIRECTORY, &options, &log, notice, error);
-	if (status != RLOG_OK)
+	if (!log_open_aside(NEW_LOG_DIRECTORY, false, &log, error))
 		return false;
 	strlcpy(error, "out of memory", RLOG_ERROR_LEN);
 	status = RLOG_NO_MEMORY;

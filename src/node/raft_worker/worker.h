@@ -831,6 +831,7 @@ extern void join_begin(Worker *w, int procno, RaftXactId xact_id, const char *da
 					   bool probe);
 extern void join_dissolve(Worker *w, int procno, RaftXactId xact_id);
 extern void join_run(Worker *w);
+extern bool log_open_aside(const char *directory, bool may_be_torn, Rlog **log, char *error);
 extern bool log_finish_change(Rlog *log, RlogStatus status, char *error);
 extern bool draw_cluster_id(Worker *w, int procno, RaftXactId xact_id, uint8 *id);
 extern void conf_of_founder(RaftConf *conf, uint32 id, const uint8 *instance);
