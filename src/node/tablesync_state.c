@@ -257,12 +257,7 @@ tablesync_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *
 void
 node_tablesync_position(uint64 index, NodeTablesyncPoint *point)
 {
-	NodeAnswer	answer;
-
-	memset(point, 0, sizeof(*point));
-	tablesync_request(NODE_REQ_TABLESYNC_AT, &index, sizeof(index), &answer);
-	point->index = index;
-	point->term = answer.index;
+	*point = (NodeTablesyncPoint) {.index = index,.term = node_tablesync_term(index)};
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
 	point->conf_index = node_shared->tablesync_conf_index;
 	point->conf_len = node_shared->tablesync_conf_len;
@@ -292,15 +287,14 @@ node_tablesync_term(uint64 index)
 static void
 send_point(NodeRequestKind kind, const NodeTablesyncPoint *point)
 {
-	Size		len = 3 * sizeof(uint64) + point->conf_len;
+	const uint64 head[] = {point->index, point->term, point->conf_index};
+	Size		len = sizeof(head) + point->conf_len;
 	char	   *data = palloc(len);
 	NodeAnswer	answer;
 
-	memcpy(data, &point->index, sizeof(uint64));
-	memcpy(data + sizeof(uint64), &point->term, sizeof(uint64));
-	memcpy(data + 2 * sizeof(uint64), &point->conf_index, sizeof(uint64));
+	memcpy(data, head, sizeof(head));
 	if (point->conf_len > 0)
-		memcpy(data + 3 * sizeof(uint64), point->conf, point->conf_len);
+		memcpy(data + sizeof(head), point->conf, point->conf_len);
 	tablesync_request(kind, data, len, &answer);
 	pfree(data);
 }

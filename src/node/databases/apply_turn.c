@@ -108,30 +108,24 @@ give_turn(ApplyWorker *to)
 
 /* ---------- any process ---------- */
 
-static void
-wake_worker_of(DatabaseNumber database)
+/* All zero if the database has no worker. */
+static ApplyWorker
+copy_worker_of(DatabaseNumber database)
 {
 	const ApplyWorker *worker;
-	uint32		proc;
+	ApplyWorker copy;
 
 	SpinLockAcquire(&shared->mutex);
 	worker = worker_of(database);
-	proc = worker != NULL ? worker->proc : 0;
+	copy = worker != NULL ? *worker : (ApplyWorker) {0};
 	SpinLockRelease(&shared->mutex);
-	node_wake_proc(proc);
+	return copy;
 }
 
 int
 apply_worker_pid(DatabaseNumber database)
 {
-	const ApplyWorker *worker;
-	int			pid;
-
-	SpinLockAcquire(&shared->mutex);
-	worker = worker_of(database);
-	pid = worker != NULL ? worker->pid : 0;
-	SpinLockRelease(&shared->mutex);
-	return pid;
+	return copy_worker_of(database).pid;
 }
 
 /* See node.h. */
@@ -142,7 +136,7 @@ node_wake_apply(void)
 
 	node_wake_proc(holder);
 	if (holder != HOME_WORKER->proc || my_database_number() != HOME_DATABASE)
-		wake_worker_of(my_database_number());
+		node_wake_proc(copy_worker_of(my_database_number()).proc);
 }
 
 void
@@ -261,7 +255,7 @@ apply_turn_attach(void)
 	SpinLockRelease(&shared->mutex);
 
 	if (database != HOME_DATABASE)
-		wake_worker_of(HOME_DATABASE);
+		node_wake_proc(copy_worker_of(HOME_DATABASE).proc);
 	NODE_ASSERT(database != HOME_DATABASE || apply_turn_is_mine());
 	return me != NULL;
 }
