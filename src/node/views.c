@@ -34,18 +34,6 @@ PG_FUNCTION_INFO_V1(quorum_states);
 PG_FUNCTION_INFO_V1(quorum_causes);
 PG_FUNCTION_INFO_V1(quorum_write_sets);
 
-static NodeStatus *
-copy_status(char *apply_detail)
-{
-	NodeStatus *status = palloc(sizeof(NodeStatus));
-
-	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	*status = node_shared->status;
-	strlcpy(apply_detail, node_shared->apply_detail, NODE_DETAIL_LEN);
-	LWLockRelease(node_shared->status_lock);
-	return status;
-}
-
 Datum
 quorum_status(PG_FUNCTION_ARGS)
 {
@@ -64,7 +52,8 @@ quorum_status(PG_FUNCTION_ARGS)
 	node_require_loaded();
 	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
 		elog(ERROR, "return type must be a row type");
-	status = copy_status(apply_detail);
+	status = node_status();
+	(void) node_get_apply_detail(apply_detail);
 	phase = member_phase();
 	/* Applied implies committed, even before we learn the commit index. */
 	applied = node_applied_index();
@@ -131,7 +120,8 @@ quorum_members(PG_FUNCTION_ARGS)
 
 	node_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);
-	status = copy_status(apply_detail);
+	status = node_status();
+	(void) node_get_apply_detail(apply_detail);
 	commit = pg_atomic_read_u64(&node_shared->raft_commit);
 	last = Max(pg_atomic_read_u64(&node_shared->raft_last), commit);
 

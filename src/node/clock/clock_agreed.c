@@ -31,7 +31,7 @@
 #define SPREAD_US			(CLOCK_BOUND_AHEAD_US + INT64CONST(3000000))
 
 /* What counters can add until the next ping. A client gains less by it than the wall clock does. */
-#define COUNTED_US		INT64CONST(1000)
+#define COUNTED_US			INT64CONST(1000)
 
 int
 clock_compare_us(const void *a, const void *b)

@@ -750,7 +750,8 @@ admin_reply(Worker *w, uint32 from, const WireAdminReply *reply)
 			continue;
 		if (reply->sqlstate == ADMIN_TRY_AGAIN)
 			op->request_term = 0;
-		else if (op->kind == ADMIN_REMOVE && op->repeated && reply->sqlstate == ERRCODE_UNDEFINED_OBJECT)
+		else if (op->kind == ADMIN_REMOVE && op->repeated &&
+				 reply->sqlstate == ERRCODE_UNDEFINED_OBJECT)
 			admin_finish(w, op, 0, "%s", "");	/* removed by the previous
 												 * leader */
 		else

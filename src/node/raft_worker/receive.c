@@ -185,7 +185,8 @@ on_ping(Worker *w, uint32 from, const WirePing *ping, const uint8 *rest, Size re
 	raft_history_decode(&peer->history, rest, rest_len);
 	if (!history_compare(w, peer))
 		return;
-	peer->committed_index = Min(Max(ping->committed_index, peer->history.last_index), ping->last_index);
+	peer->committed_index =
+		Min(Max(ping->committed_index, peer->history.last_index), ping->last_index);
 	peer->recovering = ping->recovering != 0;
 
 	pong.sent_us = ping->sent_us;

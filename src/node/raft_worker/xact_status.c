@@ -307,7 +307,8 @@ xact_status_step(Worker *w, XactStatusOp *op)
 		{
 			op->origin_done = true;
 			/* a server that was removed cannot have anything committed */
-			op->query.may_abort |= raft_conf_find(raft_committed_conf(w->raft), op->query.xact_id.node) == NULL;
+			op->query.may_abort |=
+				raft_conf_find(raft_committed_conf(w->raft), op->query.xact_id.node) == NULL;
 		}
 		else if (op->request_us == 0)
 		{
