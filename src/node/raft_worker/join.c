@@ -76,20 +76,6 @@ typedef struct JoinOp
 
 /* ---------- on disk ---------- */
 
-/* Opens a log on which no member runs. A copy of a log may be torn, and is then salvaged. */
-bool
-log_open_aside(const char *directory, bool may_be_torn, Rlog **log, char *error)
-{
-	RlogOptions options = {.watch_type = RAFT_ENTRY_CONF};
-	char		notice[RLOG_ERROR_LEN];
-	uint64_t	damaged;
-	RlogStatus	status = rlog_open(rlog_env_posix(), directory, &options, log, notice, error);
-
-	if (status == RLOG_DAMAGED && may_be_torn)
-		status = rlog_salvage(rlog_env_posix(), directory, &options, log, &damaged, notice, error);
-	return status == RLOG_OK;
-}
-
 /*
  * Makes the changes to a log durable if their status is RLOG_OK, and closes the log. On failure,
  * error gets the log's own reason if it has one.

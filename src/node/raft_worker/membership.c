@@ -224,24 +224,6 @@ admin_add(Worker *w, uint64 request, const WireJoin *join)
 
 /* ---------- on the leader ---------- */
 
-RaftMember *
-member_by_name(const RaftConf *conf, const char *name)
-{
-	for (uint32 i = 0; i < conf->nmembers; i++)
-		if (strcmp(conf->members[i].name, name) == 0)
-			return (RaftMember *) &conf->members[i];
-	return NULL;
-}
-
-RaftMember *
-member_by_address(const RaftConf *conf, const char *address)
-{
-	for (uint32 i = 0; i < conf->nmembers; i++)
-		if (pg_strcasecmp(conf->members[i].address, address) == 0)
-			return (RaftMember *) &conf->members[i];
-	return NULL;
-}
-
 static int
 count_voters(const RaftConf *conf)
 {

@@ -75,3 +75,21 @@ answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const ch
 	va_end(args);
 	node_answer_slot(procno, xact_id, &answer, sqlstate);
 }
+
+RaftMember *
+member_by_name(const RaftConf *conf, const char *name)
+{
+	for (uint32 i = 0; i < conf->nmembers; i++)
+		if (strcmp(conf->members[i].name, name) == 0)
+			return (RaftMember *) &conf->members[i];
+	return NULL;
+}
+
+RaftMember *
+member_by_address(const RaftConf *conf, const char *address)
+{
+	for (uint32 i = 0; i < conf->nmembers; i++)
+		if (pg_strcasecmp(conf->members[i].address, address) == 0)
+			return (RaftMember *) &conf->members[i];
+	return NULL;
+}

@@ -818,12 +818,13 @@ extern void admin_message(Worker *w, uint32 from, const WireAdmin *wire);
 extern void admin_reply(Worker *w, uint32 from, const WireAdminReply *reply);
 extern void admin_add(Worker *w, uint64 request, const WireJoin *join);
 extern bool admin_has_added(Worker *w, const RaftMember *m, const uint8 *instance);
-extern RaftMember *member_by_name(const RaftConf *conf, const char *name);
-extern RaftMember *member_by_address(const RaftConf *conf, const char *address);
 extern void admin_run(Worker *w);
 extern void admin_drop(Worker *w);
 extern void admin_announce_address(Worker *w);
 extern void admin_confirm_removal(Worker *w);
+
+/* former_member.c */
+extern bool log_open_aside(const char *directory, bool may_be_torn, Rlog **log, char *error);
 
 /* join.c */
 extern void join_create_cluster(Worker *w, int procno, RaftXactId xact_id);
@@ -831,7 +832,6 @@ extern void join_begin(Worker *w, int procno, RaftXactId xact_id, const char *da
 					   bool probe);
 extern void join_dissolve(Worker *w, int procno, RaftXactId xact_id);
 extern void join_run(Worker *w);
-extern bool log_open_aside(const char *directory, bool may_be_torn, Rlog **log, char *error);
 extern bool log_finish_change(Rlog *log, RlogStatus status, char *error);
 extern bool draw_cluster_id(Worker *w, int procno, RaftXactId xact_id, uint8 *id);
 extern void conf_of_founder(RaftConf *conf, uint32 id, const uint8 *instance);
@@ -906,6 +906,8 @@ extern bool worker_leads(const Worker *w);
 extern void worker_set_detail(Worker *w, const char *detail);
 extern void worker_set_trouble(Worker *w, MemberCauses causes, const char *detail);
 extern uint64 worker_entropy(Worker *w);
+extern RaftMember *member_by_name(const RaftConf *conf, const char *name);
+extern RaftMember *member_by_address(const RaftConf *conf, const char *address);
 
 /* receive.c */
 extern void peer_ping(Worker *w);
