@@ -161,7 +161,8 @@ sub prepare_transactions
 		$version eq '1.0' ? () : (
 			mixed => "SET LOCAL quorum.mixed_transactions = allow; INSERT INTO own VALUES (2);
 				INSERT INTO part VALUES (10); $reads",
-			replicated => "SET LOCAL quorum.idempotency_key = 'prepared'; INSERT INTO part VALUES (11);
+			replicated => "SET LOCAL ROLE kim; SET LOCAL quorum.idempotency_key = 'prepared';
+				INSERT INTO part VALUES (11);
 				SELECT quorum.start_saga('prepared', ARRAY['step'], ARRAY[NULL])"));
 
 	$c->ddl(q(CREATE TABLE own (n int); SELECT quorum.remove_table('own')));
