@@ -267,13 +267,13 @@ sub one_member_too_early
 		'it takes no writes, and names the members');
 	is($c->ask($three, q(SELECT to_regclass('meanwhile') IS NULL)), 't', 'the others go on without it');
 
-	my $new = $c->add_node;
+	my $new = $c->add_node(name => 'newcomer');
 
 	$new->start;
 	$new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 	$c->fails_with($new, $c->join_sql($one), '0A000', qr/runs pg_quorum.*$COMMAND/s,
 		'a new server cannot join the old cluster');
-	is($c->ask($one, q(SELECT count(*) FROM quorum.members WHERE node_name = ) . "'${\ $new->name}'"),
+	is($c->ask($one, q(SELECT count(*) FROM quorum.members WHERE node_name = 'newcomer')),
 		0, 'and leaves no trace there');
 	$new->stop('immediate');
 	$c->remove_node($new);
