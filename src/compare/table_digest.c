@@ -119,22 +119,9 @@ range_columns(Ranges *ranges, Relation root, Relation keyed)
 static void
 range_bound(Ranges *ranges, int at, Relation root, char *bound)
 {
-	Oid			in;
-	Oid			ioparam;
-	FmgrInfo	array_in;
-	ArrayType  *array;
-	Datum	   *parts;
-	int			nparts;
+	const Datum *parts = part_split_key(bound, ranges->nkeys);
 
-	getTypeInputInfo(TEXTARRAYOID, &in, &ioparam);
-	fmgr_info(in, &array_in);
-	array = DatumGetArrayTypeP(InputFunctionCall(&array_in, bound, ioparam, -1));
-	deconstruct_array(array, TEXTOID, -1, false, TYPALIGN_INT, &parts, NULL, &nparts);
-	if (nparts != ranges->nkeys)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("bound of a key range has %d columns instead of %d", nparts, ranges->nkeys)));
-	for (int i = 0; i < nparts; i++)
+	for (int i = 0; i < ranges->nkeys; i++)
 		ranges->values[at * ranges->nkeys + i] =
 			part_read_value(TupleDescAttr(RelationGetDescr(root), ranges->attnums[i] - 1), parts[i]);
 }

@@ -91,19 +91,27 @@ part_read_value(Form_pg_attribute column, Datum text_form)
 	return OidInputFunctionCall(input, TextDatumGetCString(text_form), ioparam, typmod);
 }
 
-static Datum *
-read_key(const KeyWalk *walk, const char *key)
+Datum *
+part_split_key(const char *key, int nkeys)
 {
 	Datum		array = OidInputFunctionCall(F_ARRAY_IN, pstrdup(key), TEXTOID, -1);
 	Datum	   *values;
 	int			nvalues;
 
 	deconstruct_array(DatumGetArrayTypeP(array), TEXTOID, -1, false, TYPALIGN_INT, &values, NULL, &nvalues);
-	if (nvalues != walk->nkeys)
+	if (nvalues != nkeys)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("bound of a key range has %d columns instead of %d", nvalues, walk->nkeys)));
-	for (int i = 0; i < nvalues; i++)
+				 errmsg("bound of a key range has %d columns instead of %d", nvalues, nkeys)));
+	return values;
+}
+
+static Datum *
+read_key(const KeyWalk *walk, const char *key)
+{
+	Datum	   *values = part_split_key(key, walk->nkeys);
+
+	for (int i = 0; i < walk->nkeys; i++)
 		values[i] = part_read_value(TupleDescAttr(RelationGetDescr(walk->index), i), values[i]);
 	return values;
 }

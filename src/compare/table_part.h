@@ -41,4 +41,7 @@ extern void part_scan_end(PartScan *scan);
 /* One column of a key from its text form. */
 extern Datum part_read_value(Form_pg_attribute column, Datum text_form);
 
+/* The columns of a key in text form. ERROR unless there are that many. */
+extern Datum *part_split_key(const char *key, int nkeys);
+
 #endif							/* PGQ_TABLE_PART_H */
