@@ -320,13 +320,7 @@ extern uint64 node_max_loop_us(void);
 /* Our setting quorum.NAME, or else PostgreSQL's setting NAME; "" if neither is set. */
 extern const char *node_ssl_setting(const char *name);
 
-/*
- * Password of the quorum_member role (sql_role.c). node_sql_role_due() returns
- * a password that needs to be set, and its version; pass that version to
- * node_sql_role_done().
- */
-extern bool node_sql_role_due(char password[NODE_SQL_PASSWORD_LEN], uint32 *version);
-extern void node_sql_role_done(uint32 version);
+/* The password of the quorum_member role (sql_role.c). */
 extern void node_sql_own_password(char password[NODE_SQL_PASSWORD_LEN]);
 
 /* sql_role.c: the Raft worker's side */

@@ -61,26 +61,20 @@ typedef struct TablesyncFile
 bool
 node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point, char *error)
 {
-	TablesyncFile *file = calloc(1, sizeof(TablesyncFile));
+	TablesyncFile file = {0};
 	bool		good;
 
-	if (file == NULL)
-	{
-		strlcpy(error, "out of memory", NODE_DETAIL_LEN);
-		return false;
-	}
-	Assert(point->conf_len <= sizeof(file->conf));
-	file->phase = phase;
-	file->index = point->index;
-	file->term = point->term;
-	file->conf_index = point->conf_index;
-	file->conf_len = point->conf_len;
+	Assert(point->conf_len <= sizeof(file.conf));
+	file.phase = phase;
+	file.index = point->index;
+	file.term = point->term;
+	file.conf_index = point->conf_index;
+	file.conf_len = point->conf_len;
 	if (point->conf_len > 0)
-		memcpy(file->conf, point->conf, point->conf_len);
-	good = small_file_write(TABLESYNC_FILE, TABLESYNC_MAGIC, file, offsetof(TablesyncFile, conf) + file->conf_len);
+		memcpy(file.conf, point->conf, point->conf_len);
+	good = small_file_write(TABLESYNC_FILE, TABLESYNC_MAGIC, &file, offsetof(TablesyncFile, conf) + file.conf_len);
 	if (!good)
 		snprintf(error, NODE_DETAIL_LEN, "could not write file \"%s\": %s", NODE_TABLESYNC_FILE, strerror(errno));
-	free(file);
 	return good;
 }
 
@@ -92,27 +86,26 @@ bool
 node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point,
 						 FormatVerdict *verdict, char *error)
 {
-	TablesyncFile *file = calloc(1, sizeof(TablesyncFile));
+	TablesyncFile file = {0};
 	Size		len = 0;
-	SmallFileResult result = SMALL_FILE_DAMAGED;
+	SmallFileResult result;
 
 	*verdict = FORMAT_OK;
 	memset(point, 0, sizeof(*point));
-	if (file != NULL)
-		result = small_file_read(TABLESYNC_FILE, TABLESYNC_MAGIC, file, sizeof(TablesyncFile), &len);
-	if (result == SMALL_FILE_OK && file->phase > TABLESYNC_LOADED)
+	result = small_file_read(TABLESYNC_FILE, TABLESYNC_MAGIC, &file, sizeof(file), &len);
+	if (result == SMALL_FILE_OK && file.phase > TABLESYNC_LOADED)
 		result = SMALL_FILE_NEWER;
 	if (result == SMALL_FILE_OK && len >= offsetof(TablesyncFile, conf) &&
-		len == offsetof(TablesyncFile, conf) + file->conf_len &&
-		(file->phase == TABLESYNC_WANTED || file->phase == TABLESYNC_LOADED) &&
-		(point->conf = malloc(file->conf_len + 1)) != NULL)
+		len == offsetof(TablesyncFile, conf) + file.conf_len &&
+		(file.phase == TABLESYNC_WANTED || file.phase == TABLESYNC_LOADED) &&
+		(point->conf = malloc(file.conf_len + 1)) != NULL)
 	{
-		*phase = file->phase;
-		point->index = file->index;
-		point->term = file->term;
-		point->conf_index = file->conf_index;
-		point->conf_len = file->conf_len;
-		memcpy(point->conf, file->conf, file->conf_len);
+		*phase = file.phase;
+		point->index = file.index;
+		point->term = file.term;
+		point->conf_index = file.conf_index;
+		point->conf_len = file.conf_len;
+		memcpy(point->conf, file.conf, file.conf_len);
 	}
 	else if (result == SMALL_FILE_NEWER || result == SMALL_FILE_EARLIER)
 		*verdict = small_file_describe_version(TABLESYNC_FILE, result, error, NODE_DETAIL_LEN);
@@ -121,7 +114,6 @@ node_tablesync_mark_read(TablesyncPhase *phase, NodeTablesyncPoint *point,
 		*verdict = FORMAT_DAMAGED;
 		snprintf(error, NODE_DETAIL_LEN, "could not read file \"%s\": it is damaged", NODE_TABLESYNC_FILE);
 	}
-	free(file);
 	return point->conf != NULL;
 }
 

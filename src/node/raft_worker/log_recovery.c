@@ -66,21 +66,16 @@ log_recovery_open(Worker *w, const RlogOptions *options, const char *error)
 void
 log_recovery_begin(Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	uint64		until = rlog_nonvoting_until(w->log);
-	bool		alone = true;
 
 	w->recovering = until != 0;
 	if (!w->recovering)
 		return;
-	for (int i = 0; i < conf->nmembers; i++)
-		if (conf->members[i].id != w->id && (conf->members[i].voter || conf->members[i].voter_outgoing))
-			alone = false;
 	snprintf(w->default_detail, sizeof(w->default_detail),
 			 "this member has forgotten entries: its log was damaged or set back, and ends before entry " UINT64_FORMAT
 			 "; it does not vote until it has everything up to entry " UINT64_FORMAT " again%s",
 			 (uint64) rlog_last_index(w->log) + 1, until,
-			 alone ? ", and there is no other member to get it from" : "");
+			 worker_has_other_voters(w) ? "" : ", and there is no other member to get it from");
 	ereport(LOG, (errmsg("%s", w->default_detail)));
 	worker_set_detail(w, "");
 }

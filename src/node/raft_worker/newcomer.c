@@ -32,17 +32,6 @@ newcomer_find(Worker *w, uint32 id)
 	return peer != NULL && peer->announced.id >= raft_conf(w->raft)->next_id ? &peer->announced : NULL;
 }
 
-static bool
-leads_alone(const Worker *w)
-{
-	const RaftConf *conf = raft_conf(w->raft);
-
-	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
-		if (m->id != w->id && (m->voter || m->voter_outgoing))
-			return false;
-	return raft_role(w->raft) == RAFT_LEADER;
-}
-
 /* Called for any request. The transport has authenticated `who`. */
 void
 newcomer_announced(Worker *w, const TpIdentity *who, const WireJoin *request)
@@ -52,7 +41,7 @@ newcomer_announced(Worker *w, const TpIdentity *who, const WireJoin *request)
 	if (w->raft == NULL || m.id < raft_conf(w->raft)->next_id || request->kind > RAFT_KIND_READ_ONLY ||
 		memcmp(who->cluster_id, w->cluster_id, sizeof(who->cluster_id)) != 0)
 		return;
-	if (leads_alone(w))
+	if (worker_leads(w) && !worker_has_other_voters(w))
 		strlcpy(later_member, who->name, sizeof(later_member));
 	if (raft_has_quorum(w->raft, w->now_us) || !tp_address_valid(request->address))
 		return;

@@ -138,7 +138,7 @@ peer_send_raft(Worker *w, RaftMsg *msg)
 	bool		append = msg->type == RAFT_MSG_APPEND || msg->type == RAFT_MSG_SNAPSHOT;
 	Size		bytes = 0;
 	uint8_t    *head;
-	Outgoing   *out;
+	Outgoing   *out = NULL;
 	TpSendResult result;
 
 	w->nparts = 0;
@@ -151,22 +151,17 @@ peer_send_raft(Worker *w, RaftMsg *msg)
 	}
 	for (int i = 0; i < w->nparts; i++)
 		bytes += w->parts[i].len;
-	if (bytes <= COPY_MAX_BYTES || (out = malloc(sizeof(Outgoing))) == NULL)
+	if (bytes > COPY_MAX_BYTES && (out = malloc(sizeof(Outgoing))) != NULL)
+		*out = (Outgoing) {*msg, head};
+	result = tp_send(w->tp, to, WIRE_RAFT, append ? TP_BULK : TP_URGENT,
+					 w->parts, w->nparts, out != NULL ? release_outgoing : NULL, out);
+	if (out == NULL)
 	{
-		result = tp_send(w->tp, to, WIRE_RAFT, append ? TP_BULK : TP_URGENT,
-						 w->parts, w->nparts, NULL, NULL);
 		free(head);
 		raft_msg_free(msg);
 	}
-	else
-	{
-		out->msg = *msg;
-		out->head = head;
-		result = tp_send(w->tp, to, WIRE_RAFT, append ? TP_BULK : TP_URGENT,
-						 w->parts, w->nparts, release_outgoing, out);
-		if (result != TP_SEND_OK)
-			release_outgoing(out);
-	}
+	else if (result != TP_SEND_OK)
+		release_outgoing(out);
 	if (result == TP_SEND_FULL && append && w->raft != NULL)
 	{
 		peer_find(w, to)->full = true;

@@ -35,6 +35,18 @@ worker_set_trouble(Worker *w, MemberCauses causes, const char *detail)
 	w->status_us = 0;
 }
 
+/* Does another member vote, also if only in the outgoing half of a joint configuration? */
+bool
+worker_has_other_voters(const Worker *w)
+{
+	const RaftConf *conf = raft_conf(w->raft);
+
+	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+		if (m->id != w->id && (m->voter || m->voter_outgoing))
+			return true;
+	return false;
+}
+
 bool
 worker_leads(const Worker *w)
 {

@@ -56,8 +56,6 @@ static Worker worker;
 static void
 on_exit_worker(int code, Datum arg)
 {
-	if (node_shared == NULL)
-		return;
 	pg_atomic_write_u64(&node_reads->lease_until_us, 0);
 	member_set_leading(false);
 	member_set_quorum(false);

@@ -902,6 +902,7 @@ extern void status_publish(Worker *w);
 extern void answer_slot(int procno, RaftXactId xact_id, NodeVerdict verdict, uint64 index,
 						const char *message);
 extern void answer_request(Worker *w, int procno, RaftXactId xact_id, int sqlstate, const char *fmt,...) pg_attribute_printf(5, 6);
+extern bool worker_has_other_voters(const Worker *w);
 extern bool worker_leads(const Worker *w);
 extern void worker_set_detail(Worker *w, const char *detail);
 extern void worker_set_trouble(Worker *w, MemberCauses causes, const char *detail);

@@ -40,12 +40,19 @@ void
 member_role_work(void)
 {
 	char		password[NODE_SQL_PASSWORD_LEN];
-	uint32		version;
+	uint32		version = pg_atomic_read_u32(&node_shared->sql_role_wanted);
 	SavedRole	saved;
 	bool		exists;
 
-	if (!node_sql_role_due(password, &version))
+	if (version == pg_atomic_read_u32(&node_shared->sql_role_set))
 		return;
+
+	/*
+	 * We read the version before the password, so a concurrent change at
+	 * worst causes the new password to be set twice.
+	 */
+	pg_read_barrier();
+	node_sql_own_password(password);
 	jobworker_start_xact();
 	exists = OidIsValid(get_role_oid(MEMBER_ROLE, true));
 	internal_sql_begin(&saved);
@@ -56,7 +63,8 @@ member_role_work(void)
 	internal_sql_end(&saved);
 	jobworker_commit_xact();
 	explicit_bzero(password, sizeof(password));
-	node_sql_role_done(version);
+	pg_atomic_write_u32(&node_shared->sql_role_set, version);
+	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
 }
 
 char *

@@ -45,25 +45,3 @@ node_sql_own_password(char password[NODE_SQL_PASSWORD_LEN])
 	strlcpy(password, node_shared->sql_password, NODE_SQL_PASSWORD_LEN);
 	LWLockRelease(node_shared->status_lock);
 }
-
-/*
- * Called by the apply worker. We read the version before the password, so a
- * concurrent change at worst causes the new password to be set twice.
- */
-bool
-node_sql_role_due(char password[NODE_SQL_PASSWORD_LEN], uint32 *version)
-{
-	*version = pg_atomic_read_u32(&node_shared->sql_role_wanted);
-	if (*version == pg_atomic_read_u32(&node_shared->sql_role_set))
-		return false;
-	pg_read_barrier();
-	node_sql_own_password(password);
-	return true;
-}
-
-void
-node_sql_role_done(uint32 version)
-{
-	pg_atomic_write_u32(&node_shared->sql_role_set, version);
-	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
-}
