@@ -104,6 +104,30 @@ function_result_row(FunctionCallInfo fcinfo, Datum *values, bool *nulls)
 	return HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls));
 }
 
+/* Is the name among these patterns, which end with NULL? A final star stands for any ending. */
+static inline bool
+name_is_listed(const char *name, const char *const *patterns)
+{
+	for (; *patterns != NULL; patterns++)
+	{
+		const size_t len = strcspn(*patterns, "*");
+
+		if (strncmp(name, *patterns, len) == 0 && ((*patterns)[len] == '*' || name[len] == '\0'))
+			return true;
+	}
+	return false;
+}
+
+/* Adds the OID to a list that lives in this context, unless the list has it. */
+static inline void
+remember_oid(MemoryContext context, List **list, Oid oid)
+{
+	MemoryContext old = MemoryContextSwitchTo(context);
+
+	*list = list_append_unique_oid(*list, oid);
+	MemoryContextSwitchTo(old);
+}
+
 /* Like a function's SET clause: until the current GUC nest level ends. */
 static inline void
 set_nested_option(const char *name, const char *value)

@@ -28,6 +28,7 @@
 #include "catalog/pg_type_d.h"
 #include "nodes/pg_list.h"
 #include "utils/builtins.h"
+#include "utils/snapshot.h"
 
 #include "storage/lockdefs.h"
 
@@ -39,6 +40,12 @@ extern void internal_sql_end(const SavedRole *saved);
 
 /* Is there a row that is visible now? Partitions count, inheritance children do not. Runs no user code. */
 extern bool internal_sql_has_rows(Oid relid);
+
+/*
+ * A copy of the first row that has this OID in its first column, or NULL. Without an index the
+ * table is scanned, and without a snapshot the catalog snapshot is used.
+ */
+extern HeapTuple internal_sql_find_row(Oid relid, Oid index, Snapshot snapshot, Oid object);
 
 /* Deletes those rows; true if there were any. Unlike DELETE, it fires no trigger and needs no replica identity. */
 extern bool internal_sql_delete_rows(Oid relid, LOCKMODE mode);

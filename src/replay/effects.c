@@ -29,12 +29,14 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
+#include "commands/proclang.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "xact_state/plain_read.h"
 #include "pg/open_cursors.h"
@@ -149,19 +151,6 @@ effects_are_undone(void)
 
 /* ---------- functions ---------- */
 
-static bool
-is_listed(const char *name, const char *const *list)
-{
-	for (; *list != NULL; list++)
-	{
-		size_t		len = strlen(*list);
-
-		if ((*list)[len - 1] == '*' ? strncmp(name, *list, len - 1) == 0 : strcmp(name, *list) == 0)
-			return true;
-	}
-	return false;
-}
-
 static char *
 attribute_of(HeapTuple function, AttrNumber attnum)
 {
@@ -181,27 +170,14 @@ volatile_code_is_harmless(HeapTuple function, bool built_in, bool in_block)
 	bool		harmless;
 
 	if (built_in)
-		harmless = is_listed(symbol, harmless_built_in) || (!has_seed && is_listed(symbol, harmless_without_seed));
+		harmless = name_is_listed(symbol, harmless_built_in) || (!has_seed && name_is_listed(symbol, harmless_without_seed));
 	else if (strcmp(library, "pg_quorum") == 0)
-		harmless = is_listed(symbol, harmless_own) || (!in_block && is_listed(symbol, transaction_locks));
+		harmless = name_is_listed(symbol, harmless_own) || (!in_block && name_is_listed(symbol, transaction_locks));
 	else
-		harmless = is_listed(library, harmless_libraries);
+		harmless = name_is_listed(library, harmless_libraries);
 	pfree(symbol);
 	pfree(path);
 	return harmless;
-}
-
-static bool
-is_plpgsql(Oid language)
-{
-	HeapTuple	tuple = SearchSysCache1(LANGOID, ObjectIdGetDatum(language));
-	bool		found;
-
-	if (!HeapTupleIsValid(tuple))
-		return false;
-	found = strcmp(NameStr(((Form_pg_language) GETSTRUCT(tuple))->lanname), "plpgsql") == 0;
-	ReleaseSysCache(tuple);
-	return found;
 }
 
 static bool
@@ -218,7 +194,8 @@ function_is_harmless(Oid function, bool in_block)
 		harmless = form->provolatile != PROVOLATILE_VOLATILE || form->prokind == PROKIND_AGGREGATE ||
 			volatile_code_is_harmless(tuple, form->prolang == INTERNALlanguageId, in_block);
 	else
-		harmless = form->prolang == SQLlanguageId || is_plpgsql(form->prolang);
+		harmless = form->prolang == SQLlanguageId ||
+			form->prolang == get_language_oid("plpgsql", true);
 	ReleaseSysCache(tuple);
 	return harmless;
 }

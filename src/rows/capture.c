@@ -71,47 +71,21 @@ capture_prepare(RelPlan *plan)
 }
 
 /*
- * The command that inserted (or deleted) this tuple. This gives the true order
- * of changes, which can differ from the order in which triggers fire.
+ * The command of this transaction that inserted (or deleted) this tuple, if any. This gives the
+ * true order of changes, which can differ from the order in which triggers fire.
  */
 static CommandId
 command_of(TupleTableSlot *slot, bool ended)
-{
-	HeapTuple	tuple;
-	bool		must_free;
-	CommandId	cid;
-
-	if (!TTS_IS_BUFFERTUPLE(slot))
-		return GetCurrentCommandId(false);
-	tuple = ExecFetchSlotHeapTuple(slot, false, &must_free);
-	if (ended)
-	{
-		if (!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(tuple->t_data)))
-			return GetCurrentCommandId(false);
-		cid = HeapTupleHeaderGetCmax(tuple->t_data);
-	}
-	else
-	{
-		if (!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data)))
-			return GetCurrentCommandId(false);
-		cid = HeapTupleHeaderGetCmin(tuple->t_data);
-	}
-	if (must_free)
-		heap_freetuple(tuple);
-	return cid;
-}
-
-/* The command of this transaction that inserted the row, if any. */
-static CommandId
-made_by(TupleTableSlot *slot)
 {
 	HeapTupleHeader header;
 
 	if (!TTS_IS_BUFFERTUPLE(slot))
 		return InvalidCommandId;
-	header = ((BufferHeapTupleTableSlot *) slot)->base.tuple->t_data;
-	return TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(header)) ?
-		HeapTupleHeaderGetCmin(header) : InvalidCommandId;
+	header = ExecFetchSlotHeapTuple(slot, false, NULL)->t_data;
+	if (!TransactionIdIsCurrentTransactionId(ended ? HeapTupleHeaderGetUpdateXid(header) :
+											 HeapTupleHeaderGetXmin(header)))
+		return InvalidCommandId;
+	return ended ? HeapTupleHeaderGetCmax(header) : HeapTupleHeaderGetCmin(header);
 }
 
 void
@@ -137,8 +111,10 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	}
 	plan = keys_plan(rel);
 	cid = new_row ? command_of(new_row, false) : command_of(old_row, true);
+	if (cid == InvalidCommandId)
+		cid = GetCurrentCommandId(false);
 	if (plan->kind == REL_REPLICATED || plan->asynchronous)
-		uncaptured_before_row(rel, cid, old_row == NULL && made_by(new_row) == cid ? &new_row->tts_tid : NULL);
+		uncaptured_before_row(rel, cid, old_row == NULL && command_of(new_row, false) == cid ? &new_row->tts_tid : NULL);
 	tally_add_command(tally_row(RelationGetRelid(rel), old_row != NULL, new_row != NULL), cid);
 	if (plan->asynchronous && !mixed_has_ordinary_change())	/* a subscription starts no statement */
 		mixed_check_target(plan->relid, REL_ORDINARY);
@@ -163,13 +139,13 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 		bool		send_old = keys_add_update(plan, old_row, new_row, snapshot_index);
 
 		if (!copied)
-			rowcodec_update(plan, old_row, new_row, send_old, made_by(old_row), cid);
+			rowcodec_update(plan, old_row, new_row, send_old, command_of(old_row, false), cid);
 	}
 	else
 	{
 		keys_add_delete(plan, old_row, snapshot_index);
 		if (!copied)
-			rowcodec_delete(plan, old_row, made_by(old_row), cid);
+			rowcodec_delete(plan, old_row, command_of(old_row, false), cid);
 	}
 	if (IsolationIsSerializable())
 		serializable_row_changed(rel, old_row, new_row);

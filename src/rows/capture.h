@@ -89,8 +89,7 @@ extern void mixed_local_ddl(const char *what);
 extern void mixed_check_query(QueryDesc *query, int eflags);
 extern bool mixed_has_replicated_change(void);
 extern bool mixed_has_ordinary_change(void);
-extern void mixed_subcommit(int nest_level);
-extern void mixed_subabort(int nest_level);
+extern void mixed_subtransaction_end(int nest_level, bool is_commit);
 
 /* ---------- release_lock.c ---------- */
 

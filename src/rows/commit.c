@@ -292,30 +292,25 @@ commit_propose(XactPurpose purpose, RaftXactId xact_id, const NodePart *parts, i
 
 /* ---------- SQL ---------- */
 
-/* Text of the current transaction's id, which other sessions may query from now on. */
-static Datum
-assign_xact_id(void)
+/*
+ * quorum.current_xact_id(): the current transaction's id, assigning one if
+ * necessary. A duplicate (quorum.idempotency_key) returns the original's id.
+ * Other sessions may query the id from now on.
+ */
+Datum
+quorum_current_xact_id(PG_FUNCTION_ARGS)
 {
 	bool		repeats = xact.original_id.counter != 0;
-	RaftXactId	xact_id = repeats ? xact.original_id : commit_xact_id();
+	RaftXactId	xact_id;
 
+	node_require_loaded();
+	xact_id = repeats ? xact.original_id : commit_xact_id();
 	if (!repeats && !xact.id_is_given_out)
 	{
 		node_set_open(xact_id.counter, GetUserNameFromId(GetOuterUserId(), false));
 		xact.id_is_given_out = true;
 	}
 	return CStringGetTextDatum(node_xact_id_out(xact_id));
-}
-
-/*
- * quorum.current_xact_id(): the current transaction's id, assigning one if
- * necessary. A duplicate (quorum.idempotency_key) returns the original's id.
- */
-Datum
-quorum_current_xact_id(PG_FUNCTION_ARGS)
-{
-	node_require_loaded();
-	PG_RETURN_DATUM(assign_xact_id());
 }
 
 /* Likewise, but NULL if the transaction has not needed an id so far. */
@@ -325,7 +320,7 @@ quorum_current_xact_id_if_assigned(PG_FUNCTION_ARGS)
 	node_require_loaded();
 	if (xact.id.counter == 0 && xact.original_id.counter == 0 && !writeset_has_records())
 		PG_RETURN_NULL();
-	PG_RETURN_DATUM(assign_xact_id());
+	return quorum_current_xact_id(fcinfo);
 }
 
 /* last_xact_id() - of this session's last transaction that was proposed, or NULL. */

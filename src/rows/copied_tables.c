@@ -11,6 +11,7 @@
 #include "commands/extension.h"
 #include "utils/memutils.h"
 
+#include "lib/backend_util.h"
 #include "rows/copied_tables.h"
 #include "rows/tables.h"
 #include "xact_state/state.h"
@@ -22,22 +23,13 @@ List	  **ddlrows_written_midway = NULL;
 /* For each of xact.copied_at_commit, the command at which it was added; in TopTransactionContext. */
 static List *copied_since = NIL;
 
-static void
-copy_after_statement(List **relids, Oid relid)
-{
-	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-
-	*relids = list_append_unique_oid(*relids, relid);
-	MemoryContextSwitchTo(old);
-}
-
 /* Its rows or columns are changed. True: by a script that the other members run, too. */
 bool
 ddlrows_note_script(Oid relid)
 {
 	if (!creating_extension || ddlrows_scripted == NULL)
 		return false;
-	copy_after_statement(ddlrows_scripted, relid);
+	remember_oid(TopTransactionContext, ddlrows_scripted, relid);
 	return true;
 }
 
@@ -65,7 +57,7 @@ ddlrows_will_be_copied(uint32 table_id, CommandId command, bool dangling)
 		return true;
 	if (list_member_int(ddlrows_half_altered, (int) table_id))
 	{
-		copy_after_statement(ddlrows_written_midway, tables_oid_of(table_id));
+		remember_oid(TopTransactionContext, ddlrows_written_midway, tables_oid_of(table_id));
 		return true;
 	}
 	if (dangling)

@@ -107,30 +107,22 @@ static void
 put_record(const char *role, const char *search_path, const char *text, bool may_fail, CommandId command, List *more)
 {
 	const char *owner = role[0] != '\0' ? owner_relied_on() : NULL;
-	int			nsettings;
+	List	   *names = ddl_sent_settings();
 
 	more = list_concat(session_settings_resources(), more);
-	nsettings = 3 + list_length(more) / 2 + (owner != NULL);
-	for (int i = 0; i < lengthof(sent_settings); i++)
-		if (GetConfigOption(sent_settings[i], true, false) != NULL)
-			nsettings++;
 
 	writeset_begin(command);
 	writeset_put_byte('X');
 	writeset_put_byte(may_fail ? 1 : 0);
 	writeset_put_string(role);
 	writeset_put_string(search_path);
-	writeset_put_varint(nsettings);
+	writeset_put_varint(3 + list_length(names) + (owner != NULL) + list_length(more) / 2);
 	put_setting("session_authorization", GetUserNameFromId(GetSessionUserId(), false));
 	put_setting(WS_TRANSACTION_TIME, psprintf(INT64_FORMAT, GetCurrentTransactionStartTimestamp()));
 	put_setting(WS_STATEMENT_TIME, psprintf(INT64_FORMAT, GetCurrentStatementStartTimestamp()));
-	for (int i = 0; i < lengthof(sent_settings); i++)
-	{
-		const char *value = GetConfigOption(sent_settings[i], true, false);
-
-		if (value != NULL)		/* this version has it */
-			put_setting(sent_settings[i], value);
-	}
+	for (int i = 0; i < list_length(names); i++)
+		put_setting(list_nth(names, i), GetConfigOption(list_nth(names, i), false, false));
+	list_free_deep(names);
 	if (owner != NULL)
 		put_setting(OWNS_DATABASE, owner);
 	for (int i = 0; i < list_length(more); i += 2)

@@ -23,6 +23,7 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/starting.h"
 #include "node/version.h"
@@ -126,10 +127,7 @@ newtables_is_due(Relation rel)
 void
 newtables_note(Oid relid)
 {
-	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-
-	xact.new_tables = list_append_unique_oid(xact.new_tables, relid);
-	MemoryContextSwitchTo(old);
+	remember_oid(TopTransactionContext, &xact.new_tables, relid);
 }
 
 bool

@@ -7,10 +7,7 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/stratnum.h"
-#include "access/table.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_namespace.h"
@@ -18,6 +15,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "lib/internal_sql.h"
 #include "rows/former_names.h"
 
 static CommandId statement_command = FirstCommandId;	/* the highest */
@@ -45,24 +43,16 @@ former_names_begin_row(CommandId command)
 static HeapTuple
 former_row(Oid catalog, Oid index, Oid object)
 {
-	Relation	rel;
-	ScanKeyData key;
-	SysScanDesc scan;
 	HeapTuple	tuple;
 
 	if (likely(row_command >= statement_command))
 		return NULL;
-	rel = table_open(catalog, AccessShareLock);
 
 	/* With the row's command id, the snapshot hides the catalog changes of all later commands. */
 	PushCopiedSnapshot(GetCatalogSnapshot(catalog));
 	GetActiveSnapshot()->curcid = row_command;
-	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
-	scan = systable_beginscan(rel, index, true, GetActiveSnapshot(), 1, &key);
-	tuple = heap_copytuple(systable_getnext(scan));
-	systable_endscan(scan);
+	tuple = internal_sql_find_row(catalog, index, GetActiveSnapshot(), object);
 	PopActiveSnapshot();
-	table_close(rel, AccessShareLock);
 	return tuple;
 }
 

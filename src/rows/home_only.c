@@ -22,6 +22,7 @@
 #include "utils/lsyscache.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/process_frame.h"
 #include "lib/user_code.h"
 #include "node/databases/databases.h"
@@ -69,19 +70,6 @@ static const char *const relations_for_all[] = {
 static int	call_depth = 0;
 static int	own_call_depth = 0;
 
-static bool
-is_listed(const char *name, const char *const *list)
-{
-	for (; *list != NULL; list++)
-	{
-		const size_t len = strcspn(*list, "*");
-
-		if (strncmp(name, *list, len) == 0 && ((*list)[len] == '*' || name[len] == '\0'))
-			return true;
-	}
-	return false;
-}
-
 /* lib/internal_sql.h and lib/user_code.h set both flags of the security context. REFRESH MATERIALIZED VIEW sets only the first. */
 static bool
 is_own_code(void)
@@ -101,7 +89,7 @@ is_own_function_of_further_database(Oid function)
 bool
 home_only_function(Oid function)
 {
-	return is_own_function_of_further_database(function) && !is_listed(get_func_name(function), functions_for_all);
+	return is_own_function_of_further_database(function) && !name_is_listed(get_func_name(function), functions_for_all);
 }
 
 /* A slot of a further database would be lost with its writer, and no member would report that. */
@@ -155,7 +143,7 @@ home_only_check_relations(List *permissions)
 
 		if (wanted->requiredPerms == 0 || !tables_is_own_namespace(get_rel_namespace(wanted->relid)))
 			continue;
-		if (!is_listed(get_rel_name(wanted->relid), relations_for_all))
+		if (!name_is_listed(get_rel_name(wanted->relid), relations_for_all))
 			suspects = lappend(suspects, wanted);
 		else if (get_rel_relkind(wanted->relid) == RELKIND_VIEW && get_rel_name(wanted->relid)[0] != '_')
 			trusted_owner = user_code_owner_of(wanted->relid);

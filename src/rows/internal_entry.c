@@ -22,7 +22,7 @@
 #define SEND_PATIENCE_US	INT64CONST(10000)
 
 /* key 0: none. */
-static void
+static NodePart
 put_payload(StringInfo to, const char *statement, uint64 key, uint64 snapshot_index)
 {
 	const LogCommandInfo *command = log_command_find(statement, strlen(statement));
@@ -34,6 +34,7 @@ put_payload(StringInfo to, const char *statement, uint64 key, uint64 snapshot_in
 	ws_put_head(to, my_database_number(), command->stands_alone ? WS_FLAG_ALONE : 0,
 				&only_key, key != 0 ? 1 : 0);
 	ws_put_statement(to, "", "pg_catalog, pg_temp", statement);
+	return (NodePart) {to->data, to->len};
 }
 
 NodeVerdict
@@ -82,11 +83,8 @@ propose_statement(RaftXactId xact_id, const char *statement, uint64 key, uint64 
 				  uint32 handled, NodeAnswer *answer)
 {
 	StringInfoData payload;
-	NodePart	part;
+	NodePart	part = put_payload(&payload, statement, key, snapshot_index);
 
-	put_payload(&payload, statement, key, snapshot_index);
-	part.data = payload.data;
-	part.len = payload.len;
 	(void) propose(xact_id, &part, 1, handled, answer);
 	explicit_bzero(payload.data, payload.len);	/* it may hold a secret */
 	pfree(payload.data);
@@ -138,11 +136,8 @@ void
 logentry_send_certified(const char *statement, uint64 key, uint64 snapshot_index)
 {
 	StringInfoData payload;
-	NodePart	part;
+	NodePart	part = put_payload(&payload, statement, key, snapshot_index);
 
-	put_payload(&payload, statement, key, snapshot_index);
-	part.data = payload.data;
-	part.len = payload.len;
 	(void) node_send_off(node_next_xact_id(), &part, 1, SEND_PATIENCE_US);
 	pfree(payload.data);
 }

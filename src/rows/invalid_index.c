@@ -16,13 +16,11 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "catalog/pg_index.h"
-#include "utils/fmgroids.h"
 #include "utils/snapmgr.h"
 
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "rows/keys.h"
 #include "rows/writeset_build.h"
@@ -30,30 +28,18 @@
 void
 keys_rely_on_index(Oid index)
 {
-	MemoryContext old = MemoryContextSwitchTo(writeset_context());
-
-	writeset_contents.checking_indexes = list_append_unique_oid(writeset_contents.checking_indexes, index);
-	MemoryContextSwitchTo(old);
+	remember_oid(writeset_context(), &writeset_contents.checking_indexes, index);
 }
 
 /* False if it has been dropped. */
 static bool
 is_invalid(Oid index)
 {
-	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
 	HeapTuple	tuple;
-	bool		invalid;
 
 	InvalidateCatalogSnapshot();
-	ScanKeyInit(&key, Anum_pg_index_indexrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(index));
-	scan = systable_beginscan(catalog, IndexRelidIndexId, true, NULL, 1, &key);
-	tuple = systable_getnext(scan);
-	invalid = HeapTupleIsValid(tuple) && !((Form_pg_index) GETSTRUCT(tuple))->indisvalid;
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return invalid;
+	tuple = internal_sql_find_row(IndexRelationId, IndexRelidIndexId, NULL, index);
+	return tuple != NULL && !((Form_pg_index) GETSTRUCT(tuple))->indisvalid;
 }
 
 void

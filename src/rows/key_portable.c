@@ -48,6 +48,7 @@
 #include "utils/typcache.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "rows/capture.h"
 #include "rows/keys_internal.h"
 #include "rows/tables.h"
@@ -61,6 +62,8 @@ typedef enum Variation
 	VARIES_OUTSIDE_ASCII,
 	VARIES_FREELY
 } Variation;
+
+static const char *const citext_hashes[] = {"citext_hash*", NULL};
 
 /* ---------- text ---------- */
 
@@ -192,12 +195,6 @@ has_portable_hash(Oid type, Oid collation)
 	}
 }
 
-static bool
-begins_with(const char *name, const char *prefix)
-{
-	return strncmp(name, prefix, strlen(prefix)) == 0;
-}
-
 /* The name of a function's C code, which is more stable than its SQL name and signature. */
 static char *
 symbol_of(Oid function)
@@ -223,7 +220,7 @@ keys_equality_family(Oid type)
 	if (!OidIsValid(entry->hash_extended_proc))
 		return InvalidOid;
 	if (type >= FirstNormalObjectId)
-		return begins_with(symbol_of(entry->hash_extended_proc), "citext_hash") ? entry->hash_opf : InvalidOid;
+		return name_is_listed(symbol_of(entry->hash_extended_proc), citext_hashes) ? entry->hash_opf : InvalidOid;
 	return type != JSONBOID && is_listed_type(type) ? entry->hash_opf : InvalidOid;
 }
 
@@ -251,22 +248,17 @@ static bool
 asks_library(Oid function, void *context)
 {
 	static const char *const symbols[] = {
-		"lower", "upper", "initcap", "casefold", "unicode_", "regexp_", "textregex", "texticregex", "texticlike",
-		"texticnlike", "text_l", "text_g", "text_smaller", "bttextcmp", "to_tsvector", "jsonb_to_tsvector",
-		"json_to_tsvector",
+		"lower*", "upper*", "initcap*", "casefold*", "unicode_*", "regexp_*", "textregex*",
+		"texticregex*", "texticlike*", "texticnlike*", "text_l*", "text_g*", "text_smaller*",
+		"bttextcmp*", "to_tsvector*", "jsonb_to_tsvector*", "json_to_tsvector*", NULL
 	};
-	char	   *symbol;
 
 	/* left() is harmless, but its symbol "text_left" would match the prefix of the comparisons. */
 	if (function >= FirstNormalObjectId || function == F_LEFT)
 		return false;
 	if (get_func_rettype(function) == FLOAT4OID || get_func_rettype(function) == FLOAT8OID)
 		return true;
-	symbol = symbol_of(function);
-	for (int i = 0; i < lengthof(symbols); i++)
-		if (begins_with(symbol, symbols[i]))
-			return true;
-	return false;
+	return name_is_listed(symbol_of(function), symbols);
 }
 
 static bool
@@ -331,9 +323,8 @@ keys_stored_node(Relation index, AttrNumber column)
 	return isnull ? NULL : stringToNode(TextDatumGetCString(source));
 }
 
-/* Of column number `i` of an index; NULL for a plain column. */
-static Node *
-stored_expression(Relation index, int i)
+Node *
+keys_stored_expression(Relation index, int i)
 {
 	const int16 *attnums = index->rd_index->indkey.values;
 	int			nexpressions = 0;
@@ -350,7 +341,7 @@ stored_expression(Relation index, int i)
 HashMethod
 keys_portable_method(const KeyColumn *column, Oid type, Relation index, int i)
 {
-	Node	   *expression = stored_expression(index, i);
+	Node	   *expression = keys_stored_expression(index, i);
 	Variation	variation = expression ? variation_of(expression) : VARIES_NOT;
 	Oid			function = column->function.fn_oid;
 
@@ -362,7 +353,7 @@ keys_portable_method(const KeyColumn *column, Oid type, Relation index, int i)
 		return keys_names_objects(type) ? HASH_NAME : HASH_TEXT;
 
 	/* The hash function of citext maps case with the server's library. */
-	if (begins_with(symbol_of(function), "citext_hash"))
+	if (name_is_listed(symbol_of(function), citext_hashes))
 		return HASH_CITEXT;
 
 	/* That of "char" depends on whether the processor's char is signed. */
@@ -411,7 +402,7 @@ keys_portable_seed(uint32 table_id, Relation rel, Relation index)
 
 	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
 	{
-		Node	   *expression = stored_expression(index, i);
+		Node	   *expression = keys_stored_expression(index, i);
 
 		seed = keys_mix(seed, expression ? hash_used_columns(rel, expression, 'E') :
 						hash_column_name(rel, index->rd_index->indkey.values[i]));

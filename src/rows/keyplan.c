@@ -25,7 +25,6 @@
 #include "access/relation.h"
 #include "access/transam.h"
 #include "catalog/catalog.h"
-#include "catalog/partition.h"
 #include "catalog/pg_amop.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_collation.h"
@@ -217,14 +216,11 @@ predicate_in(Relation index)
 static Oid
 indexed_type(Relation rel, Relation index, int i)
 {
-	const int16 *attnums = index->rd_index->indkey.values;
-	int			nexpressions = 0;
+	const AttrNumber attnum = index->rd_index->indkey.values[i];
 
-	if (attnums[i] > 0)
-		return TupleDescAttr(RelationGetDescr(rel), attnums[i] - 1)->atttypid;
-	for (int c = 0; c < i; c++)
-		nexpressions += attnums[c] == 0;
-	return exprType(list_nth(expressions_in(index), nexpressions));
+	if (attnum > 0)
+		return TupleDescAttr(RelationGetDescr(rel), attnum - 1)->atttypid;
+	return exprType(keys_stored_expression(index, i));
 }
 
 /* The operator by which two values in column number `i` of an index collide, if any. */
@@ -550,27 +546,11 @@ plan_indexes(RelPlan *plan, Relation rel)
 	plan_key_attnums(plan, rel);
 }
 
-/* The top of a partition tree. */
-static Oid
-root_of(Relation rel)
-{
-	List	   *ancestors;
-	Oid			root = RelationGetRelid(rel);
-
-	if (!rel->rd_rel->relispartition)
-		return root;
-	ancestors = get_partition_ancestors(root);
-	for (int i = 0; i < list_length(ancestors); i++)
-		root = list_nth_oid(ancestors, i);
-	list_free(ancestors);
-	return root;
-}
-
 static void
 plan_replicated(RelPlan *plan, Relation rel)
 {
 	MemoryContext old = MemoryContextSwitchTo(plan->context);
-	Oid			root_id = root_of(rel);
+	Oid			root_id = tables_root_of(rel);
 	Relation	root = rel;
 	SavedRole	saved;
 	bool		needs_snapshot = !ActiveSnapshotSet();
@@ -658,14 +638,9 @@ keyplan_enter(Oid relid)
 
 	if (plans == NULL)
 	{
-		HASHCTL		ctl;
+		HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(RelPlan)};
 
-		memset(&ctl, 0, sizeof(ctl));
-		ctl.keysize = sizeof(Oid);
-		ctl.entrysize = sizeof(RelPlan);
-		ctl.hcxt = TopMemoryContext;
-		plans = hash_create("pg_quorum relations", 64, &ctl,
-							HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+		plans = hash_create("pg_quorum relations", 64, &ctl, HASH_ELEM | HASH_BLOBS);
 	}
 	plan = hash_search(plans, &relid, HASH_ENTER, &found);
 

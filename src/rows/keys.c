@@ -57,6 +57,7 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 
+#include "lib/backend_util.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "node/node.h"
@@ -249,23 +250,12 @@ keys_add_lock(RelPlan *plan, TupleTableSlot *slot, LockTupleMode mode, uint64 sn
 	 * transaction
 	 */
 	uint64		table_key = plan->has_primary_key && !plan->coarse ? plan->lockers_key : plan->table_key;
+	Use			row = mode == LockTupleKeyShare ? USE_NONE :
+		mode == LockTupleShare ? USE_SHARED : USE_EXCLUSIVE;
+	Use			identity = mode == LockTupleExclusive ? USE_EXCLUSIVE : USE_SHARED;
 
 	enter_transaction(plan);
-	switch (mode)
-	{
-		case LockTupleKeyShare:
-			add_row_keys(plan, table_key, slot, USE_NONE, USE_SHARED, snapshot_index);
-			break;
-		case LockTupleShare:
-			add_row_keys(plan, table_key, slot, USE_SHARED, USE_SHARED, snapshot_index);
-			break;
-		case LockTupleNoKeyExclusive:
-			add_row_keys(plan, table_key, slot, USE_EXCLUSIVE, USE_SHARED, snapshot_index);
-			break;
-		case LockTupleExclusive:
-			add_row_keys(plan, table_key, slot, USE_EXCLUSIVE, USE_EXCLUSIVE, snapshot_index);
-			break;
-	}
+	add_row_keys(plan, table_key, slot, row, identity, snapshot_index);
 }
 
 void
@@ -402,8 +392,8 @@ unique_hash(RelPlan *plan, UniqueKey *unique, TupleTableSlot *slot, UniqueValue 
 	return true;
 }
 
-static bool
-same_image(TupleTableSlot *a, TupleTableSlot *b, AttrNumber attnum)
+bool
+keys_same_value(TupleTableSlot *a, TupleTableSlot *b, AttrNumber attnum)
 {
 	bool		null_a;
 	bool		null_b;
@@ -413,7 +403,8 @@ same_image(TupleTableSlot *a, TupleTableSlot *b, AttrNumber attnum)
 
 	if (null_a || null_b)
 		return null_a == null_b;
-	return datum_image_eq(value_a, value_b, att->attbyval, att->attlen);
+	return datumIsEqual(value_a, value_b, att->attbyval, att->attlen) ||
+		datum_image_eq(value_a, value_b, att->attbyval, att->attlen);
 }
 
 static bool
@@ -423,7 +414,7 @@ same_images(TupleTableSlot *a, TupleTableSlot *b, const AttrNumber *attnums, int
 	{
 		if (attnums[i] == 0)	/* the whole row */
 			return false;
-		if (!same_image(a, b, attnums[i]))
+		if (!keys_same_value(a, b, attnums[i]))
 			return false;
 	}
 	return true;
@@ -438,13 +429,8 @@ add_unique_key(RelPlan *plan, UniqueKey *unique, UniqueValue key, uint64 snapsho
 					 keys_origin(&unique->origins[key.inexact], plan->relid, unique->indexid,
 								 key.inexact ? KEY_INEXACT : KEY_UNIQUE));
 	if (key.inexact)
-	{
-		MemoryContext old = MemoryContextSwitchTo(writeset_context());
-
-		writeset_contents.queues = list_append_unique_oid(writeset_contents.queues,
-														  (uint32) (unique->seed + key.hash % QUEUES_PER_INDEX));
-		MemoryContextSwitchTo(old);
-	}
+		remember_oid(writeset_context(), &writeset_contents.queues,
+					 (uint32) (unique->seed + key.hash % QUEUES_PER_INDEX));
 }
 
 void
@@ -571,7 +557,7 @@ keys_add_update(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row,
 	enter_transaction(plan);
 	if (key_changed)
 		for (int i = 0; i < plan->nidentity && !identity_changed; i++)
-			identity_changed = !same_image(old_row, new_row, plan->identity[i].attnum);
+			identity_changed = !keys_same_value(old_row, new_row, plan->identity[i].attnum);
 
 	add_row_keys(plan, plan->table_key, old_row, USE_EXCLUSIVE,
 				 key_changed ? USE_EXCLUSIVE : USE_SHARED, snapshot_index);

@@ -23,6 +23,9 @@ extern int	keys_fix_settings(void);
  */
 extern Node *keys_stored_node(Relation index, AttrNumber column);
 
+/* Of column number `i` of an index; NULL for a plain column. */
+extern Node *keys_stored_expression(Relation index, int i);
+
 /* Narrows the method that the catalogs give for column number `i` of an index. */
 extern HashMethod keys_portable_method(const KeyColumn *column, Oid type, Relation index, int i);
 

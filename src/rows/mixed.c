@@ -252,15 +252,8 @@ end_level(int *level, int nest_level, bool keep)
 }
 
 void
-mixed_subcommit(int nest_level)
+mixed_subtransaction_end(int nest_level, bool is_commit)
 {
-	end_level(&xact.mixed.replicated_level, nest_level, true);
-	end_level(&xact.mixed.other_level, nest_level, true);
-}
-
-void
-mixed_subabort(int nest_level)
-{
-	end_level(&xact.mixed.replicated_level, nest_level, false);
-	end_level(&xact.mixed.other_level, nest_level, false);
+	end_level(&xact.mixed.replicated_level, nest_level, is_commit);
+	end_level(&xact.mixed.other_level, nest_level, is_commit);
 }

@@ -84,12 +84,6 @@ restore_settings(const TextSettings *saved)
 /* ---------- columns ---------- */
 
 static void
-put_null(void)
-{
-	writeset_put_byte('n');
-}
-
-static void
 put_binary(const SendColumn *column, Datum value)
 {
 	Datum		plain = column->typlen == -1 ? PointerGetDatum(PG_DETOAST_DATUM_PACKED(value)) : value;
@@ -235,7 +229,7 @@ put_columns(RelPlan *plan, TupleTableSlot *row, TupleTableSlot *old_row, bool on
 		}
 		if (row->tts_isnull[column->attnum - 1])
 		{
-			put_null();
+			writeset_put_byte('n');
 			continue;
 		}
 		value = row->tts_values[column->attnum - 1];

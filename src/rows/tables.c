@@ -143,69 +143,61 @@ is_capture_function(Oid function)
 	return function == capture_oid;
 }
 
+Oid
+tables_root_of(Relation rel)
+{
+	Oid			relid = RelationGetRelid(rel);
+	List	   *ancestors = rel->rd_rel->relispartition ? get_partition_ancestors(relid) : NIL;
+	Oid			root = ancestors != NIL ? llast_oid(ancestors) : relid;
+
+	list_free(ancestors);
+	return root;
+}
+
+const Trigger *
+tables_find_trigger(Relation rel, const char *name)
+{
+	/* names are sorted, and ours come early */
+	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
+		if (strcmp(rel->trigdesc->triggers[i].tgname, name) == 0)
+			return &rel->trigdesc->triggers[i];
+	return NULL;
+}
+
 /* Is the number registered for this table or for its partition root? */
 static bool
 is_registered(uint32 table_id, Relation rel)
 {
 	Oid			known = tables_oid_of(table_id);
-	List	   *ancestors;
-	bool		above;
 
-	if (!OidIsValid(known))
-		return false;
-	if (known == RelationGetRelid(rel))
-		return true;
-	if (!rel->rd_rel->relispartition)
-		return false;
-	ancestors = get_partition_ancestors(RelationGetRelid(rel));
-	above = ancestors != NIL && llast_oid(ancestors) == known;
-	list_free(ancestors);
-	return above;
+	return OidIsValid(known) && (known == RelationGetRelid(rel) || known == tables_root_of(rel));
 }
 
 bool
 tables_has_triggers(Relation rel)
 {
-	const TriggerDesc *triggers = rel->trigdesc;
-
-	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
-		if (strcmp(triggers->triggers[i].tgname, CAPTURE_TRIGGER) == 0 ||
-			strcmp(triggers->triggers[i].tgname, CAPTURE_TRUNCATE_TRIGGER) == 0)
-			return true;
-	return false;
+	return tables_find_trigger(rel, CAPTURE_TRIGGER) != NULL ||
+		tables_find_trigger(rel, CAPTURE_TRUNCATE_TRIGGER) != NULL;
 }
 
 uint32
 tables_id_of(Relation rel)
 {
-	const TriggerDesc *triggers = rel->trigdesc;
+	const Trigger *trigger = tables_find_trigger(rel, CAPTURE_TRIGGER);
+	uint32		table_id;
 
-	if (triggers == NULL)
+	if (trigger == NULL || trigger->tgnargs < 1)
 		return 0;
-	for (int i = 0; i < triggers->numtriggers; i++)
-	{
-		const Trigger *trigger = &triggers->triggers[i];
-
-		/* names are sorted, and ours comes early */
-		if (strcmp(trigger->tgname, CAPTURE_TRIGGER) == 0 && trigger->tgnargs >= 1)
-		{
-			uint32		table_id = (uint32) strtoul(trigger->tgargs[0], NULL, 10);
-
-			return is_capture_function(trigger->tgfoid) && is_registered(table_id, rel) ? table_id : 0;
-		}
-	}
-	return 0;
+	table_id = (uint32) strtoul(trigger->tgargs[0], NULL, 10);
+	return is_capture_function(trigger->tgfoid) && is_registered(table_id, rel) ? table_id : 0;
 }
 
 bool
 tables_is_asynchronous(Relation rel)
 {
-	const TriggerDesc *triggers = rel->trigdesc;
+	const Trigger *trigger = tables_find_trigger(rel, CAPTURE_TRIGGER);
 
-	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
-		if (strcmp(triggers->triggers[i].tgname, CAPTURE_TRIGGER) == 0)
-			return triggers->triggers[i].tgnargs == 2 && tables_id_of(rel) != 0;
-	return false;
+	return trigger != NULL && trigger->tgnargs == 2 && tables_id_of(rel) != 0;
 }
 
 bool

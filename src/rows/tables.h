@@ -44,6 +44,12 @@ extern uint32 tables_id_of(Relation rel);
 extern bool tables_is_asynchronous(Relation rel);
 extern bool tables_is_asynchronous_oid(Oid relid);
 
+/* The top of its partition tree, which may be the relation itself. */
+extern Oid	tables_root_of(Relation rel);
+
+/* NULL if the relation has no trigger of that name. */
+extern const struct Trigger *tables_find_trigger(Relation rel, const char *name);
+
 /* Does it carry any of our triggers? */
 extern bool tables_has_triggers(Relation rel);
 

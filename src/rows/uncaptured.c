@@ -42,12 +42,14 @@
 #include "parser/parsetree.h"
 #include "storage/bufmgr.h"
 #include "storage/smgr.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "compat.h"
 #include "feature.h"
+#include "lib/backend_util.h"
 #include "node/databases/databases.h"
 #include "node/starting.h"
 #include "rows/capture.h"
@@ -99,15 +101,7 @@ static CommandId statement_end = FirstCommandId;
 
 /* ---------- searching the heap ---------- */
 
-static int
-compare_commands(const void *a, const void *b)
-{
-	CommandId	left = *(const CommandId *) a;
-	CommandId	right = *(const CommandId *) b;
-
-	return (left > right) - (left < right);
-}
-
+/* Command ids are unsigned like OIDs, so oid_cmp() orders them. */
 static int
 compare_changes(const void *a, const void *b)
 {
@@ -115,7 +109,7 @@ compare_changes(const void *a, const void *b)
 	const HeapChange *right = b;
 
 	if (left->command != right->command)
-		return compare_commands(&left->command, &right->command);
+		return oid_cmp(&left->command, &right->command);
 	return (int) left->kind - (int) right->kind;
 }
 
@@ -129,7 +123,7 @@ search_add(HeapSearch *search, HeapChange change)
 	 * seen.
 	 */
 	if (change.command < search->from ||
-		(tally->ncommands > 0 && bsearch(&change.command, tally->commands, tally->ncommands, sizeof(CommandId), compare_commands)))
+		(tally->ncommands > 0 && bsearch(&change.command, tally->commands, tally->ncommands, sizeof(CommandId), oid_cmp)))
 		return;
 	if (search->nfound == search->size)
 	{
@@ -325,7 +319,7 @@ collect_rows(Relation rel, Tally *tally, const TupleCounts *counts)
 	if (compat_has_new_storage(rel))
 		search.from = Max(search.from, statement_end);
 	if (tally->ncommands > 0)
-		qsort(tally->commands, tally->ncommands, sizeof(CommandId), compare_commands);
+		qsort(tally->commands, tally->ncommands, sizeof(CommandId), oid_cmp);
 	search.found = palloc_array(HeapChange, search.size);
 	search_heap(&search, rel);
 
@@ -627,13 +621,11 @@ static bool
 note_upsert(const PlannedStmt *stmt, const Plan *plan)
 {
 	const ModifyTable *modify = (const ModifyTable *) plan;
-	MemoryContext old;
 
 	if (plan == NULL || !IsA(plan, ModifyTable) || modify->onConflictAction == ONCONFLICT_NONE)
 		return false;
-	old = MemoryContextSwitchTo(TopTransactionContext);
-	upserted = list_append_unique_oid(upserted, rt_fetch(modify->nominalRelation, stmt->rtable)->relid);
-	MemoryContextSwitchTo(old);
+	remember_oid(TopTransactionContext, &upserted,
+				 rt_fetch(modify->nominalRelation, stmt->rtable)->relid);
 	return true;
 }
 

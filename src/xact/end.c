@@ -215,7 +215,7 @@ xact_subcommit(void)
 	int			level = GetCurrentTransactionNestLevel();
 
 	writeset_subcommit(level);
-	mixed_subcommit(level);
+	mixed_subtransaction_end(level, true);
 	tally_subcommit(level);
 	notify_subcommit(level);
 	FEATURES_CALL(subtransaction_end, level, true);
@@ -231,7 +231,7 @@ xact_subabort(SubTransactionId subxact)
 		xact_lose();
 	replay_note_caught_error();
 	writeset_subabort(level);
-	mixed_subabort(level);
+	mixed_subtransaction_end(level, false);
 	tally_subabort(level);
 	notify_subabort(level);
 	truncate_subabort(level);

@@ -185,19 +185,11 @@ note_transient(Oid object)
 static bool
 is_own_object(Oid object)
 {
-	Relation	catalog = table_open(LargeObjectMetadataRelationId, AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	bool		own;
+	HeapTuple	tuple = internal_sql_find_row(LargeObjectMetadataRelationId,
+											  LargeObjectMetadataOidIndexId, NULL, object);
 
-	ScanKeyInit(&key, Anum_pg_largeobject_metadata_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
-	scan = systable_beginscan(catalog, LargeObjectMetadataOidIndexId, true, NULL, 1, &key);
-	tuple = systable_getnext(scan);
-	own = HeapTupleIsValid(tuple) && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return own;
+	return tuple != NULL &&
+		TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));
 }
 
 static void

@@ -27,9 +27,7 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/parallel.h"
-#include "access/table.h"
 #include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
@@ -78,17 +76,6 @@ may_be_any(void)
 		(pg_atomic_read_u32(&tablesync_shared->guarded) != 0 || pg_atomic_read_u32(&tablesync_shared->is_stuck) != 0);
 }
 
-static bool
-carries_guard(Relation rel)
-{
-	if (rel->trigdesc == NULL)
-		return false;
-	for (int i = 0; i < rel->trigdesc->numtriggers; i++)
-		if (strcmp(rel->trigdesc->triggers[i].tgname, GUARD_TRIGGER) == 0)
-			return true;
-	return false;
-}
-
 bool
 tablesync_guard_active(Oid relid)
 {
@@ -103,7 +90,7 @@ tablesync_guard_active(Oid relid)
 	rel = RelationIdGetRelation(relid);
 	if (!RelationIsValid(rel))
 		return false;
-	stands = carries_guard(rel);
+	stands = tables_find_trigger(rel, GUARD_TRIGGER) != NULL;
 	RelationClose(rel);
 	return stands;
 }
@@ -127,21 +114,11 @@ static bool
 is_released(Oid relid)
 {
 	Oid			list = relid_by_name("quorum", "_catch_up");
-	Relation	rel;
-	ScanKeyData key;
-	SysScanDesc scan;
-	bool		found;
 
 	/* Without the extension, a user may have made a relation of that name. */
 	if (get_rel_relkind(list) != RELKIND_RELATION || get_atttype(list, 1) != OIDOID)
 		return false;
-	rel = table_open(list, AccessShareLock);
-	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
-	scan = systable_beginscan(rel, InvalidOid, false, SnapshotSelf, 1, &key);
-	found = HeapTupleIsValid(systable_getnext(scan));
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return found;
+	return internal_sql_find_row(list, InvalidOid, SnapshotSelf, relid) != NULL;
 }
 
 static bool

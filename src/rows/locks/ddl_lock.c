@@ -191,8 +191,8 @@ lock_timeout_us(void)
 	return (int64) Min(quorum_ddl_lock_timeout_ms, quorum_max_ddl_lock_timeout_ms) * 1000;
 }
 
-static DdlLockOwner *
-find_owner(RaftXactId xact_id)
+DdlLockOwner *
+ddl_lock_find_owner(RaftXactId xact_id)
 {
 	for (int i = 0; i < DDL_LOCK_MAX_OWNERS; i++)
 		if (ddl_lock_shared->owners[i].xact_id.node != 0 &&
@@ -211,7 +211,7 @@ enter_owner(RaftXactId xact_id)
 	DdlLockOwner *mine;
 
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	mine = find_owner(xact_id);
+	mine = ddl_lock_find_owner(xact_id);
 	for (int i = 0; mine == NULL && free == NULL && i < DDL_LOCK_MAX_OWNERS; i++)
 		if (ddl_lock_shared->owners[i].xact_id.node == 0)
 			free = &ddl_lock_shared->owners[i];
@@ -251,7 +251,7 @@ ddl_lock_transaction_end(bool in_log)
 	locked_ids = NIL;			/* its memory goes with the transaction */
 	xact_id = commit_xact_id();
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	owner = find_owner(xact_id);
+	owner = ddl_lock_find_owner(xact_id);
 	if (owner && in_log)
 	{
 		owner->xact_id.node = 0;
@@ -286,7 +286,7 @@ is_locked(const List *ids, RaftXactId mine, VirtualTransactionId *holder)
 		locked = table->table.id != 0 && table->table.database == database && table->until_us > now_us &&
 			!raft_xact_id_equal(table->owner, mine) &&
 			list_member_int(ids, (int) table->table.id);
-		if (locked && (owner = find_owner(table->owner)) != NULL && !owner->ended)
+		if (locked && (owner = ddl_lock_find_owner(table->owner)) != NULL && !owner->ended)
 			*holder = owner->vxid;
 	}
 	SpinLockRelease(&ddl_lock_shared->mutex);
@@ -492,7 +492,7 @@ ddl_lock_acquire_behind_writers(List *relids, LOCKMODE lockmode, bool nowait, bo
 
 	/* There is no one transaction that others could wait for. */
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	SetInvalidVirtualTransactionId(find_owner(statement_id)->vxid);
+	SetInvalidVirtualTransactionId(ddl_lock_find_owner(statement_id)->vxid);
 	SpinLockRelease(&ddl_lock_shared->mutex);
 	deadline_us = node_monotonic_us() + lock_timeout_us();
 	while (!try_to_acquire(DDL_LOCK_ACQUIRE, ids, statement_id, &deadline_us))
@@ -507,7 +507,7 @@ ddl_lock_statement_end(void)
 	if (statement_id.node == 0)
 		return;
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	if ((owner = find_owner(statement_id)) != NULL)
+	if ((owner = ddl_lock_find_owner(statement_id)) != NULL)
 		owner->ended = true;
 	SpinLockRelease(&ddl_lock_shared->mutex);
 	statement_id.node = 0;
@@ -542,7 +542,7 @@ ddl_lock_try_claim(const List *table_ids, bool times_out)
 	has_claims = true;
 	(void) enter_owner(xact_id);
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	if (!times_out && (owner = find_owner(xact_id)) != NULL)
+	if (!times_out && (owner = ddl_lock_find_owner(xact_id)) != NULL)
 		owner->deadline_us = PG_INT64_MAX;
 	SpinLockRelease(&ddl_lock_shared->mutex);
 

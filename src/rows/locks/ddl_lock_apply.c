@@ -371,8 +371,7 @@ is_own(RaftXactId owner)
 	if (owner.node != node_id())
 		return false;
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	for (int i = 0; i < DDL_LOCK_MAX_OWNERS; i++)
-		own = own || raft_xact_id_equal(ddl_lock_shared->owners[i].xact_id, owner);
+	own = ddl_lock_find_owner(owner) != NULL;
 	SpinLockRelease(&ddl_lock_shared->mutex);
 	return own;
 }
@@ -569,18 +568,14 @@ send_for_owner(const DdlLockOwner *due)
 static void
 note_sent(const DdlLockOwner *sent, int64 now_us)
 {
-	SpinLockAcquire(&ddl_lock_shared->mutex);
-	for (int i = 0; i < DDL_LOCK_MAX_OWNERS; i++)
-	{
-		DdlLockOwner *owner = &ddl_lock_shared->owners[i];
+	DdlLockOwner *owner;
 
-		if (!raft_xact_id_equal(owner->xact_id, sent->xact_id))
-			continue;
-		if (sent->ended)
-			owner->xact_id.node = 0;
-		else
-			owner->renewed_us = now_us;
-	}
+	SpinLockAcquire(&ddl_lock_shared->mutex);
+	owner = ddl_lock_find_owner(sent->xact_id);
+	if (owner != NULL && sent->ended)
+		owner->xact_id.node = 0;
+	else if (owner != NULL)
+		owner->renewed_us = now_us;
 	SpinLockRelease(&ddl_lock_shared->mutex);
 }
 

@@ -81,4 +81,7 @@ extern DdlLockShared *ddl_lock_shared;
 extern NodePart ddl_lock_payload(DatabaseNumber database, DdlLockAction action, RaftXactId owner,
 								 const List *table_ids, uint64 snapshot_index);
 
+/* NULL if there is none. The caller holds the mutex. */
+extern DdlLockOwner *ddl_lock_find_owner(RaftXactId xact_id);
+
 #endif							/* PGQ_DDL_LOCK_INTERNAL_H */

@@ -145,13 +145,13 @@ make_template(Node *node, void *context)
 	return expression_tree_mutator(node, make_template, context);
 }
 
-static Node *
-convert(Node *clause, List **values, Template template)
+Node *
+conditions_convert(Node *clause, List **values, ScanKey key, bool in_pieces)
 {
+	Template	template = {.values = *values,.key = key,.in_pieces = in_pieces};
 	Node	   *condition;
 	int			nvalues = list_length(*values);
 
-	template.values = *values;
 	if (IsA(clause, OpExpr))
 		template.operands = ((OpExpr *) clause)->args;
 	else if (IsA(clause, ScalarArrayOpExpr))
@@ -163,22 +163,6 @@ convert(Node *clause, List **values, Template template)
 	/* A condition that is left out needs none of the values that it has added. */
 	*values = template.failed ? list_truncate(template.values, nvalues) : template.values;
 	return template.failed ? NULL : condition;
-}
-
-Node *
-conditions_for_index(Node *clause, List **values, ScanKey key)
-{
-	Template	template = {.key = key};
-
-	return convert(clause, values, template);
-}
-
-Node *
-conditions_for_filter(Node *clause, List **values, bool in_pieces)
-{
-	Template	template = {.in_pieces = in_pieces};
-
-	return convert(clause, values, template);
 }
 
 static Node *

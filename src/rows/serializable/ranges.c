@@ -35,7 +35,6 @@
 #include "catalog/pg_type.h"
 #include "nodes/nodeFuncs.h"
 #include "utils/array.h"
-#include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/selfuncs.h"
 #include "utils/syscache.h"
@@ -366,18 +365,6 @@ ranges_read_table(UsedTable *table)
 
 /* ---------- writers ---------- */
 
-/* Both slots are deformed. A toasted value that the UPDATE has kept is not fetched. */
-static bool
-is_changed(const TupleTableSlot *old_row, const TupleTableSlot *new_row, int i)
-{
-	Form_pg_attribute att = TupleDescAttr(old_row->tts_tupleDescriptor, i);
-
-	if (old_row->tts_isnull[i] || new_row->tts_isnull[i])
-		return old_row->tts_isnull[i] != new_row->tts_isnull[i];
-	return !datumIsEqual(old_row->tts_values[i], new_row->tts_values[i], att->attbyval, att->attlen) &&
-		!datum_image_eq(old_row->tts_values[i], new_row->tts_values[i], att->attbyval, att->attlen);
-}
-
 /*
  * Marks the ranges of one version of a row. `changed` has the numbers, from 0, of the columns that
  * an UPDATE has changed, and is NULL for an INSERT or DELETE.
@@ -441,7 +428,7 @@ ranges_mark(UsedTable *table, Relation rel, TupleTableSlot *old_row, TupleTableS
 	if (old_row && new_row)
 	{
 		for (int i = 0; i < plan->ncolumns; i++)
-			if (OidIsValid(plan->columns[i].type) && is_changed(old_row, new_row, i))
+			if (OidIsValid(plan->columns[i].type) && !keys_same_value(old_row, new_row, i + 1))
 				changed = bms_add_member(changed, i);
 
 		/* An UPDATE that has changed no value affects no reader. */

@@ -20,6 +20,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "lib/backend_util.h"
 #include "rows/keys.h"
 #include "rows/tables.h"
 #include "rows/serializable/reads.h"
@@ -120,10 +121,7 @@ reads_use_table(uint32 table_id)
 void
 reads_cover(Oid relid)
 {
-	MemoryContext old = MemoryContextSwitchTo(reads_context());
-
-	covered = list_append_unique_oid(covered, relid);
-	MemoryContextSwitchTo(old);
+	remember_oid(reads_context(), &covered, relid);
 }
 
 bool

@@ -170,10 +170,10 @@ typedef struct ScanValue
 /*
  * A plan's condition for a NotedScan, or NULL if it cannot be repeated. It shares parts
  * with the plan. Appends to *values, a list of ScanValue. in_pieces: the client may run other
- * statements between two rows. key: the one that the executor has made of the clause.
+ * statements between two rows. key: the one that the executor has made of an index
+ * condition, or NULL for a filter.
  */
-extern Node *conditions_for_index(Node *clause, List **values, ScanKey key);
-extern Node *conditions_for_filter(Node *clause, List **values, bool in_pieces);
+extern Node *conditions_convert(Node *clause, List **values, ScanKey key, bool in_pieces);
 
 /* The conditions with these Consts for their Params, but for those whose values are not known. */
 extern List *conditions_bind(const List *conditions, List *values);

@@ -309,10 +309,10 @@ describe_scan(Watch *watch)
 
 	foreach(lc, index ? index_quals : NIL)
 		index_conditions = lappend(index_conditions,
-								   conditions_for_index(lfirst(lc), &watch->values, &scan_keys(watch->node)[foreach_current_index(lc)]));
+								   conditions_convert(lfirst(lc), &watch->values, &scan_keys(watch->node)[foreach_current_index(lc)], false));
 	foreach(lc, filter)
 	{
-		Node	   *condition = conditions_for_filter(lfirst(lc), &watch->values, row_window_fetch_count != 0);
+		Node	   *condition = conditions_convert(lfirst(lc), &watch->values, NULL, row_window_fetch_count != 0);
 
 		if (condition != NULL)
 			conditions = lappend(conditions, condition);

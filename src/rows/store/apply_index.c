@@ -45,6 +45,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "lib/backend_util.h"
 #include "rows/store/apply.h"
 #include "compat.h"
 #include "rows/store/apply_map.h"
@@ -142,15 +143,6 @@ insert_step(void *arg)
 	r->result = info->ii_ExclusionOps || (unique && !alone);
 }
 
-static void
-remember_oid(List **list, Oid oid)
-{
-	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
-
-	*list = list_append_unique_oid(*list, oid);
-	MemoryContextSwitchTo(old);
-}
-
 /* A row is left out. */
 static void
 index_invalidate(ApplyRel *rel, Relation index, int sqlstate, const char *cause)
@@ -159,7 +151,7 @@ index_invalidate(ApplyRel *rel, Relation index, int sqlstate, const char *cause)
 	if (!index->rd_index->indisvalid && !list_member_oid(incomplete_indexes, index->rd_rel->relfilenode))
 	{
 		LockRelationOid(RelationGetRelid(rel->rel), ShareUpdateExclusiveLock);
-		remember_oid(&incomplete_indexes, index->rd_rel->relfilenode);
+		remember_oid(TopMemoryContext, &incomplete_indexes, index->rd_rel->relfilenode);
 	}
 	if (!index->rd_index->indisvalid)
 		return;
@@ -188,7 +180,7 @@ retry_step(void (*step) (void *arg), IndexRow *r, Relation index)
 		/* it may refer to what the rollback has released */
 		r->rel->info->ri_IndexRelationInfo[r->index]->ii_AmCache = NULL;
 		if (code_limit_was_reached())
-			remember_oid(&slow_indexes, index->rd_rel->relfilenode);
+			remember_oid(TopMemoryContext, &slow_indexes, index->rd_rel->relfilenode);
 	}
 	index_invalidate(r->rel, index, edata ? edata->sqlerrcode : ERRCODE_PROGRAM_LIMIT_EXCEEDED,
 					 edata ? edata->message : "its evaluation exceeds quorum.max_evaluation_time");
@@ -258,12 +250,12 @@ apply_index_has_failed(int sqlstate)
 	failed_at = node_applied_index();
 	if (OidIsValid(table))
 	{
-		remember_oid(&unfolded_tables, table);
+		remember_oid(TopMemoryContext, &unfolded_tables, table);
 		return true;
 	}
-	remember_oid(&failed_indexes, index);
+	remember_oid(TopMemoryContext, &failed_indexes, index);
 	if (code_limit_was_reached())
-		remember_oid(&slow_indexes, evaluating_file);
+		remember_oid(TopMemoryContext, &slow_indexes, evaluating_file);
 	return true;
 }
 
