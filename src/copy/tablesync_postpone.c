@@ -72,11 +72,9 @@ subject_of(const TablesyncStatement *statement)
 	switch (nodeTag(stmt))
 	{
 		case T_AlterOwnerStmt:
-			return find_object(((AlterOwnerStmt *) stmt)->objectType, ((AlterOwnerStmt *) stmt)->object);
 		case T_CommentStmt:
-			return find_object(((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
 		case T_SecLabelStmt:
-			return find_object(((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
+			return find_object(ddl_object_of(stmt).type, ddl_object_of(stmt).name);
 		case T_GrantStmt:
 			return find_object(((GrantStmt *) stmt)->objtype, linitial(((GrantStmt *) stmt)->objects));
 		default:

@@ -113,9 +113,8 @@ target_of(Node *stmt)
 				return from != NIL && IsA(linitial(from), RangeVar) ? linitial(from) : NULL;
 			}
 		case T_CommentStmt:
-			return ddl_relation_of_object(((CommentStmt *) stmt)->objtype, ((CommentStmt *) stmt)->object);
 		case T_SecLabelStmt:
-			return ddl_relation_of_object(((SecLabelStmt *) stmt)->objtype, ((SecLabelStmt *) stmt)->object);
+			return ddl_relation_of_object(ddl_object_of(stmt).type, ddl_object_of(stmt).name);
 		case T_GrantStmt:
 			{
 				GrantStmt  *grant = (GrantStmt *) stmt;
@@ -536,10 +535,9 @@ role_of(Node *stmt)
 
 	if (IsA(stmt, CreateRoleStmt))
 		return ((CreateRoleStmt *) stmt)->role;
-	if (IsA(stmt, CommentStmt) && ((CommentStmt *) stmt)->objtype == OBJECT_ROLE)
-		return strVal(((CommentStmt *) stmt)->object);
-	if (IsA(stmt, SecLabelStmt) && ((SecLabelStmt *) stmt)->objtype == OBJECT_ROLE)
-		return strVal(((SecLabelStmt *) stmt)->object);
+	if ((IsA(stmt, CommentStmt) || IsA(stmt, SecLabelStmt)) &&
+		ddl_object_of(stmt).type == OBJECT_ROLE)
+		return strVal(ddl_object_of(stmt).name);
 	if (IsA(stmt, AlterRoleStmt))
 		role = ((AlterRoleStmt *) stmt)->role;
 	else if (IsA(stmt, AlterRoleSetStmt))

@@ -40,6 +40,7 @@
 #include "databases/database_statements.h"
 #include "databases/local_database.h"
 #include "ddl/ddl.h"
+#include "ddl/statement_summary.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
@@ -88,14 +89,9 @@ refuse_template0(const char *name)
 static Oid
 choose_oid(CreatedbStmt *stmt)
 {
-	Oid			database = InvalidOid;
-	ListCell   *lc;
+	DefElem    *given = ddl_option(stmt->options, "oid");
+	Oid			database = given != NULL ? defGetObjectId(given) : InvalidOid;
 
-	foreach(lc, stmt->options)
-	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "oid") == 0)
-			database = defGetObjectId(lfirst(lc));
-	}
 	if (OidIsValid(database))
 		return database;
 	do
@@ -317,11 +313,10 @@ altered_databases(Node *stmt)
 		case T_RenameStmt:
 			return is_rename(stmt) ? list_make1(makeString(castNode(RenameStmt, stmt)->subname)) : NIL;
 		case T_AlterOwnerStmt:
-			return castNode(AlterOwnerStmt, stmt)->objectType == OBJECT_DATABASE ? list_make1(castNode(AlterOwnerStmt, stmt)->object) : NIL;
 		case T_CommentStmt:
-			return castNode(CommentStmt, stmt)->objtype == OBJECT_DATABASE ? list_make1(castNode(CommentStmt, stmt)->object) : NIL;
 		case T_SecLabelStmt:
-			return castNode(SecLabelStmt, stmt)->objtype == OBJECT_DATABASE ? list_make1(castNode(SecLabelStmt, stmt)->object) : NIL;
+			return ddl_object_of(stmt).type == OBJECT_DATABASE ?
+				list_make1(ddl_object_of(stmt).name) : NIL;
 		case T_GrantStmt:
 			return castNode(GrantStmt, stmt)->objtype == OBJECT_DATABASE ? castNode(GrantStmt, stmt)->objects : NIL;
 		default:

@@ -41,6 +41,7 @@
 
 #include "databases/database_sessions.h"
 #include "databases/local_database.h"
+#include "ddl/statement_summary.h"
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
@@ -268,16 +269,9 @@ database_claim_oid(Oid database)
 const char *
 database_template_of(const CreatedbStmt *stmt)
 {
-	ListCell   *lc;
+	DefElem    *option = ddl_option(stmt->options, "template");
 
-	foreach(lc, stmt->options)
-	{
-		DefElem    *option = lfirst_node(DefElem, lc);
-
-		if (strcmp(option->defname, "template") == 0 && option->arg != NULL)
-			return defGetString(option);
-	}
-	return "template1";
+	return option != NULL && option->arg != NULL ? defGetString(option) : "template1";
 }
 
 typedef struct Creation
@@ -332,15 +326,10 @@ statement_for_this_server(const char *name, const char *options)
 	List	   *parsed = pg_parse_query(psprintf("CREATE DATABASE %s %s", quote_identifier(name), options));
 	CreatedbStmt *stmt = castNode(CreatedbStmt, linitial_node(RawStmt, parsed)->stmt);
 	char	   *version = internal_sql_value("SELECT datcollversion FROM pg_database WHERE datname = $1", SQL_TEXT(database_template_of(stmt)));
-	ListCell   *lc;
+	DefElem    *tablespace = ddl_option(stmt->options, "tablespace");
 
-	foreach(lc, stmt->options)
-	{
-		DefElem    *option = lfirst_node(DefElem, lc);
-
-		if (strcmp(option->defname, "tablespace") == 0 && !OidIsValid(get_tablespace_oid(defGetString(option), true)))
-			option->arg = NULL;
-	}
+	if (tablespace != NULL && !OidIsValid(get_tablespace_oid(defGetString(tablespace), true)))
+		tablespace->arg = NULL;
 
 	/* Otherwise PostgreSQL refuses a template whose indexes have yet to be rebuilt for a new library. */
 	if (version != NULL)

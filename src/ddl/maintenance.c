@@ -35,6 +35,7 @@
 
 #include "compat.h"
 #include "ddl/ddl_internal.h"
+#include "ddl/statement_summary.h"
 #include "lib/backend_util.h"
 #include "node/writer/writer.h"
 #include "rows/locks/ddl_lock.h"
@@ -49,15 +50,9 @@
 static bool
 has_option(List *options, const char *name)
 {
-	bool		set = false;
-	ListCell   *lc;
+	DefElem    *option = ddl_option(options, name);
 
-	foreach(lc, options)
-	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0)
-			set = defGetBoolean(lfirst_node(DefElem, lc));
-	}
-	return set;
+	return option != NULL && defGetBoolean(option);
 }
 
 /* Does it exclude writers for more than a moment? *names are the relations that it names. */

@@ -23,6 +23,7 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/forward.h"
+#include "ddl/statement_summary.h"
 #include "ddl/statements/statements.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
@@ -126,16 +127,8 @@ takes_own_role_away(Node *stmt)
 static bool
 sets_member_password(Node *stmt)
 {
-	ListCell   *lc;
-
-	if (!IsA(stmt, AlterRoleStmt) || !is_member_role(castNode(AlterRoleStmt, stmt)->role))
-		return false;
-	foreach(lc, castNode(AlterRoleStmt, stmt)->options)
-	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "password") == 0)
-			return true;
-	}
-	return false;
+	return IsA(stmt, AlterRoleStmt) && is_member_role(castNode(AlterRoleStmt, stmt)->role) &&
+		ddl_option(castNode(AlterRoleStmt, stmt)->options, "password") != NULL;
 }
 
 /* Members could not log in to each other until their next start. True: the statement is skipped. */
@@ -164,20 +157,17 @@ protect_own_roles(Node *stmt)
 static void
 protect_bootstrap_superuser(Node *stmt)
 {
-	ListCell   *lc;
+	const AlterRoleStmt *alter = (AlterRoleStmt *) stmt;
+	DefElem    *option = IsA(stmt, AlterRoleStmt) ? ddl_option(alter->options, "superuser") : NULL;
 
-	foreach(lc, IsA(stmt, AlterRoleStmt) ? castNode(AlterRoleStmt, stmt)->options : NIL)
-	{
-		DefElem    *option = lfirst_node(DefElem, lc);
-
-		if (strcmp(option->defname, "superuser") == 0 && !boolVal(option->arg) && superuser() && node_in_cluster() &&
-			get_rolespec_oid(castNode(AlterRoleStmt, stmt)->role, true) == BOOTSTRAP_SUPERUSERID)
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("role \"%s\" must remain a superuser", GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false)),
-					 errdetail("It is the role of initdb, as which pg_quorum works on this member."),
-					 errhint("Keep clients from using it with pg_hba.conf.")));
-	}
+	if (option != NULL && !boolVal(option->arg) && superuser() && node_in_cluster() &&
+		get_rolespec_oid(alter->role, true) == BOOTSTRAP_SUPERUSERID)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("role \"%s\" must remain a superuser",
+						GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false)),
+				 errdetail("It is the role of initdb, as which pg_quorum works on this member."),
+				 errhint("Keep clients from using it with pg_hba.conf.")));
 }
 
 /* ---------- the statement ---------- */

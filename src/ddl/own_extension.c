@@ -14,6 +14,7 @@
 #include "utils/guc.h"
 
 #include "ddl/ddl.h"
+#include "ddl/statement_summary.h"
 #include "lib/process_frame.h"
 #include "node/databases/databases.h"
 
@@ -22,13 +23,10 @@ PlannedStmt *
 ddl_place_own_extension(PlannedStmt *pstmt)
 {
 	CreateExtensionStmt *stmt = (CreateExtensionStmt *) pstmt->utilityStmt;
-	ListCell   *lc;
 
-	if (!IsA(stmt, CreateExtensionStmt) || strcmp(stmt->extname, "pg_quorum") != 0)
+	if (!IsA(stmt, CreateExtensionStmt) || strcmp(stmt->extname, "pg_quorum") != 0 ||
+		ddl_option(stmt->options, "schema") != NULL)
 		return pstmt;
-	foreach(lc, stmt->options)
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "schema") == 0)
-			return pstmt;
 
 	pstmt = copyObject(pstmt);
 	stmt = (CreateExtensionStmt *) pstmt->utilityStmt;

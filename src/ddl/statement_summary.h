@@ -37,6 +37,17 @@ typedef struct StatementSummary
 /* Reads no catalogs. */
 extern StatementSummary ddl_summarize(Node *stmt);
 
+/* Returns the last of a statement's options that has this name, or NULL. */
+extern DefElem *ddl_option(const List *options, const char *name);
+
+typedef struct NamedObject
+{
+	ObjectType	type;
+	Node	   *name;
+} NamedObject;
+
+extern NamedObject ddl_object_of(Node *stmt);
+
 /* The relation that a name in COMMENT, DROP and the like stands for or belongs to; NULL if none. */
 extern RangeVar *ddl_relation_of_object(ObjectType type, Node *object);
 

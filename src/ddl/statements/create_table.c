@@ -10,6 +10,7 @@
 #include "catalog/dependency.h"
 #include "catalog/partition.h"
 
+#include "ddl/statement_summary.h"
 #include "ddl/tables/schema_commands.h"
 #include "ddl/keys/implied_keys.h"
 #include "ddl/statements/statements.h"
@@ -356,25 +357,17 @@ alter_sequence_adapt(Node *node)
 	Oid			relid = schema_log_is_replaying() ? ddl_relid(stmt->sequence) : InvalidOid;
 	Oid			table;
 	int32		column;
-	bool		has_bounds = false;
-	ListCell   *lc;
 
-	if (!OidIsValid(relid) || get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT)
+	if (!OidIsValid(relid) || get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT ||
+		ddl_option(stmt->options, "restart") != NULL)
 		return true;
-	foreach(lc, stmt->options)
-	{
-		const char *name = lfirst_node(DefElem, lc)->defname;
-
-		if (strcmp(name, "restart") == 0)
-			return true;
-		has_bounds |= strcmp(name, "minvalue") == 0 || strcmp(name, "maxvalue") == 0 || strcmp(name, "as") == 0;
-	}
 
 	/* The sequence of a local table is not copied, so a restart would make it repeat its values. */
 	if ((sequenceIsOwned(relid, DEPENDENCY_AUTO, &table, &column) || sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &table, &column)) &&
 		tables_id_of_oid(table) == 0)
 		return true;
-	if (has_bounds)
+	if (ddl_option(stmt->options, "minvalue") != NULL ||
+		ddl_option(stmt->options, "maxvalue") != NULL || ddl_option(stmt->options, "as") != NULL)
 		stmt->options = lappend(stmt->options, makeDefElem("restart", NULL, -1));
 	return true;
 }

@@ -15,6 +15,7 @@
 #include "commands/extension.h"
 #include "utils/guc.h"
 
+#include "ddl/statement_summary.h"
 #include "ddl/tables/schema_commands.h"
 #include "ddl/statements/statements.h"
 #include "ddl/tables/table_commands.h"
@@ -331,13 +332,8 @@ grant_skippable(Node *node)
 void
 default_privileges_keys(DdlPlan *plan)
 {
-	List	   *schemas = NIL;
-	ListCell   *lc;
+	const List *options = castNode(AlterDefaultPrivilegesStmt, plan->stmt)->options;
+	const DefElem *schemas = ddl_option(options, "schemas");
 
-	foreach(lc, castNode(AlterDefaultPrivilegesStmt, plan->stmt)->options)
-	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "schemas") == 0)
-			schemas = (List *) lfirst_node(DefElem, lc)->arg;
-	}
-	ddlkeys_add_granted_schemas(plan, schemas);
+	ddlkeys_add_granted_schemas(plan, schemas != NULL ? (List *) schemas->arg : NIL);
 }

@@ -17,6 +17,7 @@
 #include "utils/formatting.h"
 #include "utils/syscache.h"
 
+#include "ddl/statement_summary.h"
 #include "ddl/statements/statements.h"
 #include "entry/writeset.h"
 #include "node/databases/databases.h"
@@ -80,25 +81,20 @@ role_text(const DdlPlan *plan)
 	List	   *options = alter != NULL ? alter->options : castNode(CreateRoleStmt, plan->stmt)->options;
 	const bool	is_ordinary = alter != NULL && !is_member_of_role(get_role_oid(role, false), get_role_oid("quorum_admin", true));
 	const char *prefix = is_ordinary ? WS_ORDINARY_PASSWORD : "";
-	ListCell   *lc;
+	const DefElem *password = ddl_option(options, "password");
+	const char *verifier = password != NULL ? verifier_of(role) : NULL;
 	int			len;
 	int			start = ddl_text_range(plan, &len);
+	int			from;
+	int			to;
 
-	foreach(lc, options)
-	{
-		DefElem    *option = lfirst_node(DefElem, lc);
-		char	   *verifier = strcmp(option->defname, "password") == 0 ? verifier_of(role) : NULL;
-		int			from;
-		int			to;
+	/* The statement has no password, or the password is null or empty. */
+	if (verifier == NULL)
+		return ddl_text_as_written(plan);
 
-		/* This is another option, or the password is null or empty. */
-		if (verifier == NULL)
-			continue;
-		find_literal(pnstrdup(plan->query, start + len), option->location, &from, &to);
-		return psprintf("%s%s %s %s", prefix, pnstrdup(plan->query + start, from - start), quote_literal_cstr(verifier),
-						pnstrdup(plan->query + to, start + len - to));
-	}
-	return ddl_text_as_written(plan);
+	find_literal(pnstrdup(plan->query, start + len), password->location, &from, &to);
+	return psprintf("%s%s %s %s", prefix, pnstrdup(plan->query + start, from - start),
+					quote_literal_cstr(verifier), pnstrdup(plan->query + to, start + len - to));
 }
 
 /* ---------- memberships: one key for all, since they must form no circle ---------- */

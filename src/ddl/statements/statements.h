@@ -26,14 +26,7 @@
 /* As the statement will resolve the name, but without a lock. Invalid: there is none. */
 #define ddl_relid(name) RangeVarGetRelid(name, NoLock, true)
 
-typedef struct NamedObject
-{
-	ObjectType	type;
-	Node	   *name;
-} NamedObject;
-
 /* shared.c and object_types.c */
-extern NamedObject ddl_object_of(Node *stmt);
 extern Oid	ddl_owned_relid(const RangeVar *name);
 extern List *ddl_with_children(const RangeVar *name);
 extern bool ddl_may_join(Oid relid);

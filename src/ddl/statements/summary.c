@@ -91,6 +91,17 @@ ddl_summarize(Node *stmt)
 	return summary;
 }
 
+DefElem *
+ddl_option(const List *options, const char *name)
+{
+	for (int i = list_length(options) - 1; i >= 0; i--)
+	{
+		if (strcmp(list_nth_node(DefElem, options, i)->defname, name) == 0)
+			return list_nth(options, i);
+	}
+	return NULL;
+}
+
 IndexStmt *
 ddl_index_of(const Node *statement, Oid relid)
 {

@@ -20,6 +20,7 @@
 #include "utils/builtins.h"
 #include "utils/syscache.h"
 
+#include "ddl/statement_summary.h"
 #include "rows/store/apply.h"
 #include "ddl/keys/implied_keys.h"
 #include "ddl/statements/statements.h"
@@ -172,17 +173,17 @@ void
 define_keys(DdlPlan *plan)
 {
 	const DefineStmt *stmt = castNode(DefineStmt, plan->stmt);
-	ListCell   *lc;
+	DefElem    *from = ddl_option(stmt->definition, "from");
+	DefElem    *copy = ddl_option(stmt->definition, "copy");
 
-	foreach(lc, stmt->definition)
-	{
-		DefElem    *option = lfirst_node(DefElem, lc);
-
-		if (stmt->kind == OBJECT_COLLATION && strcmp(option->defname, "from") == 0 && list_length(stmt->definition) == 1)
-			ddlkeys_add_referenced(CollationRelationId, get_collation_oid(defGetQualifiedName(option), true), false, plan->start_index);
-		else if (stmt->kind == OBJECT_TSCONFIGURATION && strcmp(option->defname, "copy") == 0)
-			ddlkeys_add_referenced(TSConfigRelationId, get_ts_config_oid(defGetQualifiedName(option), true), false, plan->start_index);
-	}
+	if (stmt->kind == OBJECT_COLLATION && from != NULL && list_length(stmt->definition) == 1)
+		ddlkeys_add_referenced(CollationRelationId,
+							   get_collation_oid(defGetQualifiedName(from), true),
+							   false, plan->start_index);
+	else if (stmt->kind == OBJECT_TSCONFIGURATION && copy != NULL)
+		ddlkeys_add_referenced(TSConfigRelationId,
+							   get_ts_config_oid(defGetQualifiedName(copy), true),
+							   false, plan->start_index);
 }
 
 /* ---------- CREATE FUNCTION, ALTER FUNCTION ---------- */
