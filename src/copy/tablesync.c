@@ -131,10 +131,8 @@ tablesync_resume(void)
 		free(point.conf);
 		return;
 	}
-	for (bool done = false; !done;)
+	for (volatile bool done = false; !done;)
 	{
-		volatile bool good = true;
-
 		/* If it joins again, that is with another log and configuration. */
 		if (member_may(NEED_REJOIN))
 		{
@@ -146,16 +144,15 @@ tablesync_resume(void)
 			StartTransactionCommand();
 			notify_raft_worker(&point);
 			CommitTransactionCommand();
+			done = true;
 		}
 		PG_CATCH();
 		{
 			/* it is not running yet */
 			FreeErrorData(apply_clean_up_after_error());
-			good = false;
 		}
 		PG_END_TRY();
-		done = good;
-		if (!good)
+		if (!done)
 			jobworker_wait(DONE_RETRY_MS);
 	}
 	free(point.conf);
@@ -182,29 +179,6 @@ guard_tables(const TablesyncSource *source, bool on)
 	}
 }
 
-static bool
-was_here(const TablesyncSource *source, const TablesyncUnit *unit)
-{
-	const TablesyncRelation *r = tablesync_source_relation(source, unit->schema, unit->name);
-
-	return r != NULL && r->here;
-}
-
-static char *
-array_literal(List *names)
-{
-	StringInfoData text;
-	ListCell   *lc;
-
-	initStringInfo(&text);
-	appendStringInfoString(&text, "ARRAY[");
-	foreach(lc, names)
-		appendStringInfo(&text, "%s%s", foreach_current_index(lc) > 0 ? ", " : "",
-						 quote_literal_cstr(lfirst(lc)));
-	appendStringInfoString(&text, "]::text[]");
-	return text.data;
-}
-
 /* Returns those that the copy workers are to leave alone. */
 static List *
 note_units(TablesyncSource *source)
@@ -215,17 +189,20 @@ note_units(TablesyncSource *source)
 	foreach(lc, source->units)
 	{
 		TablesyncUnit *unit = lfirst(lc);
+		const TablesyncRelation *r = tablesync_source_relation(source, unit->schema, unit->name);
 		bool		is_naming = keys_relation_names_objects(relid_by_name(unit->schema, unit->name));
 
 		if (is_naming)
 			naming = lappend(naming, unit);
-		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._tablesync_table VALUES (%d, %s::regclass::oid, %s, %s, %s, true, "
-												UINT64_FORMAT ", %s, %s)",
-												foreach_current_index(lc),
-												quote_literal_cstr(quote_qualified_identifier(unit->schema, unit->name)),
-												quote_literal_cstr(unit->schema), quote_literal_cstr(unit->name),
-												array_literal(unit->columns),
-												unit->bytes, was_here(source, unit) ? "false" : "true", is_naming ? "true" : "false"));
+		(void) internal_sql_value("INSERT INTO quorum._tablesync_table "
+								  "VALUES ($1, $2::regclass::oid, $3, $4, $5, true, $6, $7, $8)",
+								  SQL_INT8(foreach_current_index(lc)),
+								  SQL_TEXT(quote_qualified_identifier(unit->schema, unit->name)),
+								  SQL_TEXT(unit->schema), SQL_TEXT(unit->name),
+								  SQL_ARG(TEXTARRAYOID,
+										  PointerGetDatum(strlist_to_textarray(unit->columns))),
+								  SQL_INT8(unit->bytes), SQL_BOOL(r == NULL || !r->here),
+								  SQL_BOOL(is_naming));
 	}
 	return naming;
 }
@@ -569,8 +546,7 @@ load_witness(TablesyncSource *source)
 	if (node_applied_index() != 0)
 		tablesync_replay_roles(source);
 	tablesync_load_state(source);
-	member_disconnect(source->conn);
-	source->conn = NULL;
+	tablesync_source_leave(source);
 	tablesync_commit(source);
 }
 

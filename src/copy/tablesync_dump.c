@@ -54,11 +54,8 @@ static char *
 program_path(const char *program)
 {
 	char	   *path = pstrdup(my_exec_path);
-	char	   *slash = strrchr(path, '/');
 
-	if (slash == NULL)
-		elog(ERROR, "the server does not know where its binaries are");
-	*slash = '\0';
+	get_parent_directory(path);
 	path = psprintf("%s/%s", path, program);
 	if (access(path, X_OK) != 0)
 		ereport(ERROR,
@@ -89,10 +86,7 @@ first_error_line(void)
 	(void) unlink(DUMP_ERROR_FILE);
 	buf[Max(len, 0)] = '\0';
 
-	while (len > 0 && buf[len - 1] == '\n')
-		buf[--len] = '\0';
-
-	return pstrdup(buf);
+	return pchomp(buf);
 }
 
 /*

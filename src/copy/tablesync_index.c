@@ -103,7 +103,6 @@ void
 tablesync_swap_heap(Oid relid, Oid new_heap)
 {
 	Oid			heaps[] = {relid, new_heap};
-	char	   *array;
 	List	   *indexes;
 	ListCell   *lc;
 
@@ -116,9 +115,9 @@ tablesync_swap_heap(Oid relid, Oid new_heap)
 	 * build them one by one afterwards. Plain unique indexes stay: applying finds rows by them, and
 	 * a failure of one means that the copy is damaged, which has to fail the sync.
 	 */
-	array = internal_sql_get_result(psprintf("SELECT ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = %u "
-											 "AND indislive AND (indexprs IS NOT NULL OR indpred IS NOT NULL OR NOT indisunique))", relid));
-	indexes = tablesync_text_array(array);
+	indexes = internal_sql_column("SELECT indexrelid FROM pg_index WHERE indrelid = $1 "
+								  "AND indislive AND (indexprs IS NOT NULL OR indpred IS NOT NULL "
+								  "OR NOT indisunique)", SQL_OID(relid));
 	foreach(lc, indexes)
 		set_live(relid, lfirst(lc), false);
 	swap(heaps);

@@ -213,9 +213,9 @@ add_version(const TablesyncSource *source, TablesyncStatement *statement)
 static void
 keep_script_settings(const TablesyncSource *source)
 {
-	MemberRows *rows;
+	MemberRows *rows = tablesync_query(source->conn,
+									   "SELECT extension, settings FROM quorum._script_settings");
 
-	rows = tablesync_query(source->conn, "SELECT extension, settings FROM quorum._script_settings");
 	for (int i = 0; i < rows->n; i++)
 		script_settings_keep(member_value(rows, i, 0), member_value(rows, i, 1));
 }
@@ -226,7 +226,7 @@ keep_type_oids(const TablesyncSource *source)
 	MemberRows *rows;
 
 	rows = tablesync_query(source->conn, "SELECT string_agg(format('%I,%I,%s', schema, name, oids), ',') FROM quorum._type_oids");
-	type_oids_expect_catalog(member_value(rows, 0, 0));
+	type_oids_expect(member_value(rows, 0, 0), true);
 }
 
 /*

@@ -16,12 +16,6 @@
 /* How far the cluster was when the copy was complete, or at a doubtful repair. */
 static int64 copied_at = 0;
 
-static bool
-keeps_list(void)
-{
-	return !member_is(MEMBER_WITNESS);
-}
-
 static void
 note_position(void)
 {
@@ -32,7 +26,7 @@ note_position(void)
 void
 unverified_note_copy(void)
 {
-	if (!keeps_list())
+	if (member_is(MEMBER_WITNESS))
 		return;
 	(void) internal_sql_value("INSERT INTO quorum._unverified SELECT table_id FROM quorum.difference ON CONFLICT DO NOTHING");
 	note_position();
@@ -41,7 +35,7 @@ unverified_note_copy(void)
 void
 unverified_note_doubtful_repair(uint32 table_id)
 {
-	if (!keeps_list())
+	if (member_is(MEMBER_WITNESS))
 		return;
 	(void) internal_sql_value("INSERT INTO quorum._unverified VALUES ($1) ON CONFLICT DO NOTHING", SQL_INT8(table_id));
 	note_position();
@@ -54,7 +48,7 @@ unverified_note_doubtful_repair(uint32 table_id)
 void
 unverified_note_marks(Datum table_ids)
 {
-	if (keeps_list())
+	if (!member_is(MEMBER_WITNESS))
 		(void) internal_sql_value("INSERT INTO quorum._unverified SELECT unnest($1) "
 								  "WHERE NOT EXISTS (SELECT FROM quorum._members() WHERE node_id = $2 AND is_voter) "
 								  "OR $3 ON CONFLICT DO NOTHING",
@@ -75,7 +69,7 @@ unverified_note_repair_elsewhere(uint32 table_id)
 void
 unverified_note_compared(Datum table_ids, Datum node_ids)
 {
-	if (keeps_list() && (int64) node_applied_index() >= copied_at)
+	if (!member_is(MEMBER_WITNESS) && (int64) node_applied_index() >= copied_at)
 		(void) internal_sql_value("DELETE FROM quorum._unverified WHERE table_id = ANY ($1) AND $3 = ANY ($2)",
 								  SQL_ARG(INT4ARRAYOID, table_ids), SQL_ARG(INT8ARRAYOID, node_ids), SQL_INT8(node_id()));
 }

@@ -346,9 +346,6 @@ extern void indexjob_follow(const char *objects);
 /* From the log, before the indexes of this table are rebuilt. */
 extern void indexjob_defer_invalid(Oid relid);
 
-/* Is any job waiting? */
-extern bool indexjob_any(void);
-
 /* ---------- statements/names.c ---------- */
 
 /* Of a raw parse tree, in a fixed order. Each name is a list of String nodes, qualifiers first. */

@@ -89,8 +89,8 @@ draw_for_record(List *names, Oid *oids)
 
 /* ---------- on the other members ---------- */
 
-static void
-unpack_expected(const char *packed, bool has_schemas)
+void
+type_oids_expect(const char *packed, bool has_schemas)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
 	List	   *fields = packed != NULL ? ddl_text_items(packed, FIELDS) : NIL;
@@ -109,18 +109,6 @@ unpack_expected(const char *packed, bool has_schemas)
 		expected = lappend(expected, type);
 	}
 	MemoryContextSwitchTo(old);
-}
-
-void
-type_oids_expect(const char *packed)
-{
-	unpack_expected(packed, false);
-}
-
-void
-type_oids_expect_catalog(const char *packed)
-{
-	unpack_expected(packed, true);
 }
 
 static bool

@@ -25,11 +25,10 @@ extern void type_oids_execute(const Utility *u);
 
 /*
  * The OIDs for what this transaction applies from now on; NULL: none. It is a list of
- * identifiers, with schema, name and TYPE_PARTS numbers for each type. The second is for
+ * identifiers, with schema, name and TYPE_PARTS numbers for each type. has_schemas is for
  * the whole of a source's catalog.
  */
-extern void type_oids_expect(const char *packed);
-extern void type_oids_expect_catalog(const char *packed);
+extern void type_oids_expect(const char *packed, bool has_schemas);
 
 extern void type_oids_object_access(ObjectAccessType access);
 extern void type_oids_transaction_end(bool is_abort);

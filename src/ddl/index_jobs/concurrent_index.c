@@ -162,11 +162,9 @@ indexjob_before(Node *stmt)
 static Oid
 made_index(const IndexJob *job)
 {
-	Relation	rel = relation_open(job->table, AccessShareLock);
-	List	   *fresh = list_difference_oid(RelationGetIndexList(rel), job->before);
+	List	   *fresh = list_difference_oid(ddl_indexes_of(job->table), job->before);
 	Oid			found;
 
-	relation_close(rel, AccessShareLock);
 	if (fresh != NIL)
 		return llast_oid(fresh);
 	found = job->name ? relid_by_name(job->schema, job->name) : InvalidOid;

@@ -58,20 +58,13 @@ static void
 drop_invalid_index(const char *schema, const char *name)
 {
 	if (indexjob_is_invalid_index(schema, name))
-		internal_sql_run(psprintf("DROP INDEX %s", quote_qualified_identifier(schema, name)),
-						 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+		internal_sql_execute(psprintf("DROP INDEX %s", quote_qualified_identifier(schema, name)));
 }
 
 static bool
 creates_index(const char *statement)
 {
 	return strncmp(statement, CREATE_CONCURRENTLY, strlen(CREATE_CONCURRENTLY)) == 0;
-}
-
-static void
-run_utility(const char *statement)
-{
-	internal_sql_run(statement, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 }
 
 static void
@@ -111,7 +104,7 @@ run_here(const char *schema, const char *name, const char *statement)
 
 	if (!creates_index(statement))
 	{
-		run_utility(psprintf("DROP INDEX %s", statement + strlen(DROP_CONCURRENTLY)));
+		internal_sql_execute(psprintf("DROP INDEX %s", statement + strlen(DROP_CONCURRENTLY)));
 		return;
 	}
 	drop_invalid_index(schema, name);
@@ -198,7 +191,7 @@ finish_jobs(const char *ids, Node *stmt)
 
 	internal_sql_begin(&saved);
 	/* the index worker is cancelled, and waits until this transaction is over */
-	run_utility("LOCK TABLE quorum.index_job IN EXCLUSIVE MODE");
+	internal_sql_execute("LOCK TABLE quorum.index_job IN EXCLUSIVE MODE");
 	internal_sql_run("WITH due AS (DELETE FROM quorum.index_job WHERE job_id = ANY ($1::bigint[]) AND NOT statement ^@ 'REFRESH' RETURNING *) "
 					 "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
 					 1, &type, &arg, NULL, SPI_OK_SELECT);
@@ -265,7 +258,8 @@ indexjob_finish_all(void)
 	finish_jobs_now(internal_sql_get_result("SELECT array_agg(job_id) FROM quorum.index_job"));
 }
 
-bool
+/* Is any job waiting? */
+static bool
 indexjob_any(void)
 {
 	Oid			jobs = get_relname_relid("index_job", get_namespace_oid("quorum", true));

@@ -481,7 +481,7 @@ apply_statement(WsRecord *rec)
 	Assert(rec->type == 'X');
 	Assert(replication_is_applying());
 	conflict_note_table(NULL);
-	type_oids_expect(NULL);
+	type_oids_expect(NULL, false);
 	column_values_expect(NULL);
 	user_code_begin_for(&saved, own ? InvalidOid : role);
 	for (uint32 i = 0; i < rec->nsettings; i++)
@@ -498,7 +498,7 @@ apply_statement(WsRecord *rec)
 		else if (strcmp(name, SCRIPT_SETTINGS) == 0)
 			script_settings = value;
 		else if (strcmp(name, TYPE_OIDS) == 0)
-			type_oids_expect(value);
+			type_oids_expect(value, false);
 		else if (strcmp(name, COLUMN_VALUES) == 0)
 			column_values_expect(value);
 		else if (strcmp(name, INDEX_NAMES) == 0)
