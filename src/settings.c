@@ -308,7 +308,7 @@ define_member(void)
 							   NULL, &version_setting, PGQ_VERSION,
 							   PGC_INTERNAL, GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.database",
-							   "The database whose tables take part in the cluster.",
+							   "The home database, which is replicated and has the state of the cluster.",
 							   NULL, &quorum_database, "postgres",
 							   at_start, 0, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.node_name",
