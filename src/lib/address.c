@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * address.c
- *		Parsing of member addresses: host:port or [ipv6]:port, and of lists of them.
+ *		The normal form of members' addresses, and lists of them.
  *
  *-------------------------------------------------------------------------
  */
@@ -24,48 +24,6 @@ node_is_loopback(const char *host)
 		(strncmp(host, "127.", 4) == 0 && strspn(host, "0123456789.") == strlen(host));
 }
 
-bool
-node_parse_address(const char *address, char *host, Size host_size, int *port)
-{
-	const char *colon;
-	const char *begin = address;
-	Size		len;
-	char	   *end;
-	long		value;
-
-	if (address[0] == '[')
-	{
-		const char *bracket = strchr(address, ']');
-
-		if (bracket == NULL || bracket[1] != ':')
-			return false;
-		begin = address + 1;
-		len = bracket - begin;
-		colon = bracket + 1;
-	}
-	else
-	{
-		colon = strrchr(address, ':');
-		if (colon == NULL)
-			return false;
-		len = colon - address;
-		if (memchr(address, ':', len) != NULL)
-			return false;		/* a bare IPv6 address needs brackets */
-	}
-	if (len == 0 || len >= host_size || strlen(address) >= NODE_ADDRESS_LEN)
-		return false;
-	if (colon[1] < '0' || colon[1] > '9')
-		return false;
-	errno = 0;
-	value = strtol(colon + 1, &end, 10);
-	if (errno != 0 || *end != '\0' || value < 1 || value > 65535)
-		return false;
-	memcpy(host, begin, len);
-	host[len] = '\0';
-	*port = (int) value;
-	return true;
-}
-
 /* ---------- forms ---------- */
 
 HostPort
@@ -73,7 +31,7 @@ address_split(const char *address)
 {
 	HostPort	parts = {.port = 0};
 
-	(void) node_parse_address(address, parts.host, sizeof(parts.host), &parts.port);
+	(void) host_port_parse(address, parts.host, &parts.port);
 	return parts;
 }
 
@@ -128,8 +86,8 @@ address_normalize(const char *text, int default_port, char *address)
 		snprintf(full, sizeof(full), "[%s]:%d", word, default_port);
 	else
 		strlcpy(full, word, sizeof(full));
-	return node_parse_address(full, parts.host, sizeof(parts.host), &parts.port) && is_plausible_host(parts.host) &&
-		address_format(parts.host, parts.port, address);
+	return host_port_parse(full, parts.host, &parts.port) && parts.port != 0 &&
+		is_plausible_host(parts.host) && address_format(parts.host, parts.port, address);
 }
 
 bool

@@ -12,7 +12,10 @@
 
 #include "utils/guc.h"
 
+#include "lib/host_port.h"
 #include "lib/member_limits.h"
+
+StaticAssertDecl(NODE_ADDRESS_LEN == HOST_PORT_LEN, "the parser must take each address");
 
 #define DEFAULT_PEER_PORT	7432
 #define DEFAULT_ADDRESS		"127.0.0.1:7432"
@@ -35,7 +38,6 @@ typedef struct HostPort
 	int			port;
 } HostPort;
 
-extern bool node_parse_address(const char *address, char *host, Size host_size, int *port);
 extern bool node_is_loopback(const char *host);
 extern bool address_is_any_host(const char *host);
 

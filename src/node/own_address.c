@@ -120,5 +120,5 @@ node_sends_clear_text(void)
 	int			port;
 
 	return quorum_ssl == QUORUM_SSL_OFF &&
-		node_parse_address(quorum_address, host, sizeof(host), &port) && !node_is_loopback(host);
+		host_port_parse(quorum_address, host, &port) && !node_is_loopback(host);
 }

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * address.c
- *		host:port, its look-up, and what counts as loopback.
+ *		The look-up of an address, and what counts as loopback.
  *
  * Numeric addresses never touch the thread pool. Names do; the pool's threads
  * are made by the first use, and must not be the ones to get the server's
@@ -18,6 +18,8 @@
 
 #include "transport/internal.h"
 
+_Static_assert(TP_ADDRESS_LEN == HOST_PORT_LEN, "the parser must take each address");
+
 struct Resolve
 {
 	Transport  *tp;
@@ -27,70 +29,13 @@ struct Resolve
 	void	   *arg;
 };
 
-/* Decimal 0 .. 65535, nothing else around it. -1: not that. */
-static int
-parse_port(const char *text)
-{
-	int			port = 0;
-
-	if (*text == '\0' || strlen(text) > 5)
-		return -1;
-	for (; *text !='\0'; text ++)
-	{
-		if (*text <'0' || *text >'9')
-			return -1;
-		port = port * 10 + (*text -'0');
-	}
-	return port <= 65535 ? port : -1;
-}
-
-/* host: TP_ADDRESS_LEN bytes, without brackets. */
-bool
-tp_address_parse(const char *address, char *host, int *port)
-{
-	const char *start = address;
-	const char *end;
-	const char *colon;
-
-	if (strlen(address) >= TP_ADDRESS_LEN)
-		return false;
-	if (address[0] == '[')
-	{
-		start = address + 1;
-		end = strchr(start, ']');
-		if (end == NULL || end[1] != ':')
-			return false;
-		colon = end + 1;
-	}
-	else
-	{
-		/* A bare v6 address has more than one colon: which is the port's? */
-		colon = strchr(address, ':');
-		if (colon == NULL || strchr(colon + 1, ':') != NULL)
-			return false;
-		end = colon;
-	}
-	if (end == start)
-		return false;
-	for (const char *p = start; p < end; p++)
-		if ((unsigned char) *p <= 0x20 || *p == 0x7F || *p == '[' || *p == ']' || *p == '/')
-			return false;
-
-	*port = parse_port(colon + 1);
-	if (*port < 0)
-		return false;
-	memcpy(host, start, (size_t) (end - start));
-	host[end - start] = '\0';
-	return true;
-}
-
 bool
 tp_address_valid(const char *address)
 {
 	char		host[TP_ADDRESS_LEN];
 	int			port;
 
-	return tp_address_parse(address, host, &port);
+	return host_port_parse(address, host, &port);
 }
 
 bool

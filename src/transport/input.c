@@ -94,7 +94,7 @@ is_host_of(const Conn *conn, const char *address)
 	char		host[TP_ADDRESS_LEN];
 	int			port;
 
-	return tp_address_parse(address, host, &port) && tp_tls_peer_is(conn->stream.tls, host);
+	return host_port_parse(address, host, &port) && tp_tls_peer_is(conn->stream.tls, host);
 }
 
 /*

@@ -30,6 +30,7 @@
 #include <netinet/in.h>
 #include <uv.h>
 
+#include "lib/host_port.h"
 #include "transport/frame.h"
 #include "transport/handshake.h"
 #include "transport/outq.h"
@@ -187,7 +188,6 @@ extern void tp_serve_message(Conn *conn, TpMessage *msg);
 /* ---------- addresses (address.c) ---------- */
 
 extern void tp_address_ip(const struct sockaddr_storage *addr, char *ip, size_t size);
-extern bool tp_address_parse(const char *address, char *host, int *port);
 extern bool tp_address_numeric(const char *host, int port, Addresses *addresses);
 extern bool tp_address_is_loopback(const struct sockaddr_storage *addr);
 extern void tp_address_format(const struct sockaddr_storage *addr, char *text);

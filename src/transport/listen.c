@@ -154,7 +154,7 @@ tp_listen(Transport *tp, const char *address, TpListenDone done)
 
 	TP_ASSERT(!tp->closing);
 	tp_unlisten(tp);
-	if (!tp_address_parse(address, host, &port))
+	if (!host_port_parse(address, host, &port))
 	{
 		snprintf(buf, sizeof(buf), "\"%.150s\" is not an address of the form host:port",
 				 address);

@@ -160,7 +160,7 @@ peer_dial(Peer *peer)
 
 	if (!tp_in_cluster(tp) || peer->out != NULL || peer->resolve != NULL)
 		return;
-	if (!tp_address_parse(peer->address, host, &port))
+	if (!host_port_parse(peer->address, host, &port))
 		TP_ASSERT(false);		/* tp_peer_add checked it */
 
 	if (tp_address_numeric(host, port, &peer->addresses))

@@ -170,7 +170,7 @@ tp_request(Transport *tp, const char *address, uint8_t type, const void *data, s
 	int			port;
 
 	TP_ASSERT(!tp->closing && timeout_ms > 0);
-	if (!tp_address_parse(address, host, &port) || len > TP_SERVE_MAX_BYTES)
+	if (!host_port_parse(address, host, &port) || len > TP_SERVE_MAX_BYTES)
 		return false;
 	request = calloc(1, sizeof(Request) + len);
 	if (request == NULL)

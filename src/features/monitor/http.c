@@ -206,7 +206,7 @@ http_listen(void)
 	int			failed;
 	int			requests;
 
-	(void) node_parse_address(http_address, host, sizeof(host), &port);
+	(void) host_port_parse(http_address, host, &port);
 	snprintf(service, sizeof(service), "%d", port);
 	failed = getaddrinfo(strcmp(host, "*") == 0 ? NULL : host, service, &hints, &found);
 	if (failed != 0)

@@ -347,7 +347,7 @@ sql_certificate(const TpTls *tls)
 	char		host[NODE_ADDRESS_LEN];
 	int			port;
 
-	if (node_parse_address(quorum_address, host, sizeof(host), &port) && tp_tls_vouches_for(tls, file, host))
+	if (host_port_parse(quorum_address, host, &port) && tp_tls_vouches_for(tls, file, host))
 		return SQL_CERTIFICATE_OF_HOST;
 	return tp_tls_vouches_for(tls, file, quorum_node_name) ? SQL_CERTIFICATE_OF_NAME : SQL_CERTIFICATE_FOREIGN;
 }
@@ -364,7 +364,7 @@ check_own_certificate(Worker *w, const TpTls *tls)
 	int			port;
 	const char *flaw;
 
-	if (!node_parse_address(quorum_address, host, sizeof(host), &port))
+	if (!host_port_parse(quorum_address, host, &port))
 		host[0] = '\0';
 	flaw = tp_tls_own_flaw(tls, quorum_node_name, host);
 	if (flaw == NULL)

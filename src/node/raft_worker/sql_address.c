@@ -70,7 +70,7 @@ tablesync_sql_address(const char *address, const char *socket_dir, uint32 port, 
 	sql->port = port;
 	sql->certificate = (NodeSqlCertificate) login->certificate;
 	credentials_sql_password(login, sql->password);
-	if (!node_parse_address(address, host, sizeof(host), &raft_port))
+	if (!host_port_parse(address, host, &raft_port))
 		sql->host[0] = '\0';
 	else if (node_is_loopback(host) && socket_dir[0] != '\0')
 		strlcpy(sql->host, socket_dir, sizeof(sql->host));
