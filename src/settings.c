@@ -70,7 +70,7 @@ int			quorum_max_parallel_apply_workers = 2;
 int			quorum_prefetch_distance = 128;
 int			quorum_apply_ahead_size_kb = 2 * 1024;
 int			quorum_max_entry_size_kb = 16 * 1024;
-int			quorum_max_transaction_size_kb = TRANSACTION_SIZE_V1_0_KB;
+int			quorum_max_transaction_size_kb = TRANSACTION_SIZE_UNLIMITED_KB;
 bool		quorum_debug_apply_hold = false;
 bool		quorum_debug_always_busy = false;
 char	   *quorum_debug_apply_fails = "";
@@ -256,15 +256,6 @@ check_ddl_lock_timeout(int *value, void **extra, GucSource source)
 		return true;
 	GUC_check_errdetail("It must not exceed quorum.max_ddl_lock_timeout (%d ms).", quorum_max_ddl_lock_timeout_ms);
 	return false;
-}
-
-/* The boot value is that of version 1.0, where a transaction had to fit into memory. */
-static bool
-check_transaction_size(int *value, void **extra, GucSource source)
-{
-	if (source == PGC_S_DEFAULT)
-		*value = TRANSACTION_SIZE_UNLIMITED_KB;
-	return true;
 }
 
 static bool
@@ -499,8 +490,8 @@ define_sizes(void)
 							"Largest write set of one transaction.",
 							"The highest value means no limit.",
 							&quorum_max_transaction_size_kb,
-							TRANSACTION_SIZE_V1_0_KB, 64, TRANSACTION_SIZE_UNLIMITED_KB,
-							PGC_SUSET, GUC_UNIT_KB, check_transaction_size, NULL, NULL);
+							TRANSACTION_SIZE_UNLIMITED_KB, 64, TRANSACTION_SIZE_UNLIMITED_KB,
+							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_write_sets_per_role",
 							"Maximum memory for write sets of one role that are being committed at the same time.",
 							NULL, &quorum_max_write_sets_per_role_mb, 512, 1, INT_MAX / 2,

@@ -12,9 +12,8 @@
 
 #include "utils/guc.h"
 
-/* Values of quorum.max_transaction_size. */
+/* A value of quorum.max_transaction_size. */
 #define TRANSACTION_SIZE_UNLIMITED_KB	PG_INT32_MAX
-#define TRANSACTION_SIZE_V1_0_KB		(128 * 1024)
 
 /* A value of quorum.member_kind. */
 #define MEMBER_KIND_AUTO	(-1)

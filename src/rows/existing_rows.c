@@ -113,7 +113,7 @@ chunk_flush(StagedRows *staged, Size min_bytes)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("a row of table \"%s\" exceeds quorum.max_transaction_size (%d kB)",
-						RelationGetRelationName(staged->rel), writeset_limit_kb()),
+						RelationGetRelationName(staged->rel), quorum_max_transaction_size_kb),
 				 errhint("Let a superuser raise quorum.max_transaction_size.")));
 	staging_store(&staged->staging, data, len, nrecords);
 	staged->rows += nrecords;

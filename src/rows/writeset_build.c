@@ -228,16 +228,12 @@ writeset_exceeds_limit(uint64 bytes)
 		bytes > (uint64) quorum_max_transaction_size_kb * 1024;
 }
 
-int
-writeset_limit_kb(void)
-{
-	return quorum_max_transaction_size_kb != TRANSACTION_SIZE_UNLIMITED_KB ? quorum_max_transaction_size_kb : TRANSACTION_SIZE_V1_0_KB;
-}
-
 Size
 writeset_entry_limit(void)
 {
-	return (Size) Min(writeset_limit_kb(), 1000 * 1024) * 1024;
+	if (quorum_max_transaction_size_kb == TRANSACTION_SIZE_UNLIMITED_KB)
+		return (Size) 128 * 1024 * 1024;
+	return (Size) Min(quorum_max_transaction_size_kb, 1000 * 1024) * 1024;
 }
 
 static void
@@ -246,7 +242,8 @@ check_size(void)
 	if (writeset_exceeds_limit(WS_HEADER_SIZE + (uint64) nkeys * WS_KEY_SIZE + spilled + buffer_len))
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("the write set of the transaction exceeds quorum.max_transaction_size (%d kB)", writeset_limit_kb()),
+				 errmsg("the write set of the transaction exceeds quorum.max_transaction_size (%d kB)",
+						quorum_max_transaction_size_kb),
 				 errhint("Change fewer rows in one transaction, or have a superuser raise quorum.max_transaction_size.")));
 	if (nrecords >= MAX_RECORDS)
 		ereport(ERROR,

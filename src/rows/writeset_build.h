@@ -68,9 +68,8 @@ extern uint64 writeset_taken_bytes(void);
 
 extern uint64 writeset_record_bytes(void);
 
-/* Does quorum.max_transaction_size refuse this size? If so, the second function has the limit. */
+/* Does quorum.max_transaction_size refuse this size? */
 extern bool writeset_exceeds_limit(uint64 bytes);
-extern int	writeset_limit_kb(void);
 
 /* The most bytes of what has to go into one entry. */
 extern Size writeset_entry_limit(void);
