@@ -92,7 +92,8 @@ typedef struct Feature
 
 	/* The only one that is also called if the library is not preloaded. */
 	void		(*define_settings) (void);
-	Size		(*shmem_size) (void);
+
+	/* Called twice: see lib/shared_part.h. */
 	void		(*shmem_init) (void);
 	void		(*register_workers) (void);
 

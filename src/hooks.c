@@ -33,7 +33,6 @@
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
-#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/fmgroids.h"
@@ -128,6 +127,8 @@ static emit_log_hook_type prev_emit_log = NULL;
 static void
 shared_parts(void)
 {
+	node_shmem_init();
+	clock_shmem_init();
 	databases_shmem_init();
 	database_news_shmem_init();
 	spare_workers_shmem_init();
@@ -156,6 +157,7 @@ shared_parts(void)
 	watermark_shmem_init();
 	unsent_shmem_init();
 	replay_shmem_init();
+	FEATURES_CALL(shmem_init);
 }
 
 static void
@@ -163,15 +165,7 @@ shmem_request(void)
 {
 	if (prev_shmem_request)
 		prev_shmem_request();
-	RequestAddinShmemSpace(add_size(node_shmem_size(), clock_shmem_size()));
 	shared_parts();
-	foreach_feature(feature, shmem_size)
-		RequestAddinShmemSpace(feature->shmem_size());
-	foreach_feature(feature, shmem_init)
-	{
-		if (feature->shmem_size == NULL)
-			feature->shmem_init();
-	}
 }
 
 static void
@@ -180,10 +174,7 @@ shmem_startup(void)
 	if (prev_shmem_startup)
 		prev_shmem_startup();
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
-	node_shmem_init();
-	clock_shmem_init();
 	shared_parts();
-	FEATURES_CALL(shmem_init);
 	LWLockRelease(AddinShmemInitLock);
 }
 

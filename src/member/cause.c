@@ -8,8 +8,8 @@
 #include "postgres.h"
 
 #include "port/atomics.h"
-#include "storage/shmem.h"
 
+#include "lib/shared_part.h"
 #include "member/cause.h"
 
 #define SOURCES		(CAUSES_OF_APPLY_WORKER + 1)
@@ -38,19 +38,12 @@ static const struct
 
 static pg_atomic_uint32 *shared = NULL;
 
-Size
-member_causes_shmem_size(void)
-{
-	return CACHELINEALIGN(SOURCES * sizeof(pg_atomic_uint32));
-}
-
 void
 member_causes_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum causes", SOURCES * sizeof(pg_atomic_uint32), &found);
-	for (int i = 0; !found && i < SOURCES; i++)
+	if (!shared_part(&shared, "pg_quorum causes", SOURCES * sizeof(pg_atomic_uint32)))
+		return;
+	for (int i = 0; i < SOURCES; i++)
 		pg_atomic_init_u32(&shared[i], 0);
 }
 

@@ -51,7 +51,6 @@ typedef enum CauseSource
 	CAUSES_OF_APPLY_WORKER		/* and of the set-up, which shares its text */
 } CauseSource;
 
-extern Size member_causes_shmem_size(void);
 extern void member_causes_shmem_init(void);
 extern void member_set_causes(CauseSource source, MemberCauses causes);
 extern MemberCauses member_causes(CauseSource source);

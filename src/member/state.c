@@ -15,9 +15,9 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "port/pg_bitutils.h"
-#include "storage/shmem.h"
 
 #include "lib/monotonic.h"
+#include "lib/shared_part.h"
 #include "member/state.h"
 
 #define HANG_US		INT64CONST(4000000)
@@ -237,20 +237,14 @@ member_dissolving_xid(void)
 
 /* ---------- writing ---------- */
 
-Size
-member_shmem_size(void)
-{
-	return CACHELINEALIGN(sizeof(MemberShared));
-}
-
 void
 member_shmem_init(MemberPhase phase, bool has_peers, pg_atomic_uint64 *applied_index)
 {
-	bool		found;
+	const bool	is_new = shared_part(&shared, "pg_quorum member", sizeof(MemberShared));
 
-	shared = ShmemInitStruct("pg_quorum member", sizeof(MemberShared), &found);
-	member_suspects = &shared->suspects;
-	if (found)
+	if (shared != NULL)
+		member_suspects = &shared->suspects;
+	if (!is_new)
 		return;
 	pg_atomic_init_u32(&shared->suspects, phases[phase].states | S(APPLY_STARTING) | NO_QUORUM);
 	pg_atomic_init_u32(&shared->leads, 0);

@@ -113,7 +113,6 @@ extern TransactionId member_dissolving_xid(void);
 /* ---------- writing ---------- */
 
 /* applied_index stays the caller's, which raises it with each commit. */
-extern Size member_shmem_size(void);
 extern void member_shmem_init(MemberPhase phase, bool has_peers, pg_atomic_uint64 *applied_index);
 
 /* The Raft worker's. */

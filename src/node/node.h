@@ -70,7 +70,6 @@ extern bool node_had_name(const char *name);
 
 /* ---------- start-up (called by pg_quorum.c) ---------- */
 
-extern Size node_shmem_size(void);
 extern void node_shmem_init(void);
 extern void node_register_workers(void);
 

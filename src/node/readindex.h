@@ -120,7 +120,6 @@ typedef struct NodeReads
 extern NodeReads *node_reads;
 
 extern void node_reads_wake(uint32 batches);
-extern Size node_reads_shmem_size(void);
 extern void node_reads_shmem_init(void);
 
 #endif							/* PGQ_READ_H */

@@ -15,6 +15,7 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "lib/disk_reserve.h"
+#include "lib/shared_part.h"
 #include "lib/sleep.h"
 #include "node/flow_control.h"
 #include "node/log_room.h"
@@ -24,7 +25,6 @@
 #include "storage/ipc.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
-#include "storage/shmem.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
@@ -40,15 +40,6 @@
 NodeShared *node_shared = NULL;
 
 static dsa_area *attached_area = NULL;
-
-Size
-node_shmem_size(void)
-{
-	RequestNamedLWLockTranche(NODE_TRANCHE, 3);
-	return add_size(node_reads_shmem_size() + member_shmem_size() + member_causes_shmem_size(),
-					add_size(offsetof(NodeShared, slots),
-							 mul_size(MaxBackends, sizeof(NodeSlot))));
-}
 
 /* The initial state depends on the Raft worker's files. A clone of another member stays out. */
 static MemberPhase
@@ -66,10 +57,21 @@ first_phase(void)
 void
 node_shmem_init(void)
 {
-	MemberPhase phase = first_phase();
-	bool		found;
+	const Size	size = offsetof(NodeShared, slots) + MaxBackends * sizeof(NodeSlot);
+	const bool	is_new = shared_part(&node_shared, "pg_quorum node", size);
+	MemberPhase phase;
 	LWLockPadded *locks;
 	dsa_area   *area;
+
+	node_reads_shmem_init();
+	member_causes_shmem_init();
+	if (process_shmem_requests_in_progress)
+	{
+		member_shmem_init(PHASE_ALONE, false, NULL);	/* only asks for the room */
+		RequestNamedLWLockTranche(NODE_TRANCHE, 3);
+		return;
+	}
+	phase = first_phase();
 
 	/* On a full disk PostgreSQL could not end recovery, and no session could begin. */
 	if (!IsUnderPostmaster)
@@ -77,16 +79,8 @@ node_shmem_init(void)
 
 	attached_area = NULL;
 	node_wait_events_init();
-	node_shared = ShmemInitStruct("pg_quorum node",
-								  add_size(offsetof(NodeShared, slots),
-										   mul_size(MaxBackends, sizeof(NodeSlot))),
-								  &found);
-	if (!found)
-		memset(node_shared, 0, offsetof(NodeShared, slots));
-	node_reads_shmem_init();
 	member_shmem_init(phase, quorum_peers.count > 0, &node_shared->applied_index);
-	member_causes_shmem_init();
-	if (found)
+	if (!is_new)
 		return;
 
 	locks = GetNamedLWLockTranche(NODE_TRANCHE);
@@ -111,7 +105,6 @@ node_shmem_init(void)
 	pg_atomic_init_u64(&node_shared->suspect_index, 0);
 	node_init_index(&node_shared->committing_index);
 	pg_atomic_init_u32(&node_shared->committing_xid, 0);
-	node_shared->committed_second = 0;
 	node_init_index(&node_shared->start_index);
 	for (int i = 0; i < NODE_COMMIT_ORDER_RING; i++)
 	{
@@ -173,10 +166,6 @@ node_shmem_init(void)
 		SpinLockInit(&slot->mutex);
 		slot->state = SLOT_FREE;
 		slot->large = InvalidDsaPointer;
-		slot->apply_worker_commits = false;
-		slot->parked = false;
-		slot->wait_index = 0;
-		slot->open_counter = 0;
 		pg_atomic_init_u32(&slot->queued, 0);
 		pg_atomic_init_u32(&slot->next, NODE_STACK_END);
 	}
@@ -521,19 +510,12 @@ node_log_dir(void)
 	return psprintf("%s/%s", DataDir, NODE_LOG_DIRECTORY);
 }
 
-Size
-node_reads_shmem_size(void)
-{
-	return add_size(offsetof(NodeReads, slots), mul_size(MaxBackends, sizeof(ReadSlot)));
-}
-
 void
 node_reads_shmem_init(void)
 {
-	bool		found;
+	const Size	size = offsetof(NodeReads, slots) + MaxBackends * sizeof(ReadSlot);
 
-	node_reads = ShmemInitStruct("pg_quorum reads", node_reads_shmem_size(), &found);
-	if (found)
+	if (!shared_part(&node_reads, "pg_quorum reads", size))
 		return;
 	pg_atomic_init_u64(&node_reads->last_ticket, 0);
 	pg_atomic_init_u64(&node_reads->wake_at, 0);

@@ -44,7 +44,6 @@ extern const Chore merge_worker_chores[];
 extern uint32 merge_worker_failures(void);
 extern void merge_worker_fill_report(NodeReport *report);
 
-extern Size merge_worker_shmem_size(void);
 extern void merge_worker_shmem_init(void);
 
 #endif							/* PGQ_ASYNC_H */

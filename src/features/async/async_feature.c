@@ -92,7 +92,6 @@ static const LogCommandInfo *const log_commands[] = {&async_settle_command, &set
 
 const Feature async_feature = {
 	.define_settings = define_settings,
-	.shmem_size = merge_worker_shmem_size,
 	.shmem_init = merge_worker_shmem_init,
 	.fill_report = merge_worker_fill_report,
 	.log_commands = log_commands,

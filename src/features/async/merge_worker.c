@@ -39,7 +39,6 @@
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -47,6 +46,7 @@
 
 #include "background/background.h"
 #include "features/async/async_change.h"
+#include "lib/shared_part.h"
 #include "node/version.h"
 #include "rows/capture.h"
 #include "compat.h"
@@ -107,19 +107,10 @@ typedef struct MergeWorkerShared
 
 static MergeWorkerShared *shared;
 
-Size
-merge_worker_shmem_size(void)
-{
-	return sizeof(*shared);
-}
-
 void
 merge_worker_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum merge worker", merge_worker_shmem_size(), &found);
-	if (!found)
+	if (shared_part(&shared, "pg_quorum merge worker", sizeof(*shared)))
 	{
 		pg_atomic_init_flag(&shared->is_running);
 		pg_atomic_init_u32(&shared->failures, 0);

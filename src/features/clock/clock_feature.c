@@ -21,7 +21,6 @@ static const Chore chores[] = {
 };
 
 const Feature clock_feature = {
-	.shmem_size = lamport_shmem_size,
 	.shmem_init = lamport_shmem_init,
 	.before_seal = watermark_before_seal,
 	.decided = watermark_decided,

@@ -46,7 +46,6 @@ extern bool lamport_counter_drop(const char *name);
 /* Copies up to LAMPORT_MAX_COUNTERS; how many. */
 extern int	lamport_counter_list(LamportCounter *counters);
 
-extern Size lamport_shmem_size(void);
 extern void lamport_shmem_init(void);
 extern void lamport_renew_ahead(void);
 extern FormatVerdict lamport_check_file_version(char *reason, Size size);

@@ -25,6 +25,7 @@
  */
 #include "postgres.h"
 
+#include "lib/shared_part.h"
 #include "node/clock/clock_shmem.h"
 #include "lib/small_file.h"
 #include "features/clock/lamport.h"
@@ -33,7 +34,6 @@
 #include "port/atomics.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
-#include "storage/shmem.h"
 #include "utils/acl.h"
 #include "utils/hsearch.h"
 
@@ -61,13 +61,6 @@ static LamportShared *lamport_shared = NULL;
 static HTAB *lamport_table = NULL;
 
 /* ---------- start and end ---------- */
-
-Size
-lamport_shmem_size(void)
-{
-	return add_size(MAXALIGN(sizeof(LamportShared)),
-					hash_estimate_size(LAMPORT_MAX_COUNTERS, sizeof(LamportEntry)));
-}
 
 static LamportEntry *
 enter_counter(const char *name, int64 value, Oid owner)
@@ -141,25 +134,22 @@ write_final_values(int code, Datum arg)
 void
 lamport_shmem_init(void)
 {
-	bool		found;
 	HASHCTL		info = {.keysize = LAMPORT_NAME_LEN,.entrysize = sizeof(LamportEntry)};
 
-	lamport_shared = ShmemInitStruct("pg_quorum lamport", sizeof(LamportShared), &found);
-	lamport_table = ShmemInitHash("pg_quorum lamport counters",
-								  LAMPORT_MAX_COUNTERS, LAMPORT_MAX_COUNTERS,
-								  &info, HASH_ELEM | HASH_STRINGS);
-	if (!found)
+	lamport_table = shared_hash("pg_quorum lamport counters", LAMPORT_MAX_COUNTERS, &info,
+								HASH_ELEM | HASH_STRINGS);
+	if (shared_part(&lamport_shared, "pg_quorum lamport", sizeof(LamportShared)))
 	{
 		int			tranche = LWLockNewTrancheId();
 
 		LWLockInitialize(&lamport_shared->persist_lock, tranche);
 		LWLockInitialize(&lamport_shared->table_lock, tranche);
-		lamport_shared->broken = false;
 		recover_counters();
 		if (!IsUnderPostmaster)
 			on_shmem_exit(write_final_values, (Datum) 0);
 	}
-	LWLockRegisterTranche(lamport_shared->persist_lock.tranche, "pg_quorum_lamport");
+	if (lamport_shared != NULL)
+		LWLockRegisterTranche(lamport_shared->persist_lock.tranche, "pg_quorum_lamport");
 }
 
 /* ---------- limits on disk ---------- */

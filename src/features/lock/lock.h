@@ -67,7 +67,6 @@ extern int	quorum_hot_row_time_ms;
 extern int	quorum_max_locks;
 extern int	quorum_max_locks_per_role;
 
-extern Size lock_shmem_size(void);
 extern void lock_shmem_init(void);
 
 /* The lock service's entry kind (worker_lock.c, node/raft_worker/entry_kind.h). */
@@ -264,7 +263,6 @@ extern int	lock_rows_take_free(const char *const *names, int n, int wanted, bool
 
 /* ---------- hot/: the same for quorum.row_locks = adaptive ---------- */
 
-extern Size hot_rows_shmem_size(void);
 extern void hot_rows_shmem_init(void);
 extern bool hot_rows_take_all(const char *const *names, int n, bool shared, bool nowait);
 extern int	hot_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken);
@@ -274,7 +272,6 @@ extern void hot_rows_transaction_end(bool has_entry);
 
 /* ---------- lock_holds.c ---------- */
 
-extern Size lock_holds_shmem_size(void);
 extern void lock_holds_shmem_init(void);
 
 #endif							/* PGQ_LOCK_H */

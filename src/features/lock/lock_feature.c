@@ -69,12 +69,6 @@ define_settings(void)
 							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);
 }
 
-static Size
-shmem_size(void)
-{
-	return add_size(add_size(lock_shmem_size(), lock_holds_shmem_size()), hot_rows_shmem_size());
-}
-
 static void
 shmem_init(void)
 {
@@ -200,7 +194,6 @@ static const Chore chores[] = {
 
 const Feature lock_feature = {
 	.define_settings = define_settings,
-	.shmem_size = shmem_size,
 	.shmem_init = shmem_init,
 	.entry_kind = &lock_entries,
 	.log_commands = log_commands,

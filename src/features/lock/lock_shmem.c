@@ -12,36 +12,25 @@
 
 #include "miscadmin.h"
 #include "storage/lwlock.h"
-#include "storage/shmem.h"
 #include "utils/guc.h"
 
 #include "features/lock/lock_internal.h"
+#include "lib/shared_part.h"
 #include "node/mailbox.h"
 
 #define LOCK_TRANCHE "pg_quorum_lock"
 
 LockShared *lock_shared = NULL;
 
-Size
-lock_shmem_size(void)
-{
-	RequestNamedLWLockTranche(LOCK_TRANCHE, 1);
-	return add_size(offsetof(LockShared, sessions),
-					mul_size(MaxBackends, sizeof(LockSession)));
-}
-
 void
 lock_shmem_init(void)
 {
-	bool		found;
+	const Size	size = offsetof(LockShared, sessions) + MaxBackends * sizeof(LockSession);
 
-	lock_shared = ShmemInitStruct("pg_quorum locks",
-								  add_size(offsetof(LockShared, sessions),
-										   mul_size(MaxBackends, sizeof(LockSession))),
-								  &found);
-	if (found)
+	if (process_shmem_requests_in_progress)
+		RequestNamedLWLockTranche(LOCK_TRANCHE, 1);
+	if (!shared_part(&lock_shared, "pg_quorum locks", size))
 		return;
-	memset(lock_shared, 0, offsetof(LockShared, sessions));
 	lock_shared->lock = &GetNamedLWLockTranche(LOCK_TRANCHE)[0].lock;
 	pg_atomic_init_u64(&lock_shared->session_counter, 0);
 	pg_atomic_init_u32(&lock_shared->attention, 0);

@@ -117,7 +117,6 @@ static const LogCommandInfo *const log_commands[] = {&set_token_key_command, NUL
 
 const Feature reads_feature = {
 	.define_settings = define_settings,
-	.shmem_size = token_key_shmem_size,
 	.shmem_init = token_key_shmem_init,
 	.log_commands = log_commands,
 	.before_query = read_before_query,

@@ -79,7 +79,6 @@ extern const uint8 *token_key_make(void);	/* in a transaction that may wait */
 
 /* In a transaction of the home database: copies its key to shared memory, for the further databases. */
 extern void token_key_share(void);
-extern Size token_key_shmem_size(void);
 extern void token_key_shmem_init(void);
 
 extern void token_key_relation_invalidated(Oid relid);

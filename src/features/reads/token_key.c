@@ -67,12 +67,6 @@ static Oid	table_oid = InvalidOid;
 
 static const TableShape token_key_shape = {false, {INT4OID, BYTEAOID}};
 
-Size
-token_key_shmem_size(void)
-{
-	return sizeof(SharedKey);
-}
-
 void
 token_key_shmem_init(void)
 {

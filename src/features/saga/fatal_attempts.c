@@ -12,10 +12,10 @@
 #include "miscadmin.h"
 #include "port/atomics.h"
 #include "storage/ipc.h"
-#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 
 #include "features/saga/fatal_attempts.h"
+#include "lib/shared_part.h"
 #include "node/writer/writer.h"
 
 #define MAX_NOTES	256
@@ -32,19 +32,10 @@ static uint64 current_attempt = 0;	/* 0: none */
 static uint64 attempt_writer_since;
 static volatile sig_atomic_t terminated_by_other = false;
 
-Size
-fatal_attempts_shmem_size(void)
-{
-	return sizeof(FatalAttempts);
-}
-
 void
 fatal_attempts_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum fatal attempts", sizeof(FatalAttempts), &found);
-	if (found)
+	if (!shared_part(&shared, "pg_quorum fatal attempts", sizeof(FatalAttempts)))
 		return;
 	pg_atomic_init_u32(&shared->next, 0);
 	for (int i = 0; i < MAX_NOTES; i++)

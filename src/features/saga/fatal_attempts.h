@@ -18,7 +18,6 @@
 
 #include "postgres.h"
 
-extern Size fatal_attempts_shmem_size(void);
 extern void fatal_attempts_shmem_init(void);
 
 /* Once in a role's worker. Replaces its handler of SIGTERM. */

@@ -243,7 +243,6 @@ static const Chore chores[] = {
 };
 
 const Feature saga_feature = {
-	.shmem_size = fatal_attempts_shmem_size,
 	.shmem_init = fatal_attempts_shmem_init,
 	.chores = chores,
 };

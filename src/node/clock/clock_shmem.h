@@ -33,7 +33,6 @@
 
 /* ---------- start-up (pg_quorum.c) ---------- */
 
-extern Size clock_shmem_size(void);
 extern void clock_shmem_init(void); /* AddinShmemInitLock held */
 extern long clock_maintain(void);	/* returns when to call again, in ms */
 

@@ -10,18 +10,12 @@
 
 #include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/shmem.h"
 #include "utils/timestamp.h"
 
+#include "lib/shared_part.h"
 #include "node/clock/clock_internal.h"
 #include "lib/small_file.h"
 #include "node/raft_worker/former_member.h"
-
-Size
-clock_shmem_size(void)
-{
-	return MAXALIGN(sizeof(ClockShared));
-}
 
 /*
  * A clean end: every other process is gone, so write down exactly where the clock
@@ -89,15 +83,11 @@ recover_clock(void)
 void
 clock_shmem_init(void)
 {
-	bool		found;
-	ClockShared *shared = ShmemInitStruct("pg_quorum clock", sizeof(ClockShared), &found);
-
-	clock_shared = shared;
-	if (!found)
+	if (shared_part(&clock_shared, "pg_quorum clock", sizeof(ClockShared)))
 	{
+		ClockShared *shared = clock_shared;
 		int			tranche = LWLockNewTrancheId();
 
-		memset(shared, 0, sizeof(ClockShared));
 		pg_atomic_init_u64(&shared->word, 0);
 		pg_atomic_init_u64(&shared->bound, 0);
 		pg_atomic_init_u32(&shared->node_id, former_member_own_id());
@@ -116,7 +106,8 @@ clock_shmem_init(void)
 		if (!IsUnderPostmaster)
 			on_shmem_exit(write_final_bound, (Datum) 0);
 	}
-	LWLockRegisterTranche(shared->persist_lock.tranche, "pg_quorum_clock");
+	if (clock_shared != NULL)
+		LWLockRegisterTranche(clock_shared->persist_lock.tranche, "pg_quorum_clock");
 }
 
 PG_FUNCTION_INFO_V1(quorum_clock_start);

@@ -17,9 +17,9 @@
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "port/pg_bitutils.h"
-#include "storage/shmem.h"
 
 #include "features/lock/hot/hot_rows.h"
+#include "lib/shared_part.h"
 
 #define MARKS			8192
 #define PROBES			4
@@ -58,25 +58,18 @@ changed_words(void)
 	return (MaxBackends + 31) / 32;
 }
 
-Size
-hot_rows_shmem_size(void)
-{
-	return add_size(offsetof(HotShared, slots) + changed_words() * sizeof(pg_atomic_uint32),
-					mul_size(MaxBackends, sizeof(HotSlot)));
-}
-
 void
 hot_rows_shmem_init(void)
 {
-	bool		found;
-
-	shared = ShmemInitStruct("pg_quorum hot rows", hot_rows_shmem_size(), &found);
+	const Size	size = offsetof(HotShared, slots) + MaxBackends * sizeof(HotSlot) +
+		changed_words() * sizeof(pg_atomic_uint32);
+	const bool	is_new = shared_part(&shared, "pg_quorum hot rows", size);
 
 	/* The bitmap of changed slots follows the slots, in the same allocation. */
-	changed = (pg_atomic_uint32 *) &shared->slots[MaxBackends];
-	if (found)
+	if (shared != NULL)
+		changed = (pg_atomic_uint32 *) &shared->slots[MaxBackends];
+	if (!is_new)
 		return;
-	memset(shared, 0, hot_rows_shmem_size());
 	for (int i = 0; i < HOT_COUNTERS; i++)
 		pg_atomic_init_u64(&shared->counters[i], 0);
 	for (int i = 0; i < MARKS; i++)

@@ -16,11 +16,11 @@
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
-#include "storage/shmem.h"
 #include "utils/hsearch.h"
 
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
+#include "lib/shared_part.h"
 
 #define HOLDS_MAX	4096
 #define HOLDS_TRANCHE "pg_quorum lock holds"
@@ -48,27 +48,17 @@ static HTAB *holds = NULL;
 static int64 mine = 0;			/* entries of this session */
 static bool exit_registered = false;
 
-Size
-lock_holds_shmem_size(void)
-{
-	return add_size(MAXALIGN(sizeof(HoldsShared)), hash_estimate_size(HOLDS_MAX, sizeof(Hold)));
-}
-
 void
 lock_holds_shmem_init(void)
 {
-	HASHCTL		ctl;
-	bool		found;
+	HASHCTL		ctl = {.keysize = sizeof(HoldKey),.entrysize = sizeof(Hold)};
 
-	shared = ShmemInitStruct("pg_quorum lock holds", sizeof(HoldsShared), &found);
-	if (!found)
+	holds = shared_hash("pg_quorum lock hold counts", HOLDS_MAX, &ctl,
+						HASH_ELEM | HASH_BLOBS | HASH_FIXED_SIZE);
+	if (shared_part(&shared, "pg_quorum lock holds", sizeof(HoldsShared)))
 		LWLockInitialize(&shared->lock, LWLockNewTrancheId());
-	LWLockRegisterTranche(shared->lock.tranche, HOLDS_TRANCHE);
-	memset(&ctl, 0, sizeof(ctl));
-	ctl.keysize = sizeof(HoldKey);
-	ctl.entrysize = sizeof(Hold);
-	holds = ShmemInitHash("pg_quorum lock hold counts", HOLDS_MAX, HOLDS_MAX, &ctl,
-						  HASH_ELEM | HASH_BLOBS | HASH_FIXED_SIZE);
+	if (shared != NULL)
+		LWLockRegisterTranche(shared->lock.tranche, HOLDS_TRANCHE);
 }
 
 static HoldKey
