@@ -66,6 +66,12 @@ extern void cluster_version_require(uint32 version, const char *feature);
 
 extern bool catalog_version_at_least(uint32 version);
 
+/*
+ * For code that applies an entry: was the entry written before the cluster had this version? A
+ * stored log can be of any release, so only this test may name a version up to the last release.
+ */
+#define entry_predates(version)	(published_cluster_version() < (version))
+
 /* Does not wait. May also be false for a few entries after the one that raised it. */
 extern bool cluster_had_version_at(uint32 version, uint64 index);
 

@@ -340,7 +340,7 @@ async_tables_rename_column(const RangeVar *table, const char *name, const char *
 	if (get_rel_relkind(relid) != RELKIND_COMPOSITE_TYPE)
 		(void) internal_sql_value("SELECT quorum._async_rename_column($1, $2, nullif($3, ''))",
 								  SQL_OID(relid), SQL_TEXT(name), SQL_TEXT(new_name));
-	else if (cluster_version_at_least(PGQ_V1_2))
+	else if (!entry_predates(PGQ_V1_2))
 		(void) internal_sql_value("SELECT quorum._async_rename_column(oid, $2, nullif($3, '')) FROM pg_class WHERE reloftype = $1",
 								  SQL_OID(get_rel_type_id(relid)), SQL_TEXT(name), SQL_TEXT(new_name));
 }

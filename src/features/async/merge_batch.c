@@ -676,7 +676,7 @@ quorum_async_merge_batch(PG_FUNCTION_ARGS)
 	AsyncChange *changes = async_changes_parse(PG_GETARG_DATUM(3), &count);
 
 	/* Other members have merged a batch of 1.1 or earlier with its repeated changes. */
-	if (published_cluster_version() >= PGQ_V1_2)
+	if (!entry_predates(PGQ_V1_2))
 		count = drop_repeated(changes, count, entry.node_id, get_fn_expr_argtype(fcinfo->flinfo, 1));
 	qsort(changes, count, sizeof(AsyncChange), compare_changes);
 

@@ -115,7 +115,7 @@ value_json(MergeTable *table, int column, const char *str)
 	ShownValue	value = {table, column, str};
 
 	/* A batch of 1.1 or earlier must give the conflict that the other members have stored. */
-	if ((type != JSONOID && !type_is_array(type)) || published_cluster_version() < PGQ_V1_2)
+	if ((type != JSONOID && !type_is_array(type)) || entry_predates(PGQ_V1_2))
 		return natural_json(table, column, str);
 	return merge_try(table, try_natural_json, &value) == NULL ? value.json : text_json(table, column, str);
 }
@@ -204,7 +204,7 @@ merge_conflict_record(void *arg, const MergeConflict *conflict)
 	if (table->has_function && table->asynchronous)
 	{
 		/* See quorum._async_argument(). A batch of 1.1 or earlier gives JSON on all members. */
-		bool		as_text = published_cluster_version() >= PGQ_V1_2;
+		bool		as_text = !entry_predates(PGQ_V1_2);
 
 		values[CONFLICT_CALL_ON] = Int64GetDatum(conflict->lost_timestamp.node);
 		values[CONFLICT_ARGUMENTS] = json_datum(psprintf("{\"base\": %s, \"lost\": %s%s}",

@@ -42,7 +42,7 @@ merge_function_follow(const Utility *u)
 
 	/* A statement in an entry of 1.1 or earlier has left no such row on the other members. */
 	if (may_move_functions(u->pstmt->utilityStmt) && session_in_home_database() &&
-		OidIsValid(relid_by_name("quorum", "_async_merge_function")) && cluster_version_at_least(PGQ_V1_2))
+		OidIsValid(relid_by_name("quorum", "_async_merge_function")) && !entry_predates(PGQ_V1_2))
 		before = internal_sql_value("SELECT json_agg(f) FROM quorum._async_merge_function f WHERE function IS NOT NULL");
 	utility_execute(u);
 	if (before == NULL)

@@ -317,7 +317,9 @@ validate_merged_row(void *table, MergeValues values)
 static bool
 default_differs(Expr *expr)
 {
-	return published_cluster_version() >= PGQ_V1_2 ? ddl_expr_differs((Node *) expr) : contain_volatile_functions((Node *) expr);
+	if (entry_predates(PGQ_V1_2))
+		return contain_volatile_functions((Node *) expr);
+	return ddl_expr_differs((Node *) expr);
 }
 
 /*
@@ -415,7 +417,7 @@ convert_change(void *arg)
 	MergeChange *to = conversion->to;
 
 	/* Other members have merged a batch of 1.1 or earlier without following renames. */
-	if (from->schema != table->layout->schema && published_cluster_version() >= PGQ_V1_2)
+	if (from->schema != table->layout->schema && !entry_predates(PGQ_V1_2))
 		follow_renames(table, &renamed);
 	read_change(table, from, to, missing_values(table, *from->old_image ? from->old_image : from->new_image));
 	if (to->old_values)

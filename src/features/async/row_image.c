@@ -117,7 +117,7 @@ row_image_layout(Relation rel)
 	int			nest_level = NewGUCNestLevel();
 
 	/* A batch of 1.0 must be merged by the keys that the other members have used for it. */
-	bool		is_portable = published_cluster_version() >= PGQ_V1_1;
+	bool		is_portable = !entry_predates(PGQ_V1_1);
 
 	row_image_fix_settings();	/* for the names of types */
 	for (int i = 0; i < desc->natts; i++)

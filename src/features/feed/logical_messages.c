@@ -122,7 +122,7 @@ send_message(const char *prefix, const bytea *content, bool is_text)
 
 	/* An entry of 1.1 or earlier has no record for the message that its statement emits. */
 	if (replication_is_applying())
-		return !cluster_version_at_least(PGQ_V1_2);
+		return entry_predates(PGQ_V1_2);
 
 	/* After a change of an ordinary or asynchronous table it is too late to claim an idempotency key. */
 	if (reason == NULL && features_skip_schema(!mixed_has_ordinary_change()))

@@ -50,7 +50,7 @@ void
 database_create_extension(void)
 {
 	/* A server that has yet to join does not know the cluster's version, which its table sync will bring. */
-	const uint32 cluster = Max(published_cluster_version(), PGQ_V1_3);
+	const uint32 cluster = Max(published_cluster_version(), PGQ_LAST_RELEASE);
 	const uint32 installed = installed_version();
 
 	/* The other members run the script themselves, and users' event triggers have no business with it. */

@@ -172,7 +172,7 @@ is_listed(Oid object)
 bool
 large_object_stays_apart(Oid object)
 {
-	if (published_cluster_version() < PGQ_V1_2)
+	if (entry_predates(PGQ_V1_2))
 		return member_is(MEMBER_LOADING) && member_is(MEMBER_CANNOT_APPLY) && is_listed(object);
 	return is_listed(object) && internal_sql_value("SELECT 1 FROM quorum._shared_large_object WHERE object = $1", SQL_OID(object)) == NULL;
 }

@@ -10,6 +10,7 @@ check:
 	@perl $(here)circles.pl $(here)../../../src
 	@perl $(here)sql_objects.pl $(here)../../../src
 	@perl $(here)shared_memory.pl $(here)../../../src
+	@perl $(here)versions.pl $(here)../../../src
 	@perl $(here)pointers.pl $(here)../../../src
 	@perl $(here)timers.pl $(here)../../../src
 	@perl $(here)layout.pl $(here)../../../src
