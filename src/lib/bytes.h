@@ -91,4 +91,14 @@ put_varint(void *to, uint64_t value)
 	return p;
 }
 
+/* For qsort() and bsearch(), on elements that are or begin with a uint64_t. */
+static inline int
+compare_uint64s(const void *a, const void *b)
+{
+	uint64_t	left = *(const uint64_t *) a;
+	uint64_t	right = *(const uint64_t *) b;
+
+	return (left > right) - (left < right);
+}
+
 #endif							/* PGQ_BYTES_H */

@@ -5,6 +5,7 @@
  *
  *-------------------------------------------------------------------------
  */
+#include "lib/bytes.h"
 #include "log/rlog_internal.h"
 
 #include <string.h>
@@ -29,15 +30,6 @@ note_name(void *arg, const char *name)
 	list->seqs[list->count++] = seq;
 }
 
-static int
-compare_seqs(const void *a, const void *b)
-{
-	uint64_t	left = *(const uint64_t *) a;
-	uint64_t	right = *(const uint64_t *) b;
-
-	return left < right ? -1 : left > right;
-}
-
 /* 0 or -errno; the array is reused, and freed by the caller. */
 int
 segment_list(const RlogFiles *files, SegmentList *list)
@@ -49,7 +41,7 @@ segment_list(const RlogFiles *files, SegmentList *list)
 	list->out_of_memory = false;
 	rc = files->env->list(files->env->ctx, files->dir, note_name, list);
 	if (rc == 0 && list->count > 1)
-		qsort(list->seqs, list->count, sizeof(uint64_t), compare_seqs);
+		qsort(list->seqs, list->count, sizeof(uint64_t), compare_uint64s);
 	RLOG_ASSERT(rc <= 0);
 	return rc;
 }

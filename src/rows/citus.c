@@ -22,6 +22,7 @@
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 
+#include "lib/backend_util.h"
 #include "rows/citus.h"
 #include "rows/tables.h"
 
@@ -29,7 +30,7 @@
 #define PROPAGATION		"citus.enable_ddl_propagation"
 
 static const char *const replicated_catalogs[] = {
-	"pg_dist_authinfo", "pg_dist_local_group", "pg_dist_node", "pg_dist_poolinfo",
+	"pg_dist_authinfo", "pg_dist_local_group", "pg_dist_node", "pg_dist_poolinfo", NULL
 };
 
 /* "" for a table that is none of them. */
@@ -44,14 +45,7 @@ catalog_name(Oid relid)
 bool
 citus_needs_replicated(Oid relid)
 {
-	const char *name = catalog_name(relid);
-
-	for (int i = 0; i < lengthof(replicated_catalogs); i++)
-	{
-		if (strcmp(name, replicated_catalogs[i]) == 0)
-			return true;
-	}
-	return false;
+	return name_is_listed(catalog_name(relid), replicated_catalogs);
 }
 
 List *
@@ -59,7 +53,7 @@ citus_tables_to_add(void)
 {
 	List	   *relids = NIL;
 
-	for (int i = 0; i < lengthof(replicated_catalogs); i++)
+	for (int i = 0; replicated_catalogs[i] != NULL; i++)
 	{
 		Oid			relid = get_relname_relid(replicated_catalogs[i], PG_CATALOG_NAMESPACE);
 

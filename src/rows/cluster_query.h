@@ -39,7 +39,10 @@ extern MemberAnswer *cluster_query_in_background(List *node_names, const char *q
 extern bool cluster_query_locked(uint32 table_id);
 extern uint64 cluster_query_index(void);
 
-/* Until the end of the GUC nesting level, print constants as a member's connection does. */
+/*
+ * Until the end of the GUC nesting level, print constants as a member's connection does. Keys are
+ * hashed from such text, so all versions must use the same values.
+ */
 extern void cluster_query_fix_settings(void);
 
 #endif							/* PGQ_CLUSTER_QUERY_H */

@@ -174,10 +174,7 @@ history_path(const HistoryFile *file)
 static int
 compare_history_files(const ListCell *a, const ListCell *b)
 {
-	uint64		left = ((const HistoryFile *) lfirst(a))->first;
-	uint64		right = ((const HistoryFile *) lfirst(b))->first;
-
-	return (left > right) - (left < right);
+	return compare_uint64s(lfirst(a), lfirst(b));
 }
 
 /* In log order. */

@@ -52,6 +52,7 @@
 
 #include "rows/capture.h"
 #include "compat.h"
+#include "rows/cluster_query.h"
 #include "rows/keys.h"
 #include "rows/keys_internal.h"
 #include "lib/backend_util.h"
@@ -356,34 +357,28 @@ keys_fix_settings(void)
 	int			nest_level = NewGUCNestLevel();
 
 	set_nested_option("search_path", SAFE_SEARCH_PATH);
-	set_nested_option("quote_all_identifiers", "off");
-	set_nested_option("bytea_output", "hex");
-	set_nested_option("DateStyle", "ISO, YMD");
-	set_nested_option("extra_float_digits", "3");
-	set_nested_option("IntervalStyle", "postgres");
-	set_nested_option("lc_monetary", "C");
-	set_nested_option("standard_conforming_strings", "on");
-	set_nested_option("TimeZone", "UTC");
+	cluster_query_fix_settings();
 	return nest_level;
 }
 
-static void
-add_attnums(List **attnums, Node *expression)
+/*
+ * Turns a set like that of pull_varattnos() into an array, and frees the set. System columns are
+ * left out. Number 0 stands for the whole row: anything may matter.
+ */
+static AttrNumber *
+attnums_of(Bitmapset *columns, int *n)
 {
-	Bitmapset  *found = NULL;
+	AttrNumber *attnums = palloc_array(AttrNumber, bms_num_members(columns) + 1);
 	int			member = -1;
 
-	pull_varattnos(expression, 1, &found);
-	while ((member = bms_next_member(found, member)) >= 0)
+	*n = 0;
+	while ((member = bms_next_member(columns, member)) >= 0)
 	{
-		int			attnum = member + FirstLowInvalidHeapAttributeNumber;
-
-		if (attnum == 0)		/* the whole row: anything may matter */
-			*attnums = list_append_unique_int(*attnums, 0);
-		else if (attnum > 0)
-			*attnums = list_append_unique_int(*attnums, attnum);
+		if (member + FirstLowInvalidHeapAttributeNumber >= 0)
+			attnums[(*n)++] = member + FirstLowInvalidHeapAttributeNumber;
 	}
-	bms_free(found);
+	bms_free(columns);
+	return attnums;
 }
 
 static void
@@ -392,9 +387,7 @@ plan_unique(RelPlan *plan, Relation rel, Relation index)
 	UniqueKey  *unique = &plan->uniques[plan->nuniques++];
 	List	   *expressions = expressions_in(index);
 	List	   *predicate = predicate_in(index);
-	List	   *attnums = NIL;
-	ListCell   *lc;
-	int			i = 0;
+	Bitmapset  *used = NULL;
 
 	unique->indexid = RelationGetRelid(index);
 	unique->seed = keys_portable_seed(plan->table_id, rel, index);
@@ -405,22 +398,18 @@ plan_unique(RelPlan *plan, Relation rel, Relation index)
 	unique->may_be_given_up = unique->computed || index->rd_index->indisexclusion || !index->rd_index->indimmediate;
 	unique->ncolumns = IndexRelationGetNumberOfKeyAttributes(index);
 	unique->columns = palloc0(sizeof(KeyColumn) * unique->ncolumns);
-	for (i = 0; i < unique->ncolumns; i++)
+	for (int i = 0; i < unique->ncolumns; i++)
 	{
 		plan_key_column(plan, &unique->columns[i], rel, index, i);
 		if (unique->columns[i].method == HASH_NONE)
 			unique->inexact = true;
 		if (unique->columns[i].attnum > 0)
-			attnums = list_append_unique_int(attnums, unique->columns[i].attnum);
+			used = bms_add_member(used, unique->columns[i].attnum -
+								  FirstLowInvalidHeapAttributeNumber);
 	}
-	add_attnums(&attnums, (Node *) expressions);
-	add_attnums(&attnums, (Node *) predicate);
-	unique->nattnums = list_length(attnums);
-	unique->attnums = palloc(sizeof(AttrNumber) * Max(unique->nattnums, 1));
-	i = 0;
-	foreach(lc, attnums)
-		unique->attnums[i++] = (AttrNumber) lfirst_int(lc);
-	list_free(attnums);
+	pull_varattnos((Node *) expressions, 1, &used);
+	pull_varattnos((Node *) predicate, 1, &used);
+	unique->attnums = attnums_of(used, &unique->nattnums);
 
 	/* Such as those over two fields of one JSON column. */
 	for (UniqueKey *other = plan->uniques; other < unique; other++)
@@ -499,21 +488,12 @@ static void
 plan_key_attnums(RelPlan *plan, Relation rel)
 {
 	Bitmapset  *columns = RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY);
-	int			member = -1;
 
 	/* the identity's columns are always among them */
 	for (int i = 0; i < plan->nidentity; i++)
 		columns = bms_add_member(columns, plan->identity[i].attnum -
 								 FirstLowInvalidHeapAttributeNumber);
-	plan->key_attnums = palloc(sizeof(AttrNumber) * Max(bms_num_members(columns), 1));
-	while ((member = bms_next_member(columns, member)) >= 0)
-	{
-		int			attnum = member + FirstLowInvalidHeapAttributeNumber;
-
-		if (attnum > 0)
-			plan->key_attnums[plan->nkey_attnums++] = attnum;
-	}
-	bms_free(columns);
+	plan->key_attnums = attnums_of(columns, &plan->nkey_attnums);
 }
 
 static void

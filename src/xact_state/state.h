@@ -77,6 +77,8 @@ typedef struct Xact
 	List	   *touched;		/* ObjectAddress of what schema statements have changed */
 	List	   *dropped;		/* what they have dropped (compare/result_check.c) */
 	List	   *notifications;	/* in the order of their issue */
+	List	   *transient_objects;	/* large objects that a duplicate has created */
+	List	   *local_objects;	/* those created while they were not replicated */
 	struct TruncateScope *truncation;	/* the innermost that runs */
 
 	/* The lowest nesting levels that have changed each kind of table; 0: none (rows/mixed.c). */

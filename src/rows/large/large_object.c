@@ -84,13 +84,6 @@ typedef struct PageSearch
 	Oid			last_apart;
 } PageSearch;
 
-/* Objects that a duplicate has created, in writeset_context() while that has this serial. */
-static List *transient_objects = NIL;
-static uint64 transient_serial = 0;
-
-/* Objects that this transaction has created while they were not replicated, in TopTransactionContext. */
-static List *local_objects = NIL;
-
 static bool
 is_user_session(void)
 {
@@ -171,16 +164,6 @@ is_duplicate(void)
 	return features_skip_schema(true);
 }
 
-static void
-note_transient(Oid object)
-{
-	MemoryContext old = MemoryContextSwitchTo(writeset_context());
-
-	transient_objects = lappend_oid(transient_serial == writeset_serial() ? transient_objects : NIL, object);
-	transient_serial = writeset_serial();
-	MemoryContextSwitchTo(old);
-}
-
 /* Has this transaction made the object's current definition? */
 static bool
 is_own_object(Oid object)
@@ -195,10 +178,10 @@ is_own_object(Oid object)
 static void
 drop_transient_objects(void)
 {
-	List	   *objects = transient_serial == writeset_serial() && is_duplicate() ? transient_objects : NIL;
+	List	   *objects = is_duplicate() ? xact.transient_objects : NIL;
 	ListCell   *lc;
 
-	transient_objects = NIL;
+	xact.transient_objects = NIL;
 	foreach(lc, objects)
 	{
 		/* The duplicate may have removed the object itself, or rolled back to a savepoint. */
@@ -347,6 +330,16 @@ put_rows(Oid relid, Oid object)
 
 /* ---------- creation, removal, statements ---------- */
 
+/* Remembers a new object that has no record, for large_object_before_commit(). */
+static void
+note_created(List **objects, Oid object)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
+
+	*objects = lappend_oid(*objects, object);
+	MemoryContextSwitchTo(old);
+}
+
 static bool
 creates_object(Oid function)
 {
@@ -360,7 +353,7 @@ capture_access(ObjectAccessType access, Oid object_id)
 	if (is_duplicate())
 	{
 		if (access == OAT_POST_CREATE)
-			note_transient(object_id);
+			note_created(&xact.transient_objects, object_id);
 		else if (!is_own_object(object_id))
 			refuse_repeated_change(object_id);
 		return;
@@ -376,25 +369,6 @@ capture_access(ObjectAccessType access, Oid object_id)
 	}
 }
 
-static void
-forget_local_objects(void *arg)
-{
-	local_objects = NIL;
-}
-
-/* Remembers an object that was created without a record, for settle_local_objects(). */
-static void
-note_local(Oid object)
-{
-	static MemoryContextCallback at_end = {.func = forget_local_objects};
-	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-
-	local_objects = lappend_oid(local_objects, object);
-	if (list_length(local_objects) == 1)
-		MemoryContextRegisterResetCallback(TopTransactionContext, &at_end);
-	MemoryContextSwitchTo(old);
-}
-
 /* A join may have begun or ended since they were created. Its table sync drops all that are not listed. */
 static void
 settle_local_objects(void)
@@ -405,7 +379,7 @@ settle_local_objects(void)
 
 	PushActiveSnapshot(GetTransactionSnapshot());
 	replicated = is_replicated();
-	foreach(lc, replicated || joins ? local_objects : NIL)
+	foreach(lc, replicated || joins ? xact.local_objects : NIL)
 	{
 		if (!is_own_object(lfirst_oid(lc)))
 			continue;
@@ -430,7 +404,7 @@ large_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 	if (is_replicated())
 		capture_access(access, object_id);
 	else if (access == OAT_POST_CREATE && is_user_session())
-		note_local(object_id);
+		note_created(&xact.local_objects, object_id);
 }
 
 static List *
@@ -642,9 +616,9 @@ large_object_before_commit(void)
 {
 	PageSearch	search = {0};
 
-	if (local_objects != NIL)
+	if (xact.local_objects != NIL)
 		settle_local_objects();
-	if (transient_objects != NIL)
+	if (xact.transient_objects != NIL)
 		drop_transient_objects();
 
 	/* A transaction without an id has written nothing. */

@@ -94,13 +94,10 @@ tablesync_show_table(const char *schema, const char *name)
 	SpinLockRelease(&tablesync_shared->mutex);
 }
 
-/* The estimate is the size of the tables on disk. It lacks the extension's own tables, and values travel uncompressed. */
-static uint64
-total_for(uint64 bytes_done, uint64 estimate)
-{
-	return Max(bytes_done, estimate);
-}
-
+/*
+ * The total is an estimate, the size of the tables on disk, and the bytes done can exceed it. It
+ * lacks the extension's own tables, and values travel uncompressed.
+ */
 void
 tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *bytes_total)
 {
@@ -111,7 +108,7 @@ tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *by
 	*bytes_total = tablesync_shared->bytes_total;
 	SpinLockRelease(&tablesync_shared->mutex);
 	*bytes = pg_atomic_read_u64(&tablesync_shared->bytes);
-	*bytes_total = total_for(*bytes, *bytes_total);
+	*bytes_total = Max(*bytes, *bytes_total);
 	strlcpy(phase, now == TABLESYNC_LOG ? "" : phase_names[now], phase_size);
 }
 
@@ -140,7 +137,7 @@ tablesync_get_progress(TablesyncProgress *p)
 	SpinLockRelease(&tablesync_shared->mutex);
 	p->tables_done = pg_atomic_read_u32(&tablesync_shared->tables_done);
 	p->bytes = pg_atomic_read_u64(&tablesync_shared->bytes);
-	p->bytes_total = total_for(p->bytes, p->bytes_total);
+	p->bytes_total = Max(p->bytes, p->bytes_total);
 	p->rows = pg_atomic_read_u64(&tablesync_shared->rows);
 	p->elapsed_us = now_us - begun_us;
 	p->remaining_us = -1;

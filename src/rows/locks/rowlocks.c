@@ -45,21 +45,13 @@
 /* The static ExecLockRows, the same for all nodes. */
 static ExecProcNodeMtd lock_rows = NULL;
 
-static LockTupleMode
-lock_mode(RowMarkType type)
-{
-	switch (type)
-	{
-		case ROW_MARK_EXCLUSIVE:
-			return LockTupleExclusive;
-		case ROW_MARK_NOKEYEXCLUSIVE:
-			return LockTupleNoKeyExclusive;
-		case ROW_MARK_SHARE:
-			return LockTupleShare;
-		default:
-			return LockTupleKeyShare;
-	}
-}
+/* For the kinds of row marks that lock. */
+static const LockTupleMode lock_modes[] = {
+	[ROW_MARK_EXCLUSIVE] = LockTupleExclusive,
+	[ROW_MARK_NOKEYEXCLUSIVE] = LockTupleNoKeyExclusive,
+	[ROW_MARK_SHARE] = LockTupleShare,
+	[ROW_MARK_KEYSHARE] = LockTupleKeyShare,
+};
 
 /* A LockRows node that is wrapped; in the query's memory. */
 typedef struct Watched
@@ -92,7 +84,7 @@ note_locked(LockRowsState *node, bool returned)
 			continue;
 		slot = EvalPlanQualSlot(&node->lr_epqstate, mark->relation, mark->rti);
 		if (!TupIsNull(slot))
-			keys_add_lock(plan, slot, lock_mode(mark->markType), snapshot_index);
+			keys_add_lock(plan, slot, lock_modes[mark->markType], snapshot_index);
 	}
 	claim_if_needed();
 }

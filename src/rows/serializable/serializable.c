@@ -34,6 +34,7 @@
 #include "utils/snapmgr.h"
 
 #include "entry/recheck.h"
+#include "lib/bytes.h"
 #include "lib/monotonic.h"
 #include "node/snapshot_index.h"
 #include "node/apply_conflict.h"
@@ -342,15 +343,6 @@ serializable_before_seal(void)
 	}
 }
 
-static int
-compare_keys(const void *a, const void *b)
-{
-	uint64		left = *(const uint64 *) a;
-	uint64		right = *(const uint64 *) b;
-
-	return (left > right) - (left < right);
-}
-
 /*
  * The table that has this read key, or NULL. Its keys are sorted afterwards, as the caller needs
  * them.
@@ -366,8 +358,8 @@ table_of_read_key(uint64 key)
 
 		if (read->n == 0)
 			continue;
-		qsort(read->keys, read->n, sizeof(uint64), compare_keys);
-		if (bsearch(&key, read->keys, read->n, sizeof(uint64), compare_keys) != NULL)
+		qsort(read->keys, read->n, sizeof(uint64), compare_uint64s);
+		if (bsearch(&key, read->keys, read->n, sizeof(uint64), compare_uint64s) != NULL)
 			return lfirst(lc);
 	}
 	return NULL;

@@ -35,6 +35,7 @@
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
+#include "lib/backend_util.h"
 #include "rows/store/apply.h"
 #include "compat.h"
 #include "rows/store/apply_map.h"
@@ -304,8 +305,7 @@ apply_map_name_leaf(const WsRecord *rec)
 {
 	char	   *schema = pnstrdup(rec->leaf_schema.data, rec->leaf_schema.len);
 	char	   *name = pnstrdup(rec->leaf_name.data, rec->leaf_name.len);
-	Oid			namespace_id = get_namespace_oid(schema, true);
-	Oid			relid = OidIsValid(namespace_id) ? get_relname_relid(name, namespace_id) : InvalidOid;
+	Oid			relid = relid_by_name(schema, name);
 	Leaf	   *leaf;
 
 	if (!OidIsValid(relid))

@@ -29,6 +29,7 @@
 #include "utils/memutils.h"
 
 #include "features/lock/worker/worker_lock.h"
+#include "lib/bytes.h"
 #include "node/mailbox.h"
 
 #define DROPS_AT_ONCE	64
@@ -394,15 +395,6 @@ typedef struct Present
 	int			n;
 } Present;
 
-static int
-compare_numbers(const void *a, const void *b)
-{
-	uint64		x = *(const uint64 *) a;
-	uint64		y = *(const uint64 *) b;
-
-	return x < y ? -1 : x > y;
-}
-
 static void
 compare_session(void *arg, uint32_t incarnation, uint64_t session, uint32_t grants)
 {
@@ -422,7 +414,7 @@ compare_session(void *arg, uint32_t incarnation, uint64_t session, uint32_t gran
 		return;
 	}
 	if (incarnation > present->incarnation ||
-		bsearch(&number, present->numbers, present->n, sizeof(uint64), compare_numbers) != NULL ||
+		bsearch(&number, present->numbers, present->n, sizeof(uint64), compare_uint64s) != NULL ||
 		is_proposed(LOCK_OWN_SESSION, session))
 		return;
 	rec.op = LK_OP_RELEASE_SESSION;
@@ -448,7 +440,7 @@ find_exited_sessions(Worker *w)
 		if (number != 0)
 			numbers[present.n++] = number;
 	}
-	qsort(numbers, present.n, sizeof(uint64), compare_numbers);
+	qsort(numbers, present.n, sizeof(uint64), compare_uint64s);
 	lk_each_session(locks.ls, worker_id(w), compare_session, &present);
 }
 
