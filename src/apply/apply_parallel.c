@@ -54,27 +54,15 @@ parallel_close_reader(void)
 	planned_index = 0;
 }
 
-static bool
-always_wanted(void)
-{
-	return true;
-}
-
 /* They exit when idle. Without a free slot of max_worker_processes there are fewer. */
 static void
 start_parallel_workers(void)
 {
-	static JobWorker workers[MAX_PARALLEL_APPLY_WORKERS];
+	static BackgroundWorkerHandle *workers[MAX_PARALLEL_APPLY_WORKERS];
 
 	for (int i = 0; i < quorum_max_parallel_apply_workers; i++)
-	{
-		if (workers[i].name == NULL)
-			workers[i] = (JobWorker)
-		{
-			"parallel_apply_main", "pg_quorum parallel apply worker", always_wanted, true
-		};
-		jobworker_iteration(&workers[i]);
-	}
+		(void) jobworker_ensure(&workers[i], "pg_quorum parallel apply worker",
+								"parallel_apply_main");
 }
 
 /* Leaves a copy of the entry's keys in *keys. False: it does more than change rows of this database. */

@@ -15,9 +15,6 @@
 extern void maintenance_register_worker(void);
 extern void scheduler_register_worker(void);
 
-/* The scheduler waits no longer than this for a lock, since other chores wait for it. */
-#define SCHEDULER_LOCK_TIMEOUT_MS	1000
-
 /* Is this the member that does the jobs of the whole cluster, such as sagas and housekeeping? */
 extern bool scheduler_acts_for_cluster(void);
 

@@ -12,7 +12,6 @@
 
 #include "miscadmin.h"
 
-#include "background/background.h"
 #include "background/kernel_chores.h"
 #include "compare/schema_check.h"
 #include "compare/verify_background.h"
@@ -227,7 +226,6 @@ const Chore kernel_chores[] = {
 		.retry_ms = 1000,
 		.plan = surveys_plan_prompt,
 		.run = surveys_take_prompt,
-		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
 	},
 	{
 		/* Temporary tables can change the catalogs all the time. */
@@ -237,7 +235,6 @@ const Chore kernel_chores[] = {
 		.max_rest_ms = 20 * 1000,
 		.plan = surveys_plan_leisure,
 		.run = surveys_take_leisure,
-		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
 	},
 	{
 		.name = "survey the further database whose turn it is",
@@ -245,7 +242,6 @@ const Chore kernel_chores[] = {
 		.period_ms = 10 * 1000,
 		.plan = surveys_plan_routine,
 		.run = surveys_take_routine,
-		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
 	},
 	{
 		/* No news tell of the jobs that come with a table sync, so it also looks after entries. */
@@ -258,7 +254,6 @@ const Chore kernel_chores[] = {
 		.otherwise = index_workers_none_at_home,
 		.run = index_workers_at_home,
 		.in_transaction = true,
-		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
 	},
 	{
 		.name = "look for the index jobs of further databases",
@@ -267,7 +262,6 @@ const Chore kernel_chores[] = {
 		.plan = index_workers_plan_further,
 		.call = index_workers_further,
 		.in_transaction = true,
-		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
 	},
 	{
 		.name = "start the housekeeper",
@@ -275,7 +269,6 @@ const Chore kernel_chores[] = {
 		.needs = CHORE_NEEDS(MERGE),
 		.plan = scheduler_plan_housekeeping,
 		.run = scheduler_start_housekeeper,
-		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
 		.failed = scheduler_start_housekeeper_anyway,
 	},
 

@@ -130,6 +130,8 @@ scheduler_start_housekeeper_anyway(ChoreRun *run, const ErrorData *error)
 void
 scheduler_main(Datum arg)
 {
+	/* A chore waits no longer than this for a lock, since the other chores wait for it. */
+	static const char *const settings[][2] = {{"lock_timeout", "1s"}};
 	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "pg_quorum scheduler", ALLOCSET_SMALL_SIZES);
 	List	   *chores = chores_add(NIL, kernel_chores, CHORE_IN_SCHEDULER, NULL);
 
@@ -137,6 +139,7 @@ scheduler_main(Datum arg)
 	on_shmem_exit(job_slots_end_workers, (Datum) 0);
 	jobworker_begin();
 	version_await_verdict();
+	frame_fix_settings(settings, lengthof(settings));
 	database_news_listen();
 	for (;;)
 	{

@@ -145,19 +145,14 @@ jobworker_is_running(BackgroundWorkerHandle **handle)
 }
 
 bool
-jobworker_iteration(JobWorker *job)
+jobworker_ensure(BackgroundWorkerHandle **handle, const char *name, const char *function)
 {
 	BackgroundWorker worker;
 
-	if (!job->due || jobworker_is_running(&job->handle))
-		return true;			/* check again after it exits */
-	if (!job->is_waiting())
-	{
-		job->due = false;
+	if (jobworker_is_running(handle))
 		return true;
-	}
-	jobworker_describe(&worker, job->name, job->function, BGW_NEVER_RESTART);
-	return jobworker_start(&worker, &job->handle);
+	jobworker_describe(&worker, name, function, BGW_NEVER_RESTART);
+	return jobworker_start(&worker, handle);
 }
 
 void

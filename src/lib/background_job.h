@@ -4,11 +4,11 @@
  *		Background workers that start on demand and exit when idle.
  *
  * Work is queued in a table or in memory. The process that starts the worker
- * checks the queue after each insertion ("due"), and whenever the worker has
+ * checks the queue after each insertion, and whenever the worker has
  * exited. No work is therefore lost if either process crashes, or if no worker
  * slot is free at first.
  *
- * A JobWorker is private to the process that starts the worker. The postmaster
+ * The handle is private to the process that starts the worker. The postmaster
  * must not restart such a worker: its handle says "stopped" meanwhile, and is
  * lost in a crash, so there would be two.
  *
@@ -32,15 +32,6 @@
 /* Runs index jobs or maintenance jobs. */
 #define INDEX_WORKER_TYPE	"pg_quorum index worker"
 
-typedef struct JobWorker
-{
-	const char *function;		/* its entry point, in this library */
-	const char *name;
-	bool		(*is_waiting) (void);	/* outside a transaction */
-	bool		due;
-	BackgroundWorkerHandle *handle;
-} JobWorker;
-
 /*
  * Describe a worker that connects to the caller's database, unless
  * frame_place_worker() chooses another. restart_s is in seconds, or BGW_NEVER_RESTART.
@@ -59,11 +50,9 @@ extern bool jobworker_start(BackgroundWorker *worker, BackgroundWorkerHandle **h
 /* False if there is no handle, or if its worker has ended. The handle is then freed and NULL. */
 extern bool jobworker_is_running(BackgroundWorkerHandle **handle);
 
-/*
- * Starts the worker if it is due and has work. Call it in each iteration of a loop, outside a
- * transaction. False: the worker is needed, but no slot is free.
- */
-extern bool jobworker_iteration(JobWorker *job);
+/* Starts a worker with no arguments, unless that of the handle still runs. False: no free slot. */
+extern bool jobworker_ensure(BackgroundWorkerHandle **handle, const char *name,
+							 const char *function);
 
 /* ---------- for all background workers ---------- */
 

@@ -44,7 +44,6 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "background/background.h"
 #include "features/async/async_change.h"
 #include "lib/shared_part.h"
 #include "node/version.h"
@@ -140,20 +139,16 @@ is_needed(void)
 	return jobworker_execute("SELECT WHERE quorum._async_in_use()");
 }
 
-static JobWorker job_worker = {
-	.function = "merge_worker_main",
-	.name = "pg_quorum merge worker",
-	.is_waiting = is_needed,
-};
-
 static void
 start_worker(ChoreRun *run)
 {
-	if (!pg_atomic_unlocked_test_flag(&shared->is_running))
+	static BackgroundWorkerHandle *handle = NULL;
+
+	if (!pg_atomic_unlocked_test_flag(&shared->is_running) || jobworker_is_running(&handle))
 		return;
-	job_worker.due = true;
-	run->lacks_slot = !jobworker_iteration(&job_worker);
-	run->is_idle = !job_worker.due;
+	run->is_idle = !is_needed();
+	if (!run->is_idle)
+		run->lacks_slot = !jobworker_ensure(&handle, "pg_quorum merge worker", "merge_worker_main");
 }
 
 /* ---------- steps ---------- */
@@ -503,7 +498,6 @@ const Chore merge_worker_chores[] = {
 		.needs = CHORE_NEEDS(MERGE),
 		.retry_ms = RETRY_MS,
 		.run = start_worker,
-		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
 	},
 	{
 		.name = "look for asynchronous tables",

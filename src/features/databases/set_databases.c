@@ -77,13 +77,9 @@ void
 set_databases_resume(void)
 {
 	static BackgroundWorkerHandle *handle = NULL;
-	BackgroundWorker worker;
 
-	if (jobworker_is_running(&handle))
-		return;
-	jobworker_describe(&worker, WORKER_TYPE_PREFIX "databases worker", "set_databases_worker_main",
-					   BGW_NEVER_RESTART);
-	(void) jobworker_start(&worker, &handle);
+	(void) jobworker_ensure(&handle, WORKER_TYPE_PREFIX "databases worker",
+							"set_databases_worker_main");
 }
 
 /* ---------- changing ---------- */

@@ -21,7 +21,6 @@
 #include "mb/pg_wchar.h"
 #include "storage/spin.h"
 
-#include "background/background.h"
 #include "background/job_slots.h"
 #include "background/surveys.h"
 #include "compat.h"
@@ -375,7 +374,6 @@ const Chore maintenance_chores[] = {
 		.plan = plan_turn,
 		.call = pass_turn,
 		.in_transaction = true,
-		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
 	},
 	{
 		.name = "attend to maintenance jobs",

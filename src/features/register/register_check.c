@@ -139,8 +139,6 @@ plan_check(ChoreRun *run)
 static void
 start_check(ChoreRun *run)
 {
-	BackgroundWorker worker;
-
 	if (chore_sql(run, "SELECT count(*) FROM quorum.register_config") == 0)
 	{
 		pg_atomic_write_u32(is_unchecked, 0);
@@ -149,10 +147,9 @@ start_check(ChoreRun *run)
 	attempts.pause_ms = attempts.askable == attempts.asked ?
 		Min(2 * attempts.pause_ms, RETRY_MAX_MS) : RETRY_MIN_MS;
 	attempts.asked = attempts.askable;
-	jobworker_describe(&worker, "pg_quorum register check", "register_check_main", BGW_NEVER_RESTART);
 
 	/* Without a free worker slot, do the check here, although that holds up the scheduler. */
-	if (!jobworker_start(&worker, &attempts.worker))
+	if (!jobworker_ensure(&attempts.worker, "pg_quorum register check", "register_check_main"))
 		check_registers();
 }
 

@@ -237,7 +237,6 @@ static const Chore chores[] = {
 		.otherwise = no_due_steps,
 		.run = find_due_steps,
 		.in_transaction = true,
-		.lock_timeout_ms = SCHEDULER_LOCK_TIMEOUT_MS,
 	},
 	{0}
 };
