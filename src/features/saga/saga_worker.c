@@ -19,7 +19,6 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
-#include "utils/memutils.h"
 #include "utils/timeout.h"
 
 #include "background/background.h"
@@ -80,24 +79,30 @@ no_due_steps(void)
 /* ---------- the worker of a role ---------- */
 
 /*
- * One query in a transaction of its own; the callback reads the result in SPI's
- * memory. Returns the error, which is in the server's log then, or NULL.
+ * One query in a transaction of its own, with strings as parameters. Unless `row` is NULL, it gets
+ * the columns of the first row, if there is one. Returns the error, which is in the server's log
+ * then, or NULL.
  */
 static ErrorData *
-run_as_role(const char *sql, int nargs, Oid *types, Datum *values,
-			void (*result) (void *arg), void *arg)
+run_as_role(const char *sql, const List *args, List **row)
 {
 	MemoryContext old = CurrentMemoryContext;
+	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID};
+	Datum		values[lengthof(types)] = {0};
 	ErrorData  *volatile error = NULL;
 
+	Assert(list_length(args) <= lengthof(types));
+	for (int i = 0; i < list_length(args); i++)
+		values[i] = CStringGetTextDatum(list_nth(args, i));
 	PG_TRY();
 	{
 		jobworker_start_xact();
 		SPI_connect();
 		pgstat_report_activity(STATE_RUNNING, sql);
-		SPI_execute_with_args(sql, nargs, types, values, NULL, false, 0);
-		if (result)
-			result(arg);
+		SPI_execute_with_args(sql, list_length(args), types, values, NULL, false, 0);
+		MemoryContextSwitchTo(old);
+		for (int i = 1; row != NULL && SPI_processed > 0 && i <= SPI_tuptable->tupdesc->natts; i++)
+			*row = lappend(*row, internal_sql_text(0, i));
 		SPI_finish();
 		jobworker_commit_xact();
 	}
@@ -113,43 +118,14 @@ run_as_role(const char *sql, int nargs, Oid *types, Datum *values,
 	return error;
 }
 
-typedef struct DueSaga
-{
-	char	   *name;			/* NULL: none is due */
-	uint64		attempt;		/* a hash that changes with the saga's row */
-	int			time_left_ms;	/* until the step's deadline; 0: it has none, or is past it */
-} DueSaga;
-
 static const char due_saga_query[] = "SELECT name, xmin FROM quorum.saga "
 "WHERE name OPERATOR(pg_catalog.=) (SELECT quorum._due_saga())";
 
 static void
-keep_saga(void *arg)
+count_failure(char *saga, char *error, int sqlerrcode)
 {
-	DueSaga    *saga = arg;
-
-	if (SPI_processed == 0)
-		return;
-	saga->name = MemoryContextStrdup(TopMemoryContext, internal_sql_text(0, 1));
-	saga->attempt = hash_bytes_extended((const unsigned char *) saga->name, strlen(saga->name),
-										strtou64(internal_sql_text(0, 2), NULL, 10));
-}
-
-static void
-keep_time_left(void *arg)
-{
-	((DueSaga *) arg)->time_left_ms = pg_strtoint32(internal_sql_text(0, 1));
-}
-
-static void
-count_failure(const DueSaga *saga, const char *error, int sqlerrcode)
-{
-	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID};
-	Datum		values[] = {CStringGetTextDatum(saga->name), CStringGetTextDatum(error),
-	CStringGetTextDatum(unpack_sql_state(sqlerrcode))};
-	const char *sql = "SELECT quorum._saga_failed($1, $2, $3)";
-
-	if (run_as_role(sql, lengthof(types), types, values, NULL, NULL) != NULL)
+	if (run_as_role("SELECT quorum._saga_failed($1, $2, $3)",
+					list_make3(saga, error, unpack_sql_state(sqlerrcode)), NULL) != NULL)
 		jobworker_wait(RETRY_MS);
 }
 
@@ -158,25 +134,27 @@ count_failure(const DueSaga *saga, const char *error, int sqlerrcode)
  * Count any other as a failed attempt, or it would be retried forever.
  */
 static void
-run_step(DueSaga *saga)
+run_step(char *saga, const char *xmin)
 {
-	Oid			type = TEXTOID;
-	Datum		name = CStringGetTextDatum(saga->name);
+	/* A hash that changes with the saga's row. */
+	const uint64 attempt = hash_bytes_extended((const unsigned char *) saga, strlen(saga),
+											   strtou64(xmin, NULL, 10));
+	List	   *left_ms = NIL;	/* until the step's deadline; 0: it has none, or is past it */
 	ErrorData  *error;
 
-	if (attempt_was_fatal(saga->attempt))
+	if (attempt_was_fatal(attempt))
 	{
 		count_failure(saga, "the step has ended its worker; see the server log",
 					  ERRCODE_ADMIN_SHUTDOWN);
 		return;
 	}
-	(void) run_as_role("SELECT quorum._saga_time_left($1)", 1, &type, &name, keep_time_left, saga);
-	attempt_begin(saga->attempt);
+	(void) run_as_role("SELECT quorum._saga_time_left($1)", list_make1(saga), &left_ms);
+	attempt_begin(attempt);
 
 	/* A step that hangs would outlast its deadline, and hold up the role's other sagas. */
-	if (saga->time_left_ms > 0)
-		enable_timeout_after(STATEMENT_TIMEOUT, saga->time_left_ms);
-	error = run_as_role("SELECT quorum._run_saga_step($1)", 1, &type, &name, NULL, NULL);
+	if (left_ms != NIL && pg_strtoint32(linitial(left_ms)) > 0)
+		enable_timeout_after(STATEMENT_TIMEOUT, pg_strtoint32(linitial(left_ms)));
+	error = run_as_role("SELECT quorum._run_saga_step($1)", list_make1(saga), NULL);
 	disable_timeout(STATEMENT_TIMEOUT, true);
 	if (get_timeout_indicator(STATEMENT_TIMEOUT, true))
 		QueryCancelPending = false; /* the step ended just in time */
@@ -212,12 +190,12 @@ saga_worker_main(Datum others_wait)
 	end_us = node_monotonic_us() + JOBWORKER_TURN_US;
 	while (scheduler_acts_for_cluster() && node_monotonic_us() < end_us)
 	{
-		DueSaga		saga = {0};
+		List	   *due = NIL;
 
-		if (run_as_role(due_saga_query, 0, NULL, NULL, keep_saga, &saga) != NULL)
+		if (run_as_role(due_saga_query, NIL, &due) != NULL)
 			break;
-		if (saga.name != NULL)
-			run_step(&saga);
+		if (due != NIL)
+			run_step(linitial(due), lsecond(due));
 		else if (DatumGetBool(others_wait))
 			break;
 		else
