@@ -188,9 +188,6 @@ extern char *ddl_text_with_current_values(const DdlPlan *plan);
 extern char *ddl_text_with_bound(const DdlPlan *plan, char *written, Oid partition, const PartitionBoundSpec *bound);
 extern char *ddl_text_of_table(Oid relid);
 
-/* The settings that it stores for a role, a database or a function, as DefElems with a VariableSetStmt. */
-extern List *ddl_set_clauses(Node *stmt);
-
 /* While it is being sent: one more setting for its record, unless the value is NULL or empty. */
 extern void ddl_add_setting(DdlPlan *plan, const char *name, const char *value);
 

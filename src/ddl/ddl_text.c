@@ -25,6 +25,7 @@
 #include "utils/varlena.h"
 
 #include "ddl/ddl_internal.h"
+#include "ddl/statement_summary.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 

@@ -40,6 +40,9 @@ extern StatementSummary ddl_summarize(Node *stmt);
 /* Returns the last of a statement's options that has this name, or NULL. */
 extern DefElem *ddl_option(const List *options, const char *name);
 
+/* The settings that it stores for a role, a database or a function: DefElems of VariableSetStmt. */
+extern List *ddl_set_clauses(Node *stmt);
+
 typedef struct NamedObject
 {
 	ObjectType	type;

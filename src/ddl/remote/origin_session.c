@@ -17,6 +17,7 @@
 #include "utils/guc.h"
 
 #include "ddl/ddl_internal.h"
+#include "ddl/statement_summary.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "pg/session_settings.h"

@@ -46,6 +46,7 @@
 #include "utils/timestamp.h"
 
 #include "compat.h"
+#include "ddl/statement_summary.h"
 #include "features/maintenance/maintenance_internal.h"
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
@@ -220,25 +221,10 @@ toast_table_of(Oid relid)
 	return HeapTupleIsValid(tuple) ? ((Form_pg_class) GETSTRUCT(tuple))->reltoastrelid : InvalidOid;
 }
 
-/* If an option is given twice, the last one counts. */
-static DefElem *
-last_option(List *options, const char *name)
-{
-	DefElem    *found = NULL;
-	ListCell   *lc;
-
-	foreach(lc, options)
-	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0)
-			found = lfirst(lc);
-	}
-	return found;
-}
-
 bool
 maintenance_option_is(List *options, const char *name, bool value)
 {
-	DefElem    *option = last_option(options, name);
+	DefElem    *option = ddl_option(options, name);
 
 	/* INDEX_CLEANUP can also be AUTO, which is its default. */
 	if (option == NULL || (option->arg != NULL && pg_strcasecmp(defGetString(option), "auto") == 0))
@@ -386,7 +372,7 @@ is_reindexed(const ReindexStmt *stmt, Oid relid)
 static void
 request_reindex(const ReindexStmt *stmt)
 {
-	DefElem    *option = last_option(stmt->params, "tablespace");
+	DefElem    *option = ddl_option(stmt->params, "tablespace");
 	const char *tablespace = option != NULL ? defGetString(option) : "";
 	const Oid	schema = stmt->kind == REINDEX_OBJECT_SCHEMA ? get_namespace_oid(stmt->name, false) : InvalidOid;
 	ListCell   *lc;

@@ -16,6 +16,7 @@
 #include "nodes/parsenodes.h"
 #include "utils/guc.h"
 
+#include "ddl/statement_summary.h"
 #include "feature.h"
 #include "rows/log_command.h"
 
@@ -58,30 +59,6 @@ take_configured_values(void)
 	}
 }
 
-/* Returns the SET and RESET clauses by which a statement changes stored settings. */
-static List *
-stored_settings(Node *stmt)
-{
-	List	   *options = NIL;
-	List	   *clauses = NIL;
-	ListCell   *lc;
-
-	if (IsA(stmt, AlterRoleSetStmt))
-		return list_make1(castNode(AlterRoleSetStmt, stmt)->setstmt);
-	if (IsA(stmt, AlterDatabaseSetStmt))
-		return list_make1(castNode(AlterDatabaseSetStmt, stmt)->setstmt);
-	if (IsA(stmt, CreateFunctionStmt))
-		options = castNode(CreateFunctionStmt, stmt)->options;
-	else if (IsA(stmt, AlterFunctionStmt))
-		options = castNode(AlterFunctionStmt, stmt)->actions;
-	foreach(lc, options)
-	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "set") == 0)
-			clauses = lappend(clauses, lfirst_node(DefElem, lc)->arg);
-	}
-	return clauses;
-}
-
 /* Returns NULL unless the clause has an old name. RESET ALL has no name. */
 static const RenamedSetting *
 renamed_setting_of(const VariableSetStmt *clause)
@@ -101,15 +78,16 @@ rename_stored_settings(PlannedStmt *pstmt)
 	bool		has_old_name = false;
 	ListCell   *lc;
 
-	foreach(lc, stored_settings(pstmt->utilityStmt))
-		has_old_name |= renamed_setting_of(lfirst_node(VariableSetStmt, lc)) != NULL;
+	foreach(lc, ddl_set_clauses(pstmt->utilityStmt))
+		has_old_name |=
+			renamed_setting_of((VariableSetStmt *) lfirst_node(DefElem, lc)->arg) != NULL;
 	if (!has_old_name)
 		return pstmt;
 
 	pstmt = copyObject(pstmt);
-	foreach(lc, stored_settings(pstmt->utilityStmt))
+	foreach(lc, ddl_set_clauses(pstmt->utilityStmt))
 	{
-		VariableSetStmt *clause = lfirst_node(VariableSetStmt, lc);
+		VariableSetStmt *clause = castNode(VariableSetStmt, lfirst_node(DefElem, lc)->arg);
 		const RenamedSetting *setting = renamed_setting_of(clause);
 
 		if (setting == NULL)
