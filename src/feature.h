@@ -61,10 +61,12 @@ typedef enum TableEvent
 	TABLE_EMPTIED_ELSEWHERE,	/* at the origin: the other members truncate it */
 	TABLE_ROWS_SENT,			/* at the origin: they insert the rows that it has */
 	TABLE_REPAIRED,				/* on this member alone: its rows are replaced */
+	TABLE_ANALYZED_AT_SOURCE,	/* by a table sync: a foreign table that has statistics there */
 	TABLES_MISS_ENTRY,			/* on this member: an entry is skipped; no relid */
 	TABLES_CLOSED,				/* a table sync will change them in steps; no relid */
 	TABLES_REPLACING,			/* a catch-up will now load ours; no relid */
 	TABLES_SYNCED,				/* all were replaced by a table sync; no relid */
+	TABLES_SYNC_UNDONE,			/* the state tables are emptied after a failed one; no relid */
 	TABLES_OPENED,				/* the apply worker reads ours, first before this
 								 * server acts as a member; no relid */
 	TABLES_LEAVING,				/* this member leaves, and others stay; no relid */

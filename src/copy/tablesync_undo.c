@@ -25,6 +25,7 @@
 #include "catalog/pg_class.h"
 #include "utils/lsyscache.h"
 
+#include "feature.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "rows/tables.h"
@@ -150,7 +151,8 @@ clear_state(void)
 {
 	(void) internal_sql_get_result("DO $$ DECLARE t regclass; BEGIN "
 								   "FOR t IN SELECT rel FROM quorum._state_table LOOP EXECUTE format('DELETE FROM %s', t); END LOOP; "
-								   "INSERT INTO quorum.async_progress VALUES (0, 0, 0, '-infinity'); END $$");
+								   "END $$");
+	FEATURES_CALL(table_event, TABLES_SYNC_UNDONE, InvalidOid);
 	tables_forget_caches();
 }
 

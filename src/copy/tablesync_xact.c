@@ -131,11 +131,18 @@ static void
 tablesync_set_sequences(const TablesyncSource *source)
 {
 	const MemberRows *rows = source->sequences;
+	ListCell   *lc;
 
 	for (int i = 0; i < rows->n; i++)
 		tablesync_set_sequence(member_value(rows, i, 0), member_value(rows, i, 1), member_value(rows, i, 2)[0] == 't');
-	if (source->analyzed_foreign != NULL)
-		(void) internal_sql_value("SELECT quorum._analyze_foreign_tables($1::text[])", SQL_TEXT(source->analyzed_foreign));
+	foreach(lc, source->analyzed_foreign ? tablesync_text_array(source->analyzed_foreign) : NIL)
+	{
+		char	   *relid = internal_sql_value("SELECT oid FROM pg_class WHERE relkind = 'f' "
+											   "AND oid = to_regclass($1)", SQL_TEXT(lfirst(lc)));
+
+		if (relid != NULL)
+			FEATURES_CALL(table_event, TABLE_ANALYZED_AT_SOURCE, atooid(relid));
+	}
 	FEATURES_CALL(table_event, TABLES_SYNCED, InvalidOid);
 }
 

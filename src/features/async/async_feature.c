@@ -79,10 +79,9 @@ table_event(TableEvent event, Oid relid)
 	else if (event == TABLES_RELEASING && internal_sql_has_rows(relid_by_name("quorum", "async_batch")))
 		async_tables_settle();
 	else if (event == TABLES_RELEASED)
-	{
 		(void) internal_sql_delete_rows(relid_by_name("quorum", "async_sending"), RowExclusiveLock);
+	if (event == TABLES_RELEASED || event == TABLES_SYNC_UNDONE)
 		(void) internal_sql_get_result("INSERT INTO quorum.async_progress VALUES (0, 0, 0, '-infinity')");
-	}
 }
 
 const LogCommandInfo async_settle_command = {"_async_settle"};

@@ -256,11 +256,3 @@ BEGIN
 	WHERE pg_relation_filenode(relid) IS NOT NULL;
 END
 $$;
-
--- Likewise for the foreign tables that the source of the sync has analyzed. The others are left
--- alone, since ANALYZE may read a whole remote table, or fail each time.
-CREATE FUNCTION quorum._analyze_foreign_tables(names text[]) RETURNS void
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT count(quorum._add_maintenance_job('ANALYZE', oid)) FROM pg_class
-	WHERE relkind = 'f' AND format('%s.%I', relnamespace::regnamespace, relname) IN (SELECT unnest(names))
-$$;

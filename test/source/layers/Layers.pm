@@ -73,11 +73,7 @@ sub without_comments
 sub conclude
 {
 	my ($name, @wrong) = @_;
-	my %pending = map { $_ => 1 } split /\n/, slurp('../test/source/layers/pending.list');
 
-	printf "$name: %d violations are still to be removed (pending.list)\n",
-	  scalar grep { $pending{s/:\d+:/:/r} } @wrong;
-	@wrong = grep { !$pending{s/:\d+:/:/r} } @wrong;
 	print map { "  $_\n" } @wrong;
 	printf "$name: %d passed, %d failed\n", @wrong ? (0, 1) : (1, 0);
 	exit(@wrong ? 1 : 0);
