@@ -82,11 +82,11 @@ require_statements(const TablesyncSource *source, TablesyncMissed missed)
 	if (missed == MISSED_PRUNED || missed == MISSED_DIVERGED)
 		ereport(ERROR,
 				(errcode(missed == MISSED_PRUNED ? ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE :
-				 		 ERRCODE_QUORUM_HISTORY_SPLIT),
+						 ERRCODE_QUORUM_HISTORY_SPLIT),
 				 missed == MISSED_PRUNED ?
 				 errmsg("this member has missed more schema changes than quorum.max_schema_log_size keeps") :
 				 errmsg("this member has had schema changes that member \"%s\" has not", source->sql.name),
-				 errdetail("It has to be replaced."),
+				 errdetail("A catch-up cannot give it the schema of the cluster."),
 				 errhint("Call quorum.rebuild(), or give this server a new data directory and let it join with replace => true.")));
 }
 
