@@ -54,7 +54,9 @@ extern void capture_existing_rows(Relation rel);
 extern bool staged_rows_needed(Oid relid);	/* too large for
 											 * capture_existing_rows()? */
 extern char *staged_rows_capture(Relation rel, int *chunks);
-extern void staged_rows_apply(Datum id, int chunks, uint32 table_id);
+
+/* Into the table of that number, or with number 0 into the materialized view. */
+extern void staged_rows_apply(Datum id, int chunks, uint32 table_id, Oid view, bool frozen);
 
 /* skipped.c: is a change to these tables to have no effect? May throw. */
 extern bool skipped_query(const PlannedStmt *stmt);

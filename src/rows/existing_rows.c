@@ -304,8 +304,8 @@ chunk_apply(const StringInfoData *records, uint32 nrecords, uint32 table_id, WsR
 	CommandCounterIncrement();
 }
 
-static void
-chunks_apply(Datum id, int chunks, uint32 table_id, Oid view, bool frozen)
+void
+staged_rows_apply(Datum id, int chunks, uint32 table_id, Oid view, bool frozen)
 {
 	WsRecord   *record = apply_make_record();
 	StringInfoData records;
@@ -319,16 +319,4 @@ chunks_apply(Datum id, int chunks, uint32 table_id, Oid view, bool frozen)
 		chunk_apply(&records, staging_fetch(id, i, &records), table_id, record);
 	}
 	pfree(records.data);
-}
-
-void
-staged_rows_apply(Datum id, int chunks, uint32 table_id)
-{
-	chunks_apply(id, chunks, table_id, InvalidOid, false);
-}
-
-void
-staged_rows_apply_view(Datum id, int chunks, Oid view, bool frozen)
-{
-	chunks_apply(id, chunks, 0, view, frozen);
 }

@@ -272,7 +272,6 @@ NodePart
 prepared_encode_record(const WsPrepared *record)
 {
 	StringInfoData to;
-	NodePart	part;
 
 	initStringInfo(&to);
 	appendStringInfoChar(&to, 'R');
@@ -285,9 +284,7 @@ prepared_encode_record(const WsPrepared *record)
 	ws_put_varint(&to, record->limit);
 	put_ws_string(&to, record->gid);
 	put_ws_string(&to, record->owner);
-	part.data = to.data;
-	part.len = to.len;
-	return part;
+	return (NodePart) {to.data, to.len};
 }
 
 /*

@@ -866,19 +866,10 @@ writeset_key_count(void)
 	return active ? nkeys : 0;
 }
 
-static int
-compare_with_key(const void *key, const void *element)
-{
-	uint64		left = *(const uint64 *) key;
-	uint64		right = ((const BuildKey *) element)->key;
-
-	return (left > right) - (left < right);
-}
-
 const KeyOrigin *
 writeset_origin_of(uint64 key)
 {
-	const BuildKey *found = nsealed > 0 ? bsearch(&key, keys, nsealed, sizeof(BuildKey), compare_with_key) : NULL;
+	const BuildKey *found = nsealed > 0 ? bsearch(&key, keys, nsealed, sizeof(BuildKey), compare_uint64s) : NULL;
 
 	/* Of two uses the shared one is first, and older. The other may be a mere mark. */
 	if (found != NULL && found > keys && found[-1].key == key)

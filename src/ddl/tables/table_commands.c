@@ -765,7 +765,7 @@ quorum_do_add_table(PG_FUNCTION_ARGS)
 	register_table(table_id, rel);
 	table_command_make_triggers(table_id, rel, false);	/* a feed goes by them */
 	if (staged && !schema_log_is_replaying())
-		staged_rows_apply(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), table_id);
+		staged_rows_apply(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), table_id, InvalidOid, false);
 	relation_close(rel, NoLock);
 	PG_RETURN_VOID();
 }

@@ -206,7 +206,7 @@ quorum_fill_view(PG_FUNCTION_ARGS)
 	/* In a catch-up it cannot be read until it has the source's rows. */
 	viewrows_reset(relid, PG_GETARG_BOOL(3) && !schema_log_is_replaying());
 	if (!schema_log_is_replaying())
-		staged_rows_apply_view(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), relid, is_replaced);
+		staged_rows_apply(PG_GETARG_DATUM(4), PG_GETARG_INT32(5), 0, relid, is_replaced);
 	decoding_hide(false);
 	PG_RETURN_VOID();
 }

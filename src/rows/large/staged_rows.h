@@ -69,6 +69,5 @@ extern bool staged_read_record(WsReader *rd, WsReader *chunk, WsRecord *record);
 
 /* The caller has locked it against refreshes. Returns the id of the staging. */
 extern char *staged_rows_capture_view(Relation view, int *chunks);
-extern void staged_rows_apply_view(Datum id, int chunks, Oid view, bool frozen);
 
 #endif							/* PGQ_STAGED_ROWS_H */
