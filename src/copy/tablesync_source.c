@@ -51,7 +51,6 @@ PG_FUNCTION_INFO_V1(quorum_share_snapshot);
 Datum
 quorum_tablesync_begin(PG_FUNCTION_ARGS)
 {
-	TupleDesc	desc;
 	Datum		values[6];
 	bool		nulls[6] = {false};
 	NodeTablesyncPoint point;
@@ -59,8 +58,6 @@ quorum_tablesync_begin(PG_FUNCTION_ARGS)
 	pg_uuid_t	cluster;
 
 	node_require(NEED_MEMBERSHIP);
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
 	if (!IsolationUsesXactSnapshot())
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_TRANSACTION_STATE),
@@ -78,7 +75,7 @@ quorum_tablesync_begin(PG_FUNCTION_ARGS)
 	values[4] = CStringGetTextDatum(ExportSnapshot(GetActiveSnapshot()));
 	values[5] = DirectFunctionCall1(uuid_out, UUIDPGetDatum(&cluster));
 	values[5] = CStringGetTextDatum(DatumGetCString(values[5]));
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(desc, values, nulls)));
+	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
 }
 
 /* Errors are ignored, since a statement that drops, renames or copies the database ends the visiting worker. */

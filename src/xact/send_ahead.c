@@ -145,12 +145,9 @@ reports_applying(const NodeMemberStatus *member)
 static const NodeMemberStatus *
 member_to_count_on(const NodeStatus *status, const MemberAnswer *answer)
 {
-	for (int i = 0; i < status->nmembers && answer->sqlstate != ERRCODE_CANNOT_CONNECT_NOW; i++)
-	{
-		if (status->members[i].id == answer->node_id)
-			return &status->members[i];
-	}
-	return NULL;
+	if (answer->sqlstate == ERRCODE_CANNOT_CONNECT_NOW)
+		return NULL;
+	return status_find_member(status, answer->node_id);
 }
 
 /* For an answer that has just come: is its member reachable, and does that member apply the log? */

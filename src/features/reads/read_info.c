@@ -53,14 +53,11 @@ interval_datum(int64 us)
 Datum
 quorum_read_info(PG_FUNCTION_ARGS)
 {
-	TupleDesc	desc;
 	Datum		values[INFO_COLUMNS];
 	bool		nulls[INFO_COLUMNS] = {false};
 	ReadReached about = last;
 
 	node_require_loaded();
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
 	if (quorum_read_consistency == READ_EVENTUAL || count == 0)
 	{
 		int64		as_of_us;
@@ -82,5 +79,5 @@ quorum_read_info(PG_FUNCTION_ARGS)
 		nulls[3] = true;
 	values[4] = interval_datum(about.waited_us);
 	values[5] = CStringGetTextDatum(quorum_node_name);
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(desc, values, nulls)));
+	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
 }

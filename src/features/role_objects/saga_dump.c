@@ -20,6 +20,7 @@
 #include "utils/typcache.h"
 
 #include "features/role_objects/saga_dump.h"
+#include "lib/backend_util.h"
 
 PG_FUNCTION_INFO_V1(quorum_saga_dump_form);
 
@@ -152,7 +153,5 @@ quorum_saga_dump_form(PG_FUNCTION_ARGS)
 	Datum		values[] = {Float8GetDatum((double) form.bytes / MAX_BYTES), form.problem ? CStringGetTextDatum(form.problem) : (Datum) 0};
 	bool		nulls[] = {false, form.problem == NULL};
 
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls)));
+	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
 }

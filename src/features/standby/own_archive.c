@@ -148,14 +148,9 @@ own_archive_report(NodeReport *report)
 Datum
 quorum_lacks_archive(PG_FUNCTION_ARGS)
 {
-	NodeStatus *status;
+	const NodeMemberStatus *member;
 
 	node_require_loaded();
-	status = node_status();
-	for (int i = 0; i < status->nmembers; i++)
-	{
-		if (status->members[i].id == PG_GETARG_INT64(0))
-			PG_RETURN_BOOL(status->members[i].report.lacks_archive != 0);
-	}
-	PG_RETURN_BOOL(false);
+	member = status_find_member(node_status(), PG_GETARG_INT64(0));
+	PG_RETURN_BOOL(member != NULL && member->report.lacks_archive != 0);
 }
