@@ -36,6 +36,7 @@
 #include "storage/lwlock.h"
 #include "utils/acl.h"
 #include "utils/hsearch.h"
+#include "node/version.h"
 
 #define LAMPORT_FILE_NAME	"lamport"
 #define LAMPORT_FILE_MAGIC	"PGQLAMP2"
@@ -119,7 +120,7 @@ write_final_values(int code, Datum arg)
 	LamportCounter *counters;
 	int			count;
 
-	if (code != 0 || IsUnderPostmaster || lamport_shared->broken ||
+	if (code != 0 || IsUnderPostmaster || lamport_shared->broken || !version_fits() ||
 		hash_get_num_entries(lamport_table) == 0)
 		return;
 	counters = malloc(sizeof(LamportCounter) * LAMPORT_MAX_COUNTERS);
