@@ -351,8 +351,11 @@ sub mishaps
 	{
 		local @ENV{qw(PGDATA QUORUM_UPGRADE)} = ($late->data_dir, 1);
 
-		command_like([ 'bash', "$ENV{PGQ_TEST_DIR}/../contrib/container/entrypoint.sh", '-C', 'port' ],
-			qr/is upgraded/, "the container's entry point upgrades a server without a cluster");
+		# Without a socket, the server ends as soon as the entry point has started it.
+		my ($said) = run_command([ 'bash', "$ENV{PGQ_TEST_DIR}/../contrib/container/entrypoint.sh",
+			'-c', 'listen_addresses=', '-c', 'unix_socket_directories=' ]);
+
+		like($said, qr/is upgraded/, "the container's entry point upgrades a server without a cluster");
 	}
 	uses_files($late, $new_bin);
 	$c->restart($witness, $late);
