@@ -2,7 +2,7 @@
 # all the same, and take that neither for a difference nor for proof that there is none.
 #
 # Set-up: replicate_ddl = off, to make a member differ.
-# Set-up: quorum.auto_repair is off while that member is to stay as it is.
+# Set-up: quorum.auto_repair, which is off while that member is to stay as it is.
 # Set-up: quorum.auto_repair_delay and quorum.schema_check_interval, so that a false alarm would act.
 # Set-up: quorum.max_log_size, so that a member needs a catch-up.
 use strict;
