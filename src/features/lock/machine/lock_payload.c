@@ -22,63 +22,50 @@
 
 /* ---------- names ---------- */
 
+#define NAME_IN(names, value) \
+	((value) > 0 && (size_t) (value) < sizeof(names) / sizeof(*names) ? names[value] : "unknown")
+
 const char *
 lk_reason_name(LkReason reason)
 {
-	switch (reason)
-	{
-		case LK_RELEASED:
-			return "released";
-		case LK_GIVEN_UP:
-			return "given up";
-		case LK_SESSION_ENDED:
-			return "session ended";
-		case LK_NODE_RESTARTED:
-			return "server restarted";
-		case LK_NODE_EXPIRED:
-			return "server lease expired";
-		case LK_HOLD_EXPIRED:
-			return "hold time over";
-		case LK_LEASE_CLOSED:
-			return "lease closed";
-		case LK_LEASE_EXPIRED:
-			return "lease expired";
-		case LK_BROKEN:
-			return "broken";
-	}
-	return "unknown";
+	static const char *const names[] = {
+		[LK_RELEASED] = "released",
+		[LK_GIVEN_UP] = "given up",
+		[LK_SESSION_ENDED] = "session ended",
+		[LK_NODE_RESTARTED] = "server restarted",
+		[LK_NODE_EXPIRED] = "server lease expired",
+		[LK_HOLD_EXPIRED] = "hold time over",
+		[LK_LEASE_CLOSED] = "lease closed",
+		[LK_LEASE_EXPIRED] = "lease expired",
+		[LK_BROKEN] = "broken",
+	};
+
+	return NAME_IN(names, reason);
 }
 
 const char *
 lk_key_type_name(uint8_t key_type)
 {
-	switch (key_type)
-	{
-		case LK_KEY_TEXT:
-			return "text";
-		case LK_KEY_BIGINT:
-			return "bigint";
-		case LK_KEY_ELECTION:
-			return "election";
-		case LK_KEY_PG_ADVISORY:
-			return "pg_advisory";
-		case LK_KEY_ROW:
-			return "row";
-	}
-	return "unknown";
+	static const char *const names[] = {
+		[LK_KEY_TEXT] = "text",
+		[LK_KEY_BIGINT] = "bigint",
+		[LK_KEY_ELECTION] = "election",
+		[LK_KEY_PG_ADVISORY] = "pg_advisory",
+		[LK_KEY_ROW] = "row",
+	};
+
+	return NAME_IN(names, key_type);
 }
 
 const char *
 lk_mode_name(uint8_t mode)
 {
-	switch (mode)
-	{
-		case LK_EXCLUSIVE:
-			return "exclusive";
-		case LK_SHARED:
-			return "shared";
-	}
-	return "unknown";
+	static const char *const names[] = {
+		[LK_EXCLUSIVE] = "exclusive",
+		[LK_SHARED] = "shared",
+	};
+
+	return NAME_IN(names, mode);
 }
 
 bool
@@ -138,7 +125,7 @@ lk_op(const void *data, size_t len)
 
 	if (!lk_is_lock(data, len))
 		return 0;
-	nkeys = (uint32_t) p[4] | (uint32_t) p[5] << 8 | (uint32_t) p[6] << 16 | (uint32_t) p[7] << 24;
+	nkeys = get_u32(p + 4);
 	if (nkeys >= (len - WS_HEADER_SIZE) / WS_KEY_SIZE + 1 ||
 		len <= WS_HEADER_SIZE + (size_t) nkeys * WS_KEY_SIZE)
 		return 0;
@@ -224,19 +211,13 @@ put_header(Writer *w, uint32_t nkeys)
 static void
 put_keys(Writer *w, const LkRecord *rec, const LkItem *items)
 {
-	uint64_t   *keys;
+	uint64_t	keys[2 * LK_MAX_ITEMS];
 	uint32_t	n = 0;
 	uint32_t	distinct = 0;
 
 	if (rec->op != LK_OP_GRANT || (rec->flags & LK_AGAIN))
 	{
 		put_header(w, 0);
-		return;
-	}
-	keys = malloc(2 * LK_MAX_ITEMS * sizeof(uint64_t));
-	if (keys == NULL)
-	{
-		w->bad = true;
 		return;
 	}
 	for (uint32_t i = 0; i < rec->nitems; i++)
@@ -261,7 +242,6 @@ put_keys(Writer *w, const LkRecord *rec, const LkItem *items)
 		add_int(w, keys[i], 8);
 		add_int(w, 1, 4);		/* snapshot index 0, exclusive */
 	}
-	free(keys);
 }
 
 static void
@@ -446,38 +426,22 @@ read_int(LkReader *rd, size_t bytes, uint64_t *value)
 	return true;
 }
 
-static bool
-read_u8(LkReader *rd, uint8_t *value)
-{
-	uint64_t	v;
+/* Defines a function that reads an integer of this many bits. */
+#define DEFINE_READ(name, bits) \
+	static bool \
+	name(LkReader *rd, uint##bits##_t *value) \
+	{ \
+		uint64_t	v; \
+\
+		if (!read_int(rd, bits / 8, &v)) \
+			return false; \
+		*value = (uint##bits##_t) v; \
+		return true; \
+	}
 
-	if (!read_int(rd, 1, &v))
-		return false;
-	*value = (uint8_t) v;
-	return true;
-}
-
-static bool
-read_u16(LkReader *rd, uint16_t *value)
-{
-	uint64_t	v;
-
-	if (!read_int(rd, 2, &v))
-		return false;
-	*value = (uint16_t) v;
-	return true;
-}
-
-static bool
-read_u32(LkReader *rd, uint32_t *value)
-{
-	uint64_t	v;
-
-	if (!read_int(rd, 4, &v))
-		return false;
-	*value = (uint32_t) v;
-	return true;
-}
+DEFINE_READ(read_u8, 8)
+DEFINE_READ(read_u16, 16)
+DEFINE_READ(read_u32, 32)
 
 static bool
 get_flag(LkReader *rd, bool *value)
@@ -604,7 +568,6 @@ get_fixed_part(LkReader *rd)
 		case LK_OP_GRANT:
 			return get_grant(rd);
 		case LK_OP_RELEASE:
-			return get_release_reason(rd);
 		case LK_OP_EXPIRE_HOLD:
 			return get_release_reason(rd);
 		case LK_OP_RELEASE_SESSION:

@@ -19,20 +19,10 @@
 static uint32_t *
 find_idle_ms(const LkState *ls, const LkIdle *idle)
 {
-	if (idle->node == 0)
-	{
-		LkLease    *lease = lks_find_lease(ls, idle->lease);
+	LkLease    *lease = idle->node == 0 ? lks_find_lease(ls, idle->lease) : NULL;
+	LkNode	   *n = idle->node != 0 ? lks_find_node(ls, idle->node, idle->incarnation) : NULL;
 
-		return lease != NULL ? &lease->idle_ms : NULL;
-	}
-	foreach_link(at, &ls->nodes)
-	{
-		LkNode	   *n = container(LkNode, link, at);
-
-		if (n->node == idle->node && n->incarnation == idle->incarnation)
-			return &n->idle_ms;
-	}
-	return NULL;
+	return lease != NULL ? &lease->idle_ms : n != NULL ? &n->idle_ms : NULL;
 }
 
 size_t

@@ -49,34 +49,10 @@ xact_id_hash(RaftXactId xact_id)
 LkWaiter *
 lks_find_waiter(const LkState *ls, RaftXactId xact_id)
 {
-	LkWaiter   *w = ls->waiter_table[xact_id_hash(xact_id) & ls->waiter_mask];
-
-	while (w != NULL && !raft_xact_id_equal(w->xact_id, xact_id))
-		w = w->chain;
-	return w;
-}
-
-static void
-grow_waiters(LkState *ls)
-{
-	uint32_t	mask = 2 * ls->waiter_mask + 1;
-	LkWaiter  **bigger = calloc((size_t) mask + 1, sizeof(LkWaiter *));
-
-	if (bigger == NULL)
-		return;
-	for (uint32_t i = 0; i <= ls->waiter_mask; i++)
-		while (ls->waiter_table[i] != NULL)
-		{
-			LkWaiter   *w = ls->waiter_table[i];
-			uint32_t	b = xact_id_hash(w->xact_id) & mask;
-
-			ls->waiter_table[i] = w->chain;
-			w->chain = bigger[b];
-			bigger[b] = w;
-		}
-	free(ls->waiter_table);
-	ls->waiter_table = bigger;
-	ls->waiter_mask = mask;
+	foreach_with_hash(LkWaiter, w, ls->waiter_table, xact_id_hash(xact_id))
+		if (raft_xact_id_equal(w->xact_id, xact_id))
+			return w;
+	return NULL;
 }
 
 static void
@@ -90,12 +66,9 @@ mark_keys_dirty(LkState *ls, LkWaiter *w)
 static void *
 remove_waiter(LkState *ls, LkWaiter *w)
 {
-	LkWaiter  **at = &ls->waiter_table[xact_id_hash(w->xact_id) & ls->waiter_mask];
 	void	   *data = w->data;
 
-	while (*at != w)
-		at = &(*at)->chain;
-	*at = w->chain;
+	lks_table_remove(&ls->waiter_table, &w->chain);
 	link_remove(&w->link);
 	link_remove(&w->by_owner);
 	if (w->session != NULL)
@@ -117,7 +90,6 @@ remove_waiter(LkState *ls, LkWaiter *w)
 		}
 		lks_key_unref(ls, w->waits[i].key);
 	}
-	ls->nwaiters--;
 	free(w);
 	return data;
 }
@@ -223,13 +195,12 @@ is_grantable(const LkWaiter *w, int64_t now_us)
 
 /* ---------- certifying ---------- */
 
-static LkDecision
+static void
 lockqueue_refuse(LkVerdict *verdict, LkRefusal refusal, uint64_t depends)
 {
 	verdict->verdict = LK_DECIDED_REFUSE;
 	verdict->refusal = refusal;
 	verdict->depends = depends;
-	return LK_DECIDED_REFUSE;
 }
 
 static bool
@@ -290,52 +261,36 @@ certify_free(const LkState *ls, LkReader *rd, LkVerdict *verdict)
 }
 
 static void
+certify_all(const LkState *ls, LkReader *rd, int64_t now_us, LkVerdict *verdict)
+{
+	LkItem		item;
+
+	while (verdict->verdict == LK_DECIDED_APPEND && lk_read_item(rd, &item))
+		if (find_blocker(ls, &item, &rd->rec.owner, now_us, now_us, verdict))
+			verdict->verdict = LK_DECIDED_WAIT;
+	if (verdict->verdict == LK_DECIDED_WAIT && (rd->rec.flags & LK_TRY))
+		lockqueue_refuse(verdict, LK_REFUSED_TAKEN, verdict->depends);
+}
+
+static void
 certify_grant(const LkState *ls, LkReader *rd, uint32_t from, int64_t now_us, LkVerdict *verdict)
 {
 	const LkOwner *owner = &rd->rec.owner;
-	LkItem		item;
+	const uint32_t more = (rd->rec.flags & LK_FREE) ? rd->rec.wanted : rd->rec.nitems;
 	LkRefusal	refusal;
 
 	if (owner->node != from || (rd->rec.flags & LK_AGAIN))
-	{
 		lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
-		return;
-	}
-	if (lks_over_quota(ls, owner->role, (rd->rec.flags & LK_FREE) ? rd->rec.wanted : rd->rec.nitems, &refusal))
-	{
+	else if (lks_over_quota(ls, owner->role, more, &refusal))
 		lockqueue_refuse(verdict, refusal, 0);
-		return;
-	}
-	if (is_old_start(ls, owner->node, owner->incarnation))
-	{
+	else if (is_old_start(ls, owner->node, owner->incarnation))
 		lockqueue_refuse(verdict, LK_REFUSED_OLD_START, 0);
-		return;
-	}
-	if (owner->kind == LK_OWNER_LEASE)
-	{
-		LkOwnerRec *rec = lks_find_owner(ls, owner);
-
-		if (rec == NULL || rec->lease == NULL)
-		{
-			lockqueue_refuse(verdict, LK_REFUSED_NO_LEASE, ls->last_index);
-			return;
-		}
-	}
-	if (rd->rec.flags & LK_FREE)
-	{
+	else if (owner->kind == LK_OWNER_LEASE && lks_find_lease(ls, owner->lease) == NULL)
+		lockqueue_refuse(verdict, LK_REFUSED_NO_LEASE, ls->last_index);
+	else if (rd->rec.flags & LK_FREE)
 		certify_free(ls, rd, verdict);
-		return;
-	}
-	while (lk_read_item(rd, &item))
-	{
-		if (verdict->verdict == LK_DECIDED_APPEND &&
-			find_blocker(ls, &item, owner, now_us, now_us, verdict))
-		{
-			verdict->verdict = LK_DECIDED_WAIT;
-			if (rd->rec.flags & LK_TRY)
-				lockqueue_refuse(verdict, LK_REFUSED_TAKEN, verdict->depends);
-		}
-	}
+	else
+		certify_all(ls, rd, now_us, verdict);
 }
 
 static void
@@ -356,15 +311,8 @@ certify_releases(const LkState *ls, LkReader *rd, LkVerdict *verdict)
 static void
 certify_session(const LkState *ls, const LkRecord *rec, LkVerdict *verdict)
 {
-	LkOwner		id;
-	LkOwnerRec *owner;
+	const LkOwnerRec *owner = lks_find_session(ls, rec);
 
-	memset(&id, 0, sizeof(id));
-	id.kind = LK_OWNER_SESSION;
-	id.node = rec->node;
-	id.incarnation = rec->incarnation;
-	id.session = rec->session;
-	owner = lks_find_owner(ls, &id);
 	if (owner != NULL)
 		foreach_link(at, &owner->grants)
 	{
@@ -372,14 +320,6 @@ certify_session(const LkState *ls, const LkRecord *rec, LkVerdict *verdict)
 			return;
 	}
 	lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
-}
-
-static bool
-lease_is_open(const LkState *ls, const uint8_t *id)
-{
-	LkLeaseInfo info;
-
-	return lk_find_lease(ls, id, &info);
 }
 
 void
@@ -418,13 +358,13 @@ lk_certify(const LkState *ls, uint32_t from, const void *payload, size_t len,
 				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
 			break;
 		case LK_OP_LEASE_OPEN:
-			if (lease_is_open(ls, rd.rec.lease))
+			if (lks_find_lease(ls, rd.rec.lease) != NULL)
 				lockqueue_refuse(verdict, LK_REFUSED_LEASE_EXISTS, ls->last_index);
 			else if (lks_over_quota(ls, rd.rec.opener, 1, &refusal))
 				lockqueue_refuse(verdict, refusal, 0);
 			break;
 		case LK_OP_LEASE_CLOSE:
-			if (!lease_is_open(ls, rd.rec.lease))
+			if (lks_find_lease(ls, rd.rec.lease) == NULL)
 				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
 			break;
 		case LK_OP_BREAK:
@@ -470,7 +410,6 @@ lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, siz
 	LkItem		item;
 	LkWaiter   *w;
 	LkOwner		session;
-	uint32_t	b;
 
 	assert(lks_find_waiter(ls, xact_id) == NULL);
 	if (!lk_read_open(&rd, payload, len) || rd.rec.op != LK_OP_GRANT)
@@ -520,12 +459,7 @@ lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, siz
 	if (w->session != NULL)
 		link_before(&w->session->asking, &w->by_session);
 	insert_by_age(ls, w);
-	if (ls->nwaiters > ls->waiter_mask)
-		grow_waiters(ls);
-	b = xact_id_hash(xact_id) & ls->waiter_mask;
-	w->chain = ls->waiter_table[b];
-	ls->waiter_table[b] = w;
-	ls->nwaiters++;
+	lks_table_add(&ls->waiter_table, &w->chain, xact_id_hash(xact_id));
 	ls->nwaits += w->nwaits;
 	lks_use(ls, w->requester.role, (int32_t) w->nwaits);
 	if (w->check_us < ls->check_us)
@@ -603,7 +537,7 @@ first_grantable(LkKey *key, int64_t now_us)
 void *
 lk_take_grantable(LkState *ls, int64_t now_us, RaftXactId *xact_id, uint32_t *from, int64_t *age_us)
 {
-	lks_end_delays(ls, now_us);
+	lk_tick(ls, now_us);
 	while (!link_alone(&ls->dirty))
 	{
 		LkKey	   *key = container(LkKey, dirty, ls->dirty.next);
@@ -676,17 +610,12 @@ lk_each_waiter(const LkState *ls, LkWaiterFn fn, void *arg)
 		foreach_link(at, &key->waits)
 		{
 			const LkWait *wait = container(LkWait, by_key, at);
-			LkWaiterInfo info;
+			const LkWaiterInfo info = {
+				.request = wait->waiter->xact_id,.owner = wait->waiter->requester,
+				.key_type = key->type,.mode = wait->mode,.len = key->len,.key = key->key,
+				.position = ++position,.since_us = wait->waiter->since_us
+			};
 
-			memset(&info, 0, sizeof(info));
-			info.request = wait->waiter->xact_id;
-			info.owner = wait->waiter->requester;
-			info.key_type = key->type;
-			info.mode = wait->mode;
-			info.len = key->len;
-			info.key = key->key;
-			info.position = ++position;
-			info.since_us = wait->waiter->since_us;
 			fn(arg, &info);
 		}
 	}

@@ -27,10 +27,10 @@ lk_create(void)
 
 	if (ls == NULL)
 		return NULL;
-	ls->keys = calloc(MIN_BUCKETS, sizeof(LkKey *));
-	ls->owners = calloc(MIN_BUCKETS, sizeof(LkOwnerRec *));
-	ls->waiter_table = calloc(MIN_BUCKETS, sizeof(LkWaiter *));
-	ls->key_mask = ls->owner_mask = ls->waiter_mask = MIN_BUCKETS - 1;
+	ls->keys.buckets = calloc(MIN_BUCKETS, sizeof(LkChain *));
+	ls->owners.buckets = calloc(MIN_BUCKETS, sizeof(LkChain *));
+	ls->waiter_table.buckets = calloc(MIN_BUCKETS, sizeof(LkChain *));
+	ls->keys.mask = ls->owners.mask = ls->waiter_table.mask = MIN_BUCKETS - 1;
 	link_init(&ls->nodes);
 	link_init(&ls->leases);
 	link_init(&ls->timed);
@@ -39,12 +39,26 @@ lk_create(void)
 	link_init(&ls->waited);
 	link_init(&ls->dirty);
 	ls->check_us = ls->due_us = ls->delay_due_us = INT64_MAX;
-	if (ls->keys == NULL || ls->owners == NULL || ls->waiter_table == NULL)
+	if (ls->keys.buckets == NULL || ls->owners.buckets == NULL || ls->waiter_table.buckets == NULL)
 	{
 		lk_free(ls);
 		return NULL;
 	}
 	return ls;
+}
+
+static void
+free_table(LkTable *table)
+{
+	for (uint32_t i = 0; table->count > 0 && i <= table->mask; i++)
+		while (table->buckets[i] != NULL)
+		{
+			LkChain    *item = table->buckets[i];
+
+			table->buckets[i] = item->next;
+			free(item);
+		}
+	free(table->buckets);
 }
 
 void
@@ -60,33 +74,17 @@ lk_free(LkState *ls)
 			free(ls->journal[i].lease);
 	}
 	free(ls->journal);
-	foreach_link_safe(at, following, &ls->waiters)
-		free(container(LkWaiter, link, at));
 	foreach_link_safe(at, following, &ls->leases)
 		free(container(LkLease, link, at));
 	foreach_link_safe(at, following, &ls->nodes)
 		free(container(LkNode, link, at));
-	for (uint32_t i = 0; ls->owners != NULL && i <= ls->owner_mask; i++)
-		while (ls->owners[i] != NULL)
-		{
-			LkOwnerRec *owner = ls->owners[i];
-
-			ls->owners[i] = owner->chain;
+	if (ls->owners.count > 0)
+		foreach_in_table(LkOwnerRec, owner, ls->owners)
 			foreach_link_safe(at, following, &owner->grants)
 				free(container(LkGrant, by_owner, at));
-			free(owner);
-		}
-	for (uint32_t i = 0; ls->keys != NULL && i <= ls->key_mask; i++)
-		while (ls->keys[i] != NULL)
-		{
-			LkKey	   *key = ls->keys[i];
-
-			ls->keys[i] = key->chain;
-			free(key);
-		}
-	free(ls->keys);
-	free(ls->owners);
-	free(ls->waiter_table);
+	free_table(&ls->keys);
+	free_table(&ls->owners);
+	free_table(&ls->waiter_table);
 	lks_forget_roles(ls);
 	free(ls);
 }
@@ -96,14 +94,10 @@ lk_free(LkState *ls)
 static LkNode *
 get_node(LkState *ls, uint32_t node, uint32_t incarnation, int64_t now_us)
 {
-	LkNode	   *n;
+	LkNode	   *n = lks_find_node(ls, node, incarnation);
 
-	foreach_link(at, &ls->nodes)
-	{
-		n = container(LkNode, link, at);
-		if (n->node == node && n->incarnation == incarnation)
-			return n;
-	}
+	if (n != NULL)
+		return n;
 	n = calloc(1, sizeof(LkNode));
 	if (n == NULL)
 		return NULL;
@@ -236,12 +230,10 @@ bool
 lks_add_lease(LkState *ls, const LkLeaseInfo *info, int64_t now_us, LkLease **added)
 {
 	LkLease    *lease = calloc(1, sizeof(LkLease));
-	LkOwner		id;
+	LkOwner		id = {.kind = LK_OWNER_LEASE};
 
 	if (lease == NULL)
 		return false;
-	memset(&id, 0, sizeof(id));
-	id.kind = LK_OWNER_LEASE;
 	memcpy(id.lease, info->id, LK_UUID_LEN);
 	lease->info = *info;
 	lease->renewed_us = now_us;
@@ -426,16 +418,12 @@ typedef struct Entry
 static void
 lockstate_emit(Entry *e, LkEffectKind kind, const LkGrant *g, const LkLeaseInfo *lease, LkReason reason)
 {
-	LkEffect	effect;
+	LkEffect	effect = {.kind = kind,.lease = lease,.reason = reason};
 	LkGrantInfo info;
 
 	e->changed = true;
 	if (e->effect == NULL)
 		return;
-	memset(&effect, 0, sizeof(effect));
-	effect.kind = kind;
-	effect.lease = lease;
-	effect.reason = reason;
 	if (g != NULL)
 	{
 		lks_fill(g, &info);
@@ -482,13 +470,8 @@ grant_allowed(Entry *e, LkReader rd)
 	const LkOwner *owner = &rd.rec.owner;
 	LkItem		item;
 
-	if (owner->kind == LK_OWNER_LEASE)
-	{
-		LkOwnerRec *rec = lks_find_owner(e->ls, owner);
-
-		if (rec == NULL || rec->lease == NULL)
-			return false;
-	}
+	if (owner->kind == LK_OWNER_LEASE && lks_find_lease(e->ls, owner->lease) == NULL)
+		return false;
 	while (lk_read_item(&rd, &item))
 	{
 		LkKey	   *key = item.mode ? lks_find_key(e->ls, item.key_type, item.key, item.len) : NULL;
@@ -625,18 +608,11 @@ take_from_node(Entry *e, uint32_t node, uint32_t incarnation, bool this_start, L
 static void
 process_lease_open(Entry *e, const LkRecord *rec, int64_t timestamp_us)
 {
-	LkLeaseInfo info;
+	LkLeaseInfo info = {0};
 	LkLease    *lease;
-	LkOwner		id;
-	LkOwnerRec *owner;
 
-	memset(&id, 0, sizeof(id));
-	id.kind = LK_OWNER_LEASE;
-	memcpy(id.lease, rec->lease, LK_UUID_LEN);
-	owner = lks_find_owner(e->ls, &id);
-	if (owner != NULL && owner->lease != NULL)
+	if (lks_find_lease(e->ls, rec->lease) != NULL)
 		return;
-	memset(&info, 0, sizeof(info));
 	memcpy(info.id, rec->lease, LK_UUID_LEN);
 	info.index = e->index;
 	info.ttl_ms = rec->ttl_ms;
@@ -658,18 +634,11 @@ process_lease_open(Entry *e, const LkRecord *rec, int64_t timestamp_us)
 static void
 process_lease_end(Entry *e, const LkRecord *rec)
 {
-	LkOwner		id;
-	LkOwnerRec *owner;
-	LkLease    *lease;
+	LkLease    *lease = lks_find_lease(e->ls, rec->lease);
 
-	memset(&id, 0, sizeof(id));
-	id.kind = LK_OWNER_LEASE;
-	memcpy(id.lease, rec->lease, LK_UUID_LEN);
-	owner = lks_find_owner(e->ls, &id);
-	if (owner == NULL || owner->lease == NULL)
+	if (lease == NULL)
 		return;
-	lease = owner->lease;
-	take_all_of(e, owner, UINT64_MAX, rec->reason);
+	take_all_of(e, lease->owner, UINT64_MAX, rec->reason);
 	lockstate_emit(e, LK_LEASE_GONE, NULL, &lease->info, rec->reason);
 	unlink_lease(e->ls, lease);
 	if (!lockstate_note(e->ls, e->index, UNDO_LEASE_GONE, NULL, lease, 0))
@@ -695,12 +664,11 @@ lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t timestamp_us,
 	Entry		e = {ls, index, now_us, effect, arg, false, false};
 	LkReader	rd;
 	LkItem		item;
-	LkOwner		id;
 	LkOwnerRec *owner;
 
 	assert(index > ls->last_index);
 	ls->last_index = index;
-	lks_end_delays(ls, now_us);
+	lk_tick(ls, now_us);
 	if (!lk_read_open(&rd, payload, len))
 		return LK_MALFORMED;
 	switch ((LkOp) rd.rec.op)
@@ -713,12 +681,7 @@ lk_append(LkState *ls, uint64_t index, RaftXactId xact_id, int64_t timestamp_us,
 			process_releases(&e, &rd);
 			break;
 		case LK_OP_RELEASE_SESSION:
-			memset(&id, 0, sizeof(id));
-			id.kind = LK_OWNER_SESSION;
-			id.node = rd.rec.node;
-			id.incarnation = rd.rec.incarnation;
-			id.session = rd.rec.session;
-			owner = lks_find_owner(ls, &id);
+			owner = lks_find_session(ls, &rd.rec);
 			if (owner != NULL)
 				take_all_of(&e, owner, rd.rec.last_token, rd.rec.reason);
 			break;

@@ -68,10 +68,30 @@ link_remove(Link *l)
 	link_init(l);
 }
 
+/* A hash table. Each item begins with its LkChain. */
+typedef struct LkChain
+{
+	struct LkChain *next;
+	uint64_t	hash;
+} LkChain;
+
+typedef struct LkTable
+{
+	LkChain   **buckets;
+	uint32_t	mask;
+	uint32_t	count;
+} LkTable;
+
+#define foreach_with_hash(type, item, table, value) \
+	for (type *item = (type *) (table).buckets[(value) & (table).mask]; item != NULL; \
+		 item = (type *) item->chain.next)
+#define foreach_in_table(type, item, table) \
+	for (uint32_t bucket = 0; bucket <= (table).mask; bucket++) \
+		foreach_with_hash(type, item, table, bucket)
+
 typedef struct LkKey
 {
-	struct LkKey *chain;
-	uint64_t	hash;
+	LkChain		chain;
 	uint32_t	refs;
 	Link		holders;		/* LkGrant.by_key */
 	Link		waits;			/* LkWait.by_key, first in line first */
@@ -114,7 +134,7 @@ typedef struct LkRole
 
 typedef struct LkOwnerRec
 {
-	struct LkOwnerRec *chain;
+	LkChain		chain;
 	uint32_t	refs;
 	LkOwner		id;
 	LkNode	   *node;			/* sessions that hold something */
@@ -157,8 +177,8 @@ typedef struct LkWait
 
 typedef struct LkWaiter
 {
+	LkChain		chain;
 	Link		link;			/* in LkState.waiters */
-	struct LkWaiter *chain;
 	RaftXactId	xact_id;
 	uint32_t	from;
 	LkOwner		requester;		/* as in the request */
@@ -213,12 +233,8 @@ typedef struct LkFloor
 
 struct LkState
 {
-	LkKey	  **keys;
-	uint32_t	nkeys;
-	uint32_t	key_mask;
-	LkOwnerRec **owners;
-	uint32_t	nowners;
-	uint32_t	owner_mask;
+	LkTable		keys;
+	LkTable		owners;
 	Link		nodes;
 	Link		leases;
 	Link		timed;
@@ -242,9 +258,7 @@ struct LkState
 
 	bool		leading;
 	Link		waiters;		/* in order of since_us */
-	LkWaiter  **waiter_table;
-	uint32_t	nwaiters;
-	uint32_t	waiter_mask;
+	LkTable		waiter_table;
 	Link		waited;
 	Link		dirty;
 	uint64_t	visit;
@@ -285,7 +299,10 @@ extern void lks_due_at(LkState *ls, int64_t at_us);
 extern void lks_set_delay(LkState *ls, LkKey *key, uint32_t delay_ms, uint64_t index,
 						  int64_t now_us);
 extern void lks_end_delay(LkState *ls, LkKey *key);
-extern void lks_end_delays(LkState *ls, int64_t now_us);
+extern void lks_table_add(LkTable *table, LkChain *item, uint64_t hash);
+extern void lks_table_remove(LkTable *table, LkChain *item);
+extern LkNode *lks_find_node(const LkState *ls, uint32_t node, uint32_t incarnation);
+extern LkOwnerRec *lks_find_session(const LkState *ls, const LkRecord *rec);
 extern LkLease *lks_find_lease(const LkState *ls, const uint8_t *id);
 extern void lks_mark_dirty(LkState *ls, LkKey *key);
 extern LkKey *lks_find_key(const LkState *ls, uint8_t type, const char *key, size_t len);

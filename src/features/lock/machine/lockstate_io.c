@@ -46,6 +46,22 @@ lk_restore_grant(LkState *ls, const LkGrantInfo *grant)
 
 /* ---------- to and from another process ---------- */
 
+static void
+count_grant(void *size, const LkGrantInfo *grant)
+{
+	*(size_t *) size += sizeof(*grant) + grant->len;
+}
+
+static void
+dump_grant(void *arg, const LkGrantInfo *grant)
+{
+	uint8_t   **at = arg;
+
+	memcpy(*at, grant, sizeof(*grant));
+	memcpy(*at + sizeof(*grant), grant->key, grant->len);
+	*at += sizeof(*grant) + grant->len;
+}
+
 uint8_t *
 lk_dump(const LkState *ls, size_t *len)
 {
@@ -54,10 +70,7 @@ lk_dump(const LkState *ls, size_t *len)
 	uint8_t    *handover;
 	uint8_t    *at;
 
-	for (uint32_t i = 0; i <= ls->owner_mask; i++)
-		for (const LkOwnerRec *owner = ls->owners[i]; owner != NULL; owner = owner->chain)
-			foreach_link(l, &owner->grants)
-				size += sizeof(LkGrantInfo) + container(LkGrant, by_owner, l)->key->len;
+	lk_each_grant(ls, count_grant, &size);
 	handover = at = malloc(size);
 	if (handover == NULL)
 		return NULL;
@@ -68,20 +81,20 @@ lk_dump(const LkState *ls, size_t *len)
 		memcpy(at, &container(LkLease, link, l)->info, sizeof(LkLeaseInfo));
 		at += sizeof(LkLeaseInfo);
 	}
-	for (uint32_t i = 0; i <= ls->owner_mask; i++)
-		for (const LkOwnerRec *owner = ls->owners[i]; owner != NULL; owner = owner->chain)
-			foreach_link(l, &owner->grants)
-		{
-			LkGrantInfo info;
-
-			lks_fill(container(LkGrant, by_owner, l), &info);
-			memcpy(at, &info, sizeof(info));
-			at += sizeof(info);
-			memcpy(at, info.key, info.len);
-			at += info.len;
-		}
+	lk_each_grant(ls, dump_grant, &at);
 	*len = size;
 	return handover;
+}
+
+/* Copies the next bytes of a dump. False: the dump ends before. */
+static bool
+load_bytes(const uint8_t **at, const uint8_t *end, void *out, size_t len)
+{
+	if ((size_t) (end - *at) < len)
+		return false;
+	memcpy(out, *at, len);
+	*at += len;
+	return true;
 }
 
 bool
@@ -91,32 +104,20 @@ lk_load(LkState *ls, const void *handover, size_t len, int64_t now_us)
 	const uint8_t *end = at + len;
 	DumpHead	head;
 
-	if (len < sizeof(head))
-		return false;
-	memcpy(&head, at, sizeof(head));
-	at += sizeof(head);
-	if (head.magic != DUMP_MAGIC)
+	if (!load_bytes(&at, end, &head, sizeof(head)) || head.magic != DUMP_MAGIC)
 		return false;
 	for (uint32_t i = 0; i < head.nleases; i++)
 	{
 		LkLeaseInfo info;
 
-		if ((size_t) (end - at) < sizeof(info))
-			return false;
-		memcpy(&info, at, sizeof(info));
-		at += sizeof(info);
-		if (!lks_add_lease(ls, &info, now_us, NULL))
+		if (!load_bytes(&at, end, &info, sizeof(info)) || !lks_add_lease(ls, &info, now_us, NULL))
 			return false;
 	}
 	for (uint32_t i = 0; i < head.ngrants; i++)
 	{
 		LkGrantInfo info;
 
-		if ((size_t) (end - at) < sizeof(info))
-			return false;
-		memcpy(&info, at, sizeof(info));
-		at += sizeof(info);
-		if ((size_t) (end - at) < info.len)
+		if (!load_bytes(&at, end, &info, sizeof(info)) || (size_t) (end - at) < info.len)
 			return false;
 		info.key = (const char *) at;
 		at += info.len;
@@ -131,15 +132,14 @@ lk_load(LkState *ls, const void *handover, size_t len, int64_t now_us)
 void
 lk_each_grant(const LkState *ls, LkGrantFn fn, void *arg)
 {
-	for (uint32_t i = 0; i <= ls->owner_mask; i++)
-		for (const LkOwnerRec *owner = ls->owners[i]; owner != NULL; owner = owner->chain)
-			foreach_link(l, &owner->grants)
-		{
-			LkGrantInfo info;
+	foreach_in_table(const LkOwnerRec, owner, ls->owners)
+		foreach_link(l, &owner->grants)
+	{
+		LkGrantInfo info;
 
-			lks_fill(container(LkGrant, by_owner, l), &info);
-			fn(arg, &info);
-		}
+		lks_fill(container(LkGrant, by_owner, l), &info);
+		fn(arg, &info);
+	}
 }
 
 void
@@ -216,11 +216,11 @@ lk_counts(const LkState *ls, LkCounts *counts)
 	memset(counts, 0, sizeof(*counts));
 	counts->grants = ls->ngrants;
 	counts->leases = ls->nleases;
-	counts->keys = ls->nkeys;
-	counts->owners = ls->nowners;
+	counts->keys = ls->keys.count;
+	counts->owners = ls->owners.count;
 	foreach_link(at, &ls->nodes)
 		counts->nodes++;
-	counts->waiters = ls->nwaiters;
+	counts->waiters = ls->waiter_table.count;
 	counts->waits = ls->nwaits;
 	counts->journal = (uint32_t) (ls->undo_end - ls->undo_start);
 }
@@ -283,41 +283,39 @@ lk_check(const LkState *ls)
 			used += r->used;
 	if (used != (uint64_t) ls->ngrants + ls->nleases + ls->nwaits + ls->ndelays)
 		return "quotas that do not add up";
-	for (uint32_t i = 0; i <= ls->key_mask; i++)
-		for (const LkKey *key = ls->keys[i]; key != NULL; key = key->chain)
-		{
-			const char *wrong = check_key(key);
+	foreach_in_table(const LkKey, key, ls->keys)
+	{
+		const char *wrong = check_key(key);
 
-			if (wrong != NULL)
-				return wrong;
-			if (key->refs == 0)
-				return "an unreferenced key";
-			if (link_alone(&key->waits) != link_alone(&key->waited))
-				return "a key that is waited for and not listed so, or the other way round";
-			keys++;
-		}
-	for (uint32_t i = 0; i <= ls->owner_mask; i++)
-		for (const LkOwnerRec *owner = ls->owners[i]; owner != NULL; owner = owner->chain)
-		{
-			uint32_t	n = 0;
+		if (wrong != NULL)
+			return wrong;
+		if (key->refs == 0)
+			return "an unreferenced key";
+		if (link_alone(&key->waits) != link_alone(&key->waited))
+			return "a key that is waited for and not listed so, or the other way round";
+		keys++;
+	}
+	foreach_in_table(const LkOwnerRec, owner, ls->owners)
+	{
+		uint32_t	n = 0;
 
-			owners++;
-			foreach_link(at, &owner->grants)
-			{
-				if (container(LkGrant, by_owner, at)->owner != owner)
-					return "a grant in the list of another owner";
-				n++;
-			}
-			if (n != owner->ngrants)
-				return "an owner with a wrong count of grants";
-			if (owner->id.kind == LK_OWNER_LEASE && n > 0 && owner->lease == NULL)
-				return "a lease that is closed holds something";
-			if (owner->id.kind == LK_OWNER_SESSION)
-				session_grants += n;
-			if ((owner->node != NULL) != (owner->id.kind == LK_OWNER_SESSION && n > 0))
-				return "a session that is in no node, or the other way round";
-			grants += n;
+		owners++;
+		foreach_link(at, &owner->grants)
+		{
+			if (container(LkGrant, by_owner, at)->owner != owner)
+				return "a grant in the list of another owner";
+			n++;
 		}
+		if (n != owner->ngrants)
+			return "an owner with a wrong count of grants";
+		if (owner->id.kind == LK_OWNER_LEASE && n > 0 && owner->lease == NULL)
+			return "a lease that is closed holds something";
+		if (owner->id.kind == LK_OWNER_SESSION)
+			session_grants += n;
+		if ((owner->node != NULL) != (owner->id.kind == LK_OWNER_SESSION && n > 0))
+			return "a session that is in no node, or the other way round";
+		grants += n;
+	}
 	foreach_link(at, &ls->nodes)
 	{
 		if (container(LkNode, link, at)->grants == 0)
@@ -341,12 +339,11 @@ lk_check(const LkState *ls)
 			return "a delay that would end late";
 		delays++;
 	}
-	if (keys != ls->nkeys || owners != ls->nowners || grants != ls->ngrants || delays != ls->ndelays ||
-		waiters != ls->nwaiters || node_grants != session_grants)
+	if (keys != ls->keys.count || owners != ls->owners.count || grants != ls->ngrants ||
+		delays != ls->ndelays || waiters != ls->waiter_table.count || node_grants != session_grants)
 		return "a wrong count";
-	if (ls->ngrants == 0 && ls->nwaiters == 0 && ls->nleases == 0 &&
-		ls->undo_start == ls->undo_end && link_alone(&ls->delayed) &&
-		(ls->nkeys > 0 || ls->nowners > 0))
+	if (ls->ngrants == 0 && waiters == 0 && ls->nleases == 0 && ls->undo_start == ls->undo_end &&
+		link_alone(&ls->delayed) && (keys > 0 || owners > 0))
 		return "something is left behind";
 	return NULL;
 }

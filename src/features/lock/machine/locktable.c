@@ -11,39 +11,58 @@
 
 #include "features/lock/machine/lockstate_internal.h"
 
+static void
+grow_table(LkTable *table)
+{
+	uint32_t	mask = 2 * table->mask + 1;
+	LkChain   **bigger = calloc((size_t) mask + 1, sizeof(LkChain *));
+
+	if (bigger == NULL)
+		return;					/* we can live with longer chains */
+	for (uint32_t i = 0; i <= table->mask; i++)
+		while (table->buckets[i] != NULL)
+		{
+			LkChain    *item = table->buckets[i];
+
+			table->buckets[i] = item->next;
+			item->next = bigger[item->hash & mask];
+			bigger[item->hash & mask] = item;
+		}
+	free(table->buckets);
+	table->buckets = bigger;
+	table->mask = mask;
+}
+
+void
+lks_table_add(LkTable *table, LkChain *item, uint64_t hash)
+{
+	if (table->count++ > table->mask)
+		grow_table(table);
+	*item = (LkChain) {table->buckets[hash & table->mask], hash};
+	table->buckets[hash & table->mask] = item;
+}
+
+void
+lks_table_remove(LkTable *table, LkChain *item)
+{
+	LkChain   **at = &table->buckets[item->hash & table->mask];
+
+	while (*at != item)
+		at = &(*at)->next;
+	*at = item->next;
+	table->count--;
+}
+
 LkKey *
 lks_find_key(const LkState *ls, uint8_t type, const char *key, size_t len)
 {
 	uint64_t	hash = splitmix_bytes(type, key, len);
-	LkKey	   *k = ls->keys[hash & ls->key_mask];
 
-	while (k != NULL &&
-		   (k->hash != hash || k->type != type || k->len != len ||
-			memcmp(k->key, key, len) != 0))
-		k = k->chain;
-	return k;
-}
-
-static void
-grow_keys(LkState *ls)
-{
-	uint32_t	mask = 2 * ls->key_mask + 1;
-	LkKey	  **bigger = calloc((size_t) mask + 1, sizeof(LkKey *));
-
-	if (bigger == NULL)
-		return;					/* we can live with longer chains */
-	for (uint32_t i = 0; i <= ls->key_mask; i++)
-		while (ls->keys[i] != NULL)
-		{
-			LkKey	   *k = ls->keys[i];
-
-			ls->keys[i] = k->chain;
-			k->chain = bigger[k->hash & mask];
-			bigger[k->hash & mask] = k;
-		}
-	free(ls->keys);
-	ls->keys = bigger;
-	ls->key_mask = mask;
+	foreach_with_hash(LkKey, k, ls->keys, hash)
+		if (k->chain.hash == hash && k->type == type && k->len == len &&
+			memcmp(k->key, key, len) == 0)
+			return k;
+	return NULL;
 }
 
 /* With one more reference. NULL: no memory. */
@@ -57,9 +76,6 @@ lks_get_key(LkState *ls, uint8_t type, const char *key, size_t len)
 		k = calloc(1, sizeof(LkKey) + len);
 		if (k == NULL)
 			return NULL;
-		if (ls->nkeys > ls->key_mask)
-			grow_keys(ls);
-		k->hash = splitmix_bytes(type, key, len);
 		k->type = type;
 		k->len = (uint16_t) len;
 		memcpy(k->key, key, len);
@@ -68,9 +84,7 @@ lks_get_key(LkState *ls, uint8_t type, const char *key, size_t len)
 		link_init(&k->waited);
 		link_init(&k->dirty);
 		link_init(&k->delayed);
-		k->chain = ls->keys[k->hash & ls->key_mask];
-		ls->keys[k->hash & ls->key_mask] = k;
-		ls->nkeys++;
+		lks_table_add(&ls->keys, &k->chain, splitmix_bytes(type, key, len));
 	}
 	k->refs++;
 	return k;
@@ -79,19 +93,14 @@ lks_get_key(LkState *ls, uint8_t type, const char *key, size_t len)
 void
 lks_key_unref(LkState *ls, LkKey *key)
 {
-	LkKey	  **at = &ls->keys[key->hash & ls->key_mask];
-
 	assert(key->refs > 0);
 	if (--key->refs > 0)
 		return;
 	assert(link_alone(&key->holders) && link_alone(&key->waits) && link_alone(&key->delayed));
 	link_remove(&key->dirty);
 	link_remove(&key->waited);
-	while (*at != key)
-		at = &(*at)->chain;
-	*at = key->chain;
+	lks_table_remove(&ls->keys, &key->chain);
 	free(key);
-	ls->nkeys--;
 }
 
 static uint64_t
@@ -105,34 +114,10 @@ owner_hash(const LkOwner *id)
 LkOwnerRec *
 lks_find_owner(const LkState *ls, const LkOwner *id)
 {
-	LkOwnerRec *owner = ls->owners[owner_hash(id) & ls->owner_mask];
-
-	while (owner != NULL && !lk_owner_equal(&owner->id, id))
-		owner = owner->chain;
-	return owner;
-}
-
-static void
-grow_owners(LkState *ls)
-{
-	uint32_t	mask = 2 * ls->owner_mask + 1;
-	LkOwnerRec **bigger = calloc((size_t) mask + 1, sizeof(LkOwnerRec *));
-
-	if (bigger == NULL)
-		return;
-	for (uint32_t i = 0; i <= ls->owner_mask; i++)
-		while (ls->owners[i] != NULL)
-		{
-			LkOwnerRec *owner = ls->owners[i];
-			uint64_t	hash = owner_hash(&owner->id);
-
-			ls->owners[i] = owner->chain;
-			owner->chain = bigger[hash & mask];
-			bigger[hash & mask] = owner;
-		}
-	free(ls->owners);
-	ls->owners = bigger;
-	ls->owner_mask = mask;
+	foreach_with_hash(LkOwnerRec, owner, ls->owners, owner_hash(id))
+		if (lk_owner_equal(&owner->id, id))
+			return owner;
+	return NULL;
 }
 
 /* With one more reference. NULL: no memory. */
@@ -143,21 +128,15 @@ lks_get_owner(LkState *ls, const LkOwner *id)
 
 	if (owner == NULL)
 	{
-		uint64_t	hash = owner_hash(id);
-
 		owner = calloc(1, sizeof(LkOwnerRec));
 		if (owner == NULL)
 			return NULL;
-		if (ls->nowners > ls->owner_mask)
-			grow_owners(ls);
 		owner->id = *id;
 		link_init(&owner->by_node);
 		link_init(&owner->grants);
 		link_init(&owner->waiters);
 		link_init(&owner->asking);
-		owner->chain = ls->owners[hash & ls->owner_mask];
-		ls->owners[hash & ls->owner_mask] = owner;
-		ls->nowners++;
+		lks_table_add(&ls->owners, &owner->chain, owner_hash(id));
 	}
 	owner->refs++;
 	return owner;
@@ -166,18 +145,13 @@ lks_get_owner(LkState *ls, const LkOwner *id)
 void
 lks_owner_unref(LkState *ls, LkOwnerRec *owner)
 {
-	LkOwnerRec **at = &ls->owners[owner_hash(&owner->id) & ls->owner_mask];
-
 	assert(owner->refs > 0);
 	if (--owner->refs > 0)
 		return;
 	assert(link_alone(&owner->grants) && link_alone(&owner->waiters) &&
 		   link_alone(&owner->asking) && owner->lease == NULL && owner->node == NULL);
-	while (*at != owner)
-		at = &(*at)->chain;
-	*at = owner->chain;
+	lks_table_remove(&ls->owners, &owner->chain);
 	free(owner);
-	ls->nowners--;
 }
 
 void
@@ -232,7 +206,7 @@ lks_end_delay(LkState *ls, LkKey *key)
 }
 
 void
-lks_end_delays(LkState *ls, int64_t now_us)
+lk_tick(LkState *ls, int64_t now_us)
 {
 	if (now_us < ls->delay_due_us)
 		return;
@@ -251,14 +225,34 @@ lks_end_delays(LkState *ls, int64_t now_us)
 LkLease *
 lks_find_lease(const LkState *ls, const uint8_t *id)
 {
-	LkOwner		owner;
+	LkOwner		owner = {.kind = LK_OWNER_LEASE};
 	LkOwnerRec *rec;
 
-	memset(&owner, 0, sizeof(owner));
-	owner.kind = LK_OWNER_LEASE;
 	memcpy(owner.lease, id, LK_UUID_LEN);
 	rec = lks_find_owner(ls, &owner);
 	return rec == NULL ? NULL : rec->lease;
+}
+
+/* The session that an LK_OP_RELEASE_SESSION names. */
+LkOwnerRec *
+lks_find_session(const LkState *ls, const LkRecord *rec)
+{
+	const LkOwner id = {LK_OWNER_SESSION, rec->node, rec->incarnation, rec->session};
+
+	return lks_find_owner(ls, &id);
+}
+
+LkNode *
+lks_find_node(const LkState *ls, uint32_t node, uint32_t incarnation)
+{
+	foreach_link(at, &ls->nodes)
+	{
+		LkNode	   *n = container(LkNode, link, at);
+
+		if (n->node == node && n->incarnation == incarnation)
+			return n;
+	}
+	return NULL;
 }
 
 bool

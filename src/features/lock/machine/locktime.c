@@ -22,14 +22,6 @@
 #define SCAN_US			INT64_C(20000)
 #define HOLDS_AT_ONCE	64
 
-/* ---------- lock delays ---------- */
-
-void
-lk_tick(LkState *ls, int64_t now_us)
-{
-	lks_end_delays(ls, now_us);
-}
-
 /* ---------- leadership ---------- */
 
 void
@@ -74,18 +66,15 @@ lk_shift(LkState *ls, int64_t gap_us)
 void
 lk_renew_node(LkState *ls, uint32_t node, uint32_t incarnation, uint32_t lease_ms, int64_t now_us)
 {
-	foreach_link(at, &ls->nodes)
-	{
-		LkNode	   *n = container(LkNode, link, at);
+	LkNode	   *n = lks_find_node(ls, node, incarnation);
 
-		if (n->node != node || n->incarnation != incarnation)
-			continue;
-		if (n->renewed_us < now_us)
-			n->renewed_us = now_us;
-		n->idle_ms = 0;
-		if (n->lease_ms < lease_ms)
-			n->lease_ms = lease_ms;
-	}
+	if (n == NULL)
+		return;
+	if (n->renewed_us < now_us)
+		n->renewed_us = now_us;
+	n->idle_ms = 0;
+	if (n->lease_ms < lease_ms)
+		n->lease_ms = lease_ms;
 }
 
 bool
@@ -133,36 +122,35 @@ write_entry(const LkRecord *rec, const LkItem *items, size_t *len)
 	return buf;
 }
 
-typedef struct Delays
+/* An entry that takes locks away. Its delays follow its items. */
+typedef struct Loss
 {
-	LkItem	   *items;
-	uint32_t	n;
-} Delays;
+	LkRecord	rec;
+	LkItem		items[LK_MAX_ITEMS];
+} Loss;
 
 static void
-add_delay(Delays *delays, const LkGrant *g)
+add_delay(Loss *loss, const LkGrant *g)
 {
-	LkItem	   *item;
+	const int	at = loss->rec.nitems + loss->rec.ndelays;
 
-	if (g->info.delay_ms == 0 || delays->n == LK_MAX_ITEMS)
+	if (g->info.delay_ms == 0 || at == LK_MAX_ITEMS)
 		return;
-	item = &delays->items[delays->n++];
-	memset(item, 0, sizeof(*item));
-	item->key_type = g->key->type;
-	item->key = g->key->key;
-	item->len = g->key->len;
-	item->delay_ms = g->info.delay_ms;
+	loss->items[at] = (LkItem) {
+		.key_type = g->key->type,.key = g->key->key,.len = g->key->len,.delay_ms = g->info.delay_ms
+	};
+	loss->rec.ndelays++;
 }
 
 static void
-add_delays_of(Delays *delays, const LkOwnerRec *owner)
+add_delays_of(Loss *loss, const LkOwnerRec *owner)
 {
 	foreach_link(at, &owner->grants)
-		add_delay(delays, container(LkGrant, by_owner, at));
+		add_delay(loss, container(LkGrant, by_owner, at));
 }
 
 static void
-add_delays_of_node(const LkState *ls, Delays *delays, uint32_t node, uint32_t incarnation, bool this_start)
+add_delays_of_node(const LkState *ls, Loss *loss, uint32_t node, uint32_t incarnation, bool this_start)
 {
 	foreach_link(at, &ls->nodes)
 	{
@@ -171,43 +159,27 @@ add_delays_of_node(const LkState *ls, Delays *delays, uint32_t node, uint32_t in
 		if (n->node != node || n->incarnation > incarnation || (n->incarnation == incarnation && !this_start))
 			continue;
 		foreach_link(o, &n->owners)
-			add_delays_of(delays, container(LkOwnerRec, by_node, o));
+			add_delays_of(loss, container(LkOwnerRec, by_node, o));
 	}
 }
 
 static uint8_t *
 expire_node(const LkState *ls, const LkNode *n, size_t *len)
 {
-	LkRecord	rec = {.op = LK_OP_EXPIRE_NODE,.node = n->node,.incarnation = n->incarnation};
-	Delays		delays = {malloc(LK_MAX_ITEMS * sizeof(LkItem)), 0};
-	uint8_t    *entry = NULL;
+	Loss		loss = {{.op = LK_OP_EXPIRE_NODE,.node = n->node,.incarnation = n->incarnation}};
 
-	if (delays.items != NULL)
-	{
-		add_delays_of_node(ls, &delays, n->node, n->incarnation, true);
-		rec.ndelays = (uint16_t) delays.n;
-		entry = write_entry(&rec, delays.items, len);
-	}
-	free(delays.items);
-	return entry;
+	add_delays_of_node(ls, &loss, n->node, n->incarnation, true);
+	return write_entry(&loss.rec, loss.items, len);
 }
 
 static uint8_t *
 expire_lease(const LkLease *lease, size_t *len)
 {
-	LkRecord	rec = {.op = LK_OP_LEASE_EXPIRE};
-	Delays		delays = {malloc(LK_MAX_ITEMS * sizeof(LkItem)), 0};
-	uint8_t    *entry = NULL;
+	Loss		loss = {{.op = LK_OP_LEASE_EXPIRE}};
 
-	memcpy(rec.lease, lease->info.id, LK_UUID_LEN);
-	if (delays.items != NULL)
-	{
-		add_delays_of(&delays, lease->owner);
-		rec.ndelays = (uint16_t) delays.n;
-		entry = write_entry(&rec, delays.items, len);
-	}
-	free(delays.items);
-	return entry;
+	memcpy(loss.rec.lease, lease->info.id, LK_UUID_LEN);
+	add_delays_of(&loss, lease->owner);
+	return write_entry(&loss.rec, loss.items, len);
 }
 
 static bool
@@ -219,29 +191,27 @@ hold_is_over(const LkGrant *g, int64_t now_us)
 static uint8_t *
 expire_holds(const LkState *ls, int64_t now_us, size_t *len)
 {
-	LkItem		items[2 * HOLDS_AT_ONCE];
-	LkItem		delay_items[HOLDS_AT_ONCE];
-	Delays		delays = {delay_items, 0};
-	LkRecord	rec = {.op = LK_OP_EXPIRE_HOLD,.reason = LK_HOLD_EXPIRED};
+	Loss		loss = {{.op = LK_OP_EXPIRE_HOLD,.reason = LK_HOLD_EXPIRED}};
+	const LkGrant *over[HOLDS_AT_ONCE];
 
 	foreach_link(at, &ls->timed)
 	{
 		const LkGrant *g = container(LkGrant, timed, at);
 
-		if (rec.nitems == HOLDS_AT_ONCE)
+		if (loss.rec.nitems == HOLDS_AT_ONCE)
 			break;
 		if (!hold_is_over(g, now_us))
 			continue;
-		items[rec.nitems++] = (LkItem)
+		over[loss.rec.nitems] = g;
+		loss.items[loss.rec.nitems++] = (LkItem)
 		{
 			.key_type = g->key->type,.key = g->key->key,
 				.len = g->key->len,.token = g->info.token,.whole = true
 		};
-		add_delay(&delays, g);
 	}
-	memcpy(items + rec.nitems, delay_items, delays.n * sizeof(LkItem));
-	rec.ndelays = (uint16_t) delays.n;
-	return write_entry(&rec, items, len);
+	for (int i = 0; i < loss.rec.nitems; i++)
+		add_delay(&loss, over[i]);
+	return write_entry(&loss.rec, loss.items, len);
 }
 
 uint8_t *
@@ -323,17 +293,12 @@ holds_all(const LkState *ls, LkReader rd)
 static uint8_t *
 grant_again(LkReader *rd, size_t *len)
 {
-	LkItem	   *items = malloc(rd->rec.nitems * sizeof(LkItem));
-	uint8_t    *entry = NULL;
+	LkItem		items[LK_MAX_ITEMS];
 
-	if (items == NULL)
-		return NULL;
 	for (uint32_t i = 0; i < rd->rec.nitems; i++)
 		(void) lk_read_item(rd, &items[i]);
 	rd->rec.flags |= LK_AGAIN;
-	entry = write_entry(&rd->rec, items, len);
-	free(items);
-	return entry;
+	return write_entry(&rd->rec, items, len);
 }
 
 /* The first keys that are free stay, as many as are wanted. */
@@ -358,9 +323,8 @@ uint8_t *
 lk_final_payload(const LkState *ls, const void *payload, size_t *len)
 {
 	LkReader	rd;
-	Delays		delays;
+	Loss		loss;
 	LkKey	   *key;
-	uint8_t    *entry;
 	bool		opened = lk_read_open(&rd, payload, *len);
 
 	*len = 0;
@@ -373,21 +337,16 @@ lk_final_payload(const LkState *ls, const void *payload, size_t *len)
 	if (rd.rec.op != LK_OP_RELEASE_NODE && rd.rec.op != LK_OP_BREAK)
 		return NULL;
 
-	delays.items = malloc(LK_MAX_ITEMS * sizeof(LkItem));
-	delays.n = 0;
-	if (delays.items == NULL)
-		return NULL;			/* without delays, then */
+	loss.rec = rd.rec;
+	loss.rec.ndelays = 0;
 	if (rd.rec.op == LK_OP_RELEASE_NODE)
-		add_delays_of_node(ls, &delays, rd.rec.node, rd.rec.incarnation, false);
+		add_delays_of_node(ls, &loss, rd.rec.node, rd.rec.incarnation, false);
 	else
 	{
 		key = lks_find_key(ls, rd.rec.broken.key_type, rd.rec.broken.key, rd.rec.broken.len);
 		if (key != NULL)
 			foreach_link(at, &key->holders)
-				add_delay(&delays, container(LkGrant, by_key, at));
+				add_delay(&loss, container(LkGrant, by_key, at));
 	}
-	rd.rec.ndelays = (uint16_t) delays.n;
-	entry = write_entry(&rd.rec, delays.items, len);
-	free(delays.items);
-	return entry;
+	return write_entry(&loss.rec, loss.items, len);
 }
