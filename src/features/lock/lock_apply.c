@@ -71,28 +71,13 @@ typedef struct Change
 	LkLeaseInfo lease;
 } Change;
 
-typedef struct Changes
-{
-	Change	   *list;
-	int			count;
-	int			size;
-} Changes;
-
 static void
 lock_apply_collect(void *arg, const LkEffect *effect)
 {
-	Changes    *changes = arg;
-	Change	   *change;
+	List	  **changes = arg;
+	Change	   *change = palloc0_object(Change);
 
-	if (changes->count == changes->size)
-	{
-		changes->size = Max(changes->size * 2, 4);
-		changes->list = changes->list ?
-			repalloc(changes->list, changes->size * sizeof(Change)) :
-			palloc(changes->size * sizeof(Change));
-	}
-	change = &changes->list[changes->count++];
-	memset(change, 0, sizeof(*change));
+	*changes = lappend(*changes, change);
 	change->kind = effect->kind;
 	change->reason = effect->reason;
 	if (effect->grant)
@@ -327,24 +312,29 @@ lock_apply_remember(const LkGrantInfo *grant, Datum key, uint64 index, RaftTimes
 	memory_rows++;
 }
 
-/* Oldest first, as far as there are too many or they are too old. */
+/* Oldest first, as far as there are too many or, in lock_memory, they are too old. */
 static void
-prune_memory(int most, RaftTimestamp timestamp)
+prune_rows(LockTable table, int most, RaftTimestamp timestamp)
 {
-	Relation	rel = lock_table_open(LOCK_MEMORY, RowExclusiveLock);
-	Relation	index = index_open(lock_memory_order_index(), AccessShareLock);
+	const bool	is_memory = table == LOCK_MEMORY;
+	int64	   *rows = is_memory ? &memory_rows : &loss_rows;
+	Relation	rel = lock_table_open(table, RowExclusiveLock);
+	Oid			index_oid = is_memory ? lock_memory_order_index() : lock_table_index(table);
+	Relation	index = index_open(index_oid, AccessShareLock);
 	SysScanDesc scan = systable_beginscan_ordered(rel, index, NULL, 0, NULL);
 	HeapTuple	tuple;
 
 	while (most-- > 0 &&
 		   HeapTupleIsValid(tuple = systable_getnext_ordered(scan, ForwardScanDirection)))
 	{
-		int64		at = lock_row_int(tuple, Anum_memory_released_at, RelationGetDescr(rel));
+		const bool	is_old = is_memory &&
+			lock_row_int(tuple, Anum_memory_released_at, RelationGetDescr(rel)) <=
+			(int64) timestamp.physical_us - MEMORY_AGE_US;
 
-		if (memory_rows <= MEMORY_ROWS && at > (int64) timestamp.physical_us - MEMORY_AGE_US)
+		if (*rows <= (is_memory ? MEMORY_ROWS : LOSS_ROWS) && !is_old)
 			break;
 		CatalogTupleDelete(rel, &tuple->t_self);
-		memory_rows--;
+		(*rows)--;
 	}
 	systable_endscan_ordered(scan);
 	index_close(index, AccessShareLock);
@@ -357,17 +347,7 @@ prune_memory(int most, RaftTimestamp timestamp)
 static bool
 is_loss(LkReason reason)
 {
-	switch (reason)
-	{
-		case LK_NODE_RESTARTED:
-		case LK_NODE_EXPIRED:
-		case LK_HOLD_EXPIRED:
-		case LK_LEASE_EXPIRED:
-		case LK_BROKEN:
-			return true;
-		default:
-			return false;
-	}
+	return lock_was_revoked(reason) && reason != LK_LEASE_CLOSED;
 }
 
 static void
@@ -400,26 +380,6 @@ insert_loss(const LkGrantInfo *grant, Datum key, LkReason reason, const LkRecord
 #undef SET
 	insert_row(LOCK_LOSS, Natts_loss, values, nulls);
 	loss_rows++;
-}
-
-static void
-prune_losses(int most)
-{
-	Relation	rel = lock_table_open(LOCK_LOSS, RowExclusiveLock);
-	Relation	index = index_open(lock_table_index(LOCK_LOSS), AccessShareLock);
-	SysScanDesc scan = systable_beginscan_ordered(rel, index, NULL, 0, NULL);
-	HeapTuple	tuple;
-
-	while (most-- > 0 && loss_rows > LOSS_ROWS &&
-		   HeapTupleIsValid(tuple = systable_getnext_ordered(scan, ForwardScanDirection)))
-	{
-		CatalogTupleDelete(rel, &tuple->t_self);
-		loss_rows--;
-	}
-	systable_endscan_ordered(scan);
-	index_close(index, AccessShareLock);
-	table_close(rel, RowExclusiveLock);
-	CommandCounterIncrement();
 }
 
 /* ---------- leases ---------- */
@@ -474,11 +434,10 @@ load_leases(LkState *into)
 
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
-		LkLeaseInfo lease;
+		LkLeaseInfo lease = {0};
 		bool		isnull;
 		Datum		name = heap_getattr(tuple, Anum_lease_name, desc, &isnull);
 
-		memset(&lease, 0, sizeof(lease));
 		if (!isnull)
 			text_to_cstring_buffer(DatumGetTextPP(name), lease.name, sizeof(lease.name));
 		memcpy(lease.id, DatumGetUUIDP(heap_getattr(tuple, Anum_lease_id, desc, &isnull))->data,
@@ -507,12 +466,11 @@ load_grants(LkState *into)
 
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
-		LkGrantInfo grant;
+		LkGrantInfo grant = {0};
 		bool		isnull;
 		Datum		lease;
 		text	   *shown;
 
-		memset(&grant, 0, sizeof(grant));
 		grant.key_type = (uint8) lock_row_int(tuple, Anum_key_type, desc);
 		shown = DatumGetTextPP(heap_getattr(tuple, Anum_key, desc, &isnull));
 		grant.key = lock_key_from_text(grant.key_type, shown, &grant.len);
@@ -592,14 +550,14 @@ announce_leader(Datum name, uint64 token, const LkRecord *rec)
 }
 
 static void
-lock_apply_perform(const Changes *changes, const LkRecord *rec, uint64 index, RaftTimestamp timestamp)
+lock_apply_perform(const List *changes, const LkRecord *rec, uint64 index, RaftTimestamp timestamp)
 {
 	int			over = 0;
 	int			lost = 0;
 
-	for (int i = 0; i < changes->count; i++)
+	for (int i = 0; i < list_length(changes); i++)
 	{
-		const Change *change = &changes->list[i];
+		const Change *change = list_nth(changes, i);
 		Datum		key = (Datum) 0;
 
 		if (change->grant.key != NULL)
@@ -631,20 +589,20 @@ lock_apply_perform(const Changes *changes, const LkRecord *rec, uint64 index, Ra
 		}
 	}
 	if (memory_rows > MEMORY_ROWS)
-		prune_memory(over + PRUNE_MORE, timestamp);
+		prune_rows(LOCK_MEMORY, over + PRUNE_MORE, timestamp);
 	else if (index % PRUNE_AGED_EVERY == 0)
-		prune_memory(PRUNE_AGED_ROWS, timestamp);
+		prune_rows(LOCK_MEMORY, PRUNE_AGED_ROWS, timestamp);
 	if (lost > 0)
 	{
 		pg_atomic_write_u64(&lock_shared->loss_index, index);
-		prune_losses(lost + PRUNE_MORE);
+		prune_rows(LOCK_LOSS, lost + PRUNE_MORE, timestamp);
 	}
 }
 
 static void
 apply_entry(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const void *data, Size len)
 {
-	Changes		changes = {0};
+	List	   *changes = NIL;
 	LkReader	rd;
 	LkStatus	status;
 
@@ -658,7 +616,7 @@ apply_entry(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const voi
 		loss_rows = count_rows(LOCK_LOSS);
 
 	/*
-	 * prune_memory() has to find the same rows on all members, however they
+	 * prune_rows() has to find the same rows on all members, however they
 	 * batch
 	 */
 	if (ndeferred == 0 || (int64) timestamp.physical_us - deferred_since_us >= MEMORY_AGE_US)
@@ -675,7 +633,7 @@ apply_entry(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const voi
 	in_machine = false;
 	if (status == LK_NO_MEMORY)
 		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	lock_apply_perform(&changes, &rd.rec, index, timestamp);
+	lock_apply_perform(changes, &rd.rec, index, timestamp);
 }
 
 static void

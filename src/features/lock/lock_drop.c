@@ -22,12 +22,6 @@
 
 #define POLL_US		INT64CONST(100000)	/* interval for checking the quorum */
 
-static inline LockDrop *
-drop_at(dsa_pointer dp)
-{
-	return dsa_get_address(node_dsa(), dp);
-}
-
 /* Free the releases that the Raft worker has finished. */
 static void
 free_spent(void)
@@ -67,48 +61,42 @@ lock_drop_prepare(uint8 key_type, const char *key, Size len)
 	return dp;
 }
 
-static void
-lock_drop_unref(dsa_pointer dp)
+/* Gives up the session's reference. */
+void
+lock_drop_cancel(dsa_pointer dp)
 {
 	if (pg_atomic_sub_fetch_u32(&drop_at(dp)->refs, 1) == 0)
 		dsa_free(node_dsa(), dp);
 }
 
-void
-lock_drop_finished(dsa_pointer dp)
+static void
+push_drop(pg_atomic_uint64 *stack, dsa_pointer dp)
 {
-	uint64		head;
+	uint64		head = pg_atomic_read_u64(stack);
 
-	if (pg_atomic_sub_fetch_u32(&drop_at(dp)->refs, 1) > 0)
-		return;
-	head = pg_atomic_read_u64(&lock_shared->spent);
 	do
 	{
 		drop_at(dp)->next = (dsa_pointer) head;
 		pg_write_barrier();
-	} while (!pg_atomic_compare_exchange_u64(&lock_shared->spent, &head, dp));
+	} while (!pg_atomic_compare_exchange_u64(stack, &head, dp));
 }
 
 void
-lock_drop_cancel(dsa_pointer dp)
+lock_drop_finished(dsa_pointer dp)
 {
-	lock_drop_unref(dp);
+	if (pg_atomic_sub_fetch_u32(&drop_at(dp)->refs, 1) == 0)
+		push_drop(&lock_shared->spent, dp);
 }
 
 void
 lock_drop_post(dsa_pointer dp, uint64 token, bool want_wait)
 {
 	LockDrop   *drop = drop_at(dp);
-	uint64		head = pg_atomic_read_u64(&lock_shared->drops);
 
 	drop->token = token;
 	if (want_wait)
 		pg_atomic_fetch_add_u32(&drop->refs, 1);
-	do
-	{
-		drop->next = (dsa_pointer) head;
-		pg_write_barrier();
-	} while (!pg_atomic_compare_exchange_u64(&lock_shared->drops, &head, dp));
+	push_drop(&lock_shared->drops, dp);
 	node_wake_raft();
 }
 
@@ -152,7 +140,7 @@ lock_drop_wait(dsa_pointer dp, int64 deadline_us, bool interruptible, bool *was_
 	}
 	PG_FINALLY();
 	{
-		lock_drop_unref(dp);
+		lock_drop_cancel(dp);
 	}
 	PG_END_TRY();
 

@@ -17,6 +17,7 @@
 
 #include "port/atomics.h"
 #include "storage/lwlock.h"
+#include "node/mailbox.h"
 #include "node/node.h"
 
 #define LOCK_ABANDONED	8
@@ -64,6 +65,12 @@ typedef struct LockDrop
 	uint16		len;
 	char		key[FLEXIBLE_ARRAY_MEMBER];
 } LockDrop;
+
+static inline LockDrop *
+drop_at(dsa_pointer dp)
+{
+	return dsa_get_address(node_dsa(), dp);
+}
 
 /* Rows of the queue as they are kept in memory (worker_lock_queue.c sends them). */
 typedef struct LockQueueRow

@@ -57,16 +57,14 @@ name_compare(const void *a, const void *b, Size keysize)
 static void
 lock_local_create(void)
 {
-	HASHCTL		ctl;
+	HASHCTL		ctl = {
+		.keysize = sizeof(LockName),.entrysize = sizeof(LocalLock),
+		.hash = name_hash,.match = name_compare
+	};
 
 	if (locks != NULL)
 		return;
 	context = AllocSetContextCreate(TopMemoryContext, "pg_quorum locks", ALLOCSET_SMALL_SIZES);
-	memset(&ctl, 0, sizeof(ctl));
-	ctl.keysize = sizeof(LockName);
-	ctl.entrysize = sizeof(LocalLock);
-	ctl.hash = name_hash;
-	ctl.match = name_compare;
 	ctl.hcxt = context;
 	locks = hash_create("pg_quorum locks of this session", 16, &ctl,
 						HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
@@ -110,7 +108,6 @@ void
 lock_local_reserve(const LockName *name)
 {
 	LocalLock  *lock;
-	bool		found;
 
 	lock_local_make_room(1);
 	if (lock_local_find(name) == NULL)
@@ -118,20 +115,11 @@ lock_local_reserve(const LockName *name)
 		char	   *bytes = MemoryContextAlloc(context, Max(name->len, 1));
 
 		memcpy(bytes, name->key, name->len);
-		lock = hash_search(locks, name, HASH_ENTER, &found);
+		lock = hash_search(locks, name, HASH_ENTER, NULL);
 		session_has_cluster_locks = true;
+		*lock = (LocalLock) {.name = *name,.drop = InvalidDsaPointer};
 		/* Point the key at our own copy of the bytes. */
 		lock->name.key = bytes;
-		lock->token = 0;
-		lock->other_mode_index = 0;
-		lock->has_warned = false;
-		lock->has_failed_fence = false;
-		lock->is_loss_reported = false;
-		lock->doubtful_holds = 0;
-		lock->drop = InvalidDsaPointer;
-		lock->session_holds = 0;
-		lock->xact_holds = 0;
-		lock->releasing = false;
 	}
 }
 
@@ -166,15 +154,6 @@ lock_local_note(const LockName *name, uint64 token, LockScope scope)
 	else
 		lock->session_holds++;
 	return lock;
-}
-
-bool
-lock_local_unhold(LocalLock *lock)
-{
-	if (lock->session_holds == 0)
-		return false;
-	lock->session_holds--;
-	return true;
 }
 
 void
@@ -284,12 +263,6 @@ int64
 lock_local_count(void)
 {
 	return locks ? hash_get_num_entries(locks) : 0;
-}
-
-bool
-lock_local_any_xact(void)
-{
-	return depth > 0;
 }
 
 void

@@ -73,11 +73,6 @@ extern void lock_local_make_room(int holds);
 extern void lock_local_reserve(const LockName *name);
 extern LocalLock *lock_local_note(const LockName *name, uint64 token, LockScope scope);
 
-/*
- * Remove one session-level hold. The caller releases the lock if none remain.
- */
-extern bool lock_local_unhold(LocalLock *lock);
-
 /* Forget the lock regardless of its counts. */
 extern void lock_local_forget(LocalLock *lock);
 
@@ -94,7 +89,6 @@ extern LocalLock *lock_local_next_release(void);
 extern void lock_local_each_release(void (*visit) (LocalLock *lock));
 
 extern int64 lock_local_count(void);
-extern bool lock_local_any_xact(void);
 
 /* All of them, in no order; NULL ends. */
 extern void lock_local_each(void (*visit) (LocalLock *lock, void *arg), void *arg);

@@ -356,8 +356,7 @@ lock_request(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answ
 	rec->flags = wait_us != 0 ? 0 : rec->wanted != 0 ? LK_TRY | LK_FREE : LK_TRY;
 	if (rec->value != NULL)
 		rec->flags |= LK_VALUE;
-	if (rec->deadlock_ms == 0)
-		rec->deadlock_ms = (uint32) DeadlockTimeout;
+	rec->deadlock_ms = (uint32) DeadlockTimeout;
 	part.data = lock_request_build(rec, items, &part.len);
 	xact_id = answer->request = node_next_xact_id();
 	begin_wait(&wait, wait_us, rec->owner.kind == LK_OWNER_LEASE);
@@ -399,11 +398,10 @@ LockResult
 lock_submit(const LkRecord *rec, const LkItem *items, LockAnswer *answer)
 {
 	NodePart	part;
-	NodeAnswer	node_answer;
+	NodeAnswer	node_answer = {0};
 	NodeVerdict verdict;
 
 	memset(answer, 0, sizeof(*answer));
-	memset(&node_answer, 0, sizeof(node_answer));
 	if (!member_may(NEED_MEMBERSHIP))
 		return answer->result = LOCK_NOT_MEMBER;
 	part.data = lock_request_build(rec, items, &part.len);

@@ -24,13 +24,7 @@ static bool released_with_entry = false;
 static LockKey
 key_of(const char *name)
 {
-	LockKey		key;
-
-	memset(&key, 0, sizeof(key));
-	key.type = LK_KEY_ROW;
-	key.len = (uint16) strlen(name);
-	key.data = name;
-	return key;
+	return (LockKey) {.type = LK_KEY_ROW,.len = (uint16) strlen(name),.data = name};
 }
 
 static bool

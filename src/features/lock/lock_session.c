@@ -112,7 +112,6 @@ lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, Loc
 
 	node_require(NEED_LOCK);
 	rec->op = LK_OP_GRANT;
-	rec->deadlock_ms = (uint32) DeadlockTimeout;
 	rec->max_hold_ms = (uint32) quorum_lock_max_hold_ms;
 	rec->delay_ms = (uint32) Min(quorum_lock_delay_ms, (int64) quorum_max_lease_time_s * 1000);
 
@@ -194,7 +193,7 @@ find_held(const LockName *name, const LockKey *key)
 }
 
 static void
-lock_session_note(const LockName *name, const LockKey *key, uint64 token, LockScope scope)
+lock_session_note(const LockName *name, uint64 token, LockScope scope)
 {
 	LocalLock  *lock = lock_local_note(name, token, scope);
 	int64		count = lock->session_holds + lock->xact_holds;
@@ -241,15 +240,11 @@ typedef struct Wanted
 static void
 lock_session_want(Wanted *wanted, const LockKey *key, int at, uint8 mode)
 {
-	LkItem	   *item = &wanted->items[wanted->count];
 	LockName	name = name_of(key, mode);
 
 	lock_local_reserve(&name);
-	memset(item, 0, sizeof(*item));
-	item->key_type = key->type;
-	item->mode = mode;
-	item->len = key->len;
-	item->key = key->data;
+	wanted->items[wanted->count] =
+		(LkItem) {.key_type = key->type,.mode = mode,.len = key->len,.key = key->data};
 	wanted->at[wanted->count] = at;
 	wanted->drops[wanted->count] = lock_drop_prepare(key->type, key->data, key->len);
 	wanted->count++;
@@ -314,7 +309,7 @@ note_granted(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope scope,
 		lock->index = answer->index;
 		lock->log_number = node_log_number();
 		lock->held_until_us = held_until_us;
-		lock_session_note(&name, key, answer->token, scope);
+		lock_session_note(&name, answer->token, scope);
 		name.exclusive = !name.exclusive;
 		if ((lock = lock_local_find(&name)) != NULL)
 			lock->other_mode_index = answer->index;
@@ -396,11 +391,8 @@ lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope 
 {
 	int64		requested_us = node_monotonic_us();
 	LockAnswer	answer;
-	LkRecord	rec;
+	LkRecord	rec = {.nitems = (uint16) wanted->count,.wanted = (uint16) at_most};
 
-	memset(&rec, 0, sizeof(rec));
-	rec.nitems = (uint16) wanted->count;
-	rec.wanted = (uint16) at_most;
 	lock_request_value(&rec, &keys[0]);
 	PG_TRY();
 	{
@@ -455,27 +447,38 @@ want_those_not_held(Wanted *wanted, const LockKey *keys, int nkeys, uint8 mode)
 	PG_END_TRY();
 }
 
-bool
-lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope, int64 wait_us,
-			 uint64 *tokens)
+/* Asks for the keys that are not held, until a grant is kept. False: the request was refused. */
+static bool
+request_not_held(Wanted *wanted, const LockKey *keys, int nkeys, uint8 mode, LockScope scope,
+				 int64 wait_us, int at_most)
 {
-	Wanted		wanted = {0};
 	LockAttempt attempt;
 	RequestOutcome outcome;
 
 	lock_require_cluster();
 	(void) lock_session_register();
 	lock_local_make_room(nkeys);
-	wanted.at = palloc(nkeys * sizeof(int));
-	wanted.items = palloc(nkeys * sizeof(LkItem));
-	wanted.drops = palloc(nkeys * sizeof(dsa_pointer));
+	wanted->at = palloc(nkeys * sizeof(int));
+	wanted->items = palloc(nkeys * sizeof(LkItem));
+	wanted->drops = palloc(nkeys * sizeof(dsa_pointer));
+
 	attempt = lock_attempt_begin(wait_us);
 	do
 	{
-		want_those_not_held(&wanted, keys, nkeys, mode);
-		outcome = wanted.count == 0 ? REQUEST_GRANTED : lock_session_request(&wanted, keys, mode, scope, &attempt, 0);
+		want_those_not_held(wanted, keys, nkeys, mode);
+		outcome = wanted->count == 0 ? REQUEST_GRANTED :
+			lock_session_request(wanted, keys, mode, scope, &attempt, at_most);
 	} while (outcome == REQUEST_GIVEN_BACK);
-	if (outcome == REQUEST_REFUSED)
+	return outcome == REQUEST_GRANTED;
+}
+
+bool
+lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope, int64 wait_us,
+			 uint64 *tokens)
+{
+	Wanted		wanted;
+
+	if (!request_not_held(&wanted, keys, nkeys, mode, scope, wait_us, 0))
 		return false;
 
 	for (int i = 0, next = 0; i < nkeys; i++)
@@ -489,7 +492,7 @@ lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope, int64 
 		else
 		{
 			lock_local_reserve(&name);
-			lock_session_note(&name, &keys[i], lock->token, scope);
+			lock_session_note(&name, lock->token, scope);
 		}
 	}
 	for (int i = 0; i < wanted.count; i++)
@@ -502,44 +505,14 @@ lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope, int64 
 	return true;
 }
 
-static void
-want_each(Wanted *wanted, const LockKey *keys, int nkeys, uint8 mode)
-{
-	wanted->count = 0;
-	PG_TRY();
-	{
-		for (int i = 0; i < nkeys; i++)
-			lock_session_want(wanted, &keys[i], i, mode);
-	}
-	PG_CATCH();
-	{
-		lock_session_unwant(wanted, keys, mode);
-		PG_RE_THROW();
-	}
-	PG_END_TRY();
-}
-
 int
 lock_acquire_free(const LockKey *keys, int nkeys, int at_most, uint8 mode, bool *taken)
 {
-	Wanted		wanted = {0};
-	LockAttempt attempt = lock_attempt_begin(0);
-	RequestOutcome outcome;
+	Wanted		wanted;
 
 	Assert(nkeys <= LK_MAX_FREE);
-	lock_require_cluster();
-	(void) lock_session_register();
-	lock_local_make_room(nkeys);
-	wanted.at = palloc(nkeys * sizeof(int));
-	wanted.items = palloc(nkeys * sizeof(LkItem));
-	wanted.drops = palloc(nkeys * sizeof(dsa_pointer));
 	memset(taken, 0, nkeys * sizeof(bool));
-	do
-	{
-		want_each(&wanted, keys, nkeys, mode);
-		outcome = lock_session_request(&wanted, keys, mode, LOCK_SCOPE_XACT, &attempt, at_most);
-	} while (outcome == REQUEST_GIVEN_BACK);
-	if (outcome == REQUEST_REFUSED)
+	if (!request_not_held(&wanted, keys, nkeys, mode, LOCK_SCOPE_XACT, 0, at_most))
 		return nkeys;
 	for (int i = 0; i < wanted.count; i++)
 		taken[wanted.at[i]] = true;
@@ -578,7 +551,8 @@ lock_session_unhold(LocalLock *lock, bool wait)
 	dsa_pointer drop = lock->drop;
 	bool		was_revoked = false;
 
-	(void) lock_local_unhold(lock);
+	Assert(lock->session_holds > 0);
+	lock->session_holds--;
 	if (lock->session_holds > 0 || lock->xact_holds > 0)
 	{
 		lock_holds_set(lock->name.type, lock->name.key, lock->name.len, lock->token,
@@ -742,8 +716,7 @@ lock_pre_prepare(void)
 {
 	bool		found = false;
 
-	if (lock_local_any_xact())
-		lock_local_each(find_advisory_xact_lock, &found);
+	lock_local_each(find_advisory_xact_lock, &found);
 	if (found)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

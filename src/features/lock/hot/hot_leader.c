@@ -58,16 +58,6 @@ static dlist_head owners;		/* by heard_us */
 static dlist_head releases;		/* HotOwner, by in_heard: see HotRequest.session */
 static int	nfree = 0;
 
-static void *
-allocate(Size size)
-{
-	void	   *memory = calloc(1, size);
-
-	if (memory == NULL)
-		lock_out_of_memory();
-	return memory;
-}
-
 static HotLock *
 find_lock(uint64 key)
 {
@@ -116,7 +106,7 @@ lock_of(Worker *w, const HotRow *row)
 
 	if (lock != NULL)
 		return lock;
-	lock = allocate(sizeof(HotLock));
+	lock = lock_allocate(sizeof(HotLock));
 	lock->row = *row;
 	lock->last_index = raft_last_index(worker_raft(w));
 	dlist_push_head(&lock_buckets[row->key % BUCKETS], &lock->in_bucket);
@@ -265,7 +255,7 @@ hot_leader_request(Worker *w, const HotRequest *request)
 	}
 	if (owner == NULL)
 	{
-		owner = allocate(sizeof(HotOwner));
+		owner = lock_allocate(sizeof(HotOwner));
 		dlist_push_head(&owner_buckets[request->xact_id.counter % BUCKETS], &owner->in_bucket);
 	}
 	else
@@ -313,7 +303,7 @@ hot_leader_append_releases(Worker *w)
 		rec.node = owner->request.xact_id.node;
 		rec.incarnation = owner->request.xact_id.incarnation;
 		bound = lk_write_bound(&rec, NULL);
-		payload = allocate(bound);
+		payload = lock_allocate(bound);
 
 		/* We may have lost the lead since the request arrived. */
 		lock_lead_check(w);

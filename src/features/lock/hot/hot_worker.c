@@ -216,8 +216,8 @@ hot_worker_run(Worker *w)
 	uint32		leader = raft_leader(worker_raft(w));
 	bool		all = leader != sent_to;
 
-	if (sent == NULL && (sent = calloc(MaxBackends, sizeof(HotSent))) == NULL)
-		lock_out_of_memory();
+	if (sent == NULL)
+		sent = lock_allocate(MaxBackends * sizeof(HotSent));
 	sent_to = leader;
 	for (int procno = -1; (procno = hot_slot_next_changed(procno)) >= 0;)
 		pass_on(w, procno);

@@ -123,6 +123,13 @@ typedef enum LkReason
 	LK_BROKEN
 } LkReason;
 
+/* Does this reason mean that the owner lost the lock involuntarily? */
+static inline bool
+lock_was_revoked(LkReason reason)
+{
+	return reason != LK_RELEASED && reason != LK_GIVEN_UP && reason != LK_SESSION_ENDED;
+}
+
 extern const char *lk_reason_name(LkReason reason); /* "released", "session
 													 * ended", ... */
 extern const char *lk_key_type_name(uint8_t key_type);	/* "text", "bigint", ... */

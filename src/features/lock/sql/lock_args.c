@@ -71,10 +71,7 @@ lock_text_key(text *given, uint8 type, LockKey *key)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("lock key is too long"),
 				 errdetail("It has %zu bytes; the limit is %d.", len, LK_MAX_KEY_LEN)));
-	memset(key, 0, sizeof(*key));
-	key->type = type;
-	key->len = (uint16) len;
-	key->data = VARDATA_ANY(given);
+	*key = (LockKey) {.type = type,.len = (uint16) len,.data = VARDATA_ANY(given)};
 }
 
 void
@@ -84,10 +81,7 @@ lock_get_key(FunctionCallInfo fcinfo, int argno, uint8 type, LockKey *key)
 		refuse_null("lock key");
 	if (type == LK_KEY_BIGINT)
 	{
-		memset(key, 0, sizeof(*key));
-		key->type = type;
-		key->len = sizeof(key->number);
-		key->data = key->number;
+		*key = (LockKey) {.type = type,.len = sizeof(key->number),.data = key->number};
 		lk_bigint_key(PG_GETARG_INT64(argno), key->number);
 		return;
 	}
@@ -110,14 +104,6 @@ interval_seconds(const Interval *interval)
 		(double) interval->day * SECS_PER_DAY + (double) interval->time / USECS_PER_SEC;
 }
 
-/* The caller has checked the bounds. */
-int64
-lock_interval_us(const Interval *interval)
-{
-	return ((int64) interval->month * DAYS_PER_MONTH + interval->day) * USECS_PER_DAY +
-		interval->time;
-}
-
 int64
 lock_get_time(FunctionCallInfo fcinfo, int argno, const char *what)
 {
@@ -137,7 +123,7 @@ lock_get_time(FunctionCallInfo fcinfo, int argno, const char *what)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("%s is too long", what),
 				 errdetail("The limit is %d days.", MAX_WAIT_DAYS)));
-	return lock_interval_us(wait);
+	return ((int64) wait->month * DAYS_PER_MONTH + wait->day) * USECS_PER_DAY + wait->time;
 }
 
 int64

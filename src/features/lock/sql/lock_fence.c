@@ -40,9 +40,7 @@ typedef struct Fence
 	uint64		token;
 } Fence;
 
-static Fence *fences = NULL;
-static uint32 nfences = 0;
-static uint32 fences_size = 0;
+static List *fences = NIL;
 static uint64 serial = 0;		/* of the write set they belong to */
 
 /* ---------- what the tables say ---------- */
@@ -72,47 +70,36 @@ report_unknown(const char *key, uint64 token)
 bool
 lock_fence_is_used(void)
 {
-	return nfences > 0 && writeset_has_keys() && serial == writeset_serial();
+	return fences != NIL && writeset_has_keys() && serial == writeset_serial();
 }
 
 /* Numbers begin with 1. */
 static uint32
 lock_fence_remember(const char *key, uint64 token)
 {
-	MemoryContext context = writeset_context();
-	Fence	   *fence;
+	MemoryContext old = MemoryContextSwitchTo(writeset_context());
+	Fence	   *fence = palloc_object(Fence);
 
-	if (serial != writeset_serial())
-	{
-		serial = writeset_serial();
-		fences = NULL;
-		nfences = fences_size = 0;
-	}
-	if (nfences == fences_size)
-	{
-		fences_size = Max(fences_size * 2, 4);
-		fences = fences ? repalloc(fences, fences_size * sizeof(Fence)) :
-			MemoryContextAlloc(context, fences_size * sizeof(Fence));
-	}
-	fence = &fences[nfences++];
-	fence->key = MemoryContextStrdup(context, key);
-	fence->token = token;
-	return nfences;
+	*fence = (Fence) {pstrdup(key), token};
+	fences = lappend(serial == writeset_serial() ? fences : NIL, fence);
+	serial = writeset_serial();
+	MemoryContextSwitchTo(old);
+	return list_length(fences);
 }
 
 void
 lock_fence_check_refused(const NodeAnswer *answer)
 {
 	const KeyOrigin *origin = answer->verdict == NODE_REFUSED && answer->conflict_key != 0 ? writeset_origin_of(answer->conflict_key) : NULL;
-	Oid			number;
+	const Fence *fence;
 
 	/* The keys of lock_guard.c have no number. */
 	if (origin == NULL || origin->kind != KEY_FENCE || origin->relid == 0)
 		return;
-	number = origin->relid;
-	if (number > nfences)
-		elog(ERROR, "fence %u of the transaction is not known", number);
-	report_stale(fences[number - 1].key, fences[number - 1].token, answer->conflict_index);
+	if (origin->relid > list_length(fences))
+		elog(ERROR, "fence %u of the transaction is not known", origin->relid);
+	fence = list_nth(fences, origin->relid - 1);
+	report_stale(fence->key, fence->token, answer->conflict_index);
 }
 
 static void

@@ -50,7 +50,7 @@ quorum_lease_open(PG_FUNCTION_ARGS)
 {
 	pg_uuid_t  *id;
 	int64		ttl_us;
-	LkRecord	rec;
+	LkRecord	rec = {.op = LK_OP_LEASE_OPEN};
 	LockAnswer	answer;
 
 	lock_require_cluster();
@@ -63,8 +63,6 @@ quorum_lease_open(PG_FUNCTION_ARGS)
 
 	node_require(NEED_LOCK);
 	id = DatumGetUUIDP(DirectFunctionCall1(gen_random_uuid, (Datum) 0));
-	memset(&rec, 0, sizeof(rec));
-	rec.op = LK_OP_LEASE_OPEN;
 	memcpy(rec.lease, id->data, LK_UUID_LEN);
 	rec.ttl_ms = (uint32) ((ttl_us + 999) / 1000);
 	lock_own_owner(&rec.owner);
@@ -119,12 +117,10 @@ quorum_lease_renew(PG_FUNCTION_ARGS)
 Datum
 quorum_lease_close(PG_FUNCTION_ARGS)
 {
-	LkRecord	rec;
+	LkRecord	rec = {.op = LK_OP_LEASE_CLOSE};
 	LockAnswer	answer;
 
 	lock_require_cluster();
-	memset(&rec, 0, sizeof(rec));
-	rec.op = LK_OP_LEASE_CLOSE;
 	memcpy(rec.lease, lock_get_lease(fcinfo, 0)->data, LK_UUID_LEN);
 	lock_guard_before_lease_close(lock_get_lease(fcinfo, 0));
 	switch (lock_submit(&rec, NULL, &answer))
@@ -246,11 +242,9 @@ lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, const pg_uuid
 	LkItem	   *items = palloc0(nkeys * sizeof(LkItem));
 	bool		was_held = false;	/* the answer tells that of the first key only */
 	LockAttempt attempt = lock_attempt_begin(wait_us);
-	LkRecord	rec;
+	LkRecord	rec = {.nitems = (uint16) nkeys};
 	LockAnswer	answer;
 
-	memset(&rec, 0, sizeof(rec));
-	(void) lock_session_register();
 	lock_own_owner(&rec.owner);
 	rec.owner.kind = LK_OWNER_LEASE;
 	memcpy(rec.owner.lease, lease->data, LK_UUID_LEN);
@@ -262,7 +256,6 @@ lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, const pg_uuid
 		items[i].key = keys[i].data;
 		was_held = was_held || (i > 0 && token_of_lease(&keys[i], mode, lease) != 0);
 	}
-	rec.nitems = (uint16) nkeys;
 	lock_request_value(&rec, &keys[0]);
 	do
 	{
@@ -319,50 +312,31 @@ lock_wait_for_token(uint64 token)
 	return true;
 }
 
-typedef enum TokenOwner
-{
-	OWNER_NONE,					/* no session holds this key by this token */
-	OWNER_LEASE,
-	OWNER_LEASE_OF_OTHERS,		/* another role acquired it */
-	OWNER_SESSION
-} TokenOwner;
-
-static TokenOwner
-owner_of_token(const LockKey *key, uint64 token)
+/* Does a lease of this role hold the key by this token? If another owner does, sets *detail. */
+static bool
+is_of_own_lease(const LockKey *key, uint64 token, const char **detail)
 {
 	Relation	rel = lock_table_open(LOCK_GRANT, AccessShareLock);
 	SysScanDesc scan = lock_scan_token(rel, LOCK_GRANT, key->type,
 									   PointerGetDatum(lock_key_to_text(key->type, key->data, key->len)),
 									   token);
 	HeapTuple	tuple = systable_getnext(scan);
-	TokenOwner	owner = OWNER_NONE;
+	bool		is_own = false;
 
 	if (HeapTupleIsValid(tuple))
 	{
 		uint64		role = (uint64) lock_row_int(tuple, Anum_grant_role, RelationGetDescr(rel));	/* 0: any */
-		bool		isnull;
 
-		(void) heap_getattr(tuple, Anum_grant_lease, RelationGetDescr(rel), &isnull);
-		if (isnull)
-			owner = OWNER_SESSION;
+		if (heap_attisnull(tuple, Anum_grant_lease, RelationGetDescr(rel)))
+			*detail = "It was given to another session, which has to release it.";
 		else if (role == 0 || role_has_tag(GetUserNameFromId(GetOuterUserId(), false), role))
-			owner = OWNER_LEASE;
+			is_own = true;
 		else
-			owner = OWNER_LEASE_OF_OTHERS;
+			*detail = "It was given to another role, which has to release it.";
 	}
 	systable_endscan(scan);
 	table_close(rel, AccessShareLock);
-	return owner;
-}
-
-static bool
-warn_not_released(const LockKey *key, uint64 token, const char *detail)
-{
-	ereport(WARNING,
-			(errcode(ERRCODE_WARNING),
-			 errmsg("token " INT64_FORMAT " does not hold lock \"%s\"", lock_show_token(token), lock_show_key(key)),
-			 detail ? errdetail("%s", detail) : 0));
-	return false;
+	return is_own;
 }
 
 /* A lease's lock, by its token alone. */
@@ -370,22 +344,18 @@ bool
 lock_release_token(const LockKey *key, uint64 token)
 {
 	LockAnswer	answer;
+	const char *detail = NULL;
 
-	if (!lock_wait_for_token(token))
-		return warn_not_released(key, token, NULL);
-	switch (owner_of_token(key, token))
+	if (!lock_wait_for_token(token) || !is_of_own_lease(key, token, &detail) ||
+		submit_release(key, token, LK_RELEASED, &answer) == LOCK_NOT_HELD)
 	{
-		case OWNER_NONE:
-			return warn_not_released(key, token, NULL);
-		case OWNER_SESSION:
-			return warn_not_released(key, token, "It was given to another session, which has to release it.");
-		case OWNER_LEASE_OF_OTHERS:
-			return warn_not_released(key, token, "It was given to another role, which has to release it.");
-		case OWNER_LEASE:
-			break;
+		ereport(WARNING,
+				(errcode(ERRCODE_WARNING),
+				 errmsg("token " INT64_FORMAT " does not hold lock \"%s\"",
+						lock_show_token(token), lock_show_key(key)),
+				 detail ? errdetail("%s", detail) : 0));
+		return false;
 	}
-	if (submit_release(key, token, LK_RELEASED, &answer) == LOCK_NOT_HELD)
-		return warn_not_released(key, token, NULL);
 	lock_check_result(&answer);
 	lock_guard_released(key, token);
 	lock_wait_effect(answer.index);
@@ -399,7 +369,7 @@ static Datum
 break_lock(FunctionCallInfo fcinfo, uint8 key_type)
 {
 	LockKey		key;
-	LkRecord	rec;
+	LkRecord	rec = {.op = LK_OP_BREAK};
 	LockAnswer	answer;
 	text	   *reason;
 	char	   *role;
@@ -418,11 +388,7 @@ break_lock(FunctionCallInfo fcinfo, uint8 key_type)
 				 errdetail("The limit is %d bytes.", LK_MAX_TEXT_LEN)));
 	role = GetUserNameFromId(GetSessionUserId(), false);
 
-	memset(&rec, 0, sizeof(rec));
-	rec.op = LK_OP_BREAK;
-	rec.broken.key_type = key.type;
-	rec.broken.len = key.len;
-	rec.broken.key = key.data;
+	rec.broken = (LkItem) {.key_type = key.type,.len = key.len,.key = key.data};
 	rec.role = role;
 	rec.role_len = (uint16) strlen(role);
 	rec.text = VARDATA_ANY(reason);

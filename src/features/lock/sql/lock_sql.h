@@ -66,7 +66,6 @@ extern int64 lock_get_time(FunctionCallInfo fcinfo, int argno, const char *what)
 extern int64 lock_get_wait(FunctionCallInfo fcinfo, int argno);
 extern uint64 lock_get_token(FunctionCallInfo fcinfo, int argno);
 extern pg_uuid_t *lock_get_lease(FunctionCallInfo fcinfo, int argno);
-extern int64 lock_interval_us(const Interval *interval);
 extern char *lock_show_key(const LockKey *key); /* for messages */
 
 /* Everything but LOCK_GRANTED, TAKEN, TIMED_OUT and NOT_HELD is an error. */

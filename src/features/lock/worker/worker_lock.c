@@ -47,26 +47,28 @@ LockWorker	locks = {.backlog_first = 1};
 /* ---------- the backlog ---------- */
 
 static void
-drop_backlog(void)
+free_backlog(Backlog *b)
 {
-	while (!dlist_is_empty(&locks.backlog))
-	{
-		Backlog    *b = dlist_head_element(Backlog, link, &locks.backlog);
+	locks.backlog_bytes -= b->data->len + sizeof(Backlog);
+	dlist_delete(&b->link);
+	raft_buf_unref(b->data);
+	free(b);
+}
 
-		dlist_delete(&b->link);
-		raft_buf_unref(b->data);
-		free(b);
-	}
-	locks.backlog_bytes = 0;
+/* Drops the entries at and above this index. */
+static void
+drop_backlog(uint64 from)
+{
+	while (!dlist_is_empty(&locks.backlog) &&
+		   dlist_tail_element(Backlog, link, &locks.backlog)->index >= from)
+		free_backlog(dlist_tail_element(Backlog, link, &locks.backlog));
 }
 
 static void
 keep_backlog(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const void *data, Size len)
 {
-	Backlog    *b = malloc(sizeof(Backlog));
+	Backlog    *b = lock_allocate(sizeof(Backlog));
 
-	if (b == NULL)
-		lock_out_of_memory();
 	*b = (Backlog)
 	{
 		.index = index,.xact_id = xact_id,.timestamp = timestamp
@@ -82,10 +84,7 @@ keep_backlog(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const vo
 	{
 		b = dlist_head_element(Backlog, link, &locks.backlog);
 		locks.backlog_first = b->index + 1;
-		locks.backlog_bytes -= b->data->len + sizeof(Backlog);
-		dlist_delete(&b->link);
-		raft_buf_unref(b->data);
-		free(b);
+		free_backlog(b);
 	}
 }
 
@@ -197,7 +196,7 @@ static void
 lock_kind_restarted(Worker *w, uint64 first)
 {
 	lock_kind_closed(w);
-	drop_backlog();
+	drop_backlog(0);
 	locks.backlog_first = first;
 	locks.rows_index = first - 1;
 	locks.lag_index = 0;
@@ -220,17 +219,7 @@ lock_kind_truncated(Worker *w, uint64 from)
 		locks.loss_index = Min(locks.loss_index, from - 1);
 		locks.inspect_sessions = true;
 	}
-	while (!dlist_is_empty(&locks.backlog))
-	{
-		Backlog    *b = dlist_tail_element(Backlog, link, &locks.backlog);
-
-		if (b->index < from)
-			break;
-		locks.backlog_bytes -= b->data->len + sizeof(Backlog);
-		dlist_delete(&b->link);
-		raft_buf_unref(b->data);
-		free(b);
-	}
+	drop_backlog(from);
 }
 
 static void
@@ -343,10 +332,11 @@ begin_state(Worker *w)
 		if (b->index >= locks.next)
 			(void) take_in(w, b->index, b->xact_id, b->timestamp, b->data->data, b->data->len);
 	}
-	drop_backlog();
+	drop_backlog(0);
 	locks.live = true;
 	lk_commit(locks.ls, worker_committed(w));
-	lock_own_live(w);
+	locks.inspect_sessions = true;
+	locks.recheck_grants = true;
 }
 
 /* ---------- certifying ---------- */
@@ -513,13 +503,19 @@ lock_kind_message(Worker *w, uint32 from, const void *data, const uint8 *rest, S
 	switch ((WireLockKind) wire->kind)
 	{
 		case LOCK_RENEW:
+			lock_lead_renew(w, from, wire->incarnation, wire->lease_ms, wire->id);
+			break;
 		case LOCK_LEASE_RENEW:
-			lock_lead_message(w, from, wire);
+			lock_lead_lease_renew(w, from, wire->lease, wire->id);
 			break;
 		case LOCK_RENEWED:
+			lock_own_renewed(w, wire->id, wire->term);
+			break;
 		case LOCK_LEASE_RENEWED:
+			lock_own_lease_renewed(w, wire->id, wire->lease_ms);
+			break;
 		case LOCK_QUEUE:
-			lock_own_message(w, from, wire, rest, len);
+			lock_queue_received(w, from, rest, len);
 			break;
 		case LOCK_ROWS_WANTED:
 		case LOCK_ROWS_GRANTED:

@@ -141,13 +141,6 @@ typedef struct LockWorker
 
 extern LockWorker locks;
 
-/* Does this reason mean that the owner lost the lock involuntarily? */
-static inline bool
-lock_was_revoked(LkReason reason)
-{
-	return reason != LK_RELEASED && reason != LK_GIVEN_UP && reason != LK_SESSION_ENDED;
-}
-
 /* A session's request for a grant; payload-less: left to us by a former worker. */
 static inline bool
 lock_is_request(const Pending *p)
@@ -162,7 +155,6 @@ extern void lock_lead_check(Worker *w);
 extern void lock_lead_run(Worker *w);
 extern void lock_lead_drop(Worker *w);
 extern void lock_lead_withdraw(Worker *w, RaftXactId xact_id);
-extern void lock_lead_message(Worker *w, uint32 from, const WireLock *wire);
 extern int64 lock_lead_deadline(const Worker *w);
 extern void lock_lead_renew(Worker *w, uint32 from, uint32 incarnation, uint32 lease_ms, uint64 id);
 extern void lock_lead_lease_renew(Worker *w, uint32 from, const uint8 *lease, uint64 id);
@@ -184,24 +176,18 @@ extern void lock_own_proposal(Worker *w, Pending *p, ProposalEvent event, uint64
 extern void lock_own_renewal(Worker *w, int procno, RaftXactId slot_xact_id, const char *data, Size len);
 extern void lock_own_note_gone_grants(Worker *w, RaftXactId xact_id);
 extern void lock_own_effect(Worker *w, const LkEffect *effect);
-extern void lock_own_live(Worker *w);
 extern void lock_own_begin(Worker *w);	/* before proposals are certified */
 extern void lock_own_end(Worker *w);	/* after */
 extern int64 lock_own_deadline(const Worker *w);
-extern bool lock_own_interest(const Worker *w);
 
-/* worker_lock.c: FATAL; the worker is started again */
-
-/*
- * worker_lock_queue.c: LockQueueHead and what follows it, as it goes to other members; and
- * back, malloc'ed, NULL if malformed. What views see.
- */
-extern Size lock_queue_encode(const char *queue, uint8 *out);	/* out: twice the length */
-extern char *lock_queue_decode(const uint8 *data, Size len);
+/* worker_lock_queue.c: the leader's report to all members, and what views see. */
+extern void lock_queue_broadcast(Worker *w);
+extern void lock_queue_received(Worker *w, uint32 from, const uint8 *data, Size len);
 extern void lock_queue_publish(Worker *w);
 
-/* worker_lock_queue.c */
+/* FATAL; the worker is started again. The second returns zeroed memory, or calls the first. */
 extern _Noreturn void lock_out_of_memory(void);
+extern void *lock_allocate(Size size);
 
 /* A session renews a lease. */
 typedef struct LeaseRenewal
@@ -220,7 +206,5 @@ extern void lock_own_publish_safe_time(void);
 extern void lock_own_renewed(Worker *w, uint64 id, uint64 loss_index);
 extern void lock_own_end_renewal(LeaseRenewal *r, NodeVerdict verdict, int64 left_us);
 extern void lock_own_lease_renewed(Worker *w, uint64 id, uint32 ttl_ms);
-extern void lock_own_message(Worker *w, uint32 from, const WireLock *wire,
-							 const uint8 *rest, Size len);
 
 #endif							/* PGQ_WORKER_LOCK_H */

@@ -20,9 +20,6 @@
 #define LATE_US			INT64CONST(1000000) /* the loop did not run for longer
 											 * than that */
 #define RETRY_US		INT64CONST(5000)
-#define BROADCAST_US	INT64CONST(100000)
-#define BROADCAST_LEASES_US INT64CONST(1000000)
-#define BROADCAST_MAX	(Size) (64 * 1024)
 #define CONFIRM_US		INT64CONST(2000000)
 #define READ_IDS		UINT64CONST(0x8000000000000000) /* of our reads
 														 * (RaftRead.id) */
@@ -142,15 +139,12 @@ break_deadlocks(Worker *w)
 {
 	RaftXactId	xact_id;
 	uint32		from;
-	NodeAnswer	answer;
+	NodeAnswer	answer = {.verdict = NODE_REFUSED,.conflict_key = LK_REFUSED_DEADLOCK};
 	RaftBuf    *data;
 
-	memset(&answer, 0, sizeof(answer));
 	while ((data = lk_take_deadlocked(locks.ls, worker_now_us(w), node_name, w, &xact_id, &from,
 									  answer.message, sizeof(answer.message))) != NULL)
 	{
-		answer.verdict = NODE_REFUSED;
-		answer.conflict_key = LK_REFUSED_DEADLOCK;
 		propose_refuse(w, from, locks.lead_term, xact_id, &answer);
 		raft_buf_unref(data);
 	}
@@ -234,18 +228,12 @@ lock_lead_renew(Worker *w, uint32 from, uint32 incarnation, uint32 lease_ms, uin
 static void
 send_lease(Worker *w, uint32 to, uint64 id, uint32 ttl_ms)
 {
-	WireLock	wire;
+	const WireLock wire = {.kind = LOCK_LEASE_RENEWED,.id = id,.lease_ms = ttl_ms};
 
 	if (to == worker_id(w))
-	{
 		lock_own_lease_renewed(w, id, ttl_ms);
-		return;
-	}
-	memset(&wire, 0, sizeof(wire));
-	wire.kind = LOCK_LEASE_RENEWED;
-	wire.id = id;
-	wire.lease_ms = ttl_ms;
-	(void) peer_send(w, to, WIRE_LOCK, &wire, sizeof(wire));
+	else
+		(void) peer_send(w, to, WIRE_LOCK, &wire, sizeof(wire));
 }
 
 void
@@ -300,9 +288,7 @@ begin_confirm_round(Worker *w)
 	for (; !dlist_is_empty(&locks.confirm_next); count++)
 		dlist_push_tail(&locks.confirm_now, dlist_pop_head_node(&locks.confirm_next));
 	Assert(count > 0);
-	renewed = malloc(Max(count, 1) * sizeof(LkIdle));
-	if (renewed == NULL)
-		lock_out_of_memory();
+	renewed = lock_allocate(Max(count, 1) * sizeof(LkIdle));
 	count = 0;
 	dlist_foreach(iter, &locks.confirm_now)
 		renewed[count++] = dlist_container(LockConfirm, link, iter.cur)->renewed;
@@ -355,134 +341,6 @@ lock_lead_withdraw(Worker *w, RaftXactId xact_id)
 		raft_buf_unref(lk_withdraw(locks.ls, xact_id));
 }
 
-void
-lock_lead_message(Worker *w, uint32 from, const WireLock *wire)
-{
-	switch ((WireLockKind) wire->kind)
-	{
-		case LOCK_RENEW:
-			lock_lead_renew(w, from, wire->incarnation, wire->lease_ms, wire->id);
-			break;
-		case LOCK_LEASE_RENEW:
-			lock_lead_lease_renew(w, from, wire->lease, wire->id);
-			break;
-		default:
-			break;
-	}
-}
-
-/* ---------- broadcasts ---------- */
-
-typedef struct Message
-{
-	char	   *data;
-	Size		len;
-	Size		cap;
-	LockQueueHead head;
-	int64		now_us;
-	const LkState *ls;
-} Message;
-
-static void
-add_bytes(Message *m, const void *data, Size len)
-{
-	if (m->len + len > m->cap)
-		return;
-	memcpy(m->data + m->len, data, len);
-	m->len += len;
-}
-
-static void
-add_lease(void *arg, const LkLeaseInfo *lease)
-{
-	Message    *m = arg;
-	LockQueueLease out;
-
-	/* leave room for the queue */
-	if (m->len + sizeof(out) > m->cap / 2)
-		return;
-	memset(&out, 0, sizeof(out));
-	memcpy(out.id, lease->id, LK_UUID_LEN);
-	out.left_us = lk_lease_left_us(m->ls, lease->id, m->now_us);
-	add_bytes(m, &out, sizeof(out));
-	m->head.nleases++;
-}
-
-static void
-add_waiter(void *arg, const LkWaiterInfo *waiter)
-{
-	Message    *m = arg;
-	LockQueueRow row;
-
-	if (m->len + sizeof(row) + waiter->len > m->cap)
-		return;
-	memset(&row, 0, sizeof(row));
-	row.request = waiter->request;
-	row.node = waiter->owner.node;
-	row.pid = waiter->owner.pid;
-	row.position = waiter->position;
-	row.owner_kind = waiter->owner.kind;
-	memcpy(row.lease, waiter->owner.lease, LK_UUID_LEN);
-	row.key_type = waiter->key_type;
-	row.mode = waiter->mode;
-	row.len = waiter->len;
-	row.waited_us = m->now_us - waiter->since_us;
-	add_bytes(m, &row, sizeof(row));
-	add_bytes(m, waiter->key, waiter->len);
-	m->head.nrows++;
-}
-
-/* While a request waits or a lease is open, and once after. */
-static void
-lock_lead_broadcast(Worker *w)
-{
-	LkCounts	counts;
-	WireLock	wire;
-	Message		m;
-	uint8	   *encoded;
-	Size		len;
-	int64		every_us;
-
-	if (worker_now_us(w) < locks.broadcast_us)
-		return;
-	lk_counts(locks.ls, &counts);
-	if (counts.waiters == 0 && counts.leases == 0 && !locks.broadcast_any)
-		return;
-	every_us = counts.waiters > 0 ? BROADCAST_US : BROADCAST_LEASES_US;
-	locks.broadcast_us = worker_now_us(w) + every_us;
-	locks.broadcast_any = counts.waiters > 0 || counts.leases > 0;
-
-	memset(&m, 0, sizeof(m));
-	m.cap = BROADCAST_MAX;
-	m.data = malloc(m.cap);
-	if (m.data == NULL)
-		return;
-	m.now_us = worker_now_us(w);
-	m.ls = locks.ls;
-	add_bytes(&m, &m.head, sizeof(m.head));
-	lk_each_lease(locks.ls, add_lease, &m);
-	lk_each_waiter(locks.ls, add_waiter, &m);
-	memcpy(m.data, &m.head, sizeof(m.head));
-
-	memset(&wire, 0, sizeof(wire));
-	wire.kind = LOCK_QUEUE;
-	wire.term = locks.lead_term;
-	encoded = malloc(sizeof(wire) + 2 * m.len);
-	if (encoded == NULL)
-	{
-		free(m.data);
-		return;
-	}
-	memcpy(encoded, &wire, sizeof(wire));
-	len = lock_queue_encode(m.data, encoded + sizeof(wire));
-	for (int i = 0; i < worker_npeers(w); i++)
-		if (worker_peer_is_up(w, i))
-			(void) peer_send(w, worker_peer_id(w, i), WIRE_LOCK, encoded, sizeof(wire) + len);
-	lock_own_message(w, worker_id(w), &wire, encoded + sizeof(wire), len);
-	free(encoded);
-	free(m.data);
-}
-
 /* ---------- in each iteration ---------- */
 
 void
@@ -509,7 +367,7 @@ lock_lead_run(Worker *w)
 	lock_lead_expire(w);
 	grant_parked(w);			/* what has expired just now */
 	lock_lead_confirm(w);
-	lock_lead_broadcast(w);
+	lock_queue_broadcast(w);
 }
 
 int64

@@ -14,6 +14,9 @@
 
 #include "features/lock/worker/worker_lock.h"
 
+#define BROADCAST_US			INT64CONST(100000)
+#define BROADCAST_LEASES_US		INT64CONST(1000000)
+#define BROADCAST_MAX			(Size) (64 * 1024)
 #define PUBLISH_US		INT64CONST(50000)
 #define SHOW_AFTER_US	INT64CONST(30000)	/* a request that is not parked
 											 * may be about to be granted */
@@ -49,7 +52,8 @@ static const MessageFormat head_format = MESSAGE_FORMAT(LockQueueHead, head_fiel
 static const MessageFormat lease_format = MESSAGE_FORMAT(LockQueueLease, lease_fields);
 static const MessageFormat row_format = MESSAGE_FORMAT(LockQueueRow, row_fields);
 
-Size
+/* `out` needs twice the length of the queue. */
+static Size
 lock_queue_encode(const char *queue, uint8 *out)
 {
 	const char *at = queue + sizeof(LockQueueHead);
@@ -74,7 +78,7 @@ lock_queue_encode(const char *queue, uint8 *out)
 }
 
 /* Every row and lease takes more than a sixteenth of its size on the wire. */
-char *
+static char *
 lock_queue_decode(const uint8 *data, Size len)
 {
 	const uint8 *end = data + len;
@@ -115,43 +119,128 @@ malformed:
 	return NULL;
 }
 
-/* ---------- what views see ---------- */
-
-typedef struct Rows
+void
+lock_queue_received(Worker *w, uint32 from, const uint8 *data, Size len)
 {
-	char	   *data;
+	char	   *copy;
+
+	if (from != raft_leader(worker_raft(w)) || (copy = lock_queue_decode(data, len)) == NULL)
+		return;
+	free(locks.queue);
+	locks.queue = copy;
+	locks.queue_us = worker_now_us(w);
+	locks.publish_wanted = true;
+}
+
+/* ---------- making a queue ---------- */
+
+/* The queue that is being made, for other members or for views. Leases come first. */
+static struct
+{
 	Size		len;
 	Size		cap;
-	LockQueueHead head;
-} Rows;
+	union
+	{
+		LockQueueHead head;
+		char		data[LOCK_QUEUE_MAX];
+	};
+}			rows;
 
 static void
-add_bytes(Rows *rows, const void *data, Size len)
+begin_rows(Size cap)
 {
-	if (rows->len + len > rows->cap)
-	{
-		Size		cap = Max(2 * rows->cap, rows->len + len + 1024);
-		char	   *bigger = realloc(rows->data, cap);
+	rows.head = (LockQueueHead) {0};
+	rows.len = sizeof(rows.head);
+	rows.cap = cap;
+}
 
-		if (bigger == NULL)
-			lock_out_of_memory();
-		rows->data = bigger;
-		rows->cap = cap;
-	}
-	memcpy(rows->data + rows->len, data, len);
-	rows->len += len;
+static void
+add_bytes(const void *data, Size len)
+{
+	memcpy(rows.data + rows.len, data, len);
+	rows.len += len;
+}
+
+static void
+add_lease(const uint8 *id, int64 left_us)
+{
+	LockQueueLease lease = {.left_us = left_us};
+
+	/* leave room for the waiters */
+	if (rows.len + sizeof(lease) > rows.cap / 2)
+		return;
+	memcpy(lease.id, id, LK_UUID_LEN);
+	add_bytes(&lease, sizeof(lease));
+	rows.head.nleases++;
 }
 
 /* No more than there is room for. */
 static void
-add_row(Rows *rows, const LockQueueRow *row, const char *key)
+add_row(const LockQueueRow *row, const char *key)
 {
-	if (rows->len + sizeof(*row) + row->len > LOCK_QUEUE_MAX)
+	if (rows.len + sizeof(*row) + row->len > rows.cap)
 		return;
-	add_bytes(rows, row, sizeof(*row));
-	add_bytes(rows, key, row->len);
-	rows->head.nrows++;
+	add_bytes(row, sizeof(*row));
+	add_bytes(key, row->len);
+	rows.head.nrows++;
 }
+
+static void
+add_waiter(void *w, const LkWaiterInfo *waiter)
+{
+	LockQueueRow row = {
+		.request = waiter->request,.node = waiter->owner.node,.pid = waiter->owner.pid,
+		.position = waiter->position,.owner_kind = waiter->owner.kind,
+		.key_type = waiter->key_type,.mode = waiter->mode,.len = waiter->len,
+		.waited_us = worker_now_us(w) - waiter->since_us
+	};
+
+	memcpy(row.lease, waiter->owner.lease, LK_UUID_LEN);
+	add_row(&row, waiter->key);
+}
+
+/* ---------- the leader's report ---------- */
+
+static void
+add_open_lease(void *w, const LkLeaseInfo *lease)
+{
+	add_lease(lease->id, lk_lease_left_us(locks.ls, lease->id, worker_now_us(w)));
+}
+
+/* While a request waits or a lease is open, and once after. */
+void
+lock_queue_broadcast(Worker *w)
+{
+	static struct
+	{
+		WireLock	wire;
+		uint8		rest[2 * BROADCAST_MAX];
+	}			message;
+	LkCounts	counts;
+	Size		len;
+
+	if (worker_now_us(w) < locks.broadcast_us)
+		return;
+	lk_counts(locks.ls, &counts);
+	if (counts.waiters == 0 && counts.leases == 0 && !locks.broadcast_any)
+		return;
+	locks.broadcast_us = worker_now_us(w) +
+		(counts.waiters > 0 ? BROADCAST_US : BROADCAST_LEASES_US);
+	locks.broadcast_any = counts.waiters > 0 || counts.leases > 0;
+
+	begin_rows(BROADCAST_MAX);
+	lk_each_lease(locks.ls, add_open_lease, w);
+	lk_each_waiter(locks.ls, add_waiter, w);
+
+	message.wire = (WireLock) {.kind = LOCK_QUEUE,.term = locks.lead_term};
+	len = lock_queue_encode(rows.data, message.rest);
+	for (int i = 0; i < worker_npeers(w); i++)
+		if (worker_peer_is_up(w, i))
+			(void) peer_send(w, worker_peer_id(w, i), WIRE_LOCK, &message, sizeof(WireLock) + len);
+	lock_queue_received(w, worker_id(w), message.rest, len);
+}
+
+/* ---------- what views see ---------- */
 
 /* The leader's last report, or NULL if it is too old. */
 static const char *
@@ -165,7 +254,7 @@ leaders_queue(const Worker *w, LockQueueHead *head)
 
 /* What the leader says of leases ... */
 static void
-add_leases(Worker *w, Rows *rows)
+add_leases(Worker *w)
 {
 	LockQueueHead head;
 	const char *at = leaders_queue(w, &head);
@@ -178,15 +267,13 @@ add_leases(Worker *w, Rows *rows)
 
 		memcpy(&lease, at, sizeof(lease));
 		at += sizeof(lease);
-		lease.left_us = Max(lease.left_us - (worker_now_us(w) - locks.queue_us), 0);
-		add_bytes(rows, &lease, sizeof(lease));
-		rows->head.nleases++;
+		add_lease(lease.id, Max(lease.left_us - (worker_now_us(w) - locks.queue_us), 0));
 	}
 }
 
 /* ... and of the waiters on other members. */
 static void
-add_others(Worker *w, Rows *rows)
+add_others(Worker *w)
 {
 	LockQueueHead head;
 	const char *at = leaders_queue(w, &head);
@@ -203,7 +290,7 @@ add_others(Worker *w, Rows *rows)
 		if (row.node != worker_id(w))
 		{
 			row.waited_us += worker_now_us(w) - locks.queue_us;
-			add_row(rows, &row, at);
+			add_row(&row, at);
 		}
 		at += row.len;
 	}
@@ -236,7 +323,7 @@ position_of(RaftXactId request, const LkItem *item)
 
 /* Our own, from what is pursued here. */
 static void
-add_own(Worker *w, Rows *rows, const dlist_head *list)
+add_own(Worker *w, const dlist_head *list)
 {
 	dlist_iter	iter;
 
@@ -252,20 +339,13 @@ add_own(Worker *w, Rows *rows, const dlist_head *list)
 			continue;
 		while (lk_read_item(&rd, &item))
 		{
-			LockQueueRow row;
+			const LkWaiterInfo waiter = {
+				.request = p->xact_id,.owner = rd.rec.owner,.since_us = p->taken_us,
+				.key_type = item.key_type,.mode = item.mode,.len = item.len,.key = item.key,
+				.position = p->state == PENDING_PARKED ? position_of(p->xact_id, &item) : 0
+			};
 
-			memset(&row, 0, sizeof(row));
-			row.request = p->xact_id;
-			row.node = rd.rec.owner.node;
-			row.pid = rd.rec.owner.pid;
-			row.position = p->state == PENDING_PARKED ? position_of(p->xact_id, &item) : 0;
-			row.owner_kind = rd.rec.owner.kind;
-			memcpy(row.lease, rd.rec.owner.lease, LK_UUID_LEN);
-			row.key_type = item.key_type;
-			row.mode = item.mode;
-			row.len = item.len;
-			row.waited_us = worker_now_us(w) - p->taken_us;
-			add_row(rows, &row, item.key);
+			add_waiter(w, &waiter);
 		}
 	}
 }
@@ -273,21 +353,17 @@ add_own(Worker *w, Rows *rows, const dlist_head *list)
 void
 lock_queue_publish(Worker *w)
 {
-	Rows		rows;
-
 	if ((!locks.publish_wanted && locks.waiting == 0 && !locks.published_any) ||
 		worker_now_us(w) < locks.publish_us)
 		return;
 	locks.publish_us = worker_now_us(w) + PUBLISH_US;
 	locks.publish_wanted = false;
-	memset(&rows, 0, sizeof(rows));
-	add_bytes(&rows, &rows.head, sizeof(rows.head));
-	add_leases(w, &rows);
-	add_own(w, &rows, worker_pending(w, PENDING_PARKED));
-	add_own(w, &rows, worker_pending(w, PENDING_SENT));
-	add_own(w, &rows, worker_pending(w, PENDING_QUEUED));
-	add_others(w, &rows);
-	memcpy(rows.data, &rows.head, sizeof(rows.head));
+	begin_rows(LOCK_QUEUE_MAX);
+	add_leases(w);
+	add_own(w, worker_pending(w, PENDING_PARKED));
+	add_own(w, worker_pending(w, PENDING_SENT));
+	add_own(w, worker_pending(w, PENDING_QUEUED));
+	add_others(w);
 
 	/* Never wait for this lock: a session holding it may be stopped. */
 	if (LWLockConditionalAcquire(lock_shared->lock, LW_EXCLUSIVE))
@@ -300,7 +376,6 @@ lock_queue_publish(Worker *w)
 	}
 	else
 		locks.publish_wanted = true;
-	free(rows.data);
 }
 
 void
@@ -309,4 +384,14 @@ lock_out_of_memory(void)
 	ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory"),
 					errdetail("The lock state could not be kept.")));
 	pg_unreachable();
+}
+
+void *
+lock_allocate(Size size)
+{
+	void	   *memory = calloc(1, size);
+
+	if (memory == NULL)
+		lock_out_of_memory();
+	return memory;
 }

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * worker_lock_replies.c
- *		The leader's replies to this member: renewals, and the queue of
- *		waiters.
+ *		The leader's replies to this member: the confirmations of renewals.
  *
  * On the leader itself these functions are called without a message.
  *
@@ -70,30 +69,4 @@ lock_own_lease_renewed(Worker *w, uint64 id, uint32 ttl_ms)
 								 Max(r->sent_us + (int64) ttl_ms * 1000 - node_monotonic_us(), 0));
 		return;
 	}
-}
-
-void
-lock_own_message(Worker *w, uint32 from, const WireLock *wire, const uint8 *rest, Size len)
-{
-	char	   *copy;
-
-	switch ((WireLockKind) wire->kind)
-	{
-		case LOCK_RENEWED:
-			lock_own_renewed(w, wire->id, wire->term);
-			return;
-		case LOCK_LEASE_RENEWED:
-			lock_own_lease_renewed(w, wire->id, wire->lease_ms);
-			return;
-		case LOCK_QUEUE:
-			break;
-		default:
-			return;
-	}
-	if (from != raft_leader(worker_raft(w)) || (copy = lock_queue_decode(rest, len)) == NULL)
-		return;
-	free(locks.queue);
-	locks.queue = copy;
-	locks.queue_us = worker_now_us(w);
-	locks.publish_wanted = true;
 }
