@@ -237,7 +237,10 @@ lks_find_lease(const LkState *ls, const uint8_t *id)
 LkOwnerRec *
 lks_find_session(const LkState *ls, const LkRecord *rec)
 {
-	const LkOwner id = {LK_OWNER_SESSION, rec->node, rec->incarnation, rec->session};
+	const LkOwner id = {
+		.kind = LK_OWNER_SESSION,.node = rec->node,.incarnation = rec->incarnation,
+		.session = rec->session
+	};
 
 	return lks_find_owner(ls, &id);
 }

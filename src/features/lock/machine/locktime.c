@@ -166,7 +166,7 @@ add_delays_of_node(const LkState *ls, Loss *loss, uint32_t node, uint32_t incarn
 static uint8_t *
 expire_node(const LkState *ls, const LkNode *n, size_t *len)
 {
-	Loss		loss = {{.op = LK_OP_EXPIRE_NODE,.node = n->node,.incarnation = n->incarnation}};
+	Loss		loss = {.rec = {.op = LK_OP_EXPIRE_NODE,.node = n->node,.incarnation = n->incarnation}};
 
 	add_delays_of_node(ls, &loss, n->node, n->incarnation, true);
 	return write_entry(&loss.rec, loss.items, len);
@@ -175,7 +175,7 @@ expire_node(const LkState *ls, const LkNode *n, size_t *len)
 static uint8_t *
 expire_lease(const LkLease *lease, size_t *len)
 {
-	Loss		loss = {{.op = LK_OP_LEASE_EXPIRE}};
+	Loss		loss = {.rec = {.op = LK_OP_LEASE_EXPIRE}};
 
 	memcpy(loss.rec.lease, lease->info.id, LK_UUID_LEN);
 	add_delays_of(&loss, lease->owner);
@@ -191,7 +191,7 @@ hold_is_over(const LkGrant *g, int64_t now_us)
 static uint8_t *
 expire_holds(const LkState *ls, int64_t now_us, size_t *len)
 {
-	Loss		loss = {{.op = LK_OP_EXPIRE_HOLD,.reason = LK_HOLD_EXPIRED}};
+	Loss		loss = {.rec = {.op = LK_OP_EXPIRE_HOLD,.reason = LK_HOLD_EXPIRED}};
 	const LkGrant *over[HOLDS_AT_ONCE];
 
 	foreach_link(at, &ls->timed)

@@ -48,12 +48,12 @@ static LockOwn *
 propose_own(Worker *w, LockOwnKind kind, RaftXactId xact_id, const LkRecord *rec,
 			const LkItem *items, int ndrops)
 {
-	LockOwn    *own = calloc(1, offsetof(LockOwn, drops) + sizeof(dsa_pointer) * ndrops);
+	LockOwn    *own = lock_allocate(offsetof(LockOwn, drops) + sizeof(dsa_pointer) * ndrops);
 	Size		bound = lk_write_bound(rec, items);
 	RaftBuf    *buf = raft_buf_new(NULL, bound);
 	Pending    *p;
 
-	if (own == NULL || buf == NULL)
+	if (buf == NULL)
 		lock_out_of_memory();
 	buf->len = (uint32_t) lk_write(buf->data, bound, rec, items);
 	Assert(buf->len > 0);
@@ -81,12 +81,6 @@ is_proposed(LockOwnKind kind, uint64 session)
 }
 
 /* ---------- drops ---------- */
-
-static inline LockDrop *
-drop_at(dsa_pointer dp)
-{
-	return dsa_get_address(node_dsa(), dp);
-}
 
 static void
 start_drop(dsa_pointer dp)
@@ -129,16 +123,14 @@ propose_drops(Worker *w, const dsa_pointer *drops, int n)
 	LkRecord	rec = {.op = LK_OP_RELEASE,.reason = LK_RELEASED};
 	LockOwn    *own;
 
-	memset(items, 0, sizeof(items));
 	for (int i = 0; i < n; i++)
 	{
 		LockDrop   *drop = drop_at(drops[i]);
 
-		items[i].key_type = drop->key_type;
-		items[i].key = drop->key;
-		items[i].len = drop->len;
-		items[i].token = drop->token;
-		items[i].whole = true;
+		items[i] = (LkItem) {
+			.key_type = drop->key_type,.key = drop->key,.len = drop->len,
+			.token = drop->token,.whole = true
+		};
 		drop->in_flight = true;
 		drop->proposals++;
 	}
@@ -212,28 +204,26 @@ clear_place(pg_atomic_uint64 *place)
 	pg_atomic_fetch_sub_u32(&lock_shared->abandoned, 1);
 }
 
+/* A session counts after it has set its place, and calls for attention after that. */
+static pg_atomic_uint64 *
+find_abandoned(uint64 counter)
+{
+	if (pg_atomic_read_u32(&lock_shared->abandoned) == 0)
+		return NULL;
+	for (int i = 0; i < MaxBackends; i++)
+		for (int k = 0; k < LOCK_ABANDONED; k++)
+			if (pg_atomic_read_u64(&lock_shared->sessions[i].abandoned[k]) == counter)
+				return &lock_shared->sessions[i].abandoned[k];
+	return NULL;
+}
+
 static void
 clear_abandoned(uint64 counter)
 {
-	if (pg_atomic_read_u32(&lock_shared->abandoned) == 0)
-		return;
-	for (int i = 0; i < MaxBackends; i++)
-		for (int k = 0; k < LOCK_ABANDONED; k++)
-			if (pg_atomic_read_u64(&lock_shared->sessions[i].abandoned[k]) == counter)
-				clear_place(&lock_shared->sessions[i].abandoned[k]);
-}
+	pg_atomic_uint64 *place;
 
-/* A session counts after it has set its place, and calls for attention after that. */
-static bool
-is_abandoned(uint64 counter)
-{
-	if (pg_atomic_read_u32(&lock_shared->abandoned) == 0)
-		return false;
-	for (int i = 0; i < MaxBackends; i++)
-		for (int k = 0; k < LOCK_ABANDONED; k++)
-			if (pg_atomic_read_u64(&lock_shared->sessions[i].abandoned[k]) == counter)
-				return true;
-	return false;
+	while ((place = find_abandoned(counter)) != NULL)
+		clear_place(place);
 }
 
 static void
@@ -255,15 +245,12 @@ static void
 release_orphan(Worker *w, Pending *p, uint64 index)
 {
 	LkReader	rd;
-	LkItem	   *items;
+	LkItem		items[LK_MAX_ITEMS];
 
 	locks.recheck_grants = true;	/* a stub of a former worker's: by the
 									 * state */
 	if (!lk_read_open(&rd, p->data->data, p->data->len))
 		return;
-	items = malloc(sizeof(LkItem) * rd.rec.nitems);
-	if (items == NULL)
-		lock_out_of_memory();
 	for (int i = 0; i < rd.rec.nitems; i++)
 	{
 		(void) lk_read_item(&rd, &items[i]);
@@ -271,15 +258,13 @@ release_orphan(Worker *w, Pending *p, uint64 index)
 		items[i].whole = false;
 	}
 	propose_orphan(w, p->xact_id, items, rd.rec.nitems);
-	free(items);
 }
 
 typedef struct FindGrant
 {
 	RaftXactId	request;
-	LkItem	   *items;
 	int			n;
-	int			cap;
+	LkItem		items[LK_MAX_ITEMS];
 } FindGrant;
 
 static void
@@ -287,50 +272,39 @@ find_by_request(void *arg, const LkGrantInfo *grant)
 {
 	FindGrant  *find = arg;
 
-	if (!raft_xact_id_equal(grant->request, find->request))
-		return;
-	if (find->n == find->cap)
-	{
-		find->cap = Max(16, 2 * find->cap);
-		find->items = realloc(find->items, sizeof(LkItem) * find->cap);
-		if (find->items == NULL)
-			lock_out_of_memory();
-	}
-	memset(&find->items[find->n], 0, sizeof(LkItem));
-	find->items[find->n].key_type = grant->key_type;
-	find->items[find->n].key = grant->key;
-	find->items[find->n].len = grant->len;
-	find->items[find->n].token = grant->token;
-	find->n++;
+	if (raft_xact_id_equal(grant->request, find->request) && find->n < LK_MAX_ITEMS)
+		find->items[find->n++] = (LkItem) {
+			.key_type = grant->key_type,.key = grant->key,.len = grant->len,.token = grant->token
+		};
 }
 
 /* Check whether abandoned requests that are no longer pending were granted. */
 static void
 check_abandoned(Worker *w)
 {
-	FindGrant	find = {0};
+	FindGrant	find;
 
 	find.request.node = worker_id(w);
 	find.request.incarnation = node_incarnation();
 	for (int i = 0; i < MaxBackends; i++)
 		for (int k = 0; k < LOCK_ABANDONED; k++)
 		{
-			RaftXactId	release = find.request;
+			RaftXactId	release;
 
 			find.request.counter = pg_atomic_read_u64(&lock_shared->sessions[i].abandoned[k]);
 			if (find.request.counter == 0)
 				continue;
-			release.counter = find.request.counter | ORPHAN_BIT;
+			release = find.request;
+			release.counter |= ORPHAN_BIT;
 			if (pending_find(w, find.request) != NULL || pending_find(w, release) != NULL)
 				continue;
 			find.n = 0;
 			lk_each_grant(locks.ls, find_by_request, &find);
 			if (find.n > 0)
-				propose_orphan(w, find.request, find.items, (uint16) Min(find.n, LK_MAX_ITEMS));
+				propose_orphan(w, find.request, find.items, (uint16) find.n);
 			else
 				clear_place(&lock_shared->sessions[i].abandoned[k]);
 		}
-	free(find.items);
 }
 
 /* Definitely withdrawn, or unknown everywhere: it cannot be granted. */
@@ -338,11 +312,7 @@ static void
 lock_own_withdrawn(Worker *w, Pending *p)
 {
 	if (locks.leading)
-	{
-		RaftBuf    *data = lk_withdraw(locks.ls, p->xact_id);
-
-		raft_buf_unref(data);
-	}
+		raft_buf_unref(lk_withdraw(locks.ls, p->xact_id));
 
 	/*
 	 * a stub may stand for a grant that is older than the transaction ids in
@@ -467,7 +437,7 @@ lock_own_effect(Worker *w, const LkEffect *effect)
 			(grant->owner.incarnation != node_incarnation() ||
 			 !session_exists(grant->owner.session)))
 			locks.inspect_sessions = true;
-		if (is_abandoned(grant->request.counter))
+		if (find_abandoned(grant->request.counter) != NULL)
 			locks.recheck_grants = true;
 	}
 }
@@ -543,7 +513,7 @@ lock_own_proposal(Worker *w, Pending *p, ProposalEvent event, uint64 index)
 
 /* ---------- the server lease ---------- */
 
-bool
+static bool
 lock_own_interest(const Worker *w)
 {
 	return locks.waiting > 0 || (locks.live && lk_session_grants(locks.ls, worker_id(w)) > 0);
@@ -568,8 +538,7 @@ lock_own_renew(Worker *w)
 {
 	uint32		leader = raft_leader(worker_raft(w));
 	int64		every_us = (int64) quorum_lease_timeout_ms * 250;
-	uint32		incarnation = node_incarnation();
-	WireLock	wire;
+	WireLock	wire = {.kind = LOCK_RENEW,.incarnation = node_incarnation()};
 
 	if (worker_now_us(w) < locks.renew_us || !lock_own_interest(w))
 		return;
@@ -584,17 +553,12 @@ lock_own_renew(Worker *w)
 	locks.renew_id++;
 	locks.renew_sent_us[locks.renew_id % lengthof(locks.renew_sent_us)] = worker_now_us(w);
 	locks.renew_lease_ms[locks.renew_id % lengthof(locks.renew_sent_us)] = lease_ms(w);
-	if (leader == worker_id(w))
-	{
-		lock_lead_renew(w, worker_id(w), incarnation, (uint32) quorum_lease_timeout_ms, locks.renew_id);
-		return;
-	}
-	memset(&wire, 0, sizeof(wire));
-	wire.kind = LOCK_RENEW;
-	wire.incarnation = incarnation;
 	wire.lease_ms = (uint32) quorum_lease_timeout_ms;
 	wire.id = locks.renew_id;
-	(void) peer_send(w, leader, WIRE_LOCK, &wire, sizeof(wire));
+	if (leader == worker_id(w))
+		lock_lead_renew(w, leader, wire.incarnation, wire.lease_ms, wire.id);
+	else
+		(void) peer_send(w, leader, WIRE_LOCK, &wire, sizeof(wire));
 }
 
 /* ---------- leases of sessions ---------- */
@@ -642,11 +606,8 @@ send_renewals(Worker *w)
 			lock_lead_lease_renew(w, worker_id(w), r->lease, r->id);
 		else
 		{
-			WireLock	wire;
+			WireLock	wire = {.kind = LOCK_LEASE_RENEW,.id = r->id};
 
-			memset(&wire, 0, sizeof(wire));
-			wire.kind = LOCK_LEASE_RENEW;
-			wire.id = r->id;
 			memcpy(wire.lease, r->lease, LK_UUID_LEN);
 			(void) peer_send(w, leader, WIRE_LOCK, &wire, sizeof(wire));
 		}
@@ -659,10 +620,8 @@ send_renewals(Worker *w)
 void
 lock_own_start(Worker *w)
 {
-	RaftXactId	xact_id = {0};
+	RaftXactId	xact_id = {.node = node_id(),.incarnation = node_incarnation()};
 
-	xact_id.node = node_id();
-	xact_id.incarnation = node_incarnation();
 	for (dsa_pointer at = lock_shared->in_progress; DsaPointerIsValid(at); at = drop_at(at)->next)
 		drop_at(at)->in_flight = false;
 	redo_drops = true;
@@ -684,13 +643,6 @@ lock_own_start(Worker *w)
 			p->exposed = true;
 			count_request(1);
 		}
-}
-
-void
-lock_own_live(Worker *w)
-{
-	locks.inspect_sessions = true;
-	locks.recheck_grants = true;
 }
 
 void
