@@ -119,21 +119,17 @@ size_in(const char *index, uint32 table_id)
 static int64
 size_of_owner(Oid owner)
 {
-	Oid			type = OIDOID;
-	Datum		value = ObjectIdGetDatum(owner);
 	int64		bytes = 0;
-	SavedRole	saved;
+	ListCell   *lc;
 
-	internal_sql_begin(&saved);
-	internal_sql_read_latest("SELECT table_id FROM quorum.replicated_table JOIN pg_class c ON c.oid = relid "
-							 "WHERE asynchronous AND relowner = $1", 1, &type, &value);
-	for (int i = 0; i < SPI_processed; i++)
+	foreach(lc, internal_sql_column("SELECT table_id FROM quorum.replicated_table "
+									"JOIN pg_class c ON c.oid = relid "
+									"WHERE asynchronous AND relowner = $1", SQL_OID(owner)))
 	{
-		uint32		table_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
+		uint32		table_id = (uint32) strtoul(lfirst(lc), NULL, 10);
 
 		bytes += size_in("async_change_row", table_id) + size_in("async_row_id", table_id);
 	}
-	internal_sql_end(&saved);
 	return bytes;
 }
 

@@ -39,15 +39,6 @@ typedef struct TextForm
 	pg_tz	   *timezone;
 } TextForm;
 
-static TextForm
-text_form_now(void)
-{
-	return (TextForm)
-	{
-		DateStyle, DateOrder, IntervalStyle, extra_float_digits, bytea_output, session_timezone
-	};
-}
-
 static void
 set_text_form(const TextForm *form)
 {
@@ -155,7 +146,9 @@ const char **
 row_image_values(ImageLayout *layout, TupleTableSlot *slot)
 {
 	static pg_tz *gmt = NULL;
-	const TextForm saved = text_form_now();
+	const TextForm saved = {
+		DateStyle, DateOrder, IntervalStyle, extra_float_digits, bytea_output, session_timezone
+	};
 	const char **values = palloc0_array(const char *, layout->ncolumns);
 
 	if (gmt == NULL)

@@ -34,52 +34,18 @@ PG_FUNCTION_INFO_V1(hlc_send);
 
 /* ---------- output ---------- */
 
-static void
-hlc_to_text(HlcTimestamp timestamp, char *buf)
-{
-	int64		days = timestamp.physical_us / USECS_PER_DAY;
-	int64		rest_us = timestamp.physical_us % USECS_PER_DAY;
-	int			year;
-	int			month;
-	int			day;
-	int			seconds;
-
-	if (rest_us < 0)
-	{
-		rest_us += USECS_PER_DAY;
-		days--;
-	}
-	j2date((int) days + POSTGRES_EPOCH_JDATE, &year, &month, &day);
-	seconds = rest_us / USECS_PER_SEC;
-
-	buf = pg_ultostr_zeropad(buf, year, 4);
-	*buf++ = '-';
-	buf = pg_ultostr_zeropad(buf, month, 2);
-	*buf++ = '-';
-	buf = pg_ultostr_zeropad(buf, day, 2);
-	*buf++ = 'T';
-	buf = pg_ultostr_zeropad(buf, seconds / SECS_PER_HOUR, 2);
-	*buf++ = ':';
-	buf = pg_ultostr_zeropad(buf, seconds / SECS_PER_MINUTE % MINS_PER_HOUR, 2);
-	*buf++ = ':';
-	buf = pg_ultostr_zeropad(buf, seconds % SECS_PER_MINUTE, 2);
-	*buf++ = '.';
-	buf = pg_ultostr_zeropad(buf, rest_us % USECS_PER_SEC, 6);
-	*buf++ = 'Z';
-	*buf++ = '/';
-	buf += pg_ultoa_n(timestamp.logical, buf);
-	*buf++ = '@';
-	buf += pg_ultoa_n(timestamp.node, buf);
-	*buf = '\0';
-}
-
 Datum
 hlc_out(PG_FUNCTION_ARGS)
 {
-	char	   *buf = palloc(HLC_TEXT_LEN);
+	const HlcTimestamp *timestamp = PG_GETARG_HLC_P(0);
+	struct pg_tm tm;
+	fsec_t		us;
 
-	hlc_to_text(*PG_GETARG_HLC_P(0), buf);
-	PG_RETURN_CSTRING(buf);
+	if (timestamp2tm(timestamp->physical_us, NULL, &tm, &us, NULL, NULL) != 0)
+		hlc_check_range(timestamp->physical_us);	/* throws */
+	PG_RETURN_CSTRING(psprintf("%04d-%02d-%02dT%02d:%02d:%02d.%06dZ/%u@%u",
+							   tm.tm_year, tm.tm_mon, tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec,
+							   us, timestamp->logical, timestamp->node));
 }
 
 /* ---------- input ---------- */

@@ -97,8 +97,8 @@ lamport_observe_value(PG_FUNCTION_ARGS)
 
 /* ---------- named counters ---------- */
 
-static void
-get_name_arg(FunctionCallInfo fcinfo, char *name)
+static char *
+get_name_arg(FunctionCallInfo fcinfo)
 {
 	text	   *arg = PG_GETARG_TEXT_PP(0);
 	Size		len = VARSIZE_ANY_EXHDR(arg);
@@ -112,37 +112,28 @@ get_name_arg(FunctionCallInfo fcinfo, char *name)
 				(errcode(ERRCODE_NAME_TOO_LONG),
 				 errmsg("the name of a Lamport counter is too long"),
 				 errdetail("It can have up to %d bytes.", LAMPORT_NAME_LEN - 1)));
-	memset(name, 0, LAMPORT_NAME_LEN);
-	memcpy(name, VARDATA_ANY(arg), len);
+	return text_to_cstring(arg);
 }
 
 Datum
 lamport_tick_counter(PG_FUNCTION_ARGS)
 {
-	char		name[LAMPORT_NAME_LEN];
-
-	get_name_arg(fcinfo, name);
-	PG_RETURN_INT64(lamport_counter_move(name, 0));
+	PG_RETURN_INT64(lamport_counter_move(get_name_arg(fcinfo), 0));
 }
 
 Datum
 lamport_observe_counter(PG_FUNCTION_ARGS)
 {
-	char		name[LAMPORT_NAME_LEN];
-
-	get_name_arg(fcinfo, name);
-	PG_RETURN_INT64(lamport_counter_move(name, PG_GETARG_INT64(1)));
+	PG_RETURN_INT64(lamport_counter_move(get_name_arg(fcinfo), PG_GETARG_INT64(1)));
 }
 
 /* NULL where there is no such counter. */
 Datum
 lamport_value(PG_FUNCTION_ARGS)
 {
-	char		name[LAMPORT_NAME_LEN];
 	int64		value;
 
-	get_name_arg(fcinfo, name);
-	if (!lamport_counter_read(name, &value))
+	if (!lamport_counter_read(get_name_arg(fcinfo), &value))
 		PG_RETURN_NULL();
 	PG_RETURN_INT64(value);
 }
@@ -150,10 +141,7 @@ lamport_value(PG_FUNCTION_ARGS)
 Datum
 lamport_drop(PG_FUNCTION_ARGS)
 {
-	char		name[LAMPORT_NAME_LEN];
-
-	get_name_arg(fcinfo, name);
-	PG_RETURN_BOOL(lamport_counter_drop(name));
+	PG_RETURN_BOOL(lamport_counter_drop(get_name_arg(fcinfo)));
 }
 
 /*

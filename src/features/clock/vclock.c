@@ -10,20 +10,19 @@
 #include "features/clock/vclock.h"
 
 int
-vclock_compare_names(const char *a, uint32 alen, const char *b, uint32 blen)
+vclock_compare_names(VClockItem a, VClockItem b)
 {
-	int			cmp = memcmp(a, b, Min(alen, blen));
+	int			cmp = memcmp(a.name, b.name, Min(a.length, b.length));
 
 	if (cmp != 0)
 		return cmp < 0 ? -1 : 1;
-	return alen == blen ? 0 : (alen < blen ? -1 : 1);
+	return a.length == b.length ? 0 : (a.length < b.length ? -1 : 1);
 }
 
 static int
-compare_entries(const VClock *a, uint32 i, const VClock *b, uint32 j)
+compare_items(const void *a, const void *b)
 {
-	return vclock_compare_names(vclock_name(a, i), a->entries[i].length,
-								vclock_name(b, j), b->entries[j].length);
+	return vclock_compare_names(*(const VClockItem *) a, *(const VClockItem *) b);
 }
 
 int
@@ -35,9 +34,7 @@ vclock_find(const VClock *clock, const char *name, uint32 length)
 	while (low < high)
 	{
 		uint32		mid = low + (high - low) / 2;
-		int			cmp = vclock_compare_names(vclock_name(clock, mid),
-											   clock->entries[mid].length,
-											   name, length);
+		int			cmp = vclock_compare_names(vclock_item(clock, mid), (VClockItem) {name, length});
 
 		if (cmp == 0)
 			return (int) mid;
@@ -54,11 +51,7 @@ vclock_items(const VClock *clock, VClockItem **items)
 {
 	*items = palloc(sizeof(VClockItem) * (clock->count + 1));
 	for (uint32 i = 0; i < clock->count; i++)
-	{
-		(*items)[i].name = vclock_name(clock, i);
-		(*items)[i].length = clock->entries[i].length;
-		(*items)[i].counter = clock->entries[i].counter;
-	}
+		(*items)[i] = vclock_item(clock, i);
 	return clock->count;
 }
 
@@ -123,15 +116,6 @@ vclock_build(const VClockItem *items, uint32 count)
 	return clock;
 }
 
-static int
-compare_items(const void *a, const void *b)
-{
-	const VClockItem *left = a;
-	const VClockItem *right = b;
-
-	return vclock_compare_names(left->name, left->length, right->name, right->length);
-}
-
 VClock *
 vclock_from_items(VClockItem *items, uint32 count, const VClockItem **duplicate)
 {
@@ -163,7 +147,7 @@ vclock_order(const VClock *a, const VClock *b)
 
 	while (i < a->count && j < b->count && !(a_has_more && b_has_more))
 	{
-		int			cmp = compare_entries(a, i, b, j);
+		int			cmp = vclock_compare_names(vclock_item(a, i), vclock_item(b, j));
 
 		if (cmp < 0)
 			a_has_more = true;

@@ -62,7 +62,13 @@ vclock_name(const VClock *clock, uint32 i)
 	return (const char *) clock + clock->entries[i].offset;
 }
 
-extern int	vclock_compare_names(const char *a, uint32 alen, const char *b, uint32 blen);
+static inline VClockItem
+vclock_item(const VClock *clock, uint32 i)
+{
+	return (VClockItem) {vclock_name(clock, i), clock->entries[i].length, clock->entries[i].counter};
+}
+
+extern int	vclock_compare_names(VClockItem a, VClockItem b);
 
 /* Position of a node, or -1. */
 extern int	vclock_find(const VClock *clock, const char *name, uint32 length);

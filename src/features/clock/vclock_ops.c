@@ -142,8 +142,7 @@ canonical_cmp(const VClock *a, const VClock *b)
 		return asum.low < bsum.low ? -1 : 1;
 	for (uint32 i = 0; i < Min(a->count, b->count); i++)
 	{
-		int			cmp = vclock_compare_names(vclock_name(a, i), a->entries[i].length,
-											   vclock_name(b, i), b->entries[i].length);
+		int			cmp = vclock_compare_names(vclock_item(a, i), vclock_item(b, i));
 
 		if (cmp != 0)
 			return cmp;
@@ -266,7 +265,7 @@ vclock_merge(PG_FUNCTION_ARGS)
 		if (i == acount || j == bcount)
 			cmp = i == acount ? 1 : -1;
 		else
-			cmp = vclock_compare_names(a[i].name, a[i].length, b[j].name, b[j].length);
+			cmp = vclock_compare_names(a[i], b[j]);
 		merged[count] = cmp <= 0 ? a[i] : b[j];
 		if (cmp == 0)
 			merged[count].counter = Max(a[i].counter, b[j].counter);
@@ -350,7 +349,7 @@ compare_by_counter(const void *a, const void *b)
 
 	if (left->counter != right->counter)
 		return left->counter > right->counter ? -1 : 1;
-	return vclock_compare_names(left->name, left->length, right->name, right->length);
+	return vclock_compare_names(*left, *right);
 }
 
 /* Keep only the max_entries nodes with the largest counters. */

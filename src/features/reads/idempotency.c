@@ -115,11 +115,8 @@ static bool
 insert_row(Datum role, Datum key)
 {
 	Oid			types[] = {NAMEOID, TEXTOID, TEXTOID};
-	Datum		values[3];
+	Datum		values[] = {role, key, CStringGetTextDatum(node_xact_id_out(commit_xact_id()))};
 
-	values[0] = role;
-	values[1] = key;
-	values[2] = CStringGetTextDatum(node_xact_id_out(commit_xact_id()));
 	internal_sql_run("INSERT INTO quorum.idempotency (role, key, xact_id, committed_at) "
 					 "SELECT $1, $2, $3, clock_timestamp() WHERE NOT EXISTS "
 					 "(SELECT FROM quorum.idempotency WHERE role = '' AND key = $2) ON CONFLICT (role, key) DO NOTHING",

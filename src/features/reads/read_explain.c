@@ -69,7 +69,6 @@ add_members(const char *whole, const ReadReached *reached)
 {
 	const char *level = read_level_name(reached->level);
 	double		waited_ms = (double) reached->waited_us / 1000;
-	char	   *added;
 
 	if (whole[0] == '[')
 		return insert_before(whole, "\n  }\n]",
@@ -80,11 +79,8 @@ add_members(const char *whole, const ReadReached *reached)
 							 psprintf("\n    <Read-Consistency>%s</Read-Consistency>\n    <Read-Index>" UINT64_FORMAT
 									  "</Read-Index>\n    <Read-Wait>%.3f</Read-Wait>", level, reached->index, waited_ms));
 	if (whole[0] == '-')
-	{
-		added = psprintf("%s\n  Read Consistency: \"%s\"\n  Read Index: " UINT64_FORMAT
-						 "\n  Read Wait: %.3f", whole, level, reached->index, waited_ms);
-		return added;
-	}
+		return psprintf("%s\n  Read Consistency: \"%s\"\n  Read Index: " UINT64_FORMAT
+						"\n  Read Wait: %.3f", whole, level, reached->index, waited_ms);
 	return NULL;
 }
 

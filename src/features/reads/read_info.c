@@ -44,12 +44,6 @@ read_noted(ReadReached *reached)
 	return count;
 }
 
-static Datum
-interval_datum(int64 us)
-{
-	return IntervalPGetDatum(interval_from_us(us));
-}
-
 Datum
 quorum_read_info(PG_FUNCTION_ARGS)
 {
@@ -74,10 +68,10 @@ quorum_read_info(PG_FUNCTION_ARGS)
 	values[1] = Int64GetDatum((int64) about.index);
 	values[2] = Int64GetDatum((int64) node_known_commit_index());
 	if (about.age_us >= 0)
-		values[3] = interval_datum(about.age_us);
+		values[3] = IntervalPGetDatum(interval_from_us(about.age_us));
 	else
 		nulls[3] = true;
-	values[4] = interval_datum(about.waited_us);
+	values[4] = IntervalPGetDatum(interval_from_us(about.waited_us));
 	values[5] = CStringGetTextDatum(quorum_node_name);
 	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
 }

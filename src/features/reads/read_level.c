@@ -94,31 +94,25 @@ read_report_late(ReadLevel level, const char *detail)
 			 errhint("Retry when quorum.status shows has_quorum, or read what this server has with quorum.read_consistency = eventual.")));
 }
 
-static void
-report_no_answer(ReadLevel level)
-{
-	read_report_late(level, "No leader confirmed its leadership with a majority in time.");
-}
-
-static void
-report_not_applied(ReadLevel level, uint64 index)
-{
-	read_report_late(level, psprintf("The tables of this server are at entry " UINT64_FORMAT
-									 " of the log, entry " UINT64_FORMAT " is required.",
-									 node_applied_index(), index));
-}
-
 /* ---------- waiting ---------- */
 
 static void
-reach_strong(int64 deadline_us, ReadReached *reached)
+await_applied(int64 deadline_us, const ReadReached *reached)
+{
+	if (!node_wait_applied(reached->index, deadline_us))
+		read_report_late(reached->level,
+						 psprintf("The tables of this server are at entry " UINT64_FORMAT
+								  " of the log, entry " UINT64_FORMAT " is required.",
+								  node_applied_index(), reached->index));
+}
+
+static void
+await_read_index(int64 deadline_us, ReadReached *reached)
 {
 	if (!node_read_index(deadline_us, &reached->index))
-		report_no_answer(reached->level);
-	if (!node_wait_applied(reached->index, deadline_us))
-		report_not_applied(reached->level, reached->index);
-	reached->strong = true;
-	reached->as_of_us = reached->begun_us;
+		read_report_late(reached->level,
+						 "No leader confirmed its leadership with a majority in time.");
+	await_applied(deadline_us, reached);
 }
 
 /*
@@ -141,8 +135,7 @@ reach_token(int64 deadline_us, ReadReached *reached)
 	if (reached->level == READ_YOUR_WRITES)
 		reach_known_commits(deadline_us);
 	reached->index = token_required(deadline_us);
-	if (!node_wait_applied(reached->index, deadline_us))
-		report_not_applied(reached->level, reached->index);
+	await_applied(deadline_us, reached);
 }
 
 /*
@@ -197,11 +190,8 @@ reach_bounded(int64 deadline_us, ReadReached *reached)
 	{
 		int64		request_us = node_monotonic_us();
 
-		if (!node_read_index(deadline_us, &reached->index))
-			report_no_answer(reached->level);
+		await_read_index(deadline_us, reached);
 		reached->as_of_us = request_us;
-		if (!node_wait_applied(reached->index, deadline_us))
-			report_not_applied(reached->level, reached->index);
 		if (request_us >= reached->begun_us && max_age_us == 0)
 			return;
 		if (node_monotonic_us() - request_us <= max_age_us || is_fresh(max_age_us, reached))
@@ -226,7 +216,9 @@ wait_for_level(ReadReached *reached)
 	switch (reached->level)
 	{
 		case READ_STRONG:
-			reach_strong(deadline_us, reached);
+			await_read_index(deadline_us, reached);
+			reached->strong = true;
+			reached->as_of_us = reached->begun_us;
 			break;
 		case READ_CAUSAL:
 		case READ_YOUR_WRITES:

@@ -35,13 +35,15 @@ token_put(uint8 *to, uint64 value, int bytes)
 	return to;
 }
 
-static const uint8 *
-token_get(const uint8 *from, uint64 *value, int bytes)
+/* Advances *from. */
+static uint64
+token_get(const uint8 **from, int bytes)
 {
-	*value = 0;
+	uint64		value = 0;
+
 	for (int i = 0; i < bytes; i++)
-		*value = *value << 8 | *from++;
-	return from;
+		value = value << 8 | *(*from)++;
+	return value;
 }
 
 /* Returns their number. */
@@ -136,7 +138,6 @@ token_decode(const char *text, CausalToken *token)
 	int			nbits = 0;
 	int			n = 0;
 	const uint8 *at = bytes;
-	uint64		value;
 
 	if (len < TOKEN_MIN_TEXT_LEN || len > TOKEN_TEXT_LEN || (len - TOKEN_MIN_TEXT_LEN) % MARK_TEXT_LEN != 0)
 		return false;
@@ -158,18 +159,16 @@ token_decode(const char *text, CausalToken *token)
 	if ((bits & ((1u << nbits) - 1)) != 0 || *at++ != TOKEN_VERSION)
 		return false;
 	memcpy(token->cluster, at, TOKEN_CLUSTER_LEN);
-	at = token_get(at + TOKEN_CLUSTER_LEN, &token->index, 8);
-	at = token_get(at, &value, 8);
-	token->timestamp.physical_us = (int64) value;
-	at = token_get(at, &value, 4);
-	token->timestamp.logical = (uint32) value;
-	at = token_get(at, &value, 4);
-	token->timestamp.node = (uint32) value;
+	at += TOKEN_CLUSTER_LEN;
+	token->index = token_get(&at, 8);
+	token->timestamp.physical_us = (int64) token_get(&at, 8);
+	token->timestamp.logical = (uint32) token_get(&at, 4);
+	token->timestamp.node = (uint32) token_get(&at, 4);
 	token->nmarks = (int) ((len - TOKEN_MIN_TEXT_LEN) / MARK_TEXT_LEN);
 	for (int i = 0; i < token->nmarks; i++)
 	{
-		at = token_get(token_get(at, &value, 4), &token->marks[i].word, 8);
-		token->marks[i].node = (uint32) value;
+		token->marks[i].node = (uint32) token_get(&at, 4);
+		token->marks[i].word = token_get(&at, 8);
 	}
 	memcpy(token->mac, at, TOKEN_MAC_LEN);
 	return true;

@@ -352,22 +352,24 @@ token_session_report(void)
 	PG_END_TRY();
 }
 
+static void
+see_entry(uint64 index)
+{
+	if (index <= seen)
+		return;
+	clock_message_timestamp(&seen_timestamp);
+	seen = index;
+}
+
 void
 token_saw(uint64 index)
 {
-	HlcTimestamp timestamp;
-
 	forget_former_log();
 	plain_read_ends();
 	report_due = true;
 	if (index <= seen && seen == shown_index && !marks_changed)
 		return;
-	if (index > seen)
-	{
-		clock_message_timestamp(&timestamp);
-		seen = index;
-		seen_timestamp = timestamp;
-	}
+	see_entry(index);
 	(void) token_key_load();
 	if (IsTransactionBlock() && !IsInParallelMode())
 		token_session_report();
@@ -423,16 +425,9 @@ token_entry_decided(uint64 index, RaftTimestamp timestamp)
 void
 token_repeated(uint64 index)
 {
-	HlcTimestamp timestamp;
-
 	forget_former_log();
 	required = Max(required, index);
-	if (index > seen)
-	{
-		clock_message_timestamp(&timestamp);
-		seen = index;
-		seen_timestamp = timestamp;
-	}
+	see_entry(index);
 	report_due = true;
 }
 

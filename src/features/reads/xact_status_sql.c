@@ -50,15 +50,12 @@ void
 xact_status_begin_cluster(void)
 {
 	const uint64 first = node_log_first_index();
-	SavedRole	saved;
 
 	if (first <= 1)
 		return;
-	internal_sql_begin(&saved);
 	(void) internal_sql_value("INSERT INTO quorum.xact_status_log "
 							  "SELECT multirange(int8range(1, $1)), 0, 0, '[0,0]', '{[0,0]}', now() "
 							  "WHERE NOT EXISTS (SELECT FROM quorum.token_key)", SQL_INT8(first));
-	internal_sql_end(&saved);
 }
 
 /* Only the role whose transaction it is, its members and quorum_admin may abort it. */
@@ -123,22 +120,12 @@ quorum_xact_status(PG_FUNCTION_ARGS)
 	may_abort = xact_id_may_abort(xact_id, code);
 	xact_status = PG_GETARG_BOOL(1) ? decide_xact_status(id, xact_id, may_abort) :
 		status_log_find(xact_id, false, may_abort, role);
-	switch (xact_status)
-	{
-		case NODE_XACT_STATUS_COMMITTED:
-			name = "committed";
-			break;
-		case NODE_XACT_STATUS_ABORTED:
-			/* That our log lacks it says nothing about another cluster's. */
-			if (!xact_id_may_be_foreign(xact_id, code))
-				name = "aborted";
-			break;
-		case NODE_XACT_STATUS_IN_PROGRESS:
-			name = "in progress";
-			break;
-		case NODE_XACT_STATUS_UNKNOWN:
-		case NODE_XACT_STATUS_EVIDENCE:
-			break;
-	}
+	if (xact_status == NODE_XACT_STATUS_COMMITTED)
+		name = "committed";
+	else if (xact_status == NODE_XACT_STATUS_IN_PROGRESS)
+		name = "in progress";
+	/* That our log lacks it says nothing about another cluster's. */
+	else if (xact_status == NODE_XACT_STATUS_ABORTED && !xact_id_may_be_foreign(xact_id, code))
+		name = "aborted";
 	PG_RETURN_TEXT_P(cstring_to_text(name));
 }

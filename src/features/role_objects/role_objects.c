@@ -100,28 +100,11 @@ quorum_row_names_role(PG_FUNCTION_ARGS)
 
 /* ---------- what a role owns ---------- */
 
-/* The first value of a query that sees what is committed now; NULL if there is none. */
-static char *
-query_latest(const char *sql)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	SavedRole	saved;
-	char	   *value;
-
-	internal_sql_begin(&saved);
-	internal_sql_read_latest(sql, 0, NULL, NULL);
-	value = internal_sql_text(0, 1);
-	if (value != NULL)
-		value = MemoryContextStrdup(caller, value);
-	internal_sql_end(&saved);
-	return value;
-}
-
 static bool
 owns_any(const char *role, bool tagged)
 {
-	return query_latest(psprintf("SELECT kind FROM quorum._role_objects(%s, %s)",
-								 quote_literal_cstr(role), tagged ? "true" : "false")) != NULL;
+	return internal_sql_value("SELECT kind FROM quorum._role_objects($1::name, $2)",
+							  SQL_TEXT(role), SQL_BOOL(tagged)) != NULL;
 }
 
 static void
@@ -141,7 +124,7 @@ describe_objects(const char *role)
 	char	   *objects;
 
 	if (session_in_home_database())
-		return query_latest(sql);
+		return internal_sql_value(sql);
 	if (session_in_further_database())
 		return database_visit(HOME_DATABASE, visit_with_sql, sql);
 	error_context_stack = &context;
@@ -248,9 +231,9 @@ has_former_locks(const char *role, const char *heir)
 	initStringInfo(&tags);
 	for (const char *tag = role; strcmp(tag, current) != 0; tag = role_tag_after(tag))
 		appendStringInfo(&tags, ", %s", quote_literal_cstr(tag));
-	return query_latest(psprintf("SELECT 1 FROM quorum._tags t WHERE tag IN (NULL%s) AND (t.role IS NULL OR t.role = %s) AND hash IN "
-								 "(SELECT role FROM quorum.lock_grant UNION ALL SELECT role FROM quorum.lock_lease) LIMIT 1",
-								 tags.data, heir ? quote_literal_cstr(heir) : "NULL")) != NULL;
+	return internal_sql_value(psprintf("SELECT 1 FROM quorum._tags t WHERE tag IN (NULL%s) AND (t.role IS NULL OR t.role = %s) AND hash IN "
+									   "(SELECT role FROM quorum.lock_grant UNION ALL SELECT role FROM quorum.lock_lease) LIMIT 1",
+									   tags.data, heir ? quote_literal_cstr(heir) : "NULL")) != NULL;
 }
 
 /* The lock service counts by tag, so any role could renew its own quota with these statements. */
@@ -258,7 +241,7 @@ static void
 check_quota_stays(const char *role, const char *heir)
 {
 	if (!has_createrole_privilege(GetUserId()) &&
-		(query_latest(call_with("_locks_would_stay", role, heir))[0] == 't' || has_former_locks(role, heir)))
+		(internal_sql_value(call_with("_locks_would_stay", role, heir))[0] == 't' || has_former_locks(role, heir)))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("role \"%s\" holds locks of the cluster", role),
@@ -272,7 +255,8 @@ check_may_give_sagas(const char *role, const char *heir)
 	/* A saga that is started after this check makes us lose. */
 	add_role_key(role, true, node_snapshot_index());
 	if (!compat_can_set_role(GetUserId(), get_role_oid(heir, false)) &&
-		query_latest(psprintf("SELECT 1 FROM quorum.saga WHERE owner = %s LIMIT 1", quote_literal_cstr(role))) != NULL)
+		internal_sql_value("SELECT 1 FROM quorum.saga WHERE owner = $1::name LIMIT 1",
+						   SQL_TEXT(role)) != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be able to SET ROLE \"%s\"", heir),
@@ -317,36 +301,32 @@ require_unused_at_home(const char *name)
 				 errhint("Run the statement in database \"%s\".", quorum_database)));
 }
 
-static void
-follow_in_further_database(Node *stmt)
-{
-	if (IsA(stmt, CreateRoleStmt) && is_in_charge())
-		require_unused_at_home(((CreateRoleStmt *) stmt)->role);
-	else if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_ROLE && is_in_charge())
-	{
-		require_unused_at_home(((RenameStmt *) stmt)->subname);
-		require_unused_at_home(((RenameStmt *) stmt)->newname);
-	}
-}
-
 void
 role_objects_follow(Node *stmt)
 {
-	if (session_in_further_database())
-		follow_in_further_database(stmt);
-	else if (IsA(stmt, CreateRoleStmt) && is_in_charge())
-		clear_name(((CreateRoleStmt *) stmt)->role);
-	else if (IsA(stmt, DropOwnedStmt) && is_in_charge())
-		pass_owned(((DropOwnedStmt *) stmt)->roles, NULL);
-	else if (IsA(stmt, ReassignOwnedStmt) && is_in_charge())
-		pass_owned(((ReassignOwnedStmt *) stmt)->roles, get_rolespec_name(((ReassignOwnedStmt *) stmt)->newrole));
-	else if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_ROLE && is_in_charge())
-	{
-		const RenameStmt *rename = (RenameStmt *) stmt;
+	const bool	is_rename = IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_ROLE;
+	const RenameStmt *rename = is_rename ? (RenameStmt *) stmt : NULL;
+	const char *created = IsA(stmt, CreateRoleStmt) ? ((CreateRoleStmt *) stmt)->role : NULL;
 
+	if (!is_in_charge())
+		return;
+	if (session_in_further_database())
+	{
+		if (rename != NULL)
+			require_unused_at_home(rename->subname);
+		if (rename != NULL || created != NULL)
+			require_unused_at_home(rename != NULL ? rename->newname : created);
+	}
+	else if (created != NULL)
+		clear_name(created);
+	else if (IsA(stmt, DropOwnedStmt))
+		pass_owned(((DropOwnedStmt *) stmt)->roles, NULL);
+	else if (IsA(stmt, ReassignOwnedStmt))
+		pass_owned(((ReassignOwnedStmt *) stmt)->roles, get_rolespec_name(((ReassignOwnedStmt *) stmt)->newrole));
+	else if (rename != NULL)
+	{
 		clear_name(rename->newname);
 		pass_rows(rename->subname, rename->newname);
-
 		/* Even if it owns nothing: a register may be on its way. */
 		pass_tags(rename->subname, rename->newname);
 	}

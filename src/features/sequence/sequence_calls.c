@@ -55,6 +55,17 @@ static const Oid functions[] = {F_NEXTVAL, F_SETVAL_REGCLASS_INT8, F_SETVAL_REGC
 static bool altering_table = false;
 static bool drawn_unseen = false;	/* by ALTER TABLE */
 
+static bool
+has_option(const List *options, const char *name)
+{
+	const ListCell *lc;
+
+	foreach(lc, options)
+		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0)
+			return true;
+	return false;
+}
+
 /* ---------- before a statement ---------- */
 
 /* The other members get the rows from this server, or do not have the table. */
@@ -172,14 +183,10 @@ static void
 check_new_owner(Oid seq, List *options)
 {
 	Relation	rel = relation_open(seq, AccessShareLock);
-	ListCell   *lc;
 
-	foreach(lc, options)
-	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "owned_by") == 0 && writeset_has_records() &&
-			!sequences_is_new(rel) && sequences_is_shared(rel))
-			sequence_publish_drawn(rel);
-	}
+	if (has_option(options, "owned_by") && writeset_has_records() && !sequences_is_new(rel) &&
+		sequences_is_shared(rel))
+		sequence_publish_drawn(rel);
 	relation_close(rel, NoLock);
 }
 
@@ -192,13 +199,10 @@ sequences_alter(const Utility *u)
 {
 	const AlterSeqStmt *stmt = castNode(AlterSeqStmt, u->pstmt->utilityStmt);
 	const Oid	seq = RangeVarGetRelid(stmt->sequence, NoLock, true);
-	const Oid	former_storage = GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode, ObjectIdGetDatum(seq));
-	bool		restarts = false;
+	const Oid	former_storage = sequence_storage(seq);
+	const bool	restarts = has_option(stmt->options, "restart");
 	Relation	rel;
-	ListCell   *lc;
 
-	foreach(lc, stmt->options)
-		restarts |= strcmp(lfirst_node(DefElem, lc)->defname, "restart") == 0;
 	utility_execute(u);
 	if (restarts || !writer_is_single() || !writer_is_here() || !sequences_session())
 		return;
@@ -267,19 +271,6 @@ sequences_after_utility(Node *stmt)
 /* ---------- COPY ---------- */
 
 static bool
-has_default_option(const CopyStmt *stmt)
-{
-	ListCell   *lc;
-
-	foreach(lc, stmt->options)
-	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "default") == 0)
-			return true;
-	}
-	return false;
-}
-
-static bool
 finds_call(Node *node, void *context)
 {
 	if (node == NULL)
@@ -294,7 +285,7 @@ static bool
 needs_sequence(Relation rel, const CopyStmt *stmt)
 {
 	TupleDesc	desc = RelationGetDescr(rel);
-	List	   *given = has_default_option(stmt) ? NIL : CopyGetAttnums(desc, rel, stmt->attlist);
+	List	   *given = has_option(stmt->options, "default") ? NIL : CopyGetAttnums(desc, rel, stmt->attlist);
 
 	for (AttrNumber i = 1; i <= desc->natts; i++)
 	{

@@ -99,8 +99,14 @@ set_here(Oid seq, int64 value, bool is_called)
 	(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(seq), Int64GetDatum(value), BoolGetDatum(is_called));
 }
 
-static FormData_pg_sequence
-definition_of(Oid seq)
+Oid
+sequence_storage(Oid seq)
+{
+	return GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode, ObjectIdGetDatum(seq));
+}
+
+FormData_pg_sequence
+sequence_definition(Oid seq)
 {
 	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(seq));
 	FormData_pg_sequence form;
@@ -209,7 +215,7 @@ report_exhausted(Relation rel, const FormData_pg_sequence *form)
 static bool
 sequence_claim_one(Relation rel, bool wait, uint64 *index, bool *disturbed)
 {
-	FormData_pg_sequence form = definition_of(RelationGetRelid(rel));
+	FormData_pg_sequence form = sequence_definition(RelationGetRelid(rel));
 	uint64		moves = sequence_blocks_moves();
 	uint64		snapshot_index = node_applied_index();	/* before the relation
 														 * is read */
@@ -406,7 +412,7 @@ void
 sequence_give_back_unused(Relation rel, Oid former_storage)
 {
 	const Oid	seq = RelationGetRelid(rel);
-	const FormData_pg_sequence form = definition_of(seq);
+	const FormData_pg_sequence form = sequence_definition(seq);
 	SequencePosition at;
 	SavedRole	saved;
 	int64		drawn;
@@ -450,14 +456,14 @@ sequence_publish(Relation rel)
 	sequence_read_position(rel, &at);
 	/* otherwise CREATE has said it */
 	if (rel->rd_createSubid == InvalidSubTransactionId || at.is_called ||
-		at.last_value != definition_of(RelationGetRelid(rel)).seqstart)
+		at.last_value != sequence_definition(RelationGetRelid(rel)).seqstart)
 		ddl_put_own_statement(set_statement(name_of(rel), at.last_value, at.is_called));
 }
 
 void
 sequence_publish_drawn(Relation rel)
 {
-	FormData_pg_sequence form = definition_of(RelationGetRelid(rel));
+	FormData_pg_sequence form = sequence_definition(RelationGetRelid(rel));
 	SequencePosition at;
 
 	/* After setval(..., false), the values before the next one count as drawn. */
@@ -488,18 +494,8 @@ sequence_of_entry(text *name, int64 value)
 
 	if (!OidIsValid(seq) || get_rel_relkind(seq) != RELKIND_SEQUENCE)
 		return InvalidOid;
-	form = definition_of(seq);
+	form = sequence_definition(seq);
 	return value >= form.seqmin && value <= form.seqmax ? seq : InvalidOid;
-}
-
-static Oid
-storage_of(Oid seq)
-{
-	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(seq));
-	Oid			storage = ((Form_pg_class) GETSTRUCT(tuple))->relfilenode;
-
-	ReleaseSysCache(tuple);
-	return storage;
 }
 
 /*
@@ -510,7 +506,7 @@ storage_of(Oid seq)
 static bool
 is_past(Oid seq, int64 value)
 {
-	FormData_pg_sequence form = definition_of(seq);
+	FormData_pg_sequence form = sequence_definition(seq);
 	Relation	rel = relation_open(seq, RowExclusiveLock);
 	SequencePosition at;
 
@@ -536,7 +532,7 @@ quorum_do_claim_sequence(PG_FUNCTION_ARGS)
 	if (!OidIsValid(seq))
 		PG_RETURN_VOID();		/* dropped or altered meanwhile */
 	block.seq = object_here(seq);
-	block.storage = storage_of(seq);
+	block.storage = sequence_storage(seq);
 	if (is_own && incarnation == node_incarnation())
 		sequence_blocks_announce(&block);
 	if (!is_past(seq, last) || (incarnation == CLAIM_OF_SET && !is_own))

@@ -128,11 +128,7 @@ try_current_value(void *arg)
 static void
 refuse_if_cached(Relation rel)
 {
-	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(RelationGetRelid(rel)));
-	int64		cache = ((Form_pg_sequence) GETSTRUCT(tuple))->seqcache;
-
-	ReleaseSysCache(tuple);
-	if (cache > 1)
+	if (sequence_definition(RelationGetRelid(rel)).seqcache > 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a function in C cannot draw from sequence \"%s\", which has a cache", RelationGetRelationName(rel)),

@@ -32,7 +32,7 @@ last_drawn(Oid seq, int64 claimed)
 {
 	if (!writer_is_here() || frame_active || !sequences_session())
 		return claimed;
-	return sequence_blocks_last_taken(seq, GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode, ObjectIdGetDatum(seq)), claimed);
+	return sequence_blocks_last_taken(seq, sequence_storage(seq), claimed);
 }
 
 /* pg_sequence_last_value(sequence) */

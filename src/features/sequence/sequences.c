@@ -367,7 +367,6 @@ static void
 set_value(Oid seq, int64 value, bool is_called)
 {
 	Relation	rel = NULL;
-	HeapTuple	tuple;
 	bool		good = false;
 
 	if (sequences_session())
@@ -379,11 +378,9 @@ set_value(Oid seq, int64 value, bool is_called)
 		refuse_if_moved_alone(seq);
 	if (rel && sequences_is_shared(rel) && !sequences_is_new(rel) && is_allowed(seq, ACL_UPDATE))
 	{
-		tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(seq));
-		good = HeapTupleIsValid(tuple) && value >= ((Form_pg_sequence) GETSTRUCT(tuple))->seqmin &&
-			value <= ((Form_pg_sequence) GETSTRUCT(tuple))->seqmax;
-		if (HeapTupleIsValid(tuple))
-			ReleaseSysCache(tuple);
+		const FormData_pg_sequence form = sequence_definition(seq);
+
+		good = value >= form.seqmin && value <= form.seqmax;
 	}
 	if (good)
 	{

@@ -10,6 +10,7 @@
 
 #include "postgres.h"
 
+#include "catalog/pg_sequence.h"
 #include "nodes/pg_list.h"
 #include "utils/rel.h"
 
@@ -57,6 +58,10 @@ typedef struct SequencePosition
 	bool		maybe_set;		/* by setval(); nextval() leaves it so once in 33 calls */
 } SequencePosition;
 
+extern FormData_pg_sequence sequence_definition(Oid seq);
+
+/* Its relfilenode; InvalidOid if it does not exist. */
+extern Oid	sequence_storage(Oid seq);
 extern void sequence_read_position(Relation rel, SequencePosition *at);
 
 /* One attempt to get a block. The caller then looks for one, which may be from an earlier claim. */
