@@ -21,7 +21,6 @@
 #include "node/clock/hlc_type.h"
 #include "features/clock/soft_input.h"
 #include "libpq/pqformat.h"
-#include "utils/builtins.h"
 #include "utils/datetime.h"
 #include "utils/timestamp.h"
 

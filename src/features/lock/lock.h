@@ -118,7 +118,6 @@ typedef struct LockAnswer
 	uint64		granted;		/* GRANTED, LK_FREE: which keys
 								 * (lk_granted_keys); the token is index */
 	int64		timestamp_us;	/* GRANTED: of the entry (as TimestampTz) */
-	uint32		conflict_node;	/* TAKEN: the holder, 0: unknown */
 	RaftXactId	request;		/* id of the request */
 	char		message[NODE_MESSAGE_LEN];
 } LockAnswer;
@@ -192,24 +191,6 @@ extern uint64 lock_drop_wait(dsa_pointer drop, int64 deadline_us, bool interrupt
  */
 extern int64 lock_safe_us(void);
 
-/* A row of the queue, for quorum.locks (granted = false). */
-typedef struct LockWaitRow
-{
-	uint32		node;
-	uint32		pid;
-	uint8		owner_kind;		/* LkOwnerKind */
-	uint8		lease[LK_UUID_LEN];
-	uint8		key_type;
-	uint8		mode;
-	uint32		position;		/* 0: not in the leader's queue, or not known */
-	int64		waited_us;		/* when the row was made */
-	uint16		len;
-	const char *key;			/* not zero-terminated */
-} LockWaitRow;
-
-/* The waiters known to this member; palloc'ed. */
-extern LockWaitRow *lock_wait_rows(int *nrows);
-
 /* Remaining time of a lease, per the leader's last report (at most a second old); -1: not known. */
 extern int64 lock_lease_left_us(const uint8 *id);
 
@@ -247,8 +228,7 @@ extern void lock_arm_timeout(bool on);	/* lock_timeout */
 extern void lock_after_utility(Node *stmt);
 extern void lock_pre_prepare(void);
 extern void lock_transaction_end(bool wait);
-extern void lock_subcommit(int nest_level);
-extern void lock_subabort(int nest_level);
+extern void lock_subtransaction_end(int nest_level, bool is_commit);
 
 /* ---------- lock_apply.c ---------- */
 

@@ -210,46 +210,30 @@ insert_grant(const LkGrantInfo *grant, Datum key)
 #undef SET
 }
 
-/* The row of a grant; NULL when there is none, which the machine rules out. */
-static HeapTuple
-grant_row(Relation rel, const LkGrantInfo *grant, Datum key)
+/* Deletes the grant's row, or updates its count. The machine rules out that there is none. */
+static void
+change_grant(const LkGrantInfo *grant, Datum key, bool is_gone)
 {
+	Relation	rel = lock_table_open(LOCK_GRANT, RowExclusiveLock);
 	SysScanDesc scan = lock_scan_token(rel, LOCK_GRANT, grant->key_type, key, grant->token);
 	HeapTuple	tuple = systable_getnext(scan);
+	int			column = Anum_grant_count;
+	Datum		count = Int64GetDatum(grant->count);
+	bool		isnull = false;
 
-	tuple = HeapTupleIsValid(tuple) ? heap_copytuple(tuple) : NULL;
-	systable_endscan(scan);
-	if (tuple == NULL)
+	if (!HeapTupleIsValid(tuple))
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("table quorum.lock_grant has no row for token " UINT64_FORMAT,
 						(uint64) grant->token),
 				 errdetail("Only the apply worker may change this table.")));
-	return tuple;
-}
-
-static void
-delete_grant(const LkGrantInfo *grant, Datum key)
-{
-	Relation	rel = lock_table_open(LOCK_GRANT, RowExclusiveLock);
-	HeapTuple	tuple = grant_row(rel, grant, key);
-
-	CatalogTupleDelete(rel, &tuple->t_self);
-	table_close(rel, RowExclusiveLock);
-	CommandCounterIncrement();
-}
-
-static void
-update_count(const LkGrantInfo *grant, Datum key)
-{
-	Relation	rel = lock_table_open(LOCK_GRANT, RowExclusiveLock);
-	HeapTuple	tuple = grant_row(rel, grant, key);
-	int			column = Anum_grant_count;
-	Datum		count = Int64GetDatum(grant->count);
-	bool		isnull = false;
-
-	tuple = heap_modify_tuple_by_cols(tuple, RelationGetDescr(rel), 1, &column, &count, &isnull);
-	CatalogTupleUpdate(rel, &tuple->t_self, tuple);
+	if (is_gone)
+		CatalogTupleDelete(rel, &tuple->t_self);
+	else
+		CatalogTupleUpdate(rel, &tuple->t_self,
+						   heap_modify_tuple_by_cols(tuple, RelationGetDescr(rel), 1, &column,
+													 &count, &isnull));
+	systable_endscan(scan);
 	table_close(rel, RowExclusiveLock);
 	CommandCounterIncrement();
 }
@@ -528,7 +512,7 @@ grant_is_over(const Change *change, Datum key, const LkRecord *rec, uint64 index
 			  RaftTimestamp timestamp)
 {
 	if (drop_deferred_rows(LOCK_GRANT, &change->grant) == 0)
-		delete_grant(&change->grant, key);
+		change_grant(&change->grant, key, true);
 	lock_apply_remember(&change->grant, key, index, timestamp);
 	if (is_loss(change->reason))
 		insert_loss(&change->grant, key, change->reason, rec, index, n, timestamp);
@@ -573,7 +557,7 @@ lock_apply_perform(const List *changes, const LkRecord *rec, uint64 index, RaftT
 				break;
 			case LK_COUNTED:
 				insert_deferred_rows();
-				update_count(&change->grant, key);
+				change_grant(&change->grant, key, false);
 				break;
 			case LK_GONE:
 				grant_is_over(change, key, rec, index, i, timestamp);

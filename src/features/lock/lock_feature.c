@@ -170,10 +170,7 @@ static void
 subtransaction_end(int nest_level, bool is_commit)
 {
 	hot_rows_subtransaction_end(nest_level, is_commit);
-	if (is_commit)
-		lock_subcommit(nest_level);
-	else
-		lock_subabort(nest_level);
+	lock_subtransaction_end(nest_level, is_commit);
 }
 
 /* SQL functions send these, through quorum._submit_statement(). */

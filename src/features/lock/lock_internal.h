@@ -87,6 +87,16 @@ typedef struct LockQueueRow
 	uint8		lease[LK_UUID_LEN];
 } LockQueueRow;
 
+/* A row of the queue, for quorum.locks (granted = false). */
+typedef struct LockWaitRow
+{
+	LockQueueRow row;			/* position 0: not in the leader's queue, or not known */
+	const char *key;			/* not zero-terminated */
+} LockWaitRow;
+
+/* The waiters known to this member; palloc'ed. */
+extern LockWaitRow *lock_wait_rows(int *nrows);
+
 typedef struct LockQueueLease
 {
 	uint8		id[LK_UUID_LEN];

@@ -207,7 +207,6 @@ take_answer(const NodeAnswer *from, NodeVerdict verdict, LockAnswer *answer)
 			answer->timestamp_us = from->timestamp.physical_us;
 			return answer->result = LOCK_GRANTED;
 		case NODE_REFUSED:
-			answer->conflict_node = from->conflict_node;
 			return answer->result = result_of_refusal((LkRefusal) from->conflict_key);
 		case NODE_UNAVAILABLE:
 		case NODE_NO_ROOM:

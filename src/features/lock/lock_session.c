@@ -725,16 +725,11 @@ lock_pre_prepare(void)
 }
 
 void
-lock_subcommit(int nest_level)
+lock_subtransaction_end(int nest_level, bool is_commit)
 {
-	lock_local_end_level(nest_level, true);
-}
-
-void
-lock_subabort(int nest_level)
-{
-	lock_local_end_level(nest_level, false);
-	release_unheld(true);
+	lock_local_end_level(nest_level, is_commit);
+	if (!is_commit)
+		release_unheld(true);
 }
 
 void

@@ -98,26 +98,14 @@ copy_queue(Size *len, int64 *age_us)
 	return copy;
 }
 
-/* Requests of this server's sessions that wait for their answer right now. */
-static RaftXactId *
-waiting_requests(int *n)
-{
-	RaftXactId *requests = palloc(sizeof(RaftXactId) * MaxBackends);
-
-	*n = 0;
-	for (int i = 0; i < MaxBackends; i++)
-	{
-		if (node_awaited_post(i, &requests[*n]))
-			(*n)++;
-	}
-	return requests;
-}
-
+/* Does a session of this server wait for the answer to this request right now? */
 static bool
-is_among(RaftXactId request, const RaftXactId *requests, int n)
+is_awaited(RaftXactId request)
 {
-	for (int i = 0; i < n; i++)
-		if (raft_xact_id_equal(requests[i], request))
+	RaftXactId	awaited;
+
+	for (int i = 0; i < MaxBackends; i++)
+		if (node_awaited_post(i, &awaited) && raft_xact_id_equal(awaited, request))
 			return true;
 	return false;
 }
@@ -131,8 +119,6 @@ lock_wait_rows(int *nrows)
 	char	   *at = copy;
 	LockQueueHead head;
 	LockWaitRow *rows;
-	RaftXactId *waiting;
-	int			nwaiting;
 
 	*nrows = 0;
 	if (copy == NULL)
@@ -141,12 +127,10 @@ lock_wait_rows(int *nrows)
 	at += sizeof(head) + head.nleases * sizeof(LockQueueLease);
 	if (head.nrows == 0)
 		return NULL;
-	waiting = waiting_requests(&nwaiting);
 	rows = palloc0(sizeof(LockWaitRow) * head.nrows);
 	for (uint32 i = 0; i < head.nrows; i++)
 	{
 		LockQueueRow row;
-		LockWaitRow *out = &rows[*nrows];
 
 		memcpy(&row, at, sizeof(row));
 		at += sizeof(row) + row.len;
@@ -155,21 +139,11 @@ lock_wait_rows(int *nrows)
 		 * the queue is slightly stale; for local sessions we know which have
 		 * stopped waiting
 		 */
-		if (row.node == node_id() && !is_among(row.request, waiting, nwaiting))
+		if (row.node == node_id() && !is_awaited(row.request))
 			continue;
-		out->node = row.node;
-		out->pid = row.pid;
-		out->owner_kind = row.owner_kind;
-		memcpy(out->lease, row.lease, LK_UUID_LEN);
-		out->key_type = row.key_type;
-		out->mode = row.mode;
-		out->position = row.position;
-		out->waited_us = row.waited_us + age_us;
-		out->len = row.len;
-		out->key = at - row.len;
-		(*nrows)++;
+		row.waited_us += age_us;
+		rows[(*nrows)++] = (LockWaitRow) {row, at - row.len};
 	}
-	pfree(waiting);
 	return rows;
 }
 

@@ -303,16 +303,11 @@ idempotency_forget(void)
 }
 
 void
-idempotency_subcommit(int nest_level)
+idempotency_subtransaction_end(int nest_level, bool is_commit)
 {
-	if (claim_level == nest_level)
+	if (is_commit && claim_level == nest_level)
 		claim_level = nest_level - 1;
-}
-
-void
-idempotency_subabort(int nest_level)
-{
-	if (claim_level < nest_level)
+	if (is_commit || claim_level < nest_level)
 		return;
 	xact.original_id = (RaftXactId) {0};
 	idempotency_forget();

@@ -23,7 +23,6 @@ extern bool idempotency_is_duplicate(void);
 
 extern void idempotency_committed(bool with_entry);
 extern void idempotency_forget(void);
-extern void idempotency_subcommit(int nest_level);
-extern void idempotency_subabort(int nest_level);
+extern void idempotency_subtransaction_end(int nest_level, bool is_commit);
 
 #endif							/* PGQ_IDEMPOTENCY_H */

@@ -66,15 +66,6 @@ decided(const NodeAnswer *answer)
 }
 
 static void
-subtransaction_end(int nest_level, bool is_commit)
-{
-	if (is_commit)
-		idempotency_subcommit(nest_level);
-	else
-		idempotency_subabort(nest_level);
-}
-
-static void
 transaction_end(bool is_commit)
 {
 	if (is_commit)
@@ -132,7 +123,7 @@ const Feature reads_feature = {
 	.before_seal = token_before_propose,
 	.before_proposal = write_before_proposal,
 	.decided = decided,
-	.subtransaction_end = subtransaction_end,
+	.subtransaction_end = idempotency_subtransaction_end,
 	.transaction_end = transaction_end,
 	.committed = committed,
 	.locks_released = write_locks_released,

@@ -21,7 +21,6 @@
 #include "access/relation.h"
 #include "access/table.h"
 #include "access/xact.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "fmgr.h"
@@ -29,7 +28,6 @@
 #include "storage/spin.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
-#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -42,6 +40,7 @@
 #include "lib/own_table.h"
 #include "node/node.h"
 #include "entry/entry.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "rows/internal_entry.h"
 
@@ -87,12 +86,7 @@ static Oid
 find_table(void)
 {
 	if (!OidIsValid(table_oid))
-	{
-		Oid			namespace_id = get_namespace_oid("quorum", true);
-
-		if (OidIsValid(namespace_id))
-			table_oid = get_relname_relid(KEY_TABLE, namespace_id);
-	}
+		table_oid = relid_by_name("quorum", KEY_TABLE);
 	return table_oid;
 }
 

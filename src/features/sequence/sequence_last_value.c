@@ -16,7 +16,6 @@
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/fmgrprotos.h"
-#include "utils/syscache.h"
 
 #include "features/sequence/sequence_blocks.h"
 #include "features/sequence/sequences_internal.h"

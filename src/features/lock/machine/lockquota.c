@@ -16,25 +16,29 @@
 
 #include "features/lock/machine/lockstate_internal.h"
 
+static LkRole *
+find_role(const LkState *ls, uint64_t role)
+{
+	foreach_with_hash(LkRole, r, ls->roles, role)
+		if (r->chain.hash == role)
+			return r;
+	return NULL;
+}
+
 void
 lks_use(LkState *ls, uint64_t role, int32_t change)
 {
-	LkRole	  **at = &ls->roles[role % LK_ROLE_BUCKETS];
-	LkRole	   *r;
+	LkRole	   *r = find_role(ls, role);
 
-	while (*at != NULL && (*at)->role != role)
-		at = &(*at)->chain;
-	if (*at == NULL)
+	if (r == NULL)
 	{
 		if (change <= 0 || (r = calloc(1, sizeof(LkRole))) == NULL)
 			return;
-		r->role = role;
-		*at = r;
+		lks_table_add(&ls->roles, &r->chain, role);
 	}
-	r = *at;
 	if (change < 0 && r->used <= (uint32_t) -change)
 	{
-		*at = r->chain;
+		lks_table_remove(&ls->roles, &r->chain);
 		free(r);
 		return;
 	}
@@ -44,10 +48,8 @@ lks_use(LkState *ls, uint64_t role, int32_t change)
 uint32_t
 lk_used_by_role(const LkState *ls, uint64_t role)
 {
-	const LkRole *r = ls->roles[role % LK_ROLE_BUCKETS];
+	const LkRole *r = find_role(ls, role);
 
-	while (r != NULL && r->role != role)
-		r = r->chain;
 	return r != NULL ? r->used : 0;
 }
 
@@ -74,17 +76,4 @@ lks_over_quota(const LkState *ls, uint64_t role, uint32_t more, LkRefusal *refus
 		return true;
 	}
 	return false;
-}
-
-void
-lks_forget_roles(LkState *ls)
-{
-	for (int i = 0; i < LK_ROLE_BUCKETS; i++)
-		while (ls->roles[i] != NULL)
-		{
-			LkRole	   *r = ls->roles[i];
-
-			ls->roles[i] = r->chain;
-			free(r);
-		}
 }

@@ -20,6 +20,13 @@
 
 /* ---------- lifecycle ---------- */
 
+static bool
+init_table(LkTable *table)
+{
+	*table = (LkTable) {calloc(MIN_BUCKETS, sizeof(LkChain *)), MIN_BUCKETS - 1, 0};
+	return table->buckets != NULL;
+}
+
 LkState *
 lk_create(void)
 {
@@ -27,10 +34,6 @@ lk_create(void)
 
 	if (ls == NULL)
 		return NULL;
-	ls->keys.buckets = calloc(MIN_BUCKETS, sizeof(LkChain *));
-	ls->owners.buckets = calloc(MIN_BUCKETS, sizeof(LkChain *));
-	ls->waiter_table.buckets = calloc(MIN_BUCKETS, sizeof(LkChain *));
-	ls->keys.mask = ls->owners.mask = ls->waiter_table.mask = MIN_BUCKETS - 1;
 	link_init(&ls->nodes);
 	link_init(&ls->leases);
 	link_init(&ls->timed);
@@ -39,7 +42,8 @@ lk_create(void)
 	link_init(&ls->waited);
 	link_init(&ls->dirty);
 	ls->check_us = ls->due_us = ls->delay_due_us = INT64_MAX;
-	if (ls->keys.buckets == NULL || ls->owners.buckets == NULL || ls->waiter_table.buckets == NULL)
+	if (!init_table(&ls->keys) || !init_table(&ls->owners) || !init_table(&ls->waiter_table) ||
+		!init_table(&ls->roles))
 	{
 		lk_free(ls);
 		return NULL;
@@ -85,7 +89,7 @@ lk_free(LkState *ls)
 	free_table(&ls->keys);
 	free_table(&ls->owners);
 	free_table(&ls->waiter_table);
-	lks_forget_roles(ls);
+	free_table(&ls->roles);
 	free(ls);
 }
 

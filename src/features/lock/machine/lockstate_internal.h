@@ -125,12 +125,9 @@ typedef struct LkNode
 /* A role's quota usage, while it is not zero. */
 typedef struct LkRole
 {
-	struct LkRole *chain;
-	uint64_t	role;
+	LkChain		chain;			/* its hash is the role */
 	uint32_t	used;
 } LkRole;
-
-#define LK_ROLE_BUCKETS	256
 
 typedef struct LkOwnerRec
 {
@@ -244,7 +241,7 @@ struct LkState
 	uint32_t	nwaits;
 	uint32_t	ndelays;
 	int64_t		delay_due_us;	/* the earliest end; may be too early */
-	LkRole	   *roles[LK_ROLE_BUCKETS];
+	LkTable		roles;
 	uint32_t	quota;			/* 0: none */
 	uint32_t	role_quota;
 	uint64_t	last_index;		/* of a lock entry */
@@ -287,7 +284,6 @@ extern bool lks_fits_holders(const LkKey *key, const LkOwner *owner, uint8_t mod
 /* lockquota.c */
 extern void lks_use(LkState *ls, uint64_t role, int32_t change);
 extern bool lks_over_quota(const LkState *ls, uint64_t role, uint32_t more, LkRefusal *refusal);
-extern void lks_forget_roles(LkState *ls);
 
 /* lockqueue.c */
 extern LkWaiter *lks_find_waiter(const LkState *ls, RaftXactId xact_id);

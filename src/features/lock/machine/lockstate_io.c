@@ -278,9 +278,8 @@ lk_check(const LkState *ls)
 				session_grants = 0;
 	uint64_t	used = 0;
 
-	for (int i = 0; i < LK_ROLE_BUCKETS; i++)
-		for (const LkRole *r = ls->roles[i]; r != NULL; r = r->chain)
-			used += r->used;
+	foreach_in_table(const LkRole, r, ls->roles)
+		used += r->used;
 	if (used != (uint64_t) ls->ngrants + ls->nleases + ls->nwaits + ls->ndelays)
 		return "quotas that do not add up";
 	foreach_in_table(const LkKey, key, ls->keys)

@@ -31,6 +31,7 @@
 #include "lib/backend_util.h"
 #include "rows/tables.h"
 #include "features/lock/sql/lock_sql.h"
+#include "features/lock/lock_internal.h"
 #include "features/lock/lock_tables.h"
 #include "node/node.h"
 
@@ -206,7 +207,7 @@ put_grant(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
 }
 
 static void
-put_waiter(ReturnSetInfo *result, const LockWaitRow *row, bool all)
+put_waiter(ReturnSetInfo *result, const LockQueueRow *row, const char *key, bool all)
 {
 	Datum		values[LOCKS_COLUMNS];
 	bool		nulls[LOCKS_COLUMNS] = {false};
@@ -215,7 +216,7 @@ put_waiter(ReturnSetInfo *result, const LockWaitRow *row, bool all)
 
 	memcpy(lease.data, row->lease, UUID_LEN);
 	values[LOCKS_KEY_TYPE] = CStringGetTextDatum(lk_key_type_name(row->key_type));
-	values[LOCKS_KEY] = shown_key(row->key_type, PointerGetDatum(lock_key_to_text(row->key_type, row->key, row->len)));
+	values[LOCKS_KEY] = shown_key(row->key_type, PointerGetDatum(lock_key_to_text(row->key_type, key, row->len)));
 	values[LOCKS_MODE] = CStringGetTextDatum(lk_mode_name(row->mode));
 	values[LOCKS_GRANTED] = BoolGetDatum(false);
 	values[LOCKS_NODE] = Int64GetDatum(row->node);
@@ -247,7 +248,8 @@ quorum_locks(PG_FUNCTION_ARGS)
 	put_rows(fcinfo, LOCK_GRANT, put_grant);
 	waiters = lock_wait_rows(&nwaiters);
 	for (int i = 0; i < nwaiters; i++)
-		put_waiter((ReturnSetInfo *) fcinfo->resultinfo, &waiters[i], is_quorum_admin());
+		put_waiter((ReturnSetInfo *) fcinfo->resultinfo, &waiters[i].row, waiters[i].key,
+				   is_quorum_admin());
 	return (Datum) 0;
 }
 
