@@ -81,8 +81,6 @@ tp_conn_close(Conn *conn)
 	uv_close((uv_handle_t *) &conn->timer, timer_closed_cb);
 
 	/* The socket is closed: no peer reads the queued bytes any more. */
-	if (conn->peer != NULL)
-		conn->peer->stats.messages_dropped += conn->out.messages;
 	tp_outq_clear(&conn->out);
 }
 
@@ -220,14 +218,6 @@ tp_conn_mark_dirty(Conn *conn)
 	tp_keep_awake(tp);
 }
 
-static void
-batch_written(Conn *conn)
-{
-	if (conn->peer != NULL)
-		conn->peer->stats.bytes_out += conn->out.batch.bytes;
-	tp_outq_batch_done(&conn->out);
-}
-
 /*
  * As much as the stream takes, but bounded: where the other side reads as
  * fast as we write, a long message would starve the loop.
@@ -249,7 +239,7 @@ tp_conn_flush(Conn *conn)
 		else if (status == 1)
 			conn->writing_batch = true;
 		else
-			batch_written(conn);
+			tp_outq_batch_done(&conn->out);
 		if (status != 0)
 			break;
 		written += bytes;
@@ -283,7 +273,7 @@ on_written(void *owner, int status)
 	if (conn->writing_batch)
 	{
 		conn->writing_batch = false;
-		batch_written(conn);
+		tp_outq_batch_done(&conn->out);
 	}
 	tp_conn_mark_dirty(conn);
 }

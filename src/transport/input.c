@@ -384,13 +384,9 @@ tp_input_read(void *owner, ssize_t nread)
 	}
 	conn->in_end += (size_t) nread;
 	TP_ASSERT(conn->in_end <= conn->in_size);
-	if (conn->peer != NULL && !conn->peer->blocked_in)
-	{
-		conn->peer->stats.bytes_in += (uint64_t) nread;
-		/* Before that, it may be the refusal of another server at its address. */
-		if (conn->state == CONN_UP)
-			conn->peer->stats.last_contact_us = tp_now_us();
-	}
+	/* Until the connection is up, this may be the refusal of another server at that address. */
+	if (conn->peer != NULL && conn->state == CONN_UP)
+		conn->peer->last_contact_us = tp_now_us();
 	parse_input(conn);
 }
 

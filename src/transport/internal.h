@@ -7,7 +7,7 @@
  *		listen.c		the listener and incoming connections
  *		conn.c			one connection: its lifecycle, and batches out
  *		input.c			one connection: handshake and frames in
- *		peer.c			the member table: dialling, back-off, statistics
+ *		peer.c			the member table: dialling, back-off, state
  *		request.c		one-shot requests, both sides
  *		address.c		host:port, look-up, loopback
  *		log.c			rate-limited lines
@@ -159,11 +159,9 @@ struct Peer
 	int			backoff_ms;
 	bool		down_reported;	/* since a connection last came up */
 	bool		try_old_secret; /* flips whenever it refuses a secret */
-	bool		blocked_in;
-	bool		blocked_out;
 	uint64_t	incarnation_id; /* of its run that last connected to us ... */
 	uint64_t	former_incarnation_id;	/* ... and of the one before */
-	TpPeerStats stats;			/* counters and last_error only */
+	int64_t		last_contact_us;	/* see TpPeerStats */
 };
 
 extern Peer *tp_peer_find(const Transport *tp, uint32_t member_id);

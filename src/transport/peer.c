@@ -49,12 +49,6 @@ backoff_with_jitter(Peer *peer, int backoff_ms)
 	return (int) (half + tp->callbacks.entropy(tp->user) % (half + 1));
 }
 
-static void
-set_error(Peer *peer, const char *why)
-{
-	snprintf(peer->stats.last_error, sizeof(peer->stats.last_error), "%s", why);
-}
-
 /* The outgoing direction failed or dropped: when to try again. */
 static void
 back_off(Peer *peer)
@@ -77,7 +71,6 @@ dial_failed(Peer *peer, TpLoss loss, const char *why)
 {
 	Transport  *tp = peer->tp;
 
-	set_error(peer, why);
 	back_off(peer);
 	tp_log(tp, TP_LOG_INFO, "could not connect to member %u at %s: %s", peer->id,
 		   peer->address, why);
@@ -89,7 +82,6 @@ dial_refused(Peer *peer, TpRefusal refusal, bool by_us, const char *detail, cons
 {
 	Transport  *tp = peer->tp;
 
-	set_error(peer, why);
 	peer->state = TP_PEER_REFUSED;
 	back_off(peer);
 	tp_log(tp, TP_LOG_WARNING, "no connection to member %u at %s: %s", peer->id,
@@ -243,7 +235,7 @@ tp_peer_conn_up(Peer *peer, Conn *conn)
 	Transport  *tp = peer->tp;
 
 	peer->down_reported = false;
-	peer->stats.last_contact_us = tp_now_us();
+	peer->last_contact_us = tp_now_us();
 	if (conn->incoming)
 	{
 		incoming_up(peer, conn);
@@ -253,8 +245,6 @@ tp_peer_conn_up(Peer *peer, Conn *conn)
 	TP_ASSERT(conn == peer->out);
 	peer->state = TP_PEER_UP;
 	peer->backoff_ms = tp->config.backoff_min_ms;
-	peer->stats.connects++;
-	peer->stats.last_error[0] = '\0';
 	tp_log_change(tp, "connected to member %u \"%s\" at %s", peer->id,
 				  conn->hs.remote.name, peer->address);
 	tp->callbacks.peer_up(tp->user, peer->id);
@@ -282,7 +272,6 @@ tp_peer_conn_lost(Peer *peer, Conn *conn, bool was_up, const char *why)
 			peer->out->hs.remote_incarnation_id != conn->hs.remote_incarnation_id;
 
 		peer->in = NULL;
-		set_error(peer, why);
 		if (!stale)
 			report_lost(peer, conn->loss, why);
 		return;
@@ -292,7 +281,6 @@ tp_peer_conn_lost(Peer *peer, Conn *conn, bool was_up, const char *why)
 	peer->out = NULL;
 	if (was_up)
 	{
-		set_error(peer, why);
 		peer->state = TP_PEER_WAITING;
 		back_off(peer);
 		report_lost(peer, conn->loss, why);
@@ -308,9 +296,6 @@ tp_peer_message(Peer *peer, TpMessage *msg)
 {
 	Transport  *tp = peer->tp;
 
-	if (peer->blocked_in)
-		return;
-	peer->stats.messages_in++;
 	tp->callbacks.message(tp->user, peer->id, msg);
 }
 
@@ -425,12 +410,10 @@ tp_peer_stats(const Transport *tp, uint32_t member_id, TpPeerStats *stats)
 
 	if (peer == NULL)
 		return false;
-	*stats = peer->stats;
-	stats->member_id = member_id;
 	snprintf(stats->address, sizeof(stats->address), "%s", peer->address);
 	stats->state = peer->state;
 	stats->incoming = peer->in != NULL;
-	stats->queued_bytes = tp_queued_bytes(tp, member_id);
+	stats->last_contact_us = peer->last_contact_us;
 	return true;
 }
 
@@ -442,32 +425,6 @@ tp_peer_ip(const Transport *tp, uint32_t member_id, char *ip, size_t size)
 	ip[0] = '\0';
 	if (peer != NULL && peer->state == TP_PEER_UP)
 		tp_address_ip(&peer->addresses.addr[peer->address_at - 1], ip, size);
-}
-
-int
-tp_peer_list(const Transport *tp, uint32_t *ids, int max)
-{
-	int			n = 0;
-
-	for (const Peer *peer = tp->peers; peer != NULL; peer = peer->next)
-	{
-		if (n < max)
-			ids[n] = peer->id;
-		n++;
-	}
-	return n;
-}
-
-void
-tp_set_blocked(Transport *tp, uint32_t member_id, bool in, bool out)
-{
-	Peer	   *peer = tp_peer_find(tp, member_id);
-
-	if (peer != NULL)
-	{
-		peer->blocked_in = in;
-		peer->blocked_out = out;
-	}
 }
 
 /* ---------- sending ---------- */
@@ -494,31 +451,17 @@ tp_send(Transport *tp, uint32_t member_id, uint8_t type, TpLane lane, const TpPa
 	}
 	conn = peer->out;
 	if (peer->state != TP_PEER_UP || conn->broken != NULL)
-	{
-		peer->stats.messages_dropped++;
 		return TP_SEND_DOWN;
-	}
-	if (peer->blocked_out)
-	{
-		peer->stats.messages_dropped++;
-		if (release != NULL)
-			release(arg);
-		return TP_SEND_OK;
-	}
 
 	queued = conn->out.lane[lane].bytes;
 	if (queued > 0 && queued + total > limit)
 	{
-		peer->stats.messages_dropped++;
 		conn->wants_writable = true;
 		return TP_SEND_FULL;
 	}
 	result = tp_outq_add(&conn->out, type, lane, parts, nparts, total, release, arg);
 	if (result == TP_SEND_OK)
-	{
-		peer->stats.messages_out++;
 		tp_conn_mark_dirty(conn);
-	}
 	return result;
 }
 

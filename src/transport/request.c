@@ -25,7 +25,6 @@ struct Request
 	Request    *next;
 	char		host[TP_ADDRESS_LEN];
 	int			port;
-	bool		started;
 	Resolve    *resolve;
 	Addresses	addresses;
 	int			address_at;

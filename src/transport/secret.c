@@ -19,38 +19,29 @@
 
 #include "transport/transport.h"
 
-static TpSecretStatus
+static bool
 check_file(int fd, const char *path, char *error)
 {
 	struct stat st;
 
 	if (fstat(fd, &st) != 0)
-	{
 		snprintf(error, TP_TEXT_LEN, "could not stat secret file \"%.150s\": %s", path,
 				 strerror(errno));
-		return TP_SECRET_CANNOT_READ;
-	}
-	if (!S_ISREG(st.st_mode))
-	{
+	else if (!S_ISREG(st.st_mode))
 		snprintf(error, TP_TEXT_LEN, "secret file \"%.150s\" is not a regular file", path);
-		return TP_SECRET_NOT_A_FILE;
-	}
 	/* as for the key of PostgreSQL's certificate */
-	if (st.st_uid != geteuid() && st.st_uid != 0)
-	{
+	else if (st.st_uid != geteuid() && st.st_uid != 0)
 		snprintf(error, TP_TEXT_LEN,
 				 "secret file \"%.150s\" must be owned by the user that runs the server, or by root",
 				 path);
-		return TP_SECRET_WRONG_OWNER;
-	}
-	if ((st.st_mode & (st.st_uid == geteuid() ? S_IRWXG | S_IRWXO : S_IWGRP | S_IXGRP | S_IRWXO)) != 0)
-	{
+	else if ((st.st_mode &
+			  (st.st_uid == geteuid() ? S_IRWXG | S_IRWXO : S_IWGRP | S_IXGRP | S_IRWXO)) != 0)
 		snprintf(error, TP_TEXT_LEN,
 				 "secret file \"%.130s\" has group or world access; "
 				 "its permissions must be u=rw (0600) or less, or 0640 if root owns it", path);
-		return TP_SECRET_WRONG_MODE;
-	}
-	return TP_SECRET_OK;
+	else
+		return true;
+	return false;
 }
 
 /* Up to max bytes; -1 with errno set. */
@@ -74,68 +65,52 @@ read_all(int fd, uint8_t *bytes, size_t max)
 	return (ssize_t) have;
 }
 
-static TpSecretStatus
-check_length(const char *path, size_t len, char *error)
+/* Returns the length of the secret, or 0 after an error. */
+static size_t
+read_secret(int fd, const char *path, uint8_t *secret, char *error)
 {
-	if (len > TP_SECRET_MAX_BYTES)
-	{
+	uint8_t		bytes[TP_SECRET_MAX_BYTES + 3]; /* newline, and one too many */
+	ssize_t		n = read_all(fd, bytes, sizeof(bytes));
+	size_t		len = 0;
+
+	/* Editors and echo end a file with a newline; openssl rand too. */
+	if (n > 0 && bytes[n - 1] == '\n')
+		n--;
+	if (n > 0 && bytes[n - 1] == '\r')
+		n--;
+
+	if (n < 0)
+		snprintf(error, TP_TEXT_LEN, "could not read secret file \"%.150s\": %s", path,
+				 strerror(errno));
+	else if (n > TP_SECRET_MAX_BYTES)
 		snprintf(error, TP_TEXT_LEN, "secret file \"%.150s\" is longer than %d bytes", path,
 				 TP_SECRET_MAX_BYTES);
-		return TP_SECRET_TOO_LONG;
-	}
-	if (len < TP_SECRET_MIN_BYTES)
-	{
+	else if (n < TP_SECRET_MIN_BYTES)
 		snprintf(error, TP_TEXT_LEN,
 				 "the secret in file \"%.150s\" is shorter than %d bytes", path,
 				 TP_SECRET_MIN_BYTES);
-		return TP_SECRET_TOO_SHORT;
-	}
-	return TP_SECRET_OK;
+	else
+		len = (size_t) n;
+	memcpy(secret, bytes, len);
+	OPENSSL_cleanse(bytes, sizeof(bytes));
+	return len;
 }
 
-TpSecretStatus
+bool
 tp_read_secret_file(const char *path, uint8_t *secret, size_t *len, char *error)
 {
-	uint8_t		bytes[TP_SECRET_MAX_BYTES + 3]; /* newline, and one too many */
-	TpSecretStatus status;
-	ssize_t		n;
-	int			fd;
+	int			fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
 
 	*len = 0;
 	error[0] = '\0';
-	fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
 	if (fd < 0)
 	{
 		snprintf(error, TP_TEXT_LEN, "could not open secret file \"%.150s\": %s", path,
 				 strerror(errno));
-		return TP_SECRET_CANNOT_READ;
+		return false;
 	}
-	status = check_file(fd, path, error);
-	if (status == TP_SECRET_OK)
-	{
-		n = read_all(fd, bytes, sizeof(bytes));
-		if (n < 0)
-		{
-			snprintf(error, TP_TEXT_LEN, "could not read secret file \"%.150s\": %s", path,
-					 strerror(errno));
-			status = TP_SECRET_CANNOT_READ;
-		}
-		else
-		{
-			/* Editors and echo end a file with a newline; openssl rand too. */
-			if (n > 0 && bytes[n - 1] == '\n')
-				n--;
-			if (n > 0 && bytes[n - 1] == '\r')
-				n--;
-			status = check_length(path, (size_t) n, error);
-			if (status == TP_SECRET_OK)
-			{
-				memcpy(secret, bytes, (size_t) n);
-				*len = (size_t) n;
-			}
-		}
-		OPENSSL_cleanse(bytes, sizeof(bytes));
-	}
+	if (check_file(fd, path, error))
+		*len = read_secret(fd, path, secret, error);
 	close(fd);
-	return status;
+	return *len > 0;
 }

@@ -255,12 +255,6 @@ tp_tls_load(const char *cert, const char *key, const char *ca, char *error)
 }
 
 void
-tp_tls_hold(TpTls *tls)
-{
-	tls->refs++;
-}
-
-void
 tp_tls_drop(TpTls *tls)
 {
 	if (tls == NULL || --tls->refs > 0)
@@ -292,7 +286,7 @@ tp_tls_session_new(TpTls *tls, bool server)
 		return NULL;
 	}
 	session->tls = tls;
-	tp_tls_hold(tls);
+	tls->refs++;
 	BIO_set_mem_eof_return(session->in, -1);	/* "not yet", rather than the
 												 * end */
 	SSL_set_bio(session->ssl, session->in, session->out);

@@ -26,8 +26,6 @@
 
 typedef struct TpTlsSession TpTlsSession;
 
-extern void tp_tls_hold(TpTls *tls);
-
 /* NULL: out of memory. */
 extern TpTlsSession *tp_tls_session_new(TpTls *tls, bool server);
 extern void tp_tls_session_free(TpTlsSession *session);

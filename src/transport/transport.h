@@ -274,23 +274,11 @@ extern void tp_set_secret(Transport *tp, const uint8_t *secret, size_t len);
  */
 extern void tp_set_old_secret(Transport *tp, const uint8_t *secret, size_t len);
 
-typedef enum TpSecretStatus
-{
-	TP_SECRET_OK = 0,
-	TP_SECRET_CANNOT_READ,
-	TP_SECRET_NOT_A_FILE,
-	TP_SECRET_WRONG_OWNER,
-	TP_SECRET_WRONG_MODE,		/* group or others may do anything with it */
-	TP_SECRET_TOO_SHORT,
-	TP_SECRET_TOO_LONG
-} TpSecretStatus;
-
 /*
  * Read and check a secret file. One newline at the end is not part of it.
- * secret: TP_SECRET_MAX_BYTES. error: TP_TEXT_LEN, says what to do about it.
+ * secret: TP_SECRET_MAX_BYTES. False: error (TP_TEXT_LEN) says what to do about it.
  */
-extern TpSecretStatus tp_read_secret_file(const char *path, uint8_t *secret, size_t *len,
-										  char *error);
+extern bool tp_read_secret_file(const char *path, uint8_t *secret, size_t *len, char *error);
 
 /* Certificate, key and CA: what TLS takes (tls.h). */
 typedef struct TpTls TpTls;
@@ -373,25 +361,16 @@ typedef enum TpPeerState
 	TP_PEER_WAITING,			/* back-off, or no identity yet */
 	TP_PEER_CONNECTING,			/* name look-up, connect, handshake */
 	TP_PEER_UP,
-	TP_PEER_REFUSED				/* as waiting; last_error says why */
+	TP_PEER_REFUSED				/* as waiting; peer_refused has said why */
 } TpPeerState;
 
 typedef struct TpPeerStats
 {
-	uint32_t	member_id;
 	char		address[TP_ADDRESS_LEN];
 	TpPeerState state;			/* of the outgoing direction */
 	bool		incoming;		/* its connection to us is established */
 	int64_t		last_contact_us;	/* monotonic (uv_hrtime / 1000), 0 never:
 									 * it was last heard from */
-	uint64_t	bytes_in;
-	uint64_t	bytes_out;
-	uint64_t	messages_in;
-	uint64_t	messages_out;	/* taken by tp_send */
-	uint64_t	messages_dropped;	/* refused by tp_send, or lost in a drop */
-	uint64_t	connects;		/* times the outgoing direction came up */
-	size_t		queued_bytes;	/* both lanes, not yet taken by the kernel */
-	char		last_error[TP_TEXT_LEN];
 } TpPeerStats;
 
 extern bool tp_peer_stats(const Transport *tp, uint32_t member_id, TpPeerStats *stats);
@@ -399,12 +378,6 @@ extern bool tp_peer_stats(const Transport *tp, uint32_t member_id, TpPeerStats *
 /* The IP address at which we have reached that member, or are reached; empty if not known. */
 extern void tp_peer_ip(const Transport *tp, uint32_t member_id, char *ip, size_t size);
 extern void tp_own_ip(const Transport *tp, char *ip, size_t size);
-
-/* Member ids in ascending order; returns how many there are in all. */
-extern int	tp_peer_list(const Transport *tp, uint32_t *ids, int max);
-
-/* For tests: silently drop messages from (in) or to (out) this member. */
-extern void tp_set_blocked(Transport *tp, uint32_t member_id, bool in, bool out);
 
 /* ---------- sending ---------- */
 

@@ -212,7 +212,7 @@ read_old_secret(const char *path, Secret *old)
 	snprintf(old_path, sizeof(old_path), "%s" OLD_SUFFIX, path);
 	if (access(old_path, F_OK) != 0)
 		return;
-	if (tp_read_secret_file(old_path, old->bytes, &old->len, error) != TP_SECRET_OK)
+	if (!tp_read_secret_file(old_path, old->bytes, &old->len, error))
 		ereport(LOG, (errmsg("the old secret is not accepted: %s", error)));
 	else
 		ereport(LOG,
@@ -230,7 +230,7 @@ load_secret(Worker *w, char *error)
 
 	if (path != NULL)
 	{
-		if (tp_read_secret_file(path, current.bytes, &current.len, error) != TP_SECRET_OK)
+		if (!tp_read_secret_file(path, current.bytes, &current.len, error))
 			return false;
 		trim_secret(&current);
 		read_old_secret(path, &old);
@@ -481,7 +481,7 @@ quorum_join_token(PG_FUNCTION_ARGS)
 	char	   *token;
 
 	node_require(NEED_MEMBERSHIP);
-	if (path != NULL && tp_read_secret_file(path, own.bytes, &own.len, error) != TP_SECRET_OK)
+	if (path != NULL && !tp_read_secret_file(path, own.bytes, &own.len, error))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("%s", error)));
 	trim_secret(&own);

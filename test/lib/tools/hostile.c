@@ -222,7 +222,7 @@ main(int argc, char **argv)
 		return 2;
 	memset(&self, 0, sizeof(self));
 	target = (uint32_t) atoi(argv[2]);
-	if (tp_read_secret_file(argv[3], secret, &secret_len, error) != TP_SECRET_OK)
+	if (!tp_read_secret_file(argv[3], secret, &secret_len, error))
 	{
 		fprintf(stderr, "%s\n", error);
 		return 2;

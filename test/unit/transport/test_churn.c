@@ -188,9 +188,6 @@ something_happens(void)
 			tp_set_secret(node->tp, (const uint8_t *) secret, strlen(secret));
 			break;
 		case 4:
-			tp_set_blocked(node->tp, other, roll(2) == 0, roll(2) == 0);
-			break;
-		case 5:
 			raw_close(raw_connect(node));
 			break;
 		default:
@@ -212,10 +209,7 @@ settle(void)
 		members[i]->hook = NULL;
 		tp_set_secret(members[i]->tp, (const uint8_t *) SECRET_A, strlen(SECRET_A));
 		for (int j = 0; j < MEMBERS; j++)
-		{
-			tp_set_blocked(members[i]->tp, (uint32_t) j + 1, false, false);
 			know_again(members[i], (uint32_t) j + 1);
-		}
 	}
 	for (int i = 0; i < MEMBERS; i++)
 		for (int j = 0; j < i; j++)

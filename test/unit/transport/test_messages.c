@@ -40,7 +40,7 @@ has_type(const Node *node, uint8_t type)
 static void
 test_echo(Node *a, Node *b)
 {
-	begin("messages: echo, and statistics that agree with it");
+	begin("messages: echo");
 	b->echo = true;
 	CHECK(node_send(a, b, 1, TP_URGENT, "hello", 5) == TP_SEND_OK);
 	CHECK(node_send(a, b, 1, TP_BULK, NULL, 0) == TP_SEND_OK);
@@ -49,10 +49,8 @@ test_echo(Node *a, Node *b)
 		  a->received[0].sum == sum_of((const uint8_t *) "hello", 5) &&
 		  a->received[0].from == b->id.member_id && a->received[0].lane == TP_URGENT);
 	CHECK(a->received[1].len == 0 && a->received[1].lane == TP_BULK);
-	CHECK(node_stats(a, b).messages_out == 2 && node_stats(a, b).messages_in == 2);
-	CHECK(node_stats(a, b).bytes_out == 2 * 16 + 5);
 	CHECK(node_stats(a, b).last_contact_us > 0);
-	CHECK(node_stats(a, b).connects == 1);
+	CHECK(a->ups == 1);
 	b->echo = false;
 	a->nreceived = b->nreceived = 0;
 }
@@ -60,15 +58,12 @@ test_echo(Node *a, Node *b)
 static void
 test_flush(Node *a, Node *b)
 {
-	uint64_t	before = node_stats(a, b).bytes_out;
-
 	begin("messages: nothing leaves before the flush, and the loop does not sleep on it");
 	for (int i = 0; i < 100; i++)
 		CHECK(node_send(a, b, 3, TP_BULK, "small", 5) == TP_SEND_OK);
 	CHECK(uv_backend_timeout(loop) == 0);
-	CHECK(node_stats(a, b).bytes_out == before);
+	CHECK(tp_queued_bytes(a->tp, 2) == 100 * (16 + 5));
 	tp_flush(a->tp);
-	CHECK(node_stats(a, b).bytes_out == before + 100 * (16 + 5));
 	CHECK(tp_queued_bytes(a->tp, 2) == 0);
 	CHECK(node_send(a, b, 4, TP_BULK, "forgotten", 9) == TP_SEND_OK);
 	WAIT_FOR(b->nreceived == 101);
@@ -217,7 +212,6 @@ test_queue_bound(void)
 	}
 	CHECK(result == TP_SEND_FULL && sent == 3);
 	CHECK(tp_queued_bytes(a->tp, 2) >= 900000 && tp_queued_bytes(a->tp, 2) <= 1000000);
-	CHECK(node_stats(a, b).messages_dropped == 1);
 
 	/* The urgent lane has a bound of its own. */
 	for (int i = 0; i < 9; i++)
@@ -247,7 +241,6 @@ test_release_on_drop(void)
 	size_t		len = 25 * 1024 * 1024;
 	uint8_t    *bytes = pattern(len);
 	TpPart		part = {bytes, len};
-	TpPeerStats stats;
 
 	begin("messages: what was queued when a connection drops is released, once");
 	node_know(a, b);
@@ -260,34 +253,10 @@ test_release_on_drop(void)
 	node_stop(b);
 	WAIT_FOR(a->downs == 1);
 	CHECK(released == 2);
-	CHECK(tp_peer_stats(a->tp, 2, &stats) && stats.messages_dropped == 2);
 	CHECK(tp_send(a->tp, 2, 1, TP_BULK, &part, 1, count_release, NULL) == TP_SEND_DOWN);
 	CHECK(released == 2);
 	free(bytes);
 	node_stop(a);
-}
-
-static void
-test_blocked(Node *a, Node *b)
-{
-	uint64_t	connects = node_stats(a, b).connects;
-
-	begin("messages: a blocked peer loses messages, not connections");
-	tp_set_blocked(a->tp, 2, false, true);
-	CHECK(node_send(a, b, 1, TP_URGENT, "x", 1) == TP_SEND_OK);
-	tp_set_blocked(a->tp, 2, true, false);
-	CHECK(node_send(a, b, 3, TP_URGENT, "y", 1) == TP_SEND_OK);
-	CHECK(node_send(b, a, 4, TP_URGENT, "z", 1) == TP_SEND_OK);
-	WAIT_FOR(b->nreceived == 1 && node_stats(b, a).bytes_out > 0 &&
-			 node_stats(b, a).queued_bytes == 0);
-	CHECK(b->received[0].type == 3);
-	for (int i = 0; i < 5; i++)
-		uv_run(loop, UV_RUN_ONCE);
-	CHECK(a->nreceived == 0);
-	tp_set_blocked(a->tp, 2, false, false);
-	CHECK(node_send(b, a, 5, TP_URGENT, "z", 1) == TP_SEND_OK);
-	WAIT_FOR(a->nreceived == 1);
-	CHECK(a->received[0].type == 5 && node_stats(a, b).connects == connects);
 }
 
 void
@@ -304,7 +273,6 @@ test_messages(void)
 	test_many_parts(a, b);
 	test_order(a, b);
 	test_priority(a, b);
-	test_blocked(a, b);
 	CHECK(a->downs == 0 && b->downs == 0);
 	node_stop(a);
 	node_stop(b);

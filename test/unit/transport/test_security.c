@@ -346,7 +346,7 @@ test_versions(void)
 
 /* ---------- the file ---------- */
 
-static TpSecretStatus
+static bool
 try_file(const char *path, const char *content, size_t len, mode_t mode, uint8_t *secret,
 		 size_t *secret_len, char *error)
 {
@@ -374,33 +374,40 @@ test_secret_file(void)
 	snprintf(path, sizeof(path), "%s/secret", dir);
 	memset(big, 'x', sizeof(big));
 
-	CHECK(try_file(path, "0123456789abcdef", 16, 0600, secret, &len, error) ==
-		  TP_SECRET_OK && len == 16 && memcmp(secret, "0123456789abcdef", 16) == 0);
-	CHECK(try_file(path, "0123456789abcdef\n", 17, 0400, secret, &len, error) ==
-		  TP_SECRET_OK && len == 16);
-	CHECK(try_file(path, "0123456789abcdef\r\n", 18, 0600, secret, &len, error) ==
-		  TP_SECRET_OK && len == 16);
-	CHECK(try_file(path, "0123456789abcde\n", 16, 0600, secret, &len, error) ==
-		  TP_SECRET_TOO_SHORT && len == 0 && strstr(error, "16 bytes") != NULL);
-	CHECK(try_file(path, "", 0, 0600, secret, &len, error) == TP_SECRET_TOO_SHORT);
-	CHECK(try_file(path, big, TP_SECRET_MAX_BYTES, 0600, secret, &len, error) ==
-		  TP_SECRET_OK && len == TP_SECRET_MAX_BYTES);
-	CHECK(try_file(path, big, TP_SECRET_MAX_BYTES + 1, 0600, secret, &len, error) ==
-		  TP_SECRET_TOO_LONG);
-	CHECK(try_file(path, big, 20, 0640, secret, &len, error) == TP_SECRET_WRONG_MODE &&
+	CHECK(try_file(path, "0123456789abcdef", 16, 0600, secret, &len, error) &&
+		  len == 16 && memcmp(secret, "0123456789abcdef", 16) == 0);
+	CHECK(try_file(path, "0123456789abcdef\n", 17, 0400, secret, &len, error) &&
+		  len == 16);
+	CHECK(try_file(path, "0123456789abcdef\r\n", 18, 0600, secret, &len, error) &&
+		  len == 16);
+	CHECK(!try_file(path, "0123456789abcde\n", 16, 0600, secret, &len, error) &&
+		  strstr(error, "is shorter") != NULL && len == 0 && strstr(error, "16 bytes") != NULL);
+	CHECK(!try_file(path, "", 0, 0600, secret, &len, error) &&
+		  strstr(error, "is shorter") != NULL);
+	CHECK(try_file(path, big, TP_SECRET_MAX_BYTES, 0600, secret, &len, error) &&
+		  len == TP_SECRET_MAX_BYTES);
+	CHECK(!try_file(path, big, TP_SECRET_MAX_BYTES + 1, 0600, secret, &len, error) &&
+		  strstr(error, "is longer") != NULL);
+	CHECK(!try_file(path, big, 20, 0640, secret, &len, error) &&
+		  strstr(error, "group or world") != NULL &&
 		  strstr(error, "0600") != NULL);
-	CHECK(try_file(path, big, 20, 0604, secret, &len, error) == TP_SECRET_WRONG_MODE);
+	CHECK(!try_file(path, big, 20, 0604, secret, &len, error) &&
+		  strstr(error, "group or world") != NULL);
 	if (geteuid() == 0)
 	{
-		CHECK(try_file(path, big, 20, 0600, secret, &len, error) == TP_SECRET_OK);
+		CHECK(try_file(path, big, 20, 0600, secret, &len, error));
 		CHECK(chown(path, 65534, 65534) == 0);
-		CHECK(tp_read_secret_file(path, secret, &len, error) == TP_SECRET_WRONG_OWNER);
+		CHECK(!tp_read_secret_file(path, secret, &len, error) &&
+			  strstr(error, "must be owned") != NULL);
 	}
 	unlink(path);
-	CHECK(tp_read_secret_file(path, secret, &len, error) == TP_SECRET_CANNOT_READ);
-	CHECK(tp_read_secret_file(dir, secret, &len, error) == TP_SECRET_NOT_A_FILE);
+	CHECK(!tp_read_secret_file(path, secret, &len, error) &&
+		  strstr(error, "could not open") != NULL);
+	CHECK(!tp_read_secret_file(dir, secret, &len, error) &&
+		  strstr(error, "not a regular file") != NULL);
 	CHECK(mkfifo(path, 0600) == 0); /* must not wait for a writer */
-	CHECK(tp_read_secret_file(path, secret, &len, error) == TP_SECRET_NOT_A_FILE);
+	CHECK(!tp_read_secret_file(path, secret, &len, error) &&
+		  strstr(error, "not a regular file") != NULL);
 	unlink(path);
 	rmdir(dir);
 }
