@@ -56,37 +56,47 @@ built_in_settings(void)
 	return result;
 }
 
-void
-setting_lose_effect(const char *name)
+struct config_generic *
+setting_named(const char *name)
 {
 	int			nsettings;
 	struct config_generic **settings = compat_get_guc_variables(&nsettings);
 
 	for (int i = 0; i < nsettings; i++)
 	{
-		if (strcmp(settings[i]->name, name) != 0)
-			continue;
-		if (settings[i]->vartype == PGC_BOOL)
-		{
-			struct config_bool *setting = (struct config_bool *) settings[i];
+		if (strcmp(settings[i]->name, name) == 0)
+			return settings[i];
+	}
+	return NULL;
+}
 
-			/*
-			 * Turn off the variable that PostgreSQL reads, and let the setting write to a dummy
-			 * from now on. SET and SHOW then still work, but change nothing.
-			 */
-			*setting->variable = false;
-			setting->variable = MemoryContextAllocZero(TopMemoryContext, sizeof(bool));
-			setting->assign_hook = NULL;
-		}
-		else
-		{
-			struct config_int *setting = (struct config_int *) settings[i];
+void
+setting_lose_effect(const char *name)
+{
+	struct config_generic *found = setting_named(name);
 
-			Assert(settings[i]->vartype == PGC_INT);
-			*setting->variable = 0;
-			setting->variable = MemoryContextAllocZero(TopMemoryContext, sizeof(int));
-			setting->assign_hook = NULL;
-		}
+	if (found == NULL)
+		return;
+	if (found->vartype == PGC_BOOL)
+	{
+		struct config_bool *setting = (struct config_bool *) found;
+
+		/*
+		 * Turn off the variable that PostgreSQL reads, and let the setting write to a dummy
+		 * from now on. SET and SHOW then still work, but change nothing.
+		 */
+		*setting->variable = false;
+		setting->variable = MemoryContextAllocZero(TopMemoryContext, sizeof(bool));
+		setting->assign_hook = NULL;
+	}
+	else
+	{
+		struct config_int *setting = (struct config_int *) found;
+
+		Assert(found->vartype == PGC_INT);
+		*setting->variable = 0;
+		setting->variable = MemoryContextAllocZero(TopMemoryContext, sizeof(int));
+		setting->assign_hook = NULL;
 	}
 }
 

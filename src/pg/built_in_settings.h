@@ -33,6 +33,9 @@ extern List *built_in_settings(void);
  */
 extern void setting_lose_effect(const char *name);
 
+/* The entry of that setting in the table, or NULL. An entry never moves. */
+extern struct config_generic *setting_named(const char *name);
+
 /* The names with that prefix which have a value, and no definition. */
 extern List *undefined_settings(const char *prefix);
 

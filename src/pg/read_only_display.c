@@ -9,7 +9,7 @@
 
 #include "utils/guc_tables.h"
 
-#include "compat.h"
+#include "pg/built_in_settings.h"
 #include "pg/read_only_display.h"
 
 typedef struct ShownSetting
@@ -63,20 +63,12 @@ show_standby(void)
 void
 read_only_display_install(bool (*condition) (void))
 {
-	int			count;
-	struct config_generic **settings = compat_get_guc_variables(&count);
-
 	is_read_only = condition;
-	for (int i = 0; i < count; i++)
+	for (int i = 0; i < lengthof(shown); i++)
 	{
-		for (int j = 0; j < lengthof(shown); j++)
-		{
-			if (strcmp(settings[i]->name, shown[j].name) != 0)
-				continue;
-			Assert(settings[i]->vartype == PGC_BOOL);
-			shown[j].setting = (struct config_bool *) settings[i];
-			shown[j].before = shown[j].setting->show_hook;
-			shown[j].setting->show_hook = shown[j].show;
-		}
+		shown[i].setting = (struct config_bool *) setting_named(shown[i].name);
+		Assert(shown[i].setting->gen.vartype == PGC_BOOL);
+		shown[i].before = shown[i].setting->show_hook;
+		shown[i].setting->show_hook = shown[i].show;
 	}
 }

@@ -12,6 +12,7 @@
 #include "utils/guc_tables.h"
 
 #include "compat.h"
+#include "pg/built_in_settings.h"
 #include "pg/session_settings.h"
 
 static bool
@@ -45,19 +46,13 @@ session_settings_resources(void)
 	static const struct config_int *found[SESSION_RESOURCES];	/* they never move */
 	List	   *result = NIL;
 
-	if (found[0] == NULL)
-	{
-		int			nsettings;
-		struct config_generic **settings = compat_get_guc_variables(&nsettings);
-
-		for (int i = 0; i < nsettings; i++)
-			for (int k = 0; k < SESSION_RESOURCES; k++)
-				if (strcmp(settings[i]->name, names[k]) == 0)
-					found[k] = (const struct config_int *) settings[i];
-	}
 	for (int k = 0; k < SESSION_RESOURCES; k++)
-		if (found[k] != NULL && found[k]->gen.source >= PGC_S_GLOBAL)
+	{
+		if (found[k] == NULL)
+			found[k] = (const struct config_int *) setting_named(names[k]);
+		if (found[k]->gen.source >= PGC_S_GLOBAL)
 			result = lappend(lappend(result, pstrdup(names[k])), psprintf("%d", Max(*found[k]->variable, least[k])));
+	}
 	return result;
 }
 
@@ -80,14 +75,7 @@ session_settings_path_at(int nest_level)
 	const char *value = namespace_search_path;
 
 	if (path == NULL)
-	{
-		int			nsettings;
-		struct config_generic **settings = compat_get_guc_variables(&nsettings);
-
-		while (strcmp((*settings)->name, "search_path") != 0)
-			settings++;
-		path = *settings;
-	}
+		path = setting_named("search_path");
 	for (const GucStack *stack = path->stack; stack != NULL && stack->nest_level > nest_level; stack = stack->prev)
 		value = stack->prior.val.stringval;
 	return value;

@@ -13,6 +13,7 @@
 #include "utils/pgstat_internal.h"
 
 #include "compat.h"
+#include "pg/built_in_settings.h"
 #include "pg/tuple_counts.h"
 
 static TupleCounts
@@ -82,15 +83,9 @@ keep_on(bool *newval, void **extra, GucSource source)
 void
 tuple_counts_install(void)
 {
-	int			count;
-	struct config_generic **settings = compat_get_guc_variables(&count);
+	struct config_bool *setting = (struct config_bool *) setting_named("track_counts");
 
-	for (int i = 0; i < count; i++)
-	{
-		if (strcmp(settings[i]->name, "track_counts") != 0)
-			continue;
-		((struct config_bool *) settings[i])->check_hook = keep_on;
-		if (!pgstat_track_counts)
-			SetConfigOption("track_counts", "off", PGC_POSTMASTER, settings[i]->source);
-	}
+	setting->check_hook = keep_on;
+	if (!pgstat_track_counts)
+		SetConfigOption("track_counts", "off", PGC_POSTMASTER, setting->gen.source);
 }

@@ -17,6 +17,7 @@
 #include "utils/guc_tables.h"
 
 #include "compat.h"
+#include "pg/built_in_settings.h"
 #include "pg/worker_limit.h"
 
 static int	configured = 0;
@@ -34,20 +35,6 @@ check_limit(int *value, void **extra, GucSource source)
 	if (*value < nregistered)
 		*value = raised_to;
 	return former_check == NULL || former_check(value, extra, source);
-}
-
-static struct config_int *
-find_setting(void)
-{
-	int			nsettings;
-	struct config_generic **settings = compat_get_guc_variables(&nsettings);
-
-	for (int i = 0; i < nsettings; i++)
-	{
-		if (strcmp(settings[i]->name, "max_worker_processes") == 0)
-			return (struct config_int *) settings[i];
-	}
-	elog(ERROR, "there is no setting max_worker_processes");
 }
 
 void
@@ -71,7 +58,7 @@ worker_limit_resume(int spare)
 		nregistered++;
 	if (nregistered > configured)
 	{
-		struct config_int *setting = find_setting();
+		struct config_int *setting = (struct config_int *) setting_named("max_worker_processes");
 
 		raised_to = nregistered + spare;
 		max_worker_processes = setting->reset_val = raised_to;
