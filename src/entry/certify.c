@@ -549,22 +549,6 @@ cert_check_some(CertMap *map, RaftXactId xact_id, const void *payload, size_t le
 	return CERT_PASSED;
 }
 
-bool
-cert_check(CertMap *map, const void *payload, size_t len, CertConflict *conflict)
-{
-	uint32_t	budget = map->budget;
-	RaftXactId	none = {0};
-	CertVerdict verdict;
-
-	catch_up(map);
-	map->check.payload = NULL;
-	map->budget = UINT32_MAX;
-	verdict = cert_check_some(map, none, payload, len, conflict);
-	map->budget = budget;
-	assert(verdict != CERT_UNFINISHED);
-	return verdict == CERT_PASSED;
-}
-
 /* ---------- transaction ids ---------- */
 
 static inline uint32_t

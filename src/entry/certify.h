@@ -71,9 +71,6 @@ extern bool cert_begin_iteration(CertMap *map, uint32_t keys);
 extern CertVerdict cert_check_some(CertMap *map, RaftXactId xact_id, const void *payload,
 								   size_t len, CertConflict *conflict);
 
-/* Likewise, without a budget. */
-extern bool cert_check(CertMap *map, const void *payload, size_t len, CertConflict *conflict);
-
 /* Add all keys of newly appended entry `index` at once. */
 extern void cert_appended(CertMap *map, uint64_t index, RaftXactId xact_id,
 						  const void *payload, size_t len);

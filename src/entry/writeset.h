@@ -253,8 +253,6 @@ extern bool ws_stands_alone(const void *data, size_t len);
 /* The number of the entry's database; that of home, 0, unless the entry is a write set. Likewise. */
 extern uint32_t ws_database_of(const void *data, size_t len);
 
-/* Is its only record that of a DDL lock? */
-extern bool ws_is_ddl_lock(const void *data, size_t len);
 extern WsKey ws_read_key(const WsReader *rd, uint32_t i);
 
 /* The number of records, by a header that is not checked. */

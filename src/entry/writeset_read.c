@@ -78,15 +78,6 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 	return true;
 }
 
-bool
-ws_is_ddl_lock(const void *data, size_t len)
-{
-	WsReader	rd;
-
-	return ws_read_open(&rd, data, len) && rd.kind == WS_KIND_TRANSACTION && rd.nrecords == 1 &&
-		rd.pos < len && rd.data[rd.pos] == 'G';
-}
-
 uint32_t
 ws_database_of(const void *data, size_t len)
 {
@@ -209,6 +200,18 @@ read_string(WsReader *rd, WsString *string)
 	return true;
 }
 
+/* Any bytes, as the record's chunk. */
+static bool
+read_chunk(WsReader *rd, WsRecord *rec)
+{
+	const uint8_t *data;
+
+	if (!read_bytes(rd, &data, &rec->chunk.len))
+		return false;
+	rec->chunk.data = (const char *) data;
+	return true;
+}
+
 static bool
 read_tuple(WsReader *rd, WsTuple *tuple)
 {
@@ -289,12 +292,7 @@ read_truncate(WsReader *rd, WsRecord *rec)
 static bool
 read_message(WsReader *rd, WsRecord *rec)
 {
-	const uint8_t *data;
-
-	if (!read_string(rd, &rec->channel) || !read_flag(rd, &rec->is_text) || !read_bytes(rd, &data, &rec->chunk.len))
-		return false;
-	rec->chunk.data = (const char *) data;
-	return true;
+	return read_string(rd, &rec->channel) && read_flag(rd, &rec->is_text) && read_chunk(rd, rec);
 }
 
 static bool
@@ -331,8 +329,6 @@ read_statement(WsReader *rd, WsRecord *rec)
 static bool
 read_batch(WsReader *rd, WsRecord *rec)
 {
-	const uint8_t *data;
-
 	if (!read_flag(rd, &rec->batch_late))
 		return false;
 	if (rd->len - rd->pos < 16)
@@ -340,10 +336,7 @@ read_batch(WsReader *rd, WsRecord *rec)
 	rec->batch_number = get_u64(rd->data + rd->pos);
 	rec->batch_seen = get_u64(rd->data + rd->pos + 8);
 	rd->pos += 16;
-	if (!read_bytes(rd, &data, &rec->chunk.len))
-		return false;
-	rec->chunk.data = (const char *) data;
-	return true;
+	return read_chunk(rd, rec);
 }
 
 static bool
@@ -359,13 +352,8 @@ read_chunks(WsReader *rd, WsRecord *rec)
 static bool
 read_large_object(WsReader *rd, WsRecord *rec)
 {
-	const uint8_t *data;
-
-	if (!read_u8(rd, &rec->object_action) || !read_varint(rd, &rec->object_id) ||
-		!read_varint(rd, &rec->object_page) || !read_bytes(rd, &data, &rec->chunk.len))
-		return false;
-	rec->chunk.data = (const char *) data;
-	return true;
+	return read_u8(rd, &rec->object_action) && read_varint(rd, &rec->object_id) &&
+		read_varint(rd, &rec->object_page) && read_chunk(rd, rec);
 }
 
 static bool
@@ -458,11 +446,57 @@ read_update(WsReader *rd, WsRecord *rec)
 	return true;
 }
 
+/* What follows the type of a record. */
+static inline bool
+read_fields(WsReader *rd, WsRecord *rec)
+{
+	WsPrepared	prepared;
+
+	switch (rec->type)
+	{
+		case 'M':
+			return read_varint(rd, &rec->command);
+		case 'P':
+			return read_varint(rd, &rec->leaf) && read_string(rd, &rec->leaf_schema) &&
+				read_string(rd, &rec->leaf_name);
+		case 'I':
+			return read_row_place(rd, rec) && read_tuple(rd, &rec->new_tuple);
+		case 'U':
+			return read_update(rd, rec);
+		case 'D':
+			if (!read_old_row(rd, rec, WS_ROW_OWN | WS_ROW_MOVED))
+				return false;
+			rec->has_old = true;
+			return read_tuple(rd, &rec->old_tuple);
+		case 'T':
+			return read_truncate(rd, rec);
+		case 'X':
+			return read_statement(rd, rec);
+		case 'G':
+			return read_ddl_lock(rd, rec);
+		case 'B':
+			return read_batch(rd, rec);
+		case 'C':
+			return read_chunks(rd, rec);
+		case 'L':
+			return read_large_object(rd, rec);
+		case 'R':
+			if (rd->records_read != 0 || (rd->flags & WS_FLAG_PREPARED) == 0)
+				return FAIL(rd, "write set has a misplaced record of a prepared transaction");
+			return read_prepared(rd, &prepared);
+		case 'E':
+			return read_message(rd, rec);
+		case 'N':
+			return read_string(rd, &rec->channel) && read_string(rd, &rec->payload);
+		default:
+			return UNKNOWN(rd, "write set has a record of an unknown type");
+	}
+}
+
 bool
 ws_read_record(WsReader *rd, WsRecord *rec)
 {
 	uint8_t		type;
-	WsPrepared	prepared;
 
 	if (rd->error)
 		return false;
@@ -481,71 +515,8 @@ ws_read_record(WsReader *rd, WsRecord *rec)
 	rec->leaf = 0;
 	rec->own = false;
 	rec->has_old = false;
-	switch (type)
-	{
-		case 'M':
-			if (!read_varint(rd, &rec->command))
-				return false;
-			break;
-		case 'P':
-			if (!read_varint(rd, &rec->leaf) || !read_string(rd, &rec->leaf_schema) ||
-				!read_string(rd, &rec->leaf_name))
-				return false;
-			break;
-		case 'I':
-			if (!read_row_place(rd, rec) || !read_tuple(rd, &rec->new_tuple))
-				return false;
-			break;
-		case 'U':
-			if (!read_update(rd, rec))
-				return false;
-			break;
-		case 'D':
-			if (!read_old_row(rd, rec, WS_ROW_OWN | WS_ROW_MOVED) || !read_tuple(rd, &rec->old_tuple))
-				return false;
-			rec->has_old = true;
-			break;
-		case 'T':
-			if (!read_truncate(rd, rec))
-				return false;
-			break;
-		case 'X':
-			if (!read_statement(rd, rec))
-				return false;
-			break;
-		case 'G':
-			if (!read_ddl_lock(rd, rec))
-				return false;
-			break;
-		case 'B':
-			if (!read_batch(rd, rec))
-				return false;
-			break;
-		case 'C':
-			if (!read_chunks(rd, rec))
-				return false;
-			break;
-		case 'L':
-			if (!read_large_object(rd, rec))
-				return false;
-			break;
-		case 'R':
-			if (rd->records_read != 0 || (rd->flags & WS_FLAG_PREPARED) == 0)
-				return FAIL(rd, "write set has a misplaced record of a prepared transaction");
-			if (!read_prepared(rd, &prepared))
-				return false;
-			break;
-		case 'E':
-			if (!read_message(rd, rec))
-				return false;
-			break;
-		case 'N':
-			if (!read_string(rd, &rec->channel) || !read_string(rd, &rec->payload))
-				return false;
-			break;
-		default:
-			return UNKNOWN(rd, "write set has a record of an unknown type");
-	}
+	if (!read_fields(rd, rec))
+		return false;
 	rd->records_read++;
 	return true;
 }

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "entry/certify.h"
+#include "whole_check.h"
 
 #define ENTRY_KEYS 6
 
@@ -53,7 +54,7 @@ run(uint64_t key_space, uint32_t entries)
 	append_ns = now_ns() - begun;
 	begun = now_ns();
 	for (uint32_t e = 0; e < entries; e++)
-		refused += !cert_check(map, payloads[e].data, payloads[e].len, &conflict);
+		refused += !whole_check(map, payloads[e].data, payloads[e].len, &conflict);
 	check_ns = now_ns() - begun;
 	printf("%9llu different keys: append %5.1f ns/key, check %5.1f ns/key (%u of %u refused)\n",
 		   (unsigned long long) key_space, append_ns / (entries - entries / 2) / ENTRY_KEYS,

@@ -12,6 +12,7 @@
 
 #include "entry/certify.h"
 #include "entry/writeset.h"
+#include "whole_check.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -51,7 +52,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		if (rd.error == NULL && rd.records_read != rd.nrecords)
 			abort();
 	}
-	judged = cert_check(map, data, size, &conflict);
+	judged = whole_check(map, data, size, &conflict);
 	cert_appended(map, 3, (RaftXactId) {1, 2, sum | 1}, data, size);
 	/* nothing that uses a key can pass again with a snapshot index of before */
 	if (judged && rd.nkeys > 0 && rd.max_snapshot_index < 3)
@@ -60,7 +61,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 		for (uint32_t i = 0; i < rd.nkeys; i++)
 			exclusive |= ws_read_key(&rd, i).exclusive;
-		if (exclusive && cert_check(map, data, size, &conflict))
+		if (exclusive && whole_check(map, data, size, &conflict))
 			abort();
 	}
 	if (cert_find_xact_id(map, (RaftXactId) {1, 2, sum | 1}) != 3)

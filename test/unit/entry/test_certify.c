@@ -16,6 +16,7 @@
 
 #include "entry/certify.h"
 #include "entry/recheck.h"
+#include "whole_check.h"
 
 #define MODEL_KEYS	8
 #define MODEL_LOG	4096
@@ -91,7 +92,7 @@ map_check(CertMap *map, const WsKey *keys, uint32_t nkeys, CertConflict *conflic
 
 	put_header(&p, keys, nkeys, 0);
 	if (!in_pieces)
-		verdict = cert_check(map, p.data, p.len, conflict) ? CERT_PASSED : CERT_REFUSED;
+		verdict = whole_check(map, p.data, p.len, conflict) ? CERT_PASSED : CERT_REFUSED;
 	else
 	{
 		RaftXactId	xact_id = token_of(1000000 + ++checks);
@@ -299,7 +300,7 @@ test_floor(void)
 	CHECK(cert_find_xact_id(map, token_of(1)) == 100);
 	key.snapshot_index = 100;
 	CHECK(map_check(map, &key, 1, &conflict));
-	CHECK(!cert_check(map, "x", 1, &conflict) && conflict.key == 0 && conflict.reason != NULL);
+	CHECK(!whole_check(map, "x", 1, &conflict) && conflict.key == 0 && conflict.reason != NULL);
 
 	/* so is a barrier */
 	cert_appended(map, 101, token_of(2), (uint8_t[WS_HEADER_SIZE]) {WS_VERSION, WS_KIND_TRANSACTION, WS_FLAG_BARRIER}, WS_HEADER_SIZE);
