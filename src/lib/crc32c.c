@@ -4,9 +4,8 @@
  *		CRC-32C by the processor's instruction where it has one, else eight
  *		bytes at a time from tables.
  *
- * The tables are computed on first use, by whichever thread comes first: the
- * log's pool thread and the event loop both get here. A second one that comes
- * while they are being built waits for the few microseconds that it takes.
+ * The tables are computed when the library is loaded, so that the log's pool
+ * thread and the event loop can both use them without a lock.
  *
  *-------------------------------------------------------------------------
  */
@@ -24,14 +23,7 @@
 
 static uint32_t table[8][256];
 
-enum
-{
-	TABLE_NONE,
-	TABLE_BUILDING,
-	TABLE_READY
-};
-static int	table_state = TABLE_NONE;	/* atomic */
-
+__attribute__((constructor))
 static void
 build_table(void)
 {
@@ -48,30 +40,10 @@ build_table(void)
 			table[k][i] = (table[k - 1][i] >> 8) ^ table[0][table[k - 1][i] & 0xFF];
 }
 
-static void
-need_table(void)
-{
-	int			none = TABLE_NONE;
-
-	if (__atomic_load_n(&table_state, __ATOMIC_ACQUIRE) == TABLE_READY)
-		return;
-	if (__atomic_compare_exchange_n(&table_state, &none, TABLE_BUILDING, false,
-									__ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE))
-	{
-		build_table();
-		__atomic_store_n(&table_state, TABLE_READY, __ATOMIC_RELEASE);
-		return;
-	}
-	while (__atomic_load_n(&table_state, __ATOMIC_ACQUIRE) != TABLE_READY)
-		;
-}
-
 uint32_t
 pgq_crc32c_add_table(uint32_t crc, const void *data, size_t len)
 {
 	const uint8_t *p = data;
-
-	need_table();
 
 	for (; len >= 8; len -= 8, p += 8)
 	{

@@ -41,63 +41,6 @@ hlc_is_zero(HlcTimestamp timestamp)
 	return timestamp.physical_us == 0 && timestamp.logical == 0 && timestamp.node == 0;
 }
 
-/*
- * c.j := c.j + 1, which the paper leaves unbounded. A full counter moves on to
- * the next microsecond instead of wrapping.
- */
-static HlcTimestamp
-count_up(int64_t physical_us, uint32_t logical, uint32_t node)
-{
-	HlcTimestamp next = {.physical_us = physical_us,.logical = logical + 1,.node = node};
-
-	if (logical == UINT32_MAX)
-	{
-		hlc_assert(physical_us < INT64_MAX);
-		next.physical_us = physical_us + 1;
-		next.logical = 0;
-	}
-	return next;
-}
-
-HlcTimestamp
-hlc_local_event(HlcTimestamp last, int64_t wall_us, uint32_t node)
-{
-	/* l.j := max(l'.j, pt.j); if (l.j = l'.j) c.j := c.j + 1 else c.j := 0 */
-	if (last.physical_us >= wall_us)
-		return count_up(last.physical_us, last.logical, node);
-	return (HlcTimestamp)
-	{
-		.physical_us = wall_us,.logical = 0,.node = node
-	};
-}
-
-HlcTimestamp
-hlc_receive_event(HlcTimestamp last, HlcTimestamp remote, int64_t wall_us, uint32_t node)
-{
-	HlcTimestamp wall = {.physical_us = wall_us,.logical = 0,.node = node};
-	HlcTimestamp next;
-
-	/*
-	 * l.j := max(l'.j, l.m, pt.j), and c.j counts on from whichever of the
-	 * two the maximum came from, from the larger counter if from both.
-	 */
-	if (wall_us > last.physical_us && wall_us > remote.physical_us)
-		next = wall;
-	else if (last.physical_us == remote.physical_us)
-		next = count_up(last.physical_us,
-						last.logical > remote.logical ? last.logical : remote.logical,
-						node);
-	else if (last.physical_us > remote.physical_us)
-		next = count_up(last.physical_us, last.logical, node);
-	else
-		next = count_up(remote.physical_us, remote.logical, node);
-
-	hlc_assert(next.physical_us > last.physical_us ||
-			   (next.physical_us == last.physical_us && next.logical > last.logical));
-	hlc_assert(hlc_compare(next, remote) > 0);
-	return next;
-}
-
 bool
 hlc_within_offset(HlcTimestamp remote, int64_t wall_us, int64_t max_offset_us)
 {

@@ -58,16 +58,6 @@ extern int	hlc_compare(HlcTimestamp a, HlcTimestamp b);
 extern bool hlc_is_zero(HlcTimestamp timestamp);
 
 /*
- * Figure 5, "send or local event": the timestamp after last, at wall_us on node.
- * A full 32-bit counter carries into the physical part.
- */
-extern HlcTimestamp hlc_local_event(HlcTimestamp last, int64_t wall_us, uint32_t node);
-
-/* Figure 5, "receive event of message m": larger than last and than remote. */
-extern HlcTimestamp hlc_receive_event(HlcTimestamp last, HlcTimestamp remote,
-									  int64_t wall_us, uint32_t node);
-
-/*
  * May a timestamp of the remote's be merged? Not if its physical part is more
  * than max_offset_us ahead of this node's wall clock: one broken clock would
  * otherwise drag every other one along with it.

@@ -21,6 +21,27 @@ same(HlcTimestamp a, HlcTimestamp b)
 	return a.physical_us == b.physical_us && a.logical == b.logical && a.node == b.node;
 }
 
+/* The paper's two events, word for word: the reference for the 64-bit form. */
+static HlcTimestamp
+paper_receive_event(HlcTimestamp last, HlcTimestamp remote, int64_t wall_us, uint32_t node)
+{
+	int64_t		l = last.physical_us > remote.physical_us ? last.physical_us : remote.physical_us;
+	uint32_t	c = l == last.physical_us ? last.logical : remote.logical;
+
+	if (wall_us > l)
+		return stamp(wall_us, 0, node);
+	if (last.physical_us == remote.physical_us && remote.logical > c)
+		c = remote.logical;
+	return stamp(l, c + 1, node);
+}
+
+static HlcTimestamp
+paper_local_event(HlcTimestamp last, int64_t wall_us, uint32_t node)
+{
+	return wall_us > last.physical_us ? stamp(wall_us, 0, node) :
+		stamp(last.physical_us, last.logical + 1, node);
+}
+
 static void
 test_compare(void)
 {
@@ -56,7 +77,7 @@ test_events(void)
 		{{10, 0, 1}, 11, {11, 0, 1}},	/* the clock has moved on */
 		{{10, 7, 1}, 10, {10, 8, 1}},	/* it has not */
 		{{10, 7, 1}, 3, {10, 8, 1}},	/* it was set back */
-		{{10, UINT32_MAX, 1}, 10, {11, 0, 1}},	/* counter full */
+		{{10, HLC_WORD_LOGICAL_MAX, 1}, 10, {11, 0, 1}},	/* counter full */
 		{{0, 0, 0}, -5, {0, 1, 1}}
 	};
 	static const struct
@@ -71,17 +92,19 @@ test_events(void)
 		{{10, 3, 1}, {14, 5, 2}, 12, {14, 6, 1}},	/* l.m is */
 		{{10, 3, 1}, {10, 5, 2}, 9, {10, 6, 1}},	/* both: the larger counter */
 		{{10, 8, 1}, {10, 5, 2}, 10, {10, 9, 1}},
-		{{10, 3, 1}, {10, UINT32_MAX, 2}, 10, {11, 0, 1}},
-		{{10, 3, 1}, {14, UINT32_MAX, 2}, 12, {15, 0, 1}},
+		{{10, 3, 1}, {10, HLC_WORD_LOGICAL_MAX, 2}, 10, {11, 0, 1}},
+		{{10, 3, 1}, {14, HLC_WORD_LOGICAL_MAX, 2}, 12, {15, 0, 1}},
 		{{10, 3, 1}, {10, 3, 9}, 10, {10, 4, 1}}	/* a larger node id is no way out */
 	};
 
 	for (unsigned i = 0; i < sizeof(local) / sizeof(local[0]); i++)
-		check(same(hlc_local_event(local[i].last, local[i].wall_us, 1), local[i].want),
-			  "local event %u", i);
+		check(hlc_word_local_event(hlc_word_from_timestamp(local[i].last), local[i].wall_us) ==
+			  hlc_word_from_timestamp(local[i].want), "local event %u", i);
 	for (unsigned i = 0; i < sizeof(receive) / sizeof(receive[0]); i++)
-		check(same(hlc_receive_event(receive[i].last, receive[i].remote, receive[i].wall_us, 1),
-				   receive[i].want), "receive event %u", i);
+		check(hlc_word_receive_event(hlc_word_from_timestamp(receive[i].last),
+									 hlc_word_from_timestamp(receive[i].remote),
+									 receive[i].wall_us) ==
+			  hlc_word_from_timestamp(receive[i].want), "receive event %u", i);
 }
 
 static void
@@ -129,14 +152,14 @@ test_forms_agree(void)
 		HlcTimestamp last = stamp(base + random_below(&seed, 3), random_below(&seed, 4), 1);
 		HlcTimestamp remote = stamp(base + random_below(&seed, 3), random_below(&seed, 4), 2);
 		int64_t		wall = base + random_below(&seed, 3);
-		HlcTimestamp paper = hlc_receive_event(last, remote, wall, 1);
+		HlcTimestamp paper = paper_receive_event(last, remote, wall, 1);
 		HlcWord		word = hlc_word_receive_event(hlc_word_from_timestamp(last),
 												  hlc_word_from_timestamp(remote), wall);
 
 		good = same(hlc_word_timestamp(word, 1), paper) &&
 			hlc_compare(paper, last) > 0 && hlc_compare(paper, remote) > 0;
 		good = good && same(hlc_word_timestamp(hlc_word_local_event(hlc_word_from_timestamp(last), wall), 1),
-							hlc_local_event(last, wall, 1));
+							paper_local_event(last, wall, 1));
 		/* words compare as stamps do */
 		good = good && (hlc_word_from_timestamp(last) < hlc_word_from_timestamp(remote)) ==
 			(last.physical_us < remote.physical_us ||
