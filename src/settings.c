@@ -235,16 +235,6 @@ assign_cluster_id(const char *newval, void *extra)
 	quorum_cluster_id = extra;
 }
 
-static bool
-check_heartbeat(int *newval, void **extra, GucSource source)
-{
-	/*
-	 * The worker checks this against the election timeout, when both are
-	 * known.
-	 */
-	return *newval > 0;
-}
-
 /*
  * Check only when we can report an error. Values from files and roles may be
  * read before the upper bound is, so they are clamped at use instead.
@@ -377,7 +367,7 @@ define_times(void)
 	DefineCustomIntVariable("quorum.heartbeat_interval",
 							"Time between two heartbeats of the leader.",
 							NULL, &quorum_heartbeat_interval_ms, 100, 5, 60000,
-							PGC_SIGHUP, GUC_UNIT_MS, check_heartbeat, NULL, NULL);
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_clock_offset",
 							"A peer or a timestamp further ahead of this server's clock is refused.",
 							"A member whose clock is off by more from the majority's "

@@ -256,25 +256,18 @@ record_header_decode(const uint8_t *bytes, RlogPosition at, RecordHeader *header
 	return true;
 }
 
-/* The padding belongs to what is checked; crc: of the payload, not finished. */
-uint32_t
-record_payload_crc_end(uint32_t crc, uint32_t len)
-{
-	static const uint8_t zeros[8] = {0};
-
-	return pgq_crc32c_finish(pgq_crc32c_add(crc, zeros, (8 - len % 8) % 8));
-}
-
+/* The padding belongs to what is checked. */
 uint32_t
 record_payload_crc(const void *data, uint32_t len)
 {
+	static const uint8_t zeros[8] = {0};
 	uint32_t	crc = pgq_crc32c_start();
 
 	RLOG_ASSERT(len == 0 || data != NULL);
 
 	if (len > 0)
 		crc = pgq_crc32c_add(crc, data, len);
-	return record_payload_crc_end(crc, len);
+	return pgq_crc32c_finish(pgq_crc32c_add(crc, zeros, (8 - len % 8) % 8));
 }
 
 /* ---------- metadata ---------- */

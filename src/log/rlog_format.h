@@ -114,7 +114,6 @@ extern bool segment_header_decode(const uint8_t *bytes, SegmentHeader *header);
 extern void record_header_encode(const RecordHeader *header, RlogPosition at, uint8_t *bytes);
 extern bool record_header_decode(const uint8_t *bytes, RlogPosition at, RecordHeader *header);
 extern uint32_t record_payload_crc(const void *data, uint32_t len);
-extern uint32_t record_payload_crc_end(uint32_t crc, uint32_t len);
 extern void meta_encode(const RlogMeta *meta, const void *conf, uint8_t *bytes);
 extern bool meta_is_newer(const uint8_t *bytes, size_t len);
 extern bool meta_decode(const uint8_t *bytes, size_t len, RlogMeta *meta);

@@ -61,14 +61,13 @@ mark_write(RlogFiles *files, const RlogMark *mark)
 }
 
 static RlogStatus
-read_all(RlogFiles *files, uint8_t *bytes, size_t size, size_t *got, char *error)
+read_all(RlogFiles *files, uint8_t *bytes, size_t size, char *error)
 {
 	const RlogEnv *env = files->env;
 
 	RLOG_ASSERT(files->meta_fd >= 0);
 
 	memset(bytes, 0, size);
-	*got = 0;
 	/* by sectors once that fails, so that one bad sector costs one copy only */
 	for (size_t at = 0; at < size;)
 	{
@@ -94,9 +93,8 @@ read_all(RlogFiles *files, uint8_t *bytes, size_t size, size_t *got, char *error
 		if (n == 0)
 			break;
 		at += (size_t) n;
-		*got = at;
+		RLOG_ASSERT(at <= size);
 	}
-	RLOG_ASSERT(*got <= size);
 	return RLOG_OK;
 }
 
@@ -109,12 +107,11 @@ meta_read(RlogFiles *files, RlogMeta *meta, uint8_t **conf, RlogMark *mark, bool
 	uint64_t	seqs[2] = {0, 0};
 	uint64_t	best = 0;
 	size_t		best_at = 0;
-	size_t		got;
 	RlogStatus	status;
 
 	if (bytes == NULL)
 		return RLOG_NO_MEMORY;
-	status = read_all(files, bytes, META_FILE_BYTES, &got, error);
+	status = read_all(files, bytes, META_FILE_BYTES, error);
 	if (status != RLOG_OK)
 	{
 		free(bytes);

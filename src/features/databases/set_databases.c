@@ -19,6 +19,7 @@
 #include "utils/guc.h"
 
 #include "features/databases/databases_internal.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/commit_queue.h"
 #include "lib/internal_sql.h"
@@ -161,11 +162,8 @@ replicate_home(void)
 static DatabasesMode
 mode_argument(FunctionCallInfo fcinfo)
 {
-	const char *name;
+	const char *name = TextDatumGetCString(required_argument(fcinfo, 0, "databases"));
 
-	if (PG_ARGISNULL(0))
-		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("argument \"databases\" must not be null")));
-	name = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	if (pg_strcasecmp(name, "all") != 0 && pg_strcasecmp(name, "home") != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
