@@ -219,12 +219,8 @@ codec_decode(RaftBuf *whole, const void *data, size_t len, RaftMsg *msg)
 	msg->timestamp = get_timestamp(p + 64);
 	memcpy(msg->instance, p + 80, RAFT_INSTANCE_LEN);
 	n = get_u32(p + 96);
-	if (n == 0 ? len != MSG_HEAD : !decode_entries(whole, p + MSG_HEAD, len - MSG_HEAD, msg, n))
-	{
-		raft_msg_free(msg);
-		return false;
-	}
-	if (!raft_msg_valid(msg))
+	if ((n == 0 ? len != MSG_HEAD : !decode_entries(whole, p + MSG_HEAD, len - MSG_HEAD, msg, n)) ||
+		!raft_msg_valid(msg))
 	{
 		raft_msg_free(msg);
 		return false;

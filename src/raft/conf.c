@@ -472,19 +472,8 @@ raft_conf_leave(const RaftConf *joint, RaftConf *next)
 bool
 raft_confs_init(RaftConfStack *s, const RaftConf *committed)
 {
-	RaftConf   *copy = malloc(sizeof(RaftConf));
-
-	RAFT_ASSERT(raft_conf_valid(committed));
-
 	memset(s, 0, sizeof(*s));
-	if (copy == NULL || !raft_confs_reserve(s, 1))
-	{
-		free(copy);
-		return false;
-	}
-	*copy = *committed;
-	s->confs[s->n++] = copy;
-	return true;
+	return raft_confs_reserve(s, 1) && raft_confs_reset(s, committed);
 }
 
 void

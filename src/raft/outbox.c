@@ -11,8 +11,9 @@
 #include "raft/raft_assert.h"
 #include "raft/raft_internal.h"
 
-static bool
-outbox_grow(void **array, size_t *cap, size_t n, size_t size)
+/* Room for one more element behind the first n. False: out of memory. */
+bool
+raft_array_grow(void **array, size_t *cap, size_t n, size_t size)
 {
 	size_t		want = *cap > 0 ? *cap * 2 : 32;
 	void	   *bigger;
@@ -46,7 +47,7 @@ raft_send(Raft *r, uint32_t to, RaftMsg *msg, bool after)
 	RAFT_ASSERT(after || msg->type != RAFT_MSG_APPEND_RESP);
 
 	/* lost, like any message may be */
-	if (!outbox_grow((void **) &q->msgs, &q->cap, q->n, sizeof(RaftMsg)))
+	if (!raft_array_grow((void **) &q->msgs, &q->cap, q->n, sizeof(RaftMsg)))
 	{
 		raft_msg_free(msg);
 		return;
@@ -70,7 +71,7 @@ raft_emit_read(Raft *r, uint64_t id, bool ok, uint64_t index)
 	RAFT_ASSERT(ok || index == 0);
 	RAFT_ASSERT(!ok || r->leader != RAFT_NONE);
 
-	if (!outbox_grow((void **) &q->reads, &q->cap, q->n, sizeof(RaftRead)))
+	if (!raft_array_grow((void **) &q->reads, &q->cap, q->n, sizeof(RaftRead)))
 		return;
 	q->reads[q->n].id = id;
 	q->reads[q->n].ok = ok;

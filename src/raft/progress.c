@@ -58,8 +58,6 @@ window_free_to(Progress *p, uint64_t index)
 void
 progress_to_probe(Progress *p)
 {
-	uint64_t	next = p->match + 1;
-
 	RAFT_ASSERT(p->state == PROGRESS_REPLICATE || p->count == 0);
 
 	/* what refusals taught so far stays good */
@@ -68,13 +66,9 @@ progress_to_probe(Progress *p)
 		p->probe_sent = false;
 		return;
 	}
-	/* a table sync that was installed is worth probing behind */
-	if (p->state == PROGRESS_SNAPSHOT && p->snapshot_index >= next)
-		next = p->snapshot_index + 1;
 	p->state = PROGRESS_PROBE;
 	p->probe_sent = false;
-	p->next = next;
-	p->snapshot_index = 0;
+	p->next = p->match + 1;
 	window_reset(p);
 	RAFT_ASSERT(p->match < p->next);
 }
@@ -88,7 +82,6 @@ progress_to_replicate(Progress *p)
 	p->state = PROGRESS_REPLICATE;
 	p->probe_sent = false;
 	p->next = p->match + 1;
-	p->snapshot_index = 0;
 	window_reset(p);
 }
 
@@ -99,7 +92,6 @@ progress_to_snapshot(Progress *p, uint64_t index)
 	RAFT_ASSERT(index > p->match);
 
 	p->state = PROGRESS_SNAPSHOT;
-	p->snapshot_index = index;
 	p->snapshot_sent = false;
 	p->probe_sent = false;
 	p->next = p->match + 1;

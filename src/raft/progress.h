@@ -53,10 +53,7 @@ typedef struct Progress
 	bool		driver_paused;	/* its send queue is full */
 	uint64_t	nudge_match;	/* match at its last heartbeat answer */
 	bool		load_pending;	/* entries requested from disk */
-
-	/* SNAPSHOT: entries above this one are here again */
-	uint64_t	snapshot_index;
-	bool		snapshot_sent;
+	bool		snapshot_sent;	/* SNAPSHOT: an offer is out */
 
 	/*
 	 * last index named by TIMEOUT_NOWs to it, void once match is above; 0:

@@ -480,9 +480,6 @@ extern void raft_compacted(Raft *r, uint64_t first_index);
 extern RaftStatus raft_installed(Raft *r, uint64_t index, uint64_t term, const RaftConf *conf,
 								 int64_t now_us);
 
-/* Leader: the peer's driver reports the result of its table sync. */
-extern void raft_report_snapshot(Raft *r, uint32_t peer, bool ok, int64_t now_us);
-
 extern void raft_take_ready(Raft *r, RaftReady *out);
 
 /* ---------- queries ---------- */

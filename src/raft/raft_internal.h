@@ -258,6 +258,7 @@ extern void raft_send(Raft *r, uint32_t to, RaftMsg *msg, bool after);
 extern void raft_emit_read(Raft *r, uint64_t id, bool ok, uint64_t index);
 extern RaftLoad *raft_emit_load(Raft *r);	/* NULL: no room */
 extern void raft_outbox_free(Raft *r);
+extern bool raft_array_grow(void **array, size_t *cap, size_t n, size_t size);
 
 /* step_down.c */
 extern void raft_set_leader(Raft *r, uint32_t leader);

@@ -53,16 +53,8 @@ push_wait(Raft *r, const RaftReadWait *w)
 	RAFT_ASSERT(r->role == RAFT_LEADER || w->from == r->cfg.id);
 	RAFT_ASSERT(r->waits.n == 0 || r->waits.waits[r->waits.n - 1].since_us <= w->since_us);
 
-	if (r->waits.n == r->waits.cap)
-	{
-		size_t		cap = r->waits.cap > 0 ? r->waits.cap * 2 : 64;
-		RaftReadWait *bigger = realloc(r->waits.waits, cap * sizeof(*bigger));
-
-		if (bigger == NULL)
-			return false;
-		r->waits.waits = bigger;
-		r->waits.cap = cap;
-	}
+	if (!raft_array_grow((void **) &r->waits.waits, &r->waits.cap, r->waits.n, sizeof(*w)))
+		return false;
 	r->waits.waits[r->waits.n++] = *w;
 	return true;
 }

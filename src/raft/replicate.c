@@ -177,7 +177,6 @@ offer_snapshot(Raft *r, Progress *p)
 	m.commit = r->hard.commit;
 	m.entries = e;
 	m.nentries = 1;
-	p->snapshot_index = e->index;
 	p->snapshot_sent = true;
 	raft_send(r, p->id, &m, false);
 }

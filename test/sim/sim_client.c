@@ -17,7 +17,6 @@
 
 /* What one driver sends to another; first byte of the message. */
 #define FORWARD_PROPOSAL	'P'
-#define FORWARD_REPORT		'S'
 
 #define RECENT 500				/* entries whose transaction ids a driver remembers */
 
@@ -165,8 +164,6 @@ sim_client_forwarded(SimNode *node, const uint8_t *bytes, size_t len)
 		if (raft_role(node->raft) == RAFT_LEADER)
 			propose_here(node, f.xact_id, f.payload);
 	}
-	else if (bytes[0] == FORWARD_REPORT && len == 3)
-		raft_report_snapshot(node->raft, bytes[2], bytes[1] != 0, sim_node_now(node));
 }
 
 /* ---------- reads ---------- */

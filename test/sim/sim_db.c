@@ -237,16 +237,6 @@ sim_db_image_start(SimNode *node, uint32_t from, uint64_t index)
 			  (int64_t) sim_below(&node->world->rand, TABLESYNC_WAIT_US) + 1, from);
 }
 
-/* The leader's driver hears how it went; see sim_client_forwarded. */
-static void
-report(SimNode *node, uint32_t to, bool ok)
-{
-	uint8_t		bytes[3] = {'S', ok, (uint8_t) node->id};
-
-	if (to != RAFT_NONE)
-		sim_net_forward(node->world, node, to, bytes, sizeof(bytes));
-}
-
 /*
  * Whoever was asked first, or anybody else whose database reaches far enough,
  * gives its state. It is durable here before the core hears of it.
@@ -278,10 +268,7 @@ sim_db_image_arrived(SimNode *node)
 			source = other;
 	}
 	if (source == NULL || sim_chance(&world->rand, SIM_PPM / 10))
-	{
-		report(node, raft_leader(node->raft), false);
 		return;					/* asked again with the next output */
-	}
 	sim_oracle_conf(world, source->applied.index, &conf);
 	SIM_CHECK(world, !world->options.set_back || sim_oracle_precedes(world, &node->applied, &source->applied),
 			  "erased: n%u takes an image that lacks its entry %lu", node->id, (unsigned long) node->applied.index);
@@ -297,5 +284,4 @@ sim_db_image_arrived(SimNode *node)
 			  "installed: n%u: raft_installed(%lu) says %d", node->id,
 			  (unsigned long) node->applied.index, status);
 	node->published = node->applied.index;
-	report(node, raft_leader(node->raft), true);
 }

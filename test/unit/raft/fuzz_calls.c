@@ -376,8 +376,6 @@ call(Driver *d, Program *p)
 		case 19:
 			if (byte(p) % 2 == 0)
 				image(d, p);
-			else
-				raft_report_snapshot(d->r, 2 + byte(p) % 4, byte(p) % 2 == 0, d->now_us);
 			break;
 	}
 }

@@ -78,22 +78,6 @@ snapshot_offer_is_repeated(void)
 	check_converged();
 }
 
-static void
-snapshot_failed_and_reported(void)
-{
-	lagging_member();
-	raft_report_snapshot(core(1), 3, false, now_us);
-	drain(1);
-	run(3 * HB_US);
-	CHECK(node(3)->install);
-	CHECK_EQ(install(3, 1), RAFT_OK);
-	raft_report_snapshot(core(1), 3, true, now_us);
-	drain(1);
-	run(3 * HB_US);
-	CHECK(all_replicating(1));
-	check_converged();
-}
-
 /* etcd snapshot_succeed_via_app_resp.txt (etcd#10308): nobody reports success. */
 static void
 P21_snapshot_state_ends_by_an_acknowledgement(void)
@@ -547,7 +531,6 @@ snapshot_compaction_under_a_replicating_peer(void)
 const Test	tests_snapshot[] = {
 	TEST(snapshot_lagging_member_gets_an_image),
 	TEST(snapshot_offer_is_repeated),
-	TEST(snapshot_failed_and_reported),
 	TEST(snapshot_compaction_keeps_what_is_not_committed),
 	TEST(snapshot_compaction_under_a_replicating_peer),
 	TEST(P21_snapshot_state_ends_by_an_acknowledgement),

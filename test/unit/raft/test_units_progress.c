@@ -120,24 +120,15 @@ units_window_counts_messages_and_bytes(void)
 }
 
 static void
-units_image_then_probe_behind_it(void)
+units_image_ends_by_an_acknowledgement(void)
 {
 	Progress	p = fresh(2);
 
 	progress_to_snapshot(&p, 50);
 	CHECK(!progress_rejected(&p, 1, 0));	/* of an append before */
 	CHECK_EQ(p.state, PROGRESS_SNAPSHOT);
-	progress_to_probe(&p);
-	CHECK_EQ(p.next, 51);
 	CHECK_EQ(p.match, 0);
 
-	progress_to_snapshot(&p, 50);
-	p.snapshot_index = 0;		/* it failed */
-	progress_to_probe(&p);
-	CHECK_EQ(p.next, 1);
-
-	/* or the peer turns out not to need it */
-	progress_to_snapshot(&p, 50);
 	CHECK(progress_acked(&p, 60));
 	progress_to_replicate(&p);
 	CHECK_EQ(p.next, 61);
@@ -172,7 +163,7 @@ const Test	tests_units_progress[] = {
 	TEST(units_probe_learns_from_refusals),
 	TEST(units_P14_refusals_never_move_match),
 	TEST(units_window_counts_messages_and_bytes),
-	TEST(units_image_then_probe_behind_it),
+	TEST(units_image_ends_by_an_acknowledgement),
 	TEST(units_learner_is_caught_up_when_a_round_is_short),
 	{NULL, NULL}
 };

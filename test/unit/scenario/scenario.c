@@ -837,13 +837,6 @@ do_command(void)
 		raft_peer_down(core(id), next_id(), now_us);
 		drain(id);
 	}
-	else if (strcmp(verb, "snapshot-failed") == 0)
-	{
-		uint32_t	id = next_id();
-
-		raft_report_snapshot(core(id), next_id(), false, now_us);
-		drain(id);
-	}
 	else if (one_of(verb, "hold-disk release-disk sync"))
 		do_disk(verb);
 	else if (one_of(verb, "deliver drop duplicate keep copy put"))
