@@ -140,9 +140,11 @@ require_success(int sqlstate, const NodeAnswer *answer)
 
 /* Post a request, and raise an error if the worker reports one. */
 static void
-cluster_request(NodeRequestKind kind, const void *data, Size len, NodeAnswer *answer)
+cluster_request(NodeRequestKind kind, const void *data, Size len)
 {
-	require_success(try_request(kind, data, len, answer), answer);
+	NodeAnswer	answer;
+
+	require_success(try_request(kind, data, len, &answer), &answer);
 }
 
 /*
@@ -252,8 +254,6 @@ cluster_id(void)
 Datum
 quorum_create_cluster(PG_FUNCTION_ARGS)
 {
-	NodeAnswer	answer;
-
 	require_quorum_database();
 	if (node_has_no_cluster())
 	{
@@ -274,7 +274,7 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 		origin_note_existing("founder");
 		save_applied_index();
 	}
-	cluster_request(NODE_REQ_CREATE, NULL, 0, &answer);
+	cluster_request(NODE_REQ_CREATE, NULL, 0);
 	wait_for_status(status_leads, "the new cluster has a leader");
 
 	/* It has our version from the start, unless we have yet to commit the extension. */
@@ -343,10 +343,12 @@ parse_token(const char *token, char **secret, NodeTicket *ticket)
 	return *rest == '\0' && strlen(*secret) % 2 == 0;
 }
 
-static void
-join_request(NodeRequestKind kind, const char *address, const char *token, bool replace, int member_kind,
-			 NodeAnswer *answer)
+/* Returns the kind of member that the answer to a probe names. */
+static RaftMemberKind
+join_request(NodeRequestKind kind, const char *address, const char *token, bool replace,
+			 int member_kind)
 {
+	NodeAnswer	answer = {0};
 	NodeJoinRequest request = {.replace = replace,.kind = member_kind,.last_term = last_term_of_tables()};
 	char	   *hex = "";
 	char	   *message;
@@ -372,37 +374,34 @@ join_request(NodeRequestKind kind, const char *address, const char *token, bool 
 	memcpy(message, &request, sizeof(request));
 	memcpy(message + sizeof(request), address, strlen(address) + 1);
 	len += hex_decode(hex, strlen(hex), message + len);
-	sqlstate = try_request(kind, message, len, answer);
+	sqlstate = try_request(kind, message, len, &answer);
 	explicit_bzero(message, len);
 	pfree(message);
 
 	/* A probe precedes each join, and has shown that the address is right. */
 	if (kind == NODE_REQ_JOIN && sqlstate == ERRCODE_CONNECTION_FAILURE)
 		ereport(ERROR,
-				(errcode(sqlstate), errmsg("%s", answer->message),
+				(errcode(sqlstate), errmsg("%s", answer.message),
 				 errdetail("That member answered a moment ago, but has not confirmed that this server was added."),
 				 errhint("A cluster can add a member only while it can commit. See quorum.health on that member, and then try again.")));
-	require_success(sqlstate, answer);
+	require_success(sqlstate, &answer);
+	return (RaftMemberKind) answer.index;
 }
 
 /* See node.h. */
 RaftMemberKind
 node_join_probe(const char *address, const char *token, bool replace, int kind, NodeSqlAddress *sql)
 {
-	NodeAnswer	answer;
-
 	require_quorum_database();
-	join_request(NODE_REQ_PROBE, address, token, replace, kind, &answer);
+	kind = join_request(NODE_REQ_PROBE, address, token, replace, kind);
 	node_get_probed(sql);
-	return (RaftMemberKind) answer.index;
+	return (RaftMemberKind) kind;
 }
 
 void
 node_join(const char *address, const char *token, bool replace, RaftMemberKind kind)
 {
-	NodeAnswer	answer;
-
-	join_request(NODE_REQ_JOIN, address, token, replace, kind, &answer);
+	(void) join_request(NODE_REQ_JOIN, address, token, replace, kind);
 }
 
 static void
@@ -528,7 +527,6 @@ Datum
 quorum_alter_member(PG_FUNCTION_ARGS)
 {
 	NodeAlterRequest request = {.change = read_change(fcinfo)};
-	NodeAnswer	answer;
 
 	require_quorum_database();
 	node_require(NEED_MEMBERSHIP);
@@ -538,7 +536,7 @@ quorum_alter_member(PG_FUNCTION_ARGS)
 	if (request.change.kind == RAFT_KIND_READ_ONLY)
 		request_loss_of_vote(NODE_REQ_ALTER, &request, false);
 	else
-		cluster_request(NODE_REQ_ALTER, &request, sizeof(request), &answer);
+		cluster_request(NODE_REQ_ALTER, &request, sizeof(request));
 
 	/* This member need not be in the majority that has the change; the caller expects to see it. */
 	(void) node_catch_up_briefly();
@@ -563,10 +561,9 @@ void
 node_dissolve(void)
 {
 	const Appointment none = {0};
-	NodeAnswer	answer;
 
 	member_begin_dissolution();
-	cluster_request(NODE_REQ_DISSOLVE, NULL, 0, &answer);
+	cluster_request(NODE_REQ_DISSOLVE, NULL, 0);
 	writer_publish(&none);
 }
 
@@ -575,10 +572,9 @@ quorum_transfer_leadership(PG_FUNCTION_ARGS)
 {
 	char	   *name = PG_ARGISNULL(0) ? pstrdup("") :
 		text_to_cstring(PG_GETARG_TEXT_PP(0));
-	NodeAnswer	answer;
 
 	node_require(NEED_MEMBERSHIP);
-	cluster_request(NODE_REQ_TRANSFER, name, strlen(name), &answer);
+	cluster_request(NODE_REQ_TRANSFER, name, strlen(name));
 	PG_RETURN_VOID();
 }
 
@@ -637,7 +633,6 @@ cluster_id_text(void)
 Datum
 quorum_force_new_cluster(PG_FUNCTION_ARGS)
 {
-	NodeAnswer	answer;
 	char	   *old_id;
 	char	   *new_id;
 	bool		tables_are_whole;
@@ -665,7 +660,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 	old_id = cluster_id_text();
 	save_applied_index();
 	tables_are_whole = tablesync_has_whole_tables();
-	cluster_request(NODE_REQ_FORCE, &tables_are_whole, sizeof(tables_are_whole), &answer);
+	cluster_request(NODE_REQ_FORCE, &tables_are_whole, sizeof(tables_are_whole));
 	wait_for_status(status_leads, "this member leads");
 	await_forced_cluster();
 	new_id = cluster_id_text();

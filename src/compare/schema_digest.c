@@ -282,8 +282,9 @@ typedef struct DigestRun
  * subtransaction because its end is slow in a transaction that has created thousands of tables.
  */
 static void
-digest_until_locked(DigestRun *run)
+digest_until_locked(void *arg)
 {
+	DigestRun  *run = arg;
 	Scrutiny	scrutiny = {0};
 
 	while (run->next < run->count && !scrutiny.has_printed)
@@ -314,27 +315,19 @@ digest_until_locked(DigestRun *run)
 static void
 digest_some(DigestRun *run)
 {
-	Subxact		subxact;
+	ErrorData  *edata = subxact_run(digest_until_locked, run, false);
 
-	subxact_begin(&subxact);
-	PG_TRY();
-	{
-		digest_until_locked(run);
-		subxact_end(&subxact, false);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *edata = subxact_catch(&subxact);
-		const int	sqlstate = edata->sqlerrcode;
+	if (edata == NULL)
+		return;
 
-		/* These come from an object that another transaction is changing, or has dropped. */
-		if (sqlstate != ERRCODE_LOCK_NOT_AVAILABLE && sqlstate != ERRCODE_INTERNAL_ERROR &&
-			sqlstate != ERRCODE_UNDEFINED_TABLE && sqlstate != ERRCODE_UNDEFINED_COLUMN &&
-			sqlstate != ERRCODE_UNDEFINED_OBJECT)
-			ReThrowError(edata);
-		FreeErrorData(edata);
-	}
-	PG_END_TRY();
+	/* These come from an object that another transaction is changing, or has dropped. */
+	if (edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
+		edata->sqlerrcode != ERRCODE_INTERNAL_ERROR &&
+		edata->sqlerrcode != ERRCODE_UNDEFINED_TABLE &&
+		edata->sqlerrcode != ERRCODE_UNDEFINED_COLUMN &&
+		edata->sqlerrcode != ERRCODE_UNDEFINED_OBJECT)
+		ReThrowError(edata);
+	FreeErrorData(edata);
 }
 
 /*

@@ -232,13 +232,9 @@ digest_row(Digest *digest, TupleTableSlot *slot, const int *columns, FmgrInfo *o
 		char	   *value;
 		char		length[MAXINT8LEN + 1];
 
-		if (columns[i] < 0 || slot->tts_isnull[columns[i]])
-		{
-			appendStringInfoString(&text, "n;");
-			continue;
-		}
-		if (forms[i] == FORM_COMMON_NAME &&
-			!is_common_object(outputs[i].fn_oid, DatumGetObjectId(slot->tts_values[columns[i]])))
+		if (columns[i] < 0 || slot->tts_isnull[columns[i]] ||
+			(forms[i] == FORM_COMMON_NAME &&
+			 !is_common_object(outputs[i].fn_oid, DatumGetObjectId(slot->tts_values[columns[i]]))))
 		{
 			appendStringInfoString(&text, "n;");
 			continue;

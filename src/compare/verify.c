@@ -178,13 +178,9 @@ take_sample(void *arg)
 	appendStringInfo(&sql, ") s WHERE \"pgq n\" %% ((\"pgq c\" + %d) / %d) = 0 ORDER BY \"pgq n\"",
 					 sample->wanted - 1, sample->wanted);
 	internal_sql_read_latest(sql.data, 0, NULL, NULL);
+	MemoryContextSwitchTo(caller);
 	for (uint64 i = 0; i < SPI_processed; i++)
-	{
-		MemoryContext old = MemoryContextSwitchTo(caller);
-
-		sample->bounds = lappend(sample->bounds, pstrdup(internal_sql_text(i, 1)));
-		MemoryContextSwitchTo(old);
-	}
+		sample->bounds = lappend(sample->bounds, internal_sql_text(i, 1));
 	internal_sql_end(&saved);
 }
 
@@ -559,15 +555,6 @@ verify_refine(Subject *subject)
 
 /* ---------- marks ---------- */
 
-typedef struct Lists
-{
-	StringInfoData tables;
-	StringInfoData nodes;
-	StringInfoData names;
-	StringInfoData ranges;
-	int			n;
-} Lists;
-
 static bool
 has_marks(void)
 {
@@ -587,46 +574,43 @@ verify_covers_whole_table(const Subject *subject)
 uint64
 verify_mark_table(const Subject *subject)
 {
-	Lists		l = {0};
-	StringInfoData targets;
+	StringInfo	targets = makeStringInfo();
+	StringInfo	tables = makeStringInfo();
+	StringInfo	nodes = makeStringInfo();
+	StringInfo	names = makeStringInfo();
+	StringInfo	ranges = makeStringInfo();
 	ListCell   *lc;
 
-	initStringInfo(&targets);
-	initStringInfo(&l.tables);
-	initStringInfo(&l.nodes);
-	initStringInfo(&l.names);
-	initStringInfo(&l.ranges);
 	foreach(lc, subject->have)
 	{
 		const Have *have = lfirst(lc);
-		const char *comma = l.n > 0 ? ", " : "";
+		const char *comma = nodes->len > 0 ? ", " : "";
 
 		if (!verify_counts(have))
 			continue;
-		appendStringInfo(&targets, "%s%u", targets.len > 0 ? ", " : "", have->node_id);
+		appendStringInfo(targets, "%s%u", targets->len > 0 ? ", " : "", have->node_id);
 		if (!have->differs)
 			continue;
-		appendStringInfo(&l.tables, "%s%u", comma, subject->table_id);
-		appendStringInfo(&l.nodes, "%s%u", comma, have->node_id);
-		appendStringInfo(&l.names, "%s%s", comma, quote_literal_cstr(have->node_name));
-		appendStringInfo(&l.ranges, "%s%s", comma,
+		appendStringInfo(tables, "%s%u", comma, subject->table_id);
+		appendStringInfo(nodes, "%s%u", comma, have->node_id);
+		appendStringInfo(names, "%s%s", comma, quote_literal_cstr(have->node_name));
+		appendStringInfo(ranges, "%s%s", comma,
 						 quote_literal_cstr(array_literal(describe_all(subject, have->different))));
-		l.n++;
 	}
-	if (targets.len == 0 || subject->undecided)
+	if (targets->len == 0 || subject->undecided)
 		return 0;
 
 	/* The marks of former members go as well. */
 	foreach(lc, internal_sql_column("SELECT node_id FROM quorum.difference EXCEPT SELECT node_id FROM quorum._members()"))
-		appendStringInfo(&targets, ", %s", (char *) lfirst(lc));
+		appendStringInfo(targets, ", %s", (char *) lfirst(lc));
 
 	/* A member that has the right rows in one part may differ in another, and keeps its mark. */
 	if (!verify_covers_whole_table(subject))
-		resetStringInfo(&targets);
+		resetStringInfo(targets);
 	return logentry_submit(log_command(LOG_MARK, UINT64_FORMAT ", ARRAY[%u], ARRAY[%s]::bigint[], "
 									   "ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[], ARRAY[%s]::text[]",
-									   subject->index, subject->table_id, targets.data, l.tables.data,
-									   l.nodes.data, l.names.data, l.ranges.data));
+									   subject->index, subject->table_id, targets->data, tables->data,
+									   nodes->data, names->data, ranges->data));
 }
 
 /* ---------- verify ---------- */
@@ -731,33 +715,30 @@ put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
 static void
 query_large_objects(Subject *subject)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	SavedRole	saved;
+	ListCell   *lc;
 
-	internal_sql_begin(&saved);
-	internal_sql_execute("SELECT node_name, m.node_id, c.log_index, c.row_count, c.digest, concat(c.detail) "
-						 "FROM quorum._compare_large_objects() c JOIN quorum._members() m USING (node_name) ORDER BY 1");
-	for (uint64 i = 0; i < SPI_processed; i++)
+	foreach(lc, internal_sql_rows("SELECT node_name, m.node_id, c.log_index, c.row_count, "
+								  "c.digest, concat(c.detail) "
+								  "FROM quorum._compare_large_objects() c "
+								  "JOIN quorum._members() m USING (node_name) ORDER BY 1"))
 	{
-		MemoryContext old = MemoryContextSwitchTo(caller);
+		char	  **row = lfirst(lc);
 		Have	   *have = palloc0_object(Have);
 
-		have->node_name = pstrdup(internal_sql_text(i, 1));
-		have->node_id = (uint32) strtoul(internal_sql_text(i, 2), NULL, 10);
-		if (internal_sql_text(i, 5) == NULL)
-			have->problem = pstrdup(internal_sql_text(i, 6));
+		have->node_name = row[0];
+		have->node_id = (uint32) strtoul(row[1], NULL, 10);
+		have->hash = row[4];
+		if (have->hash == NULL)
+			have->problem = row[5];
 		else
 		{
-			subject->index = strtou64(internal_sql_text(i, 3), NULL, 10);
-			have->total.rows = strtou64(internal_sql_text(i, 4), NULL, 10);
+			subject->index = strtou64(row[2], NULL, 10);
+			have->total.rows = strtou64(row[3], NULL, 10);
 			have->ranges = &have->total;
-			have->hash = pstrdup(internal_sql_text(i, 5));
-			have->unverified = strcmp(internal_sql_text(i, 6), "unverified") == 0;
+			have->unverified = strcmp(row[5], "unverified") == 0;
 		}
 		subject->have = lappend(subject->have, have);
-		MemoryContextSwitchTo(old);
 	}
-	internal_sql_end(&saved);
 }
 
 /* Marks them like a table. The index of that entry, or 0. */
@@ -783,12 +764,19 @@ verify_large_objects(ReturnSetInfo *result, bool marked)
 	return marked ? verify_mark_table(&subject) : 0;
 }
 
+static uint64
+later_entry(uint64 one, uint64 other)
+{
+	return Max(one, other);
+}
+
 /*
  * verify(rel) - one row a table and member, and one for each other object that differs.
  */
 Datum
 quorum_verify(PG_FUNCTION_ARGS)
 {
+	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	Oid			only = PG_ARGISNULL(0) ? InvalidOid : PG_GETARG_OID(0);
 	List	   *subjects;
 	ListCell   *lc;
@@ -816,32 +804,20 @@ quorum_verify(PG_FUNCTION_ARGS)
 		bool		differs = any_differs(subject);
 
 		foreach(lc2, subject->have)
-			put_result((ReturnSetInfo *) fcinfo->resultinfo, subject, lfirst(lc2));
+			put_result(result, subject, lfirst(lc2));
 		if (differs)
 			ereport(WARNING,
 					(errmsg("table %s is not the same on all members", subject->name),
 					 errhint("See quorum.differences; quorum.resync_table repairs a member's table.")));
 		if (differs || marked)
-		{
-			uint64		index = verify_mark_table(subject);
-
-			last = Max(last, index);
-		}
+			last = later_entry(last, verify_mark_table(subject));
 	}
 	if (!OidIsValid(only) || only == LargeObjectRelationId)
-	{
-		uint64		index = verify_large_objects((ReturnSetInfo *) fcinfo->resultinfo, marked);
-
-		last = Max(last, index);
-	}
+		last = later_entry(last, verify_large_objects(result, marked));
 	if (!OidIsValid(only) || only_view)
-	{
-		uint64		index = verify_views((ReturnSetInfo *) fcinfo->resultinfo, only);
-
-		last = Max(last, index);
-	}
+		last = later_entry(last, verify_views(result, only));
 	if (!OidIsValid(only))
-		schema_check_verify((ReturnSetInfo *) fcinfo->resultinfo);
+		schema_check_verify(result);
 	/* so that the caller sees the marks; they are in the log in any case */
 	(void) node_wait_applied(last, node_monotonic_us() + MARK_WAIT_US);
 	return (Datum) 0;

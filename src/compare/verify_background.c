@@ -93,6 +93,7 @@ typedef struct ComparisonStep
 	char	   *next_name;		/* of the one that follows it in this table, or NULL */
 	int64		size;			/* of that relation, in bytes */
 	int			rows;			/* how many a range should have */
+	List	   *members;		/* the names of those that are asked */
 	TablePart	part;
 	PartOutcome outcome;
 	char	   *omission;		/* why the relation is left out, or NULL */
@@ -222,39 +223,27 @@ members_to_compare(void)
 
 /* ---------- a step ---------- */
 
-static char *
-copy_column(MemoryContext context, int column)
-{
-	const char *value = internal_sql_text(0, column);
-
-	return value != NULL ? MemoryContextStrdup(context, value) : NULL;
-}
-
 /* Fills in the table and the place at which its pass goes on. Returns false if no table is due. */
 static bool
 choose_step(ComparisonStep *step)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	SavedRole	saved;
-	bool		found;
+	List	   *rows = internal_sql_rows("SELECT table_id, relid, name, next_name, is_partition, "
+										 "key, next_key, range_rows "
+										 "FROM quorum._next_comparison()");
+	char	  **row;
 
-	internal_sql_begin(&saved);
-	internal_sql_execute("SELECT table_id, relid, name, next_name, is_partition, key, next_key, range_rows "
-						 "FROM quorum._next_comparison()");
-	found = SPI_processed > 0;
-	if (found)
-	{
-		step->table_id = (uint32) strtoul(internal_sql_text(0, 1), NULL, 10);
-		step->relid = (Oid) strtoul(internal_sql_text(0, 2), NULL, 10);
-		step->name = copy_column(caller, 3);
-		step->next_name = copy_column(caller, 4);
-		step->part.partition = internal_sql_text(0, 5)[0] == 't' ? step->name : NULL;
-		step->part.key = copy_column(caller, 6);
-		step->part.low = copy_column(caller, 7);
-		step->rows = step->part.low != NULL ? pg_strtoint32(internal_sql_text(0, 8)) : FIRST_STEP_ROWS;
-	}
-	internal_sql_end(&saved);
-	return found;
+	if (rows == NIL)
+		return false;
+	row = linitial(rows);
+	step->table_id = (uint32) strtoul(row[0], NULL, 10);
+	step->relid = atooid(row[1]);
+	step->name = row[2];
+	step->next_name = row[3];
+	step->part.partition = row[4][0] == 't' ? step->name : NULL;
+	step->part.key = row[5];
+	step->part.low = row[6];
+	step->rows = step->part.low != NULL ? pg_strtoint32(row[7]) : FIRST_STEP_ROWS;
+	return true;
 }
 
 /*
@@ -298,7 +287,7 @@ measure_part(void *arg)
  * comparisons of their own.
  */
 static void
-compare_undivided(ComparisonStep *step, List *members, const char *reason)
+compare_undivided(ComparisonStep *step, const char *reason)
 {
 	step->part.key = step->part.low = step->part.high = NULL;
 	if (step->size > bytes_per_second() * UNDIVIDED_SECONDS)
@@ -317,12 +306,13 @@ compare_undivided(ComparisonStep *step, List *members, const char *reason)
 		step->outcome.cpu_us = step->size > MIN_STEP_BYTES ? node_monotonic_us() - began_us : 0;
 	}
 	else
-		verify_part(step->table_id, step->relid, &step->part, members, &step->outcome);
+		verify_part(step->table_id, step->relid, &step->part, step->members, &step->outcome);
 }
 
 static void
-compare_part(ComparisonStep *step, List *members)
+compare_part(void *arg)
 {
+	ComparisonStep *step = arg;
 	ErrorData  *error = subxact_try_and_undo(measure_part, step);
 
 	/* The saved key may no longer fit the column's type. The relation then begins again. */
@@ -332,39 +322,17 @@ compare_part(ComparisonStep *step, List *members)
 		step->part.low = NULL;
 	}
 	else if (step->part.key == NULL)
-		compare_undivided(step, members, "has no key that divides it");
+		compare_undivided(step, "has no key that divides it");
 	else
 	{
-		verify_part(step->table_id, step->relid, &step->part, members, &step->outcome);
+		verify_part(step->table_id, step->relid, &step->part, step->members, &step->outcome);
 
 		/*
 		 * The same bounds may enclose other rows on each member. A whole relation needs no bounds.
 		 */
 		if (step->outcome.order_is_doubtful)
-			compare_undivided(step, members, "the members may sort its key differently");
+			compare_undivided(step, "the members may sort its key differently");
 	}
-}
-
-/*
- * An error is recorded as a failed step of this table. If it escaped, no progress would be noted,
- * and the same table would be chosen again and again as the one that has waited longest.
- */
-static void
-try_to_compare_part(ComparisonStep *step, List *members)
-{
-	Subxact		subxact;
-
-	subxact_begin(&subxact);
-	PG_TRY();
-	{
-		compare_part(step, members);
-		subxact_end(&subxact, true);
-	}
-	PG_CATCH();
-	{
-		step->outcome.problem = subxact_catch(&subxact)->message;
-	}
-	PG_END_TRY();
 }
 
 static char *
@@ -438,11 +406,11 @@ quorum_compare_next_part(PG_FUNCTION_ARGS)
 	int64		began_us = node_monotonic_us();
 	ComparisonStep step = {0};
 	int64		price_us;
-	List	   *members;
+	ErrorData  *error;
 
 	node_require(NEED_STORAGE);
-	members = members_to_compare();
-	if (members == NIL || quorum_verify_rate_kb == 0)
+	step.members = members_to_compare();
+	if (step.members == NIL || quorum_verify_rate_kb == 0)
 		PG_RETURN_INT32(0);
 
 	/* A table whose steps keep failing must not keep the other tables from their next round. */
@@ -458,8 +426,14 @@ quorum_compare_next_part(PG_FUNCTION_ARGS)
 	 * No relation is left if the table has no partitions, or its last ones were dropped during the
 	 * pass. The step then only ends the pass, and needs no pause.
 	 */
-	if (OidIsValid(step.relid))
-		try_to_compare_part(&step, members);
+	error = OidIsValid(step.relid) ? subxact_run(compare_part, &step, true) : NULL;
+
+	/*
+	 * An error is recorded as a failed step of this table. If it escaped, no progress would be
+	 * noted, and the same table would be chosen again and again as the one that has waited longest.
+	 */
+	if (error != NULL)
+		step.outcome.problem = error->message;
 	submit_progress(&step);
 	price_us = OidIsValid(step.relid) ? price_of_step_us(&step.outcome) : 0;
 	if (!session_in_home_database() && step.outcome.bytes < MIN_STEP_BYTES)

@@ -57,7 +57,7 @@ check_table(const TablesyncSource *source, const TablesyncRelation *r, Oid relid
 		LockRelationOid(relid, ShareRowExclusiveLock);
 		list_free(find_all_inheritors(relid, ShareRowExclusiveLock, NULL));
 	}
-	definition = tablesync_describe_here("quorum._table_definition", relid);
+	definition = tablesync_table_definition(relid);
 	wanted = member_value(member_query(source->conn, psprintf("SELECT coalesce(quorum._table_definition(%s), '')",
 															  quote_literal_cstr(name))), 0, 0);
 	if (strcmp(keys_without_quotes(definition), keys_without_quotes(wanted)) != 0)

@@ -75,14 +75,15 @@ tablesync_text_array(const char *literal)
 }
 
 char *
-tablesync_column_list(List *columns)
+tablesync_column_list(List *columns, const char *before, const char *after)
 {
 	StringInfoData text;
 	ListCell   *lc;
 
 	initStringInfo(&text);
 	foreach(lc, columns)
-		appendStringInfo(&text, "%s%s", text.len > 0 ? ", " : "", quote_identifier(lfirst(lc)));
+		appendStringInfo(&text, "%s%s%s%s", text.len > 0 ? ", " : "",
+						 before, quote_identifier(lfirst(lc)), after);
 	return text.data;
 }
 
@@ -283,13 +284,8 @@ has_changed_objects(PGconn *conn, const TablesyncUnit *unit)
 static char *
 copy_statement(const TablesyncUnit *unit)
 {
-	StringInfoData packed;
-	ListCell   *lc;
-
-	initStringInfo(&packed);
-	foreach(lc, unit->columns)
-		appendStringInfo(&packed, "%squorum._packed_value(%s)", packed.len > 0 ? ", " : "", quote_identifier(lfirst(lc)));
-	return psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT (FORMAT binary)", packed.data,
+	return psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT (FORMAT binary)",
+					tablesync_column_list(unit->columns, "quorum._packed_value(", ")"),
 					quote_qualified_identifier(unit->schema, unit->name));
 }
 

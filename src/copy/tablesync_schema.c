@@ -247,36 +247,25 @@ static void
 execute_for(Oid owner, const char *text)
 {
 	SavedRole	saved;
-	int			result;
 
 	user_code_begin_for(&saved, owner);
 	if (SPI_connect() != SPI_OK_CONNECT)
 		elog(ERROR, "SPI_connect failed");
-	result = SPI_execute(text, false, 0);
-	if (result < 0)
-		elog(ERROR, "could not run \"%s\": %s", text, SPI_result_code_string(result));
+	internal_sql_execute(text);
 	SPI_finish();
 	user_code_end(&saved);
+}
+
+static void
+execute_for_superuser(void *text)
+{
+	execute_for(BOOTSTRAP_SUPERUSERID, text);
 }
 
 ErrorData *
 tablesync_run_statement(const char *text)
 {
-	Subxact		subxact;
-	ErrorData  *volatile edata = NULL;
-
-	subxact_begin(&subxact);
-	PG_TRY();
-	{
-		execute_for(BOOTSTRAP_SUPERUSERID, text);
-		subxact_end(&subxact, true);
-	}
-	PG_CATCH();
-	{
-		edata = subxact_catch(&subxact);
-	}
-	PG_END_TRY();
-	return edata;
+	return subxact_run(execute_for_superuser, unconstify(char *, text), true);
 }
 
 /* Whose object the statement creates or changes. pg_dump names the owner right after creating it. */

@@ -78,28 +78,6 @@ quorum_tablesync_begin(PG_FUNCTION_ARGS)
 	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
 }
 
-/* Errors are ignored, since a statement that drops, renames or copies the database ends the visiting worker. */
-static pg_noinline void
-try_to_install_extension(Oid database)
-{
-	Subxact		subxact;
-
-	subxact_begin(&subxact);
-	PG_TRY();
-	{
-		(void) database_visit(database, database_install_extension, "");
-		subxact_end(&subxact, true);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *edata = subxact_catch(&subxact);
-
-		if (edata->sqlerrcode == ERRCODE_QUERY_CANCELED)
-			ReThrowError(edata);
-	}
-	PG_END_TRY();
-}
-
 /*
  * The copy lock keeps this member's own rebuilding of tables and indexes apart from the table syncs
  * that copy all its databases. Each side shares the lock among its own processes. The lock is an
@@ -136,7 +114,16 @@ quorum_hold_databases(PG_FUNCTION_ARGS)
 	ListCell   *lc;
 
 	foreach(lc, further_databases())
-		try_to_install_extension(lfirst_oid(lc));
+	{
+		ErrorData  *edata = subxact_run(database_have_extension, &lfirst_oid(lc), true);
+
+		/*
+		 * Other errors are ignored, since a statement that drops, renames or copies the database
+		 * ends the visiting worker.
+		 */
+		if (edata != NULL && edata->sqlerrcode == ERRCODE_QUERY_CANCELED)
+			ReThrowError(edata);
+	}
 	if (databases_are_all())
 	{
 		(void) LockAcquire(&copy_lock, COPY_LOCK_OF_SYNC, true, false);
@@ -398,17 +385,18 @@ tablesync_source_describe(TablesyncSource *source)
 }
 
 /*
- * The result of a function that describes a relation, for comparison with the
+ * The definition of a table, for comparison with the
  * source's. Constants in it are printed as in a member's connection.
  */
 char *
-tablesync_describe_here(const char *function, Oid relid)
+tablesync_table_definition(Oid relid)
 {
 	int			nest_level = NewGUCNestLevel();
 	char	   *description;
 
 	cluster_query_fix_settings();
-	description = internal_sql_get_result(psprintf("SELECT coalesce(%s(%u), '')", function, relid));
+	description = internal_sql_get_result(psprintf("SELECT coalesce(quorum._table_definition(%u), "
+												   "'')", relid));
 	AtEOXact_GUC(true, nest_level);
 	return description;
 }

@@ -94,7 +94,7 @@ typedef struct TablesyncSource
 
 extern void tablesync_source_open(TablesyncSource *source, const NodeSqlAddress *sql);
 extern void tablesync_source_relations(TablesyncSource *source);
-extern char *tablesync_describe_here(const char *function, Oid relid);
+extern char *tablesync_table_definition(Oid relid);
 
 /* Take the snapshot that all further queries see, at entry `least` or later. */
 extern void tablesync_source_begin(TablesyncSource *source, uint64 least);
@@ -113,7 +113,9 @@ extern void tablesync_order(const TablesyncSource *source, uint32 node);
  * target (README.md).
  */
 extern void tablesync_copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into);
-extern char *tablesync_column_list(List *columns);
+
+/* The quoted names, separated by commas, and each between `before` and `after`. */
+extern char *tablesync_column_list(List *columns, const char *before, const char *after);
 
 /* ---------- tablesync_check.c ---------- */
 

@@ -28,19 +28,8 @@
 /* What a witness keeps up to date (apply_entry/witness.c). */
 static const char *const witness_tables[] = {
 	"_databases", "_prepared", "_retired_tag", "_token_base", "_version", "_writer", "lock_grant", "lock_lease", "lock_loss",
-	"lock_memory", "register_config", "xact_status_log"
+	"lock_memory", "register_config", "xact_status_log", NULL
 };
-
-static bool
-is_kept_here(const char *table)
-{
-	for (int i = 0; i < lengthof(witness_tables); i++)
-	{
-		if (strcmp(table, witness_tables[i]) == 0)
-			return true;
-	}
-	return !member_is(MEMBER_WITNESS);
-}
 
 /* Few rows, with names of relations in them. */
 static MemberRows *
@@ -77,7 +66,8 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 	for (int i = 0; i < rows->n; i++)
 	{
 		resetStringInfo(&query);
-		appendStringInfo(&query, "INSERT INTO %s (%s) VALUES (", table, tablesync_column_list(columns));
+		appendStringInfo(&query, "INSERT INTO %s (%s) VALUES (", table,
+						 tablesync_column_list(columns, "", ""));
 		foreach(lc, columns)
 		{
 			int			k = foreach_current_index(lc);
@@ -153,7 +143,8 @@ tablesync_load_state(const TablesyncSource *source)
 
 		if (source->skips_jobs && strcmp(member_value(tables, i, 3), "index_job") == 0)
 			continue;
-		if (!is_kept_here(member_value(tables, i, 3)))
+		if (member_is(MEMBER_WITNESS) &&
+			!name_is_listed(member_value(tables, i, 3), witness_tables))
 			continue;
 		/* A source of 1.3 has latches. Its own update will keep them. */
 		if (!OidIsValid(relid) && strcmp(member_value(tables, i, 3), "latch") == 0)

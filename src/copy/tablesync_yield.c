@@ -128,27 +128,28 @@ any_process_waits(void)
 static bool
 grant_awaited_locks(void)
 {
-	SavedRole	saved;
-	bool		found;
+	List	   *locks;
+	ListCell   *lc;
 
 	jobworker_start_xact();
 	node_apply_busy(node_applied_index() + 1);
-	internal_sql_begin(&saved);
-	internal_sql_execute(psprintf(WITH_LOCKS "SELECT reader.pid, relation, reader.mode = 'AccessShareLock' "
+	locks = internal_sql_rows(psprintf(WITH_LOCKS "SELECT reader.pid, relation, reader.mode = 'AccessShareLock' "
 								  "FROM of_sync reader JOIN l held USING (database, relation) JOIN pg_class c ON c.oid = relation "
 								  "JOIN pg_roles r ON r.oid = usesysid WHERE NOT reader.granted AND rolsuper AND " EXCLUDES_READER
 								  " AND (reader.mode = 'AccessShareLock' OR reader.mode = 'RowExclusiveLock' AND relkind = 'S') "
 								  "GROUP BY 1, 2, 3 HAVING bool_and(held.pid IS NULL AND held.virtualtransaction IN ("
 								  "SELECT virtualtransaction FROM l JOIN quorum._prepared p ON p.xmax = transactionid WHERE local_node = %u))",
 								  node_id()));
-	found = SPI_processed > 0;
-	for (uint64 i = 0; i < SPI_processed; i++)
-		lock_queue_force(BackendPidGetProc((int) strtol(internal_sql_text(i, 1), NULL, 10)), atooid(internal_sql_text(i, 2)),
-						 internal_sql_text(i, 3)[0] == 't' ? AccessShareLock : RowExclusiveLock);
-	internal_sql_end(&saved);
+	foreach(lc, locks)
+	{
+		char	  **row = lfirst(lc);
+
+		lock_queue_force(BackendPidGetProc(atoi(row[0])), atooid(row[1]),
+						 row[2][0] == 't' ? AccessShareLock : RowExclusiveLock);
+	}
 	jobworker_commit_xact();
 	node_apply_busy(0);
-	return found;
+	return locks != NIL;
 }
 
 /*

@@ -65,14 +65,10 @@ static int
 encoding_of(const char *database_name)
 {
 	const Oid	database = database_name != NULL ? get_database_oid(database_name, true) : InvalidOid;
-	HeapTuple	tuple = SearchSysCache1(DATABASEOID, ObjectIdGetDatum(database));
-	int			encoding;
 
-	if (!HeapTupleIsValid(tuple))
-		return PG_SQL_ASCII;
-	encoding = ((Form_pg_database) GETSTRUCT(tuple))->encoding;
-	ReleaseSysCache(tuple);
-	return encoding;
+	StaticAssertStmt(PG_SQL_ASCII == InvalidOid, "a missing row has to stand for SQL_ASCII");
+	return (int) GetSysCacheOid1(DATABASEOID, Anum_pg_database_encoding,
+								 ObjectIdGetDatum(database));
 }
 
 static void

@@ -133,25 +133,17 @@ await_template(const CreatedbStmt *stmt, const char *query)
 static void
 commit_and_install(Oid database)
 {
-	Subxact		subxact;
+	ErrorData  *edata;
 
 	if (ActiveSnapshotSet())
 		PopActiveSnapshot();
 	CommitTransactionCommand();
 	StartTransactionCommand();
-	subxact_begin(&subxact);
-	PG_TRY();
-	{
-		(void) database_visit(database, database_install_extension, "");
-		subxact_end(&subxact, true);
-	}
-	PG_CATCH();
-	{
-		const char *message = subxact_catch(&subxact)->message;
-
-		ereport(LOG, (errmsg("pg_quorum: a new database does not have the extension yet: %s", message)));
-	}
-	PG_END_TRY();
+	edata = subxact_run(database_have_extension, &database, true);
+	if (edata != NULL)
+		ereport(LOG,
+				(errmsg("pg_quorum: a new database does not have the extension yet: %s",
+						edata->message)));
 }
 
 static void

@@ -233,13 +233,23 @@ internal_sql_execute_latest(const char *sql)
 		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
 }
 
+static char **
+texts_of_row(uint64 row)
+{
+	char	  **texts = palloc(SPI_tuptable->tupdesc->natts * sizeof(char *));
+
+	for (int i = 0; i < SPI_tuptable->tupdesc->natts; i++)
+		texts[i] = internal_sql_text(row, i + 1);
+	return texts;
+}
+
 static List *
-first_column(const char *sql, const SqlArg *args, bool keeps_plan)
+fetch_result(const char *sql, const SqlArg *args, bool keeps_plan, bool whole_rows)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	Oid			types[MAX_ARGS];
 	Datum		values[MAX_ARGS];
-	List	   *column = NIL;
+	List	   *items = NIL;
 	SavedRole	saved;
 	int			n;
 	int			result;
@@ -255,15 +265,21 @@ first_column(const char *sql, const SqlArg *args, bool keeps_plan)
 		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
 	MemoryContextSwitchTo(caller);
 	for (uint64 row = 0; SPI_tuptable != NULL && row < SPI_processed; row++)
-		column = lappend(column, internal_sql_text(row, 1));
+		items = lappend(items, whole_rows ? (void *) texts_of_row(row) : internal_sql_text(row, 1));
 	internal_sql_end(&saved);
-	return column;
+	return items;
 }
 
 List *
 internal_sql_column_with(const char *sql, const SqlArg *args)
 {
-	return first_column(sql, args, false);
+	return fetch_result(sql, args, false, false);
+}
+
+List *
+internal_sql_rows_with(const char *sql, const SqlArg *args)
+{
+	return fetch_result(sql, args, false, true);
 }
 
 List *
@@ -271,7 +287,7 @@ internal_sql_kept_column(const char *sql)
 {
 	static const SqlArg none = {0};
 
-	return first_column(sql, &none, true);
+	return fetch_result(sql, &none, true, false);
 }
 
 char *

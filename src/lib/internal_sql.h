@@ -97,6 +97,11 @@ typedef struct SqlArg
 #define internal_sql_column(sql, ...) internal_sql_column_with(sql, (const SqlArg[]) {{0}, ##__VA_ARGS__, {0}} + 1)
 #define internal_sql_value(...) internal_sql_first(internal_sql_column(__VA_ARGS__))
 
+/* The same for all columns: each element of the list is an array of strings. */
+#define internal_sql_rows(sql, ...) \
+	internal_sql_rows_with(sql, (const SqlArg[]) {{0}, ##__VA_ARGS__, {0}} + 1)
+
+extern List *internal_sql_rows_with(const char *sql, const SqlArg *args);
 extern List *internal_sql_column_with(const char *sql, const SqlArg *args);
 extern char *internal_sql_first(const List *column);
 

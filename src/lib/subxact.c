@@ -70,8 +70,8 @@ subxact_catch(const Subxact *subxact)
 	return edata;
 }
 
-static ErrorData *
-try_function(void (*function) (void *arg), void *arg, bool commit)
+ErrorData *
+subxact_run(void (*function) (void *arg), void *arg, bool commit)
 {
 	Subxact		subxact;
 	ErrorData  *volatile edata = NULL;
@@ -87,6 +87,12 @@ try_function(void (*function) (void *arg), void *arg, bool commit)
 		edata = subxact_catch(&subxact);
 	}
 	PG_END_TRY();
+	return edata;
+}
+
+static ErrorData *
+unless_transient(ErrorData *edata)
+{
 	if (edata != NULL && error_is_transient(edata->sqlerrcode))
 		ReThrowError(edata);
 	return edata;
@@ -95,11 +101,11 @@ try_function(void (*function) (void *arg), void *arg, bool commit)
 ErrorData *
 subxact_try(void (*function) (void *arg), void *arg)
 {
-	return try_function(function, arg, true);
+	return unless_transient(subxact_run(function, arg, true));
 }
 
 ErrorData *
 subxact_try_and_undo(void (*function) (void *arg), void *arg)
 {
-	return try_function(function, arg, false);
+	return unless_transient(subxact_run(function, arg, false));
 }

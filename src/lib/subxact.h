@@ -38,4 +38,7 @@ extern ErrorData *subxact_try(void (*function) (void *arg), void *arg);
 /* Also rolls back after success, which releases the function's locks. */
 extern ErrorData *subxact_try_and_undo(void (*function) (void *arg), void *arg);
 
+/* Like those two, but returns every error, even a cancel. */
+extern ErrorData *subxact_run(void (*function) (void *arg), void *arg, bool commit);
+
 #endif							/* PGQ_SUBXACT_H */

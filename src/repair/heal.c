@@ -88,15 +88,16 @@ typedef struct HealShared
 	char		obstacle[REPORT_FAILURE_LEN];
 } HealShared;
 
-/* A row of quorum._findings(). */
-typedef struct Finding
+/* The columns of a finding, which is a row of quorum._findings(). */
+enum
 {
-	char	   *kind;			/* "stop", "schema" or "mark" */
-	DatabaseTable table;		/* number 0: only a rebuild would do */
-	char	   *table_name;
-	char	   *cause;
-	bool		is_of_rows;		/* rows differ, so a second member must confirm the source */
-} Finding;
+	FINDING_KIND,				/* "stop", "schema" or "mark" */
+	FINDING_TABLE_ID,			/* 0: only a rebuild would do */
+	FINDING_TABLE_NAME,
+	FINDING_CAUSE,
+	FINDING_IS_OF_ROWS,			/* rows differ, so a second member must confirm the source */
+	FINDING_DATABASE
+};
 
 static HealShared *shared = NULL;
 
@@ -241,36 +242,21 @@ heal_fill_report(NodeReport *report)
 
 /* ---------- one round ---------- */
 
-/* What is wrong with this member, as a list of Findings, the gravest first. */
+/* What is wrong with this member, as a list of findings, the gravest first. */
 static List *
 read_findings(const Stop *stop)
 {
 	MemoryContext caller = CurrentMemoryContext;
-	Oid			types[] = {TEXTOID, TEXTOID, TEXTOID, OIDOID};
-	Datum		values[] = {CStringGetTextDatum(node_readable_detail(stop->reason)), CStringGetTextDatum(NameStr(stop->schema)),
-	CStringGetTextDatum(NameStr(stop->table)), ObjectIdGetDatum(stop->database)};
-	List	   *findings = NIL;
-	SavedRole	saved;
+	const char *reason = node_readable_detail(stop->reason);
+	List	   *findings;
 
 	jobworker_start_xact();
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT kind, coalesce(table_id, 0), coalesce(table_name, ''), cause, is_of_rows, database "
-					 "FROM quorum._findings($1, $2, $3, $4)", lengthof(types), types, values, NULL, SPI_OK_SELECT);
-	for (uint64 i = 0; i < SPI_processed; i++)
-	{
-		MemoryContext old = MemoryContextSwitchTo(caller);
-		Finding    *finding = palloc_object(Finding);
-
-		finding->kind = pstrdup(internal_sql_text(i, 1));
-		finding->table.database = atooid(internal_sql_text(i, 6));
-		finding->table.id = pg_strtoint32(internal_sql_text(i, 2));
-		finding->table_name = pstrdup(internal_sql_text(i, 3));
-		finding->cause = pstrdup(internal_sql_text(i, 4));
-		finding->is_of_rows = internal_sql_text(i, 5)[0] == 't';
-		findings = lappend(findings, finding);
-		MemoryContextSwitchTo(old);
-	}
-	internal_sql_end(&saved);
+	MemoryContextSwitchTo(caller);
+	findings = internal_sql_rows("SELECT kind, coalesce(table_id, 0), coalesce(table_name, ''), "
+								 "cause, is_of_rows, database "
+								 "FROM quorum._findings($1, $2, $3, $4)",
+								 SQL_TEXT(reason), SQL_TEXT(NameStr(stop->schema)),
+								 SQL_TEXT(NameStr(stop->table)), SQL_OID(stop->database));
 	jobworker_commit_xact();
 	MemoryContextSwitchTo(caller);
 	return findings;
@@ -282,13 +268,13 @@ read_findings(const Stop *stop)
  * quorum._own_repair has the row; the caller carries the repair out.
  */
 static const char *
-try_finding(const Finding *finding, const Stop *stop, int64 lasted_us)
+try_finding(char *const *finding, const Stop *stop, int64 lasted_us)
 {
 	const bool	is_old = lasted_us >= quorum_auto_repair_delay_s * USECS_PER_SEC;
 
 	if (!quorum_auto_repair)
 		return TURNED_OFF;
-	if (strcmp(finding->kind, "stop") == 0)
+	if (strcmp(finding[FINDING_KIND], "stop") == 0)
 	{
 		/*
 		 * A lock or a lack of memory is often gone soon, so it is reported only once it has lasted.
@@ -299,10 +285,11 @@ try_finding(const Finding *finding, const Stop *stop, int64 lasted_us)
 			return "";
 	}
 	return jobworker_value(psprintf("SELECT quorum._try_repair(nullif(%u, 0), nullif(%s, ''), %s, "
-									"'%d', '%d', '%u')",
-									finding->table.id, quote_literal_cstr(finding->table_name),
-									quote_literal_cstr(finding->cause), finding->is_of_rows, is_old,
-									finding->table.database));
+									"'%s', '%d', '%s')", pg_strtoint32(finding[FINDING_TABLE_ID]),
+									quote_literal_cstr(finding[FINDING_TABLE_NAME]),
+									quote_literal_cstr(finding[FINDING_CAUSE]),
+									finding[FINDING_IS_OF_ROWS], is_old,
+									finding[FINDING_DATABASE]));
 }
 
 /*

@@ -352,7 +352,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, RepairAt
 		tablesync_check_schema(&source);
 		attempt->is_checking_schema = false;
 	}
-	check_source_definition(&source, table_id, tablesync_describe_here("quorum._table_definition", relid));
+	check_source_definition(&source, table_id, tablesync_table_definition(relid));
 	check_source_is_not_ahead(&source, table_id);
 	check_no_prepared_has_ended(&source, relid);
 	if (member_query(source.conn, doubt_query(table_id, node))->n > 0)
@@ -655,37 +655,32 @@ typedef struct RepairMember
 	bool		reachable;
 	bool		marked;
 	bool		stopped;		/* at an entry that it cannot apply */
-	uint64		applied;
 } RepairMember;
 
 static List *
 find_members(uint32 table_id)
 {
-	MemoryContext caller = CurrentMemoryContext;
 	List	   *parties = NIL;
-	SavedRole	saved;
+	ListCell   *lc;
 
-	internal_sql_begin(&saved);
-	internal_sql_read_latest(psprintf("SELECT m.node_id, m.node_name, m.reachable, coalesce(m.applied_index, 0), d.node_id IS NOT NULL, "
-									  "m.stopped_index IS NOT NULL "
-									  "FROM quorum._members() m LEFT JOIN quorum.difference d ON d.node_id = m.node_id AND d.table_id = %u "
-									  "ORDER BY 4 DESC, 1", table_id), 0, NULL, NULL);
-	for (uint64 i = 0; i < SPI_processed; i++)
+	foreach(lc, internal_sql_rows("SELECT m.node_id, m.node_name, m.reachable, "
+								  "d.node_id IS NOT NULL, m.stopped_index IS NOT NULL "
+								  "FROM quorum._members() m LEFT JOIN quorum.difference d "
+								  "ON d.node_id = m.node_id AND d.table_id = $1 "
+								  "ORDER BY coalesce(m.applied_index, 0) DESC, 1",
+								  SQL_INT8(table_id)))
 	{
-		MemoryContext old = MemoryContextSwitchTo(caller);
+		char	  **row = lfirst(lc);
 		RepairMember *party = palloc_object(RepairMember);
 
-		party->node_id = (uint32) strtoul(internal_sql_text(i, 1), NULL, 10);
-		party->name = pstrdup(internal_sql_text(i, 2));
-		party->reachable = internal_sql_text(i, 3)[0] == 't';
-		party->applied = strtoull(internal_sql_text(i, 4), NULL, 10);
-		party->marked = internal_sql_text(i, 5)[0] == 't';
-		party->stopped = internal_sql_text(i, 6)[0] == 't';
+		party->node_id = (uint32) strtoul(row[0], NULL, 10);
+		party->name = row[1];
+		party->reachable = row[2][0] == 't';
+		party->marked = row[3][0] == 't';
+		party->stopped = row[4][0] == 't';
 		if (!node_names_witness(party->name))
 			parties = lappend(parties, party);
-		MemoryContextSwitchTo(old);
 	}
-	internal_sql_end(&saved);
 	return parties;
 }
 

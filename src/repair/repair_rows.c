@@ -48,18 +48,6 @@
 
 /* ---------- SQL ---------- */
 
-static char *
-qualified_list(const char *alias, List *columns)
-{
-	StringInfoData text;
-	ListCell   *lc;
-
-	initStringInfo(&text);
-	foreach(lc, columns)
-		appendStringInfo(&text, "%s%s.%s", text.len > 0 ? ", " : "", alias, quote_identifier(lfirst(lc)));
-	return text.data;
-}
-
 /* That of an extension's type is not on the search path. */
 static const char *
 equality_of(Oid type)
@@ -116,14 +104,12 @@ create_stage(const char *name, const TablesyncUnit *unit, Oid owner)
 	 */
 	GetUserIdAndSecContext(&user, &context);
 	SetUserIdAndSecContext(user, context & ~SECURITY_RESTRICTED_OPERATION);
-	internal_sql_run(psprintf("CREATE TEMP TABLE " STAGE " AS SELECT %s FROM %s WITH NO DATA",
-							  tablesync_column_list(unit->columns), name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
-	internal_sql_run(psprintf("CREATE TEMP VIEW " HERE " AS SELECT ctid, * FROM ONLY %s", name), 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_execute(psprintf("CREATE TEMP TABLE " STAGE " AS SELECT %s FROM %s WITH NO DATA",
+								  tablesync_column_list(unit->columns, "", ""), name));
+	internal_sql_execute(psprintf("CREATE TEMP VIEW " HERE " AS SELECT ctid, * FROM ONLY %s", name));
 	SetUserIdAndSecContext(user, context);
-	internal_sql_run(psprintf("GRANT SELECT ON pg_temp." HERE " TO %s", quote_identifier(GetUserNameFromId(owner, false))),
-					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
-	internal_sql_run(psprintf("ALTER TABLE pg_temp." STAGE " OWNER TO %s", quote_identifier(GetUserNameFromId(owner, false))),
-					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_execute(psprintf("GRANT SELECT ON pg_temp." HERE " TO %s", quote_identifier(GetUserNameFromId(owner, false))));
+	internal_sql_execute(psprintf("ALTER TABLE pg_temp." STAGE " OWNER TO %s", quote_identifier(GetUserNameFromId(owner, false))));
 	CommandCounterIncrement();
 }
 
@@ -218,13 +204,15 @@ store_rows(Relation rel, List *columns, const char *query)
 static void
 store_differences(Relation rel, List *columns, const char *key, uint64 *deleted, uint64 *inserted)
 {
+	const char *staged = tablesync_column_list(columns, "s.", "");
+
 	*deleted += delete_rows(rel, psprintf("SELECT t.ctid FROM pg_temp." HERE " t WHERE NOT EXISTS "
 										  "(SELECT 1 FROM pg_temp." STAGE " s WHERE %s AND ROW(%s)::record *= ROW(%s)::record)",
-										  key, qualified_list("s", columns), qualified_list("t", columns)));
+										  key, staged, tablesync_column_list(columns, "t.", "")));
 	CommandCounterIncrement();
 	*inserted += store_rows(rel, columns, psprintf("SELECT %s FROM pg_temp." STAGE " s "
 												   "WHERE NOT EXISTS (SELECT 1 FROM pg_temp." HERE " t WHERE %s)",
-												   qualified_list("s", columns), key));
+												   staged, key));
 	CommandCounterIncrement();
 }
 
@@ -250,14 +238,14 @@ repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, u
 	user_code_begin(&saved, owner);
 	tablesync_copy_rows(source->conn, unit, RangeVarGetRelid(makeRangeVar("pg_temp", STAGE, -1), NoLock, false));
 	CommandCounterIncrement();
-	internal_sql_run("ANALYZE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_execute("ANALYZE pg_temp." STAGE);
 	store_differences(rel, unit->columns, key, deleted, inserted);
 	if (has_duplicates())
 		store_differences(rel, unit->columns, NO_KEY, deleted, inserted);
 	user_code_end(&saved);
 	CommandCounterIncrement();
-	internal_sql_run("DROP VIEW pg_temp." HERE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
-	internal_sql_run("DROP TABLE pg_temp." STAGE, 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	internal_sql_execute("DROP VIEW pg_temp." HERE);
+	internal_sql_execute("DROP TABLE pg_temp." STAGE);
 	CommandCounterIncrement();
 	table_close(rel, NoLock);
 }

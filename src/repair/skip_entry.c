@@ -125,14 +125,6 @@ tables_of_statement(const WsReader *rd, List *ids)
 }
 
 static bool
-fills_view(const WsRecord *record)
-{
-	size_t		at;
-
-	return log_command_of(record->statement.data, record->statement.len, &at) == LOG_FILL_VIEW;
-}
-
-static bool
 has_large_object(WsReader rd)
 {
 	WsRecord   *record = log_search_record();
@@ -194,7 +186,8 @@ tables_of(WsReader *rd)
 					ids = list_append_unique_int(ids, (int) record->table_ids[i]);
 				break;
 			case 'X':
-				if (fills_view(record))
+				if (log_command_of(record->statement.data, record->statement.len, NULL) ==
+					LOG_FILL_VIEW)
 					ids = list_append_unique_int(ids, VIEWS_TABLE_ID);
 				ids = tables_of_statement(rd, ids);
 				break;
@@ -277,22 +270,20 @@ refuse_if_newer(uint64 index)
 static void
 members_without(uint64 index, bool everywhere, StringInfo ids, StringInfo names)
 {
-	SavedRole	saved;
+	ListCell   *lc;
 
-	internal_sql_begin(&saved);
-	internal_sql_read_latest(psprintf("SELECT node_id, node_name FROM quorum._members() WHERE node_id = %u OR "
-									  "(%s AND coalesce(applied_index, 0) < " UINT64_FORMAT ")",
-									  node_id(), everywhere ? "true" : "false", index), 0, NULL, NULL);
-	for (uint64 i = 0; i < SPI_processed; i++)
+	foreach(lc, internal_sql_rows("SELECT node_id, node_name FROM quorum._members() "
+								  "WHERE node_id = $1 OR ($2 AND coalesce(applied_index, 0) < $3)",
+								  SQL_INT8(node_id()), SQL_BOOL(everywhere), SQL_INT8(index)))
 	{
+		char	  **row = lfirst(lc);
 		const char *comma = ids->len > 0 ? ", " : "";
 
-		if (node_names_witness(internal_sql_text(i, 2)))
+		if (node_names_witness(row[1]))
 			continue;			/* no comparison would clear its marks */
-		appendStringInfo(ids, "%s%s", comma, internal_sql_text(i, 1));
-		appendStringInfo(names, "%s%s", comma, quote_literal_cstr(internal_sql_text(i, 2)));
+		appendStringInfo(ids, "%s%s", comma, row[0]);
+		appendStringInfo(names, "%s%s", comma, quote_literal_cstr(row[1]));
 	}
-	internal_sql_end(&saved);
 }
 
 /*

@@ -105,3 +105,9 @@ database_install_extension(const char *unused)
 	jobworker_commit_xact();
 	return NULL;
 }
+
+void
+database_have_extension(void *database)
+{
+	(void) database_visit(*(Oid *) database, database_install_extension, "");
+}

@@ -70,6 +70,9 @@ extern List *further_databases(void);
  */
 extern char *database_install_extension(const char *unused);
 
+/* For subxact_run(): visits the database with that OID, and installs the extension there. */
+extern void database_have_extension(void *database);
+
 /* Creates or updates the extension, and stores the cluster's version, in the caller's transaction. It replicates no tables. */
 extern void database_create_extension(void);
 
