@@ -70,22 +70,20 @@ release_tables(void)
 static void
 clear_cluster_state(void)
 {
-	SavedRole	saved;
+	ListCell   *lc;
 
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT rel::oid::text FROM quorum._state_table UNION ALL SELECT rel::oid::text FROM quorum._local_table "
-					 "WHERE rel IN ('quorum._unlogged_copy', 'quorum._schema_difference', "
-					 "'quorum._result_mark', 'quorum._shared_large_object', 'quorum.resync_state')",
-					 0, NULL, NULL, NULL, SPI_OK_SELECT);
-	for (uint64 i = 0; i < SPI_processed; i++)
+	foreach(lc, internal_sql_column("SELECT rel::oid FROM quorum._state_table UNION ALL "
+									"SELECT rel::oid FROM quorum._local_table WHERE rel IN "
+									"('quorum._unlogged_copy', 'quorum._schema_difference', "
+									"'quorum._result_mark', 'quorum._shared_large_object', "
+									"'quorum.resync_state')"))
 	{
-		Oid			relid = tables_storage_of(atooid(internal_sql_text(i, 1)));
+		Oid			relid = tables_storage_of(atooid(lfirst(lc)));
 
 		(void) internal_sql_delete_rows(relid, ExclusiveLock);
 		CacheInvalidateRelcacheByRelid(relid);	/* sessions cache rows of some */
 	}
 	CommandCounterIncrement();
-	internal_sql_end(&saved);
 	tables_forget_caches();
 }
 

@@ -115,17 +115,6 @@ range_columns(Ranges *ranges, Relation root, Relation keyed)
 	index_close(index, AccessShareLock);
 }
 
-/* One bound: an array of the key's columns in text form. */
-static void
-range_bound(Ranges *ranges, int at, Relation root, char *bound)
-{
-	const Datum *parts = part_split_key(bound, ranges->nkeys);
-
-	for (int i = 0; i < ranges->nkeys; i++)
-		ranges->values[at * ranges->nkeys + i] =
-			part_read_value(TupleDescAttr(RelationGetDescr(root), ranges->attnums[i] - 1), parts[i]);
-}
-
 static void
 read_ranges(Ranges *ranges, Relation root, Relation keyed, ArrayType *bounds)
 {
@@ -136,8 +125,15 @@ read_ranges(Ranges *ranges, Relation root, Relation keyed, ArrayType *bounds)
 		return;
 	range_columns(ranges, root, keyed);
 	ranges->values = palloc_array(Datum, ranges->nbounds * ranges->nkeys);
-	for (int i = 0; i < ranges->nbounds; i++)
-		range_bound(ranges, i, root, TextDatumGetCString(texts[i]));
+	for (int at = 0; at < ranges->nbounds; at++)
+	{
+		/* One bound: an array of the key's columns in text form. */
+		const Datum *parts = part_split_key(TextDatumGetCString(texts[at]), ranges->nkeys);
+
+		for (int i = 0; i < ranges->nkeys; i++)
+			ranges->values[at * ranges->nkeys + i] =
+				part_read_value(TupleDescAttr(root->rd_att, ranges->attnums[i] - 1), parts[i]);
+	}
 }
 
 /* Which range a row belongs to. map: from the root's columns to the row's. */

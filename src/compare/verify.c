@@ -103,7 +103,6 @@ verify_make_subject(uint32 table_id, Oid relid)
 		appendStringInfo(&text, "%s%s::text", i > 0 ? ", " : "", name);
 	}
 	subject->key_order = order.data;
-	subject->key = psprintf("(%s)", order.data);
 	subject->key_text = text.data;
 
 	index_close(index, AccessShareLock);
@@ -190,7 +189,7 @@ verify_sample(const Subject *subject, const char *condition, int wanted)
 {
 	Sample		sample = {subject, condition, wanted, NIL};
 
-	return subject->key != NULL && subxact_try_and_undo(take_sample, &sample) == NULL ? sample.bounds : NIL;
+	return subject->key_order != NULL && subxact_try_and_undo(take_sample, &sample) == NULL ? sample.bounds : NIL;
 }
 
 static void
@@ -221,7 +220,7 @@ put_condition(StringInfo to, const Subject *subject, const char *operator, char 
 
 	deconstruct_array(DatumGetArrayTypeP(array), TEXTOID, -1, false, TYPALIGN_INT,
 					  &texts, NULL, &n);
-	appendStringInfo(to, "%s %s (", subject->key, operator);
+	appendStringInfo(to, "(%s) %s (", subject->key_order, operator);
 	for (int i = 0; i < n; i++)
 		appendStringInfo(to, "%s%s", i > 0 ? ", " : "",
 						 quote_literal_cstr(TextDatumGetCString(texts[i])));
@@ -538,7 +537,7 @@ verify_refine(Subject *subject)
 		foreach(lc2, ((Have *) lfirst(lc))->different)
 			numbers = bms_add_member(numbers, lfirst_int(lc2));
 	}
-	if (bms_is_empty(numbers) || subject->key == NULL)
+	if (bms_is_empty(numbers) || subject->key_order == NULL)
 		return false;
 	share = Max(RANGES / bms_num_members(numbers), 2);
 	while ((number = bms_next_member(numbers, number)) >= 0)

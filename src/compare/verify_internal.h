@@ -38,9 +38,8 @@ typedef struct Subject
 	uint32		table_id;
 	Oid			relid;
 	char	   *name;
-	char	   *key;			/* "(a, b)"; NULL: the table has none, and is
+	char	   *key_order;		/* "a, b"; NULL: the table has no key, and is
 								 * compared as a whole */
-	char	   *key_order;		/* "a, b" */
 	char	   *key_text;		/* "a::text, b::text" */
 	List	   *bounds;			/* as arrays, in text form */
 	uint64		index;

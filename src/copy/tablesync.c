@@ -118,6 +118,8 @@ void
 tablesync_resume(void)
 {
 	NodeTablesyncPoint point;
+	bool		is_committed;
+	volatile bool done = false;
 
 	saved_copy_tidy();
 	tablesync_guard_review();
@@ -126,19 +128,11 @@ tablesync_resume(void)
 	MemoryContextSwitchTo(TopMemoryContext);
 	if (!node_tablesync_was_loaded(&point))
 		return;
-	if (point.index != node_applied_index())
+	is_committed = point.index == node_applied_index();
+
+	/* If it joins again, that is with another log and configuration. */
+	while (is_committed && !done && !member_may(NEED_REJOIN))
 	{
-		free(point.conf);
-		return;
-	}
-	for (volatile bool done = false; !done;)
-	{
-		/* If it joins again, that is with another log and configuration. */
-		if (member_may(NEED_REJOIN))
-		{
-			free(point.conf);
-			return;
-		}
 		PG_TRY();
 		{
 			StartTransactionCommand();
@@ -156,6 +150,8 @@ tablesync_resume(void)
 			jobworker_wait(DONE_RETRY_MS);
 	}
 	free(point.conf);
+	if (!done)
+		return;
 	saved_copy_tidy();
 	tablesync_guard_over();
 }
@@ -473,7 +469,12 @@ finish_fresh(TablesyncSource *source, const TablesyncScripts *scripts, List *lat
 		extra_roles = internal_sql_value("SELECT quorum._extra_roles($1::json)", SQL_TEXT(source->schema));
 	drop_default_privileges(scripts->own_defaults);
 	run_postponed(source, list_concat(list_concat(scripts->roles, scripts->before), scripts->after));
-	tablesync_complete_extensions(source);
+
+	/*
+	 * This has to wait for the last transaction. Once an object belongs to an extension, it could
+	 * not be dropped by itself if the attempt failed.
+	 */
+	tablesync_adjust_extensions(source->add_commands);
 	if (source->further != NULL)
 		(void) internal_sql_value("UPDATE pg_database SET datallowconn = $2, datistemplate = $3 WHERE oid = $1", SQL_OID(MyDatabaseId),
 								  SQL_BOOL(source->further->allows_connections), SQL_BOOL(source->further->is_template));

@@ -655,8 +655,7 @@ tablesync_copy_stop(void)
 {
 	pg_atomic_write_u32(&tablesync_shared->attempt, 0);
 	copy_forget_row();
-	for (int i = 0; i < nhandles; i++)
-		TerminateBackgroundWorker(handles[i]);
+	tablesync_copy_abandon();
 	while (running_workers() > 0)
 	{
 		(void) node_sleep_until(node_monotonic_us() + 10000, QUORUM_WAIT_OTHER);

@@ -216,11 +216,9 @@ with_added_members(const char *conninfo, const TablesyncSource *source)
 	StringInfoData text;
 
 	initStringInfo(&text);
-	appendStringInfo(&text, "%s options='", conninfo);
-	for (const char *c = PQoptions(source->conn); *c; c++)
-		appendStringInfo(&text, "%s%c", *c == '\'' || *c == '\\' ? "\\" : "", *c);
-	appendStringInfo(&text, " -c " TABLESYNC_ADDED_MEMBERS "=%s'", source->added_members);
-	return text.data;
+	conninfo_append(&text, "options", psprintf("%s -c " TABLESYNC_ADDED_MEMBERS "=%s",
+											   PQoptions(source->conn), source->added_members));
+	return psprintf("%s%s", conninfo, text.data);
 }
 
 static void

@@ -111,8 +111,8 @@ new_extensions(void)
  * A failure is only logged. If it matters, what depends on the command fails later, or the
  * comparison of the schemas at the end of the sync does.
  */
-static void
-run_commands(List *commands)
+void
+tablesync_adjust_extensions(List *commands)
 {
 	ListCell   *lc;
 
@@ -159,20 +159,11 @@ tablesync_compare_extensions(TablesyncSource *source)
 {
 	char	   *there = member_value(tablesync_query(source->conn, "SELECT json_agg(m) FROM (" MEMBERS ") m"), 0, 0);
 
-	run_commands(internal_sql_column(drop_extra_members, SQL_TEXT(there), SQL_TEXT(new_extensions())));
+	tablesync_adjust_extensions(internal_sql_column(drop_extra_members, SQL_TEXT(there),
+													SQL_TEXT(new_extensions())));
 	source->added_members = internal_sql_value(added_members, SQL_TEXT(there));
 	if (source->added_members != NULL)
 		source->add_commands = commands_from(source, psprintf("%s'%s'::int8multirange", add_members, source->added_members));
 	source->add_commands = list_concat(source->add_commands, internal_sql_column(set_owners, SQL_TEXT(there)));
 	return source->added_members != NULL;
-}
-
-/*
- * This has to wait for the last transaction. Once an object belongs to an extension, it could not
- * be dropped by itself if the attempt failed.
- */
-void
-tablesync_complete_extensions(const TablesyncSource *source)
-{
-	run_commands(source->add_commands);
 }

@@ -182,7 +182,7 @@ extern void tablesync_add_omitted(const TablesyncSource *source, List **before, 
 
 extern List *tablesync_extension_part(List *statements);
 extern bool tablesync_compare_extensions(TablesyncSource *source);
-extern void tablesync_complete_extensions(const TablesyncSource *source);
+extern void tablesync_adjust_extensions(List *commands);
 
 /* ---------- tablesync_index.c ---------- */
 

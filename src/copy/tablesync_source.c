@@ -202,7 +202,6 @@ tablesync_source_open_in(TablesyncSource *source, const NodeSqlAddress *sql, con
 	rows = member_query(source->conn,
 						"SELECT current_setting('quorum.node_name', true), "
 						"(SELECT count(*) FROM pg_extension WHERE extname = 'pg_quorum'), "
-						"current_setting('server_version_num')::int / 10000, version(), "
 						"current_setting('server_encoding'), "
 						"coalesce(current_setting('quorum.version', true), '1.0')");
 	if (member_value(rows, 0, 0) == NULL || strcmp(member_value(rows, 0, 0), sql->name) != 0)
@@ -217,18 +216,18 @@ tablesync_source_open_in(TablesyncSource *source, const NodeSqlAddress *sql, con
 				 errmsg("extension pg_quorum is missing in database \"%s\" of member \"%s\"",
 						database, sql->name),
 				 errhint("quorum.database must be the same on all members.")));
-	if (version_parse(member_value(rows, 0, 5)) < PGQ_LAST_RELEASE)
+	if (version_parse(member_value(rows, 0, 3)) < PGQ_LAST_RELEASE)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("member \"%s\" runs pg_quorum %s, with which version %s cannot work",
-						sql->name, member_value(rows, 0, 5), library_version_text()),
+						sql->name, member_value(rows, 0, 3), library_version_text()),
 				 errhint("Stop all members of that cluster, and run "
 						 "\"pg_quorum upgrade -D DIRECTORY\" on each.")));
-	if (strcmp(member_value(rows, 0, 4), GetDatabaseEncodingName()) != 0)
+	if (strcmp(member_value(rows, 0, 2), GetDatabaseEncodingName()) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("database \"%s\" of member \"%s\" has encoding %s, here it is %s",
-						database, sql->name, member_value(rows, 0, 4),
+						database, sql->name, member_value(rows, 0, 2),
 						GetDatabaseEncodingName()),
 				 errhint("Create this server's database with the same encoding.")));
 }

@@ -172,8 +172,7 @@ tablesync_commit(const TablesyncSource *source)
 	Assert(!tablesync_is_closed());
 	node_tablesync_loaded(point);
 	ordercommit_arm(point->index, GetCurrentTimestamp());
-	jobworker_commit_xact();
-	MemoryContextSwitchTo(tablesync_context);
+	tablesync_end();
 	(void) replorigin_get_progress(origin, true);
 	Assert(replorigin_get_progress(origin, false) >= point->index);
 	node_tablesync_done(point);

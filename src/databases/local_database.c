@@ -51,6 +51,7 @@
 
 #define DROPPED_PREFIX	"pg_quorum_dropped_"
 #define IS_DROPPED		"datconnlimit = -2 AND datname = '" DROPPED_PREFIX "' || oid"
+#define ALL_DROPPED		"SELECT oid FROM pg_database WHERE " IS_DROPPED " ORDER BY oid"
 
 static char *
 name_when_dropped(Oid database)
@@ -196,33 +197,24 @@ database_remove(Oid database)
 	CommandCounterIncrement();
 }
 
-static List *
-dropped_databases(void)
-{
-	List	   *oids = NIL;
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column("SELECT oid FROM pg_database WHERE " IS_DROPPED " ORDER BY oid"))
-		oids = lappend_oid(oids, atooid(lfirst(lc)));
-	return oids;
-}
-
 void
 databases_remove_dropped(void)
 {
 	ListCell   *lc;
 
-	foreach(lc, dropped_databases())
-		database_remove(lfirst_oid(lc));
+	foreach(lc, internal_sql_column(ALL_DROPPED))
+		database_remove(atooid(lfirst(lc)));
 }
 
 /* A directory with a lower OID may be older than the cluster, and is not ours to remove. */
 static List *
 leftovers(void)
 {
-	List	   *oids = dropped_databases();
+	List	   *oids = NIL;
 	ListCell   *lc;
 
+	foreach(lc, internal_sql_column(ALL_DROPPED))
+		oids = lappend_oid(oids, atooid(lfirst(lc)));
 	foreach(lc, directories_without_database())
 	{
 		if (lfirst_oid(lc) >= FIRST_DRAWN_DATABASE_OID)

@@ -129,9 +129,8 @@ void
 repair_shmem_init(void)
 {
 	repair_ahead_shmem_init();
-	if (!shared_part(&shared, "pg_quorum resync", sizeof(ResyncShared)))
-		return;
-	SpinLockInit(&shared->mutex);
+	if (shared_part(&shared, "pg_quorum resync", sizeof(ResyncShared)))
+		SpinLockInit(&shared->mutex);
 }
 
 void
@@ -558,20 +557,22 @@ request_local_repair(uint32 table_id, uint32 source)
 	return request;
 }
 
-/* True when it is answered; the state afterwards is another request's. */
+/*
+ * True when it is answered or withdrawn; the state afterwards is another request's. The apply
+ * worker takes a request only while it is stopped, so we withdraw ours if that worker has resumed.
+ */
 static bool
 poll_local_repair(uint64 request, HereState *state, char *message)
 {
-	bool		done = false;
+	bool		done;
 
 	SpinLockAcquire(&shared->mutex);
 	*state = shared->request == request ? shared->state : HERE_NONE;
+	done = *state == HERE_DONE || (*state == HERE_REQUESTED && !shared->stopped);
 	if (*state == HERE_DONE)
-	{
 		memcpy(message, shared->message, MESSAGE_LEN);
+	if (done)
 		shared->state = HERE_NONE;
-		done = true;
-	}
 	SpinLockRelease(&shared->mutex);
 	return done;
 }
@@ -583,20 +584,6 @@ withdraw_local_repair(int code, Datum request)
 	if (shared->request == DatumGetUInt64(request) && shared->state == HERE_REQUESTED)
 		shared->state = HERE_NONE;
 	SpinLockRelease(&shared->mutex);
-}
-
-/* The apply worker takes a request only while it is stopped. */
-static bool
-withdraw_if_resumed(uint64 request)
-{
-	bool		resumed;
-
-	SpinLockAcquire(&shared->mutex);
-	resumed = !shared->stopped && shared->request == request && shared->state == HERE_REQUESTED;
-	if (resumed)
-		shared->state = HERE_NONE;
-	SpinLockRelease(&shared->mutex);
-	return resumed;
 }
 
 /* False if the member applies the log again before the repair has begun. */
@@ -611,7 +598,7 @@ repair_here(uint32 table_id, uint32 source)
 	PG_ENSURE_ERROR_CLEANUP(withdraw_local_repair, UInt64GetDatum(request));
 	{
 		WAIT_POINT("repair-requested");
-		while (!poll_local_repair(request, &state, message) && !withdraw_if_resumed(request))
+		while (!poll_local_repair(request, &state, message))
 		{
 			if (state == HERE_NONE || (state == HERE_REQUESTED && node_monotonic_us() > deadline_us))
 				ereport(ERROR,
