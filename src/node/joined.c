@@ -17,13 +17,9 @@
 static bool
 status_is_voter(const NodeStatus *status)
 {
-	uint32		self = node_id();
+	const NodeMemberStatus *self = node_id() != 0 ? status_find_member(status, node_id()) : NULL;
 
-	for (int i = 0; i < status->nmembers; i++)
-		if (status->members[i].id == self && self != 0)
-			return !status->members[i].is_learner &&
-				strcmp(status->role, "learner") != 0;
-	return false;
+	return self != NULL && !self->is_learner && strcmp(status->role, "learner") != 0;
 }
 
 /* Wait a little until all that is committed now is applied here. */

@@ -23,6 +23,7 @@
 
 #include "member/permits.h"
 #include "node/shared_state.h"
+#include "lib/backend_util.h"
 
 #define STATUS_COLUMNS	11
 #define MEMBER_COLUMNS	16
@@ -37,7 +38,6 @@ PG_FUNCTION_INFO_V1(quorum_write_sets);
 Datum
 quorum_status(PG_FUNCTION_ARGS)
 {
-	TupleDesc	desc;
 	Datum		values[STATUS_COLUMNS];
 	bool		nulls[STATUS_COLUMNS] = {false};
 	char		apply_detail[NODE_DETAIL_LEN];
@@ -50,8 +50,6 @@ quorum_status(PG_FUNCTION_ARGS)
 				last;
 
 	node_require_loaded();
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
 	status = node_status();
 	(void) node_get_apply_detail(apply_detail);
 	phase = member_phase();
@@ -87,7 +85,7 @@ quorum_status(PG_FUNCTION_ARGS)
 	if (detail.len == 0)
 		nulls[10] = true;
 	values[10] = CStringGetTextDatum(node_visible_detail(detail.data));
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(desc, values, nulls)));
+	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
 }
 
 char *

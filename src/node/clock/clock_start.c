@@ -41,19 +41,14 @@ recover_clock(void)
 	ClockFile	file = {0};
 	Size		len = 0;
 	int64		behind_us;
+	SmallFileResult result;
 
-	switch (small_file_read(CLOCK_FILE_NAME, CLOCK_FILE_MAGIC, &file, sizeof(file), &len))
+	result = small_file_read(CLOCK_FILE_NAME, CLOCK_FILE_MAGIC, &file, sizeof(file), &len);
+	if (result != SMALL_FILE_OK)
 	{
-		case SMALL_FILE_ABSENT:
-			pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_READY);
-			return;
-		case SMALL_FILE_DAMAGED:
-		case SMALL_FILE_NEWER:
-		case SMALL_FILE_EARLIER:
-			pg_atomic_write_u32(&clock_shared->state, CLOCK_STATE_BROKEN);
-			return;
-		case SMALL_FILE_OK:
-			break;
+		pg_atomic_write_u32(&clock_shared->state,
+							result == SMALL_FILE_ABSENT ? CLOCK_STATE_READY : CLOCK_STATE_BROKEN);
+		return;
 	}
 	if (len != sizeof(file) || file.bound_us < 0 ||
 		file.bound_us > HLC_WORD_PHYSICAL_MAX_US)

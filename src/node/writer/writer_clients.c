@@ -231,15 +231,10 @@ writer_has_read_as_reader(void)
 static void
 report_not_writer(void)
 {
-	const NodeStatus *status = node_status();
+	const NodeMemberStatus *writer = status_find_member(node_status(), writer_node());
 	const char *vacancy = writer_describe_vacancy();
-	const char *name = NULL;
+	const char *name = writer != NULL && writer->id != node_id() ? writer->name : NULL;
 
-	for (int i = 0; i < status->nmembers; i++)
-	{
-		if (status->members[i].id == writer_node() && writer_node() != node_id())
-			name = status->members[i].name;
-	}
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("this member is read-only, since it is not the cluster's writer"),

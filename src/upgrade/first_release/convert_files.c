@@ -23,12 +23,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "funcapi.h"
 #include "storage/fd.h"
 #include "utils/builtins.h"
 
 #include "upgrade/first_release/first_release.h"
 #include "node/node.h"
+#include "lib/backend_util.h"
 
 PG_FUNCTION_INFO_V1(first_release_stage_files);
 PG_FUNCTION_INFO_V1(first_release_install_files);
@@ -180,7 +180,6 @@ first_release_stage_files(PG_FUNCTION_ARGS)
 {
 	ConvertedLog log = {0};
 	volatile bool has_log = false;
-	TupleDesc	desc;
 	Datum		values[3];
 	bool		nulls[3] = {0};
 
@@ -202,11 +201,10 @@ first_release_stage_files(PG_FUNCTION_ARGS)
 	if (!has_log)
 		PG_RETURN_NULL();
 
-	(void) get_call_result_type(fcinfo, NULL, &desc);
 	values[0] = Int64GetDatum((int64) log.old_first_index);
 	values[1] = Int64GetDatum((int64) log.first_index);
 	values[2] = Int64GetDatum(log.next_member_id);
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(desc, values, nulls)));
+	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
 }
 
 /* ---------- installing ---------- */

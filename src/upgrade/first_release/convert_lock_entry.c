@@ -16,10 +16,6 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_type.h"
-#include "executor/spi.h"
-#include "utils/builtins.h"
-
 #include "upgrade/first_release/first_release.h"
 #include "lib/internal_sql.h"
 #include "features/lock/lock.h"
@@ -41,27 +37,16 @@ read_text(OldBytes *from, uint16 *len)
 static bool
 set_permit_key(LkItem *item, const char *query, uint64 token, uint64 weight, uint32 delay_ms)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	Oid			types[] = {TEXTOID, INT8OID, INT4OID, INT4OID};
-	Datum		values[4];
-	SavedRole	saved;
-	bool		found;
+	const char *key = internal_sql_value(query, SQL_TEXT(pnstrdup(item->key, item->len)),
+										 SQL_INT8((int64) token),
+										 SQL_ARG(INT4OID, Int32GetDatum((int32) weight)),
+										 SQL_ARG(INT4OID, Int32GetDatum((int32) delay_ms)));
 
-	values[0] = PointerGetDatum(cstring_to_text_with_len(item->key, item->len));
-	values[1] = Int64GetDatum((int64) token);
-	values[2] = Int32GetDatum((int32) weight);
-	values[3] = Int32GetDatum((int32) delay_ms);
-	internal_sql_begin(&saved);
-	internal_sql_run(query, lengthof(types), types, values, NULL, SPI_OK_SELECT);
-	found = SPI_processed > 0;
-	if (found)
-	{
-		/* The query's memory is freed by internal_sql_end(). */
-		item->key = MemoryContextStrdup(caller, internal_sql_text(0, 1));
-		item->len = (uint16) strlen(item->key);
-	}
-	internal_sql_end(&saved);
-	return found;
+	if (key == NULL)
+		return false;
+	item->key = key;
+	item->len = (uint16) strlen(key);
+	return true;
 }
 
 /* Returns whether it was a semaphore's. */
