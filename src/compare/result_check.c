@@ -52,7 +52,6 @@
 #include "parser/parser.h"
 #include "storage/lmgr.h"
 #include "utils/fmgroids.h"
-#include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -216,9 +215,7 @@ read_listed(const char **at)
 static HTAB *
 create_label_set(void)
 {
-	HASHCTL		control = {.keysize = sizeof(uint64),.entrysize = sizeof(uint64),.hcxt = CurrentMemoryContext};
-
-	return hash_create("pg_quorum listed objects", 16, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	return blob_hash_create("pg_quorum listed objects", uint64, uint64, 16, CurrentMemoryContext);
 }
 
 /* Adds the label. False: the set had it already. */

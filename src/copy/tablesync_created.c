@@ -29,13 +29,13 @@
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
-#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
 #include "compat.h"
 #include "copy/tablesync_internal.h"
+#include "lib/backend_util.h"
 
 #define CALLS_PER_UNLOCK	8
 
@@ -51,11 +51,11 @@ void
 tablesync_created_begin(void)
 {
 	MemoryContext old = MemoryContextSwitchTo(tablesync_context);
-	HASHCTL		ctl = {.keysize = sizeof(ObjectAddress),.entrysize = sizeof(ObjectAddress),.hcxt = tablesync_context};
 
 	unlisted = makeStringInfo();
 	replaced = makeStringInfo();
-	created = hash_create("pg_quorum created objects", 1024, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	created = blob_hash_create("pg_quorum created objects", ObjectAddress, ObjectAddress, 1024,
+							   tablesync_context);
 	MemoryContextSwitchTo(old);
 }
 

@@ -36,11 +36,11 @@
 #include "port/pg_bswap.h"
 #include "port/pg_crc32c.h"
 #include "storage/fd.h"
-#include "utils/hsearch.h"
 #include "utils/memutils.h"
 
 #include "compat.h"
 #include "copy/tablesync_internal.h"
+#include "lib/backend_util.h"
 
 #define SAVED_FILE		NODE_DIRECTORY "/saved_copy"
 #define UNFINISHED_FILE	NODE_DIRECTORY "/saved_copy.new"
@@ -267,11 +267,10 @@ hash_of_key(const char *key)
 void
 saved_copy_open(void)
 {
-	HASHCTL		control = {.keysize = sizeof(uint64),.entrysize = sizeof(SavedAnswer),.hcxt = tablesync_context};
 	pg_crc32c	computed;
 
 	open_file(false);
-	answers = hash_create("pg_quorum saved copy", 256, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	answers = blob_hash_create("pg_quorum saved copy", uint64, SavedAnswer, 256, tablesync_context);
 	for (int len = 0; len != MARK_END;)
 	{
 		/* len is still that of the previous item here. */

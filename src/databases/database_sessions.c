@@ -29,6 +29,7 @@
 #include "utils/memutils.h"
 
 #include "databases/database_sessions.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/monotonic.h"
@@ -59,10 +60,7 @@ static List *wanted_workers = NIL;
 void
 database_start_worker_later(Oid database)
 {
-	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
-
-	wanted_workers = list_append_unique_oid(wanted_workers, database);
-	MemoryContextSwitchTo(old);
+	remember_oid(TopMemoryContext, &wanted_workers, database);
 }
 
 void

@@ -19,6 +19,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/rls.h"
 
@@ -118,14 +119,28 @@ name_is_listed(const char *name, const char *const *patterns)
 	return false;
 }
 
-/* Adds the OID to a list that lives in this context, unless the list has it. */
+/* A hash table of this process, whose keys are compared as bytes. */
+#define blob_hash_create(name, Key, Entry, count, context) \
+	hash_create(name, count, \
+				&(HASHCTL) {.keysize = sizeof(Key),.entrysize = sizeof(Entry),.hcxt = (context)}, \
+				HASH_ELEM | HASH_BLOBS | HASH_CONTEXT)
+
+/* Adds the OID to a list that lives in this context. */
 static inline void
-remember_oid(MemoryContext context, List **list, Oid oid)
+append_oid_in(MemoryContext context, List **list, Oid oid)
 {
 	MemoryContext old = MemoryContextSwitchTo(context);
 
-	*list = list_append_unique_oid(*list, oid);
+	*list = lappend_oid(*list, oid);
 	MemoryContextSwitchTo(old);
+}
+
+/* The same, unless the list has it. */
+static inline void
+remember_oid(MemoryContext context, List **list, Oid oid)
+{
+	if (!list_member_oid(*list, oid))
+		append_oid_in(context, list, oid);
 }
 
 /* Like a function's SET clause: until the current GUC nest level ends. */

@@ -63,6 +63,7 @@
 #include "utils/lsyscache.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/commit_queue.h"
 #include "lib/shared_part.h"
 #include "node/writer/writer.h"
@@ -185,8 +186,6 @@ cover_lock_twin(uint64 key, Twin twin)
 static void
 add_twin(uint64 key, uint64 snapshot_index, uint32 origin, Twin twin)
 {
-	MemoryContext old;
-
 	Assert(twin != TWIN_NONE);
 	Assert(writeset_contents.cover == COVER_BY_LOCKS ||
 		   writeset_contents.cover == COVER_LACKS_LOCK);
@@ -214,9 +213,7 @@ add_twin(uint64 key, uint64 snapshot_index, uint32 origin, Twin twin)
 	writeset_add_key(twin_of(key), true, twin == TWIN_EXCLUDES ? snapshot_index : node_applied_index() + KEYS_ABOVE_ALL, origin);
 
 	/* The wait for those that rely on the object is left to cover_before_commit(). */
-	old = MemoryContextSwitchTo(writeset_context());
-	writeset_contents.changed_twins = lappend_oid(writeset_contents.changed_twins, (uint32) key);
-	MemoryContextSwitchTo(old);
+	append_oid_in(writeset_context(), &writeset_contents.changed_twins, (uint32) key);
 }
 
 void

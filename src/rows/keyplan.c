@@ -41,7 +41,6 @@
 #include "utils/catcache.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
-#include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -617,11 +616,7 @@ keyplan_enter(Oid relid)
 	RelPlan    *plan;
 
 	if (plans == NULL)
-	{
-		HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(RelPlan)};
-
-		plans = hash_create("pg_quorum relations", 64, &ctl, HASH_ELEM | HASH_BLOBS);
-	}
+		plans = blob_hash_create("pg_quorum relations", Oid, RelPlan, 64, TopMemoryContext);
 	plan = hash_search(plans, &relid, HASH_ENTER, &found);
 
 	/* A caller may be using its parts: an index's function can query the table. */

@@ -40,6 +40,7 @@
 #include "utils/snapmgr.h"
 
 #include "feature.h"
+#include "lib/backend_util.h"
 #include "lib/process_frame.h"
 #include "node/node.h"
 #include "node/starting.h"
@@ -103,11 +104,10 @@ static void
 report_left_out(Oid relid)
 {
 	static HTAB *written = NULL;
-	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(Oid)};
 	bool		found;
 
 	if (written == NULL)
-		written = hash_create("pg_quorum tables left out", 16, &ctl, HASH_ELEM | HASH_BLOBS);
+		written = blob_hash_create("pg_quorum tables left out", Oid, Oid, 16, TopMemoryContext);
 	(void) hash_search(written, &relid, HASH_ENTER, &found);
 	if (!found && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE && !keys_is_asynchronous(relid) &&
 		!tables_is_own_namespace(get_rel_namespace(relid)) && schema_is_whole_database())

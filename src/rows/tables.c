@@ -38,6 +38,7 @@
 #include "utils/timestamp.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/own_table.h"
 #include "rows/tables.h"
 
@@ -419,11 +420,8 @@ tables_oid_of(uint32 table_id)
 		return entry->relid;
 	relid = look_up(Anum_table_id, UInt32GetDatum(table_id), Anum_relid);
 	if (numbers == NULL)
-	{
-		HASHCTL		ctl = {.keysize = sizeof(uint32),.entrysize = sizeof(NumberEntry),.hcxt = TopMemoryContext};
-
-		numbers = hash_create("pg_quorum table numbers", 64, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	}
+		numbers = blob_hash_create("pg_quorum table numbers", uint32, NumberEntry, 64,
+								   TopMemoryContext);
 	((NumberEntry *) hash_search(numbers, &table_id, HASH_ENTER, NULL))->relid = relid;
 	return relid;
 }

@@ -14,11 +14,11 @@
 #include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
-#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
 #include "rows/tally.h"
+#include "lib/backend_util.h"
 
 typedef struct SavedTally
 {
@@ -43,11 +43,10 @@ tally_find(Oid relid)
 static Tally *
 tally_create(Oid relid)
 {
-	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(Tally)};
 	Tally	   *tally;
 
 	if (tallies == NULL)
-		tallies = hash_create("pg_quorum captured changes", 16, &ctl, HASH_ELEM | HASH_BLOBS);
+		tallies = blob_hash_create("pg_quorum captured changes", Oid, Tally, 16, TopMemoryContext);
 	tally = hash_search(tallies, &relid, HASH_ENTER, NULL);
 	*tally = (Tally) {.relid = relid,.state.nest_level = 1,.next = all_tallies};
 	all_tallies = tally;

@@ -33,12 +33,12 @@
 #include "miscadmin.h"
 #include "port/pg_bitutils.h"
 #include "storage/fd.h"
-#include "utils/hsearch.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 #include "utils/wait_event.h"
 
 #include "rows/session.h"
+#include "lib/backend_util.h"
 #include "lib/bytes.h"
 #include "rows/former_names.h"
 #include "rows/key_history.h"
@@ -660,8 +660,8 @@ repeats_table_key(HTAB *seen, const BuildKey *k)
 void
 writeset_drop_keys(const bool *chosen)
 {
-	HASHCTL		ctl = {.keysize = sizeof(uint64),.entrysize = sizeof(BuildKey),.hcxt = CurrentMemoryContext};
-	HTAB	   *seen = hash_create("pg_quorum table keys", 64, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	HTAB	   *seen = blob_hash_create("pg_quorum table keys", uint64, BuildKey, 64,
+										CurrentMemoryContext);
 	bool	   *drops = MemoryContextAllocHuge(CurrentMemoryContext, nkeys);
 	uint32		kept = 0;
 	int			mark = 0;

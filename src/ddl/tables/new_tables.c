@@ -33,14 +33,12 @@
 #include "ddl/tables/table_commands.h"
 #include "rows/tables.h"
 #include "xact_state/state.h"
+#include "lib/backend_util.h"
 
 void
 newtables_note_without_statement(Oid relid)
 {
-	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-
-	xact.without_statement = lappend_oid(xact.without_statement, relid);
-	MemoryContextSwitchTo(old);
+	append_oid_in(TopTransactionContext, &xact.without_statement, relid);
 }
 
 /* A partition that is being detached has no ancestors. */

@@ -17,6 +17,7 @@
 #include "utils/memutils.h"
 
 #include "features/feed/feed.h"
+#include "lib/backend_util.h"
 
 typedef struct FeedRelation
 {
@@ -27,9 +28,8 @@ typedef struct FeedRelation
 HTAB *
 feed_message_relations(void)
 {
-	HASHCTL		ctl = {.keysize = sizeof(LogicalRepRelId),.entrysize = sizeof(FeedRelation),.hcxt = CurrentMemoryContext};
-
-	return hash_create("pg_quorum feed relations", 32, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	return blob_hash_create("pg_quorum feed relations", LogicalRepRelId, FeedRelation, 32,
+							CurrentMemoryContext);
 }
 
 static void

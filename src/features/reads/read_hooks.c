@@ -32,7 +32,6 @@
 #include "nodes/nodeFuncs.h"
 #include "storage/proc.h"
 #include "tcop/utility.h"
-#include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -51,6 +50,7 @@
 #include "node/starting.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
+#include "lib/backend_util.h"
 #include "lib/process_frame.h"
 #include "rows/tables.h"
 #include "apply_entry/repair_ahead.h"
@@ -122,9 +122,7 @@ remember_snapshot(Snapshot snapshot, const ReadReached *reached, bool has_rules)
 
 	if (known_lxid != compat_proc_lxid(MyProc))
 	{
-		HASHCTL		ctl = {.keysize = sizeof(void *),.entrysize = sizeof(Known),.hcxt = TopTransactionContext};
-
-		known = hash_create("pg_quorum snapshots", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+		known = blob_hash_create("pg_quorum snapshots", void *, Known, 16, TopTransactionContext);
 		known_lxid = compat_proc_lxid(MyProc);
 	}
 	*(Known *) hash_search(known, &snapshot, HASH_ENTER, NULL) = entry;

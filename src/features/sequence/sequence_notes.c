@@ -17,19 +17,16 @@
 
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
+#include "lib/backend_util.h"
 
 static List *noted = NIL;
 
 void
 sequences_note(Oid seq)
 {
-	MemoryContext old;
-
 	if (noted != NIL && llast_oid(noted) == seq)
 		return;
-	old = MemoryContextSwitchTo(TopTransactionContext);
-	noted = list_append_unique_oid(noted, seq);
-	MemoryContextSwitchTo(old);
+	remember_oid(TopTransactionContext, &noted, seq);
 }
 
 /* See sequences.h. The lock keeps out the session that draws values without the log, until then. */

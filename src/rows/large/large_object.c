@@ -46,7 +46,6 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
-#include "utils/hsearch.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -55,6 +54,7 @@
 #include "rows/store/apply.h"
 #include "compat.h"
 #include "feature.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/formation.h"
 #include "node/writer/writer.h"
@@ -330,16 +330,6 @@ put_rows(Oid relid, Oid object)
 
 /* ---------- creation, removal, statements ---------- */
 
-/* Remembers a new object that has no record, for large_object_before_commit(). */
-static void
-note_created(List **objects, Oid object)
-{
-	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-
-	*objects = lappend_oid(*objects, object);
-	MemoryContextSwitchTo(old);
-}
-
 static bool
 creates_object(Oid function)
 {
@@ -353,7 +343,7 @@ capture_access(ObjectAccessType access, Oid object_id)
 	if (is_duplicate())
 	{
 		if (access == OAT_POST_CREATE)
-			note_created(&xact.transient_objects, object_id);
+			append_oid_in(TopTransactionContext, &xact.transient_objects, object_id);
 		else if (!is_own_object(object_id))
 			refuse_repeated_change(object_id);
 		return;
@@ -404,7 +394,7 @@ large_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 	if (is_replicated())
 		capture_access(access, object_id);
 	else if (access == OAT_POST_CREATE && is_user_session())
-		note_created(&xact.local_objects, object_id);
+		append_oid_in(TopTransactionContext, &xact.local_objects, object_id);
 }
 
 static List *
@@ -573,12 +563,12 @@ search_block(PageSearch *search, BlockNumber block)
 static void
 search_pages(PageSearch *search)
 {
-	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(Oid),.hcxt = CurrentMemoryContext};
 	BlockNumber nblocks = RelationGetNumberOfBlocks(search->catalog);
 	BlockNumber block = Min(RelationGetTargetBlock(search->catalog), nblocks - 1);
 	Buffer		map = InvalidBuffer;
 
-	search->objects = hash_create("pg_quorum large objects", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	search->objects = blob_hash_create("pg_quorum large objects", Oid, Oid, 16,
+									   CurrentMemoryContext);
 	search->slot = table_slot_create(search->catalog, NULL);
 
 	/*

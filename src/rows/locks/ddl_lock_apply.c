@@ -49,6 +49,7 @@
 #include "rows/store/apply.h"
 #include "rows/store/apply_handover.h"
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/sleep.h"
 #include "lib/unreadable.h"
 #include "lib/wait_point.h"
@@ -161,7 +162,6 @@ static void
 table_lock(DdlLock *lock)
 {
 	ListCell   *lc;
-	MemoryContext old;
 
 	if (lock->owner.node == node_id() || lock->mode == NoLock)
 		return;
@@ -179,9 +179,7 @@ table_lock(DdlLock *lock)
 		LockRelId	id = lock_id(lfirst_oid(lc));
 
 		LockRelationIdForSession(&id, lock->mode);
-		old = MemoryContextSwitchTo(TopMemoryContext);
-		lock->locked = lappend_oid(lock->locked, lfirst_oid(lc));
-		MemoryContextSwitchTo(old);
+		append_oid_in(TopMemoryContext, &lock->locked, lfirst_oid(lc));
 	}
 	conflict_spare_writers(false);
 }

@@ -42,7 +42,6 @@
 #include "utils/datum.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
-#include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -53,6 +52,7 @@
 #include "node/apply_conflict.h"
 #include "rows/capture.h"
 #include "rows/serializable/reads.h"
+#include "lib/backend_util.h"
 
 /* A pass in which more versions differ is not followed further. */
 #define MAX_VERSIONS	100000
@@ -170,9 +170,8 @@ count_version(Repetition *r)
 	/* Most passes meet no changed version, so set all this up only for the first. */
 	if (r->balances == NULL)
 	{
-		HASHCTL		ctl = {.keysize = sizeof(uint64),.entrysize = sizeof(Balance),.hcxt = CurrentMemoryContext};
-
-		r->balances = hash_create("pg_quorum changed rows", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+		r->balances = blob_hash_create("pg_quorum changed rows", uint64, Balance, 16,
+									   CurrentMemoryContext);
 		r->filter = ExecInitQual(conditions_bind(r->scan->filter, r->pass->values), NULL);
 		r->econtext = CreateStandaloneExprContext();
 		r->econtext->ecxt_scantuple = r->row;

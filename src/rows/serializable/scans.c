@@ -36,10 +36,10 @@
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
 #include "parser/parsetree.h"
-#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "lib/backend_util.h"
 #include "lib/user_code.h"
 #include "pg/plan_wrapper.h"
 #include "pg/rescan_count.h"
@@ -605,11 +605,7 @@ watch_node(PlanState *node, Place place, ExecProcNodeMtd wrapper)
 	Watch	   *watch;
 
 	if (watches == NULL)
-	{
-		HASHCTL		ctl = {.keysize = sizeof(void *),.entrysize = sizeof(Watch)};
-
-		watches = hash_create("pg_quorum scans", 32, &ctl, HASH_ELEM | HASH_BLOBS);
-	}
+		watches = blob_hash_create("pg_quorum scans", void *, Watch, 32, TopMemoryContext);
 	rescan_count_begin(node);
 	watch = hash_search(watches, &node, HASH_ENTER, NULL);
 	*watch = (Watch) {.node = node,.place = place,.wrapped = plan_wrapper_put_on_node(node, wrapper)};

@@ -17,11 +17,11 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "utils/hsearch.h"
 #include "utils/memutils.h"
 
 #include "rows/store/apply.h"
 #include "rows/store/apply_map.h"
+#include "lib/backend_util.h"
 #include "lib/monotonic.h"
 
 #define FIRST_HINTS		1024
@@ -53,12 +53,9 @@ apply_hints_habit(Oid relid)
 
 	if (habits == NULL)
 	{
-		HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(SearchHabit)};
-
 		if (hint_context == NULL)
 			hint_context = AllocSetContextCreate(TopMemoryContext, "pg_quorum row hints", ALLOCSET_SMALL_SIZES);
-		ctl.hcxt = hint_context;
-		habits = hash_create("pg_quorum searched tables", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+		habits = blob_hash_create("pg_quorum searched tables", Oid, SearchHabit, 16, hint_context);
 	}
 	was_used = true;
 	habit = hash_search(habits, &relid, HASH_ENTER, &found);

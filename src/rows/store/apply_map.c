@@ -29,7 +29,6 @@
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
-#include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -141,13 +140,11 @@ find_open(Oid relid)
 static void
 note_open(ApplyRel *r)
 {
-	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(OpenRel),.hcxt = map_context};
-
 	open_rels = lappend(open_rels, r);
 	if (list_length(open_rels) <= FEW_RELS)
 		return;
 	if (open_by_oid == NULL)
-		open_by_oid = hash_create("pg_quorum open relations", 256, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+		open_by_oid = blob_hash_create("pg_quorum open relations", Oid, OpenRel, 256, map_context);
 	((OpenRel *) hash_search(open_by_oid, &r->relid, HASH_ENTER, NULL))->rel = r;
 }
 
@@ -314,15 +311,7 @@ apply_map_name_leaf(const WsRecord *rec)
 				 errmsg("partition \"%s.%s\" does not exist on this member", schema, name),
 				 errhint("Replicated tables must be defined identically on all members.")));
 	if (leaves == NULL)
-	{
-		HASHCTL		ctl = {
-			.keysize = sizeof(uint32),
-			.entrysize = sizeof(Leaf),
-			.hcxt = TopMemoryContext
-		};
-
-		leaves = hash_create("pg_quorum partitions", 32, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	}
+		leaves = blob_hash_create("pg_quorum partitions", uint32, Leaf, 32, TopMemoryContext);
 	leaf = hash_search(leaves, &rec->leaf, HASH_ENTER, NULL);
 	leaf->relid = relid;
 	leaf->rel = NULL;

@@ -25,6 +25,7 @@
 
 #include "ddl/ddl.h"
 #include "features/lock/sql/lock_sql.h"
+#include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
@@ -97,13 +98,9 @@ quorum_fence_children(PG_FUNCTION_ARGS)
 void
 lock_fence_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
-	MemoryContext old;
-
 	if (access != OAT_POST_ALTER || class_id != InheritsRelationId || replication_is_applying() || !session_in_home_database())
 		return;
-	old = MemoryContextSwitchTo(TopTransactionContext);
-	moved_tables = lappend_oid(moved_tables, object_id);
-	MemoryContextSwitchTo(old);
+	append_oid_in(TopTransactionContext, &moved_tables, object_id);
 }
 
 /* A repair of a stopped member must not need the cluster. */
