@@ -263,7 +263,7 @@ like((run_command([ 'pg_quorum', '-d', $x->connstr($db), 'check' ]))[0], qr/wait
 my @calls = split /\n/, $x->safe_psql($db, q(SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND pronargs = pronargdefaults
 	AND proname !~ '^_|^(create|force_new|leave)_cluster$' ORDER BY 1));
 is(join(' ', grep { ($c->try_sql($x, "SELECT quorum.$_()"))[0] eq '' } @calls),
-	'capture_copied_rows check_database cluster_version current_token current_xact_id_if_assigned hlc_now is_writer last_xact_id next_id '
+	'capture_copied_rows check_database cluster_version current_token current_xact_id_if_assigned hlc_now hlcmultirange is_writer last_xact_id next_id '
 	  . 'pg_advisory_unlock_all read_info resolve_prepared_xacts snapshot_index transaction_hlc transaction_was_duplicate',
 	'wiped: other functions without arguments fail');
 
