@@ -115,12 +115,6 @@ is_grant(Node *stmt)
 		(IsA(stmt, GrantRoleStmt) && castNode(GrantRoleStmt, stmt)->is_grant);
 }
 
-static bool
-is_revoke(Node *stmt)
-{
-	return (IsA(stmt, GrantStmt) || IsA(stmt, GrantRoleStmt)) && !is_grant(stmt);
-}
-
 void
 ddl_await_cluster(DdlPlan *plan)
 {
@@ -159,8 +153,9 @@ ddl_has_skipped(const DdlPlan *plan)
 void
 ddl_require_current_catalog(const DdlPlan *plan)
 {
+	const bool	revokes = (IsA(plan->stmt, GrantStmt) || IsA(plan->stmt, GrantRoleStmt)) && !is_grant(plan->stmt);
 	const bool	passes = may_mean_temporary(plan->stmt) ||
-		(plan->route == DDL_REPLICATED && !is_revoke(plan->stmt) && lacks_majority());
+		(plan->route == DDL_REPLICATED && !revokes && lacks_majority());
 
 	if (is_current() || XactReadOnly)
 		return;

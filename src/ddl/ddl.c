@@ -452,7 +452,7 @@ send_statement(DdlPlan *plan)
 	ddl_add_setting(plan, SCRIPT_SETTINGS, plan->ops->runs_script ? script_settings_pack() : NULL);
 	ddl_add_setting(plan, TYPE_OIDS, plan->type_oids->data);
 	ddl_add_setting(plan, PRIVILEGE_CHANGES, plan->privilege_changes);
-	script_send_triggers(plan);
+	ddl_add_setting(plan, "session_replication_role", plan->needs_triggers ? "origin" : NULL);
 	if (plan->sent_as_own)
 		ddl_put_own_statement(text);
 	else

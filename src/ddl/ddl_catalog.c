@@ -89,6 +89,14 @@ ddl_dependencies(Oid class_id, Oid object_id)
 }
 
 bool
+ddl_is_table(Oid relid)
+{
+	const char	kind = get_rel_relkind(relid);
+
+	return kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE;
+}
+
+bool
 ddl_is_index(Oid relid)
 {
 	return get_rel_relkind(relid) == RELKIND_INDEX || get_rel_relkind(relid) == RELKIND_PARTITIONED_INDEX;

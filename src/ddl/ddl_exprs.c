@@ -32,6 +32,7 @@
 #include "rows/capture.h"
 #include "compat.h"
 #include "ddl/ddl_internal.h"
+#include "lib/backend_util.h"
 
 /*
  * Is this a built-in function that depends only on its arguments, settings and
@@ -40,24 +41,17 @@
 static bool
 depends_on_statement_only(Oid function)
 {
-	static const char *const times[] = {"now", "transaction_timestamp", "statement_timestamp"};
-	static const char *const others[] = {"pg_", "has_", "current_", "inet_", "txid_", "to_reg", "row_security_", "schema_to_", "database_to_"};
-	char	   *name;
+	static const char *const times[] = {"now", "transaction_timestamp", "statement_timestamp", NULL};
+	static const char *const others[] = {
+		"pg_*", "has_*", "current_*", "inet_*", "txid_*", "to_reg*", "row_security_*",
+		"schema_to_*", "database_to_*", NULL
+	};
 
 	if (function >= FirstNormalObjectId)
 		return false;
-	name = get_func_name(function);
 	if (get_func_nargs(function) == 0)
-	{
-		for (int i = 0; i < lengthof(times); i++)
-			if (strcmp(name, times[i]) == 0)
-				return true;
-		return false;
-	}
-	for (int i = 0; i < lengthof(others); i++)
-		if (strncmp(name, others[i], strlen(others[i])) == 0)
-			return false;
-	return true;
+		return name_is_listed(get_func_name(function), times);
+	return !name_is_listed(get_func_name(function), others);
 }
 
 static bool

@@ -54,9 +54,7 @@ ddl_guard_refuse(Oid relid)
 static Oid
 table_of(Oid relid)
 {
-	char		kind = get_rel_relkind(relid);
-
-	return kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE || ddl_is_index(relid) ? ddl_table_if_index(relid) : InvalidOid;
+	return ddl_is_table(relid) || ddl_is_index(relid) ? ddl_table_if_index(relid) : InvalidOid;
 }
 
 static void

@@ -71,9 +71,6 @@ extern bool ddl_is_part(const struct Utility *u);
 /* In place of type_oids_execute(), while the script of ddl_running runs. */
 extern void script_run_statement(DdlPlan *plan, struct Utility *u);
 
-/* Before the record of the statement that has run the script. */
-extern void script_send_triggers(DdlPlan *plan);
-
 /* ---------- issuer.c ---------- */
 
 /* The role and the settings of a statement. Functions that it calls, and its event triggers, may have others. */
@@ -111,7 +108,8 @@ extern List *ddl_dependencies(Oid class_id, Oid object_id);
 
 #define ddl_qualified_name(relid) quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid))
 
-/* A partitioned index counts too. */
+/* A partitioned table or index counts too. */
+extern bool ddl_is_table(Oid relid);
 extern bool ddl_is_index(Oid relid);
 #define ddl_table_if_index(relid) (ddl_is_index(relid) ? IndexGetRelation(relid, true) : (relid))
 

@@ -61,10 +61,7 @@ ddl_may_look_at(const DdlPlan *plan, Oid relid)
 void
 ddl_reach_table(DdlPlan *plan, Oid relid)
 {
-	char		kind = get_rel_relkind(relid);
-
-	if ((kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) && ddl_may_look_at(plan, relid) &&
-		tables_id_of_oid(relid) != 0)
+	if (ddl_is_table(relid) && ddl_may_look_at(plan, relid) && tables_id_of_oid(relid) != 0)
 		plan->reached = list_append_unique_oid(plan->reached, relid);
 }
 

@@ -109,13 +109,11 @@ void
 ddl_search_schema(DdlPlan *plan, const char *name)
 {
 	Oid			schema = name ? get_namespace_oid(name, true) : InvalidOid;
-	List	   *tables;
 	ListCell   *lc;
 
 	if (!OidIsValid(schema))
 		return;
-	tables = schema_replicated_tables(schema);
-	foreach(lc, tables)
+	foreach(lc, schema_replicated_tables(schema))
 		ddl_search_relation(plan, lfirst_oid(lc));
 	plan->replicated |= schema_is_replicated(schema);
 }
@@ -124,9 +122,7 @@ ddl_search_schema(DdlPlan *plan, const char *name)
 void
 ddl_search_if_replicated(DdlPlan *plan, Oid relid)
 {
-	char		kind = get_rel_relkind(relid);
-
-	if ((kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) && !get_rel_relispartition(relid) &&
+	if (ddl_is_table(relid) && !get_rel_relispartition(relid) &&
 		!list_member_oid(plan->relids, relid) && tables_id_of_oid(relid) != 0)
 		ddl_search_relation(plan, relid);
 }

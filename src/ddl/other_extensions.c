@@ -174,5 +174,3 @@ script_settings_end(const char *own_search_path)
 	settings_in_force = NULL;
 	set_default_search_path(own_search_path);
 }
-
-/* ---------- tables ---------- */

@@ -40,8 +40,7 @@ static int
 side_of(Oid relid)
 {
 	const uint32 table_id = tables_id_of_oid(relid);
-	const char	kind = get_rel_relkind(relid);
-	const bool	is_table = kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE;
+	const bool	is_table = ddl_is_table(relid);
 	const bool	is_logged = is_table && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT;
 
 	if (table_id != 0)
@@ -110,11 +109,4 @@ script_run_statement(DdlPlan *plan, struct Utility *u)
 		check_side(lfirst_oid(lc), list_nth_int(sides, foreach_current_index(lc)));
 	ddlguard_forget_dropped_tables();
 	ddl_note_catalog(plan->stmt);
-}
-
-void
-script_send_triggers(DdlPlan *plan)
-{
-	if (plan->needs_triggers)
-		ddl_add_setting(plan, "session_replication_role", "origin");
 }

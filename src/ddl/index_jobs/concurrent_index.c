@@ -454,18 +454,6 @@ indexjob_is_invalid_index(const char *schema, const char *name)
 	return index != NULL && !index->indisvalid && get_rel_relkind(index->indexrelid) == RELKIND_INDEX;
 }
 
-/* Left behind by an attempt that did not get to its end. */
-static bool
-is_invalid(const Job *job)
-{
-	bool		invalid;
-
-	StartTransactionCommand();
-	invalid = indexjob_is_invalid_index(job->schema, job->name);
-	CommitTransactionCommand();
-	return invalid;
-}
-
 static void
 run_job(const Job *job)
 {
@@ -473,9 +461,15 @@ run_job(const Job *job)
 	char	   *drop = psprintf("DROP INDEX CONCURRENTLY IF EXISTS %s",
 								quote_qualified_identifier(job->schema, job->name));
 	char	   *finish = psprintf("DELETE FROM quorum.index_job WHERE job_id = %s", job->id);
+	bool		is_invalid;
 
 	MemoryContextSwitchTo(old);
-	if (is_invalid(job))
+
+	/* An attempt that did not get to its end leaves an invalid index behind. */
+	StartTransactionCommand();
+	is_invalid = indexjob_is_invalid_index(job->schema, job->name);
+	CommitTransactionCommand();
+	if (is_invalid)
 		run_alone(drop);
 	run_alone(job->statement);
 	(void) jobworker_execute(finish);
@@ -560,12 +554,10 @@ indexjob_main(Datum arg)
 	for (bool more = true; more;)
 	{
 		Job			job;
-		bool		found;
 		bool		done;
 
 		MemoryContextSwitchTo(job_context);
-		found = next_job(&job, role);
-		done = found && try_job(&job);
+		done = next_job(&job, role) && try_job(&job);
 		LockReleaseSession(DEFAULT_LOCKMETHOD);
 		frame_reset_session();
 		pgstat_report_activity(STATE_IDLE, NULL);

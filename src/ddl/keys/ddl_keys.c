@@ -634,9 +634,8 @@ excludes_relation(const FormData_pg_depend *dependency)
 void
 ddlkeys_add_referenced(Oid class_id, Oid object_id, bool exclusive, uint64 start_index)
 {
-	ObjectAddress address;
+	ObjectAddress address = {class_id, object_id, 0};
 
-	ObjectAddressSet(address, class_id, object_id);
 	add_hiding_objects(class_id, add_object(&address, exclusive, class_id == RelationRelationId ? node_snapshot_index() : start_index,
 											ddltwins_of_reference(&address, exclusive)), start_index);
 	if (class_id == RelationRelationId && !cover_has_lock(object_id, AccessExclusiveLock))
@@ -669,9 +668,8 @@ is_of_temporary_table(Oid class_id, Oid object_id)
 static void
 check_not_temporary(const DdlPlan *plan, const FormData_pg_depend *dependency)
 {
-	ObjectAddress address;
+	ObjectAddress address = {dependency->refclassid, dependency->refobjid, 0};
 
-	ObjectAddressSet(address, dependency->refclassid, dependency->refobjid);
 	if (address.classId == NamespaceRelationId || dependency->deptype != DEPENDENCY_NORMAL ||
 		!is_temporary(address.classId, address.objectId) || is_of_temporary_table(dependency->classid, dependency->objid))
 		return;
@@ -790,9 +788,8 @@ ddlkeys_end(DdlPlan *plan)
 		DDL_STEP(plan, unreported);
 	foreach(lc, plan->named)
 	{
-		ObjectAddress object;
+		ObjectAddress object = {RelationRelationId, lfirst_oid(lc), 0};
 
-		ObjectAddressSet(object, RelationRelationId, lfirst_oid(lc));
 		add_object(&object, true, node_snapshot_index(), ddltwins_of_change(plan, &object));
 	}
 	add_absent(NamespaceRelationId, plan->missing_schemas, "", plan->start_index);
@@ -891,9 +888,8 @@ ddlkeys_add_locked_tables(bool wrote_ordinary)
 		const HeldLock *lock = lfirst(lc);
 		Oid			relid = lock->relid;
 		RelKind		kind = keys_rel_kind(relid);
-		ObjectAddress object;
+		ObjectAddress object = {RelationRelationId, relid, 0};
 
-		ObjectAddressSet(object, RelationRelationId, relid);
 		if (kind == REL_ORDINARY)
 			add_object(&object, false, node_snapshot_index(), TWIN_NONE);
 		else if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(ShareLock))

@@ -121,33 +121,6 @@ add_tree(TruncateList *list, Oid relid)
 }
 
 /*
- * Hide a table's triggers from TRUNCATE. They have already fired at the
- * origin, and ENABLE ALWAYS triggers would fire again with this worker's
- * privileges.
- */
-static void
-hide_triggers(List *rels)
-{
-	ListCell   *lc;
-
-	foreach(lc, rels)
-		hidden_triggers_begin(lfirst(lc));
-}
-
-static void
-restart_sequences(List *relids)
-{
-	ListCell   *lc;
-	ListCell   *seq;
-
-	foreach(lc, relids)
-	{
-		foreach(seq, getOwnedSequences(lfirst_oid(lc)))
-			ResetSequence(lfirst_oid(seq));
-	}
-}
-
-/*
  * Truncate without checking foreign keys: the entry covers everything that the
  * origin truncated, with separate calls for partitions.
  */
@@ -156,12 +129,23 @@ truncate_listed(TruncateList *list, bool restart_identity)
 {
 	SavedRole	saved;
 	ListCell   *lc;
+	ListCell   *seq;
 
-	if (restart_identity)
-		restart_sequences(list->relids);
+	foreach(lc, restart_identity ? list->relids : NIL)
+	{
+		foreach(seq, getOwnedSequences(lfirst_oid(lc)))
+			ResetSequence(lfirst_oid(seq));
+	}
 	if (list->rels == NIL)
 		return;
-	hide_triggers(list->rels);
+
+	/*
+	 * Hide a table's triggers from TRUNCATE. They have already fired at the
+	 * origin, and ENABLE ALWAYS triggers would fire again with this worker's
+	 * privileges.
+	 */
+	foreach(lc, list->rels)
+		hidden_triggers_begin(lfirst(lc));
 
 	/* PostgreSQL rebuilds each index as its owner, who may be a superuser. */
 	user_code_begin_for(&saved, BOOTSTRAP_SUPERUSERID);

@@ -89,17 +89,15 @@ temp_conflict_resolve(const ErrorData *cause)
 {
 	bool		named = cause->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST;
 	const char *text = named ? cause->detail : cause->context;
-	bool		found = false;
+	List	   *schemas;
 	ListCell   *lc;
 
 	if (text == NULL || (!named && cause->sqlerrcode != ERRCODE_FEATURE_NOT_SUPPORTED))
 		return false;
 	jobworker_start_xact();
-	foreach(lc, internal_sql_column(named ? SCHEMAS_NAMED : SCHEMAS_USING_NAMED, SQL_TEXT(text)))
-	{
+	schemas = internal_sql_column(named ? SCHEMAS_NAMED : SCHEMAS_USING_NAMED, SQL_TEXT(text));
+	foreach(lc, schemas)
 		empty_schema(atooid(lfirst(lc)), cause);
-		found = true;
-	}
 	jobworker_commit_xact();
-	return found;
+	return schemas != NIL;
 }

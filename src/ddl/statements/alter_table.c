@@ -103,12 +103,6 @@ run_steps(Alter alter, size_t offset)
 #define RUN_STEPS(step, plan, stmt, needs) \
 	run_steps((Alter) {plan, castNode(AlterTableStmt, stmt), InvalidOid, needs}, offsetof(Subcommand, step))
 
-static void
-leave_out(const Alter *alter, AlterTableCmd *command)
-{
-	alter->stmt->cmds = list_delete_ptr(alter->stmt->cmds, command);
-}
-
 /* ---------- ADD COLUMN, ADD CONSTRAINT ---------- */
 
 static void
@@ -513,7 +507,7 @@ static void
 set_tablespace_adapt(const Alter *alter, AlterTableCmd *command)
 {
 	if (!OidIsValid(get_tablespace_oid(command->name, true)))
-		leave_out(alter, command);
+		alter->stmt->cmds = list_delete_ptr(alter->stmt->cmds, command);
 }
 
 /* ---------- the subcommands ---------- */
@@ -820,11 +814,11 @@ alter_table_done(Node *stmt)
 
 /* Returns the table itself, or a child, if that has local rows. Otherwise InvalidOid. */
 static Oid
-table_with_own_rows(Oid relid)
+table_with_own_rows(const RangeVar *name)
 {
 	ListCell   *lc;
 
-	foreach(lc, OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL)
+	foreach(lc, ddl_with_children(name))
 	{
 		if (own_rows_in(lfirst_oid(lc)) && internal_sql_has_rows(lfirst_oid(lc)))
 			return lfirst_oid(lc);
@@ -839,7 +833,7 @@ alter_table_adapt(Node *stmt)
 	if (AlterTableGetLockLevel(castNode(AlterTableStmt, stmt)->cmds) == AccessExclusiveLock)
 		unlogged_before_rewrite(ddl_relid(castNode(AlterTableStmt, stmt)->relation));
 	if (schema_log_is_replaying() && ddl_depth == 0)
-		schema_log_note_own_rows(table_with_own_rows(ddl_relid(castNode(AlterTableStmt, stmt)->relation)));
+		schema_log_note_own_rows(table_with_own_rows(castNode(AlterTableStmt, stmt)->relation));
 	RUN_STEPS(adapt, NULL, stmt, NULL);
 	return true;
 }

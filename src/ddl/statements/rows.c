@@ -107,10 +107,7 @@ truncate_search(DdlPlan *plan)
 static bool
 may_truncate_lasting_table(Oid relid)
 {
-	const char	kind = get_rel_relkind(relid);
-
-	return (kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) &&
-		get_rel_persistence(relid) != RELPERSISTENCE_TEMP &&
+	return ddl_is_table(relid) && get_rel_persistence(relid) != RELPERSISTENCE_TEMP &&
 		pg_class_aclcheck(relid, GetUserId(), ACL_TRUNCATE) == ACLCHECK_OK;
 }
 

@@ -51,7 +51,7 @@ ddl_may_join(Oid relid)
 {
 	return OidIsValid(relid) && compat_owns_relation(relid, GetUserId()) && tables_id_of_oid(relid) == 0 && !newtables_will_be_replicated(relid) &&
 		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT && !get_rel_relispartition(relid) &&
-		(get_rel_relkind(relid) == RELKIND_RELATION || get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE);
+		ddl_is_table(relid);
 }
 
 void
@@ -268,7 +268,7 @@ ddl_empty_until_rollback(Oid relid)
 		return;
 	LockRelationOid(relid, ShareRowExclusiveLock);	/* find_all_inheritors()
 													 * locks only the others */
-	if (get_rel_relkind(relid) != RELKIND_RELATION && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
+	if (!ddl_is_table(relid))
 		return;
 	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
 	{

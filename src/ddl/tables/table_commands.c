@@ -433,13 +433,11 @@ quorum_table_state(PG_FUNCTION_ARGS)
 	char	   *schema = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(2));
 	Oid			relid;
-	char		kind;
 
 	if (PG_GETARG_INT64(0) == node_id())
 		PG_RETURN_NULL();
 	relid = relid_by_name(schema, name);
-	kind = OidIsValid(relid) ? get_rel_relkind(relid) : '\0';
-	if (kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE)
+	if (!ddl_is_table(relid))
 		PG_RETURN_TEXT_P(cstring_to_text("missing"));
 	if (internal_sql_has_rows(relid))
 		PG_RETURN_TEXT_P(cstring_to_text("rows"));
@@ -635,15 +633,13 @@ table_command_add(Oid relid, AddedRows where)
 bool
 table_command_rows_are_equal(Oid relid)
 {
-	Relation	rel = relation_open(relid, AccessShareLock);
-	char	   *query = psprintf("SELECT quorum.table_digest(%s)", quote_literal_cstr(ddl_qualified_name(RelationGetRelid(rel))));
-	bool		equal = rel->rd_createSubid == InvalidSubTransactionId && internal_sql_has_rows(relid) && !node_is_alone();
+	bool		equal = !ddl_is_new_relation(relid) && internal_sql_has_rows(relid) && !node_is_alone();
+	char	   *query = psprintf("SELECT quorum.table_digest(%s)", quote_literal_cstr(ddl_qualified_name(relid)));
 	char		lagging[NODE_DETAIL_LEN];
 	MemberAnswer *answers;
 	int			nanswers;
 	char	   *digest;
 
-	relation_close(rel, NoLock);
 	if (!equal)
 		return false;
 

@@ -59,15 +59,7 @@ is_unlogged_table(Oid relid)
 static char *
 latest_digest(Oid relid)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	SavedRole	saved;
-	char	   *digest;
-
-	internal_sql_begin(&saved);
-	internal_sql_read_latest(psprintf("SELECT quorum.table_digest(%u::oid)", relid), 0, NULL, NULL);
-	digest = MemoryContextStrdup(caller, internal_sql_text(0, 1));
-	internal_sql_end(&saved);
-	return digest;
+	return internal_sql_value("SELECT quorum.table_digest($1::oid)", SQL_OID(relid));
 }
 
 static void
