@@ -178,8 +178,6 @@ staging_protect(const Staging *staging)
 {
 	RelPlan    *plan;
 	TupleTableSlot *first;
-	Oid			types[] = {TEXTOID, INT4OID, INT4OID};
-	SavedRole	saved;
 
 	if (staging->chunks == 0)
 		return;
@@ -190,16 +188,13 @@ staging_protect(const Staging *staging)
 	 * above the key's snapshot index.
 	 */
 	keys_add_delete(plan, first, node_snapshot_index());
-	internal_sql_begin(&saved);
-	internal_sql_read_latest("SELECT FROM quorum.staged_rows WHERE (staging_id, chunk, attempt) = ($1, $2, $3)",
-							 3, types, first->tts_values);
-	if (SPI_processed == 0)
+	if (internal_sql_value("SELECT 1 FROM quorum.staged_rows WHERE (staging_id, chunk, attempt) = ($1, 1, $2)",
+						   SQL_TEXT(staging->id), SQL_INT8(staging->first_attempt)) == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 staging->table_name[0] == '\0' ? errmsg("the staged rows of the transaction were deleted") :
 				 errmsg("the staged rows of table \"%s\" were deleted", staging->table_name),
 				 errhint("The transaction might succeed if retried.")));
-	internal_sql_end(&saved);
 }
 
 /* ---------- where the transaction is applied ---------- */

@@ -207,26 +207,25 @@ enter_owner(RaftXactId xact_id)
 {
 	const DatabaseNumber database = my_database_number();
 	int64		now_us = node_monotonic_us();
-	DdlLockOwner *free = NULL;
-	DdlLockOwner *mine;
+	bool		is_entered;
 
 	SpinLockAcquire(&ddl_lock_shared->mutex);
-	mine = ddl_lock_find_owner(xact_id);
-	for (int i = 0; mine == NULL && free == NULL && i < DDL_LOCK_MAX_OWNERS; i++)
-		if (ddl_lock_shared->owners[i].xact_id.node == 0)
-			free = &ddl_lock_shared->owners[i];
-	if (mine == NULL && free != NULL)
+	is_entered = ddl_lock_find_owner(xact_id) != NULL;
+	for (int i = 0; !is_entered && i < DDL_LOCK_MAX_OWNERS; i++)
 	{
-		free->xact_id = xact_id;
-		free->database = database;
-		GET_VXID_FROM_PGPROC(free->vxid, *MyProc);
-		free->ended = false;
-		free->deadline_us = now_us + lock_timeout_us();
-		free->renewed_us = now_us;
-		mine = free;
+		DdlLockOwner *owner = &ddl_lock_shared->owners[i];
+
+		if (owner->xact_id.node != 0)
+			continue;
+		*owner = (DdlLockOwner) {
+			.xact_id = xact_id,.database = database,
+			.deadline_us = now_us + lock_timeout_us(),.renewed_us = now_us
+		};
+		GET_VXID_FROM_PGPROC(owner->vxid, *MyProc);
+		is_entered = true;
 	}
 	SpinLockRelease(&ddl_lock_shared->mutex);
-	return mine != NULL;
+	return is_entered;
 }
 
 static void
@@ -308,16 +307,6 @@ ddl_lock_first_index(void)
 	return first_index;
 }
 
-static void
-report_busy(void)
-{
-	ereport(ERROR,
-			(conflict_errcode(),
-			 errmsg("could not lock the table against writers of the whole cluster"),
-			 errdetail("Another transaction that changes the table's schema holds its DDL lock."),
-			 errhint("The transaction might succeed if retried.")));
-}
-
 /* Time spent waiting for a transaction of this server does not count. */
 static void
 wait_until_released(const List *ids, RaftXactId mine, int64 *deadline_us)
@@ -329,7 +318,11 @@ wait_until_released(const List *ids, RaftXactId mine, int64 *deadline_us)
 		int64		now_us = node_monotonic_us();
 
 		if (now_us > *deadline_us)
-			report_busy();
+			ereport(ERROR,
+					(conflict_errcode(),
+					 errmsg("could not lock the table against writers of the whole cluster"),
+					 errdetail("Another transaction that changes the table's schema holds its DDL lock."),
+					 errhint("The transaction might succeed if retried.")));
 		if (VirtualTransactionIdIsValid(holder))
 		{
 			(void) VirtualXactLock(holder, true);
@@ -420,7 +413,6 @@ lock_other_members(DdlLockAction action, LOCKMODE lockmode, bool nowait, List *r
 {
 	RaftXactId	xact_id;
 	List	   *ids;
-	ListCell   *lc;
 	int64		deadline_us;
 	VirtualTransactionId holder;
 	MemoryContext old;
@@ -447,8 +439,7 @@ lock_other_members(DdlLockAction action, LOCKMODE lockmode, bool nowait, List *r
 	 * here
 	 */
 	old = MemoryContextSwitchTo(TopTransactionContext);
-	foreach(lc, ids)
-		locked_ids = lappend_int(locked_ids, lfirst_int(lc));
+	locked_ids = list_concat(locked_ids, ids);
 	MemoryContextSwitchTo(old);
 	while (!try_to_acquire(action, ids, xact_id, &deadline_us))
 		;

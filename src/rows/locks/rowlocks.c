@@ -309,10 +309,7 @@ rowlocks_lock_table(const LockStmt *stmt)
 
 		if (!OidIsValid(relid))
 			continue;
-		if (!name->inh)
-			lock_one(relid);
-		else
-			foreach(child, find_all_inheritors(relid, NoLock, NULL))
-				lock_one(lfirst_oid(child));
+		foreach(child, name->inh ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+			lock_one(lfirst_oid(child));
 	}
 }

@@ -84,27 +84,6 @@ find_locked(Relation rel, ItemPointer tid, TupleTableSlot *slot)
 	return false;
 }
 
-static void
-note_locked(Relation rel, ItemPointer tid, LockTupleMode mode)
-{
-	RelPlan    *plan = keys_plan(rel);
-	TupleTableSlot *slot;
-
-	if (plan->kind != REL_REPLICATED)
-		return;
-	slot = table_slot_create(rel, NULL);
-	if (find_locked(rel, tid, slot))
-		keys_add_lock(plan, slot, mode, node_snapshot_index());
-	ExecDropSingleTupleTableSlot(slot);
-}
-
-static LockTupleMode
-lock_mode(ModifyTableState *node, ResultRelInfo *result)
-{
-	return node->operation == CMD_DELETE || node->operation == CMD_MERGE ?
-		LockTupleExclusive : ExecUpdateLockMode(node->ps.state, result);
-}
-
 static bool
 is_upsert(const ModifyTableState *node)
 {
@@ -139,11 +118,24 @@ row_of(ModifyTableState *node, TupleTableSlot *candidate, ItemPointer tid)
 static void
 note_candidate(Modified *watch)
 {
+	ModifyTableState *node = watch->node;
 	ItemPointerData tid;
-	ResultRelInfo *result = row_of(watch->node, watch->candidate, &tid);
+	ResultRelInfo *result = row_of(node, watch->candidate, &tid);
+	LockTupleMode mode;
+	RelPlan    *plan;
+	TupleTableSlot *slot;
 
-	if (result != NULL)
-		note_locked(result->ri_RelationDesc, &tid, lock_mode(watch->node, result));
+	if (result == NULL)
+		return;
+	mode = node->operation == CMD_DELETE || node->operation == CMD_MERGE ?
+		LockTupleExclusive : ExecUpdateLockMode(node->ps.state, result);
+	plan = keys_plan(result->ri_RelationDesc);
+	if (plan->kind != REL_REPLICATED)
+		return;
+	slot = table_slot_create(result->ri_RelationDesc, NULL);
+	if (find_locked(result->ri_RelationDesc, &tid, slot))
+		keys_add_lock(plan, slot, mode, node_snapshot_index());
+	ExecDropSingleTupleTableSlot(slot);
 }
 
 /* For its RowWindow. */
