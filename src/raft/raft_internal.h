@@ -264,7 +264,6 @@ extern bool raft_array_grow(void **array, size_t *cap, size_t n, size_t size);
 extern void raft_set_leader(Raft *r, uint32_t leader);
 extern void raft_become_follower(Raft *r, uint64_t term, uint32_t leader);
 extern void raft_fence(Raft *r);
-extern void raft_leave_leader(Raft *r);
 extern void raft_reset_election_timer(Raft *r);
 
 #endif							/* PGQ_RAFT_INTERNAL_H */

@@ -40,7 +40,7 @@ raft_reset_election_timer(Raft *r)
 }
 
 /* Called while the role still is RAFT_LEADER. */
-void
+static void
 raft_leave_leader(Raft *r)
 {
 	RAFT_ASSERT(r->role == RAFT_LEADER);

@@ -121,12 +121,10 @@ add_table_key(RelPlan *plan, uint64 key, bool exclusive, uint64 snapshot_index)
 }
 
 void
-keys_add_table(RelPlan *plan, bool exclusive, uint64 snapshot_index)
+keys_add_table(RelPlan *plan, uint64 snapshot_index)
 {
 	enter_transaction(plan);
-	add_table_key(plan, plan->table_key, exclusive, snapshot_index);
-	if (!exclusive)
-		return;
+	add_table_key(plan, plan->table_key, true, snapshot_index);
 	cover_require_table(plan->relid);
 	add_table_key(plan, plan->lockers_key, true, snapshot_index);
 	keys_mark_table(plan->table_id, plan->relid);

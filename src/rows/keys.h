@@ -159,7 +159,7 @@ extern bool keys_is_asynchronous(Oid relid);
 extern RelPlan *keys_plan_of_new(Relation rel);
 extern void keys_forget_plan_of_new(RelPlan *plan);
 
-extern void keys_add_table(RelPlan *plan, bool exclusive, uint64 snapshot_index);
+extern void keys_add_table(RelPlan *plan, uint64 snapshot_index);
 extern void keys_add_lock(RelPlan *plan, TupleTableSlot *slot, LockTupleMode mode, uint64 snapshot_index);
 
 /*

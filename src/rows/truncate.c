@@ -69,7 +69,7 @@ truncate_send_relation(Relation rel, bool restart_identity, CommandId command)
 	refuse_if_asynchronous(plan);
 	capture_prepare(plan);
 	mixed_replicated_change();
-	keys_add_table(plan, true, node_snapshot_index());
+	keys_add_table(plan, node_snapshot_index());
 	ddl_put_own_statement_at(log_command(LOG_TRUNCATE_PARTITION, "%s, %s", quote_literal_cstr(name), restart_identity ? "true" : "false"),
 							 command);
 	tally_truncation_sent(RelationGetRelid(rel));
@@ -97,7 +97,7 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 		return PointerGetDatum(NULL);
 	capture_prepare(plan);
 	mixed_replicated_change();
-	keys_add_table(plan, true, node_snapshot_index());
+	keys_add_table(plan, node_snapshot_index());
 	if (ddlrows_note_script(plan->relid))
 		return PointerGetDatum(NULL);
 

@@ -30,26 +30,20 @@ is_defined(const char *name)
 	return GetConfigOption(name, true, false) != NULL && (GetConfigOptionFlags(name, true) & GUC_CUSTOM_PLACEHOLDER) == 0;
 }
 
+static void
+load_library(void *library)
+{
+	load_file(library, false);
+}
+
 /* Ignores a failure, since we only guess that the statement needs this library. */
 static void
 try_to_load(const char *library)
 {
-	Subxact		subxact;
+	ErrorData  *edata = subxact_run(load_library, unconstify(char *, library), true);
 
-	subxact_begin(&subxact);
-	PG_TRY();
-	{
-		load_file(library, false);
-		subxact_end(&subxact, true);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *edata = subxact_catch(&subxact);
-
-		if (edata->sqlerrcode == ERRCODE_QUERY_CANCELED)
-			ReThrowError(edata);
-	}
-	PG_END_TRY();
+	if (edata != NULL && edata->sqlerrcode == ERRCODE_QUERY_CANCELED)
+		ReThrowError(edata);
 }
 
 /*

@@ -85,7 +85,6 @@ extern uint64 lock_session_register(void);
  * kind and lease.
  */
 extern void lock_own_owner(LkOwner *owner);
-extern uint64 lock_own_role(void);
 
 typedef enum LockResult
 {

@@ -149,7 +149,7 @@ lock_client_is_gone(void)
  * The session's role or SET ROLE. A SECURITY DEFINER function thus locks and
  * unlocks on behalf of its caller.
  */
-uint64
+static uint64
 lock_own_role(void)
 {
 	return role_tag_hash(role_committed_tag(GetUserNameFromId(GetOuterUserId(), false)));

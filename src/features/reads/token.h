@@ -124,8 +124,6 @@ extern void token_before_commit(void);
 /* It locks or changes rows, and so can see versions that its snapshot lacks. They count when the transaction ends. */
 extern void token_follows_updates(void);
 
-extern const char *token_current(void);
-
 /* ERROR if it is negative. */
 extern int64 token_timeout_us(const Interval *interval);
 

@@ -290,7 +290,7 @@ token_required(int64 deadline_us)
 }
 
 /* The newest text that can be made; "" when there is none. */
-const char *
+static const char *
 token_current(void)
 {
 	const uint8 *key = token_key_cached();

@@ -35,7 +35,6 @@
 #include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/fmgrprotos.h"
-#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -49,6 +48,7 @@
 #include "node/starting.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
+#include "lib/backend_util.h"
 #include "lib/replace_calls.h"
 #include "rows/tables.h"
 #include "features/reads/idempotency.h"
@@ -101,12 +101,11 @@ sequences_session(void)
 static KnownSequence *
 known_sequence(Oid seq)
 {
-	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(KnownSequence)};
 	KnownSequence *s;
 	bool		found;
 
 	if (known == NULL)
-		known = hash_create("pg_quorum sequences", 64, &ctl, HASH_ELEM | HASH_BLOBS);
+		known = blob_hash_create("pg_quorum sequences", Oid, KnownSequence, 64, TopMemoryContext);
 	s = hash_search(known, &seq, HASH_ENTER, &found);
 	if (!found)
 		*s = (KnownSequence) {.seq = seq};
