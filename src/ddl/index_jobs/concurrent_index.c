@@ -44,7 +44,6 @@
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/tablecmds.h"
-#include "executor/spi.h"
 #include "access/relation.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -413,27 +412,25 @@ lock_owner(Oid jobs, Oid owner)
 static bool
 next_job(Job *job, const char *role)
 {
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(role);
-	SavedRole	saved;
 	Oid			jobs;
+	List	   *rows;
+	char	  **row;
 	bool		found;
 
 	jobworker_start_xact();
 	jobs = lock_jobs();
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT job_id::text, schema_name, index_name, statement, owner "
-					 "FROM quorum.index_job j JOIN quorum._startable_index_jobs() USING (job_id) "
-					 "WHERE pg_get_userbyid(owner) = $1 "
-					 "ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j",
-					 1, &type, &value, NULL, SPI_OK_SELECT);
-	found = SPI_processed > 0 && lock_owner(jobs, atooid(internal_sql_text(0, 5)));
+	rows = internal_sql_rows("SELECT job_id::text, schema_name, index_name, statement, owner "
+							 "FROM quorum.index_job j JOIN quorum._startable_index_jobs() USING (job_id) "
+							 "WHERE pg_get_userbyid(owner) = $1 "
+							 "ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j", SQL_TEXT(role));
+	row = rows != NIL ? linitial(rows) : NULL;
+	found = row != NULL && lock_owner(jobs, atooid(row[4]));
 	if (found)
 	{
-		job->id = MemoryContextStrdup(job_context, internal_sql_text(0, 1));
-		job->schema = MemoryContextStrdup(job_context, internal_sql_text(0, 2));
-		job->name = MemoryContextStrdup(job_context, internal_sql_text(0, 3));
-		job->statement = MemoryContextStrdup(job_context, internal_sql_text(0, 4));
+		job->id = MemoryContextStrdup(job_context, row[0]);
+		job->schema = MemoryContextStrdup(job_context, row[1]);
+		job->name = MemoryContextStrdup(job_context, row[2]);
+		job->statement = MemoryContextStrdup(job_context, row[3]);
 
 		/*
 		 * while the row is locked: quorum._index_jobs_follow() looks for this
@@ -441,7 +438,6 @@ next_job(Job *job, const char *role)
 		 */
 		pgstat_report_appname(psprintf("job %s", job->id));
 	}
-	internal_sql_end(&saved);
 	jobworker_commit_xact();
 	return found;
 }

@@ -26,7 +26,6 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
@@ -181,33 +180,29 @@ static void
 finish_jobs(const char *ids, Node *stmt)
 {
 	List	   *search_path = fetch_search_path(false);
-	Oid			type = TEXTOID;
-	Datum		arg = CStringGetTextDatum(ids);
 	SavedRole	saved;
 	SavedRole	door;
-	SPITupleTable *jobs;
+	List	   *jobs;
+	ListCell   *lc;
 
 	Assert(ddl_depth > 0);		/* or their statements would become jobs again */
 
 	internal_sql_begin(&saved);
 	/* the index worker is cancelled, and waits until this transaction is over */
 	internal_sql_execute("LOCK TABLE quorum.index_job IN EXCLUSIVE MODE");
-	internal_sql_run("WITH due AS (DELETE FROM quorum.index_job WHERE job_id = ANY ($1::bigint[]) AND NOT statement ^@ 'REFRESH' RETURNING *) "
-					 "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
-					 1, &type, &arg, NULL, SPI_OK_SELECT);
-	jobs = SPI_tuptable;
+	jobs = internal_sql_rows("WITH due AS (DELETE FROM quorum.index_job WHERE job_id = ANY ($1::bigint[]) AND NOT statement ^@ 'REFRESH' RETURNING *) "
+							 "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
+							 SQL_TEXT(ids));
 
 	/* PostgreSQL builds each index as its owner, who may be a superuser. */
 	user_code_begin_for(&door, BOOTSTRAP_SUPERUSERID);
 	set_nested_option("standard_conforming_strings", "on"); /* as the jobs were printed */
-	for (uint64 i = 0; i < jobs->numvals; i++)
+	foreach(lc, jobs)
 	{
-		char	   *schema = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 1);
-		char	   *name = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 2);
-		char	   *statement = SPI_getvalue(jobs->vals[i], jobs->tupdesc, 3);
+		char	  **job = lfirst(lc);
 
-		if (!creates_index(statement) || !drops_index(stmt, search_path, schema, name))
-			run_here(schema, name, statement);
+		if (!creates_index(job[2]) || !drops_index(stmt, search_path, job[0], job[1]))
+			run_here(job[0], job[1], job[2]);
 	}
 	user_code_end(&door);
 	internal_sql_end(&saved);
@@ -304,24 +299,24 @@ indexjob_defer_invalid(Oid relid)
 {
 	Datum		tables;
 	SavedRole	saved;
-	Oid			type = OIDARRAYOID;
-	SPITupleTable *indexes;
+	List	   *indexes;
+	ListCell   *lc;
 
 	if (!OidIsValid(relid))
 		return;
 	tables = oid_array(find_all_inheritors(relid, AccessExclusiveLock, NULL));
 	internal_sql_begin(&saved);
-	internal_sql_run("SELECT c.oid, (indisready OR NOT indislive) AND relname !~ '_cc(new|old)[0-9]*$' AND "
-					 "NOT EXISTS (SELECT FROM quorum.index_job WHERE to_regclass(format('%I.%I', schema_name, index_name)) = c.oid) "
-					 "FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = ANY ($1) AND relkind = 'i' "
-					 "AND NOT (indisvalid OR indisunique OR indisexclusion OR relispartition)",
-					 1, &type, &tables, NULL, SPI_OK_SELECT);
-	indexes = SPI_tuptable;
-	for (uint64 i = 0; i < indexes->numvals; i++)
+	indexes = internal_sql_rows("SELECT c.oid, (indisready OR NOT indislive) AND relname !~ '_cc(new|old)[0-9]*$' AND "
+								"NOT EXISTS (SELECT FROM quorum.index_job WHERE to_regclass(format('%I.%I', schema_name, index_name)) = c.oid) "
+								"FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = ANY ($1) AND relkind = 'i' "
+								"AND NOT (indisvalid OR indisunique OR indisexclusion OR relispartition)",
+								SQL_ARG(OIDARRAYOID, tables));
+	foreach(lc, indexes)
 	{
-		Oid			index = atooid(SPI_getvalue(indexes->vals[i], indexes->tupdesc, 1));
+		char	  **row = lfirst(lc);
+		Oid			index = atooid(row[0]);
 
-		if (SPI_getvalue(indexes->vals[i], indexes->tupdesc, 2)[0] == 't')
+		if (row[1][0] == 't')
 			indexjob_add(index);
 		drop_invalid_index(get_namespace_name(get_rel_namespace(index)), get_rel_name(index));
 	}

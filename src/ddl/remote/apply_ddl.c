@@ -284,38 +284,24 @@ apply_ddl_run(void *arg)
 
 /* Built-in functions pass no guard, and may take any time over rows that the origin has not seen. */
 static void
-run_with_limit(char *statement)
+run_with_limit(void *statement)
 {
 	code_limit_scan(apply_ddl_run, statement, ddl_scanned_pages(statement));
 }
 
-enum Attempt
+static void
+run_without_rows(void *statement)
 {
-	ATTEMPT_KEPT,
-	ATTEMPT_UNDONE,
-	ATTEMPT_WITHOUT_ROWS		/* undone, too */
-};
+	ddl_empty_scanned_tables(statement);
+	run_with_limit(statement);
+}
 
 /* Like subxact_try(), but much code in C reports bad data as an internal error. */
 static ErrorData *
-error_of(char *statement, enum Attempt attempt)
+error_of(void (*run) (void *statement), char *statement, bool keeps)
 {
-	Subxact		subxact;
-	ErrorData  *volatile edata = NULL;
+	ErrorData  *edata = subxact_run(run, statement, keeps);
 
-	subxact_begin(&subxact);
-	PG_TRY();
-	{
-		if (attempt == ATTEMPT_WITHOUT_ROWS)
-			ddl_empty_scanned_tables(statement);
-		run_with_limit(statement);
-		subxact_end(&subxact, attempt == ATTEMPT_KEPT);
-	}
-	PG_CATCH();
-	{
-		edata = subxact_catch(&subxact);
-	}
-	PG_END_TRY();
 	if (edata != NULL && error_is_transient(edata->sqlerrcode) && edata->sqlerrcode != ERRCODE_INTERNAL_ERROR)
 		ReThrowError(edata);
 	return edata;
@@ -325,8 +311,8 @@ error_of(char *statement, enum Attempt attempt)
 static bool
 fails_on_rows(char *statement, int sqlstate)
 {
-	return ddl_scans_own_table(statement) && error_of(statement, ATTEMPT_WITHOUT_ROWS) == NULL &&
-		(sqlstate != ERRCODE_INTERNAL_ERROR || error_of(statement, ATTEMPT_UNDONE) != NULL);
+	return ddl_scans_own_table(statement) && error_of(run_without_rows, statement, false) == NULL &&
+		(sqlstate != ERRCODE_INTERNAL_ERROR || error_of(run_with_limit, statement, false) != NULL);
 }
 
 static TransactionId skipped_in = InvalidTransactionId;
@@ -344,7 +330,7 @@ apply_has_skipped(void)
 static void
 run_if_possible(char *statement)
 {
-	ErrorData  *edata = error_of(statement, ATTEMPT_KEPT);
+	ErrorData  *edata = error_of(run_with_limit, statement, true);
 
 	/* In a trial, what is missing is an objection, unless a skipped statement would have made it. */
 	const bool	may_lack = !replication_is_ahead() || skipped_in == GetTopTransactionId();

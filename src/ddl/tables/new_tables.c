@@ -19,7 +19,6 @@
 
 #include "access/relation.h"
 #include "access/xact.h"
-#include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -41,13 +40,6 @@ newtables_note_without_statement(Oid relid)
 	append_oid_in(TopTransactionContext, &xact.without_statement, relid);
 }
 
-/* A partition that is being detached has no ancestors. */
-static Oid
-root_of(Relation partition)
-{
-	return llast_oid(lcons_oid(RelationGetRelid(partition), get_partition_ancestors(RelationGetRelid(partition))));
-}
-
 /* One that stays out says so. */
 static void
 note_left_out(Relation rel)
@@ -57,7 +49,7 @@ note_left_out(Relation rel)
 		ereport(NOTICE,
 				(errmsg("table \"%s\" is unlogged, so its rows are not replicated", RelationGetRelationName(rel))));
 	else if (rel->rd_rel->relkind == RELKIND_RELATION && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT && rel->rd_rel->relispartition &&
-			 get_rel_persistence(root_of(rel)) == RELPERSISTENCE_UNLOGGED &&
+			 get_rel_persistence(tables_root_of(rel)) == RELPERSISTENCE_UNLOGGED &&
 			 schema_is_replicated(RelationGetNamespace(rel)))
 		ereport(WARNING,
 				(errmsg("table \"%s\" is a partition of an unlogged table, so its rows are not replicated", RelationGetRelationName(rel)),
