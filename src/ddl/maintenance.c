@@ -114,7 +114,7 @@ apply_worker_can_wait_for(Oid relid)
 
 	if (get_rel_relispartition(relid))
 		return true;
-	foreach(lc, get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+	foreach(lc, tables_with_partitions(relid, NoLock))
 		blocks += blocks_to_process(lfirst_oid(lc));
 	return blocks < SMALL_BLOCKS;
 }

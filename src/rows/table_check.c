@@ -12,7 +12,6 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_inherits.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -20,6 +19,7 @@
 #include "utils/snapmgr.h"
 
 #include "rows/keys.h"
+#include "rows/tables.h"
 
 #define TRIED_ROWS	100
 
@@ -70,8 +70,7 @@ try_rows(Relation rel)
 void
 keys_check_table(Oid relid)
 {
-	List	   *relids = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
-		find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid);
+	List	   *relids = tables_with_partitions(relid, NoLock);
 	ListCell   *lc;
 
 	foreach(lc, relids)

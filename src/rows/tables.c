@@ -22,6 +22,7 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_class.h"
@@ -153,6 +154,13 @@ tables_root_of(Relation rel)
 
 	list_free(ancestors);
 	return root;
+}
+
+List *
+tables_with_partitions(Oid relid, LOCKMODE mode)
+{
+	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
+		find_all_inheritors(relid, mode, NULL) : list_make1_oid(relid);
 }
 
 const Trigger *

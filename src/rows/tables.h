@@ -47,6 +47,9 @@ extern bool tables_is_asynchronous_oid(Oid relid);
 /* The top of its partition tree, which may be the relation itself. */
 extern Oid	tables_root_of(Relation rel);
 
+/* The relation and its partitions, but no inheritance children. Only the partitions get locked. */
+extern List *tables_with_partitions(Oid relid, LOCKMODE mode);
+
 /* NULL if the relation has no trigger of that name. */
 extern const struct Trigger *tables_find_trigger(Relation rel, const char *name);
 

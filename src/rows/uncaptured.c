@@ -36,7 +36,6 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/partition.h"
-#include "catalog/pg_inherits.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "parser/parsetree.h"
@@ -580,7 +579,7 @@ uncaptured_settle_table(Oid relid)
 {
 	ListCell   *lc;
 
-	foreach(lc, get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+	foreach(lc, tables_with_partitions(relid, NoLock))
 	{
 		TupleCounts counts = counts_of(lfirst_oid(lc));
 

@@ -18,7 +18,6 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_inherits.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
@@ -41,8 +40,7 @@ lock_out_local_writers(Oid relid)
 	if (!OidIsValid(root))
 		return;
 	LockRelationOid(root, ShareRowExclusiveLock);
-	if (get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE)
-		(void) find_all_inheritors(root, ShareRowExclusiveLock, NULL);
+	(void) tables_with_partitions(root, ShareRowExclusiveLock);
 }
 
 /*

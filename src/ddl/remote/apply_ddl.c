@@ -17,7 +17,6 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
-#include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_tablespace.h"
 #include "commands/extension.h"
@@ -114,9 +113,7 @@ add_tree(TruncateList *list, Oid relid)
 	ListCell   *lc;
 
 	add_relation(list, relid, AccessExclusiveLock);
-	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
-		return;
-	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
+	for_each_from(lc, tables_with_partitions(relid, AccessExclusiveLock), 1)
 		add_relation(list, lfirst_oid(lc), NoLock);
 }
 

@@ -367,19 +367,13 @@ check_own_foreign_keys(Relation rel, List *added)
 	}
 }
 
-/* The table with its partitions, which can have foreign keys of their own, and be referred to. */
-static List *
-with_partitions(Oid relid)
-{
-	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, AccessShareLock, NULL) : list_make1_oid(relid);
-}
-
+/* Partitions can have foreign keys of their own. */
 void
 table_command_check_foreign_keys(Oid relid, List *added)
 {
 	ListCell   *lc;
 
-	foreach(lc, with_partitions(relid))
+	foreach(lc, tables_with_partitions(relid, AccessShareLock))
 	{
 		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
 
@@ -403,7 +397,7 @@ table_command_check_here(const char *objects)
 void
 table_command_check_unreferenced(Oid relid)
 {
-	List	   *leaving = with_partitions(relid);
+	List	   *leaving = tables_with_partitions(relid, AccessShareLock);
 	ListCell   *lc;
 
 	foreach(lc, internal_sql_column("SELECT DISTINCT conrelid FROM pg_constraint WHERE contype = 'f' AND "

@@ -46,7 +46,6 @@
 
 #include "access/relation.h"
 #include "access/xact.h"
-#include "catalog/pg_inherits.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
@@ -348,12 +347,7 @@ wait_for_local_writers(LOCKMODE lockmode, bool nowait, const List *relids)
 	const ListCell *lc;
 
 	foreach(lc, relids)
-	{
-		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE)
-			tables = list_concat(tables, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
-		else
-			tables = lappend_oid(tables, lfirst_oid(lc));
-	}
+		tables = list_concat(tables, tables_with_partitions(lfirst_oid(lc), NoLock));
 	foreach(lc, tables)
 	{
 		LOCKTAG		tag;

@@ -40,7 +40,6 @@
 #include "access/twophase.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_inherits.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
@@ -128,8 +127,7 @@ table_lock_tree(uint32 table_id, LOCKMODE mode)
 		return NIL;
 	conflict_note_table(get_rel_name(relid));
 	LockRelationOid(relid, mode);
-	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
-		find_all_inheritors(relid, mode, NULL) : list_make1_oid(relid);
+	return tables_with_partitions(relid, mode);
 }
 
 /* Does a prepared transaction, or else any other process, have a lock on the table that conflicts with this mode? */
@@ -141,7 +139,7 @@ is_blocked(Oid relid, LOCKMODE mode, bool only_by_prepared)
 
 	if (max_prepared_xacts == 0 || !OidIsValid(relid))
 		return false;
-	relids = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid);
+	relids = tables_with_partitions(relid, NoLock);
 	all = GetLockStatusData();
 	for (int i = 0; i < all->nelements; i++)
 	{
