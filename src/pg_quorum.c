@@ -18,17 +18,13 @@
 #include "background/background.h"
 #include "node/own_address.h"
 #include "rows/serializable/serializable.h"
-#include "rows/store/apply.h"
 #include "feature.h"
 #include "cluster/setup.h"
-#include "node/clock/clock_shmem.h"
 #include "lib/process_frame.h"
 #include "lib/user_code.h"
 #include "node/node.h"
-#include "copy/tablesync.h"
 #include "node/raft_worker/entry_kind.h"
 #include "pg/worker_limit.h"
-#include "rows/capture.h"
 #include "hooks.h"
 
 PG_MODULE_MAGIC;

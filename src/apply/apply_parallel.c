@@ -24,8 +24,6 @@
 
 #include "rows/store/apply_handover.h"
 #include "apply/apply_worker.h"
-#include "rows/store/apply.h"
-#include "rows/capture.h"
 #include "lib/background_job.h"
 #include "node/log_cursor.h"
 

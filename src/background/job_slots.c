@@ -35,7 +35,6 @@
 #include "lib/spare_workers.h"
 #include "background/job_slots.h"
 #include "node/databases/databases.h"
-#include "node/node.h"
 
 #define MAX_WORKERS			8
 #define SLICE_US			INT64CONST(3000000)

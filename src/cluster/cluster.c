@@ -27,8 +27,6 @@
 #include "utils/builtins.h"
 #include "utils/uuid.h"
 
-#include "compat.h"
-#include "ddl/ddl.h"
 #include "feature.h"
 #include "lib/small_file.h"
 #include "lib/backend_util.h"

@@ -13,8 +13,6 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
-#include "miscadmin.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
@@ -27,7 +25,6 @@
 #include "node/own_address.h"
 #include "node/status.h"
 #include "node/version.h"
-#include "settings.h"
 
 #define POLL_MS			100
 #define RETRY_MS		1000

@@ -21,7 +21,6 @@
 
 #include "catalog/dependency.h"
 #include "catalog/index.h"
-#include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_aggregate.h"
 #include "catalog/pg_am.h"
@@ -73,8 +72,6 @@
 #include "lib/backend_util.h"
 #include "compare/description.h"
 #include "compare/object_digest.h"
-#include "rows/due_tables.h"
-#include "rows/tables.h"
 
 /* The objects that are no parts of others. */
 static Rows wholes[] = {

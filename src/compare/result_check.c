@@ -57,7 +57,6 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
-#include "compat.h"
 #include "ddl/ddl.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"

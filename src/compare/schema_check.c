@@ -29,7 +29,6 @@
 #include "utils/array.h"
 #include "utils/builtins.h"
 
-#include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "rows/cluster_query.h"

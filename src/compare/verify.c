@@ -43,13 +43,10 @@
 #include "utils/rel.h"
 #include "utils/wait_event.h"
 
-#include "compat.h"
-#include "lib/database_number.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "compare/table_digest.h"
 #include "rows/cluster_query.h"
-#include "rows/capture.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"

@@ -41,7 +41,6 @@
 
 #include "rows/store/apply.h"
 #include "rows/store/apply_bulk.h"
-#include "compat.h"
 #include "ddl/index_jobs/concurrent_index.h"
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"

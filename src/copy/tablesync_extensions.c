@@ -23,7 +23,6 @@
 #include "postgres.h"
 
 #include "catalog/pg_extension.h"
-#include "utils/builtins.h"
 
 #include "copy/tablesync_internal.h"
 

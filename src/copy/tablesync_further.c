@@ -20,7 +20,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
 

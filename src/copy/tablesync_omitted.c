@@ -23,14 +23,12 @@
  */
 #include "postgres.h"
 
-#include "catalog/dependency.h"
 #include "catalog/pg_class.h"
 #include "utils/builtins.h"
 
 #include "ddl/other_extensions.h"
 #include "ddl/type_oids.h"
 #include "ddl/statement_summary.h"
-#include "lib/backend_util.h"
 #include "copy/tablesync_internal.h"
 
 /* The replicated tables that the script of an extension creates. */

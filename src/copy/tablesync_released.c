@@ -21,7 +21,6 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
-#include "compat.h"
 #include "copy/tablesync_internal.h"
 #include "rows/tables.h"
 

@@ -22,7 +22,6 @@
 
 #include "access/xlog.h"
 #include "utils/builtins.h"
-#include "utils/memutils.h"
 
 #include "apply_entry/apply_entry.h"
 #include "lib/backend_util.h"

@@ -38,7 +38,6 @@
 #include "storage/fd.h"
 #include "utils/memutils.h"
 
-#include "compat.h"
 #include "copy/tablesync_internal.h"
 #include "lib/backend_util.h"
 

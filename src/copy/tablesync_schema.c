@@ -38,13 +38,11 @@
 
 #include "rows/store/apply.h"
 #include "ddl/index_jobs/forced_index.h"
-#include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/code_limit.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "lib/user_text.h"
-#include "node/node.h"
 #include "node/remote/member_role.h"
 #include "copy/tablesync.h"
 #include "copy/tablesync_internal.h"

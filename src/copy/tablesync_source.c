@@ -26,7 +26,6 @@
 #include "utils/snapmgr.h"
 #include "utils/uuid.h"
 
-#include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
 #include "node/databases/databases.h"

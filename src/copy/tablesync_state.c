@@ -18,7 +18,6 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
-#include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/unreadable.h"
 #include "copy/tablesync_internal.h"

@@ -26,7 +26,6 @@
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
 #include "utils/typcache.h"
 
 #include "copy/tablesync_internal.h"

@@ -30,7 +30,6 @@
 #include "nodes/makefuncs.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
-#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
@@ -46,7 +45,6 @@
 #include "lib/subxact.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
-#include "node/starting.h"
 #include "node/writer/writer.h"
 #include "rows/log_command.h"
 #include "rows/store/apply.h"

@@ -51,8 +51,6 @@
 #include "compat.h"
 #include "ddl/object_origin.h"
 #include "feature.h"
-#include "node/node.h"
-#include "node/starting.h"
 #include "node/version.h"
 #include "node/writer/writer.h"
 #include "rows/capture.h"
@@ -63,7 +61,6 @@
 #include "ddl/remote/ddl_trial.h"
 #include "ddl/index_jobs/concurrent_index.h"
 #include "ddl/values/view_rows.h"
-#include "rows/delivery.h"
 #include "rows/tables.h"
 #include "rows/uncaptured.h"
 

@@ -30,7 +30,6 @@
 #include "utils/typcache.h"
 
 #include "rows/capture.h"
-#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "lib/backend_util.h"
 

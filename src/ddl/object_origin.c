@@ -29,7 +29,6 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
-#include "node/starting.h"
 
 /* Class and OID in turn. CREATE INDEX CONCURRENTLY outlasts its transaction, so these must, too. */
 static List *created = NIL;

@@ -24,7 +24,6 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/forward.h"
 #include "ddl/statement_summary.h"
-#include "ddl/statements/statements.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
 #include "node/databases/databases.h"

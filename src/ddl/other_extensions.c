@@ -13,9 +13,7 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "access/xact.h"
-#include "catalog/dependency.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_language.h"
@@ -23,10 +21,6 @@
 #include "commands/extension.h"
 #include "lib/stringinfo.h"
 #include "utils/guc.h"
-#include "utils/inval.h"
-#include "utils/lsyscache.h"
-#include "utils/rel.h"
-#include "utils/syscache.h"
 
 #include "ddl/ddl.h"
 #include "ddl/other_extensions.h"
@@ -34,7 +28,6 @@
 #include "lib/internal_sql.h"
 #include "node/databases/databases.h"
 #include "pg/session_settings.h"
-#include "rows/session.h"
 
 /* ---------- the settings of a script ---------- */
 

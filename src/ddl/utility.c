@@ -18,7 +18,6 @@
 #include <sys/resource.h>
 
 #include "access/xact.h"
-#include "catalog/namespace.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "tcop/utility.h"
@@ -31,8 +30,6 @@
 #include "ddl/type_oids.h"
 #include "feature.h"
 #include "lib/monotonic.h"
-#include "node/node.h"
-#include "node/starting.h"
 #include "rows/citus.h"
 #include "rows/delivery.h"
 #include "rows/writeset_build.h"

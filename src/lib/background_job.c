@@ -20,7 +20,6 @@
 #include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 
-#include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"

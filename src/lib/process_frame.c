@@ -24,7 +24,6 @@
 #include "utils/guc.h"
 #include "utils/snapmgr.h"
 
-#include "compat.h"
 #include "pg/built_in_settings.h"
 #include "pg/client_socket.h"
 #include "lib/process_frame.h"

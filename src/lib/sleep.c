@@ -15,7 +15,6 @@
 #include "storage/proc.h"
 #include "utils/wait_event.h"
 
-#include "compat.h"
 #include "lib/sleep.h"
 
 void

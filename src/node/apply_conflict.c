@@ -75,7 +75,6 @@
 #include "utils/timeout.h"
 
 #include "lib/shared_part.h"
-#include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/database_object.h"

@@ -33,9 +33,7 @@
 #include "utils/backend_status.h"
 #include "utils/elog.h"
 
-#include "compat.h"
 #include "node/apply_conflict.h"
-#include "node/node.h"
 #include "node/stats.h"
 
 static int	nesting = 0;

@@ -14,7 +14,6 @@
 #include "storage/fd.h"
 
 #include "lib/database_number.h"
-#include "lib/process_frame.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
 
@@ -23,7 +22,6 @@
 #include "node/own_address.h"
 #include "node/shared_state.h"
 #include "node/version.h"
-#include "settings.h"
 
 #define FOUNDING_FILE	"founding"
 #define FOUNDING_PATH	SMALL_FILE_DIRECTORY "/" FOUNDING_FILE

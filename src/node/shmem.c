@@ -17,7 +17,6 @@
 #include "lib/disk_reserve.h"
 #include "lib/shared_part.h"
 #include "lib/sleep.h"
-#include "node/flow_control.h"
 #include "node/log_room.h"
 #include "node/raft_worker/worker.h"
 #include "node/timeouts.h"

@@ -7,8 +7,6 @@
  */
 #include "postgres.h"
 
-#include "access/transam.h"
-#include "access/xact.h"
 #include "access/xlog.h"
 #include "node/timeouts.h"
 
@@ -16,7 +14,6 @@
 #include "node/databases/databases.h"
 #include "node/formation.h"
 #include "node/shared_state.h"
-#include "node/version.h"
 #include "node/writer/writer.h"
 
 #define ADMIT_PATIENCE_US	(2 * USECS_PER_SEC)

@@ -18,7 +18,6 @@
 #include "miscadmin.h"
 #include "node/status_log.h"
 
-#include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "log/rlog.h"

@@ -8,7 +8,6 @@
 #include "postgres.h"
 
 #include "storage/ipc.h"
-#include "storage/proc.h"
 
 #include "compat.h"
 #include "lib/shared_part.h"

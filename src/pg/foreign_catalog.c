@@ -16,7 +16,6 @@
 
 #include "access/htup_details.h"
 #include "storage/bufmgr.h"
-#include "storage/lmgr.h"
 #include "storage/smgr.h"
 #include "utils/inval.h"
 #include "utils/relmapper.h"

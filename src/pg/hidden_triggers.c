@@ -8,7 +8,6 @@
 #include "postgres.h"
 
 #include "commands/trigger.h"
-#include "utils/rel.h"
 
 #include "pg/hidden_triggers.h"
 

@@ -7,7 +7,6 @@
  */
 #include "postgres.h"
 
-#include "access/transam.h"
 #include "storage/lwlock.h"
 
 #include "compat.h"

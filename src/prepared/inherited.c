@@ -14,7 +14,6 @@
 #include "entry/recheck.h"
 #include "lib/database_number.h"
 #include "node/prepared_state.h"
-#include "node/starting.h"
 #include "node/writer/writer.h"
 #include "pg/held_locks.h"
 #include "prepared/inherited.h"

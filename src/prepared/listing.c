@@ -14,7 +14,6 @@
 #include "access/twophase.h"
 #include "access/xact.h"
 #include "executor/executor.h"
-#include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 
@@ -22,7 +21,6 @@
 #include "lib/internal_sql.h"
 #include "node/node.h"
 #include "node/prepared_state.h"
-#include "node/starting.h"
 #include "node/status.h"
 #include "node/timeouts.h"
 #include "prepared/listing.h"

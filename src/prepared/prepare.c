@@ -21,7 +21,6 @@
 #include "catalog/pg_class.h"
 #include "commands/async.h"
 #include "miscadmin.h"
-#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/relmapper.h"

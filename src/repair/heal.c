@@ -30,13 +30,11 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
 
 #include "lib/background_job.h"
-#include "lib/database_object.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "lib/unreadable.h"

@@ -65,7 +65,6 @@
 #include "node/databases/databases.h"
 #include "repair/repair_rows.h"
 #include "rows/capture.h"
-#include "compat.h"
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/subxact.h"

@@ -34,7 +34,6 @@
 
 #include "copy/tablesync_source.h"
 #include "repair/repair_rows.h"
-#include "rows/store/apply.h"
 #include "rows/store/apply_bulk.h"
 #include "rows/tables.h"
 #include "lib/backend_util.h"

@@ -27,13 +27,10 @@
 
 #include "ddl/values/view_rows.h"
 #include "node/databases/databases.h"
-#include "rows/store/apply.h"
 #include "node/status.h"
-#include "rows/capture.h"
 #include "lib/format.h"
 #include "node/log_cursor.h"
 #include "node/node.h"
-#include "entry/entry.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "log/rlog.h"

@@ -33,7 +33,6 @@
 #include "node/databases/databases.h"
 #include "pg/open_cursors.h"
 #include "replay/replay_internal.h"
-#include "rows/capture.h"
 #include "settings.h"
 
 typedef struct KnownType

@@ -38,8 +38,6 @@
 
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
-#include "compat.h"
-#include "rows/capture.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"

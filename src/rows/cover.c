@@ -58,7 +58,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "storage/lock.h"
 #include "utils/lsyscache.h"
 

@@ -17,7 +17,6 @@
 #include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
 #include "commands/extension.h"
-#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"

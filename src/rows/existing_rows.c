@@ -32,7 +32,6 @@
 #include "rows/store/apply.h"
 #include "rows/store/apply_map.h"
 #include "rows/capture.h"
-#include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
 #include "rows/row_encode.h"

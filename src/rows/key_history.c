@@ -37,7 +37,6 @@
 
 #include "miscadmin.h"
 #include "storage/fd.h"
-#include "storage/proc.h"
 
 #include "compat.h"
 #include "entry/recheck.h"

@@ -59,12 +59,9 @@
 
 #include "lib/backend_util.h"
 #include "rows/capture.h"
-#include "compat.h"
 #include "node/node.h"
-#include "rows/delivery.h"
 #include "rows/keys.h"
 #include "rows/keys_internal.h"
-#include "rows/large/large_xact.h"
 #include "rows/writeset_build.h"
 #include "lib/commit_queue.h"
 #include "lib/monotonic.h"

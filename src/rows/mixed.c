@@ -43,7 +43,6 @@
 #include "lib/backend_util.h"
 #include "lib/process_frame.h"
 #include "node/node.h"
-#include "node/starting.h"
 #include "rows/capture.h"
 #include "rows/citus.h"
 #include "rows/due_tables.h"

@@ -38,12 +38,10 @@
 
 #include "node/databases/databases.h"
 #include "rows/store/apply.h"
-#include "node/starting.h"
 #include "rows/capture.h"
 #include "rows/own_copy.h"
 #include "rows/writeset_build.h"
 #include "lib/replace_calls.h"
-#include "node/node.h"
 #include "node/writer/writer.h"
 #include "xact_state/state.h"
 

@@ -46,7 +46,6 @@
 #include "utils/rangetypes.h"
 #include "utils/typcache.h"
 
-#include "lib/backend_util.h"
 #include "lib/subxact.h"
 #include "rows/former_names.h"
 #include "rows/packed_value.h"

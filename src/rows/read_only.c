@@ -24,7 +24,6 @@
 #include "node/databases/databases.h"
 #include "pg/client_socket.h"
 #include "pg/read_only_display.h"
-#include "compat.h"
 #include "node/writer/writer.h"
 #include "rows/capture.h"
 #include "rows/session.h"

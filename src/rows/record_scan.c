@@ -19,7 +19,6 @@
 #include "utils/wait_event.h"
 
 #include "rows/store/apply.h"
-#include "compat.h"
 #include "rows/record_scan.h"
 
 #define READ_BYTES		((Size) 1024 * 1024)

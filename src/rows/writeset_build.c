@@ -37,7 +37,6 @@
 #include "utils/resowner.h"
 #include "utils/wait_event.h"
 
-#include "rows/session.h"
 #include "lib/backend_util.h"
 #include "lib/bytes.h"
 #include "rows/former_names.h"

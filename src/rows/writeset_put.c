@@ -9,7 +9,6 @@
 
 #include "utils/guc.h"
 
-#include "entry/entry.h"
 #include "lib/database_number.h"
 #include "rows/writeset_put.h"
 #include "lib/bytes.h"

@@ -24,7 +24,6 @@
 
 #include "commands/tablecmds.h"
 #include "miscadmin.h"
-#include "storage/lock.h"
 #include "storage/predicate.h"
 
 #include "apply/apply_worker.h"

@@ -72,7 +72,6 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/index_jobs/concurrent_index.h"
 #include "lib/background_job.h"
-#include "rows/capture.h"
 #include "lib/internal_sql.h"
 #include "lib/user_text.h"
 #include "lib/wait_point.h"

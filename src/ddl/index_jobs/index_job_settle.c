@@ -37,7 +37,6 @@
 #include "utils/snapmgr.h"
 
 #include "rows/store/apply.h"
-#include "rows/capture.h"
 #include "compat.h"
 #include "ddl/index_jobs/concurrent_index.h"
 #include "ddl/ddl_internal.h"

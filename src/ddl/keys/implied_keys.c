@@ -53,7 +53,6 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
-#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/keys/implied_keys.h"
 #include "ddl/statement_summary.h"

@@ -51,8 +51,6 @@
 #include "lib/user_code.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
-#include "ddl/remote/ddl_trial.h"
-#include "ddl/tables/schema_commands.h"
 #include "ddl/statement_summary.h"
 #include "node/apply_conflict.h"
 #include "pg/decoding.h"

@@ -39,7 +39,6 @@
 #include "lib/internal_sql.h"
 #include "pg/held_locks.h"
 #include "rows/log_command.h"
-#include "rows/capture.h"
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/remote/ddl_trial.h"

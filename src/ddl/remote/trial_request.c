@@ -25,9 +25,7 @@
 #include "postgres.h"
 
 #include "ddl/remote/ddl_trial.h"
-#include "entry/entry.h"
 #include "lib/bytes.h"
-#include "node/snapshot_index.h"
 #include "node/trial_relay.h"
 #include "rows/writeset_put.h"
 

@@ -26,9 +26,6 @@
 
 #include "access/relation.h"
 #include "access/xact.h"
-#include "catalog/heap.h"
-#include "catalog/index.h"
-#include "catalog/partition.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_inherits.h"
@@ -36,20 +33,16 @@
 #include "commands/tablespace.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/parse_type.h"
-#include "storage/lmgr.h"
 #include "utils/syscache.h"
 
 #include "rows/keys.h"
 #include "rows/store/apply.h"
-#include "ddl/tables/schema_commands.h"
 #include "ddl/statements/alter_table.h"
 #include "ddl/statements/statements.h"
 #include "ddl/tables/table_commands.h"
 #include "ddl/tables/unlogged_rows.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
-#include "rows/delivery.h"
-#include "rows/internal_entry.h"
 #include "rows/schema_log.h"
 
 typedef void (*AlterStep) (const Alter *alter, AlterTableCmd *command);

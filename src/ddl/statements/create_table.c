@@ -16,7 +16,6 @@
 #include "ddl/statements/statements.h"
 #include "ddl/tables/unlogged_rows.h"
 #include "ddl/values/view_rows.h"
-#include "rows/capture.h"
 #include "rows/schema_log.h"
 
 static void

@@ -12,7 +12,6 @@
 #include "storage/bufmgr.h"
 
 #include "ddl/statements/statements.h"
-#include "rows/store/apply.h"
 
 Constraint *
 ddl_column_constraint(const ColumnDef *column, ConstrType type)

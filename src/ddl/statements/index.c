@@ -8,16 +8,9 @@
 #include "postgres.h"
 
 #include "access/relation.h"
-#include "access/table.h"
-#include "access/xact.h"
 #include "catalog/catalog.h"
-#include "catalog/index.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
-#include "commands/defrem.h"
-#include "commands/tablecmds.h"
-#include "parser/parse_utilcmd.h"
-#include "storage/bufmgr.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/ruleutils.h"
@@ -26,7 +19,6 @@
 #include "rows/store/apply.h"
 #include "ddl/statements/statements.h"
 #include "lib/backend_util.h"
-#include "rows/capture.h"
 
 /* ---------- CREATE INDEX ---------- */
 

@@ -14,7 +14,6 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_trigger.h"
-#include "nodes/makefuncs.h"
 #include "utils/lsyscache.h"
 
 #include "ddl/ddl_internal.h"

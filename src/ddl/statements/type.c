@@ -27,7 +27,6 @@
 #include "ddl/tables/unlogged_rows.h"
 #include "lib/internal_sql.h"
 #include "pg/new_enum_values.h"
-#include "rows/capture.h"
 #include "rows/delivery.h"
 
 /* ---------- ALTER TYPE ... ADD VALUE, RENAME VALUE ---------- */

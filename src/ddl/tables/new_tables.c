@@ -25,10 +25,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "rows/capture.h"
 #include "ddl/ddl.h"
-#include "ddl/ddl_internal.h"
-#include "ddl/tables/schema_commands.h"
 #include "ddl/tables/table_commands.h"
 #include "rows/tables.h"
 #include "xact_state/state.h"

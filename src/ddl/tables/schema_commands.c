@@ -36,7 +36,6 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "rows/store/apply.h"
 #include "compat.h"
 #include "rows/large/large_object.h"
 #include "rows/capture.h"
@@ -46,7 +45,6 @@
 #include "lib/internal_sql.h"
 #include "ddl/tables/schema_commands.h"
 #include "rows/internal_entry.h"
-#include "ddl/other_extensions.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_database);
 PG_FUNCTION_INFO_V1(quorum_do_add_database);

@@ -27,7 +27,6 @@
 #include "commands/defrem.h"
 #include "commands/tablecmds.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
 
 #include "ddl/ddl_internal.h"
 #include "ddl/statement_summary.h"

@@ -38,7 +38,6 @@
 #include "ddl/tables/unlogged_rows.h"
 #include "lib/code_limit.h"
 #include "lib/subxact.h"
-#include "rows/store/apply.h"
 #include "rows/tables.h"
 
 TransactionId own_rows_failed_in = InvalidTransactionId;

@@ -25,7 +25,6 @@
 #include "ddl/ddl_internal.h"
 #include "lib/backend_util.h"
 #include "lib/user_code.h"
-#include "node/node.h"
 #include "node/writer/writer.h"
 #include "rows/capture.h"
 #include "rows/tables.h"

@@ -22,7 +22,6 @@
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "commands/matview.h"
-#include "commands/tablecmds.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -42,7 +41,6 @@
 #include "rows/internal_entry.h"
 #include "rows/large/staged_rows.h"
 #include "rows/schema_log.h"
-#include "rows/store/apply.h"
 
 PG_FUNCTION_INFO_V1(quorum_fill_view);
 

@@ -27,10 +27,8 @@
 #include "features/async/async_tables.h"
 #include "features/async/row_code.h"
 #include "lib/database_number.h"
-#include "rows/capture.h"
 #include "rows/tables.h"
 #include "node/apply_conflict.h"
-#include "node/node.h"
 #include "node/unsent.h"
 
 #define LATE_WAIT_MS	2000

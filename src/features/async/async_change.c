@@ -22,14 +22,12 @@
 
 #include "features/async/async_change.h"
 #include "node/clock/hlc_type.h"
-#include "rows/session.h"
 #include "lib/own_table.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/bytes.h"
-#include "node/node.h"
 
 #define CHANGE_HEADER_SIZE	24
 #define CHANGE_MOVED		0x80000000U /* users' table ids are positive int4 */

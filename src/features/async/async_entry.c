@@ -30,16 +30,12 @@
 #include "utils/builtins.h"
 #include "utils/inval.h"
 
-#include "rows/store/apply.h"
 #include "rows/locks/ddl_lock.h"
 #include "features/async/async_change.h"
 #include "features/async/async_order.h"
 #include "rows/capture.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
-#include "compat.h"
-#include "ddl/ddl.h"
-#include "entry/entry.h"
 #include "node/node.h"
 #include "rows/writeset_put.h"
 

@@ -31,7 +31,6 @@
 #include "ddl/tables/table_commands.h"
 #include "lib/internal_sql.h"
 #include "rows/schema_log.h"
-#include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_add_table_kind);
 PG_FUNCTION_INFO_V1(quorum_do_set_asynchronous);

@@ -26,8 +26,6 @@
 
 #include "features/async/async_change.h"
 #include "features/async/async_order.h"
-#include "node/clock/clock_shmem.h"
-#include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"
 #include "features/async/merge_table.h"

@@ -20,7 +20,6 @@
 #include "utils/timestamp.h"
 
 #include "features/async/async_change.h"
-#include "node/clock/clock_shmem.h"
 #include "lib/own_table.h"
 #include "features/async/merge_table.h"
 #include "node/clock/hlc_type.h"

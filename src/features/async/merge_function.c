@@ -19,7 +19,6 @@
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
 #include "node/version.h"
-#include "settings.h"
 
 static bool
 may_move_functions(const Node *stmt)

@@ -33,7 +33,6 @@
 #include "rows/packed_value.h"
 #include "rows/tables.h"
 #include "rows/store/apply.h"
-#include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/code_limit.h"

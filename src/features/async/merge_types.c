@@ -17,8 +17,6 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
-#include "rows/capture.h"
-#include "compat.h"
 #include "features/async/merge_table.h"
 #include "rows/tables.h"
 

@@ -46,9 +46,6 @@
 
 #include "features/async/async_change.h"
 #include "lib/shared_part.h"
-#include "node/version.h"
-#include "rows/capture.h"
-#include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/code_limit.h"

@@ -22,7 +22,6 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
-#include "compat.h"
 #include "features/async/row_code.h"
 #include "lib/user_code.h"
 

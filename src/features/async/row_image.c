@@ -25,7 +25,6 @@
 #include "features/async/row_image.h"
 #include "compat.h"
 #include "lib/backend_util.h"
-#include "node/node.h"
 #include "node/version.h"
 #include "rows/keys.h"
 

@@ -13,8 +13,6 @@
  */
 #include "postgres.h"
 
-#include "nodes/pg_list.h"
-
 #include "features/clock/watermark_commit.h"
 #include "node/apply_conflict.h"
 #include "node/clock/watermark.h"

@@ -24,10 +24,8 @@
 #include "node/clock/watermark.h"
 #include "node/databases/databases.h"
 #include "node/snapshot_index.h"
-#include "node/version.h"
 #include "pg/snapshot_swap.h"
 #include "rows/prepared_table.h"
-#include "rows/capture.h"
 
 PG_FUNCTION_INFO_V1(quorum_hlc_watermark);
 PG_FUNCTION_INFO_V1(quorum_watermark_state);

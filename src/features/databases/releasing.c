@@ -27,7 +27,6 @@
 #include "lib/wait_point.h"
 #include "cluster/leave_cluster.h"
 #include "node/databases/apply_turn.h"
-#include "node/node.h"
 #include "rows/forget_database.h"
 #include "rows/store/apply.h"
 

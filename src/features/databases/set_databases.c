@@ -11,11 +11,8 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "fmgr.h"
-#include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/lmgr.h"
 #include "utils/guc.h"
 
 #include "features/databases/databases_internal.h"
@@ -28,7 +25,6 @@
 #include "node/version.h"
 #include "node/writer/writer.h"
 #include "settings.h"
-
 
 PG_FUNCTION_INFO_V1(quorum_set_databases);
 

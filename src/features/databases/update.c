@@ -17,7 +17,6 @@
 
 #include "features/databases/databases_internal.h"
 #include "lib/process_frame.h"
-#include "node/node.h"
 #include "node/version.h"
 #include "settings.h"
 

@@ -9,11 +9,9 @@
 
 #include "catalog/pg_publication.h"
 #include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "funcapi.h"
 #include "replication/slot.h"
 #include "utils/builtins.h"
-#include "utils/lsyscache.h"
 #include "utils/pg_lsn.h"
 #include "utils/snapmgr.h"
 
@@ -26,7 +24,6 @@
 #include "node/node.h"
 #include "node/remote/member_conn.h"
 #include "node/snapshot_index.h"
-#include "rows/session.h"
 
 #define CATCH_UP_US		(10 * USECS_PER_SEC)
 

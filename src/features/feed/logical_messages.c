@@ -31,17 +31,14 @@
 #include "utils/pg_lsn.h"
 
 #include "compat.h"
-#include "entry/entry.h"
 #include "feature.h"
 #include "features/feed/feed.h"
 #include "lib/database_number.h"
 #include "lib/replace_calls.h"
-#include "node/starting.h"
 #include "node/version.h"
 #include "node/writer/writer.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
-#include "rows/session.h"
 #include "rows/store/apply.h"
 #include "rows/writeset_build.h"
 

@@ -23,7 +23,6 @@
 #include "features/feed/feed.h"
 #include "lib/internal_sql.h"
 #include "lib/replace_calls.h"
-#include "rows/session.h"
 #include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_pg_get_publication_tables);

@@ -37,11 +37,9 @@
 #include "lib/unreadable.h"
 #include "features/lock/lock_internal.h"
 #include "features/lock/sql/lock_election.h"
-#include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
 #include "node/raft_worker/entry_kind.h"
 #include "node/node.h"
-#include "rows/capture.h"
 
 #define MEMORY_ROWS		16384
 #define MEMORY_AGE_US	(USECS_PER_DAY)

@@ -7,7 +7,6 @@
  */
 #include "postgres.h"
 
-#include "storage/shmem.h"
 #include "utils/guc.h"
 
 #include "feature.h"

@@ -37,7 +37,6 @@
 
 #include "access/xact.h"
 #include "catalog/pg_class.h"
-#include "miscadmin.h"
 #include "parser/parsetree.h"
 #include "storage/proc.h"
 #include "utils/lsyscache.h"

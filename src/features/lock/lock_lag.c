@@ -15,7 +15,6 @@
  */
 #include "postgres.h"
 
-#include "storage/proc.h"
 #include "utils/inval.h"
 
 #include "features/lock/lock_internal.h"

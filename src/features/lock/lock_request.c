@@ -20,7 +20,6 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
-#include "ddl/ddl.h"
 #include "features/lock/lock_internal.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/role_objects/role_objects.h"

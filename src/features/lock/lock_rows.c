@@ -15,7 +15,6 @@
  */
 #include "postgres.h"
 
-#include "rows/capture.h"
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
 

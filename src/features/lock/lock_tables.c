@@ -17,7 +17,6 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
-#include "compat.h"
 #include "lib/own_table.h"
 #include "features/lock/lock_tables.h"
 

@@ -38,7 +38,6 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/lmgr.h"
-#include "utils/acl.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -59,8 +58,6 @@
 #include "node/node.h"
 #include "node/writer/writer.h"
 #include "pg/session_settings.h"
-#include "rows/session.h"
-#include "rows/store/apply.h"
 #include "settings.h"
 
 int			quorum_replicate_maintenance = REPLICATE_MAINTENANCE_AUTO;

@@ -23,7 +23,6 @@
 
 #include "background/job_slots.h"
 #include "background/surveys.h"
-#include "compat.h"
 #include "features/maintenance/maintenance_internal.h"
 #include "lib/backend_util.h"
 #include "lib/background_job.h"

@@ -25,7 +25,6 @@
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "node/remote/member_conn.h"
-#include "node/starting.h"
 #include "node/status.h"
 #include "pg/foreign_catalog.h"
 #include "settings.h"

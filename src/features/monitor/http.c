@@ -40,7 +40,6 @@
 #include "features/monitor/http_server.h"
 #include "features/monitor/microhttpd.h"
 #include "features/monitor/monitor.h"
-#include "node/node.h"
 #include "node/own_address.h"
 #include "node/version.h"
 

@@ -19,14 +19,10 @@
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 
-#include "access/xlog.h"
 #include "lib/ilist.h"
 
 #include "features/monitor/http_server.h"
 #include "features/monitor/microhttpd.h"
-#include "node/flow_control.h"
-#include "node/formation.h"
-#include "node/node.h"
 #include "node/status.h"
 #include "node/writer/writer.h"
 

@@ -14,7 +14,6 @@
 #include "storage/proc.h"
 #include "utils/builtins.h"
 
-#include "compat.h"
 #include "node/databases/apply_turn.h"
 #include "node/flow_control.h"
 #include "node/node.h"

@@ -52,7 +52,6 @@
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "rows/capture.h"
-#include "ddl/ddl.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "rows/session.h"

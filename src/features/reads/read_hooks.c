@@ -49,12 +49,10 @@
 #include "node/snapshot_index.h"
 #include "node/starting.h"
 #include "replay/replay.h"
-#include "rows/capture.h"
 #include "lib/backend_util.h"
 #include "lib/process_frame.h"
 #include "rows/tables.h"
 #include "apply_entry/repair_ahead.h"
-#include "copy/tablesync.h"
 #include "xact_state/state.h"
 
 /* What a statement that may be running has reached. */

@@ -26,13 +26,11 @@
 
 #include "node/databases/databases.h"
 #include "rows/store/apply.h"
-#include "compat.h"
 #include "features/reads/read.h"
 #include "features/reads/token.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "node/starting.h"
-#include "rows/capture.h"
 #include "rows/tables.h"
 
 #define KNOWN_COMMITS_US INT64CONST(100000)

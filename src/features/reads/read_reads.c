@@ -32,7 +32,6 @@
 #include "utils/syscache.h"
 
 #include "features/reads/read.h"
-#include "rows/capture.h"
 #include "rows/tables.h"
 
 static bool

@@ -33,13 +33,9 @@
 
 #include "lib/shared_part.h"
 #include "node/databases/databases.h"
-#include "rows/store/apply.h"
-#include "rows/capture.h"
-#include "compat.h"
 #include "features/reads/token.h"
 #include "lib/own_table.h"
 #include "node/node.h"
-#include "entry/entry.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "rows/internal_entry.h"

@@ -35,7 +35,6 @@
 #include "node/databases/databases.h"
 #include "rows/store/apply.h"
 #include "features/async/async.h"
-#include "rows/capture.h"
 #include "node/clock/clock_shmem.h"
 #include "compat.h"
 #include "features/reads/read.h"

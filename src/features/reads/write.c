@@ -38,7 +38,6 @@
 #include "utils/resowner.h"
 
 #include "ddl/ddl.h"
-#include "rows/capture.h"
 #include "features/reads/read.h"
 #include "features/reads/write.h"
 #include "node/node.h"

@@ -17,7 +17,6 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
-#include "compat.h"
 #include "features/reads/xact_status_sql.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"

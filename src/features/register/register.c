@@ -23,7 +23,6 @@
 #include "utils/builtins.h"
 #include "utils/jsonb.h"
 
-#include "ddl/ddl.h"
 #include "features/register/register.h"
 #include "features/role_objects/role_objects.h"
 #include "lib/backend_util.h"

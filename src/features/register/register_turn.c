@@ -22,10 +22,8 @@
 #include "port/atomics.h"
 #include "storage/condition_variable.h"
 
-#include "compat.h"
 #include "features/register/register.h"
 #include "lib/shared_part.h"
-#include "lib/sleep.h"
 
 #define TURN_US		INT64CONST(1000000)
 

@@ -34,7 +34,6 @@
 #include "storage/procarray.h"
 #include "storage/spin.h"
 #include "utils/acl.h"
-#include "utils/builtins.h"
 #include "utils/guc.h"
 
 #include "compat.h"

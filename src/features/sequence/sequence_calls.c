@@ -38,8 +38,6 @@
 #include "ddl/ddl.h"
 #include "ddl/statement_summary.h"
 #include "node/writer/writer.h"
-#include "rows/capture.h"
-#include "compat.h"
 #include "rows/own_copy.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"

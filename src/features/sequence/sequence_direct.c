@@ -19,9 +19,7 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "access/relation.h"
-#include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
@@ -31,7 +29,6 @@
 #include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "utils/fmgrprotos.h"
-#include "utils/lsyscache.h"
 
 #include "compat.h"
 #include "features/sequence/sequence_blocks.h"
@@ -40,7 +37,6 @@
 #include "lib/subxact.h"
 #include "node/node.h"
 #include "pg/held_locks.h"
-#include "rows/store/apply.h"
 
 typedef struct CurrentValue
 {

@@ -45,7 +45,6 @@
 #include "ddl/ddl.h"
 #include "feature.h"
 #include "rows/loading/tablesync_guard.h"
-#include "node/starting.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
 #include "lib/backend_util.h"
@@ -55,11 +54,9 @@
 #include "features/sequence/sequence_blocks.h"
 #include "features/sequence/sequences.h"
 #include "features/sequence/sequences_internal.h"
-#include "node/node.h"
 #include "node/writer/writer.h"
 #include "pg/held_locks.h"
 #include "rows/writeset_build.h"
-#include "ddl/other_extensions.h"
 
 PG_FUNCTION_INFO_V1(quorum_nextval);
 PG_FUNCTION_INFO_V1(quorum_setval);

@@ -8,7 +8,6 @@
 #include "postgres.h"
 
 #include "fmgr.h"
-#include "miscadmin.h"
 #include "utils/guc.h"
 
 #include "features/sequence/sequence_blocks.h"
@@ -17,10 +16,8 @@
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
 #include "node/databases/databases.h"
-#include "node/starting.h"
 #include "node/timeouts.h"
 #include "node/version.h"
-#include "rows/capture.h"
 #include "rows/internal_entry.h"
 #include "rows/own_relations.h"
 

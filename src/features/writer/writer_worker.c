@@ -18,7 +18,6 @@
 #include "lib/background_job.h"
 #include "lib/shared_part.h"
 #include "lib/wait_point.h"
-#include "node/starting.h"
 #include "node/version.h"
 
 #define ROUND_MS		100

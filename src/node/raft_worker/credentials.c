@@ -44,7 +44,6 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
-#include "compat.h"
 #include "lib/address.h"
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"

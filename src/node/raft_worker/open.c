@@ -24,13 +24,11 @@
 #include "postmaster/postmaster.h"
 #include "node/timeouts.h"
 
-#include "compat.h"
 #include "lib/wait_point.h"
 #include "node/own_address.h"
 #include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
-#include "node/version.h"
 
 #define LISTEN_RETRY_US		INT64CONST(1000000)
 

@@ -28,7 +28,6 @@
 #include "node/raft_worker/full_disk.h"
 #include "node/timeouts.h"
 
-#include "compat.h"
 #include "entry/held.h"
 #include "entry/recheck.h"
 #include "node/raft_worker/abort_markers.h"

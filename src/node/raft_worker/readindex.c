@@ -25,7 +25,6 @@
 #include "node/readindex.h"
 #include "node/timeouts.h"
 
-#include "node/node.h"
 #include "node/raft_worker/worker.h"
 
 #define RETRY_US		INT64CONST(10000)

@@ -16,7 +16,6 @@
  */
 #include "postgres.h"
 
-#include "entry/entry.h"
 #include "entry/held.h"
 #include "entry/recheck.h"
 #include "node/prepared_state.h"

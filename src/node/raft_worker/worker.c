@@ -30,8 +30,6 @@
 
 #include "compat.h"
 #include "lib/wait_point.h"
-#include "node/formation.h"
-#include "node/node.h"
 #include "node/raft_worker/applied.h"
 #include "node/raft_worker/floors.h"
 #include "node/raft_worker/full_disk.h"

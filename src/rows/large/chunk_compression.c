@@ -10,7 +10,6 @@
 #include "access/toast_compression.h"
 #include "utils/builtins.h"
 
-#include "compat.h"
 #include "lib/bytes.h"
 #include "node/status.h"
 #include "rows/large/chunk_compression.h"

@@ -54,7 +54,6 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
-#include "compat.h"
 #include "lib/shared_part.h"
 #include "entry/recheck.h"
 #include "rows/locks/ddl_lock.h"

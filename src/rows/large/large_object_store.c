@@ -27,7 +27,6 @@
 #include "commands/comment.h"
 #include "commands/seclabel.h"
 #include "executor/spi.h"
-#include "miscadmin.h"
 #include "storage/large_object.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
@@ -36,7 +35,6 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
-#include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/unreadable.h"
 #include "node/apply_conflict.h"

@@ -18,9 +18,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
-
-#include "compat.h"
 #include "lib/wait_point.h"
 #include "rows/large/chunk_compression.h"
 #include "rows/large/large_xact.h"

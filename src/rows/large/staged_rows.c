@@ -19,7 +19,6 @@
 
 #include "node/log_room.h"
 #include "rows/store/apply.h"
-#include "compat.h"
 #include "lib/internal_sql.h"
 #include "node/apply_conflict.h"
 #include "node/flow_control.h"

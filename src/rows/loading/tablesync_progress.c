@@ -13,7 +13,6 @@
 #include "funcapi.h"
 #include "utils/builtins.h"
 
-#include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/shared_part.h"
 #include "rows/loading/tablesync_progress.h"

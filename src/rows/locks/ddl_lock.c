@@ -54,7 +54,6 @@
 #include "utils/wait_event.h"
 
 #include "lib/shared_part.h"
-#include "rows/store/apply.h"
 #include "rows/capture.h"
 #include "compat.h"
 #include "node/apply_conflict.h"

@@ -47,7 +47,6 @@
 
 #include "rows/store/apply.h"
 #include "rows/store/apply_handover.h"
-#include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/sleep.h"
 #include "lib/unreadable.h"

@@ -27,11 +27,9 @@
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 
-#include "rows/store/apply.h"
 #include "pg/early_unlock.h"
 #include "node/apply_conflict.h"
 #include "rows/capture.h"
-#include "compat.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 #include "node/node.h"

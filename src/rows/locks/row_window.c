@@ -41,7 +41,6 @@
 #include "rows/store/apply.h"
 #include "feature.h"
 #include "pg/rescan_count.h"
-#include "node/starting.h"
 #include "rows/keys.h"
 #include "rows/locks/read_ahead.h"
 #include "rows/locks/row_window.h"

@@ -39,7 +39,6 @@
 #include "utils/selfuncs.h"
 #include "utils/syscache.h"
 
-#include "compat.h"
 #include "rows/capture.h"
 #include "rows/serializable/reads.h"
 

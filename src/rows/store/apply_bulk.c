@@ -12,8 +12,6 @@
 #include "access/xact.h"
 #include "utils/memutils.h"
 
-#include "rows/store/apply.h"
-#include "compat.h"
 #include "rows/store/apply_bulk.h"
 #include "rows/store/apply_map.h"
 

@@ -21,7 +21,6 @@
 #include "utils/partcache.h"
 
 #include "compat.h"
-#include "rows/store/apply.h"
 #include "rows/store/apply_map.h"
 #include "lib/user_code.h"
 

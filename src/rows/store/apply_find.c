@@ -34,7 +34,6 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
-#include "rows/store/apply.h"
 #include "compat.h"
 #include "rows/store/apply_map.h"
 

@@ -28,7 +28,6 @@
 #include "storage/spin.h"
 
 #include "lib/shared_part.h"
-#include "rows/store/apply.h"
 #include "rows/store/apply_handover.h"
 
 #define HANDOVER_SLOTS	32

@@ -26,7 +26,6 @@
 #include "postgres.h"
 
 #include "access/heapam.h"
-#include "access/xact.h"
 #include "catalog/pg_am.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"

@@ -23,7 +23,6 @@
 
 #include "utils/builtins.h"
 
-#include "rows/capture.h"
 #include "upgrade/first_release/first_release.h"
 #include "rows/writeset_put.h"
 

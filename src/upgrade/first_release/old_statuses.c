@@ -29,7 +29,6 @@
 #include "storage/fd.h"
 #include "utils/timestamp.h"
 
-#include "compat.h"
 #include "upgrade/first_release/first_release.h"
 #include "lib/bytes.h"
 #include "lib/crc32c.h"

@@ -14,7 +14,6 @@
 
 #include "access/genam.h"
 #include "access/table.h"
-#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
@@ -22,8 +21,6 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
-#include "rows/capture.h"
-#include "compat.h"
 #include "upgrade/first_release/first_release.h"
 #include "lib/internal_sql.h"
 #include "rows/internal_entry.h"

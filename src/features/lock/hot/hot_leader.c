@@ -18,7 +18,6 @@
 #include "postgres.h"
 
 #include "features/lock/hot/hot_rows.h"
-#include "node/mailbox.h"
 
 #define BUCKETS			4096
 #define MAX_FREE_LOCKS	16384

@@ -14,7 +14,6 @@
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
-#include "utils/timeout.h"
 
 #include "compat.h"
 #include "features/lock/hot/hot_rows.h"

@@ -25,7 +25,6 @@
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
-#include "rows/capture.h"
 
 #define MAX_WAIT_DAYS	366
 #define RECHECK_US		INT64CONST(100000)

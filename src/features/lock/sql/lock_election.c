@@ -19,7 +19,6 @@
 
 #include "features/lock/sql/lock_election.h"
 #include "features/lock/sql/lock_sql.h"
-#include "features/lock/lock_tables.h"
 #include "lib/internal_sql.h"
 #include "rows/capture.h"
 

@@ -27,7 +27,6 @@
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
 #include "node/node.h"
-#include "rows/capture.h"
 #include "rows/writeset_build.h"
 
 PG_FUNCTION_INFO_V1(quorum_check_fence_text);

@@ -28,10 +28,8 @@
 #include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
-#include "node/node.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"
-#include "settings.h"
 
 #define CHILD_TRIGGER	"quorum_inherited_fence"
 

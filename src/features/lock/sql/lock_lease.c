@@ -23,7 +23,6 @@
 #include "feature.h"
 #include "features/role_objects/role_objects.h"
 #include "lib/backend_util.h"
-#include "ddl/ddl.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
 #include "node/node.h"

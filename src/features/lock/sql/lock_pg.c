@@ -35,8 +35,6 @@
 #include "prepared/inherited.h"
 #include "rows/store/apply.h"
 #include "node/formation.h"
-#include "node/starting.h"
-#include "rows/capture.h"
 #include "rows/own_copy.h"
 #include "lib/replace_calls.h"
 #include "features/lock/sql/lock_sql.h"

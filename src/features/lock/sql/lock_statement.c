@@ -21,7 +21,6 @@
 #include "rows/store/apply.h"
 #include "features/lock/sql/lock_sql.h"
 #include "node/node.h"
-#include "rows/capture.h"
 #include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_submit_statement);
