@@ -83,6 +83,22 @@ typedef int ProcNumber;
 #define compat_proc_vxid(proc) \
 	((uint64) (uint32) compat_proc_backend(proc) << 32 | compat_proc_lxid(proc))
 
+/* 17: loops over a list that declare their variable with its type, and need no ListCell */
+#if PG_VERSION_NUM < 170000
+#define compat_foreach(type, var, list, element) \
+	for (ForEachState var##__state = {(list), 0}; var##__state.i == 0; var##__state.i = -1) \
+		for (type var; /* NOLINT(bugprone-macro-parentheses): a declarator */ \
+			 var##__state.i < list_length(var##__state.l) && ((var) = (element), true); \
+			 var##__state.i++)
+#define compat_cell(var) list_nth_cell(var##__state.l, var##__state.i)
+#define foreach_ptr(type, var, list) \
+	compat_foreach(type *, var, list, lfirst(compat_cell(var)))	/* NOLINT(bugprone-macro-parentheses) */
+#define foreach_node(type, var, list) \
+	compat_foreach(type *, var, list, lfirst_node(type, compat_cell(var)))	/* NOLINT(bugprone-macro-parentheses) */
+#define foreach_int(var, list) compat_foreach(int, var, list, lfirst_int(compat_cell(var)))
+#define foreach_oid(var, list) compat_foreach(Oid, var, list, lfirst_oid(compat_cell(var)))
+#endif
+
 /* Subcommands of ALTER TABLE that not every major has get numbers that none uses. */
 #if PG_VERSION_NUM < 170000
 #define AT_SetExpression (AT_ReAddStatistics + 1)

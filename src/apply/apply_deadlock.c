@@ -28,6 +28,7 @@
 #include "utils/memutils.h"
 
 #include "apply/apply_worker.h"
+#include "compat.h"
 #include "node/apply_conflict.h"
 #include "pg/held_locks.h"
 
@@ -55,7 +56,6 @@ deadlock_note_contested(void)
 	MemoryContext old;
 	LockData   *all;
 	List	   *held;
-	ListCell   *lc;
 
 	if (geterrcode() != ERRCODE_T_R_DEADLOCK_DETECTED)
 		return;
@@ -65,10 +65,8 @@ deadlock_note_contested(void)
 	MemoryContextSwitchTo(TopMemoryContext);
 
 	/* A refused upgrade needs a table that we have locked, and another holder that waits for it. */
-	foreach(lc, held)
+	foreach_ptr(const HeldLock, lock, held)
 	{
-		const HeldLock *lock = lfirst(lc);
-
 		if (has_waiting_holder(all, lock->relid))
 			contested = list_append_unique_oid(contested, lock->relid);
 	}
@@ -79,12 +77,10 @@ deadlock_note_contested(void)
 void
 deadlock_lock_contested(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, contested)
+	foreach_oid(relid, contested)
 	{
-		conflict_note_table(get_rel_name(lfirst_oid(lc)));
-		LockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
+		conflict_note_table(get_rel_name(relid));
+		LockRelationOid(relid, AccessExclusiveLock);
 	}
 }
 

@@ -98,10 +98,9 @@ static void
 publish_unprepared(void)
 {
 	uint32		nfailed = 0;
-	ListCell   *lc;
 
-	foreach(lc, unprepared)
-		nfailed += ((Unprepared *) lfirst(lc))->failures >= QUIET_FAILURES ? 1 : 0;
+	foreach_ptr(Unprepared, each, unprepared)
+		nfailed += each->failures >= QUIET_FAILURES ? 1 : 0;
 	pg_atomic_write_u32(&prepared_state->nfailed, nfailed);
 	pg_atomic_write_u32(&prepared_state->is_complete, !must_read_table && list_length(unprepared) == (int) nfailed);
 }
@@ -109,12 +108,10 @@ publish_unprepared(void)
 static Unprepared *
 unprepared_find(const char *gid)
 {
-	ListCell   *lc;
-
-	foreach(lc, unprepared)
+	foreach_ptr(Unprepared, other, unprepared)
 	{
-		if (strcmp(((Unprepared *) lfirst(lc))->gid, gid) == 0)
-			return lfirst(lc);
+		if (strcmp(other->gid, gid) == 0)
+			return other;
 	}
 	return NULL;
 }
@@ -555,14 +552,12 @@ send_image(void)
 	PreparedImage image = {.applied_index = node_applied_index()};
 	StringInfoData bytes;
 	dsa_pointer pointer;
-	ListCell   *lc;
 
 	begin_between_entries();
 	initStringInfo(&bytes);
 	appendStringInfoSpaces(&bytes, sizeof(image));
-	foreach(lc, prepared_rows(NULL))
+	foreach_ptr(PreparedRow, row, prepared_rows(NULL))
 	{
-		PreparedRow *row = lfirst(lc);
 		PreparedImageItem item = {.index = row->index};
 		WsPrepared	record;
 		WsReader	rd;
@@ -596,11 +591,9 @@ send_image(void)
 static void
 read_table(void)
 {
-	ListCell   *lc;
-
 	begin_between_entries();
-	foreach(lc, prepared_rows(NULL))
-		unprepared_add(lfirst(lc), 0, false);
+	foreach_ptr(PreparedRow, row, prepared_rows(NULL))
+		unprepared_add(row, 0, false);
 	commit_between_entries();
 	must_read_table = false;
 }

@@ -26,6 +26,7 @@
 #include "utils/builtins.h"
 
 #include "apply/apply_worker.h"
+#include "compat.h"
 #include "lib/background_job.h"
 #include "node/databases/databases.h"
 #include "node/formation.h"
@@ -120,10 +121,8 @@ quorum_version_raised(PG_FUNCTION_ARGS)
 	/* Each database has a copy of the row, for the extension's SQL. Founding writes the first ones. */
 	if (version_parse(version) > PGQ_V1_3 && !member_is(MEMBER_WITNESS))
 	{
-		ListCell   *lc;
-
-		foreach(lc, further_databases())
-			(void) database_visit(lfirst_oid(lc), database_install_extension, "");
+		foreach_oid(database, further_databases())
+			(void) database_visit(database, database_install_extension, "");
 	}
 	tables_forget_caches();		/* layouts of asynchronous tables go by it */
 	ereport(LOG, (errmsg("pg_quorum: the cluster's version is now %s", version)));

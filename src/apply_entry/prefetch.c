@@ -31,6 +31,7 @@
 #include "utils/memutils.h"
 
 #include "apply_entry/prefetch.h"
+#include "compat.h"
 #include "lib/database_number.h"
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
@@ -107,12 +108,8 @@ name_leaf(Window *window, const WsRecord *record)
 static Oid
 leaf_of(const Window *window, uint32 number)
 {
-	ListCell   *lc;
-
-	foreach(lc, window->leaves)
+	foreach_ptr(const NamedLeaf, leaf, window->leaves)
 	{
-		const NamedLeaf *leaf = lfirst(lc);
-
 		if (leaf->number == number)
 			return leaf->relid;
 	}

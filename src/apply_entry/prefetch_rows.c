@@ -185,7 +185,6 @@ open_table(PrefetchRows *rows, Oid relid, Oid root_id)
 	PrefetchTable *table = palloc0_object(PrefetchTable);
 	Relation	root = open_without_waiting(rows, root_id);
 	List	   *index_ids;
-	ListCell   *lc;
 
 	table->relid = relid;
 	table->rel = relid == root_id || root == NULL ? root : open_without_waiting(rows, relid);
@@ -193,9 +192,9 @@ open_table(PrefetchRows *rows, Oid relid, Oid root_id)
 		return table;
 	map_columns(table, root);
 	index_ids = RelationGetIndexList(table->rel);
-	foreach(lc, index_ids)
+	foreach_oid(index_id, index_ids)
 	{
-		Relation	index = open_without_waiting(rows, lfirst_oid(lc));
+		Relation	index = open_without_waiting(rows, index_id);
 
 		if (index != NULL && index->rd_index->indisready)
 			add_index(table, index);
@@ -207,12 +206,8 @@ open_table(PrefetchRows *rows, Oid relid, Oid root_id)
 static const PrefetchTable *
 find_table(PrefetchRows *rows, Oid relid, Oid root_id)
 {
-	ListCell   *lc;
-
-	foreach(lc, rows->tables)
+	foreach_ptr(const PrefetchTable, table, rows->tables)
 	{
-		const PrefetchTable *table = lfirst(lc);
-
 		if (table->relid == relid)
 			return table;
 	}
@@ -373,11 +368,9 @@ static void
 search_old_row(PrefetchRows *rows, const PrefetchTable *table, const WsRecord *row)
 {
 	Size		size = table->ncolumns * sizeof(WsColumn);
-	ListCell   *lc;
 
-	foreach(lc, table->indexes)
+	foreach_ptr(const PrefetchIndex, index, table->indexes)
 	{
-		const PrefetchIndex *index = lfirst(lc);
 		PrefetchSearch *search = index->identifies_rows ? make_search(table, index, row->old_tuple.cols, NULL) : NULL;
 		int			key = table->positions[index->keys[0].attnum - 1];
 

@@ -25,6 +25,7 @@
 #include "utils/snapmgr.h"
 
 #include "apply_entry/witness_roles.h"
+#include "compat.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "node/remote/member_role.h"
@@ -56,12 +57,9 @@ static List *
 followed_roles(const RoleChange *change, List *roles)
 {
 	List	   *followed = NIL;
-	ListCell   *lc;
 
-	foreach(lc, roles)
+	foreach_node(RoleSpec, role, roles)
 	{
-		RoleSpec   *role = lfirst_node(RoleSpec, lc);
-
 		if (role->roletype != ROLESPEC_CSTRING)
 			role->rolename = role->roletype == ROLESPEC_SESSION_USER ? change->session_user : change->current_user;
 		role->roletype = ROLESPEC_CSTRING;
@@ -139,10 +137,9 @@ static void
 run_for_roles(RoleChange *change, List *roles)
 {
 	ErrorData  *edata = roles != NIL ? subxact_try(run_statement, change) : NULL;
-	ListCell   *lc;
 
-	foreach(lc, edata != NULL ? roles : NIL)
-		lock_out(lfirst_node(RoleSpec, lc)->rolename, edata->message);
+	foreach_node(RoleSpec, role, edata != NULL ? roles : NIL)
+		lock_out(role->rolename, edata->message);
 }
 
 /* The password of an ordinary role must not open an administrator's account here, and neither may the one that it replaces. */
@@ -163,12 +160,9 @@ static void
 follow_alter(RoleChange *change, AlterRoleStmt *stmt)
 {
 	List	   *roles = followed_roles(change, list_make1(stmt->role));
-	ListCell   *lc;
 
-	foreach(lc, stmt->options)
+	foreach_node(DefElem, option, stmt->options)
 	{
-		DefElem    *option = lfirst_node(DefElem, lc);
-
 		if (strcmp(option->defname, "rolemembers") != 0)
 			continue;
 		if (roles != NIL && stmt->action > 0 && !may_grant(change, stmt->role->rolename))
@@ -272,14 +266,13 @@ witness_follow_roles(const WsRecord *record)
 {
 	RoleChange	change = {.record = record,.sql = pnstrdup(record->statement.data, record->statement.len)};
 	int			nest_level = NewGUCNestLevel();
-	ListCell   *lc;
 
 	change.current_user = change.session_user = pnstrdup(record->role.data, record->role.len);
 	take_settings(&change);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	(void) subxact_try(parse_statement, &change);
-	foreach(lc, change.parsed)
-		follow(&change, lfirst_node(RawStmt, lc)->stmt);
+	foreach_node(RawStmt, raw, change.parsed)
+		follow(&change, raw->stmt);
 	PopActiveSnapshot();
 	AtEOXact_GUC(true, nest_level);
 }

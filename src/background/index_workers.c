@@ -15,6 +15,7 @@
 #include "background/job_slots.h"
 #include "background/kernel_chores.h"
 #include "background/surveys.h"
+#include "compat.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "node/databases/databases.h"
@@ -62,17 +63,16 @@ index_workers_further(void)
 {
 	const List *with_jobs = query_numbers("SELECT database FROM quorum._surveyed "
 										  "WHERE index_jobs > 0");
-	ListCell   *lc;
 
-	foreach(lc, further_databases())
+	foreach_oid(database, further_databases())
 	{
 		List	   *owners = NIL;
 
-		if (list_member_oid(with_jobs, lfirst_oid(lc)))
+		if (list_member_oid(with_jobs, database))
 			owners = internal_sql_column("SELECT pg_get_userbyid(unnest(index_owners)) "
 										 "FROM quorum._surveyed WHERE database = $1",
-										 SQL_OID(lfirst_oid(lc)));
-		job_slots_set_due(&index_jobs, lfirst_oid(lc), owners);
+										 SQL_OID(database));
+		job_slots_set_due(&index_jobs, database, owners);
 	}
 	surveys_watch(SURVEY_FOR_INDEX_JOBS, with_jobs);
 	node_note_failing_job(true, internal_sql_kept_value("SELECT failing_job || place "

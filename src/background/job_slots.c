@@ -76,12 +76,9 @@ bool
 job_slots_reap(void)
 {
 	bool		any = false;
-	ListCell   *lc;
 
-	foreach(lc, list_copy(queues))
+	foreach_ptr(JobQueue, queue, list_copy(queues))
 	{
-		JobQueue   *queue = lfirst(lc);
-
 		if (queue->worker == NULL || jobworker_is_running(&queue->worker))
 			continue;
 
@@ -99,11 +96,9 @@ job_slots_reap(void)
 void
 job_slots_end_workers(int code, Datum arg)
 {
-	ListCell   *lc;
-
-	foreach(lc, queues)
-		if (((JobQueue *) lfirst(lc))->worker != NULL)
-			TerminateBackgroundWorker(((JobQueue *) lfirst(lc))->worker);
+	foreach_ptr(JobQueue, queue, queues)
+		if (queue->worker != NULL)
+			TerminateBackgroundWorker(queue->worker);
 }
 
 void
@@ -213,16 +208,13 @@ meet_demand(int64 now_us)
 	static int	room = 0;
 	const int64 demanded_us = worker_slot_demanded_us();
 	JobQueue   *youngest = NULL;
-	ListCell   *lc;
 
 	if (demanded_us > met_us + DEMAND_MET_US)
 	{
 		met_us = now_us;
 		room = 0;
-		foreach(lc, queues)
+		foreach_ptr(JobQueue, queue, queues)
 		{
-			JobQueue   *queue = lfirst(lc);
-
 			if (queue->worker == NULL || queue->evicted)
 				continue;
 			room += youngest != NULL;
@@ -242,12 +234,9 @@ evict_worker(int evictions, int64 now_us)
 	JobQueue   *oldest = NULL;
 	JobQueue   *victim = NULL;
 	int			running = 0;
-	ListCell   *lc;
 
-	foreach(lc, queues)
+	foreach_ptr(JobQueue, queue, queues)
 	{
-		JobQueue   *queue = lfirst(lc);
-
 		if (queue->evicted)
 			return false;		/* a slot is about to be free */
 		if (queue->worker == NULL)
@@ -256,10 +245,8 @@ evict_worker(int evictions, int64 now_us)
 		if (oldest == NULL || queue->started_us < oldest->started_us)
 			oldest = queue;
 	}
-	foreach(lc, queues)
+	foreach_ptr(JobQueue, queue, queues)
 	{
-		JobQueue   *queue = lfirst(lc);
-
 		if (queue->worker != NULL && (queue != oldest || running == 1) &&
 			now_us - queue->started_us >= SLICE_US << Max(evictions, Min(queue->evictions, OWN_DOUBLINGS)) &&
 			(victim == NULL || queue->started_us > victim->started_us))
@@ -287,10 +274,8 @@ job_slots_assign(bool own_work_waits)
 		running += ((JobQueue *) lfirst(lc))->worker != NULL;
 		waiting += is_waiting(lfirst(lc), now_us);
 	}
-	foreach(lc, queues)
+	foreach_ptr(JobQueue, queue, queues)
 	{
-		JobQueue   *queue = lfirst(lc);
-
 		if (is_waiting(queue, now_us) && running < MAX_WORKERS && !no_slot)
 		{
 			no_slot = running >= room || !start_worker(queue, --waiting > 0, now_us);

@@ -31,6 +31,7 @@
 #include "background/job_slots.h"
 #include "background/kernel_chores.h"
 #include "background/surveys.h"
+#include "compat.h"
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
@@ -112,12 +113,10 @@ survey_here(const char *extent)
 static Surveyed *
 find_database(DatabaseNumber database)
 {
-	ListCell   *lc;
-
-	foreach(lc, databases)
+	foreach_ptr(Surveyed, each, databases)
 	{
-		if (((Surveyed *) lfirst(lc))->database == database)
-			return lfirst(lc);
+		if (each->database == database)
+			return each;
 	}
 	return NULL;
 }
@@ -198,12 +197,9 @@ choose_database(bool (*is_due) (const Surveyed *surveyed, int64 now_us))
 {
 	const int64 now_us = node_monotonic_us();
 	Surveyed   *chosen = NULL;
-	ListCell   *lc;
 
-	foreach(lc, databases)
+	foreach_ptr(Surveyed, surveyed, databases)
 	{
-		Surveyed   *surveyed = lfirst(lc);
-
 		if (now_us < surveyed->retry_us || !is_due(surveyed, now_us))
 			continue;
 		if (chosen == NULL ||
@@ -282,11 +278,9 @@ surveys_plan_prompt(ChoreRun *run)
 	run->is_busy = false;
 	if (databases_are_all() || databases != NIL)
 	{
-		ListCell   *lc;
-
-		foreach(lc, databases)
-			run->is_busy |= has_unseen_work(lfirst(lc)) ||
-				(((Surveyed *) lfirst(lc))->reasons & SURVEY_FOR_RUNNING_JOBS) != 0;
+		foreach_ptr(Surveyed, surveyed, databases)
+			run->is_busy |= has_unseen_work(surveyed) ||
+				(surveyed->reasons & SURVEY_FOR_RUNNING_JOBS) != 0;
 		return true;
 	}
 	surveyed_index = node_applied_index();
@@ -321,11 +315,10 @@ note_progress(void)
 	/* A transaction counts its changes before its entry is applied, so the index is read first. */
 	const uint64 index = node_applied_index();
 	const int64 now_us = node_monotonic_us();
-	ListCell   *lc;
 
-	foreach(lc, databases)
+	foreach_ptr(Surveyed, surveyed, databases)
 	{
-		if (has_unseen_work(lfirst(lc)))
+		if (has_unseen_work(surveyed))
 			return;
 	}
 	surveyed_index = index;
@@ -394,12 +387,8 @@ surveys_index(void)
 void
 surveys_watch(SurveyReason reason, const List *numbers)
 {
-	ListCell   *lc;
-
-	foreach(lc, databases)
+	foreach_ptr(Surveyed, surveyed, databases)
 	{
-		Surveyed   *surveyed = lfirst(lc);
-
 		surveyed->reasons &= ~reason;
 		if (list_member_oid(numbers, surveyed->database))
 			surveyed->reasons |= reason;
@@ -410,9 +399,8 @@ List *
 query_numbers(const char *query)
 {
 	List	   *numbers = NIL;
-	ListCell   *lc;
 
-	foreach(lc, internal_sql_kept_column(query))
-		numbers = lappend_oid(numbers, atooid(lfirst(lc)));
+	foreach_ptr(char, number, internal_sql_kept_column(query))
+		numbers = lappend_oid(numbers, atooid(number));
 	return numbers;
 }

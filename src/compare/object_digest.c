@@ -213,11 +213,9 @@ object_digest_whole(Oid class_id, Oid object_id)
 static void
 add_dependencies(Description *description, Oid class_id, Oid object_id)
 {
-	ListCell   *lc;
-
-	foreach(lc, rows_of_pair(description, &dependencies, class_id, object_id))
+	foreach_ptr(HeapTupleData, row, rows_of_pair(description, &dependencies, class_id, object_id))
 	{
-		const FormData_pg_depend *dependency = FORM(pg_depend, lfirst(lc));
+		const FormData_pg_depend *dependency = FORM(pg_depend, row);
 		const Oid	used = dependency->refclassid;
 
 		if (dependency->deptype == DEPENDENCY_NORMAL && dependency->refobjid >= FirstNormalObjectId &&
@@ -233,19 +231,18 @@ void
 add_comments(Description *description, Oid class_id, Oid object_id)
 {
 	Rows	   *const catalogs[] = {&comments, &security_labels};
-	ListCell   *lc;
 
 	if (class_id == ExtensionRelationId || object_id < FirstNormalObjectId)
 		return;
 	for (int i = 0; i < lengthof(catalogs); i++)
 	{
 		/* Both catalogs begin with the same columns. */
-		foreach(lc, rows_of_pair(description, catalogs[i], object_id, class_id))
+		foreach_ptr(HeapTupleData, row, rows_of_pair(description, catalogs[i], object_id, class_id))
 		{
-			const int	column = FORM(pg_description, lfirst(lc))->objsubid;
+			const int	column = FORM(pg_description, row)->objsubid;
 
 			add_row(description, name_of_column(description, object_id, column), catalogs[i],
-					lfirst(lc));
+					row);
 		}
 	}
 }
@@ -280,17 +277,16 @@ describe_columns(Description *description, const FormData_pg_class *relation, bo
 
 	/* A dump can change the order of the columns of an inheritance child. */
 	const bool	is_ordered = relation->relispartition || !has_parents;
-	ListCell   *lc;
 
-	foreach(lc, rows_of(description, rows, relation->oid))
+	foreach_ptr(HeapTupleData, row, rows_of(description, rows, relation->oid))
 	{
-		const FormData_pg_attribute *attribute = FORM(pg_attribute, lfirst(lc));
+		const FormData_pg_attribute *attribute = FORM(pg_attribute, row);
 		Description column;
 
 		if (attribute->attnum <= 0 || attribute->attisdropped)
 			continue;
 		column = begin_detail(description);
-		put_row(&column, rows, lfirst(lc));
+		put_row(&column, rows, row);
 
 		/* From 17 on, a partition shows the identity of its parent. */
 		if (!relation->relispartition)
@@ -304,11 +300,11 @@ describe_columns(Description *description, const FormData_pg_class *relation, bo
 	/* The comparison of schemas lists each default by itself. */
 	if (description->scrutiny != NULL)
 		return;
-	foreach(lc, rows_of(description, &defaults, relation->oid))
+	foreach_ptr(HeapTupleData, row, rows_of(description, &defaults, relation->oid))
 	{
 		Description value = begin_detail(description);
 
-		if (put_default(&value, lfirst(lc)))
+		if (put_default(&value, row))
 			description->unordered = lappend(description->unordered, digest_of(&value));
 	}
 }
@@ -335,14 +331,13 @@ static void
 describe_relation(Description *description, const FormData_pg_class *relation)
 {
 	List	   *inherited = rows_of(description, &parents, relation->oid);
-	ListCell   *lc;
 
-	foreach(lc, inherited)
+	foreach_ptr(HeapTupleData, parent, inherited)
 	{
 		if (description->scrutiny != NULL)
-			put_row(description, &parents, lfirst(lc));
+			put_row(description, &parents, parent);
 		else
-			add_row(description, "", &parents, lfirst(lc));
+			add_row(description, "", &parents, parent);
 	}
 	if (relation->relkind == RELKIND_SEQUENCE)
 		describe_owning_column(description, relation->oid);
@@ -355,21 +350,19 @@ describe_relation(Description *description, const FormData_pg_class *relation)
 static void
 describe_type(Description *description, Oid type_id)
 {
-	ListCell   *lc;
-
-	foreach(lc, rows_of(description, &labels, type_id))
-		put_row(description, &labels, lfirst(lc));
-	foreach(lc, rows_of(description, &domain_defaults, type_id))
-		put_row(description, &domain_defaults, lfirst(lc));
-	foreach(lc, rows_of(description, &domain_constraints, type_id))
+	foreach_ptr(HeapTupleData, label, rows_of(description, &labels, type_id))
+		put_row(description, &labels, label);
+	foreach_ptr(HeapTupleData, row, rows_of(description, &domain_defaults, type_id))
+		put_row(description, &domain_defaults, row);
+	foreach_ptr(HeapTupleData, row, rows_of(description, &domain_constraints, type_id))
 	{
-		const FormData_pg_constraint *constraint = FORM(pg_constraint, lfirst(lc));
+		const FormData_pg_constraint *constraint = FORM(pg_constraint, row);
 		Description check = begin_detail(description);
 
 		/* NOT NULL is a constraint only in newer majors. */
 		if (constraint->contype != CONSTRAINT_CHECK)
 			continue;
-		put_row(&check, &domain_constraints, lfirst(lc));
+		put_row(&check, &domain_constraints, row);
 		put_definition(&check, F_PG_GET_CONSTRAINTDEF_OID_BOOL, constraint->oid);
 		add_dependencies(&check, ConstraintRelationId, constraint->oid);
 		description->unordered = lappend(description->unordered, digest_of(&check));
@@ -389,7 +382,6 @@ describe_whole(Description *description, Oid class_id, Oid object_id)
 {
 	Rows	   *rows = rows_of_class(class_id);
 	HeapTuple	tuple;
-	ListCell   *lc;
 
 	if (rows == NULL)
 		elog(ERROR, "the objects of catalog %u have no digest", class_id);
@@ -401,8 +393,8 @@ describe_whole(Description *description, Oid class_id, Oid object_id)
 		if (details[i].class_id != class_id ||
 			(details[i].relkind != '\0' && details[i].relkind != FORM(pg_class, tuple)->relkind))
 			continue;
-		foreach(lc, rows_of(description, &details[i].rows, object_id))
-			add_row(description, "", &details[i].rows, lfirst(lc));
+		foreach_ptr(HeapTupleData, row, rows_of(description, &details[i].rows, object_id))
+			add_row(description, "", &details[i].rows, row);
 	}
 	if (class_id == RelationRelationId)
 		describe_relation(description, FORM(pg_class, tuple));
@@ -584,24 +576,23 @@ static List *
 add_parts(List *parts, const Description *whole, const PartKind *kind)
 {
 	const Rows *rows = kind->rows;
-	ListCell   *lc;
 
-	foreach(lc, rows_of(whole, kind->rows, whole->relid))
+	foreach_ptr(HeapTupleData, row, rows_of(whole, kind->rows, whole->relid))
 	{
-		const ObjectAddress part = {kind->class_id, OID_OF_PART(lfirst(lc)), 0};
+		const ObjectAddress part = {kind->class_id, OID_OF_PART(row), 0};
 		Description description = begin_detail(whole);
-		const char *name = kind->describe(&description, lfirst(lc));
+		const char *name = kind->describe(&description, row);
 
 		if (name == NULL)
 			continue;
 
 		/* A failed concurrent build leaves an invalid index on its member only. */
-		if (rows == &indexes && !FORM(pg_index, lfirst(lc))->indisvalid && get_rel_relkind(part.objectId) == RELKIND_INDEX)
+		if (rows == &indexes && !FORM(pg_index, row)->indisvalid && get_rel_relkind(part.objectId) == RELKIND_INDEX)
 		{
 			parts = add_part(parts, name, DIGEST_OPTIONAL);
 			continue;
 		}
-		complete_part(&description, kind, lfirst(lc));
+		complete_part(&description, kind, row);
 
 		/* When a column changes its type, only older majors give such an index its parent's comment. */
 		if (rows != &indexes || !get_rel_relispartition(part.objectId))

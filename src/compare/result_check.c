@@ -125,11 +125,10 @@ static void
 put_items(StringInfo to, List *items)
 {
 	StringInfoData nested;
-	ListCell   *lc;
 
 	initStringInfo(&nested);
-	foreach(lc, items)
-		put_item(&nested, lfirst(lc));
+	foreach_ptr(char, item, items)
+		put_item(&nested, item);
 	put_item(to, nested.data);
 }
 
@@ -137,10 +136,9 @@ static void
 put_listed(StringInfo to, const Listed *object)
 {
 	List	   *parts = NIL;
-	ListCell   *lc;
 
-	foreach(lc, object->parts)
-		parts = lappend(lappend(parts, pstrdup(((PartDigest *) lfirst(lc))->name)), pstrdup(((PartDigest *) lfirst(lc))->digest));
+	foreach_ptr(PartDigest, part, object->parts)
+		parts = lappend(lappend(parts, pstrdup(part->name)), pstrdup(part->digest));
 	put_item(to, object->label);
 	put_item(to, object->kind);
 	put_items(to, object->names);
@@ -451,11 +449,9 @@ argument_types_of(const ObjectAddress *object)
 static bool
 types_exist(const List *types)
 {
-	ListCell   *lc;
-
-	foreach(lc, types)
+	foreach_oid(type_id, types)
 	{
-		if (!SearchSysCacheExists1(TYPEOID, ObjectIdGetDatum(lfirst_oid(lc))))
+		if (!SearchSysCacheExists1(TYPEOID, ObjectIdGetDatum(type_id)))
 			return false;
 	}
 	return true;
@@ -592,12 +588,9 @@ static List *
 touched_wholes(void)
 {
 	List	   *wholes = NIL;
-	ListCell   *lc;
 
-	foreach(lc, sorted_addresses(xact.touched))
+	foreach_ptr(const ObjectAddress, object, sorted_addresses(xact.touched))
 	{
-		const ObjectAddress *object = lfirst(lc);
-
 		wholes = with_whole(wholes, object->classId, object->objectId);
 
 		/* A composite type has its columns in a relation, and its privileges in the type. */
@@ -616,7 +609,6 @@ result_check_before_commit(void)
 	StringInfoData objects;
 	StringInfoData listing;
 	Survey		survey;
-	ListCell   *lc;
 
 	if (!writeset_contents.statements || xact.touched == NIL)
 		return;
@@ -631,23 +623,23 @@ result_check_before_commit(void)
 	initStringInfo(&objects);
 	begin_survey(&survey);
 	wholes = touched_wholes();
-	foreach(lc, wholes)
+	foreach_ptr(ObjectAddress, whole, wholes)
 	{
-		Listed		object = {.address = *(ObjectAddress *) lfirst(lc)};
+		Listed		object = {.address = *whole};
 
 		survey_next(&survey);
 		describe(&survey, &object, true);
 		if (object.names != NIL && (object.parts != NIL || object.is_unknown) && add_label(labels, object.label))
 			put_listed(&objects, &object);
 	}
-	foreach(lc, xact.dropped)
+	foreach_ptr(Dropped, dropped, xact.dropped)
 	{
-		Listed		object = ((Dropped *) lfirst(lc))->named;
+		Listed		object = dropped->named;
 
 		survey_next(&survey);
 
 		/* An object that was dropped and created again is listed above, with its new digests. */
-		if (!is_gone(lfirst(lc)) || !add_label(labels, object.label))
+		if (!is_gone(dropped) || !add_label(labels, object.label))
 			continue;
 
 		/*
@@ -677,12 +669,10 @@ result_check_before_commit(void)
 static const char *
 digest_of_part(List *parts, const char *name)
 {
-	ListCell   *lc;
-
-	foreach(lc, parts)
+	foreach_ptr(PartDigest, part, parts)
 	{
-		if (strcmp(((PartDigest *) lfirst(lc))->name, name) == 0)
-			return ((PartDigest *) lfirst(lc))->digest;
+		if (strcmp(part->name, name) == 0)
+			return part->digest;
 	}
 	return NULL;
 }
@@ -709,15 +699,13 @@ digests_agree(const char *first, const char *second)
 static Difference
 compare_object(const Listed *there, const Listed *here)
 {
-	ListCell   *lc;
-
 	if (there->parts == NIL && here->parts == NIL)
 		return (Difference) {0};
 	if (there->parts == NIL || here->parts == NIL)
 		return (Difference) {there->label, here->parts == NIL ? "is missing" : "was not dropped"};
-	foreach(lc, list_concat_copy(there->parts, here->parts))
+	foreach_ptr(PartDigest, part, list_concat_copy(there->parts, here->parts))
 	{
-		const char *name = ((PartDigest *) lfirst(lc))->name;
+		const char *name = part->name;
 		const char *expected = digest_of_part(there->parts, name);
 		const char *found = digest_of_part(here->parts, name);
 
@@ -786,7 +774,6 @@ differences_from(const char *objects)
 	HTAB	   *labels = create_label_set();
 	List	   *differences = NIL;
 	Survey		survey;
-	ListCell   *lc;
 
 	begin_survey(&survey);
 	while (*objects != '\0' && list_length(differences) < MAX_MARKS)
@@ -802,12 +789,12 @@ differences_from(const char *objects)
 	}
 
 	/* If all that is listed agrees, look for what was dropped only here. */
-	foreach(lc, differences == NIL ? xact.dropped : NIL)
+	foreach_ptr(Dropped, gone, differences == NIL ? xact.dropped : NIL)
 	{
 		Difference	difference;
 
 		survey_next(&survey);
-		difference = difference_if_unlisted(lfirst(lc));
+		difference = difference_if_unlisted(gone);
 		if (difference.object != NULL && add_label(labels, difference.object))
 			differences = with_difference(&survey, differences, difference);
 	}
@@ -835,12 +822,8 @@ refuse(const Difference *first, int count)
 static void
 mark(uint64 after_index, List *differences)
 {
-	ListCell   *lc;
-
-	foreach(lc, differences)
+	foreach_ptr(const Difference, difference, differences)
 	{
-		const Difference *difference = lfirst(lc);
-
 		ereport(LOG,
 				(errmsg("pg_quorum: a schema change has another result here than at its origin: %s %s", difference->object, difference->problem),
 				 errdetail("It is the first schema change after log index " UINT64_FORMAT ".", after_index)));

@@ -47,6 +47,7 @@
 #include "lib/subxact.h"
 #include "compare/description.h"
 #include "compare/object_digest.h"
+#include "compat.h"
 
 PG_FUNCTION_INFO_V1(quorum_object_digests);
 
@@ -79,10 +80,8 @@ Anum_pg_constraint_conrelid, "conindid"};
 static void
 add_rows(Description *description, Rows *rows, Oid object_id, Oid class_id)
 {
-	ListCell   *lc;
-
-	foreach(lc, rows_of_pair(description, rows, object_id, class_id))
-		add_row(description, "", rows, lfirst(lc));
+	foreach_ptr(HeapTupleData, row, rows_of_pair(description, rows, object_id, class_id))
+		add_row(description, "", rows, row);
 }
 
 /* The conversion of the first release sets these on the members that have not configured them. */
@@ -98,7 +97,6 @@ static void
 add_settings(Description *description, Oid database, Oid role)
 {
 	ListCell   *row;
-	ListCell   *lc;
 
 	foreach(row, rows_of_pair(description, &settings, database, role))
 	{
@@ -108,9 +106,8 @@ add_settings(Description *description, Oid database, Oid role)
 
 		if (isnull || FORM(pg_db_role_setting, lfirst(row))->setrole != role)
 			continue;
-		foreach(lc, untransformRelOptions(array))
+		foreach_ptr(DefElem, setting, untransformRelOptions(array))
 		{
-			DefElem    *setting = lfirst(lc);
 			char	   *fact = psprintf("%d %s=%s", OidIsValid(database), setting->defname,
 										printed_sql_plain_option(defGetString(setting), true));
 

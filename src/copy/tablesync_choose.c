@@ -17,6 +17,7 @@
  */
 #include "postgres.h"
 
+#include "compat.h"
 #include "copy/tablesync_internal.h"
 #include "copy/unverified.h"
 
@@ -141,9 +142,8 @@ tablesync_choose(TablesyncSource *source, List *candidates, uint64 least, uint32
 		open_candidate(source, lfirst(lc));
 		return NULL;
 	}
-	foreach(lc, candidates)
+	foreach_ptr(const NodeTablesyncSource, candidate, candidates)
 	{
-		const NodeTablesyncSource *candidate = lfirst(lc);
 		MemberRows *marked;
 		bool		is_stopped;
 

@@ -24,6 +24,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
+#include "compat.h"
 #include "databases/database_sessions.h"
 #include "databases/local_database.h"
 #include "lib/background_job.h"
@@ -82,12 +83,10 @@ tablesync_list_databases(TablesyncSource *source)
 static const TablesyncDatabase *
 source_database(const TablesyncSource *source, Oid oid)
 {
-	ListCell   *lc;
-
-	foreach(lc, source->databases)
+	foreach_ptr(TablesyncDatabase, each, source->databases)
 	{
-		if (((TablesyncDatabase *) lfirst(lc))->oid == oid)
-			return lfirst(lc);
+		if (each->oid == oid)
+			return each;
 	}
 	return NULL;
 }
@@ -144,14 +143,12 @@ tablesync_check_home_oid(const TablesyncSource *source)
 void
 tablesync_require_empty_databases(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, databases_beside_home())
+	foreach_oid(database, databases_beside_home())
 	{
-		if (database_visit(lfirst_oid(lc), inspect_database, "")[0] == HAS_CONTENTS)
+		if (database_visit(database, inspect_database, "")[0] == HAS_CONTENTS)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("database \"%s\" of this server is not empty", get_database_name(lfirst_oid(lc))),
+					 errmsg("database \"%s\" of this server is not empty", get_database_name(database)),
 					 errdetail("The cluster replicates all databases, so a member can have none of its own."),
 					 errhint("Dump what you need of it, and drop or empty it. You can restore it in the cluster.")));
 	}
@@ -165,11 +162,9 @@ List *
 tablesync_kept_databases(const TablesyncSource *source, StringInfo losses)
 {
 	List	   *kept = NIL;
-	ListCell   *lc;
 
-	foreach(lc, databases_beside_home())
+	foreach_oid(oid, databases_beside_home())
 	{
-		const Oid	oid = lfirst_oid(lc);
 		const TablesyncDatabase *wanted = source_database(source, oid);
 		const char *found = database_visit(oid, inspect_database, "");
 
@@ -205,27 +200,22 @@ static void
 rename_databases(const TablesyncSource *source, List *kept)
 {
 	List	   *renamed = NIL;
-	ListCell   *lc;
 
-	foreach(lc, kept)
+	foreach_oid(oid, kept)
 	{
-		const Oid	oid = lfirst_oid(lc);
-
 		if (strcmp(get_database_name(oid), NameStr(source_database(source, oid)->name)) == 0)
 			continue;
 		database_rename_here(oid, psprintf("pg_quorum renamed %u", oid));
 		renamed = lappend_oid(renamed, oid);
 	}
-	foreach(lc, renamed)
-		database_rename_here(lfirst_oid(lc), NameStr(source_database(source, lfirst_oid(lc))->name));
+	foreach_oid(to_rename, renamed)
+		database_rename_here(to_rename, NameStr(source_database(source, to_rename)->name));
 }
 
 /* Outside a transaction. For tablesync_undo_databases(), a join notes that it has come this far. */
 static void
 begin_replacing(const TablesyncSource *source)
 {
-	ListCell   *lc;
-
 	if (tablesync_rebuilds(source))
 	{
 		databases_publish(true);
@@ -239,8 +229,8 @@ begin_replacing(const TablesyncSource *source)
 	/* From here on, clients take all databases for the cluster's, and cannot write. A client may have written since the first check. */
 	databases_publish(true);
 	tablesync_begin();
-	foreach(lc, databases_beside_home())
-		database_end_sessions(lfirst_oid(lc), DATABASE_TO_CHANGE);
+	foreach_oid(occupied, databases_beside_home())
+		database_end_sessions(occupied, DATABASE_TO_CHANGE);
 	tablesync_end();
 	tablesync_begin();
 	tablesync_require_empty_databases();
@@ -269,10 +259,8 @@ tablesync_match_databases(const TablesyncSource *source)
 	tablesync_end();
 	WAIT_POINT("databases-dropped");
 	databases_remove_leftovers();
-	foreach(lc, source->databases)
+	foreach_ptr(const TablesyncDatabase, database, source->databases)
 	{
-		const TablesyncDatabase *database = lfirst(lc);
-
 		if (list_member_oid(kept, database->oid))
 			continue;
 		tablesync_begin();

@@ -24,6 +24,7 @@
 
 #include "catalog/pg_extension.h"
 
+#include "compat.h"
 #include "copy/tablesync_internal.h"
 
 /*
@@ -95,13 +96,12 @@ static char *
 new_extensions(void)
 {
 	StringInfoData array;
-	ListCell   *lc;
 
 	initStringInfo(&array);
-	foreach(lc, internal_sql_column("SELECT oid FROM pg_extension"))
+	foreach_ptr(char, extension, internal_sql_column("SELECT oid FROM pg_extension"))
 	{
-		if (!tablesync_was_here(ExtensionRelationId, atooid(lfirst(lc))))
-			appendStringInfo(&array, ",%s", (char *) lfirst(lc));
+		if (!tablesync_was_here(ExtensionRelationId, atooid(extension)))
+			appendStringInfo(&array, ",%s", extension);
 	}
 	return psprintf("{0%s}", array.data);
 }
@@ -113,17 +113,15 @@ new_extensions(void)
 void
 tablesync_adjust_extensions(List *commands)
 {
-	ListCell   *lc;
-
-	foreach(lc, commands)
+	foreach_ptr(char, command, commands)
 	{
-		ErrorData  *edata = tablesync_run_statement(lfirst(lc));
+		ErrorData  *edata = tablesync_run_statement(command);
 
 		if (edata != NULL)
 			ereport(LOG,
 					(errcode(edata->sqlerrcode),
 					 errmsg("pg_quorum: could not give an extension the contents that it has in the cluster: %s", edata->message),
-					 errdetail_internal("%s", (char *) lfirst(lc))));
+					 errdetail_internal("%s", command)));
 	}
 }
 

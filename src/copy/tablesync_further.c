@@ -23,6 +23,7 @@
 #include "storage/ipc.h"
 #include "utils/builtins.h"
 
+#include "compat.h"
 #include "lib/wait_point.h"
 #include "copy/tablesync_internal.h"
 #include "node/databases/apply_turn.h"
@@ -212,7 +213,6 @@ tablesync_save_databases(TablesyncSource *source)
 {
 	StringInfoData losses;
 	List	   *kept;
-	ListCell   *lc;
 
 	initStringInfo(&losses);
 	tablesync_drop_rehearsal_database();
@@ -221,9 +221,8 @@ tablesync_save_databases(TablesyncSource *source)
 	kept = tablesync_kept_databases(source, &losses);
 	tablesync_end();
 	saved_copy_begin_further();
-	foreach(lc, source->databases)
+	foreach_ptr(const TablesyncDatabase, database, source->databases)
 	{
-		const TablesyncDatabase *database = lfirst(lc);
 		const Oid	place = list_member_oid(kept, database->oid) ? database->oid : tablesync_rehearsal_database(source, database);
 		const char *lost = run_task(source, database, place, save_here);
 
@@ -238,13 +237,10 @@ tablesync_save_databases(TablesyncSource *source)
 void
 tablesync_load_databases(TablesyncSource *source)
 {
-	ListCell   *lc;
-
 	tablesync_guard_close_further(true);
 	tablesync_match_databases(source);
-	foreach(lc, source->databases)
+	foreach_ptr(const TablesyncDatabase, database, source->databases)
 	{
-		const TablesyncDatabase *database = lfirst(lc);
 		const char *difference = run_task(source, database, database->oid, load_here);
 
 		if (difference != NULL && source->difference == NULL)
@@ -256,13 +252,11 @@ tablesync_load_databases(TablesyncSource *source)
 void
 tablesync_check_databases(const TablesyncSource *source)
 {
-	ListCell   *lc;
-
 	tablesync_check_home_oid(source);
 	tablesync_require_empty_databases();
-	foreach(lc, source->databases)
+	foreach_ptr(TablesyncDatabase, database, source->databases)
 	{
-		const char *name = NameStr(((TablesyncDatabase *) lfirst(lc))->name);
+		const char *name = NameStr(database->name);
 
 		/* The database may just have been dropped, so only pg_hba.conf counts here. */
 		const char *refusal = member_refusal(&source->sql, name);

@@ -27,6 +27,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "compat.h"
 #include "ddl/index_jobs/forced_index.h"
 #include "ddl/statement_summary.h"
 #include "lib/code_limit.h"
@@ -99,7 +100,6 @@ tablesync_swap_heap(Oid relid, Oid new_heap)
 {
 	Oid			heaps[] = {relid, new_heap};
 	List	   *indexes;
-	ListCell   *lc;
 
 	code_limit_set_each(quorum_max_evaluation_time_ms);
 	if (subxact_try(swap, heaps) == NULL)
@@ -113,13 +113,13 @@ tablesync_swap_heap(Oid relid, Oid new_heap)
 	indexes = internal_sql_column("SELECT indexrelid FROM pg_index WHERE indrelid = $1 "
 								  "AND indislive AND (indexprs IS NOT NULL OR indpred IS NOT NULL "
 								  "OR NOT indisunique)", SQL_OID(relid));
-	foreach(lc, indexes)
-		set_live(relid, lfirst(lc), false);
+	foreach_ptr(char, index, indexes)
+		set_live(relid, index, false);
 	swap(heaps);
 	CommandCounterIncrement();
-	foreach(lc, indexes)
+	foreach_ptr(char, index, indexes)
 	{
-		set_live(relid, lfirst(lc), true);
-		forced_index_rebuild(relid, atooid(lfirst(lc)));
+		set_live(relid, index, true);
+		forced_index_rebuild(relid, atooid(index));
 	}
 }

@@ -26,6 +26,7 @@
 #include "catalog/pg_class.h"
 #include "utils/builtins.h"
 
+#include "compat.h"
 #include "ddl/other_extensions.h"
 #include "ddl/type_oids.h"
 #include "ddl/statement_summary.h"
@@ -180,14 +181,13 @@ statements_from(const TablesyncSource *source, const char *query)
 {
 	MemberRows *rows = tablesync_query(source->conn, query);
 	List	   *statements = NIL;
-	ListCell   *lc;
 
 	for (int i = 0; i < rows->n; i++)
 		statements = list_concat(statements, tablesync_parse(member_value(rows, i, 0)));
 
 	/* We cannot tell what an extension's script has created already, so a duplicate is no error. */
-	foreach(lc, statements)
-		((TablesyncStatement *) lfirst(lc))->may_exist = true;
+	foreach_ptr(TablesyncStatement, each, statements)
+		each->may_exist = true;
 	return statements;
 }
 
@@ -260,16 +260,13 @@ void
 tablesync_add_omitted(const TablesyncSource *source, List **before, List **after)
 {
 	MemberRows *reordered = tablesync_query(source->conn, reordered_tables);
-	ListCell   *lc;
 
 	(void) tablesync_query(source->conn, psprintf("SET " TABLESYNC_ADDED_MEMBERS " = '%s'",
 											   source->added_members != NULL ? source->added_members : "{}"));
 	keep_script_settings(source);
 	keep_type_oids(source);
-	foreach(lc, *before)
+	foreach_ptr(TablesyncStatement, statement, *before)
 	{
-		TablesyncStatement *statement = lfirst(lc);
-
 		if (IsA(statement->stmt, CreateExtensionStmt))
 			add_version(source, statement);
 		if ((IsA(statement->stmt, CreateStmt) || IsA(statement->stmt, CreateForeignTableStmt)) &&
@@ -283,10 +280,8 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	 * the index of the table that it refers to. So our indexes go before the dump's statements, and
 	 * the rest after them.
 	 */
-	foreach(lc, statements_from(source, after_rows))
+	foreach_ptr(TablesyncStatement, statement, statements_from(source, after_rows))
 	{
-		TablesyncStatement *statement = lfirst(lc);
-
 		*after = ddl_summarize(statement->stmt).builds_index ? lcons(statement, *after) : lappend(*after, statement);
 	}
 
@@ -294,10 +289,10 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	 * A dump can add NOT NULL ... NOT VALID after the replica identity that needs it, so move those
 	 * last.
 	 */
-	foreach(lc, list_copy(*after))
+	foreach_ptr(TablesyncStatement, each, list_copy(*after))
 	{
-		if (ddl_summarize(((TablesyncStatement *) lfirst(lc))->stmt).sets_replica_identity)
-			*after = lappend(list_delete_ptr(*after, lfirst(lc)), lfirst(lc));
+		if (ddl_summarize(each->stmt).sets_replica_identity)
+			*after = lappend(list_delete_ptr(*after, each), each);
 	}
 	*after = list_concat(*after, statements_from(source, extension_owners));
 	*after = list_concat(*after, statements_from(source, settings_of_all_roles));

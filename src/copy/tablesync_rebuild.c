@@ -38,6 +38,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "compat.h"
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/subxact.h"
@@ -81,9 +82,8 @@ static void
 drop_objects(List *objects, bool in_steps)
 {
 	List	   *left = NIL;
-	ListCell   *lc;
 
-	foreach(lc, objects)
+	foreach_ptr(ObjectAddress, each, objects)
 	{
 		bool		is_left;
 
@@ -95,23 +95,23 @@ drop_objects(List *objects, bool in_steps)
 		 * dropped by themselves, like the tables of an extension, but go with a later one. So an
 		 * error here is not final.
 		 */
-		is_left = getObjectDescription(lfirst(lc), true) != NULL && subxact_try(drop_object, lfirst(lc)) != NULL;
+		is_left = getObjectDescription(each, true) != NULL && subxact_try(drop_object, each) != NULL;
 		if (in_steps)
 		{
 			tablesync_end_unflushed();
 			WAIT_POINT("rebuild-dropping");
 		}
 		if (is_left)
-			left = lappend(left, lfirst(lc));
+			left = lappend(left, each);
 	}
 
 	/* Try the rest again. This time an error fails the attempt. */
 	if (in_steps)
 		tablesync_begin();
-	foreach(lc, left)
+	foreach_ptr(ObjectAddress, remaining, left)
 	{
-		if (getObjectDescription(lfirst(lc), true) != NULL)
-			drop_object(lfirst(lc));
+		if (getObjectDescription(remaining, true) != NULL)
+			drop_object(remaining);
 	}
 	if (in_steps)
 		tablesync_end();

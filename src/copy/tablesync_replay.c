@@ -75,7 +75,6 @@ static void
 empty_tables(void)
 {
 	List	   *names;
-	ListCell   *lc;
 
 	tablesync_begin();
 	tablesync_drop_large_objects();	/* they would keep their owners from being dropped */
@@ -85,10 +84,10 @@ empty_tables(void)
 	tablesync_end();
 
 	/* One transaction for each table keeps us within the lock table. */
-	foreach(lc, names)
+	foreach_ptr(char, each_name, names)
 	{
 		tablesync_begin_step();
-		(void) internal_sql_get_result(psprintf("SELECT quorum._truncate_partition(%s, false)", quote_literal_cstr(lfirst(lc))));
+		(void) internal_sql_get_result(psprintf("SELECT quorum._truncate_partition(%s, false)", quote_literal_cstr(each_name)));
 		tablesync_end_unflushed();
 	}
 }
@@ -107,7 +106,6 @@ run_missed_entry(const MemberRows *rows, int i)
 	char	   *data = member_value(rows, i, 3);
 	Size		len = hex_decode(data, strlen(data), data);
 	ErrorContextCallback context = {error_context_stack, missed_entry_context, &index};
-	ListCell   *lc;
 
 	tablesync_begin_step();
 	Assert(tablesync_is_closed());
@@ -125,8 +123,8 @@ run_missed_entry(const MemberRows *rows, int i)
 	schema_log_store(index, committed);
 
 	/* Note the tables that this entry has removed from replication (tablesync_released.c). */
-	foreach(lc, schema_log_released())
-		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._catch_up VALUES (%u) ON CONFLICT DO NOTHING", lfirst_oid(lc)));
+	foreach_oid(released, schema_log_released())
+		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._catch_up VALUES (%u) ON CONFLICT DO NOTHING", released));
 	error_context_stack = context.previous;
 	tablesync_end_unflushed();
 }

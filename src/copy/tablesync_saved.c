@@ -396,11 +396,9 @@ verify_further(Oid database)
 void
 saved_copy_verify_further(List *databases)
 {
-	ListCell   *lc;
-
 	remove_further(further_number, false);
-	foreach(lc, databases)
-		verify_further(((TablesyncDatabase *) lfirst(lc))->oid);
+	foreach_ptr(TablesyncDatabase, database, databases)
+		verify_further(database->oid);
 }
 
 /* ---------- queries: the numbers of rows and columns, then the values ---------- */

@@ -36,6 +36,7 @@
 #include "utils/guc.h"
 #include "utils/inval.h"
 
+#include "compat.h"
 #include "lib/process_frame.h"
 #include "lib/wait_point.h"
 #include "copy/tablesync_internal.h"
@@ -128,7 +129,6 @@ static Oid
 scanned_table(const Query *query)
 {
 	const RangeTblEntry *entry = list_length(query->rtable) == 1 ? linitial(query->rtable) : NULL;
-	ListCell   *lc;
 
 	if (query->commandType != CMD_SELECT || entry == NULL || entry->rtekind != RTE_RELATION ||
 		(entry->relkind != RELKIND_RELATION && entry->relkind != RELKIND_MATVIEW) ||
@@ -137,9 +137,9 @@ scanned_table(const Query *query)
 	if (entry->tablesample || entry->securityQuals || query->jointree->quals || query->havingQual || query->cteList ||
 		query->windowClause || query->sortClause || query->limitCount || query->limitOffset)
 		return InvalidOid;
-	foreach(lc, query->targetList)
+	foreach_node(TargetEntry, target, query->targetList)
 	{
-		const Expr *expr = lfirst_node(TargetEntry, lc)->expr;
+		const Expr *expr = target->expr;
 
 		if (!IsA(expr, Var) && !tablesync_is_packed_column(expr))
 			return InvalidOid;

@@ -25,6 +25,7 @@
 #include "catalog/pg_class.h"
 #include "utils/lsyscache.h"
 
+#include "compat.h"
 #include "feature.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
@@ -98,11 +99,9 @@ drop_objects(List *objects, bool tables_and_views)
 {
 	List	   *left = NIL;
 	bool		dropped = false;
-	ListCell   *lc;
 
-	foreach(lc, objects)
+	foreach_ptr(ObjectAddress, object, objects)
 	{
-		ObjectAddress *object = lfirst(lc);
 		bool		is_left = false;
 
 		tablesync_begin_step();
@@ -166,7 +165,6 @@ empty_reused_tables(void)
 	static const char from[] = "FROM quorum._tablesync_table t JOIN pg_class c ON c.oid = t.relid";
 	char	   *filled = internal_sql_get_result(psprintf("SELECT string_agg(c.oid::regclass::text, ', ') %s", from));
 	ErrorData  *edata = filled ? tablesync_run_statement(psprintf("TRUNCATE %s", filled)) : NULL;
-	ListCell   *lc;
 
 	if (edata == NULL)
 		return;
@@ -174,8 +172,8 @@ empty_reused_tables(void)
 		ReThrowError(edata);
 
 	/* TRUNCATE has refused, because a local table has a foreign key to one of them. */
-	foreach(lc, internal_sql_column(psprintf("SELECT c.oid %s", from)))
-		(void) internal_sql_delete_rows(atooid(lfirst(lc)), RowExclusiveLock);
+	foreach_ptr(char, view, internal_sql_column(psprintf("SELECT c.oid %s", from)))
+		(void) internal_sql_delete_rows(atooid(view), RowExclusiveLock);
 }
 
 /* Removes what a failed attempt has left, if anything. Call it outside a transaction. */

@@ -76,14 +76,12 @@ tablesync_copy_views(const TablesyncSource *source)
 {
 	List	   *views;
 	List	   *late = NIL;
-	ListCell   *lc;
 
 	tablesync_begin();
 	views = source_views(source->conn);
 	tablesync_end();
-	foreach(lc, views)
+	foreach_ptr(TablesyncUnit, view, views)
 	{
-		TablesyncUnit *view = lfirst(lc);
 		Oid			relid;
 		bool		is_new;
 		bool		is_copied;
@@ -112,12 +110,8 @@ tablesync_copy_views(const TablesyncSource *source)
 void
 tablesync_copy_late_views(const TablesyncSource *source, List *views)
 {
-	ListCell   *lc;
-
-	foreach(lc, views)
+	foreach_ptr(const TablesyncUnit, view, views)
 	{
-		const TablesyncUnit *view = lfirst(lc);
-
 		/* If we cannot take the source's rows, an index job refreshes the view after the sync. */
 		if (!copy_if_shared(source->conn, view))
 			(void) internal_sql_value("SELECT quorum._index_job($1, $2, 'REFRESH MATERIALIZED VIEW ' || $3, quorum._index_job_dependencies(oid)) "
@@ -133,10 +127,8 @@ tablesync_copy_late_views(const TablesyncSource *source, List *views)
 void
 tablesync_save_views(PGconn *conn)
 {
-	ListCell   *lc;
-
-	foreach(lc, source_views(conn))
-		tablesync_save_rows(conn, lfirst(lc));
+	foreach_ptr(TablesyncUnit, view, source_views(conn))
+		tablesync_save_rows(conn, view);
 }
 
 /*
@@ -148,15 +140,14 @@ void
 tablesync_load_views(void)
 {
 	List	   *views;
-	ListCell   *lc;
 
 	tablesync_begin();
 	views = source_views(NULL);
 	tablesync_end();
-	foreach(lc, views)
+	foreach_ptr(TablesyncUnit, view, views)
 	{
 		tablesync_begin_step();
-		(void) copy_if_shared(NULL, lfirst(lc));
+		(void) copy_if_shared(NULL, view);
 		tablesync_end_unflushed();
 	}
 }

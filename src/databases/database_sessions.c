@@ -132,13 +132,12 @@ end_occupants(Oid database, bool only_clients)
 {
 	List	   *occupants;
 	List	   *signaled = NIL;
-	ListCell   *lc;
 
 	while ((occupants = occupants_of(database, only_clients)) != NIL)
 	{
-		foreach(lc, occupants)
+		foreach_ptr(const Occupant, occupant, occupants)
 		{
-			const int	pid = ((const Occupant *) lfirst(lc))->pid;
+			const int	pid = occupant->pid;
 
 			if (!list_member_int(signaled, pid) && kill(pid, SIGTERM) == 0)
 				signaled = lappend_int(signaled, pid);
@@ -176,12 +175,8 @@ database_end_sessions(Oid database, DatabaseUse use)
 static void
 require_right_to_end(const List *clients)
 {
-	ListCell   *lc;
-
-	foreach(lc, superuser() ? NIL : clients)
+	foreach_ptr(const Occupant, client, superuser() ? NIL : clients)
 	{
-		const Occupant *client = lfirst(lc);
-
 		if (superuser_arg(client->role) ||
 			(!has_privs_of_role(GetUserId(), client->role) && !has_privs_of_role(GetUserId(), ROLE_PG_SIGNAL_BACKEND)))
 			(void) DirectFunctionCall2(pg_terminate_backend, Int32GetDatum(client->pid), Int64GetDatum(0));
@@ -226,11 +221,9 @@ end_clients(Oid database)
 static bool
 has_senders(Oid database)
 {
-	ListCell   *lc;
-
-	foreach(lc, occupants_of(database, false))
+	foreach_ptr(const Occupant, occupant, occupants_of(database, false))
 	{
-		if (((const Occupant *) lfirst(lc))->pid != apply_worker_pid(database))
+		if (occupant->pid != apply_worker_pid(database))
 			return true;
 	}
 	return false;

@@ -382,7 +382,6 @@ bool
 database_run_statement(const Utility *u)
 {
 	Node	   *stmt = u->pstmt->utilityStmt;
-	ListCell   *lc;
 
 	if (!databases_are_all() || replication_is_applying() || !node_in_cluster())
 		return false;
@@ -398,8 +397,8 @@ database_run_statement(const Utility *u)
 	if (member_is(MEMBER_CANNOT_APPLY) && quorum_replicate_ddl == QUORUM_DDL_OFF && IsTransactionState() && superuser())
 		return false;
 	database_check_shared_text(stmt);
-	foreach(lc, altered_databases(stmt))
-		check_alteration(stmt, strVal(lfirst(lc)));
+	foreach_ptr(Node, name, altered_databases(stmt))
+		check_alteration(stmt, strVal(name));
 	if (!IsA(stmt, CreatedbStmt) && !IsA(stmt, DropdbStmt) && !is_rename(stmt))
 		return false;
 

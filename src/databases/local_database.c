@@ -199,10 +199,8 @@ database_remove(Oid database)
 void
 databases_remove_dropped(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column(ALL_DROPPED))
-		database_remove(atooid(lfirst(lc)));
+	foreach_ptr(char, dropped, internal_sql_column(ALL_DROPPED))
+		database_remove(atooid(dropped));
 }
 
 /* A directory with a lower OID may be older than the cluster, and is not ours to remove. */
@@ -210,14 +208,13 @@ static List *
 leftovers(void)
 {
 	List	   *oids = NIL;
-	ListCell   *lc;
 
-	foreach(lc, internal_sql_column(ALL_DROPPED))
-		oids = lappend_oid(oids, atooid(lfirst(lc)));
-	foreach(lc, directories_without_database())
+	foreach_ptr(char, dropped, internal_sql_column(ALL_DROPPED))
+		oids = lappend_oid(oids, atooid(dropped));
+	foreach_oid(directory, directories_without_database())
 	{
-		if (lfirst_oid(lc) >= FIRST_DRAWN_DATABASE_OID)
-			oids = lappend_oid(oids, lfirst_oid(lc));
+		if (directory >= FIRST_DRAWN_DATABASE_OID)
+			oids = lappend_oid(oids, directory);
 	}
 	return oids;
 }
@@ -227,21 +224,20 @@ databases_remove_leftovers(void)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *oids;
-	ListCell   *lc;
 
 	jobworker_start_xact();
 	MemoryContextSwitchTo(caller);
 	oids = leftovers();
 	jobworker_commit_xact();
-	foreach(lc, oids)
+	foreach_oid(database, oids)
 	{
 		LOCKTAG		tag;
 
 		/* The lock is taken while a database of that OID is being created. */
-		SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, lfirst_oid(lc), 0);
+		SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, database, 0);
 		jobworker_start_xact();
 		if (LockAcquire(&tag, AccessExclusiveLock, false, true) != LOCKACQUIRE_NOT_AVAIL)
-			database_remove(lfirst_oid(lc));
+			database_remove(database);
 		jobworker_commit_xact();
 	}
 	MemoryContextSwitchTo(caller);

@@ -149,12 +149,9 @@ static char *
 sequence_text(const AlterSeqStmt *stmt)
 {
 	char	   *text = psprintf("ALTER SEQUENCE %s", quote_qualified_identifier(stmt->sequence->schemaname, stmt->sequence->relname));
-	ListCell   *lc;
 
-	foreach(lc, stmt->options)
+	foreach_ptr(DefElem, option, stmt->options)
 	{
-		DefElem    *option = lfirst(lc);
-
 		text = psprintf("%s %s %s", text, option->defname, option->arg != NULL ? defGetString(option) : "");
 	}
 	return text;

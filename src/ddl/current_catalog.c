@@ -89,14 +89,13 @@ static bool
 may_mean_temporary(Node *node)
 {
 	const DropStmt *stmt = (DropStmt *) node;
-	ListCell   *lc;
 
 	if (!IsA(node, DropStmt) || (stmt->removeType != OBJECT_TABLE && stmt->removeType != OBJECT_VIEW &&
 								 stmt->removeType != OBJECT_SEQUENCE && stmt->removeType != OBJECT_INDEX))
 		return false;
-	foreach(lc, stmt->objects)
+	foreach_ptr(List, function, stmt->objects)
 	{
-		if (list_length(lfirst(lc)) > 1 && strcmp(strVal(linitial(lfirst(lc))), "pg_temp") != 0)
+		if (list_length(function) > 1 && strcmp(strVal(linitial(function)), "pg_temp") != 0)
 			return false;
 	}
 	return true;

@@ -109,17 +109,14 @@ static void
 reach_dropped(DdlPlan *plan, Oid class_id, Oid object_id, int sub_id, DropBehavior behavior, ObjectAddresses *seen)
 {
 	ObjectAddress object = {class_id, object_id, sub_id};
-	ListCell   *lc;
 
 	if (object_address_present(&object, seen) || IsPinnedObject(class_id, object_id))
 		return;
 	check_stack_depth();
 	add_exact_object_address(&object, seen);
 	ddl_reach_table(plan, table_of_object(&object));
-	foreach(lc, ddl_dependents(class_id, object_id, sub_id))
+	foreach_ptr(const FormData_pg_depend, row, ddl_dependents(class_id, object_id, sub_id))
 	{
-		const FormData_pg_depend *row = lfirst(lc);
-
 		if (row->deptype == DEPENDENCY_NORMAL && behavior != DROP_CASCADE)
 			continue;
 		reach_dropped(plan, row->classid, row->objid, row->objsubid, behavior, seen);
@@ -127,12 +124,8 @@ reach_dropped(DdlPlan *plan, Oid class_id, Oid object_id, int sub_id, DropBehavi
 		/* A part that is reached by CASCADE takes its whole along. */
 		if (row->deptype == DEPENDENCY_NORMAL)
 		{
-			ListCell   *each;
-
-			foreach(each, ddl_dependencies(row->classid, row->objid))
+			foreach_ptr(const FormData_pg_depend, whole, ddl_dependencies(row->classid, row->objid))
 			{
-				const FormData_pg_depend *whole = lfirst(each);
-
 				if (whole->objsubid == row->objsubid && (whole->deptype == DEPENDENCY_INTERNAL || whole->deptype == DEPENDENCY_EXTENSION))
 					reach_dropped(plan, whole->refclassid, whole->refobjid, whole->refobjsubid, behavior, seen);
 			}

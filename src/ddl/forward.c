@@ -18,6 +18,7 @@
 #include "utils/formatting.h"
 #include "utils/guc.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/forward.h"
 #include "node/remote/member_conn.h"
@@ -58,11 +59,10 @@ static void
 become_sender(PGconn *conn)
 {
 	StringInfoData sql;
-	ListCell   *lc;
 
 	initStringInfo(&sql);
-	foreach(lc, ddl_sent_settings())
-		append_setting(&sql, lfirst(lc));
+	foreach_ptr(char, setting, ddl_sent_settings())
+		append_setting(&sql, setting);
 	for (int i = 0; i < lengthof(forwarded_settings); i++)
 		append_setting(&sql, forwarded_settings[i]);
 	appendStringInfo(&sql, "SELECT set_config('session_authorization', pg_get_userbyid(%u), false);"

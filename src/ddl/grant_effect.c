@@ -31,6 +31,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 
 /* The privileges in one catalog row, of an object or a column. */
@@ -103,11 +104,10 @@ static AclMode
 named_privileges(const GrantStmt *stmt)
 {
 	AclMode		named = stmt->privileges == NIL ? ACLITEM_ALL_PRIV_BITS : ACL_NO_RIGHTS;
-	ListCell   *lc;
 
-	foreach(lc, stmt->privileges)
+	foreach_node(AccessPriv, privilege, stmt->privileges)
 	{
-		const char *name = lfirst_node(AccessPriv, lc)->priv_name;
+		const char *name = privilege->priv_name;
 
 		named |= name == NULL ? ACLITEM_ALL_PRIV_BITS :
 			ACLITEM_GET_PRIVS(*DatumGetAclItemP(DirectFunctionCall4(makeaclitem, ObjectIdGetDatum(ACL_ID_PUBLIC), ObjectIdGetDatum(GetUserId()),
@@ -128,7 +128,6 @@ grantor_may_differ(const GrantStmt *stmt, List *rows)
 	AclMode		own = ACL_NO_RIGHTS;
 	AclMode		inherited = ACL_NO_RIGHTS;
 	List	   *groups = NIL;
-	ListCell   *lc;
 
 	if (superuser() || owner == GetUserId())
 		return false;
@@ -138,9 +137,9 @@ grantor_may_differ(const GrantStmt *stmt, List *rows)
 		groups = list_make1_oid(owner);
 		inherited = named;
 	}
-	foreach(lc, rows)
+	foreach_ptr(RightsRow, row, rows)
 	{
-		const Acl  *acl = ((RightsRow *) lfirst(lc))->acl;
+		const Acl  *acl = row->acl;
 
 		for (int i = 0; acl != NULL && i < ACL_NUM(acl); i++)
 		{
@@ -256,11 +255,10 @@ static GrantEffect
 effect_of_statement(Comparison *comparison)
 {
 	GrantEffect effect = GRANT_CHANGES_NOTHING;
-	ListCell   *lc;
 
-	foreach(lc, castNode(GrantStmt, comparison->plan->stmt)->objects)
+	foreach_ptr(Node, object, castNode(GrantStmt, comparison->plan->stmt)->objects)
 	{
-		const GrantEffect on_name = effect_on_name(comparison, lfirst(lc));
+		const GrantEffect on_name = effect_on_name(comparison, object);
 
 		effect = Min(effect, on_name);
 	}

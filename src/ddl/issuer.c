@@ -45,7 +45,6 @@ DdlIssuer *
 ddl_issuer_now(void)
 {
 	DdlIssuer  *issuer = palloc0_object(DdlIssuer);
-	ListCell   *lc;
 
 	GetUserIdAndSecContext(&issuer->user, &issuer->security_context);
 	issuer->role = GetOuterUserId();
@@ -56,8 +55,8 @@ ddl_issuer_now(void)
 	issuer->nest_level = NewGUCNestLevel() - 1;
 	AtEOXact_GUC(true, issuer->nest_level + 1);
 	issuer->names = lcons(pstrdup("search_path"), ddl_sent_settings());
-	foreach(lc, issuer->names)
-		issuer->values = lappend(issuer->values, pstrdup(GetConfigOption(lfirst(lc), false, false)));
+	foreach_ptr(char, name, issuer->names)
+		issuer->values = lappend(issuer->values, pstrdup(GetConfigOption(name, false, false)));
 	return issuer;
 }
 

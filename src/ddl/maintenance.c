@@ -57,8 +57,6 @@ has_option(List *options, const char *name)
 static bool
 excludes_writers(DdlPlan *plan, List **names)
 {
-	ListCell   *lc;
-
 	if (IsA(plan->stmt, ClusterStmt))
 	{
 		*names = list_make1(castNode(ClusterStmt, plan->stmt)->relation);
@@ -69,8 +67,8 @@ excludes_writers(DdlPlan *plan, List **names)
 		*names = list_make1(castNode(ReindexStmt, plan->stmt)->relation);
 		return !has_option(castNode(ReindexStmt, plan->stmt)->params, "concurrently");
 	}
-	foreach(lc, castNode(VacuumStmt, plan->stmt)->rels)
-		*names = lappend(*names, lfirst_node(VacuumRelation, lc)->relation);
+	foreach_node(VacuumRelation, table, castNode(VacuumStmt, plan->stmt)->rels)
+		*names = lappend(*names, table->relation);
 	plan->nowait = has_option(castNode(VacuumStmt, plan->stmt)->options, "skip_locked");
 	return has_option(castNode(VacuumStmt, plan->stmt)->options, "full");
 }
@@ -108,12 +106,11 @@ static bool
 apply_worker_can_wait_for(Oid relid)
 {
 	uint64		blocks = 0;
-	ListCell   *lc;
 
 	if (get_rel_relispartition(relid))
 		return true;
-	foreach(lc, tables_with_partitions(relid, NoLock))
-		blocks += blocks_to_process(lfirst_oid(lc));
+	foreach_oid(member, tables_with_partitions(relid, NoLock))
+		blocks += blocks_to_process(member);
 	return blocks < SMALL_BLOCKS;
 }
 
@@ -141,12 +138,9 @@ static List *
 tables_to_close(const DdlPlan *plan, List *names, bool may_hold_up)
 {
 	List	   *relids = NIL;
-	ListCell   *lc;
 
-	foreach(lc, tables_to_process(plan, names))
+	foreach_oid(relid, tables_to_process(plan, names))
 	{
-		Oid			relid = lfirst_oid(lc);
-
 		if (compat_may_maintain(relid, GetUserId()) && ddl_may_look_at(plan, relid) &&
 			tables_id_of_oid(relid) != 0 && !(may_hold_up && apply_worker_can_wait_for(relid)))
 			relids = lappend_oid(relids, relid);

@@ -20,6 +20,7 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
+#include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/forward.h"
@@ -43,14 +44,12 @@ is_shared_type(ObjectType type)
 static bool
 has_shared_objects(List *roles)
 {
-	ListCell   *lc;
-
-	foreach(lc, roles)
+	foreach_ptr(RoleSpec, role, roles)
 	{
 		if (internal_sql_get_result(psprintf("SELECT 1 FROM pg_shdepend WHERE dbid = 0 AND refobjid = %u AND "
 											 "classid <> 'pg_tablespace'::regclass AND classid <> 'pg_subscription'::regclass AND "
 											 "(classid <> 'pg_database'::regclass OR objid = (SELECT oid FROM pg_database WHERE datname = %s))",
-											 get_rolespec_oid(lfirst(lc), true), quote_literal_cstr(quorum_database))) != NULL)
+											 get_rolespec_oid(role, true), quote_literal_cstr(quorum_database))) != NULL)
 			return true;
 	}
 	return false;
@@ -106,17 +105,15 @@ is_member_role(const RoleSpec *role)
 static const char *
 takes_own_role_away(Node *stmt)
 {
-	ListCell   *lc;
-
 	if (IsA(stmt, RenameStmt) && castNode(RenameStmt, stmt)->renameType == OBJECT_ROLE)
 	{
 		const char *name = castNode(RenameStmt, stmt)->subname;
 
 		return strcmp(name, MEMBER_ROLE) == 0 || strcmp(name, "quorum_admin") == 0 ? name : NULL;
 	}
-	foreach(lc, IsA(stmt, DropRoleStmt) ? castNode(DropRoleStmt, stmt)->roles : NIL)
+	foreach_ptr(RoleSpec, role, IsA(stmt, DropRoleStmt) ? castNode(DropRoleStmt, stmt)->roles : NIL)
 	{
-		if (is_member_role(lfirst(lc)))
+		if (is_member_role(role))
 			return MEMBER_ROLE;
 	}
 	return NULL;

@@ -59,14 +59,11 @@ char *
 script_settings_pack(void)
 {
 	StringInfoData packed;
-	ListCell   *lc;
 
 	initStringInfo(&packed);
 	pack_string(&packed, GetConfigOptionResetString("search_path"));
-	foreach(lc, list_concat(session_settings_changed(), ddl_sent_settings()))
+	foreach_ptr(const char, name, list_concat(session_settings_changed(), ddl_sent_settings()))
 	{
-		const char *name = lfirst(lc);
-
 		/*
 		 * Our own settings say how this session is replicated, and must not apply on other members.
 		 */

@@ -30,6 +30,7 @@
 #include "utils/timestamp.h"
 #include "utils/varlena.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"
@@ -57,7 +58,6 @@ relations_to_lock(uint32 from, uint32 to)
 	const Oid	schema = get_namespace_oid("quorum", false);
 	List	   *names = NIL;
 	List	   *relids = NIL;
-	ListCell   *lc;
 
 	for (size_t i = 0; i < lengthof(altered); i++)
 	{
@@ -67,8 +67,8 @@ relations_to_lock(uint32 from, uint32 to)
 			SplitIdentifierString(pstrdup(altered[i].relations), ',', &more))
 			names = list_concat(more, names);
 	}
-	foreach(lc, names)
-		relids = list_append_unique_oid(relids, get_relname_relid(lfirst(lc), schema));
+	foreach_ptr(char, name, names)
+		relids = list_append_unique_oid(relids, get_relname_relid(name, schema));
 	return list_delete_oid(relids, InvalidOid);
 }
 

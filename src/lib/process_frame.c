@@ -24,6 +24,7 @@
 #include "utils/guc.h"
 #include "utils/snapmgr.h"
 
+#include "compat.h"
 #include "pg/built_in_settings.h"
 #include "pg/client_socket.h"
 #include "lib/process_frame.h"
@@ -155,8 +156,6 @@ pin(const char *const settings[][2], int nsettings)
 static void
 frame_begin(ProcessFrame kind)
 {
-	ListCell   *lc;
-
 	frame_kind = kind;
 	pin(fixed, lengthof(fixed));
 
@@ -167,10 +166,8 @@ frame_begin(ProcessFrame kind)
 		return;
 
 	/* Another extension may refuse its own built-in value; that is no reason to fail. */
-	foreach(lc, built_in_settings())
+	foreach_ptr(const BuiltInSetting, setting, built_in_settings())
 	{
-		const BuiltInSetting *setting = lfirst(lc);
-
 		if (must_be_pinned(setting->name, kind))
 			pin_one(setting->name, setting->value, PGC_USERSET, DEBUG1);
 	}

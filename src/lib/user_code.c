@@ -177,14 +177,10 @@ user_code_is_called(const List *expressions)
 Oid
 user_code_planning_owner(const Query *query)
 {
-	ListCell   *lc;
-
 	if (!frame_active || is_behind_door() || !superuser())
 		return InvalidOid;
-	foreach(lc, query->rtable)
+	foreach_node(RangeTblEntry, entry, query->rtable)
 	{
-		const RangeTblEntry *entry = lfirst_node(RangeTblEntry, lc);
-
 		if (entry->rtekind == RTE_RELATION && entry->relid >= FirstNormalObjectId &&
 			get_rel_namespace(entry->relid) != get_namespace_oid("quorum", true))
 			return user_code_owner_of(entry->relid);

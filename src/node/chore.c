@@ -14,6 +14,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "compat.h"
 #include "feature.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
@@ -67,10 +68,8 @@ chores_add_features(List *runs, ChoreWorker worker)
 void
 chores_note_ended_job(const List *runs)
 {
-	ListCell   *lc;
-
-	foreach(lc, runs)
-		((ChoreRun *) lfirst(lc))->job_has_ended = true;
+	foreach_ptr(ChoreRun, run, runs)
+		run->job_has_ended = true;
 }
 
 /* ---------- when ---------- */
@@ -303,12 +302,10 @@ chores_run(const List *runs, long max_sleep_ms)
 	int64		wake_us = node_monotonic_us() + max_sleep_ms * INT64CONST(1000);
 	const uint64 news = database_news(HOME_DATABASE).work;
 	ChoreRound	round = {0};
-	ListCell   *lc;
 
 	Assert(!IsTransactionState());
-	foreach(lc, runs)
+	foreach_ptr(ChoreRun, run, runs)
 	{
-		ChoreRun   *run = lfirst(lc);
 		int64		wait_us = max_sleep_ms * INT64CONST(1000);
 
 		if (attend_to(run))

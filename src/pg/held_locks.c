@@ -91,12 +91,9 @@ List *
 held_locks(LOCKMASK wanted)
 {
 	List	   *held = in_fast_path(wanted);
-	ListCell   *lc;
 
-	foreach(lc, in_shared_table(MyProc, LOCKTAG_RELATION))
+	foreach_ptr(const PROCLOCK, lock, in_shared_table(MyProc, LOCKTAG_RELATION))
 	{
-		const PROCLOCK *lock = lfirst(lc);
-
 		held = held_add(held, lock->tag.myLock->tag.locktag_field2, lock->holdMask & wanted);
 	}
 	return held;
@@ -117,12 +114,9 @@ List *
 held_locks_advisory(bool of_session)
 {
 	List	   *held = NIL;
-	ListCell   *lc;
 
-	foreach(lc, in_shared_table(MyProc, LOCKTAG_ADVISORY))
+	foreach_ptr(const PROCLOCK, lock, in_shared_table(MyProc, LOCKTAG_ADVISORY))
 	{
-		const PROCLOCK *lock = lfirst(lc);
-
 		for (LOCKMODE mode = ShareLock; mode <= ExclusiveLock; mode++)
 		{
 			LOCALLOCK  *local = (lock->holdMask & LOCKBIT_ON(mode)) != 0 ? local_lock(&lock->tag.myLock->tag, mode) : NULL;

@@ -12,6 +12,7 @@
 #include "utils/memutils.h"
 #include "utils/portal.h"
 
+#include "compat.h"
 #include "pg/open_cursors.h"
 
 static MemoryContext
@@ -83,10 +84,8 @@ open_cursors_any_waits(void)
 void
 open_cursors_close_others(const List *kept)
 {
-	ListCell   *lc;
-
-	foreach(lc, list_difference(open_cursors(), kept))
-		PortalDrop(GetPortalByName(strVal(lfirst(lc))), false);
+	foreach_ptr(Node, name, list_difference(open_cursors(), kept))
+		PortalDrop(GetPortalByName(strVal(name)), false);
 }
 
 Portal

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "compat.h"
 #include "pg/plan_wrapper.h"
 
 /* The first execution replaces ExecProcNode, and leaves ExecProcNodeReal alone. */
@@ -53,17 +54,16 @@ ResultRelInfo *
 plan_wrapper_conflicting_row(const ModifyTableState *node, ItemPointer tid)
 {
 	const TupleTableSlot *slot = node->ps.ps_ExprContext->ecxt_scantuple;
-	ListCell   *lc;
 
 	if (slot == NULL || !TTS_IS_BUFFERTUPLE(slot))
 		return NULL;
 	*tid = ((const BufferHeapTupleTableSlot *) slot)->base.tupdata.t_self;
 	if (is_slot_of_conflicts(node->resultRelInfo, slot))
 		return node->resultRelInfo;
-	foreach(lc, node->ps.state->es_tuple_routing_result_relations)
+	foreach_ptr(ResultRelInfo, partition, node->ps.state->es_tuple_routing_result_relations)
 	{
-		if (is_slot_of_conflicts(lfirst(lc), slot))
-			return lfirst(lc);
+		if (is_slot_of_conflicts(partition, slot))
+			return partition;
 	}
 	return NULL;
 }

@@ -104,11 +104,8 @@ session_settings_of_transaction(void)
 void
 session_settings_set_local(const List *settings)
 {
-	const ListCell *lc;
-
-	foreach(lc, settings)
+	foreach_ptr(const DefElem, setting, settings)
 	{
-		const DefElem *setting = lfirst(lc);
 		GucContext	context = (GetConfigOptionFlags(setting->defname, false) & GUC_CUSTOM_PLACEHOLDER) != 0 ? PGC_USERSET : PGC_SUSET;
 
 		(void) set_config_option(setting->defname, strVal(setting->arg), context, PGC_S_SESSION, GUC_ACTION_LOCAL, true, ERROR, false);

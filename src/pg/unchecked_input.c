@@ -15,6 +15,7 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "compat.h"
 #include "pg/unchecked_input.h"
 
 #define TCFLAGS_CHECKED_DOMAIN_CONSTRAINTS	0x080000	/* of typcache.c */
@@ -82,12 +83,10 @@ find_domains(Oid type, List *found)
 static void
 hide_constraints(Datum arg, int cache, uint32 hash)
 {
-	ListCell   *lc;
-
-	foreach(lc, unchecked)
+	foreach_ptr(TypeCacheEntry, entry, unchecked)
 	{
-		((TypeCacheEntry *) lfirst(lc))->domainData = NULL;
-		((TypeCacheEntry *) lfirst(lc))->flags |= TCFLAGS_CHECKED_DOMAIN_CONSTRAINTS;
+		entry->domainData = NULL;
+		entry->flags |= TCFLAGS_CHECKED_DOMAIN_CONSTRAINTS;
 	}
 }
 
@@ -114,9 +113,7 @@ unchecked_input_begin(Relation rel)
 void
 unchecked_input_end(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, unchecked)
-		((TypeCacheEntry *) lfirst(lc))->flags &= ~TCFLAGS_CHECKED_DOMAIN_CONSTRAINTS;
+	foreach_ptr(TypeCacheEntry, entry, unchecked)
+		entry->flags &= ~TCFLAGS_CHECKED_DOMAIN_CONSTRAINTS;
 	unchecked = NIL;
 }

@@ -44,18 +44,13 @@ void
 inherited_add_keys(void)
 {
 	List	   *written = IsolationIsSerializable() ? held_locks(LOCK_MODES_FROM(RowExclusiveLock)) : NIL;
-	ListCell   *lc;
 
-	foreach(lc, writer_is_here() ? held_locks_advisory(false) : NIL)
+	foreach_ptr(const LOCALLOCKTAG, lock, writer_is_here() ? held_locks_advisory(false) : NIL)
 	{
-		const LOCALLOCKTAG *lock = lfirst(lc);
-
 		writeset_add_key(key_of_lock(&lock->lock, lock->mode), false, node_snapshot_index(), 0);
 	}
-	foreach(lc, written)
+	foreach_ptr(const HeldLock, lock, written)
 	{
-		const HeldLock *lock = lfirst(lc);
-
 		if (keys_rel_kind(lock->relid) == REL_REPLICATED)
 			writeset_add_key(key_of_written_table(lock->relid), false, node_snapshot_index(), 0);
 	}
@@ -87,10 +82,8 @@ has_key(const PreparedRow *row, uint64 key)
 static void
 free_rows(List *rows)
 {
-	ListCell   *lc;
-
-	foreach(lc, rows)
-		prepared_row_free(lfirst(lc));
+	foreach_ptr(PreparedRow, row, rows)
+		prepared_row_free(row);
 	list_free(rows);
 }
 
@@ -125,12 +118,9 @@ inherited_await_lock(const LOCKTAG *tag, LOCKMODE mode, bool waits)
 {
 	List	   *rows = inherited_rows();
 	bool		is_free = true;
-	ListCell   *lc;
 
-	foreach(lc, rows)
+	foreach_ptr(const PreparedRow, row, rows)
 	{
-		const PreparedRow *row = lfirst(lc);
-
 		if (!has_key(row, key_of_lock(tag, ExclusiveLock)) && (mode == ShareLock || !has_key(row, key_of_lock(tag, ShareLock))))
 			continue;
 		if (waits)
@@ -152,13 +142,10 @@ void
 inherited_check_reads(List *relids)
 {
 	List	   *rows = relids != NIL ? inherited_rows() : NIL;
-	ListCell   *lc;
 	ListCell   *relid;
 
-	foreach(lc, rows)
+	foreach_ptr(const PreparedRow, row, rows)
 	{
-		const PreparedRow *row = lfirst(lc);
-
 		foreach(relid, relids)
 		{
 			if (has_key(row, key_of_written_table(lfirst_oid(relid))))
@@ -178,12 +165,11 @@ void
 inherited_recheck_reads(void)
 {
 	List	   *relids = NIL;
-	ListCell   *lc;
 
 	if (!IsolationIsSerializable() || !writer_is_here())
 		return;
-	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
-		relids = lappend_oid(relids, ((HeldLock *) lfirst(lc))->relid);
+	foreach_ptr(HeldLock, held, held_locks(LOCK_MODES_FROM(AccessShareLock)))
+		relids = lappend_oid(relids, held->relid);
 	inherited_check_reads(relids);
 }
 
@@ -201,12 +187,11 @@ inherited_holder_of(uint64 key)
 {
 	List	   *rows = prepared_rows(NULL);
 	char	   *gid = NULL;
-	ListCell   *lc;
 
-	foreach(lc, rows)
+	foreach_ptr(PreparedRow, row, rows)
 	{
-		if (has_key(lfirst(lc), key))
-			gid = pstrdup(((PreparedRow *) lfirst(lc))->gid);
+		if (has_key(row, key))
+			gid = pstrdup(row->gid);
 	}
 	free_rows(rows);
 	return gid;

@@ -175,12 +175,10 @@ static List *
 examine_locks(void)
 {
 	List	   *relids = NIL;
-	ListCell   *lc;
 
 	xact.prepare.has_local_part = mixed_has_ordinary_change() || xact.has_local_large_object;
-	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
+	foreach_ptr(const HeldLock, lock, held_locks(LOCK_MODES_FROM(AccessShareLock)))
 	{
-		const HeldLock *lock = lfirst(lc);
 		Oid			relid = lock->relid;
 
 		if (keys_rel_kind(relid) == REL_REPLICATED)
@@ -251,7 +249,6 @@ bool
 prepare_needs_entry(bool has_fences)
 {
 	List	   *relids;
-	ListCell   *lc;
 
 	if (!session_in_home_database() || !OidIsValid(tables_catalog_oid()))
 		return false;
@@ -278,9 +275,9 @@ prepare_needs_entry(bool has_fences)
 	 * Reading a table leaves no key, but a lock that lasts until the decision. So add a key that
 	 * makes the leader refuse the schema statements that would have to wait for that lock.
 	 */
-	foreach(lc, relids)
-		writeset_add_key(keys_seed(tables_id_of_oid(lfirst_oid(lc)), 'K'), false, node_snapshot_index(),
-						 writeset_origin(lfirst_oid(lc), InvalidOid, KEY_TABLE));
+	foreach_oid(relid, relids)
+		writeset_add_key(keys_seed(tables_id_of_oid(relid), 'K'), false, node_snapshot_index(),
+						 writeset_origin(relid, InvalidOid, KEY_TABLE));
 	return true;
 }
 
@@ -342,7 +339,6 @@ PreparedRow *
 prepare_take_row(const char *gid, uint64 index)
 {
 	int64		deadline_us = prepared_deadline_us();
-	ListCell   *lc;
 
 	/* A later entry that needs our locks can have them from the prepared transaction. */
 	conflict_spare_transaction();
@@ -365,12 +361,12 @@ prepare_take_row(const char *gid, uint64 index)
 					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 					 errmsg("this member has not applied the log in time")));
 	}
-	foreach(lc, prepared_rows(gid))
+	foreach_ptr(PreparedRow, row, prepared_rows(gid))
 	{
-		if (((PreparedRow *) lfirst(lc))->index != index)
+		if (row->index != index)
 			continue;
-		prepared_row_delete(lfirst(lc));
-		return lfirst(lc);
+		prepared_row_delete(row);
+		return row;
 	}
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),

@@ -249,12 +249,8 @@ replay_function_invalidated(Datum arg, int cache, uint32 hash)
 static inline bool
 names_nontransactional(const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->rtable)
+	foreach_node(RangeTblEntry, rte, stmt->rtable)
 	{
-		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
-
 		if (rte->rtekind == RTE_RELATION && (rte->relkind == RELKIND_FOREIGN_TABLE || rte->relkind == RELKIND_SEQUENCE))
 			return true;
 	}
@@ -282,12 +278,8 @@ has_foreign_partition(Oid relid)
 static pg_noinline bool
 may_reach_nontransactional(const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->resultRelations != NIL ? stmt->rtable : NIL)
+	foreach_node(RangeTblEntry, rte, stmt->resultRelations != NIL ? stmt->rtable : NIL)
 	{
-		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
-
 		if (rte->relkind == RELKIND_PARTITIONED_TABLE && rte->rellockmode == RowExclusiveLock && has_foreign_partition(rte->relid))
 			return true;
 	}
@@ -386,10 +378,8 @@ replay_before_utility(Node *stmt)
 void
 effects_rewind(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, recording.values)
-		((ValueRun *) lfirst(lc))->used = 0;
+	foreach_ptr(ValueRun, run, recording.values)
+		run->used = 0;
 	recording.values_used = 0;
 }
 
@@ -455,13 +445,9 @@ replay_note_value(Oid seq, int64 value)
 void
 replay_relation_invalidated(Oid relid)
 {
-	ListCell   *lc;
-
 	memset(local_trees, 0, sizeof(local_trees));
-	foreach(lc, recording.values)
+	foreach_ptr(ValueRun, run, recording.values)
 	{
-		ValueRun   *run = lfirst(lc);
-
 		run->is_stale |= !OidIsValid(relid) || run->seq == relid;
 	}
 }
@@ -475,12 +461,9 @@ void
 replay_note_currval(Oid seq)
 {
 	bool		overwritten = false;
-	ListCell   *lc;
 
-	foreach(lc, recording.values)
+	foreach_ptr(const ValueRun, run, recording.values)
 	{
-		const ValueRun *run = lfirst(lc);
-
 		if (OidIsValid(seq) && run->seq != seq)
 			continue;
 		if (run->used > 0)

@@ -27,6 +27,7 @@
 #include "lib/stringinfo.h"
 #include "utils/memutils.h"
 
+#include "compat.h"
 #include "pg/client_messages.h"
 #include "replay/replay_internal.h"
 #include "settings.h"
@@ -215,12 +216,9 @@ static bool
 is_repeated_notice(const char *data, size_t len)
 {
 	uint64		hash = hash_message('N', data, len, 0);
-	ListCell   *lc;
 
-	foreach(lc, recording.notices)
+	foreach_ptr(SentNotice, notice, recording.notices)
 	{
-		SentNotice *notice = lfirst(lc);
-
 		if (!notice->repeated && notice->hash == hash)
 		{
 			notice->repeated = true;
@@ -408,7 +406,6 @@ output_rewind(void)
 {
 	StringInfoData later = replies;
 	HeldMessage message;
-	ListCell   *lc;
 
 	/*
 	 * Drop the held results and notices, which the attempt produces again. Keep the replies: first
@@ -427,12 +424,10 @@ output_rewind(void)
 		append(&replies, later.data + later.cursor, later.len - later.cursor);
 		pfree(later.data);
 	}
-	foreach(lc, recording.notices)
-		((SentNotice *) lfirst(lc))->repeated = false;
-	foreach(lc, recording.steps)
+	foreach_ptr(SentNotice, notice, recording.notices)
+		notice->repeated = false;
+	foreach_ptr(ReplayStep, step, recording.steps)
 	{
-		ReplayStep *step = lfirst(lc);
-
 		step->rows = 0;
 		memset(&step->matched, 0, sizeof(step->matched));
 	}
@@ -459,18 +454,14 @@ output_replies_before(int step)
 bool
 output_matches(const ReplayStep *step, bool finished)
 {
-	ListCell   *lc;
-
 	if (recording.differs)
 		return false;
 	if (step->seen_whole && !finished)
 		return true;
 
 	/* A notice is a result too: the replay must have raised each one that the client has seen. */
-	foreach(lc, recording.notices)
+	foreach_ptr(const SentNotice, notice, recording.notices)
 	{
-		const SentNotice *notice = lfirst(lc);
-
 		if (step->seen_whole && notice->step == step->number && !notice->repeated)
 			return false;
 	}

@@ -262,8 +262,6 @@ cover_require_table(Oid relid)
 void
 cover_before_commit(bool prepares)
 {
-	ListCell   *lc;
-
 	if (!cover_applies() || writeset_contents.changed_twins == NIL)
 		return;
 
@@ -276,9 +274,9 @@ cover_before_commit(bool prepares)
 	 * meanwhile would hold up every new statement that uses that object. On a deadlock, stop
 	 * waiting: the twins will decide which transaction is refused.
 	 */
-	foreach(lc, writeset_contents.changed_twins)
+	foreach_oid(twin, writeset_contents.changed_twins)
 	{
-		if (!commit_queue_lock(QUEUE_OF_TWIN, lfirst_oid(lc), CHANGING_MODE, false))
+		if (!commit_queue_lock(QUEUE_OF_TWIN, twin, CHANGING_MODE, false))
 			return;
 	}
 
@@ -287,9 +285,9 @@ cover_before_commit(bool prepares)
 	 * A prepared transaction takes none. It may stay undecided for long, and others may rely on the
 	 * old state until its decision.
 	 */
-	foreach(lc, prepares ? NIL : writeset_contents.changed_twins)
+	foreach_oid(twin, prepares ? NIL : writeset_contents.changed_twins)
 	{
-		if (may_lock_twin() && commit_queue_lock(QUEUE_OF_TWIN, lfirst_oid(lc), CHANGING_MODE, true))
+		if (may_lock_twin() && commit_queue_lock(QUEUE_OF_TWIN, twin, CHANGING_MODE, true))
 			writeset_contents.twin_locks++;
 	}
 }

@@ -135,12 +135,9 @@ home_only_check_relations(List *permissions)
 {
 	Oid			trusted_owner = InvalidOid;
 	List	   *suspects = NIL;
-	ListCell   *lc;
 
-	foreach(lc, permissions)
+	foreach_ptr(CompatPermission, wanted, permissions)
 	{
-		CompatPermission *wanted = lfirst(lc);
-
 		if (wanted->requiredPerms == 0 || !tables_is_own_namespace(get_rel_namespace(wanted->relid)))
 			continue;
 		if (!name_is_listed(get_rel_name(wanted->relid), relations_for_all))
@@ -152,17 +149,13 @@ home_only_check_relations(List *permissions)
 		return;
 
 	/* The error should name what the query names. */
-	foreach(lc, suspects)
+	foreach_ptr(const CompatPermission, wanted, suspects)
 	{
-		const CompatPermission *wanted = lfirst(lc);
-
 		if (!OidIsValid(wanted->checkAsUser))
 			refuse_in_further_database(psprintf("quorum.%s", get_rel_name(wanted->relid)));
 	}
-	foreach(lc, suspects)
+	foreach_ptr(const CompatPermission, wanted, suspects)
 	{
-		const CompatPermission *wanted = lfirst(lc);
-
 		if (wanted->checkAsUser != trusted_owner)
 			refuse_in_further_database(psprintf("quorum.%s", get_rel_name(wanted->relid)));
 	}

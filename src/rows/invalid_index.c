@@ -45,18 +45,16 @@ is_invalid(Oid index)
 void
 keys_require_valid_indexes(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, writeset_contents.checking_indexes)
+	foreach_oid(index, writeset_contents.checking_indexes)
 	{
 		const char *name;
 
-		if (!is_invalid(lfirst_oid(lc)))
+		if (!is_invalid(index))
 			continue;
 
 		/* Not every invalid index forbids the commit. The view lists those that do. */
 		PushActiveSnapshot(GetTransactionSnapshot());
-		name = internal_sql_value("SELECT index_name FROM quorum._unenforced_index WHERE indexrelid = $1", SQL_OID(lfirst_oid(lc)));
+		name = internal_sql_value("SELECT index_name FROM quorum._unenforced_index WHERE indexrelid = $1", SQL_OID(index));
 		PopActiveSnapshot();
 		if (name != NULL)
 			ereport(ERROR,

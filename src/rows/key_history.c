@@ -252,15 +252,11 @@ write_history_file(const HistoryFile *file)
 static void
 remove_history_files(uint64 above, uint64 below)
 {
-	ListCell   *lc;
-
 	if (!may_have_files)
 		return;
 	may_have_files = false;
-	foreach(lc, history_files())
+	foreach_ptr(const HistoryFile, file, history_files())
 	{
-		const HistoryFile *file = lfirst(lc);
-
 		if (file->last > above && file->first < below)
 			may_have_files = true;
 		else
@@ -408,12 +404,8 @@ recheck_file(Recheck *recheck, const HistoryFile *file)
 static bool
 recheck_files(Recheck *recheck)
 {
-	ListCell   *lc;
-
-	foreach(lc, history_files())
+	foreach_ptr(const HistoryFile, file, history_files())
 	{
-		const HistoryFile *file = lfirst(lc);
-
 		if (file->first <= recheck->done + 1 && file->last > recheck->done && !recheck_file(recheck, file))
 			return false;
 	}

@@ -278,7 +278,6 @@ variation_of(Node *node)
 	Oid			function = IsA(node, FuncExpr) ? ((FuncExpr *) node)->funcid : InvalidOid;
 	Variation	variation = VARIES_NOT;
 	List	   *parts;
-	ListCell   *lc;
 
 	check_stack_depth();
 	if (IsA(node, RelabelType))
@@ -303,9 +302,9 @@ variation_of(Node *node)
 		parts = ((CoalesceExpr *) node)->args;
 	else
 		return asks_library_walker(node, NULL) ? VARIES_FREELY : VARIES_NOT;
-	foreach(lc, parts)
+	foreach_ptr(Node, part, parts)
 	{
-		Variation	of_part = variation_of(lfirst(lc));
+		Variation	of_part = variation_of(part);
 
 		variation = Max(variation, of_part);
 	}

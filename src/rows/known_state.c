@@ -160,14 +160,11 @@ known_state_check(List *permissions)
 {
 	bool		only_named = false;
 	List	   *own = NIL;
-	ListCell   *lc;
 
 	if (!known_state_is_doubtful())
 		return;
-	foreach(lc, permissions)
+	foreach_ptr(CompatPermission, wanted, permissions)
 	{
-		CompatPermission *wanted = lfirst(lc);
-
 		if ((wanted->requiredPerms & ACL_SELECT) == 0 || !tables_is_own_namespace(get_rel_namespace(wanted->relid)))
 			continue;
 		if (states_that_know(wanted->relid) != ON_ANY)
@@ -175,10 +172,8 @@ known_state_check(List *permissions)
 		else if (get_rel_relkind(wanted->relid) == RELKIND_VIEW)
 			only_named = true;	/* quorum.health may be made of any others */
 	}
-	foreach(lc, own)
+	foreach_ptr(const CompatPermission, wanted, own)
 	{
-		const CompatPermission *wanted = lfirst(lc);
-
 		if (!only_named || !OidIsValid(wanted->checkAsUser))
 			require_state(states_that_know(wanted->relid), psprintf("quorum.%s", get_rel_name(wanted->relid)));
 	}

@@ -74,12 +74,8 @@ may_write(const CompatPermission *wanted)
 bool
 own_rights_check(List *permissions, bool report)
 {
-	ListCell   *lc;
-
-	foreach(lc, permissions)
+	foreach_ptr(const CompatPermission, wanted, permissions)
 	{
-		const CompatPermission *wanted = lfirst(lc);
-
 		if ((wanted->requiredPerms & ACL_WRITE) == 0 || may_write(wanted))
 			continue;
 		if (report)

@@ -18,10 +18,9 @@ bool
 skipped_query(const PlannedStmt *stmt)
 {
 	bool		skip = false;
-	ListCell   *lc;
 
-	foreach(lc, stmt->resultRelations)
-		skip |= features_skip_table(rt_fetch(lfirst_int(lc), stmt->rtable)->relid);
+	foreach_int(result, stmt->resultRelations)
+		skip |= features_skip_table(rt_fetch(result, stmt->rtable)->relid);
 	return skip;
 }
 
@@ -29,11 +28,10 @@ bool
 skipped_tables(const List *names)
 {
 	bool		skip = false;
-	ListCell   *lc;
 
-	foreach(lc, names)
+	foreach_node(RangeVar, name, names)
 	{
-		Oid			relid = RangeVarGetRelid(lfirst_node(RangeVar, lc), NoLock, true);
+		Oid			relid = RangeVarGetRelid(name, NoLock, true);
 
 		skip |= OidIsValid(relid) && features_skip_table(relid);
 	}
@@ -67,12 +65,10 @@ skip_node(PlanState *state)
 void
 skipped_change_nothing(QueryDesc *query)
 {
-	ListCell   *lc;
-
 	if (IsA(query->planstate, ModifyTableState))
 		skip_node(query->planstate);
-	foreach(lc, query->estate->es_auxmodifytables)
-		skip_node(lfirst(lc));
+	foreach_ptr(PlanState, modify, query->estate->es_auxmodifytables)
+		skip_node(modify);
 }
 
 PlannedStmt *

@@ -536,14 +536,12 @@ counts_of(Oid relid)
 static void
 collect(bool statements_may_run)
 {
-	ListCell   *lc;
-
-	foreach(lc, is_checked() ? tables_with_differences() : NIL)
+	foreach_oid(relid, is_checked() ? tables_with_differences() : NIL)
 	{
-		TupleCounts counts = counts_of(lfirst_oid(lc));
+		TupleCounts counts = counts_of(relid);
 
-		if (!statements_may_run || !is_in_use(lfirst_oid(lc)))
-			collect_relation(lfirst_oid(lc), &counts);
+		if (!statements_may_run || !is_in_use(relid))
+			collect_relation(relid, &counts);
 	}
 }
 
@@ -575,13 +573,11 @@ uncaptured_after_statement(void)
 void
 uncaptured_settle_table(Oid relid)
 {
-	ListCell   *lc;
-
-	foreach(lc, tables_with_partitions(relid, NoLock))
+	foreach_oid(partition, tables_with_partitions(relid, NoLock))
 	{
-		TupleCounts counts = counts_of(lfirst_oid(lc));
+		TupleCounts counts = counts_of(partition);
 
-		settle(lfirst_oid(lc), &counts);
+		settle(partition, &counts);
 	}
 }
 
@@ -630,10 +626,9 @@ int64
 uncaptured_before_run(const PlannedStmt *stmt)
 {
 	bool		upserts = note_upsert(stmt, stmt->planTree);
-	ListCell   *lc;
 
-	foreach(lc, stmt->hasModifyingCTE ? stmt->subplans : NIL)
-		upserts |= note_upsert(stmt, lfirst(lc));
+	foreach_ptr(Plan, subplan, stmt->hasModifyingCTE ? stmt->subplans : NIL)
+		upserts |= note_upsert(stmt, subplan);
 	return upserts ? count_deletions() : -1;
 }
 

@@ -37,6 +37,7 @@
 
 #include "miscadmin.h"
 
+#include "compat.h"
 #include "entry/held.h"
 #include "entry/recheck.h"
 #include "lib/bytes.h"
@@ -164,11 +165,8 @@ conflicts_are_covered(const WsReader *earlier, const WsReader *later, uint64 ind
 static bool
 passes_holders(const WsReader *keys, uint64 last, NodeAnswer *answer)
 {
-	ListCell   *lc;
-
-	foreach(lc, prepared_rows(NULL))
+	foreach_ptr(const PreparedRow, row, prepared_rows(NULL))
 	{
-		const PreparedRow *row = lfirst(lc);
 		uint64		key = 0;
 		WsReader	holder;
 

@@ -101,11 +101,9 @@ static List *
 take_expressions(IndexStmt *stmt)
 {
 	List	   *expressions = NIL;
-	ListCell   *lc;
 
-	foreach(lc, stmt->indexParams)
+	foreach_ptr(IndexElem, column, stmt->indexParams)
 	{
-		IndexElem  *column = lfirst(lc);
 		Node	   *bare = column->expr;
 
 		/* as in ComputeIndexAttrs() */

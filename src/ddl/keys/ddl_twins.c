@@ -200,11 +200,10 @@ static List *
 issuer_and_owners(const DdlPlan *plan)
 {
 	List	   *roles = list_make1_oid(GetUserId());
-	ListCell   *lc;
 
-	foreach(lc, plan->light ? NIL : list_concat_copy(plan->relids, plan->named))
+	foreach_oid(relid, plan->light ? NIL : list_concat_copy(plan->relids, plan->named))
 	{
-		Oid			owner = GetSysCacheOid1(RELOID, Anum_pg_class_relowner, ObjectIdGetDatum(lfirst_oid(lc)));
+		Oid			owner = GetSysCacheOid1(RELOID, Anum_pg_class_relowner, ObjectIdGetDatum(relid));
 
 		if (OidIsValid(owner))
 			roles = list_append_unique_oid(roles, owner);
@@ -216,20 +215,19 @@ List *
 ddltwins_acting_roles(const DdlPlan *plan)
 {
 	List	   *roles = NIL;
-	ListCell   *lc;
 
 	/*
 	 * A superuser needs no privilege. Any other role has those of PUBLIC, and may have those of
 	 * pg_database_owner, whose membership is not recorded in pg_auth_members.
 	 */
-	foreach(lc, issuer_and_owners(plan))
-		if (!superuser_arg(lfirst_oid(lc)))
-			roles = list_concat_unique_oid(roles, list_make3_oid(lfirst_oid(lc), ACL_ID_PUBLIC, ROLE_PG_DATABASE_OWNER));
+	foreach_oid(role, issuer_and_owners(plan))
+		if (!superuser_arg(role))
+			roles = list_concat_unique_oid(roles, list_make3_oid(role, ACL_ID_PUBLIC, ROLE_PG_DATABASE_OWNER));
 
 	/* The list grows while we walk it, so this also finds indirect memberships. */
-	foreach(lc, roles)
+	foreach_oid(role, roles)
 	{
-		CatCList   *groups = SearchSysCacheList1(AUTHMEMMEMROLE, ObjectIdGetDatum(lfirst_oid(lc)));
+		CatCList   *groups = SearchSysCacheList1(AUTHMEMMEMROLE, ObjectIdGetDatum(role));
 
 		for (int i = 0; i < groups->n_members; i++)
 			roles = list_append_unique_oid(roles, ((Form_pg_auth_members) GETSTRUCT(&groups->members[i]->tuple))->roleid);
@@ -242,13 +240,12 @@ static void
 rely_on_rights(const DdlPlan *plan)
 {
 	List	   *roles = ddltwins_acting_roles(plan);
-	ListCell   *lc;
 
 	/* An extension's script and the elements of CREATE SCHEMA can act as other roles. */
 	if (plan->ops->runs_script || (IsA(plan->stmt, CreateSchemaStmt) && castNode(CreateSchemaStmt, plan->stmt)->schemaElts != NIL))
 		note_subject(RIGHTS_OF_ALL, InvalidOid, TWIN_RELIES);
-	foreach(lc, roles)
-		note_subject(RIGHTS_OF_ROLE, lfirst_oid(lc), TWIN_RELIES);
+	foreach_oid(each_role, roles)
+		note_subject(RIGHTS_OF_ROLE, each_role, TWIN_RELIES);
 
 	/*
 	 * Migrations commonly create a function and revoke EXECUTE from PUBLIC. If that counted as a
@@ -277,12 +274,8 @@ ddltwins_use_relation(Oid relid, uint64 start_index)
 static void
 change_rights_of(const List *grantees, Subject of_public)
 {
-	const ListCell *lc;
-
-	foreach(lc, grantees)
+	foreach_node(RoleSpec, role, grantees)
 	{
-		const RoleSpec *role = lfirst_node(RoleSpec, lc);
-
 		if (role->roletype == ROLESPEC_PUBLIC)
 			note_subject(of_public, ACL_ID_PUBLIC, TWIN_CHANGES);
 		else
@@ -309,7 +302,6 @@ static void
 grant_twins(const DdlPlan *plan, const GrantStmt *stmt)
 {
 	bool		is_on_functions = stmt->objtype == OBJECT_FUNCTION || stmt->objtype == OBJECT_PROCEDURE || stmt->objtype == OBJECT_ROUTINE;
-	ListCell   *lc;
 
 	if (stmt->is_grant)
 	{
@@ -318,9 +310,9 @@ grant_twins(const DdlPlan *plan, const GrantStmt *stmt)
 		 * privileges on its columns. If a REVOKE that has not seen our grant came later in the log,
 		 * the other members would remove the grant, and this one would keep it.
 		 */
-		foreach(lc, stmt->privileges)
+		foreach_node(AccessPriv, privilege, stmt->privileges)
 		{
-			if (lfirst_node(AccessPriv, lc)->cols != NIL)
+			if (privilege->cols != NIL)
 				note_subject(RIGHTS_ON_COLUMNS, InvalidOid, TWIN_CHANGES);
 		}
 	}
@@ -331,8 +323,8 @@ grant_twins(const DdlPlan *plan, const GrantStmt *stmt)
 		 * ALL TABLES IN SCHEMA can also reach a table that is new on the other members, so it
 		 * counts as a change of the roles' rights as well.
 		 */
-		foreach(lc, list_concat_copy(plan->relids, plan->named))
-			note_subject(RIGHTS_ON_RELATION, lfirst_oid(lc), TWIN_CHANGES);
+		foreach_oid(relid, list_concat_copy(plan->relids, plan->named))
+			note_subject(RIGHTS_ON_RELATION, relid, TWIN_CHANGES);
 		if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA)
 			change_rights_of(stmt->grantees, RIGHTS_OF_ROLE);
 	}
@@ -357,13 +349,12 @@ membership_twins(Node *stmt)
 	List	   *options = IsA(stmt, AlterRoleStmt) ? castNode(AlterRoleStmt, stmt)->options :
 		IsA(stmt, CreateRoleStmt) ? castNode(CreateRoleStmt, stmt)->options : NIL;
 	List	   *members = IsA(stmt, GrantRoleStmt) ? castNode(GrantRoleStmt, stmt)->grantee_roles : NIL;
-	ListCell   *lc;
 
 	/* The options "rolemembers" and "adminmembers" list the roles that join or leave. */
-	foreach(lc, options)
+	foreach_node(DefElem, option, options)
 	{
-		if (strstr(lfirst_node(DefElem, lc)->defname, "members") != NULL)
-			members = list_concat(members, (List *) lfirst_node(DefElem, lc)->arg);
+		if (strstr(option->defname, "members") != NULL)
+			members = list_concat(members, (List *) option->arg);
 	}
 	if (members == NIL)
 		return;

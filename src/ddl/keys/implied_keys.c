@@ -175,17 +175,15 @@ implied_keys_of_domain(Oid type, bool scans)
 static void
 add_late_type_users(const DdlPlan *plan)
 {
-	ListCell   *lc;
-
-	foreach(lc, list_difference_oid(ddl_type_users(plan->searched_type), plan->relids))
+	foreach_oid(user, list_difference_oid(ddl_type_users(plan->searched_type), plan->relids))
 	{
 		uint32		table_id;
 
-		LockRelationOid(lfirst_oid(lc), ShareRowExclusiveLock);
-		if ((table_id = tables_id_of_oid(lfirst_oid(lc))) == 0)
+		LockRelationOid(user, ShareRowExclusiveLock);
+		if ((table_id = tables_id_of_oid(user)) == 0)
 			continue;
-		(void) find_all_inheritors(lfirst_oid(lc), ShareRowExclusiveLock, NULL);
-		keys_add_table_as_locked(table_id, lfirst_oid(lc));
+		(void) find_all_inheritors(user, ShareRowExclusiveLock, NULL);
+		keys_add_table_as_locked(table_id, user);
 	}
 }
 
@@ -219,12 +217,10 @@ change_parts(const DdlPlan *plan, Oid relid)
 static void
 add_index_of(const DdlPlan *plan, Oid relid)
 {
-	ListCell   *lc;
-
 	if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE && castNode(IndexStmt, plan->stmt)->relation->inh)
 		add_key_of_relation(INDEXES_OF_PARTITIONS, relid, TWIN_RELIES, plan->change_index);
-	foreach(lc, get_rel_relispartition(relid) ? get_partition_ancestors(relid) : NIL)
-		add_key_of_relation(INDEXES_OF_PARTITIONS, lfirst_oid(lc), TWIN_CHANGES, node_snapshot_index());
+	foreach_oid(ancestor, get_rel_relispartition(relid) ? get_partition_ancestors(relid) : NIL)
+		add_key_of_relation(INDEXES_OF_PARTITIONS, ancestor, TWIN_CHANGES, node_snapshot_index());
 }
 
 /* ---------- names that PostgreSQL chooses ---------- */
@@ -432,8 +428,6 @@ implied_keys_needs_definitions(Node *stmt)
 void
 implied_keys_of_statement(const DdlPlan *plan)
 {
-	ListCell   *lc;
-
 	add_late_type_users(plan);
 	if (IsA(plan->stmt, CreateCastStmt) || (IsA(plan->stmt, DefineStmt) && castNode(DefineStmt, plan->stmt)->kind == OBJECT_OPERATOR))
 		add_key(CASTS_AND_OPERATORS, InvalidOid, "", TWIN_CHANGES, node_snapshot_index());
@@ -443,12 +437,12 @@ implied_keys_of_statement(const DdlPlan *plan)
 		add_key(CASTS_AND_OPERATORS, InvalidOid, "", TWIN_RELIES, plan->start_index);
 		add_calls(plan);
 	}
-	foreach(lc, list_concat_copy(plan->relids, plan->named))
+	foreach_oid(relid, list_concat_copy(plan->relids, plan->named))
 	{
 		if (IsA(plan->stmt, IndexStmt))
-			add_index_of(plan, lfirst_oid(lc));
+			add_index_of(plan, relid);
 		else
-			change_parts(plan, lfirst_oid(lc));
+			change_parts(plan, relid);
 	}
 }
 

@@ -119,12 +119,9 @@ void
 local_part_add_keys(void)
 {
 	ObjectAddresses *seen = new_object_addresses();
-	ListCell   *lc;
 
-	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
+	foreach_ptr(const HeldLock, lock, held_locks(LOCK_MODES_FROM(AccessShareLock)))
 	{
-		const HeldLock *lock = lfirst(lc);
-
 		ddlkeys_add_referenced(RelationRelationId, lock->relid, lock->modes >= LOCKBIT_ON(AccessExclusiveLock), node_snapshot_index());
 		if (others_may_lack(lock->relid))
 			add_own_relation(lock, seen);

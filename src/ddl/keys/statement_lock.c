@@ -73,12 +73,9 @@ bool
 ddl_is_permitted(const DdlPlan *plan)
 {
 	const DdlOps *ops = plan->ops;
-	ListCell   *lc;
 
-	foreach(lc, plan->relids)
+	foreach_oid(relid, plan->relids)
 	{
-		Oid			relid = lfirst_oid(lc);
-
 		if (!compat_owns_relation(relid, GetUserId()) && !(ops->permits != NULL && ops->permits(plan->stmt, relid)) &&
 			!(ops->privilege != 0 && pg_class_aclcheck(relid, GetUserId(), ops->privilege) == ACLCHECK_OK))
 			return false;
@@ -100,7 +97,6 @@ ddl_lock_statement(DdlPlan *plan)
 	List	   *named;
 	List	   *all;
 	List	   *type_users;
-	ListCell   *lc;
 
 	Assert(!plan->light);
 	Assert(!replication_is_applying());
@@ -120,16 +116,16 @@ ddl_lock_statement(DdlPlan *plan)
 	if (plan->nowait || (cover_applies() && has_enough_locks(plan->stmt)))
 		return;
 	type_users = ddl_type_users(plan->searched_type);
-	foreach(lc, named)
+	foreach_oid(named_relid, named)
 	{
 		/* These are the cases in which PostgreSQL would let writers of a named table proceed. */
-		if (plan->admits_writers || plan->lockmode < ShareLock || list_member_oid(type_users, lfirst_oid(lc)) ||
-			is_lone_partition(lfirst_oid(lc), plan->reached))
-			lock_out_local_writers(lfirst_oid(lc));
+		if (plan->admits_writers || plan->lockmode < ShareLock || list_member_oid(type_users, named_relid) ||
+			is_lone_partition(named_relid, plan->reached))
+			lock_out_local_writers(named_relid);
 	}
-	foreach(lc, list_difference_oid(all, named))
+	foreach_oid(other, list_difference_oid(all, named))
 	{
-		if (is_lone_partition(lfirst_oid(lc), all))
-			lock_out_local_writers(lfirst_oid(lc));
+		if (is_lone_partition(other, all))
+			lock_out_local_writers(other);
 	}
 }

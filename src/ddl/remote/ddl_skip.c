@@ -99,11 +99,10 @@ ddl_scanned_pages(const char *statement)
 {
 	Node	   *stmt = ddl_parse_one(statement);
 	List	   *tables = NIL;
-	ListCell   *lc;
 
-	foreach(lc, tables_of(stmt))
+	foreach_ptr(RangeVar, table, tables_of(stmt))
 	{
-		Oid			relid = RangeVarGetRelid(lfirst(lc), NoLock, true);
+		Oid			relid = RangeVarGetRelid(table, NoLock, true);
 
 		/* An index of a replicated table is not built on its children, which may be local. */
 		if (OidIsValid(relid) && !(IsA(stmt, IndexStmt) && tables_id_of_oid(relid) != 0))
@@ -120,8 +119,6 @@ ddl_scanned_pages(const char *statement)
 void
 ddl_empty_scanned_tables(const char *statement)
 {
-	ListCell   *lc;
-
-	foreach(lc, tables_of(parse_skippable(statement)))
-		ddl_empty_until_rollback(RangeVarGetRelid(lfirst(lc), AccessExclusiveLock, true));
+	foreach_ptr(RangeVar, table, tables_of(parse_skippable(statement)))
+		ddl_empty_until_rollback(RangeVarGetRelid(table, AccessExclusiveLock, true));
 }

@@ -16,6 +16,7 @@
 #include "utils/acl.h"
 #include "utils/guc.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/statement_summary.h"
 #include "lib/internal_sql.h"
@@ -84,10 +85,8 @@ load_library_of(const VariableSetStmt *set)
 void
 ddl_load_libraries_for(Node *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, ddl_set_clauses(stmt))
-		load_library_of(castNode(VariableSetStmt, lfirst_node(DefElem, lc)->arg));
+	foreach_node(DefElem, clause, ddl_set_clauses(stmt))
+		load_library_of(castNode(VariableSetStmt, clause->arg));
 }
 
 /* ---------- resources of an index job ---------- */

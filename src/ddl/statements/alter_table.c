@@ -244,7 +244,6 @@ add_column_adapt(const Alter *alter, AlterTableCmd *command)
 	const ColumnDef *column = castNode(ColumnDef, command->def);
 	Constraint *value = ddl_column_constraint(column, CONSTR_DEFAULT);
 	Node	   *literal = ddl_first_adding(alter->stmt, column->colname) == command ? column_values_literal(column->colname) : NULL;
-	ListCell   *lc;
 
 	/*
 	 * If the origin has sent the value that filled the existing rows, use that. SET DEFAULT then
@@ -257,8 +256,8 @@ add_column_adapt(const Alter *alter, AlterTableCmd *command)
 	}
 	else if (apply_rows_are_checked)
 		ddl_split_off_default(alter->stmt, command);
-	foreach(lc, column->constraints)
-		adapt_constraint(lfirst(lc));
+	foreach_ptr(Node, constraint, column->constraints)
+		adapt_constraint(constraint);
 }
 
 static void
@@ -294,11 +293,10 @@ static bool
 check_differs(Oid relid)
 {
 	bool		differs = false;
-	ListCell   *lc;
 
-	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	foreach_oid(child, find_all_inheritors(relid, NoLock, NULL))
 	{
-		Relation	rel = try_relation_open(lfirst_oid(lc), AccessShareLock);
+		Relation	rel = try_relation_open(child, AccessShareLock);
 		TupleConstr *constr = rel ? RelationGetDescr(rel)->constr : NULL;
 
 		for (int i = 0; constr != NULL && i < constr->num_check; i++)
@@ -371,12 +369,10 @@ drop_column_done(const Alter *alter, AlterTableCmd *command)
 static void
 validate_search(const Alter *alter, AlterTableCmd *command)
 {
-	ListCell   *lc;
-
-	foreach(lc, ddl_identities_changed_by(alter->relid, command->name))
+	foreach_oid(changed, ddl_identities_changed_by(alter->relid, command->name))
 	{
 		alter->plan->light = false;
-		ddl_search_if_replicated(alter->plan, lfirst_oid(lc));
+		ddl_search_if_replicated(alter->plan, changed);
 	}
 }
 
@@ -384,10 +380,8 @@ validate_search(const Alter *alter, AlterTableCmd *command)
 static void
 validate_sent(const Alter *alter, AlterTableCmd *command)
 {
-	ListCell   *lc;
-
-	foreach(lc, ddl_identities_changed_by(alter->relid, command->name))
-		keys_add_table_as_locked(tables_id_of_oid(lfirst_oid(lc)), lfirst_oid(lc));
+	foreach_oid(changed, ddl_identities_changed_by(alter->relid, command->name))
+		keys_add_table_as_locked(tables_id_of_oid(changed), changed);
 }
 
 /*
@@ -611,11 +605,9 @@ only_subcommand(const AlterTableStmt *stmt, AlterTableType type)
 static bool
 has_subcommand(const AlterTableStmt *stmt, AlterKind kind)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->cmds)
+	foreach_ptr(AlterTableCmd, command, stmt->cmds)
 	{
-		if (subcommand_of(lfirst(lc))->kind == kind)
+		if (subcommand_of(command)->kind == kind)
 			return true;
 	}
 	return false;
@@ -660,7 +652,6 @@ alter_table_search(DdlPlan *plan)
 {
 	const AlterTableStmt *stmt = castNode(AlterTableStmt, plan->stmt);
 	Oid			relid;
-	ListCell   *lc;
 
 	plan->lockmode = AlterTableGetLockLevel(stmt->cmds);
 	plan->light = plan->lockmode == ShareUpdateExclusiveLock && !has_subcommand(stmt, ALTER_LOCKING);
@@ -674,8 +665,8 @@ alter_table_search(DdlPlan *plan)
 	if (OidIsValid(relid) && plan->lockmode == AccessExclusiveLock)
 	{
 		if (stmt->objtype == OBJECT_TYPE || (stmt->relation->inh && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE))
-			foreach(lc, ddl_altered_tables(relid))
-				ddl_search_if_replicated(plan, lfirst_oid(lc));
+			foreach_oid(table, ddl_altered_tables(relid))
+				ddl_search_if_replicated(plan, table);
 		ddl_search_type_users(plan, get_rel_type_id(relid));
 	}
 	RUN_STEPS(search, plan, plan->stmt, NULL);
@@ -759,14 +750,13 @@ alter_table_computed(DdlPlan *plan)
 	Oid			relid = ddl_relid(stmt->relation);
 	List	   *tables;
 	bool		can_send = true;
-	ListCell   *lc;
 
 	if (plan->relids == NIL || !OidIsValid(relid))
 		return NIL;
 	RUN_STEPS(computed, plan, plan->stmt, NULL);
 	tables = ddl_altered_tables(relid);
-	foreach(lc, tables)
-		can_send = can_send && !tables_is_asynchronous_oid(lfirst_oid(lc));
+	foreach_oid(table, tables)
+		can_send = can_send && !tables_is_asynchronous_oid(table);
 	if (can_send && column_values_were_rewritten(plan, tables))
 		return tables;
 	if (!plan->computes_rows && plan->filled == NIL)
@@ -809,12 +799,10 @@ alter_table_done(Node *stmt)
 static Oid
 table_with_own_rows(const RangeVar *name)
 {
-	ListCell   *lc;
-
-	foreach(lc, ddl_with_children(name))
+	foreach_oid(child, ddl_with_children(name))
 	{
-		if (own_rows_in(lfirst_oid(lc)) && internal_sql_has_rows(lfirst_oid(lc)))
-			return lfirst_oid(lc);
+		if (own_rows_in(child) && internal_sql_has_rows(child))
+			return child;
 	}
 	return InvalidOid;
 }

@@ -35,11 +35,9 @@ static List *
 copied_tables(const CreateStmt *stmt, bits32 options, LOCKMODE lockmode)
 {
 	List	   *relids = NIL;
-	ListCell   *lc;
 
-	foreach(lc, stmt->tableElts)
+	foreach_ptr(const TableLikeClause, like, stmt->tableElts)
 	{
-		const TableLikeClause *like = lfirst(lc);
 		Oid			relid = IsA(like, TableLikeClause) && (like->options & options) == options ?
 			RangeVarGetRelid(like->relation, lockmode, true) : InvalidOid;
 
@@ -54,7 +52,6 @@ void
 create_table_search(DdlPlan *plan)
 {
 	const CreateStmt *stmt = castNode(CreateStmt, plan->stmt);
-	ListCell   *lc;
 
 	if (stmt->relation->relpersistence == RELPERSISTENCE_TEMP)
 	{
@@ -62,8 +59,8 @@ create_table_search(DdlPlan *plan)
 		return;
 	}
 	plan->permanent++;
-	foreach(lc, copied_tables(stmt, 0, NoLock))
-		plan->copies_temporary |= get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_TEMP;
+	foreach_oid(copied, copied_tables(stmt, 0, NoLock))
+		plan->copies_temporary |= get_rel_persistence(copied) == RELPERSISTENCE_TEMP;
 	plan->index_sources = copied_tables(stmt, CREATE_TABLE_LIKE_INDEXES, NoLock);
 	if (stmt->partbound)
 		ddl_search_names(plan, stmt->inhRelations);
@@ -76,12 +73,10 @@ create_table_search(DdlPlan *plan)
 static void
 check_sources(const DdlPlan *plan, const CreateStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->inhRelations)
-		ddl_check_may_inherit(lfirst_node(RangeVar, lc));
-	foreach(lc, IsA(plan->stmt, CreateStmt) ? NIL : copied_tables(stmt, 0, NoLock))
-		ddl_check_permanent(plan, lfirst_oid(lc), "LIKE of", "List its columns.");
+	foreach_node(RangeVar, parent, stmt->inhRelations)
+		ddl_check_may_inherit(parent);
+	foreach_oid(copied, IsA(plan->stmt, CreateStmt) ? NIL : copied_tables(stmt, 0, NoLock))
+		ddl_check_permanent(plan, copied, "LIKE of", "List its columns.");
 }
 
 void
@@ -123,12 +118,10 @@ create_table_reach(DdlPlan *plan)
 void
 create_table_keys(DdlPlan *plan)
 {
-	ListCell   *lc;
-
-	foreach(lc, copied_tables((CreateStmt *) plan->stmt, 0, AccessShareLock))
+	foreach_oid(copied, copied_tables((CreateStmt *) plan->stmt, 0, AccessShareLock))
 	{
-		ddlkeys_add_copied(plan, lfirst_oid(lc));
-		implied_keys_copy_parts(lfirst_oid(lc));
+		ddlkeys_add_copied(plan, copied);
+		implied_keys_copy_parts(copied);
 	}
 }
 
@@ -229,14 +222,12 @@ create_schema_reach(DdlPlan *plan)
 void
 create_schema_jobs(Node *stmt, IndexJobNeeds *needs)
 {
-	ListCell   *lc;
-
-	foreach(lc, castNode(CreateSchemaStmt, stmt)->schemaElts)
+	foreach_ptr(Node, element, castNode(CreateSchemaStmt, stmt)->schemaElts)
 	{
-		if (IsA(lfirst(lc), CreateStmt))
-			create_table_jobs(lfirst(lc), needs);
-		else if (IsA(lfirst(lc), IndexStmt))
-			create_index_jobs(lfirst(lc), needs);
+		if (IsA(element, CreateStmt))
+			create_table_jobs(element, needs);
+		else if (IsA(element, IndexStmt))
+			create_index_jobs(element, needs);
 	}
 }
 

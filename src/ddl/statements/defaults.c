@@ -30,12 +30,8 @@ ddl_column_constraint(const ColumnDef *column, ConstrType type)
 AlterTableCmd *
 ddl_first_adding(const AlterTableStmt *stmt, const char *name)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->cmds)
+	foreach_node(AlterTableCmd, command, stmt->cmds)
 	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
 		if (command->subtype == AT_AddColumn && strcmp(castNode(ColumnDef, command->def)->colname, name) == 0)
 			return command;
 	}
@@ -47,11 +43,10 @@ static bool
 is_empty_without_children(Oid relid)
 {
 	bool		empty = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE || find_inheritance_children(relid, NoLock) == NIL;
-	ListCell   *lc;
 
-	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
+	foreach_oid(child, find_all_inheritors(relid, AccessExclusiveLock, NULL))
 	{
-		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+		Relation	rel = table_open(child, NoLock);
 
 		if (rel->rd_rel->relkind == RELKIND_RELATION)
 			empty &= RelationGetNumberOfBlocks(rel) == 0;

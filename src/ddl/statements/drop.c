@@ -65,11 +65,10 @@ void
 drop_check(DdlPlan *plan)
 {
 	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
-	ListCell   *lc;
 
 	if (plan->replicated && stmt->removeType == OBJECT_TRIGGER)
-		foreach(lc, stmt->objects)
-			ddl_refuse_own_trigger(strVal(llast(lfirst(lc))));
+		foreach_ptr(List, name, stmt->objects)
+			ddl_refuse_own_trigger(strVal(llast(name)));
 }
 
 /* All members have to enforce a unique index up to the same place in the log. */
@@ -98,21 +97,20 @@ void
 drop_reach(DdlPlan *plan)
 {
 	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
-	ListCell   *lc;
 
 	/* Without CASCADE, other objects take no part of a table along. */
 	if (stmt->behavior != DROP_CASCADE && stmt->removeType != OBJECT_TABLE && stmt->removeType != OBJECT_EXTENSION)
 		return;
-	foreach(lc, stmt->objects)
+	foreach_ptr(Node, name, stmt->objects)
 	{
 		ObjectAddress object = {RelationRelationId, InvalidOid, 0};
 		Relation	rel = NULL;
 		Oid			schema;
 
 		if (ddl_is_relation_type(stmt->removeType))
-			object.objectId = ddl_relid(makeRangeVarFromNameList(lfirst(lc)));
+			object.objectId = ddl_relid(makeRangeVarFromNameList(castNode(List, name)));
 		else
-			object = get_object_address(stmt->removeType, lfirst(lc), &rel, AccessShareLock, true);
+			object = get_object_address(stmt->removeType, name, &rel, AccessShareLock, true);
 		if (!OidIsValid(object.objectId))
 			continue;
 		schema = get_object_namespace(&object);
@@ -120,7 +118,7 @@ drop_reach(DdlPlan *plan)
 		{
 			/* The first check throws the error that the statement would. */
 			if (object.classId != RelationRelationId)
-				check_object_ownership(GetUserId(), stmt->removeType, object, lfirst(lc), rel);
+				check_object_ownership(GetUserId(), stmt->removeType, object, name, rel);
 			else if (!compat_owns_relation(object.objectId, GetUserId()))
 				return;
 		}
@@ -190,7 +188,6 @@ drop_keys(DdlPlan *plan)
 {
 	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
 	const Oid	class_id = class_of_named(stmt->removeType);
-	ListCell   *lc;
 
 	if (!stmt->missing_ok || list_length(stmt->objects) < 2)
 		return;
@@ -199,9 +196,9 @@ drop_keys(DdlPlan *plan)
 		keys_add_catalog(true);
 		return;
 	}
-	foreach(lc, stmt->objects)
+	foreach_ptr(Node, object, stmt->objects)
 	{
-		List	   *names = qualified_name_of(lfirst(lc));
+		List	   *names = qualified_name_of(object);
 		char	   *schema;
 		char	   *name;
 
@@ -269,11 +266,9 @@ drop_jobs(Node *stmt, IndexJobNeeds *needs)
 void
 drop_done(Node *stmt)
 {
-	ListCell   *lc;
-
 	if (castNode(DropStmt, stmt)->removeType == OBJECT_SCHEMA)
-		foreach(lc, castNode(DropStmt, stmt)->objects)
-			schema_dropped(strVal(lfirst(lc)));
+		foreach_ptr(Node, schema, castNode(DropStmt, stmt)->objects)
+			schema_dropped(strVal(schema));
 }
 
 /* With several objects, skipping would affect those that we have. */

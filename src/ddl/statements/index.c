@@ -56,11 +56,10 @@ static void
 check_parts_valid(const IndexStmt *stmt, Oid index)
 {
 	bool		valid = true;
-	ListCell   *lc;
 
 	if (OidIsValid(index) && stmt->relation->inh && get_rel_relkind(index) == RELKIND_PARTITIONED_INDEX)
-		foreach(lc, find_all_inheritors(index, NoLock, NULL))
-			valid &= get_rel_relkind(lfirst_oid(lc)) != RELKIND_INDEX || get_index_isvalid(lfirst_oid(lc));
+		foreach_oid(child, find_all_inheritors(index, NoLock, NULL))
+			valid &= get_rel_relkind(child) != RELKIND_INDEX || get_index_isvalid(child);
 	if (!valid)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -130,13 +129,12 @@ ddl_identities_changed_by(Oid relid, const char *validated)
 	Oid			constraint = OidIsValid(relid) ? get_relation_constraint_oid(relid, validated, true) : InvalidOid;
 	const FormData_pg_constraint *form = ddl_catalog_row(ConstraintRelationId, ConstraintOidIndexId, constraint);
 	List	   *relids = NIL;
-	ListCell   *lc;
 
 	if (form == NULL || form->contype != CONSTRAINT_NOTNULL)
 		return NIL;
-	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	foreach_oid(child, find_all_inheritors(relid, NoLock, NULL))
 	{
-		Relation	rel = try_relation_open(lfirst_oid(lc), AccessShareLock);
+		Relation	rel = try_relation_open(child, AccessShareLock);
 
 		if (rel == NULL)
 			continue;
@@ -144,7 +142,7 @@ ddl_identities_changed_by(Oid relid, const char *validated)
 		/* Only a replicated table with a unique index but no primary key can get a new identity. */
 		if (tables_id_of(rel) != 0 && !OidIsValid(compat_primary_key_index(rel)) &&
 			!bms_is_empty(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY)))
-			relids = lappend_oid(relids, lfirst_oid(lc));
+			relids = lappend_oid(relids, child);
 		relation_close(rel, AccessShareLock);
 	}
 	return relids;

@@ -57,12 +57,11 @@ static List *
 strings_of(List *list)
 {
 	List	   *strings = NIL;
-	ListCell   *lc;
 
-	foreach(lc, list)
+	foreach_ptr(Node, item, list)
 	{
-		if (IsA(lfirst(lc), String))
-			strings = lappend(strings, lfirst(lc));
+		if (IsA(item, String))
+			strings = lappend(strings, item);
 	}
 	return strings;
 }
@@ -86,7 +85,6 @@ List *
 ddl_names_in(Node *node)
 {
 	List	   *names = NIL;
-	ListCell   *lc;
 
 	if (node == NULL)
 		return NIL;
@@ -104,8 +102,8 @@ ddl_names_in(Node *node)
 	if (IsA(node, List) && IsA(linitial((List *) node), String))
 		return list_make1(strings_of((List *) node));
 	if (IsA(node, List))
-		foreach(lc, (List *) node)
-			names = list_concat(names, ddl_names_in(lfirst(lc)));
+		foreach_ptr(Node, item, (List *) node)
+			names = list_concat(names, ddl_names_in(item));
 	if (IsA(node, IndexElem))
 		(void) add_column_names(castNode(IndexElem, node)->expr, &names);
 

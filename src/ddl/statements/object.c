@@ -222,13 +222,12 @@ grant_search(DdlPlan *plan)
 {
 	const GrantStmt *stmt = castNode(GrantStmt, plan->stmt);
 	bool		relations = stmt->objtype == OBJECT_TABLE || stmt->objtype == OBJECT_SEQUENCE;
-	ListCell   *lc;
 
 	if (relations && stmt->targtype == ACL_TARGET_OBJECT)
 		ddl_search_names(plan, stmt->objects);
 	else if (relations || stmt->objtype == OBJECT_SCHEMA)
-		foreach(lc, stmt->objects)
-			ddl_search_schema(plan, strVal(lfirst(lc)));
+		foreach_ptr(Node, schema, stmt->objects)
+			ddl_search_schema(plan, strVal(schema));
 	else if (stmt->targtype == ACL_TARGET_OBJECT)
 		ddl_search_temporary(plan, stmt->objtype, stmt->objects);
 	if (!relations)
@@ -262,14 +261,13 @@ void
 grant_keys(DdlPlan *plan)
 {
 	const GrantStmt *stmt = castNode(GrantStmt, plan->stmt);
-	ListCell   *lc;
 
 	ddlkeys_add_roles(stmt->grantees, false, plan->start_index);
 	if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA)
 		ddlkeys_add_granted_schemas(plan, stmt->objects);
-	foreach(lc, stmt->is_grant ? NIL : list_concat_copy(plan->relids, plan->named))
+	foreach_oid(relid, stmt->is_grant ? NIL : list_concat_copy(plan->relids, plan->named))
 	{
-		const char *name = get_rel_name(lfirst_oid(lc));
+		const char *name = get_rel_name(relid);
 
 		if (name != NULL)
 			ddlkeys_add_words(name, true);	/* LIKE and REFERENCES need a privilege */

@@ -116,14 +116,13 @@ grant_role_keys(DdlPlan *plan)
 	const GrantRoleStmt *stmt = castNode(GrantRoleStmt, plan->stmt);
 	const char *sql = ddl_text_as_written(plan);
 	List	   *roles = stmt->grantor != NULL ? list_make1(stmt->grantor) : NIL;
-	ListCell   *lc;
 
-	foreach(lc, stmt->granted_roles)
+	foreach_node(AccessPriv, granted, stmt->granted_roles)
 	{
 		RoleSpec   *role = makeNode(RoleSpec);
 
 		role->roletype = ROLESPEC_CSTRING;
-		role->rolename = lfirst_node(AccessPriv, lc)->priv_name;
+		role->rolename = granted->priv_name;
 		roles = lappend(roles, role);
 	}
 	ddlkeys_add_roles(list_concat(roles, stmt->grantee_roles), false, plan->start_index);

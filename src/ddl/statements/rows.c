@@ -119,13 +119,11 @@ may_truncate_lasting_table(Oid relid)
 static void
 truncate_make_room(const DdlPlan *plan)
 {
-	ListCell   *lc;
-
 	if (XactReadOnly || disk_free_bytes() >= DISK_NEARLY_FULL_BYTES)
 		return;
-	foreach(lc, plan->relids)
+	foreach_oid(relid, plan->relids)
 	{
-		if (may_truncate_lasting_table(lfirst_oid(lc)) && disk_reserve_release())
+		if (may_truncate_lasting_table(relid) && disk_reserve_release())
 			ereport(LOG,
 					(errmsg("this member's disk is full, so its reserve is released for a TRUNCATE")));
 	}
@@ -137,18 +135,17 @@ truncate_run(DdlPlan *plan, Utility *u)
 	TruncateStmt *stmt = castNode(TruncateStmt, u->pstmt->utilityStmt);
 	TruncateScope *scope;
 	List	   *invalid_indexes;
-	ListCell   *lc;
 
-	foreach(lc, stmt->relations)
+	foreach_ptr(RangeVar, table, stmt->relations)
 	{
 		/* The table may have been created on another member just now. */
-		if (!OidIsValid(ddl_relid(lfirst(lc))))
+		if (!OidIsValid(ddl_relid(table)))
 			ddl_await_current_catalog();
 	}
 
 	/* Truncating an ordinary table counts as changing it. */
-	foreach(lc, stmt->relations)
-		(void) check_target(lfirst_node(RangeVar, lc));
+	foreach_node(RangeVar, table, stmt->relations)
+		(void) check_target(table);
 	if (skipped_tables(stmt->relations))
 		return;
 	ddlkeys_note_utility();

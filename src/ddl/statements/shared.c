@@ -136,13 +136,11 @@ referenced_tables(List *elements)
 void
 ddl_search_referenced(DdlPlan *plan, List *elements, bool replicated)
 {
-	ListCell   *lc;
-
-	foreach(lc, referenced_tables(elements))
+	foreach_oid(referenced, referenced_tables(elements))
 	{
-		tablesync_guard_check_schema(lfirst_oid(lc));
-		if (replicated && tables_id_of_oid(lfirst_oid(lc)) != 0)
-			ddl_search_relation(plan, lfirst_oid(lc));
+		tablesync_guard_check_schema(referenced);
+		if (replicated && tables_id_of_oid(referenced) != 0)
+			ddl_search_relation(plan, referenced);
 	}
 }
 
@@ -154,12 +152,8 @@ ddl_search_referenced(DdlPlan *plan, List *elements, bool replicated)
 void
 ddl_check_referenced(List *elements, bool replicated)
 {
-	ListCell   *lc;
-
-	foreach(lc, referenced_tables(elements))
+	foreach_oid(target, referenced_tables(elements))
 	{
-		Oid			target = lfirst_oid(lc);
-
 		if (!replicated && tables_id_of_oid(target) != 0)
 			ddl_warn_of_edge(get_rel_name(target));
 		if (replicated && tables_id_of_oid(target) == 0 && !newtables_will_be_replicated(target))
@@ -178,12 +172,10 @@ ddl_may_refer_to(Oid relid)
 void
 ddl_reach_referenced(DdlPlan *plan, List *elements)
 {
-	ListCell   *lc;
-
-	foreach(lc, referenced_tables(elements))
+	foreach_oid(referenced, referenced_tables(elements))
 	{
-		if (ddl_may_refer_to(lfirst_oid(lc)))
-			ddl_reach_table(plan, lfirst_oid(lc));
+		if (ddl_may_refer_to(referenced))
+			ddl_reach_table(plan, referenced);
 	}
 }
 
@@ -262,17 +254,15 @@ empty_relation(Relation rel)
 void
 ddl_empty_until_rollback(Oid relid)
 {
-	ListCell   *lc;
-
 	if (!OidIsValid(relid))
 		return;
 	LockRelationOid(relid, ShareRowExclusiveLock);	/* find_all_inheritors()
 													 * locks only the others */
 	if (!ddl_is_table(relid))
 		return;
-	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
+	foreach_oid(child, find_all_inheritors(relid, AccessExclusiveLock, NULL))
 	{
-		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+		Relation	rel = table_open(child, NoLock);
 
 		empty_relation(rel);
 		table_close(rel, NoLock);
@@ -287,15 +277,14 @@ bool
 ddl_is_conditional(const DdlPlan *plan)
 {
 	const AlterTableStmt *alter = (AlterTableStmt *) plan->stmt;
-	ListCell   *lc;
 
 	if (!IsA(alter, AlterTableStmt))
 		return plan->ops->conditional != 0 && DDL_FIELD(bool, plan, conditional);
 	if (alter->missing_ok && !OidIsValid(ddl_relid(alter->relation)))
 		return true;
-	foreach(lc, alter->cmds)
+	foreach_node(AlterTableCmd, command, alter->cmds)
 	{
-		if (!lfirst_node(AlterTableCmd, lc)->missing_ok)
+		if (!command->missing_ok)
 			return false;
 	}
 	return true;

@@ -66,7 +66,6 @@ StatementSummary
 ddl_summarize(Node *stmt)
 {
 	StatementSummary summary = {0};
-	ListCell   *lc;
 
 	if (IsA(stmt, AlterOwnerStmt))
 		summary.new_owner = castNode(AlterOwnerStmt, stmt)->newowner;
@@ -74,8 +73,8 @@ ddl_summarize(Node *stmt)
 	{
 		summary.builds_index = true;
 		summary.index_computes = castNode(IndexStmt, stmt)->whereClause != NULL;
-		foreach(lc, castNode(IndexStmt, stmt)->indexParams)
-			summary.index_computes |= lfirst_node(IndexElem, lc)->expr != NULL;
+		foreach_node(IndexElem, column, castNode(IndexStmt, stmt)->indexParams)
+			summary.index_computes |= column->expr != NULL;
 	}
 	else if (IsA(stmt, AlterTableStmt))
 	{
@@ -85,8 +84,8 @@ ddl_summarize(Node *stmt)
 
 		/* ALTER TYPE ... ATTRIBUTE is an AlterTableStmt too. */
 		summary.alters_type = alter->objtype == OBJECT_TYPE;
-		foreach(lc, alter->cmds)
-			summarize_subcommand(&summary, alter, lfirst_node(AlterTableCmd, lc));
+		foreach_node(AlterTableCmd, command, alter->cmds)
+			summarize_subcommand(&summary, alter, command);
 	}
 	return summary;
 }
@@ -141,11 +140,9 @@ ddl_rewrite_row_values(Node *node, Oid relid, void (*rewrite) (Node *raw))
 {
 	AlterTableStmt *stmt = castNode(AlterTableStmt, node);
 	List	   *restores = NIL;
-	ListCell   *lc;
 
-	foreach(lc, stmt->cmds)
+	foreach_node(AlterTableCmd, command, stmt->cmds)
 	{
-		const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 		const ColumnDef *column = (ColumnDef *) command->def;
 		const Constraint *value = command->subtype == AT_AddColumn ? ddl_column_constraint(column, CONSTR_DEFAULT) : NULL;
 		Node	   *written;

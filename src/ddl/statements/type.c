@@ -111,13 +111,9 @@ added_domain_check(const AlterDomainStmt *stmt)
 static void
 discard_unlogged_values(Oid type)
 {
-	ListCell   *lc;
-
 	check_stack_depth();
-	foreach(lc, ddl_dependents(TypeRelationId, type, 0))
+	foreach_ptr(const FormData_pg_depend, user, ddl_dependents(TypeRelationId, type, 0))
 	{
-		const FormData_pg_depend *user = lfirst(lc);
-
 		if (user->classid == TypeRelationId)
 			discard_unlogged_values(user->objid);
 		else if (user->classid == RelationRelationId && user->objsubid > 0)
@@ -208,21 +204,18 @@ create_function_check(DdlPlan *plan)
 {
 	const CreateFunctionStmt *stmt = castNode(CreateFunctionStmt, plan->stmt);
 	char	   *name;
-	ListCell   *lc;
 
 	if (plan->route == DDL_LOCAL || isTempNamespace(QualifiedNameGetCreationNamespace(stmt->funcname, &name)))
 		return;
-	foreach(lc, tables_of_signature(stmt))
-		ddl_check_permanent(plan, lfirst_oid(lc), "%TYPE of", "Name the type itself.");
+	foreach_oid(table, tables_of_signature(stmt))
+		ddl_check_permanent(plan, table, "%TYPE of", "Name the type itself.");
 }
 
 void
 create_function_keys(DdlPlan *plan)
 {
-	ListCell   *lc;
-
-	foreach(lc, tables_of_signature(castNode(CreateFunctionStmt, plan->stmt)))
-		ddlkeys_add_copied(plan, lfirst_oid(lc));
+	foreach_oid(table, tables_of_signature(castNode(CreateFunctionStmt, plan->stmt)))
+		ddlkeys_add_copied(plan, table);
 }
 
 /* The analysis of an expression can run constraints of domains. */
@@ -259,13 +252,10 @@ create_extension_text(const DdlPlan *plan)
 {
 	Oid			named = get_extension_oid(castNode(CreateExtensionStmt, plan->stmt)->extname, false);
 	StringInfoData text;
-	ListCell   *lc;
 
 	initStringInfo(&text);
-	foreach(lc, plan->changed)
+	foreach_ptr(const ObjectAddress, object, plan->changed)
 	{
-		const ObjectAddress *object = lfirst(lc);
-
 		if (object->classId == ExtensionRelationId && object->objectId != named)
 			appendStringInfo(&text, "%s; ", internal_sql_call_text("quorum._extension_statement", object->objectId));
 	}

@@ -116,13 +116,11 @@ key_of_check(Oid relid)
 void
 unlogged_check_writes(void)
 {
-	ListCell   *lc;
-
 	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()) || !inherited_may_lack_locks())
 		return;
-	foreach(lc, held_locks(LOCKBIT_ON(RowExclusiveLock)))
+	foreach_ptr(HeldLock, held, held_locks(LOCKBIT_ON(RowExclusiveLock)))
 	{
-		const Oid	relid = ((HeldLock *) lfirst(lc))->relid;
+		const Oid	relid = held->relid;
 		const char *gid = is_unlogged_table(relid) ? inherited_holder_of(key_of_check(relid)) : NULL;
 
 		if (gid != NULL)
@@ -138,11 +136,9 @@ unlogged_check_writes(void)
 void
 unlogged_before_commit(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, held_locks(LOCKBIT_ON(RowExclusiveLock)))
+	foreach_ptr(HeldLock, held, held_locks(LOCKBIT_ON(RowExclusiveLock)))
 	{
-		Oid			relid = ((HeldLock *) lfirst(lc))->relid;
+		Oid			relid = held->relid;
 		ListCell   *xid;
 
 		if (!is_unlogged_table(relid))
@@ -208,13 +204,11 @@ has_own_rows(Oid relid, List *xids)
 void
 unlogged_discard_on_reader(Oid relid)
 {
-	ListCell   *lc;
-
 	if (!OidIsValid(relid) || !writer_is_single() || (writer_node() == node_id() && !schema_log_is_replaying()))
 		return;
-	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	foreach_oid(child, find_all_inheritors(relid, NoLock, NULL))
 	{
-		if (is_unlogged_table(lfirst_oid(lc)) && internal_sql_delete_rows(lfirst_oid(lc), ShareRowExclusiveLock))
+		if (is_unlogged_table(child) && internal_sql_delete_rows(child, ShareRowExclusiveLock))
 			CommandCounterIncrement();
 	}
 }

@@ -92,20 +92,19 @@ static const char *
 common_value(const DdlPlan *plan, List *tables, const char *name)
 {
 	const char *common = NULL;
-	ListCell   *lc;
 
-	foreach(lc, tables)
+	foreach_oid(table, tables)
 	{
 		const char *value;
 
 		/* A child that had the column before has not evaluated the default at all. */
-		if (!column_values_is_new(plan, lfirst_oid(lc), name))
+		if (!column_values_is_new(plan, table, name))
 			return NULL;
 
 		/* These have no rows, or exist only in this session. */
-		if (get_rel_relkind(lfirst_oid(lc)) != RELKIND_RELATION || get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_TEMP)
+		if (get_rel_relkind(table) != RELKIND_RELATION || get_rel_persistence(table) == RELPERSISTENCE_TEMP)
 			continue;
-		value = value_in(lfirst_oid(lc), name);
+		value = value_in(table, name);
 		if (value == NULL || (common != NULL && strcmp(common, value) != 0))
 			return NULL;
 		common = value;
@@ -117,10 +116,9 @@ static List *
 storage_of(List *tables)
 {
 	List	   *files = NIL;
-	ListCell   *lc;
 
-	foreach(lc, tables)
-		files = lappend_oid(files, GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode, ObjectIdGetDatum(lfirst_oid(lc))));
+	foreach_oid(table, tables)
+		files = lappend_oid(files, GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode, ObjectIdGetDatum(table)));
 	return files;
 }
 
@@ -144,13 +142,11 @@ column_values_is_new(const DdlPlan *plan, Oid relid, const char *name)
 bool
 column_values_were_rewritten(const DdlPlan *plan, List *tables)
 {
-	ListCell   *lc;
-
-	foreach(lc, plan->storage != NIL ? tables : NIL)
+	foreach_oid(table, plan->storage != NIL ? tables : NIL)
 	{
-		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION &&
-			!list_member_oid(plan->storage, GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode, ObjectIdGetDatum(lfirst_oid(lc)))) &&
-			internal_sql_has_rows(lfirst_oid(lc)))
+		if (get_rel_relkind(table) == RELKIND_RELATION &&
+			!list_member_oid(plan->storage, GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode, ObjectIdGetDatum(table))) &&
+			internal_sql_has_rows(table))
 			return true;
 	}
 	return false;
@@ -160,7 +156,6 @@ bool
 column_values_send(DdlPlan *plan, List *tables, List *names)
 {
 	StringInfoData list;
-	ListCell   *lc;
 
 	/*
 	 * If a table has new storage, another part of the statement has rewritten it, so the value is
@@ -169,13 +164,13 @@ column_values_send(DdlPlan *plan, List *tables, List *names)
 	if (!equal(plan->storage, storage_of(tables)))
 		return false;
 	initStringInfo(&list);
-	foreach(lc, names)
+	foreach_ptr(char, name, names)
 	{
-		const char *value = common_value(plan, tables, lfirst(lc));
+		const char *value = common_value(plan, tables, name);
 
 		if (value == NULL)
 			return false;
-		ddl_text_add_item(&list, lfirst(lc));
+		ddl_text_add_item(&list, name);
 		ddl_text_add_item(&list, value);
 	}
 	ddl_add_setting(plan, COLUMN_VALUES, list.data);

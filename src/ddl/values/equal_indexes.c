@@ -21,6 +21,7 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "rows/log_command.h"
 
@@ -54,11 +55,8 @@ equal_index_may_exist(Oid index_id)
 void
 equal_indexes_send(const List *changed)
 {
-	ListCell   *lc;
-
-	foreach(lc, changed)
+	foreach_ptr(const ObjectAddress, object, changed)
 	{
-		const ObjectAddress *object = lfirst(lc);
 		const FormData_pg_constraint *key = object->classId != ConstraintRelationId ? NULL :
 			ddl_catalog_row(ConstraintRelationId, ConstraintOidIndexId, object->objectId);
 

@@ -57,11 +57,9 @@ List *
 index_names_numbered(const DdlPlan *plan)
 {
 	List	   *tables = NIL;
-	ListCell   *lc;
 
-	foreach(lc, plan->changed)
+	foreach_ptr(const ObjectAddress, object, plan->changed)
 	{
-		const ObjectAddress *object = lfirst(lc);
 		const char *name = object->classId == RelationRelationId && ddl_is_index(object->objectId) ? get_rel_name(object->objectId) : NULL;
 
 		if (name != NULL && isdigit((unsigned char) name[strlen(name) - 1]) &&
@@ -79,19 +77,16 @@ tables_with_choice(const DdlPlan *plan)
 	const Oid	partition = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
 	List	   *indexes = OidIsValid(partition) && !ddl_is_index(partition) ? ddl_indexes_of(partition) : NIL;
 	List	   *tables = NIL;
-	ListCell   *lc;
 
-	foreach(lc, plan->changed)
+	foreach_ptr(const ObjectAddress, object, plan->changed)
 	{
-		const ObjectAddress *object = lfirst(lc);
-
 		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_PARTITIONED_INDEX)
 			indexes = list_concat(indexes, find_all_inheritors(object->objectId, NoLock, NULL));
 	}
-	foreach(lc, indexes)
+	foreach_oid(index, indexes)
 	{
-		if (get_rel_relispartition(lfirst_oid(lc)) && equal_index_may_exist(lfirst_oid(lc)))
-			tables = list_append_unique_oid(tables, IndexGetRelation(lfirst_oid(lc), false));
+		if (get_rel_relispartition(index) && equal_index_may_exist(index))
+			tables = list_append_unique_oid(tables, IndexGetRelation(index, false));
 	}
 	return tables;
 }
@@ -102,7 +97,6 @@ index_names_send(DdlPlan *plan)
 	List	   *tables = tables_with_choice(plan);
 	StringInfoData list;
 	ListCell   *table;
-	ListCell   *index;
 
 	/* Only these statements can create or attach a partition. */
 	if (IsA(plan->stmt, CreateStmt) || IsA(plan->stmt, CreateSchemaStmt) || plan->ops->runs_script || ddl_summarize(plan->stmt).partition != NULL)
@@ -114,16 +108,16 @@ index_names_send(DdlPlan *plan)
 		 * List all copied indexes of the table: a name without a number is the other half of a
 		 * swap.
 		 */
-		foreach(index, ddl_indexes_of(lfirst_oid(table)))
+		foreach_oid(child, ddl_indexes_of(lfirst_oid(table)))
 		{
-			const char *root = name_of_root(lfirst_oid(index));
+			const char *root = name_of_root(child);
 
 			if (root == NULL)
 				continue;
 			ddl_text_add_item(&list, get_namespace_name(get_rel_namespace(lfirst_oid(table))));
 			ddl_text_add_item(&list, get_rel_name(lfirst_oid(table)));
 			ddl_text_add_item(&list, root);
-			ddl_text_add_item(&list, get_rel_name(lfirst_oid(index)));
+			ddl_text_add_item(&list, get_rel_name(child));
 		}
 	}
 	ddl_add_setting(plan, INDEX_NAMES, list.data);
@@ -171,14 +165,13 @@ index_names_apply(const char *list)
 		/* The table can be missing, if this member has skipped the statement. */
 		const Oid	relid = relid_by_name(list_nth(items, first), list_nth(items, first + 1));
 		List	   *indexes = get_rel_relispartition(relid) ? ddl_indexes_of(relid) : NIL;
-		ListCell   *lc;
 
-		foreach(lc, indexes)
+		foreach_oid(each_index, indexes)
 		{
-			const char *root = name_of_root(lfirst_oid(lc));
+			const char *root = name_of_root(each_index);
 
 			if (root != NULL && strcmp(root, list_nth(items, first + 2)) == 0)
-				give_name(lfirst_oid(lc), indexes, list_nth(items, first + 3));
+				give_name(each_index, indexes, list_nth(items, first + 3));
 		}
 	}
 }

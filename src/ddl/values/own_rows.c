@@ -34,6 +34,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/tables/unlogged_rows.h"
 #include "lib/code_limit.h"
@@ -73,12 +74,9 @@ int64
 own_rows_pages(const List *relids, bool with_replicated)
 {
 	int64		pages = 0;
-	ListCell   *lc;
 
-	foreach(lc, relids)
+	foreach_oid(relid, relids)
 	{
-		const Oid	relid = lfirst_oid(lc);
-
 		if (own_rows_in(relid) || (with_replicated && get_rel_relkind(relid) == RELKIND_RELATION && tables_id_of_oid(relid) != 0))
 			pages += pages_with_toast(relid);
 	}
@@ -176,13 +174,9 @@ check_table(Oid relid, AttrNumber domain_column, HeapTuple constraint)
 static void
 check_domain(Oid domain, HeapTuple constraint)
 {
-	ListCell   *lc;
-
 	check_stack_depth();
-	foreach(lc, ddl_dependents(TypeRelationId, domain, 0))
+	foreach_ptr(const FormData_pg_depend, user, ddl_dependents(TypeRelationId, domain, 0))
 	{
-		const FormData_pg_depend *user = lfirst(lc);
-
 		if (user->classid == TypeRelationId && GetSysCacheOid1(TYPEOID, Anum_pg_type_typbasetype, ObjectIdGetDatum(user->objid)) == domain)
 			check_domain(user->objid, constraint);
 		else if (user->classid == RelationRelationId && user->objsubid > 0 && get_atttype(user->objid, (AttrNumber) user->objsubid) == domain)

@@ -38,11 +38,8 @@
 static List *
 with_invalid(List *jobs, const List *indexes)
 {
-	ListCell   *lc;
-
-	foreach(lc, indexes)
+	foreach_ptr(const FormData_pg_index, index, indexes)
 	{
-		const FormData_pg_index *index = lfirst(lc);
 		MemoryContext old;
 		IndexJob   *job;
 
@@ -106,16 +103,13 @@ send_unique(Oid table, Oid index)
 void
 revived_indexes_send(const List *were_invalid)
 {
-	ListCell   *lc;
-
 	/* REINDEX must also work on a reader and on a member that is cut off, which cannot send anything. */
 	if (were_invalid == NIL || quorum_replicate_ddl == QUORUM_DDL_OFF || XactReadOnly ||
 		!member_may(NEED_DDL_LOCK) || (writer_is_single() && !writer_is_here()))
 		return;
 	CommandCounterIncrement();
-	foreach(lc, were_invalid)
+	foreach_ptr(IndexJob, job, were_invalid)
 	{
-		IndexJob   *job = lfirst(lc);
 		const Oid	index_id = relid_by_name(job->schema, job->name);
 		const FormData_pg_index *index = ddl_index_row(index_id);
 		const bool	is_replicated = tables_id_of_oid(job->table) != 0;

@@ -87,11 +87,10 @@ send_rows(Oid relid, uint64 start_index, bool concurrent)
 	Relation	view = table_open(relid, NoLock);
 	int			chunks;
 	char	   *staging_id;
-	ListCell   *lc;
 
 	ddlkeys_add_filled_view(relid, start_index);
-	foreach(lc, RelationGetIndexList(view))
-		keys_rely_on_index(lfirst_oid(lc));
+	foreach_oid(index, RelationGetIndexList(view))
+		keys_rely_on_index(index);
 	staging_id = staged_rows_capture_view(view, &chunks);
 	if (staged_rows_needed(relid))
 		delivery_note(FACT_ROW_WORK);

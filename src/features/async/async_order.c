@@ -83,7 +83,6 @@ async_catalog_use(Relation rel)
 {
 	TupleDesc	desc = RelationGetDescr(rel);
 	bool		has_code = desc->constr != NULL && desc->constr->num_check > 0;
-	ListCell   *lc;
 
 	for (int i = 0; i < desc->natts; i++)
 	{
@@ -93,8 +92,8 @@ async_catalog_use(Relation rel)
 			return USES_NAMES;
 		has_code = has_code || column_has_code(rel, TupleDescAttr(desc, i));
 	}
-	foreach(lc, RelationGetIndexList(rel))
-		has_code = has_code || index_has_code(lfirst_oid(lc));
+	foreach_oid(index, RelationGetIndexList(rel))
+		has_code = has_code || index_has_code(index);
 	return has_code ? USES_CODE : USES_NO_CATALOG;
 }
 

@@ -47,10 +47,8 @@ static int	max_conflict_size_kb = 1024 * 1024; /* read in SQL */
 static void
 forget_credits(int new_limit, void *extra)
 {
-	ListCell   *lc;
-
-	foreach(lc, credits)
-		((AsyncCredit *) lfirst(lc))->bytes = 0;
+	foreach_ptr(AsyncCredit, each, credits)
+		each->bytes = 0;
 }
 
 void
@@ -71,11 +69,10 @@ credit_of(Oid owner)
 {
 	MemoryContext old;
 	AsyncCredit *credit;
-	ListCell   *lc;
 
-	foreach(lc, credits)
-		if (((AsyncCredit *) lfirst(lc))->owner == owner)
-			return lfirst(lc);
+	foreach_ptr(AsyncCredit, each, credits)
+		if (each->owner == owner)
+			return each;
 	old = MemoryContextSwitchTo(TopMemoryContext);
 	credit = palloc0_object(AsyncCredit);
 	credit->owner = owner;

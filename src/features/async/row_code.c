@@ -22,6 +22,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "compat.h"
 #include "features/async/row_code.h"
 #include "lib/user_code.h"
 
@@ -93,15 +94,14 @@ add_index_code(ImageLayout *layout, Oid index_oid)
 	HeapTuple	index = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index_oid));
 	Expr	   *predicate;
 	List	   *expressions;
-	ListCell   *lc;
 
 	if (!HeapTupleIsValid(index))
 		elog(ERROR, "cache lookup failed for index %u", index_oid);
 	predicate = index_column(index, Anum_pg_index_indpred);
 	expressions = index_column(index, Anum_pg_index_indexprs);
 	ReleaseSysCache(index);
-	foreach(lc, expressions)
-		add_code(layout, index_expression(predicate, lfirst(lc)), InvalidAttrNumber);
+	foreach_ptr(Expr, each, expressions)
+		add_code(layout, index_expression(predicate, each), InvalidAttrNumber);
 	if (predicate != NULL && expressions == NIL)
 		add_code(layout, predicate, InvalidAttrNumber);
 }
@@ -109,13 +109,11 @@ add_index_code(ImageLayout *layout, Oid index_oid)
 void
 row_code_for_merge(ImageLayout *layout, Relation rel)
 {
-	ListCell   *lc;
-
 	for (AttrNumber attnum = 1; attnum <= RelationGetNumberOfAttributes(rel); attnum++)
 		if (TupleDescAttr(RelationGetDescr(rel), attnum - 1)->attgenerated == ATTRIBUTE_GENERATED_STORED)
 			add_code(layout, (Expr *) build_column_default(rel, attnum), attnum);
-	foreach(lc, RelationGetIndexList(rel))
-		add_index_code(layout, lfirst_oid(lc));
+	foreach_oid(index, RelationGetIndexList(rel))
+		add_index_code(layout, index);
 }
 
 /* The column's value, written as text and read again. */
@@ -152,16 +150,15 @@ List *
 row_code_affected(const ImageLayout *layout, const char **old_values, const char **new_values)
 {
 	List	   *affected = NIL;
-	ListCell   *lc;
 
-	foreach(lc, layout->code)
+	foreach_ptr(RowCode, each, layout->code)
 	{
 		bool		has_changed = old_values == NULL;
 
-		for (int i = -1; !has_changed && (i = bms_next_member(((RowCode *) lfirst(lc))->columns, i)) >= 0;)
+		for (int i = -1; !has_changed && (i = bms_next_member(each->columns, i)) >= 0;)
 			has_changed = !row_image_same_value(old_values[i], new_values[i]);
 		if (has_changed)
-			affected = lappend(affected, lfirst(lc));
+			affected = lappend(affected, each);
 	}
 	return affected;
 }
@@ -178,11 +175,8 @@ evaluate(ExprState *state, EState *estate, TupleTableSlot *row, bool *isnull)
 void
 row_code_run(const List *code, EState *estate, TupleTableSlot *row)
 {
-	const ListCell *lc;
-
-	foreach(lc, code)
+	foreach_ptr(RowCode, each, code)
 	{
-		RowCode    *each = lfirst(lc);
 		bool		isnull;
 
 		if (each->generated != InvalidAttrNumber)
@@ -219,7 +213,6 @@ void
 row_code_check(const List *code, Oid relid, TupleTableSlot *row)
 {
 	ErrorContextCallback context = {error_context_stack, check_context, get_rel_name(relid)};
-	const ListCell *lc;
 	SavedRole	saved;
 	EState	   *estate;
 
@@ -232,9 +225,8 @@ row_code_check(const List *code, Oid relid, TupleTableSlot *row)
 	user_code_begin(&saved, user_code_owner_of(relid));
 	row_image_fix_settings();
 	estate = CreateExecutorState();
-	foreach(lc, code)
+	foreach_ptr(const RowCode, each, code)
 	{
-		const RowCode *each = lfirst(lc);
 		bool		isnull;
 		Datum		value = evaluate(ExecPrepareExpr(each->expr, estate), estate, row, &isnull);
 

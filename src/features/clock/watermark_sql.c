@@ -41,11 +41,9 @@ static char *
 lower_to_prepared(Snapshot snapshot, HlcWord *word)
 {
 	char	   *gid = NULL;
-	ListCell   *lc;
 
-	foreach(lc, prepared_rows_in(snapshot))
+	foreach_ptr(PreparedRow, row, prepared_rows_in(snapshot))
 	{
-		PreparedRow *row = lfirst(lc);
 		WsReader	reader;
 		WsPrepared	record;
 

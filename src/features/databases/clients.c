@@ -23,6 +23,7 @@
 #include "utils/inval.h"
 #include "utils/timestamp.h"
 
+#include "compat.h"
 #include "features/databases/databases_internal.h"
 #include "lib/internal_sql.h"
 #include "lib/process_frame.h"
@@ -41,15 +42,13 @@ clients_close(TimestampTz until)
 
 	do
 	{
-		ListCell   *lc;
-
 		pgstat_clear_backend_activity_snapshot();
 		pids = internal_sql_column("SELECT pid FROM pg_stat_activity WHERE datname <> current_database() AND backend_start <= $1 "
 								   "AND backend_type !~ '^(pg_quorum|autovacuum|parallel) '",
 								   SQL_ARG(TIMESTAMPTZOID, TimestampTzGetDatum(until)));
-		foreach(lc, pids)
+		foreach_ptr(char, pid_text, pids)
 		{
-			const Oid	pid = atooid(lfirst(lc));
+			const Oid	pid = atooid(pid_text);
 
 			if (!list_member_oid(signaled, pid))
 				(void) kill((pid_t) pid, SIGTERM);

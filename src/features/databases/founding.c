@@ -107,13 +107,12 @@ static void
 refuse_databases(const List *sentences, const char *hint)
 {
 	StringInfoData problems;
-	ListCell   *lc;
 
 	if (sentences == NIL)
 		return;
 	initStringInfo(&problems);
-	foreach(lc, sentences)
-		append_problem(&problems, lfirst(lc));
+	foreach_ptr(char, sentence, sentences)
+		append_problem(&problems, sentence);
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("cannot replicate all databases of this server"),
@@ -147,17 +146,16 @@ void
 founding_check(void)
 {
 	List	   *sentences = NIL;
-	ListCell   *lc;
 
 	require_worker_slots();
 
 	/* This precedes the trials, which would wait for the locks of a prepared transaction. */
 	refuse_what_needs_home();
-	foreach(lc, databases_beside_home())
+	foreach_oid(database, databases_beside_home())
 	{
-		const char *name = get_database_name(lfirst_oid(lc));
-		const char *flaw = database_name_flaw(lfirst_oid(lc));
-		const char *problem = database_visit(lfirst_oid(lc), try_this_database, "");
+		const char *name = get_database_name(database);
+		const char *flaw = database_name_flaw(database);
+		const char *problem = database_visit(database, try_this_database, "");
 
 		if (flaw != NULL)
 			sentences = lappend(sentences, psprintf("Database \"%s\" could not be copied, because %s.", name, flaw));

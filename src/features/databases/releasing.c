@@ -26,6 +26,7 @@
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
 #include "cluster/leave_cluster.h"
+#include "compat.h"
 #include "node/databases/apply_turn.h"
 #include "rows/forget_database.h"
 #include "rows/store/apply.h"
@@ -65,10 +66,8 @@ release_this_database(const char *condition)
 void
 releasing_of_copies(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, databases_beside_home())
-		(void) database_visit(lfirst_oid(lc), release_this_database,
+	foreach_oid(database, databases_beside_home())
+		(void) database_visit(database, release_this_database,
 							  "SELECT 1 FROM quorum.replicated_table UNION ALL SELECT 1 FROM quorum.replicated_database LIMIT 1");
 }
 

@@ -15,6 +15,7 @@
 #include "commands/defrem.h"
 #include "miscadmin.h"
 
+#include "compat.h"
 #include "features/databases/databases_internal.h"
 #include "lib/process_frame.h"
 #include "node/version.h"
@@ -24,16 +25,15 @@ static void
 refuse_older_databases(uint32 wanted)
 {
 	StringInfoData older;
-	ListCell   *lc;
 
 	initStringInfo(&older);
-	foreach(lc, further_databases())
+	foreach_oid(database, further_databases())
 	{
-		const char *version = database_visit(lfirst_oid(lc), visit_with_sql, "SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'");
+		const char *version = database_visit(database, visit_with_sql, "SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'");
 
 		/* A database without the extension gets home's version when it is used. */
 		if (version != NULL && version_parse(version) < wanted)
-			appendStringInfo(&older, "%sDatabase \"%s\" has version %s.", older.len > 0 ? " " : "", get_database_name(lfirst_oid(lc)), version);
+			appendStringInfo(&older, "%sDatabase \"%s\" has version %s.", older.len > 0 ? " " : "", get_database_name(database), version);
 	}
 	if (older.len > 0)
 		ereport(ERROR,

@@ -14,6 +14,7 @@
 #include "storage/procarray.h"
 #include "utils/rel.h"
 
+#include "compat.h"
 #include "feature.h"
 #include "features/feed/feed.h"
 #include "lib/internal_sql.h"
@@ -33,11 +34,10 @@ static bool
 has_replica_identity(Oid relid)
 {
 	bool		has = true;
-	ListCell   *lc;
 
-	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
+	foreach_oid(child, find_all_inheritors(relid, AccessShareLock, NULL))
 	{
-		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+		Relation	rel = table_open(child, NoLock);
 
 		has &= rel->rd_rel->relkind != RELKIND_RELATION || rel->rd_rel->relreplident == REPLICA_IDENTITY_FULL ||
 			OidIsValid(RelationGetReplicaIndex(rel));

@@ -115,11 +115,10 @@ static List *
 all_guards(void)
 {
 	List	   *guards = NIL;
-	ListCell   *lc;
 
 	lock_local_each(collect_guard, &guards);
-	foreach(lc, kept_locks)
-		add_guard(&((KeptLock *) lfirst(lc))->lock, &guards);
+	foreach_ptr(KeptLock, kept, kept_locks)
+		add_guard(&kept->lock, &guards);
 	return guards;
 }
 
@@ -231,16 +230,13 @@ lock_guard_before_unlock_all(uint32 key_types)
 {
 	List	   *guards = NIL;
 	bool		may_lag;
-	ListCell   *lc;
 
 	if (!has_guards() || (relying_lxid != compat_proc_lxid(MyProc) && !has_written()))
 		return;
 	lock_local_each(collect_guard, &guards);
 	may_lag = has_written() && !lock_catch_up(node_monotonic_us() + UNLOCK_ALL_WAIT_US);
-	foreach(lc, guards)
+	foreach_ptr(const LocalLock, lock, guards)
 	{
-		const LocalLock *lock = lfirst(lc);
-
 		if ((key_types & (1U << lock->name.type)) != 0 && (may_lag || !lock_is_held(lock)))
 			(void) keep(lock);
 	}
@@ -458,13 +454,12 @@ check_before_write(const PlannedStmt *stmt)
 {
 	const uint64 applied = node_applied_index();
 	bool		has_aside = false;
-	ListCell   *lc;
 
 	if (pg_atomic_read_u64(&lock_shared->loss_index) <= examined_index)
 		return;
-	foreach(lc, stmt->resultRelations)
+	foreach_int(result, stmt->resultRelations)
 	{
-		if (!is_users_table(rt_fetch(lfirst_int(lc), stmt->rtable)))
+		if (!is_users_table(rt_fetch(result, stmt->rtable)))
 			continue;
 
 		/*
@@ -482,16 +477,14 @@ check_before_write(const PlannedStmt *stmt)
 void
 lock_guard_before_query(const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
 	if (!has_guards())
 		return;
 	check_before_write(stmt);
-	foreach(lc, stmt->rtable)
+	foreach_ptr(RangeTblEntry, entry, stmt->rtable)
 	{
 		if (relying_lxid == compat_proc_lxid(MyProc))
 			break;
-		if (is_users_table(lfirst(lc)))
+		if (is_users_table(entry))
 			relying_lxid = compat_proc_lxid(MyProc);
 	}
 }
@@ -598,13 +591,11 @@ void
 lock_guard_before_seal(void)
 {
 	uint32		origin = 0;
-	ListCell   *lc;
 
 	if (!has_guards() || (!writeset_has_records() && !has_unreplicated_change()))
 		return;
-	foreach(lc, all_guards())
+	foreach_ptr(LocalLock, lock, all_guards())
 	{
-		LocalLock  *lock = lfirst(lc);
 		const uint64 index = require_unchallenged(lock);
 
 		if (origin == 0)
@@ -620,13 +611,10 @@ lock_guard_before_seal(void)
 void
 lock_guard_check_refused(const NodeAnswer *answer)
 {
-	ListCell   *lc;
-
 	if (answer->verdict != NODE_REFUSED || !has_guards())
 		return;
-	foreach(lc, all_guards())
+	foreach_ptr(const LocalLock, lock, all_guards())
 	{
-		const LocalLock *lock = lfirst(lc);
 		const LockKey key = key_of(lock);
 
 		if (fence_key_of(lock) != answer->conflict_key)

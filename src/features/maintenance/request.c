@@ -120,7 +120,6 @@ static bool
 is_processed_since(Oid relid, const char *command, const StatementStart *start)
 {
 	const bool	is_analyze = strcmp(command, "ANALYZE") == 0;
-	ListCell   *lc;
 
 	if (is_analyze || strcmp(command, "VACUUM") == 0)
 		return !pgstat_track_counts ||
@@ -128,9 +127,9 @@ is_processed_since(Oid relid, const char *command, const StatementStart *start)
 							   SQL_OID(relid), SQL_BOOL(is_analyze), SQL_ARG(TIMESTAMPTZOID, TimestampTzGetDatum(start->time))) != NULL;
 
 	/* In a request for REINDEX, a TOAST table stands for its index. */
-	foreach(lc, strcmp(command, "REINDEX") == 0 ? indexes_of(relid) : NIL)
+	foreach_oid(index, strcmp(command, "REINDEX") == 0 ? indexes_of(relid) : NIL)
 	{
-		if (get_index_isvalid(lfirst_oid(lc)) && is_rebuilt_since(lfirst_oid(lc), start))
+		if (get_index_isvalid(index) && is_rebuilt_since(index, start))
 			return true;
 	}
 	return is_rebuilt_since(relid, start);
@@ -264,11 +263,10 @@ static char *
 column_numbers(Oid relid, List *names)
 {
 	StringInfoData list;
-	ListCell   *lc;
 
 	initStringInfo(&list);
-	foreach(lc, names)
-		appendStringInfo(&list, "%s%d", list.len > 0 ? "," : "", get_attnum(relid, strVal(lfirst(lc))));
+	foreach_ptr(Node, column, names)
+		appendStringInfo(&list, "%s%d", list.len > 0 ? "," : "", get_attnum(relid, strVal(column)));
 	return list.data;
 }
 
@@ -278,12 +276,9 @@ request_vacuum_of(const VacuumStmt *stmt, List *relids, List *columns)
 	const bool	owns_database = compat_owns_database(MyDatabaseId, GetUserId());
 	const char *command = maintenance_option_is(stmt->options, "full", true) ? "VACUUM FULL" : "VACUUM";
 	const char *options = vacuum_options(stmt->options);
-	ListCell   *lc;
 
-	foreach(lc, relids)
+	foreach_oid(relid, relids)
 	{
-		const Oid	relid = lfirst_oid(lc);
-
 		/* PostgreSQL's rule for whether VACUUM has processed the relation, or has skipped it. */
 		if (!(owns_database && !IsSharedRelation(relid)) && !may_maintain(relid))
 			continue;
@@ -297,14 +292,10 @@ request_vacuum_of(const VacuumStmt *stmt, List *relids, List *columns)
 static void
 request_vacuum(const VacuumStmt *stmt)
 {
-	ListCell   *lc;
-
 	if (stmt->rels == NIL && !maintenance_option_is(stmt->options, "only_database_stats", true))
 		request_vacuum_of(stmt, all_tables(InvalidOid), NIL);
-	foreach(lc, stmt->rels)
+	foreach_node(VacuumRelation, named, stmt->rels)
 	{
-		const VacuumRelation *named = lfirst_node(VacuumRelation, lc);
-
 		if (named->relation != NULL)
 			request_vacuum_of(stmt, named_relations(named->relation, compat_vacuums_children(named->relation)), named->va_cols);
 	}

@@ -21,6 +21,7 @@
 #include "utils/rls.h"
 #include "utils/syscache.h"
 
+#include "compat.h"
 #include "features/reads/read.h"
 #include "node/apply_conflict.h"
 #include "node/plan_basis.h"
@@ -41,12 +42,10 @@ catalog_row_has_changed(const PlanBasis *basis, int cache, Oid object)
 static bool
 has_new_child(const PlanBasis *basis, Oid parent, const List *planned)
 {
-	ListCell   *lc;
-
 	if (!relation_has_changed(basis, parent))
 		return false;
-	foreach(lc, find_inheritance_children(parent, NoLock))
-		if (relation_has_changed(basis, lfirst_oid(lc)) && !list_member_oid(planned, lfirst_oid(lc)))
+	foreach_oid(child, find_inheritance_children(parent, NoLock))
+		if (relation_has_changed(basis, child) && !list_member_oid(planned, child))
 			return true;
 	return false;
 }
@@ -84,12 +83,9 @@ static bool
 may_use_labels(const PlannedStmt *stmt)
 {
 	static const char constant[] = ":consttype ";
-	ListCell   *lc;
 
-	foreach(lc, stmt->rtable)
+	foreach_node(RangeTblEntry, table, stmt->rtable)
 	{
-		const RangeTblEntry *table = lfirst_node(RangeTblEntry, lc);
-
 		for (int column = 1; table->rtekind == RTE_RELATION && column <= list_length(table->eref->colnames); column++)
 			if (get_atttype(table->relid, (AttrNumber) column) >= FirstNormalObjectId)
 				return true;
@@ -104,12 +100,8 @@ may_use_labels(const PlannedStmt *stmt)
 static char *
 describe_change(const PlanBasis *basis, const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->rtable)
+	foreach_node(RangeTblEntry, table, stmt->rtable)
 	{
-		const RangeTblEntry *table = lfirst_node(RangeTblEntry, lc);
-
 		if (table->rtekind != RTE_RELATION)
 			continue;
 		if (has_new_child(basis, table->relid, stmt->relationOids))
@@ -124,10 +116,8 @@ describe_change(const PlanBasis *basis, const PlannedStmt *stmt)
 		return pstrdup("A label of an enum was renamed");
 
 	/* The planner may have put a function's body or result in the place of its call. */
-	foreach(lc, stmt->invalItems)
+	foreach_node(PlanInvalItem, item, stmt->invalItems)
 	{
-		const PlanInvalItem *item = lfirst_node(PlanInvalItem, lc);
-
 		if (item->cacheId == PROCOID && plan_basis_has_changed(basis, PROCOID, item->hashValue))
 			return pstrdup("A function was changed");
 	}

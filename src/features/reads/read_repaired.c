@@ -17,6 +17,7 @@
 
 #include "features/reads/read.h"
 #include "apply_entry/repair_ahead.h"
+#include "compat.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
 #include "rows/tables.h"
@@ -63,15 +64,12 @@ read_reach_repaired(const List *relids, bool reads_others, Snapshot snapshot)
 {
 	bool		is_whole = true;
 	List	   *tables;
-	ListCell   *lc;
 
 	if (!repair_xact_may_see_ahead())
 		return true;
 	tables = repair_ahead_in(snapshot);
-	foreach(lc, tables)
+	foreach_ptr(const Ahead, table, tables)
 	{
-		const Ahead *table = lfirst(lc);
-
 		if (!reads_others && !is_among(table, relids))
 			continue;
 		if (RecoveryInProgress())

@@ -266,11 +266,9 @@ check_may_give_sagas(const char *role, const char *heir)
 static void
 pass_owned(List *roles, const char *heir)
 {
-	ListCell   *lc;
-
-	foreach(lc, roles)
+	foreach_node(RoleSpec, spec, roles)
 	{
-		char	   *role = get_rolespec_name(lfirst_node(RoleSpec, lc));
+		char	   *role = get_rolespec_name(spec);
 
 		if (heir != NULL && strcmp(role, heir) == 0)
 			continue;

@@ -179,11 +179,9 @@ collect_sequence(Relation rel)
 void
 sequence_direct_collect(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, held_locks(LOCKBIT_ON(RowExclusiveLock)))
+	foreach_ptr(HeldLock, held, held_locks(LOCKBIT_ON(RowExclusiveLock)))
 	{
-		Oid			relid = ((HeldLock *) lfirst(lc))->relid;
+		Oid			relid = held->relid;
 		Relation	rel;
 
 		if (!sequences_locked_by_other_code(relid))

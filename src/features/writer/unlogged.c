@@ -35,6 +35,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "compat.h"
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
@@ -73,13 +74,11 @@ delete_free_rows(Relation rel)
 static bool
 try_lock_for_truncation(Relation rel)
 {
-	ListCell   *lc;
-
 	if (!ConditionalLockRelation(rel, AccessExclusiveLock))
 		return false;
-	foreach(lc, RelationGetIndexList(rel))
+	foreach_oid(index, RelationGetIndexList(rel))
 	{
-		if (!ConditionalLockRelationOid(lfirst_oid(lc), AccessExclusiveLock))
+		if (!ConditionalLockRelationOid(index, AccessExclusiveLock))
 			return false;
 	}
 	return true;
@@ -202,7 +201,6 @@ unlogged_reset(uint64 change)
 {
 	static uint64 begun = 0;	/* the change of writer that the last call has worked on */
 	static DatabaseNumber done; /* the last database that has been reset for that change */
-	ListCell   *lc;
 
 	if (begun != change)
 	{
@@ -210,20 +208,20 @@ unlogged_reset(uint64 change)
 		begun = change;
 		done = HOME_DATABASE;
 	}
-	foreach(lc, databases_to_visit(done))
+	foreach_ptr(char, database, databases_to_visit(done))
 	{
 		char	   *result;
-		const VisitOutcome outcome = database_try_visit(atooid(lfirst(lc)), reset_this_database, "", &result);
+		const VisitOutcome outcome = database_try_visit(atooid(database), reset_this_database, "", &result);
 
 		self_check_note_progress();
 		if (outcome == VISIT_CLOSED)
-			return atooid(lfirst(lc));
+			return atooid(database);
 
 		/* The error makes this member unfit, so that another one can take over instead. */
 		if (outcome == VISIT_NO_SLOT)
 			worker_slot_demand();
 		database_require_visit(outcome);
-		done = atooid(lfirst(lc));
+		done = atooid(database);
 	}
 	return InvalidOid;
 }

@@ -24,6 +24,7 @@
 #include "miscadmin.h"
 #include "storage/fd.h"
 
+#include "compat.h"
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
@@ -104,7 +105,6 @@ probe_further_tablespaces(int nblocks)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *places;
-	ListCell   *lc;
 
 	jobworker_start_xact();
 	MemoryContextSwitchTo(caller);
@@ -115,10 +115,10 @@ probe_further_tablespaces(int nblocks)
 									  "GROUP BY space");
 	jobworker_commit_xact();
 	MemoryContextSwitchTo(caller);
-	foreach(lc, places)
+	foreach_ptr(char, each_place, places)
 	{
-		const Oid	database = atooid(lfirst(lc));
-		const Oid	tablespace = atooid(strchr(lfirst(lc), ' '));
+		const Oid	database = atooid(each_place);
+		const Oid	tablespace = atooid(strchr(each_place, ' '));
 		char	   *directory;
 		int			error;
 
@@ -139,7 +139,6 @@ write_probe_storage(bool is_thorough)
 	List	   *tablespaces = list_make2_oid(DEFAULTTABLESPACE_OID, GLOBALTABLESPACE_OID);
 	DIR		   *links = AllocateDir("pg_tblspc");
 	const struct dirent *link;
-	ListCell   *lc;
 
 	while ((link = ReadDir(links, "pg_tblspc")) != NULL)
 	{
@@ -147,8 +146,8 @@ write_probe_storage(bool is_thorough)
 			tablespaces = lappend_oid(tablespaces, atooid(link->d_name));
 	}
 	FreeDir(links);
-	foreach(lc, tablespaces)
-		probe_tablespace(lfirst_oid(lc), is_thorough ? THOROUGH_BLOCKS : 1);
+	foreach_oid(tablespace, tablespaces)
+		probe_tablespace(tablespace, is_thorough ? THOROUGH_BLOCKS : 1);
 	if (surveys_are_kept())
 		probe_further_tablespaces(is_thorough ? THOROUGH_BLOCKS : 1);
 }

@@ -19,6 +19,7 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
+#include "compat.h"
 #include "features/reads/read.h"
 #include "features/writer/writer_internal.h"
 #include "lib/process_frame.h"
@@ -42,12 +43,8 @@ needs_lease(const QueryDesc *query)
 static void
 check_row_locks(const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->rowMarks)
+	foreach_node(PlanRowMark, mark, stmt->rowMarks)
 	{
-		const PlanRowMark *mark = lfirst_node(PlanRowMark, lc);
-
 		if (RowMarkRequiresRowShareLock(mark->markType))
 			readonly_check_table(rt_fetch(mark->rti, stmt->rtable)->relid);
 	}
@@ -86,12 +83,8 @@ check_serializable(List *relids, bool needs_writer)
 static void
 refuse_unlogged(const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->rtable)
+	foreach_node(RangeTblEntry, table, stmt->rtable)
 	{
-		const RangeTblEntry *table = lfirst_node(RangeTblEntry, lc);
-
 		if (table->rtekind != RTE_RELATION || table->rellockmode != AccessShareLock ||
 			get_rel_persistence(table->relid) != RELPERSISTENCE_UNLOGGED || table->relkind != RELKIND_RELATION ||
 			tables_is_own_namespace(get_rel_namespace(table->relid)))
@@ -170,7 +163,6 @@ PlannedStmt *
 writer_before_utility(PlannedStmt *pstmt)
 {
 	Node	   *stmt = pstmt->utilityStmt;
-	ListCell   *lc;
 
 	if (IsA(stmt, CopyStmt) && castNode(CopyStmt, stmt)->relation != NULL && concerns_session())
 		before_copy(castNode(CopyStmt, stmt));
@@ -179,8 +171,8 @@ writer_before_utility(PlannedStmt *pstmt)
 	writer_check_client();
 	if (IsA(stmt, LockStmt) && castNode(LockStmt, stmt)->mode > RowExclusiveLock && concerns_session())
 	{
-		foreach(lc, castNode(LockStmt, stmt)->relations)
-			readonly_check_table(RangeVarGetRelid(lfirst(lc), NoLock, false));
+		foreach_ptr(RangeVar, table, castNode(LockStmt, stmt)->relations)
+			readonly_check_table(RangeVarGetRelid(table, NoLock, false));
 	}
 	return pstmt;
 }

@@ -370,12 +370,11 @@ Datum
 quorum_further_databases(PG_FUNCTION_ARGS)
 {
 	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-	ListCell   *lc;
 
 	InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
-	foreach(lc, further_databases())
+	foreach_oid(database, further_databases())
 	{
-		Datum		number = ObjectIdGetDatum(lfirst_oid(lc));
+		Datum		number = ObjectIdGetDatum(database);
 		bool		is_null = false;
 
 		tuplestore_putvalues(result->setResult, result->setDesc, &number, &is_null);

@@ -230,7 +230,6 @@ choose_tables(const KeyOrigin *origins, uint32 norigins, uint32 wanted)
 	List	   *tables = NIL;
 	uint32		left = 0;
 	int			n = 0;
-	ListCell   *lc;
 
 	for (uint32 i = 0; i < norigins; i++)
 	{
@@ -244,9 +243,8 @@ choose_tables(const KeyOrigin *origins, uint32 norigins, uint32 wanted)
 	 * Keys are counted by partition, index and kind. Add those parts up for each replicated table.
 	 */
 	list_sort(parts, compare_by_table);
-	foreach(lc, parts)
+	foreach_ptr(Claim, part, parts)
 	{
-		Claim	   *part = lfirst(lc);
 		Claim	   *last = tables != NIL ? llast(tables) : NULL;
 
 		left += part->nkeys;
@@ -268,13 +266,11 @@ choose_tables(const KeyOrigin *origins, uint32 norigins, uint32 wanted)
 static List *
 without_held_tables(List *tables)
 {
-	ListCell   *lc;
 	ListCell   *table;
 
 	note_highest_member();
-	foreach(lc, prepared_rows(NULL))
+	foreach_ptr(const PreparedRow, row, prepared_rows(NULL))
 	{
-		const PreparedRow *row = lfirst(lc);
 		WsReader	holder;
 
 		if (cover_prepared_kept_locks(row->index) || !ws_read_open(&holder, row->payload.data, row->payload.len))
@@ -392,7 +388,6 @@ claim_largest_tables(void)
 	List	   *tables;
 	List	   *table_ids = NIL;
 	bool	   *dropped;
-	ListCell   *lc;
 
 	/*
 	 * If the last attempt has left many keys, wait until they have grown by half. Otherwise each
@@ -413,8 +408,8 @@ claim_largest_tables(void)
 
 	/* remember_claims() can add one more origin for each table. */
 	dropped = palloc0_array(bool, norigins + list_length(tables));
-	foreach(lc, tables)
-		table_ids = lappend_int(table_ids, (int) ((Claim *) lfirst(lc))->table_id);
+	foreach_ptr(Claim, each, tables)
+		table_ids = lappend_int(table_ids, (int) each->table_id);
 	if (tables != NIL)
 	{
 		uint64		index = claim_in_log(table_ids, false);
@@ -554,7 +549,6 @@ claim_before_query(const QueryDesc *query)
 	const PlannedStmt *stmt = query->plannedstmt;
 	const Plan *input = IsA(stmt->planTree, ModifyTable) ? outerPlan(stmt->planTree) : stmt->planTree;
 	bool		may_claim;
-	ListCell   *lc;
 
 	/*
 	 * Remember the first query that is expected to write or lock many rows, by a hash of its text.
@@ -566,12 +560,10 @@ claim_before_query(const QueryDesc *query)
 	may_claim = xact.large_query != 0 || xact.rows >= CLAIM_LARGE_ROWS;
 	if (!may_claim && !ddl_lock_has_claims())
 		return;
-	foreach(lc, stmt->resultRelations)
-		before_use(rt_fetch(lfirst_int(lc), stmt->rtable)->relid, may_claim);
-	foreach(lc, stmt->rowMarks)
+	foreach_int(result, stmt->resultRelations)
+		before_use(rt_fetch(result, stmt->rtable)->relid, may_claim);
+	foreach_node(PlanRowMark, mark, stmt->rowMarks)
 	{
-		const PlanRowMark *mark = lfirst_node(PlanRowMark, lc);
-
 		/*
 		 * Every row lock waits for another member's claim. But FOR KEY SHARE, which checks of
 		 * foreign keys take, is no reason to claim the table: it conflicts with few writes, and a
@@ -639,14 +631,10 @@ skip_own_entries(uint64 last)
 static void
 add_keys_of_claims(void)
 {
-	ListCell   *lc;
-
 	Assert(is_claimant);
 	note_highest_member();
-	foreach(lc, claims)
+	foreach_ptr(const Claim, claim, claims)
 	{
-		const Claim *claim = lfirst(lc);
-
 		for (uint32 member = 1; member <= highest_member + FUTURE_MEMBERS; member++)
 			writeset_add_key(keys_of_member(keys_seed(claim->table_id, 'T'), member), true, claim->index, claim->origin);
 	}

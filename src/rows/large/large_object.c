@@ -177,14 +177,13 @@ static void
 drop_transient_objects(void)
 {
 	List	   *objects = is_duplicate() ? xact.transient_objects : NIL;
-	ListCell   *lc;
 
 	xact.transient_objects = NIL;
-	foreach(lc, objects)
+	foreach_oid(object, objects)
 	{
 		/* The duplicate may have removed the object itself, or rolled back to a savepoint. */
-		if (is_own_object(lfirst_oid(lc)))
-			large_object_drop(lfirst_oid(lc));
+		if (is_own_object(object))
+			large_object_drop(object);
 		CommandCounterIncrement();
 	}
 }
@@ -363,18 +362,17 @@ settle_local_objects(void)
 {
 	bool		joins = member_is(MEMBER_LOADING);
 	bool		replicated;
-	ListCell   *lc;
 
 	PushActiveSnapshot(GetTransactionSnapshot());
 	replicated = is_replicated();
-	foreach(lc, replicated || joins ? xact.local_objects : NIL)
+	foreach_oid(object, replicated || joins ? xact.local_objects : NIL)
 	{
-		if (!is_own_object(lfirst_oid(lc)))
+		if (!is_own_object(object))
 			continue;
 		if (replicated)
-			capture_access(OAT_POST_CREATE, lfirst_oid(lc));
+			capture_access(OAT_POST_CREATE, object);
 		else
-			(void) internal_sql_value("INSERT INTO quorum._own_large_object VALUES ($1) ON CONFLICT DO NOTHING", SQL_OID(lfirst_oid(lc)));
+			(void) internal_sql_value("INSERT INTO quorum._own_large_object VALUES ($1) ON CONFLICT DO NOTHING", SQL_OID(object));
 	}
 	PopActiveSnapshot();
 }
@@ -414,11 +412,10 @@ add_keys_of_disposed_roles(Node *stmt)
 	List	   *roles = IsA(stmt, DropRoleStmt) ? castNode(DropRoleStmt, stmt)->roles :
 		IsA(stmt, DropOwnedStmt) ? castNode(DropOwnedStmt, stmt)->roles :
 		IsA(stmt, ReassignOwnedStmt) ? castNode(ReassignOwnedStmt, stmt)->roles : NIL;
-	ListCell   *lc;
 
-	foreach(lc, roles)
-		if (lfirst_node(RoleSpec, lc)->roletype != ROLESPEC_PUBLIC)
-			add_key_of_role(get_rolespec_oid(lfirst_node(RoleSpec, lc), true), true);
+	foreach_node(RoleSpec, role, roles)
+		if (role->roletype != ROLESPEC_PUBLIC)
+			add_key_of_role(get_rolespec_oid(role, true), true);
 	if (IsA(stmt, RenameStmt) && castNode(RenameStmt, stmt)->renameType == OBJECT_ROLE)
 		add_key_of_role(get_role_oid(castNode(RenameStmt, stmt)->subname, true), true);
 }
@@ -433,7 +430,6 @@ large_object_run_utility(const Utility *u)
 {
 	List	   *objects = objects_of_statement(u->pstmt->utilityStmt);
 	List	   *replicas = NIL;
-	ListCell   *lc;
 
 	if (node_in_cluster())
 		add_keys_of_disposed_roles(u->pstmt->utilityStmt);
@@ -442,21 +438,21 @@ large_object_run_utility(const Utility *u)
 	if (is_duplicate())
 		return true;
 
-	foreach(lc, objects)
-		if (!stays_apart(oidparse(lfirst(lc))))
-			replicas = lappend_oid(replicas, oidparse(lfirst(lc)));
+	foreach_ptr(Node, object, objects)
+		if (!stays_apart(oidparse(object)))
+			replicas = lappend_oid(replicas, oidparse(object));
 
 	/*
 	 * Read the snapshot indexes before the statement. The record has the whole definition, but the
 	 * statement locks only the part that it changes, so a concurrent change of another part must
 	 * conflict by key.
 	 */
-	foreach(lc, replicas)
-		add_key_of_object(lfirst_oid(lc));
+	foreach_oid(replica, replicas)
+		add_key_of_object(replica);
 	utility_execute(u);
 	CommandCounterIncrement();
-	foreach(lc, replicas)
-		put_rows(LargeObjectMetadataRelationId, lfirst_oid(lc));
+	foreach_oid(replica, replicas)
+		put_rows(LargeObjectMetadataRelationId, replica);
 	return true;
 }
 

@@ -18,6 +18,7 @@
  */
 #include "postgres.h"
 
+#include "compat.h"
 #include "lib/wait_point.h"
 #include "rows/large/chunk_compression.h"
 #include "rows/large/large_xact.h"
@@ -55,7 +56,6 @@ static void
 reduction_store(Reduction *r)
 {
 	int			first = r->staging.chunks + 1;
-	ListCell   *lc;
 
 	/* One row may be larger than any entry should be, and then spans several chunks. */
 	for (Size done = 0, len; done < (Size) r->chunk.len; done += len)
@@ -75,8 +75,8 @@ reduction_store(Reduction *r)
 	ws_put_varint(&r->entry, first);
 	ws_put_varint(&r->entry, r->staging.chunks);
 	ws_put_varint(&r->entry, list_length(r->chunk_tables));
-	foreach(lc, r->chunk_tables)
-		ws_put_varint(&r->entry, (uint32) lfirst_int(lc));
+	foreach_int(table_id, r->chunk_tables)
+		ws_put_varint(&r->entry, (uint32) table_id);
 	r->entry_records++;
 }
 

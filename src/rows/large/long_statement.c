@@ -105,11 +105,10 @@ tree_has_other_triggers(Oid relid, int events)
 	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum long statement", ALLOCSET_SMALL_SIZES);
 	MemoryContext old = MemoryContextSwitchTo(scratch);
 	bool		others = false;
-	ListCell   *lc;
 
-	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
+	foreach_oid(child, find_all_inheritors(relid, AccessShareLock, NULL))
 	{
-		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+		Relation	rel = table_open(child, NoLock);
 
 		others = others || has_other_triggers(rel, events);
 		table_close(rel, NoLock);
@@ -255,12 +254,10 @@ count_input(QueryDesc *query, ModifyTableState *node)
 void
 long_statement_watch(QueryDesc *query, int eflags)
 {
-	ListCell   *lc;
-
 	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
 		return;
-	foreach(lc, query->estate->es_auxmodifytables)
-		count_input(query, lfirst_node(ModifyTableState, lc));
+	foreach_node(ModifyTableState, modify, query->estate->es_auxmodifytables)
+		count_input(query, modify);
 	if (IsA(query->planstate, ModifyTableState) && !list_member_ptr(query->estate->es_auxmodifytables, query->planstate))
 		count_input(query, (ModifyTableState *) query->planstate);
 }

@@ -28,6 +28,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "compat.h"
 #include "rows/locks/read_ahead.h"
 
 typedef struct RiskSearch
@@ -235,13 +236,10 @@ demand_on_child(const PlanState *parent, RowDemand of_parent, const PlanState *c
 	 * about the child.
 	 */
 	RowDemand	passed_on = of_parent == DEMAND_FETCHED ? DEMAND_WITH_QUERY : of_parent;
-	ListCell   *lc;
 
 	/* ARRAY(...) reads all rows of its subquery. Any other kind may stop at the first. */
-	foreach(lc, parent->initPlan)
+	foreach_ptr(const SubPlanState, subquery, parent->initPlan)
 	{
-		const SubPlanState *subquery = lfirst(lc);
-
 		if (subquery->planstate == child)
 			return subquery->subplan->subLinkType == ARRAY_SUBLINK ? DEMAND_ALL : DEMAND_ONE;
 	}

@@ -24,6 +24,7 @@
 #include "optimizer/optimizer.h"
 #include "utils/lsyscache.h"
 
+#include "compat.h"
 #include "lib/user_code.h"
 #include "rows/serializable/reads.h"
 
@@ -183,12 +184,11 @@ List *
 conditions_bind(const List *conditions, List *values)
 {
 	List	   *bound = NIL;
-	ListCell   *lc;
 
-	foreach(lc, conditions)
+	foreach_ptr(Node, each, conditions)
 	{
 		Binding		binding = {.values = values};
-		Node	   *condition = bind_values(lfirst(lc), &binding);
+		Node	   *condition = bind_values(each, &binding);
 
 		if (!binding.failed)
 			bound = lappend(bound, condition);

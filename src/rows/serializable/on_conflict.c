@@ -21,6 +21,7 @@
 #include "executor/executor.h"
 #include "utils/lsyscache.h"
 
+#include "compat.h"
 #include "pg/plan_wrapper.h"
 #include "rows/serializable/reads.h"
 
@@ -116,13 +117,12 @@ note_candidate(Upsert *upsert)
 	EState	   *estate = node->ps.state;
 	MemoryContext old = MemoryContextSwitchTo(GetPerTupleMemoryContext(estate));
 	bool		maybe_skipped = !node->canSetTag || estate->es_processed == upsert->processed;
-	ListCell   *lc;
 
 	note_target(upsert, node->rootResultRelInfo, maybe_skipped);
-	foreach(lc, estate->es_tuple_routing_result_relations)
+	foreach_ptr(ResultRelInfo, partition, estate->es_tuple_routing_result_relations)
 	{
-		if (((ResultRelInfo *) lfirst(lc))->ri_RootResultRelInfo == node->rootResultRelInfo)
-			note_target(upsert, lfirst(lc), maybe_skipped);
+		if (partition->ri_RootResultRelInfo == node->rootResultRelInfo)
+			note_target(upsert, partition, maybe_skipped);
 	}
 	if (upsert->undoable != NULL)
 		upsert->undoable->running--;
@@ -174,9 +174,7 @@ watch_upsert(PlanState *node)
 void
 on_conflict_watch(QueryDesc *query)
 {
-	ListCell   *lc;
-
 	watch_upsert(query->planstate);
-	foreach(lc, query->estate->es_subplanstates)
-		watch_upsert(lfirst(lc));
+	foreach_ptr(PlanState, subplan, query->estate->es_subplanstates)
+		watch_upsert(subplan);
 }

@@ -251,18 +251,17 @@ static Allowed *
 allowed_values(const NotedScan *scan, const struct RangePlan *plan, List *values)
 {
 	Allowed    *allowed = palloc0_array(Allowed, plan->ncolumns + 1);
-	ListCell   *lc;
 
 	if (scan->index_conditions != NIL)
 	{
 		Relation	index = index_open(scan->indexid, NoLock);
 
-		foreach(lc, scan->index_conditions)
-			restrict_column(allowed, plan, lfirst(lc), values, index);
+		foreach_ptr(Node, condition, scan->index_conditions)
+			restrict_column(allowed, plan, condition, values, index);
 		index_close(index, NoLock);
 	}
-	foreach(lc, scan->filter)
-		restrict_column(allowed, plan, lfirst(lc), values, NULL);
+	foreach_ptr(Node, condition, scan->filter)
+		restrict_column(allowed, plan, condition, values, NULL);
 	return allowed;
 }
 

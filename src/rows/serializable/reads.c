@@ -170,13 +170,10 @@ reads_add_whole(Relation rel, const Bitmapset *columns, int depends_on)
 	UsedTable  *table = reads_use_table(reads_table_id(rel));
 	NotedScan  *scan = NULL;
 	MemoryContext old;
-	ListCell   *lc;
 
 	/* One such scan stands for all of its kind, so that repeating a query takes no more memory. */
-	foreach(lc, table->whole_scans)
+	foreach_ptr(NotedScan, other, table->whole_scans)
 	{
-		NotedScan  *other = lfirst(lc);
-
 		if (other->relid == RelationGetRelid(rel) && other->depends_on == depends_on)
 			scan = other;
 	}

@@ -697,14 +697,13 @@ scans_watch(QueryDesc *query)
 {
 	MemoryContext old = MemoryContextSwitchTo(query->estate->es_query_cxt);
 	Place		top = {0};
-	ListCell   *lc;
 
 	/* A partition or child that is added meanwhile has no scan in this plan, but must conflict. */
 	use_tables(query->plannedstmt, false);
 	(void) find_scans(query->planstate, &top);
 
 	/* The walk from the top does not reach all subplans. */
-	foreach(lc, query->estate->es_subplanstates)
-		(void) find_scans(lfirst(lc), &top);
+	foreach_ptr(PlanState, subplan, query->estate->es_subplanstates)
+		(void) find_scans(subplan, &top);
 	MemoryContextSwitchTo(old);
 }

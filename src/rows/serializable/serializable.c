@@ -136,11 +136,8 @@ serializable_forget(void)
 static void
 add_unnoted_reads(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, predicate_locks_relations())
+	foreach_oid(relid, predicate_locks_relations())
 	{
-		Oid			relid = lfirst_oid(lc);
 		Relation	rel;
 
 		if (!reads_are_covered(relid) && get_rel_relkind(relid) == RELKIND_INDEX)
@@ -224,13 +221,11 @@ serializable_before_utility(Node *stmt)
 void
 serializable_after_utility(const Node *stmt)
 {
-	ListCell   *lc;
-
 	if (stmt != current.schema_statement)
 		return;
 	current.schema_statement = NULL;
-	foreach(lc, predicate_locks_relations())
-		reads_cover(lfirst_oid(lc));
+	foreach_oid(relid, predicate_locks_relations())
+		reads_cover(relid);
 }
 
 void
@@ -246,12 +241,8 @@ serializable_row_changed(Relation rel, TupleTableSlot *old_row, TupleTableSlot *
 static void
 give_up_scans(SubTransactionId subxact)
 {
-	ListCell   *lc;
-
-	foreach(lc, used_tables)
+	foreach_ptr(UsedTable, table, used_tables)
 	{
-		UsedTable  *table = lfirst(lc);
-
 		if (table->read_keys.n > 0 && table->last_subxact >= subxact)
 			table->repeatable = false;
 	}
@@ -303,7 +294,6 @@ void
 serializable_before_seal(void)
 {
 	uint64		above_all;
-	ListCell   *lc;
 
 	/*
 	 * We have noted no reads because this was the one writer, and that has changed. The key of the
@@ -326,10 +316,8 @@ serializable_before_seal(void)
 	if (current.snapshot_index != 0)
 		writeset_add_key(keys_of_member(WRITER_KEY, node_id()), false, current.snapshot_index, 0);
 	above_all = node_snapshot_index() + KEYS_ABOVE_ALL;
-	foreach(lc, used_tables)
+	foreach_ptr(UsedTable, table, used_tables)
 	{
-		UsedTable  *table = lfirst(lc);
-
 		/* A scan has ended in an error, or is still running, and so was not noted. */
 		if (table->running > 0)
 			reads_add_unknown(table->table_id);
@@ -349,17 +337,15 @@ serializable_before_seal(void)
 static UsedTable *
 table_of_read_key(uint64 key)
 {
-	ListCell   *lc;
-
-	foreach(lc, used_tables)
+	foreach_ptr(UsedTable, used, used_tables)
 	{
-		KeyArray   *read = &((UsedTable *) lfirst(lc))->read_keys;
+		KeyArray   *read = &used->read_keys;
 
 		if (read->n == 0)
 			continue;
 		qsort(read->keys, read->n, sizeof(uint64), compare_uint64s);
 		if (bsearch(&key, read->keys, read->n, sizeof(uint64), compare_uint64s) != NULL)
-			return lfirst(lc);
+			return used;
 	}
 	return NULL;
 }

@@ -74,11 +74,10 @@ last_commit_before(TimestampTz before)
 	const char *query = psprintf("SELECT to_json(max(committed)) #>> '{}' FROM quorum._commit_time WHERE committed < %s",
 								 internal_sql_value("SELECT quote_literal(to_json($1) #>> '{}')", SQL_ARG(TIMESTAMPTZOID, TimestampTzGetDatum(before))));
 	const char *last = internal_sql_value(query);
-	ListCell   *lc;
 
-	foreach(lc, further_databases())
+	foreach_oid(database, further_databases())
 	{
-		const char *there = database_visit(lfirst_oid(lc), query_with_extension, query);
+		const char *there = database_visit(database, query_with_extension, query);
 
 		if (there != NULL && (last == NULL || parse_time(there) > parse_time(last)))
 			last = there;

@@ -234,12 +234,10 @@ log_files(const char *path)
 static void
 install_log(void)
 {
-	ListCell   *lc;
-
 	if (is_present(STAGED_LOG_DIRECTORY))
 	{
-		foreach(lc, log_files(LOG_DIRECTORY))
-			remove_file(psprintf(LOG_DIRECTORY "/%s", (char *) lfirst(lc)));
+		foreach_ptr(char, file, log_files(LOG_DIRECTORY))
+			remove_file(psprintf(LOG_DIRECTORY "/%s", file));
 		if (rename(STAGED_LOG_DIRECTORY, MOVING_LOG_DIRECTORY) != 0)
 			ereport(ERROR,
 					(errcode_for_file_access(),
@@ -250,9 +248,9 @@ install_log(void)
 	/* An earlier run has finished the work. */
 	if (!is_present(MOVING_LOG_DIRECTORY))
 		return;
-	foreach(lc, log_files(MOVING_LOG_DIRECTORY))
-		(void) durable_rename(psprintf(MOVING_LOG_DIRECTORY "/%s", (char *) lfirst(lc)),
-							  psprintf(LOG_DIRECTORY "/%s", (char *) lfirst(lc)), ERROR);
+	foreach_ptr(char, file, log_files(MOVING_LOG_DIRECTORY))
+		(void) durable_rename(psprintf(MOVING_LOG_DIRECTORY "/%s", file),
+							  psprintf(LOG_DIRECTORY "/%s", file), ERROR);
 	remove_directory(MOVING_LOG_DIRECTORY);
 	fsync_fname(LOG_DIRECTORY, true);
 }

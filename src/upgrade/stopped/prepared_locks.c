@@ -28,6 +28,7 @@
 #include "utils/fmgroids.h"
 #include "utils/snapmgr.h"
 
+#include "compat.h"
 #include "pg/held_locks.h"
 
 #define ROW_MODES \
@@ -66,17 +67,14 @@ Datum
 stopped_pass_prepared_locks(PG_FUNCTION_ARGS)
 {
 	ArrayBuildState *written = initArrayResult(OIDOID, CurrentMemoryContext, false);
-	ListCell   *lc;
 
 	if (IsPostmasterEnvironment)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("prepared transactions' locks can be passed only in single-user mode"),
 				 errhint("Stop the server, and run \"pg_quorum upgrade -D DIRECTORY\".")));
-	foreach(lc, held_locks_of_prepared(ROW_MODES))
+	foreach_ptr(const PreparedLock, lock, held_locks_of_prepared(ROW_MODES))
 	{
-		const PreparedLock *lock = lfirst(lc);
-
 		if (has_prepared_dependent(lock->relid))
 			continue;
 		held_locks_release_prepared(lock);

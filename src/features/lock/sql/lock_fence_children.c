@@ -70,13 +70,10 @@ set_child_trigger(Oid relid, bool wanted)
 static void
 set_child_triggers(Oid root)
 {
-	ListCell   *lc;
-
 	if (get_rel_relkind(root) == RELKIND_PARTITIONED_TABLE || get_rel_relispartition(root))
 		return;
-	foreach(lc, find_all_inheritors(root, AccessShareLock, NULL))
+	foreach_oid(relid, find_all_inheritors(root, AccessShareLock, NULL))
 	{
-		Oid			relid = lfirst_oid(lc);
 		bool		wanted = lock_fenced_ancestors(relid) != NIL;
 
 		if (!isOtherTempNamespace(get_rel_namespace(relid)) && wanted != OidIsValid(get_trigger_oid(relid, CHILD_TRIGGER, true)))
@@ -106,7 +103,6 @@ void
 lock_fence_after_utility(Node *stmt, bool failed)
 {
 	List	   *tables = moved_tables;
-	ListCell   *lc;
 
 	if (tables == NIL || ddl_depth > 0)
 		return;
@@ -116,15 +112,15 @@ lock_fence_after_utility(Node *stmt, bool failed)
 	CommandCounterIncrement();
 	if (!OidIsValid(tables_catalog_oid()) || !member_may(NEED_PROGRESS))
 		return;
-	foreach(lc, tables)
+	foreach_oid(table, tables)
 	{
-		const char	relkind = get_rel_relkind(lfirst_oid(lc));
+		const char	relkind = get_rel_relkind(table);
 
 		if (relkind != RELKIND_RELATION && relkind != RELKIND_PARTITIONED_TABLE && relkind != RELKIND_FOREIGN_TABLE)
 			continue;
-		set_child_triggers(lfirst_oid(lc));
+		set_child_triggers(table);
 		if (!IsA(stmt, CreateForeignTableStmt)) /* its server need not answer yet */
-			lock_fence_see_rows(lfirst_oid(lc));
+			lock_fence_see_rows(table);
 	}
 }
 
