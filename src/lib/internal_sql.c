@@ -250,6 +250,7 @@ fetch_result(const char *sql, const SqlArg *args, bool keeps_plan, bool whole_ro
 	Oid			types[MAX_ARGS];
 	Datum		values[MAX_ARGS];
 	List	   *items = NIL;
+	const bool	lacks_snapshot = !ActiveSnapshotSet();
 	SavedRole	saved;
 	int			n;
 	int			result;
@@ -261,11 +262,17 @@ fetch_result(const char *sql, const SqlArg *args, bool keeps_plan, bool whole_ro
 		values[n] = args[n].value;
 	}
 	internal_sql_begin(&saved);
+
+	/* SPI demands an active snapshot, and a transaction that is committing has none. */
+	if (lacks_snapshot)
+		PushActiveSnapshot(GetLatestSnapshot());
 	if ((result = execute_on_latest(sql, n, types, values, keeps_plan)) < 0)
 		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
 	MemoryContextSwitchTo(caller);
 	for (uint64 row = 0; SPI_tuptable != NULL && row < SPI_processed; row++)
 		items = lappend(items, whole_rows ? (void *) texts_of_row(row) : internal_sql_text(row, 1));
+	if (lacks_snapshot)
+		PopActiveSnapshot();
 	internal_sql_end(&saved);
 	return items;
 }
