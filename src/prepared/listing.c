@@ -126,8 +126,8 @@ prepared_before_listing(void)
 	uint32		nfailed;
 
 	known_state_check_listing(may_have_any);
-	if (!may_have_any || !prepared_are_replicated() || member_may(NEED_REJOIN))
-		return;
+	if (!may_have_any || !prepared_are_replicated() || member_may(NEED_JOIN))
+		return;					/* a server outside the cluster has no log to wait for */
 	if (member_is(MEMBER_WITNESS))
 		return;					/* it prepares nothing */
 	prepared_catch_up();

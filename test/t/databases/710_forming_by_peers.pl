@@ -1,6 +1,7 @@
 # What an administrator is told before quorum.peers has formed a cluster of all databases, and on leaving that cluster.
 #
 # Set-up: quorum.peers, quorum.secret_file, which are the subject.
+# Set-up: max_prepared_transactions, since the founder looks for prepared transactions.
 # Set-up: quorum.writers, which the hint says to remove.
 use strict;
 use warnings;
@@ -14,7 +15,8 @@ my $secret = PostgreSQL::Test::Utils::tempdir . '/secret';
 
 append_to_file($secret, "correct horse battery staple\n");
 chmod 0600, $secret;
-my $c = QuorumCluster->new(nodes => 2, databases => 'all', conf => "quorum.secret_file = '$secret'\n");
+my $c = QuorumCluster->new(nodes => 2, databases => 'all',
+	conf => "quorum.secret_file = '$secret'\nmax_prepared_transactions = 10\n");
 my ($n1, $n2) = $c->nodes;
 my $STILL_SET = qr/WARNING: .*quorum.peers is still set.*HINT:  To make it a plain server/s;
 
@@ -32,6 +34,10 @@ $n2->start;
 like(messages($n2, 'CREATE DATABASE leftover'), qr/on this server alone.*not a member yet.*HINT:  Create databases on the writer/s,
 	'CREATE DATABASE says what will become of the database');
 is(shows_read_only($n2, $_), 'on', "a host list passes database $_ by") for $db, 'leftover';
+$c->fails_with($n2, 'TABLE pg_prepared_xacts', '55000', qr/allow_stale_state/,
+	'a transaction manager gets no empty list');
+is(messages($n2, 'SET quorum.allow_stale_state = on; TABLE pg_prepared_xacts'), '',
+	'but the hint leads to what this server has');
 
 $n1->start;
 $c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 2, 'the cluster forms');
