@@ -135,6 +135,7 @@ other_version_note_peer(Worker *w, PeerInfo *peer, const char *version)
 	ereport(WARNING, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("%s", detail)));
 }
 
+/* Such a peer shows the reason beside its own advice to skip the entry, which would lose data. */
 void
 other_version_fill_ping(const PeerInfo *peer, WirePing *ping)
 {
@@ -143,7 +144,7 @@ other_version_fill_ping(const PeerInfo *peer, WirePing *ping)
 	ping->stopped_index = ping->applied_index + 1;
 	snprintf(ping->stopped_reason, sizeof(ping->stopped_reason),
 			 "it runs pg_quorum %s, which cannot work with version %s: stop all members, "
-			 "and run \"pg_quorum upgrade -D DIRECTORY\" on each",
+			 "and run \"pg_quorum upgrade -D DIRECTORY\" on each. Do not call skip_entry()",
 			 library_version_text(), peer->version);
 }
 
