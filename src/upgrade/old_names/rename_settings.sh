@@ -7,6 +7,15 @@ files_with_old_settings="SELECT DISTINCT sourcefile AS answer FROM pg_file_setti
 	WHERE lower(name) IN
 		('quorum.ddl_gate_timeout', 'quorum.outcome_retention', 'quorum.sequence_stride')"
 
+# A filter for the messages of a server's start. It drops the warnings about these settings, since
+# rename_settings says what becomes of them.
+without_old_settings()
+{
+	LC_ALL=C awk '/^[A-Z]+:  / && !/^(DETAIL|HINT):/ {
+		is_old = /^WARNING:.*quorum[.](ddl_gate_timeout|outcome_retention|sequence_stride)/ }
+		!is_old'
+}
+
 # Reads the names of files. One that cannot be changed is no obstacle, since the library gives
 # the value of an old name to its successor.
 rename_settings()

@@ -118,9 +118,12 @@ single_user()
 	printf '%s;\n\n' "${@:2}" | backend "$1" -c shared_preload_libraries="$other_libraries"
 }
 
-# The session's own objects. prepared_locks.c says why the locks can be passed.
-update_steps="CREATE FUNCTION pg_temp.pass_prepared_locks() RETURNS oid[]
+# The session's own objects. prepared_locks.c says why the locks can be passed. The first
+# loads our library, and PostgreSQL would warn that it removes the settings which have old names.
+update_steps="SET log_min_messages = error;
+CREATE FUNCTION pg_temp.pass_prepared_locks() RETURNS oid[]
 AS '\$libdir/pg_quorum', 'stopped_pass_prepared_locks' LANGUAGE C;
+RESET log_min_messages;
 CREATE TEMPORARY TABLE written AS SELECT oid, relfilenode FROM pg_class
 WHERE relkind = 'r' AND oid IN (SELECT unnest(pg_temp.pass_prepared_locks()));
 CREATE PROCEDURE pg_temp.update_extension() LANGUAGE plpgsql AS \$\$
@@ -170,8 +173,8 @@ recover_backup()
 {
 	[ -e "$directory/backup_label" ] || [ -e "$directory/recovery.signal" ] || return 0
 	say "recover the backup in $directory"
-	backend "$home" -c hot_standby=off -c recovery_target_action=promote </dev/null ||
-		die 'could not recover the backup'
+	backend "$home" -c hot_standby=off -c recovery_target_action=promote </dev/null 2>&1 |
+		without_old_settings >&2 || die 'could not recover the backup'
 }
 
 # Sets first to the databases of the first release, and old to all whose extension needs an update.

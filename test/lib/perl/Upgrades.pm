@@ -102,6 +102,7 @@ sub check_old_names
 		  for 'the settings of role kim had old names.*\nDETAIL: +They were',
 		  'the settings in \S+postgresql.conf had old names',
 		  'the stored latches are kept.*\nDETAIL.*\nHINT', 'view \S+stat_replication is kept';
+		unlike($said, qr/outcome_retention/, 'and nothing else about the setting in that file');
 		my ($table) = $said =~ /kept in the ordinary table (\S+)/;
 
 		is($node->safe_psql($db, "SELECT name FROM $table"), 'gate', 'the latch');
@@ -220,7 +221,7 @@ sub members_agree
 	$c->tables_equal([ qw(event part visits job load filler), map { "made_$_" } 1 .. $runs ], $what);
 }
 
-# The dump may have old names, so it goes through the last release, as the changelog says.
+# The dump may have old names, which only the last release's catalog takes as they are.
 sub check_dump
 {
 	my ($dump, $kept, $prefix) = @_;

@@ -141,7 +141,9 @@ sub start_too_early
 
 	# The backup has the member's name, so only its mark keeps it from taking the member's place.
 	$c->copy_dir($node->backup_dir . '/base', $node->data_dir);
-	upgrade($node, 'a base backup is upgraded');
+	$node->append_conf('postgresql.conf', "quorum.outcome_retention = '3d'");
+	unlike(upgrade($node, 'a base backup is upgraded'), qr/outcome_retention/,
+		'its recovery does not warn of a setting that is converted');
 	$node->start;
 	$c->fails_with($node, 'INSERT INTO t VALUES (3)', '55000', qr/is stopped/, 'it is still a copy');
 	$node->safe_psql($db, 'SELECT quorum.force_new_cluster()');
@@ -262,6 +264,9 @@ sub one_member_too_early
 	ok($three->log_contains(qr/WARNING: +$runs_old/), 'also in its log');
 	ok($c->log_matches($one, qr/DETAIL: .*$COMMAND/), 'and in theirs');
 	$one->safe_psql($db, 'CREATE TABLE meanwhile (id int PRIMARY KEY); INSERT INTO meanwhile VALUES (1)');
+	$c->comes_to_be($one, q(SELECT node_name FROM quorum.health
+		WHERE hint ~ 'skip_entry' AND detail ~ 'upgrade -D.*Do not call skip_entry\(\)$'),
+		$three->name, 'their health warns against its own hint');
 	$c->fails_with($three, 'INSERT INTO t VALUES (9)', '25006',
 		qr/version has risen.*Member "${\ $one->name}" has version \Q$release->{version}\E.*$COMMAND/s,
 		'it takes no writes, and names the members');
