@@ -640,6 +640,7 @@ restore()
 	[ "$(ask "SELECT cluster_id IS NOT NULL AND current_database() = current_setting('quorum.database') FROM quorum.status")" = t ] ||
 		in_further_database || die 'this database has the extension, but no cluster; call quorum.create_cluster() first, or use pg_restore'
 	list=$(restorable_entries "$dump")
+	list=$(without_users_of_old_names "$dump" "$list")
 	if [ -n "$clean" ]; then
 		restore_over "$dump" "$(entries_without "$extension_entries" <<<"$list")"
 	else
@@ -752,7 +753,8 @@ takes()
 
 command=${words[0]:-}
 case $command in
-	status | check | upgrade) takes '' 0 ;;
+	status | check) takes '' 0 ;;
+	upgrade) takes '[-D DIR]' 0 ;;
 	join) takes MEMBER 1 ;;
 	clone) takes 'MEMBER DIR --name NAME --address HOST:PORT' 2 ;;
 	switchover | rebuild) takes '[NAME]' 0 1 ;;

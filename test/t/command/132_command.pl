@@ -104,7 +104,8 @@ like(bare_command(@$_, 'status'), qr/n1 +\| follower/, "options as for psql: @{[
   [ '-qh', $n1->host, '--po=' . $n1->port, '--user', scalar getpwuid $<, '--' ];
 like(bare_command('-D', $n2->data_dir, '-U', scalar getpwuid $<, qw(-o json status)), qr/"node_name": "n2"/, '-D names a server');
 like(bare_command(@{ $_->[0] }), $_->[1], "refused: @{[ map { s/[\/=].*//r } @{ $_->[0] } ]}")
-  for [ [qw(upgrade madrid)], qr/^pg_quorum: usage/ ], [ [ 'status', member($n1) ], qr/^pg_quorum: usage/ ], [ [qw(status -h)], qr/-h needs a value/ ],
+  for [ [qw(upgrade madrid)], qr/^pg_quorum: usage.*-D DIR/ ],
+  [ [ 'status', member($n1) ], qr/^pg_quorum: usage/ ], [ [qw(status -h)], qr/-h needs a value/ ],
   [ [ '-h', "$dir-far", '-D', $n2->data_dir, 'upgrade' ], qr/in one way/ ], [ [qw(join berlin)], qr/MEMBER is a connection string/ ],
   [ [ '-h', 'madrid', 'clone', member($n1), "$dir-4", qw(--name x --address x) ], qr/run it on the new server/ ];
 

@@ -6,6 +6,7 @@ use strict;
 use warnings;
 
 use File::Basename;
+use IPC::Run;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -48,7 +49,18 @@ $c->ddl(q(
 	CREATE FUNCTION arrive() RETURNS bigint RETURN quorum.latch_count_down('start');
 	CREATE FUNCTION ask(text) RETURNS text LANGUAGE sql AS 'SELECT quorum.outcome($1)';
 
-	-- These two follow the manual of 1.3.
+	CREATE VIEW everything AS SELECT * FROM quorum.stat_replication;
+	CREATE VIEW "on top" AS SELECT commits FROM everything;
+	COMMENT ON VIEW everything IS 'for the monitor';
+	GRANT SELECT ON "on top" TO kim;
+	CREATE TABLE orders (id int PRIMARY KEY, token text DEFAULT 'quorum.outcome(token)');
+	INSERT INTO orders VALUES (1), (2);
+	CREATE VIEW grouped AS SELECT o.id, o.token, max(turn_waits)
+		FROM orders o, quorum.stat_replication GROUP BY o.id;
+
+	-- These follow the manual of 1.3.
+	CREATE VIEW renamed AS SELECT sessions_canceled AS sessions_doomed, o.token
+		FROM quorum.stat_replication, orders o JOIN quorum.idempotency ON xact_id = o.token;
 	CREATE VIEW modern WITH (security_barrier) AS SELECT key, commits >= 0 AS is_counted, database
 		FROM quorum.idempotency, quorum.stat_replication LEFT JOIN quorum.join_progress ON false;
 	CREATE FUNCTION key_count() RETURNS bigint RETURN (SELECT count(*) FROM quorum.idempotency);
@@ -92,14 +104,15 @@ like($expected, qr/^first\|committed\nfirst\|t\|\nt\nt\n.*\n13s\|t\nt\|f\|t\|f\|
 
 sub dump_of
 {
-	my ($node, $name) = @_;
+	my ($node, $name, @options) = @_;
 	my $file = $node->basedir . "/$name.dump";
 
-	system_or_bail('pg_dump', '-Fc', '-f', $file, '-d', $node->connstr($db));
+	system_or_bail('pg_dump', '-Fc', @options, '-f', $file, '-d', $node->connstr($db));
 	return $file;
 }
 
 my $old_dump = dump_of($n1, 'old');
+my $views_dump = dump_of($n1, 'views', qw(-T sent* -T samples));
 
 # ---------- the first member, by the command ----------
 
@@ -130,7 +143,7 @@ like($messages, qr/\Q$_\E/, "a message says: $_") for
   'permits of semaphore "pool" are kept', 'function public.ask(text) mentions quorum.outcome',
   'view public.keys depends on view quorum_kept.idempotency', 'materialized view public.unknown',
   'column sample of table public.samples', 'default value for column token of table public.sent';
-unlike($messages, qr/modern|key_count/, 'none concerns what follows the manual');
+unlike($messages, qr/modern|key_count|public.renamed/, 'none concerns what follows the manual');
 
 is($n1->safe_psql($db, $results), $expected,
 	'objects give the same results, and privileges are kept');
@@ -234,29 +247,65 @@ $_->stop('immediate') for $c->nodes;
 
 # ---------- dumps ----------
 
-# Returns the new server, and the messages of the command.
+# Returns the messages of the command, and its exit code.
+sub restore
+{
+	my ($node, $dump, @options) = @_;
+	my $said = '';
+
+	IPC::Run::run([ "$new_bin/pg_quorum", '-d', $node->connstr($db), 'restore', @options, $dump ],
+		'>&', \$said);
+	return ($said, $? >> 8);
+}
+
+# Returns the new server, and the same.
 sub restored
 {
 	my ($dump, $version, $name) = @_;
 	my $node = QuorumCluster->new(nodes => 1, prefix => $name)->found(version => $version)->node(1);
 
 	$node->safe_psql($db, 'CREATE ROLE kim; CREATE ROLE lee');
-	return ($node,
-		(run_command([ "$new_bin/pg_quorum", '-d', $node->connstr($db), 'restore', $dump ]))[1]);
+	return ($node, restore($node, $dump));
 }
 
 # A dump has no idempotency keys.
 $expected =~ s/^first.*\n//gm;
 $expected =~ s/^13s\|t/13s|f/m;
 
-my ($node, $errors) = restored($new_dump, undef, 'new');
+my ($node, $errors, $code) = restored($new_dump, undef, 'new');
 is($node->safe_psql($db, "$results; SELECT remaining('start')"), "$expected\n3",
 	'a dump with kept objects restores') or diag $errors;
+unlike($errors, qr/left out/, 'whole');
 $node->stop('immediate');
 
-($node, $errors) = restored($old_dump, undef, 'direct');
-like($errors, qr/FUNCTION latch_drop\(name text\) has been removed.*VERSION '1\.3'/s,
-	'for a dump of 1.3 with old names, the command names the way');
+my $RELATIONS = q(SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class
+	WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'v', 'm'));
+
+($node, $errors, $code) = restored($old_dump, undef, 'direct');
+is($code, 64, 'a dump of 1.3 is refused if a table needs an old name');
+like($errors,
+	qr/TABLE public sent uses quorum.transaction_token.*without quorum.peers.*VERSION '1\.3'/s,
+	'the command names the table, and the way');
+is($node->safe_psql($db, $RELATIONS), '', 'and has changed nothing');
+
+($errors, $code) = restore($node, $views_dump);
+is($code, 0, 'a dump with other users of old names restores in one step') or diag $errors;
+is($node->safe_psql($db, "$RELATIONS; SELECT count(*), key_count() FROM orders;
+	SELECT count(*) FROM quorum._restored"), "modern orders renamed whole\n2|0\n0",
+	'with its rows, and with all that uses no old name');
+like($errors, qr/\Q$_\E/, "a warning says: $_") for
+  'FUNCTION latch_drop(name text) has been removed', 'table of successors',
+  'FUNCTION public ask(text) mentions quorum.outcome',
+  map { "left out: $_" } 'VIEW public everything uses quorum.stat_replication.sessions_doomed',
+  'VIEW public on top needs VIEW public everything', 'VIEW public grouped uses',
+  'VIEW public copying uses quorum.join_progress.table', 'MATERIALIZED VIEW public unknown uses',
+  'FUNCTION public arrive() uses quorum.latch_count_down';
+like(slurp_file(($errors =~ /definitions are in (\Q$views_dump\E\S+);/)[0]),
+	qr/CREATE VIEW public.everything AS.*for the monitor.*GRANT SELECT ON TABLE public."on top"/s,
+	'a file beside the dump has their definitions');
+isnt((restore($node, $views_dump))[1], 0, 'another error fails the command');
+($errors, $code) = restore($node, $views_dump, '--clean');
+is($code, 0, '--clean leaves out the same') or diag $errors;
 $node->stop('immediate');
 
 ($node, $errors) = restored($old_dump, '1.3', 'old');
