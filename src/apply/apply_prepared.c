@@ -99,8 +99,8 @@ publish_unprepared(void)
 {
 	uint32		nfailed = 0;
 
-	foreach_ptr(Unprepared, each, unprepared)
-		nfailed += each->failures >= QUIET_FAILURES ? 1 : 0;
+	foreach_ptr(Unprepared, item, unprepared)
+		nfailed += item->failures >= QUIET_FAILURES ? 1 : 0;
 	pg_atomic_write_u32(&prepared_state->nfailed, nfailed);
 	pg_atomic_write_u32(&prepared_state->is_complete, !must_read_table && list_length(unprepared) == (int) nfailed);
 }
@@ -358,24 +358,23 @@ static void
 roll_back_natives(bool with_local_parts, TransactionId blocker)
 {
 	List	   *rows;
-	ListCell   *lc;
 
 	/* They have to be made again, and pg_prepared_xacts is incomplete from now on. */
 	must_read_table = true;
 	publish_unprepared();
 	begin_between_entries();
 	rows = prepared_rows(NULL);
-	foreach(lc, TransactionIdIsValid(blocker) ? rows : NIL)
+	foreach_ptr(PreparedRow, listed, TransactionIdIsValid(blocker) ? rows : NIL)
 	{
-		if (((PreparedRow *) lfirst(lc))->native_xid != blocker || prepared_has_local_part(lfirst(lc)))
+		if (listed->native_xid != blocker || prepared_has_local_part(listed))
 			continue;
-		roll_back_native(await_settled_row(((PreparedRow *) lfirst(lc))->gid));
+		roll_back_native(await_settled_row(listed->gid));
 		commit_between_entries();
 		return;
 	}
-	foreach(lc, rows)
+	foreach_ptr(PreparedRow, listed, rows)
 	{
-		PreparedRow *row = await_settled_row(((PreparedRow *) lfirst(lc))->gid);
+		PreparedRow *row = await_settled_row(listed->gid);
 
 		if (row == NULL || !TransactionIdIsValid(row->native_xid) || (prepared_has_local_part(row) && !with_local_parts))
 			continue;

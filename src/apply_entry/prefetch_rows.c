@@ -349,11 +349,9 @@ descend(PrefetchRows *rows, PrefetchSearch *search)
 static void
 search_new_entries(PrefetchRows *rows, const PrefetchTable *table, const WsColumn *new_row, TupleTableSlot *old_row)
 {
-	ListCell   *lc;
-
-	foreach(lc, table->indexes)
+	foreach_ptr(PrefetchIndex, index, table->indexes)
 	{
-		PrefetchSearch *search = make_search(table, lfirst(lc), new_row, old_row);
+		PrefetchSearch *search = make_search(table, index, new_row, old_row);
 
 		if (search == NULL)
 			continue;

@@ -61,8 +61,8 @@ index_workers_plan_further(ChoreRun *run)
 void
 index_workers_further(void)
 {
-	const List *with_jobs = query_numbers("SELECT database FROM quorum._surveyed "
-										  "WHERE index_jobs > 0");
+	const List *with_jobs = internal_sql_kept_oids("SELECT database FROM quorum._surveyed "
+												   "WHERE index_jobs > 0");
 
 	foreach_oid(database, further_databases())
 	{

@@ -267,12 +267,11 @@ job_slots_assign(bool own_work_waits)
 	bool		any_left = false;
 	int			running = 0;
 	int			waiting = 0;
-	ListCell   *lc;
 
-	foreach(lc, queues)
+	foreach_ptr(JobQueue, queue, queues)
 	{
-		running += ((JobQueue *) lfirst(lc))->worker != NULL;
-		waiting += is_waiting(lfirst(lc), now_us);
+		running += queue->worker != NULL;
+		waiting += is_waiting(queue, now_us);
 	}
 	foreach_ptr(JobQueue, queue, queues)
 	{

@@ -113,10 +113,10 @@ survey_here(const char *extent)
 static Surveyed *
 find_database(DatabaseNumber database)
 {
-	foreach_ptr(Surveyed, each, databases)
+	foreach_ptr(Surveyed, surveyed, databases)
 	{
-		if (each->database == database)
-			return each;
+		if (surveyed->database == database)
+			return surveyed;
 	}
 	return NULL;
 }
@@ -393,14 +393,4 @@ surveys_watch(SurveyReason reason, const List *numbers)
 		if (list_member_oid(numbers, surveyed->database))
 			surveyed->reasons |= reason;
 	}
-}
-
-List *
-query_numbers(const char *query)
-{
-	List	   *numbers = NIL;
-
-	foreach_ptr(char, number, internal_sql_kept_column(query))
-		numbers = lappend_oid(numbers, atooid(number));
-	return numbers;
 }

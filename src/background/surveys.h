@@ -33,7 +33,4 @@ extern uint64 surveys_index(void);
 /* The reason holds for the databases of these numbers, and for no others. */
 extern void surveys_watch(SurveyReason reason, const List *numbers);
 
-/* In a transaction: the database numbers or node ids that a constant query returns. */
-extern List *query_numbers(const char *query);
-
 #endif							/* PGQ_SURVEYS_H */

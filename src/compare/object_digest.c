@@ -313,11 +313,10 @@ describe_columns(Description *description, const FormData_pg_class *relation, bo
 static void
 describe_owning_column(Description *description, Oid sequence)
 {
-	ListCell   *lc;
-
-	foreach(lc, rows_of_pair(description, &dependencies, RelationRelationId, sequence))
+	foreach_ptr(HeapTupleData, tuple, rows_of_pair(description, &dependencies, RelationRelationId,
+												   sequence))
 	{
-		const FormData_pg_depend *on = FORM(pg_depend, lfirst(lc));
+		const FormData_pg_depend *on = FORM(pg_depend, tuple);
 
 		if (on->refclassid != RelationRelationId ||
 			(on->deptype != DEPENDENCY_AUTO && on->deptype != DEPENDENCY_INTERNAL))

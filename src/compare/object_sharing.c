@@ -72,12 +72,11 @@ stands_for_itself(const ObjectAddress *object)
 	List	   *tuples = catalog_rows_by_oid(catalog, NULL, DependDependerIndexId,
 											 Anum_pg_depend_classid, object->classId,
 											 object->objectId);
-	ListCell   *lc;
 
 	table_close(catalog, AccessShareLock);
-	foreach(lc, tuples)
+	foreach_ptr(HeapTupleData, tuple, tuples)
 	{
-		const FormData_pg_depend *dependency = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(lc));
+		const FormData_pg_depend *dependency = (Form_pg_depend) GETSTRUCT(tuple);
 
 		if (dependency->deptype == DEPENDENCY_EXTENSION)
 			return false;

@@ -96,15 +96,13 @@ is_set_by_conversion(const char *name)
 static void
 add_settings(Description *description, Oid database, Oid role)
 {
-	ListCell   *row;
-
-	foreach(row, rows_of_pair(description, &settings, database, role))
+	foreach_ptr(HeapTupleData, row, rows_of_pair(description, &settings, database, role))
 	{
 		bool		isnull;
-		const Datum array = heap_getattr(lfirst(row), Anum_pg_db_role_setting_setconfig,
+		const Datum array = heap_getattr(row, Anum_pg_db_role_setting_setconfig,
 										 settings.descriptor, &isnull);
 
-		if (isnull || FORM(pg_db_role_setting, lfirst(row))->setrole != role)
+		if (isnull || FORM(pg_db_role_setting, row)->setrole != role)
 			continue;
 		foreach_ptr(DefElem, setting, untransformRelOptions(array))
 		{
@@ -168,16 +166,15 @@ add_part(Description *description, Oid class_id, Oid object_id)
 static void
 complete_relation(Description *description, const FormData_pg_class *relation)
 {
-	ListCell   *lc;
-
-	foreach(lc, relation->relhasrules ? rows_of(description, &rules, relation->oid) : NIL)
+	foreach_ptr(HeapTupleData, rule, relation->relhasrules ?
+				rows_of(description, &rules, relation->oid) : NIL)
 	{
-		if (FORM(pg_rewrite, lfirst(lc))->ev_type == '0' + CMD_SELECT)
-			add_part(description, RewriteRelationId, FORM(pg_rewrite, lfirst(lc))->oid);
+		if (FORM(pg_rewrite, rule)->ev_type == '0' + CMD_SELECT)
+			add_part(description, RewriteRelationId, FORM(pg_rewrite, rule)->oid);
 	}
-	foreach(lc, rows_of(description, &constraints, relation->oid))
+	foreach_ptr(HeapTupleData, tuple, rows_of(description, &constraints, relation->oid))
 	{
-		const FormData_pg_constraint *constraint = FORM(pg_constraint, lfirst(lc));
+		const FormData_pg_constraint *constraint = FORM(pg_constraint, tuple);
 
 		if (constraint->contype == 'n' && (!constraint->convalidated || constraint->connoinherit))
 			add_part(description, ConstraintRelationId, constraint->oid);

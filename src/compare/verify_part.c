@@ -11,18 +11,15 @@
  */
 #include "postgres.h"
 
+#include "compat.h"
 #include "compare/verify_internal.h"
 
 /* Why the answers decide nothing, or NULL. The step is then repeated later. */
 static char *
 find_problem(const Subject *subject)
 {
-	ListCell   *lc;
-
-	foreach(lc, subject->have)
+	foreach_ptr(const Have, have, subject->have)
 	{
-		const Have *have = lfirst(lc);
-
 		if (have->problem != NULL)
 			return psprintf("member \"%s\": %s", have->node_name, have->problem);
 	}
@@ -35,12 +32,8 @@ find_problem(const Subject *subject)
 static bool
 changes_marks(const Subject *subject)
 {
-	ListCell   *lc;
-
-	foreach(lc, subject->have)
+	foreach_ptr(const Have, have, subject->have)
 	{
-		const Have *have = lfirst(lc);
-
 		if (have->differs ? !have->suspect : have->suspect && verify_covers_whole_table(subject))
 			return true;
 	}
@@ -52,10 +45,9 @@ static bool
 members_sort_alike(const Subject *subject)
 {
 	const char *first = ((Have *) linitial(subject->have))->key_order;
-	ListCell   *lc;
 
-	foreach(lc, subject->have)
-		if (strcmp(((Have *) lfirst(lc))->key_order, first) != 0)
+	foreach_ptr(const Have, have, subject->have)
+		if (strcmp(have->key_order, first) != 0)
 			return false;
 	return strcmp(first, UNKNOWN_ORDER) != 0;
 }

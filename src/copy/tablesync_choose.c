@@ -128,18 +128,17 @@ tablesync_choose(TablesyncSource *source, List *candidates, uint64 least, uint32
 	const NodeTablesyncSource *second_best = NULL;
 	char	   *objection = NULL;
 	List	   *more;
-	ListCell   *lc;
 
 	Assert(candidates != NIL);
 
 	/*
 	 * A named member is taken without questions. A witness copies no tables, so any source will do.
 	 */
-	foreach(lc, candidates)
+	foreach_ptr(NodeTablesyncSource, candidate, candidates)
 	{
-		if (((NodeTablesyncSource *) lfirst(lc))->id != named && !member_is(MEMBER_WITNESS))
+		if (candidate->id != named && !member_is(MEMBER_WITNESS))
 			continue;
-		open_candidate(source, lfirst(lc));
+		open_candidate(source, candidate);
 		return NULL;
 	}
 	foreach_ptr(const NodeTablesyncSource, candidate, candidates)

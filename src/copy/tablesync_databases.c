@@ -83,10 +83,10 @@ tablesync_list_databases(TablesyncSource *source)
 static const TablesyncDatabase *
 source_database(const TablesyncSource *source, Oid oid)
 {
-	foreach_ptr(TablesyncDatabase, each, source->databases)
+	foreach_ptr(TablesyncDatabase, database, source->databases)
 	{
-		if (each->oid == oid)
-			return each;
+		if (database->oid == oid)
+			return database;
 	}
 	return NULL;
 }

@@ -186,8 +186,8 @@ statements_from(const TablesyncSource *source, const char *query)
 		statements = list_concat(statements, tablesync_parse(member_value(rows, i, 0)));
 
 	/* We cannot tell what an extension's script has created already, so a duplicate is no error. */
-	foreach_ptr(TablesyncStatement, each, statements)
-		each->may_exist = true;
+	foreach_ptr(TablesyncStatement, statement, statements)
+		statement->may_exist = true;
 	return statements;
 }
 
@@ -289,10 +289,10 @@ tablesync_add_omitted(const TablesyncSource *source, List **before, List **after
 	 * A dump can add NOT NULL ... NOT VALID after the replica identity that needs it, so move those
 	 * last.
 	 */
-	foreach_ptr(TablesyncStatement, each, list_copy(*after))
+	foreach_ptr(TablesyncStatement, statement, list_copy(*after))
 	{
-		if (ddl_summarize(each->stmt).sets_replica_identity)
-			*after = lappend(list_delete_ptr(*after, each), each);
+		if (ddl_summarize(statement->stmt).sets_replica_identity)
+			*after = lappend(list_delete_ptr(*after, statement), statement);
 	}
 	*after = list_concat(*after, statements_from(source, extension_owners));
 	*after = list_concat(*after, statements_from(source, settings_of_all_roles));

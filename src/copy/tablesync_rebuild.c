@@ -83,7 +83,7 @@ drop_objects(List *objects, bool in_steps)
 {
 	List	   *left = NIL;
 
-	foreach_ptr(ObjectAddress, each, objects)
+	foreach_ptr(ObjectAddress, object, objects)
 	{
 		bool		is_left;
 
@@ -95,14 +95,15 @@ drop_objects(List *objects, bool in_steps)
 		 * dropped by themselves, like the tables of an extension, but go with a later one. So an
 		 * error here is not final.
 		 */
-		is_left = getObjectDescription(each, true) != NULL && subxact_try(drop_object, each) != NULL;
+		is_left = getObjectDescription(object, true) != NULL &&
+			subxact_try(drop_object, object) != NULL;
 		if (in_steps)
 		{
 			tablesync_end_unflushed();
 			WAIT_POINT("rebuild-dropping");
 		}
 		if (is_left)
-			left = lappend(left, each);
+			left = lappend(left, object);
 	}
 
 	/* Try the rest again. This time an error fails the attempt. */

@@ -21,6 +21,7 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
+#include "compat.h"
 #include "copy/tablesync_internal.h"
 #include "rows/tables.h"
 
@@ -101,11 +102,10 @@ List *
 tablesync_released_units(PGconn *conn)
 {
 	List	   *units = NIL;
-	ListCell   *lc;
 
-	foreach(lc, internal_sql_column("SELECT relid FROM quorum._catch_up JOIN pg_class ON oid = relid WHERE relkind = 'r'"))
+	foreach_oid(relid, internal_sql_oids("SELECT relid FROM quorum._catch_up "
+										 "JOIN pg_class ON oid = relid WHERE relkind = 'r'"))
 	{
-		Oid			relid = atooid(lfirst(lc));
 		TablesyncUnit *unit = palloc0_object(TablesyncUnit);
 
 		/* A later statement has made it replicated again, so it is copied like the others. */

@@ -84,10 +84,11 @@ empty_tables(void)
 	tablesync_end();
 
 	/* One transaction for each table keeps us within the lock table. */
-	foreach_ptr(char, each_name, names)
+	foreach_ptr(char, table, names)
 	{
 		tablesync_begin_step();
-		(void) internal_sql_get_result(psprintf("SELECT quorum._truncate_partition(%s, false)", quote_literal_cstr(each_name)));
+		(void) internal_sql_get_result(psprintf("SELECT quorum._truncate_partition(%s, false)",
+												quote_literal_cstr(table)));
 		tablesync_end_unflushed();
 	}
 }

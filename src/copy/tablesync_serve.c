@@ -81,11 +81,8 @@ tablesync_query_has_run(const QueryDesc *query, uint64 count)
 static void
 filter_catalog(Query *query, Oid catalog, const char *filter)
 {
-	ListCell   *lc;
-
-	foreach(lc, query->rtable)
+	foreach_ptr(RangeTblEntry, entry, query->rtable)
 	{
-		RangeTblEntry *entry = lfirst(lc);
 		Node	   *condition;
 
 		if (entry->rtekind != RTE_RELATION || entry->relid != catalog)
@@ -95,7 +92,7 @@ filter_catalog(Query *query, Oid catalog, const char *filter)
 		/*
 		 * In `filter` the catalog is the first relation. Make the condition refer to this query's.
 		 */
-		ChangeVarNodes(condition, 1, foreach_current_index(lc) + 1, 0);
+		ChangeVarNodes(condition, 1, foreach_current_index(entry) + 1, 0);
 		entry->securityQuals = lappend(entry->securityQuals, condition);
 	}
 }

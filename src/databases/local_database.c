@@ -199,18 +199,16 @@ database_remove(Oid database)
 void
 databases_remove_dropped(void)
 {
-	foreach_ptr(char, dropped, internal_sql_column(ALL_DROPPED))
-		database_remove(atooid(dropped));
+	foreach_oid(dropped, internal_sql_oids(ALL_DROPPED))
+		database_remove(dropped);
 }
 
 /* A directory with a lower OID may be older than the cluster, and is not ours to remove. */
 static List *
 leftovers(void)
 {
-	List	   *oids = NIL;
+	List	   *oids = internal_sql_oids(ALL_DROPPED);
 
-	foreach_ptr(char, dropped, internal_sql_column(ALL_DROPPED))
-		oids = lappend_oid(oids, atooid(dropped));
 	foreach_oid(directory, directories_without_database())
 	{
 		if (directory >= FIRST_DRAWN_DATABASE_OID)

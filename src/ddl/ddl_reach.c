@@ -145,20 +145,18 @@ void
 ddl_reach_owned(DdlPlan *plan, List *roles, bool drops, DropBehavior behavior)
 {
 	ObjectAddresses *seen = new_object_addresses();
-	ListCell   *lc;
-	ListCell   *each;
 
-	foreach(lc, roles)
+	foreach_ptr(RoleSpec, spec, roles)
 	{
-		Oid			role[] = {AuthIdRelationId, get_rolespec_oid(lfirst(lc), false)};
+		Oid			role[] = {AuthIdRelationId, get_rolespec_oid(spec, false)};
 
 		/* PostgreSQL will refuse the statement, which must not have stopped any writers by then. */
 		if (!has_privs_of_role(GetUserId(), role[1]))
 			continue;
-		foreach(each, ddl_catalog_rows(SharedDependRelationId, SharedDependReferenceIndexId, Anum_pg_shdepend_refclassid, 2, role))
+		foreach_ptr(const FormData_pg_shdepend, row,
+					ddl_catalog_rows(SharedDependRelationId, SharedDependReferenceIndexId,
+									 Anum_pg_shdepend_refclassid, 2, role))
 		{
-			const FormData_pg_shdepend *row = lfirst(each);
-
 			if (row->dbid != MyDatabaseId)
 				continue;
 			if (drops && (row->deptype == SHARED_DEPENDENCY_OWNER || row->deptype == SHARED_DEPENDENCY_POLICY))
@@ -176,14 +174,12 @@ void
 ddl_reach_extension(DdlPlan *plan, const char *name)
 {
 	const FormData_pg_extension *extension = ddl_catalog_row(ExtensionRelationId, ExtensionOidIndexId, get_extension_oid(name, true));
-	ListCell   *lc;
 
 	if (extension == NULL || !has_privs_of_role(GetUserId(), extension->extowner))
 		return;
-	foreach(lc, ddl_dependents(ExtensionRelationId, extension->oid, 0))
+	foreach_ptr(const FormData_pg_depend, row,
+				ddl_dependents(ExtensionRelationId, extension->oid, 0))
 	{
-		const FormData_pg_depend *row = lfirst(lc);
-
 		if (row->classid == RelationRelationId && row->deptype == DEPENDENCY_EXTENSION)
 			ddl_reach_table(plan, row->objid);
 	}
@@ -207,12 +203,10 @@ ddl_reach_foreign_key(DdlPlan *plan, Oid constraint)
 void
 ddl_reach_foreign_keys(DdlPlan *plan, Oid relid, AttrNumber attnum)
 {
-	ListCell   *lc;
-
-	foreach(lc, ddl_dependents(RelationRelationId, relid, attnum))
+	foreach_ptr(FormData_pg_depend, dependent, ddl_dependents(RelationRelationId, relid, attnum))
 	{
-		if (((Form_pg_depend) lfirst(lc))->classid == ConstraintRelationId)
-			ddl_reach_foreign_key(plan, ((Form_pg_depend) lfirst(lc))->objid);
+		if (dependent->classid == ConstraintRelationId)
+			ddl_reach_foreign_key(plan, dependent->objid);
 	}
 }
 

@@ -118,15 +118,14 @@ static List *
 tables_to_process(const DdlPlan *plan, List *names)
 {
 	List	   *relids = NIL;
-	ListCell   *lc;
 
-	foreach(lc, names)
+	foreach_ptr(RangeVar, name, names)
 	{
-		Oid			relid = lfirst(lc) != NULL ? RangeVarGetRelid(lfirst(lc), NoLock, true) : InvalidOid;
+		Oid			relid = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
 
 		relid = ddl_table_if_index(relid);
 		if (IsA(plan->stmt, VacuumStmt) && get_rel_relkind(relid) == RELKIND_RELATION &&
-			compat_vacuums_children(lfirst_node(RangeVar, lc)))
+			compat_vacuums_children(name))
 			relids = list_concat(relids, find_all_inheritors(relid, NoLock, NULL));
 		else if (OidIsValid(relid))
 			relids = lappend_oid(relids, relid);

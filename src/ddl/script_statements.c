@@ -25,6 +25,7 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/statement_summary.h"
 #include "ddl/type_oids.h"
@@ -86,7 +87,6 @@ script_run_statement(DdlPlan *plan, struct Utility *u)
 	DdlPlan    *script = ddl_running;
 	List	   *tables;
 	List	   *sides = NIL;
-	ListCell   *lc;
 
 	Assert(creating_extension);
 	plan->tag = GetCommandTagName(CreateCommandTag(plan->stmt));
@@ -99,14 +99,14 @@ script_run_statement(DdlPlan *plan, struct Utility *u)
 	if (plan->relids != NIL)
 		DDL_STEP(plan, check);
 	tables = movable_tables(plan);
-	foreach(lc, tables)
-		sides = lappend_int(sides, side_of(lfirst_oid(lc)));
+	foreach_oid(table, tables)
+		sides = lappend_int(sides, side_of(table));
 
 	type_oids_execute(u);
 	CommandCounterIncrement();
 
-	foreach(lc, tables)
-		check_side(lfirst_oid(lc), list_nth_int(sides, foreach_current_index(lc)));
+	foreach_oid(table, tables)
+		check_side(table, list_nth_int(sides, foreach_current_index(table)));
 	ddlguard_forget_dropped_tables();
 	ddl_note_catalog(plan->stmt);
 }

@@ -303,6 +303,16 @@ internal_sql_first(const List *column)
 	return column != NIL ? linitial(column) : NULL;
 }
 
+List *
+internal_sql_as_oids(const List *column)
+{
+	List	   *oids = NIL;
+
+	foreach_ptr(char, number, column)
+		oids = lappend_oid(oids, atooid(number));
+	return oids;
+}
+
 char *
 internal_sql_call_text(const char *function, Oid object)
 {

@@ -113,6 +113,12 @@ extern List *internal_sql_kept_column(const char *sql);
 
 #define internal_sql_kept_value(sql) internal_sql_first(internal_sql_kept_column(sql))
 
+/* The first column as a list of OIDs, or of other numbers that fit one. */
+#define internal_sql_oids(...) internal_sql_as_oids(internal_sql_column(__VA_ARGS__))
+#define internal_sql_kept_oids(sql) internal_sql_as_oids(internal_sql_kept_column(sql))
+
+extern List *internal_sql_as_oids(const List *column);
+
 /* What a function such as pg_get_indexdef returns for that object; "" for NULL. Needs no internal_sql_begin(). */
 extern char *internal_sql_call_text(const char *function, Oid object);
 

@@ -180,13 +180,12 @@ List *
 held_locks_of_prepared(LOCKMASK wanted)
 {
 	List	   *held = NIL;
-	ListCell   *lc;
 
 	Assert(!IsPostmasterEnvironment);
 	for (int i = 0; i < max_prepared_xacts; i++)
 	{
-		foreach(lc, in_shared_table(&PreparedXactProcs[i], LOCKTAG_RELATION))
-			held = add_prepared_locks(held, lfirst(lc), wanted);
+		foreach_ptr(PROCLOCK, proclock, in_shared_table(&PreparedXactProcs[i], LOCKTAG_RELATION))
+			held = add_prepared_locks(held, proclock, wanted);
 	}
 	return held;
 }

@@ -13,6 +13,7 @@
 #include "utils/memutils.h"
 #include "utils/typcache.h"
 
+#include "compat.h"
 #include "pg/next_type.h"
 
 const Oid  *next_type_chosen = NULL;
@@ -66,9 +67,7 @@ next_type_created(const Oid *oids)
 void
 next_type_transaction_end(bool is_abort)
 {
-	ListCell   *lc;
-
-	foreach(lc, is_abort ? created : NIL)
-		clear_entry(lfirst(lc));
+	foreach_ptr(TypeCacheEntry, entry, is_abort ? created : NIL)
+		clear_entry(entry);
 	created = NIL;
 }

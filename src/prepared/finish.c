@@ -14,6 +14,7 @@
 #include "miscadmin.h"
 #include "utils/memutils.h"
 
+#include "compat.h"
 #include "feature.h"
 #include "node/status_log.h"
 #include "node/writer/writer.h"
@@ -71,11 +72,9 @@ note_doubt(const char *gid)
 static bool
 earlier_attempt_has_committed(const char *gid)
 {
-	ListCell   *lc;
-
-	foreach(lc, quorum_xa_errors && strcmp(gid, doubted_gid) == 0 ? doubted_ids : NIL)
+	foreach_ptr(const RaftXactId, id, quorum_xa_errors && strcmp(gid, doubted_gid) == 0 ?
+				doubted_ids : NIL)
 	{
-		const RaftXactId *id = lfirst(lc);
 		char		role[NAMEDATALEN];
 
 		node_require(NEED_MEMBERSHIP);

@@ -142,18 +142,17 @@ void
 inherited_check_reads(List *relids)
 {
 	List	   *rows = relids != NIL ? inherited_rows() : NIL;
-	ListCell   *relid;
 
 	foreach_ptr(const PreparedRow, row, rows)
 	{
-		foreach(relid, relids)
+		foreach_oid(relid, relids)
 		{
-			if (has_key(row, key_of_written_table(lfirst_oid(relid))))
+			if (has_key(row, key_of_written_table(relid)))
 				ereport(ERROR,
 						(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 						 errmsg("could not serialize access due to read/write dependencies among transactions"),
 						 errdetail("Transaction \"%s\" has changed table \"%s\", and this server no longer knows what it has read.",
-								   row->gid, get_rel_name(lfirst_oid(relid))),
+								   row->gid, get_rel_name(relid)),
 						 errhint("The transaction might succeed if retried after that one is finished.")));
 		}
 	}

@@ -68,12 +68,10 @@ static void
 refuse_locks_of_both_levels(void)
 {
 	List	   *of_session = held_locks_advisory(true);
-	ListCell   *lc;
-	ListCell   *other;
 
-	foreach(lc, of_session != NIL ? held_locks_advisory(false) : NIL)
-		foreach(other, of_session)
-			if (memcmp(&((LOCALLOCKTAG *) lfirst(lc))->lock, &((LOCALLOCKTAG *) lfirst(other))->lock, sizeof(LOCKTAG)) == 0)
+	foreach_ptr(LOCALLOCKTAG, of_xact, of_session != NIL ? held_locks_advisory(false) : NIL)
+		foreach_ptr(LOCALLOCKTAG, other, of_session)
+			if (memcmp(&of_xact->lock, &other->lock, sizeof(LOCKTAG)) == 0)
 				ereport(ERROR,
 						(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						 errmsg("cannot PREPARE while holding both session-level and transaction-level locks on the same object")));

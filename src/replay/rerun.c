@@ -279,12 +279,11 @@ bool
 rerun_steps(bool synced, TimestampTz deadline)
 {
 	ParsedQuery query = {0};
-	ListCell   *lc;
 
 	command_started = false;
-	foreach(lc, recording.steps)
+	foreach_ptr(ReplayStep, step, recording.steps)
 	{
-		if (!run_step(&query, lfirst(lc), deadline))
+		if (!run_step(&query, step, deadline))
 			return false;
 	}
 	output_replies_before(INT_MAX);

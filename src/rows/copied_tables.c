@@ -49,8 +49,6 @@ ddlrows_copy_at_commit(uint32 table_id)
 bool
 ddlrows_will_be_copied(uint32 table_id, CommandId command, bool dangling)
 {
-	ListCell   *lc;
-
 	if (table_id >= TABLES_FIRST_OWN_ID)
 		return false;
 	if (creating_extension && ddlrows_note_script(tables_oid_of(table_id)))
@@ -66,10 +64,11 @@ ddlrows_will_be_copied(uint32 table_id, CommandId command, bool dangling)
 		return true;
 	}
 	/* An enclosing statement is captured last, and the records of its functions may refer to its rows. */
-	foreach(lc, xact.copied_at_commit)
+	foreach_int(copied_id, xact.copied_at_commit)
 	{
-		if (lfirst_int(lc) == (int) table_id)
-			return command >= (CommandId) list_nth_int(copied_since, foreach_current_index(lc));
+		if (copied_id == (int) table_id)
+			return command >= (CommandId) list_nth_int(copied_since,
+													   foreach_current_index(copied_id));
 	}
 	return false;
 }

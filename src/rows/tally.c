@@ -18,6 +18,7 @@
 #include "utils/memutils.h"
 
 #include "rows/tally.h"
+#include "rows/tables.h"
 #include "lib/backend_util.h"
 
 typedef struct SavedTally
@@ -143,10 +144,8 @@ tally_truncations(void)
 void
 tally_truncation_sent(Oid relid)
 {
-	ListCell   *lc;
-
-	foreach(lc, get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
-		tally_for_update(lfirst_oid(lc))->state.truncation_unsent = false;
+	foreach_oid(partition, tables_with_partitions(relid, NoLock))
+		tally_for_update(partition)->state.truncation_unsent = false;
 }
 
 /* ---------- the end of a transaction ---------- */

@@ -244,8 +244,8 @@ rely_on_rights(const DdlPlan *plan)
 	/* An extension's script and the elements of CREATE SCHEMA can act as other roles. */
 	if (plan->ops->runs_script || (IsA(plan->stmt, CreateSchemaStmt) && castNode(CreateSchemaStmt, plan->stmt)->schemaElts != NIL))
 		note_subject(RIGHTS_OF_ALL, InvalidOid, TWIN_RELIES);
-	foreach_oid(each_role, roles)
-		note_subject(RIGHTS_OF_ROLE, each_role, TWIN_RELIES);
+	foreach_oid(relied_on, roles)
+		note_subject(RIGHTS_OF_ROLE, relied_on, TWIN_RELIES);
 
 	/*
 	 * Migrations commonly create a function and revoke EXECUTE from PUBLIC. If that counted as a

@@ -45,7 +45,6 @@ add_dependencies(Oid class_id, Oid object_id, ObjectAddresses *seen)
 {
 	ObjectAddress object = {class_id, object_id, 0};
 	Oid			here[] = {MyDatabaseId, class_id, object_id};
-	ListCell   *lc;
 
 	if (object_address_present(&object, seen))
 		return;
@@ -66,19 +65,19 @@ add_dependencies(Oid class_id, Oid object_id, ObjectAddresses *seen)
 			add_dependencies(RelationRelationId, row, seen);
 		}
 	}
-	foreach(lc, catalog_rows(DependRelationId, DependDependerIndexId, Anum_pg_depend_classid, 2, here + 1))
+	foreach_ptr(const FormData_pg_depend, dependency,
+				catalog_rows(DependRelationId, DependDependerIndexId, Anum_pg_depend_classid, 2,
+							 here + 1))
 	{
-		const FormData_pg_depend *dependency = lfirst(lc);
-
 		ddlkeys_add_referenced(dependency->refclassid, dependency->refobjid, false, node_snapshot_index());
 		add_dependencies(dependency->refclassid, dependency->refobjid, seen);
 	}
 
 	/* DROP OWNED and REASSIGN OWNED reach the object through its owner or a grantee. */
-	foreach(lc, catalog_rows(SharedDependRelationId, SharedDependDependerIndexId, Anum_pg_shdepend_dbid, 3, here))
+	foreach_ptr(const FormData_pg_shdepend, dependency,
+				catalog_rows(SharedDependRelationId, SharedDependDependerIndexId,
+							 Anum_pg_shdepend_dbid, 3, here))
 	{
-		const FormData_pg_shdepend *dependency = lfirst(lc);
-
 		if (dependency->refclassid == AuthIdRelationId && GetUserNameFromId(dependency->refobjid, true) != NULL)
 			large_object_share_role(dependency->refobjid);
 	}

@@ -50,15 +50,14 @@ lock_out_local_writers(Oid relid)
 static bool
 is_lone_partition(Oid relid, List *relids)
 {
-	ListCell   *lc;
 	uint32		id;
 
 	if (!get_rel_relispartition(relid))
 		return false;
 	id = tables_id_of_oid(relid);
-	foreach(lc, relids)
+	foreach_oid(other, relids)
 	{
-		if (!get_rel_relispartition(lfirst_oid(lc)) && tables_id_of_oid(lfirst_oid(lc)) == id)
+		if (!get_rel_relispartition(other) && tables_id_of_oid(other) == id)
 			return false;
 	}
 	return true;

@@ -202,18 +202,16 @@ has_met_invalid_index(Oid index)
 void
 attach_done(const Alter *alter, AlterTableCmd *command)
 {
-	ListCell   *lc;
-
 	/* Only the origin and a trial can object. Once the entry is decided, it is too late. */
 	if (!OidIsValid(alter->relid) || tables_id_of_oid(alter->relid) == 0 ||
 		(replication_is_applying() && (apply_is_decided || !apply_in_statement)))
 		return;
 	CommandCounterIncrement();
-	foreach(lc, internal_sql_column("SELECT indexrelid FROM quorum._invalid_index WHERE indrelid = ANY (ARRAY(SELECT relid::oid FROM pg_partition_tree($1)))",
-									SQL_OID(ddl_relid(partition_of(command)))))
+	foreach_oid(index, internal_sql_oids("SELECT indexrelid FROM quorum._invalid_index WHERE "
+										 "indrelid = ANY (ARRAY(SELECT relid::oid FROM "
+										 "pg_partition_tree($1)))",
+										 SQL_OID(ddl_relid(partition_of(command)))))
 	{
-		const Oid	index = atooid(lfirst(lc));
-
 		if (!ddl_is_new_relation(index) && has_met_invalid_index(index))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -80,16 +80,14 @@ static const Subcommand *subcommand_of(const AlterTableCmd *command);
 static void
 run_steps(Alter alter, size_t offset)
 {
-	ListCell   *lc;
-
-	foreach(lc, list_copy(alter.stmt->cmds))
+	foreach_node(AlterTableCmd, command, list_copy(alter.stmt->cmds))
 	{
-		AlterStep	step = *(const AlterStep *) ((const char *) subcommand_of(lfirst(lc)) + offset);
+		AlterStep	step = *(const AlterStep *) ((const char *) subcommand_of(command) + offset);
 
 		if (step == NULL)
 			continue;
 		alter.relid = ddl_relid(alter.stmt->relation);
-		step(&alter, lfirst_node(AlterTableCmd, lc));
+		step(&alter, command);
 	}
 }
 
@@ -272,16 +270,15 @@ add_constraint_adapt(const Alter *alter, AlterTableCmd *command)
 static void
 column_reach(const Alter *alter, AlterTableCmd *command)
 {
-	ListCell   *lc;
-
-	foreach(lc, alter->stmt->relation->inh ? find_all_inheritors(alter->relid, NoLock, NULL) : list_make1_oid(alter->relid))
+	foreach_oid(relid, alter->stmt->relation->inh ?
+				find_all_inheritors(alter->relid, NoLock, NULL) : list_make1_oid(alter->relid))
 	{
-		AttrNumber	attnum = get_attnum(lfirst_oid(lc), command->name);
+		AttrNumber	attnum = get_attnum(relid, command->name);
 
 		if (attnum > 0 && command->subtype == AT_DropColumn)
-			ddl_reach_dropped(alter->plan, RelationRelationId, lfirst_oid(lc), attnum, command->behavior);
+			ddl_reach_dropped(alter->plan, RelationRelationId, relid, attnum, command->behavior);
 		else if (attnum > 0)
-			ddl_reach_foreign_keys(alter->plan, lfirst_oid(lc), attnum);
+			ddl_reach_foreign_keys(alter->plan, relid, attnum);
 	}
 }
 
@@ -632,14 +629,12 @@ List *
 ddl_altered_tables(Oid relid)
 {
 	List	   *tables = NIL;
-	ListCell   *lc;
 
 	if (get_rel_relkind(relid) != RELKIND_COMPOSITE_TYPE)
 		return find_all_inheritors(relid, NoLock, NULL);
-	foreach(lc, ddl_dependents(TypeRelationId, get_rel_type_id(relid), 0))
+	foreach_ptr(const FormData_pg_depend, user,
+				ddl_dependents(TypeRelationId, get_rel_type_id(relid), 0))
 	{
-		const FormData_pg_depend *user = lfirst(lc);
-
 		if (user->classid == RelationRelationId &&
 			GetSysCacheOid1(RELOID, Anum_pg_class_reloftype, ObjectIdGetDatum(user->objid)) == user->refobjid)
 			tables = list_concat(tables, find_all_inheritors(user->objid, NoLock, NULL));

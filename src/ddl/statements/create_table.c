@@ -210,12 +210,10 @@ create_schema_text(const DdlPlan *plan)
 void
 create_schema_reach(DdlPlan *plan)
 {
-	ListCell   *lc;
-
-	foreach(lc, castNode(CreateSchemaStmt, plan->stmt)->schemaElts)
+	foreach_ptr(Node, element, castNode(CreateSchemaStmt, plan->stmt)->schemaElts)
 	{
-		if (IsA(lfirst(lc), CreateStmt))
-			ddl_reach_referenced(plan, lfirst_node(CreateStmt, lc)->tableElts);
+		if (IsA(element, CreateStmt))
+			ddl_reach_referenced(plan, castNode(CreateStmt, element)->tableElts);
 	}
 }
 

@@ -16,12 +16,10 @@
 Constraint *
 ddl_column_constraint(const ColumnDef *column, ConstrType type)
 {
-	ListCell   *lc;
-
-	foreach(lc, column->constraints)
+	foreach_node(Constraint, constraint, column->constraints)
 	{
-		if (lfirst_node(Constraint, lc)->contype == type)
-			return lfirst(lc);
+		if (constraint->contype == type)
+			return constraint;
 	}
 	return NULL;
 }

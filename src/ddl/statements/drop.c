@@ -216,14 +216,13 @@ text_of_name(ObjectType type, Node *object)
 	const ObjectWithArgs *function = IsA(object, ObjectWithArgs) ? (ObjectWithArgs *) object : NULL;
 	char	   *name = NameListToQuotedString(qualified_name_of(object));
 	StringInfoData arguments;
-	ListCell   *lc;
 
 	if (function == NULL || function->args_unspecified)
 		return name;
 	initStringInfo(&arguments);
-	foreach(lc, function->objargs)
+	foreach_ptr(TypeName, type_name, function->objargs)
 	{
-		const Oid	argument = LookupTypeNameOid(NULL, lfirst(lc), true);
+		const Oid	argument = LookupTypeNameOid(NULL, type_name, true);
 
 		if (!OidIsValid(argument))
 			return NULL;
@@ -238,17 +237,16 @@ drop_text(const DdlPlan *plan)
 {
 	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
 	StringInfoData text;
-	ListCell   *lc;
 	int			n = 0;
 
 	if (plan->dropped_temporary == NIL)
 		return ddl_text_as_written(plan);
 	initStringInfo(&text);
 	appendStringInfo(&text, "%s ", plan->tag);
-	foreach(lc, stmt->objects)
+	foreach_ptr(Node, object, stmt->objects)
 	{
-		const char *name = list_member_int(plan->dropped_temporary, foreach_current_index(lc)) ?
-			NULL : text_of_name(stmt->removeType, lfirst(lc));
+		const char *name = list_member_int(plan->dropped_temporary, foreach_current_index(object)) ?
+			NULL : text_of_name(stmt->removeType, object);
 
 		if (name != NULL)
 			appendStringInfo(&text, "%s%s", n++ > 0 ? ", " : "IF EXISTS ", name);

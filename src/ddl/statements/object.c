@@ -147,14 +147,13 @@ set_schema_prepare(DdlPlan *plan)
 {
 	const AlterObjectSchemaStmt *stmt = castNode(AlterObjectSchemaStmt, plan->stmt);
 	List	   *joining = NIL;
-	ListCell   *lc;
 
 	if (stmt->objectType != OBJECT_EXTENSION || !schema_is_replicated(get_namespace_oid(stmt->newschema, true)))
 		return;
-	foreach(lc, ddl_dependents(ExtensionRelationId, get_extension_oid(strVal(stmt->object), true), 0))
+	foreach_ptr(const FormData_pg_depend, member,
+				ddl_dependents(ExtensionRelationId, get_extension_oid(strVal(stmt->object), true),
+							   0))
 	{
-		const FormData_pg_depend *member = lfirst(lc);
-
 		if (member->classid == RelationRelationId && member->deptype == DEPENDENCY_EXTENSION && ddl_may_join(member->objid) &&
 			!schema_is_replicated(get_rel_namespace(member->objid)))
 			joining = lappend_oid(joining, member->objid);
@@ -279,11 +278,10 @@ static bool
 are_new_schemas(List *names)
 {
 	bool		are_new = true;
-	ListCell   *lc;
 
-	foreach(lc, names)
+	foreach_ptr(Node, name, names)
 	{
-		const Oid	schema = LookupExplicitNamespace(strVal(lfirst(lc)), false);
+		const Oid	schema = LookupExplicitNamespace(strVal(name), false);
 
 		are_new &= ddl_former_catalog_rows(NamespaceRelationId, NamespaceOidIndexId, Anum_pg_namespace_oid, 1, &schema) == NIL;
 	}

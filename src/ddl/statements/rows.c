@@ -79,17 +79,16 @@ truncate_search(DdlPlan *plan)
 {
 	const TruncateStmt *stmt = castNode(TruncateStmt, plan->stmt);
 	List	   *children = NIL;
-	ListCell   *lc;
 	int			before = 0;
 
-	foreach(lc, stmt->relations)
+	foreach_node(RangeVar, name, stmt->relations)
 	{
-		Oid			relid = ddl_relid(lfirst(lc));
+		Oid			relid = ddl_relid(name);
 
 		if (!OidIsValid(relid))
 			continue;
 		plan->relids = list_append_unique_oid(plan->relids, relid);
-		if (!lfirst_node(RangeVar, lc)->inh)
+		if (!name->inh)
 			continue;
 		ddl_reach_children(plan, relid);
 		children = list_concat(children, find_all_inheritors(relid, NoLock, NULL));

@@ -118,14 +118,12 @@ static List *
 referenced_tables(List *elements)
 {
 	List	   *tables = NIL;
-	ListCell   *lc;
 
-	foreach(lc, elements)
+	foreach_ptr(Constraint, constraint, elements)
 	{
-		const Constraint *constraint = lfirst(lc);
-
 		if (IsA(constraint, ColumnDef))
-			tables = list_concat(tables, referenced_tables(lfirst_node(ColumnDef, lc)->constraints));
+			tables = list_concat(tables,
+								 referenced_tables(castNode(ColumnDef, constraint)->constraints));
 		else if (IsA(constraint, Constraint) && constraint->contype == CONSTR_FOREIGN && OidIsValid(ddl_relid(constraint->pktable)))
 			tables = lappend_oid(tables, ddl_relid(constraint->pktable));
 	}
@@ -216,11 +214,10 @@ ddl_mark_validated(Oid constraint)
 void
 ddl_validate_new_checks(Oid relid)
 {
-	ListCell   *lc;
-
-	foreach(lc, ddl_catalog_rows(ConstraintRelationId, ConstraintRelidTypidNameIndexId, Anum_pg_constraint_conrelid, 1, &relid))
+	foreach_ptr(const FormData_pg_constraint, constraint,
+				ddl_catalog_rows(ConstraintRelationId, ConstraintRelidTypidNameIndexId,
+								 Anum_pg_constraint_conrelid, 1, &relid))
 	{
-		const FormData_pg_constraint *constraint = lfirst(lc);
 		HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint->oid));
 
 		if (constraint->convalidated && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data)))

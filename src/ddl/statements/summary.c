@@ -125,11 +125,10 @@ ddl_index_of(const Node *statement, Oid relid)
 static bool
 merges_with_child(Oid relid, const char *column)
 {
-	ListCell   *lc;
-
-	foreach(lc, get_attnum(relid, column) > 0 ? NIL : find_all_inheritors(relid, NoLock, NULL))
+	foreach_oid(child, get_attnum(relid, column) > 0 ? NIL :
+				find_all_inheritors(relid, NoLock, NULL))
 	{
-		if (get_attnum(lfirst_oid(lc), column) > 0)
+		if (get_attnum(child, column) > 0)
 			return true;
 	}
 	return false;

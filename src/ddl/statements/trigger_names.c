@@ -26,7 +26,6 @@ static List *
 places_of_names(Node *node, RangeVar **table)
 {
 	List	   *places = NIL;
-	ListCell   *lc;
 
 	if (IsA(node, RenameStmt) && castNode(RenameStmt, node)->renameType == OBJECT_TRIGGER)
 	{
@@ -40,10 +39,9 @@ places_of_names(Node *node, RangeVar **table)
 		*table = makeRangeVarFromNameList(list_truncate(list_copy(names), list_length(names) - 1));
 		return list_make1(&llast_node(String, names)->sval);
 	}
-	foreach(lc, IsA(node, AlterTableStmt) ? castNode(AlterTableStmt, node)->cmds : NIL)
+	foreach_node(AlterTableCmd, command, IsA(node, AlterTableStmt) ?
+				 castNode(AlterTableStmt, node)->cmds : NIL)
 	{
-		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
 		*table = castNode(AlterTableStmt, node)->relation;
 		if (command->subtype == AT_EnableTrig || command->subtype == AT_EnableAlwaysTrig ||
 			command->subtype == AT_EnableReplicaTrig || command->subtype == AT_DisableTrig)

@@ -71,12 +71,8 @@ note_copy(Oid relid)
 static List *
 copy_xids(Oid relid)
 {
-	List	   *xids = NIL;
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column("SELECT xid FROM quorum._unlogged_copy WHERE relid = $1", SQL_OID(relid)))
-		xids = lappend_oid(xids, atooid(lfirst(lc)));
-	return xids;
+	return internal_sql_oids("SELECT xid FROM quorum._unlogged_copy WHERE relid = $1",
+							 SQL_OID(relid));
 }
 
 /* ---------- at the origin ---------- */

@@ -39,12 +39,11 @@ bool
 equal_index_may_exist(Oid index_id)
 {
 	const FormData_pg_index *index = ddl_index_row(index_id);
-	ListCell   *lc;
 
-	foreach(lc, ddl_catalog_rows(IndexRelationId, IndexIndrelidIndexId, Anum_pg_index_indrelid, 1, &index->indrelid))
+	foreach_ptr(const FormData_pg_index, other,
+				ddl_catalog_rows(IndexRelationId, IndexIndrelidIndexId, Anum_pg_index_indrelid, 1,
+								 &index->indrelid))
 	{
-		const FormData_pg_index *other = lfirst(lc);
-
 		/* This comparison is coarse on purpose: a wrong "yes" costs only a needless command. */
 		if (other->indexrelid != index_id && other->indisunique == index->indisunique && bms_equal(key_columns(other), key_columns(index)))
 			return true;

@@ -96,26 +96,25 @@ index_names_send(DdlPlan *plan)
 {
 	List	   *tables = tables_with_choice(plan);
 	StringInfoData list;
-	ListCell   *table;
 
 	/* Only these statements can create or attach a partition. */
 	if (IsA(plan->stmt, CreateStmt) || IsA(plan->stmt, CreateSchemaStmt) || plan->ops->runs_script || ddl_summarize(plan->stmt).partition != NULL)
 		tables = list_concat_unique_oid(tables, index_names_numbered(plan));
 	initStringInfo(&list);
-	foreach(table, tables)
+	foreach_oid(table, tables)
 	{
 		/*
 		 * List all copied indexes of the table: a name without a number is the other half of a
 		 * swap.
 		 */
-		foreach_oid(child, ddl_indexes_of(lfirst_oid(table)))
+		foreach_oid(child, ddl_indexes_of(table))
 		{
 			const char *root = name_of_root(child);
 
 			if (root == NULL)
 				continue;
-			ddl_text_add_item(&list, get_namespace_name(get_rel_namespace(lfirst_oid(table))));
-			ddl_text_add_item(&list, get_rel_name(lfirst_oid(table)));
+			ddl_text_add_item(&list, get_namespace_name(get_rel_namespace(table)));
+			ddl_text_add_item(&list, get_rel_name(table));
 			ddl_text_add_item(&list, root);
 			ddl_text_add_item(&list, get_rel_name(child));
 		}
@@ -166,12 +165,12 @@ index_names_apply(const char *list)
 		const Oid	relid = relid_by_name(list_nth(items, first), list_nth(items, first + 1));
 		List	   *indexes = get_rel_relispartition(relid) ? ddl_indexes_of(relid) : NIL;
 
-		foreach_oid(each_index, indexes)
+		foreach_oid(candidate, indexes)
 		{
-			const char *root = name_of_root(each_index);
+			const char *root = name_of_root(candidate);
 
 			if (root != NULL && strcmp(root, list_nth(items, first + 2)) == 0)
-				give_name(each_index, indexes, list_nth(items, first + 3));
+				give_name(candidate, indexes, list_nth(items, first + 3));
 		}
 	}
 }

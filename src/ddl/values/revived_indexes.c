@@ -61,13 +61,12 @@ List *
 invalid_indexes_of(const List *tables)
 {
 	List	   *jobs = NIL;
-	ListCell   *table;
-	ListCell   *lc;
 
-	foreach(table, tables)
+	foreach_oid(table, tables)
 	{
-		foreach(lc, find_all_inheritors(lfirst_oid(table), NoLock, NULL))
-			jobs = with_invalid(jobs, ddl_catalog_rows(IndexRelationId, IndexIndrelidIndexId, Anum_pg_index_indrelid, 1, &lfirst_oid(lc)));
+		foreach_oid(child, find_all_inheritors(table, NoLock, NULL))
+			jobs = with_invalid(jobs, ddl_catalog_rows(IndexRelationId, IndexIndrelidIndexId,
+													   Anum_pg_index_indrelid, 1, &child));
 	}
 	return jobs;
 }

@@ -119,14 +119,13 @@ List *
 async_tables_using_catalog(const List *table_ids, CatalogUse least)
 {
 	List	   *using = NIL;
-	const ListCell *lc;
 
-	foreach(lc, table_ids)
+	foreach_int(table_id, table_ids)
 	{
-		const Oid	relid = tables_oid_of(lfirst_int(lc));
+		const Oid	relid = tables_oid_of(table_id);
 
 		if (OidIsValid(relid) && catalog_use_of(relid) >= least)
-			using = lappend_int(using, lfirst_int(lc));
+			using = lappend_int(using, table_id);
 	}
 	return using;
 }

@@ -47,8 +47,8 @@ static int	max_conflict_size_kb = 1024 * 1024; /* read in SQL */
 static void
 forget_credits(int new_limit, void *extra)
 {
-	foreach_ptr(AsyncCredit, each, credits)
-		each->bytes = 0;
+	foreach_ptr(AsyncCredit, known, credits)
+		known->bytes = 0;
 }
 
 void
@@ -70,9 +70,9 @@ credit_of(Oid owner)
 	MemoryContext old;
 	AsyncCredit *credit;
 
-	foreach_ptr(AsyncCredit, each, credits)
-		if (each->owner == owner)
-			return each;
+	foreach_ptr(AsyncCredit, known, credits)
+		if (known->owner == owner)
+			return known;
 	old = MemoryContextSwitchTo(TopMemoryContext);
 	credit = palloc0_object(AsyncCredit);
 	credit->owner = owner;

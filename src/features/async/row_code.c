@@ -100,8 +100,8 @@ add_index_code(ImageLayout *layout, Oid index_oid)
 	predicate = index_column(index, Anum_pg_index_indpred);
 	expressions = index_column(index, Anum_pg_index_indexprs);
 	ReleaseSysCache(index);
-	foreach_ptr(Expr, each, expressions)
-		add_code(layout, index_expression(predicate, each), InvalidAttrNumber);
+	foreach_ptr(Expr, expression, expressions)
+		add_code(layout, index_expression(predicate, expression), InvalidAttrNumber);
 	if (predicate != NULL && expressions == NIL)
 		add_code(layout, predicate, InvalidAttrNumber);
 }
@@ -151,14 +151,14 @@ row_code_affected(const ImageLayout *layout, const char **old_values, const char
 {
 	List	   *affected = NIL;
 
-	foreach_ptr(RowCode, each, layout->code)
+	foreach_ptr(RowCode, piece, layout->code)
 	{
 		bool		has_changed = old_values == NULL;
 
-		for (int i = -1; !has_changed && (i = bms_next_member(each->columns, i)) >= 0;)
+		for (int i = -1; !has_changed && (i = bms_next_member(piece->columns, i)) >= 0;)
 			has_changed = !row_image_same_value(old_values[i], new_values[i]);
 		if (has_changed)
-			affected = lappend(affected, each);
+			affected = lappend(affected, piece);
 	}
 	return affected;
 }
@@ -175,15 +175,15 @@ evaluate(ExprState *state, EState *estate, TupleTableSlot *row, bool *isnull)
 void
 row_code_run(const List *code, EState *estate, TupleTableSlot *row)
 {
-	foreach_ptr(RowCode, each, code)
+	foreach_ptr(RowCode, piece, code)
 	{
 		bool		isnull;
 
-		if (each->generated != InvalidAttrNumber)
+		if (piece->generated != InvalidAttrNumber)
 			continue;
-		if (each->state == NULL)
-			each->state = ExecPrepareExpr(each->expr, estate);
-		(void) evaluate(each->state, estate, row, &isnull);
+		if (piece->state == NULL)
+			piece->state = ExecPrepareExpr(piece->expr, estate);
+		(void) evaluate(piece->state, estate, row, &isnull);
 	}
 }
 

@@ -43,13 +43,12 @@ clients_close(TimestampTz until)
 	do
 	{
 		pgstat_clear_backend_activity_snapshot();
-		pids = internal_sql_column("SELECT pid FROM pg_stat_activity WHERE datname <> current_database() AND backend_start <= $1 "
-								   "AND backend_type !~ '^(pg_quorum|autovacuum|parallel) '",
-								   SQL_ARG(TIMESTAMPTZOID, TimestampTzGetDatum(until)));
-		foreach_ptr(char, pid_text, pids)
+		pids = internal_sql_oids("SELECT pid FROM pg_stat_activity "
+								 "WHERE datname <> current_database() AND backend_start <= $1 "
+								 "AND backend_type !~ '^(pg_quorum|autovacuum|parallel) '",
+								 SQL_ARG(TIMESTAMPTZOID, TimestampTzGetDatum(until)));
+		foreach_oid(pid, pids)
 		{
-			const Oid	pid = atooid(pid_text);
-
 			if (!list_member_oid(signaled, pid))
 				(void) kill((pid_t) pid, SIGTERM);
 			signaled = list_append_unique_oid(signaled, pid);

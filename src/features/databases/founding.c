@@ -49,21 +49,20 @@ static void
 check_tables(void)
 {
 	List	   *relids = NIL;
-	ListCell   *lc;
 
-	foreach(lc, internal_sql_column("SELECT rel::oid FROM quorum._ordinary_table ORDER BY 1"))
+	foreach_oid(relid, internal_sql_oids("SELECT rel::oid FROM quorum._ordinary_table ORDER BY 1"))
 	{
-		if (!extension_keeps_local(atooid(lfirst(lc))))
-			relids = lappend_oid(relids, atooid(lfirst(lc)));
+		if (!extension_keeps_local(relid))
+			relids = lappend_oid(relids, relid);
 	}
-	foreach(lc, relids)
+	foreach_oid(relid, relids)
 	{
-		LockRelationOid(lfirst_oid(lc), AccessShareLock);
-		if (get_rel_name(lfirst_oid(lc)) == NULL)
+		LockRelationOid(relid, AccessShareLock);
+		if (get_rel_name(relid) == NULL)
 			continue;			/* dropped meanwhile */
-		keys_check_table(lfirst_oid(lc));
-		table_command_check_foreign_keys(lfirst_oid(lc), relids);
-		table_command_check_partitions(lfirst_oid(lc));
+		keys_check_table(relid);
+		table_command_check_foreign_keys(relid, relids);
+		table_command_check_partitions(relid);
 	}
 }
 

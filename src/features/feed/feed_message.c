@@ -115,7 +115,6 @@ feed_message_store(StringInfo message, HTAB *relations, Tuplestorestate *to, Tup
 	FeedChange	change = {0};
 	bool		has_old_row;
 	bool		ignored;
-	ListCell   *lc;
 
 	switch (pq_getmsgbyte(message))
 	{
@@ -145,12 +144,12 @@ feed_message_store(StringInfo message, HTAB *relations, Tuplestorestate *to, Tup
 		default:
 			break;				/* begin, origin, type, commit */
 	}
-	foreach(lc, change.relids)
+	foreach_oid(relid, change.relids)
 	{
-		const FeedRelation *rel = hash_search(relations, &lfirst_oid(lc), HASH_FIND, NULL);
+		const FeedRelation *rel = hash_search(relations, &relid, HASH_FIND, NULL);
 
 		if (rel == NULL)
-			elog(ERROR, "pgoutput has not described relation %u", lfirst_oid(lc));
+			elog(ERROR, "pgoutput has not described relation %u", relid);
 		if (to != NULL)
 			store_change(&change, rel->described, to, desc);
 	}

@@ -416,13 +416,12 @@ require_all_unchallenged(void)
 {
 	List	   *guards = all_guards();
 	bool		all_are_held = true;
-	ListCell   *lc;
 
-	foreach(lc, guards)
+	foreach_ptr(LocalLock, guard, guards)
 	{
-		if (lock_is_held(lfirst(lc)))
+		if (lock_is_held(guard))
 			continue;
-		(void) require_unchallenged(lfirst(lc));
+		(void) require_unchallenged(guard);
 		all_are_held = false;
 	}
 	list_free(guards);
@@ -514,15 +513,14 @@ lock_guard_before_commit_prepared(const char *gid)
 static bool
 has_unreplicated_change(void)
 {
-	ListCell   *lc;
-
 	if (!has_written())
 		return false;
 	if (mixed_has_ordinary_change() || xact.has_local_large_object)
 		return true;
-	foreach(lc, held_locks(LOCKBIT_ON(RowExclusiveLock) | LOCKBIT_ON(AccessExclusiveLock)))
+	foreach_ptr(HeldLock, held,
+				held_locks(LOCKBIT_ON(RowExclusiveLock) | LOCKBIT_ON(AccessExclusiveLock)))
 	{
-		const Oid	relid = ((HeldLock *) lfirst(lc))->relid;
+		const Oid	relid = held->relid;
 
 		/* The first lookup also skips a table that the transaction has dropped. */
 		if (get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
@@ -553,21 +551,20 @@ lock_guard_before_commit(void)
 {
 	List	   *guards;
 	bool		all_are_safe = true;
-	ListCell   *lc;
 
 	if (has_used_local_lock && !writeset_has_records())
 		guard_by_writers_lease();
 	if (!has_guards() || writeset_has_records() || !has_unreplicated_change())
 		return false;
 	guards = all_guards();
-	foreach(lc, guards)
+	foreach_ptr(LocalLock, guard, guards)
 	{
 		/*
 		 * A lock is "safe" if it cannot have expired so far. We look at the time before the tables,
 		 * so that they show any loss up to that time.
 		 */
-		all_are_safe &= lock_is_safe(lfirst(lc));
-		(void) require_unchallenged(lfirst(lc));
+		all_are_safe &= lock_is_safe(guard);
+		(void) require_unchallenged(guard);
 	}
 
 	/* A transaction that is prepared on this server alone can have no entry. */

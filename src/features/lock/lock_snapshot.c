@@ -246,15 +246,12 @@ check_read(Oid relid)
 void
 lock_snapshot_before_query(const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
 	if (likely(!is_outdated()))
 		return;
-	foreach(lc, stmt->rtable)
+	foreach_node(RangeTblEntry, rte, stmt->rtable)
 	{
-		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
 		const bool	is_only_filled = stmt->commandType == CMD_INSERT && !stmt->hasModifyingCTE &&
-			list_member_int(stmt->resultRelations, foreach_current_index(lc) + 1);
+			list_member_int(stmt->resultRelations, foreach_current_index(rte) + 1);
 
 		/* The target of a plain INSERT is not read, so the age of the snapshot does not matter. */
 		if (rte->rtekind == RTE_RELATION && !is_only_filled)

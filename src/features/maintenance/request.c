@@ -311,17 +311,15 @@ static void
 request_cluster(const ClusterStmt *stmt)
 {
 	const Oid	table = stmt->relation != NULL ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
-	ListCell   *lc;
 
-	foreach(lc, stmt->relation != NULL ? named_relations(stmt->relation, false) : all_tables(InvalidOid))
+	foreach_oid(relid, stmt->relation != NULL ? named_relations(stmt->relation, false) :
+				all_tables(InvalidOid))
 	{
-		const Oid	relid = lfirst_oid(lc);
-		ListCell   *index;
-
-		foreach(index, may_maintain(relid) ? indexes_of(relid) : NIL)
+		foreach_oid(index, may_maintain(relid) ? indexes_of(relid) : NIL)
 		{
-			if (get_index_isclustered(lfirst_oid(index)))
-				request_relation(OidIsValid(table) && relid != table ? lfirst_oid(index) : relid, "CLUSTER", "", "");
+			if (get_index_isclustered(index))
+				request_relation(OidIsValid(table) && relid != table ? index : relid, "CLUSTER", "",
+								 "");
 		}
 	}
 }
@@ -363,19 +361,16 @@ request_reindex(const ReindexStmt *stmt)
 	DefElem    *option = ddl_option(stmt->params, "tablespace");
 	const char *tablespace = option != NULL ? defGetString(option) : "";
 	const Oid	schema = stmt->kind == REINDEX_OBJECT_SCHEMA ? get_namespace_oid(stmt->name, false) : InvalidOid;
-	ListCell   *lc;
 
-	foreach(lc, stmt->relation != NULL ? named_relations(stmt->relation, false) : all_tables(schema))
+	foreach_oid(relid, stmt->relation != NULL ? named_relations(stmt->relation, false) :
+				all_tables(schema))
 	{
-		const Oid	relid = lfirst_oid(lc);
-		ListCell   *index;
-
 		if (stmt->kind == REINDEX_OBJECT_INDEX)
 			request_index(relid, tablespace);
 		else if (is_reindexed(stmt, relid))
 		{
-			foreach(index, indexes_of(relid))
-				request_index(lfirst_oid(index), tablespace);
+			foreach_oid(index, indexes_of(relid))
+				request_index(index, tablespace);
 			request_relation(toast_table_of(relid), "REINDEX", "", "");
 		}
 	}

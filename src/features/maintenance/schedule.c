@@ -324,12 +324,12 @@ plan_turn(ChoreRun *run)
 static void
 watch_further_databases(void)
 {
-	List	   *active = query_numbers("SELECT database FROM quorum._surveyed "
-									   "WHERE has_requests OR maintenance_runs");
+	List	   *active = internal_sql_kept_oids("SELECT database FROM quorum._surveyed "
+												"WHERE has_requests OR maintenance_runs");
 
 	surveys_watch(SURVEY_FOR_WAITING_JOBS,
-				  query_numbers("SELECT database FROM quorum._surveyed "
-								"WHERE has_requests OR maintenance_jobs > 0"));
+				  internal_sql_kept_oids("SELECT database FROM quorum._surveyed "
+										 "WHERE has_requests OR maintenance_jobs > 0"));
 
 	/* Without a majority no request can be sent, and that can last. */
 	surveys_watch(SURVEY_FOR_RUNNING_JOBS,

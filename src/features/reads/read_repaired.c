@@ -27,10 +27,8 @@
 static bool
 is_among(const Ahead *table, const List *relids)
 {
-	const ListCell *lc;
-
-	foreach(lc, relids)
-		if (tables_id_of_oid(lfirst_oid(lc)) == table->table_id)
+	foreach_oid(relid, relids)
+		if (tables_id_of_oid(relid) == table->table_id)
 			return true;
 	return false;
 }

@@ -22,6 +22,7 @@
 #include "storage/ipc.h"
 #include "utils/guc.h"
 
+#include "compat.h"
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
@@ -102,15 +103,13 @@ other_members_ports(void)
 static char *
 set_ports(const char *unused)
 {
-	ListCell   *port;
-
 	jobworker_start_xact();
 	if (writer_is_here() && OidIsValid(get_extension_oid(CRON_LIBRARY, true)))
 	{
-		foreach(port, other_members_ports())
+		foreach_int(port, other_members_ports())
 			(void) internal_sql_value("UPDATE cron.job SET nodeport = $1 WHERE nodeport = $2"
 									  " AND nodename IN ('', 'localhost', current_setting('cron.host'))",
-									  SQL_INT8(PostPortNumber), SQL_INT8(lfirst_int(port)));
+									  SQL_INT8(PostPortNumber), SQL_INT8(port));
 	}
 	jobworker_commit_xact();
 	return NULL;

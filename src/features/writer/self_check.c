@@ -173,11 +173,12 @@ read_marks(ChoreRun *run)
 {
 	SelfCheck  *check = run->arg;
 	const bool	of_all = surveys_are_kept();
-	List	   *by_rows = query_numbers(of_all ? MARKED_IN("_all_differences") :
-										MARKED_IN("differences"));
+	List	   *by_rows = internal_sql_kept_oids(of_all ? MARKED_IN("_all_differences") :
+												 MARKED_IN("differences"));
 
 	check->rows_differ = list_member_oid(by_rows, node_id());
-	writer_publish_marks(by_rows, query_numbers(of_all ? MARKED_IN("_all_schema_differences") :
+	writer_publish_marks(by_rows,
+						 internal_sql_kept_oids(of_all ? MARKED_IN("_all_schema_differences") :
 												MARKED_IN("_schema_difference")));
 	check->marks_are_current = true;
 	run->is_idle = true;

@@ -115,10 +115,10 @@ probe_further_tablespaces(int nblocks)
 									  "GROUP BY space");
 	jobworker_commit_xact();
 	MemoryContextSwitchTo(caller);
-	foreach_ptr(char, each_place, places)
+	foreach_ptr(char, place, places)
 	{
-		const Oid	database = atooid(each_place);
-		const Oid	tablespace = atooid(strchr(each_place, ' '));
+		const Oid	database = atooid(place);
+		const Oid	tablespace = atooid(strchr(place, ' '));
 		char	   *directory;
 		int			error;
 

@@ -295,7 +295,6 @@ static uint64
 claim_in_log(const List *table_ids, bool times_out)
 {
 	uint64		index;
-	const ListCell *lc;
 
 	if (!is_claimant)
 		pg_atomic_fetch_add_u32(&shared->claimants, 1);
@@ -313,8 +312,8 @@ claim_in_log(const List *table_ids, bool times_out)
 	LockSharedObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, ExclusiveLock);
 	do
 	{
-		foreach(lc, table_ids)
-			refuse_if_claimed((uint32) lfirst_int(lc));
+		foreach_int(table_id, table_ids)
+			refuse_if_claimed((uint32) table_id);
 	} while ((index = ddl_lock_try_claim(table_ids, times_out)) == 0);
 	pg_atomic_write_u64(&shared->last_index, index);
 	UnlockSharedObject(ExtensionRelationId, 0, QUEUE_OF_CLAIMS, ExclusiveLock);
@@ -359,13 +358,12 @@ static void
 remember_claims(const List *tables, uint64 index)
 {
 	MemoryContext old = MemoryContextSwitchTo(writeset_context());
-	const ListCell *lc;
 
 	Assert(is_claimant);
 	Assert(index != 0);
-	foreach(lc, tables)
+	foreach_ptr(Claim, table, tables)
 	{
-		Claim	   *claim = memcpy(palloc_object(Claim), lfirst(lc), sizeof(Claim));
+		Claim	   *claim = memcpy(palloc_object(Claim), table, sizeof(Claim));
 
 		claim->index = index;
 		claim->origin = writeset_origin(tables_oid_of(claim->table_id), InvalidOid, KEY_MEMBER);
@@ -408,8 +406,8 @@ claim_largest_tables(void)
 
 	/* remember_claims() can add one more origin for each table. */
 	dropped = palloc0_array(bool, norigins + list_length(tables));
-	foreach_ptr(Claim, each, tables)
-		table_ids = lappend_int(table_ids, (int) each->table_id);
+	foreach_ptr(Claim, table, tables)
+		table_ids = lappend_int(table_ids, (int) table->table_id);
 	if (tables != NIL)
 	{
 		uint64		index = claim_in_log(table_ids, false);

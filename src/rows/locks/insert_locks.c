@@ -157,12 +157,11 @@ lock_new_values(Relation rel, const List *indexes, TupleTableSlot *row)
 	char		buffers[MAX_INDEXES][KEYS_ROW_NAME_LEN];
 	const char *names[MAX_INDEXES];
 	int			n = 0;
-	const ListCell *lc;
 
-	foreach(lc, indexes)
+	foreach_oid(index, indexes)
 	{
 		names[n] = buffers[n];
-		n += keys_value_name(keys_plan(rel), lfirst_oid(lc), row, buffers[n]);
+		n += keys_value_name(keys_plan(rel), index, row, buffers[n]);
 	}
 	if (n > 0)
 		(void) features_lock_rows(names, n, false, false);

@@ -185,10 +185,10 @@ conditions_bind(const List *conditions, List *values)
 {
 	List	   *bound = NIL;
 
-	foreach_ptr(Node, each, conditions)
+	foreach_ptr(Node, unbound, conditions)
 	{
 		Binding		binding = {.values = values};
-		Node	   *condition = bind_values(each, &binding);
+		Node	   *condition = bind_values(unbound, &binding);
 
 		if (!binding.failed)
 			bound = lappend(bound, condition);

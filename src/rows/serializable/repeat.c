@@ -305,21 +305,20 @@ scan_is_the_same(Repetition *r, MemoryContext pass_context)
 {
 	Relation	index = OidIsValid(r->scan->indexid) ? index_open(r->scan->indexid, AccessShareLock) : NULL;
 	bool		same;
-	ListCell   *lc;
 
 	r->rel = table_open(r->scan->relid, AccessShareLock);
 	r->row = table_slot_create(r->rel, NULL);
 
 	/* Only a heap shows us all row versions, and an invalid index may lack some. */
 	same = r->rel->rd_rel->relam == HEAP_TABLE_AM_OID && (index == NULL || index->rd_index->indisvalid);
-	foreach(lc, r->scan->passes)
+	foreach_ptr(ScanPass, pass, r->scan->passes)
 	{
 		MemoryContext old;
 
 		if (!same)
 			break;
 		old = MemoryContextSwitchTo(pass_context);
-		r->pass = lfirst(lc);
+		r->pass = pass;
 		same = pass_is_the_same(r, index);
 		MemoryContextSwitchTo(old);
 		MemoryContextReset(pass_context);
@@ -364,7 +363,6 @@ table_is_the_same(const UsedTable *table)
 	MemoryContext pass_context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum pass", ALLOCSET_DEFAULT_SIZES);
 	Repetition	r = {0};
 	bool		same;
-	ListCell   *lc;
 
 	r.then = RegisterSnapshot(GetTransactionSnapshot());
 	r.now = RegisterSnapshot(GetLatestSnapshot());
@@ -373,9 +371,9 @@ table_is_the_same(const UsedTable *table)
 
 	/* A new partition or child changes the result, although no noted scan would show that. */
 	same = children_are_the_same(&r, table->relid);
-	foreach(lc, table->scans)
+	foreach_ptr(NotedScan, scan, table->scans)
 	{
-		r.scan = lfirst(lc);
+		r.scan = scan;
 		same = same && scan_is_the_same(&r, pass_context);
 	}
 	PopActiveSnapshot();

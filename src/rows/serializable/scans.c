@@ -407,7 +407,6 @@ begin_pass(Watch *watch, Availability reached)
 {
 	Relation	rel = scanned_relation(watch);
 	List	   *values = NIL;
-	ListCell   *lc;
 
 	watch->pass = NULL;
 
@@ -420,8 +419,8 @@ begin_pass(Watch *watch, Availability reached)
 	}
 	if (watch->scan == NULL)
 		describe_scan(watch);
-	foreach(lc, watch->values)
-		values = lappend(values, evaluate(watch->node, lfirst(lc), reached));
+	foreach_ptr(ScanValue, value, watch->values)
+		values = lappend(values, evaluate(watch->node, value, reached));
 
 	/*
 	 * The inner side of a nested loop is often the same each time. One pass then stands for all,
@@ -637,11 +636,8 @@ watch_scan(PlanState *node, Place place)
 static void
 use_tables(const PlannedStmt *stmt, bool read_whole)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->rtable)
+	foreach_ptr(const RangeTblEntry, rte, stmt->rtable)
 	{
-		const RangeTblEntry *rte = lfirst(lc);
 		Relation	rel;
 
 		if (rte->rtekind != RTE_RELATION || !(read_whole || rte->inh || rte->relkind == RELKIND_PARTITIONED_TABLE))
@@ -649,7 +645,7 @@ use_tables(const PlannedStmt *stmt, bool read_whole)
 
 		/* The target of an INSERT is not read. */
 		if (stmt->commandType == CMD_INSERT && IsA(stmt->planTree, ModifyTable) &&
-			foreach_current_index(lc) + 1 == ((ModifyTable *) stmt->planTree)->nominalRelation)
+			foreach_current_index(rte) + 1 == ((ModifyTable *) stmt->planTree)->nominalRelation)
 			continue;
 		rel = relation_open(rte->relid, AccessShareLock);
 		if (reads_table_id(rel) != 0 && read_whole && rte->relkind == RELKIND_RELATION)

@@ -213,20 +213,19 @@ static void
 advance_sequences(Relation rel, const WsTuple *tuple)
 {
 	SavedRole	saved;
-	ListCell   *lc;
 
 	internal_sql_begin(&saved);
-	foreach(lc, getOwnedSequences(RelationGetRelid(rel)))
+	foreach_oid(sequence, getOwnedSequences(RelationGetRelid(rel)))
 	{
 		Oid			types[] = {OIDOID, InvalidOid};
-		Datum		values[] = {ObjectIdGetDatum(lfirst_oid(lc)), 0};
+		Datum		values[] = {ObjectIdGetDatum(sequence), 0};
 		Form_pg_attribute attribute;
 		const WsColumn *column;
 		Oid			table;
 		int32		attnum;
 
-		if (!sequenceIsOwned(lfirst_oid(lc), DEPENDENCY_AUTO, &table, &attnum) &&
-			!sequenceIsOwned(lfirst_oid(lc), DEPENDENCY_INTERNAL, &table, &attnum))
+		if (!sequenceIsOwned(sequence, DEPENDENCY_AUTO, &table, &attnum) &&
+			!sequenceIsOwned(sequence, DEPENDENCY_INTERNAL, &table, &attnum))
 			continue;
 		attribute = TupleDescAttr(RelationGetDescr(rel), attnum - 1);
 		column = column_of(rel, tuple, attribute->attnum);

@@ -41,14 +41,11 @@ static List *moved_tables = NIL;
 List *
 lock_fenced_ancestors(Oid relid)
 {
-	List	   *ancestors = NIL;
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column("WITH RECURSIVE above(relid) AS (SELECT $1 UNION SELECT inhparent FROM above JOIN pg_inherits ON inhrelid = relid) "
-									"SELECT relid FROM above JOIN pg_trigger ON tgrelid = relid WHERE relid <> $1 AND tgname = 'quorum_fence' "
-									"AND tgparentid = 0 AND tgfoid = 'quorum.fence_row'::regproc ORDER BY 1", SQL_OID(relid)))
-		ancestors = lappend_oid(ancestors, atooid(lfirst(lc)));
-	return ancestors;
+	return internal_sql_oids("WITH RECURSIVE above(relid) AS (SELECT $1 UNION SELECT inhparent "
+							 "FROM above JOIN pg_inherits ON inhrelid = relid) "
+							 "SELECT relid FROM above JOIN pg_trigger ON tgrelid = relid "
+							 "WHERE relid <> $1 AND tgname = 'quorum_fence' AND tgparentid = 0 "
+							 "AND tgfoid = 'quorum.fence_row'::regproc ORDER BY 1", SQL_OID(relid));
 }
 
 /* As the current role, and on all members. */
