@@ -44,6 +44,7 @@
 #include "apply_entry/prefetch.h"
 #include "compat.h"
 #include "pg/btree_pages.h"
+#include "pg/unfolded_index.h"
 #include "rows/packed_value.h"
 
 /* A key has an index entry for each version of its row that was not a HOT update. */
@@ -103,16 +104,6 @@ open_without_waiting(PrefetchRows *rows, Oid relid)
 	return try_relation_open(relid, NoLock);
 }
 
-/* RelationGetIndexExpressions() would simplify them, and thereby call functions whose arguments are constant. */
-static List *
-stored_expressions(Relation index, AttrNumber column)
-{
-	bool		isnull;
-	Datum		stored = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, column, &isnull);
-
-	return isnull ? NIL : stringToNode(TextDatumGetCString(stored));
-}
-
 /*
  * Keys that ignore case are common, and lower() and upper() are known to be
  * harmless. Other built-in functions can take any time, or call users' code.
@@ -141,8 +132,8 @@ add_index(PrefetchTable *table, Relation rel)
 	int			nkeys = IndexRelationGetNumberOfKeyAttributes(rel);
 	const int16 *attnums = rel->rd_index->indkey.values;
 	PrefetchIndex *index = palloc0(offsetof(PrefetchIndex, keys) + nkeys * sizeof(PrefetchKey));
-	List	   *expressions = stored_expressions(rel, Anum_pg_index_indexprs);
-	List	   *predicate = stored_expressions(rel, Anum_pg_index_indpred);
+	List	   *expressions = unfolded_index_node(rel->rd_indextuple, Anum_pg_index_indexprs);
+	List	   *predicate = unfolded_index_node(rel->rd_indextuple, Anum_pg_index_indpred);
 	int			nexpressions = 0;
 
 	pull_varattnos((Node *) expressions, 1, &table->indexed);

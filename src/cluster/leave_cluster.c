@@ -20,7 +20,6 @@
 #include "access/xlog.h"
 #include "catalog/pg_subscription.h"
 #include "commands/extension.h"
-#include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/bgwriter.h"

@@ -321,17 +321,6 @@ digest_relation(Digest *digests, const Ranges *ranges, Relation rel, Relation ro
 	MemoryContextDelete(per_row);
 }
 
-void
-digest_fix_settings(void)
-{
-	set_nested_option("DateStyle", "ISO, YMD");
-	set_nested_option("IntervalStyle", "postgres");
-	set_nested_option("TimeZone", "UTC");
-	set_nested_option("extra_float_digits", "3");
-	set_nested_option("bytea_output", "hex");
-	set_nested_option("lc_monetary", "C");
-}
-
 /* The relation that has the rows of this part. */
 static Relation
 open_part(Relation root, const TablePart *part)
@@ -370,7 +359,6 @@ digest_table(Oid relid, const TablePart *part, ArrayType *bounds, int *ndigests)
 	Relation	keyed;
 	Ranges		ranges = {0};
 	Digest	   *digests;
-	List	   *relids;
 	ListCell   *lc;
 	AclResult	allowed;
 	SavedRole	saved;
@@ -391,7 +379,7 @@ digest_table(Oid relid, const TablePart *part, ArrayType *bounds, int *ndigests)
 
 	/* domains of a key have constraints */
 	user_code_begin(&saved, root->rd_rel->relowner);
-	digest_fix_settings();
+	fix_text_forms();
 	WAIT_POINT_FOR("digest", "%s", RelationGetRelationName(root));
 	keyed = part != NULL ? open_part(root, part) : root;
 	if (part != NULL && part->key != NULL)
@@ -400,11 +388,7 @@ digest_table(Oid relid, const TablePart *part, ArrayType *bounds, int *ndigests)
 		read_ranges(&ranges, root, keyed, bounds);
 	*ndigests = ranges.nbounds + 1;
 	digests = palloc0_array(Digest, *ndigests);
-	if (keyed->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
-		relids = find_all_inheritors(RelationGetRelid(keyed), AccessShareLock, NULL);
-	else
-		relids = list_make1_oid(RelationGetRelid(keyed));
-	foreach(lc, relids)
+	foreach(lc, tables_with_partitions(RelationGetRelid(keyed), AccessShareLock))
 	{
 		Relation	rel = table_open(lfirst_oid(lc), AccessShareLock);
 

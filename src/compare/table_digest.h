@@ -37,9 +37,6 @@ extern Oid	digest_range_index(Relation rel);
 extern char *digest_out(const Digest *digest);
 extern bool digest_in(const char *text, Digest *digest);
 
-/* Settings under which text forms are the same everywhere; the level to undo them to. */
-extern void digest_fix_settings(void);
-
 /* Appends the digests of digest_table(), each behind a blank; or DIGEST_FAILED and the error. */
 #define DIGEST_FAILED "no digest: "
 extern void digest_append(StringInfo to, Oid relid, const TablePart *part, ArrayType *bounds);

@@ -5,7 +5,7 @@
  *
  * The background comparison reads tables that may be far larger than memory. It takes one part at a
  * time: a table or partition, or a range of its key. Keys are given as arrays in text form, under
- * digest_fix_settings(). The caller has passed the door to the owner's code (lib/user_code.h).
+ * fix_text_forms(). The caller has passed the door to the owner's code (lib/user_code.h).
  *
  *-------------------------------------------------------------------------
  */

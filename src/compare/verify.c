@@ -82,8 +82,7 @@ verify_make_subject(uint32 table_id, Oid relid)
 
 	subject->table_id = table_id;
 	subject->relid = relid;
-	subject->name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
-											   RelationGetRelationName(rel));
+	subject->name = qualified_name_of_rel(rel);
 	if (!OidIsValid(identity))
 	{
 		relation_close(rel, AccessShareLock);
@@ -155,7 +154,7 @@ take_sample(void *arg)
 	StringInfoData sql;
 
 	internal_sql_begin_as(&saved, user_code_owner_of(subject->relid));
-	digest_fix_settings();
+	fix_text_forms();
 	initStringInfo(&sql);
 	appendStringInfo(&sql, "SELECT ARRAY[%s]::text FROM (SELECT %s, row_number() OVER (ORDER BY %s) AS \"pgq n\", "
 					 "count(*) OVER () AS \"pgq c\" FROM %s",

@@ -35,6 +35,7 @@
 #include "utils/timestamp.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "lib/subxact.h"
@@ -258,7 +259,7 @@ measure_part(void *arg)
 
 	/* Reading, comparing and printing keys can run functions of the table's owner. */
 	user_code_begin(&saved, rel->rd_rel->relowner);
-	digest_fix_settings();
+	fix_text_forms();
 	step->part.key = rel->rd_rel->relkind == RELKIND_RELATION && step->table_id != 0 ? part_key(rel) : NULL;
 
 	/* If the table has got another key since the last step, the saved place means nothing. */

@@ -59,7 +59,6 @@
 #include "copy/tablesync.h"
 #include "copy/tablesync_internal.h"
 #include "rows/loading/tablesync_stale.h"
-#include "ddl/ddl.h"
 #include "lib/backend_util.h"
 #include "lib/subxact.h"
 #include "lib/wait_point.h"

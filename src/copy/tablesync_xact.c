@@ -23,6 +23,7 @@
 #include "rows/store/apply.h"
 #include "compat.h"
 #include "feature.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/wait_point.h"
@@ -102,15 +103,6 @@ tablesync_check_complete(const TablesyncSource *source)
 					 errmsg("table \"%s.%s\" did not become replicated table number %u",
 							r->schema, r->name, r->table_id)));
 	}
-}
-
-static bool
-holds_row_exclusive(Oid relid)
-{
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	return compat_lock_held_by_me(&tag, RowExclusiveLock);
 }
 
 void

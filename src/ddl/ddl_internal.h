@@ -106,8 +106,6 @@ extern List *ddl_former_catalog_rows(Oid catalog_id, Oid index, AttrNumber first
 extern List *ddl_dependents(Oid class_id, Oid object_id, int sub_id);
 extern List *ddl_dependencies(Oid class_id, Oid object_id);
 
-#define ddl_qualified_name(relid) quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid))
-
 /* A partitioned table or index counts too. */
 extern bool ddl_is_table(Oid relid);
 extern bool ddl_is_index(Oid relid);

@@ -16,6 +16,7 @@
 #include "funcapi.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "storage/lock.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -41,6 +42,23 @@ relid_by_name(const char *schema, const char *name)
 	Oid			namespace_id = get_namespace_oid(schema, true);
 
 	return OidIsValid(namespace_id) ? get_relname_relid(name, namespace_id) : InvalidOid;
+}
+
+/* The name of a relation with its schema, quoted for use in SQL. */
+#define qualified_rel_name(relid) \
+	quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid))
+#define qualified_name_of_rel(rel) \
+	quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)), \
+							   RelationGetRelationName(rel))
+
+/* Does this transaction have the lock that writers of the relation take? */
+static inline bool
+holds_row_exclusive(Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	return compat_lock_held_by_me(&tag, RowExclusiveLock);
 }
 
 /*
@@ -69,12 +87,19 @@ is_quorum_admin(void)
 static inline bool
 list_member_cstring(const List *strings, const char *string)
 {
-	ListCell   *lc;
-
-	foreach(lc, strings)
-		if (strcmp(lfirst(lc), string) == 0)
-		return true;
+	foreach_ptr(const char, listed, strings)
+		if (strcmp(listed, string) == 0)
+			return true;
 	return false;
+}
+
+static inline char *
+as_hex(const void *bytes, size_t len)
+{
+	char	   *hex = palloc0(2 * len + 1);
+
+	(void) hex_encode(bytes, len, hex);
+	return hex;
 }
 
 /* For the SQL functions that are not strict. */
@@ -148,6 +173,18 @@ static inline void
 set_nested_option(const char *name, const char *value)
 {
 	(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+}
+
+/* Makes the text forms of values the same everywhere, until the current GUC nest level ends. */
+static inline void
+fix_text_forms(void)
+{
+	set_nested_option("DateStyle", "ISO, YMD");
+	set_nested_option("IntervalStyle", "postgres");
+	set_nested_option("TimeZone", "UTC");
+	set_nested_option("extra_float_digits", "3");
+	set_nested_option("bytea_output", "hex");
+	set_nested_option("lc_monetary", "C");
 }
 
 /*

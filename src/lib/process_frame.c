@@ -27,6 +27,7 @@
 #include "compat.h"
 #include "pg/built_in_settings.h"
 #include "pg/client_socket.h"
+#include "lib/backend_util.h"
 #include "lib/process_frame.h"
 
 /* A setting, because parallel workers are given those of their leader. */
@@ -81,6 +82,7 @@ static const char *const inherited[] = {
 	"lc_time",
 	"TimeZone",
 	"timezone_abbreviations",
+	NULL
 };
 
 static const char *const inherited_for_queries[] = {
@@ -91,6 +93,7 @@ static const char *const inherited_for_queries[] = {
 	"lc_monetary",
 	"xmlbinary",
 	"xmloption",
+	NULL
 };
 
 /* In every frame. The Raft log makes our commits safe, not a synchronous standby. */
@@ -122,20 +125,11 @@ frame_define_settings(void)
 }
 
 static bool
-is_listed(const char *name, const char *const names[], int nnames)
-{
-	for (int i = 0; i < nnames; i++)
-		if (strcmp(name, names[i]) == 0)
-			return true;
-	return false;
-}
-
-static bool
 must_be_pinned(const char *name, ProcessFrame kind)
 {
-	if (kind == FRAME_QUERIES && is_listed(name, inherited_for_queries, lengthof(inherited_for_queries)))
+	if (kind == FRAME_QUERIES && name_is_listed(name, inherited_for_queries))
 		return false;
-	return !is_listed(name, inherited, lengthof(inherited));
+	return !name_is_listed(name, inherited);
 }
 
 /* The process has no user yet, whom set_config_option() would record for this source. */

@@ -62,7 +62,6 @@
 #include <signal.h>
 
 #include "access/xact.h"
-#include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "storage/lmgr.h"

@@ -15,18 +15,24 @@
 
 #include "pg/unfolded_index.h"
 
+void *
+unfolded_index_node(HeapTuple index, AttrNumber column)
+{
+	bool		isnull;
+	Datum		source = SysCacheGetAttr(INDEXRELID, index, column, &isnull);
+
+	return isnull ? NULL : stringToNode(TextDatumGetCString(source));
+}
+
 /* Fill a field of the index's cache entry from the catalog, as it is there. */
 static void
 cache_unfolded(Relation index, AttrNumber column, List **cached)
 {
-	bool		isnull;
-	Datum		source = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, column, &isnull);
+	Node	   *node = *cached == NIL ? unfolded_index_node(index->rd_indextuple, column) : NULL;
 	MemoryContext old;
-	Node	   *node;
 
-	if (isnull || *cached != NIL)
+	if (node == NULL)
 		return;
-	node = stringToNode(TextDatumGetCString(source));
 	fix_opfuncids(node);
 	old = MemoryContextSwitchTo(index->rd_indexcxt);
 	*cached = copyObject(IsA(node, List) ? (List *) node : list_make1(node));

@@ -13,7 +13,14 @@
 
 #include "postgres.h"
 
+#include "access/htup.h"
 #include "utils/relcache.h"
+
+/*
+ * The expressions or the predicate of an index as its row of pg_index has them. The relcache
+ * simplifies them, which majors do differently, and which runs users' functions.
+ */
+extern void *unfolded_index_node(HeapTuple index, AttrNumber column);
 
 /* Takes a RowExclusiveLock. Once the index is closed, an invalidation ends the effect. */
 extern Relation unfolded_index_open(Oid index_oid);

@@ -227,8 +227,7 @@ static void
 repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, uint64 *deleted, uint64 *inserted)
 {
 	Relation	rel = table_open(relid, RowExclusiveLock);
-	char	   *name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)),
-												  RelationGetRelationName(rel));
+	char	   *name = qualified_name_of_rel(rel);
 	char	   *key = same_key(rel);
 	Oid			owner = rel->rd_rel->relowner;
 	SavedRole	saved;

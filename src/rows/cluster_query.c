@@ -342,12 +342,7 @@ cluster_query_in_background(List *node_names, const char *query, List *table_ids
 void
 cluster_query_fix_settings(void)
 {
-	set_nested_option("DateStyle", "ISO, YMD");
-	set_nested_option("IntervalStyle", "postgres");
-	set_nested_option("TimeZone", "UTC");
-	set_nested_option("extra_float_digits", "3");
-	set_nested_option("bytea_output", "hex");
-	set_nested_option("lc_monetary", "C");
+	fix_text_forms();
 	set_nested_option("quote_all_identifiers", "off");
 	set_nested_option("standard_conforming_strings", "on");
 }

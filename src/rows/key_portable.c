@@ -46,6 +46,7 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "pg/unfolded_index.h"
 #include "lib/backend_util.h"
 #include "rows/capture.h"
 #include "rows/keys_internal.h"
@@ -312,15 +313,6 @@ variation_of(Node *node)
 }
 
 Node *
-keys_stored_node(Relation index, AttrNumber column)
-{
-	bool		isnull;
-	Datum		source = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, column, &isnull);
-
-	return isnull ? NULL : stringToNode(TextDatumGetCString(source));
-}
-
-Node *
 keys_stored_expression(Relation index, int i)
 {
 	const int16 *attnums = index->rd_index->indkey.values;
@@ -330,7 +322,8 @@ keys_stored_expression(Relation index, int i)
 		return NULL;
 	for (int c = 0; c < i; c++)
 		nexpressions += attnums[c] == 0;
-	return list_nth((List *) keys_stored_node(index, Anum_pg_index_indexprs), nexpressions);
+	return list_nth(unfolded_index_node(index->rd_indextuple, Anum_pg_index_indexprs),
+					nexpressions);
 }
 
 /* ---------- indexes ---------- */
@@ -395,7 +388,7 @@ uint64
 keys_portable_seed(uint32 table_id, Relation rel, Relation index)
 {
 	uint64		seed = keys_seed(table_id, index->rd_index->indisexclusion ? 'X' : 'U');
-	Node	   *predicate = keys_stored_node(index, Anum_pg_index_indpred);
+	Node	   *predicate = unfolded_index_node(index->rd_indextuple, Anum_pg_index_indpred);
 
 	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
 	{

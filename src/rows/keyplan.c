@@ -37,7 +37,6 @@
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
 #include "parser/parse_coerce.h"
-#include "utils/builtins.h"
 #include "utils/catcache.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
@@ -54,6 +53,7 @@
 #include "rows/cluster_query.h"
 #include "rows/keys.h"
 #include "rows/keys_internal.h"
+#include "pg/unfolded_index.h"
 #include "lib/backend_util.h"
 #include "rows/tables.h"
 #include "lib/process_frame.h"
@@ -201,13 +201,13 @@ hash_function_of(Oid equality, FmgrInfo *function, MemoryContext context)
 static List *
 expressions_in(Relation index)
 {
-	return (List *) keys_stored_node(index, Anum_pg_index_indexprs);
+	return unfolded_index_node(index->rd_indextuple, Anum_pg_index_indexprs);
 }
 
 static List *
 predicate_in(Relation index)
 {
-	Node	   *predicate = keys_stored_node(index, Anum_pg_index_indpred);
+	Node	   *predicate = unfolded_index_node(index->rd_indextuple, Anum_pg_index_indpred);
 
 	return predicate ? list_make1(predicate) : NIL;
 }

@@ -17,12 +17,6 @@ extern int	keys_fix_settings(void);
 
 /* key_portable.c */
 
-/*
- * The expressions or the predicate of an index as pg_index has them. The relcache
- * simplifies them, which majors do differently, and which runs users' functions.
- */
-extern Node *keys_stored_node(Relation index, AttrNumber column);
-
 /* Of column number `i` of an index; NULL for a plain column. */
 extern Node *keys_stored_expression(Relation index, int i);
 

@@ -53,10 +53,7 @@ static const TableShape prepared_shape = {true,
 static void
 lock_outside_queue(Oid relid, LOCKMODE mode)
 {
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	if (replication_is_applying() || compat_lock_held_by_me(&tag, RowExclusiveLock))
+	if (replication_is_applying() || holds_row_exclusive(relid))
 	{
 		LockRelationOid(relid, mode);
 		return;

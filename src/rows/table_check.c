@@ -14,7 +14,6 @@
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
-#include "utils/lsyscache.h"
 #include "utils/partcache.h"
 #include "utils/snapmgr.h"
 

@@ -25,8 +25,6 @@
 
 #include "transport/internal.h"
 
-static void dial_next_address(Peer *peer, TpLoss loss, const char *why);
-
 Peer *
 tp_peer_find(const Transport *tp, uint32_t member_id)
 {

@@ -22,6 +22,7 @@
 #include "ddl/statements/alter_table.h"
 #include "ddl/tables/table_commands.h"
 #include "ddl/tables/unlogged_rows.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "rows/delivery.h"
 #include "rows/internal_entry.h"
@@ -248,7 +249,7 @@ detach_before(const Alter *alter, AlterTableCmd *command)
 	bound = (List *) eval_const_expressions(NULL, (Node *) RelationGetPartitionQual(rel));
 	is_implied = PartConstraintImpliedByRelConstraint(rel, bound);
 	nest_level = ddl_text_print_exactly();
-	sql = psprintf("ALTER TABLE %s ADD CHECK (%s)", ddl_qualified_name(partition),
+	sql = psprintf("ALTER TABLE %s ADD CHECK (%s)", qualified_rel_name(partition),
 				   deparse_expression((Node *) make_ands_explicit(bound), deparse_context_for("partition", partition), false, false));
 	AtEOXact_GUC(true, nest_level);
 	table_close(rel, NoLock);
@@ -265,7 +266,7 @@ detach_before(const Alter *alter, AlterTableCmd *command)
 
 	/* The other members must lock the parent first too, or they would deadlock with its readers. */
 	if (alter->plan->replicated)
-		ddl_put_own_statement(psprintf("LOCK TABLE ONLY %s", ddl_qualified_name(alter->relid)));
+		ddl_put_own_statement(psprintf("LOCK TABLE ONLY %s", qualified_rel_name(alter->relid)));
 	ddl_put_statement(sql, !alter->plan->replicated, NIL);
 	ddl_note_touched(RelationRelationId, partition);
 }

@@ -204,7 +204,8 @@ cluster_text(const DdlPlan *plan)
 {
 	const ClusterStmt *stmt = castNode(ClusterStmt, plan->stmt);
 
-	return psprintf("ALTER TABLE %s CLUSTER ON %s", ddl_qualified_name(ddl_relid(stmt->relation)),
+	return psprintf("ALTER TABLE %s CLUSTER ON %s",
+					qualified_rel_name(ddl_relid(stmt->relation)),
 					quote_identifier(stmt->indexname));
 }
 

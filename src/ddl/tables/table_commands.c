@@ -228,7 +228,7 @@ static Relation
 drop_triggers(Relation rel)
 {
 	static const char *const ours[] = {CAPTURE_TRIGGER, CAPTURE_TRUNCATE_TRIGGER};
-	char	   *name = ddl_qualified_name(RelationGetRelid(rel));
+	char	   *name = qualified_rel_name(RelationGetRelid(rel));
 	Oid			relid = RelationGetRelid(rel);
 
 	relation_close(rel, NoLock);
@@ -254,7 +254,7 @@ table_command_enable_triggers(Oid relid)
 		return;
 	execute_own(relid, GetUserId(),
 				psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER \"%s\"%s",
-						 ddl_qualified_name(relid),
+						 qualified_rel_name(relid),
 						 CAPTURE_TRIGGER,
 						 !OidIsValid(get_trigger_oid(relid, CAPTURE_TRUNCATE_TRIGGER, true)) ? "" :
 						 psprintf(", ENABLE ALWAYS TRIGGER \"%s\"", CAPTURE_TRUNCATE_TRIGGER)));
@@ -590,7 +590,8 @@ add_checked_table(Oid relid, AddedRows where)
 	if (where == ROWS_REPLACED)
 	{
 		ddlrows_hide();
-		ddl_put_own_statement(log_command(LOG_TRUNCATE_PARTITION, "%s, false", quote_literal_cstr(ddl_qualified_name(RelationGetRelid(rel)))));
+		ddl_put_own_statement(log_command(LOG_TRUNCATE_PARTITION, "%s, false",
+										  quote_literal_cstr(qualified_name_of_rel(rel))));
 	}
 	ddl_put_own_statement(statement);
 	if (!staged && where != ROWS_EVERYWHERE)
@@ -628,7 +629,8 @@ bool
 table_command_rows_are_equal(Oid relid)
 {
 	bool		equal = !ddl_is_new_relation(relid) && internal_sql_has_rows(relid) && !node_is_alone();
-	char	   *query = psprintf("SELECT quorum.table_digest(%s)", quote_literal_cstr(ddl_qualified_name(relid)));
+	char	   *query = psprintf("SELECT quorum.table_digest(%s)",
+								 quote_literal_cstr(qualified_rel_name(relid)));
 	char		lagging[NODE_DETAIL_LEN];
 	MemberAnswer *answers;
 	int			nanswers;

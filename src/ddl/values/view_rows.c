@@ -77,7 +77,7 @@ viewrows_lock(Oid relid, LOCKMODE lockmode)
 	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(relid)))
 		return;
 	name = psprintf("0/#" UINT64_FORMAT,
-					keys_hash_name(ddl_qualified_name(relid), 0));
+					keys_hash_name(qualified_rel_name(relid), 0));
 	(void) features_lock_rows(&name, 1, false, false);
 }
 

@@ -24,6 +24,7 @@
 
 #include "compat.h"
 #include "features/async/row_code.h"
+#include "pg/unfolded_index.h"
 #include "lib/user_code.h"
 
 typedef struct RowCode
@@ -60,15 +61,6 @@ add_code(ImageLayout *layout, Expr *expr, AttrNumber generated)
 	layout->code = lappend(layout->code, code);
 }
 
-static void *
-index_column(HeapTuple index, AttrNumber column)
-{
-	bool		isnull;
-	Datum		source = SysCacheGetAttr(INDEXRELID, index, column, &isnull);
-
-	return isnull ? NULL : stringToNode(TextDatumGetCString(source));
-}
-
 /* CASE WHEN predicate THEN expression IS NULL END */
 static Expr *
 index_expression(Expr *predicate, Expr *expression)
@@ -97,8 +89,8 @@ add_index_code(ImageLayout *layout, Oid index_oid)
 
 	if (!HeapTupleIsValid(index))
 		elog(ERROR, "cache lookup failed for index %u", index_oid);
-	predicate = index_column(index, Anum_pg_index_indpred);
-	expressions = index_column(index, Anum_pg_index_indexprs);
+	predicate = unfolded_index_node(index, Anum_pg_index_indpred);
+	expressions = unfolded_index_node(index, Anum_pg_index_indexprs);
 	ReleaseSysCache(index);
 	foreach_ptr(Expr, expression, expressions)
 		add_code(layout, index_expression(predicate, expression), InvalidAttrNumber);

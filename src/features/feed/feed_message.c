@@ -160,10 +160,7 @@ feed_message_store(StringInfo message, HTAB *relations, Tuplestorestate *to, Tup
 static char *
 hex_form(const bytea *bytes)
 {
-	char	   *digits = palloc0(2 * VARSIZE_ANY_EXHDR(bytes) + 1);
-
-	(void) hex_encode(VARDATA_ANY(bytes), VARSIZE_ANY_EXHDR(bytes), digits);
-	return psprintf("\\x%s", digits);
+	return psprintf("\\x%s", as_hex(VARDATA_ANY(bytes), VARSIZE_ANY_EXHDR(bytes)));
 }
 
 Datum

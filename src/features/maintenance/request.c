@@ -467,6 +467,14 @@ is_passed_on(Node *stmt)
 		member_may(NEED_MEMBERSHIP) && !node_is_alone();
 }
 
+static void
+request_with_snapshot(void *stmt)
+{
+	PushActiveSnapshot(GetTransactionSnapshot());
+	request_statement(stmt);
+	PopActiveSnapshot();
+}
+
 /*
  * Stores the requests for a statement. If `start` is given, the statement has failed, and only what
  * it has finished since then is noted.
@@ -478,30 +486,18 @@ static void
 try_to_request(Node *stmt, const StatementStart *start)
 {
 	MemoryContext caller = CurrentMemoryContext;
-	Subxact		subxact;
+	ErrorData  *error;
 
 	failed_statement = start;
 	CommandCounterIncrement();
-	subxact_begin(&subxact);
-	PG_TRY();
-	{
-		PushActiveSnapshot(GetTransactionSnapshot());
-		request_statement(stmt);
-		PopActiveSnapshot();
-		subxact_end(&subxact, true);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = subxact_catch(&subxact);
-
-		if (error->sqlerrcode == ERRCODE_QUERY_CANCELED)
-			ReThrowError(error);
+	error = subxact_run(request_with_snapshot, stmt, true);
+	if (error != NULL && error->sqlerrcode == ERRCODE_QUERY_CANCELED)
+		ReThrowError(error);
+	if (error != NULL)
 		ereport(WARNING,
 				(errcode(error->sqlerrcode),
 				 errmsg("the other members will not repeat this statement: %s", error->message),
 				 errhint("Run it again when the cause is removed, or run it on each member.")));
-	}
-	PG_END_TRY();
 	MemoryContextSwitchTo(caller);
 }
 

@@ -9,7 +9,6 @@
 
 #include <limits.h>
 
-#include "funcapi.h"
 #include "miscadmin.h"
 #include "node/timeouts.h"
 #include "node/status_log.h"

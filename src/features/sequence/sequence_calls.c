@@ -52,17 +52,6 @@ static const Oid functions[] = {F_NEXTVAL, F_SETVAL_REGCLASS_INT8, F_SETVAL_REGC
 static bool altering_table = false;
 static bool drawn_unseen = false;	/* by ALTER TABLE */
 
-static bool
-has_option(const List *options, const char *name)
-{
-	const ListCell *lc;
-
-	foreach(lc, options)
-		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0)
-			return true;
-	return false;
-}
-
 /* ---------- before a statement ---------- */
 
 /* The other members get the rows from this server, or do not have the table. */
@@ -181,8 +170,8 @@ check_new_owner(Oid seq, List *options)
 {
 	Relation	rel = relation_open(seq, AccessShareLock);
 
-	if (has_option(options, "owned_by") && writeset_has_records() && !sequences_is_new(rel) &&
-		sequences_is_shared(rel))
+	if (ddl_option(options, "owned_by") != NULL && writeset_has_records() &&
+		!sequences_is_new(rel) && sequences_is_shared(rel))
 		sequence_publish_drawn(rel);
 	relation_close(rel, NoLock);
 }
@@ -197,7 +186,7 @@ sequences_alter(const Utility *u)
 	const AlterSeqStmt *stmt = castNode(AlterSeqStmt, u->pstmt->utilityStmt);
 	const Oid	seq = RangeVarGetRelid(stmt->sequence, NoLock, true);
 	const Oid	former_storage = sequence_storage(seq);
-	const bool	restarts = has_option(stmt->options, "restart");
+	const bool	restarts = ddl_option(stmt->options, "restart") != NULL;
 	Relation	rel;
 
 	utility_execute(u);
@@ -282,7 +271,8 @@ static bool
 needs_sequence(Relation rel, const CopyStmt *stmt)
 {
 	TupleDesc	desc = RelationGetDescr(rel);
-	List	   *given = has_option(stmt->options, "default") ? NIL : CopyGetAttnums(desc, rel, stmt->attlist);
+	List	   *given = ddl_option(stmt->options, "default") != NULL ? NIL :
+		CopyGetAttnums(desc, rel, stmt->attlist);
 
 	for (AttrNumber i = 1; i <= desc->natts; i++)
 	{

@@ -48,6 +48,7 @@
 #include "rows/store/apply_handover.h"
 #include "ddl/ddl.h"
 #include "rows/capture.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/wait_point.h"
 #include "features/sequence/sequence_blocks.h"
@@ -148,12 +149,6 @@ next_values(const FormData_pg_sequence *form, const SequencePosition *at, uint32
 
 /* ---------- sessions: claims ---------- */
 
-static char *
-name_of(Relation rel)
-{
-	return quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)), RelationGetRelationName(rel));
-}
-
 /* A copy of an object's catalog row without this transaction's changes. NULL: it is new. */
 static HeapTuple
 committed_row(Oid catalog_id, Oid object)
@@ -182,7 +177,7 @@ committed_name_of(Relation rel)
 	Form_pg_class form;
 
 	if (tuple == NULL)
-		return name_of(rel);
+		return qualified_name_of_rel(rel);
 	form = (Form_pg_class) GETSTRUCT(tuple);
 	tuple = committed_row(NamespaceRelationId, form->relnamespace);
 	if (tuple == NULL)
@@ -454,7 +449,8 @@ sequence_publish(Relation rel)
 	/* otherwise CREATE has said it */
 	if (rel->rd_createSubid == InvalidSubTransactionId || at.is_called ||
 		at.last_value != sequence_definition(RelationGetRelid(rel)).seqstart)
-		ddl_put_own_statement(set_statement(name_of(rel), at.last_value, at.is_called));
+		ddl_put_own_statement(set_statement(qualified_name_of_rel(rel), at.last_value,
+											at.is_called));
 }
 
 void
@@ -466,7 +462,8 @@ sequence_publish_drawn(Relation rel)
 	/* After setval(..., false), the values before the next one count as drawn. */
 	sequence_read_position(rel, &at);
 	if (at.is_called || (at.last_value != form.seqstart && !pg_sub_s64_overflow(at.last_value, form.seqincrement, &at.last_value)))
-		ddl_put_own_statement(drawn_statement(name_of(rel), CLAIM_OF_DRAWN, at.last_value));
+		ddl_put_own_statement(drawn_statement(qualified_name_of_rel(rel), CLAIM_OF_DRAWN,
+											  at.last_value));
 }
 
 /* ---------- the apply worker ---------- */

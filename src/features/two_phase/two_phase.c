@@ -668,27 +668,19 @@ queries_step(ServerQuery *queries, int count, void (*step) (void *arg))
 
 	for (int i = 0; i < count; i++)
 	{
-		Subxact		subxact;
+		ErrorData  *edata;
 
 		if (queries[i].error != NULL)
 			continue;
 		queries[i].deadline_us = deadline_us;
-		subxact_begin(&subxact);
-		PG_TRY();
-		{
-			step(&queries[i]);
-			subxact_end(&subxact, true);
-		}
-		PG_CATCH();
-		{
-			ErrorData  *edata = subxact_catch(&subxact);
+		edata = subxact_run(step, &queries[i], true);
 
-			/* A cancel is ours, unless the other server has merely reported one. */
-			if (edata->sqlerrcode == ERRCODE_QUERY_CANCELED && strcmp(edata->funcname, "report_result") != 0)
-				ReThrowError(edata);
+		/* A cancel is ours, unless the other server has merely reported one. */
+		if (edata != NULL && edata->sqlerrcode == ERRCODE_QUERY_CANCELED &&
+			strcmp(edata->funcname, "report_result") != 0)
+			ReThrowError(edata);
+		if (edata != NULL)
 			queries[i].error = edata;
-		}
-		PG_END_TRY();
 	}
 }
 

@@ -18,6 +18,7 @@
 #include "utils/timestamp.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/monotonic.h"
 #include "lib/shared_part.h"
 #include "lib/sleep.h"
@@ -128,10 +129,7 @@ database_news_has_unheard_marks(void)
 static bool
 has_written(Oid schema, const char *table)
 {
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, get_relname_relid(table, schema));
-	return compat_lock_held_by_me(&tag, RowExclusiveLock);
+	return holds_row_exclusive(get_relname_relid(table, schema));
 }
 
 void

@@ -11,7 +11,6 @@
 #include "postgres.h"
 
 #include "common/hashfn.h"
-#include "port/pg_bitutils.h"
 #include "utils/memutils.h"
 
 #include "node/raft_worker/abort_markers.h"

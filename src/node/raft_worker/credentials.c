@@ -44,6 +44,7 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
+#include "lib/backend_util.h"
 #include "lib/address.h"
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"
@@ -456,15 +457,6 @@ credentials_reload(Worker *w, char *error)
 }
 
 /* ---------- join tokens, in a session ---------- */
-
-static char *
-as_hex(const void *bytes, size_t len)
-{
-	char	   *hex = palloc0(2 * len + 1);
-
-	(void) hex_encode(bytes, len, hex);
-	return hex;
-}
 
 /*
  * quorum.join_token(): what a new server needs in order to join. It contains

@@ -30,8 +30,6 @@
 
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
-
-#include "postmaster/postmaster.h"
 #include "utils/varlena.h"
 
 #include "lib/small_file.h"

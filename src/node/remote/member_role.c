@@ -28,6 +28,7 @@
 #include "utils/snapmgr.h"
 
 #include "executor/spi.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "node/remote/member_role.h"
@@ -73,14 +74,11 @@ member_proof(const char *password, const char *nonce)
 	char	   *text = psprintf("pg_quorum member %s", nonce);
 	uint8		mac[EVP_MAX_MD_SIZE];
 	unsigned int len = 0;
-	char	   *proof;
 
 	if (HMAC(EVP_sha256(), password, (int) strlen(password), (const uint8 *) text, strlen(text),
 			 mac, &len) == NULL)
 		ereport(ERROR, (errmsg("could not compute a keyed hash")));
-	proof = palloc0(2 * len + 1);
-	(void) hex_encode((const char *) mac, len, proof);
-	return proof;
+	return as_hex(mac, len);
 }
 
 /*

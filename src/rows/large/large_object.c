@@ -589,10 +589,7 @@ search_pages(PageSearch *search)
 static bool
 may_have_written(Oid catalog)
 {
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, catalog);
-	return compat_lock_held_by_me(&tag, RowExclusiveLock);
+	return holds_row_exclusive(catalog);
 }
 
 void

@@ -24,6 +24,7 @@
 #include "utils/builtins.h"
 
 #include "upgrade/first_release/first_release.h"
+#include "lib/backend_util.h"
 #include "rows/writeset_put.h"
 
 /* In hexadecimal, it has to fit into a statement and into an entry. */
@@ -79,13 +80,10 @@ put_own_statement(StringInfo to, const char *statement)
 static void
 put_rows(StringInfo to, const char *rows, Size len)
 {
-	char	   *hex = palloc0(2 * len + 1);
-
-	(void) hex_encode(rows, len, hex);
 	put_own_statement(to, psprintf("CREATE FUNCTION quorum._replay_rows(bytea) RETURNS void "
 								   "AS '$libdir/pg_quorum', 'first_release_replay_rows' LANGUAGE C STRICT; "
 								   "SELECT quorum._replay_rows(decode('%s', 'hex')); "
-								   "DROP FUNCTION quorum._replay_rows(bytea)", hex));
+								   "DROP FUNCTION quorum._replay_rows(bytea)", as_hex(rows, len)));
 }
 
 static const OldCommand *

@@ -22,6 +22,7 @@
 #include "utils/lsyscache.h"
 
 #include "upgrade/first_release/first_release.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
@@ -40,12 +41,6 @@ typedef struct RowStatement
 	Datum		values[WS_MAX_COLUMNS + WS_MAX_KEY];
 	char		nulls[WS_MAX_COLUMNS + WS_MAX_KEY];
 } RowStatement;
-
-static char *
-qualified_name_of(Oid relid)
-{
-	return quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid));
-}
 
 /* Tuples have no dropped columns. */
 static const WsColumn *
@@ -156,7 +151,7 @@ has_always_identity(TupleDesc desc)
 static int
 build_statement(RowStatement *statement, const OldRow *row)
 {
-	char	   *table = qualified_name_of(RelationGetRelid(statement->rel));
+	char	   *table = qualified_rel_name(RelationGetRelid(statement->rel));
 	const char *only = statement->rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE ? "" : "ONLY ";
 	const WsTuple *key = row->old_tuple.natts > 0 ? &row->old_tuple : &row->new_tuple;
 	StringInfo	sql = &statement->sql;

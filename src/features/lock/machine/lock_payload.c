@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/bytes.h"
 #include "lib/splitmix.h"
 #include "features/lock/machine/lock_payload.h"
 #include "entry/entry.h"
@@ -186,15 +187,6 @@ valid_key(uint8_t key_type, size_t len)
 	return len > 0 && len <= LK_MAX_KEY_LEN;
 }
 
-static int
-compare_u64(const void *a, const void *b)
-{
-	uint64_t	x = *(const uint64_t *) a;
-	uint64_t	y = *(const uint64_t *) b;
-
-	return x < y ? -1 : x > y;
-}
-
 static void
 put_header(Writer *w, uint32_t nkeys)
 {
@@ -232,7 +224,7 @@ put_keys(Writer *w, const LkRecord *rec, const LkItem *items)
 			keys[n++] = a;
 		keys[n++] = b;
 	}
-	qsort(keys, n, sizeof(uint64_t), compare_u64);
+	qsort(keys, n, sizeof(uint64_t), compare_uint64s);
 	for (uint32_t i = 0; i < n; i++)
 		if (i == 0 || keys[i] != keys[i - 1])
 			keys[distinct++] = keys[i];

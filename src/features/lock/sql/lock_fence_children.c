@@ -52,7 +52,7 @@ lock_fenced_ancestors(Oid relid)
 static void
 set_child_trigger(Oid relid, bool wanted)
 {
-	const char *name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid));
+	const char *name = qualified_rel_name(relid);
 	const char *statement = wanted ?
 		psprintf("CREATE TRIGGER " CHILD_TRIGGER " AFTER INSERT OR UPDATE ON %s FOR EACH ROW EXECUTE FUNCTION quorum.inherited_fence_row()", name) :
 		psprintf("DROP TRIGGER " CHILD_TRIGGER " ON %s", name);

@@ -136,7 +136,7 @@ fence_trigger_refuse(Relation rel, Datum resource, int64 token, int64 seen)
 static void
 fence_trigger_pass(Relation rel, Relation memory, Datum resource, int64 token)
 {
-	const char *name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(memory)), RelationGetRelationName(memory));
+	const char *name = qualified_name_of_rel(memory);
 	const char *look = psprintf("SELECT token FROM %s WHERE resource = $1", name);
 	Oid			types[] = {TEXTOID, INT8OID};
 	Datum		values[] = {resource, Int64GetDatum(token)};
@@ -365,7 +365,7 @@ see_rows(const TableFence *fence, void *table_name)
 void
 lock_fence_see_rows(Oid relid)
 {
-	each_fence_above(relid, see_rows, quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)));
+	each_fence_above(relid, see_rows, qualified_rel_name(relid));
 }
 
 void
