@@ -12,7 +12,6 @@
 #include "common/hashfn.h"
 #include "fmgr.h"
 #include "port/atomics.h"
-#include "storage/lock.h"
 #include "storage/sinval.h"
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"

@@ -21,8 +21,6 @@
  */
 #include "postgres.h"
 
-#include "utils/builtins.h"
-
 #include "upgrade/first_release/first_release.h"
 #include "lib/backend_util.h"
 #include "rows/writeset_put.h"
