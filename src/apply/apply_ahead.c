@@ -55,7 +55,6 @@
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
-#include "utils/timestamp.h"
 
 #include "rows/store/apply_handover.h"
 #include "apply_entry/apply_entry.h"

@@ -14,14 +14,10 @@
 
 #include "access/xact.h"
 #include "fmgr.h"
-#include "funcapi.h"
 #include "miscadmin.h"
 #include "replication/origin.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
-#include "utils/resowner.h"
 #include "utils/guc.h"
-#include "utils/timestamp.h"
 
 #include "cluster/cluster.h"
 #include "copy/tablesync_source.h"

@@ -23,7 +23,6 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_class.h"
 #include "utils/builtins.h"
 
 #include "compat.h"

@@ -13,7 +13,6 @@
 #include "miscadmin.h"
 #include "postmaster/interrupt.h"
 #include "replication/slot.h"
-#include "storage/latch.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"

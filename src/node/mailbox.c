@@ -14,7 +14,6 @@
 
 #include "miscadmin.h"
 #include "storage/proc.h"
-#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
 #include "compat.h"

@@ -55,7 +55,6 @@
 #include "utils/datum.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
-#include "utils/memutils.h"
 
 #include "lib/backend_util.h"
 #include "rows/capture.h"

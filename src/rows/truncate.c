@@ -22,7 +22,6 @@
 #include "rows/copied_tables.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 
 #include "rows/ddl_record.h"
 #include "rows/store/apply.h"

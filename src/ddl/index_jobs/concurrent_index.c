@@ -46,7 +46,6 @@
 #include "access/relation.h"
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "nodes/makefuncs.h"
 #include "parser/parse_utilcmd.h"
 #include "pgstat.h"
 #include "storage/bufmgr.h"
@@ -59,7 +58,6 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/relcache.h"
-#include "utils/resowner.h"
 #include "utils/ruleutils.h"
 #include "utils/snapmgr.h"
 

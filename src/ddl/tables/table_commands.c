@@ -35,7 +35,6 @@
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_trigger.h"
-#include "catalog/pg_type.h"
 #include "catalog/dependency.h"
 #include "commands/tablecmds.h"
 #include "commands/trigger.h"

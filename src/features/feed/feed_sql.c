@@ -8,7 +8,6 @@
 #include "postgres.h"
 
 #include "catalog/pg_publication.h"
-#include "catalog/pg_type.h"
 #include "funcapi.h"
 #include "replication/slot.h"
 #include "utils/builtins.h"

@@ -14,7 +14,6 @@
 
 #include "commands/defrem.h"
 #include "executor/tuptable.h"
-#include "lib/stringinfo.h"
 #include "nodes/parsenodes.h"
 #include "utils/builtins.h"
 

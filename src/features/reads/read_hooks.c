@@ -36,7 +36,6 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "tcop/pquery.h"
-#include "utils/portal.h"
 #include "utils/snapmgr.h"
 
 #include "compat.h"

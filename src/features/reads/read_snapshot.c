@@ -13,7 +13,6 @@
 
 #include "access/transam.h"
 #include "access/xact.h"
-#include "utils/portal.h"
 #include "utils/snapmgr.h"
 
 #include "features/reads/read.h"

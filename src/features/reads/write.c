@@ -35,7 +35,6 @@
 #include "tcop/dest.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
-#include "utils/resowner.h"
 
 #include "ddl/ddl.h"
 #include "features/reads/read.h"

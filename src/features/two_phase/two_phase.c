@@ -53,7 +53,6 @@
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
-#include "utils/uuid.h"
 
 #include "compat.h"
 #include "feature.h"

@@ -55,7 +55,6 @@
 #include "storage/ipc.h"
 #include "storage/shmem.h"
 #include "utils/guc.h"
-#include "utils/timestamp.h"
 
 #define CLOCK_RETRY_US		INT64CONST(1000000)
 

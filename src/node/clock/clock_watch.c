@@ -48,7 +48,6 @@
 #include "postgres.h"
 
 #include "node/clock/clock_internal.h"
-#include "utils/timestamp.h"
 
 /* Part of the interval that covers the time between reading two clocks. */
 #define SAMPLE_SLACK_US		INT64CONST(500)

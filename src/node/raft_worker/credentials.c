@@ -40,7 +40,6 @@
 #include <unistd.h>
 
 #include "fmgr.h"
-#include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 

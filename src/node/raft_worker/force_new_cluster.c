@@ -33,7 +33,6 @@
 
 #include "common/file_utils.h"
 #include "miscadmin.h"
-#include "utils/timestamp.h"
 
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"

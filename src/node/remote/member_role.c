@@ -19,7 +19,6 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "fmgr.h"
 #include "libpq/crypt.h"

@@ -34,7 +34,6 @@
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/lwlock.h"
-#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "node/databases/databases.h"

@@ -17,7 +17,6 @@
 #include "catalog/partition.h"
 #include "executor/executor.h"
 #include "optimizer/optimizer.h"
-#include "utils/memutils.h"
 #include "utils/partcache.h"
 
 #include "compat.h"

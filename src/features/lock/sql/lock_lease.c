@@ -15,7 +15,6 @@
 #include "access/table.h"
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
-#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
