@@ -443,7 +443,10 @@ quorum_compare_next_part(PG_FUNCTION_ARGS)
 
 /* ---------- the chore ---------- */
 
-/* Home and the further databases take turns at being asked first. */
+/*
+ * Home and the further databases take turns at being asked first. A further database stays chosen
+ * for both turns, or every second one would never be asked while home has work.
+ */
 static const char *
 next_step_query(uint64 count)
 {
@@ -453,7 +456,8 @@ next_step_query(uint64 count)
 
 	if (!surveys_are_kept())
 		return psprintf("SELECT %s", at_home);
-	elsewhere = surveyed_visit((uint32) count, "database IN (TABLE quorum._database_to_compare)",
+	elsewhere = surveyed_visit((uint32) (count / 2),
+							   "database IN (TABLE quorum._database_to_compare)",
 							   "(SELECT format('SELECT quorum._compare_next_part(%L)', to_json(requested_at) #>> '{}') "
 							   "FROM quorum._comparison WHERE table_id = 0)");
 	return psprintf("SELECT CASE WHEN %s > 0 THEN 1 ELSE %s END", home_is_first ? at_home : elsewhere, home_is_first ? elsewhere : at_home);
