@@ -10,6 +10,10 @@ CREATE FUNCTION quorum._object_digests(classids oid[], objids oid[], omit_owners
 	OUT classid oid, OUT objid oid, OUT definition text, OUT layout text) RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_object_digests' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;
 
+-- For the role of quorum.copy_conninfo. The function also demands the right to read pg_authid.
+REVOKE ALL ON FUNCTION quorum._object_digests(oid[], oid[], boolean[]) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum._object_digests(oid[], oid[], boolean[]) TO quorum_admin;
+
 -- Each major has more keywords to quote, and more types that it names without their schema.
 CREATE FUNCTION quorum._object_name(classid oid, objid oid) RETURNS text
 LANGUAGE sql STABLE

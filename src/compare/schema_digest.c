@@ -342,6 +342,9 @@ quorum_object_digests(PG_FUNCTION_ARGS)
 		.count = ArrayGetNItems(ARR_NDIM(arrays[0]), ARR_DIMS(arrays[0])),
 	};
 
+	/* The digests are made from catalogs that have passwords. */
+	if (pg_class_aclcheck(AuthIdRelationId, GetUserId(), ACL_SELECT) != ACLCHECK_OK)
+		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_TABLE, "pg_authid");
 	for (int i = 0; i < lengthof(arrays); i++)
 	{
 		if (array_contains_nulls(arrays[i]) ||
