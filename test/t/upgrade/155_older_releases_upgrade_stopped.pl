@@ -1,6 +1,7 @@
 # Clusters of the real older builds (PGQ_RELEASES) are stopped, and "pg_quorum upgrade -D" brings
 # each member to this version. All that they stored is there afterwards, and their programs run.
 # What is particular to the first release has 151.
+# Set-up: quorum.member_kind, for a witness and a read-only member.
 # Set-up: quorum.max_log_size, so that a member needs a table sync.
 # Set-up: max_prepared_transactions, for those that stay open during the upgrade.
 # Set-up: quorum.debug_apply_hold, to stop a member with entries that it has not applied.
