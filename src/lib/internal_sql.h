@@ -25,9 +25,11 @@
 
 #include "postgres.h"
 
+#include "access/htup.h"
 #include "catalog/pg_type_d.h"
 #include "nodes/pg_list.h"
 #include "utils/builtins.h"
+#include "utils/snapshot.h"
 #include "utils/snapshot.h"
 
 #include "storage/lockdefs.h"
