@@ -48,7 +48,8 @@ static const struct
 	uint32		version;
 	const char *relations;
 }			altered[] = {
-	{PGQ_V1_4, "metrics, health, join_progress, stat_replication, locks, lock_history, latches, "
+	{PGQ_V1_4, "metrics, health, _writer_health, _maintenance_health, _repair_health, "
+	"_known_repair, join_progress, stat_replication, locks, lock_history, latches, "
 	"sequence_claim, _state_table, idempotency, _idempotency, latch, _tablesync_unit, saga_retry, resync_state"},
 };
 
