@@ -32,7 +32,7 @@ sub set_register
 sub make_objects
 {
 	my ($role, $name) = @_;
-	my $lease = as($role, "SELECT quorum.lease_open('50 s', '$name')");
+	my $lease = as($role, "SELECT quorum.lease_open('1 h', '$name')");
 
 	as($role, qq(SELECT quorum.start_saga('$name', ARRAY[NULL, 'step']);) . keyed($name));
 	set_register($role, $name);
