@@ -266,7 +266,7 @@ sub one_member_too_early
 	ok($c->log_matches($one, qr/DETAIL: .*$COMMAND/), 'and in theirs');
 	$one->safe_psql($db, 'CREATE TABLE meanwhile (id int PRIMARY KEY); INSERT INTO meanwhile VALUES (1)');
 	$c->comes_to_be($one, q(SELECT node_name FROM quorum.health
-		WHERE hint ~ 'skip_entry' AND detail ~ 'upgrade -D.*Do not call skip_entry\(\)$'),
+		WHERE hint ~ 'skip_entry' AND detail ~ 'upgrade -D.*Do not call skip_entry[(][)]$'),
 		$three->name, 'their health warns against its own hint');
 	$c->fails_with($three, 'INSERT INTO t VALUES (9)', '25006',
 		qr/version has risen.*Member "${\ $one->name}" has version \Q$release->{version}\E.*$COMMAND/s,
