@@ -11,8 +11,10 @@
 # ready_made() in the place of found() is faster, and suits a test whose subject is not
 # how servers join or start.
 #
-# That is how users do it, with the default settings. A test that departs from
-# it says so in its header, a line for each departure (test/source/layers/setup.pl):
+# That is how users do it. Most tests look at each member's own state, and at conflicts between
+# members, so the servers get the few settings of $OBSERVING_CONF; new(defaults => 1) gives them
+# none. A test that departs further says so in its header, a line for each departure
+# (test/source/layers/setup.pl):
 #
 #	# Set-up: no add_database(), since add_table() is the subject.
 #	# Set-up: replicate_ddl = off, to make the members differ.
@@ -107,13 +109,25 @@ wal_retrieve_retry_interval = '5s'
 # many servers share one machine
 shared_buffers = '32MB'
 
-# The background comparison writes log entries and sets marks at moments that no test chooses.
-# Its own tests and the random ones turn it on.
-quorum.verify_rate = 0
-
 log_line_prefix = '%m [%p] %b %a '
 log_statement = none
 );
+
+# With these, a test can write on any member, and a query shows what its member has applied, also
+# without a majority. Sessions of different members do not wait for each other's rows, so that a
+# test can make them conflict.
+#
+# The background comparison writes log entries and sets marks at moments that no test chooses.
+# Its own tests and the random ones turn it on.
+my $OBSERVING_CONF = q(
+quorum.writers = all
+quorum.read_consistency = eventual
+quorum.row_locks = certified
+quorum.verify_rate = 0
+);
+
+# PGQ_DEFAULT_LEVELS=1 shows what else a test needs those two settings for.
+$OBSERVING_CONF =~ s/^quorum\.(?:read_consistency|row_locks) .*\n//mg if $ENV{PGQ_DEFAULT_LEVELS};
 
 my $ALL_DATABASES_CONF = "quorum.writers = one\nquorum.databases = all\nmax_worker_processes = 24\n";
 
@@ -125,13 +139,15 @@ sub without_auto_repair { $BASE_CONF .= "quorum.auto_repair = off\n"; }
 # for servers whose disk and clock can be made to fail (fault, no_fault); wait_points => 1
 # for servers whose processes can be held (hold_at); one_port => 1 for servers that have the same
 # port, each on a host of its own; databases => 'all' for a cluster with one writer that replicates
-# every database (in, databases_equal)
+# every database (in, databases_equal); defaults => 1 for servers that have no setting of pg_quorum
+# but their names and addresses
 sub new
 {
 	my ($class, %args) = @_;
 	my $self = bless {
 		prefix => $args{prefix} // 'n',
-		conf => ($args{databases} ? $ALL_DATABASES_CONF : '') . ($args{conf} // ''),
+		conf => ($args{defaults} ? '' : $OBSERVING_CONF) . ($args{databases} ? $ALL_DATABASES_CONF : '') . ($args{conf} // ''),
+		defaults => $args{defaults},
 		databases => $args{databases},
 		faults => $args{faults},
 		wait_points => $args{wait_points},
@@ -380,7 +396,7 @@ sub ready_made
 	my $first = $self->node(1);
 
 	croak 'a ready-made cluster has the members n1, n2 and n3' if join(' ', map { $_->name } $self->nodes) ne 'n1 n2 n3';
-	return $self->found(%args) if grep { !$self->can_take_copy($_) } $self->nodes;
+	return $self->found(%args) if $self->{defaults} || grep { !$self->can_take_copy($_) } $self->nodes;
 	my @ports = SavedCluster::take_slot();
 	my $original = SavedCluster::original($self->{databases}, @ports);
 
