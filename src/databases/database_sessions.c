@@ -127,36 +127,43 @@ occupants_of(Oid database, bool only_clients)
 	return occupants;
 }
 
+/* Tells each of them once to exit. The list has the pids of those that have been told. */
 static void
-end_occupants(Oid database, bool only_clients)
+signal_occupants(const List *occupants, List **signaled)
+{
+	foreach_ptr(const Occupant, occupant, occupants)
+	{
+		if (!list_member_int(*signaled, occupant->pid) && kill(occupant->pid, SIGTERM) == 0)
+			*signaled = lappend_int(*signaled, occupant->pid);
+	}
+}
+
+/*
+ * An ended process may have been building an index or installing the extension. A new apply worker
+ * takes that up again. The present one is ended without a signal, after which the next would start
+ * only after a pause.
+ */
+static void
+end_apply_worker(Oid database)
+{
+	if (occupants_of(database, false) != NIL)
+		database_start_worker_later(database);
+	apply_worker_end(database);
+}
+
+static void
+end_all_occupants(Oid database)
 {
 	List	   *occupants;
 	List	   *signaled = NIL;
 
-	while ((occupants = occupants_of(database, only_clients)) != NIL)
+	end_apply_worker(database);
+	while ((occupants = occupants_of(database, false)) != NIL)
 	{
-		foreach_ptr(const Occupant, occupant, occupants)
-		{
-			const int	pid = occupant->pid;
-
-			if (!list_member_int(signaled, pid) && kill(pid, SIGTERM) == 0)
-				signaled = lappend_int(signaled, pid);
-		}
+		signal_occupants(occupants, &signaled);
 		list_free_deep(occupants);
 		node_pause(POLL_MS);
 	}
-}
-
-/* An ended process may have been building an index or installing the extension. A new apply worker takes that up again. */
-static void
-end_all_occupants(Oid database)
-{
-	if (occupants_of(database, false) != NIL)
-		database_start_worker_later(database);
-
-	/* After a signal, the next apply worker of that database would start only after a pause. */
-	apply_worker_end(database);
-	end_occupants(database, false);
 }
 
 void
@@ -204,49 +211,59 @@ submit_barrier(void)
 	return logentry_submit(log_command(LOG_BARRIER, "%s", ""));
 }
 
-/* False: there was none. */
-static bool
-end_clients(Oid database)
+/* The processes that may send entries. The apply worker sends none. */
+static List *
+senders_in(Oid database)
 {
-	const List *clients = occupants_of(database, true);
+	List	   *senders = NIL;
 
-	if (clients == NIL)
-		return false;
-	require_right_to_end(clients);
-	end_occupants(database, true);
+	foreach_ptr(Occupant, occupant, occupants_of(database, false))
+	{
+		if (occupant->pid != apply_worker_pid(database))
+			senders = lappend(senders, occupant);
+	}
+	return senders;
+}
+
+static bool
+are_all_signaled(const List *occupants, const List *signaled)
+{
+	foreach_ptr(const Occupant, occupant, occupants)
+	{
+		if (!list_member_int(signaled, occupant->pid))
+			return false;
+	}
 	return true;
 }
 
-/* Is a process connected that may send entries? The apply worker sends none. */
-static bool
-has_senders(Oid database)
-{
-	foreach_ptr(const Occupant, occupant, occupants_of(database, false))
-	{
-		if (occupant->pid != apply_worker_pid(database))
-			return true;
-	}
-	return false;
-}
-
-/* The caller has the lock. False: the name has ceased to mean that database. */
+/*
+ * The caller has the lock. False: the name has ceased to mean that database.
+ *
+ * A process that is committing exits only when the entries before its own are applied, which can
+ * take the database's apply worker. So this loop is the only place that waits for such an exit: it
+ * lets the apply worker past our lock in between.
+ */
 static bool
 empty_database(Oid database, const char *name, DatabaseUse use)
 {
 	const LOCKMODE mode = lock_mode_for(use);
 	const int64 deadline_us = node_monotonic_us() + CLIENT_PATIENCE_US;
+	List	   *signaled = NIL; /* since the last barrier */
 	uint64		barrier = 0;
 	int			nbarriers = 0;
 
 	while (get_database_oid(name, true) == database)
 	{
-		int			nclients;
+		const List *clients = occupants_of(database, true);
+		const List *senders;
 
-		if (use == DATABASE_TO_CHANGE_BY_FORCE && end_clients(database))
-			barrier = submit_barrier();
-		nclients = list_length(occupants_of(database, true));
-		if (nclients > 0 && node_monotonic_us() > deadline_us)
-			report_clients(name, use, nclients);
+		if (use == DATABASE_TO_CHANGE_BY_FORCE && !are_all_signaled(clients, signaled))
+		{
+			require_right_to_end(clients);
+			signal_occupants(clients, &signaled);
+		}
+		if (use != DATABASE_TO_CHANGE_BY_FORCE && clients != NIL && node_monotonic_us() > deadline_us)
+			report_clients(name, use, list_length(clients));
 		if (!node_wait_applied(Max(barrier, node_commit_index()), node_monotonic_us() + APPLY_PATIENCE_US))
 		{
 			/* The database's apply worker may be starting. All commits of this member wait until it gets past our lock. */
@@ -254,13 +271,23 @@ empty_database(Oid database, const char *name, DatabaseUse use)
 			UnlockSharedObject(DatabaseRelationId, database, 0, mode);
 			LockSharedObject(DatabaseRelationId, database, 0, mode);
 		}
-		else if (nclients > 0)
+		else if (clients != NIL)
 			node_pause(POLL_MS);
-		else if (has_senders(database) && nbarriers++ < MAX_BARRIERS)
+		else if ((senders = senders_in(database)) != NIL && nbarriers < MAX_BARRIERS)
 		{
 			/* An entry of theirs that came during the statement would abort it with 40001. */
-			end_all_occupants(database);
+			if (!are_all_signaled(senders, signaled))
+			{
+				end_apply_worker(database);
+				signal_occupants(senders_in(database), &signaled);
+			}
+			node_pause(POLL_MS);
+		}
+		else if (signaled != NIL)
+		{
 			barrier = submit_barrier();
+			nbarriers++;
+			signaled = NIL;
 		}
 		else
 		{
