@@ -132,7 +132,7 @@ exports.map: $(OBJS)
 
 # The same, but with the next version number and a field more in every message
 # between members: test/t/upgrade/043_rolling_upgrade.pl.
-NEXT_OBJS = src/lib/message.o src/node/version.o
+NEXT_OBJS = src/lib/message.o src/node/version.o src/settings.o
 NEXT_VERSION = $(shell echo $(PGQ_VERSION) | awk -F. '{ print $$1 "." $$2 + 1 }')
 
 %.next.o: %.o

@@ -134,7 +134,7 @@ $c->tables_equal(['t'], 'a server of the old version has joined by way of a new 
 upgrade($c->node(3), "$new $new $new $old");
 is($c->ask($late, 'SELECT quorum.cluster_version()'), $old, "the server that has joined holds the cluster's version back");
 upgrade($late, "$new $new $new $new");
-$c->comes_to_be($late, 'SELECT quorum.cluster_version()', $new, 'and then it rises');
+is($c->ask($late, 'SELECT quorum.cluster_version()'), $new, 'and then it rises');
 $c->tables_equal(['load'], 'all members have the same rows');
 
 ok(!$c->node(3)->log_contains(qr/cannot be understood|malformed/), 'nothing was misunderstood');
