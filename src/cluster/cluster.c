@@ -655,6 +655,7 @@ quorum_force_new_cluster(PG_FUNCTION_ARGS)
 		node_require(NEED_MEMBERSHIP);
 		require_no_quorum();
 	}
+	commit_time_require_target(began);
 	old_id = cluster_id_text();
 	save_applied_index();
 	tables_are_whole = tablesync_has_whole_tables();

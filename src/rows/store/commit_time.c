@@ -86,23 +86,36 @@ last_commit_before(TimestampTz before)
 }
 
 void
-commit_time_report(TimestampTz before)
+commit_time_require_target(TimestampTz before)
 {
 	const char *target = GetConfigOption("recovery_target_time", false, false);
+	const char *reached;
+
+	if (target[0] == '\0')
+		return;
+	reached = last_commit_before(before);
+	if (reached != NULL && parse_time(target) - parse_time(reached) < SUSPICIOUS_GAP_US)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 reached != NULL ?
+			 errmsg("the tables have the cluster's commits only up to %s, but recovery_target_time is %s",
+					timestamptz_to_str(parse_time(reached)), target) :
+			 errmsg("it is not known whether the tables have the cluster's commits up to recovery_target_time"),
+			 errdetail("Unless the cluster was idle, the member of this backup was down or behind at that time, "
+					   "and commits are missing."),
+			 errhint("Restore the backup again, and run \"pg_quorum recover\" before you start the server. "
+					 "To accept the tables as they are, remove recovery_target_time from the "
+					 "configuration, and restart.")));
+}
+
+void
+commit_time_report(TimestampTz before)
+{
 	const char *reached = last_commit_before(before);
 
-	if (reached != NULL && (target[0] == '\0' || parse_time(target) - parse_time(reached) < SUSPICIOUS_GAP_US))
+	if (reached != NULL)
 		ereport(NOTICE,
 				(errmsg("the tables have the cluster's commits up to %s", timestamptz_to_str(parse_time(reached))),
 				 errdetail("Commits of the second after that time may be there, too.")));
-	else if (target[0] != '\0')
-		ereport(WARNING,
-				(reached != NULL ?
-				 errmsg("the tables have the cluster's commits only up to %s, but recovery_target_time is %s",
-						timestamptz_to_str(parse_time(reached)), target) :
-				 errmsg("it is not known whether the tables have the cluster's commits up to recovery_target_time"),
-				 errdetail("Unless the cluster was idle, the member of this backup was down or behind at that time, "
-						   "and commits are missing."),
-				 errhint("Restore the backup again, and run \"pg_quorum recover\" before you start the server. "
-						 "Or restore a backup of another member.")));
 }

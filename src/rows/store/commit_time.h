@@ -9,7 +9,7 @@
  * Two things let an administrator notice and avoid that:
  *
  *	- The first commit of each second stores the cluster's time in a table, which
- *	  reaches a restored backup by WAL. quorum.force_new_cluster() reports it.
+ *	  reaches a restored backup by WAL. quorum.force_new_cluster() checks it.
  *	- Each commit record has the cluster's time as its origin timestamp, and
  *	  "pg_quorum recover" stops recovery by that. Recovery cannot stop within a
  *	  transaction, so the apply worker puts only entries of nearly the same time
@@ -37,10 +37,10 @@ commit_times_are_close(TimestampTz one, TimestampTz other)
 /* Called in the transaction that commits an entry, at its place in the commit order. */
 extern void commit_time_note(TimestampTz committed);
 
-/*
- * Tell the client how far the tables reach, counting only commits before that
- * time. Warn if that is well before recovery_target_time.
- */
+/* Raises an error if the last commit before that time is well before recovery_target_time. */
+extern void commit_time_require_target(TimestampTz before);
+
+/* Tells the client how far the tables reach, counting only commits before that time. */
 extern void commit_time_report(TimestampTz before);
 
 #endif							/* PGQ_COMMIT_TIME_H */

@@ -1,5 +1,5 @@
 # Point-in-time recovery from the backup of a member that was down at the target time. PostgreSQL's
-# own target gives too few rows, and force_new_cluster() warns. "pg_quorum recover" gives all rows.
+# own target gives too few rows, and force_new_cluster() refuses. "pg_quorum recover" gives all rows.
 #
 # Set-up: log_timezone, for a zone whose abbreviation also stands for another one.
 use strict;
@@ -39,13 +39,20 @@ sub recover
 	return ($? >> 8, $output);
 }
 
-# Returns the number of rows, and the messages of force_new_cluster().
-sub forced
+sub start_recovered
 {
 	my ($node) = @_;
 
 	$c->restart($node);
 	$c->wait_until('recovery has ended', sub { $c->ask($node, 'SELECT detail FROM quorum.status') =~ /or a copy/ });
+}
+
+# Returns the number of rows, and the messages of force_new_cluster().
+sub forced
+{
+	my ($node) = @_;
+
+	start_recovered($node);
 	my ($state, undef, $messages) = $c->try_sql($node, 'SET client_min_messages = notice; SELECT quorum.force_new_cluster()');
 	die $messages if $state ne '';
 	return ($node->safe_psql($db, 'SELECT count(*) FROM t'), $messages);
@@ -109,9 +116,13 @@ $_->stop('immediate') for $one, $two, $three;
 
 my $by_setting = "recovery_target_time = '$while_down'\nrecovery_target_action = promote\n";
 my $copy = restored($three, 'base', $by_setting);
+start_recovered($copy);
+$c->fails_with($copy, 'SELECT quorum.force_new_cluster()', '55000', qr/commits only up to .*recovery_target_time is.*pg_quorum recover/s,
+	'no cluster begins with tables that end before recovery_target_time');
+$copy->stop;
+$copy->append_conf('postgresql.conf', "recovery_target_time = ''");
 my ($rows, $messages) = forced($copy);
-is($rows, 5, 'recovery_target_time alone misses the commits of the time when the member was down');
-like($messages, qr/WARNING: .*commits only up to .*recovery_target_time is.*pg_quorum recover/s, 'and force_new_cluster() warns');
+is($rows, 5, 'without the setting it does, and lacks the commits of the time when the member was down');
 $copy->stop('immediate');
 
 $copy = restored($three, 'base', "${by_setting}archive_mode = on\n");
