@@ -19,7 +19,8 @@
 #include "rows/internal_entry.h"
 #include "rows/writeset_put.h"
 
-#define SEND_PATIENCE_US	INT64CONST(10000)
+/* Others wait a second or two for an entry that is withdrawn, so outlast a busy Raft worker. */
+#define SEND_PATIENCE_US	INT64CONST(500000)
 
 /* key 0: none. */
 static NodePart

@@ -7,6 +7,7 @@
  * changes which blocks there are: the apply worker adds and drops them when
  * the transaction that applied the entry commits. Sessions take values out of
  * them. A crash or a restart loses what is left: a gap, never a value twice.
+ * It also loses the turns, whose holder is then unknown.
  *
  * An OID that is passed here names a sequence of the caller's database.
  *
@@ -29,16 +30,80 @@ typedef struct SequenceBlock
 	uint32		count;
 } SequenceBlock;
 
+/*
+ * A member uses an open block for so long after it has last made sure that the block is not
+ * recalled. Members rely on each other's value, so another one needs a new cluster version.
+ */
+#define SEQUENCE_LEASE_US	INT64CONST(1000000)
+
+#define HOLDER_NONE			0
+#define HOLDER_UNKNOWN		PG_UINT32_MAX
+#define TURN_QUEUE			8
+
+/* What an entry does; sequence_turn.c explains the terms. The numbers are in the log. */
+typedef enum SequenceStep
+{
+	STEP_CLAIM = 0,				/* of a block whose values need not ascend across members */
+	STEP_OPEN_CLAIM = 1,
+	STEP_CLOSED_CLAIM = 2,
+	STEP_QUEUE = 3,
+	STEP_RECALL = 4,
+	STEP_RELEASE = 5,
+	STEP_SET = 6				/* has a command of its own */
+} SequenceStep;
+
+/* Whose turn it is to draw, as of what this member has applied. Times are this server's. */
+typedef struct SequenceTurn
+{
+	uint32		holder;			/* the member that may have an open block */
+	int64		claimed_us;		/* tells the last claim from all others */
+	bool		is_recalled;
+	SequenceBlock unused;		/* what this member has to release */
+	int			nqueued;
+	uint32		queue[TURN_QUEUE];	/* members that wait to claim, the next one first */
+	int64		queue_until_us; /* the queue is void from then on */
+} SequenceTurn;
+
+/* One call of nextval(). */
+typedef struct SequenceDraw
+{
+	Oid			seq;
+	Oid			storage;
+	bool		is_ordered;		/* values ascend across members; the next four are for that */
+	int64		begun_us;
+	int64		fresh_us;		/* all that was committed before this time is applied here */
+	uint32		in_statement;	/* earlier calls by the same statement */
+	int			refusals;		/* of its claims */
+
+	/* The result. The second is true for one taker of a block, who claims the next block. */
+	int64		value;
+	bool		nearly_empty;
+} SequenceDraw;
+
 extern void sequence_blocks_shmem_init(void);
 
-/*
- * False: there is none left. nearly_empty is true for exactly one of the takers of a
- * block: the next one should be claimed now.
- */
-extern bool sequence_blocks_take(Oid seq, Oid storage, int64 *value, bool *nearly_empty);
+/* False: there is no value that this call may use. */
+extern bool sequence_blocks_take(SequenceDraw *draw);
 
-/* How many values the next claim should have, at the rate at which they are used. */
-extern uint32 sequence_blocks_next_count(Oid seq);
+/* Has this member values in an open block, whether or not its lease holds? */
+extern bool sequence_blocks_has_open(const SequenceDraw *draw);
+
+/* Has it drawn from an open block of any sequence since about that time? */
+extern bool sequence_blocks_leased_since(int64 since_us);
+
+/*
+ * How many values the next claim should have, at the rate at which they are used. In an ordered
+ * draw, `waiting` calls wait for the claim, and a recall will leave so many values to them.
+ */
+extern uint32 sequence_blocks_next_count(const SequenceDraw *draw, uint32 waiting);
+
+/* The caller's claim, which it has sent after that time, is granted and applied. */
+extern void sequence_blocks_note_grant(Oid seq, int64 sent_us);
+
+extern SequenceTurn sequence_blocks_turn(Oid seq);
+
+/* The block that was open in that turn cannot be used any more. Void after a later claim. */
+extern void sequence_blocks_end_turn(Oid seq, const SequenceTurn *turn);
 
 /* Has a block arrived since that time of node_monotonic_us()? */
 extern bool sequence_blocks_added_since(Oid seq, int64 since_us);
@@ -67,9 +132,11 @@ extern bool sequence_blocks_moved_above(Oid seq, uint64 index);
 /* The last claimed value, less those up to it that this member has yet to give out. */
 extern int64 sequence_blocks_last_taken(Oid seq, Oid storage, int64 claimed);
 
-/* The first is called before the relation shows the claim, the second when that has committed. */
+/* Before the relation shows this member's claim. */
 extern void sequence_blocks_announce(const SequenceBlock *block);
-extern void sequence_blocks_add(const SequenceBlock *block);
+
+/* That member's entry has committed here. The count is 0 unless it gives this server values. */
+extern void sequence_blocks_follow(SequenceStep step, uint32 node, const SequenceBlock *block);
 extern void sequence_blocks_drop(Oid seq);	/* InvalidOid: of all sequences, in all databases */
 
 /* A later database may get the same number, and must find no blocks then. */

@@ -6,7 +6,8 @@
  * PostgreSQL's own sequence relation says on each member how far the cluster
  * has claimed the values; only entries of the log move it:
  *
- *	_claim_sequence		a block for one member, after all earlier blocks
+ *	_claim_sequence		a block for one member, after all earlier blocks; and the
+ *						other steps by which members take turns (sequence_turn.c)
  *	_set_sequence		setval(), and where a transaction leaves a sequence that it has
  *						created or restarted
  *
@@ -70,8 +71,23 @@ PG_FUNCTION_INFO_V1(quorum_do_set_sequence);
 #define CLAIM_OF_DRAWN	(-1)
 #define CLAIM_OF_SET	(-2)
 
-/* What the apply worker's transaction has done, for its commit; count 0: void. */
+/* Otherwise that argument has the SequenceStep above the 32 bits of the incarnation. */
+#define STEP_SHIFT		32
+
+typedef struct AppliedStep
+{
+	SequenceStep step;
+	uint32		node;
+	SequenceBlock block;		/* of a recall: `first` is the supposed holder */
+	char	   *name;			/* of a recall */
+} AppliedStep;
+
+/* What the apply worker's transaction has done, for its commit. In TopTransactionContext. */
 static List *applied = NIL;
+static List *recalls = NIL;
+
+/* This transaction sets a sequence of which another member may have an open block. */
+static bool ends_turn = false;
 
 /* ---------- where a sequence stands ---------- */
 
@@ -185,8 +201,8 @@ committed_name_of(Relation rel)
 	return quote_qualified_identifier(NameStr(((Form_pg_namespace) GETSTRUCT(tuple))->nspname), NameStr(form->relname));
 }
 
-static uint64
-key_of(const char *name)
+uint64
+sequence_key(const char *name)
 {
 	return keys_mix(keys_seed(0, 'N'), keys_hash_name(name, 0));
 }
@@ -203,27 +219,66 @@ report_exhausted(Relation rel, const FormData_pg_sequence *form)
 					RelationGetRelationName(rel), (long long) (up ? form->seqmax : form->seqmin))));
 }
 
-/* False: refused, or not known; *index: the entry to wait for. */
+char *
+sequence_statement(const char *name, SequenceStep step, const SequenceBlock *block)
+{
+	return log_command_call(&claim_sequence_command,
+							"%s, %u, " INT64_FORMAT ", " INT64_FORMAT ", " INT64_FORMAT ", %u",
+							quote_literal_cstr(name), node_id(),
+							(int64) step << STEP_SHIFT | node_incarnation(),
+							block->first, block->increment, block->count);
+}
+
+void
+sequence_await_entry(uint64 index)
+{
+	while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
+		node_require(NEED_WRITE);
+}
+
+/* The caller, who has the lock for claims (sequences.c), and the sessions that wait for it. */
+static uint32
+count_waiting_calls(Oid seq)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, RelationRelationId, seq, 1);
+	return (uint32) LockWaiterCount(&tag);
+}
+
+/* False: not sent, refused, or not known; *index: the entry to wait for, if it was sent. */
 static bool
-sequence_claim_one(Relation rel, bool wait, uint64 *index, bool *disturbed)
+sequence_claim_one(Relation rel, const SequenceDraw *draw, bool wait, uint64 *index,
+				   int64 *sent_us, bool *disturbed)
 {
 	FormData_pg_sequence form = sequence_definition(RelationGetRelid(rel));
 	uint64		moves = sequence_blocks_moves();
 	uint64		snapshot_index = node_applied_index();	/* before the relation
-														 * is read */
+														 * and the turn are read */
 	char	   *name = committed_name_of(rel);
+	SequenceStep step = STEP_CLAIM;
+	uint32		waiting = 0;
 	SequencePosition at;
 	SequenceBlock block;
 	char	   *statement;
 
 	*disturbed = sequence_direct_is_disturbed(RelationGetRelid(rel));
 	sequence_read_position(rel, &at);
-	if (!next_values(&form, &at, sequence_blocks_next_count(RelationGetRelid(rel)), &block))
+	if (draw->is_ordered)
 	{
-		if (wait)
+		if (!sequence_turn_allows_claim(draw, name, at.is_called, snapshot_index, wait))
+			return false;
+		waiting = wait ? count_waiting_calls(draw->seq) : 0;
+	}
+	if (!next_values(&form, &at, sequence_blocks_next_count(draw, waiting), &block))
+	{
+		/* The last values may be in a block that has just been opened, and can be recalled. */
+		if (wait && !(draw->is_ordered && sequence_blocks_moved_above(draw->seq, snapshot_index)))
 			report_exhausted(rel, &form);
 		return false;
 	}
+	if (draw->is_ordered)
+		step = block.count > waiting ? STEP_OPEN_CLAIM : STEP_CLOSED_CLAIM;
 
 	/*
 	 * An entry that has moved the sequence, and is still being applied, makes the leader refuse this
@@ -236,13 +291,12 @@ sequence_claim_one(Relation rel, bool wait, uint64 *index, bool *disturbed)
 	/* last_value is reckoned back from the claims, which cannot pass the start of a cycle. */
 	if (!wait && at.is_called && (block.increment > 0 ? block.first <= at.last_value : block.first >= at.last_value))
 		return false;
-	statement = log_command_call(&claim_sequence_command, "%s, %u, %u, " INT64_FORMAT ", " INT64_FORMAT ", %u",
-							quote_literal_cstr(name), node_id(), node_incarnation(),
-							block.first, block.increment, block.count);
+	statement = sequence_statement(name, step, &block);
+	*sent_us = node_monotonic_us();
 	if (wait)
-		return logentry_submit_certified(statement, key_of(name), snapshot_index, index);
+		return logentry_submit_certified(statement, sequence_key(name), snapshot_index, index);
 	sequence_blocks_note_ahead(RelationGetRelid(rel), moves);
-	logentry_send_certified(statement, key_of(name), snapshot_index);
+	logentry_send_certified(statement, sequence_key(name), snapshot_index);
 	return false;
 }
 
@@ -261,24 +315,28 @@ await_open_claim(Oid seq)
 }
 
 void
-sequence_claim(Relation rel)
+sequence_claim(Relation rel, SequenceDraw *draw)
 {
 	bool		granted;
 	bool		disturbed;
-	int64		begun_us = node_monotonic_us();
+	int64		sent_us = 0;
 	uint64		index = 0;
 
 	node_require(NEED_WRITE);
 	if (await_open_claim(RelationGetRelid(rel)))
 		return;
-	granted = sequence_claim_one(rel, true, &index, &disturbed);
-	while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
-		node_require(NEED_WRITE);
+	granted = sequence_claim_one(rel, draw, true, &index, &sent_us, &disturbed);
+	sequence_await_entry(index);
 	if (!granted)
+	{
+		if (sent_us != 0)
+			draw->refusals++;
 		return;
+	}
 	if (!disturbed)
 		sequence_direct_covered(RelationGetRelid(rel));
-	sequence_blocks_note_wait(node_monotonic_us() - begun_us);
+	sequence_blocks_note_grant(RelationGetRelid(rel), sent_us);
+	sequence_blocks_note_wait(node_monotonic_us() - sent_us);
 }
 
 static void
@@ -327,18 +385,18 @@ sequence_claim_drawn(Relation rel, bool has_drawn)
 			return;				/* that entry came later */
 		granted = logentry_submit_certified(!at.is_called ? set_statement(name, at.last_value, false) :
 											drawn_statement(name, at.maybe_set ? CLAIM_OF_SET : CLAIM_OF_DRAWN, at.last_value),
-											key_of(name), snapshot_index, &index);
-		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
-			node_require(NEED_WRITE);
+											sequence_key(name), snapshot_index, &index);
+		sequence_await_entry(index);
 	}
 }
 
 void
-sequence_claim_ahead(Relation rel)
+sequence_claim_ahead(Relation rel, SequenceDraw *draw)
 {
 	bool		disturbed;
+	int64		sent_us;
 
-	(void) sequence_claim_one(rel, false, NULL, &disturbed);
+	(void) sequence_claim_one(rel, draw, false, NULL, &sent_us, &disturbed);
 }
 
 void
@@ -363,8 +421,15 @@ sequence_await_claim_ahead(void)
 void
 sequence_set(Relation rel, int64 value, bool is_called)
 {
+	const Oid	seq = RelationGetRelid(rel);
+	const SequenceTurn former = sequence_blocks_turn(seq);
 	char	   *name = committed_name_of(rel);
 	bool		granted = false;
+	uint64		index = 0;
+	SequencePosition at;
+	SequenceTurn turn;
+
+	sequence_read_position(rel, &at);
 
 	/* A reader may draw values for its ordinary tables, but must not set back those of the writer. */
 	if (writer_is_single())
@@ -373,16 +438,19 @@ sequence_set(Relation rel, int64 value, bool is_called)
 	while (!granted)
 	{
 		uint64		snapshot_index = writer_is_single() ? node_applied_index() : PG_INT64_MAX;
-		uint64		index = 0;
 
 		writer_check_client();
 		node_require(NEED_WRITE);
-		granted = logentry_submit_certified(set_statement(name, value, is_called), key_of(name),
+		granted = logentry_submit_certified(set_statement(name, value, is_called), sequence_key(name),
 											snapshot_index, &index);
-		while (!node_wait_applied(index, node_monotonic_us() + USECS_PER_SEC))
-			node_require(NEED_WRITE);
+		sequence_await_entry(index);
 	}
-	sequence_direct_covered(RelationGetRelid(rel));
+	sequence_direct_covered(seq);
+
+	/* A holder that has not applied the entry would go on with its block. */
+	turn = sequence_blocks_turn(seq);
+	if (sequence_is_ordered(seq) && sequence_turn_is_elsewhere(&turn, at.is_called))
+		sequence_turn_outlast(seq, &former, index);
 }
 
 void
@@ -436,7 +504,7 @@ sequence_add_key(Relation rel)
 	uint64		snapshot_index = node_applied_index();
 	uint32		origin = writeset_origin(RelationGetRelid(rel), RelationRelationId, KEY_OBJECT);
 
-	writeset_add_key(key_of(name), true, snapshot_index, origin);
+	writeset_add_key(sequence_key(name), true, snapshot_index, origin);
 }
 
 void
@@ -446,6 +514,13 @@ sequence_publish(Relation rel)
 
 	sequence_add_key(rel);
 	sequence_read_position(rel, &at);
+	if (rel->rd_createSubid == InvalidSubTransactionId && sequence_is_ordered(RelationGetRelid(rel)))
+	{
+		const SequenceTurn turn = sequence_blocks_turn(RelationGetRelid(rel));
+
+		ends_turn = ends_turn || sequence_turn_is_elsewhere(&turn, true);
+	}
+
 	/* otherwise CREATE has said it */
 	if (rel->rd_createSubid == InvalidSubTransactionId || at.is_called ||
 		at.last_value != sequence_definition(RelationGetRelid(rel)).seqstart)
@@ -469,27 +544,44 @@ sequence_publish_drawn(Relation rel)
 /* ---------- the apply worker ---------- */
 
 static void
-note_applied(const SequenceBlock *block)
+note_applied(SequenceStep step, uint32 node, const SequenceBlock *block, const text *name)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-	SequenceBlock *copy = palloc(sizeof(SequenceBlock));
+	AppliedStep *copy = palloc(sizeof(AppliedStep));
 
-	*copy = *block;
+	*copy = (AppliedStep) {step, node, *block, step == STEP_RECALL ? text_to_cstring(name) : NULL};
 	applied = lappend(applied, copy);
+	if (step == STEP_RECALL)
+		recalls = lappend(recalls, copy);
 	MemoryContextSwitchTo(old);
 }
 
-/* The sequence that an entry is about, if it is here and this value is one of its. */
+/* The sequence that an entry is about, if it is here. */
 static Oid
-sequence_of_entry(text *name, int64 value)
+sequence_of_entry(text *name)
 {
 	Oid			seq = RangeVarGetRelid(makeRangeVarFromNameList(textToQualifiedNameList(name)), NoLock, true);
-	FormData_pg_sequence form;
 
-	if (!OidIsValid(seq) || get_rel_relkind(seq) != RELKIND_SEQUENCE)
-		return InvalidOid;
-	form = sequence_definition(seq);
-	return value >= form.seqmin && value <= form.seqmax ? seq : InvalidOid;
+	return OidIsValid(seq) && get_rel_relkind(seq) == RELKIND_SEQUENCE ? seq : InvalidOid;
+}
+
+static bool
+is_in_range(Oid seq, int64 value)
+{
+	FormData_pg_sequence form = sequence_definition(seq);
+
+	return value >= form.seqmin && value <= form.seqmax;
+}
+
+static SequencePosition
+lock_position(Oid seq)
+{
+	Relation	rel = relation_open(seq, RowExclusiveLock);
+	SequencePosition at;
+
+	sequence_read_position(rel, &at);
+	relation_close(rel, NoLock);
+	return at;
 }
 
 /*
@@ -501,43 +593,80 @@ static bool
 is_past(Oid seq, int64 value)
 {
 	FormData_pg_sequence form = sequence_definition(seq);
-	Relation	rel = relation_open(seq, RowExclusiveLock);
-	SequencePosition at;
+	SequencePosition at = lock_position(seq);
 
-	sequence_read_position(rel, &at);
-	relation_close(rel, NoLock);
 	if (at.last_value == value)
 		return at.is_called;
 	return !form.seqcycle && (form.seqincrement > 0 ? at.last_value > value : at.last_value < value);
 }
 
-/* _claim_sequence(sequence text, node, incarnation, first, increment, count) */
-Datum
-quorum_do_claim_sequence(PG_FUNCTION_ARGS)
+static int64
+last_of(const SequenceBlock *block)
 {
-	SequenceBlock block = {.first = PG_GETARG_INT64(3),.increment = PG_GETARG_INT64(4),.count = PG_GETARG_INT64(5)};
-	int64		last = block.first + (int64) (block.count - 1) * block.increment;
-	bool		is_own = PG_GETARG_INT64(1) == node_id();
-	int64		incarnation = PG_GETARG_INT64(2);
-	Oid			seq;
+	return (int64) ((uint64) block->first + ((uint64) block->count - 1) * (uint64) block->increment);
+}
 
-	logentry_require_applying("_claim_sequence");
-	seq = sequence_of_entry(PG_GETARG_TEXT_PP(0), last);
-	if (!OidIsValid(seq))
-		PG_RETURN_VOID();		/* dropped or altered meanwhile */
-	block.seq = object_here(seq);
-	block.storage = sequence_storage(seq);
+static void
+apply_claim(SequenceStep step, uint32 node, int64 incarnation, SequenceBlock *block)
+{
+	const Oid	seq = block->seq.oid;
+	const int64 last = last_of(block);
+	const bool	is_own = node == node_id();
+
+	if (!is_in_range(seq, last))
+		return;					/* altered meanwhile */
 	if (is_own && incarnation == node_incarnation())
-		sequence_blocks_announce(&block);
+		sequence_blocks_announce(block);
+	else
+		block->count = 0;
 	if (!is_past(seq, last) || (incarnation == CLAIM_OF_SET && !is_own))
 		set_here(seq, last, true);
 	if (!is_own || incarnation >= 0)
 		sequence_blocks_note_move(seq);
 	WAIT_POINT("claim-applied");
-	if (incarnation == CLAIM_OF_SET)
-		block.count = 0;
-	if (incarnation == CLAIM_OF_SET || (is_own && incarnation == node_incarnation()))
-		note_applied(&block);
+	if (incarnation != CLAIM_OF_DRAWN)
+		note_applied(incarnation == CLAIM_OF_SET ? STEP_SET : step, node, block, NULL);
+}
+
+/* The values come back only if they are the last ones: code in C may have drawn behind them. */
+static void
+give_back(const SequenceBlock *unused)
+{
+	const Oid	seq = unused->seq.oid;
+	SequencePosition at = lock_position(seq);
+	int64		drawn;
+
+	if (at.is_called && at.last_value == last_of(unused) &&
+		!pg_sub_s64_overflow(unused->first, unused->increment, &drawn) && is_in_range(seq, drawn))
+		set_here(seq, drawn, true);
+}
+
+/* _claim_sequence(sequence text, node, step and incarnation, first, increment, count) */
+Datum
+quorum_do_claim_sequence(PG_FUNCTION_ARGS)
+{
+	SequenceBlock block = {.first = PG_GETARG_INT64(3),.increment = PG_GETARG_INT64(4),.count = PG_GETARG_INT64(5)};
+	uint32		node = (uint32) PG_GETARG_INT64(1);
+	int64		word = PG_GETARG_INT64(2);
+	SequenceStep step = word < 0 ? STEP_CLAIM : (SequenceStep) (word >> STEP_SHIFT);
+	Oid			seq;
+
+	logentry_require_applying("_claim_sequence");
+	seq = sequence_of_entry(PG_GETARG_TEXT_PP(0));
+	if (!OidIsValid(seq))
+		PG_RETURN_VOID();		/* dropped meanwhile */
+	block.seq = object_here(seq);
+	block.storage = sequence_storage(seq);
+	if (step <= STEP_CLOSED_CLAIM)
+	{
+		apply_claim(step, node, word < 0 ? word : (uint32) word, &block);
+		PG_RETURN_VOID();
+	}
+	if (step == STEP_RELEASE && block.count > 0)
+		give_back(&block);
+	if (step != STEP_QUEUE)
+		sequence_blocks_note_move(seq);
+	note_applied(step, node, &block, PG_GETARG_TEXT_PP(0));
 	PG_RETURN_VOID();
 }
 
@@ -549,8 +678,8 @@ quorum_do_set_sequence(PG_FUNCTION_ARGS)
 	Oid			seq;
 
 	logentry_require_applying("_set_sequence");
-	seq = sequence_of_entry(PG_GETARG_TEXT_PP(0), PG_GETARG_INT64(1));
-	if (!OidIsValid(seq))
+	seq = sequence_of_entry(PG_GETARG_TEXT_PP(0));
+	if (!OidIsValid(seq) || !is_in_range(seq, PG_GETARG_INT64(1)))
 		PG_RETURN_VOID();
 	if (handover_is_registered())
 	{
@@ -565,26 +694,30 @@ quorum_do_set_sequence(PG_FUNCTION_ARGS)
 	set_here(seq, PG_GETARG_INT64(1), PG_GETARG_BOOL(2));
 	sequence_blocks_note_move(seq);
 	none.seq = object_here(seq);
-	note_applied(&none);
+	note_applied(STEP_SET, node_id(), &none, NULL);
 	PG_RETURN_VOID();
 }
 
 void
 sequence_claims_end(bool is_commit)
 {
-	ListCell   *lc;
-
 	if (!is_commit)
-		applied = NIL;
-
-	foreach(lc, applied)
-	{
-		const SequenceBlock *block = lfirst(lc);
-
-		if (block->count > 0)
-			sequence_blocks_add(block);
-		else
-			sequence_blocks_drop(block->seq.oid);
-	}
+		applied = recalls = NIL;
+	foreach_ptr(AppliedStep, entry, applied)
+		sequence_blocks_follow(entry->step, entry->node, &entry->block);
 	applied = NIL;
+}
+
+void
+sequence_claims_after_end(bool is_commit)
+{
+	List	   *to_answer = recalls;
+	bool		has_to_wait = ends_turn && is_commit;
+
+	recalls = NIL;
+	ends_turn = false;
+	foreach_ptr(AppliedStep, entry, to_answer)
+		sequence_turn_answer(entry->block.seq.oid, entry->name, (uint32) entry->block.first);
+	if (has_to_wait)
+		sequence_turn_outlast_commit();
 }

@@ -99,4 +99,6 @@ const Feature sequence_feature = {
 	.before_commit = before_commit,
 	.before_prepare = sequence_direct_collect,
 	.transaction_end = transaction_end,
+	.locks_released = sequence_claims_after_end,
+	.chores = sequence_chores,
 };

@@ -7,7 +7,7 @@
  * unlogged ones and those owned by tables that are not replicated. The log
  * allocates blocks of values to members (sequence_claim.c), and sessions draw
  * from them in shared memory (sequence_blocks.c), so most calls need no round
- * trip.
+ * trip. Members take turns, so that the values ascend (sequence_turn.c).
  *
  * A sequence that this transaction created or restarted has storage that no
  * other session can see. We use PostgreSQL's own functions on it, and
@@ -76,6 +76,8 @@ typedef struct KnownSequence
 	bool		has_native_value;
 	int64		native_value;	/* PostgreSQL's own, as far as we have dealt with it */
 	LocalTransactionId locked_in;	/* see open_sequence() */
+	TimestampTz statement;		/* the start of the last one that has drawn */
+	uint32		draws;			/* by that statement */
 } KnownSequence;
 
 static HTAB *known = NULL;
@@ -232,23 +234,36 @@ blocks_apply_worker(Relation rel)
 }
 
 /* One session claims at a time; the waiters then use its block. */
-static bool
-claim_and_take(Relation rel, int64 *value, bool *nearly_empty)
+static void
+claim_and_take(Relation rel, SequenceDraw *draw)
 {
-	Oid			seq = RelationGetRelid(rel);
-	Oid			storage = rel->rd_rel->relfilenode;
-	bool		taken;
-
-	LockDatabaseObject(RelationRelationId, seq, 1, ExclusiveLock);
-	taken = sequence_blocks_take(seq, storage, value, nearly_empty);
-	if (!taken)
+	LockDatabaseObject(RelationRelationId, draw->seq, 1, ExclusiveLock);
+	while (!sequence_turn_take(draw))
 	{
-		sequence_claim(rel);
+		CHECK_FOR_INTERRUPTS();
+		if (!sequence_turn_renew_lease(draw))
+			sequence_claim(rel, draw);
 		writer_check_client();	/* it may have been replaced meanwhile */
-		taken = sequence_blocks_take(seq, storage, value, nearly_empty);
 	}
-	UnlockDatabaseObject(RelationRelationId, seq, 1, ExclusiveLock);
-	return taken;
+	UnlockDatabaseObject(RelationRelationId, draw->seq, 1, ExclusiveLock);
+}
+
+static SequenceDraw
+begin_draw(Relation rel)
+{
+	SequenceDraw draw = {.seq = RelationGetRelid(rel),.storage = rel->rd_rel->relfilenode};
+	KnownSequence *s;
+
+	draw.is_ordered = sequence_is_ordered(draw.seq);
+	if (!draw.is_ordered)
+		return draw;
+	s = known_sequence(draw.seq);
+	if (s->statement != GetCurrentStatementStartTimestamp())
+		s->draws = 0;
+	s->statement = GetCurrentStatementStartTimestamp();
+	draw.in_statement = s->draws++;
+	draw.begun_us = node_monotonic_us();
+	return draw;
 }
 
 /* Of the caller on this sequence; where it has none PostgreSQL's own function reports it. */
@@ -289,8 +304,7 @@ static int64
 next_value(Oid seq, bool check_rights)
 {
 	Relation	rel;
-	int64		value;
-	bool		nearly_empty;
+	SequenceDraw draw;
 
 	if (!sequences_session())
 	{
@@ -310,23 +324,22 @@ next_value(Oid seq, bool check_rights)
 	PreventCommandIfReadOnly("nextval()");
 	PreventCommandIfParallelMode("nextval()");
 	node_require(NEED_MEMBERSHIP);
-	while (!sequence_blocks_take(seq, rel->rd_rel->relfilenode, &value, &nearly_empty))
+	draw = begin_draw(rel);
+	if (!sequence_turn_take(&draw))
 	{
 		if (blocks_apply_worker(rel))
 		{
 			sequence_renew_storage(rel);
 			sequences_note(seq);
-			value = sequences_know_value(seq, nextval_internal(seq, check_rights));
-			break;
+			draw.value = sequences_know_value(seq, nextval_internal(seq, check_rights));
 		}
-		if (claim_and_take(rel, &value, &nearly_empty))
-			break;
-		CHECK_FOR_INTERRUPTS();
+		else
+			claim_and_take(rel, &draw);
 	}
-	if (nearly_empty && !blocks_apply_worker(rel))
-		sequence_claim_ahead(rel);
+	if (draw.nearly_empty && !blocks_apply_worker(rel))
+		sequence_claim_ahead(rel, &draw);
 	relation_close(rel, NoLock);
-	return value;
+	return draw.value;
 }
 
 static void

@@ -14,6 +14,9 @@
 #include "nodes/pg_list.h"
 #include "utils/rel.h"
 
+#include "features/sequence/sequence_blocks.h"
+#include "node/chore.h"
+
 /* ---------- sequences.c ---------- */
 
 /* Is there a cluster that shares sequences, and is this a session of its database? */
@@ -49,6 +52,41 @@ extern void sequence_direct_covered(Oid seq);
 extern void sequences_note(Oid seq);
 extern List *sequences_take_noted(void);
 
+/* ---------- sequence_turn.c ---------- */
+
+/* Do the values of this shared sequence have to ascend across members? */
+extern bool sequence_is_ordered(Oid seq);
+
+/* Takes a value from this member's blocks, if the order allows it. Does not wait. */
+extern bool sequence_turn_take(SequenceDraw *draw);
+
+/* If only the lease on its open block is missing, renews that and returns true. */
+extern bool sequence_turn_renew_lease(SequenceDraw *draw);
+
+/*
+ * May this member claim, as of that applied index? If not, and with `wait`, takes one step toward
+ * its turn. is_called: of the sequence's position.
+ */
+extern bool sequence_turn_allows_claim(const SequenceDraw *draw, const char *name, bool is_called,
+									   uint64 index, bool wait);
+
+/* Might another member have an open block in that turn? */
+extern bool sequence_turn_is_elsewhere(const SequenceTurn *turn, bool is_called);
+
+/*
+ * The entry has set or recalled the sequence, and is applied here. Waits until the block of that
+ * earlier turn cannot be used any more.
+ */
+extern void sequence_turn_outlast(Oid seq, const SequenceTurn *turn, uint64 index);
+
+/* Likewise for the entry of the transaction that has just committed. Does not throw. */
+extern void sequence_turn_outlast_commit(void);
+
+/* In the apply worker, after the commit of a recall that names this holder. */
+extern void sequence_turn_answer(Oid seq, const char *name, uint32 holder);
+
+extern const Chore sequence_chores[];
+
 /* ---------- sequence_claim.c ---------- */
 
 typedef struct SequencePosition
@@ -64,11 +102,18 @@ extern FormData_pg_sequence sequence_definition(Oid seq);
 extern Oid	sequence_storage(Oid seq);
 extern void sequence_read_position(Relation rel, SequencePosition *at);
 
+/* The key and the statement of an entry for the sequence with this qualified name. */
+extern uint64 sequence_key(const char *name);
+extern char *sequence_statement(const char *name, SequenceStep step, const SequenceBlock *block);
+
+/* Raises an error if this member ceases to take writes meanwhile. */
+extern void sequence_await_entry(uint64 index);
+
 /* One attempt to get a block. The caller then looks for one, which may be from an earlier claim. */
-extern void sequence_claim(Relation rel);
+extern void sequence_claim(Relation rel, SequenceDraw *draw);
 
 /* The same in the background. */
-extern void sequence_claim_ahead(Relation rel);
+extern void sequence_claim_ahead(Relation rel, SequenceDraw *draw);
 
 /*
  * Claims the values up to where it stands, which PostgreSQL's own nextval() has given out, and raises
@@ -102,6 +147,9 @@ extern void sequence_publish_drawn(Relation rel);
 
 /* The apply worker's transaction, before any session learns that its entries are applied. */
 extern void sequence_claims_end(bool is_commit);
+
+/* Any transaction, when its entries count as applied and its locks are released. */
+extern void sequence_claims_after_end(bool is_commit);
 
 /* sequence_feature.c: commands of the log */
 extern const struct LogCommandInfo claim_sequence_command;

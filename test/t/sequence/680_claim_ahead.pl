@@ -10,7 +10,8 @@ my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(wait_points => 1)->ready_made;
 my ($busy, $rival) = $c->nodes;
 
-$c->ddl('CREATE TABLE t (id serial PRIMARY KEY)');
+# With a cache, a member keeps its block while another one claims.
+$c->ddl('CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY (CACHE 2) PRIMARY KEY)');
 
 # Steady use makes the blocks large enough to be claimed ahead of time.
 $busy->safe_psql($db, 'INSERT INTO t SELECT FROM generate_series(1, 500)');
