@@ -97,6 +97,7 @@ sequence_turn_renew_lease(SequenceDraw *draw)
 
 	if (!draw->is_ordered || !sequence_blocks_has_open(draw))
 		return false;
+	node_require(NEED_WRITE);
 	if (!node_read_index(timeout_us > 0 ? now_us + timeout_us : 0, &index))
 		node_report_no_quorum("", "No leader confirmed that this member may still draw values.");
 	sequence_await_entry(index);
