@@ -5,6 +5,7 @@
  *
  *	read_hooks.c	where a statement meets its level (executor, utility commands)
  *	read_level.c	settings, and the wait that each level asks for
+ *	read_default.c	the level of a session that has chosen none
  *	read_snapshot.c	does a snapshot hold an entry; a younger one in its place
  *	read_plan.c		does a plan know the schema changes that the wait has brought
  *	read_explain.c	what EXPLAIN ANALYZE says about it
@@ -38,7 +39,6 @@ typedef enum ReadLevel
 	READ_STRONG
 } ReadLevel;
 
-extern int	quorum_read_consistency;	/* ReadLevel */
 extern int	quorum_max_staleness_ms;
 
 /* The guarantee that a statement's data meet. */
@@ -73,6 +73,13 @@ extern void read_object_access(ObjectAccessType access, Oid class_id, Oid object
 extern _Noreturn void read_report_too_old(ReadLevel level, uint64 index);
 extern const char *read_level_name(ReadLevel level);
 
+/* The level that is in force. It is lazy if it is strong only by default (read_default.c). */
+extern ReadLevel read_level(void);
+extern bool read_level_is_lazy(void);
+
+/* The level for what uses nothing that is replicated synchronously. */
+extern ReadLevel read_level_of_local(void);
+
 /* Do levels mean anything to this process, in this database, now? */
 extern bool read_level_applies(void);
 
@@ -82,11 +89,31 @@ extern bool read_level_applies(void);
  */
 extern void read_reach(ReadLevel level, ReadReached *reached);
 
+/* The same for a lazy level, in advance. It returns false where that would raise 55000. */
+extern bool read_try_strong(ReadReached *reached);
+
 /* Has that happened for the client's current message, above eventual? */
 extern bool read_statement_has_waited(void);
 
 /* Does this snapshot, with what it reached earlier, still satisfy the level? */
 extern bool read_still_good(ReadLevel level, const ReadReached *reached, Snapshot snapshot);
+
+/* ---------- read_default.c ---------- */
+
+extern bool read_default_is_strong(void);
+
+/* Does a lazy level make these wait? */
+extern bool read_default_covers_query(const PlannedStmt *stmt);
+extern bool read_default_covers_table(Oid relid);
+extern bool read_default_covers_large_objects(void);
+
+/* May other queries come to read with this one's snapshot? The second says that one has, in vain. */
+extern bool read_default_may_lend_snapshot(const PlannedStmt *stmt);
+extern void read_default_note_early_snapshot(void);
+
+/* May a query rely on an earlier wait for the same message from the client? */
+extern bool read_default_shares_wait(void);
+extern void read_default_note_function(Oid function);
 
 /* ---------- read_snapshot.c ---------- */
 
@@ -110,6 +137,15 @@ extern bool read_has_to_wait(const PlannedStmt *stmt);
 extern bool read_table_has_to_wait(Oid relid);
 extern bool read_function_has_to_wait(Oid function);
 extern bool read_returns_large_object(const PlannedStmt *stmt);
+
+/* Does it return the result of query_to_xml() or a similar function? */
+extern bool read_returns_result_of_query(const PlannedStmt *stmt);
+
+/* Is this relation of schema quorum about sagas or the values of elections? */
+extern bool read_is_programs_data(Oid relid);
+
+/* Is it neither built in nor ours? */
+extern bool read_is_users_function(Oid function);
 
 /* Is it a temporary table with triggers or foreign keys? Does the statement change one? They may read anything. */
 extern bool read_is_temporary_with_triggers(Oid relid);

@@ -35,7 +35,7 @@ find_reached(const ExplainReceiver *self, ReadReached *reached)
 	if (read_noted(reached) != self->noted_before)
 		return;
 	memset(reached, 0, sizeof(*reached));
-	reached->level = (ReadLevel) quorum_read_consistency;
+	reached->level = read_level_of_local();
 	reached->index = node_applied_index();
 }
 

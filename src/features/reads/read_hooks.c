@@ -17,7 +17,8 @@
  * has been read with, and remember which level it reached. The queries of foreign
  * keys count as part of their statement, and so do the actions of rules.
  *
- * With eventual consistency the cost is that mark.
+ * With eventual consistency the cost is that mark. A lazy level (read_default.c) is
+ * strong for some statements and eventual for the others.
  *
  *-------------------------------------------------------------------------
  */
@@ -83,9 +84,9 @@ static uint32 large_object_lxid = 0;
 
 /* Even an eventual read waits for what this member had before its start (node/starting.h), and after a repair. */
 static bool
-may_have_to_wait(void)
+may_have_to_wait(ReadLevel level)
 {
-	return quorum_read_consistency != READ_EVENTUAL || (node_xact_may_precede_replay() && !frame_active) ||
+	return level != READ_EVENTUAL || (node_xact_may_precede_replay() && !frame_active) ||
 		(repair_xact_may_see_ahead() && (!frame_active || frame_kind == FRAME_ROLE));
 }
 
@@ -246,6 +247,19 @@ relations_of(const PlannedStmt *stmt)
 	return relids;
 }
 
+/* A lazy level demands nothing of asynchronous tables, which are to wait for no other member. */
+static bool
+reach_merged(const List *relids, ReadReached *reached, Snapshot snapshot)
+{
+	return read_level_is_lazy() || read_reach_merged(relids, reached, snapshot);
+}
+
+static bool
+reach_merged_in_advance(ReadReached *reached, Snapshot snapshot)
+{
+	return read_level_is_lazy() || read_reach_merged_in_advance(reached, snapshot);
+}
+
 /* For a snapshot that has to stay. `reached` says what was reached before it was taken, and is kept up to date. */
 static void
 require_merged(const List *relids, ReadLevel level, ReadReached *reached, Snapshot snapshot)
@@ -254,7 +268,7 @@ require_merged(const List *relids, ReadLevel level, ReadReached *reached, Snapsh
 
 	/* A snapshot that has reached one level may be serving another now. */
 	at_level.level = level;
-	if (!read_reach_merged(relids, &at_level, snapshot))
+	if (!reach_merged(relids, &at_level, snapshot))
 		read_report_too_old(level, read_merged_index());
 	reached->merged_as_of_us = at_level.merged_as_of_us;
 	reached->lacks_members = at_level.lacks_members;
@@ -312,9 +326,9 @@ read_hooks_serve(QueryDesc *query, ReadLevel level)
 			snapshot_swap_query(query);
 	}
 	reached.level = level;
-	if (!read_reach_merged(relids, &reached, query->snapshot))
+	if (!reach_merged(relids, &reached, query->snapshot))
 		snapshot_swap_query(query);
-	if (read_may_share_snapshot(stmt) && !read_reach_merged_in_advance(&reached, query->snapshot))
+	if (read_may_share_snapshot(stmt) && !reach_merged_in_advance(&reached, query->snapshot))
 		snapshot_swap_query(query);
 	while (!reach_repaired(query))
 		snapshot_swap_query(query);
@@ -348,34 +362,44 @@ serve_or_replay(QueryDesc *query, ReadLevel level)
 
 /* The stable functions of a cascade use its snapshot, which is newer than that of its statement. */
 static void
-pass_on_to_cascade(const QueryDesc *query)
+pass_on_to_cascade(const QueryDesc *query, ReadLevel level)
 {
 	if (query->plannedstmt->commandType != CMD_SELECT && !IsolationUsesXactSnapshot() &&
-		latest_for[quorum_read_consistency] == GetCurrentStatementStartTimestamp())
-		remember_snapshot(query->snapshot, &latest[quorum_read_consistency], false);
+		latest_for[level] == GetCurrentStatementStartTimestamp())
+		remember_snapshot(query->snapshot, &latest[level], false);
 }
 
 /* A worker cannot wait. Its first query is its part of the plan, and has the level that the session has reached. */
 static void
 check_level_in_worker(const QueryDesc *query)
 {
-	static int	reached = READ_STRONG;	/* an index is built without a plan */
+	static ReadLevel reached = READ_STRONG; /* an index is built without a plan */
+	const ReadLevel level = read_level();
 
 	if (query->dest->mydest == DestTupleQueue)
-		reached = quorum_read_consistency;
-	else if (quorum_read_consistency != READ_EVENTUAL && quorum_read_consistency != reached && reached != READ_STRONG &&
+		reached = level;
+	else if (level != READ_EVENTUAL && level != reached && reached != READ_STRONG &&
 			 !frame_active && session_in_replicated_database() && read_has_to_wait(query->plannedstmt))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot change to read consistency \"%s\" in a parallel worker", read_level_name(quorum_read_consistency)),
+				 errmsg("cannot change to read consistency \"%s\" in a parallel worker", read_level_name(level)),
 				 errhint("Declare the function PARALLEL RESTRICTED, or set the level for the calling query.")));
+}
+
+static ReadLevel
+level_of_large_objects(void)
+{
+	if (read_level_is_lazy() && read_default_covers_large_objects())
+		return READ_STRONG;
+	return read_level_of_local();
 }
 
 /* PL/pgSQL prepares a simple expression once in a transaction, and only that passes read_object_access(). */
 static bool
 may_open_large_object(void)
 {
-	return large_object_lxid == compat_proc_lxid(MyProc) && may_have_to_wait();
+	return large_object_lxid == compat_proc_lxid(MyProc) && read_level_applies() &&
+		may_have_to_wait(level_of_large_objects());
 }
 
 /*
@@ -390,7 +414,7 @@ must_fix_snapshot(const QueryDesc *query)
 }
 
 static pg_noinline void
-examine_query(QueryDesc *query, int eflags)
+examine_query(QueryDesc *query, int eflags, ReadLevel level)
 {
 	const PlannedStmt *stmt = query->plannedstmt;
 	Snapshot	snapshot = query->snapshot;
@@ -405,7 +429,7 @@ examine_query(QueryDesc *query, int eflags)
 		/* The triggers of a cascade see its rows. */
 		if (stmt->commandType != CMD_SELECT && !reach_repaired(query))
 			read_report_repaired();
-		pass_on_to_cascade(query);
+		pass_on_to_cascade(query, level);
 		return;
 	}
 	if (!read_has_to_wait(stmt) && !read_fires_triggers(stmt) && !must_fix_snapshot(query))
@@ -418,8 +442,57 @@ examine_query(QueryDesc *query, int eflags)
 	/* Catalogs do not make such a query wait, nor do those that its stable functions read. */
 	if (snapshot_is_exempt(snapshot) && snapshot_is_shared(query) && read_sees_only_catalogs(stmt))
 		return;
-	if (quorum_read_consistency != READ_EVENTUAL || read_may_see_replicated(stmt) || read_returns_large_object(stmt))
-		serve_or_replay(query, (ReadLevel) quorum_read_consistency);
+	if (level != READ_EVENTUAL || read_may_see_replicated(stmt) || read_returns_large_object(stmt))
+		serve_or_replay(query, level);
+}
+
+static void
+serve_at_level(QueryDesc *query, int eflags, ReadLevel level)
+{
+	if (may_have_to_wait(level))
+		examine_query(query, eflags, level);
+	else if (query->plannedstmt->relationOids != NIL && snapshot_mark(query->snapshot) == 0 &&
+			 !read_is_implicit(query, eflags))
+		(void) snapshot_set_mark(query->snapshot);
+}
+
+/* A function would read stale rows in a worker, which cannot wait. The plan may be a kept one. */
+static void
+forbid_workers_unless_strong(QueryDesc *query)
+{
+	PlannedStmt *copy;
+
+	if (IsolationUsesXactSnapshot() ?
+		transaction_lxid == compat_proc_lxid(MyProc) && transaction_reached.strong :
+		owner_has_reached(query->snapshot, READ_STRONG))
+		return;
+	copy = MemoryContextAlloc(GetMemoryChunkContext(query), sizeof(PlannedStmt));
+	*copy = *query->plannedstmt;
+	copy->parallelModeNeeded = false;
+	query->plannedstmt = copy;
+}
+
+/* The query of a foreign key has to wait itself if its statement has changed a local table. */
+static pg_noinline void
+serve_lazily(QueryDesc *query, int eflags)
+{
+	const PlannedStmt *stmt = query->plannedstmt;
+	ReadReached reached;
+
+	if (!read_level_applies() || read_is_for_extension())
+		return;
+	if (read_is_implicit(query, eflags) && read_statement_has_waited())
+		examine_query(query, eflags, READ_STRONG);
+	else if (read_default_covers_query(stmt) ||
+			 (snapshot_mark(query->snapshot) == 0 && snapshot_swap_is_possible(query) &&
+			  read_default_may_lend_snapshot(stmt) && read_try_strong(&reached)))
+		serve_or_replay(query, READ_STRONG);
+	else
+	{
+		serve_at_level(query, eflags, READ_EVENTUAL);
+		if (read_calls_in_workers(stmt))
+			forbid_workers_unless_strong(query);
+	}
 }
 
 void
@@ -429,10 +502,10 @@ read_before_query(QueryDesc *query, int eflags)
 		return;
 	if (IsParallelWorker())
 		check_level_in_worker(query);
-	else if (may_have_to_wait())
-		examine_query(query, eflags);
-	else if (query->plannedstmt->relationOids != NIL && snapshot_mark(query->snapshot) == 0 && !read_is_implicit(query, eflags))
-		(void) snapshot_set_mark(query->snapshot);
+	else if (read_level_is_lazy())
+		serve_lazily(query, eflags);
+	else
+		serve_at_level(query, eflags, read_level_of_local());
 }
 
 /* ---------- utility commands ---------- */
@@ -445,18 +518,24 @@ static void
 prepare_transaction_snapshot(void)
 {
 	ReadReached reached;
-	ReadLevel	level = (ReadLevel) quorum_read_consistency;
+	ReadLevel	level = read_level();
 
-	if (!may_have_to_wait() || !IsTransactionBlock() ||
+	if (!may_have_to_wait(level) || !IsTransactionBlock() ||
 		IsAbortedTransactionBlockState() || !IsolationUsesXactSnapshot() ||
 		HaveRegisteredOrActiveSnapshot() || !read_level_applies())
 		return;
 	if (transaction_lxid == compat_proc_lxid(MyProc) &&
 		(level == READ_STRONG || level == READ_BOUNDED) &&
 		read_still_good(level, &transaction_reached, InvalidSnapshot))
+	{
+		/* BEGIN may have waited under a lazy level, and so left out asynchronous tables. */
+		if (level == READ_STRONG)
+			(void) reach_merged_in_advance(&transaction_reached, InvalidSnapshot);
 		return;
-	read_reach(level, &reached);
-	(void) read_reach_merged_in_advance(&reached, InvalidSnapshot);
+	}
+	if (!read_level_is_lazy() || !read_try_strong(&reached))
+		read_reach(read_level_of_local(), &reached);
+	(void) reach_merged_in_advance(&reached, InvalidSnapshot);
 	reached.index = Max(reached.index, node_snapshot_index());
 	transaction_reached = reached;
 	transaction_lxid = compat_proc_lxid(MyProc);
@@ -472,9 +551,8 @@ begins_or_sets(const Node *stmt)
 
 /* For what reads with the active snapshot, and starts no query. */
 static void
-serve_active_snapshot(const List *relids)
+serve_active_snapshot(const List *relids, ReadLevel level)
 {
-	ReadLevel	level = (ReadLevel) quorum_read_consistency;
 	ReadReached reached;
 	uint64		newest;
 
@@ -491,7 +569,7 @@ serve_active_snapshot(const List *relids)
 			reached.index = newest;
 		else if (!read_snapshot_holds(GetActiveSnapshot(), reached.index))
 			read_report_too_old(level, reached.index);
-		if (!read_reach_merged(relids, &reached, GetActiveSnapshot()) && !snapshot_swap_utility())
+		if (!reach_merged(relids, &reached, GetActiveSnapshot()) && !snapshot_swap_utility())
 			read_report_too_old(level, read_merged_index());
 	}
 	while (!read_reach_repaired(relids, false, GetActiveSnapshot()))
@@ -511,13 +589,20 @@ serve_active_snapshot(const List *relids)
 static void
 serve_copy(const CopyStmt *stmt)
 {
+	ReadLevel	level = read_level_of_local();
 	Oid			relid;
 
 	if (stmt->relation == NULL || !read_level_applies() || !ActiveSnapshotSet())
 		return;
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+	if (read_level_is_lazy() && read_default_covers_table(relid))
+		level = READ_STRONG;
+	else if (stmt->is_from && may_open_large_object())
+		level = level_of_large_objects();
+	if (!may_have_to_wait(level))
+		return;
 	if (read_table_has_to_wait(relid) || (stmt->is_from && (may_open_large_object() || read_is_temporary_with_triggers(relid))))
-		serve_active_snapshot(list_make1_oid(relid));
+		serve_active_snapshot(list_make1_oid(relid), level);
 	else if (!stmt->is_from && !IsolationUsesXactSnapshot())
 	{
 		const ReadReached nothing = {0};
@@ -532,15 +617,23 @@ void
 read_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
 	const Known *before;
+	ReadLevel	level;
 
-	if (access != OAT_FUNCTION_EXECUTE || !read_function_has_to_wait(object_id))
+	if (access != OAT_FUNCTION_EXECUTE)
+		return;
+	if (read_level_is_lazy())
+		read_default_note_function(object_id);
+	if (!read_function_has_to_wait(object_id))
 		return;
 	large_object_lxid = compat_proc_lxid(MyProc);
-	if (!may_have_to_wait() || !read_level_applies() || read_is_for_extension() || !ActiveSnapshotSet())
+	if (!read_level_applies() || read_is_for_extension() || !ActiveSnapshotSet())
+		return;
+	level = level_of_large_objects();
+	if (!may_have_to_wait(level))
 		return;
 	before = find_known(GetActiveSnapshot());
-	if (before == NULL || before->reached.level != (ReadLevel) quorum_read_consistency)
-		serve_active_snapshot(NIL);
+	if (before == NULL || before->reached.level != level)
+		serve_active_snapshot(NIL, level);
 }
 
 static bool
@@ -575,7 +668,7 @@ runs_code_outside_query(Node *stmt)
 
 /* By the time that a query inside waits, the code is running and the right to run it has been checked. */
 static void
-serve_code(Node *stmt)
+serve_code(Node *stmt, ReadLevel level)
 {
 	ReadReached reached;
 
@@ -583,25 +676,25 @@ serve_code(Node *stmt)
 		return;
 
 	/* BEGIN may have waited for the whole transaction. */
-	if (transaction_lxid != compat_proc_lxid(MyProc) || transaction_reached.level != (ReadLevel) quorum_read_consistency)
-		read_reach((ReadLevel) quorum_read_consistency, &reached);
+	if (transaction_lxid != compat_proc_lxid(MyProc) || transaction_reached.level != level)
+		read_reach(level, &reached);
 	AcceptInvalidationMessages();
 }
 
 DestReceiver *
 read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *dest)
 {
-	if (context == PROCESS_UTILITY_TOPLEVEL && may_have_to_wait())
-		serve_code(stmt);
+	if (context == PROCESS_UTILITY_TOPLEVEL && may_have_to_wait(read_level_of_local()))
+		serve_code(stmt, read_level_of_local());
 	switch (nodeTag(stmt))
 	{
 		case T_CopyStmt:
-			if (may_have_to_wait())
+			if (may_have_to_wait(read_level()))
 				serve_copy((CopyStmt *) stmt);
 			break;
 		case T_CallStmt:
-			if (may_open_large_object() && context == PROCESS_UTILITY_TOPLEVEL && read_level_applies() && ActiveSnapshotSet())
-				serve_active_snapshot(NIL);
+			if (may_open_large_object() && context == PROCESS_UTILITY_TOPLEVEL && ActiveSnapshotSet())
+				serve_active_snapshot(NIL, level_of_large_objects());
 			break;
 		case T_ExplainStmt:
 			if (is_analyze((ExplainStmt *) stmt) && read_level_applies() && member_may(NEED_MEMBERSHIP))

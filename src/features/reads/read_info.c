@@ -50,13 +50,13 @@ quorum_read_info(PG_FUNCTION_ARGS)
 	ReadReached about = last;
 
 	node_require_loaded();
-	if (quorum_read_consistency == READ_EVENTUAL || count == 0)
+	if (read_level() == READ_EVENTUAL || count == 0)
 	{
 		int64		as_of_us;
 		uint64		index;
 
 		memset(&about, 0, sizeof(about));
-		about.level = (ReadLevel) quorum_read_consistency;
+		about.level = read_level();
 		about.index = node_applied_index();
 		about.age_us = -1;
 		if (node_freshness(&as_of_us, &index) && about.index >= index)

@@ -10,6 +10,7 @@
  *						the time of the request; so neither clocks nor delayed
  *						messages can make data look younger than they are
  *	eventual			nothing
+ *	auto				strong or eventual, as read_default.c decides
  *
  * The wait is an ordinary one: it can be cancelled, and ends when the apply
  * worker needs a lock that the session holds.
@@ -22,8 +23,10 @@
 #include "access/xact.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
+#include "storage/proc.h"
 #include "utils/guc.h"
 
+#include "compat.h"
 #include "node/databases/databases.h"
 #include "rows/store/apply.h"
 #include "features/reads/read.h"
@@ -35,11 +38,31 @@
 
 #define KNOWN_COMMITS_US INT64CONST(100000)
 
-int			quorum_read_consistency = READ_EVENTUAL;
+/* A wait in advance gives the majority so long to answer, and looks so often at the member. */
+#define ADVANCE_ANSWER_US	USECS_PER_SEC
+#define ADVANCE_POLL_US		INT64CONST(50000)
+
+/* The setting's value when no level was chosen. */
+#define READ_AUTO	(READ_STRONG + 1)
+
+#define EVENTUAL_HINT \
+	"To read what this server has, SET quorum.read_consistency = 'eventual'."
+
+static int	read_consistency = READ_AUTO;
 int			quorum_max_staleness_ms = 1000;
 
 /* The start of the client's latest message for which a level above eventual was reached. */
 static TimestampTz waited_for = 0;
+
+/* The latest wait of a lazy level, and the transaction and message for which it was. */
+static struct
+{
+	LocalTransactionId lxid;
+	TimestampTz message;
+	uint64		index;
+	int64		as_of_us;
+	bool		is_unused;		/* it was in advance of the query that comes now */
+}			lazy_wait;
 
 static const struct config_enum_entry levels[] = {
 	{"eventual", READ_EVENTUAL, false},
@@ -47,16 +70,43 @@ static const struct config_enum_entry levels[] = {
 	{"read_your_writes", READ_YOUR_WRITES, false},
 	{"causal", READ_CAUSAL, false},
 	{"strong", READ_STRONG, false},
+	{"auto", READ_AUTO, false},
 	{NULL, 0, false}
 };
+
+bool
+read_level_is_lazy(void)
+{
+	return read_consistency == READ_AUTO && read_default_is_strong();
+}
+
+ReadLevel
+read_level_of_local(void)
+{
+	return read_consistency == READ_AUTO ? READ_EVENTUAL : (ReadLevel) read_consistency;
+}
+
+ReadLevel
+read_level(void)
+{
+	return read_level_is_lazy() ? READ_STRONG : read_level_of_local();
+}
+
+static const char *
+show_level(void)
+{
+	return read_level_name(read_level());
+}
 
 void
 read_define_settings(void)
 {
 	DefineCustomEnumVariable("quorum.read_consistency",
 							 "Sets how up to date the data read by a statement must be.",
-							 NULL, &quorum_read_consistency, READ_EVENTUAL, levels,
-							 PGC_USERSET, 0, NULL, NULL, NULL);
+							 "auto: strong for synchronous tables where several members write, "
+							 "otherwise eventual. SHOW gives the level that is in force.",
+							 &read_consistency, READ_AUTO, levels,
+							 PGC_USERSET, 0, NULL, NULL, show_level);
 	DefineCustomIntVariable("quorum.max_staleness",
 							"Maximum age of data under bounded_staleness.",
 							NULL, &quorum_max_staleness_ms, 1000, 0, INT_MAX,
@@ -89,7 +139,23 @@ read_report_late(ReadLevel level, const char *detail)
 			 errmsg("read consistency \"%s\" could not be reached within quorum.read_timeout (%d ms)",
 					read_level_name(level), quorum_read_timeout_ms),
 			 errdetail_internal("%s", detail),
-			 errhint("Retry when quorum.status shows has_quorum, or read what this server has with quorum.read_consistency = eventual.")));
+			 errhint("Retry when quorum.status shows has_quorum. " EVENTUAL_HINT)));
+}
+
+/* The error names the choice to a session that has chosen no level. */
+static void
+require_progress(void)
+{
+	const MemberState obstacle = node_obstacle(NEED_PROGRESS);
+
+	if (obstacle != MEMBER_NO_STATE)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("read consistency \"strong\" cannot be reached, since %s",
+						member_permits[obstacle].message != NULL ?
+						member_permits[obstacle].message : member_permits[obstacle].summary),
+				 errdetail("Other members may have changed the replicated tables."),
+				 errhint("Use another member, or see quorum.status. " EVENTUAL_HINT)));
 }
 
 /* ---------- waiting ---------- */
@@ -199,12 +265,34 @@ reach_bounded(int64 deadline_us, ReadReached *reached)
 	}
 }
 
-static void
-wait_for_level(ReadReached *reached)
+/*
+ * The session may need no replicated table at all. So it does not wait for a majority that is away,
+ * nor twice for the same lag.
+ */
+static bool
+wait_in_advance(int64 deadline_us, ReadReached *reached)
 {
-	int64		deadline_us = quorum_read_timeout_ms > 0 ?
-		reached->begun_us + (int64) quorum_read_timeout_ms * 1000 : 0;
+	static uint64 vain_index = 0;
+	int64		answer_us = reached->begun_us + ADVANCE_ANSWER_US;
 
+	if (!member_may(NEED_READ_TRAFFIC) || node_is_replaying() || node_applied_index() < vain_index)
+		return false;
+	if (!node_read_index(deadline_us != 0 ? Min(answer_us, deadline_us) : answer_us, &reached->index))
+		return false;
+	while (!node_wait_applied(reached->index, node_monotonic_us() + ADVANCE_POLL_US))
+	{
+		if (!member_may(NEED_READ_TRAFFIC) || (deadline_us != 0 && node_monotonic_us() >= deadline_us))
+		{
+			vain_index = reached->index;
+			return false;
+		}
+	}
+	return true;
+}
+
+static void
+wait_for_level(int64 deadline_us, ReadReached *reached)
+{
 	if (!node_await_replay(deadline_us))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -215,8 +303,6 @@ wait_for_level(ReadReached *reached)
 	{
 		case READ_STRONG:
 			await_read_index(deadline_us, reached);
-			reached->strong = true;
-			reached->as_of_us = reached->begun_us;
 			break;
 		case READ_CAUSAL:
 		case READ_YOUR_WRITES:
@@ -231,14 +317,13 @@ wait_for_level(ReadReached *reached)
 	}
 }
 
-void
-read_reach(ReadLevel level, ReadReached *reached)
+/* Only a wait in advance returns false. */
+static bool
+wait_or_lose(bool is_advance, ReadReached *reached)
 {
-	if (level != READ_EVENTUAL)
-		node_require(NEED_MEMBERSHIP);
-	memset(reached, 0, sizeof(*reached));
-	reached->level = level;
-	reached->begun_us = node_monotonic_us();
+	const int64 deadline_us = quorum_read_timeout_ms > 0 ?
+		reached->begun_us + (int64) quorum_read_timeout_ms * 1000 : 0;
+	volatile bool is_reached = true;
 
 	/*
 	 * A cancel that the Raft worker sent must be reported as an apply
@@ -247,7 +332,10 @@ read_reach(ReadLevel level, ReadReached *reached)
 	 */
 	PG_TRY();
 	{
-		wait_for_level(reached);
+		if (is_advance)
+			is_reached = wait_in_advance(deadline_us, reached);
+		else
+			wait_for_level(deadline_us, reached);
 	}
 	PG_CATCH();
 	{
@@ -260,8 +348,62 @@ read_reach(ReadLevel level, ReadReached *reached)
 	}
 	PG_END_TRY();
 	reached->waited_us = node_monotonic_us() - reached->begun_us;
+	return is_reached;
+}
+
+static bool
+reach_lazily(bool is_advance, ReadReached *reached)
+{
+	if (lazy_wait.lxid != compat_proc_lxid(MyProc) ||
+		lazy_wait.message != GetCurrentStatementStartTimestamp() ||
+		!(read_default_shares_wait() || (lazy_wait.is_unused && !is_advance)))
+	{
+		if (!is_advance)
+			require_progress();
+		if (!wait_or_lose(is_advance, reached))
+			return false;
+		lazy_wait.lxid = compat_proc_lxid(MyProc);
+		lazy_wait.message = GetCurrentStatementStartTimestamp();
+		lazy_wait.index = reached->index;
+		lazy_wait.as_of_us = reached->begun_us;
+	}
+	lazy_wait.is_unused = is_advance;
+	reached->index = lazy_wait.index;
+	reached->as_of_us = lazy_wait.as_of_us;
+	return true;
+}
+
+static bool
+reach(ReadLevel level, bool is_advance, ReadReached *reached)
+{
+	const bool	is_lazy = level == READ_STRONG && read_level_is_lazy();
+
+	Assert(is_lazy || !is_advance);
+	if (level != READ_EVENTUAL && !is_lazy)
+		node_require(NEED_MEMBERSHIP);
+	memset(reached, 0, sizeof(*reached));
+	reached->level = level;
+	reached->begun_us = node_monotonic_us();
+	if (level == READ_STRONG)
+		reached->as_of_us = reached->begun_us;
+	if (is_lazy ? !reach_lazily(is_advance, reached) : !wait_or_lose(false, reached))
+		return false;
+	reached->strong = level == READ_STRONG;
 	if (level != READ_EVENTUAL)
 		waited_for = GetCurrentStatementStartTimestamp();
+	return true;
+}
+
+void
+read_reach(ReadLevel level, ReadReached *reached)
+{
+	(void) reach(level, false, reached);
+}
+
+bool
+read_try_strong(ReadReached *reached)
+{
+	return reach(READ_STRONG, true, reached);
 }
 
 bool
@@ -295,8 +437,13 @@ read_still_good(ReadLevel level, const ReadReached *reached, Snapshot snapshot)
 void
 read_report_too_old(ReadLevel level, uint64 index)
 {
+	/* A replay helps only if it will wait before it takes its snapshot. */
+	const bool	can_replay = IsolationUsesXactSnapshot() || read_level_is_lazy();
+
+	if (can_replay && !IsolationUsesXactSnapshot())
+		read_default_note_early_snapshot();
 	ereport(ERROR,
-			(IsolationUsesXactSnapshot() ? conflict_errcode() : errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			(can_replay ? conflict_errcode() : errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("the snapshot is older than read consistency \"%s\" requires",
 					read_level_name(level)),
 			 errdetail("It was taken before entry " UINT64_FORMAT " of the log was applied here, and has to be kept.",

@@ -34,11 +34,17 @@
 #include "features/reads/read.h"
 #include "rows/tables.h"
 
-static bool
-is_foreign_function(Oid function, void *context)
+bool
+read_is_users_function(Oid function)
 {
 	return function >= FirstNormalObjectId &&
 		!tables_is_own_namespace(get_func_namespace(function));
+}
+
+static bool
+is_foreign_function(Oid function, void *context)
+{
+	return read_is_users_function(function);
 }
 
 static bool
@@ -100,26 +106,50 @@ read_function_has_to_wait(Oid function)
 		function == F_LO_PUT || function == F_LO_UNLINK;
 }
 
+/* These built-in functions run queries with the snapshot of their caller. */
 static bool
-opens_large_object(Node *node, void *context)
+runs_queries(Oid function)
 {
+	return function == F_QUERY_TO_XML || function == F_TABLE_TO_XML ||
+		function == F_SCHEMA_TO_XML || function == F_DATABASE_TO_XML ||
+		function == F_TS_STAT_TEXT || function == F_TS_STAT_TEXT_TEXT;
+}
+
+static bool
+calls_such(Node *node, void *context)
+{
+	bool		(**test) (Oid) = (bool (**) (Oid)) context;
+
 	if (node == NULL)
 		return false;
-	if (IsA(node, FuncExpr) && read_function_has_to_wait(((FuncExpr *) node)->funcid))
+	if (IsA(node, FuncExpr) && (*test) (((FuncExpr *) node)->funcid))
 		return true;
-	return expression_tree_walker(node, opens_large_object, context);
+	return expression_tree_walker(node, calls_such, context);
 }
 
 /* A call elsewhere in the plan is found later, when the snapshot cannot be replaced any more. */
-bool
-read_returns_large_object(const PlannedStmt *stmt)
+static bool
+returns_result_of(const PlannedStmt *stmt, bool (*test) (Oid))
 {
 	const Plan *plan = stmt->planTree;
 
 	if (plan == NULL)
 		return false;
-	return opens_large_object((Node *) plan->targetlist, NULL) ||
-		(IsA(plan, FunctionScan) && opens_large_object((Node *) ((const FunctionScan *) plan)->functions, NULL));
+	return calls_such((Node *) plan->targetlist, (void *) &test) ||
+		(IsA(plan, FunctionScan) &&
+		 calls_such((Node *) ((const FunctionScan *) plan)->functions, (void *) &test));
+}
+
+bool
+read_returns_large_object(const PlannedStmt *stmt)
+{
+	return returns_result_of(stmt, read_function_has_to_wait);
+}
+
+bool
+read_returns_result_of_query(const PlannedStmt *stmt)
+{
+	return returns_result_of(stmt, runs_queries);
 }
 
 static bool
@@ -139,6 +169,12 @@ shows_sagas(Oid relid)
 {
 	return has_name(relid, "saga") || has_name(relid, "saga_step") || has_name(relid, "saga_retry") ||
 		has_name(relid, "sagas");
+}
+
+bool
+read_is_programs_data(Oid relid)
+{
+	return shows_sagas(relid) || has_name(relid, "election_value");
 }
 
 bool

@@ -15,7 +15,7 @@
  * PostgreSQL's own synchronous replication. The commit stands.
  *
  * A statement looks up its names before it can wait for its read level. So in a
- * session that uses read levels, a schema change also waits briefly for the
+ * session above level eventual, a schema change also waits briefly for the
  * members that are up. The next statement then finds it on any of them.
  *
  * Changes of asynchronous tables have to be sent first, and are visible where they
@@ -89,7 +89,7 @@ write_define_settings(void)
 static bool
 waits_for_schema_change(void)
 {
-	return writeset_contents.statements && quorum_read_consistency != READ_EVENTUAL;
+	return writeset_contents.statements && read_level() != READ_EVENTUAL;
 }
 
 void

@@ -23,6 +23,7 @@ my %may_have_timer = (
 	'apply/apply_ahead.c' => 'a session polls while it waits for one request',
 	'copy/tablesync.c' => 'a pause between the attempts of one table sync',
 	'features/reads/read_async.c' => 'a session limits its own waits',
+	'features/reads/read_default.c' => 'a session decides about its own waits',
 	'features/register/register_turn.c' => "the end of a session's turn",
 	'features/writer/postmaster_probe.c' => 'one probe spans several rounds of the writer worker',
 	'features/writer/take_over.c' => 'a step of a change of writer is retried');
