@@ -3,6 +3,7 @@
 #
 #	my $f = FaultRun->new(nodes => 3);
 #	my $f = FaultRun->new(nodes => 3, witness => 1);	# the last is one, and n2 is preferred
+#	my $f = FaultRun->new(nodes => 3, defaults => 'tables');	# no settings (Defaults.pm)
 #	$f->run(workload => 'append', faults => [ 'kill', 'partition' ], seconds => 20, seed => 7);
 #
 # run() is one test: nothing wrong in the history, everything goes on after the
@@ -13,6 +14,8 @@ use strict;
 use warnings;
 
 use Carp;
+use DefaultClients;
+use Defaults;
 use FaultBookings;
 use FaultCausal;
 use FaultWatermark;
@@ -30,15 +33,17 @@ use Time::HiRes qw(usleep);
 my $DB = $QuorumCluster::DB;
 
 # A fault lasts a second or so, and has to cause elections, table syncs and the loss of locks.
-my $CONF = q(
+my $HASTY_CONF = q(
 quorum.heartbeat_interval = '50ms'
 quorum.election_timeout = '500ms'
 quorum.lease_timeout = '2s'
 quorum.max_log_size = '16MB'
 quorum.writer_timeout = '1500ms'
-max_prepared_transactions = 5
-lock_timeout = '10s'
 );
+my $CONF = "max_prepared_transactions = 5\nlock_timeout = '10s'\n";
+
+# The default time-outs are longer than those, so a cluster without settings gets longer faults.
+my $DEFAULT_PACE = 2;
 
 my $SCHEMA = q(
 	CREATE TABLE fault_list (k int PRIMARY KEY, v int[] NOT NULL);
@@ -56,6 +61,9 @@ my @TABLES = qw(fault_list fault_item fault_register fault_set fault_bank fault_
 my @OWN_TABLES = qw(fault_job_fence quorum.lock_grant quorum.lock_memory quorum.lock_lease quorum.lock_loss
   quorum.election_value);
 my $ACCOUNTS = 8;
+
+# How many this process has recorded, on any cluster.
+my $histories = 0;
 
 # The accounts are in one table; in two, whose total shows if they are at different entries; or move between partitions.
 my $BANK = 'CREATE TABLE fault_bank (id int NOT NULL, balance bigint NOT NULL CHECK (balance >= 0))';
@@ -97,22 +105,35 @@ sub new
 {
 	my ($class, %args) = @_;
 	my $self = bless { tools => $ENV{PGQ_FAULT_TOOLS} // croak('PGQ_FAULT_TOOLS is not set') }, $class;
+	my $way = $self->{defaults} = $args{defaults} // '';
 	my $c = QuorumCluster->new(nodes => 0, prefix => $args{prefix}, faults => 1, wait_points => 1, databases => $args{databases},
-		conf => $CONF . $QuorumCluster::COMPARING . ($args{conf} // '') . "\n");
+		defaults => $way, conf => ($way ? '' : $HASTY_CONF . $QuorumCluster::COMPARING) . $CONF . ($args{conf} // '') . "\n");
 
+	croak 'a witness needs a setting' if $way && $args{witness};
+	@$self{qw(pace one_writer)} = ($way ? $DEFAULT_PACE : 1, $way eq 'peers');
 	$c->add_node(install_path => $args{install_path}) for 1 .. $args{nodes} // 3;
 	$self->{cluster} = $c;
 	$self->{witness} = ($c->nodes)[-1] if $args{witness};
 	$self->{witness}->append_conf('postgresql.conf', "quorum.member_kind = witness\n") if $args{witness};
 	$self->{links} = Links->new($c);
-	$c->found;
+	$way eq 'peers' ? Defaults::form_by_peers($c) : $c->found(add_database => !$way);
 	$c->ddl(sprintf "SELECT quorum.alter_member('%s', priority => 1)", $c->node(2)->name) if $args{witness};
-	$c->ddl($SCHEMA . $BANKS[0]);
-	$c->node(1)->safe_psql($DB,
-		"INSERT INTO fault_pair SELECT g / 2, g % 2, 100 FROM generate_series(0, 5) g;
+	$self->create($SCHEMA . $BANKS[0]);
+	$c->ddl("INSERT INTO fault_pair SELECT g / 2, g % 2, 100 FROM generate_series(0, 5) g;
 		SELECT quorum.fence_table('fault_job', 'resource', 'token')");
-	$c->settle;
 	return $self;
+}
+
+# Where tables are designated one by one, this designates the new ones.
+sub designate { Defaults::designate($_[0]{cluster}) if $_[0]{defaults} eq 'tables'; }
+
+# Runs statements that create tables, which are replicated afterwards.
+sub create
+{
+	my ($self, $sql) = @_;
+
+	$self->{cluster}->ddl($sql);
+	$self->designate;
 }
 
 # Clients go to these. Faults hit a witness like any other member.
@@ -320,7 +341,8 @@ sub repair_table
 	my $c = $self->{cluster};
 	my $source = pick($self->data_nodes);
 	my $target = pick(grep { $_ != $source } $self->data_nodes);
-	my $table = $self->{altered} // pick(grep { $c->ask($source, "SELECT 1 FROM $_ LIMIT 1") } @TABLES) // return sub { };
+	my $with_rows = join ' UNION ALL ', map { "SELECT '$_' WHERE EXISTS (SELECT FROM $_)" } @TABLES;
+	my $table = $self->{altered} // pick(split /\n/, $c->ask($source, $with_rows)) // return sub { };
 
 	$c->ask(pick($self->data_nodes), sprintf "SELECT quorum.resync_table('$table', source => '%s', target => '%s')", $source->name, $target->name);
 	return sub { };
@@ -414,12 +436,12 @@ my %FAULTS = (
 	},
 	pause => sub { $_[0]->pause_some(pick($_[0]{cluster}->nodes)) },
 	'pause-leader' => sub { $_[0]->pause_some($_[0]->leader_or_any) },
-	# for so long that the watermark goes on without the member
+	# for so long that the watermark goes on without the member, and its locks are revoked
 	absence => sub {
 		my ($self) = @_;
 		my $node = pick($self->data_nodes);
 		my $undo = rand() < 0.5 ? $self->pause_some($node) : $self->cut_off('cut', $node);
-		usleep(5_000_000);
+		usleep(5_000_000 * $self->{pace});
 		return $undo;
 	},
 	# for longer than anybody waits for it
@@ -538,7 +560,7 @@ sub torment
 			unshift @undo, $FAULTS{$name}->($self->{far} && rand() < 0.6 ? $self->{far} : $self);
 			usleep(int(rand(400_000))) if @now > 1;
 		}
-		usleep(int(rand() < 0.3 ? rand(4_000_000) : rand(1_500_000)));
+		usleep($self->{pace} * int(rand() < 0.3 ? rand(4_000_000) : rand(1_500_000)));
 		$self->note_fault("@now ends");
 		# what is first is not always what was last
 		@undo = reverse @undo if rand() < 0.5;
@@ -546,6 +568,7 @@ sub torment
 		$self->note_fault("@now undone");
 		usleep(int(rand() < 0.3 ? rand(50_000) : rand(1_200_000)));
 	}
+	$self->note_active_times;
 }
 
 # --- one run ---
@@ -572,7 +595,7 @@ sub levels
 
 	return 'eventual' unless $self->{has_levels} //= $self->{cluster}->ask($self->{cluster}->node(1),
 		"SELECT count(*) FROM pg_settings WHERE name = 'quorum.read_consistency'");
-	return $workload =~ /^(?:row|register)$/ ? 'strong' : 'eventual,bounded,ryw,causal,strong';
+	return $self->{defaults} || $workload =~ /^(?:row|register)$/ ? 'strong' : 'eventual,bounded,ryw,causal,strong';
 }
 
 # Seconds between two times in which no fault was at work.
@@ -591,12 +614,11 @@ sub calm_us
 	return $calm;
 }
 
-# What a history comes to: counts, and the longest time without success by node,
-# and without success or fault.
-sub summary
+# From when to when each fault was at work, for calm_us().
+sub note_active_times
 {
-	my ($self, $file, $begin_us, $end_us) = @_;
-	my (%count, %last, %gap, %calm, %nodes, @done, $open);
+	my ($self) = @_;
+	my $open;
 
 	$self->{active} = [];
 	for my $event (@{ $self->{events} })
@@ -604,6 +626,23 @@ sub summary
 		$open = $event->[0] if $event->[1] =~ /begins/;
 		push @{ $self->{active} }, [ $open, $event->[0] ] if $event->[1] =~ /undone/;
 	}
+}
+
+# Was a fault at work between these times, in seconds? A member needs a moment to get back after one.
+sub was_disturbed
+{
+	my ($self, $from_s, $to_s) = @_;
+
+	return scalar grep { $_->[0] < $to_s * 1e6 && $_->[1] > ($from_s - 1) * 1e6 } @{ $self->{active} };
+}
+
+# What a history comes to: counts, and the longest time without success by node,
+# and without success or fault.
+sub summary
+{
+	my ($self, $file, $begin_us, $end_us) = @_;
+	my (%count, %last, %gap, %calm, %nodes, @done);
+
 	$count{$_} = 0 for qw(ok fail info);
 	open my $in, '<', $file or croak "$file: $!";
 	while (my $line = <$in>)
@@ -696,6 +735,93 @@ sub had_long_fault
 	return scalar grep { $times[$_] - $times[ $_ - 1 ] > $limit_us } 1 .. $#times;
 }
 
+# Starts test/long/fault/client with these options. Its connections go to the nodes, or by host lists to the writer.
+sub start_client
+{
+	my ($self, $workload, $options, $uses_host_lists, @nodes) = @_;
+	my %client = (workload => $workload, buffer => '', states => {},
+		file => "$PostgreSQL::Test::Utils::tmp_check/$workload-$$-" . ++$histories . '.hist');
+
+	$client{pid} = open2($client{out}, $client{in}, "$self->{tools}/client", '-w', $workload, '-o', $client{file}, @$options,
+		map { $_->name . '=' . ($uses_host_lists ? host_list($_, @nodes) : $_->connstr($DB)) } @nodes);
+	return \%client;
+}
+
+# This and the next return what is wrong.
+sub stop_client
+{
+	my ($self, $client) = @_;
+
+	syswrite $client->{in}, "stop\n";
+	return ($self->client_says($client, 60) // '') eq 'stopped' ? () : 'the clients do not end';
+}
+
+# Has every node read once more, and the history checked. The function tells whether a SQLSTATE and its text are a proper answer.
+sub judge_client
+{
+	my ($self, $client, $is_expected) = @_;
+	my @check = ("$self->{tools}/check", '-t', 100 * $ACCOUNTS, $CHECKERS{ $client->{workload} }, $client->{file});
+	my @wrong;
+
+	syswrite $client->{in}, "final\n";
+	while (defined(my $line = $self->client_says($client, 60)))
+	{
+		last if $line eq 'done';
+		my ($state, $count, $text) = $line =~ /^state (\S+) (\d+) ?(.*)$/ or next;
+		$client->{states}{$state} = $count;
+		push @wrong, "SQLSTATE $state: $text" if !$is_expected->($state, $text);
+	}
+	close $client->{in};
+	waitpid $client->{pid}, 0;
+	push @wrong, 'no final read of all nodes' if $?;
+
+	my $verdict = `@check 2>&1`;
+	return @wrong, $? ? split /\n/, $verdict : ();
+}
+
+# Faults for so long. Returns when all is whole again, with the times of beginning and end.
+sub torment_and_heal
+{
+	my ($self, $seconds, @faults) = @_;
+	my $begin_us = now_us();
+
+	$self->{events} = [];
+	$self->torment(QuorumCluster::now() + $seconds, @faults);
+	$self->mend;
+	$self->{cluster}->wait_for_leader;
+	$self->{cluster}->writer if $self->{one_writer};
+	# each node answers again before the clients end
+	usleep(300_000);
+	return ($begin_us, now_us());
+}
+
+# Says what has happened in a run. One test: nothing is wrong, and no server has logged a crash of its own.
+sub report
+{
+	my ($self, $what, $seed, $client, $begin_us, $end_us, @wrong) = @_;
+	my ($file, $states) = @$client{qw(file states)};
+	my %seen;
+
+	open my $out, '>', "$file.faults" or croak "$file.faults: $!";
+	printf $out "%d %.3f %s\n", $_->[0], ($_->[0] - $begin_us) / 1e6, $_->[1] for @{ $self->{events} };
+	close $out;
+	$seen{$_}++ for map { $_->[1] =~ /^(.*) begins/ ? split(' ', $1) : () } @{ $self->{events} };
+	diag("$what, seed $seed: " . $self->summary($file, $begin_us, $end_us));
+	diag('    faults: ' . join(', ', map { "$_ $seen{$_}" } sort keys %seen)) if %seen;
+	diag('    errors: ' . join(', ', map { "$_ $states->{$_}" } sort keys %$states)) if %$states;
+	for my $node ($self->{cluster}->nodes)
+	{
+		my @lines = grep { /PANIC|TRAP:|was terminated by signal (?:6|7|8|11)\b/ }
+		  split /\n/, slurp_file($node->logfile);
+		push @wrong, $node->name . " logged: $lines[0]" if @lines > ($self->{logged}{ $node->name } // 0);
+		$self->{logged}{ $node->name } = @lines;
+	}
+	push @wrong, Defaults::settings_made($self->{cluster}) if $self->{defaults};
+	ok(!@wrong, "$what: nothing wrong (seed $seed)")
+	  or diag(join "\n", @wrong[ 0 .. ($#wrong > 80 ? 80 : $#wrong) ], "the history: $file");
+	return !@wrong;
+}
+
 # workload => name; faults => [...]; seconds => n; seed => n; clients => n;
 # levels => 'strong,...'; idle => how many members get no clients. One test.
 # one_writer => 1: clients have a host list and no read level, and all their reads must be strong.
@@ -707,17 +833,13 @@ sub run
 	my $workload = $args{workload};
 	my $seed = $args{seed} // int(rand(2**31));
 	my @faults = $self->faults_named(@{ $args{faults} // ['all'] });
-	my $runs = ++$self->{runs};
-	my $file = "$PostgreSQL::Test::Utils::tmp_check/$workload-$$-$runs.hist";
 	my $what = sprintf '%s under %s', $workload, join ' ', @{ $args{faults} // ['all'] };
-	my @wrong;
-	my %client = (buffer => '');
 
+	$self->{runs}++;
 	srand($seed);
-	$self->{events} = [];
 	# a later run numbers its keys again
 	$c->node(1)->safe_psql($DB, join ';', map { "DELETE FROM $_" } grep { !/bank|pair/ } @TABLES);
-	$c->ddl('DROP TABLE fault_bank_odd, fault_bank; ' . $BANKS[ $seed % @BANKS ]) if $workload eq 'bank';
+	$self->create('DROP TABLE fault_bank_odd, fault_bank; ' . $BANKS[ $seed % @BANKS ]) if $workload eq 'bank';
 	$_->safe_psql($DB, 'DELETE FROM quorum.register') for $c->alive;
 	$c->settle;
 	# or one that is killed, and then cannot open its log, shows the rows of the last run
@@ -733,66 +855,50 @@ sub run
 	$self->begin_one_writer if $self->{one_writer};
 	$what .= ' with one writer' if $args{one_writer};
 	my $forgets = grep { /kill|slow-start|crash|eio|tablesync/ } @faults;
-	$client{pid} = open2($client{out}, $client{in}, "$self->{tools}/client", '-w', $workload, '-o', $file,
-		$args{one_writer} ? '-d' : $forgets ? () : '-a', $args{lie} ? '-e' : (),
+	my $client = $self->start_client($workload, [
+		$self->{defaults} ? '-n' : $args{one_writer} ? '-d' : $forgets ? () : '-a', $args{lie} ? '-e' : (),
 		'-c', $args{clients} // 2 * (my @n = $c->nodes), '-s', $seed,
-		'-l', $args{one_writer} ? 'strong' : $args{levels} // $self->levels($workload),
-		map { $_->name . '=' . ($args{one_writer} ? host_list($_, @served) : $_->connstr($DB)) } @served);
-	my $begin_us = now_us();
-	$self->torment(QuorumCluster::now() + $args{seconds}, @faults);
-	my $healed_us = now_us();
-	$self->mend;
-	$c->wait_for_leader;
-	$c->writer if $self->{one_writer};
-	# everything is whole: each node answers again before the clients end
-	usleep(300_000);
-	my $end_us = now_us();
-	syswrite $client{in}, "stop\n";
-	push @wrong, 'the clients do not end' if ($self->client_says(\%client, 60) // '') ne 'stopped';
+		'-l', $args{one_writer} ? 'strong' : $args{levels} // $self->levels($workload) ], $args{one_writer}, @served);
+	my @times = $self->torment_and_heal($args{seconds}, @faults);
+	my @wrong = $self->stop_client($client);
 	push @wrong, $self->end_one_writer if $self->{one_writer};
 	$c->settle;
-	syswrite $client{in}, "final\n";
-	my %states;
 	my $may_lag = $self->had_long_fault;
-	while (defined(my $line = $self->client_says(\%client, 60)))
-	{
-		last if $line eq 'done';
-		my ($state, $count, $text) = $line =~ /^state (\S+) (\d+) ?(.*)$/ or next;
-		$states{$state} = $count;
-		next if $may_lag && $state eq '25006' && $text =~ /too far behind/;
-		push @wrong, "SQLSTATE $state: $text"
-		  if $state !~ $EXPECTED && $state ne ($EXPECTED_TOO{$workload} // '');
-	}
-	close $client{in};
-	waitpid $client{pid}, 0;
-	push @wrong, 'no final read of all nodes' if $?;
-	push @wrong, $self->locks_left;
+	push @wrong, $self->judge_client($client, sub {
+		my ($state, $text) = @_;
 
-	my @check = ("$self->{tools}/check", '-t', 100 * $ACCOUNTS, $CHECKERS{$workload}, $file);
-	my $verdict = `@check 2>&1`;
-	push @wrong, split /\n/, $verdict if $?;
-
-	open my $out, '>', "$file.faults" or croak "$file.faults: $!";
-	printf $out "%d %.3f %s\n", $_->[0], ($_->[0] - $begin_us) / 1e6, $_->[1] for @{ $self->{events} };
-	close $out;
-	my %seen;
-	$seen{$_}++ for map { $_->[1] =~ /^(.*) begins/ ? split(' ', $1) : () } @{ $self->{events} };
-	diag("$what, seed $seed: " . $self->summary($file, $begin_us, $end_us));
-	diag('    faults: ' . join(', ', map { "$_ $seen{$_}" } sort keys %seen)) if %seen;
-	diag('    errors: ' . join(', ', map { "$_ $states{$_}" } sort keys %states)) if %states;
-	for my $node ($c->nodes)
-	{
-		my @lines = grep { /PANIC|TRAP:|was terminated by signal (?:6|7|8|11)\b/ }
-		  split /\n/, slurp_file($node->logfile);
-		push @wrong, $node->name . " logged: $lines[0]" if @lines > ($self->{logged}{ $node->name } // 0);
-		$self->{logged}{ $node->name } = @lines;
-	}
-	ok(!@wrong, "$what: nothing wrong (seed $seed)")
-	  or diag(join "\n", @wrong[ 0 .. ($#wrong > 80 ? 80 : $#wrong) ], "the history: $file");
+		return $state =~ $EXPECTED || $state eq ($EXPECTED_TOO{$workload} // '')
+		  || $may_lag && $state eq '25006' && $text =~ /too far behind/;
+	});
+	my $good = $self->report($what, $seed, $client, @times, @wrong, $self->locks_left);
 	$c->settle;
 	$c->tables_equal([ @TABLES, @OWN_TABLES ], "$what: all servers agree", $self->data_nodes);
 	$c->tables_equal([ grep { /^quorum\.lock_/ } @OWN_TABLES ], "$what: the witness has the locks") if $self->{witness};
-	return !@wrong;
+	return $good;
+}
+
+sub default_clients { return $_[0]{default_clients} //= DefaultClients->new($_[0]); }
+
+# The workload "defaults" (DefaultClients.pm). It takes faults, seconds, seed and lie as run() does.
+# With findings => [], defects go there and fail no test.
+sub run_defaults
+{
+	my ($self, %args) = @_;
+	my ($c, $clients) = ($self->{cluster}, $self->default_clients);
+	my $what = "registers, a queue and ids under @{ $args{faults} }";
+	my @faults = $self->faults_named(map { $_ eq 'all' ? qw(all absence) : $_ } @{ $args{faults} });
+
+	srand($args{seed});
+	$clients->start($args{seed}, lie => $args{lie});
+	my @times = $self->torment_and_heal($args{seconds}, @faults);
+	my @wrong = $clients->stop;
+
+	# A member refuses writes with 25006 if it is not the writer, or far behind.
+	push @wrong, $clients->judge(sub { $_[0] =~ $EXPECTED || $_[0] eq '25006' }), $self->locks_left;
+	push @{ $args{findings} }, splice @wrong if $args{findings};
+	my $good = $self->report($what, $args{seed}, $clients->{registers}, @times, @wrong);
+	diag('    ' . $clients->summary);
+	return $c->tables_equal(\@DefaultClients::TABLES, "$what: all servers agree", $self->data_nodes) && $good;
 }
 
 # Workloads that are SQL scripts: clients on all nodes run theirs again and again, under
@@ -989,6 +1095,7 @@ sub run_script
 	my $file = "$PostgreSQL::Test::Utils::tmp_check/$args{workload}-$$.sql";
 	my $what = sprintf '%s under %s (seed %d)', $args{workload}, join(' ', @{ $args{faults} }), $args{seed};
 
+	return $self->run_defaults(%args, lie => $ENV{FAULT_LIE}) ? 1 : 0 if $args{workload} eq 'defaults';
 	return undef unless $workload;
 	local $self->{altered} = $workload->{altered};
 	local $self->{unnamed} = $workload->{unnamed};
@@ -999,6 +1106,7 @@ sub run_script
 	srand($args{seed});
 	$workload->{again}->($c, $self->data_nodes) if $workload->{again} && $workload->{begun};
 	$workload->{begin}->($c, $far) unless $workload->{begun}++;
+	$self->designate;
 	$c->settle;
 	append_to_file($file, $workload->{client} // '') unless -e $file;
 	my @rounds = $workload->{sessions} ? $workload->{sessions}->($c, $self->data_nodes) : ();

@@ -2,7 +2,7 @@
  *
  * client.c
  *		client -w WORKLOAD -o HISTORY [-c CLIENTS] [-s SEED] [-l LEVEL,...]
- *			[-p PAUSE_US] [-a] [-d] [-e] NAME=CONNINFO...
+ *			[-p PAUSE_US] [-a] [-d] [-e] [-n] NAME=CONNINFO...
  *
  * Works until the line "stop" comes from standard input, and then says
  * "stopped"; nothing is under way any more. At the line "final" every node is
@@ -206,7 +206,7 @@ static void __attribute__((noreturn))
 usage(void)
 {
 	fprintf(stderr, "usage: client -w WORKLOAD -o HISTORY [-c CLIENTS] [-s SEED] [-l LEVEL,...] "
-			"[-p PAUSE_US] [-a] [-d] [-e] NAME=CONNINFO...\n");
+			"[-p PAUSE_US] [-a] [-d] [-e] [-n] NAME=CONNINFO...\n");
 	exit(2);
 }
 
@@ -215,7 +215,7 @@ read_options(int argc, char **argv, uint64_t *seed)
 {
 	int			opt;
 
-	while ((opt = getopt(argc, argv, "w:o:c:s:l:p:ade")) != -1)
+	while ((opt = getopt(argc, argv, "w:o:c:s:l:p:aden")) != -1)
 	{
 		if (opt == 'w')
 			setup.workload = optarg;
@@ -233,6 +233,8 @@ read_options(int argc, char **argv, uint64_t *seed)
 			setup.defaults = true;
 		else if (opt == 'e')
 			setup.lie = true;
+		else if (opt == 'n')
+			setup.no_settings = setup.defaults = true;
 		else if (opt == 'l')
 		{
 			for (char *level; (level = strsep(&optarg, ",")) && setup.nlevels < MAX_LEVELS;)

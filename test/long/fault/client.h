@@ -38,6 +38,7 @@ typedef struct Setup
 	int			pause_us;		/* longest one between two transactions */
 	bool		applied_all;	/* some sessions write with it */
 	bool		defaults;		/* sessions set no read level */
+	bool		no_settings;	/* nor any other setting of pg_quorum */
 	bool		lie;			/* all reads are eventual, whatever they are called */
 	int			accounts;		/* of the bank */
 	int64_t		started_us;		/* makes names of this run only */

@@ -144,7 +144,8 @@ connected(Client *c)
 	if (good)
 	{
 		PQsetNoticeReceiver(c->conn, on_notice, c);
-		good = run_ok(c, false, SESSION_SETTINGS) &&
+		good = run_ok(c, false, SESSION_SETTINGS "%s",
+					  setup.no_settings ? " WHERE NOT name ^@ 'quorum.'" : "") &&
 			(setup.defaults || (setup.nlevels == 1 && strcmp(setup.levels[0], "eventual") == 0) ||
 			 run_ok(c, false, "SET quorum.read_consistency = '%s'", setting_of(c->level))) &&
 			(!c->applied_all ||

@@ -1,7 +1,7 @@
 #!/bin/bash
 # run.sh [WORKLOAD[,...] [FAULT[,...] [SECONDS [SEED]]]] - histories of clients on
 # all nodes under faults, judged. Workloads: append serial row set bank pair lock lease
-# election register saga two-phase merge booking watermark causal.
+# election register saga two-phase merge booking watermark causal defaults.
 # Faults, and groups of them: see test/lib/perl/FaultRun.pm (none, crashes, pauses,
 # partitions, clocks, all, ...).
 #	RUNS	how often, with seeds that follow
@@ -9,9 +9,15 @@
 #	WITNESS	1: the last member is a witness, and the second has the highest priority
 #	WRITERS	one: clients find the writer by a host list, and their default reads must be strong
 #	CONF	settings of the servers
+#	DEFAULTS	tables or peers: nobody sets anything (test/lib/perl/Defaults.pm)
 set -euo pipefail
 
-export FAULT_WORKLOADS=${1:-append,serial,row,set,bank,pair,lock,register,saga,two-phase,merge,booking,watermark,causal}
+case ${DEFAULTS:-} in
+	tables) workloads=defaults,serial,set,bank,pair,lock,booking ;;
+	peers) workloads=defaults ;;
+	*) workloads=append,serial,row,set,bank,pair,lock,register,saga,two-phase,merge,booking,watermark,causal ;;
+esac
+export FAULT_WORKLOADS=${1:-$workloads}
 [ -z "${2:-}" ] || export FAULT_FAULTS=$2
 [ -z "${3:-}" ] || export FAULT_SECONDS=$3
 [ -z "${4:-}" ] || export PGQ_SEED=$4

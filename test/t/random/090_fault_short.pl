@@ -8,11 +8,13 @@
 #	FAULT_WITNESS					the last member is a witness
 #	FAULT_WRITERS					one: the workloads of test/long/fault/client have one writer
 #	FAULT_LIE						reads are eventual, whatever they are called: must fail
+#	DEFAULTS						tables or peers: no settings (Defaults.pm), and so none of the last runs
 #	FAULT_RUNS						how often, with seeds that follow
 # (make check-fault; doc/internals/testing.md)
 use strict;
 use warnings;
 
+use Defaults;
 use FaultRun;
 use Test::More;
 
@@ -20,14 +22,16 @@ my @faults = split /,/, $ENV{FAULT_FAULTS} || 'all';
 my $seconds = $ENV{FAULT_SECONDS} || 6;
 my $seed = $ENV{PGQ_SEED} // int(rand(2**31));
 my $one_writer = ($ENV{FAULT_WRITERS} // '') eq 'one';
-my $f = FaultRun->new(nodes => $ENV{FAULT_NODES} || 3, conf => $ENV{FAULT_CONF}, witness => $ENV{FAULT_WITNESS});
+my $defaults = Defaults::way();
+my $f = FaultRun->new(nodes => $ENV{FAULT_NODES} || 3, conf => $ENV{FAULT_CONF}, witness => $ENV{FAULT_WITNESS},
+	defaults => $defaults);
 my @workloads = $ENV{FAULT_WORKLOADS} ? split /,/, $ENV{FAULT_WORKLOADS} : $f->workloads;
 
 for my $i (1 .. $ENV{FAULT_RUNS} || 1)
 {
 	for my $workload (@workloads)
 	{
-		$f->{cluster}->always_busy($seed % 2 ? 'on' : 'off');
+		$f->{cluster}->always_busy($seed % 2 ? 'on' : 'off') if !$defaults;
 		my $good = $f->run_script(workload => $workload, faults => \@faults, seconds => $seconds, seed => $seed);
 		$seed++, next if $good;
 		last if defined $good;
@@ -39,9 +43,9 @@ for my $i (1 .. $ENV{FAULT_RUNS} || 1)
 	last unless Test::More->builder->is_passing;
 }
 $f->run(workload => 'row', faults => [qw(kill-leader pause-leader one-way)], seconds => $seconds, seed => $seed, one_writer => 1)
-  if Test::More->builder->is_passing && !$ENV{FAULT_WORKLOADS};
+  if Test::More->builder->is_passing && !$ENV{FAULT_WORKLOADS} && !$defaults;
 $f->run_busy(workload => 'append', faults => \@faults, seconds => $seconds, seed => $seed)
-  if Test::More->builder->is_passing && !$ENV{FAULT_LIE} && !$one_writer && $f->data_nodes >= 3;
+  if Test::More->builder->is_passing && !$ENV{FAULT_LIE} && !$one_writer && !$defaults && $f->data_nodes >= 3;
 $f->finish;
 
 done_testing();
