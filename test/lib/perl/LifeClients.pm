@@ -9,12 +9,14 @@
 # or L(ocal) where a removed server has warned that it acts alone.
 #
 # If the cluster replicates all databases, the clients also work in those of LifeDatabases.pm.
+# If it has no settings (Defaults.pm), their sessions have none either.
 package LifeClients;
 
 use strict;
 use warnings;
 
 use Carp;
+use Defaults;
 use LifeDatabases;
 use List::Util qw(first max shuffle);
 use POSIX ();
@@ -37,7 +39,7 @@ my $COMMON_SCHEMA = q(
 	CREATE TABLE life_total (n int); INSERT INTO life_total VALUES (0);
 	CREATE TABLE life_bulk (id bigint, body text);
 	CREATE TABLE life_object (object oid);
-	CREATE TABLE life_tended AS SELECT 1 AS id; CREATE INDEX ON life_tended (id);
+	CREATE TABLE life_tended (id int); INSERT INTO life_tended VALUES (1); CREATE INDEX ON life_tended (id);
 	CREATE SEQUENCE life_sequence;
 	CREATE MATERIALIZED VIEW life_count AS SELECT count(*) FROM life_row);
 
@@ -56,8 +58,7 @@ my $HOME_SCHEMA = q(
 		AS $$ INSERT INTO public.life_step VALUES ((ctx->>'saga')::bigint) RETURNING NULL::jsonb $$;
 	CREATE TABLE life_patient (id bigint);
 	CREATE FUNCTION life_seventh(ctx jsonb) RETURNS jsonb LANGUAGE sql
-		AS $$ INSERT INTO public.life_patient VALUES ((ctx->>'saga')::bigint / least((ctx->>'attempt')::int / 7, 1)) RETURNING NULL::jsonb $$;
-	CREATE PUBLICATION life FOR TABLE life_row);
+		AS $$ INSERT INTO public.life_patient VALUES ((ctx->>'saga')::bigint / least((ctx->>'attempt')::int / 7, 1)) RETURNING NULL::jsonb $$);
 
 sub prepared
 {
@@ -85,6 +86,7 @@ sub lost_lock
 # once: for each client and round. two_steps: an error leaves open whether it was prepared. ends_session: which releases its lock.
 # is_serializable: readers refuse it, and so do all others once one is prepared.
 # is_shared: it is run only in further databases, and what it leaves belongs to none of them.
+# whole_database: where tables are designated one by one, what it leaves is not replicated.
 my %KINDS = (
 	small => { run => 'BEGIN; INSERT INTO life_row VALUES (#); UPDATE life_total SET n = n + 1; COMMIT', left => 'SELECT id FROM life_row' },
 	chunked => {
@@ -105,7 +107,7 @@ my %KINDS = (
 			ALTER DEFAULT PRIVILEGES IN SCHEMA life_schema_# GRANT SELECT ON TABLES TO PUBLIC; PREPARE TRANSACTION 'lasting #'),
 		left => q(SELECT CASE WHEN has_table_privilege('public', nspname || '.t', 'SELECT') THEN '' ELSE '-' END || substr(nspname, 13)
 			FROM pg_namespace WHERE nspname ^@ 'life_schema_') },
-	table => { run => 'CREATE TABLE life_table_# AS SELECT # AS id', left => relations('life_table_') },
+	table => { run => 'CREATE TABLE life_table_# AS SELECT # AS id', left => relations('life_table_'), whole_database => 1 },
 	constraint => { run => 'ALTER TABLE life_row ADD CONSTRAINT c# CHECK (id > 0)',
 		left => q(SELECT substr(conname, 2) FROM pg_constraint WHERE conrelid = 'life_row'::regclass AND contype = 'c') },
 	view => { run => 'CREATE MATERIALIZED VIEW life_view_# AS SELECT # AS id', left => relations('life_view_') },
@@ -113,7 +115,7 @@ my %KINDS = (
 	names => { once => 1, run =>
 		'CREATE MATERIALIZED VIEW life_names_# AS SELECT relid::regclass FROM pg_stat_all_tables' },
 	no_change => { run => 'DROP TABLE IF EXISTS public.life_none' },
-	large_object => { run => q(INSERT INTO life_object VALUES (lo_from_bytea(0, '#'))),
+	large_object => { whole_database => 1, run => q(INSERT INTO life_object VALUES (lo_from_bytea(0, '#'))),
 		left => q(SELECT CASE WHEN loid = object THEN encode(data, 'escape') ELSE '-1' END FROM pg_largeobject FULL JOIN life_object ON loid = object) },
 	sequence => { run => q(SELECT nextval('life_sequence')), distinct => 1 },
 	read => { run => q(SELECT 'writer' WHERE current_setting('transaction_read_only') = 'off'; TABLE life_total) },
@@ -166,7 +168,9 @@ sub new
 	$publisher->start;
 	$publisher->safe_psql($DB, 'CREATE TABLE life_moved (id bigint); CREATE PUBLICATION moving FOR ALL TABLES');
 	$self->use_databases if $c->{databases};
-	$c->ddl("$COMMON_SCHEMA; $HOME_SCHEMA; SELECT quorum.create_feed('life', 'life')");
+	$c->ddl("$COMMON_SCHEMA; $HOME_SCHEMA");
+	Defaults::designate($c) if $self->has_designated_tables;
+	$c->ddl(q(CREATE PUBLICATION life FOR TABLE life_row; SELECT quorum.create_feed('life', 'life')));
 	$self->{lease} = $members[0]->safe_psql($DB, q(SELECT quorum.lease_open('1 h')));
 	$self->subscribe;
 	return $self;
@@ -182,6 +186,9 @@ sub use_databases
 
 # An event is about to make this error a proper answer.
 sub expect { $_[0]{expected}{ $_[1] } = 1; }
+sub is_expected { return $_[1] =~ $EXPECTED || $_[0]{expected}{ $_[1] }; }
+
+sub has_designated_tables { return ($_[0]{cluster}{defaults} // '') eq 'tables'; }
 
 sub members { return @{ $_[0]{members} }; }
 
@@ -260,11 +267,13 @@ sub note_writers
 	unshift @{ $self->{modes} }, { since => QuorumCluster::now(), is_single => $is_single };
 }
 
-sub had_one_writer
+# Were reads to be current, and ids to ascend? That holds for one writer, and for any cluster without settings.
+sub was_like_one_server
 {
 	my ($self, $op) = @_;
 	my $mode = first { $_->{since} < $op->{ended} } @{ $self->{modes} };
 
+	return 1 if $self->{cluster}{defaults};
 	return $mode && $mode->{is_single} && $mode->{since} < $op->{began};
 }
 
@@ -347,6 +356,14 @@ sub leave_queue
 		INSERT INTO life_withdrawn VALUES ($id, $is_promised)));
 }
 
+sub statements_of
+{
+	my ($self, $kind) = @_;
+	my $sql = $KINDS{$kind}{run};
+
+	return $self->{cluster}{defaults} ? $sql =~ s/\b(?:SET (?:LOCAL )?quorum\.|SELECT set_config\()[^;]*;//gr : $sql;
+}
+
 # Without the name of a further database it runs at home. Returns false if there was no connection.
 sub operate
 {
@@ -356,7 +373,7 @@ sub operate
 	my $asks_tag = $database && !$KINDS{$kind}{is_shared} ? "$LifeDatabases::OWN_TAG;" : '';
 	my ($status, $out, $err) = $KINDS{$kind}{code} ? $KINDS{$kind}{code}->($self, $node, $id)
 	  : query($kind eq 'subscription' ? $self->{publisher} : $node,
-		$asks_tag . $KINDS{$kind}{run} =~ s/#/$id/gr =~ s/LEASE/$self->{lease}/r =~ s/CLIENT/$name/r, 30, $database);
+		$asks_tag . $self->statements_of($kind) =~ s/#/$id/gr =~ s/LEASE/$self->{lease}/r =~ s/CLIENT/$name/r, 30, $database);
 
 	%sessions = () if $KINDS{$kind}{ends_session};
 	$op{tag} = $out =~ s/^(-?\d+)\n?// ? $1 : 'none' if $asks_tag;
@@ -417,8 +434,9 @@ sub consume
 sub tasks
 {
 	my ($self, $wanted) = @_;
+	my @offered = grep { !($KINDS{$_}{whole_database} && $self->has_designated_tables) } sort keys %KINDS;
 
-	return ((grep { !$KINDS{$_}{is_shared} && $wanted->($KINDS{$_}) } sort keys %KINDS),
+	return ((grep { !$KINDS{$_}{is_shared} && $wanted->($KINDS{$_}) } @offered),
 		map { "further $_" } grep { $self->{databases} && $wanted->($KINDS{$_}) } @FURTHER_KINDS);
 }
 
@@ -588,18 +606,18 @@ sub judge_values
 	{
 		push @wrong, "$kind $op->{value} was given twice" if $count{ $op->{value} }++;
 		push @wrong, "$kind $op->{value} came after a higher one"
-		  if ($KINDS{$kind}{rising} || $self->had_one_writer($op)) && grep { $_->{ended} < $op->{began} && $_->{value} > $op->{value} } @given;
+		  if ($KINDS{$kind}{rising} || $self->was_like_one_server($op)) && grep { $_->{ended} < $op->{began} && $_->{value} > $op->{value} } @given;
 	}
 	return @wrong;
 }
 
-# The one writer sees every commit that was acknowledged before.
+# A member that takes writes sees every commit that was acknowledged before.
 sub judge_read
 {
 	my ($self, $read, @writes) = @_;
 	my $least = grep { $_->{verdict} eq 'A' && $_->{ended} < $read->{began} } @writes;
 
-	return $self->had_one_writer($read) && $read->{value} =~ /^writer (\d+)/ && $1 < $least ? "$read->{client}: read $read->{id} has seen $1 of $least commits" : ();
+	return $self->was_like_one_server($read) && $read->{value} =~ /^writer (\d+)/ && $1 < $least ? "$read->{client}: read $read->{id} has seen $1 of $least commits" : ();
 }
 
 # It has the last value that was acknowledged, or one whose verdict is unknown.
@@ -654,7 +672,7 @@ sub judge
 
 		next if $op->{state} eq '0A000' && $kind->{is_serializable};
 		push @wrong, "$op->{client}: $op->{kind} $op->{id} in $op->{database} has failed with $op->{state}: $op->{value}"
-		  if $op->{state} ne '' && $op->{state} !~ $EXPECTED && !$self->{expected}{ $op->{state} } && $op->{state} ne ($kind->{may_give} // '');
+		  if $op->{state} ne '' && !$self->is_expected($op->{state}) && $op->{state} ne ($kind->{may_give} // '');
 		($op->{verdict}) = (map({ $_->($op) } @{ $self->{doubts} }), 'A') if $op->{verdict} eq 'A';
 		push @wrong, "$op->{client}: $op->{kind} $op->{id} was acknowledged in $op->{database}, which had no tag" if $op->{verdict} eq 'A' && $op->{tag} !~ /^\d+$/;
 		push @{ $ops{ $op->{tag} }{ $op->{kind} } }, $op;

@@ -14,6 +14,7 @@ use warnings;
 use parent 'LifeSteps';
 
 use Carp;
+use Defaults;
 use File::Basename;
 use File::Path qw(rmtree);
 use LifeClients;
@@ -48,31 +49,31 @@ max_wal_size = '64MB'
 min_wal_size = '32MB'
 max_prepared_transactions = 50
 wal_retrieve_retry_interval = '1s'
-quorum.commit_timeout = '5s'
-quorum.auto_repair_interval = 0
 );
+my $HASTY_CONF = "quorum.commit_timeout = '5s'\nquorum.auto_repair_interval = 0\n";
 
 # With install_path, the cluster begins with that release, and is upgraded in its first round. With is_single, it begins with one writer.
 # With databases, it replicates all of them, and with few_slots it cannot run a worker for each.
+# With defaults, it has no settings (Defaults.pm), and the clients of DefaultClients.pm work beside the others.
 sub new
 {
 	my ($class, %args) = @_;
-	my $secret = PostgreSQL::Test::Utils::tempdir . '/secret';
+	my $has_peers = ($args{defaults} // '') eq 'peers';
 	my $slots = $args{few_slots} ? 12 : $args{databases} ? 30 : 20;
-
-	append_to_file($secret, "correct horse battery staple\n");
-	chmod 0600, $secret;
-	my $self = $class->SUPER::new(%args, conf => "${CONF}quorum.secret_file = '$secret'\nmax_worker_processes = $slots");
+	my $self = $class->SUPER::new(%args, conf => $CONF . ($has_peers ? '' : Defaults::secret_conf())
+		  . ($args{defaults} ? '' : "${HASTY_CONF}max_worker_processes = $slots"));
 	my $c = $self->{cluster};
 
-	@$self{qw(is_old is_single has_all_databases few_slots)} = @args{qw(install_path databases databases few_slots)};
+	@$self{qw(is_old is_single has_all_databases few_slots)} = ($args{install_path}, ($c->{databases}) x 2, $args{few_slots});
 	$self->configure($_, 'quorum.peers' => join ', ', map { $c->address($_) } $c->nodes) for $c->nodes;
 	$c->ddl('ALTER TABLE fault_filler ALTER body SET STORAGE EXTERNAL');
-	$c->ddl('CREATE TABLE life_a AS SELECT 1 AS id; CREATE TABLE life_b AS SELECT 2 AS id');
+	$self->create('CREATE TABLE life_a (id int); CREATE TABLE life_b (id int)');
+	$c->ddl('INSERT INTO life_a VALUES (1); INSERT INTO life_b VALUES (2)');
 	$c->ddl("CREATE FUNCTION reach_xid_limit(text) RETURNS void AS '$ENV{PGQ_TEST_DIR}/xid_limits.so' LANGUAGE c");
 	$c->ddl("CREATE FUNCTION skip_xids(int) RETURNS void AS '$ENV{PGQ_TEST_DIR}/xid_limits.so' LANGUAGE c");
 	$self->differ_on_purpose;
 	$self->{clients} = LifeClients->new($c, $self->data_nodes);
+	$self->default_clients if $self->{defaults};
 	$c->wait_until('there is one writer', sub { $self->set_writers($c->node(1), 1) }) if $args{is_single} && !$self->{is_single};
 	return $self;
 }
@@ -97,9 +98,13 @@ sub finish
 
 	$self->{cluster}->resume($_), $_->stop('immediate') for @nodes;
 	$self->{clients}->stop;    # after a failure; they hold the pipe to the links open
+	$self->default_clients->stop if $self->{defaults};
 	$self->{links}->stop;
 	rmtree([ map { $_->basedir } @nodes ]) if Test::More->builder->is_passing;
 }
+
+# The events last for the whole round.
+sub was_disturbed { return 1; }
 
 # ---------- the two rules of the one writer ----------
 
@@ -666,7 +671,8 @@ sub diverged
 
 # mild: no data is lost or copied. takes_vote: until a majority acts. first: it cannot begin during another event.
 # one_writer: it is drawn only if the cluster has that. meets_mild: the other event must be a mild one.
-# one_database: a cluster that replicates all databases refuses it.
+# one_database: a cluster that replicates all databases refuses it. whole_database: its new table has to be replicated.
+# needs_setting: a run without settings cannot bring it about.
 my %EVENTS = (
 	killed => { mild => 1 },
 	paused => { mild => 1 },
@@ -695,6 +701,8 @@ my %EVENTS = (
 	forced => { needs_tables => 1, first => 1 },
 	diverged => { needs_tables => 1, first => 1 },
 	upgraded => { first => 1 });
+$EVENTS{$_}{needs_setting} = 1 for qw(absent outlived damaged sabotaged lagging maintained switched widened upgraded);
+$EVENTS{unindexed}{whole_database} = 1;
 
 # ---------- a round ----------
 
@@ -719,6 +727,8 @@ sub draw_events
 	my @nodes;
 
 	@possible = grep { !$EVENTS{$_}{one_database} } @possible if $c->{databases};
+	@possible = grep { !$EVENTS{$_}{needs_setting} } @possible if $self->{defaults};
+	@possible = grep { !$EVENTS{$_}{whole_database} } @possible if $self->{defaults} eq 'tables';
 	$names[0] //= $self->{is_old} ? 'upgraded' : pick(@possible);
 	$names[1] //= pick(grep { $self->can_meet($names[0], $_) } @possible);
 	$_->{is_touched} = 0 for $c->nodes;
@@ -781,6 +791,19 @@ sub doubts_about_writer
 	return $self->rows_on_members("SELECT writers, writer, 'but writes go to: $writers' FROM quorum.status WHERE writer IS DISTINCT FROM '$writers'");
 }
 
+# Their checkers allow for no lost commit, so a round that may lose some is not held against them.
+sub judge_default_clients
+{
+	my ($self) = @_;
+	my $clients = $self->{clients};
+
+	# ON CONFLICT gives 42P10 on a member that is loading the table, which gets its indexes afterwards.
+	my @lines = $self->default_clients->judge(sub { $clients->is_expected($_[0]) || $_[0] =~ /^(?:lost|42P10|57014|57P0\d|08\w+)$/ });
+
+	note($self->default_clients->summary);
+	return ($clients->{has_lost_commits} ? () : @lines), Defaults::settings_made($self->{cluster});
+}
+
 # The names of the events are drawn, unless they are given.
 sub round
 {
@@ -795,6 +818,7 @@ sub round
 	my @events = $self->draw_events(@names);
 	note($self->{title} = join(' and ', map { $_->{name} } @events) . ($c->{databases} ? ', with all databases' : $self->{is_single} ? ', with one writer' : ''));
 	$clients->note_writers($self->{is_single});    # by now all members know of a switch
+	$self->default_clients->start($seed) if $self->{defaults};
 	$clients->start($seed);
 	$c->wait_until('the clients run', $self->awhile);
 	$self->run_events(@events);
@@ -807,9 +831,11 @@ sub round
 	@lines = $self->in_the_end(sub { map { "no $_ is acknowledged" } $clients->kinds_missing($ended) }) if !@lines;
 	@lines = $self->in_the_end(sub { $self->doubts_about_writer }) if !@lines && $self->{is_single};
 	$clients->stop;
+	push @lines, $self->default_clients->stop if $self->{defaults};
 	return @lines if @lines;
 
-	@lines = $clients->judge(!grep { !$_->{is_touched} } $self->data_nodes);
+	@lines = $self->judge_default_clients if $self->{defaults};
+	push @lines, $clients->judge(!grep { !$_->{is_touched} } $self->data_nodes);
 	push @lines, map { $clients->must_everywhere($_, sprintf q(SELECT '%s has lost the row that was repaired' WHERE (SELECT id FROM life_victim) IS DISTINCT FROM 1), $_->name) } $self->data_nodes;
 	push @lines, 'the members have different idempotency keys' if uniq(map { $clients->must($_, 'SELECT count(*) FROM quorum.idempotency') } $self->data_nodes) > 1;
 	push @lines, $clients->must_everywhere(pick($self->data_nodes), 'SELECT * FROM quorum.verify() WHERE same IS NOT TRUE');
