@@ -5,7 +5,7 @@
 CREATE TABLE quorum.async_change (
 	"timestamp" quorum.hlc NOT NULL,
 	row_id bigint NOT NULL,			-- table id and hash of the key; for a command 0, or minus a conflict's id
-	xid xid8 NOT NULL,
+	xid xid8 NOT NULL,				-- 0 in the placeholder of a delayed row, which is never sent
 	command cid NOT NULL,
 	follows boolean NOT NULL,		-- not the first change of its transaction
 	data bytea NOT NULL,
@@ -196,19 +196,21 @@ BEGIN
 END
 $$;
 
--- Merges the next batch; false if there is none.
+-- Merges the next batch; false if there is none. Either way it writes the delayed rows that are free.
 CREATE FUNCTION quorum._async_merge_next(lock_tables boolean DEFAULT false) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, quorum, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
 	b async_batch;
 	conflicts integer;
 BEGIN
-	PERFORM FROM async_progress WHERE EXISTS (SELECT FROM async_batch) FOR UPDATE;
+	PERFORM FROM async_progress
+	WHERE EXISTS (SELECT FROM async_batch) OR EXISTS (SELECT FROM async_change c WHERE follows AND c.xid = '0') FOR UPDATE;
 	IF NOT FOUND THEN
 		RETURN false;
 	END IF;
 	DELETE FROM async_batch WHERE entry = (SELECT min(entry) FROM async_batch) RETURNING * INTO b;
 	IF NOT FOUND THEN
+		PERFORM _async_merge_batch(merged, hlc_now(), 0, '', lock_tables) FROM async_progress;
 		RETURN false;
 	END IF;
 	INSERT INTO async_member AS m VALUES (b.node_id, b.batch, _async_last_written(b.changes), b.seen) ON CONFLICT (node_id)
@@ -245,31 +247,38 @@ $$;
 -- The oldest whole transactions that fit into 1 MB. A transaction is taken if its last
 -- change is: another one that changed the same row afterwards did so later than that.
 -- The limit grows until one transaction fits; if none fits into 32 MB, the largest is split.
+-- Later transactions come first, so that a falling timestamp separates them (async_change.h).
+-- While rows are delayed, sessions write them without having seen all that is merged.
 -- STABLE, because all of this must see one snapshot.
 CREATE FUNCTION quorum._async_next_batch(me bigint) RETURNS quorum.async_sending
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, quorum, pg_temp SET enable_sort = off AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, quorum, pg_temp SET enable_sort = off SET jit = off AS $$
 DECLARE
 	result async_sending;
 	megabytes integer;
 	upto hlc;
 	complete boolean;
 	split xid8;
+	has_delays boolean := EXISTS (SELECT FROM async_change c WHERE follows AND c.xid = '0');
 BEGIN
 	FOREACH megabytes IN ARRAY '{1, 4, 32, 32}'::integer[] LOOP
 		SELECT max(c.timestamp) INTO upto FROM (
 			SELECT c.timestamp, sum(octet_length(data)) OVER (ORDER BY c.timestamp ROWS UNBOUNDED PRECEDING) - octet_length(data) AS ahead
-			FROM async_change c ORDER BY c.timestamp LIMIT megabytes * 10000) c
+			FROM async_change c WHERE c.xid <> '0' ORDER BY c.timestamp LIMIT megabytes * 10000) c
 		WHERE ahead < megabytes * 1000000;
 		EXIT WHEN upto IS NULL;
 		complete := NOT EXISTS (SELECT FROM async_change c WHERE c.timestamp > upto);
-		SELECT me, coalesce((SELECT batch FROM async_member WHERE node_id = me), 0) + 1, (SELECT merged FROM async_progress WHERE complete),
-			count(*), coalesce(array_agg(DISTINCT row_id >> 32) FILTER (WHERE row_id > 0), '{}'), array_agg(c.timestamp), string_agg(data, '')
-		INTO result FROM async_change c
-		WHERE c.timestamp <= upto AND (complete OR c.xid = split
-			OR NOT EXISTS (SELECT FROM async_change x WHERE x.follows AND x.xid = c.xid AND x.timestamp > upto OFFSET 0));
+		SELECT me, coalesce((SELECT batch FROM async_member WHERE node_id = me), 0) + 1,
+			(SELECT CASE WHEN has_delays THEN 0 ELSE merged END FROM async_progress WHERE complete),
+			count(*), coalesce(array_agg(DISTINCT row_id >> 32) FILTER (WHERE row_id > 0), '{}'), array_agg(c.timestamp),
+			string_agg(data, '' ORDER BY c.xid DESC, c.timestamp)
+		INTO result FROM (SELECT * FROM async_change c
+			WHERE c.timestamp <= upto AND c.xid <> '0' AND (complete OR c.xid = split
+				OR NOT EXISTS (SELECT FROM async_change x WHERE x.follows AND x.xid = c.xid AND x.timestamp > upto OFFSET 0))
+			OFFSET 0) c;
 		EXIT WHEN result.count > 0;
 		IF megabytes = 32 THEN
-			SELECT xid INTO split FROM async_change c WHERE c.timestamp <= upto GROUP BY xid ORDER BY sum(octet_length(data)) DESC LIMIT 1;
+			SELECT xid INTO split FROM async_change c WHERE c.timestamp <= upto AND c.xid <> '0'
+			GROUP BY xid ORDER BY sum(octet_length(data)) DESC LIMIT 1;
 		END IF;
 	END LOOP;
 	RETURN result;
@@ -296,7 +305,8 @@ BEGIN
 	END IF;
 	-- A schema change may have marked changes since (merge_batch.c). That of a synchronous table does not, so all of those are marked.
 	IF n > 0 AND (NOT is_new OR late <> '{}') THEN
-		SELECT string_agg(CASE WHEN row_id >> 32 = ANY (late) THEN overlay(data PLACING int4send(0) FROM 21) ELSE data END, '' ORDER BY c.timestamp)
+		SELECT string_agg(CASE WHEN row_id >> 32 = ANY (late) THEN overlay(data PLACING int4send(0) FROM 21) ELSE data END, ''
+			ORDER BY c.xid DESC, c.timestamp)
 		INTO written FROM async_sending s, async_change c WHERE c.timestamp = ANY (s.timestamps);
 		UPDATE async_sending SET changes = written WHERE changes <> written;
 	END IF;
@@ -427,7 +437,7 @@ $$;
 
 -- Calls the merge function for the next conflict that this member has lost; false if there is
 -- none. The result and the command that ends the call are one transaction, so it counts once.
--- The tables of resting roles are skipped.
+-- The tables of resting roles are skipped, and so are delayed rows, which do not show what was kept.
 CREATE FUNCTION quorum._async_call_next(me bigint, resting oid[] DEFAULT '{}') RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, quorum, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
@@ -439,6 +449,7 @@ BEGIN
 	END IF;
 	SELECT * INTO c FROM async_conflict x
 	WHERE call_on = me AND row_id >> 32 <> ALL (skipped)
+		AND NOT EXISTS (SELECT FROM async_change p WHERE p.row_id = x.row_id AND p.xid = '0' OFFSET 0)
 		AND NOT EXISTS (SELECT FROM async_change p WHERE p.row_id = -x.id OFFSET 0) ORDER BY id LIMIT 1;
 	IF NOT FOUND THEN
 		RETURN false;
@@ -500,7 +511,7 @@ CREATE FUNCTION quorum._async_before_sync() RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, quorum, pg_temp AS $$
 	LOCK TABLE async_change, async_sending IN EXCLUSIVE MODE;
 	DELETE FROM async_own;
-	INSERT INTO async_own SELECT * FROM async_change;
+	INSERT INTO async_own SELECT * FROM async_change c WHERE c.xid <> '0';
 	-- Remember how far each writer had got, as an empty batch that is merged already.
 	INSERT INTO async_sending SELECT node_id, coalesce(batch, 0), NULL, 0, '{}', '{}', ''
 	FROM (SELECT hlc_node(o.timestamp) FROM async_own o EXCEPT SELECT node_id FROM async_sending) w(node_id) LEFT JOIN async_member USING (node_id);

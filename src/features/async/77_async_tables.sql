@@ -217,8 +217,9 @@ SELECT m.node_name, c.unsent, c.unsent_bytes, c.oldest_unsent, b.to_merge, coale
 	p.changed > greatest(a.seen, p.forgotten) AS holds_back
 FROM quorum._members() m LEFT JOIN quorum.async_member a USING (node_id) CROSS JOIN quorum._status() s CROSS JOIN quorum.async_progress p
 LEFT JOIN (SELECT count(*) AS unsent, coalesce(sum(octet_length(data)), 0) AS unsent_bytes, quorum.hlc_physical(quorum.min(x.timestamp)) AS oldest_unsent
-	FROM quorum.async_change x WHERE row_id <> 0) c ON m.node_id = s.node_id
-LEFT JOIN (SELECT count(*) AS to_merge FROM quorum.async_batch) b ON m.node_id = s.node_id
+	FROM quorum.async_change x WHERE row_id <> 0 AND x.xid <> '0') c ON m.node_id = s.node_id
+LEFT JOIN (SELECT count(*) + (SELECT count(DISTINCT quorum.hlc_physical(x.timestamp)) FROM quorum.async_change x WHERE follows AND x.xid = '0') AS to_merge
+	FROM quorum.async_batch) b ON m.node_id = s.node_id
 WHERE m.node_id NOT IN (SELECT node_id FROM quorum._member_traits() WHERE kind = 'witness');
 COMMENT ON VIEW quorum.async_status IS 'progress of asynchronous tables, a row for each member';
 COMMENT ON COLUMN quorum.async_status.node_name IS 'name of the member';

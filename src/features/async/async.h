@@ -18,12 +18,20 @@
 
 #define ASYNC_POLL_MS	5
 
+#define ASYNC_NO_DELAY	PG_UINT64_MAX
+
 /*
  * Are all batches up to this index merged? Checks the snapshot, or waits until
- * the deadline (0 for none).
+ * the deadline (0 for none). Only the wait includes delayed rows.
  */
 extern bool async_is_merged(uint64 index, Snapshot snapshot);
 extern bool async_wait_merged(uint64 index, int64 deadline_us);
+
+/*
+ * The oldest merged entry that rows of this table (0: of any) may not show yet, because a row lock
+ * delays them (merge_delay.c). ASYNC_NO_DELAY if there is none.
+ */
+extern uint64 async_oldest_delay(uint32 table_id, Snapshot snapshot);
 
 /* Has this member a change from before that time that is not in the log yet? */
 extern bool async_has_pending_change(HlcTimestamp before);

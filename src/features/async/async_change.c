@@ -126,6 +126,27 @@ async_row_exists(const char *index, int64 low, int64 high, Snapshot snapshot)
 	return found;
 }
 
+void
+async_scan_placeholders(AsyncScan *scan, Snapshot snapshot)
+{
+	async_scan_begin(scan, "async_change_xid", true, snapshot);
+	async_scan_range(scan, InvalidTransactionId, InvalidTransactionId);
+}
+
+uint64
+async_oldest_delay(uint32 table_id, Snapshot snapshot)
+{
+	AsyncScan	scan;
+	uint64		entry = ASYNC_NO_DELAY;
+
+	async_scan_placeholders(&scan, snapshot);
+	while (entry == ASYNC_NO_DELAY && async_scan_next(&scan))
+		if (table_id == 0 || DatumGetInt64(async_scan_value(&scan, Anum_change_row_id)) >> 32 == table_id)
+			entry = DatumGetHlcP(async_scan_value(&scan, Anum_change_timestamp))->physical_us;
+	async_scan_end(&scan);
+	return entry;
+}
+
 bool
 async_is_merged(uint64 index, Snapshot snapshot)
 {
@@ -135,7 +156,7 @@ async_is_merged(uint64 index, Snapshot snapshot)
 bool
 async_wait_merged(uint64 index, int64 deadline_us)
 {
-	while (!async_is_merged(index, SnapshotSelf))
+	while (!async_is_merged(index, SnapshotSelf) || async_oldest_delay(0, SnapshotSelf) <= index)
 	{
 		if (deadline_us != 0 && node_monotonic_us() >= deadline_us)
 			return false;
@@ -180,6 +201,7 @@ async_changes_parse(Datum data, int *count)
 		if (*count == room)
 			changes = repalloc_array(changes, AsyncChange, room *= 2);
 		change = &changes[*count];
+		memset(change, 0, sizeof(*change));
 		change->timestamp = (HlcTimestamp)
 		{
 			(int64) get_u64(next), get_u32(next + 8), get_u32(next + 12)
@@ -267,6 +289,12 @@ store_change(Datum *values, ItemPointer replaced)
 	table_close(heap, NoLock);
 }
 
+static void
+put_timestamp(bytea *data, HlcTimestamp timestamp)
+{
+	put_u32(put_u32(put_u64(VARDATA(data), timestamp.physical_us), timestamp.logical), timestamp.node);
+}
+
 /* Gives the change its timestamp. */
 static void
 insert_change(int64 row_id, CommandId command, bytea *data)
@@ -283,7 +311,7 @@ insert_change(int64 row_id, CommandId command, bytea *data)
 		[Anum_change_data - 1] = PointerGetDatum(data),
 	};
 
-	put_u32(put_u32(put_u64(VARDATA(data), timestamp.physical_us), timestamp.logical), timestamp.node);
+	put_timestamp(data, timestamp);
 	store_change(values, NULL);
 	previous_xid = xid;
 }
@@ -307,6 +335,28 @@ async_change_record(int64 row_id, CommandId command, const ImageLayout *layout, 
 		check_limits(data.len);
 	insert_change(row_id, command, (bytea *) data.data);
 	return data.len;
+}
+
+void
+async_placeholder_insert(int64 row_id, const char *key, HlcTimestamp timestamp,
+						 bool moved, bytea *log_row)
+{
+	const Size	size = VARHDRSZ + CHANGE_HEADER_SIZE + strlen(key) + 3;	/* ends of key and images */
+	bytea	   *data = palloc0(size);
+	Datum		values[Natts_change] = {
+		[Anum_change_timestamp - 1] = HlcPGetDatum(&timestamp),
+		[Anum_change_row_id - 1] = Int64GetDatum(row_id),
+		[Anum_change_xid - 1] = FullTransactionIdGetDatum(InvalidFullTransactionId),
+		[Anum_change_follows - 1] = BoolGetDatum(true), /* puts it into the index by xid */
+		[Anum_change_data - 1] = PointerGetDatum(data),
+		[Anum_change_log_row - 1] = PointerGetDatum(log_row),
+	};
+
+	SET_VARSIZE(data, size);
+	put_timestamp(data, timestamp);
+	put_u32(VARDATA(data) + 16, (row_id >> 32) | (moved ? CHANGE_MOVED : 0));
+	strcpy(VARDATA(data) + CHANGE_HEADER_SIZE, key);
+	store_change(values, NULL);
 }
 
 void
@@ -376,7 +426,7 @@ async_change_mark(AsyncScan *scan)
 	store_change(values, &scan->slot->tts_tid);
 }
 
-/* The merge worker's own commands, which have row id 0, do not count. */
+/* The merge worker's own commands, which have row id 0, do not count, nor do placeholders. */
 HlcWord
 async_oldest_pending(Snapshot snapshot)
 {
@@ -385,7 +435,8 @@ async_oldest_pending(Snapshot snapshot)
 
 	async_scan_begin(&scan, "async_change_timestamp", false, snapshot);
 	while (oldest == PG_UINT64_MAX && async_scan_next(&scan))
-		if (DatumGetInt64(async_scan_value(&scan, Anum_change_row_id)) != 0)
+		if (DatumGetInt64(async_scan_value(&scan, Anum_change_row_id)) != 0 &&
+			FullTransactionIdIsValid(DatumGetFullTransactionId(async_scan_value(&scan, Anum_change_xid))))
 			oldest = hlc_word_from_timestamp(*DatumGetHlcP(async_scan_value(&scan, Anum_change_timestamp)));
 	async_scan_end(&scan);
 	return oldest;

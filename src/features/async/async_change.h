@@ -14,7 +14,12 @@
  *	old image		all columns; none for INSERT
  *	new image		the columns that differ from the old ones; none for DELETE
  *
- * A batch is the concatenation of its changes, in any order.
+ * A batch is the concatenation of its changes. Their order does not affect the result. Those of one
+ * transaction are adjacent and ascend by timestamp, so a lower timestamp begins another transaction.
+ *
+ * A placeholder is a row of quorum.async_change that only carries the log row of a delayed row
+ * (merge_delay.c), and is never sent. It has no images, and transaction id 0. Its timestamp has the
+ * index of an entry in place of a time, so it comes before the row's real changes.
  *
  * Sessions insert into quorum.async_change while they hold the lock on the row
  * that they changed. Committed changes are updated and deleted only by the
@@ -57,7 +62,17 @@ typedef struct AsyncChange
 	const char *key;
 	const char *old_image;
 	const char *new_image;
+
+	/* set by merge_delay.c */
+	int			transaction;	/* its number within one merge */
+	HlcTimestamp delayed_as;	/* the timestamp for its row's placeholder, or zero */
 } AsyncChange;
+
+static inline bool
+async_is_placeholder(const AsyncChange *change)
+{
+	return change->table_id != 0 && *change->old_image == '\0' && *change->new_image == '\0';
+}
 
 /* A scan of one of the extension's tables in the order of an index. */
 typedef struct AsyncScan
@@ -79,6 +94,9 @@ extern void async_scan_begin(AsyncScan *scan, const char *index, bool ranged, Sn
 extern void async_scan_range(AsyncScan *scan, int64 low, int64 high);
 extern bool async_scan_next(AsyncScan *scan);
 extern void async_scan_end(AsyncScan *scan);
+
+/* Begins a scan of all placeholders, the oldest first. */
+extern void async_scan_placeholders(AsyncScan *scan, Snapshot snapshot);
 
 /* Does the snapshot see a row in this range of the index? */
 extern bool async_row_exists(const char *index, int64 low, int64 high, Snapshot snapshot);
@@ -107,6 +125,10 @@ extern Size async_change_record(int64 row_id, CommandId command, const ImageLayo
  */
 extern void async_changes_postpone(int64 row_id, const char *key, CommandId from);
 
+/* Inserts a placeholder for the row. */
+extern void async_placeholder_insert(int64 row_id, const char *key, HlcTimestamp timestamp,
+									 bool moved, bytea *log_row);
+
 /* Replaces the scan's current change with one that has this log_row. */
 extern void async_change_set_log_row(AsyncScan *scan, bytea *image);
 
@@ -126,6 +148,9 @@ extern HlcWord async_oldest_pending(Snapshot snapshot);
 
 /* Is this process the merge worker? */
 extern bool async_is_merge_worker;
+
+/* merge_delay.c: from now on, the merge does not wait for the row locks of running transactions. */
+extern void merge_delay_stop_waiting(void);
 
 /* async_capture.c: members of Feature */
 extern void async_after_utility(Node *stmt, bool failed);

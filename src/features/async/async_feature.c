@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "utils/guc.h"
+#include "utils/snapmgr.h"
 
 #include "feature.h"
 #include "features/async/async.h"
@@ -76,7 +77,9 @@ table_event(TableEvent event, Oid relid)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this server has changes of asynchronous tables that the other members may lack"),
 				 errhint("They get them if it joins again with its tables.")));
-	else if (event == TABLES_RELEASING && internal_sql_has_rows(relid_by_name("quorum", "async_batch")))
+	else if (event == TABLES_RELEASING &&
+			 (internal_sql_has_rows(relid_by_name("quorum", "async_batch")) ||
+			  async_oldest_delay(0, SnapshotSelf) != ASYNC_NO_DELAY))
 		async_tables_settle();
 	else if (event == TABLES_RELEASED)
 		(void) internal_sql_delete_rows(relid_by_name("quorum", "async_sending"), RowExclusiveLock);

@@ -277,6 +277,8 @@ merge_pending(RowPass *pass, const RowChanges *row, MergeRow *state)
 		MemoryContextReset(scratch[current]);
 		MemoryContextSwitchTo(scratch[current]);
 		more = (pending = next_pending(pass, row)) != NULL;
+		if (more && async_is_placeholder(pending))
+			continue;
 		if (more && merge_table_decode(pass->table, pending, &next) != NULL)
 			continue;			/* it will be rejected */
 		MemoryContextSwitchTo(caller);
@@ -350,17 +352,28 @@ rewind_row(RowPass *pass, RowChanges *row)
 	merge_table_write_row(pass->table, locked, read_log_row(pass, first_pending(pass, row)));
 }
 
+/* A delayed row has its placeholder before the batch's changes. */
+static int
+first_real_change(const RowChanges *row)
+{
+	return async_is_placeholder(&row->changes[0]) ? 1 : 0;
+}
+
 /* Merges the batch's changes into the log row, and returns the new log row. */
 static MergeValues
 advance_log_row(RowPass *pass, const RowChanges *row, MergeValues log_row)
 {
 	MergeTable *table = pass->table;
 	const MergeEntry *entry = table->entry;
-	MergeRow	state = load_timestamps(pass, row, log_row);
+	const int	first = first_real_change(row);
+	MergeRow	state;
 
 	table->key = row->key;
-	table->row_has_moved = false;
-	for (int i = 0; i < row->nchanges; i++)
+	table->row_has_moved = first > 0 && row->changes[0].moved;
+	if (first == row->nchanges)
+		return log_row;
+	state = load_timestamps(pass, row, log_row);
+	for (int i = first; i < row->nchanges; i++)
 	{
 		MergeChange change;
 		const char *problem = row->rejected ? row->rejected : merge_table_decode(table, &row->changes[i], &change);
@@ -421,6 +434,32 @@ merge_uncontested_row(RowPass *pass, RowChanges *row)
 	return true;
 }
 
+/* Advances the log row in a placeholder, and neither locks nor writes the table's row. */
+static void
+delay_row(RowPass *pass, RowChanges *row)
+{
+	MergeTable *table = pass->table;
+	const AsyncChange *oldest = &row->changes[0];
+	StringInfo	image = begin_bytea();
+	const AsyncChange *first;
+	MergeValues log_row;
+	MergeValues merged;
+
+	if (row->nchanges == 1 && hlc_compare(oldest->timestamp, oldest->delayed_as) == 0)
+		return;					/* its placeholder is up to date */
+
+	/* In this order: a change that commits in between has the log row as its old row. */
+	log_row = merge_table_read_row(table, row->key);
+	if ((first = first_pending(pass, row)) != NULL)
+		log_row = read_log_row(pass, first);
+	merged = advance_log_row(pass, row, log_row);
+	merge_table_rehearse(table, log_row, merged);
+	delete_pending(pass, row);
+	(void) row_image_write(image, table->layout, merged, NULL);
+	async_placeholder_insert(row->row_id, row->key, oldest->delayed_as, table->row_has_moved,
+							 end_bytea(image));
+}
+
 static void
 merge_row(RowPass *pass, RowChanges *row)
 {
@@ -432,6 +471,11 @@ merge_row(RowPass *pass, RowChanges *row)
 	if (table->entry->node_id == node_id() && table->asynchronous && !table->layout->names_objects && row->rejected == NULL &&
 		merge_uncontested_row(pass, row))
 		return;
+	if (!hlc_is_zero(row->changes[0].delayed_as))
+	{
+		delay_row(pass, row);
+		return;
+	}
 
 	/* In this order: once the row is locked, all its changes are visible. */
 	pass->locked = merge_table_lock_row(table, row->key);
@@ -477,7 +521,10 @@ reject_row(RowPass *pass, RowChanges *row)
 	const AsyncChange *first = layout->names_objects && pass->table->asynchronous ? first_pending(pass, row) : NULL;
 
 	pass->table->may_differ |= first != NULL && first->schema == layout->schema;
-	for (int i = 0; i < row->nchanges; i++)
+
+	/* Other members have stored the log row that a placeholder has. */
+	pass->table->may_differ |= async_is_placeholder(&row->changes[0]);
+	for (int i = first_real_change(row); i < row->nchanges; i++)
 		merge_conflict_reject(pass->table, &row->changes[i], row->rejected);
 	delete_pending(pass, row);
 }
@@ -620,7 +667,7 @@ merge_table_changes(MergeEntry *entry, AsyncChange *changes, int count, LOCKMODE
 	if (table->layout->names_objects)
 		await_named_indexes(table, changes, count);
 	merge_rows(table, rows, nrows);
-	if (table->has_evaluated && table->asynchronous && async_is_overtaken(entry->index))
+	if (table->has_evaluated && table->asynchronous && entry->node_id != 0 && async_is_overtaken(entry->index))
 		table->may_differ |= async_catalog_use(table->rel) != USES_NO_CATALOG;
 	merge_table_close(table);
 	return true;
@@ -638,6 +685,8 @@ merge_other_changes(const AsyncChange *changes, int count, Oid hlc_type)
 	{
 		Datum		values[] = {HlcPGetDatum(&change->timestamp), CStringGetTextDatum(change->table_id == 0 ? change->key : "{}")};
 
+		if (async_is_placeholder(change))
+			continue;			/* the next merge deletes it */
 		internal_sql_run("SELECT quorum._async_run_command($1, $2::jsonb)", 2, types, values, NULL, SPI_OK_SELECT);
 		SPI_freetuptable(SPI_tuptable);
 	}
@@ -662,7 +711,8 @@ drop_repeated(AsyncChange *changes, int count, uint32 sender, Oid hlc_type)
 
 /*
  * _async_merge_batch(entry, timestamp, node_id, changes, lock_tables) - returns the
- * number of conflicts, or NULL if the batch had no rows.
+ * number of conflicts, or NULL if the batch had no rows. An empty batch of node 0
+ * only writes the delayed rows that are free.
  */
 Datum
 quorum_async_merge_batch(PG_FUNCTION_ARGS)
@@ -670,13 +720,19 @@ quorum_async_merge_batch(PG_FUNCTION_ARGS)
 	MergeEntry	entry = {PG_GETARG_INT64(0), *PG_GETARG_HLC_P(1), (uint32) PG_GETARG_INT64(2)};
 	const TimestampTz transaction_start = GetCurrentTransactionStartTimestamp();
 	const TimestampTz statement_start = GetCurrentStatementStartTimestamp();
+	const LOCKMODE lockmode = PG_GETARG_BOOL(4) ? ExclusiveLock : RowExclusiveLock;
+	volatile bool has_rows = false;
 	int			count;
-	AsyncChange *changes = async_changes_parse(PG_GETARG_DATUM(3), &count);
+	AsyncChange *volatile changes = async_changes_parse(PG_GETARG_DATUM(3), &count);
 
 	/* Other members have merged a batch of 1.1 or earlier with its repeated changes. */
 	if (!entry_predates(PGQ_V1_2))
 		count = drop_repeated(changes, count, entry.node_id, get_fn_expr_argtype(fcinfo->flinfo, 1));
+	for (int i = 0; i < count && !has_rows; i++)
+		has_rows = changes[i].table_id != 0;
+	changes = merge_delay_add_placeholders(changes, &count);
 	qsort(changes, count, sizeof(AsyncChange), compare_changes);
+	merge_delay_choose(changes, count, entry.index, lockmode);
 
 	/*
 	 * now() in a CHECK constraint or a default must be the same on all
@@ -690,7 +746,7 @@ quorum_async_merge_batch(PG_FUNCTION_ARGS)
 			while (end < count && changes[end].table_id == changes[first].table_id)
 				end++;
 			if (changes[first].table_id == 0 ||
-				!merge_table_changes(&entry, changes + first, end - first, PG_GETARG_BOOL(4) ? ExclusiveLock : RowExclusiveLock))
+				!merge_table_changes(&entry, changes + first, end - first, lockmode))
 				merge_other_changes(changes + first, end - first, get_fn_expr_argtype(fcinfo->flinfo, 1));
 		}
 	}
@@ -699,7 +755,7 @@ quorum_async_merge_batch(PG_FUNCTION_ARGS)
 		start_time_set(transaction_start, statement_start);
 	}
 	PG_END_TRY();
-	if (count == 0 || changes[count - 1].table_id == 0)
+	if (!has_rows)
 		PG_RETURN_NULL();
 	PG_RETURN_INT32(entry.nconflicts);
 }

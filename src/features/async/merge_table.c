@@ -13,6 +13,7 @@
  */
 #include "postgres.h"
 
+#include "access/heapam.h"
 #include "access/table.h"
 #include "access/transam.h"
 #include "catalog/pg_type.h"
@@ -21,6 +22,7 @@
 #include "optimizer/optimizer.h"
 #include "rewrite/rewriteHandler.h"
 #include "miscadmin.h"
+#include "storage/bufmgr.h"
 #include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
@@ -74,6 +76,13 @@ typedef struct KeyConversion
 	MergeTable *table;
 	const char *key;
 } KeyConversion;
+
+typedef struct LockSearch
+{
+	MergeTable *table;
+	const char *key;
+	TransactionId locker;
+} LockSearch;
 
 /*
  * Other members may have been faster, and have the row. Going on is safe only
@@ -560,6 +569,62 @@ merge_table_lock_row(MergeTable *table, const char *key)
 			break;				/* from before the primary key was changed */
 	}
 	return NULL;
+}
+
+MergeValues
+merge_table_read_row(MergeTable *table, const char *key)
+{
+	ItemPointerData tid;
+	MergeValues values;
+
+	if (!merge_table_read_key(table, key) || !find_row(table, &tid, true))
+		return NULL;
+	values = row_image_values(table->layout, table->old_slot);
+	return strcmp(key, row_image_key(table->layout, values)) == 0 ? values : NULL;
+}
+
+/* A dirty snapshot also finds a row that is being inserted. Several lockers count as an old one. */
+static void
+find_locker(void *arg)
+{
+	LockSearch *search = arg;
+	MergeTable *table = search->table;
+	TupleTableSlot *slot;
+	SnapshotData dirty;
+	IndexScanDesc scan;
+
+	if (!merge_table_read_key(table, search->key))
+		return;
+	InitDirtySnapshot(dirty);
+	slot = table_slot_create(table->rel, NULL);
+	scan = compat_index_beginscan(table->rel, table->primary_key, &dirty, table->layout->nkeys);
+	index_rescan(scan, table->scan_keys, table->layout->nkeys, NULL, 0);
+	if (index_getnext_slot(scan, ForwardScanDirection, slot) && TTS_IS_BUFFERTUPLE(slot))
+	{
+		const Buffer buffer = ((BufferHeapTupleTableSlot *) slot)->buffer;
+		HeapTuple	tuple = ExecFetchSlotHeapTuple(slot, false, NULL);
+
+		LockBuffer(buffer, BUFFER_LOCK_SHARE);
+		if (HeapTupleSatisfiesUpdate(tuple, GetCurrentCommandId(false), buffer) != TM_BeingModified)
+			search->locker = dirty.xmin;
+		else if ((tuple->t_data->t_infomask & HEAP_XMAX_IS_MULTI) != 0)
+			search->locker = FrozenTransactionId;
+		else
+			search->locker = HeapTupleHeaderGetRawXmax(tuple->t_data);
+		LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
+	}
+	index_endscan(scan);
+	ExecDropSingleTupleTableSlot(slot);
+}
+
+bool
+merge_table_row_is_locked(MergeTable *table, const char *key, TransactionId before)
+{
+	LockSearch	search = {table, key, InvalidTransactionId};
+
+	/* A key that does not fit the table is rejected by the merge. */
+	(void) merge_try(table, find_locker, &search);
+	return TransactionIdIsValid(search.locker) && TransactionIdPrecedes(search.locker, before);
 }
 
 /*

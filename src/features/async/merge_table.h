@@ -101,6 +101,12 @@ extern bool merge_table_read_key(MergeTable *table, const char *key);
 /* Locks the row with this key and returns it, or NULL. */
 extern MergeValues merge_table_lock_row(MergeTable *table, const char *key);
 
+/* The same without a lock: the row's last committed version. */
+extern MergeValues merge_table_read_row(MergeTable *table, const char *key);
+
+/* Would storing a row with this key wait for a transaction that precedes that one? */
+extern bool merge_table_row_is_locked(MergeTable *table, const char *key, TransactionId before);
+
 /* Replaces what merge_table_lock_row() has just returned. Fires no triggers. */
 extern void merge_table_write_row(MergeTable *table, MergeValues locked, MergeValues values);
 
@@ -121,6 +127,14 @@ extern const char *merge_try(MergeTable *table, void (*function) (void *arg), vo
 
 /* Between the rows of one merge_try(): each gets quorum.max_evaluation_time. */
 extern void merge_restart_time_limit(void);
+
+/* merge_delay.c */
+
+/* Returns the batch's changes and all placeholders, and numbers their transactions. */
+extern AsyncChange *merge_delay_add_placeholders(const AsyncChange *batch, int *count);
+
+/* Sets delayed_as in those changes, which must be sorted by table and key. */
+extern void merge_delay_choose(AsyncChange *changes, int count, int64 entry, LOCKMODE lockmode);
 
 /* merge_types.c */
 extern void merge_types_install(MergeRules *rules);

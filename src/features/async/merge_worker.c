@@ -16,7 +16,8 @@
  * deadlock_timeout is the shorter one, and its lock_timeout ends a wait before
  * a session that closes the cycle later runs its own check. A batch locks many
  * rows and could lose every time, so the attempt after a deadlock locks the
- * tables instead.
+ * tables instead. The attempt after a time-out delays the rows that are still
+ * locked (merge_delay.c).
  *
  * It polls for the log. In node_wait_applied() it would count as a session, for
  * whose sake readers are canceled and schema statements overtake the merge.
@@ -80,6 +81,9 @@ bool		async_is_merge_worker = false;
 static int	step_sqlstate;		/* of the last step; 0 if it succeeded */
 static int64 unvacuumed = 0;	/* changes sent since quorum.async_change was
 								 * vacuumed */
+
+/* async_oldest_delay() after the last merge. */
+static uint64 oldest_delay = ASYNC_NO_DELAY;
 
 /* An owner of tables whose merge functions were called; in TopMemoryContext. */
 typedef struct MergeTurn
@@ -229,6 +233,15 @@ run_step(int64 (*step) (const char *text, int64 argument), const char *text, int
 	return result;
 }
 
+static int64
+run_merging(const char *query, int64 lock_tables)
+{
+	const int64 result = run_query(query, lock_tables);
+
+	oldest_delay = async_oldest_delay(0, SnapshotSelf);
+	return result;
+}
+
 /* Returns how many batches were merged. */
 static int
 merge_batches(void)
@@ -238,16 +251,22 @@ merge_batches(void)
 
 	for (merged = 0; merged < STEPS_PER_ROUND; merged++)
 	{
+		const uint64 delay_before = oldest_delay;
 		int64		result;
 
 		if (pg_atomic_read_u64(&shared->trying_since_us) == 0)
 			pg_atomic_write_u64(&shared->trying_since_us, node_monotonic_us());
-		result = run_step(run_query, query, false);
+		result = run_step(run_merging, query, false);
 		if (ERRCODE_TO_CATEGORY(step_sqlstate) == ERRCODE_TRANSACTION_ROLLBACK)
-			result = run_step(run_query, query, true);
+			result = run_step(run_merging, query, true);
+		if (step_sqlstate == ERRCODE_LOCK_NOT_AVAILABLE)
+		{
+			merge_delay_stop_waiting();
+			result = run_step(run_merging, query, false);
+		}
 		if (step_sqlstate != 0)
 			pg_atomic_fetch_add_u32(&shared->failures, 1);
-		else
+		else if (oldest_delay == ASYNC_NO_DELAY || oldest_delay != delay_before)
 			pg_atomic_write_u64(&shared->trying_since_us, 0);
 		if (result != 1)
 			break;
@@ -415,7 +434,7 @@ run_progress(const char *query, int64 unused)
 	}
 	merged_index = run_query(query, unused);
 	if (merged_index != NO_RESULT)
-		unsent_note_progress(sent, (uint64) merged_index, (uint64) merged_index);
+		unsent_note_progress(sent, (uint64) merged_index, Min((uint64) merged_index, oldest_delay - 1));
 	return merged_index;
 }
 
@@ -436,12 +455,13 @@ report_progress(bool has_merged)
 static long
 run_round(long last_rest_ms)
 {
+	const uint64 delay_before = oldest_delay;
 	bool		backlog = false;
 	int64		sent = may_send() ? send_batch(&backlog) : 0;
 	int			merged = merge_batches();
 	int			called = 0;
 
-	report_progress(merged > 0);
+	report_progress(merged > 0 || oldest_delay != delay_before);
 	while (called < STEPS_PER_ROUND && call_merge_function())
 		called++;
 	if (called > 0)

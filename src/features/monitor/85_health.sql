@@ -198,7 +198,7 @@ WITH s AS MATERIALIZED (
 	UNION ALL
 	-- Not critical, or any role's row lock could take the member out of a load balancer.
 	SELECT 4, 'merges', node_name, 'warning', format('its merge of asynchronous tables has not moved for %s s', seconds),
-		'Look there for a transaction that locks such a table or its rows: pg_blocking_pids() of the merge worker names it. Otherwise see its server log.'
+		'Look there for a transaction that locks such a table or its rows: pg_stat_activity shows the oldest ones. Otherwise see its server log.'
 	FROM m, quorum._merge_stall(node_id) seconds WHERE reachable AND seconds >= 10
 	UNION ALL
 	SELECT 5, 'clock', node_name,

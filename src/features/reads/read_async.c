@@ -10,7 +10,8 @@
  * snapshot shows no unmerged batch up to the entry that they name.
  *
  * These tables are there to work while members are away, so a member that cannot
- * be asked causes a WARNING and no error.
+ * be asked causes a WARNING and no error. So does a change that the table cannot
+ * show yet because a session has locked its row: a query never waits for a row lock.
  *
  * A snapshot that has to stay, that of a transaction or of a query with stable
  * functions, is taken before we know which tables will be read. We try the same
@@ -23,6 +24,7 @@
 
 #include "access/xact.h"
 #include "fmgr.h"
+#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
@@ -36,6 +38,7 @@
 #include "replay/replay.h"
 #include "rows/capture.h"
 #include "rows/locks/ddl_lock.h"
+#include "rows/tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_wait_sent);
 
@@ -137,6 +140,16 @@ snapshot_has_changes(Snapshot snapshot)
 	return read_snapshot_holds(snapshot, last.index) && async_is_merged(last.index, snapshot);
 }
 
+/* One of the tables in which a row lock delays a change that the last wait was for, or InvalidOid. */
+static Oid
+delayed_table(const List *relids, Snapshot snapshot)
+{
+	foreach_oid(relid, relids)
+		if (keys_is_asynchronous(relid) && async_oldest_delay(tables_id_of_oid(relid), snapshot) <= last.index)
+			return relid;
+	return InvalidOid;
+}
+
 static void
 note_reached(ReadReached *reached)
 {
@@ -167,6 +180,18 @@ warn_of_missing_members(const ReadReached *reached)
 						   psprintf("Unsent changes could not be requested from %s.", last.missing));
 }
 
+/* False: no row of these tables is delayed. */
+static bool
+warn_of_delay(const List *relids, ReadLevel level, Snapshot snapshot)
+{
+	const Oid	relid = delayed_table(relids, snapshot);
+
+	if (OidIsValid(relid))
+		warn_of_older_data(level, psprintf("Changes of some rows of table \"%s\" wait for the row locks of this transaction or another one.",
+										   get_rel_name(relid)));
+	return OidIsValid(relid);
+}
+
 bool
 read_reach_merged(const List *relids, ReadReached *reached, Snapshot snapshot)
 {
@@ -179,6 +204,7 @@ read_reach_merged(const List *relids, ReadReached *reached, Snapshot snapshot)
 	if (is_reached(reached))
 	{
 		warn_of_missing_members(reached);
+		(void) warn_of_delay(relids, reached->level, snapshot);
 		return true;
 	}
 
@@ -198,6 +224,10 @@ read_reach_merged(const List *relids, ReadReached *reached, Snapshot snapshot)
 	note_reached(reached);
 	warn_of_missing_members(reached);
 	is_in_snapshot = snapshot_has_changes(snapshot) && (wanted_as_of(reached) != 0 || !token_outdates_snapshot());
+
+	/* A delay that has ended since the snapshot calls for a new one. */
+	if (!warn_of_delay(relids, reached->level, SnapshotSelf))
+		is_in_snapshot = is_in_snapshot && !OidIsValid(delayed_table(relids, snapshot));
 	if (!is_in_snapshot && IsolationUsesXactSnapshot())
 		missed_by = GetCurrentTransactionStartTimestamp();
 	return is_in_snapshot;
