@@ -58,4 +58,25 @@ extern int	delivery_lock_wait_ms(void);
 /* May its rows be applied ahead while it is still running (stream.c)? */
 extern bool delivery_may_stream(void);
 
+/* ---------- unreplicated.c: changes that the entry does not carry ---------- */
+
+/*
+ * Has the transaction changed what other sessions can see, but the write set does not show? That is
+ * an ordinary, asynchronous or unlogged table, or a local large object.
+ */
+extern bool unreplicated_has_change(void);
+
+/* The same, and it has changed nothing that is replicated. */
+extern bool unreplicated_is_all(void);
+
+/* At COMMIT: refuses such a transaction if its id has been given out. */
+extern void unreplicated_check_id(void);
+
+/*
+ * The end of the safe time of the transaction's locks, by node_monotonic_us(), or 0. Until then it
+ * may commit although the cluster has not checked them. src/xact/commit.c clears this, and reads it
+ * after Feature.before_commit.
+ */
+extern int64 unreplicated_safe_until_us;
+
 #endif							/* PGQ_DELIVERY_H */

@@ -14,6 +14,10 @@
  * If it fails after the decision, the apply worker applies the entry, just as
  * on other members.
  *
+ * A transaction whose changes are all in tables that the log does not carry can
+ * have an entry too, for the keys of its locks or for its notifications. That
+ * entry decides nothing: the local commit does, so the outcome is never in doubt.
+ *
  * Parallel workers change nothing and the apply worker captures nothing. Every
  * other process that changes replicated tables proposes, including other
  * extensions' background workers.
@@ -60,6 +64,10 @@
 
 #define MAX_RECHECKS	10
 
+/* The bounds of a wait for an entry that the transaction can do without. */
+#define OPTIONAL_WAIT_MIN_MS	100
+#define OPTIONAL_WAIT_MAX_MS	2000
+
 /* ---------- up to the verdict ---------- */
 
 /* An exception block or a savepoint has caught the conflict's error, and with it may have dropped a change. */
@@ -77,7 +85,10 @@ refuse_if_lost(void)
 			 errhint("%s", CONFLICT_HINT)));
 }
 
-/* Add what has left no record or key so far. True: a feature needs an entry even without records. */
+/*
+ * Add what has left no record or key so far, except for notifications. True: a feature needs an
+ * entry even without records.
+ */
 static bool
 complete_write_set(void)
 {
@@ -87,6 +98,8 @@ complete_write_set(void)
 	uncaptured_collect();		/* before tables are added or sent whole */
 	ddlrows_before_commit();
 	newtables_before_commit();
+	unreplicated_check_id();	/* before two-phase commit asks for the id itself */
+	unreplicated_safe_until_us = 0;
 	needs_entry = features_before_commit(); /* after new tables were added */
 	if (writeset_has_records())
 	{
@@ -98,7 +111,6 @@ complete_write_set(void)
 	}
 	if (delivery_has(FACT_OBJECT_NAME))
 		keys_add_names(false);
-	notify_before_proposal();	/* must add the last records */
 	return needs_entry;
 }
 
@@ -277,7 +289,8 @@ report_place_lost(uint64 index)
 	commit_report_unknown("");
 }
 
-static void
+/* False: the session has given up. */
+static bool
 wait_for_commit_order(uint64 index)
 {
 	int64		begun;
@@ -285,13 +298,12 @@ wait_for_commit_order(uint64 index)
 
 	conflict_clear_victim();
 	if (node_applied_index() == index - 1)
-		return;
+		return true;
 	begun = node_monotonic_us();
 	mine = node_commit_order_wait(index, conflict_decided_must_abort);
 	stats_add(STAT_ORDER_WAITS, 1);
 	stats_add(STAT_ORDER_WAIT_US, node_monotonic_us() - begun);
-	if (!mine)
-		report_place_lost(index);
+	return mine;
 }
 
 static void
@@ -312,11 +324,117 @@ arm_local_commit(void)
 		synchronous_commit = Min(synchronous, SYNCHRONOUS_COMMIT_LOCAL_FLUSH);
 }
 
+/* The entry decides the transaction. */
+static void
+commit_by_log(void)
+{
+	NodeAnswer	answer;
+
+	propose_write_set(false, &answer);
+	commit_report_verdict(&answer);
+	if (!wait_for_commit_order(answer.index))
+		report_place_lost(answer.index);
+	arm_local_commit();
+	RESUME_CANCEL_INTERRUPTS();
+}
+
+static void
+commit_without_entry(void)
+{
+	if (xact.writer_since != 0 && xact.needs_writer)
+	{
+		writer_await_lease();	/* for unlogged tables */
+		if (writer_is_single())
+			writer_require();	/* we may have moved the writer ourselves */
+	}
+	writeset_close_file();
+}
+
+/*
+ * The waits for the verdict and for the commit order each get a third of the safe time, so that the
+ * transaction can still commit afterwards. If that is too short for any answer, they get it all.
+ */
+static int
+optional_wait_ms(void)
+{
+	const int64 third_ms = (unreplicated_safe_until_us - node_monotonic_us()) / 3000;
+	const int	wait_ms = (int) Min(third_ms, OPTIONAL_WAIT_MAX_MS);
+
+	if (unreplicated_safe_until_us == 0 || third_ms < OPTIONAL_WAIT_MIN_MS)
+		return quorum_commit_timeout_ms;
+	return quorum_commit_timeout_ms == 0 ? wait_ms : Min(wait_ms, quorum_commit_timeout_ms);
+}
+
+/*
+ * Proposes an entry that has none of the transaction's changes, and waits for its place in the
+ * commit order. False: that has taken too long. The entry may then get into the log or not.
+ */
+static bool
+try_entry(int wait_ms)
+{
+	const int	commit_timeout_ms = quorum_commit_timeout_ms;
+	volatile bool is_next = false;
+
+	quorum_commit_timeout_ms = wait_ms;
+	PG_TRY();
+	{
+		NodeAnswer	answer;
+
+		propose_write_set(false, &answer);
+
+		/* From here on an error is a plain rollback, and the entry's status means nothing. */
+		commit_unwatch_errors();
+		xact.entry.id = xact_session.last_id = (RaftXactId) {0};
+		if (answer.verdict != NODE_UNKNOWN && answer.verdict != NODE_UNAVAILABLE)
+			commit_report_verdict(&answer);
+		is_next = answer.verdict == NODE_COMMITTED && wait_for_commit_order(answer.index);
+	}
+	PG_FINALLY();
+	{
+		quorum_commit_timeout_ms = commit_timeout_ms;
+	}
+	PG_END_TRY();
+	return is_next;
+}
+
+/*
+ * For a transaction whose changes are all outside the log. If it commits at the place of its entry,
+ * no later holder of its locks can miss those changes. Without a verdict it commits all the same,
+ * unless a feature needs the entry or a lock may have expired.
+ */
+static void
+commit_beside_entry(bool needs_entry)
+{
+	Assert(!xact.id_is_given_out);
+	if (try_entry(needs_entry ? quorum_commit_timeout_ms : optional_wait_ms()))
+	{
+		arm_local_commit();
+		RESUME_CANCEL_INTERRUPTS();
+		return;
+	}
+	node_commit_order_abandon();
+	xact.entry.index = 0;
+	xact_enter(XACT_ACTIVE);
+	if (conflict_is_victim())
+		conflict_raise_if_victim();
+	RESUME_CANCEL_INTERRUPTS();
+	InterruptPending = true;	/* the wait may have put a cancel aside */
+	CHECK_FOR_INTERRUPTS();
+	if (needs_entry ||
+		(unreplicated_safe_until_us != 0 && node_monotonic_us() >= unreplicated_safe_until_us))
+		node_report_no_quorum("", "The transaction's locks could not be checked in time.");
+	if (writeset_has_records())
+		ereport(WARNING,
+				(errmsg("notifications may be delivered on this server alone, or twice"),
+				 errdetail("The cluster has not confirmed them in time.")));
+	commit_without_entry();
+}
+
 void
 xact_pre_commit(void)
 {
-	NodeAnswer	answer;
-	bool		has_fences;
+	bool		needs_entry;
+	bool		log_decides;
 
 	plain_read_ends();
 	replay_pre_commit();
@@ -325,24 +443,17 @@ xact_pre_commit(void)
 	ahead_pre_commit();
 	if (replication_is_applying())
 		return;
-	has_fences = complete_write_set();
+	needs_entry = complete_write_set();
+	log_decides = writeset_has_records() || xact.id_is_given_out;
+	notify_before_proposal();	/* must add the last records */
 	large_xact_before_commit();
-	if (!writeset_has_records() && !has_fences && !xact.id_is_given_out)
-	{
-		if (xact.writer_since != 0 && xact.needs_writer)
-		{
-			writer_await_lease();	/* for unlogged tables */
-			if (writer_is_single())
-				writer_require();	/* we may have moved the writer ourselves */
-		}
-		writeset_close_file();
-		return;
-	}
-	propose_write_set(false, &answer);
-	commit_report_verdict(&answer);
-	wait_for_commit_order(answer.index);
-	arm_local_commit();
-	RESUME_CANCEL_INTERRUPTS();
+	if (!log_decides && !needs_entry && !writeset_has_records() &&
+		(unreplicated_safe_until_us == 0 || !member_may(NEED_PROMPT_WRITE)))
+		commit_without_entry();
+	else if (log_decides || !unreplicated_has_change())
+		commit_by_log();
+	else
+		commit_beside_entry(needs_entry);
 }
 
 /* ---------- PREPARE TRANSACTION ---------- */
@@ -372,7 +483,10 @@ xact_pre_prepare(void)
 	refuse_in_further_database("PREPARE TRANSACTION");
 	refuse_prepare_with_id();
 	if (prepare_begin())
+	{
 		has_fences = complete_write_set();
+		notify_before_proposal();
+	}
 	else
 	{
 		large_object_before_commit();

@@ -29,7 +29,9 @@ static const uint32 transitions[] = {
 	[XACT_SEALED] = TO(PROPOSED) | TO(LOST) | TO(ACTIVE),
 	[XACT_LOST] = 0,
 	[XACT_PROPOSED] = TO(DECIDED) | TO(IN_DOUBT) | TO(SEALED),
-	[XACT_IN_DOUBT] = 0,
+
+	/* An entry that carries none of the transaction's changes does not decide it (xact/commit.c). */
+	[XACT_IN_DOUBT] = TO(ACTIVE),
 	[XACT_DECIDED] = TO(COMMITTED) | TO(PREPARED) | TO(ACTIVE),
 
 	[XACT_COMMITTED] = TO(NEW),

@@ -3,33 +3,25 @@
  * lock_guard.c
  *		Fencing a transaction by the locks that it or its session holds.
  *
- * A transaction must not commit changes once such a lock has been granted to another owner. This
- * works like quorum.check_fence() (sql/lock_fence.c), with the tokens that the session knows. Just
- * before the write set is sealed, we find an index up to which the lock has not changed hands, and
- * add a key with that snapshot index. Certification then refuses the transaction if a conflicting
- * grant comes between that index and its entry, however long the proposal is under way.
- *
- * The locks that are checked in this way are the transaction's "guards". The check happens at three
- * places. lock_guard_before_query() fails a write early, as a courtesy. lock_guard_before_seal()
- * adds the keys, and is what makes the promise. lock_guard_before_commit() sees to it that a
- * transaction which has changed only tables that are not replicated gets an entry too, since
- * certification would not see it otherwise.
+ * A transaction must not commit changes once such a lock has been granted to another owner. The
+ * locks for which we check that are the transaction's guards. The check works like
+ * quorum.check_fence() (sql/lock_fence.c), with the tokens that the session knows. Just before the
+ * write set is sealed, we find a log index up to which the lock has had no later grant, and add a
+ * key with that snapshot index. Certification then refuses the transaction if a conflicting grant
+ * comes between that index and its entry, however long the proposal is under way.
  *
  * A lock that was revoked, but has not been granted again, refuses nothing: no other holder can
  * have missed the changes, and quorum.lock_delay exists so that such a holder can finish.
  *
- * Most locks that guard a transaction are in the session's table (lock_local.h). The others are
- * "kept" here until the transaction ends: those that it has acquired under a lease, and those that
- * the session has lost and forgotten after the transaction had begun to rely on them. Without the
- * latter, unlocking a lost lock or acquiring it again would let the earlier work commit.
+ * The guards are the locks in the session's table (lock_local.h), and the transaction's copies of
+ * two other kinds: locks that it has acquired under a lease, and lost locks that the session has
+ * forgotten after the transaction had begun its work. Without the latter, unlocking a lost lock or
+ * acquiring it again would let that work commit. Row locks are left out, since the keys of their
+ * rows do the same job.
  *
- * A lost lock stays in the session's table until the program unlocks it or recovers (lock_lost.c).
- * When the session asks for that lock again, the old holds are set "aside" in an entry of their
- * own. That entry is "superseded", and does not guard, while the session has a newer grant.
- *
- * Row locks are left out, since the keys of their rows do the same job.
- *
- * All state is private to the process.
+ * The file has four parts: which locks are guards, the check of one guard, and the use of that
+ * check by statements and by COMMIT. Each use collects the guards itself, and none depends on an
+ * earlier one. All state is private to the process.
  *
  *-------------------------------------------------------------------------
  */
@@ -49,8 +41,8 @@
 #include "node/apply_conflict.h"
 #include "node/writer/writer.h"
 #include "pg/held_locks.h"
+#include "rows/delivery.h"
 #include "rows/prepared_table.h"
-#include "rows/capture.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 #include "xact_state/state.h"
@@ -58,56 +50,78 @@
 /* How long unlocking all locks waits to learn whether one of them was lost. */
 #define UNLOCK_ALL_WAIT_US	INT64CONST(1500000)
 
-typedef struct KeptLock
+/* A guard that is not in the session's table. */
+typedef struct LockCopy
 {
-	LocalLock	lock;			/* a copy, with its own bytes of the key */
+	LocalLock	lock;			/* with its own bytes of the key */
 	bool		is_of_lease;
 	pg_uuid_t	lease;
-} KeptLock;
+} LockCopy;
 
-/* KeptLocks, in TopTransactionContext. */
-static List *kept_locks = NIL;
+/* What a transaction has done with locks. */
+typedef struct TransactionLocks
+{
+	LocalTransactionId lxid;
+	List	   *copies;			/* LockCopy, in TopTransactionContext */
+	bool		has_used_table; /* while it had a guard */
+} TransactionLocks;
 
-/*
- * The last transaction that has used a table while the session held a lock. It "relies" on the lock:
- * even if it has only read so far, what it writes later may follow from what it has read.
- */
-static LocalTransactionId relying_lxid = InvalidLocalTransactionId;
-
-/* Up to this index the session had lost no lock. It saves looking at each statement. */
-static uint64 examined_index = 0;
-
-/* Set once the session has taken an advisory lock of the one writer's server alone. */
+/* Has the session ever taken an advisory lock of the one writer's server alone? */
 static bool has_used_local_lock = false;
 
-/* ---------- the locks that guard the transaction ---------- */
+/* ---------- which locks are guards ---------- */
+
+/* No callback reports the end of a plain read, so we recognize a new transaction by its id. */
+static TransactionLocks *
+this_transaction(void)
+{
+	static TransactionLocks locks;
+
+	if (locks.lxid != compat_proc_lxid(MyProc))
+		locks = (TransactionLocks) {.lxid = compat_proc_lxid(MyProc)};
+	return &locks;
+}
 
 static bool
-has_guards(void)
+has_written(void)
 {
-	return (lock_local_count() > 0 || kept_locks != NIL) && member_may(NEED_MEMBERSHIP);
+	return TransactionIdIsValid(GetTopTransactionIdIfAny());
+}
+
+/* Reading counts, since what the transaction writes later may follow from what it has read. */
+static bool
+has_begun_work(void)
+{
+	return this_transaction()->has_used_table || has_written();
+}
+
+/* A quick test. If it is true, the list of all_guards() can still be empty. */
+static bool
+may_have_guards(void)
+{
+	return (lock_local_count() > 0 || this_transaction()->copies != NIL) &&
+		member_may(NEED_MEMBERSHIP);
 }
 
 /*
  * Leaves out a request that is not granted yet, a row lock, and a lock whose loss check_fence() has
  * reported.
  */
-static void
-add_guard(LocalLock *lock, List **guards)
+static bool
+is_guard(const LocalLock *lock)
 {
-	if (lock->token != 0 && lock->name.type != LK_KEY_ROW && !lock->has_failed_fence)
-		*guards = lappend(*guards, lock);
+	return lock->token != 0 && lock->name.type != LK_KEY_ROW && !lock->has_failed_fence;
 }
 
 /*
- * A callback for lock_local_each(). The holds of a lost grant do not guard while the session has a
- * newer grant.
+ * A callback for lock_local_each(). If the session has acquired a lost lock again, its table has
+ * both grants (lock_lost.c), and only the new one counts.
  */
 static void
 collect_guard(LocalLock *lock, void *guards)
 {
-	if (!lock_lost_is_superseded(lock))
-		add_guard(lock, guards);
+	if (is_guard(lock) && !lock_lost_is_superseded(lock))
+		*(List **) guards = lappend(*(List **) guards, lock);
 }
 
 /* A list of LocalLocks. */
@@ -117,8 +131,11 @@ all_guards(void)
 	List	   *guards = NIL;
 
 	lock_local_each(collect_guard, &guards);
-	foreach_ptr(KeptLock, kept, kept_locks)
-		add_guard(&kept->lock, &guards);
+	foreach_ptr(LockCopy, copy, this_transaction()->copies)
+	{
+		if (is_guard(&copy->lock))
+			guards = lappend(guards, &copy->lock);
+	}
 	return guards;
 }
 
@@ -128,29 +145,22 @@ key_of(const LocalLock *lock)
 	return (LockKey) {.type = lock->name.type,.len = lock->name.len,.data = lock->name.key};
 }
 
-/*
- * Makes a copy of the lock guard the transaction until it ends, whatever becomes of the original.
- */
-static KeptLock *
-keep(const LocalLock *lock)
+/* The copy guards the transaction until that ends, whatever becomes of the original. */
+static LockCopy *
+copy_lock(const LocalLock *lock)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-	KeptLock   *kept = palloc0_object(KeptLock);
+	TransactionLocks *locks = this_transaction();
+	LockCopy   *copy = palloc0_object(LockCopy);
 
-	kept->lock = *lock;
-	kept->lock.name.key = memcpy(palloc(lock->name.len), lock->name.key, lock->name.len);
+	copy->lock = *lock;
+	copy->lock.name.key = memcpy(palloc(lock->name.len), lock->name.key, lock->name.len);
 
-	/* A copy raises the error if its lock changes hands, but gives no warning before. */
-	kept->lock.has_warned = true;
-	kept_locks = lappend(kept_locks, kept);
+	/* A copy raises the error if its lock is granted again, but gives no warning before. */
+	copy->lock.has_warned = true;
+	locks->copies = lappend(locks->copies, copy);
 	MemoryContextSwitchTo(old);
-	return kept;
-}
-
-static bool
-has_written(void)
-{
-	return TransactionIdIsValid(GetTopTransactionIdIfAny());
+	return copy;
 }
 
 /*
@@ -161,9 +171,8 @@ has_written(void)
 void
 lock_guard_keep(const LocalLock *lock)
 {
-	if (lock->name.type != LK_KEY_ROW &&
-		(lock->xact_holds > 0 || relying_lxid == compat_proc_lxid(MyProc) || has_written()))
-		(void) keep(lock);
+	if (lock->name.type != LK_KEY_ROW && (lock->xact_holds > 0 || has_begun_work()))
+		(void) copy_lock(lock);
 }
 
 void
@@ -173,30 +182,32 @@ lock_guard_keep_of_lease(const LockKey *key, uint8 mode, uint64 token, const pg_
 		.name = {key->type, mode == LK_EXCLUSIVE, key->len, key->data},
 		.token = token,.index = token,.log_number = node_log_number()
 	};
-	KeptLock   *kept = keep(&lock);
+	LockCopy   *copy = copy_lock(&lock);
 
-	kept->is_of_lease = true;
-	kept->lease = *lease;
+	copy->is_of_lease = true;
+	copy->lease = *lease;
 }
 
 /*
- * Removes one kept copy, since the lock was held until the session released it. To commit after an
+ * Removes one copy, since the lock was held until the session released it. To commit after an
  * orderly unlock is the program's own choice, as on one server.
  */
 void
 lock_guard_released(const LockKey *key, uint64 token)
 {
-	for (int i = list_length(kept_locks) - 1; i >= 0; i--)
-	{
-		KeptLock   *kept = list_nth(kept_locks, i);
-		const LockName *name = &kept->lock.name;
+	TransactionLocks *locks = this_transaction();
 
-		if (kept->lock.token != token || name->type != key->type || name->len != key->len ||
+	for (int i = list_length(locks->copies) - 1; i >= 0; i--)
+	{
+		LockCopy   *copy = list_nth(locks->copies, i);
+		const LockName *name = &copy->lock.name;
+
+		if (copy->lock.token != token || name->type != key->type || name->len != key->len ||
 			memcmp(name->key, key->data, key->len) != 0)
 			continue;
-		kept_locks = list_delete_nth_cell(kept_locks, i);
+		locks->copies = list_delete_nth_cell(locks->copies, i);
 		pfree(unconstify(char *, name->key));
-		pfree(kept);
+		pfree(copy);
 		return;
 	}
 }
@@ -208,22 +219,24 @@ lock_guard_released(const LockKey *key, uint64 token)
 void
 lock_guard_before_lease_close(const pg_uuid_t *lease)
 {
+	TransactionLocks *locks = this_transaction();
 	ListCell   *lc;
 
-	foreach(lc, kept_locks)
+	foreach(lc, locks->copies)
 	{
-		const KeptLock *kept = lfirst(lc);
+		const LockCopy *copy = lfirst(lc);
 
-		if (kept->is_of_lease && memcmp(&kept->lease, lease, sizeof(*lease)) == 0 && lock_is_held(&kept->lock))
-			kept_locks = foreach_delete_current(kept_locks, lc);
+		if (copy->is_of_lease && memcmp(&copy->lease, lease, sizeof(*lease)) == 0 &&
+			lock_is_held(&copy->lock))
+			locks->copies = foreach_delete_current(locks->copies, lc);
 	}
 }
 
 /*
- * Keeps the lost ones among the locks that are about to be released. Unlike a single unlock, these
+ * Copies the lost ones among the locks that are about to be released. Unlike a single unlock, these
  * releases do not report whether their locks were lost, so we ask the lock tables first. A
  * transaction that has written waits for those tables to be current; if that takes too long, it
- * keeps all the locks.
+ * copies all the locks.
  */
 void
 lock_guard_before_unlock_all(uint32 key_types)
@@ -231,33 +244,44 @@ lock_guard_before_unlock_all(uint32 key_types)
 	List	   *guards = NIL;
 	bool		may_lag;
 
-	if (!has_guards() || (relying_lxid != compat_proc_lxid(MyProc) && !has_written()))
+	if (!may_have_guards() || !has_begun_work())
 		return;
 	lock_local_each(collect_guard, &guards);
 	may_lag = has_written() && !lock_catch_up(node_monotonic_us() + UNLOCK_ALL_WAIT_US);
 	foreach_ptr(const LocalLock, lock, guards)
 	{
 		if ((key_types & (1U << lock->name.type)) != 0 && (may_lag || !lock_is_held(lock)))
-			(void) keep(lock);
+			(void) copy_lock(lock);
 	}
 	list_free(guards);
 }
 
+/*
+ * A program that calls check_fence() knows which of its writes need the lock. Once that has failed,
+ * the session's later transactions may write other things without unlocking first.
+ */
 void
-lock_guard_note_local_lock(void)
+lock_guard_fence_failed(const LockKey *key, uint64 token)
 {
-	has_used_local_lock = true;
+	LocalLock  *lock = lock_local_by_token(key->type, key->data, key->len, token);
+
+	/* A lock that the transaction itself holds goes on guarding it in any case. */
+	if (lock == NULL || lock->xact_holds > 0)
+		return;
+	lock_guard_keep(lock);
+	lock->has_failed_fence = true;
 }
 
+/* The memory of the copies is about to go. */
 void
 lock_guard_transaction_end(void)
 {
-	kept_locks = NIL;
+	this_transaction()->copies = NIL;
 }
 
-/* ---------- has a lock changed hands? ---------- */
+/* ---------- the check of one guard ---------- */
 
-/* An exclusive lock is challenged by any grant, and a shared one by an exclusive grant. */
+/* An exclusive lock conflicts with any grant, and a shared one with an exclusive grant. */
 static uint64
 fence_key_of(const LocalLock *lock)
 {
@@ -278,22 +302,6 @@ is_checked_by_client(const LocalLock *lock)
 	const KeyOrigin *origin = writeset_origin_of(fence_key_of(lock));
 
 	return origin != NULL && origin->kind == KEY_FENCE && origin->relid != 0;
-}
-
-/*
- * A program that calls check_fence() knows which of its writes need the lock. Once that has failed,
- * the session's later transactions may write other things without unlocking first.
- */
-void
-lock_guard_fence_failed(const LockKey *key, uint64 token)
-{
-	LocalLock  *lock = lock_local_by_token(key->type, key->data, key->len, token);
-
-	/* A lock that the transaction itself holds goes on guarding it in any case. */
-	if (lock == NULL || lock->xact_holds > 0)
-		return;
-	lock_guard_keep(lock);
-	lock->has_failed_fence = true;
 }
 
 static const char *
@@ -329,8 +337,8 @@ report_lost(const LocalLock *lock)
 	const LockKey key = key_of(lock);
 	const char *shown = lock_show_key(&key);
 	const int64 token = lock_show_token(lock->token);
-	const bool	ends_with_transaction = lock->xact_holds > 0 && lock->session_holds == 0;
 	const bool	is_checked = is_checked_by_client(lock);
+	const bool	retry_helps = lock->xact_holds > 0 && lock->session_holds == 0 && !is_checked;
 
 	/* The argument may be a copy that ends with the transaction. */
 	LocalLock  *original = lock_local_by_token(key.type, key.data, key.len, lock->token);
@@ -340,92 +348,108 @@ report_lost(const LocalLock *lock)
 	if (is_checked)
 		lock_guard_fence_failed(&key, lock->token);
 	ereport(ERROR,
-			(ends_with_transaction && !is_checked ? conflict_errcode() : errcode(ERRCODE_QUORUM_STALE_TOKEN),
+			(retry_helps ? conflict_errcode() : errcode(ERRCODE_QUORUM_STALE_TOKEN),
 			 errmsg("cannot write under lock \"%s\", which was lost", shown),
-			 errdetail("The lock was held with token " INT64_FORMAT ", and another holder may have used it since.", token),
+			 errdetail("The lock was held with token " INT64_FORMAT
+					   ", and another holder may have used it since.", token),
 			 errhint_recovery(lock)));
 }
 
 /*
- * Returns a log index up to which the lock has had no conflicting grant, or raises the error of
- * report_lost(). Certification answers for the entries after that index.
+ * For a lost lock that the program may or may not still count on (lock_lost.c), as when it has
+ * acquired the lock again without having heard of the loss. Only an owner that has the lock now
+ * counts. If any later grant did, a program that has recovered could never write again.
  */
 static uint64
-require_unchallenged(LocalLock *lock)
+check_no_other_holder(const LocalLock *lock)
 {
-	const LockKey key = key_of(lock);
-	LockStanding standing;
 	uint64		index;
 
-	/*
-	 * Holds of a lost grant are "doubtful" if we cannot tell whether the program still counts on
-	 * them, as when it has acquired the lock again without having heard of the loss (lock_lost.c).
-	 * They object only to a rival that has the lock now. If any later grant counted, a program that
-	 * has recovered could never write again.
-	 */
-	if (lock_lost_is_doubtful(lock))
-	{
-		/* The index must include the session's own grants, or they would count as a rival's. */
-		lock_settle();
-		index = node_applied_index();
-		if (lock_lost_has_rival(lock))
-			report_lost(lock);
-		return index;
-	}
+	/* The index must include the session's own grants, or they would count as another owner's. */
+	lock_settle();
+	index = node_applied_index();
+	if (lock_lost_has_rival(lock))
+		report_lost(lock);
+	return index;
+}
 
-	/*
-	 * This server has left its cluster since the grant (node/former_log.c), so the lock's index
-	 * means nothing now. If it has joined the same cluster again, the tokens have gone on rising,
-	 * and a higher one shows a later grant.
-	 */
-	if (lock->log_number != node_log_number())
-	{
-		index = node_applied_index();
-		standing = lock_standing_of(key.type, key.data, key.len, lock->token);
-		if (standing.newest > lock->token)
-			report_lost(lock);
-		return index;
-	}
+/*
+ * This server has left its cluster since the grant (node/former_log.c), so the lock's index means
+ * nothing now. If it has joined the same cluster again, the tokens have gone on rising, and a
+ * higher one shows a later grant.
+ */
+static uint64
+check_lock_of_former_log(const LocalLock *lock)
+{
+	const LockName *name = &lock->name;
+	const uint64 index = node_applied_index();
 
-	/*
-	 * The session may have got the same lock in the other mode later. Certification cannot tell
-	 * that grant from a rival's, so our index must include it.
-	 */
-	lock_wait_applied(lock->other_mode_index, quorum_commit_timeout_ms);
+	if (lock_standing_of(name->type, name->key, name->len, lock->token).newest > lock->token)
+		report_lost(lock);
+	return index;
+}
 
-	/* Read the index first, so that the tables show at least that much. */
-	index = Max(node_applied_index(), lock->index);
-	if (lock_is_held(lock))
-		return index;
+/* If the tables have forgotten our grant, we cannot rule out a later one. */
+static void
+check_revoked_lock(LocalLock *lock)
+{
+	const LockKey key = key_of(lock);
+	const LockStanding standing = lock_standing_of(key.type, key.data, key.len, lock->token);
+	const uint64 newest = lock->name.exclusive ? standing.newest : standing.newest_exclusive;
 
-	/* It was revoked. If the tables have forgotten our grant, we cannot rule out a later one. */
-	standing = lock_standing_of(key.type, key.data, key.len, lock->token);
-	if (!standing.found || (lock->name.exclusive ? standing.newest : standing.newest_exclusive) > lock->token)
+	if (!standing.found || newest > lock->token)
 		report_lost(lock);
 	if (!lock->has_warned)
 		ereport(WARNING,
 				(errmsg("lock \"%s\" was taken away from this session", lock_show_key(&key)),
 				 errdetail("Changes can be committed only until the lock is granted again.")));
 	lock->has_warned = true;
+}
+
+/*
+ * Returns a log index up to which the lock has had no conflicting grant, or raises the error of
+ * report_lost(). Certification answers for the entries after that index. Each case reads the index
+ * before the lock tables, so that they show at least that much.
+ */
+static uint64
+check_guard(LocalLock *lock)
+{
+	uint64		index;
+
+	Assert(lock->token != 0);
+	Assert(lock->name.type != LK_KEY_ROW);
+	if (lock_lost_is_doubtful(lock))
+		return check_no_other_holder(lock);
+	if (lock->log_number != node_log_number())
+		return check_lock_of_former_log(lock);
+
+	/*
+	 * The session may have got the same lock in the other mode later. Certification cannot tell
+	 * that grant from another owner's, so our index must include it.
+	 */
+	lock_wait_applied(lock->other_mode_index, quorum_commit_timeout_ms);
+	index = Max(node_applied_index(), lock->index);
+	if (!lock_is_held(lock))
+		check_revoked_lock(lock);
 	return index;
 }
 
-/* False: one of the locks was revoked, but has not changed hands yet. */
+/* Checks those guards that are not held any more. Returns whether there were any. */
 static bool
-require_all_unchallenged(void)
+check_revoked_guards(void)
 {
 	List	   *guards = all_guards();
-	bool		all_are_held = true;
+	bool		found = false;
 
 	foreach_ptr(LocalLock, guard, guards)
 	{
 		if (lock_is_held(guard))
 			continue;
-		(void) require_unchallenged(guard);
-		all_are_held = false;
+		(void) check_guard(guard);
+		found = true;
 	}
 	list_free(guards);
-	return all_are_held;
+	return found;
 }
 
 /* ---------- statements ---------- */
@@ -438,54 +462,57 @@ is_users_table(const RangeTblEntry *rte)
 		!tables_is_own_namespace(get_rel_namespace(rte->relid));
 }
 
+static bool
+writes_users_table(const PlannedStmt *stmt)
+{
+	foreach_int(result, stmt->resultRelations)
+	{
+		if (is_users_table(rt_fetch(result, stmt->rtable)))
+			return true;
+	}
+	return false;
+}
+
 static void
-find_aside(LocalLock *lock, void *found)
+find_set_aside(LocalLock *lock, void *found)
 {
 	*(bool *) found |= lock->name.is_aside;
 }
 
 /*
- * Fails a statement that writes a user's table under a lock that has changed hands. This only
+ * Fails a statement that writes a user's table under a lock that another owner has got. This only
  * spares the client work that cannot commit; the check at COMMIT does not depend on it.
  */
 static void
 check_before_write(const PlannedStmt *stmt)
 {
+	/* Up to this index the session had lost no lock. That saves looking at each statement. */
+	static uint64 no_loss_until = 0;
 	const uint64 applied = node_applied_index();
-	bool		has_aside = false;
+	bool		has_set_aside = false;
 
-	if (pg_atomic_read_u64(&lock_shared->loss_index) <= examined_index)
+	if (pg_atomic_read_u64(&lock_shared->loss_index) <= no_loss_until || !writes_users_table(stmt))
 		return;
-	foreach_int(result, stmt->resultRelations)
-	{
-		if (!is_users_table(rt_fetch(result, stmt->rtable)))
-			continue;
 
-		/*
-		 * Later statements skip this until the next loss, but only if nothing else can change the
-		 * result. A revoked lock may still be granted to a rival, and holds that are set aside
-		 * guard again when the newer grant is released.
-		 */
-		lock_local_each(find_aside, &has_aside);
-		if (require_all_unchallenged() && !has_aside)
-			examined_index = applied;
-		return;
-	}
+	/*
+	 * In two cases the result can change without a further loss. A revoked lock may be granted to
+	 * another owner, and a lost lock guards again when the session releases its newer grant.
+	 */
+	lock_local_each(find_set_aside, &has_set_aside);
+	if (!check_revoked_guards() && !has_set_aside)
+		no_loss_until = applied;
 }
 
 void
 lock_guard_before_query(const PlannedStmt *stmt)
 {
-	if (!has_guards())
+	TransactionLocks *locks = this_transaction();
+
+	if (!may_have_guards())
 		return;
 	check_before_write(stmt);
 	foreach_ptr(RangeTblEntry, entry, stmt->rtable)
-	{
-		if (relying_lxid == compat_proc_lxid(MyProc))
-			break;
-		if (is_users_table(entry))
-			relying_lxid = compat_proc_lxid(MyProc);
-	}
+		locks->has_used_table = locks->has_used_table || is_users_table(entry);
 }
 
 /*
@@ -497,36 +524,20 @@ lock_guard_before_commit_prepared(const char *gid)
 {
 	const int64 timeout_us = quorum_commit_timeout_ms * INT64CONST(1000);
 
-	if (!has_guards() || prepared_row_find(gid) == NULL)
+	if (!may_have_guards() || prepared_row_find(gid) == NULL)
 		return;
 	if (!lock_catch_up(timeout_us == 0 ? 0 : node_monotonic_us() + timeout_us))
-		node_report_no_quorum("", "Whether the session still has its locks could not be determined in time.");
-	(void) require_all_unchallenged();
+		node_report_no_quorum("", "Whether the session still has its locks could not be "
+							  "determined in time.");
+	(void) check_revoked_guards();
 }
 
 /* ---------- COMMIT and PREPARE TRANSACTION ---------- */
 
-/*
- * Has the transaction changed what other sessions can see, but the write set does not show? That is
- * an ordinary or unlogged table, or a local large object.
- */
-static bool
-has_unreplicated_change(void)
+void
+lock_guard_note_local_lock(void)
 {
-	if (!has_written())
-		return false;
-	if (mixed_has_ordinary_change() || xact.has_local_large_object)
-		return true;
-	foreach_ptr(HeldLock, held,
-				held_locks(LOCKBIT_ON(RowExclusiveLock) | LOCKBIT_ON(AccessExclusiveLock)))
-	{
-		const Oid	relid = held->relid;
-
-		/* The first lookup also skips a table that the transaction has dropped. */
-		if (get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
-			return true;
-	}
-	return false;
+	has_used_local_lock = true;
 }
 
 /*
@@ -537,47 +548,60 @@ has_unreplicated_change(void)
 static void
 guard_by_writers_lease(void)
 {
-	if (writer_is_single() && has_unreplicated_change() &&
+	if (has_used_local_lock && writer_is_single() && unreplicated_has_change() &&
 		(held_locks_advisory(true) != NIL || held_locks_advisory(false) != NIL))
 		writer_await_lease();
 }
 
+/* The end of the lock's safe time: it cannot expire before. */
+static int64
+safe_until_us(const LocalLock *lock)
+{
+	const int64 now_us = node_monotonic_us();
+	const int64 lease_ends_us = now_us + lock_safe_us();
+
+	return lock->held_until_us == 0 ? lease_ends_us : Min(lease_ends_us, lock->held_until_us);
+}
+
 /*
- * Returns true if the transaction needs an entry although it has no records, so that its keys are
- * certified.
+ * Certification does not see a transaction whose changes are all in tables that the log does not
+ * carry. Such a transaction gets an entry for the keys of its guards. Returns true if it cannot
+ * commit without the verdict on that entry.
+ *
+ * These tables should stay writable without a majority. So while none of the locks can have
+ * expired, we only report how long that lasts. src/xact/commit.c then asks the cluster if it can,
+ * which also catches quorum.break_lock(), and otherwise commits within that time.
  */
 bool
 lock_guard_before_commit(void)
 {
 	List	   *guards;
-	bool		all_are_safe = true;
+	int64		until_us = PG_INT64_MAX;
 
-	if (has_used_local_lock && !writeset_has_records())
-		guard_by_writers_lease();
-	if (!has_guards() || writeset_has_records() || !has_unreplicated_change())
+	if (writeset_has_records())
+		return false;
+	guard_by_writers_lease();
+	if (!may_have_guards() || !unreplicated_has_change())
 		return false;
 	guards = all_guards();
 	foreach_ptr(LocalLock, guard, guards)
 	{
-		/*
-		 * A lock is "safe" if it cannot have expired so far. We look at the time before the tables,
-		 * so that they show any loss up to that time.
-		 */
-		all_are_safe &= lock_is_safe(guard);
-		(void) require_unchallenged(guard);
+		/* We look at the time before the tables, so that they show any loss up to that time. */
+		const int64 guard_until_us = safe_until_us(guard);
+
+		until_us = Min(until_us, guard_until_us);
+		(void) check_guard(guard);
 	}
 
 	/* A transaction that is prepared on this server alone can have no entry. */
 	if (guards == NIL || xact.prepare.gid != NULL)
 		return false;
 
-	/*
-	 * Where the cluster answers promptly, we always ask it. Elsewhere, tables that are not
-	 * replicated should stay writable, so we do without an entry for as long as no lock can have
-	 * expired. lock_is_safe() cannot tell that of a kept lock, which is lost already or depends on
-	 * a lease of its own.
-	 */
-	return !all_are_safe || kept_locks != NIL || member_may(NEED_PROMPT_WRITE);
+	/* A copy has no safe time: its lock is lost already, or depends on a lease of its own. */
+	if (this_transaction()->copies != NIL || until_us <= node_monotonic_us())
+		return true;
+	unreplicated_safe_until_us = until_us;
+	return false;
 }
 
 /*
@@ -589,11 +613,11 @@ lock_guard_before_seal(void)
 {
 	uint32		origin = 0;
 
-	if (!has_guards() || (!writeset_has_records() && !has_unreplicated_change()))
+	if (!may_have_guards() || (!writeset_has_records() && !unreplicated_has_change()))
 		return;
 	foreach_ptr(LocalLock, lock, all_guards())
 	{
-		const uint64 index = require_unchallenged(lock);
+		const uint64 index = check_guard(lock);
 
 		if (origin == 0)
 			origin = writeset_origin(InvalidOid, InvalidOid, KEY_FENCE);
@@ -608,7 +632,7 @@ lock_guard_before_seal(void)
 void
 lock_guard_check_refused(const NodeAnswer *answer)
 {
-	if (answer->verdict != NODE_REFUSED || !has_guards())
+	if (answer->verdict != NODE_REFUSED || !may_have_guards())
 		return;
 	foreach_ptr(const LocalLock, lock, all_guards())
 	{
