@@ -638,7 +638,10 @@ give_back(const SequenceBlock *unused)
 
 	if (at.is_called && at.last_value == last_of(unused) &&
 		!pg_sub_s64_overflow(unused->first, unused->increment, &drawn) && is_in_range(seq, drawn))
+	{
 		set_here(seq, drawn, true);
+		sequence_blocks_note_move(seq);
+	}
 }
 
 /* _claim_sequence(sequence text, node, step and incarnation, first, increment, count) */
@@ -664,7 +667,9 @@ quorum_do_claim_sequence(PG_FUNCTION_ARGS)
 	}
 	if (step == STEP_RELEASE && block.count > 0)
 		give_back(&block);
-	if (step != STEP_QUEUE)
+
+	/* This tells sessions that the leader refuses their member's claim ahead of time. */
+	if (step == STEP_RECALL && node != node_id())
 		sequence_blocks_note_move(seq);
 	note_applied(step, node, &block, PG_GETARG_TEXT_PP(0));
 	PG_RETURN_VOID();
