@@ -441,8 +441,8 @@ sequence_set(Relation rel, int64 value, bool is_called)
 
 		writer_check_client();
 		node_require(NEED_WRITE);
-		granted = logentry_submit_certified(set_statement(name, value, is_called), sequence_key(name),
-											snapshot_index, &index);
+		granted = logentry_submit_certified(set_statement(name, value, is_called),
+											sequence_key(name), snapshot_index, &index);
 		sequence_await_entry(index);
 	}
 	sequence_direct_covered(seq);
@@ -514,7 +514,8 @@ sequence_publish(Relation rel)
 
 	sequence_add_key(rel);
 	sequence_read_position(rel, &at);
-	if (rel->rd_createSubid == InvalidSubTransactionId && sequence_is_ordered(RelationGetRelid(rel)))
+	if (rel->rd_createSubid == InvalidSubTransactionId &&
+		sequence_is_ordered(RelationGetRelid(rel)))
 	{
 		const SequenceTurn turn = sequence_blocks_turn(RelationGetRelid(rel));
 
@@ -603,7 +604,9 @@ is_past(Oid seq, int64 value)
 static int64
 last_of(const SequenceBlock *block)
 {
-	return (int64) ((uint64) block->first + ((uint64) block->count - 1) * (uint64) block->increment);
+	uint64		distance = ((uint64) block->count - 1) * (uint64) block->increment;
+
+	return (int64) ((uint64) block->first + distance);
 }
 
 static void
