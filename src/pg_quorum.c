@@ -32,6 +32,13 @@ PG_MODULE_MAGIC;
 /* The writer worker needs one slot, and jobs such as building an index need another. */
 #define ON_DEMAND_WORKERS	2
 
+/*
+ * What is added to PostgreSQL's default of max_worker_processes: 20 slots for the member's own
+ * work (see quorum._workers_needed()), and 100 for the apply workers of busy databases. The number
+ * must depend on no setting, since a physical standby needs at least its primary's value.
+ */
+#define DEFAULT_WORKERS		(20 + 100)
+
 void		_PG_init(void);
 
 /*
@@ -48,14 +55,15 @@ pace_writes(void)
 
 /*
  * PostgreSQL drops the workers that exceed max_worker_processes, and a member cannot work without
- * any of ours.  A setting that has room for them stays as it is, because a physical standby must
- * have at least its primary's value.
+ * any of ours.  An explicit setting that has room for them stays as it is, because a physical
+ * standby must have at least its primary's value.
  */
 static void
 register_workers(void)
 {
 	int			configured;
 
+	worker_limit_raise_default(DEFAULT_WORKERS);
 	worker_limit_suspend();
 	node_register_workers();
 	setup_register_workers();
@@ -68,8 +76,8 @@ register_workers(void)
 		ereport(LOG,
 				(errmsg("pg_quorum has raised max_worker_processes from %d to %d, so that its workers can run",
 						configured, max_worker_processes),
-				 errhint("Set max_worker_processes to 16 or more, here and on this server's standbys, "
-						 "to leave room for parallel queries.")));
+				 errhint("Remove that setting, here and on this server's standbys. Its default "
+						 "leaves room for pg_quorum and for parallel queries.")));
 }
 
 void

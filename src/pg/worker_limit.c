@@ -37,6 +37,21 @@ check_limit(int *value, void **extra, GucSource source)
 	return former_check == NULL || former_check(value, extra, source);
 }
 
+/*
+ * A computed default is not in any file, so a reload leaves it alone.  Every value that is set
+ * ranks higher, and PostgreSQL then ignores this call.
+ */
+void
+worker_limit_raise_default(int added)
+{
+	const struct config_int *setting = (struct config_int *) setting_named("max_worker_processes");
+
+	Assert(process_shared_preload_libraries_in_progress);
+
+	SetConfigOption(setting->gen.name, psprintf("%d", setting->boot_val + added),
+					PGC_POSTMASTER, PGC_S_DYNAMIC_DEFAULT);
+}
+
 void
 worker_limit_suspend(void)
 {

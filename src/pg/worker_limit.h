@@ -10,6 +10,9 @@
 
 #include "postgres.h"
 
+/* Adds that many slots, unless max_worker_processes has been set. */
+extern void worker_limit_raise_default(int added);
+
 /*
  * Between these two calls, RegisterBackgroundWorker() accepts every worker.  If more workers are
  * registered at the end than max_worker_processes allows, the setting is raised to their number

@@ -119,11 +119,14 @@ log_statement = none
 #
 # The background comparison writes log entries and sets marks at moments that no test chooses.
 # Its own tests and the random ones turn it on.
+#
+# With few worker slots, the tests also show that jobs share them, and a server needs less memory.
 my $OBSERVING_CONF = q(
 quorum.writers = all
 quorum.read_consistency = eventual
 quorum.row_locks = certified
 quorum.verify_rate = 0
+max_worker_processes = 8
 );
 
 # PGQ_DEFAULT_LEVELS=1 shows what else a test needs those two settings for.
