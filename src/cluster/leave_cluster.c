@@ -143,7 +143,8 @@ warn_of_peers(void)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("quorum.peers is still set, so this server will try to found or join a cluster again"),
 				 errdetail("Meanwhile it shows as read-only, and refuses schema statements in this database."),
-				 errhint("To make it a plain server, remove quorum.peers and quorum.writers from its configuration, and restart it.")));
+				 errhint("To make it a plain server, remove quorum.peers, quorum.writers and "
+						 "quorum.databases from its configuration, and restart it.")));
 }
 
 void

@@ -23,7 +23,8 @@ GRANT SELECT ON quorum.replicated_database TO PUBLIC;
 CREATE FUNCTION quorum.add_database(except_schemas name[] DEFAULT '{}') RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_database' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.add_database(name[]) IS
-	'replicates every table of the database, now and later. For its owner, as a member of quorum_admin';
+	'replicates every table of the database, now and later, and makes this member the one writer unless all were chosen. '
+	'For its owner, as a member of quorum_admin';
 
 CREATE FUNCTION quorum._add_database(except_schemas name[]) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_add_database' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

@@ -18,6 +18,7 @@
 
 #include "lib/monotonic.h"
 #include "lib/shared_part.h"
+#include "member/mode_choice.h"
 #include "member/state.h"
 
 #define HANG_US		INT64CONST(4000000)
@@ -72,8 +73,6 @@ static MemberShared *shared = &unloaded;
 
 pg_atomic_uint32 *member_suspects = &unloaded.suspects;
 
-static bool expects_one_writer = false;
-
 /* ---------- reading ---------- */
 
 static MemberPhase
@@ -110,7 +109,8 @@ state_when_alone(void)
 		return MEMBER_LOG_MISSING;
 
 	/* The last member keeps the tables, and their clients, even if the setting is still there. */
-	if (expects_one_writer && shared != &unloaded && pg_atomic_read_u32(&shared->has_dissolved) == 0)
+	if (shared != &unloaded && choice_asks_for_one_writer() &&
+		pg_atomic_read_u32(&shared->has_dissolved) == 0)
 		return MEMBER_UNJOINED;
 	return MEMBER_PLAIN;
 }
@@ -318,13 +318,7 @@ bool
 member_set_dissolved(void)
 {
 	pg_atomic_write_u32(&shared->has_dissolved, 1);
-	return expects_one_writer;
-}
-
-void
-member_assign_writers(int writers, void *extra)
-{
-	expects_one_writer = writers == 1;
+	return choice_asks_for_one_writer();
 }
 
 void

@@ -44,7 +44,7 @@ typedef enum MemberState
 	/* PHASE_ALONE is one of these. The first that applies counts. */
 	MEMBER_AWAITING_PEERS,		/* it is to become a member by quorum.peers */
 	MEMBER_LOG_MISSING,			/* it is a member, but has lost its log */
-	MEMBER_UNJOINED,			/* quorum.writers = one says that it is meant for a cluster */
+	MEMBER_UNJOINED,			/* its settings ask for a cluster with one writer */
 	MEMBER_PLAIN,
 
 	/* The other phases in which it takes no part. */
@@ -140,9 +140,6 @@ extern bool member_set_stopped(uint64 index);	/* true: that is a change */
 extern void member_set_cluster_tables(bool has_them);
 extern void member_set_upgrading(bool is_upgrading);
 extern void member_finish_dissolution(TransactionId xid);
-
-/* The value of quorum.writers in this process; the setting's assign hook. */
-extern void member_assign_writers(int writers, void *extra);
 
 /* The set-up worker's. */
 extern void member_set_founding(bool is_founding);

@@ -86,6 +86,7 @@ sub members
 {
 	my $cluster = make_quorum(3, $ENV{CONF});
 
+	sql($cluster->[0], q(SELECT quorum.set_writers('all'))) unless $has_one_writer;
 	sql($cluster->[0], 'SELECT quorum.add_database()');
 	return $cluster;
 }

@@ -50,6 +50,9 @@ PG_FUNCTION_INFO_V1(quorum_remove_schema);
 PG_FUNCTION_INFO_V1(quorum_do_add_schema);
 PG_FUNCTION_INFO_V1(quorum_do_remove_schema);
 
+/* The (sub)transaction in which this session has made the whole database replicated. */
+static TransactionId adding_xid = InvalidTransactionId;
+
 /* ---------- our catalog ---------- */
 
 static void
@@ -90,6 +93,14 @@ schema_is_replicated_name(const RangeVar *name)
 		schema = path == NIL ? InvalidOid : linitial_oid(path);
 	}
 	return OidIsValid(schema) && schema_is_replicated(schema);
+}
+
+bool
+schema_database_was_added(void)
+{
+	if (!TransactionIdIsCurrentTransactionId(adding_xid))
+		adding_xid = InvalidTransactionId;
+	return TransactionIdIsValid(adding_xid);
 }
 
 /* Those that are replicated, or else those that could be. */
@@ -176,7 +187,7 @@ warn_of_left_out(void)
 
 /*
  * add_database(except_schemas) - every table of the database, now and later, is replicated,
- * but for those in schemas that are named.
+ * but for those in schemas that are named. features/writer appoints one writer at the commit.
  */
 Datum
 quorum_add_database(PG_FUNCTION_ARGS)
@@ -202,7 +213,10 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	}
 	table_command_add_all(tables, ROWS_HERE);
 	if (!was_whole)
+	{
 		large_object_database_added();
+		adding_xid = GetCurrentTransactionId();
+	}
 	warn_of_left_out();
 	PG_RETURN_VOID();
 }

@@ -17,6 +17,9 @@
 /* Would a table of this name be made in one? */
 extern bool schema_is_replicated_name(const RangeVar *name);
 
+/* Is this the transaction whose quorum.add_database() makes the whole database replicated? */
+extern bool schema_database_was_added(void);
+
 /* The replicated tables that lie in it, roots of partitioned ones only. */
 extern List *schema_replicated_tables(Oid schema);
 

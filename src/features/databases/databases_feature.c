@@ -13,6 +13,7 @@
 
 #include "feature.h"
 #include "features/databases/databases_internal.h"
+#include "member/mode_choice.h"
 #include "node/chore.h"
 #include "node/node.h"
 #include "node/version.h"
@@ -26,13 +27,22 @@ show_mode(void)
 static void
 define_settings(void)
 {
-	static const struct config_enum_entry modes[] = {{"home", DATABASES_HOME, false}, {"all", DATABASES_ALL, false}, {NULL, 0, false}};
+	static const struct config_enum_entry modes[] = {
+		{"auto", CHOICE_AUTO, false},
+		{"home", CHOICE_ONE, false},
+		{"all", CHOICE_ALL, false},
+		{NULL, 0, false}
+	};
 	static char *unused;
 
 	DefineCustomEnumVariable("quorum.databases",
 							 "Sets whether a cluster that this server founds replicates all databases, or only the home database.",
-							 "\"all\" needs quorum.writers = one. quorum.set_databases() changes that later, and quorum.status shows it.",
-							 &quorum_databases, DATABASES_HOME, modes, PGC_SIGHUP, 0, NULL, NULL, NULL);
+							 "\"all\" needs one writer. \"auto\" means \"all\" if quorum.peers "
+							 "forms the cluster, unless quorum.writers is \"all\". "
+							 "quorum.set_databases() changes that later, and quorum.status shows "
+							 "it.",
+							 &quorum_databases, CHOICE_AUTO, modes, PGC_SIGHUP, 0,
+							 NULL, NULL, NULL);
 
 	/* Not a function, which an older library would lack; see writer_define_status(). */
 	DefineCustomStringVariable("quorum._status_databases", "Shows a column of quorum.status.", NULL, &unused, "", PGC_INTERNAL,

@@ -83,8 +83,6 @@ extern void releasing_await(bool is_commit);
 
 /* ---------- set_databases.c ---------- */
 
-extern int	quorum_databases;
-
 /* In the founder of a cluster: before the cluster exists, and after its writer has been chosen. */
 extern void set_databases_check_founder(void);
 extern void set_databases_of_founder(void);

@@ -28,6 +28,7 @@
 #include "lib/internal_sql.h"
 #include "lib/sleep.h"
 #include "lib/wait_point.h"
+#include "node/node.h"
 #include "rows/due_tables.h"
 #include "rows/keys.h"
 #include "settings.h"
@@ -102,6 +103,15 @@ append_problem(StringInfo problems, char *sentence)
 	appendStringInfoString(problems, sentence);
 }
 
+/* The setting matters only until the cluster exists. */
+static const char *
+hint_of_choice(void)
+{
+	return !node_has_no_cluster() ? "" :
+		psprintf(" To replicate only database \"%s\", set quorum.databases to \"home\", and reload "
+				 "the configuration.", quorum_database);
+}
+
 static void
 refuse_databases(const List *sentences, const char *hint)
 {
@@ -116,7 +126,7 @@ refuse_databases(const List *sentences, const char *hint)
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("cannot replicate all databases of this server"),
 			 errdetail_internal("%s", problems.data),
-			 errhint("%s", hint)));
+			 errhint("%s%s", hint, hint_of_choice())));
 }
 
 static void
@@ -138,7 +148,8 @@ require_worker_slots(void)
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 				 errmsg("too few background worker slots to replicate all databases"),
 				 errdetail("That needs at least %d, but max_worker_processes is %d.", needed, max_worker_processes),
-				 errhint("Raise max_worker_processes to 16 and one for each busy database, and restart the server.")));
+				 errhint("Raise max_worker_processes or remove that setting, and restart the "
+						 "server.%s", hint_of_choice())));
 }
 
 void

@@ -13,13 +13,13 @@
 
 #include "fmgr.h"
 #include "storage/ipc.h"
-#include "utils/guc.h"
 
 #include "features/databases/databases_internal.h"
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/commit_queue.h"
 #include "lib/internal_sql.h"
+#include "member/mode_choice.h"
 #include "node/node.h"
 #include "node/status.h"
 #include "node/version.h"
@@ -29,8 +29,6 @@
 PG_FUNCTION_INFO_V1(quorum_set_databases);
 
 PGDLLEXPORT void set_databases_worker_main(Datum arg);
-
-int			quorum_databases = DATABASES_HOME;
 
 /* Keeps other processes from changing the mode until this transaction ends. False: it would have had to wait. */
 static bool
@@ -199,7 +197,7 @@ quorum_set_databases(PG_FUNCTION_ARGS)
 static bool
 is_due_in_founder(void)
 {
-	return quorum_databases == DATABASES_ALL && mode_stored() == DATABASES_HOME;
+	return choice_gives_all_databases() && mode_stored() == DATABASES_HOME;
 }
 
 void
@@ -220,7 +218,7 @@ set_databases_check_founder(void)
 				 errmsg("cannot replicate all databases in the transaction that has created or updated the extension"),
 				 errdetail("The other databases need the extension's roles, and cannot see them yet."),
 				 errhint("Commit that statement, and then call quorum.create_cluster().")));
-	if (strcmp(GetConfigOption("quorum.writers", false, false), "one") != 0)
+	if (!choice_gives_one_writer())
 		refuse_all_writers("Set quorum.writers to \"one\", or quorum.databases to \"home\", and reload the configuration.");
 	founding_check();
 }

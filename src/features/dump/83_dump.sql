@@ -67,7 +67,8 @@ CREATE FUNCTION quorum._dumped_state(OUT kind text, OUT data jsonb) RETURNS SETO
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 'tokens', jsonb_build_object('last', last) FROM quorum._last_token() last WHERE last > 0
 	UNION ALL
-	SELECT 'database', to_jsonb(d) || jsonb_build_object('ordinary',
+	SELECT 'database', to_jsonb(d) || jsonb_build_object('all_write', NOT EXISTS (SELECT FROM quorum._writer WHERE node_id <> 0)
+			AND current_database() = current_setting('quorum.database', true), 'ordinary',
 		ARRAY(SELECT rel::text FROM quorum._ordinary_table WHERE schema_name <> ALL (d.except_schemas) ORDER BY 1))
 	FROM quorum.replicated_database d
 	UNION ALL
@@ -171,6 +172,9 @@ AS 'MODULE_PATHNAME', 'quorum_add_tables' LANGUAGE C VOLATILE STRICT PARALLEL UN
 CREATE FUNCTION quorum._restore_replicated_tables() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+	-- add_database() would appoint one writer, although all members of the dumped cluster wrote.
+	PERFORM quorum.set_writers('all') FROM quorum._restored
+	WHERE kind = 'database' AND data->'all_write' = 'true' AND quorum._writers() = 'all' AND current_setting('quorum.writers') = 'auto' LIMIT 1;
 	PERFORM quorum.add_database(except_schemas) FROM quorum._restored, jsonb_populate_record(NULL::quorum.replicated_database, data)
 	WHERE kind = 'database' AND NOT EXISTS (TABLE quorum.replicated_database) LIMIT 1;
 	PERFORM quorum.add_schema(nspname) FROM pg_namespace

@@ -1,10 +1,12 @@
 -- What prevents replicating this database, or will surprise. One
 -- result, instead of one error per attempt. Column fix is SQL, or an SQL comment.
 
--- Does the cluster replicate all databases, or will the one that this server founds?
+-- Does the cluster replicate all databases, or will the one that this server founds? See src/member/mode_choice.h.
 CREATE FUNCTION quorum._wants_all_databases() RETURNS boolean
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT coalesce(quorum._databases_mode(), current_setting('quorum.databases')) IN ('founding', 'all')
+	SELECT mode IN ('founding', 'all')
+		OR mode = 'auto' AND current_setting('quorum.peers') <> '' AND current_setting('quorum.writers') <> 'all'
+	FROM coalesce(quorum._databases_mode(), current_setting('quorum.databases')) mode
 $$;
 
 -- The planner takes the filtered catalogs for small, and its nested loops would be quadratic in the number of tables.
@@ -185,7 +187,7 @@ BEGIN
 		('the permanent ones of pg_quorum', 4 + (current_setting('quorum.http_address') <> '')::int::bigint),
 		('applying or copying in parallel',
 			greatest(current_setting('quorum.max_parallel_apply_workers')::int, current_setting('quorum.copy_workers')::int)),
-		('appointing the writer', (coalesce(quorum._writers(), current_setting('quorum.writers')) = 'one')::int),
+		('appointing the writer', (coalesce(quorum._writers(), current_setting('quorum.writers')) <> 'all')::int),
 		('index jobs', 1),
 		('applying in the further databases', (SELECT count(*) FROM pg_database WHERE quorum._wants_all_databases()
 			AND datname NOT IN ('template0', current_setting('quorum.database')) AND datconnlimit <> -2)),

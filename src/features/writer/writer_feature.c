@@ -13,17 +13,24 @@
 
 #include "features/writer/writer_internal.h"
 #include "lib/database_number.h"
+#include "member/mode_choice.h"
 #include "node/chore.h"
 
 static void
 define_settings(void)
 {
-	static const struct config_enum_entry modes[] = {{"all", 0, false}, {"one", 1, false}, {NULL, 0, false}};
+	static const struct config_enum_entry modes[] = {
+		{"auto", CHOICE_AUTO, false},
+		{"all", CHOICE_ALL, false},
+		{"one", CHOICE_ONE, false},
+		{NULL, 0, false}
+	};
 
 	DefineCustomEnumVariable("quorum.writers",
 							 "Sets whether all members take writes in a cluster that this server founds, or one.",
+							 "\"auto\" gives one writer as soon as a whole database is replicated. "
 							 "quorum.set_writers() changes that later, and quorum.status shows it.",
-							 &quorum_writers, 0, modes, PGC_SIGHUP, 0, NULL, member_assign_writers, NULL);
+							 &quorum_writers, CHOICE_AUTO, modes, PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.writer_timeout",
 							"Time after which a writer that is silent or unfit is replaced.",
 							"A writer that has been cut off for this long closes its clients' connections.",
@@ -87,6 +94,7 @@ const Feature writer_feature = {
 	.object_access = writer_object_access,
 	.table_event = table_event,
 	.before_seal = xid_ceiling_await,
+	.before_proposal = writer_before_proposal,
 	.transaction_end = transaction_end,
 	.fill_report = self_check_fill_report,
 	.chores = chores,

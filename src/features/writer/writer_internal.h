@@ -172,10 +172,9 @@ extern void writer_worker_reserve(void);
 
 /* ---------- writer_sql.c ---------- */
 
-extern int	quorum_writers;
-
 extern void writer_define_status(void);
 extern void writer_founded(void);
+extern void writer_before_proposal(void);
 
 /* ---------- writer_statements.c ---------- */
 

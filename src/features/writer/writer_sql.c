@@ -7,17 +7,21 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "fmgr.h"
 #include "utils/guc.h"
 
+#include "ddl/tables/schema_commands.h"
 #include "features/sequence/sequence_blocks.h"
 #include "features/writer/writer_internal.h"
 #include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
+#include "member/mode_choice.h"
 #include "node/databases/databases.h"
 #include "node/timeouts.h"
 #include "node/version.h"
+#include "rows/due_tables.h"
 #include "rows/internal_entry.h"
 #include "rows/own_relations.h"
 
@@ -29,7 +33,8 @@ PG_FUNCTION_INFO_V1(quorum_move_writer);
 PG_FUNCTION_INFO_V1(quorum_is_writer);
 PG_FUNCTION_INFO_V1(quorum_require_writer);
 
-int			quorum_writers = 0; /* their number; 0 is all */
+/* The transaction in which this process has last founded a cluster. */
+static FullTransactionId founding_xid;
 
 /*
  * The log's command. We publish the row before our commit, so that a session
@@ -167,7 +172,7 @@ change_writer(const Appointment *current, uint32 node, bool ids_may_go_back)
 	uint64		index = 0;
 
 	writer_spare_client(true);
-	if (current->node != node)
+	if (current->node != node || current->since == 0)
 		index = appointment_propose(current, node, 0);
 	if (ids_may_go_back)
 		xid_ceiling_forget(node);
@@ -193,12 +198,38 @@ change_writer(const Appointment *current, uint32 node, bool ids_may_go_back)
 	(void) node_wait_applied_elsewhere(writer_appointment().since, NODE_VOTERS_CONNECTED, node_monotonic_us() + WORKER_PING_US, lagging);
 }
 
+/*
+ * No appointment can be applied before this transaction commits if it has created the extension,
+ * or has emptied the extension's tables by dissolving a cluster. If the transaction has also
+ * founded the cluster, nothing has been copied from this member, so it can store the row itself.
+ * The apply worker reads the row after the commit.
+ */
+static bool
+stores_row_itself(void)
+{
+	return FullTransactionIdIsValid(founding_xid) &&
+		FullTransactionIdEquals(founding_xid, GetTopFullTransactionIdIfAny()) &&
+		(version_catalog_is_uncommitted() ||
+		 TransactionIdIsCurrentTransactionId(member_dissolving_xid()));
+}
+
 static void
 set_writers(bool is_single, bool is_founding)
 {
-	Appointment current = current_appointment();
+	const uint32 node = is_single ? node_id() : 0;
+	Appointment current;
 
-	if (is_single == (current.node != 0))
+	if (stores_row_itself())
+	{
+		(void) internal_sql_value("SELECT quorum._store_writer("
+								  "coalesce((SELECT since FROM quorum._writer), 0), $1, 0, 1)",
+								  SQL_INT8(node));
+		return;
+	}
+	current = current_appointment();
+
+	/* The choice of all writers needs a row only if quorum.add_database() could still follow. */
+	if (is_single == (current.node != 0) && (current.since != 0 || schema_is_whole_database()))
 		return;
 	if (!is_single && databases_are_all())
 		ereport(ERROR,
@@ -211,17 +242,40 @@ set_writers(bool is_single, bool is_founding)
 		if (!is_founding)		/* the set-up's workers have yet to free their slots */
 			writer_worker_reserve();
 	}
-	change_writer(&current, is_single ? node_id() : 0, false);
+	change_writer(&current, node, false);
 }
 
-/* No entry can be applied before the extension is committed. But then nothing has been copied from us, either. */
 void
 writer_founded(void)
 {
-	if (quorum_writers == 1 && version_catalog_is_uncommitted())
-		(void) internal_sql_value("SELECT quorum._store_writer(0, $1, 0, 1)", SQL_INT8(node_id()));
-	else if (quorum_writers == 1)
+	founding_xid = GetTopFullTransactionIdIfAny();
+	if (choice_gives_one_writer())
 		set_writers(true, true);
+}
+
+/*
+ * A transaction that has called quorum.add_database() appoints its member as the one writer.
+ *
+ * An appointment is an entry of its own, which a rollback does not undo. So it is made as late as
+ * possible, when the other members have tried the transaction and only its proposal is left. It
+ * precedes that proposal, so that no crash can leave a whole database that all members write. The
+ * appointment refuses no transaction of the appointed member (put_fence()).
+ */
+void
+writer_before_proposal(void)
+{
+	if (!schema_database_was_added() || quorum_writers == CHOICE_ALL || databases_are_all())
+		return;
+
+	/* Each choice of the writers has left an appointment, also that of all. */
+	if (current_appointment().since != 0)
+		return;
+	set_writers(true, false);
+	ereport(NOTICE,
+			(errmsg("this member is now the cluster's only writer"),
+			 errdetail("With one writer, a whole database behaves as on a single server. "
+					   "The other members refuse writes."),
+			 errhint("To let every member write, call quorum.set_writers('all').")));
 }
 
 Datum

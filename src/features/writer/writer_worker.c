@@ -120,7 +120,8 @@ writer_worker_reserve(void)
 					(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 					 errmsg("out of background worker slots, so this member cannot become the writer"),
 					 errdetail("All members go on taking writes."),
-					 errhint("Raise max_worker_processes.")));
+					 errhint("Raise max_worker_processes. To replicate a whole database without "
+							 "one writer, call quorum.set_writers('all') first.")));
 		node_pause(ROUND_MS);
 	}
 }

@@ -19,13 +19,14 @@
 #include "port/atomics.h"
 #include "storage/fd.h"
 #include "utils/fmgroids.h"
-#include "utils/guc.h"
 #include "utils/relcache.h"
 
 #include "lib/shared_part.h"
 #include "lib/small_file.h"
+#include "member/mode_choice.h"
 #include "member/permits.h"
 #include "node/databases/databases.h"
+#include "node/own_address.h"
 #include "settings.h"
 
 /* This file exists while the cluster replicates all databases. It has the OID of the home database. */
@@ -102,7 +103,8 @@ bool
 database_name_is_expected(const char *name)
 {
 	return database_name_is_replicated(name) ||
-		(name[0] != '\0' && !member_may(NEED_ROLES) && strcmp(GetConfigOption("quorum.databases", false, false), "all") == 0);
+		(name[0] != '\0' && !member_may(NEED_ROLES) &&
+		 choice_expects_all_databases(quorum_peers.count > 0));
 }
 
 static void

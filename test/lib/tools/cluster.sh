@@ -97,7 +97,7 @@ prepare_servers()
 			shared_preload_libraries = 'pg_quorum'
 			max_prepared_transactions = 10
 			quorum.database = 'postgres'
-			quorum.writers = ${1:-all}
+			${1:+quorum.writers = $1}
 			quorum.node_name = 'n$i'
 			quorum.address = '127.0.0.1:${raft_port[$i]}'
 			quorum.http_address = '127.0.0.1:${http_port[$i]}'
@@ -383,9 +383,9 @@ has_cluster()
 
 cluster()
 {
-	local i mode=${WRITERS:-all} where='any of them'
+	local i mode=${WRITERS:-} where='any of them'
 
-	[[ $mode =~ ^(one|all)$ ]] || die "WRITERS is one or all, not $mode"
+	[[ $mode =~ ^(one|all)?$ ]] || die "WRITERS is one or all, not $mode"
 	! has_cluster || die "there is one already, in $(cat "$state"); make cluster-stop ends it"
 	work=$(new_work_dir cluster)
 	tell "building pg_quorum and three servers in $work"

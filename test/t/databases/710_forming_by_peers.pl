@@ -2,7 +2,7 @@
 #
 # Set-up: quorum.peers, quorum.secret_file, which are the subject.
 # Set-up: max_prepared_transactions, since the founder looks for prepared transactions.
-# Set-up: quorum.writers, which the hint says to remove.
+# Set-up: quorum.writers, quorum.databases, which the hint says to remove.
 use strict;
 use warnings;
 
@@ -62,7 +62,7 @@ ok($c->log_matches($n2, qr/Empty, rename or drop it here\. If this server is not
 
 for my $node ($n2, $n1)
 {
-	$node->append_conf('postgresql.conf', "quorum.peers = ''\nquorum.writers = all");
+	$node->append_conf('postgresql.conf', "quorum.peers = ''\nquorum.writers = auto\nquorum.databases = auto");
 	$node->restart;
 }
 $c->comes_to_be($n1, 'SELECT quorum.is_writer()', 't', 'the cluster that was founded meanwhile runs');
