@@ -13,8 +13,7 @@ name: pg_quorum
 x-member: &member
   image: pg_quorum
   pull_policy: never
-  command: [-c, quorum.database=shop, -c, quorum.writers=one, -c, quorum.databases=all, -c, max_worker_processes=24,
-    -c, 'quorum.peers=db-0,db-1,db-2']
+  command: [-c, quorum.database=shop, -c, 'quorum.peers=db-0,db-1,db-2']
   secrets: [quorum, postgres_password]
   restart: unless-stopped
   shm_size: 256mb

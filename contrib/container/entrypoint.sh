@@ -155,7 +155,6 @@ run_initdb()
 	echo "host all,replication all all $method" >>"$PGDATA/pg_hba.conf"
 	cat >>"$PGDATA/postgresql.conf" <<-END
 		shared_preload_libraries = 'pg_quorum'
-		max_worker_processes = 16
 		listen_addresses = '*'
 		quorum.listen_address = '*'
 		quorum.http_address = '8008'
@@ -239,10 +238,19 @@ run_scripts()
 	pg_ctl -w -t 600 -m fast stop
 )
 
+# Would a cluster that this server founds replicate all databases? See src/member/mode_choice.h.
+wants_all_databases()
+{
+	local databases writers
+
+	databases=$(setting quorum.databases) writers=$(setting quorum.writers)
+	[[ ${databases,,} = all || (${databases,,} != home && ${writers,,} != all && -n $(setting quorum.peers)) ]]
+}
+
 initialize()
 {
 	local is_database_wanted=$POSTGRES_DB$POSTGRES_USER scripts=() decision=found
-	local first_role file has_peers replicated databases configuration
+	local first_role file has_peers replicated configuration
 
 	[ ! -e "$script_folder" ] || [[ -r $script_folder && -x $script_folder ]] || die "$script_folder cannot be read"
 	for file in "$script_folder"/*; do
@@ -257,9 +265,8 @@ initialize()
 	fi
 	replicated=$(postgres -C quorum.database "${server_options[@]}")
 	: "${POSTGRES_DB:=$replicated}"
-	databases=$(setting quorum.databases)
-	if [ "${databases,,}" = all ]; then
-		say "all databases are replicated, and $replicated is the home database"
+	if wants_all_databases; then
+		say "a new cluster replicates all databases, and $replicated is the home database"
 		[ "$decision" != join ] || is_database_wanted=	# it comes from the cluster
 	else
 		[ "$POSTGRES_DB" = "$replicated" ] || say "warning: database $POSTGRES_DB is not replicated, since quorum.database is $replicated"

@@ -8,6 +8,8 @@ use IO::Compress::Gzip qw(gzip);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+# Every member writes here. 709_containers_replicate_all_databases.pl has the default mode.
+$ENV{ONE_MORE_SETTING} = 'quorum.writers=all';
 make_path("$dir/1/data/lost+found");
 append_to_file(script('1.sql'), q(CREATE EXTENSION pg_quorum; CREATE ROLE clerk;
 	CREATE TABLE item (id serial PRIMARY KEY, name text, added quorum.hlc DEFAULT quorum.hlc_now());

@@ -18,7 +18,7 @@ comes_to_be($_, "$SUPERUSERS AND ($voters) = 3", 'owner postgres', "without scri
 ok(-d "$dir/wal;(0)", 'options of initdb without quotes are taken as they are');
 {
 	local $role = 'owner';
-	is(sql(2, 'CREATE TABLE t AS SELECT 7'), '', 'and so does the role of POSTGRES_USER');
+	is(sql(0, 'CREATE TABLE t AS SELECT 7'), '', 'and so does the role of POSTGRES_USER');
 }
 
 stop(1);
@@ -34,7 +34,7 @@ stop($_) for 0 .. 2;
 rmtree([ map { "$dir/$_" } 0 .. 2 ]);
 {
 	delete local @ENV{qw(POSTGRES_USER POSTGRES_DB)};
-	start($_) for 0 .. 2;
+	start($_, 'quorum.writers=all') for 0 .. 2;
 }
 comes_to_be($_, $voters, 3, "without those variables, member $_ has role and database postgres") for 0 .. 2;
 is(sql(0, 'CREATE TABLE t AS SELECT 7; CREATE ROLE owner LOGIN'), '', 'it gets an ordinary role of the name in POSTGRES_USER');
@@ -44,6 +44,7 @@ rmtree("$dir/1");
 @ENV{qw(POSTGRES_DB POSTGRES_INITDB_WALDIR)} = ('other', "$dir/wal_1");
 start(1);
 comes_to_be(1, "SELECT ($voters), * FROM t", '3|7', 'a new volume joins it, whatever POSTGRES_USER and POSTGRES_DB say');
+is(sql(1, 'SELECT writers, databases FROM quorum.status'), 'all|home', 'it takes the mode of the cluster, and not the default');
 is(sql(1, $SUPERUSERS), 'postgres', 'and the ordinary role is no superuser there');
 
 done_testing();

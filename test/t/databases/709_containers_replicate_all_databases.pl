@@ -6,13 +6,12 @@ use Containers;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my @ALL = ('quorum.database=home', 'quorum.writers=one', 'quorum.databases=all');
 my $ROWS = q(SELECT string_agg(name, ' ' ORDER BY id) FROM item);
 my $TABLE = q(CREATE TABLE item (id serial PRIMARY KEY, name text); INSERT INTO item (name) VALUES ('script'););
 
 # Each script runs in POSTGRES_DB, which is a further database here.
 append_to_file(script('1.sql'), "$TABLE CREATE DATABASE second;\n\\connect second\n$TABLE");
-start($_, @ALL) for 0 .. 2;
+start($_, 'quorum.database=home') for 0 .. 2;
 {
 	local $database = 'home';
 	comes_to_be($_, 'SELECT databases, writer IS NOT NULL, (SELECT count(*) FROM quorum.members WHERE is_voter AND reachable) FROM quorum.status',
