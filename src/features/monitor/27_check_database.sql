@@ -58,9 +58,6 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work
 			'-- store quorum.current_xact_id() to identify a transaction, and use a feed to read changes in order'
 		FROM pattern, routine WHERE body ~* gets_xid AND (prorettype = 'trigger'::regtype OR body ~* writes)
 		UNION ALL
-		SELECT 'ascending sequences', 'info', 'sequences', 'give unique values, but from a block per server: there are gaps, and a later row may get a smaller value', NULL
-		FROM relation WHERE relkind = 'S' HAVING count(*) > 0
-		UNION ALL
 		SELECT 'jobs of pg_cron', 'warning', 'extension pg_cron', 'runs each job on every member', '-- see "Jobs that run once" in doc/using/neighbors.md'
 		FROM pg_extension WHERE extname = 'pg_cron'
 		UNION ALL

@@ -128,7 +128,7 @@ soon_like(sub { $c->ask($writer, "INSERT INTO t DEFAULT VALUES; $health") }, qr/
 $writer->safe_psql($db, q(SELECT quorum.set_writers('all')));
 is($writer->safe_psql($db, $health), '', 'with several writers there is no such check');
 is($writer->safe_psql($db, q(SELECT severity, problem, fix FROM quorum.check_database() WHERE object = 'quorum.writers')),
-	"warning|is all, but an application that relies on these needs one writer: ascending sequences, fixed OIDs of types, stored transaction ids, unlogged tables|"
+	"warning|is all, but an application that relies on these needs one writer: fixed OIDs of types, stored transaction ids, unlogged tables|"
 	  . "SELECT quorum.set_writers('one')", 'check_database() names what needs one');
 
 done_testing();
