@@ -68,6 +68,19 @@ sub outcome
 	return $result->{state} ne '' ? "$result->{state} $result->{error}" : (split /\n/, $result->{rows})[-1];
 }
 
+# What a member answers after it has lost its log, and so takes no part. It is left stopped.
+sub answer_without_log
+{
+	my ($node) = @_;
+	my $log = $node->data_dir . '/pg_quorum/log';
+
+	rename $log, "$log.away" or die "$log: $!";
+	$c->restart($node);
+	my $answer = outcome(PlainSession->new($node)->run('SELECT count(*) FROM r'));
+	$node->stop('immediate');
+	return $answer;
+}
+
 # --- one client with connections to two members ---
 
 is(level_of($reader), 'strong', 'the default is strong where several members write');
@@ -153,6 +166,9 @@ is(outcome(session('-c quorum.read_consistency=eventual')->run('TABLE r_view')),
 
 my %waiting = map { $_ => session('-c quorum.read_timeout=0 -c application_name=way') } keys %replicated;
 $waiting{$_}->post($replicated{$_}) for keys %waiting;
+$waiting{'extended protocol'} = session('-c quorum.read_timeout=0 -c application_name=way');
+$waiting{'extended protocol'}->write_message(@$_)
+  for [ P => pack 'Z*Z*n', '', 'TABLE r_view', 0 ], [ B => pack 'Z*Z*n3', '', '', 0, 0, 0 ], [ E => pack 'Z*N', '', 0 ], [ S => '' ];
 $c->comes_to_be($follower, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'way' AND wait_event_type = 'Extension'),
 	scalar keys %waiting, 'all that use a replicated table wait', 20);
 $c->hold_apply($follower, 'off');
@@ -175,6 +191,8 @@ $writer->must('UPDATE r SET v = 8 WHERE id = 7');
 is(outcome($standby->run('TABLE r_view')), 7, 'and a reader answers as a hot standby');
 $c->hold_apply($follower, 'off');
 $c->settle;
+$third->stop;
+is(answer_without_log($third), 2, 'also one that takes no part');
 $standby->must('BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE r');
 $writer->must(q(SELECT quorum.set_writers('all')));
 $writer->must('UPDATE r SET v = 9 WHERE id = 7');
@@ -184,7 +202,9 @@ is(level_of($_), 'strong', 'open sessions follow the mode') for $writer, $standb
 
 # --- without a majority ---
 
-$_->stop('immediate') for $leader, $third;
+$leader->stop;
+like(answer_without_log($leader), qr/^55000 .*cannot be reached, since.*SET quorum.read_consistency = 'eventual'/,
+	'where several members write, one that takes no part gives no stale rows');
 ok($c->poll_no_quorum($follower), 'the member has no majority');
 my %all_local = (%local, %local_with_snapshot);
 $patient = session('-c quorum.read_timeout=0 -c statement_timeout=20s');
