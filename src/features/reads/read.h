@@ -107,8 +107,10 @@ extern bool read_default_covers_query(const PlannedStmt *stmt);
 extern bool read_default_covers_table(Oid relid);
 extern bool read_default_covers_large_objects(void);
 
-/* May other queries come to read with this one's snapshot? The second says that one has, in vain. */
+/* May other queries come to read with this one's snapshot? */
 extern bool read_default_may_lend_snapshot(const PlannedStmt *stmt);
+
+/* Such a snapshot was too old for one of them. */
 extern void read_default_note_early_snapshot(void);
 
 /* May a query rely on an earlier wait for the same message from the client? */

@@ -144,10 +144,10 @@ read_default_covers_large_objects(void)
 bool
 read_default_covers_table(Oid relid)
 {
-	Relation	rel = relid >= FirstNormalObjectId ? try_relation_open(relid, AccessShareLock) : NULL;
+	Relation	rel;
 	bool		covers;
 
-	if (rel == NULL)
+	if (relid < FirstNormalObjectId || (rel = try_relation_open(relid, AccessShareLock)) == NULL)
 		return false;
 	if (tables_is_own_namespace(RelationGetNamespace(rel)))
 		covers = read_is_programs_data(relid);
@@ -245,14 +245,16 @@ may_reach_outside(Oid function)
 {
 	HeapTuple	proc = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
 	HeapTuple	language;
+	Form_pg_proc form;
 	bool		may;
 
 	if (!HeapTupleIsValid(proc))
 		elog(ERROR, "cache lookup failed for function %u", function);
-	language = SearchSysCache1(LANGOID, ObjectIdGetDatum(((Form_pg_proc) GETSTRUCT(proc))->prolang));
+	form = (Form_pg_proc) GETSTRUCT(proc);
+	language = SearchSysCache1(LANGOID, ObjectIdGetDatum(form->prolang));
 	if (!HeapTupleIsValid(language))
 		elog(ERROR, "cache lookup failed for the language of function %u", function);
-	may = ((Form_pg_proc) GETSTRUCT(proc))->provolatile == PROVOLATILE_VOLATILE &&
+	may = form->provolatile == PROVOLATILE_VOLATILE &&
 		!((Form_pg_language) GETSTRUCT(language))->lanpltrusted;
 	ReleaseSysCache(language);
 	ReleaseSysCache(proc);

@@ -382,7 +382,8 @@ check_level_in_worker(const QueryDesc *query)
 			 !frame_active && session_in_replicated_database() && read_has_to_wait(query->plannedstmt))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot change to read consistency \"%s\" in a parallel worker", read_level_name(level)),
+				 errmsg("cannot change to read consistency \"%s\" in a parallel worker",
+						read_level_name(level)),
 				 errhint("Declare the function PARALLEL RESTRICTED, or set the level for the calling query.")));
 }
 
@@ -693,7 +694,8 @@ read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *des
 				serve_copy((CopyStmt *) stmt);
 			break;
 		case T_CallStmt:
-			if (may_open_large_object() && context == PROCESS_UTILITY_TOPLEVEL && ActiveSnapshotSet())
+			if (may_open_large_object() && context == PROCESS_UTILITY_TOPLEVEL &&
+				ActiveSnapshotSet())
 				serve_active_snapshot(NIL, level_of_large_objects());
 			break;
 		case T_ExplainStmt:

@@ -273,15 +273,15 @@ static bool
 wait_in_advance(int64 deadline_us, ReadReached *reached)
 {
 	static uint64 vain_index = 0;
-	int64		answer_us = reached->begun_us + ADVANCE_ANSWER_US;
+	const int64 end_us = deadline_us != 0 ? deadline_us : PG_INT64_MAX;
 
 	if (!member_may(NEED_READ_TRAFFIC) || node_is_replaying() || node_applied_index() < vain_index)
 		return false;
-	if (!node_read_index(deadline_us != 0 ? Min(answer_us, deadline_us) : answer_us, &reached->index))
+	if (!node_read_index(Min(reached->begun_us + ADVANCE_ANSWER_US, end_us), &reached->index))
 		return false;
 	while (!node_wait_applied(reached->index, node_monotonic_us() + ADVANCE_POLL_US))
 	{
-		if (!member_may(NEED_READ_TRAFFIC) || (deadline_us != 0 && node_monotonic_us() >= deadline_us))
+		if (!member_may(NEED_READ_TRAFFIC) || node_monotonic_us() >= end_us)
 		{
 			vain_index = reached->index;
 			return false;
