@@ -65,6 +65,7 @@
 #include "rows/loading/tablesync_guard.h"
 #include "rows/loading/tablesync_stale.h"
 #include "node/apply_conflict.h"
+#include "node/preload_guard.h"
 #include "node/remote/member_role.h"
 #include "node/starting.h"
 #include "node/stats.h"
@@ -78,6 +79,7 @@
 #include "pg/client_socket.h"
 #include "pg/closed_database.h"
 #include "pg/hidden_indexes.h"
+#include "pg/read_only_line.h"
 #include "pg/snapshot_swap.h"
 #include "node/node.h"
 #include "node/plan_basis.h"
@@ -430,6 +432,8 @@ run_utility(Utility *u)
 		return;
 	if (IsolationIsSerializable() && is_replicating_session())
 		serializable_before_utility(stmt);
+	if (IsA(stmt, AlterSystemStmt))
+		preload_guard_before_alter_system(castNode(AlterSystemStmt, stmt));
 	if (ddl_ignores(stmt) || !extension_is_active())
 	{
 		utility_execute(u);
@@ -447,6 +451,8 @@ run_utility(Utility *u)
 	ddl_server_statement_done(stmt);
 	database_warn_if_local(stmt);
 	serializable_after_utility(stmt);
+	if (IsA(stmt, AlterSystemStmt))
+		preload_guard_after_alter_system();
 	if (IsA(stmt, DiscardStmt) && castNode(DiscardStmt, stmt)->target == DISCARD_ALL)
 		xact_discard_session();
 }
@@ -663,6 +669,7 @@ hooks_install(void)
 	INSTALL(object_access_hook, prev_object_access, object_access);
 	INSTALL(emit_log_hook, prev_emit_log, emit_log);
 	readonly_install();
+	read_only_line_cancel();
 	tuple_counts_install();
 	RegisterXactCallback(xact_event, NULL);
 	RegisterSubXactCallback(subxact_event, NULL);

@@ -70,6 +70,12 @@ setting_named(const char *name)
 	return NULL;
 }
 
+bool
+setting_is_argument(const char *name)
+{
+	return setting_named(name)->source == PGC_S_ARGV;
+}
+
 void
 setting_lose_effect(const char *name)
 {

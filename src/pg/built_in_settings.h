@@ -36,6 +36,9 @@ extern void setting_lose_effect(const char *name);
 /* The entry of that setting in the table, or NULL. An entry never moves. */
 extern struct config_generic *setting_named(const char *name);
 
+/* Does that setting have its value from an argument of the server, which outranks the files? */
+extern bool setting_is_argument(const char *name);
+
 /* The names with that prefix which have a value, and no definition. */
 extern List *undefined_settings(const char *prefix);
 

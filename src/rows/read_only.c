@@ -33,12 +33,21 @@ static bool in_database = false;	/* this session is in a replicated database */
 static bool awaits_database = false;	/* or in one that will be, once this server has joined */
 
 /*
+ * The session began while this member's apply worker had not found its tables, in a database that
+ * has the extension and is not the home database. If that lasts, quorum.database names the wrong
+ * database, and the tables here are the member's, which no worker keeps up to date.
+ */
+static bool may_be_stranded = false;
+
+/*
  * Also called outside of transactions, when a session begins. The transaction that
  * found its database has just ended then.
  */
 static bool
 is_read_only(void)
 {
+	if (may_be_stranded && member_is(MEMBER_APPLY_STARTING))
+		return true;
 	return (in_database || awaits_database) && !writer_serves_clients();
 }
 
@@ -62,6 +71,8 @@ readonly_pre_commit(void)
 	{
 		in_database = session_in_replicated_database();
 		awaits_database = MyProcPort != NULL && database_name_is_expected(MyProcPort->database_name);
+		if (member_is(MEMBER_APPLY_STARTING) && !session_in_home_database())
+			may_be_stranded = member_phase() != PHASE_ALONE && OidIsValid(tables_catalog_oid());
 	}
 }
 

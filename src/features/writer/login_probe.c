@@ -25,10 +25,10 @@
 
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
-#include "lib/internal_sql.h"
 #include "node/remote/member_conn.h"
 #include "node/remote/remote.h"
 #include "node/writer/session_errors.h"
+#include "pg/read_only_line.h"
 
 /* A login takes a connection slot for a moment, and may be logged. So it is rare without a reason. */
 #define ROUTINE_US		USECS_PER_MINUTE
@@ -45,14 +45,6 @@ static char *libraries_option = NULL;
 static bool is_read_only = false;
 
 /* ---------- settings ---------- */
-
-/* Our own processes and connections have the built-in values, so we have to look into the files. */
-static char *
-configured_value(const char *name)
-{
-	return internal_sql_value("SELECT setting FROM pg_file_settings WHERE lower(name) = $1 ORDER BY seqno DESC LIMIT 1",
-							  SQL_TEXT(name));
-}
 
 /* With this option the probe loads a client's libraries, but none that the database's owner has named. */
 static char *
@@ -71,6 +63,7 @@ make_libraries_option(const char *libraries)
 	return MemoryContextStrdup(TopMemoryContext, option.data);
 }
 
+/* Our own processes and connections have the built-in values, so we have to look into the files. */
 void
 login_probe_read_settings(void)
 {
@@ -80,10 +73,10 @@ login_probe_read_settings(void)
 	if (settings_read_for == PgReloadTime)
 		return;
 	jobworker_start_xact();
-	read_only = configured_value("default_transaction_read_only");
+	read_only = configured_value("default_transaction_read_only", true);
 	if (read_only == NULL || !parse_bool(read_only, &is_read_only))
 		is_read_only = false;
-	option = make_libraries_option(configured_value("local_preload_libraries"));
+	option = make_libraries_option(configured_value("local_preload_libraries", true));
 	if (libraries_option != NULL)
 	{
 		pfree(libraries_option);

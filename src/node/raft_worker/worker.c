@@ -30,6 +30,7 @@
 
 #include "compat.h"
 #include "lib/wait_point.h"
+#include "node/preload_guard.h"
 #include "node/raft_worker/applied.h"
 #include "node/raft_worker/floors.h"
 #include "node/raft_worker/full_disk.h"
@@ -202,6 +203,7 @@ worker_maintain(Worker *w)
 	if (catchupInterruptPending)
 		ProcessCatchupInterrupt();
 	check_clock_fence(w);
+	preload_guard_review(false);
 	if (w->state == WORKER_ALONE)
 		discover_run(w);
 	if (w->state == WORKER_RUNNING)
@@ -428,12 +430,14 @@ node_raft_main(Datum arg)
 			note_iteration(node_monotonic_us() - begun_us);
 		if (w->leaving && may_shut_down(w))
 			break;
+		preload_guard_follow_membership();
 		timeout_ms = sleep_ms(w);
 		w->awake_us = node_monotonic_us() + (int64) timeout_ms * 1000;
 		if (timeout_ms > 0)
 			(void) WaitEventSetWait(set, timeout_ms, events, lengthof(events), PG_WAIT_EXTENSION);
 	}
 
+	preload_guard_review(true);
 	worker_close(w);
 	ereport(DEBUG1, (errmsg_internal("pg_quorum raft worker ends")));
 

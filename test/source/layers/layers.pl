@@ -19,7 +19,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } layers()), qw(
   raft/history.h log/rlog.h entry/certify.h entry/held.h entry/recheck.h entry/space_effect.h entry/writeset.h
   node/apply_conflict.h node/databases/apply_turn.h node/databases/database_news.h node/databases/databases.h node/flow_control.h node/formation.h node/log_cursor.h node/log_room.h node/mailbox.h node/own_address.h
   member/cause.h member/mode_choice.h member/permits.h member/state.h node/require.h
-  node/plan_basis.h node/prepared_state.h node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h node/status_log.h
+  node/plan_basis.h node/preload_guard.h node/prepared_state.h node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h node/status_log.h
   node/timeouts.h node/trial_relay.h node/version.h node/writer/writer.h node/writer/writer_fitness.h node/writer/session_errors.h node/clock/clock_shmem.h node/clock/hlc_type.h node/clock/watermark.h node/unsent.h node/raft_worker/entry_kind.h
   node/raft_worker/former_member.h node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
   rows/capture.h rows/citus.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/locks/row_window.h

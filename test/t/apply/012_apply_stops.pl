@@ -92,7 +92,7 @@ sub behind_the_back
 	$node->stop('fast');
 	$node->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
 	$c->restart($node);
-	$node->safe_psql($db, qq(BEGIN; ALTER TABLE t DISABLE TRIGGER ALL; $sql;
+	$node->safe_psql($db, qq(BEGIN READ WRITE; ALTER TABLE t DISABLE TRIGGER ALL; $sql;
 		ALTER TABLE t ENABLE ALWAYS TRIGGER "!pg_quorum_capture";
 		ALTER TABLE t ENABLE ALWAYS TRIGGER "!pg_quorum_truncate"; COMMIT));
 	$node->stop('fast');

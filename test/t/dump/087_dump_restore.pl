@@ -136,7 +136,7 @@ $c->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
 $c->restart($c->node(1));
 for my $sql (q(INSERT INTO t VALUES (-5, 'no')), 'DELETE FROM cut', 'TRUNCATE cut')
 {
-	$c->fails_with($c->node(1), $sql, '55000', qr/shared_preload_libraries/, "without the library: $sql");
+	$c->fails_with($c->node(1), "BEGIN READ WRITE; $sql", '55000', qr/shared_preload_libraries/, "without the library: $sql");
 }
 
 for my $node ($c->nodes)
