@@ -65,6 +65,7 @@
 #include "rows/loading/tablesync_guard.h"
 #include "rows/loading/tablesync_stale.h"
 #include "node/apply_conflict.h"
+#include "node/listeners.h"
 #include "node/preload_guard.h"
 #include "node/remote/member_role.h"
 #include "node/starting.h"
@@ -139,6 +140,7 @@ shared_parts(void)
 	writer_clients_shmem_init();
 	writer_fitness_shmem_init();
 	session_errors_shmem_init();
+	listeners_shmem_init();
 	stats_shmem_init();
 	repair_shmem_init();
 	heal_shmem_init();
@@ -432,6 +434,7 @@ run_utility(Utility *u)
 		return;
 	if (IsolationIsSerializable() && is_replicating_session())
 		serializable_before_utility(stmt);
+	listeners_before_utility(stmt);
 	if (IsA(stmt, AlterSystemStmt))
 		preload_guard_before_alter_system(castNode(AlterSystemStmt, stmt));
 	if (ddl_ignores(stmt) || !extension_is_active())
@@ -598,6 +601,7 @@ emit_log(ErrorData *edata)
 	/* Must come first: another hook may write the message elsewhere. */
 	log_secrets_hide(edata, replication_is_applying());
 	node_explain_error(edata);
+	listeners_explain_error(edata);
 	session_errors_note(edata);
 	if (edata->elevel == ERROR && edata->output_to_client && replay_absorbs_error())
 		edata->output_to_server = false;

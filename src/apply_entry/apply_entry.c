@@ -27,6 +27,7 @@
 #include "lib/unreadable.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
+#include "node/listeners.h"
 #include "node/raft_worker/entry_kind.h"
 #include "pg/decoding.h"
 #include "rows/capture.h"
@@ -170,6 +171,7 @@ apply_data(const RlogRecord *entry, Batch *batch)
 		}
 		cover_note_applying(&rd);
 		ddl_lock_entry_applied(xact_id);
+		listeners_close();		/* the entry may have had notifications */
 		FEATURES_CALL(table_event, TABLES_MISS_ENTRY, InvalidOid);
 		batch->has_effect = true;	/* the origin must advance regardless */
 		batch->closed = true;

@@ -40,6 +40,7 @@
 #include "lib/small_file.h"
 #include "lib/unreadable.h"
 #include "log/rlog.h"
+#include "node/listeners.h"
 #include "node/shared_state.h"
 
 #define TABLESYNC_FILE			"tablesync"
@@ -318,6 +319,8 @@ node_tablesync_loaded(const NodeTablesyncPoint *point)
 void
 node_tablesync_done(const NodeTablesyncPoint *point)
 {
+	/* The tables are committed, so a listener that comes back finds the changes that it missed. */
+	listeners_close();
 	send_point(NODE_REQ_TABLESYNC_DONE, point);
 }
 

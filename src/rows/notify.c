@@ -19,7 +19,8 @@
  * are released. That step must neither fail nor deadlock:
  *
  * - It fails if the queue is full. So sessions are refused before proposing
- *   when the queue is nearly full, and the apply worker drops notifications.
+ *   when the queue is nearly full, and the apply worker drops notifications
+ *   and closes the sessions that listen.
  * - The lock holder never waits for an entry. It has either passed its place
  *   in commit order or has none (another database), and post-commit waits
  *   happen after locks are released (hooks.c).
@@ -37,6 +38,7 @@
 #include "utils/memutils.h"
 
 #include "node/databases/databases.h"
+#include "node/listeners.h"
 #include "rows/store/apply.h"
 #include "rows/capture.h"
 #include "rows/own_copy.h"
@@ -177,9 +179,12 @@ void
 notify_deliver(const char *channel, const char *payload)
 {
 	if (queue_usage() > APPLY_WORKER_MAY_FILL)
+	{
 		ereport(WARNING,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("pg_quorum: a notification of another member is not delivered here, since the NOTIFY queue is full")));
+		listeners_close();
+	}
 	else
 		Async_Notify(channel, payload);
 }
