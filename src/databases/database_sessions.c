@@ -127,7 +127,7 @@ occupants_of(Oid database, bool only_clients)
 	return occupants;
 }
 
-/* Tells each of them once to exit. The list has the pids of those that have been told. */
+/* Sends each of them SIGTERM once. The list has the pids of those that have got it. */
 static void
 signal_occupants(const List *occupants, List **signaled)
 {
