@@ -102,15 +102,16 @@ row_locker(void)
 }
 
 bool
-features_lock_rows(const char *const *names, int n, bool shared, bool nowait)
+features_lock_rows(const char *const *names, int n, RowLockCause cause, bool nowait)
 {
-	return row_locker()->lock_rows(names, n, shared, nowait);
+	return row_locker()->lock_rows(names, n, cause, nowait);
 }
 
 int
-features_lock_free_rows(const char *const *names, int n, int wanted, bool shared, bool *taken)
+features_lock_free_rows(const char *const *names, int n, int wanted, RowLockCause cause,
+						bool *taken)
 {
-	return row_locker()->lock_free_rows(names, n, wanted, shared, taken);
+	return row_locker()->lock_free_rows(names, n, wanted, cause, taken);
 }
 
 List *

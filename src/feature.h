@@ -88,6 +88,13 @@ typedef enum SchemaEvent
 /* The most row locks that are asked for in one call. */
 #define ROW_LOCKS_AT_ONCE 64
 
+typedef enum RowLockCause
+{
+	ROW_LOCK_CHANGE,			/* a statement is about to change the row */
+	ROW_LOCK_FOR_UPDATE,		/* a locking clause, also FOR NO KEY UPDATE */
+	ROW_LOCK_FOR_SHARE
+} RowLockCause;
+
 typedef struct Feature
 {
 	/* ---------- start-up ---------- */
@@ -148,10 +155,12 @@ typedef struct Feature
 	 * of the transaction. A new holder sees all that the previous one committed.
 	 * The first takes all, or returns false if one is busy and nowait is set. The
 	 * second takes the first `wanted` free ones; it returns the number of names
-	 * examined (at least 1) and sets taken[] for those.
+	 * examined (at least 1) and sets taken[] for those. As quorum.row_locks allows,
+	 * both may leave a row to certification, and then count it as taken.
 	 */
-	bool		(*lock_rows) (const char *const *names, int n, bool shared, bool nowait);
-	int			(*lock_free_rows) (const char *const *names, int n, int wanted, bool shared, bool *taken);
+	bool		(*lock_rows) (const char *const *names, int n, RowLockCause cause, bool nowait);
+	int			(*lock_free_rows) (const char *const *names, int n, int wanted, RowLockCause cause,
+								   bool *taken);
 
 	/* The session has acquired a lock under a lease. The entry of that grant is applied here. */
 	void		(*lease_got_lock) (uint64 index);
@@ -262,8 +271,9 @@ extern bool features_apply_record(const struct WsRecord *rec, uint64 index, uint
 extern bool features_skip_table(Oid relid);
 extern bool features_skip_schema(bool replicated);
 extern PlannedStmt *features_before_utility(PlannedStmt *pstmt);
-extern bool features_lock_rows(const char *const *names, int n, bool shared, bool nowait);
-extern int	features_lock_free_rows(const char *const *names, int n, int wanted, bool shared, bool *taken);
+extern bool features_lock_rows(const char *const *names, int n, RowLockCause cause, bool nowait);
+extern int	features_lock_free_rows(const char *const *names, int n, int wanted, RowLockCause cause,
+									bool *taken);
 extern List *features_lock_tables(Oid type, List *relids, LOCKMODE mode);
 extern List *features_tables_of_entry(const struct WsReader *rd);
 extern bool features_before_commit(void);

@@ -261,7 +261,7 @@ keys_row_name(RelPlan *plan, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN])
 
 	name += pg_ulltoa_n(plan->table_id, name);
 	*name = '\0';
-	if (plan->coarse || plan->keyless)
+	if (plan->coarse || (plan->keyless && quorum_row_locks == QUORUM_ROW_LOCKS_CLUSTER))
 		return;
 	*name++ = '/';
 	if (column > 0)

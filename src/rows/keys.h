@@ -163,8 +163,10 @@ extern void keys_add_table(RelPlan *plan, uint64 snapshot_index);
 extern void keys_add_lock(RelPlan *plan, TupleTableSlot *slot, LockTupleMode mode, uint64 snapshot_index);
 
 /*
- * The row's lock name: number of the table, and the key, or its hash. Rows of a
- * table without a key that can be hashed share one name.
+ * The row's lock name: number of the table, and the key, or its hash. A row
+ * without a key is known by all its values. But the rows of such a table share one
+ * name if the plan is coarse, and under quorum.row_locks = cluster, whose UPDATE
+ * of many rows would otherwise exceed the quota.
  */
 #define KEYS_ROW_NAME_LEN 40
 extern void keys_row_name(RelPlan *plan, TupleTableSlot *row, char name[KEYS_ROW_NAME_LEN]);

@@ -78,7 +78,7 @@ viewrows_lock(Oid relid, LOCKMODE lockmode)
 		return;
 	name = psprintf("0/#" UINT64_FORMAT,
 					keys_hash_name(qualified_rel_name(relid), 0));
-	(void) features_lock_rows(&name, 1, false, false);
+	(void) features_lock_rows(&name, 1, ROW_LOCK_CHANGE, false);
 }
 
 static void

@@ -55,6 +55,7 @@
 #include "nodes/nodes.h"
 #include "utils/dsa.h"
 
+#include "feature.h"
 #include "features/lock/machine/lock_payload.h"
 #include "features/lock/machine/lockstate.h"
 #include "node/node.h"
@@ -235,16 +236,23 @@ extern const struct EntryApplySide lock_apply_side;
 
 /* ---------- lock_rows.c ---------- */
 
-extern void lock_rows_before_seal(void);
+/* The last token of the locks that the transaction's entry is to release, or 0. */
+extern uint64 lock_rows_before_seal(void);
 extern void lock_rows_transaction_end(bool is_commit);
-extern bool lock_rows_take_all(const char *const *names, int n, bool shared, bool nowait);
-extern int	lock_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken);
+extern bool lock_rows_take_all(const char *const *names, int n, RowLockCause cause, bool nowait);
+extern int	lock_rows_take_free(const char *const *names, int n, int wanted, RowLockCause cause,
+								bool *taken);
+
+/* Is the request in progress, whose keys have this type, one that the session can do without? */
+extern bool lock_rows_are_optional(uint8 key_type);
+
+/* As lock_check_result(), for a request of row locks. */
+extern void lock_rows_check_result(const LockAnswer *answer);
 
 /* ---------- hot/: the same for quorum.row_locks = adaptive ---------- */
 
 extern void hot_rows_shmem_init(void);
 extern bool hot_rows_take_all(const char *const *names, int n, bool shared, bool nowait);
-extern int	hot_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken);
 extern void hot_rows_release_with_entry(uint64 session, uint64 last_token);
 extern void hot_rows_subtransaction_end(int nest_level, bool is_commit);
 extern void hot_rows_transaction_end(bool has_entry);

@@ -40,6 +40,7 @@
 #include "features/lock/lock_tables.h"
 #include "node/raft_worker/entry_kind.h"
 #include "node/node.h"
+#include "node/version.h"
 
 #define MEMORY_ROWS		16384
 #define MEMORY_AGE_US	(USECS_PER_DAY)
@@ -511,7 +512,10 @@ grant_is_over(const Change *change, Datum key, const LkRecord *rec, uint64 index
 {
 	if (drop_deferred_rows(LOCK_GRANT, &change->grant) == 0)
 		change_grant(&change->grant, key, true);
-	lock_apply_remember(&change->grant, key, index, timestamp);
+
+	/* No client has the token of a row lock, and these would displace the tokens of other locks. */
+	if (change->grant.key_type != LK_KEY_ROW || entry_predates(PGQ_V1_4))
+		lock_apply_remember(&change->grant, key, index, timestamp);
 	if (is_loss(change->reason))
 		insert_loss(&change->grant, key, change->reason, rec, index, n, timestamp);
 	if (change->grant.key_type == LK_KEY_ELECTION)

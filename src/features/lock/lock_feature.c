@@ -118,16 +118,28 @@ table_event(TableEvent event, Oid relid)
 		lock_fence_drop_all();
 }
 
+/*
+ * Under quorum.row_locks = adaptive, a locking clause takes two locks. That in the log excludes
+ * other clauses, as under auto. That of a hot row also makes changes without a clause wait. The
+ * latter comes first, since a session that has locks in the log waits for it only briefly.
+ */
 static bool
-lock_rows(const char *const *names, int n, bool shared, bool nowait)
+lock_rows(const char *const *names, int n, RowLockCause cause, bool nowait)
 {
-	return (quorum_row_locks == QUORUM_ROW_LOCKS_ADAPTIVE ? hot_rows_take_all : lock_rows_take_all) (names, n, shared, nowait);
+	if (quorum_row_locks != QUORUM_ROW_LOCKS_ADAPTIVE)
+		return lock_rows_take_all(names, n, cause, nowait);
+	return hot_rows_take_all(names, n, cause == ROW_LOCK_FOR_SHARE, nowait) &&
+		(cause == ROW_LOCK_CHANGE || lock_rows_take_all(names, n, cause, nowait));
 }
 
 static int
-lock_free_rows(const char *const *names, int n, int wanted, bool shared, bool *taken)
+lock_free_rows(const char *const *names, int n, int wanted, RowLockCause cause, bool *taken)
 {
-	return (quorum_row_locks == QUORUM_ROW_LOCKS_ADAPTIVE ? hot_rows_take_free : lock_rows_take_free) (names, n, wanted, shared, taken);
+	const int	done = lock_rows_take_free(names, n, wanted, cause, taken);
+
+	for (int i = 0; i < done && quorum_row_locks == QUORUM_ROW_LOCKS_ADAPTIVE; i++)
+		taken[i] = taken[i] && hot_rows_take_all(&names[i], 1, cause == ROW_LOCK_FOR_SHARE, true);
+	return done;
 }
 
 static bool
@@ -139,8 +151,12 @@ before_commit(void)
 static void
 before_seal(void)
 {
+	uint64		last_token;
+
 	lock_guard_before_seal();
-	lock_rows_before_seal();
+	last_token = lock_rows_before_seal();
+	if (last_token != 0)
+		hot_rows_release_with_entry(lock_session_register(), last_token);
 }
 
 static void

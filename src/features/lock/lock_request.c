@@ -303,7 +303,7 @@ check_wait_timeout(const Wait *wait, int64 *left_us)
 }
 
 static LockResult
-wait_for_grant(Wait *wait)
+wait_for_grant(Wait *wait, bool is_optional)
 {
 	while (node_post_answer() == NULL)
 	{
@@ -314,7 +314,8 @@ wait_for_grant(Wait *wait)
 			return result;
 		if (node_monotonic_us() >= wait->check_us)
 		{
-			lock_check_deadlock();
+			if (lock_check_deadlock(is_optional, node_monotonic_us() - wait->begun_us))
+				return LOCK_TIMED_OUT;
 			wait->check_after_us *= 2;
 			wait->check_us = node_monotonic_us() + wait->check_after_us;
 		}
@@ -363,7 +364,7 @@ lock_request(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answ
 	waiting_counter = xact_id.counter;
 	PG_TRY();
 	{
-		result = wait_for_grant(&wait);
+		result = wait_for_grant(&wait, lock_rows_are_optional(items[0].key_type));
 	}
 	PG_CATCH();
 	{

@@ -11,6 +11,11 @@
  * with the transaction's own entry. The session posts its usual releases too, in
  * case the leader has changed, but does not wait for them to be refused.
  *
+ * Unless quorum.row_locks is "cluster", the locks of a locking clause are "optional".
+ * One server locks any number of rows, so a quota must not fail the statement, and
+ * the rows beyond it are left to certification. Each transaction gets only a share
+ * of the quota, so that a large one leaves room for the others.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -18,7 +23,16 @@
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
 
+/* So many large transactions fit into a quota. */
+#define SHARES_OF_QUOTA		4
+
+/* Of the latest request. */
+static bool is_optional = false;
+
+/* Of the current transaction. */
 static bool released_with_entry = false;
+static int64 rows_locked = 0;
+static bool is_over_quota = false;
 
 static LockKey
 key_of(const char *name)
@@ -40,36 +54,98 @@ is_held(const LockKey *key, bool shared)
 	return lock != NULL && lock->token != 0;
 }
 
-bool
-lock_rows_take_all(const char *const *names, int n, bool shared, bool nowait)
+static void
+note_over_quota(void)
 {
-	LockKey    *keys = palloc(n * sizeof(LockKey));
-	uint64	   *tokens = palloc(n * sizeof(uint64));
-	int			nkeys = 0;
-	bool		taken;
+	is_over_quota = true;
+	ereport(LOG,
+			(errmsg("pg_quorum: this transaction locks further rows on this server only"),
+			 errdetail("It has its share of the quota of locks, or the quota is used up."),
+			 errhint("Raise quorum.max_locks_per_role and quorum.max_locks, or lock fewer rows.")));
+}
 
+static bool
+has_share_of(int quota)
+{
+	return quota != 0 && rows_locked * SHARES_OF_QUOTA >= quota;
+}
+
+/* Begins a request. False: its rows are left to certification. */
+static bool
+begin_request(RowLockCause cause)
+{
+	is_optional = cause != ROW_LOCK_CHANGE && quorum_row_locks != QUORUM_ROW_LOCKS_CLUSTER;
+	if (!is_optional)
+		return true;
+
+	/* A rollback to a savepoint may have released some. */
+	rows_locked = Min(rows_locked, lock_local_count());
+	if (!is_over_quota &&
+		(has_share_of(quorum_max_locks_per_role) || has_share_of(quorum_max_locks)))
+		note_over_quota();
+	return !is_over_quota;
+}
+
+bool
+lock_rows_are_optional(uint8 key_type)
+{
+	return key_type == LK_KEY_ROW && is_optional;
+}
+
+void
+lock_rows_check_result(const LockAnswer *answer)
+{
+	if (answer->result == LOCK_TOO_MANY && is_optional)
+		note_over_quota();
+	else if (answer->result == LOCK_NO_QUORUM && is_optional)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the cluster has no quorum"),
+				 errdetail("A locking clause locks its rows on all members, "
+						   "and no leader took the request in time."),
+				 errhint("Retry when quorum.status shows has_quorum. "
+						 "To lock rows on this server only, SET quorum.row_locks = certified.")));
+	else
+		lock_check_result(answer);
+}
+
+bool
+lock_rows_take_all(const char *const *names, int n, RowLockCause cause, bool nowait)
+{
+	const bool	shared = cause == ROW_LOCK_FOR_SHARE;
+	LockKey		keys[ROW_LOCKS_AT_ONCE];
+	uint64		tokens[ROW_LOCKS_AT_ONCE];
+	int			nkeys = 0;
+
+	Assert(n <= ROW_LOCKS_AT_ONCE);
+	if (!begin_request(cause))
+		return true;
 	for (int i = 0; i < n; i++)
 	{
 		keys[nkeys] = key_of(names[i]);
 		if (!is_held(&keys[nkeys], shared))
 			nkeys++;
 	}
-	taken = nkeys == 0 || lock_acquire(keys, nkeys, shared ? LK_SHARED : LK_EXCLUSIVE, LOCK_SCOPE_XACT,
-									   nowait ? 0 : -1, tokens);
-	pfree(keys);
-	pfree(tokens);
-	return taken;
+
+	/* A wait ends without the lock only if that is optional (lock_deadlock.c). */
+	if (nkeys > 0 && !lock_acquire(keys, nkeys, shared ? LK_SHARED : LK_EXCLUSIVE,
+								   LOCK_SCOPE_XACT, nowait ? 0 : -1, tokens))
+		return !nowait || (is_optional && is_over_quota);
+	rows_locked += nkeys;
+	return true;
 }
 
 int
-lock_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken)
+lock_rows_take_free(const char *const *names, int n, int wanted, RowLockCause cause, bool *taken)
 {
-	LockKey    *keys = palloc(n * sizeof(LockKey));
+	const bool	shared = cause == ROW_LOCK_FOR_SHARE;
+	const bool	may_ask = begin_request(cause);
+	LockKey		keys[ROW_LOCKS_AT_ONCE];
 	int			nkeys = 0;
-	int			done;
 
 	/* up to the first one that is held, or comes twice */
-	for (; nkeys < n; nkeys++)
+	Assert(n <= ROW_LOCKS_AT_ONCE);
+	for (; may_ask && nkeys < n; nkeys++)
 	{
 		bool		twice = false;
 
@@ -79,15 +155,18 @@ lock_rows_take_free(const char *const *names, int n, int wanted, bool shared, bo
 		if (twice || is_held(&keys[nkeys], shared))
 			break;
 	}
-	if (nkeys == 0)
+	if (nkeys > 0)
 	{
-		taken[0] = true;
-		done = 1;
+		int			done = lock_acquire_free(keys, nkeys, wanted, shared ? LK_SHARED : LK_EXCLUSIVE,
+											 taken);
+
+		for (int i = 0; i < done; i++)
+			rows_locked += taken[i];
+		if (!is_optional || !is_over_quota)
+			return done;
 	}
-	else
-		done = lock_acquire_free(keys, nkeys, wanted, shared ? LK_SHARED : LK_EXCLUSIVE, taken);
-	pfree(keys);
-	return done;
+	taken[0] = true;
+	return 1;
 }
 
 /* The highest token; PG_UINT64_MAX if there is a lock that is not a row's. */
@@ -99,17 +178,16 @@ find_last_token(LocalLock *lock, void *arg)
 	*last = Max(*last, lock->name.type == LK_KEY_ROW ? lock->token : PG_UINT64_MAX);
 }
 
-void
+uint64
 lock_rows_before_seal(void)
 {
 	uint64		last_token = 0;
 
 	if (lock_local_count() == 0)
-		return;
+		return 0;
 	lock_local_each(find_last_token, &last_token);
 	released_with_entry = last_token != 0 && last_token != PG_UINT64_MAX;
-	if (released_with_entry)
-		hot_rows_release_with_entry(lock_session_register(), last_token);
+	return released_with_entry ? last_token : 0;
 }
 
 void
@@ -117,7 +195,8 @@ lock_rows_transaction_end(bool is_commit)
 {
 	bool		released = released_with_entry && is_commit;
 
-	released_with_entry = false;
+	released_with_entry = is_over_quota = false;
+	rows_locked = 0;
 	if (released)
 		lock_settles_at(node_commit_index());
 	lock_transaction_end(!released);

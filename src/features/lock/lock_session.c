@@ -397,10 +397,14 @@ lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope 
 	PG_TRY();
 	{
 		lock_own_owner(&rec.owner);
+
+		/* These get a quota of their own, so that they cannot make the role's other locks fail. */
+		if (lock_rows_are_optional(keys[0].type))
+			rec.owner.role = ~rec.owner.role;
 		if (!lock_attempt_may_ask(attempt))
 			answer.result = LOCK_TIMED_OUT;
 		else if (lock_request_with_timeout(&rec, wanted->items, attempt->wait_us, &answer) != LOCK_GRANTED)
-			lock_check_result(&answer);
+			(keys[0].type == LK_KEY_ROW ? lock_rows_check_result : lock_check_result) (&answer);
 	}
 	PG_CATCH();
 	{

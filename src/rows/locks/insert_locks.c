@@ -81,7 +81,8 @@ insert_locks_choose(ModifyTableState *node)
 	List	   *indexes;
 
 	/* Only an INSERT of one row, which no partition routing or trigger will change, is worth it. */
-	if (!row_window_is_wanted() || !IsA(outerPlan(insert), Result) || outerPlan(outerPlan(insert)) != NULL ||
+	if (!row_window_is_wanted(ROW_LOCK_CHANGE) ||
+		!IsA(outerPlan(insert), Result) || outerPlan(outerPlan(insert)) != NULL ||
 		rel->rd_rel->relkind != RELKIND_RELATION || (rel->trigdesc != NULL && rel->trigdesc->trig_insert_before_row))
 		return NIL;
 
@@ -164,7 +165,7 @@ lock_new_values(Relation rel, const List *indexes, TupleTableSlot *row)
 		n += keys_value_name(keys_plan(rel), index, row, buffers[n]);
 	}
 	if (n > 0)
-		(void) features_lock_rows(names, n, false, false);
+		(void) features_lock_rows(names, n, ROW_LOCK_CHANGE, false);
 }
 
 static void
@@ -174,7 +175,7 @@ lock_existing_row(Relation rel, ItemPointer tid)
 	const char *name = buffer;
 
 	if (!keys_plan(rel)->keyless && row_window_name(rel, tid, buffer))
-		(void) features_lock_rows(&name, 1, false, false);
+		(void) features_lock_rows(&name, 1, ROW_LOCK_CHANGE, false);
 }
 
 void

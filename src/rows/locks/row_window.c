@@ -23,20 +23,24 @@
  * A rescanned node must not return rows that were read ahead earlier.
  *
  * Locks are held until end of transaction. FOR KEY SHARE, as used by foreign
- * keys, is left to certification. With quorum.row_locks = adaptive, so are the
- * rows that the lock service finds cold.
+ * keys, is left to certification. So is a change without a locking clause under
+ * quorum.row_locks = auto, and under adaptive if the lock service finds the row
+ * cold.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/lwlock.h"
 #include "utils/snapmgr.h"
 
 #include "node/databases/databases.h"
+#include "node/writer/writer.h"
 #include "rows/store/apply.h"
 #include "feature.h"
 #include "pg/rescan_count.h"
@@ -45,6 +49,7 @@
 #include "rows/locks/row_window.h"
 #include "rows/session.h"
 #include "rows/cover.h"
+#include "rows/tables.h"
 
 #define MAX_ROWS		ROW_LOCKS_AT_ONCE
 #define SKIP_AHEAD		32		/* candidates for the first free row */
@@ -52,7 +57,8 @@
 typedef struct Candidate
 {
 	TupleTableSlot *slot;
-	bool		has_row;		/* to be locked */
+	Relation	rel;			/* of the row to be locked; NULL: there is none */
+	ItemPointerData tid;
 	bool		taken;
 	char		name[KEYS_ROW_NAME_LEN];
 } Candidate;
@@ -65,7 +71,7 @@ struct RowWindow
 	RowsOfCandidate rows_of;
 	LockWaitPolicy policy;		/* of all rows, if single */
 	bool		single;
-	bool		shared;			/* the last row that was added */
+	RowLockCause cause;			/* of the last row that was added */
 	LimitState *limit;
 	RowDemand	demand;			/* on the limit, or else on the node */
 	ErrorData  *error;			/* of the row behind the last candidate */
@@ -82,9 +88,16 @@ struct RowWindow
 uint64		row_window_fetch_count = 0;
 
 bool
-row_window_is_wanted(void)
+row_window_is_wanted(RowLockCause cause)
 {
-	if (quorum_row_locks == QUORUM_ROW_LOCKS_CERTIFIED || replication_is_applying() || !node_in_cluster() || cover_is_complete())
+	const bool	is_auto = quorum_row_locks == QUORUM_ROW_LOCKS_AUTO;
+
+	if (quorum_row_locks == QUORUM_ROW_LOCKS_CERTIFIED || (is_auto && cause == ROW_LOCK_CHANGE) ||
+		replication_is_applying() || !node_in_cluster() || cover_is_complete())
+		return false;
+
+	/* PostgreSQL's own locks reach all clients that can write. */
+	if (is_auto && (writer_is_single() || node_is_alone()))
 		return false;
 
 	/* No subscription or job of another member writes there, so the writer's own locks suffice. */
@@ -119,53 +132,120 @@ refuse_nowait(Relation rel)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-			 rel ? errmsg("could not obtain lock on row in relation \"%s\"", RelationGetRelationName(rel)) :
-			 errmsg("could not obtain lock on row"),
+			 errmsg("could not obtain lock on row in relation \"%s\"",
+					RelationGetRelationName(rel)),
 			 errdetail("A transaction of the cluster holds it; see quorum.locks.")));
 }
 
-/* For queries that lock rows of several tables: lock each row immediately. */
-static void
-lock_by_itself(RowWindow *w, Relation rel, const char *name, bool shared, LockWaitPolicy policy)
+/* Locks one row by a request of its own. False: it is to be skipped. */
+static bool
+lock_by_itself(Relation rel, const char *name, RowLockCause cause, LockWaitPolicy policy)
 {
-	bool		taken;
+	bool		taken = true;
 
 	if (policy == LockWaitSkip)
-	{
-		if (w->adding->taken)
-		{
-			(void) features_lock_free_rows(&name, 1, 1, shared, &taken);
-			w->adding->taken = taken;
-		}
-	}
-	else if (!features_lock_rows(&name, 1, shared, policy == LockWaitError))
+		(void) features_lock_free_rows(&name, 1, 1, cause, &taken);
+	else if (!features_lock_rows(&name, 1, cause, policy == LockWaitError))
 		refuse_nowait(rel);
+	return taken;
+}
+
+/* Who has written a version of a row? */
+typedef enum RowVersion
+{
+	VERSION_GONE,
+	VERSION_OF_OTHER,			/* another transaction */
+	VERSION_UPDATED,			/* this one */
+	VERSION_INSERTED			/* this one, so that no other can see the row */
+} RowVersion;
+
+static RowVersion
+name_version(Relation rel, ItemPointer tid, char *name)
+{
+	TupleTableSlot *row = table_slot_create(rel, NULL);
+	RowVersion	version = VERSION_GONE;
+
+	if (table_tuple_fetch_row_version(rel, tid, SnapshotAny, row))
+	{
+		HeapTupleHeader tuple = ExecFetchSlotHeapTuple(row, false, NULL)->t_data;
+
+		if (!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple)))
+			version = VERSION_OF_OTHER;
+		else
+			version = (tuple->t_infomask & HEAP_UPDATED) != 0 ? VERSION_UPDATED : VERSION_INSERTED;
+		keys_row_name(keys_plan(rel), row, name);
+	}
+	ExecDropSingleTupleTableSlot(row);
+	return version;
 }
 
 bool
 row_window_name(Relation rel, ItemPointer tid, char *name)
 {
-	TupleTableSlot *row = table_slot_create(rel, NULL);
-	bool		found = table_tuple_fetch_row_version(rel, tid, SnapshotAny, row);
+	return name_version(rel, tid, name) != VERSION_GONE;
+}
 
-	if (found)
-		keys_row_name(keys_plan(rel), row, name);
-	ExecDropSingleTupleTableSlot(row);
-	return found;
+/*
+ * A row without a key gets a new name with each change. If the previous holder has changed it,
+ * PostgreSQL is going to lock the latest version, so we need the lock of that name too. False: the
+ * row is to be skipped.
+ */
+static bool
+lock_later_names(Candidate *c, RowLockCause cause, LockWaitPolicy policy)
+{
+	char		latest[KEYS_ROW_NAME_LEN];
+
+	while (cause != ROW_LOCK_CHANGE && keys_plan(c->rel)->keyless)
+	{
+		TableScanDesc scan = table_beginscan_tid(c->rel, SnapshotSelf);
+
+		table_tuple_get_latest_tid(scan, &c->tid);
+		table_endscan(scan);
+		if (!row_window_name(c->rel, &c->tid, latest) || strcmp(latest, c->name) == 0)
+			break;
+		strlcpy(c->name, latest, sizeof(c->name));
+		if (!lock_by_itself(c->rel, latest, cause, policy))
+			return false;
+	}
+	return true;
 }
 
 void
-row_window_add(RowWindow *w, Relation rel, ItemPointer tid, bool shared, LockWaitPolicy policy)
+row_window_add(RowWindow *w, Relation rel, ItemPointer tid, RowLockCause cause,
+			   LockWaitPolicy policy)
 {
 	Candidate  *c = w->adding;
+	const RelPlan *plan = keys_plan(rel);
+	const bool	locks_all = quorum_row_locks == QUORUM_ROW_LOCKS_CLUSTER;
+	RowVersion	version;
 
-	if (keys_plan(rel)->kind != REL_REPLICATED || !row_window_name(rel, tid, c->name))
+	/* The extension's own queries are written for certification. */
+	if (plan->kind != REL_REPLICATED || !c->taken ||
+		(quorum_row_locks == QUORUM_ROW_LOCKS_AUTO && plan->table_id >= TABLES_FIRST_OWN_ID))
 		return;
-	w->shared = shared;
+	version = name_version(rel, tid, c->name);
+	if (version == VERSION_GONE)
+		return;
+
+	/*
+	 * A transaction neither skips nor waits for a row that it has written. The cluster's lock may
+	 * belong to a session that is waiting for this very transaction.
+	 */
+	if (version != VERSION_OF_OTHER && cause != ROW_LOCK_CHANGE && !locks_all)
+	{
+		if (version == VERSION_UPDATED)
+			(void) lock_by_itself(rel, c->name, cause, LockWaitSkip);
+		return;
+	}
+	w->cause = cause;
+	c->rel = rel;
+	c->tid = *tid;
 	if (w->single)
-		c->has_row = true;
-	else
-		lock_by_itself(w, rel, c->name, shared, policy);
+		return;
+
+	/* A query that locks rows of several tables locks each row immediately. */
+	c->taken = lock_by_itself(rel, c->name, cause, policy) && lock_later_names(c, cause, policy);
+	c->rel = NULL;
 }
 
 /* How many more rows the node is certain to be asked for, at most MAX_ROWS. */
@@ -195,7 +275,7 @@ lock_candidates(RowWindow *w, int wanted)
 
 	for (int i = w->tried; i < w->count; i++)
 	{
-		if (!w->candidates[i].has_row)
+		if (w->candidates[i].rel == NULL)
 			continue;
 		names[n] = w->candidates[i].name;
 		places[n++] = i;
@@ -203,12 +283,24 @@ lock_candidates(RowWindow *w, int wanted)
 	done = n;
 	if (n > 0 && w->policy == LockWaitSkip)
 	{
-		done = features_lock_free_rows(names, n, wanted, w->shared, taken);
+		done = features_lock_free_rows(names, n, wanted, w->cause, taken);
 		for (int i = 0; i < done; i++)
 			w->candidates[places[i]].taken = taken[i];
 	}
-	else if (n > 0 && !features_lock_rows(names, n, w->shared, w->policy == LockWaitError))
-		refuse_nowait(NULL);
+	else if (n > 1 && w->cause != ROW_LOCK_CHANGE && w->policy == LockWaitBlock)
+	{
+		/*
+		 * A request that waits for several rows is in the queue of each. It would deadlock with
+		 * the holder of the first row who comes for the second, although both keep the order.
+		 */
+		if (!features_lock_rows(names, n, w->cause, true))
+		{
+			done = 1;
+			(void) features_lock_rows(names, 1, w->cause, false);
+		}
+	}
+	else if (n > 0 && !features_lock_rows(names, n, w->cause, w->policy == LockWaitError))
+		refuse_nowait(w->candidates[places[0]].rel);
 	w->tried = done < n ? places[done] : w->count;
 }
 
@@ -302,7 +394,7 @@ read_candidates(RowWindow *w, int size, bool keeps_error)
 		if (w->count == w->nused)
 			w->candidates[w->nused++].slot = NULL;
 		slot = keep_slot(w, c, slot);
-		c->has_row = false;
+		c->rel = NULL;
 		c->taken = true;
 		w->adding = c;
 		w->rows_of(w, w->node, slot);
@@ -344,7 +436,7 @@ row_window_next(RowWindow *w)
 		{
 			Candidate  *c = &w->candidates[w->at++];
 
-			if (c->taken)
+			if (c->taken && (c->rel == NULL || lock_later_names(c, w->cause, w->policy)))
 				return c->slot;
 		}
 		discard_returned(w);

@@ -1,8 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * row_window.h
- *		quorum.row_locks = cluster or adaptive: take cluster-wide row locks
- *		before PostgreSQL's own.
+ *		Taking cluster-wide row locks before PostgreSQL's own (quorum.row_locks).
  *
  * A plan node that locks rows, LockRows or ModifyTable, gets its candidates
  * through a RowWindow. It reads some ahead and locks them in the cluster by
@@ -19,13 +18,15 @@
 #include "nodes/lockoptions.h"
 #include "utils/rel.h"
 
+#include "feature.h"
+
 typedef struct RowWindow RowWindow;
 
 /* Calls row_window_add() for each row that the node is going to lock for this candidate. */
 typedef void (*RowsOfCandidate) (RowWindow *window, void *node, TupleTableSlot *candidate);
 
-/* Does a query that begins now lock its rows in the cluster? */
-extern bool row_window_is_wanted(void);
+/* Does a query that begins now lock its rows in the cluster, for this cause? */
+extern bool row_window_is_wanted(RowLockCause cause);
 
 /*
  * In the query's memory. input: the outer plan of node; next: how it is executed.
@@ -37,7 +38,8 @@ extern RowWindow *row_window_create(PlanState *input, ExecProcNodeMtd next, void
 									LimitState *limit, PlanState *top);
 extern TupleTableSlot *row_window_next(RowWindow *window);
 
-extern void row_window_add(RowWindow *window, Relation rel, ItemPointer tid, bool shared, LockWaitPolicy policy);
+extern void row_window_add(RowWindow *window, Relation rel, ItemPointer tid, RowLockCause cause,
+						   LockWaitPolicy policy);
 
 /* keys_row_name() of a replicated table's row. False: it is gone. */
 extern bool row_window_name(Relation rel, ItemPointer tid, char *name);

@@ -14,8 +14,8 @@
  * slots still hold the previous one. This is not done for SKIP LOCKED, which
  * leaves rows in the slots that it did not lock.
  *
- * A transaction that only locks rows proposes nothing (commit.c). With
- * quorum.row_locks = cluster, the input comes through a RowWindow.
+ * A transaction that only locks rows proposes nothing (commit.c). Where its
+ * rows are locked in the cluster, the input comes through a RowWindow.
  *
  *-------------------------------------------------------------------------
  */
@@ -138,7 +138,8 @@ rows_to_lock(RowWindow *window, void *node, TupleTableSlot *candidate)
 		datum = ExecGetJunkAttribute(candidate, aux->ctidAttNo, &isnull);
 		if (!isnull)
 			row_window_add(window, mark->relation, (ItemPointer) DatumGetPointer(datum),
-						   mark->markType == ROW_MARK_SHARE, mark->waitPolicy);
+						   mark->markType == ROW_MARK_SHARE ? ROW_LOCK_FOR_SHARE : ROW_LOCK_FOR_UPDATE,
+						   mark->waitPolicy);
 	}
 }
 
@@ -152,7 +153,7 @@ make_window(LockRowsState *node, ExecProcNodeMtd input, LimitState *limit, PlanS
 	LockWaitPolicy policy = LockWaitBlock;
 	ListCell   *lc;
 
-	if (!row_window_is_wanted())
+	if (!row_window_is_wanted(ROW_LOCK_FOR_UPDATE))
 		return NULL;
 	foreach(lc, node->lr_arowMarks)
 	{

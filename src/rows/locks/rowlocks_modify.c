@@ -15,8 +15,8 @@
  * locked it. Changed rows thus cost one comparison. Nodes in a WITH clause do
  * not count rows, so there every row is looked up.
  *
- * With quorum.row_locks = cluster, candidates come through a RowWindow. For
- * INSERT, see insert_locks.c.
+ * With quorum.row_locks = cluster or adaptive, candidates come through a
+ * RowWindow. For INSERT, see insert_locks.c.
  *
  *-------------------------------------------------------------------------
  */
@@ -146,7 +146,7 @@ row_to_lock(RowWindow *window, void *node, TupleTableSlot *candidate)
 	ResultRelInfo *result = row_of(node, candidate, &tid);
 
 	if (result != NULL)
-		row_window_add(window, result->ri_RelationDesc, &tid, false, LockWaitBlock);
+		row_window_add(window, result->ri_RelationDesc, &tid, ROW_LOCK_CHANGE, LockWaitBlock);
 }
 
 static TupleTableSlot *
@@ -179,7 +179,7 @@ watch_node(ModifyTableState *node)
 	watch = plan_wrapper_watch(&modified, input, next_candidate, sizeof(Modified));
 	watch->node = node;
 	watch->locked_indexes = locked_indexes;
-	if (node->operation != CMD_INSERT && row_window_is_wanted())
+	if (node->operation != CMD_INSERT && row_window_is_wanted(ROW_LOCK_CHANGE))
 		watch->window = row_window_create(input, watch->base.input, node, row_to_lock, LockWaitBlock, true, NULL, NULL);
 }
 

@@ -82,14 +82,17 @@ none_fails('unshared rows beside the counter', 1,
 none_fails("a strong read under SERIALIZABLE, $_", 0, "BEGIN ISOLATION LEVEL READ COMMITTED;\nINSERT INTO seen (n) VALUES (0);\nCOMMIT;\nSELECT n FROM counter;",
 	protocol => $_, set => ['read_consistency=strong'], options => '-c default_transaction_isolation=serializable') for qw(simple prepared);
 
+none_fails('a value computed by the client', 1, $COMPUTED, set => ['row_locks=auto']);
+
 # The first conflicts make the row hot.
+my $UNLOCKED = "BEGIN;\n$ADD;\nCOMMIT;";
 my @adaptive = (set => [ 'row_locks=adaptive', 'hot_row_time=1h' ]);
 my $failed = 0;
 $c->ddl('UPDATE counter SET n = 0');
 my $rounds = 0;
-$c->wait_until('the row is hot', sub { $rounds++; $failed += load($COMPUTED, @adaptive); total('SELECT hot FROM quorum.stat_hot_rows') == 3 });
-is($c->ask($c->node(1), 'SELECT n FROM counter WHERE id = 1'), 6 * $EACH * $rounds - $failed, 'a value computed by the client: no update is lost');
-none_fails('a value computed by the client, on a hot row', 1, $COMPUTED, @adaptive);
+$c->wait_until('the row is hot', sub { $rounds++; $failed += load($UNLOCKED, @adaptive); total('SELECT hot FROM quorum.stat_hot_rows') == 3 });
+is($c->ask($c->node(1), 'SELECT n FROM counter WHERE id = 1'), 6 * $EACH * $rounds - $failed, 'a block without a locking clause: no update is lost');
+none_fails('blocks with and without a locking clause, on a hot row', 2, "$COMPUTED\n$UNLOCKED", @adaptive);
 
 $c->tables_equal($_, 'at the end') for qw(counter seen);
 done_testing();

@@ -35,7 +35,7 @@ static int	nused = 0;
 static HotRequest request;
 static int	levels[HOT_MAX_ROWS];	/* of the subtransactions that hold request.rows */
 
-/* False for a table without a key, whose rows have one name. */
+/* False for a table whose rows all have one name. */
 static bool
 row_of(const char *name, HotRow *row)
 {
@@ -181,31 +181,6 @@ hot_rows_take_all(const char *const *names, int n, bool shared, bool nowait)
 		wanted += want(&row, now_us);
 	}
 	return wanted == 0 || pg_popcount64(acquire(nowait ? wanted : 0)) >= wanted;
-}
-
-/* As Feature.lock_free_rows. */
-int
-hot_rows_take_free(const char *const *names, int n, int wanted, bool shared, bool *taken)
-{
-	int64		now_us = node_monotonic_us();
-	HotRow		row;
-	uint64		granted = 1;
-	int			count = 0;
-	int			done = 0;
-
-	/* up to the first one that needs no request */
-	while (count < n && !shared && row_of(names[count], &row) && want(&row, now_us))
-		count++;
-	if (count > 0)
-		granted = acquire(wanted);
-	do
-	{
-		taken[done] = (granted >> done & 1) != 0;
-		if (taken[done] && !shared && row_of(names[done], &row))
-			note_used(&row);
-		wanted -= taken[done];
-	} while (++done < count && wanted > 0);
-	return done;
 }
 
 /* ---------- the end of a transaction ---------- */

@@ -160,7 +160,15 @@ fence_trigger_pass(Relation rel, Relation memory, Datum resource, int64 token)
 			internal_sql_run(psprintf("UPDATE %s SET token = $2 WHERE resource = $1 AND token < $2", name),
 							 2, types, values, NULL, SPI_OK_UPDATE);
 		else
+		{
+			const int	nest_level = NewGUCNestLevel();
+
+			/* The user's statement is a plain change, and is not to pay for our locking clause. */
+			if (quorum_row_locks != QUORUM_ROW_LOCKS_CLUSTER)
+				set_nested_option("quorum.row_locks", "certified");
 			internal_sql_run(psprintf("%s AND token = $2 FOR SHARE", look), 2, types, values, NULL, SPI_OK_SELECT);
+			AtEOXact_GUC(true, nest_level);
+		}
 		if (SPI_processed > 0)
 			return;
 	}

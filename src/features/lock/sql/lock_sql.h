@@ -7,7 +7,7 @@
  *	lock_session.c	this session's locks, from the request to the release; the
  *					ends of transactions and sessions
  *	lock_pg.c		pg_advisory_lock() and its family
- *	lock_rows.c		quorum.row_locks = cluster
+ *	lock_rows.c		row locks
  *	lock_deadlock.c	cycles that PostgreSQL's locks are part of
  *	lock_local.c	the counts behind them
  *	lock_lease.c	leases and what is held under them; break_lock
@@ -88,8 +88,11 @@ extern void lock_pg_object_access(ObjectAccessType access, Oid class_id, Oid obj
 
 /* ---------- lock_deadlock.c ---------- */
 
-/* While this session waits for a lock; throws if it must give up. */
-extern void lock_check_deadlock(void);
+/*
+ * While this session waits for a lock; throws if it must give up. True: it is to go on without the
+ * lock, which is optional (lock_rows.c).
+ */
+extern bool lock_check_deadlock(bool is_optional, int64 waited_us);
 
 /* ---------- lock_session.c ---------- */
 
