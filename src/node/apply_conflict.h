@@ -118,6 +118,17 @@ extern void conflict_start_over(void);
 extern bool conflict_user_has_canceled(void);
 extern void conflict_forget_user_cancel(void);
 
+/* A session that sends itself SIGTERM sets this first, so that its client learns why. */
+typedef struct TerminationReason
+{
+	const char *message;
+	const char *detail;
+	const char *hint;
+} TerminationReason;
+
+extern const TerminationReason *volatile termination_reason;
+extern int	termination_errmsg(void);	/* those texts, within ereport() */
+
 /* ---------- hooks.c ---------- */
 
 extern void conflict_install_handlers(void);

@@ -10,6 +10,7 @@
  * at the bottom of the stack. Unlike emit_log_hook, that runs regardless of
  * log_min_messages. The main loop clears the stack after each error, so we
  * reinstall the callback at end of transaction, at ReadyForQuery and before planning.
+ * A session that terminates itself gives its reason through the same callback.
  *
  * A session that is idle in a transaction rolls back while waiting for its
  * client, and starts an empty transaction in its place. Its locks are released
@@ -35,6 +36,8 @@
 
 #include "node/apply_conflict.h"
 #include "node/stats.h"
+
+const TerminationReason *volatile termination_reason = NULL;
 
 static int	nesting = 0;
 
@@ -157,6 +160,14 @@ is_missing_object_error(int code)
 		code == ERRCODE_IN_FAILED_SQL_TRANSACTION || code == ERRCODE_UNDEFINED_CURSOR;
 }
 
+int
+termination_errmsg(void)
+{
+	errmsg("%s", termination_reason->message);
+	errdetail("%s", termination_reason->detail);
+	return errhint("%s", termination_reason->hint);
+}
+
 /* Runs inside errfinish(), for messages of all levels. */
 static void
 convert_error(void *arg)
@@ -165,6 +176,8 @@ convert_error(void *arg)
 	uint64		index;
 	const char *table;
 
+	if (code == ERRCODE_ADMIN_SHUTDOWN && termination_reason != NULL)
+		termination_errmsg();
 	if (rolled_back_idle && is_missing_object_error(code))
 	{
 		index = rolled_back_for;

@@ -250,7 +250,9 @@ lock_guard_before_unlock_all(uint32 key_types)
 	may_lag = has_written() && !lock_catch_up(node_monotonic_us() + UNLOCK_ALL_WAIT_US);
 	foreach_ptr(const LocalLock, lock, guards)
 	{
-		if ((key_types & (1U << lock->name.type)) != 0 && (may_lag || !lock_is_held(lock)))
+		/* A lock that is watched cannot have expired, or the session would have ended. */
+		if ((key_types & (1U << lock->name.type)) != 0 &&
+			((may_lag && !lock->is_watched) || !lock_is_held(lock)))
 			(void) copy_lock(lock);
 	}
 	list_free(guards);
@@ -309,8 +311,6 @@ unlock_function(const LockName *name)
 {
 	if (name->type == LK_KEY_ELECTION)
 		return "quorum.election_resign";
-	if (name->type == LK_KEY_PG_ADVISORY)
-		return name->exclusive ? "pg_advisory_unlock" : "pg_advisory_unlock_shared";
 	return name->exclusive ? "quorum.advisory_unlock" : "quorum.advisory_unlock_shared";
 }
 
@@ -343,6 +343,7 @@ report_lost(const LocalLock *lock)
 	/* The argument may be a copy that ends with the transaction. */
 	LocalLock  *original = lock_local_by_token(key.type, key.data, key.len, lock->token);
 
+	lock_watch_note_loss(key.type);
 	if (original != NULL)
 		original->is_loss_reported = true;
 	if (is_checked)
@@ -399,6 +400,7 @@ check_revoked_lock(LocalLock *lock)
 
 	if (!standing.found || newest > lock->token)
 		report_lost(lock);
+	lock_watch_note_loss(key.type);
 	if (!lock->has_warned)
 		ereport(WARNING,
 				(errmsg("lock \"%s\" was taken away from this session", lock_show_key(&key)),

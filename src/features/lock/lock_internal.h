@@ -133,6 +133,10 @@ typedef struct LockShared
 	pg_atomic_uint64 safe_until_us; /* Raft worker: node_monotonic_us(); 0
 									 * never */
 
+	/* The Raft worker writes these too. The first precedes a new safe_until_us. */
+	pg_atomic_uint64 safe_since_us; /* the safe time has had no gap since then */
+	pg_atomic_uint32 is_sole_member;	/* so that no other can revoke its locks */
+
 	/* The latest lock entry reported to any local session; monotonic. */
 	pg_atomic_uint64 settles_at;
 

@@ -162,6 +162,8 @@ lock_local_forget(LocalLock *lock)
 	char	   *bytes = unconstify(char *, lock->name.key);
 	int			kept = 0;
 
+	if (lock->is_watched)
+		lock_watch_end(lock);
 	if (lock->xact_holds > 0)
 	{
 		for (int i = 0; i < depth; i++)

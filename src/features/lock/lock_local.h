@@ -41,6 +41,7 @@ typedef struct LocalLock
 	uint32		log_number;		/* of that entry */
 	uint64		other_mode_index;	/* the session's latest grant of this key
 									 * in the other mode, or 0 */
+	bool		is_watched;		/* by lock_watch.c */
 	bool		has_warned;		/* a write has reported its loss */
 	bool		has_failed_fence;	/* check_fence() has reported its loss */
 	bool		is_loss_reported;	/* by an error or a function's result */

@@ -168,6 +168,7 @@ forget_lost(LocalLock *lock)
 static void
 warn_revoked(const LockKey *key, uint64 token)
 {
+	lock_watch_note_loss(key->type);
 	ereport(WARNING,
 			(errcode(ERRCODE_WARNING),
 			 errmsg("lock \"%s\" was taken away from this session", lock_show_key(key)),
@@ -344,7 +345,13 @@ await_rows(const Wanted *wanted, const LockKey *keys, uint8 mode, const LockAnsw
 	{
 		is_kept = lock_attempt_keeps_grant(attempt, Max(answer->rows_index, backlog_index));
 		for (int i = 0; is_kept && i < wanted->count; i++)
+		{
+			const LockName name = name_of(&keys[wanted->at[i]], mode);
+
 			lock_snapshot_after_grant(&keys[wanted->at[i]], mode, answer->token);
+			if (name.type == LK_KEY_PG_ADVISORY)
+				is_kept = lock_watch_begin(lock_local_find(&name));
+		}
 	}
 	PG_CATCH();
 	{
@@ -501,11 +508,8 @@ lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope scope, int64 
 	}
 	for (int i = 0; i < wanted.count; i++)
 		lock_lost_granted(&keys[wanted.at[i]], mode);
-
-	/* PostgreSQL's functions can still fail at their local lock, so they report success themselves. */
-	for (int i = 0; i < nkeys; i++)
-		if (scope == LOCK_SCOPE_SESSION && keys[i].type != LK_KEY_PG_ADVISORY)
-			lock_lost_acquired(&keys[i], mode);
+	for (int i = 0; i < nkeys && scope == LOCK_SCOPE_SESSION; i++)
+		lock_lost_acquired(&keys[i], mode);
 	return true;
 }
 
@@ -605,7 +609,7 @@ lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 
 	lock_require_cluster();
 	lock = lock_local_find(&name);
-	is_certain = lock == NULL || lock_is_safe(lock);
+	is_certain = lock == NULL || lock->is_watched || lock_is_safe(lock);
 	lock = find_held(&name, key);
 	if (lock == NULL || lock->session_holds == 0 || (token != 0 && lock->token != token))
 	{

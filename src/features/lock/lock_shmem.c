@@ -39,6 +39,8 @@ lock_shmem_init(void)
 	pg_atomic_init_u64(&lock_shared->spent, InvalidDsaPointer);
 	lock_shared->in_progress = InvalidDsaPointer;
 	pg_atomic_init_u64(&lock_shared->safe_until_us, 0);
+	pg_atomic_init_u64(&lock_shared->safe_since_us, 0);
+	pg_atomic_init_u32(&lock_shared->is_sole_member, 0);
 	node_init_index(&lock_shared->settles_at);
 	pg_atomic_init_u64(&lock_shared->loss_index, 0);
 	pg_atomic_init_u64(&lock_shared->overdue_index, 0);

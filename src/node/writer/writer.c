@@ -49,6 +49,7 @@ typedef struct WriterState
 	pg_atomic_uint64 since;
 	pg_atomic_uint32 retirements;
 	pg_atomic_uint64 retired_us;
+	pg_atomic_uint64 taken_over_us; /* the last admission after another writer */
 
 	/*
 	 * The local transaction that has applied the last change of the writer, or of the mode. A
@@ -92,6 +93,7 @@ writer_shmem_init(void)
 	 * here. So writer_has_just_retired() counts from the start. There are no sessions to end yet.
 	 */
 	pg_atomic_init_u64(&state->retired_us, node_monotonic_us());
+	pg_atomic_init_u64(&state->taken_over_us, 0);
 	pg_atomic_init_u64(&state->last_change, 0);
 	pg_atomic_init_u64(&state->first_xid, 0);
 	pg_atomic_init_u64(&state->lease_until_us, 0);
@@ -304,11 +306,27 @@ writer_admit(uint64 since)
 	/* A later appointment may have been applied since the caller has looked. */
 	if (state->appointment.since == since)
 	{
+		if (state->appointment.former != 0)
+			pg_atomic_write_u64(&state->taken_over_us, node_monotonic_us());
+		pg_write_barrier();
 		pg_atomic_write_u64(&state->since, since);
 		news.admitted = since;
 	}
 	SpinLockRelease(&state->mutex);
 	writer_hear(news);
+}
+
+/*
+ * A writer closes its clients shortly after it retires. One that is cut off retires when it has
+ * lacked its lease for quorum.writer_timeout, which is about when its successor is admitted.
+ */
+bool
+writer_has_just_taken_over(void)
+{
+	if (!writer_is_here())
+		return false;
+	pg_read_barrier();
+	return node_monotonic_us() < (int64) pg_atomic_read_u64(&state->taken_over_us) + USECS_PER_SEC;
 }
 
 void

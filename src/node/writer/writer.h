@@ -85,6 +85,9 @@ extern FullTransactionId writer_first_xid(void);
 /* Does nothing if that appointment has been replaced. */
 extern void writer_admit(uint64 since);
 
+/* Is it so soon after the admission that a former writer may not have closed its clients yet? */
+extern bool writer_has_just_taken_over(void);
+
 /* Ends the admission irrevocably, and with it the sessions so far, which the counter tells. */
 extern void writer_retire(void);
 extern uint32 writer_retirements(void);

@@ -14,7 +14,7 @@ my @LOCKS = (
 	q(SELECT quorum.advisory_xact_lock('room 1')),
 
 	# This one is taken away from a holder that thinks for too long, even without a fault.
-	q(SET LOCAL quorum.lock_max_hold = '60ms'; SELECT pg_advisory_xact_lock(2)));
+	q(SET LOCAL quorum.lock_max_hold = '60ms'; SELECT quorum.advisory_xact_lock(2)));
 
 sub booking
 {

@@ -196,18 +196,6 @@ is($b->query('SELECT pg_try_advisory_lock(5)'), 'f', 'its unlock leaves the firs
 $a->query('SELECT pg_advisory_unlock(5)');
 $c->wait_until('the last unlock releases it', sub { $b->query('SELECT pg_try_advisory_lock(5)') eq 't' });
 $b->query('SELECT pg_advisory_unlock(5)');
-
-# holds that were revoked, whichever call notices it
-for ([ 6, 'pg_try_advisory_lock' ], [ 7, 'pg_advisory_unlock' ])
-{
-	my ($key, $call) = @$_;
-
-	$a->query("RESET ALL; SET quorum.lock_max_hold = '2s'; SELECT pg_advisory_lock($key), pg_advisory_lock($key)");
-	$b->query("SELECT pg_advisory_lock($key)");
-	$c->settle;
-	is($a->query("SELECT $call($key); SELECT pg_advisory_unlock($key)"), "f\nf", "after $call, a revoked lock cannot be unlocked");
-	$b->query("SELECT pg_advisory_unlock($key)");
-}
 $_->quit for $a, $b;
 $c->settle;
 $c->tables_equal([qw(account job job_fence parted_fence quorum.lock_grant quorum.lock_memory quorum.lock_loss)], 'tables equal');

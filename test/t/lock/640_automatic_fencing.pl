@@ -43,13 +43,12 @@ sub begin_anew { $holder->must($_) for 'ROLLBACK', 'DISCARD ALL'; $key++; }
 
 # --- each kind of lock, lost before COMMIT on a member that knows it, and on one that does not ---
 
-# PostgreSQL's locks and elections cannot be broken, so these run out.
+# Elections cannot be broken, so all of these run out.
 for my $lags (0, 1)
 {
 	for (
-		[ 'pg_advisory_xact_lock(%d)', 'pg_advisory_xact_lock(%d)', '40001' ],
-		[ 'pg_try_advisory_xact_lock_shared(%d, 1)', 'pg_advisory_xact_lock(%d, 1)', '40001' ],
-		[ 'pg_advisory_lock(%d)', 'pg_advisory_xact_lock_shared(%d)', 'Q0001' ],
+		[ 'quorum.advisory_xact_lock_shared(%d)', 'quorum.advisory_xact_lock(%d)', '40001' ],
+		[ 'quorum.advisory_lock(%d)', 'quorum.advisory_xact_lock_shared(%d)', 'Q0001' ],
 		[ 'quorum.advisory_xact_lock(%d)', 'quorum.advisory_xact_lock(%d)', '40001' ],
 		[ q(quorum.advisory_lock_shared('%d')), q(quorum.advisory_xact_lock('%d')), 'Q0001' ],
 		[ q(quorum.advisory_lock(%d, quorum.lease_open('1 h'))), 'quorum.advisory_xact_lock(%d)', 'Q0001' ],

@@ -36,7 +36,6 @@ sub lose
 }
 
 for (
-	[ 'pg_advisory_lock(KEY)', 'pg_advisory_unlock(KEY)', 'pg_advisory_xact_lock(KEY)', 'pg_try_advisory_lock(KEY)', 'pg_try_advisory_xact_lock(KEY)' ],
 	[ 'quorum.advisory_lock(KEY)', 'quorum.advisory_unlock(KEY)', 'quorum.advisory_xact_lock(KEY)', 'quorum.try_advisory_lock(KEY)' ],
 	[ q(quorum.election_campaign('KEY')), q(quorum.election_resign('KEY')), undef, q(quorum.election_campaign('KEY', 'v', '0')) ])
 {

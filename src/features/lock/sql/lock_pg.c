@@ -13,7 +13,7 @@
  * lock first, so that a lock held by a local session costs no message.
  *
  * Unlocking releases whatever the session holds, regardless of the current
- * setting.
+ * setting. A session that cannot keep a cluster-wide lock ends (lock_watch.c).
  *
  *-------------------------------------------------------------------------
  */
@@ -257,41 +257,26 @@ wait_for_lock(const AdvisoryLock *lock, bool session)
 	PG_END_TRY();
 }
 
-/* Our successor may have granted the same lock, or a predecessor to a prepared transaction. False: a try fails. */
+/*
+ * Our successor may have granted the same lock. So may a predecessor, to a session that it has yet
+ * to end, or to a prepared transaction. False: a try fails.
+ */
 static bool
 await_other_writers(const AdvisoryLock *lock, int how)
 {
 	if (!node_is_loaded() || !writer_binds_process() || !session_in_replicated_database())
 		return true;
+	while (writer_has_just_taken_over())
+		node_pause(10L);
 	writer_await_lease();
 	return inherited_await_lock(&lock->tag, lock->lockmode, (how & HOW_TRY) == 0);
-}
-
-/* What the session holds in the cluster, before a call that may find it revoked. */
-static LocalLock
-copy_own_hold(const AdvisoryLock *lock)
-{
-	const LocalLock *held = find_own_hold(lock);
-
-	return held != NULL ? *held : (LocalLock) {0};
-}
-
-/* Holds that were revoked end on this server too. Otherwise their unlock would succeed. */
-static void
-release_revoked(const AdvisoryLock *lock, uint64 token, int64 holds)
-{
-	if (copy_own_hold(lock).token != token)
-		for (int64 i = 0; i < holds; i++)
-			(void) LockRelease(&lock->tag, lock->lockmode, true);
 }
 
 static Datum
 lock_pg_acquire(FunctionCallInfo fcinfo, int how)
 {
 	AdvisoryLock lock;
-	LocalLock	before;
 	bool		session = (how & HOW_XACT) == 0;
-	volatile bool acquired = false;
 
 	if (quorum_cluster_advisory_locks && is_chosen && session_in_further_database() && !replication_is_applying())
 		ereport(ERROR,
@@ -302,41 +287,24 @@ lock_pg_acquire(FunctionCallInfo fcinfo, int how)
 	get_lock(fcinfo, how, &lock);
 	if (!await_other_writers(&lock, how))
 		PG_RETURN_BOOL(false);
-	before = copy_own_hold(&lock);
-	PG_TRY();
-	{
-		if (how & HOW_TRY)
-			acquired = try_lock(&lock, session);
-		else
-			wait_for_lock(&lock, session);
-	}
-	PG_FINALLY();
-	{
-		release_revoked(&lock, before.token, before.session_holds);
-	}
-	PG_END_TRY();
-	if (session && (acquired || (how & HOW_TRY) == 0))
-		lock_lost_acquired(&lock.key, lock.mode);
-	return (how & HOW_TRY) ? BoolGetDatum(acquired) : (Datum) 0;
+	if (how & HOW_TRY)
+		PG_RETURN_BOOL(try_lock(&lock, session));
+	wait_for_lock(&lock, session);
+	PG_RETURN_VOID();
 }
 
 static Datum
 lock_pg_release(FunctionCallInfo fcinfo, int how)
 {
 	AdvisoryLock lock;
-	LocalLock	before;
-	bool		was_held;
+	const LocalLock *held;
 
 	get_lock(fcinfo, how, &lock);
 	if (!LockRelease(&lock.tag, lock.lockmode, true))	/* which warns */
-	{
-		lock_lost_unlock(&lock.key, lock.mode, 0);
 		PG_RETURN_BOOL(false);
-	}
-	before = copy_own_hold(&lock);
-	was_held = before.session_holds == 0 || lock_unlock(&lock.key, lock.mode, 0);
-	release_revoked(&lock, before.token, before.session_holds - 1);
-	PG_RETURN_BOOL(was_held);
+	held = find_own_hold(&lock);
+	PG_RETURN_BOOL(held == NULL || held->session_holds == 0 ||
+				   lock_unlock(&lock.key, lock.mode, 0));
 }
 
 #define ADVISORY(name, call) \

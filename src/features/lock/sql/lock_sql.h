@@ -162,6 +162,18 @@ extern bool lock_attempt_keeps_grant(LockAttempt *attempt, uint64 index);
 /* Waits until all that is committed now is applied here. False: the deadline (0: none) has passed. */
 extern bool lock_catch_up(int64 deadline_us);
 
+/* ---------- lock_watch.c ---------- */
+
+/*
+ * The session has been granted one of PostgreSQL's advisory locks, and is to end before that can be
+ * revoked. May wait and throw. False: it is revoked already.
+ */
+extern bool lock_watch_begin(LocalLock *lock);
+extern void lock_watch_end(LocalLock *lock);
+
+/* The session has found a lock revoked. If that is one of PostgreSQL's, the session ends. */
+extern void lock_watch_note_loss(uint8 key_type);
+
 /* ---------- lock_lost.c ---------- */
 
 /* The session is about to forget this revoked grant. Its session-level holds stay. */

@@ -21,6 +21,9 @@ lock_own_publish_safe_time(void)
 {
 	if (locks.confirmed_until_us == 0 || node_applied_index() < locks.confirmed_index)
 		return;
+	if (lock_safe_us() <= 0)
+		pg_atomic_write_u64(&lock_shared->safe_since_us, (uint64) node_monotonic_us());
+	pg_write_barrier();
 	pg_atomic_write_u64(&lock_shared->safe_until_us, (uint64) locks.confirmed_until_us);
 	locks.confirmed_until_us = 0;
 }

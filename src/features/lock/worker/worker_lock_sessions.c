@@ -667,6 +667,9 @@ lock_own_begin(Worker *w)
 void
 lock_own_end(Worker *w)
 {
+	/* This stays as it is when the member is removed, or dissolves its cluster. */
+	if (worker_is_running(w) && raft_conf_find(raft_conf(worker_raft(w)), worker_id(w)) != NULL)
+		pg_atomic_write_u32(&lock_shared->is_sole_member, raft_conf(worker_raft(w))->nmembers == 1);
 	lock_own_publish_safe_time();
 	lock_own_renew(w);
 	send_renewals(w);
