@@ -71,8 +71,8 @@ superseded_by(TupleTableSlot *slot)
 	return HeapTupleHeaderGetCmax(tuple);
 }
 
-static ImageLayout *
-layout_of(RelPlan *plan)
+ImageLayout *
+async_layout(RelPlan *plan)
 {
 	if (plan->layout == NULL)
 	{
@@ -92,7 +92,7 @@ layout_of(RelPlan *plan)
 void
 async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command)
 {
-	ImageLayout *layout = layout_of(plan);
+	ImageLayout *layout = async_layout(plan);
 	const char **old_values = old_row ? row_image_values(layout, old_row) : NULL;
 	const char **new_values = new_row ? row_image_values(layout, new_row) : NULL;
 	const char *old_key = old_row ? row_image_key(layout, old_values) : NULL;

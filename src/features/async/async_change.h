@@ -152,6 +152,12 @@ extern bool async_is_merge_worker;
 /* merge_delay.c: from now on, the merge does not wait for the row locks of running transactions. */
 extern void merge_delay_stop_waiting(void);
 
+/* async_update.c: a member of Feature */
+extern void async_check_updates(Query *query);
+
+/* async_capture.c: the layout of an asynchronous table, as long as its plan is valid. */
+extern ImageLayout *async_layout(RelPlan *plan);
+
 /* async_capture.c: members of Feature */
 extern void async_after_utility(Node *stmt, bool failed);
 extern void async_transaction_end(bool is_commit);

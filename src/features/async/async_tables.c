@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "access/relation.h"
+#include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_type.h"
 #include "fmgr.h"
@@ -16,6 +17,7 @@
 #include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
@@ -131,6 +133,10 @@ set_option(const char *query, Oid relid, SqlArg second, Datum third)
 	(void) async_tables_lock(InvalidOid, list_make1_oid(relid), ExclusiveLock);
 	(void) internal_sql_value(statement);
 	ddl_put_own_statement(statement);
+
+	/* A rollback must discard what this session has cached since (async_update.c). */
+	CacheInvalidateRelcacheByRelid(relid);
+	CommandCounterIncrement();
 }
 
 /* set_merge(rel, column, method) */

@@ -28,6 +28,7 @@ typedef struct ImageColumn
 	char	   *name;
 	AttrNumber	attnum;
 	FmgrInfo	output;
+	bool		has_method;		/* async_update.c has found that one is chosen */
 } ImageColumn;
 
 /* The columns of a table that are neither dropped nor generated. */

@@ -92,6 +92,7 @@ for my $index ('', 'CREATE INDEX ON twins USING hash (id)')
 }
 
 $c->ddl(q(CREATE TABLE merged (id int PRIMARY KEY, n int); INSERT INTO merged VALUES (1, 0); SELECT quorum.add_table('merged', asynchronous => true)));
+$c->ddl(q(SELECT quorum.set_merge('merged', 'n', 'latest')));
 my $holder = $c->hold_changes($other);
 $c->ddl(q(DELETE FROM merged; SELECT quorum.wait_sent('5min')));
 $other->safe_psql($db, 'UPDATE merged SET n = 10');

@@ -98,6 +98,7 @@ for my $first (1, 2)
 create_table('t', q(id int PRIMARY KEY, a int DEFAULT 0, b int DEFAULT 0, n quorum.counter DEFAULT 0,
 	total int GENERATED ALWAYS AS (a + b) STORED, CHECK (a + b < 1000)),
 	'CREATE INDEX ON t ((1 / (a * b - 77))); INSERT INTO t SELECT generate_series(1, 20)');
+$c->ddl(q(SELECT quorum.set_merge('t', 'a', 'latest')));
 concurrently([ 1, 3, 2 ],
 	'DELETE FROM t WHERE id = 1; UPDATE t SET a = 600 WHERE id = 2; UPDATE t SET a = 7 WHERE id IN (3, 4, 5)',
 	'DELETE FROM t WHERE id = 1; UPDATE t SET b = 700 WHERE id = 2; UPDATE t SET b = 11 WHERE id = 3; UPDATE t SET b = 1 WHERE id = 4;'
@@ -128,6 +129,7 @@ create_table('kinds', 'id text, m mood, at timestamptz, i interval, f float, b b
 	q(SET DateStyle = 'SQL, DMY'; SET TimeZone = 'Asia/Kathmandu'; SET IntervalStyle = sql_standard; SET extra_float_digits = -5;
 	INSERT INTO kinds SELECT '1:a''', 'good', '2026-02-01', '-1 day -2 hours', pi(), '\x00ff', ('2026-02-01', 't')::pair, string_agg(md5(g::text), '')
 	FROM generate_series(1, 10000) g));
+$c->ddl(q(SELECT quorum.set_merge('kinds', 'f', 'latest')));
 concurrently([ 1, 2 ], 'UPDATE kinds SET f = f * 2', q(UPDATE kinds SET b = ''));
 everywhere_is(q(SELECT i, f = 2 * pi(), b, p, length(big) FROM kinds), '-1 days -02:00:00|t|\x|(2026-02-01,t)|320000', 'values of many types');
 
