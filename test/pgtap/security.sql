@@ -180,7 +180,7 @@ SELECT is_empty($$
 		AND (prosecdef OR prosqlbody IS NULL)	-- names were resolved when it was made
 	$$, 'functions in SQL and those with other rights search pg_temp last');
 SELECT set_eq($$ SELECT proname::text FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef $$,
-	ARRAY['cancel_maintenance_job', 'allow_drift', 'disallow_drift',
+	ARRAY['cancel_maintenance_job', 'allow_drift', 'disallow_drift', 'declare_local',
 		'election_campaign', 'election_leader', '_prepared_xacts', 'resolve_prepared_xacts', 'dumped_state', '_check_type_oids', 'rebuild'],
 	'functions that are SECURITY DEFINER: doc/internals/privileges.md says why');
 SELECT is_empty($$

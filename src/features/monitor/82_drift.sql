@@ -199,6 +199,59 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	FROM pg_tablespace
 $$;
 
+CREATE FUNCTION quorum._table_has_rows(rel oid) RETURNS boolean
+AS 'MODULE_PATHNAME', 'quorum_table_has_rows' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+
+-- The first 101 tables that have rows on this member, and are neither replicated nor declared as
+-- local. A partition counts as its root. A table that is locked at the moment is listed if
+-- `former` has it.
+--
+-- In a database that is replicated as a whole, a table is ordinary only by choice. With
+-- one writer, a failover does to an unlogged table what a crash does on one server.
+CREATE FUNCTION quorum._undesignated_tables(former text[]) RETURNS SETOF text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET enable_nestloop = off AS $$
+DECLARE
+	declared text[] := ARRAY(SELECT name FROM quorum._allowed_drift
+		WHERE check_name = 'tables' AND node_name IN ('*', current_setting('quorum.node_name')));
+	candidate record;
+	listed integer := 0;
+BEGIN
+	IF EXISTS (TABLE quorum.replicated_database) OR '*' = ANY (declared) THEN
+		RETURN;
+	END IF;
+	FOR candidate IN
+		WITH leaf AS MATERIALIZED (
+			SELECT oid,
+				coalesce(CASE WHEN relispartition THEN pg_partition_root(oid) END, oid)::oid AS root
+			FROM pg_class WHERE relkind = 'r' AND oid >= 16384
+				AND (relpersistence = 'p'
+					OR relpersistence = 'u' AND (SELECT quorum._writers()) = 'all')
+				AND relnamespace <> 'quorum'::regnamespace
+		), filled AS MATERIALIZED (
+			-- The size of the file rules out most empty tables, which then need not be opened.
+			SELECT * FROM (
+				SELECT * FROM leaf
+				WHERE NOT EXISTS (SELECT FROM quorum.replicated_table WHERE relid = root)
+					AND NOT EXISTS (SELECT FROM pg_depend
+						WHERE classid = 'pg_class'::regclass AND objid = root AND deptype = 'e')
+				OFFSET 0) ordinary
+			WHERE (pg_stat_file(pg_relation_filepath(oid), true)).size > 0
+		)
+		SELECT root::regclass::text AS name, array_agg(oid) AS leaves FROM filled
+		WHERE NOT EXISTS (SELECT FROM unnest(declared) d WHERE d = root::regclass::text)
+		GROUP BY root ORDER BY root::regclass::text COLLATE "C"
+	LOOP
+		IF EXISTS (SELECT FROM unnest(candidate.leaves) leaf
+			WHERE coalesce(quorum._table_has_rows(leaf), candidate.name = ANY (former))) THEN
+			RETURN NEXT candidate.name;
+			listed := listed + 1;
+			EXIT WHEN listed > 100;
+		END IF;
+	END LOOP;
+END
+$$;
+REVOKE ALL ON FUNCTION quorum._table_has_rows(oid), quorum._undesignated_tables(text[]) FROM PUBLIC;
+
 -- What is wrong with this server whatever the others have, so that no comparison would find it.
 -- The files are read as they are now: the next start will read them so, and a reload that
 -- PostgreSQL rejects leaves no trace. The values in them may be confidential, and are left out.
@@ -245,7 +298,7 @@ DECLARE
 	part text;
 BEGIN
 	FOREACH part IN ARRAY
-		'{settings,authentication,databases,extensions,tablespaces,faults}'::text[]
+		'{settings,authentication,databases,tables,extensions,tablespaces,faults}'::text[]
 	LOOP
 		BEGIN
 			IF part = 'databases' THEN
@@ -254,6 +307,11 @@ BEGIN
 					SELECT (part, name, 'has tables', false, true)::quorum._inventory_item
 					FROM quorum._other_databases() WHERE coalesce(has_tables,
 						name IN (SELECT k.name FROM unnest(known) k WHERE check_name = part)));
+			ELSIF part = 'tables' THEN
+				items := items || ARRAY(
+					SELECT (part, name, 'has rows', false, true)::quorum._inventory_item
+					FROM quorum._undesignated_tables(
+						ARRAY(SELECT k.name FROM unnest(known) k WHERE check_name = part)) name);
 			ELSIF part = 'extensions' THEN
 				items := items || ARRAY(SELECT i FROM quorum._versions_inventory() i) || ARRAY(
 					SELECT (check_name, name || place, value, is_default, is_public)::quorum._inventory_item
@@ -295,7 +353,8 @@ CREATE TABLE quorum._inventory (
 REVOKE ALL ON quorum._inventory FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._inventory');
 
--- Each member's value of the items that are not the same on all, and its faults. Server-local.
+-- Each member's value of the items that are not the same on all, its undesignated tables and its
+-- faults. Server-local.
 CREATE TABLE quorum._drift (
 	check_name text,
 	name text,
@@ -346,7 +405,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	INSERT INTO quorum._drift
 	SELECT item.* FROM item JOIN (
 		SELECT check_name, name, major FROM item GROUP BY 1, 2, 3
-		HAVING check_name IN ('databases', 'faults') OR name = '(unreadable)'
+		HAVING check_name IN ('databases', 'tables', 'faults') OR name = '(unreadable)'
 			OR min(value) <> max(value) AND NOT bool_and(is_default)
 	) differing USING (check_name, name, major)
 	ON CONFLICT DO NOTHING;
@@ -435,7 +494,7 @@ COMMENT ON COLUMN quorum.allowed_drift.check_name IS 'the check of quorum.health
 COMMENT ON COLUMN quorum.allowed_drift.name IS 'what may differ, or * for anything';
 COMMENT ON COLUMN quorum.allowed_drift.node_name IS 'the member that may differ, or * for any';
 
--- Checks the arguments of the next two functions. Returns the name as the table has it.
+-- Checks the arguments of the next functions. Returns the name as the table has it.
 CREATE FUNCTION quorum._drift_key(check_name text, name text, node_name text) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -443,10 +502,11 @@ BEGIN
 		RAISE null_value_not_allowed USING MESSAGE = 'arguments must not be null',
 			HINT = 'Use ''*'' for any name or any member.';
 	ELSIF check_name <> ALL (
-		'{settings,authentication,databases,tablespaces,collations,extensions}') THEN
+		'{settings,authentication,databases,tables,tablespaces,collations,extensions}') THEN
 		RAISE invalid_parameter_value USING
 			MESSAGE = format('check "%s" does not compare members', check_name),
-			HINT = 'Use settings, authentication, databases, tablespaces, collations or extensions.';
+			HINT = 'Use settings, authentication, databases, tables, tablespaces, collations or '
+				'extensions.';
 	ELSIF current_database() <> current_setting('quorum.database')
 		OR (SELECT cluster_id IS NULL FROM quorum._status()) THEN
 		RAISE object_not_in_prerequisite_state USING
@@ -471,12 +531,15 @@ BEGIN
 	-- A database, tablespace, collation or extension may be declared before it exists.
 	IF key = '' OR key <> '*' AND (CASE check_name
 			WHEN 'settings' THEN key !~ '[.]' AND key NOT IN (SELECT lower(s.name) FROM pg_settings s)
+			WHEN 'tables' THEN key NOT IN (SELECT oid::regclass::text FROM pg_class
+				WHERE relkind IN ('r', 'p') AND NOT relispartition)
 			WHEN 'authentication' THEN key NOT IN ('pg_hba.conf', 'pg_ident.conf') END)
 		AND NOT EXISTS (SELECT FROM quorum._drift d
 			WHERE d.check_name = check_name AND lower(d.name) = key) THEN
 		RAISE undefined_object USING
 			MESSAGE = format('check "%s" compares nothing of the name "%s"', check_name, name),
-			HINT = 'Use a name from quorum.drift, or ''*'' for all.';
+			HINT = format('Use a name from quorum.%s, or ''*'' for all.',
+				CASE check_name WHEN 'tables' THEN 'health' ELSE 'drift' END);
 	END IF;
 	INSERT INTO quorum._allowed_drift VALUES (check_name, key, node_name) ON CONFLICT DO NOTHING;
 END
@@ -502,6 +565,34 @@ END
 $$;
 COMMENT ON FUNCTION quorum.disallow_drift(text, text, text) IS
 	'takes back the call of allow_drift() that had these arguments';
+
+-- allow_drift() for the owner of a table. current_user is this function's owner, not the caller.
+CREATE FUNCTION quorum.declare_local(rel regclass) RETURNS void
+LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+	root regclass := coalesce(pg_partition_root(rel), rel);
+	owner oid := (SELECT relowner FROM pg_class
+		WHERE oid = root AND relkind IN ('r', 'p') AND relpersistence <> 't');
+BEGIN
+	IF owner IS NULL THEN
+		RAISE wrong_object_type USING
+			MESSAGE = format('"%s" is not a permanent or unlogged table', rel),
+			HINT = 'Other relations need no declaration.';
+	ELSIF NOT pg_has_role(caller, owner, 'USAGE') THEN
+		RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', root);
+	ELSIF root IN (SELECT relid FROM quorum.replicated_table) THEN
+		RAISE object_not_in_prerequisite_state USING
+			MESSAGE = format('table %s is replicated', root),
+			HINT = 'Call quorum.remove_table() first.';
+	END IF;
+	INSERT INTO quorum._allowed_drift
+	VALUES ('tables', quorum._drift_key('tables', root::text, '*'), '*') ON CONFLICT DO NOTHING;
+END
+$$;
+COMMENT ON FUNCTION quorum.declare_local(regclass) IS
+	'declares for the whole cluster that each member is to have its own rows in the table of this '
+	'name, so that quorum.health does not warn of them. For its owner';
 
 REVOKE ALL ON FUNCTION quorum.allow_drift(text, text, text),
 	quorum.disallow_drift(text, text, text) FROM PUBLIC;
@@ -536,7 +627,7 @@ WITH member AS MATERIALIZED (
 		WHERE a.check_name = d.check_name AND a.node_name IN ('*', m.node_name) AND a.name IN (
 			'*', CASE d.check_name WHEN 'settings' THEN lower(d.name) ELSE d.name END)) AS is_exempt
 	FROM quorum._drift d JOIN member m USING (node_id)
-	WHERE d.check_name <> 'faults' AND (SELECT count(*) FROM member) > 1
+	WHERE d.check_name NOT IN ('tables', 'faults') AND (SELECT count(*) FROM member) > 1
 )
 SELECT check_name, name, major, node_name, is_public,
 	CASE WHEN is_public OR CASE check_name
@@ -604,6 +695,24 @@ FROM (
 	FROM quorum._judged_drift WHERE NOT is_allowed GROUP BY check_name, name, major, variant
 ) v
 GROUP BY check_name, name, major
+UNION ALL
+-- An inventory is some seconds old, so this leaves out what was designated or declared since.
+SELECT 'tables', m.node_name, 'warning',
+	'it has rows that are not replicated, in ' ||
+		array_to_string((array_agg(name ORDER BY name))[:10], ', ') ||
+		CASE WHEN count(*) > 100 THEN ', and many more tables'
+			WHEN count(*) > 10 THEN format(', and %s more', count(*) - 10) ELSE '' END,
+	'The other members lack these rows. Replicate each table with quorum.add_table(), for which it '
+		'must be logged. ' ||
+		format('If it is to stay local: SELECT quorum.declare_local(%L)', min(name))
+FROM quorum._drift d JOIN quorum._members() m USING (node_id)
+WHERE check_name = 'tables' AND NOT EXISTS (TABLE quorum.replicated_database)
+	AND name NOT IN (SELECT format('%I.%I', schema_name, table_name) FROM quorum.replicated_table
+		WHERE relid IS NOT NULL)
+	AND NOT EXISTS (SELECT FROM quorum._allowed_drift a
+		WHERE a.check_name = 'tables' AND a.name IN ('*', d.name)
+			AND a.node_name IN ('*', m.node_name))
+GROUP BY m.node_name
 UNION ALL
 -- A fault is no difference: it counts on a single server too, and cannot be declared as intended.
 SELECT CASE name WHEN 'pg_hba.conf' THEN 'authentication' ELSE 'settings' END, m.node_name, 'warning',

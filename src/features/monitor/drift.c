@@ -3,12 +3,12 @@
  * drift.c
  *		Keeping the comparison of the members' inventories up to date.
  *
- * A member's inventory lists what the log does not carry: settings, rules of authentication,
- * other databases, tablespaces, and versions of collations and extensions. It also lists faults
- * of the configuration, which need no comparison (82_drift.sql). The maintenance worker takes the
- * inventory, and the member's report carries its checksum. Another member fetches the
- * inventory only when that checksum changes. So members that are left alone make no connection
- * and write nothing, and quorum.health only reads a small local table.
+ * A member's inventory lists what the log does not carry: settings, rules of authentication, other
+ * databases, tablespaces, and versions of collations and extensions. It also lists faults of the
+ * configuration and tables whose rows are not replicated, which need no comparison (82_drift.sql).
+ * The maintenance worker takes the inventory, and the member's report carries its checksum. Another
+ * member fetches the inventory only when that checksum changes. So members that are left alone make
+ * no connection and write nothing, and quorum.health only reads a small local table.
  *
  * The maintenance worker alone writes the shared checksum, an atomic. After a restart it is 0
  * until the first round, and the other members keep the inventory that they have.
@@ -17,9 +17,14 @@
  */
 #include "postgres.h"
 
+#include "access/table.h"
+#include "access/tableam.h"
 #include "common/hashfn.h"
 #include "fmgr.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 
 #include "features/monitor/monitor.h"
 #include "lib/internal_sql.h"
@@ -31,6 +36,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_fetch_inventory);
 PG_FUNCTION_INFO_V1(quorum_database_has_tables);
+PG_FUNCTION_INFO_V1(quorum_table_has_rows);
 
 #define APPLICATION_NAME	"pg_quorum inventory"
 #define FETCH_TIMEOUT_MS	3000
@@ -38,6 +44,9 @@ PG_FUNCTION_INFO_V1(quorum_database_has_tables);
 /* Nothing tells us of a new table in another database, or of a new library, so we look again. */
 #define ROUND_MS			5000
 #define EARLY_ROUND_MS		500
+
+/* A larger table is taken to have rows. If all of them are dead, VACUUM makes it smaller. */
+#define MAX_SEARCHED_PAGES	1024
 
 static pg_atomic_uint64 *own_checksum = NULL;
 
@@ -149,6 +158,33 @@ quorum_database_has_tables(PG_FUNCTION_ARGS)
 	if (tables == FOREIGN_TABLES_UNKNOWN)
 		PG_RETURN_NULL();
 	PG_RETURN_BOOL(tables == FOREIGN_TABLES_SOME);
+}
+
+/* _table_has_rows(oid) - NULL while that table is locked. It keeps no lock. */
+Datum
+quorum_table_has_rows(PG_FUNCTION_ARGS)
+{
+	const Oid	relid = PG_GETARG_OID(0);
+	Relation	rel;
+	bool		has_rows = false;
+
+	if (!ConditionalLockRelationOid(relid, AccessShareLock))
+		PG_RETURN_NULL();
+	rel = try_table_open(relid, NoLock);
+	if (rel != NULL && rel->rd_rel->relkind == RELKIND_RELATION)
+	{
+		TupleTableSlot *slot = table_slot_create(rel, NULL);
+		TableScanDesc scan = table_beginscan(rel, GetActiveSnapshot(), 0, NULL);
+
+		has_rows = RelationGetNumberOfBlocks(rel) > MAX_SEARCHED_PAGES ||
+			table_scan_getnextslot(scan, ForwardScanDirection, slot);
+		ExecDropSingleTupleTableSlot(slot);
+		table_endscan(scan);
+	}
+	if (rel != NULL)
+		table_close(rel, NoLock);
+	UnlockRelationOid(relid, AccessShareLock);
+	PG_RETURN_BOOL(has_rows);
 }
 
 /* ---------- in sessions ---------- */
