@@ -234,10 +234,57 @@ $parts{memory} = sub {
 $parts{writer} = sub {
 	my $one = warmed_up(make_quorum(3, "${CONNECTIONS}quorum.writers = one\n"));
 
-	header('one writer', 'per second', 'ratio to `writers = all`');
-	row_of_ours('SELECT by key, 16 clients', 'tps', turns(map { on_leader($_, $READ, 16) } $one, quorum()));
-	row_of_ours('UPDATE, 64 clients', 'tps', turns(map { on_leader($_, $UPDATE, 64) } $one, quorum()));
+	header('one writer', 'per second', 'ratio to `writers = all` with `eventual`');
+	for ([ 'SELECT by key', $READ, 16 ], [ 'UPDATE', $UPDATE, 64 ])
+	{
+		my ($what, @load) = @$_;
+
+		row_of_ours("$what, " . clients($load[1]), 'tps',
+			turns(on_leader($one, @load), { %{ on_leader(quorum(), @load) }, options => '-c quorum.read_consistency=eventual' }));
+	}
 	stop_cluster($one);
+};
+
+# A side of part defaults: twelve clients on so many members. It has tables of its own, because it is
+# stopped in the middle of its transactions. In the script, # stands for their suffix and @ for the member's number.
+sub twelve_clients
+{
+	my ($script, $members, $suffix, $options) = @_;
+
+	return { cluster => quorum(), options => $options,
+		loads => [ map { [ quorum()->[$_], $script =~ s/#/$suffix/gr =~ s/@/$_/gr, 12 / $members ] } 0 .. $members - 1 ] };
+}
+
+# What right results cost where several members write. Clients do not retry, and only commits count.
+# A job goes back to the end of its queue, which so keeps its length.
+$parts{defaults} = sub {
+	my $third = int($ROWS / 3);
+	my @cases = (
+		[ 'SELECT by key', "${ID}SELECT v FROM row_# WHERE id = :id" ],
+		[ 'UPDATE by key', "\\set id @ * $third + random(1, $third)\nUPDATE row_# SET v = v + 1 WHERE id = :id" ],
+		[ 'a job by FOR UPDATE SKIP LOCKED', "BEGIN;\nSELECT id FROM job_# ORDER BY due LIMIT 1 FOR UPDATE SKIP LOCKED \\gset\n"
+			  . "UPDATE job_# SET due = clock_timestamp() WHERE id = :id;\nCOMMIT" ],
+		[ 'INSERT with a serial', 'INSERT INTO ticket_# DEFAULT VALUES' ]);
+
+	local $Bench::TRIES = 1;
+	for my $suffix (qw(default chosen))
+	{
+		sql(quorum()->[0], hot_table("row_$suffix"), "CREATE TABLE ticket_$suffix (id bigserial PRIMARY KEY)",
+			"CREATE TABLE job_$suffix (id int PRIMARY KEY, due timestamptz)", "CREATE INDEX ON job_$suffix (due)",
+			"INSERT INTO job_$suffix SELECT generate_series(1, 1000), clock_timestamp()");
+	}
+	sql($quorum->[0], 'ALTER SEQUENCE ticket_chosen_id_seq CACHE 20');
+	catch_up($quorum);
+	header('12 clients, per second', 'defaults', '`eventual`, `certified`, `CACHE 20`', 'ratio');
+	for my $case (@cases)
+	{
+		for my $members (1, 3)
+		{
+			row_of_both($members == 1 ? "$case->[0], on the leader" : '... on all members', 'tps',
+				turns(twelve_clients($case->[1], $members, 'default'),
+					twelve_clients($case->[1], $members, 'chosen', '-c quorum.read_consistency=eventual -c quorum.row_locks=certified')));
+		}
+	}
 };
 
 $parts{cost} = sub {

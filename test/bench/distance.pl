@@ -51,15 +51,21 @@ sub timed
 # The same without the first one, which warms the session up.
 sub later { return splice @{ [ timed(@_) ] }, 1; }
 
+# What these commands take at the end of a transaction that has changed a row. The UPDATE's wait for its read level is left out.
+sub ending
+{
+	my ($server, $prefix, @ends) = @_;
+	my @commands = ('BEGIN', "UPDATE ${prefix}_counter SET n = n + 1", @ends);
+	my @ms = timed($server, (@commands) x ($times + 1));
+
+	return map { sum0(@ms[ @commands * $_ + 2 .. @commands * ($_ + 1) - 1 ]) } 1 .. $times;
+}
+
 # Each takes a server and a prefix for the names of its tables, and returns milliseconds.
 my @rows = (
-	[ 'COMMIT', sub { later($_[0], ("UPDATE $_[1]_counter SET n = n + 1") x ($times + 1)) } ],
-	[ 'PREPARE and COMMIT PREPARED', sub {
-		my @commands = ('BEGIN', "UPDATE $_[1]_counter SET n = n + 1", "PREPARE TRANSACTION 'far'", "COMMIT PREPARED 'far'");
-		my @ms = timed($_[0], (@commands) x ($times + 1));
-
-		map { sum0(@ms[ 4 * $_ .. 4 * $_ + 3 ]) } 1 .. $times;
-	} ],
+	[ 'COMMIT', sub { ending(@_, 'COMMIT') } ],
+	[ 'PREPARE and COMMIT PREPARED', sub { ending(@_, "PREPARE TRANSACTION 'far'", "COMMIT PREPARED 'far'") } ],
+	[ 'an UPDATE with its commit', sub { later($_[0], ("UPDATE $_[1]_counter SET n = n + 1") x ($times + 1)) } ],
 	[ 'a strong read', sub { later($_[0], 'SET quorum.read_consistency = strong', ("TABLE $_[1]_counter") x $times) } ],
 	[ 'an INSERT with a serial, one in 2 s', sub { later($_[0], ('\! sleep 2', "INSERT INTO $_[1]_0 DEFAULT VALUES") x ($times + 1)) } ],
 	[ 'the first 5,000 serial rows', sub { timed($_[0], map { "INSERT INTO $_[1]_$_ SELECT FROM generate_series(1, 5000)" } 1 .. $times) } ],

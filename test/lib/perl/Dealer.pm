@@ -12,7 +12,8 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 
-# Sets the database as doc/using/applications.md says for applications that write on all members.
+# Sets the database as doc/using/applications.md says for applications that write on all members,
+# unless the cluster is to have no settings.
 sub new
 {
 	my ($class, $c) = @_;
@@ -20,7 +21,7 @@ sub new
 	my $sockets = 'unix@' . $c->node(1)->host . '/.s.PGSQL.';
 
 	$c->ddl(join '', map { "ALTER DATABASE $QuorumCluster::DB SET quorum.$_;" } 'replay = transaction', 'row_locks = adaptive',
-		'read_consistency = strong');
+		'read_consistency = strong') if !$c->{defaults};
 	append_to_file("$self->{dir}/conf", join "\n  ", 'listen members', "bind $sockets$self->{port}", 'balance roundrobin',
 		(map { "timeout $_ 1h" } qw(connect client server)), (map { 'server ' . $_->name . " $sockets" . $_->port } $c->alive), "\n");
 	$self->{proxy} = IPC::Run::start([ '/usr/sbin/haproxy', '-db', '-f', "$self->{dir}/conf" ]);

@@ -4,13 +4,24 @@ package Members;
 use strict;
 use warnings;
 
+use Defaults;
 use MemberDiff;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
 our $ONE_WRITER = ($ENV{WRITERS} // '') eq 'one';
-our $CONF = $ONE_WRITER ? "quorum.writers = one\n" : '';
+our $DEFAULTS = Defaults::way();
+our $CONF = $ONE_WRITER && !$DEFAULTS ? "quorum.writers = one\n" : '';
+
+# Makes a cluster of the new servers. Clients create their own tables, so "tables" designates their schema.
+sub found
+{
+	my ($c) = @_;
+
+	$DEFAULTS eq 'peers' ? Defaults::form_by_peers($c) : $c->found(add_database => !$DEFAULTS);
+	$c->ddl(q(SELECT quorum.add_schema('public'))) if $DEFAULTS eq 'tables';
+}
 
 # By "kill", "stop" or "move". The former writer is running again when this returns the new one.
 sub change_writer
@@ -26,7 +37,7 @@ sub change_writer
 	return $new;
 }
 
-# The member is down while the code runs.
+# The member is down while the code runs. Only afterwards does a setting make the others cut their logs.
 sub catches_up
 {
 	my ($c, $client, $late, $code) = @_;
@@ -34,6 +45,7 @@ sub catches_up
 
 	$c->leave_behind($late, sub {
 		$code->();
+		is(join("\n", Defaults::settings_made($c)), '', "$client: the cluster has had no settings") if $DEFAULTS;
 		$_->safe_psql($QuorumCluster::DB, q(ALTER SYSTEM SET quorum.max_log_size = '16MB'; SELECT pg_reload_conf())) for $c->alive;
 	});
 	$c->restart($late);

@@ -1,7 +1,7 @@
 # Each client of $CLIENTS (driver.sh) has the same result, test by test, on a plain server
 # and on one member of a cluster whose whole database is replicated; and leaves the
 # members equal, among them one that was down meanwhile and one that joins afterwards.
-# With WRITERS=one the client knows only the writer's port of HAProxy.
+# With WRITERS=one the client knows only the writer's port of HAProxy. With DEFAULTS nobody sets anything (Defaults.pm).
 # CLIENT/cluster.pl, if there is one, returns a function with further tests of the cluster.
 # With WRITERS=one, CLIENT/one_writer.pl is preferred.
 # The table at the end has both columns.
@@ -56,14 +56,14 @@ sub run_on_members
 sub on_cluster
 {
 	my ($client) = @_;
-	my $c = QuorumCluster->new(nodes => 0, prefix => "$client-",
-		conf => "max_worker_processes = 16\n$Members::CONF" . settings_of($client, 'pg_quorum,'));
+	my $c = QuorumCluster->new(nodes => 0, prefix => "$client-", defaults => $Members::DEFAULTS,
+		conf => ($Members::DEFAULTS ? '' : "max_worker_processes = 16\n") . $Members::CONF . settings_of($client, 'pg_quorum,'));
 	my ($more) = grep { -e } map { "$FindBin::Bin/$client/$_.pl" } $Members::ONE_WRITER ? 'one_writer' : (), 'cluster';
 	my $result;
 
 	$c->add_node(init => \@init) for 1 .. 4;
 	HAProxy::prepare($c->nodes) if $Members::ONE_WRITER;
-	$c->found;
+	Members::found($c);
 	Members::catches_up($c, $client, $c->node(4), sub {
 		$c->ddl('DROP TABLE log_filler');	# clients expect an empty database
 		$result = run_on_members($client, $c);

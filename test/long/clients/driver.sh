@@ -107,10 +107,10 @@ repeat_work()
 	done
 }
 
-# with_several_writers NAME=VALUE...: the settings of pg_quorum that steps on different members need.
+# with_several_writers NAME=VALUE...: the settings of pg_quorum that steps on different members get, unless the run has none.
 with_several_writers()
 {
-	[ "${WRITERS:-}" = one ] || export PGOPTIONS="${PGOPTIONS:-} ${*/#/-c quorum.}"
+	[ "${WRITERS:-}" = one ] || [ -n "${DEFAULTS:-}" ] || export PGOPTIONS="${PGOPTIONS:-} ${*/#/-c quorum.}"
 }
 
 sql()

@@ -1,5 +1,5 @@
 # Each client of $GUIDES (driver.sh) makes its own roles and databases, as its guide says, and works through outages.
-# It has the same results on a plain server that is restarted, and behind HAProxy on a cluster with quorum.databases = all
+# It has the same results on a plain server that is restarted, and behind HAProxy on a cluster from quorum.peers
 # whose writer changes. It gets no warning from the cluster alone. Afterwards the members are equal, and so is one that joins.
 # Each name in $HOMES is tried as the home database.
 use strict;
@@ -9,6 +9,7 @@ use File::Path qw(rmtree);
 use FindBin;
 use lib $FindBin::Bin;
 use ClientRun;
+use Defaults;
 use HAProxy;
 use List::Util qw(uniq);
 use Members;
@@ -57,16 +58,11 @@ sub on_plain_server
 sub new_cluster
 {
 	my ($prefix) = @_;
-	my $c = QuorumCluster->new(nodes => 0, databases => 'all', prefix => $prefix, conf => "${conf}quorum.database = '$QuorumCluster::DB'\n");
-	my $secret = PostgreSQL::Test::Utils::tempdir() . '/secret';
+	my $home = $QuorumCluster::DB eq 'postgres' ? '' : "quorum.database = '$QuorumCluster::DB'\n";
+	my $c = QuorumCluster->new(nodes => 0, defaults => 1, prefix => $prefix, conf => $conf . $home);
 
 	HAProxy::prepare(map { add_server($c) } 1 .. 3);
-	append_to_file($secret, "correct horse battery staple\n");
-	chmod 0600, $secret;
-	$_->append_conf('postgresql.conf', sprintf "quorum.peers = '%s'\nquorum.secret_file = '$secret'", join ', ', map { $c->address($_) } $c->nodes) for $c->nodes;
-	$c->restart($c->nodes);
-	$c->wait_until('all vote', sub { $c->ask($c->writer, 'SELECT count(*) FROM quorum.members WHERE is_voter') eq '3' });
-	return $c;
+	return Defaults::form_by_peers($c);
 }
 
 # Unlike the function of that name in Members.pm, this compares all databases.

@@ -95,9 +95,9 @@ $plain->start;
 work_through('plain', $plain, $plain->port, sub { $alone->kill9($plain); $alone->restart($plain); });
 $plain->stop('immediate');
 
-my $c = QuorumCluster->new(nodes => 0, conf => "${conf}quorum.writers = one\n");
+my $c = QuorumCluster->new(nodes => 0, defaults => $Members::DEFAULTS, conf => $conf . $Members::CONF);
 HAProxy::prepare(map { $c->add_node(init => \@init) } 1 .. 3);
-$c->found;
+Members::found($c);
 my $proxy = HAProxy->new($c);
 work_through('cluster', $c->writer, $proxy->writer_port, sub { Members::change_writer($c, (qw(kill kill move kill stop))[ $_[0] % 5 ]) });
 Members::equal_after_join($c, 'outages', init => \@init);

@@ -2,7 +2,8 @@
 # run.sh [CLIENT|failover|replay|two-phase|cost|outages]... - third-party clients against a plain server and against
 # a cluster; all by default. DEAL=1: with connections to all members in turn.
 # WRITERS=one: with one writer, behind HAProxy.
-# Clients that make their own databases always have one writer, and quorum.databases = all; HOMES names the home databases to try.
+# DEFAULTS=peers or DEFAULTS=tables: nobody sets anything (test/lib/perl/Defaults.pm). The first implies WRITERS=one.
+# Clients that make their own databases always have a cluster from quorum.peers; HOMES names the home databases to try.
 # See doc/internals/testing.md.
 set -euo pipefail
 . "$(dirname "$0")/../../lib/tools/lib.sh"
@@ -13,6 +14,21 @@ case ${WRITERS:-all}${DEAL:+,dealt} in
 	all | all,dealt) all+=" cost" ;;
 	one) all+=" outages" ;;
 	*) die "WRITERS is \"all\" or \"one\", and DEAL needs \"all\"" ;;
+esac
+case ${DEFAULTS:-} in
+	'') ;;
+	peers)
+		[ -z "${DEAL:-}" ] || die "DEAL needs several writers"
+		# The steps of pgbackrest change settings, and quorum.database would be one.
+		all="$(dirname -- */client.sh | grep -vx pgbackrest | xargs) outages"
+		export WRITERS=one HOMES=postgres
+		;;
+	tables)
+		[ "${WRITERS:-all}" = all ] || die "with DEFAULTS=tables all members write"
+		# These keep their tables in the schema public.
+		all='knex laravel optuna pgbench pgvector redmine sequelize typeorm'
+		;;
+	*) die 'DEFAULTS is "tables" or "peers"' ;;
 esac
 files=()
 export CLIENTS= GUIDES= PGQ_EXTENSIONS= CLIENT_CACHE=$(cache_dir)/clients VERBOSE=${VERBOSE-1}

@@ -32,8 +32,8 @@ exports.until = async (condition) => {
 		await sleep(50);
 };
 
-// Connections to each member, set as doc/using/applications.md says for work on all of them.
+// Connections to each member, with settings for work on all of them, unless the run has none.
 exports.members = process.env.CLIENT_PORTS.split(' ').map((port) => ({
 	port: Number(port),
-	options: process.env.WRITERS === 'one' ? undefined : '-c quorum.row_locks=cluster -c quorum.read_consistency=strong',
+	options: process.env.WRITERS === 'one' || process.env.DEFAULTS ? undefined : '-c quorum.row_locks=cluster -c quorum.read_consistency=strong',
 }));

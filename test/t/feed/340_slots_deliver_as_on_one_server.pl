@@ -116,7 +116,7 @@ my ($changes, @difference) = (0);
 sub repeatable
 {
 	return $_[0] =~ s/\brandom\(\)/(random() * 0 + 0.5)/gr =~ s/\b(now|clock_timestamp)\(\)/timestamptz '2030-01-01'/gr
-	  =~ s/\b(big)?serial\b/int/gr =~ s/ GENERATED (BY DEFAULT|ALWAYS) AS IDENTITY//gr;
+	  =~ s/\b(big)?serial\b/int/gr =~ s/ GENERATED (BY DEFAULT|ALWAYS) AS IDENTITY( \(CACHE \d+\))?//gr;
 }
 
 sub sorted_within { return join "COMMIT\n", map { join '', sort split /^/ } split /^COMMIT\n/m, join '', map { "$_\n" } @_; }

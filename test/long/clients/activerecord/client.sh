@@ -10,7 +10,7 @@ run_client()
 	local rails=$cache/source
 
 	# Some tests expect a second connection to wait for a row that has had no conflict yet.
-	[ -z "${DEAL:-}" ] || export PGOPTIONS='-c quorum.row_locks=cluster'
+	[ -z "${DEAL:-}" ] || with_several_writers row_locks=cluster
 	# This database is not replicated, so its connections are not dealt.
 	createdb -p "${CLIENT_PORTS%% *}" other
 	cp -r "$rails/activerecord/test" .

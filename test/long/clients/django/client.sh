@@ -8,7 +8,7 @@ install_client()
 run_client()
 {
 	# Some tests expect a second connection to wait for a row that has had no conflict yet.
-	[ -z "${DEAL:-}" ] || export PGOPTIONS='-c quorum.row_locks=cluster'
+	[ -z "${DEAL:-}" ] || with_several_writers row_locks=cluster
 	PYTHONPATH+=:$cache/source /usr/bin/python3 "$here/hstore.py"
 	# --keepdb: in the database that is replicated
 	PYTHONPATH=$cache/source:$here /usr/bin/python3 "$cache/source/tests/runtests.py" \

@@ -41,10 +41,16 @@ sub {
 	$runs_once->('pg_cron', 'by a worker, after a move and back');
 	is($c->ask($c->writer, q(SELECT count(*) FROM quorum.check_database() WHERE object ~ 'cron' AND severity <> 'info')), 0, 'pg_cron: check_database() does not warn');
 
-	$c->writer->safe_psql($db, q(SELECT cron.unschedule('tick'); SELECT quorum.set_writers('all')));
-	ok(QuorumCluster::poll(sub { $launchers->() eq join ' ', map { $_->name } $c->nodes }), 'pg_cron: with several writers, all start jobs');
-	$first->safe_psql($db, q(SELECT quorum.set_writers('one')));
-	ok(QuorumCluster::poll(sub { $launchers->() eq $c->writer->name }), 'pg_cron: with one again, the others cease');
+	$c->writer->safe_psql($db, q(SELECT cron.unschedule('tick')));
+
+	# A cluster that replicates all databases cannot have several writers.
+	if (!$c->{databases})
+	{
+		$c->writer->safe_psql($db, q(SELECT quorum.set_writers('all')));
+		ok(QuorumCluster::poll(sub { $launchers->() eq join ' ', map { $_->name } $c->nodes }), 'pg_cron: with several writers, all start jobs');
+		$first->safe_psql($db, q(SELECT quorum.set_writers('one')));
+		ok(QuorumCluster::poll(sub { $launchers->() eq $c->writer->name }), 'pg_cron: with one again, the others cease');
+	}
 
 	# The log of runs is each server's own, and all tables are compared next.
 	$_->safe_psql($db, 'DELETE FROM cron.job_run_details') for $c->nodes;

@@ -6,7 +6,7 @@ install_client()
 
 run_client()
 {
-	[ -z "${DEAL:-}" ] || export PGOPTIONS='-c quorum.row_locks=cluster'
+	[ -z "${DEAL:-}" ] || with_several_writers row_locks=cluster
 	node "$here/steps.js"
 }
 
