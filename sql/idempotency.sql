@@ -18,10 +18,13 @@ INSERT INTO pay VALUES (1, 10) RETURNING id;
 SELECT quorum.transaction_was_duplicate(), quorum.last_xact_id() AS first \gset
 SELECT :'transaction_was_duplicate' AS duplicate;
 SELECT entries() AS before \gset
+SET quorum.idempotency_key = 'a';
 INSERT INTO pay VALUES (1, 10) RETURNING id;
 SELECT quorum.transaction_was_duplicate(), quorum.last_xact_id() = :'first' AS id_of_the_first,
 	quorum.xact_status(quorum.last_xact_id());
 -- other statements of a retried transaction are not made either
+SET quorum.idempotency_key = 'a';
+BEGIN;
 UPDATE pay SET amount = amount + 1;
 DELETE FROM pay;
 MERGE INTO pay USING (VALUES (1), (2)) v (id) ON pay.id = v.id
@@ -35,6 +38,7 @@ ALTER TABLE pay ADD COLUMN note text;
 SELECT quorum.execute_ddl('ALTER TABLE pay ADD COLUMN note text');
 WITH gone AS (DELETE FROM pay RETURNING id), more AS (INSERT INTO pay VALUES (5, 5) RETURNING id)
 SELECT * FROM gone UNION ALL SELECT * FROM more;
+COMMIT;
 EXPLAIN (COSTS off) DELETE FROM pay;
 SELECT entries() - :before AS entries, (SELECT count(*) FROM pay) AS rows;
 SELECT * FROM pay;
@@ -47,6 +51,7 @@ SELECT quorum.transaction_was_duplicate();
 UPDATE pay SET amount = amount + 5 WHERE id = 1;
 COMMIT;
 SELECT quorum.transaction_was_duplicate();
+SET quorum.idempotency_key = 'b';
 BEGIN;
 INSERT INTO scratch VALUES (1);
 INSERT INTO pay VALUES (2, 20);
@@ -66,7 +71,9 @@ BEGIN; INSERT INTO pay VALUES (3, 30); ROLLBACK;
 BEGIN; SAVEPOINT s; INSERT INTO pay VALUES (3, 30); ROLLBACK TO s; COMMIT;
 BEGIN; SAVEPOINT s; INSERT INTO pay VALUES (3, 30); ROLLBACK TO s; INSERT INTO pay VALUES (3, 33); SAVEPOINT t;
 UPDATE pay SET amount = 34 WHERE id = 3; RELEASE t; COMMIT;
+SET quorum.idempotency_key = 'c';
 INSERT INTO pay VALUES (3, 30);
+SET quorum.idempotency_key = 'c';
 BEGIN; SAVEPOINT s; INSERT INTO pay VALUES (3, 30); ROLLBACK TO s; INSERT INTO pay VALUES (3, 33); COMMIT;
 SELECT * FROM pay WHERE id = 3;
 
@@ -75,6 +82,7 @@ SET quorum.idempotency_key = 'd';
 SELECT count(*) FROM pay;
 SELECT 1 FROM pay FOR UPDATE LIMIT 1;
 UPDATE pay SET amount = 1 WHERE false;
+SET quorum.idempotency_key = 'd';
 UPDATE pay SET amount = 1 WHERE id = 3;
 SELECT quorum.transaction_was_duplicate();
 
@@ -112,7 +120,9 @@ INSERT INTO beside VALUES (1); INSERT INTO pay VALUES (14, 1); COMMIT;
 SET quorum.idempotency_key = 'r';
 PREPARE put (int) AS INSERT INTO pay VALUES ($1, 1);
 BEGIN ISOLATION LEVEL SERIALIZABLE; EXECUTE put(20); COMMIT;
+SET quorum.idempotency_key = 'r';
 BEGIN ISOLATION LEVEL REPEATABLE READ; EXECUTE put(20); COMMIT;
+SET quorum.idempotency_key = 'r';
 EXECUTE put(20);
 CREATE ROLE payer;
 SET quorum.idempotency_key = 'g';
@@ -121,6 +131,7 @@ SET quorum.idempotency_key = 'r';
 -- each role has keys of its own
 SET ROLE payer;
 INSERT INTO pay VALUES (22, 1);
+SET quorum.idempotency_key = 'r';
 INSERT INTO pay VALUES (22, 1);
 SET quorum.idempotency_key = 's';
 INSERT INTO pay VALUES (21, 1);

@@ -77,7 +77,6 @@ char	   *quorum_debug_apply_fails = "";
 bool		quorum_debug_fail_decided = false;
 int			quorum_max_clock_offset_ms = 500;
 int			quorum_max_apply_delay_ms = 30000;
-bool		quorum_xa_errors = false;
 static int	quorum_prepared_warning_age_s = 60; /* read in SQL */
 char	   *quorum_copy_conninfo = NULL;
 int			quorum_copy_workers = 2;
@@ -411,11 +410,6 @@ define_times(void)
 							"Less while a session of this server waits for the entry.",
 							&quorum_max_apply_delay_ms, 30000, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
-	DefineCustomBoolVariable("quorum.xa_errors",
-							 "Reports a COMMIT PREPARED or ROLLBACK PREPARED that has to be repeated with a SQLSTATE of class 08.",
-							 "XA drivers take any other error for a rollback.",
-							 &quorum_xa_errors, false,
-							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.prepared_warning_age",
 							"Age of a prepared transaction from which quorum.health warns of it.",
 							NULL,

@@ -43,7 +43,6 @@ extern int	quorum_max_log_size_mb;
 extern int	quorum_reserved_space_mb;
 extern int	quorum_max_write_sets_mb;
 extern int	quorum_max_write_sets_per_role_mb;
-extern bool quorum_xa_errors;
 extern int	quorum_commit_timeout_ms;
 extern int	quorum_read_timeout_ms;
 extern int	quorum_idle_member_delay_ms;

@@ -97,20 +97,26 @@ check_result(PGconn *conn, PGresult *result)
 	PQclear(result);
 }
 
-/* From here on, a cancel could not say that the statement had no effect. */
+/*
+ * From here on, a cancel could not say that the statement had no effect. An unknown outcome ends
+ * the session, as that of its own COMMIT would (rows/commit.c).
+ */
 static void
 commit_forwarded(PGconn *conn)
 {
 	PGresult   *result;
+	const char *state;
 
 	CHECK_FOR_INTERRUPTS();
 	HOLD_CANCEL_INTERRUPTS();
 	result = member_exec(conn, "COMMIT");
 	QueryCancelPending = false;
 	RESUME_CANCEL_INTERRUPTS();
-	if (result == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+	state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+	if (PQresultStatus(result) != PGRES_COMMAND_OK &&
+		(state == NULL || strcmp(state, "40003") == 0))
+		ereport(FATAL,
+				(errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN),
 				 errmsg("the statement was passed to database \"%s\", and its outcome is unknown", quorum_database),
 				 errhint("See whether it has taken effect before you repeat it.")));
 	check_result(conn, result);

@@ -14,6 +14,8 @@
 
 #include "postgres.h"
 
+#include "utils/memutils.h"
+
 /* This member may have changes that exist nowhere else, which a rebuild would erase. */
 #define ERRCODE_QUORUM_HISTORY_SPLIT MAKE_SQLSTATE('Q','0','0','3','0')
 
@@ -25,6 +27,19 @@ static inline bool
 error_comes_from(const ErrorData *edata, const char *file)
 {
 	return edata->filename != NULL && strcmp(edata->filename, file) == 0;
+}
+
+/* For an error context callback: the level of the message that is being reported. */
+static inline int
+error_current_level(void)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
+	ErrorData  *edata = CopyErrorData();
+	const int	level = edata->elevel;
+
+	FreeErrorData(edata);
+	MemoryContextSwitchTo(old);
+	return level;
 }
 
 #endif							/* PGQ_OWN_ERROR_H */

@@ -26,7 +26,7 @@
  * (release_lock.c). If it keeps blocking anyway, it is aborted and the apply
  * worker gets its entry. Neither argument holds during a table sync, which
  * locks whole tables and delays verdicts until it is done. Both kinds of
- * session are then aborted, with 40003 if their proposal is in flight.
+ * session are then aborted, in doubt if their proposal is in flight.
  *
  * Maintenance gets time (ddl/maintenance.c). While it only waits for its lock,
  * the apply worker passes it in the queue: the session that it waits for may be
@@ -232,7 +232,7 @@ conflict_note_loss(void)
 
 /*
  * Our entry is decided, although we may have been marked just before we posted
- * it. Aborting now would report 40003, so we release locks on request instead.
+ * it. Aborting now would leave a doubt, so we release locks on request instead.
  * The Raft worker also delivered the verdict, so its mark and its cancel
  * precede this call. It marks us again if we keep blocking.
  */

@@ -21,7 +21,7 @@ typedef enum StatCounter
 	STAT_PROPOSED_BYTES,		/* payload of all proposals */
 	STAT_REFUSED,				/* certification conflicts */
 	STAT_REFUSED_TOO_OLD,		/* subset: snapshot index too old */
-	STAT_UNKNOWN,				/* 40003 */
+	STAT_UNKNOWN,				/* 08007 or 40003 */
 	STAT_UNAVAILABLE,			/* 55000, certainly not appended */
 	STAT_WITHDRAWN,				/* canceled before it was taken */
 	STAT_ABORTED_BY_APPLY,		/* aborted by an apply conflict */

@@ -81,6 +81,15 @@ session_settings_path_at(int nest_level)
 	return value;
 }
 
+/* A SET within the function finds the same entry of the stack, but replaces the clause's value. */
+bool
+session_settings_clause_assigns(const char *name, const void *extra)
+{
+	const GucStack *stack = setting_named(name)->stack;
+
+	return stack != NULL && stack->state == GUC_SAVE && stack->prior.extra == extra;
+}
+
 /* In reverse alphabetical order: session_authorization resets role. */
 List *
 session_settings_of_transaction(void)

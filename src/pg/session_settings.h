@@ -31,6 +31,12 @@ extern int	session_settings_placeholders(void);
 /* search_path, without the changes of deeper levels of NewGUCNestLevel(). */
 extern const char *session_settings_path_at(int nest_level);
 
+/*
+ * For the assign hook of this setting: does the new value come from a function's SET clause?
+ * `extra` is that of the value which it replaces; each value must have one of its own.
+ */
+extern bool session_settings_clause_assigns(const char *name, const void *extra);
+
 /* What this transaction has set; and the same as SET LOCAL in another one, which may throw. */
 extern List *session_settings_of_transaction(void);
 extern void session_settings_set_local(const List *settings);

@@ -26,9 +26,8 @@
 #include "rows/store/apply.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
-#include "settings.h"
 
-/* With quorum.xa_errors: the session's last COMMIT PREPARED whose outcome was unknown, and the ids of its attempts. */
+/* The session's last COMMIT PREPARED whose outcome was unknown, and the ids of its attempts. */
 static char doubted_gid[GIDSIZE];
 static List *doubted_ids = NIL;
 
@@ -42,10 +41,12 @@ static void
 error_for_manager(void *arg)
 {
 	const int	code = geterrcode();
+	const int	category = ERRCODE_TO_CATEGORY(code);
 
-	if (quorum_xa_errors && ERRCODE_TO_CATEGORY(code) != ERRCODE_SUCCESSFUL_COMPLETION && ERRCODE_TO_CATEGORY(code) != ERRCODE_WARNING &&
+	if (category != ERRCODE_SUCCESSFUL_COMPLETION && category != ERRCODE_WARNING &&
+		category != ERRCODE_CONNECTION_EXCEPTION &&
 		code != ERRCODE_UNDEFINED_OBJECT && code != ERRCODE_INSUFFICIENT_PRIVILEGE && code != ERRCODE_ACTIVE_SQL_TRANSACTION)
-		errcode(code == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN ? ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN : ERRCODE_CONNECTION_FAILURE);
+		errcode(ERRCODE_CONNECTION_FAILURE);
 }
 
 static void
@@ -72,8 +73,7 @@ note_doubt(const char *gid)
 static bool
 earlier_attempt_has_committed(const char *gid)
 {
-	foreach_ptr(const RaftXactId, id, quorum_xa_errors && strcmp(gid, doubted_gid) == 0 ?
-				doubted_ids : NIL)
+	foreach_ptr(const RaftXactId, id, strcmp(gid, doubted_gid) == 0 ? doubted_ids : NIL)
 	{
 		char		role[NAMEDATALEN];
 
@@ -145,7 +145,7 @@ propose_decision(const PreparedRow *row, bool commit, NodeAnswer *answer)
 		xact_enter(XACT_ACTIVE);
 		return false;
 	}
-	if (answer->verdict == NODE_UNKNOWN && commit && quorum_xa_errors)
+	if (answer->verdict == NODE_UNKNOWN && commit)
 		note_doubt(row->gid);
 	commit_report_verdict(answer);
 	return true;

@@ -10,19 +10,28 @@
  * through the log even if it changed nothing; otherwise its status would read
  * "aborted" although its COMMIT succeeded.
  *
+ * Drivers take every error of class 40 for a rollback, and a usual retry loop
+ * then does the work twice. So an unknown outcome ends the session with 08007:
+ * on one server, too, only a lost connection leaves a COMMIT in doubt.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "catalog/objectaddress.h"
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "tcop/tcopprot.h"
 #include "utils/builtins.h"
+#include "utils/formatting.h"
 #include "utils/lsyscache.h"
 #include "utils/ruleutils.h"
 
 #include "entry/held.h"
+#include "lib/own_error.h"
+#include "lib/process_frame.h"
 #include "node/apply_conflict.h"
 #include "node/mailbox.h"
 #include "node/stats.h"
@@ -227,6 +236,17 @@ commit_report_verdict(const NodeAnswer *answer)
 /* ---------- the proposal ---------- */
 
 /*
+ * May the session go on after an unknown outcome, with error 40003? With a key, a retry does no
+ * harm, and a client that has asked for the id knows what to do with it. Workers have no client,
+ * and our own connections know the code.
+ */
+static bool
+session_expects_doubt(void)
+{
+	return xact.has_key || xact.client_asked_for_id || MyBackendType != B_BACKEND || frame_active;
+}
+
+/*
  * Runs inside errfinish() for messages of all levels. While the entry is in the
  * log or may get there, no error may look to the client like a plain rollback.
  */
@@ -236,10 +256,15 @@ error_in_doubt(void *arg)
 	const XactPurpose purpose = xact.entry.purpose;
 	const int	category = ERRCODE_TO_CATEGORY(geterrcode());
 
+	/* A decision on a prepared transaction can be repeated, also in the same session. */
+	const bool	is_decision = purpose != XACT_FOR_COMMIT && purpose != XACT_FOR_PREPARE;
+	const bool	ends_session = !is_decision && !session_expects_doubt();
+
 	if (category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING ||
 		(xact.state == XACT_PROPOSED && !node_has_post()))
 		return;
-	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
+	errcode(is_decision || ends_session ? ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN :
+			ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
 	if (xact.state == XACT_DECIDED)
 		errdetail("%s", purpose == XACT_FOR_PREPARE ? "The transaction is prepared in the log of the cluster." :
 				  purpose == XACT_FOR_ROLLBACK_PREPARED ? "The transaction is rolled back in the log of the cluster." :
@@ -250,6 +275,10 @@ error_in_doubt(void *arg)
 	else
 		errhint("If pg_prepared_xacts shows it, finish it with COMMIT PREPARED or ROLLBACK PREPARED, on any member.");
 	RESUME_INTERRUPTS();
+
+	/* pg_re_throw() makes an error FATAL if no handler is left. So nothing can catch this one. */
+	if (ends_session && error_current_level() == ERROR)
+		PG_exception_stack = NULL;
 }
 
 /* After an error, whatever has caught it has reset the stack. */
@@ -293,6 +322,29 @@ commit_propose(XactPurpose purpose, RaftXactId xact_id, const NodePart *parts, i
 /* ---------- SQL ---------- */
 
 /*
+ * Does the client's own text call current_xact_id()? A trigger, a default or a function may store
+ * the id, and the client then knows nothing of it. Those run for each row, so we keep the answer.
+ */
+static bool
+client_names_id_function(void)
+{
+	static TimestampTz examined = 0;
+	static bool is_named;
+
+	if (debug_query_string == NULL)
+		return false;
+	if (examined != GetCurrentStatementStartTimestamp())
+	{
+		char	   *lower = asc_tolower(debug_query_string, strlen(debug_query_string));
+
+		is_named = strstr(lower, "current_xact_id") != NULL;
+		examined = GetCurrentStatementStartTimestamp();
+		pfree(lower);
+	}
+	return is_named;
+}
+
+/*
  * quorum.current_xact_id(): the current transaction's id, assigning one if
  * necessary. A duplicate (quorum.idempotency_key) returns the original's id.
  * Other sessions may query the id from now on.
@@ -310,6 +362,7 @@ quorum_current_xact_id(PG_FUNCTION_ARGS)
 		node_set_open(xact_id.counter, GetUserNameFromId(GetOuterUserId(), false));
 		xact.id_is_given_out = true;
 	}
+	xact.client_asked_for_id |= client_names_id_function();
 	return CStringGetTextDatum(node_xact_id_out(xact_id));
 }
 

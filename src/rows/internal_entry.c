@@ -85,10 +85,19 @@ propose_statement(RaftXactId xact_id, const char *statement, uint64 key, uint64 
 {
 	StringInfoData payload;
 	NodePart	part = put_payload(&payload, statement, key, snapshot_index);
+	const bool	is_preliminary = log_command_find(statement, strlen(statement))->is_preliminary;
+	const uint32 no_doubt = is_preliminary ? VERDICT(NODE_UNKNOWN) & ~handled : 0;
 
-	(void) propose(xact_id, &part, 1, handled, answer);
+	(void) propose(xact_id, &part, 1, handled | no_doubt, answer);
 	explicit_bzero(payload.data, payload.len);	/* it may hold a secret */
 	pfree(payload.data);
+
+	/* The client's work has certainly failed, and it would take this entry's status for its own. */
+	if (no_doubt & VERDICT(answer->verdict))
+	{
+		CHECK_FOR_INTERRUPTS();
+		node_report_no_quorum(answer->message, "No majority answered in time.");
+	}
 	return answer->verdict;
 }
 

@@ -39,9 +39,10 @@ const LogCommandInfo kernel_commands[LOG_NO_COMMAND] = {
 	[LOG_USE_INDEX] = {"_use_index"},
 
 	/* as entries of their own */
-	[LOG_BARRIER] = {"_barrier"},
+	[LOG_BARRIER] = {"_barrier",.is_preliminary = true},
 	[LOG_BEGIN_COMPARISON] = {"_begin_comparison"},
-	[LOG_CLUSTER_QUERY_BARRIER] = {"_cluster_query_barrier",.stands_alone = true},
+	[LOG_CLUSTER_QUERY_BARRIER] = {"_cluster_query_barrier",.stands_alone = true,
+	.is_preliminary = true},
 	[LOG_FINISH_INDEX_JOBS] = {"_finish_index_jobs",.stands_alone = true},
 	[LOG_MARK] = {"_mark"},
 	[LOG_NOTE_COMPARISON] = {"_note_comparison"},

@@ -23,6 +23,7 @@ typedef struct LogCommandInfo
 								 * visible */
 	bool		untried;		/* a transaction needs no trial for its sake */
 	bool		for_witness;	/* a witness runs it too (apply_entry/witness.c) */
+	bool		is_preliminary; /* it only precedes the work of a client's statement */
 } LogCommandInfo;
 
 typedef enum LogCommand

@@ -18,8 +18,8 @@
 
 /*
  * Proposes the entry of a sealed transaction, and enters the state of the verdict.
- * Unless that is XACT_SEALED again, every error has SQLSTATE 40003 until
- * commit_unwatch_errors().
+ * Unless that is XACT_SEALED again, every error until commit_unwatch_errors() reports
+ * an unknown outcome, which ends most sessions.
  */
 extern void commit_propose(XactPurpose purpose, RaftXactId xact_id, const NodePart *parts, int nparts, NodeAnswer *answer);
 extern void commit_unwatch_errors(void);

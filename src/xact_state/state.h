@@ -53,6 +53,8 @@ typedef struct Xact
 	XactState	state;
 	RaftXactId	id;				/* see commit_xact_id() */
 	bool		id_is_given_out;	/* then it needs an entry, for its status to be true */
+	bool		client_asked_for_id;	/* and not a trigger or a function */
+	bool		has_key;		/* an idempotency key covers it */
 	RaftXactId	original_id;	/* of the transaction whose idempotency key it repeats */
 	uint64		rows;			/* changed or locked, as claim.c counts them */
 	int64		action_rows;	/* of foreign keys' actions, whose events join those of their cause */

@@ -20,6 +20,12 @@
  * an error at the next change. A claim that is rolled back with a savepoint is
  * made again at the next change.
  *
+ * A key covers one transaction, but a setting can outlast it, and would turn
+ * all later transactions into duplicates. So each SET of the key is good for
+ * one transaction that commits or is prepared, and a further write is an error.
+ * So is any write under a key that every session or call would find again, such
+ * as that of ALTER ROLE.
+ *
  * In a duplicate, ModifyTable nodes for permanent tables return no rows, so no
  * triggers fire and no defaults are computed. Everything else runs normally.
  *
@@ -43,6 +49,7 @@
 #include "utils/guc.h"
 #include "utils/rel.h"
 
+#include "compat.h"
 #include "features/reads/idempotency.h"
 #include "features/role_objects/role_objects.h"
 #include "features/role_objects/role_quota.h"
@@ -50,6 +57,7 @@
 #include "features/reads/write.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
+#include "pg/session_settings.h"
 #include "rows/capture.h"
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
@@ -57,11 +65,31 @@
 #include "rows/writeset_build.h"
 #include "xact_state/state.h"
 
+#define KEY_SETTING		"quorum.idempotency_key"
 #define MAX_KEY_BYTES	255
+#define STORED_KEY_DETAIL \
+	"Every session or call would find the same key, and only the first would have an effect."
 
 PG_FUNCTION_INFO_V1(quorum_transaction_was_duplicate);
 
-char	   *quorum_idempotency_key = NULL;
+/*
+ * What we know of one value of the setting. PostgreSQL keeps it with the value as its "extra",
+ * and brings both back after SET LOCAL, ROLLBACK or RESET.
+ */
+typedef struct Assignment
+{
+	uint64		number;			/* they ascend within the session */
+	bool		is_stored;		/* not made by SET or set_config() */
+	bool		is_used;
+} Assignment;
+
+static char *quorum_idempotency_key = NULL;
+static Assignment *assignment = NULL;
+static uint64 last_assignment = 0;
+
+/* The last key that this session has used up, and last_assignment at that time. */
+static char used_key[MAX_KEY_BYTES + 1];
+static uint64 used_upto = 0;
 
 typedef enum Claim
 {
@@ -71,6 +99,8 @@ typedef enum Claim
 } Claim;
 
 static Claim claim = CLAIM_NONE;
+static char claimed_key[MAX_KEY_BYTES + 1];
+static bool claim_has_write = false;	/* setval() alone uses up no key */
 static int	claim_level = 0;	/* nesting level in which it was made */
 static uint64 repeated_upto = 0;	/* the first one's entry is not above this */
 static bool claiming = false;	/* our own statements are running */
@@ -81,29 +111,98 @@ static bool claiming = false;	/* our own statements are running */
 static bool
 check_key(char **newval, void **extra, GucSource source)
 {
-	if (*newval != NULL && strlen(*newval) > MAX_KEY_BYTES)
+	const char *key = *newval != NULL ? *newval : "";
+
+	if (strlen(key) > MAX_KEY_BYTES)
 	{
 		GUC_check_errdetail("An idempotency key has at most %d bytes.", MAX_KEY_BYTES);
 		return false;
 	}
+	if (key[0] != '\0' && source == PGC_S_FILE)
+	{
+		GUC_check_errdetail(STORED_KEY_DETAIL);
+		return false;
+	}
+
+	/* ALTER ROLE and the like must succeed, since a dump or an entry of the log may have them. */
+	if (key[0] != '\0' && source == PGC_S_TEST)
+		ereport(WARNING,
+				(errmsg("writes will fail under a stored value of %s", KEY_SETTING),
+				 errdetail(STORED_KEY_DETAIL),
+				 errhint("Remove it, and use SET LOCAL in each transaction.")));
+	if ((*extra = compat_guc_malloc(sizeof(Assignment))) == NULL)
+		return false;
+	*(Assignment *) *extra = (Assignment) {++last_assignment, source != PGC_S_SESSION, false};
 	return true;
+}
+
+/*
+ * Marks the current value if the last use of a key concerns it. A value that SET LOCAL hides at
+ * that time comes back before the next transaction begins, and is marked then.
+ */
+static void
+mark_if_used(const char *key)
+{
+	if (assignment->number <= used_upto && strcmp(key, used_key) == 0)
+		assignment->is_used = true;
+}
+
+static void
+assign_key(const char *newval, void *extra)
+{
+	const Assignment *replaced = assignment;
+
+	assignment = extra;
+	if (newval == NULL || newval[0] == '\0')
+		return;
+	if (session_settings_clause_assigns(KEY_SETTING, replaced))
+		assignment->is_stored = true;
+	mark_if_used(newval);
 }
 
 void
 idempotency_define_settings(void)
 {
-	DefineCustomStringVariable("quorum.idempotency_key",
+	DefineCustomStringVariable(KEY_SETTING,
 							   "A transaction whose key has committed before is not applied twice.",
-							   "Takes effect at the transaction's first change to a replicated table. Empty: none.",
+							   "Covers one transaction, from its first change to a replicated table. Empty: none.",
 							   &quorum_idempotency_key, "",
-							   PGC_USERSET, 0, check_key, NULL, NULL);
+							   PGC_USERSET, 0, check_key, assign_key, NULL);
+}
+
+/* A restore, which turns check_function_bodies off, may meet a key that it has just stored. */
+static bool
+key_is_set(void)
+{
+	return quorum_idempotency_key != NULL && quorum_idempotency_key[0] != '\0' &&
+		(!assignment->is_stored || check_function_bodies);
+}
+
+static void
+require_fresh_key(void)
+{
+	if (assignment->is_stored)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("idempotency key \"%s\" comes from a stored setting or a connection option",
+						quorum_idempotency_key),
+				 errdetail(STORED_KEY_DETAIL),
+				 errhint("Run SET %s = '', and remove the key from the role, the database, "
+						 "the function or the options.", KEY_SETTING)));
+	if (assignment->is_used)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("idempotency key \"%s\" was used by an earlier transaction of this session",
+						quorum_idempotency_key),
+				 errdetail("A key covers one transaction, so this one would have no effect."),
+				 errhint("Set a new key, or none, for new work, and the same key again for a "
+						 "resend. SET LOCAL ends a key with its transaction.")));
 }
 
 static bool
 idempotency_requested(void)
 {
-	return !claiming &&
-		(claim != CLAIM_NONE || (quorum_idempotency_key != NULL && quorum_idempotency_key[0] != '\0'));
+	return !claiming && (claim != CLAIM_NONE || key_is_set());
 }
 
 /* ---------- the claim ---------- */
@@ -160,7 +259,8 @@ make_claim(void)
 
 	namestrcpy(&role, GetUserNameFromId(GetOuterUserId(), false));
 	internal_sql_begin(&saved);
-	key = CStringGetTextDatum(quorum_idempotency_key);
+	strlcpy(claimed_key, quorum_idempotency_key, sizeof(claimed_key));
+	key = CStringGetTextDatum(claimed_key);
 	while (claim == CLAIM_NONE)
 	{
 		if (insert_row(NameGetDatum(&role), key))
@@ -173,6 +273,7 @@ make_claim(void)
 		CHECK_FOR_INTERRUPTS();
 	}
 	claim_level = GetCurrentTransactionNestLevel();
+	xact.has_key = true;
 	internal_sql_end(&saved);
 	if (claim == CLAIM_MADE)
 	{
@@ -190,10 +291,11 @@ is_too_late(void)
 static void
 ensure_claim(void)
 {
-	if (claim != CLAIM_NONE)
+	if (claim != CLAIM_NONE && (!key_is_set() || strcmp(quorum_idempotency_key, claimed_key) == 0))
 		return;
-	refuse_in_further_database("quorum.idempotency_key");
-	if (is_too_late())
+	refuse_in_further_database(KEY_SETTING);
+	require_fresh_key();
+	if (claim != CLAIM_NONE || is_too_late())
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("quorum.idempotency_key must be set before the first change of a transaction"),
@@ -216,7 +318,10 @@ static bool
 idempotency_skips(RelKind kind)
 {
 	if (kind == REL_REPLICATED)
+	{
 		ensure_claim();
+		claim_has_write = true;
+	}
 	return claim == CLAIM_REPEATED && kind != REL_FREE;
 }
 
@@ -293,11 +398,26 @@ idempotency_committed(bool with_entry)
 		xact_session.last_was_duplicate = false;
 }
 
-void
-idempotency_forget(void)
+static void
+forget_claim(void)
 {
 	claim = CLAIM_NONE;
 	claim_level = 0;
+	claim_has_write = xact.has_key = false;
+}
+
+/* After an unknown outcome the key stays fresh, too, so that the client can retry. */
+void
+idempotency_transaction_end(void)
+{
+	Assert(xact.state >= XACT_COMMITTED);
+	if (claim_has_write && xact.state != XACT_ABORTED)
+	{
+		strlcpy(used_key, claimed_key, sizeof(used_key));
+		used_upto = last_assignment;
+		mark_if_used(quorum_idempotency_key);
+	}
+	forget_claim();
 }
 
 void
@@ -308,7 +428,7 @@ idempotency_subtransaction_end(int nest_level, bool is_commit)
 	if (is_commit || claim_level < nest_level)
 		return;
 	xact.original_id = (RaftXactId) {0};
-	idempotency_forget();
+	forget_claim();
 }
 
 /*

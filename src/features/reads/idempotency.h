@@ -10,8 +10,6 @@
 
 #include "postgres.h"
 
-extern char *quorum_idempotency_key;
-
 extern void idempotency_define_settings(void);
 
 /* May throw. True: the statement is to have no effect. */
@@ -22,7 +20,7 @@ extern bool idempotency_skips_schema(bool replicated);
 extern bool idempotency_is_duplicate(void);
 
 extern void idempotency_committed(bool with_entry);
-extern void idempotency_forget(void);
+extern void idempotency_transaction_end(void);
 extern void idempotency_subtransaction_end(int nest_level, bool is_commit);
 
 #endif							/* PGQ_IDEMPOTENCY_H */

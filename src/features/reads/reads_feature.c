@@ -70,7 +70,7 @@ transaction_end(bool is_commit)
 {
 	if (is_commit)
 		return;
-	idempotency_forget();
+	idempotency_transaction_end();
 	token_aborted();
 }
 
@@ -87,7 +87,7 @@ committed(uint64 index)
 		write_level_written(written);
 	}
 	idempotency_committed(index != 0);
-	idempotency_forget();
+	idempotency_transaction_end();
 
 	/* Must come last, to report a token that includes all of the above. */
 	token_committed();

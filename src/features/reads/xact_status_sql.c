@@ -114,7 +114,7 @@ quorum_xact_status(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid transaction id \"%s\"", id),
-				 errhint("A transaction id is what quorum.current_xact_id() or the HINT of an error with SQLSTATE 40003 gave.")));
+				 errhint("A transaction id is what quorum.current_xact_id() or the HINT of an error with SQLSTATE 08007 or 40003 gave.")));
 	may_abort = xact_id_may_abort(xact_id, code);
 	xact_status = PG_GETARG_BOOL(1) ? decide_xact_status(id, xact_id, may_abort) :
 		status_log_find(xact_id, false, may_abort, role);

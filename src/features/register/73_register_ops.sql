@@ -89,10 +89,10 @@ BEGIN
 END
 $$;
 
-CREATE FUNCTION quorum._register_report_forgotten(name text, op text) RETURNS void
+CREATE FUNCTION quorum._register_report_forgotten(name text, op text, state text) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	RAISE statement_completion_unknown USING
+	RAISE EXCEPTION USING ERRCODE = state,
 		MESSAGE = format('whether operation "%s" has changed register "%s" is unknown', op, name),
 		DETAIL = 'The register has been changed too often since to remember it.',
 		HINT = 'Read it with quorum.register_get(), and go on from its current version.';

@@ -281,6 +281,8 @@ DECLARE
 	past record;
 	value_hash bigint := jsonb_hash_extended(coalesce(new_value, 'null'), 0);
 	may_be_repeated boolean := op IS NOT NULL;
+	-- Retry loops repeat a call after any error of class 40. Without an op it would count twice.
+	doubt_state text := CASE WHEN may_be_repeated THEN '40003' ELSE '08007' END;
 	in_doubt boolean := false;		-- a value of ours may have been accepted by some,
 	doubt_n bigint;					-- first as this operation of the register,
 	doubt_version bigint;			-- and in place of this version
@@ -317,7 +319,7 @@ BEGIN
 					past := quorum._register_recall(best->'ops', op, caller, version);
 					applied := past.n IS NOT NULL;
 					IF NOT applied AND may_be_repeated AND past.forgotten_version > coalesce(expected, 0) THEN
-						PERFORM quorum._register_report_forgotten(name, op);
+						PERFORM quorum._register_report_forgotten(name, op, doubt_state);
 					ELSIF (past.value_hash <> value_hash) IS NOT TRUE THEN		-- or it is refused below
 						RETURN;
 					END IF;
@@ -357,7 +359,7 @@ BEGIN
 				END IF;
 				version := past.version;
 			ELSIF past.forgotten_n >= doubt_n THEN
-				PERFORM quorum._register_report_forgotten(name, op);
+				PERFORM quorum._register_report_forgotten(name, op, doubt_state);
 			ELSIF change AND version = coalesce(expected, version) AND (version > 0 OR special <> 'delete') THEN
 				IF version = 0 AND NOT in_doubt THEN
 					SELECT max(s->>'excess') INTO excess FROM unnest(answer.states) s;
@@ -372,7 +374,7 @@ BEGIN
 				applied := true; value := new_value; version := CASE special WHEN 'delete' THEN 0 ELSE version + 1 END;
 				best := NULL;
 			ELSIF may_be_repeated AND past.forgotten_version > coalesce(expected, 0) THEN
-				PERFORM quorum._register_report_forgotten(name, op);
+				PERFORM quorum._register_report_forgotten(name, op, doubt_state);
 			END IF;
 			-- nothing is new, and a majority has it already: chosen
 			IF best IS NOT NULL AND special <> 'rewrite' AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
@@ -391,7 +393,7 @@ BEGIN
 		END IF;
 		IF clock_timestamp() > until THEN
 			IF in_doubt THEN
-				RAISE EXCEPTION USING ERRCODE = 'statement_completion_unknown',
+				RAISE EXCEPTION USING ERRCODE = doubt_state,
 					MESSAGE = format('whether register "%s" was changed is unknown', name),
 					DETAIL = 'No majority of the voting members has answered.',
 					HINT = CASE WHEN expected IS NULL AND special <> 'delete'

@@ -51,7 +51,7 @@ before_commit(void)
 	return false;
 }
 
-const LogCommandInfo claim_sequence_command = {"_claim_sequence"};
+const LogCommandInfo claim_sequence_command = {"_claim_sequence",.is_preliminary = true};
 const LogCommandInfo set_sequence_command = {"_set_sequence",.stands_alone = true};
 
 static const LogCommandInfo *const log_commands[] = {&claim_sequence_command, &set_sequence_command, NULL};

@@ -15,7 +15,7 @@
  * older. So the entry's timestamp stands in for the member's floor. node/clock/README.md has the
  * whole argument.
  *
- * A proposal can outlive its session, after error 40003 or a crash. Therefore a
+ * A proposal can outlive its session, after a time-out or a crash. Therefore a
  * floor is held back twice: on its member until the proposals that were made
  * before it are decided, and on the leader until those that have arrived before
  * it are appended or refused.

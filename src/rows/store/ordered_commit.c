@@ -31,13 +31,13 @@
 #include "replication/origin.h"
 #include "storage/ipc.h"
 #include "storage/sinval.h"
-#include "utils/memutils.h"
 
 #include "rows/store/apply.h"
 #include "rows/store/commit_time.h"
 #include "rows/store/own_commit.h"
 #include "compat.h"
 #include "feature.h"
+#include "lib/own_error.h"
 #include "lib/wait_point.h"
 #include "rows/schema_log.h"
 #include "pg/walwriter.h"
@@ -76,19 +76,13 @@ guard_callback(void *arg)
 {
 	RepOriginId saved = replorigin_session_origin;
 	int			category = ERRCODE_TO_CATEGORY(geterrcode());
-	MemoryContext old;
-	ErrorData  *edata;
 
 	if (armed_index == 0 || category == ERRCODE_SUCCESSFUL_COMPLETION ||
 		category == ERRCODE_WARNING)
 		return;
 	replorigin_session_origin = InvalidRepOriginId;
-	old = MemoryContextSwitchTo(TopMemoryContext);
-	edata = CopyErrorData();
-	if (edata->elevel < ERROR)
+	if (error_current_level() < ERROR)
 		replorigin_session_origin = saved;
-	FreeErrorData(edata);
-	MemoryContextSwitchTo(old);
 }
 
 static void

@@ -9,6 +9,9 @@
  * would ignore the first and fail at the others. So we give the value to the
  * setting's successor, and warn. SET and SHOW do not know the old names.
  *
+ * quorum.xa_errors has no successor, since what it turned on always holds. A
+ * hidden setting takes its stored values, and nothing reads that setting.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -19,6 +22,9 @@
 #include "ddl/statement_summary.h"
 #include "feature.h"
 #include "rows/log_command.h"
+
+#define XA_ERRORS		"quorum.xa_errors"
+#define XA_ERRORS_HINT	"COMMIT PREPARED and ROLLBACK PREPARED always use SQLSTATEs of class 08."
 
 typedef struct RenamedSetting
 {
@@ -59,6 +65,46 @@ take_configured_values(void)
 	}
 }
 
+/* A statement that stores a value checks it with this source. */
+static bool
+check_xa_errors(bool *newval, void **extra, GucSource source)
+{
+	if (source == PGC_S_TEST)
+		ereport(WARNING,
+				(errmsg("setting %s has been removed, and has no effect", XA_ERRORS),
+				 errhint(XA_ERRORS_HINT)));
+	return true;
+}
+
+static void
+define_settings(void)
+{
+	static bool unused;
+
+	DefineCustomBoolVariable(XA_ERRORS, "Has been removed.", NULL, &unused, false, PGC_USERSET,
+							 GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE, check_xa_errors, NULL, NULL);
+	take_configured_values();
+}
+
+/* These statements are in no dump and in no entry of the log. */
+static void
+refuse_removed_setting(Node *stmt)
+{
+	const char *name = NULL;
+
+	if (IsA(stmt, AlterSystemStmt))
+		stmt = (Node *) castNode(AlterSystemStmt, stmt)->setstmt;
+	if (IsA(stmt, VariableSetStmt) && castNode(VariableSetStmt, stmt)->kind == VAR_SET_VALUE)
+		name = castNode(VariableSetStmt, stmt)->name;
+	else if (IsA(stmt, VariableShowStmt))
+		name = castNode(VariableShowStmt, stmt)->name;
+	if (name != NULL && pg_strcasecmp(name, XA_ERRORS) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("setting %s has been removed", XA_ERRORS),
+				 errhint(XA_ERRORS_HINT)));
+}
+
 /* Returns NULL unless the clause has an old name. RESET ALL has no name. */
 static const RenamedSetting *
 renamed_setting_of(const VariableSetStmt *clause)
@@ -78,6 +124,7 @@ rename_stored_settings(PlannedStmt *pstmt)
 	bool		has_old_name = false;
 	ListCell   *lc;
 
+	refuse_removed_setting(pstmt->utilityStmt);
 	foreach(lc, ddl_set_clauses(pstmt->utilityStmt))
 		has_old_name |=
 			renamed_setting_of((VariableSetStmt *) lfirst_node(DefElem, lc)->arg) != NULL;
@@ -103,7 +150,7 @@ static const LogCommandInfo latch_change_command = {"_latch_change"};
 static const LogCommandInfo *const log_commands[] = {&latch_change_command, NULL};
 
 const Feature old_names_feature = {
-	.define_settings = take_configured_values,
+	.define_settings = define_settings,
 	.log_commands = log_commands,
 	.before_utility = rename_stored_settings,
 };

@@ -5,7 +5,8 @@
 
 files_with_old_settings="SELECT DISTINCT sourcefile AS answer FROM pg_file_settings
 	WHERE lower(name) IN
-		('quorum.ddl_gate_timeout', 'quorum.outcome_retention', 'quorum.sequence_stride')"
+		('quorum.ddl_gate_timeout', 'quorum.outcome_retention', 'quorum.sequence_stride',
+		'quorum.xa_errors')"
 
 # A filter for the messages of a server's start. It drops the warnings about these settings, since
 # rename_settings says what becomes of them.
@@ -27,7 +28,7 @@ rename_settings()
 		if as_owner sed -i -E --follow-symlinks '
 			s/^(\s*quorum\.)ddl_gate_timeout\b/\1ddl_lock_timeout/I
 			s/^(\s*quorum\.)outcome_retention\b/\1xact_status_retention/I
-			s/^\s*quorum\.sequence_stride\b/#&/I' "$file" </dev/null
+			s/^\s*quorum\.(sequence_stride|xa_errors)\b/#&/I' "$file" </dev/null
 		then
 			echo "WARNING:  the settings in $file had old names, and were converted" >&2
 		else

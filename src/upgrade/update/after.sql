@@ -203,6 +203,7 @@ BEGIN
 		FROM pg_proc p, regexp_match(prosrc, '(?ix) ( \mquorum\.(?:outcome|latches|_idempotency)\M
 			| \m(?:transaction_token|latch_(?:create|count_down|await|drop)|sequence_claim
 				|semaphore_(?:acquire|release)|ddl_gate_timeout|outcome_retention|sequence_stride
+				|xa_errors
 				|sessions_doomed|outcome_unknown|turn_waits|turn_wait_ms|raft_longest_turn_ms)\M )'
 			) mention
 		WHERE p.oid >= 16384 AND mention IS NOT NULL

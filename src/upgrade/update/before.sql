@@ -10,8 +10,10 @@
 DO $$
 DECLARE
 	old_names constant text[] :=
-		'{quorum.ddl_gate_timeout, quorum.outcome_retention, quorum.sequence_stride}';
-	new_names constant text[] := '{quorum.ddl_lock_timeout, quorum.xact_status_retention, NULL}';
+		'{quorum.ddl_gate_timeout, quorum.outcome_retention, quorum.sequence_stride,
+		quorum.xa_errors}';
+	new_names constant text[] :=
+		'{quorum.ddl_lock_timeout, quorum.xact_status_retention, NULL, NULL}';
 	o record;
 	renamed text[];
 BEGIN

@@ -65,7 +65,7 @@ sub prepared
 	my ($kind, $then, %more) = @_;
 
 	return { run => "BEGIN; INSERT INTO life_prepared VALUES (#, '$kind'); PREPARE TRANSACTION '$kind #'; $then",
-		left => "SELECT id FROM life_prepared WHERE kind = '$kind'", %more };
+		left => "SELECT id FROM life_prepared WHERE kind = '$kind'", may_give => '08006', %more };
 }
 
 sub relations
@@ -155,7 +155,7 @@ my %KINDS = (
 my @FURTHER_KINDS = qw(small chunked table constraint view refresh names no_change large_object sequence read maintenance role);
 
 # The last ones are those of a server that has been wiped.
-my $EXPECTED = qr/^(?:40001|40003|40P01|55000|55P03|25006|42P01|42883|3F000)$/;
+my $EXPECTED = qr/^(?:40001|40003|08007|40P01|55000|55P03|25006|42P01|42883|3F000)$/;
 
 sub new
 {
@@ -224,7 +224,9 @@ sub must
 
 	QuorumCluster::poll(sub {
 		($status, $out, $err) = query($asked = $node // (shuffle $self->members)[0], $sql, 60, $database);
-		$err !~ /^(?:ERROR|FATAL):  (?:40001|55000|25006|57P01)/m;
+		my $repeatable = '40001|55000|25006|57P01' . ($sql =~ / PREPARED / ? '|08006' : '');
+
+		$err !~ /^(?:ERROR|FATAL):  (?:$repeatable)/m;
 	});
 	croak $asked->name . ', ' . ($database // $DB) . ": $sql: $err" if $status != 0;
 	return $out;
@@ -386,7 +388,7 @@ sub record
 {
 	my ($self, $op, $status, $out, $err, $has_two_steps) = @_;
 	my ($state, $message) = $err =~ /^ERROR:  (\w+): (.*)/m;
-	my $verdict = $status == 0 ? 'A' : $status == 3 && $state ne '40003' && !$has_two_steps ? 'R' : 'U';
+	my $verdict = $status == 0 ? 'A' : $status == 3 && $state !~ /^(?:40003|08007)$/ && !$has_two_steps ? 'R' : 'U';
 
 	return 0 if $status == -1;
 	$verdict = 'L' if $verdict eq 'A' && $err =~ /on this server only.*was removed/s;

@@ -1302,7 +1302,7 @@ sub judge_load
 		push @wrong, "$key: refused with $op->{state}, and present"
 		  if $op->{verdict} eq 'R' && $rows{$key};
 		# the id of an unknown one tells the truth later
-		if ($op->{state} eq '40003' && ($op->{hint} // '') =~ /xact_status\('([^']+)'\)/)
+		if (($op->{hint} // '') =~ /xact_status\('([^']+)'\)/)
 		{
 			my $outcome = $node->safe_psql($DB, "SELECT quorum.xact_status('$1')");
 			my $expected = $rows{$key} ? 'committed' : 'aborted|unknown';

@@ -15,8 +15,8 @@
  *		S time_us client n
  *		A|R|U time_us client n sqlstate hint
  * A: COMMIT was answered with success. U: COMMIT was under way and the
- * connection broke, or the server said 40003. R: everything else; the server
- * said that the transaction has no effect, or COMMIT had not been sent. Times
+ * connection broke, or the server said 08007 or 40003. R: everything else; the
+ * server said that the transaction has no effect, or COMMIT had not been sent. Times
  * are of CLOCK_MONOTONIC. An operation with no second line was cut off.
  *
  * SIGTERM: no operation is begun any more; what is under way may end within
@@ -88,11 +88,33 @@ record(const Client *c, const char *line, int len)
 	}
 }
 
+/* As PQexec(), but a FATAL error is not replaced by the loss of the connection that follows it. */
+static PGresult *
+execute(PGconn *conn, const char *sql)
+{
+	PGresult   *last = NULL;
+	PGresult   *next;
+
+	if (!PQsendQuery(conn, sql))
+		return NULL;
+	while ((next = PQgetResult(conn)) != NULL)
+	{
+		if (last != NULL && PQresultStatus(last) == PGRES_FATAL_ERROR)
+			PQclear(next);
+		else
+		{
+			PQclear(last);
+			last = next;
+		}
+	}
+	return last;
+}
+
 /* sending_commit: does this statement, if it takes effect, commit? */
 static bool
 run_sql(Client *c, const char *sql, bool sending_commit, Outcome *o)
 {
-	PGresult   *res = PQexec(c->conn, sql);
+	PGresult   *res = execute(c->conn, sql);
 	ExecStatusType status = PQresultStatus(res);
 	const char *state = PQresultErrorField(res, PG_DIAG_SQLSTATE);
 	const char *hint = PQresultErrorField(res, PG_DIAG_MESSAGE_HINT);
@@ -113,7 +135,7 @@ run_sql(Client *c, const char *sql, bool sending_commit, Outcome *o)
 
 		/* 40001 says "no effect" whatever else happens to the session */
 		o->verdict = 'R';
-		if (state && strcmp(state, "40003") == 0)
+		if (state && (strcmp(state, "08007") == 0 || strcmp(state, "40003") == 0))
 			o->verdict = 'U';
 		else if (sending_commit && (lost || fatal) &&
 				 !(state && strcmp(state, "40001") == 0))

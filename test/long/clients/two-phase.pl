@@ -73,15 +73,12 @@ if ($proxy)
 }
 
 # Without a majority, only XAER_RMFAIL has a manager try again.
-my ($rmerr, $nota, $rmfail) = (-3, -4, -7);
+my ($nota, $rmfail) = (-4, -7);
 local $ENV{XA_CODES} = 1;
 
 call('JDBC', 'prepare', $_, $n1) for qw(kept dropped);
 $c->kill9($n2, $n3);
 $n1->safe_psql($QuorumCluster::DB, q(ALTER SYSTEM SET quorum.commit_timeout = '1s'; SELECT pg_reload_conf()));
-like(call('JDBC', 'commit', 'kept', $n1), qr/^$rmerr (40003|55000)$/, 'by default, a commit without a majority looks rolled back');
-$n1->safe_psql($QuorumCluster::DB, 'ALTER SYSTEM SET quorum.xa_errors = on; SELECT pg_reload_conf()');
-$c->comes_to_be($n1, 'SHOW quorum.xa_errors', 'on', 'with quorum.xa_errors');
 like(call('JDBC', @$_, $n1), qr/^$rmfail 0800[67]$/, "$_->[0] is to be repeated") for [qw(commit kept)], [qw(rollback dropped)];
 like(call('JDBC', 'recover', '', $n1), qr/^-\d 55000$/, 'recover fails, rather than list nothing');
 

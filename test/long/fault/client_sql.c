@@ -226,7 +226,7 @@ run(Client *c, bool commits, const char *format,...)
 	}
 	/* 40001 says "no effect" whatever else happens to the session */
 	c->verdict = V_FAIL;
-	if (state && strcmp(state, "40003") == 0)
+	if (state && (strcmp(state, "08007") == 0 || strcmp(state, "40003") == 0))
 		c->verdict = V_INFO;
 	else if (commits && state && strcmp(state, "57014") == 0 && strstr(sql, "quorum.register_") != NULL)
 		c->verdict = V_INFO;	/* registers are no part of the transaction */

@@ -36,7 +36,7 @@ my @SUBJECTS = (
 	[ 'Locks, leases and elections', 'using/locks', qr/advisory|(?<!c)lock|lease|fence|^election_/ ],
 	[ 'Asynchronous tables', 'using/asynchronous', qr/^set_merge|conflict|sent$|async/ ],
 	[ 'Clocks and ids', 'using/clocks', qr/hlc|lamport|clock|^id_|^(next_id|max|min)$/ ],
-	[ 'Prepared transactions', 'using/prepared-transactions', qr/^(prepared_warning_age|xa_errors)$/ ],
+	[ 'Prepared transactions', 'using/prepared-transactions', qr/^prepared_warning_age$/ ],
 	[ 'Two-phase commit', 'using/two-phase-commit', qr/prepare|^execute_on$/ ],
 	[ 'Sagas', 'using/sagas', qr/_(saga|step|saga_retry)$|^fail_permanently$/ ],
 	[ 'Registers', 'using/registers', qr/^register/ ],
@@ -220,7 +220,7 @@ sub errors_page
 	return <<~'TEXT' . table([qw(SQLSTATE condition when)],
 		# Errors
 
-		Every SQLSTATE that pg_quorum raises. An application has to handle 40001, 40003, 55000 and 25006
+		Every SQLSTATE that pg_quorum raises. An application has to handle 40001, 08007, 55000 and 25006
 		([applications](../using/applications.md#errors-to-handle)). [Troubleshooting](../operating/troubleshooting.md) goes by message.
 
 		TEXT

@@ -118,11 +118,9 @@ is($n1->safe_psql($db, 'SELECT count(*) FROM quorum.differences'), '0', 'nothing
 # --- an entry that no member can apply ---
 
 fails_on('other', $n1, $n2, $n3);
-my $writer = $n1->background_psql($db, on_error_stop => 0);
-$writer->query('\set VERBOSITY verbose');
 # its own member is the origin's, where only what fails after the decision is applied
-$writer->query('SET quorum.debug_fail_decided = on; INSERT INTO other VALUES (1, 1);');
-like($writer->{stderr}, qr/40003/, 'the origin has not committed it');
+$c->fails_with($n1, 'SET quorum.debug_fail_decided = on; INSERT INTO other VALUES (1, 1)', '08007',
+	undef, 'the origin has not committed it');
 $c->comes_to_be($n1, $stopped, 'n1,n2,n3', 'all stand still');
 $index = $n1->safe_psql($db, q(SELECT max(stopped_index) FROM quorum.members));
 $c->wait_until('a leader even so', sub {
@@ -141,12 +139,12 @@ is($n3->safe_psql($db, 'SELECT count(*) FROM quorum.differences'), '0', 'and fou
 $n3->safe_psql($db, 'UPDATE t SET v = 4 WHERE id = 4');
 $c->hold_apply($n3, 'on');
 $n1->safe_psql($db, 'UPDATE t SET v = 5 WHERE id = 5');
-is(($c->try_sql($n3, q(SET quorum.commit_timeout = '300ms'; UPDATE t SET v = 6 WHERE id = 6)))[0], '40003',
+is(($c->try_sql($n3, q(SET quorum.commit_timeout = '300ms'; UPDATE t SET v = 6 WHERE id = 6)))[0], '08007',
 	'by quorum.commit_timeout');
 $old->{stderr} = '';
 $old->query(q(SET statement_timeout = 0;));
 my $pid = $old->query('SELECT pg_backend_pid();');
-$old->{stdin} .= "UPDATE t SET v = 8 WHERE id = 8;\n\\echo ended\n";
+$old->{stdin} .= "UPDATE t SET v = 8 WHERE id = 8 RETURNING quorum.current_xact_id();\n\\echo ended\n";
 $old->{run}->pump_nb;
 $c->wait_until('it waits to commit', sub {
 	$old->{run}->pump_nb;
@@ -174,7 +172,6 @@ ok(QuorumCluster::poll(sub { writable($n3) eq 'n3' }), 'it takes writes when the
 $_->stop('fast') for $n1, $n2;
 $c->comes_to_be($n3, 'SHOW transaction_read_only', 'on', 'a member without a quorum says that it takes no writes');
 is(($c->try_sql($n3, 'INSERT INTO plain VALUES (2)'))[0], '', 'but for its own tables');
-$writer->{run}->kill_kill;
 $old->quit;
 $n3->stop('fast');
 unlike(slurp_file($_->logfile), qr/PANIC|TRAP:|was terminated by signal/, $_->name . ' logged no crash')

@@ -30,7 +30,7 @@ sub works
 
 	QuorumCluster::poll(sub {
 		($state, undef, $err) = $c->in($database)->try_sql($c->writer($c->alive), $sql);
-		$state !~ /^(?:40003|25006|57P01)$/;
+		$state !~ /^(?:08007|25006|57P01)$/;
 	});
 	is($state, '', $what) or diag($err);
 }

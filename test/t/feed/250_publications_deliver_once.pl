@@ -76,7 +76,7 @@ is(decoded($n3, 'all_changes'), inserted(10 .. 39), 'a backlog arrives transacti
 $n3->safe_psql($db, 'INSERT INTO t VALUES (40)');
 $n1->safe_psql($db, 'INSERT INTO t VALUES (41)');
 $c->settle;
-is(($c->try_sql($n3, 'SET quorum.debug_fail_decided = on; INSERT INTO t VALUES (42)'))[0], '40003', 'a session fails after the decision');
+is(($c->try_sql($n3, 'SET quorum.debug_fail_decided = on; INSERT INTO t VALUES (42)'))[0], '08007', 'a session fails after the decision');
 $c->settle;
 is(decoded($n3, 'all_changes', 1), inserted(40, 42), 'only-local has the writes of this member, and no others');
 
@@ -106,7 +106,7 @@ $n3->safe_psql($db, q(SELECT pg_drop_replication_slot('all_changes')));
 
 # --- the member's own deletes need no replica identity ---
 
-is(($c->try_sql($n3, 'SET quorum.debug_fail_decided = on; CREATE TABLE late AS SELECT 1 AS v'))[0], '40003', 'CREATE TABLE fails after the decision');
+is(($c->try_sql($n3, 'SET quorum.debug_fail_decided = on; CREATE TABLE late AS SELECT 1 AS v'))[0], '08007', 'CREATE TABLE fails after the decision');
 $c->comes_to_be($n3, q(SELECT count(*) FROM quorum.tables WHERE table_name = 'late'), '1', 'the apply worker creates the table, which has no key');
 
 # --- table sync ---

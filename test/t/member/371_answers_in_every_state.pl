@@ -154,7 +154,7 @@ sub describes_itself
 		map { "SELECT quorum.$_();" } @own_calls))[2], '', "$state: it describes itself");
 }
 
-sub cannot_finish { $c->fails_with($_[0], "$_ PREPARED 'g$round'", '55000', undef, "$_[1]: $_ PREPARED does not deny the transaction") for qw(COMMIT ROLLBACK); }
+sub cannot_finish { $c->fails_with($_[0], "$_ PREPARED 'g$round'", '08006', undef, "$_[1]: $_ PREPARED does not deny the transaction") for qw(COMMIT ROLLBACK); }
 sub gives_no_all_clear
 {
 	my ($node, $state) = @_;

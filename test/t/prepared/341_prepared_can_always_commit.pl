@@ -252,17 +252,16 @@ is(on_all(q(SELECT tableowner FROM pg_tables WHERE tablename = 'z')), 'ann ann a
 is(on_all($database), "$owned $owned $owned", 'and the database stays with its new owner');
 unlike(slurp_file($_->logfile), qr/could not apply|not in pg_prepared_xacts/, $_->name . ' has never stopped') for $c->nodes;
 
-# --- quorum.xa_errors ---
+# --- the errors that an XA driver needs ---
 
 my $manager = $c->session($n1);
 my $hurry = q(SET quorum.commit_timeout = '1s';);
 prepare($n1, $_, '') for qw(kept dropped);
 $c->wait_until('n1 leads', sub { $c->try_sql($n1, q(SELECT quorum.transfer_leadership('n1'))); ($c->leader // $n2) == $n1 });
-$manager->query("$hurry SET quorum.xa_errors = on");
-like($c->error_of($manager, q(COMMIT PREPARED 'never')), qr/42704/, 'xa_errors leaves the error for an unknown name');
+$manager->query($hurry);
+like($c->error_of($manager, q(COMMIT PREPARED 'never')), qr/42704/, 'an unknown name has the error of one server');
 $c->kill9($n2, $n3);
 like($c->error_of($manager, $_), qr/0800[67]/, "without a majority, $_ gives class 08") for q(COMMIT PREPARED 'kept'), q(ROLLBACK PREPARED 'dropped'), q(COMMIT PREPARED 'never');
-like(($c->try_sql($n1, "$hurry ROLLBACK PREPARED 'dropped'"))[0], qr/^(40003|55000)$/, 'but not by default');
 $c->restart($n2);
 $c->settle;
 is($c->error_of($manager, q(RESET quorum.commit_timeout; COMMIT PREPARED 'kept')), '', 'the next attempt succeeds, whatever has become of the first');

@@ -145,7 +145,7 @@ sub trouble
 	@lines = ((map { /(schema change has another result.*)/g } @outputs),
 		$with_schema ? in_each(sub { grep { $_ ne '' } map { $c->ask($_, 'SELECT object, problem FROM quorum._result_mark') } $c->nodes }) : ());
 	return ('results differ', @lines) if @lines;
-	@lines = map { /((?:ERROR|FATAL|PANIC): +(?:XX\w\w\w|40003):.*)/g } @outputs;
+	@lines = map { /((?:ERROR|FATAL|PANIC): +(?:XX\w\w\w|40003|08007):.*)/g } @outputs;
 	# plain PostgreSQL raises it too: ALTER COLUMN TYPE under a snapshot that is older than a constraint
 	@lines = grep { !/could not find tuple for constraint/ } @lines;
 	return @lines ? ('internal error', @lines) : ();

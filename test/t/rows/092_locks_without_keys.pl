@@ -1,7 +1,7 @@
 # What a transaction still holds when it is decided never stands in the way of an
 # earlier entry: tables that it has only read, rows that it locked and left alone,
 # NOTIFY's queue. So beside schema changes and updates made elsewhere a commit
-# succeeds or is refused (40001); its outcome is never unknown (40003).
+# succeeds or is refused (40001); its outcome is never unknown (08007).
 use strict;
 use warnings;
 

@@ -134,7 +134,7 @@ sub noted { return "INSERT INTO $_[0] VALUES ($_[1]); SELECT quorum.execute_on('
 
 $one->safe_psql($db, 'SET quorum.debug_fail_decided = on; BEGIN; ' . noted('note', 1) . '; COMMIT; BEGIN; ' . noted('cart', 2) . '; COMMIT');
 $c->fails_with($one, 'SET quorum.debug_fail_decided = on; BEGIN; SELECT FROM account FOR UPDATE; ' . noted('note', 3) . '; COMMIT',
-	'40003', undef, 'its locks need an entry, after which it fails');
+	'08007', undef, 'its locks need an entry, after which it fails');
 is($one->safe_psql($db, "SELECT ($notes), n FROM cart") . '|' . $crm->safe_psql('postgres', $notes), '1|2|1 2', 'ordinary and asynchronous tables: both halves or none');
 $c->fails_with($one, 'BEGIN; ' . noted('note', 4) . q(; PREPARE TRANSACTION 'x'), '0A000', qr/execute_on/, 'nor can that be prepared');
 
@@ -144,7 +144,7 @@ my @warned = map { ($c->try_sql($one, "BEGIN; DELETE FROM note WHERE n = 0; $_; 
   'SELECT quorum.prepare_gid(); SET LOCAL quorum.mixed_transactions = allow';
 is("@warned", '0 1 1 1 0', 'a warning where the log decides although it lacks the changes');
 $c->ddl(q(CREATE TABLE outbox (n int CHECK (pg_logical_emit_message(true, '', '') IS NOT NULL)); SELECT quorum.remove_table('outbox')));
-$c->fails_with($one, 'SET quorum.debug_fail_decided = on; BEGIN; ' . noted('outbox', 9) . '; COMMIT', '40003', undef, 'a message that is found at COMMIT');
+$c->fails_with($one, 'SET quorum.debug_fail_decided = on; BEGIN; ' . noted('outbox', 9) . '; COMMIT', '08007', undef, 'a message that is found at COMMIT');
 is($crm->safe_psql('postgres', 'DELETE FROM note WHERE n = 9 RETURNING n'), 9, 'is not delivered without the other half');
 
 # a second part waits at its PREPARE, so that the first stays prepared
@@ -231,7 +231,7 @@ $c->wait_until('the other half is prepared', sub { $crm->safe_psql('postgres', $
 $one->safe_psql($db, q(SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE application_name = 'canceled'));
 $canceled->finish;
 $c->resume($_) for $two, $three;
-like($canceled_err, qr/(?:57014|40003)/, 'canceled at COMMIT');
+like($canceled_err, qr/(?:57014|08007)/, 'canceled at COMMIT');
 $c->settle;
 $one->safe_psql($db, 'SELECT quorum.resolve_prepared_xacts()');
 is($crm->safe_psql('postgres', $prepared), '0', 'nothing stays prepared');

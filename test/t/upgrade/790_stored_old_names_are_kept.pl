@@ -2,6 +2,7 @@
 # is not lost: it is converted or kept as an ordinary object, and a warning names it.
 # Set-up: quorum.max_log_size, so that a member of either version needs a table sync.
 # Set-up: quorum.outcome_retention, quorum.ddl_gate_timeout, quorum.sequence_stride are the subject.
+# Set-up: quorum.xa_errors, likewise.
 use strict;
 use warnings;
 
@@ -19,7 +20,7 @@ plan skip_all => 'this source tree has no git history' unless $old_bin;
 
 my $c = QuorumCluster->new(nodes => 0, conf => "quorum.max_log_size = '16MB'\n");
 $c->add_node(install_path => dirname($old_bin),
-	conf => "quorum.outcome_retention = '30d'\nquorum.sequence_stride = 4\n") for 1 .. 3;
+	conf => "quorum.outcome_retention = '30d'\nquorum.sequence_stride = 4\nquorum.xa_errors = on\n") for 1 .. 3;
 my ($n1, $n2, $n3) = $c->found->nodes;
 
 # ---------- what users store with 1.3 ----------
@@ -27,6 +28,7 @@ my ($n1, $n2, $n3) = $c->found->nodes;
 $c->ddl(q(
 	CREATE ROLE kim LOGIN;
 	CREATE ROLE lee LOGIN;
+	ALTER ROLE lee SET quorum.xa_errors = on;
 	ALTER ROLE kim SET quorum.ddl_lock_timeout = '1s';
 	ALTER ROLE kim SET quorum.ddl_gate_timeout = '11s';
 	ALTER DATABASE postgres SET quorum.ddl_gate_timeout = '12s';
@@ -156,6 +158,9 @@ is($n1->safe_psql($db, q(SHOW quorum.xact_status_retention; SHOW quorum.ddl_lock
 	"30d\n12s\n14s\n0\nt", 'settings have their values under the new names');
 is($n1->safe_psql($db, 'SHOW quorum.ddl_lock_timeout', extra_params => [ '-U', 'kim' ]), '11s',
 	'of two names, the value that took effect stays');
+is($n1->safe_psql($db, q(SELECT count(*) FROM pg_file_settings WHERE name ~ 'xa_errors' UNION ALL
+	SELECT count(*) FROM pg_db_role_setting WHERE setconfig::text ~ 'xa_errors')), "0\n0",
+	'a setting without a successor is removed');
 $c->fails_with($n1, q(SET quorum.ddl_gate_timeout = '1s'), '42602', undef, 'SET knows no old name');
 $c->fails_with($n1, 'SELECT arrive()', '0A000', qr/latch_count_down has been removed.*counter/s,
 	'a kept function of latches names its successor');

@@ -168,8 +168,8 @@ for ([ 'DELETE FROM parent WHERE id = 8', 'INSERT INTO child VALUES (8)' ], [ 'I
 	[ ('UPDATE t SET v = v + 1') x 2 ])
 {
 	$c->hold_at($writer, 'apply-row', '*: price 1');
-	is(errors($one->run(numbered("BEGIN; SET LOCAL quorum.debug_fail_decided = on; INSERT INTO price VALUES (#); $_->[0]; COMMIT"))),
-		'40003', "$_->[0] fails after its decision");
+	is(errors(WireClient->new($writer)->run(numbered("BEGIN; SET LOCAL quorum.debug_fail_decided = on; INSERT INTO price VALUES (#); $_->[0]; COMMIT"))),
+		'08007', "$_->[0] fails after its decision");
 	$c->wait_held_at($writer, 'apply-row');
 	must($two, "BEGIN; $_->[1]");
 	$two->post(simple('COMMIT'));
@@ -184,7 +184,7 @@ side_by_side([ $take, $take ], 'COMMIT', 'COMMIT');
 sub hold_commit_order
 {
 	$c->hold_at($writer, 'apply-row', '*: price 1');
-	$one->run(numbered('BEGIN; SET LOCAL quorum.debug_fail_decided = on; INSERT INTO price VALUES (#); COMMIT'));
+	WireClient->new($writer)->run(numbered('BEGIN; SET LOCAL quorum.debug_fail_decided = on; INSERT INTO price VALUES (#); COMMIT'));
 	$c->wait_held_at($writer, 'apply-row');
 	return sub { $c->release_at($writer, 'apply-row') };
 }
@@ -221,7 +221,7 @@ for ([ 'BEGIN; SELECT pg_advisory_xact_lock(1)', 'INT', \&hold_commit_order ], [
 	await_commit_wait($second);
 	$release->();
 	$second->replies;
-	unlike($first->replies, qr/40003/, "$begin: SIG$signal leaves no doubt");
+	unlike($first->replies, qr/08007/, "$begin: SIG$signal leaves no doubt");
 	$c->settle;
 	is($c->ask($writer, 'SELECT count(*) FROM once'), 1, '... and the next transaction does not miss the commit');
 	ok(QuorumCluster::poll(sub { !kill 0, $first->pid }), '... and the session ends afterwards') if $signal eq 'TERM';
@@ -234,9 +234,9 @@ for ([ 'BEGIN; SELECT pg_advisory_xact_lock(1)', 'INT', \&hold_commit_order ], [
 
 	await_commit_wait($serializable->post(simple("BEGIN ISOLATION LEVEL SERIALIZABLE; $work")));
 	$plain->post(simple("BEGIN; $work"));
-	like(errors($plain->replies), qr/^(40003|55000)$/, 'quorum.commit_timeout ends the wait');
+	like(errors($plain->replies), qr/^(08007|55000)$/, 'quorum.commit_timeout ends the wait');
 	$release->();
-	isnt(errors($serializable->replies), '40003', '... but not for a transaction with such locks');
+	isnt(errors($serializable->replies), '08007', '... but not for a transaction with such locks');
 	$c->settle;
 }
 

@@ -1,5 +1,5 @@
 # A session that fails after its entry was decided: the entry stands, the client
-# hears 40003, and the apply worker applies it here. Nor does the failed commit
+# hears 08007, and the apply worker applies it here. Nor does the failed commit
 # leave a mark that makes this server take the entry for applied after a crash.
 use strict;
 use warnings;
@@ -26,7 +26,7 @@ for my $round (1 .. 3)
 		$n++;
 		my ($state, undef, $err) = $c->try_sql($node,
 			"BEGIN; $fails_late INSERT INTO t VALUES ($n, 0); COMMIT;");
-		is($state, '40003', "$what: the outcome is unknown to the client") or diag($err);
+		is($state, '08007', "$what: the outcome is unknown to the client") or diag($err);
 		my ($token) = $err =~ /xact_status\('([^']+)'\)/;
 		isnt($token, undef, "$what: the hint names the token");
 		$c->settle;
@@ -47,7 +47,7 @@ for my $round (1 .. 3)
 		$n++;
 		kill 'STOP', $pid;
 		is(($c->try_sql($node, "BEGIN; $fails_late INSERT INTO t VALUES ($n, 0); COMMIT;"))[0],
-			'40003', "round $round on " . $node->name . ': failed while the apply worker stands still');
+			'08007', "round $round on " . $node->name . ': failed while the apply worker stands still');
 		$node->safe_psql($db, 'INSERT INTO ordinary VALUES (1)');
 		$c->kill9($node);
 		$c->restart($node);
