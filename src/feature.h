@@ -120,6 +120,9 @@ typedef struct Feature
 
 	/* ---------- statements ---------- */
 
+	/* Before a statement is planned, in a replicated database. */
+	void		(*before_plan) (Query *query);
+
 	/* Just before ExecutorStart. It may wait, and then replace the snapshot. */
 	void		(*before_query) (QueryDesc *query, int eflags);
 

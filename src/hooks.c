@@ -244,7 +244,10 @@ plan_query(Query *parse, const char *query_string, int cursor_options, ParamList
 
 	conflict_watch_errors();
 	if (session_in_replicated_database())
+	{
+		FEATURES_CALL(before_plan, parse);
 		parse = replace_calls(parse);
+	}
 	if (OidIsValid(owner))
 		user_code_begin(&saved, owner);
 	plan = tablesync_plan(prev_planner ? prev_planner : standard_planner, parse, query_string, cursor_options, params);

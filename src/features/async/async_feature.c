@@ -99,6 +99,7 @@ const Feature async_feature = {
 	.log_commands = log_commands,
 	.record_type = 'B',
 	.apply_record = async_batch_apply,
+	.before_plan = async_check_updates,
 	.before_table_change = async_check_late_changes,
 	.execute_utility = merge_function_follow,
 	.after_utility = async_after_utility,
