@@ -56,7 +56,7 @@ int			quorum_max_member_lag_ms = 10000;
 bool		quorum_leader_lease = false;
 int			quorum_ddl_lock_timeout_ms = 60000;
 int			quorum_max_ddl_lock_timeout_ms = 600000;
-int			quorum_row_locks = QUORUM_ROW_LOCKS_CERTIFIED;
+int			quorum_row_locks = QUORUM_ROW_LOCKS_AUTO;
 int			quorum_replay = QUORUM_REPLAY_STATEMENT;
 int			quorum_max_replays = 100;
 int			quorum_max_replay_size_kb = 16 * 1024;
@@ -133,6 +133,7 @@ static const struct config_enum_entry mixed_values[] = {
 };
 
 static const struct config_enum_entry row_locks_values[] = {
+	{"auto", QUORUM_ROW_LOCKS_AUTO, false},
 	{"certified", QUORUM_ROW_LOCKS_CERTIFIED, false},
 	{"cluster", QUORUM_ROW_LOCKS_CLUSTER, false},
 	{"adaptive", QUORUM_ROW_LOCKS_ADAPTIVE, false},
@@ -544,8 +545,12 @@ define_behavior(GucShowHook show_serializable)
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.row_locks",
 							 "Sets which sessions wait for row locks.",
-							 "certified: sessions of this server; the others' transactions conflict at COMMIT. cluster: sessions of all members. adaptive: the same, for rows that have had conflicts.",
-							 &quorum_row_locks, QUORUM_ROW_LOCKS_CERTIFIED, row_locks_values,
+							 "auto: a locking clause locks on all members that write. "
+							 "cluster: so does every change. "
+							 "adaptive: so does a change of a row that has had conflicts. "
+							 "certified: only sessions of this server wait, and the others' "
+							 "transactions conflict at COMMIT.",
+							 &quorum_row_locks, QUORUM_ROW_LOCKS_AUTO, row_locks_values,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.replay",
 							 "Sets which transactions the server runs again when they lose a conflict in the cluster.",

@@ -7,7 +7,7 @@
  * loses the other. One writer is no protection, since its readers write asynchronous tables too.
  *
  * We look at a statement when it is planned. Views and rules are expanded by then, and the
- * statements of functions pass here as well. A cached plan is made anew when its table becomes
+ * statements of functions pass here as well. A cached plan is made again when its table becomes
  * asynchronous, or a choice is rolled back. What a called function or a trigger reads is not seen.
  *
  *-------------------------------------------------------------------------
