@@ -104,15 +104,23 @@ quorum_pg_notify(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* The executor may call PostgreSQL's pg_notify(), whose arguments we cannot learn. */
+/*
+ * The executor may call PostgreSQL's pg_notify(), whose arguments we cannot learn. With one writer,
+ * its own listeners are all that one server would have.
+ */
 void
 notify_not_replaced(void)
 {
-	if (!own_copy_is_beginning && !replication_is_applying() && session_in_replicated_database() && node_in_cluster())
-		ereport(WARNING,
-				(errmsg("notifications are delivered on this server alone"),
-				 errdetail("A call of pg_notify() in this context bypasses the cluster."),
-				 errhint("Call quorum.pg_notify(), which takes the same arguments.")));
+	const bool	is_refused = !writer_is_single();
+
+	if (own_copy_is_beginning || replication_is_applying() || !session_in_replicated_database() ||
+		!node_in_cluster())
+		return;
+	ereport(is_refused ? ERROR : WARNING,
+			(errcode(is_refused ? ERRCODE_FEATURE_NOT_SUPPORTED : ERRCODE_WARNING),
+			 errmsg("pg_notify() reaches the listeners of this server alone"),
+			 errdetail("A call in this context bypasses the cluster."),
+			 errhint("Call quorum.pg_notify(), which takes the same arguments.")));
 }
 
 static double

@@ -56,7 +56,7 @@ $c->node(2)->safe_psql($db, q(CREATE PROCEDURE take(text) LANGUAGE sql AS ''; PR
 	CALL take(pg_notify('item', 'call')::text); EXECUTE take(pg_notify('item', 'execute')::text)));
 everybody_hears('call execute', 'arguments that are not planned');
 
-# Each place is SQL with @ for the call. It reaches the cluster, or says that it does not.
+# Each place is SQL with @ for the call. It reaches the cluster, or is refused.
 for (
 	[ 1, q(CREATE FUNCTION pg_temp.f(a bool = @) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN a; END'; SELECT pg_temp.f()) ],
 	[ 1, 'PREPARE p(bool) AS SELECT $1; EXPLAIN ANALYZE EXECUTE p(@)' ],
@@ -81,8 +81,8 @@ for (
 	everybody_hears('place', $what);
 	like($run->("${schema}pg_advisory_lock(1)"), qr/held 1/, "a lock of the cluster: $what");
 	next if $is_replaced;
-	like($run->(q(pg_notify('other', ''))), qr/this server alone/, "PostgreSQL's function warns: $what");
-	like($run->('pg_advisory_lock(1)'), qr/WARNING.*this server alone.*quorum\.pg_advisory_lock/s, "so does its lock: $what");
+	like($run->(q(pg_notify('other', ''))), qr/^0A000.*ERROR.*this server alone/s, "PostgreSQL's function is refused: $what");
+	like($run->('pg_advisory_lock(1)'), qr/^0A000.*this server alone.*quorum\.pg_advisory_lock/s, "so is its lock: $what");
 }
 is($c->node(2)->safe_psql($db, q(BEGIN; CREATE FUNCTION nextval(text) RETURNS int RETURN -1; PREPARE p(int) AS SELECT $1; EXECUTE p(nextval('s')); ROLLBACK)),
 	-1, "a user's function of the same name is not replaced");

@@ -170,8 +170,9 @@ lock_pg_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 		return;
 	name = get_func_name(object_id);
 	if (strstr(name, "advisory") != NULL && counts_in_cluster(NULL))
-		ereport(WARNING,
-				(errmsg("%s() acts on this server alone", name),
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("%s() would act on this server alone", name),
 				 errdetail("Advisory locks are shared by all members, but a call in this context bypasses the cluster."),
 				 errhint("Call quorum.%s(), which takes the same arguments, or set quorum.cluster_advisory_locks to off.", name)));
 }
