@@ -64,24 +64,26 @@ features_apply_record(const WsRecord *rec, uint64 index, uint32 node, RaftTimest
 	return false;
 }
 
-bool
-features_skip_table(Oid relid)
+static bool
+skip_change(Oid relid, bool replicated)
 {
 	bool		skip = false;
 
-	foreach_feature(feature, skips_table)
-		skip |= feature->skips_table(relid);
+	foreach_feature(feature, skips_change)
+		skip |= feature->skips_change(relid, replicated);
 	return skip;
+}
+
+bool
+features_skip_table(Oid relid)
+{
+	return skip_change(relid, false);
 }
 
 bool
 features_skip_schema(bool replicated)
 {
-	bool		skip = false;
-
-	foreach_feature(feature, skips_schema)
-		skip |= feature->skips_schema(replicated);
-	return skip;
+	return skip_change(InvalidOid, replicated);
 }
 
 PlannedStmt *

@@ -126,9 +126,11 @@ typedef struct Feature
 	/* Just before ExecutorStart. It may wait, and then replace the snapshot. */
 	void		(*before_query) (QueryDesc *query, int eflags);
 
-	/* True: a session's change to this table, or to the schema, is to have no effect. */
-	bool		(*skips_table) (Oid relid);
-	bool		(*skips_schema) (bool replicated);
+	/*
+	 * True: a session's change to this table is to have no effect. InvalidOid stands for a change
+	 * of the schema, and only for that one does the caller say whether it is replicated.
+	 */
+	bool		(*skips_change) (Oid relid, bool replicated);
 
 	/* A query with this snapshot is about to change a synchronous table. */
 	void		(*before_table_change) (Oid relid, Snapshot snapshot);

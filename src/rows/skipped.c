@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * skipped.c
- *		Statements that run without changing a row (Feature.skips_table).
+ *		Statements that run without changing a row (Feature.skips_change).
  *
  *-------------------------------------------------------------------------
  */

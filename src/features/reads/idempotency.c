@@ -47,6 +47,7 @@
 #include "parser/parsetree.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "compat.h"
@@ -328,15 +329,22 @@ idempotency_skips(RelKind kind)
 /* ---------- statements ---------- */
 
 bool
-idempotency_skips_table(Oid relid)
+idempotency_skips_change(Oid relid, bool replicated)
 {
-	return idempotency_requested() && idempotency_skips(keys_rel_kind_locking(relid));
-}
+	if (!idempotency_requested())
+		return false;
+	if (!OidIsValid(relid))
+		return idempotency_skips(replicated ? REL_REPLICATED : REL_ORDINARY);
 
-bool
-idempotency_skips_schema(bool replicated)
-{
-	return idempotency_requested() && idempotency_skips(replicated ? REL_REPLICATED : REL_ORDINARY);
+	/* A claim needs a majority, which a change of such a table must not wait for. */
+	if (claim == CLAIM_NONE && keys_is_asynchronous(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("an idempotency key cannot cover asynchronous table \"%s\"",
+						get_rel_name(relid)),
+				 errdetail("The key would not be stored, so a resend would take effect again."),
+				 errhint("Run SET %s = '', or make the table synchronous.", KEY_SETTING)));
+	return idempotency_skips(keys_rel_kind_locking(relid));
 }
 
 /* Certification, which refuses a claim on a member that lags, would come too late. */

@@ -13,8 +13,7 @@
 extern void idempotency_define_settings(void);
 
 /* May throw. True: the statement is to have no effect. */
-extern bool idempotency_skips_table(Oid relid);
-extern bool idempotency_skips_schema(bool replicated);
+extern bool idempotency_skips_change(Oid relid, bool replicated);
 
 /* Before an effect that no rollback undoes. True: the transaction is a duplicate. It uses up no key. */
 extern bool idempotency_is_duplicate(void);

@@ -117,6 +117,9 @@ is(outcome('', "CREATE FUNCTION fixed(int) RETURNS void LANGUAGE sql SET $NAME =
 		AS 'INSERT INTO pay VALUES (\$1)'", ('SELECT fixed(#)') x 2, $PAY),
 	'22023 22023 rows:1', "a function's SET clause fails at each call");
 
+$c->ddl(q(CREATE TABLE visit (id int PRIMARY KEY); SELECT quorum.add_table('visit', asynchronous => true)));
+is(outcome('', $SET, 'INSERT INTO visit VALUES (#)', $PAY), '0A000 rows:1', 'an asynchronous table is not written under a key that it could not store');
+
 is(outcome('', "ALTER SYSTEM SET $NAME = 'all'"), '22023 rows:0', 'ALTER SYSTEM is refused');
 $node->append_conf('postgresql.conf', "$NAME = 'file'");
 $node->stop;
