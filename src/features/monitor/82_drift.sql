@@ -204,7 +204,7 @@ AS 'MODULE_PATHNAME', 'quorum_table_has_rows' LANGUAGE C VOLATILE STRICT PARALLE
 
 -- The first 101 tables that have rows on this member, and are neither replicated nor declared as
 -- local. A partition counts as its root. A table that is locked at the moment is listed if
--- `former` has it.
+-- `former` has it. Large objects count as the rows of pg_largeobject.
 --
 -- In a database that is replicated as a whole, a table is ordinary only by choice. With
 -- one writer, a failover does to an unlogged table what a crash does on one server.
@@ -218,6 +218,9 @@ DECLARE
 BEGIN
 	IF EXISTS (TABLE quorum.replicated_database) OR '*' = ANY (declared) THEN
 		RETURN;
+	END IF;
+	IF EXISTS (TABLE pg_largeobject_metadata) AND 'pg_largeobject' <> ALL (declared) THEN
+		RETURN NEXT 'pg_largeobject';
 	END IF;
 	FOR candidate IN
 		WITH leaf AS MATERIALIZED (
@@ -704,6 +707,8 @@ SELECT 'tables', m.node_name, 'warning',
 			WHEN count(*) > 10 THEN format(', and %s more', count(*) - 10) ELSE '' END,
 	'The other members lack these rows. Replicate each table with quorum.add_table(), for which it '
 		'must be logged. ' ||
+		CASE WHEN bool_or(name = 'pg_largeobject')
+			THEN 'Only quorum.add_database() replicates large objects. ' ELSE '' END ||
 		format('If it is to stay local: SELECT quorum.declare_local(%L)', min(name))
 FROM quorum._drift d JOIN quorum._members() m USING (node_id)
 WHERE check_name = 'tables' AND NOT EXISTS (TABLE quorum.replicated_database)

@@ -56,6 +56,11 @@ $session->quit;
 $c->ddl(q(SELECT quorum.allow_drift('tables', '*', 'n1')));
 is($one->safe_psql($db, $named), '', 'an administrator can exempt a member');
 
+$two->safe_psql($db, 'SELECT lo_create(0)');
+$c->comes_to_be($one, $named, 'n2 warning: pg_largeobject', 'large objects are named as a table');
+$c->ddl(q(SELECT quorum.declare_local('pg_largeobject')));
+is($one->safe_psql($db, $named), '', 'and declared as one');
+
 # ---------- a declaration lasts ----------
 
 my $three = $c->add_node;
