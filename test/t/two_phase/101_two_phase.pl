@@ -134,7 +134,7 @@ sub noted { return "INSERT INTO $_[0] VALUES ($_[1]); SELECT quorum.execute_on('
 
 $one->safe_psql($db, 'SET quorum.debug_fail_decided = on; BEGIN; ' . noted('note', 1) . '; COMMIT; BEGIN; ' . noted('cart', 2) . '; COMMIT');
 $c->fails_with($one, 'SET quorum.debug_fail_decided = on; BEGIN; SELECT FROM account FOR UPDATE; ' . noted('note', 3) . '; COMMIT',
-	'08007', undef, 'its locks need an entry, after which it fails');
+	'XX000', undef, 'its locks need an entry, after which it fails for certain');
 is($one->safe_psql($db, "SELECT ($notes), n FROM cart") . '|' . $crm->safe_psql('postgres', $notes), '1|2|1 2', 'ordinary and asynchronous tables: both halves or none');
 $c->fails_with($one, 'BEGIN; ' . noted('note', 4) . q(; PREPARE TRANSACTION 'x'), '0A000', qr/execute_on/, 'nor can that be prepared');
 
@@ -241,7 +241,7 @@ is($near + $far, 980 + 1021, 'canceled at COMMIT: both halves or none');
 # another cluster: its ordinary, asynchronous and replicated tables take part
 my $other = QuorumCluster->new(nodes => 1, prefix => 'other', conf => "max_prepared_transactions = 5\n")->found;
 $other->node(1)->safe_psql($db, q(CREATE TABLE inbox (order_id int PRIMARY KEY, item text); CREATE TABLE shipment (order_id int PRIMARY KEY, item text);
-	SELECT quorum.remove_table('inbox'); CREATE TABLE stock (item text PRIMARY KEY, n int); SELECT quorum.add_table('stock', asynchronous => true); INSERT INTO stock VALUES ('lamp', 5)));
+	SELECT quorum.remove_table('inbox'); CREATE TABLE stock (item text PRIMARY KEY, n quorum.counter); SELECT quorum.add_table('stock', asynchronous => true); INSERT INTO stock VALUES ('lamp', 5)));
 $c->ddl(sprintf q(CREATE SERVER warehouse FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname '%s');
 	CREATE USER MAPPING FOR CURRENT_USER SERVER warehouse), $other->node(1)->host, $other->node(1)->port, $db);
 $one->safe_psql($db, q(BEGIN; UPDATE account SET amount = amount WHERE id = 1; SELECT quorum.execute_on('warehouse', $$INSERT INTO inbox VALUES (17, 'lamp')$$); COMMIT));
