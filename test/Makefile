@@ -24,7 +24,7 @@
 #	make check-take-over	twenty changes of writer, with crashes and a join
 #	make check-old-database [MILLIONS=1000]	how long a new member takes to use up that many transaction ids
 #	make check-limits	sizes that take minutes: thousands of tables in one statement, a long backlog
-#	make check-fault, check-fault-hour	histories under faults (doc/internals/testing.md)
+#	make check-fault, check-fault-hour	histories under faults (test/long/fault/README.md)
 #	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers; then the next two
 #	make check-caches, check-valgrind	every hook and worker with debug_discard_caches, and under Valgrind
 #	make check-settings [SETTINGS=...] [FILES=...]	PostgreSQL's regression suite under each setting, beside a plain server

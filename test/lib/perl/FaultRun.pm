@@ -1,5 +1,5 @@
 # FaultRun - clients on all nodes of a cluster, faults all the while, and what
-# the checkers make of the history (test/long/fault, doc/internals/testing.md).
+# the checkers make of the history (test/long/fault/README.md).
 #
 #	my $f = FaultRun->new(nodes => 3);
 #	my $f = FaultRun->new(nodes => 3, witness => 1);	# the last is one, and n2 is preferred

@@ -1,5 +1,5 @@
 # LifeRun - the fault test's cluster through the events of a whole life, two at a time, under the
-# clients of LifeClients.pm (doc/internals/testing.md).
+# clients of LifeClients.pm (test/t/random/README.md).
 #
 #	my $life = LifeRun->new(nodes => 3, witness => 1);
 #	my @lines = $life->round($seed);	# what is wrong afterwards

@@ -1,5 +1,5 @@
 # Saboteur - harms one member of a cluster in ways that no log entry knows of, and then sees whether
-# the cluster copes without a person (doc/internals/testing.md).
+# the cluster copes without a person (test/t/random/README.md).
 #
 #	my $saboteur = Saboteur->new($c, $model, $sql);		# the model has run $Saboteur::SCHEMA
 #	$saboteur->harm_object($node);						# or another deed; they draw from rand()

@@ -4,7 +4,7 @@
 # WRITERS=one: with one writer, behind HAProxy.
 # DEFAULTS=peers or DEFAULTS=tables: nobody sets anything (test/lib/perl/Defaults.pm). The first implies WRITERS=one.
 # Clients that make their own databases always have a cluster from quorum.peers; HOMES names the home databases to try.
-# See doc/internals/testing.md.
+# See test/long/clients/README.md.
 set -euo pipefail
 . "$(dirname "$0")/../../lib/tools/lib.sh"
 

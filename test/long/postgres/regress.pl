@@ -1,6 +1,6 @@
 # PostgreSQL's own regression and isolation suites on a cluster of three, with
 # every table replicated: each file's output is the one of a plain server, and
-# all members are equal after it (make check-postgres; doc/internals/testing.md).
+# all members are equal after it (make check-postgres; README.md).
 #
 #	PGQ_PG_TESTS	src/test of PostgreSQL's source, with regress/lib built
 #	PGQ_PLAIN		where results of the plain server are kept
@@ -226,7 +226,7 @@ sub without_own_lines
 }
 
 # The remaining difference from that of the expected outputs which is closest. How
-# many lines are known and explained (doc/internals/testing.md) stands in a file.
+# many lines are known and explained (README.md) stands in a file.
 sub difference
 {
 	my ($file, $result) = @_;

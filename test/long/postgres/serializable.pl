@@ -1,5 +1,5 @@
 # The SERIALIZABLE specs of PostgreSQL's isolation suite, with each session on a member of its own
-# (make check-postgres SUITE=serializable; doc/internals/testing.md).
+# (make check-postgres SUITE=serializable; README.md).
 #
 # Their expected output cannot be used, since sessions of different members do not wait for one another.
 # Instead, what the committed transactions of a permutation returned, and the tables afterwards, must be

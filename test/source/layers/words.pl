@@ -3,7 +3,8 @@
 # words.pl ROOT - no word that doc/internals/glossary.md has retired, in code or documentation.
 #
 # The words in code type in the last column of its tables are retired everywhere. The phrases
-# that its last section lists are retired in the manual only, since older source files keep them.
+# that its last section lists are retired only in the manual and the READMEs of test, since older
+# source files keep them.
 #
 use strict;
 use warnings;
@@ -25,6 +26,7 @@ die "doc/internals/glossary.md lists no words to reject\n" unless @retired && @a
 
 my @manual = grep { !/glossary/ } glob 'README.md doc/*.md doc/*/*.md';
 my @source = grep { !/old.names/ } glob 'src/{,*/,*/*/,*/*/*/}{*.c,*.h,*.md,[0-9]*.sql}';
+my @tests = glob 'test/{,*/,*/*/}README.md';
 my $failed = 0;
 
 sub reject
@@ -45,7 +47,7 @@ sub reject
 
 # The generated pages repeat released names and descriptions, which stay.
 @manual = grep { slurp($_) !~ /\A<!-- Generated/ } @manual;
-reject(\@retired, @manual, @source);
-reject(\@ambiguous, @manual);
+reject(\@retired, @manual, @source, @tests);
+reject(\@ambiguous, @manual, @tests);
 printf "words: %d passed, %d failed\n", 1 - $failed, $failed;
 exit($failed ? 1 : 0);

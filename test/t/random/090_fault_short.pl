@@ -10,7 +10,7 @@
 #	FAULT_LIE						reads are eventual, whatever they are called: must fail
 #	DEFAULTS						tables or peers: no settings (Defaults.pm), and so none of the last runs
 #	FAULT_RUNS						how often, with seeds that follow
-# (make check-fault; doc/internals/testing.md)
+# (make check-fault; test/long/fault/README.md)
 use strict;
 use warnings;
 
