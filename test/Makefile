@@ -24,7 +24,7 @@
 #	make check-take-over	twenty changes of writer, with crashes and a join
 #	make check-old-database [MILLIONS=1000]	how long a new member takes to use up that many transaction ids
 #	make check-limits	sizes that take minutes: thousands of tables in one statement, a long backlog
-#	make check-fault, check-fault-hour	histories under faults (test/long/fault/README.md)
+#	make check-fault, check-fault-hour [DEFAULTS=tables|peers]	histories under faults (test/long/fault/README.md)
 #	make check-assert [FILES=...]	the suites on a PostgreSQL with assertions, under sanitizers; then the next two
 #	make check-caches, check-valgrind	every hook and worker with debug_discard_caches, and under Valgrind
 #	make check-settings [SETTINGS=...] [FILES=...]	PostgreSQL's regression suite under each setting, beside a plain server
@@ -41,11 +41,11 @@
 #	make check-forming [ROUNDS=50]	clusters form by quorum.peers while their servers are killed
 #	make check-containers	contrib/container in network namespaces; as root
 #	make check-postgres [SUITE=regress|isolation] [WRITERS=one] [FILES=...]	PostgreSQL's own suites, all tables replicated
-#	make check-clients [CLIENTS="django knex"] [DEAL=1|WRITERS=one]	third-party clients, on a plain server and on a cluster
+#	make check-clients [CLIENTS="django knex"] [DEAL=1|WRITERS=one] [DEFAULTS=tables|peers]	third-party clients, on a plain server and on a cluster
 #	make check-citus [SECONDS=20]	clusters as workers of the Citus that PG_CONFIG has
 #	make check-random SECONDS=600 [SEED=n] [WRITERS=one] [DATABASES=all]	random schemas and transactions, all members compared
 #	make check-model [SECONDS=600] [SEED=n] [MAJORS=...] [STEPS=sabotaged] [DATABASES=all]	members that join, fall behind and are harmed, against a plain server
-#	make check-life [SECONDS=600] [SEED=n] [EVENTS=a,b] [DATABASES=all]	all state at once, under two events at a time
+#	make check-life [SECONDS=600] [SEED=n] [EVENTS=a,b] [DATABASES=all] [DEFAULTS=tables|peers]	all state at once, under two events at a time
 #	make check-many-tables [TABLES=20000]	a table sync with the default lock table
 #	make check-large [MEGABYTES=2048]	transactions of that size: memory, other commits, pg_restore
 #	make check-scenarios [FILES=...]	stories about the consensus core
@@ -53,6 +53,9 @@
 #	make check-mutants	deliberate bugs, each of which the tests must catch
 #	make dist		the archive for PGXN
 #	make next-version [VERSION=2.0]	freeze HEAD as a release, and begin the next version
+#
+# DEFAULTS gives a cluster without settings: "tables" has designated tables that all members
+# write, and "peers" has one writer and all databases (test/README.md).
 #
 # Only make, make install and make installcheck need PGXS; the others do their own
 # set-up, packages included (CONTRIBUTING.md), and build in scratch directories.
