@@ -1,7 +1,7 @@
 #
 # Layers.pm - the order of the layers, for the checks in this folder.
 #
-# doc/internals/architecture.md has the same order, with the subject of each layer.
+# src/README.md has the same order, with the subject of each layer.
 #
 package Layers;
 

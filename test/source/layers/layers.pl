@@ -2,7 +2,7 @@
 #
 # layers.pl SRC - does every file include only what its layer may know?
 #
-# doc/internals/architecture.md says the same in words.
+# README.md says the same in words.
 #
 use strict;
 use warnings;
