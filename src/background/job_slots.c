@@ -4,7 +4,7 @@
  *		Sharing background workers among the roles that have jobs.
  *
  * A role has one worker at most for each kind of job and database. Roles get free slots in
- * the order in which they began to wait. A worker ends its turn between two
+ * the order in which they began to wait. A worker gives up its slot between two
  * jobs, after JOBWORKER_TURN_US, and its role then waits like any other.
  *
  * A single job can take any time, and its code can catch a cancel. So while
@@ -86,7 +86,7 @@ job_slots_reap(void)
 		queue->evictions = queue->evicted ? Min(queue->evictions + 1, MAX_DOUBLINGS) : 0;
 		queue->evicted = false;
 
-		/* The role has had its turn, and goes behind all that wait. */
+		/* The role has had a worker, and goes behind all that wait. */
 		move_queue(queue, false);
 		any = true;
 	}

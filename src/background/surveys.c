@@ -13,7 +13,7 @@
  *	at once		of a new database, after a change of marks or jobs, while a feature's job runs,
  *				and after a survey that has failed;
  *	at leisure	after a change of the catalogs or a reload, and while jobs wait;
- *	in turn		of one database now and then, for what nothing announces, such as a new library.
+ *	round-robin	of one database now and then, for what nothing announces, such as a new library.
  *
  * Each of the three is a chore (kernel_chores.c). Features add facts by Feature.survey_facts.
  *
@@ -190,7 +190,7 @@ is_due_in_turn(const Surveyed *surveyed, int64 now_us)
 
 /*
  * Of the databases that are due, the one that has waited longest, or NULL. Prompt surveys do not
- * read the catalogs, and so must not count as a database's turn for the others.
+ * read the catalogs, and so must not postpone a database's surveys of the other kinds.
  */
 static Surveyed *
 choose_database(bool (*is_due) (const Surveyed *surveyed, int64 now_us))

@@ -17,8 +17,8 @@
  * sync clears the findings only on its own member, so the others ask whether
  * theirs still hold. Nothing enters the log while the members agree.
  *
- * The further databases take turns, in the periodic check and in those that
- * follow a finding.
+ * The further databases are compared one after the other, in the periodic check
+ * and in those that follow a finding.
  *
  *-------------------------------------------------------------------------
  */

@@ -444,8 +444,8 @@ quorum_compare_next_part(PG_FUNCTION_ARGS)
 /* ---------- the chore ---------- */
 
 /*
- * Home and the further databases take turns at being asked first. A further database stays chosen
- * for both turns, or every second one would never be asked while home has work.
+ * Home and the further databases alternate in being asked first. A further database stays chosen
+ * for both orders, or every second one would never be asked while home has work.
  */
 static const char *
 next_step_query(uint64 count)

@@ -136,7 +136,8 @@ try_to_lock(const List *relids, TimestampTz until)
 /*
  * Only a long attempt outlasts transactions that overlap. Only a short one does no harm when the
  * session that we wait for needs one that waits behind us, as a register's caller needs its acceptor.
- * So attempts take 1, 2, 1, 4, 1, 2, 1, 8, ... turns. Each begins where the last one failed.
+ * So attempts take 1, 2, 1, 4, 1, 2, 1, 8, ... times TURN_MS. Each begins where the last one
+ * failed.
  */
 static void
 lock_all(List *relids)

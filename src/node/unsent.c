@@ -12,8 +12,9 @@
  * "missing". The wait is over when none is awaited, so the caller must still look at the missing
  * ones.
  *
- * A "mark" here is a member's id with a reading of its clock, as a causal token carries it. It
- * stands for all that the member had written by then.
+ * An UnsentMark is a member's id with a reading of its clock, as a causal token carries it. It
+ * stands for all that the member had written by then, and is unrelated to the mark of a member that
+ * differs.
  *
  * Under the spinlock, sessions write own.written, the merge worker the rest of
  * own, and the Raft worker the peers. A crash leaves nothing: the Raft worker

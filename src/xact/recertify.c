@@ -62,7 +62,7 @@ recertify_shmem_init(void)
 	pg_atomic_init_u32(is_insisting, 0);
 }
 
-/* ---------- taking turns ---------- */
+/* ---------- waiting for other sessions ---------- */
 
 /*
  * Called once for each transaction, before its first proposal. So the session that insists never

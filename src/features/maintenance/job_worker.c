@@ -9,8 +9,8 @@
  * A job that locks writers out, such as VACUUM FULL, would then never get through a busy table. So
  * after a few attempts the job "insists": it makes the apply worker wait instead, as long as the
  * cluster can spare this member. If several members did that at once, a majority would lag and slow
- * the writer down. So a job needs the turn, a cluster-wide advisory lock, to insist or to rewrite a
- * table.
+ * the writer down. So a job needs the maintenance lock, a cluster-wide advisory lock, to insist or
+ * to rewrite a table.
  *
  *-------------------------------------------------------------------------
  */
@@ -65,7 +65,7 @@ typedef struct MaintenanceJob
 
 static MemoryContext job_context;
 
-/* In a further database: the session at home that holds the turn for this worker, or NULL. */
+/* In a further database: the session at home that holds the maintenance lock for us, or NULL. */
 static PGconn *turn_holder = NULL;
 
 static void
@@ -107,7 +107,7 @@ take_turn_at_home(void)
 		member_value(member_query(turn_holder, "SELECT quorum.try_advisory_lock('" TURN_LOCK "')"), 0, 0) != NULL;
 }
 
-/* Resets the session, which releases the turn and lets table syncs begin. */
+/* Resets the session, which releases the maintenance lock and lets table syncs begin. */
 static void
 end_job(void)
 {
@@ -118,9 +118,9 @@ end_job(void)
 }
 
 /*
- * Returns false if another member has the turn, or if the cluster cannot be asked. The lock is
- * released by end_job(). A read-only member needs no turn, since it has no
- * vote and so delays no commit.
+ * Takes the maintenance lock. Returns false if another member has it, or if the cluster cannot be
+ * asked. The lock is released by end_job(). A read-only member needs no lock, since it has no vote
+ * and so delays no commit.
  */
 static bool
 take_turn(void)
@@ -209,7 +209,7 @@ run_statement(const MaintenanceJob *job, const char *statement)
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("another member is copying the databases of this one")));
 
-	/* A job that rewrites has the turn already. */
+	/* A job that rewrites has the maintenance lock already. */
 	if (locks_out_writers && job->attempts >= YIELDING_ATTEMPTS && maintenance_member_is_spare() && (job->rewrites || take_turn()))
 		conflict_maintenance_insists();
 
@@ -348,11 +348,11 @@ maintenance_job_main(Datum arg)
 
 	/*
 	 * We give up our slot after JOBWORKER_TURN_US, since the jobs of other roles may be waiting for
-	 * it. That time has nothing to do with the turn of take_turn().
+	 * it. That time has nothing to do with the maintenance lock.
 	 */
 	while (member_may(NEED_JOB) && find_job(&job, MyBgworkerEntry->bgw_extra, may_rewrite))
 	{
-		/* While another member has the turn, we go on with the jobs that need none. */
+		/* While another member has the maintenance lock, we go on with the jobs that need none. */
 		if (job.rewrites && !take_turn())
 			may_rewrite = false;
 		else

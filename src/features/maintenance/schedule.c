@@ -302,7 +302,7 @@ no_jobs_at_home(void)
 	job_slots_set_due(&maintenance_jobs, HOME_DATABASE, NIL);
 }
 
-/* ---------- the turns of further databases ---------- */
+/* ---------- the time slices of further databases ---------- */
 
 typedef struct MaintenanceTurn
 {
@@ -337,8 +337,9 @@ watch_further_databases(void)
 }
 
 /*
- * Maintenance can wait, and should not take the disks from clients. So the further databases take
- * turns, in the order of their numbers. A job that is running goes on when its turn is over.
+ * Maintenance can wait, and should not take the disks from clients. So the further databases get
+ * one time slice each, in the order of their numbers. A job that is running goes on when the slice
+ * of its database is over.
  */
 static void
 pass_turn(void)

@@ -178,7 +178,7 @@ run_step(char *saga, const char *xmin)
 				  error->sqlerrcode);
 }
 
-/* Unless others wait for a slot, it stays for its whole turn: more may become due. */
+/* Unless others wait for a slot, it stays for all of JOBWORKER_TURN_US: more may become due. */
 void
 saga_worker_main(Datum others_wait)
 {

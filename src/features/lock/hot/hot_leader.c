@@ -5,7 +5,7 @@
  *
  * A transaction takes the rows of its request one after the other, and so waits in
  * at most one queue. Queues are first come, first served: a member far from the
- * leader gets its turn like any other. A wait that would close a cycle is skipped.
+ * leader is served like any other. A wait that would close a cycle is skipped.
  *
  * A free row stays in the table for a while, for the index of its last holder's
  * entry. Of a row that we do not know, any entry may be the last change.
