@@ -236,6 +236,9 @@ extern const struct EntryApplySide lock_apply_side;
 
 /* ---------- lock_rows.c ---------- */
 
+/* Raises an error if the transaction has lost a row lock. */
+extern void lock_rows_before_commit(void);
+
 /* The last token of the locks that the transaction's entry is to release, or 0. */
 extern uint64 lock_rows_before_seal(void);
 extern void lock_rows_transaction_end(bool is_commit);

@@ -145,6 +145,7 @@ lock_free_rows(const char *const *names, int n, int wanted, RowLockCause cause, 
 static bool
 before_commit(void)
 {
+	lock_rows_before_commit();
 	return lock_guard_before_commit() || lock_fence_is_used();
 }
 

@@ -16,12 +16,18 @@
  * the rows beyond it are left to certification. Each transaction gets only a share
  * of the quota, so that a large one leaves room for the others.
  *
+ * A program may also guard other things by a row's lock, such as local tables or
+ * the sending of a mail, and certification knows nothing of those. So a transaction
+ * whose row lock was revoked does not commit.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "features/lock/lock.h"
+#include "features/lock/lock_internal.h"
 #include "features/lock/sql/lock_sql.h"
+#include "node/apply_conflict.h"
 
 /* So many large transactions fit into a quota. */
 #define SHARES_OF_QUOTA		4
@@ -167,6 +173,52 @@ lock_rows_take_free(const char *const *names, int n, int wanted, RowLockCause ca
 	}
 	taken[0] = true;
 	return 1;
+}
+
+static bool
+is_row_lock(const LocalLock *lock)
+{
+	return lock->name.type == LK_KEY_ROW && lock->token != 0;
+}
+
+static void
+find_unsafe(LocalLock *lock, void *found)
+{
+	*(bool *) found = *(bool *) found || (is_row_lock(lock) && !lock_is_safe(lock));
+}
+
+/* A lock that is younger than the last loss of any lock needs no look at the tables. */
+static void
+find_revoked(LocalLock *lock, void *found)
+{
+	*(bool *) found = *(bool *) found ||
+		(is_row_lock(lock) && lock->index < pg_atomic_read_u64(&lock_shared->loss_index) &&
+		 !lock_is_held(lock));
+}
+
+void
+lock_rows_before_commit(void)
+{
+	const int64 timeout_us = quorum_commit_timeout_ms * INT64CONST(1000);
+	bool		is_unsafe = false;
+	bool		is_revoked = false;
+
+	if (rows_locked == 0)
+		return;
+
+	/* After the safe time, a revocation may be in the log that this member has yet to apply. */
+	lock_local_each(find_unsafe, &is_unsafe);
+	if (is_unsafe && !lock_catch_up(timeout_us == 0 ? 0 : node_monotonic_us() + timeout_us))
+		node_report_no_quorum("", "Whether the transaction still has its row locks could not be "
+							  "determined in time.");
+	lock_local_each(find_revoked, &is_revoked);
+	if (is_revoked)
+		ereport(ERROR,
+				(conflict_errcode(),
+				 errmsg("could not serialize access due to the loss of a row lock"),
+				 errdetail("The cluster has revoked the lock, as it does when a member is cut off, "
+						   "and another transaction may have had the row since."),
+				 errhint("The transaction might succeed if retried.")));
 }
 
 /* The highest token; PG_UINT64_MAX if there is a lock that is not a row's. */

@@ -104,6 +104,7 @@ static char claimed_key[MAX_KEY_BYTES + 1];
 static bool claim_has_write = false;	/* setval() alone uses up no key */
 static int	claim_level = 0;	/* nesting level in which it was made */
 static uint64 repeated_upto = 0;	/* the first one's entry is not above this */
+static bool has_unkeyed_change = false; /* one began while no key was set */
 static bool claiming = false;	/* our own statements are running */
 
 
@@ -289,6 +290,15 @@ is_too_late(void)
 	return writeset_has_records() || mixed_has_ordinary_change();
 }
 
+static _Noreturn void
+report_late_key(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+			 errmsg("quorum.idempotency_key must be set before the first change of a transaction"),
+			 errdetail("Changes that were made already could not be distinguished from a duplicate.")));
+}
+
 static void
 ensure_claim(void)
 {
@@ -297,10 +307,7 @@ ensure_claim(void)
 	refuse_in_further_database(KEY_SETTING);
 	require_fresh_key();
 	if (claim != CLAIM_NONE || is_too_late())
-		ereport(ERROR,
-				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-				 errmsg("quorum.idempotency_key must be set before the first change of a transaction"),
-				 errdetail("Changes that were made already could not be distinguished from a duplicate.")));
+		report_late_key();
 	node_require(NEED_MEMBERSHIP);
 	claiming = true;
 	PG_TRY();
@@ -332,7 +339,10 @@ bool
 idempotency_skips_change(Oid relid, bool replicated)
 {
 	if (!idempotency_requested())
+	{
+		has_unkeyed_change |= !claiming;
 		return false;
+	}
 	if (!OidIsValid(relid))
 		return idempotency_skips(replicated ? REL_REPLICATED : REL_ORDINARY);
 
@@ -388,6 +398,15 @@ idempotency_is_duplicate(void)
 
 /* ---------- ends ---------- */
 
+/* No change has followed the key, so nothing else has noticed that it came too late. */
+void
+idempotency_before_commit(bool has_asynchronous_change)
+{
+	if (has_unkeyed_change && claim == CLAIM_NONE && key_is_set() &&
+		(writeset_has_records() || has_asynchronous_change))
+		report_late_key();
+}
+
 void
 idempotency_committed(bool with_entry)
 {
@@ -426,6 +445,7 @@ idempotency_transaction_end(void)
 		mark_if_used(quorum_idempotency_key);
 	}
 	forget_claim();
+	has_unkeyed_change = false;
 }
 
 void

@@ -18,6 +18,7 @@ extern bool idempotency_skips_change(Oid relid, bool replicated);
 /* Before an effect that no rollback undoes. True: the transaction is a duplicate. It uses up no key. */
 extern bool idempotency_is_duplicate(void);
 
+extern void idempotency_before_commit(bool has_asynchronous_change);
 extern void idempotency_committed(bool with_entry);
 extern void idempotency_transaction_end(void);
 extern void idempotency_subtransaction_end(int nest_level, bool is_commit);

@@ -52,6 +52,7 @@ execute_utility(const Utility *u)
 static bool
 before_commit(void)
 {
+	idempotency_before_commit(async_has_written());
 	if (async_has_written())
 		token_before_commit();
 	return false;

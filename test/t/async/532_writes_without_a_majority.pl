@@ -83,7 +83,7 @@ for my $writers ('all', 'one')
 
 	$c->fails_with($n1, 'BEGIN; ' . emit('a') . '; ' . $visit->() . '; ' . emit('b') . '; COMMIT', '', qr/WARNING.*later/,
 		"$writers: messages beside an asynchronous write");
-	$c->try_sql($n1, 'BEGIN; ' . $visit->() . q(; SET LOCAL quorum.idempotency_key = 'unused'; SAVEPOINT s; ) . emit('lost') . '; ROLLBACK TO s; ' . emit('c') . '; COMMIT');
+	$c->try_sql($n1, 'BEGIN; ' . $visit->() . q(; SET LOCAL quorum.idempotency_key = 'unused'; SAVEPOINT s; ) . emit('lost') . '; ROLLBACK TO s; ' . emit('c') . q(; SET LOCAL quorum.idempotency_key = ''; COMMIT));
 	$c->try_sql($n1, 'BEGIN; ' . $visit->() . '; ' . emit('d') . q(; PREPARE TRANSACTION 'p'; COMMIT PREPARED 'p'));
 	$c->try_sql($n1, 'BEGIN; INSERT INTO visit VALUES (0); ' . emit('lost') . '; ROLLBACK');
 	is(decoded($n1), 'a b c d', "$writers: the member's slot has them at once");

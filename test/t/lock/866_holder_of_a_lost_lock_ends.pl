@@ -14,8 +14,8 @@ local $SIG{PIPE} = 'IGNORE';
 my $c = QuorumCluster->new(nodes => 3, defaults => 1, conf => "quorum.lease_timeout = '5s'\n");
 
 $c->found(add_database => 0);
-$c->ddl('CREATE TABLE booking (what text); CREATE TABLE job AS SELECT 0 AS n');
-$c->add_tables('booking', 'job');
+$c->ddl('CREATE TABLE booking (what text); CREATE TABLE job AS SELECT 0 AS n; CREATE TABLE mail AS SELECT generate_series(1, 2) AS id');
+$c->add_tables('booking', 'job', 'mail');
 
 my $ENDED = qr/^57P01 terminating connection because it cannot keep its advisory lock/;
 my ($n1, $n2, $n3) = $c->nodes;
@@ -58,6 +58,7 @@ my $committing = holder($n3, q(BEGIN; SELECT pg_advisory_xact_lock(7); INSERT IN
 my $former = holder($n3, 'SELECT pg_advisory_lock(8), pg_advisory_xact_lock(80)', 'SELECT pg_advisory_unlock(8)');
 my $aware = holder($n3, 'SELECT quorum.advisory_lock(9)');
 my $of_row = holder($n3, 'BEGIN; SELECT FROM job FOR UPDATE');
+my @of_mail = map { holder($n3, "BEGIN; SELECT FROM mail WHERE id = $_ FOR UPDATE") } 1, 2;
 my $worker = raft_worker($n3);
 
 kill 'STOP', $worker;
@@ -69,8 +70,12 @@ like(fate($holders{$_}), $ENDED, "the session ends: $_") for sort keys %holders;
 like(fate($busy, 1), $ENDED, 'the session ends: busy, and catching all errors');
 like(fate($committing, 1), qr/^(?:57P01|08007) /, 'a COMMIT that is under way ends with the connection');
 is(fate($former), 'alive', 'a session that has released its locks goes on');
+$rival->must('SELECT FROM mail FOR UPDATE');
+$of_mail[0]->post('COMMIT');
 kill 'CONT', $worker;
 $c->settle;
+is($of_mail[0]->result($QuorumCluster::PATIENCE_S)->{state}, '40001', 'a transaction that has only locked a row fails, even before its member knows of the loss');
+is($of_mail[1]->run(q(INSERT INTO booking VALUES ('mail'); COMMIT))->{state}, '40001', 'so does one that writes another table under a lost row lock');
 is($rival->must('SELECT count(*) FROM booking'), 0, 'that COMMIT has no effect');
 is($of_row->run('UPDATE job SET n = 2; COMMIT')->{state}, '40001', 'the holder of a row goes on, and loses to the next one');
 is($aware->must('SELECT key FROM quorum.lost_locks()'), 9, 'a holder by a function of schema quorum goes on, and is told');

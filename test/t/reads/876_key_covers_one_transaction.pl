@@ -120,6 +120,10 @@ is(outcome('', "CREATE FUNCTION fixed(int) RETURNS void LANGUAGE sql SET $NAME =
 $c->ddl(q(CREATE TABLE visit (id int PRIMARY KEY); SELECT quorum.add_table('visit', asynchronous => true)));
 is(outcome('', $SET, 'INSERT INTO visit VALUES (#)', $PAY), '0A000 rows:1', 'an asynchronous table is not written under a key that it could not store');
 
+is(outcome('', "BEGIN; $_; COMMIT"), '25001 rows:0', "a key that comes after the last write fails: $_")
+  for "$PAY; $LOCAL", "$PAY; $SET", "INSERT INTO visit VALUES (#); $LOCAL", "INSERT INTO pay SELECT # WHERE set_config('$NAME', 'key #', true) <> ''";
+is(outcome('', "BEGIN; CREATE TEMP TABLE t AS SELECT 1; $LOCAL; $PAY; COMMIT"), 'rows:1', 'one that follows a temporary table is in time');
+
 is(outcome('', "ALTER SYSTEM SET $NAME = 'all'"), '22023 rows:0', 'ALTER SYSTEM is refused');
 $node->append_conf('postgresql.conf', "$NAME = 'file'");
 $node->stop;
