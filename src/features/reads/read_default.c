@@ -83,8 +83,11 @@ others_may_write(void)
 {
 	const MemberState obstacle = member_obstacle(NEED_REPLICATION);
 
-	/* A standby, and a server that is in no cluster, have no majority to ask. */
-	if (obstacle != MEMBER_NO_STATE &&
+	/*
+	 * A standby, and a server that is in no cluster, have no majority to ask. Nor has a removed
+	 * member, but its clients must learn that the others have gone on without it.
+	 */
+	if (obstacle != MEMBER_NO_STATE && obstacle != MEMBER_REMOVED &&
 		(member_permits[obstacle].acts_locally & MEMBER_NEED_BIT(NEED_REPLICATION)) != 0)
 		return false;
 	if (member_leads() && obstacle == MEMBER_NO_STATE && node_is_alone())

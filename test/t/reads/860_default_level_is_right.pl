@@ -235,4 +235,19 @@ $admin->must('SELECT quorum.force_new_cluster()');
 $c->comes_to_be($follower, 'SHOW quorum.read_consistency', 'eventual', 'a cluster of one has nothing to wait for');
 is(outcome(session()->run('TABLE r_view')), 9, 'and reads its tables');
 
+# --- a member that has left ---
+
+my $former = $c->add_node;
+
+$c->copy_extension($former);
+$former->start;
+$former->safe_psql($db, 'CREATE EXTENSION IF NOT EXISTS pg_quorum');
+$c->join_node($former, $follower);
+my $stale = PlainSession->new($former);
+
+$stale->must($_) for 'TABLE r_view', 'SELECT quorum.leave_cluster()';
+like(outcome($stale->run('TABLE r_view')), qr/^55000 .*was removed.*SET quorum.read_consistency = 'eventual'/, 'a removed member gives no stale rows');
+is(outcome($stale->run('SET quorum.read_consistency = eventual; TABLE r_view')), 9, 'unless the session asks for them');
+is(outcome($stale->run('RESET ALL; DROP EXTENSION pg_quorum CASCADE; TABLE r_view')), 9, 'or it becomes a plain server');
+
 done_testing();
