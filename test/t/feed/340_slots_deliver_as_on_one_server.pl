@@ -152,6 +152,6 @@ $n2->safe_psql($db, q(SELECT pg_drop_replication_slot('s')));
 $c->comes_to_be($n1, $warned, '', 'and not of a single slot, or those of a feed');
 
 $n2->stop;
-like(($c->try_sql($n1, q(SET quorum.commit_timeout = '1s';) . emit(q(''))))[0], qr/^(40003|55000|25006)$/, 'without a majority, a message does not commit');
+like(($c->try_sql($n1, q(SET quorum.commit_timeout = '1s';) . emit(q(''))))[0], qr/^(08007|55000|25006)$/, 'without a majority, a message does not commit');
 
 done_testing();
