@@ -118,13 +118,15 @@ sub start_postgres
 	return $server;
 }
 
+# It reads and locks as a cluster with one writer does by default, and as native replication does. Part "defaults" measures the others.
 sub quorum_server
 {
 	my ($conf) = @_;
 	my $server = new_server();
 
 	start_postgres($server, "shared_preload_libraries = pg_quorum\nquorum.node_name = $server->{name}\n"
-		  . "quorum.address = '127.0.0.1:$server->{raft}'\nquorum.max_transaction_size = 1000MB\n" . ($conf // ''));
+		  . "quorum.address = '127.0.0.1:$server->{raft}'\nquorum.max_transaction_size = 1000MB\n"
+		  . "quorum.read_consistency = eventual\nquorum.row_locks = certified\n" . ($conf // ''));
 	sql($server, 'CREATE EXTENSION pg_quorum');
 	$server->{position} = 'SELECT commit_index FROM quorum.status';
 	$server->{reached} = 'SELECT applied_index >= %s AND NOT EXISTS (TABLE quorum.async_batch) FROM quorum.status';

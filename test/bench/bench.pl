@@ -234,14 +234,9 @@ $parts{memory} = sub {
 $parts{writer} = sub {
 	my $one = warmed_up(make_quorum(3, "${CONNECTIONS}quorum.writers = one\n"));
 
-	header('one writer', 'per second', 'ratio to `writers = all` with `eventual`');
-	for ([ 'SELECT by key', $READ, 16 ], [ 'UPDATE', $UPDATE, 64 ])
-	{
-		my ($what, @load) = @$_;
-
-		row_of_ours("$what, " . clients($load[1]), 'tps',
-			turns(on_leader($one, @load), { %{ on_leader(quorum(), @load) }, options => '-c quorum.read_consistency=eventual' }));
-	}
+	header('one writer', 'per second', 'ratio to `writers = all`');
+	row_of_ours('SELECT by key, 16 clients', 'tps', turns(map { on_leader($_, $READ, 16) } $one, quorum()));
+	row_of_ours('UPDATE, 64 clients', 'tps', turns(map { on_leader($_, $UPDATE, 64) } $one, quorum()));
 	stop_cluster($one);
 };
 
@@ -281,8 +276,8 @@ $parts{defaults} = sub {
 		for my $members (1, 3)
 		{
 			row_of_both($members == 1 ? "$case->[0], on the leader" : '... on all members', 'tps',
-				turns(twelve_clients($case->[1], $members, 'default'),
-					twelve_clients($case->[1], $members, 'chosen', '-c quorum.read_consistency=eventual -c quorum.row_locks=certified')));
+				turns(twelve_clients($case->[1], $members, 'default', '-c quorum.read_consistency=auto -c quorum.row_locks=auto'),
+					twelve_clients($case->[1], $members, 'chosen')));
 		}
 	}
 };

@@ -65,7 +65,8 @@ sub ending
 my @rows = (
 	[ 'COMMIT', sub { ending(@_, 'COMMIT') } ],
 	[ 'PREPARE and COMMIT PREPARED', sub { ending(@_, "PREPARE TRANSACTION 'far'", "COMMIT PREPARED 'far'") } ],
-	[ 'an UPDATE with its commit', sub { later($_[0], ("UPDATE $_[1]_counter SET n = n + 1") x ($times + 1)) } ],
+	[ 'an UPDATE at the default level, with its commit',
+		sub { later($_[0], 'SET quorum.read_consistency = auto', ("UPDATE $_[1]_counter SET n = n + 1") x $times) } ],
 	[ 'a strong read', sub { later($_[0], 'SET quorum.read_consistency = strong', ("TABLE $_[1]_counter") x $times) } ],
 	[ 'an INSERT with a serial, one in 2 s', sub { later($_[0], ('\! sleep 2', "INSERT INTO $_[1]_0 DEFAULT VALUES") x ($times + 1)) } ],
 	[ 'the first 5,000 serial rows', sub { timed($_[0], map { "INSERT INTO $_[1]_$_ SELECT FROM generate_series(1, 5000)" } 1 .. $times) } ],

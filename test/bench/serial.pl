@@ -1,7 +1,7 @@
 # serial.pl - parts "serial" and "counts" of run.sh: the steps of a commit that more cores do not make faster.
 #
 # The transaction updates one row. "serial" times the steps, and needs a quiet machine. "counts" has their instructions
-# outside the kernel, for which some servers restart under callgrind. Reads are eventual, since a read index is no step of a commit.
+# outside the kernel, for which some servers restart under callgrind.
 use strict;
 use warnings;
 
@@ -118,7 +118,7 @@ sub instructions_of_insertion
 }
 
 my ($insertion, $insertion_share) = instructions_of_insertion();
-my $quorum = with_table(make_quorum(3, "quorum.read_consistency = eventual\nquorum.election_timeout = 5s\nquorum.max_member_lag = 0\nquorum.schema_check_interval = 0\nautovacuum = off"));
+my $quorum = with_table(make_quorum(3, "quorum.election_timeout = 5s\nquorum.max_member_lag = 0\nquorum.schema_check_interval = 0\nautovacuum = off"));
 my $native = with_table(make_native('autovacuum = off'));
 my ($leader, $follower) = @$quorum;
 my ($primary, $standby) = @$native;
