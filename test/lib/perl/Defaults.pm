@@ -55,7 +55,7 @@ sub designate
 {
 	my ($c) = @_;
 	my $next = q(SELECT min(oid)::regclass FROM pg_class
-		WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'p')
+		WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'p') AND NOT relispartition
 			AND oid NOT IN (SELECT rel FROM quorum.tables));
 
 	while (my $table = $c->node(1)->safe_psql($QuorumCluster::DB, $next))
