@@ -101,7 +101,7 @@ my %KINDS = (
 	lasting_change => { once => 1,
 		run => q(SET lock_timeout = '100ms'; BEGIN; ALTER TABLE life_held ADD c# int; PREPARE TRANSACTION 'lasting #'),
 		left => q(SELECT substr(attname, 2) FROM pg_attribute WHERE attrelid = 'life_held'::regclass AND attnum > 1) },
-	lasting_schema => { once => 1,
+	lasting_schema => { once => 1, whole_database => 1,
 		run => q(SET lock_timeout = '100ms'; BEGIN; CREATE SCHEMA life_schema_#; CREATE UNLOGGED TABLE life_schema_#.t AS SELECT # AS id;
 			ALTER TABLE life_schema_#.t SET LOGGED; GRANT SELECT ON ALL TABLES IN SCHEMA life_schema_# TO PUBLIC;
 			ALTER DEFAULT PRIVILEGES IN SCHEMA life_schema_# GRANT SELECT ON TABLES TO PUBLIC; PREPARE TRANSACTION 'lasting #'),
