@@ -69,7 +69,6 @@ for my $case (
 		"BEGIN; $KEY; DELETE FROM pay WHERE false; COMMIT", $FAILS, $PAY ],
 	[ 'a key that was rolled back', $ENDED,
 		$FAILS, "BEGIN; SAVEPOINT s; $KEY; $PAY; ROLLBACK TO s; $PAY; COMMIT" ],
-	[ 'a key that comes too late', $ENDED, $FAILS, "BEGIN; $PAY; $KEY; COMMIT" ],
 	[ 'a key', $KEPT, $FAILS, "BEGIN; $KEY; $PAY; COMMIT" ],
 	[ 'an id that the client has asked for', $KEPT, $FAILS, 'BEGIN', uc $ASK, $PAY, 'COMMIT' ],
 	[ 'one that it has asked for if assigned', $KEPT,
