@@ -1,4 +1,5 @@
-# pgbench: each way to initialize, each protocol. No transaction is retried.
+# pgbench: each way to initialize, each protocol. No transaction is retried,
+# except by clients that write on all members without settings, which the manual tells to retry.
 install_client()
 {
 	:
@@ -6,7 +7,10 @@ install_client()
 
 benchmark()
 {
-	pgbench -c 4 -t 50 "$@" | grep 'actually processed: 200/200'
+	local tries=1
+
+	[ -z "${DEFAULTS:-}" ] || [ -z "${DEAL:-}" ] || tries=1000
+	pgbench -c 4 -t 50 --max-tries=$tries "$@" | grep 'actually processed: 200/200'
 }
 
 run_client()
