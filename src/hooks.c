@@ -56,6 +56,7 @@
 #include "ddl/other_extensions.h"
 #include "ddl/type_oids.h"
 #include "feature.h"
+#include "lib/own_tables_upgrade.h"
 #include "lib/own_views.h"
 #include "repair/heal.h"
 #include "cluster/leave_cluster.h"
@@ -270,7 +271,7 @@ needs_fmgr(Oid function)
 	replay_note_function(function);	/* triggers pass no other hook */
 	return (prev_needs_fmgr && prev_needs_fmgr(function)) || statement_triggers_watch(function) ||
 		user_code_is_guarded(function) || home_only_function(function) ||
-		version_refuses_function(function) ||
+		version_refuses_function(function) || own_statements_must_see_call(function) ||
 		(session_in_replicated_database() && replace_calls_in_body(function));
 }
 
@@ -278,7 +279,10 @@ static void
 function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 {
 	if (event != FHET_START)
+	{
 		home_only_call_ends();
+		own_statements_call_ends();
+	}
 	if (prev_fmgr)
 		prev_fmgr(event, function, arg);
 	if (event == FHET_START && statement_triggers_watch(function->fn_oid))
@@ -290,6 +294,7 @@ function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 		replay_note_function(function->fn_oid); /* with SECURITY DEFINER or SET it has not come to needs_fmgr() */
 
 		/* Must come last: after an error in this hook, PostgreSQL reports no end of the call. */
+		own_statements_call_begins(function->fn_oid);
 		home_only_call_begins(function->fn_oid);
 	}
 	if (event == FHET_END)
@@ -339,7 +344,12 @@ check_permissions(COMPAT_RANGE_TABLE_PARAM List *permissions, bool report)
 		known_state_check(permissions);
 	if (session_in_further_database())
 		home_only_check_relations(permissions);
-	return xact.state == XACT_PLAIN_READ || own_rights_check(permissions, report);
+	if (xact.state == XACT_PLAIN_READ)
+		return true;
+	if (!own_rights_check(permissions, report))
+		return false;
+	own_statements_check_rows(permissions);
+	return true;
 }
 
 static void
@@ -454,6 +464,8 @@ run_utility(Utility *u)
 		leave_before_drop(stmt);
 		ddl_run_utility(u);
 	}
+	if (IsA(stmt, GrantStmt))
+		own_statements_after_grant(castNode(GrantStmt, stmt));
 	ddl_server_statement_done(stmt);
 	database_warn_if_local(stmt);
 	serializable_after_utility(stmt);
@@ -486,6 +498,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 		/* Must come before we change the tree ourselves. */
 		if (!ddl_ignores(stmt) && extension_is_active())
 			ddl_reconcile_text(&u, ProcessUtility_hook != process_utility);
+		u.pstmt = own_statements_before_utility(u.pstmt);
 		u.pstmt = features_before_utility(replace_calls_in_arguments(ddl_place_own_extension(u.pstmt)));
 		ddl_utility_depth = nesting + 1;
 		run_utility(&u);
@@ -523,6 +536,8 @@ note_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub
 		prepared_before_listing();
 	if (access == OAT_FUNCTION_EXECUTE && object_id == F_PG_NOTIFY)
 		notify_not_replaced();
+	if (access == OAT_TRUNCATE)
+		own_statements_check_truncate(object_id);
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
 	large_object_access(access, class_id, object_id);
@@ -654,6 +669,20 @@ hooks_install_invalidation(void)
 }
 
 #define INSTALL(hook, saved, function) (saved = hook, hook = function)
+
+/* The first query that pg_upgrade sends to a database only clears the search path. */
+static PlannedStmt *
+plan_for_pg_upgrade(Query *parse, const char *query_string, int cursor_options, ParamListInfo params)
+{
+	own_tables_show_to_pg_upgrade();
+	return (prev_planner ? prev_planner : standard_planner) (parse, query_string, cursor_options, params);
+}
+
+void
+hooks_install_for_pg_upgrade(void)
+{
+	INSTALL(planner_hook, prev_planner, plan_for_pg_upgrade);
+}
 
 void
 hooks_install(void)

@@ -14,4 +14,7 @@ extern void hooks_install_invalidation(void);
 /* All other hooks; call only while processing shared_preload_libraries. */
 extern void hooks_install(void);
 
+/* In place of hooks_install(), in a server that pg_upgrade has started. */
+extern void hooks_install_for_pg_upgrade(void);
+
 #endif							/* PGQ_HOOKS_H */

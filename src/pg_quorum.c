@@ -96,9 +96,15 @@ _PG_init(void)
 
 	hooks_install_invalidation();
 
-	/* Stay inactive under pg_upgrade: our workers would modify the catalogs. */
-	if (!process_shared_preload_libraries_in_progress || IsBinaryUpgrade)
+	if (!process_shared_preload_libraries_in_progress)
 		return;
+
+	/* Stay inactive under pg_upgrade: our workers would modify the catalogs. */
+	if (IsBinaryUpgrade)
+	{
+		hooks_install_for_pg_upgrade();
+		return;
+	}
 
 	pace_writes();
 	hooks_install();

@@ -614,6 +614,7 @@ restore_without_extension()
 
 	# The list does not quote names, so only pg_restore can tell our rows from those of a schema "quorum old".
 	list=$(pg_restore -l "$dump" | LC_ALL=C grep -avxFf <(pg_restore -l -a -n quorum "$dump" | entries_without 'SEQUENCE SET') |
+		entries_without '(TABLE DATA pg_catalog|ACL pg_catalog [A-Z]+) pg_quorum_[a-z_.]+' |
 		entries_without "$extension_entries"'|TRIGGER .* (!pg_quorum_[a-z]+|quorum_fence)|(DEFAULT )?ACL quorum [A-Z]+|ACL - SCHEMA quorum')
 	schema=$(pg_restore -s -f - -L <(echo "$list") "$dump")
 	if LC_ALL=C grep -aEq '\bquorum\.(counter|amount|tags|hlc|lamport|vclock|next_id)\b' <<<"$schema" &&

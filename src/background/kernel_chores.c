@@ -17,6 +17,7 @@
 #include "compare/verify_background.h"
 #include "databases/local_database.h"
 #include "lib/disk_reserve.h"
+#include "lib/own_tables_upgrade.h"
 #include "lib/wait_point.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
@@ -90,6 +91,21 @@ const Chore kernel_chores[] = {
 		.name = "reserve disk space",
 		.needs = CHORE_NEEDS(JOB),
 		.call = keep_reserve,
+	},
+	{
+		.name = "return the extension's tables to pg_catalog after pg_upgrade",
+		.needs = CHORE_NEEDS(JOB),
+		.period_ms = 24 * 60 * 60 * 1000,
+		.retry_ms = 1000,
+		.if_sql = OWN_TABLES_ARE_AWAY,
+		.sql = OWN_TABLES_RETURN,
+	},
+	{
+		.name = "return the extension's tables to pg_catalog in a further database",
+		.worker = CHORE_IN_SURVEY,
+		.needs = CHORE_NEEDS(JOB),
+		.if_sql = OWN_TABLES_ARE_AWAY,
+		.sql = OWN_TABLES_RETURN,
 	},
 	{
 		.name = "delete expired staged rows",

@@ -260,7 +260,8 @@ AS $$
 		string_agg(DISTINCT change COLLATE "C", ',') COLLATE "default", NULL
 	FROM (
 		SELECT tableoid, oid, pronamespace, proowner, proacl, acldefault('f', proowner) FROM pg_proc WHERE proacl IS NOT NULL
-		UNION ALL SELECT tableoid, oid, relnamespace, relowner, relacl, acldefault('r', relowner) FROM pg_class WHERE relacl IS NOT NULL
+		UNION ALL SELECT tableoid, oid, relnamespace, relowner, relacl, acldefault('r', relowner) FROM pg_class
+		WHERE relacl IS NOT NULL AND (relnamespace <> 'pg_catalog'::regnamespace OR NOT relname ^@ 'pg_quorum_')
 	) g(classid, objid, namespace, owner, acl, standard)
 	LEFT JOIN pg_init_privs i ON (classoid, objoid, objsubid) = (g.classid, g.objid, 0)
 	CROSS JOIN quorum._privilege_changes(coalesce(initprivs, standard), acl) LEFT JOIN roles r ON r.objid = grantee

@@ -100,7 +100,8 @@ $$;
 -- There is none for an asker of another version, which may not have heard of our update yet.
 CREATE FUNCTION quorum._schema_evidence(with_log boolean, askers_version text) RETURNS json
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT json_build_object('listing', quorum._schema_listing(), 'mark', (SELECT max(after_index) FROM quorum._result_mark),
+	SELECT json_build_object('listing', quorum._schema_listing(), 'own_tables', quorum._own_tables_listing(),
+		'mark', (SELECT max(after_index) FROM quorum._result_mark),
 		'logged', (SELECT json_agg(r) FROM quorum._logged_results() r WHERE with_log))
 	WHERE NOT EXISTS (SELECT FROM quorum._join_progress() WHERE phase NOT IN ('log', 'done'))
 		AND askers_version = (SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum')
@@ -180,6 +181,7 @@ BEGIN
 	FOR round IN 1..3 LOOP
 		SELECT array_agg(node_id) FILTER (WHERE answer IS NOT NULL) AS ids, array_agg(node_name) FILTER (WHERE answer IS NOT NULL) AS names,
 			array_agg(answer::json -> 'listing') FILTER (WHERE answer IS NOT NULL) AS listings,
+			array_agg(answer::json -> 'own_tables') FILTER (WHERE answer IS NOT NULL) AS own_tables,
 			array_agg(answer::json) FILTER (WHERE answer IS NOT NULL) AS evidence,
 			array_agg(node_id) FILTER (WHERE mark IS NOT NULL) AS marked, array_agg(mark) FILTER (WHERE mark IS NOT NULL) AS marks,
 			max(log_index) AS log_index, jsonb_object_agg(node_name, failure) FILTER (WHERE failure IS NOT NULL) AS failed
@@ -196,6 +198,9 @@ BEGIN
 		SELECT coalesce(array_agg(d::text), '{}'), coalesce(array_agg((node_id, object, problem)::quorum._schema_difference), '{}')
 		INTO found_now, findings FROM (
 			TABLE compared
+			UNION ALL
+			-- These rows may change between two rounds, so what a member has instead does not count.
+			SELECT node_id, object, 'has other rows', '', true FROM quorum._compare_listings(asked.ids, asked.own_tables, '{}')
 			UNION ALL
 			-- The logged digests cover some things that the listings leave out.
 			SELECT *, '', true FROM unnest(refuted) WHERE node_id NOT IN (SELECT node_id FROM compared)

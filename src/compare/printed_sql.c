@@ -18,6 +18,7 @@
 #include "lib/stringinfo.h"
 
 #include "compare/object_digest.h"
+#include "lib/own_table.h"
 
 /* Advances over the prefix, if the text begins with it. */
 static bool
@@ -85,6 +86,10 @@ read_name(const char **at)
 		while (is_word_byte(**at))
 			(*at)++;
 	} while (skip(at, "."));
+
+	/* A user's view is bound to one of our tables, or to its stand-in, depending on when it was made. */
+	if (quotes == 0)
+		(void) skip(&start, OWN_TABLE_PREFIX);
 	return pnstrdup(start + quotes, Max(*at - start - 2 * quotes, 0));
 }
 
@@ -178,7 +183,10 @@ printed_sql_append_essence(StringInfo to, StringInfo layout, const char *sql, Li
 		else if (strchr(" \t\n()", *at++) == NULL)
 			appendStringInfoChar(to, *start);
 		if (layout != NULL && strchr(" \t\n", *start) == NULL)
+		{
+			(void) (skip(&start, "quorum.") || skip(&start, OWN_TABLE_PREFIX)); /* as in read_name() */
 			appendBinaryStringInfo(layout, start, (int) (at - start));
+		}
 
 		/* Only some releases print AS before the alias of a statement's target. */
 		if (is_target)
@@ -203,7 +211,9 @@ printed_sql_plain_identity(Oid class_id, Oid object_id)
 	{
 		const size_t word = *at == '"' ? strspn(at + 1, "abcdefghijklmnopqrstuvwxyz_") : 0;
 
-		if (*at == 'p' && strncmp(at, system_schema, strlen(system_schema)) == 0)
+		if (skip(&at, "pg_catalog." OWN_TABLE_PREFIX))
+			to = (char *) memcpy(to, "quorum.", strlen("quorum.")) + strlen("quorum.");
+		else if (*at == 'p' && strncmp(at, system_schema, strlen(system_schema)) == 0)
 			at += strlen(system_schema);
 		else if (word > 0 && at[word + 1] == '"')
 		{

@@ -23,18 +23,18 @@ CREATE TABLE quorum._last_term (cluster_id uuid NOT NULL, term bigint NOT NULL, 
 REVOKE ALL ON quorum._last_term FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._last_term');
 
--- Columns with OIDs of relations travel as names.
+-- Each is listed by its stand-in, whose name the catalog of 1.3 has too. Columns with OIDs of relations travel as names.
 CREATE VIEW quorum._state_table AS
-SELECT c.oid::regclass AS rel,
+SELECT o.named AS rel,
 	coalesce(array_agg(a.attname ORDER BY a.attnum) FILTER (WHERE a.attname = 'relid' OR a.atttypid = 'regclass'::regtype), '{}') AS relid_columns,
 	array_agg(a.attname ORDER BY a.attnum) AS columns
-FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
-WHERE c.relnamespace = 'quorum'::regnamespace AND c.relkind = 'r' AND c.relpersistence = 'p'
+FROM quorum._own_table o JOIN pg_class c ON c.oid = o.rel JOIN pg_attribute a ON a.attrelid = c.oid
+WHERE c.relpersistence = 'p'
 	AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
 	AND NOT EXISTS (SELECT FROM quorum._local_table l WHERE l.rel = c.oid)
 	AND NOT EXISTS (SELECT FROM quorum._added_table t WHERE t.rel = c.oid
 		AND quorum._version_number(t.version) > quorum._version_number(coalesce((TABLE quorum._version), '1.0')))
-GROUP BY c.oid;
+GROUP BY o.named;
 REVOKE ALL ON quorum._state_table FROM PUBLIC;
 
 -- The tables of an initial table sync in progress, and which are done. Server-local.

@@ -46,6 +46,7 @@
 #include "utils/memutils.h"
 
 #include "lib/background_job.h"
+#include "lib/own_table.h"
 #include "copy/tablesync_internal.h"
 #include "pg/lock_queue.h"
 
@@ -95,7 +96,9 @@ update_contested(const char *query)
 
 	/* A session whose lock blocks this query is canceled, as if it blocked the next entry. */
 	node_apply_busy(node_applied_index() + 1);
-	relations = internal_sql_value(query, SQL_TEXT(contested != NULL ? contested : "{}"), SQL_INT8(node_id()));
+	relations = internal_sql_value(psprintf("WITH prepared AS (SELECT xmax AS deleter, local_node FROM %s) SELECT * FROM (%s) q",
+											own_table_in_sql("_prepared"), query),
+								   SQL_TEXT(contested != NULL ? contested : "{}"), SQL_INT8(node_id()));
 	if (contested != NULL)
 		pfree(contested);
 	contested = relations != NULL ? MemoryContextStrdup(TopMemoryContext, relations) : NULL;
@@ -138,8 +141,8 @@ grant_awaited_locks(void)
 								  "JOIN pg_roles r ON r.oid = usesysid WHERE NOT reader.granted AND rolsuper AND " EXCLUDES_READER
 								  " AND (reader.mode = 'AccessShareLock' OR reader.mode = 'RowExclusiveLock' AND relkind = 'S') "
 								  "GROUP BY 1, 2, 3 HAVING bool_and(held.pid IS NULL AND held.virtualtransaction IN ("
-								  "SELECT virtualtransaction FROM l JOIN quorum._prepared p ON p.xmax = transactionid WHERE local_node = %u))",
-								  node_id()));
+								  "SELECT virtualtransaction FROM l JOIN %s p ON p.xmax = transactionid WHERE local_node = %u))",
+								  own_table_in_sql("_prepared"), node_id()));
 	foreach(lc, locks)
 	{
 		char	  **row = lfirst(lc);
@@ -206,7 +209,7 @@ tablesync_is_blocked(void)
 	/* Case 1: what the sync still waits for, because of a transaction without a local part here. */
 	update_contested(WITH_LOCKS "SELECT array_agg(relation) FROM of_sync JOIN l held USING (database, relation) "
 					 "WHERE NOT of_sync.granted AND held.pid IS NULL AND held.virtualtransaction IN ("
-					 "SELECT virtualtransaction FROM l JOIN quorum._prepared p ON p.xmax = transactionid WHERE local_node <> $2)");
+					 "SELECT virtualtransaction FROM l JOIN prepared ON deleter = transactionid WHERE local_node <> $2)");
 	return contested != NULL;
 }
 

@@ -25,6 +25,7 @@
 #include "utils/rls.h"
 
 #include "compat.h"
+#include "lib/own_table.h"
 
 static inline Interval *
 interval_from_us(int64 us)
@@ -35,12 +36,15 @@ interval_from_us(int64 us)
 	return interval;
 }
 
-/* InvalidOid if it does not exist. Takes no lock and checks no privilege. */
+/* InvalidOid if it does not exist. Takes no lock and checks no privilege. In schema quorum: see own_table_oid(). */
 static inline Oid
 relid_by_name(const char *schema, const char *name)
 {
-	Oid			namespace_id = get_namespace_oid(schema, true);
+	Oid			namespace_id;
 
+	if (strcmp(schema, "quorum") == 0)
+		return own_table_oid(name);
+	namespace_id = get_namespace_oid(schema, true);
 	return OidIsValid(namespace_id) ? get_relname_relid(name, namespace_id) : InvalidOid;
 }
 

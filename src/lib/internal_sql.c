@@ -35,6 +35,8 @@
 #define MAX_KEPT	256
 #define MAX_ARGS	8
 
+#define RESTRICTION_SETTING	"restrict_nonsystem_relation_kind"
+
 typedef struct KeptPlan
 {
 	uint64		hash;			/* of the text */
@@ -47,9 +49,15 @@ static KeptPlan kept[MAX_KEPT];
 static void
 connect_spi(void)
 {
+	const char *restricted = GetConfigOption(RESTRICTION_SETTING, true, false);
+
 	/* JIT would dominate the cost of queries on large catalogs. */
 	if (jit_enabled)
 		set_nested_option("jit", "off");
+
+	/* pg_dump forbids views, but our SQL reaches our tables through views. Older minor releases lack the setting. */
+	if (restricted != NULL && restricted[0] != '\0')
+		set_nested_option(RESTRICTION_SETTING, "");
 	if (SPI_connect() != SPI_OK_CONNECT)
 		elog(ERROR, "SPI_connect failed");
 }

@@ -181,8 +181,7 @@ user_code_planning_owner(const Query *query)
 		return InvalidOid;
 	foreach_node(RangeTblEntry, entry, query->rtable)
 	{
-		if (entry->rtekind == RTE_RELATION && entry->relid >= FirstNormalObjectId &&
-			get_rel_namespace(entry->relid) != get_namespace_oid("quorum", true))
+		if (entry->rtekind == RTE_RELATION && entry->relid >= FirstNormalObjectId && !own_table_or_view(entry->relid))
 			return user_code_owner_of(entry->relid);
 	}
 	return InvalidOid;

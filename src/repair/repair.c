@@ -67,6 +67,7 @@
 #include "node/prepared_state.h"
 #include "node/version.h"
 #include "lib/internal_sql.h"
+#include "lib/own_table.h"
 #include "repair/repair.h"
 #include "apply_entry/repair_ahead.h"
 #include "rows/internal_entry.h"
@@ -223,10 +224,11 @@ check_no_prepared_has_ended(TablesyncSource *source, Oid relid)
 {
 	ListCell   *lc;
 
-	foreach(lc, internal_sql_column("WITH l AS MATERIALIZED (TABLE pg_locks) SELECT entry FROM quorum._prepared p "
-									"WHERE local_node = $1 AND EXISTS (SELECT FROM l own JOIN l held USING (virtualtransaction) "
-									"WHERE own.transactionid = p.xmax AND held.mode NOT IN ('AccessShareLock', 'RowShareLock') "
-									"AND $2 IN (held.relation, pg_partition_root(held.relation)))",
+	foreach(lc, internal_sql_column(psprintf("WITH l AS MATERIALIZED (TABLE pg_locks) SELECT entry FROM %s p "
+											 "WHERE local_node = $1 AND EXISTS (SELECT FROM l own JOIN l held USING (virtualtransaction) "
+											 "WHERE own.transactionid = p.xmax AND held.mode NOT IN ('AccessShareLock', 'RowShareLock') "
+											 "AND $2 IN (held.relation, pg_partition_root(held.relation)))",
+											 own_table_in_sql("_prepared")),
 									SQL_INT8(node_id()), SQL_OID(relid)))
 	{
 		if (member_query(source->conn, psprintf("SELECT FROM quorum._prepared WHERE entry = %s", (char *) lfirst(lc)))->n == 0)

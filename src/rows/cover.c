@@ -361,7 +361,7 @@ cover_has_key(uint64 key, uint16 flags)
 			 * quorum.staged_rows. If we ignored a conflict with the deletion of that row, we would
 			 * commit an entry whose chunks are gone.
 			 */
-			return OidIsValid(origin->relid) && !tables_is_own_namespace(get_rel_namespace(origin->relid));
+			return OidIsValid(origin->relid) && !tables_is_own(origin->relid);
 		default:
 			/* Only keys from cover_add_key(). Twins, and the reads of SERIALIZABLE, never are. */
 			return origin->is_covered;

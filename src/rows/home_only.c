@@ -138,11 +138,11 @@ home_only_check_relations(List *permissions)
 
 	foreach_ptr(CompatPermission, wanted, permissions)
 	{
-		if (wanted->requiredPerms == 0 || !tables_is_own_namespace(get_rel_namespace(wanted->relid)))
+		if (wanted->requiredPerms == 0 || !tables_is_own(wanted->relid))
 			continue;
-		if (!name_is_listed(get_rel_name(wanted->relid), relations_for_all))
+		if (!name_is_listed(own_table_name(wanted->relid), relations_for_all))
 			suspects = lappend(suspects, wanted);
-		else if (get_rel_relkind(wanted->relid) == RELKIND_VIEW && get_rel_name(wanted->relid)[0] != '_')
+		else if (own_table_is_true_view(wanted->relid) && own_table_name(wanted->relid)[0] != '_')
 			trusted_owner = user_code_owner_of(wanted->relid);
 	}
 	if (suspects == NIL || is_own_code())
@@ -152,11 +152,11 @@ home_only_check_relations(List *permissions)
 	foreach_ptr(const CompatPermission, wanted, suspects)
 	{
 		if (!OidIsValid(wanted->checkAsUser))
-			refuse_in_further_database(psprintf("quorum.%s", get_rel_name(wanted->relid)));
+			refuse_in_further_database(psprintf("quorum.%s", own_table_name(wanted->relid)));
 	}
 	foreach_ptr(const CompatPermission, wanted, suspects)
 	{
 		if (wanted->checkAsUser != trusted_owner)
-			refuse_in_further_database(psprintf("quorum.%s", get_rel_name(wanted->relid)));
+			refuse_in_further_database(psprintf("quorum.%s", own_table_name(wanted->relid)));
 	}
 }

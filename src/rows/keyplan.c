@@ -573,7 +573,7 @@ keyplan_classify(Relation rel, uint32 table_id)
 		return REL_FREE;
 	if (rel->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT ||
 		IsCatalogRelation(rel) || IsToastRelation(rel) ||
-		tables_is_own_namespace(RelationGetNamespace(rel)))
+		tables_is_own(RelationGetRelid(rel)))
 		return REL_FREE;
 	return REL_ORDINARY;
 }

@@ -74,7 +74,7 @@ static const struct
 static int
 states_that_know(Oid relid)
 {
-	const char *name = get_rel_name(relid);
+	const char *name = own_table_name(relid);
 
 	for (int i = 0; i < lengthof(exceptions); i++)
 	{
@@ -83,7 +83,7 @@ states_that_know(Oid relid)
 	}
 	if (name[0] == '_' || strstr(name, "stat_") == name || pg_str_endswith(name, "_progress"))
 		return ON_ANY;
-	if (get_rel_relkind(relid) != RELKIND_VIEW && pg_class_aclcheck(relid, ACL_ID_PUBLIC, ACL_SELECT) != ACLCHECK_OK)
+	if (!own_table_is_true_view(relid) && pg_class_aclcheck(relid, ACL_ID_PUBLIC, ACL_SELECT) != ACLCHECK_OK)
 		return ON_ANY;			/* internal */
 	return ON_READ_ONLY | ON_STANDBY;	/* they have the tables */
 }
@@ -165,17 +165,17 @@ known_state_check(List *permissions)
 		return;
 	foreach_ptr(CompatPermission, wanted, permissions)
 	{
-		if ((wanted->requiredPerms & ACL_SELECT) == 0 || !tables_is_own_namespace(get_rel_namespace(wanted->relid)))
+		if ((wanted->requiredPerms & ACL_SELECT) == 0 || !tables_is_own(wanted->relid))
 			continue;
 		if (states_that_know(wanted->relid) != ON_ANY)
 			own = lappend(own, wanted);
-		else if (get_rel_relkind(wanted->relid) == RELKIND_VIEW)
+		else if (own_table_is_true_view(wanted->relid))
 			only_named = true;	/* quorum.health may be made of any others */
 	}
 	foreach_ptr(const CompatPermission, wanted, own)
 	{
 		if (!only_named || !OidIsValid(wanted->checkAsUser))
-			require_state(states_that_know(wanted->relid), psprintf("quorum.%s", get_rel_name(wanted->relid)));
+			require_state(states_that_know(wanted->relid), psprintf("quorum.%s", own_table_name(wanted->relid)));
 	}
 }
 

@@ -109,7 +109,7 @@ report_left_out(Oid relid)
 		written = blob_hash_create("pg_quorum tables left out", Oid, Oid, 16, TopMemoryContext);
 	(void) hash_search(written, &relid, HASH_ENTER, &found);
 	if (!found && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE && !keys_is_asynchronous(relid) &&
-		!tables_is_own_namespace(get_rel_namespace(relid)) && schema_is_whole_database())
+		!tables_is_own(relid) && schema_is_whole_database())
 		ereport(NOTICE,
 				(errmsg("table \"%s\" is not replicated, so its rows change on this server only", get_rel_name(relid))));
 }

@@ -10,8 +10,8 @@
 
 #include "postgres.h"
 
-#include "nodes/pg_list.h"
-
+#include "nodes/parsenodes.h"
+#include "nodes/plannodes.h"
 
 /* These two take a list of CompatPermission that PostgreSQL has accepted. */
 extern bool own_rights_check(List *permissions, bool report);
@@ -26,6 +26,25 @@ extern void known_state_check_call(const char *what);
 /* Before pg_prepared_xacts is read, and before finishing what may be the cluster's. */
 extern void known_state_check_listing(bool may_have_any);
 extern void known_state_check_finish(void);
+
+/* ---------- own_statements.c: the changes of our tables that are refused with 42501 ---------- */
+
+extern void own_statements_check_rows(List *permissions);
+extern void own_statements_check_truncate(Oid relid);
+
+/* Returns the statement, or a copy that names tables in the place of their stand-ins. */
+extern PlannedStmt *own_statements_before_utility(PlannedStmt *pstmt);
+
+/* Does to the tables what this GRANT or REVOKE has done to their stand-ins. */
+extern void own_statements_after_grant(const GrantStmt *stmt);
+
+/*
+ * From fmgr_hook. A function of ours may write the tables only if it passes that hook, as one with a
+ * SET clause does. The call at the end does not throw.
+ */
+extern bool own_statements_must_see_call(Oid function);
+extern void own_statements_call_begins(Oid function);
+extern void own_statements_call_ends(void);
 
 /* ---------- home_only.c: what a further database refuses with 0A000 ---------- */
 

@@ -63,7 +63,7 @@ may_write(const CompatPermission *wanted)
 	AclMode		missing;
 
 	if (superuser_arg(role) || !has_privs_of_role(role, ROLE_PG_WRITE_ALL_DATA) ||
-		!tables_is_own_namespace(get_rel_namespace(relid)) || !OidIsValid(getExtensionOfObject(RelationRelationId, relid)))
+		!tables_is_own(relid) || !OidIsValid(getExtensionOfObject(RelationRelationId, relid)))
 		return true;
 	missing = wanted->requiredPerms & ~granted_on_relation(relid, role);
 	return (missing & ACL_DELETE) == 0 &&

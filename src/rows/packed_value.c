@@ -46,6 +46,7 @@
 #include "utils/rangetypes.h"
 #include "utils/typcache.h"
 
+#include "lib/own_table.h"
 #include "lib/subxact.h"
 #include "rows/former_names.h"
 #include "rows/packed_value.h"
@@ -446,7 +447,7 @@ unpack_composite(StringInfo from, Oid type, bool may_dangle)
 	Datum		result;
 
 	/* What an update has added to one of our views is null, as in values that were stored before it. */
-	unpack_require(omitted == 0 || (omitted > 0 && get_rel_namespace(get_typ_typrelid(type)) == get_namespace_oid("quorum", false)), type);
+	unpack_require(omitted == 0 || (omitted > 0 && own_table_or_view(get_typ_typrelid(type))), type);
 	for (int i = 0; i < desc->natts; i++)
 	{
 		isnull[i] = true;

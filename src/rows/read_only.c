@@ -60,7 +60,7 @@ readonly_check_table(Oid relid)
 		return;
 	kind = keys_rel_kind_locking(relid);
 	if ((kind == REL_REPLICATED || (kind == REL_FREE && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)) &&
-		!tables_is_own_namespace(get_rel_namespace(relid)))
+		!tables_is_own(relid))
 		writer_require();
 }
 

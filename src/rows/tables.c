@@ -19,6 +19,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "catalog/catalog.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
@@ -100,7 +101,7 @@ tables_catalog_oid(void)
 		Oid			namespace_id = get_namespace_oid("quorum", true);
 
 		if (OidIsValid(namespace_id))
-			catalog_oid = last_catalog_oid = get_relname_relid("replicated_table", namespace_id);
+			catalog_oid = last_catalog_oid = own_table_oid("replicated_table");
 		namespace_oid = namespace_id;
 	}
 	return catalog_oid;
@@ -113,9 +114,19 @@ tables_is_own_namespace(Oid namespace_id)
 	return OidIsValid(namespace_oid) && namespace_id == namespace_oid;
 }
 
+bool
+tables_is_own(Oid relid)
+{
+	const Oid	schema = relid >= FirstNormalObjectId ? get_rel_namespace(relid) : InvalidOid;
+
+	return IsCatalogNamespace(schema) ? own_table_or_view(relid) : tables_is_own_namespace(schema);
+}
+
 Oid
 tables_storage_of(Oid relid)
 {
+	if (get_rel_relkind(relid) == RELKIND_VIEW)
+		relid = own_table_oid(get_rel_name(relid));
 	if (get_rel_relkind(relid) != RELKIND_VIEW)
 		return relid;
 	return get_relname_relid(psprintf("_%s", get_rel_name(relid)), get_rel_namespace(relid));
@@ -226,7 +237,7 @@ tables_id_of_oid(Oid relid)
 
 	if (rel)
 	{
-		if (!tables_is_own_namespace(RelationGetNamespace(rel)))
+		if (!tables_is_own(RelationGetRelid(rel)))
 			id = tables_id_of(rel);
 		relation_close(rel, AccessShareLock);
 	}
@@ -419,7 +430,7 @@ tables_oid_of(uint32 table_id)
 		if (i >= lengthof(own_names))
 			return InvalidOid;
 		if (!OidIsValid(own_oids[i]))
-			own_oids[i] = tables_storage_of(get_relname_relid(own_names[i], namespace_oid));
+			own_oids[i] = tables_storage_of(own_table_oid(own_names[i]));
 		return own_oids[i];
 	}
 	if (numbers != NULL && (entry = hash_search(numbers, &table_id, HASH_FIND, NULL)) != NULL)

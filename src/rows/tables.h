@@ -115,4 +115,7 @@ extern Oid	tables_catalog_oid(void);
 extern Oid	tables_catalog_oid_cached(void);
 extern bool tables_is_own_namespace(Oid namespace_id);
 
+/* own_table_or_view(), with the schema from a cache. */
+extern bool tables_is_own(Oid relid);
+
 #endif							/* PGQ_TABLES_H */

@@ -388,7 +388,7 @@ run_alone(const char *statement)
 static Oid
 lock_jobs(void)
 {
-	LockRelId	id = {get_relname_relid("index_job", get_namespace_oid("quorum", false)), MyDatabaseId};
+	LockRelId	id = {relid_by_name("quorum", "index_job"), MyDatabaseId};
 
 	LockRelationOid(id.relId, ShareUpdateExclusiveLock);
 	LockRelationIdForSession(&id, RowExclusiveLock);

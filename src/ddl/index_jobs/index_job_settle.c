@@ -42,6 +42,7 @@
 #include "ddl/ddl_internal.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "lib/own_table.h"
 #include "lib/subxact.h"
 #include "node/node.h"
 #include "rows/internal_entry.h"
@@ -256,7 +257,7 @@ indexjob_finish_all(void)
 static bool
 indexjob_any(void)
 {
-	Oid			jobs = get_relname_relid("index_job", get_namespace_oid("quorum", true));
+	Oid			jobs = own_table_oid("index_job");
 	bool		found;
 
 	if (!OidIsValid(tables_catalog_oid()) || !OidIsValid(jobs))

@@ -401,7 +401,7 @@ queue_for_statement(const DdlPlan *plan)
 		uint32		table_id;
 
 		if (lock->modes >= LOCKBIT_ON(AccessExclusiveLock) || kind == '\0' || kind == RELKIND_INDEX ||
-			kind == RELKIND_TOASTVALUE || tables_is_own_namespace(get_rel_namespace(lock->relid)))
+			kind == RELKIND_TOASTVALUE || tables_is_own(lock->relid))
 			continue;
 		if ((table_id = tables_id_of_oid(lock->relid)) != 0)
 			table_ids = list_append_unique_int(table_ids, (int) table_id);

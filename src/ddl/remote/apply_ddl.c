@@ -546,7 +546,7 @@ apply_refuse_change(const char *what)
 static void
 refuse_if_replicated(Oid relid)
 {
-	if (tables_id_of_oid(relid) != 0 && !(tables_is_own_namespace(get_rel_namespace(relid)) && superuser() && InNoForceRLSOperation()))
+	if (tables_id_of_oid(relid) != 0 && !(tables_is_own(relid) && superuser() && InNoForceRLSOperation()))
 		apply_refuse_change(psprintf("replicated table \"%s\"", get_rel_name(relid)));
 }
 

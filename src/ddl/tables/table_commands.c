@@ -285,7 +285,7 @@ check_kind(Relation rel)
 	const char *name = RelationGetRelationName(rel);
 
 	if (IsCatalogRelation(rel) || IsToastRelation(rel) ||
-		tables_is_own_namespace(RelationGetNamespace(rel)))
+		tables_is_own(RelationGetRelid(rel)))
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("system table \"%s\" cannot be replicated", name)));
@@ -678,7 +678,7 @@ quorum_remove_table(PG_FUNCTION_ARGS)
 	FEATURES_CALL(table_event, TABLE_REMOVING, relid);
 	ddl_lock_acquire(list_make1_oid(relid));
 	rel = relation_open(relid, ShareRowExclusiveLock);
-	table_id = tables_is_own_namespace(RelationGetNamespace(rel)) ? 0 : tables_id_of(rel);
+	table_id = tables_is_own(RelationGetRelid(rel)) ? 0 : tables_id_of(rel);
 	if (table_id == 0 || rel->rd_rel->relispartition)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -35,6 +35,7 @@
 #include "ddl/tables/unlogged_rows.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "lib/own_table.h"
 #include "node/writer/writer.h"
 #include "pg/held_locks.h"
 #include "prepared/inherited.h"
@@ -232,8 +233,9 @@ Datum
 quorum_note_unlogged_copy(PG_FUNCTION_ARGS)
 {
 	logentry_require_applying("_note_unlogged_copy");
-	(void) internal_sql_value("DELETE FROM quorum._unlogged_copy WHERE ctid IN (SELECT ctid FROM quorum._unlogged_copy "
-							  "WHERE relid NOT IN (SELECT oid FROM pg_class WHERE relpersistence = 'u') FOR UPDATE SKIP LOCKED)");
+	(void) internal_sql_value(psprintf("DELETE FROM %1$s WHERE ctid IN (SELECT ctid FROM %1$s "
+									   "WHERE relid NOT IN (SELECT oid FROM pg_class WHERE relpersistence = 'u') FOR UPDATE SKIP LOCKED)",
+									   own_table_in_sql("_unlogged_copy")));
 	note_copy(table_argument(fcinfo));
 	unlogged_discard_on_reader(table_argument(fcinfo));
 	PG_RETURN_VOID();

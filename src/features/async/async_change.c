@@ -58,7 +58,7 @@ shape_of(const char *index)
 Oid
 async_relation_oid(const char *name)
 {
-	return get_relname_relid(name, get_rel_namespace(tables_catalog_oid()));
+	return own_table_oid(name);
 }
 
 void

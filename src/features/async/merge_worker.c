@@ -50,6 +50,7 @@
 #include "lib/background_job.h"
 #include "lib/code_limit.h"
 #include "lib/internal_sql.h"
+#include "lib/own_table.h"
 #include "lib/unreadable.h"
 #include "lib/wait_point.h"
 #include "features/async/async.h"
@@ -180,7 +181,7 @@ run_vacuum(const char *table, int64 dead_rows)
 	MemoryContextReset(PortalContext);
 	MemoryContextSwitchTo(PortalContext);	/* VACUUM has transactions of its
 											 * own */
-	parsed = raw_parser(psprintf("VACUUM (SKIP_LOCKED, PARALLEL 0, INDEX_CLEANUP on, TRUNCATE %d) %s", truncate, table),
+	parsed = raw_parser(psprintf("VACUUM (SKIP_LOCKED, PARALLEL 0, INDEX_CLEANUP on, TRUNCATE %d) %s", truncate, own_table_in_sql(table)),
 						RAW_PARSE_DEFAULT);
 	ExecVacuum(make_parsestate(NULL), castNode(VacuumStmt, linitial_node(RawStmt, parsed)->stmt), true);
 	return truncate;			/* an old snapshot may have prevented it:
@@ -504,7 +505,7 @@ clean_up(ChoreRun *run)
 
 	(void) run_step(run_query, "SELECT quorum._async_cleanup($1)", node_id());
 	if (*rest_ms > 0 && unvacuumed != 0)
-		unvacuumed = run_step(run_vacuum, "quorum.async_change", unvacuumed);
+		unvacuumed = run_step(run_vacuum, "async_change", unvacuumed);
 }
 
 const Chore merge_worker_chores[] = {

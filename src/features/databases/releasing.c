@@ -22,6 +22,7 @@
 #include "features/databases/databases_internal.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/own_table.h"
 #include "lib/sleep.h"
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
@@ -52,8 +53,8 @@ release_this_database(const char *condition)
 		leave_release_database();
 
 		/* Dumps of a further database leave out quorum.dump. This one may become a home database. */
-		(void) internal_sql_get_result("UPDATE pg_extension SET extconfig = array_replace(extconfig, "
-									   "0::oid, 'quorum.dump'::regclass::oid) WHERE extname = 'pg_quorum'");
+		(void) internal_sql_value("UPDATE pg_extension SET extconfig = array_replace(extconfig, "
+								  "0::oid, $1) WHERE extname = 'pg_quorum'", SQL_OID(own_table_oid("dump")));
 		if (subxact_try(drop_extension, NULL) != NULL)
 			ereport(NOTICE,
 					(errmsg("database \"%s\" keeps extension pg_quorum, because other objects depend on it", get_database_name(MyDatabaseId))));

@@ -109,15 +109,15 @@ DECLARE
 	restricted text := nullif(current_setting('restrict_nonsystem_relation_kind', true), '');
 	unfit record;
 BEGIN
+	-- pg_dump forbids views, which it could be made to read by other roles. Ours cannot be replaced.
+	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
 	PERFORM quorum._refuse_on_witness();	-- its dump would pass for that of an empty database
 	IF current_setting('quorum.peers', true) <> '' AND current_database() = current_setting('quorum.database', true)
 		AND NOT EXISTS (TABLE quorum._version) AND NOT EXISTS (TABLE quorum.replicated_table) AND NOT EXISTS (TABLE quorum.replicated_database)
 	THEN
 		RAISE object_not_in_prerequisite_state USING MESSAGE = 'this server has not joined its cluster yet',
-			DETAIL = 'A dump of it would lack the cluster''s tables.', HINT = 'Dump another member. To dump what this server has, use -N quorum.';
+			DETAIL = 'A dump of it would lack the cluster''s tables.', HINT = 'Dump another member. To dump what this server has, use -T pg_quorum_dump.';
 	END IF;
-	-- pg_dump forbids views, which it could be made to read by other roles. Ours cannot be replaced.
-	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
 	-- A superuser, or an earlier version, can have stored such a saga.
 	FOR unfit IN
 		SELECT * FROM (SELECT name, (quorum._saga_dump_form(s)).problem FROM quorum.saga s
@@ -156,6 +156,15 @@ SELECT pg_catalog.pg_extension_config_dump('quorum.dump', 'UNION ALL SELECT * FR
 CREATE FUNCTION quorum._set_aside() RETURNS trigger
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+	-- An owner who restores a database wants its tables, and cannot call finish_restore().
+	IF NOT has_table_privilege('quorum._restored', 'INSERT') THEN
+		IF current_setting('pg_quorum_restore.has_warned', true) IS DISTINCT FROM 'on' THEN
+			RAISE WARNING USING MESSAGE = 'the sagas, registers, fences and kinds of tables in this dump are left out',
+				DETAIL = 'Only a superuser can restore them.';
+			PERFORM set_config('pg_quorum_restore.has_warned', 'on', true);
+		END IF;
+		RETURN NULL;
+	END IF;
 	IF NOT EXISTS (TABLE quorum._restored) THEN
 		RAISE WARNING USING MESSAGE = 'the sagas, registers, fences and kinds of tables in this dump are not in effect yet',
 			HINT = 'When the restore has ended and this server is a member of a cluster, call quorum.finish_restore().';

@@ -16,7 +16,7 @@ COMMENT ON FUNCTION quorum.pg_get_publication_tables(text[]) IS 'the same for la
 CREATE FUNCTION quorum._hide_from_decoding() RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE pg_class c SET relrewrite = c.oid FROM pg_class t
-	WHERE t.relnamespace = 'quorum'::regnamespace AND t.relkind = 'r' AND c.oid IN (t.oid, t.reltoastrelid) AND c.relrewrite = 0
+	WHERE t.oid IN (SELECT rel FROM quorum._own_table) AND c.oid IN (t.oid, t.reltoastrelid) AND c.relrewrite = 0
 $$;
 REVOKE ALL ON FUNCTION quorum._hide_from_decoding() FROM PUBLIC;
 
@@ -39,10 +39,10 @@ $$;
 CREATE FUNCTION quorum._check_publication(publication name) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	IF EXISTS (SELECT FROM pg_publication p WHERE pubname = publication AND 'quorum'::regnamespace IN (
-		SELECT relnamespace FROM pg_publication_rel JOIN pg_class c ON c.oid = prrelid WHERE prpubid = p.oid
+	IF EXISTS (SELECT FROM pg_publication p WHERE pubname = publication AND EXISTS (
+		SELECT FROM pg_publication_rel JOIN quorum._own_table ON rel = prrelid WHERE prpubid = p.oid
 		UNION ALL
-		SELECT pnnspid FROM pg_publication_namespace WHERE pnpubid = p.oid))
+		SELECT FROM pg_publication_namespace WHERE pnpubid = p.oid AND pnnspid = 'quorum'::regnamespace))
 	THEN
 		RAISE invalid_parameter_value USING MESSAGE = format('publication "%s" cannot have tables of schema quorum', publication),
 			DETAIL = 'They are the state of the cluster, with its secrets, and their changes are not decoded.',

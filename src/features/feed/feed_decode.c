@@ -39,6 +39,7 @@
 #include "compat.h"
 #include "features/feed/feed.h"
 #include "rows/tables.h"
+#include "lib/own_table.h"
 
 typedef struct FeedDecoder
 {
@@ -75,7 +76,7 @@ is_in_feed(Relation rel)
 	const TriggerDesc *triggers;
 
 	if ((decoder->index != 0 && !is_wanted(decoder->index)) || OidIsValid(rel->rd_rel->relrewrite) ||
-		tables_is_own_namespace(RelationGetNamespace(rel)))
+		tables_is_own(RelationGetRelid(rel)))
 		return false;
 	triggers = rel->trigdesc;	/* a catalog lookup may replace it */
 	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
@@ -151,13 +152,14 @@ forget_messages(void)
 static void
 decode_own_insert(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation rel, HeapTuple tuple)
 {
+	const char *name = own_table_name(RelationGetRelid(rel));
 	bool		isnull;
 
-	if (strcmp(RelationGetRelationName(rel), SENT_ROW_TABLE) == 0)
+	if (strcmp(name, SENT_ROW_TABLE) == 0)
 		decode_sent_row(ctx, txn, rel, tuple);
-	else if (strcmp(RelationGetRelationName(rel), UNSENT_MESSAGE_TABLE) == 0)
+	else if (strcmp(name, UNSENT_MESSAGE_TABLE) == 0)
 		forget_messages();
-	else if (strcmp(RelationGetRelationName(rel), OWN_COMMIT_TABLE) == 0 && txn->origin_id == InvalidRepOriginId)
+	else if (strcmp(name, OWN_COMMIT_TABLE) == 0 && txn->origin_id == InvalidRepOriginId)
 	{
 		decoder->index = (uint64) DatumGetInt64(heap_getattr(tuple, Anum_own_commit_entry, RelationGetDescr(rel), &isnull));
 		decoder->committed = DatumGetTimestampTz(heap_getattr(tuple, Anum_own_commit_committed, RelationGetDescr(rel), &isnull));
@@ -182,7 +184,7 @@ on_change(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation rel, Reor
 
 	if (is_in_feed(rel))
 		pgoutput.change_cb(ctx, txn, rel, change);
-	else if (change->action == REORDER_BUFFER_CHANGE_INSERT && tables_is_own_namespace(RelationGetNamespace(rel)))
+	else if (change->action == REORDER_BUFFER_CHANGE_INSERT && tables_is_own(RelationGetRelid(rel)))
 		decode_own_insert(ctx, txn, rel, compat_change_new_tuple(change));
 	MemoryContextSwitchTo(old);
 	MemoryContextReset(decoder->scratch);

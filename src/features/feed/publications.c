@@ -33,7 +33,7 @@ names_own_table(Datum row)
 	bool		isnull;
 	Datum		relid = GetAttributeByName(DatumGetHeapTupleHeader(row), "relid", &isnull);
 
-	return tables_is_own_namespace(get_rel_namespace(DatumGetObjectId(relid)));
+	return tables_is_own(DatumGetObjectId(relid));
 }
 
 /* The original returns a row for each call, and keeps its state in fn_extra. */

@@ -461,7 +461,7 @@ is_users_table(const RangeTblEntry *rte)
 {
 	return rte->rtekind == RTE_RELATION && rte->relid >= FirstNormalObjectId &&
 		get_rel_persistence(rte->relid) != RELPERSISTENCE_TEMP &&
-		!tables_is_own_namespace(get_rel_namespace(rte->relid));
+		!tables_is_own(rte->relid);
 }
 
 static bool

@@ -239,7 +239,7 @@ static void
 check_read(Oid relid)
 {
 	if ((keys_rel_kind_locking(relid) == REL_REPLICATED || keys_is_asynchronous(relid)) &&
-		!tables_is_own_namespace(get_rel_namespace(relid)))
+		!tables_is_own(relid))
 		report_outdated(lacking_index);
 }
 

@@ -44,8 +44,7 @@ static const char *const index_names[] = {
 static Oid
 find_relation(const char *name)
 {
-	Oid			namespace_id = get_namespace_oid("quorum", false);
-	Oid			relid = get_relname_relid(name, namespace_id);
+	Oid			relid = own_table_oid(name);
 
 	if (!OidIsValid(relid))
 		ereport(ERROR,

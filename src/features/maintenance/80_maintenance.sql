@@ -38,6 +38,13 @@ SELECT r.ctid AS place, command, (
 FROM quorum._maintenance_request r;
 REVOKE ALL ON quorum._outgoing_maintenance FROM PUBLIC;
 
+-- This body is bound to the table, whose stand-in has no ctid.
+CREATE FUNCTION quorum._forget_maintenance(places tid[]) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp
+BEGIN ATOMIC
+	DELETE FROM quorum._maintenance_request WHERE ctid = ANY (places);
+END;
+
 -- The requests for one log entry, or NULL. The limit keeps that entry quick to apply. They stay in
 -- the table until the entry is applied; only those whose object is gone are deleted here.
 CREATE FUNCTION quorum._maintenance_to_send() RETURNS jsonb
@@ -50,7 +57,7 @@ BEGIN
 	SELECT jsonb_agg(request ORDER BY place) FILTER (WHERE request IS NOT NULL),
 		array_agg(place) FILTER (WHERE request IS NULL)
 	INTO requests, void FROM part;
-	DELETE FROM quorum._maintenance_request WHERE ctid = ANY (void);
+	PERFORM quorum._forget_maintenance(void);
 	RETURN requests;
 END
 $$;
@@ -202,7 +209,7 @@ BEGIN
 
 	-- A further database has all tables of the extension, and uses few of them. Jobs for the unused
 	-- ones would be half of what "vacuumdb --all" causes. A REINDEX with options moves the index.
-	IF r.schema = 'quorum' AND current_database() <> current_setting('quorum.database') AND (r.command <> 'REINDEX' OR r.options = '{}') THEN
+	IF (r.schema = 'quorum' OR r.name ^@ 'pg_quorum_') AND current_database() <> current_setting('quorum.database') AND (r.command <> 'REINDEX' OR r.options = '{}') THEN
 		IF quorum._has_empty_files(coalesce(rel.indrelid, rel.oid)) THEN
 			RETURN;
 		END IF;
@@ -231,7 +238,7 @@ BEGIN
 	END IF;
 	-- If an object was renamed while the entry was on its way, the other members have not found it.
 	-- Its request then reads differently by now, so it stays, and is sent again.
-	DELETE FROM quorum._maintenance_request WHERE ctid = ANY (ARRAY(
+	PERFORM quorum._forget_maintenance(ARRAY(
 		SELECT place FROM (SELECT * FROM quorum._outgoing_maintenance LIMIT 400) o
 		WHERE request IN (SELECT jsonb_array_elements(requests))));
 END

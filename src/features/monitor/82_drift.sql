@@ -229,7 +229,7 @@ BEGIN
 			FROM pg_class WHERE relkind = 'r' AND oid >= 16384
 				AND (relpersistence = 'p'
 					OR relpersistence = 'u' AND (SELECT quorum._writers()) = 'all')
-				AND relnamespace <> 'quorum'::regnamespace
+				AND relnamespace <> 'quorum'::regnamespace AND NOT relname ^@ 'pg_quorum_'
 		), filled AS MATERIALIZED (
 			-- The size of the file rules out most empty tables, which then need not be opened.
 			SELECT * FROM (

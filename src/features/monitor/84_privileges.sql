@@ -7,7 +7,9 @@ BEGIN
 	RETURN QUERY
 	WITH own AS MATERIALIZED (
 		SELECT classid, objid FROM pg_depend JOIN pg_extension e ON (refclassid, refobjid) = (e.tableoid, e.oid)
-		WHERE extname = 'pg_quorum' AND deptype = 'e'
+		WHERE extname = 'pg_quorum' AND deptype = 'e' AND NOT EXISTS (
+			-- A table and its stand-in have the same privileges, so we name only one of the two.
+			SELECT FROM pg_class c WHERE (c.tableoid, c.oid) = (classid, objid) AND relname ^@ 'pg_quorum_')
 	), risky AS (
 		SELECT own.*, 0 AS subid, a.*
 		FROM own JOIN pg_proc p ON (p.tableoid, p.oid) = (classid, objid) JOIN pg_init_privs ON (classoid, objoid) = (classid, objid), aclexplode(proacl) a
@@ -17,6 +19,7 @@ BEGIN
 		SELECT own.*, 0, a.* FROM own JOIN pg_class c ON (c.tableoid, c.oid) = (classid, objid), aclexplode(relacl) a
 		WHERE privilege_type = 'TRIGGER' OR privilege_type IN ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE')
 			AND relname <> 'idempotency' AND NOT (relname ^@ 'saga' AND privilege_type = 'DELETE')
+			AND (relname, privilege_type, grantee) <> ('dump', 'INSERT', 0)
 		UNION ALL
 		SELECT own.*, attnum, a.* FROM own JOIN pg_attribute ON (classid, objid) = ('pg_class'::regclass, attrelid), aclexplode(attacl) a
 		WHERE attacl IS NOT NULL AND privilege_type IN ('INSERT', 'UPDATE') AND privilege_type NOT IN (

@@ -34,6 +34,7 @@
 #include "compat.h"
 #include "ddl/values/view_rows.h"
 #include "features/reads/read.h"
+#include "lib/own_table.h"
 #include "lib/process_frame.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
@@ -58,7 +59,7 @@ static LocalTransactionId outside_lxid = InvalidLocalTransactionId;
 static bool
 stores_one_writer(void)
 {
-	const Oid	relid = get_relname_relid("_writer", get_namespace_oid("quorum", true));
+	const Oid	relid = own_table_oid("_writer");
 	Relation	rel;
 	SysScanDesc scan;
 	HeapTuple	row;
@@ -152,7 +153,7 @@ read_default_covers_table(Oid relid)
 
 	if (relid < FirstNormalObjectId || (rel = try_relation_open(relid, AccessShareLock)) == NULL)
 		return false;
-	if (tables_is_own_namespace(RelationGetNamespace(rel)))
+	if (tables_is_own(RelationGetRelid(rel)))
 		covers = read_is_programs_data(relid);
 	else if (rel->rd_rel->relkind == RELKIND_MATVIEW)
 		covers = has_shared_rows(relid);

@@ -33,6 +33,7 @@
 
 #include "features/reads/read.h"
 #include "rows/tables.h"
+#include "lib/own_table.h"
 
 bool
 read_is_users_function(Oid function)
@@ -155,7 +156,7 @@ read_returns_result_of_query(const PlannedStmt *stmt)
 static bool
 has_name(Oid relid, const char *wanted)
 {
-	char	   *name = get_rel_name(relid);
+	char	   *name = own_table_name(relid);
 	bool		has = name != NULL && strcmp(name, wanted) == 0;
 
 	if (name != NULL)
@@ -163,7 +164,7 @@ has_name(Oid relid, const char *wanted)
 	return has;
 }
 
-/* Of the relations in schema quorum. */
+/* Of our own relations. */
 static bool
 shows_sagas(Oid relid)
 {
@@ -182,7 +183,7 @@ read_table_has_to_wait(Oid relid)
 {
 	Oid			namespace_id = get_rel_namespace(relid);
 
-	return !isTempNamespace(namespace_id) && (!tables_is_own_namespace(namespace_id) || shows_sagas(relid));
+	return !isTempNamespace(namespace_id) && (!tables_is_own(relid) || shows_sagas(relid));
 }
 
 /* pg_stat_activity, similar views, and those that show locks. */
@@ -237,7 +238,7 @@ read_has_to_wait(const PlannedStmt *stmt)
 		if (!OidIsValid(namespace_id) || isTempNamespace(namespace_id))
 			continue;
 		temporary = false;
-		if (tables_is_own_namespace(namespace_id))
+		if (tables_is_own(lfirst_oid(lc)))
 		{
 			if (has_name(lfirst_oid(lc), "election_value"))
 				return true;

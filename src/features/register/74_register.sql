@@ -133,7 +133,7 @@ BEGIN
 			excess := quorum._register_excess($1, caller);
 		END IF;
 		INSERT INTO quorum.register AS x (node_id, name, promised, owner) VALUES ($6, $1, ballot, caller)
-		ON CONFLICT ON CONSTRAINT register_pkey DO UPDATE SET promised = ballot, owner = CASE x.version WHEN 0 THEN caller ELSE x.owner END
+		ON CONFLICT (node_id, name) DO UPDATE SET promised = ballot, owner = CASE x.version WHEN 0 THEN caller ELSE x.owner END
 			WHERE x.promised OPERATOR(quorum.<) ballot;
 		ok := FOUND;
 		SELECT * INTO r FROM quorum.register x WHERE x.node_id = $6 AND x.name = $1;
@@ -153,7 +153,7 @@ BEGIN
 	ok := quorum._register_config_is(config) AND quorum._register_is_recent($9, ballot);
 	IF ok THEN
 		INSERT INTO quorum.register AS x VALUES ($9, $1, ballot, ballot, $4, $5, $6, $7)
-		ON CONFLICT ON CONSTRAINT register_pkey DO UPDATE SET promised = ballot, accepted = ballot, owner = $4, value = $5, version = $6, ops = $7
+		ON CONFLICT (node_id, name) DO UPDATE SET promised = ballot, accepted = ballot, owner = $4, value = $5, version = $6, ops = $7
 			WHERE x.promised OPERATOR(quorum.<=) ballot;
 		ok := FOUND;
 	END IF;
@@ -169,7 +169,7 @@ BEGIN
 	SELECT true, s.node_id INTO ok, $3 FROM quorum.status s;
 	PERFORM quorum._private_lock('quorum.register', exclusive => true);
 	INSERT INTO quorum.register_floor AS f VALUES ($3, before)
-	ON CONFLICT ON CONSTRAINT register_floor_pkey DO UPDATE SET promised = greatest(f.promised, before);
+	ON CONFLICT (node_id) DO UPDATE SET promised = greatest(f.promised, before);
 	SELECT jsonb_build_object('set', coalesce(jsonb_agg(name) FILTER (WHERE version > 0), '[]'),
 		'unset', coalesce(jsonb_agg(name) FILTER (WHERE version = 0 AND quorum.hlc_physical(promised) < before), '[]'))
 	INTO state FROM quorum.register x WHERE x.node_id = $3;

@@ -53,7 +53,7 @@ is_retired(Relation rel, const char *tag, bool *by_us)
 	bool		found;
 
 	ScanKeyInit(&key, Anum_tag, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum(tag));
-	scan = systable_beginscan(rel, get_relname_relid("_retired_tag_pkey", RelationGetNamespace(rel)), true, NULL, 1, &key);
+	scan = systable_beginscan(rel, relid_by_name("quorum", "_retired_tag_pkey"), true, NULL, 1, &key);
 	tuple = systable_getnext(scan);
 	found = HeapTupleIsValid(tuple);
 	*by_us |= found && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));

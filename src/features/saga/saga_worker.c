@@ -29,6 +29,7 @@
 #include "lib/code_limit.h"
 #include "lib/internal_sql.h"
 #include "lib/monotonic.h"
+#include "lib/own_table.h"
 
 extern PGDLLEXPORT void saga_worker_main(Datum others_wait);
 
@@ -118,8 +119,20 @@ run_as_role(const char *sql, const List *args, List **row)
 	return error;
 }
 
-static const char due_saga_query[] = "SELECT name, xmin FROM quorum.saga "
-"WHERE name OPERATOR(pg_catalog.=) (SELECT quorum._due_saga())";
+static char *
+due_saga_query(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	char	   *query;
+
+	StartTransactionCommand();
+	MemoryContextSwitchTo(caller);
+	query = psprintf("SELECT name, xmin FROM %s WHERE name OPERATOR(pg_catalog.=) (SELECT quorum._due_saga())",
+					 own_table_in_sql("saga"));
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+	return query;
+}
 
 static void
 count_failure(char *saga, char *error, int sqlerrcode)
@@ -192,7 +205,7 @@ saga_worker_main(Datum others_wait)
 	{
 		List	   *due = NIL;
 
-		if (run_as_role(due_saga_query, NIL, &due) != NULL)
+		if (run_as_role(due_saga_query(), NIL, &due) != NULL)
 			break;
 		if (due != NIL)
 			run_step(linitial(due), lsecond(due));

@@ -87,7 +87,7 @@ refuse_unlogged(const PlannedStmt *stmt)
 	{
 		if (table->rtekind != RTE_RELATION || table->rellockmode != AccessShareLock ||
 			get_rel_persistence(table->relid) != RELPERSISTENCE_UNLOGGED || table->relkind != RELKIND_RELATION ||
-			tables_is_own_namespace(get_rel_namespace(table->relid)))
+			tables_is_own(table->relid))
 			continue;
 		node_await_applied_state();
 		if (!writer_is_single() || !node_in_cluster())

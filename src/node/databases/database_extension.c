@@ -72,7 +72,8 @@ static bool
 database_has_contents(void)
 {
 	return internal_sql_value("SELECT 1 FROM pg_class WHERE oid >= 16384 AND relkind NOT IN ('i', 't') AND relpersistence <> 't' "
-							  "AND relnamespace <> 'quorum'::regnamespace UNION ALL SELECT 1 FROM pg_largeobject_metadata LIMIT 1") != NULL;
+							  "AND relnamespace <> 'quorum'::regnamespace AND NOT relname ^@ 'pg_quorum_' "
+							  "UNION ALL SELECT 1 FROM pg_largeobject_metadata LIMIT 1") != NULL;
 }
 
 static bool

@@ -126,9 +126,9 @@ database_news_has_unheard_marks(void)
 
 /* We go by the table's lock, since SQL, the apply worker and other code in C all take that lock to write. */
 static bool
-has_written(Oid schema, const char *table)
+has_written(const char *table)
 {
-	return holds_row_exclusive(get_relname_relid(table, schema));
+	return holds_row_exclusive(relid_by_name("quorum", table));
 }
 
 void
@@ -142,16 +142,14 @@ database_news_pre_commit(void)
 {
 	SharedInvalidationMessage *messages;
 	bool		of_init_file;
-	Oid			schema;
 
 	if (likely(!databases_are_all()) || !TransactionIdIsValid(GetTopTransactionIdIfAny()) || !session_in_further_database())
 		return;
 	changes_catalog = xactGetCommittedInvalidationMessages(&messages, &of_init_file) > 0;
-	schema = get_namespace_oid("quorum", true);
-	changes_marks = has_written(schema, "difference");
+	changes_marks = has_written("difference");
 	changes_work |= changes_marks;
 	for (size_t i = 0; i < lengthof(work_tables) && !changes_work; i++)
-		changes_work = has_written(schema, work_tables[i]);
+		changes_work = has_written(work_tables[i]);
 }
 
 void

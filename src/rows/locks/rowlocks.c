@@ -242,7 +242,7 @@ reaches_own_table(Oid relid, List **views)
 	Relation	view;
 	bool		found;
 
-	if (tables_is_own_namespace(get_rel_namespace(relid)))
+	if (tables_is_own(relid))
 		return true;
 	if (get_rel_relkind(relid) != RELKIND_VIEW)
 		return false;

@@ -7,7 +7,8 @@
 #	- each statement of TO that FROM lacks, with CREATE OR REPLACE where the
 #	  object exists. A table that exists is left to FIRST;
 #	- DROP for each object that only FROM creates;
-#	- LAST, for what needs the new objects.
+#	- LAST, for what needs the new objects;
+#	- the last statement of TO, which moves the tables.
 #
 # What FIRST drops, or moves to another schema, is created again, with its
 # privileges and comment. The DO blocks of TO always run, so they must be
@@ -88,6 +89,7 @@ sub dropped_names
 
 die "usage: script.pl FROM TO FIRST LAST\n" unless @ARGV == 4;
 my ($from, $to, $first, $last) = map { [ statements(slurp($_)) ] } @ARGV;
+my $end = pop @$to;
 my %had_statement = map { $_->{plain} => 1 } @$from;
 
 # The last statement that defines each object.
@@ -145,4 +147,4 @@ print "$_\n\n" for
   (map { dropping($_) } grep { $has_routine{ $_->{name} } } @obsolete),
   (map { replacing($_) } grep { is_needed($_) } @$to),
   (map { dropping($_) } grep { !$has_routine{ $_->{name} } } @obsolete),
-  (map { $_->{text} } @$last);
+  (map { $_->{text} } @$last, $end);

@@ -46,6 +46,7 @@ COMMENT ON FUNCTION quorum.election_leader(text) IS 'who leads an election, and 
 -- run by the apply worker of each member
 CREATE FUNCTION quorum._election_value(name text, token bigint, value text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+#variable_conflict use_column
 BEGIN
 	IF NOT quorum._in_log() THEN
 		RAISE insufficient_privilege USING MESSAGE = 'quorum._election_value is part of the log and cannot be called';
@@ -59,7 +60,7 @@ BEGIN
 	DELETE FROM quorum.election_value v
 	WHERE NOT EXISTS (SELECT FROM quorum.lock_grant g WHERE g.key = v.name AND g.key_type = 3 AND g.token + (SELECT quorum._shown_token(0)) = v.token);
 	INSERT INTO quorum.election_value AS v VALUES (name, token, value)
-	ON CONFLICT ON CONSTRAINT election_value_pkey DO UPDATE SET token = excluded.token, value = excluded.value
+	ON CONFLICT (name) DO UPDATE SET token = excluded.token, value = excluded.value
 		WHERE v.token < excluded.token OR (v.token = excluded.token AND v.value <> excluded.value);
 	-- A campaign repeats the value that its grant has brought along, which is no news.
 	IF FOUND THEN
