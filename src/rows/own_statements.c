@@ -17,6 +17,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "commands/extension.h"
@@ -252,7 +253,7 @@ table_of_stand_in(Oid relid)
 {
 	const Oid	table = get_rel_relkind(relid) == RELKIND_VIEW ? own_table_behind(relid) : InvalidOid;
 
-	return OidIsValid(table) ? makeRangeVar(get_namespace_name(get_rel_namespace(table)), get_rel_name(table), -1) : NULL;
+	return IsCatalogNamespace(get_rel_namespace(table)) ? makeRangeVar("pg_catalog", get_rel_name(table), -1) : NULL;
 }
 
 PlannedStmt *
@@ -264,7 +265,7 @@ own_statements_before_utility(PlannedStmt *pstmt)
 		refuse_change(relation_named(name), false);
 	foreach_ptr(RangeVar, name, relations_for_tables(pstmt->utilityStmt))
 		names_stand_in |= table_of_stand_in(relation_named(name)) != NULL;
-	if (!names_stand_in || creating_extension)
+	if (!names_stand_in)
 		return pstmt;
 
 	pstmt = copyObject(pstmt);
@@ -287,7 +288,7 @@ own_statements_after_grant(const GrantStmt *stmt)
 	List	   *relids = NIL;
 	GrantStmt  *same;
 
-	if (stmt->objtype != OBJECT_TABLE || creating_extension || !OidIsValid(tables_catalog_oid()))
+	if (stmt->objtype != OBJECT_TABLE)
 		return;
 	if (stmt->targtype == ACL_TARGET_OBJECT)
 	{

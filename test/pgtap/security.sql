@@ -146,12 +146,14 @@ REVOKE quorum_admin FROM thief;
 SET client_min_messages = error;
 SELECT no_plan();
 SELECT is(public.state(), :'before', 'it has gained and changed nothing');
+SET allow_system_table_mods = on;
 INSERT INTO quorum.difference SELECT table_id, 99, 'nowhere', 1, '{secret key}' FROM quorum.tables WHERE table_name = 'treasure';
 SET ROLE thief;
 SELECT is(key_ranges, NULL, 'keys are shown to those only who may read the table') FROM quorum.differences;
 RESET ROLE;
 SELECT is(key_ranges, '{secret key}', 'and to those they are') FROM quorum.differences;
 DELETE FROM quorum.difference WHERE node_id = 99;
+RESET allow_system_table_mods;
 SELECT is(role, 'leader', 'the member leads') FROM quorum.status;
 SELECT is(detail, NULL, 'and applies') FROM quorum.status;
 SET statement_timeout = '10s';
@@ -185,7 +187,9 @@ SELECT set_eq($$ SELECT proname::text FROM pg_proc WHERE pronamespace = 'quorum'
 	'functions that are SECURITY DEFINER: doc/internals/privileges.md says why');
 SELECT is_empty($$
 	SELECT c.oid::regclass FROM pg_class c, aclexplode(c.relacl) a
-	WHERE relnamespace = 'quorum'::regnamespace AND a.grantee = 0 AND a.privilege_type <> 'SELECT' AND NOT relrowsecurity
+	WHERE (relnamespace = 'quorum'::regnamespace OR relname ^@ 'pg_quorum_') AND a.grantee = 0 AND a.privilege_type <> 'SELECT'
+		AND NOT EXISTS (SELECT FROM quorum._own_table JOIN pg_class t ON t.oid = rel WHERE c.oid IN (rel, named) AND t.relrowsecurity)
+		AND (relname, privilege_type) <> ('pg_quorum_dump', 'INSERT')	-- its trigger drops the rows
 	$$, 'tables of the extension are written by their own policies or not at all');
 
 -- --- a fence's trigger lends no rights ---

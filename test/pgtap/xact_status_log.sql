@@ -1,5 +1,6 @@
 -- Look-ups in the transaction status log: gaps and expiry never turn into "absent".
 BEGIN;
+SET LOCAL allow_system_table_mods = on;
 SELECT plan(8);
 DELETE FROM quorum.xact_status_log;
 CREATE FUNCTION pg_temp.lookup(incarnation int, counter int) RETURNS text

@@ -840,7 +840,7 @@ sub run
 	# a later run numbers its keys again
 	$c->node(1)->safe_psql($DB, join ';', map { "DELETE FROM $_" } grep { !/bank|pair/ } @TABLES);
 	$self->create('DROP TABLE fault_bank_odd, fault_bank; ' . $BANKS[ $seed % @BANKS ]) if $workload eq 'bank';
-	$_->safe_psql($DB, 'DELETE FROM quorum.register') for $c->alive;
+	$_->safe_psql($DB, 'SET allow_system_table_mods = on; DELETE FROM quorum.register') for $c->alive;
 	$c->settle;
 	# or one that is killed, and then cannot open its log, shows the rows of the last run
 	$_->safe_psql($DB, 'CHECKPOINT') for $c->alive;

@@ -28,7 +28,7 @@ FROM routine, generate_series(cardinality(arguments) - pronargdefaults, cardinal
 UNION ALL
 SELECT format('column %s.%s %s, number %s', relname, attname, format_type(atttypid, atttypmod), attnum),
 	-- of tables, only those that are granted to be read
-	relkind <> 'r' OR has_table_privilege('quorum_admin', c.oid, 'SELECT')
+	c.oid NOT IN (SELECT named FROM quorum._own_table) OR has_table_privilege('quorum_admin', c.oid, 'SELECT')
 FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
 WHERE relnamespace = 'quorum'::regnamespace AND relkind IN ('r', 'v', 'm', 'c') AND relname !~ '^_' AND attnum > 0 AND NOT attisdropped
 UNION ALL
@@ -36,7 +36,7 @@ SELECT format('%s %s%s', o.type, o.identity,
 		(SELECT ' returns ' || format_type(oprresult, NULL) FROM pg_operator p WHERE (p.tableoid, p.oid) = (classid, objid))), true
 FROM pg_depend JOIN pg_extension e ON (e.tableoid, e.oid) = (refclassid, refobjid), pg_identify_object(classid, objid, 0) o
 WHERE extname = 'pg_quorum' AND deptype = 'e' AND o.type IN ('type', 'operator', 'operator class', 'cast')
-	AND o.identity !~ '^quorum\._'
+	AND o.identity !~ '^quorum\._| AS pg_catalog\.pg_quorum_'
 	AND NOT EXISTS (SELECT FROM pg_type t WHERE (t.tableoid, t.oid) = (classid, objid) AND (typrelid <> 0 OR typelem <> 0))
 UNION ALL
 SELECT format('role %s', rolname), true FROM pg_roles WHERE rolname = 'quorum_admin'

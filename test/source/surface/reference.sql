@@ -15,7 +15,8 @@ WITH routine AS (
 		-- the constructors of a range type are part of it
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (p.tableoid, p.oid, 'i'))
 ), relation AS (
-	SELECT relname AS name, relkind AS kind, obj_description(c.oid, 'pg_class') AS comment,
+	SELECT relname AS name, CASE WHEN c.oid IN (SELECT named FROM quorum._own_table) THEN 'r' ELSE relkind END AS kind,
+		obj_description(c.oid, 'pg_class') AS comment,
 		CASE WHEN has_table_privilege('public', c.oid, 'SELECT') THEN ''
 			WHEN has_table_privilege('quorum_admin', c.oid, 'SELECT') THEN 'quorum_admin' ELSE 'superuser' END AS who,
 		(SELECT json_agg(json_build_object('name', attname, 'type', format_type(atttypid, atttypmod),
@@ -33,7 +34,7 @@ WITH routine AS (
 ), conversion AS (
 	SELECT castsource::regtype || ' to ' || casttarget::regtype AS name, castcontext AS context
 	FROM pg_cast JOIN pg_type s ON s.oid = castsource JOIN pg_type t ON t.oid = casttarget
-	WHERE 'quorum'::regnamespace IN (s.typnamespace, t.typnamespace)
+	WHERE 'quorum'::regnamespace IN (s.typnamespace, t.typnamespace) AND t.typrelid = 0
 ), setting AS (
 	SELECT name, context, unit, boot_val, min_val, max_val, enumvals, concat_ws(' ', short_desc, extra_desc) AS comment
 	FROM pg_settings WHERE name LIKE 'quorum.%'

@@ -38,7 +38,7 @@ my $forced = standby_of($n2, 'forced');
 $n2->safe_psql($db, 'SELECT quorum.leave_cluster()');
 $c->wait_until('n2 is removed', sub { $c->ask($n2, 'SELECT role FROM quorum.status') eq 'removed' });
 goes_outside($n2, $forced, 'force_new_cluster');
-$forced->safe_psql($db, 'DELETE FROM quorum._last_term');
+$forced->safe_psql($db, 'SET allow_system_table_mods = on; DELETE FROM quorum._last_term');
 $c->fails_with($forced, $c->join_sql($n1), '55000', qr/history has split/, 'tables with more entries than the cluster cannot join');
 $n1->safe_psql($db, "INSERT INTO t VALUES ('$_')") for 1 .. 40;
 $c->adopt_node($forced, $c->raft_port($forced));

@@ -89,7 +89,7 @@ my $early = $old->copy_of($founder, 'early');
 
 $founder->safe_psql($db, $_) for 'SELECT quorum.add_database()', q(SELECT lo_put(4711, 0, 'later'));
 $early->start;
-$early->safe_psql($db, 'DELETE FROM quorum._last_term');
+$early->safe_psql($db, 'SET allow_system_table_mods = on; DELETE FROM quorum._last_term');
 $old->adopt_node($early, $old->raft_port($early));
 $old->join_node($early, $founder);
 $old->comes_to_be($early, q(SELECT encode(data, 'escape') FROM pg_largeobject), 'later', 'its large object becomes that of the cluster');

@@ -61,7 +61,7 @@ $c->node(2)->command_ok([ 'pg_dump', '-f', "$dir/dump.sql", $c->node(2)->connstr
 $c->node(1)->command_ok([ 'pg_dump', '-Fd', '-j2', '-f', "$dir/dump.dir", $c->node(1)->connstr($db) ],
 	'pg_dump as a directory, in parallel');
 chmod 0755, $dir;
-unlike(slurp_file("$dir/dump.sql"), qr/replicated_table|xact_status_log|COPY quorum\.(?!dump )/, 'nothing of schema quorum is in it but quorum.dump');
+unlike(slurp_file("$dir/dump.sql"), qr/replicated_table|xact_status_log|COPY (?:quorum\.|pg_catalog\.(?!pg_quorum_dump ))/, 'no table of the extension is in it but pg_quorum_dump');
 
 # --- into another database of a member ---
 

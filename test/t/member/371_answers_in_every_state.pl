@@ -53,7 +53,7 @@ my @own = qw(add_table_progress clock_status drift dump health index_job join_pr
   status transaction_progress verify_progress waits write_set_usage);
 our @own_calls = qw(check_database _cluster cluster_version);
 my @relations = split /\n/, $n1->safe_psql($db, q(SELECT relname FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relname !~ '^_'
-	AND (relkind = 'v' OR has_table_privilege('public', oid, 'SELECT')) ORDER BY 1));
+	AND (relkind = 'v' AND relname NOT IN (SELECT name FROM quorum._own_table) OR has_table_privilege('public', oid, 'SELECT')) ORDER BY 1));
 push @own, grep { /^stat_/ } @relations;
 my %is_own = map { $_ => 1 } @own;
 
@@ -393,7 +393,7 @@ follows('what it has missed');
 $c->leave_behind($w, sub {
 	$n1->safe_psql($db, q(ALTER ROLE CURRENT_USER PASSWORD 'newest'; ALTER ROLE ops3 LOGIN; REVOKE quorum_admin FROM ops3; DROP ROLE app_shell));
 	$c->settle;
-	$_->safe_psql($db, 'UPDATE quorum._schema_log SET statements = NULL') for $n1, $n2;
+	$_->safe_psql($db, 'SET allow_system_table_mods = on; UPDATE quorum._schema_log SET statements = NULL') for $n1, $n2;
 });
 $w->start;
 follows('also when those statements were pruned');

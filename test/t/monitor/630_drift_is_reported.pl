@@ -181,7 +181,7 @@ $c->remove_node($n1);
 $c->comes_to_be($n3, $findings, 'geqo differs: on on n2, n3; off on n4', 'and is not compared any more');
 
 my $dump = $n2->basedir . '/dump';
-$n2->command_ok([ 'pg_dump', '-Fc', '-f', $dump, '-a', '-t', 'quorum.dump', $db ], 'a dump');
+$n2->command_ok([ 'pg_dump', '-Fc', '-f', $dump, '-a', '-t', 'pg_quorum_dump', $db ], 'a dump');
 sql(writer(), 'SELECT quorum.disallow_drift(check_name, name, node_name) FROM quorum.allowed_drift');
 command(writer(), 'restore', $dump);
 is(sql(writer(), $allowed), $declared, 'brings the declarations back');

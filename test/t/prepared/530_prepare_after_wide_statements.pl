@@ -129,7 +129,7 @@ for my $node ($c->nodes)
 
 	# The VACUUM FULL keeps the next PREPARE from its table, until all native transactions have yielded.
 	start_waiting($writer, 'SET quorum.replay = off; INSERT INTO staged VALUES (100)', $node, 'staged');
-	start_waiting($vacuum, 'VACUUM FULL quorum._prepared', $node, 'quorum._prepared');
+	start_waiting($vacuum, 'VACUUM FULL quorum._prepared', $node, 'pg_quorum__prepared');
 	run($node, q(BEGIN; INSERT INTO of_all.a DEFAULT VALUES; PREPARE TRANSACTION 'next'; COMMIT PREPARED 'next'));
 	finish($vacuum);
 	like(finish($writer), qr/40001.*"p" makes it a logged table/s, 'no row slips into the table on ' . $node->name);

@@ -217,7 +217,8 @@ like(outcome(session('-c quorum.read_timeout=20')->run($replicated{$_})), qr/^55
 
 my $admin = session('-c quorum.read_timeout=20');
 my @views = split /\n/, $admin->must(q(SELECT oid::regclass FROM pg_class
-	WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'v' AND relname !~ '^_' ORDER BY relname));
+	WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'v' AND relname !~ '^_'
+		AND relname NOT IN (SELECT name FROM quorum._own_table) ORDER BY relname));
 is(join(' ', grep { $admin->run("TABLE $_")->{error} =~ /read consistency/ } @views), 'quorum.sagas',
 	"of the extension's views, only programs' data needs the majority");
 like($follower->safe_psql($db, "SET quorum.read_timeout = 20;\n\\d+ r\n\\dt+\n\\df"), qr/by_stable/, 'psql describes tables');

@@ -69,7 +69,7 @@ like(next_repair($c, $n2, $seen), qr/^rebuild\|repaired/, 'it tries again when q
 
 # Only an unknown fault would leave a difference after a rebuild, so we write that outcome into the history.
 $c->settle;
-$_->safe_psql($db, q(UPDATE quorum._repair SET outcome = 'ineffective' WHERE (method, outcome) = ('rebuild', 'repaired'))) for $c->nodes;
+$_->safe_psql($db, q(SET allow_system_table_mods = on; UPDATE quorum._repair SET outcome = 'ineffective' WHERE (method, outcome) = ('rebuild', 'repaired'))) for $c->nodes;
 $c->only_on($n2, 'DROP VIEW report');
 obstacle_is($c, $n2, qr/a rebuild has not removed this difference/, 'such a difference gets no second rebuild, whatever the interval');
 is(last_repair($c, $n1), $seen + 1, 'and none has begun');

@@ -74,7 +74,7 @@ $c->settle;
 
 # Members compare the time of their last statement, so another time stands for another history.
 $c->leave_behind($n3, sub { }, sub {
-	$n3->safe_psql($db, q(UPDATE quorum._schema_log SET committed = committed - interval '1 s'));
+	$n3->safe_psql($db, q(SET allow_system_table_mods = on; UPDATE quorum._schema_log SET committed = committed - interval '1 s'));
 	$n3->stop;
 	$c->wait_for_leader;
 });

@@ -124,7 +124,7 @@ $session->query('SET ROLE app; SET quorum.replay = off');
 for my $before (q(start_saga('outside', '{NULL,NULL,NULL}')), q(finish_step('outside', 1)), q(fail_step('outside', 2, 'no')),
 	q(retry_saga('outside')), q(skip_step('outside', 2, 'not needed')))
 {
-	my $row = q(SELECT xmin FROM quorum.saga WHERE name = 'outside');
+	my $row = q(SELECT xmin FROM pg_quorum_saga WHERE name = 'outside');
 
 	$session->query_safe("SELECT quorum.$before");
 	my $version = $follower->safe_psql($db, $row);

@@ -55,7 +55,7 @@ $c->settle;
 # --- the quota of registers ---
 
 # A member that has just started may have fetched some from the others.
-run($_, q(INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
+run($_, q(SET allow_system_table_mods = on; INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
 	SELECT node_id, 'many' || i, b, b, 'bob', 1 FROM quorum.status, quorum.hlc_now() b, generate_series(1, 997) i
 	ON CONFLICT DO NOTHING)) for $c->nodes;
 $c->fails_with($one, "$bob $frozen SELECT quorum.register_set('new' || i, '1') FROM generate_series(1, 10) i",
@@ -65,9 +65,9 @@ is(run($one, "$bob SELECT quorum.register_set('new1', '2')"), 2, 'registers that
 is(run($one, "$bob SELECT quorum.register_delete('new1'); SELECT quorum.register_set('newer', '1')"), "t\n1", 'deleting makes room');
 
 # Only the other acceptors know of these. Each may have missed one of the writes above.
-run($_, q(INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
+run($_, q(SET allow_system_table_mods = on; INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
 	SELECT node_id, 'more' || i, b, b, 'bob', 1 FROM quorum.status, quorum.hlc_now() b, generate_series(1, 3) i)) for $two, $three;
-run($one, q(DELETE FROM quorum.register WHERE name = 'many1'));
+run($one, q(SET allow_system_table_mods = on; DELETE FROM quorum.register WHERE name = 'many1'));
 $c->fails_with($one, "$bob SELECT quorum.register_set('newest', '1')", '54000', qr/too many/, 'the acceptors count, too');
 
 # --- idempotency keys ---
@@ -187,7 +187,7 @@ is(as_bob($one, 'BEGIN; LOCK quorum.saga IN ROW EXCLUSIVE MODE; LOCK t'), '', 'w
 # PostgreSQL takes the lock of a statement before it checks privileges.
 my $preparer = $c->session($one);
 $preparer->query_safe("$bob BEGIN;" . run($one, q(SELECT string_agg(format('PREPARE %I AS DELETE FROM %s', relname, oid::regclass), ';')
-	FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'r')));
+	FROM pg_class WHERE oid IN (SELECT rel FROM quorum._own_table))));
 is(($c->try_sql($one, "SET lock_timeout = '20s'; SELECT quorum.$_"))[0], '', "a prepared statement does not hold up $_")
   for q(_note_differences('{}', '{}')), q(_register_raise_floor(now() - interval '1 h'));
 is(run($one, q(SELECT FROM pg_create_physical_replication_slot('pg_quorum_feed_gone'); SELECT FROM quorum._drop_feed_slots();
@@ -240,7 +240,7 @@ is(($c->try_sql($one, "DO \$\$ BEGIN $notify $subtransactions ROLLBACK; END \$\$
 my $rows = q(SELECT count(*) FROM quorum.register WHERE name IN ('missed', 'It''s A-b', 'new1', 'newest'));
 # Before the deletion, whether its row has gone already or is aged here.
 my $late = run($three, "SELECT least('$kept_since', now() - interval '1 min')::quorum.hlc");
-my $age = q(UPDATE quorum.register SET promised = (now() - interval '1 min')::quorum.hlc WHERE version = 0);
+my $age = q(SET allow_system_table_mods = on; UPDATE quorum.register SET promised = (now() - interval '1 min')::quorum.hlc WHERE version = 0);
 QuorumCluster::poll(sub { grep({ run($_, "$age; $rows") } $c->nodes) == 0 }, undef, 500_000);
 $c->comes_to_be($_, $rows, 0, $_->name . ' forgets deleted registers') for $c->nodes;
 is(run($three, q(SELECT * FROM quorum.register_get('missed'))), '|0', 'the value that a member had kept does not come back');

@@ -24,7 +24,8 @@ my $ALLOWED = q(CREATE FUNCTION pg_temp.allowed(who name) RETURNS SETOF text LAN
 			SELECT DISTINCT format(form, c.oid::regclass, attname) FROM pg_class c JOIN pg_attribute ON attrelid = c.oid, unnest(ARRAY[
 				'DELETE FROM %s WHERE false', 'UPDATE %s SET %I = DEFAULT WHERE false', 'INSERT INTO %s (%I) OVERRIDING SYSTEM VALUE SELECT NULL WHERE false',
 				'SELECT FROM %s WHERE false FOR UPDATE', 'TRUNCATE %s', 'LOCK %s']) form
-			WHERE relnamespace = 'quorum'::regnamespace AND attnum > 0 AND pg_column_is_updatable(c.oid, attnum, true)
+			WHERE (relnamespace = 'quorum'::regnamespace OR relname ^@ 'pg_quorum_') AND relname <> 'pg_quorum_dump'
+				AND attnum > 0 AND pg_column_is_updatable(c.oid, attnum, true)
 				AND (attnum = 1 OR has_any_column_privilege(c.oid, 'INSERT, UPDATE')) AND (relkind = 'r' OR form !~ 'TRUNCATE')
 				AND (form !~ 'LOCK' OR current_database() = current_setting('quorum.database'))
 			UNION ALL
@@ -38,13 +39,13 @@ my $ALLOWED = q(CREATE FUNCTION pg_temp.allowed(who name) RETURNS SETOF text LAN
 			END;
 		END LOOP;
 	END $$;);
-my $HIDDEN = q(SELECT relname FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relrowsecurity ORDER BY 1);
+my $HIDDEN = q(SELECT relname FROM pg_class WHERE relname ^@ 'pg_quorum_' AND relrowsecurity ORDER BY 1);
 
 sub check_predefined_roles
 {
 	my ($database, $when) = @_;
 	my ($written, @more) = split /\n/, $node->safe_psql($database, $ALLOWED . q(
-		SELECT string_agg(DISTINCT substring(s, 'quorum\.\w+'), ' ') FROM pg_temp.allowed('app') s;
+		SELECT string_agg(DISTINCT substring(replace(s, 'pg_quorum_', 'quorum.'), 'quorum\.\w+'), ' ') FROM pg_temp.allowed('app') s;
 		SELECT rolname, s FROM pg_roles, pg_temp.allowed(rolname) s
 		WHERE (rolname ^@ 'pg_' OR rolname IN ('writer', 'quorum_admin')) AND s NOT IN (SELECT pg_temp.allowed('app'))));
 
@@ -113,8 +114,8 @@ for my $version (QuorumCluster::last_release())
 
 check_predefined_roles($db, 'created');
 $c->fails_with($node, "BEGIN; SET ROLE writer; $_", '42501', qr/pg_write_all_data.*HINT/s, "refused: $_")
-  for 'DELETE FROM quorum.replicated_table', '\copy quorum.dump FROM /dev/null', 'WITH d AS (DELETE FROM quorum._version) SELECT',
-  'CREATE TEMP VIEW v AS TABLE quorum._version; DELETE FROM v', 'MERGE INTO quorum._version USING (SELECT) s ON true WHEN MATCHED THEN DELETE';
+  for 'DELETE FROM quorum.replicated_table', '\copy quorum.replicated_schema FROM /dev/null', 'WITH d AS (DELETE FROM quorum._version) SELECT',
+  'CREATE TEMP VIEW v AS TABLE quorum._version; DELETE FROM v', 'MERGE INTO pg_quorum__version USING (SELECT) s ON true WHEN MATCHED THEN DELETE';
 is(($c->try_sql($node, 'CREATE TABLE t (); GRANT DELETE ON quorum.idempotency TO writer; SET ROLE writer; DELETE FROM t; DELETE FROM quorum.idempotency'))[2],
 	'', 'it writes other tables, and what it was granted');
 
@@ -123,11 +124,11 @@ my $lease = $node->safe_psql($db, q(SELECT quorum.lease_open('10 min')));
 my $key = $node->safe_psql($db, qq(SELECT quorum.advisory_lock(k, '$lease') FROM unnest('{held,lost}'::text[]) k; SELECT quorum.break_lock('lost', 'test');
 	SELECT encode(key, 'hex') FROM quorum.token_key)) =~ s/.*\n//sr;
 my $showing = qq(SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class WHERE relnamespace = 'quorum'::regnamespace
-	AND CASE relkind WHEN 'r' THEN query_to_xml(format('SELECT t::text FROM %s t', oid::regclass), true, true, '')::text ~ '$lease|$key' END);
+	AND CASE WHEN to_regclass('pg_quorum_' || relname) IS NOT NULL THEN query_to_xml(format('SELECT t::text FROM %s t', oid::regclass), true, true, '')::text ~ '$lease|$key' END);
 is($node->safe_psql($db, $showing), 'lock_grant lock_lease lock_loss token_key', 'some tables have the id of a lease, or the key of tokens');
 is($node->safe_psql($db, "SET ROLE pg_read_all_data; $showing"), '', 'pg_read_all_data finds neither');
 $c->ddl('CREATE ROLE backup LOGIN IN ROLE pg_read_all_data');
-command_like([ 'pg_dump', '-U', 'backup', '-d', $node->connstr($db) ], qr/^COPY quorum.dump .*dump complete/ms, 'and still dumps the database');
+command_like([ 'pg_dump', '-U', 'backup', '-d', $node->connstr($db) ], qr/^COPY pg_catalog.pg_quorum_dump .*dump complete/ms, 'and still dumps the database');
 
 # --- the extension's roles ---
 

@@ -44,9 +44,9 @@ for my $table (qw(t quorum._last_term))
 # A user's table and all of the extension's at once.
 $c->ddl(q(CREATE TABLE k (id int PRIMARY KEY, v int); SELECT quorum.add_table('k', asynchronous => true)));
 {
-	my @tables = ('k', split /\n/, $c->ask($n3, q(SELECT oid::regclass FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'r')));
+	my @tables = ('k', split /\n/, $c->ask($n3, q(SELECT oid::regclass FROM pg_class WHERE oid IN (SELECT rel FROM quorum._own_table))));
 	my ($writer) = PlainSession->several($n3, 1);
-	my ($holder, @waiters) = PlainSession->several($n3, 1 + @tables, '-c role=nobody');
+	my ($holder, @waiters) = PlainSession->several($n3, 1 + @tables, '-c allow_system_table_mods=on -c role=nobody');
 	my $queued = q(SELECT count(*) FROM pg_locks WHERE mode = 'ShareRowExclusiveLock' AND NOT granted);
 
 	$writer->must('BEGIN; INSERT INTO k VALUES (3, 0)');

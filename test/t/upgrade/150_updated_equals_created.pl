@@ -32,7 +32,7 @@ sub contents
 	$dump =~ s/^(SELECT pg_catalog\.binary_upgrade_create_empty_extension.*?)'\{[\d,]*\}'/$1/m;
 	my $rows = $node->safe_psql($name, q(
 		SELECT format('SELECT %L, t FROM %s t ORDER BY t::text', oid::regclass, oid::regclass) FROM pg_class
-		WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'r' ORDER BY relname \gexec));
+		WHERE oid IN (SELECT rel FROM quorum._own_table) ORDER BY relname \gexec));
 	my %count;
 
 	$count{$_}++ for split(/\n\n+/, $dump), split(/\n/, $rows);

@@ -16,7 +16,7 @@ my ($last, $other) = $c->nodes;
 sub content { return $_[0]->safe_psql($db, "SELECT encode(lo_get($_[1]), 'escape')"); }
 
 $c->ddl(q(SELECT lo_from_bytea(1, 'old'), lo_from_bytea(2, 'old')));
-$_->safe_psql($db, 'INSERT INTO quorum._own_large_object VALUES (1), (2);
+$_->safe_psql($db, 'SET allow_system_table_mods = on; INSERT INTO quorum._own_large_object VALUES (1), (2);
 	INSERT INTO quorum._shared_large_object VALUES (1)') for $c->nodes;
 
 $c->ddl(q(SELECT lo_put(1, 0, 'new'); GRANT SELECT ON LARGE OBJECT 1 TO PUBLIC));

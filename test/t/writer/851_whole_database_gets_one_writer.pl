@@ -45,7 +45,7 @@ is(messages($n1, 'INSERT INTO likes VALUES (1)'), '', '... except for an asynchr
 
 my $dumps = PostgreSQL::Test::Utils::tempdir;
 
-sub dump_to { run_log([ 'pg_dump', '-a', '-t', 'quorum.dump', '-f', "$dumps/$_[0]", $n2->connstr($db) ]) or die 'no dump'; }
+sub dump_to { run_log([ 'pg_dump', '-a', '-t', 'pg_quorum_dump', '-f', "$dumps/$_[0]", $n2->connstr($db) ]) or die 'no dump'; }
 dump_to('one');
 $n2->safe_psql($db, q(SELECT quorum.set_writers('all')));
 dump_to('all');
