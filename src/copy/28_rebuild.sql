@@ -24,6 +24,9 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = 
 		-- The tables that are replicated now, or were before an earlier attempt, or were loaded by
 		-- that attempt.
 		SELECT relid FROM quorum._tablesync_relation UNION TABLE quorum._catch_up UNION SELECT relid FROM quorum._tablesync_table
+		-- If the list of replicated tables is itself damaged, their triggers still tell.
+		UNION SELECT tgrelid FROM pg_trigger WHERE tgfoid = 'quorum.capture'::regproc
+			AND 'table quorum.replicated_table' IN (SELECT object FROM quorum._own_schema_differences())
 	), here AS MATERIALIZED (
 		-- This server's objects. Where it is unknown who created one, it counts as local unless the
 		-- source has it too.

@@ -123,7 +123,7 @@ $c->comes_to_be($_, q(SELECT count(*) > 0 FROM quorum.health WHERE state <> 'ok'
 	'health on ' . $_->name . ' reports tables that differ') for $leader, $damaged;
 like($leader->safe_psql($db, $DIFFERENCES), qr/table quorum\.$_ $name/, "verify() names $_") for qw(lock_grant replicated_database replicated_table);
 set_repair('on');
-$c->comes_to_be($leader, "SELECT outcome FROM quorum.repairs WHERE node_name = '$name' AND method = 'rebuild'", 'repaired', 'the member repairs itself', 120);
+$c->comes_to_be($leader, "SELECT outcome FROM quorum.repairs WHERE node_name = '$name' AND method = 'rebuild'", 'repaired', 'the member repairs itself');
 $c->ddl('INSERT INTO saga VALUES (3)');
 $c->tables_equal([qw(saga quorum.lock_grant quorum.replicated_database)], 'and has the rows of the others again');
 

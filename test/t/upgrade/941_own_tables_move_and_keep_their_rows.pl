@@ -53,7 +53,7 @@ for my $node ($n2, $n1)
 	$node->stop;
 	$c->remove_node($node);
 }
-my $upgraded = $c->add_node;
+my $upgraded = $c->add_node(name => 'upgraded');
 my @pg_upgrade = ('pg_upgrade', '--no-sync', '-b', $ENV{PGQ_BIN}, '-d', $n1->data_dir, '-D', $upgraded->data_dir,
 	'-s', $n1->host, '-p', $n1->port, '-P', $upgraded->port, '-O', '-c shared_preload_libraries=');
 
