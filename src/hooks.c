@@ -465,7 +465,7 @@ run_utility(Utility *u)
 		ddl_run_utility(u);
 	}
 	if (IsA(stmt, GrantStmt))
-		own_statements_after_grant(castNode(GrantStmt, stmt));
+		ddl_grant_on_own_tables(castNode(GrantStmt, stmt));
 	ddl_server_statement_done(stmt);
 	database_warn_if_local(stmt);
 	serializable_after_utility(stmt);
@@ -498,7 +498,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 		/* Must come before we change the tree ourselves. */
 		if (!ddl_ignores(stmt) && extension_is_active())
 			ddl_reconcile_text(&u, ProcessUtility_hook != process_utility);
-		u.pstmt = own_statements_before_utility(u.pstmt);
+		u.pstmt = ddl_before_own_tables(u.pstmt);
 		u.pstmt = features_before_utility(replace_calls_in_arguments(ddl_place_own_extension(u.pstmt)));
 		ddl_utility_depth = nesting + 1;
 		run_utility(&u);
@@ -670,7 +670,7 @@ hooks_install_invalidation(void)
 
 #define INSTALL(hook, saved, function) (saved = hook, hook = function)
 
-/* The first query that pg_upgrade sends to a database only clears the search path. */
+/* A query gets its snapshot after it is planned, so even the first one sees the tables in their new place. */
 static PlannedStmt *
 plan_for_pg_upgrade(Query *parse, const char *query_string, int cursor_options, ParamListInfo params)
 {

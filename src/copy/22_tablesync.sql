@@ -16,6 +16,7 @@ CREATE TABLE quorum._local_table (rel regclass PRIMARY KEY);
 REVOKE ALL ON quorum._local_table FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._local_table');
 INSERT INTO quorum._local_table VALUES ('quorum._added_table');
+INSERT INTO quorum._local_table VALUES ('quorum._compared_table');
 
 -- The cluster and term of the tables' last entry, and an earlier entry of that term. Unlike the directory pg_quorum,
 -- this reaches standbys and restored backups by WAL (last_term.c, which knows the columns). Server-local.

@@ -136,6 +136,12 @@ extern void ddl_reconcile_text(struct Utility *u, bool after_other_hook);
 
 /* own_extension.c */
 extern PlannedStmt *ddl_place_own_extension(PlannedStmt *pstmt);
+
+/* Refuses a client's change of our tables. Returns the statement, or a copy that names tables in the place of their stand-ins. */
+extern PlannedStmt *ddl_before_own_tables(PlannedStmt *pstmt);
+
+/* Does to our tables what this GRANT or REVOKE has done to their stand-ins. */
+extern void ddl_grant_on_own_tables(const GrantStmt *stmt);
 extern bool ddl_drops_own_extension(const DropStmt *stmt);
 extern bool ddl_skips_own_drop(const DropStmt *stmt);
 

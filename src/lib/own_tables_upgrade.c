@@ -24,7 +24,7 @@ own_tables_show_to_pg_upgrade(void)
 	if (has_looked)
 		return;
 	has_looked = true;
-	if (!IsCatalogNamespace(get_rel_namespace(own_table_oid("dump"))))
+	if (!IsCatalogNamespace(get_rel_namespace(own_table_oid("_version"))))
 		return;
 
 	/* No standby can confirm the commit now, and the database may be read-only by default. */

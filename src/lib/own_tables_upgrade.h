@@ -16,7 +16,7 @@
 #define PGQ_OWN_TABLES_UPGRADE_H
 
 /* For the chore: a query that has a row while the tables are away, and the one that returns them. */
-#define OWN_TABLES_ARE_AWAY	"SELECT 1 WHERE to_regclass('quorum.pg_quorum_dump') IS NOT NULL"
+#define OWN_TABLES_ARE_AWAY	"SELECT 1 WHERE to_regclass('quorum.pg_quorum__version') IS NOT NULL"
 #define OWN_TABLES_RETURN	"SELECT quorum._place_tables(true)"
 
 /* Before each query under pg_upgrade. Only the first call in a session does anything. */

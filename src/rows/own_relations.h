@@ -10,8 +10,7 @@
 
 #include "postgres.h"
 
-#include "nodes/parsenodes.h"
-#include "nodes/plannodes.h"
+#include "nodes/pg_list.h"
 
 /* These two take a list of CompatPermission that PostgreSQL has accepted. */
 extern bool own_rights_check(List *permissions, bool report);
@@ -31,12 +30,10 @@ extern void known_state_check_finish(void);
 
 extern void own_statements_check_rows(List *permissions);
 extern void own_statements_check_truncate(Oid relid);
+extern void own_statements_check_definition(Oid relid);
 
-/* Returns the statement, or a copy that names tables in the place of their stand-ins. */
-extern PlannedStmt *own_statements_before_utility(PlannedStmt *pstmt);
-
-/* Does to the tables what this GRANT or REVOKE has done to their stand-ins. */
-extern void own_statements_after_grant(const GrantStmt *stmt);
+/* The table that this relation is, stands in for or is an index of, if that is one of ours. */
+extern Oid	own_table_of(Oid relid);
 
 /*
  * From fmgr_hook. A function of ours may write the tables only if it passes that hook, as one with a

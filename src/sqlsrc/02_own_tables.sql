@@ -9,6 +9,14 @@ WHERE c.relkind = 'r' AND (c.relnamespace = 'quorum'::regnamespace
 	OR c.relnamespace = 'pg_catalog'::regnamespace AND c.relname ^@ 'pg_quorum_');
 REVOKE ALL ON quorum._own_table FROM PUBLIC;
 
+-- The tables whose rows the members compare (src/compare/25_own_tables.sql). Server-local.
+CREATE TABLE quorum._compared_table (
+	name name PRIMARY KEY,
+	content text NOT NULL,	-- an expression for what counts of a row; NULL leaves the row out
+	is_in_all_databases boolean NOT NULL DEFAULT false
+);
+REVOKE ALL ON quorum._compared_table FROM PUBLIC;
+
 -- Lets each table exchange its name with its stand-in, and moves the table to pg_catalog or back.
 --
 -- ALTER TABLE would wait for every transaction that uses the table, also for a prepared one. No

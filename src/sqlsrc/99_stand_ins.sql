@@ -1,5 +1,5 @@
--- Each table gets its stand-in, and moves to pg_catalog (README.md). This statement is the last
--- one of the update script too, so both scripts make all other objects on the tables themselves.
+-- Each table gets its stand-in, and moves to pg_catalog (README.md). The update script also ends
+-- with this statement and those behind it, so both scripts make all other objects on the tables themselves.
 DO $$
 DECLARE
 	t record;
@@ -50,14 +50,6 @@ BEGIN
 			AND refobjid IN (t.reltype, t.typarray) AND deptype = 'n')
 		THEN
 			EXECUTE format('CREATE CAST (%s AS %s) WITH INOUT AS IMPLICIT', stand_in, t.rel);
-		END IF;
-
-		-- Dumps of earlier releases COPY into quorum.dump, also where the library is not preloaded.
-		-- Any role may restore the rows of a later dump, since _set_aside() drops those of most roles.
-		IF t.name = 'dump' THEN
-			CREATE TRIGGER set_aside INSTEAD OF INSERT ON quorum.pg_quorum_dump
-			FOR EACH ROW EXECUTE FUNCTION quorum._set_aside();
-			GRANT INSERT ON quorum.dump TO PUBLIC;
 		END IF;
 	END LOOP;
 	PERFORM quorum._place_tables(true);

@@ -7,6 +7,7 @@ CREATE TABLE quorum._feed (
 	cluster_id uuid NOT NULL,		-- whose log the indexes are of
 	confirmed bigint NOT NULL
 );
+INSERT INTO quorum._compared_table VALUES ('_feed', '(name, publication, slot)');
 REVOKE ALL ON quorum._feed FROM PUBLIC;
 SELECT quorum._replicate_own_table('quorum._feed', 6);
 INSERT INTO quorum._added_table VALUES ('quorum._feed', '1.1');

@@ -19,7 +19,6 @@ BEGIN
 		SELECT own.*, 0, a.* FROM own JOIN pg_class c ON (c.tableoid, c.oid) = (classid, objid), aclexplode(relacl) a
 		WHERE privilege_type = 'TRIGGER' OR privilege_type IN ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE')
 			AND relname <> 'idempotency' AND NOT (relname ^@ 'saga' AND privilege_type = 'DELETE')
-			AND (relname, privilege_type, grantee) <> ('dump', 'INSERT', 0)
 		UNION ALL
 		SELECT own.*, attnum, a.* FROM own JOIN pg_attribute ON (classid, objid) = ('pg_class'::regclass, attrelid), aclexplode(attacl) a
 		WHERE attacl IS NOT NULL AND privilege_type IN ('INSERT', 'UPDATE') AND privilege_type NOT IN (

@@ -6,6 +6,7 @@ CREATE TABLE quorum.token_key (
 	id integer PRIMARY KEY CHECK (id = 1),
 	key bytea NOT NULL
 );
+INSERT INTO quorum._compared_table VALUES ('token_key', 'key');
 COMMENT ON TABLE quorum.token_key IS 'internal: the key that authenticates causal tokens';
 REVOKE ALL ON quorum.token_key FROM PUBLIC;
 -- pg_read_all_data does not pass this. The key would let it end another role's transaction.

@@ -51,6 +51,7 @@ CREATE TABLE quorum.register_config (
 	old_voters bigint[] NOT NULL,
 	new_voters bigint[] NOT NULL
 );
+INSERT INTO quorum._compared_table VALUES ('register_config', '(version, old_voters, new_voters)');
 COMMENT ON TABLE quorum.register_config IS 'internal: the members whose majority decides on registers';
 REVOKE ALL ON quorum.register_config FROM PUBLIC;
 SELECT quorum._replicate_own_table('quorum.register_config', 4);

@@ -9,6 +9,7 @@ CREATE TABLE quorum._retired_tag (
 	tag name PRIMARY KEY,
 	role name						-- who owns what has it; NULL: that was dropped
 );
+INSERT INTO quorum._compared_table VALUES ('_retired_tag', '(tag, role)');
 REVOKE ALL ON quorum._retired_tag FROM PUBLIC;
 GRANT SELECT ON quorum._retired_tag TO PUBLIC;
 INSERT INTO quorum._added_table VALUES ('quorum._retired_tag', '1.1');

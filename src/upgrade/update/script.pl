@@ -8,7 +8,7 @@
 #	  object exists. A table that exists is left to FIRST;
 #	- DROP for each object that only FROM creates;
 #	- LAST, for what needs the new objects;
-#	- the last statement of TO, which moves the tables.
+#	- the end of TO, from the statement on that moves the tables.
 #
 # What FIRST drops, or moves to another schema, is created again, with its
 # privileges and comment. The DO blocks of TO always run, so they must be
@@ -89,12 +89,13 @@ sub dropped_names
 
 die "usage: script.pl FROM TO FIRST LAST\n" unless @ARGV == 4;
 my ($from, $to, $first, $last) = map { [ statements(slurp($_)) ] } @ARGV;
-my $end = pop @$to;
+my ($move) = grep { $to->[$_]{plain} =~ /^DO .*_place_tables\(true\)/s } keys @$to;
+my @end = splice @$to, $move // @$to;
 my %had_statement = map { $_->{plain} => 1 } @$from;
 
 # The last statement that defines each object.
 my %had_object = map { $_->{object} => $_ } @$from;
-my %has_object = map { $_->{object} => $_ } @$to;
+my %has_object = map { $_->{object} => $_ } @$to, @end;
 
 my %has_routine = map { $_->{name} => 1 } grep { $_->{object} =~ /\)$/ } @$to;
 
@@ -147,4 +148,4 @@ print "$_\n\n" for
   (map { dropping($_) } grep { $has_routine{ $_->{name} } } @obsolete),
   (map { replacing($_) } grep { is_needed($_) } @$to),
   (map { dropping($_) } grep { !$has_routine{ $_->{name} } } @obsolete),
-  (map { $_->{text} } @$last, $end);
+  (map { $_->{text} } @$last, @end);

@@ -21,6 +21,7 @@ read_layers(shift);
 my %may_list_names = (
 	'rows/home_only.c' => 'functions_for_all|relations_for_all',
 	'rows/known_state.c' => 'exceptions',
+	'rows/own_statements.c' => 'tables_for_clients|unguarded_tables',
 	'copy/tablesync_state.c' => 'witness_tables',
 	'node/databases/database_news.c' => 'work_tables',
 

@@ -2,6 +2,7 @@
 
 -- No row stands for 0. Changed only by entries of the log.
 CREATE TABLE quorum._token_base (base bigint NOT NULL);
+INSERT INTO quorum._compared_table VALUES ('_token_base', 'base');
 REVOKE ALL ON quorum._token_base FROM PUBLIC;
 INSERT INTO quorum._added_table VALUES ('quorum._token_base', '1.1');
 

@@ -29,6 +29,7 @@ CREATE TABLE quorum.lock_grant (
 	role bigint NOT NULL,	-- hash of the name of the role that asked
 	PRIMARY KEY (key, key_type, token)
 ) WITH (fillfactor = 50);
+INSERT INTO quorum._compared_table VALUES ('lock_grant', '(key, key_type, token, mode, lease)');
 COMMENT ON TABLE quorum.lock_grant IS 'internal: locks that are held';
 
 -- Released grants, for check_fence. Kept until a later grant conflicts with them, for at most
@@ -56,6 +57,7 @@ CREATE TABLE quorum.lock_lease (
 	name text COLLATE "C",
 	role bigint NOT NULL
 );
+INSERT INTO quorum._compared_table VALUES ('lock_lease', '(lease, ttl)');
 COMMENT ON TABLE quorum.lock_lease IS 'internal: open leases';
 
 -- The most recently revoked locks.

@@ -6,6 +6,7 @@ CREATE TABLE quorum.election_value (
 	token bigint NOT NULL,
 	value text NOT NULL
 );
+INSERT INTO quorum._compared_table VALUES ('election_value', '(name, token, value)');
 COMMENT ON TABLE quorum.election_value IS 'internal: values that elected leaders have published';
 REVOKE ALL ON quorum.election_value FROM PUBLIC;
 
