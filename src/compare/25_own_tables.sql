@@ -22,8 +22,8 @@ DECLARE
 BEGIN
 	FOR t IN SELECT * FROM quorum._compared_table WHERE is_in_all_databases OR current_database() = current_setting('quorum.database')
 	LOOP
-		EXECUTE format('SELECT sha256(textsend(coalesce(string_agg(md5(c),  ORDER BY md5(c) COLLATE "C"), )))
-			FROM quorum.%I, CAST(%s AS text) c', t.name, t.content) INTO digest;
+		EXECUTE format($q$SELECT md5(coalesce(string_agg(md5(c), '' ORDER BY md5(c) COLLATE "C"), ''))
+			FROM quorum.%I, CAST(%s AS text) c$q$, t.name, t.content) INTO digest;
 		objects := objects || json_build_object('object', 'table quorum.' || t.name, 'origin', 'cluster', 'tolerated', true, 'digest', digest);
 	END LOOP;
 	RETURN json_build_object('major', 0, 'has_jobs', false, 'objects', objects);

@@ -56,6 +56,10 @@ BEGIN
 			conname = coalesce((SELECT relname FROM moved WHERE moved.oid = conindid), conname)
 		WHERE conrelid = r.oid;
 	END LOOP;
+
+	-- The names of the row types have changed their meaning, so other sessions must compile our functions again.
+	UPDATE pg_proc SET prosrc = prosrc
+	WHERE pronamespace = own AND prolang = (SELECT oid FROM pg_language WHERE lanname = 'plpgsql');
 END
 $$;
 REVOKE ALL ON FUNCTION quorum._place_tables(boolean) FROM PUBLIC;

@@ -359,7 +359,7 @@ DECLARE
 	quota bigint := 1024 * (SELECT nullif(setting::bigint, -1) FROM pg_settings WHERE name = 'quorum.max_conflict_size_per_role');
 	state bigint := hashtext(concat_ws(' ', quota, (SELECT max(id) FROM async_conflict)));
 BEGIN
-	IF state = checked OR (pg_total_relation_size('async_conflict') > quota) IS NOT TRUE OR (SELECT role FROM status) <> 'leader'
+	IF state = checked OR (pg_total_relation_size(to_regclass('pg_quorum_async_conflict')) > quota) IS NOT TRUE OR (SELECT role FROM status) <> 'leader'
 		OR EXISTS (SELECT FROM async_change WHERE row_id = 0)
 	THEN
 		RETURN checked;

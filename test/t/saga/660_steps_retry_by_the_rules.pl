@@ -112,7 +112,7 @@ my $dumped_rules = $follower->safe_psql($db, $rules);
 my ($dump) = run_command([ 'pg_dump', '-d', $follower->connstr($db) ]);
 as_app($follower, 'DELETE FROM quorum.saga');
 is($follower->safe_psql($db, $rules), '', 'the rules go with their saga');
-my ($state) = $dump =~ /^(COPY quorum\.dump .*?^\\\.\n)/ms;
+my ($state) = $dump =~ /^(COPY pg_catalog\.pg_quorum_dump .*?^\\\.\n)/ms;
 $follower->safe_psql($db, "$state SELECT quorum.finish_restore()");
 is($follower->safe_psql($db, $rules), $dumped_rules, 'a dump has the rules');
 

@@ -19,11 +19,11 @@ sub trigger_on { return "CREATE TRIGGER z AFTER INSERT ON $_[0] EXECUTE FUNCTION
 
 $c->ddl('CREATE TABLE t (id serial PRIMARY KEY); CREATE ROLE nobody');
 
-for my $table (qw(t quorum._last_term))
+for my $table (qw(t pg_quorum__last_term))
 {
 	for my $holds_it (0, 1)
 	{
-		my ($holder, $waiter) = PlainSession->several($n3, 2, '-c role=nobody');
+		my ($holder, $waiter) = PlainSession->several($n3, 2, '-c allow_system_table_mods=on -c role=nobody');
 		my $what = $table . ($holds_it ? ', of which it holds a weaker lock' : '');
 		my $queued = "SELECT count(*) FROM pg_locks WHERE relation = '$table'::regclass AND mode = 'ShareRowExclusiveLock' AND NOT granted";
 
