@@ -48,8 +48,8 @@ sub inserted { return join '; ', map { "BEGIN; table public.t: INSERT: id[intege
 is($n3->safe_psql($db, 'SELECT string_agg(schemaname || \'.\' || tablename, \' \' ORDER BY tablename) FROM pg_publication_tables'),
 	'public.keyless public.t', 'FOR ALL TABLES has no table of schema quorum');
 $c->fails_with($n1, $_, '22023', qr/cannot have tables of schema quorum/, $_)
-  for 'CREATE PUBLICATION p FOR TABLE quorum.token_key', 'CREATE PUBLICATION p FOR TABLES IN SCHEMA quorum',
-  'BEGIN; CREATE PUBLICATION p; ALTER PUBLICATION p ADD TABLE quorum.saga';
+  for 'CREATE PUBLICATION p FOR TABLE pg_quorum_token_key', 'CREATE PUBLICATION p FOR TABLES IN SCHEMA quorum',
+  'BEGIN; CREATE PUBLICATION p; ALTER PUBLICATION p ADD TABLE pg_quorum_saga';
 
 $plain->start;
 $plain->safe_psql($db, $schema);
