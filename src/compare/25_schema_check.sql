@@ -98,9 +98,10 @@ $$;
 
 -- A member's answer in a comparison, with the newest of its marks and, if asked for, _logged_results().
 -- There is none for an asker of another version, which may not have heard of our update yet.
-CREATE FUNCTION quorum._schema_evidence(with_log boolean, askers_version text) RETURNS json
+-- This function takes a snapshot of its own, so the caller reads our tables, at the log index of the query.
+CREATE FUNCTION quorum._schema_evidence(with_log boolean, askers_version text, own_tables json DEFAULT NULL) RETURNS json
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT json_build_object('listing', quorum._schema_listing(), 'own_tables', quorum._own_tables_listing(),
+	SELECT json_build_object('listing', quorum._schema_listing(), 'own_tables', own_tables,
 		'mark', (SELECT max(after_index) FROM quorum._result_mark),
 		'logged', (SELECT json_agg(r) FROM quorum._logged_results() r WHERE with_log))
 	WHERE NOT EXISTS (SELECT FROM quorum._join_progress() WHERE phase NOT IN ('log', 'done'))
@@ -186,7 +187,7 @@ BEGIN
 			array_agg(node_id) FILTER (WHERE mark IS NOT NULL) AS marked, array_agg(mark) FILTER (WHERE mark IS NOT NULL) AS marks,
 			max(log_index) AS log_index, jsonb_object_agg(node_name, failure) FILTER (WHERE failure IS NOT NULL) AS failed
 		INTO asked FROM quorum._ask_members(coalesce(answered, names),
-				format('SELECT quorum._schema_evidence(%L, %L)', with_log, our_version), round > 1),
+				format('SELECT quorum._schema_evidence(%L, %L, quorum._own_tables_listing())', with_log, our_version), round > 1),
 			CAST(answer::json ->> 'mark' AS bigint) mark;
 		answered := coalesce(asked.names, '{}');
 		failures := failures || coalesce(asked.failed, '{}');

@@ -6,6 +6,7 @@
 use strict;
 use warnings;
 
+use IPC::Run;
 use PlainSession;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -113,6 +114,15 @@ my $name = $damaged->name;
 $leader->safe_psql($db, q(SELECT quorum.advisory_lock('held', quorum.lease_open('10 min'))));
 $c->settle;
 is($leader->safe_psql($db, $DIFFERENCES), '', 'the members agree');
+
+# Each member is at another entry, except in the rounds that compare them at one log index.
+my $script = "$PostgreSQL::Test::Utils::tmp_check/locks.sql";
+append_to_file($script, q(SELECT quorum.lease_close(l) FROM quorum.lease_open('1 min') l, quorum.advisory_lock('k' || :client_id, l);
+	SELECT quorum.advisory_xact_lock(1);));
+my $load = IPC::Run::start([ 'pgbench', '-n', '-c4', '-T600', '-f', $script, $leader->connstr($db) ], '>&', \my $output);
+is(join('', map { $leader->safe_psql($db, 'SELECT * FROM quorum._compare_schemas() WHERE object IS NOT NULL') } 1 .. 10),
+	'', 'also while locks come and go');
+$load->kill_kill;
 
 sub set_repair { $_->safe_psql($db, "ALTER SYSTEM SET quorum.auto_repair = $_[0]; SELECT pg_reload_conf()") for $c->nodes; }
 
