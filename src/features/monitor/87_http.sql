@@ -82,16 +82,38 @@ SET search_path = pg_catalog, pg_temp AS $$
 	FROM quorum.status s
 $$;
 
+-- HTTP clients do not log in, so they must not see what users have named or written. Most checks
+-- can quote such text, if only within an error. So a row of quorum.health keeps its detail and hint
+-- only if its check is known to be made of numbers and the names of members.
+CREATE FUNCTION quorum._public_check(health jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN health->>'check_name' IN ('zones', 'witnesses', 'lag', 'merges', 'clock', 'disk',
+			'versions', 'copies', 'registers', 'workers', 'archive', 'restore') THEN health
+		ELSE health || jsonb_build_object(
+			'detail', coalesce(substring(health->>'detail', '^stopped at entry \d+'), 'shown in SQL only'),
+			'hint', CASE WHEN health->>'state' <> 'ok' THEN 'See quorum.health, or run "pg_quorum status".' END) END
+$$;
+
+-- quorum._cluster() by the same rule. The details of a member can quote errors and name tables.
+CREATE FUNCTION quorum._public_cluster() RETURNS jsonb LANGUAGE sql VOLATILE
+SET search_path = pg_catalog, pg_temp AS $$
+	SELECT c || jsonb_build_object('detail', NULL,
+		'members', ARRAY(SELECT m || jsonb_build_object('detail', NULL,
+			'stopped_reason', 'stopped at entry ' || (m->>'stopped_index')) FROM jsonb_array_elements(c->'members') m),
+		'health', ARRAY(SELECT quorum._public_check(h) FROM jsonb_array_elements(c->'health') h))
+	FROM quorum._cluster() c
+$$;
+
 CREATE FUNCTION quorum._http(path text, OUT status integer, OUT type text, OUT body text)
 RETURNS SETOF record LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 200, 'text/html; charset=utf-8', quorum._status_page() WHERE path = '/'
 	UNION ALL
-	SELECT 200, 'application/json', quorum._cluster()::text WHERE path = '/cluster'
+	SELECT 200, 'application/json', quorum._public_cluster()::text WHERE path = '/cluster'
 	UNION ALL
 	-- of this member and the cluster; other members' troubles are theirs
 	SELECT CASE WHEN bool_or(state = 'critical' AND coalesce(node_name = current_setting('quorum.node_name', true), true)) THEN 503 ELSE 200 END,
-		'application/json', jsonb_agg(h)::text
+		'application/json', jsonb_agg(quorum._public_check(to_jsonb(h)))::text
 	FROM quorum.health h WHERE path = '/health' HAVING count(*) > 0
 	UNION ALL
 	SELECT 200, 'text/plain; version=0.0.4; charset=utf-8', string_agg(concat(
