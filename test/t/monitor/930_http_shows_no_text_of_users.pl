@@ -2,6 +2,7 @@
 #
 # Set-up: quorum.http_address, which is the subject.
 # Set-up: quorum.prepared_warning_age, so that a prepared transaction is reported at once.
+# Set-up: max_prepared_transactions, so that a transaction can be prepared.
 use strict;
 use warnings;
 
