@@ -431,6 +431,20 @@ typedef struct RangeTblEntry CompatPermission;
 #endif
 
 /*
+ * 16: pg_hba.conf can include files, and its tokens last until the file is freed. Before, they are
+ * in a child of the current memory context.
+ */
+#if PG_VERSION_NUM >= 160000
+#define compat_open_auth_file(name, elevel) open_auth_file(name, elevel, 0, NULL)
+#define compat_tokenize_auth_file(name, file, lines, elevel) tokenize_auth_file(name, file, lines, elevel, 0)
+#define compat_free_auth_file(file) free_auth_file(file, 0)
+#else
+#define compat_open_auth_file(name, elevel) AllocateFile(name, "r")
+#define compat_tokenize_auth_file(name, file, lines, elevel) ((void) tokenize_auth_file(name, file, lines, elevel))
+#define compat_free_auth_file(file) ((void) FreeFile(file))
+#endif
+
+/*
  * 17: wait events of extensions have names (c9af054653). Before, PostgreSQL shows all of
  * the class alike, but keeps the number.
  */

@@ -71,6 +71,8 @@
 #include "node/starting.h"
 #include "node/stats.h"
 #include "node/prepared_state.h"
+#include "pg/hba_rules.h"
+#include "pg/own_certificate.h"
 #include "prepared/prepared.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
@@ -114,6 +116,7 @@
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
 static ClientAuthentication_hook_type prev_client_authentication = NULL;
+static openssl_tls_init_hook_typ prev_tls_init = NULL;
 static planner_hook_type prev_planner = NULL;
 static needs_fmgr_hook_type prev_needs_fmgr = NULL;
 static fmgr_hook_type prev_fmgr = NULL;
@@ -123,6 +126,9 @@ static ExecutorRun_hook_type prev_executor_run = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
 static object_access_hook_type prev_object_access = NULL;
 static emit_log_hook_type prev_emit_log = NULL;
+static bool awaits_tls_init = false;
+
+#define INSTALL(hook, saved, function) (saved = hook, hook = function)
 
 /* ---------- shared memory ---------- */
 
@@ -164,9 +170,22 @@ shared_parts(void)
 	FEATURES_CALL(shmem_init);
 }
 
+/* The postmaster is about to load its certificate, at its start or at a reload. */
+static void
+tls_init(SSL_CTX *context, bool is_server_start)
+{
+	awaits_tls_init = false;
+	own_certificate_choose();
+	hba_rules_reload(context, ssl_setting_is_on(), MEMBER_ROLE);
+	prev_tls_init(context, is_server_start);
+}
+
 static void
 shmem_request(void)
 {
+	/* A later library has taken that hook without calling ours, as PostgreSQL's example of it does. */
+	if (awaits_tls_init)
+		INSTALL(openssl_tls_init_hook, prev_tls_init, tls_init);
 	if (prev_shmem_request)
 		prev_shmem_request();
 	shared_parts();
@@ -192,6 +211,8 @@ client_authentication(Port *port, int status)
 		prev_client_authentication(port, status);
 	if (strcmp(port->user_name, MEMBER_ROLE) != 0)
 		node_explain_login(port, status);
+	else if (status == STATUS_OK)
+		hba_rules_demand_scram(port);	/* or the other member could not bind the channel */
 	if (status != STATUS_OK)
 		return;
 	if (am_db_walsender)
@@ -653,8 +674,6 @@ hooks_install_invalidation(void)
 	CacheRegisterSyscacheCallback(AUTHMEMROLEMEM, plan_source_invalidated, (Datum) 0);
 }
 
-#define INSTALL(hook, saved, function) (saved = hook, hook = function)
-
 void
 hooks_install(void)
 {
@@ -662,6 +681,9 @@ hooks_install(void)
 	INSTALL(shmem_request_hook, prev_shmem_request, shmem_request);
 	INSTALL(shmem_startup_hook, prev_shmem_startup, shmem_startup);
 	INSTALL(ClientAuthentication_hook, prev_client_authentication, client_authentication);
+	awaits_tls_init = own_certificate_install();
+	if (awaits_tls_init)
+		INSTALL(openssl_tls_init_hook, prev_tls_init, tls_init);
 	INSTALL(planner_hook, prev_planner, plan_query);
 	INSTALL(needs_fmgr_hook, prev_needs_fmgr, needs_fmgr);
 	INSTALL(fmgr_hook, prev_fmgr, function_event);

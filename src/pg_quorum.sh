@@ -279,10 +279,22 @@ ask()
 	quiet=1 sql plain "$@"
 }
 
+# encrypted MEMBER COMMAND...: a member sends its secret or its data, so the command must not fall back
+# to plain text, unless the caller has set up TLS. Most members have a certificate of their own
+# making, which ~/.postgresql/root.crt would not accept.
+encrypted()
+{
+	if [[ $1 =~ (sslmode|sslrootcert|service)[[:space:]]*= || -n ${PGSSLMODE:-}${PGSSLROOTCERT:-}${PGSERVICE:-} ]]; then
+		"${@:2}"
+	else
+		PGSSLMODE=require PGSSLROOTCERT=/dev/null/none "${@:2}"
+	fi
+}
+
 # ask_member MEMBER QUERY
 ask_member()
 {
-	run_psql "$2" -A -t -d "$1"
+	encrypted "$1" run_psql "$2" -A -t -d "$1"
 }
 
 # On a full disk, PostgreSQL fails connections to a database whose cache file it has to write first.
@@ -475,7 +487,7 @@ clone()
 	is_local_host "$host" && ! is_connection_string || die "clone writes into a directory of this machine; run it on the new server"
 	[ -n "$name" ] && [ -n "$address" ] || die 'clone needs --name and --address of the new member'
 	case $name$address in *"'"*) die 'no quotes in names' ;; esac
-	run pg_basebackup -d "$member" -D "$dir" -X stream -c fast
+	encrypted "$member" run pg_basebackup -d "$member" -D "$dir" -X stream -c fast
 	say "quorum.node_name = '$name', quorum.address = '$address' in $dir/postgresql.auto.conf"
 	printf "quorum.node_name = '%s'\nquorum.address = '%s'\n" "$name" "$address" >>"$dir/postgresql.auto.conf"
 	warn_each "$(databases_in_copy "$member" 2>/dev/null || true)"

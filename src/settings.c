@@ -349,7 +349,7 @@ define_member(void)
 							   PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.copy_conninfo",
 							   "Connection parameters for the SQL port of the source member.",
-							   "They override the parameters that members announce: "
+							   "They override the parameters that members announce, but cannot turn TLS off: "
 							   "user, passfile, sslmode, sslrootcert, host, port ...",
 							   &quorum_copy_conninfo, "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_conninfo, NULL, NULL);

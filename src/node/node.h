@@ -459,7 +459,8 @@ typedef enum NodeSqlCertificate
 {
 	SQL_CERTIFICATE_FOREIGN = 1,	/* for neither of these, or it has not */
 	SQL_CERTIFICATE_OF_HOST,	/* of the member's quorum.address */
-	SQL_CERTIFICATE_OF_NAME		/* the member's quorum.node_name */
+	SQL_CERTIFICATE_OF_NAME,	/* the member's quorum.node_name */
+	SQL_CERTIFICATE_UNSIGNED	/* quorum.ssl is off; 1.3 sends 0 then, and may offer no TLS */
 } NodeSqlCertificate;
 
 /* How a member's SQL port is reached. */

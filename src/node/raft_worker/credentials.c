@@ -47,6 +47,7 @@
 #include "lib/address.h"
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"
+#include "pg/own_certificate.h"
 
 #define SECRET_NAME			"secret"
 #define SECRET_FILE			SMALL_FILE_DIRECTORY "/" SECRET_NAME
@@ -346,6 +347,8 @@ sql_certificate(const TpTls *tls)
 	char		host[NODE_ADDRESS_LEN];
 	int			port;
 
+	if (!ssl_setting_is_on())
+		return SQL_CERTIFICATE_FOREIGN; /* the server shows one of its own making */
 	if (host_port_parse(quorum_address, host, &port) && tp_tls_vouches_for(tls, file, host))
 		return SQL_CERTIFICATE_OF_HOST;
 	return tp_tls_vouches_for(tls, file, quorum_node_name) ? SQL_CERTIFICATE_OF_NAME : SQL_CERTIFICATE_FOREIGN;
@@ -392,6 +395,7 @@ load_tls(Worker *w, char *error)
 		tp_set_tls(w->tp, NULL);
 		tls_in_use = false;
 		w->certificate_expires = 0;
+		w->sql_login.certificate = SQL_CERTIFICATE_UNSIGNED;
 		return true;
 	}
 	if (ca[0] == '\0')

@@ -405,7 +405,7 @@ task_not_connected(Task *task, const char *reason)
 	answer->detail = pstrdup("Members read each other's tables over ordinary connections.");
 	answer->hint = pstrdup(task->c != NULL && is_not_admitted(task->c->remote) ?
 						   "Let role " MEMBER_ROLE " in from this server by pg_hba.conf there (scram-sha-256), or set quorum.copy_conninfo (user, passfile, sslmode, ...) here." :
-						   "Set quorum.copy_conninfo if another host, port or user is to be used.");
+						   "Set quorum.copy_conninfo if another host, port or user is to be used. Over TCP, members need TLS and scram-sha-256.");
 	if (task->c != NULL)
 		connection_close(task->c);
 	task->c = NULL;

@@ -21,6 +21,7 @@
 #include "node/remote/member_conn.h"
 #include "node/remote/member_role.h"
 #include "node/shared_state.h"
+#include "node/version.h"
 
 const char *
 node_ssl_setting(const char *name)
@@ -35,18 +36,27 @@ node_ssl_setting(const char *name)
 	return value != NULL ? value : "";
 }
 
+/* The value that quorum.copy_conninfo gives to that keyword, or NULL. */
+static char *
+configured(const char *keyword)
+{
+	PQconninfoOption *options = PQconninfoParse(quorum_copy_conninfo ? quorum_copy_conninfo : "", NULL);
+	char	   *value = NULL;
+
+	for (PQconninfoOption *o = options; o != NULL && o->keyword != NULL; o++)
+		if (o->val != NULL && strcmp(o->keyword, keyword) == 0)
+			value = pstrdup(o->val);
+	PQconninfoFree(options);
+	return value;
+}
+
 /* Does quorum.copy_conninfo set one of these keywords, which end with NULL? */
 static bool
 is_configured(const char *const *keywords)
 {
-	PQconninfoOption *options = PQconninfoParse(quorum_copy_conninfo ? quorum_copy_conninfo : "", NULL);
-	bool		found = false;
-
-	for (PQconninfoOption *o = options; o != NULL && o->keyword != NULL; o++)
-		for (const char *const *keyword = keywords; o->val != NULL && *keyword != NULL; keyword++)
-			found |= strcmp(o->keyword, *keyword) == 0;
-	PQconninfoFree(options);
-	return found;
+	while (*keywords != NULL && configured(*keywords) == NULL)
+		keywords++;
+	return *keywords != NULL;
 }
 
 static bool
@@ -55,6 +65,14 @@ has_own_credentials(void)
 	static const char *const keywords[] = {"user", "password", "passfile", NULL};
 
 	return is_configured(keywords);
+}
+
+static bool
+has_own_verification(void)
+{
+	const char *mode = configured("sslmode");
+
+	return mode != NULL && strncmp(mode, "verify-", strlen("verify-")) == 0;
 }
 
 static bool
@@ -100,6 +118,18 @@ append_host(StringInfo to, const NodeSqlAddress *sql)
 	conninfo_append(to, "hostaddr", psprintf("%s,", ip));
 }
 
+/* A member of 1.3 may offer no TLS. No such member is left once the cluster's version has risen. */
+static bool
+needs_tls(const NodeSqlAddress *sql)
+{
+	const char *host = configured("host");
+
+	if (is_unixsock_path(host != NULL ? host : sql->host) && configured("hostaddr") == NULL)
+		return false;
+	return quorum_ssl == QUORUM_SSL_REQUIRE || sql->certificate == SQL_CERTIFICATE_UNSIGNED ||
+		published_cluster_version() >= PGQ_V1_4;
+}
+
 /*
  * Require TLS, and that the other end of it is this member, before a password
  * is sent. Its certificate shows that if the members' authority has signed it.
@@ -110,14 +140,18 @@ append_tls(StringInfo to, const NodeSqlAddress *sql)
 {
 	static const char *const own_route[] = {"host", "hostaddr", "port", "sslmode", NULL};
 	bool		by_name = sql->certificate == SQL_CERTIFICATE_OF_NAME && is_numeric_host(sql->host);
+	bool		is_signed = quorum_ssl == QUORUM_SSL_REQUIRE && (by_name || sql->certificate == SQL_CERTIFICATE_OF_HOST);
 
-	conninfo_append(to, "sslmode", "require");
-	if (is_configured(own_route))
-		return;
 	conninfo_append(to, "gssencmode", "disable");	/* or it would replace TLS */
-	if (!by_name && sql->certificate != SQL_CERTIFICATE_OF_HOST)
+	if (has_own_verification())
+		return;
+	if (!is_signed || is_configured(own_route))
 	{
+		conninfo_append(to, "sslmode", "require");
 		conninfo_append(to, "channel_binding", "require");
+
+		/* libpq would verify the certificate by ~/.postgresql/root.crt, if there is such a file. */
+		conninfo_append(to, "sslrootcert", DEVNULL "/none");
 		return;
 	}
 	if (by_name)
@@ -144,13 +178,14 @@ append_tls(StringInfo to, const NodeSqlAddress *sql)
  * does not listen on loopback: there pg_hba.conf usually requires a role named
  * after the operating system user.
  *
- * If the Raft transport uses TLS, so does this connection. Of a keyword's
- * values the last one counts, so quorum.copy_conninfo overrides all of this.
+ * Of a keyword's values the last one counts, so quorum.copy_conninfo overrides
+ * all of this. It cannot turn TLS off, though.
  */
 char *
 member_conninfo_with(const NodeSqlAddress *sql, const char *options)
 {
 	bool		by_socket = is_unixsock_path(sql->host);
+	bool		is_encrypted = needs_tls(sql);
 	StringInfoData text;
 
 	initStringInfo(&text);
@@ -173,9 +208,11 @@ member_conninfo_with(const NodeSqlAddress *sql, const char *options)
 	conninfo_append(&text, "options", options);
 	appendStringInfoString(&text, "connect_timeout='10' keepalives='1' keepalives_idle='10' "
 						   "keepalives_interval='5' keepalives_count='3' tcp_user_timeout='30000' ");
-	if (quorum_ssl == QUORUM_SSL_REQUIRE && !by_socket)
+	if (is_encrypted)
 		append_tls(&text, sql);
 	appendStringInfoString(&text, quorum_copy_conninfo ? quorum_copy_conninfo : "");
+	if (is_encrypted && configured("sslmode") != NULL && !has_own_verification())
+		conninfo_append(&text, "sslmode", "require");
 	return text.data;
 }
 
