@@ -4,7 +4,7 @@
  *		Offering TLS on the SQL port of a server that has no certificate.
  *
  * If ssl is off, or if it is on and there are no certificate files, the postmaster makes a
- * certificate. Nobody can verify that certificate, but SCRAM can bind a login to it. Its key exists
+ * certificate. No authority has signed it, but SCRAM can bind a login to it. Its key exists
  * only in memory and until the server stops, so no backup has it, and no two servers share it.
  *
  * PostgreSQL sets up TLS at its start and at each reload, from the variables behind the SSL

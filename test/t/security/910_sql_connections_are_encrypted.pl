@@ -30,7 +30,7 @@ sub tcp { return "host=127.0.0.1 dbname=$db port=" . $_[0]->port; }
 
 my $HOW = q(SELECT CASE WHEN ssl THEN 'encrypted' ELSE 'plain' END FROM pg_stat_ssl WHERE pid = pg_backend_pid());
 
-# How a client gets into n2, or its error. Without a fallback, "require" stands for PgBouncer's "prefer".
+# How a client gets into n2, or its error. "require" stands for the clients that do not fall back.
 sub client
 {
 	IPC::Run::run([ qw(psql -XAtw -c), $HOW, tcp($n2) . " sslmode=require sslrootcert=$dir/none @_" ], '>&', \my $output);
@@ -145,6 +145,21 @@ for my $mode ('disable', 'require')
 	like(client("sslmode=$mode user=copier"), qr/pg_hba.conf rejects/, "sslmode=$mode: hostnossl rejects a client");
 	like(client("sslmode=$mode user=other"), qr/no pg_hba.conf entry/, "sslmode=$mode: hostssl and a quoted \"all\" admit nobody");
 }
+
+# PgBouncer takes an offer of TLS, and does not try again without it.
+{
+	my $port = PostgreSQL::Test::Cluster::get_free_port();
+
+	append_to_file("$dir/users", qq("app" "right"\n));
+	append_to_file("$dir/pgbouncer.ini", join "\n", '[databases]', "$db = " . tcp($n2), '[pgbouncer]', "unix_socket_dir = $dir",
+		"listen_port = $port", 'auth_type = trust', "auth_file = $dir/users", "server_tls_sslmode = prefer\n");
+	my $pooler = IPC::Run::start([ '/usr/sbin/pgbouncer', "$dir/pgbouncer.ini" ], '>&', "$dir/pgbouncer.log");
+
+	QuorumCluster::poll(sub { -e "$dir/.s.PGSQL.$port" && slurp_file("$dir/pgbouncer.log") =~ /process up/ });
+	is(client("host=$dir port=$port user=app connect_timeout=$QuorumCluster::PATIENCE_S"), 'encrypted', 'hostnossl admits PgBouncer');
+	$pooler->kill_kill;
+}
+
 $n2->append_conf('pg_hba.conf', 'hostnossl all other all trust');
 like(client('user=other'), qr/no pg_hba.conf entry/, 'a new line does not count before a reload');
 rules('hostnossl all other all trust', 'hostssl nonsense');
