@@ -165,6 +165,13 @@ like(client('user=other'), qr/no pg_hba.conf entry/, 'a new line does not count 
 rules('hostnossl all other all trust', 'hostssl nonsense');
 like(client('user=other'), qr/no pg_hba.conf entry/, 'nor in a file that PostgreSQL refuses');
 is(client('user=app password=right'), 'encrypted', 'the former lines stay in force then');
+SKIP:
+{
+	skip 'pg_hba.conf includes files from PostgreSQL 16 on', 1 if QuorumCluster::major() < 16;
+	append_to_file($n2->data_dir . '/included', qq(hostnossl all "/^oth.{1,2}r\$" all trust\n));
+	rules('include included');
+	is(client('user=other'), 'encrypted', 'the lines of an included file count, with their regular expressions');
+}
 rules('hostnossl all quorum_member all reject', 'hostssl all quorum_member all scram-sha-256', 'hostssl all other all trust');
 like(member(), qr/encrypted/, 'lines for the members alone can demand TLS');
 
