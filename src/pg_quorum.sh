@@ -445,15 +445,21 @@ warn_each()
 	[ -z "$1" ] || echo "pg_quorum: warning: ${1//$'\n'/$'\n'pg_quorum: warning: }" >&2
 }
 
-# The copy of another database stays as it is today. A role that may only replicate gets no
-# answer.
-databases_in_copy()
+# ask_home MEMBER QUERY: in its home database
+ask_home()
 {
 	local member=$1 replicated
 
 	replicated=$(ask_member "$(in_database postgres "$member")" 'SHOW quorum.database') &&
 		member=$(in_database "$replicated" "$member")
-	ask_member "$member" "SELECT format('the copy has database \"%s\", whose tables are not replicated: '
+	ask_member "$member" "$2"
+}
+
+# The copy of another database stays as it is today. A role that may only replicate gets no
+# answer.
+databases_in_copy()
+{
+	ask_home "$1" "SELECT format('the copy has database \"%s\", whose tables are not replicated: '
 		'they keep the rows of today, also when this server takes over. Drop them there', name)
 		FROM quorum._other_databases() WHERE has_tables IS NOT FALSE ORDER BY name"
 }
@@ -468,6 +474,22 @@ databases_left_behind()
 		GROUP BY name ORDER BY name"
 }
 
+# copy_secret MEMBER DIR: a base backup has only a note in the place of the secret
+# (src/node/raft_worker/secret_file.c). A role that may make a token gets the secret from there.
+copy_secret()
+{
+	local escaped file=$2/pg_quorum/pgsql_tmp.secret
+
+	grep -qs 'pgsql_tmp[.]secret' "$2/pg_quorum/secret" || return 0
+	if ! escaped=$(ask_home "$1" "SELECT regexp_replace(split_part(quorum.join_token(), '-', 2), '(..)', ':\\1', 'g')" 2>/dev/null); then
+		warn_each "the copy lacks the cluster's secret, which this role may not read: join as a superuser"
+	elif [ -n "$escaped" ]; then
+		say "the secret of quorum.join_token() in $file"
+		(umask 077; printf '%b\n' "${escaped//:/\\x}" >"$file")
+		sync "$file" "$2/pg_quorum"
+	fi
+}
+
 clone()
 {
 	local member=$1 dir=$2
@@ -478,6 +500,7 @@ clone()
 	run pg_basebackup -d "$member" -D "$dir" -X stream -c fast
 	say "quorum.node_name = '$name', quorum.address = '$address' in $dir/postgresql.auto.conf"
 	printf "quorum.node_name = '%s'\nquorum.address = '%s'\n" "$name" "$address" >>"$dir/postgresql.auto.conf"
+	copy_secret "$member" "$dir"
 	warn_each "$(databases_in_copy "$member" 2>/dev/null || true)"
 	hide_passwords "Check port and addresses in its configuration, start it, and: pg_quorum join '$member'"
 }

@@ -319,7 +319,7 @@ define_member(void)
 	DefineCustomStringVariable("quorum.secret_file",
 							   "File containing the shared secret that authenticates members.",
 							   "At least 16 bytes; owned by the server's user with mode 0600, or by root with 0640. "
-							   "Empty: pg_quorum/secret in the data directory, which quorum.create_cluster makes.",
+							   "Empty: pg_quorum/pgsql_tmp.secret in the data directory, which quorum.create_cluster makes.",
 							   &quorum_secret_file, "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.member_kind",

@@ -16,6 +16,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "pgstat.h"
 #include "postmaster/bgworker.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
@@ -149,6 +150,17 @@ hide_secrets(char *str, bool ours)
 	if (ours || (strstr(str, "copy_conninfo") != NULL && is_privileged()))
 		found |= hide_password(str);
 	return found;
+}
+
+/* A join can take hours, and pg_read_all_stats may read the statements of all sessions meanwhile. */
+void
+log_secrets_hide_activity(void)
+{
+	char	   *statement = pstrdup(debug_query_string != NULL ? debug_query_string : "");
+
+	if (hide_tokens(statement))
+		pgstat_report_activity(STATE_RUNNING, statement);
+	pfree(statement);
 }
 
 void

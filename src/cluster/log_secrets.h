@@ -12,5 +12,6 @@
 
 /* For emit_log_hook. applying: this process runs another member's statements. */
 extern void log_secrets_hide(ErrorData *edata, bool applying);
+extern void log_secrets_hide_activity(void);
 
 #endif							/* PGQ_LOG_SECRETS_H */

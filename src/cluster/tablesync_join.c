@@ -20,6 +20,7 @@
 #include "utils/guc.h"
 
 #include "cluster/cluster.h"
+#include "cluster/log_secrets.h"
 #include "copy/tablesync_source.h"
 #include "feature.h"
 #include "lib/backend_util.h"
@@ -227,6 +228,7 @@ quorum_join_cluster(PG_FUNCTION_ARGS)
 		token = NULL;
 	if (token != NULL)
 		error_context_stack = &hider;
+	log_secrets_hide_activity();
 	if (!PG_ARGISNULL(3))
 		kind = member_kind_parse(text_to_cstring(PG_GETARG_TEXT_PP(3)));
 

@@ -146,17 +146,23 @@ write_temporary(const char *tmp, const char *magic, const void *payload, Size le
 }
 
 bool
+small_file_replace(const char *path, const char *magic, const void *payload, Size len)
+{
+	char		tmp[MAXPGPATH];
+
+	snprintf(tmp, sizeof(tmp), "%s.tmp", path);
+
+	/* durable_rename() fsyncs the file before the rename, and the directory after it. */
+	return write_temporary(tmp, magic, payload, len, LOG) && durable_rename(tmp, path, LOG) == 0;
+}
+
+bool
 small_file_write(const char *name, const char *magic, const void *payload, Size len)
 {
 	char		path[MAXPGPATH];
-	char		tmp[MAXPGPATH];
 
 	snprintf(path, sizeof(path), SMALL_FILE_DIRECTORY "/%s", name);
-	snprintf(tmp, sizeof(tmp), SMALL_FILE_DIRECTORY "/%s.tmp", name);
-
-	/* durable_rename() fsyncs the file before the rename, and the directory after it. */
-	return ensure_directory() && write_temporary(tmp, magic, payload, len, LOG) &&
-		durable_rename(tmp, path, LOG) == 0;
+	return ensure_directory() && small_file_replace(path, magic, payload, len);
 }
 
 bool

@@ -34,9 +34,12 @@ typedef enum SmallFileResult
  */
 extern bool small_file_write(const char *name, const char *magic, const void *payload, Size len);
 
+/* The same for a file anywhere, whose directory exists. */
+extern bool small_file_replace(const char *path, const char *magic, const void *payload, Size len);
+
 /*
- * The same for a file that a member cannot work without replacing.  After the first call this
- * succeeds on a full disk too, unless the content needs more blocks than before.
+ * small_file_write() for a file that a member cannot work without replacing.  After the first call
+ * this succeeds on a full disk too, unless the content needs more blocks than before.
  */
 extern bool small_file_update(const char *name, const char *magic, const void *payload, Size len);
 

@@ -22,6 +22,7 @@ PG_FUNCTION_INFO_V1(quorum_worker_shortage);
 PG_FUNCTION_INFO_V1(quorum_merge_stall);
 PG_FUNCTION_INFO_V1(quorum_sql_failure);
 PG_FUNCTION_INFO_V1(quorum_certificate_trouble);
+PG_FUNCTION_INFO_V1(quorum_exposed_credentials);
 PG_FUNCTION_INFO_V1(quorum_inventory_checksum);
 PG_FUNCTION_INFO_V1(quorum_slot_names);
 PG_FUNCTION_INFO_V1(quorum_is_behind);
@@ -134,6 +135,13 @@ quorum_certificate_trouble(PG_FUNCTION_ARGS)
 	const NodeReport *report = &member_status(PG_GETARG_INT64(0))->report;
 
 	return text_or_null(report->certificate_trouble, &fcinfo->isnull);
+}
+
+/* _exposed_credentials(node_id) - as that member reports them */
+Datum
+quorum_exposed_credentials(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT64(member_status(PG_GETARG_INT64(0))->report.exposed);
 }
 
 /* _inventory_checksum(node_id) - as that member reports it; 0 if it does not */

@@ -22,6 +22,12 @@
 #define REPORT_FAILURE_LEN	320
 #define REPORT_SLOTS_LEN	1024
 
+/* See raft_worker/exposure.c. The view quorum.health knows these numbers. */
+#define EXPOSED_SECRET		1
+#define EXPOSED_KEY			2
+#define EXPOSED_CONNINFO	4
+#define EXPOSED_CLUSTER_ID	8
+
 typedef struct NodeReport
 {
 	uint32		server_version; /* server_version_num; 0: the member does not
@@ -38,6 +44,7 @@ typedef struct NodeReport
 	uint32		lacks_log_space;	/* it cannot make the log's next segment */
 	uint64		log_room;		/* if so, the bytes that still fit */
 	uint64		certificate_expires;	/* seconds since 1970; 0: none in use */
+	uint32		exposed;		/* the credentials in its base backups: EXPOSED_* */
 	uint64		commits;		/* by local sessions since server start */
 	uint64		conflicts;		/* refused, or aborted by an apply conflict */
 	uint32		worker_shortage_s;	/* for how long jobs have lacked a slot */

@@ -50,6 +50,10 @@ AS 'MODULE_PATHNAME', 'quorum_failed_prepares' LANGUAGE C VOLATILE STRICT PARALL
 CREATE FUNCTION quorum._certificate_trouble(node_id bigint) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_certificate_trouble' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
+-- The credentials that that member's base backups have, as the bits EXPOSED_* of src/node/report.h.
+CREATE FUNCTION quorum._exposed_credentials(node_id bigint) RETURNS bigint
+AS 'MODULE_PATHNAME', 'quorum_exposed_credentials' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+
 -- Settings are read with missing_ok.  The planner reads them before a function has loaded the library,
 -- and its error would hide the one that names shared_preload_libraries.
 CREATE VIEW quorum.health AS
@@ -238,6 +242,17 @@ WITH s AS MATERIALIZED (
 	SELECT 7, 'certificates', node_name, 'warning', trouble,
 		'Its present connections go on, but new ones or a restart can fail. Correct its certificate, key or CA file, and reload that server.'
 	FROM m, quorum._certificate_trouble(node_id) trouble WHERE reachable AND trouble IS NOT NULL
+	UNION ALL
+	SELECT 7, 'credentials', node_name, 'warning', finding, advice
+	FROM m, quorum._exposed_credentials(node_id) exposed, (VALUES
+		(1, 'its base backups have the secret',
+			'A role with REPLICATION can become a member. Reload that server, which moves the secret; if the warning stays, put quorum.secret_file outside the data directory. Then replace the secret.'),
+		(2, 'its base backups have the key of its certificate',
+			'A role with REPLICATION can pose as that member. Set quorum.secret_file on all members; or give it a new key outside the data directory, and revoke the old certificate.'),
+		(4, 'its base backups have a password or key of quorum.copy_conninfo',
+			'A role with REPLICATION can log in as the members do. Change it, and name a passfile or sslkey outside the data directory.'),
+		(8, 'its secret is the cluster''s id, which every role can read', 'Replace the secret on all members.')) e(flag, finding, advice)
+	WHERE reachable AND exposed & flag <> 0
 	UNION ALL
 	SELECT 7, 'privileges', s.node_name, 'warning',
 		array_to_string((array_agg(privilege ORDER BY privilege ~ 'quorum[.]_', privilege))[:5], '; ') ||

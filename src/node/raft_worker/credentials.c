@@ -10,8 +10,8 @@
  * The first member generates that file (credentials_create), and others
  * receive the secret in the result of quorum.join_token().
  *
- * pg_quorum/secret is a text file with mode 0600. The Raft worker writes it
- * atomically before creating the log. A secret left without a log by a crash
+ * The secret is a line of text, which secret_file.c keeps out of base backups.
+ * The Raft worker writes it before creating the log. One left without a log by a crash
  * is replaced by the next attempt to create or join a cluster.
  *
  * SQL connections between members (node/remote/member_conn.c) log in as
@@ -36,8 +36,6 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 #include <openssl/sha.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "fmgr.h"
 #include "utils/builtins.h"
@@ -45,13 +43,10 @@
 
 #include "lib/backend_util.h"
 #include "lib/address.h"
-#include "lib/small_file.h"
+#include "node/raft_worker/secret_file.h"
 #include "node/raft_worker/worker.h"
 
-#define SECRET_NAME			"secret"
-#define SECRET_FILE			SMALL_FILE_DIRECTORY "/" SECRET_NAME
 #define BLANKS				" \t\r\n"
-#define OLD_SUFFIX			".old"
 #define NEW_SECRET_BYTES	16	/* written as hex */
 
 PG_FUNCTION_INFO_V1(quorum_join_token);
@@ -206,16 +201,17 @@ static void
 read_old_secret(const char *path, Secret *old)
 {
 	char		old_path[MAXPGPATH];
+	char		place[MAXPGPATH];
 	char		error[TP_TEXT_LEN];
 
-	snprintf(old_path, sizeof(old_path), "%s" OLD_SUFFIX, path);
-	if (access(old_path, F_OK) != 0)
+	snprintf(old_path, sizeof(old_path), "%s" OLD_SECRET_SUFFIX, path);
+	if (!secret_file_find(old_path, place))
 		return;
-	if (!tp_read_secret_file(old_path, old->bytes, &old->len, error))
+	if (!tp_read_secret_file(place, old->bytes, &old->len, error))
 		ereport(LOG, (errmsg("the old secret is not accepted: %s", error)));
 	else
 		ereport(LOG,
-				(errmsg("the old secret in file \"%s\" is accepted, too", old_path),
+				(errmsg("the old secret in file \"%s\" is accepted, too", file_exists(old_path) ? old_path : place),
 				 errhint("When all members have the new one, remove the file and reload the configuration.")));
 	trim_secret(old);
 }
@@ -227,9 +223,10 @@ load_secret(Worker *w, char *error)
 	Secret		current = {.len = 0};
 	Secret		old = {.len = 0};
 
+	secret_files_hide();
 	if (path != NULL)
 	{
-		if (!tp_read_secret_file(path, current.bytes, &current.len, error))
+		if (!secret_file_read(path, current.bytes, &current.len, error))
 			return false;
 		trim_secret(&current);
 		read_old_secret(path, &old);
@@ -241,41 +238,31 @@ load_secret(Worker *w, char *error)
 	return true;
 }
 
-static bool
-write_secret(const uint8 *bytes, size_t len, char *error)
-{
-	mode_t		mask = umask(S_IRWXG | S_IRWXO);	/* also where the data
-													 * directory is open to a
-													 * group */
-	uint8		line[TP_SECRET_MAX_BYTES + 1];
-	bool		good;
-
-	memcpy(line, bytes, len);
-	line[len] = '\n';
-	good = small_file_write(SECRET_NAME, NULL, line, len + 1);
-	if (!good)
-		snprintf(error, TP_TEXT_LEN, "could not write file \"%s\": %s", SECRET_FILE, strerror(errno));
-	umask(mask);
-	explicit_bzero(line, sizeof(line));
-	return good;
-}
-
-/* Is pg_quorum/secret the secret in use? */
+/* Is the secret in use ours to write? The administrator's is not, unless a backup has left it out. */
 static bool
 uses_own_file(void)
 {
-	return secret_path() != NULL && strcmp(secret_path(), SECRET_FILE) == 0;
+	const char *path = secret_path();
+
+	return path != NULL && (strcmp(path, SECRET_FILE) == 0 || secret_file_is_left_out(path));
 }
 
-/*
- * Remove our secret when the cluster is dissolved; never the administrator's
- * file.
- */
-void
-credentials_remove(void)
+/* Is this a copy of a member that needs a token, or a new secret? */
+bool
+credentials_are_left_out(void)
 {
-	(void) unlink(SECRET_FILE);
-	(void) unlink(SECRET_FILE OLD_SUFFIX);
+	return secret_path() != NULL && secret_file_is_left_out(secret_path());
+}
+
+/* The conversion of the first release makes it so, for members that had no secret. */
+bool
+credentials_secret_is_cluster_id(const Worker *w)
+{
+	char		id[2 * sizeof(w->cluster_id)];
+
+	(void) hex_encode((const char *) w->cluster_id, sizeof(w->cluster_id), id);
+	return (secret.len == sizeof(id) && memcmp(secret.bytes, id, sizeof(id)) == 0) ||
+		(old_secret.len == sizeof(id) && memcmp(old_secret.bytes, id, sizeof(id)) == 0);
 }
 
 /*
@@ -296,7 +283,7 @@ credentials_create(Worker *w, char *error)
 		return false;
 	}
 	(void) hex_encode((const char *) bytes, sizeof(bytes), buf);
-	return write_secret((const uint8 *) buf, sizeof(buf), error) && credentials_load(w, error);
+	return secret_file_write(secret_path(), (const uint8 *) buf, sizeof(buf), error) && credentials_load(w, error);
 }
 
 /* ---------- a server that joins ---------- */
@@ -312,7 +299,7 @@ credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error)
 	Secret		offered = {.len = token_len};
 	Secret		none = {.len = 0};
 
-	if (!uses_own_file() || (token_len == 0 && access(SECRET_FILE, F_OK) == 0))
+	if (!uses_own_file() || (token_len == 0 && !credentials_are_left_out()))
 		return credentials_load(w, error);
 	error[0] = '\0';
 	if (token_len == 0)
@@ -333,7 +320,7 @@ credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error)
 bool
 credentials_keep(const uint8 *token, size_t token_len, char *error)
 {
-	return token_len == 0 || !uses_own_file() || write_secret(token, token_len, error);
+	return token_len == 0 || !uses_own_file() || secret_file_write(secret_path(), token, token_len, error);
 }
 
 /* ---------- certificates ---------- */
@@ -471,7 +458,7 @@ quorum_join_token(PG_FUNCTION_ARGS)
 	char	   *token;
 
 	node_require(NEED_MEMBERSHIP);
-	if (path != NULL && !tp_read_secret_file(path, own.bytes, &own.len, error))
+	if (path != NULL && !secret_file_read(path, own.bytes, &own.len, error))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("%s", error)));
 	trim_secret(&own);

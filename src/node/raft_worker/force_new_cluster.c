@@ -20,6 +20,8 @@
  * The new cluster id fences off the old members: the handshake rejects
  * connections between different clusters in either direction (handshake.c).
  *
+ * A base backup lacks the secret, so it makes a new one first.
+ *
  * The file pg_quorum/forced holds the new cluster id and a message that
  * quorum.status shows while we are alone. It is written before the metadata,
  * and ignored unless the log has the same id. By it tablesync_open() knows that
@@ -214,10 +216,15 @@ force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_are_whole)
 	ForcedFile	file;
 	char		old_id[64];
 	char		new_id[64];
-	char		error[RLOG_ERROR_LEN];
+	char		error[Max(RLOG_ERROR_LEN, TP_TEXT_LEN)];
 
 	if (!may_force(w, procno, xact_id, tables_are_whole, &last, &tables_count))
 		return;
+	if (credentials_are_left_out() && !credentials_create(w, error))
+	{
+		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, "%s", error);
+		return;
+	}
 	if (w->state != WORKER_RUNNING && snapshot_has_log(last, &last))
 		tables_count = false;
 	memset(&file, 0, sizeof(file));

@@ -37,6 +37,7 @@
 #include "lib/disk_reserve.h"
 #include "lib/small_file.h"
 #include "node/raft_worker/history.h"
+#include "node/raft_worker/secret_file.h"
 #include "node/raft_worker/worker.h"
 
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
@@ -311,7 +312,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	}
 	fsync_fname(NODE_DIRECTORY, true);
 	(void) rmtree(NEW_LOG_DIRECTORY, true);
-	credentials_remove();
+	secret_files_remove();
 	readmission_forget();
 	history_forget();
 	(void) disk_reserve_release();

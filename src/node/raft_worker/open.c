@@ -55,6 +55,7 @@ worker_configure(Worker *w)
 	RaftConfig	config;
 
 	discover_configure();
+	exposure_configure();
 	if (w->state == WORKER_HALTED)
 	{
 		worker_open(w);

@@ -172,6 +172,7 @@ status_report(Worker *w)
 	report->sends_clear_text = node_sends_clear_text();
 	report->certificate_expires = w->certificate_expires;
 	strlcpy(report->certificate_trouble, w->certificate_trouble, sizeof(report->certificate_trouble));
+	report->exposed = w->exposed;
 	report->clock_fenced = clock_is_fenced(NULL, 0);
 	report->clock_offset_us = clock_offset_us();
 	report->max_prepared = (uint32) max_prepared_xacts;

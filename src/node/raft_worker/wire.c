@@ -110,6 +110,7 @@ static const MessageField ping_fields[] = {
 	TEXT_FIELD(WirePing, report.failing_job),
 	INT_FIELD(WirePing, report.log_awaits_tables),
 	INT_FIELD(WirePing, report.writer_since),
+	INT_FIELD(WirePing, report.exposed),
 };
 
 static const MessageField pong_fields[] = {

@@ -204,6 +204,7 @@ worker_maintain(Worker *w)
 		ProcessCatchupInterrupt();
 	check_clock_fence(w);
 	preload_guard_review(false);
+	exposure_review(w);
 	if (w->state == WORKER_ALONE)
 		discover_run(w);
 	if (w->state == WORKER_RUNNING)

@@ -665,6 +665,7 @@ struct Worker
 	WireSqlLogin sql_login;		/* ours */
 	WriterNews	writer_sent;	/* what peers know of the writer */
 	uint32		sql_role_sent;	/* the password's version that peers know */
+	uint32		exposed;		/* see NodeReport */
 	uint64		certificate_expires;	/* seconds since 1970; 0: none */
 	char		certificate_trouble[REPORT_FAILURE_LEN];	/* empty: none */
 	LagHistory	lag;
@@ -738,11 +739,16 @@ extern bool readmission_allows(Worker *w, const WireJoin *join);
 /* credentials.c; error: TP_TEXT_LEN */
 extern bool credentials_load(Worker *w, char *error);
 extern bool credentials_reload(Worker *w, char *error);
-extern void credentials_remove(void);
+extern bool credentials_are_left_out(void);
+extern bool credentials_secret_is_cluster_id(const Worker *w);
 extern bool credentials_create(Worker *w, char *error);
 extern bool credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error);
 extern bool credentials_keep(const uint8 *token, size_t token_len, char *error);
 extern void credentials_sql_password(const WireSqlLogin *login, char *password);
+
+/* exposure.c */
+extern void exposure_configure(void);
+extern void exposure_review(Worker *w);
 
 /* ready.c */
 extern void ready_process(Worker *w);

@@ -26,7 +26,7 @@ $one->safe_psql($db, q(SELECT quorum.add_database()));
 
 # --- the secret ---
 
-my $secret = $one->data_dir . '/pg_quorum/secret';
+my $secret = $one->data_dir . '/pg_quorum/pgsql_tmp.secret';
 is(sprintf('%o', (stat $secret)[2] & 07777), '600', 'create_cluster() has made a secret for the server alone');
 my $token = $one->safe_psql($db, 'SELECT quorum.join_token()');
 my $address = $c->address($one);

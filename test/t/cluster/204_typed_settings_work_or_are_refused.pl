@@ -65,7 +65,7 @@ $c->wait_for_leader($one);
 $c->fails_with($two, "SELECT quorum.join_cluster('127.0.0.1:$closed', 'join_token $token')", '22023', qr/DETAIL: +A token is/, 'a token with its heading');
 $c->fails_with($two, "SELECT quorum.join_cluster('postgres://n1/shop', '$token')", '22023', qr/invalid address/, 'a URL');
 
-my $secret = slurp_file($one->data_dir . '/pg_quorum/secret');
+my $secret = slurp_file($one->data_dir . '/pg_quorum/pgsql_tmp.secret');
 append_to_file("$secrets/saved", "\xef\xbb\xbf" . ($secret =~ s/\n/\r\n\r\n/r));
 chmod 0600, "$secrets/saved";
 restart_with("quorum.secret_file = '$secrets/saved'\n");

@@ -19,7 +19,7 @@ my $members = q(SELECT string_agg(node_name, ' ' ORDER BY node_id) FROM quorum.m
 
 $c->ddl('CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');
 my $cluster = $c->ask($one, 'SELECT cluster_id FROM quorum.status');
-append_to_file($secret, slurp_file($one->data_dir . '/pg_quorum/secret'));
+append_to_file($secret, slurp_file($one->data_dir . '/pg_quorum/pgsql_tmp.secret'));
 chmod 0600, $secret;
 
 sub add_peers

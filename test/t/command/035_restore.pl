@@ -54,11 +54,11 @@ $c->settle;
 my $clone = PostgreSQL::Test::Utils::tempdir_short() . '/new';
 my $port = PostgreSQL::Test::Cluster::get_free_port();
 my $raft_port = PostgreSQL::Test::Cluster::get_free_port();
-my ($host, $source, $member) = ($one->host, $one->port, $c->address($one));
+my ($host, $source) = ($one->host, $one->port);
 command_ok([ 'sh', '-c', qq(pg_basebackup -h $host -p $source -D $clone -X stream -c fast &&
 	printf "quorum.node_name = 'new'\nquorum.address = '127.0.0.1:$raft_port'\nport = $port\narchive_mode = off\n" >> $clone/postgresql.auto.conf &&
 	pg_ctl -D $clone -l $clone/log -w start >$clone/out &&
-	psql -h $host -p $port -d $db -c "SELECT quorum.join_cluster('$member')") ], 'one command clones a member');
+	pg_quorum join -D $clone 'host=$host port=$source') ], 'one command clones a member');
 $c->comes_to_be($one, q(SELECT is_voter FROM quorum.members WHERE node_name = 'new'), 't', 'and the clone votes');
 $one->safe_psql($db, q(SELECT quorum.remove_member('new')));
 system_or_bail('pg_ctl', '-D', $clone, '-m', 'immediate', 'stop');

@@ -183,7 +183,7 @@ $node->stop('fast');
 PostgreSQL::Test::Utils::system_or_bail('rm', '-rf', $node->data_dir);
 PostgreSQL::Test::RecursiveCopy::copypath($copy, $node->data_dir);
 chmod 0700, $node->data_dir;
-chmod 0600, $node->data_dir . '/pg_quorum/secret';
+chmod 0600, $node->data_dir . '/pg_quorum/pgsql_tmp.secret';
 $c->restart($node);
 # It has forgotten what it acknowledged: it must not help to elect a leader that
 # lacks it. With the one server gone that has everything, no acknowledged row
