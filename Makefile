@@ -70,7 +70,7 @@ override ISOLATION_TESTDB := postgres
 # bitcode: inlining our entry points into queries gains nothing.
 PG_CPPFLAGS = -DPGQ_VERSION='"$(PGQ_VERSION)"' -I$(here)src -isystem $(includedir_server) -I$(includedir)
 # WERROR=-Werror is for our own tests (test/lib/tools/stage.sh), not for a compiler that we have not seen.
-PG_CFLAGS = -std=gnu11 -Wall -Wextra $(WERROR) -Wno-unused-parameter \
+PG_CFLAGS = -std=gnu23 -Wall -Wextra $(WERROR) -Wno-unused-parameter \
 	-Wno-sign-compare -Wno-missing-field-initializers -fno-semantic-interposition -fno-plt -MMD -MP
 override with_llvm := no
 
@@ -101,6 +101,13 @@ uninstall-manual:
 	rm -f $(addprefix '$(DESTDIR)$(docdir)/$(docmoduledir)'/,$(MANUAL))
 
 src/node/version.o: $(here)pg_quorum.control
+
+# The source is C23. Clang is for a system that has no package of GCC 16, such as that of the container image.
+.PHONY: recent-compiler
+$(OBJS): | recent-compiler
+recent-compiler:
+	@printf '#if __GNUC__ < 16 && __clang_major__ < 22\n#error\n#endif\n' | $(CC) -E - >/dev/null 2>&1 || \
+		{ echo 'pg_quorum needs GCC 16 or Clang 22, and "$(CC)" is missing or older. Name another compiler, as in: make CC=clang-22' >&2; exit 1; }
 
 .PHONY: scripts
 scripts: $(DATA_built)

@@ -28,6 +28,7 @@
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
 #include "parser/parse_relation.h"
 #include "replication/origin.h"
 #include "storage/latch.h"
@@ -97,6 +98,22 @@ typedef int ProcNumber;
 	compat_foreach(type *, var, list, lfirst_node(type, compat_cell(var)))	/* NOLINT(bugprone-macro-parentheses) */
 #define foreach_int(var, list) compat_foreach(int, var, list, lfirst_int(compat_cell(var)))
 #define foreach_oid(var, list) compat_foreach(Oid, var, list, lfirst_oid(compat_cell(var)))
+#endif
+
+/*
+ * 16: the callbacks of tree walkers got prototypes (1c27d16e6e).  Before, they
+ * are declared with an empty list of parameters, which C23 reads as "none".
+ */
+#if PG_VERSION_NUM < 160000
+#define compat_walker(function) ((bool (*) (void)) (pg_funcptr_t) (function))
+#define compat_mutator(function) ((Node *(*) (void)) (pg_funcptr_t) (function))
+#define expression_tree_walker(node, walker, context) expression_tree_walker(node, compat_walker(walker), context)
+#define expression_tree_mutator(node, mutator, context) expression_tree_mutator(node, compat_mutator(mutator), context)
+#define query_tree_walker(query, walker, context, flags) query_tree_walker(query, compat_walker(walker), context, flags)
+#define query_tree_mutator(query, mutator, context, flags) query_tree_mutator(query, compat_mutator(mutator), context, flags)
+#define range_table_entry_walker(rte, walker, context, flags) range_table_entry_walker(rte, compat_walker(walker), context, flags)
+#define raw_expression_tree_walker(node, walker, context) raw_expression_tree_walker(node, compat_walker(walker), context)
+#define planstate_tree_walker(state, walker, context) planstate_tree_walker(state, compat_walker(walker), context)
 #endif
 
 /* Subcommands of ALTER TABLE that not every major has get numbers that none uses. */

@@ -326,7 +326,7 @@ node_request(NodeRequestKind kind, const void *data, Size len, int timeout_ms,
 {
 	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
 	NodePart	part = {data, len};
-	RaftXactId	xact_id = {0};
+	volatile RaftXactId xact_id = {0};
 	int64		deadline_us = timeout_ms > 0 ?
 		node_monotonic_us() + (int64) timeout_ms * 1000 : 0;
 

@@ -27,7 +27,7 @@ src ?= $(abspath $(here)../../src)
 
 WARN = -Wall -Wextra -Werror -Wmissing-prototypes -Wpointer-arith -Wvla -Wshadow \
 	-Wdeclaration-after-statement -Wno-missing-field-initializers -Wformat-security
-BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -DRAFT_SLOW_CHECKS -I$(src) -I$(here) $(WARN)
+BASE = -std=gnu23 -g -fno-strict-aliasing -fwrapv -DRAFT_SLOW_CHECKS -I$(src) -I$(here) $(WARN)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
 lib_src := $(wildcard $(src)/raft/*.c) $(wildcard $(src)/log/*.c) $(src)/lib/crc32c.c

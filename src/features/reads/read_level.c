@@ -321,7 +321,7 @@ wait_for_level(int64 deadline_us, ReadReached *reached)
 static bool
 wait_or_lose(bool is_advance, ReadReached *reached)
 {
-	const int64 deadline_us = quorum_read_timeout_ms > 0 ?
+	volatile int64 deadline_us = quorum_read_timeout_ms > 0 ?
 		reached->begun_us + (int64) quorum_read_timeout_ms * 1000 : 0;
 	volatile bool is_reached = true;
 

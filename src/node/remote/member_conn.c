@@ -657,7 +657,7 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 {
 	volatile bool enough = false;
 	volatile int64 grace_begun_us = 0;
-	MemberGrace *grace = until ? until->grace : NULL;
+	MemberGrace *volatile grace = until ? until->grace : NULL;
 	int64		begun_us = node_monotonic_us();
 
 	PG_TRY();

@@ -6,7 +6,7 @@ PG_CONFIG ?= pg_config
 here := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))
 src := $(abspath $(here)../../../src)
 libdir := $(shell $(PG_CONFIG) --libdir)
-compile = mkdir -p $(@D) && gcc -std=gnu11 -O1 -Wall -Wextra -Werror -o $@ $^
+compile = mkdir -p $(@D) && gcc -std=gnu23 -O1 -Wall -Wextra -Werror -o $@ $^
 
 tools: $(addprefix $(BUILD)/,load pooled faults.so slow_reads.so unknown_statements.so neighbor.so sharder.so xid_limits.so hostile)
 

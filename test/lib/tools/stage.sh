@@ -35,6 +35,8 @@ case $checks in
 		;;
 	*) die "PGQ_CHECKS is assert, sanitize, valgrind, coverage or none, not $checks" ;;
 esac
+# Releases were written for an older GCC, which only warned of some things that are errors now.
+[ -z "${PGQ_REV:-}" ] || flags=-fpermissive werror=
 export COPT="${COPT:-} $flags"
 build=$(build_dir)/$("$pg_config" --version | tr -c 'A-Za-z0-9.\n' _)
 build+=-$({ "$pg_config" --configure; echo "$COPT"; } | cksum | cut -d' ' -f1)

@@ -25,7 +25,7 @@ CC = gcc
 CLANG = clang
 
 # as PostgreSQL compiles extensions, and stricter
-BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv -I$(top)/src -I$(here) -Wall -Wextra -Werror -Wmissing-prototypes \
+BASE = -std=gnu23 -g -fno-strict-aliasing -fwrapv -I$(top)/src -I$(here) -Wall -Wextra -Werror -Wmissing-prototypes \
 	-Wpointer-arith -Wvla -Wshadow -Wendif-labels -Wformat-security $(FLAGS)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 

@@ -15,7 +15,7 @@ here := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))
 
 WARN = -Wall -Wextra -Werror -Wmissing-prototypes -Wpointer-arith -Wvla -Wshadow \
 	-Wendif-labels -Wformat-security
-BASE = -std=gnu11 -g -fno-strict-aliasing -fwrapv $(WARN)
+BASE = -std=gnu23 -g -fno-strict-aliasing -fwrapv $(WARN)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
 checker_sources := $(addprefix $(here),main.c history.c lists.c check_register.c \

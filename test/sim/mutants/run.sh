@@ -72,7 +72,7 @@ while read -r name path n first; do
 		continue
 	fi
 	object=lib_$(basename "$path" .c).o
-	if ! gcc -std=gnu11 -g -O2 -fno-strict-aliasing -fwrapv -w -I"$src" -I"$src/$(dirname "$path")" \
+	if ! gcc -std=gnu23 -g -O2 -fno-strict-aliasing -fwrapv -w -I"$src" -I"$src/$(dirname "$path")" \
 		-c "$build/$name.c" -o "$build/mutant.o" 2>"$build/errors"; then
 		echo "$name: does not compile: $(head -1 "$build/errors")"
 		missed=$((missed + 1))

@@ -60,7 +60,7 @@ tidy()
 # Assertions are on, since they tell the analyzer what cannot happen.
 check_file()
 {
-	local flags=(-x c -std=gnu11 -D_GNU_SOURCE -DUSE_ASSERT_CHECKING -DPGQ_WAIT_POINTS '-DPGQ_VERSION="0.0"'
+	local flags=(-x c -std=gnu23 -D_GNU_SOURCE -DUSE_ASSERT_CHECKING -DPGQ_WAIT_POINTS '-DPGQ_VERSION="0.0"'
 		-Isrc -Itest -Itest/unit/raft -Itest/sim -isystem "$server_headers" -isystem "$client_headers")
 
 	case $1 in

@@ -14,7 +14,7 @@ test := $(abspath $(here)../..)
 src := $(abspath $(here)../../../src)
 targets := raft_decode storage_recovery transport_frame transport_handshake replication_wsread
 
-FLAGS = -std=gnu11 -g -O1 -fno-strict-aliasing -fwrapv -fsanitize=address,undefined \
+FLAGS = -std=gnu23 -g -O1 -fno-strict-aliasing -fwrapv -fsanitize=address,undefined \
 	-fno-sanitize-recover=all -fno-omit-frame-pointer -Wall -Wextra -Werror -I$(src)
 
 raft_decode = -I$(test)/unit/raft $(test)/unit/raft/fuzz_decode.c $(wildcard $(src)/raft/*.c)
