@@ -20,7 +20,7 @@ SEED ?= 0
 STEPS ?= 0
 MUTANT_SEEDS ?= 400
 CC = gcc
-CLANG = clang
+CLANG = clang-22
 
 here := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))
 src ?= $(abspath $(here)../../src)

@@ -34,6 +34,7 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
+#include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/statement_summary.h"
 #include "node/writer/writer.h"

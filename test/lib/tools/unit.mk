@@ -22,7 +22,7 @@ BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/$(firstword $(shell cd
 FUZZ_SECONDS ?= 30
 FUZZ_LEN ?= 4096
 CC = gcc
-CLANG = clang
+CLANG = clang-22
 
 # as PostgreSQL compiles extensions, and stricter
 BASE = -std=gnu23 -g -fno-strict-aliasing -fwrapv -I$(top)/src -I$(here) -Wall -Wextra -Werror -Wmissing-prototypes \

@@ -9,7 +9,7 @@
 BUILD ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/pg_quorum/$(firstword $(shell cd $(here) && pwd -P | cksum))/test-fault
 PG_CONFIG ?= pg_config
 CC = gcc
-CLANG = clang
+CLANG = clang-22
 
 here := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))
 

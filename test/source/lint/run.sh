@@ -53,7 +53,7 @@ tidy()
 
 	inputs=$(gcc -M -MT '' "${@:2}" "$1" | tr -d ":\\") || inputs=
 	sum=$({ echo "$tidy_version $*"; xargs cat .clang-tidy <<<"$inputs"; } | sha256sum)
-	[ -n "$inputs" ] && [ -e "$passed_before/${sum%% *}" ] || clang-tidy --quiet "$1" -- "${@:2}" || return 1
+	[ -n "$inputs" ] && [ -e "$passed_before/${sum%% *}" ] || clang-tidy-22 --quiet "$1" -- "${@:2}" || return 1
 	touch "$passed_before/${sum%% *}"
 }
 
@@ -90,11 +90,11 @@ judge()
 }
 
 ensure_packages
-command -v clang-tidy >/dev/null || install_packages clang-tidy
+command -v clang-tidy-22 >/dev/null || install_packages clang-tidy-22
 command -v shellcheck >/dev/null || install_packages shellcheck
 server_headers=$("$(find_pg_config)" --includedir-server)
 client_headers=$("$(find_pg_config)" --includedir)
-tidy_version=$(clang-tidy --version)
+tidy_version=$(clang-tidy-22 --version)
 passed_before=$(build_dir)/lint
 mkdir -p "$passed_before"
 find "$passed_before" -type f -mtime +30 -delete
