@@ -36,6 +36,10 @@ COMMENT ON FUNCTION quorum.require_version(text, text) IS 'raises 0A000, and nam
 CREATE FUNCTION quorum._version_raised(version text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_version_raised' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
+-- Called when the version rises to 1.4. src/features/role_objects replaces this function.
+CREATE FUNCTION quorum._keep_readers() RETURNS void LANGUAGE sql AS '';
+REVOKE ALL ON FUNCTION quorum._keep_readers() FROM PUBLIC;
+
 -- The log's command (src/apply/cluster_version.c).
 CREATE FUNCTION quorum._raise_version(new_version text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -46,6 +50,8 @@ BEGIN
 			HINT = 'Install that version on this member, and run "pg_quorum upgrade".';
 	END IF;
 	IF quorum._version_number(new_version) > quorum._version_number(coalesce((TABLE quorum._version), '1.0')) THEN
+		PERFORM quorum._keep_readers() WHERE quorum._version_number(new_version) >= '{1, 4}'
+			AND NOT EXISTS (SELECT FROM quorum._version WHERE quorum._version_number(version) >= '{1, 4}');
 		DELETE FROM quorum._version;
 		INSERT INTO quorum._version VALUES (new_version);
 		PERFORM quorum._share_large_objects();

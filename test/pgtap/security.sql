@@ -183,7 +183,8 @@ SELECT is_empty($$
 	$$, 'functions in SQL and those with other rights search pg_temp last');
 SELECT set_eq($$ SELECT proname::text FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef $$,
 	ARRAY['cancel_maintenance_job', 'allow_drift', 'disallow_drift', 'declare_local',
-		'election_campaign', 'election_leader', '_prepared_xacts', 'resolve_prepared_xacts', 'dumped_state', '_check_type_oids', 'rebuild'],
+		'_election_leader_for', '_dumped_state_for', '_grant_read_for', '_revoke_read_for',
+		'election_campaign', '_prepared_xacts', 'resolve_prepared_xacts', '_check_type_oids', 'rebuild'],
 	'functions that are SECURITY DEFINER: doc/internals/privileges.md says why');
 SELECT is_empty($$
 	SELECT c.oid::regclass FROM pg_class c, aclexplode(c.relacl) a

@@ -27,7 +27,7 @@ BEGIN
 			DETAIL = 'No majority of the voting members has answered.';
 	END IF;
 	RETURN QUERY
-	SELECT jsonb_build_object('name', name, 'owner', role, 'value', value, 'version', version)
+	SELECT jsonb_build_object('name', name, 'owner', role, 'value', value, 'version', version, 'is_private', is_private IS TRUE)
 	FROM (
 		SELECT DISTINCT ON (name) * FROM (
 			SELECT r.* FROM unnest(states) s, jsonb_populate_recordset(NULL::quorum.register, s) r
@@ -87,6 +87,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 'drift', to_jsonb(a) FROM quorum._allowed_drift a
 	UNION ALL
 	SELECT 'register', * FROM quorum._dumped_registers()
+	UNION ALL		-- A dump has no locks, so it needs no readers of those that were held at the upgrade.
+	SELECT 'read grant', to_jsonb(g) FROM quorum._read_grant g WHERE (g.owner, g.kind) <> ('public', 'lock')
 	UNION ALL
 	SELECT part.* FROM quorum.saga s,
 		LATERAL (SELECT (quorum._saga_dump_form(s)).share + sum((quorum._saga_dump_form(t)).share) > 1 FROM quorum.saga_step t WHERE saga = s.name) form(is_large),
@@ -101,11 +103,12 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	TABLE quorum._restored
 $$;
 
--- Any role may dump, and gets the sagas that the policy of quorum.saga would show it, and the registers if it may read them.
-CREATE FUNCTION quorum.dumped_state(OUT kind text, OUT data jsonb) RETURNS SETOF record
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET quorum.allow_stale_state = on AS $$
+-- Any role may dump, and gets the sagas that the policy of quorum.saga would show it, and the registers that it may read.
+-- A plan has the values of its parameters, so the caller must get none.
+CREATE FUNCTION quorum._dumped_state_for(role name, OUT kind text, OUT data jsonb) RETURNS SETOF record
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET quorum.allow_stale_state = on SET debug_print_plan = off AS $$
 DECLARE
-	caller pg_roles := (SELECT r FROM pg_roles r WHERE rolname = coalesce(nullif(current_setting('role'), 'none'), session_user));
+	caller pg_roles := (SELECT r FROM pg_roles r WHERE rolname = role);
 	restricted text := nullif(current_setting('restrict_nonsystem_relation_kind', true), '');
 	unfit record;
 BEGIN
@@ -131,19 +134,25 @@ BEGIN
 	WHERE CASE
 		WHEN s.kind IN ('saga', 'steps', 'retry') THEN caller.rolbypassrls OR EXISTS (
 			SELECT FROM pg_roles WHERE rolname IN (s.data->>'owner', 'quorum_admin') AND quorum._acts_as(caller.rolname, oid))
-		WHEN s.kind = 'register' THEN has_function_privilege(caller.oid, 'quorum.register_get(text)', 'EXECUTE')
-			OR has_table_privilege(caller.oid, 'quorum.register', 'SELECT')
+		WHEN s.kind = 'register' THEN has_table_privilege(caller.oid, 'quorum.register', 'SELECT')
+			OR has_function_privilege(caller.oid, 'quorum.register_get(text)', 'EXECUTE') AND (s.data->'is_private' IS DISTINCT FROM 'true'
+				OR quorum._may_read(role, s.kind, quorum._tag_hash(quorum._role_tag(s.data->>'owner')), s.data->>'name'))
+		WHEN s.kind = 'read grant' THEN
+			quorum._may_read(role, s.data->>'kind', quorum._tag_hash(quorum._role_tag(s.data->>'owner')), s.data->>'name')
 		ELSE true END
 	ORDER BY 1, 2;
 	PERFORM set_config('restrict_nonsystem_relation_kind', restricted, true) WHERE restricted IS NOT NULL;
 END
 $$;
+
+CREATE FUNCTION quorum.dumped_state(OUT kind text, OUT data jsonb) RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'quorum_call_for_caller' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.dumped_state() IS 'what pg_dump writes as the rows of quorum.dump';
 
 -- pg_dump appends the condition to its query. The table itself stays empty.
 CREATE TABLE quorum.dump (kind text NOT NULL, data jsonb NOT NULL);
 COMMENT ON TABLE quorum.dump IS 'internal: carries sagas, registers, fences and the kinds of tables through a dump';
-COMMENT ON COLUMN quorum.dump.kind IS 'tokens, database, schema, table, fence, drift, register, saga, steps of a large saga, or retry';
+COMMENT ON COLUMN quorum.dump.kind IS 'tokens, database, schema, table, fence, drift, register, read grant, saga, steps of a large saga, or retry';
 COMMENT ON COLUMN quorum.dump.data IS 'its description, by names';
 GRANT SELECT ON quorum.dump TO PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum.dump');
@@ -260,8 +269,8 @@ DECLARE
 		config.old_voters, config.new_voters);
 BEGIN
 	IF answer.granted AND (SELECT s->>'version' FROM unnest(answer.states) s ORDER BY (s->>'accepted')::quorum.hlc DESC NULLS LAST LIMIT 1) = '0' THEN
-		answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, %L, %s, ''{}'')',
-			data->>'name', ballot, config.version, tag, data->'value', (data->'version')::bigint), config.old_voters, config.new_voters);
+		answer := quorum._ask_acceptors(quorum._register_accept_question(data->>'name', ballot, config.version, tag,
+			data->'value', data->'version', '{}', data->'is_private' = 'true'), config.old_voters, config.new_voters);
 	ELSIF answer.granted THEN		-- what it has may be from an attempt of ours that only some accepted
 		PERFORM quorum.register_get(data->>'name');
 	END IF;
@@ -272,14 +281,31 @@ BEGIN
 END
 $$;
 
+-- As with GRANT in a dump, one that names a missing role is lost, and the restore says so.
+CREATE FUNCTION quorum._restore_read_grant(data jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	g quorum._read_grant := jsonb_populate_record(NULL::quorum._read_grant, data);
+	missing text := (SELECT min(role::text) FROM unnest(ARRAY[g.owner, g.grantee]) role
+		WHERE role <> 'public' AND role NOT IN (SELECT rolname FROM pg_roles));
+BEGIN
+	IF missing IS NULL THEN
+		INSERT INTO quorum._read_grant VALUES (g.*) ON CONFLICT DO NOTHING;
+	ELSE
+		RAISE WARNING 'a read grant on % "%" is left out, since role "%" does not exist', g.kind, g.name, missing
+			USING HINT = 'Create the role, and call quorum.grant_read().';
+	END IF;
+END
+$$;
+
 CREATE FUNCTION quorum.finish_restore() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
 	unknown text := (SELECT min(kind) FROM quorum._restored
-		WHERE kind NOT IN ('tokens', 'database', 'schema', 'table', 'fence', 'drift', 'register', 'saga', 'steps', 'retry'));
+		WHERE kind NOT IN ('tokens', 'database', 'schema', 'table', 'fence', 'drift', 'register', 'read grant', 'saga', 'steps', 'retry'));
 	is_home boolean := current_database() = current_setting('quorum.database');
 	for_home text := (SELECT string_agg(DISTINCT CASE kind WHEN 'table' THEN 'asynchronous table' ELSE kind END, ', ') FROM quorum._restored
-		WHERE kind IN ('fence', 'register', 'saga') OR data->'asynchronous' = 'true');
+		WHERE kind IN ('fence', 'register', 'read grant', 'saga') OR data->'asynchronous' = 'true');
 	last_token bigint := greatest((SELECT max((data->'last')::bigint) FROM quorum._restored WHERE kind = 'tokens'),
 		(SELECT max(quorum._highest_token(to_regclass(data->>'memory'))) FROM quorum._restored WHERE kind = 'fence'));
 BEGIN
@@ -293,6 +319,9 @@ BEGIN
 		RAISE feature_not_supported USING MESSAGE = 'the dump has state that only the home database can keep',
 			DETAIL = format('It has these kinds: %s.', for_home), HINT = format('Restore it into database "%s".', current_setting('quorum.database'));
 	END IF;
+
+	PERFORM quorum.require_version('1.4', 'a private register or a read grant')
+	WHERE EXISTS (SELECT FROM quorum._restored WHERE kind = 'read grant' OR data->'is_private' = 'true');
 
 	-- These two are no part of the transaction, and come before it holds any locks.
 	IF is_home AND last_token > quorum._last_token() THEN
@@ -310,6 +339,7 @@ BEGIN
 	PERFORM quorum._restore_fence(to_regclass(data->>'table'), to_regclass(data->>'memory')) FROM quorum._restored WHERE kind = 'fence';
 	INSERT INTO quorum._allowed_drift SELECT a.* FROM quorum._restored, jsonb_populate_record(NULL::quorum._allowed_drift, data) a
 	WHERE kind = 'drift' ON CONFLICT DO NOTHING;
+	PERFORM quorum._restore_read_grant(data) FROM quorum._restored WHERE kind = 'read grant';
 	WITH added AS (
 		INSERT INTO quorum.saga SELECT s.* FROM quorum._restored, jsonb_populate_record(NULL::quorum.saga, data->'saga') s WHERE kind = 'saga'
 		ON CONFLICT DO NOTHING RETURNING name),
@@ -329,4 +359,4 @@ REVOKE ALL ON FUNCTION quorum._dumped_registers(), quorum._last_token(), quorum.
 	quorum._add_tables(regclass[]), quorum._restore_replicated_tables(), quorum._restore_ordinary_tables(),
 	quorum._restore_asynchronous(regclass, jsonb), quorum._set_merge_function_under(regclass, regproc, text),
 	quorum._highest_token(regclass), quorum._restore_fence(regclass, regclass), quorum._restore_register(jsonb),
-	quorum.finish_restore() FROM PUBLIC;
+	quorum._restore_read_grant(jsonb), quorum.finish_restore() FROM PUBLIC;

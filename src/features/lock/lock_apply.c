@@ -295,6 +295,17 @@ lock_apply_remember(const LkGrantInfo *grant, Datum key, uint64 index, RaftTimes
 	memory_rows++;
 }
 
+static void
+delete_loser(HeapTuple loss, TupleDesc loss_desc)
+{
+	Relation	rel = lock_table_open(LOCK_LOSER, RowExclusiveLock);
+	HeapTuple	loser = lock_find_loser(rel, loss, loss_desc, NULL);
+
+	if (loser != NULL)
+		CatalogTupleDelete(rel, &loser->t_self);
+	table_close(rel, RowExclusiveLock);
+}
+
 /* Oldest first, as far as there are too many or, in lock_memory, they are too old. */
 static void
 prune_rows(LockTable table, int most, RaftTimestamp timestamp)
@@ -316,6 +327,8 @@ prune_rows(LockTable table, int most, RaftTimestamp timestamp)
 
 		if (*rows <= (is_memory ? MEMORY_ROWS : LOSS_ROWS) && !is_old)
 			break;
+		if (!is_memory && !entry_predates(PGQ_V1_4))
+			delete_loser(tuple, RelationGetDescr(rel));
 		CatalogTupleDelete(rel, &tuple->t_self);
 		(*rows)--;
 	}
@@ -363,6 +376,11 @@ insert_loss(const LkGrantInfo *grant, Datum key, LkReason reason, const LkRecord
 #undef SET
 	insert_row(LOCK_LOSS, Natts_loss, values, nulls);
 	loss_rows++;
+	if (!entry_predates(PGQ_V1_4))
+	{
+		values[Anum_loser_role - 1] = Int64GetDatum((int64) grant->owner.role);
+		insert_row(LOCK_LOSER, Natts_loser, values, nulls);
+	}
 }
 
 /* ---------- leases ---------- */

@@ -85,6 +85,7 @@ typedef struct LockQueueRow
 	uint16		len;			/* of the key, which follows */
 	int64		waited_us;
 	uint8		lease[LK_UUID_LEN];
+	uint64		role;			/* as in LkOwner; 0 from a leader of 1.3 */
 } LockQueueRow;
 
 /* A row of the queue, for quorum.locks (granted = false). */

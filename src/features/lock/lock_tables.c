@@ -21,7 +21,7 @@
 #include "features/lock/lock_tables.h"
 
 static const char *const table_names[] = {
-	"lock_grant", "lock_memory", "lock_lease", "lock_loss"
+	"lock_grant", "lock_memory", "lock_lease", "lock_loss", "_lock_loser"
 };
 
 /* In the same order. */
@@ -34,11 +34,12 @@ static const TableShape table_shapes[] = {
 	{UUIDOID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, TIMESTAMPTZOID, TEXTOID, INT8OID}},
 	{true,
 	{INT8OID, INT4OID, TEXTOID, INT2OID, INT8OID, INT2OID, INT8OID, INT8OID, UUIDOID,
-	INT2OID, TIMESTAMPTZOID, TEXTOID, TEXTOID}}
+	INT2OID, TIMESTAMPTZOID, TEXTOID, TEXTOID}},
+	{true, {INT8OID, INT4OID, INT8OID}}
 };
 
 static const char *const index_names[] = {
-	"lock_grant_pkey", "lock_memory_pkey", "lock_lease_pkey", "lock_loss_pkey"
+	"lock_grant_pkey", "lock_memory_pkey", "lock_lease_pkey", "lock_loss_pkey", "_lock_loser_pkey"
 };
 
 static Oid
@@ -94,6 +95,22 @@ SysScanDesc
 lock_scan_token(Relation rel, LockTable table, uint8 key_type, Datum key_text, uint64 token)
 {
 	return lock_tables_scan(rel, table, key_type, key_text, true, token);
+}
+
+HeapTuple
+lock_find_loser(Relation losers, HeapTuple loss, TupleDesc loss_desc, Snapshot snapshot)
+{
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		isnull;
+
+	ScanKeyInit(&keys[0], Anum_loss_index, BTEqualStrategyNumber, F_INT8EQ, heap_getattr(loss, Anum_loss_index, loss_desc, &isnull));
+	ScanKeyInit(&keys[1], Anum_loss_n, BTEqualStrategyNumber, F_INT4EQ, heap_getattr(loss, Anum_loss_n, loss_desc, &isnull));
+	scan = systable_beginscan(losers, lock_table_index(LOCK_LOSER), true, snapshot, 2, keys);
+	tuple = heap_copytuple(systable_getnext(scan));
+	systable_endscan(scan);
+	return tuple;
 }
 
 text *

@@ -24,7 +24,8 @@ typedef enum LockTable
 	LOCK_GRANT,
 	LOCK_MEMORY,
 	LOCK_LEASE,
-	LOCK_LOSS
+	LOCK_LOSS,
+	LOCK_LOSER					/* from version 1.4 on */
 } LockTable;
 
 /* lock_grant and lock_memory begin alike */
@@ -79,6 +80,10 @@ typedef enum LockTable
 #define Anum_loss_reason	13
 #define Natts_loss			13
 
+/* _lock_loser begins like lock_loss */
+#define Anum_loser_role		3
+#define Natts_loser			3
+
 extern Relation lock_table_open(LockTable table, LOCKMODE mode);
 
 /* The index of the primary key, or of lock_memory.released. */
@@ -89,6 +94,9 @@ extern Oid	lock_memory_order_index(void);
 extern SysScanDesc lock_scan_key(Relation rel, LockTable table, uint8 key_type, Datum key_text);
 extern SysScanDesc lock_scan_token(Relation rel, LockTable table, uint8 key_type, Datum key_text,
 								   uint64 token);
+
+/* A copy of the row of _lock_loser for that of lock_loss; NULL if there is none. */
+extern HeapTuple lock_find_loser(Relation losers, HeapTuple loss, TupleDesc loss_desc, Snapshot snapshot);
 
 /* A key as the tables and messages show it, and back to what the log has. */
 extern text *lock_key_to_text(uint8 key_type, const char *key, Size len);

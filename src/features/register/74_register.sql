@@ -13,6 +13,7 @@ CREATE TABLE quorum.register (
 	value jsonb,
 	version bigint NOT NULL DEFAULT 0,	-- 0: never set, or deleted
 	ops jsonb NOT NULL DEFAULT '{}',	-- the last operations (73_register_ops.sql)
+	is_private boolean NOT NULL DEFAULT false,	-- false: it was created before version 1.4, and all roles may read it
 	PRIMARY KEY (node_id, name)
 );
 COMMENT ON TABLE quorum.register IS 'internal: what this member has promised and accepted for each register';
@@ -56,11 +57,12 @@ COMMENT ON TABLE quorum.register_config IS 'internal: the members whose majority
 REVOKE ALL ON quorum.register_config FROM PUBLIC;
 SELECT quorum._replicate_own_table('quorum.register_config', 4);
 
-CREATE VIEW quorum.registers AS
+CREATE VIEW quorum.registers WITH (security_barrier) AS
 SELECT name, role AS owner, value, version, hlc_physical(accepted) AS accepted_at
-FROM quorum.register, quorum._tag_owner(owner) role
-WHERE node_id = (SELECT s.node_id FROM quorum.status s) AND version > 0 AND role IS NOT NULL;
-COMMENT ON VIEW quorum.registers IS 'registers as this member has last accepted them, which may be out of date';
+FROM quorum.register r, quorum._tag_owner(owner) role
+WHERE node_id = (SELECT s.node_id FROM quorum.status s) AND version > 0 AND role IS NOT NULL
+	AND (NOT is_private OR quorum._may_read(current_user, 'register', quorum._tag_hash(r.owner), name));
+COMMENT ON VIEW quorum.registers IS 'the registers that you may read, as this member has last accepted them, which may be out of date';
 COMMENT ON COLUMN quorum.registers.name IS 'name of the register';
 COMMENT ON COLUMN quorum.registers.owner IS 'the role that set it first';
 COMMENT ON COLUMN quorum.registers.value IS 'its value';
@@ -146,15 +148,15 @@ $$;
 
 -- Phase 2: accept the value, unless a higher ballot was promised meanwhile.
 CREATE FUNCTION quorum._register_accept(name text, ballot quorum.hlc, config bigint, owner name, value jsonb, version bigint, ops jsonb,
-	OUT ok boolean, OUT node_id bigint, OUT state jsonb)
+	is_private boolean DEFAULT false, OUT ok boolean, OUT node_id bigint, OUT state jsonb)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 BEGIN
-	SELECT s.node_id INTO $9 FROM quorum.status s;
-	ok := quorum._register_config_is(config) AND quorum._register_is_recent($9, ballot);
+	SELECT s.node_id INTO $10 FROM quorum.status s;
+	ok := quorum._register_config_is(config) AND quorum._register_is_recent($10, ballot);
 	IF ok THEN
-		INSERT INTO quorum.register AS x VALUES ($9, $1, ballot, ballot, $4, $5, $6, $7)
-		ON CONFLICT (node_id, name) DO UPDATE SET promised = ballot, accepted = ballot, owner = $4, value = $5, version = $6, ops = $7
+		INSERT INTO quorum.register AS x VALUES ($10, $1, ballot, ballot, $4, $5, $6, $7, $8)
+		ON CONFLICT (node_id, name) DO UPDATE SET promised = ballot, accepted = ballot, owner = $4, value = $5, version = $6, ops = $7, is_private = $8
 			WHERE x.promised OPERATOR(quorum.<=) ballot;
 		ok := FOUND;
 	END IF;
@@ -252,6 +254,29 @@ BEGIN
 END
 $$;
 
+-- state is what an acceptor has.
+CREATE FUNCTION quorum._register_check_reader(name text, state jsonb, caller name) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	owner name := state->>'owner';
+BEGIN
+	IF state->'is_private' = 'true' AND state->'version' > '0' AND owner <> caller THEN
+		IF (SELECT quorum._may_read(quorum._register_role(caller), 'register', quorum._tag_hash(owner), name)) IS NOT TRUE THEN
+			RAISE insufficient_privilege USING MESSAGE = format('permission denied for register "%s"', name),
+				DETAIL = format('It belongs to role "%s".', quorum._register_role(owner)),
+				HINT = 'That role can share it with quorum.grant_read().';
+		END IF;
+	END IF;
+END
+$$;
+
+-- The question of phase 2. Acceptors of 1.3 lack the last argument, and no register is private while there is one.
+CREATE FUNCTION quorum._register_accept_question(name text, ballot quorum.hlc, config bigint, owner name, value jsonb, version jsonb,
+	ops jsonb, is_private boolean) RETURNS text
+LANGUAGE sql STABLE
+RETURN format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, %L, %s, %L%s)', name, ballot, config, owner, value, version::bigint, ops,
+	CASE WHEN is_private THEN ', true' END);
+
 -- An acceptor's state as it counts: a register that DROP OWNED has dropped is a deleted one.
 CREATE FUNCTION quorum._register_unless_dropped(state jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -265,10 +290,11 @@ $$;
 
 -- One operation on a register. expected: the version that it must have, NULL: any; change:
 -- false for a read. special: 'delete' for that change, 'rewrite' for a read that has the value
--- accepted again in any case. Runs until it is decided, or no majority answers.
+-- accepted again in any case, 'hide' for one that makes the register private. Runs until it is
+-- decided, or no majority answers. A plan has the values of its parameters, so the caller must get none.
 CREATE FUNCTION quorum._register_operate(name text, expected bigint, new_value jsonb, op text, change boolean, caller name,
 	special text DEFAULT '', OUT applied boolean, OUT value jsonb, OUT version bigint)
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET debug_print_plan = off AS $$
 #variable_conflict use_variable
 DECLARE
 	config quorum.register_config;
@@ -277,6 +303,8 @@ DECLARE
 	best jsonb;
 	ops jsonb;
 	owner name;
+	is_private boolean;
+	rewrites boolean := special IN ('rewrite', 'hide');
 	excess text;
 	question text;
 	past record;
@@ -305,7 +333,7 @@ BEGIN
 	LOOP
 		attempt_began := clock_timestamp();
 		config := quorum._register_config_now();
-		IF NOT change AND special <> 'rewrite' OR special = 'delete' AND NOT in_doubt THEN
+		IF NOT change AND NOT rewrites OR special = 'delete' AND NOT in_doubt THEN
 			-- a majority that has accepted the same is a value that was chosen, and none that was
 			-- chosen before is missing there: no ballot is needed, and nothing is written
 			answer := quorum._ask_acceptors(format('SELECT * FROM quorum._register_read(%L, %s)', name, config.version),
@@ -315,6 +343,7 @@ BEGIN
 				value := nullif(best->'value', 'null'); version := best->'version';
 				applied := false;
 				IF NOT change THEN
+					PERFORM quorum._register_check_reader(name, best, caller);
 					RETURN;
 				ELSIF version = 0 THEN		-- there is nothing to delete
 					past := quorum._register_recall(best->'ops', op, caller, version);
@@ -344,8 +373,11 @@ BEGIN
 			best := quorum._register_unless_dropped(best);
 			value := nullif(best->'value', 'null'); version := best->'version'; ops := best->'ops';
 			owner := CASE WHEN version > 0 THEN best->>'owner' ELSE caller END;
-			IF change THEN
+			is_private := CASE WHEN version > 0 THEN best->'is_private' = 'true' OR special = 'hide' ELSE quorum._version_at_least('1.4') END;
+			IF change OR special = 'hide' THEN
 				PERFORM quorum._register_check_owner(name, owner, caller);
+			ELSIF NOT rewrites THEN
+				PERFORM quorum._register_check_reader(name, best, caller);
 			END IF;
 			past := quorum._register_recall(ops, op, caller, version);
 			applied := change AND past.n IS NOT NULL;
@@ -366,8 +398,8 @@ BEGIN
 					SELECT max(s->>'excess') INTO excess FROM unnest(answer.states) s;
 				END IF;
 				IF excess IS NOT NULL THEN		-- or the promise would go on counting
-					PERFORM quorum._ask_acceptors(format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, NULL, 0, %L)',
-						name, ballot, config.version, owner, ops), quorum._register_everyone(), quorum._register_everyone());
+					PERFORM quorum._ask_acceptors(quorum._register_accept_question(name, ballot, config.version, owner, NULL, '0', ops, false),
+						quorum._register_everyone(), quorum._register_everyone());
 					PERFORM quorum._register_refuse(excess);
 				END IF;
 				doubt_n := least(doubt_n, past.last_n + 1); doubt_version := coalesce(doubt_version, version);
@@ -378,12 +410,12 @@ BEGIN
 				PERFORM quorum._register_report_forgotten(name, op, doubt_state);
 			END IF;
 			-- nothing is new, and a majority has it already: chosen
-			IF best IS NOT NULL AND special <> 'rewrite' AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
+			IF best IS NOT NULL AND NOT rewrites AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
 				RETURN;
 			END IF;
 			in_doubt := in_doubt OR best IS NULL;
-			question := format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, %L, %s, %L)',
-				name, ballot, config.version, owner, coalesce(best->'value', new_value), coalesce(best->'version', to_jsonb(version)), ops);
+			question := quorum._register_accept_question(name, ballot, config.version, owner,
+				coalesce(best->'value', new_value), coalesce(best->'version', to_jsonb(version)), ops, is_private);
 			answer := quorum._ask_acceptors(question, config.old_voters, config.new_voters, quorum._register_round_ms(began, until));
 			IF answer.granted THEN
 				IF special <> '' THEN		-- room is made only where it is accepted
@@ -494,7 +526,7 @@ BEGIN
 		RETURN false;
 	END IF;
 	-- once a round of this version has succeeded, none of the former can add a register
-	PERFORM quorum._register_operate(' ', NULL, NULL, NULL, false, current_user);
+	PERFORM quorum._register_operate(' ', NULL, NULL, NULL, false, quorum._role_tag(current_user));
 	answer := quorum._ask_acceptors('SELECT true, node_id, jsonb_agg(name) FROM quorum.register RIGHT JOIN quorum.status USING (node_id) GROUP BY node_id',
 		config.old_voters, config.new_voters);
 	IF NOT answer.granted THEN
@@ -502,7 +534,7 @@ BEGIN
 	END IF;
 	-- a read under both sets
 	FOR name IN SELECT DISTINCT n FROM unnest(answer.states) s, jsonb_array_elements_text(s) n WHERE n IS NOT NULL LOOP
-		PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, current_user);
+		PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, quorum._role_tag(current_user));
 	END LOOP;
 	UPDATE quorum.register_config SET version = version + 1, old_voters = new_voters WHERE version = config.version;
 	RETURN true;
@@ -590,7 +622,7 @@ $$;
 -- linearizable
 CREATE FUNCTION quorum.register_get(name text, OUT value jsonb, OUT version bigint)
 AS 'MODULE_PATHNAME', 'quorum_register_get' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION quorum.register_get(text) IS 'linearizable read of a register; version 0 if there is none';
+COMMENT ON FUNCTION quorum.register_get(text) IS 'linearizable read of a register that you own or that is shared with you; version 0 if there is none';
 
 CREATE FUNCTION quorum.register_set(name text, value jsonb) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_register_set' LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -614,7 +646,7 @@ REVOKE ALL ON FUNCTION quorum._register_is_recent(bigint, quorum.hlc), quorum._r
 	quorum._register_raise_floor(timestamptz), quorum._register_forget(text[], timestamptz), quorum._register_purge(interval) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._register_config_is(bigint), quorum._register_read(text, bigint),
 	quorum._register_prepare(text, quorum.hlc, bigint, name),
-	quorum._register_accept(text, quorum.hlc, bigint, name, jsonb, bigint, jsonb), quorum._ask_acceptors(text, bigint[], bigint[]),
+	quorum._register_accept(text, quorum.hlc, bigint, name, jsonb, bigint, jsonb, boolean), quorum._ask_acceptors(text, bigint[], bigint[]),
 	quorum._query_self(text), quorum._register_operate(text, bigint, jsonb, text, boolean, name, text), quorum._register_config_now(),
 	quorum._register_reconfigure() FROM PUBLIC;
 GRANT SELECT ON quorum.registers TO PUBLIC;

@@ -6,16 +6,19 @@ AS 'MODULE_PATHNAME', 'quorum_row_names_role' LANGUAGE C;
 
 CREATE TRIGGER names_role AFTER INSERT ON quorum.saga FOR EACH ROW EXECUTE FUNCTION quorum._row_names_role('owner');
 
--- The tags of all registers. This member may lack some, but a majority has the newest version of each.
-CREATE FUNCTION quorum._register_tags() RETURNS SETOF name
+-- All registers. This member may lack some, but a majority has the newest version of each.
+-- An acceptor of 1.3 has no column is_private, and no register is private while there is one.
+CREATE FUNCTION quorum._register_list(OUT name text, OUT tag name, OUT is_private boolean) RETURNS SETOF record
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT owner FROM (
-		SELECT DISTINCT ON (r.name) r.owner, r.is_set
+	SELECT name, owner, is_private FROM (
+		SELECT DISTINCT ON (r.name) r.name, r.owner, r.is_private, r.is_set
 		FROM CAST(quorum._register_latest_config() AS quorum.register_config) c,
 			quorum._ask_acceptors('SELECT true, node_id, jsonb_agg(jsonb_build_object(''name'', name, ''accepted'', accepted, ''owner'', owner,
-				''is_set'', version > 0)) FROM quorum.register RIGHT JOIN quorum.status USING (node_id) GROUP BY node_id',
+				''is_set'', version > 0, ''is_private'', '
+				|| CASE WHEN quorum._version_at_least('1.4') THEN 'is_private' ELSE 'false' END
+				|| ')) FROM quorum.register RIGHT JOIN quorum.status USING (node_id) GROUP BY node_id',
 				c.old_voters, c.new_voters) a,
-			unnest(a.states) s, jsonb_to_recordset(s) AS r(name text, accepted quorum.hlc, owner name, is_set boolean)
+			unnest(a.states) s, jsonb_to_recordset(s) AS r(name text, accepted quorum.hlc, owner name, is_set boolean, is_private boolean)
 		ORDER BY r.name, r.accepted DESC NULLS LAST) newest
 	WHERE is_set
 $$;
@@ -29,7 +32,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		UNION ALL
 		SELECT 'idempotency key', count(*) FROM quorum.idempotency i WHERE NOT tagged AND i.role = $1
 		UNION ALL
-		SELECT 'register', count(*) FROM quorum._register_tags() r(tag) JOIN tags USING (tag) WHERE tagged
+		SELECT 'register', count(*) FROM quorum._register_list() JOIN tags USING (tag) WHERE tagged
 		UNION ALL
 		SELECT 'lease', count(*) FROM quorum.lock_lease l JOIN tags ON l.role = hashtextextended(tag::text COLLATE "C", 0) WHERE tagged
 	) o(kind, count) WHERE o.count > 0
@@ -38,8 +41,12 @@ $$;
 -- The same for an error's detail; NULL: nothing.
 CREATE FUNCTION quorum._describe_role_objects(role name) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT string_agg(format('owner of %s %s%s in database %s', count, kind, CASE WHEN count > 1 THEN 's' END, current_database()), E'\n')
-	FROM (VALUES (false), (true)) v(tagged), quorum._role_objects(role, tagged)
+	SELECT string_agg(format('%s of %s %s%s in database %s', part, count, kind, CASE WHEN count > 1 THEN 's' END, current_database()), E'\n')
+	FROM (
+		SELECT 'owner', kind, count FROM (VALUES (false), (true)) v(tagged), quorum._role_objects(role, tagged)
+		UNION ALL
+		SELECT CASE owner WHEN role THEN 'owner' ELSE 'grantee' END, 'read grant', count(*) FROM quorum._read_grant
+		WHERE role IN (owner, grantee) GROUP BY 1) o(part, kind, count)
 $$;
 
 -- The rows of a role get the heir's name, or are deleted. A key that the heir has, too, stays the heir's.
@@ -65,5 +72,5 @@ CREATE VIEW quorum._dropped_leases AS
 SELECT lease FROM quorum.lock_lease l JOIN quorum._retired_tag s ON l.role = hashtextextended(s.tag::text COLLATE "C", 0)
 WHERE s.role IS NULL;
 
-REVOKE ALL ON FUNCTION quorum._register_tags(), quorum._role_objects(name, boolean), quorum._describe_role_objects(name),
+REVOKE ALL ON FUNCTION quorum._register_list(), quorum._role_objects(name, boolean), quorum._describe_role_objects(name),
 	quorum._pass_rows(name, name), quorum._locks_would_stay(name, name) FROM PUBLIC;

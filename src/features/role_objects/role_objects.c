@@ -7,7 +7,7 @@
  * they follow RENAME and REASSIGN OWNED, go with DROP OWNED, and prevent DROP
  * ROLE. We act once PostgreSQL has checked the statement's privileges.
  *
- * Sagas and keys are rows of replicated tables, which the statement's
+ * Sagas, keys and read grants are rows of replicated tables, which the statement's
  * transaction rewrites. Registers and leases change outside of transactions;
  * for them it retires the role's tag (role_tag.c), on each member at its
  * place in the log. Housekeeping then closes the leases that were dropped.
@@ -46,6 +46,7 @@
 #include "ddl/ddl.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "rows/log_command.h"
 #include "rows/writeset_build.h"
 
@@ -182,6 +183,15 @@ call_with(const char *function, const char *role, const char *heir)
 	return psprintf("SELECT quorum.%s(%s, %s)", function, quote_literal_cstr(role), heir ? quote_literal_cstr(heir) : "NULL");
 }
 
+static _Noreturn void
+report_newer_objects(const char *role)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("role \"%s\" has objects that are newer than this transaction's snapshot", role),
+			 errhint("The transaction might succeed if retried.")));
+}
+
 static void
 pass_rows(const char *role, const char *heir)
 {
@@ -192,10 +202,28 @@ pass_rows(const char *role, const char *heir)
 		return;
 	(void) internal_sql_get_result(call_with("_pass_rows", role, heir));
 	if (owns_any(role, false))
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("role \"%s\" has objects that are newer than this transaction's snapshot", role),
-				 errhint("The transaction might succeed if retried.")));
+		report_newer_objects(role);
+}
+
+/* Grants to the role count only if_grantee, and those of a prefix only if_prefix. */
+static bool
+has_read_grants(const char *role, bool if_grantee, bool if_prefix)
+{
+	return catalog_version_at_least(PGQ_V1_4) &&
+		internal_sql_value("SELECT 1 FROM quorum._read_grant WHERE (owner = $1::name OR $2 AND grantee = $1::name) "
+						   "AND ($3 OR NOT is_prefix) LIMIT 1",
+						   SQL_TEXT(role), SQL_BOOL(if_grantee), SQL_BOOL(if_prefix)) != NULL;
+}
+
+/* After pass_rows(), and before pass_tags(). REASSIGN OWNED leaves a role its prefixes, and what it may read. */
+static void
+pass_read_grants(const char *role, const char *heir, bool is_reassign)
+{
+	if (!has_read_grants(role, !is_reassign, true))
+		return;
+	(void) internal_sql_get_result(call_with(is_reassign ? "_reassign_read_grants" : "_pass_read_grants", role, heir));
+	if (has_read_grants(role, !is_reassign, !is_reassign))
+		report_newer_objects(role);
 }
 
 /* After pass_rows(), which has the keys. */
@@ -216,6 +244,7 @@ static void
 clear_name(const char *name)
 {
 	pass_rows(name, DROPPED_ROLE);
+	pass_read_grants(name, NULL, false);
 	if (owns_any(name, true))
 		pass_tags(name, DROPPED_ROLE);
 }
@@ -275,6 +304,7 @@ pass_owned(List *roles, const char *heir)
 		if (heir != NULL)
 			check_may_give_sagas(role, heir);
 		pass_rows(role, heir);
+		pass_read_grants(role, heir, heir != NULL);
 		if (!owns_any(role, true))
 			continue;
 		check_quota_stays(role, heir);
@@ -324,6 +354,7 @@ role_objects_follow(Node *stmt)
 	{
 		clear_name(rename->newname);
 		pass_rows(rename->subname, rename->newname);
+		pass_read_grants(rename->subname, rename->newname, false);
 		/* Even if it owns nothing: a register may be on its way. */
 		pass_tags(rename->subname, rename->newname);
 	}

@@ -137,3 +137,6 @@ $$;
 
 -- An earlier repair has no code, so a copy of the table is tried again before a rebuild.
 ALTER TABLE quorum.resync_state ADD COLUMN code text;
+
+-- The registers that exist keep their readers.
+ALTER TABLE quorum.register ADD COLUMN is_private boolean NOT NULL DEFAULT false;

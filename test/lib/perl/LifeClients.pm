@@ -81,6 +81,16 @@ sub lost_lock
 	return { code => sub { lose_lock(@_, $kind, %steps) }, left => "SELECT id FROM life_fenced WHERE kind = '$kind'" };
 }
 
+# Role pg_monitor has to see the keys that were shared with it, and no others.
+sub shared
+{
+	my ($kind, $key_type, $acquire) = @_;
+
+	return { run => "SELECT quorum.grant_read('$kind', 'shared #', 'pg_monitor'); SELECT quorum.$acquire", two_steps => 1,
+		left => "SET ROLE pg_monitor; SELECT coalesce(substring(key, '^shared ([0-9]+)'), '-1') FROM quorum.locks
+			WHERE granted AND key_type = '$key_type' AND key IS NOT NULL" };
+}
+
 # run: # is the number. code: in its place, for an operation that needs several sessions.
 # left: the numbers that have taken effect; a negative one has done so in part.
 # once: for each client and round. two_steps: an error leaves open whether it was prepared. ends_session: which releases its lock.
@@ -122,6 +132,8 @@ my %KINDS = (
 	token => { run => q(SELECT quorum.try_advisory_lock('shared')), distinct => 1, rising => 1, ends_session => 1 },
 	lock => { run => q(SELECT quorum.advisory_lock('#', 'LEASE'::uuid)), two_steps => 1,
 		left => q(SELECT key FROM quorum.locks WHERE granted AND key ~ '^[0-9]+$') },
+	shared_lock => shared('lock', 'text', q(advisory_lock('shared #', 'LEASE'::uuid))),
+	shared_election => shared('election', 'election', q(election_campaign('shared #', lease => 'LEASE'))),
 	lost_session_lock => lost_lock('session', acquire => q(SELECT quorum.advisory_lock('KEY')),
 		recover => q(SELECT quorum.advisory_unlock('KEY'); WRITE)),
 	lost_xact_lock => lost_lock('transaction', acquire => q(BEGIN; SELECT quorum.advisory_xact_lock('KEY')),
@@ -171,6 +183,7 @@ sub new
 	$c->ddl("$COMMON_SCHEMA; $HOME_SCHEMA");
 	Defaults::designate($c) if $self->has_designated_tables;
 	$c->ddl(q(CREATE PUBLICATION life FOR TABLE life_row; SELECT quorum.create_feed('life', 'life')));
+	$c->ddl(q(SELECT quorum.grant_read('register', '', 'pg_monitor', prefix => true)));
 	$self->{lease} = $members[0]->safe_psql($DB, q(SELECT quorum.lease_open('1 h')));
 	$self->subscribe;
 	return $self;
@@ -622,13 +635,15 @@ sub judge_read
 	return $self->was_like_one_server($read) && $read->{value} =~ /^writer (\d+)/ && $1 < $least ? "$read->{client}: read $read->{id} has seen $1 of $least commits" : ();
 }
 
-# It has the last value that was acknowledged, or one whose verdict is unknown.
+# It has the last value that was acknowledged, or one whose verdict is unknown. Only its grantee reads that.
 sub judge_register
 {
 	my ($self, $name, @ops) = @_;
 	my $last = max(0, map { $_->{id} } grep { $_->{verdict} eq 'A' } @ops);
-	my $value = $self->must((shuffle $self->members)[0], "SELECT value FROM quorum.register_get('$name')") || 0;
+	my $value = $self->must((shuffle $self->members)[0], "SET ROLE pg_monitor; SELECT value FROM quorum.register_get('$name')") || 0;
 
+	return "register $name is not private"
+	  if grep { $self->must($_, "SET ROLE pg_signal_backend; SELECT count(*) FROM quorum.registers WHERE name = '$name'") } $self->members;
 	return $value == $last || grep({ $_->{id} == $value && $_->{verdict} eq 'U' } @ops) ? () : "register $name has $value instead of $last";
 }
 

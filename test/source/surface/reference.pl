@@ -39,6 +39,7 @@ my @SUBJECTS = (
 	[ 'Prepared transactions', 'using/prepared-transactions', qr/^prepared_warning_age$/ ],
 	[ 'Two-phase commit', 'using/two-phase-commit', qr/prepare|^execute_on$/ ],
 	[ 'Sagas', 'using/sagas', qr/_(saga|step|saga_retry)$|^fail_permanently$/ ],
+	[ 'Sharing', 'using/sharing', qr/^(grant|revoke)_read$/ ],
 	[ 'Registers', 'using/registers', qr/^register/ ],
 	[ 'Consistency check', 'operating/consistency-check', qr/^(auto_repair.*|rebuild|verify|resync|schema_check)|digest/ ],
 	[ 'Dumps', 'operating/backup', qr/^(dumped_state|finish_restore)$/ ],

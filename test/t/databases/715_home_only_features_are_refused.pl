@@ -42,7 +42,7 @@ my %sides = (
 	refused => [qw(
 		advisory_.* try_advisory_.* break_lock check_fence election_.* fence_row fence_table inherited_fence_row unfence_table
 		lease_.* lock_.* lost_locks leases locks stat_hot_rows
-		.*saga.* fail_permanently fail_step finish_step skip_step register.* storage_usage
+		.*saga.* fail_permanently fail_step finish_step skip_step register.* storage_usage grant_read revoke_read read_grants
 		async_.* conflicts resolve_conflict set_merge.* wait_sent
 		confirm_feed create_feed drop_feed feed_changes feeds snapshot_index
 		execute_on prepare_gid prepared_xacts resolve_prepared_xacts

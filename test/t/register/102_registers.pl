@@ -82,7 +82,8 @@ $c->ddl('CREATE ROLE bob LOGIN; CREATE ROLE carol LOGIN');
 my @bob = (extra_params => [ '-U', 'bob' ]);
 is($two->safe_psql($db, q(SELECT quorum.register_set('bob', '1')), @bob), '1', 'anybody makes registers');
 is(($c->try_sql($one, q(SELECT quorum.register_set('bob', '2')), extra_params => [ '-U', 'carol' ]))[0], '42501', "and changes nobody else's");
-is($one->safe_psql($db, q(SELECT value FROM quorum.register_get('bob')), extra_params => [ '-U', 'carol' ]), '1', 'but reads them');
+$c->ddl(q(SELECT quorum.grant_read('register', 'bob', 'carol')));
+is($one->safe_psql($db, q(SELECT value FROM quorum.register_get('bob')), extra_params => [ '-U', 'carol' ]), '1', 'but reads those that are shared');
 $one->safe_psql($db, q(SET allow_system_table_mods = on; INSERT INTO quorum.register (node_id, name, promised, owner)
 	SELECT node_id, 'spam' || i, quorum.hlc_now(), 'bob' FROM quorum.status, generate_series(1, 1000) i));
 is(($c->try_sql($one, q(SELECT quorum.register_set('one more', '1')), @bob))[0], '54000', 'there is a quota');

@@ -745,9 +745,22 @@ show_key(const LkKey *key, char *out, size_t size)
 	snprintf(out, size, "\"%.*s%s\"", (int) n, key->key, n < key->len ? "..." : "");
 }
 
-/* Describe the cycle, truncating between members if it does not fit. */
+/*
+ * Keys other than numbers are private to their role. The victim's client knows those for which its
+ * role waits, and the one at which another waits for the victim.
+ */
+static bool
+victim_knows_key(const LkWaiter *victim, const LkWaiter *w, const LkWaiter *next)
+{
+	const uint8_t type = next->parent_wait->key->type;
+
+	return type == LK_KEY_BIGINT || type == LK_KEY_PG_ADVISORY || next == victim ||
+		w->requester.role == victim->requester.role;
+}
+
+/* Describe the cycle to its victim, truncating between members if it does not fit. */
 static void
-describe_cycle(LkWaiter *start, LkNodeNameFn node_name, void *arg, char *message, size_t size)
+describe_cycle(LkWaiter *start, const LkWaiter *victim, LkNodeNameFn node_name, void *arg, char *message, size_t size)
 {
 	LkWaiter   *path[PATH_SHOWN];
 	size_t		n = 0;
@@ -768,13 +781,14 @@ describe_cycle(LkWaiter *start, LkNodeNameFn node_name, void *arg, char *message
 		/* path[n - 1] is the start: it waits for path[n - 2], and so on */
 		LkWaiter   *w = n - 1 - i < PATH_SHOWN ? path[n - 1 - i] : NULL;
 		LkWaiter   *next = i + 1 < n ? (n - 2 - i < PATH_SHOWN ? path[n - 2 - i] : NULL) : start;
-		char		key[KEY_SHOWN + 8];
+		char		key[KEY_SHOWN + 8] = "of another role";
 		char		line[256];
 		int			len;
 
 		if (w == NULL || next == NULL)
 			continue;
-		show_key(next->parent_wait->key, key, sizeof(key));
+		if (victim_knows_key(victim, w, next))
+			show_key(next->parent_wait->key, key, sizeof(key));
 		len = snprintf(line, sizeof(line), "%sprocess %u on %s waits for %s lock %s%s",
 					   used > 0 ? "; " : "", w->requester.pid, node_name(arg, w->requester.node),
 					   lk_mode_name(next->parent_wait->mode), key,
@@ -821,7 +835,7 @@ lk_take_deadlocked(LkState *ls, int64_t now_us, LkNodeNameFn node_name, void *ar
 			{
 				LkWaiter   *victim = youngest_in_cycle(w);
 
-				describe_cycle(w, node_name, arg, message, size);
+				describe_cycle(w, victim, node_name, arg, message, size);
 				*xact_id = victim->xact_id;
 				*from = victim->from;
 				ls->check_us = now_us;	/* there may be more */

@@ -79,6 +79,16 @@ CREATE TABLE quorum.lock_loss (
 );
 COMMENT ON TABLE quorum.lock_loss IS 'internal: the rows behind quorum.lock_history';
 
+-- The role that held the lock of a row of lock_loss. A row from before version 1.4 has none, and all roles may read it.
+CREATE TABLE quorum._lock_loser (
+	index bigint,
+	n integer,
+	role bigint NOT NULL,
+	PRIMARY KEY (index, n)
+);
+REVOKE ALL ON quorum._lock_loser FROM PUBLIC;
+INSERT INTO quorum._added_table VALUES ('quorum._lock_loser', '1.4');
+
 REVOKE ALL ON quorum.lock_grant, quorum.lock_memory, quorum.lock_lease, quorum.lock_loss FROM PUBLIC;
 
 --
@@ -370,7 +380,7 @@ CREATE FUNCTION quorum._locks(
 	OUT acquired_at timestamptz, OUT expires_in interval, OUT queue_position bigint,
 	OUT waited interval)
 RETURNS SETOF record
-AS 'MODULE_PATHNAME', 'quorum_locks' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+AS 'MODULE_PATHNAME', 'quorum_locks' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 -- While process pid of node waits for a lock: a deadlock that neither the leader nor PostgreSQL
 -- sees, and that this process has to end; NULL: none. PostgreSQL's own locks are those of this server.
@@ -408,7 +418,7 @@ SELECT l.key_type, l.key, l.mode, l.granted, m.node_name, l.pid, l.lease, l.toke
 FROM quorum._locks() l LEFT JOIN quorum._members() m ON m.node_id = l.node_id;
 COMMENT ON VIEW quorum.locks IS 'locks of the cluster that are held, and who waits for them';
 COMMENT ON COLUMN quorum.locks.key_type IS 'text, bigint, election, pg_advisory or row';
-COMMENT ON COLUMN quorum.locks.key IS 'the lock''s key';
+COMMENT ON COLUMN quorum.locks.key IS 'the lock''s key; NULL for a text or election of another role, unless it is shared with you';
 COMMENT ON COLUMN quorum.locks.mode IS 'exclusive or shared';
 COMMENT ON COLUMN quorum.locks.granted IS 'false for a request that waits';
 COMMENT ON COLUMN quorum.locks.node_name IS 'member of the session that asked';
@@ -447,7 +457,7 @@ CREATE FUNCTION quorum._lock_history(
 	OUT pid integer, OUT lease uuid, OUT cause text, OUT role text, OUT reason text,
 	OUT lost_at timestamptz, OUT index bigint)
 RETURNS SETOF record
-AS 'MODULE_PATHNAME', 'quorum_lock_history' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+AS 'MODULE_PATHNAME', 'quorum_lock_history' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 CREATE VIEW quorum.lock_history AS
 SELECT h.key_type, h.key, h.mode, h.token, m.node_name, h.pid, h.lease, h.cause, h.role, h.reason,
@@ -455,7 +465,7 @@ SELECT h.key_type, h.key, h.mode, h.token, m.node_name, h.pid, h.lease, h.cause,
 FROM quorum._lock_history() h LEFT JOIN quorum._members() m ON m.node_id = h.node_id;
 COMMENT ON VIEW quorum.lock_history IS 'locks that were taken away from their holders';
 COMMENT ON COLUMN quorum.lock_history.key_type IS 'as in quorum.locks';
-COMMENT ON COLUMN quorum.lock_history.key IS 'the lock''s key';
+COMMENT ON COLUMN quorum.lock_history.key IS 'as in quorum.locks';
 COMMENT ON COLUMN quorum.lock_history.mode IS 'the mode in which it was held';
 COMMENT ON COLUMN quorum.lock_history.token IS 'its fencing token';
 COMMENT ON COLUMN quorum.lock_history.node_name IS 'member of the holder';
@@ -464,7 +474,7 @@ COMMENT ON COLUMN quorum.lock_history.lease IS 'the lease under which it was hel
 COMMENT ON COLUMN quorum.lock_history.cause IS
 	'why it was taken away, such as lease expired, server restarted, hold time over or broken';
 COMMENT ON COLUMN quorum.lock_history.role IS 'the role that called break_lock()';
-COMMENT ON COLUMN quorum.lock_history.reason IS 'the reason given to break_lock()';
+COMMENT ON COLUMN quorum.lock_history.reason IS 'the reason given to break_lock(); shown with the key only';
 COMMENT ON COLUMN quorum.lock_history.lost_at IS 'when it was taken away';
 COMMENT ON COLUMN quorum.lock_history.index IS 'the log entry that did it';
 

@@ -8,13 +8,15 @@
  * releases already reported to local sessions.
  *
  * A lease's id or token is enough to release it, so both are shown only to
- * superusers and members of quorum_admin.
+ * superusers and members of quorum_admin. A text key is shown only to those who may read it
+ * (features/role_objects/read_rights.h).
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "access/relscan.h"
 #include "access/table.h"
 #include "fmgr.h"
 #include "funcapi.h"
@@ -33,7 +35,10 @@
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_internal.h"
 #include "features/lock/lock_tables.h"
+#include "features/role_objects/read_rights.h"
+#include "node/databases/databases.h"
 #include "node/node.h"
+#include "node/version.h"
 
 #define SAFE_WAIT_US	INT64CONST(100000)
 
@@ -49,19 +54,26 @@ interval_datum(int64 us)
 	return IntervalPGetDatum(interval_from_us(us));
 }
 
-/* all: capabilities are shown. */
-typedef void (*PutRow) (ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all);
+/* The current role, for one call of a view. */
+typedef struct LockViewer
+{
+	bool		is_admin;		/* capabilities are shown */
+	List	   *rights;			/* NIL until a key needs them */
+	Snapshot	snapshot;		/* of the scan; a later one may lack the holder of a loss */
+} LockViewer;
+
+typedef void (*PutRow) (ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer);
 
 static void
-put_rows(FunctionCallInfo fcinfo, LockTable table, PutRow put)
+put_rows(FunctionCallInfo fcinfo, LockTable table, PutRow put, LockViewer *viewer)
 {
-	bool		all = is_quorum_admin();
 	Relation	rel = lock_table_open(table, AccessShareLock);
 	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
 	HeapTuple	tuple;
 
+	viewer->snapshot = scan->snapshot;
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		put((ReturnSetInfo *) fcinfo->resultinfo, tuple, RelationGetDescr(rel), all);
+		put((ReturnSetInfo *) fcinfo->resultinfo, tuple, RelationGetDescr(rel), viewer);
 	systable_endscan(scan);
 	table_close(rel, AccessShareLock);
 }
@@ -74,6 +86,23 @@ enum
 	LOCKS_TOKEN, LOCKS_HOLD_COUNT, LOCKS_ACQUIRED, LOCKS_EXPIRES, LOCKS_POSITION, LOCKS_WAITED,
 	LOCKS_COLUMNS
 };
+
+/* role is that of the holder or waiter, as in LkOwner. */
+static bool
+is_key_hidden(LockViewer *viewer, uint8 key_type, Datum key, uint64 role)
+{
+	const uint32 version = published_cluster_version();
+
+	if ((key_type != LK_KEY_TEXT && key_type != LK_KEY_ELECTION) || (version != 0 && version < PGQ_V1_4))
+		return false;
+
+	/* Waiters come from memory, but only the home database knows whose they are. A witness gets no grants. */
+	if (!session_in_home_database() || !catalog_version_at_least(PGQ_V1_4))
+		return !read_rights_are_total(GetUserId());
+	if (viewer->rights == NIL)
+		viewer->rights = read_rights_of(GetUserId(), !member_is(MEMBER_WITNESS));
+	return !read_rights_cover(viewer->rights, key_type == LK_KEY_TEXT ? "lock" : "election", role, TextDatumGetCString(key));
+}
 
 /*
  * The key for display. For a row lock: the table, plus the key if the user may
@@ -163,7 +192,7 @@ expires_in(HeapTuple tuple, TupleDesc desc, bool of_lease, Datum lease, bool her
 }
 
 static void
-put_grant(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
+put_grant(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer)
 {
 	Datum		values[LOCKS_COLUMNS];
 	bool		nulls[LOCKS_COLUMNS] = {false};
@@ -179,14 +208,15 @@ put_grant(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
 
 	values[LOCKS_KEY_TYPE] = CStringGetTextDatum(lk_key_type_name(key_type));
 	values[LOCKS_KEY] = shown_key(key_type, key);
+	nulls[LOCKS_KEY] = is_key_hidden(viewer, key_type, key, (uint64) lock_row_int(tuple, Anum_grant_role, desc));
 	values[LOCKS_MODE] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(tuple, Anum_mode, desc)));
 	values[LOCKS_GRANTED] = BoolGetDatum(true);
 	values[LOCKS_NODE] = Int64GetDatum(lock_row_int(tuple, Anum_grant_node, desc));
 	values[LOCKS_PID] = Int32GetDatum((int32) lock_row_int(tuple, Anum_grant_pid, desc));
 	values[LOCKS_LEASE] = lease;
-	nulls[LOCKS_LEASE] = !of_lease || !all;
+	nulls[LOCKS_LEASE] = !of_lease || !viewer->is_admin;
 	values[LOCKS_TOKEN] = Int64GetDatum(lock_show_token(token));
-	nulls[LOCKS_TOKEN] = of_lease && !all;
+	nulls[LOCKS_TOKEN] = of_lease && !viewer->is_admin;
 	if (of_lease)
 		values[LOCKS_HOLD_COUNT] = Int64GetDatum(lock_row_int(tuple, Anum_grant_count, desc));
 	else if (here)
@@ -207,7 +237,7 @@ put_grant(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
 }
 
 static void
-put_waiter(ReturnSetInfo *result, const LockQueueRow *row, const char *key, bool all)
+put_waiter(ReturnSetInfo *result, const LockQueueRow *row, const char *key, LockViewer *viewer)
 {
 	Datum		values[LOCKS_COLUMNS];
 	bool		nulls[LOCKS_COLUMNS] = {false};
@@ -217,12 +247,13 @@ put_waiter(ReturnSetInfo *result, const LockQueueRow *row, const char *key, bool
 	memcpy(lease.data, row->lease, UUID_LEN);
 	values[LOCKS_KEY_TYPE] = CStringGetTextDatum(lk_key_type_name(row->key_type));
 	values[LOCKS_KEY] = shown_key(row->key_type, PointerGetDatum(lock_key_to_text(row->key_type, key, row->len)));
+	nulls[LOCKS_KEY] = is_key_hidden(viewer, row->key_type, values[LOCKS_KEY], row->role);
 	values[LOCKS_MODE] = CStringGetTextDatum(lk_mode_name(row->mode));
 	values[LOCKS_GRANTED] = BoolGetDatum(false);
 	values[LOCKS_NODE] = Int64GetDatum(row->node);
 	values[LOCKS_PID] = Int32GetDatum((int32) row->pid);
 	values[LOCKS_LEASE] = UUIDPGetDatum(&lease);
-	nulls[LOCKS_LEASE] = !of_lease || !all;
+	nulls[LOCKS_LEASE] = !of_lease || !viewer->is_admin;
 	nulls[LOCKS_TOKEN] = true;
 	nulls[LOCKS_HOLD_COUNT] = true;
 	nulls[LOCKS_ACQUIRED] = true;
@@ -237,6 +268,7 @@ put_waiter(ReturnSetInfo *result, const LockQueueRow *row, const char *key, bool
 Datum
 quorum_locks(PG_FUNCTION_ARGS)
 {
+	LockViewer	viewer = {.is_admin = is_quorum_admin()};
 	LockWaitRow *waiters;
 	int			nwaiters;
 
@@ -245,18 +277,17 @@ quorum_locks(PG_FUNCTION_ARGS)
 	if (node_id() == 0)
 		return (Datum) 0;
 	lock_settle();
-	put_rows(fcinfo, LOCK_GRANT, put_grant);
+	put_rows(fcinfo, LOCK_GRANT, put_grant, &viewer);
 	waiters = lock_wait_rows(&nwaiters);
 	for (int i = 0; i < nwaiters; i++)
-		put_waiter((ReturnSetInfo *) fcinfo->resultinfo, &waiters[i].row, waiters[i].key,
-				   is_quorum_admin());
+		put_waiter((ReturnSetInfo *) fcinfo->resultinfo, &waiters[i].row, waiters[i].key, &viewer);
 	return (Datum) 0;
 }
 
 /* ---------- quorum.leases ---------- */
 
 static void
-put_lease(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
+put_lease(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer)
 {
 	Datum		values[7];
 	bool		nulls[7] = {false};
@@ -278,16 +309,36 @@ put_lease(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
 Datum
 quorum_leases(PG_FUNCTION_ARGS)
 {
+	LockViewer	viewer = {};
+
 	InitMaterializedSRF(fcinfo, 0);
 	node_require_loaded();
-	put_rows(fcinfo, LOCK_LEASE, put_lease);
+	put_rows(fcinfo, LOCK_LEASE, put_lease, &viewer);
 	return (Datum) 0;
 }
 
 /* ---------- quorum.lock_history ---------- */
 
+/* A loss from before version 1.4 has no known holder, and keeps its readers. */
+static bool
+is_loss_hidden(LockViewer *viewer, HeapTuple loss, TupleDesc desc, Datum key)
+{
+	Relation	rel;
+	HeapTuple	loser;
+	bool		is_hidden;
+
+	if (!catalog_version_at_least(PGQ_V1_4))
+		return false;
+	rel = lock_table_open(LOCK_LOSER, AccessShareLock);
+	loser = lock_find_loser(rel, loss, desc, viewer->snapshot);
+	is_hidden = loser != NULL && is_key_hidden(viewer, (uint8) lock_row_int(loss, Anum_loss_key_type, desc), key,
+											   (uint64) lock_row_int(loser, Anum_loser_role, RelationGetDescr(rel)));
+	table_close(rel, AccessShareLock);
+	return is_hidden;
+}
+
 static void
-put_loss(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
+put_loss(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer)
 {
 	Datum		values[12];
 	bool		nulls[12] = {false};
@@ -300,12 +351,14 @@ put_loss(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
 	values[4] = Int64GetDatum(lock_row_int(tuple, Anum_loss_node, desc));
 	values[5] = Int32GetDatum((int32) lock_row_int(tuple, Anum_loss_pid, desc));
 	values[6] = heap_getattr(tuple, Anum_loss_lease, desc, &nulls[6]);
-	nulls[6] |= !all;
+	nulls[6] |= !viewer->is_admin;
 	values[7] = CStringGetTextDatum(lk_reason_name((LkReason) lock_row_int(tuple, Anum_loss_cause, desc)));
 	values[8] = heap_getattr(tuple, Anum_loss_role, desc, &nulls[8]);
 	values[9] = heap_getattr(tuple, Anum_loss_reason, desc, &nulls[9]);
 	values[10] = heap_getattr(tuple, Anum_loss_at, desc, &nulls[10]);
 	values[11] = Int64GetDatum(lock_row_int(tuple, Anum_loss_index, desc));
+	if (is_loss_hidden(viewer, tuple, desc, values[1]))
+		nulls[1] = nulls[9] = true; /* the reason may quote the key */
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
@@ -313,9 +366,11 @@ put_loss(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, bool all)
 Datum
 quorum_lock_history(PG_FUNCTION_ARGS)
 {
+	LockViewer	viewer = {.is_admin = is_quorum_admin()};
+
 	InitMaterializedSRF(fcinfo, 0);
 	node_require_loaded();
-	put_rows(fcinfo, LOCK_LOSS, put_loss);
+	put_rows(fcinfo, LOCK_LOSS, put_loss, &viewer);
 	return (Datum) 0;
 }
 

@@ -46,6 +46,7 @@ static const MessageField row_fields[] = {
 	INT_FIELD(LockQueueRow, len),
 	INT_FIELD(LockQueueRow, waited_us),
 	BYTES_FIELD(LockQueueRow, lease),
+	INT_FIELD(LockQueueRow, role),
 };
 
 static const MessageFormat head_format = MESSAGE_FORMAT(LockQueueHead, head_fields);
@@ -192,7 +193,7 @@ add_waiter(void *w, const LkWaiterInfo *waiter)
 		.request = waiter->request,.node = waiter->owner.node,.pid = waiter->owner.pid,
 		.position = waiter->position,.owner_kind = waiter->owner.kind,
 		.key_type = waiter->key_type,.mode = waiter->mode,.len = waiter->len,
-		.waited_us = worker_now_us(w) - waiter->since_us
+		.waited_us = worker_now_us(w) - waiter->since_us,.role = waiter->owner.role
 	};
 
 	memcpy(row.lease, waiter->owner.lease, LK_UUID_LEN);
