@@ -88,6 +88,10 @@ $c->fails_with($n2, q(INSERT INTO job VALUES ('r', 1)), 'Q0001', undef, 'the fen
 $n1->safe_psql($db, q(BEGIN; DELETE FROM cut; PREPARE TRANSACTION U&'b\00fccher'));
 $c->wait_until('health has the name', sub { $c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE check_name = 'prepared')) });
 
+# A zone is the text outside ASCII that the routes still show.
+$n1->safe_psql($db, qq(SELECT quorum.alter_member('$_', zone => U&'z\\00fcrich'))) for map { $_->name } $n1, $n2;
+$c->wait_until('health has the zone', sub { $c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE detail ~ '^zone z.rich has 2')) });
+
 # The HTTP worker ignores such a setting, unless process_frame.c lists it.
 is($c->ask($n1, q(
 	SELECT string_agg(DISTINCT name, ' ') FROM pg_settings,
@@ -101,6 +105,7 @@ for my $path ('/health', '/cluster')
 
 	like($page, qr/"check_name": "prepared"/, "$path obeys quorum.prepared_warning_age");
 	unlike($page, qr/b(\xc3\xbc|\xfc)cher/, "$path has the name in no encoding");
+	like($page, qr/zone z\xc3\xbcrich has/, "$path is in UTF-8");
 }
 like((run_command(command($db, split)))[0], qr/b\xc3\xbccher/, "so is pg_quorum $_") for 'check', 'check -o json', 'status -o json';
 unlike((run_command([ 'pg_quorum', "password=\xfchush" ]))[1], qr/hush/, 'a password in another encoding is hidden');
