@@ -31,7 +31,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } layers()), qw(
   databases/database_sessions.h databases/database_statements.h databases/database_names.h databases/local_database.h
   prepared/inherited.h rows/prepared_table.h rows/record_scan.h rows/cover.h xact/recertify.h
   compare/schema_check.h node/databases/surveyed.h compare/verify_background.h cluster/setup.h copy/tablesync.h rows/loading/tablesync_guard.h rows/loading/tablesync_stale.h
-  features/reads/idempotency.h features/reads/read.h features/sequence/sequence_blocks.h features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h
+  features/reads/idempotency.h features/reads/read.h features/sequence/sequence_blocks.h features/role_objects/read_rights.h features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h
   node/chore.h background/job_slots.h background/surveys.h);
 
 # What plain C may use of lib.
