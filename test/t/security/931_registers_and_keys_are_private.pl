@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 2)->ready_made;
+my $c = QuorumCluster->new(nodes => 2)->found;
 my ($n1, $n2) = $c->nodes;
 
 $c->ddl(q(CREATE ROLE ann; CREATE ROLE bob LOGIN; CREATE ROLE cy; CREATE ROLE heir; CREATE ROLE team ROLE cy;
@@ -180,7 +180,9 @@ sub still_shared
 	is(join(', ', map { reads(@$_, $node) } [ $bob, 'pear' ], [ 'cy', '50%_/a' ], [ 'cy', 'pear' ]), "$ALL, $ALL, ", $what);
 }
 
+$n2->stop('immediate');
 $c->restart($n2);
+$c->wait_for_leader;
 $c->settle;
 still_shared('a restart', 'bob');
 
@@ -227,5 +229,15 @@ like((run_command([ 'pg_quorum', '-d', $n1->connstr($db), 'restore', $dump ]))[1
 is(join(', ', map { reads($_, 'pear') } qw(ann bob cy)), 'register, register, ', 'a restored register has its readers');
 make('ann', 'pear');
 is(reads('bob', 'pear'), $ALL, 'and so have the lock and the election');
+
+# The history keeps 16,384 rows.
+for my $round (1, 2)
+{
+	$n1->safe_psql($db, q(SET quorum.lock_max_hold = '1ms';
+		SELECT FROM generate_series(1, 9) i, quorum.advisory_lock_many(ARRAY(SELECT i || '/' || g FROM generate_series(1, 1000) g));
+		DO 'BEGIN WHILE EXISTS (SELECT FROM quorum.locks WHERE key ~ ''/'') LOOP PERFORM pg_sleep(0.1); END LOOP; END'));
+}
+is($c->ask($n1, 'SELECT count(*), count(key), count(role_hash) FROM quorum.lock_loss FULL JOIN quorum._lock_loser l(index, n, role_hash) USING (index, n)'),
+	'16384|16384|16384', 'the holders of lost locks are forgotten with their history');
 
 done_testing();
