@@ -13,7 +13,7 @@ CREATE TABLE quorum.register (
 	value jsonb,
 	version bigint NOT NULL DEFAULT 0,	-- 0: never set, or deleted
 	ops jsonb NOT NULL DEFAULT '{}',	-- the last operations (73_register_ops.sql)
-	is_private boolean NOT NULL DEFAULT false,	-- false: it was created before version 1.4, and all roles may read it
+	is_private boolean,				-- unless true, it was created before version 1.4, and all roles may read it
 	PRIMARY KEY (node_id, name)
 );
 COMMENT ON TABLE quorum.register IS 'internal: what this member has promised and accepted for each register';
@@ -61,7 +61,7 @@ CREATE VIEW quorum.registers WITH (security_barrier) AS
 SELECT name, role AS owner, value, version, hlc_physical(accepted) AS accepted_at
 FROM quorum.register r, quorum._tag_owner(owner) role
 WHERE node_id = (SELECT s.node_id FROM quorum.status s) AND version > 0 AND role IS NOT NULL
-	AND (NOT is_private OR quorum._may_read(current_user, 'register', quorum._tag_hash(r.owner), name));
+	AND (is_private IS NOT TRUE OR quorum._may_read(current_user, 'register', quorum._tag_hash(r.owner), name));
 COMMENT ON VIEW quorum.registers IS 'the registers that you may read, as this member has last accepted them, which may be out of date';
 COMMENT ON COLUMN quorum.registers.name IS 'name of the register';
 COMMENT ON COLUMN quorum.registers.owner IS 'the role that set it first';

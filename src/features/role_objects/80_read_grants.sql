@@ -12,7 +12,7 @@ FROM (
 	TABLE quorum._read_grant
 	UNION
 	SELECT role, 'register', name, false, 'public' FROM quorum.register, quorum._tag_owner(owner) role
-	WHERE node_id = (SELECT s.node_id FROM quorum.status s) AND version > 0 AND NOT is_private AND role IS NOT NULL) g
+	WHERE node_id = (SELECT s.node_id FROM quorum.status s) AND version > 0 AND is_private IS NOT TRUE AND role IS NOT NULL) g
 WHERE grantee = 'public' OR quorum._may_read(current_user, kind, quorum._tag_hash(quorum._role_tag(owner)), name);
 GRANT SELECT ON quorum.read_grants TO PUBLIC;
 COMMENT ON VIEW quorum.read_grants IS 'who may read the registers, lock keys and election values of other roles';
@@ -90,7 +90,7 @@ BEGIN
 	revoked := FOUND;
 	-- A register from before 1.4 is public by its own state, which a rollback does not restore.
 	IF (kind, grantee, prefix) = ('register', 'public', false) AND EXISTS (
-		SELECT FROM quorum._register_list() r WHERE r.name = name AND NOT r.is_private AND quorum._register_role(r.tag) = owner)
+		SELECT FROM quorum._register_list() r WHERE r.name = name AND r.is_private IS NOT TRUE AND quorum._register_role(r.tag) = owner)
 	THEN
 		PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, quorum._role_tag(caller), 'hide');
 		revoked := true;

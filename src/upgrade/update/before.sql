@@ -139,4 +139,4 @@ $$;
 ALTER TABLE quorum.resync_state ADD COLUMN code text;
 
 -- The registers that exist keep their readers.
-ALTER TABLE quorum.register ADD COLUMN is_private boolean NOT NULL DEFAULT false;
+ALTER TABLE quorum.register ADD COLUMN is_private boolean;

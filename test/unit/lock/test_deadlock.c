@@ -35,11 +35,15 @@ victim(Bed *bed, char *message, size_t size)
 	return data != NULL ? xact_id.counter : 0;
 }
 
-/* Of ten sessions, all are named in what a session gets to read (NODE_MESSAGE_LEN). */
+/*
+ * Of ten sessions, all are named in what a session gets to read (NODE_MESSAGE_LEN). If each has a
+ * role of its own, the victim learns only the key that it holds, and that for which it waits.
+ */
 static void
-test_ten(void)
+check_ten(bool of_one_role)
 {
 	Bed			bed;
+	LkOwner		owners[10];
 	char		message[1024];
 	char		keys[10][8];
 
@@ -47,21 +51,32 @@ test_ten(void)
 	for (int i = 0; i < 10; i++)
 	{
 		snprintf(keys[i], sizeof(keys[i]), "key %d", i);
-		bed_ask(&bed, S(i + 1), keys[i], LK_EXCLUSIVE);
+		owners[i] = S(i + 1);
+		owners[i].role = of_one_role ? 1 : i + 1;
+		bed_ask(&bed, owners[i], keys[i], LK_EXCLUSIVE);
 	}
 	for (int i = 0; i < 10; i++)
-		bed_ask(&bed, S(i + 1), keys[(i + 1) % 10], LK_EXCLUSIVE);
+		bed_ask(&bed, owners[i], keys[(i + 1) % 10], LK_EXCLUSIVE);
 	CHECK(victim(&bed, message, sizeof(message)) == 20);
 	for (int i = 0; i < 10; i++)
 	{
 		char		wanted[80];
 
-		snprintf(wanted, sizeof(wanted), "process %d on alpha waits for exclusive lock \"key %d\"",
+		snprintf(wanted, sizeof(wanted),
+				 of_one_role || i >= 8 ? "process %d on alpha waits for exclusive lock \"key %d\"" :
+				 "process %d on alpha waits for exclusive lock of another role",
 				 1001 + i, (i + 1) % 10);
 		CHECK(strstr(message, wanted) != NULL);
 	}
 	CHECK(strstr(message, "...") == NULL);
 	bed_end(&bed);
+}
+
+static void
+test_ten(void)
+{
+	check_ten(true);
+	check_ten(false);
 }
 
 static void
