@@ -60,8 +60,9 @@ read_rights_of(Oid reader, bool with_grants)
 		return list_make1(unconstify(ReadScope *, &everything));
 	rows = internal_sql_rows("SELECT * FROM quorum._read_scopes($1, $2)",
 							 SQL_OID(reader), SQL_BOOL(with_grants));
-	foreach_ptr(char *, row, rows)
+	foreach_ptr(void, columns, rows)
 	{
+		char	  **row = (char **) columns;
 		ReadScope  *scope = palloc_object(ReadScope);
 
 		scope->kind = row[0];
