@@ -99,10 +99,13 @@ $bob->must(q(CREATE FUNCTION pg_temp.tell(text) RETURNS boolean LANGUAGE plpgsql
 unlike($bob->run('SELECT FROM quorum.registers WHERE pg_temp.tell(value::text)')->{notices}, qr/plum/, "nor a function in the view's WHERE");
 for my $call (q(register_get('pear')), q(register_cas('pear', 9, '1')), q(register_delete('pear', 9)), q(_may_read('ann', 'lock', 0, 'x')))
 {
-	my $result = $bob->run("SET LOCAL debug_print_plan = on; SET LOCAL debug_pretty_print = off; SET LOCAL client_min_messages = log; SELECT quorum.$call");
+	my ($state, undef, $said) = $c->try_sql($n2, "SET debug_print_plan = on; SET client_min_messages = log; SELECT quorum.$call",
+		extra_params => [ '-U', 'bob' ]);
 
-	is($result->{state}, '42501', "$call is refused");
-	unlike("$result->{error} $result->{notices}" =~ s/\s+/ /gr, qr/plum|112 108 117 109/, 'without the value in a message or a plan');
+	is($state, '42501', "$call is refused");
+
+	# A plan has its constants as decimal bytes.
+	ok($said =~ s/\s+/ /gr !~ /plum|112 108 117 109/, 'without the value in a message or a plan');
 }
 $bob->must(q(CREATE MATERIALIZED VIEW spy AS SELECT data::text FROM quorum.dumped_state() UNION ALL SELECT value FROM quorum.election_leader('pear')));
 $c->settle;
