@@ -41,7 +41,7 @@ expect 0 src/moved/gone.c "$bad_c"
 
 # A file that has passed is not taken on trust once a header makes it wrong.
 printf '%s\n' '#include "value.h"' 'int f(void) { return 1 / VALUE; }' >src/divides.c
-expect 0 src/value.h '#define VALUE 1'
+expect 0 src/value.h '#define VALUE 2'
 expect 1 src/value.h '#define VALUE (1 - 1)'
 echo "$passed passed, $failed failed"
 [ "$failed" = 0 ]
