@@ -100,6 +100,7 @@ record_scan_next(RecordScan *scan, NodePart *bytes)
 		 */
 		if (ws_read_record(&rd, scan->record))
 		{
+			Assert(scan->window != NULL);
 			bytes->data = scan->window + scan->pos;
 			bytes->len = rd.pos - scan->pos;
 			scan->pos = rd.pos;

@@ -9,6 +9,7 @@
  */
 #include <err.h>
 #include <fcntl.h>
+#include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -27,7 +28,7 @@ static void __attribute__((constructor))
 share_counters(void)
 {
 	const char *path = getenv("PGQ_COUNTS");
-	off_t		size = counters_end - counters_begin;
+	off_t		size = (uintptr_t) counters_end - (uintptr_t) counters_begin;
 	int			fd;
 
 	if (path == NULL)

@@ -57,10 +57,11 @@ tidy()
 	touch "$passed_before/${sum%% *}"
 }
 
-# Assertions are on, since they tell the analyzer what cannot happen.
+# Assertions are on, since they tell the analyzer what cannot happen. The analyzer does not know the va_start() of C23.
 check_file()
 {
 	local flags=(-x c -std=gnu23 -D_GNU_SOURCE -DUSE_ASSERT_CHECKING -DPGQ_WAIT_POINTS '-DPGQ_VERSION="0.0"'
+		'-D__builtin_c23_va_start(list,...)=__builtin_va_start(list,0)'
 		-Isrc -Itest -Itest/unit/raft -Itest/sim -isystem "$server_headers" -isystem "$client_headers")
 
 	case $1 in
