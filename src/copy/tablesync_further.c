@@ -148,7 +148,7 @@ has_gone(const TablesyncSource *source, const TablesyncDatabase *database)
 }
 
 /* In a PG_CATCH block. quorum.status shows no context, so the message itself must name the database. */
-static _Noreturn void
+[[noreturn]] static void
 report_failure(const TablesyncSource *source, const TablesyncDatabase *database)
 {
 	ErrorData  *edata;

@@ -93,7 +93,7 @@ remove_further(uint64 number, bool has_number)
 	{
 		if (strncmp(entry->d_name, FURTHER_PREFIX, strlen(FURTHER_PREFIX)) == 0 &&
 			(strtou64(entry->d_name + strlen(FURTHER_PREFIX), NULL, 10) == number) == has_number)
-			(void) unlinkat(dirfd(directory), entry->d_name, 0);
+			(void) unlinkat(dirfd(directory), entry->d_name, 0);	/* NOLINT(clang-analyzer-unix.StdCLibraryFunctions) */
 	}
 	(void) closedir(directory);
 }
@@ -144,7 +144,7 @@ saved_copy_tidy(void)
 
 /* ---------- writing ---------- */
 
-static _Noreturn void
+[[noreturn]] static void
 report_write_error(void)
 {
 	ereport(ERROR,
@@ -208,7 +208,7 @@ saved_copy_finish(void)
 
 /* ---------- reading ---------- */
 
-static _Noreturn void
+[[noreturn]] static void
 report_damage(void)
 {
 	ereport(ERROR,

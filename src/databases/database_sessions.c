@@ -190,7 +190,7 @@ require_right_to_end(const List *clients)
 	}
 }
 
-static _Noreturn void
+[[noreturn]] static void
 report_clients(const char *name, DatabaseUse use, int nclients)
 {
 	ereport(ERROR,

@@ -156,7 +156,7 @@ blame_code(bool blame_all)
 	FreeErrorData(edata);
 }
 
-static _Noreturn void
+[[noreturn]] static void
 report_limit(int64 allowed_us)
 {
 	ereport(ERROR,

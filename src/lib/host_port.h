@@ -8,8 +8,6 @@
 #ifndef PGQ_HOST_PORT_H
 #define PGQ_HOST_PORT_H
 
-#include <stdbool.h>
-
 /* The size of the longest address, with its terminator. */
 #define HOST_PORT_LEN	256
 

@@ -44,7 +44,7 @@ prepared_deadline_us(void)
 	return quorum_commit_timeout_ms == 0 ? 0 : node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
 }
 
-static _Noreturn void
+[[noreturn]] static void
 report_not_current(const char *detail)
 {
 	ereport(ERROR,

@@ -104,7 +104,7 @@ prepare_begin(void)
 	return true;
 }
 
-static _Noreturn void
+[[noreturn]] static void
 report_gid_in_use(void)
 {
 	ereport(ERROR,
@@ -112,7 +112,7 @@ report_gid_in_use(void)
 			 errmsg("transaction identifier \"%s\" is already in use", xact.prepare.gid)));
 }
 
-static _Noreturn void
+[[noreturn]] static void
 report_too_many(const char *member, int limit)
 {
 	if (limit == 0)

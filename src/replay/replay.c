@@ -325,7 +325,7 @@ attempt(bool synced)
 }
 
 /* Leave the session as the first failure had left it. */
-static _Noreturn void
+[[noreturn]] static void
 give_up(ReplayCounter outcome, bool in_block, const XactSession *session)
 {
 	ErrorData  *error = failure.error;

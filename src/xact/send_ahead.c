@@ -175,6 +175,7 @@ members_to_ask_again(Sending *sending, MemberAnswer **first)
 	bool		is_confirmed = false;
 	List	   *names = NIL;
 
+	Assert(sending->nanswers >= 0);
 	for (int i = 0; i < sending->nanswers; i++)
 		is_confirmed |= sending->answers[i].rows != NULL;
 	for (int i = sending->nanswers - 1; i >= 0; i--)
@@ -260,7 +261,7 @@ first_lock_wait_ms(const Sending *sending)
 
 /* ---------- insisting ---------- */
 
-static _Noreturn void
+[[noreturn]] static void
 report_unconfirmed(const MemberAnswer *answer)
 {
 	const bool	is_lost = ERRCODE_TO_CATEGORY(answer->sqlstate) == ERRCODE_CONNECTION_EXCEPTION;

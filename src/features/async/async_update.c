@@ -240,7 +240,7 @@ has_chosen_method(uint32 table_id, const char *column, Oid type)
 		merge_type_method(type, method) != MERGE_LATEST;
 }
 
-static _Noreturn void
+[[noreturn]] static void
 report_no_method(Relation rel, const char *column, Oid type)
 {
 	const char *schema = get_namespace_name(RelationGetNamespace(rel));

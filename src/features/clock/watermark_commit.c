@@ -18,7 +18,7 @@
 #include "node/clock/watermark.h"
 #include "rows/writeset_build.h"
 
-static _Noreturn void
+[[noreturn]] static void
 report_cut_off(void)
 {
 	ereport(ERROR,

@@ -331,7 +331,7 @@ errhint_recovery(const LocalLock *lock)
  * A retry acquires a transaction's lock again, so that error is the one that programs retry. It
  * would not bring back any other lock. A caller of check_fence() counts on Q0001 in any case.
  */
-static _Noreturn void
+[[noreturn]] static void
 report_lost(const LocalLock *lock)
 {
 	const LockKey key = key_of(lock);

@@ -177,7 +177,7 @@ find_lacking_entry(Snapshot snapshot, const LockKey *key, bool exclusive, uint64
 	return needed > seen ? needed : 0;
 }
 
-static _Noreturn void
+[[noreturn]] static void
 report_outdated(uint64 index)
 {
 	ereport(ERROR,

@@ -173,7 +173,7 @@ quota_arrived(QuotaKind kind)
 	return (int64) (stats_get(STAT_APPLIED_BYTES) + SAGA_ROW_BYTES * stats_get(STAT_APPLIED_ROWS));
 }
 
-static _Noreturn void
+[[noreturn]] static void
 quota_report_exceeded(QuotaKind kind, const char *role, int64 used)
 {
 	if (kind == QUOTA_SAGAS)

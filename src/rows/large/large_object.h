@@ -69,7 +69,7 @@ extern void large_object_drop(Oid object);
 extern bool large_object_any_listed(void);
 extern bool large_object_stays_apart(Oid object);
 extern void large_object_unlist(Oid object);
-extern _Noreturn void large_object_report_collision(Oid object);
+[[noreturn]] extern void large_object_report_collision(Oid object);
 
 /* All members are about to have the same objects. */
 extern void large_object_forget_differences(void);

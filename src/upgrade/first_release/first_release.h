@@ -43,7 +43,7 @@ typedef struct OldRow
 	WsTuple		new_tuple;
 } OldRow;
 
-extern _Noreturn void old_malformed(void);
+[[noreturn]] extern void old_malformed(void);
 extern const char *old_take(OldBytes *bytes, Size len);
 extern uint64 old_int(OldBytes *bytes, int width);
 extern uint64 old_varint(OldBytes *bytes);

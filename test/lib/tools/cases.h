@@ -13,8 +13,6 @@
 #ifndef PGQ_TEST_CASES_H
 #define PGQ_TEST_CASES_H
 
-#include <stdbool.h>
-
 /* ---------- cases ---------- */
 
 /* The case lasts until the next one begins. */

@@ -21,7 +21,6 @@
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -36,7 +35,7 @@
 
 /* The function of that name in the C library. It is looked up once. */
 #define NEXT(name) \
-	({ static __typeof__(&(name)) next; next ? next : (next = (__typeof__(&(name))) dlsym(RTLD_NEXT, #name)); })
+	({ static typeof(&(name)) next; next ? next : (next = (typeof(&(name))) dlsym(RTLD_NEXT, #name)); })
 
 /* A later announcement may take the slot of an earlier one, which is then forgotten. */
 typedef struct Announcement
@@ -211,7 +210,7 @@ preadv(int fd, const struct iovec *parts, int count, off_t offset)
 }
 
 /* A server that was built with _FILE_OFFSET_BITS=64 calls them by these names. */
-extern __typeof__(open64) open64 __attribute__((alias("open")));
-extern __typeof__(posix_fadvise64) posix_fadvise64 __attribute__((alias("posix_fadvise")));
-extern __typeof__(pread64) pread64 __attribute__((alias("pread")));
-extern __typeof__(preadv64) preadv64 __attribute__((alias("preadv")));
+extern typeof(open64) open64 __attribute__((alias("open")));
+extern typeof(posix_fadvise64) posix_fadvise64 __attribute__((alias("posix_fadvise")));
+extern typeof(pread64) pread64 __attribute__((alias("pread")));
+extern typeof(preadv64) preadv64 __attribute__((alias("preadv")));
