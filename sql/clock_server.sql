@@ -52,7 +52,7 @@ SET ROLE clock_reader;
 SELECT hlc_now() IS NOT NULL AS now, next_id() > 0 AS id, transaction_hlc() IS NOT DISTINCT FROM transaction_hlc() AS own, count(*) FROM clock_status WHERE is_local;
 SELECT hlc_observe('2001-01-01T00:00:00Z/1@1');
 SELECT lamport_tick('reader') > '0' AS ticks, lamport_observe('reader', '5') > '5' AS observes;
-SELECT lamport_drop('reader');
+SELECT lamport_tick('brief') > '0' AS ticks, lamport_drop('brief');
 RESET ROLE;
 SET ROLE clock_mover;
 SELECT hlc_observe('2001-01-01T00:00:00Z/1@1') IS NOT NULL AS moved, lamport_drop('reader');

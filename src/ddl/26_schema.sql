@@ -24,7 +24,7 @@ CREATE FUNCTION quorum.add_database(except_schemas name[] DEFAULT '{}') RETURNS 
 AS 'MODULE_PATHNAME', 'quorum_add_database' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.add_database(name[]) IS
 	'replicates every table of the database, now and later, and makes this member the one writer unless all were chosen. '
-	'For its owner, as a member of quorum_admin';
+	'For a superuser, or an administrator who owns the database';
 
 CREATE FUNCTION quorum._add_database(except_schemas name[]) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_add_database' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
@@ -32,7 +32,7 @@ AS 'MODULE_PATHNAME', 'quorum_do_add_database' LANGUAGE C VOLATILE STRICT PARALL
 CREATE FUNCTION quorum.add_schema(name name) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.add_schema(name) IS
-	'replicates every table of the schema, now and later. For its owner, as a member of quorum_admin';
+	'replicates every table of the schema, now and later. For the owner of the schema and of its tables';
 
 CREATE FUNCTION quorum.remove_schema(name name) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_remove_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

@@ -456,7 +456,7 @@ int
 conflict_errdetail(uint64 index, const char *table)
 {
 	if (index == CONFLICT_OF_TRIAL)
-		return errdetail("It held a lock that a schema change of another member needs here.");
+		return errdetail("It held a lock that a schema change or an asynchronous change of another member needs here.");
 	if (table[0] == '\0')
 		return errdetail("It held a lock that the schema change in log entry " UINT64_FORMAT " needs here.", index);
 	return errdetail("It held a lock on table \"%s\" that log entry " UINT64_FORMAT " needs here.", table, index);
@@ -769,6 +769,8 @@ grace_of_blocker(const PGPROC *blocker, const ConflictSlot *trial)
 
 	if (type != NULL && strcmp(type, INDEX_WORKER_TYPE) == 0)
 		return 0;				/* its job starts again */
+	if (trial->writers_grace_us == 0)
+		return 0;				/* the merge of asynchronous tables has waited already */
 	if (!TransactionIdIsValid(blocker->xid) || maintains == EVERY_TRANSACTION || maintains == compat_proc_vxid(blocker))
 		return limit_us;
 	return Min(limit_us, trial->writers_grace_us);

@@ -73,7 +73,7 @@ extern void conflict_maintenance_insists(void);
 /*
  * In a trial: until this transaction ends, sessions that keep it waiting are canceled, readers after
  * quorum.max_apply_delay and writers after this grace. After conflict_note_deadlock(), so are those
- * that wait for a table of ours on which they have a lock already.
+ * that wait for a table of ours on which they have a lock already. With a grace of 0, readers get none either.
  */
 extern void conflict_insist(int64 writers_grace_us);
 extern void conflict_note_deadlock(void);

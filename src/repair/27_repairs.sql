@@ -50,9 +50,14 @@ FROM (
 ) r;
 REVOKE ALL ON quorum._known_repair FROM PUBLIC;
 
+-- An error can quote rows, so only roles that may read all rows see it (src/node/visible_detail.c).
+CREATE FUNCTION quorum._visible_detail(detail text, is_error boolean) RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_visible_detail' LANGUAGE C STABLE STRICT PARALLEL SAFE;
+
 CREATE VIEW quorum.repairs AS
-SELECT id, node_name, method, table_name, cause, source, requested, started, ended, outcome,
-	coalesce('it ' || rtrim(failure, '.') || '. Remove the cause on that member, which keeps trying', detail) AS detail,
+SELECT id, node_name, method, table_name, quorum._visible_detail(cause, false) AS cause, source, requested, started, ended, outcome,
+	coalesce('it ' || rtrim(failure, '.') || '. Remove the cause on that member, which keeps trying',
+		quorum._visible_detail(detail, outcome = 'failed')) AS detail,
 	(SELECT datname FROM pg_database
 		WHERE method = 'table' AND CASE database WHEN 0 THEN datname = current_database() ELSE oid = database END) AS database_name
 FROM quorum._known_repair;
@@ -606,11 +611,11 @@ SELECT 'repair' AS check_name, m.node_name,
 			THEN 'warning'
 		WHEN obstacle IS NULL AND r.outcome <> 'repaired' AND is_faulty THEN 'warning' ELSE 'ok' END AS state,
 	CASE WHEN r.failure IS NOT NULL THEN format('is being rebuilt, and %s', r.failure)
-		WHEN r.outcome = 'running' THEN format('is being %s from "%s": %s', done, r.source, r.cause)
+		WHEN r.outcome = 'running' THEN format('is being %s from "%s": %s', done, r.source, shown.cause)
 		WHEN obstacle IS NOT NULL THEN 'cannot heal: ' || obstacle
 		WHEN r.outcome = 'failed' THEN
-			format('%scould not be %s: %s', CASE WHEN NOT is_faulty THEN 'has no known fault now, but ' END, done, r.detail)
-		ELSE format('was %s from "%s" at %s: %s', done, r.source, date_trunc('second', r.ended), concat_ws('; ', r.cause, r.detail)) END AS detail,
+			format('%scould not be %s: %s', CASE WHEN NOT is_faulty THEN 'has no known fault now, but ' END, done, shown.detail)
+		ELSE format('was %s from "%s" at %s: %s', done, r.source, date_trunc('second', r.ended), concat_ws('; ', shown.cause, shown.detail)) END AS detail,
 	CASE WHEN r.failure IS NOT NULL THEN
 			'It has no usable tables until then, and keeps trying. Remove the cause on that member, for example by enlarging a full volume; its server log has more. '
 			'Otherwise give it a new data directory, and call quorum.join_cluster() with replace => true.'
@@ -627,5 +632,6 @@ LEFT JOIN (
 	SELECT DISTINCT ON (node_id) *, coalesce('given the rows of ' || table_name, 'rebuilt') AS done FROM quorum._known_repair
 	WHERE outcome = 'running' OR ended > now() - interval '1 day' ORDER BY node_id, id DESC NULLS FIRST
 ) r ON r.node_id = m.node_id
+CROSS JOIN LATERAL (SELECT quorum._visible_detail(r.cause, false), quorum._visible_detail(r.detail, r.outcome = 'failed')) shown(cause, detail)
 WHERE r.outcome IS NOT NULL OR (obstacle IS NOT NULL AND m.reachable);
 GRANT SELECT ON quorum._repair_health TO PUBLIC;

@@ -418,14 +418,14 @@ heal_run(ChoreRun *run)
 
 /*
  * A lock or a conflict is no obstacle that an administrator should hear of. An update of the
- * extension, for example, locks the tables that a round reads.
+ * extension, for example, locks the tables that a round reads. node_visible_detail() goes by the words before the error.
  */
 void
 heal_failed(ChoreRun *run, const ErrorData *edata)
 {
 	if (edata->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
 		ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_TRANSACTION_ROLLBACK)
-		set_obstacle(edata->message);
+		set_obstacle(psprintf("an attempt has failed: %s", edata->message));
 }
 
 /* ---------- SQL functions ---------- */
@@ -534,5 +534,5 @@ quorum_repair_obstacle(PG_FUNCTION_ARGS)
 
 	if (member == NULL || member->report.repair_obstacle[0] == '\0')
 		PG_RETURN_NULL();
-	PG_RETURN_TEXT_P(cstring_to_text(member->report.repair_obstacle));
+	PG_RETURN_TEXT_P(cstring_to_text(node_visible_detail(member->report.repair_obstacle)));
 }

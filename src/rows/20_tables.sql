@@ -87,7 +87,7 @@ $$;
 CREATE FUNCTION quorum.add_table(rel regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_table' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.add_table(regclass) IS
-	'replicates a table with its rows and partitions. For its owner, as a member of quorum_admin';
+	'replicates a table with its rows and partitions. For its owner';
 
 CREATE FUNCTION quorum.remove_table(rel regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_remove_table' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

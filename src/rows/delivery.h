@@ -36,6 +36,7 @@ typedef enum DeliveryFact
 	FACT_ORDINARY_SCAN = 1 << 6,	/* rows that are local to each member */
 	FACT_MAY_CALL_CODE = 1 << 9,	/* users' functions, on each member */
 	FACT_SET_LOGGED = 1 << 10,	/* a member that has rows of its own stops at it */
+	FACT_NEEDS_ALL = 1 << 11,	/* every member with tables has to confirm the trial */
 
 	/* delivery_choose() finds these itself */
 	FACT_REPLICATED_CHANGE = 1 << 7,

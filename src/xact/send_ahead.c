@@ -17,6 +17,8 @@
  *    We also wait while they have yet to create the database.
  * 3. If their sessions keep failing for other reasons, the client gets the last of those.
  *
+ * A table that its owner makes replicated needs the confirmation of every member (ddl/tables/designation.h).
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -165,7 +167,8 @@ is_applying(const NodeStatus *status, const MemberAnswer *answer)
 
 /*
  * Returns the names of the members of which one has yet to confirm, and the answer of the first.
- * Once any member has confirmed, those are only members of an older major version than all that have.
+ * Once any member has confirmed, those are only members of an older major version than all that have,
+ * unless the transaction needs every member.
  */
 static List *
 members_to_ask_again(Sending *sending, MemberAnswer **first)
@@ -181,7 +184,7 @@ members_to_ask_again(Sending *sending, MemberAnswer **first)
 	{
 		MemberAnswer *answer = &sending->answers[i];
 
-		if (is_confirmed && node_member_major(answer->node_name) >= oldest_major)
+		if (delivery_has(FACT_NEEDS_ALL) ? answer->rows != NULL : is_confirmed && node_member_major(answer->node_name) >= oldest_major)
 			continue;
 		if (status == NULL)
 			status = node_status();
@@ -272,6 +275,9 @@ report_unconfirmed(const MemberAnswer *answer)
 				 errdetail("Another member has to run the schema change before it is committed. Member \"%s\" has waited for a lock.",
 						   answer->node_name),
 				 errhint("Nothing was changed on any member.")));
+
+	if (delivery_has(FACT_NEEDS_ALL))
+		ddltrial_report_absent(answer->node_name, answer->message);
 
 	/* Not class 08, which would tell the client that its own connection is broken. */
 	ereport(ERROR,
@@ -372,6 +378,26 @@ insist(Sending *sending, List *members, bool has_waited)
 
 /* ---------- the whole ---------- */
 
+/* This goes by the list of members, since one whose address is unknown has not even been asked. */
+static void
+require_all(const Sending *sending)
+{
+	const NodeStatus *status = node_status();
+
+	for (const NodeMemberStatus *member = status->members; member < status->members + status->nmembers; member++)
+	{
+		const char *reason = "it could not be asked";
+
+		for (const MemberAnswer *answer = sending->answers; answer < sending->answers + sending->nanswers; answer++)
+		{
+			if (strcmp(answer->node_name, member->name) == 0)
+				reason = answer->rows != NULL ? NULL : answer->message;
+		}
+		if (reason != NULL && member->id != node_id() && member->kind != RAFT_KIND_WITNESS)
+			ddltrial_report_absent(member->name, reason);
+	}
+}
+
 static void
 send_to_all(Sending *sending)
 {
@@ -426,6 +452,8 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	members = members_to_ask_again(sending, &first);
 	if (members != NIL)
 		insist(sending, members, first->sqlstate == ERRCODE_LOCK_NOT_AVAILABLE);
+	if (delivery_has(FACT_NEEDS_ALL))
+		require_all(sending);
 	ddltrial_require_oldest_major(sending->answers, sending->nanswers);
 	WAIT_POINT("tried");
 }

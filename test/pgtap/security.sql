@@ -171,6 +171,7 @@ SELECT is_empty($$
 			WHERE d.refclassid = 'pg_proc'::regclass AND d.refobjid = p.oid AND d.classid = 'pg_rewrite'::regclass
 				AND has_table_privilege('public', w.ev_class, 'SELECT'))
 		AND p.oid <> 'quorum._acts_as'::regproc	-- the policy of quorum.saga calls it
+		AND proname NOT IN ('_execute_on_latest', '_fence_children', '_fixed_resource')	-- they run as the caller of fence_table()
 	$$, 'internal functions that could lend rights belong to superusers, those of public views excepted');
 SELECT is_empty($$
 	SELECT p.oid::regprocedure FROM pg_proc p JOIN pg_language l ON l.oid = prolang
@@ -182,8 +183,8 @@ SELECT is_empty($$
 		AND (prosecdef OR prosqlbody IS NULL)	-- names were resolved when it was made
 	$$, 'functions in SQL and those with other rights search pg_temp last');
 SELECT set_eq($$ SELECT proname::text FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef $$,
-	ARRAY['cancel_maintenance_job', 'allow_drift', 'disallow_drift', 'declare_local',
-		'election_campaign', 'election_leader', '_prepared_xacts', 'resolve_prepared_xacts', 'dumped_state', '_check_type_oids', 'rebuild'],
+	ARRAY['cancel_maintenance_job', 'allow_drift', 'disallow_drift',
+		'election_campaign', 'election_leader', '_prepared_xacts', 'resolve_prepared_xacts', '_check_type_oids', 'rebuild'],
 	'functions that are SECURITY DEFINER: doc/internals/privileges.md says why');
 SELECT is_empty($$
 	SELECT c.oid::regclass FROM pg_class c, aclexplode(c.relacl) a
@@ -197,7 +198,7 @@ SELECT is_empty($$
 GRANT TRIGGER, INSERT ON treasure TO thief;
 SET ROLE thief;
 SELECT throws_ok($$CREATE TRIGGER mine AFTER INSERT ON treasure FOR EACH ROW EXECUTE FUNCTION quorum.fence_row('1', 'gold', 'thief.take()')$$,
-	'42501', NULL, 'the function of fences is not for everybody');
+	'42501', NULL, 'only an owner can use the function of fences');
 CREATE TRIGGER mine AFTER INSERT ON treasure FOR EACH ROW EXECUTE FUNCTION quorum.capture('1');
 SELECT throws_ok('INSERT INTO treasure VALUES (2, 2)', '39P01', NULL, 'rows are not captured twice');
 RESET ROLE;

@@ -38,6 +38,7 @@
 #include "feature.h"
 #include "rows/tables.h"
 #include "ddl/ddl_internal.h"
+#include "ddl/tables/designation.h"
 #include "ddl/tables/table_commands.h"
 #include "ddl/tables/unlogged_rows.h"
 #include "pg/decoding.h"
@@ -175,6 +176,7 @@ ddlrows_before_commit(void)
 	List	   *relids = NIL;
 	ListCell   *lc;
 
+	designation_check_writes();
 	unlogged_check_writes();
 	if (writeset_contents.statements)
 		unlogged_before_commit();

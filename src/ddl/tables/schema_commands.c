@@ -38,7 +38,9 @@
 #include "rows/capture.h"
 #include "rows/citus.h"
 #include "ddl/ddl.h"
+#include "ddl/tables/designation.h"
 #include "ddl/tables/table_commands.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "ddl/tables/schema_commands.h"
 #include "rows/internal_entry.h"
@@ -141,7 +143,7 @@ check_schema(const char *name)
 				 errmsg("system schema \"%s\" cannot be replicated", name)));
 	if (!compat_owns_schema(schema, GetUserId()))
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_SCHEMA, name);
-	table_command_check_admin("schema");
+	table_command_check_version();
 	return schema;
 }
 
@@ -153,12 +155,16 @@ quorum_add_schema(PG_FUNCTION_ARGS)
 {
 	char	   *name = NameStr(*PG_GETARG_NAME(0));
 	Oid			schema = check_schema(name);
+	List	   *tables = tables_of(schema, false);
 
+	foreach_oid(relid, is_quorum_admin() ? NIL : tables)
+		table_command_check_permission(relid);
 	mixed_replicated_change();
 	note_schema(name);
 	keys_add_catalog(true);
 	ddl_put_own_statement(log_command(LOG_ADD_SCHEMA, "%s", quote_literal_cstr(name)));
-	table_command_add_all(tables_of(schema, false), ROWS_HERE);
+	designation_confirm_schema(name);
+	table_command_add_all(tables, ROWS_HERE);
 	PG_RETURN_VOID();
 }
 
@@ -200,7 +206,12 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	table_command_check_here("schemas");
 	if (!compat_owns_database(MyDatabaseId, GetUserId()))
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_DATABASE, quorum_database);
-	table_command_check_admin("database");
+	if (!is_quorum_admin())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("permission denied to replicate the whole database"),
+				 errdetail("That concerns the tables of all roles, and decides which members write."),
+				 errhint("Have an administrator do it, or use quorum.add_schema or quorum.add_table for what you own.")));
 	mixed_replicated_change();
 	note_database(except);
 	keys_add_catalog(true);

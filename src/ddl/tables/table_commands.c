@@ -13,7 +13,7 @@
  * checked beforehand (cluster_query.h), and a mismatch is an error here. Only
  * a member that is unreachable, or changes its table concurrently, may fail
  * when it applies the entry; it then stops there and reports the reason, and
- * never merges.
+ * never merges. Only an administrator can bring that about (designation.h).
  *
  * The catalog is written as the bootstrap superuser; the caller's privileges
  * are checked first.
@@ -60,9 +60,12 @@
 #include "lib/backend_util.h"
 #include "rows/cluster_query.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "node/writer/writer.h"
 #include "rows/capture.h"
 #include "ddl/ddl_internal.h"
+#include "ddl/remote/ddl_trial.h"
+#include "ddl/tables/designation.h"
 #include "ddl/tables/table_commands.h"
 #include "rows/locks/ddl_lock.h"
 #include "lib/internal_sql.h"
@@ -262,21 +265,28 @@ table_command_enable_triggers(Oid relid)
 /* ---------- checks ---------- */
 
 void
-table_command_check_admin(const char *owned)
+table_command_check_version(void)
 {
 	if (!is_quorum_admin())
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("permission denied to change which tables are replicated"),
-				 errhint("You must own the %s and be a member of role quorum_admin.", owned)));
+		cluster_version_require(PGQ_V1_4, "choosing replicated tables as their owner");
+}
+
+/* A partition can have another owner than its table. */
+static void
+check_owns_tree(Oid relid)
+{
+	foreach_oid(part, is_quorum_admin() ? list_make1_oid(relid) : tables_with_partitions(relid, NoLock))
+	{
+		if (!compat_owns_relation(part, GetUserId()))
+			aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(part));
+	}
 }
 
 void
 table_command_check_permission(Oid relid)
 {
-	if (!compat_owns_relation(relid, GetUserId()))
-		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
-	table_command_check_admin("table");
+	check_owns_tree(relid);
+	table_command_check_version();
 }
 
 static void
@@ -445,6 +455,8 @@ check_answer(Relation rel, const MemberAnswer *answer, const char *definition)
 
 	if (answer->rows == NULL)
 	{
+		if (designation_is_guarded(RelationGetRelid(rel)))
+			ddltrial_report_absent(answer->node_name, answer->message);
 		ereport(WARNING,
 				(errmsg("member \"%s\" could not be queried about its table \"%s\": %s",
 						answer->node_name, name, answer->message),
@@ -555,7 +567,7 @@ check_table_to_add(Oid relid, List *added, AddedRows where)
 }
 
 static void
-add_checked_table(Oid relid, AddedRows where)
+add_checked_table(Oid relid, AddedRows where, bool is_guarded)
 {
 	Relation	rel = relation_open(relid, NoLock);
 	char	   *definition = table_command_definition(relid);
@@ -593,6 +605,8 @@ add_checked_table(Oid relid, AddedRows where)
 										  quote_literal_cstr(qualified_name_of_rel(rel))));
 	}
 	ddl_put_own_statement(statement);
+	if (is_guarded)
+		designation_confirm_table(relid);
 	if (!staged && where != ROWS_EVERYWHERE)
 		capture_existing_rows(rel);
 	if (where == ROWS_REPLACED)
@@ -603,6 +617,13 @@ add_checked_table(Oid relid, AddedRows where)
 	uncaptured_settle_table(relid);
 }
 
+/* Of the tables whose rows are replaced, that of SET LOGGED has a check of its own (unlogged_rows.c). */
+static bool
+needs_guard(Oid relid, AddedRows where)
+{
+	return (where == ROWS_HERE || (where == ROWS_REPLACED && !newtables_will_be_replicated(relid))) && designation_is_guarded(relid);
+}
+
 /*
  * All tables are checked before any is copied. Their order does not matter,
  * since foreign keys are not evaluated when rows are applied.
@@ -610,17 +631,24 @@ add_checked_table(Oid relid, AddedRows where)
 void
 table_command_add_all(List *relids, AddedRows where)
 {
-	ListCell   *lc;
+	List	   *guarded = NIL;
 
-	foreach(lc, relids)
-		check_table_to_add(lfirst_oid(lc), relids, where);
-	foreach(lc, relids)
-		add_checked_table(lfirst_oid(lc), where);
+	foreach_oid(relid, relids)
+	{
+		check_table_to_add(relid, relids, where);
+		if (needs_guard(relid, where))
+			guarded = lappend_oid(guarded, relid);
+	}
+	designation_reserve(guarded);
+	foreach_oid(relid, relids)
+		add_checked_table(relid, where, list_member_oid(guarded, relid));
 }
 
 void
 table_command_add(Oid relid, AddedRows where)
 {
+	if (needs_guard(relid, where))
+		check_owns_tree(relid);
 	table_command_add_all(list_make1_oid(relid), where);
 }
 
@@ -749,6 +777,7 @@ quorum_do_add_table(PG_FUNCTION_ARGS)
 				 errhint("Create it, empty, with that definition; applying resumes automatically.")));
 	rel = relation_open(relid, ShareRowExclusiveLock);
 	check_kind(rel);
+	(void) tables_with_partitions(relid, ShareRowExclusiveLock);	/* a writer may name a partition */
 	check_same_definition(rel, definition);
 	if (staged || !PG_GETARG_BOOL(4))
 		check_empty(rel);

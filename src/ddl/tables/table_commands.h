@@ -22,16 +22,15 @@ typedef enum AddedRows
 } AddedRows;
 
 /*
- * What quorum.add_table does, without a privilege check: for tables of a
- * replicated schema, whose owner need not be allowed to change which tables are
- * replicated.
+ * What quorum.add_table does, for a table that a statement makes replicated. The
+ * caller has checked the privileges on the table itself.
  */
 extern void table_command_add(Oid relid, AddedRows where);
 
 /* The same for several tables, whose foreign keys may form cycles. */
 extern void table_command_add_all(List *relids, AddedRows where);
 
-/* The same for privileged callers: quorum.add_table itself. */
+/* quorum.add_table itself. */
 extern void table_command_add_table(Oid relid);
 
 /*
@@ -46,9 +45,9 @@ extern void table_command_remove(Oid relid);
 /* ERROR unless the current role may change whether and how the table is replicated. */
 extern void table_command_check_permission(Oid relid);
 
-/* Parts of such checks, for schemas too. The arguments go into the messages. */
+/* Parts of such checks, for schemas too. The argument goes into the message. */
 extern void table_command_check_here(const char *objects);
-extern void table_command_check_admin(const char *owned);
+extern void table_command_check_version(void);
 
 /* ERROR where the table's partitioning means something else on each server. */
 extern void table_command_check_partitions(Oid relid);

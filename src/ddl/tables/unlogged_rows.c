@@ -25,13 +25,13 @@
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_namespace.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
 #include "ddl/ddl_internal.h"
+#include "ddl/tables/designation.h"
 #include "ddl/tables/unlogged_rows.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
@@ -93,21 +93,12 @@ unlogged_send_note(Oid relid)
 	note_copy(relid);
 }
 
-/* By the name that other transactions know, since this one may have renamed the table. */
 static uint64
 key_of_check(Oid relid)
 {
-	List	   *tables = ddl_former_catalog_rows(RelationRelationId, ClassOidIndexId, Anum_pg_class_oid, 1, &relid);
-	List	   *schemas = NIL;
-	uint64		key = keys_seed(0, 'u');
+	Oid			owner;
 
-	if (tables != NIL)
-		schemas = ddl_former_catalog_rows(NamespaceRelationId, NamespaceOidIndexId, Anum_pg_namespace_oid, 1,
-										  &((Form_pg_class) linitial(tables))->relnamespace);
-	if (schemas == NIL)
-		return key;				/* the table is new */
-	key = keys_mix(key, keys_hash_name(NameStr(((Form_pg_class) linitial(tables))->relname), 0));
-	return keys_mix(key, keys_hash_name(NameStr(((Form_pg_namespace) linitial(schemas))->nspname), 0));
+	return designation_key_of_name(relid, &owner);
 }
 
 void

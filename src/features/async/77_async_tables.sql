@@ -80,6 +80,16 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		AND a.backend_type = 'client backend' AND a.wait_event_type IS DISTINCT FROM 'Lock' AND a.xact_start < now() - age
 $$;
 
+-- Have several roles asynchronous tables, and may an ordinary role's old transaction be in the way of their merge?
+CREATE FUNCTION quorum._async_is_held_up(age_ms bigint) RETURNS boolean
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT count(DISTINCT relowner) > 1 AND EXISTS (
+		SELECT FROM quorum.replicated_table r JOIN pg_locks l ON l.relation = r.relid JOIN pg_stat_activity a USING (pid)
+		WHERE r.asynchronous AND l.database = a.datid AND a.datname = current_database() AND l.mode <> 'AccessShareLock'
+			AND a.xact_start < now() - age_ms * interval '1 ms' AND NOT pg_has_role(a.usesysid, 'quorum_admin', 'USAGE'))
+	FROM quorum.replicated_table JOIN pg_class c ON c.oid = relid WHERE asynchronous
+$$;
+
 CREATE FUNCTION quorum._async_set_kind(integer, boolean, quorum.hlc) RETURNS quorum.hlc
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE quorum.replicated_table SET asynchronous = $2 WHERE table_id = $1;

@@ -54,8 +54,10 @@
 #include "lib/unreadable.h"
 #include "lib/wait_point.h"
 #include "features/async/async.h"
+#include "node/apply_conflict.h"
 #include "node/node.h"
 #include "node/unsent.h"
+#include "node/version.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_run_as_owner);
 PG_FUNCTION_INFO_V1(quorum_async_unknown_command);
@@ -243,6 +245,19 @@ run_merging(const char *query, int64 lock_tables)
 	return result;
 }
 
+/*
+ * The tables of all roles are merged in one order, and any role can make such a table and lock it.
+ * So if several roles have tables, an ordinary role's lock holds up the merge for quorum.max_apply_delay at most.
+ */
+static int64
+run_insisting(const char *query, int64 lock_tables)
+{
+	if (!catalog_version_at_least(PGQ_V1_4) || run_query("SELECT quorum._async_is_held_up($1)::int", quorum_max_apply_delay_ms) != 1)
+		return NO_RESULT;
+	conflict_insist(0);
+	return run_merging(query, lock_tables);
+}
+
 /* Returns how many batches were merged. */
 static int
 merge_batches(void)
@@ -254,6 +269,7 @@ merge_batches(void)
 	{
 		const uint64 delay_before = oldest_delay;
 		int64		result;
+		bool		is_blocked;
 
 		if (pg_atomic_read_u64(&shared->trying_since_us) == 0)
 			pg_atomic_write_u64(&shared->trying_since_us, node_monotonic_us());
@@ -265,7 +281,10 @@ merge_batches(void)
 			merge_delay_stop_waiting();
 			result = run_step(run_merging, query, false);
 		}
-		if (step_sqlstate != 0)
+		is_blocked = step_sqlstate == ERRCODE_LOCK_NOT_AVAILABLE;
+		if (is_blocked && node_monotonic_us() - (int64) pg_atomic_read_u64(&shared->trying_since_us) > quorum_max_apply_delay_ms * INT64CONST(1000))
+			result = run_step(run_insisting, query, false);
+		if (step_sqlstate != 0 || (is_blocked && result == NO_RESULT))
 			pg_atomic_fetch_add_u32(&shared->failures, 1);
 		else if (oldest_delay == ASYNC_NO_DELAY || oldest_delay != delay_before)
 			pg_atomic_write_u64(&shared->trying_since_us, 0);

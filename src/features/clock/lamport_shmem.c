@@ -29,6 +29,7 @@
 #include "node/clock/clock_shmem.h"
 #include "lib/small_file.h"
 #include "features/clock/lamport.h"
+#include "lib/backend_util.h"
 #include "lib/unreadable.h"
 #include "miscadmin.h"
 #include "port/atomics.h"
@@ -447,12 +448,23 @@ lamport_counter_read(const char *name, int64 *value)
 bool
 lamport_counter_drop(const char *name)
 {
-	int64		value;
+	const LamportEntry *entry;
+	Oid			owner;
 	bool		found;
 	bool		done;
 
-	if (!lamport_counter_read(name, &value))
+	require_counters();
+	LWLockAcquire(&lamport_shared->table_lock, LW_SHARED);
+	entry = hash_search(lamport_table, name, HASH_FIND, &found);
+	owner = found ? entry->owner : InvalidOid;
+	LWLockRelease(&lamport_shared->table_lock);
+	if (!found)
 		return false;
+	if (!is_quorum_admin() && !has_privs_of_role(GetUserId(), owner))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("permission denied for Lamport counter \"%s\"", name),
+				 errdetail("Only members of the role that created it, and administrators, may drop it.")));
 
 	/* The file comes first, so that a failure leaves the counter as it was. */
 	LWLockAcquire(&lamport_shared->persist_lock, LW_EXCLUSIVE);

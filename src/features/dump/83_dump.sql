@@ -102,10 +102,11 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 -- Any role may dump, and gets the sagas that the policy of quorum.saga would show it, and the registers if it may read them.
-CREATE FUNCTION quorum.dumped_state(OUT kind text, OUT data jsonb) RETURNS SETOF record
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET quorum.allow_stale_state = on AS $$
+-- dumped_state() calls this function as a superuser.
+CREATE FUNCTION quorum._dumped_state_for(caller_id oid, OUT kind text, OUT data jsonb) RETURNS SETOF record
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET quorum.allow_stale_state = on AS $$
 DECLARE
-	caller pg_roles := (SELECT r FROM pg_roles r WHERE rolname = coalesce(nullif(current_setting('role'), 'none'), session_user));
+	caller pg_roles := (SELECT r FROM pg_roles r WHERE oid = caller_id);
 	restricted text := nullif(current_setting('restrict_nonsystem_relation_kind', true), '');
 	unfit record;
 BEGIN
@@ -138,6 +139,9 @@ BEGIN
 	PERFORM set_config('restrict_nonsystem_relation_kind', restricted, true) WHERE restricted IS NOT NULL;
 END
 $$;
+
+CREATE FUNCTION quorum.dumped_state(OUT kind text, OUT data jsonb) RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'quorum_dumped_state' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.dumped_state() IS 'what pg_dump writes as the rows of quorum.dump';
 
 -- pg_dump appends the condition to its query. The table itself stays empty.

@@ -569,11 +569,10 @@ $$;
 COMMENT ON FUNCTION quorum.disallow_drift(text, text, text) IS
 	'takes back the call of allow_drift() that had these arguments';
 
--- allow_drift() for the owner of a table. current_user is this function's owner, not the caller.
-CREATE FUNCTION quorum.declare_local(rel regclass) RETURNS void
-LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+-- allow_drift() or disallow_drift() for the owner of a table. The next two functions call it as a superuser.
+CREATE FUNCTION quorum._declare_local(rel regclass, caller oid, is_local boolean) RETURNS void
+LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
 	root regclass := coalesce(pg_partition_root(rel), rel);
 	owner oid := (SELECT relowner FROM pg_class
 		WHERE oid = root AND relkind IN ('r', 'p') AND relpersistence <> 't');
@@ -584,6 +583,10 @@ BEGIN
 			HINT = 'Other relations need no declaration.';
 	ELSIF NOT pg_has_role(caller, owner, 'USAGE') THEN
 		RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', root);
+	ELSIF NOT is_local THEN
+		DELETE FROM quorum._allowed_drift
+		WHERE (check_name, name, node_name) = ('tables', quorum._drift_key('tables', root::text, '*'), '*');
+		RETURN;
 	ELSIF root IN (SELECT relid FROM quorum.replicated_table) THEN
 		RAISE object_not_in_prerequisite_state USING
 			MESSAGE = format('table %s is replicated', root),
@@ -593,9 +596,16 @@ BEGIN
 	VALUES ('tables', quorum._drift_key('tables', root::text, '*'), '*') ON CONFLICT DO NOTHING;
 END
 $$;
+
+CREATE FUNCTION quorum.declare_local(rel regclass) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_declare_local' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.declare_local(regclass) IS
 	'declares for the whole cluster that each member is to have its own rows in the table of this '
 	'name, so that quorum.health does not warn of them. For its owner';
+
+CREATE FUNCTION quorum.undeclare_local(rel regclass) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_undeclare_local' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION quorum.undeclare_local(regclass) IS 'takes back declare_local(), if it was called. For the table''s owner';
 
 REVOKE ALL ON FUNCTION quorum.allow_drift(text, text, text),
 	quorum.disallow_drift(text, text, text) FROM PUBLIC;

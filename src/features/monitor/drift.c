@@ -21,6 +21,7 @@
 #include "access/tableam.h"
 #include "common/hashfn.h"
 #include "fmgr.h"
+#include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -37,6 +38,8 @@
 PG_FUNCTION_INFO_V1(quorum_fetch_inventory);
 PG_FUNCTION_INFO_V1(quorum_database_has_tables);
 PG_FUNCTION_INFO_V1(quorum_table_has_rows);
+PG_FUNCTION_INFO_V1(quorum_declare_local);
+PG_FUNCTION_INFO_V1(quorum_undeclare_local);
 
 #define APPLICATION_NAME	"pg_quorum inventory"
 #define FETCH_TIMEOUT_MS	3000
@@ -221,4 +224,24 @@ drift_table_event(TableEvent event, Oid relid)
 				(errmsg("other databases with tables stay on this server: %s", names),
 				 errdetail("Only database \"%s\" is replicated.", quorum_database),
 				 errhint("Copy them with pg_dump before you remove this server.")));
+}
+
+/* In C, because a SECURITY DEFINER function cannot tell which role has called it. */
+static Datum
+declare_as_caller(Oid relid, bool is_local)
+{
+	(void) internal_sql_value("SELECT quorum._declare_local($1, $2, $3)", SQL_OID(relid), SQL_OID(GetUserId()), SQL_BOOL(is_local));
+	PG_RETURN_VOID();
+}
+
+Datum
+quorum_declare_local(PG_FUNCTION_ARGS)
+{
+	return declare_as_caller(PG_GETARG_OID(0), true);
+}
+
+Datum
+quorum_undeclare_local(PG_FUNCTION_ARGS)
+{
+	return declare_as_caller(PG_GETARG_OID(0), false);
 }

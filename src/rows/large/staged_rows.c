@@ -7,14 +7,17 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "node/log_room.h"
@@ -34,6 +37,18 @@
 
 #define RETRY_MS	100
 #define PATIENCE_FACTOR	3
+
+/* The schema_name of a note. Its table_name is empty. */
+#define NOTE_MARK	"note"
+
+/* Some columns of quorum.staged_rows. */
+enum
+{
+	Anum_node_id = 4,
+	Anum_schema_name = 6,
+	Anum_table_name = 7,
+	Anum_records = 11
+};
 
 /* ---------- at the origin ---------- */
 
@@ -194,6 +209,62 @@ staging_protect(const Staging *staging)
 				 staging->table_name[0] == '\0' ? errmsg("the staged rows of the transaction were deleted") :
 				 errmsg("the staged rows of table \"%s\" were deleted", staging->table_name),
 				 errhint("The transaction might succeed if retried.")));
+}
+
+/* ---------- notes ---------- */
+
+void
+staging_post_note(const char *note)
+{
+	Staging		staging;
+
+	staging_begin(&staging, NULL, 0);
+	staging.schema_name = NOTE_MARK;
+	writeset_divert();
+	staging_store(&staging, note, strlen(note), 0);
+	writeset_divert_end();
+	staging_protect(&staging);
+	(void) internal_sql_value("DELETE FROM quorum.staged_rows WHERE staging_id = $1", SQL_TEXT(staging.id));
+	CommandCounterIncrement();
+}
+
+static char *
+text_in(HeapTuple row, Relation store, AttrNumber column)
+{
+	bool		isnull;
+
+	return TextDatumGetCString(heap_getattr(row, column, RelationGetDescr(store), &isnull));
+}
+
+/*
+ * Every commit of an ordinary table asks, so this runs no query, and leaves neither a lock nor a
+ * predicate lock. Ordinary tables stay writable while a table sync has locked ours.
+ */
+char *
+staging_notes_of_others(void)
+{
+	const Oid	relid = tables_oid_of(TABLES_STAGED_ROWS_ID);
+	char	   *notes = NULL;
+	Relation	store;
+	SysScanDesc scan;
+	HeapTuple	row;
+	bool		isnull;
+
+	if (!OidIsValid(relid) || !ConditionalLockRelationOid(relid, AccessShareLock))
+		return NULL;
+	PushActiveSnapshot(GetTransactionSnapshot());	/* for values that are stored out of line */
+	store = table_open(relid, NoLock);
+	scan = systable_beginscan(store, InvalidOid, false, SnapshotSelf, 0, NULL);
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	{
+		if (DatumGetInt64(heap_getattr(row, Anum_node_id, RelationGetDescr(store), &isnull)) != node_id() &&
+			strcmp(text_in(row, store, Anum_schema_name), NOTE_MARK) == 0 && text_in(row, store, Anum_table_name)[0] == '\0')
+			notes = psprintf("%s%s", notes != NULL ? notes : "", text_in(row, store, Anum_records));
+	}
+	systable_endscan(scan);
+	table_close(store, AccessShareLock);
+	PopActiveSnapshot();
+	return notes;
 }
 
 /* ---------- where the transaction is applied ---------- */

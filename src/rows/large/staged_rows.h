@@ -54,6 +54,15 @@ extern void staging_await_members(uint64 index, int64 begun_us);
 /* Makes this transaction conflict with the expiry of its chunks. */
 extern void staging_protect(const Staging *staging);
 
+/*
+ * Stores a text as a chunk, which the other members see at once. It disappears with this transaction's
+ * entry, or soon after its abort. The transaction commits only if the text has stayed until then.
+ */
+extern void staging_post_note(const char *note);
+
+/* The notes that other members have posted, one after the other, or NULL. Never waits. */
+extern char *staging_notes_of_others(void);
+
 /* ---------- where the transaction is applied ---------- */
 
 /* Appends the chunk's bytes, and returns its number of records. */

@@ -25,7 +25,7 @@ my @SUBJECTS = (
 	[ 'Members', 'operating/members', qr/^(flow_control_lag|reserved_space|max_member_lag|copy_.*|election_timeout|heartbeat_interval|max_(schema_)?log_size|(create|join|leave|force_new)_(cluster|token)|(alter|remove)_member|member_kind|transfer_leadership|skip_entry|check_database)$/ ],
 	[ 'One writer', 'using/one-writer', qr/writer/ ],
 	[ 'Maintenance', 'operating/maintenance', qr/maintenance/ ],
-	[ 'Tables', 'using/tables', qr/^((add|remove)_(table|schema|database)|declare_local|mixed_transactions)$/ ],
+	[ 'Tables', 'using/tables', qr/^((add|remove)_(table|schema|database)|(un)?declare_local|mixed_transactions)$/ ],
 	[ 'Schema changes', 'using/schema-changes', qr/ddl|^(apply_ahead_size|require_same_result)$/ ],
 	[ 'Read levels and isolation', 'using/consistency', qr/^(serializable|read_.*|max_staleness|leader_lease|(causal|current)_token|wait_for)$/ ],
 	[ 'Commits', 'using/transaction-status', qr/xact_(id|status)|^(commit|applied)_timeout|^write_consistency|^idempotency_key|was_duplicate/ ],

@@ -49,7 +49,7 @@ my %sides = (
 		idempotency transaction_was_duplicate token_key xact_status_log
 		alter_member create_cluster force_new_cluster join_cluster join_token leave_cluster move_writer rebuild remove_member
 		set_databases set_writers skip_entry transfer_leadership
-		allow_drift allowed_drift declare_local disallow_drift drift health metrics repairs)]);
+		allow_drift allowed_drift declare_local disallow_drift drift health metrics repairs undeclare_local)]);
 
 # EXPLAIN meets the check, and runs nothing. OFFSET 0 keeps the planner from dropping a strict call.
 my $s = session($n1);

@@ -160,7 +160,7 @@ for my $isolation ('REPEATABLE READ', 'SERIALIZABLE')
 		'ok Q0001', "rows after the snapshot of $isolation count as seen");
 	$a->query('DROP TABLE shelf, shelf_fence');
 }
-$a->query(q(GRANT quorum_admin TO clerk; GRANT CREATE ON SCHEMA public TO clerk; SET ROLE clerk;
+$a->query(q(GRANT CREATE ON SCHEMA public TO clerk; SET ROLE clerk;
 	CREATE TABLE shelf AS SELECT 's' AS name, 35 AS token; ALTER TABLE shelf ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY));
 is(state_of_error($a, q(SELECT quorum.fence_table('shelf', 'name', 'token'); RESET ROLE; INSERT INTO shelf VALUES ('s', 34))),
 	'Q0001', 'so do rows that a policy hides from the owner');
@@ -168,7 +168,7 @@ is(state_of_error($a, q(SELECT quorum.fence_table('shelf', 'name', 'token'); RES
 # children that inherit, and rows that a new child or partition brings along
 sub states { my ($session, @sql) = @_; return join ' ', map { state_of_error($session, $_) || 'ok' } @sql; }
 is(states($a, q(CREATE TABLE task (name text, token int); CREATE TABLE early (more int) INHERITS (task); ALTER TABLE task OWNER TO clerk;
-	ALTER TABLE early OWNER TO clerk; SELECT quorum.fence_table('task', 'task.name', 'token'); REVOKE quorum_admin FROM clerk),
+	ALTER TABLE early OWNER TO clerk; SELECT quorum.fence_table('task', 'task.name', 'token')),
 	q(SET ROLE clerk; CREATE TABLE later () INHERITS (early); CREATE TEMP TABLE brief () INHERITS (task);
 	CREATE TABLE adopted (token int, name text); INSERT INTO adopted VALUES (50, 'a'), (40, 'a'), (NULL, 'a'), (1, 't'); INSERT INTO task VALUES ('t', 35)),
 	'ALTER TABLE adopted INHERIT task; RESET ROLE', q(INSERT INTO brief VALUES ('t', 34))), 'ok ok ok Q0001', 'a fenced table gets children');

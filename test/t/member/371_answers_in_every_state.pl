@@ -95,7 +95,7 @@ my @commands = qw(add_database add_schema add_table advisory_lock advisory_lock_
   pg_try_advisory_xact_lock_shared rebuild register_cas register_delete register_set remove_member remove_schema remove_table resolve_conflict
   resolve_prepared_xacts resync_large_objects resync_table retry_saga run_saga set_merge set_merge_function
   set_databases set_writers setval skip_entry skip_step start_saga transfer_leadership try_advisory_lock try_advisory_lock_shared try_advisory_xact_lock
-  try_advisory_xact_lock_shared allow_drift disallow_drift declare_local fail_permanently set_saga_retry unfence_table wait_for wait_sent);
+  try_advisory_xact_lock_shared allow_drift disallow_drift declare_local undeclare_local fail_permanently set_saga_retry unfence_table wait_for wait_sent);
 
 # $timeout: for each question. They are rolled back, since a transaction that has checked a fence commits as a write.
 sub answers

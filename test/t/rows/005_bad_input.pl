@@ -48,7 +48,7 @@ isnt(($c->try_sql($c->node(1), "SELECT quorum.add_table('$_')"))[0], '', "add_ta
 is(($c->try_sql($c->node(1), q(SELECT quorum.add_table('not_there'))))[0],
 	'42P01', 'a table that does not exist');
 is(($c->try_sql($c->node(1), q(SET ROLE somebody; SELECT quorum.add_table('t'))))[0],
-	'42501', 'neither owner nor quorum_admin');
+	'42501', 'not the owner');
 is(($c->try_sql($c->node(1), q(SET ROLE somebody; SELECT quorum.remove_member('n3'))))[0],
 	'42501', 'members are not for everybody');
 is(($c->try_sql($c->node(1), q(SET ROLE somebody; INSERT INTO t VALUES (-1, 'as somebody');)))[0],

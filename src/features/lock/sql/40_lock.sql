@@ -506,9 +506,7 @@ COMMENT ON FUNCTION quorum.lost_locks() IS 'locks that were taken away from this
 CREATE FUNCTION quorum.fence_row() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_fence_row' LANGUAGE C;
 COMMENT ON FUNCTION quorum.fence_row() IS 'trigger that fence_table() puts on a table';
--- a role that may put it on a table may use quorum.fence_table()
-REVOKE ALL ON FUNCTION quorum.fence_row() FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION quorum.fence_row() TO quorum_admin;
+-- Only a table's owner can put it on the table (lock_fence_children.c).
 
 -- Any role that may create a child needs it. It applies only the fences of the table's own ancestors.
 CREATE FUNCTION quorum.inherited_fence_row() RETURNS trigger
@@ -517,18 +515,13 @@ COMMENT ON FUNCTION quorum.inherited_fence_row() IS 'trigger of the children tha
 
 CREATE FUNCTION quorum._fence_children(rel regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_fence_children' LANGUAGE C VOLATILE STRICT;
-REVOKE ALL ON FUNCTION quorum._fence_children(regclass) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION quorum._fence_children(regclass) TO quorum_admin;
 
 CREATE FUNCTION quorum._fixed_resource(resource "any") RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_fixed_resource' LANGUAGE C STABLE STRICT;
-GRANT EXECUTE ON FUNCTION quorum._fixed_resource("any") TO quorum_admin;
 
 -- As the caller, who sees all committed rows of its own tables, whatever the isolation level and their policies.
 CREATE FUNCTION quorum._execute_on_latest(sql text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_execute_on_latest' LANGUAGE C VOLATILE STRICT SET row_security = off;
-REVOKE ALL ON FUNCTION quorum._execute_on_latest(text) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION quorum._execute_on_latest(text) TO quorum_admin;
 
 -- The table beside rel that remembers the highest token of each resource.
 -- A fence that is left from a former cluster may have the id of any table.
@@ -612,8 +605,7 @@ BEGIN
 END
 $fence$;
 COMMENT ON FUNCTION quorum.fence_table(regclass, text, name) IS
-	'makes the table refuse a row whose token is older than one seen for its resource (Q0001). For its owner, as a '
-	'member of quorum_admin';
+	'makes the table refuse a row whose token is older than one seen for its resource (Q0001). For its owner';
 
 CREATE FUNCTION quorum.unfence_table(rel regclass) RETURNS void
 LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $fence$

@@ -22,9 +22,8 @@
  *
  * The resource expression runs with the writer's privileges, like a CHECK
  * constraint. The memory table is accessed as its owner, so writers need no
- * privileges on it. Since the TRIGGER privilege suffices to choose the
- * trigger's arguments, we accept only a memory table owned by the guarded
- * table's owner.
+ * privileges on it. Since the guarded table's owner can choose the trigger's
+ * arguments, we accept only a memory table of the same owner.
  *
  *-------------------------------------------------------------------------
  */
