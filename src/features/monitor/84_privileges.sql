@@ -1,6 +1,7 @@
--- Privileges on the extension's objects that amount to a superuser's access, for quorum.health
+-- Privileges that amount to a superuser's access, for quorum.health
 
--- Those are: admitting a server, calling what is internal and privileged, and changing the cluster's state.
+-- Those are: admitting a server, calling what is internal and privileged, changing the cluster's state,
+-- reading the file that has the secret, and choosing whom this member trusts.
 CREATE FUNCTION quorum._risky_privileges() RETURNS SETOF text
 LANGUAGE plpgsql STABLE ROWS 1 SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 BEGIN
@@ -25,6 +26,13 @@ BEGIN
 			SELECT i.privilege_type FROM pg_init_privs, aclexplode(initprivs) i WHERE (classoid, objoid, objsubid) = (classid, objid, attnum))
 		UNION ALL
 		SELECT tableoid, oid, 0, a.* FROM pg_namespace, aclexplode(nspacl) a WHERE nspname = 'quorum' AND privilege_type = 'CREATE'
+		UNION ALL
+		SELECT tableoid, oid, 0, a.* FROM pg_proc, aclexplode(proacl) a
+		WHERE proname IN ('pg_read_file', 'pg_read_binary_file', 'lo_import') AND pronamespace = 'pg_catalog'::regnamespace
+		UNION ALL
+		SELECT tableoid, oid, 0, a.* FROM pg_parameter_acl, aclexplode(paracl) a
+		WHERE parname IN ('quorum.secret_file', 'quorum.ssl_ca_file', 'quorum.copy_conninfo', 'quorum.peers')
+			AND privilege_type = 'ALTER SYSTEM' AND current_database() = current_setting('quorum.database', true)
 	)
 	SELECT format('%s has %s on %s', coalesce('role ' || quote_ident(rolname), 'PUBLIC'), privilege_type, pg_describe_object(classid, objid, subid))
 	FROM risky LEFT JOIN pg_roles r ON r.oid = grantee WHERE rolsuper IS NOT TRUE;

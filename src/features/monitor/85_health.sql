@@ -257,7 +257,7 @@ WITH s AS MATERIALIZED (
 	SELECT 7, 'privileges', s.node_name, 'warning',
 		array_to_string((array_agg(privilege ORDER BY privilege ~ 'quorum[.]_', privilege))[:5], '; ') ||
 			CASE WHEN count(*) > 5 THEN format('; and %s more', count(*) - 5) ELSE '' END,
-		'That amounts to a superuser''s access on all members. REVOKE it; an administrator needs only membership in quorum_admin.'
+		'That amounts to a superuser''s access on all members. REVOKE it. The owner of a table needs no grant to replicate it.'
 	FROM s, (SELECT quorum._risky_privileges() UNION ALL SELECT unnest(risky_privileges) || place FROM quorum._surveyed) p(privilege)
 	GROUP BY s.node_name
 	UNION ALL

@@ -139,7 +139,16 @@ $$;
 ALTER TABLE quorum.resync_state ADD COLUMN code text;
 
 -- The owner of a table no longer needs quorum_admin for these functions, nor the owner of a counter.
-GRANT EXECUTE ON FUNCTION quorum.fence_row(), quorum._fence_children(regclass), quorum._fixed_resource("any"),
-	quorum._execute_on_latest(text), quorum.lamport_drop(text) TO PUBLIC;
-REVOKE EXECUTE ON FUNCTION quorum.fence_row(), quorum._fence_children(regclass), quorum._fixed_resource("any"),
-	quorum._execute_on_latest(text), quorum.lamport_drop(text) FROM quorum_admin;
+-- PUBLIC comes before the function's owner, as in the default privileges, so that dumps show no difference.
+DO $$
+DECLARE
+	f record;
+BEGIN
+	FOR f IN
+		SELECT oid::regprocedure AS name, proowner::regrole AS owner FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace
+			AND proname = ANY ('{fence_row, _fence_children, _fixed_resource, _execute_on_latest, lamport_drop}')
+	LOOP
+		EXECUTE format('REVOKE ALL ON FUNCTION %1$s FROM quorum_admin, %2$s; GRANT EXECUTE ON FUNCTION %1$s TO PUBLIC, %2$s', f.name, f.owner);
+	END LOOP;
+END
+$$;

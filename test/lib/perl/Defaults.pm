@@ -50,7 +50,8 @@ sub form_by_peers
 }
 
 # Calls add_table() for each table of the schema public that is not replicated yet. A parent is older
-# than its children, and may bring them along.
+# than its children, and may bring them along. While all members run, it is drawn for each table whether a
+# superuser makes the call, or an owner without further rights.
 sub designate
 {
 	my ($c) = @_;
@@ -60,8 +61,20 @@ sub designate
 
 	while (my $table = $c->node(1)->safe_psql($QuorumCluster::DB, $next))
 	{
-		$c->add_tables($table);
+		$c->alive == $c->nodes && rand() < 0.5 ? add_as_owner($c, $table) : $c->add_tables($table);
 	}
+}
+
+# The table belongs to an ordinary role for the time of the call.
+sub add_as_owner
+{
+	my ($c, $table) = @_;
+	my $ask = sub { $c->node(1)->safe_psql($QuorumCluster::DB, $_[0]) };
+	my $tree = "pg_class WHERE oid = '$table'::regclass OR oid IN (SELECT relid FROM pg_partition_tree('$table'))";
+	my ($lend, $return) = map { $ask->("SELECT format('ALTER TABLE %s OWNER TO %s;', oid::regclass, $_) FROM $tree") } q('designator'), 'relowner::regrole';
+
+	$c->ddl('CREATE ROLE designator') unless $ask->(q(SELECT to_regrole('designator')));
+	$c->ddl("$lend SET ROLE designator; SELECT quorum.add_table('$table'); RESET ROLE; $return");
 }
 
 # The settings that a file, a role or a database gives to the members, and that a run must not have.

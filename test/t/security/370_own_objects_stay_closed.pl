@@ -151,6 +151,8 @@ like(health_after($_->[0]), qr/^warning\|.*$_->[1]/, "health names GRANT $_->[0]
   for [ 'EXECUTE ON FUNCTION quorum.join_token TO app', 'app has EXECUTE on .*join_token' ],
   [ 'EXECUTE ON FUNCTION quorum._submit_statement TO PUBLIC', 'PUBLIC has EXECUTE on .*_submit_statement' ],
   [ 'DELETE ON quorum.replicated_table TO app', 'DELETE on .*replicated_table' ], [ 'UPDATE (owner) ON quorum.saga TO app', 'UPDATE on .*owner' ],
+  [ 'EXECUTE ON FUNCTION pg_read_binary_file(text) TO app', 'EXECUTE on .*pg_read_binary_file' ],
+  [ 'ALTER SYSTEM ON PARAMETER quorum.secret_file TO app', 'ALTER SYSTEM on .*secret_file' ],
   [ 'CREATE ON SCHEMA quorum TO app', 'CREATE on schema quorum' ], [ 'ALL ON ALL FUNCTIONS IN SCHEMA quorum TO app', 'and \d+ more' ];
 
 # --- what a client can choose ---

@@ -11,7 +11,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(wait_points => 1, conf => "quorum.max_apply_delay = '2s'\n")->ready_made(add_database => 0);
+my $c = QuorumCluster->new(wait_points => 1, conf => "quorum.max_apply_delay = '2s'\nmax_prepared_transactions = 4\n")->ready_made(add_database => 0);
 my ($n1, $n2, $n3) = $c->nodes;
 my $db = 'postgres';
 
@@ -158,6 +158,11 @@ is($c->state_of_error($writer, 'INSERT INTO late VALUES (1)'), '40001', 'no row 
 $c->release_at($n1, 'tried');
 $adder->query('SELECT 1');
 
+alice('CREATE TABLE undecided (id int)');
+alice(q(BEGIN; SELECT quorum.add_table('undecided'); PREPARE TRANSACTION 'adding'));
+isnt($c->state_of_error($writer, q(SET lock_timeout = '1s'; INSERT INTO undecided VALUES (1))), '', 'nor while the transaction is prepared');
+works($n1, q(COMMIT PREPARED 'adding'), 'which then commits');
+
 alice('CREATE TABLE given_up (id int)');
 $adder->query(q(BEGIN; SELECT quorum.add_table('given_up'); ROLLBACK));
 ok(QuorumCluster::poll(sub { $c->state_of_error($writer, 'INSERT INTO given_up VALUES (1)') eq '' }), 'after a rollback the table is writable again');
@@ -179,7 +184,10 @@ works($n1, q(BEGIN; CREATE TABLE fresh (id int); SELECT quorum.add_table('fresh'
 $c->restart($n3);
 $c->settle;
 
-is($_->safe_psql($db, q(SELECT count(*) FROM quorum.tables WHERE table_name IN ('raced', 'late', 'fresh'))), 3, $_->name . ' has the tables')
+$c->ddl(q(SELECT quorum.set_writers('one')));
+works($n1, q(SELECT quorum.add_table('namesake')), 'with one writer, and all members back');
+
+is($_->safe_psql($db, q(SELECT count(*) FROM quorum.tables WHERE table_name IN ('raced', 'late', 'fresh', 'undecided', 'namesake'))), 5, $_->name . ' has the tables')
   for $c->nodes;
 unlike(slurp_file($_->logfile), qr/could not apply entry/, $_->name . ' has never stopped applying') for $c->nodes;
 
