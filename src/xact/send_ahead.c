@@ -30,6 +30,7 @@
 
 #include "apply/apply_worker.h"
 #include "ddl/remote/ddl_trial.h"
+#include "ddl/tables/designation.h"
 #include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/disk_reserve.h"
@@ -277,7 +278,7 @@ report_unconfirmed(const MemberAnswer *answer)
 				 errhint("Nothing was changed on any member.")));
 
 	if (delivery_has(FACT_NEEDS_ALL))
-		ddltrial_report_absent(answer->node_name, answer->message);
+		designation_report_absent(answer->node_name, answer->message);
 
 	/* Not class 08, which would tell the client that its own connection is broken. */
 	ereport(ERROR,
@@ -394,7 +395,7 @@ require_all(const Sending *sending)
 				reason = answer->rows != NULL ? NULL : answer->message;
 		}
 		if (reason != NULL && member->id != node_id() && member->kind != RAFT_KIND_WITNESS)
-			ddltrial_report_absent(member->name, reason);
+			designation_report_absent(member->name, reason);
 	}
 }
 

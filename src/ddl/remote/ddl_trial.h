@@ -26,9 +26,6 @@ extern bool ddltrial_is_needed(const NodePart *parts);
 extern bool ddltrial_is_objection(int sqlstate, const char *message);
 extern _Noreturn void ddltrial_report_objection(const MemberAnswer *answer);
 
-/* The error for a member whose confirmation is needed (FACT_NEEDS_ALL), and lacks for that reason. */
-extern _Noreturn void ddltrial_report_absent(const char *member, const char *reason);
-
 /* The oldest major version among this member and those that have confirmed. */
 extern int	ddltrial_oldest_major(const MemberAnswer *answers, int nanswers);
 

@@ -168,6 +168,16 @@ designation_confirm_schema(const char *name)
 		ask_all_to_confirm(name, "");
 }
 
+void
+designation_report_absent(const char *member, const char *reason)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("member \"%s\" has not confirmed that it can take the table or schema", member),
+			 errdetail("With rows of its own or another definition it would stop applying the log. It did not answer: %s", reason),
+			 errhint("Retry when that member is available, or create and add the table in one transaction. An administrator need not wait.")));
+}
+
 static char *
 line_or_nothing(const char *line)
 {

@@ -34,6 +34,9 @@ extern void designation_reserve(List *relids);
 extern void designation_confirm_table(Oid relid);
 extern void designation_confirm_schema(const char *name);
 
+/* The error for a member that has not confirmed, for that reason. */
+extern _Noreturn void designation_report_absent(const char *member, const char *reason);
+
 /* At COMMIT: refuses a transaction that has written a table which another member has reserved. */
 extern void designation_check_writes(void);
 

@@ -64,7 +64,6 @@
 #include "node/writer/writer.h"
 #include "rows/capture.h"
 #include "ddl/ddl_internal.h"
-#include "ddl/remote/ddl_trial.h"
 #include "ddl/tables/designation.h"
 #include "ddl/tables/table_commands.h"
 #include "rows/locks/ddl_lock.h"
@@ -456,7 +455,7 @@ check_answer(Relation rel, const MemberAnswer *answer, const char *definition)
 	if (answer->rows == NULL)
 	{
 		if (designation_is_guarded(RelationGetRelid(rel)))
-			ddltrial_report_absent(answer->node_name, answer->message);
+			designation_report_absent(answer->node_name, answer->message);
 		ereport(WARNING,
 				(errmsg("member \"%s\" could not be queried about its table \"%s\": %s",
 						answer->node_name, name, answer->message),

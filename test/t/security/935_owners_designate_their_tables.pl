@@ -4,6 +4,7 @@
 # Set-up: no add_database(), since add_table() is the subject.
 # Set-up: replicate_ddl = off, to make the members differ.
 # Set-up: quorum.max_apply_delay, so that a lock is soon in the way for too long.
+# Set-up: max_prepared_transactions, to prepare a call of add_table().
 use strict;
 use warnings;
 
