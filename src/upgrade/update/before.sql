@@ -139,18 +139,5 @@ $$;
 ALTER TABLE quorum.resync_state ADD COLUMN code text;
 
 -- The owner of a table no longer needs quorum_admin for these functions, nor the owner of a counter.
-REVOKE ALL ON FUNCTION quorum._fence_children(regclass), quorum._fixed_resource("any"), quorum._execute_on_latest(text) FROM quorum_admin;
-
--- PUBLIC comes before the function's owner, as in the default privileges, so that dumps show no difference.
-DO $$
-DECLARE
-	f record;
-BEGIN
-	FOR f IN
-		SELECT oid::regprocedure AS name, proowner::regrole AS owner FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace
-			AND proname = ANY ('{fence_row, lamport_drop}')
-	LOOP
-		EXECUTE format('REVOKE ALL ON FUNCTION %1$s FROM quorum_admin, %2$s; GRANT EXECUTE ON FUNCTION %1$s TO PUBLIC, %2$s', f.name, f.owner);
-	END LOOP;
-END
-$$;
+REVOKE ALL ON FUNCTION quorum.fence_row(), quorum._fence_children(regclass), quorum._fixed_resource("any"),
+	quorum._execute_on_latest(text), quorum.lamport_drop(text) FROM quorum_admin;
