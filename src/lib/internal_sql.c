@@ -192,19 +192,6 @@ internal_sql_execute(const char *sql)
 		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
 }
 
-void
-internal_sql_store(const char *sql, Tuplestorestate *rows)
-{
-	Portal		cursor = SPI_cursor_open_with_args(NULL, sql, 0, NULL, NULL, NULL, false, CURSOR_OPT_NO_SCROLL);
-
-	for (SPI_cursor_fetch(cursor, true, 1); SPI_processed > 0; SPI_cursor_fetch(cursor, true, 1))
-	{
-		tuplestore_puttuple(rows, SPI_tuptable->vals[0]);
-		SPI_freetuptable(SPI_tuptable);
-	}
-	SPI_cursor_close(cursor);
-}
-
 char *
 internal_sql_text(uint64 row, int column)
 {

@@ -70,10 +70,6 @@ extern void internal_sql_read_latest(const char *sql, int nargs, Oid *types, Dat
 extern void internal_sql_execute(const char *sql);
 extern void internal_sql_execute_latest(const char *sql);	/* sees what is committed now */
 
-/* A query whose result can be larger than memory. */
-struct Tuplestorestate;
-extern void internal_sql_store(const char *sql, struct Tuplestorestate *rows);
-
 /* A column of the last result, counted from 1, in SPI's memory; NULL if null or no row. */
 extern char *internal_sql_text(uint64 row, int column);
 
