@@ -393,6 +393,8 @@ executor_start(QueryDesc *query, int eflags)
 	/* Check again, since the snapshot may have been replaced. */
 	tablesync_guard_check_query(stmt, eflags);
 	tablesync_check_query(stmt, query->snapshot);
+	if (stmt->resultRelations != NIL)
+		database_watch_updates(query->estate);
 	if (stmt->resultRelations != NIL || stmt->rowMarks != NIL || IsolationIsSerializable())
 		watch_query(query, eflags, no_effect);
 }

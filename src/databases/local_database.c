@@ -74,15 +74,10 @@ database_refuse_reserved_name(const char *name)
 static void
 update_row(Oid database, const char *assignments)
 {
-	const int	nest_level = NewGUCNestLevel();
-
-	/* A client would be warned that a direct change of a catalog is not replicated. */
-	(void) set_config_option("quorum.replicate_ddl", "off", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	if (internal_sql_value(psprintf("UPDATE pg_database SET %s WHERE oid = %u RETURNING 1", assignments, database)) == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_DATABASE),
 				 errmsg("database with OID %u does not exist", database)));
-	AtEOXact_GUC(true, nest_level);
 	CommandCounterIncrement();
 
 	/* After a crash, clients connect before the log has brought back what was not flushed. */

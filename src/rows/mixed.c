@@ -23,15 +23,8 @@
 
 #include "access/relation.h"
 #include "access/xact.h"
-#include "catalog/catalog.h"
-#include "catalog/pg_attribute.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_enum.h"
-#include "catalog/pg_inherits.h"
-#include "catalog/pg_statistic.h"
-#include "catalog/pg_statistic_ext_data.h"
 #include "catalog/pg_trigger.h"
-#include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "executor/executor.h"
 #include "nodes/plannodes.h"
@@ -41,7 +34,6 @@
 
 #include "feature.h"
 #include "lib/backend_util.h"
-#include "lib/process_frame.h"
 #include "node/node.h"
 #include "rows/capture.h"
 #include "rows/citus.h"
@@ -151,28 +143,6 @@ mixed_found_change(Oid relid)
 	relation_close(rel, NoLock);
 }
 
-/*
- * Nothing captures a direct change of a system catalog. It is refused where members that differ
- * could not store each other's rows, or would not send them. Scripts of extensions run on all members.
- */
-static void
-catalog_change(Oid relid)
-{
-	bool		stops_members = relid == AttributeRelationId || relid == EnumRelationId || relid == InheritsRelationId ||
-		relid == TriggerRelationId || relid == TypeRelationId;
-
-	/* That is how a superuser takes the triggers out of the way. */
-	if (relid == TriggerRelationId && quorum_replicate_ddl == QUORUM_DDL_OFF)
-		xact.allows_uncaptured = true;
-	if (creating_extension || quorum_replicate_ddl == QUORUM_DDL_OFF || !node_in_cluster() || (member_may(NEED_MEMBERSHIP) && node_is_alone()) ||
-		relid == StatisticRelationId || relid == StatisticExtDataRelationId || (frame_is_trusted && !stops_members))
-		return;
-	ereport(stops_members ? ERROR : WARNING,
-			(errcode(stops_members ? ERRCODE_FEATURE_NOT_SUPPORTED : ERRCODE_WARNING),
-			 errmsg("direct changes of system catalog \"%s\" are not replicated", get_rel_name(relid)),
-			 errhint("Use a schema statement, or set quorum.replicate_ddl to \"off\" and make the change on each member.")));
-}
-
 void
 mixed_check_target(Oid relid, RelKind kind)
 {
@@ -192,8 +162,9 @@ mixed_check_target(Oid relid, RelKind kind)
 			node_require(NEED_MEMBERSHIP);
 			break;
 		case REL_FREE:
-			if (IsCatalogRelationOid(relid))
-				catalog_change(relid);
+			/* That is how a superuser takes the triggers out of the way; own_statements.c refuses it otherwise. */
+			if (relid == TriggerRelationId && quorum_replicate_ddl == QUORUM_DDL_OFF)
+				xact.allows_uncaptured = true;
 			/* SET LOGGED may follow for a new table. If none does, the commit tells (new_tables.c). */
 			else if (get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED &&
 					 !list_member_oid(xact.new_tables, relid))

@@ -26,11 +26,19 @@ extern void known_state_check_call(const char *what);
 extern void known_state_check_listing(bool may_have_any);
 extern void known_state_check_finish(void);
 
-/* ---------- own_statements.c: the changes of our tables that are refused with 42501 ---------- */
+/* ---------- own_statements.c: the changes of our tables and of the catalogs that are refused ---------- */
 
 extern void own_statements_check_rows(List *permissions);
 extern void own_statements_check_truncate(Oid relid);
 extern void own_statements_check_definition(Oid relid);
+
+/* Is the present statement a client's, and not the extension's? For the second, the client has also not asked to change our objects. */
+extern bool own_statements_is_from_client(void);
+extern bool own_statements_are_guarded(void);
+
+/* Is this a catalog that the present statement must not change on this member alone? The second raises 0A000. */
+extern bool own_statements_guard_catalog(Oid relid);
+extern _Noreturn void own_statements_refuse_catalog(Oid relid);
 
 /* The table that this relation is, stands in for or is an index of, if that is one of ours. */
 extern Oid	own_table_of(Oid relid);

@@ -95,6 +95,21 @@ sub chosen
 
 my @files = chosen();
 
+my ($LOCAL_BEGINS, $LOCAL_ENDS) = ('SET quorum.replicate_ddl = off; ', ' RESET quorum.replicate_ddl;');
+
+# Some files change a catalog directly, which a cluster refuses by default. The runner prefers a file in its output folder.
+sub allow_catalog_changes
+{
+	my ($file, $dir) = @_;
+	my ($folder, $suffix) = $suite eq 'isolation' ? qw(specs spec) : qw(sql sql);
+	my $text = slurp_file("$inputs/$folder/$file.$suffix");
+
+	$text =~ s/^[ \t]*\K(?:update|delete from) pg_(?:class|database|depend)\b[^;]*;/$LOCAL_BEGINS$&$LOCAL_ENDS/gim or return;
+	mkdir "$dir/$folder";
+	unlink "$dir/$folder/$file.$suffix";
+	append_to_file("$dir/$folder/$file.$suffix", $text);
+}
+
 # One file on one server: (1 if the output is an expected one, seconds, path of the output, internal errors).
 sub run_file
 {
@@ -107,6 +122,7 @@ sub run_file
 	$runner =~ s{regress/pg_regress$}{isolation/pg_isolation_regress} if $suite eq 'isolation';
 	mkdir $dir;
 	unlink "$dir/results/$file.out";
+	allow_catalog_changes($file, $dir) if $node->name ne 'plain';
 	my $status = system 'timeout', $bound_s, $runner, '--use-existing', "--dbname=$db", '--user=postgres',
 	  '--host=' . $node->host, '--port=' . $node->port, "--inputdir=$inputs", "--outputdir=$dir",
 	  "--dlpath=$libraries", '--bindir=', $file;
@@ -219,7 +235,7 @@ sub without_own_lines
 	$text =~ s/^NOTICE:  table ".*" is unlogged, so its rows are not replicated\n//mg;
 	$text =~ s/^NOTICE:  table ".*" is not replicated(?: any more, since it becomes unlogged|, so its rows change on this server only)\n//mg;
 	$text =~ s/^NOTICE:  table ".*": \d+ rows .* copied to all members.*\n//mg;
-	$text =~ s/^(?:\w+: )?WARNING:  direct changes of system catalog.*\n(?:HINT:  .*\n)?//mg;
+	$text =~ s/\Q$LOCAL_BEGINS\E|\Q$LOCAL_ENDS\E//g;
 	$text =~ s/^NOTICE:  CREATE TABLESPACE is local to member .*\nDETAIL:  .*\nHINT:  .*\n//mg;
 	$text =~ s/^NOTICE:  (?:CREATE|DROP) INDEX runs without CONCURRENTLY.*\nDETAIL:  .*\n//mg;
 	return $text;

@@ -1,5 +1,7 @@
 # Servers that cannot join, or not so: each call says why, nothing has happened, and
 # the next one that is right works.
+#
+# Set-up: replicate_ddl = off, to change a system catalog on one server.
 use strict;
 use warnings;
 
@@ -63,10 +65,10 @@ $c->fails_with($two, join_of($address), '55000', qr/member of a cluster already/
 
 # --- it does not fit ---
 
-$_->safe_psql($db, q(UPDATE pg_extension SET extname = 'not_there' WHERE extname = 'citext')) for $one, $two;
+$c->only_on($_, q(UPDATE pg_extension SET extname = 'not_there' WHERE extname = 'citext')) for $one, $two;
 $c->fails_with($new, join_of($address), '0A000', qr/extensions that replicated tables need.*"not_there".*HINT:/s,
 	'an extension is missing');
-$_->safe_psql($db, q(UPDATE pg_extension SET extname = 'citext' WHERE extname = 'not_there')) for $one, $two;
+$c->only_on($_, q(UPDATE pg_extension SET extname = 'citext' WHERE extname = 'not_there')) for $one, $two;
 
 my $locale = $one->safe_psql($db, 'SELECT datcollate FROM pg_database WHERE datname = current_database()') =~ /utf/i ?
   'C' : 'C.UTF-8';

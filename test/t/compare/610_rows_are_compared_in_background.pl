@@ -4,6 +4,7 @@
 # Set-up: quorum.auto_repair, so that the marks stay.
 # Set-up: quorum.verify_rate, which is off in other tests.
 # Set-up: quorum.verify_interval, so that one round follows another.
+# Set-up: replicate_ddl = off, to change a system catalog on one server.
 use strict;
 use warnings;
 
@@ -140,8 +141,8 @@ $c->behind_the_back($n3, q(DELETE FROM pairs WHERE v = 2999));
 $c->behind_the_back($n1, q(INSERT INTO keyless VALUES (-1)));
 $c->behind_the_back($n2, q(INSERT INTO high VALUES ('extra', 8999)));
 $c->behind_the_back($n3, q(UPDATE listed SET v = 'wrong' WHERE id = '{1500}'));
-$n2->safe_psql($db, q(UPDATE pg_class SET relispopulated = false WHERE oid = 'summary'::regclass));
-$n3->safe_psql($db, q(SET quorum.mixed_transactions = allow; SET allow_system_table_mods = on; DELETE FROM pg_largeobject));
+$c->only_on($n2, q(UPDATE pg_class SET relispopulated = false WHERE oid = 'summary'::regclass));
+$n3->safe_psql($db, q(SET quorum.mixed_transactions = allow; SET quorum.replicate_ddl = off; DELETE FROM pg_largeobject));
 configure("quorum.verify_rate = '64MB'");
 my $all_marks = 'keyless n1, listed n3, pairs n3, parted n2, pg_largeobject n3, pg_matviews n2, plain n2';
 

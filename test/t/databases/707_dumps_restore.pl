@@ -79,10 +79,8 @@ is(restore_all($plain, $first->node(1)), qq(role "$user" already exists), 'it re
 $first->databases_equal('on all members');
 is(contents($first->node(2)), $wanted, 'with all contents');
 
-# The script unmarks template1 by an UPDATE. The other members need none to drop that database.
-my $UNMARKED = 'direct changes of system catalog "pg_database" are not replicated';
-
-is(restore_all($plain, $first->node(1), '--clean'), qq(current user cannot be dropped\nrole "$user" already exists\n$UNMARKED),
+# The script unmarks template1 by an UPDATE of pg_database.
+is(restore_all($plain, $first->node(1), '--clean'), qq(current user cannot be dropped\nrole "$user" already exists),
 	'with --clean, it drops and creates postgres and template1, too');
 $first->databases_equal('on all members');
 is(contents($first->node(2)), $wanted, 'with all contents');

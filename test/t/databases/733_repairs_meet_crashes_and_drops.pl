@@ -3,6 +3,7 @@
 # Set-up: quorum.auto_repair is off, since members are stopped or made to differ on purpose.
 # Set-up: quorum.auto_repair_delay, so that a rebuild begins soon once that is on.
 # Set-up: quorum.writer_timeout, so that a busy machine changes no writer.
+# Set-up: replicate_ddl = off, to change a system catalog on one server.
 use strict;
 use warnings;
 
@@ -38,7 +39,7 @@ $c->ddl('CREATE TABLE at_home (v int)');
 # --- large objects, and a mark that follows its database ---
 
 move_to($n3);
-$n3->safe_psql('app', 'SET quorum.mixed_transactions = allow; SET allow_system_table_mods = on; DELETE FROM pg_largeobject');
+$n3->safe_psql('app', 'SET quorum.mixed_transactions = allow; SET quorum.replicate_ddl = off; DELETE FROM pg_largeobject');
 move_to($n1);
 is($app->ask($n1, 'SELECT table_name, node_name FROM quorum.verify() WHERE NOT same'), 'large objects|n3', 'verify() compares large objects');
 $n1->safe_psql('postgres', $_) for 'ALTER DATABASE app RENAME TO renamed', 'CREATE DATABASE app TEMPLATE renamed';

@@ -3,6 +3,7 @@
 #
 # Set-up: no add_database() at first, since objects that exist before it are a subject.
 # Set-up: quorum.max_entry_size, so that a small object is staged; quorum.max_log_size, so that the log is cut.
+# Set-up: replicate_ddl = off, to change a system catalog on one server.
 use strict;
 use warnings;
 
@@ -95,7 +96,7 @@ $_->quit for $first, $second;
 are_equal($one, 'after conflicts');
 
 is(verified(), 'true true true', 'verify() compares them');
-$three->safe_psql($db, "SET quorum.mixed_transactions = allow; SET allow_system_table_mods = on; DELETE FROM pg_largeobject WHERE loid = 20");
+$three->safe_psql($db, "SET quorum.mixed_transactions = allow; SET quorum.replicate_ddl = off; DELETE FROM pg_largeobject WHERE loid = 20");
 is(verified(), 'true true false', 'and finds a difference');
 $c->settle;
 is($c->ask($_, $CRITICAL), 'n3|t', 'quorum.health shows it on ' . $_->name) for $one, $three;
