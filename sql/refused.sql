@@ -76,14 +76,14 @@ SET quorum.mixed_transactions = perhaps;
 SELECT * FROM plain ORDER BY id;
 SELECT * FROM ordinary ORDER BY id;
 
--- schema statements that cannot travel
+-- statements of loaders and dumps about our triggers are skipped
 ALTER TABLE plain DISABLE TRIGGER "!pg_quorum_capture";
 DROP TRIGGER "!pg_quorum_capture" ON plain;
--- but a dump may bring them along
 DROP TRIGGER IF EXISTS "!pg_quorum_capture" ON plain;
 CREATE TRIGGER "!pg_quorum_capture" AFTER INSERT ON plain FOR EACH ROW EXECUTE FUNCTION quorum.capture('1');
 ALTER TABLE plain ENABLE ALWAYS TRIGGER "!pg_quorum_capture";
 SELECT count(*) FROM pg_trigger WHERE tgrelid = 'plain'::regclass AND tgname = '!pg_quorum_capture';
+-- schema statements that cannot travel
 ALTER TABLE plain ADD COLUMN o int REFERENCES ordinary;
 SELECT quorum.execute_ddl('VACUUM plain');
 SELECT quorum.execute_ddl('INSERT INTO plain VALUES (8, 8)');

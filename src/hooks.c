@@ -518,15 +518,18 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 	conflict_statement_begins();
 	PG_TRY();
 	{
-		/* Must come before we change the tree ourselves. */
-		if (!ddl_ignores(stmt) && extension_is_active())
-			ddl_reconcile_text(&u, ProcessUtility_hook != process_utility);
-		u.pstmt = ddl_before_own_tables(u.pstmt);
-		u.pstmt = features_before_utility(replace_calls_in_arguments(ddl_place_own_extension(u.pstmt)));
-		ddl_utility_depth = nesting + 1;
-		run_utility(&u);
-		ddl_utility_depth = nesting;
-		FEATURES_CALL(after_utility, stmt, false);
+		if (!ddl_spare_own_objects(&u))
+		{
+			/* Must come before we change the tree in ways that the other members repeat. */
+			if (!ddl_ignores(stmt) && extension_is_active())
+				ddl_reconcile_text(&u, ProcessUtility_hook != process_utility);
+			u.pstmt = ddl_before_own_tables(u.pstmt);
+			u.pstmt = features_before_utility(replace_calls_in_arguments(ddl_place_own_extension(u.pstmt)));
+			ddl_utility_depth = nesting + 1;
+			run_utility(&u);
+			ddl_utility_depth = nesting;
+			FEATURES_CALL(after_utility, stmt, false);
+		}
 		conflict_statement_ends();
 	}
 	PG_CATCH();

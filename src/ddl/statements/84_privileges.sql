@@ -1,4 +1,4 @@
--- Privileges on the extension's objects that amount to a superuser's access, for quorum.health
+-- Privileges on the extension's objects that amount to a superuser's access, for own_objects.c and quorum.health
 
 -- Those are: admitting a server, calling what is internal and privileged, and changing the cluster's state.
 CREATE FUNCTION quorum._risky_privileges() RETURNS SETOF text

@@ -43,6 +43,7 @@
 #include "ddl/tables/unlogged_rows.h"
 #include "feature.h"
 #include "lib/internal_sql.h"
+#include "node/version.h"
 #include "rows/schema_log.h"
 
 typedef void (*AlterStep) (const Alter *alter, AlterTableCmd *command);
@@ -418,22 +419,22 @@ drop_constraint_reach(const Alter *alter, AlterTableCmd *command)
 
 /* ---------- triggers ---------- */
 
+/* Older members would leave our trigger disabled. Tables that are not replicated bring ours along from a dump. */
 static void
 trigger_check(const Alter *alter, AlterTableCmd *command)
 {
-	if (alter->plan->replicated)	/* other tables bring ours along from a
-									 * dump */
-		ddl_refuse_own_trigger(command->name);
+	if (alter->plan->replicated && ddl_has_own_name(command->name))
+		cluster_version_require(PGQ_V1_4, "naming a trigger of pg_quorum in ALTER TABLE");
 }
 
 /*
- * ENABLE or DISABLE TRIGGER ALL is meant for the user's triggers. Ours must stay enabled, or the
- * table's changes would no longer be captured.
+ * ENABLE or DISABLE TRIGGER is meant for the user's triggers, also where it reaches ours. Ours must
+ * stay enabled, or the table's changes would no longer be captured.
  */
 static void
-all_triggers_done(const Alter *alter, AlterTableCmd *command)
+triggers_done(const Alter *alter, AlterTableCmd *command)
 {
-	if (alter->stmt->objtype == OBJECT_TABLE)
+	if (alter->stmt->objtype == OBJECT_TABLE && (command->name == NULL || ddl_has_own_name(command->name)))
 		table_command_enable_triggers(alter->relid);
 }
 
@@ -548,14 +549,14 @@ static const Subcommand subcommands[] = {
 	[AT_DropCluster] = {ALTER_LIGHT},
 
 	/* triggers, rules and policies */
-	[AT_EnableTrig] = {ALTER_LOCKING,.check = trigger_check},
-	[AT_EnableAlwaysTrig] = {ALTER_LOCKING,.check = trigger_check},
-	[AT_EnableReplicaTrig] = {ALTER_LOCKING,.check = trigger_check},
-	[AT_DisableTrig] = {ALTER_LOCKING,.check = trigger_check},
-	[AT_EnableTrigAll] = {ALTER_LOCKING,.done = all_triggers_done},
-	[AT_EnableTrigUser] = {ALTER_LOCKING,.done = all_triggers_done},
-	[AT_DisableTrigAll] = {ALTER_LOCKING,.done = all_triggers_done},
-	[AT_DisableTrigUser] = {ALTER_LOCKING,.done = all_triggers_done},
+	[AT_EnableTrig] = {ALTER_LOCKING,.check = trigger_check,.done = triggers_done},
+	[AT_EnableAlwaysTrig] = {ALTER_LOCKING},
+	[AT_EnableReplicaTrig] = {ALTER_LOCKING,.check = trigger_check,.done = triggers_done},
+	[AT_DisableTrig] = {ALTER_LOCKING,.check = trigger_check,.done = triggers_done},
+	[AT_EnableTrigAll] = {ALTER_LOCKING,.done = triggers_done},
+	[AT_EnableTrigUser] = {ALTER_LOCKING,.done = triggers_done},
+	[AT_DisableTrigAll] = {ALTER_LOCKING,.done = triggers_done},
+	[AT_DisableTrigUser] = {ALTER_LOCKING,.done = triggers_done},
 	[AT_EnableRule] = {ALTER_LOCKING},
 	[AT_EnableAlwaysRule] = {ALTER_LOCKING},
 	[AT_EnableReplicaRule] = {ALTER_LOCKING},
@@ -610,15 +611,26 @@ has_subcommand(const AlterTableStmt *stmt, AlterKind kind)
 	return false;
 }
 
+bool
+alter_switches_triggers(const AlterTableCmd *command)
+{
+	return command->subtype == AT_EnableAlwaysTrig || subcommand_of(command)->done == triggers_done;
+}
+
+/* A statement that only enables or disables our triggers has nothing to do. */
 DdlRoute
 alter_table_route(Node *node)
 {
 	const AlterTableStmt *stmt = castNode(AlterTableStmt, node);
-	const AlterTableCmd *enable = only_subcommand(stmt, AT_EnableAlwaysTrig);
 
 	if (has_subcommand(stmt, ALTER_UNKNOWN))
 		return DDL_UNKNOWN;
-	return enable != NULL && ddl_is_own_trigger(enable->name, stmt->relation) ? DDL_SKIPPED : DDL_REPLICATED;
+	foreach_node(AlterTableCmd, command, stmt->cmds)
+	{
+		if (!alter_switches_triggers(command) || !ddl_is_own_trigger(command->name, stmt->relation))
+			return DDL_REPLICATED;
+	}
+	return stmt->cmds != NIL ? DDL_SKIPPED : DDL_REPLICATED;
 }
 
 /*

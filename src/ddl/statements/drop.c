@@ -29,8 +29,7 @@ drop_route(Node *node)
 {
 	const DropStmt *stmt = castNode(DropStmt, node);
 
-	/* PostgreSQL, too, recognizes a restore by check_function_bodies */
-	if (stmt->removeType == OBJECT_TRIGGER && list_length(stmt->objects) == 1 && (stmt->missing_ok || !check_function_bodies) &&
+	if (stmt->removeType == OBJECT_TRIGGER && list_length(stmt->objects) == 1 &&
 		ddl_is_own_trigger(strVal(llast(linitial(stmt->objects))), ddl_relation_of_object(OBJECT_TRIGGER, linitial(stmt->objects))))
 		return DDL_SKIPPED;
 	if (ddl_skips_own_drop(stmt))
@@ -157,8 +156,8 @@ class_of_named(ObjectType type)
 	}
 }
 
-static List *
-qualified_name_of(Node *object)
+List *
+ddl_qualified_name_of(Node *object)
 {
 	if (IsA(object, TypeName))
 		return castNode(TypeName, object)->names;
@@ -198,7 +197,7 @@ drop_keys(DdlPlan *plan)
 	}
 	foreach_ptr(Node, object, stmt->objects)
 	{
-		List	   *names = qualified_name_of(object);
+		List	   *names = ddl_qualified_name_of(object);
 		char	   *schema;
 		char	   *name;
 
@@ -214,7 +213,7 @@ static char *
 text_of_name(ObjectType type, Node *object)
 {
 	const ObjectWithArgs *function = IsA(object, ObjectWithArgs) ? (ObjectWithArgs *) object : NULL;
-	char	   *name = NameListToQuotedString(qualified_name_of(object));
+	char	   *name = NameListToQuotedString(ddl_qualified_name_of(object));
 	StringInfoData arguments;
 
 	if (function == NULL || function->args_unspecified)

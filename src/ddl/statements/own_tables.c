@@ -21,6 +21,7 @@
 
 #include "compat.h"
 #include "ddl/ddl.h"
+#include "ddl/statements/statements.h"
 #include "lib/internal_sql.h"
 #include "rows/own_relations.h"
 
@@ -129,8 +130,8 @@ relations_for_tables(Node *stmt)
 }
 
 /* Unlike RangeVarGetRelid(), this raises no error and checks no privilege. */
-static Oid
-relation_named(const RangeVar *name)
+Oid
+ddl_relation_named(const RangeVar *name)
 {
 	if (name == NULL)
 		return InvalidOid;
@@ -153,16 +154,16 @@ ddl_before_own_tables(PlannedStmt *pstmt)
 	bool		names_stand_in = false;
 
 	foreach_ptr(RangeVar, name, altered_relations(pstmt->utilityStmt))
-		own_statements_check_definition(relation_named(name));
+		own_statements_check_definition(ddl_relation_named(name));
 	foreach_ptr(RangeVar, name, relations_for_tables(pstmt->utilityStmt))
-		names_stand_in |= table_of_stand_in(relation_named(name)) != NULL;
+		names_stand_in |= table_of_stand_in(ddl_relation_named(name)) != NULL;
 	if (!names_stand_in)
 		return pstmt;
 
 	pstmt = copyObject(pstmt);
 	foreach_ptr(RangeVar, name, relations_for_tables(pstmt->utilityStmt))
 	{
-		const RangeVar *table = table_of_stand_in(relation_named(name));
+		const RangeVar *table = table_of_stand_in(ddl_relation_named(name));
 
 		if (table == NULL)
 			continue;
@@ -184,7 +185,7 @@ ddl_grant_on_own_tables(const GrantStmt *stmt)
 	if (stmt->targtype == ACL_TARGET_OBJECT)
 	{
 		foreach_node(RangeVar, name, stmt->objects)
-			relids = lappend_oid(relids, relation_named(name));
+			relids = lappend_oid(relids, ddl_relation_named(name));
 	}
 	else if (list_member(stmt->objects, makeString("quorum")))
 		relids = internal_sql_oids("SELECT oid FROM pg_class WHERE relnamespace = 'quorum'::regnamespace");

@@ -75,27 +75,27 @@ ddl_check_permanent(const DdlPlan *plan, Oid relid, const char *use, const char 
 
 /* ---------- our own triggers ---------- */
 
-static bool
-has_own_name(const char *trigger)
+bool
+ddl_has_own_name(const char *trigger)
 {
 	return trigger && strncmp(trigger, "!pg_quorum_", 11) == 0;
 }
 
 /*
  * Does a client's statement name one of our triggers on a replicated table? A dump has such
- * statements, which are skipped because the triggers exist already. Our own statements are nested,
- * and do run.
+ * statements, and so has a loader that disables or drops each trigger. They are skipped. Our own
+ * statements are nested, and do run.
  */
 bool
 ddl_is_own_trigger(const char *trigger, const RangeVar *table)
 {
-	return ddl_depth == 0 && has_own_name(trigger) && OidIsValid(ddl_relid(table)) && tables_id_of_oid(ddl_relid(table)) != 0;
+	return ddl_depth == 0 && ddl_has_own_name(trigger) && OidIsValid(ddl_relid(table)) && tables_id_of_oid(ddl_relid(table)) != 0;
 }
 
 void
 ddl_refuse_own_trigger(const char *name)
 {
-	if (has_own_name(name))
+	if (ddl_has_own_name(name))
 		ddl_refuse(psprintf("trigger \"%s\" belongs to pg_quorum", name),
 				   "Use quorum.remove_table to make the table an ordinary one.");
 }

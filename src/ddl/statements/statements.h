@@ -26,12 +26,18 @@
 /* As the statement will resolve the name, but without a lock. Invalid: there is none. */
 #define ddl_relid(name) RangeVarGetRelid(name, NoLock, true)
 
+/* own_tables.c, drop.c and alter_table.c, for own_objects.c */
+extern Oid	ddl_relation_named(const RangeVar *name);
+extern List *ddl_qualified_name_of(Node *object);
+extern bool alter_switches_triggers(const AlterTableCmd *command);
+
 /* shared.c and object_types.c */
 extern Oid	ddl_owned_relid(const RangeVar *name);
 extern List *ddl_with_children(const RangeVar *name);
 extern bool ddl_may_join(Oid relid);
 extern bool ddl_is_relation_type(ObjectType type);
 extern bool ddl_is_table_or_part(ObjectType type);
+extern bool ddl_has_own_name(const char *trigger);
 extern bool ddl_is_own_trigger(const char *trigger, const RangeVar *table);
 extern void ddl_refuse_own_trigger(const char *name);
 extern void ddl_check_unmixed(DdlPlan *plan);

@@ -120,7 +120,7 @@ $c->comes_to_be($n2, q(SELECT string_agg(detail, '; ') FROM quorum.health WHERE 
 	'health is ok, and does not take replicated databases for local ones');
 is(($c->try_sql($n2, "SET ROLE tenant; TABLE quorum.$_"))[0], '', "any role may read quorum.$_") for qw(health members status metrics repairs drift);
 $c->fails_with($n2, q(SET ROLE tenant; SELECT quorum._ask_database(1, 'SELECT 1')), '42501', qr/permission denied/, 'but not visit a database');
-$copy->ddl('GRANT CREATE ON SCHEMA quorum TO tenant');
+$copy->ddl('SET allow_system_table_mods = on; GRANT CREATE ON SCHEMA quorum TO tenant');
 $c->comes_to_be($n2, health('privileges'), 'role tenant has CREATE on schema quorum in database "copy"', 'health names a risky privilege');
 $copy->ddl('CREATE EXTENSION citext');
 $copy->only_on($n3, q(UPDATE pg_extension SET extversion = '1.4' WHERE extname = 'citext'));

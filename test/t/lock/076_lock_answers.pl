@@ -96,6 +96,7 @@ $s->quit;
 
 $s = session($here);
 $here->safe_psql($db, q(
+	SET allow_system_table_mods = on;
 	ALTER FUNCTION quorum._submit_statement(text) RENAME TO kept;
 	CREATE FUNCTION quorum._submit_statement(sql text) RETURNS text LANGUAGE plpgsql AS
 		$$ BEGIN RAISE EXCEPTION USING ERRCODE = '54000'; END $$;
@@ -103,6 +104,7 @@ $here->safe_psql($db, q(
 is(state_of_error($s, q(SELECT quorum.election_campaign('boss', 'x'))), '54000', 'an error after the election');
 is(state_of_error($s, "SELECT quorum.election_campaign('boss 2', 'x', '1 min', '$lease')"), '54000', 'under a lease, too');
 $here->safe_psql($db, q(
+	SET allow_system_table_mods = on;
 	DROP FUNCTION quorum._submit_statement(text);
 	ALTER FUNCTION quorum.kept(text) RENAME TO _submit_statement;
 ));

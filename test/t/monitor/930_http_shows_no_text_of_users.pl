@@ -17,7 +17,7 @@ my $c = QuorumCluster->new(nodes => 1, conf => "quorum.http_address = '127.0.0.1
 my $node = $c->node(1);
 
 $c->ddl('CREATE TABLE t (id int PRIMARY KEY); CREATE ROLE planted_role;
-	GRANT CREATE ON SCHEMA quorum TO planted_role');
+	SET allow_system_table_mods = on; GRANT CREATE ON SCHEMA quorum TO planted_role');
 $node->safe_psql($QuorumCluster::DB, q(BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'planted_gid'));
 $c->comes_to_be($node, q(SELECT count(*) FROM quorum.health
 	WHERE check_name IN ('prepared', 'privileges') AND detail ~ 'planted'), 2, 'quorum.health has the names');

@@ -100,8 +100,8 @@ for my $version (QuorumCluster::last_release())
 	my $name = "from_$version" =~ tr/./_/r;
 
 	database($name, defaults('app') . "CREATE EXTENSION pg_quorum VERSION '$version';
-		GRANT EXECUTE ON FUNCTION quorum.join_token, quorum._leases TO trusted; GRANT SELECT ON quorum.idempotency TO trusted;
-		ALTER EXTENSION pg_quorum UPDATE");
+		SET allow_system_table_mods = on; GRANT EXECUTE ON FUNCTION quorum.join_token, quorum._leases TO trusted; RESET allow_system_table_mods;
+		GRANT SELECT ON quorum.idempotency TO trusted; ALTER EXTENSION pg_quorum UPDATE");
 	is(deviations($name), $on_purpose, "after an update from $version only what was granted on purpose is left");
 	database("restored_$name", $everything);
 	system_or_bail('pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr($name));
@@ -143,11 +143,17 @@ $c->fails_with($node, $_, '55006', qr/HINT/, "refused: $_") for 'DROP ROLE trust
 
 # --- health ---
 
-sub health_after { return $node->safe_psql($db, "BEGIN; GRANT $_[0]; SELECT state, detail FROM quorum.health WHERE check_name = 'privileges'; ROLLBACK"); }
+sub health_after
+{
+	my ($grant, $insists) = (@_, 'on');
+
+	return $node->safe_psql($db, "BEGIN; SET LOCAL allow_system_table_mods = $insists; GRANT $grant;
+		SELECT state, detail FROM quorum.health WHERE check_name = 'privileges'; ROLLBACK");
+}
 
 is(health_after($_), '', "health accepts GRANT $_")
   for 'SELECT ON ALL TABLES IN SCHEMA quorum TO app', 'EXECUTE ON FUNCTION quorum.verify, quorum._leases, quorum.next_id TO app', 'quorum_admin TO app';
-like(health_after($_->[0]), qr/^warning\|.*$_->[1]/, "health names GRANT $_->[0]")
+like(health_after($_->[0]), qr/^warning\|.*$_->[1]/, "health names GRANT $_->[0]"), is(health_after($_->[0], 'off'), '', 'which is skipped by default')
   for [ 'EXECUTE ON FUNCTION quorum.join_token TO app', 'app has EXECUTE on .*join_token' ],
   [ 'EXECUTE ON FUNCTION quorum._submit_statement TO PUBLIC', 'PUBLIC has EXECUTE on .*_submit_statement' ],
   [ 'DELETE ON quorum.replicated_table TO app', 'DELETE on .*replicated_table' ], [ 'UPDATE (owner) ON quorum.saga TO app', 'UPDATE on .*owner' ],

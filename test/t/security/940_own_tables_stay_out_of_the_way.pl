@@ -63,13 +63,13 @@ $admin->must(q(CREATE TEMP VIEW v AS TABLE quorum._version; CREATE TEMP TABLE ch
 my @statements = (
 	'DELETE FROM v', 'MERGE INTO pg_quorum__version USING (SELECT) s ON true WHEN MATCHED THEN DELETE',
 	'DROP INDEX pg_quorum_saga_due', 'ALTER INDEX pg_quorum_saga_due RENAME TO x', 'DROP POLICY steer ON pg_quorum_saga',
-	'DROP TRIGGER "!pg_quorum_capture" ON pg_quorum_saga', 'ALTER TABLE quorum.saga DISABLE TRIGGER ALL',
+	'ALTER TABLE pg_quorum__version OWNER TO app', 'DROP TABLE pg_quorum__version CASCADE', 'ALTER TABLE quorum.saga DISABLE TRIGGER ALL, ADD x int',
 	'CREATE OR REPLACE VIEW quorum._version AS SELECT text \'1.0\' AS version', 'ALTER EXTENSION pg_quorum DROP VIEW quorum._version',
 	'CREATE TABLE refers (id int REFERENCES pg_quorum_replicated_table)', q{SELECT quorum.execute_ddl('ALTER TABLE quorum._version ADD x int')},
 	map {
 		(   "UPDATE $_ SET version = '1.0'", "WITH d AS (DELETE FROM $_) SELECT", "COPY $_ FROM '/dev/null'", "DO 'BEGIN DELETE FROM $_; END'",
-			"ALTER TABLE $_ ADD x int", "ALTER TABLE $_ OWNER TO app", "ALTER TABLE $_ RENAME TO x", "ALTER TABLE $_ SET SCHEMA public",
-			"DROP TABLE $_ CASCADE", "CREATE UNIQUE INDEX ON $_ (version)", "CREATE POLICY p ON $_ USING (false)",
+			"ALTER TABLE $_ ADD x int", "ALTER TABLE $_ RENAME TO x", "ALTER TABLE $_ SET SCHEMA public",
+			"CREATE UNIQUE INDEX ON $_ (version)", "CREATE POLICY p ON $_ USING (false)",
 			"CREATE TRIGGER t BEFORE INSERT ON $_ FOR EACH ROW EXECUTE FUNCTION pg_temp.nothing()",
 			"CREATE RULE r AS ON INSERT TO $_ DO INSTEAD NOTHING", "CREATE TABLE heir () INHERITS ($_)", "ALTER TABLE child INHERIT $_")
 	} qw(quorum._version pg_quorum__version));
@@ -81,6 +81,16 @@ for my $setting ('RESET ALL', 'SET session_replication_role = replica', 'SET quo
 }
 $admin->must('RESET ALL');
 $c->fails_with($n1, 'DELETE FROM quorum.replicated_table', '42501', qr/DETAIL.*HINT/s, 'the error explains itself');
+
+# What a loop over the catalogs would run is skipped (952_loops_over_the_catalogs.pl).
+like($admin->run($_)->{notices}, qr/belongs to pg_quorum, skipping/, "skipped: $_")
+  for 'DROP TRIGGER "!pg_quorum_capture" ON pg_quorum_saga', 'ALTER TABLE quorum.saga DISABLE TRIGGER ALL', 'DROP TABLE quorum._version CASCADE',
+  'ALTER TABLE quorum._version OWNER TO app', 'SET search_path = quorum; DROP FUNCTION capture CASCADE; RESET ALL', 'ALTER OPERATOR FAMILY quorum.hlc_ops USING btree OWNER TO app',
+  'REVOKE ALL ON FUNCTION quorum.join_token FROM quorum_admin';
+is($admin->run($_)->{state}, '42501', "refused: $_")
+  for 'ALTER SCHEMA quorum RENAME TO x', 'ALTER FUNCTION quorum.capture SET SCHEMA public', 'ALTER VIEW quorum.health RENAME TO x',
+  'ALTER VIEW quorum.status SET (security_invoker = true)', 'ALTER TYPE quorum.hlc RENAME TO x';
+is($admin->run('GRANT ALL ON saga, quorum.lock_grant TO app')->{state}, '0A000', 'a list of relations with one of ours is refused');
 
 # Our function calls the step, but the step is the user's.
 $c->ddl(q(CREATE FUNCTION wipe(jsonb) RETURNS jsonb LANGUAGE plpgsql AS 'BEGIN DELETE FROM quorum._version; RETURN $1; END';

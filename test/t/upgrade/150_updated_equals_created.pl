@@ -1,6 +1,7 @@
 # An updated extension equals a freshly created one. A library
 # that cannot run its catalog starts no worker, and says what to do.
 # Set-up: quorum.http_address, since its worker must not start either.
+# Set-up: replicate_ddl = off, to change a system catalog on one server.
 use strict;
 use warnings;
 
@@ -75,7 +76,8 @@ $node->safe_psql($db, qq(CREATE EXTENSION pg_quorum VERSION '$last'; SELECT quor
 	CREATE TABLE t (id int PRIMARY KEY, at quorum.hlc DEFAULT quorum.hlc_now()); INSERT INTO t VALUES (1); CREATE ROLE kim));
 like($c->ask($node, 'SELECT detail FROM quorum.status'), qr/still \Q$last\E: run ALTER EXTENSION pg_quorum UPDATE/,
 	'the library runs on the catalog of the last release, and asks for the update');
-$node->safe_psql($db, 'GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) TO kim; ALTER EXTENSION pg_quorum UPDATE');
+$node->safe_psql($db, 'SET allow_system_table_mods = on; GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) TO kim;
+	RESET allow_system_table_mods; ALTER EXTENSION pg_quorum UPDATE');
 like($c->ask($node, q(SELECT detail FROM quorum.health WHERE check_name = 'privileges')), qr/kim has EXECUTE/, 'the update keeps a privilege, and health names it');
 $node->safe_psql($db, 'REVOKE EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) FROM kim');
 $c->comes_to_be($node, 'SET ROLE kim; SELECT quorum.cluster_version()', $current, "the cluster's version follows");
@@ -94,7 +96,7 @@ $c->ddl('SELECT quorum.add_database()');
 
 sub pretend_version
 {
-	$node->safe_psql($db, "UPDATE pg_extension SET extversion = '$_[0]' WHERE extname = 'pg_quorum'");
+	$c->only_on($node, "UPDATE pg_extension SET extversion = '$_[0]' WHERE extname = 'pg_quorum'");
 }
 
 my $workers = q(SELECT count(*) FROM pg_stat_activity WHERE backend_type LIKE 'pg_quorum%');
