@@ -30,6 +30,7 @@
 #include "miscadmin.h"
 #include "nodes/plannodes.h"
 #include "optimizer/planner.h"
+#include "parser/analyze.h"
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
@@ -118,6 +119,7 @@ static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
 static ClientAuthentication_hook_type prev_client_authentication = NULL;
 static openssl_tls_init_hook_typ prev_tls_init = NULL;
+static post_parse_analyze_hook_type prev_post_parse_analyze = NULL;
 static planner_hook_type prev_planner = NULL;
 static needs_fmgr_hook_type prev_needs_fmgr = NULL;
 static fmgr_hook_type prev_fmgr = NULL;
@@ -250,6 +252,19 @@ static bool
 may_be_manager(void)
 {
 	return !IsParallelWorker() && IsTransactionState() && session_in_home_database() && !replication_is_applying();
+}
+
+/*
+ * pg_stat_statements leaves out a statement that has no query id, and so our own get none. It reads
+ * the id after it has called the previous hook, so the order of the libraries does not matter.
+ */
+static void
+query_analyzed(ParseState *state, Query *query, JumbleState *jumble)
+{
+	if (query->queryId != 0 && (frame_active || !own_statements_is_from_client()))
+		query->queryId = 0;
+	if (prev_post_parse_analyze)
+		prev_post_parse_analyze(state, query, jumble);
 }
 
 /*
@@ -498,6 +513,31 @@ run_utility(Utility *u)
 		xact_discard_session();
 }
 
+/* How many statements with a query id have gone on to the hooks of other extensions. */
+static uint64 passed_on = 0;
+
+static void
+pass_on(PlannedStmt *pstmt, const char *query, bool read_only_tree, ProcessUtilityContext context,
+		ParamListInfo params, QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
+{
+	passed_on += pstmt->queryId != 0;
+	prev_process_utility(pstmt, query, read_only_tree, context, params, env, dest, qc);
+}
+
+/*
+ * We run a few statements ourselves, such as DROP DATABASE and COMMIT PREPARED. So that pg_stat_statements
+ * counts them even if its hook comes after ours, the hooks get a SHOW with the statement's text and query id.
+ */
+static void
+pass_on_stand_in(const Utility *u)
+{
+	VariableShowStmt show = {.type = T_VariableShowStmt,.name = "server_version"};
+	PlannedStmt stand_in = *u->pstmt;
+
+	stand_in.utilityStmt = (Node *) &show;
+	pass_on(&stand_in, u->query, true, u->context, NULL, NULL, None_Receiver, NULL);
+}
+
 /* ProcessUtility hook. Utility statements nest. */
 static void
 process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
@@ -505,9 +545,10 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 				QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
 {
 	Utility		u = {pstmt, query, read_only_tree, context, params, env, dest, qc,
-	prev_process_utility ? prev_process_utility : standard_ProcessUtility};
+	prev_process_utility ? pass_on : standard_ProcessUtility};
 	Node	   *stmt = pstmt->utilityStmt;
 	const int	nesting = ddl_utility_depth;
+	const uint64 passed_before = passed_on;
 
 	plain_read_ends();
 	node_note_client();
@@ -540,6 +581,8 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	if (prev_process_utility && passed_on == passed_before && u.pstmt->queryId != 0)
+		pass_on_stand_in(&u);
 	conflict_after_utility(stmt);
 }
 
@@ -718,6 +761,7 @@ hooks_install(void)
 	awaits_tls_init = own_certificate_install();
 	if (awaits_tls_init)
 		INSTALL(openssl_tls_init_hook, prev_tls_init, tls_init);
+	INSTALL(post_parse_analyze_hook, prev_post_parse_analyze, query_analyzed);
 	INSTALL(planner_hook, prev_planner, plan_query);
 	INSTALL(needs_fmgr_hook, prev_needs_fmgr, needs_fmgr);
 	INSTALL(fmgr_hook, prev_fmgr, function_event);

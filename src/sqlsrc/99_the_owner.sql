@@ -1,4 +1,4 @@
--- The extension's objects belong to the superuser that initdb has made, whoever runs this script.
+-- The extension's objects belong to the superuser that initdb has made, whichever role runs this script.
 -- REASSIGN OWNED and DROP OWNED refuse that role, and it stays a superuser. So neither a statement
 -- about another role, nor the choice of the installer on one member, can give the objects away.
 --

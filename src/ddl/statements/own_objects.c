@@ -7,7 +7,7 @@
  * not know them. It is to work as on one server. So its statements about our
  * objects are skipped at the origin, and nothing of them reaches the log.
  *
- * A single statement cannot be told from one of a loop. Under
+ * A single statement looks the same as one of a loop. Under
  * allow_system_table_mods, all of them run as they are written.
  *
  * The triggers on users' tables are left to the table of statements (ddl_ops.c).

@@ -37,7 +37,7 @@ my %excused = (
 	finish_founding => 1, report_failure => 1, setup_member_main => 1,
 
 	# Each of these mixes the states with a fact of its own, in a way that no single need expresses.
-	prepared_work => 2, catalog_change => 1, can_catch_up => 1, why_not_writer => 1, show_mode => 1,
+	prepared_work => 2, can_catch_up => 1, why_not_writer => 1, show_mode => 1,
 	large_object_stays_apart => 1);
 
 my (@wrong, %found);
