@@ -13,7 +13,8 @@ BEGIN
 	), risky AS (
 		SELECT own.*, 0 AS subid, a.*
 		FROM own JOIN pg_proc p ON (p.tableoid, p.oid) = (classid, objid) JOIN pg_init_privs ON (classoid, objoid) = (classid, objid), aclexplode(proacl) a
-		WHERE CASE WHEN proname IN ('join_token', 'join_cluster', '_member_proof') THEN grantee <> 'quorum_admin'::regrole
+		WHERE CASE WHEN proname IN ('join_token', 'join_cluster', '_member_proof', 'leave_cluster', 'remove_member', 'alter_member', 'force_new_cluster')
+			THEN grantee <> 'quorum_admin'::regrole
 			ELSE proname ^@ '_' AND (prosecdef OR probin IS NOT NULL) AND NOT EXISTS (SELECT FROM aclexplode(initprivs) i WHERE i.grantee <> i.grantor) END
 		UNION ALL
 		SELECT own.*, 0, a.* FROM own JOIN pg_class c ON (c.tableoid, c.oid) = (classid, objid), aclexplode(relacl) a

@@ -34,8 +34,6 @@
 #include "lib/subxact.h"
 #include "rows/own_relations.h"
 
-#define HOW_TO_INSIST	"To run the statement nevertheless, SET allow_system_table_mods = on."
-
 /* ---------- which objects a statement names ---------- */
 
 /* Returns the names of the objects that the statement would drop, alter or grant, and sets their type. */
@@ -106,7 +104,7 @@ own_object(ObjectType type, Node *name)
 	Oid			extension;
 
 	/* Without its privileges, the role could not manage the cluster any more. */
-	if (IsA(name, RoleSpec) && get_rolespec_oid((RoleSpec *) name, false) == get_role_oid("quorum_admin", true))
+	if (IsA(name, RoleSpec) && get_rolespec_oid((RoleSpec *) name, true) == get_role_oid("quorum_admin", true))
 		return address_of(OBJECT_SCHEMA, (Node *) makeString("quorum"));
 	if (relation == NULL)
 		object = address_of(type, name);
@@ -158,22 +156,32 @@ static bool
 grant_does_harm(const Utility *u, const ObjectAddress *object, Node *name)
 {
 	GrantTrial	trial = {.stmt = copyObjectImpl(u->pstmt->utilityStmt)};
+	ErrorData  *error;
 
 	if (!check_function_bodies && u->context == PROCESS_UTILITY_TOPLEVEL && trial.stmt->targtype == ACL_TARGET_OBJECT)
 		return false;
+
+	/* For a role that does not own them, PostgreSQL would fail the script. */
 	if (!superuser())
 		return trial.stmt->targtype != ACL_TARGET_OBJECT || object->classId == NamespaceRelationId;
 	if (!trial.stmt->is_grant)
 	{
 		foreach_node(RoleSpec, role, trial.stmt->grantees)
 		{
-			if (role->roletype == ROLESPEC_PUBLIC ? is_needed_by_all(object) : get_rolespec_oid(role, false) == get_role_oid("quorum_admin", true))
+			if (role->roletype == ROLESPEC_PUBLIC ? is_needed_by_all(object) : get_rolespec_oid(role, true) == get_role_oid("quorum_admin", true))
 				return true;
 		}
 		return false;
 	}
+	if (XactReadOnly)
+		return false;			/* PostgreSQL refuses it */
+
+	/* A grantee may just have been created on another member. */
+	ddl_await_current_catalog();
 	trial.stmt->objects = list_make1(name);
-	return !XactReadOnly && subxact_try_and_undo(try_grant, &trial) == NULL && trial.risks > 0 && trial.risks > count_risks();
+	if ((error = subxact_try_and_undo(try_grant, &trial)) != NULL)
+		ReThrowError(error);
+	return trial.risks > 0 && trial.risks > count_risks();
 }
 
 /* ---------- the statement ---------- */
@@ -259,7 +267,9 @@ ddl_spare_own_objects(Utility *u)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("%s belongs to pg_quorum, and cannot be named together with other objects", spared),
 				 errhint("Leave it out.")));
-	ereport(NOTICE, (errmsg("%s belongs to pg_quorum, skipping", spared), errhint(HOW_TO_INSIST)));
+	ereport(NOTICE,
+			(errmsg("%s belongs to pg_quorum, skipping", spared),
+			 errhint("If the statement is meant for it, set allow_system_table_mods to \"on\".")));
 	if (other != NULL)
 		replace_schema(u, other);
 	return other == NULL;

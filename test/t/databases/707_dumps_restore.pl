@@ -94,7 +94,7 @@ my $second = new_cluster('b')->found;
 my $errors = restore_all($first->node(2), $second->node(1), '--clean', '--if-exists');
 
 is(join("\n", grep { !/role|current user/ } split /\n/, $errors),
-	qq(database "shop" cannot be dropped or renamed while this server is a member of a cluster\n$UNMARKED\ndatabase "shop" already exists\n)
+	qq(database "shop" cannot be dropped or renamed while this server is a member of a cluster\ndatabase "shop" already exists\n)
 	  . $NOT_IN_EFFECT,
 	'it restores into another cluster, which keeps its roles and its home database');
 $second->ddl('SELECT quorum.finish_restore()');

@@ -110,6 +110,16 @@ for my $version (QuorumCluster::last_release())
 	check_predefined_roles($_, $_) for $name, "restored_$name";
 }
 
+# --- the role that has installed the extension ---
+
+my $installer = '"a=""b/c"';
+$c->ddl("CREATE ROLE $installer SUPERUSER");
+database('installed', "SET ROLE $installer; CREATE EXTENSION pg_quorum VERSION '" . QuorumCluster::last_release() . "';
+	GRANT SELECT ON quorum.idempotency TO trusted; ALTER EXTENSION pg_quorum UPDATE");
+is(($c->try_sql($node, "DROP ROLE $installer"))[2], '', 'after an update nothing depends on the installer');
+is(deviations('installed'), '+ trusted: SELECT quorum.idempotency', 'and the privileges are as before');
+is(join('', grep { /^(?:GRANT|REVOKE) / && !/ trusted;/ } split /^/, (run_command([ 'pg_dump', '-d', $node->connstr('installed') ]))[0]), '', 'a dump has no others');
+
 # --- predefined roles ---
 
 check_predefined_roles($db, 'created');
@@ -151,9 +161,12 @@ sub health_after
 		SELECT state, detail FROM quorum.health WHERE check_name = 'privileges'; ROLLBACK");
 }
 
+is(health_after($_, 'off'), '', "skipped by default: GRANT $_")
+  for 'EXECUTE ON FUNCTION quorum.join_token TO app', 'UPDATE (owner) ON quorum.saga TO app', 'CREATE ON SCHEMA public, quorum TO app';
+like(health_after('EXECUTE ON FUNCTION quorum.alter_member TO app'), qr/^warning/, 'changing the members counts as a superuser\'s access');
 is(health_after($_), '', "health accepts GRANT $_")
   for 'SELECT ON ALL TABLES IN SCHEMA quorum TO app', 'EXECUTE ON FUNCTION quorum.verify, quorum._leases, quorum.next_id TO app', 'quorum_admin TO app';
-like(health_after($_->[0]), qr/^warning\|.*$_->[1]/, "health names GRANT $_->[0]"), is(health_after($_->[0], 'off'), '', 'which is skipped by default')
+like(health_after($_->[0]), qr/^warning\|.*$_->[1]/, "health names GRANT $_->[0]")
   for [ 'EXECUTE ON FUNCTION quorum.join_token TO app', 'app has EXECUTE on .*join_token' ],
   [ 'EXECUTE ON FUNCTION quorum._submit_statement TO PUBLIC', 'PUBLIC has EXECUTE on .*_submit_statement' ],
   [ 'DELETE ON quorum.replicated_table TO app', 'DELETE on .*replicated_table' ], [ 'UPDATE (owner) ON quorum.saga TO app', 'UPDATE on .*owner' ],
