@@ -179,7 +179,8 @@ grant_does_harm(const Utility *u, const ObjectAddress *object, Node *name)
 	/* A grantee may just have been created on another member. */
 	ddl_await_current_catalog();
 	trial.stmt->objects = list_make1(name);
-	if ((error = subxact_try_and_undo(try_grant, &trial)) != NULL)
+	error = subxact_try_and_undo(try_grant, &trial);
+	if (error != NULL)
 		ReThrowError(error);
 	return trial.risks > 0 && trial.risks > count_risks();
 }
