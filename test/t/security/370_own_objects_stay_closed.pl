@@ -100,8 +100,8 @@ for my $version (QuorumCluster::last_release())
 	my $name = "from_$version" =~ tr/./_/r;
 
 	database($name, defaults('app') . "CREATE EXTENSION pg_quorum VERSION '$version';
-		GRANT EXECUTE ON FUNCTION quorum.join_token, quorum._leases TO trusted; GRANT SELECT ON quorum.idempotency TO trusted;
-		ALTER EXTENSION pg_quorum UPDATE");
+		SET allow_system_table_mods = on; GRANT EXECUTE ON FUNCTION quorum.join_token, quorum._leases TO trusted; RESET allow_system_table_mods;
+		GRANT SELECT ON quorum.idempotency TO trusted; ALTER EXTENSION pg_quorum UPDATE");
 	is(deviations($name), $on_purpose, "after an update from $version only what was granted on purpose is left");
 	database("restored_$name", $everything);
 	system_or_bail('pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr($name));
@@ -109,6 +109,16 @@ for my $version (QuorumCluster::last_release())
 	is(deviations("restored_$name"), $on_purpose, "and after a restore of that ($version)");
 	check_predefined_roles($_, $_) for $name, "restored_$name";
 }
+
+# --- the role that has installed the extension ---
+
+my $installer = '"a=""b/c"';
+$c->ddl("CREATE ROLE $installer SUPERUSER");
+database('installed', "SET ROLE $installer; CREATE EXTENSION pg_quorum VERSION '" . QuorumCluster::last_release() . "';
+	GRANT SELECT ON quorum.idempotency TO trusted; ALTER EXTENSION pg_quorum UPDATE");
+is(($c->try_sql($node, "DROP ROLE $installer"))[2], '', 'after an update nothing depends on the installer');
+is(deviations('installed'), '+ trusted: SELECT quorum.idempotency', 'and the privileges are as before');
+is(join('', grep { /^(?:GRANT|REVOKE) / && !/ trusted;/ } split /^/, (run_command([ 'pg_dump', '-d', $node->connstr('installed') ]))[0]), '', 'a dump has no others');
 
 # --- predefined roles ---
 
@@ -143,8 +153,17 @@ $c->fails_with($node, $_, '55006', qr/HINT/, "refused: $_") for 'DROP ROLE trust
 
 # --- health ---
 
-sub health_after { return $node->safe_psql($db, "BEGIN; GRANT $_[0]; SELECT state, detail FROM quorum.health WHERE check_name = 'privileges'; ROLLBACK"); }
+sub health_after
+{
+	my ($grant, $insists) = (@_, 'on');
 
+	return $node->safe_psql($db, "BEGIN; SET LOCAL allow_system_table_mods = $insists; GRANT $grant;
+		SELECT state, detail FROM quorum.health WHERE check_name = 'privileges'; ROLLBACK");
+}
+
+is(health_after($_, 'off'), '', "skipped by default: GRANT $_")
+  for 'EXECUTE ON FUNCTION quorum.join_token TO app', 'UPDATE (owner) ON quorum.saga TO app', 'CREATE ON SCHEMA public, quorum TO app';
+like(health_after('EXECUTE ON FUNCTION quorum.alter_member TO app'), qr/^warning/, 'changing the members counts as a superuser\'s access');
 is(health_after($_), '', "health accepts GRANT $_")
   for 'SELECT ON ALL TABLES IN SCHEMA quorum TO app', 'EXECUTE ON FUNCTION quorum.verify, quorum._leases, quorum.next_id TO app', 'quorum_admin TO app';
 like(health_after($_->[0]), qr/^warning\|.*$_->[1]/, "health names GRANT $_->[0]")
