@@ -328,8 +328,8 @@ define_member(void)
 							 &quorum_member_kind, MEMBER_KIND_AUTO, member_kind_options,
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.ssl",
-							 "Whether members talk to each other over TLS.",
-							 "The same on all members. Each shows a certificate and checks the others'.",
+							 "Whether members need certificates.",
+							 "The same on all members. With off, they encrypt with a key that is derived from the secret.",
 							 &quorum_ssl, QUORUM_SSL_OFF, ssl_options,
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.ssl_cert_file",

@@ -16,6 +16,7 @@
 #include "miscadmin.h"
 
 #include "node/own_address.h"
+#include "node/plain_text.h"
 #include "node/shared_state.h"
 #include "settings.h"
 
@@ -112,13 +113,13 @@ own_address_settle(void)
 		choose_name(host_name);
 }
 
-/* Do rows leave this machine unencrypted? For the log and quorum.health. */
+/* Can rows leave this machine unencrypted? For the log and quorum.health. */
 bool
 node_sends_clear_text(void)
 {
 	char		host[NODE_ADDRESS_LEN];
 	int			port;
 
-	return quorum_ssl == QUORUM_SSL_OFF &&
+	return quorum_ssl == QUORUM_SSL_OFF && !plain_text_has_ended() &&
 		host_port_parse(quorum_address, host, &port) && !node_is_loopback(host);
 }

@@ -311,7 +311,7 @@ node_slot_bytes(const volatile NodeSlot *slot)
 	return DsaPointerIsValid(slot->large) ? slot->len : 0;
 }
 
-/* True if quorum.address is not a loopback address and TLS is off. */
+/* True if quorum.address is not a loopback address, and plain text is still allowed. */
 extern bool node_sends_clear_text(void);
 
 /* Duration of the Raft worker's longest loop iteration. */

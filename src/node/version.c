@@ -23,6 +23,7 @@
 #include "utils/syscache.h"
 
 #include "lib/internal_sql.h"
+#include "node/plain_text.h"
 #include "node/shared_state.h"
 
 #define VERDICT_POLL_MS		2
@@ -307,6 +308,8 @@ version_publish_cluster(uint32 version, uint64 index)
 {
 	if (version == published_cluster_version())
 		return;
+	if (version >= PGQ_V1_4)
+		plain_text_set_ended(true);
 	pg_atomic_write_u64(&node_shared->versions.cluster_index, index);
 	pg_write_barrier();
 	pg_atomic_write_u32(&node_shared->versions.cluster, version);

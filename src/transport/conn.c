@@ -6,10 +6,15 @@
  *		CONN_CONNECTING -> CONN_SHAKING -> CONN_UP
  *			  any of them -> CONN_CLOSED -> freed by libuv's close callbacks
  *
+ * An initiator does not know which secret the acceptor has, nor whether it can
+ * encrypt. If the first way fails for such a reason, a new connection tries the
+ * next one at once, and the owner hears only of the last.
+ *
  * What is read and what it means: input.c.
  *
  *-------------------------------------------------------------------------
  */
+#include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +22,8 @@
 #include "transport/internal.h"
 
 #define FLUSH_MAX_BYTES		(2 * OUTQ_BATCH_BYTES)	/* in one go */
+
+static bool dial_next_way(Conn *conn);
 
 /* ---------- the end ---------- */
 
@@ -126,8 +133,19 @@ log_unknown_peer(Conn *conn, const char *why)
 const char *
 tp_conn_note_error(Conn *conn, int status)
 {
+	const TpTlsSession *tls = conn->stream.tls;
+
+	conn->was_hung_up = (status == UV_EOF || status == UV_ECONNRESET) && tls != NULL && !tp_tls_has_heard(tls);
+	if (status == UV_EOF)
+		return "closed by the other side";
 	if (status == UV_ECONNREFUSED)
 		conn->loss = TP_LOSS_PORT_CLOSED;
+	else if (status == UV_EPROTO && tls != NULL && tp_tls_refusal(tls) != TP_ACCEPT)
+	{
+		conn->hs.state = HS_FAILED;
+		conn->hs.refusal = tp_tls_refusal(tls);
+		conn->refused_by_us = conn->incoming;
+	}
 	else if (status == UV_EPROTO && tp_stream_has_failed(&conn->stream))
 		conn->loss = TP_LOSS_TLS;
 	return tp_stream_error(&conn->stream, status);
@@ -150,6 +168,8 @@ tp_conn_drop(Conn *conn, const char *why)
 	}
 
 	tp_conn_close(conn);
+	if (!was_up && !conn->incoming && dial_next_way(conn))
+		return;
 	if (peer != NULL)
 		conn->tp->events.peer_lost(peer, conn, was_up, why);
 	else if (request != NULL)
@@ -280,6 +300,15 @@ on_written(void *owner, int status)
 
 /* ---------- the beginning ---------- */
 
+/* The other side's process may need longer to answer than its kernel did. */
+static void
+on_reached(void *owner)
+{
+	Conn	   *conn = owner;
+
+	tp_conn_set_timer(conn, conn->tp->config.handshake_timeout_ms);
+}
+
 static void
 on_connect(void *owner, int status)
 {
@@ -296,6 +325,24 @@ on_connect(void *owner, int status)
 	conn->tp->events.start(conn);
 }
 
+int
+tp_conn_use_keys(Conn *conn)
+{
+	Transport  *tp = conn->tp;
+	TlsKeys		keys = {0};
+	int			status = UV_ENOMEM;
+
+	if (tp->keyed_tls == NULL)
+		tp->keyed_tls = tp_tls_for_keys();
+	if (tp->keyed_tls != NULL &&
+		(conn->way.by_old_secret || tp_tls_keys_add(&keys, tp->secret, tp->secret_len)) &&
+		(tp->old_secret_len == 0 || tp_tls_keys_add(&keys, tp->old_secret, tp->old_secret_len)) &&
+		(!tp_in_cluster(tp) || tp_tls_keys_set_cluster(&keys, tp->self.cluster_id)))
+		status = tp_stream_tls_init(&conn->stream, tp->keyed_tls, &keys, conn->incoming);
+	OPENSSL_cleanse(&keys, sizeof(keys));
+	return status;
+}
+
 static Conn *
 conn_new(Transport *tp, bool incoming)
 {
@@ -305,11 +352,12 @@ conn_new(Transport *tp, bool incoming)
 		return NULL;
 	conn->tp = tp;
 	conn->incoming = incoming;
-	if (tp_stream_init(&conn->stream, tp->loop, tp->tls, incoming, conn) != 0)
+	if (tp_stream_init(&conn->stream, tp->loop, conn) != 0)
 	{
 		free(conn);
 		return NULL;
 	}
+	conn->stream.on_reached = on_reached;
 	conn->stream.on_connect = on_connect;
 	conn->stream.on_space = tp->events.space;
 	conn->stream.on_read = tp->events.read;
@@ -324,15 +372,22 @@ conn_new(Transport *tp, bool incoming)
 	if (tp->conns != NULL)
 		tp->conns->prev = conn;
 	tp->conns = conn;
+
+	conn->has_certificates = tp->tls != NULL;
+	if (tp->tls != NULL && tp_stream_tls_init(&conn->stream, tp->tls, NULL, incoming) != 0)
+	{
+		tp_conn_close(conn);
+		return NULL;
+	}
 	return conn;
 }
 
-Conn *
-tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr, TpPurpose purpose,
-			 uint32_t target, const char **error)
+static Conn *
+dial(Transport *tp, const struct sockaddr_storage *addr, TpPurpose purpose,
+	 uint32_t target, ConnWay way, const char **error)
 {
 	Conn	   *conn;
-	int			status;
+	int			status = 0;
 
 	conn = conn_new(tp, false);
 	if (conn == NULL)
@@ -344,7 +399,12 @@ tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr, TpPurpose purpo
 	conn->hs.purpose = purpose;
 	conn->hs.target = target;
 	tp_address_format(addr, conn->address);
-	status = tp_stream_connect(&conn->stream, (const struct sockaddr *) addr);
+	conn->dialled = *addr;
+	conn->way = way;
+	if (tp_uses_keys(tp) && !way.is_plain)
+		status = tp_conn_use_keys(conn);
+	if (status == 0)
+		status = tp_stream_connect(&conn->stream, (const struct sockaddr *) addr);
 	if (status < 0)
 	{
 		*error = uv_strerror(status);
@@ -353,6 +413,42 @@ tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr, TpPurpose purpo
 	}
 	tp_conn_set_timer(conn, tp->config.connect_timeout_ms);
 	return conn;
+}
+
+Conn *
+tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr, TpPurpose purpose,
+			 uint32_t target, const char **error)
+{
+	ConnWay		first = {0};
+
+	return dial(tp, addr, purpose, target, first, error);
+}
+
+/* This attempt has failed. True: its owner has a new connection in its place. */
+static bool
+dial_next_way(Conn *conn)
+{
+	Transport  *tp = conn->tp;
+	ConnWay		way = conn->way;
+	const char *error;
+	Conn	   *next;
+
+	if (conn->hs.refusal == TP_REFUSED_SECRET && !way.by_old_secret && tp->old_secret_len > 0)
+		way.by_old_secret = true;
+	else if (conn->was_hung_up && tp_uses_keys(tp) && tp->allows_plain && !way.by_old_secret)
+		way.is_plain = true;
+	else
+		return false;
+	next = dial(tp, &conn->dialled, conn->hs.purpose, conn->hs.target, way, &error);
+	if (next == NULL)
+		return false;
+	next->peer = conn->peer;
+	next->request = conn->request;
+	if (next->peer != NULL)
+		next->peer->out = next;
+	else
+		tp->events.request_moved(next->request, next);
+	return true;
 }
 
 /* Is a member known to live at this address, whatever the port? */
@@ -376,7 +472,7 @@ is_members_address(const Transport *tp, const struct sockaddr_storage *addr)
 }
 
 /*
- * A handshake takes a signature, some milliseconds in which the loop does nothing
+ * A handshake with certificates takes a signature, some milliseconds in which the loop does nothing
  * else. So they are rate-limited, and unknown peers cannot use up those of
  * members.
  */

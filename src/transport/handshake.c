@@ -25,6 +25,7 @@
 
 #define ARCH_WORD			0x01020304
 #define FLAG_SECRET			0x01
+#define FLAG_COULD_ENCRYPT	0x02
 
 /* fixed part of HELLO and CHALLENGE */
 #define INTRO_FIXED_LEN		(2 + 2 + 4 + 4 + TP_ID_LEN + 4 + 4 + TP_ID_LEN + 8 + HS_NONCE_LEN + 1)
@@ -81,6 +82,8 @@ tp_refusal_text(TpRefusal why)
 			return "internal error";
 		case TP_REFUSED_CERTIFICATE:
 			return "the certificate is not this member's";
+		case TP_REFUSED_PLAIN:
+			return "TLS was cut off, and plain text is not accepted in its place";
 	}
 	return "unknown reason";
 }
@@ -180,7 +183,7 @@ handshake_introduce(Handshake *hs, const HsLocal *local, FrameKind kind, HsOutpu
 	memcpy(p + 4, &arch, 4);
 	p[8] = sizeof(void *);
 	p[9] = (uint8_t) hs->purpose;
-	p[10] = local->secret_len > 0 ? FLAG_SECRET : 0;
+	p[10] = (local->secret_len > 0 ? FLAG_SECRET : 0) | (local->plain != HS_PLAIN_NO_MATTER ? FLAG_COULD_ENCRYPT : 0);
 	p[11] = 0;
 	p = put_bytes(p + 12, local->self->cluster_id, TP_ID_LEN);
 	put_u32(p, local->self->member_id);
@@ -261,6 +264,11 @@ check_intro(const Handshake *hs, const HsLocal *local, const Intro *intro)
 		return TP_REFUSED_ARCH;
 	if (intro->purpose != TP_PURPOSE_PEER && intro->purpose != TP_PURPOSE_JOIN)
 		return TP_REFUSED_PROTOCOL;
+	if (local->plain != HS_PLAIN_NO_MATTER && (intro->flags & FLAG_COULD_ENCRYPT) != 0)
+		return TP_REFUSED_PLAIN;
+	if (local->plain == HS_PLAIN_TO_REFUSE &&
+		(hs->initiator || intro->purpose != TP_PURPOSE_JOIN || !id_is_zero(intro->who.cluster_id)))
+		return TP_REFUSED_VERSION;
 
 	/*
 	 * A joining server may have no cluster; the server it contacts must be a
@@ -283,12 +291,15 @@ check_intro(const Handshake *hs, const HsLocal *local, const Intro *intro)
 
 /* Refuse an introduction. The text is shown on both sides, so it names the newer one. */
 static HsResult
-refuse_intro(Handshake *hs, TpRefusal why, const Intro *intro, HsOutput *out)
+refuse_intro(Handshake *hs, const HsLocal *local, TpRefusal why, const Intro *intro, HsOutput *out)
 {
 	char		detail[TP_TEXT_LEN] = "";
 
 	if (why == TP_REFUSED_VERSION && intro->version_min > HS_VERSION_MAX)
 		snprintf(detail, sizeof(detail), "the handshake of \"%s\" was " WRITTEN_BY_NEWER, intro->who.name);
+	else if (why == TP_REFUSED_VERSION && local->plain == HS_PLAIN_TO_REFUSE)
+		snprintf(detail, sizeof(detail), "the cluster encrypts all connections, for which \"%s\" needs pg_quorum 1.4 or later",
+				 intro->who.name);
 	return handshake_refuse(hs, why, detail, out);
 }
 
@@ -366,7 +377,7 @@ on_hello(Handshake *hs, const HsLocal *local, const Frame *frame, HsOutput *out)
 	hs->remote_incarnation_id = intro.incarnation_id;
 	why = check_intro(hs, local, &intro);
 	if (why != TP_ACCEPT)
-		return refuse_intro(hs, why, &intro, out);
+		return refuse_intro(hs, local, why, &intro, out);
 
 	hs->purpose = (TpPurpose) intro.purpose;
 	hs->version = intro.version_max < HS_VERSION_MAX ? intro.version_max : HS_VERSION_MAX;
@@ -400,7 +411,7 @@ on_challenge(Handshake *hs, const HsLocal *local, const Frame *frame, HsOutput *
 	hs->version = intro.version_max;
 	why = check_intro(hs, local, &intro);
 	if (why != TP_ACCEPT)
-		return refuse_intro(hs, why, &intro, out);
+		return refuse_intro(hs, local, why, &intro, out);
 	if (hs->target != 0 && intro.who.member_id != hs->target)
 		return handshake_refuse(hs, TP_REFUSED_WRONG_MEMBER, "", out);
 	if (intro.target != local->self->member_id)

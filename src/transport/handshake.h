@@ -22,13 +22,17 @@
  * both sides insist that the other is on a loopback address, or that TLS is in
  * between.
  *
+ * On a connection without TLS, a side that could use its secret for TLS says so
+ * in a flag. If both do, the connection is refused. The proofs cover the flags,
+ * so whoever blocks TLS on the network cannot get plain text in its place.
+ *
  * Instead of its next message either side may send REFUSE(reason, text), so
  * that both logs can say what is wrong.
  *
  * Payload of HELLO and CHALLENGE (little-endian, but for the arch word):
  *		u16 lowest, u16 highest protocol version (CHALLENGE: the chosen one twice)
  *		u32 arch word 0x01020304 in the sender's own byte order
- *		u8 size of a pointer, u8 purpose, u8 flags (1: has a secret), u8 zero
+ *		u8 size of a pointer, u8 purpose, u8 flags (1: has a secret, 2: could encrypt), u8 zero
  *		16 cluster id, u32 member id, u32 member id of the other as expected
  *		16 instance id, u64 incarnation id (of this run of the transport), 32 nonce
  *		u8 length of the name, name
@@ -47,6 +51,15 @@
 #define HS_MAC_LEN			32
 #define HS_PAYLOAD_MAX		512 /* of any handshake frame */
 
+/* What a side thinks of the connection's lack of TLS. */
+typedef enum HsPlain
+{
+	HS_PLAIN_NO_MATTER,			/* it has TLS, or there is no secret for that */
+	HS_PLAIN_IF_NEEDED,			/* accepted if the other side cannot encrypt */
+	HS_PLAIN_TO_REFUSE			/* the same, but only for a server without a cluster,
+								 * which is to learn why it cannot join */
+} HsPlain;
+
 /* This side's parameters; must outlive the handshake's calls. */
 typedef struct HsLocal
 {
@@ -54,6 +67,7 @@ typedef struct HsLocal
 	uint64_t	incarnation_id;
 	const uint8_t *secret;
 	size_t		secret_len;		/* 0: none */
+	HsPlain		plain;
 } HsLocal;
 
 typedef enum HsState

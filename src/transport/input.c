@@ -27,12 +27,20 @@
 static HsLocal
 local_of(const Conn *conn)
 {
+	/* All that is said of us in plain text, once that is no longer allowed. */
+	static const TpIdentity anonymous = {.name = "a member"};
 	const Transport *tp = conn->tp;
-	bool		old = conn->by_old_secret && tp->old_secret_len > 0;
+	bool		old = conn->way.by_old_secret && tp->old_secret_len > 0;
 	HsLocal		local = {
-		&tp->self, tp->incarnation_id, old ? tp->old_secret : tp->secret, old ? tp->old_secret_len : tp->secret_len
+		&tp->self, tp->incarnation_id, old ? tp->old_secret : tp->secret, old ? tp->old_secret_len : tp->secret_len,
+		conn->stream.tls == NULL && tp_uses_keys(tp) ? HS_PLAIN_IF_NEEDED : HS_PLAIN_NO_MATTER
 	};
 
+	if (tp_conn_is_outdated(conn))
+	{
+		local.self = &anonymous;
+		local.plain = HS_PLAIN_TO_REFUSE;
+	}
 	return local;
 }
 
@@ -133,7 +141,7 @@ ask_caller(Conn *conn, char *detail)
 	detail[0] = '\0';
 	if (conn->incoming && hs->purpose == TP_PURPOSE_JOIN && !tp_serve_room(tp))
 		return TP_REFUSED_NOT_READY;
-	if (conn->stream.tls != NULL && !certificate_fits(conn, detail))
+	if (conn->has_certificates && !certificate_fits(conn, detail))
 		return TP_REFUSED_CERTIFICATE;
 	refusal = tp->callbacks.accept_peer(tp->user, &hs->remote, hs->purpose, conn->address,
 										detail);
@@ -146,7 +154,7 @@ ask_caller(Conn *conn, char *detail)
 /*
  * One step of the handshake. While there are two secrets, the acceptor takes a
  * proof of either, and answers with the same. The initiator proves first and
- * cannot know which one its peer has, so it alternates between attempts.
+ * cannot know which one its peer has, so it tries one after the other (conn.c).
  */
 static HsResult
 shake_step(Conn *conn, const Frame *frame)
@@ -155,18 +163,13 @@ shake_step(Conn *conn, const Frame *frame)
 	HsLocal		local = local_of(conn);
 	HsResult	result = tp_hs_input(&conn->hs, &local, frame, &conn->raw);
 
-	if (conn->hs.refusal != TP_REFUSED_SECRET || conn->tp->old_secret_len == 0)
+	if (!conn->incoming || result != HS_REFUSED || conn->hs.refusal != TP_REFUSED_SECRET ||
+		conn->tp->old_secret_len == 0)
 		return result;
-	if (conn->incoming && result == HS_REFUSED)
-	{
-		conn->hs = before;
-		conn->by_old_secret = true;
-		local = local_of(conn);
-		return tp_hs_input(&conn->hs, &local, frame, &conn->raw);
-	}
-	if (conn->peer != NULL)
-		conn->peer->try_old_secret = !conn->by_old_secret;
-	return result;
+	conn->hs = before;
+	conn->way.by_old_secret = true;
+	local = local_of(conn);
+	return tp_hs_input(&conn->hs, &local, frame, &conn->raw);
 }
 
 static void
@@ -217,11 +220,8 @@ void
 tp_input_start(Conn *conn)
 {
 	Handshake  *hs = &conn->hs;
-	HsLocal		local;
+	HsLocal		local = local_of(conn);
 	int			status;
-
-	conn->by_old_secret = conn->peer != NULL && conn->peer->try_old_secret;
-	local = local_of(conn);
 
 	/* purpose and target were left there by tp_conn_dial */
 	if (!tp_hs_init(hs, &local, !conn->incoming, conn->loopback || conn->stream.tls != NULL,
@@ -304,14 +304,31 @@ is_tls_record(uint8_t byte)
 	return byte == 0x16 || byte == 0x15;
 }
 
+/* An acceptor without certificates learns from the first byte whether the other side encrypts. */
+static void
+switch_to_tls(Conn *conn)
+{
+	size_t		len = conn->in_end;
+	int			status = tp_conn_use_keys(conn);
+
+	conn->in_end = 0;
+	if (status == 0)
+		status = tp_stream_tls_take_over(&conn->stream, conn->in, len);
+	if (status < 0)
+		tp_conn_drop(conn, tp_conn_note_error(conn, status));
+}
+
 /* Consume the preamble. False: not all there, or wrong. */
 static bool
 take_preamble(Conn *conn)
 {
 	int			found = tp_hs_preamble(conn->in + conn->in_start,
 									   conn->in_end - conn->in_start);
+	bool		is_tls = conn->stream.tls == NULL && is_tls_record(conn->in[conn->in_start]);
 
-	if (found == 0 && is_tls_record(conn->in[conn->in_start]))
+	if (is_tls && conn->incoming && tp_uses_keys(conn->tp))
+		switch_to_tls(conn);
+	else if (is_tls)
 	{
 		conn->loss = TP_LOSS_TLS;
 		tp_conn_malformed(conn,
@@ -377,9 +394,7 @@ tp_input_read(void *owner, ssize_t nread)
 	}
 	if (nread < 0)
 	{
-		tp_conn_drop(conn, nread == UV_EOF ? "closed by the other side" :
-					 nread == UV_ENOBUFS ? "out of memory" :
-					 tp_conn_note_error(conn, (int) nread));
+		tp_conn_drop(conn, nread == UV_ENOBUFS ? "out of memory" : tp_conn_note_error(conn, (int) nread));
 		return;
 	}
 	conn->in_end += (size_t) nread;

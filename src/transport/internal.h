@@ -63,6 +63,13 @@ typedef enum ConnState
 	CONN_CLOSED					/* waiting for libuv */
 } ConnState;
 
+/* How a connection is secured, unless by certificates. An initiator begins with both false. */
+typedef struct ConnWay
+{
+	bool		by_old_secret;	/* it uses tp->old_secret */
+	bool		is_plain;		/* initiator: it does without TLS */
+} ConnWay;
+
 struct Conn
 {
 	Transport  *tp;
@@ -75,13 +82,16 @@ struct Conn
 	bool		incoming;
 	bool		loopback;
 	bool		proven;			/* by a secret */
-	bool		by_old_secret;	/* the handshake uses tp->old_secret */
+	bool		has_certificates;
+	ConnWay		way;
+	bool		was_hung_up;	/* by the other side, in answer to our TLS */
 	bool		wants_writable; /* tp_send said full */
 	bool		writing_batch;
 	bool		refused_by_us;
 	TpLoss		loss;			/* set before it is dropped */
 	const char *broken;			/* to be dropped from the loop, and why */
 	char		address[TP_ADDRESS_LEN];	/* numeric, of the other side */
+	struct sockaddr_storage dialled;	/* the same, at the initiator */
 	int			handles;		/* not closed yet */
 	TpStream	stream;
 	uv_timer_t	timer;
@@ -111,6 +121,9 @@ struct Conn
 extern Conn *tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr,
 						  TpPurpose purpose, uint32_t target, const char **error);
 extern void tp_conn_accept(Transport *tp, uv_stream_t *listener);
+
+/* Put TLS with a key from the secret under a plain connection. 0, or a libuv error. */
+extern int	tp_conn_use_keys(Conn *conn);
 
 /* Close without notifying the owner. */
 extern void tp_conn_close(Conn *conn);
@@ -158,7 +171,6 @@ struct Peer
 	uv_timer_t	timer;			/* next dial */
 	int			backoff_ms;
 	bool		down_reported;	/* since a connection last came up */
-	bool		try_old_secret; /* flips whenever it refuses a secret */
 	uint64_t	incarnation_id; /* of its run that last connected to us ... */
 	uint64_t	former_incarnation_id;	/* ... and of the one before */
 	int64_t		last_contact_us;	/* see TpPeerStats */
@@ -174,6 +186,7 @@ extern void tp_peer_free(Peer *peer);
 /* ---------- requests (request.c) ---------- */
 
 extern void tp_request_conn_up(Conn *conn);
+extern void tp_request_conn_moved(Request *request, Conn *conn);
 extern void tp_request_conn_lost(Request *request, bool was_up, TpRefusal status,
 								 const char *why);
 extern void tp_request_message(Conn *conn, TpMessage *msg);
@@ -249,6 +262,7 @@ typedef struct ConnEvents
 	void		(*start) (Conn *conn);
 	void		(*space) (void *owner, uv_buf_t *buf);
 	void		(*read) (void *owner, ssize_t nread);
+	void		(*request_moved) (Request *request, Conn *conn);
 	void		(*peer_lost) (Peer *peer, Conn *conn, bool was_up, const char *why);
 	void		(*request_lost) (Request *request, bool was_up, TpRefusal status, const char *why);
 } ConnEvents;
@@ -266,7 +280,9 @@ struct Transport
 	size_t		secret_len;
 	uint8_t		old_secret[TP_SECRET_MAX_BYTES];
 	size_t		old_secret_len; /* 0: the secret is not being replaced */
-	TpTls	   *tls;			/* NULL: plain connections */
+	TpTls	   *tls;			/* NULL: no certificates */
+	TpTls	   *keyed_tls;		/* for keys from the secret; made when first needed */
+	bool		allows_plain;
 
 	Conn	   *conns;
 	Conn	   *dirty;			/* to be flushed, dropped, or reported
@@ -303,6 +319,20 @@ static inline bool
 tp_is_guarded(const Transport *tp)
 {
 	return tp->secret_len > 0 || tp->tls != NULL;
+}
+
+/* Do connections use TLS with a key from the secret? */
+static inline bool
+tp_uses_keys(const Transport *tp)
+{
+	return tp->secret_len > 0 && tp->tls == NULL;
+}
+
+/* Is this a connection without TLS, where that is no longer allowed? */
+static inline bool
+tp_conn_is_outdated(const Conn *conn)
+{
+	return conn->stream.tls == NULL && tp_uses_keys(conn->tp) && !conn->tp->allows_plain;
 }
 
 static inline int64_t

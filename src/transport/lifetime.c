@@ -41,5 +41,6 @@ tp_unref(Transport *tp)
 		tp->closed(tp->user);
 	OPENSSL_cleanse(tp->secret, sizeof(tp->secret));
 	tp_tls_drop(tp->tls);
+	tp_tls_drop(tp->keyed_tls);
 	free(tp);
 }

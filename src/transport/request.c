@@ -215,6 +215,12 @@ tp_request_conn_up(Conn *conn)
 }
 
 void
+tp_request_conn_moved(Request *request, Conn *conn)
+{
+	request->conn = conn;
+}
+
+void
 tp_request_conn_lost(Request *request, bool was_up, TpRefusal status, const char *why)
 {
 	request->conn = NULL;
@@ -279,7 +285,15 @@ tp_serve_message(Conn *conn, TpMessage *msg)
 	}
 	tp_conn_set_timer(conn, 0);
 	conn->serving = ++tp->next_serving;
-	tp->callbacks.request(tp->user, conn->serving, &conn->hs.remote, msg);
+	if (!tp_conn_is_outdated(conn))
+		tp->callbacks.request(tp->user, conn->serving, &conn->hs.remote, msg);
+	else if (tp->callbacks.plain_request != NULL)
+	{
+		tp_log(tp, TP_LOG_WARNING, "server \"%s\" cannot join: it needs pg_quorum 1.4 or later", conn->hs.remote.name);
+		tp->callbacks.plain_request(tp->user, conn->serving);
+	}
+	else
+		tp_conn_drop(conn, "a request in plain text");
 }
 
 bool

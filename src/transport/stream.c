@@ -31,6 +31,7 @@ connect_cb(uv_connect_t *req, int status)
 		return;
 	if (status == 0 && stream->tls != NULL)
 	{
+		stream->on_reached(stream->owner);
 		status = tp_stream_tls_begin(stream);
 		if (status == 0)
 			return;
@@ -70,10 +71,8 @@ write_cb(uv_write_t *req, int status)
 }
 
 int
-tp_stream_init(TpStream *stream, uv_loop_t *loop, TpTls *tls, bool server, void *owner)
+tp_stream_init(TpStream *stream, uv_loop_t *loop, void *owner)
 {
-	int			status;
-
 	stream->owner = owner;
 	stream->writing = false;
 	stream->closing = false;
@@ -81,12 +80,7 @@ tp_stream_init(TpStream *stream, uv_loop_t *loop, TpTls *tls, bool server, void 
 	stream->connecting.data = stream;
 	stream->write.data = stream;
 	stream->tls = NULL;
-	if (tls != NULL && (status = tp_stream_tls_init(stream, tls, server)) != 0)
-		return status;
-	status = uv_tcp_init(loop, &stream->tcp);
-	if (status != 0)
-		tp_stream_tls_end(stream);
-	return status;
+	return uv_tcp_init(loop, &stream->tcp);
 }
 
 int

@@ -39,6 +39,7 @@ typedef struct TpStream
 
 	/* set by the owner; status is a libuv error or zero */
 	void	   *owner;
+	void		(*on_reached) (void *owner);	/* TCP is connected, TLS comes next */
 	void		(*on_connect) (void *owner, int status);
 	void		(*on_space) (void *owner, uv_buf_t *buf);	/* where to read to */
 	void		(*on_read) (void *owner, ssize_t nread);	/* or a libuv error */
@@ -47,8 +48,16 @@ typedef struct TpStream
 } TpStream;
 
 /* After stream_init succeeded only stream_close ends it (on_closed follows). */
-extern int	tp_stream_init(TpStream *stream, uv_loop_t *loop, TpTls *tls, bool server,
-						   void *owner);
+extern int	tp_stream_init(TpStream *stream, uv_loop_t *loop, void *owner);
+
+/*
+ * Put TLS under a plain stream that has written nothing. The arguments are those of
+ * tp_tls_session_new(). If the owner has read the other side's first bytes already, it gives them back
+ * with the second function, which may make callbacks. Both return 0 or a libuv error.
+ */
+extern int	tp_stream_tls_init(TpStream *stream, TpTls *tls, const TlsKeys *keys, bool server);
+extern int	tp_stream_tls_take_over(TpStream *stream, const uint8_t *bytes, size_t len);
+
 extern int	tp_stream_connect(TpStream *stream, const struct sockaddr *addr);
 extern int	tp_stream_accept(TpStream *stream, uv_stream_t *listener);
 
@@ -71,7 +80,6 @@ extern const char *tp_stream_error(const TpStream *stream, int status);
 
 /* ---------- stream_tls.c, for stream.c ---------- */
 
-extern int	tp_stream_tls_init(TpStream *stream, TpTls *tls, bool server);
 extern void tp_stream_tls_end(TpStream *stream);
 extern int	tp_stream_tls_begin(TpStream *stream);	/* connected: shake hands */
 extern int	tp_stream_tls_read(TpStream *stream);

@@ -24,13 +24,13 @@
 static int	send_pending(TpStream *stream);
 
 int
-tp_stream_tls_init(TpStream *stream, TpTls *tls, bool server)
+tp_stream_tls_init(TpStream *stream, TpTls *tls, const TlsKeys *keys, bool server)
 {
 	stream->reading = false;
 	stream->sending = false;
 	stream->unsent = NULL;
 	stream->received = malloc(RECEIVE_BYTES);
-	stream->tls = stream->received != NULL ? tp_tls_session_new(tls, server) : NULL;
+	stream->tls = stream->received != NULL ? tp_tls_session_new(tls, keys, server) : NULL;
 	if (stream->tls != NULL)
 		return 0;
 	free(stream->received);
@@ -269,6 +269,18 @@ tp_stream_tls_begin(TpStream *stream)
 		if (status == 1)
 			status = 0;
 	}
+	return status;
+}
+
+int
+tp_stream_tls_take_over(TpStream *stream, const uint8_t *bytes, size_t len)
+{
+	int			status;
+
+	(void) uv_read_stop((uv_stream_t *) &stream->tcp);
+	status = tp_tls_put(stream->tls, bytes, len) ? tp_stream_tls_read(stream) : UV_ENOMEM;
+	if (status == 0)
+		stream_tls_step(stream);
 	return status;
 }
 

@@ -34,8 +34,11 @@ struct TpTlsSession
 	BIO		   *in;				/* ssl's own */
 	BIO		   *out;
 	bool		open;
+	TlsKeys		keys;			/* none with certificates */
 	char		error[TP_TEXT_LEN];
 };
+
+#define SAME_ON_ALL " (quorum.ssl has to be the same on all members)"
 
 /* ---------- what connections share ---------- */
 
@@ -117,10 +120,6 @@ fill_context(SSL_CTX *ctx, const char *cert, const char *key, const char *ca, ch
 {
 	SSL_CTX_set_default_passwd_cb(ctx, no_passphrase);
 	(void) SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION);
-	(void) SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET |
-							   SSL_OP_NO_COMPRESSION);
-	(void) SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
-	(void) SSL_CTX_set_num_tickets(ctx, 0);
 
 	if (SSL_CTX_use_certificate_chain_file(ctx, cert) != 1)
 		snprintf(error, TP_TEXT_LEN, "could not load certificate file \"%.120s\": %s", cert, tls_why());
@@ -229,12 +228,12 @@ tp_tls_expires(const TpTls *tls)
 	return (int64_t) timegm(&tm);
 }
 
-TpTls *
-tp_tls_load(const char *cert, const char *key, const char *ca, char *error)
+/* NULL: out of memory. */
+static TpTls *
+tls_new(void)
 {
 	TpTls	   *tls = calloc(1, sizeof(TpTls));
 
-	error[0] = '\0';
 	ERR_clear_error();
 	if (tls != NULL)
 		tls->ctx = SSL_CTX_new(TLS_method());
@@ -242,16 +241,37 @@ tp_tls_load(const char *cert, const char *key, const char *ca, char *error)
 	{
 		free(tls);
 		ERR_clear_error();
-		snprintf(error, TP_TEXT_LEN, "out of memory");
 		return NULL;
 	}
 	tls->refs = 1;
-	if (!fill_context(tls->ctx, cert, key, ca, error))
-	{
-		tp_tls_drop(tls);
-		return NULL;
-	}
+	(void) SSL_CTX_set_options(tls->ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET |
+							   SSL_OP_NO_COMPRESSION);
+	(void) SSL_CTX_set_session_cache_mode(tls->ctx, SSL_SESS_CACHE_OFF);
+	(void) SSL_CTX_set_num_tickets(tls->ctx, 0);
 	return tls;
+}
+
+TpTls *
+tp_tls_load(const char *cert, const char *key, const char *ca, char *error)
+{
+	TpTls	   *tls = tls_new();
+
+	snprintf(error, TP_TEXT_LEN, "%s", tls == NULL ? "out of memory" : "");
+	if (tls != NULL && fill_context(tls->ctx, cert, key, ca, error))
+		return tls;
+	tp_tls_drop(tls);
+	return NULL;
+}
+
+TpTls *
+tp_tls_for_keys(void)
+{
+	TpTls	   *tls = tls_new();
+
+	if (tls != NULL && tp_tls_keys_prepare(tls->ctx))
+		return tls;
+	tp_tls_drop(tls);
+	return NULL;
 }
 
 void
@@ -266,7 +286,7 @@ tp_tls_drop(TpTls *tls)
 /* ---------- one connection ---------- */
 
 TpTlsSession *
-tp_tls_session_new(TpTls *tls, bool server)
+tp_tls_session_new(TpTls *tls, const TlsKeys *keys, bool server)
 {
 	TpTlsSession *session = calloc(1, sizeof(TpTlsSession));
 
@@ -294,7 +314,13 @@ tp_tls_session_new(TpTls *tls, bool server)
 		SSL_set_accept_state(session->ssl);
 	else
 		SSL_set_connect_state(session->ssl);
-	return session;
+	if (keys == NULL)
+		return session;
+	session->keys = *keys;
+	if (tp_tls_keys_attach(session->ssl, &session->keys))
+		return session;
+	tp_tls_session_free(session);
+	return NULL;
 }
 
 void
@@ -304,6 +330,7 @@ tp_tls_session_free(TpTlsSession *session)
 		return;
 	SSL_free(session->ssl);		/* and both buffers */
 	tp_tls_drop(session->tls);
+	OPENSSL_cleanse(&session->keys, sizeof(session->keys));
 	free(session);
 }
 
@@ -339,17 +366,23 @@ describe_failure(TpTlsSession *session)
 	unsigned long code = ERR_peek_error();
 	long		verify = SSL_get_verify_result(session->ssl);
 	const char *text = tls_why();
+	bool		has_keys = session->keys.nkeys > 0;
+	int			reason = !session->open && ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0;
 
-	if (verify != X509_V_OK)
+	if (has_keys && !session->open)
+		session->keys.refusal = tp_tls_keys_refusal(session->ssl, code);
+	if (has_keys && (verify != X509_V_OK || reason == SSL_R_NO_SUITABLE_SIGNATURE_ALGORITHM))
+		snprintf(session->error, sizeof(session->error), "TLS: the other side uses certificates" SAME_ON_ALL);
+	else if (!has_keys && reason == SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE)
+		snprintf(session->error, sizeof(session->error), "TLS: the other side has no usable certificate" SAME_ON_ALL);
+	else if (verify != X509_V_OK)
 		snprintf(session->error, sizeof(session->error),
 				 "TLS: the other side's certificate is not accepted: %s",
 				 X509_verify_cert_error_string(verify));
-	else if (!session->open && ERR_GET_LIB(code) == ERR_LIB_SSL &&
-			 (ERR_GET_REASON(code) == SSL_R_WRONG_VERSION_NUMBER ||
-			  ERR_GET_REASON(code) == SSL_R_HTTP_REQUEST ||
-			  ERR_GET_REASON(code) == SSL_R_UNKNOWN_PROTOCOL))
-		snprintf(session->error, sizeof(session->error),
-				 "TLS: the other side does not speak it (quorum.ssl has to be the same on all members)");
+	else if (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_HTTP_REQUEST ||
+			 reason == SSL_R_UNKNOWN_PROTOCOL)
+		snprintf(session->error, sizeof(session->error), "TLS: the other side does not speak it%s",
+				 has_keys ? "" : SAME_ON_ALL);
 	else
 		snprintf(session->error, sizeof(session->error), "TLS: %s", text);
 }
@@ -420,6 +453,18 @@ const char *
 tp_tls_error(const TpTlsSession *session)
 {
 	return session->error;
+}
+
+TpRefusal
+tp_tls_refusal(const TpTlsSession *session)
+{
+	return session->keys.refusal;
+}
+
+bool
+tp_tls_has_heard(const TpTlsSession *session)
+{
+	return BIO_number_written(session->in) > 0;
 }
 
 /* ---------- peer identity ---------- */

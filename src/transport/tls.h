@@ -3,8 +3,9 @@
  * tls.h
  *		TLS under a stream: OpenSSL between two buffers, without a socket.
  *
- * Both sides show a certificate and check the other's against the CA; TLS 1.2
- * at least, no session tickets, no renegotiation. The certificate's subject is
+ * Both sides prove that they have the secret (tls_key.h), or both show a
+ * certificate and check the other's against the CA, with TLS 1.2 at least. There
+ * are no session tickets and no renegotiation. The certificate's subject is
  * checked once the handshake above (handshake.h) has delivered the peer's
  * claimed identity.
  *
@@ -22,12 +23,15 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "transport/transport.h"
+#include "transport/tls_key.h"
 
 typedef struct TpTlsSession TpTlsSession;
 
-/* NULL: out of memory. */
-extern TpTlsSession *tp_tls_session_new(TpTls *tls, bool server);
+/* For sessions that have keys from the secret instead of certificates. NULL: out of memory. */
+extern TpTls *tp_tls_for_keys(void);
+
+/* keys is copied, and is NULL if tls has a certificate. NULL: out of memory. */
+extern TpTlsSession *tp_tls_session_new(TpTls *tls, const TlsKeys *keys, bool server);
 extern void tp_tls_session_free(TpTlsSession *session);
 
 typedef enum TlsResult
@@ -60,6 +64,12 @@ extern TlsResult tp_tls_read(TpTlsSession *session, void *buf, size_t size, size
 extern TlsResult tp_tls_write(TpTlsSession *session, const void *bytes, size_t len);
 
 extern const char *tp_tls_error(const TpTlsSession *session);
+
+/* If the handshake has failed because the acceptor lacks the initiator's key: why. Otherwise TP_ACCEPT. */
+extern TpRefusal tp_tls_refusal(const TpTlsSession *session);
+
+/* Has the other side sent anything? */
+extern bool tp_tls_has_heard(const TpTlsSession *session);
 
 /* Is the other side's certificate for this host name, address or node name? */
 extern bool tp_tls_peer_is(const TpTlsSession *session, const char *name);

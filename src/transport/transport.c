@@ -159,7 +159,7 @@ tp_create(uv_loop_t *loop, const TpConfig *config, const TpCallbacks *callbacks,
 		return NULL;
 	tp->events = (ConnEvents)
 	{
-		tp_input_start, tp_input_space, tp_input_read, tp_peer_conn_lost, tp_request_conn_lost
+		tp_input_start, tp_input_space, tp_input_read, tp_request_conn_moved, tp_peer_conn_lost, tp_request_conn_lost
 	};
 	tp->loop = loop;
 	tp->config = *config;
@@ -257,14 +257,27 @@ tp_set_old_secret(Transport *tp, const uint8_t *secret, size_t len)
 }
 
 void
+tp_allow_plain(Transport *tp, bool allowed)
+{
+	if (tp->allows_plain == allowed)
+		return;
+	tp->allows_plain = allowed;
+
+	/* An acceptor that has read no preamble yet may still switch to TLS. */
+	for (Conn *conn = tp->conns; conn != NULL; conn = conn->next)
+		if (tp_conn_is_outdated(conn) && (conn->preamble_seen || !conn->incoming))
+			tp_conn_break(conn, "TLS is required from now on");
+}
+
+void
 tp_set_tls(Transport *tp, TpTls *tls)
 {
 	tp_tls_drop(tp->tls);
 	tp->tls = tls;
 	for (Conn *conn = tp->conns; conn != NULL; conn = conn->next)
-		if ((conn->stream.tls != NULL) != (tls != NULL))
-			tp_conn_break(conn, tls != NULL ? "TLS is required from now on" :
-						  "TLS is not used any more");
+		if (conn->has_certificates != (tls != NULL))
+			tp_conn_break(conn, tls != NULL ? "certificates are required from now on" :
+						  "certificates are not used any more");
 		else if (tls != NULL && !tp_tls_is_open(conn->stream.tls))
 			tp_conn_break(conn, "the certificates were reloaded during the handshake");
 		else if (tls != NULL && tp_tls_peer_is_revoked(conn->stream.tls, tls))

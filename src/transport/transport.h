@@ -18,6 +18,13 @@
  *	message overtakes bulk ones between frames. A message is delivered whole and
  *	at most once, or not at all.
  *
+ * Encryption
+ * ----------
+ *	Connections use TLS, with certificates (tp_set_tls) or else with a key from
+ *	the secret. Libraries before 1.4 have no such key, and hang up on it. While
+ *	tp_allow_plain() permits, they are dialled again in plain text, and may dial us
+ *	so. Two sides that both have the key never agree on plain text (handshake.h).
+ *
  * Rules for the caller
  * --------------------
  *	- One thread: that of the loop. No callback may longjmp (no ereport(ERROR)).
@@ -107,8 +114,9 @@ typedef enum TpRefusal
 	TP_REFUSED_NO_CLUSTER = 13, /* the contacted server is in no cluster */
 	TP_REFUSED_PROTOCOL = 14,	/* malformed handshake */
 	TP_REFUSED_INTERNAL = 15,	/* out of memory or entropy */
-	TP_REFUSED_CERTIFICATE = 16 /* the certificate does not match the claimed
-								 * identity */
+	TP_REFUSED_CERTIFICATE = 16,	/* the certificate does not match the claimed
+									 * identity */
+	TP_REFUSED_PLAIN = 17		/* plain text, though both sides can encrypt */
 } TpRefusal;
 
 /* Why a connection has failed or dropped, as far as the user can act on it. */
@@ -215,6 +223,13 @@ typedef struct TpCallbacks
 	 */
 	void		(*request) (void *user, uint64_t request_id, const TpIdentity *who,
 							TpMessage *msg);
+
+	/*
+	 * In its place, for a request in plain text when that is not allowed. The
+	 * reply goes in plain text too, so it must only say that the server is too old.
+	 * NULL: such requests get no reply.
+	 */
+	void		(*plain_request) (void *user, uint64_t request_id);
 } TpCallbacks;
 
 typedef struct TpConfig
@@ -275,6 +290,12 @@ extern void tp_set_secret(Transport *tp, const uint8_t *secret, size_t len);
 extern void tp_set_old_secret(Transport *tp, const uint8_t *secret, size_t len);
 
 /*
+ * May libraries before 1.4 talk to us in plain text? Not by default. When it is
+ * forbidden, their connections are dropped. Cheap if nothing changes.
+ */
+extern void tp_allow_plain(Transport *tp, bool allowed);
+
+/*
  * Read and check a secret file. One newline at the end is not part of it.
  * secret: TP_SECRET_MAX_BYTES. False: error (TP_TEXT_LEN) says what to do about it.
  */
@@ -307,10 +328,10 @@ extern const char *tp_tls_own_flaw(const TpTls *tls, const char *name, const cha
 extern int64_t tp_tls_expires(const TpTls *tls);
 
 /*
- * From now on every connection uses TLS, and accepts as a member only a peer that
- * presents a certificate for its node name, its host or its address. NULL: none
- * does. Connections of the other kind are dropped; those that use TLS already
- * stay, unless their peer's certificate is revoked. The transport owns it.
+ * From now on every connection uses certificates, and accepts as a member only a peer that
+ * presents one for its node name, its host or its address. NULL: none
+ * does. Connections of the other kind are dropped; those that use certificates already
+ * stay, unless their peer's is revoked. The transport owns it.
  */
 extern void tp_set_tls(Transport *tp, TpTls *tls);
 

@@ -223,10 +223,6 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		SELECT FROM unnest(string_to_array(current_setting('listen_addresses'), ',')) a
 		WHERE trim(a) !~ '^(127\.|localhost$|::1$|$)')
 	UNION ALL
-	SELECT 'warning', 'quorum.ssl', 'is off: rows cross the network in clear',
-		'ALTER SYSTEM SET quorum.ssl = ''require'' -- on all members, but only once each has a certificate and the CA''s file'
-	FROM address WHERE NOT is_loopback AND current_setting('quorum.ssl') = 'off'
-	UNION ALL
 	SELECT 'error', name, 'is 0: members keep their progress in a replication origin', format('ALTER SYSTEM SET %s = 10 -- and restart', name)
 	FROM pg_settings WHERE setting = '0' AND name = CASE
 		WHEN current_setting('server_version_num')::int >= 180000 THEN 'max_active_replication_origins' ELSE 'max_replication_slots' END

@@ -36,12 +36,16 @@
 
 #include "lib/disk_reserve.h"
 #include "lib/small_file.h"
+#include "node/plain_text.h"
 #include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
 #define KIND_NOT_STORED		"could not record the kind of this member: %s"
 #define LOG_NOT_CREATED		"the log could not be created: %.200s"
+#define JOIN_NEEDS_UPGRADE \
+	"the cluster runs a newer version of pg_quorum, %s: install that on this server, " \
+	"stop it, and run \"pg_quorum upgrade -D DIRECTORY\""
 #define RETRY_US			INT64CONST(200000)
 
 typedef struct JoinOp
@@ -262,6 +266,7 @@ join_create_cluster(Worker *w, int procno, RaftXactId xact_id)
 
 	conf_of_founder(&conf, identity.node_id, w->instance);
 
+	plain_text_set_ended(published_catalog_version() >= PGQ_V1_4);
 	node_tablesync_mark_remove();	/* left by a failed attempt to join */
 	node_unpublish_after(node_applied_index());	/* a member that had stopped may have dissolved its log */
 	if (!make_log(&identity, &conf, pg_atomic_read_u64(&node_shared->applied_index), false, error))
@@ -282,7 +287,7 @@ join_create_cluster(Worker *w, int procno, RaftXactId xact_id)
 void
 join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 {
-	static const char *const files[] = {INSTANCE_FILE, INSTANCE_NEW_FILE, INCARNATION_FILE, FORCED_FILE};
+	static const char *const files[] = {INSTANCE_FILE, INSTANCE_NEW_FILE, INCARNATION_FILE, FORCED_FILE, PLAIN_TEXT_ENDED_FILE};
 
 	if (w->state == WORKER_HALTED)
 	{
@@ -521,6 +526,7 @@ became_member(Worker *w, JoinOp *op, const WireJoinReply *reply)
 
 		/* the log is empty: nothing of it is committed here yet */
 		conf.index = 0;
+		plain_text_set_ended(reply->is_encrypted || (op->was_member && plain_text_has_ended()));
 		if (!credentials_keep(op->secret, op->secret_len, error) ||
 			!node_tablesync_mark_write(TABLESYNC_WANTED, &wanted, error) ||
 			!make_log(&identity, &conf, 0, op->was_member, error))
@@ -666,6 +672,21 @@ kind_of_joiner(const Worker *w, const WireJoin *join)
 	return kind;
 }
 
+/*
+ * Answer any request of a library that cannot encrypt. Without STANDING_BUSY, a server with quorum.peers
+ * would take the empty fields for facts about the cluster.
+ */
+void
+join_refuse_plain(void *worker, uint64_t request)
+{
+	Worker	   *w = worker;
+	uint8		fields[WIRE_MAX_FIELDS];
+	WireJoinReply reply = {.sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED,.standing = STANDING_BUSY};
+
+	snprintf(reply.message, sizeof(reply.message), JOIN_NEEDS_UPGRADE, library_version_text());
+	(void) tp_reply(w->tp, request, WIRE_JOIN_REPLY, fields, wire_encode(WIRE_JOIN_REPLY, &reply, fields));
+}
+
 /* Handle a join request. The peer's certificate was checked against `name`. */
 void
 join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
@@ -687,9 +708,7 @@ join_request(Worker *w, uint64 request, const char *name, const WireJoin *join)
 	else if (join->catalog_version < PGQ_LAST_RELEASE)
 	{
 		reply.sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED;
-		snprintf(reply.message, sizeof(reply.message),
-				 "the cluster runs a newer version of pg_quorum, %s: install that on this server, "
-				 "stop it, and run \"pg_quorum upgrade -D DIRECTORY\"", library_version_text());
+		snprintf(reply.message, sizeof(reply.message), JOIN_NEEDS_UPGRADE, library_version_text());
 	}
 	else if (join->catalog_version < published_cluster_version())
 	{

@@ -23,6 +23,7 @@
 #include "postmaster/postmaster.h"
 #include "storage/fd.h"
 
+#include "node/plain_text.h"
 #include "node/raft_worker/new_address.h"
 #include "node/raft_worker/worker.h"
 
@@ -949,6 +950,7 @@ void
 join_introduce(const Worker *w, WireJoinReply *reply)
 {
 	strlcpy(reply->name, quorum_node_name, sizeof(reply->name));
+	reply->is_encrypted = plain_text_has_ended();
 	reply->sql_port = PostPortNumber;
 	reply->sql_login = w->sql_login;
 	tablesync_socket_dir(reply->socket_dir, sizeof(reply->socket_dir));

@@ -26,6 +26,7 @@
 
 #include "lib/wait_point.h"
 #include "node/own_address.h"
+#include "node/plain_text.h"
 #include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
@@ -356,6 +357,9 @@ worker_set_identity(Worker *w)
 	self.member_id = w->id;
 	strlcpy(self.name, quorum_node_name, sizeof(self.name));
 	tp_set_identity(w->tp, &self);
+
+	/* A server without a cluster may be about to join one of the last release. */
+	tp_allow_plain(w->tp, w->state == WORKER_ALONE || !plain_text_has_ended());
 }
 
 void
@@ -423,9 +427,8 @@ worker_open(Worker *w)
 	w->tables_checked = w->tablesync_marked;	/* they are replaced anyway */
 	if (node_sends_clear_text())
 		ereport(WARNING,
-				(errmsg("rows cross the network unencrypted: quorum.address \"%s\" is not a loopback address, and quorum.ssl is off",
-						quorum_address),
-				 errhint("Set quorum.ssl to require on all members.")));
+				(errmsg("rows can cross the network unencrypted: the cluster's version is below 1.4, and quorum.ssl is off"),
+				 errhint("Upgrade all members.")));
 	former_member_write(w);
 	node_kind_publish(raft_conf_find(raft_conf(w->raft), w->id));
 	w->deadline_us = w->now_us;

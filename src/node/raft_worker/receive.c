@@ -621,6 +621,7 @@ peer_create_transport(Worker *w)
 		.message = cb_message,
 		.writable = cb_writable,
 		.request = cb_request,
+		.plain_request = join_refuse_plain,
 	};
 
 	tp_config_default(&config);

@@ -232,6 +232,7 @@ static const MessageField join_reply_fields[] = {
 	INT_FIELD(WireJoinReply, kind),
 	TEXT_FIELD(WireJoinReply, database),
 	TEXT_FIELD(WireJoinReply, superuser),
+	INT_FIELD(WireJoinReply, is_encrypted),
 };
 
 static const MessageFormat formats[] = {

@@ -424,6 +424,8 @@ node_raft_main(Datum arg)
 
 		w->now_us = begun_us = node_monotonic_us();
 		running = w->state == WORKER_RUNNING;
+		if (running && published_cluster_version() >= PGQ_V1_4)
+			tp_allow_plain(w->tp, false);
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 		worker_iterate(w);
 		if (running && w->state == WORKER_RUNNING)

@@ -299,6 +299,7 @@ typedef struct WireJoinReply
 								 * the standing, its own quorum.member_kind */
 	char		database[NAMEDATALEN];	/* with the standing: quorum.database */
 	char		superuser[NAMEDATALEN]; /* and the role that initdb has made */
+	uint32		is_encrypted;	/* the cluster allows no plain text */
 	/* sqlstate 0: an encoded RaftConf follows */
 } WireJoinReply;
 
@@ -842,6 +843,7 @@ extern void discover_run(Worker *w);
 extern void discover_configure(void);
 extern void discover_answer(Worker *w, const WireJoin *question, WireJoinReply *reply);
 extern void join_request(Worker *w, uint64 request, const char *name, const WireJoin *join);
+extern void join_refuse_plain(void *worker, uint64_t request);
 
 /* other_version.c; reason has NODE_DETAIL_LEN bytes */
 extern FormatVerdict other_version_check_files(char *reason);

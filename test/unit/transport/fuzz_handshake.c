@@ -43,7 +43,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static uint8_t buf[FRAME_HEADER_LEN + 65536];
 	TpIdentity	self;
-	HsLocal		local = {&self, 42, (const uint8_t *) "0123456789abcdef", 0};
+	HsLocal		local = {&self, 42, (const uint8_t *) "0123456789abcdef", 0, HS_PLAIN_NO_MATTER};
 	Handshake	hs;
 	HsOutput	out;
 	uint8_t		choice;
@@ -121,8 +121,8 @@ seed_conversation(const char *dir, bool secret)
 	static const uint8_t bytes[] = "0123456789abcdef";
 	TpIdentity	one;
 	TpIdentity	two;
-	HsLocal		local1 = {&one, 1, bytes, secret ? 16 : 0};
-	HsLocal		local2 = {&two, 2, bytes, secret ? 16 : 0};
+	HsLocal		local1 = {&one, 1, bytes, secret ? 16 : 0, HS_PLAIN_NO_MATTER};
+	HsLocal		local2 = {&two, 2, bytes, secret ? 16 : 0, HS_PLAIN_NO_MATTER};
 	Handshake	i;
 	Handshake	a;
 	HsOutput	out;
