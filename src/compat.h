@@ -28,6 +28,7 @@
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
 #include "parser/parse_relation.h"
 #include "replication/origin.h"
 #include "storage/latch.h"
@@ -97,6 +98,22 @@ typedef int ProcNumber;
 	compat_foreach(type *, var, list, lfirst_node(type, compat_cell(var)))	/* NOLINT(bugprone-macro-parentheses) */
 #define foreach_int(var, list) compat_foreach(int, var, list, lfirst_int(compat_cell(var)))
 #define foreach_oid(var, list) compat_foreach(Oid, var, list, lfirst_oid(compat_cell(var)))
+#endif
+
+/*
+ * 16: the callbacks of tree walkers got prototypes (1c27d16e6e).  Before, they
+ * are declared with an empty list of parameters, which C23 reads as "none".
+ */
+#if PG_VERSION_NUM < 160000
+#define compat_walker(function) ((bool (*) (void)) (pg_funcptr_t) (function))
+#define compat_mutator(function) ((Node *(*) (void)) (pg_funcptr_t) (function))
+#define expression_tree_walker(node, walker, context) expression_tree_walker(node, compat_walker(walker), context)
+#define expression_tree_mutator(node, mutator, context) expression_tree_mutator(node, compat_mutator(mutator), context)
+#define query_tree_walker(query, walker, context, flags) query_tree_walker(query, compat_walker(walker), context, flags)
+#define query_tree_mutator(query, mutator, context, flags) query_tree_mutator(query, compat_mutator(mutator), context, flags)
+#define range_table_entry_walker(rte, walker, context, flags) range_table_entry_walker(rte, compat_walker(walker), context, flags)
+#define raw_expression_tree_walker(node, walker, context) raw_expression_tree_walker(node, compat_walker(walker), context)
+#define planstate_tree_walker(state, walker, context) planstate_tree_walker(state, compat_walker(walker), context)
 #endif
 
 /* Subcommands of ALTER TABLE that not every major has get numbers that none uses. */
@@ -428,6 +445,20 @@ typedef struct RangeTblEntry CompatPermission;
 #define compat_get_guc_variables(count) get_guc_variables(count)
 #else
 #define compat_get_guc_variables(count) (*(count) = GetNumConfigOptions(), get_guc_variables())
+#endif
+
+/*
+ * 16: pg_hba.conf can include files, and its tokens last until the file is freed. Before, they are
+ * in a child of the current memory context.
+ */
+#if PG_VERSION_NUM >= 160000
+#define compat_open_auth_file(name, elevel) open_auth_file(name, elevel, 0, NULL)
+#define compat_tokenize_auth_file(name, file, lines, elevel) tokenize_auth_file(name, file, lines, elevel, 0)
+#define compat_free_auth_file(file) free_auth_file(file, 0)
+#else
+#define compat_open_auth_file(name, elevel) AllocateFile(name, "r")
+#define compat_tokenize_auth_file(name, file, lines, elevel) ((void) tokenize_auth_file(name, file, lines, elevel))
+#define compat_free_auth_file(file) ((void) FreeFile(file))
 #endif
 
 /*

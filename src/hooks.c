@@ -56,6 +56,7 @@
 #include "ddl/other_extensions.h"
 #include "ddl/type_oids.h"
 #include "feature.h"
+#include "lib/own_tables_upgrade.h"
 #include "lib/own_views.h"
 #include "repair/heal.h"
 #include "cluster/leave_cluster.h"
@@ -71,6 +72,8 @@
 #include "node/starting.h"
 #include "node/stats.h"
 #include "node/prepared_state.h"
+#include "pg/hba_rules.h"
+#include "pg/own_certificate.h"
 #include "prepared/prepared.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
@@ -114,6 +117,7 @@
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
 static ClientAuthentication_hook_type prev_client_authentication = NULL;
+static openssl_tls_init_hook_typ prev_tls_init = NULL;
 static planner_hook_type prev_planner = NULL;
 static needs_fmgr_hook_type prev_needs_fmgr = NULL;
 static fmgr_hook_type prev_fmgr = NULL;
@@ -123,6 +127,9 @@ static ExecutorRun_hook_type prev_executor_run = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
 static object_access_hook_type prev_object_access = NULL;
 static emit_log_hook_type prev_emit_log = NULL;
+static bool awaits_tls_init = false;
+
+#define INSTALL(hook, saved, function) (saved = hook, hook = function)
 
 /* ---------- shared memory ---------- */
 
@@ -164,9 +171,22 @@ shared_parts(void)
 	FEATURES_CALL(shmem_init);
 }
 
+/* The postmaster is about to load its certificate, at its start or at a reload. */
+static void
+tls_init(SSL_CTX *context, bool is_server_start)
+{
+	awaits_tls_init = false;
+	own_certificate_choose();
+	hba_rules_reload(context, ssl_setting_is_on(), MEMBER_ROLE);
+	prev_tls_init(context, is_server_start);
+}
+
 static void
 shmem_request(void)
 {
+	/* A later library has taken that hook without calling ours, as PostgreSQL's example of it does. */
+	if (awaits_tls_init)
+		INSTALL(openssl_tls_init_hook, prev_tls_init, tls_init);
 	if (prev_shmem_request)
 		prev_shmem_request();
 	shared_parts();
@@ -192,6 +212,8 @@ client_authentication(Port *port, int status)
 		prev_client_authentication(port, status);
 	if (strcmp(port->user_name, MEMBER_ROLE) != 0)
 		node_explain_login(port, status);
+	else if (status == STATUS_OK)
+		hba_rules_demand_scram(port);	/* or the other member could not bind the channel */
 	if (status != STATUS_OK)
 		return;
 	if (am_db_walsender)
@@ -270,7 +292,7 @@ needs_fmgr(Oid function)
 	replay_note_function(function);	/* triggers pass no other hook */
 	return (prev_needs_fmgr && prev_needs_fmgr(function)) || statement_triggers_watch(function) ||
 		user_code_is_guarded(function) || home_only_function(function) ||
-		version_refuses_function(function) ||
+		version_refuses_function(function) || own_statements_must_see_call(function) ||
 		(session_in_replicated_database() && replace_calls_in_body(function));
 }
 
@@ -278,7 +300,10 @@ static void
 function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 {
 	if (event != FHET_START)
+	{
 		home_only_call_ends();
+		own_statements_call_ends();
+	}
 	if (prev_fmgr)
 		prev_fmgr(event, function, arg);
 	if (event == FHET_START && statement_triggers_watch(function->fn_oid))
@@ -290,6 +315,7 @@ function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 		replay_note_function(function->fn_oid); /* with SECURITY DEFINER or SET it has not come to needs_fmgr() */
 
 		/* Must come last: after an error in this hook, PostgreSQL reports no end of the call. */
+		own_statements_call_begins(function->fn_oid);
 		home_only_call_begins(function->fn_oid);
 	}
 	if (event == FHET_END)
@@ -339,7 +365,12 @@ check_permissions(COMPAT_RANGE_TABLE_PARAM List *permissions, bool report)
 		known_state_check(permissions);
 	if (session_in_further_database())
 		home_only_check_relations(permissions);
-	return xact.state == XACT_PLAIN_READ || own_rights_check(permissions, report);
+	if (xact.state == XACT_PLAIN_READ)
+		return true;
+	if (!own_rights_check(permissions, report))
+		return false;
+	own_statements_check_rows(permissions);
+	return true;
 }
 
 static void
@@ -454,6 +485,8 @@ run_utility(Utility *u)
 		leave_before_drop(stmt);
 		ddl_run_utility(u);
 	}
+	if (IsA(stmt, GrantStmt))
+		ddl_grant_on_own_tables(castNode(GrantStmt, stmt));
 	ddl_server_statement_done(stmt);
 	database_warn_if_local(stmt);
 	serializable_after_utility(stmt);
@@ -486,6 +519,7 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 		/* Must come before we change the tree ourselves. */
 		if (!ddl_ignores(stmt) && extension_is_active())
 			ddl_reconcile_text(&u, ProcessUtility_hook != process_utility);
+		u.pstmt = ddl_before_own_tables(u.pstmt);
 		u.pstmt = features_before_utility(replace_calls_in_arguments(ddl_place_own_extension(u.pstmt)));
 		ddl_utility_depth = nesting + 1;
 		run_utility(&u);
@@ -523,6 +557,8 @@ note_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub
 		prepared_before_listing();
 	if (access == OAT_FUNCTION_EXECUTE && object_id == F_PG_NOTIFY)
 		notify_not_replaced();
+	if (access == OAT_TRUNCATE)
+		own_statements_check_truncate(object_id);
 	user_code_object_access(access, class_id, object_id, sub_id);
 	ddlguard_object_access(access, class_id, object_id, sub_id, arg);
 	large_object_access(access, class_id, object_id);
@@ -653,7 +689,19 @@ hooks_install_invalidation(void)
 	CacheRegisterSyscacheCallback(AUTHMEMROLEMEM, plan_source_invalidated, (Datum) 0);
 }
 
-#define INSTALL(hook, saved, function) (saved = hook, hook = function)
+/* A query gets its snapshot after it is planned, so even the first one sees the tables in their new place. */
+static PlannedStmt *
+plan_for_pg_upgrade(Query *parse, const char *query_string, int cursor_options, ParamListInfo params)
+{
+	own_tables_show_to_pg_upgrade();
+	return (prev_planner ? prev_planner : standard_planner) (parse, query_string, cursor_options, params);
+}
+
+void
+hooks_install_for_pg_upgrade(void)
+{
+	INSTALL(planner_hook, prev_planner, plan_for_pg_upgrade);
+}
 
 void
 hooks_install(void)
@@ -662,6 +710,9 @@ hooks_install(void)
 	INSTALL(shmem_request_hook, prev_shmem_request, shmem_request);
 	INSTALL(shmem_startup_hook, prev_shmem_startup, shmem_startup);
 	INSTALL(ClientAuthentication_hook, prev_client_authentication, client_authentication);
+	awaits_tls_init = own_certificate_install();
+	if (awaits_tls_init)
+		INSTALL(openssl_tls_init_hook, prev_tls_init, tls_init);
 	INSTALL(planner_hook, prev_planner, plan_query);
 	INSTALL(needs_fmgr_hook, prev_needs_fmgr, needs_fmgr);
 	INSTALL(fmgr_hook, prev_fmgr, function_event);

@@ -279,10 +279,22 @@ ask()
 	quiet=1 sql plain "$@"
 }
 
+# encrypted MEMBER COMMAND...: a member sends its secret or its data, so the command must not fall back
+# to plain text, unless the caller has set up TLS. Most members have a certificate of their own
+# making, which ~/.postgresql/root.crt would not accept.
+encrypted()
+{
+	if [[ $1 =~ (sslmode|sslrootcert|service)[[:space:]]*= || -n ${PGSSLMODE:-}${PGSSLROOTCERT:-}${PGSERVICE:-} ]]; then
+		"${@:2}"
+	else
+		PGSSLMODE=require PGSSLROOTCERT=/dev/null/none "${@:2}"
+	fi
+}
+
 # ask_member MEMBER QUERY
 ask_member()
 {
-	run_psql "$2" -A -t -d "$1"
+	encrypted "$1" run_psql "$2" -A -t -d "$1"
 }
 
 # On a full disk, PostgreSQL fails connections to a database whose cache file it has to write first.
@@ -445,15 +457,21 @@ warn_each()
 	[ -z "$1" ] || echo "pg_quorum: warning: ${1//$'\n'/$'\n'pg_quorum: warning: }" >&2
 }
 
-# The copy of another database stays as it is today. A role that may only replicate gets no
-# answer.
-databases_in_copy()
+# ask_home MEMBER QUERY: in its home database
+ask_home()
 {
 	local member=$1 replicated
 
 	replicated=$(ask_member "$(in_database postgres "$member")" 'SHOW quorum.database') &&
 		member=$(in_database "$replicated" "$member")
-	ask_member "$member" "SELECT format('the copy has database \"%s\", whose tables are not replicated: '
+	ask_member "$member" "$2"
+}
+
+# The copy of another database stays as it is today. A role that may only replicate gets no
+# answer.
+databases_in_copy()
+{
+	ask_home "$1" "SELECT format('the copy has database \"%s\", whose tables are not replicated: '
 		'they keep the rows of today, also when this server takes over. Drop them there', name)
 		FROM quorum._other_databases() WHERE has_tables IS NOT FALSE ORDER BY name"
 }
@@ -468,6 +486,22 @@ databases_left_behind()
 		GROUP BY name ORDER BY name"
 }
 
+# copy_secret MEMBER DIR: a base backup has only a note in the place of the secret
+# (src/node/raft_worker/secret_file.c). A role that may make a token gets the secret from there.
+copy_secret()
+{
+	local escaped file=$2/pg_quorum/pgsql_tmp.secret
+
+	grep -qs 'pgsql_tmp[.]secret' "$2/pg_quorum/secret" || return 0
+	if ! escaped=$(ask_home "$1" "SELECT regexp_replace(split_part(quorum.join_token(), '-', 2), '(..)', ':\\1', 'g')" 2>/dev/null); then
+		warn_each "the copy lacks the cluster's secret, which this role may not read: join as a superuser"
+	elif [ -n "$escaped" ]; then
+		say "the secret of quorum.join_token() in $file"
+		(umask 077; printf '%b\n' "${escaped//:/\\x}" >"$file")
+		sync "$file" "$2/pg_quorum"
+	fi
+}
+
 clone()
 {
 	local member=$1 dir=$2
@@ -475,9 +509,10 @@ clone()
 	is_local_host "$host" && ! is_connection_string || die "clone writes into a directory of this machine; run it on the new server"
 	[ -n "$name" ] && [ -n "$address" ] || die 'clone needs --name and --address of the new member'
 	case $name$address in *"'"*) die 'no quotes in names' ;; esac
-	run pg_basebackup -d "$member" -D "$dir" -X stream -c fast
+	encrypted "$member" run pg_basebackup -d "$member" -D "$dir" -X stream -c fast
 	say "quorum.node_name = '$name', quorum.address = '$address' in $dir/postgresql.auto.conf"
 	printf "quorum.node_name = '%s'\nquorum.address = '%s'\n" "$name" "$address" >>"$dir/postgresql.auto.conf"
+	copy_secret "$member" "$dir"
 	warn_each "$(databases_in_copy "$member" 2>/dev/null || true)"
 	hide_passwords "Check port and addresses in its configuration, start it, and: pg_quorum join '$member'"
 }
@@ -614,6 +649,7 @@ restore_without_extension()
 
 	# The list does not quote names, so only pg_restore can tell our rows from those of a schema "quorum old".
 	list=$(pg_restore -l "$dump" | LC_ALL=C grep -avxFf <(pg_restore -l -a -n quorum "$dump" | entries_without 'SEQUENCE SET') |
+		entries_without '(TABLE DATA pg_catalog|ACL pg_catalog [A-Z]+) pg_quorum_[a-z_.]+' |
 		entries_without "$extension_entries"'|TRIGGER .* (!pg_quorum_[a-z]+|quorum_fence)|(DEFAULT )?ACL quorum [A-Z]+|ACL - SCHEMA quorum')
 	schema=$(pg_restore -s -f - -L <(echo "$list") "$dump")
 	if LC_ALL=C grep -aEq '\bquorum\.(counter|amount|tags|hlc|lamport|vclock|next_id)\b' <<<"$schema" &&

@@ -319,7 +319,7 @@ define_member(void)
 	DefineCustomStringVariable("quorum.secret_file",
 							   "File containing the shared secret that authenticates members.",
 							   "At least 16 bytes; owned by the server's user with mode 0600, or by root with 0640. "
-							   "Empty: pg_quorum/secret in the data directory, which quorum.create_cluster makes.",
+							   "Empty: pg_quorum/pgsql_tmp.secret in the data directory, which quorum.create_cluster makes.",
 							   &quorum_secret_file, "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.member_kind",
@@ -349,7 +349,7 @@ define_member(void)
 							   PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.copy_conninfo",
 							   "Connection parameters for the SQL port of the source member.",
-							   "They override the parameters that members announce: "
+							   "They override the parameters that members announce, but cannot turn TLS off: "
 							   "user, passfile, sslmode, sslrootcert, host, port ...",
 							   &quorum_copy_conninfo, "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_conninfo, NULL, NULL);

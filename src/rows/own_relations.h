@@ -12,7 +12,6 @@
 
 #include "nodes/pg_list.h"
 
-
 /* These two take a list of CompatPermission that PostgreSQL has accepted. */
 extern bool own_rights_check(List *permissions, bool report);
 extern void known_state_check(List *permissions);
@@ -26,6 +25,23 @@ extern void known_state_check_call(const char *what);
 /* Before pg_prepared_xacts is read, and before finishing what may be the cluster's. */
 extern void known_state_check_listing(bool may_have_any);
 extern void known_state_check_finish(void);
+
+/* ---------- own_statements.c: the changes of our tables that are refused with 42501 ---------- */
+
+extern void own_statements_check_rows(List *permissions);
+extern void own_statements_check_truncate(Oid relid);
+extern void own_statements_check_definition(Oid relid);
+
+/* The table that this relation is, stands in for or is an index of, if that is one of ours. */
+extern Oid	own_table_of(Oid relid);
+
+/*
+ * From fmgr_hook. A function of ours may write the tables only if it passes that hook, as one with a
+ * SET clause does. The call at the end does not throw.
+ */
+extern bool own_statements_must_see_call(Oid function);
+extern void own_statements_call_begins(Oid function);
+extern void own_statements_call_ends(void);
 
 /* ---------- home_only.c: what a further database refuses with 0A000 ---------- */
 

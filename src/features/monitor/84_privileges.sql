@@ -7,7 +7,9 @@ BEGIN
 	RETURN QUERY
 	WITH own AS MATERIALIZED (
 		SELECT classid, objid FROM pg_depend JOIN pg_extension e ON (refclassid, refobjid) = (e.tableoid, e.oid)
-		WHERE extname = 'pg_quorum' AND deptype = 'e'
+		WHERE extname = 'pg_quorum' AND deptype = 'e' AND NOT EXISTS (
+			-- A table and its stand-in have the same privileges, so we name only one of the two.
+			SELECT FROM pg_class c WHERE (c.tableoid, c.oid) = (classid, objid) AND relname ^@ 'pg_quorum_')
 	), risky AS (
 		SELECT own.*, 0 AS subid, a.*
 		FROM own JOIN pg_proc p ON (p.tableoid, p.oid) = (classid, objid) JOIN pg_init_privs ON (classoid, objoid) = (classid, objid), aclexplode(proacl) a

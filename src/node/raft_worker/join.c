@@ -38,6 +38,7 @@
 #include "lib/small_file.h"
 #include "node/plain_text.h"
 #include "node/raft_worker/history.h"
+#include "node/raft_worker/secret_file.h"
 #include "node/raft_worker/worker.h"
 
 #define NEW_LOG_DIRECTORY	NODE_DIRECTORY "/log.new"
@@ -316,7 +317,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 	}
 	fsync_fname(NODE_DIRECTORY, true);
 	(void) rmtree(NEW_LOG_DIRECTORY, true);
-	credentials_remove();
+	secret_files_remove();
 	readmission_forget();
 	history_forget();
 	(void) disk_reserve_release();

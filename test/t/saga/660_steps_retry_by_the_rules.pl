@@ -112,7 +112,7 @@ my $dumped_rules = $follower->safe_psql($db, $rules);
 my ($dump) = run_command([ 'pg_dump', '-d', $follower->connstr($db) ]);
 as_app($follower, 'DELETE FROM quorum.saga');
 is($follower->safe_psql($db, $rules), '', 'the rules go with their saga');
-my ($state) = $dump =~ /^(COPY quorum\.dump .*?^\\\.\n)/ms;
+my ($state) = $dump =~ /^(COPY pg_catalog\.pg_quorum_dump .*?^\\\.\n)/ms;
 $follower->safe_psql($db, "$state SELECT quorum.finish_restore()");
 is($follower->safe_psql($db, $rules), $dumped_rules, 'a dump has the rules');
 
@@ -124,7 +124,7 @@ $session->query('SET ROLE app; SET quorum.replay = off');
 for my $before (q(start_saga('outside', '{NULL,NULL,NULL}')), q(finish_step('outside', 1)), q(fail_step('outside', 2, 'no')),
 	q(retry_saga('outside')), q(skip_step('outside', 2, 'not needed')))
 {
-	my $row = q(SELECT xmin FROM quorum.saga WHERE name = 'outside');
+	my $row = q(SELECT xmin FROM pg_quorum_saga WHERE name = 'outside');
 
 	$session->query_safe("SELECT quorum.$before");
 	my $version = $follower->safe_psql($db, $row);
