@@ -15,10 +15,14 @@
 
 #include "miscadmin.h"
 
+#include "lib/sleep.h"
 #include "node/own_address.h"
 #include "node/plain_text.h"
 #include "node/shared_state.h"
 #include "settings.h"
+
+#define PORT_PATIENCE_US	INT64CONST(5000000)
+#define PORT_POLL_MS		10
 
 PeerList	quorum_peers = {.own = -1};
 
@@ -111,6 +115,30 @@ own_address_settle(void)
 		set_default("quorum.address", announced);
 	if (!settings_was_given("quorum.node_name"))
 		choose_name(host_name);
+}
+
+/*
+ * A member runs even if it cannot listen yet, for example because another server is slow to give up
+ * the port. A new server would reach that other one, which would refuse the right token.
+ */
+void
+own_address_await_port(int elevel)
+{
+	const int64 deadline_us = node_monotonic_us() + PORT_PATIENCE_US;
+	NodeStatus *status;
+
+	while ((status = node_status())->awaits_port && node_monotonic_us() < deadline_us)
+	{
+		pfree(status);
+		node_pause(PORT_POLL_MS);
+	}
+	if (status->awaits_port)
+		ereport(elevel,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("no server can join through this member, since it does not listen on \"%s\"", quorum_listen_address),
+				 status->detail[0] != '\0' ? errdetail("%s", status->detail) : 0,
+				 errhint("Stop the program that uses the port, or change quorum.address and restart.")));
+	pfree(status);
 }
 
 /* Can rows leave this machine unencrypted? For the log and quorum.health. */

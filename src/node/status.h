@@ -48,6 +48,7 @@ typedef struct NodeStatus
 	char		leader[NODE_NAME_LEN];	/* empty: none known */
 	char		detail[NODE_DETAIL_LEN];
 	uint64		conf_index;		/* the entry that has these members */
+	bool		awaits_port;	/* this member runs, but does not listen for members yet */
 	int			nmembers;
 	NodeMemberStatus members[NODE_MAX_MEMBERS];
 } NodeStatus;

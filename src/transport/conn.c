@@ -472,9 +472,9 @@ is_members_address(const Transport *tp, const struct sockaddr_storage *addr)
 }
 
 /*
- * A handshake with certificates takes a signature, some milliseconds in which the loop does nothing
- * else. So they are rate-limited, and unknown peers cannot use up those of
- * members.
+ * A handshake with certificates takes a signature, some milliseconds in which the
+ * loop does nothing else. So they are rate-limited, and unknown peers cannot use
+ * up those of members.
  */
 static bool
 may_shake_hands(Transport *tp, const struct sockaddr_storage *addr)

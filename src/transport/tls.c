@@ -248,6 +248,7 @@ tls_new(void)
 							   SSL_OP_NO_COMPRESSION);
 	(void) SSL_CTX_set_session_cache_mode(tls->ctx, SSL_SESS_CACHE_OFF);
 	(void) SSL_CTX_set_num_tickets(tls->ctx, 0);
+	(void) SSL_CTX_set_read_ahead(tls->ctx, 1);
 	return tls;
 }
 
@@ -339,7 +340,6 @@ tp_tls_put(TpTlsSession *session, const uint8_t *bytes, size_t len)
 {
 	size_t		put = 0;
 
-	ERR_clear_error();
 	return BIO_write_ex(session->in, bytes, len, &put) == 1 && put == len;
 }
 
@@ -353,10 +353,14 @@ tp_tls_pending(TpTlsSession *session, const uint8_t **bytes)
 	return len > 0 ? (size_t) len : 0;
 }
 
+/* BIO_reset() would zero the whole buffer each time, which stays as large as the largest batch. */
 void
 tp_tls_sent(TpTlsSession *session)
 {
-	(void) BIO_reset(session->out);
+	uint8_t		discarded[SSL3_RT_MAX_PLAIN_LENGTH];
+
+	while (BIO_read(session->out, discarded, sizeof(discarded)) == (int) sizeof(discarded))
+		;
 }
 
 /* The error message for a failed handshake. */
@@ -385,6 +389,14 @@ describe_failure(TpTlsSession *session)
 				 has_keys ? "" : SAME_ON_ALL);
 	else
 		snprintf(session->error, sizeof(session->error), "TLS: %s", text);
+}
+
+/* SSL_get_error() needs an empty queue. Looking at it costs much less than clearing it. */
+static void
+forget_errors(void)
+{
+	if (ERR_peek_error() != 0)
+		ERR_clear_error();
 }
 
 static TlsResult
@@ -426,7 +438,10 @@ tp_tls_read(TpTlsSession *session, void *buf, size_t size, size_t *got)
 {
 	int			rc;
 
-	ERR_clear_error();
+	/* Each delivery ends with a call that finds nothing. */
+	if (BIO_ctrl_pending(session->in) == 0 && !SSL_has_pending(session->ssl))
+		return TLS_MORE;
+	forget_errors();
 	rc = SSL_read_ex(session->ssl, buf, size, got);
 	return rc == 1 ? TLS_DONE : result_of(session, rc);
 }
@@ -437,9 +452,9 @@ tp_tls_write(TpTlsSession *session, const void *bytes, size_t len)
 	size_t		done = 0;
 	int			rc;
 
-	ERR_clear_error();
 	if (len == 0)
 		return TLS_DONE;
+	forget_errors();
 	rc = SSL_write_ex(session->ssl, bytes, len, &done);
 	if (rc == 1 && done == len)
 		return TLS_DONE;

@@ -122,9 +122,6 @@ tp_tls_keys_prepare(SSL_CTX *ctx)
 	SSL_CTX_set_psk_find_session_callback(ctx, find_key);
 	(void) SSL_CTX_set_tlsext_servername_callback(ctx, check_cluster);
 
-	/* An acceptor could ignore the key and show a certificate. No authority is trusted, so that fails. */
-	SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
-
 	/* These hold whatever openssl.cnf says. */
 	(void) SSL_CTX_clear_options(ctx, SSL_OP_ALLOW_NO_DHE_KEX);
 	return SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) == 1 &&
@@ -134,8 +131,14 @@ tp_tls_keys_prepare(SSL_CTX *ctx)
 bool
 tp_tls_keys_attach(SSL *ssl, TlsKeys *keys)
 {
-	return SSL_set_app_data(ssl, keys) == 1 &&
-		(SSL_is_server(ssl) || keys->cluster[0] == '\0' || SSL_set_tlsext_host_name(ssl, keys->cluster) == 1);
+	if (SSL_set_app_data(ssl, keys) != 1)
+		return false;
+	if (SSL_is_server(ssl))
+		return true;
+
+	/* An acceptor could ignore the key and show a certificate. No authority is trusted, so that fails. */
+	SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
+	return keys->cluster[0] == '\0' || SSL_set_tlsext_host_name(ssl, keys->cluster) == 1;
 }
 
 TpRefusal

@@ -583,7 +583,7 @@ check_answer(Worker *w, JoinOp *op)
 	WireJoinReply reply;
 
 	if (op->status == TP_REFUSED_NOT_READY ||
-		(op->status == TP_REFUSED_INTERNAL && strcmp(op->address, op->seed) != 0))
+		((op->status == TP_REFUSED_INTERNAL || op->status == TP_REFUSED_PLAIN) && strcmp(op->address, op->seed) != 0))
 	{
 		/*
 		 * The leader we were redirected to may have changed; restart at the

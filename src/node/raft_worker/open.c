@@ -86,7 +86,7 @@ open_listened(void *user, TpListenStatus status, const char *error)
 			ereport(LOG, (errmsg("listening for members on \"%s\"", quorum_listen_address)));
 		if (w->listen_logged)
 			worker_set_detail(w, "");
-		w->listening = true;
+		w->listening = w->status_dirty = true;
 		w->listening_us = w->now_us;
 		w->listen_logged = false;
 		return;

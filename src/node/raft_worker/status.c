@@ -291,6 +291,7 @@ status_publish(Worker *w)
 	strlcpy(status->role, role_name(w), sizeof(status->role));
 	member_set_causes(CAUSES_OF_RAFT_WORKER, describe_trouble(w, status->detail));
 	status->leader[0] = '\0';
+	status->awaits_port = w->state == WORKER_RUNNING && !w->listening;
 	if (w->state == WORKER_RUNNING)
 	{
 		const RaftConf *conf = raft_conf(w->raft);

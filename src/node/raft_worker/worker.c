@@ -30,6 +30,7 @@
 
 #include "compat.h"
 #include "lib/wait_point.h"
+#include "node/plain_text.h"
 #include "node/preload_guard.h"
 #include "node/raft_worker/applied.h"
 #include "node/raft_worker/floors.h"
@@ -214,6 +215,7 @@ worker_maintain(Worker *w)
 		status_quorum(w);
 		member_note_responsive(w->io != NULL ? Min(w->io_since_us, wal_us) : wal_us);
 		raft_set_term_floor(w->raft, seconds_since_2020());
+		tp_allow_plain(w->tp, !plain_text_has_ended());
 		peer_maintain(w);
 		check_apply_stopped(w);
 	}
@@ -425,8 +427,6 @@ node_raft_main(Datum arg)
 
 		w->now_us = begun_us = node_monotonic_us();
 		running = w->state == WORKER_RUNNING;
-		if (running && published_cluster_version() >= PGQ_V1_4)
-			tp_allow_plain(w->tp, false);
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 		worker_iterate(w);
 		if (running && w->state == WORKER_RUNNING)

@@ -6,7 +6,9 @@
  * The parent sends, the child echoes (short messages) or acknowledges (long
  * ones). CPU is user + system of both processes.
  *
- *		bench [seconds for each figure, default 2]
+ *		bench [seconds for each figure, default 2] [plain]
+ *
+ * With "plain" there is no secret, and so no encryption.
  *
  *-------------------------------------------------------------------------
  */
@@ -39,6 +41,7 @@ static uint32_t other;
 static uint64_t replies;
 static double child_cpu = -1;
 static uint8_t *long_bytes;
+static bool is_plain;
 static bool up;
 static bool quit;
 
@@ -190,7 +193,8 @@ start(uint32_t id)
 	loop = uv_default_loop();
 	tp_config_default(&config);
 	tp = tp_create(loop, &config, &callbacks, NULL);
-	tp_set_secret(tp, (const uint8_t *) "benchmark secret", 16);
+	if (!is_plain)
+		tp_set_secret(tp, (const uint8_t *) "benchmark secret", 16);
 	tp_set_identity(tp, &self);
 	tp_listen(tp, "127.0.0.1:0", on_listen);
 }
@@ -253,6 +257,7 @@ main(int argc, char **argv)
 	int			port;
 	pid_t		child;
 
+	is_plain = argc > 2 && strcmp(argv[2], "plain") == 0;
 	signal(SIGPIPE, SIG_IGN);
 	long_bytes = calloc(1, LONG_BYTES);
 	if (pipe(to_child) != 0 || pipe(to_parent) != 0)
@@ -277,6 +282,7 @@ main(int argc, char **argv)
 	measure("200 bytes, 16 under way", MSG_ECHO, TP_URGENT, 200, 16, seconds);
 	measure("200 bytes, 1000 under way", MSG_ECHO, TP_URGENT, 200, 1000, seconds);
 	measure("1 MB, 8 under way", MSG_LONG, TP_BULK, LONG_BYTES, 8, seconds);
+	measure("200 bytes, one, after those", MSG_ECHO, TP_URGENT, 200, 1, seconds);
 	send_bytes(MSG_QUIT, TP_URGENT, "", 0);
 	tp_flush(tp);
 	waitpid(child, NULL, 0);

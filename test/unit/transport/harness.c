@@ -446,6 +446,44 @@ raw_close(Raw *raw)
 	free(raw);
 }
 
+void
+raw_hang_up_on_tls(int listener)
+{
+	Raw		   *raw = raw_accept(listener);
+
+	WAIT_FOR((raw_poll(raw), raw->ngot > 0));
+	CHECK(raw->got[0] == 0x16);
+	raw_close(raw);
+}
+
+bool
+raw_handshake(Raw *raw, Handshake *hs, const HsLocal *local)
+{
+	HsOutput	out;
+	size_t		at = FRAME_PREAMBLE_LEN;
+
+	CHECK(tp_hs_init(hs, local, true, true, TP_PURPOSE_PEER, 1, &out));
+	raw_send(raw, out.bytes, out.len);
+	wait_begin();
+	while (hs->state < HS_PROVEN && !raw->eof && wait_more())
+	{
+		const char *error;
+		size_t		need;
+		Frame		frame;
+
+		raw_poll(raw);
+		if (raw->ngot > at &&
+			tp_frame_parse(raw->got + at, raw->ngot - at, HS_PAYLOAD_MAX, &frame, &need,
+						   &error) == FRAME_OK)
+		{
+			at += FRAME_HEADER_LEN + frame.len;
+			if (tp_hs_input(hs, local, &frame, &out) == HS_GO_ON)
+				raw_send(raw, out.bytes, out.len);
+		}
+	}
+	return hs->state == HS_PROVEN;
+}
+
 /* ---------- main ---------- */
 
 int
@@ -464,6 +502,7 @@ main(void)
 	test_requests();
 	test_churn();
 	test_tls();
+	test_keys();
 
 	/* the same over TLS */
 	harness_tls = true;

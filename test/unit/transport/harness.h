@@ -15,6 +15,7 @@
 #include <string.h>
 #include <uv.h>
 
+#include "transport/handshake.h"
 #include "transport/transport.h"
 
 #include "../../lib/tools/cases.h"
@@ -145,6 +146,12 @@ extern void raw_send(Raw *raw, const void *bytes, size_t len);
 extern void raw_poll(Raw *raw);
 extern void raw_close(Raw *raw);
 
+/* Take the next connection, and end it as a library before 1.4 does when it sees TLS. */
+extern void raw_hang_up_on_tls(int listener);
+
+/* Shake hands with member 1 in plain text. True if it has proved itself. */
+extern bool raw_handshake(Raw *raw, Handshake *hs, const HsLocal *local);
+
 /* the test files */
 extern void test_units(void);
 extern void test_messages(void);
@@ -154,5 +161,6 @@ extern void test_hostile(void);
 extern void test_requests(void);
 extern void test_churn(void);
 extern void test_tls(void);
+extern void test_keys(void);
 
 #endif							/* PGQ_TP_HARNESS_H */

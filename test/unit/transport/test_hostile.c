@@ -144,35 +144,6 @@ test_crowd(void)
 	still_fine();
 }
 
-/* Drive a raw client through the handshake as member `id`. */
-static bool
-raw_handshake(Raw *raw, Handshake *hs, const HsLocal *local)
-{
-	HsOutput	out;
-	size_t		at = FRAME_PREAMBLE_LEN;
-
-	CHECK(tp_hs_init(hs, local, true, true, TP_PURPOSE_PEER, 1, &out));
-	raw_send(raw, out.bytes, out.len);
-	wait_begin();
-	while (hs->state < HS_PROVEN && !raw->eof && wait_more())
-	{
-		const char *error;
-		size_t		need;
-		Frame		frame;
-
-		raw_poll(raw);
-		if (raw->ngot > at &&
-			tp_frame_parse(raw->got + at, raw->ngot - at, HS_PAYLOAD_MAX, &frame, &need,
-						   &error) == FRAME_OK)
-		{
-			at += FRAME_HEADER_LEN + frame.len;
-			if (tp_hs_input(hs, local, &frame, &out) == HS_GO_ON)
-				raw_send(raw, out.bytes, out.len);
-		}
-	}
-	return hs->state == HS_PROVEN;
-}
-
 /*
  * A member gone mad: it knows the secret, and then sends this. The connection
  * goes, with one line in the log, and nothing else happens.
@@ -295,6 +266,7 @@ test_bogus_server(Behaviour behave, const char *logged)
 
 	snprintf(address, sizeof(address), "127.0.0.1:%d", port);
 	CHECK(tp_peer_add(a->tp, 7, address));
+	raw_hang_up_on_tls(listener);
 	raw = raw_accept(listener);
 	memset(&self, 0, sizeof(self));
 	memset(self.cluster_id, 1, TP_ID_LEN);
@@ -343,6 +315,7 @@ test_hostile(void)
 {
 	a = node_start(1, 1, SECRET_A);
 	b = node_start(2, 1, SECRET_A);
+	tp_allow_plain(a->tp, true);	/* the raw clients and servers cannot encrypt */
 	node_know(a, b);
 	WAIT_FOR(node_linked(a, b));
 	test_garbage();

@@ -156,6 +156,25 @@ test_with_secret(void)
 	stop(a, b);
 }
 
+static void
+test_against_secret(void)
+{
+	Node	   *a = start(1, "one");
+	Node	   *b = node_start(2, 1, SECRET_A);
+
+	begin("tls: the secret does not stand in for a certificate, nor the other way round");
+	tp_set_secret(a->tp, (const uint8_t *) SECRET_A, strlen(SECRET_A));
+	tp_allow_plain(b->tp, true);
+	node_know(a, b);
+	WAIT_FOR(a->loss == TP_LOSS_TLS && b->loss == TP_LOSS_TLS);
+	CHECK(strstr(a->down_why, "the other side has no usable certificate (quorum.ssl") != NULL);
+	CHECK(strstr(b->down_why, "the other side uses certificates (quorum.ssl") != NULL);
+	CHECK(a->asked == 0 && b->asked == 0);
+	tp_set_tls(a->tp, NULL);
+	WAIT_FOR(node_linked(a, b));
+	stop(a, b);
+}
+
 /* ---------- changes ---------- */
 
 static void
@@ -289,6 +308,7 @@ test_tls(void)
 	test_files();
 	test_who();
 	test_with_secret();
+	test_against_secret();
 	test_changes();
 	test_addresses();
 	test_strangers();
