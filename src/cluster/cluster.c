@@ -275,6 +275,7 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 	}
 	cluster_request(NODE_REQ_CREATE, NULL, 0);
 	wait_for_status(status_leads, "the new cluster has a leader");
+	own_address_await_port(WARNING);
 
 	/* It has our version from the start, unless we have yet to commit the extension. */
 	version_mark_cluster_stale(true);

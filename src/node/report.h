@@ -34,7 +34,7 @@ typedef struct NodeReport
 								 * report */
 	uint32		catalog_version;	/* see version.h */
 	uint32		cluster_version;
-	uint32		sends_clear_text;	/* non-loopback address without TLS */
+	uint32		sends_clear_text;	/* node_sends_clear_text() */
 	uint32		clock_fenced;
 	MemberCauses causes;		/* the codes of `detail` */
 	int64		clock_offset_us;	/* median of the other clocks minus its

@@ -233,7 +233,7 @@ WITH s AS MATERIALIZED (
 				CASE WHEN sends_clear_text THEN 'warning' ELSE 'critical' END
 			WHEN certificate_expires < now() + interval '30 days' THEN 'warning' ELSE 'ok' END,
 		CASE WHEN sends_clear_text THEN 'rows can cross the network unencrypted'
-			WHEN certificate_expires IS NULL THEN 'none needed: the members use the secret'
+			WHEN certificate_expires IS NULL THEN 'none needed: the members encrypt with a key from the secret'
 			ELSE 'expires ' || to_char(certificate_expires, 'YYYY-MM-DD') END,
 		CASE WHEN sends_clear_text THEN 'Upgrade all members. From version 1.4 on, a cluster encrypts all connections.'
 			ELSE 'Replace the file and reload that server: pg_reload_conf().' END

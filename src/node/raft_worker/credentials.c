@@ -17,8 +17,8 @@
  * SQL connections between members (node/remote/member_conn.c) log in as
  * quorum_member. Each server generates a random key at startup and sends it to
  * authenticated members along with its port; the password is
- * HMAC-SHA-256(secret, key). Without TLS, an eavesdropper sees the key but
- * lacks the secret. With TLS and no secret, the key is equivalent to the
+ * HMAC-SHA-256(secret, key). On a plain connection to version 1.3, an eavesdropper
+ * sees the key but lacks the secret. With certificates and no secret, the key is equivalent to the
  * password, but is encrypted. A password captured by impersonating a server
  * that is down becomes useless when that server restarts. A reload makes a new
  * key if a member was removed, or if the password's secret is given up.
@@ -43,6 +43,7 @@
 
 #include "lib/backend_util.h"
 #include "lib/address.h"
+#include "node/own_address.h"
 #include "node/raft_worker/secret_file.h"
 #include "node/raft_worker/worker.h"
 #include "pg/own_certificate.h"
@@ -462,6 +463,7 @@ quorum_join_token(PG_FUNCTION_ARGS)
 	char	   *token;
 
 	node_require(NEED_MEMBERSHIP);
+	own_address_await_port(ERROR);
 	if (path != NULL && !secret_file_read(path, own.bytes, &own.len, error))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("%s", error)));

@@ -64,7 +64,7 @@ for host in "${members[@]}" lisbon; do
 	block quorum_member >>"$host$conf/pg_hba.conf"
 done
 on berlin 'pg_ctlcluster 15 main reload'
-eventually 'and then only TLS' '^quorum.ssl$' sql berlin 'SELECT object FROM quorum.check_database()'
+eventually 'and then nothing' '^0$' sql berlin 'SELECT count(*) FROM quorum.check_database()'
 sql berlin "ALTER SYSTEM SET listen_addresses = localhost" >/dev/null
 on berlin 'pg_ctlcluster 15 main restart'
 eventually 'pg_quorum check reports other obstacles at once' 'listen_addresses' on berlin 'sudo -u postgres pg_quorum check'

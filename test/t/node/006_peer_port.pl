@@ -93,12 +93,13 @@ write_on($old, 'port free again');
 $c->settle;
 $c->tables_equal('t', 'port free again: tables equal');
 
-# An address that other machines reach, without TLS
+# An address that other machines reach, without certificates
 $old->stop('fast');
 $old->append_conf('postgresql.conf', sprintf "quorum.address = '0.0.0.0:%d'\n", $c->raft_port($old));
 $c->restart($old);
-ok($c->log_matches($old, qr/rows cross the network unencrypted/), 'not loopback and no TLS: the log warns');
 write_on($old, 'not loopback, with the secret');
+unlike(slurp_file($old->logfile), qr/unencrypted/, 'the log has no reason to warn');
+$c->comes_to_be($old, q(SELECT DISTINCT state FROM quorum.health WHERE check_name = 'certificates'), 'ok', 'nor has quorum.health');
 $old->stop('fast');
 $old->append_conf('postgresql.conf', sprintf "quorum.address = '%s'\n", $c->address($old));
 

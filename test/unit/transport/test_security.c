@@ -38,6 +38,9 @@ test_pairs(void)
 		Node	   *a = node_start(1, 1, pairs[i].a);
 		Node	   *b = node_start(2, 1, pairs[i].b);
 
+		/* Only the first release runs without a secret, and it cannot encrypt. */
+		tp_allow_plain(a->tp, pairs[i].b == NULL);
+		tp_allow_plain(b->tp, pairs[i].a == NULL);
 		node_know(a, b);
 		if (pairs[i].why == TP_ACCEPT)
 			WAIT_FOR(node_linked(a, b));
@@ -60,6 +63,7 @@ test_secret_changes(void)
 	Node	   *b = node_start(2, 1, NULL);
 
 	begin("security: a secret that is set drops those who proved nothing");
+	tp_allow_plain(a->tp, true);
 	node_know(a, b);
 	WAIT_FOR(node_linked(a, b));
 	tp_set_secret(a->tp, (const uint8_t *) SECRET_A, strlen(SECRET_A));
