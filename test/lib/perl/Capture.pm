@@ -20,7 +20,6 @@ use Time::HiRes qw(usleep);
 # From Linux's headers.
 use constant { SIOCSIFFLAGS => 0x8914, IFF_UP => 1 };
 
-my $LAST_PACKET = 'the capture ends here';
 my $BUFFER_KB = 256 * 1024;	# holds a base backup, in case tcpdump gets no processor meanwhile
 
 sub import
@@ -34,37 +33,42 @@ sub import
 # The kernel shows each packet of a loopback interface twice, and "inbound" keeps one of them.
 sub start
 {
-	my $self = bless { file => File::Temp->new, said => '' }, $_[0];
+	my $self = bless { file => File::Temp->new, said => '', bytes => '' }, $_[0];
 
 	$self->{tcpdump} = IPC::Run::start([ qw(tcpdump -n -i lo -U -w - -B), $BUFFER_KB, 'inbound' ],
 		'>', "$self->{file}", '2>', \$self->{said});
-	while ($self->{said} !~ /listening on/)
-	{
-		croak "tcpdump: $self->{said}" unless $self->{tcpdump}->pumpable;
-		$self->{tcpdump}->pump;
-	}
+
+	# tcpdump says that it listens, but misses the first packets after that.
+	$self->await_mark('the capture begins here');
 	return $self;
+}
+
+# Sends packets with this text until the recording has one.
+sub await_mark
+{
+	my ($self, $text) = @_;
+
+	socket(my $sender, AF_INET, SOCK_DGRAM, 0) or croak "socket: $!";
+	while (rindex($self->{bytes}, $text) < 0)
+	{
+		$self->{tcpdump}->pump_nb;
+		croak "tcpdump: $self->{said}" unless $self->{tcpdump}->pumpable;
+		send $sender, $text, 0, sockaddr_in(9, INADDR_LOOPBACK);
+		usleep 100_000;
+		1 while sysread $self->{file}, $self->{bytes}, 2**24, length $self->{bytes};
+	}
 }
 
 # Returns the recording in the format of pcap, and the number of packets that it lacks.
 sub stop
 {
 	my ($self) = @_;
-	my $bytes = '';
 
 	# When it is told to end, tcpdump discards the packets that it has not read yet.
-	socket(my $sender, AF_INET, SOCK_DGRAM, 0) or croak "socket: $!";
-	while (rindex($bytes, $LAST_PACKET) < 0)
-	{
-		$self->{tcpdump}->pump_nb;
-		croak "tcpdump: $self->{said}" unless $self->{tcpdump}->pumpable;
-		send $sender, $LAST_PACKET, 0, sockaddr_in(9, INADDR_LOOPBACK);
-		usleep 100_000;
-		1 while sysread $self->{file}, $bytes, 2**24, length $bytes;
-	}
+	$self->await_mark('the capture ends here');
 	$self->{tcpdump}->signal('TERM');
 	(delete $self->{tcpdump})->finish;
-	return ($bytes, $self->{said} =~ /^(\d+) packets? dropped by kernel/m);
+	return ($self->{bytes}, $self->{said} =~ /^(\d+) packets? dropped by kernel/m);
 }
 
 sub DESTROY { $_[0]{tcpdump}->signal('KILL') if $_[0]{tcpdump}; }

@@ -6,7 +6,9 @@
 use strict;
 use warnings;
 
+use Digest::SHA qw(hmac_sha256);
 use IO::Socket::INET;
+use Net::SSLeay;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -282,6 +284,12 @@ $c->comes_to_be($new, 'SELECT role FROM quorum.status', 'follower', 'and goes on
 
 # --- messages: in a member's place, a server that refuses our protocol version ---
 
+# The key for TLS, by HKDF as in src/transport/tls_key.c. All versions must derive the same one.
+my $secret = pack 'H*', $third->safe_psql($db, 'SELECT quorum.join_token()') =~ /^pgq1-(\w*)/;
+my $key = hmac_sha256("pg_quorum tls key\x01", hmac_sha256($secret, ''));
+my $context = Net::SSLeay::CTX_new();
+
+Net::SSLeay::CTX_set_psk_server_callback($context, sub { $key });
 $third->stop;
 my $listener = IO::Socket::INET->new(Listen => 5, LocalAddr => '127.0.0.1', LocalPort => $c->raft_port($third),
 	ReuseAddr => 1, Timeout => 1) or die "listen: $!";
@@ -289,9 +297,13 @@ my $refusal = pack('VCCCCV', 1, 5, 0, 0, 0, 0) . "\x01";
 $log_start = -s $node->logfile;
 $c->wait_until('the member was refused', sub {
 	my $socket = $listener->accept or return 0;
+	my $tls = Net::SSLeay::new($context);
+	local $SIG{PIPE} = 'IGNORE';
 
-	sysread $socket, my $hello, 1024;
-	syswrite $socket, 'PGQUORUM' . pack('V', crc32c($refusal)) . $refusal;
+	Net::SSLeay::set_fd($tls, fileno $socket);
+	Net::SSLeay::write($tls, 'PGQUORUM' . pack('V', crc32c($refusal)) . $refusal)
+	  if Net::SSLeay::accept($tls) == 1 && Net::SSLeay::read($tls);
+	Net::SSLeay::free($tls);
 	return $c->ask($node, 'SELECT detail FROM quorum.status') =~ $NEWER;
 });
 close $listener;
