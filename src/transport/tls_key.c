@@ -33,6 +33,18 @@ derive(const uint8_t *from, size_t from_len, const char *label, uint8_t *out, si
 	return derived;
 }
 
+static bool
+derive_name(const uint8_t *from, size_t from_len, const char *label, char name[TLS_KEY_NAME_LEN + 1])
+{
+	uint8_t		hash[TLS_KEY_NAME_LEN / 2];
+
+	if (!derive(from, from_len, label, hash, sizeof(hash)))
+		return false;
+	for (size_t i = 0; i < sizeof(hash); i++)
+		snprintf(name + 2 * i, 3, "%02x", hash[i]);
+	return true;
+}
+
 bool
 tp_tls_keys_add(TlsKeys *keys, const uint8_t *secret, size_t len)
 {
@@ -40,19 +52,13 @@ tp_tls_keys_add(TlsKeys *keys, const uint8_t *secret, size_t len)
 
 	TP_ASSERT(keys->nkeys <= 2 && len > 0);
 	return derive(secret, len, "pg_quorum tls key", key->bytes, sizeof(key->bytes)) &&
-		derive(secret, len, "pg_quorum tls key name", key->name, sizeof(key->name));
+		derive_name(secret, len, "pg_quorum tls key name", key->name);
 }
 
 bool
 tp_tls_keys_set_cluster(TlsKeys *keys, const uint8_t *cluster_id)
 {
-	uint8_t		hash[TLS_KEY_NAME_LEN];
-
-	if (!derive(cluster_id, TP_ID_LEN, "pg_quorum tls server name", hash, sizeof(hash)))
-		return false;
-	for (size_t i = 0; i < sizeof(hash); i++)
-		snprintf(keys->cluster + 2 * i, 3, "%02x", hash[i]);
-	return true;
+	return derive_name(cluster_id, TP_ID_LEN, "pg_quorum tls server name", keys->cluster);
 }
 
 /* OpenSSL takes a pre-shared key in the form of a session to resume. */
@@ -78,7 +84,7 @@ offer_key(SSL *ssl, const EVP_MD *hash, const uint8_t **name, size_t *name_len, 
 	const TlsKeys *keys = SSL_get_app_data(ssl);
 
 	(void) hash;
-	*name = keys->keys[0].name;
+	*name = (const uint8_t *) keys->keys[0].name;
 	*name_len = TLS_KEY_NAME_LEN;
 	return make_session(ssl, &keys->keys[0], session);
 }

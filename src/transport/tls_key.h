@@ -22,12 +22,12 @@
 #include "transport/transport.h"
 
 #define TLS_KEY_LEN			32
-#define TLS_KEY_NAME_LEN	16
+#define TLS_KEY_NAME_LEN	32	/* hexadecimal digits */
 
 typedef struct TlsKey
 {
 	uint8_t		bytes[TLS_KEY_LEN];
-	uint8_t		name[TLS_KEY_NAME_LEN];
+	char		name[TLS_KEY_NAME_LEN + 1];
 } TlsKey;
 
 /* What one connection knows. Each has its own copy, since the secrets can change during a handshake. */
@@ -35,7 +35,7 @@ typedef struct TlsKeys
 {
 	TlsKey		keys[2];		/* the initiator offers the first */
 	int			nkeys;
-	char		cluster[2 * TLS_KEY_NAME_LEN + 1];	/* "": this server has none */
+	char		cluster[TLS_KEY_NAME_LEN + 1];	/* "": this server has none */
 	TpRefusal	refusal;		/* acceptor: why the offered key is refused */
 } TlsKeys;
 

@@ -6,9 +6,8 @@
 use strict;
 use warnings;
 
-use Digest::SHA qw(hmac_sha256);
-use IO::Socket::INET;
-use Net::SSLeay;
+use Digest::SHA qw(hmac_sha256 hmac_sha256_hex);
+use IPC::Run;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -230,7 +229,7 @@ is($node->safe_psql($db, q(SELECT quorum.lamport_tick('mine'))), '2', 'and its c
 
 # --- tables of another shape ---
 
-sub alter_here { $node->safe_psql($db, "SET quorum.replicate_ddl = off; ALTER TABLE quorum.$_[0]"); }
+sub alter_here { $node->safe_psql($db, "SET quorum.replicate_ddl = off; SET allow_system_table_mods = on; ALTER TABLE pg_quorum_$_[0]"); }
 
 alter_here('lock_grant ALTER lease TYPE bigint USING 1');
 $node->stop;
@@ -284,29 +283,20 @@ $c->comes_to_be($new, 'SELECT role FROM quorum.status', 'follower', 'and goes on
 
 # --- messages: in a member's place, a server that refuses our protocol version ---
 
-# The key for TLS, by HKDF as in src/transport/tls_key.c. All versions must derive the same one.
-my $secret = pack 'H*', $third->safe_psql($db, 'SELECT quorum.join_token()') =~ /^pgq1-(\w*)/;
-my $key = hmac_sha256("pg_quorum tls key\x01", hmac_sha256($secret, ''));
-my $context = Net::SSLeay::CTX_new();
-
-Net::SSLeay::CTX_set_psk_server_callback($context, sub { $key });
-$third->stop;
-my $listener = IO::Socket::INET->new(Listen => 5, LocalAddr => '127.0.0.1', LocalPort => $c->raft_port($third),
-	ReuseAddr => 1, Timeout => 1) or die "listen: $!";
+# The key for TLS and its name, by HKDF as in src/transport/tls_key.c. All versions must derive the same.
+my $extract = hmac_sha256(pack('H*', $third->safe_psql($db, 'SELECT quorum.join_token()') =~ /^pgq1-(\w*)/), '');
+my @server = (qw(openssl s_server -quiet -nocert -naccept 1 -accept), $c->address($third),
+	'-psk', hmac_sha256_hex("pg_quorum tls key\x01", $extract),
+	'-psk_identity', substr hmac_sha256_hex("pg_quorum tls key name\x01", $extract), 0, 32);
 my $refusal = pack('VCCCCV', 1, 5, 0, 0, 0, 0) . "\x01";
+
+$third->stop;
 $log_start = -s $node->logfile;
 $c->wait_until('the member was refused', sub {
-	my $socket = $listener->accept or return 0;
-	my $tls = Net::SSLeay::new($context);
-	local $SIG{PIPE} = 'IGNORE';
-
-	Net::SSLeay::set_fd($tls, fileno $socket);
-	Net::SSLeay::write($tls, 'PGQUORUM' . pack('V', crc32c($refusal)) . $refusal)
-	  if Net::SSLeay::accept($tls) == 1 && Net::SSLeay::read($tls);
-	Net::SSLeay::free($tls);
+	IPC::Run::run(\@server, '<', \('PGQUORUM' . pack('V', crc32c($refusal)) . $refusal), '>&', \my $said,
+		IPC::Run::timeout($QuorumCluster::PATIENCE_S));
 	return $c->ask($node, 'SELECT detail FROM quorum.status') =~ $NEWER;
 });
-close $listener;
 my $name = $third->name;
 subtest 'a newer protocol' => sub { says(qr/member "$name" was $NEWER/, $INSTALL) };
 
