@@ -231,14 +231,20 @@ is($node->safe_psql($db, q(SELECT quorum.lamport_tick('mine'))), '2', 'and its c
 
 sub alter_here { $node->safe_psql($db, "SET quorum.replicate_ddl = off; SET allow_system_table_mods = on; ALTER TABLE pg_quorum_$_[0]"); }
 
-alter_here('lock_grant ALTER lease TYPE bigint USING 1');
+# ALTER TABLE refuses, because views use the column.
+sub set_type_of_lease
+{
+	$c->only_on($node, "UPDATE pg_attribute SET atttypid = '$_[0]'::regtype WHERE attrelid = 'pg_quorum_lock_grant'::regclass AND attname = 'lease'");
+}
+
+set_type_of_lease('bigint');
 $node->stop;
 subtest 'an integer in place of a lease' => sub {
 	start();
 	says(qr/quorum.lock_grant does not have the columns/, '');
 	$c->fails_with($node, 'TABLE quorum.locks', '55000', qr/Column 9 .*$UPGRADE/s, 'sessions get an error');
 };
-alter_here("lock_grant ALTER lease TYPE uuid USING '$lease'");
+set_type_of_lease('uuid');
 $c->comes_to_be($node, 'SELECT has_quorum AND detail IS NULL FROM quorum.status', 't', 'undone, it goes on by itself');
 
 alter_here('lock_lease ADD extra text');
@@ -277,7 +283,8 @@ $_->safe_psql($db, q(SET quorum.replicate_ddl = off; CREATE TABLE quorum.later (
   for $leader, $node, $third;
 $new->start;
 $c->fails_with($new, $c->join_sql($leader), '55000', qr/quorum.later .* $NEWER/, 'a table sync does not leave its rows out');
-$_->safe_psql($db, 'SET quorum.replicate_ddl = off; ALTER EXTENSION pg_quorum DROP TABLE quorum.later; DROP TABLE quorum.later')
+$_->safe_psql($db, 'SET quorum.replicate_ddl = off; SET allow_system_table_mods = on;
+	ALTER EXTENSION pg_quorum DROP TABLE quorum.later; DROP TABLE quorum.later')
   for $leader, $node, $third;
 $c->comes_to_be($new, 'SELECT role FROM quorum.status', 'follower', 'and goes on without that table');
 
