@@ -24,7 +24,7 @@
  *
  * On a connection without TLS, a side that could use its secret for TLS says so
  * in a flag. If both do, the connection is refused. The proofs cover the flags,
- * so whoever blocks TLS on the network cannot get plain text in its place.
+ * so an attacker who blocks TLS cannot get plain text in its place.
  *
  * Instead of its next message either side may send REFUSE(reason, text), so
  * that both logs can say what is wrong.

@@ -151,7 +151,7 @@ test_handshake(void)
 	CHECK(tp_tls_keys_prepare(ctx) && tp_tls_keys_add(&keys, (const uint8_t *) SECRET_A, strlen(SECRET_A)));
 	(void) SSL_CTX_set_options(ctx, SSL_OP_ALLOW_NO_DHE_KEX);
 	ssl = connect_by_openssl(ctx, raws[1], &keys);
-	CHECK(ssl != NULL && SSL_version(ssl) == TLS1_3_VERSION && SSL_get_peer_tmp_key(ssl, &ephemeral) == 1);
+	CHECK(ssl != NULL && SSL_version(ssl) == TLS1_3_VERSION && SSL_get_peer_tmp_key(ssl, (void *) &ephemeral) == 1);
 	EVP_PKEY_free(ephemeral);
 	SSL_free(ssl);
 
