@@ -28,6 +28,7 @@
 #include "node/own_address.h"
 #include "node/plain_text.h"
 #include "node/raft_worker/abort_markers.h"
+#include "node/raft_worker/credentials.h"
 #include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 

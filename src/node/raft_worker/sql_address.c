@@ -12,6 +12,7 @@
 #include "utils/varlena.h"
 
 #include "lib/address.h"
+#include "node/raft_worker/credentials.h"
 #include "node/raft_worker/worker.h"
 
 /*

@@ -737,16 +737,6 @@ extern void readmission_take_ping(Worker *w, PeerInfo *peer, const WirePing *pin
 extern bool readmission_has_left(uint32 former_id);
 extern bool readmission_allows(Worker *w, const WireJoin *join);
 
-/* credentials.c; error: TP_TEXT_LEN */
-extern bool credentials_load(Worker *w, char *error);
-extern bool credentials_reload(Worker *w, char *error);
-extern bool credentials_are_left_out(void);
-extern bool credentials_secret_is_cluster_id(const Worker *w);
-extern bool credentials_create(Worker *w, char *error);
-extern bool credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error);
-extern bool credentials_keep(const uint8 *token, size_t token_len, char *error);
-extern void credentials_sql_password(const WireSqlLogin *login, char *password);
-
 /* exposure.c */
 extern void exposure_configure(void);
 extern void exposure_review(Worker *w);
