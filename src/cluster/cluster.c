@@ -128,7 +128,8 @@ require_success(int sqlstate, const NodeAnswer *answer)
 				(errcode(sqlstate), errmsg("%s", answer->message),
 				 sqlstate == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION ?
 				 errhint("SELECT quorum.join_token() on a member returns what is needed here: "
-						 "quorum.join_cluster(address, token). A restored base backup needs that too, since it lacks the secret.") :
+						 "quorum.join_cluster(address, token). A restored base backup needs that too, since it lacks the secret. "
+						 "If the token is right, the address may lead to another cluster.") :
 				 sqlstate == ERRCODE_CONNECTION_FAILURE ?
 				 errhint("Give the quorum.address of a running member. Its port, %d by default, is not the one for SQL.", DEFAULT_PEER_PORT) :
 				 sqlstate == ERRCODE_FEATURE_NOT_SUPPORTED ||
@@ -274,6 +275,7 @@ quorum_create_cluster(PG_FUNCTION_ARGS)
 	}
 	cluster_request(NODE_REQ_CREATE, NULL, 0);
 	wait_for_status(status_leads, "the new cluster has a leader");
+	own_address_await_port(WARNING);
 
 	/* It has our version from the start, unless we have yet to commit the extension. */
 	version_mark_cluster_stale(true);

@@ -299,6 +299,7 @@ typedef struct WireJoinReply
 								 * the standing, its own quorum.member_kind */
 	char		database[NAMEDATALEN];	/* with the standing: quorum.database */
 	char		superuser[NAMEDATALEN]; /* and the role that initdb has made */
+	uint32		is_encrypted;	/* the cluster allows no plain text */
 	/* sqlstate 0: an encoded RaftConf follows */
 } WireJoinReply;
 
@@ -736,16 +737,6 @@ extern void readmission_take_ping(Worker *w, PeerInfo *peer, const WirePing *pin
 extern bool readmission_has_left(uint32 former_id);
 extern bool readmission_allows(Worker *w, const WireJoin *join);
 
-/* credentials.c; error: TP_TEXT_LEN */
-extern bool credentials_load(Worker *w, char *error);
-extern bool credentials_reload(Worker *w, char *error);
-extern bool credentials_are_left_out(void);
-extern bool credentials_secret_is_cluster_id(const Worker *w);
-extern bool credentials_create(Worker *w, char *error);
-extern bool credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error);
-extern bool credentials_keep(const uint8 *token, size_t token_len, char *error);
-extern void credentials_sql_password(const WireSqlLogin *login, char *password);
-
 /* exposure.c */
 extern void exposure_configure(void);
 extern void exposure_review(Worker *w);
@@ -848,6 +839,7 @@ extern void discover_run(Worker *w);
 extern void discover_configure(void);
 extern void discover_answer(Worker *w, const WireJoin *question, WireJoinReply *reply);
 extern void join_request(Worker *w, uint64 request, const char *name, const WireJoin *join);
+extern void join_refuse_plain(void *worker, uint64_t request);
 
 /* other_version.c; reason has NODE_DETAIL_LEN bytes */
 extern FormatVerdict other_version_check_files(char *reason);

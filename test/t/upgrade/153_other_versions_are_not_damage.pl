@@ -6,7 +6,8 @@
 use strict;
 use warnings;
 
-use IO::Socket::INET;
+use Digest::SHA qw(hmac_sha256 hmac_sha256_hex);
+use IPC::Run;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -228,16 +229,22 @@ is($node->safe_psql($db, q(SELECT quorum.lamport_tick('mine'))), '2', 'and its c
 
 # --- tables of another shape ---
 
-sub alter_here { $node->safe_psql($db, "SET quorum.replicate_ddl = off; ALTER TABLE quorum.$_[0]"); }
+sub alter_here { $node->safe_psql($db, "SET quorum.replicate_ddl = off; SET allow_system_table_mods = on; ALTER TABLE pg_quorum_$_[0]"); }
 
-alter_here('lock_grant ALTER lease TYPE bigint USING 1');
+# ALTER TABLE refuses, because views use the column.
+sub set_type_of_lease
+{
+	$c->only_on($node, "UPDATE pg_attribute SET atttypid = '$_[0]'::regtype WHERE attrelid = 'pg_quorum_lock_grant'::regclass AND attname = 'lease'");
+}
+
+set_type_of_lease('bigint');
 $node->stop;
 subtest 'an integer in place of a lease' => sub {
 	start();
 	says(qr/quorum.lock_grant does not have the columns/, '');
 	$c->fails_with($node, 'TABLE quorum.locks', '55000', qr/Column 9 .*$UPGRADE/s, 'sessions get an error');
 };
-alter_here("lock_grant ALTER lease TYPE uuid USING '$lease'");
+set_type_of_lease('uuid');
 $c->comes_to_be($node, 'SELECT has_quorum AND detail IS NULL FROM quorum.status', 't', 'undone, it goes on by itself');
 
 alter_here('lock_lease ADD extra text');
@@ -276,25 +283,27 @@ $_->safe_psql($db, q(SET quorum.replicate_ddl = off; CREATE TABLE quorum.later (
   for $leader, $node, $third;
 $new->start;
 $c->fails_with($new, $c->join_sql($leader), '55000', qr/quorum.later .* $NEWER/, 'a table sync does not leave its rows out');
-$_->safe_psql($db, 'SET quorum.replicate_ddl = off; ALTER EXTENSION pg_quorum DROP TABLE quorum.later; DROP TABLE quorum.later')
+$_->safe_psql($db, 'SET quorum.replicate_ddl = off; SET allow_system_table_mods = on;
+	ALTER EXTENSION pg_quorum DROP TABLE quorum.later; DROP TABLE quorum.later')
   for $leader, $node, $third;
 $c->comes_to_be($new, 'SELECT role FROM quorum.status', 'follower', 'and goes on without that table');
 
 # --- messages: in a member's place, a server that refuses our protocol version ---
 
-$third->stop;
-my $listener = IO::Socket::INET->new(Listen => 5, LocalAddr => '127.0.0.1', LocalPort => $c->raft_port($third),
-	ReuseAddr => 1, Timeout => 1) or die "listen: $!";
+# The key for TLS and its name, by HKDF as in src/transport/tls_key.c. All versions must derive the same.
+my $extract = hmac_sha256(pack('H*', $third->safe_psql($db, 'SELECT quorum.join_token()') =~ /^pgq1-(\w*)/), '');
+my @server = (qw(openssl s_server -quiet -nocert -naccept 1 -accept), $c->address($third),
+	'-psk', hmac_sha256_hex("pg_quorum tls key\x01", $extract),
+	'-psk_identity', substr hmac_sha256_hex("pg_quorum tls key name\x01", $extract), 0, 32);
 my $refusal = pack('VCCCCV', 1, 5, 0, 0, 0, 0) . "\x01";
+
+$third->stop;
 $log_start = -s $node->logfile;
 $c->wait_until('the member was refused', sub {
-	my $socket = $listener->accept or return 0;
-
-	sysread $socket, my $hello, 1024;
-	syswrite $socket, 'PGQUORUM' . pack('V', crc32c($refusal)) . $refusal;
+	IPC::Run::run(\@server, '<', \('PGQUORUM' . pack('V', crc32c($refusal)) . $refusal), '>&', \my $said,
+		IPC::Run::timeout($QuorumCluster::PATIENCE_S));
 	return $c->ask($node, 'SELECT detail FROM quorum.status') =~ $NEWER;
 });
-close $listener;
 my $name = $third->name;
 subtest 'a newer protocol' => sub { says(qr/member "$name" was $NEWER/, $INSTALL) };
 
