@@ -1,4 +1,6 @@
 # The secret stays where the last release reads it until the extension is updated, and then moves by itself.
+#
+# Set-up: add_database is left out, since the secret does not depend on any table.
 use strict;
 use warnings;
 
