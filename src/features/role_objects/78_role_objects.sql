@@ -9,18 +9,38 @@ CREATE TRIGGER names_role AFTER INSERT ON quorum.saga FOR EACH ROW EXECUTE FUNCT
 -- All registers. This member may lack some, but a majority has the newest version of each.
 -- An acceptor of 1.3 has no column is_private, and no register is private while there is one.
 CREATE FUNCTION quorum._register_list(OUT name text, OUT tag name, OUT is_private boolean) RETURNS SETOF record
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT name, owner, is_private FROM (
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	until constant timestamptz := clock_timestamp() + interval '10 s';
+	config quorum.register_config;
+	answer record;
+BEGIN
+	-- A member that has just started cannot log in to the others yet.
+	LOOP
+		config := quorum._register_latest_config()::quorum.register_config;
+		IF config IS NULL THEN
+			RETURN;
+		END IF;
+		answer := quorum._ask_acceptors('SELECT true, node_id, jsonb_agg(jsonb_build_object(''name'', name, ''accepted'', accepted, ''owner'', owner,
+			''is_set'', version > 0, ''is_private'', '
+			|| CASE WHEN quorum._version_at_least('1.4') THEN 'is_private' ELSE 'false' END
+			|| ')) FROM quorum.register RIGHT JOIN quorum.status USING (node_id) GROUP BY node_id',
+			config.old_voters, config.new_voters);
+		EXIT WHEN answer.granted;
+		IF clock_timestamp() > until THEN
+			RAISE object_not_in_prerequisite_state USING MESSAGE = 'no majority of the voting members answers',
+				DETAIL = 'This statement has to know all registers, and this member may lack some. Nothing was changed.',
+				HINT = 'Repeat the statement when a majority of the members can be reached.';
+		END IF;
+		PERFORM pg_sleep(0.05);
+	END LOOP;
+	RETURN QUERY
+	SELECT newest.name, newest.owner, newest.is_private FROM (
 		SELECT DISTINCT ON (r.name) r.name, r.owner, r.is_private, r.is_set
-		FROM CAST(quorum._register_latest_config() AS quorum.register_config) c,
-			quorum._ask_acceptors('SELECT true, node_id, jsonb_agg(jsonb_build_object(''name'', name, ''accepted'', accepted, ''owner'', owner,
-				''is_set'', version > 0, ''is_private'', '
-				|| CASE WHEN quorum._version_at_least('1.4') THEN 'is_private' ELSE 'false' END
-				|| ')) FROM quorum.register RIGHT JOIN quorum.status USING (node_id) GROUP BY node_id',
-				c.old_voters, c.new_voters) a,
-			unnest(a.states) s, jsonb_to_recordset(s) AS r(name text, accepted quorum.hlc, owner name, is_set boolean, is_private boolean)
+		FROM unnest(answer.states) s, jsonb_to_recordset(s) AS r(name text, accepted quorum.hlc, owner name, is_set boolean, is_private boolean)
 		ORDER BY r.name, r.accepted DESC NULLS LAST) newest
-	WHERE is_set
+	WHERE newest.is_set;
+END
 $$;
 
 -- What is stored for the role of this name, whether that exists or not: by tag, or by name.
