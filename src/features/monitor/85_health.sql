@@ -240,7 +240,7 @@ WITH s AS MATERIALIZED (
 	FROM m WHERE reachable AND server_version IS NOT NULL
 	UNION ALL
 	SELECT 7, 'certificates', node_name, 'warning', trouble,
-		'Its present connections go on, but new ones or a restart can fail. Correct its certificate, key or CA file, and reload that server.'
+		'Its present connections go on, but new ones or a restart can fail. Correct its secret, certificate, key or CA file, and reload that server.'
 	FROM m, quorum._certificate_trouble(node_id) trouble WHERE reachable AND trouble IS NOT NULL
 	UNION ALL
 	SELECT 7, 'credentials', node_name, 'warning', finding, advice

@@ -425,26 +425,43 @@ credentials_load(Worker *w, char *error)
 	return load_secret(w, error) && load_tls(w, error);
 }
 
+static void
+keep_former(Worker *w, const char *credential, const char *error)
+{
+	snprintf(w->certificate_trouble, sizeof(w->certificate_trouble),
+			 "it keeps its former %s until it restarts: %s", credential, error);
+	ereport(WARNING,
+			(errcode(ERRCODE_CONFIG_FILE_ERROR),
+			 errmsg("could not reload the %s of this member, the former one stays in use: %s", credential, error),
+			 errhint("Correct the files and reload.  After a restart this member could not take part.")));
+}
+
 /*
  * Reload while connected. If the new files are incomplete or invalid we keep
- * using the previous certificate, as PostgreSQL does.
+ * using the previous certificate, as PostgreSQL does. The same goes for a secret
+ * whose file is there but unusable, since that mistake is made on all members alike.
  */
 bool
 credentials_reload(Worker *w, char *error)
 {
+	char		secret_error[TP_TEXT_LEN];
+	char		place[MAXPGPATH];
+	const bool	has_loaded_secret = load_secret(w, secret_error);
+
 	error[0] = '\0';
-	if (!load_secret(w, error))
+	if (!has_loaded_secret && (secret.len == 0 || !secret_file_find(secret_path(), place)))
+	{
+		strlcpy(error, secret_error, TP_TEXT_LEN);
 		return false;
-	if (load_tls(w, error))
-		return true;
-	if (!tls_in_use)
-		return false;
-	snprintf(w->certificate_trouble, sizeof(w->certificate_trouble),
-			 "it keeps its former certificate until it restarts: %s", error);
-	ereport(WARNING,
-			(errcode(ERRCODE_CONFIG_FILE_ERROR),
-			 errmsg("could not reload the certificate of this member, the former one stays in use: %s", error),
-			 errhint("Correct the files and reload.  After a restart this member could not take part.")));
+	}
+	if (!load_tls(w, error))
+	{
+		if (!tls_in_use)
+			return false;
+		keep_former(w, "certificate", error);
+	}
+	if (!has_loaded_secret)
+		keep_former(w, "secret", secret_error);
 	return true;
 }
 
