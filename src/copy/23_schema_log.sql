@@ -1,7 +1,7 @@
 -- What a member needs to catch up behind a truncated log (src/copy/tablesync_catchup.c)
 
 -- The entries that had schema statements (src/rows/schema_log.c, which knows the columns). These
--- contain the verifiers of passwords: only who may read pg_authid can read them.
+-- contain passwords and their verifiers, so row security hides them from a role that may read all tables.
 CREATE TABLE quorum._schema_log (
 	entry bigint PRIMARY KEY,
 	committed timestamptz NOT NULL,	-- tells it from the same entry of a cluster that has split off
@@ -9,6 +9,7 @@ CREATE TABLE quorum._schema_log (
 	statements bytea				-- NULL: pruned, as all earlier rows are. Empty: skipped everywhere
 );
 REVOKE ALL ON quorum._schema_log FROM PUBLIC;
+ALTER TABLE quorum._schema_log ENABLE ROW LEVEL SECURITY;
 INSERT INTO quorum._added_table VALUES ('quorum._schema_log', '1.1');
 
 -- For the maintenance worker. Returns the last entry that it has pruned, or 0.

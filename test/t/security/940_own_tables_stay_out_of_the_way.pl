@@ -114,6 +114,14 @@ for my $target ('quorum.lock_loss', 'ALL TABLES IN SCHEMA quorum')
 	is($n2->safe_psql($db, $READS), 'f|f', 'and so does REVOKE');
 }
 
+# On one server, neither of these grants shows the password of a user mapping.
+$c->ddl('CREATE FOREIGN DATA WRAPPER far; CREATE SERVER far FOREIGN DATA WRAPPER far');
+$c->ddl(q(CREATE USER MAPPING FOR CURRENT_USER SERVER far OPTIONS (password 'planted')));
+my $LOGGED = q(SELECT count(*) FROM quorum._schema_log WHERE position('planted' IN statements) > 0);
+is($n1->safe_psql($db, $LOGGED), 1, 'the log of schema statements has a password');
+is($n1->safe_psql($db, "BEGIN; GRANT $_ TO app; SET LOCAL ROLE app; $LOGGED; ROLLBACK"), 0, "which GRANT $_ does not show")
+  for 'SELECT ON ALL TABLES IN SCHEMA quorum', 'pg_read_all_data';
+
 # --- a table that differs ---
 
 my $DIFFERENCES = q(SELECT string_agg(table_name || ' ' || node_name, ', ' ORDER BY 1) FROM quorum.verify() WHERE NOT same);
