@@ -482,6 +482,8 @@ COMMENT ON FUNCTION quorum.lamport_value(text) IS 'value of a named counter of t
 CREATE FUNCTION quorum.lamport_drop(name text) RETURNS boolean
 AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL SAFE;
 COMMENT ON FUNCTION quorum.lamport_drop(text) IS 'removes a named counter of this server; false if there is none. For the role that made it, and for administrators';
+-- The REVOKE orders the privileges as an update does.
+REVOKE ALL ON FUNCTION quorum.lamport_drop(text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.lamport_drop(text) TO PUBLIC;
 CREATE FUNCTION quorum._lamport_list(OUT name text, OUT value quorum.lamport, OUT owner oid)
 RETURNS SETOF record

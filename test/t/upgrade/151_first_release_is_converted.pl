@@ -269,7 +269,7 @@ $c->comes_to_be($n2, 'SELECT quorum.cluster_version(), count(*) > 0 FROM quorum.
 	QuorumCluster::last_release() . '|t', 'a majority works without the third member');
 
 # With the same secret, only the instance ids keep the versions apart.
-$n3->append_conf('postgresql.conf', sprintf "quorum.secret_file = '%s/pg_quorum/secret'", $n1->data_dir);
+$n3->append_conf('postgresql.conf', sprintf "quorum.secret_file = '%s/pg_quorum/pgsql_tmp.secret'", $n1->data_dir);
 $c->restart($n3);
 ok($c->log_matches($n3, qr/is another server/), 'a member of the first release is refused by the converted ones');
 $n3->stop;

@@ -516,7 +516,8 @@ COMMENT ON FUNCTION quorum.lost_locks() IS 'locks that were taken away from this
 CREATE FUNCTION quorum.fence_row() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_fence_row' LANGUAGE C;
 COMMENT ON FUNCTION quorum.fence_row() IS 'trigger that fence_table() puts on a table';
--- Only a table's owner can put it on the table (lock_fence_children.c).
+-- Only a table's owner can put it on the table (lock_fence_children.c). The REVOKE orders the privileges as an update does.
+REVOKE ALL ON FUNCTION quorum.fence_row() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.fence_row() TO PUBLIC;
 
 -- Any role that may create a child needs it. It applies only the fences of the table's own ancestors.
