@@ -12,6 +12,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_namespace.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
@@ -177,15 +178,23 @@ founding_check(void)
 
 /* ---------- founding ---------- */
 
-/* Returns false if add_database() has lost a conflict with a client's transaction, and has to be repeated. */
+/*
+ * Returns false if add_database() has lost a conflict with a client's transaction, and has to be
+ * repeated.  It loses to every table that is created meanwhile, so a busy client could make it fail
+ * forever.  Clients that create something in one of closed_schemas therefore wait.
+ */
 static bool
-try_add_database(void)
+try_add_database(const List *closed_schemas)
 {
 	volatile bool is_added = true;
 
 	PG_TRY();
 	{
-		(void) jobworker_execute("SELECT quorum.add_database(coalesce((TABLE quorum.replicated_database), '{}'))");
+		jobworker_start_xact();
+		foreach_ptr(char, schema, closed_schemas)
+			LockDatabaseObject(NamespaceRelationId, atooid(schema), 0, AccessExclusiveLock);
+		(void) internal_sql_value("SELECT quorum.add_database(coalesce((TABLE quorum.replicated_database), '{}'))");
+		jobworker_commit_xact();
 	}
 	PG_CATCH();
 	{
@@ -202,10 +211,15 @@ try_add_database(void)
 static char *
 add_this_database(const char *unused)
 {
+	List	   *closed_schemas = NIL;
+
 	/* We lock all tables, and may deadlock with busy clients. The process that detects a deadlock loses, so we look late. */
 	SetConfigOption("deadlock_timeout", "10s", PGC_SUSET, PGC_S_SESSION);
-	while (!try_add_database())
+	while (!try_add_database(closed_schemas))
+	{
 		node_pause(RETRY_MS);
+		closed_schemas = jobworker_column("SELECT oid FROM pg_namespace WHERE nspname !~ '^(pg_|quorum$)' ORDER BY 1");
+	}
 	WAIT_POINT_FOR("database-founded", "%u", my_database_number());
 	return NULL;
 }

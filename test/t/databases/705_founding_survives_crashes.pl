@@ -149,6 +149,9 @@ sql('postgres', q(SELECT quorum.set_writers('all')));
 $c->fails_with($node, q(SELECT quorum.set_databases('all')), '55000', qr/requires one writer/, 'set_databases() needs one writer');
 sql('postgres', q(SELECT quorum.set_writers('one')));
 
+# Adding this many tables takes so long that the client always creates another one meanwhile.
+sql('app', join '; ', map { "CREATE TABLE idle_$_ (id int PRIMARY KEY)" } 1 .. 300);
+
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my $pid = fork // die "fork: $!";
 
