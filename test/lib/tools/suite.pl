@@ -7,8 +7,8 @@
 #	world		every file in test/t (make check-world)
 #	ci NUMBER	what .ci/run adds to make check and make check-releases
 #
-# The suite ci has only a third of the files that long.list marks "rotates". NUMBER, which .ci/run
-# takes from the commit, chooses the third. In every suite the files of long.list come first,
+# The suite ci has only a fifth of the files that long.list marks "rotates". NUMBER, which .ci/run
+# takes from the commit, chooses the fifth. In every suite the files of long.list come first,
 # because a long file that started last would run alone while the other cores are idle.
 #
 use strict;
@@ -17,7 +17,7 @@ use warnings;
 use File::Find;
 use FindBin;
 
-my $THIRDS = 3;
+my $TURNS = 5;
 my ($suite, $number) = @ARGV;
 
 chdir "$FindBin::Bin/../../.." or die "$FindBin::Bin: $!\n";
@@ -36,7 +36,7 @@ my @rotating = map { $_->[0] } grep { $_->[1] eq 'rotates' } @long;
 my %is_long = map { $_->[0] => 1 } @long;
 my %in_check = map { $_->[0] => 1 } read_list('check.list');
 my %in_releases = map { $_->[0] => 1 } grep { $_->[1] eq 'releases' } @long;
-my %turn_of = map { $rotating[$_] => $_ % $THIRDS } 0 .. $#rotating;
+my %turn_of = map { $rotating[$_] => $_ % $TURNS } 0 .. $#rotating;
 my @short;
 
 find({ no_chdir => 1, wanted => sub { push @short, $_ if /\.pl$/ && !$is_long{$_} } }, 'test/t');
@@ -45,7 +45,7 @@ my %belongs = (
 	check => sub { $in_check{$_} },
 	long => sub { $is_long{$_} },
 	world => sub { 1 },
-	ci => sub { !$in_check{$_} && !$in_releases{$_} && (!exists $turn_of{$_} || $turn_of{$_} == $number % $THIRDS) });
+	ci => sub { !$in_check{$_} && !$in_releases{$_} && (!exists $turn_of{$_} || $turn_of{$_} == $number % $TURNS) });
 
 die "usage: suite.pl check|long|world|ci NUMBER\n"
   unless $belongs{ $suite // '' } && ($suite ne 'ci' || ($number // '') =~ /^\d+$/);
