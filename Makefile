@@ -105,7 +105,7 @@ src/node/version.o: $(here)pg_quorum.control
 # The source is C23, for GCC 16. Clang takes its place on a system whose GCC is older, such as that of the container image.
 is_recent = $(filter 1,$(shell printf '\043if __GNUC__ >= 16 || __clang_major__ >= 22\n1\n\043endif\n' | $(1) -E -P - 2>/dev/null))
 ifeq ($(call is_recent,$(CC)),)
-override CC = $(if $(call is_recent,clang-22),clang-22 -Wno-unknown-warning-option,$(error pg_quorum needs GCC 16 or later. Where the system has none, install clang-22))
+override CC = $(if $(call is_recent,clang-22),clang-22 -Wno-unknown-warning-option -Wno-cast-function-type-strict,$(error pg_quorum needs GCC 16 or later. Where the system has none, install clang-22))
 endif
 
 .PHONY: scripts
