@@ -7,7 +7,7 @@
  * statement, or whose schema differs. A rebuild copies the result instead. The member keeps its id,
  * its vote and its log. The apply worker takes these steps, for the row in quorum._own_repair:
  *
- * 1. The member stops serving, takes the turn to be repaired (../27_repairs.sql), and takes a
+ * 1. The member stops serving, takes the turn to be repaired (27_repair_records.sql), and takes a
  *    snapshot of the source.
  * 2. It rehearses: it drops its objects and creates the source's, in a transaction that is rolled
  *    back. That finds what this server cannot have, such as an extension that is not installed.

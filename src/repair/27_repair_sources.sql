@@ -1,0 +1,120 @@
+--
+-- Choosing a source
+--
+
+-- What _own_flaw() finds in this database.
+CREATE FUNCTION quorum._local_flaw(of_table integer) RETURNS text
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE
+		WHEN EXISTS (SELECT FROM quorum._own_schema_differences()) THEN 'has a schema that differs'
+		WHEN EXISTS (SELECT FROM quorum.differences d WHERE node_id = s.node_id
+			AND (of_table IS NULL OR rel = (SELECT relid FROM quorum.replicated_table WHERE table_id = of_table))) THEN 'has rows that differ'
+		WHEN EXISTS (SELECT FROM quorum._unverified WHERE table_id = coalesce(of_table, table_id)) THEN 'has rows that are still to be compared'
+		END
+	FROM quorum._status() s
+$$;
+
+-- Why this member is no good source for that table of that database, or, if of_table is NULL, for
+-- all databases. NULL if it knows of no reason. The member that looks for a source calls this on each
+-- candidate, at home.
+CREATE FUNCTION quorum._own_flaw(of_table integer, of_database oid DEFAULT 0) RETURNS text
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE
+		WHEN EXISTS (SELECT FROM quorum._members() WHERE node_id = s.node_id AND stopped_index IS NOT NULL) THEN 'has stopped applying the log'
+		WHEN EXISTS (SELECT FROM quorum._join_progress() WHERE phase NOT IN ('log', 'done'))
+			OR EXISTS (TABLE quorum._catch_up) THEN 'is copying tables itself'
+		ELSE (
+			SELECT flaw || quorum._in_database(database) FROM (
+				SELECT of_database
+				UNION ALL SELECT database FROM quorum._surveyed WHERE of_table IS NULL AND (is_damaged OR has_unverified)
+			) d(database), quorum._ask_database(database, format('SELECT quorum._local_flaw(%L)', of_table)) flaw
+			WHERE flaw IS NOT NULL LIMIT 1)
+		END
+	FROM quorum._status() s
+$$;
+
+-- The candidates whose rows in this database another member confirms, in their order. `target` is the member
+-- to be repaired. A candidate may have damage that no comparison has found yet. If the target
+-- copied that, two members would agree on the bad rows, and outvote the good ones. So we compare
+-- the rows first:
+--
+--	- For the repair of one table, a member other than the target must have the candidate's rows.
+--	- For a rebuild, any member may confirm a table, the target too. A table that none confirms
+--	  counts against the candidate only if a third member has answered, and so has other rows.
+--
+-- The comparison sorts each table's keys, which the temp_file_limit of clients' sessions must not
+-- prevent.
+CREATE FUNCTION quorum._confirmed_here(candidates text[], target text, of_table integer) RETURNS text[]
+LANGUAGE sql SET search_path = pg_catalog, pg_temp SET temp_file_limit = -1 AS $$
+	WITH compared AS MATERIALIZED (
+		SELECT v.* FROM (
+			SELECT relid FROM quorum.replicated_table WHERE table_id = of_table AND relid IS NOT NULL
+			UNION ALL SELECT NULL WHERE of_table IS NULL) t, quorum.verify(relid) v
+		WHERE digest IS NOT NULL OR of_table IS NOT NULL
+	)
+	SELECT array_agg(name ORDER BY place) FROM unnest(candidates) WITH ORDINALITY c(name, place)
+	WHERE NOT EXISTS (
+		SELECT FROM compared own LEFT JOIN compared other ON other.table_name = own.table_name AND other.node_name <> name
+		WHERE own.node_name = name GROUP BY own.table_name
+		HAVING bool_or(other.digest = own.digest AND (of_table IS NULL OR other.node_name <> target)) IS NOT TRUE
+			AND (of_table IS NOT NULL OR bool_or(other.node_name <> target)))
+$$;
+
+-- The first candidate that is confirmed in the table's database, or for a rebuild in all. NULL if there is none.
+CREATE FUNCTION quorum._confirmed_source(candidates text[], target text, of_table integer, of_database oid) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	number oid;
+BEGIN
+	-- A database whose survey has no inventory is new, and has yet to get the extension.
+	FOREACH number IN ARRAY of_database || ARRAY(SELECT quorum._further_databases() WHERE of_table IS NULL
+		EXCEPT SELECT database FROM quorum._surveyed WHERE inventory IS NULL AND NOT has_failed)
+	LOOP
+		candidates := quorum._ask_database(number, format('SELECT quorum._confirmed_here(%L, %L, %L)', candidates, target, of_table))::text[];
+		EXIT WHEN candidates IS NULL;
+	END LOOP;
+	RETURN candidates[1];
+END
+$$;
+
+-- The members from which this one could be repaired, best first, and what is wrong with the others.
+-- A data member is preferred, and then one that does not lead, since the leader has enough to do.
+-- With `named`, only that member is considered, and the administrator vouches for its rows and
+-- schema.
+CREATE FUNCTION quorum._repair_sources(of_table integer, named text, of_database oid DEFAULT 0, OUT sound text[], OUT flaws text)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	m record;
+	flaw text;
+BEGIN
+	sound := '{}';
+	FOR m IN
+		SELECT o.*, r.server_version FROM quorum.members o LEFT JOIN quorum._reports() r USING (node_id)
+		WHERE o.node_id <> (SELECT node_id FROM quorum._status()) AND kind <> 'witness' AND node_name = coalesce(named, node_name)
+		ORDER BY kind <> 'data', role = 'leader', applied_index DESC NULLS LAST, o.node_id
+	LOOP
+		BEGIN
+			flaw := CASE WHEN NOT m.reachable THEN 'cannot be reached'
+				WHEN m.stopped_index IS NOT NULL THEN 'has stopped applying the log'
+				WHEN m.kind = 'data' AND NOT m.is_voter THEN 'is joining'
+				WHEN of_table IS NULL AND m.server_version / 10000 > current_setting('server_version_num')::integer / 10000
+					THEN 'runs a newer PostgreSQL, whose schema pg_dump cannot read here'
+				WHEN named IS NULL THEN quorum._ask_member(m.node_name, format('SELECT quorum._own_flaw(%L, %L)', of_table, of_database)) END;
+		EXCEPTION WHEN connection_exception OR admin_shutdown OR crash_shutdown OR cannot_connect_now OR too_many_connections THEN
+			flaw := 'does not answer on its SQL port';
+		END;
+		IF flaw IS NULL THEN
+			sound := sound || m.node_name;
+		ELSE
+			flaws := concat_ws(', ', flaws, format('"%s" %s', m.node_name, flaw));
+		END IF;
+	END LOOP;
+	IF sound = '{}' THEN
+		flaws := coalesce(flaws, 'there is no other member with tables');
+	END IF;
+END
+$$;
+
+-- Called before this member is repaired from the source. While all members write, nothing has to be
+-- done. src/features/writer replaces this function.
+CREATE FUNCTION quorum._cease_writing(source text) RETURNS void LANGUAGE sql AS '';
