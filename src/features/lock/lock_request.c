@@ -81,6 +81,7 @@ lock_abandon_at_exit(const RaftXactId *request)
 static void
 lock_request_leave(void)
 {
+	const NodeAnswer *answer;
 	bool		refused;
 
 	if (waiting_counter == 0)
@@ -90,8 +91,9 @@ lock_request_leave(void)
 	 * A request that was never taken, or was refused, needs no cleanup. If
 	 * the list is full, the worker still notices that we have left the slot.
 	 */
-	refused = node_post_withdraw() ||
-		(node_post_answer() != NULL && node_post_answer()->verdict != NODE_COMMITTED);
+	refused = node_post_withdraw();
+	if (!refused && (answer = node_post_answer()) != NULL)
+		refused = answer->verdict != NODE_COMMITTED && answer->verdict != NODE_UNKNOWN;
 	if (!refused)
 		(void) set_abandoned(waiting_counter);
 	waiting_counter = 0;
@@ -325,7 +327,8 @@ wait_for_grant(Wait *wait, bool is_optional)
 		(void) node_sleep_until(node_monotonic_us() + left_us, QUORUM_WAIT_LOCK);
 		CHECK_FOR_INTERRUPTS();
 	}
-	return 0;
+	/* If the Raft worker has lost track of the request, the caller abandons any grant. */
+	return node_post_answer()->verdict == NODE_UNKNOWN ? LOCK_NO_QUORUM : 0;
 }
 
 void
@@ -375,6 +378,8 @@ lock_request(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answ
 
 	if (result != 0)
 	{
+		if (node_post_answer() != NULL)
+			strlcpy(answer->message, node_post_answer()->message, sizeof(answer->message));
 		lock_request_leave();
 		pfree((void *) part.data);
 		return answer->result = result;

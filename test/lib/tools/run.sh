@@ -204,6 +204,8 @@ run_prove()
 	[ "$status" = 0 ] || [ "$failed" -gt 0 ] || failed=1
 	[ "$failed" = 0 ] || sed -n '/^Test Summary Report/,$p' "$log" >&2
 	[ "$failed" = 0 ] || grep -B1 -A12 '^ *not ok' "$log" | head -n 120 >&2 || true
+	# A test's reasons come at once, and so stand far from its result.
+	[ "$failed" = 0 ] || grep -A8 '^#   Failed test' "$log" | grep '^#' | cut -c1-400 | head -n 60 >&2 || true
 }
 
 # $1: the number of files. prove prints a file's name when that has ended. clean_up ends the loop.

@@ -15,7 +15,7 @@ use Test::More;
 QuorumCluster::without_auto_repair();
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => q(
+my $c = QuorumCluster->new(nodes => 3, faults => 1, conf => q(
 quorum.lease_timeout = '2s'
 ));
 
@@ -222,6 +222,25 @@ is(($c->try_sql($there, "SELECT quorum.check_fence('fence', $token)"))[0], '', '
 is($here->safe_psql($db, "SELECT quorum.lease_renew('$lease') > '0'"), 't', 'a lease can still be renewed there');
 $here->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_apply_fails');
 $here->reload;
+
+# --- the member's log fails at the entry that grants a lock ---
+
+for ([ 'an advisory lock', q(SELECT quorum.advisory_lock('failing')) ],
+	[ 'a locking clause', 'SET quorum.row_locks = cluster; SELECT FROM seen FOR UPDATE' ])
+{
+	my ($what, $sql) = @$_;
+
+	$c->settle;
+	$s = session($here);
+	$c->fault($here, 'eio');
+	is(state_of_error($s, $sql), '55000', "$what on a member whose log fails: not acquired, and no outcome is unknown");
+	$s->quit;
+	$c->no_fault($here, 'eio');
+	$here->stop('fast');
+	$c->restart($here);
+	$c->wait_for_leader;
+}
+is_free('failing', 'that lock is free');
 
 $c->settle;
 $c->tables_equal([qw(quorum.lock_grant quorum.lock_memory quorum.lock_lease quorum.lock_loss quorum.election_value)],
