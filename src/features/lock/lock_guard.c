@@ -1,27 +1,23 @@
 /*-------------------------------------------------------------------------
  *
  * lock_guard.c
- *		Fencing a transaction by the locks that it or its session holds.
+ *		Refusing the changes of a transaction whose advisory lock another owner has got.
  *
- * A transaction must not commit changes once such a lock has been granted to another owner. The
- * locks for which we check that are the transaction's guards. The check works like
- * quorum.check_fence() (sql/lock_fence.c), with the tokens that the session knows. Just before the
- * write set is sealed, we find a log index up to which the lock has had no later grant, and add a
- * key with that snapshot index. Certification then refuses the transaction if a conflicting grant
- * comes between that index and its entry, however long the proposal is under way.
+ * The leader revokes a lock whose holder is silent, and may grant it again. The former holder may
+ * not have noticed that, and must not commit beside the new one. We call the locks that a
+ * transaction depends on in this way its guards. COMMIT checks each guard in two steps:
  *
- * A lock that was revoked, but has not been granted again, refuses nothing: no other holder can
- * have missed the changes, and quorum.lock_delay exists so that such a holder can finish.
+ * 1. The lock tables of this member show that no other owner has got the lock up to some log index.
+ * 2. The write set gets a key for the lock, with that index. Each grant has the same key, so the
+ *    leader's certification refuses the transaction if a grant has followed the index.
  *
- * The guards are the locks in the session's table (lock_local.h), and the transaction's copies of
- * two other kinds: locks that it has acquired under a lease, and lost locks that the session has
- * forgotten after the transaction had begun its work. Without the latter, unlocking a lost lock or
- * acquiring it again would let that work commit. Row locks are left out, since the keys of their
- * rows do the same job.
+ * Together the steps leave no gap, however long the proposal takes. quorum.check_fence() does the
+ * same for a token that the client passes (sql/lock_fence.c). A lock that was revoked, but not
+ * granted again, only gives a warning, since no other holder can have missed the changes.
  *
- * The file has four parts: which locks are guards, the check of one guard, and the use of that
- * check by statements and by COMMIT. Each use collects the guards itself, and none depends on an
- * earlier one. All state is private to the process.
+ * The guards are the locks in the session's lock table (lock_local.h), and those that the
+ * transaction remembers because that table lacks them. Row locks are no guards, since the keys of
+ * their rows do the same job. All state is private to the process.
  *
  *-------------------------------------------------------------------------
  */
@@ -50,23 +46,27 @@
 /* How long unlocking all locks waits to learn whether one of them was lost. */
 #define UNLOCK_ALL_WAIT_US	INT64CONST(1500000)
 
-/* A guard that is not in the session's table. */
-typedef struct LockCopy
+/*
+ * A guard that is not in the session's lock table. Either the transaction has acquired it under a
+ * lease, or the session has forgotten it. Otherwise a program could write under a lost lock, unlock
+ * it or acquire it again, and then commit.
+ */
+typedef struct RememberedLock
 {
 	LocalLock	lock;			/* with its own bytes of the key */
 	bool		is_of_lease;
 	pg_uuid_t	lease;
-} LockCopy;
+} RememberedLock;
 
 /* What a transaction has done with locks. */
 typedef struct TransactionLocks
 {
 	LocalTransactionId lxid;
-	List	   *copies;			/* LockCopy, in TopTransactionContext */
+	List	   *remembered;		/* RememberedLock, in TopTransactionContext */
 	bool		has_used_table; /* while it had a guard */
 } TransactionLocks;
 
-/* Has the session ever taken an advisory lock of the one writer's server alone? */
+/* Has the session ever taken one of PostgreSQL's own advisory locks on the one writer? */
 static bool has_used_local_lock = false;
 
 /* ---------- which locks are guards ---------- */
@@ -99,28 +99,22 @@ has_begun_work(void)
 static bool
 may_have_guards(void)
 {
-	return (lock_local_count() > 0 || this_transaction()->copies != NIL) &&
+	return (lock_local_count() > 0 || this_transaction()->remembered != NIL) &&
 		member_may(NEED_MEMBERSHIP);
 }
 
-/*
- * Leaves out a request that is not granted yet, a row lock, and a lock whose loss check_fence() has
- * reported.
- */
+/* A lock has no token until it is granted. lock_guard_fence_failed() explains the last test. */
 static bool
 is_guard(const LocalLock *lock)
 {
 	return lock->token != 0 && lock->name.type != LK_KEY_ROW && !lock->has_failed_fence;
 }
 
-/*
- * A callback for lock_local_each(). If the session has acquired a lost lock again, its table has
- * both grants (lock_lost.c), and only the new one counts.
- */
+/* A callback for lock_local_each(). Of a lost grant and a newer one, only the newer one counts. */
 static void
 collect_guard(LocalLock *lock, void *guards)
 {
-	if (is_guard(lock) && !lock_lost_is_superseded(lock))
+	if (is_guard(lock) && !lock_lost_has_newer_grant(lock))
 		*(List **) guards = lappend(*(List **) guards, lock);
 }
 
@@ -131,10 +125,10 @@ all_guards(void)
 	List	   *guards = NIL;
 
 	lock_local_each(collect_guard, &guards);
-	foreach_ptr(LockCopy, copy, this_transaction()->copies)
+	foreach_ptr(RememberedLock, guard, this_transaction()->remembered)
 	{
-		if (is_guard(&copy->lock))
-			guards = lappend(guards, &copy->lock);
+		if (is_guard(&guard->lock))
+			guards = lappend(guards, &guard->lock);
 	}
 	return guards;
 }
@@ -145,36 +139,36 @@ key_of(const LocalLock *lock)
 	return (LockKey) {.type = lock->name.type,.len = lock->name.len,.data = lock->name.key};
 }
 
-/* The copy guards the transaction until that ends, whatever becomes of the original. */
-static LockCopy *
-copy_lock(const LocalLock *lock)
+/* Makes the lock a guard until the transaction ends, even if the session forgets the lock. */
+static RememberedLock *
+remember_lock(const LocalLock *lock)
 {
 	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
 	TransactionLocks *locks = this_transaction();
-	LockCopy   *copy = palloc0_object(LockCopy);
+	RememberedLock *guard = palloc0_object(RememberedLock);
 
-	copy->lock = *lock;
-	copy->lock.name.key = memcpy(palloc(lock->name.len), lock->name.key, lock->name.len);
+	guard->lock = *lock;
+	guard->lock.name.key = memcpy(palloc(lock->name.len), lock->name.key, lock->name.len);
 
-	/* A copy raises the error if its lock is granted again, but gives no warning before. */
-	copy->lock.has_warned = true;
-	locks->copies = lappend(locks->copies, copy);
+	/* A new grant of this lock is still an error, but its revocation alone gets no warning. */
+	guard->lock.has_warned = true;
+	locks->remembered = lappend(locks->remembered, guard);
 	MemoryContextSwitchTo(old);
-	return copy;
+	return guard;
 }
 
 /*
- * The session is about to forget the lock. It goes on guarding a transaction that has done anything
- * under it. A transaction that has done nothing yet is free to give up a lost lock, and to acquire
- * it again.
+ * The session is about to forget the lock, so a transaction that has worked under it remembers it.
+ * A transaction that has done nothing yet may give up a lost lock, and acquire it again.
  */
 void
 lock_guard_keep(const LocalLock *lock)
 {
 	if (lock->name.type != LK_KEY_ROW && (lock->xact_holds > 0 || has_begun_work()))
-		(void) copy_lock(lock);
+		(void) remember_lock(lock);
 }
 
+/* The transaction has acquired a lock under a lease, which the session's lock table never has. */
 void
 lock_guard_keep_of_lease(const LockKey *key, uint8 mode, uint64 token, const pg_uuid_t *lease)
 {
@@ -182,61 +176,57 @@ lock_guard_keep_of_lease(const LockKey *key, uint8 mode, uint64 token, const pg_
 		.name = {key->type, mode == LK_EXCLUSIVE, key->len, key->data},
 		.token = token,.index = token,.log_number = node_log_number()
 	};
-	LockCopy   *copy = copy_lock(&lock);
+	RememberedLock *guard = remember_lock(&lock);
 
-	copy->is_of_lease = true;
-	copy->lease = *lease;
+	guard->is_of_lease = true;
+	guard->lease = *lease;
 }
 
 /*
- * Removes one copy, since the lock was held until the session released it. To commit after an
- * orderly unlock is the program's own choice, as on one server.
+ * The program has released a lock that it still held, so the transaction need not remember it. To
+ * commit after such an unlock is the program's own choice, as on one server.
  */
 void
 lock_guard_released(const LockKey *key, uint64 token)
 {
 	TransactionLocks *locks = this_transaction();
 
-	for (int i = list_length(locks->copies) - 1; i >= 0; i--)
+	for (int i = list_length(locks->remembered) - 1; i >= 0; i--)
 	{
-		LockCopy   *copy = list_nth(locks->copies, i);
-		const LockName *name = &copy->lock.name;
+		RememberedLock *guard = list_nth(locks->remembered, i);
+		const LockName *name = &guard->lock.name;
 
-		if (copy->lock.token != token || name->type != key->type || name->len != key->len ||
+		if (guard->lock.token != token || name->type != key->type || name->len != key->len ||
 			memcmp(name->key, key->data, key->len) != 0)
 			continue;
-		locks->copies = list_delete_nth_cell(locks->copies, i);
+		locks->remembered = list_delete_nth_cell(locks->remembered, i);
 		pfree(unconstify(char *, name->key));
-		pfree(copy);
+		pfree(guard);
 		return;
 	}
 }
 
-/*
- * Closing a lease releases its locks in an orderly way. Only those that it has lost go on guarding
- * the transaction.
- */
+/* Closing a lease releases the locks that it still holds. Those that it has lost stay guards. */
 void
 lock_guard_before_lease_close(const pg_uuid_t *lease)
 {
 	TransactionLocks *locks = this_transaction();
 	ListCell   *lc;
 
-	foreach(lc, locks->copies)
+	foreach(lc, locks->remembered)
 	{
-		const LockCopy *copy = lfirst(lc);
+		const RememberedLock *guard = lfirst(lc);
 
-		if (copy->is_of_lease && memcmp(&copy->lease, lease, sizeof(*lease)) == 0 &&
-			lock_is_held(&copy->lock))
-			locks->copies = foreach_delete_current(locks->copies, lc);
+		if (guard->is_of_lease && memcmp(&guard->lease, lease, sizeof(*lease)) == 0 &&
+			lock_is_held(&guard->lock))
+			locks->remembered = foreach_delete_current(locks->remembered, lc);
 	}
 }
 
 /*
- * Copies the lost ones among the locks that are about to be released. Unlike a single unlock, these
- * releases do not report whether their locks were lost, so we ask the lock tables first. A
- * transaction that has written waits for those tables to be current; if that takes too long, it
- * copies all the locks.
+ * Remembers the lost locks among those that are about to be released. Unlike a single unlock, these
+ * releases do not report a loss, so we ask the lock tables first. A transaction that has written
+ * waits for those tables to be current; if that takes too long, it remembers all the locks.
  */
 void
 lock_guard_before_unlock_all(uint32 key_types)
@@ -250,17 +240,17 @@ lock_guard_before_unlock_all(uint32 key_types)
 	may_lag = has_written() && !lock_catch_up(node_monotonic_us() + UNLOCK_ALL_WAIT_US);
 	foreach_ptr(const LocalLock, lock, guards)
 	{
-		/* A lock that is watched cannot have expired, or the session would have ended. */
+		/* If lock_watch.c watches the lock, its expiry would have ended the session. */
 		if ((key_types & (1U << lock->name.type)) != 0 &&
 			((may_lag && !lock->is_watched) || !lock_is_held(lock)))
-			(void) copy_lock(lock);
+			(void) remember_lock(lock);
 	}
 	list_free(guards);
 }
 
 /*
- * A program that calls check_fence() knows which of its writes need the lock. Once that has failed,
- * the session's later transactions may write other things without unlocking first.
+ * A program that calls check_fence() knows which of its writes need the lock. Once that call has
+ * failed, the lock is no guard of later transactions, so they may write without unlocking first.
  */
 void
 lock_guard_fence_failed(const LockKey *key, uint64 token)
@@ -274,16 +264,16 @@ lock_guard_fence_failed(const LockKey *key, uint64 token)
 	lock->has_failed_fence = true;
 }
 
-/* The memory of the copies is about to go. */
+/* The list is about to be freed with TopTransactionContext. */
 void
 lock_guard_transaction_end(void)
 {
-	this_transaction()->copies = NIL;
+	this_transaction()->remembered = NIL;
 }
 
 /* ---------- the check of one guard ---------- */
 
-/* An exclusive lock conflicts with any grant, and a shared one with an exclusive grant. */
+/* A guard's key: an exclusive lock conflicts with any grant, a shared one with an exclusive one. */
 static uint64
 fence_key_of(const LocalLock *lock)
 {
@@ -299,7 +289,7 @@ fence_key_of(const LocalLock *lock)
  * key a number in `relid`, whereas lock_guard_before_seal() leaves it 0.
  */
 static bool
-is_checked_by_client(const LocalLock *lock)
+has_called_check_fence(const LocalLock *lock)
 {
 	const KeyOrigin *origin = writeset_origin_of(fence_key_of(lock));
 
@@ -328,8 +318,8 @@ errhint_recovery(const LocalLock *lock)
 }
 
 /*
- * A retry acquires a transaction's lock again, so that error is the one that programs retry. It
- * would not bring back any other lock. A caller of check_fence() counts on Q0001 in any case.
+ * Raises 40001 for a lock of the transaction, since a retry acquires that lock again. Any other
+ * lock needs more than a retry, and gets Q0001. So does a lock that check_fence() was called for.
  */
 [[noreturn]] static void
 report_lost(const LocalLock *lock)
@@ -337,10 +327,10 @@ report_lost(const LocalLock *lock)
 	const LockKey key = key_of(lock);
 	const char *shown = lock_show_key(&key);
 	const int64 token = lock_show_token(lock->token);
-	const bool	is_checked = is_checked_by_client(lock);
+	const bool	is_checked = has_called_check_fence(lock);
 	const bool	retry_helps = lock->xact_holds > 0 && lock->session_holds == 0 && !is_checked;
 
-	/* The argument may be a copy that ends with the transaction. */
+	/* The argument may be a RememberedLock, but the session has to know of the loss for longer. */
 	LocalLock  *original = lock_local_by_token(key.type, key.data, key.len, lock->token);
 
 	lock_watch_note_loss(key.type);
@@ -357,19 +347,19 @@ report_lost(const LocalLock *lock)
 }
 
 /*
- * For a lost lock that the program may or may not still count on (lock_lost.c), as when it has
- * acquired the lock again without having heard of the loss. Only an owner that has the lock now
- * counts. If any later grant did, a program that has recovered could never write again.
+ * The session has lost the lock, and we cannot tell whether its program has recovered from that
+ * (lock_lost.c has the cases). Only an owner that holds the lock now counts. If any later grant
+ * did, a program that has recovered could never write again.
  */
 static uint64
 check_no_other_holder(const LocalLock *lock)
 {
 	uint64		index;
 
-	/* The index must include the session's own grants, or they would count as another owner's. */
+	/* Wait until the session's own grants are applied, or they would count as another owner's. */
 	lock_settle();
 	index = node_applied_index();
-	if (lock_lost_has_rival(lock))
+	if (lock_has_other_holder(lock))
 		report_lost(lock);
 	return index;
 }
@@ -380,7 +370,7 @@ check_no_other_holder(const LocalLock *lock)
  * higher one shows a later grant.
  */
 static uint64
-check_lock_of_former_log(const LocalLock *lock)
+check_lock_from_before_leaving(const LocalLock *lock)
 {
 	const LockName *name = &lock->name;
 	const uint64 index = node_applied_index();
@@ -390,7 +380,10 @@ check_lock_of_former_log(const LocalLock *lock)
 	return index;
 }
 
-/* If the tables have forgotten our grant, we cannot rule out a later one. */
+/*
+ * Raises the error if a revoked lock has been granted again, and otherwise warns. If the lock
+ * tables no longer have our grant, we cannot rule out a later one.
+ */
 static void
 check_revoked_lock(LocalLock *lock)
 {
@@ -409,9 +402,9 @@ check_revoked_lock(LocalLock *lock)
 }
 
 /*
- * Returns a log index up to which the lock has had no conflicting grant, or raises the error of
- * report_lost(). Certification answers for the entries after that index. Each case reads the index
- * before the lock tables, so that they show at least that much.
+ * Step 1 of the check. Returns a log index up to which the lock has had no conflicting grant, or
+ * raises the error of report_lost(). Each case reads the index before the lock tables, so that they
+ * show at least that much.
  */
 static uint64
 check_guard(LocalLock *lock)
@@ -420,10 +413,10 @@ check_guard(LocalLock *lock)
 
 	Assert(lock->token != 0);
 	Assert(lock->name.type != LK_KEY_ROW);
-	if (lock_lost_is_doubtful(lock))
+	if (lock_lost_may_be_recovered(lock))
 		return check_no_other_holder(lock);
 	if (lock->log_number != node_log_number())
-		return check_lock_of_former_log(lock);
+		return check_lock_from_before_leaving(lock);
 
 	/*
 	 * The session may have got the same lock in the other mode later. Certification cannot tell
@@ -475,12 +468,6 @@ writes_users_table(const PlannedStmt *stmt)
 	return false;
 }
 
-static void
-find_set_aside(LocalLock *lock, void *found)
-{
-	*(bool *) found |= lock->name.is_aside;
-}
-
 /*
  * Fails a statement that writes a user's table under a lock that another owner has got. This only
  * spares the client work that cannot commit; the check at COMMIT does not depend on it.
@@ -491,17 +478,15 @@ check_before_write(const PlannedStmt *stmt)
 	/* Up to this index the session had lost no lock. That saves looking at each statement. */
 	static uint64 no_loss_until = 0;
 	const uint64 applied = node_applied_index();
-	bool		has_set_aside = false;
 
 	if (pg_atomic_read_u64(&lock_shared->loss_index) <= no_loss_until || !writes_users_table(stmt))
 		return;
 
 	/*
 	 * In two cases the result can change without a further loss. A revoked lock may be granted to
-	 * another owner, and a lost lock guards again when the session releases its newer grant.
+	 * another owner, and a lost grant is a guard again when the session releases its newer one.
 	 */
-	lock_local_each(find_set_aside, &has_set_aside);
-	if (!check_revoked_guards() && !has_set_aside)
+	if (!check_revoked_guards() && !lock_lost_awaits_unlock())
 		no_loss_until = applied;
 }
 
@@ -543,19 +528,19 @@ lock_guard_note_local_lock(void)
 }
 
 /*
- * The one writer's advisory locks are those of its server. The key of its appointment guards the
- * changes that are in the write set. The others must wait for the writer's lease, since its
- * successor may have granted the same lock. That wait ends the session of a deposed writer.
+ * On the one writer, pg_advisory_lock() takes PostgreSQL's own lock, which the next writer may
+ * grant again. Certification refuses a former writer's replicated changes anyway. Other changes
+ * wait until this member is sure to be the writer still; if it is not, the session ends.
  */
 static void
-guard_by_writers_lease(void)
+confirm_writer_for_local_locks(void)
 {
 	if (has_used_local_lock && writer_is_single() && unreplicated_has_change() &&
 		(held_locks_advisory(true) != NIL || held_locks_advisory(false) != NIL))
 		writer_await_lease();
 }
 
-/* The end of the lock's safe time: it cannot expire before. */
+/* The monotonic time before which the lock cannot expire, even if no lease is renewed. */
 static int64
 safe_until_us(const LocalLock *lock)
 {
@@ -566,13 +551,12 @@ safe_until_us(const LocalLock *lock)
 }
 
 /*
- * Certification does not see a transaction whose changes are all in tables that the log does not
- * carry. Such a transaction gets an entry for the keys of its guards. Returns true if it cannot
- * commit without the verdict on that entry.
+ * A transaction that has changed only local or asynchronous tables has no log entry, so step 2
+ * needs an entry with just the keys of its guards. Returns true if COMMIT depends on that entry.
  *
- * These tables should stay writable without a majority. So while none of the locks can have
- * expired, we only report how long that lasts. src/xact/commit.c then asks the cluster if it can,
- * which also catches quorum.break_lock(), and otherwise commits within that time.
+ * Such tables should stay writable without a majority. So while no guard can have expired, we only
+ * note how long that lasts. src/xact/commit.c then asks the cluster if it can, which also catches
+ * quorum.break_lock(), and otherwise commits within that time.
  */
 bool
 lock_guard_before_commit(void)
@@ -582,7 +566,7 @@ lock_guard_before_commit(void)
 
 	if (writeset_has_records())
 		return false;
-	guard_by_writers_lease();
+	confirm_writer_for_local_locks();
 	if (!may_have_guards() || !unreplicated_has_change())
 		return false;
 	guards = all_guards();
@@ -599,17 +583,14 @@ lock_guard_before_commit(void)
 	if (guards == NIL || xact.prepare.gid != NULL)
 		return false;
 
-	/* A copy has no safe time: its lock is lost already, or depends on a lease of its own. */
-	if (this_transaction()->copies != NIL || until_us <= node_monotonic_us())
+	/* That time does not hold for a remembered lock, which is lost or has a lease of its own. */
+	if (this_transaction()->remembered != NIL || until_us <= node_monotonic_us())
 		return true;
 	unreplicated_safe_until_us = until_us;
 	return false;
 }
 
-/*
- * Adds a shared key for each guard. A conflicting grant has the same key, and so makes
- * certification refuse us.
- */
+/* Step 2 of the check, just before the write set is closed and proposed. */
 void
 lock_guard_before_seal(void)
 {
@@ -645,7 +626,7 @@ lock_guard_check_refused(const NodeAnswer *answer)
 
 		/* The abort then waits for that grant, so that the session's next calls know of the loss. */
 		xact.loss.index = answer->conflict_index;
-		if (!is_checked_by_client(lock))
+		if (!has_called_check_fence(lock))
 			report_lost(lock);
 
 		/* lock_fence_check_refused() raises the error. */

@@ -65,7 +65,7 @@ lock_lost_set_aside(const LocalLock *lock)
 }
 
 bool
-lock_lost_is_superseded(const LocalLock *lock)
+lock_lost_has_newer_grant(const LocalLock *lock)
 {
 	LockName	name = lock->name;
 	const LocalLock *newer;
@@ -81,13 +81,13 @@ lock_lost_is_superseded(const LocalLock *lock)
  * A further loss adds holds that are not doubtful, and the whole entry then counts as lost again.
  */
 bool
-lock_lost_is_doubtful(const LocalLock *lock)
+lock_lost_may_be_recovered(const LocalLock *lock)
 {
 	return lock->name.is_aside && lock->session_holds <= lock->doubtful_holds;
 }
 
 bool
-lock_lost_has_rival(const LocalLock *lock)
+lock_has_other_holder(const LocalLock *lock)
 {
 	const LockName *name = &lock->name;
 	const uint64 session = lock_session_register();
@@ -115,9 +115,24 @@ lock_lost_has_rival(const LocalLock *lock)
 bool
 lock_is_lost(const LocalLock *lock)
 {
-	if (lock->token == 0 || lock_lost_is_superseded(lock))
+	if (lock->token == 0 || lock_lost_has_newer_grant(lock))
 		return false;
-	return lock_lost_is_doubtful(lock) ? lock_lost_has_rival(lock) : !lock_is_held(lock);
+	return lock_lost_may_be_recovered(lock) ? lock_has_other_holder(lock) : !lock_is_held(lock);
+}
+
+static void
+find_any_aside(LocalLock *lock, void *found)
+{
+	*(bool *) found |= lock->name.is_aside;
+}
+
+bool
+lock_lost_awaits_unlock(void)
+{
+	bool		found = false;
+
+	lock_local_each(find_any_aside, &found);
+	return found;
 }
 
 void
@@ -156,7 +171,7 @@ lock_lost_unlock(const LockKey *key, uint8 mode, uint64 token)
 		return;
 
 	/* Unlocking must not let the work that was done under the lost grant commit. */
-	if (!lock_lost_is_superseded(aside))
+	if (!lock_lost_has_newer_grant(aside))
 		lock_guard_keep(aside);
 	if (--aside->session_holds == 0 || aside->has_failed_fence)
 		lock_local_forget(aside);

@@ -189,13 +189,16 @@ extern void lock_lost_acquired(const LockKey *key, uint8 mode);
 extern void lock_lost_unlock(const LockKey *key, uint8 mode, uint64 token);
 
 /* True for holds that are set aside while the session has a newer grant, which guards instead. */
-extern bool lock_lost_is_superseded(const LocalLock *lock);
+extern bool lock_lost_has_newer_grant(const LocalLock *lock);
 
-/* True for holds that count only while lock_lost_has_rival(). */
-extern bool lock_lost_is_doubtful(const LocalLock *lock);
+/* True for holds that count only while lock_has_other_holder(). */
+extern bool lock_lost_may_be_recovered(const LocalLock *lock);
 
 /* Do the tables show another owner that holds the lock in a conflicting mode? */
-extern bool lock_lost_has_rival(const LocalLock *lock);
+extern bool lock_has_other_holder(const LocalLock *lock);
+
+/* Has the session asked again for a lost lock that its program has yet to unlock? */
+extern bool lock_lost_awaits_unlock(void);
 
 /* Is this entry of the session's table to be reported as lost? */
 extern bool lock_is_lost(const LocalLock *lock);
