@@ -12,7 +12,7 @@ use utf8;
 use open qw(:std :encoding(UTF-8));
 
 use JSON::PP;
-use List::Util qw(first);
+use List::Util qw(first uniq);
 
 my ($root, $errcodes, $write) = @ARGV;
 die "usage: reference.pl ROOT ERRCODES [--write]\n" unless $errcodes && ($write // '--write') eq '--write';
@@ -46,7 +46,6 @@ my @SUBJECTS = (
 	[ 'Security', 'operating/security', qr/^(ssl|secret)/ ],
 	[ 'Monitoring', 'operating/monitoring', qr/^http|^allow_stale_state$|_drift$/ ],
 	[ 'Versions', 'operating/upgrade', qr/version/ ]);
-my $SUPPORT = [ 'Support functions of types and triggers', undef, qr/^capture_/ ];
 
 sub slurp
 {
@@ -90,15 +89,15 @@ sub by_subject
 	for my $object (@objects)
 	{
 		my $name = $object->{name} =~ s/^quorum\.//r;
-		my $subject = $object->{is_support} ? $SUPPORT : first { $name =~ $_->[2] } @SUBJECTS, $SUPPORT;
+		my $subject = first { $name =~ $_->[2] } @SUBJECTS;
 
 		push @{ $subject ? $of{$subject} //= [] : \@unplaced }, $object;
 	}
 	return join '', map {
 		my ($title, $page) = @$_;
 
-		"\n## $title\n\n" . ($page ? "See [$page](../$page.md).\n\n" : '') . $make_table->(@{ $of{$_} });
-	} grep { $of{$_} } @SUBJECTS, $SUPPORT;
+		"\n## $title\n\nSee [$page](../$page.md).\n\n" . $make_table->(@{ $of{$_} });
+	} grep { $of{$_} } @SUBJECTS;
 }
 
 # 60000 ms is 1min, as SHOW has it.
@@ -164,9 +163,22 @@ sub function_table
 	return table([ 'function', 'description', 'EXECUTE' ], @rows);
 }
 
+# Users reach these through operators, casts and triggers, so the page only names them.
+sub support_section
+{
+	described($_, "function $_->{name}($_->{arguments})") for @_;
+	return "\n## Support functions of types and triggers\n\n"
+	  . "These implement the [types, operators and casts](types.md), and the extension's triggers. "
+	  . "`\\df+` describes each.\n\n" . join(",\n", uniq map { code($_->{name}) } @_) . ".\n";
+}
+
 sub functions_page
 {
-	return <<~'TEXT' . by_subject(\&function_table, objects('function'));
+	my $is_support = sub { $_->{is_support} || $_->{name} =~ /^capture_/ };
+	my @called = grep { !$is_support->() } objects('function');
+	my @support = grep { $is_support->() } objects('function');
+
+	return <<~'TEXT' . by_subject(\&function_table, @called) . support_section(@support);
 		# Functions
 
 		All are in schema `quorum`. Every role may call them, unless column EXECUTE names one. Functions whose names begin with an
@@ -192,11 +204,12 @@ sub views_page
 	my @internal = grep { $is_internal->() } objects('relation');
 	my @public = grep { !$is_internal->() } objects('relation');
 
+	described($_, "table $_->{name}") for @internal;
 	return "# Views and tables\n\nAll are in schema `quorum`:\n"
 	  . join(",\n", map { "[$_->{name}](#$_->{name})" } @public) . ".\n"
 	  . join('', map { relation_section($_) } @public)
-	  . "\n## Internal tables\n\nOnly superusers can read these. Do not change them, nor those whose names begin with an underscore.\n\n"
-	  . table([qw(table contents)], map { [ code($_->{name}), described($_, "table $_->{name}") =~ s/^internal: //r ] } @internal);
+	  . "\n## Internal tables\n\nOnly superusers can read these, and `\\dv+` describes each:\n"
+	  . join(",\n", map { code($_->{name}) } @internal) . ".\n";
 }
 
 sub types_page
@@ -231,6 +244,9 @@ sub errors_page
 sub command_page
 {
 	my $help = qx(bash '$root/src/pg_quorum.sh' --help) or die "pg_quorum --help prints nothing\n";
+
+	# The build fills in this number.
+	$help =~ s/version \@LAST_RELEASE\@/the last release/;
 
 	return "# The command `pg_quorum`\n\nIt is installed beside `psql`. Everything it does is SQL or a program of PostgreSQL, and it prints what it runs.\n\n```text\n$help```\n";
 }
