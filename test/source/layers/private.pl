@@ -8,7 +8,7 @@ use warnings;
 use File::Find;
 
 my $root = shift or die "usage: private.pl ROOT\n";
-my $page = 'doc/internals/postgres-internals.md';
+my $page = 'src/pg/porting.md';
 
 my $private = join '|', qw(
   boot_val BecomeLockGroup\w+ BTPageGet\w+ BTreeTuple\w+ copyfrom_internal domainData evalfunc ExecProcNodeReal FeBeWaitSet fn_addr fpRelId guc_tables InstrAlloc

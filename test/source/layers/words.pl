@@ -1,10 +1,11 @@
 #!/usr/bin/perl
 #
-# words.pl ROOT - no word that doc/internals/glossary.md has retired, in code or documentation.
+# words.pl ROOT - no word that a glossary has retired, in code or documentation.
 #
-# The words in code type in the last column of its tables are retired everywhere. The phrases
-# that its last section lists are retired only in the manual and the READMEs of test, since older
-# source files keep them.
+# The glossaries are doc/internals/glossary.md and src/glossary.md. The words in code type in the
+# last column of their tables are retired everywhere. The phrases that the last section of the
+# latter lists are retired only in the manual and the READMEs of test, since older source files keep
+# them. No term may have two entries.
 #
 use strict;
 use warnings;
@@ -19,15 +20,16 @@ sub slurp
 	return do { local $/; <$in> };
 }
 
-my $glossary = slurp('doc/internals/glossary.md');
+my $glossary = slurp('doc/internals/glossary.md') . "\n" . slurp('src/glossary.md');
 my @retired = map { /`([\w ]+)`/g } $glossary =~ /\|([^|\n]*)\|$/mg;
 my @ambiguous = map { /`([\w ']+)`/g } $glossary =~ /rejects these phrases in the manual:(.*?)\n\n/s;
-die "doc/internals/glossary.md lists no words to reject\n" unless @retired && @ambiguous;
+die "the glossaries list no words to reject\n" unless @retired && @ambiguous;
 
 my @manual = grep { !/glossary/ } glob 'README.md doc/*.md doc/*/*.md';
-my @source = grep { !/old.names/ } glob 'src/{,*/,*/*/,*/*/*/}{*.c,*.h,*.md,[0-9]*.sql}';
+my @source = grep { !/old.names|glossary/ } glob 'src/{,*/,*/*/,*/*/*/}{*.c,*.h,*.md,[0-9]*.sql}';
 my @tests = glob 'test/{,*/,*/*/}README.md';
 my $failed = 0;
+my %entries;
 
 sub reject
 {
@@ -40,9 +42,16 @@ sub reject
 		my $text = slurp($file) =~ s/\s*\n[\s*]*/ /gr;
 
 		next unless "$file $text" =~ /(?<![a-z])($pattern)s?(?![a-z])/i;
-		print "  $file: \"$1\"; see doc/internals/glossary.md\n";
+		print "  $file: \"$1\"; see doc/internals/glossary.md and src/glossary.md\n";
 		$failed = 1;
 	}
+}
+
+$entries{$_}++ for map { /^\| (.*?) \|/mg } $glossary =~ /^\| term \|.*?\n\| -.*?\n(.*?\n)\n/msg;
+for (grep { $entries{$_} > 1 } sort keys %entries)
+{
+	print "  the glossaries have two entries for \"$_\"\n";
+	$failed = 1;
 }
 
 # The generated pages repeat released names and descriptions, which stay.
