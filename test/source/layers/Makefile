@@ -21,6 +21,7 @@ check:
 	@perl $(here)words.pl $(here)../../..
 	@perl $(here)wording.pl $(here)../../..
 	@perl $(here)manual.pl $(here)../../..
+	@perl $(here)length.pl $(here)../../..
 	@perl $(here)readmes.pl $(here)../../..
 	@perl $(here)setup.pl $(here)../..
 	@perl $(here)targets.pl $(here)../../..
