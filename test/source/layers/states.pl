@@ -94,7 +94,8 @@ sub verdict
 my @columns = ([qw(WRITE TABLES)], [qw(LOCK TABLES)], ['ROLES'], ['SHOW_WRITABLE'], ['READ_TRAFFIC']);
 my ($section) = slurp('doc/concepts.md') =~ /^## The states of a member\n(.*?)^## /ms or die "doc/concepts.md lacks the states\n";
 my $table = slurp('doc/reference/states.md') =~ s/^## .*//msr;
-my %shown = map { my @cells = split / *\| */; $cells[1] => "@cells[ 3 .. $#cells ]" } $table =~ /^(\| [a-z].*)$/gm;
+my %shown = map { my @cells = split / *\| */; $cells[1] => "@cells[ 3 .. $#cells ]" }
+  $table =~ /^(\| [a-z].*)$/gm;
 my (%roles, @differences);
 
 delete $shown{state};
