@@ -234,9 +234,9 @@ $parts{memory} = sub {
 $parts{writer} = sub {
 	my $one = warmed_up(make_quorum(3, "${CONNECTIONS}quorum.writers = one\n"));
 
-	header('one writer', 'per second', 'ratio to `writers = all`');
-	row_of_ours('SELECT by key, 16 clients', 'tps', turns(map { on_leader($_, $READ, 16) } $one, quorum()));
-	row_of_ours('UPDATE, 64 clients', 'tps', turns(map { on_leader($_, $UPDATE, 64) } $one, quorum()));
+	header('per second', 'one writer', '`writers = all`', 'ratio');
+	row_of_both('SELECT by key, 16 clients', 'tps', turns(map { on_leader($_, $READ, 16) } $one, quorum()));
+	row_of_both('UPDATE, 64 clients', 'tps', turns(map { on_leader($_, $UPDATE, 64) } $one, quorum()));
 	stop_cluster($one);
 };
 
@@ -447,12 +447,12 @@ $parts{orders} = sub {
 		}
 	} @sides);
 
-	header('order entry, 12 clients', 'commits/s, ratio to one member', 'CPU per commit, likewise', 'refused, %');
-	for my $i (1 .. $#sides)
+	header('order entry, 12 clients', 'commits/s', 'ratio', 'CPU us per commit', 'ratio', 'refused, %');
+	for my $i (0 .. $#sides)
 	{
 		my $what = $sides[$i][0];
 
-		row($what, (map { ratio($_, @results[ $i, 0 ]) } qw(tps cpu)), 100 * $failed{$what} / $count{$what});
+		row($what, (map { $results[$i]{$_}, ratio($_, @results[ $i, 0 ]) } qw(tps cpu)), 100 * $failed{$what} / $count{$what});
 	}
 };
 
@@ -518,13 +518,13 @@ $parts{instructions} = sub {
 };
 
 $parts{members} = sub {
-	header('UPDATE on three members', 'measured', 'ratio to all on the leader');
+	header('UPDATE', 'on three members', 'all on the leader', 'ratio');
 	for my $clients (16, 64)
 	{
 		my @writes = turns(spread($clients), on_leader(quorum(), update('hot'), $clients));
 
-		row_of_ours("$clients clients, commits/s", 'tps', @writes);
-		row_of_ours('... CPU us per commit on the busiest member', 'busiest', @writes);
+		row_of_both("$clients clients, commits/s", 'tps', @writes);
+		row_of_both('... CPU us per commit on the busiest member', 'busiest', @writes);
 	}
 };
 
@@ -572,13 +572,13 @@ $parts{limits} = sub {
 $parts{reads} = sub {
 	my ($leader, $follower) = @{ quorum() };
 
-	header('16 clients', 'reads/s', 'ratio to a plain server');
+	header('16 clients, reads/s', 'pg_quorum', 'a plain server', 'ratio');
 	for my $level (qw(eventual bounded_staleness causal strong lease))
 	{
 		sql($_, 'ALTER SYSTEM SET quorum.leader_lease = on', 'SELECT pg_reload_conf()') for $level eq 'lease' ? @$quorum : ();
 		for my $server ($leader, $follower)
 		{
-			row_of_ours("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', reads($server, $level =~ s/lease/strong/r, $turn_seconds / 4));
+			row_of_both("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', reads($server, $level =~ s/lease/strong/r, $turn_seconds / 4));
 		}
 	}
 	sql($_, 'ALTER SYSTEM RESET quorum.leader_lease', 'SELECT pg_reload_conf()') for @$quorum;

@@ -21,7 +21,7 @@ parts='small memory writer databases members defaults reads sysbench application
 if [ "${BENCH:-}" = manual ]; then
 	export ROUNDS=${ROUNDS:-2} SCHEMA_TABLES=${SCHEMA_TABLES:-50} SYNC_MB=${SYNC_MB:-60} SYNC_TABLES=${SYNC_TABLES:-50}
 else
-	parts+=' cost apply shapes citus verify registers'
+	parts+=' cost apply shapes citus verify registers release'
 fi
 [ "${BENCH:-}" != full ] || parts+=' replay instructions counts own limits async galera scaling calls patroni'
 parts=${PARTS:-$parts}
@@ -43,14 +43,14 @@ MEMORY_DIR=$(PGQ_TMP=/dev/shm new_work_dir memory)
 export MEMORY_DIR
 trap 'bench_clean_up; work=$MEMORY_DIR bench_clean_up' EXIT
 
-# After a part has failed, the others are still measured and written. Citus, shapes and registers fail if a ratio misses its bound.
+# After a part has failed, the others are still measured and written. Citus, shapes, registers and release fail if a ratio misses its bound.
 measure()
 {
 	install -m 644 "$repo/test/bench/$1.pl" .
 	as_server env PATH="$bin:$PATH" perl "$1.pl" || echo "$1" >>failed
 }
 
-scripts='serial failover patroni distance schema citus prepared shapes registers cold databases'
+scripts='serial failover patroni distance schema citus prepared shapes registers cold databases release'
 {
 	PARTS=$(sed -E "s/locks|counts|calls|${scripts// /|}//g" <<<"$parts") measure bench
 	# by itself: counting slows every system call down
@@ -66,6 +66,10 @@ scripts='serial failover patroni distance schema citus prepared shapes registers
 		gcc -O1 -shared -fPIC "$repo/test/lib/tools/faults.c" -o faults.so -ldl
 	fi
 	[[ $parts != *cold* ]] || gcc -O2 -shared -fPIC "$repo/test/lib/tools/slow_reads.c" -o slow_reads.so -ldl
+	if [[ $parts == *release* ]]; then
+		RELEASE_BIN=$(PGQ_REV=$(awk '$NF == "rolling" { print $1 }' "$repo/test/releases") "$repo/test/lib/tools/stage.sh" "$work/release")
+		export RELEASE_BIN
+	fi
 	for part in $scripts; do
 		[[ ${parts/counts/serial} != *$part* ]] || PARTS=$parts measure "$part"
 	done
