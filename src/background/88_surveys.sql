@@ -12,6 +12,7 @@ DECLARE
 	index_owners oid[];
 	failing_job text;
 	incomparable text[];
+	unconfirmed jsonb := '{}';
 BEGIN
 	-- A new process has no plans, and planning is most of the cost. So we look first whether there is anything.
 	IF EXISTS (TABLE quorum.difference) OR EXISTS (TABLE quorum._schema_difference) OR EXISTS (TABLE quorum._result_mark) THEN
@@ -27,7 +28,11 @@ BEGIN
 		incomparable := ARRAY(SELECT relid::regclass::text FROM quorum._comparison JOIN quorum._comparable USING (table_id)
 			WHERE failures >= 10 ORDER BY table_id LIMIT 10);
 	END IF;
-	RETURN jsonb_build_object('marks', marks, 'schema_differences', schema_differences, 'is_damaged', is_damaged,
+	IF EXISTS (TABLE quorum._lineage) THEN
+		unconfirmed := (SELECT jsonb_build_object('copied_at', min(copied_at), 'due_at', min(due_at))
+			FROM quorum._unconfirmed);
+	END IF;
+	RETURN jsonb_build_object('unconfirmed', unconfirmed, 'marks', marks, 'schema_differences', schema_differences, 'is_damaged', is_damaged,
 		'comparison_round', (SELECT requested_at FROM quorum._comparison WHERE table_id = 0), 'incomparable_tables', incomparable,
 		'comparison_is_due', EXISTS (SELECT FROM quorum._comparison JOIN quorum._comparable USING (table_id) WHERE is_requested OR relation IS NOT NULL),
 		'has_unverified', EXISTS (TABLE quorum._unverified), 'has_staged_rows', EXISTS (TABLE quorum.staged_rows),

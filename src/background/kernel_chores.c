@@ -155,9 +155,10 @@ const Chore kernel_chores[] = {
 	{
 		.name = "compare the copies that may be damaged",
 		.needs = CHORE_NEEDS(JOB),
-		.period_ms = SCHEMA_RECHECK_MS,
 		.rest_factor = 5,
-		.sql = SCHEMA_COPIES_QUERY,
+		.max_rest_ms = SCHEMA_RECHECK_MS,
+		.period_ms = SCHEMA_RECHECK_MS,
+		.run = verify_copies,
 	},
 	{
 		.name = "compare the members' schemas after a repair",

@@ -28,10 +28,27 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		WHERE relkind = 'm' AND only_view IN (0, oid) AND oid NOT IN (TABLE quorum._own_relation) HAVING count(*) > 0
 	), asked AS MATERIALIZED (
 		SELECT names, node_name, log_index, answer::jsonb, failure,
-			NOT (answer::jsonb -> 'unverified')::boolean AND node_id NOT IN (SELECT node_id FROM quorum.difference WHERE table_id = mark_id) AS has_vote
+			(answer::jsonb -> 'unverified')::boolean AS is_unverified,
+			node_id IN (SELECT node_id FROM quorum.difference WHERE table_id = mark_id) AS is_marked
 		FROM views, quorum._ask_members(ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL),
 			format('SELECT json_build_object(''digests'', json_object_agg(name, quorum._view_digest(name)), ''unverified'', %s IN (TABLE quorum._unverified))
 				FROM unnest(%L::text[]) name', mark_id, names), true)
+	), copied AS MATERIALIZED (
+		SELECT node_name, array_agg(source) AS sources FROM views, quorum._sources(ARRAY[mark_id])
+		GROUP BY 1
+	), answer AS MATERIALIZED (
+		SELECT name, node_name, log_index, failure, digest, is_unverified, is_marked,
+			sources || node_name AS kin, '' = ANY (sources || node_name) AS is_last
+		FROM asked LEFT JOIN copied USING (node_name), unnest(names) name,
+			jsonb_extract_path_text(answer, 'digests', name) digest
+	), voter AS (
+		-- Kin that agrees shares one vote and its marks, as in verify_vote.c.
+		SELECT *, NOT is_unverified AND NOT is_marked AND NOT EXISTS (
+			SELECT FROM answer b WHERE (b.name, b.digest) = (a.name, a.digest)
+				AND quorum._are_kin(a.kin, b.kin) AND (b.is_marked
+					OR NOT b.is_unverified AND (b.is_last, b.node_name) < (a.is_last, a.node_name))
+			) AS has_vote
+		FROM answer a
 	), vote AS (
 		SELECT name, node_name, log_index, failure, digest,
 			CASE WHEN digest IS NULL THEN NULL
@@ -39,7 +56,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 					THEN 2 * count(*) FILTER (WHERE has_vote) OVER alike > count(digest) FILTER (WHERE has_vote) OVER of_view
 				WHEN count(digest) OVER of_view = (SELECT count(*) FROM quorum.members WHERE kind <> 'witness')
 					THEN count(*) OVER alike = count(digest) OVER of_view END AS same
-		FROM asked, unnest(names) name, jsonb_extract_path_text(answer, 'digests', name) digest
+		FROM voter
 		WINDOW of_view AS (PARTITION BY name), alike AS (PARTITION BY name, digest)
 	), member AS (
 		SELECT node_id, node_name, bool_or(NOT same) AS differs FROM quorum._members() LEFT JOIN vote USING (node_name) GROUP BY 1, 2

@@ -10,9 +10,7 @@
  * compared again with finer bounds, at a later index, until they are small or
  * stop shrinking.
  *
- * A member that is marked for the table has no vote, nor has one that may have copied
- * it from such a member (unverified.h): their agreement proves nothing. If no member with
- * a vote answers, all members have to, and only unanimity clears them.
+ * verify_vote.c says whose digest counts towards that majority.
  *
  * The findings are written to the log (quorum._mark), so that every member
  * shows them in quorum.differences and the affected member logs them.
@@ -42,8 +40,10 @@
 #include "utils/rel.h"
 #include "utils/wait_event.h"
 
+#include "compat.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "compare/table_digest.h"
 #include "rows/cluster_query.h"
 #include "lib/backend_util.h"
@@ -287,6 +287,7 @@ make_query(List *subjects, bool repair_result, List **table_ids)
 {
 	const TablePart *part = ((Subject *) linitial(subjects))->part;
 	StringInfoData sql;
+	StringInfo	ids = makeStringInfo();
 	ListCell   *lc;
 
 	*table_ids = NIL;
@@ -303,10 +304,15 @@ make_query(List *subjects, bool repair_result, List **table_ids)
 
 		appendStringInfo(&sql, "%s(%u, %s::text[])", lc == list_head(subjects) ? "" : ", ",
 						 subject->table_id, quote_literal_cstr(array_literal(subject->bounds)));
+		appendStringInfo(ids, "%s%u", ids->len > 0 ? "," : "", subject->table_id);
 		*table_ids = lappend_int(*table_ids, (int) subject->table_id);
 	}
 	appendStringInfoString(&sql, ") AS v (id, bounds)");
 	appendStringInfoString(&sql, " UNION ALL SELECT table_id || ' unverified' FROM quorum._unverified");
+	if (cluster_version_at_least(PGQ_V1_4))
+		appendStringInfo(&sql, " UNION ALL SELECT concat_ws(' ', table_id, 'copy', entry, source) "
+						 "FROM quorum._own_sources('{%s}') WHERE EXISTS (TABLE quorum._lineage)",
+						 ids->data);
 	if (repair_result)
 		appendStringInfo(&sql, " UNION ALL SELECT 'resync ' || CASE WHEN good THEN 'good ' ELSE 'failed ' END || message "
 						 "FROM quorum.resync_state WHERE table_id = %u",
@@ -316,8 +322,8 @@ make_query(List *subjects, bool repair_result, List **table_ids)
 
 /* ---------- answers ---------- */
 
-static bool
-same_digest(const Digest *a, const Digest *b)
+bool
+verify_same_digest(const Digest *a, const Digest *b)
 {
 	return a->rows == b->rows && a->first == b->first && a->second == b->second;
 }
@@ -360,6 +366,14 @@ read_cost(Have *have, const Subject *subject, char *row)
 	return rest;
 }
 
+/* Takes the entry at which the member has made a copy, a space, and one source of that copy. */
+static void
+read_source(Have *have, char *words)
+{
+	have->copied_at = strtou64(words, &words, 10);
+	have->sources = lappend(have->sources, words + (*words == ' '));
+}
+
 static void
 take_answer(Subject *subject, MemberAnswer *answer)
 {
@@ -386,6 +400,11 @@ take_answer(Subject *subject, MemberAnswer *answer)
 			have->unverified = true;
 			continue;
 		}
+		if (strncmp(rest, "copy ", strlen("copy ")) == 0)
+		{
+			read_source(have, rest + strlen("copy "));
+			continue;
+		}
 		have->problem = NULL;
 		if (strcmp(rest, "busy") == 0)
 		{
@@ -405,83 +424,10 @@ take_answer(Subject *subject, MemberAnswer *answer)
 	subject->have = lappend(subject->have, have);
 }
 
-/* Do they say the same? */
-static bool
-verify_agree(const Have *a, const Have *b)
-{
-	if (a->hash != NULL && b->hash != NULL && strcmp(a->hash, b->hash) != 0)
-		return false;
-	return a->missing == b->missing && (a->missing || same_digest(&a->total, &b->total));
-}
-
-static bool
-verify_counts(const Have *have)
-{
-	return have->ranges != NULL || have->missing;
-}
-
-static bool
-has_vote(const Have *have)
-{
-	return verify_counts(have) && !have->suspect;
-}
-
-static void
-find_suspects(Subject *subject)
-{
-	const List *marked = internal_sql_column("SELECT node_id FROM quorum.difference "
-											 "WHERE table_id = $1", SQL_INT8(subject->table_id));
-	ListCell   *lc;
-
-	foreach(lc, subject->have)
-	{
-		Have	   *have = lfirst(lc);
-
-		have->suspect = have->node_id != subject->trusted &&
-			(have->unverified || list_member_cstring(marked, psprintf("%u", have->node_id)));
-	}
-}
-
-/* A member that has the right rows, or NULL. */
-static const Have *
-find_right(Subject *subject)
-{
-	int			members;
-	int			answers = 0;
-	int			votes = 0;
-	ListCell   *lc;
-	ListCell   *lc2;
-
-	pfree(node_sql_addresses(true, &members));
-	find_suspects(subject);
-	foreach(lc, subject->have)
-	{
-		answers += verify_counts(lfirst(lc));
-		votes += has_vote(lfirst(lc));
-	}
-	subject->undecided = votes == 0 && answers < members;
-	foreach(lc, subject->have)
-	{
-		int			equal = 0;
-		int			equal_votes = 0;
-
-		foreach(lc2, subject->have)
-		{
-			if (!verify_counts(lfirst(lc)) || !verify_counts(lfirst(lc2)) || !verify_agree(lfirst(lc), lfirst(lc2)))
-				continue;
-			equal++;
-			equal_votes += has_vote(lfirst(lc2));
-		}
-		if (2 * equal_votes > votes || (equal > 0 && equal == answers))
-			return lfirst(lc);
-	}
-	return NULL;
-}
-
 static void
 find_majority(Subject *subject)
 {
-	const Have *right = find_right(subject);
+	const Have *right = verify_find_right(subject);
 	ListCell   *lc;
 	ListCell   *lc2;
 
@@ -504,7 +450,7 @@ find_majority(Subject *subject)
 
 				if (have->ranges == NULL || other->ranges == NULL || (right != NULL && other != right))
 					continue;
-				different |= !same_digest(&have->ranges[i], &other->ranges[i]);
+				different |= !verify_same_digest(&have->ranges[i], &other->ranges[i]);
 				rows = Max(rows, Max(have->ranges[i].rows, other->ranges[i].rows));
 			}
 			if (!different)
@@ -733,6 +679,21 @@ query_large_objects(Subject *subject)
 		}
 		subject->have = lappend(subject->have, have);
 	}
+	if (subject->have == NIL || !catalog_version_at_least(PGQ_V1_4))
+		return;
+	foreach_ptr(char *, row, internal_sql_rows("SELECT node_name, entry || ' ' || source "
+											   "FROM quorum._sources('{0}')"))
+	{
+		foreach_ptr(Have, have, subject->have)
+			if (strcmp(have->node_name, row[0]) == 0)
+				read_source(have, row[1]);
+	}
+}
+
+static uint64
+later_entry(uint64 one, uint64 other)
+{
+	return Max(one, other);
 }
 
 /* Marks them like a table. The index of that entry, or 0. */
@@ -755,13 +716,7 @@ verify_large_objects(ReturnSetInfo *result, bool marked)
 					(errmsg("the large objects of member \"%s\" are not those of the majority", have->node_name),
 					 errhint("Call quorum.resync_large_objects() on a member that has the right ones.")));
 	}
-	return marked ? verify_mark_table(&subject) : 0;
-}
-
-static uint64
-later_entry(uint64 one, uint64 other)
-{
-	return Max(one, other);
+	return later_entry(verify_confirm_copies(&subject), marked ? verify_mark_table(&subject) : 0);
 }
 
 /*
@@ -803,6 +758,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 			ereport(WARNING,
 					(errmsg("table %s is not the same on all members", subject->name),
 					 errhint("See quorum.differences; quorum.resync_table repairs a member's table.")));
+		last = later_entry(last, verify_confirm_copies(subject));
 		if (differs || marked)
 			last = later_entry(last, verify_mark_table(subject));
 	}
@@ -867,15 +823,16 @@ void
 verify_repaired(Oid relid, uint64 index, uint32 node, const char *name, uint32 source)
 {
 	Subject    *subject = verify_make_subject(verify_table_id(relid), relid);
-	uint64		marked = 0;
+	uint64		marked;
 	ListCell   *lc;
 
 	subject->trusted = source;
 	wait_for_member(node, name, index);
 	set_bounds(subject, verify_sample(subject, NULL, RANGES));
 	verify_compare(list_make1(subject), true);
+	marked = verify_confirm_copies(subject);
 	if (has_marks())
-		marked = verify_mark_table(subject);
+		marked = later_entry(marked, verify_mark_table(subject));
 	(void) node_wait_applied(marked, node_monotonic_us() + MARK_WAIT_US);
 	foreach(lc, subject->have)
 	{

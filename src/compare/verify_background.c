@@ -41,11 +41,13 @@
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
 #include "node/databases/surveyed.h"
+#include "compare/schema_check.h"
 #include "compare/table_digest.h"
 #include "compare/verify.h"
 #include "compare/verify_background.h"
 #include "node/node.h"
 #include "node/status.h"
+#include "node/version.h"
 #include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_request_comparison);
@@ -56,6 +58,10 @@ PG_FUNCTION_INFO_V1(quorum_compare_next_part);
 #define ABSENCE_US			(30 * USECS_PER_SEC)	/* see members_to_compare() */
 #define MAX_LAG_US			(2 * USECS_PER_SEC)
 #define POLL_MS				10
+#define COPIES_MS			1000
+
+#define DATABASES_WITH_COPIES "database IN (SELECT database FROM quorum._unconfirmed_elsewhere " \
+	"WHERE due_at <= now() AND quorum._can_confirm())"
 
 /* The size of a step. It holds a snapshot and a lock, and pauses applying for a round trip. */
 #define STEPS_PER_SECOND	2
@@ -494,4 +500,31 @@ verify_background_step(ChoreRun *run)
 	pace->asked_us = node_monotonic_us();
 	(void) chore_sql(run, has_requested ? next_step_query(steps++) :
 					 "SELECT quorum._request_comparison()");
+}
+
+/* ---------- this member's copies ---------- */
+
+/*
+ * Compares what this member has copied (copy/unverified.h). A copy changes the applied index, so
+ * an idle chore is soon due after one. The older doubts of further databases are left to
+ * schema_check_further_findings().
+ */
+void
+verify_copies(ChoreRun *run)
+{
+	uint64		tried = 0;
+
+	WAIT_POINT("copies-compared");
+	(void) chore_sql(run, SCHEMA_COPIES_QUERY);
+	if (published_cluster_version() >= PGQ_V1_4 && !member_is(MEMBER_WITNESS))
+	{
+		tried = chore_sql(run, "SELECT quorum._compare_copies()");
+		if (surveys_are_kept())
+			tried += chore_sql(run, psprintf("SELECT %s", surveyed_visit((uint32) run->count,
+																		 DATABASES_WITH_COPIES,
+																		 "'SELECT quorum._compare_copies()'")));
+	}
+	run->period_ms = tried > 0 ? POLL_MS : COPIES_MS;
+	run->idle_ms = SCHEMA_RECHECK_MS;
+	run->is_idle = tried == 0;
 }

@@ -18,4 +18,7 @@ extern void verify_background_shmem_init(void);
 extern bool verify_background_plan(ChoreRun *run);
 extern void verify_background_step(ChoreRun *run);
 
+/* The chore that compares this member's copies. */
+extern void verify_copies(ChoreRun *run);
+
 #endif							/* PGQ_VERIFY_BACKGROUND_H */

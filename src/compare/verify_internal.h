@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * verify_internal.h
- *		The comparison of one table, as verify.c and verify_part.c share it.
+ *		The comparison of one table, as the files of quorum.verify() share it.
  *
  *-------------------------------------------------------------------------
  */
@@ -27,6 +27,9 @@ typedef struct Have
 	bool		missing;		/* the table does not exist there */
 	bool		unverified;
 	bool		suspect;		/* that, or marked: it has no vote */
+	List	   *sources;		/* of its unconfirmed copy (copy/unverified.h), by name */
+	uint64		copied_at;		/* the entry of that copy, or 0 */
+	bool		votes;			/* for itself, and for its kin that agrees */
 	bool		differs;
 	List	   *different;		/* of ranges, by number */
 	char	   *repair_result;	/* of its last repair, if requested */
@@ -47,6 +50,7 @@ typedef struct Subject
 	bool		refine;
 	bool		split;			/* no majority */
 	bool		undecided;		/* a member that could decide has not answered */
+	bool		is_confirmed;	/* two independent members have the right rows, or all do */
 	uint32		trusted;		/* has a vote in any case; or 0 */
 	List	   *have;
 	bool		altered;		/* a member has seen a schema change after `index` */
@@ -62,5 +66,17 @@ extern void verify_query_digests(List *subjects, bool repair_result);
 extern bool verify_refine(Subject *subject);
 extern bool verify_covers_whole_table(const Subject *subject);
 extern uint64 verify_mark_table(const Subject *subject);
+extern bool verify_same_digest(const Digest *a, const Digest *b);
+
+/* ---------- verify_vote.c ---------- */
+
+extern bool verify_counts(const Have *have);
+extern bool verify_agree(const Have *a, const Have *b);
+
+/* A member that has the right rows, or NULL. */
+extern const Have *verify_find_right(Subject *subject);
+
+/* Tells the members whose copies the comparison has confirmed. The entry's index, or 0. */
+extern uint64 verify_confirm_copies(const Subject *subject);
 
 #endif							/* PGQ_VERIFY_INTERNAL_H */

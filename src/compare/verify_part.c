@@ -71,6 +71,8 @@ verify_part(uint32 table_id, Oid relid, const TablePart *part, List *members, Pa
 		if (outcome->problem != NULL)
 			return;
 		outcome->rows = (int64) ((Have *) linitial(subject->have))->total.rows;
+		if (round == 1)
+			(void) verify_confirm_copies(subject);
 		if (!changes_marks(subject))
 			return;
 

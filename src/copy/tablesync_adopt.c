@@ -68,9 +68,7 @@ tablesync_adopt(TablesyncSource *source)
 	ereport(LOG,
 			(errmsg("pg_quorum: this server's tables are at entry " UINT64_FORMAT ", and member \"%s\" still has the log from there; nothing is copied",
 					point.index, source->sql.name)));
-	tablesync_begin();
-	unverified_note_copy();
-	tablesync_end();
+	unverified_note_adoption();
 	node_unpublish_after(node_applied_index());
 	node_tablesync_loaded(&point);
 	node_tablesync_done(&point);

@@ -166,5 +166,5 @@ tablesync_load_state(const TablesyncSource *source)
 	CommandCounterIncrement();
 	if (!member_is(MEMBER_WITNESS))
 		tablesync_load_large_objects(conn);
-	unverified_note_copy();
+	unverified_note_copy(source);
 }

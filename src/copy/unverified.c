@@ -9,9 +9,15 @@
 
 #include "utils/array.h"
 
+#include "compat.h"
+#include "lib/background_job.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "copy/tablesync_internal.h"
 #include "copy/unverified.h"
+#include "node/databases/databases.h"
 #include "node/node.h"
+#include "node/version.h"
 
 /* How far the cluster was when the copy was complete, or at a doubtful repair. */
 static int64 copied_at = 0;
@@ -23,13 +29,74 @@ note_position(void)
 											"FROM quorum._members()"), NULL, 10);
 }
 
+/* In the database of this process. */
+static void
+note_copy_here(const char *source, uint64 index)
+{
+	Assert(!member_is(MEMBER_WITNESS));
+	(void) internal_sql_value("INSERT INTO quorum._unverified SELECT table_id FROM quorum.difference ON CONFLICT DO NOTHING");
+
+	/* A server that joins a cluster without any rows has copied nothing. */
+	if (catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._note_lineage(NULL, ARRAY[$1], $2) WHERE $3 "
+								  "OR EXISTS (TABLE quorum._large_object) OR EXISTS (SELECT FROM "
+								  "quorum._copied_relations(NULL) r WHERE r <> 'pg_largeobject'::regclass)",
+								  SQL_TEXT(source), SQL_INT8(index), SQL_BOOL(node_applied_index() != 0));
+}
+
 void
-unverified_note_copy(void)
+unverified_note_copy(const TablesyncSource *source)
 {
 	if (member_is(MEMBER_WITNESS))
 		return;
-	(void) internal_sql_value("INSERT INTO quorum._unverified SELECT table_id FROM quorum.difference ON CONFLICT DO NOTHING");
+	Assert(source->sql.name[0] != '\0');
+	note_copy_here(source->sql.name, source->point.index);
 	note_position();
+}
+
+/* A DatabaseVisitor. A new database may lack the extension as yet, and then has no rows. */
+static char *
+note_adoption_here(const char *unused)
+{
+	jobworker_start_xact();
+	if (OidIsValid(relid_by_name("quorum", "_unverified")))
+		note_copy_here(UNKNOWN_SOURCE, node_applied_index());
+	jobworker_commit_xact();
+	return NULL;
+}
+
+void
+unverified_note_adoption(void)
+{
+	List	   *databases;
+	MemoryContext caller = CurrentMemoryContext;
+
+	if (member_is(MEMBER_WITNESS))
+		return;
+	tablesync_begin();
+	note_copy_here(UNKNOWN_SOURCE, node_applied_index());
+	note_position();
+	MemoryContextSwitchTo(caller);
+	databases = further_databases();
+	tablesync_end();
+	foreach_oid(database, databases)
+		(void) database_visit(database, note_adoption_here, "");
+}
+
+void
+unverified_note_repair(const TablesyncSource *source, uint32 table_id)
+{
+	const char *inherited = "{}";
+
+	if (!catalog_version_at_least(PGQ_V1_4))
+		return;
+	if (published_cluster_version() >= PGQ_V1_4)
+		inherited = member_value(member_query(source->conn,
+											  psprintf("SELECT ARRAY(SELECT source FROM "
+													   "quorum._own_sources('{%u}'))", table_id)), 0, 0);
+	(void) internal_sql_value("SELECT quorum._note_lineage($1::int, $2::text[] || $3, $4)",
+							  SQL_INT8(table_id), SQL_TEXT(inherited), SQL_TEXT(source->sql.name),
+							  SQL_INT8(source->point.index));
 }
 
 void

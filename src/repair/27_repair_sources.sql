@@ -42,6 +42,9 @@ $$;
 --	- For a rebuild, any member may confirm a table, the target too. A table that none confirms
 --	  counts against the candidate only if a third member has answered, and so has other rows.
 --
+-- The word of the candidate's kin (copy/unverified.h) confirms nothing. A rebuild does without
+-- confirmation if no member has other rows. A target that cannot read its table may have some.
+--
 -- The comparison sorts each table's keys, which the temp_file_limit of clients' sessions must not
 -- prevent.
 CREATE FUNCTION quorum._confirmed_here(candidates text[], target text, of_table integer) RETURNS text[]
@@ -50,14 +53,34 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET temp_file_limit = -1 AS $
 		SELECT v.* FROM (
 			SELECT relid FROM quorum.replicated_table WHERE table_id = of_table AND relid IS NOT NULL
 			UNION ALL SELECT NULL WHERE of_table IS NULL) t, quorum.verify(relid) v
-		WHERE digest IS NOT NULL OR of_table IS NOT NULL
+		WHERE digest IS NOT NULL OR of_table IS NOT NULL OR v.node_name = target
+			AND target IN (SELECT node_name FROM quorum._members() WHERE stopped_index IS NULL)
+	), named AS MATERIALIZED (
+		SELECT table_id, format('%I.%I', nspname, relname) AS table_name
+		FROM quorum.replicated_table JOIN pg_class c ON c.oid = relid
+		JOIN pg_namespace n ON n.oid = relnamespace WHERE table_id = coalesce(of_table, table_id)
+		UNION ALL SELECT 0, 'large objects' WHERE of_table IS NULL
+		UNION ALL SELECT 2147483647, oid::regclass::text FROM pg_class
+		WHERE relkind = 'm' AND of_table IS NULL
+	), copied AS (
+		-- The comparison has to come first, because it confirms copies.
+		SELECT table_name, node_name, array_agg(source) AS sources
+		FROM quorum._sources(ARRAY(SELECT DISTINCT table_id FROM named
+			WHERE (SELECT count(*) FROM compared) > 0)) JOIN named USING (table_id) GROUP BY 1, 2
+	), answer AS MATERIALIZED (
+		SELECT table_name, node_name, digest, sources || node_name AS kin
+		FROM compared LEFT JOIN copied USING (table_name, node_name)
 	)
 	SELECT array_agg(name ORDER BY place) FROM unnest(candidates) WITH ORDINALITY c(name, place)
 	WHERE NOT EXISTS (
-		SELECT FROM compared own LEFT JOIN compared other ON other.table_name = own.table_name AND other.node_name <> name
+		SELECT FROM answer own LEFT JOIN answer other ON other.table_name = own.table_name AND other.node_name <> name
 		WHERE own.node_name = name GROUP BY own.table_name
-		HAVING bool_or(other.digest = own.digest AND (of_table IS NULL OR other.node_name <> target)) IS NOT TRUE
-			AND (of_table IS NOT NULL OR bool_or(other.node_name <> target)))
+		HAVING CASE WHEN of_table IS NULL
+			THEN bool_or(other.digest = own.digest AND NOT quorum._are_kin(own.kin, other.kin)) IS NOT TRUE
+				AND bool_or(other.node_name <> target)
+				AND bool_or(other.digest IS DISTINCT FROM own.digest)
+			ELSE bool_or(other.digest = own.digest AND other.node_name <> target
+				AND NOT quorum._are_kin(own.kin, other.kin)) IS NOT TRUE END)
 $$;
 
 -- The first candidate that is confirmed in the table's database, or for a rebuild in all. NULL if there is none.

@@ -351,6 +351,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, RepairAt
 	check_no_prepared_has_ended(&source, relid);
 	if (member_query(source.conn, doubt_query(table_id, node))->n > 0)
 		unverified_note_doubtful_repair(table_id);
+	unverified_note_repair(&source, table_id);
 
 	internal_sql_begin(&saved);
 	(void) set_config_option("lock_timeout", psprintf("%d", lock_timeout_ms()), PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
@@ -812,6 +813,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 	List	   *parties;
 	RepairMember *source;
 	List	   *targets;
+	uint32		vouched;
 	ListCell   *lc;
 
 	if (PG_ARGISNULL(0))
@@ -852,12 +854,15 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 			PG_RETURN_VOID();
 		}
 	}
+
+	/* The caller's word overrules only a doubt from before the repair, not what is found after it. */
+	vouched = from != NULL && !is_trusted(source, table_id) ? source->node_id : 0;
 	foreach(lc, targets)
 	{
 		const RepairMember *target = lfirst(lc);
 
 		verify_repaired(relid, put_in_log(table_id, target, source), target->node_id, target->name,
-						from != NULL ? source->node_id : 0);
+						vouched);
 	}
 	(void) internal_sql_get_result("SELECT count(*) FROM quorum._compare_schemas()");
 	PG_RETURN_VOID();

@@ -44,6 +44,7 @@ const LogCommandInfo kernel_commands[LOG_NO_COMMAND] = {
 	[LOG_BEGIN_COMPARISON] = {"_begin_comparison"},
 	[LOG_CLUSTER_QUERY_BARRIER] = {"_cluster_query_barrier",.stands_alone = true,
 	.is_preliminary = true},
+	[LOG_CONFIRM_COPIES] = {"_confirm_copies"},
 	[LOG_FINISH_INDEX_JOBS] = {"_finish_index_jobs",.stands_alone = true},
 	[LOG_MARK] = {"_mark"},
 	[LOG_NOTE_COMPARISON] = {"_note_comparison"},

@@ -297,9 +297,7 @@ WITH s AS MATERIALIZED (
 	UNION ALL
 	SELECT 9, * FROM quorum._repair_health
 	UNION ALL
-	SELECT 9, 'copies', node_name, 'warning', 'it has copied tables that differ on some member, and these are not compared yet',
-		'It compares them by itself, once a member that is not marked in quorum.differences answers.'
-	FROM s WHERE EXISTS (TABLE quorum._unverified) OR EXISTS (SELECT FROM quorum._surveyed WHERE has_unverified)
+	SELECT 9, * FROM quorum._copy_health
 	UNION ALL
 	SELECT 9, 'schema', node_name, 'critical',
 		array_to_string((array_agg(object || ' ' || problem || place ORDER BY place, object))[:10], ', ') ||

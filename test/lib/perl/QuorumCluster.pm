@@ -839,12 +839,30 @@ sub poll_no_quorum
 	return poll(sub { $self->ask($node, 'SELECT has_quorum FROM quorum.status') eq 'f' }) ? 1 : 0;
 }
 
+# Waits until the members have confirmed what they have copied in this database, and returns whether
+# they have. Tables with a mark do not count. Nothing is awaited while a member cannot take part.
+sub copies_confirmed
+{
+	my ($self) = @_;
+	my $state = q(SELECT CASE WHEN NOT EXISTS (SELECT FROM quorum._unconfirmed
+			WHERE table_id NOT IN (SELECT table_id FROM quorum.difference)) THEN 'confirmed'
+		WHEN (SELECT has_quorum FROM quorum.status) AND NOT EXISTS (SELECT FROM quorum.members
+			WHERE kind <> 'witness' AND (NOT reachable OR stopped_index IS NOT NULL)) THEN 'due' END);
+	my @states;
+
+	return 0 if grep { -e $_->data_dir . '/wait_points/copies-compared' } $self->nodes;
+	poll(sub { !grep { $_ eq 'due' } @states = map { $self->ask($_, $state) } $self->alive });
+	return !grep { $_ ne 'confirmed' } @states;
+}
+
 # Change a replicated table on one server only, as a broken disk might: the
-# triggers that would notice are away while it is done.
+# triggers that would notice are away while it is done. Copies are confirmed first, or else the
+# other members might not outvote this one.
 sub behind_the_back
 {
 	my ($self, $node, $sql) = @_;
 
+	$self->copies_confirmed;
 	$self->wait_until('nobody else is in the way', sub {
 		my ($state, undef, $err) = $self->try_sql($node, qq(SET quorum.replicate_ddl = off; BEGIN;
 			UPDATE pg_trigger SET tgenabled = 'D' WHERE tgname LIKE '!pg_quorum%';

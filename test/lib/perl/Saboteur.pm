@@ -190,6 +190,25 @@ sub harm_random_row
 	return $table && eval { $self->{cluster}->behind_the_back($node, $delete) } && $self->note_deed($node, $delete);
 }
 
+# ---------- files ----------
+
+# Stops the server, zeroes that page of the relation's file or cuts the file off before that page,
+# and starts the server. PostgreSQL takes a page of zeros for a new one, also with checksums.
+sub damage_file
+{
+	my ($cluster, $node, $relation, $how, $block) = @_;
+	my $path = $node->data_dir . '/' . run($node, "SELECT pg_relation_filepath('$relation')");
+
+	$node->stop('fast');
+	-s $path > $block * $PAGE_BYTES or croak "$relation has no block $block";
+	open my $file, '+<:raw', $path or croak "$path: $!";
+	seek $file, $block * $PAGE_BYTES, 0;
+	($how eq 'zeroed' ? print $file "\0" x $PAGE_BYTES : truncate $file, $block * $PAGE_BYTES)
+	  or croak "$path: $!";
+	close $file or croak "$path: $!";
+	$cluster->restart($node);
+}
+
 # ---------- resources ----------
 
 # The server may be down.
