@@ -86,12 +86,15 @@ has_stopped(PGconn *conn, uint32 node)
 /*
  * Returns the tables that are in doubt on that member. The columns are the table, whether it is
  * marked as different on our member too, and "known" or "suspected". The tables that are not marked
- * here come first, so the first row tells whether we have anything to lose.
+ * here come first, so the first row tells whether we have anything to lose. Our mark does not count
+ * if all members have one: that is a tie, and our rows may be the right ones.
  */
 static MemberRows *
 marked_tables(PGconn *conn, uint32 node)
 {
-	return member_query(conn, psprintf("SELECT rel, rel IN (SELECT rel FROM quorum.differences WHERE node_id = %u), how "
+	return member_query(conn, psprintf("SELECT rel, rel IN (SELECT rel FROM quorum.differences GROUP BY rel "
+									   "HAVING bool_or(node_id = %u) AND count(*) < (SELECT count(*) "
+									   "FROM quorum.members WHERE kind <> 'witness')), how "
 									   "FROM (SELECT rel, 'known' FROM quorum.differences WHERE node_id = %u "
 									   "UNION ALL SELECT *, 'suspected' "
 									   "FROM (" UNVERIFIED_TABLES ") u) m(rel, how) "
