@@ -244,6 +244,16 @@ const Chore kernel_chores[] = {
 		.run = surveys_take_prompt,
 	},
 	{
+		.name = "note this member's damage",
+		.worker = CHORE_IN_SCHEDULER,
+		.needs = CHORE_NEEDS_DATA,
+		.period_ms = 500,
+		.plan = heal_plan_damage,
+		.run = heal_note_damage,
+		.in_transaction = true,
+		.is_quiet = true,
+	},
+	{
 		/* Temporary tables can change the catalogs all the time. */
 		.name = "survey a further database whose catalogs have changed",
 		.worker = CHORE_IN_SCHEDULER,

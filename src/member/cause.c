@@ -11,6 +11,7 @@
 
 #include "lib/shared_part.h"
 #include "member/cause.h"
+#include "member/damage.h"
 
 #define SOURCES		(CAUSES_OF_APPLY_WORKER + 1)
 
@@ -33,6 +34,7 @@ static const struct
 	{CAUSE_DISK_FULL, "disk full", NULL},
 	{CAUSE_REBUILD, "rebuild", NULL},
 	{CAUSE_REPAIR_IS_OFF, "repair is off", NULL},
+	{CAUSE_DAMAGED_FILES, "damaged files", NULL},
 	{CAUSE_FAILURE, "failure", NULL},
 };
 

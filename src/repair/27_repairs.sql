@@ -38,7 +38,8 @@ BEGIN
 END
 $$;
 
--- The same for all databases, gravest first. Of many marked tables we return those whose last repair
+-- The same for all databases, gravest first, and the kind "files" for a table that is unreadable.
+-- Of many marked tables we return those whose last repair
 -- is longest ago, so that a few that cannot be repaired do not hide the others. A survey only says
 -- where to look: if its findings were out of date, a repair that has worked would seem to have failed.
 CREATE FUNCTION quorum._findings(stop_reason text, stop_schema text, stop_table text, stop_database oid,
@@ -51,6 +52,10 @@ BEGIN
 	RETURN QUERY
 	SELECT * FROM (
 		SELECT 0::oid AS database, * FROM quorum._local_findings(stop_reason, stop_schema, stop_table) WHERE NOT stop_is_further
+		UNION ALL
+		SELECT 0, 'files', NULL, NULL, format('the files of %s%s are damaged: %s', table_name,
+			quorum._in_database(database), error), false
+		FROM quorum._damage WHERE step = 'rebuild'
 		UNION ALL
 		SELECT CASE WHEN table_id IS NULL THEN 0 ELSE database END, kind, table_id, table_name,
 			cause || CASE kind WHEN 'stop' THEN '' ELSE quorum._in_database(database) END, is_of_rows
@@ -79,6 +84,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 			format('it has had three %s within quorum.auto_repair_interval', coalesce('repairs of table ' || max(table_name), 'attempts at a rebuild')) ||
 			coalesce(', and the last has failed: ' || (array_agg(CASE outcome WHEN 'failed' THEN detail END ORDER BY id DESC))[1], '') END
 	FROM quorum._repair WHERE node_id = node AND table_id IS NOT DISTINCT FROM of_table AND database = of_database AND NOT requested
+		AND method <> 'reindex'
 $$;
 
 -- True if this very cause has come back after a successful copy of the table. Only members of the
@@ -135,9 +141,17 @@ BEGIN
 	END IF;
 
 	-- The history is read on the source, since ours is out of date if we have stopped applying.
-	obstacle := quorum._ask_member(source, format($q$SELECT coalesce(quorum._repair_limit(%1$s, %2$L, %3$L, %4$L, %5$L),
-			'it waits for the repair of member "' || quorum._turn_holder(%1$s, false) || '"')$q$,
+	obstacle := quorum._ask_member(source, format('SELECT quorum._repair_limit(%s, %L, %L, %L, %L)',
 		me.node_id, table_id, cause, to_json(clock_timestamp() - current_setting('quorum.auto_repair_interval')::interval) #>> '{}', database));
+	-- The copies are used up. If the last has failed on this member's rows, files or schema, a
+	-- rebuild is the next remedy. It would not help against a lock, a full disk or a user's function.
+	IF obstacle IS NOT NULL AND quorum._ask_database(database, format(
+		'SELECT max(code) FROM quorum.resync_state WHERE table_id = %L', table_id)) ~ '^(22|23|42|XX)'
+	THEN
+		RETURN quorum._try_repair(NULL, NULL, cause, is_of_rows, may_rebuild);
+	END IF;
+	obstacle := coalesce(obstacle, 'it waits for the repair of member "' ||
+		quorum._ask_member(source, format('SELECT quorum._turn_holder(%s, false)', me.node_id)) || '"');
 	-- Only an administrator may decide to give up what exists on this server alone.
 	IF obstacle IS NULL AND table_id IS NULL THEN
 		obstacle := 'a rebuild would lose ' || quorum._rebuild_losses(quorum._ask_member(source, 'SELECT quorum._schema_listing()')::json);
@@ -277,7 +291,8 @@ SELECT 'repair' AS check_name, m.node_name,
 		WHEN obstacle IS NOT NULL THEN 'cannot heal: ' || obstacle
 		WHEN r.outcome = 'failed' THEN
 			format('%scould not be %s: %s', CASE WHEN NOT is_faulty THEN 'has no known fault now, but ' END, done, shown.detail)
-		ELSE format('was %s from "%s" at %s: %s', done, r.source, date_trunc('second', r.ended), concat_ws('; ', shown.cause, shown.detail)) END AS detail,
+		ELSE format('was %s%s at %s: %s', done,
+			CASE WHEN r.method <> 'reindex' THEN format(' from "%s"', r.source) END, date_trunc('second', r.ended), concat_ws('; ', shown.cause, shown.detail)) END AS detail,
 	CASE WHEN r.failure IS NOT NULL THEN
 			'It has no usable tables until then, and keeps trying. Remove the cause on that member, for example by enlarging a full volume; its server log has more. '
 			'Otherwise give it a new data directory, and call quorum.join_cluster() with replace => true.'
@@ -291,7 +306,8 @@ CROSS JOIN LATERAL (
 		UNION ALL SELECT node_id FROM quorum._all_schema_differences WHERE problem <> 'is invalid')
 ) f(is_faulty)
 LEFT JOIN (
-	SELECT DISTINCT ON (node_id) *, coalesce('given the rows of ' || table_name, 'rebuilt') AS done FROM quorum._known_repair
+	SELECT DISTINCT ON (node_id) *, CASE method WHEN 'reindex' THEN 'given new indexes of ' || table_name
+		ELSE coalesce('given the rows of ' || table_name, 'rebuilt') END AS done FROM quorum._known_repair
 	WHERE outcome = 'running' OR ended > now() - interval '1 day' ORDER BY node_id, id DESC NULLS FIRST
 ) r ON r.node_id = m.node_id
 CROSS JOIN LATERAL (SELECT quorum._visible_detail(r.cause, false), quorum._visible_detail(r.detail, r.outcome = 'failed')) shown(cause, detail)

@@ -7,7 +7,8 @@
  *
  *	what is wrong							action
  *	a lock; a lack of resources or files	the apply worker retries; nothing is copied
- *	a missing or duplicate row; a mark		quorum.resync_table() (repair.c)
+ *	an error of corruption					REINDEX, and then further steps (27_repair_steps.sql)
+ *	a missing or duplicate row; a mark		REINDEX, and quorum.resync_table() (repair.c)
  *	another error of data or schema			a rebuild (copy/tablesync_rebuild.c)
  *	a schema that differs					a rebuild
  *	a split history; an unknown SQLSTATE	the apply worker retries; nothing is copied
@@ -39,10 +40,12 @@
 #include "lib/shared_part.h"
 #include "lib/unreadable.h"
 #include "lib/wait_point.h"
+#include "member/damage.h"
 #include "repair/heal.h"
 #include "copy/tablesync.h"
 #include "node/remote/member_conn.h"
 #include "node/status.h"
+#include "node/version.h"
 #include "repair/repair.h"
 #include "rows/internal_entry.h"
 
@@ -167,6 +170,7 @@ heal_note_stop(const char *reason, const ErrorData *edata, bool is_of_log)
 
 	if (edata != NULL)
 	{
+		damage_note_error(edata);
 		strlcpy(stop.reason, reason,
 				pg_mbcliplen(reason, (int) strlen(reason), NODE_DETAIL_LEN - 1) + 1);
 		stop.database = my_database_number();
@@ -236,9 +240,18 @@ heal_fill_report(NodeReport *report)
 	SpinLockRelease(&shared->mutex);
 	if (report->repair_obstacle[0] != '\0' && !quorum_auto_repair)
 		report->causes |= CAUSE_REPAIR_IS_OFF;
+	if (damage_is_in_files())
+		report->causes |= CAUSE_DAMAGED_FILES;
 }
 
 /* ---------- one round ---------- */
+
+/* Calls a function of 27_repair_steps.sql, which the catalog of the last release lacks. */
+static const char *
+call_step(const char *query)
+{
+	return catalog_version_at_least(PGQ_V1_4) ? jobworker_value(query) : "";
+}
 
 /* What is wrong with this member, as a list of findings, the gravest first. */
 static List *
@@ -325,6 +338,7 @@ repair_table_now(void)
 							   "format('SELECT quorum._take_turn(%L, false)', to_json(o))) "
 							   "FROM quorum._own_repair o");
 		is_taking_turn = false;
+		(void) call_step("SELECT quorum._examine_copied_table()");
 		(void) jobworker_value("SELECT quorum._repair_table()");
 	}
 	PG_CATCH();
@@ -337,6 +351,8 @@ repair_table_now(void)
 
 	/* If the entry still fails, the apply worker says so again, and the delay begins again. */
 	heal_note_stop(NULL, NULL, false);
+	if (edata != NULL && !is_taking_turn)
+		(void) call_step("SELECT quorum._examine_copied_table('the copy has failed')");
 }
 
 /*
@@ -344,14 +360,23 @@ repair_table_now(void)
  * is wrong, or has been until now.
  */
 static bool
-heal_round(void)
+heal_round(ChoreRun *run)
 {
 	static int64 found_us = 0;	/* since when there have been findings; 0: there are none */
-	const char *obstacle = "";
 	const char *method = running_repair();
+	const char *obstacle = method == NULL ? call_step("SELECT quorum._treat_damage()") : "";
 	const Stop	stop = current_stop();
-	List	   *findings = method == NULL ? read_findings(&stop) : NIL;
+	List	   *findings;
 	ListCell   *lc;
+
+	/* A smaller remedy has taken a step, and may have removed the cause of the stop. */
+	if (obstacle == NULL)
+	{
+		heal_note_stop(NULL, NULL, false);
+		run->has_more = true;
+		return true;
+	}
+	findings = method == NULL ? read_findings(&stop) : NIL;
 
 	/*
 	 * The repair of a table begins and ends within one round. If one is still running now, a crash
@@ -391,7 +416,7 @@ heal_round(void)
 		return true;
 	}
 	set_obstacle(obstacle);
-	return findings != NIL || method != NULL;
+	return findings != NIL || method != NULL || obstacle[0] != '\0';
 }
 
 bool
@@ -407,13 +432,15 @@ heal_plan(ChoreRun *run)
 
 	/* New findings mostly come with an entry, so a sound member looks less often without one. */
 	run->idle_ms = member_is(MEMBER_CANNOT_APPLY) ? ROUND_MS : IDLE_ROUND_MS;
+	if (damage_is_in_files())
+		run->is_idle = false;
 	return true;
 }
 
 void
 heal_run(ChoreRun *run)
 {
-	run->is_idle = !heal_round();
+	run->is_idle = !heal_round(run);
 }
 
 /*

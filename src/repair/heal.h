@@ -32,6 +32,10 @@ extern bool heal_plan(ChoreRun *run);
 extern void heal_run(ChoreRun *run);
 extern void heal_failed(ChoreRun *run, const ErrorData *edata);
 
+/* The scheduler's chore that notes damaged files, and tells readers whether to stay away. */
+extern bool heal_plan_damage(ChoreRun *run);
+extern void heal_note_damage(ChoreRun *run);
+
 /* In the Raft worker. */
 extern void heal_fill_report(NodeReport *report);
 

@@ -295,6 +295,8 @@ WITH s AS MATERIALIZED (
 	UNION ALL
 	SELECT 9, * FROM quorum._comparison_health
 	UNION ALL
+	SELECT 9, * FROM quorum._damage_health
+	UNION ALL
 	SELECT 9, * FROM quorum._repair_health
 	UNION ALL
 	SELECT 9, 'copies', node_name, 'warning', 'it has copied tables that differ on some member, and these are not compared yet',

@@ -27,6 +27,7 @@
 #include "features/writer/writer_internal.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
+#include "member/damage.h"
 #include "member/permits.h"
 #include "node/databases/surveyed.h"
 #include "node/databases/database_news.h"
@@ -398,6 +399,14 @@ check_sessions(SelfCheck *check)
 	if (is_appointed(check) && check->appointment->since != check->judged_since)
 		session_errors_begin_again();
 	check->judged_since = check->appointment->since;
+
+	/* Damage that has been traced to a table counts until the table is well, and no longer. */
+	if (damage_is_in_files())
+	{
+		add_finding(&check->finding, OBSTACLE_FILES, "");
+		session_errors_begin_again();
+		check->quarantine_until_us = 0;
+	}
 	persist = session_errors_persist();
 	if (is_appointed(check))
 		check->quarantine_until_us = persist ? check->now_us + QUARANTINE_US : 0;

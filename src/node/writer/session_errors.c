@@ -14,6 +14,7 @@
 #include "lib/monotonic.h"
 #include "lib/shared_part.h"
 #include "lib/own_error.h"
+#include "member/damage.h"
 #include "node/databases/databases.h"
 #include "node/writer/session_errors.h"
 #include "node/writer/writer.h"
@@ -61,17 +62,18 @@ could_role_cause(int error_number)
 		error_number == ENOMEM || error_number == ENOENT;
 }
 
-/* Goes by the source file, since a role's function can raise any SQLSTATE. */
+/*
+ * Goes by the source file, since a role's function can raise any SQLSTATE. A role can also make a
+ * sound server read past the end of a file, so that error counts only by way of member/damage.h.
+ */
 static bool
 is_of_servers_making(const ErrorData *edata)
 {
 	if (error_comes_from(edata, "md.c"))
 		return edata->message_id != NULL && strstr(edata->message_id, "%m") != NULL && !could_role_cause(edata->saved_errno);
-	if (error_comes_from(edata, "bufmgr.c"))
-		return edata->sqlerrcode == ERRCODE_DATA_CORRUPTED;
 	if (error_comes_from(edata, "multixact.c"))
 		return edata->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED;
-	return false;
+	return damage_is_shown_by(edata);
 }
 
 /*

@@ -80,6 +80,8 @@ static const struct
 	"Start its standbys, or remove the setting there and reload it."},
 	[OBSTACLE_DATABASE] = {WRITER_FLAWED, "it cannot examine a database",
 	"Its server log says why. Clients may be unable to use that database there."},
+	[OBSTACLE_FILES] = {WRITER_DAMAGED, "it has damaged files",
+	"See the check \"files\" in quorum.health."},
 };
 
 /* The writer worker writes this, under the mutex. After a crash it reads the marks again. */

@@ -66,7 +66,8 @@ typedef enum WriterObstacle
 	OBSTACLE_READ_ONLY,
 	OBSTACLE_INDEX,
 	OBSTACLE_STANDBYS,
-	OBSTACLE_DATABASE
+	OBSTACLE_DATABASE,
+	OBSTACLE_FILES
 } WriterObstacle;
 
 /* The judgment of one member. Its pointers lead into the NodeStatus that was judged. */

@@ -5,10 +5,12 @@ use strict;
 use warnings;
 
 use Exporter 'import';
+use HTTP::Tiny;
 use QuorumCluster;
 use Test::More;
 
-our @EXPORT = qw(@TABLES $SCHEMA last_repair next_repair obstacle_is all_equal set_on stop_at_statement);
+our @EXPORT = qw(@TABLES $SCHEMA last_repair next_repair obstacle_is all_equal set_on stop_at_statement
+  serve_http http_status file_of damage_file);
 
 our @TABLES = qw(accounts entries app.notes pointers totals);
 
@@ -110,6 +112,54 @@ sub stop_at_statement
 	$c->wait_for_leader;
 	$origin->safe_psql('postgres', "CREATE FUNCTION $name() RETURNS int RETURN 2");
 	$c->restart($node);
+}
+
+my %http_port;
+
+# Before the servers start.
+sub serve_http
+{
+	for my $node (@_)
+	{
+		$http_port{ $node->name } = PostgreSQL::Test::Cluster::get_free_port();
+		$node->append_conf('postgresql.conf',
+			"quorum.http_address = '127.0.0.1:$http_port{ $node->name }'");
+	}
+}
+
+sub http_status
+{
+	my ($node, $path) = @_;
+
+	return HTTP::Tiny->new(no_proxy => '127.0.0.1')
+	  ->get("http://127.0.0.1:$http_port{ $node->name }$path")->{status};
+}
+
+# The file of a table or index. "toast t" and "toast index t" are those of t's long values.
+sub file_of
+{
+	my ($c, $node, $relation) = @_;
+	my ($toast, $index, $name) = $relation =~ /^(toast )?(index )?(.*)/;
+	my $oid = "'$name'::regclass";
+
+	$oid = "(SELECT reltoastrelid FROM pg_class WHERE oid = $oid)" if $toast;
+	$oid = "(SELECT indexrelid FROM pg_index WHERE indrelid = $oid)" if $index;
+	return $node->data_dir . '/' . $c->ask($node, "SELECT pg_relation_filepath($oid)");
+}
+
+# Zeroes that page, overwrites it with garbage, truncates the file before it, or removes the file.
+# The server must be stopped.
+sub damage_file
+{
+	my ($file, $how, $page) = @_;
+
+	return unlink($file) || die "$file: $!" if $how eq 'remove';
+	return truncate($file, 8192 * $page) || die "$file: $!" if $how eq 'truncate';
+	die "$file has no page $page" if -s $file <= 8192 * $page;
+	open my $out, '+<:raw', $file or die "$file: $!";
+	seek $out, 8192 * $page, 0;
+	print $out +($how eq 'zero' ? "\0" : "\xa5") x 8192;
+	close $out or die "$file: $!";
 }
 
 1;
