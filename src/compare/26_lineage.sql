@@ -109,14 +109,14 @@ $$;
 
 -- For the maintenance worker: compares some unconfirmed copies, and returns how many it has tried.
 --
--- One call reads about what quorum.verify_rate allows in five seconds. A larger table is left to
+-- One call reads about what quorum.verify_rate allows in ten seconds. A larger table is left to
 -- the background comparison, which holds no snapshot for long, unless that is off or cannot divide
 -- the table. After an attempt in vain, the pause for that table doubles.
 CREATE FUNCTION quorum._compare_copies() RETURNS integer
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET temp_file_limit = -1 SET jit = off AS $$
 DECLARE
 	rate constant bigint := pg_size_bytes(current_setting('quorum.verify_rate'));
-	budget constant bigint := 5 * coalesce(nullif(rate, 0), 8 * 1024 * 1024);
+	budget constant bigint := 10 * coalesce(nullif(rate, 0), 8 * 1024 * 1024);
 	members constant integer := (SELECT count(*) FROM quorum._member_traits() WHERE kind <> 'witness');
 	began constant timestamptz := clock_timestamp();
 	spent bigint := 0;

@@ -14,7 +14,8 @@ use strict;
 use warnings;
 
 use Carp;
-use List::Util qw(first);
+use Healing qw(damage_file file_of);
+use List::Util qw(first uniq);
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use RandomSql;
@@ -46,6 +47,9 @@ our $SCHEMA = qq(
 	CREATE TABLE model.stock (id int PRIMARY KEY, amount int NOT NULL DEFAULT 0 CHECK (amount >= 0), note text);
 	CREATE INDEX stock_amount ON model.stock (amount);
 	INSERT INTO model.stock SELECT i, 0, 'note' || repeat(md5(i::text), 8) FROM generate_series(1, $STOCK_ROWS) i;
+	CREATE TABLE model.documents (id int PRIMARY KEY, body text);
+	ALTER TABLE model.documents ALTER body SET STORAGE EXTERNAL;
+	INSERT INTO model.documents SELECT i, repeat(md5(i::text), 300) FROM generate_series(1, 3) i;
 	CREATE FUNCTION model.twice(int) RETURNS int RETURN 2 * \$1;
 	CREATE VIEW model.plenty AS SELECT id FROM model.stock WHERE amount > 9;
 	CREATE ROLE model_clerk;
@@ -94,7 +98,8 @@ sub unnoticed
 	configure('quorum.auto_repair = on', $node);
 }
 
-# The repairs from before the first deed are not this saboteur's concern.
+# The repairs from before the first deed are not this saboteur's concern. A copy from before
+# that deed has to be confirmed first, or the harmed member might not be outvoted.
 sub note_deed
 {
 	my ($self, $node, $deed) = @_;
@@ -103,6 +108,7 @@ sub note_deed
 	{
 		$self->{last_repair} = run_at_home(($self->{cluster}->others($node))[0], 'SELECT coalesce(max(id), 0) FROM quorum.repairs');
 		configure($ALERT, $self->{cluster}->nodes);
+		$self->{cluster}->copies_confirmed;
 	}
 	push @{ $self->{deeds} }, $node->name . ", in $QuorumCluster::DB: $deed";
 	note("sabotage on $self->{deeds}[-1]");
@@ -192,21 +198,125 @@ sub harm_random_row
 
 # ---------- files ----------
 
-# Stops the server, zeroes that page of the relation's file or cuts the file off before that page,
-# and starts the server. PostgreSQL takes a page of zeros for a new one, also with checksums.
-sub damage_file
+# Stops the server, damages a file as Healing::damage_file() does, and starts the server.
+# PostgreSQL takes a page of zeros for a new one, also with checksums.
+sub stop_and_damage
 {
-	my ($cluster, $node, $relation, $how, $block) = @_;
-	my $path = $node->data_dir . '/' . run($node, "SELECT pg_relation_filepath('$relation')");
+	my ($cluster, $node, $relation, $how, $page) = @_;
+	my $file = file_of($cluster, $node, $relation);
 
 	$node->stop('fast');
-	-s $path > $block * $PAGE_BYTES or croak "$relation has no block $block";
-	open my $file, '+<:raw', $path or croak "$path: $!";
-	seek $file, $block * $PAGE_BYTES, 0;
-	($how eq 'zeroed' ? print $file "\0" x $PAGE_BYTES : truncate $file, $block * $PAGE_BYTES)
-	  or croak "$path: $!";
-	close $file or croak "$path: $!";
+	damage_file($file, $how, $page);
 	$cluster->restart($node);
+}
+
+# The ids in model.stock on that member, or nothing while it does not answer.
+sub stock_of
+{
+	my ($self, $node) = @_;
+
+	return split /\n/, $self->{cluster}->ask($node,
+		'SET quorum.read_consistency = eventual; SELECT id FROM model.stock ORDER BY id + 0');
+}
+
+# Draws a page of model.stock that has rows, but none of these. Returns its number and its ids.
+sub draw_page
+{
+	my ($self, $node, @spared) = @_;
+	my $query = sprintf q(SET quorum.read_consistency = eventual;
+		SELECT (ctid::text::point)[0], string_agg(id::text, '|') FROM model.stock
+		GROUP BY 1 HAVING NOT bool_or(id = ANY ('{%s}')) ORDER BY 1), join ',', @spared;
+	my $c = $self->{cluster};
+
+	return split /\|/, pick(split /\n/, $c->wait_until('it reads', sub { $c->ask($node, $query) }));
+}
+
+# Zeroes a page of a heap, an index or a TOAST file, or truncates that file.
+sub harm_file
+{
+	my ($self, $node) = @_;
+	my $how = pick('zero', 'truncate');
+	my ($relation, $page) = @{ pick([ 'model.stock', $self->draw_page($node) ], [ 'model.stock_pkey', 1 ],
+		[ 'toast model.documents', 0 ], [ 'toast index model.documents', 1 ]) };
+
+	$self->note_deed($node, "$how page $page of $relation");
+	$self->{has_harmed_file} = 1;
+	stop_and_damage($self->{cluster}, $node, $relation, $how, $page);
+}
+
+# A client reads through each of those files. Its error is how a member learns of a damaged index.
+sub flaws_in_files
+{
+	my ($self, $node) = @_;
+	my ($state, $out, $error) = $self->{cluster}->try_sql($node, q(
+		SET quorum.read_consistency = eventual; SET enable_seqscan = off;
+		SELECT count(note), (SELECT count(md5(body)) FROM model.documents) FROM model.stock WHERE id > 0));
+
+	return $state eq '' && $out eq "$STOCK_ROWS|3" ? () : $node->name . " reads: $out $error";
+}
+
+# ---------- two members, around a copy ----------
+
+# Zeroes a page of rows that no other member has lost. The background comparison is off from now
+# on, so that the next copy is made from members whose damage is unknown.
+sub take_rows
+{
+	my ($self, $node) = @_;
+	my ($page, @ids) = $self->draw_page($node, @{ $self->{taken} // [] });
+
+	$self->note_deed($node, "zero page $page of model.stock");
+	configure('quorum.verify_rate = 0', $self->{cluster}->nodes);
+	push @{ $self->{taken} }, @ids;
+	stop_and_damage($self->{cluster}, $node, 'model.stock', 'zero', $page);
+}
+
+# Healing has come to an end: the members have the same rows, or at least two wait for a person.
+sub is_at_rest
+{
+	my ($self) = @_;
+	my $c = $self->{cluster};
+	my @stocks = uniq map { join ' ', $self->stock_of($_) } $c->nodes;
+
+	return @stocks == 1 ? $stocks[0] ne '' : !grep({ $_ eq '' } @stocks) && $c->home->ask($c->node(1),
+		q(SELECT count(*) >= 2 AND count(*) = (SELECT count(*) FROM quorum.members WHERE differs)
+		FROM quorum.health WHERE check_name = 'repair' AND detail ^@ 'cannot heal')) eq 't';
+}
+
+# What a person does after a tie: gives all members the rows of one. Returns the statements that
+# insert the rows which only the others had.
+sub merge_stock
+{
+	my ($self, $source) = @_;
+	my $c = $self->{cluster};
+	my $rows = sprintf q(SET quorum.read_consistency = eventual;
+		SELECT format('INSERT INTO model.stock SELECT (%%L::model.stock).* ON CONFLICT DO NOTHING;', s)
+		FROM model.stock s WHERE id = ANY ('{%s}')), join ',', @{ $self->{taken} };
+	my $inserts = join "\n", map { run($_, $rows) } $c->nodes;
+	my $runs = sub { my ($sql) = @_; $c->wait_until($sql, sub { ($c->try_sql($source, $sql))[0] eq '' }) };
+
+	$c->only_on($_, 'REINDEX TABLE model.stock') for $c->nodes;
+	$runs->(sprintf q(SELECT quorum.resync_table('model.stock', '%s', '%s')), name_of($source), name_of($_))
+	  for $c->others($source);
+	$runs->(q(SELECT quorum.verify('model.stock')));
+	return $inserts;
+}
+
+# Waits until the members have healed, or need a person. Returns the deeds and the rows that no
+# member has any more, or nothing. `write` runs statements on the cluster.
+sub lost_rows
+{
+	my ($self, $write) = @_;
+	my $c = $self->{cluster};
+
+	configure($ALERT, $c->nodes);
+	$c->wait_until('healing has come to an end', sub { $self->is_at_rest }, 3 * $QuorumCluster::PATIENCE_S);
+	my @stocks = map { [ $self->stock_of($_) ] } $c->nodes;
+	my %kept = map { $_ => 1 } map { @$_ } @stocks;
+	my @lost = grep { !$kept{$_} } 1 .. $STOCK_ROWS;
+
+	$write->($self->merge_stock($c->node(1))) if !@lost && grep { @$_ != $STOCK_ROWS } @stocks;
+	delete $self->{taken};
+	return $self->conclude(@lost ? "no member has the rows @lost" : ());
 }
 
 # ---------- resources ----------
@@ -287,6 +397,8 @@ sub flaws_of
 		WHERE state = 'critical' AND check_name <> 'disk' OR check_name = 'repair' AND state <> 'ok');
 	my @lines = grep { $_ ne 'none' } map { $self->{cluster}->home->ask($_, $troubles) || $_->name . ' does not answer' } $self->{cluster}->nodes;
 
+	push @lines, $self->flaws_in_files($node) if $self->{has_harmed_file};
+
 	# A repair can cancel the dump.
 	return @lines if @lines || eval { @lines = $self->{model}->differences($node); 1 };
 	return $@;
@@ -317,9 +429,17 @@ sub outcome
 	note("repair: $_") for @repairs;
 	push @lines, map { "a sound member was repaired: $_" } grep { !/^\Q$name\E\|/ } @repairs;
 	push @lines, 'quorum.repairs has no record of the fault' if delete $self->{needs_repair} && !@repairs;
+	delete $self->{has_harmed_file};
+	return $self->conclude(@lines);
+}
+
+# Ends the alert. Returns the lines behind the deeds, or nothing.
+sub conclude
+{
+	my ($self, @lines) = @_;
 	my @deeds = splice @{ $self->{deeds} };
 
-	configure($AT_EASE, $c->nodes);
+	configure($AT_EASE, $self->{cluster}->nodes);
 	return @lines ? ((map { "after $_" } @deeds), @lines) : ();
 }
 

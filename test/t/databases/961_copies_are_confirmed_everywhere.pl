@@ -29,7 +29,7 @@ sub lose_page
 	my ($node, $table, $block) = @_;
 
 	$c->settle;
-	$app->call(sub { Saboteur::damage_file($c, $node, $table, 'zeroed', $block) });
+	$app->call(sub { Saboteur::stop_and_damage($c, $node, $table, 'zero', $block) });
 	$c->wait_until('it keeps up', sub {
 		!grep { $c->ask($_, 'SELECT quorum._can_confirm()') ne 't' } $c->nodes });
 	$app->only_on($node, "REINDEX TABLE $table");
@@ -73,7 +73,7 @@ tie_is_found_and_decided('a clone of such a member');
 
 my $last = last_repair($c, $n1);
 
-set_on($c, $n3, 'quorum.verify_rate' => '64kB');
+set_on($c, $n3, 'quorum.verify_rate' => '16kB');
 $app->ddl('DROP TABLE small');
 $n3->safe_psql('postgres', q(SELECT quorum.rebuild('n2')));
 $app->comes_to_be($n3, 'SELECT string_agg(concat(rel::regclass, attempts > 0), \' \')

@@ -253,7 +253,64 @@ sub copes
 	ok(!@lines, 'the member has healed') or diag(join "\n", "seed $seed", map { substr $_, 0, 600 } @lines[ 0 .. min($#lines, 19) ]);
 }
 
+# Each way in which a member comes to copy the tables of the others, as a function that prepares the
+# copy, and returns the code that makes it.
+my %copies = (
+	'join' => sub {
+		my ($node, @others) = @_;
+
+		return sub {
+			$node->stop('immediate');
+			discard($node);
+			join_through(new_server($node->{_install_path}, $node->{member}), oldest(@others), replace => 1);
+		};
+	},
+	'catch-up' => sub {
+		my ($node, @others) = @_;
+
+		stop_somehow($node);
+		wait_for_members(@others);
+		cut_log(make_writer($others[0]), @others);
+		return sub { $c->restart($node) };
+	},
+	'rebuild' => sub {
+		my ($node, @others) = @_;
+		my $rebuild = sprintf q(SELECT quorum.rebuild('%s')), oldest(@others)->{member};
+
+		return sub {
+			$c->wait_until('it is rebuilt', sub { ($c->home->try_sql($node, $rebuild, timeout => 180))[0] eq '' });
+		};
+	});
+
 my %steps = (
+	'sabotaged by a damaged file' => sub {
+		my ($node, @others) = @_;
+
+		make_writer($others[0]);
+		$saboteur->harm_file($node);
+		copes($node);
+	},
+	'sabotaged around a copy' => sub {
+		my ($node, @others) = @_;
+		my $kind = pick(sort keys %copies);
+		my $place = pick(0, 1, 1, 2);    # how many members are harmed before the copy
+		my @events = map { my $other = $_; sub { $saboteur->take_rows($other) } } @others;
+
+		$saboteur->note_deed($node, "a $kind follows the harm to $place members");
+		splice @events, $place, 0, $copies{$kind}->($node, @others);
+		for my $event (@events)
+		{
+			$event->();
+			wait_for_members($c->alive);
+		}
+		my @lines = $saboteur->lost_rows(sub {
+			my $error = $model->error_of(make_writer($others[0]), $_[0]);
+
+			die "the rows cannot be inserted again: $error" if $error;
+		});
+
+		ok(!@lines, 'each row is still on some member') or diag(join "\n", "seed $seed", @lines);
+	},
 	'sabotaged in an object' => sub {
 		my ($node, @others) = @_;
 		my ($is_killed, $is_alone) = map { rand() < 0.3 } 1, 2;

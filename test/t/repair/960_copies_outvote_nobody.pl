@@ -120,7 +120,7 @@ like(next_repair($c, $n1, $last), qr/^table\|repaired/, 'which heals');
 
 $last = last_repair($c, $n1);
 $c->leave_behind($n3, sub { });
-Saboteur::damage_file($c, $n2, 't', 'zeroed', 3);
+Saboteur::stop_and_damage($c, $n2, 't', 'zero', 3);
 $c->settle;
 $n1->stop;
 $c->restart($n3);
@@ -143,7 +143,7 @@ $c->ddl(q(SELECT lo_from_bytea(4711, 'large'); CREATE MATERIALIZED VIEW total AS
 $c->behind_the_back($n2, 'DELETE FROM part WHERE id = 1; DELETE FROM refilled WHERE id = 1');
 for my $table (qw(emptied total pg_largeobject pg_largeobject_metadata))
 {
-	Saboteur::damage_file($c, $n2, $table, 'truncated', 0);
+	Saboteur::stop_and_damage($c, $n2, $table, 'truncate', 0);
 	$c->only_on($n2, "REINDEX TABLE $table");
 }
 all_are_back();
