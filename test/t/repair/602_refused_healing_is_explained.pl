@@ -64,7 +64,11 @@ $n1->safe_psql($db, q(UPDATE app.notes SET body = 'changed'));
 obstacle_is($c, $n2, qr/no second member confirms that "n1" has the right rows/, 'rows are not taken from the only member that has them');
 is(last_repair($c, $n1), $seen, 'nothing is repaired');
 $n3->safe_psql($db, q(SELECT quorum.resync_table('app.notes', 'n1', 'n3')));
-like(next_repair($c, $n2, $seen), qr/^table\|repaired/, 'until a second member has them');
+obstacle_is($c, $n2, qr/no two other members agree on the rows of app.notes independently/,
+	'nor on the word of a copy of that member');
+$n2->safe_psql($db, q(SELECT quorum.resync_table('app.notes', 'n1', 'n2')));
+$c->settle;
+$c->tables_equal('app.notes', 'until an administrator names the source');
 
 # --- a missing file ---
 
