@@ -45,7 +45,6 @@
 #include "lib/database_number.h"
 #include "lib/spare_workers.h"
 #include "compare/verify_background.h"
-#include "member/damage.h"
 #include "node/databases/apply_turn.h"
 #include "node/databases/database_news.h"
 #include "node/databases/databases.h"
@@ -150,7 +149,6 @@ shared_parts(void)
 	writer_clients_shmem_init();
 	writer_fitness_shmem_init();
 	session_errors_shmem_init();
-	damage_shmem_init();
 	listeners_shmem_init();
 	stats_shmem_init();
 	repair_shmem_init();
@@ -692,7 +690,6 @@ emit_log(ErrorData *edata)
 	node_explain_error(edata);
 	listeners_explain_error(edata);
 	session_errors_note(edata);
-	damage_note_error(edata);
 	if (edata->elevel == ERROR && edata->output_to_client && replay_absorbs_error())
 		edata->output_to_server = false;
 	else if (prev_emit_log)

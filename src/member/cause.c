@@ -11,7 +11,6 @@
 
 #include "lib/shared_part.h"
 #include "member/cause.h"
-#include "member/damage.h"
 
 #define SOURCES		(CAUSES_OF_APPLY_WORKER + 1)
 
@@ -34,7 +33,7 @@ static const struct
 	{CAUSE_DISK_FULL, "disk full", NULL},
 	{CAUSE_REBUILD, "rebuild", NULL},
 	{CAUSE_REPAIR_IS_OFF, "repair is off", NULL},
-	{CAUSE_DAMAGED_FILES, "damaged files", NULL},
+	{0x4000 /*TMP*/, "damaged files", NULL},
 	{CAUSE_FAILURE, "failure", NULL},
 };
 

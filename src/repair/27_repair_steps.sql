@@ -1,5 +1,5 @@
 --
--- Tables whose files are damaged (damaged_files.c)
+-- Tables whose files are damaged
 --
 -- Such a table goes through these steps, the smallest remedy first:
 --
@@ -29,11 +29,13 @@ CREATE TABLE quorum._damage (
 REVOKE ALL ON quorum._damage FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._damage');
 
-CREATE FUNCTION quorum._reindex(rel oid) RETURNS void
-AS 'MODULE_PATHNAME', 'quorum_reindex' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+CREATE FUNCTION quorum._run_locally(statement text) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_run_locally' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
-CREATE FUNCTION quorum._read_all_values(rel oid) RETURNS void
-AS 'MODULE_PATHNAME', 'quorum_read_all_values' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+-- The map may say that a lost page is visible to all. An insert into the empty page would not correct
+-- that, and index-only scans would return dead rows. VACUUM fills the map again.
+CREATE FUNCTION quorum._clear_visibility_map(rel oid) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_clear_visibility_map' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 --
 -- In the table's database
@@ -75,7 +77,7 @@ $$;
 -- every language. If that relation does not exist, the error is dismissed. A sound server raises
 -- one, for example, when the function of a new index reads that index.
 --
--- Some messages name no relation. We then take the tables in the context or statement, or else all.
+-- Some messages name no relation. We then take the tables in the statement or context, or else all.
 CREATE FUNCTION quorum._locate_damage(names_relation boolean, raw_message bytea, raw_place bytea)
 RETURNS json LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -100,9 +102,20 @@ $$;
 -- lock is raised, since it says nothing about the table.
 CREATE FUNCTION quorum._try_reindex(relids oid[]) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s'
-SET temp_file_limit = -1 AS $$
+SET temp_file_limit = -1 SET session_replication_role = replica AS $$
+DECLARE
+	rel oid;
 BEGIN
-	PERFORM quorum._reindex(unnest(relids));
+	-- The TOAST table comes first, since the table's own indexes may need its long values. An
+	-- invalid index is left alone, since it would become valid on this member only.
+	FOR rel IN
+		SELECT part FROM pg_class, unnest(ARRAY[reltoastrelid, oid]) WITH ORDINALITY p(part, n)
+		WHERE oid = ANY (relids) AND part <> 0 ORDER BY n
+	LOOP
+		PERFORM quorum._clear_visibility_map(rel);
+		PERFORM quorum._run_locally(format('REINDEX INDEX %s', index)) FROM unnest(ARRAY(
+			SELECT indexrelid::regclass FROM pg_index WHERE indrelid = rel AND indisvalid)) index;
+	END LOOP;
 	RETURN NULL;
 EXCEPTION
 	WHEN lock_not_available OR transaction_rollback THEN
@@ -116,10 +129,14 @@ $$;
 CREATE FUNCTION quorum._try_reading(rel oid) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' AS $$
 BEGIN
-	PERFORM quorum._read_all_values(rel);
+	PERFORM quorum.table_digest(rel);
 	RETURN NULL;
-EXCEPTION WHEN internal_error OR undefined_file THEN
-	RETURN SQLERRM;
+EXCEPTION
+	WHEN data_corrupted OR index_corrupted OR undefined_file THEN
+		RETURN SQLERRM;
+	-- A value that cannot be printed is no sign of damage.
+	WHEN internal_error OR data_exception OR feature_not_supported OR program_limit_exceeded THEN
+		RETURN NULL;
 END
 $$;
 
@@ -153,20 +170,28 @@ RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	WHERE is_proven AND d.step IN ('compare', 'copy')
 $$;
 
--- In the scheduler, for an error of src/member/damage.h.
-CREATE FUNCTION quorum._note_damage(database_oid oid, names_relation boolean, message bytea,
-	place bytea) RETURNS void
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT quorum._add_damage(number, quorum._ask_database(number, format(
-		'SELECT quorum._locate_damage(%L, %L, %L)', names_relation, message, place))::json,
-		'reindex', true)
-	FROM (
+-- In the scheduler, for an error that src/node/writer/session_errors.c has kept. One that is older
+-- than the last repair may be of the old files. If the damage is still there, another error follows.
+CREATE FUNCTION quorum._note_damage(database_oid oid, names_relation boolean, raised timestamptz,
+	message bytea, place bytea) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	number oid := (
 		SELECT 0::oid FROM pg_database WHERE (oid, datname) = (database_oid, current_database())
-		UNION ALL
-		SELECT d FROM quorum._further_databases() d WHERE d = database_oid) n(number)
+		UNION ALL SELECT d FROM quorum._further_databases() d WHERE d = database_oid);
+	tables json;
+BEGIN
+	IF number IS NOT NULL THEN
+		tables := quorum._ask_database(number,
+			format('SELECT quorum._locate_damage(%L, %L, %L)', names_relation, message, place));
+		PERFORM quorum._add_damage(number, tables, 'reindex', true) WHERE NOT EXISTS (
+			SELECT FROM quorum._own_repair WHERE ended BETWEEN raised AND clock_timestamp());
+	END IF;
+END
 $$;
 
--- The two facts of damage_publish(), each as "t" or "f". Readers are sent away from a member with
+-- Has this member damaged files, and should readers stay away? Each is "t" or "f".
+-- Readers are sent away from a member with
 -- damaged files or rows, but only if they have a better one to go to. A comparison without a
 -- majority marks all members.
 CREATE FUNCTION quorum._damage_state() RETURNS text
@@ -280,6 +305,8 @@ BEGIN
 			CONTINUE;
 		END;
 		IF d IS DISTINCT FROM was THEN
+			ASSERT d.step IS DISTINCT FROM 'rebuild' OR d.has_copy AND d.is_grave,
+				'a member is rebuilt only for a table that the rebuild replaces';
 			DELETE FROM quorum._damage WHERE (database, relid) = (d.database, d.relid);
 			d.stepped := clock_timestamp();
 			INSERT INTO quorum._damage SELECT d.* WHERE d.step IS NOT NULL;

@@ -39,9 +39,9 @@ END
 $$;
 
 -- The same for all databases, gravest first, and the kind "files" for a table that is unreadable.
--- Of many marked tables we return those whose last repair
--- is longest ago, so that a few that cannot be repaired do not hide the others. A survey only says
--- where to look: if its findings were out of date, a repair that has worked would seem to have failed.
+-- Of many marked tables we return those whose last repair is longest ago, so that a few that cannot
+-- be repaired do not hide the others. A survey only says where to look: if its findings were out
+-- of date, a repair that has worked would seem to have failed.
 CREATE FUNCTION quorum._findings(stop_reason text, stop_schema text, stop_table text, stop_database oid,
 	OUT database oid, OUT kind text, OUT table_id integer, OUT table_name text, OUT cause text, OUT is_of_rows boolean) RETURNS SETOF record
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan SET jit = off AS $$
@@ -84,7 +84,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 			format('it has had three %s within quorum.auto_repair_interval', coalesce('repairs of table ' || max(table_name), 'attempts at a rebuild')) ||
 			coalesce(', and the last has failed: ' || (array_agg(CASE outcome WHEN 'failed' THEN detail END ORDER BY id DESC))[1], '') END
 	FROM quorum._repair WHERE node_id = node AND table_id IS NOT DISTINCT FROM of_table AND database = of_database AND NOT requested
-		AND method <> 'reindex'
+		AND method IN ('table', 'rebuild')
 $$;
 
 -- True if this very cause has come back after a successful copy of the table. Only members of the
@@ -166,6 +166,9 @@ BEGIN
 	IF source IS NULL THEN
 		RETURN format('no two other members agree on the rows of %s', coalesce(table_name, 'all tables'));
 	END IF;
+	ASSERT source <> me.node_name AND source = ANY (sources.sound), 'the source is another, sound member';
+	ASSERT cardinality(sources.sound) > 1 OR NOT is_of_rows, 'one member''s word overwrites no rows';
+	ASSERT table_id IS NOT NULL OR may_rebuild, 'a rebuild waits for quorum.auto_repair_delay';
 	PERFORM quorum._cease_writing(source);
 	-- If this copy fails before it gets a code, that of an earlier one must not count for it.
 	PERFORM quorum._ask_database(database, format(
@@ -307,6 +310,7 @@ CROSS JOIN LATERAL (
 ) f(is_faulty)
 LEFT JOIN (
 	SELECT DISTINCT ON (node_id) *, CASE method WHEN 'reindex' THEN 'given new indexes of ' || table_name
+		WHEN 'alter' THEN 'corrected in place'
 		ELSE coalesce('given the rows of ' || table_name, 'rebuilt') END AS done FROM quorum._known_repair
 	WHERE outcome = 'running' OR ended > now() - interval '1 day' ORDER BY node_id, id DESC NULLS FIRST
 ) r ON r.node_id = m.node_id

@@ -10,7 +10,8 @@
  *	an error of corruption					REINDEX, and then further steps (27_repair_steps.sql)
  *	a missing or duplicate row; a mark		REINDEX, and quorum.resync_table() (repair.c)
  *	another error of data or schema			a rebuild (copy/tablesync_rebuild.c)
- *	a schema that differs					a rebuild
+ *	a comment, privilege, plain index ...	local statements (27_repair_properties.sql)
+ *	a schema that differs in more			a rebuild
  *	a split history; an unknown SQLSTATE	the apply worker retries; nothing is copied
  *
  * The worker looks for such "findings" in rounds, about once a second. A rebuild waits until its
@@ -31,27 +32,38 @@
  */
 #include "postgres.h"
 
+#include "access/relation.h"
+#include "access/xact.h"
+#include "access/xloginsert.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "utils/rel.h"
 
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "lib/unreadable.h"
 #include "lib/wait_point.h"
-#include "member/damage.h"
+#include "ddl/ddl.h"
+#include "node/apply_conflict.h"
 #include "repair/heal.h"
 #include "copy/tablesync.h"
+#include "node/databases/database_news.h"
 #include "node/remote/member_conn.h"
 #include "node/status.h"
 #include "node/version.h"
+#include "node/writer/session_errors.h"
 #include "repair/repair.h"
 #include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_ask_member);
 PG_FUNCTION_INFO_V1(quorum_version_allows_repairs);
 PG_FUNCTION_INFO_V1(quorum_submit_repair);
+PG_FUNCTION_INFO_V1(quorum_run_locally);
+PG_FUNCTION_INFO_V1(quorum_clear_visibility_map);
 PG_FUNCTION_INFO_V1(quorum_wake_rebuild);
 PG_FUNCTION_INFO_V1(quorum_repair_obstacle);
 
@@ -87,12 +99,14 @@ typedef struct HealShared
 	slock_t		mutex;
 	Stop		stop;
 	char		obstacle[REPORT_FAILURE_LEN];
+	volatile bool has_damaged_files;	/* the scheduler writes these two, without the mutex */
+	volatile bool deters_readers;
 } HealShared;
 
 /* The columns of a finding, which is a row of quorum._findings(). */
 enum
 {
-	FINDING_KIND,				/* "stop", "schema" or "mark" */
+	FINDING_KIND,				/* "stop", "files", "schema" or "mark" */
 	FINDING_TABLE_ID,			/* 0: only a rebuild would do */
 	FINDING_TABLE_NAME,
 	FINDING_CAUSE,
@@ -170,7 +184,7 @@ heal_note_stop(const char *reason, const ErrorData *edata, bool is_of_log)
 
 	if (edata != NULL)
 	{
-		damage_note_error(edata);
+		session_errors_note(edata);
 		strlcpy(stop.reason, reason,
 				pg_mbcliplen(reason, (int) strlen(reason), NODE_DETAIL_LEN - 1) + 1);
 		stop.database = my_database_number();
@@ -210,6 +224,46 @@ heal_note_failed_sync(const char *reason, const ErrorData *edata)
 	heal_note_stop(reason, &without_table, false);
 }
 
+/* ---------- damaged files ---------- */
+
+bool
+heal_plan_damage(ChoreRun *run)
+{
+	run->idle_ms = shared->deters_readers || shared->has_damaged_files ? ROUND_MS : IDLE_ROUND_MS;
+	run->is_idle &= !OidIsValid(session_errors_corruption(false).database);
+	return catalog_version_at_least(PGQ_V1_4);
+}
+
+void
+heal_note_damage(ChoreRun *run)
+{
+	const Corruption error = session_errors_corruption(true);
+	const char *state;
+
+	if (OidIsValid(error.database))
+		(void) internal_sql_value("SELECT quorum._note_damage($1, $2, $3, $4, $5)",
+								  SQL_OID(error.database), SQL_BOOL(error.names_relation),
+								  SQL_ARG(TIMESTAMPTZOID, Int64GetDatum(error.raised)),
+								  SQL_ARG(BYTEAOID, CStringGetTextDatum(error.message)),
+								  SQL_ARG(BYTEAOID, CStringGetTextDatum(error.place)));
+	state = internal_sql_kept_value("SELECT quorum._damage_state()");
+	shared->has_damaged_files = state[0] == 't';
+	shared->deters_readers = state[1] == 't';
+	run->is_idle = true;
+}
+
+bool
+heal_has_damaged_files(void)
+{
+	return shared->has_damaged_files;
+}
+
+bool
+heal_deters_readers(void)
+{
+	return shared->deters_readers;
+}
+
 /* ---------- why it does not heal ---------- */
 
 /*
@@ -240,16 +294,18 @@ heal_fill_report(NodeReport *report)
 	SpinLockRelease(&shared->mutex);
 	if (report->repair_obstacle[0] != '\0' && !quorum_auto_repair)
 		report->causes |= CAUSE_REPAIR_IS_OFF;
-	if (damage_is_in_files())
-		report->causes |= CAUSE_DAMAGED_FILES;
+	if (shared->has_damaged_files)
+		report->causes |= 0x4000 /*TMP*/;
 }
 
 /* ---------- one round ---------- */
 
-/* Calls a function of 27_repair_steps.sql, which the catalog of the last release lacks. */
+/* Calls a function for a small remedy, which the catalog of the last release lacks. */
 static const char *
 call_step(const char *query)
 {
+	/* The locks of a step hold up the apply worker, for which the next step may wait. */
+	Assert(!IsTransactionState());
 	return catalog_version_at_least(PGQ_V1_4) ? jobworker_value(query) : "";
 }
 
@@ -282,9 +338,17 @@ static const char *
 try_finding(char *const *finding, const Stop *stop, int64 lasted_us)
 {
 	const bool	is_old = lasted_us >= quorum_auto_repair_delay_s * USECS_PER_SEC;
+	const uint32 table_id = pg_strtoint32(finding[FINDING_TABLE_ID]);
+	const char *obstacle;
 
+	/* What a member knows of its marks and its schema is out of date once it has stopped. */
+	Assert(stop->reason[0] == '\0' || strcmp(finding[FINDING_KIND], "mark") != 0);
+	Assert(stop->reason[0] == '\0' || strcmp(finding[FINDING_KIND], "schema") != 0);
 	if (!quorum_auto_repair)
 		return TURNED_OFF;
+	if (strcmp(finding[FINDING_KIND], "schema") == 0 && catalog_version_at_least(PGQ_V1_4) &&
+		(obstacle = call_step(psprintf("SELECT quorum._correct_schemas('%d')", is_old))) != NULL)
+		return obstacle;
 	if (strcmp(finding[FINDING_KIND], "stop") == 0)
 	{
 		/*
@@ -295,12 +359,16 @@ try_finding(char *const *finding, const Stop *stop, int64 lasted_us)
 		if (lasted_us < ROW_DELAY_US)
 			return "";
 	}
-	return jobworker_value(psprintf("SELECT quorum._try_repair(nullif(%u, 0), nullif(%s, ''), %s, "
-									"'%s', '%d', '%s')", pg_strtoint32(finding[FINDING_TABLE_ID]),
-									quote_literal_cstr(finding[FINDING_TABLE_NAME]),
-									quote_literal_cstr(finding[FINDING_CAUSE]),
-									finding[FINDING_IS_OF_ROWS], is_old,
-									finding[FINDING_DATABASE]));
+	obstacle = jobworker_value(psprintf("SELECT quorum._try_repair(nullif(%u, 0), nullif(%s, ''), "
+										"%s, '%s', '%d', '%s')", table_id,
+										quote_literal_cstr(finding[FINDING_TABLE_NAME]),
+										quote_literal_cstr(finding[FINDING_CAUSE]),
+										finding[FINDING_IS_OF_ROWS], is_old,
+										finding[FINDING_DATABASE]));
+
+	/* No rebuild begins before an administrator has had the time to correct the fault. */
+	Assert(obstacle != NULL || table_id != 0 || is_old);
+	return obstacle;
 }
 
 /*
@@ -432,8 +500,7 @@ heal_plan(ChoreRun *run)
 
 	/* New findings mostly come with an entry, so a sound member looks less often without one. */
 	run->idle_ms = member_is(MEMBER_CANNOT_APPLY) ? ROUND_MS : IDLE_ROUND_MS;
-	if (damage_is_in_files())
-		run->is_idle = false;
+	run->is_idle &= !shared->has_damaged_files;
 	return true;
 }
 
@@ -473,25 +540,6 @@ connect_to_member(const char *name)
 			 errmsg("member \"%s\" cannot be reached", name)));
 }
 
-static pg_noinline MemberRows *
-query_and_disconnect(PGconn *conn, const char *query)
-{
-	MemberRows *volatile rows = NULL;
-
-	PG_TRY();
-	{
-		rows = member_query(conn, query);
-	}
-	PG_CATCH();
-	{
-		member_disconnect(conn);
-		PG_RE_THROW();
-	}
-	PG_END_TRY();
-	member_disconnect(conn);
-	return rows;
-}
-
 /*
  * _ask_member(node_name, query) - the first value of the answer. An error there is raised here.
  * With a NULL name the query runs over a second connection to this server, and so commits whatever
@@ -505,14 +553,13 @@ quorum_ask_member(PG_FUNCTION_ARGS)
 	PGconn	   *conn;
 
 	node_require(NEED_MEMBERSHIP);
+	conn = PG_ARGISNULL(0) ? member_connect_self() :
+		connect_to_member(text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	rows = member_query(conn, query);	/* after an error, the abort closes the connection */
 	if (PG_ARGISNULL(0))
-	{
-		conn = member_connect_self();
-		rows = member_query(conn, query);
 		member_release(conn);
-	}
 	else
-		rows = query_and_disconnect(connect_to_member(text_to_cstring(PG_GETARG_TEXT_PP(0))), query);
+		member_disconnect(conn);
 	if (rows->n == 0 || rows->ncols == 0 || member_value(rows, 0, 0) == NULL)
 		PG_RETURN_NULL();
 	PG_RETURN_TEXT_P(cstring_to_text(member_value(rows, 0, 0)));
@@ -541,6 +588,53 @@ quorum_submit_repair(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("member \"%s\" has not applied entry " UINT64_FORMAT " in time", quorum_node_name, index)));
+	PG_RETURN_VOID();
+}
+
+/*
+ * _run_locally(statement) - a schema statement that is neither replicated nor refused. The apply
+ * worker waits for its locks without limit, so the transaction must not go on to wait for an entry.
+ */
+Datum
+quorum_run_locally(PG_FUNCTION_ARGS)
+{
+	conflict_maintenance_insists();
+	ddl_depth++;
+	PG_TRY();
+	{
+		(void) internal_sql_get_result(text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	}
+	PG_FINALLY();
+	{
+		ddl_depth--;
+		conflict_maintenance_ends();
+	}
+	PG_END_TRY();
+	database_news_note_work();	/* the statement may have added an index job */
+	PG_RETURN_VOID();
+}
+
+/* _clear_visibility_map(rel) */
+Datum
+quorum_clear_visibility_map(PG_FUNCTION_ARGS)
+{
+	const ForkNumber map = VISIBILITYMAP_FORKNUM;
+	Relation	rel = relation_open(PG_GETARG_OID(0), ShareLock);
+	BlockNumber n = smgrexists(RelationGetSmgr(rel), map) ? smgrnblocks(rel->rd_smgr, map) : 0;
+
+	while (n-- > 0)
+	{
+		const Buffer buffer = ReadBufferExtended(rel, map, n, RBM_ZERO_AND_LOCK, NULL);
+
+		START_CRIT_SECTION();
+		PageInit(BufferGetPage(buffer), BLCKSZ, 0);
+		MarkBufferDirty(buffer);
+		if (RelationNeedsWAL(rel))
+			log_newpage_buffer(buffer, false);
+		END_CRIT_SECTION();
+		UnlockReleaseBuffer(buffer);
+	}
+	relation_close(rel, NoLock);
 	PG_RETURN_VOID();
 }
 

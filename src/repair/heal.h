@@ -36,6 +36,10 @@ extern void heal_failed(ChoreRun *run, const ErrorData *edata);
 extern bool heal_plan_damage(ChoreRun *run);
 extern void heal_note_damage(ChoreRun *run);
 
+/* What that chore has last found. These take no lock, as the HTTP thread needs. */
+extern bool heal_has_damaged_files(void);
+extern bool heal_deters_readers(void);
+
 /* In the Raft worker. */
 extern void heal_fill_report(NodeReport *report);
 

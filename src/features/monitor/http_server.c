@@ -23,9 +23,9 @@
 
 #include "features/monitor/http_server.h"
 #include "features/monitor/microhttpd.h"
-#include "member/damage.h"
 #include "node/status.h"
 #include "node/writer/writer.h"
+#include "repair/heal.h"
 
 #ifdef HTTP_CAN_BE_BUILT
 
@@ -114,14 +114,6 @@ why_not_writer(void)
 	if ((why = member_why_not(NEED_WRITE_TRAFFIC)) != NULL)
 		return why;
 	return writer_serves_clients() ? NULL : "this member is not the writer";
-}
-
-static const char *
-why_not_readable(void)
-{
-	const char *why = member_why_not(NEED_READ_TRAFFIC);
-
-	return why != NULL || !damage_deters_readers() ? why : "this member has damaged tables";
 }
 
 static const char *
@@ -237,7 +229,8 @@ on_request(void *arg, struct MHD_Connection *connection, const char *path, const
 	if (strcmp(path, "/ready") == 0)
 		return send_check(connection, member_why_not(NEED_WRITE_TRAFFIC), "ready\n");
 	if (strcmp(path, "/readable") == 0)
-		return send_check(connection, why_not_readable(), "ready\n");
+		return send_check(connection, heal_deters_readers() ? "this member has damaged tables" :
+						  member_why_not(NEED_READ_TRAFFIC), "ready\n");
 	if (strcmp(path, "/writer") == 0)
 		return send_check(connection, why_not_writer(), "writer\n");
 	if (strcmp(path, "/leader") == 0)

@@ -12,8 +12,9 @@
  * thorough. Only those that node/writer/session_errors.c finds to be the server's own
  * count by themselves, and only if they keep coming.
  *
- * Each step of a round gets the SelfCheck, and adds to its finding. The steps that run SQL or
- * wait for the disk are chores of this worker alone, so no other periodic work can delay them.
+ * Each step of a round gets the Round, adds to its finding, and has a struct of its own for what it
+ * remembers. No step sees another's struct. The steps that run SQL or wait for the disk are chores
+ * of this worker alone, so no other periodic work can delay them.
  *
  *-------------------------------------------------------------------------
  */
@@ -27,11 +28,11 @@
 #include "features/writer/writer_internal.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
-#include "member/damage.h"
 #include "member/permits.h"
 #include "node/databases/surveyed.h"
 #include "node/databases/database_news.h"
 #include "node/writer/session_errors.h"
+#include "repair/heal.h"
 
 #define PROBE_INTERVAL_MS	1000
 
@@ -69,48 +70,71 @@ typedef struct SelfCheckShared
 	slock_t		mutex;
 	Finding		finding;
 	int64		alive_us;		/* when the worker has last shown that it runs; 0: never */
+	bool		may_be_marked;	/* only the worker reads these three (writer_internal.h) */
+	bool		awaits_marks;
+	bool		lacks_index;
 } SelfCheckShared;
 
-/* What the steps of a round pass on to each other, and to the next round. Times are monotonic. */
-typedef struct SelfCheck
+/* What all steps of one round share. The finding only gets graver. All times are monotonic. */
+typedef struct Round
 {
-	/* Valid during a round. The finding only gets graver. */
 	const Appointment *appointment;
+	bool		is_appointed;	/* this member is */
 	int64		now_us;
 	Finding		finding;
+} Round;
 
-	/* The probes */
-	List	   *probe_chores;
+typedef struct Probes
+{
+	List	   *chores;
 	bool		is_suspected;	/* the write probes are to be thorough */
 	Finding		storage;		/* these two are the results of the last write probes */
 	Finding		commits;
 	Finding		last_failure;	/* of any probe; a reader keeps it for RECOVERY_US */
 	int64		failed_us;
+} Probes;
 
-	/* Sessions' errors */
+typedef struct Quarantine
+{
 	uint64		judged_since;	/* the appointment that the last round has seen */
-	int64		quarantine_until_us;
+	int64		until_us;
+} Quarantine;
 
-	/* The apply worker */
-	uint64		neglected_entry;	/* 0: none */
-	int64		neglected_since_us;
+typedef struct Neglect
+{
+	uint64		entry;			/* that the apply worker leaves untouched; 0: none */
+	int64		since_us;
+} Neglect;
 
-	/* What the tables say about this member */
-	List	   *mark_chores;
-	bool		rows_differ;
-	bool		marks_are_current;	/* the last attempt to read them has succeeded */
-	bool		awaits_marks;	/* a further database has one that no survey has yet */
-	bool		has_flaws;
+/* What the catalogs and the surveys say about this member. */
+typedef struct Flaws
+{
+	List	   *chores;
+	bool		of_schema;
 	char		missing_index[REPORT_TEXT_LEN];
 	NameData	unexamined_database;
+} Flaws;
 
+typedef struct Marks
+{
+	List	   *chores;
+	bool		rows_differ;
+	bool		are_current;	/* the last attempt to read them has succeeded */
+	bool		are_awaited;	/* a further database has one that no survey has yet */
+} Marks;
+
+/* What the steps remember from one round to the next. */
+typedef struct SelfCheck
+{
+	Probes		probes;
+	Quarantine	quarantine;
+	Neglect		neglect;
+	Flaws		flaws;
+	Marks		marks;
 	WriterObstacle logged;		/* the last one that the server's log has named */
 } SelfCheck;
 
 static SelfCheckShared *shared = NULL;
-
-/* That of the writer worker. Only the functions that other files call use this name. */
-static SelfCheck own_check;
 
 void
 self_check_shmem_init(void)
@@ -150,50 +174,45 @@ self_check_state(void)
 
 /* ---------- the chores ---------- */
 
-static bool
-has_row(const char *sql)
-{
-	return internal_sql_kept_column(sql) != NIL;
-}
-
 /* The survey with a further database's mark comes a moment after the entry. */
 static bool
 plan_marks(ChoreRun *run)
 {
 	run->idle_ms = PROBE_INTERVAL_MS;
-	if (((const SelfCheck *) run->arg)->awaits_marks)
+	if (((const Marks *) run->arg)->are_awaited)
 		run->is_idle = false;
 	return true;
 }
 
+#define HAS_ROW(from)	(internal_sql_kept_column("SELECT FROM " from " LIMIT 1") != NIL)
 #define MARKED_IN(view) "SELECT DISTINCT node_id FROM quorum." view
 
 /* Marks of rows come by the log, and must count before the next failover. */
 static void
 read_marks(ChoreRun *run)
 {
-	SelfCheck  *check = run->arg;
+	Marks	   *marks = run->arg;
 	const bool	of_all = surveys_are_kept();
 	List	   *by_rows = internal_sql_kept_oids(of_all ? MARKED_IN("_all_differences") :
 												 MARKED_IN("differences"));
 
-	check->rows_differ = list_member_oid(by_rows, node_id());
+	marks->rows_differ = list_member_oid(by_rows, node_id());
 	writer_publish_marks(by_rows,
 						 internal_sql_kept_oids(of_all ? MARKED_IN("_all_schema_differences") :
 												MARKED_IN("_schema_difference")));
-	check->marks_are_current = true;
+	marks->are_current = true;
 	run->is_idle = true;
 }
 
 static void
 marks_failed(ChoreRun *run, const ErrorData *error)
 {
-	((SelfCheck *) run->arg)->marks_are_current = false;
+	((Marks *) run->arg)->are_current = false;
 }
 
 /* An index that was built with another version of its collation is as good as missing. */
 static void
-read_missing_index(SelfCheck *check)
+read_missing_index(Flaws *flaws)
 {
 	const char *name = internal_sql_kept_value("SELECT quorum._missing_index()");
 
@@ -202,33 +221,32 @@ read_missing_index(SelfCheck *check)
 									   "WHERE missing_index <> '' ORDER BY database LIMIT 1");
 	if (name == NULL)
 		name = "";
-	strlcpy(check->missing_index, name,
+	strlcpy(flaws->missing_index, name,
 			pg_mbcliplen(name, (int) strlen(name), REPORT_TEXT_LEN - 1) + 1);
 }
 
 static void
-read_unexamined_database(SelfCheck *check)
+read_unexamined_database(Flaws *flaws)
 {
 	const char *name = !surveys_are_kept() ? NULL :
 		internal_sql_kept_value("SELECT datname FROM quorum._survey JOIN pg_database d "
 								"ON d.oid = database WHERE has_failed ORDER BY database LIMIT 1");
 
-	namestrcpy(&check->unexamined_database, name != NULL ? name : "");
+	namestrcpy(&flaws->unexamined_database, name != NULL ? name : "");
 }
 
 /* These are known only here. The view is costly, so it is read only if some index is invalid. */
 static void
 read_flaws(ChoreRun *run)
 {
-	SelfCheck  *check = run->arg;
+	Flaws	   *flaws = run->arg;
 
-	check->has_flaws = has_row("SELECT FROM quorum._unverified LIMIT 1") ||
-		(has_row("SELECT FROM pg_index WHERE NOT indisvalid LIMIT 1") &&
-		 has_row("SELECT FROM quorum._unenforced_index LIMIT 1")) ||
-		(surveys_are_kept() && has_row("SELECT FROM quorum._surveyed WHERE has_unverified "
-									   "OR unenforced_indexes IS NOT NULL LIMIT 1"));
-	read_missing_index(check);
-	read_unexamined_database(check);
+	flaws->of_schema = HAS_ROW("quorum._unverified") ||
+		(HAS_ROW("pg_index WHERE NOT indisvalid") && HAS_ROW("quorum._unenforced_index")) ||
+		(surveys_are_kept() &&
+		 HAS_ROW("quorum._surveyed WHERE has_unverified OR unenforced_indexes IS NOT NULL"));
+	read_missing_index(flaws);
+	read_unexamined_database(flaws);
 }
 
 /* A lock timeout, a cancel or a conflict with the apply worker says nothing about the server. */
@@ -244,38 +262,38 @@ note_probe_error(Finding *result, WriterObstacle obstacle, const ErrorData *erro
 static void
 probe_storage(ChoreRun *run)
 {
-	SelfCheck  *check = run->arg;
+	Probes	   *probes = run->arg;
 
-	set_finding(&check->storage, OBSTACLE_NONE, "");
-	write_probe_storage(check->is_suspected);
+	set_finding(&probes->storage, OBSTACLE_NONE, "");
+	write_probe_storage(probes->is_suspected);
 }
 
 static void
 storage_failed(ChoreRun *run, const ErrorData *error)
 {
-	note_probe_error(&((SelfCheck *) run->arg)->storage, OBSTACLE_STORAGE, error);
+	note_probe_error(&((Probes *) run->arg)->storage, OBSTACLE_STORAGE, error);
 }
 
 static bool
 storage_works(ChoreRun *run)
 {
-	return ((const SelfCheck *) run->arg)->storage.obstacle == OBSTACLE_NONE;
+	return ((const Probes *) run->arg)->storage.obstacle == OBSTACLE_NONE;
 }
 
 static void
 probe_commit(ChoreRun *run)
 {
-	SelfCheck  *check = run->arg;
+	Probes	   *probes = run->arg;
 
-	Assert(check->storage.obstacle == OBSTACLE_NONE);
-	set_finding(&check->commits, OBSTACLE_NONE, "");
-	write_probe_commit(check->is_suspected);
+	Assert(probes->storage.obstacle == OBSTACLE_NONE);
+	set_finding(&probes->commits, OBSTACLE_NONE, "");
+	write_probe_commit(probes->is_suspected);
 }
 
 static void
 commit_failed(ChoreRun *run, const ErrorData *error)
 {
-	note_probe_error(&((SelfCheck *) run->arg)->commits, OBSTACLE_COMMITS, error);
+	note_probe_error(&((Probes *) run->arg)->commits, OBSTACLE_COMMITS, error);
 }
 
 #define OF_SELF_CHECK	.worker = CHORE_IN_OWN_WORKER, .lock_timeout_ms = LOCK_TIMEOUT_MS
@@ -308,6 +326,10 @@ static const Chore probe_chores[] = {
 		.run = probe_commit,
 		.failed = commit_failed,
 	},
+	{0}
+};
+
+static const Chore flaw_chores[] = {
 	{
 		.name = "look for flaws of this member's schema",
 		OF_SELF_CHECK,
@@ -333,61 +355,52 @@ static const Chore mark_chores[] = {
 
 /* ---------- the steps of a round ---------- */
 
-static bool
-is_appointed(const SelfCheck *check)
-{
-	Assert(check->appointment != NULL);
-	return check->appointment->node == node_id();
-}
-
 /* Runs the probes that are due. Returns the first failure among the latest results of all. */
 static Finding
-run_probes(SelfCheck *check)
+run_probes(Probes *probes)
 {
 	const char *no_connection = postmaster_probe();
 	Finding		failure = {OBSTACLE_NONE};
 
-	check->is_suspected = check->storage.obstacle != OBSTACLE_NONE ||
-		check->commits.obstacle != OBSTACLE_NONE || session_errors_within(SUSPICION_US);
-	(void) chores_run(check->probe_chores, 0);
-	Assert(check->storage.obstacle == OBSTACLE_NONE || check->storage.obstacle == OBSTACLE_STORAGE);
-	Assert(check->commits.obstacle == OBSTACLE_NONE || check->commits.obstacle == OBSTACLE_COMMITS);
+	probes->is_suspected = probes->storage.obstacle != OBSTACLE_NONE ||
+		probes->commits.obstacle != OBSTACLE_NONE || session_errors_within(SUSPICION_US);
+	(void) chores_run(probes->chores, 0);
 
 	if (no_connection != NULL)
 		set_finding(&failure, OBSTACLE_CONNECTIONS, no_connection);
-	else if (check->storage.obstacle != OBSTACLE_NONE)
-		failure = check->storage;
-	else if (check->commits.obstacle != OBSTACLE_NONE)
-		failure = check->commits;
+	else if (probes->storage.obstacle != OBSTACLE_NONE)
+		failure = probes->storage;
+	else if (probes->commits.obstacle != OBSTACLE_NONE)
+		failure = probes->commits;
 	else if (login_probe_failure() != NULL)
 		set_finding(&failure, OBSTACLE_LOGINS, login_probe_failure());
 	return failure;
 }
 
 static void
-check_probes(SelfCheck *check)
+check_probes(Round *round, Probes *probes)
 {
-	const Finding failure = run_probes(check);
-	Finding    *last = &check->last_failure;
+	const Finding failure = run_probes(probes);
+	Finding    *last = &probes->last_failure;
 
-	Assert(check->failed_us <= check->now_us);
+	Assert(probes->failed_us <= round->now_us);
 	if (failure.obstacle != OBSTACLE_NONE)
 	{
 		*last = failure;
-		check->failed_us = check->now_us;
+		probes->failed_us = round->now_us;
 	}
-	else if (is_appointed(check) || check->now_us - check->failed_us > RECOVERY_US)
+	else if (round->is_appointed || round->now_us - probes->failed_us > RECOVERY_US)
 		last->obstacle = OBSTACLE_NONE;
-	add_finding(&check->finding, last->obstacle, last->detail);
+	add_finding(&round->finding, last->obstacle, last->detail);
 
 	/* A full disk or a wraparound stop soon leads to a graver obstacle, which it then explains. */
 	if (last->obstacle != OBSTACLE_NONE &&
-		writer_obstacle_fitness(check->finding.obstacle) == WRITER_UNFIT)
-		set_finding(&check->finding, check->finding.obstacle, last->detail);
+		writer_obstacle_fitness(round->finding.obstacle) == WRITER_UNFIT)
+		set_finding(&round->finding, round->finding.obstacle, last->detail);
 }
 
 static void
-check_sessions(SelfCheck *check)
+check_sessions(Round *round, Quarantine *quarantine)
 {
 	bool		persist;
 
@@ -396,23 +409,23 @@ check_sessions(SelfCheck *check)
 	 * from before must not count either, or a member that is appointed right after its repair
 	 * would be replaced again.
 	 */
-	if (is_appointed(check) && check->appointment->since != check->judged_since)
+	if (round->is_appointed && round->appointment->since != quarantine->judged_since)
 		session_errors_begin_again();
-	check->judged_since = check->appointment->since;
+	quarantine->judged_since = round->appointment->since;
 
 	/* Damage that has been traced to a table counts until the table is well, and no longer. */
-	if (damage_is_in_files())
+	if (heal_has_damaged_files())
 	{
-		add_finding(&check->finding, OBSTACLE_FILES, "");
+		add_finding(&round->finding, OBSTACLE_FILES, "");
 		session_errors_begin_again();
-		check->quarantine_until_us = 0;
+		quarantine->until_us = 0;
 	}
 	persist = session_errors_persist();
-	if (is_appointed(check))
-		check->quarantine_until_us = persist ? check->now_us + QUARANTINE_US : 0;
-	Assert(check->quarantine_until_us <= check->now_us + QUARANTINE_US);
-	if (persist || check->now_us < check->quarantine_until_us)
-		add_finding(&check->finding, OBSTACLE_SESSION_ERRORS, "");
+	if (round->is_appointed)
+		quarantine->until_us = persist ? round->now_us + QUARANTINE_US : 0;
+	Assert(quarantine->until_us <= round->now_us + QUARANTINE_US);
+	if (persist || round->now_us < quarantine->until_us)
+		add_finding(&round->finding, OBSTACLE_SESSION_ERRORS, "");
 }
 
 /*
@@ -420,16 +433,16 @@ check_sessions(SelfCheck *check)
  * entry takes once it is begun must not count, since a role's function can prolong that.
  */
 static void
-check_apply_worker(SelfCheck *check)
+check_apply_worker(Round *round, Neglect *neglect)
 {
 	const uint64 neglected = writer_is_here() ? node_neglected_entry() : 0;
 
-	if (neglected != check->neglected_entry)
-		check->neglected_since_us = check->now_us;
-	check->neglected_entry = neglected;
-	Assert(check->neglected_since_us <= check->now_us);
-	if (neglected != 0 && check->now_us - check->neglected_since_us > NEGLECT_US)
-		add_finding(&check->finding, OBSTACLE_APPLY_HANGS, "");
+	if (neglected != neglect->entry)
+		neglect->since_us = round->now_us;
+	neglect->entry = neglected;
+	Assert(neglect->since_us <= round->now_us);
+	if (neglected != 0 && round->now_us - neglect->since_us > NEGLECT_US)
+		add_finding(&round->finding, OBSTACLE_APPLY_HANGS, "");
 }
 
 /*
@@ -437,7 +450,7 @@ check_apply_worker(SelfCheck *check)
  * those commits to wait, and another writer would confirm commits that the standbys lack.
  */
 static void
-check_standbys(SelfCheck *check)
+check_standbys(Round *round)
 {
 	SyncRepStandbyData *standbys;
 
@@ -445,54 +458,41 @@ check_standbys(SelfCheck *check)
 	if (SyncRepConfig == NULL || max_wal_senders == 0)
 		return;
 	if (SyncRepGetCandidateStandbys(&standbys) < SyncRepConfig->num_sync)
-		add_finding(&check->finding, OBSTACLE_STANDBYS, "");
+		add_finding(&round->finding, OBSTACLE_STANDBYS, "");
 	pfree(standbys);
 }
 
 static void
-check_marks(SelfCheck *check)
+check_marks(Round *round, Marks *marks)
 {
-	Finding    *finding = &check->finding;
-
-	check->awaits_marks = database_news_has_unheard_marks();
-	(void) chores_run(check->mark_chores, 0);
+	marks->are_awaited = database_news_has_unheard_marks();
+	(void) chores_run(marks->chores, 0);
 
 	/* A reader that cannot tell whether it is marked must not pass for sound. */
-	if (!check->marks_are_current && writer_node() != node_id())
-		add_finding(finding, OBSTACLE_WORKER_FAILS, "it cannot read quorum.differences");
-	if (check->rows_differ)
-		add_finding(finding, OBSTACLE_ROWS_DIFFER, "");
-	if (NameStr(check->unexamined_database)[0] != '\0')
-		add_finding(finding, OBSTACLE_DATABASE, NameStr(check->unexamined_database));
-	if (check->has_flaws)
-		add_finding(finding, OBSTACLE_SCHEMA, "");
-	if (check->missing_index[0] != '\0')
-		add_finding(finding, OBSTACLE_INDEX, check->missing_index);
+	if (!marks->are_current && writer_node() != node_id())
+		add_finding(&round->finding, OBSTACLE_WORKER_FAILS, "it cannot read quorum.differences");
+	if (marks->rows_differ)
+		add_finding(&round->finding, OBSTACLE_ROWS_DIFFER, "");
 }
 
-bool
-self_check_lacks_index(void)
+/* A flaw makes a member a worse successor, but replaces no writer. */
+static void
+check_flaws(Round *round, Flaws *flaws)
 {
-	return own_check.missing_index[0] != '\0';
-}
-
-bool
-self_check_awaits_marks(void)
-{
-	return own_check.awaits_marks;
-}
-
-bool
-self_check_may_be_marked(void)
-{
-	return own_check.rows_differ || !own_check.marks_are_current;
+	(void) chores_run(flaws->chores, 0);
+	if (NameStr(flaws->unexamined_database)[0] != '\0')
+		add_finding(&round->finding, OBSTACLE_DATABASE, NameStr(flaws->unexamined_database));
+	if (flaws->of_schema)
+		add_finding(&round->finding, OBSTACLE_SCHEMA, "");
+	if (flaws->missing_index[0] != '\0')
+		add_finding(&round->finding, OBSTACLE_INDEX, flaws->missing_index);
 }
 
 static void
-check_xids(SelfCheck *check)
+check_xids(Round *round)
 {
-	const Appointment *appointment = check->appointment;
-	Finding    *finding = &check->finding;
+	const Appointment *appointment = round->appointment;
+	Finding    *finding = &round->finding;
 	double		millions;
 	int64		seconds;
 
@@ -508,18 +508,17 @@ check_xids(SelfCheck *check)
 
 /* Other obstacles have messages of their own, or pass too quickly to be of interest. */
 static void
-log_change(SelfCheck *check)
+log_change(const Finding *finding, WriterObstacle *logged)
 {
-	const Finding *finding = &check->finding;
 	NodeMemberStatus self = {0};
 	WriterCandidate candidate = {&self, writer_obstacle_fitness(finding->obstacle), finding->obstacle};
 
-	if (finding->obstacle == check->logged ||
+	if (finding->obstacle == *logged ||
 		(candidate.fitness != WRITER_FAILING && finding->obstacle != OBSTACLE_NONE))
 		return;
-	check->logged = finding->obstacle;
+	*logged = finding->obstacle;
 	writer_report_obstacle(&self.report, finding->obstacle, finding->detail);
-	if (check->logged == OBSTACLE_NONE)
+	if (*logged == OBSTACLE_NONE)
 		ereport(LOG, (errmsg("pg_quorum: this member is fit to be the writer again")));
 	else
 		ereport(LOG,
@@ -528,52 +527,75 @@ log_change(SelfCheck *check)
 }
 
 static void
-run_steps(SelfCheck *check)
+run_steps(Round *round, SelfCheck *check)
 {
 	if (self_check_state() == OBSTACLE_COPYING)
-		add_finding(&check->finding, OBSTACLE_COPYING, "");
+		add_finding(&round->finding, OBSTACLE_COPYING, "");
 	else if (postmaster_is_stopping())
-		add_finding(&check->finding, OBSTACLE_STOPPING, "");
+		add_finding(&round->finding, OBSTACLE_STOPPING, "");
 	else if (member_kind() == RAFT_KIND_DATA)
 	{
-		check_xids(check);
-		check_probes(check);
-		check_sessions(check);
-		check_apply_worker(check);
-		check_standbys(check);
+		check_xids(round);
+		check_probes(round, &check->probes);
+		check_sessions(round, &check->quarantine);
+		check_apply_worker(round, &check->neglect);
+		check_standbys(round);
+		check_flaws(round, &check->flaws);
 
 		/* This comes last, since it is often disregarded, and must not hide an equally grave obstacle. */
 		if (login_probe_finds_read_only())
-			add_finding(&check->finding, OBSTACLE_READ_ONLY, "");
+			add_finding(&round->finding, OBSTACLE_READ_ONLY, "");
 	}
-	if (check->finding.obstacle != OBSTACLE_COPYING)
-		check_marks(check);
-	log_change(check);
+	if (round->finding.obstacle != OBSTACLE_COPYING)
+		check_marks(round, &check->marks);
+	log_change(&round->finding, &check->logged);
 }
 
 void
 self_check_run(const Appointment *appointment, WriterObstacle known)
 {
-	SelfCheck  *check = &own_check;
+	static SelfCheck check;
+	Round		round = {appointment, appointment->node == node_id(), node_monotonic_us(), {known}};
 
 	StaticAssertStmt(OBSTACLE_NONE == 0, "a zeroed Finding has no obstacle");
 	Assert(appointment->node != 0);
-	if (check->probe_chores == NIL)
+	if (check.probes.chores == NIL)
 	{
-		check->probe_chores = chores_add(NIL, probe_chores, CHORE_IN_OWN_WORKER, check);
-		check->mark_chores = chores_add(NIL, mark_chores, CHORE_IN_OWN_WORKER, check);
+		check.probes.chores = chores_add(NIL, probe_chores, CHORE_IN_OWN_WORKER, &check.probes);
+		check.flaws.chores = chores_add(NIL, flaw_chores, CHORE_IN_OWN_WORKER, &check.flaws);
+		check.marks.chores = chores_add(NIL, mark_chores, CHORE_IN_OWN_WORKER, &check.marks);
 	}
-	check->appointment = appointment;
-	check->now_us = node_monotonic_us();
-	set_finding(&check->finding, known, "");
 	self_check_note_progress();
+	run_steps(&round, &check);
 
-	run_steps(check);
-	Assert(writer_obstacle_fitness(check->finding.obstacle) <= writer_obstacle_fitness(known));
-	check->appointment = NULL;
+	/* No step hides an obstacle, and a member with wrong rows never passes for a worthy writer. */
+	Assert(writer_obstacle_fitness(round.finding.obstacle) <= writer_obstacle_fitness(known));
+	Assert(!check.marks.rows_differ ||
+		   writer_obstacle_fitness(round.finding.obstacle) < WRITER_SERVES);
 	SpinLockAcquire(&shared->mutex);
-	shared->finding = check->finding;
+	shared->finding = round.finding;
+	shared->may_be_marked = check.marks.rows_differ || !check.marks.are_current;
+	shared->awaits_marks = check.marks.are_awaited;
+	shared->lacks_index = check.flaws.missing_index[0] != '\0';
 	SpinLockRelease(&shared->mutex);
+}
+
+bool
+self_check_lacks_index(void)
+{
+	return shared->lacks_index;
+}
+
+bool
+self_check_awaits_marks(void)
+{
+	return shared->awaits_marks;
+}
+
+bool
+self_check_may_be_marked(void)
+{
+	return shared->may_be_marked;
 }
 
 void

@@ -7,14 +7,16 @@
  */
 #include "postgres.h"
 
-#include "datatype/timestamp.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "port/atomics.h"
+#include "tcop/tcopprot.h"
+#include "utils/timestamp.h"
 
+#include "lib/backend_util.h"
 #include "lib/monotonic.h"
 #include "lib/shared_part.h"
 #include "lib/own_error.h"
-#include "member/damage.h"
 #include "node/databases/databases.h"
 #include "node/writer/session_errors.h"
 #include "node/writer/writer.h"
@@ -30,6 +32,8 @@ typedef struct SessionErrors
 	pg_atomic_uint64 first_own_us;	/* the current series of the server's own */
 	pg_atomic_uint64 last_own_us;
 	pg_atomic_uint64 failed_login_us;	/* the last one */
+	slock_t		mutex;
+	Corruption	corruption;
 } SessionErrors;
 
 static SessionErrors *errors = NULL;
@@ -39,6 +43,7 @@ session_errors_shmem_init(void)
 {
 	if (!shared_part(&errors, "pg_quorum session errors", sizeof(SessionErrors)))
 		return;
+	SpinLockInit(&errors->mutex);
 	pg_atomic_init_u64(&errors->suspicious_us, 0);
 	pg_atomic_init_u64(&errors->first_own_us, 0);
 	pg_atomic_init_u64(&errors->last_own_us, 0);
@@ -63,8 +68,65 @@ could_role_cause(int error_number)
 }
 
 /*
- * Goes by the source file, since a role's function can raise any SQLSTATE. A role can also make a
- * sound server read past the end of a file, so that error counts only by way of member/damage.h.
+ * Has PostgreSQL found a relation's file to be corrupt or missing? RAISE, dblink and postgres_fdw
+ * can give an error any SQLSTATE, so we go by its source in PostgreSQL 15 to 18. The functions
+ * listed here report a broken index with XX000, as in "fell off the end of index".
+ */
+static bool
+is_of_corruption(const ErrorData *edata)
+{
+	static const char *const files[] = {"md.c", "bufmgr.c", "bufpage.c", "storage.c", "heapam.c",
+		"heapam_handler.c", "heaptoast.c", "toast_compression.c", "nbtinsert.c", "nbtpage.c",
+	"nbtree.c", "nbtsearch.c", "gistutil.c", "hashutil.c", "brin_revmap.c", NULL};
+	static const char *const functions[] = {"_bt_getroot", "_bt_gettrueroot", "_bt_moveright",
+		"_bt_get_endpoint", "_bt_check_unique", "_bt_stepright", "_hash_getbuf", "_hash_getnewbuf",
+	"ginStepRight", "ginFindParents", "spgGetCache", "revmap_get_buffer", NULL};
+	const int	code = edata->sqlerrcode;
+
+	if (edata->elevel < ERROR || edata->filename == NULL || edata->funcname == NULL)
+		return false;
+	if (code == ERRCODE_DATA_CORRUPTED || code == ERRCODE_INDEX_CORRUPTED)
+		return name_is_listed(edata->filename, files);
+
+	/* A file is missing, or a segment of it is too short, for which there is no errno. */
+	if (error_comes_from(edata, "md.c"))
+		return code == ERRCODE_UNDEFINED_FILE ||
+			(strcmp(edata->funcname, "_mdfd_getseg") == 0 && !strstr(edata->message_id, "%m"));
+	return code == ERRCODE_INTERNAL_ERROR && name_is_listed(edata->funcname, functions);
+}
+
+static void
+keep_corruption(const ErrorData *edata)
+{
+	const char *place = MyProcPort != NULL ? debug_query_string : edata->context;
+	Corruption	error = {MyDatabaseId, strstr(edata->message_id, "%s") != NULL,
+	GetCurrentTimestamp()};
+
+	strlcpy(error.message, edata->message,
+			pg_mbcliplen(edata->message, INT_MAX, sizeof(error.message) - 1) + 1);
+	if (place != NULL)
+		strlcpy(error.place, place, pg_mbcliplen(place, INT_MAX, sizeof(error.place) - 1) + 1);
+	SpinLockAcquire(&errors->mutex);
+	errors->corruption = error;
+	SpinLockRelease(&errors->mutex);
+}
+
+Corruption
+session_errors_corruption(bool forget)
+{
+	Corruption	error;
+
+	SpinLockAcquire(&errors->mutex);
+	error = errors->corruption;
+	if (forget)
+		errors->corruption.database = InvalidOid;
+	SpinLockRelease(&errors->mutex);
+	return error;
+}
+
+/*
+ * Goes by the source file, since a role's function can raise any SQLSTATE. A role can make a sound
+ * server read past the end of a file, so that error counts only once it is traced to a table.
  */
 static bool
 is_of_servers_making(const ErrorData *edata)
@@ -73,7 +135,7 @@ is_of_servers_making(const ErrorData *edata)
 		return edata->message_id != NULL && strstr(edata->message_id, "%m") != NULL && !could_role_cause(edata->saved_errno);
 	if (error_comes_from(edata, "multixact.c"))
 		return edata->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED;
-	return damage_is_shown_by(edata);
+	return is_of_corruption(edata);
 }
 
 /*
@@ -104,6 +166,8 @@ is_recent(pg_atomic_uint64 *at, int64 period_us)
 void
 session_errors_note(const ErrorData *edata)
 {
+	if (errors != NULL && is_of_corruption(edata))
+		keep_corruption(edata);
 	if (edata->elevel < ERROR || MyBackendType != B_BACKEND || !writer_is_single() || MyProcPort == NULL ||
 		MyProcPort->database_name == NULL || !database_name_is_replicated(MyProcPort->database_name))
 		return;

@@ -18,7 +18,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } layers()), qw(
   compat.h settings.h feature.h hooks.h xact_state/state.h xact_state/plain_read.h copy/unverified.h copy/tablesync_source.h rows/loading/tablesync_progress.h compare/verify.h compare/table_part.h
   raft/history.h log/rlog.h entry/certify.h entry/held.h entry/recheck.h entry/space_effect.h entry/writeset.h
   node/apply_conflict.h node/databases/apply_turn.h node/databases/database_news.h node/databases/databases.h node/flow_control.h node/formation.h node/listeners.h node/log_cursor.h node/log_room.h node/mailbox.h node/own_address.h
-  member/cause.h member/damage.h member/mode_choice.h member/permits.h member/state.h node/require.h
+  member/cause.h member/mode_choice.h member/permits.h member/state.h node/require.h
   node/plan_basis.h node/preload_guard.h node/prepared_state.h node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h node/status_log.h
   node/timeouts.h node/trial_relay.h node/version.h node/writer/writer.h node/writer/writer_fitness.h node/writer/session_errors.h node/clock/clock_shmem.h node/clock/hlc_type.h node/clock/watermark.h node/unsent.h node/raft_worker/entry_kind.h
   node/raft_worker/former_member.h node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
