@@ -143,6 +143,10 @@ succession_choose(const Appointment *appointment)
 	if (!member_may(NEED_MAJORITY) || best.fitness == WRITER_UNFIT ||
 		(best.fitness == WRITER_DAMAGED && awaits_sound_member()))
 		return 0;
+
+	/* Only another data member with a vote is ever appointed. */
+	Assert(best.member->id != appointment->node);
+	Assert(best.member->kind == RAFT_KIND_DATA && !best.member->is_learner);
 	if (succession_declines(appointment) && best.fitness > WRITER_DAMAGED)
 		return best.member->id;
 	return (is_missing || is_gone(appointment, writer)) && may_appoint(status) ? best.member->id : 0;
