@@ -66,10 +66,14 @@ COMMENT ON VIEW quorum.repairs IS
 	'the last 1,000 rebuilds and automatic repairs of tables, of all members; each is evidence of a fault';
 COMMENT ON COLUMN quorum.repairs.id IS 'number of the repair, ascending; NULL on a member during its own rebuild';
 COMMENT ON COLUMN quorum.repairs.node_name IS 'the member that was repaired';
-COMMENT ON COLUMN quorum.repairs.method IS 'table: the rows of one table were copied. rebuild: the schema and all rows were';
+COMMENT ON COLUMN quorum.repairs.method IS
+	'table: the rows of one table were copied. rebuild: the schema and all rows were. '
+	'reindex: the indexes of one table were built again. '
+	'alter: comments, privileges, options or plain indexes were corrected in place';
 COMMENT ON COLUMN quorum.repairs.table_name IS 'that table; NULL for a rebuild';
 COMMENT ON COLUMN quorum.repairs.cause IS 'what was wrong with the member';
-COMMENT ON COLUMN quorum.repairs.source IS 'the member that was copied from';
+COMMENT ON COLUMN quorum.repairs.source IS
+	'the member that was copied from; for a reindex, the member itself';
 COMMENT ON COLUMN quorum.repairs.requested IS 'whether an administrator has called rebuild()';
 COMMENT ON COLUMN quorum.repairs.started IS 'when the repair began';
 COMMENT ON COLUMN quorum.repairs.ended IS 'when it ended; NULL while it is running';
@@ -169,7 +173,7 @@ BEGIN
 	SELECT 0, s.node_id, s.node_name, method, table_id, table_name, cause, source, requested, clock_timestamp(),
 		NULL, 'running', NULL, database, trusts_source, 0, false, false
 	FROM quorum._status() s ON CONFLICT DO NOTHING;
-	IF FOUND THEN
+	IF FOUND AND method IN ('table', 'rebuild') THEN
 		RAISE LOG 'pg_quorum: this member is % from member "%": %',
 			coalesce('repairing table ' || table_name, 'being rebuilt'), source, cause;
 	END IF;
@@ -188,7 +192,8 @@ BEGIN
 		detail = nullif(concat_ws('; ', CASE WHEN result <> 'failed' THEN detail END, more), '')
 	WHERE outcome = 'running' RETURNING * INTO r;
 	IF FOUND THEN
-		RAISE LOG 'pg_quorum: the % %', coalesce('repair of table ' || r.table_name, 'rebuild of this member'),
+		RAISE LOG 'pg_quorum: the % %', coalesce('repair of table ' || r.table_name,
+			CASE r.method WHEN 'alter' THEN 'repair of the schema' ELSE 'rebuild of this member' END),
 			concat_ws(': ', CASE result WHEN 'repaired' THEN 'is complete' WHEN 'failed' THEN 'has failed' ELSE 'was ineffective' END, r.detail);
 	END IF;
 END

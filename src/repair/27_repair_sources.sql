@@ -23,6 +23,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		WHEN EXISTS (SELECT FROM quorum._members() WHERE node_id = s.node_id AND stopped_index IS NOT NULL) THEN 'has stopped applying the log'
 		WHEN EXISTS (SELECT FROM quorum._join_progress() WHERE phase NOT IN ('log', 'done'))
 			OR EXISTS (TABLE quorum._catch_up) THEN 'is copying tables itself'
+		WHEN EXISTS (SELECT FROM quorum._damage WHERE is_grave AND (of_table IS NULL
+			OR (database, table_id) = (of_database, of_table))) THEN 'has damaged files'
 		ELSE (
 			SELECT flaw || quorum._in_database(database) FROM (
 				SELECT of_database
