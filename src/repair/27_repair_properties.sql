@@ -104,7 +104,8 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 		SELECT o.*, relkind, reloptions, format('ALTER %s %s', kind, identity) AS command
 		FROM o JOIN pg_class c ON (c.tableoid, c.oid) = (classid, objid)
 	), col AS (
-		SELECT r.*, a.*, format('%s ALTER %I', command, attname) AS column_command
+		SELECT r.*, a.*, format('ALTER %s %s ALTER %I', CASE kind WHEN 'TABLE' THEN 'TABLE ONLY' ELSE kind END,
+			identity, attname) AS column_command
 		FROM relation r JOIN pg_attribute a ON attrelid = objid
 		WHERE attnum > 0 AND NOT attisdropped AND kind <> 'INDEX'
 	), here AS (

@@ -540,6 +540,23 @@ connect_to_member(const char *name)
 			 errmsg("member \"%s\" cannot be reached", name)));
 }
 
+static pg_noinline MemberRows *
+query_and_disconnect(PGconn *conn, const char *query)
+{
+	MemberRows *volatile rows = NULL;
+
+	PG_TRY();
+	{
+		rows = member_query(conn, query);
+	}
+	PG_FINALLY();
+	{
+		member_disconnect(conn);
+	}
+	PG_END_TRY();
+	return rows;
+}
+
 /*
  * _ask_member(node_name, query) - the first value of the answer. An error there is raised here.
  * With a NULL name the query runs over a second connection to this server, and so commits whatever
@@ -553,13 +570,14 @@ quorum_ask_member(PG_FUNCTION_ARGS)
 	PGconn	   *conn;
 
 	node_require(NEED_MEMBERSHIP);
-	conn = PG_ARGISNULL(0) ? member_connect_self() :
-		connect_to_member(text_to_cstring(PG_GETARG_TEXT_PP(0)));
-	rows = member_query(conn, query);	/* after an error, the abort closes the connection */
 	if (PG_ARGISNULL(0))
+	{
+		conn = member_connect_self();
+		rows = member_query(conn, query);
 		member_release(conn);
+	}
 	else
-		member_disconnect(conn);
+		rows = query_and_disconnect(connect_to_member(text_to_cstring(PG_GETARG_TEXT_PP(0))), query);
 	if (rows->n == 0 || rows->ncols == 0 || member_value(rows, 0, 0) == NULL)
 		PG_RETURN_NULL();
 	PG_RETURN_TEXT_P(cstring_to_text(member_value(rows, 0, 0)));
