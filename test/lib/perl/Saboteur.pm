@@ -55,11 +55,14 @@ our $SCHEMA = qq(
 # A member refuses to alter a replicated table on its own, so that harm goes straight to the catalog.
 my @HARM_TO_OBJECTS = (
 	q(UPDATE pg_class SET relrowsecurity = true WHERE oid = 'model.stock'::regclass),
-	q(UPDATE pg_class SET relname = 'stock_misnamed' WHERE oid = 'model.stock_amount'::regclass),
 	'DROP VIEW model.plenty',
 	'DROP FUNCTION model.twice',
 	'ALTER VIEW model.plenty RENAME TO scarce',
-	'CREATE OR REPLACE FUNCTION model.twice(int) RETURNS int RETURN 3 * $1',
+	'CREATE OR REPLACE FUNCTION model.twice(int) RETURNS int RETURN 3 * $1');
+
+# These differences are corrected in place, so they lead to no rebuild.
+my @HARM_TO_PROPERTIES = (
+	q(UPDATE pg_class SET relname = 'stock_misnamed' WHERE oid = 'model.stock_amount'::regclass),
 	'REVOKE ALL ON model.plenty FROM model_clerk',
 	'ALTER ROLE model_clerk SUPERUSER');
 
@@ -127,7 +130,9 @@ sub harm_known_object
 
 	for (1 .. 100)
 	{
-		return $self->{needs_repair} = 1 if $self->runs_alone($node, pick(@HARM_TO_OBJECTS));
+		my $harm = pick(@HARM_TO_OBJECTS, $self->{awaits_copy} ? () : @HARM_TO_PROPERTIES);
+
+		return $self->{needs_repair} = 1 if $self->runs_alone($node, $harm);
 	}
 	croak $node->name . ' refuses all harm to its objects';
 }
@@ -229,6 +234,7 @@ sub during_repair
 	my ($self, $node, $point, $harm, $meanwhile) = @_;
 	my $c = $self->{cluster};
 
+	local $self->{awaits_copy} = 1;
 	$c->hold_at($node, $point);
 	$harm->();
 	$c->wait_until("the repair has come to $point", sub { $c->held_at($node, $point) || $self->what_rebuild_would_lose($node) },
