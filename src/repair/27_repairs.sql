@@ -164,7 +164,8 @@ BEGIN
 		source := quorum._ask_member(source, format('SELECT quorum._confirmed_source(%L, %L, %L, %L)', sources.sound, me.node_name, table_id, database));
 	END IF;
 	IF source IS NULL THEN
-		RETURN format('no two other members agree on the rows of %s', coalesce(table_name, 'all tables'));
+		RETURN format('no two other members agree on the rows of %s independently',
+			coalesce(table_name, 'all tables'));
 	END IF;
 	ASSERT source <> me.node_name AND source = ANY (sources.sound), 'the source is another, sound member';
 	ASSERT cardinality(sources.sound) > 1 OR NOT is_of_rows, 'one member''s word overwrites no rows';
