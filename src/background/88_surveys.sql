@@ -32,10 +32,11 @@ BEGIN
 		unconfirmed := (SELECT jsonb_build_object('copied_at', min(copied_at), 'due_at', min(due_at))
 			FROM quorum._unconfirmed);
 	END IF;
-	RETURN jsonb_build_object('unconfirmed', unconfirmed, 'marks', marks, 'schema_differences', schema_differences, 'is_damaged', is_damaged,
+	RETURN jsonb_build_object('marks', marks, 'schema_differences', schema_differences, 'is_damaged', is_damaged,
 		'comparison_round', (SELECT requested_at FROM quorum._comparison WHERE table_id = 0), 'incomparable_tables', incomparable,
 		'comparison_is_due', EXISTS (SELECT FROM quorum._comparison JOIN quorum._comparable USING (table_id) WHERE is_requested OR relation IS NOT NULL),
 		'has_unverified', EXISTS (TABLE quorum._unverified), 'has_staged_rows', EXISTS (TABLE quorum.staged_rows),
+		'unconfirmed', unconfirmed,
 		'index_jobs', index_jobs, 'index_owners', index_owners, 'failing_job', failing_job);
 END
 $$;

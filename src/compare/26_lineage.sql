@@ -43,6 +43,15 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 			THEN ARRAY(SELECT DISTINCT unnest(l.sources || members)) ELSE members END;
 $$;
 
+-- The same for a table sync or an adoption. A new server that gets no table, view or large object
+-- has copied nothing.
+CREATE FUNCTION quorum._note_copy(source text, at_entry bigint, is_new boolean) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+	SELECT quorum._note_lineage(NULL, ARRAY[source], at_entry)
+	WHERE NOT is_new OR EXISTS (TABLE quorum._large_object)
+		OR EXISTS (SELECT FROM quorum._copied_relations(NULL) r WHERE r <> 'pg_largeobject'::regclass)
+$$;
+
 -- The members from which this one's rows of those tables stem, unless they are confirmed.
 CREATE FUNCTION quorum._own_sources(tables integer[],
 	OUT table_id integer, OUT entry bigint, OUT source text) RETURNS SETOF record
@@ -57,13 +66,12 @@ $$;
 CREATE FUNCTION quorum._sources(tables integer[], OUT node_name text,
 	OUT table_id integer, OUT entry bigint, OUT source text) RETURNS SETOF record
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
-	SELECT node_name, s.* FROM quorum._ask_members(
-		ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL),
+	SELECT node_name, s.* FROM quorum._ask_members(CASE WHEN quorum._version_at_least('1.4') THEN
+		ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL) END,
 		format('SELECT json_agg(s) FROM quorum._own_sources(%L) s', tables), false),
 	LATERAL (
 		SELECT * FROM json_to_recordset(answer::json) a(table_id integer, entry bigint, source text)
 		UNION ALL SELECT unnest(tables), 0, '' WHERE failure IS NOT NULL) s
-	WHERE quorum._version_at_least('1.4')
 $$;
 
 -- Are two members kin? Each array has a member's name and its sources.
@@ -101,8 +109,8 @@ WHERE NOT asynchronous OR relkind = 'm' OR c.oid = 'pg_largeobject'::regclass;
 -- Could a comparison confirm a copy now? That takes all members, or at least a third one.
 CREATE FUNCTION quorum._can_confirm() RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT count(*) FILTER (WHERE reachable AND stopped_index IS NULL AND coalesce(lag_seconds, 0) < 2
-			AND (is_voter OR kind <> 'data')) >= least(count(*), 3)
+	SELECT count(*) FILTER (WHERE reachable AND stopped_index IS NULL
+			AND coalesce(lag_seconds, 0) < 2 AND (is_voter OR kind <> 'data')) >= least(count(*), 3)
 		AND (SELECT has_quorum FROM quorum._status())
 	FROM quorum._members() JOIN quorum._member_traits() USING (node_id) WHERE kind <> 'witness'
 $$;
@@ -117,7 +125,8 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET temp_file_limit = -1 
 DECLARE
 	rate constant bigint := pg_size_bytes(current_setting('quorum.verify_rate'));
 	budget constant bigint := 10 * coalesce(nullif(rate, 0), 8 * 1024 * 1024);
-	members constant integer := (SELECT count(*) FROM quorum._member_traits() WHERE kind <> 'witness');
+	members constant integer :=
+		(SELECT count(*) FROM quorum._member_traits() WHERE kind <> 'witness');
 	began constant timestamptz := clock_timestamp();
 	spent bigint := 0;
 	bytes bigint;
@@ -127,12 +136,15 @@ DECLARE
 	confirmed oid[] := '{}';
 	wants_round boolean := false;
 BEGIN
-	IF NOT EXISTS (SELECT FROM quorum._lineage WHERE due_at <= now()) OR NOT quorum._can_confirm() THEN
+	IF NOT EXISTS (SELECT FROM quorum._lineage WHERE due_at <= now())
+		OR NOT quorum._can_confirm()
+	THEN
 		RETURN 0;
 	END IF;
 	FOR due IN
 		SELECT table_id, rel, array_agg(relid) AS relations, bool_or(c.is_requested) AS is_requested,
-			bool_or(c.relation IS NOT NULL) AS is_under_way, bool_or(c.omission IS NOT NULL) AS is_omitted
+			bool_or(c.relation IS NOT NULL) AS is_under_way,
+			bool_or(c.omission IS NOT NULL) AS is_omitted
 		FROM quorum._unconfirmed LEFT JOIN quorum._comparison c USING (table_id)
 		WHERE due_at <= now() GROUP BY 1, 2 ORDER BY min(attempts), 1
 	LOOP
@@ -154,8 +166,10 @@ BEGIN
 			SELECT count(*) AS answers, count(*) FILTER (WHERE same) AS equal INTO seen
 			FROM quorum.verify(due.rel);
 			-- No entry confirms a view, nor large objects of which no member has any.
-			IF due.table_id = 2147483647 AND seen.equal = members OR due.table_id = 0 AND seen.answers = 0
-				AND NOT EXISTS (SELECT FROM quorum._members() WHERE NOT reachable OR stopped_index > 0)
+			IF due.table_id = 2147483647 AND seen.equal = members
+				OR due.table_id = 0 AND seen.answers = 0 AND NOT EXISTS (
+					SELECT FROM quorum.members
+					WHERE kind <> 'witness' AND (NOT reachable OR stopped_index IS NOT NULL))
 			THEN
 				confirmed := confirmed || due.rel;
 			END IF;
@@ -170,9 +184,11 @@ BEGIN
 	DELETE FROM quorum._lineage l WHERE copied_at < now()
 		AND (relid = ANY (confirmed) OR NOT EXISTS (SELECT FROM pg_class WHERE oid = l.relid));
 	UPDATE quorum._lineage SET attempts = attempts + 1, due_at = clock_timestamp() +
-		least(2 ^ least(attempts, 20) * interval '1 s', current_setting('quorum.verify_interval')::interval)
+		least(2 ^ least(attempts, 20) * interval '1 s',
+			current_setting('quorum.verify_interval')::interval)
 	WHERE due_at <= now() AND copied_at < now()
-		AND (relid IN (SELECT unnest(tried)) OR relid NOT IN (SELECT relid FROM quorum._unconfirmed));
+		AND (relid IN (SELECT unnest(tried))
+			OR relid NOT IN (SELECT relid FROM quorum._unconfirmed));
 	RETURN cardinality(tried);
 END
 $$;
@@ -196,22 +212,26 @@ WITH member AS (
 	WHERE (SELECT count(*) FROM member) > 1
 )
 SELECT 'copies'::text AS check_name, node_name,
-	CASE WHEN is_doubtful OR copied_at < now() - interval '1 min' THEN 'warning' ELSE 'ok' END AS state,
+	CASE WHEN is_doubtful OR copied_at < now() - interval '1 min' THEN 'warning' ELSE 'ok'
+		END AS state,
 	CASE WHEN is_doubtful
 		THEN 'it has copied tables that differ on some member, and these are not compared yet'
 		ELSE 'it has copied tables that are not confirmed yet, and cannot outvote a member on them'
 		END AS detail,
 	CASE WHEN is_doubtful
-		THEN 'It compares them by itself, once a member that is not marked in quorum.differences answers.'
+		THEN 'It compares them by itself, once a member that is not marked in '
+			'quorum.differences answers.'
 		ELSE 'It compares them by itself once all members, or at least three, keep up. '
-			'quorum.verify_progress shows how far a large table is; quorum.verify() compares at once.'
+			'quorum.verify_progress shows how far a large table is; '
+			'quorum.verify() compares at once.'
 		END AS hint
 FROM own, quorum._status() WHERE is_doubtful OR copied_at IS NOT NULL
 UNION ALL
 SELECT 'copies', NULL, 'warning', 'no majority of independent members agrees on ' ||
 		array_to_string((array_agg(rel || place ORDER BY place, rel))[:10], ', '),
-	'Decide which member has the right rows; quorum.verify() shows how many each has, and where they '
-	'differ. Then name that member as the source of quorum.resync_table(). No row is replaced until then.'
+	'Decide which member has the right rows; quorum.verify() shows how many each has, and where '
+	'they differ. Then name that member as the source of quorum.resync_table(). '
+	'No row is replaced until then.'
 FROM (
 	SELECT rel, place FROM quorum._all_differences JOIN member USING (node_id) GROUP BY 1, 2
 	HAVING count(*) = (SELECT count(*) FROM member)) tie

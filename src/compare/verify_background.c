@@ -512,6 +512,8 @@ verify_background_step(ChoreRun *run)
 void
 verify_copies(ChoreRun *run)
 {
+	const char *visit = surveyed_visit((uint32) run->count, DATABASES_WITH_COPIES,
+									   "'SELECT quorum._compare_copies()'");
 	uint64		tried = 0;
 
 	WAIT_POINT("copies-compared");
@@ -520,9 +522,7 @@ verify_copies(ChoreRun *run)
 	{
 		tried = chore_sql(run, "SELECT quorum._compare_copies()");
 		if (surveys_are_kept())
-			tried += chore_sql(run, psprintf("SELECT %s", surveyed_visit((uint32) run->count,
-																		 DATABASES_WITH_COPIES,
-																		 "'SELECT quorum._compare_copies()'")));
+			tried += chore_sql(run, psprintf("SELECT %s", visit));
 	}
 	run->period_ms = tried > 0 ? POLL_MS : COPIES_MS;
 	run->idle_ms = SCHEMA_RECHECK_MS;

@@ -35,13 +35,9 @@ note_copy_here(const char *source, uint64 index)
 {
 	Assert(!member_is(MEMBER_WITNESS));
 	(void) internal_sql_value("INSERT INTO quorum._unverified SELECT table_id FROM quorum.difference ON CONFLICT DO NOTHING");
-
-	/* A server that joins a cluster without any rows has copied nothing. */
 	if (catalog_version_at_least(PGQ_V1_4))
-		(void) internal_sql_value("SELECT quorum._note_lineage(NULL, ARRAY[$1], $2) WHERE $3 "
-								  "OR EXISTS (TABLE quorum._large_object) OR EXISTS (SELECT FROM "
-								  "quorum._copied_relations(NULL) r WHERE r <> 'pg_largeobject'::regclass)",
-								  SQL_TEXT(source), SQL_INT8(index), SQL_BOOL(node_applied_index() != 0));
+		(void) internal_sql_value("SELECT quorum._note_copy($1, $2, $3)", SQL_TEXT(source),
+								  SQL_INT8(index), SQL_BOOL(node_applied_index() == 0));
 }
 
 void
@@ -86,14 +82,14 @@ unverified_note_adoption(void)
 void
 unverified_note_repair(const TablesyncSource *source, uint32 table_id)
 {
+	char	   *query = psprintf("SELECT ARRAY(SELECT source FROM quorum._own_sources('{%u}'))",
+								 table_id);
 	const char *inherited = "{}";
 
 	if (!catalog_version_at_least(PGQ_V1_4))
 		return;
 	if (published_cluster_version() >= PGQ_V1_4)
-		inherited = member_value(member_query(source->conn,
-											  psprintf("SELECT ARRAY(SELECT source FROM "
-													   "quorum._own_sources('{%u}'))", table_id)), 0, 0);
+		inherited = member_value(member_query(source->conn, query), 0, 0);
 	(void) internal_sql_value("SELECT quorum._note_lineage($1::int, $2::text[] || $3, $4)",
 							  SQL_INT8(table_id), SQL_TEXT(inherited), SQL_TEXT(source->sql.name),
 							  SQL_INT8(source->point.index));

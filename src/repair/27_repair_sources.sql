@@ -75,10 +75,12 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET temp_file_limit = -1 AS $
 	)
 	SELECT array_agg(name ORDER BY place) FROM unnest(candidates) WITH ORDINALITY c(name, place)
 	WHERE NOT EXISTS (
-		SELECT FROM answer own LEFT JOIN answer other ON other.table_name = own.table_name AND other.node_name <> name
+		SELECT FROM answer own LEFT JOIN answer other
+			ON other.table_name = own.table_name AND other.node_name <> name
 		WHERE own.node_name = name GROUP BY own.table_name
 		HAVING CASE WHEN of_table IS NULL
-			THEN bool_or(other.digest = own.digest AND NOT quorum._are_kin(own.kin, other.kin)) IS NOT TRUE
+			THEN bool_or(other.digest = own.digest
+					AND NOT quorum._are_kin(own.kin, other.kin)) IS NOT TRUE
 				AND bool_or(other.node_name <> target)
 				AND bool_or(other.digest IS DISTINCT FROM own.digest)
 			ELSE bool_or(other.digest = own.digest AND other.node_name <> target

@@ -855,7 +855,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 		}
 	}
 
-	/* The caller's word overrules only a doubt from before the repair, not what is found after it. */
+	/* The caller's word overrules only a doubt from before the repair, not a later finding. */
 	vouched = from != NULL && !is_trusted(source, table_id) ? source->node_id : 0;
 	foreach(lc, targets)
 	{

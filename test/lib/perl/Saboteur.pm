@@ -241,7 +241,8 @@ sub harm_file
 {
 	my ($self, $node) = @_;
 	my $how = pick('zero', 'truncate');
-	my ($relation, $page) = @{ pick([ 'model.stock', $self->draw_page($node) ], [ 'model.stock_pkey', 1 ],
+	my ($relation, $page) = @{ pick(
+		[ 'model.stock', $self->draw_page($node) ], [ 'model.stock_pkey', 1 ],
 		[ 'toast model.documents', 0 ], [ 'toast index model.documents', 1 ]) };
 
 	$self->note_deed($node, "$how page $page of $relation");
@@ -255,7 +256,8 @@ sub flaws_in_files
 	my ($self, $node) = @_;
 	my ($state, $out, $error) = $self->{cluster}->try_sql($node, q(
 		SET quorum.read_consistency = eventual; SET enable_seqscan = off;
-		SELECT count(note), (SELECT count(md5(body)) FROM model.documents) FROM model.stock WHERE id > 0));
+		SELECT count(note), (SELECT count(md5(body)) FROM model.documents)
+		FROM model.stock WHERE id > 0));
 
 	return $state eq '' && $out eq "$STOCK_ROWS|3" ? () : $node->name . " reads: $out $error";
 }
@@ -282,7 +284,8 @@ sub is_at_rest
 	my $c = $self->{cluster};
 	my @stocks = uniq map { join ' ', $self->stock_of($_) } $c->nodes;
 
-	return @stocks == 1 ? $stocks[0] ne '' : !grep({ $_ eq '' } @stocks) && $c->home->ask($c->node(1),
+	return 0 if grep { $_ eq '' } @stocks;
+	return @stocks == 1 || $c->home->ask($c->node(1),
 		q(SELECT count(*) >= 2 AND count(*) = (SELECT count(*) FROM quorum.members WHERE differs)
 		FROM quorum.health WHERE check_name = 'repair' AND detail ^@ 'cannot heal')) eq 't';
 }
@@ -294,14 +297,19 @@ sub merge_stock
 	my ($self, $source) = @_;
 	my $c = $self->{cluster};
 	my $rows = sprintf q(SET quorum.read_consistency = eventual;
-		SELECT format('INSERT INTO model.stock SELECT (%%L::model.stock).* ON CONFLICT DO NOTHING;', s)
+		SELECT format('INSERT INTO model.stock SELECT (%%L::model.stock).*', s)
+			|| ' ON CONFLICT DO NOTHING;'
 		FROM model.stock s WHERE id = ANY ('{%s}')), join ',', @{ $self->{taken} };
 	my $inserts = join "\n", map { run($_, $rows) } $c->nodes;
-	my $runs = sub { my ($sql) = @_; $c->wait_until($sql, sub { ($c->try_sql($source, $sql))[0] eq '' }) };
+	my $runs = sub {
+		my ($sql) = @_;
+
+		$c->wait_until($sql, sub { ($c->try_sql($source, $sql))[0] eq '' });
+	};
 
 	$c->only_on($_, 'REINDEX TABLE model.stock') for $c->nodes;
-	$runs->(sprintf q(SELECT quorum.resync_table('model.stock', '%s', '%s')), name_of($source), name_of($_))
-	  for $c->others($source);
+	$runs->(sprintf q(SELECT quorum.resync_table('model.stock', '%s', '%s')),
+		name_of($source), name_of($_)) for $c->others($source);
 	$runs->(q(SELECT quorum.verify('model.stock')));
 	return $inserts;
 }
@@ -314,7 +322,8 @@ sub lost_rows
 	my $c = $self->{cluster};
 
 	configure($ALERT, $c->nodes);
-	$c->wait_until('healing has come to an end', sub { $self->is_at_rest }, 3 * $QuorumCluster::PATIENCE_S);
+	$c->wait_until('healing has come to an end', sub { $self->is_at_rest },
+		3 * $QuorumCluster::PATIENCE_S);
 	my @stocks = map { [ $self->stock_of($_) ] } $c->nodes;
 	my %kept = map { $_ => 1 } map { @$_ } @stocks;
 	my @lost = grep { !$kept{$_} } 1 .. $STOCK_ROWS;

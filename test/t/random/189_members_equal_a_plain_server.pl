@@ -262,7 +262,8 @@ my %copies = (
 		return sub {
 			$node->stop('immediate');
 			discard($node);
-			join_through(new_server($node->{_install_path}, $node->{member}), oldest(@others), replace => 1);
+			join_through(new_server($node->{_install_path}, $node->{member}), oldest(@others),
+				replace => 1);
 		};
 	},
 	'catch-up' => sub {
@@ -278,7 +279,8 @@ my %copies = (
 		my $rebuild = sprintf q(SELECT quorum.rebuild('%s')), oldest(@others)->{member};
 
 		return sub {
-			$c->wait_until('it is rebuilt', sub { ($c->home->try_sql($node, $rebuild, timeout => 180))[0] eq '' });
+			$c->wait_until('it is rebuilt',
+				sub { ($c->home->try_sql($node, $rebuild, timeout => 180))[0] eq '' });
 		};
 	});
 
