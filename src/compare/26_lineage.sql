@@ -200,6 +200,9 @@ FROM quorum._survey JOIN pg_database ON oid = database AND datallowconn,
 	jsonb_to_record(facts -> 'unconfirmed') f(copied_at timestamptz, due_at timestamptz)
 WHERE copied_at IS NOT NULL;
 
+CREATE VIEW quorum._database_to_confirm AS
+SELECT database FROM quorum._unconfirmed_elsewhere WHERE due_at <= now() AND quorum._can_confirm();
+
 -- Rows of quorum.health. A copy is normally confirmed within seconds, which is worth no warning.
 CREATE VIEW quorum._copy_health AS
 WITH member AS (

@@ -60,9 +60,6 @@ PG_FUNCTION_INFO_V1(quorum_compare_next_part);
 #define POLL_MS				10
 #define COPIES_MS			1000
 
-#define DATABASES_WITH_COPIES "database IN (SELECT database FROM quorum._unconfirmed_elsewhere " \
-	"WHERE due_at <= now() AND quorum._can_confirm())"
-
 /* The size of a step. It holds a snapshot and a lock, and pauses applying for a round trip. */
 #define STEPS_PER_SECOND	2
 #define MIN_STEP_BYTES		(INT64CONST(64) * 1024)
@@ -512,7 +509,8 @@ verify_background_step(ChoreRun *run)
 void
 verify_copies(ChoreRun *run)
 {
-	const char *visit = surveyed_visit((uint32) run->count, DATABASES_WITH_COPIES,
+	const char *visit = surveyed_visit((uint32) run->count,
+									   "database IN (TABLE quorum._database_to_confirm)",
 									   "'SELECT quorum._compare_copies()'");
 	uint64		tried = 0;
 

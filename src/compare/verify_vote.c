@@ -35,11 +35,10 @@ verify_counts(const Have *have)
 bool
 verify_agree(const Have *a, const Have *b)
 {
-	if (!verify_counts(a) || !verify_counts(b))
-		return false;
 	if (a->hash != NULL && b->hash != NULL && strcmp(a->hash, b->hash) != 0)
 		return false;
-	return a->missing == b->missing && (a->missing || verify_same_digest(&a->total, &b->total));
+	return verify_counts(a) && verify_counts(b) && a->missing == b->missing &&
+		(a->missing || verify_same_digest(&a->total, &b->total));
 }
 
 static bool
@@ -90,6 +89,7 @@ give_votes(Subject *subject)
 {
 	List	   *voters = NIL;
 
+	find_suspects(subject);
 	for (int is_last = 0; is_last <= 1; is_last++)
 	{
 		foreach_ptr(Have, have, subject->have)
@@ -111,11 +111,9 @@ verify_find_right(Subject *subject)
 {
 	int			members;
 	int			answers = 0;
-	int			votes;
+	const int	votes = give_votes(subject);
 
 	pfree(node_sql_addresses(true, &members));
-	find_suspects(subject);
-	votes = give_votes(subject);
 	foreach_ptr(const Have, have, subject->have)
 		answers += verify_counts(have);
 	Assert(votes <= answers);

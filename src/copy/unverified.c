@@ -64,19 +64,14 @@ note_adoption_here(const char *unused)
 void
 unverified_note_adoption(void)
 {
-	List	   *databases;
-	MemoryContext caller = CurrentMemoryContext;
-
 	if (member_is(MEMBER_WITNESS))
 		return;
 	tablesync_begin();
 	note_copy_here(UNKNOWN_SOURCE, node_applied_index());
 	note_position();
-	MemoryContextSwitchTo(caller);
-	databases = further_databases();
-	tablesync_end();
-	foreach_oid(database, databases)
+	foreach_oid(database, further_databases())
 		(void) database_visit(database, note_adoption_here, "");
+	tablesync_end();
 }
 
 void

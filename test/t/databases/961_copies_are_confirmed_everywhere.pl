@@ -46,10 +46,12 @@ sub tie_is_found_and_decided
 		obstacle_is($c, $_, qr/no other member is sound/, $_->name . ' waits') for $c->nodes;
 		is(counts('t'), '5000 4880 4880', 'the writer keeps its rows');
 		is(($app->try_sql($n1, 'UPDATE small SET id = id'))[0], '', 'and takes writes');
+		set_on($c, $_, 'quorum.auto_repair' => 'off') for $c->nodes;
 		$n1->safe_psql('app', q(SELECT quorum.resync_table('t', source => 'n1')));
 		$c->comes_to_be($_, "SELECT concat(($COPIES), 'none')", 'none', 'all is confirmed')
 		  for $c->nodes;
 		is(counts('t'), '5000 5000 5000', 'after the decision');
+		set_on($c, $_, 'quorum.auto_repair' => 'on') for $c->nodes;
 	};
 }
 
