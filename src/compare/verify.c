@@ -230,6 +230,7 @@ describe_ranges(const Subject *subject, int first, int last)
 	char	   *high = subject->part != NULL ? subject->part->high : NULL;
 	StringInfoData text;
 
+	Assert(first <= list_length(subject->bounds));
 	if (first > 0)
 		low = list_nth(subject->bounds, first - 1);
 	if (last < list_length(subject->bounds))
