@@ -215,13 +215,15 @@ sub stop_and_damage
 	$cluster->restart($node);
 }
 
-# The ids in model.stock on that member, or nothing while it does not answer.
+# The ids in model.stock on that member, or nothing while it does not answer. The query reads
+# the heap, since an index still has the ids of a zeroed page.
 sub stock_of
 {
 	my ($self, $node) = @_;
 
 	return split /\n/, $self->{cluster}->ask($node,
-		'SET quorum.read_consistency = eventual; SELECT id FROM model.stock ORDER BY id + 0');
+		'SET quorum.read_consistency = eventual;
+		SELECT id FROM model.stock WHERE note IS NOT NULL ORDER BY id + 0');
 }
 
 # Draws a page of model.stock that has rows, but none of these. Returns its number and its ids.
