@@ -155,9 +155,10 @@ const Chore kernel_chores[] = {
 	{
 		.name = "compare the copies that may be damaged",
 		.needs = CHORE_NEEDS(JOB),
-		.period_ms = SCHEMA_RECHECK_MS,
 		.rest_factor = 5,
-		.sql = SCHEMA_COPIES_QUERY,
+		.max_rest_ms = SCHEMA_RECHECK_MS,
+		.period_ms = SCHEMA_RECHECK_MS,
+		.run = verify_copies,
 	},
 	{
 		.name = "compare the members' schemas after a repair",
@@ -242,6 +243,16 @@ const Chore kernel_chores[] = {
 		.retry_ms = 1000,
 		.plan = surveys_plan_prompt,
 		.run = surveys_take_prompt,
+	},
+	{
+		.name = "note this member's damage",
+		.worker = CHORE_IN_SCHEDULER,
+		.needs = CHORE_NEEDS_DATA,
+		.period_ms = 500,
+		.plan = heal_plan_damage,
+		.run = heal_note_damage,
+		.in_transaction = true,
+		.is_quiet = true,
 	},
 	{
 		/* Temporary tables can change the catalogs all the time. */

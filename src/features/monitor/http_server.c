@@ -25,6 +25,7 @@
 #include "features/monitor/microhttpd.h"
 #include "node/status.h"
 #include "node/writer/writer.h"
+#include "repair/heal.h"
 
 #ifdef HTTP_CAN_BE_BUILT
 
@@ -228,7 +229,8 @@ on_request(void *arg, struct MHD_Connection *connection, const char *path, const
 	if (strcmp(path, "/ready") == 0)
 		return send_check(connection, member_why_not(NEED_WRITE_TRAFFIC), "ready\n");
 	if (strcmp(path, "/readable") == 0)
-		return send_check(connection, member_why_not(NEED_READ_TRAFFIC), "ready\n");
+		return send_check(connection, heal_deters_readers() ? "this member has damaged tables" :
+						  member_why_not(NEED_READ_TRAFFIC), "ready\n");
 	if (strcmp(path, "/writer") == 0)
 		return send_check(connection, why_not_writer(), "writer\n");
 	if (strcmp(path, "/leader") == 0)
