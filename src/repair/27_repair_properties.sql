@@ -118,6 +118,10 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 	SELECT object, 1, pg_get_statisticsobjdef(objid), 'DROP STATISTICS ' || identity
 	FROM o WHERE kind = 'STATISTICS'
 	UNION ALL
+	SELECT object, 4, format('ALTER STATISTICS %s SET STATISTICS %s', identity, stxstattarget),
+		format('ALTER STATISTICS %s SET STATISTICS -1', identity)
+	FROM o JOIN pg_statistic_ext s ON (s.tableoid, s.oid) = (classid, objid) WHERE stxstattarget >= 0
+	UNION ALL
 	SELECT object, 2, format('ALTER %s %s OWNER TO %s', kind, identity, owner::regrole), NULL
 	FROM o JOIN owned USING (classid, objid)
 	UNION ALL
@@ -140,6 +144,13 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 	quorum._privilege_properties(name, '',
 		format(' ON %s %s', word, (pg_identify_object(classid, objid, 0)).identity),
 		coalesce(initprivs, acldefault(letter::"char", owner)), acl, grantee) p
+	UNION ALL
+	SELECT p.* FROM pg_parameter_acl, (SELECT oid, quorum._object_name('pg_authid'::regclass, oid)
+		FROM pg_roles UNION ALL SELECT 0, 'PUBLIC') g(grantee, grantee_name),
+	format('privileges of %s on parameter %s', grantee_name, parname) name,
+	quorum._privilege_properties(name, '', ' ON PARAMETER ' || (SELECT string_agg(quote_ident(part), '.')
+		FROM string_to_table(parname, '.') part), NULL, paracl, grantee) p
+	WHERE name = ANY (objects)
 	UNION ALL
 	SELECT p.* FROM o JOIN pg_default_acl d ON (d.tableoid, d.oid) = (classid, objid),
 	quorum._privilege_properties(object,
@@ -194,11 +205,15 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 	FROM pg_authid, concat('password of ', quorum._object_name(tableoid, oid)) object
 	WHERE object = ANY (objects)
 	UNION ALL
+	-- From 16 on, a membership has two further options.
 	SELECT object, 4, format('GRANT %s TO %s%s', roleid::regrole, member::regrole,
-			CASE WHEN admin_option THEN ' WITH ADMIN OPTION' END),
+			' WITH ' || nullif(concat_ws(', ', CASE WHEN admin_option THEN 'ADMIN OPTION' END,
+				'SET ' || nullif(options ->> 'set_option', 'true'),
+				'INHERIT ' || nullif(options ->> 'inherit_option', rolinherit::text)), '')),
 		format('REVOKE %s FROM %s CASCADE', roleid::regrole, member::regrole)
-	FROM pg_auth_members, format('membership of role %s in role %s',
-		pg_get_userbyid(member), pg_get_userbyid(roleid)) object WHERE object = ANY (objects)
+	FROM pg_auth_members m JOIN pg_roles r ON r.oid = member, to_jsonb(m) options,
+		format('membership of role %s in role %s', rolname, pg_get_userbyid(roleid)) object
+	WHERE object = ANY (objects)
 	UNION ALL
 	SELECT p.* FROM (
 		SELECT object, objid, unnest(ARRAY[0, (TABLE here)]) FROM o WHERE kind = 'ROLE'
@@ -238,8 +253,9 @@ $$;
 
 -- Corrects this database's properties. Returns no row if a difference is not one of properties,
 -- or if no member can tell. Otherwise either `corrected` or `obstacle` is set.
-CREATE FUNCTION quorum._correct_properties(OUT source text, OUT cause text, OUT corrected text,
-	OUT obstacle text) RETURNS SETOF record
+-- `recurring` has the causes that have come back so often that they need a person.
+CREATE FUNCTION quorum._correct_properties(recurring text[], OUT source text, OUT cause text,
+	OUT corrected text, OUT obstacle text) RETURNS SETOF record
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '100ms'
 SET quorum.replicate_ddl = off SET session_replication_role = replica SET client_min_messages = error AS $$
 DECLARE
@@ -270,6 +286,11 @@ BEGIN
 	END IF;
 
 	cause := (SELECT f.cause FROM quorum._local_findings('', '', '') f WHERE kind = 'schema');
+	IF EXISTS (SELECT FROM unnest(recurring) earlier WHERE earlier ^@ cause) THEN
+		obstacle := 'this difference was corrected three times within quorum.auto_repair_interval';
+		RETURN NEXT;
+		RETURN;
+	END IF;
 	FOR c IN
 		SELECT object, array_agg(statement ORDER BY ordinality) AS statements
 		FROM json_populate_recordset(NULL::quorum._property, planned) WITH ORDINALITY
@@ -291,8 +312,10 @@ BEGIN
 				obstacle := SQLERRM;
 		END;
 	END LOOP;
+	-- Statements that have changed nothing are no correction. A job builds its index later.
 	IF planned::text IS NOT DISTINCT FROM (SELECT json_agg(p)::text FROM quorum._corrections(objects, theirs) p)
-		AND NOT EXISTS (SELECT FROM quorum.index_job WHERE attempts = 0)
+		AND NOT EXISTS (SELECT FROM json_populate_recordset(NULL::quorum._property, planned)
+			WHERE stage = 1 AND statement ^@ 'INSERT')
 	THEN
 		corrected := NULL;
 	END IF;
@@ -332,8 +355,12 @@ BEGIN
 	FOR number IN TABLE quorum._database_that_differs LOOP
 		-- The survey may be out of date.
 		CONTINUE WHEN quorum._ask_database(number, 'SELECT count(*) FROM quorum._own_schema_differences()') = '0';
-		SELECT * INTO result FROM json_to_record(quorum._ask_database(number,
-			'SELECT to_json(r) FROM quorum._correct_properties() r')::json)
+		SELECT * INTO result FROM json_to_record(quorum._ask_database(number, format(
+			'SELECT to_json(r) FROM quorum._correct_properties(%L) r', ARRAY(
+				SELECT r.cause FROM quorum._repair r JOIN quorum._status() USING (node_id)
+				WHERE (method, database) = ('alter', number)
+					AND started > now() - current_setting('quorum.auto_repair_interval')::interval
+				GROUP BY r.cause HAVING count(*) >= 3)))::json)
 			r(source text, cause text, corrected text, obstacle text);
 		IF result.source IS NULL THEN
 			RETURN NULL;

@@ -143,10 +143,10 @@ BEGIN
 	-- The history is read on the source, since ours is out of date if we have stopped applying.
 	obstacle := quorum._ask_member(source, format('SELECT quorum._repair_limit(%s, %L, %L, %L, %L)',
 		me.node_id, table_id, cause, to_json(clock_timestamp() - current_setting('quorum.auto_repair_interval')::interval) #>> '{}', database));
-	-- The copies are used up. If the last has failed on this member's rows, files or schema, a
-	-- rebuild is the next remedy. It would not help against a lock, a full disk or a user's function.
+	-- The copies are used up. If the last has failed on this member's indexes or files, a rebuild
+	-- is the next remedy. A user's function cannot raise these codes (lib/code_limit.c).
 	IF obstacle IS NOT NULL AND quorum._ask_database(database, format(
-		'SELECT max(code) FROM quorum.resync_state WHERE table_id = %L', table_id)) ~ '^(22|23|42|XX)'
+		'SELECT max(code) FROM quorum.resync_state WHERE table_id = %L', table_id)) ~ '^(23505|XX)'
 	THEN
 		RETURN quorum._try_repair(NULL, NULL, cause, is_of_rows, may_rebuild);
 	END IF;

@@ -69,8 +69,8 @@ could_role_cause(int error_number)
 
 /*
  * Has PostgreSQL found a relation's file to be corrupt or missing? RAISE, dblink and postgres_fdw
- * can give an error any SQLSTATE, so we go by its source in PostgreSQL 15 to 18. The functions
- * listed here report a broken index with XX000, as in "fell off the end of index".
+ * can give an error any SQLSTATE, so we go by its source in PostgreSQL 15 to 18. Some code
+ * reports a broken index with XX000, as in "fell off the end of index".
  */
 static bool
 is_of_corruption(const ErrorData *edata)
@@ -78,9 +78,8 @@ is_of_corruption(const ErrorData *edata)
 	static const char *const files[] = {"md.c", "bufmgr.c", "bufpage.c", "storage.c", "heapam.c",
 		"heapam_handler.c", "heaptoast.c", "toast_compression.c", "nbtinsert.c", "nbtpage.c",
 	"nbtree.c", "nbtsearch.c", "gistutil.c", "hashutil.c", "brin_revmap.c", NULL};
-	static const char *const functions[] = {"_bt_getroot", "_bt_gettrueroot", "_bt_moveright",
-		"_bt_get_endpoint", "_bt_check_unique", "_bt_stepright", "_hash_getbuf", "_hash_getnewbuf",
-	"ginStepRight", "ginFindParents", "spgGetCache", "revmap_get_buffer", NULL};
+	static const char *const of_indexes[] = {"nbtinsert.c", "nbtpage.c", "nbtsearch.c",
+	"hashpage.c", "ginbtree.c", "brin_revmap.c", NULL};
 	const int	code = edata->sqlerrcode;
 
 	if (edata->elevel < ERROR || edata->filename == NULL || edata->funcname == NULL)
@@ -92,7 +91,8 @@ is_of_corruption(const ErrorData *edata)
 	if (error_comes_from(edata, "md.c"))
 		return code == ERRCODE_UNDEFINED_FILE ||
 			(strcmp(edata->funcname, "_mdfd_getseg") == 0 && !strstr(edata->message_id, "%m"));
-	return code == ERRCODE_INTERNAL_ERROR && name_is_listed(edata->funcname, functions);
+	return code == ERRCODE_INTERNAL_ERROR &&
+		(name_is_listed(edata->filename, of_indexes) || !strcmp(edata->funcname, "spgGetCache"));
 }
 
 static void

@@ -12,8 +12,7 @@ use Healing;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(databases => 'all',
-	conf => "quorum.auto_repair_delay = 1\nquorum.verify_rate = 0\n");
+my $c = QuorumCluster->new(databases => 'all', conf => "quorum.verify_rate = 0\n");
 serve_http($c->nodes);
 $c->ready_made;
 my ($n1, $n2, $n3) = $c->nodes;
@@ -134,6 +133,7 @@ set_on($c, $n3, 'quorum.auto_repair' => 'on');
 
 # --- a missing part of a long value, which a comparison meets ---
 
+set_on($c, $n3, 'quorum.auto_repair_delay' => 1);
 $c->try_sql($n1, q(SELECT quorum.verify('zeroed_toast')));
 heals_by($home, $n3, 'zeroed_toast', 'reindex repaired, rebuild repaired',
 	'unreadable rows lead to a rebuild');

@@ -27,7 +27,7 @@ my $TABLES = q{
 	CREATE INDEX t_kept ON t (v, id);
 	CREATE INDEX t_other ON t (id, v);
 	CREATE UNIQUE INDEX t_unique ON t (v);
-	CREATE STATISTICS t_stats ON id, v FROM t;
+	CREATE STATISTICS t_stats ON id, v FROM t; CREATE STATISTICS t_more (mcv) ON id, v FROM t;
 	CREATE FUNCTION f(int) RETURNS int RETURN 1;
 	CREATE VIEW report AS SELECT id FROM t;
 	CREATE SEQUENCE numbers; GRANT USAGE ON SEQUENCE numbers TO clerk;
@@ -73,7 +73,7 @@ differ($home, $n1, q{
 	COMMENT ON CONSTRAINT t_pkey ON t IS 'stray'; COMMENT ON INDEX t_unique IS 'stray';
 	COMMENT ON ROLE guest IS 'stray'; COMMENT ON SCHEMA public IS 'stray';
 	REVOKE GRANT OPTION FOR SELECT ON t FROM clerk; REVOKE UPDATE (v) ON t FROM clerk;
-	GRANT ALL ON t, numbers TO guest; GRANT EXECUTE ON FUNCTION f TO PUBLIC;
+	GRANT SELECT, UPDATE ON t, numbers TO guest; GRANT EXECUTE ON FUNCTION f TO PUBLIC;
 	GRANT CREATE ON DATABASE postgres TO guest; REVOKE EXECUTE ON FUNCTION pg_ls_dir(text) FROM clerk;
 	ALTER DEFAULT PRIVILEGES IN SCHEMA public REVOKE SELECT ON TABLES FROM clerk;
 	ALTER VIEW report OWNER TO guest;
@@ -83,6 +83,7 @@ differ($home, $n1, q{
 	DROP INDEX t_v; DROP STATISTICS t_stats;
 	ALTER ROLE clerk CREATEDB PASSWORD 'other' VALID UNTIL '2001-01-01'; ALTER ROLE clerk RESET ALL;
 	ALTER ROLE guest SET work_mem = '7MB'; REVOKE pg_monitor FROM clerk; GRANT clerk TO guest;
+	GRANT SET ON PARAMETER log_statement TO guest; ALTER STATISTICS t_more SET STATISTICS 5;
 	ALTER DATABASE postgres SET statement_timeout = '1h'});
 is_corrected($home, $n1, 'the writer');
 is($c->ask($n1, q(SELECT 't_kept'::regclass::oid)), $kept, 'an index is not replaced for its options');
@@ -102,6 +103,17 @@ set_on($c, $n2, 'quorum.auto_repair' => 'on');
 obstacle_is($c, $n2, qr/view public.report has to be corrected in place/, 'a lock leads to no rebuild');
 $holder->quit;
 is_corrected($home, $n2, 'after the lock');
+
+# --- a difference that keeps coming back ---
+
+for (1 .. 3)
+{
+	differ($home, $n2, q(COMMENT ON FUNCTION f IS 'again'));
+	$c->wait_until('it is corrected', sub { $c->ask($n2, $DIFFERENCES) eq '0' });
+}
+$c->only_on($n2, q(COMMENT ON FUNCTION f IS 'again'));
+obstacle_is($c, $n2, qr/corrected three times/, 'a difference that keeps coming back needs a person');
+$c->only_on($n2, 'COMMENT ON FUNCTION f IS NULL');
 
 # The corrected objects are the cluster's, so their statements reach all members.
 $c->ddl('DROP STATISTICS t_stats; DROP INDEX t_v');
