@@ -1,9 +1,7 @@
 # Damage is traced to its table for each kind of index and relation, and for each kind of error.
-# A remedy that keeps failing leads to the next one.
 #
-# Set-up: replicate_ddl = off, for a local table.
+# Set-up: replicate_ddl = off, for a local table, and to make a member differ.
 # Set-up: add_database() leaves one schema out, for that table.
-# Set-up: quorum.auto_repair_delay, so that a rebuild is due quickly.
 # Set-up: quorum.verify_rate, so that each damage is found in the way that its case names.
 use strict;
 use warnings;
@@ -12,7 +10,7 @@ use Healing;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(conf => "quorum.auto_repair_delay = 1\nquorum.verify_rate = 0\n")
+my $c = QuorumCluster->new(conf => "quorum.verify_rate = 0\n")
   ->ready_made(add_database => 0);
 my ($n1, $n2, $n3) = $c->nodes;
 my $FILES = q(SELECT node_name, state FROM quorum.health WHERE check_name = 'files');
@@ -33,12 +31,11 @@ $c->ddl(q(
 	CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY RANGE (id);
 	CREATE TABLE part PARTITION OF parted DEFAULT; INSERT INTO parted SELECT generate_series(1, 500);
 	CREATE MATERIALIZED VIEW summary AS TABLE parted; CREATE INDEX summary_id ON summary (id);
-	CREATE TABLE stubborn (id int PRIMARY KEY); INSERT INTO stubborn SELECT generate_series(1, 99)));
+	CREATE TABLE busy (id int PRIMARY KEY); INSERT INTO busy SELECT generate_series(1, 99)));
 $c->only_on($n3, 'CREATE SCHEMA mine; CREATE TABLE mine.own AS SELECT generate_series(1, 500) id');
 
 my @damages = ((map { [ qq("by $_"), @{ $indexes{$_} }[ 2, 3 ] ] } keys %indexes),
-	[ part => truncate => 1 ], [ summary_id => zero => 0 ], [ 'mine.own', garbage => 1 ],
-	[ stubborn => zero => 0 ]);
+	[ part => truncate => 1 ], [ summary_id => zero => 0 ], [ 'mine.own', garbage => 1 ]);
 my @files = map { file_of($c, $n3, $_->[0]) } @damages;
 
 $c->settle;
@@ -75,21 +72,22 @@ $c->only_on($n3, 'DROP SCHEMA mine CASCADE');
 $c->comes_to_be($n3, $FILES, '', 'until the table is gone');
 is(last_repair($c, $n1), $seen, 'nothing was repaired');
 
-# --- copies that keep failing ---
+# --- a long reader keeps REINDEX from its lock, but does not hold up the copy ---
 
-# A new row takes the place of a lost one, whose index entry then refuses the copy of that row. The
-# session keeps REINDEX from its lock.
-$c->ddl('INSERT INTO stubborn VALUES (1000)');
+my $INDEX_FILE = q(SELECT pg_relation_filenode('busy_pkey'));
+my $before = $c->ask($n3, $INDEX_FILE);
 my $reader = $c->session($n3);
 
-$reader->query_safe('BEGIN; SELECT FROM stubborn WHERE id = 1000');
-$c->wait_until('the damage is found',
-	sub { $c->ask($n1, q(SELECT count(*) FROM quorum.verify('stubborn') WHERE NOT same)) });
-$c->comes_to_be($n1, "SELECT string_agg(method || ' ' || outcome, ', ' ORDER BY id)
-	FROM quorum.repairs WHERE id > $seen", 'table failed, ' x 3 . 'rebuild repaired',
-	'a rebuild follows three copies that have failed', 2 * $QuorumCluster::PATIENCE_S);
+$c->behind_the_back($n3, 'DELETE FROM busy WHERE id = 7');
+$reader->query_safe('BEGIN; SELECT FROM busy WHERE id = 1');
+$c->wait_until('the damage is found', sub {
+	$c->ask($n1, q(SELECT count(*) FROM quorum.verify('busy') WHERE NOT same))
+	  || last_repair($c, $n1) > $seen;
+});
+like(next_repair($c, $n3, $seen), qr/^table\|repaired/, 'the table is copied beside a long reader');
 $reader->{run}->kill_kill;
+$c->comes_to_be($n3, "$INDEX_FILE <> $before", 't', 'and gets its new index afterwards');
 $c->settle;
-$c->tables_equal([qw(stubborn parted)], 'the members are equal');
+$c->tables_equal([qw(busy parted)], 'the members are equal');
 
 done_testing();
