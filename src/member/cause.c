@@ -33,7 +33,7 @@ static const struct
 	{CAUSE_DISK_FULL, "disk full", NULL},
 	{CAUSE_REBUILD, "rebuild", NULL},
 	{CAUSE_REPAIR_IS_OFF, "repair is off", NULL},
-	{0x4000 /*TMP*/, "damaged files", NULL},
+	{CAUSE_DAMAGED_FILES, "damaged files", NULL},
 	{CAUSE_FAILURE, "failure", NULL},
 };
 

@@ -34,7 +34,8 @@ typedef enum MemberCause
 	CAUSE_REMOVAL = 0x0400,
 	CAUSE_DISK_FULL = 0x0800,	/* an entry cannot be applied for lack of space */
 	CAUSE_REBUILD = 0x1000,		/* it has stopped applying in order to be rebuilt */
-	CAUSE_REPAIR_IS_OFF = 0x2000	/* quorum.auto_repair keeps it from healing; only in reports */
+	CAUSE_REPAIR_IS_OFF = 0x2000,	/* quorum.auto_repair keeps it from healing; only in reports */
+	CAUSE_DAMAGED_FILES = 0x4000	/* quorum._damage has a grave row; only in reports */
 } MemberCause;
 
 /* A set of causes. */

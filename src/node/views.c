@@ -239,7 +239,7 @@ quorum_causes(PG_FUNCTION_ARGS)
 			causes = m->report.causes;
 	}
 	if (id == 0 || id == node_id())
-		causes = node_own_causes() | (causes & (CAUSE_REPAIR_IS_OFF | 0x4000 /*TMP*/));
+		causes = node_own_causes() | (causes & (CAUSE_REPAIR_IS_OFF | CAUSE_DAMAGED_FILES));
 	for (MemberCauses bit = 1; bit != 0; bit <<= 1)
 	{
 		const char *name = member_cause_name(causes & bit);

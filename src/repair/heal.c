@@ -295,7 +295,7 @@ heal_fill_report(NodeReport *report)
 	if (report->repair_obstacle[0] != '\0' && !quorum_auto_repair)
 		report->causes |= CAUSE_REPAIR_IS_OFF;
 	if (shared->has_damaged_files)
-		report->causes |= 0x4000 /*TMP*/;
+		report->causes |= CAUSE_DAMAGED_FILES;
 }
 
 /* ---------- one round ---------- */
