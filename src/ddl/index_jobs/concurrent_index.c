@@ -358,6 +358,18 @@ indexjob_execute(const char *statement, ProcessUtilityContext context)
 		ddl_job_take_resources(statement, index->concurrent);
 		ddl_adapt_tablespace(&index->tableSpace);
 		stmt = (Node *) indexjob_transform(index, statement, index->concurrent ? ShareUpdateExclusiveLock : ShareLock, &table);
+
+		/*
+		 * PostgreSQL releases the table before it commits that the index is valid. An ALTER TABLE
+		 * that waits for the table would take the index for a failed one, and drop it
+		 * (indexjob_defer_invalid()). So we keep the table until the job's row is deleted.
+		 */
+		if (index->concurrent)
+		{
+			LockRelId	id = {table, MyDatabaseId};
+
+			LockRelationIdForSession(&id, ShareUpdateExclusiveLock);
+		}
 	}
 	pstmt->commandType = CMD_UTILITY;
 	pstmt->canSetTag = true;
@@ -377,6 +389,7 @@ run_alone(const char *statement)
 	jobworker_start_xact();
 	MemoryContextSwitchTo(job_context);
 	indexjob_execute(statement, PROCESS_UTILITY_TOPLEVEL);
+	WAIT_POINT("index-job-commit");
 	if (ActiveSnapshotSet())
 		PopActiveSnapshot();
 	CommitTransactionCommand();

@@ -44,6 +44,7 @@
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"
 #include "lib/subxact.h"
+#include "lib/wait_point.h"
 #include "node/node.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
@@ -304,6 +305,9 @@ indexjob_defer_invalid(Oid relid)
 
 	if (!OidIsValid(relid))
 		return;
+
+	/* Without the lock, an index that a job is still building could be dropped once it is valid. */
+	LockRelationOid(relid, AccessExclusiveLock);
 	tables = oid_array(find_all_inheritors(relid, AccessExclusiveLock, NULL));
 	internal_sql_begin(&saved);
 	indexes = internal_sql_rows("SELECT c.oid, (indisready OR NOT indislive) AND relname !~ '_cc(new|old)[0-9]*$' AND "
@@ -316,6 +320,7 @@ indexjob_defer_invalid(Oid relid)
 		char	  **row = lfirst(lc);
 		Oid			index = atooid(row[0]);
 
+		WAIT_POINT("invalid-index-found");
 		if (row[1][0] == 't')
 			indexjob_add(index);
 		drop_invalid_index(get_namespace_name(get_rel_namespace(index)), get_rel_name(index));
