@@ -207,7 +207,7 @@ extern void ddlkeys_add_granted_schemas(const DdlPlan *plan, List *schemas);	/* 
 extern void ddlkeys_add_roles(List *roles, bool exclusive, uint64 start_index);
 extern void ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names);
 extern void ddlkeys_add_property(DdlPlan *plan, Oid class_id, const char *identity);
-extern void ddlkeys_change_rights(List *losers, DropBehavior behavior);
+extern void ddlkeys_change_rights(const DdlPlan *plan, List *losers, DropBehavior behavior);
 extern void ddlkeys_add_words(const char *words, bool changes);
 extern void ddlkeys_add_index_table(Oid relid);
 extern void ddlkeys_add_filled_view(Oid relid, uint64 start_index);

@@ -16,7 +16,7 @@
  *	  exclusive: the log could not be applied here while that lock is held. See
  *	  excludes_relation() for the exception.
  *
- * A comment, privilege or setting has an exclusive key of its own, and shares that of
+ * A comment, privilege, password or setting has an exclusive key of its own, and shares that of
  * its object. All statements share the catalog's key. One of which nothing is known takes it
  * exclusively.
  *
@@ -84,8 +84,10 @@
 #include "rows/record_scan.h"
 #include "rows/tables.h"
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "lib/commit_queue.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/keys/ddl_twins.h"
 #include "ddl/keys/implied_keys.h"
@@ -502,6 +504,24 @@ mark_mentioned(Oid class_id, const char *identity)
 		share_or_mark(KEY_OF_ALL_CODE, true);
 }
 
+/* Does it change only how a role logs in, on which no other statement depends? */
+static bool
+alters_only_login(const Node *stmt)
+{
+	static const char *const options[] = {
+		"password", "validUntil", "connectionlimit", "canlogin", "isreplication", NULL
+	};
+
+	if (!IsA(stmt, AlterRoleStmt))
+		return false;
+	foreach_node(DefElem, option, ((const AlterRoleStmt *) stmt)->options)
+	{
+		if (!name_is_listed(option->defname, options))
+			return false;
+	}
+	return true;
+}
+
 /* From the object access hook, while the statement runs. */
 void
 ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
@@ -517,6 +537,13 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 	plan->has_keys = true;
 	if (plan->change_index == 0)
 		plan->change_index = plan->relids == NIL && plan->named == NIL ? plan->start_index : node_snapshot_index();
+	if (class_id == AuthIdRelationId && alters_only_login(plan->stmt))
+	{
+		ddlkeys_add_property(plan, class_id,
+							 add_object(&address, false, plan->start_index, TWIN_RELIES));
+		plan->had_permanent = true;
+		return;
+	}
 	if (class_id == RelationRelationId && sub_id != 0 && !is_temporary(class_id, object_id))
 		implied_keys_change_column(object_id);
 	if (access != OAT_POST_CREATE && !is_temporary(class_id, object_id))
@@ -542,38 +569,50 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 
 /* ---------- rights ---------- */
 
-#define KEY_OF_ALL_RIGHTS	keys_seed_shared('p')
-
-static uint64
-key_of_rights(Oid role)
+/* ddl_twins.c has the twins. Without a role, the key stands for the rights of all. */
+static void
+add_key_of_rights(List *scopes, const Oid *role, bool exclusive, uint64 snapshot_index)
 {
-	const char *name = role == ACL_ID_PUBLIC ? NULL : GetUserNameFromId(role, true);
+	const char *name = !role || *role == ACL_ID_PUBLIC ? NULL : GetUserNameFromId(*role, true);
 
-	return keys_mix(KEY_OF_ALL_RIGHTS, keys_hash_name(name != NULL ? name : "public", 0));
+	foreach_oid(scope, scopes)
+	{
+		uint64		key = keys_seed_in(scope, 0, 'p');
+
+		if (role != NULL)
+			key = keys_mix(key, keys_hash_name(name != NULL ? name : "public", 0));
+		cover_add_key(key, exclusive, snapshot_index,
+					  writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), TWIN_NONE);
+	}
 }
 
-/* ddl_twins.c has the twins. */
-static void
-add_key_of_rights(uint64 key, bool exclusive, uint64 snapshot_index)
+/* The members of the last release use the home database's scope in every database. */
+static List *
+with_old_scope(List *scopes, const DdlPlan *plan)
 {
-	cover_add_key(key, exclusive, snapshot_index, writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), TWIN_NONE);
+	return cluster_had_version_at(PGQ_V1_4, plan->start_index) ? scopes :
+		list_append_unique_oid(scopes, HOME_DATABASE);
 }
 
 /* The statement changes rights, and these RoleSpecs may lose some. With CASCADE, any role may. */
 void
-ddlkeys_change_rights(List *losers, DropBehavior behavior)
+ddlkeys_change_rights(const DdlPlan *plan, List *losers, DropBehavior behavior)
 {
 	uint64		future = node_snapshot_index() + KEYS_ABOVE_ALL;
+	List	   *scopes = with_old_scope(ddltwins_changed_scopes(plan->stmt), plan);
 	ListCell   *lc;
 
 	/* A stored prepared transaction of version 1.1 holds this key, and no keys of rights. */
-	add_key_of_rights(KEY_OF_ALL_NAMES, true, future);
-	add_key_of_rights(KEY_OF_ALL_RIGHTS, true, future);
+	if (list_member_oid(scopes, HOME_DATABASE))
+		cover_add_key(KEY_OF_ALL_NAMES, true, future,
+					  writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), TWIN_NONE);
+	add_key_of_rights(scopes, NULL, true, future);
 	foreach(lc, losers)
 	{
 		bool		is_any = lfirst_node(RoleSpec, lc)->roletype == ROLESPEC_PUBLIC || behavior == DROP_CASCADE;
+		const Oid	loser = is_any ? ACL_ID_PUBLIC : get_rolespec_oid(lfirst(lc), true);
 
-		add_key_of_rights(key_of_rights(is_any ? ACL_ID_PUBLIC : get_rolespec_oid(lfirst(lc), true)), true, future);
+		add_key_of_rights(scopes, &loser, true, future);
 	}
 }
 
@@ -601,6 +640,7 @@ relies_on_all_rights(const DdlPlan *plan)
 static void
 add_rights(const DdlPlan *plan)
 {
+	List	   *scopes = with_old_scope(ddltwins_used_scopes(), plan);
 	ListCell   *lc;
 
 	foreach(lc, ddltwins_acting_roles(plan))
@@ -608,10 +648,10 @@ add_rights(const DdlPlan *plan)
 		ObjectAddress role = {AuthIdRelationId, lfirst_oid(lc), 0};
 
 		add_object(&role, false, plan->start_index, TWIN_NONE);
-		add_key_of_rights(key_of_rights(role.objectId), false, plan->start_index);
+		add_key_of_rights(scopes, &role.objectId, false, plan->start_index);
 	}
 	if (relies_on_all_rights(plan))
-		add_key_of_rights(KEY_OF_ALL_RIGHTS, false, plan->start_index);
+		add_key_of_rights(scopes, NULL, false, plan->start_index);
 }
 
 /* ---------- what objects depend on ---------- */

@@ -41,6 +41,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
+#include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/catcache.h"
@@ -52,6 +53,7 @@
 #include "ddl/statement_summary.h"
 #include "node/node.h"
 #include "rows/capture.h"
+#include "settings.h"
 
 /*
  * Rights are no objects with keys of their own, so their twins are made of a subject and an OID:
@@ -76,26 +78,59 @@ typedef enum Subject
 /* RIGHTS_ON_OWN_FUNCTIONS is changed under ACL_ID_PUBLIC, and relied on under InvalidOid. */
 StaticAssertDecl(ACL_ID_PUBLIC == InvalidOid, "both must give the same twin");
 
-/* The letter in the seed keeps these keys apart from all other kinds of key. A role's rights can be changed from any database. */
-static uint64
-key_of_subject(Subject subject, Oid id)
-{
-	const bool	is_shared = subject == RIGHTS_OF_ROLE || subject == RIGHTS_OF_ALL || subject == MEMBERSHIPS;
+/* The scope by which a change of the whole server's rights reaches the further databases. */
+#define ALL_FURTHER		((DatabaseNumber) OID_MAX)
 
-	return keys_mix(keys_mix(is_shared ? keys_seed_shared('w') : keys_seed(0, 'w'), subject), id);
+List *
+ddltwins_used_scopes(void)
+{
+	return session_in_home_database() ? list_make1_oid(HOME_DATABASE) :
+		list_make2_oid(my_database_number(), ALL_FURTHER);
+}
+
+/* A privilege on a database matters only in that database, wherever it is revoked. */
+List *
+ddltwins_changed_scopes(const Node *stmt)
+{
+	const GrantStmt *grant = IsA(stmt, GrantStmt) ? (const GrantStmt *) stmt : NULL;
+	List	   *scopes = NIL;
+
+	if (!grant || grant->objtype == OBJECT_PARAMETER_ACL || grant->objtype == OBJECT_TABLESPACE)
+		return list_make2_oid(HOME_DATABASE, ALL_FURTHER);
+	if (grant->objtype != OBJECT_DATABASE)
+		return list_make1_oid(my_database_number());
+	foreach_node(String, name, grant->objects)
+		scopes = lappend_oid(scopes, strcmp(name->sval, quorum_database) == 0 ? HOME_DATABASE :
+							 get_database_oid(name->sval, false));
+	return scopes;
+}
+
+/* The letter in the seed keeps these keys apart from all other kinds of key. */
+static uint64
+key_of_subject(DatabaseNumber scope, Subject subject, Oid id)
+{
+	return keys_mix(keys_mix(keys_seed_in(scope, 0, 'w'), subject), id);
 }
 
 static void
-note_subject(Subject subject, Oid id, Twin twin)
+note_subject(const Node *stmt, Subject subject, Oid id, Twin twin)
 {
+	List	   *scopes = list_make1_oid(subject == MEMBERSHIPS ? HOME_DATABASE :
+										my_database_number());
+
 	Assert(twin == TWIN_RELIES || twin == TWIN_CHANGES || twin == TWIN_EXCLUDES);
+	if (subject == RIGHTS_OF_ROLE || subject == RIGHTS_OF_ALL)
+		scopes = twin == TWIN_RELIES ? ddltwins_used_scopes() : ddltwins_changed_scopes(stmt);
 
 	/*
 	 * Wait first, so that the snapshot index includes what we waited for. A change waits at COMMIT.
 	 */
-	if (twin != TWIN_CHANGES)
-		cover_lock_twin(key_of_subject(subject, id), twin);
-	cover_add_twin(key_of_subject(subject, id), node_snapshot_index(), twin);
+	foreach_oid(scope, scopes)
+	{
+		if (twin != TWIN_CHANGES)
+			cover_lock_twin(key_of_subject(scope, subject, id), twin);
+		cover_add_twin(key_of_subject(scope, subject, id), node_snapshot_index(), twin);
+	}
 }
 
 /* ---------- objects ---------- */
@@ -243,9 +278,9 @@ rely_on_rights(const DdlPlan *plan)
 
 	/* An extension's script and the elements of CREATE SCHEMA can act as other roles. */
 	if (plan->ops->runs_script || (IsA(plan->stmt, CreateSchemaStmt) && castNode(CreateSchemaStmt, plan->stmt)->schemaElts != NIL))
-		note_subject(RIGHTS_OF_ALL, InvalidOid, TWIN_RELIES);
+		note_subject(plan->stmt, RIGHTS_OF_ALL, InvalidOid, TWIN_RELIES);
 	foreach_oid(relied_on, roles)
-		note_subject(RIGHTS_OF_ROLE, relied_on, TWIN_RELIES);
+		note_subject(plan->stmt, RIGHTS_OF_ROLE, relied_on, TWIN_RELIES);
 
 	/*
 	 * Migrations commonly create a function and revoke EXECUTE from PUBLIC. If that counted as a
@@ -253,7 +288,7 @@ rely_on_rights(const DdlPlan *plan)
 	 * a subject of its own, on which the statements of such a migration do not rely.
 	 */
 	if (roles != NIL && !IsA(plan->stmt, GrantStmt) && !IsA(plan->stmt, CreateFunctionStmt) && !IsA(plan->stmt, CommentStmt))
-		note_subject(RIGHTS_ON_OWN_FUNCTIONS, InvalidOid, TWIN_RELIES);
+		note_subject(plan->stmt, RIGHTS_ON_OWN_FUNCTIONS, InvalidOid, TWIN_RELIES);
 }
 
 /*
@@ -265,23 +300,24 @@ void
 ddltwins_use_relation(Oid relid, uint64 start_index)
 {
 	if (cover_applies() && !superuser())
-		cover_add_twin(key_of_subject(RIGHTS_ON_RELATION, relid), start_index, TWIN_RELIES);
+		cover_add_twin(key_of_subject(my_database_number(), RIGHTS_ON_RELATION, relid), start_index,
+					   TWIN_RELIES);
 }
 
 /* ---------- rights that it changes ---------- */
 
 /* These roles may lose rights. If one of them is PUBLIC, the subject is `of_public`. */
 static void
-change_rights_of(const List *grantees, Subject of_public)
+change_rights_of(const Node *stmt, const List *grantees, Subject of_public)
 {
 	foreach_node(RoleSpec, role, grantees)
 	{
 		if (role->roletype == ROLESPEC_PUBLIC)
-			note_subject(of_public, ACL_ID_PUBLIC, TWIN_CHANGES);
+			note_subject(stmt, of_public, ACL_ID_PUBLIC, TWIN_CHANGES);
 		else
-			note_subject(RIGHTS_OF_ROLE, get_rolespec_oid(role, true), TWIN_CHANGES);
+			note_subject(stmt, RIGHTS_OF_ROLE, get_rolespec_oid(role, true), TWIN_CHANGES);
 	}
-	note_subject(RIGHTS_OF_ALL, InvalidOid, TWIN_CHANGES);
+	note_subject(stmt, RIGHTS_OF_ALL, InvalidOid, TWIN_CHANGES);
 }
 
 static bool
@@ -313,7 +349,7 @@ grant_twins(const DdlPlan *plan, const GrantStmt *stmt)
 		foreach_node(AccessPriv, privilege, stmt->privileges)
 		{
 			if (privilege->cols != NIL)
-				note_subject(RIGHTS_ON_COLUMNS, InvalidOid, TWIN_CHANGES);
+				note_subject(plan->stmt, RIGHTS_ON_COLUMNS, InvalidOid, TWIN_CHANGES);
 		}
 	}
 	else if (is_on_relations(stmt))
@@ -324,19 +360,20 @@ grant_twins(const DdlPlan *plan, const GrantStmt *stmt)
 		 * counts as a change of the roles' rights as well.
 		 */
 		foreach_oid(relid, list_concat_copy(plan->relids, plan->named))
-			note_subject(RIGHTS_ON_RELATION, relid, TWIN_CHANGES);
+			note_subject(plan->stmt, RIGHTS_ON_RELATION, relid, TWIN_CHANGES);
 		if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA)
-			change_rights_of(stmt->grantees, RIGHTS_OF_ROLE);
+			change_rights_of(plan->stmt, stmt->grantees, RIGHTS_OF_ROLE);
 	}
 	else
-		change_rights_of(stmt->grantees, is_on_functions && !superuser() ? RIGHTS_ON_OWN_FUNCTIONS : RIGHTS_OF_ROLE);
+		change_rights_of(plan->stmt, stmt->grantees,
+						 is_on_functions && !superuser() ? RIGHTS_ON_OWN_FUNCTIONS : RIGHTS_OF_ROLE);
 
 	/*
 	 * CASCADE can take rights from roles that the statement does not name. Every ordinary role
 	 * relies on the rights of PUBLIC, so that subject reaches them all.
 	 */
 	if (!stmt->is_grant && stmt->behavior == DROP_CASCADE)
-		note_subject(RIGHTS_OF_ROLE, ACL_ID_PUBLIC, TWIN_CHANGES);
+		note_subject(plan->stmt, RIGHTS_OF_ROLE, ACL_ID_PUBLIC, TWIN_CHANGES);
 }
 
 /*
@@ -358,10 +395,10 @@ membership_twins(Node *stmt)
 	}
 	if (members == NIL)
 		return;
-	note_subject(MEMBERSHIPS, InvalidOid, TWIN_EXCLUDES);
-	change_rights_of(members, RIGHTS_OF_ROLE);
+	note_subject(stmt, MEMBERSHIPS, InvalidOid, TWIN_EXCLUDES);
+	change_rights_of(stmt, members, RIGHTS_OF_ROLE);
 	if (IsA(stmt, GrantRoleStmt) && castNode(GrantRoleStmt, stmt)->behavior == DROP_CASCADE)
-		note_subject(RIGHTS_OF_ROLE, ACL_ID_PUBLIC, TWIN_CHANGES);
+		note_subject(stmt, RIGHTS_OF_ROLE, ACL_ID_PUBLIC, TWIN_CHANGES);
 }
 
 /* ---------- the statement ---------- */
@@ -393,7 +430,7 @@ ddltwins_begin(const DdlPlan *plan)
 
 	/* REVOKE on a table also removes what was granted on its columns; see grant_twins(). */
 	if (IsA(plan->stmt, GrantStmt) && !castNode(GrantStmt, plan->stmt)->is_grant && is_on_relations(castNode(GrantStmt, plan->stmt)))
-		note_subject(RIGHTS_ON_COLUMNS, InvalidOid, TWIN_RELIES);
+		note_subject(plan->stmt, RIGHTS_ON_COLUMNS, InvalidOid, TWIN_RELIES);
 }
 
 void

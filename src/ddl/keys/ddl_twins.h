@@ -33,4 +33,11 @@ extern void ddltwins_use_relation(Oid relid, uint64 start_index);
 /* The OIDs of all roles whose rights the statement may use, with ACL_ID_PUBLIC. Superusers need none. */
 extern List *ddltwins_acting_roles(const DdlPlan *plan);
 
+/*
+ * A role's rights have keys for each "scope", which is a DatabaseNumber. A change meets the
+ * statements that use one of its scopes. These return lists of OIDs.
+ */
+extern List *ddltwins_used_scopes(void);
+extern List *ddltwins_changed_scopes(const Node *stmt);
+
 #endif							/* PGQ_DDL_TWINS_H */

@@ -314,7 +314,7 @@ grant_unreported(DdlPlan *plan)
 	else if (stmt->targtype == ACL_TARGET_ALL_IN_SCHEMA && are_new_schemas(stmt->objects))
 		ddlkeys_add_unreported(plan, OBJECT_SCHEMA, stmt->objects);
 	if (!stmt->is_grant && plan->effect == GRANT_CHANGES_RIGHTS)
-		ddlkeys_change_rights(stmt->grantees, stmt->behavior);
+		ddlkeys_change_rights(plan, stmt->grantees, stmt->behavior);
 }
 
 bool

@@ -132,7 +132,8 @@ grant_role_keys(DdlPlan *plan)
 	 * From PostgreSQL 16 on, GRANT ... WITH INHERIT FALSE withdraws rights too. Searching the text
 	 * works with any major, and a false match only costs needless keys.
 	 */
-	ddlkeys_change_rights(!stmt->is_grant || strstr(asc_tolower(sql, strlen(sql)), "false") != NULL ? stmt->grantee_roles : NIL, stmt->behavior);
+	ddlkeys_change_rights(plan, !stmt->is_grant || strstr(asc_tolower(sql, strlen(sql)), "false") ?
+						  stmt->grantee_roles : NIL, stmt->behavior);
 }
 
 /* ---------- DROP OWNED, REASSIGN OWNED ---------- */
