@@ -31,6 +31,7 @@
 #include "compare/object_digest.h"
 
 #define MAX_COLUMNS	24
+#define POSIX_COLLATION	951		/* PostgreSQL 18 has no name for this OID */
 
 /* The privileges of PostgreSQL 15. From 17 on, ALL includes MAINTAIN. */
 #define COMMON_PRIVILEGES	((ACL_ALTER_SYSTEM << 1) - 1)
@@ -42,6 +43,8 @@ typedef struct Column
 	Oid			refers_to;		/* the catalog that has its OIDs */
 	bool		is_unordered;	/* an array of options */
 } Column;
+
+bool		digests_have_old_form = false;
 
 /* ---------- reading catalogs ---------- */
 
@@ -173,14 +176,16 @@ object_label(const ObjectAddress *object)
 
 /*
  * The OIDs of PostgreSQL's own types and first collations are fixed, and cost less than their
- * names. But that of ucs_basic is fixed only from 16 on, so a scrutiny takes collations' names.
+ * names. But those of ucs_basic and later collations are fixed only from 16 on.
  */
 const char *
 name_of(const Description *description, Oid class_id, Oid object_id)
 {
 	const bool	is_fixed = class_id == TypeRelationId ||
 		(class_id == CollationRelationId &&
-		 (description->scrutiny == NULL || object_id == DEFAULT_COLLATION_OID));
+		 (has_old_form(description) || object_id == DEFAULT_COLLATION_OID ||
+		  (description->scrutiny == NULL &&
+		   (object_id == C_COLLATION_OID || object_id == POSIX_COLLATION))));
 	const char *name;
 
 	if (!OidIsValid(object_id))

@@ -52,6 +52,11 @@ typedef struct Description
 	bool		has_sql;		/* some of the facts are printed SQL */
 } Description;
 
+/* Up to 1.3, two facts in the log's digests depended on the major. object_digests() sets this. */
+extern bool digests_have_old_form;
+
+#define has_old_form(description)	((description)->scrutiny == NULL && digests_have_old_form)
+
 extern Description begin_description(Scrutiny *scrutiny, Oid relid);
 extern char *digest_of(Description *description);
 

@@ -468,7 +468,12 @@ describe_rule(Description *description, HeapTuple part)
 
 	if (rule->ev_type == '0' + CMD_SELECT)
 	{
-		put_definition(description, F_PG_GET_VIEWDEF_OID_BOOL, rule->ev_class);
+		Datum		query = OidFunctionCall2(F_PG_GET_VIEWDEF_OID_BOOL,
+											 ObjectIdGetDatum(rule->ev_class), BoolGetDatum(true));
+
+		if (!has_old_form(description))
+			query = CStringGetTextDatum(printed_sql_without_old_and_new(TextDatumGetCString(query)));
+		put_printed(description, query);
 		return "the query";
 	}
 	put_definition(description, F_PG_GET_RULEDEF_OID_BOOL, rule->oid);
@@ -626,11 +631,12 @@ add_partition_hash(List *parts, Oid relid)
 }
 
 List *
-object_digests(const ObjectAddress *whole)
+object_digests(const ObjectAddress *whole, bool in_old_form)
 {
 	Description description = begin_description(NULL, InvalidOid);
 	List	   *parts;
 
+	digests_have_old_form = in_old_form;
 	(void) describe_whole(&description, whole->classId, whole->objectId);
 	add_comments(&description, whole->classId, whole->objectId);
 	parts = add_part(NIL, "", digest_of(&description));

@@ -44,9 +44,9 @@ extern char *object_label(const ObjectAddress *object);
 
 /*
  * A list of PartDigest. This locks the relations that a definition refers to. The caller fixes
- * search_path and the settings by which constants are printed.
+ * search_path and the settings by which constants are printed. The old form is that of 1.3.
  */
-extern List *object_digests(const ObjectAddress *whole);
+extern List *object_digests(const ObjectAddress *whole, bool in_old_form);
 
 /* description.c: reading a catalog by an index on OIDs. */
 extern List *catalog_rows_by_oid(Relation catalog, Snapshot snapshot, Oid index, AttrNumber key,
@@ -56,6 +56,7 @@ extern Oid	catalog_oid_in_row(Oid class_id, Oid index, Oid object_id, AttrNumber
 /* printed_sql.c: what a dump, a restore and another major leave alike. */
 extern void printed_sql_append_essence(StringInfo to, StringInfo layout, const char *sql,
 									   List **cast_types);
+extern char *printed_sql_without_old_and_new(char *query);
 extern char *printed_sql_plain_identity(Oid class_id, Oid object_id);
 extern char *printed_sql_plain_option(char *option, bool keeps_blanks);
 

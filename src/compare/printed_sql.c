@@ -195,6 +195,36 @@ printed_sql_append_essence(StringInfo to, StringInfo layout, const char *sql, Li
 }
 
 /*
+ * Up to PostgreSQL 15, a view's query has two hidden relations named old and new. A relation or an
+ * alias of such a name is printed as new_1, say, and a dump makes that name permanent. Later majors
+ * also print columns without qualifiers, so we remove these words wherever they are names.
+ */
+char *
+printed_sql_without_old_and_new(char *query)
+{
+	char	   *to = query;
+
+	for (const char *at = query; *at != '\0';)
+	{
+		const char *start = at;
+
+		if (skip(&at, "old") || skip(&at, "new"))
+		{
+			while (at[0] == '_' && isdigit((unsigned char) at[1]))
+				at += 1 + strspn(at + 1, "0123456789");
+			if (skip(&at, ".") || !is_word_byte(*at))
+				continue;
+		}
+		at = *start == '\'' || *start == '"' ? end_of_quoted(start) : start + 1;
+		while (is_word_byte(*start) && is_word_byte(*at))
+			at++;
+		to = (char *) memmove(to, start, at - start) + (at - start);
+	}
+	*to = '\0';
+	return query;
+}
+
+/*
  * The qualified name of an object in a form that all majors share: without "pg_catalog.", and
  * without quotes around plain words. Each major has more keywords to quote, and more types that it
  * names without their schema.

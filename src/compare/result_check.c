@@ -65,6 +65,7 @@
 #include "compare/result_check.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "rows/internal_entry.h"
 #include "rows/schema_log.h"
 #include "rows/store/apply.h"
@@ -87,6 +88,7 @@ typedef struct Listed
 	List	   *arguments;
 	List	   *parts;			/* of PartDigest; NIL if the object does not exist */
 	bool		is_unknown;		/* it could not be described */
+	bool		in_other_form;	/* than that of the cluster's version */
 } Listed;
 
 /* An element of xact.dropped. */
@@ -372,7 +374,8 @@ describe(const Survey *survey, Listed *object, bool only_shared)
 		{
 			if (has_address)
 				require_findable(object);
-			object->parts = object_digests(&object->address);
+			object->parts = object_digests(&object->address, object->in_other_form !=
+										   (published_cluster_version() < PGQ_V1_4));
 		}
 
 		/* The timeout may have fired just as a lock was granted. */
@@ -728,6 +731,17 @@ look_for_difference(const Survey *survey, const Listed *there, Difference *diffe
 
 	/* If the origin has dropped the object, a local one of the same name may rightly stay here. */
 	describe(survey, &here, there->parts == NIL);
+
+	/* The origin may have made its listing under another version of the cluster. */
+	if (!here.is_unknown && compare_object(there, &here).problem != NULL)
+	{
+		Listed		other = {.label = here.label,.kind = here.kind,.names = here.names,
+		.arguments = here.arguments,.in_other_form = true};
+
+		describe(survey, &other, there->parts == NIL);
+		if (!other.is_unknown && compare_object(there, &other).problem == NULL)
+			here = other;
+	}
 	if (!here.is_unknown)
 		*difference = compare_object(there, &here);
 	return !here.is_unknown;

@@ -56,7 +56,8 @@ done
 if [ "$mode" = model ]; then
 	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/random/189_members_equal_a_plain_server.pl || status=1
 elif [ -n "$newer" ]; then
-	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/upgrade/044_majors.pl test/t/upgrade/045_pg_upgrade.pl | sed "s/^/major upgrade, /" || status=1
+	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/upgrade/044_majors.pl test/t/upgrade/045_pg_upgrade.pl \
+		test/t/majors/968_results_are_equal_on_all_majors.pl | sed "s/^/major upgrade, /" || status=1
 else
 	echo "major upgrade: no PostgreSQL newer than $default"
 	[ "$mode" = all ] || status=1
