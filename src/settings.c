@@ -86,6 +86,8 @@ int			quorum_verify_interval_s = 86400;
 bool		quorum_auto_repair = true;
 int			quorum_auto_repair_delay_s = 30;
 static int	quorum_auto_repair_interval_s = SECS_PER_DAY;	/* read by SQL */
+static int	quorum_kept_rows_retention_s = 7 * SECS_PER_DAY;	/* read by SQL */
+static int	quorum_max_kept_rows_size_kb = 1024 * 1024; /* read by SQL */
 static int	quorum_max_schema_log_size_kb = 256 * 1024;	/* read in SQL */
 static char *version_setting;
 static char *address_setting;
@@ -431,6 +433,16 @@ define_times(void)
 							"A fault that comes back sooner is left to an administrator. 0 sets no limit.",
 							&quorum_auto_repair_interval_s, SECS_PER_DAY, 0, INT_MAX / 1000,
 							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.kept_rows_retention",
+							"Time for which this member keeps the rows that a repair replaces.",
+							"With 0 it keeps none, and no repair can be undone.",
+							&quorum_kept_rows_retention_s, 7 * SECS_PER_DAY, 0, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
+	DefineCustomIntVariable("quorum.max_kept_rows_size",
+							"Size of the rows that this member keeps from repairs, in each database.",
+							"An automatic repair whose rows do not fit is left to an administrator.",
+							&quorum_max_kept_rows_size_kb, 1024 * 1024, 0, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.schema_check_interval",
 							"Time between two comparisons of the members' schemas.",
 							"The leader's value counts. Comparisons that take long are made less often; 0 turns them off.",

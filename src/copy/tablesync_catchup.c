@@ -45,6 +45,7 @@
 #include "lib/own_error.h"
 #include "lib/user_code.h"
 #include "lib/wait_point.h"
+#include "copy/kept_rows.h"
 #include "copy/tablesync_internal.h"
 #include "rows/tables.h"
 
@@ -106,6 +107,7 @@ close_tables(const TablesyncSource *source)
 	Assert(node_tablesync_is_marked());
 	FEATURES_CALL(table_event, TABLES_CLOSED, InvalidOid);
 	tablesync_guard_close();
+	kept_rows_confirm(0);
 	tablesync_end();
 }
 
@@ -246,6 +248,7 @@ finish_catch_up(TablesyncSource *source, List *swaps, bool closed)
 
 	tablesync_show_phase(TABLESYNC_INDEXES);
 	swap_heaps(swaps);
+	kept_rows_confirm(0);
 	/* No table is ahead of the others now (repair.c). */
 	(void) internal_sql_get_result("UPDATE quorum.resync_state SET ahead_until = 0");
 	if (closed)
@@ -352,6 +355,10 @@ tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 
 	Assert(node_applied_index() != 0);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
+
+	/* A repair that has ordered this catch-up has kept the rows itself. */
+	if (tablesync_preferred_source == 0)
+		(void) kept_rows_before_sync(source);
 	tablesync_begin();
 	tablesync_note_own_large_objects();
 	source->missed = tablesync_find_missed(source);

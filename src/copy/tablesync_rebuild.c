@@ -11,7 +11,8 @@
  *    snapshot of the source.
  * 2. It rehearses: it drops its objects and creates the source's, in a transaction that is rolled
  *    back. That finds what this server cannot have, such as an extension that is not installed.
- * 3. It saves the source's schema, roles and rows in a file (tablesync_saved.c).
+ * 3. It keeps the rows that the source lacks (kept_rows.c), and saves the source's schema, roles
+ *    and rows in a file (tablesync_saved.c).
  * 4. It writes the marker file of a table sync, closes its tables, and drops the cluster's objects
  *    one by one. 28_rebuild.sql says which those are.
  * 5. It loads the saved copy as a joining server loads its source (tablesync.c).
@@ -43,8 +44,10 @@
 #include "lib/background_job.h"
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
+#include "copy/kept_rows.h"
 #include "copy/tablesync_internal.h"
 #include "node/databases/apply_turn.h"
+#include "node/version.h"
 #include "rows/tables.h"
 
 /* The attempts to save a copy, counting those that a crash has ended. */
@@ -163,6 +166,7 @@ rebuild_dismantle(const TablesyncSource *source)
 	if (source->further == NULL && source->missed == MISSED_IGNORED)
 		(void) internal_sql_value("UPDATE quorum._own_repair SET is_loading = true, source = $1, outcome = 'running', is_reported = false",
 								  SQL_TEXT(source->sql.name));
+	kept_rows_confirm(0);
 	objects = release_objects(source);
 	tablesync_end();
 	drop_objects(objects, true);
@@ -219,13 +223,12 @@ rehearse(TablesyncSource *source)
 
 /* What only this server has, and would not have after the rebuild; or NULL. In a transaction. */
 static char *
-find_losses(const TablesyncSource *source)
+find_losses(const TablesyncSource *source, const char *lost_rows)
 {
-	char	   *here = internal_sql_value("SELECT quorum._rebuild_losses($1::json)", SQL_TEXT(source->schema));
-
-	if (here == NULL || source->losses == NULL)
-		return here != NULL ? here : source->losses;
-	return psprintf("%s, %s", here, source->losses);
+	return internal_sql_value("SELECT nullif(concat_ws(', ', quorum._rebuild_losses($1::json), "
+							  "nullif($2, ''), nullif($3, '')), '')", SQL_TEXT(source->schema),
+							  SQL_TEXT(lost_rows != NULL ? lost_rows : ""),
+							  SQL_TEXT(source->losses != NULL ? source->losses : ""));
 }
 
 /*
@@ -234,11 +237,8 @@ find_losses(const TablesyncSource *source)
  * marker file already, and would load a finished copy whatever we found. In a transaction.
  */
 static void
-check_losses(const TablesyncSource *source)
+check_losses(const char *losses, bool is_requested)
 {
-	const bool	is_requested = internal_sql_value("SELECT 1 FROM " RUNNING_REBUILD " AND requested") != NULL;
-	const char *losses = find_losses(source);
-
 	if (losses != NULL && !is_requested)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -254,15 +254,26 @@ check_losses(const TablesyncSource *source)
 void
 rebuild_save(TablesyncSource *source)
 {
+	const char *lost_rows;
+	bool		is_requested;
+	bool		is_decided;
+
 	Assert(!IsTransactionState());
 	Assert(tablesync_rebuilds(source));
 	tablesync_begin();
+
+	/* The home database decides for all. Once it is closed, an earlier attempt has decided. */
+	is_requested = internal_sql_value("SELECT 1 FROM " RUNNING_REBUILD " AND requested") != NULL;
+	is_decided = rebuild_is_loading() || (source->has_all && tablesync_is_closed());
+	if (source->further == NULL)
+		source->may_lose_rows = is_requested || is_decided;
 	tablesync_check_server(source);
 	tablesync_note_own_large_objects();
 	tablesync_check_large_objects(source->conn);
 	tablesync_end();
 	tablesync_show_phase(TABLESYNC_SCHEMA);
 	rehearse(source);
+	lost_rows = kept_rows_before_sync(source);
 	if (source->has_all)
 		tablesync_save_databases(source);
 	tablesync_begin();
@@ -270,12 +281,10 @@ rebuild_save(TablesyncSource *source)
 	tablesync_save_copy(source);
 	tablesync_end();
 	tablesync_begin();
-
-	/* The home database decides for all. Once it is closed, an earlier attempt has decided. */
 	if (source->further != NULL)
-		source->losses = find_losses(source);
-	else if (!rebuild_is_loading() && !(source->has_all && tablesync_is_closed()))
-		check_losses(source);
+		source->losses = find_losses(source, lost_rows);
+	else if (!is_decided)
+		check_losses(find_losses(source, lost_rows), is_requested);
 	saved_copy_finish();
 	tablesync_end();
 }
@@ -409,6 +418,12 @@ tablesync_note_failed_repair(const ErrorData *edata, bool was_taking_turn)
 	MemoryContext caller = CurrentMemoryContext;
 
 	jobworker_start_xact();
+	if (catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._forget_pending_rows(), CASE WHEN $1 THEN "
+								  "quorum._note_refused_repair(0) END FROM " RUNNING_REBUILD
+								  " AND NOT is_loading",
+								  SQL_BOOL(edata->sqlerrcode ==
+										   ERRCODE_CONFIGURATION_LIMIT_EXCEEDED));
 	if (was_taking_turn && edata->sqlerrcode == ERRCODE_OBJECT_IN_USE)
 		(void) internal_sql_value("DELETE FROM quorum._own_repair");
 	else

@@ -20,6 +20,15 @@ CREATE TABLE quorum._repair (
 REVOKE ALL ON quorum._repair FROM PUBLIC;
 INSERT INTO quorum._added_table VALUES ('quorum._repair', '1.3');
 
+-- How many rows the repairs of quorum._repair have kept, and in which databases of their members.
+CREATE TABLE quorum._repair_kept (
+	repair_id bigint PRIMARY KEY,
+	kept_rows bigint NOT NULL,
+	kept_in text[] NOT NULL
+);
+REVOKE ALL ON quorum._repair_kept FROM PUBLIC;
+INSERT INTO quorum._added_table VALUES ('quorum._repair_kept', '1.4');
+
 -- This member's current or last repair, by which it goes on after a crash. Server-local.
 CREATE TABLE quorum._own_repair (
 	LIKE quorum._repair,
@@ -59,8 +68,9 @@ SELECT id, node_name, method, table_name, quorum._visible_detail(cause, false) A
 	coalesce('it ' || rtrim(failure, '.') || '. Remove the cause on that member, which keeps trying',
 		quorum._visible_detail(detail, outcome = 'failed')) AS detail,
 	(SELECT datname FROM pg_database
-		WHERE method = 'table' AND CASE database WHEN 0 THEN datname = current_database() ELSE oid = database END) AS database_name
-FROM quorum._known_repair;
+		WHERE method = 'table' AND CASE database WHEN 0 THEN datname = current_database() ELSE oid = database END) AS database_name,
+	kept_rows, kept_in
+FROM quorum._known_repair LEFT JOIN quorum._repair_kept ON repair_id = id;
 GRANT SELECT ON quorum.repairs TO PUBLIC;
 COMMENT ON VIEW quorum.repairs IS
 	'the last 1,000 rebuilds and automatic repairs of tables, of all members; each is evidence of a fault';
@@ -77,6 +87,10 @@ COMMENT ON COLUMN quorum.repairs.outcome IS
 	'running, repaired, failed (nothing was changed), or ineffective (the member was rebuilt, and still differs)';
 COMMENT ON COLUMN quorum.repairs.detail IS 'what was changed, or why the repair failed or does not get on';
 COMMENT ON COLUMN quorum.repairs.database_name IS 'the database of that table; NULL for a rebuild, or if the database is gone';
+COMMENT ON COLUMN quorum.repairs.kept_rows IS
+	'how many rows the repair has removed or changed, and put into quorum.kept_rows on the '
+	'repaired member; NULL if none';
+COMMENT ON COLUMN quorum.repairs.kept_in IS 'the databases whose quorum.kept_rows got those rows';
 
 -- The first value of a query on that member. NULL stands for this one, in a transaction of its own.
 CREATE FUNCTION quorum._ask_member(node_name text, query text) RETURNS text
@@ -108,6 +122,12 @@ BEGIN
 		r.id := (SELECT coalesce(max(id), 0) + 1 FROM quorum._repair);
 		INSERT INTO quorum._repair SELECT r.*;
 		DELETE FROM quorum._repair WHERE id <= r.id - 1000 AND outcome <> 'running';
+	END IF;
+	IF repair ->> 'kept_rows' IS NOT NULL AND quorum._version_at_least('1.4') THEN
+		DELETE FROM quorum._repair_kept WHERE repair_id NOT IN (SELECT id FROM quorum._repair);
+		INSERT INTO quorum._repair_kept SELECT id, kept_rows, kept_in
+		FROM quorum._repair, json_to_record(repair) k(kept_rows bigint, kept_in text[])
+		WHERE (node_id, started) = (r.node_id, r.started) ON CONFLICT DO NOTHING;
 	END IF;
 END
 $$;
@@ -194,6 +214,37 @@ BEGIN
 END
 $$;
 
+-- The fields of quorum._repair_kept for this member's last repair. A database that has been dropped
+-- or cannot be visited is left out, since the turn must be freed in any case.
+CREATE FUNCTION quorum._kept_by_own_repair() RETURNS jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	r quorum._own_repair := (SELECT o FROM quorum._own_repair o);
+	number oid;
+	n bigint;
+	total bigint;
+	names text[];
+BEGIN
+	FOR number IN
+		SELECT r.database UNION SELECT quorum._further_databases()
+		WHERE r.method = 'rebuild' AND r.outcome <> 'failed' ORDER BY 1
+	LOOP
+		BEGIN
+			n := quorum._ask_database(number, format('SELECT sum(row_count) FROM quorum._kept_set '
+				'WHERE NOT is_pending AND removed >= %L', to_json(r.started) #>> '{}'));
+		EXCEPTION WHEN OTHERS THEN
+			RAISE LOG 'pg_quorum: could not count the rows that the repair has kept: %', SQLERRM;
+			CONTINUE;
+		END;
+		CONTINUE WHEN coalesce(n, 0) = 0;
+		total := coalesce(total, 0) + n;
+		names := names || coalesce((SELECT datname FROM pg_database WHERE oid = number),
+			current_database())::text;
+	END LOOP;
+	RETURN jsonb_build_object('kept_rows', total, 'kept_in', names);
+END
+$$;
+
 -- Puts the outcome into the log, which frees the turn. The sender has to wait until it has applied
 -- that entry, and this member may have stopped applying, or have a backlog. So another member sends
 -- it if there is one.
@@ -210,7 +261,7 @@ BEGIN
 			SELECT node_name FROM quorum.members
 			WHERE node_id <> r.node_id AND reachable AND stopped_index IS NULL AND kind <> 'witness'
 			ORDER BY applied_index DESC NULLS LAST LIMIT 1),
-		format('SELECT quorum._submit_repair(%L, 0)', to_json(r)));
+		format('SELECT quorum._submit_repair(%L, 0)', to_jsonb(r) || quorum._kept_by_own_repair()));
 	UPDATE quorum._own_repair SET is_reported = true WHERE started = r.started;
 END
 $$;

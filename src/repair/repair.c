@@ -10,6 +10,7 @@
  *
  * - opens a transaction on the source with a snapshot at least as recent as
  *   its own applied index;
+ * - keeps the rows that the source lacks (copy/kept_rows.c);
  * - copies the source's rows into a temporary table;
  * - deletes the rows that differ and inserts those that are missing.
  *
@@ -42,6 +43,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
 #include "utils/guc.h"
@@ -49,11 +51,13 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "copy/kept_rows.h"
 #include "copy/tablesync_source.h"
 #include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/database_object.h"
 #include "lib/own_error.h"
+#include "lib/process_frame.h"
 #include "lib/shared_part.h"
 #include "node/databases/apply_turn.h"
 #include "node/databases/databases.h"
@@ -90,6 +94,13 @@ PG_FUNCTION_INFO_V1(quorum_do_resync);
 #define APPLICATION_NAME	"pg_quorum repair"
 #define ANSWER_TIMEOUT_MS	10000
 
+/*
+ * The "order" for a repair is the source's id, with this bit if no administrator has asked for it.
+ * The entry has the order, so the bit survives a crash. Only the target reads the order, and in an
+ * automatic repair the target has also written it.
+ */
+#define AUTOMATIC			(UINT64CONST(1) << 32)
+
 /* ---------- a request of a session here, where the log does not get to ---------- */
 
 typedef enum HereState
@@ -112,7 +123,7 @@ typedef struct ResyncShared
 	uint64		request;		/* a counter, so that a session cannot take
 								 * another's answer */
 	DatabaseTable table;
-	uint32		source;
+	uint64		order;
 	bool		stopped;
 	char		message[MESSAGE_LEN];
 } ResyncShared;
@@ -283,19 +294,21 @@ typedef struct RepairAttempt
 } RepairAttempt;
 
 /*
- * Copy the table from member `node` as of index `least` or later, and return
+ * Copy the table from the order's source as of index `least` or later, and return
  * the actual index in attempt. Returns a description of the changes, or NULL if
  * may_sync and a table sync has been ordered.
  */
 static char *
-repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, RepairAttempt *attempt)
+repair_table(uint32 table_id, uint64 order, uint64 least, bool may_sync, RepairAttempt *attempt)
 {
+	const uint32 node = (uint32) order;
 	Oid			relid = tables_oid_of(table_id);
 	NodeSqlAddress sql;
 	TablesyncSource source;
 	uint64		statement;
 	uint64		deleted;
 	uint64		inserted;
+	const char *lost;
 	SavedRole	saved;
 
 	if (!OidIsValid(relid))
@@ -307,6 +320,7 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, RepairAt
 	if (session_in_further_database())
 		require_database_at_source(&sql);
 	tablesync_source_open(&source, &sql);
+	source.may_lose_rows = (order & AUTOMATIC) == 0;
 	LockRelationOid(relid, RowExclusiveLock);
 	tablesync_source_begin(&source, least);
 
@@ -329,6 +343,8 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, RepairAt
 	if (statement != 0 && may_sync)
 	{
 		check_source_is_sound(&source, table_id, node);
+		(void) kept_rows_of_table(&source, table_id, true);
+		kept_rows_confirm(table_id);
 		tablesync_order(&source, node);
 		member_disconnect(source.conn);
 		return NULL;
@@ -354,13 +370,18 @@ repair_table(uint32 table_id, uint32 node, uint64 least, bool may_sync, RepairAt
 
 	internal_sql_begin(&saved);
 	(void) set_config_option("lock_timeout", psprintf("%d", lock_timeout_ms()), PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	lost = kept_rows_of_table(&source, table_id, false);
 	repair_rows(&source, table_id, &deleted, &inserted);
+	kept_rows_confirm(table_id);
+	lost = MemoryContextStrdup(CurTransactionContext, lost != NULL ? lost : "");
 	attempt->until = source.point.index;
 	member_disconnect(source.conn);
 	internal_sql_end(&saved);
 	FEATURES_CALL(table_event, TABLE_REPAIRED, relid);
-	return psprintf(UINT64_FORMAT " rows deleted, " UINT64_FORMAT " inserted, as member \"%s\" had them at entry " UINT64_FORMAT,
-					deleted, inserted, sql.name, attempt->until);
+	return psprintf(UINT64_FORMAT " rows deleted, " UINT64_FORMAT " inserted, "
+					"as member \"%s\" had them at entry " UINT64_FORMAT "%s%s",
+					deleted, inserted, sql.name, attempt->until,
+					lost[0] != '\0' ? "; it has lost " : "", lost);
 }
 
 /*
@@ -386,7 +407,7 @@ failure_code(const ErrorData *edata, const RepairAttempt *attempt)
  * transaction, after entry `index`.
  */
 static bool
-try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *message)
+try_repair(uint32 table_id, uint64 order, uint64 index, bool may_sync, char *message)
 {
 	Subxact		subxact;
 	volatile bool good = false;
@@ -396,7 +417,7 @@ try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *mess
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
-		const char *changes = repair_table(table_id, node, index, may_sync, attempt);
+		const char *changes = repair_table(table_id, order, index, may_sync, attempt);
 
 		strlcpy(message, changes != NULL ? changes : "", MESSAGE_LEN);
 		subxact_end(&subxact, true);
@@ -427,6 +448,8 @@ try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *mess
 	if (catalog_version_at_least(PGQ_V1_4))
 		(void) internal_sql_value("UPDATE quorum.resync_state SET code = $1 WHERE table_id = $2",
 								  SQL_TEXT(unpack_sql_state(code)), SQL_INT8(table_id));
+	if (code == ERRCODE_CONFIGURATION_LIMIT_EXCEEDED && catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._note_refused_repair($1::int)", SQL_INT8(table_id));
 	ereport(LOG,
 			((good ?
 			  errmsg("pg_quorum: replicated table \"%s\" was repaired: %s",
@@ -438,7 +461,7 @@ try_repair(uint32 table_id, uint32 node, uint64 index, bool may_sync, char *mess
 }
 
 /*
- * _resync(table_id, target, source) - part of the log.
+ * _resync(table_id, target, order) - part of the log.
  */
 Datum
 quorum_do_resync(PG_FUNCTION_ARGS)
@@ -449,7 +472,8 @@ quorum_do_resync(PG_FUNCTION_ARGS)
 	logentry_require_applying("_resync");
 	if ((uint32) PG_GETARG_INT64(1) != node_id())
 		unverified_note_repair_elsewhere(table_id);
-	else if (!try_repair(table_id, (uint32) PG_GETARG_INT64(2), logentry_current_index() - 1, false, message))
+	else if (!try_repair(table_id, (uint64) PG_GETARG_INT64(2), logentry_current_index() - 1,
+						 false, message))
 		unverified_note_doubtful_repair(table_id);
 	PG_RETURN_VOID();
 }
@@ -485,7 +509,7 @@ repair_requested_here(void)
 {
 	const DatabaseNumber here = my_database_number();
 	volatile uint32 table_id = 0;
-	volatile uint32 source = 0;
+	volatile uint64 order = 0;
 	volatile uint64 request = 0;
 	char		message[MESSAGE_LEN];
 	bool		good;
@@ -495,7 +519,7 @@ repair_requested_here(void)
 	{
 		shared->state = HERE_WORKING;
 		table_id = shared->table.id;
-		source = shared->source;
+		order = shared->order;
 		request = shared->request;
 	}
 	SpinLockRelease(&shared->mutex);
@@ -504,7 +528,7 @@ repair_requested_here(void)
 	PG_TRY();
 	{
 		jobworker_start_xact();
-		good = try_repair(table_id, source, node_applied_index(), true, message);
+		good = try_repair(table_id, order, node_applied_index(), true, message);
 		jobworker_commit_xact();
 		finish_local_repair(request, good ? "" : message);
 	}
@@ -528,7 +552,7 @@ is_stopped_here(void)
 }
 
 static uint64
-request_local_repair(uint32 table_id, uint32 source)
+request_local_repair(uint32 table_id, uint64 order)
 {
 	const DatabaseTable table = table_here(table_id);
 	volatile uint64 request = 0;
@@ -538,7 +562,7 @@ request_local_repair(uint32 table_id, uint32 source)
 	{
 		shared->state = HERE_REQUESTED;
 		shared->table = table;
-		shared->source = source;
+		shared->order = order;
 		request = ++shared->request;
 	}
 	SpinLockRelease(&shared->mutex);
@@ -583,9 +607,9 @@ withdraw_local_repair(int code, Datum request)
 
 /* False if the member applies the log again before the repair has begun. */
 static bool
-repair_here(uint32 table_id, uint32 source)
+repair_here(uint32 table_id, uint64 order)
 {
-	uint64		request = request_local_repair(table_id, source);
+	uint64		request = request_local_repair(table_id, order);
 	int64		deadline_us = node_monotonic_us() + HERE_PATIENCE_US;
 	char		message[MESSAGE_LEN] = "";
 	HereState	state;
@@ -771,10 +795,10 @@ choose_targets(List *parties, const char *name, const RepairMember *source)
 
 /* With the exclusive key of the table, above every use of it so far. */
 static uint64
-put_in_log(uint32 table_id, const RepairMember *target, const RepairMember *source)
+put_in_log(uint32 table_id, const RepairMember *target, uint64 order)
 {
-	return logentry_submit_key(log_command(LOG_RESYNC, "%u, %u, %u", table_id,
-										   target->node_id, source->node_id),
+	return logentry_submit_key(log_command(LOG_RESYNC, "%u, %u, " UINT64_FORMAT, table_id,
+										   target->node_id, order),
 							   keys_seed(table_id, 'T'));
 }
 
@@ -811,6 +835,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 	char	   *member = text_argument_or_null(fcinfo, 2);
 	List	   *parties;
 	RepairMember *source;
+	uint64		order;
 	List	   *targets;
 	ListCell   *lc;
 
@@ -834,6 +859,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 	parties = await_members(table_id);
 	source = choose_source(parties, table_id, from, member);
 	targets = choose_targets(parties, member, source);
+	order = source->node_id | (frame_active && MyBgworkerEntry ? AUTOMATIC : 0);
 
 	if (is_stopped_here())
 	{
@@ -846,7 +872,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this member has stopped applying the log"),
 					 errhint("Call quorum.resync_table on another member, or for this one.")));
-		if (repair_here(table_id, source->node_id))
+		if (repair_here(table_id, order))
 		{
 			wait_for_table_sync();
 			PG_RETURN_VOID();
@@ -856,7 +882,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 	{
 		const RepairMember *target = lfirst(lc);
 
-		verify_repaired(relid, put_in_log(table_id, target, source), target->node_id, target->name,
+		verify_repaired(relid, put_in_log(table_id, target, order), target->node_id, target->name,
 						from != NULL ? source->node_id : 0);
 	}
 	(void) internal_sql_get_result("SELECT count(*) FROM quorum._compare_schemas()");

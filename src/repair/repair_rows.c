@@ -38,6 +38,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/own_error.h"
+#include "node/version.h"
 
 #define STAGE		"pg_quorum_resync"
 #define HERE		"pg_quorum_resync_here"
@@ -229,8 +230,13 @@ repair_relation(TablesyncSource *source, Oid relid, const TablesyncUnit *unit, u
 	char	   *name = qualified_name_of_rel(rel);
 	char	   *key = same_key(rel);
 	Oid			owner = rel->rd_rel->relowner;
+	const char *damaged = !catalog_version_at_least(PGQ_V1_4) ? NULL :
+		internal_sql_value("SELECT quorum._damaged_rows($1)", SQL_OID(relid));
 	SavedRole	saved;
 
+	/* A row with an unreadable value would fail the comparison. */
+	if (damaged != NULL)
+		*deleted += delete_rows(rel, damaged);
 	create_stage(name, unit, owner);
 	user_code_begin(&saved, owner);
 	tablesync_copy_rows(source->conn, unit, RangeVarGetRelid(makeRangeVar("pg_temp", STAGE, -1), NoLock, false));

@@ -49,7 +49,7 @@ static const char *const functions_for_all[] = {
 	/* The tables of the database in which they are called. */
 	"add_database", "add_schema", "add_table", "cancel_maintenance_job", "capture*", "check_database", "dumped_state",
 	"execute_ddl", "finish_restore", "remove_schema", "remove_table", "resync_large_objects", "resync_table",
-	"table_digest", "verify",
+	"table_digest", "verify", "discard_kept_rows", "kept_record",
 	NULL
 };
 
@@ -63,6 +63,7 @@ static const char *const relations_for_all[] = {
 	/* Each database has rows of its own. */
 	"add_table_progress", "difference", "differences", "dump", "index_job", "maintenance_jobs", "replicated_database",
 	"replicated_schema", "replicated_table", "resync_state", "staged_rows", "tables", "verify_progress",
+	"kept_rows",
 	NULL
 };
 

@@ -52,6 +52,7 @@ static const struct
 	{"dump", ON_ANY},
 	{"health", ON_ANY},
 	{"index_job", ON_ANY},
+	{"kept_rows", ON_ANY},
 	{"lamport_counters", ON_ANY},
 	{"maintenance_jobs", ON_ANY},
 	{"members", ON_ANY},

@@ -15,7 +15,7 @@ my $src = read_layers(shift);
 
 # What other folders may include, besides FOLDER/FOLDER.h and all of pg and lib. The rest is private.
 my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } layers()), qw(
-  compat.h settings.h feature.h hooks.h xact_state/state.h xact_state/plain_read.h copy/unverified.h copy/tablesync_source.h rows/loading/tablesync_progress.h compare/verify.h compare/table_part.h
+  compat.h settings.h feature.h hooks.h xact_state/state.h xact_state/plain_read.h copy/kept_rows.h copy/unverified.h copy/tablesync_source.h rows/loading/tablesync_progress.h compare/verify.h compare/table_part.h
   raft/history.h log/rlog.h entry/certify.h entry/held.h entry/recheck.h entry/space_effect.h entry/writeset.h
   node/apply_conflict.h node/databases/apply_turn.h node/databases/database_news.h node/databases/databases.h node/flow_control.h node/formation.h node/listeners.h node/log_cursor.h node/log_room.h node/mailbox.h node/own_address.h
   member/cause.h member/mode_choice.h member/permits.h member/state.h node/require.h

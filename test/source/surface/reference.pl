@@ -41,7 +41,7 @@ my @SUBJECTS = (
 	[ 'Sagas', 'using/sagas', qr/_(saga|step|saga_retry)$|^fail_permanently$/ ],
 	[ 'Sharing', 'using/sharing', qr/^(grant|revoke)_read$/ ],
 	[ 'Registers', 'using/registers', qr/^register/ ],
-	[ 'Consistency check', 'operating/consistency-check', qr/^(auto_repair.*|rebuild|verify|resync|schema_check)|digest/ ],
+	[ 'Consistency check', 'operating/consistency-check', qr/^(auto_repair.*|rebuild|verify|resync|schema_check)|digest|kept_r/ ],
 	[ 'Dumps', 'operating/backup', qr/^(dumped_state|finish_restore)$/ ],
 	[ 'Security', 'operating/security', qr/^(ssl|secret)/ ],
 	[ 'Monitoring', 'operating/monitoring', qr/^http|^allow_stale_state$|_drift$/ ],

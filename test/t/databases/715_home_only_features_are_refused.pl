@@ -34,11 +34,12 @@ my %sides = (
 		current_xact_id.* currval dumped_state execute_ddl finish_restore hlc.* id_.* interval_pl_hlc.* is_writer lamport_.*
 		last_xact_id lastval max min next_id nextval pg_.* read_info remove_schema remove_table require_version
 		require_writer resync_large_objects resync_table setval table_digest transaction_hlc vclock_.* verify
-		wait_for xact_status
+		wait_for xact_status discard_kept_rows kept_record
 
 		add_table_progress clock_status difference differences dump index_job join_progress maintenance_jobs members
 		replicated_database replicated_schema replicated_table resync_state staged_rows stat_replay
-		stat_replication status tables transaction_progress verify_progress waits write_set_usage)],
+		stat_replication status tables transaction_progress verify_progress waits write_set_usage
+		kept_rows)],
 	refused => [qw(
 		advisory_.* try_advisory_.* break_lock check_fence election_.* fence_row fence_table inherited_fence_row unfence_table
 		lease_.* lock_.* lost_locks leases locks stat_hot_rows

@@ -50,7 +50,7 @@ sub go_on
 
 # These describe the server that is asked, and have to answer in any state.
 my @own = qw(add_table_progress clock_status drift dump health index_job join_progress lamport_counters maintenance_jobs members metrics
-  status transaction_progress verify_progress waits write_set_usage);
+  status transaction_progress verify_progress waits write_set_usage kept_rows);
 our @own_calls = qw(check_database _cluster cluster_version);
 my @relations = split /\n/, $n1->safe_psql($db, q(SELECT relname FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relname !~ '^_'
 	AND (relkind = 'v' AND relname NOT IN (SELECT name FROM quorum._own_table) OR has_table_privilege('public', oid, 'SELECT')) ORDER BY 1));
@@ -80,6 +80,7 @@ my @local_functions = qw(capture_copied_rows check_database cluster_version curr
   election_observe hlc_in_range_interval hlc_mi_interval hlc_now hlc_observe hlc_pl_interval interval_pl_hlc is_writer lamport_drop lamport_observe
   lamport_tick lamport_value last_xact_id lastval lock_safe_time lost_locks next_id pg_get_publication_tables pg_sequence_last_value prepare_gid
   hlc_mi_interval_operand hlc_pl_interval_operand hlc_watermark interval_pl_hlc_operand
+  discard_kept_rows kept_record
   read_info require_version snapshot_index table_digest transaction_hlc transaction_was_duplicate vclock_recv vclock_send);
 
 # These have checks of their own below.
@@ -264,7 +265,8 @@ like((run_command([ 'pg_quorum', '-d', $x->connstr($db), 'check' ]))[0], qr/wait
 my @calls = split /\n/, $x->safe_psql($db, q(SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND pronargs = pronargdefaults
 	AND proname !~ '^_|^(create|force_new|leave)_cluster$' ORDER BY 1));
 is(join(' ', grep { ($c->try_sql($x, "SELECT quorum.$_()"))[0] eq '' } @calls),
-	'capture_copied_rows check_database cluster_version current_token current_xact_id_if_assigned hlc_now hlcmultirange is_writer last_xact_id next_id '
+	'capture_copied_rows check_database cluster_version current_token current_xact_id_if_assigned '
+	  . 'discard_kept_rows hlc_now hlcmultirange is_writer last_xact_id next_id '
 	  . 'pg_advisory_unlock_all read_info resolve_prepared_xacts snapshot_index transaction_hlc transaction_was_duplicate',
 	'wiped: other functions without arguments fail');
 
