@@ -23,8 +23,10 @@
 #include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "commands/copy.h"
+#include "common/hashfn.h"
 #include "executor/spi.h"
 #include "libpq-fe.h"
+#include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "parser/parse_node.h"
@@ -46,6 +48,7 @@
 #include "lib/sleep.h"
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
+#include "copy/kept_rows.h"
 #include "copy/tablesync.h"
 #include "copy/tablesync_internal.h"
 #include "lib/background_job.h"
@@ -350,6 +353,39 @@ tablesync_save_rows(PGconn *conn, const TablesyncUnit *unit)
 	copy_end(conn, unit, copy_messages - 1);
 	MemoryContextSwitchTo(old);
 	MemoryContextDelete(scratch);
+}
+
+/*
+ * Each message of a binary COPY is one row, but the first begins with a header. The hash of arrays
+ * cannot change between majors, since hash partitions depend on it.
+ */
+void
+tablesync_hash_rows(PGconn *conn, const TablesyncUnit *unit, const ReturnSetInfo *to)
+{
+	const int	header_len = 19;
+	bool		isnull = false;
+
+	copy_begin(conn, unit);
+	while (copy_next_row())
+	{
+		StringInfoData row = {copy_row, copy_row_len, .cursor = copy_messages == 1 ? header_len : 0};
+		int			fields = (int16) pq_getmsgint(&row, 2);	/* -1: the end */
+		Datum		hash = 1;
+
+		for (int i = 0; i < fields; i++)
+		{
+			const int	len = (int) pq_getmsgint(&row, 4);
+
+			hash *= 31;
+			if (len >= 0)
+				hash += hash_bytes_extended((const uint8 *) pq_getmsgbytes(&row, len), len, 0);
+		}
+		if (fields >= 0)
+			tuplestore_putvalues(to->setResult, to->setDesc, &hash, &isnull);
+		pg_atomic_fetch_sub_u64(&tablesync_shared->bytes, copy_row_len);	/* this is no progress */
+		CHECK_FOR_INTERRUPTS();
+	}
+	copy_end(conn, unit, 0);
 }
 
 bool

@@ -41,6 +41,7 @@ typedef struct FurtherTask
 	uint64		saved_copy;		/* saved_copy_number() */
 	TablesyncMissed missed;
 	bool		trusts_source;
+	bool		may_lose_rows;
 } FurtherTask;
 
 /* ---------- in a further database ---------- */
@@ -77,6 +78,7 @@ open_source(TablesyncSource *source, const FurtherTask *task)
 	source->point.conf = pstrdup("");
 	source->missed = task->missed;
 	source->trusts_source = task->trusts_source;
+	source->may_lose_rows = task->may_lose_rows;
 }
 
 static void
@@ -184,6 +186,7 @@ run_task(const TablesyncSource *source, const TablesyncDatabase *database, Oid p
 	task.saved_copy = saved_copy_number();
 	task.missed = source->missed;
 	task.trusts_source = source->trusts_source;
+	task.may_lose_rows = source->may_lose_rows;
 	if (source->conn != NULL)
 	{
 		strlcpy(task.snapshot, source->snapshot, sizeof(task.snapshot));

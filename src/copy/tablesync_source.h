@@ -83,6 +83,7 @@ typedef struct TablesyncSource
 	List	   *add_commands;	/* that add those here, and set owners */
 	List	   *shared_roles;	/* in a rebuild: names of our roles that become as they are there */
 	bool		trusts_source;	/* an administrator has named it */
+	bool		may_lose_rows;	/* those that kept_rows.c cannot keep */
 	char	   *losses;			/* what a rebuild would lose in further databases, or NULL */
 	char	   *difference;		/* one that remains in a further database, or NULL */
 	bool		has_all;		/* in home: the cluster replicates all databases */
