@@ -45,7 +45,7 @@ BEGIN
 		unenforced := (SELECT array_agg(index_name ORDER BY index_name) FROM quorum._unenforced_index);
 	END IF;
 	RETURN jsonb_build_object('unenforced_indexes', unenforced,
-		'needs_trimming',
+		'needs_trimming', EXISTS (TABLE quorum._expired_kept_set) OR
 			(SELECT max(committed) - min(committed) > interval '20 min' FROM quorum._commit_time) OR
 			(SELECT sum(length(statements)) FROM quorum._schema_log) > pg_size_bytes(current_setting('quorum.max_schema_log_size')))
 		|| (SELECT jsonb_build_object(

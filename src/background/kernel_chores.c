@@ -22,6 +22,7 @@
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "node/remote/sql_probe.h"
+#include "node/version.h"
 #include "repair/heal.h"
 #include "rows/key_history.h"
 #include "rows/large/staged_rows.h"
@@ -30,6 +31,13 @@
 #define PRUNE_SCHEMA_LOG	"SELECT quorum._prune_schema_log()"
 #define TRIM_COMMIT_TIMES	"WITH old AS (DELETE FROM quorum._commit_time WHERE committed < " \
 	"(SELECT max(committed) - interval '10 min' FROM quorum._commit_time)) SELECT 0"
+#define EXPIRE_KEPT_ROWS	"SELECT quorum._delete_kept_sets(ARRAY(TABLE quorum._expired_kept_set))"
+
+static bool
+plan_kept_rows(ChoreRun *run)
+{
+	return published_catalog_version() >= PGQ_V1_4;
+}
 
 static void
 keep_reserve(void)
@@ -144,6 +152,22 @@ const Chore kernel_chores[] = {
 		.sql = PRUNE_SCHEMA_LOG "; " TRIM_COMMIT_TIMES,
 		.surveyed = "needs_trimming",
 		.is_quiet = true,
+	},
+	{
+		.name = "delete the expired rows of repairs",
+		.needs = CHORE_NEEDS(JOB),
+		.after_reload = true,
+		.period_ms = 10 * 60 * 1000,
+		.plan = plan_kept_rows,
+		.sql = EXPIRE_KEPT_ROWS,
+	},
+	{
+		.name = "delete the expired rows of repairs in a further database",
+		.needs = CHORE_NEEDS(JOB),
+		.period_ms = 10 * 1000,
+		.plan = plan_kept_rows,
+		.sql = EXPIRE_KEPT_ROWS,
+		.surveyed = "needs_trimming",
 	},
 	{
 		.name = "trim the history of keys",

@@ -120,6 +120,11 @@ BEGIN
 	IF table_id IS NULL AND NOT may_rebuild THEN
 		RETURN '';
 	END IF;
+	obstacle := quorum._ask_database(CASE WHEN table_id IS NULL THEN 0 ELSE database END,
+		format('SELECT quorum._lack_of_room(%L, %L)', table_id, table_name));
+	IF obstacle IS NOT NULL THEN
+		RETURN obstacle;
+	END IF;
 	sources := quorum._repair_sources(table_id, NULL, database);
 	source := sources.sound[1];
 	IF source IS NULL THEN
