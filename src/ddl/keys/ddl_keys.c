@@ -541,6 +541,7 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 	{
 		ddlkeys_add_property(plan, class_id,
 							 add_object(&address, false, plan->start_index, TWIN_RELIES));
+		ddl_note_touched(class_id, object_id);
 		plan->had_permanent = true;
 		return;
 	}
