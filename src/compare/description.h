@@ -80,6 +80,7 @@ extern void add_row(Description *description, const char *name, const Rows *rows
 extern HeapTuple describe_whole(Description *description, Oid class_id, Oid object_id);
 extern bool describe_part(Description *description, Oid class_id, Oid object_id);
 extern bool describe_default(Description *description, Oid default_id);
+extern bool has_own_comments(Oid class_id, Oid object_id);
 extern void add_comments(Description *description, Oid class_id, Oid object_id);
 
 #endif							/* PGQ_DESCRIPTION_H */

@@ -21,6 +21,7 @@
 
 #include "catalog/dependency.h"
 #include "catalog/index.h"
+#include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_aggregate.h"
 #include "catalog/pg_am.h"
@@ -72,6 +73,7 @@
 #include "lib/backend_util.h"
 #include "compare/description.h"
 #include "compare/object_digest.h"
+#include "node/version.h"
 
 /* The objects that are no parts of others. */
 static Rows wholes[] = {
@@ -226,13 +228,28 @@ add_dependencies(Description *description, Oid class_id, Oid object_id)
 	}
 }
 
-/* The comments of extensions and of schema public come with the major. */
+/*
+ * Built-in objects have the comments of their major. A copy keeps this server's schema public,
+ * although the source's may have been created again or renamed, so there the name decides.
+ */
+bool
+has_own_comments(Oid class_id, Oid object_id)
+{
+	if (class_id != NamespaceRelationId)
+		return object_id >= FirstNormalObjectId;
+	return object_id != get_namespace_oid("public", true) &&
+		(object_id >= FirstNormalObjectId || object_id == PG_PUBLIC_NAMESPACE);
+}
+
+/* The comments of extensions come with the major, too. */
 void
 add_comments(Description *description, Oid class_id, Oid object_id)
 {
 	Rows	   *const catalogs[] = {&comments, &security_labels};
 
-	if (class_id == ExtensionRelationId || object_id < FirstNormalObjectId)
+	if (class_id == ExtensionRelationId ||
+		(class_id == NamespaceRelationId && cluster_version_at_least(PGQ_V1_4) ?
+		 !has_own_comments(class_id, object_id) : object_id < FirstNormalObjectId))
 		return;
 	for (int i = 0; i < lengthof(catalogs); i++)
 	{
