@@ -71,7 +71,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = 
 		SELECT e.classid, e.objid FROM dropped d JOIN edge e ON (from_class, from_id) = (d.classid, d.objid)
 	)
 	SELECT classid, objid, object, is_local, d.objid IS NOT NULL,
-		d.objid IS NOT NULL AND is_local AND mark IS NOT NULL AND NOT is_equal,
+		d.objid IS NOT NULL AND NOT is_equal AND (is_local AND mark IS NOT NULL
+			OR object IN (SELECT json_object_keys(nullif(source ->> 'uncopied', 'null')::json))),
 		classid = 'pg_class'::regclass AND object ^@ 'table '
 			AND (objid NOT IN (TABLE replicated) OR (is_tolerated_there AND NOT tolerated AND objid NOT IN (TABLE quorum._catch_up))) IS TRUE
 	FROM here LEFT JOIN dropped d USING (classid, objid)
@@ -279,15 +280,17 @@ BEGIN
 END
 $$;
 
--- After a rehearsal: an object of the cluster that this server could not create, or NULL.
+-- After a rehearsal: an object of the cluster that this server could not create, and may need, or
+-- NULL. In a whole rehearsal, the statement of a table fails if the table lacks anything.
 CREATE FUNCTION quorum._first_missing_object(source json, extensions_only boolean) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '64MB' SET quote_all_identifiers = off AS $$
-	SELECT object FROM (
+	SELECT object || coalesce(', after a failure at ' || quorum._skip_reason(object), '')
+	FROM (
 		SELECT object FROM json_to_recordset(source -> 'objects') o(classid oid, object text, origin text, tolerated boolean)
-		WHERE origin = 'cluster' AND NOT tolerated AND (classid = 'pg_extension'::regclass
-			OR NOT extensions_only AND classid IN ('pg_proc'::regclass, 'pg_type'::regclass, 'pg_collation'::regclass, 'pg_ts_dict'::regclass))
+		WHERE origin = 'cluster' AND NOT tolerated AND CASE WHEN extensions_only
+			THEN classid = 'pg_extension'::regclass ELSE object ^@ 'materialized view ' END
 		EXCEPT
 		SELECT quorum._object_name(classid, objid)
 		FROM (SELECT classid, objid FROM quorum._catalog_objects() WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) o
-	) missing ORDER BY NOT object ^@ 'extension ', 1 LIMIT 1
+	) missing ORDER BY 1 LIMIT 1
 $$;
