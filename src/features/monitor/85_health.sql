@@ -173,6 +173,7 @@ WITH s AS MATERIALIZED (
 			WHEN lag_seconds > 0 THEN format('%s s behind, %s', round(lag_seconds::numeric, 1), pg_size_pretty(lag_bytes))
 			ELSE 'none' END || CASE WHEN is_behind THEN '; takes no writes and does not lead (quorum.max_member_lag)' ELSE '' END,
 		CASE WHEN stopped_index IS NOT NULL THEN 'See the check "apply".'
+			WHEN copy_phase = 'stopped' THEN 'See the check "copy".'
 			WHEN copy_phase IS NOT NULL OR is_joining THEN 'It catches up by itself; see quorum.join_progress there.'
 			ELSE 'Look there for load, a slow disk, and long transactions that lock replicated tables. Past quorum.max_log_size it gets its tables copied again.' END
 	FROM m JOIN quorum._member_traits() USING (node_id), quorum._is_behind(node_id) is_behind,
@@ -297,6 +298,8 @@ WITH s AS MATERIALIZED (
 	UNION ALL
 	SELECT 9, * FROM quorum._repair_health
 	UNION ALL
+	SELECT 9, * FROM quorum._copy_health
+	UNION ALL
 	SELECT 9, 'copies', node_name, 'warning', 'it has copied tables that differ on some member, and these are not compared yet',
 		'It compares them by itself, once a member that is not marked in quorum.differences answers.'
 	FROM s WHERE EXISTS (TABLE quorum._unverified) OR EXISTS (SELECT FROM quorum._surveyed WHERE has_unverified)
@@ -307,7 +310,8 @@ WITH s AS MATERIALIZED (
 		CASE WHEN bool_and(object ^@ 'version of ') THEN
 			'Give all members the same version of the C library or ICU; then REINDEX and REFRESH VERSION where it has changed.'
 			ELSE 'quorum.verify() lists all. The member heals itself, unless the check "repair" says why it cannot; quorum.rebuild() on that member repairs it at once.' END
-	FROM m JOIN quorum._all_schema_differences USING (node_id) WHERE problem <> 'is invalid'
+	FROM m JOIN quorum._all_schema_differences USING (node_id)
+	WHERE problem NOT IN ('is invalid', 'could not be copied')
 	GROUP BY node_name
 	UNION ALL
 	-- Not critical, or any role's function could take the member out of a load balancer.
