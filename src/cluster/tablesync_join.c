@@ -126,7 +126,7 @@ report_failure(int failures, const char *first, const char *latest)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the copy keeps failing: %s", first),
 				 strcmp(first, latest) != 0 ? errdetail("The latest attempt failed with: %s", latest) : 0,
-				 errhint("It continues in the background, and succeeds once that is corrected; see quorum.status and quorum.join_progress.")));
+				 errhint("It continues in the background, unless it fails twice for one reason; see quorum.status and quorum.join_progress.")));
 }
 
 static void
@@ -165,6 +165,13 @@ wait_until_voter(void)
 		require_not_fenced();
 		tablesync_get_progress(&p);
 		sum = p.bytes + p.rows + p.tables_done + p.phase + node_applied_index();
+		if (p.phase == TABLESYNC_STOPPED && !node_joined(detail, &causes) &&
+			(causes & CAUSE_SYNC_FAILED) != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the copy keeps failing: %s", detail + strlen(TABLESYNC_FAILED)),
+					 errdetail("Two attempts have failed for that reason. The server log has more."),
+					 errhint(TABLESYNC_GO_ON)));
 		if ((causes & CAUSE_SYNC_FAILED) != 0 && p.attempts != reported_attempts)
 		{
 			const char *cause = detail + strlen(TABLESYNC_FAILED);

@@ -328,14 +328,20 @@ GRANT SELECT ON quorum._unenforced_index TO PUBLIC;
 
 -- This member's answer in a comparison. With index jobs to do, it does not vote on indexes. A
 -- member of 1.3 calls this function in a table sync, and needs the version for its own listing.
+-- Nor does it vote on the objects that it could not copy (copy/23_left_out.sql).
 CREATE FUNCTION quorum._schema_listing() RETURNS json
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH o AS MATERIALIZED (SELECT * FROM quorum._schema_objects())
 	SELECT json_build_object('major', current_setting('server_version_num')::integer / 10000,
 		'version', (TABLE quorum._version),
 		'has_jobs', EXISTS (SELECT FROM quorum.index_job WHERE NOT statement ^@ 'REFRESH'),
 		'unenforced', ARRAY(SELECT index_name FROM quorum._unenforced_index),
 		'key_indexes', ARRAY(SELECT json_build_array(conrelid::regclass, conname, conindid::regclass) FROM pg_constraint
 			WHERE oid IN (SELECT foreign_key FROM quorum._other_key_indexes())),
+		'stubs', quorum._stubs(), 'former_public', quorum._former_public(),
+		'uncopied', (SELECT jsonb_object_agg(object, reason)
+			FROM quorum._uncopied u LEFT JOIN o USING (object)
+			WHERE u.definition IS NOT DISTINCT FROM coalesce(o.definition, o.digest)),
 		'has_findings', EXISTS (TABLE quorum._schema_difference), 'objects', json_agg(o))
-	FROM quorum._schema_objects() o
+	FROM o
 $$;

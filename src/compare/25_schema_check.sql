@@ -47,7 +47,8 @@ BEGIN
 	FROM quorum._result_mark
 	UNION ALL
 	SELECT NULL, object, problem FROM quorum._schema_difference d JOIN quorum._status() USING (node_id)
-	WHERE problem <> 'is invalid' AND NOT object ^@ 'version of ' AND object NOT IN (SELECT object FROM quorum._result_mark)
+	WHERE problem NOT IN ('is invalid', 'could not be copied')
+		AND NOT object ^@ 'version of ' AND object NOT IN (SELECT object FROM quorum._result_mark)
 		AND EXISTS (SELECT node_id FROM quorum.members WHERE kind <> 'witness'
 			EXCEPT SELECT node_id FROM quorum._schema_difference WHERE object = d.object)
 	ORDER BY 1, 2;
@@ -69,7 +70,7 @@ CREATE FUNCTION quorum._compare_listings(node_ids bigint[], listings json[], dis
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '64MB' SET enable_nestloop = off AS $$
 	WITH member AS MATERIALIZED (
 		SELECT node_id, l.* FROM unnest(node_ids, listings) u(node_id, listing),
-			json_to_record(listing) l(major integer, has_jobs boolean, objects json)
+			json_to_record(listing) l(major integer, has_jobs boolean, uncopied jsonb, objects json)
 	), have AS MATERIALIZED (
 		SELECT node_id, object, origin, tolerated, coalesce(definition, digest) AS digest,
 			coalesce(layout, exact) AS exact
@@ -82,7 +83,7 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET jit = off SET w
 		SELECT node_id, object, s.tolerated, major, digest, exact,
 			CASE WHEN node_id = ANY (discredited) THEN 1 ELSE cardinality(node_ids) END AS weight
 		FROM suspect s CROSS JOIN member LEFT JOIN have h USING (node_id, object)
-		WHERE CASE WHEN has_jobs AND object ^@ 'index ' THEN false
+		WHERE CASE WHEN has_jobs AND object ^@ 'index ' OR uncopied ? object THEN false
 			WHEN h.origin IS NULL THEN required
 			ELSE digest IS NOT NULL AND (required OR h.origin = 'unknown') END
 	), counted AS (
@@ -94,6 +95,8 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET jit = off SET w
 	SELECT node_id, object, CASE WHEN digest IS NULL THEN 'is missing' WHEN is_extra THEN 'is missing on other members' ELSE 'differs' END,
 		concat(digest, exact), tolerated OR NOT outvoted
 	FROM counted WHERE outvoted OR inexact
+	UNION ALL
+	SELECT node_id, object, 'could not be copied', '', true FROM suspect JOIN member ON uncopied ? object
 $$;
 
 -- A member's answer in a comparison, with the newest of its marks and, if asked for, _logged_results().
@@ -103,7 +106,8 @@ CREATE FUNCTION quorum._schema_evidence(with_log boolean, askers_version text, o
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT json_build_object('listing', quorum._schema_listing(), 'own_tables', own_tables,
 		'mark', (SELECT max(after_index) FROM quorum._result_mark),
-		'logged', (SELECT json_agg(r) FROM quorum._logged_results() r WHERE with_log))
+		'logged', (SELECT json_agg(r) FROM quorum._logged_results() r
+			WHERE with_log AND (r.object IN (SELECT object FROM quorum._uncopied)) IS NOT TRUE))
 	WHERE NOT EXISTS (SELECT FROM quorum._join_progress() WHERE phase NOT IN ('log', 'done'))
 		AND askers_version = (SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum')
 $$;
@@ -177,7 +181,8 @@ DECLARE
 	found_before text[];
 	findings quorum._schema_difference[];
 	refuted quorum._schema_difference[];
-	with_log boolean := EXISTS (SELECT FROM quorum._schema_difference WHERE problem <> 'is invalid');
+	with_log boolean := EXISTS (SELECT FROM quorum._schema_difference
+		WHERE problem NOT IN ('is invalid', 'could not be copied'));
 BEGIN
 	FOR round IN 1..3 LOOP
 		SELECT array_agg(node_id) FILTER (WHERE answer IS NOT NULL) AS ids, array_agg(node_name) FILTER (WHERE answer IS NOT NULL) AS names,
@@ -220,7 +225,8 @@ BEGIN
 	IF cardinality(asked.marked) < cardinality(asked.ids) THEN
 		PERFORM quorum._ask_members(names, format('SELECT quorum._forget_result_marks(%L, %L)', array_agg(node_id), array_agg(mark)), false)
 		FROM unnest(asked.marked, asked.marks) m(node_id, mark)
-		WHERE node_id NOT IN (SELECT node_id FROM unnest(findings) WHERE problem <> 'is invalid') HAVING count(*) > 0;
+		WHERE node_id NOT IN (SELECT node_id FROM unnest(findings)
+			WHERE problem NOT IN ('is invalid', 'could not be copied')) HAVING count(*) > 0;
 	END IF;
 
 	IF cardinality(asked.ids) > 1 AND
@@ -235,6 +241,9 @@ $$;
 -- At the end of a table sync: raises an error unless this server has what its source has. The
 -- copies get the origins that they have there. What this server had before stays its own if it differs.
 --
+-- After a join or a rebuild, this server may do without some
+-- objects (copy/23_left_out.sql). It then also lacks those that the source could not copy.
+--
 -- A source of 1.3 has digests of another kind in the place of definitions. Of such an object we
 -- learn only whether both servers have it. So what was known against this server stays known.
 CREATE FUNCTION quorum._check_sync(source json) RETURNS void
@@ -245,9 +254,13 @@ DECLARE
 	mine record;
 	findings quorum._schema_difference[];
 	fatal text[];
+	first_fatal text;
+	is_new boolean := EXISTS (TABLE quorum._new_schema);
+	uncopied jsonb;
 BEGIN
 	-- A dump does not say which of two equal indexes a foreign key uses.
 	PERFORM quorum._use_index(k ->> 0, k ->> 1, k ->> 2) FROM json_array_elements(source -> 'key_indexes') k;
+	PERFORM quorum._match_public(source) WHERE is_new;
 	here := quorum._schema_listing();
 	SELECT array_agg(classid) FILTER (WHERE changes) AS classids, array_agg(objid) FILTER (WHERE changes) AS objids,
 		array_agg(mark) FILTER (WHERE changes) AS marks, json_agg(o) AS objects,
@@ -275,14 +288,41 @@ BEGIN
 	) o;
 	PERFORM quorum._set_origins(mine.classids, mine.objids, mine.marks);
 
-	SELECT array_agg((node_id, object, problem)::quorum._schema_difference),
-		array_agg(object || ' ' || problem ORDER BY object) FILTER (WHERE NOT tolerated) INTO findings, fatal
-	FROM quorum._compare_listings(ARRAY[me, 0], ARRAY[
-		json_build_object('major', here -> 'major', 'has_jobs', here -> 'has_jobs', 'objects', mine.objects), source], '{}')
-	WHERE node_id = me;
+	IF NOT is_new THEN
+		uncopied := here -> 'uncopied';
+	ELSE
+		DELETE FROM quorum._uncopied;
+		INSERT INTO quorum._uncopied
+		SELECT key, coalesce(definition, digest), value
+		FROM json_each_text(nullif(source ->> 'uncopied', 'null')::json)
+		LEFT JOIN json_to_recordset(here -> 'objects') o(object text, definition text, digest text)
+			ON object = key;
+	END IF;
+
+	-- The second round leaves out what this server can do without.
+	FOR round IN 1..2 LOOP
+		SELECT array_agg((node_id, object, problem)::quorum._schema_difference),
+			array_agg(object || ' ' || problem ORDER BY object) FILTER (WHERE NOT tolerated),
+			min(object) FILTER (WHERE NOT tolerated) INTO findings, fatal, first_fatal
+		FROM quorum._compare_listings(ARRAY[me, 0], ARRAY[
+			json_build_object('major', here -> 'major', 'has_jobs', here -> 'has_jobs',
+				'uncopied', uncopied, 'objects', mine.objects), source], '{}')
+		WHERE node_id = me;
+		EXIT WHEN round = 2 OR fatal IS NULL OR NOT is_new;
+		WITH noted AS (
+			INSERT INTO quorum._uncopied
+			SELECT * FROM quorum._dispensable(
+				ARRAY(SELECT object FROM unnest(findings) WHERE problem IN ('is missing', 'differs')
+					AND object || ' ' || problem = ANY (fatal)),
+				here -> 'objects', source -> 'objects')
+			RETURNING *
+		)
+		SELECT jsonb_object_agg(object, reason) INTO uncopied FROM noted;
+	END LOOP;
 	IF fatal IS NOT NULL THEN
-		RAISE object_not_in_prerequisite_state USING
-			MESSAGE = 'the schema of this server is not the cluster''s: ' || fatal[1],
+		RAISE object_not_in_prerequisite_state USING TABLE = first_fatal,
+			MESSAGE = 'the schema of this server is not the cluster''s: ' || fatal[1] ||
+				coalesce('; it cannot create ' || quorum._skip_reason(first_fatal), ''),
 			DETAIL = CASE WHEN cardinality(fatal) = 1 THEN 'Nothing else differs.'
 				ELSE format('%s more: %s.', cardinality(fatal) - 1, array_to_string(fatal[2:10], ', ')) END,
 			HINT = 'The server log names statements that have failed. Correct the object here with quorum.replicate_ddl = off.';
@@ -296,5 +336,10 @@ BEGIN
 		DELETE FROM quorum._result_mark;
 	END IF;
 	PERFORM quorum._note_differences(ARRAY[me], findings);
+	IF is_new THEN
+		DELETE FROM quorum._new_schema;
+		DELETE FROM quorum._skipped_statement;
+		DELETE FROM quorum._failed_attempt;
+	END IF;
 END
 $$;

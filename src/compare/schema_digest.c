@@ -48,6 +48,7 @@
 #include "compare/description.h"
 #include "compare/object_digest.h"
 #include "compat.h"
+#include "pg/icu_locale.h"
 
 PG_FUNCTION_INFO_V1(quorum_object_digests);
 
@@ -69,7 +70,8 @@ static Rows published_tables = {PublicationRelRelationId, PublicationRelObjectIn
 static Rows base_types = {TypeRelationId, TypeOidIndexId, 1,
 "typbyval typalign typstorage typdefault"};
 static Rows locales = {CollationRelationId, CollationOidIndexId, 1,
-"?colliculocale ?colllocale ?collicurules"};
+"?colliculocale ?colllocale"};
+static Rows collation_rules = {CollationRelationId, CollationOidIndexId, 1, "?collicurules"};
 static Rows indexes = {IndexRelationId, IndexRelidIndexId, 1, ""};
 static Rows rules = {RewriteRelationId, RewriteRelRulenameIndexId, Anum_pg_rewrite_ev_class, ""};
 static Rows constraints = {ConstraintRelationId, ConstraintRelidTypidNameIndexId,
@@ -205,8 +207,15 @@ complete_whole(Description *description, Oid class_id, Oid object_id, HeapTuple 
 	}
 	else if (class_id == CollationRelationId)
 	{
-		/* ICU's locales are normalized from 16 on. */
-		put_row(&detail, &locales, row_by_oid(description, &locales, locales.index, object_id));
+		Description locale = begin_detail(description);
+
+		/* ICU's locales are normalized from 16 on, but not by pg_upgrade. The facts end with a bar. */
+		put_row(&locale, &locales, row_by_oid(description, &locales, locales.index, object_id));
+		locale.facts.data[strcspn(locale.facts.data, "|")] = '\0';
+		put_fact(&detail, FORM(pg_collation, row)->collprovider == COLLPROVIDER_ICU ?
+				 icu_locale_tag(locale.facts.data) : locale.facts.data);
+		put_row(&detail, &collation_rules,
+				row_by_oid(description, &collation_rules, collation_rules.index, object_id));
 		put_layout(description, &detail.facts);
 	}
 	else if (class_id == PublicationRelationId)
@@ -216,7 +225,7 @@ complete_whole(Description *description, Oid class_id, Oid object_id, HeapTuple 
 				row_by_oid(description, &publications, publications.index, object_id));
 		put_fact(description, detail.facts.data[0] == 'n' ? "" : detail.facts.data);
 	}
-	else if (object_id < FirstNormalObjectId)
+	else if (!has_own_comments(class_id, object_id))
 		add_rows(description, &labels, object_id, class_id);
 }
 
@@ -253,7 +262,8 @@ digest_object(Scrutiny *scrutiny, Oid class_id, Oid object_id)
 	if (class_id == ConstraintRelationId)
 		put_row(&description, &constraints,
 				row_by_oid(&description, &constraints, ConstraintOidIndexId, object_id));
-	add_comments(&description, class_id, object_id);
+	if (has_own_comments(class_id, object_id))
+		add_comments(&description, class_id, object_id);
 	return digest_of(&description);
 }
 

@@ -249,7 +249,7 @@ SELECT phase, source, entry, current_table AS table_name, tables_done, tables_to
 FROM quorum._join_progress();
 COMMENT ON VIEW quorum.join_progress IS
 	'this server''s current or last table sync; no row if it has had none since its start';
-COMMENT ON COLUMN quorum.join_progress.phase IS 'connect, schema, data, indexes, log or done';
+COMMENT ON COLUMN quorum.join_progress.phase IS 'connect, schema, data, indexes, log or done; stopped if it has failed twice for one reason';
 COMMENT ON COLUMN quorum.join_progress.source IS 'the member that is copied from';
 COMMENT ON COLUMN quorum.join_progress.entry IS 'log index of the copy';
 COMMENT ON COLUMN quorum.join_progress.table_name IS 'a table that is being copied';

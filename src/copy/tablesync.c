@@ -21,8 +21,8 @@
  * Further databases are loaded by this code too, each in a worker of its own,
  * between the schema and the rows of the home database: tablesync_further.c.
  *
- * We retry until the sync succeeds or is no longer needed, each time with the
- * next suitable source. quorum.status shows the last failure.
+ * We retry until the sync succeeds, is no longer needed, or has to stop (23_failures.sql), each
+ * time with the next suitable source. quorum.status shows the last failure.
  *
  *-------------------------------------------------------------------------
  */
@@ -51,6 +51,7 @@
 #include "lib/unreadable.h"
 #include "node/databases/apply_turn.h"
 #include "node/databases/databases.h"
+#include "node/version.h"
 #include "ddl/ddl.h"
 #include "copy/tablesync.h"
 #include "copy/tablesync_internal.h"
@@ -75,6 +76,8 @@ static int	failures = 0;		/* in a row */
 static int	last_sqlstate = 0;
 static ErrorData *last_error = NULL;	/* in TopMemoryContext */
 static int64 next_copy_us = 0;	/* before that, a saved copy is not replaced */
+static int64 schema_entry = 0;	/* the last schema change of the last source */
+static char last_status[NODE_DETAIL_LEN];
 
 /* ---------- the last transaction ---------- */
 
@@ -401,6 +404,8 @@ create_schema(TablesyncSource *source, TablesyncScripts *scripts, bool is_whole)
 
 	if (tablesync_rebuilds(source))
 		rebuild_before_roles(source);
+	if (catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._begin_schema($1::json)", SQL_TEXT(source->schema));
 	tablesync_created_begin();
 	tablesync_add_omitted(source, &scripts->before, &scripts->after);
 	scripts->roles = tablesync_copy_roles(source);
@@ -578,6 +583,10 @@ show_source(const char *name)
 static void
 describe_source(TablesyncSource *source)
 {
+	static const char query[] = "SELECT coalesce(max(entry), 0) FROM quorum._schema_log";
+
+	if (source->conn != NULL)
+		schema_entry = pg_strtoint64(member_value(member_query(source->conn, query), 0, 0));
 	tablesync_begin();
 	tablesync_source_describe(source);
 	tablesync_end();
@@ -772,7 +781,6 @@ keep_last_error(ErrorData *edata)
 static void
 report_failure(const ErrorData *edata)
 {
-	static char last[NODE_DETAIL_LEN];
 	char		reason[NODE_DETAIL_LEN];
 	const MemberCauses causes = CAUSE_SYNC_FAILED |
 		(error_is_of_newer_version(edata) ? CAUSE_NEWER_FORMAT : 0);
@@ -784,9 +792,9 @@ report_failure(const ErrorData *edata)
 	node_apply_trouble(causes, reason);
 	if (node_applied_index() != 0 && member_may(NEED_MEMBERSHIP) && !may_pass(edata->sqlerrcode))
 		set_stuck(causes, reason);
-	if (failures > 1 && strcmp(reason, last) == 0)
+	if (failures > 1 && strcmp(reason, last_status) == 0)
 		return;
-	strlcpy(last, reason, sizeof(last));
+	strlcpy(last_status, reason, sizeof(last_status));
 	ereport(LOG,
 			(errcode(edata->sqlerrcode),
 			 errmsg("pg_quorum: table sync failed: %s", edata->message),
@@ -797,15 +805,15 @@ report_failure(const ErrorData *edata)
 
 /* If this fails as well, the next attempt begins with it, and reports why. */
 static void
-clean_up_after_failure(void)
+clean_up_after_failure(bool was_new_copy)
 {
 	uint64		least;
 
-	if (node_applied_index() != 0 || !node_tablesync_wanted(&least))
-		return;
 	PG_TRY();
 	{
-		undo_attempt(Max(least, 1));
+		if (node_applied_index() == 0 && node_tablesync_wanted(&least))
+			undo_attempt(Max(least, 1));
+		tablesync_stop_if_repeated(last_error, last_status, schema_entry, was_new_copy);
 	}
 	PG_CATCH();
 	{
@@ -897,6 +905,18 @@ tablesync_iteration(int64 *pause_ms)
 		is_unfinished = true;
 		return true;			/* prepared_work() may not have seen it yet */
 	}
+	if (tablesync_shared->phase == TABLESYNC_STOPPED && tablesync_stays_stopped())
+	{
+		*pause_ms = RETRY_FIRST_MS;
+		return true;
+	}
+	if (tablesync_shared->phase == TABLESYNC_STOPPED)
+	{
+		/* The sync goes on, and next_candidates() is to begin with a new copy. */
+		tablesync_show_phase(TABLESYNC_CONNECT);
+		failures = 1;
+		next_copy_us = 0;
+	}
 	tablesync_enter_context();
 	candidates = next_candidates(least);
 	if (candidates == NIL && !saved_copy_is_pending())
@@ -928,7 +948,7 @@ tablesync_iteration(int64 *pause_ms)
 	if (candidates != NIL)
 		next_copy_us = node_monotonic_us() + COPY_REST_FACTOR * (node_monotonic_us() - tablesync_shared->begun_us);
 	if (!good)
-		clean_up_after_failure();
+		clean_up_after_failure(candidates != NIL);
 	tablesync_lift_limits(false);
 	MemoryContextSwitchTo(TopMemoryContext);
 	MemoryContextReset(tablesync_context);
@@ -941,7 +961,7 @@ tablesync_iteration(int64 *pause_ms)
 	}
 	else if (good)
 		*pause_ms = OBJECTION_WAIT_MS;
-	else
+	else if (tablesync_shared->phase != TABLESYNC_STOPPED)
 		*pause_ms = retry_pause_ms();
 	return true;
 }

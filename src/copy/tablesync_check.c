@@ -26,6 +26,7 @@
 
 #include "compat.h"
 #include "lib/backend_util.h"
+#include "pg/icu_locale.h"
 #include "rows/loading/tablesync_guard.h"
 #include "copy/tablesync_internal.h"
 #include "rows/capture.h"
@@ -75,6 +76,17 @@ check_table(const TablesyncSource *source, const TablesyncRelation *r, Oid relid
 				 errhint("Empty, rename or drop it here.")));
 }
 
+/* For two values that end with TABLESYNC_LOCALE. en_US.UTF-8 and en_US.utf8 count as equal there. */
+bool
+tablesync_same_locale(const char *one, const char *other)
+{
+	const char *icu = strstr(one, ", ICU, ");
+	const size_t start = icu != NULL ? icu - one + strlen(", ICU, ") : strlen(one) + 1;
+
+	return strncmp(one, other, start) == 0 &&
+		(icu == NULL || strcmp(icu_locale_tag(one + start), icu_locale_tag(other + start)) == 0);
+}
+
 /*
  * With a different collation, partition bounds, CHECK constraints and key
  * ranges would select different rows.
@@ -87,7 +99,7 @@ check_locale(const TablesyncSource *source)
 	char	   *there = member_value(member_query(source->conn, query), 0, 0);
 	char	   *here = internal_sql_get_result(query);
 
-	if (strcmp(here, there) != 0)
+	if (!tablesync_same_locale(here, there))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("database \"%s\" of member \"%s\" has a different locale than this server's",

@@ -363,6 +363,7 @@ name_unit(void *arg)
 {
 	const TablesyncUnit *unit = arg;
 
+	tablesync_blame(geterrcode(), psprintf("table %s.%s", unit->schema, unit->name));
 	errcontext("copying the rows of %s", quote_qualified_identifier(unit->schema, unit->name));
 }
 

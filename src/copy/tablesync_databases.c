@@ -93,6 +93,14 @@ source_database(const TablesyncSource *source, Oid oid)
 
 /* ---------- this server's databases ---------- */
 
+static bool
+has_locale_of(Oid oid, const TablesyncDatabase *wanted)
+{
+	return tablesync_same_locale(wanted->fingerprint,
+								 internal_sql_value("SELECT " FINGERPRINT " FROM pg_database d "
+													"WHERE oid = $1", SQL_OID(oid)));
+}
+
 /* A DatabaseVisitor. Returns two of the letters that are defined above. */
 static char *
 inspect_database(const char *unused)
@@ -169,7 +177,7 @@ tablesync_kept_databases(const TablesyncSource *source, StringInfo losses)
 		const char *found = database_visit(oid, inspect_database, "");
 
 		if (found[1] == IS_REPLICATED && wanted != NULL &&
-			strcmp(wanted->fingerprint, internal_sql_value("SELECT " FINGERPRINT " FROM pg_database d WHERE oid = $1", SQL_OID(oid))) == 0)
+			has_locale_of(oid, wanted))
 			kept = lappend_oid(kept, oid);
 		else if (found[1] != IS_REPLICATED && found[0] == HAS_CONTENTS && losses != NULL)
 			appendStringInfo(losses, "%slocal database \"%s\"", losses->len > 0 ? ", " : "", get_database_name(oid));
@@ -350,8 +358,9 @@ tablesync_rehearsal_database(const TablesyncSource *source, const TablesyncDatab
 	Oid			oid;
 
 	tablesync_begin();
-	found = internal_sql_value("SELECT oid FROM pg_database d WHERE datname = '" REHEARSAL_DATABASE "' AND " FINGERPRINT " = $1",
-							   SQL_TEXT(database->fingerprint));
+	found = internal_sql_value("SELECT oid FROM pg_database WHERE datname = '" REHEARSAL_DATABASE "'");
+	if (found != NULL && !has_locale_of(atooid(found), database))
+		found = NULL;
 	oid = found != NULL ? atooid(found) : tablesync_free_database_oid(source);
 	tablesync_end();
 	if (found != NULL)

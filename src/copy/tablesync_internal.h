@@ -271,6 +271,12 @@ extern void tablesync_describe_for_saving(TablesyncSource *source);
 extern void tablesync_forget_failures(void);
 extern ErrorData *tablesync_catch(void);
 
+/* ---------- tablesync_stop.c ---------- */
+
+extern void tablesync_stop_if_repeated(const ErrorData *edata, const char *status,
+									   int64 schema_entry, bool was_new_copy);
+extern bool tablesync_stays_stopped(void);
+
 /* ---------- tablesync_rebuild.c ---------- */
 
 extern bool rebuild_is_loading(void);
@@ -283,6 +289,8 @@ extern void rebuild_drop_roles(const char *roles);
 extern void rebuild_end(const TablesyncSource *source);
 
 /* ---------- tablesync_check.c ---------- */
+
+extern bool tablesync_same_locale(const char *one, const char *other);
 
 /* The part of that which does not concern this server's tables. */
 extern void tablesync_check_server(const TablesyncSource *source);

@@ -7,7 +7,7 @@
  * statement by statement. Errors for objects other than relations (types,
  * functions, extensions) are tolerated, since they may already exist or not be
  * needed. If a replicated table does need one, its own statement fails, and that
- * is an error.
+ * is an error. quorum._check_sync() decides whether the member can do without the rest.
  *
  * The script needs a superuser, but most of it is users' text (lib/user_text.h).
  * Constraints are not validated: the source has done that for the same rows.
@@ -42,6 +42,7 @@
 #include "lib/user_code.h"
 #include "lib/user_text.h"
 #include "node/remote/member_role.h"
+#include "node/version.h"
 #include "copy/tablesync.h"
 #include "copy/tablesync_internal.h"
 #include "ddl/statement_summary.h"
@@ -314,7 +315,6 @@ typedef struct Script
 	List	   *statements;
 	bool		has_rows;
 	const TablesyncSource *source;
-	const char *first_skipped;	/* the first error that was tolerated */
 } Script;
 
 /* The replicated relation that the statement is about, or NULL. An index is its table's. */
@@ -432,11 +432,33 @@ try_statements(const Script *script, int first, int count)
 	return edata;
 }
 
+/* For a statement that has failed: returns true if it works in another way. */
+static bool
+works_otherwise(const Script *script, const TablesyncStatement *statement)
+{
+	TablesyncStatement other = *statement;
+	const Script second = {list_make1(&other), script->has_rows, script->source};
+	ErrorData  *edata;
+
+	other.text = internal_sql_value("SELECT quorum._second_try($1)", SQL_TEXT(statement->text));
+	if (other.text == NULL)
+		return false;
+	edata = try_statements(&second, 0, 1);
+	if (edata != NULL && ERRCODE_TO_CATEGORY(edata->sqlerrcode) == ERRCODE_OPERATOR_INTERVENTION)
+		ReThrowError(edata);
+	return edata == NULL;
+}
+
 /* Returns if the table sync can go on. */
 static void
-statement_has_failed(Script *script, const TablesyncStatement *statement, ErrorData *edata)
+statement_has_failed(const Script *script, const TablesyncStatement *statement, ErrorData *edata)
 {
 	const TablesyncRelation *replicated = replicated_target(script, statement);
+	const Node *stmt = statement->stmt;
+
+	/* A table can do without statistics objects, and without an index that enforces nothing. */
+	const bool	is_needed = replicated != NULL && !replicated->here && !IsA(stmt, CreateStatsStmt) &&
+		(!IsA(stmt, IndexStmt) || ((const IndexStmt *) stmt)->unique);
 
 	if (was_there(statement, edata))
 		return;
@@ -453,21 +475,22 @@ statement_has_failed(Script *script, const TablesyncStatement *statement, ErrorD
 	if (script->has_rows && !already_exists(edata->sqlerrcode) &&
 		(forced_index_create(statement->stmt, statement->target, edata) || tablesync_force_on_index(statement)))
 		return;
-	if (replicated != NULL && !replicated->here)
-		ereport(ERROR,
-				(errcode(edata->sqlerrcode),
-				 errmsg("could not copy the schema of table \"%s.%s\": %s",
-						statement->target->schemaname, statement->target->relname, edata->message),
-				 edata->detail ? errdetail_internal("%s", edata->detail) :
-				 script->first_skipped ? errdetail("An earlier statement had failed: %s.", script->first_skipped) : 0,
-				 edata->hint ? errhint("%s", edata->hint) : 0,
-				 errcontext("statement \"%s\"", statement->text)));
-	if (already_exists(edata->sqlerrcode))
+	if (already_exists(edata->sqlerrcode) && !is_needed)
 		return;
+	if (script->source != NULL && catalog_version_at_least(PGQ_V1_4))
+	{
+		if (works_otherwise(script, statement))
+			return;
+		(void) internal_sql_value("SELECT quorum._statement_failed($1, $2, $3, $4, $5)",
+								  SQL_TEXT(statement->text),
+								  SQL_TEXT(unpack_sql_state(edata->sqlerrcode)),
+								  SQL_TEXT(edata->message),
+								  SQL_TEXT(edata->detail ? edata->detail : ""), SQL_BOOL(is_needed));
+	}
+	if (is_needed)
+		ReThrowError(edata);
 
 	/* Whatever needs it fails by itself. */
-	if (script->first_skipped == NULL)
-		script->first_skipped = pstrdup(edata->message);
 	ereport(LOG,
 			(errcode(edata->sqlerrcode),
 			 errmsg("pg_quorum: a statement of the cluster's schema was skipped: %s", edata->message),

@@ -415,4 +415,5 @@ tablesync_order(const TablesyncSource *source, uint32 node)
 	Assert(source->point.index > node_applied_index());
 	node_tablesync_require(&source->point);
 	tablesync_preferred_source = node;
+	tablesync_show_phase(TABLESYNC_CONNECT);	/* in case a table sync has stopped */
 }

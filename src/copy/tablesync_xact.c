@@ -29,6 +29,7 @@
 #include "lib/wait_point.h"
 #include "copy/last_term.h"
 #include "node/version.h"
+#include "pg/built_in_settings.h"
 #include "rows/tables.h"
 #include "copy/tablesync_internal.h"
 
@@ -39,6 +40,9 @@ MemoryContext tablesync_context = NULL;
  * an index under a higher limit. A member that has dropped its tables could then never load them,
  * and no ALTER DATABASE would reach it. The timeouts bind none of our processes (process_frame.h).
  *
+ * The settings of other extensions get their built-in values for that time. They are meant for
+ * clients too: PostGIS, for example, refuses to be installed while pgaudit.log is set.
+ *
  * Call it outside a transaction, so that no rollback undoes it.
  */
 void
@@ -46,6 +50,7 @@ tablesync_lift_limits(bool is_lifted)
 {
 	Assert(!IsTransactionState());
 	SetConfigOption("temp_file_limit", is_lifted ? "-1" : NULL, PGC_SUSET, PGC_S_SESSION);
+	foreign_settings_reset(is_lifted);
 }
 
 void

@@ -56,6 +56,25 @@ built_in_settings(void)
 	return result;
 }
 
+void
+foreign_settings_reset(bool to_built_in)
+{
+	int			nsettings;
+	struct config_generic **settings = compat_get_guc_variables(&nsettings);
+
+	for (int i = 0; i < nsettings; i++)
+	{
+		const char *name = settings[i]->name;
+
+		if (settings[i]->group != CUSTOM_OPTIONS || settings[i]->context != PGC_SUSET ||
+			settings[i]->source == PGC_S_DEFAULT || strncmp(name, "pl", 2) == 0 ||
+			strncmp(name, "quorum.", strlen("quorum.")) == 0)
+			continue;
+		(void) set_config_option(name, to_built_in ? built_in_value(settings[i]) : NULL, PGC_SUSET,
+								 PGC_S_SESSION, GUC_ACTION_SET, true, DEBUG1, false);
+	}
+}
+
 struct config_generic *
 setting_named(const char *name)
 {

@@ -28,6 +28,13 @@ typedef struct BuiltInSetting
 extern List *built_in_settings(void);
 
 /*
+ * Gives those settings of other extensions that only a superuser can change their built-in values,
+ * or else the configured ones again. Procedural languages keep theirs, since the functions in
+ * indexes must work as they do in sessions.
+ */
+extern void foreign_settings_reset(bool to_built_in);
+
+/*
  * For the rest of this process the server takes that boolean or integer setting,
  * if it has one, as 0. SET and SHOW go on working.
  */

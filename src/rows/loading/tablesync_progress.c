@@ -22,7 +22,9 @@ TablesyncShared *tablesync_shared = NULL;
 PG_FUNCTION_INFO_V1(quorum_join_progress);
 PG_FUNCTION_INFO_V1(quorum_join_database);
 
-static const char *const phase_names[] = {"", "connect", "schema", "data", "indexes", "log"};
+static const char *const phase_names[] = {
+	"", "connect", "schema", "data", "indexes", "log", "stopped"
+};
 
 void
 tablesync_shmem_init(void)
@@ -52,6 +54,8 @@ tablesync_show_phase(TablesyncPhaseShown phase)
 	SpinLockAcquire(&tablesync_shared->mutex);
 	tablesync_shared->phase = phase;
 	tablesync_shared->table[0] = '\0';
+	if (phase == TABLESYNC_CONNECT)
+		tablesync_shared->culprit_sqlstate = tablesync_shared->error_sqlstate = 0;
 	if (phase == TABLESYNC_CONNECT)
 		tablesync_shared->entry = tablesync_shared->tables_total = tablesync_shared->bytes_total =
 			tablesync_shared->copy_begun_us = tablesync_shared->copy_ended_us = 0;
@@ -90,6 +94,19 @@ tablesync_show_table(const char *schema, const char *name)
 	snprintf(full, sizeof(full), "%s.%s", schema, name);
 	SpinLockAcquire(&tablesync_shared->mutex);
 	memcpy(tablesync_shared->table, full, sizeof(full));
+	SpinLockRelease(&tablesync_shared->mutex);
+}
+
+/* The first error of a copy worker is the one that ends the attempt, so its object stays. */
+void
+tablesync_blame(int sqlstate, const char *object)
+{
+	SpinLockAcquire(&tablesync_shared->mutex);
+	if (tablesync_shared->error_sqlstate == 0)
+	{
+		tablesync_shared->culprit_sqlstate = sqlstate;
+		strlcpy(tablesync_shared->culprit, object, sizeof(tablesync_shared->culprit));
+	}
 	SpinLockRelease(&tablesync_shared->mutex);
 }
 
@@ -159,6 +176,8 @@ tablesync_progress_text(void)
 	tablesync_get_progress(&p);
 	if (p.phase == TABLESYNC_IDLE)
 		return NULL;
+	if (p.phase == TABLESYNC_STOPPED)
+		return pstrdup("The table sync has stopped; quorum.status says why.");
 	if (p.phase != TABLESYNC_DATA)
 		return psprintf("Table sync from member \"%s\" is in progress: phase %s.", p.source, p.phase_name);
 	return psprintf("Table sync from member \"%s\" is in progress: %u of %u tables, " UINT64_FORMAT " rows, "

@@ -25,7 +25,8 @@ typedef enum TablesyncPhaseShown
 	TABLESYNC_SCHEMA,
 	TABLESYNC_DATA,
 	TABLESYNC_INDEXES,
-	TABLESYNC_LOG				/* in the tables; the log follows */
+	TABLESYNC_LOG,				/* in the tables; the log follows */
+	TABLESYNC_STOPPED			/* see copy/23_failures.sql */
 } TablesyncPhaseShown;
 
 /*
@@ -48,6 +49,8 @@ typedef struct TablesyncShared
 	char		source[NODE_NAME_LEN];
 	NameData	database;
 	char		table[TABLESYNC_NAME_LEN];
+	char		culprit[TABLESYNC_NAME_LEN];	/* tablesync_blame() */
+	int			culprit_sqlstate;
 	pg_atomic_uint32 tables_done;
 	pg_atomic_uint64 bytes;
 	pg_atomic_uint64 rows;
@@ -70,11 +73,15 @@ extern TablesyncShared *tablesync_shared;
 
 /* How quorum.status.detail begins while an attempt has failed. */
 #define TABLESYNC_FAILED	"table sync failed: "
+#define TABLESYNC_GO_ON		"Remove the cause, and then call pg_reload_conf() on this server, or restart it."
 #define TABLESYNC_NO_SOURCE	"no source for a table sync is reachable now"
 
 extern void tablesync_show_phase(TablesyncPhaseShown phase);
 extern void tablesync_show_database(const char *name);
 extern void tablesync_show_table(const char *schema, const char *name);
+
+/* If this attempt ends with that SQLSTATE, it has failed at that object. */
+extern void tablesync_blame(int sqlstate, const char *object);
 
 typedef struct TablesyncProgress
 {

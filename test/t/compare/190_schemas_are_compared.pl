@@ -104,16 +104,18 @@ $n2->safe_psql('template1', 'SET quorum.replicate_ddl = off; CREATE ROLE of_anot
 
 # --- a join ---
 
-# A function that cannot be restored.
-$c->ddl(q(CREATE FUNCTION lost() RETURNS int LANGUAGE internal AS 'int4in'));
+# A function that cannot be restored, and rows that need it.
+$c->ddl(q(CREATE FUNCTION lost() RETURNS int LANGUAGE internal AS 'pg_backend_pid';
+	CREATE MATERIALIZED VIEW lost AS SELECT lost() WITH NO DATA));
 $_->safe_psql($db, q(SET quorum.replicate_ddl = off; UPDATE pg_proc SET prosrc = 'nothing' WHERE proname = 'lost')) for $n1, $n2;
 $c->restart($n3);
 $n3->safe_psql($db, q(CREATE EXTENSION pg_quorum; CREATE ROLE kim LOGIN PASSWORD 'secret' VALID UNTIL '2100-01-01 00:00+00'));
-$c->fails_with($n3, $c->join_sql($n1), '55000', qr/schema of this server is not the cluster's: function public\.lost\(\) is missing/,
+$c->fails_with($n3, $c->join_sql($n1), '55000', qr/schema of this server is not the cluster's: materialized view public\.lost is missing; it cannot create function public\.lost/,
 	'a join that lacks an object fails, and names it');
 ok($c->log_matches($n3, qr/SQL statement "SELECT quorum\._check_sync\(.{0,100}\)"$/m), 'its CONTEXT does not quote the digests of the source');
 is($c->ask($n1, q(SELECT is_voter FROM quorum.members WHERE node_name = 'n3')), 'f', 'that server does not vote');
-$n1->safe_psql($db, 'DROP FUNCTION lost');
+$n1->safe_psql($db, 'DROP FUNCTION lost CASCADE');
+$n3->reload;
 $c->comes_to_be($n1, q(SELECT is_voter FROM quorum.members WHERE node_name = 'n3'), 't', 'it joins once the cause is gone');
 $c->comes_to_be($n3, $health, 'n3 critical role kim differs', 'a role that it had before is reported at once if it differs');
 $c->only_on($n3, q(ALTER ROLE kim SET search_path = "$user", public, 'Odd Name'));

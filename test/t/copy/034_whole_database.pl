@@ -57,7 +57,8 @@ my ($status, $out, $err) = $new->psql($db, $join, timeout => 100);
 like($err, qr/WARNING:  the copy begins again: .*row-level security/, 'the session sees why an attempt starts again');
 like($err, qr/ERROR:  the copy keeps failing: .*row-level security.*HINT:/s, 'and is told that this does not end');
 $one->safe_psql($db, 'ALTER ROLE copier BYPASSRLS');
-$c->wait_until('it goes on by itself, and votes', sub {
+$new->reload;
+$c->wait_until('it goes on after a reload, and votes', sub {
 	($one->psql($db, q(SELECT bool_and(is_voter) AND count(*) = 2 FROM quorum.members)))[1] eq 't' });
 
 # --- all of it is there ---

@@ -296,7 +296,7 @@ $three->safe_psql($db, q(
 	INSERT INTO obstacle DEFAULT VALUES;
 ));
 my $before = contents($three);
-my ($state, undef, $err) = $c->try_sql($three, $join, timeout => 5 * $QuorumCluster::PATIENCE_S);    # five copies
+my ($state, undef, $err) = $c->try_sql($three, $join, timeout => 5 * $QuorumCluster::PATIENCE_S);    # two copies
 is($state, '55000', 'the call gives up, although no two errors read the same');
 like($err, qr/ERROR:  55000: the copy keeps failing: [^\n]*obstructed in attempt 1\b/, 'with the first cause');
 my $after;
@@ -312,6 +312,7 @@ $c->ddl(q(ALTER TYPE course ADD VALUE 'soupe';) . join '', map {
 $c->ddl(q(INSERT INTO many_500 (v) VALUES ('crème')));
 $three->start;
 $three->safe_psql($db, 'DELETE FROM obstacle');
+$three->reload;
 $c->wait_until('it joins once the cause is gone', sub { $c->ask($three, 'SELECT role FROM quorum.status') eq 'follower' }, 3 * $QuorumCluster::PATIENCE_S);
 unlike(slurp_file($three->logfile), qr/out of shared memory/, '500 tables fit a small lock table');
 $c->only_on($three, 'DROP EVENT TRIGGER obstruct; DROP FUNCTION obstruct; DROP TABLE obstacle');

@@ -117,13 +117,16 @@ $c->restart($one, $two);
 
 $c->wait_until('it has tried again', sub { apply_health($late) =~ /^critical/ });
 $c->only_on($late, 'ALTER FUNCTION stamp() COST 7; ALTER TYPE colour RENAME TO own_colour');
+$late->reload;
 $c->wait_until('it has come to its own rows', sub { apply_health($one) =~ /draft|stamp/ });
 like(apply_health($one), qr/^critical.*statement on table "draft" reads table "account"/, 'no value is computed from an emptied table');
 $late->safe_psql($db, 'DELETE FROM draft');
+$late->reload;
 $c->wait_until('it has got further', sub { apply_health($one) =~ /stamp/ });
 like(apply_health($one), qr/^critical.*schema of this server is not the cluster's: function public.stamp/, 'the result is compared');
 $c->fails_with($late, 'TABLE account', '55000', undef, 'before it serves');
 $c->only_on($late, 'ALTER FUNCTION stamp() COST 100');
+$late->reload;
 $c->wait_until('it catches up', sub { $c->ask($late, 'SELECT phase FROM quorum.join_progress') eq 'done' });
 $c->merged;
 $c->comes_to_be($_, 'SELECT count(*) FROM quorum.index_job', '0', $_->name . ' has done its jobs') for $c->nodes;

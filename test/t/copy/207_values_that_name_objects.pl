@@ -101,6 +101,7 @@ $late->start;
 $c->wait_until('the catch-up fails', sub { $late->log_contains(qr/table sync failed: role "\d+" does not exist/) });
 like(slurp_file($late->logfile), qr/table sync failed: role .*\n.*CONTEXT:  copying the rows of public.saved_rights/, 'the log names the table');
 $source->safe_psql($db, 'TRUNCATE saved_rights');
+$late->reload;
 $c->wait_until('it catches up', sub { $c->ask($late, 'SELECT count(*) FROM saved_rights') eq '0' });
 $c->tables_equal(\@tables, 'it catches up without that row');
 

@@ -29,7 +29,8 @@ sub damage
 link_library($c->nodes);
 $c->ddl(q(CREATE TABLE often (id int PRIMARY KEY, v int); INSERT INTO often VALUES (1, 0);
 	CREATE TABLE once (id int PRIMARY KEY, v int); INSERT INTO once VALUES (1, 0);
-	CREATE VIEW report AS SELECT 1; CREATE FUNCTION linked(text, text) RETURNS bool LANGUAGE c AS './linked.so', 'citext_eq'));
+	CREATE VIEW report AS SELECT 1; CREATE FUNCTION linked(text, text) RETURNS bool LANGUAGE c AS './linked.so', 'citext_eq';
+	CREATE TABLE needs_it (v text CHECK (linked(v, v)))));
 
 # --- a table that is damaged again and again ---
 
