@@ -35,6 +35,7 @@
 #	make check-newest [MAJOR=18] [FILES=...]	the SQL layers, and what 16 to 18 have added, on PostgreSQL 18
 #	make check-page		the status page in headless Chromium
 #	make check-upgrade	15 to 18 in one cluster, and pg_upgrade
+#	make check-copies [MAJORS=...] [FILES=...]	joins and rebuilds of varied schemas, from 15 to 18
 #	make check-company [MB=350]	a company's database from joining to DROP EXTENSION
 #	make check-monitoring	alert rules and board against Prometheus
 #	make check-deb, check-vpath, check-pgxn	build, install and use HEAD that way
@@ -61,7 +62,7 @@
 # set-up, packages included (CONTRIBUTING.md), and build in scratch directories.
 
 OWN_SETUP += check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
-	check-page check-upgrade check-postgres check-clients check-random check-scenarios check-sim check-mutants bench
+	check-page check-upgrade check-copies check-postgres check-clients check-random check-scenarios check-sim check-mutants bench
 OWN_SETUP += check-power check-soak check-limits check-take-over check-old-database check-large check-citus check-newest check-releases
 OWN_SETUP += check-containers check-forming check-life check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn lint reference
 OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-long check-deep check-world help
@@ -149,6 +150,9 @@ check-releases:
 	@test/check 155_older_releases_upgrade_stopped.pl 154_earlier_releases_upgrade.pl \
 		151_first_release_is_converted.pl test/long/compat/manual.pl
 
+check-copies:
+	@MAJORS='$(or $(MAJORS),18)' test/lib/tools/majors.sh copies $(FILES)
+
 check-upgrade:
 	@test/lib/tools/majors.sh upgrade
 
@@ -175,7 +179,7 @@ coverage:
 	@test/lib/tools/coverage.sh $(FILES)
 
 # Not check-citus, which needs a server with Citus.
-DEEP = check-world check-assert check-postgres check-settings check-random check-model check-life check-majors check-releases check-clients check-crash \
+DEEP = check-world check-assert check-postgres check-settings check-random check-model check-life check-majors check-copies check-releases check-clients check-crash \
 	check-fault-hour check-sim check-mutants check-limits check-take-over check-old-database check-large check-many-tables check-forming check-company \
 	check-monitoring check-page check-vpath check-pgxn check-soak coverage
 DEEP_AS_ROOT = check-power check-containers check-deb
@@ -184,7 +188,7 @@ check-deep:
 	@test/lib/tools/deep.sh $(or $(TARGETS),$(DEEP) $(if $(filter 0,$(shell id -u)),$(DEEP_AS_ROOT)))
 
 check-clients:
-	@test/long/clients/run.sh $(CLIENTS)
+	@$(if $(MAJORS),test/lib/tools/majors.sh clients,test/long/clients/run.sh) $(CLIENTS)
 
 check-citus:
 	@CITUS_SECONDS=$(or $(SECONDS),20) test/long/citus/run.sh

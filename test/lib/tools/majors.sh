@@ -1,8 +1,11 @@
 #!/bin/bash
-# majors.sh upgrade|model|all [FILE...] - tests with other major versions of PostgreSQL.
+# majors.sh upgrade|model|copies|clients|all [FILE...] - tests with other major versions of PostgreSQL.
 #
 #	upgrade	all majors in one cluster, and pg_upgrade (make check-upgrade)
 #	model	the model test, on those majors that can be had (make check-model)
+#	copies	the tests that end with a join and a rebuild, which then also go to the newer
+#			majors; or only FILE... (make check-copies)
+#	clients	likewise for the clients that FILE... names (make check-clients MAJORS=18)
 #	all		every suite that needs a server on each major, then the above; of the
 #			TAP tests only FILE..., if given (make check-majors)
 #
@@ -12,8 +15,8 @@ set -uo pipefail
 
 mode=${1:-}
 case $mode in
-	upgrade | model | all) shift ;;
-	*) die "usage: majors.sh upgrade|model|all [FILE...]" ;;
+	upgrade | model | copies | clients | all) shift ;;
+	*) die "usage: majors.sh upgrade|model|copies|clients|all [FILE...]" ;;
 esac
 tools=$repo/test/lib/tools
 ensure_packages
@@ -30,6 +33,7 @@ test_major()
 	shift
 	export PGQ_STAGE=$stages/$major
 	"$tools/stage.sh" "$PGQ_STAGE" >"$stages/$major.bin" || return 1
+	cp "$tools"/extensions/* "$("$(cat "$stages/$major.bin")/pg_config" --sharedir)/extension/"
 	perl "$repo/test/source/layers/statements.pl" "$repo/src" "$PG_CONFIG" || status=1
 	[ "$mode" = all ] || return $status
 	for layer in regress isolation pgtap; do
@@ -55,6 +59,11 @@ done
 
 if [ "$mode" = model ]; then
 	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/random/189_members_equal_a_plain_server.pl || status=1
+elif [ "$mode" = clients ]; then
+	PGQ_MAJORS=$newer "$repo/test/long/clients/run.sh" "$@" || status=1
+elif [ "$mode" = copies ]; then
+	[ $# -gt 0 ] || set -- test/t/copy/975_odd_schemas_are_copied.pl test/t/random/095_random.pl test/t/ddl/025_ddl_migrations.pl
+	PGQ_MAJORS=$newer "$tools/run.sh" tap "$@" || status=1
 elif [ -n "$newer" ]; then
 	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/upgrade/044_majors.pl test/t/upgrade/045_pg_upgrade.pl | sed "s/^/major upgrade, /" || status=1
 else

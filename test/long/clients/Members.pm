@@ -4,6 +4,7 @@ package Members;
 use strict;
 use warnings;
 
+use Copying;
 use Defaults;
 use MemberDiff;
 use PostgreSQL::Test::Utils;
@@ -54,23 +55,22 @@ sub catches_up
 	ok(QuorumCluster::poll(sub { slurp_file($late->logfile, $logged) =~ /completed table sync/ }), "$client: a member catches up by a table sync");
 }
 
-# The further arguments are those of add_node().
 sub equal_after_join
 {
-	my ($c, $client, @how) = @_;
-	my $new = $c->add_node(@how);
-	my @differences;
+	my ($c, $client) = @_;
 
-	$new->start;
-	$new->safe_psql($QuorumCluster::DB, 'CREATE EXTENSION pg_quorum');
-	$c->join_node($new);
-	$c->settle;
+	Copying::join_and_rebuild($c, $client, check => sub { are_equal($c, $client) });
+}
+
+sub are_equal
+{
+	my ($c, $client) = @_;
+	my @differences;
 
 	# polled: indexes are built in the background
 	my $diff = MemberDiff->new($c);
 	QuorumCluster::poll(sub { !(@differences = ($diff->rows, $diff->objects)) });
 	is(join("\n", @differences), '', "$client: the members are equal");
-	is($c->node(1)->safe_psql($QuorumCluster::DB, 'SELECT * FROM quorum.verify() WHERE same IS NOT TRUE'), '', "$client: and verify() says so");
 }
 
 1;

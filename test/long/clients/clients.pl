@@ -70,7 +70,7 @@ sub on_cluster
 		$c->ddl('CREATE TABLE log_filler (body text); ALTER TABLE log_filler ALTER body SET STORAGE EXTERNAL');
 	});
 	(do $more or die "$more: $@$!")->($c) if $more;
-	Members::equal_after_join($c, $client, init => \@init);
+	Members::equal_after_join($c, $client);
 	$_->stop('immediate') for $c->nodes;
 	rmtree([ map { $_->basedir } $c->nodes ]) if Test::More->builder->is_passing;    # all clients' would take 20 GB
 	return $result;

@@ -9,6 +9,7 @@ use File::Path qw(rmtree);
 use FindBin;
 use lib $FindBin::Bin;
 use ClientRun;
+use Copying;
 use Defaults;
 use HAProxy;
 use List::Util qw(uniq);
@@ -28,7 +29,13 @@ delete $ENV{DEAL};
 sub add_server
 {
 	my ($c, %how) = @_;
-	my $node = $c->add_node(init => \@init, %how);
+
+	return require_passwords($c->add_node(init => \@init, %how));
+}
+
+sub require_passwords
+{
+	my ($node) = @_;
 	my $hba = $node->data_dir . '/pg_hba.conf';
 
 	unlink $hba;
@@ -65,21 +72,25 @@ sub new_cluster
 	return Defaults::form_by_peers($c);
 }
 
+sub create_home
+{
+	my ($node) = @_;
+
+	return if $QuorumCluster::DB eq 'postgres';
+	$node->start;
+	$node->safe_psql('postgres', "CREATE DATABASE $QuorumCluster::DB");
+	$node->stop;
+}
+
 # Unlike the function of that name in Members.pm, this compares all databases.
 sub equal_after_join
 {
 	my ($c, $what) = @_;
-	my $new = add_server($c);
-	my $writer = $c->writer;
 
-	$new->start;
-	$new->safe_psql('postgres', "CREATE DATABASE $QuorumCluster::DB") if $QuorumCluster::DB ne 'postgres';
-	$new->safe_psql($QuorumCluster::DB, 'CREATE EXTENSION pg_quorum');
-	$c->join_node($new, $writer);
-	$c->maintained;
-	$c->databases_equal("$what: the members are equal");
-	is(join('', $c->in($_)->try_sql($writer, 'SELECT * FROM quorum.verify() WHERE same IS NOT TRUE')), '', "$what: and verify() says so in $_")
-	  for split /\n/, $writer->safe_psql($QuorumCluster::DB, 'SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2');
+	Copying::join_and_rebuild($c, $what, prepare => sub { create_home(require_passwords(@_)) }, check => sub {
+		$c->maintained;
+		$c->databases_equal("$what: the members are equal");
+	});
 }
 
 sub on_cluster

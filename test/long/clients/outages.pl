@@ -100,6 +100,6 @@ HAProxy::prepare(map { $c->add_node(init => \@init) } 1 .. 3);
 Members::found($c);
 my $proxy = HAProxy->new($c);
 work_through('cluster', $c->writer, $proxy->writer_port, sub { Members::change_writer($c, (qw(kill kill move kill stop))[ $_[0] % 5 ]) });
-Members::equal_after_join($c, 'outages', init => \@init);
+Members::equal_after_join($c, 'outages');
 
 done_testing();

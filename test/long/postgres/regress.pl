@@ -19,6 +19,7 @@ use strict;
 use warnings;
 use feature 'state';
 
+use Copying;
 use File::Basename;
 use List::Util qw(uniq);
 use MemberDiff;
@@ -171,6 +172,15 @@ sub run_plain
 my ($c, $diff);
 my $saved = "$PostgreSQL::Test::Utils::tmp_check/saved";
 
+sub prepare_member
+{
+	my ($node) = @_;
+
+	!$newer or symlink "$ENV{PGQ_PG_TESTS}/regress/" . ($node->install_path ? 'newer' : 'lib'), $node->data_dir . '/regress_lib' or die "symlink: $!";
+	create_database($node);
+	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'pg_quorum'\n");
+}
+
 sub found_cluster
 {
 	# Specs order their sessions by advisory locks, and see waits in PostgreSQL's lock manager only.
@@ -180,16 +190,11 @@ sub found_cluster
 	# A loaded machine must not move the writer.
 	$mode = "quorum.writers = one\nquorum.writer_timeout = 60s" if $settings->has('writers=one');
 	$c = QuorumCluster->new(nodes => $newer ? 0 : 3, wait_points => 1, conf => "${CONF}quorum.auto_repair = off\nquorum.max_locks_per_role = 0\nquorum.read_timeout = '5min'\nquorum.database = '$db'\n$mode\n");
-	for my $bindir ($newer ? (undef, undef, $newer) : ())
-	{
-		my $node = $c->add_node(init => [ extra => [ '--encoding=UTF8', '--locale=C' ] ], install_path => $bindir && dirname($bindir));
-
-		symlink "$ENV{PGQ_PG_TESTS}/regress/" . ($bindir ? 'newer' : 'lib'), $node->data_dir . '/regress_lib' or die "symlink: $!";
-	}
+	$c->add_node(init => [ extra => [ '--encoding=UTF8', '--locale=C' ] ], install_path => $_ && dirname($_))
+	  for $newer ? (undef, undef, $newer) : ();
 	for my $node ($c->nodes)
 	{
-		create_database($node);
-		$node->append_conf('postgresql.conf', "shared_preload_libraries = 'pg_quorum'\n");
+		prepare_member($node);
 		save_empty($node);
 	}
 	$c->found;
@@ -339,6 +344,10 @@ for my $i (0 .. $#files)
 	$c->save($saved) if $i == $#BASE && $i < $#files;
 }
 cmp_ok($c->ask($c->node(1), 'SELECT succeeded FROM quorum.stat_replay'), '>', 0, 'statements were replayed') if $settings->has('lose');
+
+# With a newer major, its member is the one that is rebuilt.
+Copying::join_and_rebuild($c, 'what the suite has left', prepare => \&prepare_member)
+  if $suite eq 'regress' && !$is_variant;
 
 # A member that joins reads the definitions from a dump, and must get the same digests from them.
 if ($suite eq 'regress' && !$is_variant)

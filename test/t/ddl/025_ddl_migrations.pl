@@ -5,6 +5,7 @@
 use strict;
 use warnings;
 
+use Copying;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -188,5 +189,6 @@ same_everywhere('after that');
 
 unlike(slurp_file($_->logfile), qr/PANIC|TRAP:|was terminated by signal (6|11)|could not apply entry|another member was skipped/, $_->name . ' applied everything')
   for $c->nodes;
+Copying::join_and_rebuild($c, 'the migrated schema');
 
 done_testing();

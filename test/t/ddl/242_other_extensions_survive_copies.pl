@@ -8,6 +8,7 @@
 use strict;
 use warnings;
 
+use Copying;
 use Neighbor;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -152,6 +153,7 @@ is($n4->safe_psql($db, $contents), $n1->safe_psql($db, $contents), 'and its exte
 is($c->ask($_, 'SHOW search_path'), "$path, neighbor", "the database's path on " . $_->name) for $c->nodes;
 is($c->ask($_, $labels), $labeled, 'the security labels on ' . $_->name) for $n3, $n4;
 is($c->ask($n1, 'SELECT count(*) FROM quorum.verify() WHERE same IS NOT TRUE'), 0, 'the members are equal');
+Copying::join_and_rebuild($c, 'extensions', rebuild => $n2);
 $c->only_on($n4, q(UPDATE pg_shseclabel SET label = 'other' WHERE label = 'trusted'));
 like($c->ask($n1, 'SELECT v FROM quorum.verify() v WHERE NOT same'), qr/cleared/, "verify() compares a role's label");
 

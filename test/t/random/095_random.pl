@@ -16,6 +16,7 @@
 use strict;
 use warnings;
 
+use Copying;
 use MemberDiff;
 use QuorumCluster;
 use RandomObjects;
@@ -302,6 +303,9 @@ while (QuorumCluster::now() < $until)
 	last if !$good && !$ENV{RANDOM_GO_ON};
 	$c->restore($saved) if !$good;
 	$seed++;
+
+	# The next round drops the schema. The last one of each cluster is copied below.
+	Copying::join_and_rebuild($c, 'a random schema', rebuild => 0) if $ENV{RANDOM_SECONDS} && $good;
 }
 if (Test::More->builder->is_passing)
 {
@@ -321,6 +325,8 @@ if (Test::More->builder->is_passing)
 	cmp_ok($count{'in parallel'}, '>', 0, 'entries were applied in parallel');
 	cmp_ok($count{delays}, '>', 0, 'entries were held back from an idle member');
 }
+Test::More->builder->is_passing and Copying::join_and_rebuild($_, 'the last random schema')
+  for @clusters{ sort keys %clusters };
 unlike(join('', map { PostgreSQL::Test::Utils::slurp_file($_->logfile) } map { $_->nodes } values %clusters), qr/of this member differs/,
 	'the background comparison has raised no alarm') if Test::More->builder->is_passing;
 diag(join ', ', map { "$_: $count{$_}" } sort keys %count);
