@@ -204,7 +204,7 @@ CREATE VIEW quorum._database_to_confirm AS
 SELECT database FROM quorum._unconfirmed_elsewhere WHERE due_at <= now() AND quorum._can_confirm();
 
 -- Rows of quorum.health. A copy is normally confirmed within seconds, which is worth no warning.
-CREATE VIEW quorum._copy_health AS
+CREATE VIEW quorum._lineage_health AS
 WITH member AS (
 	SELECT node_id FROM quorum._member_traits() WHERE kind <> 'witness'
 ), own AS (
