@@ -46,6 +46,7 @@
 #include "lib/internal_sql.h"
 #include "lib/subxact.h"
 #include "lib/wait_point.h"
+#include "node/writer/unlogged.h"
 #include "rows/forget_database.h"
 
 #define DROPPED_PREFIX	"pg_quorum_dropped_"
@@ -343,7 +344,18 @@ database_create_here(Oid database, const char *name, const char *options)
 	set_nested_option("allow_system_table_mods", "on");
 	run_creation(&creation);
 	AtEOXact_GUC(true, nest_level);
+	database_pass_on_staleness(&creation.stmt);
+}
+
+void
+database_pass_on_staleness(const CreatedbStmt *stmt)
+{
+	Oid			copy;
+
 	CommandCounterIncrement();
+	copy = get_database_oid(stmt->dbname, true);
+	if (OidIsValid(copy))
+		stale_database_note_copy(copy, get_database_oid(database_template_of(stmt), true));
 }
 
 /* ---------- contents ---------- */

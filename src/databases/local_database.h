@@ -44,9 +44,12 @@ extern void databases_remove_leftovers(void);
 /* Has no user stored anything in the current database? */
 extern bool database_is_empty(void);
 
-/* ---------- for this folder ---------- */
-
 struct CreatedbStmt;
+
+/* After that statement: the new database is stale if its template is (node/writer/unlogged.h). */
+extern void database_pass_on_staleness(const struct CreatedbStmt *stmt);
+
+/* ---------- for this folder ---------- */
 
 extern const char *database_template_of(const struct CreatedbStmt *stmt);
 

@@ -5,8 +5,9 @@
  *
  * Applications that use one writer expect what a single server guarantees across a restart:
  * unlogged tables are empty, and transaction ids go on ascending. Neither is replicated, so a new
- * writer has to arrange both before it is admitted. It resets its unlogged tables (unlogged.c), and
- * advances its transaction ids above the "ceiling", which no former writer has exceeded in a commit
+ * writer has to arrange both before it is admitted. It resets its unlogged tables, or in a further
+ * database leaves that to the first client (node/writer/unlogged.h). And it advances its
+ * transaction ids above the "ceiling", which no former writer has exceeded in a commit
  * (xid_ceiling.c). Sequences need no step here, since each appointment discards all members'
  * blocks.
  *
@@ -21,35 +22,62 @@
 
 #include "utils/timestamp.h"
 
+#include "compat.h"
 #include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
 #include "lib/disk_reserve.h"
 #include "lib/internal_sql.h"
 #include "lib/wait_point.h"
-
-#define RETRY_US	(2 * USECS_PER_SEC)
+#include "node/databases/surveyed.h"
+#include "node/writer/unlogged.h"
 
 /* When this member ceased to be a reader; 0 once no transaction from before is left. */
 static TimestampTz reader_until = 0;
 
-/* The error makes this member unfit, so that another one takes over instead. */
+/*
+ * Resets the home database, and notes the further ones as stale. It leaves out those whose survey
+ * is current, and says that they have nothing unlogged.
+ */
 static void
-reset_all_databases(uint64 change)
+begin_reset(void)
 {
-	Oid			closed;
+	MemoryContext caller = CurrentMemoryContext;
 
-	/*
-	 * A connection to another database may have to write a cache file, and fails if the volume is
-	 * full. Without a take-over, no member could drop a table to make room.
-	 */
+	/* The notes need a little space. Without a take-over, no member could drop a table. */
 	disk_reserve_give_some();
-	closed = unlogged_reset(change);
-	if (OidIsValid(closed))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("pg_quorum: could not take over the database with OID %u", closed),
-				 errdetail("The database is locked, or its directory is missing."),
-				 errhint("This member tries again, unless another one takes over.")));
+	unlogged_reset(self_check_note_progress);
+	if (!surveys_are_kept())
+		return;
+	jobworker_start_xact();
+	stale_databases_note(internal_sql_oids("SELECT quorum._further_databases() EXCEPT "
+										   "SELECT database FROM quorum._surveyed "
+										   "WHERE NOT has_unlogged "
+										   "AND catalog_news = quorum._catalog_news(database)"));
+	jobworker_commit_xact();
+	MemoryContextSwitchTo(caller);
+}
+
+/*
+ * A database whose surveys fail would probably fail its first client too, so that one is reset
+ * before the admission. The error makes this member unfit, and another one takes over instead.
+ */
+static void
+reset_failing_databases(void)
+{
+	if (!surveys_are_kept())
+		return;
+	foreach_ptr(char, database, jobworker_column("SELECT database FROM quorum._surveyed "
+												 "WHERE has_failed AND has_unlogged IS NOT FALSE"))
+	{
+		if (!stale_database_reset(atooid(database)))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("pg_quorum: could not take over the database with OID %s", database),
+					 errdetail("The database is locked, its directory is missing, "
+							   "or no worker slot is free."),
+					 errhint("This member tries again, unless another one takes over.")));
+		self_check_note_progress();
+	}
 }
 
 bool
@@ -69,7 +97,8 @@ writer_take_over(const Appointment *appointment)
 		if (appointment->taken_over < appointment->member_since)
 		{
 			reader_until = GetCurrentTimestamp();
-			reset_all_databases(appointment->since);
+			begin_reset();
+			reset_failing_databases();
 		}
 		first_xid = xid_ceiling_first_xid(appointment);
 		begun = appointment->since;
@@ -122,18 +151,12 @@ bool
 writer_follow(const Appointment *appointment)
 {
 	static uint64 reset_for = 0;
-	static int64 retry_us = 0;
 
-	/*
-	 * Once for each change of the member. The step from all writers to one is no such change. A
-	 * database that cannot be entered is tried again later.
-	 */
-	if (reset_for != appointment->member_since && appointment->member_since != 0 && node_monotonic_us() >= retry_us)
+	/* Once for each change of the member. The step from all writers to one is no such change. */
+	if (reset_for != appointment->member_since && appointment->member_since != 0)
 	{
-		if (OidIsValid(unlogged_reset(appointment->member_since)))
-			retry_us = node_monotonic_us() + RETRY_US;
-		else
-			reset_for = appointment->member_since;
+		begin_reset();
+		reset_for = appointment->member_since;
 	}
 	return xid_ceiling_follow(appointment);
 }

@@ -11,10 +11,12 @@
 
 #include "utils/guc.h"
 
+#include "databases/local_database.h"
 #include "features/writer/writer_internal.h"
 #include "lib/database_number.h"
 #include "member/mode_choice.h"
 #include "node/chore.h"
+#include "node/writer/unlogged.h"
 
 static void
 define_settings(void)
@@ -45,6 +47,7 @@ shmem_init(void)
 	if (process_shmem_requests_in_progress)
 		cron_launcher_install();
 	writer_worker_shmem_init();
+	stale_databases_shmem_init();
 	xid_ceiling_shmem_init();
 	self_check_shmem_init();
 	cron_launcher_shmem_init();
@@ -60,6 +63,14 @@ table_event(TableEvent event, Oid relid)
 	}
 	else if (event == TABLES_OF_NEW_CLUSTER)
 		writer_founded();
+}
+
+/* The other members run no statement for a new database (databases/local_database.c). */
+static void
+after_utility(Node *stmt, bool failed)
+{
+	if (IsA(stmt, CreatedbStmt) && !failed)
+		database_pass_on_staleness(castNode(CreatedbStmt, stmt));
 }
 
 static void
@@ -82,6 +93,17 @@ static const Chore chores[] = {
 		.worker = CHORE_IN_SCHEDULER,
 		.run = writer_ask_for_slot,
 	},
+	{
+		.name = "reset the unlogged tables of a further database",
+		.needs = CHORE_NEEDS(JOB),
+		.period_ms = 20,
+		.rest_factor = 4,
+		.max_rest_ms = 1000,
+		.retry_ms = 1000,
+		.plan = stale_databases_plan,
+		.run = stale_databases_reset_next,
+		.is_quiet = true,
+	},
 	{0}
 };
 
@@ -91,6 +113,7 @@ const Feature writer_feature = {
 	.log_commands = log_commands,
 	.before_query = writer_before_query,
 	.before_utility = writer_before_utility,
+	.after_utility = after_utility,
 	.object_access = writer_object_access,
 	.table_event = table_event,
 	.before_seal = xid_ceiling_await,

@@ -104,15 +104,6 @@ extern bool writer_follow(const Appointment *appointment);
 /* Likewise, while this member is admitted. */
 extern void writer_hasten_index_builds(void);
 
-/* ---------- unlogged.c ---------- */
-
-/*
- * Outside a transaction, for all databases. Returns the OID of one that cannot be entered just now,
- * or InvalidOid. A later call for the same change of writer, which its log index names, goes on
- * with that database.
- */
-extern Oid	unlogged_reset(uint64 change);
-
 /* ---------- xid_ceiling.c ---------- */
 
 extern const LogCommandInfo raise_xid_ceiling_command;

@@ -25,6 +25,7 @@
 #include "lib/process_frame.h"
 #include "node/databases/databases.h"
 #include "node/starting.h"
+#include "node/writer/unlogged.h"
 #include "prepared/inherited.h"
 #include "rows/session.h"
 #include "rows/tables.h"
@@ -119,6 +120,7 @@ writer_before_query(QueryDesc *query, int eflags)
 {
 	const PlannedStmt *stmt = query->plannedstmt;
 
+	stale_database_await_reset_unless_reader();
 	if ((eflags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
 		return;
 	if (writer_is_single() && writer_has_just_retired() && concerns_session() && needs_lease(query))
@@ -136,7 +138,10 @@ writer_before_query(QueryDesc *query, int eflags)
 	if (writer_is_single() && stmt->rowMarks != NIL && concerns_session() && !read_is_implicit(query, eflags))
 		check_row_locks(stmt);
 	if (writer_is_here())
+	{
+		stale_database_await_reset();	/* the admission may have come since the call above */
 		return;
+	}
 	if ((concerns_session() || is_sessions_worker()) && !read_is_implicit(query, eflags))
 		refuse_unlogged(stmt);
 	if (!writer_is_single() || !member_may(NEED_MEMBERSHIP) || !concerns_session())
@@ -154,7 +159,11 @@ before_copy(const CopyStmt *copy)
 	writer_await_lease();
 	if (copy->is_from)
 		return;
-	if (IsolationIsSerializable() && OidIsValid(relid = RangeVarGetRelid(copy->relation, NoLock, true)))
+	relid = RangeVarGetRelid(copy->relation, NoLock, true);
+	if (get_rel_relkind(relid) == RELKIND_RELATION &&
+		get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
+		stale_database_await_reset();	/* on a reader too */
+	if (IsolationIsSerializable() && OidIsValid(relid))
 		check_serializable(list_make1_oid(relid), is_outside_writer() && tables_id_of_oid(relid) != 0);
 	writer_note_read();
 }
@@ -164,6 +173,7 @@ writer_before_utility(PlannedStmt *pstmt)
 {
 	Node	   *stmt = pstmt->utilityStmt;
 
+	stale_database_await_reset_unless_reader();
 	if (IsA(stmt, CopyStmt) && castNode(CopyStmt, stmt)->relation != NULL && concerns_session())
 		before_copy(castNode(CopyStmt, stmt));
 	if (!writer_is_single())

@@ -27,6 +27,7 @@
 #include "lib/shared_part.h"
 #include "node/apply_conflict.h"
 #include "node/status.h"
+#include "node/writer/unlogged.h"
 #include "node/writer/writer.h"
 #include "node/writer/writer_fitness.h"
 #include "xact_state/state.h"
@@ -259,6 +260,8 @@ report_changed(void)
 static pg_noinline void
 require_admission(void)
 {
+	uint64		since;
+
 	if (xact.writer_since != 0 && xact.writer_since == writer_since())
 		return;
 	if (!writer_binds_process())
@@ -269,7 +272,12 @@ require_admission(void)
 	writer_await_proxies();
 	await_admission(quorum_commit_timeout_ms * INT64CONST(1000));
 	writer_await_lease();
-	xact.writer_since = writer_since();
+	since = writer_since();
+
+	/* The statement may have begun before the admission. */
+	if (since != 0)
+		stale_database_await_reset();
+	xact.writer_since = since;
 	writer_check_client();
 	if (xact.writer_since != 0 && FullTransactionIdIsValid(GetTopFullTransactionIdIfAny()) &&
 		FullTransactionIdPrecedes(GetTopFullTransactionIdIfAny(), writer_first_xid()))

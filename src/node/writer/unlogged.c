@@ -8,14 +8,11 @@
  * perhaps months ago. Applications do not expect old rows, but they do expect that a crash empties
  * these tables. So we reset them as recovery from a crash does.
  *
- * Unlike recovery we are not alone, and the cluster takes no writes until we are done. Readers may
+ * Unlike recovery we are not alone, and the database takes no writes until we are done. Sessions may
  * be using a table, and a prepared transaction may keep its locks until there is a writer to decide
  * it. So this file waits for neither: it deletes rows where it cannot truncate, and leaves alone
  * what a prepared transaction has locked. No trigger fires and no user's function runs, since those
  * could fail or never end.
- *
- * A further database needs a visit for this, which a take-over can afford only for a few. So we
- * leave out those whose survey is current, and says that they have nothing unlogged.
  *
  * A sequence with a cache is not restarted. Sessions that stay connected have cached values, which
  * would then be given out a second time.
@@ -36,18 +33,19 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
-#include "features/writer/writer_internal.h"
 #include "lib/background_job.h"
+#include "lib/database_number.h"
 #include "lib/internal_sql.h"
-#include "lib/spare_workers.h"
-#include "node/databases/surveyed.h"
-#include "node/databases/databases.h"
 #include "node/remote/member_role.h"
+#include "node/writer/unlogged.h"
+#include "node/writer/writer.h"
+#include "pg/hidden_row.h"
 
 #define BLOCKS_WRITES	"mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')"
 
 /*
  * Deletes rows without waiting, so a row that a prepared transaction has changed or locked stays.
+ * The statement that waits for this reset has an older snapshot, and must not see the rows either.
  */
 static void
 delete_free_rows(Relation rel)
@@ -60,7 +58,9 @@ delete_free_rows(Relation rel)
 	while (table_scan_getnextslot(scan, ForwardScanDirection, row))
 	{
 		CHECK_FOR_INTERRUPTS();
-		(void) table_tuple_delete(rel, &row->tts_tid, GetCurrentCommandId(true), snapshot, InvalidSnapshot, false, &failure, false);
+		if (table_tuple_delete(rel, &row->tts_tid, GetCurrentCommandId(true), snapshot,
+							   InvalidSnapshot, false, &failure, false) == TM_Ok)
+			hide_deleted_row(rel, row);
 	}
 	table_endscan(scan);
 	ExecDropSingleTupleTableSlot(row);
@@ -151,9 +151,11 @@ reset_relation(Oid relid)
 
 	/*
 	 * Since we made the list, the table may have become logged, or all members may have become
-	 * writers again. Its rows would then be valid data.
+	 * writers again. Its rows would then be valid data. In a stale database no session can have
+	 * written any.
 	 */
-	if (rel->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED && writer_is_single())
+	if (rel->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED &&
+		(writer_is_single() || my_database_number() != HOME_DATABASE))
 	{
 		if (rel->rd_rel->relkind == RELKIND_SEQUENCE)
 			restart_sequence(relid);
@@ -164,8 +166,8 @@ reset_relation(Oid relid)
 }
 
 /* Each relation gets a transaction of its own, to stay within the lock table. */
-static char *
-reset_this_database(const char *unused)
+void
+unlogged_reset(void (*progress) (void))
 {
 	MemoryContext caller = CurrentMemoryContext;
 	ListCell   *lc;
@@ -178,50 +180,8 @@ reset_this_database(const char *unused)
 		jobworker_start_xact();
 		reset_relation(atooid(lfirst(lc)));
 		jobworker_commit_xact();
-		self_check_note_progress();
+		if (progress != NULL)
+			progress();
 	}
 	MemoryContextSwitchTo(caller);
-	return NULL;
-}
-
-/* The further databases that may have something unlogged, and whose number is above `after`, in ascending order. */
-static List *
-databases_to_visit(DatabaseNumber after)
-{
-	if (!surveys_are_kept())
-		return NIL;
-	return jobworker_column("SELECT number FROM quorum._further_databases() number WHERE number > $1 "
-							"EXCEPT SELECT database FROM quorum._surveyed WHERE NOT has_unlogged "
-							"AND catalog_news = quorum._catalog_news(database) ORDER BY 1",
-							SQL_OID(after));
-}
-
-Oid
-unlogged_reset(uint64 change)
-{
-	static uint64 begun = 0;	/* the change of writer that the last call has worked on */
-	static DatabaseNumber done; /* the last database that has been reset for that change */
-
-	if (begun != change)
-	{
-		(void) reset_this_database(NULL);
-		begun = change;
-		done = HOME_DATABASE;
-	}
-	foreach_ptr(char, database, databases_to_visit(done))
-	{
-		char	   *result;
-		const VisitOutcome outcome = database_try_visit(atooid(database), reset_this_database, "", &result);
-
-		self_check_note_progress();
-		if (outcome == VISIT_CLOSED)
-			return atooid(database);
-
-		/* The error makes this member unfit, so that another one can take over instead. */
-		if (outcome == VISIT_NO_SLOT)
-			worker_slot_demand();
-		database_require_visit(outcome);
-		done = atooid(database);
-	}
-	return InvalidOid;
 }
