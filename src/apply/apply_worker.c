@@ -334,6 +334,7 @@ static void
 apply_batch(uint64 first, uint64 last, Batch *batch)
 {
 	Assert(first <= last);
+	Assert(apply_turn_is_mine());
 	Assert(!IsTransactionOrTransactionBlock());
 	memset(batch, 0, sizeof(*batch));
 	batch->first = first;
@@ -356,7 +357,8 @@ apply_batch(uint64 first, uint64 last, Batch *batch)
 	PopActiveSnapshot();
 	if (batch->has_effect)
 	{
-		/* No session has committed an entry meanwhile. */
+		/* Neither another apply worker nor a session has committed an entry meanwhile. */
+		Assert(apply_turn_is_mine());
 		Assert(node_applied_index() + 1 == first);
 		Assert(batch->last >= first && batch->last <= last);
 		ordercommit_arm(batch->last, (TimestampTz) batch->timestamp.physical_us);
@@ -495,6 +497,7 @@ leave_to_other_worker(uint64 index)
 	read_entry(index, &entry, true);
 	if (database_of(&entry) == my_database_number())
 		return false;
+	log_cursor_leave_place(&cursor);
 	further_workers_pass_turn(database_of(&entry));
 	return true;
 }

@@ -26,6 +26,7 @@
  *-------------------------------------------------------------------------
  */
 #include "log/rlog_internal.h"
+#include "log/rlog_place.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -47,6 +48,8 @@ struct RlogReader
 	uint32_t	generation;		/* of the record before it */
 	uint64_t	fresh_limit;	/* what is in the window was durable up to
 								 * here */
+	RlogPlace	found;			/* see rlog_reader_place() */
+	RlogPlace	suggested;		/* for the next read */
 	uint8_t    *payload;
 	size_t		payload_size;
 };
@@ -102,6 +105,37 @@ void
 rlog_reader_forget(RlogReader *r)
 {
 	close_segment(r);
+}
+
+RlogPlace
+rlog_reader_place(const RlogReader *r)
+{
+	return r->found;
+}
+
+void
+rlog_reader_suggest(RlogReader *r, RlogPlace place)
+{
+	RLOG_ASSERT(place.index == 0 || place.offset >= SEGMENT_HEADER_BYTES);
+	RLOG_ASSERT(place.offset % 8 == 0);
+
+	r->suggested = place;
+}
+
+/* Moves on to that place, if it lies in the open segment on the way to the index. */
+static bool
+skip_to(RlogReader *r, RlogPlace place, uint64_t index)
+{
+	RLOG_ASSERT(r->is_open);
+	RLOG_ASSERT(r->next_index <= index);
+
+	if (place.seq != r->scan.seq || place.index <= r->next_index || place.index > index ||
+		place.offset > r->scan.size)
+		return false;
+	r->at = place.offset;
+	r->next_index = place.index;
+	r->generation = place.generation;
+	return true;
 }
 
 static RlogStatus
@@ -267,6 +301,7 @@ load_payload(RlogReader *r, const RecordHeader *header, int *found)
 static RlogStatus
 reader_read(RlogReader *r, uint64_t index, uint64_t limit, bool with_data, RlogRecord *rec, char *error)
 {
+	const RlogPlace place = r->suggested;
 	RecordHeader header;
 	RlogStatus	status;
 	int			rc = 0;
@@ -275,8 +310,13 @@ reader_read(RlogReader *r, uint64_t index, uint64_t limit, bool with_data, RlogR
 		error[0] = '\0';
 	if (index == 0 || index > limit)
 		return RLOG_END;
+	r->suggested = (RlogPlace) {0};
+	if (r->is_open && place.seq > r->scan.seq && place.index <= index)
+		close_segment(r);		/* or we would walk to its end first */
 	for (int attempt = 0; attempt < FIND_ATTEMPTS; attempt++)
 	{
+		uint64_t	last = limit;	/* that is worth reading ahead */
+
 		/* the first attempt continues where the last call ended, if it can */
 		if (attempt > 0 || !r->is_open || r->next_index > index)
 		{
@@ -284,8 +324,12 @@ reader_read(RlogReader *r, uint64_t index, uint64_t limit, bool with_data, RlogR
 			if (status != RLOG_OK)
 				return status;
 		}
-		r->scan.window = limit - r->next_index < SCAN_BUFFER_BYTES / ENTRY_GUESS_BYTES ?
-			(size_t) (limit - r->next_index + 1) * ENTRY_GUESS_BYTES : SCAN_BUFFER_BYTES;
+
+		/* A reader that takes turns with others will skip most of the later entries, too. */
+		if (attempt == 0 && skip_to(r, place, index))
+			last = index;
+		r->scan.window = last - r->next_index < SCAN_BUFFER_BYTES / ENTRY_GUESS_BYTES ?
+			(size_t) (last - r->next_index + 1) * ENTRY_GUESS_BYTES : SCAN_BUFFER_BYTES;
 		if (index > r->fresh_limit)
 		{
 			scan_forget(&r->scan);
@@ -321,6 +365,7 @@ reader_read(RlogReader *r, uint64_t index, uint64_t limit, bool with_data, RlogR
 	}
 	RLOG_ASSERT(header.index == index);
 	RLOG_ASSERT(!with_data || header.len <= r->payload_size);
+	r->found = (RlogPlace) {index, r->scan.seq, r->at, r->generation};
 	memset(rec, 0, sizeof(*rec));
 	rec->index = index;
 	rec->term = header.term;

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "node/databases/apply_turn.h"
 #include "node/log_cursor.h"
 #include "node/shared_state.h"
 
@@ -40,10 +41,18 @@ log_cursor_read(LogCursor *cursor, uint64 index, uint64 limit, bool with_data, R
 		if (status != RLOG_OK)
 			return status;
 	}
+	if (apply_turn_is_mine() && apply_turn_place()->log_opened_us == opened_us)
+		rlog_reader_suggest(cursor->reader, apply_turn_place()->place);
 	status = (with_data ? rlog_reader_get : rlog_reader_peek) (cursor->reader, index, limit, entry, error);
 	if (status == RLOG_OK && with_data)
 		cursor->last = *entry;
 	return status;
+}
+
+void
+log_cursor_leave_place(const LogCursor *cursor)
+{
+	*apply_turn_place() = (ApplyPlace) {cursor->opened_us, rlog_reader_place(cursor->reader)};
 }
 
 void

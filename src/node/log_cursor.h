@@ -31,6 +31,12 @@ extern RlogStatus log_cursor_read(LogCursor *cursor, uint64 index, uint64 limit,
 								  RlogRecord *entry, char *error);
 extern void log_cursor_close(LogCursor *cursor);
 
+/*
+ * Before the apply turn is passed on: the cursors of its next holder begin at the entry that this
+ * one has read last. Otherwise the worker of each database would walk over the entries of all.
+ */
+extern void log_cursor_leave_place(const LogCursor *cursor);
+
 /* To be called now and then. A cursor that reads nothing would keep a removed segment open. */
 extern void log_cursor_close_if_idle(LogCursor *cursor);
 

@@ -9,6 +9,7 @@
 
 #include <signal.h>
 
+#include "access/xact.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
@@ -46,6 +47,7 @@ typedef struct ApplyTurnShared
 	ApplyWorker *volatile holder;	/* the worker that has the turn */
 	volatile int nwanting;		/* workers with wants_turn */
 
+	ApplyPlace	place;
 	DatabaseNumber failed;		/* see apply_worker_has_failed(); HOME_DATABASE if none has */
 	int			nrequests;
 	DatabaseNumber requests[MAX_REQUESTS];
@@ -82,6 +84,40 @@ worker_of(DatabaseNumber database)
 	return NULL;
 }
 
+/* These hold whenever the lock is released. */
+static void
+check_invariants(void)
+{
+#ifdef USE_ASSERT_CHECKING
+	const ApplyWorker *holder = shared->holder;
+	int			nwanting = 0;
+
+	/* Home's worker has its entry even while it restarts, so the turn can always go there. */
+	Assert(worker_of(HOME_DATABASE) == HOME_WORKER);
+	Assert(!HOME_WORKER->must_exit);
+
+	/* The turn is never lost: it is home's, or that of a database's one running worker. */
+	Assert(worker_of(holder->database) == holder);
+	Assert(holder == HOME_WORKER || holder->pid != 0);
+
+	/* The owner of the last entry wakes the worker that has the turn. */
+	Assert(!holder->is_ready || pg_atomic_read_u32(&node_shared->apply_proc) == holder->proc);
+
+	/* The holder learns of each worker that waits for the turn, and does not wait for itself. */
+	for (int i = 0; i < max_worker_processes; i++)
+		nwanting += shared->workers[i].is_used && shared->workers[i].wants_turn;
+	Assert(nwanting == shared->nwanting);
+	Assert(!holder->wants_turn);
+#endif
+}
+
+static void
+release_lock(void)
+{
+	check_invariants();
+	SpinLockRelease(&shared->mutex);
+}
+
 /*
  * Returns the process that the caller has to wake. A process that publishes an entry meanwhile
  * may wake the former holder instead, but the new one looks for entries after our wakeup.
@@ -89,6 +125,10 @@ worker_of(DatabaseNumber database)
 static uint32
 give_turn(ApplyWorker *to)
 {
+	/* Nobody takes the turn away, and the next holder finds no entry half applied. */
+	Assert(shared->holder == me);
+	Assert(to == me || !IsTransactionOrTransactionBlock());
+
 	if (to->wants_turn)
 		shared->nwanting--;
 	to->wants_turn = false;
@@ -118,7 +158,7 @@ copy_worker_of(DatabaseNumber database)
 	SpinLockAcquire(&shared->mutex);
 	worker = worker_of(database);
 	copy = worker != NULL ? *worker : (ApplyWorker) {0};
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 	return copy;
 }
 
@@ -158,7 +198,7 @@ apply_worker_request(DatabaseNumber database)
 		worker = HOME_WORKER;
 	}
 	proc = worker->proc;
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 	node_wake_proc(proc);
 }
 
@@ -176,7 +216,7 @@ ask_to_exit(ApplyWorker *worker, const DatabaseNumber *only)
 		pid = worker->pid;
 		proc = worker->proc;
 	}
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 	node_wake_proc(proc);
 	return pid;
 }
@@ -252,7 +292,7 @@ apply_turn_attach(void)
 	/* Our predecessor may have exited while it expected a worker. */
 	for (int i = 1; database == HOME_DATABASE && i < max_worker_processes; i++)
 		shared->workers[i].is_used = false;
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 
 	if (database != HOME_DATABASE)
 		node_wake_proc(copy_worker_of(HOME_DATABASE).proc);
@@ -267,7 +307,7 @@ apply_turn_ready(void)
 	me->is_ready = true;
 	if (shared->holder == me)
 		(void) give_turn(me);
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 }
 
 void
@@ -286,7 +326,7 @@ apply_turn_detach(bool has_failed)
 	if (shared->holder == me)
 		(void) give_turn(HOME_WORKER);
 	home = HOME_WORKER->proc;
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 	me = NULL;
 	node_wake_proc(home);
 }
@@ -299,6 +339,13 @@ apply_turn_is_mine(void)
 	/* The caller goes on to read what the former holder has written. */
 	pg_read_barrier();
 	return is_mine;
+}
+
+ApplyPlace *
+apply_turn_place(void)
+{
+	Assert(apply_turn_is_mine());
+	return &shared->place;
 }
 
 void
@@ -316,7 +363,7 @@ apply_turn_take(void)
 			shared->nwanting++;
 		}
 		holder = shared->holder->proc;
-		SpinLockRelease(&shared->mutex);
+		release_lock();
 		node_wake_proc(holder);
 		node_pause(TURN_POLL_MS);
 	}
@@ -338,7 +385,7 @@ apply_turn_pass(DatabaseNumber database)
 	is_passed = to == HOME_WORKER || (to != NULL && to->pid != 0 && !to->must_exit);
 	if (is_passed)
 		proc = give_turn(to);
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 	node_wake_proc(proc);
 	return is_passed;
 }
@@ -362,7 +409,7 @@ apply_turn_serve_others(void)
 	for (int i = 0; i < max_worker_processes && shared->holder == me; i++)
 		if (shared->workers[i].wants_turn)
 			proc = give_turn(&shared->workers[i]);
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 	node_wake_proc(proc);
 }
 
@@ -391,7 +438,7 @@ apply_worker_expect(DatabaseNumber database)
 	}
 	if (entry != NULL)
 		*entry = (ApplyWorker) {.is_used = true,.database = database};
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 	return entry != NULL;
 }
 
@@ -406,7 +453,7 @@ apply_worker_has_attached(DatabaseNumber database, bool give_up)
 	has_attached = worker != NULL && worker->pid != 0;
 	if (worker != NULL && !has_attached && give_up)
 		worker->is_used = false;
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 	return has_attached;
 }
 
@@ -418,7 +465,7 @@ apply_worker_has_failed(DatabaseNumber database)
 	SpinLockAcquire(&shared->mutex);
 	has_failed = shared->failed == database;
 	shared->failed = HOME_DATABASE;
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 	return has_failed;
 }
 
@@ -434,6 +481,6 @@ apply_worker_next_request(DatabaseNumber *database)
 		*database = shared->requests[0];
 		memmove(shared->requests, shared->requests + 1, --shared->nrequests * sizeof(DatabaseNumber));
 	}
-	SpinLockRelease(&shared->mutex);
+	release_lock();
 	return is_found;
 }

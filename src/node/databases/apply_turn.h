@@ -17,6 +17,9 @@
  * under one spinlock, together with NodeShared.apply_proc and apply_pid. Only the
  * worker that has the turn gives it away. A crash leaves nothing.
  *
+ * Assertions state the invariants: those of the list in check_invariants(), those of passing the
+ * turn in give_turn(), and in apply_batch() that only the worker with the turn commits entries.
+ *
  *-------------------------------------------------------------------------
  */
 #ifndef PGQ_APPLY_TURN_H
@@ -25,6 +28,14 @@
 #include "postgres.h"
 
 #include "lib/database_number.h"
+#include "log/rlog_place.h"
+
+/* Where in the log the turn was last passed on. */
+typedef struct ApplyPlace
+{
+	uint64		log_opened_us;	/* the place means nothing in another log */
+	RlogPlace	place;
+} ApplyPlace;
 
 extern void apply_turn_shmem_init(void);
 
@@ -58,6 +69,9 @@ extern void apply_turn_ready(void);
 extern void apply_turn_detach(bool has_failed);
 
 extern bool apply_turn_is_mine(void);
+
+/* It goes with the turn: only the worker that has the turn reads or writes it, without a lock. */
+extern ApplyPlace *apply_turn_place(void);
 
 /* Waits until the worker that has the turn has finished its transaction, and passes the turn here. */
 extern void apply_turn_take(void);

@@ -16,11 +16,11 @@ my $src = read_layers(shift);
 # What other folders may include, besides FOLDER/FOLDER.h and all of pg and lib. The rest is private.
 my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } layers()), qw(
   compat.h settings.h feature.h hooks.h xact_state/state.h xact_state/plain_read.h copy/unverified.h copy/tablesync_source.h rows/loading/tablesync_progress.h compare/verify.h compare/table_part.h
-  raft/history.h log/rlog.h entry/certify.h entry/held.h entry/recheck.h entry/space_effect.h entry/writeset.h
+  raft/history.h log/rlog.h log/rlog_place.h entry/certify.h entry/held.h entry/recheck.h entry/space_effect.h entry/writeset.h
   node/apply_conflict.h node/databases/apply_turn.h node/databases/database_news.h node/databases/databases.h node/flow_control.h node/formation.h node/listeners.h node/log_cursor.h node/log_room.h node/mailbox.h node/own_address.h
   member/cause.h member/mode_choice.h member/permits.h member/state.h node/require.h
   node/plan_basis.h node/preload_guard.h node/prepared_state.h node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h node/status_log.h
-  node/timeouts.h node/trial_relay.h node/version.h node/writer/writer.h node/writer/writer_fitness.h node/writer/session_errors.h node/clock/clock_shmem.h node/clock/hlc_type.h node/clock/watermark.h node/unsent.h node/raft_worker/entry_kind.h
+  node/timeouts.h node/trial_relay.h node/version.h node/writer/unlogged.h node/writer/writer.h node/writer/writer_fitness.h node/writer/session_errors.h node/clock/clock_shmem.h node/clock/hlc_type.h node/clock/watermark.h node/unsent.h node/raft_worker/entry_kind.h
   node/raft_worker/former_member.h node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
   rows/capture.h rows/citus.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/locks/row_window.h
   rows/large/large_object.h rows/large/large_xact.h rows/own_copy.h rows/own_relations.h rows/schema_log.h rows/session.h rows/large/staged_rows.h rows/tables.h rows/tally.h rows/uncaptured.h rows/writeset_build.h rows/writeset_put.h

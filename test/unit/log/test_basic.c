@@ -7,6 +7,7 @@
  *-------------------------------------------------------------------------
  */
 #include "harness.h"
+#include "log/rlog_place.h"
 
 static void
 reads_back(DiskEnv *de, uint64_t first, uint64_t last, uint64_t term)
@@ -433,6 +434,71 @@ committed_entries_are_not_cut(void)
 	disk_env_free(de);
 }
 
+static int64_t (*real_pread) (void *ctx, int fd, void *buffer, size_t len, uint64_t offset);
+static uint64_t lowest_offset;	/* that was read behind a segment's header */
+
+static int64_t
+noting_pread(void *ctx, int fd, void *buffer, size_t len, uint64_t offset)
+{
+	if (offset > 0 && offset < lowest_offset)
+		lowest_offset = offset;
+	return real_pread(ctx, fd, buffer, len, offset);
+}
+
+/* Readers that take turns skip each other's entries, and a wrong place does no harm. */
+static void
+reader_goes_on_at_a_place(void)
+{
+	DiskEnv    *de = disk_env_new(12);
+	RlogReader *readers[7];
+	RlogPlace	place = {0};
+	RlogPlace	early = {0};
+	RlogRecord	rec;
+	Rlog	   *log;
+
+	make_log(de);
+	log = open_log(de);
+	real_pread = de->env.pread;
+	de->env.pread = noting_pread;
+	for (int i = 0; i < 7; i++)
+		readers[i] = open_reader(de);
+	for (uint64_t i = 1; i <= 300; i++)
+	{
+		RlogReader *next = readers[i % 7];
+
+		append(log, i, 1, 10);
+		CHECK_EQ(round_of_io(log), RLOG_OK);
+		CHECK_EQ(rlog_reader_get(readers[(i - 1) % 7], i, i, &rec, last_error), RLOG_OK);
+		place = rlog_reader_place(readers[(i - 1) % 7]);
+		if (i == 100)
+			early = place;
+		lowest_offset = UINT64_MAX;
+		rlog_reader_suggest(next, place);
+		CHECK_EQ(rlog_reader_get(next, i, i, &rec, last_error), RLOG_OK);
+		CHECK(is_record(&rec, i, 1, 10));
+		CHECK(lowest_offset >= place.offset);
+	}
+	for (uint64_t i = 90; i < 120; i++)
+	{
+		const RlogPlace wrong[] = {
+			place, early, {i, early.seq, early.offset + 8, 0}, {i, early.seq, 1 << 30, 0},
+			{i, early.seq, early.offset, early.generation + 1}, {i, 1000, early.offset, 0}
+		};
+
+		for (int k = 0; k < 6; k++)
+		{
+			rlog_reader_suggest(readers[k], wrong[k]);
+			rlog_reader_forget(readers[k]);
+			CHECK_EQ(rlog_reader_get(readers[k], i, 300, &rec, last_error), RLOG_OK);
+			CHECK(is_record(&rec, i, 1, 10));
+		}
+	}
+	for (int i = 0; i < 7; i++)
+		rlog_reader_close(readers[i]);
+	rlog_close(log);
+	disk_env_free(de);
+}
+
 const Test	tests_basic[] = {
 	TEST(create_and_open),
 	TEST(append_and_read_over_segments),
@@ -445,6 +511,7 @@ const Test	tests_basic[] = {
 	TEST(full_disk_is_told_and_survived),
 	TEST(vote_on_a_full_disk),
 	TEST(reader_after_truncation),
+	TEST(reader_goes_on_at_a_place),
 	TEST(committed_entries_are_not_cut),
 	{NULL, NULL}
 };
