@@ -8,7 +8,7 @@
  * perhaps months ago. Applications do not expect old rows, but they do expect that a crash empties
  * these tables. So we reset them as recovery from a crash does.
  *
- * Unlike recovery we are not alone, and the database takes no writes until we are done. Sessions may
+ * Unlike recovery we are not alone, and no client can write here until we are done. Sessions may
  * be using a table, and a prepared transaction may keep its locks until there is a writer to decide
  * it. So this file waits for neither: it deletes rows where it cannot truncate, and leaves alone
  * what a prepared transaction has locked. No trigger fires and no user's function runs, since those

@@ -63,7 +63,8 @@ for my $tenant (@tenants)
 
 	$session->must($_) for $FILL, 'VACUUM FREEZE scratch', $FILL,
 	  'UPDATE scratch SET body = NULL WHERE id > 590';
-	$file{$tenant} = $n1->data_dir . '/' . $session->must(q(SELECT pg_relation_filepath('scratch')));
+	$file{$tenant} = join '/', $n1->data_dir,
+	  $session->must(q(SELECT pg_relation_filepath('scratch')));
 }
 
 # ---------- n1 is a reader for a while, and its background work gets to no database ----------
