@@ -109,7 +109,6 @@ sub start_postgres
 		listen_addresses = '127.0.0.1'
 		unix_socket_directories = '$dir'
 		unix_socket_permissions = 0700
-		max_worker_processes = 16
 		max_wal_size = 4GB
 		checkpoint_timeout = 1h
 		$conf

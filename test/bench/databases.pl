@@ -2,30 +2,34 @@
 #
 # Both sides have three members and one writer. One replicates its home database only, the other all databases.
 #
-#	DATABASES	how many the change of writer is measured with (50)
+#	DATABASES	how many tenants have a database (250; at least 100, or 0 for the rates alone)
 use strict;
 use warnings;
 
 use lib '.';
 use Bench;
-use List::Util qw(max shuffle);
+use List::Util qw(max shuffle sum0);
 use Outage;
 use Time::HiRes qw(sleep time);
 
 my $ROWS = 100_000;
 my $CLIENTS = 16;
+my $TENANTS = 100;
 my $seconds = $ENV{SECONDS_EACH} // 2;
 my $rounds = $ENV{ROUNDS} // 3;
-my $many = $ENV{DATABASES} // 50;
+my $many = $ENV{DATABASES} // 250;
 my @FOUR = map { "shop$_" } 1 .. 4;
 my @SCHEMA = (
 	'CREATE TABLE account (id int PRIMARY KEY, v int NOT NULL, filler text)',
 	"INSERT INTO account SELECT g, 0, repeat('x', 80) FROM generate_series(1, $ROWS) g", 'VACUUM ANALYZE account');
 
 # The comparison of rows runs once a day, but also after each start, and would fill this short run.
-my $CONF = "quorum.verify_rate = 0\nquorum.writers = one\n" . ($ENV{CONF} // '');
+my $CONF = "quorum.verify_rate = 0\nquorum.writers = one\n" . ($ENV{CONF} // '') . "\n";
 my $home_only = make_quorum(3, $CONF);
-my $all = make_quorum(3, "${CONF}quorum.databases = all\n");
+
+# After a kill, PostgreSQL would otherwise sync each file by itself, for minutes.
+my $all = make_quorum(3, "${CONF}quorum.databases = all\nmax_connections = 150\n"
+	  . "recovery_init_sync_method = syncfs\n");
 
 sub sql_in
 {
@@ -85,6 +89,86 @@ sub print_rates
 	printf "| %s | %.0f | %.2f |\n", $loads[$_][0], $medians[$_], $medians[$_] / $medians[0] for keys @loads;
 }
 
+# Each database gets an unlogged table, which a change of writer has to empty.
+sub create_tenants
+{
+	my @schema = (
+		'CREATE TABLE pulse (n int PRIMARY KEY)', 'INSERT INTO pulse VALUES (0)',
+		'CREATE TABLE counter (id int PRIMARY KEY, v int NOT NULL)',
+		"INSERT INTO counter SELECT g, 0 FROM generate_series(1, $TENANTS) g",
+		'CREATE UNLOGGED TABLE scratch (n int)');
+
+	sql($home_only->[0], @schema);
+	sql_in($all->[0], 'template1', @schema);
+	sql($all->[0], map { "CREATE DATABASE tenant$_" } 1 .. $many);
+	catch_up($all);
+}
+
+# The CPU time of all three servers for one commit, in microseconds. The second value leaves out
+# background work such as autovacuum, which is the same for any load, and so flatters the ratio.
+# The clients are the same for any number of databases. Without a rate they do not pause.
+sub cpu_of_commit
+{
+	my ($databases, $rate) = @_;
+	my $count = sub { sql($all->[0], $all->[0]{position}) };
+	my $cpu = sub { 1e6 * sum0(map { cpu_time($_) } @$all) };
+	my @clients = map {
+		spawn('client', qw(pgbench -n -M prepared -f count.sql -T 600 -D), "id=$_",
+			$rate ? ('-R', $rate / $TENANTS, '-L', 200) : (), '-p', $all->[0]{port},
+			'tenant' . (1 + $_ % $databases));
+	} 1 .. $TENANTS;
+
+	poll('all clients have begun', sub {
+		sql($all->[0], "SELECT count(*) FROM pg_stat_activity WHERE query ~ '^UPDATE counter'")
+		  == $TENANTS;
+	});
+
+	# The counters are read while no commit is on its way, since reading them takes a while.
+	kill 'STOP', @clients;
+	catch_up($all);
+	my ($commits, $spent, $before) = ($count->(), $cpu->(), Bench::sample($all)->{threads});
+	kill 'CONT', @clients;
+	sleep $seconds;
+	kill 'STOP', @clients;
+	catch_up($all);
+	($commits, $spent) = ($count->() - $commits, $cpu->() - $spent);
+	my $after = Bench::sample($all)->{threads};
+	my $direct = sum0(map { $after->{$_}[1] - ($before->{$_}[1] // 0) }
+		  grep { $after->{$_}[0] ne 'other' } keys %$after);
+
+	kill 'KILL', @clients;
+	waitpid $_, 0 for @clients;
+	poll('their sessions have ended', sub {
+		!sql($all->[0], "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench'");
+	});
+	return [ $spent / $commits, $direct / $commits ];
+}
+
+sub print_spread
+{
+	write_file('count.sql', "UPDATE counter SET v = v + 1 WHERE id = :id;\n");
+	print "\n| CPU of three servers for a commit, $TENANTS clients | over 8 databases, us "
+	  . "| over $TENANTS, us | ratio |\n| --- | --- | --- | --- |\n";
+	for my $rate (500, 0)
+	{
+		my %costs;
+
+		for (1 .. $rounds)
+		{
+			push @{ $costs{$_} }, cpu_of_commit($_, $rate) for 8, $TENANTS;
+		}
+		for my $i (0, 1)
+		{
+			my ($few, $spread) = map { median(map { $_->[$i] } @{ $costs{$_} }) } 8, $TENANTS;
+
+			printf "| %s, %s | %.0f | %.0f | %.2f |\n",
+			  $rate ? "$rate commits/s" : 'without a pause',
+			  $i ? 'sessions, Raft and apply workers' : 'all processes',
+			  $few, $spread, $spread / $few;
+		}
+	}
+}
+
 # Waits until a failover would work. Returns the writer, then the others.
 sub settled
 {
@@ -119,14 +203,8 @@ sub pause
 
 sub print_pauses
 {
-	my @schema = ('CREATE TABLE pulse (n int PRIMARY KEY)', 'INSERT INTO pulse VALUES (0)', 'CREATE UNLOGGED TABLE scratch (n int)');
-	my $have = sql($all->[0], "SELECT count(*) FROM pg_database WHERE datname <> 'template0'");
 	my (@one, @all);
 
-	# A take-over empties the unlogged table in each database.
-	sql($home_only->[0], @schema);
-	sql_in($all->[0], 'template1', @schema);
-	sql($all->[0], "CREATE DATABASE tenant$_") for $have + 1 .. $many;
 	for (1 .. $rounds)
 	{
 		push @one, pause($home_only, 'postgres');
@@ -140,6 +218,11 @@ sub print_pauses
 $| = 1;
 print "<!-- databases -->\n";
 print_rates();
-print_pauses() if $many > 0;
+if ($many > 0)
+{
+	create_tenants();
+	print_spread();
+	print_pauses();
+}
 print "\n<!-- end -->\n";
 stop_cluster($_) for $home_only, $all;
