@@ -125,7 +125,7 @@ release_lock(void)
 static uint32
 give_turn(ApplyWorker *to)
 {
-	/* Nobody takes the turn away, and the next holder finds no entry half applied. */
+	/* Only the holder passes the turn, and the next one finds no entry half applied. */
 	Assert(shared->holder == me);
 	Assert(to == me || !IsTransactionOrTransactionBlock());
 
