@@ -98,7 +98,7 @@ REVOKE ALL ON FUNCTION quorum._confirm_copies(bigint, integer, bigint[], text, t
 FROM PUBLIC;
 
 -- The copies that this member has to have confirmed; `rel` is the argument for quorum.verify().
--- Asynchronous tables are left out, since they are equal only while nobody writes them.
+-- Asynchronous tables are left out, since they are equal only while no session writes them.
 CREATE VIEW quorum._unconfirmed AS
 SELECT l.*, coalesce(t.table_id, CASE relkind WHEN 'm' THEN 2147483647 ELSE 0 END) AS table_id,
 	coalesce(t.relid, l.relid) AS rel

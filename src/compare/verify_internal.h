@@ -29,7 +29,7 @@ typedef struct Have
 	bool		suspect;		/* that, or marked: it has no vote */
 	List	   *sources;		/* of its unconfirmed copy (copy/unverified.h), by name */
 	uint64		copied_at;		/* the entry of that copy, or 0 */
-	bool		votes;			/* for itself, and for its kin that agrees */
+	bool		votes;			/* for itself, and for kin that agrees */
 	bool		differs;
 	List	   *different;		/* of ranges, by number */
 	char	   *repair_result;	/* of its last repair, if requested */

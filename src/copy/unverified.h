@@ -8,7 +8,7 @@
  * about the rows that it has copied:
  *
  * - quorum._lineage has the members that the rows stem from, since any source may have damage that
- *   nobody has found. Two members are "kin" if one's rows stem from the other, or both stem from a
+ *   is not found yet. Two members are "kin" if one's rows stem from the other, or both stem from a
  *   third. Kin that agrees has one vote together (compare/verify_vote.c). The copy is "confirmed",
  *   and independent from then on, when a comparison finds its rows on two members that are not kin.
  *   Agreement of all members confirms it too, since no better rows are left to be outvoted.

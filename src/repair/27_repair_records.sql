@@ -68,7 +68,7 @@ SELECT id, node_name, method, table_name, quorum._visible_detail(cause, false) A
 	coalesce('it ' || rtrim(failure, '.') || '. Remove the cause on that member, which keeps trying',
 		quorum._visible_detail(detail, outcome = 'failed')) AS detail,
 	(SELECT datname FROM pg_database
-		WHERE method = 'table' AND CASE database WHEN 0 THEN datname = current_database() ELSE oid = database END) AS database_name,
+		WHERE method <> 'rebuild' AND CASE database WHEN 0 THEN datname = current_database() ELSE oid = database END) AS database_name,
 	kept_rows, kept_in
 FROM quorum._known_repair LEFT JOIN quorum._repair_kept ON repair_id = id;
 GRANT SELECT ON quorum.repairs TO PUBLIC;

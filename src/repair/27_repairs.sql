@@ -312,7 +312,8 @@ FROM quorum._members() m CROSS JOIN quorum._repair_obstacle(m.node_id) obstacle
 CROSS JOIN LATERAL (
 	SELECT m.stopped_index IS NOT NULL OR m.node_id IN (
 		SELECT node_id FROM quorum._all_differences
-		UNION ALL SELECT node_id FROM quorum._all_schema_differences WHERE problem <> 'is invalid')
+		UNION ALL SELECT node_id FROM quorum._all_schema_differences
+		WHERE problem NOT IN ('is invalid', 'could not be copied'))
 ) f(is_faulty)
 LEFT JOIN (
 	SELECT DISTINCT ON (node_id) *, CASE method WHEN 'reindex' THEN 'given new indexes of ' || table_name
