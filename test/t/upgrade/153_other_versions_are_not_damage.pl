@@ -286,6 +286,7 @@ $c->fails_with($new, $c->join_sql($leader), '55000', qr/quorum.later .* $NEWER/,
 $_->safe_psql($db, 'SET quorum.replicate_ddl = off; SET allow_system_table_mods = on;
 	ALTER EXTENSION pg_quorum DROP TABLE quorum.later; DROP TABLE quorum.later')
   for $leader, $node, $third;
+$new->reload;    # the copy has stopped, since it kept failing for one reason
 $c->comes_to_be($new, 'SELECT role FROM quorum.status', 'follower', 'and goes on without that table');
 
 # --- messages: in a member's place, a server that refuses our protocol version ---
