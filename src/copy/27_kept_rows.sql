@@ -109,7 +109,7 @@ $$;
 
 CREATE VIEW quorum._expired_kept_set AS
 SELECT id FROM quorum._kept_set
-WHERE removed < now() - current_setting('quorum.kept_rows_retention')::interval;
+WHERE removed < now() - current_setting('quorum.kept_rows_retention', true)::interval;
 REVOKE ALL ON quorum._expired_kept_set FROM PUBLIC;
 
 CREATE FUNCTION quorum.discard_kept_rows(before timestamptz DEFAULT 'infinity') RETURNS bigint
