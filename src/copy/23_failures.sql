@@ -197,6 +197,9 @@ BEGIN
 	IF strpos(left(first, 100), object) = 0 THEN
 		tail := ', at ' || left(object, 60) || tail;
 	END IF;
+	IF octet_length(first || tail) > max_bytes THEN
+		tail := '[...]' || tail;
+	END IF;
 	WHILE octet_length(first || tail) > max_bytes AND first <> '' LOOP
 		first := left(first, -1);
 	END LOOP;

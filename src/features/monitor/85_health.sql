@@ -268,7 +268,10 @@ WITH s AS MATERIALIZED (
 			string_agg(DISTINCT 'PostgreSQL ' || coalesce((server_version / 10000)::text, 'not known'), ', ') ||
 			CASE WHEN bool_or(version <> cluster) THEN '; the cluster''s version is ' || min(cluster) ELSE '' END,
 		'Finish the upgrade: what is new can be used when all members have it.'
-	FROM m, quorum.cluster_version() cluster WHERE reachable AND version IS NOT NULL HAVING count(*) > 0
+	FROM m, quorum.cluster_version() cluster WHERE reachable AND version IS NOT NULL
+		-- A server that joins learns the cluster's version with its tables.
+		AND NOT EXISTS (SELECT FROM quorum._join_progress() WHERE phase NOT IN ('log', 'done'))
+	HAVING count(*) > 0
 	UNION ALL
 	SELECT 8, 'versions', node_name, 'critical',
 		format('runs pg_quorum %s, but the cluster''s version is %s; the other members ignore it', version, cluster),

@@ -43,6 +43,8 @@ like($c->ask($n2, 'SELECT detail FROM quorum.status'),
 $c->comes_to_be($n1, q(SELECT state, hint ~ 'pg_reload_conf' FROM quorum.health WHERE check_name = 'copy'),
 	'critical|t', 'and so does the health of another member');
 is($c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE hint ~ 'catches up by itself')), 0, 'which promises nothing');
+is($c->ask($n2, q(SELECT count(*) FROM quorum.health WHERE check_name = 'versions' AND state <> 'ok')), 0,
+	'the new server does not ask for an upgrade');
 is(($c->try_sql($n1, 'INSERT INTO place VALUES (2, ROW(2)); CREATE TABLE later ()'))[0], '', 'the writer is available');
 is($c->ask($n1, 'SELECT quorum.is_writer()'), 't', 'and says so');
 
@@ -72,7 +74,9 @@ $c->comes_to_be($n3, 'SELECT phase FROM quorum.join_progress', 'done', 'a restar
 
 # --- a rebuild that has dropped its tables ---
 
+# The next row has another OID on each member, which a comparison of the new copy would find.
 $c->settle;
+$c->wait_until('the copies are confirmed', sub { $c->copies_confirmed });
 $n1->safe_psql($db, q(CREATE ROLE gone; INSERT INTO rights SELECT makeaclitem('gone'::regrole, 10, 'SELECT', false); DROP ROLE gone));
 $c->fails_with($n3, 'SELECT quorum.rebuild()', '55000', qr/could not load the copy/, 'a rebuild fails at the same rows');
 $c->comes_to_be($n3, 'SELECT phase FROM quorum.join_progress', 'stopped', 'and stops');
