@@ -23,6 +23,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/bgwriter.h"
+#include "storage/lmgr.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
 
@@ -164,6 +165,10 @@ leave_before_drop(const Node *stmt)
 				 errmsg("the replicated tables of this server lack rows"),
 				 errdetail("They were in the middle of a table sync."),
 				 errhint("Do not use them as a copy of the cluster's.")));
+
+	/* Our workers lock the extension before its tables, so this order avoids a deadlock. */
+	LockDatabaseObject(ExtensionRelationId, get_extension_oid("pg_quorum", true), 0,
+					   AccessExclusiveLock);
 	release_tables();
 }
 

@@ -136,6 +136,8 @@ DECLARE
 	confirmed oid[] := '{}';
 	wants_round boolean := false;
 BEGIN
+	-- This locks the extension. DROP EXTENSION does that first, and then locks the tables in any order.
+	PERFORM pg_get_object_address('extension', '{pg_quorum}', '{}');
 	IF NOT EXISTS (SELECT FROM quorum._lineage WHERE due_at <= now())
 		OR NOT quorum._can_confirm()
 	THEN
