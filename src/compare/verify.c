@@ -682,9 +682,11 @@ query_large_objects(Subject *subject)
 	}
 	if (subject->have == NIL || !catalog_version_at_least(PGQ_V1_4))
 		return;
-	foreach_ptr(char *, row, internal_sql_rows("SELECT node_name, entry || ' ' || source "
-											   "FROM quorum._sources('{0}')"))
+	foreach_ptr(void, columns, internal_sql_rows("SELECT node_name, entry || ' ' || source "
+												 "FROM quorum._sources('{0}')"))
 	{
+		char	  **row = (char **) columns;
+
 		foreach_ptr(Have, have, subject->have)
 			if (strcmp(have->node_name, row[0]) == 0)
 				read_source(have, row[1]);

@@ -73,8 +73,10 @@ find_suspects(Subject *subject)
 	foreach_ptr(Have, have, subject->have)
 	{
 		have->suspect = have->unverified;
-		foreach_ptr(char *, mark, marks)
+		foreach_ptr(void, columns, marks)
 		{
+			char	  **mark = (char **) columns;
+
 			foreach_ptr(const Have, marked, subject->have)
 				have->suspect |= marked->node_id == strtoul(mark[0], NULL, 10) && (marked == have ||
 					(agree_as_kin(have, marked) && strtou64(mark[1], NULL, 10) > marked->copied_at));
