@@ -75,6 +75,13 @@ disconnect(Client *c)
 	if (c->conn)
 		PQfinish(c->conn);
 	c->conn = NULL;
+
+	/*
+	 * Only the session that has acquired a lock is promised the rows of the previous holder. The
+	 * next session gets that promise from check_fence(), as with the token of a lease.
+	 */
+	if (c->late.kind == 'k')
+		c->late.kind = 'g';
 }
 
 static bool
