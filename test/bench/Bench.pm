@@ -17,7 +17,7 @@ use Time::HiRes qw(sleep time);
 
 our @EXPORT = qw(run sql poll median read_file write_file quorum_server make_quorum make_native make_plain make_logical make_galera stop_cluster
   catch_up cpu_time replication_time own_share restart_counting instructions start_load wait_connected finish_loads take_turns load
-  sysbench galera_load);
+  order_entry sysbench galera_load);
 
 my $dir = getcwd();
 $ENV{PGHOST} = $dir;
@@ -301,6 +301,15 @@ sub own_share
 	close $in;
 	waitpid $perf, 0;
 	return (() = run(qw(perf script -i samples -F), 'ip,dso') =~ /pg_quorum\.so/g) / $ms;
+}
+
+# An application in the shape of TPC-C (order-entry/).
+sub order_entry
+{
+	my ($first_warehouse, $last_warehouse) = @_;
+
+	return join "\n", "\\set wlo $first_warehouse", "\\set whi $last_warehouse", '\set kind random(1, 100)', '\if :kind <= 45', read_file('order.sql'),
+	  '\elif :kind <= 88', read_file('pay.sql'), '\else', read_file('look.sql'), "\\endif\n";
 }
 
 # script: SQL for pgbench, or the name of a built-in one.

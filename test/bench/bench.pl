@@ -311,14 +311,6 @@ $parts{larger} = sub {
 	row_of_both('COPY of 1M rows, rows/s', 'tps', @copy);
 };
 
-# An application in the shape of TPC-C (order-entry/).
-sub order_entry
-{
-	my ($first_warehouse, $last_warehouse) = @_;
-
-	return join "\n", "\\set wlo $first_warehouse", "\\set whi $last_warehouse", '\set kind random(1, 100)', '\if :kind <= 45', read_file('order.sql'),
-	  '\elif :kind <= 88', read_file('pay.sql'), '\else', read_file('look.sql'), "\\endif\n";
-}
 my $ORDER_ENTRY = order_entry(1, 12);
 my $BULK_UPDATE = 'UPDATE stock SET quantity = quantity + 1';
 

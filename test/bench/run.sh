@@ -13,11 +13,12 @@
 #	ROUND_TRIP_MS	between the servers of part distance (60)
 #	COLD, READ_US, DOWN_SECONDS	see cold.pl
 #	DATABASES	see databases.pl
+#	CLOUD_ROWS	see cloud.pl; that part needs root
 #	CONF		more settings for the members
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='small memory writer databases members defaults reads sysbench application orders larger cold sync serial failover distance schema prepared locks'
+parts='cloud small memory writer databases members defaults reads sysbench application orders larger cold sync serial failover distance schema prepared locks'
 if [ "${BENCH:-}" = manual ]; then
 	export ROUNDS=${ROUNDS:-2} SCHEMA_TABLES=${SCHEMA_TABLES:-50} SYNC_MB=${SYNC_MB:-60} SYNC_TABLES=${SYNC_TABLES:-50}
 else
@@ -52,7 +53,7 @@ measure()
 
 scripts='serial failover patroni distance schema citus prepared shapes registers cold databases release'
 {
-	PARTS=$(sed -E "s/locks|counts|calls|${scripts// /|}//g" <<<"$parts") measure bench
+	PARTS=$(sed -E "s/cloud|locks|counts|calls|${scripts// /|}//g" <<<"$parts") measure bench
 	# by itself: counting slows every system call down
 	if [[ $parts == *calls* && $EUID = 0 ]]; then
 		command -v perf >/dev/null || install_packages linux-perf >&2
@@ -73,6 +74,15 @@ scripts='serial failover patroni distance schema citus prepared shapes registers
 	for part in $scripts; do
 		[[ ${parts/counts/serial} != *$part* ]] || PARTS=$parts measure "$part"
 	done
+	if [[ $parts == *cloud* && $EUID = 0 ]]; then
+		require_packages iproute2 >&2
+		gcc -std=gnu23 -O2 -shared -fPIC "$repo/test/bench/cloud/volume.c" -o volume.so
+		gcc -std=gnu23 -O2 "$repo/test/bench/cloud/wire.c" -o wire
+		install -m 644 "$repo/test/bench/cloud.pl" .
+		"$repo/test/bench/cloud/zones.sh" runuser -u "$server_user" -- env PATH="$bin:$PATH" perl cloud.pl || echo cloud >>failed
+	elif [[ $parts == *cloud* ]]; then
+		echo 'Part cloud is left out, since only root can create its network device.' >&2
+	fi
 	if [[ $parts == *locks* ]]; then
 		[ "${BENCH:-}" = full ] || export KINDS=${KINDS:-quorum quorum-leader redlock} SECONDS_EACH=${SECONDS_EACH:-1}
 		"$repo/test/bench/locks.sh" || echo locks >>failed
