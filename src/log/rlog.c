@@ -56,10 +56,13 @@ rlog_new(const RlogEnv *env, const char *dir, const RlogOptions *options)
 	log->files.segment_bytes &= ~UINT64_C(7);
 	log->files.meta_fd = -1;
 	log->files.spare_fd = -1;
-	log->files.buffer = malloc(WRITE_BUFFER_BYTES);
+	for (int slot = 0; slot < RLOG_MAX_ROUNDS; slot++)
+		log->files.fds[slot] = -1;
+	log->files.buffer = malloc((size_t) RLOG_MAX_ROUNDS * WRITE_BUFFER_BYTES);
 	if (options != NULL)
 		log->watch_type = options->watch_type;
 	steps_init(&log->queue);
+	steps_init(&log->undone);
 	log->health = RLOG_OK;
 	if (log->files.buffer == NULL)
 	{

@@ -9,11 +9,11 @@
  *
  * Threads: an Rlog belongs to one thread (the event loop). The only thing that
  * may run elsewhere is rlog_io_run() on an RlogIo: it touches nothing but the
- * RlogIo and the files. At most one RlogIo is in progress; what is appended
- * meanwhile goes into the next one (group commit):
+ * RlogIo and the files. What is appended while a round is in progress goes into
+ * the next one (group commit):
  *
  *		rlog_append(...);  rlog_set_hard_state(...);  rlog_truncate_suffix(...)
- *		io = rlog_io_begin(log);		-- NULL: nothing to do, or one is in progress
+ *		io = rlog_io_begin(log);		-- NULL: nothing to do, or not yet
  *		rlog_io_run(io);				-- on a pool thread: write, fdatasync
  *		rlog_io_done(log, io);			-- back on the loop: durable now
  *
@@ -21,6 +21,11 @@
  * rlog_io_begin is durable, in order: a crash in between leaves what some
  * prefix of those calls would have left. The first failed write or sync
  * poisons the log until it is reopened.
+ *
+ * Overlapping rounds. After rlog_set_overlap(), a round that only appends may
+ * begin while others of its kind are in progress. Such rounds may run in any
+ * order and at once, but the caller must end them in the order of their
+ * beginning. If one fails, the later ones fail in the same way.
  *
  * Full disk. One spare segment is kept ahead. When it cannot be made,
  * rlog_health() returns RLOG_NO_SPACE while appends still fit into the current
@@ -46,6 +51,7 @@
 
 #define RLOG_ERROR_LEN 256
 #define RLOG_RETRY_CALLS 32
+#define RLOG_MAX_ROUNDS 8		/* in progress at once */
 #define RLOG_MAX_CONF 65000		/* bytes of rlog_set_conf */
 
 typedef enum RlogStatus
@@ -215,6 +221,9 @@ extern RlogStatus rlog_truncate_prefix(Rlog *log, uint64_t index);
 
 /* Drop everything; the log then begins at index + 1, after an entry of term. */
 extern RlogStatus rlog_reset(Rlog *log, uint64_t index, uint64_t term);
+
+/* Each round then fills whole blocks. Release 1.3 takes such a log for a newer one. */
+extern void rlog_set_overlap(Rlog *log, bool overlap);
 
 extern RlogIo *rlog_io_begin(Rlog *log);
 extern void rlog_io_run(RlogIo *io);

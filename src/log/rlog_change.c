@@ -171,7 +171,8 @@ write_step(Rlog *log, Segment *segment)
 	RLOG_ASSERT(segment == last_segment(log));
 	RLOG_ASSERT(segment->first_index + segment->count == log->last_index + 1);
 
-	if (step == NULL || step->kind != STEP_WRITE || step->segment != segment)
+	if (step == NULL || step->kind != STEP_WRITE || step->segment != segment ||
+		step->records[step->nrecords - 1].kind == RECORD_PADDED)
 	{
 		step = step_new(&log->queue, STEP_WRITE);
 		if (step == NULL)
@@ -228,7 +229,6 @@ begin_segment(Rlog *log, uint64_t need)
 
 	if (segment == NULL)
 		return NULL;
-	segment->fd = -1;
 	segment->seq = log->next_seq++;
 	segment->first_index = log->last_index + 1;
 	segment->prev_term = log->last_term;
@@ -357,14 +357,14 @@ load_offsets(Rlog *log, Segment *segment)
 	{
 		RecordHeader header;
 
-		if (scan_header(&scan, at, &header) != 1 || header.kind != RECORD_ENTRY ||
+		if (scan_header(&scan, at, &header) != 1 || header.kind == RECORD_END ||
 			header.index != segment->first_index + i)
 		{
 			status = RLOG_IO_ERROR;
 			break;
 		}
 		segment->offsets[i] = (uint32_t) at;
-		at += record_bytes(header.len);
+		at = scan_next(&scan, at, &header);
 	}
 	scan_free(&scan);
 	env->close(env->ctx, fd);

@@ -73,30 +73,44 @@ file_sync(RlogFiles *files, int fd)
 	return is_no_space(rc) ? SYNC_HAD_NO_SPACE : rc;
 }
 
+/*
+ * Each slot has a descriptor of its own. Linux reports a failed write-back once
+ * to each, so with a common one, the sync of one round could take the error
+ * away from the round whose records were lost.
+ */
 int
-segment_open(RlogFiles *files, Segment *segment)
+segment_open(RlogFiles *files, Segment *segment, int slot)
 {
 	char		path[PATH_BYTES];
 
-	RLOG_ASSERT(files->active == NULL || files->active == segment);
-	RLOG_ASSERT((segment->fd >= 0) == (files->active == segment));
+	RLOG_ASSERT(slot >= 0 && slot < RLOG_MAX_ROUNDS);
 
-	if (segment->fd >= 0)
+	if (files->active != segment)
+	{
+		/* Only a round that runs alone goes on to another segment. */
+		RLOG_ASSERT(slot == 0);
+		segment_close(files, files->active);
+		files->active = segment;
+	}
+	if (files->fds[slot] >= 0)
 		return 0;
 	segment_path(files, segment->seq, path);
-	return files->env->open(files->env->ctx, path, false, true, &segment->fd);
+	return files->env->open(files->env->ctx, path, false, true, &files->fds[slot]);
 }
 
 void
 segment_close(RlogFiles *files, Segment *segment)
 {
-	RLOG_ASSERT((segment->fd >= 0) == (files->active == segment));
-
-	if (segment->fd >= 0)
-		files->env->close(files->env->ctx, segment->fd);
-	segment->fd = -1;
-	if (files->active == segment)
-		files->active = NULL;
+	if (files->active != segment)
+		return;
+	for (int slot = 0; slot < RLOG_MAX_ROUNDS; slot++)
+	{
+		RLOG_ASSERT(segment != NULL || files->fds[slot] < 0);
+		if (files->fds[slot] >= 0)
+			files->env->close(files->env->ctx, files->fds[slot]);
+		files->fds[slot] = -1;
+	}
+	files->active = NULL;
 }
 
 /*
@@ -195,7 +209,7 @@ segment_create_file(RlogFiles *files, Segment *segment)
 
 	RLOG_ASSERT(segment->seq > 0);
 	RLOG_ASSERT(segment->size > SEGMENT_HEADER_BYTES);
-	RLOG_ASSERT(segment->fd < 0);
+	RLOG_ASSERT(segment != files->active);
 
 	segment_path(files, segment->seq, path);
 	if (segment->size == files->segment_bytes)

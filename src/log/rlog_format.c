@@ -38,13 +38,14 @@
  *		6	1	type, the caller's
  *		7	1	0: an entry; 1: end of the segment, the log continues in the next
  *				(index: of the next record; no payload). Absent when less than
- *				72 bytes were left
+ *				72 bytes were left; 2: an entry, after which the log continues
+ *				at the next multiple of 4096. The bytes in between mean nothing
  *		8	4	length of the payload
  *	   12	4	CRC of the payload with its padding
  *	   16	4	generation
- *	   20	4	batch start: offset in this segment at which the group of
- *				records begins that was synced together with this one.
- *				Everything before it was durable before this was written
+ *	   20	4	batch start: everything before this offset in the segment was
+ *				durable before this record was written. It is where the oldest
+ *				batch begins that was in progress then
  *	   24	8	index
  *	   32	8	term
  *	   40  16	timestamp, opaque
@@ -117,9 +118,10 @@
  *
  * Acknowledged or not
  * -------------------
- * A batch is written, synced, acknowledged; one at a time. When the chain of
- * valid records ends at E, what lay at E was acknowledged if any of these
- * holds:
+ * A batch is written, synced and acknowledged. Several may be in progress, and
+ * reach the disk in any order, but they are acknowledged in order. So a record
+ * behind a gap proves nothing by itself. When the chain of valid records ends
+ * at E, what lay at E was acknowledged if any of these holds:
  *
  *	1. The cut lies after E (it was durable when the cut was written).
  *	2. A mark of the present generation lies after E. The mark is written after
@@ -133,9 +135,10 @@
  *	5. The commit index is not below E's index.
  *
  * Then the log is damaged. Otherwise the rest is torn and was never
- * acknowledged. Limit: damage to the last batch, when at the same time a power
- * cut took the mark, cannot be distinguished from a torn write; nothing short
- * of a second sync for each batch could. A majority has the entry in any case.
+ * acknowledged. Limit: damage to the last batch or to one that it overlapped,
+ * when at the same time a power cut took the mark, cannot be distinguished from
+ * a torn write; nothing short of a second sync for each batch could. A majority
+ * has the entry in any case.
  *
  *-------------------------------------------------------------------------
  */
@@ -219,7 +222,8 @@ record_crc(RlogPosition at, const uint8_t *bytes)
 void
 record_header_encode(const RecordHeader *header, RlogPosition at, uint8_t *bytes)
 {
-	RLOG_ASSERT(header->kind == RECORD_ENTRY || (header->kind == RECORD_END && header->len == 0));
+	RLOG_ASSERT(header->kind <= RECORD_PADDED);
+	RLOG_ASSERT(header->kind != RECORD_END || header->len == 0);
 	RLOG_ASSERT(header->len <= MAX_RECORD_BYTES);
 	RLOG_ASSERT(header->index > 0);
 	RLOG_ASSERT(header->batch_start <= at.offset);

@@ -18,6 +18,7 @@
 #define RECORD_HEADER_BYTES		72
 #define META_HEADER_BYTES		160
 #define MARK_BYTES				48
+#define BLOCK_BYTES				4096	/* what the kernel reads and flushes as one */
 
 /* of indexes and sequence numbers read from disk: counting on cannot overflow */
 #define RLOG_LIMIT				(UINT64_C(1) << 63)
@@ -55,7 +56,9 @@ typedef struct SegmentHeader
 typedef enum RecordKind
 {
 	RECORD_ENTRY = 0,
-	RECORD_END = 1				/* the log continues in the next segment */
+	RECORD_END = 1,				/* the log continues in the next segment */
+	RECORD_PADDED = 2			/* an entry; the log continues in the next
+								 * block */
 	/* higher kinds are those of a newer version */
 } RecordKind;
 
@@ -107,6 +110,15 @@ static inline uint64_t
 record_bytes(uint32_t len)
 {
 	return RECORD_HEADER_BYTES + (((uint64_t) len + 7) & ~UINT64_C(7));
+}
+
+/* The first offset from this one on at which a block begins, or the segment ends. */
+static inline uint64_t
+block_end(uint64_t offset, uint64_t segment_size)
+{
+	const uint64_t end = (offset + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
+
+	return end < segment_size ? end : segment_size;
 }
 
 extern void segment_header_encode(const SegmentHeader *header, uint8_t *bytes);

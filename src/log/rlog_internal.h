@@ -3,9 +3,10 @@
  * rlog_internal.h
  *		What the files of src/log share.
  *
- * Two threads, one rule: RlogFiles and the steps of an RlogIo belong to
- * the thread that has the RlogIo; the rest of an Rlog belongs to the loop. Of a
- * Segment the loop has all but fd; at most one is open, RlogFiles.active.
+ * RlogFiles and the steps of an RlogIo belong to the thread that has the RlogIo;
+ * the rest of an Rlog belongs to the loop. Rounds that overlap change nothing in
+ * RlogFiles but the descriptor and the buffer of their own slot, and only the
+ * oldest writes the mark. At most one segment is open, RlogFiles.active.
  *
  *-------------------------------------------------------------------------
  */
@@ -54,7 +55,6 @@ typedef struct Segment
 	uint32_t   *offsets;		/* of each; NULL: to be read from the file
 								 * again */
 	uint32_t	offsets_size;
-	int			fd;				/* pool thread; -1: not open */
 } Segment;
 
 /* ---------- steps: what a round of I/O does, in order ---------- */
@@ -121,7 +121,8 @@ typedef struct RlogFiles
 	int			spare_fd;		/* of spare.tmp, being made; -1 */
 	uint64_t	spare_done;		/* bytes of it */
 	Segment    *active;			/* written to last; no other one is kept open */
-	uint8_t    *buffer;			/* WRITE_BUFFER_BYTES */
+	int			fds[RLOG_MAX_ROUNDS];	/* of that segment, by slot; -1 */
+	uint8_t    *buffer;			/* WRITE_BUFFER_BYTES for each slot */
 } RlogFiles;
 
 struct RlogIo
@@ -129,6 +130,11 @@ struct RlogIo
 	RlogFiles  *files;
 	StepQueue	todo;
 	StepQueue	done;
+	int			slot;			/* its place in Rlog.rounds */
+	uint64_t	start;			/* its offset if the next round may overlap
+								 * it, else 0 */
+	uint64_t	overlapped;		/* the start of the oldest round in progress
+								 * when it began, or 0 */
 	uint64_t	commit;
 	bool		make_spare;
 	bool		spare_failed;	/* for lack of space */
@@ -159,8 +165,11 @@ struct Rlog
 	size_t		nwatched;
 	size_t		watched_size;
 	StepQueue	queue;			/* not handed out yet */
-	RlogIo		round;
-	RlogIo	   *io;				/* &round, while it is out */
+	StepQueue	undone;			/* of failed rounds, until the last is back */
+	RlogIo		rounds[RLOG_MAX_ROUNDS];	/* a ring */
+	int			oldest_round;
+	int			nrounds;		/* in progress */
+	bool		overlap;		/* see rlog_set_overlap() */
 	RlogStatus	health;
 	char		health_text[RLOG_ERROR_LEN];
 	bool		blocked;		/* the head of queue did not fit on the disk */
@@ -193,6 +202,7 @@ extern bool array_grow(void *array, size_t *size, size_t need, size_t element);
 extern void segment_free(Segment *segment);
 extern void steps_init(StepQueue *queue);
 extern void steps_push(StepQueue *queue, Step *step);
+extern void steps_move(StepQueue *to, StepQueue *from);	/* to the end */
 extern Step *steps_tail(const StepQueue *queue);
 extern Step *step_new(StepQueue *queue, StepKind kind);
 extern void step_free(Step *step);	/* releases payloads */
@@ -208,7 +218,7 @@ extern bool is_no_space(int rc);
 
 /* As fdatasync, but want of space comes back as SYNC_HAD_NO_SPACE. */
 extern int	file_sync(RlogFiles *files, int fd);
-extern int	segment_open(RlogFiles *files, Segment *segment);
+extern int	segment_open(RlogFiles *files, Segment *segment, int slot);
 extern void segment_close(RlogFiles *files, Segment *segment);
 
 /* One slice of the spare (or all of it); 0 or -errno. */
@@ -250,6 +260,9 @@ extern int	scan_bytes(Scan *scan, uint64_t offset, size_t len, const uint8_t **b
 
 /* 1: a record header that fits; 0: none; else -errno */
 extern int	scan_header(Scan *scan, uint64_t offset, RecordHeader *header);
+
+/* Where the record after this entry begins. */
+extern uint64_t scan_next(const Scan *scan, uint64_t offset, const RecordHeader *header);
 
 /* 1: payload is good; 0: not; else -errno. copy may be NULL. */
 extern int	scan_payload(Scan *scan, uint64_t offset, const RecordHeader *header, uint8_t *copy);

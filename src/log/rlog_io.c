@@ -7,6 +7,10 @@
  * next one begins. That is what makes a crash leave a prefix of the calls. The
  * common round is one step, STEP_WRITE: one or a few writes and one fdatasync.
  *
+ * Only such common rounds overlap. Each ends its last block, so that no two of
+ * them write the same page, which the kernel would flush twice in a row. After a
+ * crash, the log ends before the first round that is missing.
+ *
  *-------------------------------------------------------------------------
  */
 #include "log/rlog_internal.h"
@@ -16,10 +20,14 @@
 
 /* ---------- on the pool thread ---------- */
 
+static const uint8_t zeros[BLOCK_BYTES];
+
 typedef struct Writer
 {
 	RlogFiles  *files;
 	int			fd;
+	uint8_t    *buffer;
+	uint64_t	batch_start;	/* for the headers of the records */
 	uint64_t	at;				/* where buffer[0] goes */
 	size_t		used;
 } Writer;
@@ -34,7 +42,7 @@ writer_flush(Writer *w)
 	RLOG_ASSERT(w->used <= WRITE_BUFFER_BYTES);
 
 	if (w->used > 0)
-		rc = env->pwrite(env->ctx, w->fd, w->files->buffer, w->used, w->at);
+		rc = env->pwrite(env->ctx, w->fd, w->buffer, w->used, w->at);
 	w->at += w->used;
 	w->used = 0;
 	return rc;
@@ -64,7 +72,7 @@ writer_put(Writer *w, const void *data, size_t len)
 		return rc;
 	}
 	if (len > 0)
-		memcpy(w->files->buffer + w->used, data, len);
+		memcpy(w->buffer + w->used, data, len);
 	w->used += len;
 	RLOG_ASSERT(w->used <= WRITE_BUFFER_BYTES);
 	return 0;
@@ -95,7 +103,6 @@ write_segment_header(Writer *w, const Segment *segment)
 static int
 write_record(Writer *w, const Step *step, const StepRecord *item)
 {
-	static const uint8_t zeros[8] = {0};
 	const RlogRecord *record = &item->record;
 	RlogPosition at = {step->segment->seq, item->offset};
 	RecordHeader header = {
@@ -104,7 +111,7 @@ write_record(Writer *w, const Step *step, const StepRecord *item)
 		.len = record->len,
 		.payload_crc = record_payload_crc(record->data, record->len),
 		.generation = step->generation,
-		.batch_start = (uint32_t) step->start,
+		.batch_start = (uint32_t) w->batch_start,
 		.index = record->index,
 		.term = record->term,
 	};
@@ -131,10 +138,33 @@ write_record(Writer *w, const Step *step, const StepRecord *item)
 	return rc;
 }
 
+/* Say in the mark that this step, and so all before it, is durable. */
+static int
+write_mark(const RlogIo *io, const Step *step)
+{
+	const RlogMark mark = {
+		.generation = step->generation,
+		.position = {step->segment->seq, step->end},
+		.index = step->last_index,
+		.commit = io->commit < step->last_index ? io->commit : step->last_index,
+	};
+
+	RLOG_ASSERT(step->kind == STEP_WRITE);
+
+	return step->end > step->start ? mark_write(io->files, &mark) : 0;
+}
+
 static int
 run_write(RlogIo *io, Step *step)
 {
-	Writer		w = {.files = io->files,.at = step->start};
+	Writer		w = {
+		.files = io->files,
+		.buffer = io->files->buffer + (size_t) io->slot * WRITE_BUFFER_BYTES,
+		.batch_start = io->overlapped != 0 ? io->overlapped : step->start,
+		.at = step->start == SEGMENT_HEADER_BYTES ? 0 : step->start,
+	};
+	const uint64_t begun_blocks_end = block_end(w.at, step->segment->size);
+	uint64_t	end;
 	int			rc;
 
 	RLOG_ASSERT(step->kind == STEP_WRITE);
@@ -142,41 +172,33 @@ run_write(RlogIo *io, Step *step)
 	RLOG_ASSERT(step->start >= SEGMENT_HEADER_BYTES && step->start <= step->end);
 	RLOG_ASSERT(step->nrecords > 0);
 	RLOG_ASSERT(step->records[0].offset == step->start);
+	/* A round that overlaps shares no block with the one before it. */
+	RLOG_ASSERT(io->overlapped == 0 || step->start % BLOCK_BYTES == 0);
 
-	if (io->files->active != NULL && io->files->active != step->segment)
-		segment_close(io->files, io->files->active);
-	rc = segment_open(io->files, step->segment);
+	rc = segment_open(io->files, step->segment, io->slot);
 	if (rc != 0)
 		return rc;
-	io->files->active = step->segment;
-	w.fd = step->segment->fd;
+	w.fd = io->files->fds[io->slot];
 	if (step->start == SEGMENT_HEADER_BYTES)
-	{
-		w.at = 0;
 		rc = write_segment_header(&w, step->segment);
-	}
 	for (size_t i = 0; rc == 0 && i < step->nrecords; i++)
 		rc = write_record(&w, step, &step->records[i]);
+
+	/* The kernel would first read a block that is not cached, unless we write all of it. */
+	end = w.at + w.used;
+	if (rc == 0 && end > begun_blocks_end)
+		rc = writer_put(&w, zeros, block_end(end, step->segment->size) - end);
 	if (rc == 0)
 		rc = writer_flush(&w);
 	if (rc != 0)
 		return rc;
 	RLOG_ASSERT(w.used == 0);
-	RLOG_ASSERT(w.at == step->end || w.at == step->end + RECORD_HEADER_BYTES);
+	RLOG_ASSERT(end <= step->end || end == step->end + RECORD_HEADER_BYTES);
 	rc = file_sync(io->files, w.fd);
-	if (rc != 0)
-		return rc;
-	if (step->end > step->start)
-	{
-		RlogMark	mark = {
-			.generation = step->generation,
-			.position = {step->segment->seq, step->end},
-			.index = step->last_index,
-			.commit = io->commit < step->last_index ? io->commit : step->last_index,
-		};
 
-		rc = mark_write(io->files, &mark);
-	}
+	/* Otherwise earlier rounds may still fail, and rlog_io_done() writes the mark. */
+	if (rc == 0 && io->overlapped == 0)
+		rc = write_mark(io, step);
 	return rc;
 }
 
@@ -274,14 +296,59 @@ rlog_io_run(RlogIo *io)
 
 /* ---------- on the loop ---------- */
 
+void
+rlog_set_overlap(Rlog *log, bool overlap)
+{
+	log->overlap = overlap;
+}
+
+static RlogIo *
+round_at(Rlog *log, int age)
+{
+	RLOG_ASSERT(age >= 0 && age < RLOG_MAX_ROUNDS);
+
+	return &log->rounds[(log->oldest_round + age) % RLOG_MAX_ROUNDS];
+}
+
+/* Would the next round only add records to the open segment? No other round may run alone now. */
+static bool
+only_appends(const Rlog *log)
+{
+	const Step *step = log->queue.head;
+
+	RLOG_ASSERT(log->nrounds == 0 || log->files.active != NULL);
+	RLOG_ASSERT(!log->blocked || log->health != RLOG_OK);
+
+	return step != NULL && step->next == NULL && step->kind == STEP_WRITE &&
+		step->segment == log->files.active && log->health == RLOG_OK && !log->spare_wanted;
+}
+
+/* Lets whatever is appended after the queued records begin a new block. */
+static void
+end_block(Rlog *log)
+{
+	Step	   *step = steps_tail(&log->queue);
+	Segment    *segment = step->segment;
+
+	RLOG_ASSERT(step->generation == log->meta.generation);
+	RLOG_ASSERT(step->end == segment->end);
+	RLOG_ASSERT(step->records[step->nrecords - 1].kind != RECORD_END);
+
+	step->records[step->nrecords - 1].kind = RECORD_PADDED;
+	step->end = segment->end = block_end(segment->end, segment->size);
+}
+
 RlogIo *
 rlog_io_begin(Rlog *log)
 {
-	RlogIo	   *io = &log->round;
+	RlogIo	   *io;
 	bool		attempt = true;
 
-	if (log->io != NULL || log->health == RLOG_IO_ERROR)
+	if (log->health == RLOG_IO_ERROR || log->nrounds == RLOG_MAX_ROUNDS)
 		return NULL;
+	if (log->nrounds > 0 && (round_at(log, log->nrounds - 1)->start == 0 || !only_appends(log)))
+		return NULL;
+	RLOG_ASSERT(log->undone.head == NULL);
 	RLOG_ASSERT(!log->blocked || log->queue.head != NULL);
 	RLOG_ASSERT(log->queue.head != NULL || log->pending_cuts == 0);
 	RLOG_ASSERT(log->queue.head != NULL || log->durable_index == log->last_index);
@@ -293,10 +360,18 @@ rlog_io_begin(Rlog *log)
 	}
 	if (log->queue.head == NULL && !(log->spare_wanted && attempt))
 		return NULL;
+	io = round_at(log, log->nrounds);
 	memset(io, 0, sizeof(*io));
 	if (attempt)
 		log->begin_calls = 0;
 	io->files = &log->files;
+	io->slot = (int) (io - log->rounds);
+	io->overlapped = round_at(log, 0)->start;
+	if (log->overlap && only_appends(log))
+	{
+		end_block(log);
+		io->start = log->queue.head->start;
+	}
 	io->make_spare = attempt;
 	io->commit = log->meta.commit;
 	/* a reset's commit index is not that of the entries queued before it */
@@ -304,30 +379,33 @@ rlog_io_begin(Rlog *log)
 		io->commit = log->durable_cap;
 	io->status = RLOG_OK;
 	steps_init(&io->done);
-	io->todo = log->queue;
-	if (io->todo.head == NULL)
-		steps_init(&io->todo);
-	steps_init(&log->queue);
-	log->io = io;
-	RLOG_ASSERT(io->todo.tail != &log->queue.head);
+	steps_init(&io->todo);
+	steps_move(&io->todo, &log->queue);
+	log->nrounds++;
+	RLOG_ASSERT((io->overlapped != 0) == (log->nrounds > 1));
 	return io;
 }
 
-/* Put what was not done back in front of what was queued meanwhile. */
+/* A round that overlapped others counts only if they have all succeeded. */
 static void
-rlog_io_requeue(Rlog *log, RlogIo *io)
+judge_overlapping(Rlog *log, RlogIo *io)
 {
-	RLOG_ASSERT(log->io == NULL);
+	int			rc;
 
-	if (io->todo.head == NULL)
-		return;
-	RLOG_ASSERT(*io->todo.tail == NULL);
-	*io->todo.tail = log->queue.head;
-	if (log->queue.head == NULL)
-		log->queue.tail = io->todo.tail;
-	log->queue.head = io->todo.head;
-	steps_init(&io->todo);
-	RLOG_ASSERT(*log->queue.tail == NULL);
+	RLOG_ASSERT(io->status == RLOG_OK);
+	RLOG_ASSERT(io->todo.head == NULL);
+	RLOG_ASSERT(io->done.head->next == NULL);
+	RLOG_ASSERT(io->overlapped <= io->done.head->start);
+
+	if (log->health != RLOG_OK)
+	{
+		io->status = log->health;
+		fail(io->error, "%s", log->health_text);
+	}
+	else if ((rc = write_mark(io, io->done.head)) != 0)
+		set_error(io, rc, "write records of");
+	if (io->status != RLOG_OK)
+		steps_move(&io->todo, &io->done);
 }
 
 /*
@@ -367,13 +445,18 @@ set_health(Rlog *log, RlogStatus health, const char *text)
 RlogStatus
 rlog_io_done(Rlog *log, RlogIo *io)
 {
-	RlogStatus	status = io->status;
+	RlogStatus	status;
 
-	RLOG_ASSERT(log->io == io);
-	RLOG_ASSERT(io->files == &log->files);
+	RLOG_ASSERT(log->nrounds > 0);
+	RLOG_ASSERT(io == round_at(log, 0));
+
+	/* A round that runs alone always has slot 0. */
+	log->nrounds--;
+	log->oldest_round = log->nrounds > 0 ? round_at(log, 1)->slot : 0;
+	if (io->overlapped != 0 && io->done.head != NULL)
+		judge_overlapping(log, io);
+	status = io->status;
 	RLOG_ASSERT(status != RLOG_NO_SPACE || io->todo.head != NULL);
-
-	log->io = NULL;
 	for (const Step *step = io->done.head; step != NULL; step = step->next)
 		count_done(log, step);
 	log->blocked = status == RLOG_NO_SPACE;
@@ -388,7 +471,14 @@ rlog_io_done(Rlog *log, RlogIo *io)
 		set_health(log, RLOG_NO_SPACE, io->error);
 	else if (!log->blocked && !log->spare_failed)
 		set_health(log, RLOG_OK, "");
-	rlog_io_requeue(log, io);
+
+	/* What was not done goes back in front of what was queued meanwhile. */
+	steps_move(&log->undone, &io->todo);
+	if (log->nrounds == 0)
+	{
+		steps_move(&log->undone, &log->queue);
+		steps_move(&log->queue, &log->undone);
+	}
 	steps_free(&io->done);
 	RLOG_ASSERT(status == RLOG_OK || log->health != RLOG_OK);
 	return status;
@@ -397,7 +487,7 @@ rlog_io_done(Rlog *log, RlogIo *io)
 bool
 rlog_io_busy(const Rlog *log)
 {
-	return log->io != NULL;
+	return log->nrounds > 0;
 }
 
 RlogStatus

@@ -264,12 +264,12 @@ is_next_record(Recovery *r, Scan *scan, uint64_t at, RecordHeader *header)
 	if (header->generation > meta->generation ||
 		(!position_before(place, meta->cut) && header->generation != meta->generation))
 		return 0;
-	if (header->kind > RECORD_END)
+	if (header->kind > RECORD_PADDED)
 	{
 		r->newer_seq = scan->seq;
 		return 0;
 	}
-	if (header->generation == meta->generation && header->kind == RECORD_ENTRY)
+	if (header->generation == meta->generation && header->kind != RECORD_END)
 		r->torn = true;			/* unless it turns out to be whole */
 	if (header->index != log->last_index + 1)
 		return 0;
@@ -354,13 +354,13 @@ follow_records(Recovery *r, Segment *segment, Scan *scan, RlogStatus *status)
 		r->torn = false;
 		if (header.kind == RECORD_END)
 			return LINK_CONTINUES;
-		if (!rlog_note_record(log, segment, at, at + record_bytes(header.len), header.index,
+		if (!rlog_note_record(log, segment, at, scan_next(scan, at, &header), header.index,
 							  header.term, header.type))
 		{
 			*status = RLOG_NO_MEMORY;
 			return LINK_FAILED;
 		}
-		at += record_bytes(header.len);
+		at = segment->end;
 	}
 	if (scan->unreadable)
 		r->evidence = "the disk cannot read what lies there";
@@ -419,7 +419,6 @@ follow_segment(Recovery *r, uint64_t seq, RlogStatus *status)
 		}
 		else
 		{
-			segment->fd = -1;
 			segment->seq = seq;
 			segment->first_index = header.first_index;
 			segment->prev_term = header.prev_term;
@@ -517,7 +516,7 @@ look_into_lost_segment(Recovery *r, uint64_t seq)
 
 			if (rc < 0)
 				break;
-			if (rc == 1 && header.kind == RECORD_ENTRY && header.index > r->known_index)
+			if (rc == 1 && header.kind != RECORD_END && header.index > r->known_index)
 				r->known_index = header.index;
 			at += rc == 1 ? record_bytes(header.len) : 8;
 		}
@@ -627,7 +626,7 @@ write_meta(Recovery *r)
 	int			rc;
 
 	/* bypasses the queue of steps */
-	RLOG_ASSERT(log->io == NULL);
+	RLOG_ASSERT(log->nrounds == 0);
 	RLOG_ASSERT(log->queue.head == NULL);
 
 	if (bytes == NULL)
@@ -861,13 +860,13 @@ rlog_close(Rlog *log)
 {
 	RlogFiles  *files = &log->files;
 
-	RLOG_ASSERT(log->io == NULL);
+	RLOG_ASSERT(log->nrounds == 0);
+	RLOG_ASSERT(log->undone.head == NULL);
 	/* after a clean end nothing of the last batch can pass for torn */
 	if (files->meta_fd >= 0 && files->mark_dirty && log->health != RLOG_IO_ERROR)
 		(void) file_sync(files, files->meta_fd);
 	/* it may be among those that were to be dropped */
-	if (files->active != NULL)
-		segment_close(files, files->active);
+	segment_close(files, files->active);
 	steps_free(&log->queue);
 	for (size_t i = 0; i < log->nsegments; i++)
 		segment_free(log->segments[i]);

@@ -250,9 +250,9 @@ walk_to(RlogReader *r, uint64_t index, RecordHeader *header)
 		rc = scan_header(&r->scan, r->at, header);
 		if (rc != 1)
 			return rc;
-		if (header->kind > RECORD_END)
+		if (header->kind > RECORD_PADDED)
 			return FOUND_NEWER;
-		if (header->kind != RECORD_ENTRY || header->index != r->next_index)
+		if (header->kind == RECORD_END || header->index != r->next_index)
 			return 0;
 
 		/*
@@ -265,7 +265,7 @@ walk_to(RlogReader *r, uint64_t index, RecordHeader *header)
 		r->generation = header->generation;
 		if (header->index == index)
 			return 1;
-		r->at += record_bytes(header->len);
+		r->at = scan_next(&r->scan, r->at, header);
 		r->next_index++;
 	}
 }
@@ -274,7 +274,7 @@ static RlogStatus
 load_payload(RlogReader *r, const RecordHeader *header, int *found)
 {
 	RLOG_ASSERT(r->is_open);
-	RLOG_ASSERT(header->kind == RECORD_ENTRY);
+	RLOG_ASSERT(header->kind != RECORD_END);
 	RLOG_ASSERT(header->index == r->next_index);
 	RLOG_ASSERT((r->payload == NULL) == (r->payload_size == 0));
 
@@ -376,7 +376,7 @@ reader_read(RlogReader *r, uint64_t index, uint64_t limit, bool with_data, RlogR
 	if (!with_data)
 		return RLOG_OK;			/* the reader stays at this record */
 	rec->data = header.len > 0 ? r->payload : NULL;
-	r->at += record_bytes(header.len);
+	r->at = scan_next(&r->scan, r->at, &header);
 	r->next_index = index + 1;
 	RLOG_ASSERT(r->at <= r->scan.size);
 	return RLOG_OK;

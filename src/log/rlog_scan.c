@@ -135,6 +135,17 @@ scan_header(Scan *scan, uint64_t offset, RecordHeader *header)
 	return record_bytes(header->len) <= scan->size - offset;
 }
 
+uint64_t
+scan_next(const Scan *scan, uint64_t offset, const RecordHeader *header)
+{
+	const uint64_t end = offset + record_bytes(header->len);
+
+	/* scan_header() has accepted the length */
+	RLOG_ASSERT(end <= scan->size);
+
+	return header->kind == RECORD_PADDED ? block_end(end, scan->size) : end;
+}
+
 int
 scan_payload(Scan *scan, uint64_t offset, const RecordHeader *header, uint8_t *copy)
 {
@@ -145,7 +156,7 @@ scan_payload(Scan *scan, uint64_t offset, const RecordHeader *header, uint8_t *c
 
 	/* scan_header() has accepted the length */
 	RLOG_ASSERT(end <= scan->size);
-	RLOG_ASSERT(header->kind == RECORD_ENTRY);
+	RLOG_ASSERT(header->kind != RECORD_END);
 
 	while (at < end)
 	{

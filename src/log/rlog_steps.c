@@ -27,6 +27,19 @@ steps_push(StepQueue *queue, Step *step)
 	queue->tail = &step->next;
 }
 
+void
+steps_move(StepQueue *to, StepQueue *from)
+{
+	RLOG_ASSERT(*to->tail == NULL);
+	RLOG_ASSERT(*from->tail == NULL);
+
+	if (from->head == NULL)
+		return;
+	*to->tail = from->head;
+	to->tail = from->tail;
+	steps_init(from);
+}
+
 Step *
 steps_tail(const StepQueue *queue)
 {
@@ -87,7 +100,6 @@ steps_free(StepQueue *queue)
 void
 segment_free(Segment *segment)
 {
-	RLOG_ASSERT(segment->fd < 0);
 	free(segment->offsets);
 	free(segment);
 }

@@ -168,6 +168,7 @@ typedef struct SimOptions
 	int64_t		delay_max_us;
 	int64_t		disk_min_us;
 	int64_t		disk_max_us;
+	bool		overlap;		/* most rounds of log I/O let the next one overlap */
 	uint32_t	loss_ppm;
 	uint32_t	duplicate_ppm;
 	uint32_t	flip_ppm;
@@ -245,6 +246,16 @@ typedef struct SimBatch
 	uint64_t	conf_index;		/* of the configuration that is saved with it */
 } SimBatch;
 
+/* A round of log I/O in progress. */
+typedef struct SimRound
+{
+	RlogIo	   *io;
+	SimBatch	batch;
+	uint64_t	from;			/* the durable end of the log when it began */
+	bool		is_running;		/* a thread has taken it */
+	bool		is_back;		/* the loop has heard that it has run */
+} SimRound;
+
 /* A proposal that came in here and that a client waits for. */
 typedef struct SimProposal
 {
@@ -298,9 +309,10 @@ struct SimNode
 	Rlog	   *log;
 	RlogReader *load_reader;
 	RlogReader *apply_reader;
-	RlogIo	   *io;
 	SimBatch	next;			/* since the last rlog_io_begin */
-	SimBatch	flying;			/* with the RlogIo that is out */
+	SimRound	rounds[RLOG_MAX_ROUNDS];	/* a ring, by their numbers */
+	uint64_t	rounds_begun;
+	uint64_t	rounds_done;
 	uint64_t	published;		/* committed and durable here, may be applied */
 	uint64_t	conf_saved;		/* index of the configuration known to be durable */
 	int64_t		wake_at_us;
@@ -314,7 +326,7 @@ struct SimNode
 	SimShadow	appended;
 	SimShadow	durable;
 	SimChanges	unsettled;		/* under way when the process ended */
-	uint64_t	batch_from;		/* durable end before the newest batch that wrote entries */
+	uint64_t	batch_from;		/* durable end when the newest batch that wrote entries began */
 	bool		lost_power;		/* the last time it stopped */
 	RaftHardState durable_hard;
 	RaftHardState hard;			/* last handed to the log */
@@ -536,6 +548,7 @@ extern void sim_entry_from_record(RaftEntry *entry, const RlogRecord *record);
 
 /* sim_ready.c: what the Raft worker does with the core's output */
 extern void sim_node_drain(SimNode *node);
+extern void sim_node_overtake(SimNode *node);
 extern void sim_node_event(SimNode *node, SimEvent *event);
 extern void sim_batch_clear(SimBatch *batch);
 extern RaftTimestamp sim_next_stamp(SimWorld *world);

@@ -294,6 +294,7 @@ sim_disk_open(SimDisk *disk, const char *name, bool create)
 		if (disk->open_files[fd] == NULL)
 		{
 			disk->open_files[fd] = inode;
+			disk->known_failures[fd] = inode->failed_syncs;
 			inode->references++;
 			return fd;
 		}
@@ -441,6 +442,11 @@ sim_disk_sync_end(SimDisk *disk, int fd, uint64_t seq)
 		disk->fail_next_sync = false;
 		disk->errors_given++;
 		inode_drop_pending(inode);
+		inode->failed_syncs++;
+	}
+	if (disk->known_failures[fd] != inode->failed_syncs)
+	{
+		disk->known_failures[fd] = inode->failed_syncs;
 		return -EIO;
 	}
 	disk->syncs++;

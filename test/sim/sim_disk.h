@@ -12,6 +12,9 @@
  * and unlink are journalled in order and a crash keeps some prefix of what no
  * directory sync has covered.
  *
+ * A sync that fails loses the pending writes of its file. As on Linux, each
+ * descriptor that was open at that time reports the failure once.
+ *
  * A frozen disk belongs to a process that is dead but has not returned yet: it
  * accepts everything and keeps nothing. That is how a crash can be put between
  * any two effects of the code under test.
@@ -52,6 +55,7 @@ typedef struct SimInode
 	size_t		durable_capacity;
 	SimWrite   *pending;		/* oldest first */
 	SimWrite  **pending_tail;
+	uint64_t	failed_syncs;
 } SimInode;
 
 typedef struct SimName
@@ -89,6 +93,7 @@ typedef struct SimDisk
 	SimJournal *journal;
 	SimJournal **journal_tail;
 	SimInode   *open_files[SIM_MAX_FILES];
+	uint64_t	known_failures[SIM_MAX_FILES];	/* failed_syncs, as each knows it */
 	uint64_t	write_seq;		/* of the newest write */
 	bool		frozen;
 

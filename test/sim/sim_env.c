@@ -72,6 +72,7 @@ env_fdatasync(void *ctx, int fd)
 {
 	SimNode    *node = ctx;
 
+	sim_node_overtake(node);
 	(void) sim_effect(node, "fdatasync");
 	return sim_disk_sync(&node->disk, fd);
 }

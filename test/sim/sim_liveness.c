@@ -163,7 +163,7 @@ unfinished(SimWorld *world)
 			return "a member lags";
 		if (node->applied.index != last)
 			return "a member has not applied all";
-		if (node->next.wanted || node->io != NULL)
+		if (node->next.wanted || node->rounds_done < node->rounds_begun)
 			return "a member still writes";
 		if (raft_leader(node->raft) != leader->id)
 			return "a member does not know the leader";

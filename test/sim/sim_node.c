@@ -548,15 +548,16 @@ sim_node_stop(SimNode *node, bool power_cut)
 	if (node->raft != NULL)
 		raft_free(node->raft);
 	node->raft = NULL;
-	if (node->io != NULL)
+	for (; node->rounds_done < node->rounds_begun; node->rounds_done++)
 	{
-		(void) rlog_io_done(node->log, node->io);
-		node->io = NULL;
+		SimRound   *round = &node->rounds[node->rounds_done % RLOG_MAX_ROUNDS];
+
+		(void) rlog_io_done(node->log, round->io);
+		sim_changes_move(&node->unsettled, &round->batch.changes);
+		sim_batch_clear(&round->batch);
 	}
 	close_files(node);
-	sim_changes_move(&node->unsettled, &node->flying.changes);
 	sim_changes_move(&node->unsettled, &node->next.changes);
-	sim_batch_clear(&node->flying);
 	sim_batch_clear(&node->next);
 	sim_db_crash(node);
 	sim_disk_crash(&node->disk, !power_cut);
@@ -622,17 +623,17 @@ sim_node_vacate(SimNode *node)
 void
 sim_node_free(SimNode *node)
 {
-	SimBatch   *batches[2] = {&node->flying, &node->next};
-
 	if (node->up)
 	{
 		node->lost = true;
 		sim_node_stop(node, false);
 	}
-	for (int i = 0; i < 2; i++)
+	for (int i = 0; i <= RLOG_MAX_ROUNDS; i++)
 	{
-		free(batches[i]->msgs);
-		sim_changes_free(&batches[i]->changes);
+		SimBatch   *batch = i < RLOG_MAX_ROUNDS ? &node->rounds[i].batch : &node->next;
+
+		free(batch->msgs);
+		sim_changes_free(&batch->changes);
 	}
 	sim_shadow_free(&node->durable);
 	sim_shadow_free(&node->appended);

@@ -100,6 +100,9 @@ sim_options_draw(SimOptions *o, SimRand *rand)
 	o->disk_min_us = (int64_t) BETWEEN(20, 500);
 	o->disk_max_us = o->disk_min_us + (int64_t) BETWEEN(100, ONE_IN(4) ? 50000 : 3000);
 	draw_sizes(o, rand);
+	o->overlap = o->disk_max_us % 3 == 0;	/* a draw would change all runs */
+	if (o->overlap)
+		o->segment_bytes *= 8;	/* such a round fills a block */
 	draw_faults(o, rand);
 	o->clients = (int) BETWEEN(1, SIM_MAX_CLIENTS);
 	o->client_gap_us = (int64_t) BETWEEN(500, 50000);
@@ -117,7 +120,7 @@ sim_options_print(const SimOptions *o, FILE *out)
 	fprintf(out, "voters %d machines %d election %ld ms heartbeat %ld ms delay %ld..%ld us "
 			"disk %ld..%ld us\nloss %u dup %u flip %u ppm%s faults %05x every %ld ms, "
 			"effect crash %u ppm\nsegment %lu message %u inflight %u/%lu uncommitted %lu cache "
-			"%lu apply %u keep %lu\nclients %d every %ld us payload %u operator %ld ms%s%s%s%s%s "
+			"%lu apply %u keep %lu\nclients %d every %ld us payload %u operator %ld ms%s%s%s%s%s%s "
 			"drift %d ppm\n",
 			o->voters, o->machines, (long) (o->election_timeout_us / SIM_MS),
 			(long) (o->heartbeat_interval_us / SIM_MS), (long) o->delay_min_us,
@@ -131,5 +134,5 @@ sim_options_print(const SimOptions *o, FILE *out)
 			o->payload_max, (long) (o->operator_gap_us / SIM_MS),
 			o->membership ? " membership" : "", o->compaction ? " compaction" : "",
 			o->lease_reads ? " leases" : "", o->early_commit ? " early commit" : "",
-			o->kinds ? " kinds" : "", o->drift_ppm);
+			o->kinds ? " kinds" : "", o->overlap ? " overlap" : "", o->drift_ppm);
 }

@@ -2,12 +2,13 @@
  *
  * sim_ready.c
  *		What the Raft worker does: inputs to the core, its output to log,
- *		network and database, one round of log I/O at a time.
+ *		network and database.
  *
  * It follows src/node/raft_worker/ready.c and log_io.c in the order of effects:
  * messages at once, then reset, truncation, entries and hard state to the log,
  * what must wait into the batch. Every message and every change of a file is a
- * point where the process may die.
+ * point where the process may die. Rounds of log I/O that overlap run in any
+ * order, also one within the sync of another.
  *
  *-------------------------------------------------------------------------
  */
@@ -18,6 +19,9 @@
 #include <string.h>
 
 #define DRAIN_LIMIT 10000
+
+/* In place of a round's number: the next attempt on a full disk is due. */
+#define ONLY_A_TIMER UINT64_MAX
 
 RaftTimestamp
 sim_next_stamp(SimWorld *world)
@@ -74,12 +78,10 @@ send_one(SimNode *node, RaftMsg *msg)
 	raft_msg_free(msg);
 }
 
-/* Everything that this batch waited for is durable. */
+/* Everything that this batch waited for is durable. The log's durable end was `before` at its beginning. */
 static void
-batch_done(SimNode *node, SimBatch *batch)
+batch_done(SimNode *node, SimBatch *batch, uint64_t before)
 {
-	uint64_t	before = sim_shadow_last(&node->durable);
-
 	for (size_t i = 0; i < batch->changes.count; i++)
 	{
 		const SimChange *change = &batch->changes.items[i];
@@ -114,69 +116,113 @@ disk_delay(SimNode *node)
 								 (uint64_t) o->disk_max_us);
 }
 
+static SimRound *
+round_of(SimNode *node, uint64_t number)
+{
+	return &node->rounds[number % RLOG_MAX_ROUNDS];
+}
+
 /* True: something became durable at once, so the core has more to say. */
 static bool
 io_start(SimNode *node)
 {
+	const bool	is_busy = node->rounds_done < node->rounds_begun;
+	RlogIo	   *io = NULL;
+	SimRound   *round;
 	SimBatch	batch;
-
 	bool		full;
 
-	if (node->dying || node->io != NULL)
+	if (node->dying)
 		return false;
 	/* for want of space nothing may be written: the log tries every so many calls */
 	full = rlog_health(node->log, NULL) == RLOG_NO_SPACE;
 	if (!node->next.wanted && !full)
 		return false;
+	if (node->world->options.overlap)
+		rlog_set_overlap(node->log, sim_below(&node->world->rand, 8) > 0);
 	if (node->next.writes || full)
-		node->io = rlog_io_begin(node->log);
-	if (node->io == NULL && !node->next.wanted)
+		io = rlog_io_begin(node->log);
+	if (io == NULL && (is_busy || !node->next.wanted))
 		return false;
-	if (node->next.writes && node->io == NULL)
+	if (node->next.writes && io == NULL)
 	{
 		/* a full disk: the log keeps what is queued, and tries later */
 		if (rlog_health(node->log, NULL) != RLOG_OK ||
 			rlog_durable_index(node->log) < rlog_last_index(node->log))
 		{
-			sim_later(node, SIM_EV_IO_RUN, 10 * SIM_MS, 1);
+			sim_later(node, SIM_EV_IO_RUN, 10 * SIM_MS, ONLY_A_TIMER);
 			return false;
 		}
 	}
-	batch = node->flying;
-	node->flying = node->next;
-	node->next = batch;
-	if (node->io == NULL)
+	if (io == NULL)
 	{
-		batch_done(node, &node->flying);
+		batch_done(node, &node->next, sim_shadow_last(&node->durable));
 		return true;
 	}
-	sim_later(node, SIM_EV_IO_RUN, disk_delay(node) / 2, 0);
+	round = round_of(node, node->rounds_begun);
+	batch = round->batch;
+	*round = (SimRound) {.io = io,.batch = node->next,.from = sim_shadow_last(&node->durable)};
+	node->next = batch;
+	sim_later(node, SIM_EV_IO_RUN, disk_delay(node) / 2, node->rounds_begun++);
 	return false;
 }
 
 static void
-io_run(SimNode *node)
+io_run(SimNode *node, uint64_t number)
 {
+	if (number < node->rounds_done || round_of(node, number)->is_running)
+		return;					/* it has overtaken another round */
 	if (node->stalled_until_us > node->world->now_us)
 	{
-		sim_later(node, SIM_EV_IO_RUN, node->stalled_until_us - node->world->now_us, 0);
+		sim_later(node, SIM_EV_IO_RUN, node->stalled_until_us - node->world->now_us, number);
 		return;
 	}
-	rlog_io_run(node->io);
+	round_of(node, number)->is_running = true;
+	rlog_io_run(round_of(node, number)->io);
 	if (!node->dying)
-		sim_later(node, SIM_EV_IO_DONE, disk_delay(node) / 2, 0);
+		sim_later(node, SIM_EV_IO_DONE, disk_delay(node) / 2, number);
 }
 
+/* Between the write of one round and its sync, another thread may run a whole round. */
+void
+sim_node_overtake(SimNode *node)
+{
+	const uint64_t count = node->rounds_begun - node->rounds_done;
+
+	if (count > 1)
+		io_run(node, node->rounds_done + sim_below(&node->world->rand, count));
+}
+
+/* The log still has the writes of a batch queued: what waits for them goes in front of `later`. */
+static void
+batch_put_back(SimBatch *batch, SimBatch *later)
+{
+	SimBatch	newer = *later;
+
+	*later = *batch;
+	*batch = newer;
+	batch_collect(later, newer.msgs, newer.nmsgs);
+	batch->nmsgs = 0;
+	sim_changes_move(&later->changes, &batch->changes);
+	if (newer.append_id != 0)
+		later->append_id = newer.append_id;
+	if (newer.conf_index > later->conf_index)
+		later->conf_index = newer.conf_index;
+	later->wanted = later->writes = true;
+	sim_batch_clear(batch);
+}
+
+/* Ends the oldest round. */
 static void
 io_done(SimNode *node)
 {
-	RlogStatus	status = rlog_io_done(node->log, node->io);
+	SimRound   *round = round_of(node, node->rounds_done++);
+	RlogStatus	status = rlog_io_done(node->log, round->io);
 	const char *text = NULL;
 
-	node->io = NULL;
 	if (status == RLOG_OK)
 	{
-		batch_done(node, &node->flying);
+		batch_done(node, &round->batch, round->from);
 		return;
 	}
 	(void) rlog_health(node->log, &text);
@@ -184,28 +230,25 @@ io_done(SimNode *node)
 	SIM_CHECK(node->world, node->disk.errors_given > 0 || node->disk.full_given > 0,
 			  "io-status: n%u: log I/O failed with %d (%s) on a sound disk", node->id, status,
 			  text ? text : "");
+	batch_put_back(&round->batch, node->rounds_done < node->rounds_begun ?
+				   &round_of(node, node->rounds_done)->batch : &node->next);
 	if (status == RLOG_NO_SPACE)
 	{
-		/* still queued in the log: keep what waits for it, in front */
-		SimBatch	newer = node->next;
-
-		node->next = node->flying;
-		node->flying = newer;
-		batch_collect(&node->next, newer.msgs, newer.nmsgs);
-		node->flying.nmsgs = 0;
-		sim_changes_move(&node->next.changes, &node->flying.changes);
-		if (newer.append_id != 0)
-			node->next.append_id = newer.append_id;
-		if (newer.conf_index > node->next.conf_index)
-			node->next.conf_index = newer.conf_index;
-		node->next.wanted = node->next.writes = true;
-		sim_batch_clear(&node->flying);
-		sim_later(node, SIM_EV_IO_RUN, 10 * SIM_MS, 1);
+		sim_later(node, SIM_EV_IO_RUN, 10 * SIM_MS, ONLY_A_TIMER);
 		return;
 	}
 	/* poisoned: this process acknowledges nothing any more */
 	node->dying = true;
 	node->disk.frozen = true;
+}
+
+static void
+io_back(SimNode *node, uint64_t number)
+{
+	round_of(node, number)->is_back = true;
+	while (!node->dying && node->rounds_done < node->rounds_begun &&
+		   round_of(node, node->rounds_done)->is_back)
+		io_done(node);
 }
 
 /* ---------- output ---------- */
@@ -506,12 +549,11 @@ sim_node_event(SimNode *node, SimEvent *event)
 				sim_client_forwarded(node, event->bytes, event->len);
 			break;
 		case SIM_EV_IO_RUN:
-			/* 1: only a timer for the next attempt on a full disk */
-			if (event->value == 0)
-				io_run(node);
+			if (event->value != ONLY_A_TIMER)
+				io_run(node, event->value);
 			break;
 		case SIM_EV_IO_DONE:
-			io_done(node);
+			io_back(node, event->value);
 			break;
 		case SIM_EV_PEER:
 			peer_event(node, event);

@@ -24,6 +24,7 @@ extern const Test tests_basic[];
 extern const Test tests_crash[];
 extern const Test tests_damage[];
 extern const Test tests_newer[];
+extern const Test tests_overlap[];
 
 /* test_main.c */
 extern RlogStatus make_log(DiskEnv *de);

@@ -154,7 +154,7 @@ newer_record(void)
 	uint32_t	crc;
 
 	CHECK_EQ(get_u64(record + 24), LAST);
-	record[7] = RECORD_END + 1;
+	record[7] = RECORD_PADDED + 1;
 	put_u64(put_u64(place, at.seq), at.offset);
 	crc = pgq_crc32c_add(pgq_crc32c_start(), place, sizeof(place));
 	put_u32(record, pgq_crc32c_finish(pgq_crc32c_add(crc, record + 4, RECORD_HEADER_BYTES - 4)));
