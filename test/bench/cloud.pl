@@ -31,6 +31,7 @@ sub set_delays
 sub bytes_and_flushes { return (unpack 'q4', read_file($ENV{CLOUD}))[ 2, 3 ]; }
 
 # Work for a row: it takes a cluster, and returns the number of commits and their rate.
+# With many clients, a short run would measure the page faults of new sessions.
 sub pgbench
 {
 	my ($script, $clients, $options) = @_;
@@ -39,7 +40,7 @@ sub pgbench
 		local $ENV{PGOPTIONS} = $options // '';
 		write_file('cloud.sql', "$script;\n");
 		my $report = run(qw(pgbench -n -M prepared -f cloud.sql), "--max-tries=$Bench::TRIES", '-c', $clients,
-			'-T', $seconds, '-p', $_[0][0]{port}, 'postgres');
+			'-T', $clients < 64 ? $seconds : 3 * $seconds, '-p', $_[0][0]{port}, 'postgres');
 		my @figures = $report =~ /actually processed: (\d+)\n.*failed transactions: 0 .*^tps = ([\d.]+)/ms or die "pgbench failed: $report";
 
 		return @figures;

@@ -12,17 +12,6 @@
 #include "node/raft_worker/applied.h"
 #include "node/raft_worker/worker.h"
 
-void
-io_batch_clear(IoBatch *batch)
-{
-	for (size_t i = 0; i < batch->nmsgs; i++)
-		raft_msg_free(&batch->msgs[i]);
-	batch->nmsgs = 0;
-	batch->writes = false;
-	batch->append_id = 0;
-	batch->bytes = 0;
-}
-
 static void
 tablesync_close(Worker *w)
 {
@@ -104,15 +93,7 @@ worker_close(Worker *w)
 	kinds_closed(w);
 	writer_forget_news();
 	read_forget(w);
-
-	/* Wait for any log I/O in progress. The core no longer needs its result. */
-	while (w->io_posted)
-		uv_run(&w->loop, UV_RUN_ONCE);
-	if (w->io != NULL)
-		(void) rlog_io_done(w->log, w->io);
-	w->io = NULL;
-	io_batch_clear(&w->batch);
-	io_batch_clear(&w->inflight);
+	io_abandon(w);
 	if (raft != NULL)
 		raft_free(raft);
 	if (w->reader != NULL)

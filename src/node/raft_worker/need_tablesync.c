@@ -317,7 +317,7 @@ tablesync_run(Worker *w)
 		w->tablesync_driven = true;
 		return;
 	}
-	if (w->batch.writes || w->io != NULL || rlog_io_busy(w->log))
+	if (w->batch.writes || rlog_io_busy(w->log))
 		return;
 	if (w->tablesync_index + 1 < rlog_first_index(w->log) || w->tablesync_index > rlog_last_index(w->log))
 		return;

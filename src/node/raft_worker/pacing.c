@@ -8,7 +8,10 @@
  * outnumber those two to one. Sessions then settle into two groups, of which
  * one executes while the other is replicated, and only the session that
  * completes a group wakes the worker. On the leader, forwarded proposals wait
- * and count likewise.
+ * and count likewise. Where flushes overlap (log_io.c), an entry that waits for
+ * a disk holds up no other. Such entries then count only so much that they are
+ * spread over io_depth() rounds. Those that wait for the processors count in
+ * full, so that rounds become fewer again when the processors are the limit.
  *
  * Idle members. A round costs every follower two messages, a disk flush and a
  * transaction of its apply worker, however few entries it carries. Most of
@@ -49,6 +52,16 @@ pacing_round_is_due(Worker *w)
 	return true;
 }
 
+/* The entries up to this index count as being ahead of a new proposal. */
+static uint64
+last_index_ahead(const Worker *w)
+{
+	const uint64 committed = raft_commit_index(w->raft);
+	const uint64 last = raft_last_index(w->raft);
+
+	return io_depth() > 1 ? committed + (last - committed) / (2 * io_depth()) : last;
+}
+
 /* Before the worker sleeps. A session skips the wake-up only while this deadline is near. */
 int64
 pacing_deadline(const Worker *w)
@@ -56,7 +69,7 @@ pacing_deadline(const Worker *w)
 	bool		busy = w->state == WORKER_RUNNING && w->pacing.busy;
 
 	(void) pg_atomic_exchange_u64(&node_shared->gather_index,
-								  busy && !w->pacing.idle && !w->pacing.only_locks ? raft_last_index(w->raft) : 0);
+								  busy && !w->pacing.idle && !w->pacing.only_locks ? last_index_ahead(w) : 0);
 	if (node_round_is_due())
 		return w->now_us;
 	if (!busy)

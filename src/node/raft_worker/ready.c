@@ -93,7 +93,7 @@ write_log(Worker *w, const RaftReady *out)
 
 	/* ours to free, whatever happens */
 	if (out->nmsgs_after > 0)
-		io_collect_messages(w, out->msgs_after, out->nmsgs_after);
+		io_collect_messages(&w->batch, out->msgs_after, out->nmsgs_after);
 
 	/* Before any reset, so that both share one metadata write. */
 	if (out->conf_committed &&

@@ -88,8 +88,8 @@ worker_start(Worker *w)
 						errmsg("could not get random bytes")));
 	raft_on_assert = core_assertion_failed;
 
-	/* One thread for fdatasync, and one for name lookups (transport.h). */
-	setenv("UV_THREADPOOL_SIZE", "2", 1);
+	/* libuv lets name lookups (transport.h) have half of its threads. The rest write the log. */
+	setenv("UV_THREADPOOL_SIZE", psprintf("%d", 2 * RLOG_MAX_ROUNDS), 1);
 	if (uv_loop_init(&w->loop) != 0 ||
 		uv_timer_init(&w->loop, &w->keepalive) != 0 ||
 		uv_timer_start(&w->keepalive, keepalive_tick, 3600 * 1000, 3600 * 1000) != 0)
@@ -213,7 +213,7 @@ worker_maintain(Worker *w)
 		int64		wal_us = wal_responsive_us(w->now_us);
 
 		status_quorum(w);
-		member_note_responsive(w->io != NULL ? Min(w->io_since_us, wal_us) : wal_us);
+		member_note_responsive(Min(io_busy_since_us(), wal_us));
 		raft_set_term_floor(w->raft, seconds_since_2020());
 		tp_allow_plain(w->tp, !plain_text_has_ended());
 		peer_maintain(w);
@@ -226,7 +226,7 @@ worker_maintain(Worker *w)
 		truncate_log(w);
 
 		/* the log retries on each write call, even with nothing queued */
-		if (w->health == RLOG_NO_SPACE && w->io == NULL)
+		if (w->health == RLOG_NO_SPACE && !rlog_io_busy(w->log))
 			w->batch.writes = true;
 		admin_announce_address(w);
 		new_address_announce(w);

@@ -602,13 +602,7 @@ struct Worker
 
 	/* log I/O */
 	IoBatch		batch;			/* being collected */
-	IoBatch		inflight;		/* being written */
-	RlogIo	   *io;
-	uv_work_t	io_work;
-	bool		io_posted;		/* on the pool, not back yet */
 	bool		pool_started;
-	int64		io_average_us;
-	int64		io_since_us;
 	RlogStatus	health;
 	TpPart	   *parts;			/* scratch */
 	int			nparts;
@@ -745,8 +739,11 @@ extern void exposure_review(Worker *w);
 extern void ready_process(Worker *w);
 
 /* log_io.c */
-extern void io_collect_messages(Worker *w, const RaftMsg *msgs, size_t n);
+extern void io_collect_messages(IoBatch *batch, const RaftMsg *msgs, size_t n);
 extern bool io_start(Worker *w);
+extern void io_abandon(Worker *w);
+extern int64 io_busy_since_us(void);
+extern int	io_depth(void);
 
 /* proposals_in.c */
 extern void mailbox_init(Worker *w);
@@ -919,7 +916,6 @@ extern MemberCause worker_cause_of_log(RlogStatus status);
 extern void worker_halt_unreadable(Worker *w, const char *what, FormatVerdict verdict);
 extern void worker_halt(Worker *w, MemberCause cause, int64 retry_us, const char *fmt,...) pg_attribute_printf(4, 5);
 extern void worker_close(Worker *w);
-extern void io_batch_clear(IoBatch *batch);
 
 /* sql_address.c */
 extern void tablesync_socket_dir(char *dir, Size size);

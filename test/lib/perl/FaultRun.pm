@@ -837,6 +837,8 @@ sub run
 
 	$self->{runs}++;
 	srand($seed);
+	# In a third of the runs, the flushes of the log are slow enough to overlap.
+	$seed % 3 == 0 ? $c->fault($_, 'slow') : $c->no_fault($_, 'slow') for $c->nodes;
 	# a later run numbers its keys again
 	$c->node(1)->safe_psql($DB, join ';', map { "DELETE FROM $_" } grep { !/bank|pair/ } @TABLES);
 	$self->create('DROP TABLE fault_bank_odd, fault_bank; ' . $BANKS[ $seed % @BANKS ]) if $workload eq 'bank';

@@ -5,6 +5,7 @@ package KeyCases;
 use strict;
 use warnings;
 
+use LogRecords;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -92,10 +93,10 @@ sub keys_of
 	$node->safe_psql($db, in_schema("BEGIN; $sql; NOTIFY keys, '$marker'; COMMIT"));
 	for my $bytes (map { slurp_file($_) } glob $node->data_dir . '/pg_quorum/log/log-*')
 	{
-		my ($found, $at, $next) = (rindex($bytes, $marker), 64, 64);
+		my $found = rindex $bytes, $marker;
 
 		next if $found < 0;
-		($at, $next) = ($next, $next + 72 + (unpack('V', substr $bytes, $next + 8, 4) + 7 & ~7)) while $next <= $found;
+		my $at = LogRecords::around(\$bytes, $found)->{at};
 		my @keys = map { [ unpack 'Q<V', substr $bytes, $at + 96 + 12 * $_, 12 ] } 0 .. unpack('V', substr $bytes, $at + 76, 4) - 1;
 
 		return join ' ', map { sprintf '%016x', $_->[0] } grep { $_->[1] & 1 } @keys;

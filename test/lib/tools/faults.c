@@ -14,6 +14,8 @@
  *					indexes longer (paths with /base/ in them) fail with ENOSPC
  *		eio			if it exists, every write to and sync of such files fails with
  *					EIO
+ *		slow		if it exists, each sync of such files takes 2 to 6 ms, so that a
+ *					later one often ends first
  *		hung		while it exists, syncs of such files hang
  *		hung_wal	while it exists, writes of WAL hang
  *		full_tablespaces	if it exists, writes to files in pg_tblspc fail with ENOSPC
@@ -427,6 +429,8 @@ sync_fault(int fd)
 {
 	while (disk_fault(fd, "hung"))
 		usleep(20000);
+	if (disk_fault(fd, "slow"))
+		usleep(2000 + random() % 4000);
 	return disk_fault(fd, "eio") ? EIO : 0;
 }
 

@@ -1,7 +1,8 @@
 # Power cuts under load (make check-power): the disks of one, two or all servers lose
 # whatever was not flushed. Unlike kill -9, that shows a missing fsync. Acknowledged
 # rows and tables are there afterwards, sequences and fencing tokens do not go back,
-# and all servers agree.
+# and all servers agree. In half of the rounds the log's flushes are slow, so that they
+# overlap and a later one may reach the disk first.
 #
 #	ROUNDS=n	how many
 #	PGQ_SEED=n	the run with this seed again, as far as processes allow
@@ -21,7 +22,7 @@ my $disks = $ENV{PGQ_DISKS} or die "this test is run by make check-power\n";
 my $seed = $ENV{PGQ_SEED} // int(rand(2**31));
 
 # The log is truncated often, which relies on the flushes of PostgreSQL's WAL.
-my $c = QuorumCluster->new(nodes => 3,
+my $c = QuorumCluster->new(nodes => 3, faults => 1,
 	conf => "fsync = on\nmax_wal_size = 128MB\nquorum.max_log_size = 16MB\n" . ($ENV{CONF} // '') . "\n");
 
 sub number_of { return $_[0]->name =~ s/^n//r; }
@@ -82,6 +83,7 @@ my $acknowledged = 0;
 
 for my $round (1 .. $ENV{ROUNDS} // 20)
 {
+	$round % 4 < 2 ? $c->fault($_, 'slow') : $c->no_fault($_, 'slow') for $c->nodes;
 	my $load = $c->start_load(clients => 6);
 	my @victims = (shuffle $c->nodes)[ 0 .. ($round % 2 ? 2 : int(rand(2))) ];
 	my $victim = $victims[0];
@@ -117,6 +119,6 @@ for my $round (1 .. $ENV{ROUNDS} // 20)
 }
 diag("$acknowledged transactions were acknowledged");
 $c->schemas_equal('the schemas agree');
-unlike(slurp_file($_->logfile), qr/PANIC|has forgotten entries/, $_->name . ' has lost nothing that it had flushed') for $c->nodes;
+unlike(slurp_file($_->logfile), qr/PANIC|has forgotten entries|is damaged|was damaged/, $_->name . ' has lost nothing that it had flushed') for $c->nodes;
 
 done_testing();

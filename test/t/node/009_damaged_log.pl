@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use LogRecords;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -53,39 +54,6 @@ sub votes_again
 
 sub log_dir { return $_[0]->data_dir . '/pg_quorum/log'; }
 
-# The records that the log holds, oldest first.
-sub records
-{
-	my ($node) = @_;
-	my @records;
-	my $last;
-
-	for my $file (sort glob log_dir($node) . '/log-*')
-	{
-		my $bytes = slurp_file($file);
-		my $at = 64;
-
-		while ($at + 72 <= length $bytes)
-		{
-			my ($magic, $type, $kind, $len, undef, $generation, undef, $index, $term) =
-			  unpack 'vCCVVVVQ<Q<', substr($bytes, $at + 4, 36);
-			my $size = 72 + ($len + 7 & ~7);
-
-			last if $magic != 0x5152 || ($last && ($index != $last->{index} + 1 ||
-				$generation < $last->{generation}));
-			if ($kind == 0)
-			{
-				$last = { file => $file, at => $at, len => $len, size => $size, index => $index,
-					term => $term, type => $type, generation => $generation };
-				push @records, $last;
-			}
-			last if $kind != 0;
-			$at += $size;
-		}
-	}
-	return @records;
-}
-
 sub overwrite
 {
 	my ($file, $at, $bytes) = @_;
@@ -100,7 +68,7 @@ sub overwrite
 sub damage
 {
 	my ($node) = @_;
-	my @data = grep { $_->{len} > 100 } records($node);
+	my @data = grep { $_->{len} > 100 } LogRecords::of_node($node);
 	my $victim = $data[ @data / 2 ];
 	my $at = $victim->{at} + 72 + int($victim->{len} / 2);
 	my $byte = substr slurp_file($victim->{file}), $at, 1;
@@ -127,8 +95,8 @@ sub crc32c
 sub tear
 {
 	my ($node) = @_;
-	my $last = (records($node))[-1];
-	my $at = $last->{at} + $last->{size};
+	my $last = (LogRecords::of_node($node))[-1];
+	my $at = $last->{next};
 	my ($seq) = $last->{file} =~ /log-([0-9a-f]+)$/;
 	my $header = pack 'vCCVVVVQ<Q<a16a16', 0x5152, 2, 0, 1000, 12345, $last->{generation}, $at,
 	  $last->{index} + 1, $last->{term}, 's', 't';
@@ -212,7 +180,7 @@ write_rows($_, 20, 'one member is behind') for @others;
 $_->stop('fast') for @others;
 $c->restart(@others);
 $victim = $c->wait_for_leader(@others);
-my ($wanted) = grep { $_->{len} > 100 } (records($victim))[ -20 .. -1 ];
+my ($wanted) = grep { $_->{len} > 100 } (LogRecords::of_node($victim))[ -20 .. -1 ];
 overwrite($wanted->{file}, $wanted->{at} + 80, 'rotten');
 $c->restart($behind);
 ok($c->log_matches($victim, qr/the log of this member is damaged at entry $wanted->{index}\n/),
@@ -233,7 +201,7 @@ kill 'STOP', $applier;
 write_rows($_, 10, 'tables that stand still') for $c->others($victim);
 $c->wait_until('the log has it', sub {
 	$c->ask($victim, "SELECT commit_index >= $has + 20 FROM quorum.status") eq 't' });
-($wanted) = grep { $_->{len} > 100 && $_->{index} > $has + 5 } records($victim);
+($wanted) = grep { $_->{len} > 100 && $_->{index} > $has + 5 } LogRecords::of_node($victim);
 overwrite($wanted->{file}, $wanted->{at} + 80, 'rotten');
 kill 'CONT', $applier;
 ok($c->log_matches($victim, qr/the log of this member is damaged at entry $wanted->{index}\n/),
@@ -258,10 +226,10 @@ $c->wait_until('a leader has an entry that the others lack', sub {
 	$c->pause($_) for @others;
 	$c->try_sql($victim, "SET quorum.commit_timeout = '1s'; INSERT INTO t VALUES (-4, 'never committed')");
 	$c->kill9(@others);
-	return slurp_file((records($victim))[-1]{file}) =~ /never committed/;
+	return slurp_file((LogRecords::of_node($victim))[-1]{file}) =~ /never committed/;
 });
 $applier = $victim->safe_psql($db, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'");
-($wanted) = reverse grep { $_->{len} > 100 && $_->{file} eq ($c->log_segments($victim))[0] } records($victim);
+($wanted) = reverse grep { $_->{len} > 100 && $_->{file} eq ($c->log_segments($victim))[0] } LogRecords::of_node($victim);
 overwrite($wanted->{file}, $wanted->{at} + 80, 'rotten');
 $victim->safe_psql($db, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'pg_quorum raft worker'");
 ok($c->log_matches($victim, qr/the log of this member is damaged at entry $wanted->{index}\n/), 'a removed segment: the log is cut before it');
@@ -343,7 +311,7 @@ kill 'STOP', $applier;
 write_rows($others[1], 20, 'the last copy');
 $c->wait_until('the log has it', sub { $c->ask($victim, "SELECT commit_index >= $has + 20 FROM quorum.status") eq 't' });
 $c->kill9($others[1]);
-($wanted) = grep { $_->{len} > 100 && $_->{index} > $has + 5 } records($victim);
+($wanted) = grep { $_->{len} > 100 && $_->{index} > $has + 5 } LogRecords::of_node($victim);
 overwrite($wanted->{file}, $wanted->{at} + 80, 'rotten');
 kill 'CONT', $applier;
 ok($c->log_matches($victim, qr/the log of this member is damaged at entry $wanted->{index}\n/), 'the last copy: its log is cut');

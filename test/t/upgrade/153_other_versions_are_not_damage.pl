@@ -8,6 +8,7 @@ use warnings;
 
 use Digest::SHA qw(hmac_sha256 hmac_sha256_hex);
 use IPC::Run;
+use LogRecords;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -85,16 +86,10 @@ sub record_with
 {
 	my $bytes = slurp_file($segment);
 	my $text_at = rindex $bytes, $_[0];
-	my $at = 64;
 
 	die "no record has $_[0]" if $text_at < 0;
-	while (1)
-	{
-		my $size = 72 + (unpack('V', substr $bytes, $at + 8, 4) + 7 & ~7);
-
-		return ($at, substr $bytes, $at, $size) if $at + $size > $text_at;
-		$at += $size;
-	}
+	my $record = LogRecords::around(\$bytes, $text_at);
+	return ($record->{at}, substr $bytes, $record->{at}, $record->{size});
 }
 
 sub sealed_record
