@@ -30,6 +30,7 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/process_frame.h"
+#include "lib/tuple_scan.h"
 
 /* More statements than the extension has; what does not fit is planned each time. */
 #define MAX_KEPT	256
@@ -360,15 +361,8 @@ internal_sql_delete_rows(Oid relid, LOCKMODE mode)
 HeapTuple
 internal_sql_find_row(Oid relid, Oid index, Snapshot snapshot, Oid object)
 {
-	Relation	rel = table_open(relid, AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
-	scan = systable_beginscan(rel, index, OidIsValid(index), snapshot, 1, &key);
-	tuple = heap_copytuple(systable_getnext(scan));
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return tuple;
+	foreach_tuple(row, tuple_scan(table_open(relid, AccessShareLock), AccessShareLock, index,
+								  snapshot, {1, F_OIDEQ, ObjectIdGetDatum(object)}))
+		return heap_copytuple(row->tuple);
+	return NULL;
 }

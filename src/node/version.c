@@ -23,6 +23,7 @@
 #include "utils/syscache.h"
 
 #include "lib/internal_sql.h"
+#include "lib/tuple_scan.h"
 #include "node/plain_text.h"
 #include "node/shared_state.h"
 
@@ -99,22 +100,17 @@ typedef struct ExtensionCatalog
 static ExtensionCatalog
 read_catalog(void)
 {
-	Relation	extensions = table_open(ExtensionRelationId, AccessShareLock);
 	ExtensionCatalog catalog = {.verdict = VERSION_FITS};
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
 
-	ScanKeyInit(&key, Anum_pg_extension_extname, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum("pg_quorum"));
-	scan = systable_beginscan(extensions, ExtensionNameIndexId, true, NULL, 1, &key);
-	tuple = systable_getnext(scan);
-	if (HeapTupleIsValid(tuple))
+	foreach_tuple(row, catalog_scan(ExtensionRelationId, ExtensionNameIndexId,
+									{Anum_pg_extension_extname, F_NAMEEQ,
+									CStringGetDatum("pg_quorum")}))
 	{
-		bool		isnull;
-		Datum		name = heap_getattr(tuple, Anum_pg_extension_extversion, RelationGetDescr(extensions), &isnull);
+		Datum		name = tuple_value(row, Anum_pg_extension_extversion);
 
 		catalog.version = version_parse(TextDatumGetCString(name));
-		catalog.is_uncommitted = TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));
+		catalog.is_uncommitted =
+			TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->tuple->t_data));
 		if (catalog.version < PGQ_V1_0)
 			catalog.verdict = VERSION_UNKNOWN;
 		else if (catalog.version > library_version())
@@ -122,8 +118,6 @@ read_catalog(void)
 		else if (catalog.version < PGQ_LAST_RELEASE)
 			catalog.verdict = VERSION_UNCONVERTED;
 	}
-	systable_endscan(scan);
-	table_close(extensions, AccessShareLock);
 	return catalog;
 }
 

@@ -24,6 +24,7 @@
 
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "lib/tuple_scan.h"
 #include "node/starting.h"
 #include "node/version.h"
 #include "rows/citus.h"
@@ -88,23 +89,15 @@ extension_keeps_local(Oid relid)
 static bool
 has_replicated_parent(Oid relid)
 {
-	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
-	bool		found = false;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&key, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
-	scan = systable_beginscan(catalog, InheritsRelidSeqnoIndexId, true, NULL, 1, &key);
-	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(row, catalog_scan(InheritsRelationId, InheritsRelidSeqnoIndexId,
+									{Anum_pg_inherits_inhrelid, F_OIDEQ, ObjectIdGetDatum(relid)}))
 	{
-		Oid			parent = ((Form_pg_inherits) GETSTRUCT(tuple))->inhparent;
+		Oid			parent = tuple_form(Form_pg_inherits, row)->inhparent;
 
-		found = tables_id_of_oid(parent) != 0 || newtables_will_be_replicated(parent);
+		if (tables_id_of_oid(parent) != 0 || newtables_will_be_replicated(parent))
+			return true;
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return found;
+	return false;
 }
 
 bool

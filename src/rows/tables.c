@@ -40,6 +40,7 @@
 #include "compat.h"
 #include "lib/backend_util.h"
 #include "lib/own_table.h"
+#include "lib/tuple_scan.h"
 #include "rows/tables.h"
 
 /* Columns of quorum.replicated_table (src/rows/20_tables.sql). */
@@ -453,16 +454,10 @@ bool
 tables_id_is_taken(uint32 table_id)
 {
 	Relation	catalog = open_catalog(AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	bool		is_taken;
 
-	ScanKeyInit(&key, Anum_table_id, BTEqualStrategyNumber, F_INT4EQ, UInt32GetDatum(table_id));
-	scan = systable_beginscan(catalog, compat_primary_key_index(catalog), true, SnapshotAny, 1, &key);
-	is_taken = HeapTupleIsValid(systable_getnext(scan));
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return is_taken;
+	return tuple_exists(tuple_scan(catalog, AccessShareLock, compat_primary_key_index(catalog),
+								   SnapshotAny,
+								   {Anum_table_id, F_INT4EQ, UInt32GetDatum(table_id)}));
 }
 
 bool

@@ -211,30 +211,29 @@ insert_grant(const LkGrantInfo *grant, Datum key)
 
 /* Deletes the grant's row, or updates its count. The machine rules out that there is none. */
 static void
-change_grant(const LkGrantInfo *grant, Datum key, bool is_gone)
+change_grant(const LkGrantInfo *grant, bool is_gone)
 {
-	Relation	rel = lock_table_open(LOCK_GRANT, RowExclusiveLock);
-	SysScanDesc scan = lock_scan_token(rel, LOCK_GRANT, grant->key_type, key, grant->token);
-	HeapTuple	tuple = systable_getnext(scan);
 	int			column = Anum_grant_count;
 	Datum		count = Int64GetDatum(grant->count);
 	bool		isnull = false;
 
-	if (!HeapTupleIsValid(tuple))
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("table quorum.lock_grant has no row for token " UINT64_FORMAT,
-						(uint64) grant->token),
-				 errdetail("Only the apply worker may change this table.")));
-	if (is_gone)
-		CatalogTupleDelete(rel, &tuple->t_self);
-	else
-		CatalogTupleUpdate(rel, &tuple->t_self,
-						   heap_modify_tuple_by_cols(tuple, RelationGetDescr(rel), 1, &column,
-													 &count, &isnull));
-	systable_endscan(scan);
-	table_close(rel, RowExclusiveLock);
-	CommandCounterIncrement();
+	foreach_tuple(row, lock_scan_grant(RowExclusiveLock, grant->key_type, grant->key, grant->len,
+									   grant->token))
+	{
+		if (is_gone)
+			CatalogTupleDelete(row->rel, &row->tuple->t_self);
+		else
+			CatalogTupleUpdate(row->rel, &row->tuple->t_self,
+							   heap_modify_tuple_by_cols(row->tuple, RelationGetDescr(row->rel), 1,
+														 &column, &count, &isnull));
+		CommandCounterIncrement();
+		return;
+	}
+	ereport(ERROR,
+			(errcode(ERRCODE_DATA_CORRUPTED),
+			 errmsg("table quorum.lock_grant has no row for token " UINT64_FORMAT,
+					(uint64) grant->token),
+			 errdetail("Only the apply worker may change this table.")));
 }
 
 /* ---------- fencing memory ---------- */
@@ -242,14 +241,10 @@ change_grant(const LkGrantInfo *grant, Datum key, bool is_gone)
 static int64
 count_rows(LockTable table)
 {
-	Relation	rel = lock_table_open(table, AccessShareLock);
-	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
 	int64		count = 0;
 
-	while (HeapTupleIsValid(systable_getnext(scan)))
+	foreach_tuple(row, lock_scan_all(table))
 		count++;
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
 	return count;
 }
 
@@ -260,28 +255,23 @@ count_rows(LockTable table)
  * those that were released before it, so its token is below every release here.
  */
 static void
-forget_stale(const LkGrantInfo *grant, Datum key)
+forget_stale(const LkGrantInfo *grant)
 {
-	Relation	rel = lock_table_open(LOCK_MEMORY, RowExclusiveLock);
-	SysScanDesc scan = lock_scan_key(rel, LOCK_MEMORY, grant->key_type, key);
-	TupleDesc	desc = RelationGetDescr(rel);
 	int64		first_release = PG_INT64_MAX;
-	HeapTuple	tuple;
 
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(row, lock_scan_key(LOCK_MEMORY, RowExclusiveLock,
+									 grant->key_type, grant->key, grant->len))
 	{
-		if (grant->mode != LK_EXCLUSIVE && lock_row_int(tuple, Anum_mode, desc) != LK_EXCLUSIVE)
+		if (grant->mode != LK_EXCLUSIVE && lock_row_int(row, Anum_mode) != LK_EXCLUSIVE)
 		{
-			if (!IgnoreSystemIndexes && lock_row_int(tuple, Anum_token, desc) > first_release)
+			if (!IgnoreSystemIndexes && lock_row_int(row, Anum_token) > first_release)
 				break;			/* the index gives them in the order of tokens */
-			first_release = Min(first_release, lock_row_int(tuple, Anum_memory_released, desc));
+			first_release = Min(first_release, lock_row_int(row, Anum_memory_released));
 			continue;
 		}
-		CatalogTupleDelete(rel, &tuple->t_self);
+		CatalogTupleDelete(row->rel, &row->tuple->t_self);
 		memory_rows--;
 	}
-	systable_endscan(scan);
-	table_close(rel, RowExclusiveLock);
 	CommandCounterIncrement();
 }
 
@@ -296,14 +286,10 @@ lock_apply_remember(const LkGrantInfo *grant, Datum key, uint64 index, RaftTimes
 }
 
 static void
-delete_loser(HeapTuple loss, TupleDesc loss_desc)
+delete_loser(const TupleScan *loss)
 {
-	Relation	rel = lock_table_open(LOCK_LOSER, RowExclusiveLock);
-	HeapTuple	loser = lock_find_loser(rel, loss, loss_desc, NULL);
-
-	if (loser != NULL)
-		CatalogTupleDelete(rel, &loser->t_self);
-	table_close(rel, RowExclusiveLock);
+	foreach_tuple(row, lock_scan_loser(RowExclusiveLock, loss, NULL))
+		CatalogTupleDelete(row->rel, &row->tuple->t_self);
 }
 
 /* Oldest first, as far as there are too many or, in lock_memory, they are too old. */
@@ -316,20 +302,20 @@ prune_rows(LockTable table, int most, RaftTimestamp timestamp)
 	Oid			index_oid = is_memory ? lock_memory_order_index() : lock_table_index(table);
 	Relation	index = index_open(index_oid, AccessShareLock);
 	SysScanDesc scan = systable_beginscan_ordered(rel, index, NULL, 0, NULL);
-	HeapTuple	tuple;
+	TupleScan	row = {rel};
 
 	while (most-- > 0 &&
-		   HeapTupleIsValid(tuple = systable_getnext_ordered(scan, ForwardScanDirection)))
+		   HeapTupleIsValid(row.tuple = systable_getnext_ordered(scan, ForwardScanDirection)))
 	{
 		const bool	is_old = is_memory &&
-			lock_row_int(tuple, Anum_memory_released_at, RelationGetDescr(rel)) <=
+			lock_row_int(&row, Anum_memory_released_at) <=
 			(int64) timestamp.physical_us - MEMORY_AGE_US;
 
 		if (*rows <= (is_memory ? MEMORY_ROWS : LOSS_ROWS) && !is_old)
 			break;
 		if (!is_memory && !entry_predates(PGQ_V1_4))
-			delete_loser(tuple, RelationGetDescr(rel));
-		CatalogTupleDelete(rel, &tuple->t_self);
+			delete_loser(&row);
+		CatalogTupleDelete(rel, &row.tuple->t_self);
 		(*rows)--;
 	}
 	systable_endscan_ordered(scan);
@@ -409,17 +395,8 @@ insert_lease(const LkLeaseInfo *lease)
 static void
 delete_lease(const LkLeaseInfo *lease)
 {
-	Relation	rel = lock_table_open(LOCK_LEASE, RowExclusiveLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&key, Anum_lease_id, BTEqualStrategyNumber, F_UUID_EQ, uuid_datum(lease->id));
-	scan = systable_beginscan(rel, lock_table_index(LOCK_LEASE), true, NULL, 1, &key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		CatalogTupleDelete(rel, &tuple->t_self);
-	systable_endscan(scan);
-	table_close(rel, RowExclusiveLock);
+	foreach_tuple(row, lock_scan_lease(RowExclusiveLock, lease->id))
+		CatalogTupleDelete(row->rel, &row->tuple->t_self);
 	CommandCounterIncrement();
 }
 
@@ -428,77 +405,58 @@ delete_lease(const LkLeaseInfo *lease)
 static void
 load_leases(LkState *into)
 {
-	Relation	rel = lock_table_open(LOCK_LEASE, AccessShareLock);
-	TupleDesc	desc = RelationGetDescr(rel);
-	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	HeapTuple	tuple;
-
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(row, lock_scan_all(LOCK_LEASE))
 	{
 		LkLeaseInfo lease = {0};
-		bool		isnull;
-		Datum		name = heap_getattr(tuple, Anum_lease_name, desc, &isnull);
+		Datum		name = tuple_value(row, Anum_lease_name);
 
-		if (!isnull)
+		if (name != 0)
 			text_to_cstring_buffer(DatumGetTextPP(name), lease.name, sizeof(lease.name));
-		memcpy(lease.id, DatumGetUUIDP(heap_getattr(tuple, Anum_lease_id, desc, &isnull))->data,
-			   LK_UUID_LEN);
-		lease.index = (uint64) lock_row_int(tuple, Anum_lease_index, desc);
-		lease.ttl_ms = (uint32) lock_row_int(tuple, Anum_lease_ttl, desc);
-		lease.node = (uint32) lock_row_int(tuple, Anum_lease_node, desc);
-		lease.incarnation = (uint32) lock_row_int(tuple, Anum_lease_incarnation, desc);
-		lease.pid = (uint32) lock_row_int(tuple, Anum_lease_pid, desc);
-		lease.opened_us = lock_row_int(tuple, Anum_lease_opened, desc);
-		lease.role = (uint64) lock_row_int(tuple, Anum_lease_role, desc);
+		memcpy(lease.id, DatumGetUUIDP(tuple_value(row, Anum_lease_id))->data, LK_UUID_LEN);
+		lease.index = (uint64) lock_row_int(row, Anum_lease_index);
+		lease.ttl_ms = (uint32) lock_row_int(row, Anum_lease_ttl);
+		lease.node = (uint32) lock_row_int(row, Anum_lease_node);
+		lease.incarnation = (uint32) lock_row_int(row, Anum_lease_incarnation);
+		lease.pid = (uint32) lock_row_int(row, Anum_lease_pid);
+		lease.opened_us = lock_row_int(row, Anum_lease_opened);
+		lease.role = (uint64) lock_row_int(row, Anum_lease_role);
 		if (!lk_restore_lease(into, &lease))
 			elog(ERROR, "could not load a lease");
 	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
 }
 
 static void
 load_grants(LkState *into)
 {
-	Relation	rel = lock_table_open(LOCK_GRANT, AccessShareLock);
-	TupleDesc	desc = RelationGetDescr(rel);
-	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	HeapTuple	tuple;
-
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(row, lock_scan_all(LOCK_GRANT))
 	{
 		LkGrantInfo grant = {0};
-		bool		isnull;
-		Datum		lease;
-		text	   *shown;
+		Datum		lease = tuple_value(row, Anum_grant_lease);
+		text	   *shown = DatumGetTextPP(tuple_value(row, Anum_key));
 
-		grant.key_type = (uint8) lock_row_int(tuple, Anum_key_type, desc);
-		shown = DatumGetTextPP(heap_getattr(tuple, Anum_key, desc, &isnull));
+		grant.key_type = (uint8) lock_row_int(row, Anum_key_type);
 		grant.key = lock_key_from_text(grant.key_type, shown, &grant.len);
-		grant.token = (uint64) lock_row_int(tuple, Anum_token, desc);
-		grant.mode = (uint8) lock_row_int(tuple, Anum_mode, desc);
-		grant.owner.node = (uint32) lock_row_int(tuple, Anum_grant_node, desc);
-		grant.owner.incarnation = (uint32) lock_row_int(tuple, Anum_grant_incarnation, desc);
-		grant.owner.session = (uint64) lock_row_int(tuple, Anum_grant_session, desc);
-		grant.owner.pid = (uint32) lock_row_int(tuple, Anum_grant_pid, desc);
-		lease = heap_getattr(tuple, Anum_grant_lease, desc, &isnull);
-		grant.owner.kind = isnull ? LK_OWNER_SESSION : LK_OWNER_LEASE;
-		if (!isnull)
+		grant.token = (uint64) lock_row_int(row, Anum_token);
+		grant.mode = (uint8) lock_row_int(row, Anum_mode);
+		grant.owner.node = (uint32) lock_row_int(row, Anum_grant_node);
+		grant.owner.incarnation = (uint32) lock_row_int(row, Anum_grant_incarnation);
+		grant.owner.session = (uint64) lock_row_int(row, Anum_grant_session);
+		grant.owner.pid = (uint32) lock_row_int(row, Anum_grant_pid);
+		grant.owner.kind = lease == 0 ? LK_OWNER_SESSION : LK_OWNER_LEASE;
+		if (lease != 0)
 			memcpy(grant.owner.lease, DatumGetUUIDP(lease)->data, LK_UUID_LEN);
-		grant.request.node = (uint32) lock_row_int(tuple, Anum_grant_request_node, desc);
-		grant.request.incarnation = (uint32) lock_row_int(tuple, Anum_grant_request_incarnation, desc);
-		grant.request.counter = (uint64) lock_row_int(tuple, Anum_grant_request_counter, desc);
-		grant.max_hold_ms = (uint32) lock_row_int(tuple, Anum_grant_max_hold, desc);
-		grant.delay_ms = (uint32) lock_row_int(tuple, Anum_grant_delay, desc);
-		grant.lease_ms = (uint32) lock_row_int(tuple, Anum_grant_lease_time, desc);
-		grant.count = (uint32) lock_row_int(tuple, Anum_grant_count, desc);
-		grant.acquired_us = lock_row_int(tuple, Anum_grant_acquired, desc);
-		grant.owner.role = (uint64) lock_row_int(tuple, Anum_grant_role, desc);
+		grant.request.node = (uint32) lock_row_int(row, Anum_grant_request_node);
+		grant.request.incarnation = (uint32) lock_row_int(row, Anum_grant_request_incarnation);
+		grant.request.counter = (uint64) lock_row_int(row, Anum_grant_request_counter);
+		grant.max_hold_ms = (uint32) lock_row_int(row, Anum_grant_max_hold);
+		grant.delay_ms = (uint32) lock_row_int(row, Anum_grant_delay);
+		grant.lease_ms = (uint32) lock_row_int(row, Anum_grant_lease_time);
+		grant.count = (uint32) lock_row_int(row, Anum_grant_count);
+		grant.acquired_us = lock_row_int(row, Anum_grant_acquired);
+		grant.owner.role = (uint64) lock_row_int(row, Anum_grant_role);
 		if (!lk_restore_grant(into, &grant))
 			elog(ERROR, "could not load the grant with token " UINT64_FORMAT, (uint64) grant.token);
 	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
 }
 
 static LkState *
@@ -529,7 +487,7 @@ grant_is_over(const Change *change, Datum key, const LkRecord *rec, uint64 index
 			  RaftTimestamp timestamp)
 {
 	if (drop_deferred_rows(LOCK_GRANT, &change->grant) == 0)
-		change_grant(&change->grant, key, true);
+		change_grant(&change->grant, true);
 
 	/* No client has the token of a row lock, and these would displace the tokens of other locks. */
 	if (change->grant.key_type != LK_KEY_ROW || entry_predates(PGQ_V1_4))
@@ -570,14 +528,14 @@ lock_apply_perform(const List *changes, const LkRecord *rec, uint64 index, RaftT
 		{
 			case LK_GRANTED:
 				memory_rows -= drop_deferred_rows(LOCK_MEMORY, &change->grant);
-				forget_stale(&change->grant, key);
+				forget_stale(&change->grant);
 				insert_grant(&change->grant, key);
 				if (change->grant.key_type == LK_KEY_ELECTION)
 					announce_leader(key, change->grant.token, rec);
 				break;
 			case LK_COUNTED:
 				insert_deferred_rows();
-				change_grant(&change->grant, key, false);
+				change_grant(&change->grant, false);
 				break;
 			case LK_GONE:
 				grant_is_over(change, key, rec, index, i, timestamp);

@@ -91,25 +91,18 @@ lock_has_other_holder(const LocalLock *lock)
 {
 	const LockName *name = &lock->name;
 	const uint64 session = lock_session_register();
-	Relation	rel = lock_table_open(LOCK_GRANT, AccessShareLock);
-	TupleDesc	desc = RelationGetDescr(rel);
-	SysScanDesc scan = lock_scan_key(rel, LOCK_GRANT, name->type,
-									 PointerGetDatum(lock_key_to_text(name->type, name->key, name->len)));
-	HeapTuple	tuple;
-	bool		found = false;
 
-	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(row, lock_scan_key(LOCK_GRANT, AccessShareLock, name->type, name->key, name->len))
 	{
-		const bool	is_own = heap_attisnull(tuple, Anum_grant_lease, desc) &&
-			lock_row_int(tuple, Anum_grant_node, desc) == node_id() &&
-			lock_row_int(tuple, Anum_grant_incarnation, desc) == node_incarnation() &&
-			(uint64) lock_row_int(tuple, Anum_grant_session, desc) == session;
+		const bool	is_own = tuple_value(row, Anum_grant_lease) == 0 &&
+			lock_row_int(row, Anum_grant_node) == node_id() &&
+			lock_row_int(row, Anum_grant_incarnation) == node_incarnation() &&
+			(uint64) lock_row_int(row, Anum_grant_session) == session;
 
-		found = !is_own && (name->exclusive || lock_row_int(tuple, Anum_mode, desc) == LK_EXCLUSIVE);
+		if (!is_own && (name->exclusive || lock_row_int(row, Anum_mode) == LK_EXCLUSIVE))
+			return true;
 	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return found;
+	return false;
 }
 
 bool

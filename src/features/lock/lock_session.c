@@ -70,26 +70,14 @@
 
 /* ---------- what the tables say ---------- */
 
-static bool
-is_in_table(uint8 type, const char *key, Size len, uint64 token)
-{
-	Relation	rel = lock_table_open(LOCK_GRANT, AccessShareLock);
-	SysScanDesc scan = lock_scan_token(rel, LOCK_GRANT, type,
-									   PointerGetDatum(lock_key_to_text(type, key, len)), token);
-	bool		found = HeapTupleIsValid(systable_getnext(scan));
-
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return found;
-}
-
 bool
 lock_is_held(const LocalLock *lock)
 {
 	if (lock->log_number != node_log_number())
 		return false;
 	return node_applied_index() < lock->index ||
-		is_in_table(lock->name.type, lock->name.key, lock->name.len, lock->token);
+		tuple_exists(lock_scan_grant(AccessShareLock, lock->name.type, lock->name.key,
+									 lock->name.len, lock->token));
 }
 
 /* ---------- requests ---------- */

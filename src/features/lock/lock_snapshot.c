@@ -141,11 +141,11 @@ last_visible_release(Snapshot snapshot)
 	Relation	rel = lock_table_open(LOCK_MEMORY, AccessShareLock);
 	Relation	index = index_open(lock_memory_order_index(), AccessShareLock);
 	SysScanDesc scan = systable_beginscan_ordered(rel, index, snapshot, 0, NULL);
-	HeapTuple	tuple = systable_getnext_ordered(scan, BackwardScanDirection);
+	TupleScan	row = {rel,.tuple = systable_getnext_ordered(scan, BackwardScanDirection)};
 	uint64		released = 0;
 
-	if (HeapTupleIsValid(tuple))
-		released = (uint64) lock_row_int(tuple, Anum_memory_released, RelationGetDescr(rel));
+	if (HeapTupleIsValid(row.tuple))
+		released = (uint64) lock_row_int(&row, Anum_memory_released);
 	systable_endscan_ordered(scan);
 	index_close(index, AccessShareLock);
 	table_close(rel, AccessShareLock);

@@ -74,43 +74,13 @@ lock_memory_order_index(void)
 	return find_relation("lock_memory_released");
 }
 
-static SysScanDesc
-lock_tables_scan(Relation rel, LockTable table, uint8 key_type, Datum key_text, bool by_token, uint64 token)
+TupleScan
+lock_scan_begin(LockTable table, LOCKMODE mode, Snapshot snapshot, const ColumnValue *is)
 {
-	ScanKeyData keys[3];
+	Relation	rel = lock_table_open(table, mode);
+	const Oid	index = is->column != InvalidAttrNumber ? lock_table_index(table) : InvalidOid;
 
-	ScanKeyInit(&keys[0], Anum_key, BTEqualStrategyNumber, F_TEXTEQ, key_text);
-	ScanKeyInit(&keys[1], Anum_key_type, BTEqualStrategyNumber, F_INT2EQ, Int16GetDatum(key_type));
-	ScanKeyInit(&keys[2], Anum_token, BTEqualStrategyNumber, F_INT8EQ, Int64GetDatum((int64) token));
-	return systable_beginscan(rel, lock_table_index(table), true, NULL, by_token ? 3 : 2, keys);
-}
-
-SysScanDesc
-lock_scan_key(Relation rel, LockTable table, uint8 key_type, Datum key_text)
-{
-	return lock_tables_scan(rel, table, key_type, key_text, false, 0);
-}
-
-SysScanDesc
-lock_scan_token(Relation rel, LockTable table, uint8 key_type, Datum key_text, uint64 token)
-{
-	return lock_tables_scan(rel, table, key_type, key_text, true, token);
-}
-
-HeapTuple
-lock_find_loser(Relation losers, HeapTuple loss, TupleDesc loss_desc, Snapshot snapshot)
-{
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	bool		isnull;
-
-	ScanKeyInit(&keys[0], Anum_loss_index, BTEqualStrategyNumber, F_INT8EQ, heap_getattr(loss, Anum_loss_index, loss_desc, &isnull));
-	ScanKeyInit(&keys[1], Anum_loss_n, BTEqualStrategyNumber, F_INT4EQ, heap_getattr(loss, Anum_loss_n, loss_desc, &isnull));
-	scan = systable_beginscan(losers, lock_table_index(LOCK_LOSER), true, snapshot, 2, keys);
-	tuple = heap_copytuple(systable_getnext(scan));
-	systable_endscan(scan);
-	return tuple;
+	return tuple_scan_begin(rel, mode, index, snapshot, is);
 }
 
 text *
@@ -141,14 +111,11 @@ lock_key_from_text(uint8 key_type, text *shown, uint16 *len)
 }
 
 int64
-lock_row_int(HeapTuple tuple, int attnum, TupleDesc desc)
+lock_row_int(const TupleScan *row, int attnum)
 {
-	bool		isnull;
-	Datum		value = heap_getattr(tuple, attnum, desc, &isnull);
+	const Datum value = tuple_value(row, attnum);
 
-	if (isnull)
-		return 0;
-	switch (TupleDescAttr(desc, attnum - 1)->attlen)
+	switch (TupleDescAttr(RelationGetDescr(row->rel), attnum - 1)->attlen)
 	{
 		case 2:
 			return DatumGetInt16(value);
@@ -159,40 +126,26 @@ lock_row_int(HeapTuple tuple, int attnum, TupleDesc desc)
 	}
 }
 
-static void
-scan_grants(LockTable table, uint8 key_type, Datum key_text, uint64 token, LockStanding *standing)
-{
-	Relation	rel = lock_table_open(table, AccessShareLock);
-	TupleDesc	desc = RelationGetDescr(rel);
-	SysScanDesc scan = lock_scan_key(rel, table, key_type, key_text);
-	HeapTuple	tuple;
-
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		uint64		other = (uint64) lock_row_int(tuple, Anum_token, desc);
-		bool		exclusive = lock_row_int(tuple, Anum_mode, desc) == LK_EXCLUSIVE;
-
-		if (other == token)
-		{
-			standing->found = true;
-			standing->exclusive |= exclusive;
-		}
-		standing->newest = Max(standing->newest, other);
-		if (exclusive)
-			standing->newest_exclusive = Max(standing->newest_exclusive, other);
-	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-}
-
 LockStanding
 lock_standing_of(uint8 key_type, const char *key, Size len, uint64 token)
 {
-	const Datum key_text = PointerGetDatum(lock_key_to_text(key_type, key, len));
 	LockStanding standing = {0};
 
 	/* A release moves a row from the first table to the second, so this order cannot miss it. */
-	scan_grants(LOCK_GRANT, key_type, key_text, token, &standing);
-	scan_grants(LOCK_MEMORY, key_type, key_text, token, &standing);
+	for (LockTable table = LOCK_GRANT; table <= LOCK_MEMORY; table++)
+		foreach_tuple(row, lock_scan_key(table, AccessShareLock, key_type, key, len))
+		{
+			uint64		other = (uint64) lock_row_int(row, Anum_token);
+			bool		exclusive = lock_row_int(row, Anum_mode) == LK_EXCLUSIVE;
+
+			if (other == token)
+			{
+				standing.found = true;
+				standing.exclusive |= exclusive;
+			}
+			standing.newest = Max(standing.newest, other);
+			if (exclusive)
+				standing.newest_exclusive = Max(standing.newest_exclusive, other);
+		}
 	return standing;
 }

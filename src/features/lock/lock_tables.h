@@ -13,11 +13,8 @@
 
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "lib/stringinfo.h"
-#include "utils/rel.h"
-
 #include "features/lock/machine/lockstate.h"
+#include "lib/tuple_scan.h"
 
 typedef enum LockTable
 {
@@ -90,19 +87,35 @@ extern Relation lock_table_open(LockTable table, LOCKMODE mode);
 extern Oid	lock_table_index(LockTable table);
 extern Oid	lock_memory_order_index(void);
 
-/* Rows of one key; in lock_grant or lock_memory. */
-extern SysScanDesc lock_scan_key(Relation rel, LockTable table, uint8 key_type, Datum key_text);
-extern SysScanDesc lock_scan_token(Relation rel, LockTable table, uint8 key_type, Datum key_text,
-								   uint64 token);
+/* Scans for foreach_tuple(): of all rows, or of those with these first columns of the key. */
+#define lock_scan_all(table) lock_scan(table, AccessShareLock, NULL)
+#define lock_scan(table, mode, snapshot, ...) \
+	lock_scan_begin(table, mode, snapshot, COLUMN_VALUES(__VA_ARGS__))
 
-/* A copy of the row of _lock_loser for that of lock_loss; NULL if there is none. */
-extern HeapTuple lock_find_loser(Relation losers, HeapTuple loss, TupleDesc loss_desc, Snapshot snapshot);
+extern TupleScan lock_scan_begin(LockTable table, LOCKMODE mode, Snapshot snapshot,
+								 const ColumnValue *is);
+
+/* The rows of one key in lock_grant or lock_memory, and the row of one grant or lease. */
+#define lock_scan_key(table, mode, type, key, len, ...) \
+	lock_scan(table, mode, NULL, \
+			  {Anum_key, F_TEXTEQ, PointerGetDatum(lock_key_to_text(type, key, len))}, \
+			  {Anum_key_type, F_INT2EQ, Int16GetDatum(type)} __VA_OPT__(,) __VA_ARGS__)
+#define lock_scan_grant(mode, type, key, len, token) \
+	lock_scan_key(LOCK_GRANT, mode, type, key, len, {Anum_token, F_INT8EQ, UInt64GetDatum(token)})
+#define lock_scan_lease(mode, id) \
+	lock_scan(LOCK_LEASE, mode, NULL, {Anum_lease_id, F_UUID_EQ, PointerGetDatum(id)})
+
+/* The row of _lock_loser for the current row of lock_loss, if there is one. */
+#define lock_scan_loser(mode, loss, snapshot) \
+	lock_scan(LOCK_LOSER, mode, snapshot, \
+			  {Anum_loss_index, F_INT8EQ, tuple_value(loss, Anum_loss_index)}, \
+			  {Anum_loss_n, F_INT4EQ, tuple_value(loss, Anum_loss_n)})
 
 /* A key as the tables and messages show it, and back to what the log has. */
 extern text *lock_key_to_text(uint8 key_type, const char *key, Size len);
 extern char *lock_key_from_text(uint8 key_type, text *shown, uint16 *len);
 
-extern int64 lock_row_int(HeapTuple tuple, int attnum, TupleDesc desc);
+extern int64 lock_row_int(const TupleScan *row, int attnum);
 
 /* What lock_grant and lock_memory say about a token, and about the other grants of its key. */
 typedef struct LockStanding

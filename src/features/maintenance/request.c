@@ -52,6 +52,7 @@
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"
 #include "lib/subxact.h"
+#include "lib/tuple_scan.h"
 #include "member/permits.h"
 #include "node/databases/database_news.h"
 #include "node/databases/databases.h"
@@ -81,18 +82,11 @@ static const TableShape maintenance_request_shape = {true,
 static List *
 indexes_of(Oid relid)
 {
-	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
 	List	   *indexes = NIL;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
 
-	ScanKeyInit(&key, Anum_pg_index_indrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
-	scan = systable_beginscan(catalog, IndexIndrelidIndexId, true, NULL, 1, &key);
-	while ((tuple = systable_getnext(scan)) != NULL)
-		indexes = lappend_oid(indexes, ((Form_pg_index) GETSTRUCT(tuple))->indexrelid);
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
+	foreach_tuple(row, catalog_scan(IndexRelationId, IndexIndrelidIndexId,
+									{Anum_pg_index_indrelid, F_OIDEQ, ObjectIdGetDatum(relid)}))
+		indexes = lappend_oid(indexes, tuple_form(Form_pg_index, row)->indexrelid);
 	return indexes;
 }
 
@@ -174,21 +168,16 @@ request_relation(Oid relid, const char *command, const char *options, const char
 static List *
 all_tables(Oid schema)
 {
-	Relation	classes = table_open(RelationRelationId, AccessShareLock);
-	TableScanDesc scan = table_beginscan_catalog(classes, 0, NULL);
 	List	   *relids = NIL;
-	HeapTuple	tuple;
 
-	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
+	foreach_tuple(row, catalog_scan(RelationRelationId, InvalidOid))
 	{
-		const FormData_pg_class *form = (Form_pg_class) GETSTRUCT(tuple);
+		const FormData_pg_class *form = tuple_form(Form_pg_class, row);
 
 		if ((form->relkind == RELKIND_RELATION || form->relkind == RELKIND_MATVIEW || form->relkind == RELKIND_PARTITIONED_TABLE) &&
 			(!OidIsValid(schema) || form->relnamespace == schema))
 			relids = lappend_oid(relids, form->oid);
 	}
-	table_endscan(scan);
-	table_close(classes, AccessShareLock);
 	return relids;
 }
 

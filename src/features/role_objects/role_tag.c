@@ -27,6 +27,7 @@
 
 #include "features/role_objects/role_objects.h"
 #include "lib/backend_util.h"
+#include "lib/tuple_scan.h"
 
 /* Columns of quorum._retired_tag. */
 #define Anum_tag	1
@@ -34,31 +35,24 @@
 
 PG_FUNCTION_INFO_V1(quorum_role_tag);
 
-/* NULL while a catalog of 1.0 is being converted or dumped. No tag is retired there. */
-static Relation
-open_retired(void)
-{
-	Oid			relid = relid_by_name("quorum", "_retired_tag");
-
-	return OidIsValid(relid) ? table_open(relid, AccessShareLock) : NULL;
-}
-
 /* Sets *by_us if this transaction has retired it. */
 static bool
-is_retired(Relation rel, const char *tag, bool *by_us)
+is_retired(const char *tag, bool *by_us)
 {
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	bool		found;
+	const Oid	relid = relid_by_name("quorum", "_retired_tag");
+	Relation	rel;
 
-	ScanKeyInit(&key, Anum_tag, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum(tag));
-	scan = systable_beginscan(rel, relid_by_name("quorum", "_retired_tag_pkey"), true, NULL, 1, &key);
-	tuple = systable_getnext(scan);
-	found = HeapTupleIsValid(tuple);
-	*by_us |= found && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));
-	systable_endscan(scan);
-	return found;
+	/* A catalog of 1.0, which is being converted or dumped, lacks the table and retires no tag. */
+	if (!OidIsValid(relid))
+		return false;
+	rel = table_open(relid, AccessShareLock);
+	foreach_tuple(row, tuple_scan(rel, AccessShareLock, own_table_oid("_retired_tag_pkey"), NULL,
+								  {Anum_tag, F_NAMEEQ, CStringGetDatum(tag)}))
+	{
+		*by_us |= TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->tuple->t_data));
+		return true;
+	}
+	return false;
 }
 
 const char *
@@ -70,15 +64,11 @@ role_tag_after(const char *tag)
 static const char *
 find_tag(const char *role, bool *is_uncommitted)
 {
-	Relation	rel = open_retired();
 	const char *tag = role;
 
 	*is_uncommitted = false;
-	if (rel == NULL)
-		return tag;
-	while (is_retired(rel, tag, is_uncommitted))
+	while (is_retired(tag, is_uncommitted))
 		tag = role_tag_after(tag);
-	table_close(rel, AccessShareLock);
 	return tag;
 }
 
@@ -109,13 +99,9 @@ role_committed_tag(const char *role)
 bool
 role_tag_is_passing(const char *tag)
 {
-	Relation	rel = open_retired();
 	bool		by_us = false;
 
-	if (rel == NULL)
-		return false;
-	(void) is_retired(rel, tag, &by_us);
-	table_close(rel, AccessShareLock);
+	(void) is_retired(tag, &by_us);
 	return by_us;
 }
 
@@ -128,10 +114,7 @@ role_tag_hash(const char *tag)
 bool
 role_has_tag(const char *role, uint64 hash)
 {
-	Relation	rel;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	bool		found = false;
+	Oid			relid;
 
 	if (role_tag_hash(role_tag(role)) == hash)
 		return true;
@@ -140,22 +123,14 @@ role_has_tag(const char *role, uint64 hash)
 	 * It is not the tag of the role's present name, but the role may have kept one through a
 	 * rename.
 	 */
-	rel = open_retired();
-	if (rel == NULL)
+	relid = relid_by_name("quorum", "_retired_tag");
+	if (!OidIsValid(relid))
 		return false;
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		Datum		values[Anum_role];
-		bool		nulls[Anum_role];
-
-		heap_deform_tuple(tuple, RelationGetDescr(rel), values, nulls);
-		found = !nulls[Anum_role - 1] && namestrcmp(DatumGetName(values[Anum_role - 1]), role) == 0 &&
-			role_tag_hash(NameStr(*DatumGetName(values[Anum_tag - 1]))) == hash;
-	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return found;
+	foreach_tuple(row, catalog_scan(relid, InvalidOid,
+									{Anum_role, F_NAMEEQ, CStringGetDatum(role)}))
+		if (role_tag_hash(NameStr(*DatumGetName(tuple_value(row, Anum_tag)))) == hash)
+			return true;
+	return false;
 }
 
 Datum

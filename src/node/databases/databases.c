@@ -23,6 +23,7 @@
 
 #include "lib/shared_part.h"
 #include "lib/small_file.h"
+#include "lib/tuple_scan.h"
 #include "member/mode_choice.h"
 #include "member/permits.h"
 #include "node/databases/databases.h"
@@ -135,39 +136,28 @@ refuse_connection_to_further_database(const char *name, const char *what)
 const char *
 database_obstacle_at_login(const char *name)
 {
-	Relation	catalog = table_open(DatabaseRelationId, AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	const char *obstacle = "does not exist";
+	const Oid	index = criticalSharedRelcachesBuilt ? DatabaseNameIndexId : InvalidOid;
 
-	ScanKeyInit(&key, Anum_pg_database_datname, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum(name));
-	scan = systable_beginscan(catalog, DatabaseNameIndexId, criticalSharedRelcachesBuilt, NULL, 1, &key);
-	if (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		obstacle = ((Form_pg_database) GETSTRUCT(tuple))->datallowconn ? NULL : "is not currently accepting connections";
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return obstacle;
+	foreach_tuple(row, catalog_scan(DatabaseRelationId, index,
+									{Anum_pg_database_datname, F_NAMEEQ, CStringGetDatum(name)}))
+		return tuple_form(Form_pg_database, row)->datallowconn ? NULL :
+			"is not currently accepting connections";
+	return "does not exist";
 }
 
 List *
 databases_beside_home(void)
 {
-	Relation	catalog = table_open(DatabaseRelationId, AccessShareLock);
-	TableScanDesc scan = table_beginscan_catalog(catalog, 0, NULL);
 	List	   *oids = NIL;
-	HeapTuple	tuple;
 
-	while (HeapTupleIsValid(tuple = heap_getnext(scan, ForwardScanDirection)))
+	foreach_tuple(row, catalog_scan(DatabaseRelationId, InvalidOid))
 	{
-		Form_pg_database database = (Form_pg_database) GETSTRUCT(tuple);
+		Form_pg_database database = tuple_form(Form_pg_database, row);
 
 		if (database->oid != Template0DbOid && database->datconnlimit != INVALID_DATABASE_LIMIT &&
 			strcmp(NameStr(database->datname), quorum_database) != 0)
 			oids = lappend_oid(oids, database->oid);
 	}
-	table_endscan(scan);
-	table_close(catalog, AccessShareLock);
 	list_sort(oids, list_oid_cmp);
 	return oids;
 }

@@ -29,6 +29,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "lib/tuple_scan.h"
 #include "pg/held_locks.h"
 
 #define ROW_MODES \
@@ -43,23 +44,16 @@ PG_FUNCTION_INFO_V1(stopped_pass_prepared_locks);
 static bool
 has_prepared_dependent(Oid relid)
 {
-	Relation	depend = table_open(DependRelationId, AccessShareLock);
 	SnapshotData dirty;
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	bool		found = false;
 
 	InitDirtySnapshot(dirty);
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(RelationRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(relid));
-	scan = systable_beginscan(depend, DependReferenceIndexId, true, &dirty, lengthof(keys), keys);
-	while (!found && systable_getnext(scan) != NULL)
-		found = TransactionIdIsValid(dirty.xmin);
-	systable_endscan(scan);
-	table_close(depend, AccessShareLock);
-	return found;
+	foreach_tuple(row, tuple_scan(table_open(DependRelationId, AccessShareLock), AccessShareLock,
+								  DependReferenceIndexId, &dirty,
+								  {Anum_pg_depend_refclassid, F_OIDEQ, RelationRelationId},
+								  {Anum_pg_depend_refobjid, F_OIDEQ, ObjectIdGetDatum(relid)}))
+		if (TransactionIdIsValid(dirty.xmin))
+			return true;
+	return false;
 }
 
 /* Returns, as oid[], the relations that have lost a writer's lock. */

@@ -142,41 +142,17 @@ quorum_lease_close(PG_FUNCTION_ARGS)
 static uint64
 token_of_lease(const LockKey *key, uint8 mode, const pg_uuid_t *lease)
 {
-	Relation	rel = lock_table_open(LOCK_GRANT, AccessShareLock);
-	TupleDesc	desc = RelationGetDescr(rel);
-	SysScanDesc scan = lock_scan_key(rel, LOCK_GRANT, key->type,
-									 PointerGetDatum(lock_key_to_text(key->type, key->data, key->len)));
 	uint64		token = 0;
-	HeapTuple	tuple;
 
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(row, lock_scan_key(LOCK_GRANT, AccessShareLock, key->type, key->data, key->len))
 	{
-		bool		isnull;
-		Datum		held_by = heap_getattr(tuple, Anum_grant_lease, desc, &isnull);
+		Datum		held_by = tuple_value(row, Anum_grant_lease);
 
-		if (!isnull && memcmp(DatumGetUUIDP(held_by)->data, lease->data, UUID_LEN) == 0 &&
-			lock_row_int(tuple, Anum_mode, desc) == mode)
-			token = Max(token, (uint64) lock_row_int(tuple, Anum_token, desc));
+		if (held_by != 0 && memcmp(DatumGetUUIDP(held_by)->data, lease->data, UUID_LEN) == 0 &&
+			lock_row_int(row, Anum_mode) == mode)
+			token = Max(token, (uint64) lock_row_int(row, Anum_token));
 	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
 	return token;
-}
-
-static bool
-lease_is_in_table(const pg_uuid_t *lease)
-{
-	Relation	rel = lock_table_open(LOCK_LEASE, AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	bool		found;
-
-	ScanKeyInit(&key, Anum_lease_id, BTEqualStrategyNumber, F_UUID_EQ, PointerGetDatum(lease));
-	scan = systable_beginscan(rel, lock_table_index(LOCK_LEASE), true, NULL, 1, &key);
-	found = HeapTupleIsValid(systable_getnext(scan));
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return found;
 }
 
 /* Removes one hold of a lease's grant. */
@@ -267,7 +243,7 @@ lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, const pg_uuid
 	} while (!keeps_grant(&answer, was_held, &attempt));
 
 	/* If the lease has ended while we waited, our entry has granted nothing. */
-	if (!lease_is_in_table(lease))
+	if (!tuple_exists(lock_scan_lease(AccessShareLock, lease)))
 		report_no_lease();
 	tokens[0] = answer.token;
 	for (int i = 1; i < nkeys; i++)
@@ -314,27 +290,18 @@ lock_wait_for_token(uint64 token)
 static bool
 is_of_own_lease(const LockKey *key, uint64 token, const char **detail)
 {
-	Relation	rel = lock_table_open(LOCK_GRANT, AccessShareLock);
-	SysScanDesc scan = lock_scan_token(rel, LOCK_GRANT, key->type,
-									   PointerGetDatum(lock_key_to_text(key->type, key->data, key->len)),
-									   token);
-	HeapTuple	tuple = systable_getnext(scan);
-	bool		is_own = false;
-
-	if (HeapTupleIsValid(tuple))
+	foreach_tuple(row, lock_scan_grant(AccessShareLock, key->type, key->data, key->len, token))
 	{
-		uint64		role = (uint64) lock_row_int(tuple, Anum_grant_role, RelationGetDescr(rel));	/* 0: any */
+		uint64		role = (uint64) lock_row_int(row, Anum_grant_role);	/* 0: any */
 
-		if (heap_attisnull(tuple, Anum_grant_lease, RelationGetDescr(rel)))
+		if (tuple_value(row, Anum_grant_lease) == 0)
 			*detail = "It was given to another session, which has to release it.";
 		else if (role == 0 || role_has_tag(GetUserNameFromId(GetOuterUserId(), false), role))
-			is_own = true;
+			return true;
 		else
 			*detail = "It was given to another role, which has to release it.";
 	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return is_own;
+	return false;
 }
 
 /* A lease's lock, by its token alone. */

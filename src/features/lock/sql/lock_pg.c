@@ -121,18 +121,10 @@ find_own_hold(const AdvisoryLock *lock)
 static bool
 is_held_in_cluster(const AdvisoryLock *lock)
 {
-	Relation	grants;
-	SysScanDesc scan;
-	bool		found;
-
 	if (compat_lock_held_by_me(&lock->tag, lock->lockmode))
 		return find_own_hold(lock) != NULL;
-	grants = lock_table_open(LOCK_GRANT, AccessShareLock);
-	scan = lock_scan_key(grants, LOCK_GRANT, lock->key.type, CStringGetTextDatum(lock->text));
-	found = systable_getnext(scan) != NULL;
-	systable_endscan(scan);
-	table_close(grants, AccessShareLock);
-	return found;
+	return tuple_exists(lock_scan_key(LOCK_GRANT, AccessShareLock,
+									  lock->key.type, lock->key.data, lock->key.len));
 }
 
 /* NULL stands for a lock that is free. */

@@ -21,6 +21,7 @@
 #include "features/lock/sql/lock_sql.h"
 #include "lib/backend_util.h"
 #include "lib/own_table.h"
+#include "lib/tuple_scan.h"
 
 static const TableShape token_base_shape = {false, {INT8OID}};
 
@@ -28,22 +29,14 @@ uint64
 lock_token_base(void)
 {
 	Oid			relid = relid_by_name("quorum", "_token_base");
-	uint64		base = 0;
 	Relation	rel;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	bool		isnull;
 
 	if (!OidIsValid(relid))
 		return 0;				/* a catalog of 1.0 is being converted or dumped */
 	rel = own_table_check(table_open(relid, AccessShareLock), &token_base_shape);
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	tuple = systable_getnext(scan);
-	if (HeapTupleIsValid(tuple))
-		base = (uint64) DatumGetInt64(heap_getattr(tuple, 1, RelationGetDescr(rel), &isnull));
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return base;
+	foreach_tuple(row, tuple_scan(rel, AccessShareLock, InvalidOid, NULL))
+		return (uint64) DatumGetInt64(tuple_value(row, 1));
+	return 0;
 }
 
 int64

@@ -59,24 +59,7 @@ typedef struct LockViewer
 {
 	bool		is_admin;		/* capabilities are shown */
 	List	   *rights;			/* NIL until a key needs them */
-	Snapshot	snapshot;		/* of the scan; a later one may lack the holder of a loss */
 } LockViewer;
-
-typedef void (*PutRow) (ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer);
-
-static void
-put_rows(FunctionCallInfo fcinfo, LockTable table, PutRow put, LockViewer *viewer)
-{
-	Relation	rel = lock_table_open(table, AccessShareLock);
-	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	HeapTuple	tuple;
-
-	viewer->snapshot = scan->snapshot;
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		put((ReturnSetInfo *) fcinfo->resultinfo, tuple, RelationGetDescr(rel), viewer);
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-}
 
 /* ---------- quorum.locks ---------- */
 
@@ -133,57 +116,39 @@ shown_key(uint8 key_type, Datum key)
  * first time to live, before which it cannot expire. -1: neither is known.
  */
 static int64
-lease_left_us(HeapTuple lease, TupleDesc desc)
+lease_left_us(const TupleScan *lease)
 {
-	bool		isnull;
-	Datum		id = heap_getattr(lease, Anum_lease_id, desc, &isnull);
+	Datum		id = tuple_value(lease, Anum_lease_id);
 	int64		reported_us = lock_lease_left_us(DatumGetUUIDP(id)->data);
 	int64		first_us;
 
 	if (reported_us >= 0)
 		return reported_us;
-	first_us = lock_row_int(lease, Anum_lease_opened, desc) +
-		lock_row_int(lease, Anum_lease_ttl, desc) * 1000 - GetCurrentTimestamp();
+	first_us = lock_row_int(lease, Anum_lease_opened) +
+		lock_row_int(lease, Anum_lease_ttl) * 1000 - GetCurrentTimestamp();
 	return first_us > 0 ? first_us : -1;
-}
-
-static int64
-left_of_lease_us(Datum id)
-{
-	Relation	rel = lock_table_open(LOCK_LEASE, AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	int64		left_us;
-
-	ScanKeyInit(&key, Anum_lease_id, BTEqualStrategyNumber, F_UUID_EQ, id);
-	scan = systable_beginscan(rel, lock_table_index(LOCK_LEASE), true, NULL, 1, &key);
-	tuple = systable_getnext(scan);
-	left_us = HeapTupleIsValid(tuple) ? lease_left_us(tuple, RelationGetDescr(rel)) : -1;
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return left_us;
 }
 
 /* The least of what is known of its end; false: nothing is. */
 static bool
-expires_in(HeapTuple tuple, TupleDesc desc, bool of_lease, Datum lease, bool here, int64 *left_us)
+expires_in(const TupleScan *row, Datum lease, bool here, int64 *left_us)
 {
-	int64		max_hold_ms = lock_row_int(tuple, Anum_grant_max_hold, desc);
+	int64		max_hold_ms = lock_row_int(row, Anum_grant_max_hold);
 	int64		left = PG_INT64_MAX;
 
-	if (of_lease)
-	{
-		int64		known = left_of_lease_us(lease);
+	if (lease != 0)
+		foreach_tuple(its_row, lock_scan_lease(AccessShareLock, DatumGetUUIDP(lease)))
+		{
+			int64		known = lease_left_us(its_row);
 
-		if (known >= 0)
-			left = known;
-	}
+			if (known >= 0)
+				left = known;
+		}
 	else if (here)
 		left = Max(lock_safe_us(), 0);
 	if (max_hold_ms > 0)
 	{
-		TimestampTz end = lock_row_int(tuple, Anum_grant_acquired, desc) + max_hold_ms * 1000;
+		TimestampTz end = lock_row_int(row, Anum_grant_acquired) + max_hold_ms * 1000;
 
 		left = Min(left, Max(end - GetCurrentTimestamp(), 0));
 	}
@@ -192,33 +157,32 @@ expires_in(HeapTuple tuple, TupleDesc desc, bool of_lease, Datum lease, bool her
 }
 
 static void
-put_grant(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer)
+put_grant(ReturnSetInfo *result, const TupleScan *row, LockViewer *viewer)
 {
 	Datum		values[LOCKS_COLUMNS];
 	bool		nulls[LOCKS_COLUMNS] = {false};
-	uint8		key_type = (uint8) lock_row_int(tuple, Anum_key_type, desc);
-	uint64		token = (uint64) lock_row_int(tuple, Anum_token, desc);
-	bool		isnull;
-	Datum		key = heap_getattr(tuple, Anum_key, desc, &isnull);
-	Datum		lease = heap_getattr(tuple, Anum_grant_lease, desc, &isnull);
-	bool		of_lease = !isnull;
-	bool		here = lock_row_int(tuple, Anum_grant_node, desc) == node_id() &&
-		lock_row_int(tuple, Anum_grant_incarnation, desc) == node_incarnation();
+	uint8		key_type = (uint8) lock_row_int(row, Anum_key_type);
+	uint64		token = (uint64) lock_row_int(row, Anum_token);
+	Datum		key = tuple_value(row, Anum_key);
+	Datum		lease = tuple_value(row, Anum_grant_lease);
+	bool		of_lease = lease != 0;
+	bool		here = lock_row_int(row, Anum_grant_node) == node_id() &&
+		lock_row_int(row, Anum_grant_incarnation) == node_incarnation();
 	int64		left_us;
 
 	values[LOCKS_KEY_TYPE] = CStringGetTextDatum(lk_key_type_name(key_type));
 	values[LOCKS_KEY] = shown_key(key_type, key);
-	nulls[LOCKS_KEY] = is_key_hidden(viewer, key_type, key, (uint64) lock_row_int(tuple, Anum_grant_role, desc));
-	values[LOCKS_MODE] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(tuple, Anum_mode, desc)));
+	nulls[LOCKS_KEY] = is_key_hidden(viewer, key_type, key, (uint64) lock_row_int(row, Anum_grant_role));
+	values[LOCKS_MODE] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(row, Anum_mode)));
 	values[LOCKS_GRANTED] = BoolGetDatum(true);
-	values[LOCKS_NODE] = Int64GetDatum(lock_row_int(tuple, Anum_grant_node, desc));
-	values[LOCKS_PID] = Int32GetDatum((int32) lock_row_int(tuple, Anum_grant_pid, desc));
+	values[LOCKS_NODE] = Int64GetDatum(lock_row_int(row, Anum_grant_node));
+	values[LOCKS_PID] = Int32GetDatum((int32) lock_row_int(row, Anum_grant_pid));
 	values[LOCKS_LEASE] = lease;
 	nulls[LOCKS_LEASE] = !of_lease || !viewer->is_admin;
 	values[LOCKS_TOKEN] = Int64GetDatum(lock_show_token(token));
 	nulls[LOCKS_TOKEN] = of_lease && !viewer->is_admin;
 	if (of_lease)
-		values[LOCKS_HOLD_COUNT] = Int64GetDatum(lock_row_int(tuple, Anum_grant_count, desc));
+		values[LOCKS_HOLD_COUNT] = Int64GetDatum(lock_row_int(row, Anum_grant_count));
 	else if (here)
 	{
 		uint16		len;
@@ -228,8 +192,8 @@ put_grant(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *vi
 	}
 	else
 		nulls[LOCKS_HOLD_COUNT] = true;
-	values[LOCKS_ACQUIRED] = heap_getattr(tuple, Anum_grant_acquired, desc, &isnull);
-	nulls[LOCKS_EXPIRES] = !expires_in(tuple, desc, of_lease, lease, here, &left_us);
+	values[LOCKS_ACQUIRED] = tuple_value(row, Anum_grant_acquired);
+	nulls[LOCKS_EXPIRES] = !expires_in(row, lease, here, &left_us);
 	values[LOCKS_EXPIRES] = nulls[LOCKS_EXPIRES] ? (Datum) 0 : interval_datum(left_us);
 	nulls[LOCKS_POSITION] = true;
 	nulls[LOCKS_WAITED] = true;
@@ -277,7 +241,8 @@ quorum_locks(PG_FUNCTION_ARGS)
 	if (node_id() == 0)
 		return (Datum) 0;
 	lock_settle();
-	put_rows(fcinfo, LOCK_GRANT, put_grant, &viewer);
+	foreach_tuple(row, lock_scan_all(LOCK_GRANT))
+		put_grant((ReturnSetInfo *) fcinfo->resultinfo, row, &viewer);
 	waiters = lock_wait_rows(&nwaiters);
 	for (int i = 0; i < nwaiters; i++)
 		put_waiter((ReturnSetInfo *) fcinfo->resultinfo, &waiters[i].row, waiters[i].key, &viewer);
@@ -287,21 +252,21 @@ quorum_locks(PG_FUNCTION_ARGS)
 /* ---------- quorum.leases ---------- */
 
 static void
-put_lease(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer)
+put_lease(ReturnSetInfo *result, const TupleScan *row)
 {
 	Datum		values[7];
 	bool		nulls[7] = {false};
 	int64		left_us;
 
-	values[0] = heap_getattr(tuple, Anum_lease_id, desc, &nulls[0]);
-	values[1] = heap_getattr(tuple, Anum_lease_name, desc, &nulls[1]);
-	values[2] = interval_datum(lock_row_int(tuple, Anum_lease_ttl, desc) * 1000);
-	left_us = lease_left_us(tuple, desc);
+	values[0] = heap_getattr(row->tuple, Anum_lease_id, RelationGetDescr(row->rel), &nulls[0]);
+	values[1] = heap_getattr(row->tuple, Anum_lease_name, RelationGetDescr(row->rel), &nulls[1]);
+	values[2] = interval_datum(lock_row_int(row, Anum_lease_ttl) * 1000);
+	left_us = lease_left_us(row);
 	nulls[3] = left_us < 0;
 	values[3] = nulls[3] ? (Datum) 0 : interval_datum(left_us);
-	values[4] = Int64GetDatum(lock_row_int(tuple, Anum_lease_node, desc));
-	values[5] = Int32GetDatum((int32) lock_row_int(tuple, Anum_lease_pid, desc));
-	values[6] = heap_getattr(tuple, Anum_lease_opened, desc, &nulls[6]);
+	values[4] = Int64GetDatum(lock_row_int(row, Anum_lease_node));
+	values[5] = Int32GetDatum((int32) lock_row_int(row, Anum_lease_pid));
+	values[6] = heap_getattr(row->tuple, Anum_lease_opened, RelationGetDescr(row->rel), &nulls[6]);
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
@@ -309,11 +274,10 @@ put_lease(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *vi
 Datum
 quorum_leases(PG_FUNCTION_ARGS)
 {
-	LockViewer	viewer = {};
-
 	InitMaterializedSRF(fcinfo, 0);
 	node_require_loaded();
-	put_rows(fcinfo, LOCK_LEASE, put_lease, &viewer);
+	foreach_tuple(row, lock_scan_all(LOCK_LEASE))
+		put_lease((ReturnSetInfo *) fcinfo->resultinfo, row);
 	return (Datum) 0;
 }
 
@@ -321,43 +285,39 @@ quorum_leases(PG_FUNCTION_ARGS)
 
 /* A loss from before version 1.4 has no known holder, and keeps its readers. */
 static bool
-is_loss_hidden(LockViewer *viewer, HeapTuple loss, TupleDesc desc, Datum key)
+is_loss_hidden(LockViewer *viewer, const TupleScan *loss, Datum key)
 {
-	Relation	rel;
-	HeapTuple	loser;
-	bool		is_hidden;
-
 	if (!catalog_version_at_least(PGQ_V1_4))
 		return false;
-	rel = lock_table_open(LOCK_LOSER, AccessShareLock);
-	loser = lock_find_loser(rel, loss, desc, viewer->snapshot);
-	is_hidden = loser != NULL && is_key_hidden(viewer, (uint8) lock_row_int(loss, Anum_loss_key_type, desc), key,
-											   (uint64) lock_row_int(loser, Anum_loser_role, RelationGetDescr(rel)));
-	table_close(rel, AccessShareLock);
-	return is_hidden;
+
+	/* A later snapshot than that of the scan may lack the holder of a loss. */
+	foreach_tuple(loser, lock_scan_loser(AccessShareLock, loss, loss->scan->snapshot))
+		return is_key_hidden(viewer, (uint8) lock_row_int(loss, Anum_loss_key_type), key,
+							 (uint64) lock_row_int(loser, Anum_loser_role));
+	return false;
 }
 
 static void
-put_loss(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer)
+put_loss(ReturnSetInfo *result, const TupleScan *row, LockViewer *viewer)
 {
 	Datum		values[12];
 	bool		nulls[12] = {false};
 
-	values[0] = CStringGetTextDatum(lk_key_type_name((uint8) lock_row_int(tuple, Anum_loss_key_type, desc)));
-	values[1] = shown_key((uint8) lock_row_int(tuple, Anum_loss_key_type, desc),
-						  heap_getattr(tuple, Anum_loss_key, desc, &nulls[1]));
-	values[2] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(tuple, Anum_loss_mode, desc)));
-	values[3] = Int64GetDatum(lock_show_token((uint64) lock_row_int(tuple, Anum_loss_token, desc)));
-	values[4] = Int64GetDatum(lock_row_int(tuple, Anum_loss_node, desc));
-	values[5] = Int32GetDatum((int32) lock_row_int(tuple, Anum_loss_pid, desc));
-	values[6] = heap_getattr(tuple, Anum_loss_lease, desc, &nulls[6]);
+	values[0] = CStringGetTextDatum(lk_key_type_name((uint8) lock_row_int(row, Anum_loss_key_type)));
+	values[1] = shown_key((uint8) lock_row_int(row, Anum_loss_key_type),
+						  heap_getattr(row->tuple, Anum_loss_key, RelationGetDescr(row->rel), &nulls[1]));
+	values[2] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(row, Anum_loss_mode)));
+	values[3] = Int64GetDatum(lock_show_token((uint64) lock_row_int(row, Anum_loss_token)));
+	values[4] = Int64GetDatum(lock_row_int(row, Anum_loss_node));
+	values[5] = Int32GetDatum((int32) lock_row_int(row, Anum_loss_pid));
+	values[6] = heap_getattr(row->tuple, Anum_loss_lease, RelationGetDescr(row->rel), &nulls[6]);
 	nulls[6] |= !viewer->is_admin;
-	values[7] = CStringGetTextDatum(lk_reason_name((LkReason) lock_row_int(tuple, Anum_loss_cause, desc)));
-	values[8] = heap_getattr(tuple, Anum_loss_role, desc, &nulls[8]);
-	values[9] = heap_getattr(tuple, Anum_loss_reason, desc, &nulls[9]);
-	values[10] = heap_getattr(tuple, Anum_loss_at, desc, &nulls[10]);
-	values[11] = Int64GetDatum(lock_row_int(tuple, Anum_loss_index, desc));
-	if (is_loss_hidden(viewer, tuple, desc, values[1]))
+	values[7] = CStringGetTextDatum(lk_reason_name((LkReason) lock_row_int(row, Anum_loss_cause)));
+	values[8] = heap_getattr(row->tuple, Anum_loss_role, RelationGetDescr(row->rel), &nulls[8]);
+	values[9] = heap_getattr(row->tuple, Anum_loss_reason, RelationGetDescr(row->rel), &nulls[9]);
+	values[10] = heap_getattr(row->tuple, Anum_loss_at, RelationGetDescr(row->rel), &nulls[10]);
+	values[11] = Int64GetDatum(lock_row_int(row, Anum_loss_index));
+	if (is_loss_hidden(viewer, row, values[1]))
 		nulls[1] = nulls[9] = true; /* the reason may quote the key */
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
@@ -370,7 +330,8 @@ quorum_lock_history(PG_FUNCTION_ARGS)
 
 	InitMaterializedSRF(fcinfo, 0);
 	node_require_loaded();
-	put_rows(fcinfo, LOCK_LOSS, put_loss, &viewer);
+	foreach_tuple(row, lock_scan_all(LOCK_LOSS))
+		put_loss((ReturnSetInfo *) fcinfo->resultinfo, row, &viewer);
 	return (Datum) 0;
 }
 
