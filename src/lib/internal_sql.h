@@ -30,7 +30,6 @@
 #include "nodes/pg_list.h"
 #include "utils/builtins.h"
 #include "utils/snapshot.h"
-#include "utils/snapshot.h"
 
 #include "storage/lockdefs.h"
 
@@ -83,13 +82,15 @@ typedef struct SqlArg
 {
 	Oid			type;
 	Datum		value;
+	bool		is_null;		/* only in results: see result_row.h */
 } SqlArg;
 
-#define SQL_ARG(type, datum)	{type, datum}
-#define SQL_BOOL(value)			{BOOLOID, BoolGetDatum(value)}
-#define SQL_INT8(value)			{INT8OID, Int64GetDatum(value)}
-#define SQL_OID(value)			{OIDOID, ObjectIdGetDatum(value)}
-#define SQL_TEXT(string)		{TEXTOID, CStringGetTextDatum(string)}
+#define SQL_ARG(type, datum)	((SqlArg) {type, datum})
+#define SQL_BOOL(value)			((SqlArg) {BOOLOID, BoolGetDatum(value)})
+#define SQL_INT4(value)			((SqlArg) {INT4OID, Int32GetDatum(value)})
+#define SQL_INT8(value)			((SqlArg) {INT8OID, Int64GetDatum(value)})
+#define SQL_OID(value)			((SqlArg) {OIDOID, ObjectIdGetDatum(value)})
+#define SQL_TEXT(string)		((SqlArg) {TEXTOID, CStringGetTextDatum(string)})
 
 /*
  * One statement as superuser, with any SQL_...() as its parameters; it needs no internal_sql_begin().

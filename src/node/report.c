@@ -12,10 +12,9 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
+#include "lib/result_row.h"
 #include "node/node.h"
 #include "node/status.h"
-
-#define REPORT_COLUMNS	15
 
 PG_FUNCTION_INFO_V1(quorum_reports);
 PG_FUNCTION_INFO_V1(quorum_worker_shortage);
@@ -43,7 +42,6 @@ text_or_null(const char *text, bool *is_null)
 Datum
 quorum_reports(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	const NodeStatus *status;
 
 	node_require_loaded();
@@ -53,33 +51,26 @@ quorum_reports(PG_FUNCTION_ARGS)
 	for (int i = 0; i < status->nmembers; i++)
 	{
 		const NodeReport *r = &status->members[i].report;
-		Datum		values[REPORT_COLUMNS];
-		bool		nulls[REPORT_COLUMNS] = {false};
-		int			k = 0;
 
 		if (r->server_version == 0)
 			continue;
-		values[k++] = Int64GetDatum((int64) status->members[i].id);
-		values[k++] = Int32GetDatum((int32) r->server_version);
-		values[k++] = BoolGetDatum(r->sends_clear_text != 0);
-		values[k++] = BoolGetDatum(r->clock_fenced != 0);
-		values[k++] = Float8GetDatum((double) r->clock_offset_us / 1e6);
-		values[k++] = Int64GetDatum((int64) r->disk_free);
-		values[k++] = Int64GetDatum((int64) r->disk_size);
-		nulls[k] = r->certificate_expires == 0;
-		values[k++] = TimestampTzGetDatum(time_t_to_timestamptz((pg_time_t) r->certificate_expires));
-		values[k++] = Int64GetDatum((int64) r->commits);
-		values[k++] = Int64GetDatum((int64) r->conflicts);
-		values[k] = text_or_null(r->copy_phase, &nulls[k]);
-		k++;
-		values[k++] = Int64GetDatum((int64) r->copied_bytes);
-		values[k++] = Int64GetDatum((int64) r->copy_total);
-		values[k] = text_or_null(r->not_reached, &nulls[k]);
-		k++;
-		values[k] = text_or_null(node_visible_detail(r->detail), &nulls[k]);
-		k++;
-		Assert(k == REPORT_COLUMNS);
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+		result_add(fcinfo,
+				   SQL_INT8(status->members[i].id),
+				   SQL_INT4(r->server_version),
+				   SQL_BOOL(r->sends_clear_text != 0),
+				   SQL_BOOL(r->clock_fenced != 0),
+				   SQL_FLOAT8((double) r->clock_offset_us / 1e6),
+				   SQL_INT8(r->disk_free),
+				   SQL_INT8(r->disk_size),
+				   SQL_NULL_IF(r->certificate_expires == 0,
+				   			SQL_TIME(time_t_to_timestamptz((pg_time_t) r->certificate_expires))),
+				   SQL_INT8(r->commits),
+				   SQL_INT8(r->conflicts),
+				   SQL_NULL_IF_EMPTY(r->copy_phase),
+				   SQL_INT8(r->copied_bytes),
+				   SQL_INT8(r->copy_total),
+				   SQL_NULL_IF_EMPTY(r->not_reached),
+				   SQL_NULL_IF_EMPTY(node_visible_detail(r->detail)));
 	}
 	return (Datum) 0;
 }

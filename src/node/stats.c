@@ -13,6 +13,7 @@
 #include "port/atomics.h"
 #include "utils/timestamp.h"
 
+#include "lib/result_row.h"
 #include "lib/shared_part.h"
 #include "node/node.h"
 #include "node/shared_state.h"
@@ -60,19 +61,14 @@ stats_get(StatCounter counter)
 Datum
 quorum_stat_replication(PG_FUNCTION_ARGS)
 {
-	TupleDesc	desc;
-	Datum		values[RELEASED_COUNTERS + 2];
-	bool		nulls[RELEASED_COUNTERS + 2] = {0};
+	SqlArg		columns[RELEASED_COUNTERS + 2] = {};
 
 	node_require_loaded();
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE ||
-		desc->natts != RELEASED_COUNTERS + 2)
-		elog(ERROR, "unexpected result type of quorum._stat_replication");
 	for (int i = 0; i < RELEASED_COUNTERS; i++)
-		values[i] = Int64GetDatum((int64) pg_atomic_read_u64(&stats->counters[i]));
-	values[RELEASED_COUNTERS] = Int64GetDatum((int64) node_max_loop_us());
-	values[RELEASED_COUNTERS + 1] = TimestampTzGetDatum(stats->since);
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls)));
+		columns[i].value = Int64GetDatum((int64) pg_atomic_read_u64(&stats->counters[i]));
+	columns[RELEASED_COUNTERS].value = Int64GetDatum((int64) node_max_loop_us());
+	columns[RELEASED_COUNTERS + 1].value = TimestampTzGetDatum(stats->since);
+	return result_row_with(fcinfo, columns, lengthof(columns));
 }
 
 Datum

@@ -20,12 +20,10 @@
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
 
+#include "lib/result_row.h"
 #include "member/permits.h"
 #include "node/shared_state.h"
 #include "lib/backend_util.h"
-
-#define STATUS_COLUMNS	11
-#define MEMBER_COLUMNS	16
 
 PG_FUNCTION_INFO_V1(quorum_status);
 PG_FUNCTION_INFO_V1(quorum_members);
@@ -37,11 +35,10 @@ PG_FUNCTION_INFO_V1(quorum_write_sets);
 Datum
 quorum_status(PG_FUNCTION_ARGS)
 {
-	Datum		values[STATUS_COLUMNS];
-	bool		nulls[STATUS_COLUMNS] = {false};
 	char		apply_detail[NODE_DETAIL_LEN];
 	NodeStatus *status;
 	MemberPhase phase;
+	bool		lacks_log;
 	StringInfoData detail;
 	bool		hangs = member_is(MEMBER_HANGING);
 	uint64		applied,
@@ -52,6 +49,7 @@ quorum_status(PG_FUNCTION_ARGS)
 	status = node_status();
 	(void) node_get_apply_detail(apply_detail);
 	phase = member_phase();
+	lacks_log = phase == PHASE_ALONE || phase == PHASE_STARTING;
 	/* Applied implies committed, even before we learn the commit index. */
 	applied = node_applied_index();
 	commit = Max(pg_atomic_read_u64(&node_shared->raft_commit), applied);
@@ -67,24 +65,18 @@ quorum_status(PG_FUNCTION_ARGS)
 	if (version_advice()[0] != '\0')
 		appendStringInfo(&detail, "%s%s", detail.len > 0 ? "; " : "", version_advice());
 
-	if (phase == PHASE_ALONE || phase == PHASE_STARTING)
-		nulls[0] = nulls[2] = nulls[5] = nulls[6] = nulls[8] = true;
-	values[0] = UUIDPGetDatum(&status->cluster_id);
-	values[1] = CStringGetTextDatum(quorum_node_name);
-	values[2] = Int64GetDatum((int64) node_id());
-	values[3] = CStringGetTextDatum(status->role);
-	if (status->leader[0] == '\0')
-		nulls[4] = true;
-	values[4] = CStringGetTextDatum(status->leader);
-	values[5] = Int64GetDatum((int64) pg_atomic_read_u64(&node_shared->raft_term));
-	values[6] = Int64GetDatum((int64) commit);
-	values[7] = Int64GetDatum((int64) applied);
-	values[8] = Int64GetDatum((int64) last);
-	values[9] = BoolGetDatum(member_may(NEED_MAJORITY) && !hangs);
-	if (detail.len == 0)
-		nulls[10] = true;
-	values[10] = CStringGetTextDatum(node_visible_detail(detail.data));
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	return result_row(fcinfo,
+					  SQL_NULL_IF(lacks_log, SQL_ARG(UUIDOID, UUIDPGetDatum(&status->cluster_id))),
+					  SQL_TEXT(quorum_node_name),
+					  SQL_NULL_IF(lacks_log, SQL_INT8(node_id())),
+					  SQL_TEXT(status->role),
+					  SQL_NULL_IF_EMPTY(status->leader),
+					  SQL_NULL_IF(lacks_log, SQL_INT8(pg_atomic_read_u64(&node_shared->raft_term))),
+					  SQL_NULL_IF(lacks_log, SQL_INT8(commit)),
+					  SQL_INT8(applied),
+					  SQL_NULL_IF(lacks_log, SQL_INT8(last)),
+					  SQL_BOOL(member_may(NEED_MAJORITY) && !hangs),
+					  SQL_NULL_IF(detail.len == 0, SQL_TEXT(node_visible_detail(detail.data))));
 }
 
 char *
@@ -109,7 +101,6 @@ node_describe_stopped_peers(void)
 Datum
 quorum_members(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	char		apply_detail[NODE_DETAIL_LEN];
 	NodeStatus *status;
 	uint64		commit,
@@ -125,38 +116,29 @@ quorum_members(PG_FUNCTION_ARGS)
 	for (int i = 0; i < status->nmembers; i++)
 	{
 		NodeMemberStatus *m = &status->members[i];
-		Datum		values[MEMBER_COLUMNS];
-		bool		nulls[MEMBER_COLUMNS] = {false};
 		bool		self = m->id == node_id();
 		uint64		applied = self ? node_applied_index() : m->applied_index;
 		uint64		stopped = self ? member_stopped_index() : m->stopped_index;
+		const char *reason = self ? apply_detail : m->stopped_reason;
+		bool		is_silent = !self && !m->has_applied;
 
-		values[0] = CStringGetTextDatum(m->name);
-		values[1] = Int64GetDatum((int64) m->id);
-		values[2] = CStringGetTextDatum(m->address);
-		values[3] = CStringGetTextDatum(m->is_leader ? "leader" :
-										m->is_learner ? "learner" : "follower");
-		values[4] = BoolGetDatum(!m->is_learner);
-		values[5] = BoolGetDatum(self || m->reachable);
-		values[6] = TimestampTzGetDatum(m->last_contact);
-		nulls[6] = m->last_contact == 0;
-		values[7] = Int64GetDatum((int64) m->match_index);
-		nulls[7] = !m->has_match;
-		values[8] = Int64GetDatum((int64) (last - Min(m->match_index, last)));
-		nulls[8] = !m->has_match;
-		values[9] = Int64GetDatum((int64) (commit - Min(applied, commit)));
-		nulls[9] = !m->has_match || !(self || m->has_applied);
-		values[10] = Int64GetDatum((int64) applied);
-		nulls[10] = !(self || m->has_applied);
-		values[11] = CStringGetTextDatum(m->version);
-		nulls[11] = m->version[0] == '\0';
-		values[12] = Int64GetDatum((int64) stopped);
-		values[13] = CStringGetTextDatum(node_visible_detail(self ? apply_detail : m->stopped_reason));
-		nulls[12] = nulls[13] = stopped == 0;
-		values[14] = Int64GetDatum((int64) m->lag_bytes);
-		values[15] = Float8GetDatum((double) m->lag_us / 1e6);
-		nulls[14] = nulls[15] = !(self || m->has_applied);
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+		result_add(fcinfo,
+				   SQL_TEXT(m->name),
+				   SQL_INT8(m->id),
+				   SQL_TEXT(m->address),
+				   SQL_TEXT(m->is_leader ? "leader" : m->is_learner ? "learner" : "follower"),
+				   SQL_BOOL(!m->is_learner),
+				   SQL_BOOL(self || m->reachable),
+				   SQL_NULL_IF(m->last_contact == 0, SQL_TIME(m->last_contact)),
+				   SQL_NULL_IF(!m->has_match, SQL_INT8(m->match_index)),
+				   SQL_NULL_IF(!m->has_match, SQL_INT8(last - Min(m->match_index, last))),
+				   SQL_NULL_IF(!m->has_match || is_silent, SQL_INT8(commit - Min(applied, commit))),
+				   SQL_NULL_IF(is_silent, SQL_INT8(applied)),
+				   SQL_NULL_IF_EMPTY(m->version),
+				   SQL_NULL_IF(stopped == 0, SQL_INT8(stopped)),
+				   SQL_NULL_IF(stopped == 0, SQL_TEXT(node_visible_detail(reason))),
+				   SQL_NULL_IF(is_silent, SQL_INT8(m->lag_bytes)),
+				   SQL_NULL_IF(is_silent, SQL_FLOAT8((double) m->lag_us / 1e6)));
 	}
 	return (Datum) 0;
 }
@@ -164,23 +146,15 @@ quorum_members(PG_FUNCTION_ARGS)
 Datum
 quorum_member_traits(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	NodeStatus *status;
 
 	node_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);
 	status = node_status();
 	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
-	{
-		Datum		values[4];
-		bool		nulls[4] = {false, false, false, m->zone[0] == '\0'};
-
-		values[0] = Int64GetDatum((int64) m->id);
-		values[1] = CStringGetTextDatum(member_kind_name(m->kind));
-		values[2] = Int32GetDatum((int32) m->priority);
-		values[3] = CStringGetTextDatum(m->zone);
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
-	}
+		result_add(fcinfo,
+				   SQL_INT8(m->id), SQL_TEXT(member_kind_name(m->kind)),
+				   SQL_INT4(m->priority), SQL_NULL_IF_EMPTY(m->zone));
 	return (Datum) 0;
 }
 
@@ -205,19 +179,15 @@ quorum_states(PG_FUNCTION_ARGS)
 Datum
 quorum_write_sets(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
-
 	node_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		const volatile NodeSlot *slot = &node_shared->slots[i];
 		Size		bytes = node_slot_bytes(slot);
-		Datum		values[2] = {ObjectIdGetDatum(slot->role), Int64GetDatum((int64) bytes)};
-		bool		nulls[2] = {false, false};
 
 		if (bytes > 0)
-			tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+			result_add(fcinfo, SQL_OID(slot->role), SQL_INT8(bytes));
 	}
 	return (Datum) 0;
 }

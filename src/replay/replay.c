@@ -43,6 +43,7 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
+#include "lib/result_row.h"
 #include "lib/shared_part.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
@@ -107,16 +108,12 @@ count(ReplayCounter counter)
 Datum
 quorum_stat_replay(PG_FUNCTION_ARGS)
 {
-	TupleDesc	desc;
-	Datum		values[REPLAY_COUNTERS];
-	bool		nulls[REPLAY_COUNTERS] = {0};
+	SqlArg		columns[REPLAY_COUNTERS] = {};
 
 	node_require_loaded();
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE || desc->natts != REPLAY_COUNTERS)
-		elog(ERROR, "unexpected result type of quorum._stat_replay");
 	for (int i = 0; i < REPLAY_COUNTERS; i++)
-		values[i] = Int64GetDatum((int64) pg_atomic_read_u64(&counters[i]));
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls)));
+		columns[i].value = Int64GetDatum((int64) pg_atomic_read_u64(&counters[i]));
+	return result_row_with(fcinfo, columns, lengthof(columns));
 }
 
 /* ---------- the failure ---------- */

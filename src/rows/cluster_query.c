@@ -36,6 +36,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "lib/result_row.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"
 #include "lib/backend_util.h"
@@ -208,7 +209,6 @@ snapshot_at_barrier(ArrayType *table_ids)
 Datum
 quorum_cluster_query_run(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	LOCKTAG		tag = request_tag(fcinfo);
 	SavedRole	saved;
 
@@ -224,10 +224,8 @@ quorum_cluster_query_run(PG_FUNCTION_ARGS)
 		for (uint64 i = 0; i < SPI_processed; i++)
 		{
 			char	   *text = internal_sql_text(i, 1);
-			bool		isnull = text == NULL;
-			Datum		value = isnull ? (Datum) 0 : CStringGetTextDatum(text);
 
-			tuplestore_putvalues(result->setResult, result->setDesc, &value, &isnull);
+			result_add(fcinfo, SQL_NULL_IF(text == NULL, SQL_TEXT(text)));
 		}
 		internal_sql_end(&saved);
 		PopActiveSnapshot();

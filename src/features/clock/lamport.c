@@ -10,6 +10,7 @@
  */
 #include "postgres.h"
 
+#include "lib/result_row.h"
 #include "node/clock/clock_shmem.h"
 #include "features/clock/lamport.h"
 #include "features/clock/soft_input.h"
@@ -151,7 +152,6 @@ lamport_drop(PG_FUNCTION_ARGS)
 Datum
 lamport_list(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	LamportCounter *counters = palloc(sizeof(LamportCounter) * LAMPORT_MAX_COUNTERS);
 	int			count;
 
@@ -159,16 +159,9 @@ lamport_list(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	count = lamport_counter_list(counters);
 	for (int i = 0; i < count; i++)
-	{
-		bool		nulls[3] = {false};
-		Datum		values[3];
-
-		if (!pg_verifymbstr(counters[i].name, strlen(counters[i].name), true))
-			continue;
-		values[0] = CStringGetTextDatum(counters[i].name);
-		values[1] = Int64GetDatum(counters[i].value);
-		values[2] = ObjectIdGetDatum(counters[i].owner);
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
-	}
+		if (pg_verifymbstr(counters[i].name, strlen(counters[i].name), true))
+			result_add(fcinfo,
+					   SQL_TEXT(counters[i].name), SQL_INT8(counters[i].value),
+					   SQL_OID(counters[i].owner));
 	return (Datum) 0;
 }

@@ -20,6 +20,7 @@
 
 #include "catalog/pg_type.h"
 #include "features/clock/vclock.h"
+#include "lib/result_row.h"
 #include "common/hashfn.h"
 #include "funcapi.h"
 #include "miscadmin.h"
@@ -295,19 +296,12 @@ Datum
 vclock_entries(PG_FUNCTION_ARGS)
 {
 	VClock	   *clock = PG_GETARG_VCLOCK_P(0);
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 
 	InitMaterializedSRF(fcinfo, 0);
 	for (uint32 i = 0; i < clock->count; i++)
-	{
-		bool		nulls[2] = {false, false};
-		Datum		values[2];
-
-		values[0] = PointerGetDatum(cstring_to_text_with_len(vclock_name(clock, i),
-															 clock->entries[i].length));
-		values[1] = Int64GetDatum(clock->entries[i].counter);
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
-	}
+		result_add(fcinfo,
+				   SQL_TEXT(pnstrdup(vclock_name(clock, i), clock->entries[i].length)),
+				   SQL_INT8(clock->entries[i].counter));
 	return (Datum) 0;
 }
 

@@ -19,6 +19,7 @@
 
 #include "compat.h"
 #include "lib/backend_util.h"
+#include "lib/result_row.h"
 #include "node/apply_conflict.h"
 #include "node/clock/hlc_type.h"
 #include "node/clock/watermark.h"
@@ -137,12 +138,9 @@ quorum_hlc_watermark(PG_FUNCTION_ARGS)
 Datum
 quorum_watermark_state(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	Watermark	newest;
 	int64		heard_us;
 	char	   *gid;
-	Datum		values[6];
-	bool		nulls[6] = {false};
 
 	InitMaterializedSRF(fcinfo, 0);
 	if (!node_is_loaded() || !member_may(NEED_MEMBERSHIP) || !watermark_newest(&newest, &heard_us) ||
@@ -152,15 +150,12 @@ quorum_watermark_state(PG_FUNCTION_ARGS)
 	/* A new leader announces 0 until it has heard from all members. */
 	newest.word = Max(newest.word, watermark_at(PG_UINT64_MAX));
 	gid = lower_to_prepared(GetActiveSnapshot(), &newest.word);
-	values[0] = TimestampTzGetDatum(hlc_word_physical_us(newest.word));
-	nulls[0] = newest.word == 0;
-	values[1] = IntervalPGetDatum(interval_from_us(node_monotonic_us() - heard_us));
-	values[2] = Int64GetDatum(newest.holder);
-	values[3] = Int32GetDatum(newest.holder_pid);
-	nulls[3] = newest.holder_pid == 0;
-	values[4] = BoolGetDatum(newest.holder_is_silent != 0);
-	values[5] = gid != NULL ? CStringGetTextDatum(gid) : (Datum) 0;
-	nulls[5] = gid == NULL;
-	tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	result_add(fcinfo,
+			   SQL_NULL_IF(newest.word == 0, SQL_TIME(hlc_word_physical_us(newest.word))),
+			   SQL_INTERVAL(node_monotonic_us() - heard_us),
+			   SQL_INT8(newest.holder),
+			   SQL_NULL_IF(newest.holder_pid == 0, SQL_INT4(newest.holder_pid)),
+			   SQL_BOOL(newest.holder_is_silent != 0),
+			   SQL_NULL_IF(gid == NULL, SQL_TEXT(gid)));
 	return (Datum) 0;
 }

@@ -20,6 +20,7 @@
 #include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
+#include "lib/result_row.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"
 #include "node/snapshot_index.h"
@@ -224,14 +225,12 @@ Datum
 quorum_feed_quiet_until(PG_FUNCTION_ARGS)
 {
 	FeedRead	read = {.max_changes = 1};
-	Datum		values[2];
-	bool		nulls[lengthof(values)] = {false};
 
 	check_caller();
 	read_feed(feed_name(fcinfo), psprintf(INT64_FORMAT, PG_GETARG_INT64(1)), &read);
-	values[0] = LSNGetDatum(read.quiet_until);
-	values[1] = BoolGetDatum(read.changes > 0);
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	return result_row(fcinfo,
+					  SQL_ARG(LSNOID, LSNGetDatum(read.quiet_until)),
+					  SQL_BOOL(read.changes > 0));
 }
 
 /* ---------- for 82_feed.sql ---------- */

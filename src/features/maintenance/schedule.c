@@ -27,6 +27,7 @@
 #include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/result_row.h"
 #include "lib/shared_part.h"
 #include "lib/wait_point.h"
 #include "member/permits.h"
@@ -417,15 +418,13 @@ Datum
 quorum_maintenance_report(PG_FUNCTION_ARGS)
 {
 	const NodeMemberStatus *member;
-	Datum		values[3];
-	bool		nulls[lengthof(values)] = {false};
 
 	node_require_loaded();
 	member = status_find_member(node_status(), PG_GETARG_INT64(0));
 	if (member == NULL)
 		PG_RETURN_NULL();
-	values[0] = Int64GetDatum(member->report.maintenance_jobs);
-	values[1] = CStringGetTextDatum(member->report.maintenance_trouble);
-	values[2] = BoolGetDatum(member->report.maintenance_index >= read_shared().last_request);
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	return result_row(fcinfo,
+					  SQL_INT8(member->report.maintenance_jobs),
+					  SQL_TEXT(member->report.maintenance_trouble),
+					  SQL_BOOL(member->report.maintenance_index >= read_shared().last_request));
 }

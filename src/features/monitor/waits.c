@@ -14,6 +14,7 @@
 #include "storage/proc.h"
 #include "utils/builtins.h"
 
+#include "lib/result_row.h"
 #include "node/databases/apply_turn.h"
 #include "node/flow_control.h"
 #include "node/node.h"
@@ -36,7 +37,6 @@ static const char *const waits_for[QUORUM_WAITS] = {
 Datum
 quorum_waits(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 
 	node_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);
@@ -45,27 +45,20 @@ quorum_waits(PG_FUNCTION_ARGS)
 		const volatile PGPROC *proc = &ProcGlobal->allProcs[i];
 		QuorumWait	wait = node_wait_of_event(proc->wait_event_info);
 		int			pid = proc->pid;
-		Datum		values[3];
-		bool		nulls[3] = {false};
+		const char *name = wait == QUORUM_WAIT_COMMIT ? "QuorumMajority" : quorum_wait_names[wait];
 
 		if (wait == QUORUM_WAIT_OTHER || pid == 0)
 			continue;
-		values[0] = Int32GetDatum(pid);
-		values[1] = CStringGetTextDatum(quorum_wait_names[wait]);
-		values[2] = CStringGetTextDatum(waits_for[wait]);
 
 		/*
 		 * a session is not woken when its entry is decided, only when it is
 		 * next
 		 */
 		if (wait == QUORUM_WAIT_COMMIT && node_wait_state(i) == NODE_WAIT_COMMIT_ORDER)
-		{
-			values[1] = CStringGetTextDatum("QuorumCommitOrder");
-			values[2] = CStringGetTextDatum("earlier entries of the log, to be committed here");
-		}
-		else if (wait == QUORUM_WAIT_COMMIT)
-			values[1] = CStringGetTextDatum("QuorumMajority");
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+			result_add(fcinfo, SQL_INT4(pid), SQL_TEXT("QuorumCommitOrder"),
+					   SQL_TEXT("earlier entries of the log, to be committed here"));
+		else
+			result_add(fcinfo, SQL_INT4(pid), SQL_TEXT(name), SQL_TEXT(waits_for[wait]));
 	}
 	return (Datum) 0;
 }

@@ -27,6 +27,7 @@
 #include "features/role_objects/role_objects.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "lib/result_row.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"
 
@@ -126,17 +127,15 @@ quorum_ask_acceptors(PG_FUNCTION_ARGS)
 {
 	char	   *question = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	Voters		voters = {{PG_GETARG_ARRAYTYPE_P(1), PG_GETARG_ARRAYTYPE_P(2)}, node_status(), true};
-	Datum		values[2];
-	bool		nulls[2] = {false, false};
 	MemberAnswer *answers;
 	int			n;
 
 	answers = member_query_until(psprintf("SET synchronous_commit = local; %s", question),
 								 Max(ROUND_TIMEOUT_MS, PG_NARGS() > 3 ? PG_GETARG_INT32(3) : 0), is_granted, &voters, &n);
 	voters.only_checked = is_granted(answers, n, &voters);
-	values[0] = BoolGetDatum(is_granted(answers, n, &voters));
-	values[1] = states_of(answers, n, &voters);
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	return result_row(fcinfo,
+					  SQL_BOOL(is_granted(answers, n, &voters)),
+					  SQL_ARG(JSONBARRAYOID, states_of(answers, n, &voters)));
 }
 
 /* A statement in a transaction of its own, on this server. */

@@ -58,6 +58,7 @@
 #include "feature.h"
 #include "lib/flush_wal.h"
 #include "lib/internal_sql.h"
+#include "lib/result_row.h"
 #include "node/chore.h"
 #include "node/remote/remote.h"
 #include "lib/subxact.h"
@@ -729,7 +730,6 @@ quorum_query_server(PG_FUNCTION_ARGS)
 Datum
 quorum_query_servers(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	ServerQuery *queries;
 	Datum	   *servers;
 	int			count;
@@ -744,13 +744,11 @@ quorum_query_servers(PG_FUNCTION_ARGS)
 	}
 	queries_run(queries, count);
 	for (int i = 0; i < count; i++)
-	{
-		const ErrorData *error = queries[i].error;
-		Datum		values[] = {servers[i], PointerGetDatum(queries[i].answer), error ? CStringGetTextDatum(error->message) : 0};
-		bool		nulls[] = {false, queries[i].answer == NULL, error == NULL};
-
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
-	}
+		result_add(fcinfo,
+				   SQL_ARG(NAMEOID, servers[i]),
+				   SQL_NULL_IF(queries[i].answer == NULL,
+				   			SQL_ARG(TEXTOID, PointerGetDatum(queries[i].answer))),
+				   SQL_NULL_IF(queries[i].error == NULL, SQL_TEXT(queries[i].error->message)));
 	return (Datum) 0;
 }
 

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "lib/result_row.h"
 #include "node/clock/clock_internal.h"
 #include "node/clock/hlc_type.h"
 #include "node/clock/watermark.h"
@@ -80,55 +81,46 @@ quorum_transaction_hlc(PG_FUNCTION_ARGS)
 Datum
 quorum_clock_state(PG_FUNCTION_ARGS)
 {
-	TupleDesc	tupdesc;
-	Datum		values[10];
-	bool		nulls[10] = {false};
 	HlcTimestamp *clock = palloc(sizeof(HlcTimestamp));
 	char		why[128];
 	bool		fenced;
 	HlcWord		bound;
 	HlcWord		word;
-	int			i = 0;
+	int64		forward;
+	int64		backward;
+	int64		jump_us;
+	TimestampTz jumped_at;
 
 	clock_require_loaded();
-	if (get_call_result_type(fcinfo, NULL, &tupdesc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
-
 	fenced = clock_is_fenced(why, sizeof(why));
 	word = pg_atomic_read_u64(&clock_shared->word);
 	bound = pg_atomic_read_u64(&clock_shared->bound);
 	*clock = hlc_word_timestamp(word, pg_atomic_read_u32(&clock_shared->node_id));
 
-	values[i++] = Int64GetDatum(clock->node);
-	nulls[i] = (word == 0);
-	values[i++] = HlcPGetDatum(clock);
-	nulls[i] = (bound == 0);
-	values[i++] = TimestampTzGetDatum(hlc_word_physical_us(bound));
-
 	LWLockAcquire(&clock_shared->watch_lock, LW_SHARED);
-	values[i++] = Int64GetDatum(clock_shared->jumps_forward);
-	values[i++] = Int64GetDatum(clock_shared->jumps_backward);
-	nulls[i] = (clock_shared->last_jump_us == 0);
-	values[i++] = IntervalPGetDatum(interval_from_us(clock_shared->last_jump_us));
-	nulls[i] = (clock_shared->last_jump_us == 0);
-	values[i++] = TimestampTzGetDatum(clock_shared->last_jump_at_us);
+	forward = clock_shared->jumps_forward;
+	backward = clock_shared->jumps_backward;
+	jump_us = clock_shared->last_jump_us;
+	jumped_at = clock_shared->last_jump_at_us;
 	LWLockRelease(&clock_shared->watch_lock);
 
-	values[i++] = Int64GetDatum(pg_atomic_read_u64(&clock_shared->refusals));
-	values[i++] = BoolGetDatum(fenced);
-	nulls[i] = !fenced;
-	values[i++] = fenced ? CStringGetTextDatum(why) : (Datum) 0;
-	Assert(i == lengthof(values) && i == tupdesc->natts);
-
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(tupdesc),
-													  values, nulls)));
+	return result_row(fcinfo,
+					  SQL_INT8(clock->node),
+					  SQL_NULL_IF(word == 0, SQL_ARG(HLC_COLUMN, HlcPGetDatum(clock))),
+					  SQL_NULL_IF(bound == 0, SQL_TIME(hlc_word_physical_us(bound))),
+					  SQL_INT8(forward),
+					  SQL_INT8(backward),
+					  SQL_NULL_IF(jump_us == 0, SQL_INTERVAL(jump_us)),
+					  SQL_NULL_IF(jump_us == 0, SQL_TIME(jumped_at)),
+					  SQL_INT8(pg_atomic_read_u64(&clock_shared->refusals)),
+					  SQL_BOOL(fenced),
+					  SQL_NULL_IF(!fenced, SQL_TEXT(why)));
 }
 
 /* One row a peer: node_id, offset, bound of the offset's error, contact, refusals. */
 Datum
 quorum_clock_peers(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	ClockPeer	peers[CLOCK_MAX_PEERS];
 	int			npeers;
 
@@ -144,15 +136,13 @@ quorum_clock_peers(PG_FUNCTION_ARGS)
 	{
 		ClockPeer  *peer = &peers[i];
 		bool		unknown = (peer->nsamples == 0);
-		bool		nulls[5] = {false, unknown, unknown, unknown, false};
-		Datum		values[5];
 
-		values[0] = Int64GetDatum(peer->node_id);
-		values[1] = IntervalPGetDatum(interval_from_us(peer->best.offset_us));
-		values[2] = IntervalPGetDatum(interval_from_us(peer->best.error_us));
-		values[3] = TimestampTzGetDatum(peer->last_contact_us);
-		values[4] = Int64GetDatum(peer->refusals);
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+		result_add(fcinfo,
+				   SQL_INT8(peer->node_id),
+				   SQL_NULL_IF(unknown, SQL_INTERVAL(peer->best.offset_us)),
+				   SQL_NULL_IF(unknown, SQL_INTERVAL(peer->best.error_us)),
+				   SQL_NULL_IF(unknown, SQL_TIME(peer->last_contact_us)),
+				   SQL_INT8(peer->refusals));
 	}
 	return (Datum) 0;
 }

@@ -30,6 +30,7 @@
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/monotonic.h"
+#include "lib/result_row.h"
 #include "lib/sleep.h"
 #include "lib/spare_workers.h"
 #include "node/databases/databases.h"
@@ -369,15 +370,8 @@ quorum_visit(PG_FUNCTION_ARGS)
 Datum
 quorum_further_databases(PG_FUNCTION_ARGS)
 {
-	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-
 	InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
 	foreach_oid(database, further_databases())
-	{
-		Datum		number = ObjectIdGetDatum(database);
-		bool		is_null = false;
-
-		tuplestore_putvalues(result->setResult, result->setDesc, &number, &is_null);
-	}
+		result_add(fcinfo, SQL_OID(database));
 	return (Datum) 0;
 }

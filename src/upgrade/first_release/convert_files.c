@@ -26,6 +26,7 @@
 #include "storage/fd.h"
 #include "utils/builtins.h"
 
+#include "lib/result_row.h"
 #include "upgrade/first_release/first_release.h"
 #include "node/node.h"
 #include "lib/backend_util.h"
@@ -180,8 +181,6 @@ first_release_stage_files(PG_FUNCTION_ARGS)
 {
 	ConvertedLog log = {0};
 	volatile bool has_log = false;
-	Datum		values[3];
-	bool		nulls[3] = {0};
 
 	discard_staged_files();
 	PG_TRY();
@@ -201,10 +200,9 @@ first_release_stage_files(PG_FUNCTION_ARGS)
 	if (!has_log)
 		PG_RETURN_NULL();
 
-	values[0] = Int64GetDatum((int64) log.old_first_index);
-	values[1] = Int64GetDatum((int64) log.first_index);
-	values[2] = Int64GetDatum(log.next_member_id);
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	return result_row(fcinfo,
+					  SQL_INT8(log.old_first_index), SQL_INT8(log.first_index),
+					  SQL_INT8(log.next_member_id));
 }
 
 /* ---------- installing ---------- */

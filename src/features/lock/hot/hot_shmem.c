@@ -19,6 +19,7 @@
 #include "port/pg_bitutils.h"
 
 #include "features/lock/hot/hot_rows.h"
+#include "lib/result_row.h"
 #include "lib/shared_part.h"
 
 #define MARKS			8192
@@ -234,19 +235,15 @@ hot_count(HotCounter counter, uint64 n)
 Datum
 quorum_stat_hot_rows(PG_FUNCTION_ARGS)
 {
-	TupleDesc	desc;
-	Datum		values[1 + HOT_COUNTERS];
-	bool		nulls[1 + HOT_COUNTERS] = {0};
+	SqlArg		columns[1 + HOT_COUNTERS] = {};
 	int64		now_us = node_monotonic_us();
 	int64		hot = 0;
 
 	node_require_loaded();
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE || desc->natts != 1 + HOT_COUNTERS)
-		elog(ERROR, "unexpected result type of quorum._stat_hot_rows");
 	for (int i = 0; i < MARKS; i++)
 		hot += is_recent(&shared->marks[i], now_us);
-	values[0] = Int64GetDatum(hot);
+	columns[0].value = Int64GetDatum(hot);
 	for (int i = 0; i < HOT_COUNTERS; i++)
-		values[1 + i] = Int64GetDatum((int64) pg_atomic_read_u64(&shared->counters[i]));
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls)));
+		columns[1 + i].value = Int64GetDatum((int64) pg_atomic_read_u64(&shared->counters[i]));
+	return result_row_with(fcinfo, columns, lengthof(columns));
 }

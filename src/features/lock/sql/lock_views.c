@@ -31,6 +31,7 @@
 #include "utils/uuid.h"
 
 #include "lib/backend_util.h"
+#include "lib/result_row.h"
 #include "rows/tables.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_internal.h"
@@ -48,11 +49,9 @@ PG_FUNCTION_INFO_V1(quorum_lock_history);
 PG_FUNCTION_INFO_V1(quorum_lock_safe_time);
 PG_FUNCTION_INFO_V1(quorum_lost_locks);
 
-static Datum
-interval_datum(int64 us)
-{
-	return IntervalPGetDatum(interval_from_us(us));
-}
+/* A column of the scan's row that is passed by reference, and may be null. */
+#define SQL_COLUMN(type, row, attnum) \
+	SQL_NULL_IF(tuple_value(row, attnum) == 0, SQL_ARG(type, tuple_value(row, attnum)))
 
 /* The current role, for one call of a view. */
 typedef struct LockViewer
@@ -62,13 +61,6 @@ typedef struct LockViewer
 } LockViewer;
 
 /* ---------- quorum.locks ---------- */
-
-enum
-{
-	LOCKS_KEY_TYPE, LOCKS_KEY, LOCKS_MODE, LOCKS_GRANTED, LOCKS_NODE, LOCKS_PID, LOCKS_LEASE,
-	LOCKS_TOKEN, LOCKS_HOLD_COUNT, LOCKS_ACQUIRED, LOCKS_EXPIRES, LOCKS_POSITION, LOCKS_WAITED,
-	LOCKS_COLUMNS
-};
 
 /* role is that of the holder or waiter, as in LkOwner. */
 static bool
@@ -157,10 +149,8 @@ expires_in(const TupleScan *row, Datum lease, bool here, int64 *left_us)
 }
 
 static void
-put_grant(ReturnSetInfo *result, const TupleScan *row, LockViewer *viewer)
+put_grant(FunctionCallInfo fcinfo, const TupleScan *row, LockViewer *viewer)
 {
-	Datum		values[LOCKS_COLUMNS];
-	bool		nulls[LOCKS_COLUMNS] = {false};
 	uint8		key_type = (uint8) lock_row_int(row, Anum_key_type);
 	uint64		token = (uint64) lock_row_int(row, Anum_token);
 	Datum		key = tuple_value(row, Anum_key);
@@ -168,64 +158,53 @@ put_grant(ReturnSetInfo *result, const TupleScan *row, LockViewer *viewer)
 	bool		of_lease = lease != 0;
 	bool		here = lock_row_int(row, Anum_grant_node) == node_id() &&
 		lock_row_int(row, Anum_grant_incarnation) == node_incarnation();
+	uint64		role = (uint64) lock_row_int(row, Anum_grant_role);
+	int64		holds = lock_row_int(row, Anum_grant_count);
 	int64		left_us;
 
-	values[LOCKS_KEY_TYPE] = CStringGetTextDatum(lk_key_type_name(key_type));
-	values[LOCKS_KEY] = shown_key(key_type, key);
-	nulls[LOCKS_KEY] = is_key_hidden(viewer, key_type, key, (uint64) lock_row_int(row, Anum_grant_role));
-	values[LOCKS_MODE] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(row, Anum_mode)));
-	values[LOCKS_GRANTED] = BoolGetDatum(true);
-	values[LOCKS_NODE] = Int64GetDatum(lock_row_int(row, Anum_grant_node));
-	values[LOCKS_PID] = Int32GetDatum((int32) lock_row_int(row, Anum_grant_pid));
-	values[LOCKS_LEASE] = lease;
-	nulls[LOCKS_LEASE] = !of_lease || !viewer->is_admin;
-	values[LOCKS_TOKEN] = Int64GetDatum(lock_show_token(token));
-	nulls[LOCKS_TOKEN] = of_lease && !viewer->is_admin;
-	if (of_lease)
-		values[LOCKS_HOLD_COUNT] = Int64GetDatum(lock_row_int(row, Anum_grant_count));
-	else if (here)
+	if (!of_lease && here)
 	{
 		uint16		len;
 		char	   *bytes = lock_key_from_text(key_type, DatumGetTextPP(key), &len);
 
-		values[LOCKS_HOLD_COUNT] = Int64GetDatum(lock_holds_get(key_type, bytes, len, token));
+		holds = lock_holds_get(key_type, bytes, len, token);
 	}
-	else
-		nulls[LOCKS_HOLD_COUNT] = true;
-	values[LOCKS_ACQUIRED] = tuple_value(row, Anum_grant_acquired);
-	nulls[LOCKS_EXPIRES] = !expires_in(row, lease, here, &left_us);
-	values[LOCKS_EXPIRES] = nulls[LOCKS_EXPIRES] ? (Datum) 0 : interval_datum(left_us);
-	nulls[LOCKS_POSITION] = true;
-	nulls[LOCKS_WAITED] = true;
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	result_add(fcinfo,
+			   SQL_TEXT(lk_key_type_name(key_type)),
+			   SQL_NULL_IF(is_key_hidden(viewer, key_type, key, role),
+			   			SQL_ARG(TEXTOID, shown_key(key_type, key))),
+			   SQL_TEXT(lk_mode_name((uint8) lock_row_int(row, Anum_mode))),
+			   SQL_BOOL(true),
+			   SQL_INT8(lock_row_int(row, Anum_grant_node)),
+			   SQL_INT4(lock_row_int(row, Anum_grant_pid)),
+			   SQL_NULL_IF(!of_lease || !viewer->is_admin, SQL_ARG(UUIDOID, lease)),
+			   SQL_NULL_IF(of_lease && !viewer->is_admin, SQL_INT8(lock_show_token(token))),
+			   SQL_NULL_IF(!of_lease && !here, SQL_INT8(holds)),
+			   SQL_TIME(lock_row_int(row, Anum_grant_acquired)),
+			   SQL_NULL_IF(!expires_in(row, lease, here, &left_us), SQL_INTERVAL(left_us)),
+			   SQL_NULL, SQL_NULL);
 }
 
 static void
-put_waiter(ReturnSetInfo *result, const LockQueueRow *row, const char *key, LockViewer *viewer)
+put_waiter(FunctionCallInfo fcinfo, const LockQueueRow *row, const char *key, LockViewer *viewer)
 {
-	Datum		values[LOCKS_COLUMNS];
-	bool		nulls[LOCKS_COLUMNS] = {false};
 	bool		of_lease = row->owner_kind == LK_OWNER_LEASE;
-	pg_uuid_t	lease;
+	Datum		shown = shown_key(row->key_type,
+								  PointerGetDatum(lock_key_to_text(row->key_type, key, row->len)));
 
-	memcpy(lease.data, row->lease, UUID_LEN);
-	values[LOCKS_KEY_TYPE] = CStringGetTextDatum(lk_key_type_name(row->key_type));
-	values[LOCKS_KEY] = shown_key(row->key_type, PointerGetDatum(lock_key_to_text(row->key_type, key, row->len)));
-	nulls[LOCKS_KEY] = is_key_hidden(viewer, row->key_type, values[LOCKS_KEY], row->role);
-	values[LOCKS_MODE] = CStringGetTextDatum(lk_mode_name(row->mode));
-	values[LOCKS_GRANTED] = BoolGetDatum(false);
-	values[LOCKS_NODE] = Int64GetDatum(row->node);
-	values[LOCKS_PID] = Int32GetDatum((int32) row->pid);
-	values[LOCKS_LEASE] = UUIDPGetDatum(&lease);
-	nulls[LOCKS_LEASE] = !of_lease || !viewer->is_admin;
-	nulls[LOCKS_TOKEN] = true;
-	nulls[LOCKS_HOLD_COUNT] = true;
-	nulls[LOCKS_ACQUIRED] = true;
-	nulls[LOCKS_EXPIRES] = true;
-	values[LOCKS_POSITION] = Int64GetDatum(row->position);
-	nulls[LOCKS_POSITION] = row->position == 0;
-	values[LOCKS_WAITED] = interval_datum(Max(row->waited_us, 0));
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	result_add(fcinfo,
+			   SQL_TEXT(lk_key_type_name(row->key_type)),
+			   SQL_NULL_IF(is_key_hidden(viewer, row->key_type, shown, row->role),
+			   			SQL_ARG(TEXTOID, shown)),
+			   SQL_TEXT(lk_mode_name(row->mode)),
+			   SQL_BOOL(false),
+			   SQL_INT8(row->node),
+			   SQL_INT4(row->pid),
+			   SQL_NULL_IF(!of_lease || !viewer->is_admin,
+			   			SQL_ARG(UUIDOID, PointerGetDatum(row->lease))),
+			   SQL_NULL, SQL_NULL, SQL_NULL, SQL_NULL,
+			   SQL_NULL_IF(row->position == 0, SQL_INT8(row->position)),
+			   SQL_INTERVAL(Max(row->waited_us, 0)));
 }
 
 /* _locks() - grants and waiters. Nothing where there is no cluster. */
@@ -242,32 +221,28 @@ quorum_locks(PG_FUNCTION_ARGS)
 		return (Datum) 0;
 	lock_settle();
 	foreach_tuple(row, lock_scan_all(LOCK_GRANT))
-		put_grant((ReturnSetInfo *) fcinfo->resultinfo, row, &viewer);
+		put_grant(fcinfo, row, &viewer);
 	waiters = lock_wait_rows(&nwaiters);
 	for (int i = 0; i < nwaiters; i++)
-		put_waiter((ReturnSetInfo *) fcinfo->resultinfo, &waiters[i].row, waiters[i].key, &viewer);
+		put_waiter(fcinfo, &waiters[i].row, waiters[i].key, &viewer);
 	return (Datum) 0;
 }
 
 /* ---------- quorum.leases ---------- */
 
 static void
-put_lease(ReturnSetInfo *result, const TupleScan *row)
+put_lease(FunctionCallInfo fcinfo, const TupleScan *row)
 {
-	Datum		values[7];
-	bool		nulls[7] = {false};
-	int64		left_us;
+	int64		left_us = lease_left_us(row);
 
-	values[0] = heap_getattr(row->tuple, Anum_lease_id, RelationGetDescr(row->rel), &nulls[0]);
-	values[1] = heap_getattr(row->tuple, Anum_lease_name, RelationGetDescr(row->rel), &nulls[1]);
-	values[2] = interval_datum(lock_row_int(row, Anum_lease_ttl) * 1000);
-	left_us = lease_left_us(row);
-	nulls[3] = left_us < 0;
-	values[3] = nulls[3] ? (Datum) 0 : interval_datum(left_us);
-	values[4] = Int64GetDatum(lock_row_int(row, Anum_lease_node));
-	values[5] = Int32GetDatum((int32) lock_row_int(row, Anum_lease_pid));
-	values[6] = heap_getattr(row->tuple, Anum_lease_opened, RelationGetDescr(row->rel), &nulls[6]);
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	result_add(fcinfo,
+			   SQL_COLUMN(UUIDOID, row, Anum_lease_id),
+			   SQL_COLUMN(TEXTOID, row, Anum_lease_name),
+			   SQL_INTERVAL(lock_row_int(row, Anum_lease_ttl) * 1000),
+			   SQL_NULL_IF(left_us < 0, SQL_INTERVAL(left_us)),
+			   SQL_INT8(lock_row_int(row, Anum_lease_node)),
+			   SQL_INT4(lock_row_int(row, Anum_lease_pid)),
+			   SQL_TIME(lock_row_int(row, Anum_lease_opened)));
 }
 
 /* _leases() - for quorum_admin: the ids are capabilities. */
@@ -277,7 +252,7 @@ quorum_leases(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	node_require_loaded();
 	foreach_tuple(row, lock_scan_all(LOCK_LEASE))
-		put_lease((ReturnSetInfo *) fcinfo->resultinfo, row);
+		put_lease(fcinfo, row);
 	return (Datum) 0;
 }
 
@@ -298,28 +273,25 @@ is_loss_hidden(LockViewer *viewer, const TupleScan *loss, Datum key)
 }
 
 static void
-put_loss(ReturnSetInfo *result, const TupleScan *row, LockViewer *viewer)
+put_loss(FunctionCallInfo fcinfo, const TupleScan *row, LockViewer *viewer)
 {
-	Datum		values[12];
-	bool		nulls[12] = {false};
+	uint8		key_type = (uint8) lock_row_int(row, Anum_loss_key_type);
+	Datum		key = shown_key(key_type, tuple_value(row, Anum_loss_key));
+	bool		is_hidden = is_loss_hidden(viewer, row, key);	/* the reason may quote the key */
 
-	values[0] = CStringGetTextDatum(lk_key_type_name((uint8) lock_row_int(row, Anum_loss_key_type)));
-	values[1] = shown_key((uint8) lock_row_int(row, Anum_loss_key_type),
-						  heap_getattr(row->tuple, Anum_loss_key, RelationGetDescr(row->rel), &nulls[1]));
-	values[2] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(row, Anum_loss_mode)));
-	values[3] = Int64GetDatum(lock_show_token((uint64) lock_row_int(row, Anum_loss_token)));
-	values[4] = Int64GetDatum(lock_row_int(row, Anum_loss_node));
-	values[5] = Int32GetDatum((int32) lock_row_int(row, Anum_loss_pid));
-	values[6] = heap_getattr(row->tuple, Anum_loss_lease, RelationGetDescr(row->rel), &nulls[6]);
-	nulls[6] |= !viewer->is_admin;
-	values[7] = CStringGetTextDatum(lk_reason_name((LkReason) lock_row_int(row, Anum_loss_cause)));
-	values[8] = heap_getattr(row->tuple, Anum_loss_role, RelationGetDescr(row->rel), &nulls[8]);
-	values[9] = heap_getattr(row->tuple, Anum_loss_reason, RelationGetDescr(row->rel), &nulls[9]);
-	values[10] = heap_getattr(row->tuple, Anum_loss_at, RelationGetDescr(row->rel), &nulls[10]);
-	values[11] = Int64GetDatum(lock_row_int(row, Anum_loss_index));
-	if (is_loss_hidden(viewer, row, values[1]))
-		nulls[1] = nulls[9] = true; /* the reason may quote the key */
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	result_add(fcinfo,
+			   SQL_TEXT(lk_key_type_name(key_type)),
+			   SQL_NULL_IF(is_hidden, SQL_ARG(TEXTOID, key)),
+			   SQL_TEXT(lk_mode_name((uint8) lock_row_int(row, Anum_loss_mode))),
+			   SQL_INT8(lock_show_token((uint64) lock_row_int(row, Anum_loss_token))),
+			   SQL_INT8(lock_row_int(row, Anum_loss_node)),
+			   SQL_INT4(lock_row_int(row, Anum_loss_pid)),
+			   SQL_NULL_IF(!viewer->is_admin, SQL_COLUMN(UUIDOID, row, Anum_loss_lease)),
+			   SQL_TEXT(lk_reason_name((LkReason) lock_row_int(row, Anum_loss_cause))),
+			   SQL_COLUMN(TEXTOID, row, Anum_loss_role),
+			   SQL_NULL_IF(is_hidden, SQL_COLUMN(TEXTOID, row, Anum_loss_reason)),
+			   SQL_TIME(lock_row_int(row, Anum_loss_at)),
+			   SQL_INT8(lock_row_int(row, Anum_loss_index)));
 }
 
 /* _lock_history() - locks that were taken from their holders. */
@@ -331,7 +303,7 @@ quorum_lock_history(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	node_require_loaded();
 	foreach_tuple(row, lock_scan_all(LOCK_LOSS))
-		put_loss((ReturnSetInfo *) fcinfo->resultinfo, row, &viewer);
+		put_loss(fcinfo, row, &viewer);
 	return (Datum) 0;
 }
 
@@ -385,30 +357,25 @@ quorum_lock_safe_time(PG_FUNCTION_ARGS)
 }
 
 static void
-put_if_lost(LocalLock *lock, void *arg)
+put_if_lost(LocalLock *lock, void *fcinfo)
 {
-	ReturnSetInfo *result = arg;
-	Datum		values[4];
-	bool		nulls[4] = {false};
-
 	if (!lock_is_lost(lock))
 		return;
 	lock->is_loss_reported = true;
-	values[0] = CStringGetTextDatum(lk_key_type_name(lock->name.type));
-	values[1] = PointerGetDatum(lock_key_to_text(lock->name.type, lock->name.key, lock->name.len));
-	values[2] = CStringGetTextDatum(lk_mode_name(lock->name.exclusive ? LK_EXCLUSIVE : LK_SHARED));
-	values[3] = Int64GetDatum(lock_show_token(lock->token));
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	result_add(fcinfo,
+			   SQL_TEXT(lk_key_type_name(lock->name.type)),
+			   SQL_ARG(TEXTOID, PointerGetDatum(lock_key_to_text(lock->name.type, lock->name.key,
+			   												  lock->name.len))),
+			   SQL_TEXT(lk_mode_name(lock->name.exclusive ? LK_EXCLUSIVE : LK_SHARED)),
+			   SQL_INT8(lock_show_token(lock->token)));
 }
 
 /* lost_locks() - what this session acquired, never released, and has no more. */
 Datum
 quorum_lost_locks(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-
 	InitMaterializedSRF(fcinfo, 0);
 	lock_require_cluster();
-	lock_local_each(put_if_lost, result);
+	lock_local_each(put_if_lost, fcinfo);
 	return (Datum) 0;
 }
