@@ -163,13 +163,10 @@ status_log_lookup(RaftXactId xact_id, LookupScope scope, uint64 *absent_upto)
 	}
 	else
 	{
-		SavedRole	saved;
+		char	  **row = linitial(internal_sql_rows(sql));
 
-		internal_sql_begin(&saved);
-		internal_sql_read_latest(sql, 0, NULL, NULL);
-		committed = internal_sql_text(0, 1)[0] == 't';
-		*absent_upto = Max(*absent_upto, strtou64(internal_sql_text(0, 2), NULL, 10));
-		internal_sql_end(&saved);
+		committed = row[0][0] == 't';
+		*absent_upto = Max(*absent_upto, strtou64(row[1], NULL, 10));
 	}
 	if (scope == LOOKUP_TAIL)
 		node_want_archived(node_applied_index());	/* spares the next caller

@@ -160,19 +160,15 @@ quorum_confirm_feed(PG_FUNCTION_ARGS)
 static char *
 find_start(const char *name, const char *after, FeedRead *read)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	SavedRole	saved;
-	char	   *slot;
+	const char *sql = psprintf("SELECT slot, publication, after, lsn - '0/0' "
+							   "FROM quorum._feed_start(%s, %s, %s)",
+							   name, after, MyReplicationSlot != NULL ? "true" : "false");
+	char	  **row = linitial(internal_sql_rows(sql));
 
-	internal_sql_begin(&saved);
-	internal_sql_read_latest(psprintf("SELECT slot, publication, after, lsn - '0/0' FROM quorum._feed_start(%s, %s, %s)",
-									  name, after, MyReplicationSlot != NULL ? "true" : "false"), 0, NULL, NULL);
-	slot = MemoryContextStrdup(caller, internal_sql_text(0, 1));
-	read->publication = MemoryContextStrdup(caller, internal_sql_text(0, 2));
-	read->after = strtou64(internal_sql_text(0, 3), NULL, 10);
-	read->start = strtou64(internal_sql_text(0, 4), NULL, 10);
-	internal_sql_end(&saved);
-	return slot;
+	read->publication = row[1];
+	read->after = strtou64(row[2], NULL, 10);
+	read->start = strtou64(row[3], NULL, 10);
+	return row[0];
 }
 
 /*

@@ -80,11 +80,7 @@ publications_after_utility(Node *stmt, bool failed)
 
 	if (check != NULL && session_in_home_database() && OidIsValid(tables_catalog_oid()))
 	{
-		SavedRole	saved;
-
 		CommandCounterIncrement();
-		internal_sql_begin(&saved);
-		internal_sql_read_latest(check, 0, NULL, NULL);
-		internal_sql_end(&saved);
+		(void) internal_sql_value(check);
 	}
 }

@@ -150,26 +150,21 @@ take_turn(void)
 static bool
 find_job(MaintenanceJob *job, const char *role, bool may_rewrite)
 {
-	Oid			types[] = {TEXTOID, BOOLOID, INT8OID};
-	Datum		values[] = {CStringGetTextDatum(role), BoolGetDatum(may_rewrite), Int64GetDatum(job->id)};
-	SavedRole	saved;
-	bool		found;
+	List	   *found;
+	char	  **row;
 
 	start_xact();
-	internal_sql_begin(&saved);
-	internal_sql_run("SELECT * FROM quorum._next_maintenance_job($1::name, $2, $3)",
-					 lengthof(types), types, values, NULL, SPI_OK_SELECT);
-	found = SPI_processed > 0;
-	if (found)
-	{
-		job->id = strtoi64(internal_sql_text(0, 1), NULL, 10);
-		job->relid = atooid(internal_sql_text(0, 2));
-		job->attempts = pg_strtoint32(internal_sql_text(0, 3));
-		job->rewrites = internal_sql_text(0, 4)[0] == 't';
-	}
-	internal_sql_end(&saved);
+	found = internal_sql_rows("SELECT * FROM quorum._next_maintenance_job($1::name, $2, $3)",
+							  SQL_TEXT(role), SQL_BOOL(may_rewrite), SQL_INT8(job->id));
 	commit_xact();
-	return found;
+	if (found == NIL)
+		return false;
+	row = linitial(found);
+	job->id = strtoi64(row[0], NULL, 10);
+	job->relid = atooid(row[1]);
+	job->attempts = pg_strtoint32(row[2]);
+	job->rewrites = row[3][0] == 't';
+	return true;
 }
 
 /*

@@ -223,12 +223,8 @@ register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, i
 	}
 	internal_sql_begin(&saved);
 	if (action == REGISTER_WRITE && !PG_ARGISNULL(0))
-	{
-		Oid			quota_types[] = {TEXTOID, NAMEOID};
-		Datum		quota_args[] = {args[0], NameGetDatum(&caller)};
-
-		internal_sql_read_latest("SELECT quorum._register_check_quota($1, $2)", 2, quota_types, quota_args);
-	}
+		(void) internal_sql_value("SELECT quorum._register_check_quota($1, $2)",
+								  SQL_ARG(TEXTOID, args[0]), SQL_ARG(NAMEOID, args[5]));
 	turn = action != REGISTER_READ && !PG_ARGISNULL(0) ? register_turn_take(PG_GETARG_TEXT_PP(0)) : NULL;
 	PG_TRY();
 	{

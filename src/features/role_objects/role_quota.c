@@ -141,10 +141,11 @@ set_prepared_aside(QuotaKind kind, const QuotaOpen *own)
 static int64
 quota_count(QuotaKind kind, Oid role, const char *role_name)
 {
-	Oid			type = NAMEOID;
-	Datum		name = DirectFunctionCall1(namein, CStringGetDatum(role_name));
+	const char *sql = kind == QUOTA_SAGAS ?
+		"SELECT coalesce(sum(used), 0) FROM quorum.storage_usage "
+		"WHERE role = $1::name AND resource = 'saga bytes'" :
+		"SELECT count(*) FROM quorum.idempotency WHERE role = $1::name";
 	int64		used = 0;
-	SavedRole	saved;
 
 	for (int i = 0; i < OPEN_PLACES; i++)
 	{
@@ -154,14 +155,8 @@ quota_count(QuotaKind kind, Oid role, const char *role_name)
 		if (i != compat_my_procno() && open.role == role && TransactionIdIsInProgress(open.xid))
 			used += open.amount;
 	}
-	internal_sql_begin(&saved);
 	CommandCounterIncrement();
-	internal_sql_read_latest(kind == QUOTA_SAGAS ?
-							 "SELECT coalesce(sum(used), 0) FROM quorum.storage_usage WHERE role = $1 AND resource = 'saga bytes'" :
-							 "SELECT count(*) FROM quorum.idempotency WHERE role = $1", 1, &type, &name);
-	used += strtoi64(internal_sql_text(0, 1), NULL, 10);
-	internal_sql_end(&saved);
-	return used;
+	return used + strtoi64(internal_sql_value(sql, SQL_TEXT(role_name)), NULL, 10);
 }
 
 /* Grows by at least what other members have stored for any role. An entry has one key at most. */
