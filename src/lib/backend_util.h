@@ -154,6 +154,13 @@ name_is_listed(const char *name, const char *const *patterns)
 				&(HASHCTL) {.keysize = sizeof(Key),.entrysize = sizeof(Entry),.hcxt = (context)}, \
 				HASH_ELEM | HASH_BLOBS | HASH_CONTEXT)
 
+/* Visits all entries of a hash table, which may be NULL. Only an error may end the loop early. */
+#define foreach_hash(type, entry, table) \
+	for (HASH_SEQ_STATUS entry##_scan = {(table)}; \
+		 entry##_scan.hashp != NULL && (hash_seq_init(&entry##_scan, entry##_scan.hashp), true); \
+		 entry##_scan.hashp = NULL) \
+		for (typeof(type) *(entry); ((entry) = hash_seq_search(&entry##_scan)) != NULL;)
+
 /* Adds the OID to a list that lives in this context. */
 static inline void
 append_oid_in(MemoryContext context, List **list, Oid oid)

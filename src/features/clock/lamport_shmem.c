@@ -182,13 +182,10 @@ runs_short(LamportEntry *entry)
 static int
 plan_limits(LamportCounter *plan, const char *name, int64 need)
 {
-	HASH_SEQ_STATUS scan;
-	LamportEntry *entry;
 	int			count = 0;
 
 	LWLockAcquire(&lamport_shared->table_lock, LW_SHARED);
-	hash_seq_init(&scan, lamport_table);
-	while ((entry = hash_seq_search(&scan)) != NULL)
+	foreach_hash(LamportEntry, entry, lamport_table)
 	{
 		int64		value = pg_atomic_read_u64(&entry->value);
 		int64		limit = pg_atomic_read_u64(&entry->limit);
@@ -269,13 +266,10 @@ extend_limit(const char *name, int64 value)
 void
 lamport_renew_ahead(void)
 {
-	HASH_SEQ_STATUS scan;
-	LamportEntry *entry;
 	bool		needed = false;
 
 	LWLockAcquire(&lamport_shared->table_lock, LW_SHARED);
-	hash_seq_init(&scan, lamport_table);
-	while ((entry = hash_seq_search(&scan)) != NULL)
+	foreach_hash(LamportEntry, entry, lamport_table)
 		needed |= runs_short(entry);
 	LWLockRelease(&lamport_shared->table_lock);
 	if (!needed)
@@ -312,12 +306,9 @@ require_counters(void)
 static int
 count_of_role(Oid role)
 {
-	HASH_SEQ_STATUS scan;
-	LamportEntry *entry;
 	int			count = 0;
 
-	hash_seq_init(&scan, lamport_table);
-	while ((entry = hash_seq_search(&scan)) != NULL)
+	foreach_hash(LamportEntry, entry, lamport_table)
 		count += entry->owner == role;
 	return count;
 }
@@ -482,8 +473,6 @@ lamport_counter_drop(const char *name)
 int
 lamport_counter_list(LamportCounter *counters)
 {
-	HASH_SEQ_STATUS scan;
-	LamportEntry *entry;
 	int			count = 0;
 
 	if (IsUnderPostmaster)
@@ -491,8 +480,7 @@ lamport_counter_list(LamportCounter *counters)
 		require_counters();
 		LWLockAcquire(&lamport_shared->table_lock, LW_SHARED);
 	}
-	hash_seq_init(&scan, lamport_table);
-	while ((entry = hash_seq_search(&scan)) != NULL)
+	foreach_hash(LamportEntry, entry, lamport_table)
 	{
 		memcpy(counters[count].name, entry->name, LAMPORT_NAME_LEN);
 		counters[count].owner = entry->owner;

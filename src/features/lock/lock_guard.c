@@ -110,21 +110,24 @@ is_guard(const LocalLock *lock)
 	return lock->token != 0 && lock->name.type != LK_KEY_ROW && !lock->has_failed_fence;
 }
 
-/* A callback for lock_local_each(). Of a lost grant and a newer one, only the newer one counts. */
-static void
-collect_guard(LocalLock *lock, void *guards)
+/* Those in the session's table. Of a lost grant and a newer one, only the newer one counts. */
+static List *
+local_guards(void)
 {
-	if (is_guard(lock) && !lock_lost_has_newer_grant(lock))
-		*(List **) guards = lappend(*(List **) guards, lock);
+	List	   *guards = NIL;
+
+	foreach_local_lock(lock)
+		if (is_guard(lock) && !lock_lost_has_newer_grant(lock))
+			guards = lappend(guards, lock);
+	return guards;
 }
 
 /* A list of LocalLocks. */
 static List *
 all_guards(void)
 {
-	List	   *guards = NIL;
+	List	   *guards = local_guards();
 
-	lock_local_each(collect_guard, &guards);
 	foreach_ptr(RememberedLock, guard, this_transaction()->remembered)
 	{
 		if (is_guard(&guard->lock))
@@ -236,7 +239,7 @@ lock_guard_before_unlock_all(uint32 key_types)
 
 	if (!may_have_guards() || !has_begun_work())
 		return;
-	lock_local_each(collect_guard, &guards);
+	guards = local_guards();
 	may_lag = has_written() && !lock_catch_up(node_monotonic_us() + UNLOCK_ALL_WAIT_US);
 	foreach_ptr(const LocalLock, lock, guards)
 	{

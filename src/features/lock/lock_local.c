@@ -222,13 +222,7 @@ lock_local_any_release(void)
 void
 lock_local_drop_session_holds(uint32 key_types)
 {
-	HASH_SEQ_STATUS status;
-	LocalLock  *lock;
-
-	if (locks == NULL)
-		return;
-	hash_seq_init(&status, locks);
-	while ((lock = hash_seq_search(&status)) != NULL)
+	foreach_local_lock(lock)
 	{
 		if ((key_types & (1u << lock->name.type)) == 0)
 			continue;
@@ -267,15 +261,8 @@ lock_local_count(void)
 	return locks ? hash_get_num_entries(locks) : 0;
 }
 
-void
-lock_local_each(void (*visit) (LocalLock *lock, void *arg), void *arg)
+HTAB *
+lock_local_table(void)
 {
-	HASH_SEQ_STATUS status;
-	LocalLock  *lock;
-
-	if (locks == NULL)
-		return;
-	hash_seq_init(&status, locks);
-	while ((lock = hash_seq_search(&status)) != NULL)
-		visit(lock, arg);
+	return locks;
 }

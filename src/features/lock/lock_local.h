@@ -23,6 +23,8 @@
 #include "lib/ilist.h"
 #include "utils/dsa.h"
 
+#include "lib/backend_util.h"
+
 typedef struct LockName
 {
 	uint8		type;			/* LOCK_KEY_* */
@@ -91,7 +93,9 @@ extern void lock_local_each_release(void (*visit) (LocalLock *lock));
 
 extern int64 lock_local_count(void);
 
-/* All of them, in no order; NULL ends. */
-extern void lock_local_each(void (*visit) (LocalLock *lock, void *arg), void *arg);
+/* All of them, in no order. Only an error may end the loop early. */
+#define foreach_local_lock(lock) foreach_hash(LocalLock, lock, lock_local_table())
+
+extern HTAB *lock_local_table(void);
 
 #endif							/* PGQ_LOCK_LOCAL_H */

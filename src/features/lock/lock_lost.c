@@ -113,18 +113,13 @@ lock_is_lost(const LocalLock *lock)
 	return lock_lost_may_be_recovered(lock) ? lock_has_other_holder(lock) : !lock_is_held(lock);
 }
 
-static void
-find_any_aside(LocalLock *lock, void *found)
-{
-	*(bool *) found |= lock->name.is_aside;
-}
-
 bool
 lock_lost_awaits_unlock(void)
 {
 	bool		found = false;
 
-	lock_local_each(find_any_aside, &found);
+	foreach_local_lock(lock)
+		found |= lock->name.is_aside;
 	return found;
 }
 

@@ -181,21 +181,6 @@ is_row_lock(const LocalLock *lock)
 	return lock->name.type == LK_KEY_ROW && lock->token != 0;
 }
 
-static void
-find_unsafe(LocalLock *lock, void *found)
-{
-	*(bool *) found = *(bool *) found || (is_row_lock(lock) && !lock_is_safe(lock));
-}
-
-/* A lock that is younger than the last loss of any lock needs no look at the tables. */
-static void
-find_revoked(LocalLock *lock, void *found)
-{
-	*(bool *) found = *(bool *) found ||
-		(is_row_lock(lock) && lock->index < pg_atomic_read_u64(&lock_shared->loss_index) &&
-		 !lock_is_held(lock));
-}
-
 void
 lock_rows_before_commit(void)
 {
@@ -207,11 +192,17 @@ lock_rows_before_commit(void)
 		return;
 
 	/* After the safe time, a revocation may be in the log that this member has yet to apply. */
-	lock_local_each(find_unsafe, &is_unsafe);
+	foreach_local_lock(lock)
+		is_unsafe = is_unsafe || (is_row_lock(lock) && !lock_is_safe(lock));
 	if (is_unsafe && !lock_catch_up(timeout_us == 0 ? 0 : node_monotonic_us() + timeout_us))
 		node_report_no_quorum("", "Whether the transaction still has its row locks could not be "
 							  "determined in time.");
-	lock_local_each(find_revoked, &is_revoked);
+
+	/* A lock that is younger than the last loss of any lock needs no look at the tables. */
+	foreach_local_lock(lock)
+		is_revoked = is_revoked ||
+			(is_row_lock(lock) && lock->index < pg_atomic_read_u64(&lock_shared->loss_index) &&
+			 !lock_is_held(lock));
 	if (is_revoked)
 		ereport(ERROR,
 				(conflict_errcode(),
@@ -221,15 +212,6 @@ lock_rows_before_commit(void)
 				 errhint("The transaction might succeed if retried.")));
 }
 
-/* The highest token; PG_UINT64_MAX if there is a lock that is not a row's. */
-static void
-find_last_token(LocalLock *lock, void *arg)
-{
-	uint64	   *last = arg;
-
-	*last = Max(*last, lock->name.type == LK_KEY_ROW ? lock->token : PG_UINT64_MAX);
-}
-
 uint64
 lock_rows_before_seal(void)
 {
@@ -237,7 +219,10 @@ lock_rows_before_seal(void)
 
 	if (lock_local_count() == 0)
 		return 0;
-	lock_local_each(find_last_token, &last_token);
+
+	/* The highest token; PG_UINT64_MAX if there is a lock that is not a row's. */
+	foreach_local_lock(lock)
+		last_token = Max(last_token, lock->name.type == LK_KEY_ROW ? lock->token : PG_UINT64_MAX);
 	released_with_entry = last_token != 0 && last_token != PG_UINT64_MAX;
 	return released_with_entry ? last_token : 0;
 }

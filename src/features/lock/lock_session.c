@@ -700,19 +700,14 @@ lock_transaction_end(bool wait)
 	release_unheld(wait);
 }
 
-static void
-find_advisory_xact_lock(LocalLock *lock, void *found)
-{
-	*(bool *) found |= lock->xact_holds > 0 && lock->name.type != LK_KEY_ROW;
-}
-
 /* Row locks end here: the prepared transaction holds the rows by their keys. */
 void
 lock_pre_prepare(void)
 {
 	bool		found = false;
 
-	lock_local_each(find_advisory_xact_lock, &found);
+	foreach_local_lock(lock)
+		found |= lock->xact_holds > 0 && lock->name.type != LK_KEY_ROW;
 	if (found)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

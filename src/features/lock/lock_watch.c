@@ -169,13 +169,6 @@ lock_watch_begin(LocalLock *lock)
 	return true;
 }
 
-static void
-find_earliest_end(LocalLock *lock, void *arg)
-{
-	if (lock->is_watched && lock->held_until_us != 0)
-		held_until_us = Min(held_until_us, lock->held_until_us);
-}
-
 /* The timer stays set, since its handler looks at what is watched by then. */
 void
 lock_watch_end(LocalLock *lock)
@@ -187,7 +180,9 @@ lock_watch_end(LocalLock *lock)
 		return;
 	mask_timer(SIG_BLOCK);
 	held_until_us = PG_INT64_MAX;
-	lock_local_each(find_earliest_end, NULL);
+	foreach_local_lock(other)
+		if (other->is_watched && other->held_until_us != 0)
+			held_until_us = Min(held_until_us, other->held_until_us);
 	mask_timer(SIG_UNBLOCK);
 }
 

@@ -273,8 +273,6 @@ pass_is_the_same(Repetition *r, Relation index)
 	List	   *conditions = conditions_bind(r->scan->index_conditions, r->pass->values);
 	int			depends_on = r->scan->depends_on & (r->pass->stopped ? ROWS_VANISH : ROWS_ANY_CHANGE);
 	bool		same = true;
-	HASH_SEQ_STATUS all;
-	Balance    *balance;
 
 	r->balances = NULL;
 	if (depends_on == 0)
@@ -290,8 +288,7 @@ pass_is_the_same(Repetition *r, Relation index)
 		repeat_in_heap(r);
 	if (r->balances == NULL)
 		return !r->gave_up;
-	hash_seq_init(&all, r->balances);
-	while ((balance = hash_seq_search(&all)) != NULL)
+	foreach_hash(Balance, balance, r->balances)
 		if (balance->appeared != 0 && (depends_on & (balance->appeared > 0 ? ROWS_APPEAR : ROWS_VANISH)) != 0)
 			same = false;
 	FreeExprContext(r->econtext, true);

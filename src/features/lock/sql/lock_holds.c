@@ -20,6 +20,7 @@
 
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
+#include "lib/backend_util.h"
 #include "lib/shared_part.h"
 
 #define HOLDS_MAX	4096
@@ -75,14 +76,10 @@ make_key(uint8 type, const char *key, Size len, uint64 token)
 static void
 at_exit(int code, Datum arg)
 {
-	HASH_SEQ_STATUS scan;
-	Hold	   *hold;
-
 	if (mine == 0)
 		return;
 	LWLockAcquire(&shared->lock, LW_EXCLUSIVE);
-	hash_seq_init(&scan, holds);
-	while ((hold = hash_seq_search(&scan)) != NULL)
+	foreach_hash(Hold, hold, holds)
 		if (hold->pid == MyProcPid)
 			(void) hash_search(holds, &hold->key, HASH_REMOVE, NULL);
 	LWLockRelease(&shared->lock);

@@ -309,26 +309,6 @@ quorum_lock_history(PG_FUNCTION_ARGS)
 
 /* ---------- what this session may rely on ---------- */
 
-static void
-limit_safe_time(LocalLock *lock, void *arg)
-{
-	int64	   *safe_us = arg;
-
-	if (lock_is_lost(lock))
-	{
-		lock->is_loss_reported = true;
-		*safe_us = 0;
-	}
-	else if (lock->token != 0 && !lock->name.is_aside && lock->held_until_us != 0)
-		*safe_us = Min(*safe_us, lock->held_until_us - node_monotonic_us());
-}
-
-static void
-find_held_or_lost(LocalLock *lock, void *found)
-{
-	*(bool *) found |= !lock->name.is_aside || lock_is_lost(lock);
-}
-
 /*
  * lock_safe_time() - for how long the locks that this session holds are certainly
  * its own, whatever happens to the network: from when the last confirmed renewal
@@ -342,7 +322,8 @@ quorum_lock_safe_time(PG_FUNCTION_ARGS)
 	bool		has_locks = false;
 
 	lock_require_cluster();
-	lock_local_each(find_held_or_lost, &has_locks);
+	foreach_local_lock(lock)
+		has_locks |= !lock->name.is_aside || lock_is_lost(lock);
 	if (!has_locks)
 		PG_RETURN_NULL();
 	(void) lock_wait_safe(SAFE_WAIT_US);
@@ -352,22 +333,15 @@ quorum_lock_safe_time(PG_FUNCTION_ARGS)
 	 * Check after reading the time: any earlier loss is in the tables by
 	 * then.
 	 */
-	lock_local_each(limit_safe_time, &safe_us);
+	foreach_local_lock(lock)
+		if (lock_is_lost(lock))
+		{
+			lock->is_loss_reported = true;
+			safe_us = 0;
+		}
+		else if (lock->token != 0 && !lock->name.is_aside && lock->held_until_us != 0)
+			safe_us = Min(safe_us, lock->held_until_us - node_monotonic_us());
 	PG_RETURN_INTERVAL_P(interval_from_us(Max(safe_us, 0)));
-}
-
-static void
-put_if_lost(LocalLock *lock, void *fcinfo)
-{
-	if (!lock_is_lost(lock))
-		return;
-	lock->is_loss_reported = true;
-	result_add(fcinfo,
-			   SQL_TEXT(lk_key_type_name(lock->name.type)),
-			   SQL_ARG(TEXTOID, PointerGetDatum(lock_key_to_text(lock->name.type, lock->name.key,
-			   												  lock->name.len))),
-			   SQL_TEXT(lk_mode_name(lock->name.exclusive ? LK_EXCLUSIVE : LK_SHARED)),
-			   SQL_INT8(lock_show_token(lock->token)));
 }
 
 /* lost_locks() - what this session acquired, never released, and has no more. */
@@ -376,6 +350,19 @@ quorum_lost_locks(PG_FUNCTION_ARGS)
 {
 	InitMaterializedSRF(fcinfo, 0);
 	lock_require_cluster();
-	lock_local_each(put_if_lost, fcinfo);
+	foreach_local_lock(lock)
+	{
+		const text *key;
+
+		if (!lock_is_lost(lock))
+			continue;
+		lock->is_loss_reported = true;
+		key = lock_key_to_text(lock->name.type, lock->name.key, lock->name.len);
+		result_add(fcinfo,
+				   SQL_TEXT(lk_key_type_name(lock->name.type)),
+				   SQL_ARG(TEXTOID, PointerGetDatum(key)),
+				   SQL_TEXT(lk_mode_name(lock->name.exclusive ? LK_EXCLUSIVE : LK_SHARED)),
+				   SQL_INT8(lock_show_token(lock->token)));
+	}
 	return (Datum) 0;
 }
