@@ -106,6 +106,14 @@ as_hex(const void *bytes, size_t len)
 	return hex;
 }
 
+/* One of a family of SQL functions that differ only in this expression, which gives a Datum. */
+#define SQL_FUNCTION(name, result) \
+	PG_FUNCTION_INFO_V1(name); \
+	Datum name(PG_FUNCTION_ARGS) \
+	{ \
+		return result; \
+	}
+
 /* For the SQL functions that are not strict. */
 static inline char *
 text_argument_or_null(FunctionCallInfo fcinfo, int n)

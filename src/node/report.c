@@ -12,23 +12,12 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
+#include "lib/backend_util.h"
 #include "lib/result_row.h"
 #include "node/node.h"
 #include "node/status.h"
 
 PG_FUNCTION_INFO_V1(quorum_reports);
-PG_FUNCTION_INFO_V1(quorum_worker_shortage);
-PG_FUNCTION_INFO_V1(quorum_merge_stall);
-PG_FUNCTION_INFO_V1(quorum_sql_failure);
-PG_FUNCTION_INFO_V1(quorum_certificate_trouble);
-PG_FUNCTION_INFO_V1(quorum_exposed_credentials);
-PG_FUNCTION_INFO_V1(quorum_inventory_checksum);
-PG_FUNCTION_INFO_V1(quorum_slot_names);
-PG_FUNCTION_INFO_V1(quorum_is_behind);
-PG_FUNCTION_INFO_V1(quorum_log_awaits_tables);
-PG_FUNCTION_INFO_V1(quorum_lacks_log_space);
-PG_FUNCTION_INFO_V1(quorum_failed_prepares);
-PG_FUNCTION_INFO_V1(quorum_failing_job);
 
 static Datum
 text_or_null(const char *text, bool *is_null)
@@ -75,104 +64,55 @@ quorum_reports(PG_FUNCTION_ARGS)
 	return (Datum) 0;
 }
 
-/* What is known of the member with this id; all zero if there is none. */
-static NodeMemberStatus *
-member_status(int64 id)
+/* What is known of the member whose id is the first argument; all zero if there is none. */
+static const NodeMemberStatus *
+member_of(FunctionCallInfo fcinfo)
 {
-	NodeMemberStatus *member = palloc0(sizeof(NodeMemberStatus));
-	NodeStatus *status;
+	static const NodeMemberStatus none;
+	const NodeMemberStatus *member;
 
 	node_require_loaded();
-	status = node_status();
-	for (int i = 0; i < status->nmembers; i++)
-		if (status->members[i].id == id)
-			*member = status->members[i];
-	pfree(status);
-	return member;
+	member = status_find_member(node_status(), PG_GETARG_INT64(0));
+	return member != NULL ? member : &none;
 }
 
 /* _worker_shortage(node_id) - in seconds, as that member reports it */
-Datum
-quorum_worker_shortage(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(member_status(PG_GETARG_INT64(0))->report.worker_shortage_s);
-}
+SQL_FUNCTION(quorum_worker_shortage, Int64GetDatum(member_of(fcinfo)->report.worker_shortage_s))
 
 /* _merge_stall(node_id) - in seconds, as that member reports it */
-Datum
-quorum_merge_stall(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(member_status(PG_GETARG_INT64(0))->report.merge_stalled_s);
-}
+SQL_FUNCTION(quorum_merge_stall, Int64GetDatum(member_of(fcinfo)->report.merge_stalled_s))
 
 /* _sql_failure(node_id) - why that member cannot connect to another one, or NULL */
-Datum
-quorum_sql_failure(PG_FUNCTION_ARGS)
-{
-	return text_or_null(member_status(PG_GETARG_INT64(0))->report.sql_failure, &fcinfo->isnull);
-}
+SQL_FUNCTION(quorum_sql_failure,
+			 text_or_null(member_of(fcinfo)->report.sql_failure, &fcinfo->isnull))
 
 /* _failing_job(node_id) - the relation of an index job that keeps failing there, or NULL */
-Datum
-quorum_failing_job(PG_FUNCTION_ARGS)
-{
-	return text_or_null(member_status(PG_GETARG_INT64(0))->report.failing_job, &fcinfo->isnull);
-}
+SQL_FUNCTION(quorum_failing_job,
+			 text_or_null(member_of(fcinfo)->report.failing_job, &fcinfo->isnull))
 
 /* _certificate_trouble(node_id) - as that member reports it, or NULL */
-Datum
-quorum_certificate_trouble(PG_FUNCTION_ARGS)
-{
-	const NodeReport *report = &member_status(PG_GETARG_INT64(0))->report;
-
-	return text_or_null(report->certificate_trouble, &fcinfo->isnull);
-}
+SQL_FUNCTION(quorum_certificate_trouble,
+			 text_or_null(member_of(fcinfo)->report.certificate_trouble, &fcinfo->isnull))
 
 /* _exposed_credentials(node_id) - as that member reports them */
-Datum
-quorum_exposed_credentials(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(member_status(PG_GETARG_INT64(0))->report.exposed);
-}
+SQL_FUNCTION(quorum_exposed_credentials, Int64GetDatum(member_of(fcinfo)->report.exposed))
 
 /* _inventory_checksum(node_id) - as that member reports it; 0 if it does not */
-Datum
-quorum_inventory_checksum(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64((int64) member_status(PG_GETARG_INT64(0))->report.inventory_checksum);
-}
+SQL_FUNCTION(quorum_inventory_checksum,
+			 Int64GetDatum((int64) member_of(fcinfo)->report.inventory_checksum))
 
 /* _slot_names(node_id) - as that member reports them, or NULL */
-Datum
-quorum_slot_names(PG_FUNCTION_ARGS)
-{
-	return text_or_null(member_status(PG_GETARG_INT64(0))->report.slots, &fcinfo->isnull);
-}
+SQL_FUNCTION(quorum_slot_names, text_or_null(member_of(fcinfo)->report.slots, &fcinfo->isnull))
 
 /* _is_behind(node_id) - is that member out of service for its lag? */
-Datum
-quorum_is_behind(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(member_status(PG_GETARG_INT64(0))->is_behind);
-}
+SQL_FUNCTION(quorum_is_behind, BoolGetDatum(member_of(fcinfo)->is_behind))
 
 /* _log_awaits_tables(node_id) - as that member reports it */
-Datum
-quorum_log_awaits_tables(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(member_status(PG_GETARG_INT64(0))->report.log_awaits_tables != 0);
-}
+SQL_FUNCTION(quorum_log_awaits_tables,
+			 BoolGetDatum(member_of(fcinfo)->report.log_awaits_tables != 0))
 
 /* _lacks_log_space(node_id) - as that member reports it */
-Datum
-quorum_lacks_log_space(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(member_status(PG_GETARG_INT64(0))->report.lacks_log_space != 0);
-}
+SQL_FUNCTION(quorum_lacks_log_space, BoolGetDatum(member_of(fcinfo)->report.lacks_log_space != 0))
 
 /* _failed_prepares(node_id) - as that member reports it */
-Datum
-quorum_failed_prepares(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(member_status(PG_GETARG_INT64(0))->report.failed_prepares);
-}
+SQL_FUNCTION(quorum_failed_prepares, Int64GetDatum(member_of(fcinfo)->report.failed_prepares))

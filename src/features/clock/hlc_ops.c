@@ -11,44 +11,31 @@
 #include "postgres.h"
 
 #include "features/clock/hlc_io.h"
+#include "lib/backend_util.h"
 #include "node/clock/hlc_type.h"
 #include "common/hashfn.h"
 #include "utils/fmgrprotos.h"
 #include "utils/sortsupport.h"
 #include "utils/timestamp.h"
 
-PG_FUNCTION_INFO_V1(hlc_eq);
-PG_FUNCTION_INFO_V1(hlc_ne);
-PG_FUNCTION_INFO_V1(hlc_lt);
-PG_FUNCTION_INFO_V1(hlc_le);
-PG_FUNCTION_INFO_V1(hlc_gt);
-PG_FUNCTION_INFO_V1(hlc_ge);
-PG_FUNCTION_INFO_V1(hlc_cmp);
-PG_FUNCTION_INFO_V1(hlc_larger);
-PG_FUNCTION_INFO_V1(hlc_smaller);
 PG_FUNCTION_INFO_V1(hlc_sortsupport);
 PG_FUNCTION_INFO_V1(hlc_hash);
 PG_FUNCTION_INFO_V1(hlc_hash_extended);
 PG_FUNCTION_INFO_V1(hlc_subdiff);
-PG_FUNCTION_INFO_V1(hlc_physical);
-PG_FUNCTION_INFO_V1(hlc_logical);
-PG_FUNCTION_INFO_V1(hlc_node);
 PG_FUNCTION_INFO_V1(hlc_make);
 PG_FUNCTION_INFO_V1(hlc_from_timestamptz);
-PG_FUNCTION_INFO_V1(hlc_pl_interval);
-PG_FUNCTION_INFO_V1(interval_pl_hlc);
-PG_FUNCTION_INFO_V1(hlc_mi_interval);
 PG_FUNCTION_INFO_V1(hlc_mi);
 PG_FUNCTION_INFO_V1(hlc_in_range_interval);
 
 /* ---------- comparison ---------- */
 
-#define HLC_COMPARISON(name, op) \
-Datum \
-name(PG_FUNCTION_ARGS) \
-{ \
-	PG_RETURN_BOOL(hlc_compare(*PG_GETARG_HLC_P(0), *PG_GETARG_HLC_P(1)) op 0); \
+static inline int
+compare_arguments(FunctionCallInfo fcinfo)
+{
+	return hlc_compare(*PG_GETARG_HLC_P(0), *PG_GETARG_HLC_P(1));
 }
+
+#define HLC_COMPARISON(name, op) SQL_FUNCTION(name, BoolGetDatum(compare_arguments(fcinfo) op 0))
 
 HLC_COMPARISON(hlc_eq, ==)
 HLC_COMPARISON(hlc_ne, !=)
@@ -57,29 +44,9 @@ HLC_COMPARISON(hlc_le, <=)
 HLC_COMPARISON(hlc_gt, >)
 HLC_COMPARISON(hlc_ge, >=)
 
-Datum
-hlc_cmp(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT32(hlc_compare(*PG_GETARG_HLC_P(0), *PG_GETARG_HLC_P(1)));
-}
-
-Datum
-hlc_larger(PG_FUNCTION_ARGS)
-{
-	HlcTimestamp *a = PG_GETARG_HLC_P(0);
-	HlcTimestamp *b = PG_GETARG_HLC_P(1);
-
-	PG_RETURN_HLC_P(hlc_compare(*a, *b) >= 0 ? a : b);
-}
-
-Datum
-hlc_smaller(PG_FUNCTION_ARGS)
-{
-	HlcTimestamp *a = PG_GETARG_HLC_P(0);
-	HlcTimestamp *b = PG_GETARG_HLC_P(1);
-
-	PG_RETURN_HLC_P(hlc_compare(*a, *b) <= 0 ? a : b);
-}
+SQL_FUNCTION(hlc_cmp, Int32GetDatum(compare_arguments(fcinfo)))
+SQL_FUNCTION(hlc_larger, PG_GETARG_DATUM(compare_arguments(fcinfo) >= 0 ? 0 : 1))
+SQL_FUNCTION(hlc_smaller, PG_GETARG_DATUM(compare_arguments(fcinfo) <= 0 ? 0 : 1))
 
 /* ---------- sort support ---------- */
 
@@ -166,23 +133,9 @@ hlc_subdiff(PG_FUNCTION_ARGS)
 	PG_RETURN_FLOAT8(((double) a->physical_us - (double) b->physical_us) / USECS_PER_SEC);
 }
 
-Datum
-hlc_physical(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_TIMESTAMPTZ(PG_GETARG_HLC_P(0)->physical_us);
-}
-
-Datum
-hlc_logical(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(PG_GETARG_HLC_P(0)->logical);
-}
-
-Datum
-hlc_node(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(PG_GETARG_HLC_P(0)->node);
-}
+SQL_FUNCTION(hlc_physical, TimestampTzGetDatum(PG_GETARG_HLC_P(0)->physical_us))
+SQL_FUNCTION(hlc_logical, Int64GetDatum(PG_GETARG_HLC_P(0)->logical))
+SQL_FUNCTION(hlc_node, Int64GetDatum(PG_GETARG_HLC_P(0)->node))
 
 static HlcTimestamp *
 make_hlc_timestamp(TimestampTz physical, int64 logical, int64 node)
@@ -232,23 +185,12 @@ move_by_interval(const HlcTimestamp *timestamp, Datum interval, PGFunction times
 	PG_RETURN_HLC_P(make_hlc_timestamp(DatumGetTimestampTz(moved), timestamp->logical, timestamp->node));
 }
 
-Datum
-hlc_pl_interval(PG_FUNCTION_ARGS)
-{
-	return move_by_interval(PG_GETARG_HLC_P(0), PG_GETARG_DATUM(1), timestamptz_pl_interval);
-}
-
-Datum
-interval_pl_hlc(PG_FUNCTION_ARGS)
-{
-	return move_by_interval(PG_GETARG_HLC_P(1), PG_GETARG_DATUM(0), timestamptz_pl_interval);
-}
-
-Datum
-hlc_mi_interval(PG_FUNCTION_ARGS)
-{
-	return move_by_interval(PG_GETARG_HLC_P(0), PG_GETARG_DATUM(1), timestamptz_mi_interval);
-}
+SQL_FUNCTION(hlc_pl_interval,
+			 move_by_interval(PG_GETARG_HLC_P(0), PG_GETARG_DATUM(1), timestamptz_pl_interval))
+SQL_FUNCTION(interval_pl_hlc,
+			 move_by_interval(PG_GETARG_HLC_P(1), PG_GETARG_DATUM(0), timestamptz_pl_interval))
+SQL_FUNCTION(hlc_mi_interval,
+			 move_by_interval(PG_GETARG_HLC_P(0), PG_GETARG_DATUM(1), timestamptz_mi_interval))
 
 /* As timestamptz does it: days and smaller units, no months. */
 Datum

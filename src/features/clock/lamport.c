@@ -10,6 +10,7 @@
  */
 #include "postgres.h"
 
+#include "lib/backend_util.h"
 #include "lib/result_row.h"
 #include "node/clock/clock_shmem.h"
 #include "features/clock/lamport.h"
@@ -22,12 +23,6 @@
 
 PG_FUNCTION_INFO_V1(lamport_in);
 PG_FUNCTION_INFO_V1(lamport_recv);
-PG_FUNCTION_INFO_V1(lamport_from_int8);
-PG_FUNCTION_INFO_V1(lamport_from_int4);
-PG_FUNCTION_INFO_V1(lamport_tick_value);
-PG_FUNCTION_INFO_V1(lamport_observe_value);
-PG_FUNCTION_INFO_V1(lamport_tick_counter);
-PG_FUNCTION_INFO_V1(lamport_observe_counter);
 PG_FUNCTION_INFO_V1(lamport_value);
 PG_FUNCTION_INFO_V1(lamport_drop);
 PG_FUNCTION_INFO_V1(lamport_list);
@@ -70,31 +65,14 @@ lamport_recv(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64(check_lamport(pq_getmsgint64((StringInfo) PG_GETARG_POINTER(0))));
 }
 
-Datum
-lamport_from_int8(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(check_lamport(PG_GETARG_INT64(0)));
-}
-
-Datum
-lamport_from_int4(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(check_lamport(PG_GETARG_INT32(0)));
-}
+SQL_FUNCTION(lamport_from_int8, Int64GetDatum(check_lamport(PG_GETARG_INT64(0))))
+SQL_FUNCTION(lamport_from_int4, Int64GetDatum(check_lamport(PG_GETARG_INT32(0))))
 
 /* ---------- the rules ---------- */
 
-Datum
-lamport_tick_value(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(lamport_after(PG_GETARG_INT64(0), 0));
-}
-
-Datum
-lamport_observe_value(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(lamport_after(PG_GETARG_INT64(0), PG_GETARG_INT64(1)));
-}
+SQL_FUNCTION(lamport_tick_value, Int64GetDatum(lamport_after(PG_GETARG_INT64(0), 0)))
+SQL_FUNCTION(lamport_observe_value,
+			 Int64GetDatum(lamport_after(PG_GETARG_INT64(0), PG_GETARG_INT64(1))))
 
 /* ---------- named counters ---------- */
 
@@ -116,17 +94,9 @@ get_name_arg(FunctionCallInfo fcinfo)
 	return text_to_cstring(arg);
 }
 
-Datum
-lamport_tick_counter(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(lamport_counter_move(get_name_arg(fcinfo), 0));
-}
-
-Datum
-lamport_observe_counter(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(lamport_counter_move(get_name_arg(fcinfo), PG_GETARG_INT64(1)));
-}
+SQL_FUNCTION(lamport_tick_counter, Int64GetDatum(lamport_counter_move(get_name_arg(fcinfo), 0)))
+SQL_FUNCTION(lamport_observe_counter,
+			 Int64GetDatum(lamport_counter_move(get_name_arg(fcinfo), PG_GETARG_INT64(1))))
 
 /* NULL where there is no such counter. */
 Datum

@@ -20,6 +20,7 @@
 
 #include "catalog/pg_type.h"
 #include "features/clock/vclock.h"
+#include "lib/backend_util.h"
 #include "lib/result_row.h"
 #include "common/hashfn.h"
 #include "funcapi.h"
@@ -27,17 +28,8 @@
 #include "utils/array.h"
 #include "utils/builtins.h"
 
-PG_FUNCTION_INFO_V1(vclock_eq);
-PG_FUNCTION_INFO_V1(vclock_ne);
-PG_FUNCTION_INFO_V1(vclock_contained);
-PG_FUNCTION_INFO_V1(vclock_contains);
-PG_FUNCTION_INFO_V1(vclock_concurrent);
 PG_FUNCTION_INFO_V1(vclock_compare);
 PG_FUNCTION_INFO_V1(vclock_canonical_cmp);
-PG_FUNCTION_INFO_V1(vclock_canonical_lt);
-PG_FUNCTION_INFO_V1(vclock_canonical_le);
-PG_FUNCTION_INFO_V1(vclock_canonical_gt);
-PG_FUNCTION_INFO_V1(vclock_canonical_ge);
 PG_FUNCTION_INFO_V1(vclock_hash);
 PG_FUNCTION_INFO_V1(vclock_hash_extended);
 PG_FUNCTION_INFO_V1(vclock_tick);
@@ -56,17 +48,8 @@ same_bytes(const VClock *a, const VClock *b)
 	return VARSIZE(a) == VARSIZE(b) && memcmp(a, b, VARSIZE(a)) == 0;
 }
 
-Datum
-vclock_eq(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(same_bytes(PG_GETARG_VCLOCK_P(0), PG_GETARG_VCLOCK_P(1)));
-}
-
-Datum
-vclock_ne(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(!same_bytes(PG_GETARG_VCLOCK_P(0), PG_GETARG_VCLOCK_P(1)));
-}
+SQL_FUNCTION(vclock_eq, BoolGetDatum(same_bytes(PG_GETARG_VCLOCK_P(0), PG_GETARG_VCLOCK_P(1))))
+SQL_FUNCTION(vclock_ne, BoolGetDatum(!same_bytes(PG_GETARG_VCLOCK_P(0), PG_GETARG_VCLOCK_P(1))))
 
 static VClockOrder
 order_of_args(FunctionCallInfo fcinfo)
@@ -74,27 +57,18 @@ order_of_args(FunctionCallInfo fcinfo)
 	return vclock_order(PG_GETARG_VCLOCK_P(0), PG_GETARG_VCLOCK_P(1));
 }
 
-Datum
-vclock_contained(PG_FUNCTION_ARGS)
+/* Is the order of the arguments this one, or are they equal? */
+static bool
+are_in_order(FunctionCallInfo fcinfo, VClockOrder wanted)
 {
 	VClockOrder order = order_of_args(fcinfo);
 
-	PG_RETURN_BOOL(order == VCLOCK_BEFORE || order == VCLOCK_EQUAL);
+	return order == wanted || order == VCLOCK_EQUAL;
 }
 
-Datum
-vclock_contains(PG_FUNCTION_ARGS)
-{
-	VClockOrder order = order_of_args(fcinfo);
-
-	PG_RETURN_BOOL(order == VCLOCK_AFTER || order == VCLOCK_EQUAL);
-}
-
-Datum
-vclock_concurrent(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(order_of_args(fcinfo) == VCLOCK_CONCURRENT);
-}
+SQL_FUNCTION(vclock_contained, BoolGetDatum(are_in_order(fcinfo, VCLOCK_BEFORE)))
+SQL_FUNCTION(vclock_contains, BoolGetDatum(are_in_order(fcinfo, VCLOCK_AFTER)))
+SQL_FUNCTION(vclock_concurrent, BoolGetDatum(order_of_args(fcinfo) == VCLOCK_CONCURRENT))
 
 Datum
 vclock_compare(PG_FUNCTION_ARGS)
@@ -160,11 +134,8 @@ vclock_canonical_cmp(PG_FUNCTION_ARGS)
 }
 
 #define CANONICAL_COMPARISON(name, op) \
-Datum \
-name(PG_FUNCTION_ARGS) \
-{ \
-	PG_RETURN_BOOL(canonical_cmp(PG_GETARG_VCLOCK_P(0), PG_GETARG_VCLOCK_P(1)) op 0); \
-}
+	SQL_FUNCTION(name, BoolGetDatum(canonical_cmp(PG_GETARG_VCLOCK_P(0), \
+												  PG_GETARG_VCLOCK_P(1)) op 0))
 
 CANONICAL_COMPARISON(vclock_canonical_lt, <)
 CANONICAL_COMPARISON(vclock_canonical_le, <=)

@@ -33,6 +33,7 @@
 #include "compat.h"
 #include "feature.h"
 #include "features/feed/feed.h"
+#include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/replace_calls.h"
 #include "node/version.h"
@@ -44,9 +45,6 @@
 
 /* In hexadecimal it must fit into the jsonb of a feed. */
 #define MAX_MESSAGE_MB	120
-
-PG_FUNCTION_INFO_V1(quorum_emit_message_text);
-PG_FUNCTION_INFO_V1(quorum_emit_message_bytea);
 
 /* Since when the transaction may have called PostgreSQL's own functions, and which. */
 static struct
@@ -161,17 +159,8 @@ emit_message(FunctionCallInfo fcinfo, Oid original)
 	PG_RETURN_LSN(end);
 }
 
-Datum
-quorum_emit_message_text(PG_FUNCTION_ARGS)
-{
-	return emit_message(fcinfo, F_EMIT_MESSAGE_TEXT);
-}
-
-Datum
-quorum_emit_message_bytea(PG_FUNCTION_ARGS)
-{
-	return emit_message(fcinfo, F_EMIT_MESSAGE_BYTEA);
-}
+SQL_FUNCTION(quorum_emit_message_text, emit_message(fcinfo, F_EMIT_MESSAGE_TEXT))
+SQL_FUNCTION(quorum_emit_message_bytea, emit_message(fcinfo, F_EMIT_MESSAGE_BYTEA))
 
 /* ---------- other calls ---------- */
 

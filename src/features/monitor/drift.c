@@ -28,6 +28,7 @@
 #include "utils/snapmgr.h"
 
 #include "features/monitor/monitor.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "node/remote/member_conn.h"
@@ -38,8 +39,6 @@
 PG_FUNCTION_INFO_V1(quorum_fetch_inventory);
 PG_FUNCTION_INFO_V1(quorum_database_has_tables);
 PG_FUNCTION_INFO_V1(quorum_table_has_rows);
-PG_FUNCTION_INFO_V1(quorum_declare_local);
-PG_FUNCTION_INFO_V1(quorum_undeclare_local);
 
 #define APPLICATION_NAME	"pg_quorum inventory"
 #define FETCH_TIMEOUT_MS	3000
@@ -234,14 +233,5 @@ declare_as_caller(Oid relid, bool is_local)
 	PG_RETURN_VOID();
 }
 
-Datum
-quorum_declare_local(PG_FUNCTION_ARGS)
-{
-	return declare_as_caller(PG_GETARG_OID(0), true);
-}
-
-Datum
-quorum_undeclare_local(PG_FUNCTION_ARGS)
-{
-	return declare_as_caller(PG_GETARG_OID(0), false);
-}
+SQL_FUNCTION(quorum_declare_local, declare_as_caller(PG_GETARG_OID(0), true))
+SQL_FUNCTION(quorum_undeclare_local, declare_as_caller(PG_GETARG_OID(0), false))

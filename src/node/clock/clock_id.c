@@ -18,6 +18,7 @@
  */
 #include "postgres.h"
 
+#include "lib/backend_util.h"
 #include "node/clock/clock_internal.h"
 #include "fmgr.h"
 #include "utils/timestamp.h"
@@ -26,9 +27,6 @@
 #define ID_COUNTER_MAX	((1 << CLOCK_ID_COUNTER_BITS) - 1)
 
 PG_FUNCTION_INFO_V1(quorum_next_id);
-PG_FUNCTION_INFO_V1(quorum_id_timestamp);
-PG_FUNCTION_INFO_V1(quorum_id_node);
-PG_FUNCTION_INFO_V1(quorum_id_counter);
 PG_FUNCTION_INFO_V1(quorum_id_from_timestamp);
 
 static inline int64
@@ -152,23 +150,9 @@ get_id_arg(FunctionCallInfo fcinfo)
 	return id;
 }
 
-Datum
-quorum_id_timestamp(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_TIMESTAMPTZ(clock_id_time_us(get_id_arg(fcinfo)));
-}
-
-Datum
-quorum_id_node(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT32(id_node(get_id_arg(fcinfo)));
-}
-
-Datum
-quorum_id_counter(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT32(id_counter(get_id_arg(fcinfo)));
-}
+SQL_FUNCTION(quorum_id_timestamp, TimestampTzGetDatum(clock_id_time_us(get_id_arg(fcinfo))))
+SQL_FUNCTION(quorum_id_node, Int32GetDatum(id_node(get_id_arg(fcinfo))))
+SQL_FUNCTION(quorum_id_counter, Int32GetDatum(id_counter(get_id_arg(fcinfo))))
 
 /* The smallest id of a millisecond: WHERE id >= id_from_timestamp(...). */
 Datum

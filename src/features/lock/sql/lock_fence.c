@@ -26,12 +26,9 @@
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
+#include "lib/backend_util.h"
 #include "node/node.h"
 #include "rows/writeset_build.h"
-
-PG_FUNCTION_INFO_V1(quorum_check_fence_text);
-PG_FUNCTION_INFO_V1(quorum_check_fence_int8);
-PG_FUNCTION_INFO_V1(quorum_check_fence_election);
 
 typedef struct Fence
 {
@@ -157,21 +154,8 @@ check_fence(FunctionCallInfo fcinfo, uint8 key_type)
 }
 
 /* check_fence(key, token) - Q0001 now or at COMMIT when the token is stale. */
-Datum
-quorum_check_fence_text(PG_FUNCTION_ARGS)
-{
-	return check_fence(fcinfo, LK_KEY_TEXT);
-}
-
-Datum
-quorum_check_fence_int8(PG_FUNCTION_ARGS)
-{
-	return check_fence(fcinfo, LK_KEY_BIGINT);
-}
+SQL_FUNCTION(quorum_check_fence_text, check_fence(fcinfo, LK_KEY_TEXT))
+SQL_FUNCTION(quorum_check_fence_int8, check_fence(fcinfo, LK_KEY_BIGINT))
 
 /* election_check_fence(name, token) - the same for the token of a leader. */
-Datum
-quorum_check_fence_election(PG_FUNCTION_ARGS)
-{
-	return check_fence(fcinfo, LK_KEY_ELECTION);
-}
+SQL_FUNCTION(quorum_check_fence_election, check_fence(fcinfo, LK_KEY_ELECTION))

@@ -34,8 +34,6 @@
 PG_FUNCTION_INFO_V1(quorum_lease_open);
 PG_FUNCTION_INFO_V1(quorum_lease_renew);
 PG_FUNCTION_INFO_V1(quorum_lease_close);
-PG_FUNCTION_INFO_V1(quorum_break_lock_text);
-PG_FUNCTION_INFO_V1(quorum_break_lock_int8);
 
 /* ---------- leases ---------- */
 
@@ -371,14 +369,5 @@ break_lock(FunctionCallInfo fcinfo, uint8 key_type)
 }
 
 /* break_lock(key, reason) - take it from its holder; quorum.lock_history records it. */
-Datum
-quorum_break_lock_text(PG_FUNCTION_ARGS)
-{
-	return break_lock(fcinfo, LK_KEY_TEXT);
-}
-
-Datum
-quorum_break_lock_int8(PG_FUNCTION_ARGS)
-{
-	return break_lock(fcinfo, LK_KEY_BIGINT);
-}
+SQL_FUNCTION(quorum_break_lock_text, break_lock(fcinfo, LK_KEY_TEXT))
+SQL_FUNCTION(quorum_break_lock_int8, break_lock(fcinfo, LK_KEY_BIGINT))

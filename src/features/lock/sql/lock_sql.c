@@ -17,6 +17,7 @@
 #include "utils/builtins.h"
 
 #include "features/lock/sql/lock_sql.h"
+#include "lib/backend_util.h"
 
 #define HOW_TRY		0x1			/* second argument: how long to wait */
 #define HOW_SHARED	0x2
@@ -49,16 +50,8 @@ lock_sql_acquire(FunctionCallInfo fcinfo, uint8 key_type, int how)
 }
 
 #define ACQUIRE(name, how) \
-	PG_FUNCTION_INFO_V1(quorum_ ## name ## _text); \
-	PG_FUNCTION_INFO_V1(quorum_ ## name ## _int8); \
-	Datum quorum_ ## name ## _text(PG_FUNCTION_ARGS) \
-	{ \
-		return lock_sql_acquire(fcinfo, LK_KEY_TEXT, how); \
-	} \
-	Datum quorum_ ## name ## _int8(PG_FUNCTION_ARGS) \
-	{ \
-		return lock_sql_acquire(fcinfo, LK_KEY_BIGINT, how); \
-	}
+	SQL_FUNCTION(quorum_ ## name ## _text, lock_sql_acquire(fcinfo, LK_KEY_TEXT, how)) \
+	SQL_FUNCTION(quorum_ ## name ## _int8, lock_sql_acquire(fcinfo, LK_KEY_BIGINT, how))
 
 ACQUIRE(advisory_lock, 0)
 ACQUIRE(advisory_lock_shared, HOW_SHARED)
@@ -164,19 +157,12 @@ unlock_token(FunctionCallInfo fcinfo, uint8 key_type)
 	PG_RETURN_BOOL(lock_release_token(&key, token));
 }
 
-#define UNLOCK(name, call) \
-	PG_FUNCTION_INFO_V1(quorum_ ## name); \
-	Datum quorum_ ## name(PG_FUNCTION_ARGS) \
-	{ \
-		return call; \
-	}
-
-UNLOCK(advisory_unlock_text, lock_sql_unlock(fcinfo, LK_KEY_TEXT, LK_EXCLUSIVE))
-UNLOCK(advisory_unlock_int8, lock_sql_unlock(fcinfo, LK_KEY_BIGINT, LK_EXCLUSIVE))
-UNLOCK(advisory_unlock_shared_text, lock_sql_unlock(fcinfo, LK_KEY_TEXT, LK_SHARED))
-UNLOCK(advisory_unlock_shared_int8, lock_sql_unlock(fcinfo, LK_KEY_BIGINT, LK_SHARED))
-UNLOCK(advisory_unlock_token_text, unlock_token(fcinfo, LK_KEY_TEXT))
-UNLOCK(advisory_unlock_token_int8, unlock_token(fcinfo, LK_KEY_BIGINT))
+SQL_FUNCTION(quorum_advisory_unlock_text, lock_sql_unlock(fcinfo, LK_KEY_TEXT, LK_EXCLUSIVE))
+SQL_FUNCTION(quorum_advisory_unlock_int8, lock_sql_unlock(fcinfo, LK_KEY_BIGINT, LK_EXCLUSIVE))
+SQL_FUNCTION(quorum_advisory_unlock_shared_text, lock_sql_unlock(fcinfo, LK_KEY_TEXT, LK_SHARED))
+SQL_FUNCTION(quorum_advisory_unlock_shared_int8, lock_sql_unlock(fcinfo, LK_KEY_BIGINT, LK_SHARED))
+SQL_FUNCTION(quorum_advisory_unlock_token_text, unlock_token(fcinfo, LK_KEY_TEXT))
+SQL_FUNCTION(quorum_advisory_unlock_token_int8, unlock_token(fcinfo, LK_KEY_BIGINT))
 
 PG_FUNCTION_INFO_V1(quorum_advisory_unlock_all);
 
