@@ -111,6 +111,18 @@ typedef struct LockQueueHead
 	uint32		nrows;
 } LockQueueHead;
 
+/* The place in such a queue, whose parts are not aligned. */
+typedef struct LockQueueReader
+{
+	const char *at;
+	LockQueueHead left;
+} LockQueueReader;
+
+/* NULL stands for an empty queue. The leases are read first, or else skipped. */
+extern LockQueueReader lock_queue_open(const char *queue);
+extern bool lock_queue_read_lease(LockQueueReader *reader, LockQueueLease *lease);
+extern bool lock_queue_read_row(LockQueueReader *reader, LockWaitRow *waiter);
+
 /* How far the rows went when a lock was last released (lock_snapshot.c). */
 typedef struct ReleaseNote
 {

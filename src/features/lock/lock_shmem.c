@@ -80,9 +80,45 @@ lock_safe_us(void)
 	return (int64) pg_atomic_read_u64(&lock_shared->safe_until_us) - node_monotonic_us();
 }
 
+LockQueueReader
+lock_queue_open(const char *queue)
+{
+	LockQueueReader reader = {0};
+
+	if (queue == NULL)
+		return reader;
+	memcpy(&reader.left, queue, sizeof(reader.left));
+	reader.at = queue + sizeof(reader.left);
+	return reader;
+}
+
+bool
+lock_queue_read_lease(LockQueueReader *reader, LockQueueLease *lease)
+{
+	if (reader->left.nleases == 0)
+		return false;
+	reader->left.nleases--;
+	memcpy(lease, reader->at, sizeof(*lease));
+	reader->at += sizeof(*lease);
+	return true;
+}
+
+bool
+lock_queue_read_row(LockQueueReader *reader, LockWaitRow *waiter)
+{
+	if (reader->left.nrows == 0)
+		return false;
+	reader->at += reader->left.nleases * sizeof(LockQueueLease);
+	reader->left = (LockQueueHead) {0, reader->left.nrows - 1};
+	memcpy(&waiter->row, reader->at, sizeof(waiter->row));
+	waiter->key = reader->at + sizeof(waiter->row);
+	reader->at = waiter->key + waiter->row.len;
+	return true;
+}
+
 /* A copy of the queue, palloc'ed; NULL: there is none. */
 static char *
-copy_queue(Size *len, int64 *age_us)
+copy_queue(int64 *age_us)
 {
 	char	   *copy = NULL;
 
@@ -91,10 +127,9 @@ copy_queue(Size *len, int64 *age_us)
 	LWLockAcquire(lock_shared->lock, LW_SHARED);
 	if (lock_shared->queue_len > 0)
 	{
-		*len = lock_shared->queue_len;
 		*age_us = node_monotonic_us() - lock_shared->queue_us;
-		copy = palloc(*len);
-		memcpy(copy, lock_shared->queue, *len);
+		copy = palloc(lock_shared->queue_len);
+		memcpy(copy, lock_shared->queue, lock_shared->queue_len);
 	}
 	LWLockRelease(lock_shared->lock);
 	return copy;
@@ -115,36 +150,21 @@ is_awaited(RaftXactId request)
 LockWaitRow *
 lock_wait_rows(int *nrows)
 {
-	Size		len;
-	int64		age_us;
-	char	   *copy = copy_queue(&len, &age_us);
-	char	   *at = copy;
-	LockQueueHead head;
-	LockWaitRow *rows;
+	int64		age_us = 0;
+	LockQueueReader reader = lock_queue_open(copy_queue(&age_us));
+	LockWaitRow *rows = palloc_array(LockWaitRow, reader.left.nrows);
+	LockWaitRow waiter;
 
-	*nrows = 0;
-	if (copy == NULL)
-		return NULL;
-	memcpy(&head, at, sizeof(head));
-	at += sizeof(head) + head.nleases * sizeof(LockQueueLease);
-	if (head.nrows == 0)
-		return NULL;
-	rows = palloc0(sizeof(LockWaitRow) * head.nrows);
-	for (uint32 i = 0; i < head.nrows; i++)
+	for (*nrows = 0; lock_queue_read_row(&reader, &waiter);)
 	{
-		LockQueueRow row;
-
-		memcpy(&row, at, sizeof(row));
-		at += sizeof(row) + row.len;
-
 		/*
 		 * the queue is slightly stale; for local sessions we know which have
 		 * stopped waiting
 		 */
-		if (row.node == node_id() && !is_awaited(row.request))
+		if (waiter.row.node == node_id() && !is_awaited(waiter.row.request))
 			continue;
-		row.waited_us += age_us;
-		rows[(*nrows)++] = (LockWaitRow) {row, at - row.len};
+		waiter.row.waited_us += age_us;
+		rows[(*nrows)++] = waiter;
 	}
 	return rows;
 }
@@ -152,24 +172,17 @@ lock_wait_rows(int *nrows)
 int64
 lock_lease_left_us(const uint8 *id)
 {
-	Size		len;
-	int64		age_us;
-	char	   *copy = copy_queue(&len, &age_us);
-	LockQueueHead head;
+	int64		age_us = 0;
+	char	   *copy = copy_queue(&age_us);
+	LockQueueReader reader = lock_queue_open(copy);
+	LockQueueLease lease;
 	int64		left_us = -1;
 
-	if (copy == NULL)
-		return -1;
-	memcpy(&head, copy, sizeof(head));
-	for (uint32 i = 0; i < head.nleases; i++)
-	{
-		LockQueueLease lease;
-
-		memcpy(&lease, copy + sizeof(head) + i * sizeof(lease), sizeof(lease));
+	while (lock_queue_read_lease(&reader, &lease))
 		if (memcmp(lease.id, id, LK_UUID_LEN) == 0)
 			left_us = Max(lease.left_us - age_us, 0);
-	}
-	pfree(copy);
+	if (copy != NULL)
+		pfree(copy);
 	return left_us;
 }
 

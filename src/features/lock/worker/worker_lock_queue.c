@@ -57,23 +57,18 @@ static const MessageFormat row_format = MESSAGE_FORMAT(LockQueueRow, row_fields)
 static Size
 lock_queue_encode(const char *queue, uint8 *out)
 {
-	const char *at = queue + sizeof(LockQueueHead);
-	uint8	   *to = out;
-	LockQueueHead head;
+	LockQueueReader reader = lock_queue_open(queue);
+	uint8	   *to = out + message_encode(&head_format, &reader.left, out);
+	LockQueueLease lease;
+	LockWaitRow waiter;
 
-	memcpy(&head, queue, sizeof(head));
-	to += message_encode(&head_format, &head, to);
-	for (uint32 i = 0; i < head.nleases; i++, at += sizeof(LockQueueLease))
-		to += message_encode(&lease_format, at, to);
-	for (uint32 i = 0; i < head.nrows; i++)
+	while (lock_queue_read_lease(&reader, &lease))
+		to += message_encode(&lease_format, &lease, to);
+	while (lock_queue_read_row(&reader, &waiter))
 	{
-		LockQueueRow row;
-
-		memcpy(&row, at, sizeof(row));
-		to += message_encode(&row_format, &row, to);
-		memcpy(to, at + sizeof(row), row.len);
-		to += row.len;
-		at += sizeof(row) + row.len;
+		to += message_encode(&row_format, &waiter.row, to);
+		memcpy(to, waiter.key, waiter.row.len);
+		to += waiter.row.len;
 	}
 	return to - out;
 }
@@ -243,57 +238,36 @@ lock_queue_broadcast(Worker *w)
 
 /* ---------- what views see ---------- */
 
-/* The leader's last report, or NULL if it is too old. */
-static const char *
-leaders_queue(const Worker *w, LockQueueHead *head)
+/* The leader's last report, or an empty one if it is too old. */
+static LockQueueReader
+leaders_queue(Worker *w)
 {
-	if (locks.queue == NULL || worker_now_us(w) - locks.queue_us > QUEUE_OLD_US)
-		return NULL;
-	memcpy(head, locks.queue, sizeof(*head));
-	return locks.queue + sizeof(*head);
+	return lock_queue_open(worker_now_us(w) - locks.queue_us > QUEUE_OLD_US ? NULL : locks.queue);
 }
 
 /* What the leader says of leases ... */
 static void
 add_leases(Worker *w)
 {
-	LockQueueHead head;
-	const char *at = leaders_queue(w, &head);
+	LockQueueReader reader = leaders_queue(w);
+	LockQueueLease lease;
 
-	if (at == NULL)
-		return;
-	for (uint32 i = 0; i < head.nleases; i++)
-	{
-		LockQueueLease lease;
-
-		memcpy(&lease, at, sizeof(lease));
-		at += sizeof(lease);
+	while (lock_queue_read_lease(&reader, &lease))
 		add_lease(lease.id, Max(lease.left_us - (worker_now_us(w) - locks.queue_us), 0));
-	}
 }
 
 /* ... and of the waiters on other members. */
 static void
 add_others(Worker *w)
 {
-	LockQueueHead head;
-	const char *at = leaders_queue(w, &head);
+	LockQueueReader reader = leaders_queue(w);
+	LockWaitRow waiter;
 
-	if (at == NULL)
-		return;
-	at += head.nleases * sizeof(LockQueueLease);
-	for (uint32 i = 0; i < head.nrows; i++)
+	while (lock_queue_read_row(&reader, &waiter))
 	{
-		LockQueueRow row;
-
-		memcpy(&row, at, sizeof(row));
-		at += sizeof(row);
-		if (row.node != worker_id(w))
-		{
-			row.waited_us += worker_now_us(w) - locks.queue_us;
-			add_row(&row, at);
-		}
-		at += row.len;
+		waiter.row.waited_us += worker_now_us(w) - locks.queue_us;
+		if (waiter.row.node != worker_id(w))
+			add_row(&waiter.row, waiter.key);
 	}
 }
 
@@ -301,24 +275,14 @@ add_others(Worker *w)
 static uint32
 position_of(RaftXactId request, const LkItem *item)
 {
-	LockQueueHead head;
-	const char *at = locks.queue;
+	LockQueueReader reader = lock_queue_open(locks.queue);
+	LockWaitRow waiter;
 
-	if (at == NULL)
-		return 0;
-	memcpy(&head, at, sizeof(head));
-	at += sizeof(head) + head.nleases * sizeof(LockQueueLease);
-	for (uint32 i = 0; i < head.nrows; i++)
-	{
-		LockQueueRow row;
-
-		memcpy(&row, at, sizeof(row));
-		at += sizeof(row);
-		if (raft_xact_id_equal(row.request, request) && row.key_type == item->key_type &&
-			row.len == item->len && memcmp(at, item->key, row.len) == 0)
-			return row.position;
-		at += row.len;
-	}
+	while (lock_queue_read_row(&reader, &waiter))
+		if (raft_xact_id_equal(waiter.row.request, request) &&
+			waiter.row.key_type == item->key_type && waiter.row.len == item->len &&
+			memcmp(waiter.key, item->key, item->len) == 0)
+			return waiter.row.position;
 	return 0;
 }
 
