@@ -33,6 +33,7 @@
 #include "background/surveys.h"
 #include "compat.h"
 #include "feature.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/wait_point.h"
@@ -126,7 +127,6 @@ static void
 update_databases(List *numbers)
 {
 	static TimestampTz reload_time = 0;
-	MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
 	ListCell   *lc;
 
 	foreach(lc, databases)
@@ -146,11 +146,9 @@ update_databases(List *numbers)
 	{
 		if (find_database(list_nth_oid(numbers, i)) != NULL)
 			continue;
-		databases = lappend(databases, palloc0_object(Surveyed));
-		((Surveyed *) llast(databases))->database = list_nth_oid(numbers, i);
+		append_new_in(TopMemoryContext, &databases, Surveyed)->database = list_nth_oid(numbers, i);
 		changes++;
 	}
-	MemoryContextSwitchTo(old);
 }
 
 /* ---------- what is due ---------- */

@@ -169,6 +169,19 @@ name_is_listed(const char *name, const char *const *patterns)
 		 entry##_scan.hashp = NULL) \
 		for (typeof(type) *(entry); ((entry) = hash_seq_search(&entry##_scan)) != NULL;)
 
+/* Adds a zeroed element to a list. Both live in this context. */
+#define append_new_in(context, list, Type) ((Type *) append_zeroed(context, list, sizeof(Type)))
+
+static inline void *
+append_zeroed(MemoryContext context, List **list, Size size)
+{
+	MemoryContext old = MemoryContextSwitchTo(context);
+
+	*list = lappend(*list, palloc0(size));
+	MemoryContextSwitchTo(old);
+	return llast(*list);
+}
+
 /* Adds the OID to a list that lives in this context. */
 static inline void
 append_oid_in(MemoryContext context, List **list, Oid oid)

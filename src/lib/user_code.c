@@ -53,9 +53,7 @@ static Datum call_guarded(PG_FUNCTION_ARGS);
 static CallWrapper wrapper = {call_guarded};
 
 /* What the outermost guarded call has created; in TopTransactionContext. */
-static ObjectAddress *created = NULL;
-static int	ncreated = 0;
-static int	created_size = 0;
+static List *created = NIL;		/* ObjectAddress */
 
 /* Has this transaction run anything that can take an advisory lock? */
 static bool code_has_run = false;
@@ -192,14 +190,9 @@ user_code_planning_owner(const Query *query)
 static void
 note_created(Oid class_id, Oid object_id)
 {
-	if (ncreated == created_size)
-	{
-		created_size = Max(16, 2 * created_size);
-		created = created ? repalloc(created, created_size * sizeof(ObjectAddress)) :
-			MemoryContextAlloc(TopTransactionContext, created_size * sizeof(ObjectAddress));
-	}
-	ObjectAddressSet(created[ncreated], class_id, object_id);
-	ncreated++;
+	ObjectAddress *object = append_new_in(TopTransactionContext, &created, ObjectAddress);
+
+	ObjectAddressSet(*object, class_id, object_id);
 }
 
 void
@@ -247,9 +240,9 @@ drop_temporary_objects(void)
 
 	CommandCounterIncrement();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	for (int i = 0; i < ncreated; i++)
-		if (is_temporary(&created[i]))
-			add_exact_object_address(&created[i], objects);
+	foreach_ptr(ObjectAddress, object, created)
+		if (is_temporary(object))
+			add_exact_object_address(object, objects);
 	performMultipleDeletions(objects, DROP_CASCADE, PERFORM_DELETION_INTERNAL | PERFORM_DELETION_QUIETLY);
 	PopActiveSnapshot();
 	free_object_addresses(objects);
@@ -263,8 +256,7 @@ user_code_transaction_end(void)
 		LockReleaseSession(USER_LOCKMETHOD);
 	code_has_run = false;
 	code_limit_set(0);
-	created = NULL;
-	ncreated = created_size = 0;
+	created = NIL;
 }
 
 /* ---------- the guard ---------- */
@@ -350,7 +342,7 @@ call_guarded(PG_FUNCTION_ARGS)
 	role = role_to_run_as(fcinfo);
 	our_cursors = outermost ? open_cursors() : NIL;
 	if (outermost)
-		ncreated = 0;
+		created = NIL;
 	code_has_run = true;
 	save_role(&saved);
 	SetUserIdAndSecContext(role, saved.sec_context | SECURITY_CONFINED | SECURITY_GUARDED_CALL);
@@ -367,7 +359,7 @@ call_guarded(PG_FUNCTION_ARGS)
 		AtEOXact_LargeObject(true);
 	}
 	user_code_end(&saved);
-	if (outermost && ncreated > 0)
+	if (outermost && created != NIL)
 		drop_temporary_objects();
 	return call.result;
 }

@@ -16,6 +16,7 @@
 
 #include "compat.h"
 #include "feature.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "node/chore.h"
@@ -34,8 +35,6 @@
 List *
 chores_add(List *runs, const Chore *table, ChoreWorker worker, void *arg)
 {
-	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-
 	for (const Chore *chore = table; chore->name != NULL; chore++)
 	{
 		ChoreRun   *run;
@@ -45,15 +44,13 @@ chores_add(List *runs, const Chore *table, ChoreWorker worker, void *arg)
 		Assert(chore->worker != CHORE_IN_HOUSEKEEPER || chore->if_sql != NULL);
 		if (chore->worker != worker)
 			continue;
-		run = palloc0(sizeof(ChoreRun));
+		run = append_new_in(TopMemoryContext, &runs, ChoreRun);
 		run->chore = chore;
 		run->arg = arg;
 		run->period_ms = chore->period_ms;
 		run->rest_factor = chore->rest_factor;
 		run->max_rest_ms = chore->max_rest_ms;
-		runs = lappend(runs, run);
 	}
-	MemoryContextSwitchTo(caller);
 	return runs;
 }
 

@@ -23,6 +23,7 @@
 #include "catalog/pg_authid.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "lib/backend_util.h"
 #include "rows/ddl_record.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -163,12 +164,9 @@ ddl_put_own_statement(const char *text)
 void
 ddl_note_touched(Oid class_id, Oid object_id)
 {
-	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-	ObjectAddress *object = palloc_object(ObjectAddress);
+	ObjectAddress *object = append_new_in(TopTransactionContext, &xact.touched, ObjectAddress);
 
 	ObjectAddressSet(*object, class_id, object_id);
-	xact.touched = lappend(xact.touched, object);
-	MemoryContextSwitchTo(old);
 }
 
 void

@@ -24,6 +24,7 @@
 
 #include "features/async/async_change.h"
 #include "features/async/async_quota.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 
 #define COUNTS_PER_LIMIT	100
@@ -66,17 +67,13 @@ async_quota_define_settings(void)
 static AsyncCredit *
 credit_of(Oid owner)
 {
-	MemoryContext old;
 	AsyncCredit *credit;
 
 	foreach_ptr(AsyncCredit, known, credits)
 		if (known->owner == owner)
 			return known;
-	old = MemoryContextSwitchTo(TopMemoryContext);
-	credit = palloc0_object(AsyncCredit);
+	credit = append_new_in(TopMemoryContext, &credits, AsyncCredit);
 	credit->owner = owner;
-	credits = lappend(credits, credit);
-	MemoryContextSwitchTo(old);
 	return credit;
 }
 

@@ -374,18 +374,14 @@ send_batch(bool *backlog)
 static MergeTurn *
 turn_of(Oid owner)
 {
-	MemoryContext old;
 	MergeTurn  *turn;
 	ListCell   *lc;
 
 	foreach(lc, turns)
 		if (((MergeTurn *) lfirst(lc))->owner == owner)
 			return lfirst(lc);
-	old = MemoryContextSwitchTo(TopMemoryContext);
-	turn = palloc0_object(MergeTurn);
+	turn = append_new_in(TopMemoryContext, &turns, MergeTurn);
 	turn->owner = owner;
-	turns = lappend(turns, turn);
-	MemoryContextSwitchTo(old);
 	return turn;
 }
 

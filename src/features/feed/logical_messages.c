@@ -150,12 +150,7 @@ emit_message(FunctionCallInfo fcinfo, Oid original)
 		PG_RETURN_LSN(GetXLogInsertRecPtr());
 	end = DatumGetLSN(write_to_wal(is_transactional, prefix, content, PG_NARGS() > 3 && PG_GETARG_BOOL(3)));
 	if (is_transactional && direct.since != InvalidXLogRecPtr)
-	{
-		MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
-
-		direct.known = lappend(direct.known, memcpy(palloc(sizeof(end)), &end, sizeof(end)));
-		MemoryContextSwitchTo(old);
-	}
+		*append_new_in(TopTransactionContext, &direct.known, XLogRecPtr) = end;
 	PG_RETURN_LSN(end);
 }
 

@@ -22,6 +22,7 @@
 #include "utils/lsyscache.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "pg/plan_wrapper.h"
 #include "rows/serializable/reads.h"
 
@@ -47,7 +48,6 @@ static dlist_head upserts = DLIST_STATIC_INIT(upserts);
 static NotedScan **
 scan_of_arbiter(Upsert *upsert, Relation index)
 {
-	MemoryContext old;
 	Arbiter    *arbiter;
 	ListCell   *lc;
 
@@ -57,11 +57,8 @@ scan_of_arbiter(Upsert *upsert, Relation index)
 		if (arbiter->index == index)
 			return &arbiter->scan;
 	}
-	old = MemoryContextSwitchTo(upsert->node->ps.state->es_query_cxt);
-	arbiter = palloc0_object(Arbiter);
+	arbiter = append_new_in(upsert->node->ps.state->es_query_cxt, &upsert->arbiters, Arbiter);
 	arbiter->index = index;
-	upsert->arbiters = lappend(upsert->arbiters, arbiter);
-	MemoryContextSwitchTo(old);
 	return &arbiter->scan;
 }
 
