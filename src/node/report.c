@@ -111,6 +111,9 @@ SQL_FUNCTION(quorum_is_behind, BoolGetDatum(member_of(fcinfo)->is_behind))
 SQL_FUNCTION(quorum_log_awaits_tables,
 			 BoolGetDatum(member_of(fcinfo)->report.log_awaits_tables != 0))
 
+/* _lacks_archive(node_id) - as that member reports it */
+SQL_FUNCTION(quorum_lacks_archive, BoolGetDatum(member_of(fcinfo)->report.lacks_archive != 0))
+
 /* _lacks_log_space(node_id) - as that member reports it */
 SQL_FUNCTION(quorum_lacks_log_space, BoolGetDatum(member_of(fcinfo)->report.lacks_log_space != 0))
 

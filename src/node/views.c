@@ -24,6 +24,7 @@
 #include "member/permits.h"
 #include "node/shared_state.h"
 #include "lib/backend_util.h"
+#include "node/status.h"
 
 PG_FUNCTION_INFO_V1(quorum_status);
 PG_FUNCTION_INFO_V1(quorum_members);
@@ -198,16 +199,12 @@ quorum_causes(PG_FUNCTION_ARGS)
 {
 	int64		id = PG_GETARG_INT64(0);
 	ArrayBuildState *names = initArrayResult(TEXTOID, CurrentMemoryContext, false);
-	const NodeStatus *status;
-	MemberCauses causes = 0;
+	const NodeMemberStatus *member;
+	MemberCauses causes;
 
 	node_require_loaded();
-	status = node_status();
-	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
-	{
-		if (m->id == id)
-			causes = m->report.causes;
-	}
+	member = status_find_member(node_status(), id);
+	causes = member != NULL ? member->report.causes : 0;
 	if (id == 0 || id == node_id())
 		causes = node_own_causes() | (causes & (CAUSE_REPAIR_IS_OFF | CAUSE_DAMAGED_FILES));
 	for (MemberCauses bit = 1; bit != 0; bit <<= 1)

@@ -73,16 +73,13 @@ is_wanted(uint64 index)
 static bool
 is_in_feed(Relation rel)
 {
-	const TriggerDesc *triggers;
+	const Trigger *capture;
 
 	if ((decoder->index != 0 && !is_wanted(decoder->index)) || OidIsValid(rel->rd_rel->relrewrite) ||
 		tables_is_own(RelationGetRelid(rel)))
 		return false;
-	triggers = rel->trigdesc;	/* a catalog lookup may replace it */
-	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
-		if (strcmp(triggers->triggers[i].tgname, CAPTURE_TRIGGER) == 0)
-			return triggers->triggers[i].tgnargs == 1;
-	return false;
+	capture = tables_find_trigger(rel, CAPTURE_TRIGGER);	/* a catalog lookup may replace it */
+	return capture != NULL && capture->tgnargs == 1;
 }
 
 /* ---------- the extension's own tables ---------- */

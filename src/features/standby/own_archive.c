@@ -46,8 +46,6 @@ typedef struct ArchiveNote
 	uint32		is_inherited;	/* by a copy; backup_label shows that only once */
 } ArchiveNote;
 
-PG_FUNCTION_INFO_V1(quorum_lacks_archive);
-
 /* Set in the postmaster. */
 static bool lacks_archive = false;
 
@@ -142,15 +140,4 @@ void
 own_archive_report(NodeReport *report)
 {
 	report->lacks_archive = lacks_archive;
-}
-
-/* _lacks_archive(node_id) - as that member reports it */
-Datum
-quorum_lacks_archive(PG_FUNCTION_ARGS)
-{
-	const NodeMemberStatus *member;
-
-	node_require_loaded();
-	member = status_find_member(node_status(), PG_GETARG_INT64(0));
-	PG_RETURN_BOOL(member != NULL && member->report.lacks_archive != 0);
 }

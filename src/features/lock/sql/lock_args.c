@@ -48,8 +48,8 @@ lock_require_cluster(void)
 
 /* ---------- keys ---------- */
 
-static void
-refuse_null(const char *what)
+void
+lock_refuse_null(const char *what)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
@@ -77,7 +77,7 @@ void
 lock_get_key(FunctionCallInfo fcinfo, int argno, uint8 type, LockKey *key)
 {
 	if (PG_ARGISNULL(argno))
-		refuse_null("lock key");
+		lock_refuse_null("lock key");
 	if (type == LK_KEY_BIGINT)
 	{
 		*key = (LockKey) {.type = type,.len = sizeof(key->number),.data = key->number};
@@ -110,7 +110,7 @@ lock_get_time(FunctionCallInfo fcinfo, int argno, const char *what)
 	double		seconds;
 
 	if (PG_ARGISNULL(argno))
-		refuse_null(what);
+		lock_refuse_null(what);
 	wait = PG_GETARG_INTERVAL_P(argno);
 	seconds = interval_seconds(wait);
 	if (seconds < 0)
@@ -136,7 +136,7 @@ uint64
 lock_get_token(FunctionCallInfo fcinfo, int argno)
 {
 	if (PG_ARGISNULL(argno))
-		refuse_null("fencing token");
+		lock_refuse_null("fencing token");
 	return (uint64) PG_GETARG_INT64(argno) - lock_token_base();
 }
 
@@ -144,7 +144,7 @@ pg_uuid_t *
 lock_get_lease(FunctionCallInfo fcinfo, int argno)
 {
 	if (PG_ARGISNULL(argno))
-		refuse_null("lease");
+		lock_refuse_null("lease");
 	return PG_GETARG_UUID_P(argno);
 }
 

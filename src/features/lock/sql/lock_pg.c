@@ -30,6 +30,7 @@
 
 #include "compat.h"
 #include "features/lock/lock_tables.h"
+#include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "node/databases/databases.h"
 #include "prepared/inherited.h"
@@ -301,12 +302,7 @@ lock_pg_release(FunctionCallInfo fcinfo, int how)
 }
 
 #define ADVISORY(name, call) \
-	PG_FUNCTION_INFO_V1(quorum_pg_ ## name); \
-	Datum quorum_pg_ ## name(PG_FUNCTION_ARGS) \
-	{ \
-		replace_calls_check_privilege(fcinfo); \
-		return call; \
-	}
+	SQL_FUNCTION(quorum_pg_ ## name, (replace_calls_check_privilege(fcinfo), call))
 
 ADVISORY(advisory_lock, lock_pg_acquire(fcinfo, 0))
 ADVISORY(advisory_lock_shared, lock_pg_acquire(fcinfo, HOW_SHARED))

@@ -73,9 +73,7 @@ get_keys(FunctionCallInfo fcinfo, int *nkeys)
 	LockKey    *keys;
 
 	if (PG_ARGISNULL(0))
-		ereport(ERROR,
-				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-				 errmsg("array of lock keys must not be null")));
+		lock_refuse_null("array of lock keys");
 	array = PG_GETARG_ARRAYTYPE_P(0);
 	if (ARR_NDIM(array) > 1)
 		ereport(ERROR,
@@ -91,9 +89,7 @@ get_keys(FunctionCallInfo fcinfo, int *nkeys)
 	for (int i = 0; i < *nkeys; i++)
 	{
 		if (nulls[i])
-			ereport(ERROR,
-					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-					 errmsg("lock key must not be null")));
+			lock_refuse_null("lock key");
 		lock_text_key(DatumGetTextPP(elements[i]), LK_KEY_TEXT, &keys[i]);
 	}
 	return keys;

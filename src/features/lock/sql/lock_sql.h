@@ -61,6 +61,7 @@ typedef struct LockKey
 
 extern void lock_require_cluster(void);
 extern void lock_get_key(FunctionCallInfo fcinfo, int argno, uint8 type, LockKey *key);
+[[noreturn]] extern void lock_refuse_null(const char *what);
 extern void lock_text_key(text *given, uint8 type, LockKey *key);
 extern int64 lock_get_time(FunctionCallInfo fcinfo, int argno, const char *what);
 extern int64 lock_get_wait(FunctionCallInfo fcinfo, int argno);
