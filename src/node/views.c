@@ -17,13 +17,11 @@
 #include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/timestamp.h"
 #include "utils/uuid.h"
 
 #include "lib/result_row.h"
 #include "member/permits.h"
 #include "node/shared_state.h"
-#include "lib/backend_util.h"
 #include "node/status.h"
 
 PG_FUNCTION_INFO_V1(quorum_status);

@@ -14,11 +14,9 @@
 #include "access/xact.h"
 #include "funcapi.h"
 #include "storage/proc.h"
-#include "utils/builtins.h"
 #include "utils/snapmgr.h"
 
 #include "compat.h"
-#include "lib/backend_util.h"
 #include "lib/result_row.h"
 #include "node/apply_conflict.h"
 #include "node/clock/hlc_type.h"

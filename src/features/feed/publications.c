@@ -16,7 +16,6 @@
 #include "fmgr.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
-#include "utils/lsyscache.h"
 
 #include "lib/database_number.h"
 #include "rows/store/apply.h"

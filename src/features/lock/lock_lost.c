@@ -21,9 +21,6 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
-#include "access/table.h"
-
 #include "features/lock/lock_tables.h"
 #include "features/lock/sql/lock_sql.h"
 #include "node/node.h"

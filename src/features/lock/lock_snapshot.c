@@ -31,7 +31,6 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "storage/proc.h"
-#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
 #include "compat.h"

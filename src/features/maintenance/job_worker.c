@@ -20,7 +20,6 @@
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
-#include "executor/spi.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"

@@ -12,7 +12,6 @@
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
-#include "utils/builtins.h"
 
 #include "lib/result_row.h"
 #include "node/databases/apply_turn.h"

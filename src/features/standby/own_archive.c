@@ -23,15 +23,12 @@
 #include <unistd.h>
 
 #include "access/xlog.h"
-#include "fmgr.h"
 #include "miscadmin.h"
 #include "port/pg_crc32c.h"
 #include "utils/guc.h"
 
 #include "features/standby/standby.h"
 #include "lib/small_file.h"
-#include "node/node.h"
-#include "node/status.h"
 #include "pg/system_identifier.h"
 #include "settings.h"
 

@@ -13,9 +13,6 @@
 #include "node/clock/watermark.h"
 #include "fmgr.h"
 #include "funcapi.h"
-#include "lib/backend_util.h"
-#include "utils/builtins.h"
-#include "utils/timestamp.h"
 #include "xact_state/state.h"
 
 PG_FUNCTION_INFO_V1(quorum_hlc_now);

@@ -29,7 +29,6 @@
 #include "lib/result_row.h"
 #include "upgrade/first_release/first_release.h"
 #include "node/node.h"
-#include "lib/backend_util.h"
 
 PG_FUNCTION_INFO_V1(first_release_stage_files);
 PG_FUNCTION_INFO_V1(first_release_install_files);
