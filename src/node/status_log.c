@@ -16,6 +16,7 @@
 
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "lib/result_row.h"
 #include "node/status_log.h"
 
 #include "lib/background_job.h"
@@ -41,22 +42,17 @@ typedef struct XactIdRun
 } XactIdRun;
 
 static void
-put_run(ReturnSetInfo *result, const XactIdRun *run)
+put_run(FunctionCallInfo fcinfo, const XactIdRun *run)
 {
-	Datum		values[] = {
-		Int64GetDatum(run->first_index), Int64GetDatum(run->last_index),
-		Int64GetDatum(run->first_id.node), Int64GetDatum(run->first_id.incarnation),
-		Int64GetDatum(run->first_id.counter), Int64GetDatum(run->next_id.counter - 1),
-		TimestampTzGetDatum(run->newest)
-	};
-	bool		nulls[lengthof(values)] = {false};
-
 	if (run->first_index != 0)
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		result_add(fcinfo, SQL_INT8(run->first_index), SQL_INT8(run->last_index),
+				   SQL_INT8(run->first_id.node), SQL_INT8(run->first_id.incarnation),
+				   SQL_INT8(run->first_id.counter), SQL_INT8(run->next_id.counter - 1),
+				   SQL_TIME(run->newest));
 }
 
 static void
-put_xact_ids(ReturnSetInfo *result, RlogReader *reader, uint64 first, uint64 last)
+put_xact_ids(FunctionCallInfo fcinfo, RlogReader *reader, uint64 first, uint64 last)
 {
 	XactIdRun	runs[NODE_MAX_MEMBERS] = {0};
 
@@ -84,7 +80,7 @@ put_xact_ids(ReturnSetInfo *result, RlogReader *reader, uint64 first, uint64 las
 		run = &runs[xact_id.node % lengthof(runs)];
 		if (run->first_index == 0 || !raft_xact_id_equal(xact_id, run->next_id))
 		{
-			put_run(result, run);
+			put_run(fcinfo, run);
 			*run = (XactIdRun)
 			{
 				.first_index = index,.first_id = xact_id,.next_id = xact_id
@@ -96,7 +92,7 @@ put_xact_ids(ReturnSetInfo *result, RlogReader *reader, uint64 first, uint64 las
 		CHECK_FOR_INTERRUPTS();
 	}
 	for (int i = 0; i < lengthof(runs); i++)
-		put_run(result, &runs[i]);
+		put_run(fcinfo, &runs[i]);
 }
 
 /*
@@ -118,7 +114,7 @@ quorum_log_xact_ids(PG_FUNCTION_ARGS)
 				 errmsg("could not open the log for reading: %s", error)));
 	PG_TRY();
 	{
-		put_xact_ids((ReturnSetInfo *) fcinfo->resultinfo, reader,
+		put_xact_ids(fcinfo, reader,
 					 Max((uint64) PG_GETARG_INT64(0), node_log_first_index()),
 					 Min((uint64) PG_GETARG_INT64(1), node_commit_index()));
 	}

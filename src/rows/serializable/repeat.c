@@ -48,6 +48,7 @@
 #include "utils/sortsupport.h"
 
 #include "compat.h"
+#include "lib/tuple_scan.h"
 #include "node/apply_conflict.h"
 #include "rows/capture.h"
 #include "rows/serializable/reads.h"
@@ -335,23 +336,13 @@ scan_is_the_same(Repetition *r, MemoryContext pass_context)
 static bool
 children_are_the_same(const Repetition *r, Oid relid)
 {
-	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
-	bool		same = true;
-	ListCell   *lc;
-
-	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
-	{
-		ScanKeyData key;
-		SysScanDesc scan;
-
-		ScanKeyInit(&key, Anum_pg_inherits_inhparent, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(lfirst_oid(lc)));
-		scan = systable_beginscan(catalog, InheritsParentIndexId, true, SnapshotAny, 1, &key);
-		while (same && HeapTupleIsValid(systable_getnext(scan)))
-			same = change_of(r, catalog, scan->slot) == 0;
-		systable_endscan(scan);
-	}
-	table_close(catalog, AccessShareLock);
-	return same;
+	foreach_oid(parent, find_all_inheritors(relid, NoLock, NULL))
+		foreach_tuple(row, tuple_scan(table_open(InheritsRelationId, AccessShareLock),
+									  AccessShareLock, InheritsParentIndexId, SnapshotAny,
+									  {Anum_pg_inherits_inhparent, F_OIDEQ, parent}))
+			if (change_of(r, row->rel, row->scan->slot) != 0)
+				return false;
+	return true;
 }
 
 static bool

@@ -29,6 +29,7 @@
 #include "storage/fd.h"
 #include "utils/timestamp.h"
 
+#include "lib/result_row.h"
 #include "upgrade/first_release/first_release.h"
 #include "lib/bytes.h"
 #include "lib/crc32c.h"
@@ -44,7 +45,7 @@ PG_FUNCTION_INFO_V1(first_release_statuses);
 /* A batch of quorum.xact_status_log. */
 typedef struct StatusBatch
 {
-	ReturnSetInfo *result;
+	FunctionCallInfo call;
 	uint64		first_index;
 	uint64		last_index;
 	TimestampTz newest;
@@ -54,14 +55,9 @@ typedef struct StatusBatch
 static void
 put_run(const StatusBatch *batch, int64 node, int64 incarnation, uint64 first, uint64 last)
 {
-	Datum		values[] = {
-		Int64GetDatum((int64) batch->first_index), Int64GetDatum((int64) batch->last_index),
-		TimestampTzGetDatum(batch->newest), BoolGetDatum(batch->is_expired),
-		Int64GetDatum(node), Int64GetDatum(incarnation), Int64GetDatum((int64) first), Int64GetDatum((int64) last)
-	};
-	bool		nulls[lengthof(values)] = {0};
-
-	tuplestore_putvalues(batch->result->setResult, batch->result->setDesc, values, nulls);
+	result_add(batch->call, SQL_INT8(batch->first_index), SQL_INT8(batch->last_index),
+			   SQL_TIME(batch->newest), SQL_BOOL(batch->is_expired),
+			   SQL_INT8(node), SQL_INT8(incarnation), SQL_INT8(first), SQL_INT8(last));
 }
 
 static bool
@@ -140,7 +136,7 @@ read_horizon(OldBytes file, StatusBatch *batch)
 }
 
 static void
-read_archive(ReturnSetInfo *result)
+read_archive(FunctionCallInfo call)
 {
 	DIR		   *dir = AllocateDir(ARCHIVE_DIRECTORY);
 	struct dirent *entry;
@@ -151,7 +147,7 @@ read_archive(ReturnSetInfo *result)
 	{
 		char	   *path = psprintf(ARCHIVE_DIRECTORY "/%s", entry->d_name);
 		bool		is_horizon = strcmp(entry->d_name, "horizon") == 0;
-		StatusBatch batch = {.result = result};
+		StatusBatch batch = {.call = call};
 		OldBytes	file;
 
 		/* Skip "." and "..", and any other file that is not the archive's. */
@@ -199,10 +195,10 @@ read_entries(StatusBatch *batch)
 Datum
 first_release_statuses(PG_FUNCTION_ARGS)
 {
-	StatusBatch batch = {(ReturnSetInfo *) fcinfo->resultinfo, PG_GETARG_INT64(0), PG_GETARG_INT64(1), GetCurrentTimestamp()};
+	StatusBatch batch = {fcinfo, PG_GETARG_INT64(0), PG_GETARG_INT64(1), GetCurrentTimestamp()};
 
 	InitMaterializedSRF(fcinfo, 0);
-	read_archive(batch.result);
+	read_archive(fcinfo);
 	if (batch.first_index <= batch.last_index)
 		read_entries(&batch);
 	return (Datum) 0;
