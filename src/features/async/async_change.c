@@ -55,16 +55,10 @@ shape_of(const char *index)
 
 /* ---------- scans ---------- */
 
-Oid
-async_relation_oid(const char *name)
-{
-	return own_table_oid(name);
-}
-
 void
 async_scan_begin(AsyncScan *scan, const char *index, bool ranged, Snapshot snapshot)
 {
-	Oid			index_oid = async_relation_oid(index);
+	Oid			index_oid = own_table_oid(index);
 
 	scan->heap = own_table_check(table_open(IndexGetRelation(index_oid, false), AccessShareLock),
 								 shape_of(index));
@@ -226,7 +220,7 @@ async_changes_parse(Datum data, int *count)
 int64
 async_changes_size(void)
 {
-	return DatumGetInt64(DirectFunctionCall1(pg_table_size, ObjectIdGetDatum(async_relation_oid("async_change")))) / 1024;
+	return DatumGetInt64(DirectFunctionCall1(pg_table_size, ObjectIdGetDatum(own_table_oid("async_change")))) / 1024;
 }
 
 /* The merge worker truncates the table when it has sent a large backlog. */
@@ -257,7 +251,7 @@ check_limits(Size change_size)
 static void
 index_change(Relation heap, HeapTuple tuple, const char *name, Datum first, Datum second)
 {
-	Relation	index = index_open(async_relation_oid(name), RowExclusiveLock);
+	Relation	index = index_open(own_table_oid(name), RowExclusiveLock);
 	Datum		values[] = {first, second};
 	bool		nulls[] = {false, false};
 
@@ -269,7 +263,7 @@ index_change(Relation heap, HeapTuple tuple, const char *name, Datum first, Datu
 static void
 store_change(Datum *values, ItemPointer replaced)
 {
-	Relation	heap = own_table_check(table_open(async_relation_oid("async_change"), RowExclusiveLock),
+	Relation	heap = own_table_check(table_open(own_table_oid("async_change"), RowExclusiveLock),
 									   &change_shape);
 	bool		nulls[Natts_change] = {[Anum_change_log_row - 1] = values[Anum_change_log_row - 1] == 0};
 	HeapTuple	tuple = own_table_form_tuple(heap, Natts_change, values, nulls);

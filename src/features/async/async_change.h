@@ -86,9 +86,6 @@ typedef struct AsyncScan
 #define async_scan_value(scan, attnum)	((scan)->slot->tts_values[(attnum) - 1])
 #define async_scan_isnull(scan, attnum) ((scan)->slot->tts_isnull[(attnum) - 1])
 
-/* A table or index in the extension's schema. */
-extern Oid	async_relation_oid(const char *name);
-
 /* If ranged, the index begins with a bigint, and async_scan_range() starts each pass. */
 extern void async_scan_begin(AsyncScan *scan, const char *index, bool ranged, Snapshot snapshot);
 extern void async_scan_range(AsyncScan *scan, int64 low, int64 high);

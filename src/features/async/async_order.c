@@ -30,6 +30,7 @@
 
 #include "features/async/async_change.h"
 #include "features/async/async_order.h"
+#include "lib/own_table.h"
 #include "lib/user_code.h"
 #include "node/apply_conflict.h"
 #include "node/node.h"
@@ -248,7 +249,7 @@ await_batch(int64 last)
 void
 async_await_merge(void)
 {
-	const bool	has_batches = OidIsValid(async_relation_oid("async_batch_pkey")) && next_batch() != 0;
+	const bool	has_batches = OidIsValid(own_table_oid("async_batch_pkey")) && next_batch() != 0;
 	const List *using = has_batches ? async_tables_using_catalog(tables_asynchronous_ids(), USES_CODE) : NIL;
 
 	if (using != NIL)
