@@ -106,6 +106,14 @@ as_hex(const void *bytes, size_t len)
 	return hex;
 }
 
+/* One of a family of SQL functions that differ only in this expression, which gives a Datum. */
+#define SQL_FUNCTION(name, result) \
+	PG_FUNCTION_INFO_V1(name); \
+	Datum name(PG_FUNCTION_ARGS) \
+	{ \
+		return result; \
+	}
+
 /* For the SQL functions that are not strict. */
 static inline char *
 text_argument_or_null(FunctionCallInfo fcinfo, int n)
@@ -153,6 +161,26 @@ name_is_listed(const char *name, const char *const *patterns)
 	hash_create(name, count, \
 				&(HASHCTL) {.keysize = sizeof(Key),.entrysize = sizeof(Entry),.hcxt = (context)}, \
 				HASH_ELEM | HASH_BLOBS | HASH_CONTEXT)
+
+/* Visits all entries of a hash table, which may be NULL. Only an error may end the loop early. */
+#define foreach_hash(type, entry, table) \
+	for (HASH_SEQ_STATUS entry##_scan = {(table)}; \
+		 entry##_scan.hashp != NULL && (hash_seq_init(&entry##_scan, entry##_scan.hashp), true); \
+		 entry##_scan.hashp = NULL) \
+		for (typeof(type) *(entry); ((entry) = hash_seq_search(&entry##_scan)) != NULL;)
+
+/* Adds a zeroed element to a list. Both live in this context. */
+#define append_new_in(context, list, Type) ((Type *) append_zeroed(context, list, sizeof(Type)))
+
+static inline void *
+append_zeroed(MemoryContext context, List **list, Size size)
+{
+	MemoryContext old = MemoryContextSwitchTo(context);
+
+	*list = lappend(*list, palloc0(size));
+	MemoryContextSwitchTo(old);
+	return llast(*list);
+}
 
 /* Adds the OID to a list that lives in this context. */
 static inline void

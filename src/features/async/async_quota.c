@@ -24,6 +24,7 @@
 
 #include "features/async/async_change.h"
 #include "features/async/async_quota.h"
+#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 
 #define COUNTS_PER_LIMIT	100
@@ -66,24 +67,20 @@ async_quota_define_settings(void)
 static AsyncCredit *
 credit_of(Oid owner)
 {
-	MemoryContext old;
 	AsyncCredit *credit;
 
 	foreach_ptr(AsyncCredit, known, credits)
 		if (known->owner == owner)
 			return known;
-	old = MemoryContextSwitchTo(TopMemoryContext);
-	credit = palloc0_object(AsyncCredit);
+	credit = append_new_in(TopMemoryContext, &credits, AsyncCredit);
 	credit->owner = owner;
-	credits = lappend(credits, credit);
-	MemoryContextSwitchTo(old);
 	return credit;
 }
 
 static int64
 size_on_disk(const char *table)
 {
-	return DatumGetInt64(DirectFunctionCall1(pg_total_relation_size, ObjectIdGetDatum(async_relation_oid(table))));
+	return DatumGetInt64(DirectFunctionCall1(pg_total_relation_size, ObjectIdGetDatum(own_table_oid(table))));
 }
 
 /* The bytes that one asynchronous table takes in the extension's table that has this index. */

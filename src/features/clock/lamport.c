@@ -10,6 +10,8 @@
  */
 #include "postgres.h"
 
+#include "lib/backend_util.h"
+#include "lib/result_row.h"
 #include "node/clock/clock_shmem.h"
 #include "features/clock/lamport.h"
 #include "features/clock/soft_input.h"
@@ -21,12 +23,6 @@
 
 PG_FUNCTION_INFO_V1(lamport_in);
 PG_FUNCTION_INFO_V1(lamport_recv);
-PG_FUNCTION_INFO_V1(lamport_from_int8);
-PG_FUNCTION_INFO_V1(lamport_from_int4);
-PG_FUNCTION_INFO_V1(lamport_tick_value);
-PG_FUNCTION_INFO_V1(lamport_observe_value);
-PG_FUNCTION_INFO_V1(lamport_tick_counter);
-PG_FUNCTION_INFO_V1(lamport_observe_counter);
 PG_FUNCTION_INFO_V1(lamport_value);
 PG_FUNCTION_INFO_V1(lamport_drop);
 PG_FUNCTION_INFO_V1(lamport_list);
@@ -69,31 +65,14 @@ lamport_recv(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64(check_lamport(pq_getmsgint64((StringInfo) PG_GETARG_POINTER(0))));
 }
 
-Datum
-lamport_from_int8(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(check_lamport(PG_GETARG_INT64(0)));
-}
-
-Datum
-lamport_from_int4(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(check_lamport(PG_GETARG_INT32(0)));
-}
+SQL_FUNCTION(lamport_from_int8, Int64GetDatum(check_lamport(PG_GETARG_INT64(0))))
+SQL_FUNCTION(lamport_from_int4, Int64GetDatum(check_lamport(PG_GETARG_INT32(0))))
 
 /* ---------- the rules ---------- */
 
-Datum
-lamport_tick_value(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(lamport_after(PG_GETARG_INT64(0), 0));
-}
-
-Datum
-lamport_observe_value(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(lamport_after(PG_GETARG_INT64(0), PG_GETARG_INT64(1)));
-}
+SQL_FUNCTION(lamport_tick_value, Int64GetDatum(lamport_after(PG_GETARG_INT64(0), 0)))
+SQL_FUNCTION(lamport_observe_value,
+			 Int64GetDatum(lamport_after(PG_GETARG_INT64(0), PG_GETARG_INT64(1))))
 
 /* ---------- named counters ---------- */
 
@@ -115,17 +94,9 @@ get_name_arg(FunctionCallInfo fcinfo)
 	return text_to_cstring(arg);
 }
 
-Datum
-lamport_tick_counter(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(lamport_counter_move(get_name_arg(fcinfo), 0));
-}
-
-Datum
-lamport_observe_counter(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(lamport_counter_move(get_name_arg(fcinfo), PG_GETARG_INT64(1)));
-}
+SQL_FUNCTION(lamport_tick_counter, Int64GetDatum(lamport_counter_move(get_name_arg(fcinfo), 0)))
+SQL_FUNCTION(lamport_observe_counter,
+			 Int64GetDatum(lamport_counter_move(get_name_arg(fcinfo), PG_GETARG_INT64(1))))
 
 /* NULL where there is no such counter. */
 Datum
@@ -151,7 +122,6 @@ lamport_drop(PG_FUNCTION_ARGS)
 Datum
 lamport_list(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	LamportCounter *counters = palloc(sizeof(LamportCounter) * LAMPORT_MAX_COUNTERS);
 	int			count;
 
@@ -159,16 +129,9 @@ lamport_list(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	count = lamport_counter_list(counters);
 	for (int i = 0; i < count; i++)
-	{
-		bool		nulls[3] = {false};
-		Datum		values[3];
-
-		if (!pg_verifymbstr(counters[i].name, strlen(counters[i].name), true))
-			continue;
-		values[0] = CStringGetTextDatum(counters[i].name);
-		values[1] = Int64GetDatum(counters[i].value);
-		values[2] = ObjectIdGetDatum(counters[i].owner);
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
-	}
+		if (pg_verifymbstr(counters[i].name, strlen(counters[i].name), true))
+			result_add(fcinfo,
+					   SQL_TEXT(counters[i].name), SQL_INT8(counters[i].value),
+					   SQL_OID(counters[i].owner));
 	return (Datum) 0;
 }

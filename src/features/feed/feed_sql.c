@@ -20,6 +20,7 @@
 #include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
+#include "lib/result_row.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"
 #include "node/snapshot_index.h"
@@ -159,19 +160,15 @@ quorum_confirm_feed(PG_FUNCTION_ARGS)
 static char *
 find_start(const char *name, const char *after, FeedRead *read)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	SavedRole	saved;
-	char	   *slot;
+	const char *sql = psprintf("SELECT slot, publication, after, lsn - '0/0' "
+							   "FROM quorum._feed_start(%s, %s, %s)",
+							   name, after, MyReplicationSlot != NULL ? "true" : "false");
+	char	  **row = linitial(internal_sql_rows(sql));
 
-	internal_sql_begin(&saved);
-	internal_sql_read_latest(psprintf("SELECT slot, publication, after, lsn - '0/0' FROM quorum._feed_start(%s, %s, %s)",
-									  name, after, MyReplicationSlot != NULL ? "true" : "false"), 0, NULL, NULL);
-	slot = MemoryContextStrdup(caller, internal_sql_text(0, 1));
-	read->publication = MemoryContextStrdup(caller, internal_sql_text(0, 2));
-	read->after = strtou64(internal_sql_text(0, 3), NULL, 10);
-	read->start = strtou64(internal_sql_text(0, 4), NULL, 10);
-	internal_sql_end(&saved);
-	return slot;
+	read->publication = row[1];
+	read->after = strtou64(row[2], NULL, 10);
+	read->start = strtou64(row[3], NULL, 10);
+	return row[0];
 }
 
 /*
@@ -224,14 +221,12 @@ Datum
 quorum_feed_quiet_until(PG_FUNCTION_ARGS)
 {
 	FeedRead	read = {.max_changes = 1};
-	Datum		values[2];
-	bool		nulls[lengthof(values)] = {false};
 
 	check_caller();
 	read_feed(feed_name(fcinfo), psprintf(INT64_FORMAT, PG_GETARG_INT64(1)), &read);
-	values[0] = LSNGetDatum(read.quiet_until);
-	values[1] = BoolGetDatum(read.changes > 0);
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	return result_row(fcinfo,
+					  SQL_ARG(LSNOID, LSNGetDatum(read.quiet_until)),
+					  SQL_BOOL(read.changes > 0));
 }
 
 /* ---------- for 82_feed.sql ---------- */

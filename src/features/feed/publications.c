@@ -16,7 +16,6 @@
 #include "fmgr.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
-#include "utils/lsyscache.h"
 
 #include "lib/database_number.h"
 #include "rows/store/apply.h"
@@ -80,11 +79,7 @@ publications_after_utility(Node *stmt, bool failed)
 
 	if (check != NULL && session_in_home_database() && OidIsValid(tables_catalog_oid()))
 	{
-		SavedRole	saved;
-
 		CommandCounterIncrement();
-		internal_sql_begin(&saved);
-		internal_sql_read_latest(check, 0, NULL, NULL);
-		internal_sql_end(&saved);
+		(void) internal_sql_value(check);
 	}
 }

@@ -29,7 +29,6 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
@@ -70,26 +69,14 @@
 
 /* ---------- what the tables say ---------- */
 
-static bool
-is_in_table(uint8 type, const char *key, Size len, uint64 token)
-{
-	Relation	rel = lock_table_open(LOCK_GRANT, AccessShareLock);
-	SysScanDesc scan = lock_scan_token(rel, LOCK_GRANT, type,
-									   PointerGetDatum(lock_key_to_text(type, key, len)), token);
-	bool		found = HeapTupleIsValid(systable_getnext(scan));
-
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return found;
-}
-
 bool
 lock_is_held(const LocalLock *lock)
 {
 	if (lock->log_number != node_log_number())
 		return false;
 	return node_applied_index() < lock->index ||
-		is_in_table(lock->name.type, lock->name.key, lock->name.len, lock->token);
+		tuple_exists(lock_scan_grant(AccessShareLock, lock->name.type, lock->name.key,
+									 lock->name.len, lock->token));
 }
 
 /* ---------- requests ---------- */
@@ -712,19 +699,14 @@ lock_transaction_end(bool wait)
 	release_unheld(wait);
 }
 
-static void
-find_advisory_xact_lock(LocalLock *lock, void *found)
-{
-	*(bool *) found |= lock->xact_holds > 0 && lock->name.type != LK_KEY_ROW;
-}
-
 /* Row locks end here: the prepared transaction holds the rows by their keys. */
 void
 lock_pre_prepare(void)
 {
 	bool		found = false;
 
-	lock_local_each(find_advisory_xact_lock, &found);
+	foreach_local_lock(lock)
+		found |= lock->xact_holds > 0 && lock->name.type != LK_KEY_ROW;
 	if (found)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

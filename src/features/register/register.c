@@ -27,6 +27,7 @@
 #include "features/role_objects/role_objects.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "lib/result_row.h"
 #include "node/node.h"
 #include "node/remote/member_conn.h"
 
@@ -126,17 +127,15 @@ quorum_ask_acceptors(PG_FUNCTION_ARGS)
 {
 	char	   *question = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	Voters		voters = {{PG_GETARG_ARRAYTYPE_P(1), PG_GETARG_ARRAYTYPE_P(2)}, node_status(), true};
-	Datum		values[2];
-	bool		nulls[2] = {false, false};
 	MemberAnswer *answers;
 	int			n;
 
 	answers = member_query_until(psprintf("SET synchronous_commit = local; %s", question),
 								 Max(ROUND_TIMEOUT_MS, PG_NARGS() > 3 ? PG_GETARG_INT32(3) : 0), is_granted, &voters, &n);
 	voters.only_checked = is_granted(answers, n, &voters);
-	values[0] = BoolGetDatum(is_granted(answers, n, &voters));
-	values[1] = states_of(answers, n, &voters);
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	return result_row(fcinfo,
+					  SQL_BOOL(is_granted(answers, n, &voters)),
+					  SQL_ARG(JSONBARRAYOID, states_of(answers, n, &voters)));
 }
 
 /* A statement in a transaction of its own, on this server. */
@@ -224,12 +223,8 @@ register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, i
 	}
 	internal_sql_begin(&saved);
 	if (action == REGISTER_WRITE && !PG_ARGISNULL(0))
-	{
-		Oid			quota_types[] = {TEXTOID, NAMEOID};
-		Datum		quota_args[] = {args[0], NameGetDatum(&caller)};
-
-		internal_sql_read_latest("SELECT quorum._register_check_quota($1, $2)", 2, quota_types, quota_args);
-	}
+		(void) internal_sql_value("SELECT quorum._register_check_quota($1, $2)",
+								  SQL_ARG(TEXTOID, args[0]), SQL_ARG(NAMEOID, args[5]));
 	turn = action != REGISTER_READ && !PG_ARGISNULL(0) ? register_turn_take(PG_GETARG_TEXT_PP(0)) : NULL;
 	PG_TRY();
 	{

@@ -23,15 +23,12 @@
 #include <unistd.h>
 
 #include "access/xlog.h"
-#include "fmgr.h"
 #include "miscadmin.h"
 #include "port/pg_crc32c.h"
 #include "utils/guc.h"
 
 #include "features/standby/standby.h"
 #include "lib/small_file.h"
-#include "node/node.h"
-#include "node/status.h"
 #include "pg/system_identifier.h"
 #include "settings.h"
 
@@ -45,8 +42,6 @@ typedef struct ArchiveNote
 	pg_crc32c	command;
 	uint32		is_inherited;	/* by a copy; backup_label shows that only once */
 } ArchiveNote;
-
-PG_FUNCTION_INFO_V1(quorum_lacks_archive);
 
 /* Set in the postmaster. */
 static bool lacks_archive = false;
@@ -142,15 +137,4 @@ void
 own_archive_report(NodeReport *report)
 {
 	report->lacks_archive = lacks_archive;
-}
-
-/* _lacks_archive(node_id) - as that member reports it */
-Datum
-quorum_lacks_archive(PG_FUNCTION_ARGS)
-{
-	const NodeMemberStatus *member;
-
-	node_require_loaded();
-	member = status_find_member(node_status(), PG_GETARG_INT64(0));
-	PG_RETURN_BOOL(member != NULL && member->report.lacks_archive != 0);
 }

@@ -48,6 +48,7 @@
 #include "utils/sortsupport.h"
 
 #include "compat.h"
+#include "lib/tuple_scan.h"
 #include "node/apply_conflict.h"
 #include "rows/capture.h"
 #include "rows/serializable/reads.h"
@@ -273,8 +274,6 @@ pass_is_the_same(Repetition *r, Relation index)
 	List	   *conditions = conditions_bind(r->scan->index_conditions, r->pass->values);
 	int			depends_on = r->scan->depends_on & (r->pass->stopped ? ROWS_VANISH : ROWS_ANY_CHANGE);
 	bool		same = true;
-	HASH_SEQ_STATUS all;
-	Balance    *balance;
 
 	r->balances = NULL;
 	if (depends_on == 0)
@@ -290,8 +289,7 @@ pass_is_the_same(Repetition *r, Relation index)
 		repeat_in_heap(r);
 	if (r->balances == NULL)
 		return !r->gave_up;
-	hash_seq_init(&all, r->balances);
-	while ((balance = hash_seq_search(&all)) != NULL)
+	foreach_hash(Balance, balance, r->balances)
 		if (balance->appeared != 0 && (depends_on & (balance->appeared > 0 ? ROWS_APPEAR : ROWS_VANISH)) != 0)
 			same = false;
 	FreeExprContext(r->econtext, true);
@@ -338,23 +336,13 @@ scan_is_the_same(Repetition *r, MemoryContext pass_context)
 static bool
 children_are_the_same(const Repetition *r, Oid relid)
 {
-	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
-	bool		same = true;
-	ListCell   *lc;
-
-	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
-	{
-		ScanKeyData key;
-		SysScanDesc scan;
-
-		ScanKeyInit(&key, Anum_pg_inherits_inhparent, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(lfirst_oid(lc)));
-		scan = systable_beginscan(catalog, InheritsParentIndexId, true, SnapshotAny, 1, &key);
-		while (same && HeapTupleIsValid(systable_getnext(scan)))
-			same = change_of(r, catalog, scan->slot) == 0;
-		systable_endscan(scan);
-	}
-	table_close(catalog, AccessShareLock);
-	return same;
+	foreach_oid(parent, find_all_inheritors(relid, NoLock, NULL))
+		foreach_tuple(row, tuple_scan(table_open(InheritsRelationId, AccessShareLock),
+									  AccessShareLock, InheritsParentIndexId, SnapshotAny,
+									  {Anum_pg_inherits_inhparent, F_OIDEQ, parent}))
+			if (change_of(r, row->rel, row->scan->slot) != 0)
+				return false;
+	return true;
 }
 
 static bool

@@ -19,17 +19,16 @@
  */
 #include "postgres.h"
 
-#include "access/table.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "storage/lock.h"
-#include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 
 #include "compat.h"
 #include "features/lock/lock_tables.h"
+#include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "node/databases/databases.h"
 #include "prepared/inherited.h"
@@ -121,18 +120,10 @@ find_own_hold(const AdvisoryLock *lock)
 static bool
 is_held_in_cluster(const AdvisoryLock *lock)
 {
-	Relation	grants;
-	SysScanDesc scan;
-	bool		found;
-
 	if (compat_lock_held_by_me(&lock->tag, lock->lockmode))
 		return find_own_hold(lock) != NULL;
-	grants = lock_table_open(LOCK_GRANT, AccessShareLock);
-	scan = lock_scan_key(grants, LOCK_GRANT, lock->key.type, CStringGetTextDatum(lock->text));
-	found = systable_getnext(scan) != NULL;
-	systable_endscan(scan);
-	table_close(grants, AccessShareLock);
-	return found;
+	return tuple_exists(lock_scan_key(LOCK_GRANT, AccessShareLock,
+									  lock->key.type, lock->key.data, lock->key.len));
 }
 
 /* NULL stands for a lock that is free. */
@@ -309,12 +300,7 @@ lock_pg_release(FunctionCallInfo fcinfo, int how)
 }
 
 #define ADVISORY(name, call) \
-	PG_FUNCTION_INFO_V1(quorum_pg_ ## name); \
-	Datum quorum_pg_ ## name(PG_FUNCTION_ARGS) \
-	{ \
-		replace_calls_check_privilege(fcinfo); \
-		return call; \
-	}
+	SQL_FUNCTION(quorum_pg_ ## name, (replace_calls_check_privilege(fcinfo), call))
 
 ADVISORY(advisory_lock, lock_pg_acquire(fcinfo, 0))
 ADVISORY(advisory_lock_shared, lock_pg_acquire(fcinfo, HOW_SHARED))

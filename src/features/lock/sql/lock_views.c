@@ -15,22 +15,19 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "access/relscan.h"
-#include "access/table.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
-#include "utils/tuplestore.h"
 #include "utils/uuid.h"
 
 #include "lib/backend_util.h"
+#include "lib/result_row.h"
 #include "rows/tables.h"
 #include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_internal.h"
@@ -48,44 +45,18 @@ PG_FUNCTION_INFO_V1(quorum_lock_history);
 PG_FUNCTION_INFO_V1(quorum_lock_safe_time);
 PG_FUNCTION_INFO_V1(quorum_lost_locks);
 
-static Datum
-interval_datum(int64 us)
-{
-	return IntervalPGetDatum(interval_from_us(us));
-}
+/* A column of the scan's row that is passed by reference, and may be null. */
+#define SQL_COLUMN(type, row, attnum) \
+	SQL_NULL_IF(tuple_value(row, attnum) == 0, SQL_ARG(type, tuple_value(row, attnum)))
 
 /* The current role, for one call of a view. */
 typedef struct LockViewer
 {
 	bool		is_admin;		/* capabilities are shown */
 	List	   *rights;			/* NIL until a key needs them */
-	Snapshot	snapshot;		/* of the scan; a later one may lack the holder of a loss */
 } LockViewer;
 
-typedef void (*PutRow) (ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer);
-
-static void
-put_rows(FunctionCallInfo fcinfo, LockTable table, PutRow put, LockViewer *viewer)
-{
-	Relation	rel = lock_table_open(table, AccessShareLock);
-	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	HeapTuple	tuple;
-
-	viewer->snapshot = scan->snapshot;
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		put((ReturnSetInfo *) fcinfo->resultinfo, tuple, RelationGetDescr(rel), viewer);
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-}
-
 /* ---------- quorum.locks ---------- */
-
-enum
-{
-	LOCKS_KEY_TYPE, LOCKS_KEY, LOCKS_MODE, LOCKS_GRANTED, LOCKS_NODE, LOCKS_PID, LOCKS_LEASE,
-	LOCKS_TOKEN, LOCKS_HOLD_COUNT, LOCKS_ACQUIRED, LOCKS_EXPIRES, LOCKS_POSITION, LOCKS_WAITED,
-	LOCKS_COLUMNS
-};
 
 /* role is that of the holder or waiter, as in LkOwner. */
 static bool
@@ -133,57 +104,39 @@ shown_key(uint8 key_type, Datum key)
  * first time to live, before which it cannot expire. -1: neither is known.
  */
 static int64
-lease_left_us(HeapTuple lease, TupleDesc desc)
+lease_left_us(const TupleScan *lease)
 {
-	bool		isnull;
-	Datum		id = heap_getattr(lease, Anum_lease_id, desc, &isnull);
+	Datum		id = tuple_value(lease, Anum_lease_id);
 	int64		reported_us = lock_lease_left_us(DatumGetUUIDP(id)->data);
 	int64		first_us;
 
 	if (reported_us >= 0)
 		return reported_us;
-	first_us = lock_row_int(lease, Anum_lease_opened, desc) +
-		lock_row_int(lease, Anum_lease_ttl, desc) * 1000 - GetCurrentTimestamp();
+	first_us = lock_row_int(lease, Anum_lease_opened) +
+		lock_row_int(lease, Anum_lease_ttl) * 1000 - GetCurrentTimestamp();
 	return first_us > 0 ? first_us : -1;
-}
-
-static int64
-left_of_lease_us(Datum id)
-{
-	Relation	rel = lock_table_open(LOCK_LEASE, AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	int64		left_us;
-
-	ScanKeyInit(&key, Anum_lease_id, BTEqualStrategyNumber, F_UUID_EQ, id);
-	scan = systable_beginscan(rel, lock_table_index(LOCK_LEASE), true, NULL, 1, &key);
-	tuple = systable_getnext(scan);
-	left_us = HeapTupleIsValid(tuple) ? lease_left_us(tuple, RelationGetDescr(rel)) : -1;
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return left_us;
 }
 
 /* The least of what is known of its end; false: nothing is. */
 static bool
-expires_in(HeapTuple tuple, TupleDesc desc, bool of_lease, Datum lease, bool here, int64 *left_us)
+expires_in(const TupleScan *row, Datum lease, bool here, int64 *left_us)
 {
-	int64		max_hold_ms = lock_row_int(tuple, Anum_grant_max_hold, desc);
+	int64		max_hold_ms = lock_row_int(row, Anum_grant_max_hold);
 	int64		left = PG_INT64_MAX;
 
-	if (of_lease)
-	{
-		int64		known = left_of_lease_us(lease);
+	if (lease != 0)
+		foreach_tuple(its_row, lock_scan_lease(AccessShareLock, DatumGetUUIDP(lease)))
+		{
+			int64		known = lease_left_us(its_row);
 
-		if (known >= 0)
-			left = known;
-	}
+			if (known >= 0)
+				left = known;
+		}
 	else if (here)
 		left = Max(lock_safe_us(), 0);
 	if (max_hold_ms > 0)
 	{
-		TimestampTz end = lock_row_int(tuple, Anum_grant_acquired, desc) + max_hold_ms * 1000;
+		TimestampTz end = lock_row_int(row, Anum_grant_acquired) + max_hold_ms * 1000;
 
 		left = Min(left, Max(end - GetCurrentTimestamp(), 0));
 	}
@@ -192,76 +145,62 @@ expires_in(HeapTuple tuple, TupleDesc desc, bool of_lease, Datum lease, bool her
 }
 
 static void
-put_grant(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer)
+put_grant(FunctionCallInfo fcinfo, const TupleScan *row, LockViewer *viewer)
 {
-	Datum		values[LOCKS_COLUMNS];
-	bool		nulls[LOCKS_COLUMNS] = {false};
-	uint8		key_type = (uint8) lock_row_int(tuple, Anum_key_type, desc);
-	uint64		token = (uint64) lock_row_int(tuple, Anum_token, desc);
-	bool		isnull;
-	Datum		key = heap_getattr(tuple, Anum_key, desc, &isnull);
-	Datum		lease = heap_getattr(tuple, Anum_grant_lease, desc, &isnull);
-	bool		of_lease = !isnull;
-	bool		here = lock_row_int(tuple, Anum_grant_node, desc) == node_id() &&
-		lock_row_int(tuple, Anum_grant_incarnation, desc) == node_incarnation();
+	uint8		key_type = (uint8) lock_row_int(row, Anum_key_type);
+	uint64		token = (uint64) lock_row_int(row, Anum_token);
+	Datum		key = tuple_value(row, Anum_key);
+	Datum		lease = tuple_value(row, Anum_grant_lease);
+	bool		of_lease = lease != 0;
+	bool		here = lock_row_int(row, Anum_grant_node) == node_id() &&
+		lock_row_int(row, Anum_grant_incarnation) == node_incarnation();
+	uint64		role = (uint64) lock_row_int(row, Anum_grant_role);
+	int64		holds = lock_row_int(row, Anum_grant_count);
 	int64		left_us;
 
-	values[LOCKS_KEY_TYPE] = CStringGetTextDatum(lk_key_type_name(key_type));
-	values[LOCKS_KEY] = shown_key(key_type, key);
-	nulls[LOCKS_KEY] = is_key_hidden(viewer, key_type, key, (uint64) lock_row_int(tuple, Anum_grant_role, desc));
-	values[LOCKS_MODE] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(tuple, Anum_mode, desc)));
-	values[LOCKS_GRANTED] = BoolGetDatum(true);
-	values[LOCKS_NODE] = Int64GetDatum(lock_row_int(tuple, Anum_grant_node, desc));
-	values[LOCKS_PID] = Int32GetDatum((int32) lock_row_int(tuple, Anum_grant_pid, desc));
-	values[LOCKS_LEASE] = lease;
-	nulls[LOCKS_LEASE] = !of_lease || !viewer->is_admin;
-	values[LOCKS_TOKEN] = Int64GetDatum(lock_show_token(token));
-	nulls[LOCKS_TOKEN] = of_lease && !viewer->is_admin;
-	if (of_lease)
-		values[LOCKS_HOLD_COUNT] = Int64GetDatum(lock_row_int(tuple, Anum_grant_count, desc));
-	else if (here)
+	if (!of_lease && here)
 	{
 		uint16		len;
 		char	   *bytes = lock_key_from_text(key_type, DatumGetTextPP(key), &len);
 
-		values[LOCKS_HOLD_COUNT] = Int64GetDatum(lock_holds_get(key_type, bytes, len, token));
+		holds = lock_holds_get(key_type, bytes, len, token);
 	}
-	else
-		nulls[LOCKS_HOLD_COUNT] = true;
-	values[LOCKS_ACQUIRED] = heap_getattr(tuple, Anum_grant_acquired, desc, &isnull);
-	nulls[LOCKS_EXPIRES] = !expires_in(tuple, desc, of_lease, lease, here, &left_us);
-	values[LOCKS_EXPIRES] = nulls[LOCKS_EXPIRES] ? (Datum) 0 : interval_datum(left_us);
-	nulls[LOCKS_POSITION] = true;
-	nulls[LOCKS_WAITED] = true;
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	result_add(fcinfo,
+			   SQL_TEXT(lk_key_type_name(key_type)),
+			   SQL_NULL_IF(is_key_hidden(viewer, key_type, key, role),
+			   			SQL_ARG(TEXTOID, shown_key(key_type, key))),
+			   SQL_TEXT(lk_mode_name((uint8) lock_row_int(row, Anum_mode))),
+			   SQL_BOOL(true),
+			   SQL_INT8(lock_row_int(row, Anum_grant_node)),
+			   SQL_INT4(lock_row_int(row, Anum_grant_pid)),
+			   SQL_NULL_IF(!of_lease || !viewer->is_admin, SQL_ARG(UUIDOID, lease)),
+			   SQL_NULL_IF(of_lease && !viewer->is_admin, SQL_INT8(lock_show_token(token))),
+			   SQL_NULL_IF(!of_lease && !here, SQL_INT8(holds)),
+			   SQL_TIME(lock_row_int(row, Anum_grant_acquired)),
+			   SQL_NULL_IF(!expires_in(row, lease, here, &left_us), SQL_INTERVAL(left_us)),
+			   SQL_NULL, SQL_NULL);
 }
 
 static void
-put_waiter(ReturnSetInfo *result, const LockQueueRow *row, const char *key, LockViewer *viewer)
+put_waiter(FunctionCallInfo fcinfo, const LockQueueRow *row, const char *key, LockViewer *viewer)
 {
-	Datum		values[LOCKS_COLUMNS];
-	bool		nulls[LOCKS_COLUMNS] = {false};
 	bool		of_lease = row->owner_kind == LK_OWNER_LEASE;
-	pg_uuid_t	lease;
+	Datum		shown = shown_key(row->key_type,
+								  PointerGetDatum(lock_key_to_text(row->key_type, key, row->len)));
 
-	memcpy(lease.data, row->lease, UUID_LEN);
-	values[LOCKS_KEY_TYPE] = CStringGetTextDatum(lk_key_type_name(row->key_type));
-	values[LOCKS_KEY] = shown_key(row->key_type, PointerGetDatum(lock_key_to_text(row->key_type, key, row->len)));
-	nulls[LOCKS_KEY] = is_key_hidden(viewer, row->key_type, values[LOCKS_KEY], row->role);
-	values[LOCKS_MODE] = CStringGetTextDatum(lk_mode_name(row->mode));
-	values[LOCKS_GRANTED] = BoolGetDatum(false);
-	values[LOCKS_NODE] = Int64GetDatum(row->node);
-	values[LOCKS_PID] = Int32GetDatum((int32) row->pid);
-	values[LOCKS_LEASE] = UUIDPGetDatum(&lease);
-	nulls[LOCKS_LEASE] = !of_lease || !viewer->is_admin;
-	nulls[LOCKS_TOKEN] = true;
-	nulls[LOCKS_HOLD_COUNT] = true;
-	nulls[LOCKS_ACQUIRED] = true;
-	nulls[LOCKS_EXPIRES] = true;
-	values[LOCKS_POSITION] = Int64GetDatum(row->position);
-	nulls[LOCKS_POSITION] = row->position == 0;
-	values[LOCKS_WAITED] = interval_datum(Max(row->waited_us, 0));
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	result_add(fcinfo,
+			   SQL_TEXT(lk_key_type_name(row->key_type)),
+			   SQL_NULL_IF(is_key_hidden(viewer, row->key_type, shown, row->role),
+			   			SQL_ARG(TEXTOID, shown)),
+			   SQL_TEXT(lk_mode_name(row->mode)),
+			   SQL_BOOL(false),
+			   SQL_INT8(row->node),
+			   SQL_INT4(row->pid),
+			   SQL_NULL_IF(!of_lease || !viewer->is_admin,
+			   			SQL_ARG(UUIDOID, PointerGetDatum(row->lease))),
+			   SQL_NULL, SQL_NULL, SQL_NULL, SQL_NULL,
+			   SQL_NULL_IF(row->position == 0, SQL_INT8(row->position)),
+			   SQL_INTERVAL(Max(row->waited_us, 0)));
 }
 
 /* _locks() - grants and waiters. Nothing where there is no cluster. */
@@ -277,43 +216,39 @@ quorum_locks(PG_FUNCTION_ARGS)
 	if (node_id() == 0)
 		return (Datum) 0;
 	lock_settle();
-	put_rows(fcinfo, LOCK_GRANT, put_grant, &viewer);
+	foreach_tuple(row, lock_scan_all(LOCK_GRANT))
+		put_grant(fcinfo, row, &viewer);
 	waiters = lock_wait_rows(&nwaiters);
 	for (int i = 0; i < nwaiters; i++)
-		put_waiter((ReturnSetInfo *) fcinfo->resultinfo, &waiters[i].row, waiters[i].key, &viewer);
+		put_waiter(fcinfo, &waiters[i].row, waiters[i].key, &viewer);
 	return (Datum) 0;
 }
 
 /* ---------- quorum.leases ---------- */
 
 static void
-put_lease(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer)
+put_lease(FunctionCallInfo fcinfo, const TupleScan *row)
 {
-	Datum		values[7];
-	bool		nulls[7] = {false};
-	int64		left_us;
+	int64		left_us = lease_left_us(row);
 
-	values[0] = heap_getattr(tuple, Anum_lease_id, desc, &nulls[0]);
-	values[1] = heap_getattr(tuple, Anum_lease_name, desc, &nulls[1]);
-	values[2] = interval_datum(lock_row_int(tuple, Anum_lease_ttl, desc) * 1000);
-	left_us = lease_left_us(tuple, desc);
-	nulls[3] = left_us < 0;
-	values[3] = nulls[3] ? (Datum) 0 : interval_datum(left_us);
-	values[4] = Int64GetDatum(lock_row_int(tuple, Anum_lease_node, desc));
-	values[5] = Int32GetDatum((int32) lock_row_int(tuple, Anum_lease_pid, desc));
-	values[6] = heap_getattr(tuple, Anum_lease_opened, desc, &nulls[6]);
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	result_add(fcinfo,
+			   SQL_COLUMN(UUIDOID, row, Anum_lease_id),
+			   SQL_COLUMN(TEXTOID, row, Anum_lease_name),
+			   SQL_INTERVAL(lock_row_int(row, Anum_lease_ttl) * 1000),
+			   SQL_NULL_IF(left_us < 0, SQL_INTERVAL(left_us)),
+			   SQL_INT8(lock_row_int(row, Anum_lease_node)),
+			   SQL_INT4(lock_row_int(row, Anum_lease_pid)),
+			   SQL_TIME(lock_row_int(row, Anum_lease_opened)));
 }
 
 /* _leases() - for quorum_admin: the ids are capabilities. */
 Datum
 quorum_leases(PG_FUNCTION_ARGS)
 {
-	LockViewer	viewer = {};
-
 	InitMaterializedSRF(fcinfo, 0);
 	node_require_loaded();
-	put_rows(fcinfo, LOCK_LEASE, put_lease, &viewer);
+	foreach_tuple(row, lock_scan_all(LOCK_LEASE))
+		put_lease(fcinfo, row);
 	return (Datum) 0;
 }
 
@@ -321,45 +256,38 @@ quorum_leases(PG_FUNCTION_ARGS)
 
 /* A loss from before version 1.4 has no known holder, and keeps its readers. */
 static bool
-is_loss_hidden(LockViewer *viewer, HeapTuple loss, TupleDesc desc, Datum key)
+is_loss_hidden(LockViewer *viewer, const TupleScan *loss, Datum key)
 {
-	Relation	rel;
-	HeapTuple	loser;
-	bool		is_hidden;
-
 	if (!catalog_version_at_least(PGQ_V1_4))
 		return false;
-	rel = lock_table_open(LOCK_LOSER, AccessShareLock);
-	loser = lock_find_loser(rel, loss, desc, viewer->snapshot);
-	is_hidden = loser != NULL && is_key_hidden(viewer, (uint8) lock_row_int(loss, Anum_loss_key_type, desc), key,
-											   (uint64) lock_row_int(loser, Anum_loser_role, RelationGetDescr(rel)));
-	table_close(rel, AccessShareLock);
-	return is_hidden;
+
+	/* A later snapshot than that of the scan may lack the holder of a loss. */
+	foreach_tuple(loser, lock_scan_loser(AccessShareLock, loss, loss->scan->snapshot))
+		return is_key_hidden(viewer, (uint8) lock_row_int(loss, Anum_loss_key_type), key,
+							 (uint64) lock_row_int(loser, Anum_loser_role));
+	return false;
 }
 
 static void
-put_loss(ReturnSetInfo *result, HeapTuple tuple, TupleDesc desc, LockViewer *viewer)
+put_loss(FunctionCallInfo fcinfo, const TupleScan *row, LockViewer *viewer)
 {
-	Datum		values[12];
-	bool		nulls[12] = {false};
+	uint8		key_type = (uint8) lock_row_int(row, Anum_loss_key_type);
+	Datum		key = shown_key(key_type, tuple_value(row, Anum_loss_key));
+	bool		is_hidden = is_loss_hidden(viewer, row, key);	/* the reason may quote the key */
 
-	values[0] = CStringGetTextDatum(lk_key_type_name((uint8) lock_row_int(tuple, Anum_loss_key_type, desc)));
-	values[1] = shown_key((uint8) lock_row_int(tuple, Anum_loss_key_type, desc),
-						  heap_getattr(tuple, Anum_loss_key, desc, &nulls[1]));
-	values[2] = CStringGetTextDatum(lk_mode_name((uint8) lock_row_int(tuple, Anum_loss_mode, desc)));
-	values[3] = Int64GetDatum(lock_show_token((uint64) lock_row_int(tuple, Anum_loss_token, desc)));
-	values[4] = Int64GetDatum(lock_row_int(tuple, Anum_loss_node, desc));
-	values[5] = Int32GetDatum((int32) lock_row_int(tuple, Anum_loss_pid, desc));
-	values[6] = heap_getattr(tuple, Anum_loss_lease, desc, &nulls[6]);
-	nulls[6] |= !viewer->is_admin;
-	values[7] = CStringGetTextDatum(lk_reason_name((LkReason) lock_row_int(tuple, Anum_loss_cause, desc)));
-	values[8] = heap_getattr(tuple, Anum_loss_role, desc, &nulls[8]);
-	values[9] = heap_getattr(tuple, Anum_loss_reason, desc, &nulls[9]);
-	values[10] = heap_getattr(tuple, Anum_loss_at, desc, &nulls[10]);
-	values[11] = Int64GetDatum(lock_row_int(tuple, Anum_loss_index, desc));
-	if (is_loss_hidden(viewer, tuple, desc, values[1]))
-		nulls[1] = nulls[9] = true; /* the reason may quote the key */
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	result_add(fcinfo,
+			   SQL_TEXT(lk_key_type_name(key_type)),
+			   SQL_NULL_IF(is_hidden, SQL_ARG(TEXTOID, key)),
+			   SQL_TEXT(lk_mode_name((uint8) lock_row_int(row, Anum_loss_mode))),
+			   SQL_INT8(lock_show_token((uint64) lock_row_int(row, Anum_loss_token))),
+			   SQL_INT8(lock_row_int(row, Anum_loss_node)),
+			   SQL_INT4(lock_row_int(row, Anum_loss_pid)),
+			   SQL_NULL_IF(!viewer->is_admin, SQL_COLUMN(UUIDOID, row, Anum_loss_lease)),
+			   SQL_TEXT(lk_reason_name((LkReason) lock_row_int(row, Anum_loss_cause))),
+			   SQL_COLUMN(TEXTOID, row, Anum_loss_role),
+			   SQL_NULL_IF(is_hidden, SQL_COLUMN(TEXTOID, row, Anum_loss_reason)),
+			   SQL_TIME(lock_row_int(row, Anum_loss_at)),
+			   SQL_INT8(lock_row_int(row, Anum_loss_index)));
 }
 
 /* _lock_history() - locks that were taken from their holders. */
@@ -370,31 +298,12 @@ quorum_lock_history(PG_FUNCTION_ARGS)
 
 	InitMaterializedSRF(fcinfo, 0);
 	node_require_loaded();
-	put_rows(fcinfo, LOCK_LOSS, put_loss, &viewer);
+	foreach_tuple(row, lock_scan_all(LOCK_LOSS))
+		put_loss(fcinfo, row, &viewer);
 	return (Datum) 0;
 }
 
 /* ---------- what this session may rely on ---------- */
-
-static void
-limit_safe_time(LocalLock *lock, void *arg)
-{
-	int64	   *safe_us = arg;
-
-	if (lock_is_lost(lock))
-	{
-		lock->is_loss_reported = true;
-		*safe_us = 0;
-	}
-	else if (lock->token != 0 && !lock->name.is_aside && lock->held_until_us != 0)
-		*safe_us = Min(*safe_us, lock->held_until_us - node_monotonic_us());
-}
-
-static void
-find_held_or_lost(LocalLock *lock, void *found)
-{
-	*(bool *) found |= !lock->name.is_aside || lock_is_lost(lock);
-}
 
 /*
  * lock_safe_time() - for how long the locks that this session holds are certainly
@@ -409,7 +318,8 @@ quorum_lock_safe_time(PG_FUNCTION_ARGS)
 	bool		has_locks = false;
 
 	lock_require_cluster();
-	lock_local_each(find_held_or_lost, &has_locks);
+	foreach_local_lock(lock)
+		has_locks |= !lock->name.is_aside || lock_is_lost(lock);
 	if (!has_locks)
 		PG_RETURN_NULL();
 	(void) lock_wait_safe(SAFE_WAIT_US);
@@ -419,35 +329,36 @@ quorum_lock_safe_time(PG_FUNCTION_ARGS)
 	 * Check after reading the time: any earlier loss is in the tables by
 	 * then.
 	 */
-	lock_local_each(limit_safe_time, &safe_us);
+	foreach_local_lock(lock)
+		if (lock_is_lost(lock))
+		{
+			lock->is_loss_reported = true;
+			safe_us = 0;
+		}
+		else if (lock->token != 0 && !lock->name.is_aside && lock->held_until_us != 0)
+			safe_us = Min(safe_us, lock->held_until_us - node_monotonic_us());
 	PG_RETURN_INTERVAL_P(interval_from_us(Max(safe_us, 0)));
-}
-
-static void
-put_if_lost(LocalLock *lock, void *arg)
-{
-	ReturnSetInfo *result = arg;
-	Datum		values[4];
-	bool		nulls[4] = {false};
-
-	if (!lock_is_lost(lock))
-		return;
-	lock->is_loss_reported = true;
-	values[0] = CStringGetTextDatum(lk_key_type_name(lock->name.type));
-	values[1] = PointerGetDatum(lock_key_to_text(lock->name.type, lock->name.key, lock->name.len));
-	values[2] = CStringGetTextDatum(lk_mode_name(lock->name.exclusive ? LK_EXCLUSIVE : LK_SHARED));
-	values[3] = Int64GetDatum(lock_show_token(lock->token));
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
 /* lost_locks() - what this session acquired, never released, and has no more. */
 Datum
 quorum_lost_locks(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-
 	InitMaterializedSRF(fcinfo, 0);
 	lock_require_cluster();
-	lock_local_each(put_if_lost, result);
+	foreach_local_lock(lock)
+	{
+		const text *key;
+
+		if (!lock_is_lost(lock))
+			continue;
+		lock->is_loss_reported = true;
+		key = lock_key_to_text(lock->name.type, lock->name.key, lock->name.len);
+		result_add(fcinfo,
+				   SQL_TEXT(lk_key_type_name(lock->name.type)),
+				   SQL_ARG(TEXTOID, PointerGetDatum(key)),
+				   SQL_TEXT(lk_mode_name(lock->name.exclusive ? LK_EXCLUSIVE : LK_SHARED)),
+				   SQL_INT8(lock_show_token(lock->token)));
+	}
 	return (Datum) 0;
 }
