@@ -26,7 +26,6 @@ raft_config_default(RaftConfig *config)
 	config->max_uncommitted_bytes = 256 * 1024 * 1024;
 	config->cache_bytes = 32 * 1024 * 1024;
 	config->max_apply_entries = 4096;
-	config->lease_drift_us = 0;
 	config->settle_us = 10000000;
 }
 
@@ -50,8 +49,8 @@ set_config(Raft *r, const RaftConfig *config)
 		r->cfg.max_inflight_bytes = 1;
 	if (r->cfg.max_apply_entries == 0)
 		r->cfg.max_apply_entries = 1;
-	if (r->cfg.lease_drift_us <= 0)
-		r->cfg.lease_drift_us = r->cfg.election_timeout_us / 10;
+	if (r->cfg.lease_reads && r->cfg.lease_us <= 0)
+		r->cfg.lease_us = r->cfg.election_timeout_us;
 	RAFT_ASSERT(r->cfg.election_timeout_us > r->cfg.heartbeat_interval_us);
 }
 
@@ -180,9 +179,7 @@ raft_create(const RaftConfig *config, const RaftDisk *disk, int64_t now_us,
 	 * An earlier incarnation may have promised a leader its lease. Nothing on
 	 * disk says so, hence where leases are in use it waits one out.
 	 */
-	r->promise_until_us = now_us;
-	if (r->cfg.lease_reads && raft_other_voters(r))
-		r->promise_until_us = now_us + r->cfg.election_timeout_us;
+	r->promise_until_us = now_us + (raft_other_voters(r) ? r->cfg.lease_us : 0);
 
 	/* no member to wait for */
 	if (raft_is_promotable(r) && !raft_other_voters(r))
@@ -217,7 +214,7 @@ raft_set_config(Raft *r, const RaftConfig *config)
 	memcpy(c.instance, r->cfg.instance, RAFT_INSTANCE_LEN);
 
 	/* answers to earlier rounds promised the old duration */
-	if (c.lease_reads != r->cfg.lease_reads ||
+	if (c.lease_reads != r->cfg.lease_reads || c.lease_us != r->cfg.lease_us ||
 		c.election_timeout_us != r->cfg.election_timeout_us)
 		r->lease_floor = r->round;
 	set_config(r, &c);
@@ -488,17 +485,18 @@ raft_peer_down(Raft *r, uint32_t peer, int64_t now_us)
 
 	/*
 	 * The leader's process is gone, most likely. Ask the others at once;
-	 * those that are still in contact with it refuse. A promised lease is
-	 * still kept.
+	 * those that are still in contact with it refuse. A promised lease puts
+	 * that off until its end.
 	 */
 	RAFT_ASSERT(r->role == RAFT_FOLLOWER);
-	if (raft_is_promotable(r) && r->now_us >= r->promise_until_us)
+	raft_set_leader(r, RAFT_NONE);
+	if (raft_is_promotable(r))
 	{
-		r->hurry_until_us = r->now_us + r->cfg.election_timeout_us / 4;
+		int64_t		begin_us = r->now_us < r->promise_until_us ? r->promise_until_us : r->now_us;
+
+		r->hurry_until_us = begin_us + r->cfg.election_timeout_us / 4;
 		raft_start_prevote(r);
 	}
-	else
-		raft_set_leader(r, RAFT_NONE);
 	RAFT_ASSERT(r->leader != peer || r->hard.term >= RAFT_LIMIT - 1);
 }
 

@@ -249,10 +249,9 @@ typedef struct RaftConfig
 	uint64_t	cache_bytes;	/* recent entries kept in memory */
 	uint32_t	max_apply_entries;
 	bool		lease_reads;	/* reads on the leader without a round while
-								 * its lease holds; the same on all members (a
-								 * restart waits a lease out) */
-	int64_t		lease_drift_us; /* taken off the lease: how far clock rates
-								 * may differ over it */
+								 * its lease holds; may change at any time */
+	int64_t		lease_us;		/* the same on all members, since a restart
+								 * waits it out; 0 where none has lease_reads */
 	bool		early_commit;	/* as leader, offer early commits (README);
 								 * every member must understand them */
 	int64_t		settle_us;		/* how long a voter of higher priority must

@@ -30,7 +30,7 @@
  * the leader, a reader would wait for an index that may never be reached.
  *
  * Leases: a follower that answers round R, begun at time t by the leader's
- * clock, has promised not to vote for another member for an election timeout
+ * clock, has promised not to vote for another member for a time T (lease_us)
  * that began after t. So with a quorum of such answers the leader may serve
  * reads until t + T less clock drift (P-42). A TIMEOUT_NOW breaks promises, so
  * the lease is off from then on until every target has an entry that makes it
@@ -208,10 +208,9 @@ raft_lease_until(const Raft *r)
 	round = raft_quorum_value(raft_active(r), round_of, r);
 	if (round <= r->lease_floor || round > r->round || r->round - round >= RAFT_ROUNDS)
 		return 0;
-	until = r->round_start_us[round % RAFT_ROUNDS] + r->cfg.election_timeout_us -
-		r->cfg.lease_drift_us;
+	until = r->round_start_us[round % RAFT_ROUNDS] + r->cfg.lease_us - r->cfg.lease_us / 10;
 	/* the lease ends no later than the followers' promises (P-42) */
-	RAFT_ASSERT(until <= r->now_us + r->cfg.election_timeout_us);
+	RAFT_ASSERT(until <= r->now_us + r->cfg.lease_us);
 	return until > 0 ? until : 0;
 }
 

@@ -344,7 +344,7 @@ raft_send_heartbeat(Raft *r, Progress *p)
 	m.context = r->round;
 	/* never above what this peer has of us (P-12) */
 	m.commit = p->match < r->hard.commit ? p->match : r->hard.commit;
-	m.hint = r->cfg.lease_reads ? (uint64_t) r->cfg.election_timeout_us : 0;
+	m.hint = r->cfg.lease_reads ? (uint64_t) r->cfg.lease_us : 0;
 	if (p->acked_round >= p->sent_round)
 		p->silent_since_us = r->now_us;
 	p->sent_round = r->round;

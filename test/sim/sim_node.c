@@ -80,6 +80,8 @@ core_config(const SimNode *node)
 	config.cache_bytes = o->cache_bytes;
 	config.max_apply_entries = o->max_apply_entries;
 	config.lease_reads = o->lease_reads;
+	if (o->client_gap_us % 3 == 0)	/* a draw would change all runs */
+		config.lease_us = o->election_timeout_us / 4;
 	config.early_commit = o->early_commit;
 	config.settle_us = SIM_SETTLE_TIMEOUTS * o->election_timeout_us;
 	return config;
