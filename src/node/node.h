@@ -251,6 +251,7 @@ extern bool node_freshness_is_now(uint64 *index);
 
 /* Ask the worker to keep node_freshness() within staleness_us for a while. */
 extern void node_want_freshness(int64 staleness_us, int64 now_us);
+extern void node_want_lease(int64 now_us);	/* likewise to keep node_freshness_is_now() */
 
 typedef enum NodeVoters
 {

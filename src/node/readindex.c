@@ -50,6 +50,14 @@ node_freshness_is_now(uint64 *index)
 	return true;
 }
 
+/* A lease delays a failover a little, so it is kept only for 5 to 10 s after the last call. */
+void
+node_want_lease(int64 now_us)
+{
+	if ((int64) pg_atomic_read_u64(&node_reads->lease_wanted_us) < now_us + 5 * USECS_PER_SEC)
+		pg_atomic_write_u64(&node_reads->lease_wanted_us, now_us + 10 * USECS_PER_SEC);
+}
+
 /* ---------- sleeping ---------- */
 
 /*

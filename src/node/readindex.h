@@ -36,6 +36,7 @@
  *					before fresh_us by this server's monotonic clock. A session that reads
  *					fresh_us first gets a pair that is true.
  *	lease_until_us	worker: up to when a leader's lease holds, 0: no lease. See below.
+ *	lease_wanted_us	sessions: up to when the one writer's strong reads want that lease.
  *	demand_us, demand_staleness_us	sessions: when a session last requested data of
  *					bounded age, and the age it tolerates.
  *
@@ -111,6 +112,7 @@ typedef struct NodeReads
 	pg_atomic_uint64 fresh_us;
 	pg_atomic_uint64 lease_until_us;
 
+	pg_atomic_uint64 lease_wanted_us;
 	pg_atomic_uint64 demand_us;
 	pg_atomic_uint64 demand_staleness_us;
 

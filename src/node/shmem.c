@@ -526,6 +526,7 @@ node_reads_shmem_init(void)
 	node_init_index(&node_reads->fresh_index);
 	pg_atomic_init_u64(&node_reads->fresh_us, 0);
 	pg_atomic_init_u64(&node_reads->lease_until_us, 0);
+	pg_atomic_init_u64(&node_reads->lease_wanted_us, 0);
 	pg_atomic_init_u64(&node_reads->demand_us, 0);
 	pg_atomic_init_u64(&node_reads->demand_staleness_us, 0);
 	for (int i = 0; i < MaxBackends; i++)

@@ -32,8 +32,9 @@
 #include "features/reads/read.h"
 #include "features/reads/token.h"
 #include "node/apply_conflict.h"
-#include "node/node.h"
 #include "node/starting.h"
+#include "node/version.h"
+#include "node/writer/writer.h"
 #include "rows/tables.h"
 
 #define KNOWN_COMMITS_US INT64CONST(100000)
@@ -302,6 +303,9 @@ wait_for_level(int64 deadline_us, ReadReached *reached)
 	switch (reached->level)
 	{
 		case READ_STRONG:
+			/* A member of the last release that restarts does not wait out what it has promised. */
+			if (writer_is_here() && cluster_version_at_least(PGQ_V1_4))
+				node_want_lease(reached->begun_us);
 			await_read_index(deadline_us, reached);
 			break;
 		case READ_CAUSAL:

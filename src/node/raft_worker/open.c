@@ -34,16 +34,20 @@
 
 #define LISTEN_RETRY_US		INT64CONST(1000000)
 
+/* Members rely on each other's value, so a longer one needs a new cluster version. */
+#define SHORT_LEASE_US		INT64CONST(250000)
+
 /* ---------- settings ---------- */
 
-static void
+void
 core_config(const Worker *w, RaftConfig *config)
 {
 	raft_config_default(config);
 	config->heartbeat_interval_us = (int64) quorum_heartbeat_interval_ms * 1000;
 	config->election_timeout_us =
 		election_timeout_us();
-	config->lease_reads = quorum_leader_lease;
+	config->lease_reads = quorum_leader_lease || w->leases_for_writer;
+	config->lease_us = Max(SHORT_LEASE_US, quorum_leader_lease ? election_timeout_us() : 0);
 	config->early_commit = true;
 	config->id = w->id;
 	memcpy(config->instance, w->instance, sizeof(config->instance));

@@ -642,6 +642,7 @@ struct Worker
 	uint64		unwoken_index;	/* published from here on without a wake-up;
 								 * 0: none */
 	bool		ring_limited;
+	bool		leases_for_writer;	/* see node_want_lease() */
 	uint64		watched_index;	/* last one published to the apply worker */
 	int64		watch_us;
 	int64		lag_since_us;
@@ -723,6 +724,7 @@ extern void worker_open(Worker *w);
 extern void worker_set_identity(Worker *w);
 extern void worker_listen(Worker *w);
 extern void worker_configure(Worker *w);
+extern void core_config(const Worker *w, RaftConfig *config);
 extern RlogStatus worker_save_conf(Worker *w);
 
 /* readmission.c */

@@ -129,6 +129,8 @@ on_notice(void *arg, const PGresult *res)
 bool
 connected(Client *c)
 {
+	/* With one writer, half of the sessions ask for strong, and so use the leader's lease. */
+	const bool	keeps_default = setup.no_settings || (setup.defaults && c->session % 2 == 0);
 	bool		good;
 
 	if (c->conn && PQstatus(c->conn) == CONNECTION_OK &&
@@ -146,7 +148,7 @@ connected(Client *c)
 		PQsetNoticeReceiver(c->conn, on_notice, c);
 		good = run_ok(c, false, SESSION_SETTINGS "%s",
 					  setup.no_settings ? " WHERE NOT name ^@ 'quorum.'" : "") &&
-			(setup.defaults || (setup.nlevels == 1 && strcmp(setup.levels[0], "eventual") == 0) ||
+			(keeps_default || (setup.nlevels == 1 && strcmp(setup.levels[0], "eventual") == 0) ||
 			 run_ok(c, false, "SET quorum.read_consistency = '%s'", setting_of(c->level))) &&
 			(!c->applied_all ||
 			 run_ok(c, false, "SET quorum.write_consistency = 'applied_all'")) &&
