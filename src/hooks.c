@@ -112,7 +112,6 @@
 #include "copy/tablesync.h"
 #include "rows/cover.h"
 #include "rows/serializable/serializable.h"
-#include "xact/recertify.h"
 #include "xact/xact.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;

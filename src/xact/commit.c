@@ -59,7 +59,6 @@
 #include "rows/uncaptured.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
-#include "xact/recertify.h"
 #include "xact/xact.h"
 
 #define MAX_RECHECKS	10

@@ -46,7 +46,7 @@
 #include "rows/prepared_table.h"
 #include "rows/key_history.h"
 #include "rows/cover.h"
-#include "xact/recertify.h"
+#include "xact/xact.h"
 
 #define REFUSALS_TO_QUEUE	2
 #define REFUSALS_TO_INSIST	3

@@ -46,4 +46,21 @@ extern void lost_await_winner(void);
 /* At the origin, with the sealed write set. ERROR if a member objects to a statement. */
 extern void ahead_before_proposal(const NodePart *parts, int nparts);
 
+/* ---------- recertify.c ---------- */
+
+extern void recertify_shmem_init(void);
+
+/* Before the first proposal. Waits while another session insists on going first. */
+extern void recertify_before_proposal(void);
+
+/*
+ * After each refusal, with query cancel held off. True: head, the header and keys of the write set,
+ * is changed so that it can be proposed again. Otherwise *answer is the verdict. *nrefusals counts
+ * the refusals for covered keys, and begins at 0.
+ */
+extern bool recertify(uint8 *head, Size len, NodeAnswer *answer, int *nrefusals);
+
+/* After the final verdict. Lets the next refused session proceed. */
+extern void recertify_after_verdict(int nrefusals);
+
 #endif							/* PGQ_XACT_H */

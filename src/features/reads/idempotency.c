@@ -55,7 +55,7 @@
 #include "features/role_objects/role_objects.h"
 #include "features/role_objects/role_quota.h"
 #include "features/reads/token.h"
-#include "features/reads/write.h"
+#include "features/reads/read.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "pg/session_settings.h"

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * read.h
- *		Read levels: what the files of the read side share.
+ *		Read and write levels, and statuses: what the files of this folder share.
  *
  *	read_hooks.c	where a statement meets its level (executor, utility commands)
  *	read_level.c	settings, and the wait that each level asks for
@@ -23,6 +23,9 @@
 
 #include "catalog/objectaccess.h"
 #include "executor/execdesc.h"
+#include "lib/hlc.h"
+#include "node/chore.h"
+#include "node/node.h"
 #include "nodes/plannodes.h"
 #include "tcop/dest.h"
 #include "tcop/utility.h"
@@ -203,5 +206,32 @@ extern void read_saw_changes(const List *relids);
 /* read_repaired.c. Likewise for tables that are ahead after a repair. */
 extern bool read_reach_repaired(const List *relids, bool reads_others, Snapshot snapshot);
 extern _Noreturn void read_report_repaired(void);
+
+/* ---------- write.c ---------- */
+
+extern void write_define_settings(void);
+
+/* At XACT_EVENT_COMMIT: entry `index` is committed here and visible. */
+extern void write_before_proposal(void);
+extern void write_level_committed(uint64 index);
+extern void write_level_written(HlcWord written);	/* to asynchronous tables */
+
+/* Then, when its locks are released: waits for other members if the level requires it. */
+extern void write_locks_released(bool is_commit);
+
+/* ---------- xact_status_sql.c ---------- */
+
+extern int	quorum_xact_status_retention_s;
+
+extern void xact_status_define_settings(void);
+extern void xact_status_begin_cluster(void);
+
+/* xact_id_owner.c */
+extern void xact_id_code(RaftXactId xact_id, char code[NODE_XACT_CODE_LEN]);
+extern bool xact_id_may_abort(RaftXactId xact_id, const char *code);
+extern bool xact_id_may_be_foreign(RaftXactId xact_id, const char *code);
+
+/* xact_status_chores.c */
+extern const Chore xact_status_chores[];
 
 #endif							/* PGQ_CONSISTENCY_READ_H */

@@ -17,6 +17,7 @@
 #include "nodes/parsenodes.h"
 #include "utils/builtins.h"
 
+#include "compat.h"
 #include "features/reads/read.h"
 #include "node/node.h"
 
@@ -142,20 +143,20 @@ read_explain_begin(DestReceiver *dest, List *options)
 {
 	ExplainReceiver *self;
 	ReadReached reached;
+	bool		analyze = false;
 	bool		summary = true;
 	bool text = true;
-	ListCell   *lc;
 
-	foreach(lc, options)
+	foreach_node(DefElem, option, options)
 	{
-		DefElem    *option = lfirst_node(DefElem, lc);
-
-		if (strcmp(option->defname, "summary") == 0)
+		if (strcmp(option->defname, "analyze") == 0)
+			analyze = defGetBoolean(option);
+		else if (strcmp(option->defname, "summary") == 0)
 			summary = defGetBoolean(option);
 		else if (strcmp(option->defname, "format") == 0 && option->arg != NULL)
 			text = strcmp(defGetString(option), "text") == 0;
 	}
-	if (!summary)
+	if (!analyze || !summary)
 		return dest;
 	self = palloc0(sizeof(ExplainReceiver));
 	self->pub.receiveSlot = read_explain_receive;

@@ -27,7 +27,6 @@
 #include "access/parallel.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
-#include "commands/defrem.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
@@ -638,22 +637,6 @@ read_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 }
 
 static bool
-is_analyze(const ExplainStmt *stmt)
-{
-	ListCell   *lc;
-	bool		analyze = false;
-
-	foreach(lc, stmt->options)
-	{
-		DefElem    *option = lfirst_node(DefElem, lc);
-
-		if (strcmp(option->defname, "analyze") == 0)
-			analyze = defGetBoolean(option);
-	}
-	return analyze;
-}
-
-static bool
 names_function(Node *node, void *context)
 {
 	return node != NULL && (IsA(node, FuncCall) || raw_expression_tree_walker(node, names_function, context));
@@ -699,7 +682,7 @@ read_before_utility(Node *stmt, ProcessUtilityContext context, DestReceiver *des
 				serve_active_snapshot(NIL, level_of_large_objects());
 			break;
 		case T_ExplainStmt:
-			if (is_analyze((ExplainStmt *) stmt) && read_level_applies() && member_may(NEED_MEMBERSHIP))
+			if (read_level_applies() && member_may(NEED_MEMBERSHIP))
 				return read_explain_begin(dest, ((ExplainStmt *) stmt)->options);
 			break;
 		default:

@@ -12,8 +12,6 @@
 #include "features/reads/idempotency.h"
 #include "features/reads/read.h"
 #include "features/reads/token.h"
-#include "features/reads/write.h"
-#include "features/reads/xact_status_sql.h"
 #include "rows/log_command.h"
 
 static void

@@ -38,7 +38,6 @@
 
 #include "ddl/ddl.h"
 #include "features/reads/read.h"
-#include "features/reads/write.h"
 #include "node/node.h"
 #include "node/unsent.h"
 #include "rows/session.h"

@@ -32,7 +32,7 @@
 #include "utils/acl.h"
 
 #include "features/reads/token.h"
-#include "features/reads/xact_status_sql.h"
+#include "features/reads/read.h"
 #include "node/node.h"
 #include "lib/backend_util.h"
 

@@ -12,7 +12,7 @@
  */
 #include "postgres.h"
 
-#include "features/reads/xact_status_sql.h"
+#include "features/reads/read.h"
 #include "lib/wait_point.h"
 #include "rows/key_history.h"
 

@@ -16,7 +16,7 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
-#include "features/reads/xact_status_sql.h"
+#include "features/reads/read.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/node.h"

@@ -29,7 +29,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } layers()), qw(
   rows/copied_tables.h rows/ddl_record.h rows/due_tables.h rows/forget_database.h rows/truncate.h
   rows/cluster_query.h repair/heal.h copy/last_term.h cluster/leave_cluster.h cluster/log_secrets.h repair/repair.h apply_entry/repair_ahead.h compare/result_check.h repair/skip_entry.h
   databases/database_sessions.h databases/database_statements.h databases/database_names.h databases/local_database.h
-  prepared/inherited.h rows/prepared_table.h rows/record_scan.h rows/cover.h xact/recertify.h
+  prepared/inherited.h rows/prepared_table.h rows/record_scan.h rows/cover.h
   compare/schema_check.h node/databases/surveyed.h compare/verify_background.h cluster/setup.h copy/tablesync.h rows/loading/tablesync_guard.h rows/loading/tablesync_stale.h
   features/reads/idempotency.h features/reads/read.h features/sequence/sequence_blocks.h features/role_objects/read_rights.h features/role_objects/role_quota.h features/lock/machine/lock_payload.h features/lock/machine/lockstate.h
   node/chore.h background/job_slots.h background/surveys.h);
