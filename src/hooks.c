@@ -149,6 +149,7 @@ shared_parts(void)
 	writer_fitness_shmem_init();
 	session_errors_shmem_init();
 	listeners_shmem_init();
+	notify_shmem_init();
 	stats_shmem_init();
 	repair_shmem_init();
 	heal_shmem_init();

@@ -28,7 +28,8 @@ typedef enum CommitQueueKind
 	QUEUE_OF_CATALOG,
 	QUEUE_OF_TWIN,
 	QUEUE_OF_REFUSED,
-	QUEUE_OF_MODE_CHANGES		/* features/databases/set_databases.c takes this lock itself */
+	QUEUE_OF_MODE_CHANGES,		/* features/databases/set_databases.c takes this lock itself */
+	QUEUE_OF_NOTIFICATIONS		/* so does rows/notify.c, which depends on it for their order */
 } CommitQueueKind;
 
 /* The lock is held until the transaction ends. False after the timeout (0: none); go on without it then. */

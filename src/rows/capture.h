@@ -77,7 +77,11 @@ extern void rowlocks_lock_table(const LockStmt *stmt);
 /* notify.c */
 extern void notify_not_replaced(void);
 extern void notify_issued(const char *channel, const char *payload);
-extern void notify_before_proposal(void);
+extern void notify_shmem_init(void);
+extern void notify_before_proposal(bool may_use_outbox);
+extern void notify_await_outbox(void);
+extern bool notify_send_outbox(void);
+extern void notify_follow_writer(bool is_new);
 extern void notify_subcommit(int nest_level);
 extern void notify_subabort(int nest_level);
 extern void notify_apply(const WsRecord *record);

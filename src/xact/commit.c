@@ -259,6 +259,7 @@ propose_write_set(bool prepares, NodeAnswer *answer)
 	if (prepares)
 		nparts = prepare_seal(parts);
 	FEATURES_CALL(before_proposal);
+	notify_await_outbox();
 	await_verdict(prepares ? XACT_FOR_PREPARE : XACT_FOR_COMMIT, parts, nparts, answer);
 	FEATURES_CALL(decided, answer);
 }
@@ -444,7 +445,9 @@ xact_pre_commit(void)
 		return;
 	needs_entry = complete_write_set();
 	log_decides = writeset_has_records() || xact.id_is_given_out;
-	notify_before_proposal();	/* must add the last records */
+
+	/* This must add the last records. */
+	notify_before_proposal(!log_decides && !needs_entry && unreplicated_safe_until_us == 0);
 	large_xact_before_commit();
 	if (!log_decides && !needs_entry && !writeset_has_records() &&
 		(unreplicated_safe_until_us == 0 || !member_may(NEED_PROMPT_WRITE)))
@@ -484,7 +487,7 @@ xact_pre_prepare(void)
 	if (prepare_begin())
 	{
 		has_fences = complete_write_set();
-		notify_before_proposal();
+		notify_before_proposal(false);
 	}
 	else
 	{

@@ -17,6 +17,7 @@
 #include "member/mode_choice.h"
 #include "node/chore.h"
 #include "node/writer/unlogged.h"
+#include "rows/capture.h"
 
 static void
 define_settings(void)
@@ -59,6 +60,7 @@ table_event(TableEvent event, Oid relid)
 	if (event == TABLES_OPENED || (event == TABLES_SYNCED && session_in_home_database()))
 	{
 		appointment_load();
+		notify_follow_writer(false);
 		writer_worker_ensure();
 	}
 	else if (event == TABLES_OF_NEW_CLUSTER)

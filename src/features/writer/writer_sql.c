@@ -21,6 +21,7 @@
 #include "node/databases/databases.h"
 #include "node/timeouts.h"
 #include "node/version.h"
+#include "rows/capture.h"
 #include "rows/due_tables.h"
 #include "rows/internal_entry.h"
 #include "rows/own_relations.h"
@@ -52,6 +53,8 @@ quorum_appoint_writer(PG_FUNCTION_ARGS)
 							  SQL_INT8(PG_GETARG_INT64(2)), SQL_INT8(logentry_current_index()));
 	sequence_blocks_drop(InvalidOid);
 	appointment_load();
+	if (writer_appointment().since == logentry_current_index())
+		notify_follow_writer(true);
 	writer_worker_ensure();
 	PG_RETURN_VOID();
 }

@@ -19,9 +19,11 @@
 #include "lib/shared_part.h"
 #include "lib/wait_point.h"
 #include "node/version.h"
+#include "rows/capture.h"
 
 #define ROUND_MS		100
 #define HURRY_MS		10		/* while writes wait for us */
+#define GATHER_MS		4		/* between entries with notifications */
 #define PATIENCE_US		USECS_PER_SEC
 #define SLOT_WAIT_US	(6 * USECS_PER_SEC) /* an idle trial worker has left by then */
 
@@ -255,6 +257,8 @@ try_round(Candidacy *c, MemoryContext context)
 	PG_TRY();
 	{
 		wait_ms = run_round(c);
+		if (notify_send_outbox())
+			wait_ms = GATHER_MS;
 		c->has_failed = false;
 	}
 	PG_CATCH();
