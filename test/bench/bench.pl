@@ -59,9 +59,10 @@ sub warmed_up
 sub new_quorum { return warmed_up(make_quorum(3, $CONNECTIONS . ($ENV{CONF} // ''))); }
 sub new_native { return warmed_up(make_native($CONNECTIONS)); }
 
-my ($quorum, $native);
+my ($quorum, $native, $one_writer);
 sub quorum { return $quorum //= new_quorum(); }
 sub native { return $native //= new_native(); }
+sub one_writer { return $one_writer //= warmed_up(make_quorum(3, "${CONNECTIONS}quorum.writers = one\n" . ($ENV{CONF} // ''))); }
 
 # Runs the measurements in turn; returns the medians of each.
 sub compare
@@ -232,12 +233,36 @@ $parts{memory} = sub {
 };
 
 $parts{writer} = sub {
-	my $one = warmed_up(make_quorum(3, "${CONNECTIONS}quorum.writers = one\n"));
-
 	header('per second', 'one writer', '`writers = all`', 'ratio');
-	row_of_both('SELECT by key, 16 clients', 'tps', turns(map { on_leader($_, $READ, 16) } $one, quorum()));
-	row_of_both('UPDATE, 64 clients', 'tps', turns(map { on_leader($_, $UPDATE, 64) } $one, quorum()));
-	stop_cluster($one);
+	row_of_both('SELECT by key, 16 clients', 'tps', turns(map { on_leader($_, $READ, 16) } one_writer(), quorum()));
+	row_of_both('UPDATE, 64 clients', 'tps', turns(map { on_leader($_, $UPDATE, 64) } one_writer(), quorum()));
+};
+
+# One writer and a native primary under the same loads, each a script and its number of clients.
+sub on_primaries
+{
+	my ($options, @loads) = @_;
+
+	return turns(map { my $cluster = $_; +{ cluster => $cluster, options => $options, loads => [ map { [ $cluster->[0], @$_ ] } @loads ] } }
+		  one_writer(), native());
+}
+
+$parts{strong} = sub {
+	my $strong = '-c quorum.read_consistency=strong';
+
+	header('strong reads on the writer, per second', 'pg_quorum', 'native', 'ratio');
+	row_of_both('SELECT by key, ' . clients($_), 'tps', on_primaries($strong, [ $READ, $_ ])) for 1, 16;
+	row_of_both('... with 4 more clients that update', 'tps', on_primaries($strong, [ $READ, 16 ], [ $UPDATE, 4 ]));
+};
+
+# A native commit keeps the lock of the NOTIFY queue while it waits for the standby, so such commits go one by one.
+$parts{notify} = sub {
+	my $NOTIFY = "NOTIFY news, 'something has happened'";
+
+	header('one writer, commits/s', 'pg_quorum', 'native', 'ratio');
+	row_of_both('INSERT with NOTIFY, ' . clients($_), 'tps',
+		on_primaries('', [ "WITH new AS ($INSERT RETURNING id) SELECT pg_notify('news', id::text) FROM new", $_ ])) for 16, 64;
+	row_of_both('NOTIFY alone, ' . clients($_), 'tps', on_primaries('', [ $NOTIFY, $_ ])) for 1, 16;
 };
 
 # A side of part defaults: twelve clients on so many members. It has tables of its own, because it is
@@ -785,4 +810,4 @@ for my $name (split ' ', $ENV{PARTS})
 	printf "The host withheld %.0f %% of a core meanwhile.\n", 100 * (stolen_seconds() - $stolen) / (time - $begun)
 	  if time - $begun > 1;    # else it has shown another part's measurements
 }
-stop_cluster($_) for grep { $_ } $quorum, $native;
+stop_cluster($_) for grep { $_ } $quorum, $native, $one_writer;
