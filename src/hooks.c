@@ -112,7 +112,6 @@
 #include "copy/tablesync.h"
 #include "rows/cover.h"
 #include "rows/serializable/serializable.h"
-#include "xact/recertify.h"
 #include "xact/xact.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
@@ -150,6 +149,7 @@ shared_parts(void)
 	writer_fitness_shmem_init();
 	session_errors_shmem_init();
 	listeners_shmem_init();
+	notify_shmem_init();
 	stats_shmem_init();
 	repair_shmem_init();
 	heal_shmem_init();
