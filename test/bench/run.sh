@@ -9,6 +9,7 @@
 #	SYNC_MB, SYNC_TABLES	the database of part sync (100, full: 1000; 200)
 #	SCHEMA_TABLES, SCHEMA_FILES	see schema.pl
 #	SHAPES		a pattern for the rows of part shapes
+#	BULK, BULK_ROWS	see bulk.pl
 #	SIDES		a pattern for the sides of part patroni
 #	ROUND_TRIP_MS	between the servers of part distance (60)
 #	COLD, READ_US, DOWN_SECONDS	see cold.pl
@@ -22,7 +23,7 @@ parts='cloud small memory writer databases members defaults reads sysbench appli
 if [ "${BENCH:-}" = manual ]; then
 	export ROUNDS=${ROUNDS:-2} SCHEMA_TABLES=${SCHEMA_TABLES:-50} SYNC_MB=${SYNC_MB:-60} SYNC_TABLES=${SYNC_TABLES:-50}
 else
-	parts+=' cost apply shapes citus verify registers release'
+	parts+=' cost apply shapes bulk citus verify registers release'
 fi
 [ "${BENCH:-}" != full ] || parts+=' replay instructions counts own limits async galera scaling calls patroni'
 parts=${PARTS:-$parts}
@@ -51,7 +52,7 @@ measure()
 	as_server env PATH="$bin:$PATH" perl "$1.pl" || echo "$1" >>failed
 }
 
-scripts='serial failover patroni distance schema citus prepared shapes registers cold databases release'
+scripts='serial failover patroni distance schema citus prepared shapes bulk registers cold databases release'
 {
 	PARTS=$(sed -E "s/cloud|locks|counts|calls|${scripts// /|}//g" <<<"$parts") measure bench
 	# by itself: counting slows every system call down
