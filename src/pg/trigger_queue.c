@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "access/heaptoast.h"
 #include "access/tableam.h"
 #include "commands/trigger.h"
 #include "executor/executor.h"
@@ -39,7 +40,17 @@ trigger_queue_fire(void)
 	FreeExecutorState(estate);
 }
 
-/* The old row comes from the table. The new one is as it was before TOAST, so we fetch it. */
+/* The heap has stored this very tuple, and has filled in its header, unless TOAST was needed. */
+static bool
+is_as_stored(TupleTableSlot *row, Relation rel)
+{
+	HeapTuple	tuple = TTS_IS_BUFFERTUPLE(row) ? ((HeapTupleTableSlot *) row)->tuple : NULL;
+
+	return tuple != NULL && row->tts_tupleDescriptor == RelationGetDescr(rel) &&
+		tuple->t_len <= TOAST_TUPLE_THRESHOLD && !HeapTupleHasExternal(tuple);
+}
+
+/* The old row comes from the table. The new one may be as it was before TOAST, and is fetched. */
 static Datum
 fire_and_decline(ExprState *when, ExprContext *context, bool *isnull)
 {
@@ -47,12 +58,14 @@ fire_and_decline(ExprState *when, ExprContext *context, bool *isnull)
 	TriggerBypass *bypass = (TriggerBypass *) when;
 	TupleTableSlot *old_row = context->ecxt_innertuple;
 	TupleTableSlot *new_row = context->ecxt_outertuple;
+	const bool	must_fetch = new_row && (old_row || !is_as_stored(new_row, bypass->rel));
 	TriggerData data = {.type = T_TriggerData,.tg_relation = bypass->rel,.tg_trigger = bypass->trigger};
 
-	if (new_row != NULL && !table_tuple_fetch_row_version(bypass->rel, &new_row->tts_tid, SnapshotAny, bypass->stored))
+	if (must_fetch &&
+		!table_tuple_fetch_row_version(bypass->rel, &new_row->tts_tid, SnapshotAny, bypass->stored))
 		elog(ERROR, "could not fetch a new row of table \"%s\"", RelationGetRelationName(bypass->rel));
 	data.tg_event = TRIGGER_EVENT_ROW | (old_row == NULL ? TRIGGER_EVENT_INSERT : new_row == NULL ? TRIGGER_EVENT_DELETE : TRIGGER_EVENT_UPDATE);
-	data.tg_trigslot = old_row != NULL ? old_row : bypass->stored;
+	data.tg_trigslot = old_row != NULL ? old_row : must_fetch ? bypass->stored : new_row;
 	data.tg_newslot = TRIGGER_FIRED_BY_UPDATE(data.tg_event) ? bypass->stored : NULL;
 	InitFunctionCallInfoData(*fcinfo, &bypass->function, 0, InvalidOid, (Node *) &data, NULL);
 	(void) FunctionCallInvoke(fcinfo);

@@ -8,9 +8,10 @@
  * queue would fill the memory. It would also keep other members from applying the rows while the
  * statement still runs (stream.c). There are two remedies:
  *
- * - If all events in the queue are ours, we fire them every so many rows.
- * - Users' triggers and foreign keys must wait for the end of the statement. If there are any, the
- *   statement becomes "direct": our trigger then bypasses the queue, and fires after each row.
+ * - If all events in the queue are ours, we fire them. Users' triggers and foreign keys must wait
+ *   for the end of the statement.
+ * - The statement becomes "direct": our trigger bypasses the queue, and fires after each row. That
+ *   also saves fetching the row again. A COPY that is not ours fires the queue repeatedly instead.
  *
  * Rows that are in the queue when a statement becomes direct are captured after later ones. That is
  * correct, but other members then store the rows in that order too. So a query that is planned to
@@ -68,8 +69,7 @@ typedef struct CountedInput
 {
 	struct InputWatch base;
 	ModifyTableState *node;
-	int64		rows;			/* since the queue was last looked at */
-	int64		all_rows;
+	int64		rows;
 	bool		shares_queue;	/* with other statements or nodes */
 	bool		is_direct;
 	DirectTables direct;
@@ -188,13 +188,16 @@ is_action(const EState *estate)
 }
 
 static void
-capture_early(const CountedInput *counted)
+capture_early(CountedInput *counted)
 {
 	const ModifyTableState *node = counted->node;
 
 	if (!counted->is_direct && is_only_ours(node->rootResultRelInfo->ri_RelationDesc, events_of(node)))
+	{
 		trigger_queue_fire();
-	stream_note_progress((double) counted->all_rows / Max(outerPlanState(node)->plan->plan_rows, 1));
+		counted->is_direct = true;
+	}
+	stream_note_progress((double) counted->rows / Max(outerPlanState(node)->plan->plan_rows, 1));
 }
 
 /*
@@ -214,16 +217,15 @@ count_row(PlanState *input)
 	 */
 	if (TupIsNull(row))
 		counted->is_direct = false;
-	else if (!counted->is_direct && ++*(is_action(estate) ? &xact.action_rows : &counted->rows) > ROWS_AT_ONCE)
+	else if (!counted->is_direct && (is_action(estate) ? ++xact.action_rows : counted->rows) >= ROWS_AT_ONCE)
 	{
-		counted->rows = 1;
-		counted->is_direct = !queue_is_ours(counted);
-		if (!counted->is_direct)
+		if (queue_is_ours(counted))
 			trigger_queue_fire();
+		counted->is_direct = true;
 	}
-	else if (++counted->all_rows % EARLY_ROWS == 0 && !counted->shares_queue)
+	else if (++counted->rows % EARLY_ROWS == 0 && !counted->shares_queue)
 		capture_early(counted);
-	else if (counted->all_rows == CLAIM_LARGE_ROWS)
+	else if (counted->rows == CLAIM_LARGE_ROWS)
 		claim_statement_is_large(RelationGetRelid(counted->node->rootResultRelInfo->ri_RelationDesc));
 
 	/* Repeat this for each row, since the executor opens partitions as rows come. */
@@ -281,8 +283,7 @@ long_statement_copy(Utility *u, Oid relid)
 	Relation	rel = table_open(relid, AccessShareLock);
 
 	/* We can reach the executor of a COPY, and so make it direct, only if we run it ourselves. */
-	if (has_other_triggers(rel, TRIGGER_TYPE_INSERT))
-		own_copy_prefer(u);
+	own_copy_prefer(u);
 	copy.fires_early = is_only_ours(rel, TRIGGER_TYPE_INSERT);
 	table_close(rel, NoLock);
 
@@ -324,17 +325,15 @@ quorum_capture_copied_rows(PG_FUNCTION_ARGS)
 	 */
 	if (copy == NULL || call == NULL || !IsA(call, FuncExpr) || ((const FuncExpr *) call)->location != OUR_CALL_LOCATION)
 		PG_RETURN_BOOL(true);
-	if (copy->direct.opened > 0)
-		make_direct(copy_defaults_executor(own_copy_state), &copy->direct);
-	else if (++copy->rows > ROWS_AT_ONCE)
+	if (copy->direct.opened == 0)
 	{
+		if (++copy->rows <= (copy->fires_early ? Min(EARLY_ROWS, ROWS_AT_ONCE) : ROWS_AT_ONCE))
+			PG_RETURN_BOOL(true);
 		copy->rows = 0;
-		if (!tree_has_other_triggers(copy->relid, TRIGGER_TYPE_INSERT))
+		if (copy->fires_early || !tree_has_other_triggers(copy->relid, TRIGGER_TYPE_INSERT))
 			trigger_queue_fire();
-		else if (own_copy_state != NULL)
-			make_direct(copy_defaults_executor(own_copy_state), &copy->direct);
 	}
-	else if (copy->fires_early && copy->rows % EARLY_ROWS == 0)
-		trigger_queue_fire();
+	if (own_copy_state != NULL)
+		make_direct(copy_defaults_executor(own_copy_state), &copy->direct);
 	PG_RETURN_BOOL(true);
 }
