@@ -83,6 +83,7 @@
 /* No claim is put off once the keys take so many times quorum.max_entry_size. */
 #define MAX_ENTRIES_OF_KEYS	8
 
+#define COSTLY_KEYS			65536
 #define CONTESTS			256
 
 /*
@@ -376,9 +377,8 @@ remember_claims(const List *tables, uint64 index)
 }
 
 static void
-claim_largest_tables(void)
+claim_largest_tables(uint32 limit)
 {
-	uint32		limit = (uint32) ((Size) quorum_max_entry_size_kb * 1024 / WS_KEY_SIZE);
 	MemoryContext scratch;
 	MemoryContext old;
 	const KeyOrigin *origins;
@@ -585,7 +585,18 @@ claim_if_needed(void)
 {
 	if (++xact.rows == CLAIM_LARGE_ROWS)
 		become_large();
-	claim_largest_tables();
+	claim_largest_tables((uint32) ((Size) quorum_max_entry_size_kb * 1024 / WS_KEY_SIZE));
+}
+
+/*
+ * Logging and certifying many keys on every member takes longer than a claim's round. On the one
+ * writer a claim holds up nobody, unless it lasts as long as a prepared transaction.
+ */
+void
+claim_before_commit(void)
+{
+	if (writeset_key_count() >= COSTLY_KEYS && xact.prepare.gid == NULL && cover_is_complete())
+		claim_largest_tables(COSTLY_KEYS);
 }
 
 /* ---------- the proposal ---------- */

@@ -126,6 +126,7 @@ large_xact_before_commit(void)
 	Size		taken_bytes = 0;
 	uint32		taken_records = 0;
 
+	claim_before_commit();
 	if (total <= (uint64) quorum_max_entry_size_kb * 1024)
 		return;
 	node_require(NEED_WRITE);

@@ -72,6 +72,7 @@ extern void claim_statement_is_large(Oid relid);
 
 /* After keys of a row were added. May wait for the cluster, and may throw. */
 extern void claim_if_needed(void);
+extern void claim_before_commit(void);
 
 /* Wait while another member has claimed the table. */
 extern void claim_await(Oid relid);

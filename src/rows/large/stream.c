@@ -40,10 +40,12 @@
 #include "rows/session.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
+#include "xact_state/state.h"
 
 /* A piece fits into a socket's buffer, so that we need not wait for the reader. */
 #define PIECE_BYTES		(Size) (64 * 1024)
 
+#define MIN_ROW_BYTES	32		/* a shorter record takes as long to apply */
 #define PATIENCE_MS		5000	/* for a member to connect */
 #define GRACE_US		INT64CONST(2000000)
 
@@ -102,6 +104,7 @@ stream_row_captured(void)
 	int64		begun_us;
 	int64		allowed_ms;
 
+	will_be_large |= (Size) xact.rows * MIN_ROW_BYTES > threshold;
 	if (quorum_apply_ahead_size_kb < 0 || !writeset_has_piece(stream || will_be_large ? Min(threshold, PIECE_BYTES) : threshold))
 		return;
 	if (!delivery_may_stream())

@@ -20,7 +20,7 @@
 #include "postgres.h"
 
 #include "access/genam.h"
-#include "access/htup_details.h"
+#include "access/heapam.h"
 #include "access/skey.h"
 #include "access/stratnum.h"
 #include "access/tableam.h"
@@ -29,6 +29,7 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
+#include "storage/bufmgr.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -36,7 +37,7 @@
 #include "compat.h"
 #include "rows/store/apply_map.h"
 
-#define NEIGHBORS	4			/* line pointers that cost less than an index */
+#define NEIGHBORS	12			/* line pointers that cost less than an index */
 #define HOT_VERSIONS	4
 
 /* ---------- comparing ---------- */
@@ -265,6 +266,36 @@ find_by_index(ApplyRel *rel, IndexScanDesc scan, const WsTuple *tuple, const App
 
 /* ---------- beside the last one ---------- */
 
+/* Tries some line pointers from `tid` on. heap_fetch() would look the page up for each of them. */
+static bool
+find_on_page(ApplyRel *rel, ItemPointerData tid, const WsTuple *tuple, const ApplyVersion *version,
+			 Snapshot snapshot)
+{
+	HeapTuple	row = &((BufferHeapTupleTableSlot *) rel->found_slot)->base.tupdata;
+	Buffer		buffer = ReadBuffer(rel->rel, ItemPointerGetBlockNumber(&tid));
+	Page		page = BufferGetPage(buffer);
+	CommandId	made_by;
+	bool		found = false;
+
+	for (int i = 0; i < NEIGHBORS && !found; i++, tid.ip_posid++)
+	{
+		ItemId		item = PageGetItemId(page, tid.ip_posid);
+
+		LockBuffer(buffer, BUFFER_LOCK_SHARE);
+		if (tid.ip_posid <= PageGetMaxOffsetNumber(page) && ItemIdIsNormal(item))
+		{
+			*row = (HeapTupleData) {.t_len = ItemIdGetLength(item),.t_self = tid,.t_tableOid = rel->relid};
+			row->t_data = (HeapTupleHeader) PageGetItem(page, item);
+			found = HeapTupleSatisfiesVisibility(row, snapshot, buffer);
+		}
+		LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
+		found = found && apply_find_is_row(rel, tuple, ExecStoreBufferHeapTuple(row, rel->found_slot, buffer)) &&
+			apply_find_is_version(rel->found_slot, version, &made_by);
+	}
+	ReleaseBuffer(buffer);
+	return found;
+}
+
 /*
  * Rows that one statement changes are often neighbors here, as they were at
  * the origin. Once two were, we try the next line pointers before the index. The
@@ -273,26 +304,24 @@ find_by_index(ApplyRel *rel, IndexScanDesc scan, const WsTuple *tuple, const App
 static bool
 find_neighbor(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, Snapshot snapshot)
 {
+	const BlockNumber next_block = ItemPointerGetBlockNumber(&rel->found_last) + 1;
 	ItemPointerData tid = rel->found_last;
-	CommandId	made_by;
 
-	for (int i = 0; i < NEIGHBORS; i++)
-	{
-		ItemPointerSetOffsetNumber(&tid, OffsetNumberNext(ItemPointerGetOffsetNumber(&tid)));
-		if (table_tuple_fetch_row_version(rel->rel, &tid, snapshot, rel->found_slot) &&
-			apply_find_is_row(rel, tuple, rel->found_slot) && apply_find_is_version(rel->found_slot, version, &made_by))
-			return true;
-	}
-	return false;
+	tid.ip_posid++;
+	if (find_on_page(rel, tid, tuple, version, snapshot))
+		return true;
+	ItemPointerSet(&tid, next_block, FirstOffsetNumber);
+	return apply_search_has_block(rel, next_block) && find_on_page(rel, tid, tuple, version, snapshot);
 }
 
 static void
 note_found(ApplyRel *rel, ItemPointer tid)
 {
-	int			distance = ItemPointerGetOffsetNumber(tid) - ItemPointerGetOffsetNumberNoCheck(&rel->found_last);
+	const int64 blocks = (int64) ItemPointerGetBlockNumber(tid) - ItemPointerGetBlockNumberNoCheck(&rel->found_last);
+	const int	distance = tid->ip_posid - (blocks == 0 ? rel->found_last.ip_posid : 0);
 
-	rel->in_sequence = ItemPointerIsValid(&rel->found_last) && distance > 0 && distance <= NEIGHBORS &&
-		ItemPointerGetBlockNumber(tid) == ItemPointerGetBlockNumber(&rel->found_last);
+	rel->in_sequence = ItemPointerIsValid(&rel->found_last) && (blocks == 0 || blocks == 1) &&
+		distance > 0 && distance <= NEIGHBORS;
 	rel->found_last = *tid;
 }
 

@@ -176,6 +176,7 @@ extern bool apply_search_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVer
 
 /* Likewise, by a hint alone. */
 extern bool apply_search_by_hint(ApplyRel *rel, const WsTuple *tuple, Snapshot snapshot);
+extern bool apply_search_has_block(ApplyRel *rel, uint64 block);
 
 /* A row was stored, which may be searched for later. */
 extern void apply_search_note_row(ApplyRel *rel, TupleTableSlot *row);

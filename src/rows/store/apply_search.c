@@ -199,8 +199,8 @@ apply_search_note_row(ApplyRel *rel, TupleTableSlot *row)
 }
 
 /* Our lock keeps the table from shrinking. */
-static bool
-has_block(ApplyRel *rel, uint64 block)
+bool
+apply_search_has_block(ApplyRel *rel, uint64 block)
 {
 	if (block >= rel->nblocks)
 		rel->nblocks = RelationGetNumberOfBlocks(rel->rel);
@@ -214,7 +214,7 @@ follow_hint(ApplyRel *rel, uint32 hash, const WsTuple *tuple, Snapshot snapshot)
 
 	while (apply_hints_take(hash, &tid))
 	{
-		if (has_block(rel, ItemPointerGetBlockNumber(&tid)) &&
+		if (apply_search_has_block(rel, ItemPointerGetBlockNumber(&tid)) &&
 			table_tuple_fetch_row_version(rel->rel, &tid, snapshot, rel->found_slot) &&
 			apply_find_is_row(rel, tuple, rel->found_slot))
 			return true;
@@ -377,7 +377,7 @@ next_of_table_way(RowSearch *search)
 		rel->scan = table_beginscan_strat(rel->rel, search->snapshot, 0, NULL, true, false);
 
 		/* Begin at the block of the last row found. A heap scan wraps around from there. */
-		search->habit->scanned_last = rel->is_heap && has_block(rel, search->habit->found_in) ? search->habit->found_in : 0;
+		search->habit->scanned_last = rel->is_heap && apply_search_has_block(rel, search->habit->found_in) ? search->habit->found_in : 0;
 		if (search->habit->scanned_last > 0)
 			heap_setscanlimits(rel->scan, search->habit->scanned_last, InvalidBlockNumber);
 		search->whole_lap = true;
