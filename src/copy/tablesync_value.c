@@ -114,23 +114,17 @@ describe_column(PackedColumn *column, Oid type)
 static bytea *
 pack_built_in(const PackedColumn *column, Datum value)
 {
-	bytea	   *packed;
+	Datum		plain = column->typlen == -1 ? PointerGetDatum(PG_DETOAST_DATUM_PACKED(value)) : value;
+	Datum		scratch;
 	Size		len;
+	const char *bytes = value_to_bytes(plain, column->typlen, column->typbyval, &scratch, &len);
+	bytea	   *packed = palloc(VARHDRSZ + len + column->layout.len);
 
-	/* A value of variable length has the form of a bytea already, once it is detoasted. */
-	if (column->typlen == -1)
-		packed = DatumGetByteaPCopy(value);
-	else
-	{
-		Datum		scratch;
-		const char *bytes = value_to_bytes(value, column->typlen, column->typbyval, &scratch, &len);
-
-		packed = (bytea *) DatumGetPointer(value_from_bytes(bytes, len, -1, false));
-	}
-	len = VARSIZE(packed);
-	packed = repalloc(packed, len + column->layout.len);
-	memcpy((char *) packed + len, column->layout.data, column->layout.len);
-	SET_VARSIZE(packed, len + column->layout.len);
+	memcpy(VARDATA(packed), bytes, len);
+	memcpy(VARDATA(packed) + len, column->layout.data, column->layout.len);
+	if (plain != value)
+		pfree(DatumGetPointer(plain));
+	SET_VARSIZE(packed, VARHDRSZ + len + column->layout.len);
 	return packed;
 }
 
