@@ -344,8 +344,8 @@ find_hot_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, S
 bool
 apply_find_row(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, Snapshot snapshot)
 {
-	Datum		values[INDEX_MAX_KEYS];
-	bool		isnull[INDEX_MAX_KEYS];
+	Datum		values[INDEX_MAX_KEYS] = {0};
+	bool		isnull[INDEX_MAX_KEYS] = {0};
 	int			index;
 
 	apply_map_key(rel, tuple, rel->key_slot);
