@@ -590,7 +590,7 @@ claim_if_needed(void)
 
 /*
  * Logging and certifying many keys on every member takes longer than a claim's round. On the one
- * writer a claim holds up nobody, unless it lasts as long as a prepared transaction.
+ * writer a claim holds up no session, unless it lasts as long as a prepared transaction.
  */
 void
 claim_before_commit(void)
