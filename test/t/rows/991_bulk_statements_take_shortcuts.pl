@@ -1,4 +1,8 @@
 # Statements on many rows avoid work for each row, and give the same rows on all members.
+#
+# Set-up: autovacuum, which would prune and scan between the counts.
+# Set-up: max_prepared_transactions, since a claim meets prepared transactions.
+# Set-up: quorum.writers, since only the one writer claims tables at COMMIT.
 use strict;
 use warnings;
 
