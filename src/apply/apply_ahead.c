@@ -152,6 +152,26 @@ quorum_apply_ahead_receive(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
+/*
+ * Without patience we would rather abstain than have a query canceled, since another member may be
+ * free. The origin takes 55P03 as the sign that insisting would help.
+ */
+static bool
+ahead_wait_applied(uint64 index, bool patience)
+{
+	const int64 deadline_us = node_monotonic_us() + CATCH_UP_US;
+
+	conflict_wait_gently(!patience);
+	while (node_applied_index() < index && node_monotonic_us() < deadline_us)
+	{
+		if (!patience && conflict_apply_is_held_up())
+			ahead_fail(ERRCODE_LOCK_NOT_AVAILABLE, "an earlier entry waits for a query");
+		(void) node_wait_applied(index, node_monotonic_us() + POLL_MS * 1000);
+	}
+	conflict_wait_gently(false);
+	return node_applied_index() >= index;
+}
+
 /* The origin goes on without a member that answers 57P03, and asks any other again if it must. */
 void
 ahead_catch_up(uint64 applied_index, bool patience)
@@ -169,7 +189,7 @@ ahead_catch_up(uint64 applied_index, bool patience)
 		/* A member that is out of service for its lag holds up no transaction that can do without it. */
 		if (!patience && !is_current)
 			ahead_give_up("this member is far behind");
-		if (node_wait_applied(applied_index, node_monotonic_us() + CATCH_UP_US))
+		if (ahead_wait_applied(applied_index, patience))
 			break;
 		if (node_applied_index() == before && (!node_apply_is_busy() || !is_current))
 			ahead_fail(ERRCODE_CANNOT_CONNECT_NOW, "this member lags behind");
@@ -210,6 +230,7 @@ ahead_begin(const AheadRequest *request)
 	if (MyProcPort != NULL)
 		SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
 	replication_begin_ahead();
+	conflict_note_trial();
 	(void) GetTopTransactionId();	/* apply conflicts spare transactions
 									 * without one */
 	ahead_limit_lock_waits(request, false);
@@ -230,7 +251,8 @@ ahead_register(const AheadRequest *request)
 	Assert(replication_is_applying());
 	if (large)
 		handover_register(request->xact_id);
-	ahead_catch_up(request->applied_index, large || request->insists);
+	ahead_catch_up(request->applied_index,
+				   large || request->insists || request->lock_wait_ms > BRIEF_LOCK_WAIT_MS);
 	ahead_limit_lock_waits(request, true);
 
 	/* Of two transactions whose trials wait for each other, that of the lower member wins. */
@@ -254,7 +276,7 @@ ahead_attempt(const AheadRequest *request)
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
-		ddltrial_watch_locks();
+		ddltrial_watch_locks(!request->insists && request->lock_wait_ms > 0);
 		WAIT_POINT("trying");
 		deadlock_lock_contested();
 		apply_undecided(request->xact_id, request->write_set.data, request->write_set.len, false);

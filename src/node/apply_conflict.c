@@ -38,7 +38,8 @@
  *
  * The trial of a schema change has no priority, but the change cannot be proposed
  * until one member has made it. A trial that "insists" therefore has its blockers
- * canceled in the same way, only later (conflict_trials_watch).
+ * canceled in the same way (conflict_trials_watch). Its origin has locked the tables
+ * against the application meanwhile, so all of that has to fit into a second.
  *
  * Shared state is one lock-free ConflictSlot per process. The process writes
  * in_statement and clears marks; the Raft worker writes the rest. A mark holds
@@ -72,15 +73,19 @@
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 #include "utils/timeout.h"
+#include "utils/wait_event.h"
 
 #include "lib/shared_part.h"
 #include "compat.h"
 #include "lib/background_job.h"
 #include "lib/database_object.h"
+#include "lib/wait_point.h"
 #include "node/node.h"
 #include "node/apply_conflict.h"
 #include "node/prepared_state.h"
+#include "node/shared_state.h"
 #include "node/stats.h"
+#include "node/writer/writer.h"
 #include "pg/held_locks.h"
 #include "pg/lock_queue.h"
 #include "settings.h"
@@ -96,6 +101,10 @@
 												 * between statements */
 #define SPARED_GRACE_US		INT64CONST(2000000) /* see is_spared() */
 #define TERMINATE_AFTER_US	INT64CONST(2000000)
+#define TERMINATE_READER_US	INT64CONST(400000)	/* the same, if a trial waits */
+#define TRIAL_GRACE_US		INT64CONST(150000)	/* for those in the way of one that insists */
+#define HELD_UP_US			INT64CONST(100000)	/* see conflict_apply_is_held_up() */
+#define WRITERS_WAIT_US		INT64CONST(500000)	/* see writers_wait() */
 #define PREPARED_LOG_US		INT64CONST(60000000)
 
 /* In place of an index. A victim waits for its winner's entry, and the first one is long applied. */
@@ -128,9 +137,12 @@ typedef struct ConflictSlot
 	pg_atomic_uint64 maintains; /* likewise; or EVERY_TRANSACTION */
 	pg_atomic_uint32 holds_up;	/* ... even while sessions wait */
 
+	pg_atomic_uint64 in_trial;	/* its transaction: conflict_note_trial() */
+	pg_atomic_uint64 can_abstain;	/* likewise: conflict_wait_gently() */
+
 	/* The process writes these, the first one last. The Raft worker then adds to waited_us. */
 	pg_atomic_uint64 insists;	/* its transaction, a trial */
-	int64		writers_grace_us;
+	int64		rivals_grace_us;
 	int64		waited_us;
 	pg_atomic_uint64 deadlocked;	/* the same, once it has met a deadlock */
 
@@ -146,6 +158,7 @@ typedef struct ConflictShared
 	DatabaseTable applied;		/* id 0: it wants more than rows */
 	pg_atomic_uint64 sparing_since_us;	/* conflict_spare_writers; 0: not */
 	pg_atomic_uint32 anyone_insists;	/* a trial sets it, the Raft worker clears it */
+	pg_atomic_uint64 held_up_at;	/* an entry; the Raft worker writes it */
 	ConflictSlot slots[FLEXIBLE_ARRAY_MEMBER];	/* MaxBackends */
 } ConflictShared;
 
@@ -166,8 +179,11 @@ conflict_shmem_init(void)
 		return;
 	pg_atomic_init_u64(&shared->sparing_since_us, 0);
 	pg_atomic_init_u32(&shared->anyone_insists, 0);
+	pg_atomic_init_u64(&shared->held_up_at, 0);
 	for (int i = 0; i < MaxBackends; i++)
 	{
+		pg_atomic_init_u64(&shared->slots[i].in_trial, 0);
+		pg_atomic_init_u64(&shared->slots[i].can_abstain, 0);
 		pg_atomic_init_u64(&shared->slots[i].insists, 0);
 		pg_atomic_init_u64(&shared->slots[i].deadlocked, 0);
 		pg_atomic_init_u64(&shared->slots[i].victim, 0);
@@ -431,13 +447,31 @@ conflict_maintenance_ends(void)
 }
 
 void
-conflict_insist(int64 writers_grace_us)
+conflict_insist(int64 rivals_grace_us)
 {
-	my_slot()->writers_grace_us = writers_grace_us;
+	my_slot()->rivals_grace_us = rivals_grace_us;
 	my_slot()->waited_us = 0;
 	pg_write_barrier();
 	pg_atomic_write_u64(&my_slot()->insists, compat_proc_vxid(MyProc));
 	(void) pg_atomic_exchange_u32(&shared->anyone_insists, 1);
+}
+
+void
+conflict_note_trial(void)
+{
+	pg_atomic_write_u64(&my_slot()->in_trial, compat_proc_vxid(MyProc));
+}
+
+void
+conflict_wait_gently(bool gently)
+{
+	pg_atomic_write_u64(&my_slot()->can_abstain, gently ? compat_proc_vxid(MyProc) : 0);
+}
+
+bool
+conflict_apply_is_held_up(void)
+{
+	return pg_atomic_read_u64(&shared->held_up_at) > node_applied_index();
 }
 
 void
@@ -493,6 +527,16 @@ conflict_cancel(PGPROC *proc, int pid, ConflictSlot *slot, int64 victim_for_us)
 	pg_atomic_write_u32(&slot->signalling, 0);
 }
 
+/* A process that cannot send to its client takes no cancel, and a function can catch one. */
+static int64
+terminate_after_us(const PGPROC *proc, uint64 index)
+{
+	if (proc->wait_event_info == WAIT_EVENT_CLIENT_WRITE ||
+		(index == CONFLICT_OF_TRIAL && !TransactionIdIsValid(proc->xid)))
+		return TERMINATE_READER_US;
+	return TERMINATE_AFTER_US;
+}
+
 static void
 conflict_mark_victim(PGPROC *proc, int pid, uint64 index, int64 now_us)
 {
@@ -519,7 +563,7 @@ conflict_mark_victim(PGPROC *proc, int pid, uint64 index, int64 now_us)
 	pg_atomic_write_u64(&slot->signalled_us, now_us);
 	pg_memory_barrier();
 	victim_for_us = now_us - (int64) pg_atomic_read_u64(&slot->victim_since_us);
-	if (victim_for_us > TERMINATE_AFTER_US)
+	if (victim_for_us > terminate_after_us(proc, index))
 	{
 		pg_atomic_write_u32(&slot->terminated, pid);
 		(void) kill(pid, SIGTERM);
@@ -574,10 +618,53 @@ is_blocked_by(int waiter_pid, int blocker_pid)
 	return false;
 }
 
+/* Does a process wait for the apply worker, other than one that would rather abstain? */
+static bool
+sessions_wait(void)
+{
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		if (node_shared->slots[i].wait_index != 0 &&
+			pg_atomic_read_u64(&shared->slots[i].can_abstain) != compat_proc_vxid(GetPGProcByNumber(i)))
+			return true;
+	}
+	return node_anyone_waits_to_commit();
+}
+
+/*
+ * Does a commit of another member wait until this one has applied it, or a writer of this member
+ * for a table that the apply worker has locked or asked for?
+ */
+static bool
+writers_wait(void)
+{
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		const PGPROC *proc = GetPGProcByNumber(i);
+
+		if (proc->waitLock != NULL &&
+			(proc->waitLockMode == RowShareLock || proc->waitLockMode == RowExclusiveLock) &&
+			GetBackgroundWorkerTypeByPid(proc->pid) == NULL &&
+			is_blocked_by(proc->pid, node_apply_pid()))
+			return true;
+	}
+	return pg_atomic_read_u64(&node_shared->applied_wanted) != PG_UINT64_MAX;
+}
+
+/* Beside the one writer, a report can have a transaction id for its temporary tables. */
+static bool
+is_writing(const PGPROC *proc, const LOCKTAG *wanted)
+{
+	if (OidIsValid(proc->tempNamespaceId) && wanted->locktag_type == LOCKTAG_RELATION &&
+		writer_is_single() && !writer_is_here())
+		return false;
+	return TransactionIdIsValid(proc->xid) && !member_is(MEMBER_CANNOT_APPLY);
+}
+
 /*
  * Read-only transactions get a grace period, so that a schema change does not
  * kill every report. It ends as soon as a local session is waiting for the
- * apply worker, in COMMIT or for a read level.
+ * apply worker, in COMMIT or for a read level, and soon after a writer waits otherwise.
  *
  * So do all transactions while the apply worker locks an asynchronous table.
  * Their applications need not know how to retry, so waiting sessions only
@@ -588,7 +675,7 @@ is_blocked_by(int waiter_pid, int blocker_pid)
  * On a member that has stopped, a writer is probably repairing it, and counts as a reader.
  */
 static bool
-is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
+is_spared(const PGPROC *proc, const LOCKTAG *wanted, int64 busy_us, int64 now_us)
 {
 	int64		limit_us = quorum_max_apply_delay_ms * INT64CONST(1000);
 	int64		since_us = pg_atomic_read_u64(&shared->sparing_since_us);
@@ -599,9 +686,10 @@ is_spared(const PGPROC *proc, int64 busy_us, int64 now_us)
 	if (busy_us < SPARED_GRACE_US && procno < MaxBackends &&
 		pg_atomic_read_u64(&shared->slots[procno].spared) == compat_proc_vxid(proc))
 		return true;
-	if (since_us != 0 && now_us - since_us < (node_anyone_waits() ? Min(limit_us, SPARED_GRACE_US) : limit_us))
+	if (since_us != 0 && now_us - since_us < (sessions_wait() ? Min(limit_us, SPARED_GRACE_US) : limit_us))
 		return true;
-	if ((TransactionIdIsValid(proc->xid) && !member_is(MEMBER_CANNOT_APPLY)) || node_anyone_waits() || busy_us >= limit_us)
+	if (is_writing(proc, wanted) || sessions_wait() || busy_us >= limit_us ||
+		(busy_us >= WRITERS_WAIT_US && writers_wait()))
 		return false;
 
 	/* A writer may wait for its first row, and that for the apply worker's own transaction. */
@@ -651,7 +739,7 @@ spare_maintenance(PGPROC *proc, const LOCKTAG *wanted, int64 busy_us)
 	if (lock_queue_overtake(BackendPidGetProc(node_apply_pid()), proc))
 		return true;
 	unblock_maintenance(proc);
-	if (pg_atomic_read_u32(&slot->holds_up) == 0 && node_anyone_waits())
+	if (pg_atomic_read_u32(&slot->holds_up) == 0 && sessions_wait())
 		limit_us = Min(limit_us, SPARED_GRACE_US);
 	return busy_us < limit_us || pg_atomic_read_u32(&slot->holds_up) == WITHOUT_LIMIT;
 }
@@ -691,11 +779,14 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 				return;
 			break;
 		case NODE_WAIT_NONE:
-			if (spare_maintenance(proc, wanted, busy_us))
-				return;
-			if (!is_spared(proc, busy_us, now_us))
-				break;
-			(void) lock_queue_pass(BackendPidGetProc(node_apply_pid()));
+			if (!spare_maintenance(proc, wanted, busy_us))
+			{
+				if (!is_spared(proc, wanted, busy_us, now_us))
+					break;
+				(void) lock_queue_pass(BackendPidGetProc(node_apply_pid()));
+			}
+			if (busy_us >= HELD_UP_US)
+				pg_atomic_write_u64(&shared->held_up_at, index);
 			return;
 	}
 	conflict_mark_victim(proc, pid, index, now_us);
@@ -756,24 +847,24 @@ conflict_blocks_anyone(void)
 }
 
 /*
- * How long may this process keep a trial waiting? A reader gets what the apply worker would give
- * it. A writer, which the apply worker would abort at once, gets a short time: it may itself be
- * waiting for a trial on the other transaction's member, which no deadlock detector would see.
+ * How long may this process keep a trial waiting? One that is in a trial itself may be waiting for
+ * the other transaction's member, which no deadlock detector would see. Only one of the two is to
+ * lose, so their graces are longer, and differ.
  */
 static int64
 grace_of_blocker(const PGPROC *blocker, const ConflictSlot *trial)
 {
-	const uint64 maintains = pg_atomic_read_u64(&shared->slots[compat_proc_procno(blocker)].maintains);
+	ConflictSlot *slot = &shared->slots[compat_proc_procno(blocker)];
 	const int64 limit_us = quorum_max_apply_delay_ms * INT64CONST(1000);
 	const char *type = GetBackgroundWorkerTypeByPid(blocker->pid);
 
 	if (type != NULL && strcmp(type, INDEX_WORKER_TYPE) == 0)
 		return 0;				/* its job starts again */
-	if (trial->writers_grace_us == 0)
+	if (trial->rivals_grace_us == 0)
 		return 0;				/* the merge of asynchronous tables has waited already */
-	if (!TransactionIdIsValid(blocker->xid) || maintains == EVERY_TRANSACTION || maintains == compat_proc_vxid(blocker))
-		return limit_us;
-	return Min(limit_us, trial->writers_grace_us);
+	if (pg_atomic_read_u64(&slot->in_trial) == compat_proc_vxid(blocker))
+		return Min(limit_us, trial->rivals_grace_us);
+	return WAIT_POINT_IS_SET("patient-trial") ? limit_us : Min(limit_us, TRIAL_GRACE_US);
 }
 
 /* The log's own work, and a transaction that is proposed, go before any trial. */

@@ -71,12 +71,21 @@ extern void conflict_maintenance_ends(void);
 extern void conflict_maintenance_insists(void);
 
 /*
- * In a trial: until this transaction ends, sessions that keep it waiting are canceled, readers after
- * quorum.max_apply_delay and writers after this grace. After conflict_note_deadlock(), so are those
- * that wait for a table of ours on which they have a lock already. With a grace of 0, readers get none either.
+ * In a trial: until this transaction ends, sessions that keep it waiting are canceled after a
+ * moment, and rivals after this grace. After conflict_note_deadlock(), so are those that wait for a
+ * table of ours on which they have a lock already. With a grace of 0, nobody gets any time.
  */
-extern void conflict_insist(int64 writers_grace_us);
+extern void conflict_insist(int64 rivals_grace_us);
 extern void conflict_note_deadlock(void);
+
+/* This transaction is such a rival: it waits for its own trial, or is another member's. */
+extern void conflict_note_trial(void);
+
+/* Has the apply worker waited a while for a session that it spares, and not got past that entry? */
+extern bool conflict_apply_is_held_up(void);
+
+/* While this is on, our waits for the apply worker cost those sessions none of their time. */
+extern void conflict_wait_gently(bool gently);
 
 /* In the Raft worker: cancels those sessions. True: call again soon. */
 extern bool conflict_trials_watch(int64 now_us);

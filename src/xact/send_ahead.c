@@ -12,8 +12,9 @@
  *
  * 1. All are asked, and wait only briefly for locks. Usually all confirm. If one does and none
  *    objects, we go on, so that a report on a single member delays no migration.
- * 2. Otherwise we ask again, and insist. The members then wait for locks as the statement would
- *    have here: lock_timeout, statement_timeout and a cancel end that wait.
+ * 2. Otherwise we ask again, and insist. The application waits for our locks meanwhile, so the
+ *    member soon cancels the queries in its way. One member is enough, and the others keep theirs.
+ *    lock_timeout, statement_timeout and a cancel end our wait.
  *    We also wait while they have yet to create the database.
  * 3. If their sessions keep failing for other reasons, the client gets the last of those.
  *
@@ -35,6 +36,7 @@
 #include "lib/database_number.h"
 #include "lib/disk_reserve.h"
 #include "lib/wait_point.h"
+#include "node/apply_conflict.h"
 #include "node/remote/member_conn.h"
 #include "node/remote/sql_probe.h"
 #include "node/status.h"
@@ -45,7 +47,7 @@
 #include "rows/session.h"
 #include "xact/xact.h"
 
-#define BRIEF_LOCK_WAIT_MS	500
+#define SLOWER_MEMBERS_MS	500
 #define MAX_INSISTING		6	/* rounds */
 #define FIRST_PAUSE_MS		50	/* between two of them; it doubles */
 
@@ -260,7 +262,7 @@ first_lock_wait_ms(const Sending *sending)
 
 	if (delivery_lock_wait_ms() > 0 || !sending->is_trial)
 		return delivery_lock_wait_ms();
-	return limit_ms / 2 < DeadlockTimeout ? Min(limit_ms, BRIEF_LOCK_WAIT_MS) : 0;
+	return Min(limit_ms, BRIEF_LOCK_WAIT_MS);
 }
 
 /* ---------- insisting ---------- */
@@ -328,6 +330,24 @@ await_database(const Sending *sending)
 		node_pause(FIRST_PAUSE_MS);
 }
 
+/* Of these members, one that has met a lock. The oldest major version has to confirm in any case. */
+static const MemberAnswer *
+one_that_met_lock(const Sending *sending, List *members)
+{
+	const MemberAnswer *found = NULL;
+
+	for (int i = 0; i < sending->nanswers; i++)
+	{
+		const MemberAnswer *answer = &sending->answers[i];
+
+		if (answer->sqlstate == ERRCODE_LOCK_NOT_AVAILABLE &&
+			list_member_cstring(members, answer->node_name) &&
+			(found == NULL || node_member_major(answer->node_name) < node_member_major(found->node_name)))
+			found = answer;
+	}
+	return found;
+}
+
 static void
 insist_on(Sending *sending, List *members, bool has_waited)
 {
@@ -338,15 +358,18 @@ insist_on(Sending *sending, List *members, bool has_waited)
 	for (int round = 0;; round++)
 	{
 		/* Once a member has confirmed, the others get the time for their work, but little for locks. */
-		MemberGrace grace = {.allowed_us = (BRIEF_LOCK_WAIT_MS + sending->took_ms) * 1000};
+		MemberGrace grace = {.allowed_us = (SLOWER_MEMBERS_MS + sending->took_ms) * 1000};
+		const MemberAnswer *locked = one_that_met_lock(sending, members);
+		List	   *asked = locked == NULL || delivery_has(FACT_NEEDS_ALL) ? members :
+			list_make1(pstrdup(locked->node_name));
 
 		report_conflict_if_any(sending);
-		ask_in_sessions(sending, members, lock_wait_ms, true, MEMBER_WHILE_REACHABLE, &grace);
+		ask_in_sessions(sending, asked, lock_wait_ms, true, MEMBER_WHILE_REACHABLE, &grace);
 		members = members_to_ask_again(sending, &first);
 		if (members == NIL)
 			return;
-		if (first->sqlstate == ERRCODE_LOCK_NOT_AVAILABLE || round + 1 == MAX_INSISTING)
-			report_unconfirmed(first);
+		if ((locked = one_that_met_lock(sending, asked)) != NULL || round + 1 == MAX_INSISTING)
+			report_unconfirmed(locked != NULL ? locked : first);
 		for (int64 end_us = node_monotonic_us() + (FIRST_PAUSE_MS << round) * INT64CONST(1000); node_monotonic_us() < end_us;)
 			node_pause(FIRST_PAUSE_MS);
 		await_database(sending);
@@ -447,6 +470,8 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	sending->is_trial = is_trial;
 	sending->took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
 	sending->begun_us = node_monotonic_us();
+	if (is_trial)
+		conflict_note_trial();
 	send_to_all(sending);
 	if (!is_trial)
 		return;

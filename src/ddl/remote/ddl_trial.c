@@ -47,7 +47,7 @@
 #include "rows/writeset_put.h"
 
 #define JOB_LOCK_TIMEOUT	"500ms"
-#define LOCK_SAMPLE_MS		100
+#define LOCK_SAMPLE_MS		20
 #define HELD_BY_PREPARED	"could not obtain a lock that a prepared transaction holds"
 
 /* ---------- origin ---------- */
@@ -220,6 +220,7 @@ ddltrial_define_only(Node *stmt, const char *query)
 
 static TimeoutId sampler = MAX_TIMEOUTS;
 static LOCKTAG awaited;
+static bool limits_total;
 
 /*
  * In a timer's handler, since the error of a lock timeout does not name the lock.
@@ -230,8 +231,13 @@ sample_awaited_lock(void)
 {
 	const LOCK *lock = MyProc == NULL ? NULL : *(LOCK *volatile *) &MyProc->waitLock;
 
-	if (lock != NULL)
-		awaited = lock->tag;
+	if (lock == NULL)
+		return;
+	awaited = lock->tag;
+
+	/* PostgreSQL reads this at the start of each wait, so the next lock gets what is left. */
+	if (limits_total)
+		LockTimeout = Max(LockTimeout - LOCK_SAMPLE_MS, 1);
 }
 
 static void
@@ -263,8 +269,9 @@ object_if_held_by_prepared(void)
 }
 
 void
-ddltrial_watch_locks(void)
+ddltrial_watch_locks(bool in_total)
 {
+	limits_total = in_total;
 	if (sampler == MAX_TIMEOUTS)
 		sampler = RegisterTimeout(USER_TIMEOUT, sample_awaited_lock);
 	memset(&awaited, 0, sizeof(awaited));

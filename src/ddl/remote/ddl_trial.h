@@ -14,6 +14,9 @@
 #include "node/node.h"
 #include "node/remote/member_conn.h"
 
+/* How long a member waits for locks, in all, while another member may be free. */
+#define BRIEF_LOCK_WAIT_MS	200
+
 /* ---------- the origin ---------- */
 
 /* Has the sealed write set a statement that another member has to run before the proposal? */
@@ -45,9 +48,10 @@ extern bool ddltrial_define_only(Node *stmt, const char *query);
 
 /*
  * Bracket a trial, whose error the second function gets, or NULL. That one raises an objection if
- * the trial has waited in vain for a lock that the apply worker could not get either.
+ * the trial has waited in vain for a lock that the apply worker could not get either. With
+ * in_total, lock_timeout limits the sum of all waits.
  */
-extern void ddltrial_watch_locks(void);
+extern void ddltrial_watch_locks(bool in_total);
 extern void ddltrial_judge_locks(const ErrorData *failure);
 
 /* ---------- trial_request.c ---------- */

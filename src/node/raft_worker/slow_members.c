@@ -35,6 +35,7 @@
 #include "miscadmin.h"
 #include "storage/proc.h"
 
+#include "node/apply_conflict.h"
 #include "node/raft_worker/worker.h"
 #include "node/stats.h"
 
@@ -84,6 +85,8 @@ measure_backlog(Worker *w)
 	uint64		applied = node_applied_index();
 	bool		has_backlog = applied < Min(slow->was_committed, w->committed) && !w->needs_tablesync && w->stopped_index == 0;
 
+	/* Pausing the writers would not end a query that the apply worker waits for. */
+	has_backlog &= !conflict_apply_is_held_up();
 	slow->was_committed = w->committed;
 	if (!has_backlog)
 	{

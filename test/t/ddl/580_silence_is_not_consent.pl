@@ -3,7 +3,7 @@
 #
 # Set-up: quorum.writers, since its readers run reports.
 # Set-up: quorum.writer_timeout, since a loaded machine must not move the writer.
-# Set-up: quorum.max_apply_delay, so that a report ends only when the test says so.
+# Set-up: quorum.max_apply_delay and a wait point, so that a report ends only when the test says so.
 # Set-up: quorum.max_member_lag, so that a member which waits for a report stays in service.
 # Set-up: temp_file_limit and maintenance_work_mem, so that a member lacks the resources for an index.
 # Set-up: max_prepared_transactions, for a prepared schema change.
@@ -18,12 +18,14 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 QuorumCluster::without_auto_repair();
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.writers = one\nquorum.writer_timeout = 60s\nquorum.max_member_lag = 0\n"
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "quorum.writers = one\nquorum.writer_timeout = 60s\nquorum.max_member_lag = 0\n"
 	  . "quorum.max_apply_delay = '1h'\nmax_prepared_transactions = 2\ntemp_file_limit = '200kB'\nmaintenance_work_mem = '1MB'\n")->found;
 my $writer = $c->writer;
 my @readers = $c->others($writer);
 my $client = PlainSession->new($writer);
 my @reports;
+
+$c->hold_at($_, 'patient-trial') for @readers;
 
 sub on_all { my ($sql) = @_; $c->settle; return join ' ', map { $_->safe_psql($db, $sql) } $c->nodes; }
 sub answer { return $client->result($QuorumCluster::PATIENCE_S); }
@@ -45,11 +47,11 @@ sub start_reports
 
 sub end_reports { $_->run('ROLLBACK') for @reports; }
 
-# The first, short wait is that of the trial worker.
+# After a first, short wait on both readers, the writer insists on one.
 sub await_insisting
 {
 	$c->wait_until('a session waits for the report', sub {
-		!grep { $c->ask($_, q(SELECT count(*) FROM pg_stat_activity WHERE query ~ '_apply_ahead.*true.$' AND wait_event_type = 'Lock')) ne '1' } @readers
+		grep { $c->ask($_, q(SELECT count(*) FROM pg_stat_activity WHERE query ~ '_apply_ahead.*true.$' AND wait_event_type = 'Lock')) eq '1' } @readers
 	});
 }
 

@@ -1,7 +1,7 @@
 # With several writers, the only other member has to confirm a schema change, although its own
 # sessions are in the way.
 #
-# Set-up: quorum.max_apply_delay, so that a report ends only when the test says so.
+# Set-up: quorum.max_apply_delay and a wait point, so that a report ends only when the test says so.
 # Set-up: quorum.replay, since a replay would hide a refusal.
 # Set-up: quorum.ddl_lock_timeout, so that a DDL lock outlasts a slow machine.
 # Set-up: max_prepared_transactions, for a prepared schema change.
@@ -34,6 +34,7 @@ sub await_waiting
 $c->ddl('CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0)');
 
 # The DDL lock passes from the apply worker to the trial worker, and on to the session that insists.
+$c->hold_at($member, 'patient-trial');
 $report->must('BEGIN; TABLE t');
 $client->must('BEGIN; ALTER TABLE t ADD a int');
 $c->settle;
@@ -45,6 +46,7 @@ $c->comes_to_be($member, q(SELECT count(backend_xid) FROM pg_stat_activity WHERE
 $report->must('COMMIT');
 is(answer($client)->{state}, '', 'no writer gets in while the trial waits for a report');
 is(answer($user)->{state}, '', 'the writer follows');
+$c->release_at($member, 'patient-trial');
 
 $user->must('BEGIN; TABLE t');
 $client->must('BEGIN; ALTER TABLE t ADD b int');
