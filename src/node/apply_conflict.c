@@ -107,9 +107,6 @@
 #define WRITERS_WAIT_US		INT64CONST(500000)	/* see writers_wait() */
 #define PREPARED_LOG_US		INT64CONST(60000000)
 
-/* In place of an index. A victim waits for its winner's entry, and the first one is long applied. */
-#define CONFLICT_OF_TRIAL	UINT64CONST(1)
-
 #define EVERY_TRANSACTION	PG_UINT64_MAX
 #define WITHOUT_LIMIT		2	/* a value of holds_up, beside false and true */
 #define MAINTENANCE_HINT \
@@ -478,22 +475,6 @@ void
 conflict_note_deadlock(void)
 {
 	pg_atomic_write_u64(&my_slot()->deadlocked, compat_proc_vxid(MyProc));
-}
-
-void
-conflict_raise_if_victim(void)
-{
-	conflict_raise(conflict_winner(), conflict_table());
-}
-
-int
-conflict_errdetail(uint64 index, const char *table)
-{
-	if (index == CONFLICT_OF_TRIAL)
-		return errdetail("It held a lock that a schema change or an asynchronous change of another member needs here.");
-	if (table[0] == '\0')
-		return errdetail("It held a lock that the schema change in log entry " UINT64_FORMAT " needs here.", index);
-	return errdetail("It held a lock on table \"%s\" that log entry " UINT64_FORMAT " needs here.", table, index);
 }
 
 void
