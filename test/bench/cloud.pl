@@ -10,6 +10,7 @@ use warnings;
 use lib '.';
 use Bench;
 use Fcntl qw(O_RDWR);
+use Migrations;
 
 my ($FLUSH_US, $ONE_WAY_US, $ROWS) = (2000, 300, 100_000);
 my $ID = "\\set id random(1, $ROWS)\n";
@@ -54,6 +55,7 @@ my @rows = grep { $_->[0] =~ ($ENV{CLOUD_ROWS} // '.') } (
 	(map { [ updates($_), 1, pgbench($UPDATE, $_) ] } 1, 4, 16, 64),
 	(map { [ updates($_) . ', ten times the delays', 10, pgbench($UPDATE, $_) ] } 4, 16, 64),
 	[ 'order entry, 12 clients', 1, pgbench(order_entry(1, 12), 12) ],
+	[ 'a migration of 200 statements', 1, \&Migrations::commits_and_rate ],
 	[ 'strong reads on the writer, 4 clients', 1, pgbench("${ID}SELECT v FROM many WHERE id = :id", 4, '-c quorum.read_consistency=strong') ]);
 
 sub with_tables

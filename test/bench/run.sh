@@ -9,6 +9,7 @@
 #	SYNC_MB, SYNC_TABLES	the database of part sync (100, full: 1000; 200)
 #	SCHEMA_TABLES, SCHEMA_FILES	see schema.pl
 #	SHAPES		a pattern for the rows of part shapes
+#	MIGRATIONS	see migrations.pl
 #	BULK, BULK_ROWS	see bulk.pl
 #	SIDES		a pattern for the sides of part patroni
 #	ROUND_TRIP_MS	between the servers of part distance (60)
@@ -19,7 +20,7 @@
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='cloud small memory writer databases members defaults reads strong notify sysbench application orders larger cold sync serial failover distance schema prepared locks'
+parts='cloud small memory writer databases members defaults reads strong notify sysbench application orders larger cold sync serial failover distance schema migrations prepared locks'
 if [ "${BENCH:-}" = manual ]; then
 	export ROUNDS=${ROUNDS:-2} SCHEMA_TABLES=${SCHEMA_TABLES:-50} SYNC_MB=${SYNC_MB:-60} SYNC_TABLES=${SYNC_TABLES:-50}
 else
@@ -40,7 +41,8 @@ case "${BENCH:-} $parts" in
 			install_packages mariadb-server galera-4 sysbench rsync lsof ;;
 esac
 bench_begin bench bench.pl
-install -m 644 "$repo"/test/bench/order-entry/*.sql "$repo/contrib/citus/clusters.sql" "$repo/test/lib/perl/ApplyShapes.pm" .
+install -m 644 "$repo"/test/bench/order-entry/*.sql "$repo/contrib/citus/clusters.sql" "$repo/test/lib/perl/ApplyShapes.pm" \
+	"$repo/test/bench/Migrations.pm" .
 MEMORY_DIR=$(PGQ_TMP=/dev/shm new_work_dir memory)
 export MEMORY_DIR
 trap 'bench_clean_up; work=$MEMORY_DIR bench_clean_up' EXIT
@@ -52,7 +54,7 @@ measure()
 	as_server env PATH="$bin:$PATH" perl "$1.pl" || echo "$1" >>failed
 }
 
-scripts='serial failover patroni distance schema citus prepared shapes bulk registers cold databases release'
+scripts='serial failover patroni distance schema migrations citus prepared shapes bulk registers cold databases release'
 {
 	PARTS=$(sed -E "s/cloud|locks|counts|calls|${scripts// /|}//g" <<<"$parts") measure bench
 	# by itself: counting slows every system call down

@@ -10,21 +10,14 @@ use warnings;
 use lib '.';
 use Bench;
 use List::Util qw(sum0);
+use Migrations;
 use Time::HiRes qw(time);
 
 my $rounds = ($ENV{BENCH} // '') eq 'manual' ? 1 : $ENV{ROUNDS} // 3;
 my $tables = $ENV{SCHEMA_TABLES} // 300;
 my $has_one_writer = ($ENV{CONF} // '') =~ /quorum\.writers\W+one/;
 
-sub migration
-{
-	return map {
-		("CREATE TABLE m$_ (id bigserial PRIMARY KEY, name text NOT NULL, created_at timestamptz DEFAULT now())",
-			"ALTER TABLE m$_ ADD COLUMN state int NOT NULL DEFAULT 0",
-			"CREATE INDEX ON m$_ (state)",
-			$_ == 1 ? "COMMENT ON TABLE m1 IS 'the first'" : "ALTER TABLE m$_ ADD COLUMN parent bigint REFERENCES m" . ($_ - 1))
-	} 1 .. 100;
-}
+sub migration { return Migrations::migration(100); }
 
 # Each table has 5 to 24 columns, a sequence, 1 to 4 further indexes and up to 2 foreign keys. Every tenth has a trigger and a view.
 sub application
