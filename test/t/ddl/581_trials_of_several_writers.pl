@@ -82,6 +82,15 @@ ok(QuorumCluster::poll(sub {
 }), 'a trial becomes the prepared transaction');
 is(on_all("SELECT v, p$round FROM t"), '3| 3|', 'which commits');
 
+# TRUNCATE has no trial, so the member's apply worker waits for the report.
+$c->ddl('CREATE TABLE emptied (id int)');
+$report->must('BEGIN; TABLE emptied');
+$client->must('TRUNCATE emptied');
+$c->comes_to_be($member, q(SELECT count(*) FROM pg_locks WHERE mode = 'AccessExclusiveLock' AND NOT granted), 1, 'a report holds up the log');
+$user->post('INSERT INTO emptied VALUES (1)');
+is(answer($user)->{state}, '', 'but no writer of its table');
+$report->run('ROLLBACK');
+
 $c->schemas_equal('both members have the same schema');
 unlike(slurp_file($_->logfile), qr/could not apply entry/, $_->name . ' never stopped') for $c->nodes;
 

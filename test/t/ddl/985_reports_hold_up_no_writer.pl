@@ -136,6 +136,7 @@ $readers[1]->stop;
 commits('ALTER TABLE t ADD alone int', 'the only reader confirms');
 is(holding(), 0, 'and has canceled its report');
 $c->restart($readers[1]);
+$c->settle;
 
 $c->schemas_equal('all members have the same schema');
 
