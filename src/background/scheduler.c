@@ -25,6 +25,7 @@
 #include "background/job_slots.h"
 #include "background/kernel_chores.h"
 #include "lib/background_job.h"
+#include "lib/spare_workers.h"
 #include "lib/wait_point.h"
 #include "node/databases/database_news.h"
 #include "node/version.h"
@@ -137,6 +138,9 @@ scheduler_main(Datum arg)
 
 	chores = chores_add_features(chores, CHORE_IN_SCHEDULER);
 	on_shmem_exit(job_slots_end_workers, (Datum) 0);
+
+	/* The scheduler has got its slot, even if the database is missing and it has to start again. */
+	worker_slots_note_shortage(false);
 	jobworker_begin();
 	version_await_verdict();
 	frame_fix_settings(settings, lengthof(settings));
