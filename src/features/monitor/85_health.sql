@@ -185,7 +185,8 @@ WITH s AS MATERIALIZED (
 		CASE WHEN stopped_reason ^@ 'stopped at entry ' THEN stopped_reason
 			WHEN stopped_index IS NOT NULL THEN format('stopped at entry %s: %s', stopped_index, stopped_reason)
 			ELSE coalesce('it applies nothing, and commits nothing, until ' || awaited, 'the log is being applied') END,
-		CASE WHEN stopped_index IS NULL THEN 'That normally passes by itself. If it lasts, see quorum.status and quorum.join_progress there, and its server log.'
+		CASE WHEN copy_phase = 'stopped' THEN 'See the check "copy".'
+			WHEN stopped_index IS NULL THEN 'That normally passes by itself. If it lasts, see quorum.status and quorum.join_progress there, and its server log.'
 			WHEN causes && '{newer format, earlier format}' THEN quorum._cause_hint(causes)
 			WHEN 'rebuild' = ANY (causes)
 				OR node_id IN (SELECT node_id FROM quorum._known_repair WHERE method = 'rebuild' AND outcome = 'running') THEN
