@@ -172,7 +172,9 @@ DECLARE
 BEGIN
 	-- Without an object, most classes describe the state of a member or of the cluster. With one, an
 	-- internal error or a missing file has come from a statement, and will come again.
-	IF NOT (CASE WHEN object = '' THEN left(code, 2) IN ('0A', '22', '23', '42', 'P0')
+	-- 58000 is a failure of pg_dump for which no passing cause was found (tablesync_dump.c).
+	IF NOT (CASE WHEN object = ''
+		THEN left(code, 2) IN ('0A', '22', '23', '42', 'P0') OR code = '58000'
 		ELSE code IN ('XX000', '58P01') OR code NOT IN ('55P03', '55006')
 			AND left(code, 2) NOT IN ('08', '40', '53', '57', '58', 'XX') END)
 	THEN

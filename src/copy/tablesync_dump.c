@@ -27,6 +27,7 @@
 #include "storage/latch.h"
 #include "utils/wait_event.h"
 
+#include "lib/disk_reserve.h"
 #include "lib/sleep.h"
 #include "copy/tablesync_internal.h"
 #include "node/remote/remote.h"
@@ -163,13 +164,27 @@ end_pg_dump(int code, Datum pid)
 }
 
 /*
- * A failure of the program is an error with that SQLSTATE. The exit status does not tell a lost
- * connection from other trouble, and the complaint is translated and can quote any name. So each
- * failure of a program that connects counts as one of the connection: it gets further attempts,
- * and does not lead to a rebuild, which would need the same program.
+ * The SQLSTATE for a program that has failed. Its exit status tells no cause, and its complaint is
+ * translated and can quote any name. So we look for the causes that pass by themselves. Without
+ * one, a repetition stops the sync (23_failures.sql). None of these codes leads to a rebuild, which
+ * would need the same program.
  */
+static int
+failure_code(const TablesyncSource *source)
+{
+	if (disk_free_bytes() < DISK_NEARLY_FULL_BYTES)
+		return ERRCODE_DISK_FULL;
+	if (member_query(source->conn, "SELECT FROM pg_locks JOIN pg_class c ON c.oid = relation "
+					 "WHERE mode = 'AccessExclusiveLock' AND relpersistence <> 't'")->n > 0)
+		return ERRCODE_LOCK_NOT_AVAILABLE;
+
+	/* This raises the error of a source that takes no new connection, or has dropped an object. */
+	tablesync_check_not_changed(source);
+	return ERRCODE_SYSTEM_ERROR;
+}
+
 static char *
-run_pg_dump(const char *command, int sqlstate, const char *conninfo, const char *password)
+run_pg_dump(const char *command, const TablesyncSource *source, const char *password)
 {
 	FILE	   *stream;
 	pid_t		pid;
@@ -188,7 +203,7 @@ run_pg_dump(const char *command, int sqlstate, const char *conninfo, const char 
 	pid = read_pid(stream);
 	PG_ENSURE_ERROR_CLEANUP(end_pg_dump, Int32GetDatum(pid));
 	{
-		text = read_all(stream, conninfo);
+		text = read_all(stream, source->conninfo);
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(end_pg_dump, Int32GetDatum(pid));
 
@@ -196,10 +211,11 @@ run_pg_dump(const char *command, int sqlstate, const char *conninfo, const char 
 	if (status != 0)
 	{
 		char	   *complaint = first_error_line();
+		const int	sqlstate = failure_code(source);
 
 		ereport(ERROR,
 				(errcode(sqlstate),
-				 errmsg("pg_dump could not read the schema of the source member"),
+				 errmsg("pg_dump could not read the schema"),
 				 errdetail_internal("%s", complaint[0] ? complaint : wait_result_to_str(status))));
 	}
 	(void) unlink(DUMP_ERROR_FILE);
@@ -247,7 +263,7 @@ write_archive(const TablesyncSource *source)
 	/* A role's name can be invalid in the encoding of a further database, and pg_dump would replace its bytes. */
 	if (source->further != NULL)
 		appendStringInfoString(&command, " --encoding=SQL_ASCII");
-	(void) run_pg_dump(command.data, ERRCODE_CONNECTION_FAILURE, source->conninfo, password);
+	(void) run_pg_dump(command.data, source, password);
 }
 
 static char *
@@ -258,7 +274,7 @@ read_archive(const TablesyncSource *source, const char *options)
 	initStringInfo(&command);
 	append_argument(&command, program_path("pg_restore"));
 	appendStringInfo(&command, " %s --no-tablespaces --file=- " DUMP_FILE, options);
-	return run_pg_dump(command.data, ERRCODE_EXTERNAL_ROUTINE_EXCEPTION, source->conninfo, NULL);
+	return run_pg_dump(command.data, source, NULL);
 }
 
 /*
@@ -399,9 +415,7 @@ dump_roles(const TablesyncSource *source)
 	append_argument(&command, psprintf("--database=%s", quorum_database));
 	appendStringInfo(&command, " --roles-only --no-password%s",
 					 member_value(may, 0, 0)[0] == 't' ? "" : " --no-role-passwords");
-	return psprintf("%s%s",
-					run_pg_dump(command.data, ERRCODE_CONNECTION_FAILURE,
-								source->conninfo, password),
+	return psprintf("%s%s", run_pg_dump(command.data, source, password),
 					member_value(grants, 0, 0) ? member_value(grants, 0, 0) : "");
 }
 
