@@ -65,7 +65,7 @@ AS 'MODULE_PATHNAME', 'quorum_visible_detail' LANGUAGE C STABLE STRICT PARALLEL 
 
 CREATE VIEW quorum.repairs AS
 SELECT id, node_name, method, table_name, quorum._visible_detail(cause, false) AS cause, source, requested, started, ended, outcome,
-	coalesce('it ' || rtrim(failure, '.') || '. Remove the cause on that member, which keeps trying',
+	coalesce('it ' || rtrim(failure, '.') || '. Remove the cause on that member',
 		quorum._visible_detail(detail, outcome = 'failed')) AS detail,
 	(SELECT datname FROM pg_database
 		WHERE method <> 'rebuild' AND CASE database WHEN 0 THEN datname = current_database() ELSE oid = database END) AS database_name,
@@ -88,7 +88,8 @@ COMMENT ON COLUMN quorum.repairs.requested IS 'whether an administrator has call
 COMMENT ON COLUMN quorum.repairs.started IS 'when the repair began';
 COMMENT ON COLUMN quorum.repairs.ended IS 'when it ended; NULL while it is running';
 COMMENT ON COLUMN quorum.repairs.outcome IS
-	'running, repaired, failed (nothing was changed), or ineffective (the member was rebuilt, and still differs)';
+	'running, repaired, failed (nothing was changed), or ineffective (the member still differs after a rebuild, '
+	'or has unreadable rows after a reindex)';
 COMMENT ON COLUMN quorum.repairs.detail IS 'what was changed, or why the repair failed or does not get on';
 COMMENT ON COLUMN quorum.repairs.database_name IS 'the database of that table; NULL for a rebuild, or if the database is gone';
 COMMENT ON COLUMN quorum.repairs.kept_rows IS

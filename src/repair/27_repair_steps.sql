@@ -24,6 +24,7 @@ CREATE TABLE quorum._damage (
 	stepped timestamptz NOT NULL DEFAULT clock_timestamp(),
 	reindexes integer NOT NULL DEFAULT 0,
 	is_reindexed boolean NOT NULL DEFAULT false,	-- since the last error
+	is_unreported boolean NOT NULL DEFAULT false,	-- quorum.repairs lacks that REINDEX as yet
 	PRIMARY KEY (database, relid)
 );
 REVOKE ALL ON quorum._damage FROM PUBLIC;
@@ -209,6 +210,19 @@ BEGIN
 END
 $$;
 
+-- Puts a REINDEX into quorum.repairs. Damage that concerns no other member is not listed there.
+CREATE FUNCTION quorum._report_reindex(d quorum._damage, outcome text, detail text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF d.is_grave AND quorum._begin_repair('reindex', coalesce(d.table_id, -1), d.table_name,
+		format('the files of %s are damaged: %s', d.table_name, d.error),
+		(SELECT node_name FROM quorum._status()), false, false, d.database)
+	THEN
+		PERFORM quorum._end_repair(outcome, detail);
+	END IF;
+END
+$$;
+
 -- The step "reindex". The writer hands over first if it can, since REINDEX stops its writes, and
 -- its rows are in doubt. REINDEX overwrites no row, so it needs neither a source nor the turn.
 CREATE FUNCTION quorum._reindex_damaged(INOUT d quorum._damage)
@@ -234,13 +248,9 @@ BEGIN
 	END;
 	failure := quorum._ask_database(d.database,
 		format('SELECT quorum._try_reindex(%L)', ARRAY[d.relid]));
-	IF d.is_grave AND quorum._begin_repair('reindex', coalesce(d.table_id, -1), d.table_name,
-		format('the files of %s are damaged: %s', d.table_name, d.error), me.node_name,
-		false, false, d.database)
-	THEN
-		PERFORM quorum._end_repair(CASE WHEN failure IS NULL THEN 'repaired' ELSE 'failed' END,
-			coalesce(failure, 'its indexes were built again'));
-	END IF;
+	-- Only the next step shows whether new indexes were enough.
+	PERFORM quorum._report_reindex(d, 'failed', failure) WHERE failure IS NOT NULL;
+	d.is_unreported := failure IS NULL;
 	d.reindexes := d.reindexes + 1;
 	d.is_reindexed := failure IS NULL;
 	d.files := quorum._ask_database(d.database, format('SELECT quorum._files_of(%s)', d.relid));
@@ -267,6 +277,11 @@ BEGIN
 		d := quorum._reindex_damaged(d);
 	ELSIF d.step = 'read' THEN
 		answer := quorum._ask_database(d.database, format('SELECT quorum._try_reading(%s)', d.relid));
+		PERFORM quorum._report_reindex(d, CASE WHEN answer IS NULL THEN 'repaired' ELSE 'ineffective' END,
+			'its indexes were built again' || CASE WHEN answer IS NULL THEN ''
+				ELSE ', but some rows are still unreadable' END)
+		WHERE d.is_unreported;
+		d.is_unreported := false;
 		d.step := CASE WHEN answer IS NULL THEN 'compare' WHEN d.has_copy THEN 'rebuild'
 			ELSE 'person' END;
 		d.is_grave := d.is_grave OR d.step = 'rebuild';

@@ -119,6 +119,9 @@ heals_by($app, $n3, 'short_heap', 'reindex repaired, table repaired', 'lost rows
 set_on($c, $n3, 'quorum.auto_repair' => 'off');
 $c->wait_until('n3 has the setting', sub { $c->ask($n3, 'SHOW quorum.auto_repair') eq 'off' });
 $app->fails_with($n3, sprintf($BY_INDEX, 'by_hand'), 'XX002', undef, 'a zeroed first page');
+
+# The member's report may still be that of the last damage.
+$c->wait_until('the error is noted', sub { $c->ask($n3, 'SELECT count(*) FROM quorum._damage') });
 $c->comes_to_be($_, $FILES, 'n3|critical', 'health reports it on ' . $_->name) for $n1, $n3;
 like($c->ask($n3, q(SELECT detail FROM quorum.health WHERE check_name = 'files')),
 	qr/public.by_hand in database "app" \(index "by_hand_pkey"/, 'with the table and the error');
@@ -135,7 +138,7 @@ set_on($c, $n3, 'quorum.auto_repair' => 'on');
 
 set_on($c, $n3, 'quorum.auto_repair_delay' => 1);
 $c->try_sql($n1, q(SELECT quorum.verify('zeroed_toast')));
-heals_by($home, $n3, 'zeroed_toast', 'reindex repaired, rebuild repaired',
+heals_by($home, $n3, 'zeroed_toast', 'reindex ineffective, rebuild repaired',
 	'unreadable rows lead to a rebuild');
 $c->comes_to_be($_, $FILES, '', 'health is quiet again on ' . $_->name) for $n1, $n3;
 is($c->writer->name, 'n1', 'damage to a reader has not changed the writer');

@@ -3,6 +3,7 @@
 # Set-up: replicate_ddl = off, for a local table, and to make a member differ.
 # Set-up: add_database() leaves one schema out, for that table.
 # Set-up: quorum.verify_rate, so that each damage is found in the way that its case names.
+# Set-up: quorum.auto_repair_delay, so that a rebuild is due quickly.
 use strict;
 use warnings;
 
@@ -89,5 +90,28 @@ $reader->{run}->kill_kill;
 $c->comes_to_be($n3, "$INDEX_FILE <> $before", 't', 'and gets its new index afterwards');
 $c->settle;
 $c->tables_equal([qw(busy parted)], 'the members are equal');
+
+# --- a stale index that stays locked makes each copy fail ---
+
+$c->ddl(q(CREATE TABLE stale (id int PRIMARY KEY); INSERT INTO stale SELECT generate_series(1, 500)));
+my $file = file_of($c, $n3, 'stale');
+
+set_on($c, $n3, 'quorum.auto_repair' => 'off', 'quorum.auto_repair_delay' => 1);
+$n3->stop;
+damage_file($file, zero => 1);
+$c->restart($n3);
+$c->settle;
+$seen = last_repair($c, $n1);
+$reader = $c->session($n3);
+$reader->query_safe('BEGIN; SELECT FROM stale WHERE id = 1');
+$c->wait_until('the damage is found',
+	sub { $c->ask($n1, q(SELECT count(*) FROM quorum.verify('stale') WHERE NOT same)) });
+set_on($c, $n3, 'quorum.auto_repair' => 'on');
+$c->comes_to_be($n1, "SELECT string_agg(method || ' ' || outcome, ', ' ORDER BY id)
+	FROM quorum.repairs WHERE id > $seen", 'table failed, ' x 3 . 'rebuild repaired',
+	'three failed copies lead to a rebuild');
+$reader->{run}->kill_kill;
+$c->settle;
+is($c->ask($n3, 'SELECT count(*) FROM stale'), 500, 'which brings the rows back');
 
 done_testing();
