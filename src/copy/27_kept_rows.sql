@@ -54,7 +54,8 @@ GRANT SELECT ON quorum.kept_rows TO quorum_admin;
 COMMENT ON VIEW quorum.kept_rows IS
 	'the rows that repairs have removed or changed in this database of this member, as they were. '
 	'A role sees those of the tables of which it may read all rows';
-COMMENT ON COLUMN quorum.kept_rows.table_name IS 'the table or partition, as it was named then';
+COMMENT ON COLUMN quorum.kept_rows.table_name IS
+	'the table or partition, as it was named then; pg_largeobject for the pages of large objects';
 COMMENT ON COLUMN quorum.kept_rows.removed IS
 	'when that was; between started and ended of the row in quorum.repairs, if there is one';
 COMMENT ON COLUMN quorum.kept_rows.source IS 'the member that did not have the row in this form';
@@ -176,7 +177,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 			SELECT block, tid, unreadable IS NOT NULL AS is_damaged,
 				CASE WHEN unreadable IS NULL %s
 					THEN hash_array_extended(ARRAY[%s]::bytea[], 0) END AS hash
-			FROM %s
+			FROM %s %s
 		), differing AS MATERIALIZED (
 			SELECT block, array_agg(tid) AS tids, sum(count(*)) OVER () AS total,
 				bool_or(bool_or(is_damaged)) OVER () AS has_damage
@@ -190,6 +191,9 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		string_agg(format('AND num_nulls(%s) = 1', value), ' ') FILTER (WHERE NOT is_there),
 		string_agg(format('quorum._packed_value(%s)', value), ', ') FILTER (WHERE is_there),
 		quorum._all_readable_rows(rel),
+		-- A table sync leaves the server's own large objects alone.
+		CASE rel WHEN 'pg_largeobject'::regclass
+			THEN 'WHERE (r).loid NOT IN (TABLE quorum._own_large_object)' END,
 		coalesce(array_agg(attname) FILTER (WHERE is_there), '{}'),
 		coalesce(array_agg(attname), '{}'),
 		string_agg(format('CASE num_nulls(%1$s) WHEN 0 THEN concat(%1$s) END', value), ', '),
@@ -248,17 +252,23 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 -- Returns the tables and partitions whose rows a repair has to keep. The marked ones come first,
--- since their rows are the likeliest to be wanted.
+-- since their rows are the likeliest to be wanted. The pages of large objects are rows of table 0.
 CREATE FUNCTION quorum._begin_keeping(of_table integer, with_marked boolean, with_all boolean,
 	OUT relid oid, OUT table_id integer, OUT is_root boolean, OUT schema_name name, OUT name name)
 RETURNS SETOF record LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT quorum._forget_pending_rows();
 	SELECT relid, table_id, relid = root, schema_name, relation_name
-	FROM quorum._tablesync_relation r, LATERAL (SELECT r.table_id IN (
+	FROM (
+		SELECT relid, table_id, root, schema_name, relation_name FROM quorum._tablesync_relation
+		WHERE relkind = 'r'
+		UNION ALL
+		SELECT oid, 0, oid, 'pg_catalog', relname FROM pg_class, quorum.replicated_database
+		WHERE oid = 'pg_largeobject'::regclass
+	) r, LATERAL (SELECT r.table_id IN (
 		SELECT table_id FROM quorum.difference JOIN quorum._status() USING (node_id))) m(is_marked)
-	WHERE relkind = 'r' AND (with_all OR table_id = of_table OR with_marked AND is_marked)
+	WHERE (with_all OR table_id = nullif(of_table, 0) OR with_marked AND is_marked)
 		AND current_setting('quorum.kept_rows_retention') <> '0'
-	ORDER BY table_id <> of_table, NOT is_marked, relid;
+	ORDER BY table_id <> nullif(of_table, 0), NOT is_marked, relid;
 $$;
 
 -- In the transaction from which on the rows of that table, or with 0 of all, are gone.

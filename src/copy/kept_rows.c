@@ -164,9 +164,10 @@ static void
 keep_unit(const TablesyncSource *source, List *units, char **here, StringInfo losses)
 {
 	const uint32 table_id = atooid(here[1]);
+	const TablesyncUnit large_objects = {0, here[3], here[4], list_make3("loid", "pageno", "data")};
 	ErrorData  *edata;
 
-	keeping = (Keeping) {source, here};
+	keeping = (Keeping) {source, here, table_id == 0 ? &large_objects : NULL};
 	foreach_ptr(TablesyncUnit, unit, units)
 	{
 		if (unit->table_id == table_id && (here[2][0] == 't' ||

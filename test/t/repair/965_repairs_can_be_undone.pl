@@ -232,6 +232,41 @@ is(kept('big', q(old_row ->> 'id')), '1 1000',
 is(kept('keyless_rest', q(concat(old_row ->> 'v', old_row ->> 'extra'))), '1 2mine 3',
 	'and of a table without a key, the surplus rows and those with a value in a surplus column');
 
+# ---------- large objects ----------
+
+my $objects = q(SELECT string_agg(md5(lo_get(oid)), ' ' ORDER BY oid) FROM pg_largeobject_metadata);
+
+$c->ddl(q(SELECT lo_from_bytea(id, convert_to(repeat('a', 5000), 'UTF8'))
+	FROM generate_series(4712, 4713) id; SELECT lo_from_bytea(4711, 'precious')));
+on_n3('SELECT quorum.discard_kept_rows()');
+set_on($c, $n3, 'quorum.max_kept_rows_size' => 0);
+like(repair_by(sub {
+	$c->copies_confirmed;
+	$c->only_on($_, q(DELETE FROM pg_largeobject WHERE loid = 4712)) for $n1, $n2;
+	my $file = file_of($c, $n3, 'pg_largeobject');
+
+	$n3->stop;
+	PostgreSQL::Test::Utils::system_or_bail($^X, '-pi', '-e', 's/precious/previous/', $file);
+	$c->restart($n3);
+	$c->settle;
+	$before = on_n3($objects);
+	mark();
+	set_on($c, $n3, 'quorum.auto_repair' => 'on');
+}), qr/^rebuild\|failed.*the 4 rows of pg_largeobject .* do not fit/,
+	'a rebuild waits if the pages of large objects do not fit');
+like(repair_by(sub { set_on($c, $n3, 'quorum.max_kept_rows_size' => '1GB') }),
+	qr/^rebuild\|repaired/, 'and goes on when they do');
+is(on_n3(q(SELECT string_agg(loid || '/' || pageno, ' ' ORDER BY loid, pageno)
+	FROM quorum.kept_rows, quorum.kept_record(NULL::pg_largeobject, old_row))),
+	'4711/0 4712/0 4712/1 4712/2', 'it keeps just the pages that it has replaced');
+is(seen_by('admin'), 0, 'which only a role may read that can read everything');
+on_n3(q(SELECT lo_put(loid, pageno * 2048::bigint, data)
+	FROM quorum.kept_rows, quorum.kept_record(NULL::pg_largeobject, old_row)
+	WHERE table_name = 'pg_largeobject'));
+$c->settle;
+is($n1->safe_psql($db, $objects), $before, 'lo_put() puts them back, on all members');
+set_on($c, $n3, 'quorum.auto_repair' => 'off');
+
 # ---------- a catch-up ----------
 
 on_n3('SELECT quorum.discard_kept_rows()');
