@@ -66,6 +66,7 @@
 #include "catalog/pg_ts_template.h"
 #include "catalog/pg_type.h"
 #include "catalog/pg_user_mapping.h"
+#include "executor/spi.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/syscache.h"
@@ -393,6 +394,22 @@ describe_function(Description *description, HeapTuple function)
 	add_dependencies(description, ProcedureRelationId, FORM(pg_proc, function)->oid);
 }
 
+/* ucs_basic and its copies are libc's C up to 16, and then the builtin C, which sorts alike. */
+static HeapTuple
+common_collation(HeapTuple row, TupleDesc desc)
+{
+	int			columns[] = {Anum_pg_collation_collprovider, Anum_pg_collation_collcollate,
+	Anum_pg_collation_collctype};
+	Datum		values[] = {CharGetDatum(COLLPROVIDER_LIBC), CStringGetTextDatum("C"),
+	CStringGetTextDatum("C")};
+	bool		nulls[] = {false, false, false};
+
+	if (FORM(pg_collation, row)->collprovider != 'b' ||
+		strcmp(SPI_getvalue(row, desc, SPI_fnumber(desc, "colllocale")), "C") != 0)
+		return row;
+	return heap_modify_tuple_by_cols(row, desc, lengthof(columns), columns, values, nulls);
+}
+
 HeapTuple
 describe_whole(Description *description, Oid class_id, Oid object_id)
 {
@@ -402,6 +419,8 @@ describe_whole(Description *description, Oid class_id, Oid object_id)
 	if (rows == NULL)
 		elog(ERROR, "the objects of catalog %u have no digest", class_id);
 	tuple = row_by_oid(description, rows, rows->index, object_id);
+	if (class_id == CollationRelationId && !has_old_form(description))
+		tuple = common_collation(tuple, rows->descriptor);
 	description->relid = class_id == RelationRelationId ? object_id : InvalidOid;
 	put_row(description, rows, tuple);
 	for (int i = 0; i < lengthof(details); i++)
