@@ -288,11 +288,12 @@ AS $$
 		-- The table has the mode that a table sync has just copied, while quorum.status still shows this server's former one.
 		AND EXISTS (SELECT FROM quorum._databases WHERE state = 'all')
 	UNION ALL
-	-- Both the version that the indexes were built with, and the library's. ucs_basic sorts by code
-	-- point, and has a version only in newer majors.
+	-- Both the version that the indexes were built with, and the library's. ucs_basic and its copies
+	-- sort by code point, and have a version only in newer majors.
 	SELECT 0, 0, 'version of ' || quorum._object_name(tableoid, oid), 'unknown', NULL, true,
-		NULL, NULL, concat_ws('|', collversion, pg_collation_actual_version(oid)), NULL
-	FROM pg_collation WHERE collprovider <> 'd' AND (collname <> 'ucs_basic' OR oid >= 16384)
+		NULL, NULL, CASE WHEN (collprovider, to_jsonb(c) ->> 'colllocale') = ('b', 'C') THEN ''
+			ELSE concat_ws('|', collversion, pg_collation_actual_version(oid)) END, NULL
+	FROM pg_collation c WHERE collprovider <> 'd' AND (collname <> 'ucs_basic' OR oid >= 16384)
 		AND oid IN (
 		SELECT attcollation FROM stored
 		UNION SELECT unnest(partcollation::oid[]) FROM pg_partitioned_table WHERE partrelid IN (TABLE replicated))

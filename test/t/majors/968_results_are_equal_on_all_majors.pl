@@ -79,3 +79,6 @@ d17c8384 CREATE VIEW NAME AS SELECT a AS json, b AS system_user FROM t json_tabl
 4ea10c81 CREATE VIEW NAME AS SELECT current_date AS d, current_user AS u, now() AT TIME ZONE 'UTC' AS z
 b2bbfe6d CREATE VIEW NAME AS SELECT a + 1 AS a, count(*) OVER (ORDER BY a) AS n FROM t GROUP BY 1, t.a ORDER BY 1
 faac3916 CREATE TABLE NAME (a pg_catalog.pg_settings[], b information_schema.sql_identifier, c regcollation)
+1ede798c CREATE COLLATION NAME FROM ucs_basic
+72cdf20f CREATE COLLATION NAME FROM "POSIX"
+a33d0906 CREATE TABLE NAME (v text COLLATE o22 PRIMARY KEY)
