@@ -176,7 +176,7 @@ failure_code(const TablesyncSource *source)
 		return ERRCODE_DISK_FULL;
 	if (member_query(source->conn, "SELECT FROM pg_locks JOIN pg_class c ON c.oid = relation "
 					 "WHERE mode = 'AccessExclusiveLock' AND relpersistence <> 't'")->n > 0)
-		return ERRCODE_LOCK_NOT_AVAILABLE;
+		return ERRCODE_QUERY_CANCELED;	/* as after --lock-wait-timeout */
 
 	/* This raises the error of a source that takes no new connection, or has dropped an object. */
 	tablesync_check_not_changed(source);

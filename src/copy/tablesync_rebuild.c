@@ -465,11 +465,11 @@ try_to_prepare(int attempt)
 		return true;
 	tablesync_show_phase(TABLESYNC_IDLE);
 
-	/* Only a conflict, a lost connection and a cancel are worth another attempt. */
+	/* Only a conflict, a lost connection, a cancel and a failed pg_dump get another attempt. */
 	is_final = attempt >= MAX_ATTEMPTS ||
 		(ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_TRANSACTION_ROLLBACK &&
 		 ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_CONNECTION_EXCEPTION &&
-		 edata->sqlerrcode != ERRCODE_QUERY_CANCELED);
+		 edata->sqlerrcode != ERRCODE_QUERY_CANCELED && edata->sqlerrcode != ERRCODE_SYSTEM_ERROR);
 	if (is_final)
 		tablesync_note_failed_repair(edata, is_taking_turn);
 	else

@@ -55,6 +55,9 @@ for (@needed)
 $n2->reload;
 $c->comes_to_be($n2, 'SELECT phase FROM quorum.join_progress', 'done', 'a server joins without the other objects')
   or done_testing(), exit;
+
+# The member's report may still have the phase of the last attempt.
+QuorumCluster::poll(sub { $c->ask($n2, $health) !~ /critical/ });
 like($c->ask($n2, $health), qr/^\S+ warning .*function public\.linked\(text,text\).*could not access file "\.\/linked\.so"/,
 	'its health names the function, and the reason');
 my $n3 = Copying::new_server($c);
