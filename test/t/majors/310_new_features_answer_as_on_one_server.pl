@@ -1,5 +1,6 @@
 # What each major has added runs in a cluster and on a plain server, with the same answers. A member that
-# has missed all of it then catches up, every table is verified, damaged and repaired, and a server joins.
+# has missed all of it then catches up, every table is verified, damaged and repaired, a server joins,
+# and a member is rebuilt.
 #
 # The cases are in MAJOR.sql; CASES=pattern selects some by name. Each has a schema of its own, :schema.
 # A line, with the indented ones after it, is one query string and so one transaction. After "other:" it
@@ -10,6 +11,7 @@
 use strict;
 use warnings;
 
+use Copying;
 use File::Basename;
 use Model;
 use PlainSession;
@@ -159,13 +161,13 @@ is(findings('table_name, node_name'), join("\n", map { "$_|" . $second->name } @
 $second->safe_psql($db, join ';', map { "SELECT quorum.resync_table('$_')" } @filled);
 all_are_right('after the repairs', $second);
 
-my $new = $c->add_node(@init);
-$c->restart($new);
-$new->safe_psql($db, 'CREATE EXTENSION pg_quorum');
-$c->join_node($new);
-all_are_right('after a join', $new);
+Copying::join_and_rebuild($c, 'the new features', rebuild => $first, check => sub {
+	my $new = ($c->nodes)[-1];
 
-$c->ddl(join ';', 'BEGIN; SET LOCAL session_replication_role = replica', (map { "DELETE FROM $_" } @filled), 'COMMIT');
-is($_->safe_psql($db, join ' UNION ', map { "SELECT count(*) FROM $_" } @filled), 0, $_->name . ' finds the rows that it has copied') for $late, $new;
+	all_are_right('after a join and a rebuild', $new, $first);
+	$c->ddl(join ';', 'BEGIN; SET LOCAL session_replication_role = replica', (map { "DELETE FROM $_" } @filled), 'COMMIT');
+	is($_->safe_psql($db, join ' UNION ', map { "SELECT count(*) FROM $_" } @filled), 0, $_->name . ' finds the rows that it has copied')
+	  for $late, $new, $first;
+});
 
 done_testing();

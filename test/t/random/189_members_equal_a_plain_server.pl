@@ -19,6 +19,7 @@
 use strict;
 use warnings;
 
+use Copying;
 use File::Basename;
 use IPC::Run;
 use List::Util qw(min shuffle);
@@ -498,6 +499,19 @@ for (my $n = 1; $good && ($n <= keys %steps || QuorumCluster::now() < $until); $
 	$kept = pick(further_databases()) if $has_databases;
 	$c->in($has_databases && rand() < 0.8 ? $kept : $db)->call(sub { $steps{$step}->($node, @others) });
 	$good = is_right("a member is $step") && Test::More->builder->is_passing;
+}
+
+# What the steps have left goes through a join and a rebuild, on the newest major.
+if ($good)
+{
+	my $source = oldest($c->nodes);
+	my $new = new_server(@newer ? $newer[-1] : undef);
+
+	join_through($new, $source);
+	is_right('a last server has joined');
+	my ($state, undef, $err) = Copying::try_copy($c->home, $new, "SELECT quorum.rebuild('$source->{member}')");
+	is($state, '', 'it is rebuilt') or diag($err);
+	is_right('it has been rebuilt');
 }
 note("$model->{performed} statements were performed, $model->{refused} refused");
 cmp_ok($model->{refused}, '<', $model->{performed} / 10, 'the cluster has run nearly all that the plain server can');
