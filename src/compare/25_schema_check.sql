@@ -35,6 +35,17 @@ AS 'MODULE_PATHNAME', 'quorum_check_result' LANGUAGE C VOLATILE STRICT PARALLEL 
 CREATE FUNCTION quorum._logged_results(OUT label text, OUT object text, OUT problem text) RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_logged_results' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
+-- Would a new copy mend a difference of this kind?
+CREATE FUNCTION quorum._is_mendable(object text, problem text) RETURNS boolean LANGUAGE sql IMMUTABLE
+RETURN problem NOT IN ('is invalid', 'could not be copied') AND NOT object ^@ 'version of ';
+
+-- The objects in which every member differs from the majority, because there is none.
+CREATE VIEW quorum._tied_object AS
+WITH member AS (SELECT node_id FROM quorum.members WHERE kind <> 'witness')
+SELECT object, place FROM quorum._all_schema_differences JOIN member USING (node_id)
+WHERE quorum._is_mendable(object, problem) GROUP BY 1, 2
+HAVING count(DISTINCT node_id) = (SELECT count(*) FROM member);
+
 -- How this member's schema is known to differ from the cluster's, and since which entry, if that is
 -- known. It leaves out what a new copy would not mend, and objects on which no member is right.
 -- PL/pgSQL keeps the plan, for the sake of _local_findings().
@@ -47,8 +58,7 @@ BEGIN
 	FROM quorum._result_mark
 	UNION ALL
 	SELECT NULL, object, problem FROM quorum._schema_difference d JOIN quorum._status() USING (node_id)
-	WHERE problem NOT IN ('is invalid', 'could not be copied')
-		AND NOT object ^@ 'version of ' AND object NOT IN (SELECT object FROM quorum._result_mark)
+	WHERE quorum._is_mendable(object, problem) AND object NOT IN (SELECT object FROM quorum._result_mark)
 		AND EXISTS (SELECT node_id FROM quorum.members WHERE kind <> 'witness'
 			EXCEPT SELECT node_id FROM quorum._schema_difference WHERE object = d.object)
 	ORDER BY 1, 2;
@@ -62,14 +72,24 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	DELETE FROM quorum._schema_difference WHERE node_id = (SELECT node_id FROM quorum._status());
 $$;
 
+-- Are two members kin (copy/unverified.h)? Each array has a member's name and its sources.
+CREATE FUNCTION quorum._are_kin(one text[], other text[]) RETURNS boolean
+LANGUAGE sql IMMUTABLE STRICT RETURN one && other OR '' = ANY (one || other);
+
 -- For each object, the members that do not have what most have. "seen" is what they have instead.
 -- The discredited members are those known to be wrong somewhere. All of them together weigh less
 -- than one other member, so they decide only where no other one votes.
+--
+-- `kin` has, by node id, each member's name and the sources of its unconfirmed schema. Kin that
+-- agrees on an object shares one vote, as in verify_vote.c. On the `tied` objects no member is
+-- discredited, since a later fault in another object must not decide a tie.
 CREATE FUNCTION quorum._compare_listings(node_ids bigint[], listings json[], discredited bigint[],
+	kin jsonb DEFAULT '{}', tied text[] DEFAULT '{}',
 	OUT node_id bigint, OUT object text, OUT problem text, OUT seen text, OUT tolerated boolean) RETURNS SETOF record
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '64MB' SET enable_nestloop = off AS $$
 	WITH member AS MATERIALIZED (
-		SELECT node_id, l.* FROM unnest(node_ids, listings) u(node_id, listing),
+		SELECT node_id, l.*, ARRAY(SELECT jsonb_array_elements_text(kin -> node_id::text)) AS names
+		FROM unnest(node_ids, listings) u(node_id, listing),
 			json_to_record(listing) l(major integer, has_jobs boolean, uncopied jsonb, objects json)
 	), have AS MATERIALIZED (
 		SELECT node_id, object, origin, tolerated, coalesce(definition, digest) AS digest,
@@ -79,16 +99,31 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET jit = off SET w
 	), suspect AS MATERIALIZED (
 		SELECT object, bool_or(origin = 'cluster') AS required, bool_or(tolerated) AS tolerated FROM have GROUP BY object
 		HAVING count(*) < cardinality(node_ids) OR min(digest) <> max(digest) OR min(exact) <> max(exact)
-	), vote AS (
-		SELECT node_id, object, s.tolerated, major, digest, exact,
-			CASE WHEN node_id = ANY (discredited) THEN 1 ELSE cardinality(node_ids) END AS weight
+	), answer AS MATERIALIZED (
+		SELECT node_id, object, s.tolerated, major, digest, exact, names,
+			CASE WHEN node_id = ANY (discredited) AND object <> ALL (tied) THEN 1
+				ELSE cardinality(node_ids) END AS weight
 		FROM suspect s CROSS JOIN member LEFT JOIN have h USING (node_id, object)
 		WHERE CASE WHEN has_jobs AND object ^@ 'index ' OR uncopied ? object THEN false
 			WHEN h.origin IS NULL THEN required
 			ELSE digest IS NOT NULL AND (required OR h.origin = 'unknown') END
+	), shared AS (
+		-- Of kin, the member with the most weight votes. A copy of an unknown member comes last.
+		SELECT a.node_id, object, bool_or((a.major, a.exact) IS NOT DISTINCT FROM (b.major, b.exact))
+			AS is_exact
+		FROM answer a JOIN answer b USING (object)
+		WHERE a.digest IS NOT DISTINCT FROM b.digest AND quorum._are_kin(a.names, b.names)
+			AND (-b.weight, '' = ANY (b.names), b.node_id) < (-a.weight, '' = ANY (a.names), a.node_id)
+		GROUP BY 1, 2
+	), vote AS (
+		SELECT node_id, object, tolerated, major, digest, exact,
+			CASE WHEN is_exact IS NULL THEN weight ELSE 0 END AS weight,
+			CASE WHEN is_exact THEN 0 ELSE weight END AS exact_weight
+		FROM answer LEFT JOIN shared USING (node_id, object)
 	), counted AS (
 		SELECT *, 2 * sum(weight) OVER (PARTITION BY object, digest) <= sum(weight) OVER (PARTITION BY object) AS outvoted,
-			2 * sum(weight) OVER (PARTITION BY object, digest, major, exact) <= sum(weight) OVER (PARTITION BY object, digest, major) AS inexact,
+			2 * sum(exact_weight) OVER (PARTITION BY object, digest, major, exact)
+				<= sum(exact_weight) OVER (PARTITION BY object, digest, major) AS inexact,
 			2 * sum(weight) FILTER (WHERE digest IS NOT NULL) OVER (PARTITION BY object) <= sum(weight) OVER (PARTITION BY object) AS is_extra
 		FROM vote
 	)
@@ -102,9 +137,11 @@ $$;
 -- A member's answer in a comparison, with the newest of its marks and, if asked for, _logged_results().
 -- There is none for an asker of another version, which may not have heard of our update yet.
 -- This function takes a snapshot of its own, so the caller reads our tables, at the log index of the query.
-CREATE FUNCTION quorum._schema_evidence(with_log boolean, askers_version text, own_tables json DEFAULT NULL) RETURNS json
+CREATE FUNCTION quorum._schema_evidence(with_log boolean, askers_version text, own_tables json DEFAULT NULL,
+	lineage json DEFAULT NULL) RETURNS json
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT json_build_object('listing', quorum._schema_listing(), 'own_tables', own_tables,
+		'lineage', lineage,
 		'mark', (SELECT max(after_index) FROM quorum._result_mark),
 		'logged', (SELECT json_agg(r) FROM quorum._logged_results() r
 			WHERE with_log AND (r.object IN (SELECT object FROM quorum._uncopied)) IS NOT TRUE))
@@ -125,21 +162,26 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 	) r WHERE is_current AND problem IS NOT NULL
 $$;
 
--- Replaces what is known about these members.
+-- Replaces what is known about these members. If this member is not among them, it keeps what it
+-- knows about the objects in which it differs itself, or else a tie would seem to be decided against it.
 CREATE FUNCTION quorum._note_differences(node_ids bigint[], findings quorum._schema_difference[]) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+	me bigint := (SELECT node_id FROM quorum._status());
 	f record;
 BEGIN
 	LOCK quorum._schema_difference IN SHARE UPDATE EXCLUSIVE MODE;
 	FOR f IN
-		SELECT * FROM unnest(findings) WHERE node_id = (SELECT node_id FROM quorum._status())
+		SELECT * FROM unnest(findings) WHERE node_id = me
 		EXCEPT TABLE quorum._schema_difference ORDER BY 2 LIMIT 100
 	LOOP
 		RAISE LOG 'pg_quorum: the schema of this member is not the cluster''s: % %', f.object, f.problem;
 	END LOOP;
-	DELETE FROM quorum._schema_difference WHERE node_id = ANY (node_ids) OR node_id NOT IN (SELECT node_id FROM quorum._members());
-	INSERT INTO quorum._schema_difference SELECT * FROM unnest(findings);
+	DELETE FROM quorum._schema_difference WHERE node_id NOT IN (SELECT node_id FROM quorum._members())
+		OR node_id = ANY (node_ids) AND (me = ANY (node_ids)
+			OR object NOT IN (SELECT object FROM quorum._schema_difference WHERE node_id = me));
+	INSERT INTO quorum._schema_difference
+	SELECT * FROM unnest(findings) EXCEPT TABLE quorum._schema_difference;
 END
 $$;
 
@@ -168,6 +210,7 @@ AS 'MODULE_PATHNAME', 'quorum_probe_sql_ports' LANGUAGE C VOLATILE STRICT PARALL
 --
 -- The majority is not always right: all members but the origin may have got another result from a
 -- statement. So members that are marked, or that the logged digests refute, lose their vote.
+-- Nor has an unconfirmed copy of the schema a vote of its own; the comparison confirms it.
 CREATE FUNCTION quorum._compare_schemas(OUT node_name text, OUT log_index bigint, OUT object text, OUT problem text) RETURNS SETOF record
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
@@ -189,24 +232,33 @@ BEGIN
 			array_agg(answer::json -> 'listing') FILTER (WHERE answer IS NOT NULL) AS listings,
 			array_agg(answer::json -> 'own_tables') FILTER (WHERE answer IS NOT NULL) AS own_tables,
 			array_agg(answer::json) FILTER (WHERE answer IS NOT NULL) AS evidence,
+			jsonb_object_agg(node_id, to_jsonb(sources || node_name))
+				FILTER (WHERE answer IS NOT NULL) AS kin,
+			jsonb_object_agg(node_id, entry) FILTER (WHERE entry IS NOT NULL) AS copies,
 			array_agg(node_id) FILTER (WHERE mark IS NOT NULL) AS marked, array_agg(mark) FILTER (WHERE mark IS NOT NULL) AS marks,
 			max(log_index) AS log_index, jsonb_object_agg(node_name, failure) FILTER (WHERE failure IS NOT NULL) AS failed
 		INTO asked FROM quorum._ask_members(coalesce(answered, names),
-				format('SELECT quorum._schema_evidence(%L, %L, quorum._own_tables_listing())', with_log, our_version), round > 1),
-			CAST(answer::json ->> 'mark' AS bigint) mark;
+				format('SELECT quorum._schema_evidence(%L, %L, quorum._own_tables_listing(), '
+					'quorum._schema_lineage())', with_log, our_version), round > 1),
+			CAST(answer::json ->> 'mark' AS bigint) mark,
+			json_to_record(nullif(answer::json ->> 'lineage', 'null')::json) l(sources text[], entry bigint);
 		answered := coalesce(asked.names, '{}');
 		failures := failures || coalesce(asked.failed, '{}');
 		refuted := CASE WHEN with_log THEN quorum._refuted_by_log(asked.ids, asked.evidence) END;
 
 		WITH compared AS (
-			SELECT * FROM quorum._compare_listings(asked.ids, asked.listings, asked.marked || ARRAY(SELECT node_id FROM unnest(refuted)))
+			SELECT * FROM quorum._compare_listings(asked.ids, asked.listings,
+				asked.marked || ARRAY(SELECT node_id FROM unnest(refuted)), asked.kin,
+				ARRAY(SELECT object FROM quorum._tied_object WHERE place = ''
+					EXCEPT SELECT object FROM unnest(refuted)))
 		)
 		SELECT coalesce(array_agg(d::text), '{}'), coalesce(array_agg((node_id, object, problem)::quorum._schema_difference), '{}')
 		INTO found_now, findings FROM (
 			TABLE compared
 			UNION ALL
 			-- These rows may change between two rounds, so what a member has instead does not count.
-			SELECT node_id, object, 'has other rows', '', true FROM quorum._compare_listings(asked.ids, asked.own_tables, '{}')
+			SELECT node_id, object, 'has other rows', '', true
+			FROM quorum._compare_listings(asked.ids, asked.own_tables, '{}', asked.kin)
 			UNION ALL
 			-- The logged digests cover some things that the listings leave out.
 			SELECT *, '', true FROM unnest(refuted) WHERE node_id NOT IN (SELECT node_id FROM compared)
@@ -227,6 +279,11 @@ BEGIN
 		FROM unnest(asked.marked, asked.marks) m(node_id, mark)
 		WHERE node_id NOT IN (SELECT node_id FROM unnest(findings)
 			WHERE problem NOT IN ('is invalid', 'could not be copied')) HAVING count(*) > 0;
+	END IF;
+
+	IF asked.copies IS NOT NULL THEN
+		PERFORM quorum._ask_members(names, format('SELECT quorum._confirm_schema(%L)', copies), false)
+		FROM quorum._confirmed_schemas(asked.kin, asked.copies, findings) copies WHERE copies IS NOT NULL;
 	END IF;
 
 	IF cardinality(asked.ids) > 1 AND

@@ -4,7 +4,7 @@
 -- are those of a partition rather than its table, so that ATTACH and DETACH change nothing here.
 -- A table sync passes them on, since a copy of a copy stems from both members.
 CREATE TABLE quorum._lineage (
-	relid oid UNIQUE,				-- pg_largeobject stands for the large objects
+	relid oid UNIQUE,				-- pg_largeobject stands for large objects, pg_namespace for the schema
 	sources text[] NOT NULL,		-- names of members; '' if the member is not known
 	entry bigint NOT NULL,			-- at which the rows were copied
 	copied_at timestamptz NOT NULL DEFAULT now(),
@@ -15,7 +15,8 @@ CREATE TABLE quorum._lineage (
 REVOKE ALL ON quorum._lineage FROM PUBLIC;
 INSERT INTO quorum._added_table VALUES ('quorum._lineage', '1.4');
 
--- The relations that hold the rows of that table, large objects or views; with NULL, of all.
+-- The relations that hold the rows of that table, large objects or views; with NULL, of all,
+-- and the schema.
 CREATE FUNCTION quorum._copied_relations(of_table integer) RETURNS SETOF oid
 LANGUAGE sql STABLE ROWS 1 SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT quorum._comparable_relations(table_id, relid) FROM quorum.replicated_table
@@ -29,6 +30,8 @@ LANGUAGE sql STABLE ROWS 1 SET search_path = pg_catalog, pg_temp SET jit = off A
 	UNION ALL
 	SELECT oid FROM pg_class WHERE coalesce(of_table, 2147483647) = 2147483647 AND relkind = 'm'
 		AND oid NOT IN (TABLE quorum._own_relation)
+	UNION ALL
+	SELECT 'pg_namespace'::regclass::oid WHERE of_table IS NULL
 $$;
 
 -- This server has got the rows of that table, or with NULL of all, from those members.
@@ -44,12 +47,13 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 $$;
 
 -- The same for a table sync or an adoption. A new server that gets no table, view or large object
--- has copied nothing.
+-- has copied nothing, unless the cluster has had a schema statement.
 CREATE FUNCTION quorum._note_copy(source text, at_entry bigint, is_new boolean) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT quorum._note_lineage(NULL, ARRAY[source], at_entry)
-	WHERE NOT is_new OR EXISTS (TABLE quorum._large_object)
-		OR EXISTS (SELECT FROM quorum._copied_relations(NULL) r WHERE r <> 'pg_largeobject'::regclass)
+	WHERE NOT is_new OR EXISTS (TABLE quorum._large_object) OR EXISTS (TABLE quorum._schema_log)
+		OR EXISTS (SELECT FROM quorum._copied_relations(NULL) r
+			WHERE r NOT IN ('pg_largeobject'::regclass, 'pg_namespace'::regclass))
 $$;
 
 -- The members from which this one's rows of those tables stem, unless they are confirmed.
@@ -74,9 +78,35 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 		UNION ALL SELECT unnest(tables), 0, '' WHERE failure IS NOT NULL) s
 $$;
 
--- Are two members kin? Each array has a member's name and its sources.
-CREATE FUNCTION quorum._are_kin(one text[], other text[]) RETURNS boolean
-LANGUAGE sql IMMUTABLE STRICT RETURN one && other OR '' = ANY (one || other);
+-- For a comparison of schemas: where this member's schema stems from, unless it is confirmed.
+CREATE FUNCTION quorum._schema_lineage() RETURNS json
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT json_build_object('sources', sources, 'entry', entry) FROM quorum._lineage
+	WHERE relid = 'pg_namespace'::regclass AND quorum._version_at_least('1.4')
+$$;
+
+-- `copies` has the entries at which schemas were copied, by node id, and `kin` has all members that
+-- have answered (quorum._compare_listings()). Returns the copies that these findings confirm, or NULL.
+CREATE FUNCTION quorum._confirmed_schemas(kin jsonb, copies jsonb,
+	findings quorum._schema_difference[]) RETURNS jsonb
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	WITH sound AS (
+		SELECT key, ARRAY(SELECT jsonb_array_elements_text(value)) AS names FROM jsonb_each(kin)
+		WHERE key NOT IN (
+			SELECT node_id::text FROM unnest(findings) WHERE quorum._is_mendable(object, problem))
+	)
+	SELECT jsonb_object_agg(key, copies -> key) FROM sound a
+	WHERE copies ? key AND (EXISTS (SELECT FROM sound b WHERE NOT quorum._are_kin(a.names, b.names))
+		OR NOT EXISTS (SELECT node_id::text FROM quorum._member_traits() WHERE kind <> 'witness'
+			EXCEPT SELECT key FROM sound))
+$$;
+
+-- Runs on every member, with that result. A copy that has been made since the comparison stays.
+CREATE FUNCTION quorum._confirm_schema(copies jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	DELETE FROM quorum._lineage WHERE relid = 'pg_namespace'::regclass
+		AND entry = (SELECT (copies ->> node_id::text)::bigint FROM quorum._status())
+$$;
 
 -- A command of the log: at that index, those members had the right rows in a part of the table
 -- (table_part.h), or in all of it. A relation is confirmed by parts that leave no gap.
@@ -99,12 +129,15 @@ FROM PUBLIC;
 
 -- The copies that this member has to have confirmed; `rel` is the argument for quorum.verify().
 -- Asynchronous tables are left out, since they are equal only while no session writes them.
+-- The schema has table_id -1.
 CREATE VIEW quorum._unconfirmed AS
-SELECT l.*, coalesce(t.table_id, CASE relkind WHEN 'm' THEN 2147483647 ELSE 0 END) AS table_id,
+SELECT l.*, coalesce(t.table_id, CASE WHEN relkind = 'm' THEN 2147483647
+		WHEN c.oid = 'pg_namespace'::regclass THEN -1 ELSE 0 END) AS table_id,
 	coalesce(t.relid, l.relid) AS rel
 FROM quorum._lineage l JOIN pg_class c ON c.oid = l.relid
 LEFT JOIN quorum.replicated_table t ON t.relid = coalesce(pg_partition_root(c.oid), c.oid)
-WHERE NOT asynchronous OR relkind = 'm' OR c.oid = 'pg_largeobject'::regclass;
+WHERE NOT asynchronous OR relkind = 'm'
+	OR c.oid IN ('pg_largeobject'::regclass, 'pg_namespace'::regclass);
 
 -- Could a comparison confirm a copy now? That takes all members, or at least a third one.
 CREATE FUNCTION quorum._can_confirm() RETURNS boolean
@@ -156,6 +189,12 @@ BEGIN
 		CONTINUE WHEN EXISTS (SELECT FROM quorum.difference JOIN quorum._status() USING (node_id)
 			WHERE table_id = due.table_id);
 		BEGIN
+			-- The comparison confirms the schema by itself, unless there is no member to compare with.
+			IF due.table_id = -1 THEN
+				PERFORM quorum._compare_schemas() WHERE members > 1;
+				confirmed := confirmed || ARRAY(SELECT due.rel WHERE members = 1);
+				CONTINUE;
+			END IF;
 			bytes := (SELECT coalesce(sum(pg_table_size(r)), 0)
 				FROM quorum._comparable_relations(1, due.rel) r);
 			IF bytes > budget AND rate > 0 AND members > 1 AND due.table_id NOT IN (0, 2147483647)
@@ -221,7 +260,7 @@ SELECT 'copies'::text AS check_name, node_name,
 		END AS state,
 	CASE WHEN is_doubtful
 		THEN 'it has copied tables that differ on some member, and these are not compared yet'
-		ELSE 'it has copied tables that are not confirmed yet, and cannot outvote a member on them'
+		ELSE 'its copies of tables or the schema are not confirmed yet, and cannot outvote a member'
 		END AS detail,
 	CASE WHEN is_doubtful
 		THEN 'It compares them by itself, once a member that is not marked in '
@@ -240,4 +279,10 @@ SELECT 'copies', NULL, 'warning', 'no majority of independent members agrees on 
 FROM (
 	SELECT rel, place FROM quorum._all_differences JOIN member USING (node_id) GROUP BY 1, 2
 	HAVING count(*) = (SELECT count(*) FROM member)) tie
-HAVING count(*) > 0;
+HAVING count(*) > 0
+UNION ALL
+SELECT 'copies', NULL, 'warning', 'no majority of independent members agrees on ' ||
+		array_to_string((array_agg(object || place ORDER BY place, object))[:10], ', '),
+	'Decide which member has the right schema. Then correct the others by hand, or name that member '
+	'as the source of quorum.rebuild() on each of them. No object is replaced until then.'
+FROM quorum._tied_object HAVING count(*) > 0;

@@ -12,6 +12,7 @@
  *   third. Kin that agrees has one vote together (compare/verify_vote.c). The copy is "confirmed",
  *   and independent from then on, when a comparison finds its rows on two members that are not kin.
  *   Agreement of all members confirms it too, since no better rows are left to be outvoted.
+ *   The schema has a row there too, which a comparison of schemas removes.
  * - quorum._unverified lists the tables that are marked on any member, and so are likely to be
  *   damaged. The server has no vote on them, is no source for them, and is a poor choice as the
  *   writer. The next comparison either marks them under its own id, or clears them.

@@ -340,6 +340,8 @@ REVOKE ALL ON quorum._database_that_differs FROM PUBLIC;
 --
 -- A comparison waits for the apply worker, and so cannot follow a correction in the transaction that
 -- has its locks. The next call makes up for that. A rebuild must rest on a fresh comparison, too.
+-- So must a correction while another member differs: the two may have tied without a third, which
+-- would be taken for the right one.
 CREATE FUNCTION quorum._correct_schemas(may_rebuild boolean) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -348,7 +350,10 @@ DECLARE
 	obstacle text;
 BEGIN
 	UPDATE quorum._own_repair SET attempts = 1 WHERE method = 'alter' AND attempts = 0;
-	IF FOUND OR may_rebuild THEN
+	IF FOUND OR may_rebuild
+		OR (SELECT count(DISTINCT node_id) > 1 FROM quorum._all_schema_differences
+			WHERE quorum._is_mendable(object, problem))
+	THEN
 		PERFORM quorum._ask_database(database, 'SELECT count(*) FROM quorum._compare_schemas()')
 		FROM quorum._database_that_differs;
 	END IF;

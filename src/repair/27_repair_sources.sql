@@ -35,17 +35,36 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	FROM quorum._status() s
 $$;
 
+-- Is it certain that a member which has stopped applying, and so takes part in no comparison, has
+-- no rows of that table but those with that digest? It has none if its table is empty or missing.
+CREATE FUNCTION quorum._has_no_other_rows(member text, of_table integer, table_name text,
+	digest text) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN quorum._ask_member(member, CASE of_table
+		WHEN 0 THEN format($q$SELECT d ^@ '0 ' OR split_part(d, ' ', 2) = %L
+			FROM quorum._large_object_digest() d$q$, digest)
+		ELSE format($q$SELECT coalesce(d = %L OR d ~ '^0\M', true)
+			FROM CAST(quorum.table_digest(%s) AS text) d$q$, digest, CASE of_table
+				WHEN 2147483647 THEN format('to_regclass(%L)', table_name)
+				ELSE format('(SELECT relid FROM quorum.replicated_table WHERE table_id = %s)', of_table)
+			END) END)::boolean;
+EXCEPTION WHEN OTHERS THEN
+	RETURN false;
+END
+$$;
+
 -- The candidates whose rows in this database another member confirms, in their order. `target` is the member
 -- to be repaired. A candidate may have damage that no comparison has found yet. If the target
 -- copied that, two members would agree on the bad rows, and outvote the good ones. So we compare
 -- the rows first:
 --
 --	- For the repair of one table, a member other than the target must have the candidate's rows.
---	- For a rebuild, any member may confirm a table, the target too. A table that none confirms
---	  counts against the candidate only if a third member has answered, and so has other rows.
+--	- For a rebuild, any member may confirm a table, the target too. A table needs no confirmation
+--	  if no member has other rows. A target that cannot read its table may have some.
+--	- Nor may a rebuild decide a tie in the schema, so the candidate must have no finding there.
 --
--- The word of the candidate's kin (copy/unverified.h) confirms nothing. A rebuild does without
--- confirmation if no member has other rows. A target that cannot read its table may have some.
+-- The word of the candidate's kin (copy/unverified.h) confirms nothing.
 --
 -- The comparison sorts each table's keys, which the temp_file_limit of clients' sessions must not
 -- prevent.
@@ -77,14 +96,19 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET temp_file_limit = -1 AS $
 	WHERE NOT EXISTS (
 		SELECT FROM answer own LEFT JOIN answer other
 			ON other.table_name = own.table_name AND other.node_name <> name
-		WHERE own.node_name = name GROUP BY own.table_name
-		HAVING CASE WHEN of_table IS NULL
-			THEN bool_or(other.digest = own.digest
-					AND NOT quorum._are_kin(own.kin, other.kin)) IS NOT TRUE
-				AND bool_or(other.node_name <> target)
-				AND bool_or(other.digest IS DISTINCT FROM own.digest)
-			ELSE bool_or(other.digest = own.digest AND other.node_name <> target
-				AND NOT quorum._are_kin(own.kin, other.kin)) IS NOT TRUE END)
+		WHERE own.node_name = name GROUP BY own.table_name, own.digest
+		HAVING CASE
+			WHEN bool_or(other.digest = own.digest AND NOT quorum._are_kin(own.kin, other.kin)
+				AND (of_table IS NULL OR other.node_name <> target)) THEN false
+			WHEN of_table IS NOT NULL
+				OR bool_or(other.node_name IS NOT NULL AND other.digest IS DISTINCT FROM own.digest)
+				THEN true
+			WHEN bool_or(other.node_name = target) THEN false
+			ELSE NOT quorum._has_no_other_rows(target,
+				(SELECT min(table_id) FROM named WHERE table_name = own.table_name), own.table_name,
+				own.digest) END)
+		AND NOT EXISTS (SELECT FROM quorum._schema_difference JOIN quorum._members() USING (node_id)
+			WHERE of_table IS NULL AND node_name = name AND quorum._is_mendable(object, problem))
 $$;
 
 -- The first candidate that is confirmed in the table's database, or for a rebuild in all. NULL if there is none.

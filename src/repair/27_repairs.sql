@@ -165,12 +165,14 @@ BEGIN
 		RETURN obstacle;
 	END IF;
 
-	IF cardinality(sources.sound) > 1 THEN
+	-- A member that cannot catch up may be the one that the majority lacks, and without a majority
+	-- nothing can be compared. A catch-up would have given it the rows of a lone source, too.
+	IF cardinality(sources.sound) > 1 OR 'sync failed' <> ALL (quorum._causes(0)) THEN
 		source := quorum._ask_member(source, format('SELECT quorum._confirmed_source(%L, %L, %L, %L)', sources.sound, me.node_name, table_id, database));
 	END IF;
 	IF source IS NULL THEN
-		RETURN format('no two other members agree on the rows of %s independently',
-			coalesce(table_name, 'all tables'));
+		RETURN format('no two other members agree on %s independently',
+			coalesce('the rows of ' || table_name, 'the schema and all rows'));
 	END IF;
 	ASSERT source <> me.node_name AND source = ANY (sources.sound), 'the source is another, sound member';
 	ASSERT cardinality(sources.sound) > 1 OR NOT is_of_rows, 'one member''s word overwrites no rows';
@@ -264,7 +266,9 @@ BEGIN
 		-- that.
 		IF r.is_loading AND 'sync failed' = ANY (quorum._causes(0)) THEN
 			RAISE object_not_in_prerequisite_state USING MESSAGE = 'this member could not load the copy that it has saved',
-				DETAIL = (SELECT detail FROM quorum._status()), HINT = 'It keeps trying in the background. Remove the cause.';
+				DETAIL = (SELECT detail FROM quorum._status()),
+				HINT = 'Remove the cause. It keeps trying in the background, unless quorum.status says '
+					'that it has stopped.';
 		END IF;
 		PERFORM pg_sleep(0.1);
 	END LOOP;
@@ -303,7 +307,8 @@ SELECT 'repair' AS check_name, m.node_name,
 		ELSE format('was %s%s at %s: %s', done,
 			CASE WHEN r.method <> 'reindex' THEN format(' from "%s"', r.source) END, date_trunc('second', r.ended), concat_ws('; ', shown.cause, shown.detail)) END AS detail,
 	CASE WHEN r.failure IS NOT NULL THEN
-			'It has no usable tables until then, and keeps trying. Remove the cause on that member, for example by enlarging a full volume; its server log has more. '
+			'It has no usable tables until then, and keeps trying unless the check "copy" says otherwise. '
+			'Remove the cause on that member, for example by enlarging a full volume; its server log has more. '
 			'Otherwise give it a new data directory, and call quorum.join_cluster() with replace => true.'
 		WHEN r.outcome = 'running' THEN 'It goes on by itself, also after a restart; see quorum.join_progress and quorum.status there.'
 		WHEN obstacle IS NULL THEN 'Remove the cause. If the member does not try again, call quorum.resync_table() or quorum.rebuild() there; see quorum.repairs.'

@@ -107,6 +107,7 @@ sub stop_at_statement
 	my ($c, $origin, $node, $name) = @_;
 
 	$c->settle;
+	$c->copies_confirmed;
 	$c->only_on($node, "CREATE FUNCTION $name() RETURNS int RETURN 1");
 	$node->stop;
 	$c->wait_for_leader;

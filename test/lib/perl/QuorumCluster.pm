@@ -840,12 +840,14 @@ sub poll_no_quorum
 }
 
 # Waits until the members have confirmed what they have copied in this database, and returns whether
-# they have. Tables with a mark do not count. Nothing is awaited while a member cannot take part.
+# they have. Tables with a mark do not count, nor does a schema that differs somewhere. Nothing is
+# awaited while a member cannot take part.
 sub copies_confirmed
 {
 	my ($self) = @_;
 	my $state = q(SELECT CASE WHEN NOT EXISTS (SELECT FROM quorum._unconfirmed
-			WHERE table_id NOT IN (SELECT table_id FROM quorum.difference)) THEN 'confirmed'
+			WHERE table_id NOT IN (SELECT table_id FROM quorum.difference
+				UNION SELECT -1 FROM quorum._schema_difference WHERE quorum._is_mendable(object, problem))) THEN 'confirmed'
 		WHEN (SELECT has_quorum FROM quorum.status) AND NOT EXISTS (SELECT FROM quorum.members
 			WHERE kind <> 'witness' AND (NOT reachable OR stopped_index IS NOT NULL)) THEN 'due' END);
 	my @states;

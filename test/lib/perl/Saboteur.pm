@@ -125,6 +125,8 @@ sub runs_alone
 	my ($self, $node, $statement) = @_;
 	my $state;
 
+	# A schema that differs already is not confirmed. Home has to be, too, because of the roles.
+	$_->copies_confirmed for @{ $self->{deeds} } ? () : ($self->{cluster}, $self->{cluster}->home);
 	QuorumCluster::poll(sub { ($state) = $self->{cluster}->try_sql($node, "SET quorum.replicate_ddl = off; $statement"); $state ne '40001' });
 	return $state eq '' && $self->note_deed($node, $statement);
 }
