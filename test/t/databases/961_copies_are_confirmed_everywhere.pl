@@ -63,7 +63,8 @@ lose_page($n2, 't', 3);
 $n3->safe_psql('postgres', q(SELECT quorum.rebuild('n2')));
 tie_is_found_and_decided('a member that is rebuilt from one with a zeroed page');
 
-lose_page($n2, 't', 3);
+# The repair need not have filled the first page again.
+lose_page($n2, 't', 4);
 $n3->stop('immediate');
 $n1->safe_psql('postgres', q(SELECT quorum.remove_member('n3')));
 $c->clone_node($n3, $n2);
