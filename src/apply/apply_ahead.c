@@ -276,7 +276,7 @@ ahead_attempt(const AheadRequest *request)
 	subxact_begin(&subxact);
 	PG_TRY();
 	{
-		ddltrial_watch_locks(!request->insists && request->lock_wait_ms > 0);
+		ddltrial_watch_locks(request->insists ? 0 : request->lock_wait_ms);
 		WAIT_POINT("trying");
 		deadlock_lock_contested();
 		apply_undecided(request->xact_id, request->write_set.data, request->write_set.len, false);
@@ -292,7 +292,7 @@ ahead_attempt(const AheadRequest *request)
 		ddl_depth = 0;
 	}
 	PG_END_TRY();
-	ddltrial_judge_locks(apply_is_at_statement ? edata : NULL);
+	ddltrial_judge_locks(edata, apply_is_at_statement);
 	return edata;
 }
 

@@ -76,7 +76,7 @@ extern void conflict_maintenance_insists(void);
 /*
  * In a trial: until this transaction ends, sessions that keep it waiting are canceled after a
  * moment, and rivals after this grace. After conflict_note_deadlock(), so are those that wait for a
- * table of ours on which they have a lock already. With a grace of 0, nobody gets any time.
+ * table of ours on which they have a lock already. A grace of 0 gives no session any time.
  */
 extern void conflict_insist(int64 rivals_grace_us);
 extern void conflict_note_deadlock(void);

@@ -220,7 +220,7 @@ ddltrial_define_only(Node *stmt, const char *query)
 
 static TimeoutId sampler = MAX_TIMEOUTS;
 static LOCKTAG awaited;
-static bool limits_total;
+static volatile sig_atomic_t wait_left_ms;	/* negative once the trial is canceled */
 
 /*
  * In a timer's handler, since the error of a lock timeout does not name the lock.
@@ -234,10 +234,8 @@ sample_awaited_lock(void)
 	if (lock == NULL)
 		return;
 	awaited = lock->tag;
-
-	/* PostgreSQL reads this at the start of each wait, so the next lock gets what is left. */
-	if (limits_total)
-		LockTimeout = Max(LockTimeout - LOCK_SAMPLE_MS, 1);
+	if (wait_left_ms >= 0 && (wait_left_ms -= LOCK_SAMPLE_MS) < 0)
+		InterruptPending = QueryCancelPending = true;
 }
 
 static void
@@ -269,9 +267,9 @@ object_if_held_by_prepared(void)
 }
 
 void
-ddltrial_watch_locks(bool in_total)
+ddltrial_watch_locks(int total_ms)
 {
-	limits_total = in_total;
+	wait_left_ms = total_ms > 0 ? total_ms : INT_MAX;
 	if (sampler == MAX_TIMEOUTS)
 		sampler = RegisterTimeout(USER_TIMEOUT, sample_awaited_lock);
 	memset(&awaited, 0, sizeof(awaited));
@@ -279,10 +277,16 @@ ddltrial_watch_locks(bool in_total)
 }
 
 void
-ddltrial_judge_locks(const ErrorData *failure)
+ddltrial_judge_locks(ErrorData *failure, bool is_at_statement)
 {
 	disable_timeout(sampler, false);
-	if (failure == NULL || failure->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
+
+	/* Our own cancel stands for a lock timeout, and must not strike after the trial. */
+	if (wait_left_ms < 0)
+		QueryCancelPending = false;
+	if (wait_left_ms < 0 && failure != NULL && failure->sqlerrcode == ERRCODE_QUERY_CANCELED)
+		failure->sqlerrcode = ERRCODE_LOCK_NOT_AVAILABLE;
+	if (failure == NULL || !is_at_statement || failure->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
 		return;
 	PushActiveSnapshot(GetTransactionSnapshot());
 	object_if_held_by_prepared();

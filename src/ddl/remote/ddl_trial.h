@@ -48,11 +48,11 @@ extern bool ddltrial_define_only(Node *stmt, const char *query);
 
 /*
  * Bracket a trial, whose error the second function gets, or NULL. That one raises an objection if
- * the trial has waited in vain for a lock that the apply worker could not get either. With
- * in_total, lock_timeout limits the sum of all waits.
+ * the trial has waited in vain for a lock that the apply worker could not get either. Unless it
+ * is 0, total_ms limits the sum of all waits for locks.
  */
-extern void ddltrial_watch_locks(bool in_total);
-extern void ddltrial_judge_locks(const ErrorData *failure);
+extern void ddltrial_watch_locks(int total_ms);
+extern void ddltrial_judge_locks(ErrorData *failure, bool is_at_statement);
 
 /* ---------- trial_request.c ---------- */
 
