@@ -31,6 +31,7 @@
 #include "node/raft_worker/credentials.h"
 #include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
+#include "node/readindex.h"
 
 #define LISTEN_RETRY_US		INT64CONST(1000000)
 
@@ -39,7 +40,7 @@
 
 /* ---------- settings ---------- */
 
-void
+static void
 core_config(const Worker *w, RaftConfig *config)
 {
 	raft_config_default(config);
@@ -51,6 +52,20 @@ core_config(const Worker *w, RaftConfig *config)
 	config->early_commit = true;
 	config->id = w->id;
 	memcpy(config->instance, w->instance, sizeof(config->instance));
+}
+
+/* Has the core ask for leases for as long as the one writer's strong reads want them. */
+void
+worker_review_lease(Worker *w)
+{
+	const bool	is_wanted = w->now_us < (int64) pg_atomic_read_u64(&node_reads->lease_wanted_us);
+	RaftConfig	config;
+
+	if (is_wanted == w->leases_for_writer)
+		return;
+	w->leases_for_writer = is_wanted;
+	core_config(w, &config);
+	raft_set_config(w->raft, &config);
 }
 
 /* The configuration files were read again. */

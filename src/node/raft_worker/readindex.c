@@ -146,15 +146,7 @@ read_run(Worker *w)
 {
 	uint64		last_ticket;
 	bool		wanted;
-	bool		leased = w->leases_for_writer;
-	RaftConfig	config;
 
-	w->leases_for_writer = w->now_us < (int64) pg_atomic_read_u64(&node_reads->lease_wanted_us);
-	if (w->leases_for_writer != leased)
-	{
-		core_config(w, &config);
-		raft_set_config(w->raft, &config);
-	}
 	if (reads.id != 0 && w->now_us - reads.begun_us > patience_us())
 		retry_batch(w);
 	reads.refresh_us = refresh_due(w);

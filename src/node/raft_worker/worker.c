@@ -290,6 +290,7 @@ worker_iterate(Worker *w)
 		admin_run(w);
 		xact_status_run(w);
 		floors_run(w);
+		worker_review_lease(w);
 		(void) read_run(w);
 		ready_process(w);
 

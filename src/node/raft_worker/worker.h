@@ -718,7 +718,7 @@ extern void worker_open(Worker *w);
 extern void worker_set_identity(Worker *w);
 extern void worker_listen(Worker *w);
 extern void worker_configure(Worker *w);
-extern void core_config(const Worker *w, RaftConfig *config);
+extern void worker_review_lease(Worker *w);
 extern RlogStatus worker_save_conf(Worker *w);
 
 /* readmission.c */
