@@ -43,7 +43,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN quorum._ask_member(member, CASE of_table
 		WHEN 0 THEN format($q$SELECT d ^@ '0 ' OR split_part(d, ' ', 2) = %L
-			FROM quorum._large_object_digest() d$q$, digest)
+			FROM quorum._large_object_digest(with_own => false) d$q$, digest)
 		ELSE format($q$SELECT coalesce(d = %L OR d ~ '^0\M', true)
 			FROM CAST(quorum.table_digest(%s) AS text) d$q$, digest, CASE of_table
 				WHEN 2147483647 THEN format('to_regclass(%L)', table_name)

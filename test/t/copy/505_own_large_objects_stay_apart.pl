@@ -26,6 +26,9 @@ for my $node ($two, $late)
 	$c->join_node($node);
 }
 
+# A mark would keep the sound members from serving the catch-ups below.
+is($one->safe_psql($db, q(SELECT count(*) FILTER (WHERE same) FROM quorum.verify('pg_largeobject'))), 3, "a server's own objects are no difference");
+
 for my $change (q(SELECT lo_put(1, 0, 'new')), 'SELECT lo_truncate(lo_open(1, 131072), 1)', 'GRANT ALL ON LARGE OBJECT 1 TO PUBLIC', 'SELECT lo_unlink(1)')
 {
 	like(($late->psql($db, $change))[2], qr/WARNING: .* on this server only/, "$change warns");
