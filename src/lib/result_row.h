@@ -35,6 +35,8 @@ result_tuple(FunctionCallInfo fcinfo, TupleDesc desc, const SqlArg *columns, int
 	Datum		values[FUNC_MAX_ARGS];
 	bool		nulls[FUNC_MAX_ARGS];
 
+	/* A test stops at such a mistake. Without assertions it must not cost more than an error. */
+	Assert(desc->natts == count);
 	if (desc->natts != count || count > lengthof(values))
 		elog(ERROR, "unexpected result type of %s()", get_func_name(fcinfo->flinfo->fn_oid));
 	for (int i = 0; i < count; i++)

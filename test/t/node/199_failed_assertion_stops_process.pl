@@ -20,7 +20,7 @@ $node->safe_psql($QuorumCluster::DB, q(
 my (undef, $out, $err) = $c->try_sql($node, 'SELECT node_id FROM too_few_columns()');
 
 like($err, qr/server closed the connection unexpectedly/, 'a failed assertion ends the session');
-ok($c->log_matches($node, qr/^TRAP: .*tupdesc->natts.*clock_sql\.c/m), 'the log says which');
+ok($c->log_matches($node, qr/^TRAP: .*desc->natts.*result_row\.h/m), 'the log says which');
 ok($c->log_matches($node, qr/was terminated by signal 6/), 'the process has aborted');
 
 # run.sh fails every run in whose logs it finds such a report.
