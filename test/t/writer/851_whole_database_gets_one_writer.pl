@@ -60,7 +60,11 @@ sub in_new_cluster
 {
 	my ($sql) = @_;
 
-	$n2->safe_psql($db, 'SELECT quorum.leave_cluster()');
+	my $state;
+
+	# After a restart, the writer worker's first entry can win against the call.
+	QuorumCluster::poll(sub { ($state) = $c->try_sql($n2, 'SELECT quorum.leave_cluster()'); $state ne '40001' });
+	die "leave_cluster() has failed with $state" if $state;
 	return messages($n2, "BEGIN; SELECT quorum.create_cluster(); $sql; COMMIT");
 }
 
