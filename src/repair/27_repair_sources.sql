@@ -35,20 +35,19 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	FROM quorum._status() s
 $$;
 
--- Is it certain that a member which has stopped applying, and so takes part in no comparison, has
--- no rows of that table but those with that digest? It has none if its table is empty or missing.
-CREATE FUNCTION quorum._has_no_other_rows(member text, of_table integer, table_name text,
-	digest text) RETURNS boolean
+-- Is it certain that a member which has stopped applying, and so takes part in no comparison, has at
+-- most that many rows in that table? Its rows differ anyway by the entries that it lacks, but a source
+-- with fewer rows may have lost some. A table that is missing has none.
+CREATE FUNCTION quorum._has_no_more_rows(member text, of_table integer, table_name text,
+	row_count bigint) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	RETURN quorum._ask_member(member, CASE of_table
-		WHEN 0 THEN format($q$SELECT d ^@ '0 ' OR split_part(d, ' ', 2) = %L
-			FROM quorum._large_object_digest(with_own => false) d$q$, digest)
-		ELSE format($q$SELECT coalesce(d = %L OR d ~ '^0\M', true)
-			FROM CAST(quorum.table_digest(%s) AS text) d$q$, digest, CASE of_table
-				WHEN 2147483647 THEN format('to_regclass(%L)', table_name)
-				ELSE format('(SELECT relid FROM quorum.replicated_table WHERE table_id = %s)', of_table)
-			END) END)::boolean;
+	RETURN quorum._ask_member(member, format(
+		$q$SELECT coalesce(substring(%s FROM '^[0-9]+')::bigint, 0)$q$, CASE of_table
+			WHEN 0 THEN 'quorum._large_object_digest(with_own => false)'
+			WHEN 2147483647 THEN format('quorum.table_digest(to_regclass(%L))', table_name)
+			ELSE format('quorum.table_digest((SELECT relid FROM quorum.replicated_table WHERE table_id = %s))',
+				of_table) END))::bigint <= coalesce(row_count, 0);
 EXCEPTION WHEN OTHERS THEN
 	RETURN false;
 END
@@ -89,14 +88,14 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET temp_file_limit = -1 AS $
 		FROM quorum._sources(ARRAY(SELECT DISTINCT table_id FROM named
 			WHERE (SELECT count(*) FROM compared) > 0)) JOIN named USING (table_id) GROUP BY 1, 2
 	), answer AS MATERIALIZED (
-		SELECT table_name, node_name, digest, sources || node_name AS kin
+		SELECT table_name, node_name, digest, row_count, sources || node_name AS kin
 		FROM compared LEFT JOIN copied USING (table_name, node_name)
 	)
 	SELECT array_agg(name ORDER BY place) FROM unnest(candidates) WITH ORDINALITY c(name, place)
 	WHERE NOT EXISTS (
 		SELECT FROM answer own LEFT JOIN answer other
 			ON other.table_name = own.table_name AND other.node_name <> name
-		WHERE own.node_name = name GROUP BY own.table_name, own.digest
+		WHERE own.node_name = name GROUP BY own.table_name, own.digest, own.row_count
 		HAVING CASE
 			WHEN bool_or(other.digest = own.digest AND NOT quorum._are_kin(own.kin, other.kin)
 				AND (of_table IS NULL OR other.node_name <> target)) THEN false
@@ -104,9 +103,9 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET temp_file_limit = -1 AS $
 				OR bool_or(other.node_name IS NOT NULL AND other.digest IS DISTINCT FROM own.digest)
 				THEN true
 			WHEN bool_or(other.node_name = target) THEN false
-			ELSE NOT quorum._has_no_other_rows(target,
+			ELSE NOT quorum._has_no_more_rows(target,
 				(SELECT min(table_id) FROM named WHERE table_name = own.table_name), own.table_name,
-				own.digest) END)
+				own.row_count) END)
 		AND NOT EXISTS (SELECT FROM quorum._schema_difference JOIN quorum._members() USING (node_id)
 			WHERE of_table IS NULL AND node_name = name AND quorum._is_mendable(object, problem))
 $$;

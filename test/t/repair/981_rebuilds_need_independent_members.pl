@@ -112,6 +112,8 @@ is(sql($n1, 'SELECT count(*) FROM t') . ' ' . last_repair($c, $n1), "10 $seen", 
 $c->restart($n3);
 $c->wait_until('the third member has decided', sub {
 	$c->ask($n1, q(SELECT string_agg(node_name, ' ') FROM quorum.verify('t') WHERE same)) eq 'n1 n3' });
-$c->comes_to_be($n1, 'SELECT count(*) FROM t, report', 10, 'it heals when the third member is back');
+
+# After an attempt in vain, a member rests ten times as long, for at most ten minutes (src/repair/heal.c).
+$c->comes_to_be($n1, 'SELECT count(*) FROM t, report', 10, 'it heals when the third member is back', 600);
 
 done_testing();
