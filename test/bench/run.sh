@@ -92,6 +92,6 @@ scripts='serial failover patroni distance schema migrations citus prepared shape
 	fi
 } | tee results | grep --line-buffered -v '^<!--'
 if [[ ${BENCH:-} == @(manual|full) ]]; then
-	perl "$repo/test/bench/write_pages.pl" "$repo"/{doc/operating/{performance,sizing},doc/internals/profiles,README}.md <results
+	perl "$repo/test/bench/write_pages.pl" "$repo"/{doc/operating/{performance,sizing},doc/internals/profiles,test/bench/README,README}.md <results
 fi
 [ ! -e failed ] || die "failed parts: $(xargs <failed)"
