@@ -46,7 +46,7 @@ UNION ALL
 SELECT 'writer', node_name, 'warning',
 	CASE fitness WHEN 'unfit' THEN 'it cannot become the writer' ELSE 'it is a last choice as writer, since ' || obstacle END,
 	CASE fitness WHEN 'unfit' THEN 'The reason is that ' || obstacle || '. ' ELSE '' END || advice
-FROM other WHERE reachable AND is_voter AND NOT serves
+FROM other WHERE reachable AND is_voter AND NOT serves AND fitness <> 'drained'
 UNION ALL
 SELECT name, node_name, 'warning', obstacle, advice
 FROM member, quorum._obstacle_check(node_id) name WHERE name IS NOT NULL
@@ -59,7 +59,7 @@ FROM outlook, LATERAL (
 	UNION ALL
 	SELECT 1, 'warning', 'no member could take over: ' || coalesce(obstacles, 'there is no other data member'),
 		coalesce(advice, 'Let another data member join.')
-	WHERE serves IS NOT TRUE
+	WHERE (serves OR fitness = 'drained') IS NOT TRUE
 	UNION ALL
 	SELECT 2, 'warning', format('no member could take over: without the writer, %s of %s voting members are no majority', working - 1, voters),
 		'A failover needs three voting members that are running, have their tables, and have room on their volumes. One of them may be a witness.'
@@ -67,7 +67,7 @@ FROM outlook, LATERAL (
 	UNION ALL
 	-- Flow control lets a backlog of a second stand, so only a larger one is news.
 	SELECT 3, 'warning', format('%s would take over, but %s', node_name, obstacle), advice
-	WHERE fitness IN ('stalled', 'flawed') OR lag_seconds > 2
+	WHERE fitness IN ('drained', 'stalled', 'flawed') OR lag_seconds > 2
 	UNION ALL
 	SELECT 4, 'ok', node_name || ' would take over', NULL
 	ORDER BY 1 LIMIT 1) verdict(precedence, state, detail, hint);

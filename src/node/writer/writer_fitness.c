@@ -82,6 +82,7 @@ static const struct
 	"Its server log says why. Clients may be unable to use that database there."},
 	[OBSTACLE_FILES] = {WRITER_DAMAGED, "it has damaged files",
 	"See the check \"files\" in quorum.health."},
+	[OBSTACLE_DRAINED] = {WRITER_DRAINED, "it is drained", "End it by quorum.drain(name, false)."},
 };
 
 /* The writer worker writes this, under the mutex. After a crash it reads the marks again. */
@@ -90,6 +91,7 @@ typedef struct WriterMarks
 	slock_t		mutex;
 	uint32		rows_differ[NODE_MAX_MEMBERS];	/* members' ids, then zeros */
 	uint32		schema_differs[NODE_MAX_MEMBERS];
+	uint32		drained[NODE_MAX_MEMBERS];	/* by the apply worker, without the mutex */
 } WriterMarks;
 
 static WriterMarks *marks = NULL;
@@ -137,6 +139,21 @@ writer_publish_marks(const List *rows_differ, const List *schema_differs)
 	store_ids(marks->rows_differ, rows_differ);
 	store_ids(marks->schema_differs, schema_differs);
 	SpinLockRelease(&marks->mutex);
+}
+
+void
+writer_publish_drained(const List *ids)
+{
+	store_ids(marks->drained, ids);
+}
+
+bool
+member_is_drained(uint32 id)
+{
+	for (int i = 0; i < NODE_MAX_MEMBERS && id != 0; i++)
+		if (marks->drained[i] == id)
+			return true;
+	return false;
 }
 
 static bool
@@ -216,6 +233,8 @@ judge(const NodeMemberStatus *member, bool is_silent)
 		add_obstacle(&candidate, OBSTACLE_ROWS_DIFFER);
 	if (is_marked(marks->schema_differs, member->id))
 		add_obstacle(&candidate, OBSTACLE_SCHEMA);
+	if (member_is_drained(member->id))
+		add_obstacle(&candidate, OBSTACLE_DRAINED);
 	if (member->report.certificate_trouble[0] != '\0')
 		add_obstacle(&candidate, OBSTACLE_CERTIFICATE);
 	if (writer_member_has_backlog(member))
@@ -293,7 +312,7 @@ writer_fitness_name(WriterFitness fitness)
 	static const char *const names[] = {
 		[WRITER_UNFIT] = "unfit", [WRITER_NOT_READY] = "not ready", [WRITER_FAILING] = "failing",
 		[WRITER_DAMAGED] = "damaged", [WRITER_STALLED] = "stalled", [WRITER_FLAWED] = "flawed",
-		[WRITER_LATE] = "late", [WRITER_FIT] = "fit"
+		[WRITER_LATE] = "late", [WRITER_FIT] = "fit", [WRITER_DRAINED] = "drained"
 	};
 
 	return names[fitness];

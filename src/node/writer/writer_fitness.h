@@ -29,6 +29,7 @@ typedef enum WriterFitness
 	WRITER_NOT_READY,			/* No client could write for minutes. */
 	WRITER_FAILING,				/* Some or all clients could not write. */
 	WRITER_DAMAGED,				/* Its writes would overwrite good rows. */
+	WRITER_DRAINED,				/* It would serve, against the administrator's wish. */
 	WRITER_STALLED,				/* Its commits would wait for standbys that it lacks. */
 	WRITER_FLAWED,				/* It would serve, but perhaps not for each table. */
 	WRITER_LATE,				/* It would serve after its backlog. */
@@ -67,7 +68,8 @@ typedef enum WriterObstacle
 	OBSTACLE_INDEX,
 	OBSTACLE_STANDBYS,
 	OBSTACLE_DATABASE,
-	OBSTACLE_FILES
+	OBSTACLE_FILES,
+	OBSTACLE_DRAINED
 } WriterObstacle;
 
 /* The judgment of one member. Its pointers lead into the NodeStatus that was judged. */
@@ -89,6 +91,10 @@ extern void writer_report_obstacle(NodeReport *report, WriterObstacle obstacle, 
 
 /* The writer worker publishes the ids of the members whose rows, and whose schemas, are known to differ. */
 extern void writer_publish_marks(const List *rows_differ, const List *schema_differs);
+
+/* The apply worker publishes the drained members. Any thread may ask, since that takes no lock. */
+extern void writer_publish_drained(const List *ids);
+extern bool member_is_drained(uint32 id);
 
 /* ---------- the judgment ---------- */
 
