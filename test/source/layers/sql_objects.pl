@@ -81,7 +81,7 @@ foreach my $file (grep { is_kernel($_) } @sql_files)
 
 foreach my $file (grep { is_kernel($_) } @c_files)
 {
-	my $text = without_comments($file);
+	my $text = without_comments($file) =~ s/^#define \w+_FILE\b.*//mgr;    # the name of a file
 
 	foreach my $array (split /\|/, $may_list_names{$file} // '')
 	{
