@@ -25,6 +25,7 @@
 #include "rows/writeset_put.h"
 
 const LogCommandInfo appoint_writer_command = {"_appoint_writer",.stands_alone = true,.for_witness = true};
+const LogCommandInfo note_admission_command = {"_note_admission",.for_witness = true};
 
 bool
 appointment_catch_up(int64 patience_us)
@@ -60,11 +61,17 @@ appointment_propose(const Appointment *replaced, uint32 node, int64 nonce)
 	StringInfoData payload;
 	NodePart	part;
 	NodeAnswer	answer;
+	const char *for_history = "";	/* a further argument (features/history) */
 
+	if (published_cluster_version() >= PGQ_V1_4)
+		for_history = internal_sql_value("SELECT ', ' || quorum._describe_appointment($1, $2, $3)",
+										 SQL_INT8(replaced->node), SQL_INT8(node),
+										 SQL_BOOL(MyProcPort != NULL));
 	initStringInfo(&payload);
 	put_fence(&payload, node);
 	ws_put_statement(&payload, "", SAFE_SEARCH_PATH,
-					 log_command_call(&appoint_writer_command, UINT64_FORMAT ", %u, " INT64_FORMAT, replaced->since, node, nonce));
+					 log_command_call(&appoint_writer_command, UINT64_FORMAT ", %u, " INT64_FORMAT "%s",
+									  replaced->since, node, nonce, for_history));
 	part.data = payload.data;
 	part.len = payload.len;
 	(void) propose(node_next_xact_id(), &part, 1, 0, &answer);

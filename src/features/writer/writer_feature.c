@@ -82,7 +82,8 @@ transaction_end(bool is_commit)
 }
 
 static const LogCommandInfo *const log_commands[] = {
-	&appoint_writer_command, &raise_xid_ceiling_command, &forget_xid_ceiling_command, NULL
+	&appoint_writer_command, &raise_xid_ceiling_command, &forget_xid_ceiling_command,
+	&note_admission_command, NULL
 };
 
 static const Chore chores[] = {

@@ -21,6 +21,7 @@
 /* ---------- appointment.c ---------- */
 
 extern const LogCommandInfo appoint_writer_command;
+extern const LogCommandInfo note_admission_command;
 
 /* Applies all that the cluster has committed. False: not within that time. */
 extern bool appointment_catch_up(int64 patience_us);

@@ -20,6 +20,7 @@
 #include "lib/wait_point.h"
 #include "node/version.h"
 #include "rows/capture.h"
+#include "rows/internal_entry.h"
 
 #define ROUND_MS		100
 #define HURRY_MS		10		/* while writes wait for us */
@@ -175,6 +176,10 @@ admit_when_alone(Candidacy *c, const Appointment *appointment)
 	writer_admit(appointment->since);
 	if (writer_is_here())
 		ereport(LOG, (errmsg("pg_quorum: this member is now the writer")));
+	if (writer_is_here() && cluster_version_at_least(PGQ_V1_4))
+		logentry_send_certified(log_command_call(&note_admission_command, UINT64_FORMAT ", "
+												 INT64_FORMAT, c->since, GetCurrentTimestamp()),
+								0, 0);
 }
 
 static void
