@@ -27,6 +27,8 @@ extern const Feature standby_feature;
 extern const Feature register_feature;
 extern const Feature maintenance_feature;
 extern const Feature saga_feature;
+extern const Feature history_feature;
+extern const Feature settings_feature;
 extern const Feature monitor_feature;
 extern const Feature old_names_feature;
 
@@ -46,6 +48,8 @@ const Feature *const features[] = {
 	&register_feature,
 	&maintenance_feature,
 	&saga_feature,
+	&history_feature,
+	&settings_feature,
 	&monitor_feature,
 	&old_names_feature,			/* in src/upgrade; needs the settings of the others */
 	NULL

@@ -64,10 +64,33 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 		setting)
 $$;
 
--- All settings, except those that rightly differ between members. We list the exceptions, so that a
--- setting which we do not know is compared, be it of a new major version, of an extension or of the
--- application. Many are excepted by their category, whose name would be translated if lc_messages
--- were not set.
+-- We list the settings that rightly differ between members, so that one which we do not know is
+-- compared, be it of a new major version, of an extension or of the application. Many go by their
+-- category, whose name would be translated if the caller did not set lc_messages.
+CREATE FUNCTION quorum._rightly_differs(key text, category text, short_desc text) RETURNS boolean
+LANGUAGE sql IMMUTABLE RETURN key NOT IN ('search_path', 'ssl') AND (
+	-- What concerns the server's own logs, archive, standbys and certificates
+	coalesce(category, '') ~ ('^(File Locations|Reporting and Logging|Process Title'
+		'|Preset Options|Developer Options|Statistics / Monitoring'
+		'|Write-Ahead Log / (Archiv|Recovery|Summariz)|Replication / (Primary|Standby)'
+		'|Connections and Authentication / SSL)')
+	-- Paths and addresses
+	OR key ~ ('[._]((key)?file|dir|directory|path|conninfo'
+		'|host|hostname|port|address(es)?)$')
+	OR key ~ '^(port$|unix_socket_|bonjour)'
+	-- What depends on the operating system
+	OR key ~ '^huge_page|shared_memory_type$|^wal_sync_method$|^io_method$'
+	-- The state of a transaction
+	OR key ~ '^transaction_(isolation|read_only|deferrable)$'
+	-- A member's identity, its volume, and its distance from the others
+	OR key ~ ('^quorum[.](debug_.*|node_name|peers|cluster_id|member_kind|writers|version'
+		'|copy_workers|reserved_space|max_log_size|election_timeout|heartbeat_interval)$')
+	OR key ^@ 'quorum.' AND coalesce(short_desc, '') ^@ 'Old ');
+
+CREATE FUNCTION quorum._is_secret_setting(key text) RETURNS boolean LANGUAGE sql IMMUTABLE
+RETURN key ~ '[.]' AND key !~ '^quorum[.]' AND key ~ 'passw|secret|token|key';
+
+-- All other settings.
 --
 -- The flags are those of describe_settings(): d, the default; c, a default that the server has
 -- computed; p, a change waits for a restart; s, only superusers may see the value.
@@ -81,7 +104,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET lc_messages = 'C' AS $$
 	), compared AS (
 		SELECT key, coalesce(s.name, key) AS name, flags,
 			key ~ '[.]' AND key !~ '^quorum[.]' AS is_foreign,
-			key ~ '[.]' AND key !~ '^quorum[.]' AND key ~ 'passw|secret|token|key' AS is_secret,
+			quorum._is_secret_setting(key) AS is_secret,
 			CASE WHEN s.unit IS NULL THEN regexp_replace(value, '\s*,\s*', ', ', 'g')
 				ELSE quorum._with_unit(value, s.unit) END AS value,
 			flags ~ 'c' OR flags ~ 'd' AND value = coalesce(boot_val, '') AS is_default,
@@ -90,24 +113,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET lc_messages = 'C' AS $$
 			flags ~ 'p' AND (key IN (SELECT key FROM pending)
 				OR flags !~ '[cd]' AND value <> coalesce(boot_val, '')) AS is_pending
 		FROM server LEFT JOIN pg_settings s ON lower(s.name) = key
-		WHERE key IN ('search_path', 'ssl') OR NOT (
-			-- What concerns the server's own logs, archive, standbys and certificates
-			coalesce(category, '') ~ ('^(File Locations|Reporting and Logging|Process Title'
-				'|Preset Options|Developer Options|Statistics / Monitoring'
-				'|Write-Ahead Log / (Archiv|Recovery|Summariz)|Replication / (Primary|Standby)'
-				'|Connections and Authentication / SSL)')
-			-- Paths and addresses
-			OR key ~ ('[._]((key)?file|dir|directory|path|conninfo'
-				'|host|hostname|port|address(es)?)$')
-			OR key ~ '^(port$|unix_socket_|bonjour)'
-			-- What depends on the operating system
-			OR key ~ '^huge_page|shared_memory_type$|^wal_sync_method$|^io_method$'
-			-- The state of a transaction
-			OR key ~ '^transaction_(isolation|read_only|deferrable)$'
-			-- A member's identity, its volume, and its distance from the others
-			OR key ~ ('^quorum[.](debug_.*|node_name|peers|cluster_id|member_kind|writers|version'
-				'|copy_workers|reserved_space|max_log_size|election_timeout|heartbeat_interval)$')
-			OR key ^@ 'quorum.' AND coalesce(short_desc, '') ^@ 'Old ')
+		WHERE NOT quorum._rightly_differs(key, category, short_desc)
 	)
 	SELECT 'settings', name,
 		CASE WHEN is_secret THEN quorum._secret_digest(value)
@@ -286,6 +292,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		coalesce(substring(value, '(?i)^\s*(?:any|first)?\s*(\d+)\s*[(]')::numeric, 1) needed,
 		(SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')) r(connected)
 	WHERE key = 'synchronous_standby_names' AND value <> '' AND connected < needed
+	UNION ALL
+	SELECT 'faults', name, value, false, true FROM quorum._untaken_settings(items)
 $$;
 
 -- The inventory as it is now; `former` is the last one. Settings and rules of authentication are
@@ -381,6 +389,10 @@ AS 'MODULE_PATHNAME', 'quorum_inventory_checksum' LANGUAGE C VOLATILE STRICT PAR
 CREATE FUNCTION quorum._fetch_inventory(node_name text) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_fetch_inventory' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
+-- The first value of a query on another member. Raises 08006 after any failure, or 3 s of silence.
+CREATE FUNCTION quorum._ask_briefly(node_name text, query text) RETURNS text
+AS 'MODULE_PATHNAME', 'quorum_fetch_inventory' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+
 -- Fills quorum._drift from the inventories.
 --
 -- An item that a member lacks is no difference. Its major version may not have the setting, and a
@@ -422,9 +434,7 @@ DECLARE
 	me record := (SELECT s FROM quorum._status() s);
 	former quorum._inventory := (SELECT i FROM quorum._inventory i
 		WHERE (cluster_id, node_id) = (me.cluster_id, me.node_id));
-	own quorum._inventory := (me.node_id, me.cluster_id, NULL,
-		current_setting('server_version_num')::integer / 10000,
-		quorum._take_inventory(former.items, has_reloaded), NULL, NULL);
+	own quorum._inventory;
 	news quorum._inventory[] := '{}';
 	member record;
 	has_forgotten boolean;
@@ -432,6 +442,12 @@ BEGIN
 	IF me.cluster_id IS NULL THEN
 		RETURN 0;
 	END IF;
+	-- Two other features look at the same things, and at the same moments.
+	IF quorum._version_at_least('1.4') THEN
+		PERFORM quorum._watch_members(), quorum._follow_settings(0);
+	END IF;
+	own := (me.node_id, me.cluster_id, NULL, current_setting('server_version_num')::integer / 10000,
+		quorum._take_inventory(former.items, has_reloaded), NULL, NULL)::quorum._inventory;
 	own.checksum := hashtextextended(own.items::text, own.major) | 1;	-- 0 would mean none
 	IF own.checksum IS DISTINCT FROM former.checksum THEN
 		news := news || own;
@@ -686,7 +702,7 @@ SELECT check_name, NULL AS node_name, 'warning' AS state,
 	END AS detail,
 	CASE WHEN name = '(unreadable)' THEN 'quorum.drift shows the error to a superuser.'
 		ELSE CASE check_name
-			WHEN 'settings' THEN 'Give it the same value on all members, and reload or restart them.'
+			WHEN 'settings' THEN 'Give it the same value on all members, by quorum.alter_system().'
 			WHEN 'authentication' THEN 'quorum.drift shows the rules to a superuser. '
 				'Give all members the same ones, and reload them.'
 			WHEN 'databases' THEN 'After a failover its rows are missing or out of date. '
@@ -730,12 +746,16 @@ WHERE check_name = 'tables' AND NOT EXISTS (TABLE quorum.replicated_database)
 GROUP BY m.node_name
 UNION ALL
 -- A fault is no difference: it counts on a single server too, and cannot be declared as intended.
-SELECT CASE name WHEN 'pg_hba.conf' THEN 'authentication' ELSE 'settings' END, m.node_name, 'warning',
+SELECT CASE WHEN name IN ('pg_hba.conf', 'rules') THEN 'authentication' ELSE 'settings' END,
+	m.node_name, 'warning',
 	CASE WHEN is_public THEN value ELSE 'its configuration files cannot be read' END,
 	CASE name
 		WHEN 'synchronous_standby_names' THEN 'Start its standbys, or remove the setting there and '
 			'reload it. Members are not standbys, and a commit waits for a majority of them anyway.'
 		WHEN 'pg_hba.conf' THEN 'See pg_hba_file_rules there. Correct the file, and reload it.'
+		WHEN 'restart' THEN 'Restart the members one at a time, the writer last.'
+		WHEN 'values' THEN 'Remove the cause there, or call quorum.alter_system() again.'
+		WHEN 'rules' THEN 'Remove the cause there, or call quorum.set_hba_rules() again.'
 		ELSE 'See pg_file_settings there. Correct the file, and reload it.' END
 FROM quorum._drift JOIN quorum._members() m USING (node_id) WHERE check_name = 'faults'
 UNION ALL

@@ -68,16 +68,15 @@ drift_fill_report(NodeReport *report)
 
 /* ---------- in the maintenance worker ---------- */
 
-/* A number that changes when a member comes or goes, or reports another inventory. */
+/* A number that changes with the list of members, and when one reports another inventory. */
 static uint64
 members_signature(void)
 {
 	NodeStatus *status = node_status();
-	uint64		signature = 0;
+	uint64		signature = status->conf_index;
 
 	for (int i = 0; i < status->nmembers; i++)
 	{
-		signature = hash_combine64(signature, status->members[i].id);
 		if (status->members[i].id != node_id())
 			signature = hash_combine64(signature, status->members[i].report.inventory_checksum);
 	}
@@ -128,7 +127,7 @@ const Chore drift_chores[] = {
 	{0}
 };
 
-/* _fetch_inventory(node_name) - that member's own row of quorum._inventory, or an error */
+/* _ask_briefly(node_name, query) - one value or an error; _fetch_inventory() has a fixed query */
 Datum
 quorum_fetch_inventory(PG_FUNCTION_ARGS)
 {
@@ -138,6 +137,7 @@ quorum_fetch_inventory(PG_FUNCTION_ARGS)
 	node_require(NEED_MEMBERSHIP);
 	answers = member_query_all_as(APPLICATION_NAME,
 								  list_make1(text_to_cstring(PG_GETARG_TEXT_PP(0))),
+								  PG_NARGS() > 1 ? text_to_cstring(PG_GETARG_TEXT_PP(1)) :
 								  "SELECT to_jsonb(i) FROM quorum._inventory i "
 								  "JOIN quorum._status() USING (cluster_id, node_id)",
 								  FETCH_TIMEOUT_MS, &nanswers);
@@ -146,7 +146,7 @@ quorum_fetch_inventory(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONNECTION_FAILURE),
 				 errmsg_internal("%s", answers[0].message)));
-	if (nanswers != 1 || answers[0].rows->n != 1)
+	if (nanswers != 1 || answers[0].rows->n != 1 || !member_value(answers[0].rows, 0, 0))
 		PG_RETURN_NULL();
 	PG_RETURN_TEXT_P(cstring_to_text(member_value(answers[0].rows, 0, 0)));
 }
@@ -200,7 +200,7 @@ drift_after_utility(Node *stmt, bool failed)
 		ereport(NOTICE,
 				(errmsg("ALTER SYSTEM is local to member \"%s\"", quorum_node_name),
 				 errdetail("The other members keep their own settings, also when they take over."),
-				 errhint("Run it on each member, or use ALTER DATABASE ... SET, which is replicated.")));
+				 errhint("quorum.alter_system() sets a value on all members.")));
 	else if (IsA(stmt, CreateTableSpaceStmt) && node_in_cluster())
 		ereport(NOTICE,
 				(errmsg("CREATE TABLESPACE is local to member \"%s\"", quorum_node_name),
