@@ -44,7 +44,7 @@ static const char *const functions_for_all[] = {
 	"wait_for", "xact_status",
 
 	/* The member. */
-	"cluster_version", "is_writer", "require_version", "require_writer",
+	"cluster_version", "is_writer", "require_version", "require_writer", "set_up_monitoring",
 
 	/* The tables of the database in which they are called. */
 	"add_database", "add_schema", "add_table", "cancel_maintenance_job", "capture*", "check_database", "dumped_state",

@@ -64,6 +64,7 @@ static const struct
 	/* They need the memory of a running member. */
 	{"async_status", ON_READ_ONLY},
 	{"feeds", ON_READ_ONLY},
+	{"history", ON_READ_ONLY | ON_WITNESS | ON_STANDBY},
 	{"leases", ON_READ_ONLY | ON_WITNESS},
 	{"lock_history", ON_READ_ONLY | ON_WITNESS},
 	{"locks", ON_READ_ONLY | ON_WITNESS},

@@ -186,7 +186,7 @@ SELECT set_eq($$ SELECT proname::text FROM pg_proc WHERE pronamespace = 'quorum'
 	ARRAY['cancel_maintenance_job', 'allow_drift', 'disallow_drift',
 		'_election_leader_for', '_dumped_state_for', '_grant_read_for', '_revoke_read_for',
 		'election_campaign', '_prepared_xacts', 'resolve_prepared_xacts', '_check_type_oids', 'rebuild',
-		'discard_kept_rows'],
+		'discard_kept_rows', 'drain', '__awaited_for'],
 	'functions that are SECURITY DEFINER: doc/internals/privileges.md says why');
 SELECT is_empty($$
 	SELECT c.oid::regclass FROM pg_class c, aclexplode(c.relacl) a

@@ -34,7 +34,7 @@ my %sides = (
 		current_xact_id.* currval dumped_state execute_ddl finish_restore hlc.* id_.* interval_pl_hlc.* is_writer lamport_.*
 		last_xact_id lastval max min next_id nextval pg_.* read_info remove_schema remove_table require_version
 		require_writer resync_large_objects resync_table setval table_digest transaction_hlc vclock_.* verify
-		wait_for xact_status discard_kept_rows kept_record
+		wait_for xact_status discard_kept_rows kept_record set_up_monitoring
 
 		add_table_progress clock_status difference differences dump index_job join_progress maintenance_jobs members
 		replicated_database replicated_schema replicated_table resync_state staged_rows stat_replay
@@ -50,6 +50,7 @@ my %sides = (
 		idempotency transaction_was_duplicate token_key xact_status_log
 		alter_member create_cluster force_new_cluster join_cluster join_token leave_cluster move_writer rebuild remove_member
 		set_databases set_writers skip_entry transfer_leadership
+		alter_system set_hba_rules settings drain history
 		allow_drift allowed_drift declare_local disallow_drift drift health metrics repairs undeclare_local)]);
 
 # EXPLAIN meets the check, and runs nothing. OFFSET 0 keeps the planner from dropping a strict call.
