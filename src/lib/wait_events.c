@@ -18,6 +18,7 @@ const char *const quorum_wait_names[QUORUM_WAITS] = {
 	[QUORUM_WAIT_LOCK] = "QuorumLock",
 	[QUORUM_WAIT_DDL_LOCK] = "QuorumDdlLock",
 	[QUORUM_WAIT_FLOW_CONTROL] = "QuorumFlowControl",
+	[QUORUM_WAIT_MEMBER] = "QuorumMember",
 };
 
 static uint32 numbers[QUORUM_WAITS];

@@ -616,7 +616,9 @@ tasks_wait(Task *tasks, int ntasks, const char *sql, int64 deadline_us)
 		if (tasks[i].step != TASK_DONE)
 			AddWaitEventToSet(set, task_socket_events(&tasks[i]), tasks[i].c->remote->socket, NULL, &tasks[i]);
 	}
-	n = WaitEventSetWait(set, Max(deadline_us - node_monotonic_us(), 0) / 1000 + 1, events, lengthof(events), PG_WAIT_EXTENSION);
+	n = WaitEventSetWait(set, Max(deadline_us - node_monotonic_us(), 0) / 1000 + 1, events,
+						 lengthof(events),
+						 node_wait_event(MyProcPort ? QUORUM_WAIT_MEMBER : QUORUM_WAIT_OTHER));
 	FreeWaitEventSet(set);
 	for (int i = 0; i < n; i++)
 		if (events[i].user_data != NULL)
