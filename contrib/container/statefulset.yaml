@@ -34,13 +34,16 @@ data:
     global
         presetenv QUORUM_WRITER_BIND :5000
         presetenv QUORUM_READER_BIND :5001
+        presetenv QUORUM_REPLICA_BIND :5002
         presetenv QUORUM_HTTP_PORT 8008
         presetenv QUORUM_WRITER_PATH /writer
         presetenv QUORUM_READER_PATH /readable
+        presetenv QUORUM_REPLICA_PATH /replica
         presetenv QUORUM_RELOAD_GRACE 30s
         hard-stop-after "$QUORUM_RELOAD_GRACE"
         set-var proc.quorum_writers int(127)
         set-var proc.quorum_readers int(127)
+        set-var proc.quorum_replicas int(127)
         max-spread-checks 1ms
         fd-hard-limit 50000
     .if defined(QUORUM_DNS)
@@ -107,8 +110,10 @@ data:
         option httpchk
         http-check connect default
         http-check send meth GET uri "$QUORUM_READER_PATH"
-        http-check expect status 200-399
+        http-check expect rstring .
         http-check set-var(proc.quorum_readers) srv_id,cpl,and(proc.quorum_readers)
+        http-check expect error-status L7OKC ! string "is drained"
+        http-check expect status 200-399
         default-server inter 1s
         server member1 "${QUORUM_MEMBER_1[*]}" id 1
         acl unchecked srv_is_up(member1),mul(1),and(proc.quorum_readers) -m bool
@@ -137,6 +142,46 @@ data:
         acl unchecked srv_is_up(member7),mul(64),and(proc.quorum_readers) -m bool
     .endif
         acl unchecked var(proc.quorum_readers) -m int 127
+        tcp-request inspect-delay 2s
+        tcp-request content reject if unchecked WAIT_END
+    listen replicas
+        bind "$QUORUM_REPLICA_BIND"
+        balance leastconn
+        option httpchk
+        http-check connect default
+        http-check send meth GET uri "$QUORUM_REPLICA_PATH"
+        http-check expect rstring .
+        http-check set-var(proc.quorum_replicas) srv_id,cpl,and(proc.quorum_replicas)
+        http-check expect error-status L7OKC ! string "is drained"
+        http-check expect status 200-399
+        default-server inter 1s
+        server member1 "${QUORUM_MEMBER_1[*]}" id 1
+        acl unchecked srv_is_up(member1),mul(1),and(proc.quorum_replicas) -m bool
+    .if defined(QUORUM_MEMBER_2)
+        server member2 "${QUORUM_MEMBER_2[*]}" id 2
+        acl unchecked srv_is_up(member2),mul(2),and(proc.quorum_replicas) -m bool
+    .endif
+    .if defined(QUORUM_MEMBER_3)
+        server member3 "${QUORUM_MEMBER_3[*]}" id 4
+        acl unchecked srv_is_up(member3),mul(4),and(proc.quorum_replicas) -m bool
+    .endif
+    .if defined(QUORUM_MEMBER_4)
+        server member4 "${QUORUM_MEMBER_4[*]}" id 8
+        acl unchecked srv_is_up(member4),mul(8),and(proc.quorum_replicas) -m bool
+    .endif
+    .if defined(QUORUM_MEMBER_5)
+        server member5 "${QUORUM_MEMBER_5[*]}" id 16
+        acl unchecked srv_is_up(member5),mul(16),and(proc.quorum_replicas) -m bool
+    .endif
+    .if defined(QUORUM_MEMBER_6)
+        server member6 "${QUORUM_MEMBER_6[*]}" id 32
+        acl unchecked srv_is_up(member6),mul(32),and(proc.quorum_replicas) -m bool
+    .endif
+    .if defined(QUORUM_MEMBER_7)
+        server member7 "${QUORUM_MEMBER_7[*]}" id 64
+        acl unchecked srv_is_up(member7),mul(64),and(proc.quorum_replicas) -m bool
+    .endif
+        acl unchecked var(proc.quorum_replicas) -m int 127
         tcp-request inspect-delay 2s
         tcp-request content reject if unchecked WAIT_END
 ---

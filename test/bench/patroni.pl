@@ -67,6 +67,7 @@ sub start_haproxy
 {
 	my ($port, $number) = (free_port(), 0);
 	local %ENV = (%ENV, QUORUM_WRITER_BIND => "127.0.0.1:$port", QUORUM_READER_BIND => '127.0.0.1:' . free_port(),
+		QUORUM_REPLICA_BIND => '127.0.0.1:' . free_port(),
 		QUORUM_WRITER_PATH => $side->{writer_path}, QUORUM_READER_PATH => $side->{reader_path},
 		map { ('QUORUM_MEMBER_' . ++$number, "127.0.0.1:$_->{port} port $_->{http}") } @{ $side->{servers} });
 

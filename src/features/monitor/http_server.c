@@ -23,8 +23,9 @@
 
 #include "features/monitor/http_server.h"
 #include "features/monitor/microhttpd.h"
-#include "node/status.h"
+#include "lib/backend_util.h"
 #include "node/writer/writer.h"
+#include "node/writer/writer_fitness.h"
 #include "repair/heal.h"
 
 #ifdef HTTP_CAN_BE_BUILT
@@ -33,6 +34,14 @@
 #define WAITING_MAX			(CLIENTS_MAX / 2)	/* these cannot make room */
 #define CLOSING_MAX			64	/* have made room, and are not closed yet */
 #define CLIENT_IDLE_S		10
+#define DRAINED				"this member is drained"	/* haproxy.cfg knows this wording */
+
+/* All but "/writer" and "/readable" are Patroni's. */
+static const char *const writer_paths[] = {"/writer", "/primary", "/master", "/read-write", NULL};
+static const char *const readable_paths[] =
+{"/readable", "/read-only", "/read-only-sync", "/read-only-quorum", NULL};
+static const char *const reader_paths[] =
+{"/replica", "/sync", "/synchronous", "/quorum", "/async", "/asynchronous", NULL};
 
 typedef struct HttpClient
 {
@@ -113,7 +122,18 @@ why_not_writer(void)
 		return "the writer waits for its lease";
 	if ((why = member_why_not(NEED_WRITE_TRAFFIC)) != NULL)
 		return why;
+	if (!writer_is_single() && member_is_drained(node_id()))
+		return DRAINED;
 	return writer_serves_clients() ? NULL : "this member is not the writer";
+}
+
+static const char *
+why_not_readable(void)
+{
+	const char *why = heal_deters_readers() ? "this member has damaged tables" :
+		member_why_not(NEED_READ_TRAFFIC);
+
+	return why == NULL && member_is_drained(node_id()) ? DRAINED : why;
 }
 
 static const char *
@@ -154,6 +174,23 @@ queue_request(HttpClient *client, const char *path)
 	pthread_mutex_unlock(&queue_lock);
 	return client->suspended ? MHD_YES :
 		send_text(client->connection, MHD_HTTP_SERVICE_UNAVAILABLE, "too many requests wait for the database\n");
+}
+
+/* Only the process can read this member's lag. */
+static enum MHD_Result
+check_reader(HttpClient *client)
+{
+	const char *lag = http_lib.MHD_lookup_connection_value(client->connection,
+														   MHD_GET_ARGUMENT_KIND, "lag");
+	const char *why = why_not_readable();
+	char		path[HTTP_PATH_LEN] = "/replica?lag=";
+
+	if (why == NULL && writer_node() == node_id())
+		why = "this member is the writer";
+	if (why != NULL || lag == NULL)
+		return send_check(client->connection, why, "ready\n");
+	strlcat(path, lag, sizeof(path));
+	return queue_request(client, path);
 }
 
 static struct MHD_Response *
@@ -226,12 +263,13 @@ on_request(void *arg, struct MHD_Connection *connection, const char *path, const
 	/* OPTIONS is what HAProxy sends by default */
 	if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0 && strcmp(method, "OPTIONS") != 0)
 		return send_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET\n");
-	if (strcmp(path, "/ready") == 0)
+	if (strcmp(path, "/ready") == 0 || strcmp(path, "/readiness") == 0)
 		return send_check(connection, member_why_not(NEED_WRITE_TRAFFIC), "ready\n");
-	if (strcmp(path, "/readable") == 0)
-		return send_check(connection, heal_deters_readers() ? "this member has damaged tables" :
-						  member_why_not(NEED_READ_TRAFFIC), "ready\n");
-	if (strcmp(path, "/writer") == 0)
+	if (name_is_listed(path, readable_paths))
+		return send_check(connection, why_not_readable(), "ready\n");
+	if (name_is_listed(path, reader_paths))
+		return check_reader(client);
+	if (name_is_listed(path, writer_paths) || (!strcmp(path, "/") && !strcmp(method, "OPTIONS")))
 		return send_check(connection, why_not_writer(), "writer\n");
 	if (strcmp(path, "/leader") == 0)
 		return send_check(connection, why_not_leader(), "leader\n");
@@ -310,7 +348,7 @@ http_server_start(const struct addrinfo *address)
 	/* The new thread inherits our signal mask, and PostgreSQL's handlers must never run in it. */
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &saved);
-	server = http_lib.MHD_start_daemon(flags | (address->ai_family == AF_INET6 ? MHD_USE_IPv6 : 0),
+	server = http_lib.MHD_start_daemon(flags | (address->ai_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0),
 									   0, NULL, NULL, on_request, NULL,
 									   MHD_OPTION_SOCK_ADDR, address->ai_addr,
 									   MHD_OPTION_NOTIFY_CONNECTION, on_connection, NULL,

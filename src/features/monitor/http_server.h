@@ -3,7 +3,7 @@
  * http_server.h
  *		Connections and requests of the HTTP worker, served by a thread.
  *
- * The thread answers /ready and /leader itself, so that no query can delay
+ * The thread answers health checks itself, so that no query can delay
  * them. Requests for other paths wait until the process answers them.
  *
  *-------------------------------------------------------------------------

@@ -16,7 +16,8 @@
 
 #define HTTP_FUNCTIONS(F) \
 	F(MHD_start_daemon) F(MHD_get_connection_info) F(MHD_suspend_connection) F(MHD_resume_connection) \
-	F(MHD_create_response_from_buffer) F(MHD_add_response_header) F(MHD_queue_response) F(MHD_destroy_response)
+	F(MHD_create_response_from_buffer) F(MHD_add_response_header) F(MHD_queue_response) \
+	F(MHD_destroy_response) F(MHD_lookup_connection_value)
 
 /* Each is called as http_lib.MHD_...() */
 #define HTTP_MEMBER(name) __typeof__(&name) name;

@@ -6,7 +6,7 @@
 #	my $proxy = HAProxy->new($c);		# until it goes out of scope
 #	local $ENV{PGPORT} = $proxy->writer_port;
 #
-# Both ports are on 127.0.0.1, and in the servers' directory of sockets.
+# All ports are on 127.0.0.1, and in the servers' directory of sockets.
 package HAProxy;
 
 use strict;
@@ -48,12 +48,12 @@ sub socket_of
 sub new
 {
 	my ($class, $c) = @_;
-	my $self = bless { owner => $$, map { $_ => PostgreSQL::Test::Cluster::get_free_port() } qw(writer reader) }, $class;
+	my $self = bless { owner => $$, map { $_ => PostgreSQL::Test::Cluster::get_free_port() } qw(writer reader replica) }, $class;
 	my $dir = PostgreSQL::Test::Utils::tempdir_short();
 	my $number = 0;
 	local %ENV = %ENV;
 
-	$ENV{"QUORUM_\U$_\E_BIND"} = "127.0.0.1:$self->{$_}," . socket_of($c->node(1), $self->{$_}) for qw(writer reader);
+	$ENV{"QUORUM_\U$_\E_BIND"} = "127.0.0.1:$self->{$_}," . socket_of($c->node(1), $self->{$_}) for qw(writer reader replica);
 	$ENV{ 'QUORUM_MEMBER_' . ++$number } = socket_of($_, $_->port) . ' addr 127.0.0.1 port ' . http_port($_) for $c->nodes;
 	append_to_file("$dir/stats.cfg", "global\n stats socket $dir/stats\n");
 	$self->{process} = IPC::Run::start([ '/usr/sbin/haproxy', '-db', '-f', $CONFIGURATION, '-f', "$dir/stats.cfg" ],
@@ -70,6 +70,7 @@ sub new
 
 sub writer_port { return $_[0]{writer}; }
 sub reader_port { return $_[0]{reader}; }
+sub replica_port { return $_[0]{replica}; }
 sub connstr { my ($self, $port) = @_; return "host=127.0.0.1 dbname=$QuorumCluster::DB port=" . ($port // $self->writer_port); }
 
 # Polls until a new connection to the port, by default the writer's, reaches that member.

@@ -65,7 +65,7 @@ sub read_http
 {
 	my $sql = source('{src/*,src/*/*,src/*/*/*}/[0-9]*.sql');
 
-	public map { "route $_" } $sql =~ m{\bpath = '(/[\w/]*)'}g, source('src/features/monitor/*.c') =~ m{\bstrcmp\(\w+, "(/[\w/]*)"}g;
+	public map { "route $_" } $sql =~ m{\bpath = '(/[\w/]*)'}g, source('src/features/monitor/http_server.c') =~ m{"(/[\w/-]*)"}g;
 	while ($sql =~ /SELECT '(\w+)', '(gauge|counter|histogram|summary)', (?:NULL|'(?:[^']|'')*'),\s+(?:'([^']*)'|(label)\b)?/g)
 	{
 		public "metric pg_quorum_$1 $2" . ($3 ? " {$3}" : $4 ? ' {member}' : '');
