@@ -37,7 +37,7 @@
 #	make check-upgrade	15 to 18 in one cluster, and pg_upgrade
 #	make check-copies [MAJORS=...] [FILES=...]	joins and rebuilds of varied schemas, from 15 to 18
 #	make check-company [MB=350]	a company's database from joining to DROP EXTENSION
-#	make check-monitoring	alert rules and board against Prometheus
+#	make check-monitoring	alert rules and board against Prometheus; lag in postgres_exporter
 #	make check-deb, check-vpath, check-pgxn	build, install and use HEAD that way
 #	make check-forming [ROUNDS=50]	clusters form by quorum.peers while their servers are killed
 #	make check-containers	contrib/container in network namespaces; as root
@@ -144,7 +144,8 @@ check-newest:
 
 check-page:
 	@command -v chromium >/dev/null || bash -c '. test/lib/tools/lib.sh; install_packages chromium'
-	@PGQ_PAGE=1 test/lib/tools/run.sh tap test/t/monitor/131_http.pl test/t/monitor/430_clients_find_the_writer.pl
+	@PGQ_PAGE=1 test/lib/tools/run.sh tap test/t/monitor/131_http.pl test/t/monitor/430_clients_find_the_writer.pl \
+		test/long/admin/status_page.pl
 
 check-releases:
 	@test/check 155_older_releases_upgrade_stopped.pl 154_earlier_releases_upgrade.pl \
@@ -161,7 +162,9 @@ check-company:
 
 check-monitoring:
 	@command -v prometheus >/dev/null || bash -c '. test/lib/tools/lib.sh; install_packages prometheus'
-	@test/lib/tools/run.sh tap test/long/admin/prometheus.pl
+	@command -v prometheus-postgres-exporter >/dev/null || \
+		bash -c '. test/lib/tools/lib.sh; install_packages prometheus-postgres-exporter'
+	@test/lib/tools/run.sh tap $(or $(FILES),test/long/admin/prometheus.pl test/long/admin/exporter.pl)
 
 check-deb check-vpath check-pgxn:
 	@test/long/admin/package.sh $(@:check-%=%)

@@ -343,6 +343,12 @@ WITH s AS MATERIALIZED (
 	UNION ALL
 	SELECT 9, * FROM quorum._drift_health
 	UNION ALL
+	SELECT 9, 'drain', node_name, 'warning', 'it is drained',
+		format('When it is to serve again: SELECT quorum.drain(%L, false)', node_name)
+	FROM m JOIN quorum._drained USING (node_id)
+	UNION ALL
+	SELECT 9, * FROM quorum._monitoring_health
+	UNION ALL
 	SELECT 10, 'subscription', s.node_name, 'warning', format('subscription %I is enabled, but its workers fail', u.subname), 'The server log says why.'
 	FROM s, pg_subscription u JOIN pg_stat_subscription_stats e ON e.subid = u.oid
 	WHERE subenabled AND EXISTS (SELECT FROM pg_subscription_rel r WHERE srsubid = u.oid AND
@@ -399,32 +405,3 @@ COMMENT ON COLUMN quorum.health.node_name IS 'the member concerned; NULL for the
 COMMENT ON COLUMN quorum.health.state IS 'ok, warning or critical';
 COMMENT ON COLUMN quorum.health.detail IS 'what was found';
 COMMENT ON COLUMN quorum.health.hint IS 'what to do; NULL if the state is ok';
-
-CREATE FUNCTION quorum._waits(OUT pid integer, OUT wait_event text, OUT waits_for text)
-RETURNS SETOF record
-AS 'MODULE_PATHNAME', 'quorum_waits' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
-
-CREATE FUNCTION quorum._apply_pid() RETURNS integer
-AS 'MODULE_PATHNAME', 'quorum_apply_pid' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
-
--- Writers of a table that a schema change has closed wait for the apply worker's table lock.
-CREATE VIEW quorum.waits AS
-SELECT w.pid, a.usename, a.application_name, w.wait_event, w.waits_for, a.xact_start, a.query
-FROM (
-	SELECT * FROM quorum._waits()
-	UNION ALL
-	SELECT l.pid, 'QuorumDdlLock', 'a schema change that has closed ' || l.relation::regclass || ' to writers'
-	FROM pg_locks l
-	WHERE NOT l.granted AND l.locktype = 'relation' AND EXISTS (
-		SELECT FROM pg_locks h WHERE h.pid = quorum._apply_pid() AND h.granted AND h.mode = 'ExclusiveLock' AND h.locktype = 'relation' AND h.database = l.database AND h.relation = l.relation)
-) w LEFT JOIN pg_stat_activity a USING (pid);
-GRANT SELECT ON quorum.waits TO PUBLIC;
-COMMENT ON VIEW quorum.waits IS 'sessions of this server that wait for the cluster, and for what';
-COMMENT ON COLUMN quorum.waits.pid IS 'process of the session';
-COMMENT ON COLUMN quorum.waits.usename IS 'its user';
-COMMENT ON COLUMN quorum.waits.application_name IS 'its application';
-COMMENT ON COLUMN quorum.waits.wait_event IS
-	'name of the wait, such as QuorumMajority, QuorumCommitOrder, QuorumDdlLock or QuorumLock';
-COMMENT ON COLUMN quorum.waits.waits_for IS 'the same in words';
-COMMENT ON COLUMN quorum.waits.xact_start IS 'when its transaction began';
-COMMENT ON COLUMN quorum.waits.query IS 'its statement';

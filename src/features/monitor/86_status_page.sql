@@ -30,9 +30,10 @@ td.n { font-variant-numeric: tabular-nums } progress { width: 100% }
 <main>
 <section><h2>Members</h2><svg id="ring" viewBox="0 0 460 310"></svg></section>
 <section><h2>Now</h2><div class="numbers" id="numbers"></div>
-<h2 style="margin-top:16px">Transactions a second, two minutes</h2><svg id="chart" viewBox="0 0 400 110" preserveAspectRatio="none" height="150"></svg>
+<h2 style="margin-top:16px">Transactions a second, two minutes</h2><svg id="chart" viewBox="0 0 400 110" preserveAspectRatio="none" height="120"></svg>
 <div id="joins"></div></section>
 <section class="wide"><table id="members"></table></section>
+<section class="wide"><h2>History</h2><table id="history"></table></section>
 <section class="wide"><h2>Checks</h2><table id="health"></table></section>
 </main>
 <script>
@@ -57,7 +58,8 @@ function rate(what, member) {
 	}
 	return sum / (now.t - then.t) * 1000;
 }
-const writes = (c, m) => m.node_name === c.writer ? ', writer' : '';
+const writes = (c, m) => (m.node_name === c.writer ? ', writer' :
+	m.node_name === c.successor ? ', successor' : '') + (m.is_drained ? ', drained' : '');
 function stateOf(c, m) {
 	const own = c.health.filter(h => h.node_name === m.node_name);
 	return ['critical', 'warning'].find(s => own.some(h => h.state === s)) || 'ok';
@@ -114,7 +116,10 @@ function draw(c) {
 	rates.push(tps); if (rates.length > 120) rates.shift();
 	drawRing(c, tps > 0); drawChart();
 	$('numbers').replaceChildren();
-	for (const [value, name] of [[Math.round(tps), 'transactions/s'], [conflicts.toFixed(conflicts && conflicts < 10 ? 1 : 0), 'conflicts/s'],
+	const roles = c.writers !== 'one' ? [] : [[c.writer || 'none', 'writer'],
+		[c.successor || 'none', 'successor'],
+		[c.members.filter(m => m.reachable).length + ' of ' + c.members.length, 'members reached']];
+	for (const [value, name] of [...roles, [Math.round(tps), 'transactions/s'], [conflicts.toFixed(conflicts && conflicts < 10 ? 1 : 0), 'conflicts/s'],
 		[Math.max(0, ...c.members.filter(m => m.reachable).map(m => m.lag_seconds || 0)).toFixed(1) + ' s', 'largest lag'],
 		[c.locks_held, 'locks held'], [c.locks_waiting, 'locks waited for'], [waits, 'sessions waiting here']]) {
 		const d = put($('numbers'), 'div', {class: 'dim'}); const b = put(d, 'b', {style: 'color:var(--text)'}, value); d.append(name);
@@ -126,6 +131,9 @@ function draw(c) {
 	}
 	table('members', ['Member', 'Role', 'Address', 'Applied', 'Lag', 'Disk free', 'Version', 'State'], c.members.map(m => [m.node_name, (m.reachable ? m.role + writes(c, m) : 'not reached') + (m.kind === 'data' ? '' : ' (' + m.kind + ')'), m.address, m.applied_index,
 		m.lag_seconds === null ? '' : m.lag_seconds.toFixed(1) + ' s, ' + bytes(m.lag_bytes), m.disk_size ? bytes(m.disk_free) : '', m.version, m.reachable ? stateOf(c, m) : 'critical']));
+	table('history', ['Time', 'Event', 'Member', 'What', 'Cause', 'Duration'], c.history.map(e => [
+		new Date(e.started).toLocaleString('sv'), e.event, e.node_name, e.detail, e.cause,
+		e.seconds === null ? '' : e.seconds.toFixed(1) + ' s']));
 	const bad = c.health.filter(h => h.state !== 'ok');
 	table('health', ['Check', 'Member', 'State', 'Detail', 'What to do'], bad.length ? bad.map(h => [h.check_name, h.node_name, h.state, h.detail, h.hint]) : [[c.health.length + ' checks', '', 'ok', '', '']]);
 }

@@ -41,7 +41,7 @@ FROM (SELECT *, row_number() OVER () AS n FROM (
 	UNION ALL SELECT 'raft_max_loop_seconds', 'gauge', 'longest loop iteration of the Raft worker', NULL, max_loop_us / 1e6 FROM r
 	UNION ALL SELECT 'locks', 'gauge', 'locks of the cluster, held and waited for', 'state="held"', count(*) FILTER (WHERE granted) FROM quorum._locks()
 	UNION ALL SELECT 'locks', 'gauge', NULL, 'state="waiting"', count(*) FILTER (WHERE NOT granted) FROM quorum._locks()
-	UNION ALL SELECT 'waiting_sessions', 'gauge', 'sessions of this member that wait for the cluster', NULL, count(*) FROM quorum.waits
+	UNION ALL SELECT 'waiting_sessions', 'gauge', 'sessions of this member that wait for the cluster', NULL, count(*) FROM quorum._waiting
 	UNION ALL SELECT 'member_reachable', 'gauge', 'as seen from this member', label, reachable::int FROM m
 	UNION ALL SELECT 'member_lag_seconds', 'gauge', 'how far the tables of a member are behind the log', label, lag_seconds FROM m
 	UNION ALL SELECT 'member_lag_bytes', 'gauge', 'the same in bytes of the log', label, lag_bytes FROM m
@@ -73,12 +73,18 @@ COMMENT ON COLUMN quorum.metrics.value IS 'the value';
 CREATE FUNCTION quorum._cluster() RETURNS jsonb LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp AS $$
 	SELECT to_jsonb(s) || jsonb_build_object(
-		'members', (SELECT coalesce(jsonb_agg(to_jsonb(m) || coalesce(to_jsonb(r), '{}') ORDER BY m.node_name), '[]')
+		'members', (SELECT coalesce(jsonb_agg(to_jsonb(m) || coalesce(to_jsonb(r), '{}') ||
+				jsonb_build_object('is_drained', m.node_id IN (SELECT node_id FROM quorum._drained))
+				ORDER BY m.node_name), '[]')
 			FROM quorum.members m LEFT JOIN quorum._reports() r ON r.node_id = m.node_id),
+		'successor', (SELECT node_name
+			FROM quorum._members(), quorum._writer_fitness(node_id) standing
+			WHERE s.writers = 'one' AND node_name IS DISTINCT FROM s.writer AND standing > 0
+			ORDER BY standing DESC LIMIT 1),
 		'health', (SELECT jsonb_agg(h) FROM quorum.health h),
 		'locks_held', (SELECT count(*) FROM quorum._locks() l WHERE l.granted),
 		'locks_waiting', (SELECT count(*) FROM quorum._locks() l WHERE NOT l.granted),
-		'waits', (SELECT coalesce(jsonb_object_agg(wait_event, n), '{}') FROM (SELECT wait_event, count(*) AS n FROM quorum.waits GROUP BY 1) w))
+		'waits', (SELECT coalesce(jsonb_object_agg(wait_event, n), '{}') FROM (SELECT wait_event, count(*) AS n FROM quorum._waiting GROUP BY 1) w))
 	FROM quorum.status s
 $$;
 
@@ -88,7 +94,7 @@ $$;
 CREATE FUNCTION quorum._public_check(health jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN health->>'check_name' IN ('zones', 'witnesses', 'lag', 'merges', 'clock', 'disk',
-			'versions', 'copies', 'registers', 'workers', 'archive', 'restore') THEN health
+			'versions', 'copies', 'registers', 'workers', 'archive', 'restore', 'drain') THEN health
 		ELSE health || jsonb_build_object(
 			'detail', coalesce(substring(health->>'detail', '^stopped at entry \d+'), 'shown in SQL only'),
 			'hint', CASE WHEN health->>'state' <> 'ok' THEN 'See quorum.health, or run "pg_quorum status".' END) END
@@ -100,7 +106,11 @@ SET search_path = pg_catalog, pg_temp AS $$
 	SELECT c || jsonb_build_object('detail', NULL,
 		'members', ARRAY(SELECT m || jsonb_build_object('detail', NULL,
 			'stopped_reason', 'stopped at entry ' || (m->>'stopped_index')) FROM jsonb_array_elements(c->'members') m),
-		'health', ARRAY(SELECT quorum._public_check(h) FROM jsonb_array_elements(c->'health') h))
+		'health', ARRAY(SELECT quorum._public_check(h) FROM jsonb_array_elements(c->'health') h),
+		'history', (SELECT coalesce(jsonb_agg(e), '[]') FROM (
+			SELECT started, event, node_name, public_detail AS detail, public_cause AS cause,
+				extract(epoch FROM duration) AS seconds
+			FROM quorum._all_events ORDER BY started DESC LIMIT 10) e))
 	FROM quorum._cluster() c
 $$;
 
@@ -110,6 +120,15 @@ SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 200, 'text/html; charset=utf-8', quorum._status_page() WHERE path = '/'
 	UNION ALL
 	SELECT 200, 'application/json', quorum._public_cluster()::text WHERE path = '/cluster'
+	UNION ALL
+	SELECT 200, 'text/plain; charset=utf-8', E'alive\n' WHERE path = '/liveness'
+	UNION ALL
+	-- The thread has checked all but the lag. As for Patroni, a limit that is no size is no limit.
+	SELECT CASE WHEN lags THEN 503 ELSE 200 END, 'text/plain; charset=utf-8',
+		CASE WHEN lags THEN E'this member lags\n' ELSE E'ready\n' END
+	FROM (SELECT lag_bytes > pg_size_bytes(substring(path, '=(\d{1,6} ?[kMGT]B|\d{1,18})B?$'))
+		FROM quorum._members() JOIN quorum._status() USING (node_id)
+		WHERE path ^@ '/replica?lag=') own(lags)
 	UNION ALL
 	-- of this member and the cluster; other members' troubles are theirs
 	SELECT CASE WHEN bool_or(state = 'critical' AND coalesce(node_name = current_setting('quorum.node_name', true), true)) THEN 503 ELSE 200 END,

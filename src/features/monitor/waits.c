@@ -30,6 +30,7 @@ static const char *const waits_for[QUORUM_WAITS] = {
 	[QUORUM_WAIT_LOCK] = "a lock or row lock of the cluster that another session holds",
 	[QUORUM_WAIT_DDL_LOCK] = "a schema change or a large transaction, which holds the table's DDL lock",
 	[QUORUM_WAIT_FLOW_CONTROL] = "members that a majority needs, to work off their backlog (quorum.flow_control_lag)",
+	[QUORUM_WAIT_MEMBER] = "other members, to try a schema change or to answer a query",
 };
 
 /* A row for each process that waits now: read without locks, as pg_stat_activity does. */

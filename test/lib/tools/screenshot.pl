@@ -33,7 +33,7 @@ if ($pid == 0)
 	open STDERR, '>', '/dev/null';
 	$ENV{HOME} = $profile;
 	exec $browser, split(' ', '--headless --no-sandbox --disable-gpu --disable-dev-shm-usage --hide-scrollbars ' .
-		'--remote-debugging-pipe --window-size=1180,960'), "--user-data-dir=$profile";
+		'--remote-debugging-pipe --window-size=1180,1137'), "--user-data-dir=$profile";
 }
 close $in_read;
 close $out_write;
