@@ -23,6 +23,14 @@ usage()
 	                            choice; transaction ids may then go back)
 	  rebuild [NAME]            replaces this member's schema, roles and rows by those of a sound
 	                            member, or of that one; drops local objects that depend on them
+	  drain NAME                keeps clients away from that member
+	  undrain NAME              ends that
+	  set NAME[=VALUE]          a setting for all members; by default from stdin
+	  reset NAME                removes one
+	  settings                  lists them
+	  hba [FILE]                shows or replaces the shared pg_hba.conf rules
+	  history                   failovers, other changes and repairs
+	  monitor ROLE              makes that role's alerts on lag work
 	  backup DIR                a base backup of this server, checked
 	  mark-copy DIR             marks a stopped data directory as a copy, which does not vote;
 	                            for one that was restored from a disk snapshot
@@ -357,7 +365,7 @@ troubles()
 	ask "SET statement_timeout = '2s'; SELECT coalesce(jsonb_object_agg(node_name, details), '{}') FROM (
 		SELECT node_name, string_agg(detail, '; ' ORDER BY state, check_name) AS details
 		FROM quorum.health JOIN quorum.members USING (node_name)
-		WHERE reachable AND (state = 'critical' OR state = 'warning' AND check_name IN ('lag', 'writer'))
+		WHERE reachable AND (state = 'critical' OR state = 'warning' AND check_name IN ('drain', 'lag', 'writer'))
 		GROUP BY node_name) t" 2>/dev/null || echo '{}'
 }
 
@@ -378,6 +386,7 @@ FROM quorum.members m, quorum.status s ORDER BY 1" -v troubles="$(troubles)"
 	ask "SELECT 'This server: ' || concat_ws(': ', CASE WHEN cluster_id IS NULL THEN 'in no cluster' ELSE role END, detail)
 		FROM quorum.status WHERE NOT has_quorum;
 		SELECT 'There is no writer at the moment' || coalesce(': ' || detail, '.') FROM quorum.status s WHERE to_jsonb(s) @> '{\"writers\": \"one\", \"writer\": null}'"
+	show_waits
 }
 
 # Is this the first of quorum.peers, with a database for a new cluster, and does it only wait for the
@@ -790,6 +799,11 @@ takes()
 command=${words[0]:-}
 case $command in
 	status | check) takes '' 0 ;;
+	history | settings) takes '' 0 ;;
+	drain | undrain | reset) takes NAME 1 ;;
+	set) takes 'NAME[=VALUE]' 1 ;;
+	hba) takes '[FILE]' 0 1 ;;
+	monitor) takes ROLE 1 ;;
 	upgrade) takes '[-D DIR]' 0 ;;
 	join) takes MEMBER 1 ;;
 	clone) takes 'MEMBER DIR --name NAME --address HOST:PORT' 2 ;;
@@ -817,5 +831,7 @@ case $command in
 	upgrade) upgrade_unless_rolling; upgrade ;;
 	mark-copy) mark_copy "${words[1]}" ;;
 	clone | backup | recover) "$command" "${words[@]:1}" ;;
+	drain | undrain | set | reset | settings | hba | history | monitor)
+		choose_database; require_extension; "command_$command" "${words[@]:1}" ;;
 	*) choose_database; "$command" "${words[@]:1}" ;;
 esac
