@@ -18,6 +18,7 @@ use Defaults;
 use File::Basename;
 use File::Path qw(rmtree);
 use LifeClients;
+use LifeSettings;
 use List::Util qw(first shuffle uniq);
 use PlainSession;
 use PostgreSQL::Test::Utils;
@@ -573,6 +574,9 @@ sub demoted
 	return (sub { $becomes->('read_only') }, $PEAK, $self->awhile, sub { $becomes->('data') });
 }
 
+sub configured { return LifeSettings::configured(@_, $PEAK); }
+sub drained { return LifeSettings::drained(@_, $PEAK); }
+
 sub appointed
 {
 	my ($self, $node) = @_;
@@ -685,6 +689,8 @@ my %EVENTS = (
 	backup => { takes_vote => 1, needs_tables => 1 },
 	snapshot => { takes_vote => 1, needs_tables => 1 },
 	demoted => { takes_vote => 1, needs_tables => 1 },
+	configured => { needs_setting => 1 },
+	drained => { needs_tables => 1, first => 1 },
 	appointed => { needs_tables => 1, one_writer => 1 },
 	failed_over => { one_writer => 1 },
 	map({ $_ => { needs_tables => 1, one_writer => 1, first => 1, meets_mild => 1 } } qw(full wrapped deaf forkless lagging aged crammed)),

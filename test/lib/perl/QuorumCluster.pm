@@ -388,6 +388,12 @@ sub found
 		sub { $self->ask($first, 'SELECT role FROM quorum.status') eq 'leader' });
 	$self->join_node($_) for @rest;
 	$self->ddl('SELECT quorum.add_database()') if $args{add_database} // 1;
+
+	# The history's entry about the last join would otherwise come in the middle of the test.
+	poll(sub { $self->ask($first, q(SELECT EXISTS (SELECT FROM quorum.members m WHERE NOT EXISTS (
+		SELECT FROM quorum._known_members, jsonb_to_recordset(members) k(node_id bigint, is_voter boolean)
+		WHERE (k.node_id, k.is_voter) = (m.node_id, m.is_voter))))) ne 't' }, 5)
+	  if @rest && !$args{version} && !$first->install_path;
 	return $self;
 }
 
