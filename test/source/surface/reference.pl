@@ -44,7 +44,7 @@ my @SUBJECTS = (
 	[ 'Consistency check', 'operating/consistency-check', qr/^(auto_repair.*|rebuild|verify|resync|schema_check)|digest|kept_r/ ],
 	[ 'Dumps', 'operating/backup', qr/^(dumped_state|finish_restore)$/ ],
 	[ 'Security', 'operating/security', qr/^(ssl|secret)/ ],
-	[ 'Monitoring', 'operating/monitoring', qr/^http|^allow_stale_state$|_drift$/ ],
+	[ 'Monitoring', 'operating/monitoring', qr/^http|^allow_stale_state$|_drift$|^(alter_system|set_hba_rules|drain|set_up_monitoring)$/ ],
 	[ 'Versions', 'operating/upgrade', qr/version/ ]);
 
 sub slurp
