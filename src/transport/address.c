@@ -3,19 +3,19 @@
  * address.c
  *		The look-up of an address, and what counts as loopback.
  *
- * Numeric addresses never touch the thread pool. Names do; the pool's threads
- * are made by the first use, and must not be the ones to get the server's
- * signals, hence the mask around it.
+ * Each name is looked up on a thread of its own (lib/lookup_thread.h).
  *
  *-------------------------------------------------------------------------
  */
 #include <arpa/inet.h>
-#include <pthread.h>
-#include <signal.h>
+#include <errno.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "lib/lookup_thread.h"
 #include "transport/internal.h"
 
 _Static_assert(TP_ADDRESS_LEN == HOST_PORT_LEN, "the parser must take each address");
@@ -23,9 +23,10 @@ _Static_assert(TP_ADDRESS_LEN == HOST_PORT_LEN, "the parser must take each addre
 struct Resolve
 {
 	Transport  *tp;
-	uv_getaddrinfo_t req;
+	int			fd;				/* brings the answer */
+	uv_poll_t	poll;
 	int			port;
-	ResolveDone done;			/* NULL: abandoned */
+	ResolveDone done;
 	void	   *arg;
 };
 
@@ -91,86 +92,62 @@ tp_address_format(const struct sockaddr_storage *addr, char *text)
 }
 
 static void
-address_collect(Addresses *addresses, const struct addrinfo *list, int port)
+resolve_closed_cb(uv_handle_t *handle)
 {
-	memset(addresses, 0, sizeof(*addresses));
-	for (; list != NULL && addresses->n < TP_MAX_ADDRESSES; list = list->ai_next)
-	{
-		struct sockaddr_storage *addr = &addresses->addr[addresses->n];
+	Resolve    *resolve = handle->data;
+	Transport  *tp = resolve->tp;
 
-		if (list->ai_family == AF_INET && list->ai_addrlen == sizeof(struct sockaddr_in))
-		{
-			memcpy(addr, list->ai_addr, sizeof(struct sockaddr_in));
-			((struct sockaddr_in *) addr)->sin_port = htons((uint16_t) port);
-			addresses->n++;
-		}
-		else if (list->ai_family == AF_INET6 &&
-				 list->ai_addrlen == sizeof(struct sockaddr_in6))
-		{
-			memcpy(addr, list->ai_addr, sizeof(struct sockaddr_in6));
-			((struct sockaddr_in6 *) addr)->sin6_port = htons((uint16_t) port);
-			addresses->n++;
-		}
-	}
+	close(resolve->fd);
+	free(resolve);
+	tp_unref(tp);
+}
+
+void
+tp_resolve_abandon(Resolve *resolve)
+{
+	uv_close((uv_handle_t *) &resolve->poll, resolve_closed_cb);
 }
 
 static void
-resolved_cb(uv_getaddrinfo_t *req, int status, struct addrinfo *list)
+answered_cb(uv_poll_t *poll, [[maybe_unused]] int status, [[maybe_unused]] int events)
 {
-	Resolve    *resolve = req->data;
-	Transport  *tp = resolve->tp;
-	Addresses	addresses;
+	Resolve    *resolve = poll->data;
+	LookupAnswer answer = lookup_thread_answer(resolve->fd);
+	Addresses	addresses = {0};
+	Addresses	one;
 
-	if (resolve->done != NULL)
-	{
-		address_collect(&addresses, status == 0 ? list : NULL, resolve->port);
-		if (status == 0 && addresses.n == 0)
-			status = UV_EAI_NODATA;
-		resolve->done(resolve->arg, status == 0 ? NULL : uv_strerror(status), &addresses);
-	}
-	uv_freeaddrinfo(list);
-	free(resolve);
-	tp_unref(tp);
+	for (int i = 0; i < answer.count && addresses.n < TP_MAX_ADDRESSES; i++)
+		if (tp_address_numeric(answer.addresses[i], resolve->port, &one))
+			addresses.addr[addresses.n++] = one.addr[0];
+
+	/* The memory stays until the loop has closed the handle. */
+	tp_resolve_abandon(resolve);
+	resolve->done(resolve->arg, addresses.n > 0 ? NULL : gai_strerror(answer.status), &addresses);
 }
 
 Resolve *
 tp_resolve(Transport *tp, const char *host, int port, ResolveDone done, void *arg,
 		   const char **error)
 {
-	struct addrinfo hints = {.ai_family = AF_UNSPEC,.ai_socktype = SOCK_STREAM};
-	Resolve    *resolve = calloc(1, sizeof(Resolve));
-	sigset_t	all;
-	sigset_t	before;
-	int			status;
+	Resolve    *resolve = malloc(sizeof(Resolve));
+	int			fd = resolve != NULL ? lookup_thread_start(host) : -1;
+	int			status = fd >= 0 ? uv_poll_init(tp->loop, &resolve->poll, fd) : -errno;
 
-	if (resolve == NULL)
-	{
-		*error = "out of memory";
-		return NULL;
-	}
-	resolve->tp = tp;
-	resolve->port = port;
-	resolve->done = done;
-	resolve->arg = arg;
-	resolve->req.data = resolve;
-
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	status = uv_getaddrinfo(tp->loop, &resolve->req, resolved_cb, host, NULL, &hints);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (status != 0)
+	if (fd < 0 || status != 0)
 	{
 		*error = uv_strerror(status);
+		if (fd >= 0)
+			close(fd);
 		free(resolve);
 		return NULL;
 	}
+	resolve->tp = tp;
+	resolve->fd = fd;
+	resolve->port = port;
+	resolve->done = done;
+	resolve->arg = arg;
+	resolve->poll.data = resolve;
+	(void) uv_poll_start(&resolve->poll, UV_READABLE, answered_cb);
 	tp_ref(tp);
 	return resolve;
-}
-
-void
-tp_resolve_abandon(Resolve *resolve)
-{
-	resolve->done = NULL;
-	(void) uv_cancel((uv_req_t *) &resolve->req);
 }

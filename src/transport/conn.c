@@ -505,7 +505,7 @@ drop_oldest_pending(Transport *tp)
 	tp_conn_drop(oldest, "dropped: too many connections are in their handshake");
 }
 
-void
+bool
 tp_conn_accept(Transport *tp, uv_stream_t *listener)
 {
 	struct sockaddr_storage addr;
@@ -513,23 +513,20 @@ tp_conn_accept(Transport *tp, uv_stream_t *listener)
 	Conn	   *conn = conn_new(tp, true);
 
 	if (conn == NULL)
-	{
-		tp_log(tp, TP_LOG_WARNING, "could not take an incoming connection: out of memory");
-		return;
-	}
+		return false;
 	memset(&addr, 0, sizeof(addr));
 	if (tp_stream_accept(&conn->stream, listener) != 0 ||
 		uv_tcp_getpeername(&conn->stream.tcp, (struct sockaddr *) &addr, &len) != 0)
 	{
 		tp_conn_close(conn);	/* it has gone again */
-		return;
+		return true;
 	}
 	if (!may_shake_hands(tp, &addr))
 	{
 		tp_log(tp, TP_LOG_WARNING, "connections are closed at once: more than %d TLS handshakes a second",
 			   tp->config.max_tls_per_s);
 		tp_conn_close(conn);
-		return;
+		return true;
 	}
 	conn->loopback = tp_address_is_loopback(&addr);
 	tp_address_format(&addr, conn->address);
@@ -538,4 +535,5 @@ tp_conn_accept(Transport *tp, uv_stream_t *listener)
 	if (tp->pending >= tp->config.max_pending)
 		drop_oldest_pending(tp);
 	conn->tp->events.start(conn);
+	return true;
 }

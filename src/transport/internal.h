@@ -120,7 +120,9 @@ struct Conn
 /* Dial. NULL: *error says why (nothing else happens). */
 extern Conn *tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr,
 						  TpPurpose purpose, uint32_t target, const char **error);
-extern void tp_conn_accept(Transport *tp, uv_stream_t *listener);
+
+/* False if memory is lacking; the connection then stays with the listener. */
+extern bool tp_conn_accept(Transport *tp, uv_stream_t *listener);
 
 /* Put TLS with a key from the secret under a plain connection. 0, or a libuv error. */
 extern int	tp_conn_use_keys(Conn *conn);
@@ -213,6 +215,7 @@ extern void tp_resolve_abandon(Resolve *resolve);
 
 /* ---------- the listener (listen.c) ---------- */
 
+extern void tp_listen_resume(Transport *tp);
 typedef struct Listener Listener;
 
 /* ---------- lines (log.c) ---------- */

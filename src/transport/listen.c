@@ -20,6 +20,7 @@ struct Listener
 {
 	Transport  *tp;
 	uv_tcp_t	tcp;
+	bool		is_stalled;		/* it has a connection that we could not take */
 };
 
 static void
@@ -31,8 +32,21 @@ connection_cb(uv_stream_t *server, int status)
 	if (status < 0)
 		tp_log(tp, TP_LOG_WARNING, "could not take an incoming connection: %s",
 			   uv_strerror(status));
-	else
-		tp_conn_accept(tp, server);
+	else if (!tp_conn_accept(tp, server))
+	{
+		tp_log(tp, TP_LOG_WARNING, "could not take an incoming connection: out of memory");
+		listener->is_stalled = true;
+	}
+}
+
+/* Once in each loop iteration. libuv offers no connection until we have taken the last one. */
+void
+tp_listen_resume(Transport *tp)
+{
+	Listener   *listener = tp->listener;
+
+	if (listener != NULL && listener->is_stalled)
+		listener->is_stalled = !tp_conn_accept(tp, (uv_stream_t *) &listener->tcp);
 }
 
 static void

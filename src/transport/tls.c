@@ -188,7 +188,12 @@ verify_certificate(const TpTls *tls, X509 *cert, STACK_OF(X509) * chain)
 	if (context != NULL && cert != NULL &&
 		X509_STORE_CTX_init(context, SSL_CTX_get_cert_store(tls->ctx), cert, chain) == 1 &&
 		X509_STORE_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) == 1)
+	{
+		/* A handshake refuses keys and signatures below the security level, so this check must. */
+		X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(context),
+										 SSL_CTX_get_security_level(tls->ctx));
 		result = X509_verify_cert(context) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(context);
+	}
 	X509_STORE_CTX_free(context);
 	ERR_clear_error();
 	return result;

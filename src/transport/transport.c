@@ -105,6 +105,7 @@ prepare_cb(uv_prepare_t *prepare)
 static void
 check_cb(uv_check_t *check)
 {
+	tp_listen_resume(check->data);
 	process_dirty(check->data);
 }
 

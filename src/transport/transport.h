@@ -36,11 +36,8 @@
  *	  loop iteration, or at the next one, or at tp_flush(): call that before
  *	  sleeping outside of uv_run(). (While something is unflushed,
  *	  uv_backend_timeout() is 0, so a forgotten flush costs an iteration, no more.)
- *	- Host names are resolved on libuv's thread pool, numeric addresses are not.
- *	  The transport blocks all signals around the calls that can create the
- *	  pool's threads; the caller's own first use of the pool must do the same.
- *	  Give the pool two threads at least: libuv then keeps one free of look-ups,
- *	  so that a slow name server cannot hold up an fdatasync.
+ *	- Each host name is resolved on a thread of its own, which gets no signals,
+ *	  so a slow name server holds up neither another name nor libuv's pool.
  *
  * Shared state: none. Everything belongs to the process and its loop thread; a
  * crash leaves nothing behind but closed sockets.

@@ -79,6 +79,9 @@ core_assertion_failed(const char *file, int line, const char *expr)
 			 errmsg("consensus core: assertion failed at %s:%d: %s", file, line, expr)));
 }
 
+/* Before that version, uv_backend_timeout() overlooks sockets that the loop has yet to watch. */
+static_assert(UV_VERSION_HEX >= 0x012C00, "pg_quorum needs libuv 1.44 or later");
+
 static void
 worker_start(Worker *w)
 {
@@ -88,8 +91,8 @@ worker_start(Worker *w)
 						errmsg("could not get random bytes")));
 	raft_on_assert = core_assertion_failed;
 
-	/* libuv lets name lookups (transport.h) have half of its threads. The rest write the log. */
-	setenv("UV_THREADPOOL_SIZE", psprintf("%d", 2 * RLOG_MAX_ROUNDS), 1);
+	/* Each round of the log that is being flushed takes one of libuv's threads. */
+	setenv("UV_THREADPOOL_SIZE", psprintf("%d", RLOG_MAX_ROUNDS), 1);
 	if (uv_loop_init(&w->loop) != 0 ||
 		uv_timer_init(&w->loop, &w->keepalive) != 0 ||
 		uv_timer_start(&w->keepalive, keepalive_tick, 3600 * 1000, 3600 * 1000) != 0)

@@ -85,18 +85,30 @@ write_cert(const char *path, X509 *cert)
 	fclose(file);
 }
 
-Authority *
-authority_new(const char *name)
+static Authority *
+authority_with_key(const char *name, EVP_PKEY *key)
 {
 	Authority  *authority = calloc(1, sizeof(Authority));
 
-	authority->key = EVP_EC_gen("P-256");
+	authority->key = key;
 	authority->cert = new_cert(authority->key, name, -DAY, DAY);
 	X509_set_issuer_name(authority->cert, X509_get_subject_name(authority->cert));
 	add_extension(authority->cert, authority->cert, NID_basic_constraints, "critical,CA:TRUE");
 	CHECK(X509_sign(authority->cert, authority->key, EVP_sha256()) > 0);
 	write_cert(cert_path(name, ".crt"), authority->cert);
 	return authority;
+}
+
+Authority *
+authority_new(const char *name)
+{
+	return authority_with_key(name, EVP_EC_gen("P-256"));
+}
+
+Authority *
+weak_authority_new(const char *name)
+{
+	return authority_with_key(name, EVP_RSA_gen(768));
 }
 
 void

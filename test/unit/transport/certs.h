@@ -16,6 +16,9 @@ typedef struct Authority Authority;
 
 /* Its certificate is in file NAME.crt. */
 extern Authority *authority_new(const char *name);
+
+/* The same with a key that is too short for each of OpenSSL's security levels. */
+extern Authority *weak_authority_new(const char *name);
 extern void authority_free(Authority *authority);
 
 typedef struct CertWish

@@ -495,6 +495,7 @@ main(void)
 	uv_timer_start(&tick, tick_cb, 1, 1);
 
 	test_units();
+	test_libraries();
 	test_messages();
 	test_connections();
 	test_security();

@@ -161,6 +161,7 @@ extern void test_hostile(void);
 extern void test_requests(void);
 extern void test_churn(void);
 extern void test_tls(void);
+extern void test_libraries(void);
 extern void test_keys(void);
 
 #endif							/* PGQ_TP_HARNESS_H */

@@ -291,6 +291,27 @@ test_flood(void)
 	stop(a, b);
 }
 
+/* A member must learn from its own check what the others' handshakes would refuse. */
+static void
+test_own_flaw(void)
+{
+	Authority  *weak = weak_authority_new("weak");
+	char		error[TP_TEXT_LEN];
+	TpTls	   *tls;
+	const char *flaw;
+
+	begin("tls: the check of the own certificate follows the security level");
+	cert_make(weak, "of weak", &(CertWish) {.cn = "node2"});
+	tls = cert_load("of weak", "weak", error);
+	flaw = tls != NULL ? tp_tls_own_flaw(tls, "node2", "") : NULL;
+	CHECK(flaw != NULL && strstr(flaw, "too weak") != NULL);
+	tp_tls_drop(tls);
+	tls = cert_load("two", "ca", error);
+	CHECK(tls != NULL && tp_tls_own_flaw(tls, "node2", "") == NULL);
+	tp_tls_drop(tls);
+	authority_free(weak);
+}
+
 void
 test_tls(void)
 {
@@ -306,6 +327,7 @@ test_tls(void)
 	cert_make(other, "stranger", &(CertWish) {.cn = "node2"});
 
 	test_files();
+	test_own_flaw();
 	test_who();
 	test_with_secret();
 	test_against_secret();
