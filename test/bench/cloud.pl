@@ -55,6 +55,7 @@ my @rows = grep { $_->[0] =~ ($ENV{CLOUD_ROWS} // '.') } (
 	(map { [ updates($_), 1, pgbench($UPDATE, $_) ] } 1, 4, 16, 64),
 	(map { [ updates($_) . ', ten times the delays', 10, pgbench($UPDATE, $_) ] } 4, 16, 64),
 	[ 'order entry, 12 clients', 1, pgbench(order_entry(1, 12), 12) ],
+	[ 'order entry, 12 clients, ten times the delays', 10, pgbench(order_entry(1, 12), 12) ],
 	[ 'a migration of 200 statements', 1, \&Migrations::commits_and_rate ],
 	[ 'strong reads on the writer, 4 clients', 1, pgbench("${ID}SELECT v FROM many WHERE id = :id", 4, '-c quorum.read_consistency=strong') ]);
 
