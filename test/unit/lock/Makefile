@@ -2,7 +2,7 @@
 
 subject = $(addprefix src/features/lock/machine/,lock_payload.c locktable.c lockstate.c lockqueue.c locktime.c \
 	lockstate_io.c lockquota.c lockidle.c) src/entry/writeset_read.c
-shared = test/unit/lock/entries.c
+shared = test/unit/lock/entries.c test/unit/lock/inspect.c
 ARGS = $(or $(SEED),1) $(or $(SEEDS),300)
 FUZZ_LEN = 2048
 

@@ -8,7 +8,7 @@
  */
 #include <stdlib.h>
 
-#include "features/lock/machine/lockstate.h"
+#include "inspect.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "features/lock/machine/lockstate.h"
+#include "inspect.h"
 
 #include "../../lib/tools/cases.h"
 

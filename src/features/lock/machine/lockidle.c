@@ -30,17 +30,11 @@ lk_idle_list(const LkState *ls, LkIdle *list, size_t max)
 {
 	size_t		count = 0;
 
-	foreach_link(at, &ls->nodes)
-	{
-		const LkNode *n = container(LkNode, link, at);
-
+	foreach_item(const LkNode, n, link, &ls->nodes)
 		if (n->idle_ms > 0 && count < max)
 			list[count++] = (LkIdle) {.node = n->node,.incarnation = n->incarnation,.idle_ms = n->idle_ms};
-	}
-	foreach_link(at, &ls->leases)
+	foreach_item(const LkLease, lease, link, &ls->leases)
 	{
-		const LkLease *lease = container(LkLease, link, at);
-
 		if (lease->idle_ms == 0 || count == max)
 			continue;
 		list[count] = (LkIdle) {.idle_ms = lease->idle_ms};
@@ -52,10 +46,10 @@ lk_idle_list(const LkState *ls, LkIdle *list, size_t max)
 void
 lk_idle_clear(LkState *ls)
 {
-	foreach_link(at, &ls->nodes)
-		container(LkNode, link, at)->idle_ms = 0;
-	foreach_link(at, &ls->leases)
-		container(LkLease, link, at)->idle_ms = 0;
+	foreach_item(LkNode, n, link, &ls->nodes)
+		n->idle_ms = 0;
+	foreach_item(LkLease, lease, link, &ls->leases)
+		lease->idle_ms = 0;
 }
 
 void
@@ -99,18 +93,10 @@ ms_since(int64_t renewed_us, int64_t now_us)
 void
 lk_idle_measure(LkState *ls, int64_t now_us)
 {
-	foreach_link(at, &ls->nodes)
-	{
-		LkNode	   *n = container(LkNode, link, at);
-
+	foreach_item(LkNode, n, link, &ls->nodes)
 		n->idle_ms = ms_since(n->renewed_us, now_us);
-	}
-	foreach_link(at, &ls->leases)
-	{
-		LkLease    *lease = container(LkLease, link, at);
-
+	foreach_item(LkLease, lease, link, &ls->leases)
 		lease->idle_ms = ms_since(lease->renewed_us, now_us);
-	}
 }
 
 /*
@@ -128,17 +114,9 @@ backdate(int64_t renewed_us, uint32_t idle_ms, int64_t now_us)
 void
 lk_idle_resume(LkState *ls, int64_t now_us)
 {
-	foreach_link(at, &ls->nodes)
-	{
-		LkNode	   *n = container(LkNode, link, at);
-
+	foreach_item(LkNode, n, link, &ls->nodes)
 		n->renewed_us = backdate(n->renewed_us, n->idle_ms, now_us);
-	}
-	foreach_link(at, &ls->leases)
-	{
-		LkLease    *lease = container(LkLease, link, at);
-
+	foreach_item(LkLease, lease, link, &ls->leases)
 		lease->renewed_us = backdate(lease->renewed_us, lease->idle_ms, now_us);
-	}
 	lks_due_at(ls, now_us);
 }

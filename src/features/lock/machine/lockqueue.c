@@ -109,24 +109,18 @@ waits_for_owner(const LkWait *wait, const LkKey *key, const LkOwner *owner)
 {
 	if (lk_owner_equal(&wait->waiter->owner->id, owner))
 		return false;
-	foreach_link(at, &key->holders)
-	{
-		const LkGrant *g = container(LkGrant, by_key, at);
-
+	foreach_item(const LkGrant, g, by_key, &key->holders)
 		if (lk_owner_equal(&g->info.owner, owner) && modes_conflict(wait->mode, g->info.mode))
 			return true;
-	}
 	return false;
 }
 
 static bool
 holds_any(const LkKey *key, const LkOwnerRec *owner)
 {
-	foreach_link(at, &key->holders)
-	{
-		if (container(LkGrant, by_key, at)->owner == owner)
+	foreach_item(const LkGrant, g, by_key, &key->holders)
+		if (g->owner == owner)
 			return true;
-	}
 	return false;
 }
 
@@ -195,14 +189,6 @@ is_grantable(const LkWaiter *w, int64_t now_us)
 
 /* ---------- certifying ---------- */
 
-static void
-lockqueue_refuse(LkVerdict *verdict, LkRefusal refusal, uint64_t depends)
-{
-	verdict->verdict = LK_DECIDED_REFUSE;
-	verdict->refusal = refusal;
-	verdict->depends = depends;
-}
-
 static bool
 is_old_start(const LkState *ls, uint32_t node, uint32_t incarnation)
 {
@@ -223,17 +209,15 @@ find_blocker(const LkState *ls, const LkItem *item, const LkOwner *owner, int64_
 		return false;
 	if (!lks_fits_holders(key, owner, item->mode))
 	{
-		const LkGrant *g = container(LkGrant, by_key, key->holders.next);
-
-		foreach_link(at, &key->holders)
+		foreach_item(const LkGrant, g, by_key, &key->holders)
 		{
-			g = container(LkGrant, by_key, at);
-			if (!lk_owner_equal(&g->info.owner, owner))
-				break;
+			if (lk_owner_equal(&g->info.owner, owner))
+				continue;
+			verdict->token = g->info.token;
+			verdict->node = g->info.owner.node;
+			verdict->depends = g->info.token;
+			break;
 		}
-		verdict->token = g->info.token;
-		verdict->node = g->info.owner.node;
-		verdict->depends = g->info.token;
 		return true;
 	}
 	return blocked_by_delay(key, now_us) ||
@@ -249,77 +233,84 @@ lks_is_free(const LkState *ls, const LkItem *item, const LkOwner *owner)
 	return !find_blocker(ls, item, owner, 0, INT64_MAX, &ignored);
 }
 
-static void
-certify_free(const LkState *ls, LkReader *rd, LkVerdict *verdict)
-{
-	LkItem		item;
-
-	while (lk_read_item(rd, &item))
-		if (item.mode != 0 && lks_is_free(ls, &item, &rd->rec.owner))
-			return;
-	lockqueue_refuse(verdict, LK_REFUSED_TAKEN, 0);
-}
-
-static void
-certify_all(const LkState *ls, LkReader *rd, int64_t now_us, LkVerdict *verdict)
-{
-	LkItem		item;
-
-	while (verdict->verdict == LK_DECIDED_APPEND && lk_read_item(rd, &item))
-		if (find_blocker(ls, &item, &rd->rec.owner, now_us, now_us, verdict))
-			verdict->verdict = LK_DECIDED_WAIT;
-	if (verdict->verdict == LK_DECIDED_WAIT && (rd->rec.flags & LK_TRY))
-		lockqueue_refuse(verdict, LK_REFUSED_TAKEN, verdict->depends);
-}
-
-static void
+/* LK_REFUSED_TAKEN also stands for a request that has to wait. */
+static LkRefusal
 certify_grant(const LkState *ls, LkReader *rd, uint32_t from, int64_t now_us, LkVerdict *verdict)
 {
 	const LkOwner *owner = &rd->rec.owner;
-	const uint32_t more = (rd->rec.flags & LK_FREE) ? rd->rec.wanted : rd->rec.nitems;
-	LkRefusal	refusal;
+	const bool	any_key = (rd->rec.flags & LK_FREE) != 0;
+	LkRefusal	refusal = lks_over_quota(ls, owner->role, any_key ? rd->rec.wanted : rd->rec.nitems);
+	LkItem		item;
 
 	if (owner->node != from || (rd->rec.flags & LK_AGAIN))
-		lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
-	else if (lks_over_quota(ls, owner->role, more, &refusal))
-		lockqueue_refuse(verdict, refusal, 0);
-	else if (is_old_start(ls, owner->node, owner->incarnation))
-		lockqueue_refuse(verdict, LK_REFUSED_OLD_START, 0);
-	else if (owner->kind == LK_OWNER_LEASE && lks_find_lease(ls, owner->lease) == NULL)
-		lockqueue_refuse(verdict, LK_REFUSED_NO_LEASE, ls->last_index);
-	else if (rd->rec.flags & LK_FREE)
-		certify_free(ls, rd, verdict);
-	else
-		certify_all(ls, rd, now_us, verdict);
-}
-
-static void
-certify_releases(const LkState *ls, LkReader *rd, LkVerdict *verdict)
-{
-	LkItem		item;
+		return LK_REFUSED_MALFORMED;
+	if (refusal != LK_NOT_REFUSED)
+		return refusal;
+	if (is_old_start(ls, owner->node, owner->incarnation))
+		return LK_REFUSED_OLD_START;
+	if (owner->kind == LK_OWNER_LEASE && lks_find_lease(ls, owner->lease) == NULL)
+		return LK_REFUSED_NO_LEASE;
 
 	while (lk_read_item(rd, &item))
 	{
-		const LkKey *key = lks_find_key(ls, item.key_type, item.key, item.len);
-
-		if (key != NULL && lks_find_grant(key, item.token) != NULL)
-			return;
+		if (any_key && item.mode != 0 && lks_is_free(ls, &item, owner))
+			return LK_NOT_REFUSED;
+		if (!any_key && find_blocker(ls, &item, owner, now_us, now_us, verdict))
+			return LK_REFUSED_TAKEN;
 	}
-	lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+	return any_key ? LK_REFUSED_TAKEN : LK_NOT_REFUSED;
 }
 
-static void
-certify_session(const LkState *ls, const LkRecord *rec, LkVerdict *verdict)
+/* Does what this release, close or break is about still exist? */
+static bool
+finds_its_object(const LkState *ls, LkReader *rd)
 {
-	const LkOwnerRec *owner = lks_find_session(ls, rec);
+	const LkRecord *rec = &rd->rec;
+	const LkOwnerRec *owner;
+	const LkKey *key;
+	LkItem		item;
 
-	if (owner != NULL)
-		foreach_link(at, &owner->grants)
+	switch (rec->op)
 	{
-		if (container(LkGrant, by_owner, at)->info.token <= rec->last_token)
-			return;
+		case LK_OP_RELEASE:
+			while (lk_read_item(rd, &item))
+				if (lks_find_grant(ls, item.key_type, item.key, item.len, item.token) != NULL)
+					return true;
+			return false;
+		case LK_OP_RELEASE_SESSION:
+			if ((owner = lks_find_session(ls, rec)) != NULL)
+				foreach_item(const LkGrant, g, by_owner, &owner->grants)
+					if (g->info.token <= rec->last_token)
+						return true;
+			return false;
+		case LK_OP_RELEASE_NODE:
+			return lk_holds_from_before(ls, rec->node, rec->incarnation);
+		case LK_OP_LEASE_CLOSE:
+			return lks_find_lease(ls, rec->lease) != NULL;
+		default:
+			assert(rec->op == LK_OP_BREAK);
+			key = lks_find_key(ls, rec->broken.key_type, rec->broken.key, rec->broken.len);
+			return key != NULL && !link_alone(&key->holders);
 	}
-	lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
+}
+
+static LkRefusal
+certify_entry(const LkState *ls, LkReader *rd, uint32_t from, int64_t now_us, LkVerdict *verdict)
+{
+	const LkRecord *rec = &rd->rec;
+
+	if (rec->op == LK_OP_GRANT)
+		return certify_grant(ls, rd, from, now_us, verdict);
+	if (rec->op == LK_OP_LEASE_OPEN)
+		return lks_find_lease(ls, rec->lease) != NULL ? LK_REFUSED_LEASE_EXISTS :
+			lks_over_quota(ls, rec->opener, 1);
+
+	/* Only the leader lets something expire, and a member speaks only for its own sessions. */
+	if (rec->op == LK_OP_EXPIRE_NODE || rec->op == LK_OP_EXPIRE_HOLD ||
+		rec->op == LK_OP_LEASE_EXPIRE ||
+		((rec->op == LK_OP_RELEASE_SESSION || rec->op == LK_OP_RELEASE_NODE) && rec->node != from))
+		return LK_REFUSED_MALFORMED;
+	return finds_its_object(ls, rd) ? LK_NOT_REFUSED : LK_REFUSED_NOT_HELD;
 }
 
 void
@@ -327,57 +318,22 @@ lk_certify(const LkState *ls, uint32_t from, const void *payload, size_t len,
 		   int64_t now_us, LkVerdict *verdict)
 {
 	LkReader	rd;
-	LkKey	   *key;
-	LkRefusal	refusal;
+	LkRefusal	refusal = LK_REFUSED_MALFORMED;
 
-	memset(verdict, 0, sizeof(*verdict));
-	verdict->verdict = LK_DECIDED_APPEND;
-	if (!lk_read_open(&rd, payload, len))
+	*verdict = (LkVerdict) {.verdict = LK_DECIDED_APPEND};
+	if (lk_read_open(&rd, payload, len))
+		refusal = certify_entry(ls, &rd, from, now_us, verdict);
+
+	if (refusal == LK_REFUSED_TAKEN && !(rd.rec.flags & LK_TRY))
+		verdict->verdict = LK_DECIDED_WAIT;
+	else if (refusal != LK_NOT_REFUSED)
 	{
-		lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
-		return;
+		verdict->verdict = LK_DECIDED_REFUSE;
+		verdict->refusal = refusal;
 	}
-	switch ((LkOp) rd.rec.op)
-	{
-		case LK_OP_GRANT:
-			certify_grant(ls, &rd, from, now_us, verdict);
-			break;
-		case LK_OP_RELEASE:
-			certify_releases(ls, &rd, verdict);
-			break;
-		case LK_OP_RELEASE_SESSION:
-			if (rd.rec.node != from)
-				lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
-			else
-				certify_session(ls, &rd.rec, verdict);
-			break;
-		case LK_OP_RELEASE_NODE:
-			if (rd.rec.node != from)
-				lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
-			else if (!lk_holds_from_before(ls, rd.rec.node, rd.rec.incarnation))
-				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
-			break;
-		case LK_OP_LEASE_OPEN:
-			if (lks_find_lease(ls, rd.rec.lease) != NULL)
-				lockqueue_refuse(verdict, LK_REFUSED_LEASE_EXISTS, ls->last_index);
-			else if (lks_over_quota(ls, rd.rec.opener, 1, &refusal))
-				lockqueue_refuse(verdict, refusal, 0);
-			break;
-		case LK_OP_LEASE_CLOSE:
-			if (lks_find_lease(ls, rd.rec.lease) == NULL)
-				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
-			break;
-		case LK_OP_BREAK:
-			key = lks_find_key(ls, rd.rec.broken.key_type, rd.rec.broken.key, rd.rec.broken.len);
-			if (key == NULL || link_alone(&key->holders))
-				lockqueue_refuse(verdict, LK_REFUSED_NOT_HELD, ls->last_index);
-			break;
-		case LK_OP_EXPIRE_NODE:
-		case LK_OP_EXPIRE_HOLD:
-		case LK_OP_LEASE_EXPIRE:
-			lockqueue_refuse(verdict, LK_REFUSED_MALFORMED, 0);
-			break;
-	}
+	if (refusal == LK_REFUSED_NOT_HELD || refusal == LK_REFUSED_NO_LEASE ||
+		refusal == LK_REFUSED_LEASE_EXISTS)
+		verdict->depends = ls->last_index;
 }
 
 /* ---------- the queue ---------- */
@@ -508,10 +464,8 @@ lk_withdraw(LkState *ls, RaftXactId xact_id)
 static LkWaiter *
 first_grantable(LkKey *key, int64_t now_us)
 {
-	foreach_link(at, &key->waits)
+	foreach_item(LkWait, wait, by_key, &key->waits)
 	{
-		LkWait	   *wait = container(LkWait, by_key, at);
-
 		if (is_grantable(wait->waiter, now_us))
 			return wait->waiter;
 		if (wait->waiter->suspended || wait->mode == LK_SHARED)
@@ -521,14 +475,10 @@ first_grantable(LkKey *key, int64_t now_us)
 		 * Everything behind this request must wait, except those of the same
 		 * owner.
 		 */
-		foreach_link(o, &wait->waiter->owner->waiters)
-		{
-			LkWaiter   *other = container(LkWaiter, by_owner, o);
-
+		foreach_item(LkWaiter, other, by_owner, &wait->waiter->owner->waiters)
 			for (uint32_t i = 0; i < other->nwaits; i++)
 				if (other->waits[i].key == key && is_grantable(other, now_us))
 					return other;
-		}
 		return NULL;
 	}
 	return NULL;
@@ -559,10 +509,8 @@ lk_take_grantable(LkState *ls, int64_t now_us, RaftXactId *xact_id, uint32_t *fr
 void *
 lk_take_stale(LkState *ls, int64_t before_us, RaftXactId *xact_id)
 {
-	foreach_link(at, &ls->waiters)
+	foreach_item(LkWaiter, w, link, &ls->waiters)
 	{
-		LkWaiter   *w = container(LkWaiter, link, at);
-
 		if (w->refreshed_us < before_us)
 		{
 			*xact_id = w->xact_id;
@@ -587,10 +535,8 @@ lk_member_up(LkState *ls, uint32_t node, bool up)
 	}
 	else if (ls->ndown < LK_MAX_DOWN)
 		ls->down[ls->ndown++] = node;
-	foreach_link(at, &ls->waiters)
+	foreach_item(LkWaiter, w, link, &ls->waiters)
 	{
-		LkWaiter   *w = container(LkWaiter, link, at);
-
 		if (w->from == node)
 		{
 			w->suspended = !up;
@@ -602,14 +548,12 @@ lk_member_up(LkState *ls, uint32_t node, bool up)
 void
 lk_each_waiter(const LkState *ls, LkWaiterFn fn, void *arg)
 {
-	foreach_link(k, &ls->waited)
+	foreach_item(const LkKey, key, waited, &ls->waited)
 	{
-		const LkKey *key = container(LkKey, waited, k);
 		uint32_t	position = 0;
 
-		foreach_link(at, &key->waits)
+		foreach_item(const LkWait, wait, by_key, &key->waits)
 		{
-			const LkWait *wait = container(LkWait, by_key, at);
 			const LkWaiterInfo info = {
 				.request = wait->waiter->xact_id,.owner = wait->waiter->requester,
 				.key_type = key->type,.mode = wait->mode,.len = key->len,.key = key->key,
@@ -662,22 +606,18 @@ add_edge(Search *search, LkWaiter *from, LkWait *wait, LkWaiter *to)
 static void
 add_owner(Search *search, LkWaiter *from, LkWait *wait, LkOwnerRec *owner)
 {
-	foreach_link(at, &owner->waiters)
-		add_edge(search, from, wait, container(LkWaiter, by_owner, at));
-	foreach_link(at, &owner->asking)
-		add_edge(search, from, wait, container(LkWaiter, by_session, at));
+	foreach_item(LkWaiter, to, by_owner, &owner->waiters)
+		add_edge(search, from, wait, to);
+	foreach_item(LkWaiter, to, by_session, &owner->asking)
+		add_edge(search, from, wait, to);
 }
 
 static void
 add_holders(Search *search, LkWaiter *w, LkWait *wait)
 {
-	foreach_link(at, &wait->key->holders)
-	{
-		LkGrant    *g = container(LkGrant, by_key, at);
-
+	foreach_item(LkGrant, g, by_key, &wait->key->holders)
 		if (g->owner != w->owner && modes_conflict(wait->mode, g->info.mode))
 			add_owner(search, w, wait, g->owner);
-	}
 }
 
 static void
@@ -823,10 +763,8 @@ lk_take_deadlocked(LkState *ls, int64_t now_us, LkNodeNameFn node_name, void *ar
 	if (now_us < ls->check_us)
 		return NULL;
 	ls->check_us = INT64_MAX;
-	foreach_link(at, &ls->waiters)
+	foreach_item(LkWaiter, w, link, &ls->waiters)
 	{
-		LkWaiter   *w = container(LkWaiter, link, at);
-
 		if (w->check_us <= now_us)
 		{
 			w->check_interval_us = 2 * w->check_interval_us < CHECK_MAX_US ?

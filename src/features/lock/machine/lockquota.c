@@ -60,20 +60,14 @@ lk_set_quotas(LkState *ls, uint32_t all, uint32_t of_role)
 	ls->role_quota = of_role;
 }
 
-bool
-lks_over_quota(const LkState *ls, uint64_t role, uint32_t more, LkRefusal *refusal)
+LkRefusal
+lks_over_quota(const LkState *ls, uint64_t role, uint32_t more)
 {
 	uint64_t	used = (uint64_t) ls->ngrants + ls->nleases + ls->nwaits + ls->ndelays;
 
 	if (ls->quota != 0 && used + more > ls->quota)
-	{
-		*refusal = LK_REFUSED_TOO_MANY;
-		return true;
-	}
+		return LK_REFUSED_TOO_MANY;
 	if (ls->role_quota != 0 && (uint64_t) lk_used_by_role(ls, role) + more > ls->role_quota)
-	{
-		*refusal = LK_REFUSED_TOO_MANY_OF_ROLE;
-		return true;
-	}
-	return false;
+		return LK_REFUSED_TOO_MANY_OF_ROLE;
+	return LK_NOT_REFUSED;
 }

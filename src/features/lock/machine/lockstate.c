@@ -78,14 +78,14 @@ lk_free(LkState *ls)
 			free(ls->journal[i].lease);
 	}
 	free(ls->journal);
-	foreach_link_safe(at, following, &ls->leases)
-		free(container(LkLease, link, at));
-	foreach_link_safe(at, following, &ls->nodes)
-		free(container(LkNode, link, at));
+	foreach_item(LkLease, lease, link, &ls->leases)
+		free(lease);
+	foreach_item(LkNode, n, link, &ls->nodes)
+		free(n);
 	if (ls->owners.count > 0)
 		foreach_in_table(LkOwnerRec, owner, ls->owners)
-			foreach_link_safe(at, following, &owner->grants)
-				free(container(LkGrant, by_owner, at));
+			foreach_item(LkGrant, g, by_owner, &owner->grants)
+				free(g);
 	free_table(&ls->keys);
 	free_table(&ls->owners);
 	free_table(&ls->waiter_table);
@@ -199,24 +199,14 @@ free_lease(LkState *ls, LkLease *lease)
 	free(lease);
 }
 
-void
-lks_fill(const LkGrant *g, LkGrantInfo *info)
-{
-	*info = g->info;
-	info->key_type = g->key->type;
-	info->key = g->key->key;
-	info->len = g->key->len;
-}
-
-bool
-lks_add_grant(LkState *ls, const LkGrantInfo *info, int64_t now_us, LkGrant **added)
+LkGrant *
+lks_add_grant(LkState *ls, const LkGrantInfo *info, int64_t now_us)
 {
 	LkGrant    *g = calloc(1, sizeof(LkGrant));
 
 	if (g == NULL)
-		return false;
+		return NULL;
 	g->info = *info;
-	g->info.key = NULL;
 	g->seen_us = now_us;
 	link_init(&g->by_key);
 	link_init(&g->by_owner);
@@ -224,34 +214,37 @@ lks_add_grant(LkState *ls, const LkGrantInfo *info, int64_t now_us, LkGrant **ad
 	g->key = lks_get_key(ls, info->key_type, info->key, info->len);
 	g->owner = lks_get_owner(ls, &info->owner);
 	if (g->key == NULL || g->owner == NULL || !link_grant(ls, g, now_us))
-		return false;			/* the caller discards the state */
-	if (added != NULL)
-		*added = g;
-	return true;
+		return NULL;			/* the caller discards the state */
+	g->info.key = g->key->key;
+	return g;
 }
 
-bool
-lks_add_lease(LkState *ls, const LkLeaseInfo *info, int64_t now_us, LkLease **added)
+static void
+link_lease(LkState *ls, LkLease *lease)
+{
+	lease->owner->lease = lease;
+	link_before(&ls->leases, &lease->link);
+	ls->nleases++;
+	lks_use(ls, lease->info.role, 1);
+	lks_due_at(ls, lease->renewed_us + (int64_t) lease->info.ttl_ms * 1000);
+}
+
+LkLease *
+lks_add_lease(LkState *ls, const LkLeaseInfo *info, int64_t now_us)
 {
 	LkLease    *lease = calloc(1, sizeof(LkLease));
 	LkOwner		id = {.kind = LK_OWNER_LEASE};
 
 	if (lease == NULL)
-		return false;
+		return NULL;
 	memcpy(id.lease, info->id, LK_UUID_LEN);
 	lease->info = *info;
 	lease->renewed_us = now_us;
 	lease->owner = lks_get_owner(ls, &id);
 	if (lease->owner == NULL)
-		return false;
-	lease->owner->lease = lease;
-	link_before(&ls->leases, &lease->link);
-	ls->nleases++;
-	lks_use(ls, info->role, 1);
-	lks_due_at(ls, now_us + (int64_t) info->ttl_ms * 1000);
-	if (added != NULL)
-		*added = lease;
-	return true;
+		return NULL;
+	link_lease(ls, lease);
+	return lease;
 }
 
 static void
@@ -263,17 +256,21 @@ unlink_lease(LkState *ls, LkLease *lease)
 	lks_use(ls, lease->info.role, -1);
 }
 
-LkGrant *
-lks_find_grant(const LkKey *key, uint64_t token)
+static LkGrant *
+find_token(const LkKey *key, uint64_t token)
 {
-	foreach_link(at, &key->holders)
-	{
-		LkGrant    *g = container(LkGrant, by_key, at);
-
+	foreach_item(LkGrant, g, by_key, &key->holders)
 		if (g->info.token == token)
 			return g;
-	}
 	return NULL;
+}
+
+LkGrant *
+lks_find_grant(const LkState *ls, uint8_t key_type, const char *name, size_t len, uint64_t token)
+{
+	const LkKey *key = lks_find_key(ls, key_type, name, len);
+
+	return key != NULL ? find_token(key, token) : NULL;
 }
 
 LkGrant *
@@ -296,10 +293,8 @@ lks_find_held(const LkOwnerRec *owner, const LkKey *key, uint8_t mode)
 bool
 lks_fits_holders(const LkKey *key, const LkOwner *owner, uint8_t mode)
 {
-	foreach_link(at, &key->holders)
+	foreach_item(const LkGrant, g, by_key, &key->holders)
 	{
-		const LkGrant *g = container(LkGrant, by_key, at);
-
 		if (mode == LK_SHARED && g->info.mode == LK_SHARED)
 			continue;
 		if (!lk_owner_equal(&g->info.owner, owner))
@@ -382,22 +377,14 @@ lk_truncate(LkState *ls, uint64_t from, int64_t now_us)
 				free_lease(ls, lease);
 				break;
 			case UNDO_LEASE_GONE:
-				lease->owner->lease = lease;
 				lease->idle_ms = 0; /* we may have missed a renewal meanwhile */
-				link_before(&ls->leases, &lease->link);
-				ls->nleases++;
-				lks_use(ls, lease->info.role, 1);
-				lks_due_at(ls, lease->renewed_us + (int64_t) lease->info.ttl_ms * 1000);
+				link_lease(ls, lease);
 				break;
 		}
 	}
-	foreach_link_safe(at, following, &ls->delayed)
-	{
-		LkKey	   *key = container(LkKey, delayed, at);
-
+	foreach_item(LkKey, key, delayed, &ls->delayed)
 		if (key->delay_index >= from)
 			lks_end_delay(ls, key);
-	}
 	for (int i = 0; i < ls->nfloors; i++)
 		if (ls->floors[i].index >= from)
 			ls->floors[i--] = ls->floors[--ls->nfloors];
@@ -422,18 +409,11 @@ typedef struct Entry
 static void
 lockstate_emit(Entry *e, LkEffectKind kind, const LkGrant *g, const LkLeaseInfo *lease, LkReason reason)
 {
-	LkEffect	effect = {.kind = kind,.lease = lease,.reason = reason};
-	LkGrantInfo info;
+	const LkEffect effect = {kind, g != NULL ? &g->info : NULL, lease, reason};
 
 	e->changed = true;
-	if (e->effect == NULL)
-		return;
-	if (g != NULL)
-	{
-		lks_fill(g, &info);
-		effect.grant = &info;
-	}
-	e->effect(e->arg, &effect);
+	if (e->effect != NULL)
+		e->effect(e->arg, &effect);
 }
 
 static void
@@ -450,13 +430,9 @@ revoke_grant(Entry *e, LkGrant *g, LkReason reason)
 static void
 take_all_of(Entry *e, LkOwnerRec *owner, uint64_t last_token, LkReason reason)
 {
-	foreach_link_safe(at, following, &owner->grants)
-	{
-		LkGrant    *g = container(LkGrant, by_owner, at);
-
+	foreach_item(LkGrant, g, by_owner, &owner->grants)
 		if (g->info.token <= last_token)
 			revoke_grant(e, g, reason);
-	}
 }
 
 static void
@@ -494,7 +470,7 @@ grant_one(Entry *e, const LkRecord *rec, const LkItem *item, RaftXactId request,
 	LkGrantInfo info;
 	LkGrant    *g;
 
-	if (key != NULL && lks_find_grant(key, e->index) != NULL)
+	if (key != NULL && find_token(key, e->index) != NULL)
 		return;					/* the same key twice in one request */
 	if (key != NULL && rec->owner.kind == LK_OWNER_LEASE)
 	{
@@ -520,8 +496,8 @@ grant_one(Entry *e, const LkRecord *rec, const LkItem *item, RaftXactId request,
 	info.lease_ms = rec->lease_ms;
 	info.count = 1;
 	info.acquired_us = timestamp_us;
-	if (!lks_add_grant(ls, &info, e->now_us, &g) ||
-		!lockstate_note(ls, e->index, UNDO_GRANTED, g, NULL, 0))
+	g = lks_add_grant(ls, &info, e->now_us);
+	if (g == NULL || !lockstate_note(ls, e->index, UNDO_GRANTED, g, NULL, 0))
 	{
 		e->no_memory = true;
 		return;
@@ -549,8 +525,7 @@ process_releases(Entry *e, LkReader *rd)
 
 	while (lk_read_item(rd, &item))
 	{
-		LkKey	   *key = lks_find_key(e->ls, item.key_type, item.key, item.len);
-		LkGrant    *g = key ? lks_find_grant(key, item.token) : NULL;
+		LkGrant    *g = lks_find_grant(e->ls, item.key_type, item.key, item.len, item.token);
 
 		if (g == NULL)
 			continue;
@@ -590,21 +565,18 @@ set_floor(LkState *ls, uint32_t node, uint32_t incarnation, uint64_t index)
 static void
 take_from_node(Entry *e, uint32_t node, uint32_t incarnation, bool this_start, LkReason reason)
 {
-	bool		again = true;
-
-	/* The node is freed with its last grant, so restart after each owner. */
-	while (again)
+	/* The node is freed with its last grant, so we count its owners' grants beforehand. */
+	foreach_item(LkNode, n, link, &e->ls->nodes)
 	{
-		again = false;
-		foreach_link(at, &e->ls->nodes)
+		if (n->node != node || n->incarnation > incarnation ||
+			(n->incarnation == incarnation && !this_start))
+			continue;
+		for (uint32_t left = n->grants; left > 0;)
 		{
-			LkNode	   *n = container(LkNode, link, at);
+			LkOwnerRec *owner = container(LkOwnerRec, by_node, n->owners.next);
 
-			if (n->node != node || n->incarnation > incarnation || (n->incarnation == incarnation && !this_start))
-				continue;
-			take_all_of(e, container(LkOwnerRec, by_node, n->owners.next), UINT64_MAX, reason);
-			again = true;
-			break;
+			left -= owner->ngrants;
+			take_all_of(e, owner, UINT64_MAX, reason);
 		}
 	}
 }
@@ -626,8 +598,8 @@ process_lease_open(Entry *e, const LkRecord *rec, int64_t timestamp_us)
 	info.role = rec->opener;
 	info.opened_us = timestamp_us;
 	memcpy(info.name, rec->name, rec->name_len);
-	if (!lks_add_lease(e->ls, &info, e->now_us, &lease) ||
-		!lockstate_note(e->ls, e->index, UNDO_LEASE_OPENED, NULL, lease, 0))
+	lease = lks_add_lease(e->ls, &info, e->now_us);
+	if (lease == NULL || !lockstate_note(e->ls, e->index, UNDO_LEASE_OPENED, NULL, lease, 0))
 	{
 		e->no_memory = true;
 		return;
@@ -657,8 +629,8 @@ process_break(Entry *e, const LkRecord *rec)
 
 	if (key == NULL)
 		return;
-	foreach_link_safe(at, following, &key->holders)
-		revoke_grant(e, container(LkGrant, by_key, at), LK_BROKEN);
+	foreach_item(LkGrant, g, by_key, &key->holders)
+		revoke_grant(e, g, LK_BROKEN);
 }
 
 LkStatus

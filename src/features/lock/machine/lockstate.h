@@ -156,24 +156,15 @@ extern void lk_each_grant(const LkState *ls, LkGrantFn fn, void *arg);
 extern void lk_each_lease(const LkState *ls, LkLeaseFn fn, void *arg);
 extern bool lk_find_grant(const LkState *ls, uint8_t key_type, const char *key, size_t len,
 						  uint64_t token, LkGrantInfo *grant);
-extern bool lk_find_lease(const LkState *ls, const uint8_t *id, LkLeaseInfo *lease);
 
-typedef struct LkCounts
+typedef struct LkSize
 {
-	uint32_t	grants;
 	uint32_t	leases;
 	uint32_t	keys;			/* held, waited for or delayed */
-	uint32_t	owners;
-	uint32_t	nodes;
 	uint32_t	waiters;
-	uint32_t	waits;			/* keys that they wait for */
-	uint32_t	journal;		/* undo records */
-} LkCounts;
+} LkSize;
 
-extern void lk_counts(const LkState *ls, LkCounts *counts);
-
-/* NULL, or which invariant does not hold. For tests; slow. */
-extern const char *lk_check(const LkState *ls);
+extern LkSize lk_size(const LkState *ls);
 
 /* ---------- the leader: certifying ---------- */
 
@@ -187,7 +178,8 @@ typedef enum LkDecision
 /* Why not. Goes to the session as NodeAnswer.conflict_key. */
 typedef enum LkRefusal
 {
-	LK_REFUSED_TAKEN = 1,		/* LK_TRY, and another owner holds it or is
+	LK_NOT_REFUSED = 0,
+	LK_REFUSED_TAKEN,			/* LK_TRY, and another owner holds it or is
 								 * first in line */
 	LK_REFUSED_NOT_HELD,		/* release or break of what is not held (any
 								 * more) */

@@ -33,11 +33,14 @@ typedef struct Link
 
 #define container(type, member, link) \
 	((type *) ((char *) (link) - offsetof(type, member)))
-#define foreach_link(at, head) \
-	for (Link *at = (head)->next; at != (head); at = at->next)
-#define foreach_link_safe(at, following, head) \
-	for (Link *at = (head)->next, *following = at->next; at != (head); \
-	 at = following, following = at->next)
+/* Visits the items of a list, which are linked by this member. The body may unlink the item. */
+#define foreach_item(type, item, member, head) \
+	for (type *item = item_after(type, member, head, head), *item##_next; \
+		 item != NULL && (item##_next = item_after(type, member, &item->member, head), true); \
+		 item = item##_next)
+
+#define item_after(type, member, link, head) \
+	((link)->next == (head) ? NULL : container(type, member, (link)->next))
 
 static inline void
 link_init(Link *l)
@@ -159,7 +162,7 @@ typedef struct LkGrant
 	Link		timed;			/* in LkState.timed: has a maximum hold time */
 	LkKey	   *key;
 	LkOwnerRec *owner;
-	LkGrantInfo info;			/* key, owner filled in on demand */
+	LkGrantInfo info;			/* its key points into `key` */
 	int64_t		seen_us;		/* when it was appended here, or we began to
 								 * lead */
 } LkGrant;
@@ -272,18 +275,20 @@ struct LkState
 };
 
 /* lockstate.c */
-extern LkGrant *lks_find_grant(const LkKey *key, uint64_t token);
+extern LkGrant *lks_find_grant(const LkState *ls, uint8_t key_type, const char *name, size_t len,
+							   uint64_t token);
 extern LkGrant *lks_find_held(const LkOwnerRec *owner, const LkKey *key, uint8_t mode);
-extern void lks_fill(const LkGrant *g, LkGrantInfo *info);
-extern bool lks_add_grant(LkState *ls, const LkGrantInfo *info, int64_t now_us, LkGrant **added);
-extern bool lks_add_lease(LkState *ls, const LkLeaseInfo *info, int64_t now_us, LkLease **added);
+
+/* NULL: no memory. */
+extern LkGrant *lks_add_grant(LkState *ls, const LkGrantInfo *info, int64_t now_us);
+extern LkLease *lks_add_lease(LkState *ls, const LkLeaseInfo *info, int64_t now_us);
 
 /* Is this mode compatible with the locks that other owners hold? */
 extern bool lks_fits_holders(const LkKey *key, const LkOwner *owner, uint8_t mode);
 
 /* lockquota.c */
 extern void lks_use(LkState *ls, uint64_t role, int32_t change);
-extern bool lks_over_quota(const LkState *ls, uint64_t role, uint32_t more, LkRefusal *refusal);
+extern LkRefusal lks_over_quota(const LkState *ls, uint64_t role, uint32_t more);
 
 /* lockqueue.c */
 extern LkWaiter *lks_find_waiter(const LkState *ls, RaftXactId xact_id);

@@ -211,10 +211,8 @@ lk_tick(LkState *ls, int64_t now_us)
 	if (now_us < ls->delay_due_us)
 		return;
 	ls->delay_due_us = INT64_MAX;
-	foreach_link_safe(at, following, &ls->delayed)
+	foreach_item(LkKey, key, delayed, &ls->delayed)
 	{
-		LkKey	   *key = container(LkKey, delayed, at);
-
 		if (key->delayed_until_us <= now_us)
 			lks_end_delay(ls, key);
 		else if (key->delayed_until_us < ls->delay_due_us)
@@ -248,36 +246,17 @@ lks_find_session(const LkState *ls, const LkRecord *rec)
 LkNode *
 lks_find_node(const LkState *ls, uint32_t node, uint32_t incarnation)
 {
-	foreach_link(at, &ls->nodes)
-	{
-		LkNode	   *n = container(LkNode, link, at);
-
+	foreach_item(LkNode, n, link, &ls->nodes)
 		if (n->node == node && n->incarnation == incarnation)
 			return n;
-	}
 	return NULL;
-}
-
-bool
-lk_find_lease(const LkState *ls, const uint8_t *id, LkLeaseInfo *info)
-{
-	LkLease    *lease = lks_find_lease(ls, id);
-
-	if (lease == NULL)
-		return false;
-	*info = lease->info;
-	return true;
 }
 
 bool
 lk_holds_from_before(const LkState *ls, uint32_t node, uint32_t incarnation)
 {
-	foreach_link(at, &ls->nodes)
-	{
-		const LkNode *n = container(LkNode, link, at);
-
+	foreach_item(const LkNode, n, link, &ls->nodes)
 		if (n->node == node && n->incarnation < incarnation)
 			return true;
-	}
 	return false;
 }

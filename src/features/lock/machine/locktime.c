@@ -28,10 +28,10 @@ void
 lk_lead(LkState *ls, int64_t now_us)
 {
 	ls->leading = true;
-	foreach_link(at, &ls->nodes)
-		container(LkNode, link, at)->renewed_us = now_us;
-	foreach_link(at, &ls->leases)
-		container(LkLease, link, at)->renewed_us = now_us;
+	foreach_item(LkNode, n, link, &ls->nodes)
+		n->renewed_us = now_us;
+	foreach_item(LkLease, lease, link, &ls->leases)
+		lease->renewed_us = now_us;
 	ls->due_us = now_us;
 	ls->scanned_us = 0;
 }
@@ -55,10 +55,10 @@ lk_follow(LkState *ls, void (*drop) (void *arg, void *data), void *arg)
 void
 lk_shift(LkState *ls, int64_t gap_us)
 {
-	foreach_link(at, &ls->nodes)
-		container(LkNode, link, at)->renewed_us += gap_us;
-	foreach_link(at, &ls->leases)
-		container(LkLease, link, at)->renewed_us += gap_us;
+	foreach_item(LkNode, n, link, &ls->nodes)
+		n->renewed_us += gap_us;
+	foreach_item(LkLease, lease, link, &ls->leases)
+		lease->renewed_us += gap_us;
 }
 
 /* ---------- renewal ---------- */
@@ -145,21 +145,19 @@ add_delay(Loss *loss, const LkGrant *g)
 static void
 add_delays_of(Loss *loss, const LkOwnerRec *owner)
 {
-	foreach_link(at, &owner->grants)
-		add_delay(loss, container(LkGrant, by_owner, at));
+	foreach_item(const LkGrant, g, by_owner, &owner->grants)
+		add_delay(loss, g);
 }
 
 static void
 add_delays_of_node(const LkState *ls, Loss *loss, uint32_t node, uint32_t incarnation, bool this_start)
 {
-	foreach_link(at, &ls->nodes)
+	foreach_item(LkNode, n, link, &ls->nodes)
 	{
-		LkNode	   *n = container(LkNode, link, at);
-
 		if (n->node != node || n->incarnation > incarnation || (n->incarnation == incarnation && !this_start))
 			continue;
-		foreach_link(o, &n->owners)
-			add_delays_of(loss, container(LkOwnerRec, by_node, o));
+		foreach_item(const LkOwnerRec, owner, by_node, &n->owners)
+			add_delays_of(loss, owner);
 	}
 }
 
@@ -194,10 +192,8 @@ expire_holds(const LkState *ls, int64_t now_us, size_t *len)
 	Loss		loss = {.rec = {.op = LK_OP_EXPIRE_HOLD,.reason = LK_HOLD_EXPIRED}};
 	const LkGrant *over[HOLDS_AT_ONCE];
 
-	foreach_link(at, &ls->timed)
+	foreach_item(const LkGrant, g, timed, &ls->timed)
 	{
-		const LkGrant *g = container(LkGrant, timed, at);
-
 		if (loss.rec.nitems == HOLDS_AT_ONCE)
 			break;
 		if (!hold_is_over(g, now_us))
@@ -222,27 +218,24 @@ lk_expiry(LkState *ls, int64_t now_us, size_t *len)
 	if (!ls->leading || now_us < ls->due_us ||
 		(ls->scanned_us != 0 && now_us < ls->scanned_us + SCAN_US))
 		return NULL;
-	foreach_link(at, &ls->nodes)
+	foreach_item(LkNode, n, link, &ls->nodes)
 	{
-		LkNode	   *n = container(LkNode, link, at);
 		int64_t		end_us = n->renewed_us + (int64_t) n->lease_ms * 1000;
 
 		if (now_us > end_us)
 			return expire_node(ls, n, len);
 		due_us = end_us + 1 < due_us ? end_us + 1 : due_us;
 	}
-	foreach_link(at, &ls->leases)
+	foreach_item(LkLease, lease, link, &ls->leases)
 	{
-		LkLease    *lease = container(LkLease, link, at);
 		int64_t		end_us = lease->renewed_us + (int64_t) lease->info.ttl_ms * 1000;
 
 		if (now_us > end_us)
 			return expire_lease(lease, len);
 		due_us = end_us + 1 < due_us ? end_us + 1 : due_us;
 	}
-	foreach_link(at, &ls->timed)
+	foreach_item(const LkGrant, g, timed, &ls->timed)
 	{
-		const LkGrant *g = container(LkGrant, timed, at);
 		int64_t		end_us = g->seen_us + (int64_t) g->info.max_hold_ms * 1000;
 
 		if (now_us > end_us)
@@ -345,8 +338,8 @@ lk_final_payload(const LkState *ls, const void *payload, size_t *len)
 	{
 		key = lks_find_key(ls, rd.rec.broken.key_type, rd.rec.broken.key, rd.rec.broken.len);
 		if (key != NULL)
-			foreach_link(at, &key->holders)
-				add_delay(&loss, container(LkGrant, by_key, at));
+			foreach_item(const LkGrant, g, by_key, &key->holders)
+				add_delay(&loss, g);
 	}
 	return write_entry(&loss.rec, loss.items, len);
 }

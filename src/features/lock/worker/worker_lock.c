@@ -425,9 +425,8 @@ static void
 release_free_memory(void)
 {
 	static uint32 most = 0;
-	LkCounts	counts;
+	const LkSize counts = lk_size(locks.ls);
 
-	lk_counts(locks.ls, &counts);
 	most = Max(most, counts.keys);
 	if (most < TRIM_KEYS || counts.keys > most / 4)
 		return;

@@ -212,12 +212,12 @@ lock_queue_broadcast(Worker *w)
 		WireLock	wire;
 		uint8		rest[2 * BROADCAST_MAX];
 	}			message;
-	LkCounts	counts;
+	LkSize		counts;
 	Size		len;
 
 	if (worker_now_us(w) < locks.broadcast_us)
 		return;
-	lk_counts(locks.ls, &counts);
+	counts = lk_size(locks.ls);
 	if (counts.waiters == 0 && counts.leases == 0 && !locks.broadcast_any)
 		return;
 	locks.broadcast_us = worker_now_us(w) +
