@@ -280,11 +280,7 @@ lock_guard_transaction_end(void)
 static uint64
 fence_key_of(const LocalLock *lock)
 {
-	uint64		exclusive_grants;
-	uint64		all_grants;
-
-	lk_fence_keys(lock->name.type, lock->name.key, lock->name.len, &exclusive_grants, &all_grants);
-	return lock->name.exclusive ? all_grants : exclusive_grants;
+	return lk_fence_key(lock->name.type, lock->name.key, lock->name.len, lock->name.exclusive);
 }
 
 /*

@@ -82,16 +82,12 @@ note_release(uint64 fence_key, uint64 rows_index)
 void
 lock_snapshot_note_release(const LkGrantInfo *grant, uint64 rows_index)
 {
-	uint64		exclusive_grants;
-	uint64		all_grants;
-
 	/* A holder under which no rows have changed leaves the note of the one before it. */
 	if (grant->key_type == LK_KEY_ROW || rows_index < grant->token)
 		return;
-	lk_fence_keys(grant->key_type, grant->key, grant->len, &exclusive_grants, &all_grants);
-	note_release(all_grants, rows_index);
+	note_release(lk_fence_key(grant->key_type, grant->key, grant->len, true), rows_index);
 	if (grant->mode == LK_EXCLUSIVE)
-		note_release(exclusive_grants, rows_index);
+		note_release(lk_fence_key(grant->key_type, grant->key, grant->len, false), rows_index);
 }
 
 void
@@ -113,16 +109,10 @@ lock_snapshot_forget_releases(void)
 static uint64
 rows_of_earlier_holders(const LockKey *key, bool exclusive)
 {
-	uint64		exclusive_grants;
-	uint64		all_grants;
-	uint64		fence_key;
-	uint64		rows_index;
-	ReleaseNote *place;
+	const uint64 fence_key = lk_fence_key(key->type, key->data, key->len, exclusive);
+	ReleaseNote *place = place_of(fence_key);
+	uint64		rows_index = pg_atomic_read_u64(&place->rows_index);
 
-	lk_fence_keys(key->type, key->data, key->len, &exclusive_grants, &all_grants);
-	fence_key = exclusive ? all_grants : exclusive_grants;
-	place = place_of(fence_key);
-	rows_index = pg_atomic_read_u64(&place->rows_index);
 	pg_read_barrier();
 	if (pg_atomic_read_u64(&place->fence_key) != fence_key)
 		rows_index = 0;

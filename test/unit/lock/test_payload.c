@@ -49,7 +49,8 @@ test_round_trip(void)
 
 	/* fence keys: A and B of the exclusive one, B of the others */
 	CHECK(ws_read_open(&ws, p.data, p.len) && ws.kind == WS_KIND_LOCK && ws.nkeys == 4);
-	lk_fence_keys(LK_KEY_TEXT, "one", 3, &a, &b);
+	a = lk_fence_key(LK_KEY_TEXT, "one", 3, false);
+	b = lk_fence_key(LK_KEY_TEXT, "one", 3, true);
 	for (uint32_t i = 0; i < ws.nkeys; i++)
 	{
 		WsKey		key = ws_read_key(&ws, i);
@@ -58,7 +59,7 @@ test_round_trip(void)
 		found += key.key == a || key.key == b;
 	}
 	CHECK(found == 2);
-	lk_fence_keys(LK_KEY_TEXT, "two", 3, &a, &b);
+	a = lk_fence_key(LK_KEY_TEXT, "two", 3, false);
 	for (uint32_t i = 0; i < ws.nkeys; i++)
 		CHECK(ws_read_key(&ws, i).key != a);
 

@@ -15,7 +15,7 @@
  *		u64 max_snapshot_index		0
  *	The keys are what check_fence() looks at in the certification map: a grant in
  *	mode exclusive writes keys A and B of its name, any other grant writes B only
- *	(lk_fence_keys); all of them exclusive, snapshot index 0. Entries that grant nothing
+ *	(lk_fence_key); all of them exclusive, snapshot index 0. Entries that grant nothing
  *	have none. They are never certified.
  *
  *	one record:
@@ -245,6 +245,7 @@ extern size_t lk_write(void *buf, size_t size, const LkRecord *rec, const LkItem
 typedef struct LkReader
 {
 	const uint8_t *data;
+	uint8_t    *out;			/* in place of data, within lk_write() */
 	size_t		len;
 	size_t		pos;
 	LkRecord	rec;
@@ -268,12 +269,11 @@ extern bool lk_read_delay(LkReader *rd, LkItem *item);
 
 /*
  * The keys of a lock's name in the certification map. A: the last exclusive
- * grant; B: the last grant of any kind. A guarded write uses, shared, with the
+ * grant; B (of_all_grants): the last grant of any kind. A guarded write uses, shared, with the
  * applied index at which it found the token valid as the snapshot index: A and B for the
  * token of an exclusive grant, A for any other.
  */
-extern void lk_fence_keys(uint8_t key_type, const char *key, size_t len,
-						  uint64_t *a, uint64_t *b);
+extern uint64_t lk_fence_key(uint8_t key_type, const char *key, size_t len, bool of_all_grants);
 
 /* A bigint as a key, and back. */
 extern void lk_bigint_key(int64_t value, char key[8]);

@@ -102,13 +102,12 @@ static void
 add_keys(const LockKey *key, const char *shown, uint64 token, bool exclusive, uint64 snapshot_index)
 {
 	uint32		origin = writeset_origin((Oid) lock_fence_remember(shown, token), InvalidOid, KEY_FENCE);
-	uint64		a;
-	uint64		b;
 
-	lk_fence_keys(key->type, key->data, key->len, &a, &b);
-	writeset_add_key(a, false, snapshot_index, origin);
+	writeset_add_key(lk_fence_key(key->type, key->data, key->len, false), false,
+					 snapshot_index, origin);
 	if (exclusive)
-		writeset_add_key(b, false, snapshot_index, origin);
+		writeset_add_key(lk_fence_key(key->type, key->data, key->len, true), false,
+						 snapshot_index, origin);
 }
 
 static Datum
