@@ -35,7 +35,7 @@
 #include "lib/own_table.h"
 #include "lib/unreadable.h"
 #include "features/lock/lock_internal.h"
-#include "features/lock/sql/lock_election.h"
+#include "features/lock/sql/lock_sql.h"
 #include "features/lock/lock_tables.h"
 #include "node/raft_worker/entry_kind.h"
 #include "node/node.h"
@@ -89,15 +89,6 @@ lock_apply_collect(void *arg, const LkEffect *effect)
 }
 
 /* ---------- rows ---------- */
-
-static Datum
-uuid_datum(const uint8_t *id)
-{
-	pg_uuid_t  *uuid = palloc(sizeof(pg_uuid_t));
-
-	memcpy(uuid->data, id, UUID_LEN);
-	return UUIDPGetDatum(uuid);
-}
 
 static Datum
 key_datum(const LkGrantInfo *grant)
@@ -194,7 +185,7 @@ insert_grant(const LkGrantInfo *grant, Datum key)
 	SET(incarnation, Int64GetDatum(grant->owner.incarnation));
 	SET(session, Int64GetDatum((int64) grant->owner.session));
 	SET(pid, Int64GetDatum(grant->owner.pid));
-	SET(lease, uuid_datum(grant->owner.lease));
+	SET(lease, PointerGetDatum(grant->owner.lease));
 	row->nulls[Anum_grant_lease - 1] = grant->owner.kind != LK_OWNER_LEASE;
 	SET(request_node, Int64GetDatum(grant->request.node));
 	SET(request_incarnation, Int64GetDatum(grant->request.incarnation));
@@ -347,7 +338,7 @@ insert_loss(const LkGrantInfo *grant, Datum key, LkReason reason, const LkRecord
 	SET(mode, Int16GetDatum(grant->mode));
 	SET(node, Int64GetDatum(grant->owner.node));
 	SET(pid, Int64GetDatum(grant->owner.pid));
-	SET(lease, uuid_datum(grant->owner.lease));
+	SET(lease, PointerGetDatum(grant->owner.lease));
 	nulls[Anum_loss_lease - 1] = grant->owner.kind != LK_OWNER_LEASE;
 	SET(cause, Int16GetDatum(reason));
 	SET(at, TimestampTzGetDatum((TimestampTz) timestamp.physical_us));
@@ -377,7 +368,7 @@ insert_lease(const LkLeaseInfo *lease)
 	bool		nulls[Natts_lease] = {false};
 
 #define SET(column, datum) values[Anum_lease_ ## column - 1] = (datum)
-	SET(id, uuid_datum(lease->id));
+	SET(id, PointerGetDatum(lease->id));
 	SET(index, Int64GetDatum((int64) lease->index));
 	SET(ttl, Int64GetDatum(lease->ttl_ms));
 	SET(node, Int64GetDatum(lease->node));

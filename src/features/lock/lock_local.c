@@ -181,8 +181,7 @@ put_for_release(LocalLock *lock)
 {
 	if (lock->session_holds > 0 || lock->xact_holds > 0)
 	{
-		lock_holds_set(lock->name.type, lock->name.key, lock->name.len, lock->token,
-					   lock->session_holds + lock->xact_holds);
+		lock_holds_set(lock, lock->session_holds + lock->xact_holds);
 		return;
 	}
 	if (lock->releasing)
@@ -213,12 +212,6 @@ lock_local_end_level(int level, bool keep)
 	}
 }
 
-bool
-lock_local_any_release(void)
-{
-	return !slist_is_empty(&to_release);
-}
-
 void
 lock_local_drop_session_holds(uint32 key_types)
 {
@@ -234,13 +227,10 @@ lock_local_drop_session_holds(uint32 key_types)
 	}
 }
 
-void
-lock_local_each_release(void (*visit) (LocalLock *lock))
+slist_head *
+lock_local_releases(void)
 {
-	slist_iter	iter;
-
-	slist_foreach(iter, &to_release)
-		visit(slist_container(LocalLock, link, iter.cur));
+	return &to_release;
 }
 
 LocalLock *

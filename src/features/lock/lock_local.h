@@ -82,14 +82,13 @@ extern void lock_local_forget(LocalLock *lock);
 /*
  * End a transaction nesting level (1 is the top). If `keep`, its holds pass to
  * the parent. Locks with no holds left are queued for release: see
- * lock_local_each_release() and lock_local_next_release().
+ * lock_local_releases() and lock_local_next_release().
  */
 extern void lock_local_end_level(int level, bool keep);
 extern void lock_local_drop_session_holds(uint32 key_types);	/* of these types: 1 <<
 																 * LkKeyType */
-extern bool lock_local_any_release(void);
+extern slist_head *lock_local_releases(void);	/* LocalLock.link */
 extern LocalLock *lock_local_next_release(void);
-extern void lock_local_each_release(void (*visit) (LocalLock *lock));
 
 extern int64 lock_local_count(void);
 

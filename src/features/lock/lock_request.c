@@ -173,26 +173,17 @@ lock_own_owner(LkOwner *owner)
 static LockResult
 result_of_refusal(LkRefusal refusal)
 {
-	switch (refusal)
-	{
-		case LK_REFUSED_TAKEN:
-			return LOCK_TAKEN;
-		case LK_REFUSED_NOT_HELD:
-			return LOCK_NOT_HELD;
-		case LK_REFUSED_NO_LEASE:
-			return LOCK_NO_LEASE;
-		case LK_REFUSED_LEASE_EXISTS:
-			return LOCK_LEASE_EXISTS;
-		case LK_REFUSED_DEADLOCK:
-			return LOCK_DEADLOCK;
-		case LK_REFUSED_TOO_MANY:
-		case LK_REFUSED_TOO_MANY_OF_ROLE:
-			return LOCK_TOO_MANY;
-		case LK_REFUSED_OLD_START:
-		case LK_REFUSED_MALFORMED:
-			break;
-	}
-	return LOCK_REFUSED;
+	static const LockResult results[] = {
+		[LK_REFUSED_TAKEN] = LOCK_TAKEN,
+		[LK_REFUSED_NOT_HELD] = LOCK_NOT_HELD,
+		[LK_REFUSED_NO_LEASE] = LOCK_NO_LEASE,
+		[LK_REFUSED_LEASE_EXISTS] = LOCK_LEASE_EXISTS,
+		[LK_REFUSED_DEADLOCK] = LOCK_DEADLOCK,
+		[LK_REFUSED_TOO_MANY] = LOCK_TOO_MANY,
+		[LK_REFUSED_TOO_MANY_OF_ROLE] = LOCK_TOO_MANY,
+	};
+
+	return refusal < lengthof(results) && results[refusal] != 0 ? results[refusal] : LOCK_REFUSED;
 }
 
 static LockResult
@@ -329,15 +320,6 @@ wait_for_grant(Wait *wait, bool is_optional)
 	}
 	/* If the Raft worker has lost track of the request, the caller abandons any grant. */
 	return node_post_answer()->verdict == NODE_UNKNOWN ? LOCK_NO_QUORUM : 0;
-}
-
-void
-lock_request_value(LkRecord *rec, const LockKey *key)
-{
-	if (key->value == NULL)
-		return;
-	rec->value = VARDATA_ANY(key->value);
-	rec->value_len = (uint16) VARSIZE_ANY_EXHDR(key->value);
 }
 
 LockResult

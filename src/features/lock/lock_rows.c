@@ -49,14 +49,10 @@ key_of(const char *name)
 static bool
 is_held(const LockKey *key, bool shared)
 {
-	LockName	name = {key->type, true, key->len, key->data};
-	const LocalLock *lock = lock_local_find(&name);
+	const LocalLock *lock = lock_local_of(key, LK_EXCLUSIVE);
 
 	if ((lock == NULL || lock->token == 0) && shared)
-	{
-		name.exclusive = false;
-		lock = lock_local_find(&name);
-	}
+		lock = lock_local_of(key, LK_SHARED);
 	return lock != NULL && lock->token != 0;
 }
 

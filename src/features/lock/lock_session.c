@@ -93,12 +93,15 @@ lock_arm_timeout(bool on)
 }
 
 LockResult
-lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer)
+lock_request_with_timeout(LkRecord *rec, const LkItem *items, const text *value, int64 wait_us,
+						  LockAnswer *answer)
 {
 	int			saved = quorum_commit_timeout_ms;
 
 	node_require(NEED_LOCK);
 	rec->op = LK_OP_GRANT;
+	rec->value = value != NULL ? VARDATA_ANY(value) : NULL;
+	rec->value_len = value != NULL ? (uint16) VARSIZE_ANY_EXHDR(value) : 0;
 	rec->max_hold_ms = (uint32) quorum_lock_max_hold_ms;
 	rec->delay_ms = (uint32) Min(quorum_lock_delay_ms, (int64) quorum_max_lease_time_s * 1000);
 
@@ -121,9 +124,15 @@ lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, Loc
 static LockName
 name_of(const LockKey *key, uint8 mode)
 {
-	LockName	name = {key->type, mode == LK_EXCLUSIVE, key->len, key->data};
+	return (LockName) {key->type, mode == LK_EXCLUSIVE, key->len, key->data};
+}
 
-	return name;
+LocalLock *
+lock_local_of(const LockKey *key, uint8 mode)
+{
+	const LockName name = name_of(key, mode);
+
+	return lock_local_find(&name);
 }
 
 /* What is given back has no other use for its entry. */
@@ -133,7 +142,7 @@ post_release(LocalLock *lock, bool want_wait)
 	dsa_pointer drop = lock->drop;
 	uint64		token = lock->token;
 
-	lock_holds_set(lock->name.type, lock->name.key, lock->name.len, token, 0);
+	lock_holds_set(lock, 0);
 	lock_local_forget(lock);
 	if (DsaPointerIsValid(drop))
 		lock_drop_post(drop, token, want_wait);
@@ -146,7 +155,7 @@ forget_lost(LocalLock *lock)
 
 	lock_guard_keep(lock);
 	lock_lost_set_aside(lock);
-	lock_holds_set(lock->name.type, lock->name.key, lock->name.len, lock->token, 0);
+	lock_holds_set(lock, 0);
 	lock_local_forget(lock);
 	if (DsaPointerIsValid(drop))
 		lock_drop_cancel(drop);
@@ -167,9 +176,9 @@ warn_revoked(const LockKey *key, uint64 token)
  * it was revoked, set its holds aside with a warning and return NULL.
  */
 static LocalLock *
-find_held(const LockName *name, const LockKey *key)
+find_held(const LockKey *key, uint8 mode)
 {
-	LocalLock  *lock = lock_local_find(name);
+	LocalLock  *lock = lock_local_of(key, mode);
 
 	if (lock == NULL || lock->token == 0)
 		return NULL;
@@ -187,7 +196,7 @@ lock_session_note(const LockName *name, uint64 token, LockScope scope)
 	int64		count = lock->session_holds + lock->xact_holds;
 
 	if (count > 1)
-		lock_holds_set(name->type, name->key, name->len, token, count);
+		lock_holds_set(lock, count);
 }
 
 bool
@@ -238,15 +247,25 @@ lock_session_want(Wanted *wanted, const LockKey *key, int at, uint8 mode)
 	wanted->count++;
 }
 
+/* Gives up the keys, but for those of `kept`: a bit for each, as in LockAnswer.granted. */
 static void
-lock_session_unwant(Wanted *wanted, const LockKey *keys, uint8 mode)
+lock_session_unwant(Wanted *wanted, const LockKey *keys, uint8 mode, uint64 kept)
 {
-	for (int i = 0; i < wanted->count; i++)
-	{
-		LockName	name = name_of(&keys[wanted->at[i]], mode);
-		LocalLock  *lock = lock_local_find(&name);
+	const int	count = wanted->count;
 
+	wanted->count = 0;
+	for (int i = 0; i < count; i++, kept >>= 1)
+	{
+		LocalLock  *lock;
+
+		if ((kept & 1) != 0)
+		{
+			wanted->at[wanted->count] = wanted->at[i];
+			wanted->drops[wanted->count++] = wanted->drops[i];
+			continue;
+		}
 		lock_drop_cancel(wanted->drops[i]);
+		lock = lock_local_of(&keys[wanted->at[i]], mode);
 		if (lock != NULL && lock->token == 0)
 			lock_local_forget(lock);
 	}
@@ -309,8 +328,7 @@ give_back(const Wanted *wanted, const LockKey *keys, uint8 mode)
 {
 	for (int i = 0; i < wanted->count; i++)
 	{
-		LockName	name = name_of(&keys[wanted->at[i]], mode);
-		LocalLock  *lock = lock_local_find(&name);
+		LocalLock  *lock = lock_local_of(&keys[wanted->at[i]], mode);
 
 		if (lock != NULL)
 			post_release(lock, false);
@@ -333,11 +351,11 @@ await_rows(const Wanted *wanted, const LockKey *keys, uint8 mode, const LockAnsw
 		is_kept = lock_attempt_keeps_grant(attempt, Max(answer->rows_index, backlog_index));
 		for (int i = 0; is_kept && i < wanted->count; i++)
 		{
-			const LockName name = name_of(&keys[wanted->at[i]], mode);
+			const LockKey *key = &keys[wanted->at[i]];
 
-			lock_snapshot_after_grant(&keys[wanted->at[i]], mode, answer->token);
-			if (name.type == LK_KEY_PG_ADVISORY)
-				is_kept = lock_watch_begin(lock_local_find(&name));
+			lock_snapshot_after_grant(key, mode, answer->token);
+			if (key->type == LK_KEY_PG_ADVISORY)
+				is_kept = lock_watch_begin(lock_local_of(key, mode));
 		}
 	}
 	PG_CATCH();
@@ -349,27 +367,6 @@ await_rows(const Wanted *wanted, const LockKey *keys, uint8 mode, const LockAnsw
 	if (!is_kept)
 		give_back(wanted, keys, mode);
 	return is_kept;
-}
-
-/* Of a request with LK_FREE: what was not granted is not wanted any more. */
-static void
-keep_granted(Wanted *wanted, const LockKey *keys, uint8 mode, uint64 granted)
-{
-	int			at[LK_MAX_FREE];
-	dsa_pointer drops[LK_MAX_FREE];
-	Wanted		rest = {.at = at,.drops = drops};
-	int			kept = 0;
-
-	for (int i = 0; i < wanted->count; i++)
-	{
-		Wanted	   *to = (granted & (UINT64CONST(1) << i)) != 0 ? wanted : &rest;
-		int			place = to == wanted ? kept++ : rest.count++;
-
-		to->at[place] = wanted->at[i];
-		to->drops[place] = wanted->drops[i];
-	}
-	wanted->count = kept;
-	lock_session_unwant(&rest, keys, mode);
 }
 
 typedef enum RequestOutcome
@@ -387,7 +384,6 @@ lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope 
 	LockAnswer	answer;
 	LkRecord	rec = {.nitems = (uint16) wanted->count,.wanted = (uint16) at_most};
 
-	lock_request_value(&rec, &keys[0]);
 	PG_TRY();
 	{
 		lock_own_owner(&rec.owner);
@@ -397,22 +393,23 @@ lock_session_request(Wanted *wanted, const LockKey *keys, uint8 mode, LockScope 
 			rec.owner.role = ~rec.owner.role;
 		if (!lock_attempt_may_ask(attempt))
 			answer.result = LOCK_TIMED_OUT;
-		else if (lock_request_with_timeout(&rec, wanted->items, attempt->wait_us, &answer) != LOCK_GRANTED)
+		else if (lock_request_with_timeout(&rec, wanted->items, keys[0].value, attempt->wait_us,
+										   &answer) != LOCK_GRANTED)
 			(keys[0].type == LK_KEY_ROW ? lock_rows_check_result : lock_check_result) (&answer);
 	}
 	PG_CATCH();
 	{
-		lock_session_unwant(wanted, keys, mode);
+		lock_session_unwant(wanted, keys, mode, 0);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
 	if (answer.result != LOCK_GRANTED)
 	{
-		lock_session_unwant(wanted, keys, mode);
+		lock_session_unwant(wanted, keys, mode, 0);
 		return REQUEST_REFUSED;
 	}
 	if (at_most > 0)
-		keep_granted(wanted, keys, mode, answer.granted);
+		lock_session_unwant(wanted, keys, mode, answer.granted);
 	note_granted(wanted, keys, mode, scope, &answer, end_of_hold(&answer, rec.max_hold_ms, requested_us));
 	return await_rows(wanted, keys, mode, &answer, attempt) ? REQUEST_GRANTED : REQUEST_GIVEN_BACK;
 }
@@ -425,21 +422,19 @@ want_those_not_held(Wanted *wanted, const LockKey *keys, int nkeys, uint8 mode)
 	{
 		for (int i = 0; i < nkeys; i++)
 		{
-			LockName	name = name_of(&keys[i], mode);
-
 			/*
 			 * Check again: a loss may become visible only once the lease is
 			 * confirmed.
 			 */
-			if (find_held(&name, &keys[i]) != NULL)
+			if (find_held(&keys[i], mode) != NULL)
 				check_safe(&keys[i]);
-			if (find_held(&name, &keys[i]) == NULL && !is_wanted(wanted, keys, &keys[i]))
+			if (find_held(&keys[i], mode) == NULL && !is_wanted(wanted, keys, &keys[i]))
 				lock_session_want(wanted, &keys[i], i, mode);
 		}
 	}
 	PG_CATCH();
 	{
-		lock_session_unwant(wanted, keys, mode);
+		lock_session_unwant(wanted, keys, mode, 0);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
@@ -550,8 +545,7 @@ lock_session_unhold(LocalLock *lock, bool wait)
 	lock->session_holds--;
 	if (lock->session_holds > 0 || lock->xact_holds > 0)
 	{
-		lock_holds_set(lock->name.type, lock->name.key, lock->name.len, lock->token,
-					   lock->session_holds + lock->xact_holds);
+		lock_holds_set(lock, lock->session_holds + lock->xact_holds);
 		return true;
 	}
 	post_release(lock, wait);
@@ -590,14 +584,13 @@ await_fate(LocalLock *lock)
 bool
 lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 {
-	LockName	name = name_of(key, mode);
 	LocalLock  *lock;
 	bool		is_certain;
 
 	lock_require_cluster();
-	lock = lock_local_find(&name);
+	lock = lock_local_of(key, mode);
 	is_certain = lock == NULL || lock->is_watched || lock_is_safe(lock);
-	lock = find_held(&name, key);
+	lock = find_held(key, mode);
 	if (lock == NULL || lock->session_holds == 0 || (token != 0 && lock->token != token))
 	{
 		ereport(WARNING,
@@ -612,7 +605,7 @@ lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 	if (!is_certain)
 	{
 		is_certain = await_fate(lock);
-		if (find_held(&name, key) == NULL)
+		if (find_held(key, mode) == NULL)
 		{
 			lock_lost_unlock(key, mode, token);
 			return false;
@@ -635,12 +628,6 @@ lock_unlock(const LockKey *key, uint8 mode, uint64 token)
 	return is_certain;
 }
 
-static void
-post_for_wait(LocalLock *lock)
-{
-	lock_drop_post(lock->drop, lock->token, true);
-}
-
 /*
  * Release all locks that have no holds left. We post them all and then wait,
  * with interrupts held so that no lock is left half released. An exiting
@@ -652,13 +639,18 @@ release_unheld(bool wait)
 	int64		deadline_us;
 	uint64		index;
 	LocalLock  *lock;
+	slist_iter	iter;
 
-	if (!lock_local_any_release())
+	if (slist_is_empty(lock_local_releases()))
 		return;					/* as at the end of almost every transaction */
 	deadline_us = node_monotonic_us() + RELEASE_WAIT_US;
 	wait &= !proc_exit_inprogress;
 	if (wait)
-		lock_local_each_release(post_for_wait);
+		slist_foreach(iter, lock_local_releases())
+		{
+			lock = slist_container(LocalLock, link, iter.cur);
+			lock_drop_post(lock->drop, lock->token, true);
+		}
 	while ((lock = lock_local_next_release()) != NULL)
 	{
 		dsa_pointer drop = lock->drop;

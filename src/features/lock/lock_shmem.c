@@ -197,21 +197,11 @@ lock_hand_over_wanted(void)
 void
 lock_hand_over(const LkState *ls, uint64 applied_index)
 {
-	size_t		len;
-	uint8_t    *handover = lk_dump(ls, &len);
-	dsa_pointer copy;
+	const size_t len = lk_dump(ls, NULL);
+	const dsa_pointer copy = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE);
 	dsa_pointer old;
 
-	if (handover == NULL)
-		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	copy = dsa_allocate_extended(node_dsa(), len, DSA_ALLOC_HUGE | DSA_ALLOC_NO_OOM);
-	if (!DsaPointerIsValid(copy))
-	{
-		free(handover);
-		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	}
-	memcpy(dsa_get_address(node_dsa(), copy), handover, len);
-	free(handover);
+	(void) lk_dump(ls, dsa_get_address(node_dsa(), copy));
 
 	LWLockAcquire(lock_shared->lock, LW_EXCLUSIVE);
 	old = lock_shared->handover;

@@ -5,6 +5,7 @@
  *
  *-------------------------------------------------------------------------
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "features/lock/machine/lockstate_internal.h"
@@ -13,6 +14,16 @@
 
 #define foreach_link(at, head) \
 	for (Link *at = (head)->next; at != (head); at = at->next)
+
+uint8_t *
+dump_of(const LkState *ls, size_t *len)
+{
+	uint8_t    *dump = malloc(*len = lk_dump(ls, NULL));
+
+	if (dump == NULL || lk_dump(ls, dump) != *len)
+		abort();
+	return dump;
+}
 
 void
 lk_counts(const LkState *ls, LkCounts *counts)

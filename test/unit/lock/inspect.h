@@ -22,6 +22,9 @@ typedef struct LkCounts
 	uint32_t	journal;		/* undo records */
 } LkCounts;
 
+/* A malloc'ed lk_dump(). */
+extern uint8_t *dump_of(const LkState *ls, size_t *len);
+
 extern void lk_counts(const LkState *ls, LkCounts *counts);
 
 /* NULL, or which invariant does not hold. Slow. */

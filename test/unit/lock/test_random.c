@@ -435,7 +435,7 @@ apply(World *w)
 	if (rnd(10) == 0)
 	{
 		size_t		len;
-		uint8_t    *image = lk_dump(w->applier, &len);
+		uint8_t    *image = dump_of(w->applier, &len);
 
 		lk_free(w->applier);
 		w->applier = new_state();

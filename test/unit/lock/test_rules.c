@@ -115,7 +115,6 @@ test_many(void)
 	LkRecord	rec = {.op = LK_OP_GRANT, .owner = S(1), .nitems = 3};
 	uint64_t	b,
 				many;
-	LkGrantInfo grant;
 
 	bed_init(&bed);
 	b = bed_ask(&bed, S(2), "b", LK_EXCLUSIVE);
@@ -128,8 +127,8 @@ test_many(void)
 	bed_release(&bed, "b", b);
 	CHECK(bed.ngranted == 1 && bed.granted[0] == 2);
 	many = bed.index;
-	CHECK(lk_find_grant(bed.ls, LK_KEY_TEXT, "a", 1, many, &grant));
-	CHECK(lk_find_grant(bed.ls, LK_KEY_TEXT, "b", 1, many, &grant));
+	CHECK(lk_find_grant(bed.ls, LK_KEY_TEXT, "a", 1, many) != NULL);
+	CHECK(lk_find_grant(bed.ls, LK_KEY_TEXT, "b", 1, many) != NULL);
 	bed_release(&bed, "a", many);
 	CHECK(bed.ngranted == 2 && bed.granted[1] == 4);
 	bed_end(&bed);
@@ -180,7 +179,7 @@ test_leases(void)
 	Bed			bed;
 	Payload		p;
 	uint64_t	a;
-	LkGrantInfo grant;
+	const LkGrantInfo *grant;
 	LkCounts	counts;
 
 	bed_init(&bed);
@@ -193,10 +192,10 @@ test_leases(void)
 
 	/* again, from another node: the same grant, counted */
 	CHECK(bed_ask(&bed, lease_owner(1, 2, 7), "k", LK_EXCLUSIVE) != 0);
-	CHECK(lk_find_grant(bed.ls, LK_KEY_TEXT, "k", 1, a, &grant) && grant.count == 2);
+	CHECK((grant = lk_find_grant(bed.ls, LK_KEY_TEXT, "k", 1, a)) != NULL && grant->count == 2);
 	make_release(&p, "k", a, false);
 	CHECK(bed_propose(&bed, 1, &p) != 0);
-	CHECK(lk_find_grant(bed.ls, LK_KEY_TEXT, "k", 1, a, &grant) && grant.count == 1);
+	CHECK((grant = lk_find_grant(bed.ls, LK_KEY_TEXT, "k", 1, a)) != NULL && grant->count == 1);
 	bed_ask(&bed, S(3), "k", LK_SHARED);
 	make_lease_close(&p, 1);
 	CHECK(bed_propose(&bed, 1, &p) != 0);
@@ -369,7 +368,7 @@ test_image(void)
 	bed_ask(&bed, lease_owner(1, 1, 1), "k", LK_SHARED);
 	bed_ask(&bed, S(2), "k", LK_SHARED);
 	bed_ask(&bed, S(2), "other key", LK_EXCLUSIVE);
-	image = lk_dump(bed.ls, &len);
+	image = dump_of(bed.ls, &len);
 	copy = lk_create();
 	CHECK(lk_load(copy, image, len, 0));
 	lk_counts(bed.ls, &a);

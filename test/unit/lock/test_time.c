@@ -215,7 +215,7 @@ static void
 follow(Bed *follower, const Bed *leader)
 {
 	size_t		len;
-	uint8_t    *dump = lk_dump(leader->ls, &len);
+	uint8_t    *dump = dump_of(leader->ls, &len);
 
 	*follower = *leader;
 	follower->ls = lk_create();

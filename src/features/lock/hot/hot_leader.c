@@ -60,30 +60,18 @@ static int	nfree = 0;
 static HotLock *
 find_lock(uint64 key)
 {
-	dlist_iter	iter;
-
-	dlist_foreach(iter, &lock_buckets[key % BUCKETS])
-	{
-		HotLock    *lock = dlist_container(HotLock, in_bucket, iter.cur);
-
+	foreach_dlist(HotLock, lock, in_bucket, &lock_buckets[key % BUCKETS])
 		if (lock->row.key == key)
 			return lock;
-	}
 	return NULL;
 }
 
 static HotOwner *
 find_owner(RaftXactId xact_id)
 {
-	dlist_iter	iter;
-
-	dlist_foreach(iter, &owner_buckets[xact_id.counter % BUCKETS])
-	{
-		HotOwner   *owner = dlist_container(HotOwner, in_bucket, iter.cur);
-
+	foreach_dlist(HotOwner, owner, in_bucket, &owner_buckets[xact_id.counter % BUCKETS])
 		if (raft_xact_id_equal(owner->request.xact_id, xact_id))
 			return owner;
-	}
 	return NULL;
 }
 
@@ -290,24 +278,20 @@ hot_leader_appended(Worker *w, uint64 index, RaftXactId xact_id)
 void
 hot_leader_append_releases(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &releases)
+	foreach_dlist(HotOwner, owner, in_heard, &releases)
 	{
-		HotOwner   *owner = dlist_container(HotOwner, in_heard, iter.cur);
 		LkRecord	rec = {.op = LK_OP_RELEASE_SESSION,.session = owner->request.session,.last_token = owner->request.last_token};
-		Size		bound;
+		size_t		len;
 		void	   *payload;
 
 		rec.node = owner->request.xact_id.node;
 		rec.incarnation = owner->request.xact_id.incarnation;
-		bound = lk_write_bound(&rec, NULL);
-		payload = lock_allocate(bound);
+		payload = lk_write_new(&rec, NULL, &len);
 
 		/* We may have lost the lead since the request arrived. */
 		lock_lead_check(w);
-		if (locks.leading)
-			(void) lock_append_now(w, node_fresh_xact_id(), payload, lk_write(payload, bound, &rec, NULL));
+		if (locks.leading && payload != NULL)
+			(void) lock_append_now(w, node_fresh_xact_id(), payload, len);
 		free(payload);
 		dlist_delete(&owner->in_heard);
 		free(owner);
@@ -320,12 +304,8 @@ hot_leader_append_releases(Worker *w)
 int64
 hot_leader_expire(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &free_locks)
+	foreach_dlist(HotLock, lock, in_free, &free_locks)
 	{
-		HotLock    *lock = dlist_container(HotLock, in_free, iter.cur);
-
 		/* Both lists have their oldest item first, so stop at the first one that may stay. */
 		if (nfree <= MAX_FREE_LOCKS && worker_now_us(w) - lock->freed_us < KEEP_FREE_US)
 			break;
@@ -334,10 +314,8 @@ hot_leader_expire(Worker *w)
 		nfree--;
 		free(lock);
 	}
-	dlist_foreach_modify(iter, &owners)
+	foreach_dlist(HotOwner, owner, in_heard, &owners)
 	{
-		HotOwner   *owner = dlist_container(HotOwner, in_heard, iter.cur);
-
 		if (worker_now_us(w) < owner->heard_us + HOT_SILENCE_US)
 			return owner->heard_us + HOT_SILENCE_US;
 		drop_owner(w, owner, 0);

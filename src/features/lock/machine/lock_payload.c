@@ -84,18 +84,13 @@ lk_owner_equal(const LkOwner *a, const LkOwner *b)
 void
 lk_bigint_key(int64_t value, char key[8])
 {
-	for (int i = 0; i < 8; i++)
-		key[i] = (char) ((uint64_t) value >> (56 - 8 * i));
+	put_u64(key, __builtin_bswap64((uint64_t) value));
 }
 
 int64_t
 lk_bigint_value(const char key[8])
 {
-	uint64_t	value = 0;
-
-	for (int i = 0; i < 8; i++)
-		value = value << 8 | (uint8_t) key[i];
-	return (int64_t) value;
+	return (int64_t) __builtin_bswap64(get_u64(key));
 }
 
 /* Stored in the log: must never change. */
@@ -293,13 +288,15 @@ pass_grant(LkReader *rd)
 
 	if (!pass_owner(rd, &rec->owner) || !pass_u8(rd, &rec->flags) ||
 		!pass_u32(rd, &rec->deadlock_ms) || !pass_u32(rd, &rec->max_hold_ms) ||
-		!pass_u32(rd, &rec->delay_ms) || !pass_u32(rd, &rec->lease_ms) || !pass_u16(rd, &rec->wanted))
+		!pass_u32(rd, &rec->delay_ms) || !pass_u32(rd, &rec->lease_ms) ||
+		!pass_u16(rd, &rec->wanted))
 		return false;
 	if ((rec->flags & ~LK_FLAGS) != 0)
 		return UNKNOWN(rd, "lock entry has unknown flags");
 	if ((rec->flags & LK_FREE) ? !(rec->flags & LK_TRY) || rec->wanted == 0 : rec->wanted != 0)
 		return FAIL(rd, "lock entry wants an invalid number of keys");
-	return !(rec->flags & LK_VALUE) || pass_string(rd, &rec->value, &rec->value_len, LK_MAX_VALUE_LEN);
+	return !(rec->flags & LK_VALUE) ||
+		pass_string(rd, &rec->value, &rec->value_len, LK_MAX_VALUE_LEN);
 }
 
 static bool
@@ -461,6 +458,23 @@ lk_write(void *buf, size_t size, const LkRecord *rec, const LkItem *items)
 		return 0;
 	writer.pos = put_keys(buf, size, rec, items);
 	return writer.pos > 0 && pass_record(&writer, items, &items_pos) ? writer.pos : 0;
+}
+
+uint8_t *
+lk_write_new(const LkRecord *rec, const LkItem *items, size_t *len)
+{
+	size_t		bound = lk_write_bound(rec, items);
+	uint8_t    *buf = malloc(bound);
+
+	if (buf == NULL)
+		return NULL;
+	*len = lk_write(buf, bound, rec, items);
+	if (*len == 0)
+	{
+		free(buf);
+		return NULL;
+	}
+	return buf;
 }
 
 /* ---------- reading ---------- */

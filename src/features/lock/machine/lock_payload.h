@@ -240,6 +240,9 @@ extern uint8_t lk_op(const void *data, size_t len);
 extern size_t lk_write_bound(const LkRecord *rec, const LkItem *items);
 extern size_t lk_write(void *buf, size_t size, const LkRecord *rec, const LkItem *items);
 
+/* Both in one, into malloc'ed memory. NULL: out of bounds, or no memory. */
+extern uint8_t *lk_write_new(const LkRecord *rec, const LkItem *items, size_t *len);
+
 /* ---------- reading ---------- */
 
 typedef struct LkReader

@@ -239,7 +239,8 @@ certify_grant(const LkState *ls, LkReader *rd, uint32_t from, int64_t now_us, Lk
 {
 	const LkOwner *owner = &rd->rec.owner;
 	const bool	any_key = (rd->rec.flags & LK_FREE) != 0;
-	LkRefusal	refusal = lks_over_quota(ls, owner->role, any_key ? rd->rec.wanted : rd->rec.nitems);
+	const uint32_t more = any_key ? rd->rec.wanted : rd->rec.nitems;
+	const LkRefusal refusal = lks_over_quota(ls, owner->role, more);
 	LkItem		item;
 
 	if (owner->node != from || (rd->rec.flags & LK_AGAIN))
@@ -382,26 +383,25 @@ lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, siz
 	w->suspended = is_down(ls, from);
 	w->check_interval_us = (int64_t) rd.rec.deadlock_ms * 1000;
 	w->check_us = rd.rec.deadlock_ms > 0 ? now_us + w->check_interval_us : INT64_MAX;
-	link_init(&w->link);
-	link_init(&w->by_owner);
-	link_init(&w->by_session);
 
 	session = rd.rec.owner;
 	session.kind = LK_OWNER_SESSION;
 	memset(session.lease, 0, LK_UUID_LEN);
 	w->owner = lks_get_owner(ls, &rd.rec.owner);
+	if (w->owner == NULL)
+	{
+		free(w);
+		return false;
+	}
 	if (rd.rec.owner.kind == LK_OWNER_LEASE)
 		w->session = lks_get_owner(ls, &session);
-	if (w->owner == NULL || (rd.rec.owner.kind == LK_OWNER_LEASE && w->session == NULL))
-		goto no_memory;
-
 	while (lk_read_item(&rd, &item))
 	{
 		LkKey	   *key = lks_get_key(ls, item.key_type, item.key, item.len);
 		LkWait	   *wait = &w->waits[w->nwaits];
 
 		if (key == NULL)
-			goto no_memory;
+			break;
 		*wait = (LkWait)
 		{
 			.waiter = w,.key = key,.mode = item.mode
@@ -418,27 +418,19 @@ lk_wait(LkState *ls, uint32_t from, RaftXactId xact_id, const void *payload, siz
 	lks_table_add(&ls->waiter_table, &w->chain, xact_id_hash(xact_id));
 	ls->nwaits += w->nwaits;
 	lks_use(ls, w->requester.role, (int32_t) w->nwaits);
+
+	/* Memory has run out. The waiter is complete as far as it goes, so it can leave as usual. */
+	if (w->nwaits < rd.rec.nitems || (rd.rec.owner.kind == LK_OWNER_LEASE && w->session == NULL))
+	{
+		(void) remove_waiter(ls, w);
+		return false;
+	}
 	if (w->check_us < ls->check_us)
 		ls->check_us = w->check_us;
 
 	/* it may have become grantable between the verdict and now */
 	mark_keys_dirty(ls, w);
 	return true;
-
-no_memory:
-	for (uint32_t i = 0; i < w->nwaits; i++)
-	{
-		link_remove(&w->waits[i].by_key);
-		if (link_alone(&w->waits[i].key->waits))
-			link_remove(&w->waits[i].key->waited);
-		lks_key_unref(ls, w->waits[i].key);
-	}
-	if (w->owner != NULL)
-		lks_owner_unref(ls, w->owner);
-	if (w->session != NULL)
-		lks_owner_unref(ls, w->session);
-	free(w);
-	return false;
 }
 
 bool
@@ -510,13 +502,11 @@ void *
 lk_take_stale(LkState *ls, int64_t before_us, RaftXactId *xact_id)
 {
 	foreach_item(LkWaiter, w, link, &ls->waiters)
-	{
 		if (w->refreshed_us < before_us)
 		{
 			*xact_id = w->xact_id;
 			return remove_waiter(ls, w);
 		}
-	}
 	return NULL;
 }
 
@@ -571,8 +561,7 @@ typedef struct Search
 {
 	LkState    *ls;
 	LkWaiter   *start;
-	LkWaiter   *head;			/* to be looked at */
-	LkWaiter   *tail;
+	LkWaiter   *tail;			/* of those to be looked at, by visit_next */
 	bool		found;
 } Search;
 
@@ -580,25 +569,16 @@ typedef struct Search
 static void
 add_edge(Search *search, LkWaiter *from, LkWait *wait, LkWaiter *to)
 {
-	if (search->found)
+	if (search->found || (to != search->start && to->visit == search->ls->visit))
 		return;
-	if (to == search->start)
-	{
-		search->found = true;
-		to->parent = from;
-		to->parent_wait = wait;
-		return;
-	}
-	if (to->visit == search->ls->visit)
-		return;
-	to->visit = search->ls->visit;
 	to->parent = from;
 	to->parent_wait = wait;
+	search->found = to == search->start;
+	if (search->found)
+		return;
+	to->visit = search->ls->visit;
 	to->visit_next = NULL;
-	if (search->tail != NULL)
-		search->tail->visit_next = to;
-	else
-		search->head = to;
+	search->tail->visit_next = to;
 	search->tail = to;
 }
 
@@ -640,28 +620,17 @@ add_those_ahead(Search *search, LkWaiter *w, LkWait *wait)
 static bool
 is_in_cycle(LkState *ls, LkWaiter *start)
 {
-	Search		search = {ls, start, NULL, NULL, false};
-	LkWaiter   *w = start;
+	Search		search = {.ls = ls,.start = start,.tail = start};
 
-	ls->visit++;
-	start->visit = ls->visit;
+	start->visit = ++ls->visit;
 	start->visit_next = NULL;
-	for (;;)
-	{
+	for (LkWaiter *w = start; w != NULL && !search.found; w = w->visit_next)
 		for (uint32_t i = 0; i < w->nwaits && !search.found; i++)
 		{
 			add_holders(&search, w, &w->waits[i]);
 			add_those_ahead(&search, w, &w->waits[i]);
 		}
-		if (search.found)
-			return true;
-		w = search.head;
-		if (w == NULL)
-			return false;
-		search.head = w->visit_next;
-		if (search.head == NULL)
-			search.tail = NULL;
-	}
+	return search.found;
 }
 
 /* A key in text form; at most KEY_SHOWN bytes of it. */

@@ -143,8 +143,8 @@ extern void lk_commit(LkState *ls, uint64_t index);
 extern bool lk_restore_lease(LkState *ls, const LkLeaseInfo *lease);	/* leases first */
 extern bool lk_restore_grant(LkState *ls, const LkGrantInfo *grant);
 
-/* malloc'ed dump of grants and leases; NULL: no memory. */
-extern uint8_t *lk_dump(const LkState *ls, size_t *len);
+/* Returns the size of a dump of grants and leases, and writes the dump unless `out` is NULL. */
+extern size_t lk_dump(const LkState *ls, uint8_t *out);
 
 /* Into an empty state. False: no memory or malformed. */
 extern bool lk_load(LkState *ls, const void *handover, size_t len, int64_t now_us);
@@ -154,8 +154,8 @@ typedef void (*LkGrantFn) (void *arg, const LkGrantInfo *grant);
 typedef void (*LkLeaseFn) (void *arg, const LkLeaseInfo *lease);
 extern void lk_each_grant(const LkState *ls, LkGrantFn fn, void *arg);
 extern void lk_each_lease(const LkState *ls, LkLeaseFn fn, void *arg);
-extern bool lk_find_grant(const LkState *ls, uint8_t key_type, const char *key, size_t len,
-						  uint64_t token, LkGrantInfo *grant);
+extern const LkGrantInfo *lk_find_grant(const LkState *ls, uint8_t key_type, const char *key,
+										size_t len, uint64_t token);
 
 typedef struct LkSize
 {

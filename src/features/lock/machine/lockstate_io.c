@@ -40,44 +40,30 @@ lk_restore_grant(LkState *ls, const LkGrantInfo *grant)
 
 /* ---------- to and from another process ---------- */
 
-static void
-count_grant(void *size, const LkGrantInfo *grant)
+/* Adds bytes to a dump of this size, and returns the new size. */
+static size_t
+dump_bytes(uint8_t *out, size_t size, const void *data, size_t len)
 {
-	*(size_t *) size += sizeof(*grant) + grant->len;
+	if (out != NULL)
+		memcpy(out + size, data, len);
+	return size + len;
 }
 
-static void
-dump_grant(void *arg, const LkGrantInfo *grant)
+size_t
+lk_dump(const LkState *ls, uint8_t *out)
 {
-	uint8_t   **at = arg;
+	const DumpHead head = {DUMP_MAGIC, ls->nleases, ls->ngrants, 0};
+	size_t		size = dump_bytes(out, 0, &head, sizeof(head));
 
-	memcpy(*at, grant, sizeof(*grant));
-	memcpy(*at + sizeof(*grant), grant->key, grant->len);
-	*at += sizeof(*grant) + grant->len;
-}
-
-uint8_t *
-lk_dump(const LkState *ls, size_t *len)
-{
-	size_t		size = sizeof(DumpHead) + ls->nleases * sizeof(LkLeaseInfo);
-	DumpHead	head = {DUMP_MAGIC, ls->nleases, ls->ngrants, 0};
-	uint8_t    *handover;
-	uint8_t    *at;
-
-	lk_each_grant(ls, count_grant, &size);
-	handover = at = malloc(size);
-	if (handover == NULL)
-		return NULL;
-	memcpy(at, &head, sizeof(head));
-	at += sizeof(head);
 	foreach_item(const LkLease, lease, link, &ls->leases)
-	{
-		memcpy(at, &lease->info, sizeof(LkLeaseInfo));
-		at += sizeof(LkLeaseInfo);
-	}
-	lk_each_grant(ls, dump_grant, &at);
-	*len = size;
-	return handover;
+		size = dump_bytes(out, size, &lease->info, sizeof(lease->info));
+	foreach_in_table(const LkOwnerRec, owner, ls->owners)
+		foreach_item(const LkGrant, g, by_owner, &owner->grants)
+		{
+			size = dump_bytes(out, size, &g->info, sizeof(g->info));
+			size = dump_bytes(out, size, g->info.key, g->info.len);
+		}
+	return size;
 }
 
 /* Copies the next bytes of a dump. False: the dump ends before. */
@@ -138,16 +124,12 @@ lk_each_lease(const LkState *ls, LkLeaseFn fn, void *arg)
 		fn(arg, &lease->info);
 }
 
-bool
-lk_find_grant(const LkState *ls, uint8_t key_type, const char *key, size_t len,
-			  uint64_t token, LkGrantInfo *grant)
+const LkGrantInfo *
+lk_find_grant(const LkState *ls, uint8_t key_type, const char *key, size_t len, uint64_t token)
 {
 	const LkGrant *g = lks_find_grant(ls, key_type, key, len, token);
 
-	if (g == NULL)
-		return false;
-	*grant = g->info;
-	return true;
+	return g != NULL ? &g->info : NULL;
 }
 
 void

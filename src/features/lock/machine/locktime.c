@@ -105,23 +105,6 @@ lk_lease_left_us(const LkState *ls, const uint8_t *id, int64_t now_us)
 
 /* ---------- entries that the leader makes ---------- */
 
-static uint8_t *
-write_entry(const LkRecord *rec, const LkItem *items, size_t *len)
-{
-	size_t		bound = lk_write_bound(rec, items);
-	uint8_t    *buf = malloc(bound);
-
-	if (buf == NULL)
-		return NULL;
-	*len = lk_write(buf, bound, rec, items);
-	if (*len == 0)
-	{
-		free(buf);
-		return NULL;
-	}
-	return buf;
-}
-
 /* An entry that takes locks away. Its delays follow its items. */
 typedef struct Loss
 {
@@ -167,7 +150,7 @@ expire_node(const LkState *ls, const LkNode *n, size_t *len)
 	Loss		loss = {.rec = {.op = LK_OP_EXPIRE_NODE,.node = n->node,.incarnation = n->incarnation}};
 
 	add_delays_of_node(ls, &loss, n->node, n->incarnation, true);
-	return write_entry(&loss.rec, loss.items, len);
+	return lk_write_new(&loss.rec, loss.items, len);
 }
 
 static uint8_t *
@@ -177,13 +160,18 @@ expire_lease(const LkLease *lease, size_t *len)
 
 	memcpy(loss.rec.lease, lease->info.id, LK_UUID_LEN);
 	add_delays_of(&loss, lease->owner);
-	return write_entry(&loss.rec, loss.items, len);
+	return lk_write_new(&loss.rec, loss.items, len);
 }
 
+/* Has this time to live run out? If not, brings *due_us forward to when it will. */
 static bool
-hold_is_over(const LkGrant *g, int64_t now_us)
+has_run_out(int64_t since_us, uint32_t ttl_ms, int64_t now_us, int64_t *due_us)
 {
-	return now_us > g->seen_us + (int64_t) g->info.max_hold_ms * 1000;
+	const int64_t end_us = since_us + (int64_t) ttl_ms * 1000;
+
+	if (now_us <= end_us && end_us + 1 < *due_us)
+		*due_us = end_us + 1;
+	return now_us > end_us;
 }
 
 static uint8_t *
@@ -191,12 +179,13 @@ expire_holds(const LkState *ls, int64_t now_us, size_t *len)
 {
 	Loss		loss = {.rec = {.op = LK_OP_EXPIRE_HOLD,.reason = LK_HOLD_EXPIRED}};
 	const LkGrant *over[HOLDS_AT_ONCE];
+	int64_t		ignored_us = 0;
 
 	foreach_item(const LkGrant, g, timed, &ls->timed)
 	{
 		if (loss.rec.nitems == HOLDS_AT_ONCE)
 			break;
-		if (!hold_is_over(g, now_us))
+		if (!has_run_out(g->seen_us, g->info.max_hold_ms, now_us, &ignored_us))
 			continue;
 		over[loss.rec.nitems] = g;
 		loss.items[loss.rec.nitems++] = (LkItem)
@@ -207,7 +196,7 @@ expire_holds(const LkState *ls, int64_t now_us, size_t *len)
 	}
 	for (int i = 0; i < loss.rec.nitems; i++)
 		add_delay(&loss, over[i]);
-	return write_entry(&loss.rec, loss.items, len);
+	return lk_write_new(&loss.rec, loss.items, len);
 }
 
 uint8_t *
@@ -219,29 +208,14 @@ lk_expiry(LkState *ls, int64_t now_us, size_t *len)
 		(ls->scanned_us != 0 && now_us < ls->scanned_us + SCAN_US))
 		return NULL;
 	foreach_item(LkNode, n, link, &ls->nodes)
-	{
-		int64_t		end_us = n->renewed_us + (int64_t) n->lease_ms * 1000;
-
-		if (now_us > end_us)
+		if (has_run_out(n->renewed_us, n->lease_ms, now_us, &due_us))
 			return expire_node(ls, n, len);
-		due_us = end_us + 1 < due_us ? end_us + 1 : due_us;
-	}
-	foreach_item(LkLease, lease, link, &ls->leases)
-	{
-		int64_t		end_us = lease->renewed_us + (int64_t) lease->info.ttl_ms * 1000;
-
-		if (now_us > end_us)
+	foreach_item(const LkLease, lease, link, &ls->leases)
+		if (has_run_out(lease->renewed_us, lease->info.ttl_ms, now_us, &due_us))
 			return expire_lease(lease, len);
-		due_us = end_us + 1 < due_us ? end_us + 1 : due_us;
-	}
 	foreach_item(const LkGrant, g, timed, &ls->timed)
-	{
-		int64_t		end_us = g->seen_us + (int64_t) g->info.max_hold_ms * 1000;
-
-		if (now_us > end_us)
+		if (has_run_out(g->seen_us, g->info.max_hold_ms, now_us, &due_us))
 			return expire_holds(ls, now_us, len);
-		due_us = end_us + 1 < due_us ? end_us + 1 : due_us;
-	}
 	ls->due_us = due_us;
 	ls->scanned_us = now_us;
 	return NULL;
@@ -263,35 +237,24 @@ lk_deadline(const LkState *ls)
 
 /* ---------- a payload as it is to be appended ---------- */
 
-/* Does its lease hold all of this already? */
-static bool
-holds_all(const LkState *ls, LkReader rd)
-{
-	LkOwnerRec *owner = lks_find_owner(ls, &rd.rec.owner);
-	LkItem		item;
-
-	if (owner == NULL || rd.rec.owner.kind != LK_OWNER_LEASE)
-		return false;
-	while (lk_read_item(&rd, &item))
-	{
-		LkKey	   *key = lks_find_key(ls, item.key_type, item.key, item.len);
-
-		if (key == NULL || lks_find_held(owner, key, item.mode) == NULL)
-			return false;
-	}
-	return true;
-}
-
-/* Of a grant: the same with LK_AGAIN. */
+/* If its lease holds all of this grant already: the same with LK_AGAIN. Otherwise NULL. */
 static uint8_t *
-grant_again(LkReader *rd, size_t *len)
+grant_again(const LkState *ls, LkReader *rd, size_t *len)
 {
+	const LkOwnerRec *owner = lks_find_owner(ls, &rd->rec.owner);
 	LkItem		items[LK_MAX_ITEMS];
 
-	for (uint32_t i = 0; i < rd->rec.nitems; i++)
-		(void) lk_read_item(rd, &items[i]);
+	if (owner == NULL || rd->rec.owner.kind != LK_OWNER_LEASE)
+		return NULL;
+	for (uint32_t i = 0; i < rd->rec.nitems && lk_read_item(rd, &items[i]); i++)
+	{
+		const LkKey *key = lks_find_key(ls, items[i].key_type, items[i].key, items[i].len);
+
+		if (key == NULL || lks_find_held(owner, key, items[i].mode) == NULL)
+			return NULL;
+	}
 	rd->rec.flags |= LK_AGAIN;
-	return write_entry(&rd->rec, items, len);
+	return lk_write_new(&rd->rec, items, len);
 }
 
 /* The first keys that are free stay, as many as are wanted. */
@@ -309,7 +272,7 @@ grant_free(const LkState *ls, LkReader *rd, size_t *len)
 		else
 			items[i].mode = 0;
 	}
-	return write_entry(&rd->rec, items, len);
+	return lk_write_new(&rd->rec, items, len);
 }
 
 uint8_t *
@@ -326,7 +289,7 @@ lk_final_payload(const LkState *ls, const void *payload, size_t *len)
 	if (rd.rec.op == LK_OP_GRANT && (rd.rec.flags & LK_FREE))
 		return grant_free(ls, &rd, len);
 	if (rd.rec.op == LK_OP_GRANT)
-		return holds_all(ls, rd) ? grant_again(&rd, len) : NULL;
+		return grant_again(ls, &rd, len);
 	if (rd.rec.op != LK_OP_RELEASE_NODE && rd.rec.op != LK_OP_BREAK)
 		return NULL;
 
@@ -341,5 +304,5 @@ lk_final_payload(const LkState *ls, const void *payload, size_t *len)
 			foreach_item(const LkGrant, g, by_key, &key->holders)
 				add_delay(&loss, g);
 	}
-	return write_entry(&loss.rec, loss.items, len);
+	return lk_write_new(&loss.rec, loss.items, len);
 }

@@ -17,7 +17,6 @@
 #include "utils/builtins.h"
 #include "utils/json.h"
 
-#include "features/lock/sql/lock_election.h"
 #include "features/lock/sql/lock_sql.h"
 #include "lib/internal_sql.h"
 #include "rows/capture.h"

@@ -71,10 +71,6 @@ PG_FUNCTION_INFO_V1(quorum_execute_on_latest);
 static text *
 fixed_resource(Datum value, Oid type)
 {
-	static const char *const settings[][2] = {
-		{"DateStyle", "ISO, YMD"}, {"TimeZone", "GMT"}, {"IntervalStyle", "postgres"},
-		{"extra_float_digits", "3"}, {"bytea_output", "hex"}, {"lc_monetary", "C"},
-	};
 	Oid			output;
 	bool		is_varlena;
 	int			nest_level;
@@ -86,8 +82,8 @@ fixed_resource(Datum value, Oid type)
 	getTypeOutputInfo(type, &output, &is_varlena);
 	own = OidOutputFunctionCall(output, value);
 	nest_level = NewGUCNestLevel();
-	for (int i = 0; i < lengthof(settings); i++)
-		set_nested_option(settings[i][0], settings[i][1]);
+	fix_text_forms();
+	set_nested_option("TimeZone", "GMT");	/* as in the texts that are stored already */
 	fixed = OidOutputFunctionCall(output, value);
 	AtEOXact_GUC(true, nest_level);
 	return strcmp(own, fixed) == 0 ? NULL : cstring_to_text(fixed);

@@ -39,12 +39,7 @@ typedef struct Hold
 	int			pid;			/* of the session */
 } Hold;
 
-typedef struct HoldsShared
-{
-	LWLock		lock;
-} HoldsShared;
-
-static HoldsShared *shared = NULL;
+static LWLock *holds_lock = NULL;
 static HTAB *holds = NULL;
 static int64 mine = 0;			/* entries of this session */
 static bool exit_registered = false;
@@ -56,21 +51,16 @@ lock_holds_shmem_init(void)
 
 	holds = shared_hash("pg_quorum lock hold counts", HOLDS_MAX, &ctl,
 						HASH_ELEM | HASH_BLOBS | HASH_FIXED_SIZE);
-	if (shared_part(&shared, "pg_quorum lock holds", sizeof(HoldsShared)))
-		LWLockInitialize(&shared->lock, LWLockNewTrancheId());
-	if (shared != NULL)
-		LWLockRegisterTranche(shared->lock.tranche, HOLDS_TRANCHE);
+	if (shared_part(&holds_lock, "pg_quorum lock holds", sizeof(LWLock)))
+		LWLockInitialize(holds_lock, LWLockNewTrancheId());
+	if (holds_lock != NULL)
+		LWLockRegisterTranche(holds_lock->tranche, HOLDS_TRANCHE);
 }
 
 static HoldKey
 make_key(uint8 type, const char *key, Size len, uint64 token)
 {
-	HoldKey		made;
-
-	memset(&made, 0, sizeof(made));
-	made.token = token;
-	made.name = hash_bytes_extended((const unsigned char *) key, (int) len, type);
-	return made;
+	return (HoldKey) {token, hash_bytes_extended((const unsigned char *) key, (int) len, type)};
 }
 
 static void
@@ -78,19 +68,19 @@ at_exit(int code, Datum arg)
 {
 	if (mine == 0)
 		return;
-	LWLockAcquire(&shared->lock, LW_EXCLUSIVE);
+	LWLockAcquire(holds_lock, LW_EXCLUSIVE);
 	foreach_hash(Hold, hold, holds)
 		if (hold->pid == MyProcPid)
 			(void) hash_search(holds, &hold->key, HASH_REMOVE, NULL);
-	LWLockRelease(&shared->lock);
+	LWLockRelease(holds_lock);
 	mine = 0;
 }
 
 /* Set the count. Counts of one or zero are implied, and not stored. */
 void
-lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count)
+lock_holds_set(const LocalLock *lock, int64 count)
 {
-	HoldKey		wanted = make_key(type, key, len, token);
+	HoldKey		wanted = make_key(lock->name.type, lock->name.key, lock->name.len, lock->token);
 	bool		found = false;
 
 	if (count <= 1 && mine == 0)
@@ -100,7 +90,7 @@ lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count)
 		before_shmem_exit(at_exit, (Datum) 0);
 		exit_registered = true;
 	}
-	LWLockAcquire(&shared->lock, LW_EXCLUSIVE);
+	LWLockAcquire(holds_lock, LW_EXCLUSIVE);
 	if (count <= 1)
 	{
 		(void) hash_search(holds, &wanted, HASH_REMOVE, &found);
@@ -119,7 +109,7 @@ lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count)
 			mine += !found;
 		}
 	}
-	LWLockRelease(&shared->lock);
+	LWLockRelease(holds_lock);
 }
 
 int64
@@ -129,10 +119,10 @@ lock_holds_get(uint8 type, const char *key, Size len, uint64 token)
 	const Hold *hold;
 	int64		count = 1;
 
-	LWLockAcquire(&shared->lock, LW_SHARED);
+	LWLockAcquire(holds_lock, LW_SHARED);
 	hold = hash_search(holds, &wanted, HASH_FIND, NULL);
 	if (hold != NULL)
 		count = hold->count;
-	LWLockRelease(&shared->lock);
+	LWLockRelease(holds_lock);
 	return count;
 }

@@ -225,12 +225,12 @@ lock_acquire_for_lease(const LockKey *keys, int nkeys, uint8 mode, const pg_uuid
 		items[i].key = keys[i].data;
 		was_held = was_held || (i > 0 && token_of_lease(&keys[i], mode, lease) != 0);
 	}
-	lock_request_value(&rec, &keys[0]);
 	do
 	{
 		if (!was_held && !lock_attempt_may_ask(&attempt))
 			return false;
-		if (lock_request_with_timeout(&rec, items, attempt.wait_us, &answer) != LOCK_GRANTED)
+		if (lock_request_with_timeout(&rec, items, keys[0].value, attempt.wait_us,
+									  &answer) != LOCK_GRANTED)
 		{
 			lock_check_result(&answer);
 			return false;

@@ -108,20 +108,12 @@ get_lock(FunctionCallInfo fcinfo, int how, AdvisoryLock *lock)
 	lock->key.len = (uint16) strlen(lock->text);
 }
 
-static LocalLock *
-find_own_hold(const AdvisoryLock *lock)
-{
-	LockName	name = {lock->key.type, lock->mode == LK_EXCLUSIVE, lock->key.len, lock->key.data};
-
-	return lock_local_find(&name);
-}
-
 /* A lock from before the switch to one writer must go on excluding, on whichever member it is held. */
 static bool
 is_held_in_cluster(const AdvisoryLock *lock)
 {
 	if (compat_lock_held_by_me(&lock->tag, lock->lockmode))
-		return find_own_hold(lock) != NULL;
+		return lock_local_of(&lock->key, lock->mode) != NULL;
 	return tuple_exists(lock_scan_key(LOCK_GRANT, AccessShareLock,
 									  lock->key.type, lock->key.data, lock->key.len));
 }
@@ -130,7 +122,7 @@ is_held_in_cluster(const AdvisoryLock *lock)
 static bool
 counts_in_cluster(const AdvisoryLock *lock)
 {
-	const LocalLock *held = lock != NULL ? find_own_hold(lock) : NULL;
+	const LocalLock *held = lock != NULL ? lock_local_of(&lock->key, lock->mode) : NULL;
 
 	/* Otherwise the unlock of this hold would release the earlier one in the cluster. */
 	if (held != NULL && held->session_holds > 0)
@@ -294,7 +286,7 @@ lock_pg_release(FunctionCallInfo fcinfo, int how)
 	get_lock(fcinfo, how, &lock);
 	if (!LockRelease(&lock.tag, lock.lockmode, true))	/* which warns */
 		PG_RETURN_BOOL(false);
-	held = find_own_hold(&lock);
+	held = lock_local_of(&lock.key, lock.mode);
 	PG_RETURN_BOOL(held == NULL || held->session_holds == 0 ||
 				   lock_unlock(&lock.key, lock.mode, 0));
 }

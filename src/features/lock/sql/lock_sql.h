@@ -110,6 +110,9 @@ extern bool lock_acquire(const LockKey *keys, int nkeys, uint8 mode, LockScope s
  */
 extern int	lock_acquire_free(const LockKey *keys, int nkeys, int wanted, uint8 mode, bool *taken);
 
+/* The entry of the session's table that is not set aside, or NULL. */
+extern LocalLock *lock_local_of(const LockKey *key, uint8 mode);
+
 /* Remove one hold. Warns and returns false if not held. Token 0 matches any. */
 extern bool lock_unlock(const LockKey *key, uint8 mode, uint64 token);
 
@@ -122,10 +125,8 @@ extern void lock_unlock_all(uint32 key_types);
 extern bool lock_wait_safe(int64 patience_us);
 
 /* The answer to a request, with lock_timeout and a bound where there is no quorum. */
-extern LockResult lock_request_with_timeout(LkRecord *rec, const LkItem *items, int64 wait_us, LockAnswer *answer);
-
-/* Copies the key's value, if it has one, into a request. */
-extern void lock_request_value(LkRecord *rec, const LockKey *key);
+extern LockResult lock_request_with_timeout(LkRecord *rec, const LkItem *items, const text *value,
+											int64 wait_us, LockAnswer *answer);
 
 /* It cannot have expired so far. So the tables, if read afterwards, show any revocation but a break. */
 extern bool lock_is_safe(const LocalLock *lock);
@@ -272,9 +273,20 @@ extern void lock_fence_object_access(ObjectAccessType access, Oid class_id, Oid 
 extern void lock_fence_after_utility(Node *stmt, bool failed);
 extern void lock_fence_transaction_end(void);
 
+/* ---------- lock_election.c, for the apply worker ---------- */
+
+/*
+ * Notify listeners on the election's channel that it has a leader, with this
+ * token, or (0) has lost it. Inside a transaction.
+ */
+extern void election_notify(Datum name, uint64 token);
+
+/* In the apply worker: stores the value of the leader with this token, and notifies. */
+extern void election_publish(Datum name, uint64 token, text *value);
+
 /* ---------- lock_holds.c ---------- */
 
-extern void lock_holds_set(uint8 type, const char *key, Size len, uint64 token, int64 count);
+extern void lock_holds_set(const LocalLock *lock, int64 count);
 extern int64 lock_holds_get(uint8 type, const char *key, Size len, uint64 token);
 
 #endif							/* PGQ_LOCK_SQL_H */

@@ -39,7 +39,8 @@ typedef struct Backlog
 	uint64		index;
 	RaftXactId	xact_id;
 	RaftTimestamp timestamp;
-	RaftBuf    *data;
+	Size		len;
+	char		data[FLEXIBLE_ARRAY_MEMBER];
 } Backlog;
 
 LockWorker	locks = {.backlog_first = 1};
@@ -49,9 +50,8 @@ LockWorker	locks = {.backlog_first = 1};
 static void
 free_backlog(Backlog *b)
 {
-	locks.backlog_bytes -= b->data->len + sizeof(Backlog);
+	locks.backlog_bytes -= b->len + sizeof(Backlog);
 	dlist_delete(&b->link);
-	raft_buf_unref(b->data);
 	free(b);
 }
 
@@ -67,15 +67,10 @@ drop_backlog(uint64 from)
 static void
 keep_backlog(uint64 index, RaftXactId xact_id, RaftTimestamp timestamp, const void *data, Size len)
 {
-	Backlog    *b = lock_allocate(sizeof(Backlog));
+	Backlog    *b = lock_allocate(sizeof(Backlog) + len);
 
-	*b = (Backlog)
-	{
-		.index = index,.xact_id = xact_id,.timestamp = timestamp
-	};
-	b->data = raft_buf_new(data, len);
-	if (b->data == NULL)
-		lock_out_of_memory();
+	*b = (Backlog) {.index = index,.xact_id = xact_id,.timestamp = timestamp,.len = len};
+	memcpy(b->data, data, len);
 	dlist_push_tail(&locks.backlog, &b->link);
 	locks.backlog_bytes += len + sizeof(Backlog);
 
@@ -311,8 +306,6 @@ feed_from_log(Worker *w)
 static void
 begin_state(Worker *w)
 {
-	dlist_iter	iter;
-
 	if (locks.ls == NULL)
 	{
 		if (pg_atomic_read_u32(&lock_shared->handover_ready) != 0 && !TransactionIdIsValid(member_dissolving_xid()))
@@ -325,13 +318,9 @@ begin_state(Worker *w)
 	}
 	if (!feed_from_log(w))
 		return;
-	dlist_foreach(iter, &locks.backlog)
-	{
-		Backlog    *b = dlist_container(Backlog, link, iter.cur);
-
+	foreach_dlist(Backlog, b, link, &locks.backlog)
 		if (b->index >= locks.next)
-			(void) take_in(w, b->index, b->xact_id, b->timestamp, b->data->data, b->data->len);
-	}
+			(void) take_in(w, b->index, b->xact_id, b->timestamp, b->data, b->len);
 	drop_backlog(0);
 	locks.live = true;
 	lk_commit(locks.ls, worker_committed(w));
@@ -502,16 +491,10 @@ lock_kind_message(Worker *w, uint32 from, const void *data, const uint8 *rest, S
 	switch ((WireLockKind) wire->kind)
 	{
 		case LOCK_RENEW:
-			lock_lead_renew(w, from, wire->incarnation, wire->lease_ms, wire->id);
-			break;
 		case LOCK_LEASE_RENEW:
-			lock_lead_lease_renew(w, from, wire->lease, wire->id);
-			break;
 		case LOCK_RENEWED:
-			lock_own_renewed(w, wire->id, wire->term);
-			break;
 		case LOCK_LEASE_RENEWED:
-			lock_own_lease_renewed(w, wire->id, wire->lease_ms);
+			lock_renewal_message(w, from, wire);
 			break;
 		case LOCK_QUEUE:
 			lock_queue_received(w, from, rest, len);

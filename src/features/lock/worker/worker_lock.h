@@ -141,6 +141,20 @@ typedef struct LockWorker
 
 extern LockWorker locks;
 
+/* Visits the items of a dlist, which are linked by this member. The body may delete the item. */
+#define foreach_dlist(type, item, member, list) \
+	for (type *item = dlist_item_after(list, &(list)->head, offsetof(type, member)), *item##_next; \
+		 item != NULL && \
+		 (item##_next = dlist_item_after(list, &item->member, offsetof(type, member)), true); \
+		 item = item##_next)
+
+/* The head of a list that has never had an item is still zeroed. */
+static inline void *
+dlist_item_after(const dlist_head *list, const dlist_node *node, size_t offset)
+{
+	return node->next == NULL || node->next == &list->head ? NULL : (char *) node->next - offset;
+}
+
 /* A session's request for a grant; payload-less: left to us by a former worker. */
 static inline bool
 lock_is_request(const Pending *p)
@@ -156,8 +170,10 @@ extern void lock_lead_run(Worker *w);
 extern void lock_lead_drop(Worker *w);
 extern void lock_lead_withdraw(Worker *w, RaftXactId xact_id);
 extern int64 lock_lead_deadline(const Worker *w);
-extern void lock_lead_renew(Worker *w, uint32 from, uint32 incarnation, uint32 lease_ms, uint64 id);
-extern void lock_lead_lease_renew(Worker *w, uint32 from, const uint8 *lease, uint64 id);
+
+/* A renewal of either kind, or its reply. A member handles those that it sends itself at once. */
+extern void lock_renewal_send(Worker *w, uint32 to, const WireLock *wire);
+extern void lock_renewal_message(Worker *w, uint32 from, const WireLock *wire);
 
 /* worker_lock_idle.c */
 extern void lock_idle_message(Worker *w, uint32 from, const WireLock *wire, const uint8 *data, Size len);

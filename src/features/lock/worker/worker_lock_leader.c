@@ -29,10 +29,8 @@ typedef struct LockConfirm
 {
 	dlist_node	link;
 	uint32		to;
-	uint64		id;
+	WireLock	reply;
 	LkIdle		renewed;		/* the lease of a server, or one with an id */
-	uint32		ttl_ms;
-	uint64		loss_index;		/* server: when the renewal came in */
 } LockConfirm;
 
 /* ---------- leadership ---------- */
@@ -46,13 +44,9 @@ drop_parked(void *arg, void *data)
 static void
 drop_confirms(dlist_head *list)
 {
-	while (!dlist_is_empty(list))
-	{
-		LockConfirm *c = dlist_head_element(LockConfirm, link, list);
-
-		dlist_delete(&c->link);
+	foreach_dlist(LockConfirm, c, link, list)
 		free(c);
-	}
+	dlist_init(list);
 }
 
 /* Members repeat the renewals that are left unanswered. */
@@ -162,13 +156,9 @@ lock_lead_expire(Worker *w)
 		return;
 	while ((entry = lk_expiry(locks.ls, worker_now_us(w), &len)) != NULL)
 	{
-		RaftBuf    *buf = raft_buf_new(entry, len);
-		ProposalVerdict verdict = VERDICT_RETRY;
+		ProposalVerdict verdict = lock_append_now(w, node_fresh_xact_id(), entry, len);
 
 		free(entry);
-		if (buf != NULL)
-			verdict = propose_append(w, node_fresh_xact_id(), buf);
-		raft_buf_unref(buf);
 		if (verdict != VERDICT_APPENDED)
 		{
 			locks.retry_us = worker_now_us(w) + RETRY_US;
@@ -183,15 +173,14 @@ drop_stale(Worker *w)
 {
 	RaftXactId	xact_id;
 	RaftBuf    *data;
-	dlist_iter	iter;
 
 	if (worker_now_us(w) < locks.stale_us)
 		return;
 	locks.stale_us = worker_now_us(w) + PARKED_STALE_US / 10;
 
 	/* our own are not sent again */
-	dlist_foreach(iter, worker_pending(w, PENDING_PARKED))
-		(void) lk_refresh(locks.ls, dlist_container(Pending, link, iter.cur)->xact_id, worker_now_us(w));
+	foreach_dlist(Pending, p, link, worker_pending(w, PENDING_PARKED))
+		(void) lk_refresh(locks.ls, p->xact_id, worker_now_us(w));
 	while ((data = lk_take_stale(locks.ls, worker_now_us(w) - PARKED_STALE_US, &xact_id)) != NULL)
 		raft_buf_unref(data);
 }
@@ -199,82 +188,77 @@ drop_stale(Worker *w)
 /* ---------- renewals ---------- */
 
 static void
-want_confirmation(Worker *w, uint32 to, uint64 id, const LkIdle *renewed, uint32 ttl_ms)
+want_confirmation(uint32 to, const WireLock *reply, const LkIdle *renewed)
 {
 	LockConfirm *c = malloc(sizeof(LockConfirm));
 
 	if (c == NULL)
 		return;					/* the request is retried */
-	c->to = to;
-	c->id = id;
-	c->renewed = *renewed;
-	c->ttl_ms = ttl_ms;
-	c->loss_index = locks.loss_index;
+	*c = (LockConfirm) {.to = to,.reply = *reply,.renewed = *renewed};
 	dlist_push_tail(&locks.confirm_next, &c->link);
 }
 
-void
-lock_lead_renew(Worker *w, uint32 from, uint32 incarnation, uint32 lease_ms, uint64 id)
+/* The reply has the loss_index of the moment when the renewal came in. */
+static void
+lock_lead_renew(Worker *w, uint32 from, const WireLock *request)
 {
-	const LkIdle renewed = {.node = from,.incarnation = incarnation};
+	const LkIdle renewed = {.node = from,.incarnation = request->incarnation};
+	WireLock	reply = {.kind = LOCK_RENEWED,.id = request->id};
 
 	lock_lead_check(w);
 	if (!locks.leading)
 		return;
-	lk_renew_node(locks.ls, from, incarnation, lease_ms, worker_now_us(w));
-	want_confirmation(w, from, id, &renewed, lease_ms);
+	lk_renew_node(locks.ls, from, request->incarnation, request->lease_ms, worker_now_us(w));
+	reply.term = locks.loss_index;
+	want_confirmation(from, &reply, &renewed);
 }
 
 static void
-send_lease(Worker *w, uint32 to, uint64 id, uint32 ttl_ms)
-{
-	const WireLock wire = {.kind = LOCK_LEASE_RENEWED,.id = id,.lease_ms = ttl_ms};
-
-	if (to == worker_id(w))
-		lock_own_lease_renewed(w, id, ttl_ms);
-	else
-		(void) peer_send(w, to, WIRE_LOCK, &wire, sizeof(wire));
-}
-
-void
-lock_lead_lease_renew(Worker *w, uint32 from, const uint8 *lease, uint64 id)
+lock_lead_lease_renew(Worker *w, uint32 from, const WireLock *request)
 {
 	LkIdle		renewed = {0};
-	uint32_t	ttl_ms;
+	WireLock	reply = {.kind = LOCK_LEASE_RENEWED,.id = request->id};
 
 	lock_lead_check(w);
 	if (!locks.leading)
 		return;
-	memcpy(renewed.lease, lease, LK_UUID_LEN);
-	if (lk_renew_lease(locks.ls, lease, worker_now_us(w), &ttl_ms))
-		want_confirmation(w, from, id, &renewed, ttl_ms);
+	memcpy(renewed.lease, request->lease, LK_UUID_LEN);
+	if (lk_renew_lease(locks.ls, request->lease, worker_now_us(w), &reply.lease_ms))
+		want_confirmation(from, &reply, &renewed);
 	else
-		send_lease(w, from, id, 0);
+		lock_renewal_send(w, from, &reply);
 }
 
-static void
-send_confirmation(Worker *w, const LockConfirm *c)
+void
+lock_renewal_message(Worker *w, uint32 from, const WireLock *wire)
 {
-	const WireLock wire = {.kind = LOCK_RENEWED,.id = c->id,.term = c->loss_index};
-
-	if (c->renewed.node == 0)
-		send_lease(w, c->to, c->id, c->ttl_ms);
-	else if (c->to == worker_id(w))
-		lock_own_renewed(w, c->id, c->loss_index);
+	if (wire->kind == LOCK_RENEW)
+		lock_lead_renew(w, from, wire);
+	else if (wire->kind == LOCK_LEASE_RENEW)
+		lock_lead_lease_renew(w, from, wire);
+	else if (wire->kind == LOCK_RENEWED)
+		lock_own_renewed(w, wire->id, wire->term);
 	else
-		(void) peer_send(w, c->to, WIRE_LOCK, &wire, sizeof(wire));
+		lock_own_lease_renewed(w, wire->id, wire->lease_ms);
+}
+
+void
+lock_renewal_send(Worker *w, uint32 to, const WireLock *wire)
+{
+	if (to == worker_id(w))
+		lock_renewal_message(w, to, wire);
+	else
+		(void) peer_send(w, to, WIRE_LOCK, wire, sizeof(*wire));
 }
 
 /* A majority must have confirmed our leadership, and a majority must know of the renewals. */
 static void
 finish_confirm_round(Worker *w)
 {
-	dlist_iter	iter;
-
 	if (!lock_idle_round_is_done(w) || !locks.confirm_leads)
 		return;
-	dlist_foreach(iter, &locks.confirm_now)
-		send_confirmation(w, dlist_container(LockConfirm, link, iter.cur));
+	foreach_dlist(LockConfirm, c, link, &locks.confirm_now)
+		lock_renewal_send(w, c->to, &c->reply);
 	end_confirm_round();
 }
 
@@ -283,15 +267,14 @@ begin_confirm_round(Worker *w)
 {
 	size_t		count = 0;
 	LkIdle	   *renewed;
-	dlist_iter	iter;
 
 	for (; !dlist_is_empty(&locks.confirm_next); count++)
 		dlist_push_tail(&locks.confirm_now, dlist_pop_head_node(&locks.confirm_next));
 	Assert(count > 0);
 	renewed = lock_allocate(Max(count, 1) * sizeof(LkIdle));
 	count = 0;
-	dlist_foreach(iter, &locks.confirm_now)
-		renewed[count++] = dlist_container(LockConfirm, link, iter.cur)->renewed;
+	foreach_dlist(LockConfirm, c, link, &locks.confirm_now)
+		renewed[count++] = c->renewed;
 	lock_idle_begin_round(w, renewed, count);
 	locks.confirm_id = READ_IDS | ++locks.confirm_last;
 	raft_read_index(worker_raft(w), locks.confirm_id, worker_now_us(w));

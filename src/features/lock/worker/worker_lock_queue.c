@@ -73,61 +73,6 @@ lock_queue_encode(const char *queue, uint8 *out)
 	return to - out;
 }
 
-/* Every row and lease takes more than a sixteenth of its size on the wire. */
-static char *
-lock_queue_decode(const uint8 *data, Size len)
-{
-	const uint8 *end = data + len;
-	Size		cap = sizeof(LockQueueHead) + 16 * len;
-	char	   *queue = malloc(cap);
-	char	   *to = queue;
-	LockQueueHead head;
-
-	if (queue == NULL || (data = message_decode(&head_format, data, len, &head)) == NULL)
-		goto malformed;
-	memcpy(to, &head, sizeof(head));
-	to += sizeof(head);
-	for (uint32 i = 0; i < head.nleases; i++, to += sizeof(LockQueueLease))
-	{
-		LockQueueLease lease;
-
-		if (queue + cap - to < sizeof(lease) ||
-			(data = message_decode(&lease_format, data, end - data, &lease)) == NULL)
-			goto malformed;
-		memcpy(to, &lease, sizeof(lease));
-	}
-	for (uint32 i = 0; i < head.nrows; i++)
-	{
-		LockQueueRow row;
-
-		if ((data = message_decode(&row_format, data, end - data, &row)) == NULL ||
-			end - data < row.len || queue + cap - to < sizeof(row) + row.len)
-			goto malformed;
-		memcpy(to, &row, sizeof(row));
-		memcpy(to + sizeof(row), data, row.len);
-		to += sizeof(row) + row.len;
-		data += row.len;
-	}
-	return queue;
-
-malformed:
-	free(queue);
-	return NULL;
-}
-
-void
-lock_queue_received(Worker *w, uint32 from, const uint8 *data, Size len)
-{
-	char	   *copy;
-
-	if (from != raft_leader(worker_raft(w)) || (copy = lock_queue_decode(data, len)) == NULL)
-		return;
-	free(locks.queue);
-	locks.queue = copy;
-	locks.queue_us = worker_now_us(w);
-	locks.publish_wanted = true;
-}
-
 /* ---------- making a queue ---------- */
 
 /* The queue that is being made, for other members or for views. Leases come first. */
@@ -196,6 +141,47 @@ add_waiter(void *w, const LkWaiterInfo *waiter)
 }
 
 /* ---------- the leader's report ---------- */
+
+/* Makes the queue that lock_queue_encode() has described. False: the message is malformed. */
+static bool
+lock_queue_decode(const uint8 *data, const uint8 *end)
+{
+	LockQueueHead head;
+	LockQueueLease lease;
+	LockQueueRow row;
+
+	begin_rows(LOCK_QUEUE_MAX);
+	if ((data = message_decode(&head_format, data, end - data, &head)) == NULL)
+		return false;
+	for (uint32 i = 0; i < head.nleases; i++)
+	{
+		if ((data = message_decode(&lease_format, data, end - data, &lease)) == NULL)
+			return false;
+		add_lease(lease.id, lease.left_us);
+	}
+	for (uint32 i = 0; i < head.nrows; i++, data += row.len)
+	{
+		if ((data = message_decode(&row_format, data, end - data, &row)) == NULL ||
+			end - data < row.len)
+			return false;
+		add_row(&row, (const char *) data);
+	}
+	return true;
+}
+
+void
+lock_queue_received(Worker *w, uint32 from, const uint8 *data, Size len)
+{
+	char	   *copy;
+
+	if (from != raft_leader(worker_raft(w)) || !lock_queue_decode(data, data + len) ||
+		(copy = malloc(rows.len)) == NULL)
+		return;
+	free(locks.queue);
+	locks.queue = memcpy(copy, rows.data, rows.len);
+	locks.queue_us = worker_now_us(w);
+	locks.publish_wanted = true;
+}
 
 static void
 add_open_lease(void *w, const LkLeaseInfo *lease)
@@ -290,11 +276,8 @@ position_of(RaftXactId request, const LkItem *item)
 static void
 add_own(Worker *w, const dlist_head *list)
 {
-	dlist_iter	iter;
-
-	dlist_foreach(iter, unconstify(dlist_head *, list))
+	foreach_dlist(Pending, p, link, list)
 	{
-		Pending    *p = dlist_container(Pending, link, iter.cur);
 		LkReader	rd;
 		LkItem		item;
 

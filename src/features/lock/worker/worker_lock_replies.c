@@ -57,12 +57,8 @@ lock_own_end_renewal(LeaseRenewal *r, NodeVerdict verdict, int64 left_us)
 void
 lock_own_lease_renewed(Worker *w, uint64 id, uint32 ttl_ms)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &locks.renewals)
+	foreach_dlist(LeaseRenewal, r, link, &locks.renewals)
 	{
-		LeaseRenewal *r = dlist_container(LeaseRenewal, link, iter.cur);
-
 		if (r->id != id)
 			continue;
 		if (ttl_ms == 0)

@@ -68,15 +68,9 @@ propose_own(Worker *w, LockOwnKind kind, RaftXactId xact_id, const LkRecord *rec
 static bool
 is_proposed(LockOwnKind kind, uint64 session)
 {
-	dlist_iter	iter;
-
-	dlist_foreach(iter, &locks.own)
-	{
-		LockOwn    *own = dlist_container(LockOwn, link, iter.cur);
-
+	foreach_dlist(LockOwn, own, link, &locks.own)
 		if (own->kind == kind && own->session == session)
 			return true;
-	}
 	return false;
 }
 
@@ -189,9 +183,9 @@ lock_own_note_gone_grants(Worker *w, RaftXactId xact_id)
 	for (int i = 0; own != NULL && i < own->ndrops; i++)
 	{
 		LockDrop   *drop = drop_at(own->drops[i]);
-		LkGrantInfo grant;
 
-		drop->was_gone = !lk_find_grant(locks.ls, drop->key_type, drop->key, drop->len, drop->token, &grant);
+		drop->was_gone =
+			lk_find_grant(locks.ls, drop->key_type, drop->key, drop->len, drop->token) == NULL;
 	}
 }
 
@@ -327,11 +321,8 @@ lock_own_withdrawn(Worker *w, Pending *p)
 static void
 withdraw_left(Worker *w, dlist_head *list)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, list)
+	foreach_dlist(Pending, p, link, list)
 	{
-		Pending    *p = dlist_container(Pending, link, iter.cur);
 		RaftXactId	awaited;
 
 		if (!lock_is_request(p) || p->procno < 0 || p->withdrawn)
@@ -429,17 +420,13 @@ lock_own_effect(Worker *w, const LkEffect *effect)
 {
 	const LkGrantInfo *grant = effect->grant;
 
-	if (grant == NULL || grant->owner.node != worker_id(w))
+	if (effect->kind != LK_GRANTED || grant->owner.node != worker_id(w))
 		return;
-	if (effect->kind == LK_GRANTED)
-	{
-		if (grant->owner.kind == LK_OWNER_SESSION &&
-			(grant->owner.incarnation != node_incarnation() ||
-			 !session_exists(grant->owner.session)))
-			locks.inspect_sessions = true;
-		if (find_abandoned(grant->request.counter) != NULL)
-			locks.recheck_grants = true;
-	}
+	if (grant->owner.kind == LK_OWNER_SESSION &&
+		(grant->owner.incarnation != node_incarnation() || !session_exists(grant->owner.session)))
+		locks.inspect_sessions = true;
+	if (find_abandoned(grant->request.counter) != NULL)
+		locks.recheck_grants = true;
 }
 
 /* ---------- own proposals end ---------- */
@@ -555,10 +542,7 @@ lock_own_renew(Worker *w)
 	locks.renew_lease_ms[locks.renew_id % lengthof(locks.renew_sent_us)] = lease_ms(w);
 	wire.lease_ms = (uint32) quorum_lease_timeout_ms;
 	wire.id = locks.renew_id;
-	if (leader == worker_id(w))
-		lock_lead_renew(w, leader, wire.incarnation, wire.lease_ms, wire.id);
-	else
-		(void) peer_send(w, leader, WIRE_LOCK, &wire, sizeof(wire));
+	lock_renewal_send(w, leader, &wire);
 }
 
 /* ---------- leases of sessions ---------- */
@@ -586,13 +570,11 @@ lock_own_renewal(Worker *w, int procno, RaftXactId slot_xact_id, const char *dat
 static void
 send_renewals(Worker *w)
 {
-	dlist_mutable_iter iter;
 	uint32		leader = worker_raft(w) != NULL ? raft_leader(worker_raft(w)) : RAFT_NONE;
+	WireLock	wire = {.kind = LOCK_LEASE_RENEW};
 
-	dlist_foreach_modify(iter, &locks.renewals)
+	foreach_dlist(LeaseRenewal, r, link, &locks.renewals)
 	{
-		LeaseRenewal *r = dlist_container(LeaseRenewal, link, iter.cur);
-
 		if (worker_now_us(w) >= r->deadline_us)
 		{
 			lock_own_end_renewal(r, NODE_UNAVAILABLE, 0);
@@ -602,15 +584,9 @@ send_renewals(Worker *w)
 			continue;
 		r->id = ++locks.renewal_id;
 		r->sent_us = worker_now_us(w);
-		if (leader == worker_id(w))
-			lock_lead_lease_renew(w, worker_id(w), r->lease, r->id);
-		else
-		{
-			WireLock	wire = {.kind = LOCK_LEASE_RENEW,.id = r->id};
-
-			memcpy(wire.lease, r->lease, LK_UUID_LEN);
-			(void) peer_send(w, leader, WIRE_LOCK, &wire, sizeof(wire));
-		}
+		wire.id = r->id;
+		memcpy(wire.lease, r->lease, LK_UUID_LEN);
+		lock_renewal_send(w, leader, &wire);
 	}
 }
 
