@@ -22,7 +22,6 @@
 #include "utils/snapmgr.h"
 
 #include "features/async/async_change.h"
-#include "features/async/async_quota.h"
 #include "features/async/async_tables.h"
 #include "features/async/row_code.h"
 #include "lib/database_number.h"

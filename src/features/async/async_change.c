@@ -55,18 +55,20 @@ shape_of(const char *index)
 
 /* ---------- scans ---------- */
 
-void
-async_scan_begin(AsyncScan *scan, const char *index, bool ranged, Snapshot snapshot)
+AsyncScan
+async_scan_begin(const char *index, bool ranged, Snapshot snapshot)
 {
 	Oid			index_oid = own_table_oid(index);
+	AsyncScan	scan;
 
-	scan->heap = own_table_check(table_open(IndexGetRelation(index_oid, false), AccessShareLock),
-								 shape_of(index));
-	scan->index = index_open(index_oid, AccessShareLock);
-	scan->scan = compat_index_beginscan(scan->heap, scan->index, snapshot, ranged ? 2 : 0);
-	scan->slot = table_slot_create(scan->heap, NULL);
+	scan.heap = own_table_check(table_open(IndexGetRelation(index_oid, false), AccessShareLock),
+								shape_of(index));
+	scan.index = index_open(index_oid, AccessShareLock);
+	scan.scan = compat_index_beginscan(scan.heap, scan.index, snapshot, ranged ? 2 : 0);
+	scan.slot = table_slot_create(scan.heap, NULL);
 	if (!ranged)
-		index_rescan(scan->scan, NULL, 0, NULL, 0);
+		index_rescan(scan.scan, NULL, 0, NULL, 0);
+	return scan;
 }
 
 void
@@ -107,38 +109,31 @@ async_scan_end(AsyncScan *scan)
 	table_close(scan->heap, AccessShareLock);
 }
 
+AsyncScan
+async_scan_between(const char *index, int64 low, int64 high, Snapshot snapshot)
+{
+	AsyncScan	scan = async_scan_begin(index, true, snapshot);
+
+	async_scan_range(&scan, low, high);
+	return scan;
+}
+
 bool
 async_row_exists(const char *index, int64 low, int64 high, Snapshot snapshot)
 {
-	AsyncScan	scan;
-	bool		found;
-
-	async_scan_begin(&scan, index, true, snapshot);
-	async_scan_range(&scan, low, high);
-	found = async_scan_next(&scan);
-	async_scan_end(&scan);
-	return found;
-}
-
-void
-async_scan_placeholders(AsyncScan *scan, Snapshot snapshot)
-{
-	async_scan_begin(scan, "async_change_xid", true, snapshot);
-	async_scan_range(scan, InvalidTransactionId, InvalidTransactionId);
+	foreach_async_row(scan, async_scan_between(index, low, high, snapshot))
+		return true;
+	return false;
 }
 
 uint64
 async_oldest_delay(uint32 table_id, Snapshot snapshot)
 {
-	AsyncScan	scan;
-	uint64		entry = ASYNC_NO_DELAY;
-
-	async_scan_placeholders(&scan, snapshot);
-	while (entry == ASYNC_NO_DELAY && async_scan_next(&scan))
-		if (table_id == 0 || DatumGetInt64(async_scan_value(&scan, Anum_change_row_id)) >> 32 == table_id)
-			entry = DatumGetHlcP(async_scan_value(&scan, Anum_change_timestamp))->physical_us;
-	async_scan_end(&scan);
-	return entry;
+	foreach_async_row(scan, async_scan_placeholders(snapshot))
+		if (table_id == 0 ||
+			DatumGetInt64(async_scan_value(scan, Anum_change_row_id)) >> 32 == table_id)
+			return DatumGetHlcP(async_scan_value(scan, Anum_change_timestamp))->physical_us;
+	return ASYNC_NO_DELAY;
 }
 
 bool
@@ -360,7 +355,6 @@ async_changes_postpone(int64 row_id, const char *key, CommandId from)
 	CommandId	command = InvalidCommandId;
 	ItemPointerData tid;
 	Snapshot	snapshot;
-	AsyncScan	scan;
 
 	/*
 	 * The snapshot sees all changes so far, but not the copies that are made
@@ -368,17 +362,15 @@ async_changes_postpone(int64 row_id, const char *key, CommandId from)
 	 */
 	CommandCounterIncrement();
 	snapshot = RegisterSnapshot(GetTransactionSnapshot());
-	async_scan_begin(&scan, "async_change_row", true, snapshot);
-	async_scan_range(&scan, row_id, row_id);
-	while (async_scan_next(&scan))
+	foreach_async_row(scan, async_scan_between("async_change_row", row_id, row_id, snapshot))
 	{
-		FullTransactionId xid = DatumGetFullTransactionId(async_scan_value(&scan, Anum_change_xid));
-		CommandId	next_command = DatumGetCommandId(async_scan_value(&scan, Anum_change_command));
+		FullTransactionId xid = DatumGetFullTransactionId(async_scan_value(scan, Anum_change_xid));
+		CommandId	next_command = DatumGetCommandId(async_scan_value(scan, Anum_change_command));
 		bytea	   *next;
 
 		if (!FullTransactionIdEquals(xid, GetTopFullTransactionId()) || (data == NULL && next_command < from))
 			continue;
-		next = DatumGetByteaPCopy(async_scan_value(&scan, Anum_change_data));
+		next = DatumGetByteaPCopy(async_scan_value(scan, Anum_change_data));
 		if (strcmp(VARDATA(next) + CHANGE_HEADER_SIZE, key) != 0)
 			continue;
 
@@ -386,13 +378,12 @@ async_changes_postpone(int64 row_id, const char *key, CommandId from)
 		if (data != NULL)
 		{
 			insert_change(row_id, command, data);
-			simple_heap_delete(scan.heap, &tid);
+			simple_heap_delete(scan->heap, &tid);
 		}
 		data = next;
 		command = next_command;
-		tid = scan.slot->tts_tid;
+		tid = scan->slot->tts_tid;
 	}
-	async_scan_end(&scan);
 	UnregisterSnapshot(snapshot);
 }
 
@@ -424,16 +415,16 @@ async_change_mark(AsyncScan *scan)
 HlcWord
 async_oldest_pending(Snapshot snapshot)
 {
-	AsyncScan	scan;
-	HlcWord		oldest = PG_UINT64_MAX;
+	foreach_async_row(scan, async_scan_begin("async_change_timestamp", false, snapshot))
+	{
+		const Datum xid = async_scan_value(scan, Anum_change_xid);
+		const Datum timestamp = async_scan_value(scan, Anum_change_timestamp);
 
-	async_scan_begin(&scan, "async_change_timestamp", false, snapshot);
-	while (oldest == PG_UINT64_MAX && async_scan_next(&scan))
-		if (DatumGetInt64(async_scan_value(&scan, Anum_change_row_id)) != 0 &&
-			FullTransactionIdIsValid(DatumGetFullTransactionId(async_scan_value(&scan, Anum_change_xid))))
-			oldest = hlc_word_from_timestamp(*DatumGetHlcP(async_scan_value(&scan, Anum_change_timestamp)));
-	async_scan_end(&scan);
-	return oldest;
+		if (DatumGetInt64(async_scan_value(scan, Anum_change_row_id)) != 0 &&
+			FullTransactionIdIsValid(DatumGetFullTransactionId(xid)))
+			return hlc_word_from_timestamp(*DatumGetHlcP(timestamp));
+	}
+	return PG_UINT64_MAX;
 }
 
 bool

@@ -87,17 +87,26 @@ typedef struct AsyncScan
 #define async_scan_isnull(scan, attnum) ((scan)->slot->tts_isnull[(attnum) - 1])
 
 /* If ranged, the index begins with a bigint, and async_scan_range() starts each pass. */
-extern void async_scan_begin(AsyncScan *scan, const char *index, bool ranged, Snapshot snapshot);
+extern AsyncScan async_scan_begin(const char *index, bool ranged, Snapshot snapshot);
 extern void async_scan_range(AsyncScan *scan, int64 low, int64 high);
 extern bool async_scan_next(AsyncScan *scan);
 extern void async_scan_end(AsyncScan *scan);
 
-/* Begins a scan of all placeholders, the oldest first. */
-extern void async_scan_placeholders(AsyncScan *scan, Snapshot snapshot);
+/* These begin a scan of a range, of one table's row ids, and of all placeholders, oldest first. */
+extern AsyncScan async_scan_between(const char *index, int64 low, int64 high, Snapshot snapshot);
+
+#define async_scan_table(index, table_id, snapshot) \
+	async_scan_between(index, ASYNC_FIRST_ROW_ID(table_id), ASYNC_LAST_ROW_ID(table_id), snapshot)
+#define async_scan_placeholders(snapshot) \
+	async_scan_between("async_change_xid", InvalidTransactionId, InvalidTransactionId, snapshot)
+
+/* Like foreach_tuple(): the scan ends when the loop is left in any way. */
+#define foreach_async_row(scan, begin) \
+	for (AsyncScan scan##_state [[gnu::cleanup(async_scan_end)]] = (begin), *scan = &scan##_state; \
+		 async_scan_next(scan);)
 
 /* Does the snapshot see a row in this range of the index? */
 extern bool async_row_exists(const char *index, int64 low, int64 high, Snapshot snapshot);
-
 
 /* Table id in the high bits, key hash in the low bits. Not unique per key. */
 extern int64 async_row_id(uint32 table_id, const char *key);
@@ -162,5 +171,11 @@ extern void async_transaction_end(bool is_commit);
 /* async_capture.c; the second one before a statement changes a synchronous table */
 extern void async_capture(RelPlan *plan, TupleTableSlot *old_row, TupleTableSlot *new_row, CommandId command);
 extern void async_check_late_changes(Oid relid, Snapshot snapshot);
+
+/* async_quota.c */
+extern void async_quota_define_settings(void);
+
+/* This session has just stored a change of that size; ERROR if the table's owner has too much. */
+extern void async_quota_charge(Oid relid, Size change_size);
 
 #endif							/* PGQ_ASYNC_CHANGE_H */

@@ -32,7 +32,7 @@
 
 #include "rows/locks/ddl_lock.h"
 #include "features/async/async_change.h"
-#include "features/async/async_order.h"
+#include "features/async/async_tables.h"
 #include "rows/capture.h"
 #include "rows/internal_entry.h"
 #include "rows/tables.h"

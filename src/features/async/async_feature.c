@@ -13,7 +13,6 @@
 #include "feature.h"
 #include "features/async/async.h"
 #include "features/async/async_change.h"
-#include "features/async/async_quota.h"
 #include "features/async/async_tables.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"

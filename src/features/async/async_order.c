@@ -29,7 +29,7 @@
 #include "utils/syscache.h"
 
 #include "features/async/async_change.h"
-#include "features/async/async_order.h"
+#include "features/async/async_tables.h"
 #include "lib/own_table.h"
 #include "lib/user_code.h"
 #include "node/apply_conflict.h"
@@ -137,13 +137,9 @@ async_tables_using_catalog(const List *table_ids, CatalogUse least)
 static int64
 next_batch(void)
 {
-	AsyncScan	scan;
-	int64		entry;
-
-	async_scan_begin(&scan, "async_batch_pkey", false, SnapshotSelf);
-	entry = async_scan_next(&scan) ? DatumGetInt64(async_scan_value(&scan, Anum_batch_entry)) : 0;
-	async_scan_end(&scan);
-	return entry;
+	foreach_async_row(scan, async_scan_begin("async_batch_pkey", false, SnapshotSelf))
+		return DatumGetInt64(async_scan_value(scan, Anum_batch_entry));
+	return 0;
 }
 
 static bool
@@ -169,22 +165,21 @@ batch_to_await(const List *table_ids)
 {
 	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "unmerged batch", ALLOCSET_DEFAULT_SIZES);
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());	/* for TOAST */
-	AsyncScan	scan;
 	int64		entry = 0;
 
-	async_scan_begin(&scan, "async_batch_pkey", false, snapshot);
-	for (; async_scan_next(&scan); MemoryContextReset(scratch))
+	foreach_async_row(scan, async_scan_begin("async_batch_pkey", false, snapshot))
 	{
 		MemoryContext caller = MemoryContextSwitchTo(scratch);
-		const bool	counts = has_change_of(async_scan_value(&scan, Anum_batch_changes), table_ids);
+		const int64 batch = DatumGetInt64(async_scan_value(scan, Anum_batch_entry));
+		const bool	counts = has_change_of(async_scan_value(scan, Anum_batch_changes), table_ids);
 
 		MemoryContextSwitchTo(caller);
-		if (counts && entry == 0 && has_schema_change_after(DatumGetInt64(async_scan_value(&scan, Anum_batch_entry))))
+		MemoryContextReset(scratch);
+		if (counts && entry == 0 && has_schema_change_after(batch))
 			break;
 		if (counts)
-			entry = DatumGetInt64(async_scan_value(&scan, Anum_batch_entry));
+			entry = batch;
 	}
-	async_scan_end(&scan);
 	UnregisterSnapshot(snapshot);
 	MemoryContextDelete(scratch);
 	return entry;

@@ -23,7 +23,6 @@
 #include "utils/snapmgr.h"
 
 #include "features/async/async_change.h"
-#include "features/async/async_quota.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 
@@ -88,23 +87,19 @@ static int64
 size_in(const char *index, uint32 table_id)
 {
 	SnapshotData dirty;
-	AsyncScan	scan;
 	int64		bytes = 0;
 
 	/* Include open transactions, or many of them together could pass the limit unnoticed. */
 	InitDirtySnapshot(dirty);
-	async_scan_begin(&scan, index, true, &dirty);
-	async_scan_range(&scan, ASYNC_FIRST_ROW_ID(table_id), ASYNC_LAST_ROW_ID(table_id));
-	while (async_scan_next(&scan))
+	foreach_async_row(scan, async_scan_table(index, table_id, &dirty))
 	{
-		TupleDesc	desc = scan.slot->tts_tupleDescriptor;
+		TupleDesc	desc = scan->slot->tts_tupleDescriptor;
 
 		bytes += ROW_BYTES;
 		for (int attnum = 1; attnum <= desc->natts; attnum++)
-			if (TupleDescAttr(desc, attnum - 1)->attlen == -1 && !async_scan_isnull(&scan, attnum))
-				bytes += (int64) toast_datum_size(async_scan_value(&scan, attnum));
+			if (TupleDescAttr(desc, attnum - 1)->attlen == -1 && !async_scan_isnull(scan, attnum))
+				bytes += (int64) toast_datum_size(async_scan_value(scan, attnum));
 	}
-	async_scan_end(&scan);
 	return bytes;
 }
 
@@ -112,16 +107,11 @@ static int64
 size_of_owner(Oid owner)
 {
 	int64		bytes = 0;
-	ListCell   *lc;
 
-	foreach(lc, internal_sql_column("SELECT table_id FROM quorum.replicated_table "
-									"JOIN pg_class c ON c.oid = relid "
-									"WHERE asynchronous AND relowner = $1", SQL_OID(owner)))
-	{
-		uint32		table_id = (uint32) strtoul(lfirst(lc), NULL, 10);
-
+	foreach_oid(table_id, internal_sql_oids("SELECT table_id FROM quorum.replicated_table "
+											"JOIN pg_class c ON c.oid = relid "
+											"WHERE asynchronous AND relowner = $1", SQL_OID(owner)))
 		bytes += size_in("async_change_row", table_id) + size_in("async_row_id", table_id);
-	}
 	return bytes;
 }
 

@@ -49,7 +49,6 @@
 #include "rows/writeset_build.h"
 #include "compat.h"
 #include "features/async/async_change.h"
-#include "features/async/async_order.h"
 #include "features/async/async_tables.h"
 #include "rows/locks/ddl_lock.h"
 #include "lib/backend_util.h"

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * async_tables.h
- *		Schema changes of asynchronous tables (async_settle.c).
+ *		Schema changes of asynchronous tables (async_settle.c), and their order with merges.
  *
  *-------------------------------------------------------------------------
  */
@@ -46,6 +46,32 @@ extern void async_tables_replay(const List *table_ids);
 
 /* Keeps track of renamed and dropped columns. */
 extern void async_tables_rename_column(const RangeVar *table, const char *name, const char *new_name);
+
+/* ---------- async_order.c ---------- */
+
+typedef enum CatalogUse
+{
+	USES_NO_CATALOG,			/* beyond the table's own definition */
+	USES_CODE,
+	USES_NAMES					/* and perhaps code */
+} CatalogUse;
+
+/* What the merge of this table may take from the catalog. */
+extern CatalogUse async_catalog_use(Relation rel);
+
+/* Those of these tables that use at least so much. Waits for no lock, and runs no query. */
+extern List *async_tables_using_catalog(const List *table_ids, CatalogUse least);
+
+/* Gives the merge worker a limited time for the batches that use the catalog. Runs no query. */
+extern void async_await_merge(void);
+
+/* The same for all batches. True: they are merged. */
+extern bool async_await_all_merges(void);
+
+/* Does this transaction see a schema change that comes after that batch in the log? */
+extern bool async_is_overtaken(int64 entry);
+
+/* ---------- other files ---------- */
 
 /* merge_function.c: executes the statement, and keeps track of merge functions. */
 extern void merge_function_follow(const Utility *u);

@@ -18,14 +18,14 @@
 #include "access/heapam.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_type.h"
-#include "executor/spi.h"
+#include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
 
 #include "features/async/async_change.h"
-#include "features/async/async_order.h"
+#include "features/async/async_tables.h"
 #include "lib/internal_sql.h"
 #include "lib/own_table.h"
 #include "features/async/merge_table.h"
@@ -85,22 +85,6 @@ typedef struct RowPass
 
 typedef void (*RowAction) (RowPass *pass, RowChanges *row);
 
-static StringInfo
-begin_bytea(void)
-{
-	StringInfo	bytes = makeStringInfo();
-
-	appendStringInfoSpaces(bytes, VARHDRSZ);
-	return bytes;
-}
-
-static bytea *
-end_bytea(StringInfo bytes)
-{
-	SET_VARSIZE(bytes->data, bytes->len);
-	return (bytea *) bytes->data;
-}
-
 /* ---------- timestamps of recently changed rows ---------- */
 
 static MergeRow
@@ -134,23 +118,25 @@ store_timestamps(RowPass *pass, const RowChanges *row, const MergeRow *state)
 {
 	const ImageLayout *layout = pass->table->layout;
 	Relation	heap = pass->timestamps.heap;
-	StringInfo	written = begin_bytea();
+	StringInfoData written;
 	Datum		values[Natts_row];
 	bool		nulls[Natts_row] = {false};
 	HeapTuple	tuple;
 
+	pq_begintypsend(&written);
 	for (int i = 0; i < layout->ncolumns; i++)
 	{
 		if (hlc_is_zero(state->written[i]))
 			continue;
-		appendBinaryStringInfo(written, layout->columns[i].name, strlen(layout->columns[i].name) + 1);
-		appendBinaryStringInfo(written, (const char *) &state->written[i], sizeof(HlcTimestamp));
+		appendBinaryStringInfo(&written, layout->columns[i].name,
+							   strlen(layout->columns[i].name) + 1);
+		appendBinaryStringInfo(&written, (const char *) &state->written[i], sizeof(HlcTimestamp));
 	}
 	values[Anum_row_id - 1] = Int64GetDatum(row->row_id);
 	values[Anum_row_entry - 1] = Int64GetDatum(pass->table->entry->index);
 	values[Anum_row_deleted - 1] = HlcPGetDatum(&state->deleted);
 	values[Anum_row_key - 1] = CStringGetTextDatum(row->key);
-	values[Anum_row_written - 1] = PointerGetDatum(end_bytea(written));
+	values[Anum_row_written - 1] = PointerGetDatum(pq_endtypsend(&written));
 	tuple = own_table_form_tuple(heap, Natts_row, values, nulls);
 	if (pass->has_timestamps)
 		CatalogTupleUpdateWithInfo(heap, &pass->timestamps.slot->tts_tid, tuple, pass->timestamp_indexes);
@@ -207,13 +193,11 @@ refresh_names(RowPass *pass, const RowChanges *row, MergeValues log_row)
 	for (const AsyncChange *change = first_pending(pass, row); change != NULL; change = next_pending(pass, row))
 	{
 		const char *image = change->new_image;
-		const char *name;
-		const char *value;
 		int			column = -1;
 
 		if (*image == '\0')
 			return;
-		while (row_image_next(&image, &name, &value))
+		foreach_image_column(name, value, image)
 			if ((column = merge_table_column(pass->table, name, column + 1)) >= 0)
 				touched[column] = name;
 	}
@@ -311,14 +295,14 @@ write_shown_row(void *arg)
 static bool
 replay_row(RowPass *pass, RowChanges *row)
 {
-	StringInfo	image;
+	StringInfoData image;
 	MergeRow	state;
 
 	if (!pass->table->asynchronous || first_pending(pass, row) == NULL)
 		return false;
-	image = begin_bytea();
-	(void) row_image_write(image, pass->table->layout, pass->shown, NULL);
-	async_change_set_log_row(&pass->pending, end_bytea(image));
+	pq_begintypsend(&image);
+	(void) row_image_write(&image, pass->table->layout, pass->shown, NULL);
+	async_change_set_log_row(&pass->pending, pq_endtypsend(&image));
 	CommandCounterIncrement();
 
 	pass->locked = merge_table_lock_row(pass->table, row->key);
@@ -440,7 +424,7 @@ delay_row(RowPass *pass, RowChanges *row)
 {
 	MergeTable *table = pass->table;
 	const AsyncChange *oldest = &row->changes[0];
-	StringInfo	image = begin_bytea();
+	StringInfoData image;
 	const AsyncChange *first;
 	MergeValues log_row;
 	MergeValues merged;
@@ -455,9 +439,10 @@ delay_row(RowPass *pass, RowChanges *row)
 	merged = advance_log_row(pass, row, log_row);
 	merge_table_rehearse(table, log_row, merged);
 	delete_pending(pass, row);
-	(void) row_image_write(image, table->layout, merged, NULL);
+	pq_begintypsend(&image);
+	(void) row_image_write(&image, table->layout, merged, NULL);
 	async_placeholder_insert(row->row_id, row->key, oldest->delayed_as, table->row_has_moved,
-							 end_bytea(image));
+							 pq_endtypsend(&image));
 }
 
 static void
@@ -538,8 +523,8 @@ run_pass(void *arg)
 	MemoryContext caller = CurrentMemoryContext;
 	MemoryContext per_row = AllocSetContextCreate(caller, "merged row", 64 * 1024, 64 * 1024, ALLOCSET_DEFAULT_MAXSIZE);
 
-	async_scan_begin(&pass->pending, "async_change_row", true, SnapshotSelf);
-	async_scan_begin(&pass->timestamps, "async_row_id", true, SnapshotSelf);
+	pass->pending = async_scan_begin("async_change_row", true, SnapshotSelf);
+	pass->timestamps = async_scan_begin("async_row_id", true, SnapshotSelf);
 	LockRelation(pass->pending.heap, RowExclusiveLock);
 	LockRelation(pass->timestamps.heap, RowExclusiveLock);
 	pass->timestamp_indexes = CatalogOpenIndexes(pass->timestamps.heap);
@@ -606,10 +591,7 @@ compare_changes(const void *left, const void *right)
 static bool
 mentions(const char *image, const char *word)
 {
-	const char *name;
-	const char *value;
-
-	while (row_image_next(&image, &name, &value))
+	foreach_image_column(name, value, image)
 		if (value != NULL && strstr(value, word) != NULL)
 			return true;
 	return false;
@@ -677,20 +659,11 @@ merge_table_changes(MergeEntry *entry, AsyncChange *changes, int count, LOCKMODE
 static void
 merge_other_changes(const AsyncChange *changes, int count, Oid hlc_type)
 {
-	Oid			types[] = {hlc_type, TEXTOID};
-	SavedRole	saved;
-
-	internal_sql_begin(&saved);
 	for (const AsyncChange *change = changes; change < changes + count; change++)
-	{
-		Datum		values[] = {HlcPGetDatum(&change->timestamp), CStringGetTextDatum(change->table_id == 0 ? change->key : "{}")};
-
-		if (async_is_placeholder(change))
-			continue;			/* the next merge deletes it */
-		internal_sql_run("SELECT quorum._async_run_command($1, $2::jsonb)", 2, types, values, NULL, SPI_OK_SELECT);
-		SPI_freetuptable(SPI_tuptable);
-	}
-	internal_sql_end(&saved);
+		if (!async_is_placeholder(change))	/* the next merge deletes a placeholder */
+			(void) internal_sql_value("SELECT quorum._async_run_command($1, $2::jsonb)",
+									  SQL_ARG(hlc_type, HlcPGetDatum(&change->timestamp)),
+									  SQL_TEXT(change->table_id == 0 ? change->key : "{}"));
 }
 
 /* Leaves out what another copy of its author has sent before. Returns how many changes remain. */
@@ -784,19 +757,18 @@ pending_rows(uint32 table_id, int *nrows)
 	MemoryContext scratch = AllocSetContextCreate(caller, "pending change", ALLOCSET_DEFAULT_SIZES);
 	Size		room = 64;
 	RowChanges *rows = palloc_array(RowChanges, room);
-	AsyncScan	scan;
 
-	async_scan_begin(&scan, "async_change_row", true, SnapshotSelf);
-	async_scan_range(&scan, ASYNC_FIRST_ROW_ID(table_id), ASYNC_LAST_ROW_ID(table_id));
-	for (*nrows = 0; async_scan_next(&scan); MemoryContextReset(scratch))
+	*nrows = 0;
+	foreach_async_row(scan, async_scan_table("async_change_row", table_id, SnapshotSelf))
 	{
-		int64		row_id = DatumGetInt64(async_scan_value(&scan, Anum_change_row_id));
+		int64		row_id = DatumGetInt64(async_scan_value(scan, Anum_change_row_id));
 		bool		known = false;
 		const char *key;
 		int			count;
 
+		MemoryContextReset(scratch);
 		MemoryContextSwitchTo(scratch);
-		key = async_changes_parse(async_scan_value(&scan, Anum_change_data), &count)->key;
+		key = async_changes_parse(async_scan_value(scan, Anum_change_data), &count)->key;
 		MemoryContextSwitchTo(caller);
 		for (int i = *nrows - 1; i >= 0 && rows[i].row_id == row_id; i--)
 			known |= strcmp(rows[i].key, key) == 0;
@@ -808,7 +780,6 @@ pending_rows(uint32 table_id, int *nrows)
 			row_id, pstrdup(key)
 		};
 	}
-	async_scan_end(&scan);
 	return rows;
 }
 
@@ -821,20 +792,18 @@ mark_forbidden_changes(MergeTable *table)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	MemoryContext scratch = AllocSetContextCreate(caller, "pending change", ALLOCSET_DEFAULT_SIZES);
-	AsyncScan	scan;
 
-	async_scan_begin(&scan, "async_change_row", true, SnapshotSelf);
-	async_scan_range(&scan, ASYNC_FIRST_ROW_ID(table->table_id), ASYNC_LAST_ROW_ID(table->table_id));
-	for (; async_scan_next(&scan); MemoryContextReset(scratch))
+	foreach_async_row(scan, async_scan_table("async_change_row", table->table_id, SnapshotSelf))
 	{
+		const Datum data = async_scan_value(scan, Anum_change_data);
 		int			count;
 
 		MemoryContextSwitchTo(scratch);
-		if (merge_table_forbids(table, async_changes_parse(async_scan_value(&scan, Anum_change_data), &count)))
-			async_change_mark(&scan);
+		if (merge_table_forbids(table, async_changes_parse(data, &count)))
+			async_change_mark(scan);
 		MemoryContextSwitchTo(caller);
+		MemoryContextReset(scratch);
 	}
-	async_scan_end(&scan);
 	MemoryContextDelete(scratch);
 	CommandCounterIncrement();
 }

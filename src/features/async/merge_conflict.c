@@ -138,10 +138,8 @@ static const char *
 image_json(const MergeTable *table, const char *image)
 {
 	StringInfo	pairs = makeStringInfo();
-	const char *name;
-	const char *value;
 
-	while (row_image_next(&image, &name, &value))
+	foreach_image_column(name, value, image)
 		merge_json_append(pairs, name, text_json(table, merge_table_column(table, name, 0), value));
 	return pairs->len > 0 ? psprintf("{%s}", pairs->data) : "null";
 }

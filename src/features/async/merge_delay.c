@@ -53,20 +53,17 @@ merge_delay_add_placeholders(const AsyncChange *batch, int *count)
 {
 	List	   *placeholders = NIL;
 	AsyncChange *changes;
-	AsyncScan	scan;
 	int			n = 0;
 
-	async_scan_placeholders(&scan, SnapshotSelf);
-	while (async_scan_next(&scan))
+	foreach_async_row(scan, async_scan_placeholders(SnapshotSelf))
 	{
-		AsyncChange *found = async_changes_parse(async_scan_value(&scan, Anum_change_data), &n);
+		AsyncChange *found = async_changes_parse(async_scan_value(scan, Anum_change_data), &n);
 
 		if (tables_is_asynchronous_id(found->table_id))
 			placeholders = lappend(placeholders, found);
 		else
-			simple_table_tuple_delete(scan.heap, &scan.slot->tts_tid, SnapshotSelf);
+			simple_table_tuple_delete(scan->heap, &scan->slot->tts_tid, SnapshotSelf);
 	}
-	async_scan_end(&scan);
 
 	/* The oldest come first, and get the lowest numbers. */
 	changes = palloc_array(AsyncChange, list_length(placeholders) + *count);

@@ -45,44 +45,23 @@
 #include "rows/tally.h"
 #include "node/version.h"
 
-/* Arguments and results of functions that run under merge_try(). */
-typedef struct RowCheck
+/* Arguments and results of functions that run under merge_try(). Each uses those that it needs. */
+typedef struct TableCall
 {
 	MergeTable *table;
 	MergeValues values;
-} RowCheck;
-
-typedef struct ChangeConversion
-{
-	MergeTable *table;
+	const char *key;
+	const List *code;
 	const AsyncChange *from;
 	MergeChange *to;
-} ChangeConversion;
-
-typedef struct RowEvaluation
-{
-	MergeTable *table;
-	const List *code;
-} RowEvaluation;
+	TransactionId locker;
+} TableCall;
 
 typedef struct Evaluation
 {
 	void		(*function) (void *arg);
 	void	   *arg;
 } Evaluation;
-
-typedef struct KeyConversion
-{
-	MergeTable *table;
-	const char *key;
-} KeyConversion;
-
-typedef struct LockSearch
-{
-	MergeTable *table;
-	const char *key;
-	TransactionId locker;
-} LockSearch;
 
 /*
  * Other members may have been faster, and have the row. Going on is safe only
@@ -180,8 +159,6 @@ MergeValues
 merge_table_read_image(const MergeTable *table, const char *image, MergeValues others)
 {
 	MergeValues values;
-	const char *name;
-	const char *value;
 	int			column = -1;
 
 	if (*image == '\0')
@@ -189,7 +166,7 @@ merge_table_read_image(const MergeTable *table, const char *image, MergeValues o
 	values = palloc0_array(const char *, table->layout->ncolumns);
 	if (others)
 		memcpy(values, others, table->layout->ncolumns * sizeof(char *));
-	while (row_image_next(&image, &name, &value))
+	foreach_image_column(name, value, image)
 		if ((column = merge_table_column(table, name, column + 1)) >= 0)
 			values[column] = value;
 	return values;
@@ -269,7 +246,7 @@ compute_row(MergeTable *table, bool check_constraints)
 static void
 run_row_code(void *arg)
 {
-	const RowEvaluation *evaluation = arg;
+	const TableCall *evaluation = arg;
 
 	compute_row(evaluation->table, false);
 	row_code_run(evaluation->code, evaluation->table->estate, evaluation->table->new_slot);
@@ -279,7 +256,7 @@ run_row_code(void *arg)
 static void
 complete_row(MergeTable *table, const List *code)
 {
-	RowEvaluation evaluation = {table, code};
+	TableCall	evaluation = {table,.code = code};
 
 	if (table->layout->code != NIL)
 		code_limit_run(run_row_code, &evaluation, false);
@@ -308,7 +285,7 @@ check_values(MergeTable *table, MergeValues values)
 static void
 run_row_check(void *arg)
 {
-	RowCheck   *check = arg;
+	TableCall  *check = arg;
 
 	check->values = check_values(check->table, check->values);
 }
@@ -316,7 +293,7 @@ run_row_check(void *arg)
 static MergeValues
 validate_merged_row(void *table, MergeValues values)
 {
-	RowCheck	check = {table, values};
+	TableCall	check = {table,.values = values};
 
 	return try_evaluation(table, run_row_check, &check) == NULL ? check.values : NULL;
 }
@@ -339,11 +316,9 @@ missing_values(MergeTable *table, const char *image)
 {
 	TupleTableSlot *slot = ExecStoreAllNullTuple(table->new_slot);
 	Bitmapset  *present = NULL;
-	const char *name;
-	const char *value;
 	int			column = -1;
 
-	while (row_image_next(&image, &name, &value))
+	foreach_image_column(name, value, image)
 		if ((column = merge_table_column(table, name, column + 1)) >= 0)
 			present = bms_add_member(present, column);
 	for (int i = 0; i < table->layout->ncolumns; i++)
@@ -369,10 +344,8 @@ static const char *
 rename_in_image(const MergeTable *table, const char *image, const List *written_names)
 {
 	StringInfo	renamed = makeStringInfo();
-	const char *name;
-	const char *value;
 
-	while (row_image_next(&image, &name, &value))
+	foreach_image_column(name, value, image)
 	{
 		const ListCell *lc;
 
@@ -397,10 +370,8 @@ follow_renames(const MergeTable *table, AsyncChange *change)
 {
 	const char *image = *change->old_image ? change->old_image : change->new_image;
 	List	   *written_names = NIL;
-	const char *name;
-	const char *value;
 
-	while (row_image_next(&image, &name, &value))
+	foreach_image_column(name, value, image)
 	{
 		int			next = list_length(written_names);
 
@@ -418,7 +389,7 @@ follow_renames(const MergeTable *table, AsyncChange *change)
 static void
 convert_change(void *arg)
 {
-	ChangeConversion *conversion = arg;
+	TableCall  *conversion = arg;
 	MergeTable *table = conversion->table;
 	AsyncChange renamed = *conversion->from;
 	const AsyncChange *from = &renamed;
@@ -445,7 +416,7 @@ merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to)
 	to->stale = !table->asynchronous || hlc_compare(from->timestamp, table->since) < 0;
 	if (from->schema != table->layout->schema || table->layout->names_objects)
 	{
-		ChangeConversion conversion = {table, from, to};
+		TableCall	conversion = {table,.from = from,.to = to};
 
 		return try_evaluation(table, convert_change, &conversion);
 	}
@@ -456,7 +427,7 @@ merge_table_decode(MergeTable *table, const AsyncChange *from, MergeChange *to)
 static void
 run_row_input(void *arg)
 {
-	RowCheck   *check = arg;
+	TableCall  *check = arg;
 
 	(void) form_row(check->table, check->values, NULL);
 }
@@ -465,7 +436,7 @@ bool
 merge_table_forbids(MergeTable *table, const AsyncChange *change)
 {
 	MergeChange read;
-	RowCheck	old_row = {table};
+	TableCall	old_row = {table};
 
 	if (change->schema != table->layout->schema)
 		return false;
@@ -483,7 +454,7 @@ merge_table_forbids(MergeTable *table, const AsyncChange *change)
 static void
 convert_key(void *arg)
 {
-	KeyConversion *conversion = arg;
+	TableCall  *conversion = arg;
 	MergeTable *table = conversion->table;
 	const char *rest = conversion->key;
 	MergeValues values = palloc0_array(const char *, table->layout->ncolumns);
@@ -498,7 +469,7 @@ convert_key(void *arg)
 const char *
 merge_table_own_key(MergeTable *table, const char *key)
 {
-	KeyConversion conversion = {table, key};
+	TableCall	conversion = {table,.key = key};
 
 	if (table->layout->names_objects && merge_try(table, convert_key, &conversion) == NULL)
 		return conversion.key;
@@ -587,7 +558,7 @@ merge_table_read_row(MergeTable *table, const char *key)
 static void
 find_locker(void *arg)
 {
-	LockSearch *search = arg;
+	TableCall  *search = arg;
 	MergeTable *table = search->table;
 	TupleTableSlot *slot;
 	SnapshotData dirty;
@@ -620,7 +591,7 @@ find_locker(void *arg)
 bool
 merge_table_row_is_locked(MergeTable *table, const char *key, TransactionId before)
 {
-	LockSearch	search = {table, key, InvalidTransactionId};
+	TableCall	search = {table,.key = key,.locker = InvalidTransactionId};
 
 	/* A key that does not fit the table is rejected by the merge. */
 	(void) merge_try(table, find_locker, &search);

@@ -73,6 +73,10 @@ extern int	row_image_write(StringInfo to, const ImageLayout *layout, const char 
 /* Steps over one column, or over the end of the image and returns false. */
 extern bool row_image_next(const char **image, const char **name, const char **value);
 
+#define foreach_image_column(name, value, image) \
+	for (const char *name##_rest = (image), *name, *value; \
+		 row_image_next(&name##_rest, &name, &value);)
+
 /* One column of an image. The buffer's own final zero ends it. */
 extern void row_image_append(StringInfo to, const char *name, const char *value);
 
