@@ -9,7 +9,7 @@
 
 #include "feature.h"
 #include "features/clock/lamport.h"
-#include "features/clock/watermark_commit.h"
+#include "features/clock/clock_internal.h"
 #include "node/chore.h"
 
 static const Chore chores[] = {

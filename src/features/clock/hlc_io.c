@@ -17,7 +17,7 @@
 
 #include <ctype.h>
 
-#include "features/clock/hlc_io.h"
+#include "features/clock/clock_internal.h"
 #include "node/clock/hlc_type.h"
 #include "features/clock/soft_input.h"
 #include "libpq/pqformat.h"

@@ -10,7 +10,7 @@
  */
 #include "postgres.h"
 
-#include "features/clock/hlc_io.h"
+#include "features/clock/clock_internal.h"
 #include "lib/backend_util.h"
 #include "node/clock/hlc_type.h"
 #include "common/hashfn.h"

@@ -102,11 +102,11 @@ SQL_FUNCTION(lamport_observe_counter,
 Datum
 lamport_value(PG_FUNCTION_ARGS)
 {
-	int64		value;
+	LamportCounter counter;
 
-	if (!lamport_counter_read(get_name_arg(fcinfo), &value))
+	if (!lamport_counter_read(get_name_arg(fcinfo), &counter))
 		PG_RETURN_NULL();
-	PG_RETURN_INT64(value);
+	PG_RETURN_INT64(counter.value);
 }
 
 Datum

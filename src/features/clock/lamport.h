@@ -39,8 +39,8 @@ extern int64 lamport_after(int64 own, int64 seen);
  */
 extern int64 lamport_counter_move(const char *name, int64 seen);
 
-/* False when there is no such counter. */
-extern bool lamport_counter_read(const char *name, int64 *value);
+/* Its value and owner. False when there is no such counter. */
+extern bool lamport_counter_read(const char *name, LamportCounter *counter);
 extern bool lamport_counter_drop(const char *name);
 
 /* Copies up to LAMPORT_MAX_COUNTERS; how many. */

@@ -423,7 +423,7 @@ lamport_counter_move(const char *name, int64 seen)
 }
 
 bool
-lamport_counter_read(const char *name, int64 *value)
+lamport_counter_read(const char *name, LamportCounter *counter)
 {
 	LamportEntry *entry;
 
@@ -431,7 +431,7 @@ lamport_counter_read(const char *name, int64 *value)
 	LWLockAcquire(&lamport_shared->table_lock, LW_SHARED);
 	entry = hash_search(lamport_table, name, HASH_FIND, NULL);
 	if (entry)
-		*value = pg_atomic_read_u64(&entry->value);
+		*counter = (LamportCounter) {"", pg_atomic_read_u64(&entry->value), entry->owner};
 	LWLockRelease(&lamport_shared->table_lock);
 	return entry != NULL;
 }
@@ -439,19 +439,13 @@ lamport_counter_read(const char *name, int64 *value)
 bool
 lamport_counter_drop(const char *name)
 {
-	const LamportEntry *entry;
-	Oid			owner;
+	LamportCounter counter;
 	bool		found;
 	bool		done;
 
-	require_counters();
-	LWLockAcquire(&lamport_shared->table_lock, LW_SHARED);
-	entry = hash_search(lamport_table, name, HASH_FIND, &found);
-	owner = found ? entry->owner : InvalidOid;
-	LWLockRelease(&lamport_shared->table_lock);
-	if (!found)
+	if (!lamport_counter_read(name, &counter))
 		return false;
-	if (!is_quorum_admin() && !has_privs_of_role(GetUserId(), owner))
+	if (!is_quorum_admin() && !has_privs_of_role(GetUserId(), counter.owner))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied for Lamport counter \"%s\"", name),

@@ -119,14 +119,14 @@ vclock_build(const VClockItem *items, uint32 count)
 VClock *
 vclock_from_items(VClockItem *items, uint32 count, const VClockItem **duplicate)
 {
-	*duplicate = NULL;
 	if (count > 1)
 		qsort(items, count, sizeof(VClockItem), compare_items);
 	for (uint32 i = 1; i < count; i++)
 	{
 		if (compare_items(&items[i - 1], &items[i]) == 0)
 		{
-			*duplicate = &items[i];
+			if (duplicate != NULL)
+				*duplicate = &items[i];
 			return NULL;
 		}
 	}
@@ -149,14 +149,8 @@ vclock_order(const VClock *a, const VClock *b)
 	{
 		int			cmp = vclock_compare_names(vclock_item(a, i), vclock_item(b, j));
 
-		if (cmp < 0)
-			a_has_more = true;
-		else if (cmp > 0)
-			b_has_more = true;
-		else if (a->entries[i].counter > b->entries[j].counter)
-			a_has_more = true;
-		else if (a->entries[i].counter < b->entries[j].counter)
-			b_has_more = true;
+		a_has_more |= cmp < 0 || (cmp == 0 && a->entries[i].counter > b->entries[j].counter);
+		b_has_more |= cmp > 0 || (cmp == 0 && a->entries[i].counter < b->entries[j].counter);
 		i += cmp <= 0;
 		j += cmp >= 0;
 	}

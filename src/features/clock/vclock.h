@@ -80,7 +80,7 @@ extern uint32 vclock_items(const VClock *clock, VClockItem **items);
 extern VClock *vclock_build(const VClockItem *items, uint32 count);
 
 /*
- * Sort items and build. Returns NULL and sets *duplicate if a name occurs twice.
+ * Sort items and build. Returns NULL if a name occurs twice, and then sets *duplicate if given.
  */
 extern VClock *vclock_from_items(VClockItem *items, uint32 count,
 								 const VClockItem **duplicate);

@@ -36,30 +36,18 @@ PG_FUNCTION_INFO_V1(vclock_send);
 PG_FUNCTION_INFO_V1(vclock_to_jsonb);
 PG_FUNCTION_INFO_V1(vclock_from_jsonb);
 
-/* A growing list of items. */
-typedef struct ItemList
-{
-	VClockItem *items;
-	uint32		count;
-	uint32		room;
-} ItemList;
+/* A growing list of items is kept in a StringInfo, as their bytes. */
+#define item_count(list) ((list)->len / sizeof(VClockItem))
+#define clock_of_items(list, duplicate) \
+	vclock_from_items((VClockItem *) (list)->data, item_count(list), duplicate)
 
 static void
-append_item(ItemList *list, const char *name, uint32 length, int64 counter)
+append_item(StringInfo list, const char *name, uint32 length, int64 counter)
 {
-	vclock_check_count((uint64) list->count + 1);
-	if (list->count == list->room)
-	{
-		list->room = list->room ? list->room * 2 : 8;
-		list->items = list->items ?
-			repalloc(list->items, sizeof(VClockItem) * list->room) :
-			palloc(sizeof(VClockItem) * list->room);
-	}
-	list->items[list->count++] =
-		(VClockItem)
-	{
-		.name = name,.length = length,.counter = counter
-	};
+	const VClockItem item = {name, length, counter};
+
+	vclock_check_count(item_count(list) + 1);
+	appendBinaryStringInfo(list, (const char *) &item, sizeof(item));
 }
 
 /* ---------- text ---------- */
@@ -116,7 +104,7 @@ parse_counter(const char **at, int64 *counter)
 
 /* name:counter. NULL, or what is wrong. */
 static const char *
-parse_item(const char **at, ItemList *list)
+parse_item(const char **at, StringInfo list)
 {
 	const char *name = *at;
 	uint32		length = 0;
@@ -153,7 +141,7 @@ parse_item(const char **at, ItemList *list)
 }
 
 static const char *
-parse_vclock(const char *at, ItemList *list)
+parse_vclock(const char *at, StringInfo list)
 {
 	const char *problem;
 
@@ -163,7 +151,7 @@ parse_vclock(const char *at, ItemList *list)
 	skip_space(&at);
 	while (*at != '}')
 	{
-		if (list->count > 0)
+		if (list->len > 0)
 		{
 			if (*at++ != ',')
 				return "There is no \",\" between two nodes.";
@@ -182,13 +170,13 @@ Datum
 vclock_in(PG_FUNCTION_ARGS)
 {
 	char	   *text = PG_GETARG_CSTRING(0);
-	ItemList	list = {0};
-	const char *problem = parse_vclock(text, &list);
+	StringInfo	list = makeStringInfo();
+	const char *problem = parse_vclock(text, list);
 	const VClockItem *duplicate = NULL;
 	VClock	   *clock = NULL;
 
 	if (problem == NULL)
-		clock = vclock_from_items(list.items, list.count, &duplicate);
+		clock = clock_of_items(list, &duplicate);
 	if (duplicate)
 		problem = psprintf("Node \"%s\" appears twice.",
 						   pnstrdup(duplicate->name, duplicate->length));
@@ -256,8 +244,7 @@ Datum
 vclock_recv(PG_FUNCTION_ARGS)
 {
 	StringInfo	buf = (StringInfo) PG_GETARG_POINTER(0);
-	ItemList	list = {0};
-	const VClockItem *duplicate;
+	StringInfo	list = makeStringInfo();
 	VClock	   *clock;
 	uint32		count = pq_getmsgint(buf, 4);
 
@@ -278,9 +265,9 @@ vclock_recv(PG_FUNCTION_ARGS)
 			bad_binary("A node name contains a zero byte.");
 		if (counter <= 0)
 			bad_binary("A counter is not positive.");
-		append_item(&list, name, length, counter);
+		append_item(list, name, length, counter);
 	}
-	clock = vclock_from_items(list.items, list.count, &duplicate);
+	clock = clock_of_items(list, NULL);
 	if (clock == NULL)
 		bad_binary("A node appears twice.");
 	PG_RETURN_POINTER(clock);
@@ -364,11 +351,10 @@ Datum
 vclock_from_jsonb(PG_FUNCTION_ARGS)
 {
 	Jsonb	   *jsonb = PG_GETARG_JSONB_P(0);
-	ItemList	list = {0};
+	StringInfo	list = makeStringInfo();
 	JsonbIterator *it;
 	JsonbValue	value;
 	JsonbIteratorToken token;
-	const VClockItem *duplicate;
 
 	if (!JB_ROOT_IS_OBJECT(jsonb))
 		ereport(ERROR,
@@ -397,8 +383,8 @@ vclock_from_jsonb(PG_FUNCTION_ARGS)
 					 errdetail_internal("%s", vclock_name_problem(length)) :
 					 errdetail("The value of \"%s\" is not an integer from 0 to "
 							   "9223372036854775807.", pnstrdup(name, length))));
-		append_item(&list, name, length, counter);
+		append_item(list, name, length, counter);
 	}
 	/* jsonb has no duplicate keys */
-	PG_RETURN_POINTER(vclock_from_items(list.items, list.count, &duplicate));
+	PG_RETURN_POINTER(clock_of_items(list, NULL));
 }

@@ -22,16 +22,13 @@
 #include "features/clock/vclock.h"
 #include "lib/backend_util.h"
 #include "lib/result_row.h"
-#include "common/hashfn.h"
+#include "common/int128.h"
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 
 PG_FUNCTION_INFO_V1(vclock_compare);
-PG_FUNCTION_INFO_V1(vclock_canonical_cmp);
-PG_FUNCTION_INFO_V1(vclock_hash);
-PG_FUNCTION_INFO_V1(vclock_hash_extended);
 PG_FUNCTION_INFO_V1(vclock_tick);
 PG_FUNCTION_INFO_V1(vclock_tick_id);
 PG_FUNCTION_INFO_V1(vclock_merge);
@@ -42,14 +39,9 @@ PG_FUNCTION_INFO_V1(vclock_limit);
 
 /* ---------- the partial order ---------- */
 
-static bool
-same_bytes(const VClock *a, const VClock *b)
-{
-	return VARSIZE(a) == VARSIZE(b) && memcmp(a, b, VARSIZE(a)) == 0;
-}
-
-SQL_FUNCTION(vclock_eq, BoolGetDatum(same_bytes(PG_GETARG_VCLOCK_P(0), PG_GETARG_VCLOCK_P(1))))
-SQL_FUNCTION(vclock_ne, BoolGetDatum(!same_bytes(PG_GETARG_VCLOCK_P(0), PG_GETARG_VCLOCK_P(1))))
+/* Equal clocks are equal byte by byte. */
+SQL_FUNCTION(vclock_eq, byteaeq(fcinfo))
+SQL_FUNCTION(vclock_ne, byteane(fcinfo))
 
 static VClockOrder
 order_of_args(FunctionCallInfo fcinfo)
@@ -86,35 +78,25 @@ vclock_compare(PG_FUNCTION_ARGS)
 /* ---------- the canonical order ---------- */
 
 /* Sum of the counters, which does not fit into 64 bits. */
-typedef struct EventCount
-{
-	uint64		high;
-	uint64		low;
-} EventCount;
-
-static EventCount
+static INT128
 count_events(const VClock *clock)
 {
-	EventCount	sum = {0, 0};
+	INT128		sum = int64_to_int128(0);
 
 	for (uint32 i = 0; i < clock->count; i++)
-	{
-		sum.low += (uint64) clock->entries[i].counter;
-		sum.high += sum.low < (uint64) clock->entries[i].counter;
-	}
+		int128_add_int64(&sum, clock->entries[i].counter);
 	return sum;
 }
 
 static int
-canonical_cmp(const VClock *a, const VClock *b)
+canonical_cmp(FunctionCallInfo fcinfo)
 {
-	EventCount	asum = count_events(a);
-	EventCount	bsum = count_events(b);
+	const VClock *a = PG_GETARG_VCLOCK_P(0);
+	const VClock *b = PG_GETARG_VCLOCK_P(1);
+	const int	by_events = int128_compare(count_events(a), count_events(b));
 
-	if (asum.high != bsum.high)
-		return asum.high < bsum.high ? -1 : 1;
-	if (asum.low != bsum.low)
-		return asum.low < bsum.low ? -1 : 1;
+	if (by_events != 0)
+		return by_events;
 	for (uint32 i = 0; i < Min(a->count, b->count); i++)
 	{
 		int			cmp = vclock_compare_names(vclock_item(a, i), vclock_item(b, i));
@@ -127,39 +109,18 @@ canonical_cmp(const VClock *a, const VClock *b)
 	return a->count == b->count ? 0 : (a->count < b->count ? -1 : 1);
 }
 
-Datum
-vclock_canonical_cmp(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT32(canonical_cmp(PG_GETARG_VCLOCK_P(0), PG_GETARG_VCLOCK_P(1)));
-}
-
-#define CANONICAL_COMPARISON(name, op) \
-	SQL_FUNCTION(name, BoolGetDatum(canonical_cmp(PG_GETARG_VCLOCK_P(0), \
-												  PG_GETARG_VCLOCK_P(1)) op 0))
+#define CANONICAL_COMPARISON(name, op) SQL_FUNCTION(name, BoolGetDatum(canonical_cmp(fcinfo) op 0))
 
 CANONICAL_COMPARISON(vclock_canonical_lt, <)
 CANONICAL_COMPARISON(vclock_canonical_le, <=)
 CANONICAL_COMPARISON(vclock_canonical_gt, >)
 CANONICAL_COMPARISON(vclock_canonical_ge, >=)
+SQL_FUNCTION(vclock_canonical_cmp, Int32GetDatum(canonical_cmp(fcinfo)))
 
 /* ---------- hash ---------- */
 
-Datum
-vclock_hash(PG_FUNCTION_ARGS)
-{
-	VClock	   *clock = PG_GETARG_VCLOCK_P(0);
-
-	return hash_any((unsigned char *) VARDATA(clock), VARSIZE(clock) - VARHDRSZ);
-}
-
-Datum
-vclock_hash_extended(PG_FUNCTION_ARGS)
-{
-	VClock	   *clock = PG_GETARG_VCLOCK_P(0);
-
-	return hash_any_extended((unsigned char *) VARDATA(clock), VARSIZE(clock) - VARHDRSZ,
-							 PG_GETARG_INT64(1));
-}
+SQL_FUNCTION(vclock_hash, hashvarlena(fcinfo))
+SQL_FUNCTION(vclock_hash_extended, hashvarlenaextended(fcinfo))
 
 /* ---------- functions ---------- */
 
@@ -169,7 +130,6 @@ vclock_ops_tick(const VClock *clock, const char *name, uint32 length)
 	VClockItem *items;
 	uint32		count = vclock_items(clock, &items);
 	int			at = vclock_find(clock, name, length);
-	const VClockItem *duplicate;
 
 	if (vclock_name_problem(length))
 		ereport(ERROR,
@@ -182,7 +142,7 @@ vclock_ops_tick(const VClock *clock, const char *name, uint32 length)
 		{
 			.name = name,.length = length,.counter = 1
 		};
-		return vclock_from_items(items, count + 1, &duplicate);
+		return vclock_from_items(items, count + 1, NULL);
 	}
 	if (items[at].counter == PG_INT64_MAX)
 		ereport(ERROR,
@@ -324,7 +284,6 @@ vclock_limit(PG_FUNCTION_ARGS)
 	VClockItem *items;
 	uint32		count = vclock_items(PG_GETARG_VCLOCK_P(0), &items);
 	int32		max_entries = PG_GETARG_INT32(1);
-	const VClockItem *duplicate;
 
 	if (max_entries < 0)
 		ereport(ERROR,
@@ -335,5 +294,5 @@ vclock_limit(PG_FUNCTION_ARGS)
 		qsort(items, count, sizeof(VClockItem), compare_by_counter);
 		count = max_entries;
 	}
-	PG_RETURN_POINTER(vclock_from_items(items, count, &duplicate));
+	PG_RETURN_POINTER(vclock_from_items(items, count, NULL));
 }

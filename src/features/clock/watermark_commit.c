@@ -13,7 +13,7 @@
  */
 #include "postgres.h"
 
-#include "features/clock/watermark_commit.h"
+#include "features/clock/clock_internal.h"
 #include "node/apply_conflict.h"
 #include "node/clock/watermark.h"
 #include "rows/writeset_build.h"
