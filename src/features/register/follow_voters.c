@@ -1,13 +1,12 @@
 /*-------------------------------------------------------------------------
  *
  * follow_voters.c
- *		See follow_voters.h.
+ *		Carrying registers over to the current voters when membership changes.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
-#include "features/register/follow_voters.h"
 #include "features/register/register.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"

@@ -1,8 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * register.h
- *		Checking the registers after a start (register_check.c), and taking
- *		turns to change one (register_turn.c).
+ *		Checking the registers after a start (register_check.c), taking turns to change one
+ *		(register_turn.c), and carrying them over to new voters (follow_voters.c).
  *
  *-------------------------------------------------------------------------
  */
@@ -27,5 +27,8 @@ extern void register_turn_shmem_init(void);
 /* Wait for this session's turn to change that register. NULL: the session goes on without one. */
 extern RegisterTurn *register_turn_take(const text *name);
 extern void register_turn_end(RegisterTurn *turn);
+
+/* follow_voters.c: Feature.follow_voters */
+extern void registers_follow_voters(const char *leaving);
 
 #endif							/* PGQ_REGISTER_H */

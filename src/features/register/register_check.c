@@ -23,7 +23,6 @@
 #include "storage/ipc.h"
 
 #include "feature.h"
-#include "features/register/follow_voters.h"
 #include "features/register/register.h"
 #include "lib/backend_util.h"
 #include "lib/background_job.h"

@@ -10,6 +10,8 @@
 
 #include "postgres.h"
 
+#include "access/htup.h"
+#include "access/tupdesc.h"
 #include "nodes/nodes.h"
 
 /* ---------- role_tag.c; see src/features/role_objects/38_role_tag.sql ---------- */
@@ -45,6 +47,14 @@ extern void role_objects_check_local(Node *stmt);
 
 /* From the object access hook, in any database: ERROR if the role owns any. */
 extern void role_objects_check_drop(Oid role, bool replicated);
+
+/* ---------- saga_dump.c ---------- */
+
+/*
+ * For a row of quorum.saga or quorum.saga_step. One that was unfit before may stay so; old_row may
+ * be NULL.
+ */
+extern void saga_require_dumpable(HeapTuple row, HeapTuple old_row, TupleDesc desc);
 
 /* role_objects_feature.c: commands of the log */
 extern const struct LogCommandInfo pass_tags_command;

@@ -37,8 +37,8 @@
 #include "utils/guc.h"
 
 #include "compat.h"
+#include "features/role_objects/role_objects.h"
 #include "features/role_objects/role_quota.h"
-#include "features/role_objects/saga_dump.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "node/node.h"

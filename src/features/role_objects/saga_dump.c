@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * saga_dump.c
- *		See saga_dump.h.
+ *		No role may store a saga that would make a dump, or its restore, fail.
  *
  * A dump has each row as one jsonb, in text form. The quota counts stored bytes, and
  * these say little about that form: 1e131071 takes a few of them, and prints as 128 kB.
@@ -18,7 +18,7 @@
 #include "utils/jsonb.h"
 #include "utils/typcache.h"
 
-#include "features/role_objects/saga_dump.h"
+#include "features/role_objects/role_objects.h"
 #include "lib/backend_util.h"
 
 PG_FUNCTION_INFO_V1(quorum_saga_dump_form);

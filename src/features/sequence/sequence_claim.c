@@ -169,19 +169,13 @@ next_values(const FormData_pg_sequence *form, const SequencePosition *at, uint32
 static HeapTuple
 committed_row(Oid catalog_id, Oid object)
 {
-	Relation	catalog = table_open(catalog_id, AccessShareLock);
-	ScanKeyData key;
-	SysScanDesc scan;
 	HeapTuple	tuple;
 
 	PushCopiedSnapshot(GetCatalogSnapshot(catalog_id));
 	GetActiveSnapshot()->curcid = FirstCommandId;
-	ScanKeyInit(&key, get_object_attnum_oid(catalog_id), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
-	scan = systable_beginscan(catalog, get_object_oid_index(catalog_id), true, GetActiveSnapshot(), 1, &key);
-	tuple = heap_copytuple(systable_getnext(scan));
-	systable_endscan(scan);
+	tuple = internal_sql_find_row(catalog_id, get_object_oid_index(catalog_id),
+								  GetActiveSnapshot(), object);
 	PopActiveSnapshot();
-	table_close(catalog, AccessShareLock);
 	return tuple;
 }
 

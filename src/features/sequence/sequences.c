@@ -134,14 +134,8 @@ sequences_relation_invalidated(Oid relid)
 void
 sequences_discard(void)
 {
-	HASH_SEQ_STATUS scan;
-	KnownSequence *s;
-
 	last_used = InvalidOid;
-	if (known == NULL)
-		return;
-	hash_seq_init(&scan, known);
-	while ((s = hash_seq_search(&scan)) != NULL)
+	foreach_hash(KnownSequence, s, known)
 		s->has_value = false;
 }
 

@@ -55,6 +55,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "ddl/statement_summary.h"
 #include "feature.h"
 #include "lib/flush_wal.h"
 #include "lib/internal_sql.h"
@@ -130,14 +131,9 @@ is_libpq_option(const PQconninfoOption *known, const char *name)
 static bool
 has_password(List *options)
 {
-	ListCell   *lc;
+	DefElem    *password = ddl_option(options, "password");
 
-	foreach(lc, options)
-	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "password") == 0)
-			return defGetString(lfirst_node(DefElem, lc))[0] != '\0';
-	}
-	return false;
+	return password != NULL && defGetString(password)[0] != '\0';
 }
 
 /* Options that are the wrapper's own (fetch_size, ...) mean nothing to libpq. */
