@@ -13,7 +13,7 @@
 #include "inspect.h"
 
 #define foreach_link(at, head) \
-	for (Link *at = (head)->next; at != (head); at = at->next)
+	for (Link *(at) = (head)->next; (at) != (head); (at) = (at)->next)
 
 uint8_t *
 dump_of(const LkState *ls, size_t *len)
