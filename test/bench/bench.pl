@@ -1,4 +1,4 @@
-# bench.pl - what run.sh starts. Each part prints one table of doc/operating/performance.md or doc/internals/profiles.md.
+# bench.pl - what run.sh starts. Each part prints one table of doc/operating/performance.md or profiles.md.
 #
 # The sides of a comparison take turns, so that a machine that slows down slows all
 # of them. Figures are totals over many short turns, or medians over the rounds.

@@ -1,7 +1,7 @@
 #!/bin/bash
 # run.sh - pg_quorum against the alternatives, side by side on this machine (bench.pl).
 #	BENCH=manual	the parts of the README, the performance page and the sizing page, in a quarter of an hour; rewrites their tables
-#	BENCH=full	all parts, for longer; also rewrites those of doc/internals/profiles.md
+#	BENCH=full	all parts, for longer; also rewrites those of profiles.md
 #	BENCH=tmpfs	data in /dev/shm: the protocol and CPU alone
 #	PARTS		some of those named below
 #	SECONDS_EACH	length of one measurement (2)
@@ -92,6 +92,6 @@ scripts='serial failover patroni distance schema migrations citus prepared shape
 	fi
 } | tee results | grep --line-buffered -v '^<!--'
 if [[ ${BENCH:-} == @(manual|full) ]]; then
-	perl "$repo/test/bench/write_pages.pl" "$repo"/{doc/operating/{performance,sizing},doc/internals/profiles,test/bench/README,README}.md <results
+	perl "$repo/test/bench/write_pages.pl" "$repo"/{doc/operating/{performance,sizing},test/bench/{profiles,README},README}.md <results
 fi
 [ ! -e failed ] || die "failed parts: $(xargs <failed)"
