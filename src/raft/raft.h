@@ -528,10 +528,6 @@ typedef struct RaftPeerStatus
 
 extern bool raft_peer_status(const Raft *r, uint32_t peer, RaftPeerStatus *status);
 
-/* NULL, or which invariant does not hold. */
-extern const char *raft_check_invariants(const Raft *r);
-extern uint64_t raft_uncommitted_bytes(const Raft *r);
-
 /*
  * Called where the core finds its own state broken (never because of input).
  * Must not return; NULL: abort().

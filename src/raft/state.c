@@ -220,14 +220,6 @@ raft_has_quorum(const Raft *r, int64_t now_us)
 		now_us - r->leader_contact_us <= 2 * r->cfg.election_timeout_us;
 }
 
-uint64_t
-raft_uncommitted_bytes(const Raft *r)
-{
-	RAFT_ASSERT(r->uncommitted_bytes == 0 || r->role == RAFT_LEADER);
-
-	return r->uncommitted_bytes;
-}
-
 uint32_t
 raft_transferee(const Raft *r)
 {

@@ -32,11 +32,11 @@ ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-fram
 
 lib_src := $(wildcard $(src)/raft/*.c) $(wildcard $(src)/log/*.c) $(src)/lib/crc32c.c
 headers := $(wildcard $(src)/raft/*.h) $(wildcard $(src)/log/*.h) $(wildcard $(here)*.h)
-sim_src := $(wildcard $(here)*.c)
+sim_src := $(wildcard $(here)*.c) $(here)../unit/raft/check.c
 lib_o := $(addprefix lib_,$(notdir $(lib_src:.c=.o)))
 sim_o := $(notdir $(sim_src:.c=.o))
 
-vpath %.c $(here)
+vpath %.c $(here) $(here)../unit/raft
 
 all: $(BUILD)/gcc/sim
 

@@ -34,6 +34,7 @@
  */
 #include "sim.h"
 #include "raft/raft_internal.h"
+#include "../unit/raft/check.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -17,7 +17,8 @@ targets := raft_decode storage_recovery transport_frame transport_handshake repl
 FLAGS = -std=gnu23 -g -O1 -fno-strict-aliasing -fwrapv -fsanitize=address,undefined \
 	-fno-sanitize-recover=all -fno-omit-frame-pointer -Wall -Wextra -Werror -I$(src)
 
-raft_decode = -I$(test)/unit/raft $(test)/unit/raft/fuzz_decode.c $(wildcard $(src)/raft/*.c)
+raft_decode = -I$(test)/unit/raft $(test)/unit/raft/fuzz_decode.c $(test)/unit/raft/check.c \
+	$(wildcard $(src)/raft/*.c)
 storage_recovery = -I$(test)/unit/log -I$(test)/sim $(test)/unit/log/fuzz_recovery.c \
 	$(test)/unit/log/disk_env.c $(test)/sim/sim_disk.c $(test)/sim/sim_rand.c $(wildcard $(src)/log/*.c) $(src)/lib/crc32c.c
 transport_libs = $(wildcard $(src)/transport/*.c) $(src)/lib/crc32c.c $(src)/lib/host_port.c \

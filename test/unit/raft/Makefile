@@ -3,6 +3,7 @@
 #	make mutants		breaks copies of the core, one way each, and shows that tests see it
 
 subject = src/raft/*.c
+shared = test/unit/raft/check.c
 FLAGS = -DRAFT_SLOW_CHECKS -Wdeclaration-after-statement
 ARGS = $(TESTS)
 

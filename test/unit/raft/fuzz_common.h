@@ -14,6 +14,8 @@
 
 #include "raft/raft.h"
 
+#include "check.h"
+
 #define FUZZ_CHECK(condition) \
 	do { \
 		if (!(condition)) \

@@ -33,6 +33,8 @@
 
 #include "raft/raft.h"
 
+#include "check.h"
+
 #define CHECKS_ARE_FATAL
 #include "../../lib/tools/cases.h"
 

@@ -5,7 +5,10 @@
  *
  *-------------------------------------------------------------------------
  */
+#include "raft/raft_assert.h"
 #include "raft/raft_internal.h"
+
+#include "check.h"
 
 static const char *
 check_log(const Raft *r)
@@ -158,4 +161,12 @@ raft_check_invariants(const Raft *r)
 	if (r->role == RAFT_LEADER)
 		return check_leader(r);
 	return NULL;
+}
+
+uint64_t
+raft_uncommitted_bytes(const Raft *r)
+{
+	RAFT_ASSERT(r->uncommitted_bytes == 0 || r->role == RAFT_LEADER);
+
+	return r->uncommitted_bytes;
 }
