@@ -28,6 +28,7 @@ else
 EXTENSION = pg_quorum
 MODULE_big = pg_quorum
 OBJS = $(patsubst %.c,%.o,$(call ours,src/*.c src/*/*.c src/*/*/*.c src/*/*/*/*.c))
+OBJS += $(if $(filter -DPGQ_WAIT_POINTS,$(COPT)),test/lib/tools/wait_point.o)
 $(shell mkdir -p $(sort $(dir $(OBJS))))
 DATA = $(call ours,src/upgrade/released/pg_quorum--* src/upgrade/first_release/*.sql)
 ifneq ($(wildcard $(here)README.md),)	# the tests build without

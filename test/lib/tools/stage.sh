@@ -45,8 +45,13 @@ build+=${PGQ_REV:+-$(git -C "$repo" rev-parse --short "$PGQ_REV")}
 [ "$checks" = none ] || COPT+=' -DPGQ_WAIT_POINTS'
 
 parts=(Makefile pg_quorum.control src)
-# Up to 1.1 the frame of the SQL script is a folder beside src.
-[ -z "${PGQ_REV:-}" ] || parts+=($(git -C "$repo" ls-tree --name-only "$PGQ_REV" sqlsrc))
+wait_points=test/lib/tools/wait_point.c
+if [ -z "${PGQ_REV:-}" ]; then
+	parts+=("$wait_points")
+else
+	# Up to 1.1 the frame of the SQL script is a folder beside src. Up to 1.3 wait points are in src.
+	parts+=($(git -C "$repo" ls-tree --name-only "$PGQ_REV" sqlsrc "$wait_points"))
+fi
 next_format=next_format.so
 [ -z "${PGQ_REV:-}" ] || next_format=
 

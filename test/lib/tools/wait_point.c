@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * wait_point.c
- *		See wait_point.h.
+ *		The code behind src/lib/wait_point.h, which only test builds link into the library.
  *
  * A point is set while $PGDATA/wait_points has a file of its name, so it can be
  * set before a server starts, and outlasts a crash. The file holds a shell
@@ -10,8 +10,6 @@
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
-
-#ifdef PGQ_WAIT_POINTS
 
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -111,5 +109,3 @@ wait_point_in_sql(PG_FUNCTION_ARGS)
 	WAIT_POINT(name);
 	PG_RETURN_INT32(1);
 }
-
-#endif							/* PGQ_WAIT_POINTS */
