@@ -18,7 +18,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "access/xlog.h"
@@ -32,6 +31,7 @@
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
 #include "apply_entry/repair_ahead.h"
+#include "lib/tuple_scan.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
 
@@ -256,32 +256,26 @@ List *
 repair_ahead_in(Snapshot snapshot)
 {
 	Relation	rel = table_open(relid_by_name("quorum", "resync_state"), AccessShareLock);
-	TupleDesc	desc = RelationGetDescr(rel);
-	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, snapshot, 0, NULL);
 	List	   *tables = NIL;
-	HeapTuple	tuple;
-	bool		is_null;
 
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(row, tuple_scan(rel, AccessShareLock, InvalidOid, snapshot))
 	{
-		const uint64 until = DatumGetUInt64(heap_getattr(tuple, STATE_AHEAD_UNTIL, desc, &is_null));
+		const uint64 until = DatumGetUInt64(tuple_value(row, STATE_AHEAD_UNTIL));
 		Ahead	   *table;
 
 		/*
 		 * The copy was of no later index than the repair's own entry, or the state has been
 		 * cleared.
 		 */
-		if (until <= DatumGetUInt64(heap_getattr(tuple, STATE_LOG_INDEX, desc, &is_null)))
+		if (until <= DatumGetUInt64(tuple_value(row, STATE_LOG_INDEX)))
 			continue;
 		table = palloc_object(Ahead);
-		table->table_id = DatumGetUInt32(heap_getattr(tuple, STATE_TABLE_ID, desc, &is_null));
+		table->table_id = DatumGetUInt32(tuple_value(row, STATE_TABLE_ID));
 		table->until = until;
 		tables = lappend(tables, table);
 		if (!has_looked && session_in_further_database())
 			publish_ahead(until);
 	}
 	has_looked = true;
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
 	return tables;
 }

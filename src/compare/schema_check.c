@@ -31,6 +31,7 @@
 
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
+#include "lib/result_row.h"
 #include "rows/cluster_query.h"
 #include "compare/schema_check.h"
 #include "node/remote/sql_probe.h"
@@ -46,13 +47,6 @@ PG_FUNCTION_INFO_V1(quorum_ask_members);
 
 /* In the maintenance worker: the number of further databases at the last periodic check. */
 static int64 further_count = 1;
-
-static Datum
-text_or_null(const char *value, bool *is_null)
-{
-	*is_null = value == NULL;
-	return *is_null ? (Datum) 0 : CStringGetTextDatum(value);
-}
 
 static bool
 has_our_version(const char *name)
@@ -77,7 +71,6 @@ has_our_version(const char *name)
 Datum
 quorum_ask_members(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	ArrayIterator iterator = array_create_iterator(PG_GETARG_ARRAYTYPE_P(0), 0, NULL);
 	char	   *query = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	List	   *names = NIL;
@@ -110,16 +103,13 @@ quorum_ask_members(PG_FUNCTION_ARGS)
 	for (int i = 0; i < nanswers; i++)
 	{
 		const MemberRows *rows = answers[i].rows;
-		Datum		values[5];
-		bool		nulls[5] = {false};
+		const char *value = rows != NULL && rows->n > 0 ? member_value(rows, 0, 0) : NULL;
+		const char *failure = rows == NULL ? answers[i].message : NULL;
 
-		values[0] = Int64GetDatum(answers[i].node_id);
-		values[1] = CStringGetTextDatum(answers[i].node_name);
-		values[2] = Int64GetDatum((int64) index);
-		nulls[2] = index == 0;
-		values[3] = text_or_null(rows != NULL && rows->n > 0 ? member_value(rows, 0, 0) : NULL, &nulls[3]);
-		values[4] = text_or_null(rows == NULL ? answers[i].message : NULL, &nulls[4]);
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		result_add(fcinfo, SQL_INT8(answers[i].node_id), SQL_TEXT(answers[i].node_name),
+				   SQL_NULL_IF(index == 0, SQL_INT8(index)),
+				   SQL_NULL_IF(value == NULL, SQL_TEXT(value)),
+				   SQL_NULL_IF(failure == NULL, SQL_TEXT(failure)));
 	}
 	return (Datum) 0;
 }

@@ -44,6 +44,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "lib/result_row.h"
 #include "lib/subxact.h"
 #include "compare/description.h"
 #include "compare/object_digest.h"
@@ -272,7 +273,7 @@ digest_object(Scrutiny *scrutiny, Oid class_id, Oid object_id)
 
 typedef struct DigestRun
 {
-	ReturnSetInfo *result;
+	FunctionCallInfo fcinfo;
 	MemoryContext scratch;
 	Snapshot	snapshot;
 	const Oid  *class_ids;
@@ -305,14 +306,8 @@ digest_until_locked(void *arg)
 		/* The lock timeout may have fired just as a lock was granted. */
 		CHECK_FOR_INTERRUPTS();
 		if (digest != NULL)
-		{
-			Datum		values[] = {ObjectIdGetDatum(run->class_ids[i]),
-				ObjectIdGetDatum(run->object_ids[i]), CStringGetTextDatum(digest),
-			CStringGetTextDatum(psprintf("%x", scrutiny.layout))};
-			bool		nulls[lengthof(values)] = {false};
-
-			tuplestore_putvalues(run->result->setResult, run->result->setDesc, values, nulls);
-		}
+			result_add(run->fcinfo, SQL_OID(run->class_ids[i]), SQL_OID(run->object_ids[i]),
+					   SQL_TEXT(digest), SQL_TEXT(psprintf("%x", scrutiny.layout)));
 	}
 }
 
@@ -345,7 +340,7 @@ quorum_object_digests(PG_FUNCTION_ARGS)
 	ArrayType  *arrays[] = {PG_GETARG_ARRAYTYPE_P(0), PG_GETARG_ARRAYTYPE_P(1),
 	PG_GETARG_ARRAYTYPE_P(2)};
 	DigestRun	run = {
-		.result = (ReturnSetInfo *) fcinfo->resultinfo,
+		.fcinfo = fcinfo,
 		.snapshot = GetActiveSnapshot(),
 		.class_ids = (Oid *) ARR_DATA_PTR(arrays[0]),
 		.object_ids = (Oid *) ARR_DATA_PTR(arrays[1]),

@@ -41,6 +41,7 @@
 #include "utils/wait_event.h"
 
 #include "compat.h"
+#include "lib/result_row.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "node/version.h"
@@ -624,33 +625,28 @@ verify_compare(List *subjects, bool repair_result)
 }
 
 static void
-put_result(ReturnSetInfo *result, const Subject *subject, const Have *have)
+put_result(FunctionCallInfo fcinfo, const Subject *subject, const Have *have)
 {
-	Datum		values[8];
-	bool		nulls[8] = {false};
 	List	   *ranges = describe_all(subject, have->different);
+	const char *digest = have->hash != NULL ? have->hash : digest_out(&have->total);
+	const char *detail = NULL;
 
-	values[0] = CStringGetTextDatum(subject->name);
-	values[1] = CStringGetTextDatum(have->node_name);
-	values[2] = BoolGetDatum(!have->differs);
-	nulls[2] = !verify_counts(have) || subject->undecided;
-	values[3] = Int64GetDatum((int64) subject->index);
-	values[4] = Int64GetDatum((int64) have->total.rows);
-	values[5] = CStringGetTextDatum(have->hash != NULL ? have->hash : digest_out(&have->total));
-	nulls[4] = nulls[5] = have->ranges == NULL;
-	values[6] = PointerGetDatum(strlist_to_textarray(ranges));
-	nulls[6] = ranges == NIL || !may_read_table(subject->relid);
 	if (have->problem)
-		values[7] = CStringGetTextDatum(have->problem);
+		detail = have->problem;
 	else if (subject->undecided)
-		values[7] = CStringGetTextDatum("only members that are known or suspected to differ have answered");
+		detail = "only members that are known or suspected to differ have answered";
 	else if (have->differs && have->hash != NULL)
-		values[7] = CStringGetTextDatum("quorum.resync_large_objects() on a member that has the right ones repairs them");
+		detail = "quorum.resync_large_objects() on a member that has the right ones repairs them";
 	else if (have->differs && subject->split)
-		values[7] = CStringGetTextDatum("no majority of the members has the same");
-	else
-		nulls[7] = true;
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		detail = "no majority of the members has the same";
+	result_add(fcinfo, SQL_TEXT(subject->name), SQL_TEXT(have->node_name),
+			   SQL_NULL_IF(!verify_counts(have) || subject->undecided, SQL_BOOL(!have->differs)),
+			   SQL_INT8(subject->index),
+			   SQL_NULL_IF(have->ranges == NULL, SQL_INT8(have->total.rows)),
+			   SQL_NULL_IF(have->ranges == NULL, SQL_TEXT(digest)),
+			   SQL_NULL_IF(ranges == NIL || !may_read_table(subject->relid),
+						   SQL_ARG(TEXTARRAYOID, PointerGetDatum(strlist_to_textarray(ranges)))),
+			   SQL_NULL_IF(detail == NULL, SQL_TEXT(detail)));
 }
 
 static void
@@ -701,7 +697,7 @@ later_entry(uint64 one, uint64 other)
 
 /* Marks them like a table. The index of that entry, or 0. */
 static uint64
-verify_large_objects(ReturnSetInfo *result, bool marked)
+verify_large_objects(FunctionCallInfo fcinfo, bool marked)
 {
 	Subject		subject = {.table_id = LARGE_OBJECTS_TABLE_ID,.name = "large objects"};
 	ListCell   *lc;
@@ -712,7 +708,7 @@ verify_large_objects(ReturnSetInfo *result, bool marked)
 	{
 		const Have *have = lfirst(lc);
 
-		put_result(result, &subject, have);
+		put_result(fcinfo, &subject, have);
 		marked |= have->differs;
 		if (have->differs)
 			ereport(WARNING,
@@ -756,7 +752,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 		bool		differs = any_differs(subject);
 
 		foreach(lc2, subject->have)
-			put_result(result, subject, lfirst(lc2));
+			put_result(fcinfo, subject, lfirst(lc2));
 		if (differs)
 			ereport(WARNING,
 					(errmsg("table %s is not the same on all members", subject->name),
@@ -766,7 +762,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 			last = later_entry(last, verify_mark_table(subject));
 	}
 	if (!OidIsValid(only) || only == LargeObjectRelationId)
-		last = later_entry(last, verify_large_objects(result, marked));
+		last = later_entry(last, verify_large_objects(fcinfo, marked));
 	if (!OidIsValid(only) || only_view)
 		last = later_entry(last, verify_views(result, only));
 	if (!OidIsValid(only))

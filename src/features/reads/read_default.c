@@ -18,7 +18,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/xact.h"
@@ -36,6 +35,7 @@
 #include "features/reads/read.h"
 #include "lib/own_table.h"
 #include "lib/process_frame.h"
+#include "lib/tuple_scan.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "node/plan_basis.h"
@@ -60,22 +60,12 @@ static bool
 stores_one_writer(void)
 {
 	const Oid	relid = own_table_oid("_writer");
-	Relation	rel;
-	SysScanDesc scan;
-	HeapTuple	row;
-	bool		is_null;
-	bool		is_single;
 
 	if (!OidIsValid(relid))
 		return false;
-	rel = relation_open(relid, AccessShareLock);
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	row = systable_getnext(scan);
-	is_single = row != NULL &&
-		DatumGetInt64(heap_getattr(row, 1, RelationGetDescr(rel), &is_null)) != 0;
-	systable_endscan(scan);
-	relation_close(rel, AccessShareLock);
-	return is_single;
+	foreach_tuple(row, catalog_scan(relid, InvalidOid))
+		return DatumGetInt64(tuple_value(row, 1)) != 0;
+	return false;
 }
 
 /* Can another member acknowledge a commit that this server's tables do not show yet? */

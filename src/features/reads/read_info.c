@@ -11,16 +11,13 @@
 #include "postgres.h"
 
 #include "fmgr.h"
-#include "utils/builtins.h"
 #include "utils/timestamp.h"
 
 #include "features/reads/read.h"
-#include "lib/backend_util.h"
+#include "lib/result_row.h"
 #include "node/node.h"
 
 PG_FUNCTION_INFO_V1(quorum_read_info);
-
-#define INFO_COLUMNS	6
 
 static ReadReached last;
 static uint64 count = 0;
@@ -45,8 +42,6 @@ read_noted(ReadReached *reached)
 Datum
 quorum_read_info(PG_FUNCTION_ARGS)
 {
-	Datum		values[INFO_COLUMNS];
-	bool		nulls[INFO_COLUMNS] = {false};
 	ReadReached about = last;
 
 	node_require_loaded();
@@ -62,14 +57,8 @@ quorum_read_info(PG_FUNCTION_ARGS)
 		if (node_freshness(&as_of_us, &index) && about.index >= index)
 			about.age_us = node_monotonic_us() - as_of_us;
 	}
-	values[0] = CStringGetTextDatum(read_level_name(about.level));
-	values[1] = Int64GetDatum((int64) about.index);
-	values[2] = Int64GetDatum((int64) node_known_commit_index());
-	if (about.age_us >= 0)
-		values[3] = IntervalPGetDatum(interval_from_us(about.age_us));
-	else
-		nulls[3] = true;
-	values[4] = IntervalPGetDatum(interval_from_us(about.waited_us));
-	values[5] = CStringGetTextDatum(quorum_node_name);
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	return result_row(fcinfo, SQL_TEXT(read_level_name(about.level)), SQL_INT8(about.index),
+					  SQL_INT8(node_known_commit_index()),
+					  SQL_NULL_IF(about.age_us < 0, SQL_INTERVAL(about.age_us)),
+					  SQL_INTERVAL(about.waited_us), SQL_TEXT(quorum_node_name));
 }

@@ -16,8 +16,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/table.h"
 #include "access/xact.h"
@@ -32,6 +30,7 @@
 #include "utils/snapmgr.h"
 
 #include "lib/shared_part.h"
+#include "lib/tuple_scan.h"
 #include "node/databases/databases.h"
 #include "features/reads/token.h"
 #include "lib/own_table.h"
@@ -101,27 +100,21 @@ static bool
 read_table(void)
 {
 	Relation	rel = try_relation_open(table_oid, AccessShareLock);
-	SysScanDesc scan;
-	HeapTuple	tuple;
 	bool		found = false;
 
 	if (rel == NULL)
 		return false;
-	scan = systable_beginscan(own_table_check(rel, &token_key_shape),
-							  InvalidOid, false, NULL, 0, NULL);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(row, tuple_scan(own_table_check(rel, &token_key_shape), AccessShareLock,
+								  InvalidOid, NULL))
 	{
-		bool		isnull;
-		Datum		value = heap_getattr(tuple, Anum_token_key, RelationGetDescr(rel), &isnull);
-		bytea	   *bytes = isnull ? NULL : DatumGetByteaPP(value);
+		Datum		value = tuple_value(row, Anum_token_key);
+		bytea	   *bytes = value == (Datum) 0 ? NULL : DatumGetByteaPP(value);
 
 		if (bytes == NULL || VARSIZE_ANY_EXHDR(bytes) != TOKEN_KEY_LEN)
 			continue;
 		memcpy(key, VARDATA_ANY(bytes), TOKEN_KEY_LEN);
 		found = true;
 	}
-	systable_endscan(scan);
-	relation_close(rel, AccessShareLock);
 	return found;
 }
 

@@ -23,9 +23,6 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include "access/genam.h"
-#include "access/htup_details.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
@@ -33,6 +30,7 @@
 
 #include "features/reads/token.h"
 #include "features/reads/read.h"
+#include "lib/tuple_scan.h"
 #include "node/node.h"
 #include "lib/backend_util.h"
 
@@ -68,28 +66,21 @@ static bool
 is_of_a_role(RaftXactId xact_id, const char *code, bool only_mine)
 {
 	const uint8 *key = token_key_load();
-	bool		found = false;
-	Relation	rel;
-	SysScanDesc scan;
-	HeapTuple	tuple;
 
 	if (key == NULL || strlen(code) != NODE_XACT_CODE_LEN - 1)
 		return false;
-	rel = table_open(AuthIdRelationId, AccessShareLock);
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(row, catalog_scan(AuthIdRelationId, InvalidOid))
 	{
-		Form_pg_authid role = (Form_pg_authid) GETSTRUCT(tuple);
+		Form_pg_authid role = tuple_form(Form_pg_authid, row);
 		char		expected[NODE_XACT_CODE_LEN];
 
 		if (only_mine && !has_privs_of_role(GetUserId(), role->oid))
 			continue;
 		make_code(xact_id, NameStr(role->rolname), key, expected);
-		found = strlen(expected) == strlen(code) && CRYPTO_memcmp(expected, code, strlen(code)) == 0;
+		if (strlen(expected) == strlen(code) && CRYPTO_memcmp(expected, code, strlen(code)) == 0)
+			return true;
 	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-	return found;
+	return false;
 }
 
 bool

@@ -14,7 +14,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
@@ -36,6 +35,7 @@
 #include "utils/rel.h"
 
 #include "lib/internal_sql.h"
+#include "lib/tuple_scan.h"
 #include "lib/unreadable.h"
 #include "node/apply_conflict.h"
 #include "lib/backend_util.h"
@@ -44,20 +44,22 @@
 #include "rows/large/large_object.h"
 #include "rows/tables.h"
 
-/* Replaces or inserts the row that has the keys, and closes the catalog. */
+/* The lock stays until the transaction ends. */
+#define scan_to_write(catalog, index, ...) \
+	tuple_scan(table_open(catalog, RowExclusiveLock), NoLock, index, NULL, __VA_ARGS__)
+
+/* Replaces the row that the scan finds, or inserts one, and ends the scan. */
 static void
-store_row(Relation catalog, Oid index, ScanKey keys, int nkeys, Datum *values, bool *nulls)
+store_row(TupleScan begun, Datum *values, bool *nulls)
 {
-	SysScanDesc scan = systable_beginscan(catalog, index, true, NULL, nkeys, keys);
-	HeapTuple	old = systable_getnext(scan);
-	HeapTuple	tuple = heap_form_tuple(RelationGetDescr(catalog), values, nulls);
+	HeapTuple	old = systable_getnext(begun.scan);
+	HeapTuple	tuple = heap_form_tuple(RelationGetDescr(begun.rel), values, nulls);
 
 	if (HeapTupleIsValid(old))
-		CatalogTupleUpdate(catalog, &old->t_self, tuple);
+		CatalogTupleUpdate(begun.rel, &old->t_self, tuple);
 	else
-		CatalogTupleInsert(catalog, tuple);
-	systable_endscan(scan);
-	table_close(catalog, NoLock);
+		CatalogTupleInsert(begun.rel, tuple);
+	tuple_scan_end(&begun);
 }
 
 /*
@@ -73,7 +75,6 @@ large_object_define(Oid object, const char *owner, const char *privileges, const
 	bool		nulls[Natts_pg_largeobject_metadata] = {false};
 	Oid		   *grantees = NULL;
 	int			ngrantees = 0;
-	ScanKeyData key;
 
 	if (!OidIsValid(role))
 		role = BOOTSTRAP_SUPERUSERID;
@@ -87,8 +88,9 @@ large_object_define(Oid object, const char *owner, const char *privileges, const
 		values[Anum_pg_largeobject_metadata_lomacl - 1] = acl;
 		ngrantees = aclmembers(DatumGetAclP(acl), &grantees);
 	}
-	ScanKeyInit(&key, Anum_pg_largeobject_metadata_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
-	store_row(table_open(LargeObjectMetadataRelationId, RowExclusiveLock), LargeObjectMetadataOidIndexId, &key, 1, values, nulls);
+	store_row(scan_to_write(LargeObjectMetadataRelationId, LargeObjectMetadataOidIndexId,
+							{Anum_pg_largeobject_metadata_oid, F_OIDEQ, ObjectIdGetDatum(object)}),
+			  values, nulls);
 
 	/*
 	 * DROP ROLE and DROP OWNED find the object through pg_shdepend. Its former rows there are not
@@ -106,7 +108,6 @@ large_object_store_page(Oid object, int32 page, const char *data, Size len)
 {
 	Datum		values[Natts_pg_largeobject];
 	bool		nulls[Natts_pg_largeobject] = {false};
-	ScanKeyData keys[2];
 
 	/* PostgreSQL's functions would report such a page as corrupt when it is read. */
 	if (page < 0 || len > LOBLKSIZE)
@@ -114,25 +115,18 @@ large_object_store_page(Oid object, int32 page, const char *data, Size len)
 	values[Anum_pg_largeobject_loid - 1] = ObjectIdGetDatum(object);
 	values[Anum_pg_largeobject_pageno - 1] = Int32GetDatum(page);
 	values[Anum_pg_largeobject_data - 1] = PointerGetDatum(cstring_to_text_with_len(data, (int) len));
-	ScanKeyInit(&keys[0], Anum_pg_largeobject_loid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
-	ScanKeyInit(&keys[1], Anum_pg_largeobject_pageno, BTEqualStrategyNumber, F_INT4EQ, Int32GetDatum(page));
-	store_row(table_open(LargeObjectRelationId, RowExclusiveLock), LargeObjectLOidPNIndexId, keys, 2, values, nulls);
+	store_row(scan_to_write(LargeObjectRelationId, LargeObjectLOidPNIndexId,
+							{Anum_pg_largeobject_loid, F_OIDEQ, ObjectIdGetDatum(object)},
+							{Anum_pg_largeobject_pageno, F_INT4EQ, Int32GetDatum(page)}),
+			  values, nulls);
 }
 
 static void
 empty_object(Oid object)
 {
-	Relation	catalog = table_open(LargeObjectRelationId, RowExclusiveLock);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&key, Anum_pg_largeobject_loid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
-	scan = systable_beginscan(catalog, LargeObjectLOidPNIndexId, true, NULL, 1, &key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		CatalogTupleDelete(catalog, &tuple->t_self);
-	systable_endscan(scan);
-	table_close(catalog, NoLock);
+	foreach_tuple(row, scan_to_write(LargeObjectRelationId, LargeObjectLOidPNIndexId,
+									 {Anum_pg_largeobject_loid, F_OIDEQ, ObjectIdGetDatum(object)}))
+		CatalogTupleDelete(row->rel, &row->tuple->t_self);
 }
 
 void

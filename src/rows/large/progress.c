@@ -10,12 +10,11 @@
  */
 #include "postgres.h"
 
-#include "funcapi.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
-#include "utils/builtins.h"
 
 #include "compat.h"
+#include "lib/result_row.h"
 #include "lib/shared_part.h"
 #include "rows/large/large_xact.h"
 
@@ -96,24 +95,18 @@ Datum
 quorum_transaction_progress(PG_FUNCTION_ARGS)
 {
 	static const char *const phases[] = {[LARGE_WRITING] = "writing",[LARGE_STAGING] = "staging",[LARGE_COMMITTING] = "committing"};
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 
 	node_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		LargePhase	phase = pg_atomic_read_u32(&slots[i].phase);
-		Datum		values[5];
-		bool		nulls[lengthof(values)] = {false};
 
-		if (phase == LARGE_NONE)
-			continue;
-		values[0] = Int32GetDatum(GetPGProcByNumber(i)->pid);
-		values[1] = CStringGetTextDatum(phases[phase]);
-		values[2] = UInt64GetDatum(pg_atomic_read_u64(&slots[i].bytes));
-		values[3] = UInt64GetDatum(pg_atomic_read_u64(&slots[i].bytes_staged));
-		values[4] = UInt32GetDatum(pg_atomic_read_u32(&slots[i].claimed_tables));
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+		if (phase != LARGE_NONE)
+			result_add(fcinfo, SQL_INT4(GetPGProcByNumber(i)->pid), SQL_TEXT(phases[phase]),
+					   SQL_INT8(pg_atomic_read_u64(&slots[i].bytes)),
+					   SQL_INT8(pg_atomic_read_u64(&slots[i].bytes_staged)),
+					   SQL_INT4(pg_atomic_read_u32(&slots[i].claimed_tables)));
 	}
 	return (Datum) 0;
 }

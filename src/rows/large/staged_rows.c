@@ -7,7 +7,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
@@ -20,6 +19,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "lib/tuple_scan.h"
 #include "node/log_room.h"
 #include "rows/store/apply.h"
 #include "lib/internal_sql.h"
@@ -228,14 +228,6 @@ staging_post_note(const char *note)
 	CommandCounterIncrement();
 }
 
-static char *
-text_in(HeapTuple row, Relation store, AttrNumber column)
-{
-	bool		isnull;
-
-	return TextDatumGetCString(heap_getattr(row, column, RelationGetDescr(store), &isnull));
-}
-
 /*
  * Every commit of an ordinary table asks, so this runs no query, and leaves neither a lock nor a
  * predicate lock. Ordinary tables stay writable while a table sync has locked ours.
@@ -245,24 +237,19 @@ staging_notes_of_others(void)
 {
 	const Oid	relid = tables_oid_of(TABLES_STAGED_ROWS_ID);
 	char	   *notes = NULL;
-	Relation	store;
-	SysScanDesc scan;
-	HeapTuple	row;
-	bool		isnull;
 
 	if (!OidIsValid(relid) || !ConditionalLockRelationOid(relid, AccessShareLock))
 		return NULL;
 	PushActiveSnapshot(GetTransactionSnapshot());	/* for values that are stored out of line */
-	store = table_open(relid, NoLock);
-	scan = systable_beginscan(store, InvalidOid, false, SnapshotSelf, 0, NULL);
-	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	foreach_tuple(row, tuple_scan(table_open(relid, NoLock), AccessShareLock, InvalidOid,
+								  SnapshotSelf))
 	{
-		if (DatumGetInt64(heap_getattr(row, Anum_node_id, RelationGetDescr(store), &isnull)) != node_id() &&
-			strcmp(text_in(row, store, Anum_schema_name), NOTE_MARK) == 0 && text_in(row, store, Anum_table_name)[0] == '\0')
-			notes = psprintf("%s%s", notes != NULL ? notes : "", text_in(row, store, Anum_records));
+		if (DatumGetInt64(tuple_value(row, Anum_node_id)) != node_id() &&
+			strcmp(TextDatumGetCString(tuple_value(row, Anum_schema_name)), NOTE_MARK) == 0 &&
+			TextDatumGetCString(tuple_value(row, Anum_table_name))[0] == '\0')
+			notes = psprintf("%s%s", notes != NULL ? notes : "",
+							 TextDatumGetCString(tuple_value(row, Anum_records)));
 	}
-	systable_endscan(scan);
-	table_close(store, AccessShareLock);
 	PopActiveSnapshot();
 	return notes;
 }

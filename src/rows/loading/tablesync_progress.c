@@ -10,10 +10,9 @@
 #include <unistd.h>
 
 #include "access/xlog.h"
-#include "funcapi.h"
 #include "utils/builtins.h"
 
-#include "lib/backend_util.h"
+#include "lib/result_row.h"
 #include "lib/shared_part.h"
 #include "rows/loading/tablesync_progress.h"
 
@@ -188,9 +187,6 @@ tablesync_progress_text(void)
 Datum
 quorum_join_progress(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
-	Datum		values[13];
-	bool		nulls[13] = {false};
 	TablesyncProgress p;
 
 	node_require_loaded();
@@ -198,24 +194,12 @@ quorum_join_progress(PG_FUNCTION_ARGS)
 	tablesync_get_progress(&p);
 	if (p.phase == TABLESYNC_IDLE)
 		return (Datum) 0;
-	values[0] = CStringGetTextDatum(p.phase_name);
-	values[1] = CStringGetTextDatum(p.source);
-	values[2] = Int64GetDatum((int64) p.entry);
-	nulls[2] = p.entry == 0;
-	values[3] = CStringGetTextDatum(p.table);
-	nulls[3] = p.table[0] == '\0';
-	values[4] = Int32GetDatum((int32) p.tables_done);
-	values[5] = Int32GetDatum((int32) p.tables_total);
-	values[6] = Int64GetDatum((int64) p.bytes);
-	values[7] = Int64GetDatum((int64) p.bytes_total);
-	values[8] = Int64GetDatum((int64) p.rows);
-	values[9] = Int64GetDatum((int64) p.rate);
-	nulls[9] = p.rate == 0;
-	values[10] = IntervalPGetDatum(interval_from_us(p.elapsed_us));
-	values[11] = IntervalPGetDatum(interval_from_us(p.remaining_us));
-	nulls[11] = p.remaining_us < 0;
-	values[12] = Int32GetDatum((int32) p.attempts);
-	tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	result_add(fcinfo, SQL_TEXT(p.phase_name), SQL_TEXT(p.source),
+			   SQL_NULL_IF(p.entry == 0, SQL_INT8(p.entry)), SQL_NULL_IF_EMPTY(p.table),
+			   SQL_INT4(p.tables_done), SQL_INT4(p.tables_total),
+			   SQL_INT8(p.bytes), SQL_INT8(p.bytes_total), SQL_INT8(p.rows),
+			   SQL_NULL_IF(p.rate == 0, SQL_INT8(p.rate)), SQL_INTERVAL(p.elapsed_us),
+			   SQL_NULL_IF(p.remaining_us < 0, SQL_INTERVAL(p.remaining_us)), SQL_INT4(p.attempts));
 	return (Datum) 0;
 }
 
