@@ -129,15 +129,11 @@ schema_check_verify(ReturnSetInfo *result)
 						 "FROM quorum._compare_schemas()");
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
-		Datum		values[VERIFY_COLUMNS];
-		bool		nulls[VERIFY_COLUMNS];
-
-		heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, values, nulls);
 		if (result != NULL)
-			tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+			tuplestore_puttuple(result->setResult, SPI_tuptable->vals[i]);
 
 		/* A row with a verdict is a difference; the warning names the first. */
-		if (first == NULL && !nulls[2])
+		if (first == NULL && internal_sql_text(i, 3) != NULL)
 			first = psprintf("On member \"%s\", %s.", internal_sql_text(i, 2), internal_sql_text(i, VERIFY_COLUMNS));
 	}
 	if (first != NULL)

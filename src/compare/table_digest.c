@@ -19,6 +19,8 @@
  */
 #include "postgres.h"
 
+#include <inttypes.h>
+
 #include "access/genam.h"
 #include "access/nbtree.h"
 #include "access/relation.h"
@@ -441,16 +443,8 @@ digest_append(StringInfo to, Oid relid, const TablePart *part, ArrayType *bounds
 bool
 digest_in(const char *text, Digest *digest)
 {
-	unsigned long long rows;
-	unsigned long long first;
-	unsigned long long second;
-
-	if (sscanf(text, "%llu:%16llx%16llx", &rows, &first, &second) != 3)
-		return false;
-	digest->rows = rows;
-	digest->first = first;
-	digest->second = second;
-	return true;
+	return sscanf(text, "%" SCNu64 ":%16" SCNx64 "%16" SCNx64,
+				  &digest->rows, &digest->first, &digest->second) == 3;
 }
 
 /*

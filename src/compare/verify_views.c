@@ -10,7 +10,6 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "executor/spi.h"
 
 #include "ddl/values/view_rows.h"
@@ -31,16 +30,11 @@ verify_views(ReturnSetInfo *result, Oid only)
 	internal_sql_execute(psprintf("SELECT * FROM quorum._compare_views(%u, %d)", only, VIEWS_TABLE_ID));
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
-		Datum		values[VERIFY_COLUMNS];
-		bool		nulls[VERIFY_COLUMNS];
-
-		heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, values, nulls);
-
 		/* The row without a name is not for the client. It has the arguments of the log entry. */
-		if (nulls[0])
+		if (internal_sql_text(i, 1) == NULL)
 			mark = MemoryContextStrdup(caller, internal_sql_text(i, VERIFY_COLUMNS));
 		else
-			tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+			tuplestore_puttuple(result->setResult, SPI_tuptable->vals[i]);
 	}
 	internal_sql_end(&saved);
 	return mark != NULL ? logentry_submit(log_command(LOG_MARK, "%s", mark)) : 0;

@@ -5,6 +5,7 @@
  *
  *-------------------------------------------------------------------------
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "lib/host_port.h"
@@ -13,17 +14,10 @@
 static int
 parse_port(const char *digits)
 {
-	int			port = 0;
+	const size_t len = strspn(digits, "0123456789");
+	const long	port = strtol(digits, NULL, 10);
 
-	if (*digits == '\0' || strlen(digits) > 5)
-		return -1;
-	for (const char *digit = digits; *digit != '\0'; digit++)
-	{
-		if (*digit < '0' || *digit > '9')
-			return -1;
-		port = port * 10 + (*digit - '0');
-	}
-	return port <= 65535 ? port : -1;
+	return len > 0 && len <= 5 && digits[len] == '\0' && port <= 65535 ? (int) port : -1;
 }
 
 bool

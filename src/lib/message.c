@@ -21,53 +21,14 @@ static const uint8_t next_field[] = {'n', 'e', 'x', 't', 0xFF};
 #define NEXT_LEN	0
 #endif
 
-/* A member of a struct, whatever its width. */
-static uint64_t
-message_load(const uint8_t *at, size_t size)
-{
-	uint16_t	v16;
-	uint32_t	v32;
-	uint64_t	v64;
-
-	switch (size)
-	{
-		case 1:
-			return *at;
-		case 2:
-			memcpy(&v16, at, sizeof(v16));
-			return v16;
-		case 4:
-			memcpy(&v32, at, sizeof(v32));
-			return v32;
-		default:
-			assert(size == 8);
-			memcpy(&v64, at, sizeof(v64));
-			return v64;
-	}
-}
-
+/* Copies an integer from the machine's byte order to little-endian, or back. */
 static void
-message_store(uint8_t *at, size_t size, uint64_t value)
+copy_int(uint8_t *to, const uint8_t *from, size_t size)
 {
-	uint16_t	v16 = (uint16_t) value;
-	uint32_t	v32 = (uint32_t) value;
+	assert(size == 1 || size == 2 || size == 4 || size == 8);
 
-	switch (size)
-	{
-		case 1:
-			*at = (uint8_t) value;
-			break;
-		case 2:
-			memcpy(at, &v16, sizeof(v16));
-			break;
-		case 4:
-			memcpy(at, &v32, sizeof(v32));
-			break;
-		default:
-			assert(size == 8);
-			memcpy(at, &value, sizeof(value));
-			break;
-	}
+	for (size_t i = 0; i < size; i++)
+		to[i] = from[__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__ ? i : size - 1 - i];
 }
 
 size_t
@@ -91,17 +52,15 @@ message_encode(const MessageFormat *format, const void *message, uint8_t *out)
 		const uint8_t *at = (const uint8_t *) message + field->offset;
 		size_t		len = field->size;
 
-		if (field->kind == MESSAGE_INT)
-		{
-			p = put_int(p, message_load(at, len), (int) len);
-			continue;
-		}
 		if (field->kind == MESSAGE_TEXT)
 		{
 			len = strnlen((const char *) at, len);
 			p = put_u16(p, (uint16_t) len);
 		}
-		memcpy(p, at, len);
+		if (field->kind == MESSAGE_INT)
+			copy_int(p, at, len);
+		else
+			memcpy(p, at, len);
 		p += len;
 	}
 #ifdef PGQ_NEXT_FORMAT
@@ -144,7 +103,7 @@ message_decode(const MessageFormat *format, const uint8_t *data, size_t len, voi
 		else if ((size_t) (end - p) < size)
 			return NULL;
 		else if (field->kind == MESSAGE_INT)
-			message_store(at, size, get_int(p, (int) size));
+			copy_int(at, p, size);
 		else
 			memcpy(at, p, size);
 		p += size;

@@ -36,7 +36,9 @@
 #include <unistd.h>
 
 #include "common/file_perm.h"
+#include "common/file_utils.h"
 #include "port/pg_crc32c.h"
+#include "port/pg_iovec.h"
 #include "storage/fd.h"
 
 #include "lib/format.h"
@@ -81,35 +83,13 @@ ensure_directory(void)
 	return false;
 }
 
-static bool
-write_all(int fd, const void *data, Size len)
-{
-	const char *at = data;
-
-	while (len > 0)
-	{
-		ssize_t		n = write(fd, at, len);
-
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0)
-		{
-			if (n == 0)
-				errno = ENOSPC;
-			return false;
-		}
-		at += n;
-		len -= n;
-	}
-	return true;
-}
-
 /* The file is cut only after the write, so that the blocks that it has are used again. */
 static bool
 write_temporary(const char *tmp, const char *magic, const void *payload, Size len, int elevel)
 {
 	SmallFileHeader header = {.version = SMALL_FILE_VERSION,.length = (uint32) len};
 	const Size	header_len = magic != NULL ? sizeof(header) : 0;
+	const struct iovec parts[] = {{&header, header_len}, {unconstify(void *, payload), len}};
 	int			fd;
 	int			save;
 	bool		ok;
@@ -133,7 +113,7 @@ write_temporary(const char *tmp, const char *magic, const void *payload, Size le
 		errno = save;
 		return false;
 	}
-	ok = write_all(fd, &header, header_len) && write_all(fd, payload, len) &&
+	ok = pg_pwritev_with_retry(fd, parts, lengthof(parts), 0) >= 0 &&
 		ftruncate(fd, (off_t) (header_len + len)) == 0;
 	save = errno;
 	if (!ok)
@@ -245,27 +225,6 @@ examine(const char *buf, Size size, const char *magic, Size max_len, const char 
 	return SMALL_FILE_DAMAGED;
 }
 
-/* Read up to max bytes; -1 with errno when that fails. */
-static ssize_t
-read_all(int fd, char *buf, Size max)
-{
-	Size		size = 0;
-
-	while (size < max)
-	{
-		ssize_t		n = read(fd, buf + size, max - size);
-
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n < 0)
-			return -1;
-		if (n == 0)
-			break;
-		size += n;
-	}
-	return size;
-}
-
 /* Read and judge a file. payload and len are set unless they are NULL. */
 static SmallFileResult
 load(const char *name, const char *magic, void *payload, Size max_len, Size *len, const char **damage)
@@ -274,7 +233,8 @@ load(const char *name, const char *magic, void *payload, Size max_len, Size *len
 	char		path[MAXPGPATH];
 	struct stat st;
 	char	   *buf = NULL;
-	ssize_t		size = -1;
+	FILE	   *in;
+	Size		size = 0;
 	int			fd;
 
 	snprintf(path, sizeof(path), SMALL_FILE_DIRECTORY "/%s", name);
@@ -282,16 +242,18 @@ load(const char *name, const char *magic, void *payload, Size max_len, Size *len
 	if (fd < 0 && errno == ENOENT)
 		return SMALL_FILE_ABSENT;
 
+	in = fd >= 0 ? fdopen(fd, PG_BINARY_R) : NULL;
+
 	/* A newer file may be longer than ours, and its checksum covers all of it. */
-	if (fd >= 0 && fstat(fd, &st) == 0)
+	if (in != NULL && fstat(fd, &st) == 0)
 	{
 		Size		wanted = Min(st.st_size, MAX_FILE_BYTES);
 
 		buf = calloc(1, wanted + 1);
 		if (buf != NULL)
-			size = read_all(fd, buf, wanted);
+			size = fread(buf, 1, wanted, in);
 	}
-	if (size < 0)
+	if (buf == NULL || ferror(in))
 		*damage = strerror(errno);
 	else
 		result = examine(buf, size, magic, max_len, damage);
@@ -300,7 +262,9 @@ load(const char *name, const char *magic, void *payload, Size max_len, Size *len
 		*len = size - sizeof(SmallFileHeader);
 		memcpy(payload, buf + sizeof(SmallFileHeader), *len);
 	}
-	if (fd >= 0)
+	if (in != NULL)
+		(void) fclose(in);
+	else if (fd >= 0)
 		close(fd);
 	free(buf);
 	return result;

@@ -71,3 +71,16 @@ log_cursor_close_if_idle(LogCursor *cursor)
 		log_cursor_close(cursor);
 	cursor->was_used = false;
 }
+
+RlogReader *
+log_open_reader(void)
+{
+	RlogReader *reader = NULL;
+	char		error[RLOG_ERROR_LEN] = "";
+	char	   *dir = node_log_dir();
+
+	if (rlog_reader_open(rlog_env_posix(), dir, &reader, error) != RLOG_OK)
+		reader = NULL;
+	pfree(dir);
+	return reader;
+}

@@ -40,4 +40,7 @@ extern void log_cursor_leave_place(const LogCursor *cursor);
 /* To be called now and then. A cursor that reads nothing would keep a removed segment open. */
 extern void log_cursor_close_if_idle(LogCursor *cursor);
 
+/* A reader without a cursor, which the caller closes. NULL if the log cannot be opened. */
+extern RlogReader *log_open_reader(void);
+
 #endif							/* PGQ_LOG_CURSOR_H */

@@ -9,6 +9,7 @@
 
 #include "utils/memutils.h"
 
+#include "node/log_cursor.h"
 #include "rows/store/apply.h"
 #include "repair/log_search.h"
 #include "node/node.h"
@@ -32,19 +33,6 @@ log_search_record(void)
 		MemoryContextSwitchTo(old);
 	}
 	return record;
-}
-
-RlogReader *
-log_search_open(void)
-{
-	RlogReader *reader = NULL;
-	char		error[RLOG_ERROR_LEN] = "";
-	char	   *dir = node_log_dir();
-
-	if (rlog_reader_open(rlog_env_posix(), dir, &reader, error) != RLOG_OK)
-		reader = NULL;
-	pfree(dir);
-	return reader;
 }
 
 static bool
@@ -86,7 +74,7 @@ has_statement(const RlogRecord *entry, uint32 table_id)
 static bool
 search_arrived(uint64 *index, uint64 last, uint32 table_id)
 {
-	RlogReader *reader = log_search_open();
+	RlogReader *reader = log_open_reader();
 	uint64		durable = node_durable_commit_index();
 	uint64		committed = Min(last, durable);
 	char		error[RLOG_ERROR_LEN];

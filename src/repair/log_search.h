@@ -13,9 +13,6 @@
 #include "entry/entry.h"
 #include "log/rlog.h"
 
-/* NULL if the log cannot be read now. */
-extern RlogReader *log_search_open(void);
-
 /* Arrays for any record; in TopMemoryContext, made once. */
 extern WsRecord *log_search_record(void);
 

@@ -202,7 +202,7 @@ tables_of(WsReader *rd)
 static char *
 read_changed_tables(uint64 index, bool everywhere, DatabaseNumber *database)
 {
-	RlogReader *reader = log_search_open();
+	RlogReader *reader = log_open_reader();
 	char		error[RLOG_ERROR_LEN] = "";
 	char	   *tables = NULL;
 	RlogRecord	entry;

@@ -44,6 +44,7 @@
 #include "lib/shared_part.h"
 #include "log/rlog.h"
 #include "node/apply_conflict.h"
+#include "node/log_cursor.h"
 #include "rows/key_history.h"
 #include "rows/cover.h"
 #include "rows/writeset_put.h"
@@ -130,15 +131,6 @@ lowest_held(void)
 }
 
 /* ---------- the log and the files ---------- */
-
-static RlogReader *
-open_log_reader(void)
-{
-	char		error[RLOG_ERROR_LEN];
-	RlogReader *reader;
-
-	return rlog_reader_open(rlog_env_posix(), node_log_dir(), &reader, error) == RLOG_OK ? reader : NULL;
-}
 
 /* The keys of a committed entry, as the map sees them. False: it is not in the log. */
 static bool
@@ -233,7 +225,7 @@ write_history_file(const HistoryFile *file)
 	out = AllocateFile(UNFINISHED_FILE, PG_BINARY_W);
 	if (out == NULL)
 		return false;
-	reader = open_log_reader();
+	reader = log_open_reader();
 	for (uint64 index = file->first; good && index <= file->last; index++)
 	{
 		WsReader	keys;
@@ -463,7 +455,7 @@ recheck_head(Recheck *recheck, const uint8 *head, Size len, uint64 least)
 			return false;
 		node_pause(POLL_MS);
 	}
-	reader = open_log_reader();
+	reader = log_open_reader();
 	PG_TRY();
 	{
 		/*

@@ -33,6 +33,7 @@
 
 #include "compat.h"
 #include "features/reads/read.h"
+#include "lib/backend_util.h"
 #include "rows/tables.h"
 #include "lib/own_table.h"
 
@@ -154,29 +155,28 @@ read_returns_result_of_query(const PlannedStmt *stmt)
 	return returns_result_of(stmt, runs_queries);
 }
 
+/* Two kinds of our own relations, which hold programs' data. */
+static const char *const sagas[] = {"saga", "saga_step", "saga_retry", "sagas", NULL};
+static const char *const election_values[] = {"election_value", NULL};
+
+/* pg_stat_activity, similar views, and those that show locks. */
+static const char *const monitors[] = {"pg_stat_*", "pg_statio_*", "pg_locks", "pg_settings", NULL};
+
 static bool
-has_name(Oid relid, const char *wanted)
+has_name(Oid relid, const char *const *patterns)
 {
 	char	   *name = own_table_name(relid);
-	bool		has = name != NULL && strcmp(name, wanted) == 0;
+	bool		has = name != NULL && name_is_listed(name, patterns);
 
 	if (name != NULL)
 		pfree(name);
 	return has;
 }
 
-/* Of our own relations. */
-static bool
-shows_sagas(Oid relid)
-{
-	return has_name(relid, "saga") || has_name(relid, "saga_step") || has_name(relid, "saga_retry") ||
-		has_name(relid, "sagas");
-}
-
 bool
 read_is_programs_data(Oid relid)
 {
-	return shows_sagas(relid) || has_name(relid, "election_value");
+	return has_name(relid, sagas) || has_name(relid, election_values);
 }
 
 bool
@@ -184,22 +184,7 @@ read_table_has_to_wait(Oid relid)
 {
 	Oid			namespace_id = get_rel_namespace(relid);
 
-	return !isTempNamespace(namespace_id) && (!tables_is_own(relid) || shows_sagas(relid));
-}
-
-/* pg_stat_activity, similar views, and those that show locks. */
-static bool
-is_system_monitor(Oid relid)
-{
-	char	   *name = get_rel_name(relid);
-	bool		is = name != NULL && (strncmp(name, "pg_stat_", 8) == 0 ||
-									  strncmp(name, "pg_statio_", 10) == 0 ||
-									  strcmp(name, "pg_locks") == 0 ||
-									  strcmp(name, "pg_settings") == 0);
-
-	if (name != NULL)
-		pfree(name);
-	return is;
+	return !isTempNamespace(namespace_id) && (!tables_is_own(relid) || has_name(relid, sagas));
 }
 
 bool
@@ -241,14 +226,14 @@ read_has_to_wait(const PlannedStmt *stmt)
 		temporary = false;
 		if (tables_is_own(lfirst_oid(lc)))
 		{
-			if (has_name(lfirst_oid(lc), "election_value"))
+			if (has_name(lfirst_oid(lc), election_values))
 				return true;
-			monitoring |= !shows_sagas(lfirst_oid(lc));
+			monitoring |= !has_name(lfirst_oid(lc), sagas);
 		}
 		else if (namespace_id != PG_CATALOG_NAMESPACE)
 			return true;
 		else if (!monitoring)
-			monitoring = is_system_monitor(lfirst_oid(lc));
+			monitoring = has_name(lfirst_oid(lc), monitors);
 	}
 	return temporary ? depends_on_functions(stmt) : !monitoring;
 }
