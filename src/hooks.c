@@ -315,10 +315,7 @@ static void
 function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 {
 	if (event != FHET_START)
-	{
-		home_only_call_ends();
 		own_statements_call_ends();
-	}
 	if (prev_fmgr)
 		prev_fmgr(event, function, arg);
 	if (event == FHET_START && statement_triggers_watch(function->fn_oid))
@@ -331,7 +328,6 @@ function_event(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 
 		/* Must come last: after an error in this hook, PostgreSQL reports no end of the call. */
 		own_statements_call_begins(function->fn_oid);
-		home_only_call_begins(function->fn_oid);
 	}
 	if (event == FHET_END)
 		statement_triggers_returned();

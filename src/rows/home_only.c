@@ -67,30 +67,22 @@ static const char *const relations_for_all[] = {
 	NULL
 };
 
-/* How many calls that have passed fmgr_hook are running, and the depth of the outermost one of ours, or 0. */
-static int	call_depth = 0;
-static int	own_call_depth = 0;
-
 /* lib/internal_sql.h and lib/user_code.h set both flags of the security context. REFRESH MATERIALIZED VIEW sets only the first. */
 static bool
 is_own_code(void)
 {
-	return frame_active || own_call_depth > 0 || (InSecurityRestrictedOperation() && InNoForceRLSOperation()) ||
+	return frame_active || own_statements_in_own_function() || (InSecurityRestrictedOperation() && InNoForceRLSOperation()) ||
 		(creating_extension && CurrentExtensionObject == get_extension_oid("pg_quorum", true));
 }
 
 /* ---------- functions ---------- */
 
-static bool
-is_own_function_of_further_database(Oid function)
-{
-	return function >= FirstNormalObjectId && session_in_further_database() && tables_is_own_namespace(get_func_namespace(function));
-}
-
 bool
 home_only_function(Oid function)
 {
-	return is_own_function_of_further_database(function) && !name_is_listed(get_func_name(function), functions_for_all);
+	return function >= FirstNormalObjectId && session_in_further_database() &&
+		tables_is_own_namespace(get_func_namespace(function)) &&
+		!name_is_listed(get_func_name(function), functions_for_all);
 }
 
 /* A slot of a further database would be lost with its writer, and no member would report that. */
@@ -108,21 +100,6 @@ home_only_check_call(Oid function)
 		refuse_in_further_database("a logical replication slot");
 	else if (home_only_function(function) && !is_own_code())
 		refuse_in_further_database(psprintf("quorum.%s()", get_func_name(function)));
-}
-
-void
-home_only_call_begins(Oid function)
-{
-	if (own_call_depth == 0 && is_own_function_of_further_database(function))
-		own_call_depth = call_depth + 1;
-	call_depth++;
-}
-
-void
-home_only_call_ends(void)
-{
-	if (own_call_depth == call_depth--)
-		own_call_depth = 0;
 }
 
 /* ---------- relations ---------- */

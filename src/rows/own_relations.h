@@ -51,6 +51,9 @@ extern bool own_statements_must_see_call(Oid function);
 extern void own_statements_call_begins(Oid function);
 extern void own_statements_call_ends(void);
 
+/* Is one of the running calls that have passed that hook of a function of ours? */
+extern bool own_statements_in_own_function(void);
+
 /* ---------- home_only.c: what a further database refuses with 0A000 ---------- */
 
 /* Call it only in a further database. */
@@ -59,9 +62,5 @@ extern void home_only_check_relations(List *permissions);
 /* Before a function is called. If home_only_function() is true, the planner must not inline it, or the check would be missed. */
 extern void home_only_check_call(Oid function);
 extern bool home_only_function(Oid function);
-
-/* From fmgr_hook, which each function with a SET clause passes. The call at the end does not throw. */
-extern void home_only_call_begins(Oid function);
-extern void home_only_call_ends(void);
 
 #endif							/* PGQ_OWN_RELATIONS_H */

@@ -75,6 +75,12 @@ own_statements_call_ends(void)
 	own_depths = bms_del_member(own_depths, call_depth--);
 }
 
+bool
+own_statements_in_own_function(void)
+{
+	return !bms_is_empty(own_depths);
+}
+
 /* Our functions call users' functions, such as the steps of a saga. */
 bool
 own_statements_must_see_call(Oid function)
