@@ -150,30 +150,34 @@ plan_of(const char *sql, int nargs, Oid *types)
 	return plan;
 }
 
-static int
-execute_plan(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls, bool read_only)
+static void
+execute_plan(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls,
+			 bool read_only, int expected)
 {
-	if (nargs == 0)
-		return SPI_execute(sql, read_only, 0);
-	return SPI_execute_plan(plan_of(sql, nargs, types), values, nulls, read_only, 0);
-}
-
-void
-internal_sql_run(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls, int expected)
-{
-	int			result = execute_plan(sql, nargs, types, values, nulls, false);
+	const int	result = nargs == 0 ? SPI_execute(sql, read_only, 0) :
+		SPI_execute_plan(plan_of(sql, nargs, types), values, nulls, read_only, 0);
 
 	if (result != expected)
 		elog(ERROR, "unexpected result %d of \"%s\"", result, sql);
 }
 
+static void
+require_success(int result, const char *sql)
+{
+	if (result < 0)
+		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
+}
+
+void
+internal_sql_run(const char *sql, int nargs, Oid *types, Datum *values, const char *nulls, int expected)
+{
+	execute_plan(sql, nargs, types, values, nulls, false, expected);
+}
+
 void
 internal_sql_read(const char *sql, int nargs, Oid *types, Datum *values)
 {
-	int			result = execute_plan(sql, nargs, types, values, NULL, true);
-
-	if (result != SPI_OK_SELECT)
-		elog(ERROR, "unexpected result %d of \"%s\"", result, sql);
+	execute_plan(sql, nargs, types, values, NULL, true, SPI_OK_SELECT);
 }
 
 void
@@ -187,10 +191,7 @@ internal_sql_read_latest(const char *sql, int nargs, Oid *types, Datum *values)
 void
 internal_sql_execute(const char *sql)
 {
-	int			result = SPI_execute(sql, false, 0);
-
-	if (result < 0)
-		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
+	require_success(SPI_execute(sql, false, 0), sql);
 }
 
 char *
@@ -235,10 +236,7 @@ execute_on_latest(const char *sql, int nargs, Oid *types, Datum *values, bool ke
 void
 internal_sql_execute_latest(const char *sql)
 {
-	int			result = execute_on_latest(sql, 0, NULL, NULL, false);
-
-	if (result < 0)
-		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
+	require_success(execute_on_latest(sql, 0, NULL, NULL, false), sql);
 }
 
 static char **
@@ -261,7 +259,6 @@ fetch_result(const char *sql, const SqlArg *args, bool keeps_plan, bool whole_ro
 	const bool	lacks_snapshot = !ActiveSnapshotSet();
 	SavedRole	saved;
 	int			n;
-	int			result;
 
 	for (n = 0; OidIsValid(args[n].type); n++)
 	{
@@ -274,8 +271,7 @@ fetch_result(const char *sql, const SqlArg *args, bool keeps_plan, bool whole_ro
 	/* SPI demands an active snapshot, and a transaction that is committing has none. */
 	if (lacks_snapshot)
 		PushActiveSnapshot(GetLatestSnapshot());
-	if ((result = execute_on_latest(sql, n, types, values, keeps_plan)) < 0)
-		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
+	require_success(execute_on_latest(sql, n, types, values, keeps_plan), sql);
 	MemoryContextSwitchTo(caller);
 	for (uint64 row = 0; SPI_tuptable != NULL && row < SPI_processed; row++)
 		items = lappend(items, whole_rows ? (void *) texts_of_row(row) : internal_sql_text(row, 1));

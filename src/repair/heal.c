@@ -42,6 +42,7 @@
 #include "storage/bufmgr.h"
 #include "utils/rel.h"
 
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"
@@ -60,7 +61,6 @@
 #include "rows/internal_entry.h"
 
 PG_FUNCTION_INFO_V1(quorum_ask_member);
-PG_FUNCTION_INFO_V1(quorum_version_allows_repairs);
 PG_FUNCTION_INFO_V1(quorum_submit_repair);
 PG_FUNCTION_INFO_V1(quorum_run_locally);
 PG_FUNCTION_INFO_V1(quorum_clear_visibility_map);
@@ -549,13 +549,11 @@ query_and_disconnect(PGconn *conn, const char *query)
 	{
 		rows = member_query(conn, query);
 	}
-	PG_CATCH();
+	PG_FINALLY();
 	{
 		member_disconnect(conn);
-		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	member_disconnect(conn);
 	return rows;
 }
 
@@ -586,11 +584,7 @@ quorum_ask_member(PG_FUNCTION_ARGS)
 }
 
 /* quorum.rebuild() of the catalog of 1.3 calls this function, until the extension is updated. */
-Datum
-quorum_version_allows_repairs(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(true);
-}
+SQL_FUNCTION(quorum_version_allows_repairs, BoolGetDatum(true))
 
 /*
  * _submit_repair(repair, replaced) - submits quorum._note_repair(), and waits until this member has

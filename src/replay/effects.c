@@ -261,13 +261,12 @@ static bool
 has_foreign_partition(Oid relid)
 {
 	Oid		   *place = &local_trees[relid % lengthof(local_trees)];
-	ListCell   *lc;
 
 	if (*place == relid)
 		return false;
-	foreach(lc, internal_sql_has_rows(ForeignTableRelationId) ? find_all_inheritors(relid, NoLock, NULL) : NIL)
+	foreach_oid(child, internal_sql_has_rows(ForeignTableRelationId) ? find_all_inheritors(relid, NoLock, NULL) : NIL)
 	{
-		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_FOREIGN_TABLE)
+		if (get_rel_relkind(child) == RELKIND_FOREIGN_TABLE)
 			return true;
 	}
 	*place = relid;
@@ -411,7 +410,6 @@ replay_reuse_value(Oid seq, int64 *value)
 void
 replay_note_value(Oid seq, int64 value)
 {
-	MemoryContext old;
 	ValueRun   *run;
 
 	/* The new value replaces what currval() has returned before; see replay_note_currval(). */
@@ -434,12 +432,9 @@ replay_note_value(Oid seq, int64 value)
 		run->used = ++run->count;
 		return;
 	}
-	old = MemoryContextSwitchTo(recording_context);
-	run = palloc_object(ValueRun);
+	run = append_new_in(recording_context, &recording.values, ValueRun);
 	*run = (ValueRun) {.seq = seq,.first = (uint64) value,.count = 1,.used = 1};
-	recording.values = lappend(recording.values, run);
 	recording.forbidden = list_length(recording.values) > MAX_RUNS;
-	MemoryContextSwitchTo(old);
 }
 
 void

@@ -28,6 +28,7 @@
 #include "utils/memutils.h"
 
 #include "compat.h"
+#include "lib/backend_util.h"
 #include "pg/client_messages.h"
 #include "replay/replay_internal.h"
 #include "settings.h"
@@ -138,7 +139,6 @@ digest_add(ResultDigest *digest, char type, const char *data, size_t len)
 static void
 note_notice(const HeldMessage *message, const char *data)
 {
-	MemoryContext old;
 	SentNotice *notice;
 
 	if (list_length(recording.notices) >= MAX_NOTICES)
@@ -146,13 +146,10 @@ note_notice(const HeldMessage *message, const char *data)
 		recording.forbidden = true;
 		return;
 	}
-	old = MemoryContextSwitchTo(recording_context);
-	notice = palloc(sizeof(SentNotice));
+	notice = append_new_in(recording_context, &recording.notices, SentNotice);
 	notice->hash = hash_message('N', data, message->len, 0);
 	notice->step = message->of_step ? message->step : -1;
 	notice->repeated = true;
-	recording.notices = lappend(recording.notices, notice);
-	MemoryContextSwitchTo(old);
 }
 
 /* Sends a message, and remembers enough of it to recognize it in a replay. */

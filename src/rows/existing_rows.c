@@ -19,7 +19,6 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
-#include "catalog/pg_inherits.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -35,6 +34,7 @@
 #include "lib/unreadable.h"
 #include "rows/row_encode.h"
 #include "rows/large/staged_rows.h"
+#include "rows/tables.h"
 #include "rows/writeset_build.h"
 
 #define MAX_ENTRY_BYTES		writeset_entry_limit()
@@ -83,10 +83,8 @@ staged_rows_needed(Oid relid)
 static List *
 lock_with_partitions(Relation rel, LOCKMODE mode)
 {
-	Oid			relid = RelationGetRelid(rel);
-
-	LockRelationOid(relid, mode);
-	return rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, mode, NULL) : list_make1_oid(relid);
+	LockRelationOid(RelationGetRelid(rel), mode);
+	return tables_with_partitions(RelationGetRelid(rel), mode);
 }
 
 static char *

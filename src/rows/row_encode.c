@@ -26,6 +26,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "lib/backend_util.h"
 #include "rows/delivery.h"
 #include "rows/former_names.h"
 #include "lib/bytes.h"
@@ -60,8 +61,7 @@ fix_settings(RelPlan *plan, TextSettings *saved)
 	if (plan->named_objects)
 	{
 		saved->nest_level = NewGUCNestLevel();
-		(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
+		set_nested_option("search_path", "pg_catalog, pg_temp");
 	}
 	DateStyle = USE_ISO_DATES;
 	DateOrder = DATEORDER_YMD;

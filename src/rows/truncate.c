@@ -19,6 +19,7 @@
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "commands/trigger.h"
+#include "lib/backend_util.h"
 #include "rows/copied_tables.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -63,7 +64,7 @@ void
 truncate_send_relation(Relation rel, bool restart_identity, CommandId command)
 {
 	RelPlan    *plan = keys_plan(rel);
-	char	   *name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)), RelationGetRelationName(rel));
+	char	   *name = qualified_name_of_rel(rel);
 
 	refuse_if_asynchronous(plan);
 	capture_prepare(plan);

@@ -49,13 +49,11 @@ static NotedScan **
 scan_of_arbiter(Upsert *upsert, Relation index)
 {
 	Arbiter    *arbiter;
-	ListCell   *lc;
 
-	foreach(lc, upsert->arbiters)
+	foreach_ptr(Arbiter, known, upsert->arbiters)
 	{
-		arbiter = lfirst(lc);
-		if (arbiter->index == index)
-			return &arbiter->scan;
+		if (known->index == index)
+			return &known->scan;
 	}
 	arbiter = append_new_in(upsert->node->ps.state->es_query_cxt, &upsert->arbiters, Arbiter);
 	arbiter->index = index;

@@ -85,25 +85,19 @@ reads_table_id(Relation rel)
 UsedTable *
 reads_table(uint32 table_id)
 {
-	MemoryContext old;
 	UsedTable  *table;
 	Oid			relid;
-	ListCell   *lc;
 
-	foreach(lc, used_tables)
+	foreach_ptr(UsedTable, used, used_tables)
 	{
-		table = lfirst(lc);
-		if (table->table_id == table_id)
-			return table;
+		if (used->table_id == table_id)
+			return used;
 	}
 	relid = tables_oid_of(table_id);
-	old = MemoryContextSwitchTo(reads_context());
-	table = palloc0_object(UsedTable);
+	table = append_new_in(reads_context(), &used_tables, UsedTable);
 	table->table_id = table_id;
 	table->relid = relid;
 	table->repeatable = true;
-	used_tables = lappend(used_tables, table);
-	MemoryContextSwitchTo(old);
 	return table;
 }
 
