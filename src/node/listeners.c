@@ -33,11 +33,8 @@ static bool review_is_due = false;
 void
 listeners_shmem_init(void)
 {
-	if (!shared_part(&listeners, "pg_quorum listeners",
-					 mul_size(MaxBackends, sizeof(pg_atomic_uint32))))
-		return;
-	for (int i = 0; i < MaxBackends; i++)
-		pg_atomic_init_u32(&listeners[i], 0);
+	(void) shared_part(&listeners, "pg_quorum listeners",
+					   mul_size(MaxBackends, sizeof(pg_atomic_uint32)));
 }
 
 static void

@@ -91,10 +91,8 @@ static NextFlush next_flush = FLUSH_SENDS;
 void
 replay_shmem_init(void)
 {
-	if (!shared_part(&counters, "pg_quorum replay counters", REPLAY_COUNTERS * sizeof(pg_atomic_uint64)))
-		return;
-	for (int i = 0; i < REPLAY_COUNTERS; i++)
-		pg_atomic_init_u64(&counters[i], 0);
+	(void) shared_part(&counters, "pg_quorum replay counters",
+					   REPLAY_COUNTERS * sizeof(pg_atomic_uint64));
 }
 
 static void
