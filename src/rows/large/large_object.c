@@ -30,6 +30,7 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
@@ -47,7 +48,6 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "lib/tuple_scan.h"
 #include "node/databases/databases.h"
 #include "rows/due_tables.h"
 #include "rows/store/apply.h"
@@ -297,25 +297,31 @@ put_page(HeapTuple tuple, TupleDesc desc)
 static void
 put_rows(Oid relid, Oid object)
 {
-	const bool	pages = relid == LargeObjectRelationId;
-	const Oid	index = pages ? LargeObjectLOidPNIndexId : LargeObjectMetadataOidIndexId;
-	const AttrNumber column = OidIsValid(object) ? 1 : InvalidAttrNumber;
+	Relation	catalog = table_open(relid, AccessShareLock);
+	bool		pages = relid == LargeObjectRelationId;
 	MemoryContext per_row = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum large object", ALLOCSET_DEFAULT_SIZES);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
 
 	/* The OID is the first column of both. SnapshotSelf shows an object that is just being created. */
-	foreach_tuple(row, tuple_scan(table_open(relid, AccessShareLock), AccessShareLock, index,
-								  SnapshotSelf, {column, F_OIDEQ, ObjectIdGetDatum(object)}))
+	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(catalog, pages ? LargeObjectLOidPNIndexId : LargeObjectMetadataOidIndexId, true, SnapshotSelf,
+							  OidIsValid(object) ? 1 : 0, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		MemoryContext old = MemoryContextSwitchTo(per_row);
 
 		CHECK_FOR_INTERRUPTS();
 		if (pages)
-			put_page(row->tuple, RelationGetDescr(row->rel));
+			put_page(tuple, RelationGetDescr(catalog));
 		else
-			put_definition_of(row->tuple, RelationGetDescr(row->rel));
+			put_definition_of(tuple, RelationGetDescr(catalog));
 		MemoryContextSwitchTo(old);
 		MemoryContextReset(per_row);
 	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
 	MemoryContextDelete(per_row);
 }
 
