@@ -315,6 +315,40 @@ node_send_off(RaftXactId xact_id, const NodePart *parts, int nparts, int64 patie
 	return state != SLOT_POSTED;
 }
 
+/* With `interrupted`, an interrupt sets that flag and ends the wait, instead of being processed. */
+static void
+post_and_wait(NodeRequestKind kind, NodePart part, int64 deadline_us, bool *interrupted,
+			  NodeAnswer *answer, int *sqlstate)
+{
+	const NodeSlot *slot = &node_shared->slots[compat_my_procno()];
+	const QuorumWait why = kind == NODE_REQ_APPLIED ? QUORUM_WAIT_MEMBERS_APPLY : QUORUM_WAIT_OTHER;
+	RaftXactId	xact_id = {0};
+
+	/* Use node 0, so that this id can never match an entry in the log. */
+	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
+	memset(answer, 0, sizeof(*answer));
+	*sqlstate = 0;
+	node_post(kind, xact_id, &part, 1, part.len, false);
+	while (!node_answered(slot))
+	{
+		if (interrupted != NULL && (ProcDiePending || QueryCancelPending))
+			*interrupted = true;
+		if ((interrupted != NULL && *interrupted) || !node_sleep_until(deadline_us, why))
+		{
+			answer->verdict = node_post_withdraw() ? NODE_UNAVAILABLE : NODE_UNKNOWN;
+			break;
+		}
+		if (interrupted == NULL)
+			CHECK_FOR_INTERRUPTS();
+	}
+	if (answer->verdict == 0)
+	{
+		*answer = slot->answer;
+		*sqlstate = slot->sqlstate;
+	}
+	node_commit_order_abandon();	/* frees the slot and the payload */
+}
+
 /*
  * Send the worker a request other than a proposal (create, join, ...).
  * Interrupts are processed normally. The caller reports the returned SQLSTATE
@@ -324,29 +358,14 @@ NodeVerdict
 node_request(NodeRequestKind kind, const void *data, Size len, int timeout_ms,
 			 NodeAnswer *answer, int *sqlstate)
 {
-	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
-	NodePart	part = {data, len};
-	volatile RaftXactId xact_id = {0};
-	int64		deadline_us = timeout_ms > 0 ?
-		node_monotonic_us() + (int64) timeout_ms * 1000 : 0;
-
-	/* Use node 0, so that this id can never match an entry in the log. */
-	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
-	memset(answer, 0, sizeof(*answer));
-	*sqlstate = 0;
+	const NodePart part = {data, len};
 
 	PG_TRY();
 	{
-		node_post(kind, xact_id, &part, 1, len, false);
-		while (!node_answered(slot))
-		{
-			if (!node_sleep_until(deadline_us, QUORUM_WAIT_OTHER))
-			{
-				answer->verdict = node_post_withdraw() ? NODE_UNAVAILABLE : NODE_UNKNOWN;
-				break;
-			}
-			CHECK_FOR_INTERRUPTS();
-		}
+		const int64 deadline_us = timeout_ms > 0 ?
+			node_monotonic_us() + (int64) timeout_ms * 1000 : 0;
+
+		post_and_wait(kind, part, deadline_us, NULL, answer, sqlstate);
 	}
 	PG_CATCH();
 	{
@@ -354,13 +373,6 @@ node_request(NodeRequestKind kind, const void *data, Size len, int timeout_ms,
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
-
-	if (answer->verdict == 0)
-	{
-		*answer = slot->answer;
-		*sqlstate = slot->sqlstate;
-	}
-	node_commit_order_abandon();	/* frees the slot and the payload */
 	return answer->verdict;
 }
 
@@ -368,30 +380,13 @@ NodeVerdict
 node_request_held(NodeRequestKind kind, const void *data, Size len, int64 deadline_us,
 				  bool *interrupted, NodeAnswer *answer)
 {
-	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
-	NodePart	part = {data, len};
-	RaftXactId	xact_id = {0};
+	const NodePart part = {data, len};
+	int			sqlstate;
 
 	Assert(len <= NODE_INLINE_SIZE);	/* nothing is allocated */
-	xact_id.counter = pg_atomic_fetch_add_u64(&node_shared->xact_id_counter, 1) + 1;
-	memset(answer, 0, sizeof(*answer));
-	*interrupted = false;
 
-	node_post(kind, xact_id, &part, 1, len, false);
-	while (!node_answered(slot))
-	{
-		if (ProcDiePending || QueryCancelPending)
-			*interrupted = true;
-		if (*interrupted ||
-			!node_sleep_until(deadline_us, kind == NODE_REQ_APPLIED ? QUORUM_WAIT_MEMBERS_APPLY : QUORUM_WAIT_OTHER))
-		{
-			answer->verdict = node_post_withdraw() ? NODE_UNAVAILABLE : NODE_UNKNOWN;
-			break;
-		}
-	}
-	if (answer->verdict == 0)
-		*answer = slot->answer;
-	node_commit_order_abandon();
+	*interrupted = false;
+	post_and_wait(kind, part, deadline_us, interrupted, answer, &sqlstate);
 	return answer->verdict;
 }
 

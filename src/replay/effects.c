@@ -264,7 +264,8 @@ has_foreign_partition(Oid relid)
 
 	if (*place == relid)
 		return false;
-	foreach_oid(child, internal_sql_has_rows(ForeignTableRelationId) ? find_all_inheritors(relid, NoLock, NULL) : NIL)
+	foreach_oid(child, internal_sql_has_rows(ForeignTableRelationId) ?
+				find_all_inheritors(relid, NoLock, NULL) : NIL)
 	{
 		if (get_rel_relkind(child) == RELKIND_FOREIGN_TABLE)
 			return true;

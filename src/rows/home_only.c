@@ -15,7 +15,6 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_class.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "utils/fmgroids.h"
@@ -71,7 +70,8 @@ static const char *const relations_for_all[] = {
 static bool
 is_own_code(void)
 {
-	return frame_active || own_statements_in_own_function() || (InSecurityRestrictedOperation() && InNoForceRLSOperation()) ||
+	return frame_active || own_statements_in_own_function() ||
+		(InSecurityRestrictedOperation() && InNoForceRLSOperation()) ||
 		(creating_extension && CurrentExtensionObject == get_extension_oid("pg_quorum", true));
 }
 

@@ -49,7 +49,7 @@ wait_points=test/lib/tools/wait_point.c
 if [ -z "${PGQ_REV:-}" ]; then
 	parts+=("$wait_points")
 else
-	# Up to 1.1 the frame of the SQL script is a folder beside src. Up to 1.3 wait points are in src.
+	# Up to 1.1 the frame of the SQL script is a folder beside src. Up to 1.3 src has wait points.
 	parts+=($(git -C "$repo" ls-tree --name-only "$PGQ_REV" sqlsrc "$wait_points"))
 fi
 next_format=next_format.so
