@@ -65,6 +65,7 @@
 #include "node/mailbox.h"
 #include "node/node.h"
 
+#include "lib/ilist.h"
 #include "storage/lwlock.h"
 #include "utils/dsa.h"
 
@@ -128,8 +129,7 @@ typedef struct NodeSlot
 	NodeAnswer	answer;
 	int			sqlstate;		/* for requests: 0 on success */
 	uint64		wait_index;		/* index awaited, or 0; under wait_lock */
-	uint32		wait_prev;		/* list links (procnos); under wait_lock */
-	uint32		wait_next;
+	dlist_node	wait_link;		/* in waiters; under wait_lock */
 	char		small[NODE_INLINE_SIZE];
 } NodeSlot;
 
@@ -214,7 +214,7 @@ typedef struct NodeShared
 	LWLock	   *wait_lock;
 	pg_atomic_uint64 wait_least;	/* lowest awaited index; UINT64_MAX if
 									 * none */
-	uint32		wait_head;
+	dlist_head	waiters;
 
 	/*
 	 * Raft worker writes: notify a peer as soon as this much is applied here;

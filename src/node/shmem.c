@@ -86,7 +86,7 @@ node_shmem_init(void)
 	node_shared->status_lock = &locks[0].lock;
 	node_shared->wait_lock = &locks[2].lock;
 	pg_atomic_init_u64(&node_shared->wait_least, PG_UINT64_MAX);
-	node_shared->wait_head = NODE_STACK_END;
+	dlist_init(&node_shared->waiters);
 	version_shmem_init(&node_shared->versions);
 	node_init_index(&node_shared->applied_index);
 	node_init_index(&node_shared->flushed_index);

@@ -29,27 +29,22 @@ static void
 publish_least(void)
 {
 	uint64		least = PG_UINT64_MAX;
+	dlist_iter	at;
 
-	for (uint32 at = node_shared->wait_head; at != NODE_STACK_END;
-		 at = node_shared->slots[at].wait_next)
-		least = Min(least, node_shared->slots[at].wait_index);
+	dlist_foreach(at, &node_shared->waiters)
+		least = Min(least, dlist_container(NodeSlot, wait_link, at.cur)->wait_index);
 	pg_atomic_write_u64(&node_shared->wait_least, least);
 }
 
 static void
 wait_enter(uint64 index)
 {
-	uint32		procno = compat_my_procno();
-	NodeSlot   *slot = &node_shared->slots[procno];
+	NodeSlot   *slot = &node_shared->slots[compat_my_procno()];
 
 	LWLockAcquire(node_shared->wait_lock, LW_EXCLUSIVE);
 	Assert(slot->wait_index == 0);
 	slot->wait_index = index;
-	slot->wait_prev = NODE_STACK_END;
-	slot->wait_next = node_shared->wait_head;
-	if (slot->wait_next != NODE_STACK_END)
-		node_shared->slots[slot->wait_next].wait_prev = procno;
-	node_shared->wait_head = procno;
+	dlist_push_head(&node_shared->waiters, &slot->wait_link);
 	if (index < pg_atomic_read_u64(&node_shared->wait_least))
 		pg_atomic_write_u64(&node_shared->wait_least, index);
 	LWLockRelease(node_shared->wait_lock);
@@ -64,12 +59,7 @@ wait_leave(void)
 	if (slot->wait_index == 0)
 		return;
 	LWLockAcquire(node_shared->wait_lock, LW_EXCLUSIVE);
-	if (slot->wait_prev != NODE_STACK_END)
-		node_shared->slots[slot->wait_prev].wait_next = slot->wait_next;
-	else
-		node_shared->wait_head = slot->wait_next;
-	if (slot->wait_next != NODE_STACK_END)
-		node_shared->slots[slot->wait_next].wait_prev = slot->wait_prev;
+	dlist_delete(&slot->wait_link);
 	slot->wait_index = 0;
 	publish_least();
 	LWLockRelease(node_shared->wait_lock);
@@ -129,13 +119,18 @@ node_wait_applied(uint64 index, int64 deadline_us)
 void
 node_wake_waiters(uint64 applied)
 {
+	dlist_iter	at;
+
 	pg_memory_barrier();
 	if (pg_atomic_read_u64(&node_shared->wait_least) > applied)
 		return;
 	LWLockAcquire(node_shared->wait_lock, LW_SHARED);
-	for (uint32 at = node_shared->wait_head; at != NODE_STACK_END;
-		 at = node_shared->slots[at].wait_next)
-		if (node_shared->slots[at].wait_index <= applied)
-			node_wake_proc(at + 1);
+	dlist_foreach(at, &node_shared->waiters)
+	{
+		const NodeSlot *slot = dlist_container(NodeSlot, wait_link, at.cur);
+
+		if (slot->wait_index <= applied)
+			node_wake_proc((uint32) (slot - node_shared->slots) + 1);
+	}
 	LWLockRelease(node_shared->wait_lock);
 }
