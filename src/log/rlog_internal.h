@@ -205,7 +205,6 @@ extern void steps_push(StepQueue *queue, Step *step);
 extern void steps_move(StepQueue *to, StepQueue *from);	/* to the end */
 extern Step *steps_tail(const StepQueue *queue);
 extern Step *step_new(StepQueue *queue, StepKind kind);
-extern void step_free(Step *step);	/* releases payloads */
 extern void steps_free(StepQueue *queue);
 
 /* ---------- rlog_files.c ---------- */

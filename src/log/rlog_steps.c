@@ -62,7 +62,8 @@ step_new(StepQueue *queue, StepKind kind)
 	return step;
 }
 
-void
+/* Releases the payloads too. */
+static void
 step_free(Step *step)
 {
 	RLOG_ASSERT(step->nrecords <= step->records_size);

@@ -603,7 +603,7 @@ keys_relation_invalidated(Oid relid)
 	generation++;
 }
 
-bool
+static bool
 keys_plan_is_valid(const RelPlan *plan)
 {
 	return plan->generation == generation;

@@ -142,7 +142,6 @@ typedef struct RelPlan
 
 /* Never NULL. The relation must be open with some lock. */
 extern RelPlan *keys_plan(Relation rel);
-extern bool keys_plan_is_valid(const RelPlan *plan);
 
 /*
  * The same by OID; opens the relation only where nothing is cached. The

@@ -277,14 +277,11 @@ static bool
 was_upserted(Relation rel)
 {
 	Oid			relid = RelationGetRelid(rel);
-	ListCell   *lc;
 
-	foreach(lc, lcons_oid(relid, rel->rd_rel->relispartition ? get_partition_ancestors(relid) : NIL))
-	{
-		if (list_member_oid(upserted, lfirst_oid(lc)))
+	foreach_oid(parent, rel->rd_rel->relispartition ? get_partition_ancestors(relid) : NIL)
+		if (list_member_oid(upserted, parent))
 			return true;
-	}
-	return false;
+	return list_member_oid(upserted, relid);
 }
 
 /* Captures the rows that PostgreSQL has counted and the tally has not, or raises an error. */
