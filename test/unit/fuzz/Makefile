@@ -22,6 +22,7 @@ raft_decode = -I$(test)/unit/raft $(test)/unit/raft/fuzz_decode.c $(test)/unit/r
 storage_recovery = -I$(test)/unit/log -I$(test)/sim $(test)/unit/log/fuzz_recovery.c \
 	$(test)/unit/log/disk_env.c $(test)/sim/sim_disk.c $(test)/sim/sim_rand.c $(wildcard $(src)/log/*.c) $(src)/lib/crc32c.c
 transport_libs = $(wildcard $(src)/transport/*.c) $(src)/lib/crc32c.c $(src)/lib/host_port.c \
+	$(src)/lib/lookup_thread.c \
 	-luv -lssl -lcrypto -lpthread
 transport_frame = -I$(test)/unit/transport $(test)/unit/transport/fuzz_frame.c $(transport_libs)
 transport_handshake = -I$(test)/unit/transport $(test)/unit/transport/fuzz_handshake.c $(transport_libs)
