@@ -86,6 +86,9 @@ writer_take_over(const Appointment *appointment)
 	static uint64 begun = 0;	/* for this appointment */
 	static uint64 first_xid = 0;
 
+	/* Only the appointed member takes over, once it has all of its predecessor's commits. */
+	Assert(appointment->node == node_id());
+	Assert(node_applied_index() >= appointment->since);
 	if (appointment->taken_over == appointment->since)
 		return true;
 	if (begun != appointment->since)

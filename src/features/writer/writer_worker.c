@@ -168,6 +168,10 @@ admit_when_alone(Candidacy *c, const Appointment *appointment)
 		return;
 	if (appointment->former != 0 && writer_news().retired != appointment->former && node_monotonic_us() < c->applied_us + LEASE_WAIT_US)
 		return;
+
+	/* No client writes before the log has the take-over, under an appointment that we asked for. */
+	Assert(appointment->taken_over == appointment->since);
+	Assert(appointment->nonce == c->nonce);
 	WAIT_POINT("writer-admits");
 	if (writer_renew_lease() <= node_monotonic_us())
 		return;
