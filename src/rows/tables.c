@@ -192,13 +192,6 @@ is_registered(uint32 table_id, Relation rel)
 	return OidIsValid(known) && (known == RelationGetRelid(rel) || known == tables_root_of(rel));
 }
 
-bool
-tables_has_triggers(Relation rel)
-{
-	return tables_find_trigger(rel, CAPTURE_TRIGGER) != NULL ||
-		tables_find_trigger(rel, CAPTURE_TRUNCATE_TRIGGER) != NULL;
-}
-
 uint32
 tables_id_of(Relation rel)
 {

@@ -53,9 +53,6 @@ extern List *tables_with_partitions(Oid relid, LOCKMODE mode);
 /* NULL if the relation has no trigger of that name. */
 extern const struct Trigger *tables_find_trigger(Relation rel, const char *name);
 
-/* Does it carry any of our triggers? */
-extern bool tables_has_triggers(Relation rel);
-
 /*
  * Like tables_id_of(), but needs no lock on the relation. Returns 0 for the
  * extension's own tables, which follow different rules.

@@ -59,11 +59,10 @@
 #include "catalog/pg_opclass.h"
 #include "catalog/pg_operator.h"
 #include "catalog/pg_opfamily.h"
-#include "catalog/pg_policy.h"
 #include "catalog/pg_proc.h"
-#include "catalog/pg_rewrite.h"
 #include "catalog/pg_shdepend.h"
 #include "catalog/pg_transform.h"
+#include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
@@ -91,6 +90,8 @@
 #include "ddl/ddl_internal.h"
 #include "ddl/keys/ddl_twins.h"
 #include "ddl/keys/implied_keys.h"
+#include "ddl/statement_summary.h"
+#include "ddl/statements/statements.h"
 #include "pg/held_locks.h"
 #include "rows/writeset_build.h"
 
@@ -522,6 +523,20 @@ alters_only_login(const Node *stmt)
 	return true;
 }
 
+/*
+ * ENABLE or DISABLE TRIGGER has the key of its replicated table. That covers our triggers and those
+ * of foreign keys, since whatever creates or drops them has it too.
+ */
+static bool
+is_switched_with_table(const DdlPlan *plan, Oid id)
+{
+	const FormData_pg_trigger *trigger = ddl_catalog_row(TriggerRelationId, TriggerOidIndexId, id);
+
+	return plan->lockmode == ShareRowExclusiveLock && ddl_summarize(plan->stmt).altered != NULL &&
+		trigger != NULL && list_member_oid(plan->relids, trigger->tgrelid) &&
+		(trigger->tgisinternal || ddl_has_own_name(NameStr(trigger->tgname)));
+}
+
 /* From the object access hook, while the statement runs. */
 void
 ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
@@ -537,6 +552,9 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 	plan->has_keys = true;
 	if (plan->change_index == 0)
 		plan->change_index = plan->relids == NIL && plan->named == NIL ? plan->start_index : node_snapshot_index();
+	if (class_id == TriggerRelationId && access == OAT_POST_ALTER &&
+		is_switched_with_table(plan, object_id))
+		return;
 	if (class_id == AuthIdRelationId && alters_only_login(plan->stmt))
 	{
 		ddlkeys_add_property(plan, class_id,

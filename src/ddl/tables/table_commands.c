@@ -27,10 +27,10 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
+#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/partition.h"
-#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
@@ -39,7 +39,6 @@
 #include "commands/tablecmds.h"
 #include "commands/trigger.h"
 #include "common/pg_prng.h"
-#include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
@@ -47,6 +46,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/relcache.h"
 #include "utils/partcache.h"
@@ -138,26 +138,7 @@ table_command_clear(uint32 table_id)
 
 /* ---------- triggers ---------- */
 
-static void
-execute_own(Oid relid, Oid role, const char *sql)
-{
-	SavedRole	door;
-	SavedRole	saved;
-
-	user_code_begin_for(&door, user_code_owner_of(relid));
-	internal_sql_begin_as(&saved, role);
-
-	/*
-	 * Keep the application's event triggers from firing; internal_sql_end()
-	 * restores the setting.
-	 */
-	if (SessionReplicationRole != SESSION_REPLICATION_ROLE_REPLICA)
-		(void) set_config_option("session_replication_role", "replica", PGC_SUSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
-	DDL_UNEXAMINED(internal_sql_run(sql, 0, NULL, NULL, NULL, SPI_OK_UTILITY));
-	internal_sql_end(&saved);
-	user_code_end(&door);
-}
+static const char *const our_triggers[] = {CAPTURE_TRIGGER, CAPTURE_TRUNCATE_TRIGGER};
 
 /* Not by a statement: keeping event triggers from firing would discard all cached plans of the session. */
 static void
@@ -224,41 +205,52 @@ table_command_make_triggers(uint32 table_id, Relation rel, bool asynchronous)
 		relation_close(lfirst(lc), NoLock);
 }
 
-/* DROP TRIGGER insists that nothing in this session has the relation open. Returns it opened again. */
-static Relation
-drop_triggers(Relation rel)
+/* Those that the table has. A restored dump brings some along that mean nothing here (tables.h). */
+static void
+drop_triggers(Oid relid)
 {
-	static const char *const ours[] = {CAPTURE_TRIGGER, CAPTURE_TRUNCATE_TRIGGER};
-	char	   *name = qualified_rel_name(RelationGetRelid(rel));
-	Oid			relid = RelationGetRelid(rel);
+	ObjectAddresses *found = new_object_addresses();
 
-	relation_close(rel, NoLock);
-	for (int i = 0; i < lengthof(ours); i++)
-		if (OidIsValid(get_trigger_oid(relid, ours[i], true)))
-			execute_own(relid, BOOTSTRAP_SUPERUSERID, psprintf("DROP TRIGGER \"%s\" ON %s", ours[i], name));
-	CommandCounterIncrement();
-	return relation_open(relid, NoLock);
+	for (int i = 0; i < lengthof(our_triggers); i++)
+	{
+		ObjectAddress trigger = {TriggerRelationId, get_trigger_oid(relid, our_triggers[i], true)};
+
+		if (OidIsValid(trigger.objectId))
+			add_exact_object_address(&trigger, found);
+	}
+	DDL_UNEXAMINED(performMultipleDeletions(found, DROP_RESTRICT, PERFORM_DELETION_INTERNAL));
 }
 
-/* A restored dump brings triggers along that mean nothing here (tables.h). */
-static Relation
-drop_leftover_triggers(Relation rel)
-{
-	return tables_has_triggers(rel) ? drop_triggers(rel) : rel;
-}
-
-/* After a statement that has enabled or disabled all of the table's. As its issuer, since partition keys are read. */
+/*
+ * After a statement that has enabled or disabled all of the table's, and has locked the partitions
+ * that it has reached. A statement of ours would cost as much again, and discard cached plans.
+ */
 void
 table_command_enable_triggers(Oid relid)
 {
+	Relation	catalog;
+
 	if (!OidIsValid(relid) || tables_id_of_oid(relid) == 0)
 		return;
-	execute_own(relid, GetUserId(),
-				psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER \"%s\"%s",
-						 qualified_rel_name(relid),
-						 CAPTURE_TRIGGER,
-						 !OidIsValid(get_trigger_oid(relid, CAPTURE_TRUNCATE_TRIGGER, true)) ? "" :
-						 psprintf(", ENABLE ALWAYS TRIGGER \"%s\"", CAPTURE_TRUNCATE_TRIGGER)));
+	CommandCounterIncrement();
+	catalog = table_open(TriggerRelationId, RowExclusiveLock);
+	foreach_oid(part, tables_with_partitions(relid, NoLock))
+	{
+		for (int i = 0; i < lengthof(our_triggers); i++)
+		{
+			const Oid	trigger = get_trigger_oid(part, our_triggers[i], true);
+			HeapTuple	row = get_catalog_object_by_oid(catalog, Anum_pg_trigger_oid, trigger);
+
+			if (row == NULL || ((Form_pg_trigger) GETSTRUCT(row))->tgenabled == TRIGGER_FIRES_ALWAYS)
+				continue;
+			LockRelationOid(part, ShareRowExclusiveLock);	/* as EnableDisableTrigger() has it */
+			((Form_pg_trigger) GETSTRUCT(row))->tgenabled = TRIGGER_FIRES_ALWAYS;
+			CatalogTupleUpdate(catalog, &row->t_self, row);
+			CacheInvalidateRelcacheByRelid(part);
+		}
+	}
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
 }
 
 /* ---------- checks ---------- */
@@ -584,7 +576,7 @@ add_checked_table(Oid relid, AddedRows where, bool is_guarded)
 	}
 	LockRelationOid(relid, ShareRowExclusiveLock);
 
-	rel = drop_leftover_triggers(rel);
+	drop_triggers(relid);
 	table_id = register_new_table(rel);
 	table_command_make_triggers(table_id, rel, false);
 	FEATURES_CALL(table_event, TABLE_ADDED, relid);
@@ -780,7 +772,7 @@ quorum_do_add_table(PG_FUNCTION_ARGS)
 	check_same_definition(rel, definition);
 	if (staged || !PG_GETARG_BOOL(4))
 		check_empty(rel);
-	rel = drop_leftover_triggers(rel);
+	drop_triggers(relid);
 	register_table(table_id, rel);
 	table_command_make_triggers(table_id, rel, false);	/* a feed goes by them */
 	if (staged && !schema_log_is_replaying())
@@ -798,7 +790,7 @@ table_command_remove_here(uint32 table_id)
 	if (rel)
 	{
 		schema_log_note_release(relid);
-		rel = drop_triggers(rel);
+		drop_triggers(relid);
 		relation_close(rel, NoLock);
 	}
 	table_command_clear(table_id);
