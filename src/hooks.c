@@ -88,7 +88,6 @@
 #include "pg/snapshot_swap.h"
 #include "node/node.h"
 #include "node/plan_basis.h"
-#include "node/trial_relay.h"
 #include "rows/locks/row_window.h"
 #include "rows/schema_log.h"
 #include "rows/session.h"
@@ -161,7 +160,6 @@ shared_parts(void)
 	cover_shmem_init();
 	recertify_shmem_init();
 	apply_shmem_init();
-	trial_relay_shmem_init();
 	handover_shmem_init();
 	ddl_lock_shmem_init();
 	schema_log_shmem_init();

@@ -21,8 +21,8 @@
  * A schema change takes the same way for another reason: after the decision no
  * member may fail. This application is its "trial". An error in a statement makes
  * the origin abort. So does an error in a row whose values name objects that the
- * member lacks. To save a connection, the trial worker (trial_worker.c) stands in
- * for the session where the work is short.
+ * member lacks. To save connections, one session can make many trials
+ * (trial_session.c).
  *
  * An undecided transaction has no priority. The session waits for locks for a
  * short time, and is aborted like any other if it blocks the apply worker.
@@ -32,7 +32,8 @@
  * who hold them for too long are canceled (node/apply_conflict.c).
  *
  * The rows of a large transaction arrive earlier, in pieces, while it is still
- * running (rows/large/stream.c). The argument above holds for each piece. The
+ * running (rows/large/stream.c), and so do the statements of the one writer
+ * (ddl/remote/trial_stream.c). The argument above holds for each piece. The
  * origin may then take arbitrarily long, and may itself be waiting for a
  * session of this member, which no deadlock detector would see. So until the
  * last piece, we give up as soon as anyone waits for one of our locks.
@@ -75,7 +76,6 @@
 #include "node/databases/databases.h"
 #include "node/node.h"
 #include "lib/wait_point.h"
-#include "node/trial_relay.h"
 #include "node/writer/writer.h"
 
 PG_FUNCTION_INFO_V1(quorum_apply_ahead);
@@ -90,16 +90,15 @@ PG_FUNCTION_INFO_V1(quorum_apply_ahead_stream);
 											 * entry or for its commit */
 #define DEADLOCKS_US	INT64CONST(5000000) /* for which a trial tries again */
 
-/* In the trial worker, which others may be waiting for. */
-#define TRIAL_LOCK_MS	500		/* for a lock */
-#define TRIAL_KEEP_US	INT64CONST(1000000) /* for the entry */
-#define TRIAL_TURN_US	INT64CONST(50000)	/* the same, once another trial waits */
+#define NEXT_TRIAL_US	INT64CONST(100000)	/* see keeps_next_trial_waiting() */
 
-/* ---------- the ahead session, or the trial worker ---------- */
+/* ---------- the ahead session ---------- */
 
 static bool applied;			/* else it only holds the tables of DDL locks */
 static bool holds_ddl_locks;
 static int64 begun_us;
+static int64 next_check_us;		/* for sessions that wait for our locks */
+static int64 next_trial_us;		/* when we found that one waiting, or 0 */
 static bool origin_was_writer;
 static StringInfoData write_set;
 
@@ -133,8 +132,6 @@ ahead_limit_lock_waits(const AheadRequest *request, bool with_ddl_locks)
 {
 	int64		ms = with_ddl_locks ? (int64) DeadlockTimeout * 2 : DeadlockTimeout / 2;
 
-	if (MyProcPort == NULL)
-		ms = Min(ms, TRIAL_LOCK_MS);
 	ahead_set_lock_timeout(request->lock_wait_ms > 0 ? request->lock_wait_ms : ms);
 }
 
@@ -173,7 +170,7 @@ ahead_wait_applied(uint64 index, bool patience)
 }
 
 /* The origin goes on without a member that answers 57P03, and asks any other again if it must. */
-void
+static void
 ahead_catch_up(uint64 applied_index, bool patience)
 {
 	for (;;)
@@ -223,12 +220,13 @@ static void
 ahead_begin(const AheadRequest *request)
 {
 	begun_us = node_monotonic_us();
+	next_check_us = begun_us + WAITERS_POLL_MS * 1000;
+	next_trial_us = 0;
 	applied = holds_ddl_locks = false;
 	origin_was_writer = request->xact_id.node == writer_node();
 	if (IsTransactionBlock() || replication_is_applying())
 		ahead_give_up("it needs a session of its own");
-	if (MyProcPort != NULL)
-		SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
+	SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
 	replication_begin_ahead();
 	conflict_note_trial();
 	(void) GetTopTransactionId();	/* apply conflicts spare transactions
@@ -336,6 +334,20 @@ ahead_apply(const AheadRequest *request)
 	return edata;
 }
 
+/*
+ * Has the origin's next trial waited for us for too long? Our entry is decided then, but the apply
+ * worker is not there yet. We keep the origin waiting for as long as our work would take again.
+ */
+static bool
+keeps_next_trial_waiting(int64 answered_us)
+{
+	if (next_trial_us == 0 && copy_in_has_data())
+		next_trial_us = node_monotonic_us();
+	return next_trial_us != 0 && pq_check_connection() &&
+		(conflict_apply_is_held_up() ||
+		 node_monotonic_us() > next_trial_us + NEXT_TRIAL_US + answered_us - begun_us);
+}
+
 /* A session learns of the transaction's end by its connection. It then waits for a read index. */
 static void
 session_pause(const AheadRequest *request, int64 answered_us)
@@ -347,26 +359,14 @@ session_pause(const AheadRequest *request, int64 answered_us)
 	/* the origin may wait as long again for slower members */
 	if (node_monotonic_us() > 2 * answered_us - begun_us + patience_ms * 1000)
 		ahead_give_up("its entry has not arrived in time");
+	if (is_trial_session && keeps_next_trial_waiting(answered_us))
+		ahead_give_up("this member is still applying earlier entries");
 	if (last_chance != 0 && node_applied_index() >= last_chance)
 		ahead_give_up("it has ended without an entry");
 	if (last_chance != 0 || pq_check_connection())
 		node_pause(POLL_MS);
 	else if (node_read_index(node_monotonic_us() + READ_INDEX_US, &index))
 		last_chance = index;
-}
-
-/*
- * The trial worker learns nothing of an abort, and its locks keep readers out, so it waits briefly.
- * DDL locks are kept to their end, or waiting writers would make certification refuse the change.
- */
-static void
-worker_pause(const AheadRequest *request, int64 answered_us)
-{
-	const int64 patience_us = trial_relay_is_asked() ? TRIAL_TURN_US : TRIAL_KEEP_US;
-
-	if (holds_ddl_locks ? !ddl_lock_has_owner(request->xact_id) : node_monotonic_us() > answered_us + patience_us)
-		ahead_give_up("its entry has not arrived in time");
-	node_pause(POLL_MS);
 }
 
 void
@@ -383,10 +383,7 @@ ahead_await_entry(const AheadRequest *request)
 			ahead_give_up("an earlier entry needs its locks");
 		if (origin_was_writer && request->xact_id.node != writer_node())
 			ahead_give_up("its member is no longer the writer");
-		if (MyProcPort != NULL)
-			session_pause(request, answered_us);
-		else
-			worker_pause(request, answered_us);
+		session_pause(request, answered_us);
 	}
 	while (state == HANDOVER_CANCELED && holds_ddl_locks && ddl_lock_pass_on(request->xact_id))
 		node_pause(1);
@@ -394,11 +391,9 @@ ahead_await_entry(const AheadRequest *request)
 		ahead_give_up("a table was locked, or is being repaired");
 	if (state == HANDOVER_PREPARE)
 		prepared_take_over(request->xact_id, index);
-	else if (MyProcPort == NULL)
-		apply_undecided_commit(index, commit_time); /* a session does that in ahead_pre_commit() */
 }
 
-/* ---------- the ahead session ---------- */
+/* ---------- its statements ---------- */
 
 /* The transaction id is in the first three arguments. */
 static AheadRequest
@@ -414,15 +409,20 @@ session_request(FunctionCallInfo fcinfo)
 	return request;
 }
 
-/* Answers as member_start_all() expects it, and waits. */
-static void
-session_answer(const AheadRequest *request, const ErrorData *failure)
+void
+ahead_answer(const ErrorData *failure)
 {
 	client_connection_check_interval = 0;
 	ereport(INFO,
 			(errcode(ERRCODE_SQL_STATEMENT_NOT_YET_COMPLETE),
 			 errmsg_internal("waiting for the entry"),
 			 failure != NULL ? errdetail_internal("%s %s", unpack_sql_state(failure->sqlerrcode), failure->message) : 0));
+}
+
+static void
+session_answer(const AheadRequest *request, const ErrorData *failure)
+{
+	ahead_answer(failure);
 	ahead_await_entry(request);
 
 	/* the origin does not wait for the answer: a broken pipe is expected */
@@ -431,7 +431,7 @@ session_answer(const AheadRequest *request, const ErrorData *failure)
 
 /*
  * _apply_ahead(node, incarnation, counter, applied_index, try_rows, lock_wait_ms, insists);
- * the last statement of its session
+ * the last statement of its session.
  */
 Datum
 quorum_apply_ahead(PG_FUNCTION_ARGS)
@@ -455,7 +455,6 @@ quorum_apply_ahead(PG_FUNCTION_ARGS)
 static void
 ahead_read_message(StringInfo message)
 {
-	static int64 next_check_us = 0;
 	CopyInResult result;
 
 	do
@@ -479,50 +478,64 @@ ahead_read_message(StringInfo message)
 		proc_exit(0);
 }
 
+bool
+ahead_read_piece(AheadRequest *request, StringInfo piece)
+{
+	StringInfoData message;
+	uint64		len;
+	bool		last;
+
+	initStringInfo(&message);
+	ahead_read_message(&message);
+	if (message.len != STREAM_PREFIX_SIZE)
+		ahead_give_up("it comes in an unknown format");
+	request->applied_index = get_u64((uint8 *) message.data);
+	len = get_u64((uint8 *) message.data + 8);
+	last = message.data[16] != 0;
+	resetStringInfo(piece);
+	while (piece->len < len)
+	{
+		ahead_read_message(&message);
+		appendBinaryStringInfo(piece, message.data, message.len);
+	}
+	request->write_set.data = piece->data;
+	request->write_set.len = piece->len;
+	return last;
+}
+
+void
+ahead_apply_pieces(AheadRequest *request)
+{
+	MemoryContext piece_context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum piece", ALLOCSET_DEFAULT_SIZES);
+	StringInfo	piece = makeStringInfo();
+	MemoryContext old;
+	bool		last = false;
+
+	ahead_begin(request);
+	old = MemoryContextSwitchTo(piece_context);
+	while (!last)
+	{
+		last = ahead_read_piece(request, piece);
+		ahead_check_database(&request->write_set);
+		if (last)
+			ahead_register(request);
+		else
+			ahead_catch_up(request->applied_index, false);
+		apply_undecided(request->xact_id, piece->data, piece->len, !last);
+		MemoryContextReset(piece_context);
+	}
+	MemoryContextSwitchTo(old);
+	applied = true;
+}
+
 /* _apply_ahead_stream(node, incarnation, counter); the only statement of its session */
 Datum
 quorum_apply_ahead_stream(PG_FUNCTION_ARGS)
 {
 	AheadRequest request = session_request(fcinfo);
-	MemoryContext piece_context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum piece", ALLOCSET_DEFAULT_SIZES);
-	MemoryContext old;
-	StringInfoData message;
-	StringInfoData piece;
-	bool		last = false;
 
-	ahead_begin(&request);
 	copy_in_begin();
-	initStringInfo(&message);
-	initStringInfo(&piece);
-	old = MemoryContextSwitchTo(piece_context);
-	while (!last)
-	{
-		uint64		len;
-
-		ahead_read_message(&message);
-		if (message.len != STREAM_PREFIX_SIZE)
-			ahead_give_up("it comes in an unknown format");
-		request.applied_index = get_u64((uint8 *) message.data);
-		len = get_u64((uint8 *) message.data + 8);
-		last = message.data[16] != 0;
-		resetStringInfo(&piece);
-		while (piece.len < len)
-		{
-			ahead_read_message(&message);
-			appendBinaryStringInfo(&piece, message.data, message.len);
-		}
-		request.write_set.data = piece.data;
-		request.write_set.len = piece.len;
-		ahead_check_database(&request.write_set);
-		if (last)
-			ahead_register(&request);
-		else
-			ahead_catch_up(request.applied_index, false);
-		apply_undecided(request.xact_id, piece.data, piece.len, !last);
-		MemoryContextReset(piece_context);
-	}
-	MemoryContextSwitchTo(old);
-	applied = true;
+	ahead_apply_pieces(&request);
 	session_answer(&request, NULL);
 	PG_RETURN_VOID();
 }
@@ -538,18 +551,6 @@ ahead_pre_commit(void)
 	if (handover_state(&index, &commit_time) != HANDOVER_COMMIT)
 		elog(ERROR, "ahead session commits without its entry");
 	apply_undecided_commit(index, commit_time);
-}
-
-/* With several databases, an apply worker may need the slot, and no entry is applied until it has one. */
-bool
-ahead_worker_rest(long timeout_ms)
-{
-	pgstat_report_stat(false);
-	pgstat_report_activity(STATE_IDLE, NULL);
-	if (databases_are_all())
-		spare_worker_offer(0);
-	jobworker_wait(timeout_ms);
-	return spare_worker_resume();
 }
 
 /* ---------- the parallel apply worker (apply_parallel.c) ---------- */
@@ -603,7 +604,14 @@ parallel_apply_entries(void)
 			deadline_us = node_monotonic_us() + WORKER_WAIT_US;
 			continue;
 		}
-		if (!ahead_worker_rest(WORKER_WAIT_US / 1000))
+		pgstat_report_stat(false);
+		pgstat_report_activity(STATE_IDLE, NULL);
+
+		/* With several databases, no entry is applied until its apply worker has a slot. */
+		if (databases_are_all())
+			spare_worker_offer(0);
+		jobworker_wait(WORKER_WAIT_US / 1000);
+		if (!spare_worker_resume())
 			return;
 	}
 }

@@ -954,7 +954,7 @@ replication_apply_main(Datum arg)
 	main_loop();
 }
 
-/* ---------- in an ahead session, a parallel worker or the trial worker ---------- */
+/* ---------- in an ahead session or a parallel worker ---------- */
 
 /* Statistics of a transaction, which may come in several pieces. */
 static Batch undecided;

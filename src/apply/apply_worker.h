@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "access/xlogdefs.h"
+#include "lib/stringinfo.h"
 
 #include "entry/entry.h"
 #include "lib/database_number.h"
@@ -35,20 +36,23 @@ typedef struct AheadRequest
 } AheadRequest;
 
 /*
- * In a new transaction of an ahead session or the trial worker: applies the write set, and returns
+ * In a new transaction of an ahead session: applies the write set, and returns
  * NULL. Most failures are thrown. One is returned instead if the process has taken over DDL locks,
  * and has to keep them until ahead_await_entry() ends.
  */
 extern ErrorData *ahead_apply(const AheadRequest *request);
 
-/* After the answer to the origin. Returns when the transaction is to be committed or prepared. */
+/* The same for a write set that comes in pieces, as COPY data. All failures are thrown. */
+extern void ahead_apply_pieces(AheadRequest *request);
+
+/* Reads the next of those, and makes it the request's write set. True: it is the last one. */
+extern bool ahead_read_piece(AheadRequest *request, StringInfo piece);
+
+/* Answers the origin as member_start_all() expects it. NULL: the member confirms. */
+extern void ahead_answer(const ErrorData *failure);
+
+/* After the answer. Returns when the transaction is to be committed or prepared. */
 extern void ahead_await_entry(const AheadRequest *request);
-
-/* The trial worker or a parallel worker waits for work. False: it is to exit, since its slot is needed. */
-extern bool ahead_worker_rest(long timeout_ms);
-
-/* ERROR unless this member applies that entry soon; with patience, for as long as it applies. */
-extern void ahead_catch_up(uint64 applied_index, bool patience);
 
 /* In an ahead session: makes this the commit of its entry. */
 extern void ahead_pre_commit(void);
@@ -108,9 +112,9 @@ extern void further_worker_rest(long timeout_ms, int64 last_used_us);
 /* As temp_conflict_resolve(), for the temporary objects that a dropped role has in other databases. */
 extern bool role_temp_objects_resolve(const ErrorData *cause);
 
-/* ---------- trial_worker.c ---------- */
+/* ---------- trial_session.c ---------- */
 
-extern PGDLLEXPORT void trial_worker_main(Datum arg);
+extern bool is_trial_session;
 
 /* ---------- apply_worker.c ---------- */
 

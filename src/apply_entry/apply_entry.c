@@ -266,7 +266,8 @@ apply_data(const RlogRecord *entry, Batch *batch)
 		report_unreadable_entry(entry->index, rd.error, rd.newer);
 	if (in_truncate)
 		decoding_end_truncate();
-	if (has_statements && !is_witness)
+	if ((has_statements || ((rd.flags & WS_FLAG_PIECE) != 0 && schema_log_has_notes())) &&
+		!is_witness)
 		schema_log_note(whole, xact_id.node);
 	if (has_users_rows)
 		cover_note_rows_of(xact_id.node);

@@ -63,6 +63,11 @@ CREATE PROCEDURE quorum._apply_ahead_stream(node bigint, incarnation bigint, cou
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead_stream' LANGUAGE C;
 REVOKE ALL ON PROCEDURE quorum._apply_ahead_stream(bigint, bigint, bigint) FROM PUBLIC;
 
+-- The same for one trial after another (src/apply/trial_session.c).
+CREATE PROCEDURE quorum._make_trials()
+AS 'MODULE_PATHNAME', 'quorum_make_trials' LANGUAGE C;
+REVOKE ALL ON PROCEDURE quorum._make_trials() FROM PUBLIC;
+
 CREATE FUNCTION quorum._apply_ahead_receive(piece bytea) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead_receive' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._apply_ahead_receive(bytea) FROM PUBLIC;

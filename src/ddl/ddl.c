@@ -304,7 +304,8 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 	else if (plan->route == DDL_CONCURRENTLY)
 	{
 		if (IsA(plan->stmt, IndexStmt))
-			ddltrial_before_job(ddl_text(plan));
+			ddltrial_before_job(ddl_relid(castNode(IndexStmt, plan->stmt)->relation),
+								ddl_text(plan));
 		plan->job = indexjob_before(plan->stmt);
 	}
 }

@@ -182,6 +182,7 @@ extern char *ddl_text_as_written(const DdlPlan *plan);
 extern int	ddl_text_range(const DdlPlan *plan, int *len);
 extern char *ddl_text_with_current_values(const DdlPlan *plan);
 extern char *ddl_text_with_bound(const DdlPlan *plan, char *written, Oid partition, const PartitionBoundSpec *bound);
+extern char *ddl_text_with_index_name(const DdlPlan *plan, const char *name);
 extern char *ddl_text_of_table(Oid relid);
 
 /* While it is being sent: one more setting for its record, unless the value is NULL or empty. */

@@ -68,6 +68,7 @@ typedef struct DdlPlan
 	const char *ending_event;	/* until statement_triggers_returned() */
 	bool		commits_next;	/* it is done, and was its whole transaction */
 	bool		sent;			/* its record is written */
+	char	   *forecast;		/* the text that other members run meanwhile (trial_stream.c) */
 	bool		sent_as_own;	/* without the issuer's role and search path */
 	List	   *settings;		/* for ddl_put_statement() */
 	XLogRecPtr	wal_end;		/* of this process, before it ran */

@@ -53,6 +53,37 @@ ddl_text_as_written(const DdlPlan *plan)
 	return pnstrdup(plan->query + start, len);
 }
 
+/* The offset of the first such keyword in the text. *next gets that of the token behind it. */
+static int
+find_keyword(const char *text, const char *keyword, int *next)
+{
+	core_yy_extra_type extra;
+	core_yyscan_t scanner = scanner_init(text, &extra, &ScanKeywords, ScanKeywordTokens);
+	const int	wanted = ScanKeywordTokens[ScanKeywordLookup(keyword, &ScanKeywords)];
+	core_YYSTYPE value;
+	YYLTYPE		at = 0;
+	int			token;
+
+	do
+		token = core_yylex(&value, &at, scanner);
+	while (token != 0 && token != wanted);
+	if (token == 0 || core_yylex(&value, next, scanner) == 0)
+		elog(ERROR, "could not find \"%s\" in the statement", keyword);
+	scanner_finish(scanner);
+	return at;
+}
+
+/* Of a CREATE INDEX that has none. */
+char *
+ddl_text_with_index_name(const DdlPlan *plan, const char *name)
+{
+	const char *written = ddl_text_as_written(plan);
+	int			table_at;
+	const int	on = find_keyword(written, "on", &table_at);
+
+	return psprintf("%s %s %s", pnstrdup(written, on), quote_identifier(name), written + on);
+}
+
 /* ---------- as the catalogs have it ---------- */
 
 /* A session's settings may round a constant, or print the abbreviation of a time zone that reads as another. */
@@ -129,25 +160,13 @@ ddl_set_clauses(Node *stmt)
 static char *
 with_current_value(char *text, int offset, const VariableSetStmt *set)
 {
-	core_yy_extra_type extra;
-	core_yyscan_t scanner;
-	core_YYSTYPE value;
-	YYLTYPE		at = 0;
-	int			from = ScanKeywordTokens[ScanKeywordLookup("from", &ScanKeywords)];
-	int			token;
+	int			at;
 	char	   *head;
 
 	if (set->kind != VAR_SET_CURRENT || (GetConfigOptionFlags(set->name, true) & GUC_LIST_QUOTE) != 0)
 		return text;
 
-	scanner = scanner_init(text +offset, &extra, &ScanKeywords, ScanKeywordTokens);
-	do
-		token = core_yylex(&value, &at, scanner);
-	while (token != 0 && token != from);
-	head = pnstrdup(text, offset + at);
-	if (core_yylex(&value, &at, scanner) == 0)
-		elog(ERROR, "could not find FROM CURRENT in the statement");
-	scanner_finish(scanner);
+	head = pnstrdup(text, offset + find_keyword(text +offset, "from", &at));
 	return psprintf("%sTO %s%s", head, quote_literal_cstr(GetConfigOptionByName(set->name, NULL, false)),
 					text +offset + at + strlen("current"));
 }

@@ -151,6 +151,8 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 	if (plan->route == DDL_REPLICATED)
 		u->pstmt = ddl_as_read_now(plan, u->pstmt);
 	invalid_indexes = indexes_it_may_revive(plan);
+	if (plan->route == DDL_REPLICATED)
+		trial_stream_before_statement(plan);
 
 	/*
 	 * The object access hook reports to ddl_running. Clear that for a statement that is not
@@ -181,6 +183,8 @@ run_schema_statement(DdlPlan *plan, Utility *u)
 	revived_indexes_send(invalid_indexes);
 	if (plan->route == DDL_REPLICATED && plan->sent && u->context != PROCESS_UTILITY_TOPLEVEL)
 		delivery_note(FACT_NESTED_STATEMENT);
+	if (plan->route == DDL_REPLICATED)
+		trial_stream_after_statement(plan);
 }
 
 /*
@@ -226,6 +230,7 @@ run_applied_statement(const DdlOps *ops, Utility *u)
 	bool		from_log = ddl_depth == 0;	/* not a part of one, nor an index
 											 * job */
 	bool		runs = true;
+	bool		was_concurrent = false;
 	char	   *job_objects = NULL;
 	Oid			user;
 	int			restrictions;
@@ -247,10 +252,10 @@ run_applied_statement(const DdlOps *ops, Utility *u)
 	if (from_log)
 		job_objects = indexjob_settle(ops, stmt, u->query);
 	if (from_log && ops->make_plain != NULL)
-		(void) ops->make_plain(stmt, true); /* it runs in the transaction of
-											 * its entry */
+		was_concurrent = ops->make_plain(stmt, true) != NULL;	/* it runs in the transaction
+																 * of its entry */
 	if (from_log)
-		runs = !ddltrial_define_only(stmt, u->query) && !indexjob_defer(u->pstmt, u->query);
+		runs = !indexjob_defer(u->pstmt, u->query, was_concurrent);
 
 	/* Lift SECURITY_RESTRICTED_OPERATION where that is safe; it would refuse "SET role" clauses. */
 	if (from_log && apply_in_user_statement && ops->unrestricted != NULL && ops->unrestricted(stmt))

@@ -32,7 +32,6 @@ typedef enum NodeRequestKind
 	NODE_REQ_TABLESYNC_DONE,	/* receiver: it is in the tables, durably */
 	NODE_REQ_TABLESYNC_REQUIRE, /* receiver: only a table sync can follow */
 	NODE_REQ_ALTER,				/* NodeAlterRequest */
-	NODE_REQ_TRIAL = 19,		/* see node/trial_relay.c */
 	NODE_REQ_LEASE_RENEW = 20	/* payload: lease id; answer.index:
 								 * microseconds left */
 } NodeRequestKind;

@@ -29,6 +29,13 @@ copy_in_begin(void)
 	pq_flush();
 }
 
+bool
+copy_in_has_data(void)
+{
+	return (WaitLatchOrSocket(NULL, WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+							  MyProcPort->sock, 0, WAIT_EVENT_CLIENT_READ) & WL_SOCKET_READABLE) != 0;
+}
+
 CopyInResult
 copy_in_read(StringInfo message, long timeout_ms)
 {

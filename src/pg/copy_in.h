@@ -28,4 +28,7 @@ extern void copy_in_begin(void);
 /* Reads one CopyData message. If there is none, waits for input, our latch or the timeout. */
 extern CopyInResult copy_in_read(StringInfo message, long timeout_ms);
 
+/* Has the client sent more since the last read, or hung up? */
+extern bool copy_in_has_data(void);
+
 #endif							/* PGQ_PG_COPY_IN_H */

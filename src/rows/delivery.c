@@ -35,7 +35,7 @@ static const struct
 	/* A statement that fails on a member's local rows is skipped, but what follows may need it. */
 	{FACT_ORDINARY_SCAN | FACT_REPLICATED_CHANGE, DELIVERY_CHECK_ROWS},
 
-	/* It may take too long for the trial worker. */
+	/* It may take long, so it is not tried twice to learn its error. */
 	{FACT_ROW_WORK, DELIVERY_CHECK_STATEMENTS},
 
 	/* Later commits would wait while the apply worker is busy with it. */

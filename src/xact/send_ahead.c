@@ -34,13 +34,11 @@
 #include "ddl/tables/designation.h"
 #include "lib/backend_util.h"
 #include "lib/database_number.h"
-#include "lib/disk_reserve.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/remote/member_conn.h"
 #include "node/remote/sql_probe.h"
 #include "node/status.h"
-#include "node/trial_relay.h"
 #include "rows/capture.h"
 #include "rows/delivery.h"
 #include "rows/key_history.h"
@@ -56,7 +54,6 @@ typedef struct Sending
 {
 	const NodePart *parts;
 	int			nparts;
-	Size		bytes;
 	Delivery	delivery;
 	bool		is_trial;
 	int64		took_ms;		/* the transaction's age when we began */
@@ -107,7 +104,7 @@ take_answer(Sending *sending, MemberAnswer *answer, bool tried_rows)
 
 	if (is_objection(sending, answer))
 	{
-		/* A trial worker applies the rows too, and can miss one. */
+		/* A trial applies the rows too, and can miss one. */
 		tried_rows |= answer->sqlstate == ERRCODE_DATA_CORRUPTED;
 
 		/* A result that differs (0A000) can come from a schema change that was committed first. */
@@ -131,21 +128,6 @@ take_answer(Sending *sending, MemberAnswer *answer, bool tried_rows)
 	sending->nanswers = Max(sending->nanswers, i + 1);
 }
 
-/* PostgreSQL can refuse connections on a full disk, and that must not keep a DROP from making room. */
-static bool
-has_full_disk(const NodeMemberStatus *member)
-{
-	return member->report.disk_size > 0 && member->report.disk_free < DISK_NEARLY_FULL_BYTES;
-}
-
-/* Does the member apply the log, according to its last report? */
-static bool
-reports_applying(const NodeMemberStatus *member)
-{
-	return member_is_responsive(member) && member->sql.port != 0 && member->stopped_index == 0 && !member->is_behind &&
-		member->report.copy_phase[0] == '\0' && !has_full_disk(member) && (!member->is_learner || member->kind == RAFT_KIND_READ_ONLY);
-}
-
 /* The member of this answer. NULL if it has left, or has answered that it does not apply the log. */
 static const NodeMemberStatus *
 member_to_count_on(const NodeStatus *status, const MemberAnswer *answer)
@@ -165,7 +147,8 @@ is_applying(const NodeStatus *status, const MemberAnswer *answer)
 		return false;
 
 	/* A member that has answered knows best. Reports are older, and a joining server may refuse us. */
-	return ERRCODE_TO_CATEGORY(answer->sqlstate) == ERRCODE_CONNECTION_EXCEPTION ? reports_applying(member) : member_is_responsive(member);
+	return ERRCODE_TO_CATEGORY(answer->sqlstate) == ERRCODE_CONNECTION_EXCEPTION ?
+		ddltrial_member_applies(member) : member_is_responsive(member);
 }
 
 /*
@@ -206,35 +189,51 @@ members_to_ask_again(Sending *sending, MemberAnswer **first)
 static void
 ask_in_sessions(Sending *sending, List *members, int lock_wait_ms, bool insists, int timeout_ms, MemberGrace *grace)
 {
-	const MemberUpload upload = {"SELECT quorum._apply_ahead_receive($1)", sending->parts, sending->nparts};
+	const MemberUpload upload = {AHEAD_UPLOAD, sending->parts, sending->nparts};
 	const RaftXactId xact_id = commit_xact_id();
 	const bool	try_rows = insists || sending->delivery == DELIVERY_CHECK_ROWS;
-	char	   *sql = psprintf("SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT
-							   ", %s, %d, %s)",
-							   xact_id.node, xact_id.incarnation, xact_id.counter,
+	char	   *sql = psprintf(AHEAD_QUERY, xact_id.node, xact_id.incarnation, xact_id.counter,
 							   node_snapshot_index(), try_rows ? "true" : "false", lock_wait_ms,
 							   insists ? "true" : "false");
 	MemberAnswer *answers;
 	int			nanswers;
 
-	answers = member_start_all(AHEAD_APPLICATION_NAME, members, sql, &upload, timeout_ms, grace, &nanswers);
+	answers = member_start_all(sending->delivery == DELIVERY_LOG ? TRIAL_APPLICATION_NAME : AHEAD_APPLICATION_NAME,
+							   members, sql, &upload, timeout_ms, grace, &nanswers);
 	if (sending->is_trial)
 		sql_probe_note(answers, nanswers);
 	for (int i = 0; i < nanswers; i++)
 		take_answer(sending, &answers[i], try_rows);
 }
 
-/* Returns the members whose trial worker has not answered. */
-static List *
-ask_workers(Sending *sending, int lock_wait_ms)
+/*
+ * In the trial sessions that we keep. False: they were not used. *again: the members that have
+ * failed without saying why. An early piece may have failed long ago, so its member is among those
+ * too, unless we can do without it.
+ */
+static bool
+ask_trial_sessions(Sending *sending, int lock_wait_ms, List **again)
 {
-	MemberAnswer *answers = palloc0_array(MemberAnswer, NODE_MAX_MEMBERS);
-	List	   *others;
-	int			nanswers = trial_workers_ask(commit_xact_id(), lock_wait_ms, sending->parts, sending->nparts, answers, &others);
+	bool		was_early;
+	MemberStream *stream = trial_stream_finish(sending->parts, sending->delivery == DELIVERY_LOG,
+											   lock_wait_ms, &was_early);
+	MemberAnswer *answers;
+	int			nanswers;
+	bool		is_confirmed = false;
 
+	if (stream == NULL)
+		return false;
+	answers = member_stream_answers(stream, &nanswers);
 	for (int i = 0; i < nanswers; i++)
-		take_answer(sending, &answers[i], false);
-	return others;
+		is_confirmed |= answers[i].rows != NULL && !delivery_has(FACT_SET_LOGGED);
+	for (int i = 0; i < nanswers; i++)
+	{
+		if (answers[i].rows == NULL && (answers[i].sqlstate == 0 || (was_early && !is_confirmed)))
+			*again = lappend(*again, answers[i].node_name);
+		else
+			take_answer(sending, &answers[i], false);
+	}
+	return true;
 }
 
 /* The members that are not named have applied the last piece of a stream. */
@@ -270,8 +269,6 @@ first_lock_wait_ms(const Sending *sending)
 [[noreturn]] static void
 report_unconfirmed(const MemberAnswer *answer)
 {
-	const bool	is_lost = ERRCODE_TO_CATEGORY(answer->sqlstate) == ERRCODE_CONNECTION_EXCEPTION;
-
 	if (answer->sqlstate == ERRCODE_LOCK_NOT_AVAILABLE)
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
@@ -282,14 +279,7 @@ report_unconfirmed(const MemberAnswer *answer)
 
 	if (delivery_has(FACT_NEEDS_ALL))
 		designation_report_absent(answer->node_name, answer->message);
-
-	/* Not class 08, which would tell the client that its own connection is broken. */
-	ereport(ERROR,
-			(errcode(is_lost ? ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE : ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("no other member has confirmed the schema change"),
-			 errdetail("Member \"%s\" applies the log, but did not run the change: %s", answer->node_name, answer->message),
-			 answer->hint != NULL ? errhint("%s", answer->hint) :
-			 errhint("Nothing was changed on any member. The transaction might succeed if retried.")));
+	ddltrial_report_unconfirmed(answer);
 }
 
 /*
@@ -308,7 +298,7 @@ all_lag_behind(const Sending *sending, uint64 index)
 	{
 		const NodeMemberStatus *member = member_to_count_on(status, answer);
 
-		if (member == NULL || !reports_applying(member))
+		if (!ddltrial_member_applies(member))
 			continue;
 		applying++;
 		lagging += member->applied_index < index;
@@ -349,13 +339,14 @@ one_that_met_lock(const Sending *sending, List *members)
 }
 
 static void
-insist_on(Sending *sending, List *members, bool has_waited)
+insist(Sending *sending)
 {
-	const int64 waited_ms = has_waited ? elapsed_ms(sending) : 0;
-	const int	lock_wait_ms = LockTimeout > 0 ? (int) Max(LockTimeout - waited_ms, 1) : INT_MAX;
 	MemberAnswer *first = NULL;
+	List	   *members = members_to_ask_again(sending, &first);
+	const int64 waited_ms = one_that_met_lock(sending, members) != NULL ? elapsed_ms(sending) : 0;
+	const int	lock_wait_ms = LockTimeout > 0 ? (int) Max(LockTimeout - waited_ms, 1) : INT_MAX;
 
-	for (int round = 0;; round++)
+	for (int round = 0; members != NIL; round++)
 	{
 		/* Once a member has confirmed, the others get the time for their work, but little for locks. */
 		MemberGrace grace = {.allowed_us = (SLOWER_MEMBERS_MS + sending->took_ms) * 1000};
@@ -374,31 +365,6 @@ insist_on(Sending *sending, List *members, bool has_waited)
 			node_pause(FIRST_PAUSE_MS);
 		await_database(sending);
 	}
-}
-
-/* PostgreSQL stops the statement's timer before it commits, so we start it again for this wait. */
-static void
-insist(Sending *sending, List *members, bool has_waited)
-{
-	const bool	needs_timer = StatementTimeout > 0 && !get_timeout_active(STATEMENT_TIMEOUT);
-
-	if (needs_timer)
-	{
-		TimestampTz begun = Max(GetCurrentStatementStartTimestamp(), get_timeout_start_time(STATEMENT_TIMEOUT));
-
-		enable_timeout_at(STATEMENT_TIMEOUT, TimestampTzPlusMilliseconds(begun, StatementTimeout));
-	}
-	PG_TRY();
-	{
-		insist_on(sending, members, has_waited);
-	}
-	PG_FINALLY();
-	{
-		if (needs_timer)
-			disable_timeout(STATEMENT_TIMEOUT, true);
-	}
-	PG_END_TRY();
-	CHECK_FOR_INTERRUPTS();
 }
 
 /* ---------- the whole ---------- */
@@ -427,7 +393,8 @@ static void
 send_to_all(Sending *sending)
 {
 	const int	lock_wait_ms = first_lock_wait_ms(sending);
-	const int	timeout_ms = (int) Min(AHEAD_PATIENCE_MS + 3 * sending->took_ms + lock_wait_ms, INT_MAX);
+	const int	timeout_ms = sending->is_trial ? MEMBER_WHILE_REACHABLE :
+		(int) Min(AHEAD_PATIENCE_MS + 3 * sending->took_ms + lock_wait_ms, INT_MAX);
 
 	/* Without a grace we wait for the slower members, too, any of which may object. */
 	MemberGrace *grace = sending->delivery == DELIVERY_AHEAD && !sending->is_trial ? stream_grace() : NULL;
@@ -437,13 +404,36 @@ send_to_all(Sending *sending)
 		return;
 	if (members != NIL)
 		note_streamed(sending, members);
-	else if (sending->delivery == DELIVERY_LOG && sending->bytes < TRIAL_MAX_BYTES)
-	{
-		members = ask_workers(sending, lock_wait_ms);
-		if (members == NIL)
-			return;
-	}
+	else if (sending->is_trial && ask_trial_sessions(sending, lock_wait_ms, &members) &&
+			 members == NIL)
+		return;
 	ask_in_sessions(sending, members, lock_wait_ms, false, timeout_ms, grace);
+}
+
+/* PostgreSQL stops the statement's timer before it commits, so we start it again for this wait. */
+static void
+have_confirmed_in_time(Sending *sending)
+{
+	const bool	needs_timer = StatementTimeout > 0 && !get_timeout_active(STATEMENT_TIMEOUT);
+
+	if (needs_timer)
+	{
+		TimestampTz begun = Max(GetCurrentStatementStartTimestamp(), get_timeout_start_time(STATEMENT_TIMEOUT));
+
+		enable_timeout_at(STATEMENT_TIMEOUT, TimestampTzPlusMilliseconds(begun, StatementTimeout));
+	}
+	PG_TRY();
+	{
+		send_to_all(sending);
+		insist(sending);
+	}
+	PG_FINALLY();
+	{
+		if (needs_timer)
+			disable_timeout(STATEMENT_TIMEOUT, true);
+	}
+	PG_END_TRY();
+	CHECK_FOR_INTERRUPTS();
 }
 
 void
@@ -453,8 +443,6 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	Size		bytes = 0;
 	Delivery	delivery;
 	Sending    *sending;
-	MemberAnswer *first = NULL;
-	List	   *members;
 
 	for (int i = 0; i < nparts; i++)
 		bytes += parts[i].len;
@@ -465,20 +453,17 @@ ahead_before_proposal(const NodePart *parts, int nparts)
 	sending = palloc0_object(Sending);
 	sending->parts = parts;
 	sending->nparts = nparts;
-	sending->bytes = bytes;
 	sending->delivery = delivery;
 	sending->is_trial = is_trial;
 	sending->took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp());
 	sending->begun_us = node_monotonic_us();
-	if (is_trial)
-		conflict_note_trial();
-	send_to_all(sending);
 	if (!is_trial)
+	{
+		send_to_all(sending);
 		return;
-
-	members = members_to_ask_again(sending, &first);
-	if (members != NIL)
-		insist(sending, members, first->sqlstate == ERRCODE_LOCK_NOT_AVAILABLE);
+	}
+	conflict_note_trial();
+	have_confirmed_in_time(sending);
 	if (delivery_has(FACT_NEEDS_ALL))
 		require_all(sending);
 	ddltrial_require_oldest_major(sending->answers, sending->nanswers);

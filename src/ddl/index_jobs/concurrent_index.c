@@ -280,9 +280,12 @@ is_large_table(Oid relid)
 	return large;
 }
 
-/* True: the index will be built by a job, and the statement is done. */
+/*
+ * True: the index will be built by a job, and the statement is done. The trial of CREATE INDEX
+ * CONCURRENTLY builds nothing on a table of any size, since it must keep no writer waiting.
+ */
 bool
-indexjob_defer(PlannedStmt *pstmt, const char *query)
+indexjob_defer(PlannedStmt *pstmt, const char *query, bool was_concurrent)
 {
 	IndexStmt  *stmt = (IndexStmt *) pstmt->utilityStmt;
 	Subxact		subxact;
@@ -294,7 +297,7 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 	if (!IsA(stmt, IndexStmt) || stmt->unique)
 		return false;
 	relid = RangeVarGetRelidExtended(stmt->relation, ShareLock, 0, RangeVarCallbackOwnsRelation, NULL);
-	if (!is_large_table(relid) || tables_is_asynchronous_oid(relid))
+	if (!(was_concurrent || is_large_table(relid)) || tables_is_asynchronous_oid(relid))
 		return false;
 
 	/* A joining server holds up no writer, and must not serve without its indexes. */
@@ -311,6 +314,8 @@ indexjob_defer(PlannedStmt *pstmt, const char *query)
 		statement = creation_of(index);
 	}
 	subxact_end(&subxact, false);
+	if (was_concurrent)
+		UnlockRelationOid(relid, ShareLock);	/* the origin may yet wait for a slower member */
 	if (statement != NULL)
 		add_job(job.schema, job.name, statement, job.depends_on);
 	return true;

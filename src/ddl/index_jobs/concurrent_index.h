@@ -38,7 +38,7 @@ extern void indexjob_finish_table(Oid relid);
 extern void indexjob_finish_all(void);
 
 /* After indexjob_settle(): is it an index that a job builds? Then there is nothing to be run. */
-extern bool indexjob_defer(PlannedStmt *pstmt, const char *query);
+extern bool indexjob_defer(PlannedStmt *pstmt, const char *query, bool was_concurrent);
 
 /*
  * The text of a job is a user's. These parse it (lib/user_text.h) and lock the index's table;

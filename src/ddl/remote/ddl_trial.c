@@ -15,38 +15,33 @@
  * prepared transaction which is the member's own, or has a part that is.
  *
  * CREATE INDEX CONCURRENTLY becomes an index job, whose failure stops no member, and
- * it must keep no writer waiting. So members only define the index and roll that
- * back, before the origin begins, and none of them has to confirm it.
+ * it must keep no writer waiting. So its trial comes before the origin begins, only
+ * defines the index, and is rolled back. A member that meets a lock is not asked again.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "catalog/namespace.h"
-#include "commands/defrem.h"
-#include "commands/tablecmds.h"
 #include "miscadmin.h"
-#include "parser/parse_utilcmd.h"
 #include "storage/proc.h"
-#include "tcop/tcopprot.h"
-#include "utils/guc.h"
+#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
 #include "rows/store/apply.h"
+#include "lib/disk_reserve.h"
 #include "lib/internal_sql.h"
 #include "pg/held_locks.h"
 #include "rows/log_command.h"
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/remote/ddl_trial.h"
-#include "node/node.h"
+#include "node/remote/sql_probe.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
 
-#define JOB_LOCK_TIMEOUT	"500ms"
 #define LOCK_SAMPLE_MS		20
 #define HELD_BY_PREPARED	"could not obtain a lock that a prepared transaction holds"
 
@@ -115,6 +110,35 @@ ddltrial_report_objection(const MemberAnswer *answer)
 			 errhint("Nothing was changed on any member.")));
 }
 
+void
+ddltrial_report_unconfirmed(const MemberAnswer *answer)
+{
+	const bool	is_lost = ERRCODE_TO_CATEGORY(answer->sqlstate) == ERRCODE_CONNECTION_EXCEPTION;
+
+	/* Not class 08, which would tell the client that its own connection is broken. */
+	ereport(ERROR,
+			(errcode(is_lost ? ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE : ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("no other member has confirmed the schema change"),
+			 errdetail("Member \"%s\" applies the log, but did not run the change: %s", answer->node_name, answer->message),
+			 answer->hint != NULL ? errhint("%s", answer->hint) :
+			 errhint("Nothing was changed on any member. The transaction might succeed if retried.")));
+}
+
+/* PostgreSQL can refuse connections on a full disk, and that must not keep a DROP from making room. */
+static bool
+has_full_disk(const NodeMemberStatus *member)
+{
+	return member->report.disk_size > 0 && member->report.disk_free < DISK_NEARLY_FULL_BYTES;
+}
+
+bool
+ddltrial_member_applies(const NodeMemberStatus *member)
+{
+	return member != NULL && member_is_responsive(member) && member->sql.port != 0 &&
+		member->stopped_index == 0 && !member->is_behind && member->report.copy_phase[0] == '\0' &&
+		!has_full_disk(member) && (!member->is_learner || member->kind == RAFT_KIND_READ_ONLY);
+}
+
 int
 ddltrial_oldest_major(const MemberAnswer *answers, int nanswers)
 {
@@ -148,75 +172,51 @@ ddltrial_require_oldest_major(const MemberAnswer *answers, int nanswers)
 	}
 }
 
+/*
+ * The id is one that no entry has, so the members roll back when we have hung up. On a partitioned
+ * table the statement is about to fail, and a member of 1.3 would build the index meanwhile.
+ */
 void
-ddltrial_before_job(const char *statement)
+ddltrial_before_job(Oid table, const char *statement)
 {
-	const RaftXactId none = {0};
+	const NodeStatus *status = node_status();
+	const MemberAnswer *unreached = NULL;
+	bool		is_confirmed = false;
+	StringInfoData data;
+	NodePart	part;
+	const MemberUpload upload = {AHEAD_UPLOAD, &part, 1};
+	const char *sql = psprintf(AHEAD_QUERY, node_id(), 0, (uint64) PG_INT64_MAX - MyProcPid,
+							   node_snapshot_index(), "false", BRIEF_LOCK_WAIT_MS, "false");
 	MemberAnswer *answers;
 	int			nanswers;
-	List	   *others;
-	StringInfoData record;
-	NodePart	part;
 
-	if (node_is_alone())
+	if (node_is_alone() || get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE)
 		return;
-	initStringInfo(&record);
-	ws_put_statement_with(&record, GetUserNameFromId(GetUserId(), false), namespace_search_path, ddl_sent_settings(), statement);
-	part.data = record.data;
-	part.len = record.len;
-	answers = palloc0_array(MemberAnswer, NODE_MAX_MEMBERS);
-	nanswers = trial_workers_ask(none, 0, &part, 1, answers, &others);
-	for (int i = 0; i < nanswers; i++)
-		if (answers[i].rows == NULL && ddltrial_is_objection(answers[i].sqlstate, answers[i].message))
-			ddltrial_report_objection(&answers[i]);
+	initStringInfo(&data);
+	appendStringInfoSpaces(&data, WS_HEADER_SIZE);
+	ws_encode_header((uint8 *) data.data, 0, 0, 1, 0);
+	ws_put_statement_with(&data, GetUserNameFromId(GetUserId(), false), namespace_search_path,
+						  ddl_sent_settings(), statement);
+	part = (NodePart) {data.data, data.len};
+	answers = member_start_all(TRIAL_APPLICATION_NAME, NIL, sql, &upload, MEMBER_WHILE_REACHABLE,
+							   NULL, &nanswers);
+	member_disconnect_named(TRIAL_APPLICATION_NAME);
+	sql_probe_note(answers, nanswers);
+	for (const MemberAnswer *answer = answers; answer < answers + nanswers; answer++)
+	{
+		if (answer->rows != NULL)
+			is_confirmed = true;
+		else if (ddltrial_is_objection(answer->sqlstate, answer->message))
+			ddltrial_report_objection(answer);
+		else if (answer->sqlstate == ERRCODE_CONNECTION_FAILURE &&
+				 ddltrial_member_applies(status_find_member(status, answer->node_id)))
+			unreached = answer;
+	}
+	if (!is_confirmed && unreached != NULL)
+		ddltrial_report_unconfirmed(unreached);
 }
 
 /* ---------- the member that tries ---------- */
-
-static bool defines_only = false;
-
-void
-ddltrial_check_job(const NodePart *records)
-{
-	WsReader	rd = {.data = records->data,.len = records->len,.kind = WS_KIND_TRANSACTION,.nrecords = PG_UINT32_MAX};
-	WsRecord   *record = apply_make_record();
-	List	   *parsed = NIL;
-	Node	   *stmt;
-
-	if (ws_read_record(&rd, record) && record->type == 'X' && rd.pos == rd.len)
-		parsed = pg_parse_query(pnstrdup(record->statement.data, record->statement.len));
-	stmt = list_length(parsed) == 1 ? linitial_node(RawStmt, parsed)->stmt : NULL;
-	if (stmt == NULL || !IsA(stmt, IndexStmt) || !((IndexStmt *) stmt)->concurrent || ((IndexStmt *) stmt)->unique)
-		elog(ERROR, "trial without a transaction is not of CREATE INDEX CONCURRENTLY");
-
-	replication_begin_ahead();
-	SetConfigOption("lock_timeout", JOB_LOCK_TIMEOUT, PGC_SUSET, PGC_S_OVERRIDE);
-	(void) GetTopTransactionId();	/* the apply worker does not spare such a transaction */
-	PushActiveSnapshot(GetTransactionSnapshot());
-	defines_only = true;
-	PG_TRY();
-	{
-		apply_statement(record);
-	}
-	PG_FINALLY();
-	{
-		defines_only = false;
-	}
-	PG_END_TRY();
-	PopActiveSnapshot();
-}
-
-bool
-ddltrial_define_only(Node *stmt, const char *query)
-{
-	Oid			relid;
-
-	if (!defines_only)
-		return false;
-	relid = RangeVarGetRelidExtended(castNode(IndexStmt, stmt)->relation, ShareLock, 0, RangeVarCallbackOwnsRelation, NULL);
-	(void) compat_define_index_unbuilt(relid, transformIndexStmt(relid, copyObject((IndexStmt *) stmt), query));
-	return true;
-}
 
 static TimeoutId sampler = MAX_TIMEOUTS;
 static LOCKTAG awaited;

@@ -13,6 +13,14 @@
 
 #include "node/node.h"
 #include "node/remote/member_conn.h"
+#include "node/status.h"
+
+#define TRIAL_APPLICATION_NAME "pg_quorum trial"
+
+/* The queries that a trial in a session of its own consists of (ddl/26_schema.sql). */
+#define AHEAD_UPLOAD	"SELECT quorum._apply_ahead_receive($1)"
+#define AHEAD_QUERY \
+	"SELECT quorum._apply_ahead(%u, %u, " UINT64_FORMAT ", " UINT64_FORMAT ", %s, %d, %s)"
 
 /* How long a member waits for locks, in all, while another member may be free. */
 #define BRIEF_LOCK_WAIT_MS	200
@@ -28,6 +36,10 @@ extern bool ddltrial_is_needed(const NodePart *parts);
  */
 extern bool ddltrial_is_objection(int sqlstate, const char *message);
 extern _Noreturn void ddltrial_report_objection(const MemberAnswer *answer);
+[[noreturn]] extern void ddltrial_report_unconfirmed(const MemberAnswer *answer);
+
+/* Does the member apply the log, according to its last report? NULL: it has left. */
+extern bool ddltrial_member_applies(const NodeMemberStatus *member);
 
 /* The oldest major version among this member and those that have confirmed. */
 extern int	ddltrial_oldest_major(const MemberAnswer *answers, int nanswers);
@@ -36,15 +48,9 @@ extern int	ddltrial_oldest_major(const MemberAnswer *answers, int nanswers);
 extern void ddltrial_require_oldest_major(const MemberAnswer *answers, int nanswers);
 
 /* Before CREATE INDEX CONCURRENTLY: ERROR if a member could not define the index. */
-extern void ddltrial_before_job(const char *statement);
+extern void ddltrial_before_job(Oid table, const char *statement);
 
 /* ---------- the member that tries ---------- */
-
-/* Its side of ddltrial_before_job(), in a transaction that the caller rolls back. */
-extern void ddltrial_check_job(const NodePart *records);
-
-/* For a statement that is being applied. True: it is such a check, and is done. */
-extern bool ddltrial_define_only(Node *stmt, const char *query);
 
 /*
  * Bracket a trial, whose error the second function gets, or NULL. That one raises an objection if
@@ -54,20 +60,25 @@ extern bool ddltrial_define_only(Node *stmt, const char *query);
 extern void ddltrial_watch_locks(int total_ms);
 extern void ddltrial_judge_locks(ErrorData *failure, bool is_at_statement);
 
-/* ---------- trial_request.c ---------- */
+/* ---------- trial_stream.c ---------- */
 
-typedef struct TrialRequest
-{
-	uint64		applied_index;	/* at the origin */
-	RaftXactId	xact_id;
-	int			lock_wait_ms;	/* 0: the usual time */
-	NodePart	data;			/* the write set; without an id, only records */
-} TrialRequest;
+/*
+ * Each trial begins with a message of this size: the transaction's id (u32, u32, u64), the
+ * milliseconds to wait for locks (u32), and whether the transaction is still running (u8).
+ */
+#define TRIAL_HEAD_SIZE 21
 
-/* Returns the answers of those members whose trial worker gave one, and the names of the others. */
-extern int	trial_workers_ask(RaftXactId xact_id, int lock_wait_ms, const NodePart *parts, int nparts,
-							  MemberAnswer *answers, List **others);
+struct DdlPlan;
 
-extern TrialRequest trial_request_read(const char *data, Size len);
+/* Around a replicated statement. The first comes when nothing is left but to run it. */
+extern void trial_stream_before_statement(struct DdlPlan *plan);
+extern void trial_stream_after_statement(const struct DdlPlan *plan);
+
+/*
+ * At COMMIT: sends what the members lack of the sealed write set, and waits for their answers. If
+ * they have nothing yet, that is done only with may_begin. NULL: no member was asked.
+ */
+extern MemberStream *trial_stream_finish(const NodePart *parts, bool may_begin, int lock_wait_ms,
+										 bool *was_early);
 
 #endif							/* PGQ_DDL_TRIAL_H */

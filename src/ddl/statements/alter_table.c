@@ -781,8 +781,15 @@ alter_table_computed(DdlPlan *plan)
 void
 alter_table_sent(DdlPlan *plan)
 {
-	ddlrows_note_ordinary_scan(plan);
-	ddlrows_note_scan(plan);
+	bool		may_scan = false;
+
+	foreach_node(AlterTableCmd, command, castNode(AlterTableStmt, plan->stmt)->cmds)
+		may_scan |= !alter_switches_triggers(command);
+	if (may_scan)
+	{
+		ddlrows_note_ordinary_scan(plan);
+		ddlrows_note_scan(plan);
+	}
 	RUN_STEPS(sent, plan, plan->stmt, NULL);
 }
 

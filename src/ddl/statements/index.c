@@ -13,7 +13,6 @@
 #include "catalog/pg_inherits.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
-#include "utils/ruleutils.h"
 
 #include "ddl/tables/unlogged_rows.h"
 #include "rows/store/apply.h"
@@ -68,8 +67,8 @@ check_parts_valid(const IndexStmt *stmt, Oid index)
 }
 
 /*
- * If PostgreSQL has chosen the index's name, another member might choose a different one. So send
- * the definition from the catalog, which includes the name.
+ * If PostgreSQL has chosen the index's name, another member might choose a different one. So the
+ * text gets that name.
  */
 char *
 create_index_text(const DdlPlan *plan)
@@ -78,16 +77,7 @@ create_index_text(const DdlPlan *plan)
 
 	check_parts_valid(stmt, plan->made);
 	if (stmt->idxname == NULL && get_rel_relkind(plan->made) == RELKIND_INDEX)
-	{
-		int			nest_level = ddl_text_print_exactly();
-		char	   *definition;
-
-		/* A newer major may have more keywords. */
-		set_nested_option("quote_all_identifiers", "on");
-		definition = pg_get_indexdef_string(plan->made);
-		AtEOXact_GUC(true, nest_level);
-		return definition;
-	}
+		return ddl_text_with_index_name(plan, get_rel_name(plan->made));
 	return ddl_text_as_written(plan);
 }
 

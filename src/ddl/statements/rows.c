@@ -162,23 +162,22 @@ void
 lock_table_run(DdlPlan *plan, Utility *u)
 {
 	const LockStmt *stmt = castNode(LockStmt, plan->stmt);
-	ListCell   *lc;
 
 	ddlkeys_note_utility();
 	rowlocks_protect_own_tables(stmt);
 	plan->lockmode = stmt->mode;
 	plan->nowait = stmt->nowait;
-	foreach(lc, stmt->mode >= ShareLock ? stmt->relations : NIL)	/* else it admits
+	foreach_node(RangeVar, table, stmt->mode >= ShareLock ? stmt->relations : NIL)	/* else it admits
 																	 * writers */
 	{
-		Oid			relid = ddl_relid(lfirst(lc));
+		Oid			relid = ddl_relid(table);
 
 		if (OidIsValid(relid) && ddl_may_look_at(plan, relid))
 			plan->relids = lappend_oid(plan->relids, relid);
-		ddl_reach_locked(plan, relid, lfirst_node(RangeVar, lc)->inh);
+		ddl_reach_locked(plan, relid, table->inh);
 	}
-	foreach(lc, plan->reached)
-		readonly_check_table(lfirst_oid(lc));
+	foreach_oid(reached, plan->reached)
+		readonly_check_table(reached);
 	ddl_lock_statement(plan);
 	utility_execute(u);
 	rowlocks_lock_table(stmt);

@@ -196,4 +196,7 @@ extern DdlRoute alter_extension_route(Node *stmt);
 extern void alter_extension_reach(DdlPlan *plan);
 extern char *alter_extension_text(const DdlPlan *plan);
 
+/* forecast.c: the text that the record is likely to have, or NULL. This may lock its table. */
+extern char *ddl_forecast(const DdlPlan *plan);
+
 #endif							/* PGQ_DDL_STATEMENTS_H */

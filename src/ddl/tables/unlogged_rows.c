@@ -127,15 +127,14 @@ unlogged_before_commit(void)
 	foreach_ptr(HeldLock, held, held_locks(LOCKBIT_ON(RowExclusiveLock)))
 	{
 		Oid			relid = held->relid;
-		ListCell   *xid;
 
 		if (!is_unlogged_table(relid))
 			continue;
 		PushActiveSnapshot(GetTransactionSnapshot());
-		foreach(xid, copy_xids(relid))
-			if (TransactionIdIsCurrentTransactionId(lfirst_oid(xid)))
+		foreach_oid(xid, copy_xids(relid))
+			if (TransactionIdIsCurrentTransactionId(xid))
 				(void) internal_sql_value("DELETE FROM quorum._unlogged_copy WHERE relid = $1 AND xid = $2",
-										  SQL_OID(relid), SQL_ARG(XIDOID, TransactionIdGetDatum(lfirst_oid(xid))));
+										  SQL_OID(relid), SQL_ARG(XIDOID, TransactionIdGetDatum(xid)));
 		PopActiveSnapshot();
 	}
 }

@@ -57,6 +57,7 @@
 #include "node/node.h"
 #include "node/version.h"
 #include "xact_state/state.h"
+#include "apply/apply_worker.h"
 #include "rows/store/apply_handover.h"
 
 PG_FUNCTION_INFO_V1(quorum_async_settle);
@@ -388,7 +389,8 @@ async_tables_of_entry(const WsReader *rd)
 	 * A batch that arrives between a trial and its entry may need what the trial has locked. Where a
 	 * merge can depend on the catalog, a short trial is therefore not kept.
 	 */
-	if (replication_is_ahead() && MyProcPort == NULL && handover_is_registered() && async_tables_using_catalog(all, USES_CODE) != NIL)
+	if (is_trial_session && handover_is_registered() &&
+		async_tables_using_catalog(all, USES_CODE) != NIL)
 		handover_decline();
 
 	/* The rest is for a transaction that commits at once. */

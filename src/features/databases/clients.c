@@ -24,11 +24,14 @@
 #include "utils/timestamp.h"
 
 #include "compat.h"
+#include "ddl/remote/ddl_trial.h"
 #include "features/databases/databases_internal.h"
 #include "lib/internal_sql.h"
 #include "lib/process_frame.h"
 #include "lib/sleep.h"
 #include "node/node.h"
+#include "rows/capture.h"
+#include "rows/store/apply.h"
 #include "rows/tables.h"
 #include "settings.h"
 
@@ -96,7 +99,14 @@ clients_before_query(QueryDesc *query, int eflags)
 {
 	/* A session that another member has opened stays connected while it is idle. */
 	if (frame_active && MyProcPort != NULL && session_in_further_database())
+	{
 		frame_hide_database();
+
+		/* A trial can be the first use of a new database. It begins with an empty query. */
+		if (!replication_is_applying() && (strcmp(application_name, TRIAL_APPLICATION_NAME) == 0 ||
+										   strcmp(application_name, AHEAD_APPLICATION_NAME) == 0))
+			admit_statement(false);
+	}
 	if (is_client_of_further_database())
 		admit_statement(false);
 }

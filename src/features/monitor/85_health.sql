@@ -338,7 +338,7 @@ WITH s AS MATERIALIZED (
 	FROM m, quorum._failing_job(node_id) relation WHERE reachable AND relation IS NOT NULL
 	UNION ALL
 	SELECT 9, 'trials', node_name, 'warning', 'its schema statements are not tried on every member: ' || failure,
-		'Members connect to each other as role quorum_member: see pg_hba.conf and ssl there, and quorum.ssl and quorum.copy_conninfo on this one.'
+		'They fail if it reaches no other member. Members connect as role quorum_member: see pg_hba.conf, ssl and max_connections there, and quorum.ssl and quorum.copy_conninfo on this one.'
 	FROM m, quorum._sql_failure(node_id) failure WHERE reachable AND failure IS NOT NULL
 	UNION ALL
 	SELECT 9, * FROM quorum._drift_health

@@ -25,7 +25,7 @@
 #define HURRY_MS		10		/* while writes wait for us */
 #define GATHER_MS		4		/* between entries with notifications */
 #define PATIENCE_US		USECS_PER_SEC
-#define SLOT_WAIT_US	(6 * USECS_PER_SEC) /* an idle trial worker has left by then */
+#define SLOT_WAIT_US	(6 * USECS_PER_SEC) /* an idle parallel apply worker has left by then */
 
 /* A lease is over by our clock, even if its holder's is a tenth slower. */
 #define LEASE_WAIT_US	(WRITER_LEASE_US + WRITER_LEASE_US / 10)

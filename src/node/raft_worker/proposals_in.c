@@ -20,7 +20,6 @@
 
 #include "compat.h"
 #include "node/raft_worker/applied.h"
-#include "node/raft_worker/trials.h"
 #include "node/raft_worker/worker.h"
 
 #define TAKE_WHOLE_BYTES	(Size) (1024 * 1024)	/* copied in one step */
@@ -196,9 +195,6 @@ take_request(Worker *w, int procno)
 			}
 		case NODE_REQ_APPLIED:
 			applied_begin(w, procno, xact_id, (const char *) buf->data, buf->len);
-			break;
-		case NODE_REQ_TRIAL:
-			trials_begin(w, procno, xact_id, buf->data, buf->len);
 			break;
 		case NODE_REQ_FORCE:
 			force_begin(w, procno, xact_id, *(const bool *) buf->data);

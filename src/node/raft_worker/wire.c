@@ -13,7 +13,6 @@
 
 #include "node/raft_worker/applied.h"
 #include "node/raft_worker/floors.h"
-#include "node/raft_worker/trials.h"
 #include "node/raft_worker/unsent.h"
 #include "node/raft_worker/worker.h"
 
@@ -165,7 +164,6 @@ static const MessageField applied_fields[] = {
 
 static const MessageField trial_fields[] = {
 	XACT_ID_FIELDS(WireTrial, id),
-	INT_FIELD(WireTrial, database),
 };
 
 static const MessageField floor_fields[] = {

@@ -37,7 +37,6 @@
 #include "node/raft_worker/full_disk.h"
 #include "node/raft_worker/new_address.h"
 #include "node/raft_worker/newcomer.h"
-#include "node/raft_worker/trials.h"
 #include "node/raft_worker/unsent.h"
 #include "node/raft_worker/wal_stall.h"
 #include "node/raft_worker/watch.h"
@@ -312,7 +311,6 @@ worker_iterate(Worker *w)
 	}
 	if (w->join != NULL)
 		join_run(w);
-	trials_run(w);
 	if (w->state == WORKER_RUNNING)
 	{
 		tablesync_run(w);

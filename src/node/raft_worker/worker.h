@@ -83,8 +83,8 @@ typedef enum WireType
 	WIRE_WATERMARK,				/* Watermark */
 	WIRE_UNSENT_ASK,			/* WireUnsentAsk (unsent.h) */
 	WIRE_UNSENT,				/* WireUnsent */
-	WIRE_TRIAL = 18,			/* WireTrial (trials.h), and a request */
-	WIRE_TRIAL_ANSWER,			/* WireTrial, and its answer if it has one */
+	WIRE_TRIAL = 18,			/* WireTrial, and a request; only 1.3 sends it */
+	WIRE_TRIAL_ANSWER,			/* WireTrial */
 	/* 20 to 63: of kinds of log entries (EntryKind.message_type) */
 	WIRE_JOIN = 64,				/* requests */
 	WIRE_JOIN_REPLY
@@ -132,6 +132,11 @@ typedef struct WireSqlLogin
 	uint8		check[8];		/* of the password */
 	uint32		certificate;	/* NodeSqlCertificate */
 } WireSqlLogin;
+
+typedef struct WireTrial
+{
+	RaftXactId	id;
+} WireTrial;
 
 #define WIRE_REMOVED_MAX	32
 

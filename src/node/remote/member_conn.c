@@ -26,6 +26,7 @@
 
 #include "compat.h"
 #include "lib/backend_util.h"
+#include "lib/database_number.h"
 #include "node/remote/remote.h"
 #include "node/remote/member_conn.h"
 #include "node/remote/member_role.h"
@@ -42,6 +43,7 @@ struct Connection
 	Remote	   *remote;			/* NULL if the entry is free */
 	ResourceOwner owner;		/* closes it on release; may be NULL */
 	bool		released;		/* reusable, though a result may be unread */
+	bool		is_kept;		/* see connection_keep() */
 };
 
 static Connection connections[MAX_CONNECTIONS];
@@ -102,6 +104,14 @@ connection_close(Connection *c)
 	remote_close(remote);
 }
 
+/* Release without waiting for the result; the next user discards it. */
+static void
+release_unread(Connection *c)
+{
+	c->owner = NULL;
+	c->released = true;
+}
+
 /* Resource release callback: close the connections of the current owner. */
 void
 member_owner_released(bool is_commit, bool is_top_level)
@@ -116,6 +126,8 @@ member_owner_released(bool is_commit, bool is_top_level)
 			continue;
 		if (is_commit && !is_top_level)
 			c->owner = ResourceOwnerGetParent(c->owner);
+		else if (is_commit && c->is_kept)
+			release_unread(c);
 		else
 			connection_close(c);
 	}
@@ -166,7 +178,7 @@ connection_start(const char *conninfo, ResourceOwner owner)
 	}
 	c->remote = remote_start(conninfo);
 	c->owner = owner;
-	c->released = false;
+	c->released = c->is_kept = false;
 	return c;
 }
 
@@ -187,14 +199,15 @@ is_still_answering(Connection *c)
 
 /* Find a released connection that is still usable. */
 static Connection *
-connection_reuse(const char *conninfo, ResourceOwner owner)
+connection_reuse(const char *conninfo, bool is_kept, ResourceOwner owner)
 {
 	for (int i = 0; i < MAX_CONNECTIONS; i++)
 	{
 		Connection *c = &connections[i];
 
-		if (c->remote == NULL || !c->released || strcmp(c->remote->conninfo, conninfo) != 0 ||
-			is_still_answering(c))
+		if (c->remote == NULL || !c->released || c->is_kept != is_kept ||
+			strcmp(c->remote->conninfo, conninfo) != 0 ||
+			(!c->is_kept && is_still_answering(c)))
 			continue;
 		if (member_is_connected(c->remote->pg))
 		{
@@ -239,14 +252,6 @@ member_release(PGconn *conn)
 		connection_close(c);
 		return;
 	}
-	c->owner = NULL;
-	c->released = true;
-}
-
-/* Release without waiting for the result; the next user discards it. */
-static void
-release_unread(Connection *c)
-{
 	c->owner = NULL;
 	c->released = true;
 }
@@ -399,6 +404,7 @@ task_not_connected(Task *task, const char *reason)
 {
 	MemberAnswer *answer = task->answer;
 
+	answer->rows = NULL;
 	answer->sqlstate = ERRCODE_CONNECTION_FAILURE;
 	answer->message = psprintf("could not connect to the SQL port of member \"%s\": %s",
 							   answer->node_name, reason);
@@ -406,6 +412,9 @@ task_not_connected(Task *task, const char *reason)
 	answer->hint = pstrdup(task->c != NULL && is_not_admitted(task->c->remote) ?
 						   "Let role " MEMBER_ROLE " in from this server by pg_hba.conf there (scram-sha-256), or set quorum.copy_conninfo (user, passfile, sslmode, ...) here." :
 						   "Set quorum.copy_conninfo if another host, port or user is to be used. Over TCP, members need TLS and scram-sha-256.");
+	if (task->c != NULL && task->c->remote->refusal == ERRCODE_TOO_MANY_CONNECTIONS)
+		answer->hint = pstrdup("End a session there. Members use superuser_reserved_connections, "
+							   "so let applications connect as ordinary roles.");
 	if (task->c != NULL)
 		connection_close(task->c);
 	task->c = NULL;
@@ -419,7 +428,8 @@ task_receive_notice(void *arg, const PGresult *notice)
 	const char *failure = PQresultErrorField(notice, PG_DIAG_MESSAGE_DETAIL);
 	Task	   *task = arg;
 
-	if (state == NULL || strcmp(state, unpack_sql_state(ERRCODE_SQL_STATEMENT_NOT_YET_COMPLETE)) != 0)
+	if (task == NULL || state == NULL ||
+		strcmp(state, unpack_sql_state(ERRCODE_SQL_STATEMENT_NOT_YET_COMPLETE)) != 0)
 		return;
 	task->has_failed = failure != NULL && strlen(failure) > strlen(state);
 	task->notified = !task->has_failed;
@@ -428,6 +438,13 @@ task_receive_notice(void *arg, const PGresult *notice)
 		task->answer->sqlstate = MAKE_SQLSTATE(failure[0], failure[1], failure[2], failure[3], failure[4]);
 		task->answer->message = pstrdup(failure + strlen(state) + 1);
 	}
+}
+
+void
+connection_keep(Connection *c)
+{
+	c->is_kept = true;
+	PQsetNoticeReceiver(c->remote->pg, task_receive_notice, NULL);
 }
 
 /*
@@ -457,7 +474,7 @@ static void
 task_send(Task *task, const char *sql, const MemberUpload *upload)
 {
 	PGconn	   *pg = task->c->remote->pg;
-	bool		uploading = upload != NULL && task->part < upload->nparts;
+	bool		uploading = upload != NULL && upload->sql != NULL && task->part < upload->nparts;
 
 	task->step = TASK_DONE;
 	if (sql == NULL)
@@ -484,7 +501,11 @@ task_challenge(Task *task)
 	if (!pg_strong_random(nonce, sizeof(nonce)))
 		ereport(ERROR, (errmsg("could not generate random bytes")));
 	hex_encode((const char *) nonce, sizeof(nonce), task->nonce);
-	task_send(task, psprintf("SELECT quorum._member_proof('%s')", task->nonce), NULL);
+
+	/* The empty query lets the peer install the extension in a new database. */
+	task_send(task, psprintf("%sSELECT quorum._member_proof('%s')",
+							 my_database_number() != HOME_DATABASE ? "SELECT; " : "", task->nonce),
+			  NULL);
 	if (task->step == TASK_RUNNING)
 		task->step = TASK_PROVING;
 }
@@ -535,6 +556,20 @@ task_receive(Task *task)
 		task->step = TASK_DONE;
 }
 
+/* During a COPY, libpq passes on notices but no error. So the query fails by ending its session. */
+static void
+task_listen(Task *task)
+{
+	PGconn	   *pg = task->c->remote->pg;
+	const bool	is_open = PQconsumeInput(pg);
+
+	(void) PQisBusy(pg);		/* which calls the receiver of notices */
+	if (task->notified)
+		task->answer->rows = palloc0_object(MemberRows);
+	task->unsent = false;
+	task->step = task->notified || task->has_failed || !is_open ? TASK_DONE : TASK_LISTENING;
+}
+
 void
 task_stream(Task *task)
 {
@@ -542,7 +577,13 @@ task_stream(Task *task)
 	int			unsent = PQconsumeInput(pg) ? PQflush(pg) : -1;
 
 	while (unsent == 0 && task->part < task->upload->nparts)
-		unsent = task_send_piece(task) ? PQflush(pg) : -1;
+	{
+		/* A small part shares a packet with those that follow. */
+		const bool	waits = task->upload->parts[task->part].len < BLCKSZ &&
+			task->part + 1 < task->upload->nparts;
+
+		unsent = !task_send_piece(task) ? -1 : waits ? 0 : PQflush(pg);
+	}
 	task->unsent = true;
 	if (unsent > 0)
 		return;
@@ -550,7 +591,9 @@ task_stream(Task *task)
 	if (unsent == 0 && !task->last)
 		return;
 	task->answer->rows = NULL;
-	if (unsent == 0 && PQputCopyEnd(pg, NULL) == 1)
+	if (task->resumes)
+		task_listen(task);
+	else if (unsent == 0 && PQputCopyEnd(pg, NULL) == 1)
 		task->step = TASK_RUNNING;
 }
 
@@ -577,6 +620,11 @@ task_advance(Task *task, const char *sql)
 		task_stream(task);
 		return;
 	}
+	if (task->step == TASK_LISTENING)
+	{
+		task_listen(task);
+		return;
+	}
 	if (task->step != TASK_CONNECTING)
 	{
 		TaskStep	step = task->step;
@@ -586,6 +634,11 @@ task_advance(Task *task, const char *sql)
 			task_check_proof(task, sql);
 		else if (step == TASK_UPLOADING && task->answer->rows != NULL)
 			task_send(task, sql, task->upload);
+		else if (step == TASK_RUNNING && task->resumes && task->answer->rows != NULL)
+		{
+			task->step = TASK_STREAMING;	/* what has been kept while it connected */
+			task_stream(task);
+		}
 		return;
 	}
 	task_connect(task, sql, true);
@@ -676,11 +729,14 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 			enough = until && until->enough && until->enough(until->answers, ntasks, until->arg);
 			if (now_us >= deadline_us || enough)
 				break;
-			tasks_wait(tasks, ntasks, sql, Min(deadline_us, now_us + REVIEW_US));
 			for (int i = 0; i < ntasks; i++)
 			{
 				if (tasks[i].notified)
-					deadline_us = Min(deadline_us, 2 * node_monotonic_us() - begun_us + STRAGGLER_US);
+					deadline_us = Min(deadline_us, 2 * now_us - begun_us + STRAGGLER_US);
+			}
+			tasks_wait(tasks, ntasks, sql, Min(deadline_us, now_us + REVIEW_US));
+			for (int i = 0; i < ntasks; i++)
+			{
 				if (timeout_ms == MEMBER_WHILE_REACHABLE && tasks[i].step != TASK_DONE && !member_is_reachable(tasks[i].answer->node_id))
 					task_not_connected(&tasks[i], "it cannot be reached any more");
 			}
@@ -695,7 +751,7 @@ member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms, const Until
 		}
 	}
 	PG_END_TRY();
-	if (grace_begun_us != 0 && until->leave_slow)
+	if (until != NULL && until->leave_slow && (grace_begun_us != 0 || grace == NULL))
 		return;
 	if (grace_begun_us != 0)
 		grace->used_us += node_monotonic_us() - grace_begun_us;
@@ -731,7 +787,15 @@ task_begin(Task *task, MemberAnswer *answer, const char *conninfo, const char *p
 {
 	task->answer = answer;
 	task->password = password;
-	task->c = connection_reuse(conninfo, owner);
+	task->c = connection_reuse(conninfo, task->resumes, owner);
+	if (task->c != NULL && task->resumes)
+	{
+		task->c->is_kept = false;
+		PQsetNoticeReceiver(task->c->remote->pg, task_receive_notice, task);
+		answer->rows = palloc0_object(MemberRows);
+		task->step = TASK_DONE;
+		return;
+	}
 	if (task->c != NULL)
 	{
 		task_send(task, sql, task->upload);

@@ -143,6 +143,17 @@ extern void member_stream_send(MemberStream *stream, const NodePart *parts, int 
  */
 extern bool member_stream_end(MemberStream *stream, List **failed);
 
+/*
+ * In place of member_stream_begin(), for a query that reads the data of one transaction after
+ * another, each of which begins with a head. It answers by an INFO, and its connection is kept if
+ * that has reported success and our transaction commits. The stream is in TopTransactionContext.
+ */
+extern MemberStream *member_stream_resume(const char *application_name, const char *sql,
+										  NodePart head);
+
+/* After its last data. An answer has neither rows nor a SQLSTATE if its member has just hung up. */
+extern MemberAnswer *member_stream_answers(MemberStream *stream, int *nanswers);
+
 /* Connect to this server, to run an autonomous transaction. */
 extern PGconn *member_connect_self(void);
 

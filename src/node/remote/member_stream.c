@@ -18,9 +18,13 @@
 /* Several times what a socket holds. */
 #define MAX_KEPT_BYTES	((Size) 32 * 1024 * 1024)
 
-/* A member is still part of the stream as long as its answer has rows. */
+/* A member that takes longer to connect gets the data later, and then begins its work later. */
+#define CONNECT_MS		250
+
+/* Once it has connected, a member is part of the stream as long as its answer has rows. */
 struct MemberStream
 {
+	const char *sql;
 	MemberUpload upload;		/* the parts that are kept, and then those being sent */
 	NodePart   *parts;			/* the same array */
 	int			room;
@@ -31,19 +35,30 @@ struct MemberStream
 	MemberAnswer answers[NODE_MAX_MEMBERS];
 };
 
-MemberStream *
-member_stream_begin(const char *application_name, const char *sql, int timeout_ms, MemberGrace *grace)
+static MemberStream *
+stream_create(const char *application_name, const char *sql, bool resumes)
 {
 	MemberStream *stream = palloc0_object(MemberStream);
 	int			nmembers;
 	NodeSqlAddress *members = node_sql_addresses(false, &nmembers);
-	Until		until = {.grace = grace};
 
+	stream->sql = sql;
 	stream->room = 16;
 	stream->parts = palloc_array(NodePart, stream->room);
 	stream->kept = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum stream", ALLOCSET_DEFAULT_SIZES);
+	for (int i = 0; i < nmembers; i++)
+		stream->tasks[i].resumes = resumes;
 	stream->ntasks = tasks_begin(stream->tasks, stream->answers, application_name, members, nmembers, NIL,
 								 sql, &stream->upload, TopTransactionResourceOwner);
+	return stream;
+}
+
+MemberStream *
+member_stream_begin(const char *application_name, const char *sql, int timeout_ms, MemberGrace *grace)
+{
+	MemberStream *stream = stream_create(application_name, sql, false);
+	Until		until = {.grace = grace};
+
 	member_run(stream->tasks, stream->ntasks, sql, timeout_ms, &until);
 	return stream;
 }
@@ -74,6 +89,20 @@ stream_keep(MemberStream *stream, int nparts)
 	}
 }
 
+MemberStream *
+member_stream_resume(const char *application_name, const char *sql, NodePart head)
+{
+	MemoryContext old = MemoryContextSwitchTo(TopTransactionContext);
+	MemberStream *stream = stream_create(application_name, sql, true);
+	const Until until = {.leave_slow = true};
+
+	member_run(stream->tasks, stream->ntasks, sql, CONNECT_MS, &until);
+	stream_append(stream, &head, 1);
+	stream_keep(stream, 1);
+	MemoryContextSwitchTo(old);
+	return stream;
+}
+
 static void
 stream_start_over(MemberStream *stream)
 {
@@ -87,6 +116,7 @@ stream_start_over(MemberStream *stream)
 void
 member_stream_send(MemberStream *stream, const NodePart *parts, int nparts, bool last, int timeout_ms, MemberGrace *grace)
 {
+	MemoryContext old = MemoryContextSwitchTo(GetMemoryChunkContext(stream));
 	Until		until = {.grace = grace};
 
 	stream_append(stream, parts, nparts);
@@ -94,20 +124,40 @@ member_stream_send(MemberStream *stream, const NodePart *parts, int nparts, bool
 	{
 		Task	   *task = &stream->tasks[i];
 
+		task->last = last;
 		if (task->answer->rows == NULL)
 			continue;
 		task->step = TASK_STREAMING;
-		task->last = last;
 		task_stream(task);
 	}
 
 	/* Wait for all members after the last part, or if too much is kept for the slow ones. */
 	until.leave_slow = !last && stream->kept_bytes < MAX_KEPT_BYTES;
-	member_run(stream->tasks, stream->ntasks, NULL, timeout_ms, &until);
+	member_run(stream->tasks, stream->ntasks, stream->sql, timeout_ms, &until);
 	if (tasks_done(stream->tasks, stream->ntasks))
 		stream_start_over(stream);
 	else
 		stream_keep(stream, nparts);
+	MemoryContextSwitchTo(old);
+}
+
+MemberAnswer *
+member_stream_answers(MemberStream *stream, int *nanswers)
+{
+	for (int i = 0; i < stream->ntasks; i++)
+	{
+		Task	   *task = &stream->tasks[i];
+
+		/* A session that has reported a failure may hold locks for our transaction. */
+		if (task->c != NULL && task->notified)
+			connection_keep(task->c);
+		else if (task->c != NULL && !task->has_failed)
+			connection_close(task->c);
+		if (!task->notified && !task->has_failed && !task->timed_out)
+			task->answer->sqlstate = 0;
+	}
+	*nanswers = stream->ntasks;
+	return stream->answers;
 }
 
 bool

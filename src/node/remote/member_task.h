@@ -18,6 +18,7 @@ typedef enum TaskStep
 	TASK_PROVING,				/* the peer is proving its membership */
 	TASK_UPLOADING,
 	TASK_STREAMING,				/* sending COPY data */
+	TASK_LISTENING,				/* for a notice, while the COPY goes on */
 	TASK_RUNNING,
 	TASK_DONE
 } TaskStep;
@@ -33,6 +34,7 @@ typedef struct Task
 	int			part;			/* next part of the upload to send */
 	Size		offset;
 	bool		last;			/* STREAMING: the data ends with this upload */
+	bool		resumes;		/* STREAMING: the COPY does not end with the data */
 	bool		timed_out;
 	bool		unsent;			/* libpq has unflushed output */
 	bool		notified;		/* TASK_DONE, but the query is still running */
@@ -47,7 +49,7 @@ typedef struct Until
 	void	   *arg;
 	const MemberAnswer *answers;
 	MemberGrace *grace;			/* instead of the above */
-	bool		leave_slow;		/* with grace: the slower half is left at work */
+	bool		leave_slow;		/* the slower half, or without grace any task, is left at work */
 } Until;
 
 /* Begin a task for each wanted member. Both arrays are zeroed and have room for all. */
@@ -62,5 +64,8 @@ extern void member_run(Task *tasks, int ntasks, const char *sql, int timeout_ms,
 
 extern bool tasks_done(const Task *tasks, int ntasks);
 extern void connection_close(Connection *c);
+
+/* If the transaction commits, a later stream may use the connection in the middle of its COPY. */
+extern void connection_keep(Connection *c);
 
 #endif							/* PGQ_MEMBER_TASK_H */

@@ -11,9 +11,10 @@
  * members that the Raft worker reaches. From the second failure on, the reason
  * is in this member's report, and thus in quorum.health.
  *
- * With further databases, pg_hba.conf may admit members to the home database only.
- * That might show only at the next rebuild. So the worker also probes regularly,
- * each time in another database.
+ * A schema change that reaches no other member fails, and any member may become the writer.
+ * So the worker also probes regularly, as often as the schemas are compared. With further
+ * databases it does so in any case, and each time in another one: pg_hba.conf may admit members to
+ * the home database only, which might show only at the next rebuild.
  *
  *-------------------------------------------------------------------------
  */
@@ -22,10 +23,12 @@
 #include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
+#include "utils/timestamp.h"
 
 #include "node/databases/databases.h"
 #include "node/remote/sql_probe.h"
 #include "node/shared_state.h"
+#include "settings.h"
 
 PG_FUNCTION_INFO_V1(quorum_probe_sql_ports);
 
@@ -74,13 +77,18 @@ sql_probe_note(const MemberAnswer *answers, int nanswers)
 bool
 sql_probe_plan(ChoreRun *run)
 {
+	const int	regular_s = databases_are_all() ? interval_s :
+		Max(interval_s, quorum_schema_check_interval_s);
 	bool		wanted;
+	bool		is_due;
 
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
 	wanted = node_shared->sql_probe_wanted;
 	LWLockRelease(node_shared->status_lock);
-	run->period_ms = (wanted ? Min(failures, MAX_PAUSE_S) : interval_s) * INT64CONST(1000);
-	return wanted || (databases_are_all() && !member_is(MEMBER_WITNESS));
+	run->period_ms = (wanted ? Min(failures, MAX_PAUSE_S) : regular_s) * INT64CONST(1000);
+	is_due = quorum_schema_check_interval_s > 0 && !node_is_alone() &&
+		TimestampDifferenceExceeds(PgStartTime, GetCurrentTimestamp(), regular_s * 1000);
+	return wanted || (!member_is(MEMBER_WITNESS) && (databases_are_all() || is_due));
 }
 
 /* Probes one further database, and the same again next time if a member refuses it. */

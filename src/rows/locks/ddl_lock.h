@@ -96,9 +96,6 @@ extern bool ddl_lock_take_over(RaftXactId owner);
  */
 extern bool ddl_lock_pass_on(RaftXactId owner);
 
-/* Does this transaction still have DDL locks, as far as this member knows? */
-extern bool ddl_lock_has_owner(RaftXactId owner);
-
 /* The process ends, perhaps outside a transaction: its locks must not outlive it. */
 extern void ddl_lock_exit(void);
 

@@ -227,18 +227,6 @@ ddl_lock_pass_on(RaftXactId owner)
 	return taken_relids != NIL;
 }
 
-bool
-ddl_lock_has_owner(RaftXactId owner)
-{
-	bool		found = false;
-
-	SpinLockAcquire(&ddl_lock_shared->mutex);
-	for (int i = 0; i < ddl_lock_shared->ntables && !found; i++)
-		found = ddl_lock_shared->tables[i].table.id != 0 && raft_xact_id_equal(ddl_lock_shared->tables[i].owner, owner);
-	SpinLockRelease(&ddl_lock_shared->mutex);
-	return found;
-}
-
 /*
  * A session that takes over locks asks for each within microseconds, but cannot wake us once it is
  * in the queue. A sleep on the latch would cost a millisecond for each table. False: it has not come.

@@ -16,8 +16,8 @@
  * worker of the same database moves it from IDLE to APPLYING, for an entry that
  * it has not reached yet.
  *
- * The trial worker uses a slot as a session does. If the origin asks this member
- * again, the new session takes the slot from the process that has it.
+ * If the origin asks this member again, the new session takes the slot from the
+ * process that has it.
  *
  *-------------------------------------------------------------------------
  */

@@ -14,6 +14,9 @@ use IO::Socket::UNIX;
 use PlainQuery;
 use QuorumCluster;
 
+# The role of new sessions, if it is not that of the operating system.
+our $USER;
+
 sub new { return ($_[0]->several($_[1], 1, $_[2]))[0]; }
 
 # They connect side by side.
@@ -25,7 +28,7 @@ sub several
 		bless { socket => $socket, buffer => '' }, $class;
 	} 1 .. $count;
 
-	$_->write_message('', pack('nn(Z*)*', 3, 0, user => scalar getpwuid $>, database => $QuorumCluster::DB, options => $options // '', '')) for @sessions;
+	$_->write_message('', pack('nn(Z*)*', 3, 0, user => $USER // scalar getpwuid $>, database => $QuorumCluster::DB, options => $options // '', '')) for @sessions;
 	$_->result($QuorumCluster::PATIENCE_S) or croak 'the server does not answer' for @sessions;
 	return @sessions;
 }

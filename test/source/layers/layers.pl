@@ -20,7 +20,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } layers()), qw(
   node/apply_conflict.h node/databases/apply_turn.h node/databases/database_news.h node/databases/databases.h node/flow_control.h node/formation.h node/listeners.h node/log_cursor.h node/log_room.h node/mailbox.h node/own_address.h
   member/cause.h member/mode_choice.h member/permits.h member/state.h node/require.h
   node/plan_basis.h node/preload_guard.h node/prepared_state.h node/report.h node/snapshot_index.h node/starting.h node/stats.h node/status.h node/status_log.h
-  node/timeouts.h node/trial_relay.h node/version.h node/writer/unlogged.h node/writer/writer.h node/writer/writer_fitness.h node/writer/session_errors.h node/clock/clock_shmem.h node/clock/hlc_type.h node/clock/watermark.h node/unsent.h node/raft_worker/entry_kind.h
+  node/timeouts.h node/version.h node/writer/unlogged.h node/writer/writer.h node/writer/writer_fitness.h node/writer/session_errors.h node/clock/clock_shmem.h node/clock/hlc_type.h node/clock/watermark.h node/unsent.h node/raft_worker/entry_kind.h
   node/raft_worker/former_member.h node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
   rows/capture.h rows/citus.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/locks/row_window.h
   rows/large/large_object.h rows/large/large_xact.h rows/own_copy.h rows/own_relations.h rows/schema_log.h rows/session.h rows/large/staged_rows.h rows/tables.h rows/tally.h rows/uncaptured.h rows/writeset_build.h rows/writeset_put.h

@@ -95,7 +95,7 @@ replace($other, 'KILL', 'maintenance');
 no_index_worker_stays('after a crash');
 $_->stop for $c->nodes;
 
-# --- without a slot for the trial worker, a session makes the trial ---
+# --- a trial needs no slot for a worker ---
 
 $c = QuorumCluster->new(nodes => 2, prefix => 'tight', conf => "max_worker_processes = 5\n")->found;
 my ($origin, $member) = $c->nodes;

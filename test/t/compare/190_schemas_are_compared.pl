@@ -194,8 +194,8 @@ my $trials = q(SELECT concat_ws(' ', node_name, state, detail ~ 'not tried.*"str
 configure('quorum.schema_check_interval = 0', $c->nodes);
 configure(q(quorum.copy_conninfo = 'user=stranger'), $n1);
 $c->comes_to_be($n1, 'SHOW quorum.copy_conninfo', 'user=stranger', 'a member cannot log in on the others');
-$c->fails_with($n1, sprintf(q(CREATE VIEW untried AS SELECT '%s'::text), 'too long for the trial worker' x 40_000),
-	'55000', qr/no other member has confirmed/, 'a schema change that needs such a connection fails');
+$c->fails_with($n1, 'CREATE VIEW untried AS SELECT',
+	'55000', qr/no other member has confirmed/, 'a schema change then fails');
 $c->comes_to_be($n3, $trials, 'n1 warning t', 'health says that its trial could not be made, and why');
 configure(q(quorum.copy_conninfo = ''), $n1);
 $c->comes_to_be($n3, $trials, '', 'that goes when the cause does');

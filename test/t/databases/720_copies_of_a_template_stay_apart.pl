@@ -166,10 +166,10 @@ for my $case ([ castor => $in_castor ], [ pollux => $in_pollux ])
 		start($session, q(COMMENT ON TABLE t IS 'tried'));
 		$c->wait_held_at($n1, 'tried');
 		my $database = $c->ask($n2, q(SELECT DISTINCT d.datname FROM pg_stat_activity JOIN pg_locks USING (pid) JOIN pg_database d ON d.oid = database
-			WHERE backend_type = 'pg_quorum trial worker'));
+			WHERE application_name = 'pg_quorum trial' AND backend_xid IS NOT NULL));
 		$c->release_at($n1, 'tried');
 		finish($session) eq '' && $database eq $copy;
-	}), "the trial worker moves to $copy");
+	}), "the trial is made in $copy");
 }
 
 # ---------- apply conflicts ----------

@@ -47,12 +47,14 @@ $c->comes_to_be($writer, "SELECT count(*) $in_database", 0, "neither that worker
 as_owner('so the owner can end all sessions', "SELECT pg_terminate_backend(pid) $in_database");
 $of_member->quit;
 
-# A reader's workers outlast a change of writer by some seconds. A trial falls back on a session if the worker is slow to start.
+# A trial session outlasts its transaction by some seconds.
 my ($reader) = $c->others($writer);
+my $migration = $writer->background_psql('test_shop');
 ok(QuorumCluster::poll(sub {
-	$writer->safe_psql('test_shop', q(COMMENT ON TABLE t IS 'tried'));
-	$c->ask($reader, q(SELECT datid IS NULL FROM pg_stat_activity WHERE backend_type = 'pg_quorum trial worker' AND application_name <> '')) eq 't';
-}), "nor does a reader's trial worker count as connected");
+	$migration->query_safe(q(COMMENT ON TABLE t IS 'tried'));
+	$c->ask($reader, q(SELECT bool_and(datid IS NULL) FROM pg_stat_activity WHERE application_name = 'pg_quorum trial')) eq 't';
+}), "nor does a reader's trial session count as connected");
+$migration->quit;
 $c->databases_equal('the members are equal');
 
 done_testing();

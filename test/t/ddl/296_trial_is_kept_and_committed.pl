@@ -16,7 +16,7 @@ QuorumCluster::without_auto_repair();
 my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3, wait_points => 1, faults => 1, conf => "quorum.max_log_size = '16MB'")->found;
 my ($first, $origin, $member) = $c->nodes;
-my $WORKER = q(FROM pg_stat_activity WHERE backend_type = 'pg_quorum trial worker');
+my $WORKER = q(FROM pg_stat_activity WHERE application_name = 'pg_quorum trial' AND backend_xid IS NOT NULL);
 my $column = 'c0';
 my $client;
 
@@ -62,7 +62,7 @@ sub outcome_of { return $member->safe_psql($db, "SELECT pg_xact_status('$_[0]')"
 
 sub has_column { is($_->safe_psql($db, "SELECT sum($column) FROM t"), 700, "$_[0]: " . $_->name) for $c->nodes; }
 
-# The apply worker waits for the trial worker, which is held.
+# The apply worker waits for the trial session, which is held.
 sub entry_arrives
 {
 	my $index = $origin->safe_psql($db, 'SELECT commit_index FROM quorum.status');
@@ -109,7 +109,7 @@ propose();
 entry_arrives();
 $member->safe_psql($db, "SELECT pg_terminate_backend(pid, 60000) $WORKER");
 finish();
-has_column('the worker is terminated');
+has_column('the session is terminated');
 
 try_and_keep();
 propose();

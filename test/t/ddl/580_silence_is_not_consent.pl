@@ -144,7 +144,7 @@ for my $statement (q(CREATE FUNCTION near() RETURNS int SET pg_trgm.similarity_t
 {
 	# New processes have no library loaded.
 	$c->settle;
-	$_->safe_psql($db, q(SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE backend_type = 'pg_quorum trial worker')) for @readers;
+	$_->safe_psql($db, q(SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE application_name = 'pg_quorum trial')) for @readers;
 	is($client->run($statement)->{error}, '', "an ordinary role can run $statement");
 }
 $client->must('RESET ROLE');

@@ -33,7 +33,7 @@ sub await_waiting
 
 $c->ddl('CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0)');
 
-# The DDL lock passes from the apply worker to the trial worker, and on to the session that insists.
+# The DDL lock passes from the apply worker to the trial session, and on to the session that insists.
 $c->hold_at($member, 'patient-trial');
 $report->must('BEGIN; TABLE t');
 $client->must('BEGIN; ALTER TABLE t ADD a int');
@@ -42,7 +42,7 @@ $user->post('UPDATE t SET v = 1');
 await_waiting('^UPDATE');
 $client->post('COMMIT');
 await_waiting('_apply_ahead.*true');
-$c->comes_to_be($member, q(SELECT count(backend_xid) FROM pg_stat_activity WHERE backend_type = 'pg_quorum trial worker'), 0, 'the trial worker is free');
+$c->comes_to_be($member, q(SELECT count(backend_xid) FROM pg_stat_activity WHERE application_name = 'pg_quorum trial' AND query !~ '_apply_ahead' AND backend_xid IS NOT NULL), 0, 'the first session has let go');
 $report->must('COMMIT');
 is(answer($client)->{state}, '', 'no writer gets in while the trial waits for a report');
 is(answer($user)->{state}, '', 'the writer follows');
@@ -72,7 +72,7 @@ ok(QuorumCluster::poll(sub {
 	$round++;
 	$c->hold_at($member, 'trial-kept');
 	$client->must("BEGIN; ALTER TABLE t ADD p$round int; UPDATE t SET v = 3; PREPARE TRANSACTION 'p'");
-	my $xid = $member->safe_psql($db, q(SELECT backend_xid FROM pg_stat_activity WHERE backend_type = 'pg_quorum trial worker'));
+	my $xid = $member->safe_psql($db, q(SELECT backend_xid FROM pg_stat_activity WHERE application_name = 'pg_quorum trial' AND query !~ '_apply_ahead' AND backend_xid IS NOT NULL));
 	$c->release_at($member, 'trial-kept');
 	$c->wait_until('it is prepared', sub { $c->ask($member, 'SELECT count(*) FROM pg_prepared_xacts') });
 	my $is_kept = $c->ask($member, 'SELECT transaction FROM pg_prepared_xacts') eq $xid;

@@ -1,4 +1,4 @@
-# What saves round trips between members: early commits, trials without SQL connections, sequences in
+# What saves round trips between members: early commits, trials that share a connection, sequences in
 # few blocks, and row locks that end with their transaction's entry. Messages are held and entries counted.
 #
 # Set-up: quorum.election_timeout, so long that cut links cause no election.
@@ -54,29 +54,30 @@ ok($commit->finish, 'and it commits on the leader');
 
 # --- trials ---
 
-my $TRIAL_WORKER = q(FROM pg_stat_activity WHERE backend_type = 'pg_quorum trial worker');
+my $TRIAL_SESSION = q(FROM pg_stat_activity WHERE application_name = 'pg_quorum trial');
 my $TAKEN = 'CREATE VIEW taken AS SELECT 1';
 
 $c->only_on($third, $TAKEN);
 $c->fails_with($follower, $TAKEN, '42P07', qr/"taken" already exists.*Member "${\ $third->name}" cannot execute/s, 'a member objects');
-$c->fails_with($follower, "$TAKEN, '${\ ('x' x 1_100_000)}'::text", '42P07', qr/already exists/, 'also to a statement that is too long for its trial worker');
-$c->ask($third, "SELECT pg_terminate_backend(pid, 60000) $TRIAL_WORKER");
-$c->fails_with($follower, $TAKEN, '42P07', qr/already exists/, 'and after that worker was ended');
+$c->fails_with($follower, "$TAKEN, '${\ ('x' x 1_100_000)}'::text", '42P07', qr/already exists/, 'also to a statement of over a megabyte');
+$c->ask($third, "SELECT pg_terminate_backend(pid, 60000) $TRIAL_SESSION");
+$c->fails_with($follower, $TAKEN, '42P07', qr/already exists/, 'and after its sessions were ended');
 
 $c->only_on($_, q(CREATE FUNCTION is_small(int) RETURNS bool IMMUTABLE RETURN true)) for $leader, $follower;
 $c->only_on($third, q(CREATE FUNCTION is_small(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RAISE ''%'', repeat(''x'', 3000); END'));
 $c->fails_with($follower, 'CREATE INDEX ON counter (n) WHERE is_small(1)', 'P0001', qr/x{3000}/, 'a long objection arrives whole');
 
-# A trial worker that is slow to start is passed over.
-my $SESSIONS = q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pg_quorum apply ahead' AND backend_type = 'client backend');
+# A slow machine may let a trial session time out.
 ok(QuorumCluster::poll(sub {
 	my $session = $c->session($follower);
-	my $objects = $c->state_of_error($session, $TAKEN) eq '42P07';
-	my $has_connected = grep { $c->ask($_, $SESSIONS) ne '0' } $leader, $third;
+	my @pids = map {
+		$session->query_safe("COMMENT ON TABLE counter IS 'trial $_'");
+		$c->ask($third, "SELECT pid $TRIAL_SESSION");
+	} 1, 2;
 
 	$session->quit;
-	return $objects && !$has_connected;
-}), "a session's first trial opens no connection");
+	return $pids[0] =~ /^\d+$/ && $pids[0] eq $pids[1];
+}), "a session's second trial opens no connection");
 
 # --- a cluster row lock ---
 

@@ -1,6 +1,7 @@
 # Random schemas and transactions from all members, alone and side by side
 # (RandomSql.pm, RandomQueries.pm), under drawn settings (Settings.pm). After each step the members are compared.
 # Under an odd seed, or as WRITERS says, a schema has one writer, which moves now and then.
+# Beside some of its schema changes, a report runs on each reader.
 # Every second such schema lies in several databases, which are copied, renamed and dropped meanwhile.
 #
 #	RANDOM_SECONDS	how long; a schema lasts for 60 steps
@@ -33,6 +34,14 @@ my $seed = $ENV{PGQ_SEED} // ($ENV{RANDOM_SECONDS} ? int(rand(2**31)) : 200);
 my $steps = 60;
 my $until = QuorumCluster::now() + $seconds;
 my ($c, $saved, $diff, %clusters, %count);
+
+# It holds all tables of a reader for longer than a trial waits.
+my $REPORT = <<~'SQL';
+	BEGIN;
+	SELECT format('SELECT FROM public.%I LIMIT 0', tablename) FROM pg_tables WHERE schemaname = 'public' \gexec
+	SELECT pg_sleep(0.6);
+	COMMIT;
+	SQL
 
 # One cluster replicates all databases, and the other only home. Each is founded when it is first needed,
 # which does not count toward the time.
@@ -258,6 +267,7 @@ sub round
 		{
 			$writer = 1 + int(rand(3)) if rand() < 0.1;
 			@$_ = ($writer, "-- writer: " . $c->node($writer)->name . "\n$_->[1]") for @$step;
+			push @$step, map { [ $_, $REPORT ] } grep { $_ != $writer } 1 .. 3 if $sql->{changed} && !$has_databases && rand() < 0.3;
 		}
 		push @done, $step;
 		@outputs = perform($step);

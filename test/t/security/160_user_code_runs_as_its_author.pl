@@ -171,7 +171,7 @@ SQL
 path('trial of schema statements', qr/pg_quorum trial/, sub { as_mallory($n1, "$FUNCTIONS $OBJECTS") });
 
 # Giving the partitions our triggers reads their keys again. The session is not an own one: the origin counts, too.
-path('a new table with partitions of partitions', qr/trial worker/, sub {
+path('a new table with partitions of partitions', qr/pg_quorum trial/, sub {
 	$n1->safe_psql($db, q(SET SESSION AUTHORIZATION mallory; BEGIN;
 		CREATE TABLE lair.tree (id int) PARTITION BY RANGE (id);
 		CREATE TABLE lair.branch PARTITION OF lair.tree DEFAULT PARTITION BY RANGE ((id + lair.take('a key of a partition', 0)));
@@ -227,7 +227,7 @@ path('a prepared transaction', qr/apply worker/, sub {
 	as_mallory($n2, q(ROLLBACK PREPARED 'lair'));
 });
 
-path('a generated column is added', qr/trial worker|apply worker|apply ahead/, sub {
+path('a generated column is added', qr/pg_quorum trial|apply worker|apply ahead/, sub {
 	as_mallory($n1, q(ALTER TABLE lair.t ADD h int GENERATED ALWAYS AS (lair.take('a generated column', v)) STORED));
 });
 
@@ -250,7 +250,7 @@ path('index job', qr/index worker/, sub {
 	as_mallory($n1, q(CREATE INDEX CONCURRENTLY ON lair.t (id) WHERE n <> '{2}'::lair.trap[] AND p <> '(3,3)'::lair.pair));
 });
 
-path('index job that a later statement has to finish', qr/trial worker|apply worker/, sub {
+path('index job that a later statement has to finish', qr/pg_quorum trial|apply worker/, sub {
 	my $reader = $n2->background_psql($db);
 
 	$reader->query_safe('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
@@ -266,7 +266,7 @@ path("a server's own materialized view", qr/index worker/, sub {
 });
 $c->only_on($_, 'DROP MATERIALIZED VIEW lair.own') for $n1, $n2;
 
-path('materialized view', qr/trial worker|apply worker|apply ahead/, sub {
+path('materialized view', qr/pg_quorum trial|apply worker|apply ahead/, sub {
 	as_mallory($n1, q(
 		CREATE MATERIALIZED VIEW lair.stored AS SELECT lair.take('a view', id) AS id, '(1,1)'::lair.pair AS p FROM lair.t WHERE id < 3;
 		CREATE UNIQUE INDEX ON lair.stored (id); CREATE INDEX ON lair.stored (lair.take('an index of a view', id));
