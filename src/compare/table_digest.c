@@ -56,6 +56,7 @@
 #include "rows/loading/tablesync_guard.h"
 #include "pg/lock_queue.h"
 #include "rows/packed_value.h"
+#include "rows/store/apply.h"
 #include "rows/tables.h"
 #include "lib/internal_sql.h"
 
@@ -461,7 +462,8 @@ quorum_table_digest(PG_FUNCTION_ARGS)
 {
 	int			n;
 
-	tablesync_guard_check_read(PG_GETARG_OID(0));
+	if (!replication_is_applying())
+		tablesync_guard_check_read(PG_GETARG_OID(0));
 	PG_RETURN_TEXT_P(cstring_to_text(digest_out(digest_table(PG_GETARG_OID(0), NULL, NULL, &n))));
 }
 

@@ -71,3 +71,8 @@ REVOKE ALL ON PROCEDURE quorum._make_trials() FROM PUBLIC;
 CREATE FUNCTION quorum._apply_ahead_receive(piece bytea) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead_receive' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._apply_ahead_receive(bytea) FROM PUBLIC;
+
+-- Part of the log: the digest of a table that each member has rewritten by itself (tables/ddl_rows.c).
+CREATE FUNCTION quorum._check_rows(table_id integer, digest text) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_check_rows' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+REVOKE ALL ON FUNCTION quorum._check_rows(integer, text) FROM PUBLIC;

@@ -4,11 +4,11 @@
  *		Detecting expressions in schema statements whose value differs between
  *		servers.
  *
- * A table that a statement has rewritten is sent without a look at its expressions. This file is
- * for the rest: asynchronous tables, whose rows cannot be sent, and statements that evaluate
- * something without a rewrite. Immutable functions count as safe. So do built-in stable functions
- * that depend only on settings and the transaction timestamp, such as date casts, because both are
- * sent with the statement.
+ * A table that a statement has rewritten is sent, unless ddl_value_is_portable(). The other
+ * functions are for the rest: asynchronous tables, whose rows cannot be sent, and statements that
+ * evaluate something without a rewrite. Immutable functions count as safe there. So do built-in
+ * stable functions that depend only on settings and the transaction timestamp, such as date casts,
+ * because both are sent with the statement.
  *
  *-------------------------------------------------------------------------
  */
@@ -17,6 +17,7 @@
 #include "access/relation.h"
 #include "access/transam.h"
 #include "catalog/pg_proc.h"
+#include "catalog/pg_type.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
 #include "parser/parse_coerce.h"
@@ -158,27 +159,76 @@ ddl_column_differs(Oid relid, const char *name)
 	return differs;
 }
 
-bool
-ddl_value_differs(Oid relid, Node *raw, const TypeName *type)
+/* NULL if there is no such cast. The statement fails then, as it does without such a type. */
+static Node *
+analyze_value(Oid relid, Node *raw, Oid target)
 {
-	Oid			target = LookupTypeNameOid(NULL, type, true);
 	Relation	rel = relation_open(relid, AccessShareLock);
 	ParseState *pstate = make_parsestate(NULL);
 	Node	   *expr;
-	bool		differs;
 
 	addNSItemToQuery(pstate, addRangeTableEntryForRelation(pstate, rel, AccessShareLock, NULL, false, true), false, true, true);
 	expr = transformExpr(pstate, copyObject(raw), EXPR_KIND_ALTER_COL_TRANSFORM);
-
-	/* Without such a type or cast, the statement fails. */
 	if (OidIsValid(target))
 		expr = coerce_to_target_type(pstate, expr, exprType(expr), target, -1, COERCION_ASSIGNMENT, COERCE_IMPLICIT_CAST, -1);
-
-	/* ddl_expr_differs() knows which constants are safe, such as a regconfig. */
-	differs = (keys_names_objects(target) && !(expr != NULL && IsA(expr, Const))) || ddl_domain_differs(target) || ddl_expr_differs(expr);
 	free_parsestate(pstate);
 	relation_close(rel, AccessShareLock);
-	return differs;
+	return expr;
+}
+
+bool
+ddl_value_differs(Oid relid, Node *raw, const TypeName *type)
+{
+	const Oid	target = LookupTypeNameOid(NULL, type, true);
+	Node	   *expr = analyze_value(relid, raw, target);
+
+	/* ddl_expr_differs() knows which constants are safe, such as a regconfig. */
+	return (keys_names_objects(target) && !(expr != NULL && IsA(expr, Const))) ||
+		ddl_domain_differs(target) || ddl_expr_differs(expr);
+}
+
+static bool
+is_foreign_or_mutable(Oid function, void *context)
+{
+	return function >= FirstGenbkiObjectId || func_volatile(function) != PROVOLATILE_IMMUTABLE;
+}
+
+/*
+ * May the value depend on more than PostgreSQL's own code? Floats depend on the processor and its
+ * library, time zones on their files, and what a function makes of a text on its collation. So
+ * this allows only some types and kinds of nodes, and takes a text only as the argument of a cast.
+ */
+static bool
+needs_more_than_postgres(Node *node, void *parent)
+{
+	static const Oid types[] = {BOOLOID, INT2OID, INT4OID, INT8OID, NUMERICOID, DATEOID, TIMEOID,
+	TIMESTAMPOID, INTERVALOID, UUIDOID, BYTEAOID, JSONOID, JSONBOID, TEXTOID, VARCHAROID, BPCHAROID};
+	bool		is_listed = false;
+
+	if (node == NULL || IsA(node, List))
+		return expression_tree_walker(node, needs_more_than_postgres, parent);
+	for (int i = 0; i < lengthof(types); i++)
+		is_listed |= exprType(node) == types[i];
+	if (!is_listed || check_functions_in_node(node, is_foreign_or_mutable, NULL))
+		return true;
+	if (parent != NULL && type_is_collatable(exprType(node)) &&
+		(IsA(parent, OpExpr) || IsA(parent, NullIfExpr) ||
+		 (IsA(parent, FuncExpr) && ((FuncExpr *) parent)->funcformat != COERCE_EXPLICIT_CAST &&
+		  ((FuncExpr *) parent)->funcformat != COERCE_IMPLICIT_CAST)))
+		return true;
+	return !(IsA(node, Var) || IsA(node, Const) || IsA(node, FuncExpr) || IsA(node, OpExpr) ||
+			 IsA(node, RelabelType) || IsA(node, CoerceViaIO) || IsA(node, BoolExpr) ||
+			 IsA(node, NullTest) || IsA(node, NullIfExpr) || IsA(node, CoalesceExpr) ||
+			 IsA(node, CaseExpr) || IsA(node, CaseTestExpr)) ||
+		expression_tree_walker(node, needs_more_than_postgres, node);
+}
+
+bool
+ddl_value_is_portable(Oid relid, Node *raw, const TypeName *type)
+{
+	Node	   *expr = analyze_value(relid, raw, LookupTypeNameOid(NULL, type, true));
+
+	return expr != NULL && !needs_more_than_postgres(expr, NULL);
 }
 
 bool

@@ -162,6 +162,9 @@ extern bool ddl_domain_differs(Oid type);
 /* A USING clause or a default as written, with its cast to the column's type. */
 extern bool ddl_value_differs(Oid relid, Node *raw, const TypeName *type);
 
+/* Stricter than the opposite: does every server of this major version compute the same value? */
+extern bool ddl_value_is_portable(Oid relid, Node *raw, const TypeName *type);
+
 extern bool ddl_column_differs(Oid relid, const char *name);
 
 /* A default of a parameter, or a body that is parsed with the statement. */
@@ -253,6 +256,7 @@ extern void ddlrows_hide(void);
 extern void ddlrows_show(Oid relid, bool emptied);
 extern void ddlrows_empty(DdlPlan *plan);
 extern void ddlrows_fill(DdlPlan *plan);
+extern void ddlrows_compare(Oid relid);
 extern void ddlrows_note_scan(const DdlPlan *plan);
 extern void ddlrows_note_ordinary_scan(const DdlPlan *plan);
 

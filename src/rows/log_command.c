@@ -23,6 +23,7 @@ const LogCommandInfo kernel_commands[LOG_NO_COMMAND] = {
 	[LOG_ADD_TABLE] = {"_add_table"},
 	[LOG_ADD_TABLE_STAGED] = {"_add_table_staged",.untried = true},
 	[LOG_CHECK_RESULT] = {"_check_result",.untried = true},
+	[LOG_CHECK_ROWS] = {"_check_rows",.untried = true},
 	[LOG_CONFIRM_DESIGNATION] = {"_confirm_designation"},
 	[LOG_CREATE_DATABASE] = {"_create_database"},
 	[LOG_DROP_DATABASE] = {"_drop_database"},

@@ -31,6 +31,7 @@
 #include "node/version.h"
 #include "node/writer/writer.h"
 #include "rows/capture.h"
+#include "rows/log_command.h"
 #include "rows/schema_log.h"
 #include "rows/session.h"
 #include "rows/store/apply.h"
@@ -157,7 +158,8 @@ can_go_early(Records records)
 	WsRecord   *record = apply_make_record();
 
 	while (ws_read_record(&rd, record))
-		if (record->type == 'X' ? record->role.len == 0 : strchr("MPIUDT", record->type) == NULL)
+		if (record->type != 'X' ? strchr("MPIUDT", record->type) == NULL : record->role.len == 0 &&
+			log_command_of(record->statement.data, record->statement.len, NULL) != LOG_CHECK_ROWS)
 			return false;
 	return true;
 }

@@ -305,21 +305,28 @@ check_differs(Oid relid)
 	return differs;
 }
 
+/* Without USING, the new value is the column itself, cast to the new type. */
+Node *
+alter_column_new_value(const AlterTableCmd *command)
+{
+	Node	   *using = castNode(ColumnDef, command->def)->raw_default;
+	ColumnRef  *itself = makeNode(ColumnRef);
+
+	itself->fields = list_make1(makeString(command->name));
+	return using != NULL ? using : (Node *) itself;
+}
+
 static void
 column_type_analyze(const Alter *alter, AlterTableCmd *command)
 {
 	const ColumnDef *column = castNode(ColumnDef, command->def);
 	Oid			relid = alter->relid;
-	ColumnRef  *itself = makeNode(ColumnRef);
 
 	if (get_attnum(relid, command->name) <= 0)
 		return;					/* the statement fails */
 
 	columns_analyze(alter, command);
-
-	/* Without USING, the new value is the column itself, cast to the new type. */
-	itself->fields = list_make1(makeString(command->name));
-	if (ddl_value_differs(relid, column->raw_default != NULL ? column->raw_default : (Node *) itself, column->typeName))
+	if (ddl_value_differs(relid, alter_column_new_value(command), column->typeName))
 		alter->plan->computes_rows = true;
 }
 
@@ -748,7 +755,8 @@ alter_table_text(const DdlPlan *plan)
 
 /*
  * Returns the tables whose rows have to follow the statement, because the other members might
- * compute different ones. No expression is trusted with a rewrite, unless the rows cannot be sent.
+ * compute different ones. No expression is trusted with a rewrite, unless the rows cannot be sent,
+ * or the statement has a forecast (forecast.c). In that case alter_table_sent() has them compared.
  */
 List *
 alter_table_computed(DdlPlan *plan)
@@ -764,7 +772,7 @@ alter_table_computed(DdlPlan *plan)
 	tables = ddl_altered_tables(relid);
 	foreach_oid(table, tables)
 		can_send = can_send && !tables_is_asynchronous_oid(table);
-	if (can_send && column_values_were_rewritten(plan, tables))
+	if (can_send && plan->forecast == NULL && column_values_were_rewritten(plan, tables))
 		return tables;
 	if (!plan->computes_rows && plan->filled == NIL)
 		return NIL;
@@ -790,6 +798,9 @@ alter_table_sent(DdlPlan *plan)
 		ddlrows_note_ordinary_scan(plan);
 		ddlrows_note_scan(plan);
 	}
+	if (plan->forecast != NULL && plan->computed == NIL &&
+		column_values_were_rewritten(plan, plan->relids))
+		ddlrows_compare(linitial_oid(plan->relids));
 	RUN_STEPS(sent, plan, plan->stmt, NULL);
 }
 

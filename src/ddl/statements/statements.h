@@ -29,6 +29,7 @@
 /* own_tables.c, drop.c and alter_table.c, for own_objects.c */
 extern Oid	ddl_relation_named(const RangeVar *name);
 extern List *ddl_qualified_name_of(Node *object);
+extern Node *alter_column_new_value(const AlterTableCmd *command);
 extern bool alter_switches_triggers(const AlterTableCmd *command);
 
 /* shared.c and object_types.c */

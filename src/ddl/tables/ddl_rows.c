@@ -28,6 +28,7 @@
 #include "commands/extension.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -41,6 +42,7 @@
 #include "ddl/tables/designation.h"
 #include "ddl/tables/table_commands.h"
 #include "ddl/tables/unlogged_rows.h"
+#include "lib/internal_sql.h"
 #include "pg/decoding.h"
 #include "rows/internal_entry.h"
 #include "rows/log_command.h"
@@ -48,6 +50,7 @@
 #include "rows/writeset_build.h"
 #include "xact_state/state.h"
 
+PG_FUNCTION_INFO_V1(quorum_check_rows);
 PG_FUNCTION_INFO_V1(quorum_hide_rows);
 PG_FUNCTION_INFO_V1(quorum_show_rows);
 
@@ -223,6 +226,41 @@ ddlrows_fill(DdlPlan *plan)
 	replace_elsewhere(plan->scripted, true);
 	if (plan->scripted != NIL)
 		delivery_note(FACT_ROW_WORK);
+}
+
+/* ---------- rows that each member has computed ---------- */
+
+/* Also gives feeds the whole table, as if its rows had been sent. */
+static char *
+digest_of_rewritten(Oid relid)
+{
+	FEATURES_CALL(table_event, TABLE_EMPTIED_ELSEWHERE, relid);
+	FEATURES_CALL(table_event, TABLE_ROWS_SENT, relid);
+	return internal_sql_call_text("quorum.table_digest", relid);
+}
+
+/* After the record of a statement by which the other members rewrite their own rows. */
+void
+ddlrows_compare(Oid relid)
+{
+	ddl_put_own_statement(log_command(LOG_CHECK_ROWS, "%u, '%s'", tables_id_of_oid(relid),
+									  digest_of_rewritten(relid)));
+}
+
+/* _check_rows(table_id, digest). After the decision, the error has this member repaired. */
+Datum
+quorum_check_rows(PG_FUNCTION_ARGS)
+{
+	const Oid	relid = tables_oid_of(PG_GETARG_UINT32(0));
+
+	logentry_require_applying("_check_rows");
+	if (strcmp(digest_of_rewritten(relid), text_to_cstring(PG_GETARG_TEXT_PP(1))) != 0)
+		ereport(ERROR,
+				(errcode(apply_is_decided ? ERRCODE_DATA_CORRUPTED : ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("rewritten table \"%s\" differs from the origin's", get_rel_name(relid)),
+				 errhint("If quorum.verify() finds a difference already, wait for its repair. "
+						 "With quorum.require_same_result = off, the origin's rows are sent.")));
+	PG_RETURN_VOID();
 }
 
 /* ---------- rows that the other members read for themselves ---------- */

@@ -3,9 +3,10 @@
 #
 # Set-up: quorum.writers, since only the one writer does so.
 # Set-up: quorum.writer_timeout, since a loaded machine must not move the writer.
+# Set-up: quorum.max_transaction_size, so that a table of a megabyte counts as large.
 # Set-up: max_prepared_transactions, for a prepared schema change.
 # Set-up: autovacuum, since a trial gives up when a worker waits for its table.
-# Set-up: replicate_ddl = off, so that a reader has an object that the writer lacks.
+# Set-up: replicate_ddl = off, so that a reader has an object that the writer lacks, or lacks a row.
 use strict;
 use warnings;
 
@@ -17,7 +18,7 @@ use Test::More;
 my $db = $QuorumCluster::DB;
 QuorumCluster::without_auto_repair();
 my $c = QuorumCluster->new(nodes => 3, conf => "quorum.writers = one\nquorum.writer_timeout = 60s\n"
-	  . "max_prepared_transactions = 2\nautovacuum = off\n")->found;
+	  . "quorum.max_transaction_size = '16MB'\nmax_prepared_transactions = 2\nautovacuum = off\n")->found;
 my $writer = $c->writer;
 my @readers = $c->others($writer);
 my ($client, $gate) = PlainSession->several($writer, 2);
@@ -61,6 +62,12 @@ runs_beside('CREATE TABLE new (id serial PRIMARY KEY, b text)', 'DROP TABLE new'
 runs_beside('ALTER TABLE t ADD PRIMARY KEY (id)', 'ALTER TABLE t DROP CONSTRAINT t_pkey', 'a key');
 runs_beside('CREATE INDEX i ON small (n)', 'DROP INDEX i', 'an index');
 runs_beside('CREATE INDEX ON small (n) INCLUDE (id)', 'DROP INDEX small_n_id_idx', 'an index without a name');
+runs_beside(q(ALTER TABLE t ALTER m TYPE text USING CASE WHEN n > 0 THEN (m * 2)::text ELSE 'none' END),
+	'ALTER TABLE t ALTER m TYPE int USING id', 'a rewrite by built-in functions');
+$c->settle;
+$c->tables_equal('t', 'which gives equal rows');
+runs_beside('ALTER TABLE t ALTER n TYPE bigint', 'ALTER TABLE t ALTER n TYPE int', 'a wider integer');
+is(on_all('SELECT pg_typeof(n), sum(n) FROM t GROUP BY 1'), join(' ', ('bigint|59998') x 3), 'whose values are equal');
 $client->must('DROP EVENT TRIGGER gate');
 
 # --- forecasts that do not come true ---
@@ -70,6 +77,32 @@ is(on_all('SELECT count(a) FROM copied'), '0 0 0', 'a statement is sent in anoth
 $client->must('CREATE/**/INDEX/* on */ON ONLY (small) (id); CREATE INDEX ON small (id); CREATE INDEX ON small ((id + 1))');
 is(on_all(q(SELECT string_agg(relname, ',' ORDER BY relname COLLATE "C") FROM pg_class WHERE relname ~ '^small_(id|expr)_idx')),
 	join(' ', ('small_expr_idx,small_id_idx,small_id_idx1') x 3), 'indexes get the same names');
+
+# --- rewrites ---
+
+# Readers that convert their own rows notice this one. Otherwise they get it.
+my $spoiled = 100;
+sub spoil_row { $c->settle; $c->behind_the_back($writer, 'UPDATE t SET n = ' . ++$spoiled . ' WHERE id = 1'); }
+
+$client->must(q(CREATE FUNCTION own(bigint) RETURNS text IMMUTABLE RETURN 'a'));
+for my $sql ((map { "ALTER TABLE t ALTER m TYPE $_" } 'varchar USING random()', 'text USING upper(m)', q(varchar USING m < 'a'),
+		'text USING sin(id)', 'varchar USING own(n)', q(text USING timezone('CET', timestamp '2020-01-01') IS NULL), 'text USING id'),
+	'SET LOCAL quorum.require_same_result = off; ALTER TABLE t ALTER m TYPE int USING id')
+{
+	spoil_row();
+	is($client->run($sql)->{error}, '', "$sql passes");
+	is(on_all('SELECT n FROM t WHERE id = 1'), "$spoiled $spoiled $spoiled", "and sends the writer's rows");
+}
+
+spoil_row();
+like($client->run('ALTER TABLE t ALTER m TYPE bigint')->{error}, qr/"t" differs from the origin/, 'converted rows are compared');
+$c->behind_the_back($writer, 'UPDATE t SET n = n - 1 WHERE id = 1');
+
+$client->must(q(CREATE ROLE owner; ALTER TABLE t OWNER TO owner; ALTER TABLE t ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY));
+$client->must(q(BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE t SET m = 0 WHERE id = 2; SET LOCAL ROLE owner; ALTER TABLE t ALTER m TYPE bigint;
+	SAVEPOINT s; ALTER TABLE t ALTER m TYPE numeric USING m + 1; RELEASE s; RESET ROLE; DELETE FROM t WHERE id = 3; COMMIT));
+$c->untried($writer, 'ALTER TABLE t ALTER m TYPE bigint USING m - 1', $readers[0]);
+is(on_all('SELECT sum(m) FROM t'), '200009995 200009995 200009995', 'rewrites among rows, under a policy, and from the log');
 
 $client->must('INSERT INTO small VALUES (1, 1), (1, 2); BEGIN; SAVEPOINT s');
 is($client->run('ALTER TABLE small ADD UNIQUE (id)')->{state}, '23505', "a statement fails with the writer's own error");
