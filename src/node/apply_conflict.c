@@ -172,32 +172,9 @@ static int64 prepared_logged_us = 0;
 void
 conflict_shmem_init(void)
 {
-	if (!shared_part(&shared, "pg_quorum conflict", add_size(offsetof(ConflictShared, slots), mul_size(MaxBackends, sizeof(ConflictSlot)))))
-		return;
-	pg_atomic_init_u64(&shared->sparing_since_us, 0);
-	pg_atomic_init_u32(&shared->anyone_insists, 0);
-	pg_atomic_init_u64(&shared->held_up_at, 0);
-	for (int i = 0; i < MaxBackends; i++)
-	{
-		pg_atomic_init_u64(&shared->slots[i].in_trial, 0);
-		pg_atomic_init_u64(&shared->slots[i].can_abstain, 0);
-		pg_atomic_init_u64(&shared->slots[i].insists, 0);
-		pg_atomic_init_u64(&shared->slots[i].deadlocked, 0);
-		pg_atomic_init_u64(&shared->slots[i].victim, 0);
-		pg_atomic_init_u64(&shared->slots[i].index, 0);
-		pg_atomic_init_u64(&shared->slots[i].victim_since_us, 0);
-		pg_atomic_init_u64(&shared->slots[i].signalled_us, 0);
-		pg_atomic_init_u32(&shared->slots[i].in_statement, 0);
-		pg_atomic_init_u32(&shared->slots[i].signalling, 0);
-		pg_atomic_init_u32(&shared->slots[i].has_handlers, 0);
-		pg_atomic_init_u32(&shared->slots[i].canceled, 0);
-		pg_atomic_init_u32(&shared->slots[i].terminated, 0);
-		pg_atomic_init_u64(&shared->slots[i].spared, 0);
-		pg_atomic_init_u64(&shared->slots[i].maintains, 0);
-		pg_atomic_init_u32(&shared->slots[i].holds_up, 0);
-		pg_atomic_init_u64(&shared->slots[i].releases, 0);
-		pg_atomic_init_u32(&shared->slots[i].release_relid, InvalidOid);
-	}
+	(void) shared_part(&shared, "pg_quorum conflict",
+					   add_size(offsetof(ConflictShared, slots),
+								mul_size(MaxBackends, sizeof(ConflictSlot))));
 }
 
 /* ---------- the victim's side ---------- */
