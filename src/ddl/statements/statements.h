@@ -29,6 +29,7 @@
 /* own_tables.c, drop.c and alter_table.c, for own_objects.c */
 extern Oid	ddl_relation_named(const RangeVar *name);
 extern List *ddl_qualified_name_of(Node *object);
+extern Node *alter_column_new_value(const AlterTableCmd *command);
 extern bool alter_switches_triggers(const AlterTableCmd *command);
 
 /* shared.c and object_types.c */
@@ -195,5 +196,8 @@ extern char *create_extension_text(const DdlPlan *plan);
 extern DdlRoute alter_extension_route(Node *stmt);
 extern void alter_extension_reach(DdlPlan *plan);
 extern char *alter_extension_text(const DdlPlan *plan);
+
+/* forecast.c: the text that the record is likely to have, or NULL. This may lock its table. */
+extern char *ddl_forecast(const DdlPlan *plan);
 
 #endif							/* PGQ_DDL_STATEMENTS_H */
