@@ -1,8 +1,14 @@
 -- Other extensions that do not work in a cluster.
 
-CREATE VIEW quorum._unsupported_extension (name, reason, instead) AS VALUES
-	('pgq', 'It divides events into batches by transaction ids and snapshots, which differ from member to member.',
-		'a table that consumers read with FOR UPDATE SKIP LOCKED'),
+-- A server that has no cluster yet goes by the writers that it is set to have.
+CREATE VIEW quorum._unsupported_extension (name, reason, instead) AS
+SELECT 'pgq',
+	'It divides events into batches by transaction ids, which ascend only with one writer.',
+	'one writer, by quorum.set_writers(''one'')'
+WHERE CASE coalesce(current_setting('quorum._status_writers', true), '')
+	WHEN '' THEN current_setting('quorum.writers', true) = 'all'
+	WHEN 'one' THEN NOT quorum._version_at_least('1.4') ELSE true END
+UNION ALL VALUES
 	('timescaledb', 'It creates its chunks without statements, so they would exist on one member only.',
 		'partitioned tables, with pg_partman for their maintenance');
 GRANT SELECT ON quorum._unsupported_extension TO PUBLIC;
@@ -26,3 +32,25 @@ BEGIN
 END
 $$;
 REVOKE ALL ON FUNCTION quorum._check_extension(name) FROM PUBLIC;
+
+-- Before a change after which transaction ids would not ascend from commit to commit: to all
+-- writers, or else to a writer whose ids are lower. PgQ would then skip events.
+CREATE FUNCTION quorum._require_ascending_ids(all_will_write boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	database oid;
+BEGIN
+	FOR database IN SELECT 0::oid UNION ALL SELECT quorum._further_databases() LOOP
+		CONTINUE WHEN quorum._ask_database(database, $q$SELECT 1 FROM pg_extension
+			WHERE extname = 'pgq'$q$) IS NULL;
+		RAISE feature_not_supported USING
+			MESSAGE = format('%s while extension "pgq" is installed%s',
+				CASE WHEN all_will_write THEN 'all members cannot write'
+					ELSE 'transaction ids cannot go back' END, quorum._in_database(database)),
+			DETAIL = 'It divides events into batches by transaction ids, and would skip events.',
+			HINT = CASE WHEN all_will_write THEN 'Drop the extension first.'
+				ELSE 'Wait until that member has used up its ids; see quorum.health.' END;
+	END LOOP;
+END
+$$;
+REVOKE ALL ON FUNCTION quorum._require_ascending_ids(boolean) FROM PUBLIC;

@@ -239,6 +239,8 @@ set_writers(bool is_single, bool is_founding)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("all members cannot write while all databases are replicated"),
 				 errhint("Call quorum.set_databases('home') first.")));
+	if (!is_single && current.node != 0 && catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._require_ascending_ids(true)");
 	if (is_single)
 	{
 		node_require(NEED_WRITE);
@@ -372,6 +374,8 @@ quorum_move_writer(PG_FUNCTION_ARGS)
 	if (chosen.obstacle == OBSTACLE_XIDS)
 	{
 		Assert(force);
+		if (catalog_version_at_least(PGQ_V1_4))
+			(void) internal_sql_value("SELECT quorum._require_ascending_ids(false)");
 		ereport(WARNING,
 				(errmsg("transaction ids go back when member \"%s\" becomes the writer", name),
 				 errhint("Reset the position of clients that poll by transaction id, or they will miss rows.")));

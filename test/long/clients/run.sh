@@ -57,6 +57,7 @@ for name in ${*:-$all}; do
 			;;
 		*)
 			./driver.sh "$name" install_client >&2
+			[ "$name" != pgq ] || files+=(test/long/clients/pgq/events.pl)
 			if grep -q '^follow_guide(' "$name/client.sh"; then
 				GUIDES+=" $name"
 			else

@@ -3,6 +3,7 @@
 # lost, the status names the cause, and an administrator can appoint a member at once.
 #
 # Set-up: autovacuum = off, since it would let the readers go on using up ids.
+# Set-up: replicate_ddl = off, to give an extension the name of PgQ.
 use strict;
 use warnings;
 
@@ -44,6 +45,10 @@ $c->ddl(qq(
 
 # Near a wraparound the readers wait for a vacuum, which spares this machine the work.
 sql($_, q(SELECT reach_xid_limit('warning'))) for $c->others($n1);
+
+# PgQ would skip events if the ids went back. Only its name matters here, and n4 alone has that.
+$c->ddl('CREATE EXTENSION tcn');
+$c->only_on($n4, q(UPDATE pg_extension SET extname = 'pgq' WHERE extname = 'tcn'));
 $c->ddl(q(SELECT quorum.set_writers('one'); INSERT INTO event VALUES (1)));
 
 # ---------- health ----------
@@ -78,6 +83,9 @@ $c->kill9($n1);
 soon_like($_, 'SELECT writer, detail FROM quorum.status', qr/^\|no member is ready to be the writer: n2: $waits/, 'the status names the cause on ' . $_->name) for $n2, $n3;
 like(command($n3, 'status'), qr/There is no writer at the moment: no member is ready/, 'so does the command');
 $c->fails_with($n2, 'SET quorum.commit_timeout = 100; INSERT INTO event VALUES (3)', '25006', $waits, 'and the error of a write');
+
+like(command($n4, qw(switchover n2 --force)), qr/ids cannot go back while extension "pgq"/,
+	'PgQ forbids force');
 
 # n2 is nominated by now, and is using up ids for its take-over.
 like(command($n3, qw(switchover n2 --force)), qr/WARNING: +transaction ids go back/, 'an administrator appoints a member by force');

@@ -1,4 +1,4 @@
-# PgQ works on a plain server only; cluster.pl shows how a cluster says so.
+# PgQ needs one writer, so its steps are in events.pl. cluster.pl shows what several writers say.
 install_client()
 {
 	require_packages postgresql-15-pgq3
