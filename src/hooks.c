@@ -251,7 +251,8 @@ is_replicating_session(void)
 static bool
 may_be_manager(void)
 {
-	return !IsParallelWorker() && IsTransactionState() && session_in_home_database() && !replication_is_applying();
+	return !IsParallelWorker() && IsTransactionState() && session_in_replicated_database() &&
+		!replication_is_applying();
 }
 
 /*

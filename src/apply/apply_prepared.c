@@ -48,8 +48,12 @@
 #include "compat.h"
 #include "feature.h"
 #include "lib/background_job.h"
+#include "lib/internal_sql.h"
+#include "lib/spare_workers.h"
 #include "lib/wait_point.h"
+#include "node/databases/apply_turn.h"
 #include "node/databases/database_news.h"
+#include "node/databases/databases.h"
 #include "repair/repair.h"
 #include "copy/tablesync.h"
 #include "node/mailbox.h"
@@ -62,8 +66,12 @@
 #include "rows/store/apply.h"
 #include "rows/store/apply_handover.h"
 
+#define has_notices()	catalog_version_at_least(PGQ_V1_4)
+
 #define DELAY_US		INT64CONST(20000)
 #define RETRY_US		INT64CONST(2000000)
+#define REVIEW_US		INT64CONST(1000000)
+#define REQUEST_MS		50
 #define FIRST_WAIT_MS	20		/* for a lock; doubled each time */
 #define LIMITED_WAITS	6
 
@@ -91,7 +99,16 @@ typedef struct Unprepared
 
 static List *unprepared = NIL;	/* in TopMemoryContext */
 static bool must_read_table = true; /* the list is incomplete */
-static uint64 resume_index = 0; /* no native transaction is made before this entry is applied */
+static bool knows_databases = false;	/* at home: each that may have rows has its place */
+
+/* This database's shared state. Without prepared transactions, no other process reads it. */
+static PreparedDatabase *
+here(void)
+{
+	static PreparedDatabase unread;
+
+	return prepared_database_find(my_database_number()) ?: &unread;
+}
 
 /* Lets readers of pg_prepared_xacts know whether native transactions are still to be made. */
 static void
@@ -101,8 +118,9 @@ publish_unprepared(void)
 
 	foreach_ptr(Unprepared, item, unprepared)
 		nfailed += item->failures >= QUIET_FAILURES ? 1 : 0;
-	pg_atomic_write_u32(&prepared_state->nfailed, nfailed);
-	pg_atomic_write_u32(&prepared_state->is_complete, !must_read_table && list_length(unprepared) == (int) nfailed);
+	here()->nfailed = nfailed;
+	pg_write_barrier();
+	here()->is_complete = !must_read_table && list_length(unprepared) == (int) nfailed;
 }
 
 static Unprepared *
@@ -143,7 +161,7 @@ unprepared_add(const PreparedRow *row, int64 delay_us, bool is_foreign)
 	unprepared_remove(row->gid);
 	unprepared = lappend(unprepared, item);
 	MemoryContextSwitchTo(old);
-	pg_atomic_write_u32(&prepared_state->can_yield, 1);
+	here()->can_yield = true;
 }
 
 /* What is in the way counts as an apply conflict, as for an entry. */
@@ -299,7 +317,7 @@ note_failure(Unprepared *item, const ErrorData *edata)
 	if (edata->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE && item->timeouts < LIMITED_WAITS)
 	{
 		item->timeouts++;
-		resume_index = node_commit_index();
+		pg_atomic_write_u64(&prepared_state->resume_index, node_commit_index());
 		return;
 	}
 	if (++item->failures == QUIET_FAILURES)
@@ -385,14 +403,35 @@ roll_back_natives(bool with_local_parts, TransactionId blocker)
 					 errdetail("This member needs a table sync, or has left its cluster.")));
 	}
 	commit_between_entries();
-	pg_atomic_write_u32(&prepared_state->can_yield, 0);
+	here()->can_yield = false;
+}
+
+/* A visitor that stands in for home's worker. With "all", those with a local part go too. */
+static char *
+give_up_in_visit(const char *which)
+{
+	replication_begin_applying();
+	apply_turn_stand_in();
+	roll_back_natives(strcmp(which, "all") == 0, InvalidTransactionId);
+	return NULL;
 }
 
 void
 prepared_tables_replaced(void)
 {
 	must_read_table = true;
+	knows_databases = false;
 	publish_unprepared();
+	for (int i = 1; i < PREPARED_PLACES; i++)
+		prepared_database_free(&prepared_state->databases[i]);
+}
+
+void
+prepared_tidy(void)
+{
+	if (my_database_number() != HOME_DATABASE && prepared_database_find(MyDatabaseId) != NULL &&
+		has_notices() && jobworker_execute("SELECT WHERE quorum._withdraw_notice()"))
+		prepared_database_free(here());
 }
 
 bool
@@ -404,26 +443,24 @@ prepared_must_yield(void)
 /* ---------- entries ---------- */
 
 static void
-apply_prepare(const RlogRecord *entry, const WsPrepared *record, char *gid)
+apply_prepare(const RlogRecord *entry, const WsPrepared *record, RaftXactId xact_id)
 {
-	RaftXactId	xact_id;
 	RaftTimestamp timestamp;
-	PreparedRow row = {.gid = gid,.index = entry->index,.payload = {entry->data, entry->len}};
+	PreparedRow *row = prepared_row_of_entry(entry->index, (NodePart) {entry->data, entry->len});
 	bool		has_statements = apply_has_statements(entry->data, entry->len);
 
-	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
-	row.owner = pnstrdup(record->owner.data, record->owner.len);
-	row.prepared = (TimestampTz) timestamp.physical_us;
-	row.preparer = prepared_preparer_of(xact_id);
-	row.local_node = record->has_local_part ? xact_id.node : 0;
-	prepared_row_insert(&row);
+	row->prepared = (TimestampTz) timestamp.physical_us;
+	row->preparer = prepared_preparer_of(xact_id);
+	row->local_node = record->has_local_part ? xact_id.node : 0;
+	prepared_row_insert(row);
 
 	/*
 	 * Do not delay the native transaction if the entry has schema statements, whose DDL locks end
 	 * now, or if a replication slot may want to decode the PREPARE.
 	 */
-	unprepared_add(&row, has_statements || logical_slots_in_use() ? 0 : DELAY_US, xact_id.node != node_id());
+	unprepared_add(row, has_statements || logical_slots_in_use() ? 0 : DELAY_US,
+				   xact_id.node != node_id());
 	publish_unprepared();
 }
 
@@ -498,7 +535,7 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 	gid = pnstrdup(record.gid.data, record.gid.len);
 	if (record.action == WS_PREPARE)
 	{
-		apply_prepare(entry, &record, gid);
+		apply_prepare(entry, &record, xact_id);
 		return false;
 	}
 	commit = record.action == WS_COMMIT_PREPARED;
@@ -532,6 +569,10 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 		return commit;
 	}
 
+	/* A witness's table sync has left out the rows that were decided while it ran. */
+	if (member_is(MEMBER_WITNESS))
+		return commit;
+
 	/* The native transaction has committed, now or before a crash. Only the bookkeeping is left. */
 	schema_log_note(rd, xact_id.node);
 	if (apply_has_statements(entry->data, entry->len))
@@ -544,6 +585,9 @@ prepared_apply_entry(const RlogRecord *entry, bool is_skipped)
 /*
  * Passes the keys of all prepared transactions to the Raft worker, which has to hold them until
  * their decision. It cannot read tables, and a prepare entry may have left the log long ago.
+ *
+ * The Raft worker certifies nothing until then, so no image is sent that lacks a database. Each may
+ * be read at another index, since the Raft worker knows of all decisions after the image's.
  */
 static void
 send_image(void)
@@ -551,11 +595,27 @@ send_image(void)
 	PreparedImage image = {.applied_index = node_applied_index()};
 	StringInfoData bytes;
 	dsa_pointer pointer;
+	const bool	has_further = databases_are_all() && has_notices();
+	List	   *rows;
 
+	if (has_further && (member_is(MEMBER_SYNCING) || node_tablesync_is_marked()))
+		return;					/* the databases may be of different copies */
 	begin_between_entries();
+	rows = prepared_rows(NULL);
+	foreach_ptr(char, line,
+				has_further ? internal_sql_column("SELECT quorum._try_further_prepared()") : NIL)
+	{
+		if (line[0] == '\0' || WAIT_POINT_IS_SET("database-unreadable"))
+		{
+			worker_slot_demand();
+			commit_between_entries();
+			return;
+		}
+		rows = lappend(rows, prepared_row_of_text(line));
+	}
 	initStringInfo(&bytes);
 	appendStringInfoSpaces(&bytes, sizeof(image));
-	foreach_ptr(PreparedRow, row, prepared_rows(NULL))
+	foreach_ptr(PreparedRow, row, rows)
 	{
 		PreparedImageItem item = {.index = row->index};
 		WsPrepared	record;
@@ -592,55 +652,107 @@ read_table(void)
 {
 	begin_between_entries();
 	foreach_ptr(PreparedRow, row, prepared_rows(NULL))
+	{
+		prepared_table_give_notice();	/* in case someone has dropped it */
 		unprepared_add(row, 0, false);
+	}
 	commit_between_entries();
 	must_read_table = false;
 }
 
+/* Gives the further databases their places, or else frees the places of those that are gone. */
+static void
+review_databases(void)
+{
+	jobworker_start_xact();
+	foreach_ptr(void, columns, internal_sql_rows("SELECT * FROM quorum._review_notices()"))
+	{
+		char	  **row = columns;	/* database, may_have_rows, is_awaited */
+		PreparedDatabase *place = prepared_database_find(atooid(row[0]));
+
+		if (row[1][0] == 'f' && place != NULL)
+			prepared_database_free(place);
+		else if (row[1][0] == 't' && !knows_databases)
+			prepared_database_add(atooid(row[0]));
+		else if (place != NULL && (place->nfailed > 0 || row[2][0] == 't'))
+			apply_worker_request(atooid(row[0]));
+	}
+	jobworker_commit_xact();
+}
+
 /*
- * Called between entries. Returns the milliseconds after which to call it again. In this order:
+ * A further database needs its worker only to make or end a native transaction. So that worker may
+ * give up its slot, and home's has it started again when there is work. True: some is waiting.
  *
- * 1. It sends the held keys to the Raft worker, if that has asked.
- * 2. It rolls back the native transactions if a table sync is about to replace the rows under them,
- *    or if this server was removed or is fenced, and applies no decision any more. A fenced server
- *    keeps those with a local part, which cannot be made again, since it may yet go on as a new
- *    cluster.
- * 3. It lets native transactions yield: one that has blocked the apply worker, whose id is in
- *    must_yield, or else all. All yield for a session that cannot lock quorum._prepared
- *    (yield_wanted), for a repair, and for a table sync that copies from here. None is made again
- *    before the entry that was blocked, if there is one, is applied. can_yield only says whether
- *    there may be any to roll back.
- * 4. It makes the native transactions that are due, and all if a listing waits. After a lock
+ * No worker is started while the member gives up its native transactions, so we visit instead.
+ */
+static bool
+attend_to_databases(const char *gives_up)
+{
+	static const char *given_up = NULL;
+	static int64 reviewed_us = 0;
+	static int64 requested_us = 0;
+	const int64 now_us = node_monotonic_us();
+	bool		has_work = false;
+
+	if (!knows_databases && has_notices())
+		review_databases();
+	knows_databases = true;
+	for (int i = 1; i < PREPARED_PLACES; i++)
+	{
+		PreparedDatabase *place = &prepared_state->databases[i];
+		const DatabaseNumber database = pg_atomic_read_u32(&place->number);
+
+		if (database != 0 && gives_up != NULL && gives_up != given_up)
+		{
+			apply_workers_end_all();	/* which leaves the apply turn with us */
+			(void) database_visit(database, give_up_in_visit, gives_up);
+			apply_turn_stand_in();
+		}
+		if (database == 0 || gives_up != NULL || apply_worker_pid(database) != 0)
+			continue;
+		if (now_us > reviewed_us + REVIEW_US && has_notices())
+		{
+			reviewed_us = now_us;
+			review_databases();
+		}
+		if (place->is_complete && pg_atomic_read_u32(&place->yield_wanted) == 0)
+			continue;
+		has_work = true;
+		if (requested_us == now_us || now_us > requested_us + REQUEST_MS * 1000)
+		{
+			requested_us = now_us;
+			apply_worker_request(database);
+		}
+	}
+	given_up = gives_up;
+	return has_work;
+}
+
+/*
+ * The work in this database. Returns the milliseconds until there is more.
+ *
+ * 1. Native transactions yield: the one whose id is in yield_wanted, or else all. All yield for a
+ *    session that cannot lock quorum._prepared, for a repair, and for a table sync that copies from
+ *    here. None is made again before the entry that was blocked, if there is one, is applied.
+ * 2. It makes the native transactions that are due, and all if a listing waits. After a lock
  *    timeout it returns at once to apply the log, and the listing goes on waiting.
  */
-long
-prepared_work(void)
+static long
+keep_natives(PreparedDatabase *place)
 {
-	uint64		wanted = pg_atomic_read_u64(&prepared_state->image_wanted);
 	uint64		listing = pg_atomic_read_u64(&prepared_state->listings_wanted);
-	bool		is_listed = listing > pg_atomic_read_u64(&prepared_state->listings_ready);
+	bool		is_listed = listing > pg_atomic_read_u64(&place->listings_ready);
+	TransactionId blocker = pg_atomic_exchange_u32(&place->yield_wanted, 0);
 	int64		next_us = PG_INT64_MAX;
 	ListCell   *lc;
 
-	if (wanted != 0 && node_applied_index() >= wanted)
-		send_image();
-	if (member_is(MEMBER_SYNCING) || member_may(NEED_REJOIN))
+	if (TransactionIdIsValid(blocker) || repair_wanted_here() ||
+		(place->can_yield && tablesync_is_blocked()))
 	{
-		/*
-		 * No native transaction may outlast the tables' rows, or wait for a decision that will
-		 * not arrive. A stopped server or a copy may yet begin a new cluster and decide the
-		 * transaction there, so it keeps those that have a local part.
-		 */
-		roll_back_natives(member_is(MEMBER_SYNCING) || node_is(MEMBER_REMOVED), InvalidTransactionId);
-		pg_atomic_write_u32(&prepared_state->must_yield, 0);
-		return RETRY_US / 1000;
-	}
-	if (pg_atomic_exchange_u32(&prepared_state->yield_wanted, 0) != 0 || prepared_must_yield() || repair_wanted_here() ||
-		(pg_atomic_read_u32(&prepared_state->can_yield) != 0 && tablesync_is_blocked()))
-	{
-		roll_back_natives(false, repair_wanted_here() ? InvalidTransactionId : pg_atomic_read_u32(&prepared_state->must_yield));
-		resume_index = Min(node_applied_index() + 1, node_commit_index());
-		pg_atomic_write_u32(&prepared_state->must_yield, 0);
+		roll_back_natives(false, repair_wanted_here() ? InvalidTransactionId : blocker);
+		pg_atomic_write_u64(&prepared_state->resume_index,
+							Min(node_applied_index() + 1, node_commit_index()));
 	}
 	if (!must_read_table && unprepared == NIL && !is_listed)
 		return LONG_MAX;
@@ -648,7 +760,8 @@ prepared_work(void)
 		return RETRY_US / 1000;
 
 	/* Make no native transaction while what it has yielded to is still under way. */
-	if (tablesync_is_passing() || node_applied_index() < Min(resume_index, node_commit_index()))
+	if (tablesync_is_passing() || node_applied_index() <
+		Min(pg_atomic_read_u64(&prepared_state->resume_index), node_commit_index()))
 		return DELAY_US / 1000; /* a session that commits that entry does not wake us */
 	if (must_read_table)
 		read_table();
@@ -669,6 +782,41 @@ prepared_work(void)
 			next_us = Min(next_us, item->due_us);
 	}
 	publish_unprepared();
-	pg_atomic_write_u64(&prepared_state->listings_ready, listing);
+	pg_atomic_write_u64(&place->listings_ready, listing);
 	return next_us == PG_INT64_MAX ? LONG_MAX : (long) (Max(next_us - node_monotonic_us(), 0) / 1000 + 1);
+}
+
+/*
+ * No native transaction may outlast the tables' rows, or wait for a decision that will not arrive.
+ * A stopped server or a copy may yet begin a new cluster and decide the transaction there, so it
+ * keeps those that have a local part. So does a member whose rebuild may yet be refused.
+ */
+long
+prepared_work(void)
+{
+	const bool	is_home = my_database_number() == HOME_DATABASE;
+	const uint64 wanted = is_home ? pg_atomic_read_u64(&prepared_state->image_wanted) : 0;
+	const char *gives_up = member_is(MEMBER_SYNCING) || node_is(MEMBER_REMOVED) ? "all" :
+		member_may(NEED_REJOIN) || tablesync_rebuild_is_wanted() ? "most" : NULL;
+	const bool	is_waiting = is_home && (attend_to_databases(gives_up) || wanted != 0);
+	TransactionId blocker = pg_atomic_read_u32(&prepared_state->must_yield);
+	long		wait = gives_up != NULL ? RETRY_US / 1000 : LONG_MAX;
+
+	if (wanted != 0 && node_applied_index() >= wanted)
+		send_image();
+
+	/* A transaction that has changed a role can block the worker of any database. */
+	if (TransactionIdIsValid(blocker) && apply_turn_is_mine())
+	{
+		const char *query = "SELECT quorum._database_of_native($1)";
+		List	   *found = has_notices() ? jobworker_column(query, SQL_INT8(blocker)) : NIL;
+
+		prepared_ask_to_yield(found != NIL ? atooid(linitial(found)) : HOME_DATABASE, blocker);
+		pg_atomic_write_u32(&prepared_state->must_yield, 0);
+	}
+	if (gives_up != NULL && is_home)
+		roll_back_natives(strcmp(gives_up, "all") == 0, InvalidTransactionId);
+	else if (gives_up == NULL && prepared_database_find(my_database_number()) != NULL)
+		wait = keep_natives(here());
+	return is_waiting ? Min(wait, REQUEST_MS) : wait;
 }

@@ -737,22 +737,6 @@ follow_dissolution(void)
 	return CATALOG_POLL_MS;
 }
 
-/*
- * In home's worker: the work that concerns the whole member. Returns the milliseconds until it
- * should be called again.
- */
-static long
-work_for_member(void)
-{
-	long		wait = cluster_version_work();
-	long		other_wait;
-
-	other_wait = prepared_work();
-	wait = Min(wait, other_wait);
-	other_wait = further_workers_serve_requests();
-	return Min(wait, other_wait);
-}
-
 /* In home's worker. True: the tables are being replaced, so that no entry can be applied now. */
 static bool
 replace_tables(void)
@@ -774,6 +758,7 @@ static void
 tidy_up(void)
 {
 	apply_hints_expire();
+	prepared_tidy();
 	parallel_close_reader();
 	prefetch_close_idle_reader();
 	if (!apply_turn_is_mine())
@@ -784,6 +769,13 @@ tidy_up(void)
 		exit_without_extension();
 	}
 	pgstat_report_stat(true);	/* else its clock stops when we are idle */
+}
+
+/* Unlike Min(), it evaluates each argument once. */
+static long
+min_wait(long a, long b)
+{
+	return Min(a, b);
 }
 
 static void
@@ -798,7 +790,6 @@ main_loop(void)
 		uint64		first;
 		int64		now_us;
 		long		wait;
-		long		other_wait;
 		bool		is_used;
 
 		CHECK_FOR_INTERRUPTS();
@@ -807,16 +798,16 @@ main_loop(void)
 		if (is_home)
 			member_role_work();
 		wait = ddl_lock_work();
+		wait = min_wait(wait, is_home ? cluster_version_work() : LONG_MAX);
+		wait = min_wait(wait, prepared_work());
 		is_used = wait != LONG_MAX; /* DDL locks would end with this worker */
 		wait = Min(wait, FLUSH_INTERVAL_MS);
-		other_wait = is_home ? work_for_member() : LONG_MAX;
-		wait = Min(wait, other_wait);
+		wait = min_wait(wait, is_home ? further_workers_serve_requests() : LONG_MAX);
 		if (repair_wanted_here())
 			serve_repair_request();
 		if (is_home)
 		{
-			other_wait = follow_dissolution();
-			wait = Min(wait, other_wait);
+			wait = min_wait(wait, follow_dissolution());
 			if (replace_tables())
 				continue;
 			if (kinds_between_batches())

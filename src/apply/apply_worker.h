@@ -78,6 +78,7 @@ extern bool prepared_apply_entry(const RlogRecord *entry, bool is_skipped);
 /* Outside a transaction, and before each attempt at a table sync. Returns when to call again, in ms. */
 extern long prepared_work(void);
 extern void prepared_tables_replaced(void);
+extern void prepared_tidy(void);	/* a further database without rows withdraws its notice */
 
 /* After an error: was it the cancel that asks prepared_work() to remove a blocker? */
 extern bool prepared_must_yield(void);

@@ -80,7 +80,7 @@ name_of(DatabaseNumber database)
 	return found != NULL ? NameStr(name) : NULL;
 }
 
-/* Raises an error unless the database's worker has the turn afterwards. */
+/* Raises an error unless the database's worker has the turn afterwards, or another one wants it. */
 static void
 start_and_pass_turn(DatabaseNumber database)
 {
@@ -101,7 +101,9 @@ start_and_pass_turn(DatabaseNumber database)
 	while (node_monotonic_us() < began_us + SLOT_PATIENCE_US)
 	{
 		has_slot = try_to_start(database);
-		if (apply_turn_pass(database))
+
+		/* A worker that waits for the turn keeps its slot, so it has to get the turn first. */
+		if (apply_turn_pass(database) || (!has_slot && apply_turn_others_wait()))
 			return;
 		if (!has_slot && node_monotonic_us() >= began_us + SLOT_DEMAND_US)
 			worker_slot_demand();
@@ -154,6 +156,8 @@ further_worker_rest(long timeout_ms, int64 last_used_us)
 		proc_exit(0);
 	spare_worker_offer(last_used_us);
 	jobworker_wait(timeout_ms);
-	if (!spare_worker_resume())
-		proc_exit(0);
+	if (spare_worker_resume())
+		return;
+	prepared_tidy();
+	proc_exit(0);
 }

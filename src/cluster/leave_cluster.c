@@ -32,6 +32,7 @@
 #include "lib/process_frame.h"
 #include "cluster/leave_cluster.h"
 #include "copy/tablesync.h"
+#include "node/version.h"
 #include "rows/prepared_table.h"
 #include "rows/tables.h"
 #include "ddl/ddl.h"
@@ -221,6 +222,8 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("the last member cannot leave while the cluster has prepared transactions"),
 				 errhint("Finish them with COMMIT PREPARED or ROLLBACK PREPARED.")));
+	if (!has_left && catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._refuse_further_prepared()");
 	FEATURES_CALL(table_event, TABLES_RELEASING, InvalidOid);
 	release_tables();
 

@@ -20,6 +20,7 @@
 #include "lib/unreadable.h"
 #include "copy/tablesync_internal.h"
 #include "copy/unverified.h"
+#include "rows/prepared_table.h"
 #include "rows/tables.h"
 
 /* What a witness keeps up to date (apply_entry/witness.c). */
@@ -122,6 +123,20 @@ tablesync_save_state(PGconn *conn)
 	tablesync_save_large_objects(conn);
 }
 
+/* A witness keeps the prepared transactions of all databases at home. In 1.3 only home has any. */
+static void
+load_further_prepared(const TablesyncSource *source)
+{
+	MemberRows *rows = member_query(source->conn, "SELECT WHERE quorum._version_at_least('1.4')");
+
+	if (rows->n > 0)
+		rows = member_query(source->conn,
+							psprintf("SELECT quorum._further_prepared_for(" UINT64_FORMAT ")",
+									 source->point.index));
+	for (int i = 0; i < rows->n; i++)
+		prepared_row_insert(prepared_row_of_text(member_value(rows, i, 0)));
+}
+
 /* Replaces what is here. In a transaction. */
 void
 tablesync_load_state(const TablesyncSource *source)
@@ -164,7 +179,11 @@ tablesync_load_state(const TablesyncSource *source)
 											quote_literal_cstr(source->status_tail)));
 	tables_forget_caches();
 	CommandCounterIncrement();
+	if (prepared_rows(NULL) != NIL)
+		prepared_table_give_notice();
 	if (!member_is(MEMBER_WITNESS))
 		tablesync_load_large_objects(conn);
+	else if (source->has_all)
+		load_further_prepared(source);
 	unverified_note_copy(source);
 }

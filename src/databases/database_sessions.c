@@ -15,6 +15,7 @@
 
 #include <signal.h>
 
+#include "access/twophase.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "commands/dbcommands.h"
@@ -38,6 +39,7 @@
 #include "node/databases/apply_turn.h"
 #include "node/node.h"
 #include "node/remote/member_role.h"
+#include "node/version.h"
 #include "rows/internal_entry.h"
 #include "rows/log_command.h"
 
@@ -167,6 +169,15 @@ end_all_occupants(Oid database)
 }
 
 void
+database_refuse_if_prepared(Oid database, DatabaseUse use)
+{
+	if (max_prepared_xacts > 0 && catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._refuse_if_prepared($1, $2, $3)",
+								  SQL_OID(database), SQL_BOOL(use == DATABASE_TO_COPY),
+								  SQL_BOOL(use == DATABASE_TO_CHANGE_BY_FORCE));
+}
+
+void
 database_end_sessions(Oid database, DatabaseUse use)
 {
 	LockSharedObject(DatabaseRelationId, database, 0, lock_mode_for(use));
@@ -257,6 +268,7 @@ empty_database(Oid database, const char *name, DatabaseUse use)
 		const List *clients = occupants_of(database, true);
 		const List *senders;
 
+		database_refuse_if_prepared(database, use);
 		if (use == DATABASE_TO_CHANGE_BY_FORCE && !are_all_signaled(clients, signaled))
 		{
 			require_right_to_end(clients);

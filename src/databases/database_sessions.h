@@ -36,4 +36,7 @@ extern void database_end_sessions(Oid database, DatabaseUse use);
 extern void database_start_worker_later(Oid database);
 extern void databases_locks_released(void);
 
+/* Raises PostgreSQL's error if this server has a prepared transaction in the database. */
+extern void database_refuse_if_prepared(Oid database, DatabaseUse use);
+
 #endif							/* PGQ_DATABASE_SESSIONS_H */

@@ -16,14 +16,11 @@
  */
 #include "postgres.h"
 
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
-#include "catalog/indexing.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_db_role_setting.h"
-#include "catalog/pg_tablespace.h"
 #include "commands/comment.h"
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
@@ -32,7 +29,6 @@
 #include "common/relpath.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
-#include "storage/fd.h"
 #include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
@@ -52,6 +48,14 @@
 #define DROPPED_PREFIX	"pg_quorum_dropped_"
 #define IS_DROPPED		"datconnlimit = -2 AND datname = '" DROPPED_PREFIX "' || oid"
 #define ALL_DROPPED		"SELECT oid FROM pg_database WHERE " IS_DROPPED " ORDER BY oid"
+
+/* The OIDs that have a directory in some tablespace, and no row in pg_database. */
+#define STRAY_DIRECTORIES "SELECT name::oid FROM pg_tablespace, pg_ls_dir(" \
+	"CASE spcname WHEN 'pg_default' THEN 'base' " \
+	"ELSE 'pg_tblspc/' || oid || '/" TABLESPACE_VERSION_DIRECTORY "' END, true, false) name " \
+	"WHERE name ~ '^[0-9]+$' EXCEPT SELECT oid FROM pg_database"
+#define LEFTOVERS "(" ALL_DROPPED ") UNION ALL " \
+	"SELECT * FROM (" STRAY_DIRECTORIES ") d WHERE name >= $1"
 
 static char *
 name_when_dropped(Oid database)
@@ -95,6 +99,7 @@ database_set_name(Oid database, const char *name)
 void
 database_mark_dropped(Oid database)
 {
+	database_refuse_if_prepared(database, DATABASE_TO_CHANGE);	/* it could never be finished */
 	DeleteSharedComments(database, DatabaseRelationId);
 	DeleteSharedSecurityLabel(database, DatabaseRelationId);
 	DropSetting(database, InvalidOid);
@@ -126,32 +131,6 @@ database_is_dropped(Oid database)
 	return internal_sql_value("SELECT 1 FROM pg_database WHERE oid = $1 AND " IS_DROPPED, SQL_OID(database)) != NULL;
 }
 
-/* The OIDs that have a directory in some tablespace, and no row in pg_database. */
-static List *
-directories_without_database(void)
-{
-	List	   *oids = NIL;
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column("SELECT oid FROM pg_tablespace WHERE oid <> $1", SQL_OID(GLOBALTABLESPACE_OID)))
-	{
-		char	   *path = GetDatabasePath(Template1DbOid, atooid(lfirst(lc)));
-		DIR		   *directory;
-		const struct dirent *item;
-
-		get_parent_directory(path);
-		directory = AllocateDir(path);
-		while ((item = ReadDirExtended(directory, path, DEBUG1)) != NULL)
-		{
-			if (strspn(item->d_name, "0123456789") == strlen(item->d_name) &&
-				!SearchSysCacheExists1(DATABASEOID, ObjectIdGetDatum(atooid(item->d_name))))
-				oids = list_append_unique_oid(oids, atooid(item->d_name));
-		}
-		FreeDir(directory);
-	}
-	return oids;
-}
-
 /*
  * Deleting a stray directory is not enough, since buffers, open files and WAL may refer to it. So the
  * directory gets a row in pg_database, and PostgreSQL's DROP DATABASE then takes care of all that.
@@ -159,17 +138,11 @@ directories_without_database(void)
 static void
 add_row_for_directory(Oid database)
 {
-	Relation	catalog = table_open(DatabaseRelationId, RowExclusiveLock);
-	HeapTuple	tuple = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(MyDatabaseId));
-	int			column = Anum_pg_database_datacl;
-	Datum		privileges = 0;
-	bool		is_null = true;
-
-	tuple = heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), 1, &column, &privileges, &is_null);
-	((Form_pg_database) GETSTRUCT(tuple))->oid = database;
-	namestrcpy(&((Form_pg_database) GETSTRUCT(tuple))->datname, name_when_dropped(database));
-	CatalogTupleInsert(catalog, tuple);
-	table_close(catalog, NoLock);
+	(void) internal_sql_value("INSERT INTO pg_database SELECT new.* FROM pg_database d, "
+							  "jsonb_populate_record(d, jsonb_build_object('oid', $1, "
+							  "'datname', $2, 'datacl', NULL)) new WHERE d.oid = $3",
+							  SQL_OID(database), SQL_TEXT(name_when_dropped(database)),
+							  SQL_OID(MyDatabaseId));
 	CommandCounterIncrement();
 	database_mark_dropped(database);
 }
@@ -180,7 +153,7 @@ database_remove(Oid database)
 	SavedRole	saved;
 
 	LockSharedObject(DatabaseRelationId, database, 0, AccessExclusiveLock);
-	if (list_member_oid(directories_without_database(), database))
+	if (list_member_oid(internal_sql_oids(STRAY_DIRECTORIES), database))
 		add_row_for_directory(database);
 	if (!database_is_dropped(database))
 		return;
@@ -199,31 +172,14 @@ databases_remove_dropped(void)
 		database_remove(dropped);
 }
 
-/* A directory with a lower OID may be older than the cluster, and is not ours to remove. */
-static List *
-leftovers(void)
-{
-	List	   *oids = internal_sql_oids(ALL_DROPPED);
-
-	foreach_oid(directory, directories_without_database())
-	{
-		if (directory >= FIRST_DRAWN_DATABASE_OID)
-			oids = lappend_oid(oids, directory);
-	}
-	return oids;
-}
-
 void
 databases_remove_leftovers(void)
 {
+	/* A directory with a lower OID may be older than the cluster, and is not ours to remove. */
+	List	   *oids = jobworker_column(LEFTOVERS, SQL_OID(FIRST_DRAWN_DATABASE_OID));
 	MemoryContext caller = CurrentMemoryContext;
-	List	   *oids;
 
-	jobworker_start_xact();
-	MemoryContextSwitchTo(caller);
-	oids = leftovers();
-	jobworker_commit_xact();
-	foreach_oid(database, oids)
+	foreach_oid(database, internal_sql_as_oids(oids))
 	{
 		LOCKTAG		tag;
 
@@ -322,8 +278,11 @@ void
 database_try_creation(Oid database, const char *name, const char *options)
 {
 	const char *holder = get_database_name(database);
+	const CreatedbStmt *stmt = statement_for_this_server(name, options);
 
-	database_check_creation(statement_for_this_server(name, options), NULL);
+	database_check_creation(stmt, NULL);
+	database_refuse_if_prepared(get_database_oid(database_template_of(stmt), false),
+								DATABASE_TO_COPY);
 	if (holder != NULL && !database_is_dropped(database))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),

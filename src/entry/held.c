@@ -242,10 +242,11 @@ held_check(const HeldSet *set, uint64_t index, const void *payload, size_t len, 
 	 * As if the holder were certified behind this entry. So its marks are not
 	 * held, but this entry's marks count: a reader comes before the decision.
 	 * Two prepared transactions can commit in either order, so both must pass.
+	 * An origin can have passed only the holders of its own database.
 	 */
 	for (const HeldXact *xact = set->newest; xact != NULL; xact = xact->older)
 	{
-		if (is_undecided(xact) && xact->index > passed &&
+		if (is_undecided(xact) && (xact->index > passed || xact->keys.database != rd.database) &&
 			(recheck_conflicts(&xact->keys, &rd, xact->index, &conflict->cause.key) ||
 			 (has_record && recheck_conflicts(&rd, &xact->keys, index, &conflict->cause.key))))
 		{

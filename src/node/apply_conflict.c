@@ -567,8 +567,7 @@ log_prepared_blocker(uint64 index, int64 now_us)
 	prepared_logged_us = now_us;
 	ereport(LOG,
 			(errmsg("pg_quorum: entry " UINT64_FORMAT " waits for a lock held by a prepared transaction", index),
-			 errhint("Query pg_prepared_xacts in another database than \"%s\" to find it, and use COMMIT PREPARED or ROLLBACK PREPARED.",
-					 quorum_database)));
+			 errhint("Find it in quorum._native_prepared(), and finish it.")));
 }
 
 /* Ask a decided transaction to release a lock that it took only for reading. */
@@ -737,7 +736,7 @@ resolve_blocker(int pid, const LOCKTAG *wanted, uint64 index, int64 busy_us, int
 		TransactionId xid = waiter != NULL ? held_locks_prepared_blocker(wanted, waiter->waitLockMode) : InvalidTransactionId;
 
 		/* Only the apply worker can roll back those of the cluster (src/prepared). */
-		if (pg_atomic_read_u32(&prepared_state->can_yield) == 0)
+		if (!prepared_sum().can_yield)
 			log_prepared_blocker(index, now_us);
 		else if (TransactionIdIsValid(xid) && pg_atomic_exchange_u32(&prepared_state->must_yield, xid) == 0)
 			(void) kill(apply_pid, SIGINT);
@@ -869,7 +868,7 @@ ask_prepared_to_yield(const LOCKTAG *wanted, LOCKMODE mode)
 	TransactionId xid = held_locks_prepared_blocker(wanted, mode);
 	uint32		none = 0;
 
-	if (TransactionIdIsValid(xid) && pg_atomic_read_u32(&prepared_state->can_yield) != 0 &&
+	if (TransactionIdIsValid(xid) && prepared_sum().can_yield &&
 		pg_atomic_compare_exchange_u32(&prepared_state->must_yield, &none, xid))
 		node_wake_apply();
 }

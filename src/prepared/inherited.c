@@ -12,7 +12,7 @@
 #include "utils/lsyscache.h"
 
 #include "entry/recheck.h"
-#include "lib/database_number.h"
+#include "node/databases/databases.h"
 #include "node/prepared_state.h"
 #include "node/writer/writer.h"
 #include "pg/held_locks.h"
@@ -176,9 +176,10 @@ inherited_recheck_reads(void)
 bool
 inherited_may_lack_locks(void)
 {
-	return session_in_home_database() && node_in_cluster() &&
-		(pg_atomic_read_u32(&prepared_state->is_complete) == 0 ||
-		 pg_atomic_read_u32(&prepared_state->nfailed) != 0);
+	const PreparedDatabase sum = prepared_sum();
+
+	return session_in_replicated_database() && node_in_cluster() &&
+		(!sum.is_complete || sum.nfailed != 0);
 }
 
 char *

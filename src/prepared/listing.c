@@ -51,7 +51,7 @@ report_not_current(const char *detail)
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("could not determine which transactions are prepared in the cluster"),
 			 errdetail("%s", detail),
-			 errhint("Retry, or use another member. In other databases, pg_prepared_xacts shows what this server has.")));
+			 errhint("Retry, or use another member. quorum._native_prepared() does not wait.")));
 }
 
 /*
@@ -92,7 +92,7 @@ await_native_transactions(void)
 	uint64		ticket = pg_atomic_add_fetch_u64(&prepared_state->listings_wanted, 1);
 
 	node_wake_apply();
-	while (pg_atomic_read_u64(&prepared_state->listings_ready) < ticket)
+	while (!prepared_sum_for(ticket).is_complete)
 	{
 		if (deadline_us != 0 && node_monotonic_us() > deadline_us)
 			report_not_current("This member has not prepared them in time.");
@@ -131,9 +131,9 @@ prepared_before_listing(void)
 	if (member_is(MEMBER_WITNESS))
 		return;					/* it prepares nothing */
 	prepared_catch_up();
-	if (pg_atomic_read_u32(&prepared_state->is_complete) == 0)
+	if (!prepared_sum().is_complete)
 		await_native_transactions();
-	nfailed = pg_atomic_read_u32(&prepared_state->nfailed);
+	nfailed = prepared_sum().nfailed;
 	if (nfailed > 0)
 		report_not_current(psprintf("This member lacks %u of them, and its server log says why. It can finish them regardless.", nfailed));
 }

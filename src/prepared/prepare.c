@@ -20,6 +20,7 @@
 #include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "commands/async.h"
+#include "commands/extension.h"
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -30,11 +31,13 @@
 #include "entry/held.h"
 #include "lib/bytes.h"
 #include "lib/commit_queue.h"
-#include "lib/database_number.h"
+#include "lib/internal_sql.h"
 #include "lib/wait_point.h"
 #include "node/apply_conflict.h"
 #include "node/clock/watermark.h"
+#include "node/databases/databases.h"
 #include "node/status.h"
+#include "node/version.h"
 #include "node/writer/writer.h"
 #include "pg/early_unlock.h"
 #include "pg/held_locks.h"
@@ -223,6 +226,10 @@ check_replicable(bool has_fences)
 				 errdetail("Only the statement PREPARE TRANSACTION is replicated.")));
 	node_require(NEED_CHANGE);
 	writer_require();
+	if (session_in_further_database())
+		cluster_version_require(PGQ_V1_4, "PREPARE TRANSACTION outside the home database");
+	if (OidIsValid(get_extension_oid("pgq", true)) && catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._refuse_prepared_events()");
 	if (has_fences)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -248,7 +255,7 @@ prepare_needs_entry(bool has_fences)
 {
 	List	   *relids;
 
-	if (!session_in_home_database() || !OidIsValid(tables_catalog_oid()))
+	if (!session_in_replicated_database() || !OidIsValid(tables_catalog_oid()))
 		return false;
 	relids = examine_locks();
 

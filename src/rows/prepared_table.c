@@ -18,6 +18,7 @@
 #include "catalog/indexing.h"
 #include "catalog/pg_extension.h"
 #include "common/hashfn.h"
+#include "replication/origin.h"
 #include "storage/lmgr.h"
 #include "storage/procarray.h"
 #include "utils/builtins.h"
@@ -61,10 +62,7 @@ lock_outside_queue(Oid relid, LOCKMODE mode)
 	for (int polls = 1; !ConditionalLockRelationOid(relid, mode); polls++)
 	{
 		if (polls % POLLS_BEFORE_YIELD == 0)
-		{
-			pg_atomic_write_u32(&prepared_state->yield_wanted, 1);
-			node_wake_apply();
-		}
+			prepared_ask_to_yield(my_database_number(), FrozenTransactionId);
 		node_pause(LOCK_POLL_MS);
 	}
 }
@@ -210,6 +208,44 @@ prepared_row_find(const char *gid)
 	return rows != NIL ? llast(rows) : NULL;
 }
 
+/* The notice is a replication origin: that is transactional, and all databases can read it. */
+void
+prepared_table_give_notice(void)
+{
+	const char *name = psprintf("pg_quorum prepared %u", MyDatabaseId);
+
+	if (my_database_number() == HOME_DATABASE)
+		return;
+	prepared_database_add(MyDatabaseId);
+	if (replorigin_by_name(name, true) == InvalidRepOriginId)
+		(void) replorigin_create(name);
+}
+
+PreparedRow *
+prepared_row_of_entry(uint64 index, NodePart payload)
+{
+	PreparedRow *row = palloc_object(PreparedRow);
+	WsPrepared	record;
+	WsReader	rd;
+
+	if (!ws_read_prepared(&rd, payload.data, payload.len, &record))
+		elog(ERROR, "entry " UINT64_FORMAT " prepares no transaction", index);
+	*row = (PreparedRow) {pnstrdup(record.gid.data, record.gid.len), index,
+		pnstrdup(record.owner.data, record.owner.len),.payload = payload};
+	return row;
+}
+
+PreparedRow *
+prepared_row_of_text(const char *line)
+{
+	char	   *hex;
+	uint64		index = strtou64(line, &hex, 10);
+	char	   *bytes = palloc(strlen(hex) / 2);
+	NodePart	payload = {bytes, hex_decode(hex, strlen(hex), bytes)};
+
+	return prepared_row_of_entry(index, payload);
+}
+
 void
 prepared_row_insert(const PreparedRow *row)
 {
@@ -229,6 +265,7 @@ prepared_row_insert(const PreparedRow *row)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("table quorum._prepared does not exist")));
+	prepared_table_give_notice();
 	CatalogTupleInsert(rel, own_table_form_tuple(rel, NCOLUMNS, values, nulls));
 	prepared_table_close(rel, NoLock);
 }

@@ -53,6 +53,12 @@ extern List *prepared_rows_in(Snapshot snapshot);
 /* Before a session reads a row to delete it, so that the row stays in its place. The apply worker's reads keep their lock. */
 extern void prepared_table_lock(void);
 
+/* Tells the other databases, durably, that this one may have rows. An insertion does so too. */
+extern void prepared_table_give_notice(void);
+
+/* The gid, owner, index and payload of a prepare entry, or of a line of _further_prepared(). */
+extern PreparedRow *prepared_row_of_entry(uint64 index, NodePart payload);
+extern PreparedRow *prepared_row_of_text(const char *line);
 extern void prepared_row_insert(const PreparedRow *row);
 extern void prepared_row_delete(const PreparedRow *row);
 

@@ -482,7 +482,6 @@ xact_pre_prepare(void)
 	refuse_if_lost();
 	if (replication_is_applying())
 		return;
-	refuse_in_further_database("PREPARE TRANSACTION");
 	refuse_prepare_with_id();
 	if (prepare_begin())
 	{

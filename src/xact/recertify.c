@@ -227,6 +227,15 @@ recertify(uint8 *head, Size len, NodeAnswer *answer, int *nrefusals)
 	if (answer->conflict_key == 0 || !cover_has_key(answer->conflict_key, WS_FLAG_COVERED | WS_FLAG_PREPARED))
 		return false;
 
+	/* The head has no records, so fill in a reader by hand from its header (entry/entry.h). */
+	keys = (WsReader) {.data = head,.flags = flags,.nkeys = get_u32(head + 4)};
+	keys.max_snapshot_index = get_u64(head + 16);
+
+	/* A holder that our flag has not passed is of another database, whose rows we cannot read. */
+	if ((flags & WS_FLAG_PASSES_HELD) != 0 && held_holder(answer->message) != NULL &&
+		answer->conflict_index <= recheck_lowest_snapshot(&keys))
+		return false;
+
 	/* Hold back competitors before the check, or they would outdate it again. */
 	if (++*nrefusals == REFUSALS_TO_QUEUE)
 		await_lock(commit_queue_tag(QUEUE_OF_REFUSED, 0), ExclusiveLock);
@@ -242,9 +251,7 @@ recertify(uint8 *head, Size len, NodeAnswer *answer, int *nrefusals)
 	 */
 	if (!meets_holders)
 		return true;
-
-	/* The head has no records, so fill in a reader by hand from its header (entry/entry.h). */
-	keys = (WsReader) {.data = head,.flags = flags,.nkeys = get_u32(head + 4),.max_snapshot_index = get_u64(head + 16)};
+	keys.max_snapshot_index = get_u64(head + 16);
 	last = recheck_lowest_snapshot(&keys);
 
 	/* quorum._prepared lists the holders up to `last` only once that entry is applied here. */

@@ -185,7 +185,8 @@ SELECT is_empty($$
 SELECT set_eq($$ SELECT proname::text FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef $$,
 	ARRAY['cancel_maintenance_job', 'allow_drift', 'disallow_drift',
 		'_election_leader_for', '_dumped_state_for', '_grant_read_for', '_revoke_read_for',
-		'election_campaign', '_prepared_xacts', 'resolve_prepared_xacts', '_check_type_oids', 'rebuild',
+		'election_campaign', '_prepared_xacts', '_further_prepared_for', 'resolve_prepared_xacts',
+		'_check_type_oids', 'rebuild',
 		'discard_kept_rows'],
 	'functions that are SECURITY DEFINER: doc/internals/privileges.md says why');
 SELECT is_empty($$

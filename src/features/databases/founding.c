@@ -30,6 +30,7 @@
 #include "lib/sleep.h"
 #include "lib/wait_point.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "rows/due_tables.h"
 #include "rows/keys.h"
 #include "settings.h"
@@ -41,8 +42,7 @@
 /* What only the home database can have. Each row is a sentence. */
 static const char *const home_only_query =
 "SELECT format('Database \"%s\" has %s \"%s\".', datname, kind, name) FROM pg_database d JOIN ("
-"SELECT database, 'prepared transaction', gid FROM pg_prepared_xacts "
-"UNION ALL SELECT datname, 'subscription', subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid "
+"SELECT datname, 'subscription', subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid "
 "UNION ALL SELECT database, 'logical replication slot', slot_name FROM pg_replication_slots"
 ") o(datname, kind, name) USING (datname) WHERE datname <> current_database() ORDER BY 1";
 
@@ -137,6 +137,13 @@ refuse_what_needs_home(void)
 					 psprintf("Only database \"%s\" can have these. Finish or drop them, or move their database to another server.", quorum_database));
 }
 
+static void
+await_prepared(void)
+{
+	if (catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._await_prepared()");
+}
+
 /* Founding would wait forever. It needs the writer worker, a visiting worker, and the apply worker of the visited database. */
 static void
 require_worker_slots(void)
@@ -160,7 +167,7 @@ founding_check(void)
 
 	require_worker_slots();
 
-	/* This precedes the trials, which would wait for the locks of a prepared transaction. */
+	await_prepared();
 	refuse_what_needs_home();
 	foreach_oid(database, databases_beside_home())
 	{
@@ -243,6 +250,7 @@ founding_finish(void)
 
 	/* Sessions from before the founding have plans and open transactions that take their database for a local one. */
 	clients_close(mode_founding_began());
+	await_prepared();
 	refuse_what_needs_home();
 	if (internal_sql_value("SELECT 1 FROM quorum.replicated_database") == NULL)
 		(void) database_visit(HOME_DATABASE, add_this_database, "");

@@ -29,6 +29,7 @@
 #include "cluster/leave_cluster.h"
 #include "compat.h"
 #include "node/databases/apply_turn.h"
+#include "node/version.h"
 #include "rows/forget_database.h"
 #include "rows/store/apply.h"
 
@@ -101,6 +102,14 @@ releasing_finish(void)
 {
 	clients_close(GetCurrentTimestamp());
 	leave_await_whole_log();
+
+	/* A PREPARE can have come just before the change of mode. No client could finish it now. */
+	if (catalog_version_at_least(PGQ_V1_4) &&
+		internal_sql_value("SELECT quorum._further_prepared()") != NULL)
+	{
+		mode_change(DATABASES_ALL);
+		(void) internal_sql_value("SELECT quorum._refuse_further_prepared(true)");
+	}
 	release_all();
 	mode_change(DATABASES_HOME);
 }

@@ -149,6 +149,8 @@ replicate_all(bool is_checked)
 static void
 replicate_home(void)
 {
+	if (mode_current() == DATABASES_ALL && catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._refuse_further_prepared()");
 	if (mode_current() != DATABASES_RELEASING)
 		mode_change(DATABASES_RELEASING);
 	finish_change();

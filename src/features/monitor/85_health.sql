@@ -355,6 +355,16 @@ WITH s AS MATERIALIZED (
 		'They hold their locks, and keep VACUUM from removing rows. If their transaction manager is gone, use COMMIT PREPARED or ROLLBACK PREPARED on any member.'
 	FROM quorum._prepared WHERE prepared < clock_timestamp() - current_setting('quorum.prepared_warning_age', true)::interval HAVING count(*) > 0
 	UNION ALL
+	SELECT 10, 'prepared', NULL, 'warning',
+		format('%s prepared for more than %s%s', count(*),
+			current_setting('quorum.prepared_warning_age', true), quorum._in_database(database)),
+		'They hold their locks, and keep VACUUM from removing rows. '
+		'If their transaction manager is gone, finish them in that database.'
+	FROM quorum._native_prepared() WHERE database IN (SELECT quorum._further_databases())
+		AND prepared < clock_timestamp()
+			- current_setting('quorum.prepared_warning_age', true)::interval
+	GROUP BY database
+	UNION ALL
 	SELECT 10, 'prepared', node_name, 'warning', format('its pg_prepared_xacts lacks %s of the cluster''s prepared transactions', failed),
 		'Its server log says why. Most likely its max_prepared_transactions is too low: raise that, and restart it.'
 	FROM m, quorum._failed_prepares(node_id) failed WHERE reachable AND failed > 0

@@ -70,7 +70,7 @@ awaits_native_transactions(void)
 {
 	static int64 since_us = 0;
 
-	if (max_prepared_xacts == 0 || pg_atomic_read_u32(&prepared_state->is_complete) != 0)
+	if (max_prepared_xacts == 0 || prepared_sum().is_complete)
 		since_us = 0;
 	else if (since_us == 0)
 		since_us = node_monotonic_us();

@@ -49,7 +49,7 @@ extern bool database_name_is_expected(const char *name);
 /* Why PostgreSQL is about to refuse the client, in the words that follow the name in its message. NULL if it is not. */
 extern const char *database_obstacle_at_login(const char *name);
 
-/* Raises 0A000 in a further database. `what` begins the message, as in "PREPARE TRANSACTION". */
+/* Raises 0A000 in a further database. `what` begins the message, as in "an asynchronous table". */
 extern void refuse_in_further_database(const char *what);
 extern void refuse_connection_to_further_database(const char *name, const char *what);
 

@@ -179,7 +179,7 @@ status_report(Worker *w)
 #ifdef USE_LZ4
 	report->has_lz4 = true;
 #endif
-	report->failed_prepares = pg_atomic_read_u32(&prepared_state->nfailed);
+	report->failed_prepares = prepared_sum().nfailed;
 	report->log_awaits_tables = w->tablesync_offered != 0;
 	report->writer_since = writer_since();
 	report_disk(report);

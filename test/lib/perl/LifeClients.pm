@@ -40,13 +40,13 @@ my $COMMON_SCHEMA = q(
 	CREATE TABLE life_bulk (id bigint, body text);
 	CREATE TABLE life_object (object oid);
 	CREATE TABLE life_tended (id int); INSERT INTO life_tended VALUES (1); CREATE INDEX ON life_tended (id);
+	CREATE TABLE life_prepared (id bigint, kind text);
+	CREATE TABLE life_counted (id bigint, n bigint);
+	CREATE TABLE life_held (id int); INSERT INTO life_held VALUES (1);
 	CREATE SEQUENCE life_sequence;
 	CREATE MATERIALIZED VIEW life_count AS SELECT count(*) FROM life_row);
 
 my $HOME_SCHEMA = q(
-	CREATE TABLE life_prepared (id bigint, kind text);
-	CREATE TABLE life_counted (id bigint, n bigint);
-	CREATE TABLE life_held (id int); INSERT INTO life_held VALUES (1);
 	CREATE TABLE life_step (id bigint);
 	CREATE TABLE life_moved (id bigint);
 	CREATE TABLE life_drawn (id bigint);
@@ -164,7 +164,8 @@ my %KINDS = (
 		left => q(SELECT substr(rolname, 11) FROM pg_roles WHERE rolname ^@ 'life_role_') });
 
 # The kinds that a further database offers.
-my @FURTHER_KINDS = qw(small chunked table constraint view refresh names no_change large_object sequence read maintenance role);
+my @FURTHER_KINDS = qw(small chunked table constraint view refresh names no_change large_object
+	sequence read maintenance role committed undone lasting lasting_change);
 
 # The last ones are those of a server that has been wiped.
 my $EXPECTED = qr/^(?:40001|40003|08007|40P01|55000|55P03|25006|42P01|42883|3F000)$/;
@@ -480,7 +481,12 @@ sub start
 			my ($is_further, $kind) = shift(@due) =~ /^(further )?(.*)/;
 
 			$id++;
-			first { $self->operate($node, $kind, $id, $_) } $is_further ? shuffle @LifeDatabases::FOR_CLIENTS : undef;
+
+			# A transaction that stays prepared would keep its database from being dropped or
+			# renamed.
+			first { $self->operate($node, $kind, $id, $_) } !$is_further ? undef
+			  : $KINDS{$kind}{run} =~ /PREPARE/ ? $LifeDatabases::KEPT
+				: shuffle @LifeDatabases::FOR_CLIENTS;
 		});
 	}
 	$self->{databases}->start(++$seed, $self->{first_id} + 800_000) if $self->{databases};
@@ -564,7 +570,11 @@ sub roll_back_local_transactions
 
 	for my $node ($self->members)
 	{
-		$self->must($node, "ROLLBACK PREPARED '$_'") for grep { $is_local{$_} } split /\n/, $self->must($node, 'SELECT gid FROM pg_prepared_xacts');
+		my %database_of = split /[|\n]/,
+			$self->must($node, 'SELECT gid, database FROM pg_prepared_xacts');
+
+		$self->must($node, "ROLLBACK PREPARED '$_'", $database_of{$_})
+			for grep { $is_local{$_} } keys %database_of;
 	}
 }
 
@@ -577,7 +587,13 @@ sub complete
 	my $published = $self->{publisher}->safe_psql($DB, 'SELECT count(*) FROM life_moved');
 
 	$self->roll_back_local_transactions;
-	$self->must(undef, (/^undone/ ? 'ROLLBACK' : 'COMMIT') . " PREPARED '$_'") for split /\n/, $self->must($node, 'SELECT gid FROM pg_prepared_xacts');
+	for (split /\n/, $self->must($node, 'SELECT gid, database FROM pg_prepared_xacts'))
+	{
+		my ($gid, $database) = split /\|/;
+
+		$self->must(undef, ($gid =~ /^undone/ ? 'ROLLBACK' : 'COMMIT') . " PREPARED '$gid'",
+			$database);
+	}
 	$self->must($_, 'DROP SUBSCRIPTION moving') for delete $self->{must_resubscribe} ? $self->subscriber // () : ();
 	$self->subscribe if !$self->subscriber;
 	$self->must($node, "SELECT quorum.$_") for $self->{has_lost_commits} ? ("drop_feed('life')", "create_feed('life', 'life')") : ();

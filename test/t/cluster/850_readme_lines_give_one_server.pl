@@ -3,7 +3,6 @@
 #
 # Set-up: quorum.database, quorum.peers, quorum.secret_file, which are the README's lines.
 # Set-up: quorum.writers, quorum.databases, max_worker_processes, since an explicit value has to win.
-# Set-up: max_prepared_transactions, for a database that cannot be replicated.
 use strict;
 use warnings;
 
@@ -93,11 +92,12 @@ $_->stop('immediate') for $c->alive;
 $c = with_peers(nodes => 1, prefix => 'used');
 my $used = $c->node(1);
 
-$used->append_conf('postgresql.auto.conf', "quorum.peers = ''\nmax_prepared_transactions = 1");
+$used->append_conf('postgresql.auto.conf', "quorum.peers = ''");
 $used->start;
-$used->safe_psql('postgres', q(BEGIN; CREATE TABLE t (); PREPARE TRANSACTION 'left'; ALTER SYSTEM RESET quorum.peers));
+$used->safe_psql('postgres', q(CREATE SCHEMA quorum; ALTER SYSTEM RESET quorum.peers));
 $used->restart;
-$c->comes_to_be($used, q(SELECT cluster_id IS NULL, detail ~ 'cannot replicate all databases.*"postgres" has prepared' FROM quorum.status),
+$c->comes_to_be($used, q(SELECT cluster_id IS NULL,
+	detail ~ 'cannot replicate all databases.*"postgres", schema' FROM quorum.status),
 	't|t', 'a server founds no cluster that would leave a database out');
 ok($c->log_matches($used, qr/HINT:.*quorum\.databases to "home"/), '... and names the choice');
 $used->safe_psql('postgres', 'ALTER SYSTEM SET quorum.databases = home');

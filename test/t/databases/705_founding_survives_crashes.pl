@@ -3,7 +3,7 @@
 #
 # Set-up: quorum.database, to change it by mistake.
 # Set-up: max_worker_processes, to have too few.
-# Set-up: max_prepared_transactions and wal_level, for what only the home database can have.
+# Set-up: wal_level, for what only the home database can have.
 use strict;
 use warnings;
 
@@ -12,7 +12,8 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(nodes => 1, databases => 'all', wait_points => 1, conf => "max_prepared_transactions = 1\nwal_level = logical\n");
+my $c = QuorumCluster->new(nodes => 1, databases => 'all', wait_points => 1,
+	conf => "wal_level = logical\n");
 my $node = $c->node(1);
 my $odd = q(it's "a=b");
 my $MODE = 'SELECT databases FROM quorum.status';
@@ -58,11 +59,10 @@ $c->comes_to_be($node, 'SHOW quorum.writers', 'one', 'one member is to write');
 
 sql('app', q(SELECT pg_create_logical_replication_slot('slot', 'pgoutput')));
 sql($odd, q(CREATE SUBSCRIPTION sub CONNECTION 'dbname=none' PUBLICATION p WITH (connect = false, slot_name = NONE)));
-sql('app', q(BEGIN; LOCK t; PREPARE TRANSACTION 'open'));
 $c->fails_with($node, $CREATE, '0A000',
-	qr/"app" has logical replication slot "slot".*"app" has prepared transaction "open".*"\Q$odd\E" has subscription "sub"/s,
-	'it names all slots, prepared transactions and subscriptions');
-sql('app', q(ROLLBACK PREPARED 'open'; SELECT pg_drop_replication_slot('slot')));
+	qr/"app" has logical replication slot "slot".*"\Q$odd\E" has subscription "sub"/s,
+	'it names all slots and subscriptions');
+sql('app', q(SELECT pg_drop_replication_slot('slot')));
 sql($odd, 'DROP SUBSCRIPTION sub');
 
 sql('app', 'CREATE TABLE parted (n int) PARTITION BY LIST (n); CREATE UNLOGGED TABLE part PARTITION OF parted DEFAULT');

@@ -1,7 +1,6 @@
 # Each public function, relation and setting works in a further database, or gives 0A000 with a hint.
 #
-# Set-up: max_prepared_transactions, so that PostgreSQL itself would allow PREPARE TRANSACTION.
-# Set-up: wal_level, so that it would allow logical slots.
+# Set-up: wal_level, so that PostgreSQL itself would allow logical slots.
 use strict;
 use warnings;
 
@@ -9,7 +8,7 @@ use PlainSession;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(databases => 'all', conf => "wal_level = logical\nmax_prepared_transactions = 5\n");
+my $c = QuorumCluster->new(databases => 'all', conf => "wal_level = logical\n");
 my ($n1, $n2, $n3) = $c->nodes;
 $c->ready_made;
 
@@ -87,7 +86,6 @@ $further->fails_with($n1, $_->[0], '0A000', $hint, "refused: $_->[1]") for
   [ q(DO 'BEGIN PERFORM quorum.check_database(); PERFORM count(*) FROM quorum.feeds; END'), 'a use after a function that may read everything' ],
   [ q(DO 'BEGIN BEGIN PERFORM quorum._raise_version(''99.0'');
 		EXCEPTION WHEN OTHERS THEN END; PERFORM count(*) FROM quorum.feeds; END'), 'a use after such a function has failed' ],
-  [ q(BEGIN; INSERT INTO t DEFAULT VALUES; PREPARE TRANSACTION 'p'), 'PREPARE TRANSACTION' ],
   [ q(CREATE SUBSCRIPTION s CONNECTION '' PUBLICATION p WITH (connect = false)), 'a subscription' ],
   [ q(SELECT pg_create_logical_replication_slot('s', 'pgoutput')), 'a logical slot' ],
   [ q(SELECT pg_copy_logical_replication_slot('s', 'copy')), 'a copy of one' ],

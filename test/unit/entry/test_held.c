@@ -83,6 +83,22 @@ keys_are_held_until_the_decision(void)
 	CHECK(set.newest == NULL);
 }
 
+/* A session can read only the prepared transactions of its own database. */
+static void
+origin_passes_only_its_own_database(void)
+{
+	const WsKey use = {ROW, 1000, true};
+
+	held_restart(&set, 1);
+	append_two_phase(10, WS_PREPARE, "keys", 0);
+	scratch.len = 0;
+	put_header(&scratch, &use, 1, 0);
+	scratch.data[3] = WS_FLAG_PASSES_HELD >> 8;
+	IS(verdict_on(&scratch), "passed");
+	scratch.data[12] = 5;		/* the database's number */
+	IS(verdict_on(&scratch), HELD_KEY_IS_HELD);
+}
+
 static void
 names_and_slots_are_limited(void)
 {
@@ -130,6 +146,7 @@ void
 test_held(void)
 {
 	CASE(keys_are_held_until_the_decision());
+	CASE(origin_passes_only_its_own_database());
 	CASE(names_and_slots_are_limited());
 	CASE(truncation_takes_entries_back());
 	CASE(older_entries_are_restored(false));
