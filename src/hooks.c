@@ -57,6 +57,7 @@
 #include "ddl/other_extensions.h"
 #include "ddl/type_oids.h"
 #include "feature.h"
+#include "lib/background_job.h"
 #include "lib/own_tables_upgrade.h"
 #include "lib/own_views.h"
 #include "repair/heal.h"
@@ -640,6 +641,7 @@ xact_event(XactEvent event, void *arg)
 	if (event == XACT_EVENT_COMMIT)
 	{
 		closed_database_entered();
+		end_process_watch_worker();
 		xact_end(XACT_COMMITTED);
 	}
 	else if (event == XACT_EVENT_PRE_COMMIT && !plain_read_so_far())

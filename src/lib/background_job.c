@@ -13,6 +13,7 @@
 #include "miscadmin.h"
 #include "postmaster/interrupt.h"
 #include "replication/slot.h"
+#include "storage/ipc.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -167,4 +168,43 @@ void
 jobworker_begin(void)
 {
 	jobworker_begin_as(NULL, FRAME_OWN);
+}
+
+/*
+ * Many workers take SIGTERM for a shutdown, and exit with status 0, after which the postmaster does
+ * not restart them. So we first send SIGWINCH, which all other processes ignore, and a worker that
+ * has got it exits with status 1.
+ */
+static volatile sig_atomic_t was_ended = false;
+
+bool
+end_process(int pid)
+{
+	/* The process leads a group, which has the programs of its COPY. */
+	return pid > 1 && kill(pid, SIGWINCH) == 0 && kill(-pid, SIGTERM) == 0;
+}
+
+static void
+note_ending(SIGNAL_ARGS)
+{
+	was_ended = true;
+}
+
+static void
+worker_exits(int code, Datum arg)
+{
+	if (was_ended && code == 0)
+		proc_exit(1);
+}
+
+void
+end_process_watch_worker(void)
+{
+	static bool is_watched = false;
+
+	if (MyBgworkerEntry == NULL || is_watched)
+		return;
+	pqsignal(SIGWINCH, note_ending);
+	on_proc_exit(worker_exits, (Datum) 0);
+	is_watched = true;
 }

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * background_job.h
- *		Background workers that start on demand and exit when idle.
+ *		Background workers that start on demand and exit when idle, and ending other processes.
  *
  * Work is queued in a table or in memory. The process that starts the worker
  * checks the queue after each insertion, and whenever the worker has
@@ -82,5 +82,11 @@ extern void jobworker_wait(long timeout_ms);
 /* In the worker: signals, the frame and the database. */
 extern void jobworker_begin(void);
 extern void jobworker_begin_as(const char *role, ProcessFrame kind);
+
+/* As pg_terminate_backend(). The worker of another extension is then restarted, if it has asked for that. */
+extern bool end_process(int pid);
+
+/* After each commit. A worker's first one is part of connecting to its database. */
+extern void end_process_watch_worker(void);
 
 #endif							/* PGQ_JOBWORKER_H */

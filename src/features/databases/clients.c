@@ -12,8 +12,6 @@
  */
 #include "postgres.h"
 
-#include <signal.h>
-
 #include "access/parallel.h"
 #include "access/xact.h"
 #include "access/xlog.h"
@@ -25,6 +23,7 @@
 
 #include "compat.h"
 #include "features/databases/databases_internal.h"
+#include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/process_frame.h"
 #include "lib/sleep.h"
@@ -37,7 +36,6 @@
 void
 clients_close(TimestampTz until)
 {
-	List	   *signaled = NIL;
 	List	   *pids;
 
 	do
@@ -48,11 +46,7 @@ clients_close(TimestampTz until)
 								 "AND backend_type !~ '^(pg_quorum|autovacuum|parallel) '",
 								 SQL_ARG(TIMESTAMPTZOID, TimestampTzGetDatum(until)));
 		foreach_oid(pid, pids)
-		{
-			if (!list_member_oid(signaled, pid))
-				(void) kill((pid_t) pid, SIGTERM);
-			signaled = list_append_unique_oid(signaled, pid);
-		}
+			(void) end_process((int) pid);
 		if (pids != NIL)
 			node_pause(POLL_MS);
 	} while (pids != NIL);

@@ -12,8 +12,6 @@
  */
 #include "postgres.h"
 
-#include <signal.h>
-
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
@@ -177,15 +175,13 @@ cron_launcher_end_on_reader(void)
 	uint32		pid = may_start_jobs() ? 0 : pg_atomic_exchange_u32(&shared->launcher_pid, 0);
 
 	if (pid != 0)
-		(void) kill((pid_t) pid, SIGTERM);
+		(void) end_process((int) pid);
 }
 
-/* Older versions of pg_cron answer SIGTERM with status 0, after which a worker is not restarted. */
 static void
 launcher_exits(int code, Datum arg)
 {
-	if (pg_atomic_exchange_u32(&shared->launcher_pid, 0) == 0 && code == 0)
-		proc_exit(1);
+	pg_atomic_write_u32(&shared->launcher_pid, 0);
 }
 
 void
@@ -199,6 +195,7 @@ cron_launcher_main(Datum arg)
 	while ((node_is_replaying() && jobs_are_replicated()) || !may_start_jobs())
 		jobworker_wait(POLL_MS);
 
+	end_process_watch_worker();
 	before_shmem_exit(launcher_exits, (Datum) 0);
 	pg_atomic_write_u32(&shared->launcher_pid, MyProcPid);
 	if (writer_is_here() && jobs_are_replicated() && other_members_ports() != NIL)
