@@ -13,8 +13,6 @@
  */
 #include "postgres.h"
 
-#include <signal.h>
-
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "commands/dbcommands.h"
@@ -133,7 +131,7 @@ signal_occupants(const List *occupants, List **signaled)
 {
 	foreach_ptr(const Occupant, occupant, occupants)
 	{
-		if (!list_member_int(*signaled, occupant->pid) && kill(occupant->pid, SIGTERM) == 0)
+		if (!list_member_int(*signaled, occupant->pid) && end_process(occupant->pid))
 			*signaled = lappend_int(*signaled, occupant->pid);
 	}
 }

@@ -547,7 +547,7 @@ conflict_mark_victim(PGPROC *proc, int pid, uint64 index, int64 now_us)
 	if (victim_for_us > terminate_after_us(proc, index))
 	{
 		pg_atomic_write_u32(&slot->terminated, pid);
-		(void) kill(pid, SIGTERM);
+		(void) end_process(pid);
 		return;
 	}
 	conflict_cancel(proc, pid, slot, victim_for_us);

@@ -11,8 +11,6 @@
  */
 #include "postgres.h"
 
-#include <signal.h>
-
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
@@ -20,6 +18,7 @@
 #include "utils/memutils.h"
 
 #include "compat.h"
+#include "lib/background_job.h"
 #include "lib/shared_part.h"
 #include "node/databases/databases.h"
 #include "node/listeners.h"
@@ -111,7 +110,7 @@ listeners_close(void)
 		const uint32 pid = pg_atomic_exchange_u32(&listeners[i], 0);
 
 		if (pid != 0)
-			(void) kill((pid_t) pid, SIGTERM);
+			(void) end_process((int) pid);
 	}
 }
 

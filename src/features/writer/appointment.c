@@ -17,6 +17,7 @@
 
 #include "entry/writeset.h"
 #include "features/writer/writer_internal.h"
+#include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/process_frame.h"
 #include "node/version.h"
@@ -81,11 +82,12 @@ column_value(int column)
 static void
 close_holders_of_local_locks(void)
 {
-	(void) internal_sql_value("SELECT pg_terminate_backend(pid) FROM pg_locks l "
-							  "WHERE locktype = 'advisory' AND database = $1 AND pid <> pg_backend_pid() "
-							  "AND current_setting('quorum.cluster_advisory_locks')::bool GROUP BY pid "
-							  "HAVING count(*) > (SELECT count(*) FROM quorum.lock_grant g WHERE g.pid = l.pid AND node_id = $2 AND key_type = 4)",
-							  SQL_OID(MyDatabaseId), SQL_INT8(node_id()));
+	foreach_oid(pid, internal_sql_oids("SELECT pid FROM pg_locks l "
+									   "WHERE locktype = 'advisory' AND database = $1 AND pid <> pg_backend_pid() "
+									   "AND current_setting('quorum.cluster_advisory_locks')::bool GROUP BY pid "
+									   "HAVING count(*) > (SELECT count(*) FROM quorum.lock_grant g WHERE g.pid = l.pid AND node_id = $2 AND key_type = 4)",
+									   SQL_OID(MyDatabaseId), SQL_INT8(node_id())))
+		(void) end_process((int) pid);
 }
 
 void

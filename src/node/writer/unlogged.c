@@ -128,9 +128,10 @@ lock_for_reset(Oid relid)
 	 * A user's session or job that blocks us may itself be waiting for the new writer, or may never
 	 * end, so terminate it. The extension's own processes and connections finish by themselves.
 	 */
-	(void) internal_sql_value("SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE relation = $1 AND database = $2 "
-							  "AND backend_type !~ '^pg_quorum (?!jobs$)' AND usename <> '" MEMBER_ROLE "' AND " BLOCKS_WRITES,
-							  SQL_OID(relid), SQL_OID(MyDatabaseId));
+	foreach_oid(pid, internal_sql_oids("SELECT pid FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE relation = $1 AND database = $2 "
+									   "AND backend_type !~ '^pg_quorum (?!jobs$)' AND usename <> '" MEMBER_ROLE "' AND " BLOCKS_WRITES,
+									   SQL_OID(relid), SQL_OID(MyDatabaseId)))
+		(void) end_process((int) pid);
 	LockRelationOid(relid, RowExclusiveLock);
 	return true;
 }

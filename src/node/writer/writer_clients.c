@@ -11,8 +11,6 @@
  */
 #include "postgres.h"
 
-#include <signal.h>
-
 #include "access/xact.h"
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
@@ -23,6 +21,7 @@
 #include "utils/snapmgr.h"
 
 #include "compat.h"
+#include "lib/background_job.h"
 #include "lib/process_frame.h"
 #include "lib/shared_part.h"
 #include "node/apply_conflict.h"
@@ -121,7 +120,7 @@ writer_close_clients(void)
 		uint64		client = pg_atomic_read_u64(&clients[i]);
 
 		if (client != 0 && client >> 32 != writer_retirements() && pg_atomic_compare_exchange_u64(&clients[i], &client, 0))
-			(void) kill((pid_t) (uint32) client, SIGTERM);
+			(void) end_process((int) (uint32) client);
 	}
 }
 
