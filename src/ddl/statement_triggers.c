@@ -22,12 +22,16 @@
 #include "commands/extension.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
+#include "tcop/tcopprot.h"
 #include "utils/lsyscache.h"
+#include "utils/plancache.h"
 
 #include "ddl/index_jobs/concurrent_index.h"
 #include "ddl/ddl_internal.h"
 #include "lib/process_frame.h"
+#include "lib/replace_calls.h"
 #include "node/node.h"
+#include "node/writer/writer.h"
 #include "pg/call_wrapper.h"
 #include "pg/next_type.h"
 #include "rows/store/apply.h"
@@ -63,7 +67,8 @@ is_repeating(void)
 bool
 statement_triggers_watch(Oid function)
 {
-	return ((ddl_followed != NULL || next_type_chosen != NULL || is_member_session() || is_repeating()) &&
+	return ((ddl_followed != NULL || next_type_chosen != NULL || is_member_session() || is_repeating() ||
+			 (MyProcPort != NULL && debug_query_string == NULL)) &&	/* a client logs in */
 			get_func_rettype(function) == EVENT_TRIGGEROID) ||
 		(truncate_is_running() && get_func_rettype(function) == TRIGGEROID);
 }
@@ -103,11 +108,27 @@ call_within_script(DdlPlan *script, FunctionCallInfo fcinfo)
 	return result;
 }
 
+/*
+ * PostgreSQL's manual tells a login trigger to write only if pg_is_in_recovery() is false. So that
+ * function is true for such a trigger while this member takes no writes. No plan may outlast that.
+ */
+static Datum
+call_at_login(FunctionCallInfo fcinfo)
+{
+	Datum		result;
+
+	replace_calls_as_standby = !writer_serves_clients();
+	result = FunctionCallInvoke(fcinfo);	/* an error ends the session */
+	replace_calls_as_standby = false;
+	ResetPlanCache();
+	return result;
+}
+
 static Datum
 call_in_order(FunctionCallInfo fcinfo)
 {
-	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && strcmp(((EventTriggerData *) fcinfo->context)->event, "login") == 0 && is_member_session())
-		PG_RETURN_VOID();
+	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && strcmp(((EventTriggerData *) fcinfo->context)->event, "login") == 0)
+		return is_member_session() ? (Datum) 0 : call_at_login(fcinfo);
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && is_repeating())
 		PG_RETURN_VOID();
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && ddl_followed != NULL && ddl_followed->depth == ddl_utility_depth)

@@ -29,6 +29,8 @@
 #include "compat.h"
 #include "lib/replace_calls.h"
 
+bool		replace_calls_as_standby = false;
+
 /* Substrings that indicate such a call in the source of an SQL function. */
 static const char *const words[] = {"nextval", "setval", "currval", "lastval", "pg_notify", "pg_advisory", "pg_try_advisory",
 "pg_get_publication_tables", "pg_logical_emit_message", "pg_sequence"};
@@ -207,6 +209,12 @@ replace_in(Node *node, void *identity_found)
 			expand_arguments(call);
 		if (OidIsValid(ours))
 			call->funcid = ours;
+		else if (replace_calls_as_standby && call->funcid == F_PG_IS_IN_RECOVERY)
+		{
+			/* A constant would not fit in place. */
+			call->funcid = F_BOOLEQ;
+			call->args = list_make2(makeBoolConst(true, false), makeBoolConst(true, false));
+		}
 	}
 	else if (IsA(node, OpExpr))
 	{
@@ -395,7 +403,9 @@ replace_calls_in_body(Oid function)
 		bool		isnull;
 		Datum		body = SysCacheGetAttr(PROCOID, tuple, Anum_pg_proc_prosqlbody, &isnull);
 
-		if (!isnull)
+		if (replace_calls_as_standby)
+			answer = true;
+		else if (!isnull)
 			answer = parsed_body_calls(TextDatumGetCString(body));
 		else
 		{

@@ -28,6 +28,9 @@
 #define F_EMIT_MESSAGE_TEXT		3577
 #define F_EMIT_MESSAGE_BYTEA	3578
 
+/* While this is set, plans are made in which pg_is_in_recovery() is true. */
+extern bool replace_calls_as_standby;
+
 /* Before the query is planned, in the replicated database. */
 extern Query *replace_calls(Query *parse);
 
