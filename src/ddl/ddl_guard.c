@@ -25,6 +25,7 @@
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
+#include "commands/extension.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
@@ -166,7 +167,10 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 
 		if (OidIsValid(table))
 			tablesync_guard_check_schema(table);
-		if (table_id != 0 && ddl_depth == 0)
+
+		/* pg_repack gives its copy of a table that table's owner, and then drops it on all members. */
+		if (table_id != 0 && ddl_depth == 0 &&
+			(strcmp(get_namespace_name(get_rel_namespace(table)), "repack") != 0 || !OidIsValid(get_extension_oid("pg_repack", true))))
 			ddl_guard_refuse(table);
 		if (table_id != 0)
 			note_table(table, table_id);
