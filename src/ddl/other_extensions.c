@@ -26,9 +26,13 @@
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "node/databases/databases.h"
+#include "pg/built_in_settings.h"
 #include "pg/session_settings.h"
 
 /* ---------- the settings of a script ---------- */
+
+/* Before a name: only a superuser can have set it. A member of 1.3 ignores such a name. */
+#define PRIVILEGED	'!'
 
 /* Between script_settings_begin() and script_settings_end(). */
 static const char *settings_in_force = NULL;
@@ -70,6 +74,13 @@ script_settings_pack(void)
 			continue;
 		pack_string(&packed, name);
 		pack_string(&packed, GetConfigOptionByName(name, NULL, false));
+	}
+
+	/* PostGIS, for example, is installed only after SET pgaudit.log = none. */
+	foreach_ptr(const char, privileged, foreign_settings_from(PGC_S_GLOBAL))
+	{
+		pack_string(&packed, psprintf("%c%s", PRIVILEGED, privileged));
+		pack_string(&packed, GetConfigOption(privileged, false, false));
 	}
 	return packed.data;
 }
@@ -150,7 +161,8 @@ script_settings_begin(const char *settings)
 		char	   *value = unpack_string(&packed);
 
 		/* This server may lack it, or have a library that reserves it for superusers. */
-		(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
+		(void) set_config_option(name + (*name == PRIVILEGED), value, *name == PRIVILEGED ? PGC_SUSET : PGC_USERSET,
+								 PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
 	}
 	set_default_search_path(search_path);
 	settings_in_force = settings;

@@ -56,23 +56,31 @@ built_in_settings(void)
 	return result;
 }
 
-void
-foreign_settings_reset(bool to_built_in)
+List *
+foreign_settings_from(GucSource least)
 {
 	int			nsettings;
 	struct config_generic **settings = compat_get_guc_variables(&nsettings);
+	List	   *found = NIL;
 
 	for (int i = 0; i < nsettings; i++)
 	{
 		const char *name = settings[i]->name;
 
-		if (settings[i]->group != CUSTOM_OPTIONS || settings[i]->context != PGC_SUSET ||
-			settings[i]->source == PGC_S_DEFAULT || strncmp(name, "pl", 2) == 0 ||
-			strncmp(name, "quorum.", strlen("quorum.")) == 0)
-			continue;
-		(void) set_config_option(name, to_built_in ? built_in_value(settings[i]) : NULL, PGC_SUSET,
-								 PGC_S_SESSION, GUC_ACTION_SET, true, DEBUG1, false);
+		if (settings[i]->group == CUSTOM_OPTIONS && settings[i]->context == PGC_SUSET &&
+			settings[i]->source >= least && strncmp(name, "pl", 2) != 0 &&
+			strncmp(name, "quorum.", strlen("quorum.")) != 0)
+			found = lappend(found, pstrdup(name));
 	}
+	return found;
+}
+
+void
+foreign_settings_reset(bool to_built_in)
+{
+	foreach_ptr(const char, name, foreign_settings_from(PGC_S_DYNAMIC_DEFAULT))
+		(void) set_config_option(name, to_built_in ? built_in_value(setting_named(name)) : NULL,
+								 PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SET, true, DEBUG1, false);
 }
 
 struct config_generic *

@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "nodes/pg_list.h"
+#include "utils/guc.h"
 
 typedef struct BuiltInSetting
 {
@@ -33,6 +34,9 @@ extern List *built_in_settings(void);
  * indexes must work as they do in sessions.
  */
 extern void foreign_settings_reset(bool to_built_in);
+
+/* The names of those among them whose value is from that source, or from a higher one. */
+extern List *foreign_settings_from(GucSource least);
 
 /*
  * For the rest of this process the server takes that boolean or integer setting,
