@@ -5,7 +5,7 @@
  *
  * Every setting is here that changes what a schema statement means, or what
  * its expressions yield; a test compares the list with pg_settings. Those that
- * are not: default_tablespace and temp_tablespaces (tablespaces are each
+ * are not: an empty default_tablespace and temp_tablespaces (tablespaces are each
  * server's own), check_function_bodies and row_security (the origin has
  * checked), password_encryption (passwords travel as verifiers),
  * client_encoding (the text is in the server's).
@@ -32,6 +32,7 @@
 #include "utils/syscache.h"
 
 #include "rows/capture.h"
+#include "node/version.h"
 #include "pg/session_settings.h"
 #include "rows/delivery.h"
 #include "rows/former_names.h"
@@ -108,9 +109,15 @@ static void
 put_record(const char *role, const char *search_path, const char *text, bool may_fail, CommandId command, List *more)
 {
 	const char *owner = role[0] != '\0' ? owner_relied_on() : NULL;
+	const char *space = GetConfigOption("default_tablespace", false, false);
 	List	   *names = ddl_sent_settings();
 
 	more = list_concat(session_settings_resources(), more);
+
+	/* A dump places its tables by this setting. A member of 1.3 would fail if it lacks that tablespace. */
+	if (space[0] != '\0' && list_length(more) / 2 < MAX_MORE_SETTINGS + SESSION_RESOURCES &&
+		cluster_version_at_least(PGQ_V1_4))
+		more = lappend(lappend(more, "default_tablespace"), pstrdup(space));
 
 	writeset_begin(command);
 	writeset_put_byte('X');

@@ -217,13 +217,14 @@ zero_terminated(WsString string)
 }
 
 /*
- * Locale and time zone abbreviation names depend on the operating system. If
+ * Locales, time zone abbreviations and tablespaces depend on the machine. If
  * one is missing, we run the statement without that setting.
  */
 static void
 set_for_statement(const char *name, const char *value)
 {
-	bool		may_miss = strncmp(name, "lc_", 3) == 0 || strcmp(name, "timezone_abbreviations") == 0;
+	bool		may_miss = strncmp(name, "lc_", 3) == 0 || strcmp(name, "timezone_abbreviations") == 0 ||
+		strcmp(name, "default_tablespace") == 0;
 	const char *current = GetConfigOption(name, true, false);
 
 	/*
@@ -237,7 +238,7 @@ set_for_statement(const char *name, const char *value)
 }
 
 /*
- * The setting is this member's, and may be what the database's owner had chosen when this process
+ * The setting may be this member's, or what the database's owner had chosen when this process
  * began. pg_global, the database's own tablespace, or one that the role may not use, can fail the statement.
  */
 static void
