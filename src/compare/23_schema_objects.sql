@@ -106,7 +106,7 @@ BEGIN ATOMIC
 	SELECT tableoid, oid, 0::oid, 0::oid FROM pg_extension
 	WHERE extname NOT IN ('plpgsql', 'pg_quorum')
 	UNION ALL
-	-- Each server has its own bootstrap superuser, and its own password for quorum_member.
+	-- The bootstrap superuser is listed apart. Each server has its own password for quorum_member.
 	SELECT 'pg_authid'::regclass::oid, oid, 0::oid, 0::oid FROM pg_roles
 	WHERE oid >= 16384 AND rolname <> 'quorum_member';
 END;
@@ -243,6 +243,18 @@ AS $$
 		NULL, tolerated, NULL, NULL, md5(concat(rolpassword)), NULL
 	FROM roles JOIN pg_authid a ON a.oid = objid WHERE (TABLE at_home)
 	UNION ALL
+	-- The role of initdb may have another name on each member, and so is required of none.
+	SELECT 0, 0, part || 'superuser ' || quote_ident(rolname), 'unknown', NULL, true,
+		definition, NULL, digest, NULL
+	FROM pg_authid a, LATERAL (
+		SELECT '', definition, NULL FROM quorum._object_digests(ARRAY[a.tableoid], ARRAY[a.oid], '{f}')
+		WHERE (TABLE at_home)
+		UNION ALL SELECT 'password of ', NULL, md5(concat(rolpassword)) WHERE (TABLE at_home)
+		UNION ALL SELECT 'settings of ', definition, NULL
+		FROM quorum._object_digests(ARRAY['pg_db_role_setting'::regclass::oid], ARRAY[a.oid], '{f}')
+		WHERE NOT (TABLE at_home)) p(part, definition, digest)
+	WHERE a.oid = 10 AND quorum._databases_mode() <> 'home'
+	UNION ALL
 	-- From 16 on, a role is a member of those that it creates, with neither INHERIT nor SET.
 	SELECT 0, 0, format('membership of role %s in role %s', pg_get_userbyid(member), pg_get_userbyid(roleid)),
 		CASE WHEN bool_or('local' IN (m.origin, r.origin)) THEN 'local' ELSE max(greatest(m.origin, r.origin)) END,
@@ -339,6 +351,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		'unenforced', ARRAY(SELECT index_name FROM quorum._unenforced_index),
 		'key_indexes', ARRAY(SELECT json_build_array(conrelid::regclass, conname, conindid::regclass) FROM pg_constraint
 			WHERE oid IN (SELECT foreign_key FROM quorum._other_key_indexes())),
+		'superusers', ARRAY(SELECT rolname FROM pg_roles WHERE rolsuper),
+		'tablespaces', quorum._tablespace_privileges(),
 		'stubs', quorum._stubs(), 'former_public', quorum._former_public(),
 		'uncopied', (SELECT jsonb_object_agg(object, reason)
 			FROM quorum._uncopied u LEFT JOIN o USING (object)

@@ -35,9 +35,15 @@ AS 'MODULE_PATHNAME', 'quorum_check_result' LANGUAGE C VOLATILE STRICT PARALLEL 
 CREATE FUNCTION quorum._logged_results(OUT label text, OUT object text, OUT problem text) RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'quorum_logged_results' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- Would a new copy mend a difference of this kind?
+-- Is that object of a listing the role of initdb, or a part of it?
+CREATE FUNCTION quorum._is_of_superuser(object text) RETURNS boolean LANGUAGE sql IMMUTABLE
+RETURN object ~ '^(password of |settings of )?superuser ';
+
+-- Is a difference of this kind to be mended by a new copy? Not one of the superuser: members that
+-- have joined with version 1.3 lack its password, and would outvote the founder.
 CREATE FUNCTION quorum._is_mendable(object text, problem text) RETURNS boolean LANGUAGE sql IMMUTABLE
-RETURN problem NOT IN ('is invalid', 'could not be copied') AND NOT object ^@ 'version of ';
+RETURN problem NOT IN ('is invalid', 'could not be copied') AND NOT object ^@ 'version of '
+	AND NOT quorum._is_of_superuser(object);
 
 -- The objects in which every member differs from the majority, because there is none.
 CREATE VIEW quorum._tied_object AS
@@ -317,7 +323,7 @@ DECLARE
 BEGIN
 	-- A dump does not say which of two equal indexes a foreign key uses.
 	PERFORM quorum._use_index(k ->> 0, k ->> 1, k ->> 2) FROM json_array_elements(source -> 'key_indexes') k;
-	PERFORM quorum._match_public(source) WHERE is_new;
+	PERFORM quorum._match_public(source), quorum._match_tablespaces(source) WHERE is_new;
 	here := quorum._schema_listing();
 	SELECT array_agg(classid) FILTER (WHERE changes) AS classids, array_agg(objid) FILTER (WHERE changes) AS objids,
 		array_agg(mark) FILTER (WHERE changes) AS marks, json_agg(o) AS objects,

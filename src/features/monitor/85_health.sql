@@ -308,11 +308,14 @@ WITH s AS MATERIALIZED (
 	UNION ALL
 	SELECT 9, * FROM quorum._lineage_health
 	UNION ALL
-	SELECT 9, 'schema', node_name, 'critical',
+	SELECT 9, 'schema', node_name,
+		CASE WHEN bool_and(quorum._is_of_superuser(object)) THEN 'warning' ELSE 'critical' END,
 		array_to_string((array_agg(object || ' ' || problem || place ORDER BY place, object))[:10], ', ') ||
 			CASE WHEN count(*) > 10 THEN format(', and %s more', count(*) - 10) ELSE '' END,
 		CASE WHEN bool_and(object ^@ 'version of ') THEN
 			'Give all members the same version of the C library or ICU; then REINDEX and REFRESH VERSION where it has changed.'
+			WHEN bool_and(quorum._is_of_superuser(object)) THEN
+			'Set the password and the settings of that role again by ALTER ROLE, which reaches all members.'
 			ELSE 'quorum.verify() lists all. The member heals itself, unless the check "repair" says why it cannot; quorum.rebuild() on that member repairs it at once.' END
 	FROM m JOIN quorum._all_schema_differences USING (node_id)
 	WHERE problem NOT IN ('is invalid', 'could not be copied')
