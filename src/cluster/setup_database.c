@@ -21,6 +21,7 @@
 
 #include "catalog/pg_database.h"
 #include "commands/dbcommands.h"
+#include "commands/tablespace.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
@@ -28,6 +29,7 @@
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 
+#include "compat.h"
 #include "cluster/cluster.h"
 #include "copy/tablesync_source.h"
 #include "databases/local_database.h"
@@ -52,7 +54,8 @@ typedef struct MadeDatabase
 
 /* The options that make a database like the current one, for any major version. */
 static const char *const options_query =
-"SELECT " DATABASE_LOCALE_OPTIONS " FROM pg_catalog.pg_database d WHERE datname = current_database()";
+"SELECT " DATABASE_LOCALE_OPTIONS ", (SELECT spcname FROM pg_catalog.pg_tablespace WHERE oid = dattablespace) "
+"FROM pg_catalog.pg_database d WHERE datname = current_database()";
 
 PGDLLEXPORT void setup_database_main(Datum arg);
 
@@ -141,17 +144,26 @@ other_options(const char *address)
 {
 	NodeSqlAddress sql;
 	TablesyncSource source = {0};
+	MemberRows *theirs;
+	const char *space;
 	const char *options;
+	bool		differs;
 
 	(void) node_join_probe(address, NULL, true, quorum_member_kind, &sql);
 	source.sql = sql;
 	source.conn = member_connect_to(member_conninfo(&sql), sql.name, sql.password);
-	options = member_value(member_query(source.conn, options_query), 0, 0);
+	theirs = member_query(source.conn, options_query);
+	space = quorum_member_kind == RAFT_KIND_WITNESS ? "pg_default" : member_value(theirs, 0, 1);
+	if (!OidIsValid(get_tablespace_oid(space, true)))
+		return NULL;			/* the join names it, and is tried again */
+	options = psprintf("%s TABLESPACE %s", member_value(theirs, 0, 0), quote_identifier(space));
+	differs = strcmp(member_value(theirs, 0, 0), internal_sql_get_result(options_query)) != 0 ||
+		get_tablespace_oid(space, false) != MyDatabaseTableSpace;
 	if (quorum_member_kind != RAFT_KIND_WITNESS)
 		tablesync_list_databases(&source);
-	if (tablesync_home_oid_is_taken(&source) || (source.has_all && strcmp(options, internal_sql_get_result(options_query)) != 0))
+	if (tablesync_home_oid_is_taken(&source) || (source.has_all && differs))
 		return psprintf("%s OID %u", options, tablesync_free_database_oid(&source));
-	return strcmp(options, internal_sql_get_result(options_query)) != 0 ? pstrdup(options) : NULL;
+	return differs ? options : NULL;
 }
 
 /* For the rest of the transaction. False: some process has not ended in time. */
@@ -162,7 +174,9 @@ shut_out_others(void)
 	int			nprepared;
 
 	LockSharedObject(DatabaseRelationId, MyDatabaseId, 0, AccessExclusiveLock);
-	TerminateOtherDBBackends(MyDatabaseId);
+	foreach_oid(pid, internal_sql_oids("SELECT pid FROM pg_stat_activity WHERE datid = $1 "
+									   "AND pid <> pg_backend_pid()", SQL_OID(MyDatabaseId)))
+		(void) end_process((int) pid);
 	return !CountOtherDBBackends(MyDatabaseId, &nsessions, &nprepared);
 }
 

@@ -92,7 +92,7 @@ DECLARE
 		SELECT format('the local changes of prepared transaction "%s"', gid) COLLATE "default" FROM quorum._prepared JOIN quorum._status() ON local_node = node_id);
 BEGIN
 	FOR o IN
-		SELECT r.*, c.relkind, c.reltablespace, r.classid = 'pg_class'::regclass AND r.objid IN (SELECT srrelid FROM pg_subscription_rel) AS is_subscribed
+		SELECT r.*, c.relkind, r.classid = 'pg_class'::regclass AND r.objid IN (SELECT srrelid FROM pg_subscription_rel) AS is_subscribed
 		FROM quorum._rebuild_objects(source) r LEFT JOIN pg_class c ON (c.tableoid, c.oid) = (r.classid, r.objid) WHERE is_dropped ORDER BY object
 	LOOP
 		has_rows := false;
@@ -101,8 +101,7 @@ BEGIN
 		END IF;
 		loss := CASE WHEN o.is_lost THEN 'local ' || o.object
 			WHEN has_rows THEN 'the local rows of ' || o.object
-			WHEN o.is_subscribed THEN 'the subscription to ' || o.object
-			WHEN o.reltablespace <> 0 THEN 'the tablespace of ' || o.object END;
+			WHEN o.is_subscribed THEN 'the subscription to ' || o.object END;
 		IF loss IS NOT NULL THEN
 			losses := array_append(losses, loss);
 		END IF;
@@ -137,11 +136,18 @@ END
 $$;
 
 -- The roles here that are the cluster's, with their marks in the source's quorum._object_origin.
+--
+-- The role of initdb is one if the source has a superuser of that name. But where only the home
+-- database is replicated, a password of its own shows that this server's administrator wants it so.
 CREATE FUNCTION quorum._shared_roles(source json, OUT role oid, OUT mark text) RETURNS SETOF record
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT a.oid, o.mark FROM pg_authid a
 	JOIN json_to_recordset(source -> 'objects') o(object text, origin text, mark text) ON object = quorum._object_name(a.tableoid, a.oid)
 	WHERE a.oid >= 16384 AND origin <> 'local'
+	UNION ALL
+	SELECT oid, NULL FROM pg_authid
+	WHERE oid = 10 AND (source -> 'superusers')::jsonb ? rolname AND (rolpassword IS NULL OR EXISTS (
+		SELECT FROM json_to_recordset(source -> 'objects') o(object text) WHERE object ^@ 'superuser '))
 $$;
 
 -- The roles here that count as the cluster's, and that the source lacks.

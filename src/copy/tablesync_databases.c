@@ -64,6 +64,7 @@ tablesync_list_databases(TablesyncSource *source)
 		return;
 	rows = tablesync_query(source->conn,
 						   "SELECT oid, datname, datallowconn, datistemplate, " FINGERPRINT ", " DATABASE_LOCALE_OPTIONS
+						   " || (SELECT format(' TABLESPACE %I', spcname) FROM pg_tablespace WHERE oid = dattablespace)"
 						   " FROM pg_database d WHERE oid <> " CppAsString2(Template0DbOid)
 						   " AND datname <> current_database() AND datconnlimit <> -2 ORDER BY oid DESC");
 	for (int i = 0; i < rows->n; i++)
@@ -250,7 +251,6 @@ void
 tablesync_match_databases(const TablesyncSource *source)
 {
 	List	   *kept;
-	ListCell   *lc;
 
 	node_apply_busy(source->point.index);
 	begin_replacing(source);
@@ -258,10 +258,10 @@ tablesync_match_databases(const TablesyncSource *source)
 	kept = tablesync_rebuilds(source) ? tablesync_kept_databases(source, NULL) : NIL;
 
 	/* A database that PostgreSQL has begun to drop keeps its name, so it is included. */
-	foreach(lc, internal_sql_column("SELECT oid FROM pg_database WHERE oid NOT IN ($1, $2)", SQL_OID(MyDatabaseId), SQL_OID(Template0DbOid)))
+	foreach_oid(oid, internal_sql_oids("SELECT oid FROM pg_database WHERE oid NOT IN ($1, $2)", SQL_OID(MyDatabaseId), SQL_OID(Template0DbOid)))
 	{
-		if (!list_member_oid(kept, atooid(lfirst(lc))))
-			drop_database(atooid(lfirst(lc)));
+		if (!list_member_oid(kept, oid))
+			drop_database(oid);
 	}
 	rename_databases(source, kept);
 	tablesync_end();
@@ -303,18 +303,15 @@ List *
 tablesync_undo_databases(List *objects)
 {
 	bool		has_begun = false;
-	ListCell   *lc;
 
 	tablesync_begin();
-	foreach(lc, objects)
+	foreach_ptr(ObjectAddress, object, list_copy(objects))
 	{
-		const ObjectAddress *object = lfirst(lc);
-
 		if (object->classId != DatabaseRelationId)
 			continue;
 		has_begun = true;
 		drop_database(object->objectId);
-		objects = foreach_delete_current(objects, lc);
+		objects = list_delete_ptr(objects, object);
 	}
 	tablesync_end();
 	if (!has_begun)

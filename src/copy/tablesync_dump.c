@@ -273,7 +273,7 @@ read_archive(const TablesyncSource *source, const char *options)
 
 	initStringInfo(&command);
 	append_argument(&command, program_path("pg_restore"));
-	appendStringInfo(&command, " %s --no-tablespaces --file=- " DUMP_FILE, options);
+	appendStringInfo(&command, " %s --file=- " DUMP_FILE, options);
 	return run_pg_dump(command.data, source, NULL);
 }
 

@@ -125,17 +125,6 @@ tablesync_adjust_extensions(List *commands)
 	}
 }
 
-static List *
-commands_from(const TablesyncSource *source, const char *query)
-{
-	MemberRows *rows = tablesync_query(source->conn, query);
-	List	   *commands = NIL;
-
-	for (int i = 0; i < rows->n; i++)
-		commands = lappend(commands, member_value(rows, i, 0));
-	return commands;
-}
-
 /* The first statements of a dump, up to its last CREATE EXTENSION. */
 List *
 tablesync_extension_part(List *statements)
@@ -160,7 +149,8 @@ tablesync_compare_extensions(TablesyncSource *source)
 													SQL_TEXT(new_extensions())));
 	source->added_members = internal_sql_value(added_members, SQL_TEXT(there));
 	if (source->added_members != NULL)
-		source->add_commands = commands_from(source, psprintf("%s'%s'::int8multirange", add_members, source->added_members));
+		source->add_commands = tablesync_text_array(member_value(tablesync_query(source->conn,
+																				 psprintf("SELECT ARRAY(%s'%s'::int8multirange)", add_members, source->added_members)), 0, 0));
 	source->add_commands = list_concat(source->add_commands, internal_sql_column(set_owners, SQL_TEXT(there)));
 	return source->added_members != NULL;
 }

@@ -17,28 +17,11 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
-#include "catalog/pg_class.h"
-#include "nodes/makefuncs.h"
 #include "utils/acl.h"
 #include "utils/lsyscache.h"
 
 #include "copy/tablesync_internal.h"
-
-/* The GRANT statements of a dump name one object each. */
-static ObjectAddress
-object_of(const GrantStmt *stmt)
-{
-	Node	   *name = linitial(stmt->objects);
-	Relation	rel;
-
-	if (IsA(name, RangeVar))
-		return (ObjectAddress) {RelationRelationId, RangeVarGetRelid(castNode(RangeVar, name), NoLock, false), 0};
-	if (stmt->objtype == OBJECT_TYPE || stmt->objtype == OBJECT_DOMAIN)
-		name = (Node *) makeTypeNameFromNameList((List *) name);
-	return get_object_address(stmt->objtype, name, &rel, AccessShareLock, false);
-}
 
 static bool
 is_on_columns(const GrantStmt *stmt)
@@ -49,7 +32,8 @@ is_on_columns(const GrantStmt *stmt)
 Oid
 tablesync_exchange_owner(const GrantStmt *stmt, Oid new_owner)
 {
-	const ObjectAddress object = object_of(stmt);
+	/* The GRANT statements of a dump name one object each. */
+	const ObjectAddress object = tablesync_find_object(stmt->objtype, linitial(stmt->objects), false);
 	const char *catalog = get_rel_name(object.classId);
 	const char *owner_column = get_attname(object.classId, get_object_attnum_owner(object.classId), false);
 	const char *acl_column = get_attname(object.classId, get_object_attnum_acl(object.classId), false);

@@ -37,6 +37,7 @@
 
 #include "postgres.h"
 
+#include "catalog/objectaddress.h"
 #include "executor/tuptable.h"
 #include "nodes/parsenodes.h"
 #include "nodes/pg_list.h"
@@ -140,6 +141,8 @@ typedef struct TablesyncStatement
 	RangeVar   *target;			/* the relation that it is about, or NULL */
 	const RoleSpec *next_owner; /* of the next OWNER TO in the script, or NULL */
 	const char *grantor;		/* of a GRANT, unless that is the owner */
+	const char *tablespace;		/* of what it creates; NULL if the script names none */
+	const char *method;			/* likewise, of a table */
 	bool		may_exist;		/* what it creates, and that is no error */
 	bool		postponed;		/* see tablesync_postpone.c */
 	bool		is_due;			/* not to be postponed again */
@@ -164,6 +167,7 @@ extern Oid	tablesync_exchange_owner(const GrantStmt *stmt, Oid new_owner);
 
 /* ---------- tablesync_postpone.c ---------- */
 
+extern ObjectAddress tablesync_find_object(ObjectType type, Node *name, bool missing_ok);
 extern bool tablesync_must_postpone(const TablesyncStatement *statement);
 extern bool tablesync_concerns_own_object(const TablesyncStatement *statement);
 

@@ -43,19 +43,21 @@ adds_to_table(const TablesyncStatement *statement)
 		IsA(stmt, CreateStatsStmt) || IsA(stmt, DeleteStmt);
 }
 
-static ObjectAddress
-find_object(ObjectType type, Node *name)
+ObjectAddress
+tablesync_find_object(ObjectType type, Node *name, bool missing_ok)
 {
 	Relation	rel = NULL;
 	ObjectAddress object;
 
 	if (type == OBJECT_PARAMETER_ACL)
 		return (ObjectAddress) {ParameterAclRelationId};
+	if (IsA(name, RangeVar))
+		return (ObjectAddress) {RelationRelationId, RangeVarGetRelid((RangeVar *) name, NoLock, missing_ok)};
 
 	/* GRANT and OWNER TO name a type differently than COMMENT does. */
 	if ((type == OBJECT_TYPE || type == OBJECT_DOMAIN) && IsA(name, List))
 		name = (Node *) makeTypeNameFromNameList((List *) name);
-	object = get_object_address(type == OBJECT_DOMAIN ? OBJECT_TYPE : type, name, &rel, AccessShareLock, true);
+	object = get_object_address(type == OBJECT_DOMAIN ? OBJECT_TYPE : type, name, &rel, AccessShareLock, missing_ok);
 	if (rel != NULL)
 		relation_close(rel, NoLock);
 	return object;
@@ -74,9 +76,9 @@ subject_of(const TablesyncStatement *statement)
 		case T_AlterOwnerStmt:
 		case T_CommentStmt:
 		case T_SecLabelStmt:
-			return find_object(ddl_object_of(stmt).type, ddl_object_of(stmt).name);
+			return tablesync_find_object(ddl_object_of(stmt).type, ddl_object_of(stmt).name, true);
 		case T_GrantStmt:
-			return find_object(((GrantStmt *) stmt)->objtype, linitial(((GrantStmt *) stmt)->objects));
+			return tablesync_find_object(((GrantStmt *) stmt)->objtype, linitial(((GrantStmt *) stmt)->objects), true);
 		default:
 			return InvalidObjectAddress;
 	}

@@ -187,10 +187,9 @@ static void
 rehearse(TablesyncSource *source)
 {
 	TablesyncScripts scripts;
-	List	   *objects;
+	List	   *objects = NIL;
 	char	   *missing;
 	bool		is_whole;
-	ListCell   *lc;
 
 	tablesync_fetch_scripts(source, &scripts);
 	tablesync_begin();
@@ -199,11 +198,10 @@ rehearse(TablesyncSource *source)
 	node_apply_busy(node_applied_index() + 1);
 	is_whole = tablesync_fits_lock_table(source) &&
 		internal_sql_value("SELECT 1 FROM pg_prepared_xacts WHERE database = current_database()") == NULL;
-	objects = release_objects(source);
-	foreach(lc, objects)
+	foreach_ptr(ObjectAddress, object, release_objects(source))
 	{
-		if (!is_whole && ((ObjectAddress *) lfirst(lc))->classId != ExtensionRelationId)
-			objects = foreach_delete_current(objects, lc);
+		if (is_whole || object->classId == ExtensionRelationId)
+			objects = lappend(objects, object);
 	}
 	drop_objects(objects, false);
 	tablesync_rehearse(source, &scripts, is_whole);

@@ -20,6 +20,7 @@
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
+#include "commands/tablespace.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
@@ -38,14 +39,18 @@
 #include "ddl/index_jobs/forced_index.h"
 #include "lib/backend_util.h"
 #include "lib/code_limit.h"
+#include "lib/process_frame.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "lib/user_text.h"
 #include "node/remote/member_role.h"
 #include "node/version.h"
+#include "pg/built_in_settings.h"
 #include "copy/tablesync.h"
 #include "copy/tablesync_internal.h"
 #include "ddl/statement_summary.h"
+
+PG_FUNCTION_INFO_V1(quorum_rehearse_schema);
 
 #define MAX_PER_SUBXACT		1024	/* statements */
 
@@ -163,9 +168,7 @@ is_of_interest(Node *stmt)
 {
 	switch (nodeTag(stmt))
 	{
-		case T_VariableSetStmt:
-			/* a table's access method; all else is about the script's reading */
-			return strcmp(((VariableSetStmt *) stmt)->name, "default_table_access_method") == 0;
+		case T_VariableSetStmt:	/* see setting_after() */
 		case T_SelectStmt:
 		case T_CreateSubscriptionStmt:
 		case T_CreatedbStmt:
@@ -200,11 +203,11 @@ statement_text(const char *script, const RawStmt *raw)
 				psprintf("CREATE OR REPLACE %s", create + strlen("\nCREATE "));
 }
 
-/* A dump names a grantor other than the owner by SET SESSION AUTHORIZATION. */
+/* A dump names a tablespace, an access method, and a grantor other than the owner by an earlier SET. */
 static const char *
-grantor_after(Node *stmt, const char *before)
+setting_after(Node *stmt, const char *name, const char *before)
 {
-	if (IsA(stmt, VariableSetStmt) && strcmp(((VariableSetStmt *) stmt)->name, "session_authorization") == 0)
+	if (IsA(stmt, VariableSetStmt) && strcmp(((VariableSetStmt *) stmt)->name, name) == 0)
 		return ExtractSetVariableArgs((VariableSetStmt *) stmt);
 	return before;
 }
@@ -214,6 +217,8 @@ tablesync_parse(char *script)
 {
 	List	   *statements = NIL;
 	const char *grantor = NULL;
+	const char *tablespace = NULL;
+	const char *method = NULL;
 	int			owned = 0;
 	ListCell   *lc;
 
@@ -223,13 +228,17 @@ tablesync_parse(char *script)
 		RawStmt    *raw = lfirst_node(RawStmt, lc);
 		TablesyncStatement *statement;
 
-		grantor = grantor_after(raw->stmt, grantor);
+		grantor = setting_after(raw->stmt, "session_authorization", grantor);
+		tablespace = setting_after(raw->stmt, "default_tablespace", tablespace);
+		method = setting_after(raw->stmt, "default_table_access_method", method);
 		if (!is_of_interest(raw->stmt) || !blank_servers_own_option(script, raw->stmt))
 			continue;
 		statement = palloc0(sizeof(TablesyncStatement));
 		statement->text = statement_text(script, raw);
 		statement->stmt = raw->stmt;
 		statement->target = target_of(raw->stmt);
+		statement->tablespace = tablespace;
+		statement->method = IsA(raw->stmt, CreateStmt) || IsA(raw->stmt, CreateTableAsStmt) ? method : NULL;
 		statement->grantor = IsA(raw->stmt, GrantStmt) ? grantor : NULL;
 		statements = lappend(statements, statement);
 		while (owned < list_length(statements) && ddl_summarize(raw->stmt).new_owner != NULL)
@@ -363,14 +372,6 @@ run_dumped_statement(const Script *script, const TablesyncStatement *statement)
 		return;
 	}
 
-	/* It is meant for the statements that follow, and the door would take it back. */
-	if (IsA(stmt, VariableSetStmt))
-	{
-		(void) set_config_option(((VariableSetStmt *) stmt)->name, ExtractSetVariableArgs((VariableSetStmt *) stmt),
-								 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, LOG, false);
-		return;
-	}
-
 	/* The table of an extension may be published, and have no replica identity. */
 	if (IsA(stmt, DeleteStmt))
 	{
@@ -382,6 +383,16 @@ run_dumped_statement(const Script *script, const TablesyncStatement *statement)
 	nest_level = NewGUCNestLevel();
 	if (ddl_summarize(statement->stmt).index_computes)
 		set_nested_option("max_parallel_maintenance_workers", "0");
+	if (statement->method != NULL)
+		set_nested_option("default_table_access_method", statement->method);
+
+	/* A member that is rebuilt may lack it. A partitioned table must not name that of its database. */
+	if (statement->tablespace != NULL && statement->target != NULL)
+	{
+		const Oid	space = get_tablespace_oid(statement->tablespace, true);
+
+		set_nested_option("default_tablespace", OidIsValid(space) && space != MyDatabaseTableSpace ? statement->tablespace : "");
+	}
 
 	/* A table that is not replicated may have been here before, with rows. */
 	apply_rows_are_checked = statement->target == NULL || replicated_target(script, statement) != NULL;
@@ -533,6 +544,18 @@ tablesync_run_statements(List *statements, bool has_rows, const TablesyncSource 
 	user_text_show_checks();
 }
 
+/* _rehearse_schema(script): for "pg_quorum check". Failures are left in quorum._skipped_statement. */
+Datum
+quorum_rehearse_schema(PG_FUNCTION_ARGS)
+{
+	const TablesyncSource no_tables = {0};
+
+	frame_require();			/* users' functions must not run as a superuser */
+	foreign_settings_reset(true);
+	tablesync_run_statements(tablesync_parse(text_to_cstring(PG_GETARG_TEXT_PP(0))), false, &no_tables);
+	PG_RETURN_VOID();
+}
+
 /* ---------- roles ---------- */
 
 /* The role that the statement of pg_dumpall is about; NULL for others. */
@@ -571,11 +594,19 @@ create_missing_roles(const TablesyncSource *source)
 	}
 }
 
-/* In a cluster that replicates all databases, every role is the cluster's, except for those of initdb and quorum_member. */
+/*
+ * In a cluster that replicates all databases, every role is the cluster's, except for quorum_member.
+ * The role of initdb has a rule of its own.
+ */
 static bool
 is_taken_over(const TablesyncSource *source, const char *role)
 {
-	return source->has_all && !tablesync_rebuilds(source) && get_role_oid(role, false) >= FirstNormalObjectId && strcmp(role, MEMBER_ROLE) != 0;
+	if (tablesync_rebuilds(source))
+		return false;
+	if (get_role_oid(role, false) != BOOTSTRAP_SUPERUSERID)
+		return source->has_all && strcmp(role, MEMBER_ROLE) != 0;
+	return internal_sql_value("SELECT 1 FROM quorum._shared_roles($1::json) WHERE role = $2",
+							  SQL_TEXT(source->schema), SQL_OID(BOOTSTRAP_SUPERUSERID)) != NULL;
 }
 
 /* For a role that exists here, in place of its CREATE ROLE. A dump has no statement for what is at its default, so we reset that. */
@@ -590,7 +621,7 @@ reset_statements(const char *role)
 
 /*
  * Existing roles are left unchanged, including their passwords: they may be
- * the administrator's choice, and the superuser has the same name everywhere.
+ * the administrator's choice.
  *
  * A rebuild changes those that are the cluster's, too. It postpones all but their attributes,
  * because its last transaction removes their memberships, settings and comments first.
@@ -620,7 +651,7 @@ tablesync_copy_roles(TablesyncSource *source)
 		TablesyncStatement *statement = palloc0_object(TablesyncStatement);
 		ErrorData  *edata;
 
-		grantor = grantor_after(raw->stmt, grantor);
+		grantor = setting_after(raw->stmt, "session_authorization", grantor);
 		if (IsA(raw->stmt, CreateRoleStmt) && OidIsValid(get_role_oid(role, true)))
 		{
 			if (is_taken_over(source, role))

@@ -16,11 +16,16 @@ my $c = QuorumCluster->new(nodes => 2, faults => 1);
 $c->found;
 my ($one, $two) = $c->nodes;
 $c->ddl('CREATE EXTENSION citext; CREATE TABLE t (id int PRIMARY KEY, v citext[])');
-for my $node ($one, $two)
+
+sub create_space
 {
+	my ($node) = @_;
+
 	mkdir $node->basedir . '/space';
 	$node->safe_psql($db, sprintf "CREATE TABLESPACE space LOCATION '%s/space'", $node->basedir);
 }
+
+create_space($_) for $one, $two;
 $c->ddl('CREATE TABLE elsewhere (id int PRIMARY KEY) TABLESPACE space');
 $one->safe_psql($db, q(INSERT INTO t SELECT i, '{A,b}' FROM generate_series(1, 100) i));
 $c->settle;
@@ -40,6 +45,7 @@ sub start_fresh
 
 	$c->restart(@nodes);
 	$_->safe_psql($db, 'CREATE EXTENSION pg_quorum') for @nodes;
+	create_space($_) for @nodes;
 }
 
 my $address = $c->address($one);
@@ -93,6 +99,9 @@ is(members(), $before, 'none of it made it a member');
 
 $new->append_conf('postgresql.conf', "max_worker_processes = 4\nquorum.copy_workers = 16");
 $new->restart;
+$new->safe_psql($db, 'DROP TABLESPACE space');
+$c->fails_with($new, join_of($address), '42704', qr/tablespaces that the cluster uses.*"space".*HINT/s, 'a join needs the tablespace');
+create_space($new);
 is(($c->try_sql($new, join_of($address)))[0], '', 'then it joins');
 $c->settle;
 $c->tables_equal([qw(t elsewhere)], 'all tables are equal');

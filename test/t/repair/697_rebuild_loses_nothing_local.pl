@@ -39,13 +39,13 @@ $n3->safe_psql($db, q(SET quorum.mixed_transactions = allow; BEGIN; INSERT INTO 
 $c->only_on($n3, 'DROP VIEW report');
 obstacle_is($c, $n3, qr/a rebuild would lose .*\Q$_\E/, "a member keeps $_")
   for 'replication slot reader', 'the local changes of prepared transaction "mixed"', 'the subscription to table public.moved',
-  'the tablespace of table public.placed', 'the local rows of table public.typed';
+  'the local rows of table public.typed';
 is(last_repair($c, $n1), 0, 'no rebuild has begun');
 
 # --- local rows that are written while the copy is saved ---
 
 $c->hold_at($n3, 'rebuild-saving');
-$n1->safe_psql($db, $_) for q(COMMIT PREPARED 'mixed'), 'DROP TABLE placed';
+$n1->safe_psql($db, q(COMMIT PREPARED 'mixed'));
 $n3->safe_psql($db, $_) for 'DROP SUBSCRIPTION moving', 'DELETE FROM typed', q(SELECT pg_drop_replication_slot('reader'));
 $c->wait_held_at($n3, 'rebuild-saving');
 $n3->safe_psql($db, q(INSERT INTO typed VALUES ('good')));
@@ -54,6 +54,7 @@ like(next_repair($c, $n3, 0), qr/^rebuild\|failed\|.*would lose the local rows o
 is($n3->safe_psql($db, 'DELETE FROM typed RETURNING mood'), 'good', 'which are still there');
 like(next_repair($c, $n3, 1), qr/^rebuild\|repaired\|[^|]*\|$/, 'the member heals once it has nothing to lose');
 is($n3->safe_psql($db, 'SELECT count(*), (TABLE shared), (TABLE report) FROM plain'), '2|1|1', 'a table that is not replicated has kept its rows');
+like($n3->safe_psql($db, q(SELECT pg_relation_filepath('placed'))), qr/^pg_tblspc/, 'and another one its tablespace');
 
 # --- the same, after a catch-up has failed ---
 
