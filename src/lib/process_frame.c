@@ -91,6 +91,7 @@ static const char *const inherited_for_queries[] = {
 	"extra_float_digits",
 	"IntervalStyle",
 	"lc_monetary",
+	"vacuum_*",					/* for maintenance jobs */
 	"xmlbinary",
 	"xmloption",
 	NULL

@@ -127,7 +127,7 @@ END
 $$;
 
 -- Counts an attempt at a job, and returns its statement. NULL: there is nothing left to run.
-CREATE FUNCTION quorum._begin_maintenance_job(id bigint) RETURNS text
+CREATE FUNCTION quorum._prepare_maintenance_job(id bigint) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	j quorum._maintenance_job;
@@ -156,7 +156,8 @@ BEGIN
 
 	-- The job gets the memory and disk space with which the statement has succeeded at its origin.
 	-- The worker resets its session after each job.
-	PERFORM set_config(j.resources[i], j.resources[i + 1], false) FROM generate_series(1, cardinality(j.resources), 2) i;
+	PERFORM set_config(j.resources[i], j.resources[i + 1], false) FROM generate_series(1, cardinality(j.resources), 2) i
+	WHERE j.resources[i] <> 'search_path';
 
 	IF j.command = 'REINDEX' THEN
 		RETURN quorum._reindex_statement(j);
@@ -171,6 +172,20 @@ BEGIN
 			WHERE attrelid = rel AND attnum = ANY (j.columns) AND NOT attisdropped));
 	END IF;
 	RETURN format('VACUUM (%s) %s', array_to_string(('FULL ' || (j.command = 'VACUUM FULL')) || j.options, ', '), rel);
+END
+$$;
+
+-- The same, and then gives the session the client's search path, which must not count for any query
+-- of ours. The statement has qualified names.
+CREATE FUNCTION quorum._begin_maintenance_job(id bigint) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	statement text := quorum._prepare_maintenance_job(id);
+	path text := (SELECT resources[array_position(resources, 'search_path') + 1]
+		FROM quorum._maintenance_job WHERE job_id = id);
+BEGIN
+	PERFORM set_config('search_path', path, false) WHERE path IS NOT NULL;
+	RETURN statement;
 END
 $$;
 

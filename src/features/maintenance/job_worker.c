@@ -294,6 +294,7 @@ try_job(const MaintenanceJob *job)
 	PG_END_TRY();
 	debug_query_string = NULL;
 	conflict_maintenance_ends();
+	MemoryContextReset(job_context);	/* until then, pgaudit refuses another statement */
 	end_job();
 	pgstat_report_appname("");
 	pgstat_report_stat(false);
@@ -351,7 +352,6 @@ maintenance_job_main(Datum arg)
 			may_rewrite = false;
 		else
 			try_job(&job);
-		MemoryContextReset(job_context);
 		if (node_monotonic_us() > end_us)
 			break;
 	}

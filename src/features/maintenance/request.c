@@ -55,6 +55,7 @@
 #include "node/databases/database_news.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "node/writer/writer.h"
 #include "pg/session_settings.h"
 #include "settings.h"
@@ -68,8 +69,8 @@ typedef struct StatementStart
 	TransactionId next_xid;
 } StatementStart;
 
-/* Set while we note the finished part of a statement that has failed. */
-static const StatementStart *failed_statement = NULL;
+/* Set while we note the finished part of a statement that has failed, or that has SKIP_LOCKED. */
+static const StatementStart *partial_statement = NULL;
 
 static const TableShape maintenance_request_shape = {true,
 {OIDOID, TEXTOID, TEXTOID, TEXTOID, INT4OID, TEXTARRAYOID}};
@@ -135,10 +136,13 @@ store_request(Oid object, const char *command, const char *options, const char *
 	Relation	rel = own_table_check(table_open(relid_by_name("quorum", "_maintenance_request"), RowExclusiveLock),
 									  &maintenance_request_shape);
 	const bool	is_analyze = strcmp(command, "ANALYZE") == 0;
+
+	/* The functions of indexes and statistics may rely on it. A member of 1.3 would use it for its own queries. */
+	List	   *path = cluster_version_at_least(PGQ_V1_4) ? list_make2("search_path", namespace_search_path) : NIL;
 	Datum		values[] = {
 		ObjectIdGetDatum(object), CStringGetTextDatum(command), CStringGetTextDatum(options),
 		CStringGetTextDatum(columns), Int32GetDatum(is_analyze ? default_statistics_target : 0),
-		PointerGetDatum(strlist_to_textarray(session_settings_resources()))
+		PointerGetDatum(strlist_to_textarray(list_concat(session_settings_resources(), path)))
 	};
 	bool		nulls[lengthof(values)] = {false};
 
@@ -156,7 +160,7 @@ static void
 request_relation(Oid relid, const char *command, const char *options, const char *columns)
 {
 	if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(relid)) && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT &&
-		(failed_statement == NULL || is_processed_since(relid, command, failed_statement)))
+		(partial_statement == NULL || is_processed_since(relid, command, partial_statement)))
 		store_request(relid, command, options, columns);
 }
 
@@ -209,7 +213,7 @@ maintenance_option_is(List *options, const char *name, bool value)
 {
 	DefElem    *option = ddl_option(options, name);
 
-	/* INDEX_CLEANUP can also be AUTO, which is its default. */
+	/* INDEX_CLEANUP can also be AUTO. */
 	if (option == NULL || (option->arg != NULL && pg_strcasecmp(defGetString(option), "auto") == 0))
 		return false;
 	return defGetBoolean(option) == value;
@@ -227,21 +231,16 @@ may_maintain(Oid relid)
 static char *
 vacuum_options(List *options)
 {
-	static const struct
-	{
-		const char *name;
-		bool		value;
-	}			passed[] = {
-		{"freeze", true}, {"disable_page_skipping", true}, {"index_cleanup", true},
-		{"index_cleanup", false}, {"truncate", false}, {"process_toast", false}
-	};
+	static const char *const passed[] = {"freeze", "disable_page_skipping", "index_cleanup", "truncate", "process_toast"};
 	StringInfoData list;
 
 	initStringInfo(&list);
 	for (size_t i = 0; i < lengthof(passed); i++)
 	{
-		if (maintenance_option_is(options, passed[i].name, passed[i].value))
-			appendStringInfo(&list, "%s%s %s", list.len > 0 ? "," : "", passed[i].name, passed[i].value ? "true" : "false");
+		if (ddl_option(options, passed[i]) != NULL)
+			appendStringInfo(&list, "%s%s %s", list.len > 0 ? "," : "", passed[i],
+							 maintenance_option_is(options, passed[i], true) ? "true" :
+							 maintenance_option_is(options, passed[i], false) ? "false" : "auto");
 	}
 	return list.data;
 }
@@ -463,8 +462,8 @@ request_with_snapshot(void *stmt)
 }
 
 /*
- * Stores the requests for a statement. If `start` is given, the statement has failed, and only what
- * it has finished since then is noted.
+ * Stores the requests for a statement. If `start` is given, the statement may have left relations
+ * out, and only what it has finished since then is noted.
  *
  * An error here becomes a warning. VACUUM is the remedy when the server refuses new transaction ids
  * or has a full disk, and in both cases no row can be stored. It must not fail for that.
@@ -475,7 +474,7 @@ try_to_request(Node *stmt, const StatementStart *start)
 	MemoryContext caller = CurrentMemoryContext;
 	ErrorData  *error;
 
-	failed_statement = start;
+	partial_statement = start;
 	CommandCounterIncrement();
 	error = subxact_run(request_with_snapshot, stmt, true);
 	if (error != NULL && error->sqlerrcode == ERRCODE_QUERY_CANCELED)
@@ -514,11 +513,13 @@ execute_in_parts(const Utility *u)
 	Node	   *stmt = copyObject(u->pstmt->utilityStmt);
 	const StatementStart start = {GetCurrentTimestamp(), ReadNextTransactionId()};
 	const uint64 commits = maintenance_commit_count();
+	const bool	skips_locked = IsA(stmt, VacuumStmt) &&
+		maintenance_option_is(castNode(VacuumStmt, stmt)->options, "skip_locked", true);
 
 	PG_TRY();
 	{
 		utility_execute(u);
-		try_to_request(stmt, NULL);
+		try_to_request(stmt, skips_locked ? &start : NULL);
 	}
 	PG_CATCH();
 	{
