@@ -120,16 +120,30 @@ find_stop()
 		END { print stop "|" before "|" after "|" apart }'
 }
 
+# Prints a setting by which the server removes the target when recovery has ended. Each later base
+# backup would otherwise have that target, and could not be recovered beyond it.
+forget_target_at_end()
+{
+	local own ours="sed -i '/^recovery_target/d; /^recovery_end_command.*recovery_target/d' postgresql.auto.conf"
+
+	ours+=' && sync postgresql.auto.conf .'
+	own=$(backup_setting recovery_end_command)
+	[[ $own == "$ours"* ]] || own=$ours${own:+; $own}
+	own=${own//\\/\\\\}
+	echo "recovery_end_command = '${own//\'/\'\'}'"
+}
+
 # recover DIR [TIME]
 recover()
 {
-	local time=${2:-} restore_command first_file segment_size timelines=() began target stop before after apart
+	local time=${2:-} restore_command first_file segment_size timelines=() began target stop before after apart at_end
 
 	if [ -n "$host$port$cluster$directory" ] || is_connection_string; then
 		die 'recover takes a directory of this machine, and no server'
 	fi
 	[ -f "$1/backup_label" ] || die "$1 is not a base backup that has yet to be started, or its files cannot be read"
 	directory=$(readlink -f "$1")
+	use_programs_of_directory "$directory"
 	restore_command=$(backup_setting restore_command)
 	[ -n "$restore_command" ] || die "set restore_command in $directory/postgresql.auto.conf first"
 	[ -n "$time" ] || time=$(backup_setting recovery_target_time)
@@ -158,12 +172,14 @@ recover()
 			"The last message of restore_command is above. If the member was lost earlier, restore a backup of another member. To recover all that it has, set no target."
 	fi
 
+	at_end=$(forget_target_at_end)
+
 	# PostgreSQL refuses a second target, even an empty one, once it has read the first.
 	say "recovery_target_lsn = '$stop' in $directory/postgresql.auto.conf"
 	{
 		printf "recovery_target%s = ''\n" '' _name _time _xid
 		printf '%s\n' "recovery_target_lsn = '$stop'" 'recovery_target_inclusive = off' \
-			'recovery_target_action = promote'
+			'recovery_target_action = promote' "$at_end"
 	} | as_owner tee -a "$directory/postgresql.auto.conf" >/dev/null
 	as_owner touch "$directory/recovery.signal"
 	echo "Recovery will end at $target UTC of the cluster."

@@ -125,7 +125,7 @@ my ($rows, $messages) = forced($copy);
 is($rows, 5, 'without the setting it does, and lacks the commits of the time when the member was down');
 $copy->stop('immediate');
 
-$copy = restored($three, 'base', "${by_setting}archive_mode = on\n");
+$copy = restored($three, 'base', "${by_setting}archive_mode = on\nrecovery_end_command = 'touch ''it has ended'''\n");
 my ($status, $output) = recover($copy->data_dir);
 is($status, 0, 'the command takes the time from that setting');
 unlike($output, qr/warning/, 'and has no doubt');
@@ -133,6 +133,8 @@ unlike($output, qr/warning/, 'and has no doubt');
 is($rows, 15, 'the copy has each commit before the target, and none after it');
 my ($reached) = $messages =~ /NOTICE: .*have the cluster's commits up to (.*)/ or diag($messages);
 is($copy->safe_psql($db, "SELECT '$reached' BETWEEN max(at) - interval '1 s' AND '$while_down' FROM t"), 't', 'force_new_cluster() says how far it reaches');
+unlike(slurp_file($copy->data_dir . '/postgresql.auto.conf'), qr/recovery_/, 'the target is gone, which would stop the recovery of a later backup');
+ok(-e $copy->data_dir . '/it has ended', "the backup's own recovery_end_command has run");
 
 # The new cluster continues the archive on another timeline, which a later recovery follows.
 $c->wait_until('it takes writes', sub { ($c->try_sql($copy, 'INSERT INTO t DEFAULT VALUES'))[0] eq '' });
@@ -157,5 +159,6 @@ for my $case ([ $after_archive, qr/has no commit after.*another member/s, 'a tim
 like((recover($three->data_dir, $while_up))[1], qr/is not a base backup/, 'so is the directory of a member');
 recover($copy->data_dir, $_) for $while_down, $while_up;
 is((forced($copy))[0], 3, 'a second call replaces the target');
+unlike(slurp_file($copy->data_dir . '/postgresql.auto.conf'), qr/recovery_/, 'and leaves nothing either');
 
 done_testing();
