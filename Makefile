@@ -125,7 +125,8 @@ $(UPDATE_SQL): $(here)src/upgrade/update/script.pl $(RELEASED_SQL) $(INSTALL_SQL
 
 # the shell command
 SHELL_PARTS = $(addprefix $(here)src/,upgrade/stopped/stopped.sh upgrade/first_release/convert.sh \
-	upgrade/old_names/rename_settings.sh upgrade/old_names/restore.sh features/standby/recover.sh)
+	upgrade/old_names/rename_settings.sh upgrade/old_names/restore.sh features/standby/recover.sh \
+	cluster/check.sh)
 
 pg_quorum: src/pg_quorum.sh $(SHELL_PARTS) $(here)pg_quorum.control
 	sed $(foreach part,$(SHELL_PARTS),-e '/^# The Makefile inserts/r $(part)') $< | \

@@ -10,7 +10,8 @@ usage()
 	pg_quorum COMMAND [OPTION...] shows and manages a cluster of PostgreSQL servers.
 
 	  status                    the members as a table; with -w again every second
-	  check                     quorum.health, or without a cluster quorum.check_database();
+	  check                     quorum.health, or on a server that is no member yet what keeps
+	                            its databases from moving in;
 	                            exit code 0 ok, 1 warning, 2 critical
 	  join MEMBER               makes this server a member of MEMBER's cluster; creates the
 	                            database and the extension if they are missing
@@ -49,6 +50,7 @@ usage()
 	                                            --no-password. The default database is quorum.database
 	  --cluster VERSION/NAME                    or that cluster of Debian's; by default the one that psql takes
 	  -D DIR                                    or the server of that data directory
+	  -T OLD=NEW, --tablespace-mapping OLD=NEW  for clone and backup, as for pg_basebackup
 	  -o json                                   members and checks as JSON
 	  -q, --quiet                               does not print what it runs
 	  -V, --version                             the version of this command
@@ -84,7 +86,7 @@ long_option()
 {
 	local option found=()
 
-	for option in address cluster clean dbname force help host kind name no-password password port quiet replace restart username version; do
+	for option in address cluster clean dbname force help host kind name no-password password port quiet replace restart tablespace-mapping username version; do
 		[[ --$option != "$1"* ]] || found+=("--$option")
 	done
 	[ "${found[*]}" != '--cluster --clean' ] || found=(--cluster)	# the older of the two
@@ -93,7 +95,7 @@ long_option()
 }
 
 output=table quiet='' watch='' name='' address='' restart='' directory='' replace=false kind='' cluster='' clean='' force=''
-encoding='' host='' port='' user='' server=() database=() words=()
+encoding='' host='' port='' user='' server=() database=() words=() mappings=()
 while [ $# -gt 0 ]; do
 	option=$1 attached=()
 	shift
@@ -101,11 +103,11 @@ while [ $# -gt 0 ]; do
 		--) words+=("$@"); break ;;
 		--*=*) attached=("${option#*=}"); option=$(long_option "${option%%=*}") ;;
 		--*) option=$(long_option "$option") ;;
-		-[hpUdoD]?*) attached=("${option:2}"); option=${option:0:2} ;;
-		-W[!qwhpUdoD]*) attached=(x); option=-W ;;
+		-[hpUdoDT]?*) attached=("${option:2}"); option=${option:0:2} ;;
+		-W[!qwhpUdoDT]*) attached=(x); option=-W ;;
 		-[qwW]?*) set -- "-${option:2}" "$@"; option=${option:0:2} ;;
 	esac
-	if [[ $option =~ ^(-[hpUdoD]|--(address|cluster|dbname|host|kind|name|port|restart|username))$ ]]; then
+	if [[ $option =~ ^(-[hpUdoDT]|--(address|cluster|dbname|host|kind|name|port|restart|tablespace-mapping|username))$ ]]; then
 		set -- "${attached[@]}" "$@"
 		[ -n "${1:-}" ] || die "option $option needs a value"
 		value=$1
@@ -128,6 +130,7 @@ while [ $# -gt 0 ]; do
 		-d | --dbname) database=(-d "$value") ;;
 		-o) [[ $value =~ ^(json|table)$ ]] || die "-o json or -o table"; output=$value ;;
 		-D) directory=$value ;;
+		-T | --tablespace-mapping) mappings+=(-T "$value") ;;
 		--name) name=$value ;;
 		--address) address=$value ;;
 		--restart) restart=$value ;;
@@ -150,6 +153,47 @@ is_local_host()
 	[[ $1 =~ ^(|[/@].*|localhost|127\.[0-9.]*|::1)$ || $1 == "$HOSTNAME" ]]
 }
 
+major_of()
+{
+	"$1" --version 2>/dev/null | sed -En 's/^[^0-9]*([0-9]+).*/\1/p'
+}
+
+# use_programs MAJOR: puts the programs of that major first in the PATH. Those of another one misread
+# its WAL, and write dumps that it cannot load. Fails if they are not installed.
+use_programs()
+{
+	local own dir dirs
+
+	own=$(major_of pg_dump) || true
+	[ "$own" != "$1" ] || return 0
+	IFS=: read -ra dirs <<<"$PATH"
+	for dir in "${dirs[0]%"$own"*}$1${dirs[0]##*"$own"}" "${dirs[@]}" "/usr/lib/postgresql/$1/bin" "/usr/pgsql-$1/bin"; do
+		# Debian's wrapper is a link, and stands for any major.
+		if [ "$(major_of "$dir/pg_dump")" = "$1" ] && [[ $(readlink "$dir/pg_dump") != *pg_wrapper ]]; then
+			PATH=$dir:$PATH
+			return
+		fi
+	done
+	return 1
+}
+
+# use_programs_of_directory DIR: if that is a data directory
+use_programs_of_directory()
+{
+	[ ! -r "$1/PG_VERSION" ] || use_programs "$(<"$1/PG_VERSION")" ||
+		die "$1 needs the programs of PostgreSQL $(<"$1/PG_VERSION"); install them, or put them into the PATH"
+}
+
+# Without them, ours are tried. A role that may only replicate can connect to no database.
+use_programs_of_server()
+{
+	local version
+
+	version=$(ask 'SHOW server_version_num' 2>/dev/null || ask_without_database 'SHOW server_version_num' 2>/dev/null) ||
+		return 0
+	use_programs $((version / 10000)) || true
+}
+
 # As Debian's wrapper does for psql, which is not used here.
 choose_debian_cluster()
 {
@@ -159,20 +203,21 @@ choose_debian_cluster()
 		[ -z "$host${PGHOST:-}${PGHOSTADDR:-}${PGSERVICE:-}$directory" ] && ! is_connection_string || return 0
 		[ -n "$wanted" ] || [ -z "$port${PGPORT:-}${PGDATA:-}" ] || return 0
 	fi
+	# The function reads .postgresqlrc and user_clusters, and prints its warnings.
+	[ -n "$wanted" ] || wanted=$(perl -MPgCommon -e 'select STDERR; @c = user_cluster_map();
+		print STDOUT "$c[0]/$c[1]" if $c[1]' 2>/dev/null) || true
+	[ -n "$wanted" ] || return 0
 	if [[ $wanted =~ ^[0-9]+/(.+):([0-9]*)$ ]]; then
 		host=${BASH_REMATCH[1]} port=${port:-${BASH_REMATCH[2]}}
 		return
 	fi
-	mapfile -t found < <(perl -MPgCommon -le '@c = $ARGV[0] ? split "/", $ARGV[0], 2 : (user_cluster_map())[0, 1];
+	mapfile -t found < <(perl -MPgCommon -le '@c = split "/", $ARGV[0], 2;
 		print for $c[1] && cluster_exists(@c) ? (@c, get_cluster_socketdir(@c), get_cluster_port(@c)) : ()' "$wanted" 2>/dev/null)
-	if [ ${#found[@]} != 4 ]; then
-		[ -z "$wanted" ] || die "there is no cluster $wanted; see pg_lsclusters"
-		return
-	fi
+	[ ${#found[@]} = 4 ] || die "there is no cluster $wanted; see pg_lsclusters"
 	host=${found[2]%%,*} port=${port:-${found[3]}}
 	export PGCLUSTER=${found[0]}/${found[1]}
 	unset PGDATA
-	[[ $PATH != /usr/lib/postgresql/* ]] || PATH=/usr/lib/postgresql/${found[0]}/bin:$PATH
+	use_programs "${found[0]}" || true
 }
 
 # The server that runs in that data directory.
@@ -395,6 +440,7 @@ check()
 {
 	local worst view rows='' views=(quorum.health)
 
+	! may_move_in || check_move
 	require_extension
 	# quorum.tables is refused on a server that was or is to be a member. One that waits may have obstacles.
 	if [ "$(ask 'SELECT cluster_id IS NULL FROM quorum.status LEFT JOIN quorum.tables ON false' 2>/dev/null)" = t ]; then
@@ -402,35 +448,40 @@ check()
 	elif [ "$(ask 'SELECT cluster_id IS NULL FROM quorum.status')" = t ] && ask 'SELECT FROM quorum.check_database()' >/dev/null 2>&1; then
 		views+=('quorum.check_database()')
 	fi
+	# Here the question is whether the databases can be replicated, so waiting is only a warning.
+	if [ ${#views[@]} = 2 ] && is_founder_to_be; then
+		check_move "SELECT 'warning', NULL, 'this server', 'founds the cluster when its peers have started: ' || detail,
+			'-- until then host lists and proxies find no writer, and schema statements are refused' FROM quorum.status"
+	fi
 	for view in "${views[@]}"; do
 		rows+="${rows:+ UNION ALL }SELECT to_jsonb(v) FROM $view v"
 		[ "$output" = json ] || show table "SELECT * FROM $view"
 	done
 	[ "$output" != json ] || show plain "SELECT coalesce(jsonb_pretty(jsonb_agg(h)), '[]') FROM ($rows) r(h)"
-	# Here the question is whether the database can be replicated, so waiting is only a warning.
-	if [ ${#views[@]} = 2 ] && is_founder_to_be; then
-		echo 'This server founds the cluster when its peers have started. Until then host lists and proxies find no writer,' >&2
-		echo 'and the home database refuses schema statements. Clients that connect directly can still change rows.' >&2
-		rows="SELECT to_jsonb(v) FROM quorum.check_database() v UNION ALL SELECT '{\"state\": \"warning\"}'"
-	fi
 	worst=$(ask "SELECT coalesce(max(CASE coalesce(h->>'state', h->>'severity')
 		WHEN 'warning' THEN 1 WHEN 'critical' THEN 2 WHEN 'error' THEN 2 ELSE 0 END), 0) FROM ($rows) r(h)")
 	return "$worst"
 }
 
-# Creates MEMBER's database here with the same encoding and locale, unless it exists.
+# Gives a statement that creates a database with the name, encoding and locale of the current one.
+database_creation="
+	SELECT format('CREATE DATABASE %I TEMPLATE template0 ENCODING %L LC_COLLATE %L LC_CTYPE %L LOCALE_PROVIDER ',
+			datname, pg_encoding_to_char(encoding), datcollate, datctype)
+		|| format(CASE datlocprovider WHEN 'i' THEN 'icu ICU_LOCALE %L' WHEN 'b' THEN 'builtin BUILTIN_LOCALE %L' ELSE 'libc' END,
+			coalesce(j->>'datlocale', j->>'daticulocale'))
+		|| coalesce(' ICU_RULES ' || quote_literal(j->>'daticurules'), '')
+	FROM pg_database d, to_jsonb(d) j WHERE datname = current_database()"
+
+# Creates a database like MEMBER's here, unless it exists.
 create_database()
 {
-	local statement
+	local statement tablespace
 
 	! ask 'SELECT' >/dev/null 2>&1 || return 0
-	statement=$(ask_member "$1" "
-		SELECT format('CREATE DATABASE %I TEMPLATE template0 ENCODING %L LC_COLLATE %L LC_CTYPE %L LOCALE_PROVIDER ',
-				datname, pg_encoding_to_char(encoding), datcollate, datctype)
-			|| format(CASE datlocprovider WHEN 'i' THEN 'icu ICU_LOCALE %L' WHEN 'b' THEN 'builtin BUILTIN_LOCALE %L' ELSE 'libc' END,
-				coalesce(j->>'datlocale', j->>'daticulocale'))
-			|| coalesce(' ICU_RULES ' || quote_literal(j->>'daticurules'), '')
-		FROM pg_database d, to_jsonb(d) j WHERE datname = current_database()")
+	statement=$(ask_member "$1" "$database_creation")
+	tablespace=$(ask_member "$1" "SELECT quote_ident(spcname) FROM pg_tablespace t JOIN pg_database ON t.oid = dattablespace
+		WHERE datname = current_database() AND t.oid >= 16384")
+	[[ -z $tablespace || $kind == *witness* ]] || statement+=" TABLESPACE $tablespace"
 	sql plain "$statement" -d "$(in_database postgres)"
 }
 
@@ -504,12 +555,13 @@ copy_secret()
 
 clone()
 {
-	local member=$1 dir=$2
+	local member=$1 dir=$2 version
 
 	is_local_host "$host" && ! is_connection_string || die "clone writes into a directory of this machine; run it on the new server"
 	[ -n "$name" ] && [ -n "$address" ] || die 'clone needs --name and --address of the new member'
 	case $name$address in *"'"*) die 'no quotes in names' ;; esac
-	encrypted "$member" run pg_basebackup -d "$member" -D "$dir" -X stream -c fast
+	! version=$(ask_home "$member" 'SHOW server_version_num' 2>/dev/null) || use_programs $((version / 10000)) || true
+	encrypted "$member" run pg_basebackup -d "$member" -D "$dir" -X stream -c fast "${mappings[@]}"
 	say "quorum.node_name = '$name', quorum.address = '$address' in $dir/postgresql.auto.conf"
 	printf "quorum.node_name = '%s'\nquorum.address = '%s'\n" "$name" "$address" >>"$dir/postgresql.auto.conf"
 	copy_secret "$member" "$dir"
@@ -580,6 +632,7 @@ backup()
 		WHEN s.role = 'learner' AND s.applied_index = 0 OR cluster_id IS NULL AND s.role = 'stopped' AND current_setting('quorum.peers', true) <> ''
 		THEN 'server has not joined its cluster yet' END FROM quorum.status s LEFT JOIN quorum.members m USING (node_id)" 2>/dev/null) || true
 	[ -z "$lacking" ] || die "this $lacking: back up another one"
+	use_programs_of_server
 	if is_connection_string; then
 		# For psql the string overrides these options; for pg_basebackup they would override the string.
 		[ -z "$host$port$user" ] || export ${host:+PGHOST="$host"} ${port:+PGPORT="$port"} ${user:+PGUSER="$user"}
@@ -587,7 +640,7 @@ backup()
 	else
 		database=()
 	fi
-	run pg_basebackup "${server[@]}" "${database[@]}" -D "$dir" -X stream -c fast
+	run pg_basebackup "${server[@]}" "${database[@]}" -D "$dir" -X stream -c fast "${mappings[@]}"
 	run pg_verifybackup "$dir"
 }
 
@@ -668,6 +721,7 @@ restore()
 	local dump=$1 has_extension list
 
 	[ ${#database[@]} != 0 ] || database=(-d "$(in_database "$(ask 'SELECT current_database()')")")
+	use_programs_of_server
 	has_extension=$(ask "SELECT to_regclass('quorum.status') IS NOT NULL")
 	if [ "$has_extension" = f ]; then
 		restore_without_extension "$dump"
@@ -706,6 +760,7 @@ restart_server()
 		run pg_ctlcluster "${BASH_REMATCH[@]:1}" restart
 	else
 		dir=$(ask 'SHOW data_directory')
+		use_programs_of_directory "$dir"
 		# keep writing to the same log file
 		log=$(readlink "/proc/$(head -n 1 "$dir/postmaster.pid")/fd/2") && [ -f "$log" ] || log=/dev/null
 		run pg_ctl -D "$dir" -w -m fast -l "$log" restart
@@ -774,7 +829,7 @@ upgrade()
 	status
 }
 
-# The Makefile inserts the shell files of src/upgrade and src/features/standby here.
+# The Makefile inserts the shell files of the other folders here.
 
 # takes FORM LEAST [MOST]: the command has so many arguments. One more might have been meant to name a server.
 takes()

@@ -22,6 +22,7 @@
 #	make check-power [ROUNDS=20]	power cuts under load; as root
 #	make check-soak [HOURS=3] [MINUTES=n]	steady load; memory, files and tables must not grow
 #	make check-take-over	twenty changes of writer, with crashes and a join
+#	make check-move-in	a used server with extensions from Debian moves in, and each member is replaced
 #	make check-old-database [MILLIONS=1000]	how long a new member takes to use up that many transaction ids
 #	make check-limits	sizes that take minutes: thousands of tables in one statement, a long backlog
 #	make check-fault, check-fault-hour [DEFAULTS=tables|peers]	histories under faults (test/long/fault/README.md)
@@ -63,7 +64,7 @@
 
 OWN_SETUP += check demo demo-asynchronous cluster cluster-stop check-crash check-fault check-fault-hour check-assert check-majors \
 	check-page check-upgrade check-copies check-postgres check-clients check-random check-scenarios check-sim check-mutants bench
-OWN_SETUP += check-power check-soak check-limits check-take-over check-old-database check-large check-citus check-newest check-releases
+OWN_SETUP += check-power check-soak check-limits check-move-in check-take-over check-old-database check-large check-citus check-newest check-releases
 OWN_SETUP += check-containers check-forming check-life check-model check-many-tables check-company check-monitoring check-deb check-vpath check-pgxn lint reference
 OWN_SETUP += check-caches check-valgrind check-settings check-settings-slice coverage check-long check-deep check-world help
 .PHONY: $(OWN_SETUP)
@@ -104,6 +105,10 @@ check-soak:
 
 check-take-over:
 	@TAKE_OVER_CHANGES=20 test/lib/tools/run.sh tap test/t/writer/410_take_over_looks_like_a_restart.pl
+
+check-move-in:
+	@bash -c '. test/lib/tools/lib.sh; require_packages postgresql-15-{cron,partman,pgaudit,postgis-3,repack}'
+	@test/lib/tools/run.sh tap test/t/cluster/827_used_server_moves_in_whole.pl
 
 check-old-database:
 	@XID_GAP_MILLIONS=$(or $(MILLIONS),1000) VERBOSE=1 test/lib/tools/run.sh tap test/bench/old_database.pl
@@ -180,7 +185,7 @@ coverage:
 
 # Not check-citus, which needs a server with Citus.
 DEEP = check-world check-assert check-postgres check-settings check-random check-model check-life check-majors check-copies check-releases check-clients check-crash \
-	check-fault-hour check-sim check-mutants check-limits check-take-over check-old-database check-large check-many-tables check-forming check-company \
+	check-fault-hour check-sim check-mutants check-limits check-move-in check-take-over check-old-database check-large check-many-tables check-forming check-company \
 	check-monitoring check-page check-vpath check-pgxn check-soak coverage
 DEEP_AS_ROOT = check-power check-containers check-deb
 

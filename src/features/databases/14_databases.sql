@@ -11,3 +11,11 @@ COMMENT ON FUNCTION quorum.set_databases(text) IS
 	'and closes the connections to the other databases. A rollback does not undo it';
 REVOKE ALL ON FUNCTION quorum.set_databases(text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.set_databases(text) TO quorum_admin;
+
+-- For the scratch server of "pg_quorum check" (src/cluster/check.sh). The first runs a script of
+-- pg_dump as a join does, and the second raises the error that a founding would get.
+CREATE FUNCTION quorum._rehearse_schema(script text) RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_rehearse_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+CREATE FUNCTION quorum._rehearse_founding() RETURNS void
+AS 'MODULE_PATHNAME', 'quorum_rehearse_founding' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+REVOKE ALL ON FUNCTION quorum._rehearse_schema(text), quorum._rehearse_founding() FROM PUBLIC;

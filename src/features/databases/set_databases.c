@@ -231,3 +231,6 @@ set_databases_of_founder(void)
 	if (is_due_in_founder() || mode_current() == DATABASES_FOUNDING)
 		replicate_all(true);
 }
+
+/* _rehearse_founding(): for "pg_quorum check" */
+SQL_FUNCTION(quorum_rehearse_founding, (founding_check(), (Datum) 0))

@@ -53,6 +53,7 @@ find_configuration()
 
 	[ -d "$directory" ] || die "there is no directory $directory"
 	directory=$(readlink -f "$directory")
+	use_programs_of_directory "$directory"
 	configuration=(-D "$directory")
 	while IFS= read -r setting; do
 		[[ ! $setting =~ ^config[-_]file= ]] || file=${setting#*=}
@@ -67,6 +68,7 @@ find_configuration()
 	# The configuration of a copy may still name the original.
 	[ ! -f "$directory/PG_VERSION" ] || configuration+=(-c "data_directory=$directory")
 	directory=$(stopped_setting data_directory) || die "could not read $file"
+	use_programs_of_directory "$directory"
 }
 
 stopped_setting()

@@ -114,7 +114,7 @@ $n2->stop('immediate');
 $n1->safe_psql($db, q(CREATE DATABASE U&"o'b\\\\ &=%\00fc" TEMPLATE template0; ALTER SYSTEM SET quorum.database = U&'o''b\\\\ &=%\00fc'));
 $n1->restart;
 delete $ENV{PGDATABASE};
-like((run_command([ 'pg_quorum', @$_, 'check' ]))[1], qr/CREATE EXTENSION pg_quorum in database o'b/, 'the command finds a database of any name')
+like((run_command([ 'pg_quorum', @$_, 'status' ]))[1], qr/CREATE EXTENSION pg_quorum in database o'b/, 'the command finds a database of any name')
   for [ '-h', $n1->host, '-p', $n1->port ], [ '-d', $n1->connstr ], [ '-d', sprintf 'postgresql://?host=%s&port=%d', $n1->host, $n1->port ];
 
 $n1->stop('immediate');
