@@ -158,8 +158,8 @@ major_of()
 	"$1" --version 2>/dev/null | sed -En 's/^[^0-9]*([0-9]+).*/\1/p'
 }
 
-# use_programs MAJOR: puts the programs of that major first in the PATH. Those of another one misread
-# its WAL, and write dumps that it cannot load. Fails if they are not installed.
+# use_programs MAJOR: puts the programs of that major first in the PATH. Those of another one
+# misread its WAL, and write dumps that it cannot load. Fails if they are not installed.
 use_programs()
 {
 	local own dir dirs
@@ -167,9 +167,11 @@ use_programs()
 	own=$(major_of pg_dump) || true
 	[ "$own" != "$1" ] || return 0
 	IFS=: read -ra dirs <<<"$PATH"
-	for dir in "${dirs[0]%"$own"*}$1${dirs[0]##*"$own"}" "${dirs[@]}" "/usr/lib/postgresql/$1/bin" "/usr/pgsql-$1/bin"; do
+	for dir in "${dirs[0]%"$own"*}$1${dirs[0]##*"$own"}" "${dirs[@]}" \
+		"/usr/lib/postgresql/$1/bin" "/usr/pgsql-$1/bin"; do
 		# Debian's wrapper is a link, and stands for any major.
-		if [ "$(major_of "$dir/pg_dump")" = "$1" ] && [[ $(readlink "$dir/pg_dump") != *pg_wrapper ]]; then
+		if [ "$(major_of "$dir/pg_dump")" = "$1" ] &&
+			[[ $(readlink "$dir/pg_dump") != *pg_wrapper ]]; then
 			PATH=$dir:$PATH
 			return
 		fi
@@ -181,7 +183,8 @@ use_programs()
 use_programs_of_directory()
 {
 	[ ! -r "$1/PG_VERSION" ] || use_programs "$(<"$1/PG_VERSION")" ||
-		die "$1 needs the programs of PostgreSQL $(<"$1/PG_VERSION"); install them, or put them into the PATH"
+		die "$1 needs the programs of PostgreSQL $(<"$1/PG_VERSION");" \
+			"install them, or put them into the PATH"
 }
 
 # Without them, ours are tried. A role that may only replicate can connect to no database.
@@ -189,8 +192,8 @@ use_programs_of_server()
 {
 	local version
 
-	version=$(ask 'SHOW server_version_num' 2>/dev/null || ask_without_database 'SHOW server_version_num' 2>/dev/null) ||
-		return 0
+	version=$(ask 'SHOW server_version_num' 2>/dev/null ||
+		ask_without_database 'SHOW server_version_num' 2>/dev/null) || return 0
 	use_programs $((version / 10000)) || true
 }
 
@@ -449,9 +452,11 @@ check()
 		views+=('quorum.check_database()')
 	fi
 	# Here the question is whether the databases can be replicated, so waiting is only a warning.
-	if [ ${#views[@]} = 2 ] && is_founder_to_be; then
-		check_move "SELECT 'warning', NULL, 'this server', 'founds the cluster when its peers have started: ' || detail,
-			'-- until then host lists and proxies find no writer, and schema statements are refused' FROM quorum.status"
+	if [ ${#views[@]} = 2 ] && is_founder_to_be && [ "$(ask 'SHOW is_superuser')" = on ]; then
+		check_move "SELECT 'warning', NULL, 'this server',
+			'founds the cluster when its peers have started: ' || detail,
+			'-- until then host lists and proxies find no writer, '
+			'and schema statements are refused' FROM quorum.status"
 	fi
 	for view in "${views[@]}"; do
 		rows+="${rows:+ UNION ALL }SELECT to_jsonb(v) FROM $view v"
@@ -479,7 +484,8 @@ create_database()
 
 	! ask 'SELECT' >/dev/null 2>&1 || return 0
 	statement=$(ask_member "$1" "$database_creation")
-	tablespace=$(ask_member "$1" "SELECT quote_ident(spcname) FROM pg_tablespace t JOIN pg_database ON t.oid = dattablespace
+	tablespace=$(ask_member "$1" "SELECT quote_ident(spcname) FROM pg_tablespace t
+		JOIN pg_database ON t.oid = dattablespace
 		WHERE datname = current_database() AND t.oid >= 16384")
 	[[ -z $tablespace || $kind == *witness* ]] || statement+=" TABLESPACE $tablespace"
 	sql plain "$statement" -d "$(in_database postgres)"
@@ -560,7 +566,8 @@ clone()
 	is_local_host "$host" && ! is_connection_string || die "clone writes into a directory of this machine; run it on the new server"
 	[ -n "$name" ] && [ -n "$address" ] || die 'clone needs --name and --address of the new member'
 	case $name$address in *"'"*) die 'no quotes in names' ;; esac
-	! version=$(ask_home "$member" 'SHOW server_version_num' 2>/dev/null) || use_programs $((version / 10000)) || true
+	! version=$(ask_home "$member" 'SHOW server_version_num' 2>/dev/null) ||
+		use_programs $((version / 10000)) || true
 	encrypted "$member" run pg_basebackup -d "$member" -D "$dir" -X stream -c fast "${mappings[@]}"
 	say "quorum.node_name = '$name', quorum.address = '$address' in $dir/postgresql.auto.conf"
 	printf "quorum.node_name = '%s'\nquorum.address = '%s'\n" "$name" "$address" >>"$dir/postgresql.auto.conf"

@@ -247,7 +247,8 @@ AS $$
 	SELECT 0, 0, part || 'superuser ' || quote_ident(rolname), 'unknown', NULL, true,
 		definition, NULL, digest, NULL
 	FROM pg_authid a, LATERAL (
-		SELECT '', definition, NULL FROM quorum._object_digests(ARRAY[a.tableoid], ARRAY[a.oid], '{f}')
+		SELECT '', definition, NULL
+		FROM quorum._object_digests(ARRAY[a.tableoid], ARRAY[a.oid], '{f}')
 		WHERE (TABLE at_home)
 		UNION ALL SELECT 'password of ', NULL, md5(concat(rolpassword)) WHERE (TABLE at_home)
 		UNION ALL SELECT 'settings of ', definition, NULL

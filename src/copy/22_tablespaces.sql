@@ -20,7 +20,8 @@ $$;
 CREATE FUNCTION quorum._match_tablespaces(source json) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	statements text := (SELECT string_agg(source -> 'tablespaces' ->> spcname, '') FROM pg_tablespace);
+	statements text := (SELECT string_agg(source -> 'tablespaces' ->> spcname, '')
+		FROM pg_tablespace);
 BEGIN
 	IF statements <> '' AND current_database() = current_setting('quorum.database') THEN
 		EXECUTE statements;

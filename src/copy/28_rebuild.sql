@@ -146,8 +146,10 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	WHERE a.oid >= 16384 AND origin <> 'local'
 	UNION ALL
 	SELECT oid, NULL FROM pg_authid
-	WHERE oid = 10 AND (source -> 'superusers')::jsonb ? rolname AND (rolpassword IS NULL OR EXISTS (
-		SELECT FROM json_to_recordset(source -> 'objects') o(object text) WHERE object ^@ 'superuser '))
+	WHERE oid = 10 AND (source -> 'superusers')::jsonb ? rolname
+		AND (rolpassword IS NULL OR EXISTS (
+			SELECT FROM json_to_recordset(source -> 'objects') o(object text)
+			WHERE object ^@ 'superuser '))
 $$;
 
 -- The roles here that count as the cluster's, and that the source lacks.

@@ -122,7 +122,7 @@ check_version(const TablesyncSource *source)
 				 errhint("Upgrade this server, or join through a member that is not newer.")));
 }
 
-/* The names from the source's query that the query here does not give, as a list in quotes; or NULL. */
+/* The names that the source's query gives and ours does not, as a list in quotes; or NULL. */
 static char *
 find_missing(const TablesyncSource *source, const char *here, const char *there)
 {
@@ -166,7 +166,7 @@ check_tablespaces(const TablesyncSource *source)
 	if (missing != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
-				 errmsg("tablespaces that the cluster uses do not exist on this server: %s", missing),
+				 errmsg("this server lacks tablespaces that the cluster uses: %s", missing),
 				 errhint("Run CREATE TABLESPACE here, with a directory of this machine.")));
 }
 

@@ -203,7 +203,7 @@ statement_text(const char *script, const RawStmt *raw)
 				psprintf("CREATE OR REPLACE %s", create + strlen("\nCREATE "));
 }
 
-/* A dump names a tablespace, an access method, and a grantor other than the owner by an earlier SET. */
+/* A dump names a tablespace, an access method and an unusual grantor by an earlier SET. */
 static const char *
 setting_after(Node *stmt, const char *name, const char *before)
 {
@@ -386,7 +386,7 @@ run_dumped_statement(const Script *script, const TablesyncStatement *statement)
 	if (statement->method != NULL)
 		set_nested_option("default_table_access_method", statement->method);
 
-	/* A member that is rebuilt may lack it. A partitioned table must not name that of its database. */
+	/* A rebuild does without it. A partitioned table must not name that of its database. */
 	if (statement->tablespace != NULL && statement->target != NULL)
 	{
 		const Oid	space = get_tablespace_oid(statement->tablespace, true);
@@ -544,7 +544,7 @@ tablesync_run_statements(List *statements, bool has_rows, const TablesyncSource 
 	user_text_show_checks();
 }
 
-/* _rehearse_schema(script): for "pg_quorum check". Failures are left in quorum._skipped_statement. */
+/* _rehearse_schema(script): for "pg_quorum check"; fills quorum._skipped_statement. */
 Datum
 quorum_rehearse_schema(PG_FUNCTION_ARGS)
 {
@@ -595,8 +595,8 @@ create_missing_roles(const TablesyncSource *source)
 }
 
 /*
- * In a cluster that replicates all databases, every role is the cluster's, except for quorum_member.
- * The role of initdb has a rule of its own.
+ * In a cluster that replicates all databases, every role is the cluster's, except for
+ * quorum_member. The role of initdb has a rule of its own.
  */
 static bool
 is_taken_over(const TablesyncSource *source, const char *role)

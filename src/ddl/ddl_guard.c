@@ -168,7 +168,7 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 		if (OidIsValid(table))
 			tablesync_guard_check_schema(table);
 
-		/* pg_repack gives its copy of a table that table's owner, and then drops it on all members. */
+		/* pg_repack gives its copy the owner of the table, and then drops it on all members. */
 		if (table_id != 0 && ddl_depth == 0 &&
 			(strcmp(get_namespace_name(get_rel_namespace(table)), "repack") != 0 || !OidIsValid(get_extension_oid("pg_repack", true))))
 			ddl_guard_refuse(table);

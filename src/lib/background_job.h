@@ -83,7 +83,7 @@ extern void jobworker_wait(long timeout_ms);
 extern void jobworker_begin(void);
 extern void jobworker_begin_as(const char *role, ProcessFrame kind);
 
-/* As pg_terminate_backend(). The worker of another extension is then restarted, if it has asked for that. */
+/* As pg_terminate_backend(). Another extension's worker returns if it has a restart time. */
 extern bool end_process(int pid);
 
 /* After each commit. A worker's first one is part of connecting to its database. */

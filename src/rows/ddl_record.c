@@ -114,7 +114,7 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 
 	more = list_concat(session_settings_resources(), more);
 
-	/* A dump places its tables by this setting. A member of 1.3 would fail if it lacks that tablespace. */
+	/* A dump places its tables by it. A member of 1.3 would fail if it lacks that tablespace. */
 	if (space[0] != '\0' && list_length(more) / 2 < MAX_MORE_SETTINGS + SESSION_RESOURCES &&
 		cluster_version_at_least(PGQ_V1_4))
 		more = lappend(lappend(more, "default_tablespace"), pstrdup(space));

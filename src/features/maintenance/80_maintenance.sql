@@ -112,15 +112,16 @@ DECLARE
 		THEN quorum._horizon_after_now() ELSE '0' END;
 BEGIN
 	-- A merged VACUUM does all that either request asks for, and skips only what both would skip:
-	-- an option that is false is kept only if both have it. True comes after auto, and wins. We skip
-	-- a locked job, because the apply worker must not wait for the job's worker.
+	-- an option that is false is kept only if both have it. True comes after auto, and wins.
+	-- We skip a locked job, because the apply worker must not wait for the job's worker.
 	UPDATE quorum._maintenance_job j SET next_try = '-infinity', statistics_target = statistics_target,
 		resources = coalesce(resources, j.resources),
 		first_xid = least(j.first_xid, horizon), last_xid = greatest(j.last_xid, horizon),
 		columns = CASE WHEN j.columns IS NOT NULL AND columns IS NOT NULL
 			THEN ARRAY(SELECT DISTINCT unnest(j.columns || columns)) END,
 		options = CASE WHEN command ^@ 'VACUUM'
-			THEN ARRAY(SELECT o FROM unnest(j.options || options) o GROUP BY o HAVING o !~ ' false$' OR count(*) > 1 ORDER BY o)
+			THEN ARRAY(SELECT o FROM unnest(j.options || options) o GROUP BY o
+				HAVING o !~ ' false$' OR count(*) > 1 ORDER BY o)
 			WHEN options = '{}' THEN j.options ELSE options END
 	WHERE j.job_id = (SELECT e.job_id FROM quorum._maintenance_job e
 		WHERE (e.relid, e.object, e.command) = (relid, object, command) AND e.pid IS NULL

@@ -137,7 +137,7 @@ store_request(Oid object, const char *command, const char *options, const char *
 									  &maintenance_request_shape);
 	const bool	is_analyze = strcmp(command, "ANALYZE") == 0;
 
-	/* The functions of indexes and statistics may rely on it. A member of 1.3 would use it for its own queries. */
+	/* For the functions of indexes and statistics. A member of 1.3 would use it for all queries. */
 	List	   *path = cluster_version_at_least(PGQ_V1_4) ? list_make2("search_path", namespace_search_path) : NIL;
 	Datum		values[] = {
 		ObjectIdGetDatum(object), CStringGetTextDatum(command), CStringGetTextDatum(options),

@@ -129,9 +129,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work
 	UNION ALL
 	SELECT DISTINCT 'warning', 'event trigger ' || quote_ident(evtname),
 		'writes at login: logins then fail on a read-only member, without a majority, and when they conflict',
-		format('ALTER EVENT TRIGGER %I DISABLE -- or have one writer, and write only if NOT pg_is_in_recovery()', evtname)
+		format('ALTER EVENT TRIGGER %I DISABLE -- or have one writer, '
+			'and write only if NOT pg_is_in_recovery()', evtname)
 	FROM pattern, writers, at_login WHERE body ~* writes
-		AND (are_several OR evtname NOT IN (SELECT evtname FROM at_login WHERE body ~* 'pg_is_in_recovery'))
+		AND (are_several
+			OR evtname NOT IN (SELECT evtname FROM at_login WHERE body ~* 'pg_is_in_recovery'))
 	UNION ALL
 	SELECT 'info', 'foreign table ' || name, 'is read from its source by each server for itself', NULL
 	FROM relation WHERE relkind = 'f'

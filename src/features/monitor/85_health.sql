@@ -315,7 +315,8 @@ WITH s AS MATERIALIZED (
 		CASE WHEN bool_and(object ^@ 'version of ') THEN
 			'Give all members the same version of the C library or ICU; then REINDEX and REFRESH VERSION where it has changed.'
 			WHEN bool_and(quorum._is_of_superuser(object)) THEN
-			'Set the password and the settings of that role again by ALTER ROLE, which reaches all members.'
+			'Set the password and the settings of that role again by ALTER ROLE, '
+			'which reaches all members.'
 			ELSE 'quorum.verify() lists all. The member heals itself, unless the check "repair" says why it cannot; quorum.rebuild() on that member repairs it at once.' END
 	FROM m JOIN quorum._all_schema_differences USING (node_id)
 	WHERE problem NOT IN ('is invalid', 'could not be copied')

@@ -124,9 +124,9 @@ find_stop()
 # backup would otherwise have that target, and could not be recovered beyond it.
 forget_target_at_end()
 {
-	local own ours="sed -i '/^recovery_target/d; /^recovery_end_command.*recovery_target/d' postgresql.auto.conf"
+	local own ours="sed -i '/^recovery_target/d; /^recovery_end_command.*recovery_target/d'"
 
-	ours+=' && sync postgresql.auto.conf .'
+	ours+=' postgresql.auto.conf && sync postgresql.auto.conf .'
 	own=$(backup_setting recovery_end_command)
 	[[ $own == "$ours"* ]] || own=$ours${own:+; $own}
 	own=${own//\\/\\\\}
@@ -136,7 +136,8 @@ forget_target_at_end()
 # recover DIR [TIME]
 recover()
 {
-	local time=${2:-} restore_command first_file segment_size timelines=() began target stop before after apart at_end
+	local time=${2:-} restore_command first_file segment_size timelines=() began target stop before after apart
+	local at_end
 
 	if [ -n "$host$port$cluster$directory" ] || is_connection_string; then
 		die 'recover takes a directory of this machine, and no server'

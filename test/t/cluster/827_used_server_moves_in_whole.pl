@@ -1,8 +1,8 @@
 # A used server moves in by the installation page, and each member is then replaced once. Whichever
-# member writes does what the server did: logins, jobs, the places of tables, and its tools' results.
-# "make check-move-in" installs the extensions that this file needs.
+# member writes does what the server did: logins, jobs, the places of tables, and its tools'
+# results. "make check-move-in" installs the extensions that this file needs.
 #
-# Set-up: quorum.database, quorum.peers, quorum.secret_file, which are the installation page's lines.
+# Set-up: quorum.database, quorum.peers, quorum.secret_file, which are the README's lines.
 # Set-up: shared_preload_libraries, pgaudit.log, which the server has had before.
 use strict;
 use warnings;
@@ -34,7 +34,12 @@ sub program
 	return ($? >> 8) . ": $output";
 }
 
-sub command { my $node = shift; return program('pg_quorum', '-q', '-h', $node->host, '-p', $node->port, @_); }
+sub command
+{
+	my ($node, @words) = @_;
+
+	return program('pg_quorum', '-q', '-h', $node->host, '-p', $node->port, @words);
+}
 
 # A job of pg_cron connects through the socket.
 sub start_with_tablespace
@@ -44,14 +49,16 @@ sub start_with_tablespace
 	$node->append_conf('postgresql.conf', sprintf "cron.host = '%s'", $node->host);
 	$node->start;
 	mkdir $node->basedir . '/fast' or die "mkdir: $!";
-	$node->safe_psql('postgres', sprintf "CREATE TABLESPACE fast LOCATION '%s/fast'", $node->basedir);
+	$node->safe_psql('postgres', sprintf "CREATE TABLESPACE fast LOCATION '%s/fast'",
+		$node->basedir);
 }
 
 sub configure
 {
 	my ($node, @peers) = @_;
 
-	$node->append_conf('postgresql.conf', sprintf "shared_preload_libraries = '$libraries, pg_quorum'
+	$node->append_conf('postgresql.conf',
+		sprintf "shared_preload_libraries = '$libraries, pg_quorum'
 		quorum.database = shop\nquorum.secret_file = '$secret'\nquorum.peers = '%s'",
 		join ', ', map { $c->address($_) } @peers);
 	$node->restart;
@@ -73,7 +80,8 @@ $used->safe_psql('postgres', q(
 	CREATE TABLE started (id serial PRIMARY KEY, port text DEFAULT current_setting('port'));
 	SELECT cron.schedule('start', '@reboot', 'INSERT INTO started DEFAULT VALUES')));
 $used->safe_psql('shop', q(
-	CREATE EXTENSION pg_repack; CREATE EXTENSION pg_trgm; CREATE EXTENSION citext; CREATE EXTENSION pgaudit;
+	CREATE EXTENSION pg_repack; CREATE EXTENSION pg_trgm; CREATE EXTENSION citext;
+		CREATE EXTENSION pgaudit;
 	SET ROLE app;
 	CREATE TABLE item (id int PRIMARY KEY USING INDEX TABLESPACE fast, name citext, note text);
 	CREATE INDEX item_note ON item USING gin (note gin_trgm_ops);
@@ -100,7 +108,8 @@ sub answer
 # Gives the table of an application's role a thousand dead rows.
 sub bloat
 {
-	$_[0]->safe_psql('shop', q(INSERT INTO item SELECT i, 'x', repeat('x', 500) FROM generate_series(1001, 2000) i;
+	$_[0]->safe_psql('shop', q(INSERT INTO item SELECT i, 'x', repeat('x', 500)
+		FROM generate_series(1001, 2000) i;
 		DELETE FROM item WHERE id > 1000));
 }
 
@@ -112,7 +121,8 @@ sub login
 	my ($node, $role, $password) = @_;
 	my $rules = $node->data_dir . '/pg_hba.conf';
 	my $others = slurp_file($rules);
-	my @psql = ('psql', '-XAtw', '-d', $node->connstr('template1'), '-U', $role, '-c', 'SHOW work_mem');
+	my @psql = ('psql', '-XAtw', '-d', $node->connstr('template1'), '-U', $role, '-c',
+		'SHOW work_mem');
 
 	unlink $rules;
 	append_to_file($rules, "local template1 all scram-sha-256\n$others");
@@ -133,22 +143,32 @@ sub behavior
 	my ($node) = @_;
 	my %seen;
 
-	$seen{"login of $_->[0]"} = login($node, @$_) for [ $superuser, 'of the superuser' ], [ 'app', 'of the application' ];
+	$seen{"login of $_->[0]"} = login($node, @$_)
+		for [ $superuser, 'of the superuser' ], [ 'app', 'of the application' ];
 	$seen{job} = QuorumCluster::poll(sub {
-		answer($node, 'postgres', q(DELETE FROM started WHERE port = current_setting('port') RETURNING 'ran')) =~ /ran/ });
+		answer($node, 'postgres', q(DELETE FROM started
+			WHERE port = current_setting('port') RETURNING 'ran')) =~ /ran/ });
 	$seen{scheduler} = QuorumCluster::poll(sub {
-		answer($node, 'postgres', q(SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'pg_cron launcher')) eq '1' });
+		answer($node, 'postgres', q(SELECT count(*) FROM pg_stat_activity
+			WHERE backend_type = 'pg_cron launcher')) eq '1' });
 	$seen{"places in $_"} = answer($node, $_, q(
 		SELECT relname, pg_relation_filepath(oid) ^@ 'pg_tblspc' FROM pg_class
 		WHERE relnamespace = 'public'::regnamespace AND relname !~ '^(event_p[^0]|added)' ORDER BY 1)) for qw(shop archive);
-	$seen{tablespace} = answer($node, 'shop', 'SET ROLE app; CREATE TABLE added () TABLESPACE fast; DROP TABLE added');
+	$seen{tablespace} = answer($node, 'shop',
+		'SET ROLE app; CREATE TABLE added () TABLESPACE fast; DROP TABLE added');
 	bloat($node);
-	$seen{pg_repack} = program('pg_repack', '-h', $node->host, '-p', $node->port, '-d', 'shop', '--table', 'item') . is_compact($node);
-	$seen{index} = answer($node, 'shop', 'CREATE INDEX CONCURRENTLY added ON sale (item); VACUUM ANALYZE sale; DROP INDEX CONCURRENTLY added');
-	$seen{search} = answer($node, 'shop', q(SELECT id FROM item WHERE name = 'ITEM 7' AND note % md5('7')));
-	$seen{distance} = answer($node, 'maps', 'SELECT round(max(ST_Distance(a.place, b.place))) FROM town a, town b');
-	$seen{pg_partman} = answer($node, 'archive', q(INSERT INTO event SELECT coalesce(max(id), 0) + 10 FROM event;
-		SELECT partman.run_maintenance(); SELECT to_regclass('event_p' || max(id) + 40) IS NOT NULL FROM event));
+	$seen{pg_repack} = program('pg_repack', '-h', $node->host, '-p', $node->port, '-d', 'shop',
+		'--table', 'item') . is_compact($node);
+	$seen{index} = answer($node, 'shop',
+		'CREATE INDEX CONCURRENTLY added ON sale (item); VACUUM ANALYZE sale; DROP INDEX CONCURRENTLY added');
+	$seen{search} = answer($node, 'shop', q(SELECT id FROM item
+		WHERE name = 'ITEM 7' AND note % md5('7')));
+	$seen{distance} = answer($node, 'maps',
+		'SELECT round(max(ST_Distance(a.place, b.place))) FROM town a, town b');
+	$seen{pg_partman} = answer($node, 'archive', q(
+		INSERT INTO event SELECT coalesce(max(id), 0) + 10 FROM event;
+		SELECT partman.run_maintenance(); SELECT to_regclass('event_p' || max(id) + 40) IS NOT NULL
+			FROM event));
 	return \%seen;
 }
 
@@ -156,24 +176,29 @@ $used->restart;
 my $before = behavior($used);
 
 note explain $before;
-is(join('|', @$before{ "login of $superuser", qw(job tablespace search pg_partman) }), "0: 7MB\n|1||7|\nt", 'the server works');
+is(join('|', @$before{ "login of $superuser", qw(job tablespace search pg_partman) }),
+	"0: 7MB\n|1||7|\nt", 'the server works');
 like($before->{pg_repack}, qr/^0: .*t$/s, '... and so does pg_repack');
 
 # --- it moves in ---
 
 my $report = command($used, 'check');
 
+note $report;
 like($report, qr/\A1: warning: tablespace fast .*CREATE TABLESPACE fast LOCATION.*'\Q$libraries\E, pg_quorum'/s,
 	'the check names the tablespace, and keeps the libraries');
-is(scalar(() = $report =~ /(?:warning|error): (?!database archive: table partman)/g), 1, '... and finds nothing else') or diag($report);
+is(scalar(() = $report =~ /(?:warning|error): (?!database archive: table partman)/g), 1,
+	'... and finds nothing else') or diag($report);
 
 sub is_ready
 {
 	my ($writer) = @_;
 
 	$c->wait_until('three members vote, and one could take over', sub {
-		$c->ask($writer, q(SELECT count(*), (SELECT state FROM quorum.health WHERE check_name = 'successor')
-			FROM quorum.members WHERE is_voter AND reachable)) eq '3|ok' }, 4 * $QuorumCluster::PATIENCE_S);
+		$c->ask($writer, q(SELECT count(*), (SELECT state FROM quorum.health
+			WHERE check_name = 'successor')
+			FROM quorum.members WHERE is_voter AND reachable)) eq '3|ok' },
+			4 * $QuorumCluster::PATIENCE_S);
 }
 
 configure($_, $c->nodes) for $c->nodes;
@@ -181,16 +206,19 @@ is_ready($used);
 is_deeply(behavior($used), $before, 'the founder does what it did');
 
 $used->safe_psql('postgres', 'CREATE DATABASE later');
-is(answer($used, 'later', 'SET pgaudit.log = none; CREATE EXTENSION postgis'), '', 'PostGIS is installed beside pgaudit');
+is(answer($used, 'later', 'SET pgaudit.log = none; CREATE EXTENSION postgis'), '',
+	'PostGIS is installed beside pgaudit');
 $used->safe_psql('postgres', 'DROP DATABASE later');
 
 # --- each member is replaced ---
 
 for my $old ($used, @new)
 {
-	$c->writer->safe_psql('shop', sprintf q(SELECT quorum.move_writer('%s')), $old->name) if $c->writer != $old;
+	$c->writer->safe_psql('shop', sprintf q(SELECT quorum.move_writer('%s')), $old->name)
+		if $c->writer != $old;
 	$old->stop('immediate');
-	unlike(slurp_file($old->logfile), qr/ERROR: +pgaudit/, 'pgaudit has failed no worker of ' . $old->name);
+	unlike(slurp_file($old->logfile), qr/ERROR: +pgaudit/,
+		'pgaudit has failed no worker of ' . $old->name);
 	$c->remove_node($old);
 	my $writer = $c->writer;
 
@@ -215,6 +243,7 @@ like(command($reader, 'rebuild'), qr/^0: /, 'it is rebuilt');
 is(is_compact($reader), 't', '... which removes the bloat');
 is_ready($writer);
 $c->databases_equal('all members are equal');
-$c->comes_to_be($writer, q(SELECT count(*), string_agg(detail, '; ') FROM quorum.health WHERE state <> 'ok'), '0|', 'and healthy');
+$c->comes_to_be($writer, q(SELECT count(*), string_agg(detail, '; ') FROM quorum.health
+	WHERE state <> 'ok'), '0|', 'and healthy');
 
 done_testing();

@@ -1,4 +1,4 @@
-# A reader repeats VACUUM and ANALYZE with the client's options and search path, and at its own pace.
+# A reader repeats VACUUM and ANALYZE with the client's options and search path, at its own pace.
 #
 # Set-up: quorum.writers, since only then is maintenance repeated by default.
 # Set-up: quorum.writer_timeout, since a loaded machine must not move the writer.
@@ -11,7 +11,8 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 2, conf => "quorum.writers = one\nquorum.writer_timeout = 60s\nautovacuum = off\n")->found;
+my $c = QuorumCluster->new(nodes => 2,
+	conf => "quorum.writers = one\nquorum.writer_timeout = 60s\nautovacuum = off\n")->found;
 my $writer = $c->writer;
 my ($reader) = $c->others($writer);
 
@@ -39,18 +40,22 @@ is(is_truncated('unclean'), 't', 'INDEX_CLEANUP auto');
 
 # --- SKIP_LOCKED ---
 
-my $traces = q(SELECT relfilenode, pg_stat_get_vacuum_count(oid), pg_stat_get_analyze_count(oid) FROM pg_class WHERE relname = );
+my $traces = q(SELECT relfilenode, pg_stat_get_vacuum_count(oid), pg_stat_get_analyze_count(oid)
+	FROM pg_class WHERE relname = );
 my %before = map { $_ => $c->ask($reader, "$traces '$_'") } qw(kept unclean);
 my $holder = PlainSession->new($writer);
 
 $holder->must('BEGIN; LOCK kept IN SHARE UPDATE EXCLUSIVE MODE');
-$writer->safe_psql($db, "$_ kept, unclean") for 'VACUUM (FULL, SKIP_LOCKED)', 'VACUUM (SKIP_LOCKED)', 'ANALYZE (SKIP_LOCKED)';
+$writer->safe_psql($db, "$_ kept, unclean") for 'VACUUM (FULL, SKIP_LOCKED)',
+	'VACUUM (SKIP_LOCKED)', 'ANALYZE (SKIP_LOCKED)';
 $holder->must('COMMIT');
 $c->maintained;
-is($c->ask($reader, "$traces 'kept'"), $before{kept}, 'a table that the writer has skipped is left alone');
+is($c->ask($reader, "$traces 'kept'"), $before{kept},
+	'a table that the writer has skipped is left alone');
 my @old = split /\|/, $before{unclean};
 my @now = split /\|/, $c->ask($reader, "$traces 'unclean'");
-is(scalar(grep { $old[$_] != $now[$_] } 0 .. 2), 3, 'the other one is rewritten, vacuumed and analyzed');
+is(scalar(grep { $old[$_] != $now[$_] } 0 .. 2), 3,
+	'the other one is rewritten, vacuumed and analyzed');
 
 # --- the reader's settings ---
 
@@ -63,11 +68,14 @@ SKIP:
 	is(is_truncated('long'), 'f', 'vacuum_truncate of the reader');
 }
 
-$c->ddl(q(CREATE FUNCTION noted(int) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN current_setting('vacuum_cost_delay'); END$$;
-	CREATE TABLE paced AS SELECT 1 AS n; CREATE STATISTICS pace ON noted(n) FROM paced; INSERT INTO paced VALUES (2)));
+$c->ddl(q(CREATE FUNCTION noted(int) RETURNS text IMMUTABLE LANGUAGE plpgsql
+	AS $$BEGIN RETURN current_setting('vacuum_cost_delay'); END$$;
+	CREATE TABLE paced AS SELECT 1 AS n; CREATE STATISTICS pace ON noted(n) FROM paced;
+		INSERT INTO paced VALUES (2)));
 configure(vacuum_cost_delay => '3ms');
 repeat('ANALYZE paced');
-is($c->ask($reader, q(SELECT most_common_vals FROM pg_stats_ext_exprs WHERE statistics_name = 'pace')), '{3ms}', 'vacuum_cost_delay of the reader');
+is($c->ask($reader, q(SELECT most_common_vals FROM pg_stats_ext_exprs
+	WHERE statistics_name = 'pace')), '{3ms}', 'vacuum_cost_delay of the reader');
 
 # --- a function that relies on the search path, which works up to PostgreSQL 16 ---
 
@@ -77,18 +85,25 @@ SKIP:
 	my $analyzed = q(SELECT count(*) FROM pg_stats_ext_exprs WHERE tablename = );
 
 	# The job runs as a superuser, and must not look anything up in the client's path.
-	$c->ddl(q(CREATE ROLE app; CREATE SCHEMA own AUTHORIZATION app; GRANT CREATE ON SCHEMA public TO app; SET ROLE app;
+	$c->ddl(q(CREATE ROLE app; CREATE SCHEMA own AUTHORIZATION app;
+		GRANT CREATE ON SCHEMA public TO app; SET ROLE app;
 		CREATE FUNCTION own.concat(text, regclass, text) RETURNS text LANGUAGE sql RETURN 'SELECT';
 		CREATE FUNCTION own.helper(int) RETURNS int IMMUTABLE RETURN $1;
 		CREATE FUNCTION public.helper(text) RETURNS int IMMUTABLE RETURN 1;
-		CREATE FUNCTION own.relying(anyelement) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN helper($1); END';
-		CREATE TABLE own.numbers AS SELECT 1 AS n; CREATE STATISTICS own.of_numbers ON own.relying(n) FROM own.numbers;
-		CREATE TABLE words AS SELECT 'a' AS w; CREATE STATISTICS of_words ON own.relying(w) FROM words));
+		CREATE FUNCTION own.relying(anyelement) RETURNS int IMMUTABLE LANGUAGE plpgsql
+			AS 'BEGIN RETURN helper($1); END';
+		CREATE TABLE own.numbers AS SELECT 1 AS n;
+			CREATE STATISTICS own.of_numbers ON own.relying(n) FROM own.numbers;
+		CREATE TABLE words AS SELECT 'a' AS w; CREATE STATISTICS of_words ON own.relying(w)
+			FROM words));
 	$writer->safe_psql($db, 'SET ROLE app; SET search_path = own, pg_catalog; ANALYZE numbers');
-	$c->comes_to_be($reader, "$analyzed 'numbers' AND n_distinct IS NOT NULL", 1, "ANALYZE has the client's search path", 30);
+	$c->comes_to_be($reader, "$analyzed 'numbers' AND n_distinct IS NOT NULL", 1,
+		"ANALYZE has the client's search path", 30);
 	$c->ddl('DROP TABLE own.numbers');
-	is(($c->try_sql($reader, sprintf q(SELECT quorum.rebuild('%s')), $writer->name))[0], '', 'the reader is rebuilt');
-	$c->comes_to_be($reader, "$analyzed 'words' AND n_distinct IS NOT NULL", 1, '... and then analyzes with the default path', 30);
+	is(($c->try_sql($reader, sprintf q(SELECT quorum.rebuild('%s')), $writer->name))[0], '',
+		'the reader is rebuilt');
+	$c->comes_to_be($reader, "$analyzed 'words' AND n_distinct IS NOT NULL", 1,
+		'... and then analyzes with the default path', 30);
 }
 
 done_testing();

@@ -33,12 +33,15 @@ is(($node->psql('restored', 'TABLE t'))[1], 1, '... with the rows');
 my $time = $node->safe_psql('postgres', 'SELECT pg_sleep(1.1); SELECT now()') =~ s/\n//r;
 my $last = $node->safe_psql('postgres', 'DELETE FROM t; SELECT pg_walfile_name(pg_switch_wal())');
 
-$node->poll_query_until('postgres', "SELECT last_archived_wal >= '$last' FROM pg_stat_archiver") or die 'the WAL is not archived';
-append_to_file("$files/base/postgresql.auto.conf", sprintf "restore_command = 'cp %s/%%f %%p'\n", $node->archive_dir) if -d "$files/base";
+$node->poll_query_until('postgres', "SELECT last_archived_wal >= '$last' FROM pg_stat_archiver")
+	or die 'the WAL is not archived';
+append_to_file("$files/base/postgresql.auto.conf", sprintf "restore_command = 'cp %s/%%f %%p'\n",
+	$node->archive_dir) if -d "$files/base";
 like(command('recover', "$files/base", $time), qr/^0: .*Recovery will end/s, 'recover');
 
 mkdir "$files/unknown";
 append_to_file("$files/unknown/$_", "12345\n") for qw(PG_VERSION backup_label);
-like(command('recover', "$files/unknown", $time), qr/^64: .*programs of PostgreSQL 12345/, 'a major that is not installed is named');
+like(command('recover', "$files/unknown", $time), qr/^64: .*programs of PostgreSQL 12345/,
+	'a major that is not installed is named');
 
 done_testing();
