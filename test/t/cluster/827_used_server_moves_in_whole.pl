@@ -206,7 +206,7 @@ is_ready($used);
 is_deeply(behavior($used), $before, 'the founder does what it did');
 
 $used->safe_psql('postgres', 'CREATE DATABASE later');
-is(answer($used, 'later', 'SET pgaudit.log = none; CREATE EXTENSION postgis'), '',
+is(($c->in('later')->try_sql($used, 'SET pgaudit.log = none; CREATE EXTENSION postgis'))[0], '',
 	'PostGIS is installed beside pgaudit');
 $used->safe_psql('postgres', 'DROP DATABASE later');
 
