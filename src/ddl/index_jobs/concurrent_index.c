@@ -564,12 +564,12 @@ indexjob_main(Datum arg)
 		MemoryContextSwitchTo(job_context);
 		done = next_job(&job, role) && try_job(&job);
 		LockReleaseSession(DEFAULT_LOCKMETHOD);
+		MemoryContextReset(job_context);	/* until then, pgaudit refuses another statement */
 		frame_reset_session();
 		pgstat_report_activity(STATE_IDLE, NULL);
 
 		/* A job that fails must not keep the slot. */
 		more = done && node_monotonic_us() < end_us;
-		MemoryContextReset(job_context);
 	}
 	proc_exit(0);
 }
