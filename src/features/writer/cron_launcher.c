@@ -166,7 +166,8 @@ point_jobs_here(void)
 static bool
 may_start_jobs(void)
 {
-	return !writer_is_single() || writer_is_here() || !jobs_are_replicated();
+	/* A server that joins gets the jobs before it learns of the writer. */
+	return !jobs_are_replicated() || (writer_is_single() ? writer_is_here() : !member_is(MEMBER_SYNCING));
 }
 
 void

@@ -229,6 +229,7 @@ for my $old ($used, @new)
 	start_with_tablespace($node);
 	configure($node, $c->nodes);
 	is_ready($writer);
+	unlike(slurp_file($node->logfile), qr/cron job \d+ starting/, 'a server that joins runs no job');
 }
 
 # --- bloat on a reader ---
@@ -242,7 +243,11 @@ is(is_compact($reader), 'f', 'a reader has bloat');
 like(command($reader, 'rebuild'), qr/^0: /, 'it is rebuilt');
 is(is_compact($reader), 't', '... which removes the bloat');
 is_ready($writer);
-$c->databases_equal('all members are equal');
+$c->settle;
+
+# Each server has its own history of jobs.
+sub contents { return [ sort grep { !/ rows cron\.job_run_details / } $c->all_contents($_[0]) ]; }
+is_deeply(contents($_), contents($writer), 'a reader equals the writer') for $c->others($writer);
 $c->comes_to_be($writer, q(SELECT count(*), string_agg(detail, '; ') FROM quorum.health
 	WHERE state <> 'ok'), '0|', 'and healthy');
 
