@@ -118,11 +118,10 @@ static bool
 can_load_in_place(Relation rel, const TablesyncUnit *unit)
 {
 	bool		can = unit->bytes <= LOAD_IN_PLACE_BYTES && RelationGetNumberOfBlocks(rel) == 0;
-	ListCell   *lc;
 
-	foreach(lc, RelationGetIndexList(rel))
+	foreach_oid(index, RelationGetIndexList(rel))
 	{
-		HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(lfirst_oid(lc)));
+		HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
 
 		if (!HeapTupleIsValid(tuple))
 			return false;
@@ -167,11 +166,8 @@ load_unit(const TablesyncSource *source, const TablesyncUnit *unit, bool closed,
 static void
 swap_heaps(List *swaps)
 {
-	ListCell   *lc;
-
-	foreach(lc, swaps)
+	foreach_ptr(Swap, swap, swaps)
 	{
-		Swap	   *swap = lfirst(lc);
 		SavedRole	saved;
 
 		conflict_note_table(get_rel_name(swap->old_heap));
@@ -205,12 +201,10 @@ load_in_steps(const TablesyncSource *source, List *units)
 void
 tablesync_replace_rows(const TablesyncSource *source, List *units)
 {
-	ListCell   *lc;
-
-	foreach(lc, units)
+	foreach_ptr(const TablesyncUnit, unit, units)
 	{
 		tablesync_begin_step();
-		swap_heaps(load_unit(source, lfirst(lc), false, NIL));
+		swap_heaps(load_unit(source, unit, false, NIL));
 		tablesync_end();
 	}
 }
@@ -224,11 +218,9 @@ tablesync_replace_rows(const TablesyncSource *source, List *units)
 static void
 lock_asynchronous_tables(List *swaps)
 {
-	ListCell   *lc;
-
-	foreach(lc, swaps)
+	foreach_ptr(const Swap, swap, swaps)
 	{
-		Oid			relid = ((Swap *) lfirst(lc))->old_heap;
+		Oid			relid = swap->old_heap;
 
 		if (tables_is_asynchronous_oid(relid))
 			conflict_lock_sparing(relid, AccessExclusiveLock);
@@ -272,7 +264,6 @@ void
 tablesync_save_copy(const TablesyncSource *source)
 {
 	SavedPoint	saved = {source->point.index, source->point.term, source->point.conf_index, source->missed};
-	ListCell   *lc;
 
 	tablesync_show_phase(TABLESYNC_DATA);
 	strlcpy(saved.source, source->sql.name, sizeof(saved.source));
@@ -283,10 +274,8 @@ tablesync_save_copy(const TablesyncSource *source)
 		tablesync_save_missed(source->conn);
 	if (source->missed == MISSED_SOME || (source->missed == MISSED_NONE && tablesync_is_closed()))
 		tablesync_save_released(source->conn);
-	foreach(lc, source->units)
+	foreach_ptr(const TablesyncUnit, unit, source->units)
 	{
-		const TablesyncUnit *unit = lfirst(lc);
-
 		tablesync_show_table(unit->schema, unit->name);
 		tablesync_save_rows(source->conn, unit);
 		WAIT_POINT("catch-up-saving");
@@ -351,7 +340,6 @@ void
 tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 {
 	List	   *swaps = NIL;
-	ListCell   *lc;
 
 	Assert(node_applied_index() != 0);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
@@ -379,8 +367,8 @@ tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 	saved_copy_close();
 	tablesync_check_schema(source);
 	tablesync_show_phase(TABLESYNC_DATA);
-	foreach(lc, source->units)
-		swaps = load_unit(source, lfirst(lc), false, swaps);
+	foreach_ptr(const TablesyncUnit, unit, source->units)
+		swaps = load_unit(source, unit, false, swaps);
 	node_apply_busy(source->point.index);
 	finish_catch_up(source, swaps, false);
 }

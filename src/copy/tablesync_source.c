@@ -108,11 +108,9 @@ quorum_is_being_copied(PG_FUNCTION_ARGS)
 Datum
 quorum_hold_databases(PG_FUNCTION_ARGS)
 {
-	ListCell   *lc;
-
-	foreach(lc, further_databases())
+	foreach_oid(database, further_databases())
 	{
-		ErrorData  *edata = subxact_run(database_have_extension, &lfirst_oid(lc), true);
+		ErrorData  *edata = subxact_run(database_have_extension, &database, true);
 
 		/*
 		 * Other errors are ignored, since a statement that drops, renames or copies the database

@@ -33,16 +33,15 @@ static MemberRows *
 fetch_with_relations(PGconn *conn, const char *table, List *columns, List *relid_columns)
 {
 	StringInfoData query;
-	ListCell   *lc;
 
 	initStringInfo(&query);
 	appendStringInfoString(&query, "SELECT ");
-	foreach(lc, columns)
+	foreach_ptr(const char, name, columns)
 	{
-		const char *column = quote_identifier(lfirst(lc));
+		const char *column = quote_identifier(name);
 
-		appendStringInfoString(&query, foreach_current_index(lc) > 0 ? ", " : "");
-		if (list_member_cstring(relid_columns, lfirst(lc)))
+		appendStringInfoString(&query, foreach_current_index(name) > 0 ? ", " : "");
+		if (list_member_cstring(relid_columns, name))
 			appendStringInfo(&query, "(SELECT quote_ident(n.nspname) || '.' || quote_ident(c.relname) "
 							 "FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = t.%s)", column);
 		else
@@ -57,7 +56,6 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 {
 	MemberRows *rows = fetch_with_relations(conn, table, columns, relid_columns);
 	StringInfoData query;
-	ListCell   *lc;
 
 	initStringInfo(&query);
 	for (int i = 0; i < rows->n; i++)
@@ -65,15 +63,15 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 		resetStringInfo(&query);
 		appendStringInfo(&query, "INSERT INTO %s (%s) VALUES (", table,
 						 tablesync_column_list(columns, "", ""));
-		foreach(lc, columns)
+		foreach_ptr(const char, column, columns)
 		{
-			int			k = foreach_current_index(lc);
+			int			k = foreach_current_index(column);
 			const char *value = member_value(rows, i, k);
 
 			appendStringInfoString(&query, k > 0 ? ", " : "");
 			if (value == NULL)
 				appendStringInfoString(&query, "NULL");
-			else if (list_member_cstring(relid_columns, lfirst(lc)))
+			else if (list_member_cstring(relid_columns, column))
 				appendStringInfo(&query, "to_regclass(%s)::oid", quote_literal_cstr(value));
 			else
 				appendStringInfoString(&query, quote_literal_cstr(value));
@@ -86,11 +84,9 @@ load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_
 static bool
 has_columns(Oid relid, List *columns)
 {
-	ListCell   *lc;
-
-	foreach(lc, columns)
+	foreach_ptr(const char, column, columns)
 	{
-		if (get_attnum(relid, lfirst(lc)) == InvalidAttrNumber)
+		if (get_attnum(relid, column) == InvalidAttrNumber)
 			return false;
 	}
 	return true;

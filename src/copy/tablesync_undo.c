@@ -35,7 +35,7 @@
 List *
 tablesync_parse_objects(const char *array)
 {
-	List	   *objects = array ? tablesync_text_array(array) : NIL;
+	List	   *objects = tablesync_text_array(array);
 	ListCell   *lc;
 
 	foreach(lc, objects)

@@ -87,11 +87,8 @@ tablesync_end_unflushed(void)
 static void
 tablesync_check_complete(const TablesyncSource *source)
 {
-	ListCell   *lc;
-
-	foreach(lc, source->relations)
+	foreach_ptr(const TablesyncRelation, r, source->relations)
 	{
-		const TablesyncRelation *r = lfirst(lc);
 		Oid			relid;
 		Relation	rel;
 		uint32		id;
@@ -128,14 +125,13 @@ static void
 tablesync_set_sequences(const TablesyncSource *source)
 {
 	const MemberRows *rows = source->sequences;
-	ListCell   *lc;
 
 	for (int i = 0; i < rows->n; i++)
 		tablesync_set_sequence(member_value(rows, i, 0), member_value(rows, i, 1), member_value(rows, i, 2)[0] == 't');
-	foreach(lc, source->analyzed_foreign ? tablesync_text_array(source->analyzed_foreign) : NIL)
+	foreach_ptr(const char, name, tablesync_text_array(source->analyzed_foreign))
 	{
 		char	   *relid = internal_sql_value("SELECT oid FROM pg_class WHERE relkind = 'f' "
-											   "AND oid = to_regclass($1)", SQL_TEXT(lfirst(lc)));
+											   "AND oid = to_regclass($1)", SQL_TEXT(name));
 
 		if (relid != NULL)
 			FEATURES_CALL(table_event, TABLE_ANALYZED_AT_SOURCE, atooid(relid));

@@ -337,7 +337,6 @@ static void
 check_alteration(Node *stmt, const char *name)
 {
 	const Oid	database = get_database_oid(name, true);
-	ListCell   *lc;
 
 	if (!OidIsValid(database))
 		return;					/* PostgreSQL reports that */
@@ -350,8 +349,9 @@ check_alteration(Node *stmt, const char *name)
 				(errcode(ERRCODE_UNDEFINED_DATABASE),
 				 errmsg("database \"%s\" does not exist", name),
 				 errdetail("It has been dropped, and its files are about to be removed.")));
-	foreach(lc, IsA(stmt, AlterDatabaseStmt) ? castNode(AlterDatabaseStmt, stmt)->options : NIL)
-		check_option(name, lfirst_node(DefElem, lc));
+	foreach_node(DefElem, option,
+				 IsA(stmt, AlterDatabaseStmt) ? castNode(AlterDatabaseStmt, stmt)->options : NIL)
+		check_option(name, option);
 }
 
 /* Can this session put the statement into the log? The list of databases must not differ between members. */

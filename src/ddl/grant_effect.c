@@ -223,11 +223,11 @@ effect_in_schema(Comparison *comparison, Oid schema)
 	const bool	functions = is_on_functions(castNode(GrantStmt, comparison->plan->stmt));
 	const Oid	class_id = functions ? ProcedureRelationId : RelationRelationId;
 	GrantEffect effect = GRANT_CHANGES_NOTHING;
-	ListCell   *lc;
 
-	foreach(lc, ddl_catalog_rows(class_id, InvalidOid, get_object_attnum_namespace(class_id), 1, &schema))
+	foreach_ptr(const Oid, row, ddl_catalog_rows(class_id, InvalidOid,
+												 get_object_attnum_namespace(class_id), 1, &schema))
 	{
-		const GrantEffect on_object = effect_on_object(comparison, class_id, *(const Oid *) lfirst(lc));
+		const GrantEffect on_object = effect_on_object(comparison, class_id, *row);
 
 		effect = Min(effect, on_object);
 	}

@@ -123,12 +123,8 @@ has_name(const ExpectedType *type, List *names)
 static bool
 take_expected(List *names, Oid *oids)
 {
-	ListCell   *lc;
-
-	foreach(lc, expected)
+	foreach_ptr(const ExpectedType, type, expected)
 	{
-		const ExpectedType *type = lfirst(lc);
-
 		if (!has_name(type, names))
 			continue;
 		for (int part = 0; part < TYPE_PARTS; part++)
@@ -139,7 +135,7 @@ take_expected(List *names, Oid *oids)
 		 * has one item for both a shell type and its later definition, so that one stays.
 		 */
 		if (type->schema == NULL)
-			expected = list_delete_cell(expected, lc);
+			expected = foreach_delete_current(expected, type);
 		return true;
 	}
 	return false;

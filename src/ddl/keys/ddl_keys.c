@@ -175,10 +175,8 @@ search_path_prefixes(void)
 static void
 add_absent(Oid class_id, List *prefixes, const char *name, uint64 start_index)
 {
-	ListCell   *lc;
-
-	foreach(lc, prefixes)
-		add_identity(class_id, psprintf("%s%s", (char *) lfirst(lc), name), false, start_index,
+	foreach_ptr(const char, prefix, prefixes)
+		add_identity(class_id, psprintf("%s%s", prefix, name), false, start_index,
 					 writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), TWIN_RELIES);
 }
 
@@ -242,23 +240,19 @@ void
 ddlkeys_add_granted_schemas(const DdlPlan *plan, List *schemas)
 {
 	bool		sets_defaults = IsA(plan->stmt, AlterDefaultPrivilegesStmt);
-	ListCell   *lc;
 
 	if (schemas == NIL)
 		add_schema_contents("", false, sets_defaults, plan->start_index);
-	foreach(lc, schemas)
-		add_schema_contents(strVal(lfirst(lc)), false, sets_defaults, plan->start_index);
+	foreach_ptr(Node, schema, schemas)
+		add_schema_contents(strVal(schema), false, sets_defaults, plan->start_index);
 }
 
 /* Roles that the statement names, and the hook does not report. */
 void
 ddlkeys_add_roles(List *roles, bool exclusive, uint64 start_index)
 {
-	ListCell   *lc;
-
-	foreach(lc, roles)
+	foreach_node(RoleSpec, name, roles)
 	{
-		const RoleSpec *name = lfirst_node(RoleSpec, lc);
 		ObjectAddress role = {AuthIdRelationId, name->roletype == ROLESPEC_PUBLIC ? InvalidOid : get_rolespec_oid(name, true), 0};
 
 		if (OidIsValid(role.objectId))
@@ -320,7 +314,6 @@ static bool
 depends_on_temp_schema(Oid class_id, Oid object_id, ObjectAddresses *seen)
 {
 	ObjectAddress object = {class_id, object_id, 0};
-	ListCell   *lc;
 
 	if (class_id == NamespaceRelationId)
 		return isTempOrTempToastNamespace(object_id);
@@ -330,9 +323,9 @@ depends_on_temp_schema(Oid class_id, Oid object_id, ObjectAddresses *seen)
 		return false;
 	add_exact_object_address(&object, seen);
 	check_stack_depth();
-	foreach(lc, ddl_dependencies(class_id, object_id))
+	foreach_ptr(const FormData_pg_depend, row, ddl_dependencies(class_id, object_id))
 	{
-		if (depends_on_temp_schema(((Form_pg_depend) lfirst(lc))->refclassid, ((Form_pg_depend) lfirst(lc))->refobjid, seen))
+		if (depends_on_temp_schema(row->refclassid, row->refobjid, seen))
 			return true;
 	}
 	return false;
@@ -352,13 +345,11 @@ is_temporary(Oid class_id, Oid object_id)
 bool
 ddlkeys_only_temporary(const DdlPlan *plan)
 {
-	ListCell   *lc;
-
 	if (!plan->has_keys || plan->had_permanent || (!plan->light && (plan->replicated || plan->named != NIL)))
 		return false;
-	foreach(lc, plan->changed)
+	foreach_ptr(const ObjectAddress, object, plan->changed)
 	{
-		if (!is_temporary(((ObjectAddress *) lfirst(lc))->classId, ((ObjectAddress *) lfirst(lc))->objectId))
+		if (!is_temporary(object->classId, object->objectId))
 			return false;
 	}
 	if (plan->replaces_permanent)
@@ -376,16 +367,14 @@ ddlkeys_only_temporary(const DdlPlan *plan)
 static void
 queue_for_relations(List *table_ids, List *others)
 {
-	ListCell   *lc;
-
 	if (cover_applies())
 		return;
 	list_sort(table_ids, list_int_cmp);
 	list_sort(others, list_oid_cmp);
-	foreach(lc, list_truncate(table_ids, MAX_QUEUES))
-		(void) commit_queue_enter(QUEUE_OF_TABLE_ID, (uint32) lfirst_int(lc), LockTimeout);
-	foreach(lc, list_truncate(others, MAX_QUEUES))
-		(void) commit_queue_enter(QUEUE_OF_RELATION, lfirst_oid(lc), LockTimeout);
+	foreach_int(table_id, list_truncate(table_ids, MAX_QUEUES))
+		(void) commit_queue_enter(QUEUE_OF_TABLE_ID, (uint32) table_id, LockTimeout);
+	foreach_oid(relid, list_truncate(others, MAX_QUEUES))
+		(void) commit_queue_enter(QUEUE_OF_RELATION, relid, LockTimeout);
 }
 
 /* Also for the relations that it has locked without naming them, unless no other session can use those. */
@@ -394,11 +383,9 @@ queue_for_statement(const DdlPlan *plan)
 {
 	List	   *table_ids = list_copy(plan->table_ids);
 	List	   *others = list_copy(plan->named);
-	ListCell   *lc;
 
-	foreach(lc, held_locks(LOCK_MODES_FROM(AccessShareLock)))
+	foreach_ptr(const HeldLock, lock, held_locks(LOCK_MODES_FROM(AccessShareLock)))
 	{
-		const HeldLock *lock = lfirst(lc);
 		char		kind = get_rel_relkind(lock->relid);
 		uint32		table_id;
 
@@ -423,15 +410,13 @@ queue_for_statement(const DdlPlan *plan)
 void
 ddlkeys_begin(DdlPlan *plan)
 {
-	ListCell   *lc;
-
 	ddltwins_begin(plan);
 	plan->start_index = node_snapshot_index();
 	key_history_hold(plan->start_index);
-	foreach(lc, search_path_names())
+	foreach_ptr(const char, listed, search_path_names())
 	{
-		Oid			schema = get_namespace_oid(lfirst(lc), true);
-		char	   *name = pstrdup(quote_identifier(lfirst(lc)));
+		Oid			schema = get_namespace_oid(listed, true);
+		char	   *name = pstrdup(quote_identifier(listed));
 
 		/* One without USAGE is skipped too, until its owner or its privileges change. */
 		if (!OidIsValid(schema))
@@ -439,9 +424,9 @@ ddlkeys_begin(DdlPlan *plan)
 		else if (!compat_may_use_schema(schema))
 			plan->missing_schemas = list_concat(plan->missing_schemas, list_make2(name, psprintf(PROPERTY_OF, name)));
 	}
-	foreach(lc, list_concat_copy(plan->relids, plan->named))
+	foreach_oid(relid, list_concat_copy(plan->relids, plan->named))
 	{
-		ObjectAddress named = {RelationRelationId, lfirst_oid(lc), 0};
+		ObjectAddress named = {RelationRelationId, relid, 0};
 
 		add_hiding_objects(RelationRelationId, identity_of(&named), plan->start_index);
 	}
@@ -601,17 +586,16 @@ ddlkeys_change_rights(const DdlPlan *plan, List *losers, DropBehavior behavior)
 {
 	uint64		future = node_snapshot_index() + KEYS_ABOVE_ALL;
 	List	   *scopes = with_old_scope(ddltwins_changed_scopes(plan->stmt), plan);
-	ListCell   *lc;
 
 	/* A stored prepared transaction of version 1.1 holds this key, and no keys of rights. */
 	if (list_member_oid(scopes, HOME_DATABASE))
 		cover_add_key(KEY_OF_ALL_NAMES, true, future,
 					  writeset_origin(InvalidOid, InvalidOid, KEY_CATALOG), TWIN_NONE);
 	add_key_of_rights(scopes, NULL, true, future);
-	foreach(lc, losers)
+	foreach_node(RoleSpec, role, losers)
 	{
-		bool		is_any = lfirst_node(RoleSpec, lc)->roletype == ROLESPEC_PUBLIC || behavior == DROP_CASCADE;
-		const Oid	loser = is_any ? ACL_ID_PUBLIC : get_rolespec_oid(lfirst(lc), true);
+		bool		is_any = role->roletype == ROLESPEC_PUBLIC || behavior == DROP_CASCADE;
+		const Oid	loser = is_any ? ACL_ID_PUBLIC : get_rolespec_oid(role, true);
 
 		add_key_of_rights(scopes, &loser, true, future);
 	}
@@ -624,11 +608,9 @@ ddlkeys_change_rights(const DdlPlan *plan, List *losers, DropBehavior behavior)
 static bool
 relies_on_all_rights(const DdlPlan *plan)
 {
-	ListCell   *lc;
-
-	foreach(lc, search_path_names())
+	foreach_ptr(const char, name, search_path_names())
 	{
-		Oid			schema = get_namespace_oid(lfirst(lc), true);
+		Oid			schema = get_namespace_oid(name, true);
 
 		if (OidIsValid(schema) && !compat_may_use_schema(schema))
 			return true;
@@ -642,11 +624,10 @@ static void
 add_rights(const DdlPlan *plan)
 {
 	List	   *scopes = with_old_scope(ddltwins_used_scopes(), plan);
-	ListCell   *lc;
 
-	foreach(lc, ddltwins_acting_roles(plan))
+	foreach_oid(acting, ddltwins_acting_roles(plan))
 	{
-		ObjectAddress role = {AuthIdRelationId, lfirst_oid(lc), 0};
+		ObjectAddress role = {AuthIdRelationId, acting, 0};
 
 		add_object(&role, false, plan->start_index, TWIN_NONE);
 		add_key_of_rights(scopes, &role.objectId, false, plan->start_index);
@@ -687,14 +668,10 @@ ddlkeys_add_referenced(Oid class_id, Oid object_id, bool exclusive, uint64 start
 static bool
 is_of_temporary_table(Oid class_id, Oid object_id)
 {
-	ListCell   *lc;
-
 	if (class_id == RelationRelationId)
 		return is_temporary(class_id, object_id);
-	foreach(lc, ddl_dependencies(class_id, object_id))
+	foreach_ptr(const FormData_pg_depend, owner, ddl_dependencies(class_id, object_id))
 	{
-		const FormData_pg_depend *owner = lfirst(lc);
-
 		if (owner->deptype != DEPENDENCY_NORMAL && owner->refclassid == RelationRelationId && is_temporary(owner->refclassid, owner->refobjid))
 			return true;
 	}
@@ -726,31 +703,28 @@ add_dependencies(const DdlPlan *plan, const ObjectAddress *object, bool of_relat
 {
 	const uint64 start_index = plan->start_index;
 	Oid			here[] = {MyDatabaseId, object->classId, object->objectId};
-	ListCell   *lc;
 
-	foreach(lc, ddl_dependencies(object->classId, object->objectId))
+	foreach_ptr(const FormData_pg_depend, dependency,
+				ddl_dependencies(object->classId, object->objectId))
 	{
-		const FormData_pg_depend *dependency = lfirst(lc);
-
 		if (of_relation)
 			check_not_temporary(plan, dependency);
 		ddlkeys_add_referenced(dependency->refclassid, dependency->refobjid,
 							   dependency->refclassid == RelationRelationId && excludes_relation(dependency), start_index);
 	}
-	foreach(lc, ddl_catalog_rows(SharedDependRelationId, SharedDependDependerIndexId, Anum_pg_shdepend_dbid, 3, here))
-		ddlkeys_add_referenced(((Form_pg_shdepend) lfirst(lc))->refclassid, ((Form_pg_shdepend) lfirst(lc))->refobjid, false, start_index);
+	foreach_ptr(const FormData_pg_shdepend, row,
+				ddl_catalog_rows(SharedDependRelationId, SharedDependDependerIndexId,
+								 Anum_pg_shdepend_dbid, 3, here))
+		ddlkeys_add_referenced(row->refclassid, row->refobjid, false, start_index);
 }
 
 /* The types that an object is made of, at any depth. Rows and literals travel with their labels and parts. */
 static void
 add_nested_types(Oid class_id, Oid object_id, uint64 start_index, ObjectAddresses *seen)
 {
-	ListCell   *lc;
-
 	check_stack_depth();
-	foreach(lc, ddl_dependencies(class_id, object_id))
+	foreach_ptr(const FormData_pg_depend, dependency, ddl_dependencies(class_id, object_id))
 	{
-		const FormData_pg_depend *dependency = lfirst(lc);
 		ObjectAddress type = {TypeRelationId, dependency->refobjid, 0};
 		Oid			row;
 
@@ -788,13 +762,11 @@ ddlkeys_add_property(DdlPlan *plan, Oid class_id, const char *identity)
 void
 ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names)
 {
-	ListCell   *lc;
-
-	foreach(lc, names)
+	foreach_ptr(Node, name, names)
 	{
-		bool		is_bare_type = (type == OBJECT_TYPE || type == OBJECT_DOMAIN) && IsA(lfirst(lc), List);
+		bool		is_bare_type = (type == OBJECT_TYPE || type == OBJECT_DOMAIN) && IsA(name, List);
 		Relation	rel;
-		ObjectAddress object = get_object_address(type, is_bare_type ? (Node *) makeTypeNameFromNameList(lfirst(lc)) : lfirst(lc),
+		ObjectAddress object = get_object_address(type, is_bare_type ? (Node *) makeTypeNameFromNameList((List *) name) : name,
 												  &rel, AccessShareLock, false);
 		const char *identity = add_object(&object, false, plan->start_index, TWIN_RELIES);
 
@@ -815,7 +787,6 @@ ddlkeys_end(DdlPlan *plan)
 	ObjectAddress session_role = {AuthIdRelationId, GetSessionUserId(), 0};
 	ObjectAddresses *types = new_object_addresses();
 	bool		is_unreported = !plan->has_keys && plan->named == NIL && plan->relids == NIL;
-	ListCell   *lc;
 
 	Assert(plan->sent);
 	ddltwins_end(plan);
@@ -827,9 +798,9 @@ ddlkeys_end(DdlPlan *plan)
 	}
 	if (plan->relids == NIL && plan->named == NIL)
 		DDL_STEP(plan, unreported);
-	foreach(lc, plan->named)
+	foreach_oid(relid, plan->named)
 	{
-		ObjectAddress object = {RelationRelationId, lfirst_oid(lc), 0};
+		ObjectAddress object = {RelationRelationId, relid, 0};
 
 		add_object(&object, true, node_snapshot_index(), ddltwins_of_change(plan, &object));
 	}
@@ -842,10 +813,8 @@ ddlkeys_end(DdlPlan *plan)
 	keys_add_catalog(is_unreported && !plan->has_keys);
 	if (plan->calls_functions || plan->ops->runs_script || (plan->relids != NIL && !plan->light))
 		delivery_note(FACT_MAY_CALL_CODE);
-	foreach(lc, plan->changed)
+	foreach_ptr(ObjectAddress, object, plan->changed)
 	{
-		ObjectAddress *object = lfirst(lc);
-
 		/* the hook names a default by its table and column */
 		if (object->classId == AttrDefaultRelationId)
 			object->objectId = GetAttrDefaultOid(object->objectId, object->objectSubId);
@@ -920,13 +889,10 @@ ddlkeys_note_utility(void)
 void
 ddlkeys_add_locked_tables(bool wrote_ordinary)
 {
-	ListCell   *lc;
-
 	if (!wrote_ordinary && ran_utility != compat_proc_lxid(MyProc))
 		return;
-	foreach(lc, held_locks(LOCK_MODES_FROM(RowExclusiveLock)))
+	foreach_ptr(const HeldLock, lock, held_locks(LOCK_MODES_FROM(RowExclusiveLock)))
 	{
-		const HeldLock *lock = lfirst(lc);
 		Oid			relid = lock->relid;
 		RelKind		kind = keys_rel_kind(relid);
 		ObjectAddress object = {RelationRelationId, relid, 0};

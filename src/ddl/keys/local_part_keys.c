@@ -88,17 +88,16 @@ static void
 add_own_relation(const HeldLock *lock, ObjectAddresses *seen)
 {
 	Oid			key[] = {RelationRelationId, lock->relid};
-	ListCell   *lc;
 
 	/* It may have changed the row of pg_class, as GRANT ON ALL TABLES does. */
-	foreach(lc, lock->modes >= LOCKBIT_ON(ShareUpdateExclusiveLock) ?
+	foreach_ptr(const FormData_pg_class, row, lock->modes >= LOCKBIT_ON(ShareUpdateExclusiveLock) ?
 			catalog_rows(RelationRelationId, ClassOidIndexId, Anum_pg_class_oid, 1, &lock->relid) : NIL)
-		ddlkeys_add_content_of(((Form_pg_class) lfirst(lc))->relnamespace, node_snapshot_index());
+		ddlkeys_add_content_of(row->relnamespace, node_snapshot_index());
 	add_dependencies(RelationRelationId, lock->relid, seen);
-	foreach(lc, catalog_rows(DependRelationId, DependReferenceIndexId, Anum_pg_depend_refclassid, 2, key))
+	foreach_ptr(const FormData_pg_depend, part,
+				catalog_rows(DependRelationId, DependReferenceIndexId,
+							 Anum_pg_depend_refclassid, 2, key))
 	{
-		const FormData_pg_depend *part = lfirst(lc);
-
 		if (part->deptype != DEPENDENCY_NORMAL)
 			add_dependencies(part->classid, part->objid, seen);
 	}

@@ -184,12 +184,12 @@ attach_adapt(const Alter *alter, AlterTableCmd *command)
 static bool
 has_met_invalid_index(Oid index)
 {
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column("SELECT inhrelid FROM quorum._invalid_index JOIN pg_inherits ON inhrelid = ANY (valid_twins) WHERE indexrelid = $1 "
-									"UNION ALL SELECT inhparent FROM pg_inherits WHERE inhrelid = $1", SQL_OID(index)))
+	foreach_oid(related, internal_sql_oids("SELECT inhrelid FROM quorum._invalid_index "
+										   "JOIN pg_inherits ON inhrelid = ANY (valid_twins) "
+										   "WHERE indexrelid = $1 UNION ALL SELECT inhparent "
+										   "FROM pg_inherits WHERE inhrelid = $1", SQL_OID(index)))
 	{
-		if (ddl_is_new_relation(atooid(lfirst(lc))))
+		if (ddl_is_new_relation(related))
 			return true;
 	}
 	return false;

@@ -223,17 +223,17 @@ static void
 checks_done(const Alter *alter, AlterTableCmd *command)
 {
 	bool		has_check = false;
-	ListCell   *lc;
 
-	foreach(lc, IsA(command->def, ColumnDef) ? castNode(ColumnDef, command->def)->constraints : list_make1(command->def))
-		has_check |= is_unscanned_check(lfirst(lc));
+	foreach_ptr(const Constraint, constraint, IsA(command->def, ColumnDef) ?
+				castNode(ColumnDef, command->def)->constraints : list_make1(command->def))
+		has_check |= is_unscanned_check(constraint);
 	if (!has_check || !OidIsValid(alter->relid))
 		return;
 	CommandCounterIncrement();
-	foreach(lc, find_all_inheritors(alter->relid, NoLock, NULL))
+	foreach_oid(child, find_all_inheritors(alter->relid, NoLock, NULL))
 	{
-		if (own_rows_in(lfirst_oid(lc)))
-			ddl_validate_new_checks(lfirst_oid(lc));
+		if (own_rows_in(child))
+			ddl_validate_new_checks(child);
 	}
 }
 
@@ -389,13 +389,13 @@ validate_sent(const Alter *alter, AlterTableCmd *command)
 static void
 validate_adapt(const Alter *alter, AlterTableCmd *command)
 {
-	ListCell   *lc;
-
 	if (!apply_rows_are_checked)
 		return;
-	foreach(lc, find_all_inheritors(RangeVarGetRelid(alter->stmt->relation, ShareUpdateExclusiveLock, false), ShareUpdateExclusiveLock, NULL))
+	foreach_oid(child, find_all_inheritors(RangeVarGetRelid(alter->stmt->relation,
+															ShareUpdateExclusiveLock, false),
+										   ShareUpdateExclusiveLock, NULL))
 	{
-		if (!ddl_mark_validated(get_relation_constraint_oid(lfirst_oid(lc), command->name, true)))
+		if (!ddl_mark_validated(get_relation_constraint_oid(child, command->name, true)))
 			break;
 	}
 }

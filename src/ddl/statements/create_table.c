@@ -171,17 +171,15 @@ create_table_adapt(Node *stmt)
 void
 create_schema_check(DdlPlan *plan)
 {
-	ListCell   *lc;
-	ListCell   *name;
-
-	foreach(lc, castNode(CreateSchemaStmt, plan->stmt)->schemaElts)
+	foreach_ptr(Node, part, castNode(CreateSchemaStmt, plan->stmt)->schemaElts)
 	{
-		if (IsA(lfirst(lc), CreateStmt))
-			check_sources(plan, lfirst(lc));
-		foreach(name, IsA(lfirst(lc), GrantStmt) ? lfirst_node(GrantStmt, lc)->objects : NIL)
+		if (IsA(part, CreateStmt))
+			check_sources(plan, castNode(CreateStmt, part));
+		foreach_ptr(RangeVar, name, IsA(part, GrantStmt) ? ((GrantStmt *) part)->objects : NIL)
 		{
-			if (IsA(lfirst(name), RangeVar))
-				ddl_check_permanent(plan, ddl_relid(lfirst(name)), "GRANT on", "Use a statement of its own.");
+			if (IsA(name, RangeVar))
+				ddl_check_permanent(plan, ddl_relid(name), "GRANT on",
+									"Use a statement of its own.");
 		}
 	}
 }

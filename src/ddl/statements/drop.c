@@ -43,19 +43,19 @@ void
 drop_search(DdlPlan *plan)
 {
 	const DropStmt *stmt = castNode(DropStmt, plan->stmt);
-	ListCell   *lc;
 
 	plan->light = stmt->removeType == OBJECT_STATISTIC_EXT;
-	foreach(lc, stmt->objects)
+	foreach_ptr(Node, object, stmt->objects)
 	{
 		const int	temporary_relations = plan->temporary;
 		DdlPlan		probe = {0};
 
 		/* drop_text() has to leave out the temporary objects, so note their places in the list. */
-		ddl_search_object(plan, stmt->removeType, lfirst(lc));
-		ddl_search_temporary(&probe, stmt->removeType, list_make1(lfirst(lc)));
+		ddl_search_object(plan, stmt->removeType, object);
+		ddl_search_temporary(&probe, stmt->removeType, list_make1(object));
 		if (plan->temporary > temporary_relations || probe.temporary > 0)
-			plan->dropped_temporary = lappend_int(plan->dropped_temporary, foreach_current_index(lc));
+			plan->dropped_temporary = lappend_int(plan->dropped_temporary,
+												  foreach_current_index(object));
 	}
 	ddl_search_temporary(plan, stmt->removeType, stmt->objects);
 }

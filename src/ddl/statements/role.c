@@ -101,11 +101,11 @@ role_text(const DdlPlan *plan)
 void
 role_members_keys(DdlPlan *plan)
 {
-	ListCell   *lc;
-
-	foreach(lc, IsA(plan->stmt, AlterRoleStmt) ? castNode(AlterRoleStmt, plan->stmt)->options : castNode(CreateRoleStmt, plan->stmt)->options)
+	foreach_node(DefElem, option, IsA(plan->stmt, AlterRoleStmt) ?
+				 castNode(AlterRoleStmt, plan->stmt)->options :
+				 castNode(CreateRoleStmt, plan->stmt)->options)
 	{
-		if (strstr(lfirst_node(DefElem, lc)->defname, "members") != NULL)
+		if (strstr(option->defname, "members") != NULL)
 			ddlkeys_add_property(plan, InvalidOid, "memberships");
 	}
 }

@@ -107,16 +107,16 @@ ddl_index_of(const Node *statement, Oid relid)
 	Node	   *stmt = (Node *) copyObjectImpl(statement);
 	List	   *before;
 	List	   *after;
-	ListCell   *lc;
 
 	if (IsA(stmt, IndexStmt))
 		return transformIndexStmt(relid, castNode(IndexStmt, stmt), NULL);
 
 	/* PostgreSQL turns a constraint that needs an index into a subcommand with an IndexStmt. */
-	foreach(lc, transformAlterTableStmt(relid, castNode(AlterTableStmt, stmt), NULL, &before, &after)->cmds)
+	foreach_node(AlterTableCmd, command, transformAlterTableStmt(relid, (AlterTableStmt *) stmt,
+																 NULL, &before, &after)->cmds)
 	{
-		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AddIndex)
-			return castNode(IndexStmt, lfirst_node(AlterTableCmd, lc)->def);
+		if (command->subtype == AT_AddIndex)
+			return castNode(IndexStmt, command->def);
 	}
 	elog(ERROR, "statement creates no index");
 }

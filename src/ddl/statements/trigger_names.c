@@ -104,17 +104,18 @@ trigger_names_restore(Node *stmt)
 {
 	RangeVar   *table = NULL;
 	ListCell   *place;
-	ListCell   *lc;
 
 	foreach(place, places_of_names(stmt, &table))
 	{
 		char	  **name = lfirst(place);
 		const Oid	relid = strncmp(*name, ALIAS_PREFIX, strlen(ALIAS_PREFIX)) == 0 ? RangeVarGetRelid(table, NoLock, true) : InvalidOid;
 
-		foreach(lc, ddl_catalog_rows(TriggerRelationId, TriggerRelidNameIndexId, Anum_pg_trigger_tgrelid, 1, &relid))
+		foreach_ptr(FormData_pg_trigger, trigger,
+					ddl_catalog_rows(TriggerRelationId, TriggerRelidNameIndexId,
+									 Anum_pg_trigger_tgrelid, 1, &relid))
 		{
-			if (has_alias(lfirst(lc)) && strcmp(alias_of(lfirst(lc)), *name) == 0)
-				*name = NameStr(((Form_pg_trigger) lfirst(lc))->tgname);
+			if (has_alias(trigger) && strcmp(alias_of(trigger), *name) == 0)
+				*name = NameStr(trigger->tgname);
 		}
 	}
 }

@@ -99,12 +99,11 @@ static List *
 replicated_roots(List *relids)
 {
 	List	   *roots = NIL;
-	ListCell   *lc;
 
-	foreach(lc, relids)
+	foreach_oid(relid, relids)
 	{
-		if (tables_id_of_oid(lfirst_oid(lc)) != 0)
-			roots = list_append_unique_oid(roots, tables_oid_of(tables_id_of_oid(lfirst_oid(lc))));
+		if (tables_id_of_oid(relid) != 0)
+			roots = list_append_unique_oid(roots, tables_oid_of(tables_id_of_oid(relid)));
 	}
 	return roots;
 }
@@ -112,59 +111,53 @@ replicated_roots(List *relids)
 static void
 empty_elsewhere(List *roots, bool hide)
 {
-	ListCell   *lc;
-
-	foreach(lc, roots)
+	foreach_oid(root, roots)
 	{
 		if (hide)
 			ddlrows_hide();
-		ddl_put_truncate(list_make1_int((int) tables_id_of_oid(lfirst_oid(lc))), 0, GetCurrentCommandId(false));
+		ddl_put_truncate(list_make1_int(tables_id_of_oid(root)), 0, GetCurrentCommandId(false));
 		if (hide)
-			ddlrows_show(lfirst_oid(lc), true);
+			ddlrows_show(root, true);
 	}
 	/* a large table is added again, with staged rows */
-	foreach(lc, roots)
+	foreach_oid(root, roots)
 	{
-		FEATURES_CALL(table_event, TABLE_EMPTIED_ELSEWHERE, lfirst_oid(lc));
-		if (staged_rows_needed(lfirst_oid(lc)))
-			table_command_remove(lfirst_oid(lc));
+		FEATURES_CALL(table_event, TABLE_EMPTIED_ELSEWHERE, root);
+		if (staged_rows_needed(root))
+			table_command_remove(root);
 	}
 }
 
 static void
 fill_elsewhere(List *roots, bool hide)
 {
-	ListCell   *lc;
-
-	foreach(lc, roots)
+	foreach_oid(root, roots)
 	{
-		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
+		Relation	rel = relation_open(root, AccessShareLock);
 
 		if (hide)
 			ddlrows_hide();
 		if (tables_id_of(rel) != 0)
 		{
 			capture_existing_rows(rel);
-			FEATURES_CALL(table_event, TABLE_ROWS_SENT, lfirst_oid(lc));
+			FEATURES_CALL(table_event, TABLE_ROWS_SENT, root);
 		}
 		relation_close(rel, NoLock);
-		if (tables_id_of_oid(lfirst_oid(lc)) == 0)
-			table_command_add(lfirst_oid(lc), ROWS_HERE_ONLY);
+		if (tables_id_of_oid(root) == 0)
+			table_command_add(root, ROWS_HERE_ONLY);
 		if (hide)
-			ddlrows_show(lfirst_oid(lc), false);
+			ddlrows_show(root, false);
 	}
 }
 
 static void
 replace_elsewhere(List *roots, bool hide)
 {
-	ListCell   *lc;
-
-	foreach(lc, roots)
+	foreach_oid(root, roots)
 	{
-		LockRelationOid(lfirst_oid(lc), ExclusiveLock);
-		(void) find_all_inheritors(lfirst_oid(lc), ExclusiveLock, NULL);
-		keys_add_table_id(tables_id_of_oid(lfirst_oid(lc)), lfirst_oid(lc));
+		LockRelationOid(root, ExclusiveLock);
+		(void) find_all_inheritors(root, ExclusiveLock, NULL);
+		keys_add_table_id(tables_id_of_oid(root), root);
 	}
 	empty_elsewhere(roots, hide);
 	fill_elsewhere(roots, hide);
@@ -174,7 +167,6 @@ void
 ddlrows_before_commit(void)
 {
 	List	   *relids = NIL;
-	ListCell   *lc;
 
 	designation_check_writes();
 	unlogged_check_writes();
@@ -183,10 +175,10 @@ ddlrows_before_commit(void)
 	if (xact.copied_at_commit == NIL)
 		return;
 	PushActiveSnapshot(GetTransactionSnapshot());
-	foreach(lc, xact.copied_at_commit)
+	foreach_int(table_id, xact.copied_at_commit)
 	{
-		if (OidIsValid(tables_oid_of((uint32) lfirst_int(lc))))
-			relids = lappend_oid(relids, tables_oid_of((uint32) lfirst_int(lc)));
+		if (OidIsValid(tables_oid_of((uint32) table_id)))
+			relids = lappend_oid(relids, tables_oid_of((uint32) table_id));
 	}
 	replace_elsewhere(relids, false);	/* their changes have no other records */
 	PopActiveSnapshot();
@@ -198,15 +190,13 @@ ddlrows_before_commit(void)
 void
 ddlrows_empty(DdlPlan *plan)
 {
-	ListCell   *lc;
-
 	if (plan->ops->runs_script)
 		plan->scripted = list_concat(plan->scripted, uncaptured_settle_all());
 	plan->scripted = replicated_roots(plan->scripted);
-	foreach(lc, plan->scripted)
+	foreach_oid(root, plan->scripted)
 	{
-		if (tables_is_asynchronous_oid(lfirst_oid(lc)))
-			plan->scripted = foreach_delete_current(plan->scripted, lc);
+		if (tables_is_asynchronous_oid(root))
+			plan->scripted = foreach_delete_current(plan->scripted, root);
 	}
 	plan->replicated |= plan->scripted != NIL;
 	Assert(plan->computed == NIL);
@@ -232,11 +222,10 @@ static uint64
 locked_blocks(Oid relid)
 {
 	uint64		blocks = 0;
-	ListCell   *lc;
 
-	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	foreach_oid(child, find_all_inheritors(relid, NoLock, NULL))
 	{
-		Relation	rel = RelationIdGetRelation(lfirst_oid(lc));
+		Relation	rel = RelationIdGetRelation(child);
 
 		if (rel == NULL)
 			continue;
@@ -251,12 +240,8 @@ locked_blocks(Oid relid)
 void
 ddlrows_note_ordinary_scan(const DdlPlan *plan)
 {
-	ListCell   *named;
-	ListCell   *lc;
-
-	foreach(named, list_concat_copy(plan->relids, plan->named))
+	foreach_oid(relid, list_concat_copy(plan->relids, plan->named))
 	{
-		Oid			relid = lfirst_oid(named);
 		char		relkind = get_rel_relkind(relid);
 
 		if (relkind != RELKIND_RELATION && relkind != RELKIND_PARTITIONED_TABLE && relkind != RELKIND_FOREIGN_TABLE)
@@ -266,10 +251,11 @@ ddlrows_note_ordinary_scan(const DdlPlan *plan)
 		 * partitions are replicated with their table; inheritance children
 		 * need not be
 		 */
-		foreach(lc, relkind != RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+		foreach_oid(child, relkind == RELKIND_PARTITIONED_TABLE ? list_make1_oid(relid) :
+					find_all_inheritors(relid, NoLock, NULL))
 		{
-			if (get_rel_relkind(lfirst_oid(lc)) != RELKIND_FOREIGN_TABLE && tables_id_of_oid(lfirst_oid(lc)) == 0 &&
-				!newtables_will_be_replicated(lfirst_oid(lc)))
+			if (get_rel_relkind(child) != RELKIND_FOREIGN_TABLE && tables_id_of_oid(child) == 0 &&
+				!newtables_will_be_replicated(child))
 				delivery_note(FACT_ORDINARY_SCAN);
 		}
 	}

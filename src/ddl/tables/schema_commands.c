@@ -110,15 +110,17 @@ static List *
 tables_of(Oid schema, bool replicated)
 {
 	List	   *relids = NIL;
-	ListCell   *lc;
 
-	foreach(lc, internal_sql_column("SELECT c.oid FROM pg_class c LEFT JOIN quorum.replicated_table r ON r.relid = c.oid "
-									"WHERE c.relnamespace = $1 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' "
-									"AND NOT c.relispartition AND (r.relid IS NOT NULL) = $2 ORDER BY c.relname COLLATE \"C\"",
-									SQL_OID(schema), SQL_BOOL(replicated)))
+	foreach_oid(relid, internal_sql_oids("SELECT c.oid FROM pg_class c "
+										 "LEFT JOIN quorum.replicated_table r ON r.relid = c.oid "
+										 "WHERE c.relnamespace = $1 AND c.relkind IN ('r', 'p') "
+										 "AND c.relpersistence = 'p' AND NOT c.relispartition "
+										 "AND (r.relid IS NOT NULL) = $2 "
+										 "ORDER BY c.relname COLLATE \"C\"",
+										 SQL_OID(schema), SQL_BOOL(replicated)))
 	{
-		if (!extension_keeps_local(atooid(lfirst(lc))))
-			relids = lappend_oid(relids, atooid(lfirst(lc)));
+		if (!extension_keeps_local(relid))
+			relids = lappend_oid(relids, relid);
 	}
 	return relids;
 }
@@ -201,7 +203,6 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	Datum		except = PG_GETARG_DATUM(0);
 	bool		was_whole = schema_is_whole_database();
 	List	   *tables = citus_tables_to_add();
-	ListCell   *lc;
 
 	table_command_check_here("schemas");
 	if (!compat_owns_database(MyDatabaseId, GetUserId()))
@@ -217,10 +218,10 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	keys_add_catalog(true);
 	ddl_put_own_statement(log_command(LOG_ADD_DATABASE, "%s",
 									  quote_literal_cstr(OidOutputFunctionCall(F_ARRAY_OUT, except))));
-	foreach(lc, internal_sql_column("SELECT oid FROM pg_namespace ORDER BY nspname COLLATE \"C\""))
+	foreach_oid(id, internal_sql_oids("SELECT oid FROM pg_namespace ORDER BY nspname COLLATE \"C\""))
 	{
-		if (schema_is_replicated(atooid(lfirst(lc))))
-			tables = list_concat(tables, tables_of(atooid(lfirst(lc)), false));
+		if (schema_is_replicated(id))
+			tables = list_concat(tables, tables_of(id, false));
 	}
 	table_command_add_all(tables, ROWS_HERE);
 	if (!was_whole)

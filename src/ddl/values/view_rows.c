@@ -119,13 +119,14 @@ viewrows_send(Oid relid, uint64 start_index, bool concurrent, bool skip_data)
 void
 viewrows_send_scripted(uint64 start_index)
 {
-	ListCell   *lc;
+	const Datum xid = TransactionIdGetDatum(GetCurrentTransactionId());
 
-	foreach(lc, internal_sql_column("SELECT oid FROM pg_class WHERE relkind = 'm' AND xmin = $1 EXCEPT TABLE quorum._own_relation",
-									SQL_ARG(XIDOID, TransactionIdGetDatum(GetCurrentTransactionId()))))
+	foreach_oid(view, internal_sql_oids("SELECT oid FROM pg_class WHERE relkind = 'm' "
+										"AND xmin = $1 EXCEPT TABLE quorum._own_relation",
+										SQL_ARG(XIDOID, xid)))
 	{
-		LockRelationOid(atooid(lfirst(lc)), ExclusiveLock);
-		send_rows(atooid(lfirst(lc)), start_index, false);
+		LockRelationOid(view, ExclusiveLock);
+		send_rows(view, start_index, false);
 	}
 }
 
