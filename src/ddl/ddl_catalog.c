@@ -18,25 +18,21 @@
 #include "utils/snapmgr.h"
 
 #include "ddl/ddl_internal.h"
+#include "lib/tuple_scan.h"
 #include "pg/snapshot_swap.h"
 
 static List *
 rows_as_of(Snapshot snapshot, Oid catalog_id, Oid index, AttrNumber first, int nkeys, const Oid *values)
 {
-	Relation	catalog = table_open(catalog_id, AccessShareLock);
+	ColumnValue keys[4] = {0};
 	List	   *rows = NIL;
-	ScanKeyData keys[3];
-	SysScanDesc scan;
-	HeapTuple	tuple;
 
-	Assert(nkeys <= lengthof(keys));
+	Assert(nkeys < lengthof(keys));
 	for (int i = 0; i < nkeys; i++)
-		ScanKeyInit(&keys[i], (AttrNumber) (first + i), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(values[i]));
-	scan = systable_beginscan(catalog, index, OidIsValid(index), snapshot, nkeys, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		rows = lappend(rows, GETSTRUCT(heap_copytuple(tuple)));
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
+		keys[i] = (ColumnValue) {(AttrNumber) (first + i), F_OIDEQ, ObjectIdGetDatum(values[i])};
+	foreach_tuple(row, tuple_scan_begin(table_open(catalog_id, AccessShareLock), AccessShareLock,
+										index, snapshot, keys))
+		rows = lappend(rows, GETSTRUCT(heap_copytuple(row->tuple)));
 	return rows;
 }
 

@@ -33,6 +33,7 @@
 
 #include "compat.h"
 #include "ddl/ddl_internal.h"
+#include "lib/tuple_scan.h"
 
 /* The privileges in one catalog row, of an object or a column. */
 typedef struct RightsRow
@@ -55,30 +56,22 @@ typedef struct Comparison
 static List *
 read_rows(Oid catalog_id, Oid index, AttrNumber acl_column, AttrNumber owner_column, Oid object_id, Snapshot snapshot)
 {
-	Relation	catalog = table_open(catalog_id, AccessShareLock);
 	List	   *rows = NIL;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
 
-	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
-	scan = systable_beginscan(catalog, index, true, snapshot, 1, &key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(found, tuple_scan(table_open(catalog_id, AccessShareLock), AccessShareLock, index,
+									snapshot, {1, F_OIDEQ, ObjectIdGetDatum(object_id)}))
 	{
 		RightsRow  *row = palloc0_object(RightsRow);
-		bool		isnull;
-		Datum		acl = heap_getattr(tuple, acl_column, RelationGetDescr(catalog), &isnull);
+		const Datum acl = tuple_value(found, acl_column);
 
-		row->version = tuple->t_self;
+		row->version = found->tuple->t_self;
 		if (catalog_id == AttributeRelationId)
-			row->column = ((Form_pg_attribute) GETSTRUCT(tuple))->attnum;
-		row->acl = isnull ? NULL : DatumGetAclPCopy(acl);
+			row->column = tuple_form(Form_pg_attribute, found)->attnum;
+		row->acl = acl != 0 ? DatumGetAclPCopy(acl) : NULL;
 		if (owner_column != InvalidAttrNumber)
-			row->owner = DatumGetObjectId(heap_getattr(tuple, owner_column, RelationGetDescr(catalog), &isnull));
+			row->owner = DatumGetObjectId(tuple_value(found, owner_column));
 		rows = lappend(rows, row);
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
 	return rows;
 }
 

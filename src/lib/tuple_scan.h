@@ -40,11 +40,11 @@ typedef struct ColumnValue
 	Datum		value;
 } ColumnValue;
 
-#define COLUMN_VALUES(...) ((const ColumnValue[]) {__VA_ARGS__ __VA_OPT__(,) {0}})
+#define SCAN_KEYS(...) ((const ColumnValue[]) {__VA_ARGS__ __VA_OPT__(,) {0}})
 
 /* Without an index the table is scanned, and without a snapshot the catalog snapshot is used. */
 #define tuple_scan(rel, mode, index, snapshot, ...) \
-	tuple_scan_begin(rel, mode, index, snapshot, COLUMN_VALUES(__VA_ARGS__))
+	tuple_scan_begin(rel, mode, index, snapshot, SCAN_KEYS(__VA_ARGS__))
 #define catalog_scan(catalog, index, ...) \
 	tuple_scan(table_open(catalog, AccessShareLock), AccessShareLock, index, NULL, __VA_ARGS__)
 

@@ -90,7 +90,7 @@ extern Oid	lock_memory_order_index(void);
 /* Scans for foreach_tuple(): of all rows, or of those with these first columns of the key. */
 #define lock_scan_all(table) lock_scan(table, AccessShareLock, NULL)
 #define lock_scan(table, mode, snapshot, ...) \
-	lock_scan_begin(table, mode, snapshot, COLUMN_VALUES(__VA_ARGS__))
+	lock_scan_begin(table, mode, snapshot, SCAN_KEYS(__VA_ARGS__))
 
 extern TupleScan lock_scan_begin(LockTable table, LOCKMODE mode, Snapshot snapshot,
 								 const ColumnValue *is);
