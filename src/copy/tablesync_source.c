@@ -25,6 +25,7 @@
 #include "utils/uuid.h"
 
 #include "lib/backend_util.h"
+#include "lib/result_row.h"
 #include "lib/subxact.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
@@ -48,11 +49,10 @@ PG_FUNCTION_INFO_V1(quorum_share_snapshot);
 Datum
 quorum_tablesync_begin(PG_FUNCTION_ARGS)
 {
-	Datum		values[6];
-	bool		nulls[6] = {false};
 	NodeTablesyncPoint point;
 	bytea	   *conf;
-	pg_uuid_t	cluster;
+	Datum		cluster;
+	char	   *snapshot;
 
 	node_require(NEED_MEMBERSHIP);
 	if (!IsolationUsesXactSnapshot())
@@ -63,16 +63,11 @@ quorum_tablesync_begin(PG_FUNCTION_ARGS)
 	conf = palloc(VARHDRSZ + point.conf_len);
 	SET_VARSIZE(conf, VARHDRSZ + point.conf_len);
 	memcpy(VARDATA(conf), point.conf, point.conf_len);
-	cluster = node_status()->cluster_id;
-
-	values[0] = Int64GetDatum((int64) point.index);
-	values[1] = Int64GetDatum((int64) point.term);
-	values[2] = Int64GetDatum((int64) point.conf_index);
-	values[3] = PointerGetDatum(conf);
-	values[4] = CStringGetTextDatum(ExportSnapshot(GetActiveSnapshot()));
-	values[5] = DirectFunctionCall1(uuid_out, UUIDPGetDatum(&cluster));
-	values[5] = CStringGetTextDatum(DatumGetCString(values[5]));
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	cluster = DirectFunctionCall1(uuid_out, UUIDPGetDatum(&node_status()->cluster_id));
+	snapshot = ExportSnapshot(GetActiveSnapshot());
+	return result_row(fcinfo, SQL_INT8(point.index), SQL_INT8(point.term),
+					  SQL_INT8(point.conf_index), SQL_ARG(BYTEAOID, PointerGetDatum(conf)),
+					  SQL_TEXT(snapshot), SQL_TEXT(DatumGetCString(cluster)));
 }
 
 /*

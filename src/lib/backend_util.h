@@ -131,17 +131,6 @@ required_argument(FunctionCallInfo fcinfo, int n, const char *name)
 	return PG_GETARG_DATUM(n);
 }
 
-/* The result of an SQL function that returns one row. */
-static inline Datum
-function_result_row(FunctionCallInfo fcinfo, Datum *values, bool *nulls)
-{
-	TupleDesc	desc;
-
-	if (get_call_result_type(fcinfo, NULL, &desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
-	return HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls));
-}
-
 /* Is the name among these patterns, which end with NULL? A final star stands for any ending. */
 static inline bool
 name_is_listed(const char *name, const char *const *patterns)

@@ -189,8 +189,7 @@ typedef enum RegisterAction
 /* The columns of quorum._register_operate(). */
 typedef struct Operated
 {
-	Datum		values[3];		/* applied, value, version */
-	bool		nulls[3];
+	SqlArg		columns[3];		/* applied, value, version */
 } Operated;
 
 /*
@@ -206,7 +205,7 @@ register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, i
 	NameData	caller;
 	Datum		args[] = {0, 0, 0, 0, BoolGetDatum(action != REGISTER_READ), NameGetDatum(&caller)};
 	char		nulls[] = "nnnn  ";
-	Operated	result;
+	Operated	result = {0};
 	SavedRole	saved;
 	RegisterTurn *turn;
 
@@ -238,11 +237,14 @@ register_operate(FunctionCallInfo fcinfo, RegisterAction action, int expected, i
 		register_turn_end(turn);
 	}
 	PG_END_TRY();
-	for (int i = 0; i < lengthof(result.values); i++)
+	for (int i = 0; i < lengthof(result.columns); i++)
 	{
-		result.values[i] = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, i + 1, &result.nulls[i]);
-		if (i == 1 && !result.nulls[i])
-			result.values[i] = SPI_datumTransfer(result.values[i], false, -1);
+		SqlArg	   *column = &result.columns[i];
+
+		column->value = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, i + 1,
+									  &column->is_null);
+		if (i == 1 && !column->is_null)
+			column->value = SPI_datumTransfer(column->value, false, -1);
 	}
 	internal_sql_end(&saved);
 	return result;
@@ -254,14 +256,14 @@ quorum_register_get(PG_FUNCTION_ARGS)
 {
 	Operated	result = register_operate(fcinfo, REGISTER_READ, -1, -1, -1);
 
-	PG_RETURN_DATUM(function_result_row(fcinfo, result.values + 1, result.nulls + 1));
+	return result_row(fcinfo, result.columns[1], result.columns[2]);
 }
 
 /* register_set(name, value) */
 Datum
 quorum_register_set(PG_FUNCTION_ARGS)
 {
-	PG_RETURN_DATUM(register_operate(fcinfo, REGISTER_WRITE, -1, 1, -1).values[2]);
+	PG_RETURN_DATUM(register_operate(fcinfo, REGISTER_WRITE, -1, 1, -1).columns[2].value);
 }
 
 /* register_cas(name, expected_version, new_value, op); no version: 0 */
@@ -276,12 +278,12 @@ quorum_register_cas(PG_FUNCTION_ARGS)
 		fcinfo->args[1].isnull = false;
 	}
 	result = register_operate(fcinfo, REGISTER_WRITE, 1, 2, 3);
-	PG_RETURN_DATUM(function_result_row(fcinfo, result.values, result.nulls));
+	return result_row_with(fcinfo, result.columns, lengthof(result.columns));
 }
 
 /* register_delete(name, expected_version, op) */
 Datum
 quorum_register_delete(PG_FUNCTION_ARGS)
 {
-	PG_RETURN_DATUM(register_operate(fcinfo, REGISTER_DELETE, 1, -1, 2).values[0]);
+	PG_RETURN_DATUM(register_operate(fcinfo, REGISTER_DELETE, 1, -1, 2).columns[0].value);
 }

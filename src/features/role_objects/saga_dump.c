@@ -20,6 +20,7 @@
 
 #include "features/role_objects/role_objects.h"
 #include "lib/backend_util.h"
+#include "lib/result_row.h"
 
 PG_FUNCTION_INFO_V1(quorum_saga_dump_form);
 
@@ -149,8 +150,7 @@ quorum_saga_dump_form(PG_FUNCTION_ARGS)
 	HeapTupleData row = {.t_len = HeapTupleHeaderGetDatumLength(header),.t_data = header};
 	TupleDesc	desc = lookup_rowtype_tupdesc_copy(HeapTupleHeaderGetTypeId(header), HeapTupleHeaderGetTypMod(header));
 	const DumpForm form = dump_form(&row, desc);
-	Datum		values[] = {Float8GetDatum((double) form.bytes / MAX_BYTES), form.problem ? CStringGetTextDatum(form.problem) : (Datum) 0};
-	bool		nulls[] = {false, form.problem == NULL};
 
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	return result_row(fcinfo, SQL_FLOAT8((double) form.bytes / MAX_BYTES),
+					  SQL_NULL_IF(form.problem == NULL, SQL_TEXT(form.problem)));
 }
