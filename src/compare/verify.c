@@ -735,10 +735,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 
 	node_require(NEED_STORAGE);
 	known_state_check_call("its tables");
-	if (!session_in_replicated_database())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
+	require_replicated_database();
 	InitMaterializedSRF(fcinfo, 0);
 	WAIT_POINT("verify");
 	subjects = only == LargeObjectRelationId || only_view ? NIL : find_subjects(only);

@@ -535,10 +535,7 @@ quorum_execute_ddl(PG_FUNCTION_ARGS)
 	int			result;
 
 	node_require(NEED_MEMBERSHIP);
-	if (!session_in_replicated_database())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
+	require_replicated_database();
 	statements = pg_parse_query(sql);
 	foreach(lc, statements)
 	{

@@ -847,10 +847,7 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 				 errmsg("the table must not be null")));
 	relid = PG_GETARG_OID(0);
 	node_require(NEED_MEMBERSHIP);
-	if (!session_in_replicated_database())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
+	require_replicated_database();
 	table_id = verify_table_id(relid);
 	if (tables_is_asynchronous_oid(relid))
 		ereport(ERROR,

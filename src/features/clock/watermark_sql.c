@@ -82,10 +82,7 @@ find_watermark(Snapshot snapshot)
 	HlcWord		word;
 
 	node_require(NEED_TABLES);
-	if (!session_in_replicated_database())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
+	require_replicated_database();
 
 	/* The leader cuts off silent members only while some client uses the watermark. */
 	watermark_note_use();

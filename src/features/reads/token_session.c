@@ -603,10 +603,7 @@ quorum_wait_for(PG_FUNCTION_ARGS)
 	if (PG_ARGISNULL(0))
 		PG_RETURN_NULL();
 	node_require(NEED_MEMBERSHIP);
-	if (!session_in_replicated_database())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
+	require_replicated_database();
 	if (!PG_ARGISNULL(1))
 		deadline_us = node_monotonic_us() + token_timeout_us(PG_GETARG_INTERVAL_P(1));
 	else if (quorum_read_timeout_ms > 0)

@@ -115,6 +115,15 @@ report_home_only(const char *what)
 }
 
 void
+require_replicated_database(void)
+{
+	if (!session_in_replicated_database())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("only database \"%s\" takes part in the cluster", quorum_database)));
+}
+
+void
 refuse_in_further_database(const char *what)
 {
 	if (session_in_further_database())

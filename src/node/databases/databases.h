@@ -39,6 +39,7 @@ extern void databases_require_same_home(void);
 /* Is this process connected to any replicated database, or to a further one? */
 extern bool session_in_replicated_database(void);
 extern bool session_in_further_database(void);
+extern void require_replicated_database(void);	/* raises 55000 in any other */
 
 /* Is the database of that name replicated? This needs no catalog, and so works while a client logs in. */
 extern bool database_name_is_replicated(const char *name);
