@@ -18,6 +18,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "cluster/cluster.h"
+#include "ddl/ddl.h"
 #include "ddl/object_origin.h"
 #include "node/mailbox.h"
 #include "node/status.h"
@@ -194,11 +195,8 @@ status_knows_applied_index(const NodeStatus *status)
 static bool
 extension_is_new(void)
 {
-	Relation	tables = table_open(tables_catalog_oid(), AccessShareLock);
-	bool		is_new = tables->rd_createSubid != InvalidSubTransactionId;
-
-	table_close(tables, AccessShareLock);
-	return is_new && replorigin_by_name(REPLICATION_ORIGIN_NAME, true) == InvalidRepOriginId;
+	return ddl_is_new_relation(tables_catalog_oid()) &&
+		replorigin_by_name(REPLICATION_ORIGIN_NAME, true) == InvalidRepOriginId;
 }
 
 /* See node.h. The worker cannot start until a change of the extension is committed. */

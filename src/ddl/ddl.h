@@ -78,6 +78,9 @@ extern void ddlkeys_note_utility(void);
 /* Adds the keys that only a prepared transaction needs, or refuses it. */
 extern void ddlkeys_before_prepare(bool has_local_part);
 
+/* ddl_catalog.c: has this transaction created the relation? Waits for its lock. */
+extern bool ddl_is_new_relation(Oid relid);
+
 /* current_catalog.c */
 extern void ddl_await_current_catalog(void);
 

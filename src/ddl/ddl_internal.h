@@ -111,9 +111,6 @@ extern bool ddl_is_table(Oid relid);
 extern bool ddl_is_index(Oid relid);
 #define ddl_table_if_index(relid) (ddl_is_index(relid) ? IndexGetRelation(relid, true) : (relid))
 
-/* Has this transaction created it? Waits for its lock, unlike the functions above. */
-extern bool ddl_is_new_relation(Oid relid);
-
 /* ---------- ddl_search.c ---------- */
 
 extern void ddl_search_relation(DdlPlan *plan, Oid relid);
@@ -137,6 +134,9 @@ extern void ddl_lock_statement(DdlPlan *plan);
 /* maintenance.c: in place of utility_execute(), for VACUUM, ANALYZE, CLUSTER and REINDEX. */
 extern void maintenance_execute(DdlPlan *plan, struct Utility *u);
 extern bool maintenance_rebuilds_indexes(Node *stmt);
+
+/* forward.c: runs the statement in quorum.database, and returns when it is committed. */
+extern void ddl_forward(const char *statement);
 
 /* own_update.c: before ALTER EXTENSION UPDATE; does nothing for other extensions. */
 extern void own_update_prepare(const AlterExtensionStmt *stmt);

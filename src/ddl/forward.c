@@ -20,7 +20,6 @@
 
 #include "compat.h"
 #include "ddl/ddl_internal.h"
-#include "ddl/forward.h"
 #include "node/remote/member_conn.h"
 #include "node/writer/writer.h"
 

@@ -36,16 +36,13 @@ static List *created = NIL;
 void
 origin_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 {
-	MemoryContext old;
-
 	if (access != OAT_POST_CREATE || sub_id != 0 || class_id == LargeObjectRelationId || replication_is_applying())
 		return;
 	/* Our own scripts: the function that notes origins may not exist yet. */
 	if (creating_extension && CurrentExtensionObject == get_extension_oid("pg_quorum", true))
 		return;
-	old = MemoryContextSwitchTo(TopMemoryContext);
-	created = lappend_oid(lappend_oid(created, class_id), object_id);
-	MemoryContextSwitchTo(old);
+	append_oid_in(TopMemoryContext, &created, class_id);
+	append_oid_in(TopMemoryContext, &created, object_id);
 }
 
 void

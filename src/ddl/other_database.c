@@ -23,7 +23,6 @@
 #include "compat.h"
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
-#include "ddl/forward.h"
 #include "ddl/statement_summary.h"
 #include "feature.h"
 #include "lib/internal_sql.h"

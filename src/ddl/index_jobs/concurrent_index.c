@@ -427,6 +427,7 @@ next_job(Job *job, const char *role)
 	bool		found;
 
 	jobworker_start_xact();
+	MemoryContextSwitchTo(job_context);
 	jobs = lock_jobs();
 	rows = internal_sql_rows("SELECT job_id::text, schema_name, index_name, statement, owner "
 							 "FROM quorum.index_job j JOIN quorum._startable_index_jobs() USING (job_id) "
@@ -436,10 +437,7 @@ next_job(Job *job, const char *role)
 	found = row != NULL && lock_owner(jobs, atooid(row[4]));
 	if (found)
 	{
-		job->id = MemoryContextStrdup(job_context, row[0]);
-		job->schema = MemoryContextStrdup(job_context, row[1]);
-		job->name = MemoryContextStrdup(job_context, row[2]);
-		job->statement = MemoryContextStrdup(job_context, row[3]);
+		*job = (Job) {row[0], row[1], row[2], row[3]};
 
 		/*
 		 * while the row is locked: quorum._index_jobs_follow() looks for this

@@ -512,7 +512,6 @@ void
 ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id, int sub_id)
 {
 	ObjectAddress address;
-	MemoryContext old;
 
 	if ((class_id == AttrDefaultRelationId && access != OAT_POST_CREATE) || class_id == DbRoleSettingRelationId)
 		return;					/* no objects by themselves */
@@ -548,9 +547,7 @@ ddlkeys_note(DdlPlan *plan, ObjectAccessType access, Oid class_id, Oid object_id
 		plan->replaces_permanent |= !is_temporary(class_id, object_id);
 	if (access == OAT_DROP)
 		return;
-	old = MemoryContextSwitchTo(TopTransactionContext);
-	plan->changed = lappend(plan->changed, memcpy(palloc(sizeof(address)), &address, sizeof(address)));
-	MemoryContextSwitchTo(old);
+	*append_new_in(TopTransactionContext, &plan->changed, ObjectAddress) = address;
 }
 
 /* ---------- rights ---------- */
