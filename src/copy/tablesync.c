@@ -537,9 +537,8 @@ check_no_table_ahead(const TablesyncSource *source)
 {
 	if (member_query(source->conn, psprintf("SELECT FROM quorum.resync_state WHERE ahead_until > " UINT64_FORMAT,
 											source->point.index))->n > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("member \"%s\" has a repaired table that is still ahead of its others", source->sql.name)));
+		tablesync_conflict("member \"%s\" has a repaired table that is still ahead of its others",
+						   source->sql.name);
 }
 
 void

@@ -107,9 +107,8 @@ tablesync_require_sound(PGconn *conn, uint32 node, const char *name)
 	const MemberRows *marked = marked_tables(conn, node);
 
 	if (marked->n > 0 && member_value(marked, 0, 1)[0] == 'f')
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("table %s is %s to differ on member \"%s\"", member_value(marked, 0, 0), member_value(marked, 0, 2), name)));
+		tablesync_conflict("table %s is %s to differ on member \"%s\"", member_value(marked, 0, 0),
+						   member_value(marked, 0, 2), name);
 }
 
 static void

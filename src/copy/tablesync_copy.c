@@ -323,15 +323,11 @@ copy_end(PGconn *conn, const TablesyncUnit *unit, uint64 rows)
 		member_remote_error(conn, result, "could not copy rows");
 	PQclear(result);
 	if (!unit->is_view && tablesync_was_rewritten(conn, unit))
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("table %s was rewritten at the source after the table sync began",
-						quote_qualified_identifier(unit->schema, unit->name))));
+		tablesync_conflict("table %s was rewritten at the source after the table sync began",
+						   quote_qualified_identifier(unit->schema, unit->name));
 	if (was_renamed(conn, unit) || has_changed_objects(conn, unit))
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("names that the rows of %s depend on were changed at the source after the copy began",
-						quote_qualified_identifier(unit->schema, unit->name))));
+		tablesync_conflict("names that the rows of %s depend on were changed at the source after "
+						   "the copy began", quote_qualified_identifier(unit->schema, unit->name));
 	(void) member_query(conn, "ROLLBACK TO copy; RELEASE copy");
 	/* messages are rows, but for the ends of the binary form */
 	pg_atomic_fetch_add_u64(&tablesync_shared->rows, rows - copy_messages);
@@ -639,6 +635,8 @@ tablesync_copy_main(Datum arg)
 
 /* ---------- the apply worker: all tables ---------- */
 
+#define COUNT_UNDONE "SELECT count(*) FROM quorum._tablesync_table WHERE NOT done"
+
 static BackgroundWorkerHandle *handles[MAX_WORKERS];
 static int	nhandles = 0;
 
@@ -700,17 +698,6 @@ tablesync_copy_stop(void)
 	nhandles = 0;
 }
 
-static int64
-count_undone(void)
-{
-	int64		n;
-
-	tablesync_begin();
-	n = strtoi64(internal_sql_get_result("SELECT count(*) FROM quorum._tablesync_table WHERE NOT done"), NULL, 10);
-	tablesync_end();
-	return n;
-}
-
 static void
 raise_workers_error(void)
 {
@@ -729,7 +716,7 @@ raise_workers_error(void)
 void
 tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot)
 {
-	int64		undone = count_undone();
+	int64		undone = pg_strtoint64(jobworker_value(COUNT_UNDONE));
 	uint32		attempt = tablesync_shared->attempts;
 
 	if (undone == 0)
@@ -758,7 +745,7 @@ tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot)
 	}
 	tablesync_copy_stop();
 	raise_workers_error();
-	if (count_undone() > 0)
+	if (pg_strtoint64(jobworker_value(COUNT_UNDONE)) > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INTERNAL_ERROR),
 				 errmsg("copy workers exited before all rows were copied")));

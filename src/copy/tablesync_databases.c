@@ -56,9 +56,8 @@ tablesync_list_databases(TablesyncSource *source)
 		rows = member_query(source->conn, "TABLE quorum._databases");
 		source->has_all = rows->n > 0;
 		if (source->has_all && strcmp(member_value(rows, 0, 0), "all") != 0)
-			ereport(ERROR,
-					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("member \"%s\" has not finished quorum.set_databases()", source->sql.name)));
+			tablesync_conflict("member \"%s\" has not finished quorum.set_databases()",
+							   source->sql.name);
 	}
 	if (!source->has_all || member_is(MEMBER_WITNESS))
 		return;

@@ -357,13 +357,11 @@ tablesync_check_not_changed(const TablesyncSource *source)
 	redefined = source->further != NULL ? redefined_object(conn) : NULL;
 	member_disconnect(conn);
 	if (changed->n > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("\"%s\" was renamed or dropped at the source after the table sync began", member_value(changed, 0, 0))));
+		tablesync_conflict("\"%s\" was renamed or dropped at the source after the table sync began",
+						   member_value(changed, 0, 0));
 	if (redefined != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("\"%s\" was changed at the source after the table sync began", redefined)));
+		tablesync_conflict("\"%s\" was changed at the source after the table sync began",
+						   redefined);
 }
 
 void
@@ -437,9 +435,7 @@ check_roles_not_changed(const TablesyncSource *source)
 
 	member_disconnect(conn);
 	if (strcmp(now, member_value(member_query(source->conn, query), 0, 0)) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("roles were changed at the source after the table sync began")));
+		tablesync_conflict("roles were changed at the source after the table sync began");
 }
 
 char *

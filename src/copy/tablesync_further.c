@@ -71,9 +71,7 @@ open_source(TablesyncSource *source, const FurtherTask *task)
 
 	/* A new database gets the extension outside the log, a moment after its creation. */
 	if (member_query(source->conn, "SELECT FROM pg_extension WHERE extname = 'pg_quorum'")->n == 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("the source was still creating the database when the table sync began")));
+		tablesync_conflict("the source was still creating the database when the table sync began");
 	source->point.index = task->index;
 	source->point.conf = pstrdup("");
 	source->missed = task->missed;
@@ -159,9 +157,8 @@ report_failure(const TablesyncSource *source, const TablesyncDatabase *database)
 	edata = CopyErrorData();
 	FlushErrorState();
 	if (source->conn != NULL && has_gone(source, database))
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("database \"%s\" was dropped or renamed at the source after the table sync began", NameStr(database->name))));
+		tablesync_conflict("database \"%s\" was dropped or renamed at the source after the table "
+						   "sync began", NameStr(database->name));
 
 	/* The source ends our sessions in a database that it copies as a template. That is no reason to give up. */
 	if (edata->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN)

@@ -60,6 +60,10 @@
 	"CASE to_jsonb(d) ->> 'datlocprovider' WHEN 'i' THEN 'ICU' WHEN 'b' THEN 'builtin' END, " \
 	"coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale'))"
 
+/* The source has changed under this attempt, or is not ready yet. Another attempt may succeed. */
+#define tablesync_conflict(...) \
+	ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg(__VA_ARGS__)))
+
 /* ---------- tablesync_saved.c ---------- */
 
 extern void saved_copy_begin(void);

@@ -149,11 +149,7 @@ static const char *const complete_indexes =
 "(SELECT count(*) FROM pg_partition_tree(indexrelid) HAVING count(*) > 1) = "
 "(SELECT count(*) FROM pg_partition_tree(indrelid) JOIN pg_class c ON c.oid = relid WHERE relkind <> 'f') END";
 
-/*
- * The tables whose columns are in another order than INHERITS gives them. For each a statement that
- * creates a table with the right order, to be its first parent for a moment. Parents must agree on
- * a column's storage, and on whether it is generated; so those that are come last.
- */
+/* The template table below, which is the first parent of another table for a moment. */
 #define TEMPLATE_NAME	"\"!pg_quorum_columns\""
 
 /*

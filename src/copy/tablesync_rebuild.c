@@ -337,9 +337,7 @@ check_snapshot(const TablesyncSource *source)
 
 	/* The hand-over may not have reached the source yet. try_to_prepare() retries this SQLSTATE. */
 	if (member_query(source->conn, psprintf("SELECT FROM quorum._writer WHERE node_id = %u", node_id()))->n > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("this member is the writer")));
+		tablesync_conflict("this member is the writer");
 }
 
 /*

@@ -128,14 +128,10 @@ quorum_share_snapshot(PG_FUNCTION_ARGS)
 	const char *name;
 
 	if (PG_GETARG_OID(1) != MyDatabaseId)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("another database has got this name since the table sync began")));
+		tablesync_conflict("another database has got this name since the table sync began");
 	name = foreign_snapshot_export(text_to_cstring(PG_GETARG_TEXT_PP(0)));
 	if (name == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("the transaction that has the snapshot of the table sync has ended")));
+		tablesync_conflict("the transaction that has the snapshot of the table sync has ended");
 	PG_RETURN_TEXT_P(cstring_to_text(name));
 }
 

@@ -27,6 +27,7 @@
 
 #include "compat.h"
 #include "feature.h"
+#include "lib/background_job.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
 #include "rows/tables.h"
@@ -214,8 +215,6 @@ tablesync_undo(void)
 	tablesync_end();
 	drop_objects(objects, false);
 
-	tablesync_begin();
-	(void) internal_sql_get_result("DELETE FROM quorum._tablesync_table");
-	tablesync_end();
+	(void) jobworker_value("DELETE FROM quorum._tablesync_table");
 	tablesync_guard_close_further(false);
 }

@@ -198,10 +198,8 @@ tablesync_unpack_row(const PackedColumn *columns, TupleTableSlot *row)
 		from.data = VARDATA(packed);
 		from.len = (int) (VARSIZE(packed) - VARHDRSZ) - column->layout.len;
 		if (from.len < 0 || memcmp(from.data + from.len, column->layout.data, column->layout.len) != 0)
-			ereport(ERROR,
-					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("column \"%s\" has another type at the source of the copy",
-							NameStr(TupleDescAttr(row->tts_tupleDescriptor, i)->attname))));
+			tablesync_conflict("column \"%s\" has another type at the source of the copy",
+							   NameStr(TupleDescAttr(row->tts_tupleDescriptor, i)->attname));
 
 		/* A built-in value of variable length needs no copy: it is the bytea without the layout. */
 		if (!column->is_in_memory)

@@ -90,16 +90,11 @@ tablesync_check_complete(const TablesyncSource *source)
 	foreach_ptr(const TablesyncRelation, r, source->relations)
 	{
 		Oid			relid;
-		Relation	rel;
-		uint32		id;
 
 		if (!r->is_root)
 			continue;
 		relid = get_relname_relid(r->name, get_namespace_oid(r->schema, false));
-		rel = relation_open(relid, AccessShareLock);
-		id = tables_id_of(rel);
-		relation_close(rel, AccessShareLock);
-		if (id != r->table_id || tables_oid_of(r->table_id) != relid)
+		if (tables_id_of_oid(relid) != r->table_id || tables_oid_of(r->table_id) != relid)
 			ereport(ERROR,
 					(errcode(ERRCODE_INTERNAL_ERROR),
 					 errmsg("table \"%s.%s\" did not become replicated table number %u",
