@@ -283,11 +283,9 @@ create_objects(List *statements, bool has_rows, const TablesyncSource *source)
 		"translate(defaclobjtype::text, 'rSfTnL123456', '123456rSfTnL')::\"char\"";
 
 	(void) internal_sql_get_result(recode);
-	CommandCounterIncrement();
 	tablesync_run_statements(statements, has_rows, source);
 	drop_default_privileges("defaclobjtype > '9'");
 	(void) internal_sql_get_result(recode);
-	CommandCounterIncrement();
 }
 
 /*

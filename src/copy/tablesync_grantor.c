@@ -64,6 +64,5 @@ tablesync_exchange_owner(const GrantStmt *stmt, Oid new_owner)
 		(void) internal_sql_value(psprintf("UPDATE %1$s SET %2$s = $2 WHERE oid = $1 AND %2$s IS NULL", catalog, acl_column), SQL_OID(object.objectId),
 								  SQL_ARG(ACLITEMARRAYOID, PointerGetDatum(acldefault(is_routine ? OBJECT_FUNCTION : stmt->objtype, owner))));
 	(void) internal_sql_value(psprintf("UPDATE %s SET %s = $2 WHERE oid = $1", catalog, owner_column), SQL_OID(object.objectId), SQL_OID(new_owner));
-	CommandCounterIncrement();
 	return owner;
 }

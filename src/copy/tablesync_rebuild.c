@@ -566,7 +566,6 @@ rebuild_before_roles(TablesyncSource *source)
 {
 	source->shared_roles = tablesync_text_array(internal_sql_value("SELECT quorum._prepare_rebuild($1::json, $2)",
 																   SQL_TEXT(source->schema), SQL_BOOL(source->further == NULL)));
-	CommandCounterIncrement();
 }
 
 /*
@@ -589,8 +588,6 @@ rebuild_after_roles(const TablesyncSource *source)
 char *
 rebuild_begin_last(const TablesyncSource *source)
 {
-	char	   *extra_roles;
-
 	WAIT_POINT("rebuild-loaded");
 	FEATURES_CALL(table_event, TABLES_REPLACING, InvalidOid);
 	tablesync_load_state(source);
@@ -601,9 +598,8 @@ rebuild_begin_last(const TablesyncSource *source)
 	 * the new table lacks (../repair_ahead.c).
 	 */
 	(void) internal_sql_get_result("DELETE FROM quorum._catch_up; UPDATE quorum.resync_state SET ahead_until = 0");
-	extra_roles = internal_sql_value("SELECT quorum._reset_kept_objects($1::json, $2)", SQL_TEXT(source->schema), SQL_BOOL(source->further == NULL));
-	CommandCounterIncrement();
-	return extra_roles;
+	return internal_sql_value("SELECT quorum._reset_kept_objects($1::json, $2)",
+							  SQL_TEXT(source->schema), SQL_BOOL(source->further == NULL));
 }
 
 /* After the postponed statements, which give the objects that were kept their new owners. */
@@ -614,7 +610,6 @@ rebuild_drop_roles(const char *roles)
 
 	if (note != NULL)
 		(void) internal_sql_value("UPDATE quorum._own_repair SET detail = concat_ws('; ', detail, $1) WHERE outcome = 'running'", SQL_TEXT(note));
-	CommandCounterIncrement();
 }
 
 /*

@@ -79,7 +79,6 @@ update_row(Oid database, const char *assignments)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_DATABASE),
 				 errmsg("database with OID %u does not exist", database)));
-	CommandCounterIncrement();
 
 	/* After a crash, clients connect before the log has brought back what was not flushed. */
 	ForceSyncCommit();

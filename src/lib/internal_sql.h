@@ -15,6 +15,8 @@
  * Any statement on a table of a user runs as its owner, a mere SELECT too:
  * internal_sql_begin_as() passes the door of user_code.h.
  *
+ * What a statement has changed is visible afterwards, since SPI advances the command counter.
+ *
  * The caller's privileges must have been checked. After an error the abort of
  * the (sub)transaction restores everything.
  *

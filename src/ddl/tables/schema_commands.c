@@ -61,21 +61,18 @@ static void
 note_schema(const char *name)
 {
 	(void) internal_sql_value("INSERT INTO quorum.replicated_schema (schema_name) VALUES ($1) ON CONFLICT DO NOTHING", SQL_TEXT(name));
-	CommandCounterIncrement();
 }
 
 void
 schema_renamed(const char *from, const char *to)
 {
 	(void) internal_sql_value("UPDATE quorum.replicated_schema SET schema_name = $2 WHERE schema_name = $1", SQL_TEXT(from), SQL_TEXT(to));
-	CommandCounterIncrement();
 }
 
 void
 schema_dropped(const char *name)
 {
 	(void) internal_sql_value("DELETE FROM quorum.replicated_schema WHERE schema_name = $1", SQL_TEXT(name));
-	CommandCounterIncrement();
 }
 
 /* ---------- what others ask ---------- */
@@ -177,7 +174,6 @@ note_database(Datum except)
 {
 	(void) internal_sql_value("DELETE FROM quorum.replicated_database");
 	(void) internal_sql_value("INSERT INTO quorum.replicated_database VALUES ($1)", SQL_ARG(NAMEARRAYOID, except));
-	CommandCounterIncrement();
 }
 
 /* Relations whose rows stay on each server, in one message. */
