@@ -179,7 +179,7 @@ ddl_search_temporary(DdlPlan *plan, ObjectType type, List *names)
 
 	GetTempNamespaceState(&schema, &toast_schema);
 	if (!OidIsValid(schema) ||
-		!(is_type || type == OBJECT_FUNCTION || type == OBJECT_PROCEDURE || type == OBJECT_ROUTINE || type == OBJECT_AGGREGATE))
+		!(is_type || ddl_is_function_type(type)))
 		return;
 	foreach(lc, names)
 	{

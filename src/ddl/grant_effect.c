@@ -33,6 +33,7 @@
 
 #include "compat.h"
 #include "ddl/ddl_internal.h"
+#include "ddl/statement_summary.h"
 #include "lib/tuple_scan.h"
 
 /* The privileges in one catalog row, of an object or a column. */
@@ -153,17 +154,12 @@ grantor_may_differ(const GrantStmt *stmt, List *rows)
 
 /* ---------- the effect ---------- */
 
-static bool
-is_on_functions(const GrantStmt *stmt)
-{
-	return stmt->objtype == OBJECT_FUNCTION || stmt->objtype == OBJECT_PROCEDURE || stmt->objtype == OBJECT_ROUTINE;
-}
-
 static GrantEffect
 effect_on_row(const GrantStmt *stmt, const RightsRow *before, const RightsRow *after)
 {
 	if (before->acl == NULL && after->acl != NULL && OidIsValid(before->owner) &&
-		aclequal(acldefault(is_on_functions(stmt) ? OBJECT_FUNCTION : stmt->objtype, before->owner), after->acl))
+		aclequal(acldefault(ddl_is_function_type(stmt->objtype) ? OBJECT_FUNCTION : stmt->objtype,
+							before->owner), after->acl))
 		return GRANT_STORES_DEFAULTS;
 	return (before->acl == NULL) == (after->acl == NULL) && aclequal(before->acl, after->acl) ? GRANT_CHANGES_NOTHING : GRANT_CHANGES_RIGHTS;
 }
@@ -213,7 +209,7 @@ effect_on_object(Comparison *comparison, Oid class_id, Oid object_id)
 static GrantEffect
 effect_in_schema(Comparison *comparison, Oid schema)
 {
-	const bool	functions = is_on_functions(castNode(GrantStmt, comparison->plan->stmt));
+	const bool	functions = ddl_is_function_type(ddl_object_of(comparison->plan->stmt).type);
 	const Oid	class_id = functions ? ProcedureRelationId : RelationRelationId;
 	GrantEffect effect = GRANT_CHANGES_NOTHING;
 

@@ -50,6 +50,7 @@ typedef struct NamedObject
 } NamedObject;
 
 extern NamedObject ddl_object_of(Node *stmt);
+extern bool ddl_is_function_type(ObjectType type);
 
 /* The relation that a name in COMMENT, DROP and the like stands for or belongs to; NULL if none. */
 extern RangeVar *ddl_relation_of_object(ObjectType type, Node *object);

@@ -337,7 +337,7 @@ is_on_relations(const GrantStmt *stmt)
 static void
 grant_twins(const DdlPlan *plan, const GrantStmt *stmt)
 {
-	bool		is_on_functions = stmt->objtype == OBJECT_FUNCTION || stmt->objtype == OBJECT_PROCEDURE || stmt->objtype == OBJECT_ROUTINE;
+	bool		is_on_functions = ddl_is_function_type(stmt->objtype);
 
 	if (stmt->is_grant)
 	{

@@ -139,21 +139,11 @@ class_of_named(ObjectType type)
 {
 	if (ddl_is_relation_type(type))
 		return RelationRelationId;
-	switch (type)
-	{
-		case OBJECT_TYPE:
-		case OBJECT_DOMAIN:
-			return TypeRelationId;
-		case OBJECT_FUNCTION:
-		case OBJECT_PROCEDURE:
-		case OBJECT_ROUTINE:
-		case OBJECT_AGGREGATE:
-			return ProcedureRelationId;
-		case OBJECT_SCHEMA:
-			return NamespaceRelationId;
-		default:
-			return InvalidOid;
-	}
+	if (ddl_is_function_type(type))
+		return ProcedureRelationId;
+	if (type == OBJECT_TYPE || type == OBJECT_DOMAIN)
+		return TypeRelationId;
+	return type == OBJECT_SCHEMA ? NamespaceRelationId : InvalidOid;
 }
 
 List *

@@ -37,6 +37,13 @@ ddl_is_relation_type(ObjectType type)
 }
 
 bool
+ddl_is_function_type(ObjectType type)
+{
+	return type == OBJECT_FUNCTION || type == OBJECT_PROCEDURE || type == OBJECT_ROUTINE ||
+		type == OBJECT_AGGREGATE;
+}
+
+bool
 ddl_is_table_or_part(ObjectType type)
 {
 	return type == OBJECT_TABLE || type == OBJECT_COLUMN || type == OBJECT_TABCONSTRAINT || type == OBJECT_INDEX ||
