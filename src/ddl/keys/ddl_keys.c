@@ -151,6 +151,14 @@ add_object(const ObjectAddress *object, bool exclusive, uint64 snapshot_index, T
 	return identity;
 }
 
+static void
+add_by_oid(Oid class_id, Oid object_id, bool exclusive, uint64 snapshot_index, Twin twin)
+{
+	const ObjectAddress object = {class_id, object_id, 0};
+
+	(void) add_object(&object, exclusive, snapshot_index, twin);
+}
+
 /* ---------- objects that must not have appeared ---------- */
 
 /* "schema." for each schema that is searched. */
@@ -622,12 +630,10 @@ add_rights(const DdlPlan *plan)
 {
 	List	   *scopes = with_old_scope(ddltwins_used_scopes(), plan);
 
-	foreach_oid(acting, ddltwins_acting_roles(plan))
+	foreach_oid(role, ddltwins_acting_roles(plan))
 	{
-		ObjectAddress role = {AuthIdRelationId, acting, 0};
-
-		add_object(&role, false, plan->start_index, TWIN_NONE);
-		add_key_of_rights(scopes, &role.objectId, false, plan->start_index);
+		add_by_oid(AuthIdRelationId, role, false, plan->start_index, TWIN_NONE);
+		add_key_of_rights(scopes, &role, false, plan->start_index);
 	}
 	if (relies_on_all_rights(plan))
 		add_key_of_rights(scopes, NULL, false, plan->start_index);
@@ -761,10 +767,10 @@ ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names)
 {
 	foreach_ptr(Node, name, names)
 	{
-		bool		is_bare_type = (type == OBJECT_TYPE || type == OBJECT_DOMAIN) && IsA(name, List);
+		const bool	is_bare = (type == OBJECT_TYPE || type == OBJECT_DOMAIN) && IsA(name, List);
+		Node	   *sought = is_bare ? (Node *) makeTypeNameFromNameList((List *) name) : name;
 		Relation	rel;
-		ObjectAddress object = get_object_address(type, is_bare_type ? (Node *) makeTypeNameFromNameList((List *) name) : name,
-												  &rel, AccessShareLock, false);
+		ObjectAddress object = get_object_address(type, sought, &rel, AccessShareLock, false);
 		const char *identity = add_object(&object, false, plan->start_index, TWIN_RELIES);
 
 		if (rel != NULL)
@@ -780,8 +786,6 @@ ddlkeys_add_unreported(DdlPlan *plan, ObjectType type, List *names)
 void
 ddlkeys_end(DdlPlan *plan)
 {
-	ObjectAddress user = {AuthIdRelationId, GetUserId(), 0};
-	ObjectAddress session_role = {AuthIdRelationId, GetSessionUserId(), 0};
 	ObjectAddresses *types = new_object_addresses();
 	bool		is_unreported = !plan->has_keys && plan->named == NIL && plan->relids == NIL;
 
@@ -803,8 +807,8 @@ ddlkeys_end(DdlPlan *plan)
 	}
 	add_absent(NamespaceRelationId, plan->missing_schemas, "", plan->start_index);
 	add_rights(plan);
-	add_object(&user, false, plan->start_index, TWIN_RELIES);
-	add_object(&session_role, false, plan->start_index, TWIN_RELIES);
+	add_by_oid(AuthIdRelationId, GetUserId(), false, plan->start_index, TWIN_RELIES);
+	add_by_oid(AuthIdRelationId, GetSessionUserId(), false, plan->start_index, TWIN_RELIES);
 	if (plan->had_permanent)
 		keys_add_names(true);
 	keys_add_catalog(is_unreported && !plan->has_keys);
@@ -834,28 +838,23 @@ void
 ddlkeys_add_index_table(Oid relid)
 {
 	uint32		table_id = tables_id_of_oid(relid);
-	ObjectAddress table = {RelationRelationId, relid, 0};
 
 	LockRelationOid(relid, AccessShareLock);
 	queue_for_relations(table_id != 0 ? list_make1_int(table_id) : NIL, table_id != 0 ? NIL : list_make1_oid(relid));
-	add_object(&table, true, node_snapshot_index(), TWIN_CHANGES);
+	add_by_oid(RelationRelationId, relid, true, node_snapshot_index(), TWIN_CHANGES);
 }
 
 void
 ddlkeys_rely_on(Oid class_id, Oid object_id)
 {
-	ObjectAddress object = {class_id, object_id, 0};
-
 	LockDatabaseObject(class_id, object_id, 0, AccessShareLock);
-	add_object(&object, false, node_snapshot_index(), TWIN_RELIES);
+	add_by_oid(class_id, object_id, false, node_snapshot_index(), TWIN_RELIES);
 }
 
 void
 ddlkeys_change(Oid class_id, Oid object_id)
 {
-	ObjectAddress object = {class_id, object_id, 0};
-
-	add_object(&object, true, node_snapshot_index(), TWIN_CHANGES);
+	add_by_oid(class_id, object_id, true, node_snapshot_index(), TWIN_CHANGES);
 }
 
 /* A materialized view whose rows are sent. */
@@ -892,17 +891,16 @@ ddlkeys_add_locked_tables(bool wrote_ordinary)
 	{
 		Oid			relid = lock->relid;
 		RelKind		kind = keys_rel_kind(relid);
-		ObjectAddress object = {RelationRelationId, relid, 0};
 
 		if (kind == REL_ORDINARY)
-			add_object(&object, false, node_snapshot_index(), TWIN_NONE);
+			add_by_oid(RelationRelationId, relid, false, node_snapshot_index(), TWIN_NONE);
 		else if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(ShareLock))
 			keys_add_table_as_locked(tables_id_of_oid(relid), relid);
 		else if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(ShareUpdateExclusiveLock))
 			keys_add_table_light(tables_id_of_oid(relid), relid);
 		/* this one also blocks statements that only refer to the table */
 		if (kind == REL_REPLICATED && lock->modes >= LOCKBIT_ON(AccessExclusiveLock))
-			add_object(&object, true, node_snapshot_index(), TWIN_NONE);
+			add_by_oid(RelationRelationId, relid, true, node_snapshot_index(), TWIN_NONE);
 	}
 }
 

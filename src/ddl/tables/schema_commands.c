@@ -214,7 +214,8 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	keys_add_catalog(true);
 	ddl_put_own_statement(log_command(LOG_ADD_DATABASE, "%s",
 									  quote_literal_cstr(OidOutputFunctionCall(F_ARRAY_OUT, except))));
-	foreach_oid(id, internal_sql_oids("SELECT oid FROM pg_namespace ORDER BY nspname COLLATE \"C\""))
+	foreach_oid(id, internal_sql_oids("SELECT oid FROM pg_namespace "
+									  "ORDER BY nspname COLLATE \"C\""))
 	{
 		if (schema_is_replicated(id))
 			tables = list_concat(tables, tables_of(id, false));
