@@ -55,29 +55,22 @@ static void
 load_with_relations(PGconn *conn, const char *table, List *columns, List *relid_columns)
 {
 	MemberRows *rows = fetch_with_relations(conn, table, columns, relid_columns);
-	StringInfoData query;
 
-	initStringInfo(&query);
 	for (int i = 0; i < rows->n; i++)
 	{
-		resetStringInfo(&query);
-		appendStringInfo(&query, "INSERT INTO %s (%s) VALUES (", table,
-						 tablesync_column_list(columns, "", ""));
+		const char *values = "";
+
 		foreach_ptr(const char, column, columns)
 		{
-			int			k = foreach_current_index(column);
-			const char *value = member_value(rows, i, k);
+			const char *value = member_value(rows, i, foreach_current_index(column));
 
-			appendStringInfoString(&query, k > 0 ? ", " : "");
-			if (value == NULL)
-				appendStringInfoString(&query, "NULL");
-			else if (list_member_cstring(relid_columns, column))
-				appendStringInfo(&query, "to_regclass(%s)::oid", quote_literal_cstr(value));
-			else
-				appendStringInfoString(&query, quote_literal_cstr(value));
+			value = value != NULL ? quote_literal_cstr(value) : "NULL";
+			if (list_member_cstring(relid_columns, column))
+				value = psprintf("to_regclass(%s)::oid", value);
+			values = psprintf("%s%s%s", values, values[0] != '\0' ? ", " : "", value);
 		}
-		appendStringInfoChar(&query, ')');
-		(void) internal_sql_get_result(query.data);
+		(void) internal_sql_get_result(psprintf("INSERT INTO %s (%s) VALUES (%s)", table,
+												tablesync_column_list(columns, "", ""), values));
 	}
 }
 

@@ -27,6 +27,7 @@
 
 #include "compat.h"
 #include "feature.h"
+#include "lib/backend_util.h"
 #include "lib/background_job.h"
 #include "lib/subxact.h"
 #include "lib/user_code.h"
@@ -36,17 +37,15 @@
 List *
 tablesync_parse_objects(const char *array)
 {
-	List	   *objects = tablesync_text_array(array);
-	ListCell   *lc;
+	List	   *objects = NIL;
 
-	foreach(lc, objects)
+	foreach_ptr(const char, item, tablesync_text_array(array))
 	{
-		ObjectAddress *object = palloc0_object(ObjectAddress);
+		ObjectAddress *object = append_new_in(CurrentMemoryContext, &objects, ObjectAddress);
 		char	   *rest;
 
-		object->classId = (Oid) strtoul(lfirst(lc), &rest, 10);
+		object->classId = (Oid) strtoul(item, &rest, 10);
 		object->objectId = atooid(rest);
-		lfirst(lc) = object;
 	}
 	return objects;
 }
