@@ -28,6 +28,7 @@
 #include "utils/inval.h"
 
 #include "cluster/cluster.h"
+#include "compat.h"
 #include "feature.h"
 #include "lib/process_frame.h"
 #include "cluster/leave_cluster.h"

@@ -365,7 +365,7 @@ without_statements(List *statements, List *done)
 		{
 			if (strcmp(one->text, other->text) != 0)
 				continue;
-			statements = foreach_delete_current(statements, other);
+			statements = list_delete_nth_cell(statements, foreach_current_index(other));
 			break;
 		}
 	}

@@ -66,11 +66,12 @@ ddl_dependents(Oid class_id, Oid object_id, int sub_id)
 {
 	Oid			values[] = {class_id, object_id};
 	List	   *rows = ddl_catalog_rows(DependRelationId, DependReferenceIndexId, Anum_pg_depend_refclassid, 2, values);
+	ListCell   *lc;
 
-	foreach_ptr(const FormData_pg_depend, row, rows)
+	foreach(lc, rows)
 	{
-		if (sub_id != 0 && row->refobjsubid != sub_id)
-			rows = foreach_delete_current(rows, row);
+		if (sub_id != 0 && ((Form_pg_depend) lfirst(lc))->refobjsubid != sub_id)
+			rows = foreach_delete_current(rows, lc);
 	}
 	return rows;
 }

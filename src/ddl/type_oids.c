@@ -29,6 +29,7 @@
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/type_oids.h"
 #include "node/writer/writer.h"
@@ -135,7 +136,7 @@ take_expected(List *names, Oid *oids)
 		 * has one item for both a shell type and its later definition, so that one stays.
 		 */
 		if (type->schema == NULL)
-			expected = foreach_delete_current(expected, type);
+			expected = list_delete_nth_cell(expected, foreach_current_index(type));
 		return true;
 	}
 	return false;

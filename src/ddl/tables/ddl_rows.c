@@ -193,10 +193,10 @@ ddlrows_empty(DdlPlan *plan)
 	if (plan->ops->runs_script)
 		plan->scripted = list_concat(plan->scripted, uncaptured_settle_all());
 	plan->scripted = replicated_roots(plan->scripted);
-	foreach_oid(root, plan->scripted)
+	foreach_oid(root, list_copy(plan->scripted))
 	{
 		if (tables_is_asynchronous_oid(root))
-			plan->scripted = foreach_delete_current(plan->scripted, root);
+			plan->scripted = list_delete_oid(plan->scripted, root);
 	}
 	plan->replicated |= plan->scripted != NIL;
 	Assert(plan->computed == NIL);
