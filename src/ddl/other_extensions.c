@@ -15,8 +15,6 @@
 
 #include "access/xact.h"
 #include "catalog/pg_extension.h"
-#include "catalog/pg_language.h"
-#include "catalog/pg_proc.h"
 #include "commands/extension.h"
 #include "lib/stringinfo.h"
 #include "utils/guc.h"

@@ -32,7 +32,6 @@
 #include "catalog/partition.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_trigger.h"
 #include "catalog/dependency.h"
@@ -50,7 +49,6 @@
 #include "utils/lsyscache.h"
 #include "utils/relcache.h"
 #include "utils/partcache.h"
-#include "utils/snapmgr.h"
 
 #include "node/databases/databases.h"
 #include "rows/internal_entry.h"
