@@ -34,14 +34,11 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_default_acl.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "replication/origin.h"
 #include "utils/builtins.h"
-#include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 
 #include "apply_entry/apply_entry.h"
@@ -157,12 +154,8 @@ tablesync_resume(void)
 static void
 guard_tables(const TablesyncSource *source, bool on)
 {
-	ListCell   *lc;
-
-	foreach(lc, source->relations)
+	foreach_ptr(const TablesyncRelation, r, source->relations)
 	{
-		const TablesyncRelation *r = lfirst(lc);
-
 		if (r->relkind != RELKIND_RELATION && r->relkind != RELKIND_PARTITIONED_TABLE)
 			continue;
 		tablesync_guard_table(quote_qualified_identifier(r->schema, r->name), on);
@@ -175,11 +168,9 @@ static List *
 note_units(TablesyncSource *source)
 {
 	List	   *naming = NIL;
-	ListCell   *lc;
 
-	foreach(lc, source->units)
+	foreach_ptr(TablesyncUnit, unit, source->units)
 	{
-		TablesyncUnit *unit = lfirst(lc);
 		const TablesyncRelation *r = tablesync_source_relation(source, unit->schema, unit->name);
 		bool		is_naming = keys_relation_names_objects(relid_by_name(unit->schema, unit->name));
 
@@ -187,7 +178,7 @@ note_units(TablesyncSource *source)
 			naming = lappend(naming, unit);
 		(void) internal_sql_value("INSERT INTO quorum._tablesync_table "
 								  "VALUES ($1, $2::regclass::oid, $3, $4, $5, true, $6, $7, $8)",
-								  SQL_INT8(foreach_current_index(lc)),
+								  SQL_INT8(foreach_current_index(unit)),
 								  SQL_TEXT(quote_qualified_identifier(unit->schema, unit->name)),
 								  SQL_TEXT(unit->schema), SQL_TEXT(unit->name),
 								  SQL_ARG(TEXTARRAYOID,
@@ -203,11 +194,9 @@ static List *
 try_units(const TablesyncSource *source, List *units)
 {
 	List	   *late = NIL;
-	ListCell   *lc;
 
-	foreach(lc, units)
+	foreach_ptr(TablesyncUnit, unit, units)
 	{
-		TablesyncUnit *unit = lfirst(lc);
 		bool		is_copied;
 
 		tablesync_begin_step();
@@ -228,10 +217,9 @@ show_totals(const TablesyncSource *source)
 	/* An attempt that loads the copy which it has saved has counted the bytes of all databases already. */
 	const bool	has_total = source->conn == NULL && pg_atomic_read_u64(&tablesync_shared->bytes) > 0;
 	uint64		bytes = 0;
-	ListCell   *lc;
 
-	foreach(lc, source->units)
-		bytes += ((TablesyncUnit *) lfirst(lc))->bytes;
+	foreach_ptr(const TablesyncUnit, unit, source->units)
+		bytes += unit->bytes;
 	SpinLockAcquire(&tablesync_shared->mutex);
 	tablesync_shared->entry = source->point.index;
 	if (source->further == NULL)
@@ -254,11 +242,10 @@ undo_attempt(uint64 index)
 static void
 drop_default_privileges(const char *condition)
 {
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column(psprintf("SELECT oid FROM pg_default_acl WHERE %s", condition)))
+	foreach_oid(id, internal_sql_oids(psprintf("SELECT oid FROM pg_default_acl WHERE %s",
+											   condition)))
 	{
-		ObjectAddress object = {DefaultAclRelationId, atooid(lfirst(lc)), 0};
+		ObjectAddress object = {DefaultAclRelationId, id, 0};
 
 		performDeletion(&object, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
 	}
@@ -293,11 +280,9 @@ create_objects(List *statements, bool has_rows, const TablesyncSource *source)
 		"translate(defaclobjtype::text, 'rSfTnL123456', '123456rSfTnL')::\"char\"";
 
 	(void) internal_sql_get_result(recode);
-	CommandCounterIncrement();
 	tablesync_run_statements(statements, has_rows, source);
 	drop_default_privileges("defaclobjtype > '9'");
 	(void) internal_sql_get_result(recode);
-	CommandCounterIncrement();
 }
 
 /*
@@ -331,12 +316,9 @@ static void
 run_postponed(TablesyncSource *source, List *statements)
 {
 	List	   *postponed = NIL;
-	ListCell   *lc;
 
-	foreach(lc, statements)
+	foreach_ptr(TablesyncStatement, statement, statements)
 	{
-		TablesyncStatement *statement = lfirst(lc);
-
 		if (!statement->postponed)
 			continue;
 		statement->is_due = true;
@@ -350,17 +332,14 @@ fetch_schema(const TablesyncSource *source, List **before, List **after)
 {
 	static const char replace[] = "CREATE OR REPLACE ";
 	char	   *scripts[2];
-	ListCell   *lc;
 
 	tablesync_dump(source, &scripts[0], &scripts[1]);
 	*before = tablesync_parse(scripts[0]);
 	*after = tablesync_parse(scripts[1]);
 
 	/* A rebuild has dropped the cluster's functions, so one that exists is this server's own. */
-	foreach(lc, tablesync_rebuilds(source) ? *before : NIL)
+	foreach_ptr(TablesyncStatement, statement, tablesync_rebuilds(source) ? *before : NIL)
 	{
-		TablesyncStatement *statement = lfirst(lc);
-
 		if (IsA(statement->stmt, CreateFunctionStmt) && strncmp(statement->text, replace, strlen(replace)) == 0)
 			statement->text = psprintf("CREATE %s", statement->text + strlen(replace));
 	}
@@ -377,16 +356,13 @@ tablesync_fetch_scripts(const TablesyncSource *source, TablesyncScripts *scripts
 static List *
 without_statements(List *statements, List *done)
 {
-	ListCell   *one;
-	ListCell   *other;
-
-	foreach(one, done)
+	foreach_ptr(const TablesyncStatement, one, done)
 	{
-		foreach(other, statements)
+		foreach_ptr(const TablesyncStatement, other, statements)
 		{
-			if (strcmp(((TablesyncStatement *) lfirst(one))->text, ((TablesyncStatement *) lfirst(other))->text) != 0)
+			if (strcmp(one->text, other->text) != 0)
 				continue;
-			statements = foreach_delete_current(statements, other);
+			statements = list_delete_nth_cell(statements, foreach_current_index(other));
 			break;
 		}
 	}
@@ -556,9 +532,8 @@ check_no_table_ahead(const TablesyncSource *source)
 {
 	if (member_query(source->conn, psprintf("SELECT FROM quorum.resync_state WHERE ahead_until > " UINT64_FORMAT,
 											source->point.index))->n > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("member \"%s\" has a repaired table that is still ahead of its others", source->sql.name)));
+		tablesync_conflict("member \"%s\" has a repaired table that is still ahead of its others",
+						   source->sql.name);
 }
 
 void

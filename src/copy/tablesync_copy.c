@@ -20,7 +20,6 @@
 #include "postgres.h"
 
 #include "access/table.h"
-#include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "commands/copy.h"
 #include "common/hashfn.h"
@@ -38,7 +37,6 @@
 #include "utils/inval.h"
 #include "utils/fmgroids.h"
 #include "utils/memutils.h"
-#include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 
 #include "rows/store/apply.h"
@@ -65,7 +63,8 @@
 List *
 tablesync_text_array(const char *literal)
 {
-	Datum		array = OidInputFunctionCall(F_ARRAY_IN, pstrdup(literal), TEXTOID, -1);
+	Datum		array = OidInputFunctionCall(F_ARRAY_IN, pstrdup(literal != NULL ? literal : "{}"),
+											 TEXTOID, -1);
 	Datum	   *items;
 	int			n;
 	List	   *list = NIL;
@@ -80,12 +79,11 @@ char *
 tablesync_column_list(List *columns, const char *before, const char *after)
 {
 	StringInfoData text;
-	ListCell   *lc;
 
 	initStringInfo(&text);
-	foreach(lc, columns)
+	foreach_ptr(const char, column, columns)
 		appendStringInfo(&text, "%s%s%s%s", text.len > 0 ? ", " : "",
-						 before, quote_identifier(lfirst(lc)), after);
+						 before, quote_identifier(column), after);
 	return text.data;
 }
 
@@ -323,15 +321,11 @@ copy_end(PGconn *conn, const TablesyncUnit *unit, uint64 rows)
 		member_remote_error(conn, result, "could not copy rows");
 	PQclear(result);
 	if (!unit->is_view && tablesync_was_rewritten(conn, unit))
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("table %s was rewritten at the source after the table sync began",
-						quote_qualified_identifier(unit->schema, unit->name))));
+		tablesync_conflict("table %s was rewritten at the source after the table sync began",
+						   quote_qualified_identifier(unit->schema, unit->name));
 	if (was_renamed(conn, unit) || has_changed_objects(conn, unit))
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("names that the rows of %s depend on were changed at the source after the copy began",
-						quote_qualified_identifier(unit->schema, unit->name))));
+		tablesync_conflict("names that the rows of %s depend on were changed at the source after "
+						   "the copy began", quote_qualified_identifier(unit->schema, unit->name));
 	(void) member_query(conn, "ROLLBACK TO copy; RELEASE copy");
 	/* messages are rows, but for the ends of the binary form */
 	pg_atomic_fetch_add_u64(&tablesync_shared->rows, rows - copy_messages);
@@ -413,13 +407,12 @@ copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into, bool may_dangle)
 	List	   *names = NIL;
 	CopyFromState state;
 	ApplyBulk  *bulk;
-	ListCell   *lc;
 	SavedRole	saved;
 	uint64		rows;
 
 	copy_begin(conn, unit);
-	foreach(lc, unit->columns)
-		names = lappend(names, makeString(lfirst(lc)));
+	foreach_ptr(char, column, unit->columns)
+		names = lappend(names, makeString(column));
 
 	/*
 	 * Use COPY only as a parser; the source has checked and computed
@@ -640,6 +633,8 @@ tablesync_copy_main(Datum arg)
 
 /* ---------- the apply worker: all tables ---------- */
 
+#define COUNT_UNDONE "SELECT count(*) FROM quorum._tablesync_table WHERE NOT done"
+
 static BackgroundWorkerHandle *handles[MAX_WORKERS];
 static int	nhandles = 0;
 
@@ -701,17 +696,6 @@ tablesync_copy_stop(void)
 	nhandles = 0;
 }
 
-static int64
-count_undone(void)
-{
-	int64		n;
-
-	tablesync_begin();
-	n = strtoi64(internal_sql_get_result("SELECT count(*) FROM quorum._tablesync_table WHERE NOT done"), NULL, 10);
-	tablesync_end();
-	return n;
-}
-
 static void
 raise_workers_error(void)
 {
@@ -730,7 +714,7 @@ raise_workers_error(void)
 void
 tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot)
 {
-	int64		undone = count_undone();
+	int64		undone = pg_strtoint64(jobworker_value(COUNT_UNDONE));
 	uint32		attempt = tablesync_shared->attempts;
 
 	if (undone == 0)
@@ -759,7 +743,7 @@ tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot)
 	}
 	tablesync_copy_stop();
 	raise_workers_error();
-	if (count_undone() > 0)
+	if (pg_strtoint64(jobworker_value(COUNT_UNDONE)) > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INTERNAL_ERROR),
 				 errmsg("copy workers exited before all rows were copied")));

@@ -61,6 +61,10 @@
 	"CASE to_jsonb(d) ->> 'datlocprovider' WHEN 'i' THEN 'ICU' WHEN 'b' THEN 'builtin' END, " \
 	"coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale'))"
 
+/* The source has changed under this attempt, or is not ready yet. Another attempt may succeed. */
+#define tablesync_conflict(...) \
+	ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg(__VA_ARGS__)))
+
 /* ---------- tablesync_saved.c ---------- */
 
 extern void saved_copy_begin(void);
@@ -104,7 +108,7 @@ extern bool tablesync_try_rows(PGconn *conn, const TablesyncUnit *unit, Oid into
 extern void tablesync_copy_past_jobs(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern bool tablesync_has_saved_rows(const TablesyncUnit *unit);
 extern bool tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit);
-extern List *tablesync_text_array(const char *literal); /* of char * */
+extern List *tablesync_text_array(const char *literal); /* of char *; NIL for NULL */
 
 /* Rows of quorum._tablesync_table, all of them; `holder` must stay alive meanwhile. */
 extern void tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot);

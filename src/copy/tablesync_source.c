@@ -25,6 +25,7 @@
 #include "utils/uuid.h"
 
 #include "lib/backend_util.h"
+#include "lib/result_row.h"
 #include "lib/subxact.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
@@ -48,11 +49,10 @@ PG_FUNCTION_INFO_V1(quorum_share_snapshot);
 Datum
 quorum_tablesync_begin(PG_FUNCTION_ARGS)
 {
-	Datum		values[6];
-	bool		nulls[6] = {false};
 	NodeTablesyncPoint point;
 	bytea	   *conf;
-	pg_uuid_t	cluster;
+	Datum		cluster;
+	char	   *snapshot;
 
 	node_require(NEED_MEMBERSHIP);
 	if (!IsolationUsesXactSnapshot())
@@ -63,16 +63,11 @@ quorum_tablesync_begin(PG_FUNCTION_ARGS)
 	conf = palloc(VARHDRSZ + point.conf_len);
 	SET_VARSIZE(conf, VARHDRSZ + point.conf_len);
 	memcpy(VARDATA(conf), point.conf, point.conf_len);
-	cluster = node_status()->cluster_id;
-
-	values[0] = Int64GetDatum((int64) point.index);
-	values[1] = Int64GetDatum((int64) point.term);
-	values[2] = Int64GetDatum((int64) point.conf_index);
-	values[3] = PointerGetDatum(conf);
-	values[4] = CStringGetTextDatum(ExportSnapshot(GetActiveSnapshot()));
-	values[5] = DirectFunctionCall1(uuid_out, UUIDPGetDatum(&cluster));
-	values[5] = CStringGetTextDatum(DatumGetCString(values[5]));
-	PG_RETURN_DATUM(function_result_row(fcinfo, values, nulls));
+	cluster = DirectFunctionCall1(uuid_out, UUIDPGetDatum(&node_status()->cluster_id));
+	snapshot = ExportSnapshot(GetActiveSnapshot());
+	return result_row(fcinfo, SQL_INT8(point.index), SQL_INT8(point.term),
+					  SQL_INT8(point.conf_index), SQL_ARG(BYTEAOID, PointerGetDatum(conf)),
+					  SQL_TEXT(snapshot), SQL_TEXT(DatumGetCString(cluster)));
 }
 
 /*
@@ -108,11 +103,9 @@ quorum_is_being_copied(PG_FUNCTION_ARGS)
 Datum
 quorum_hold_databases(PG_FUNCTION_ARGS)
 {
-	ListCell   *lc;
-
-	foreach(lc, further_databases())
+	foreach_oid(database, further_databases())
 	{
-		ErrorData  *edata = subxact_run(database_have_extension, &lfirst_oid(lc), true);
+		ErrorData  *edata = subxact_run(database_have_extension, &database, true);
 
 		/*
 		 * Other errors are ignored, since a statement that drops, renames or copies the database
@@ -135,14 +128,10 @@ quorum_share_snapshot(PG_FUNCTION_ARGS)
 	const char *name;
 
 	if (PG_GETARG_OID(1) != MyDatabaseId)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("another database has got this name since the table sync began")));
+		tablesync_conflict("another database has got this name since the table sync began");
 	name = foreign_snapshot_export(text_to_cstring(PG_GETARG_TEXT_PP(0)));
 	if (name == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("the transaction that has the snapshot of the table sync has ended")));
+		tablesync_conflict("the transaction that has the snapshot of the table sync has ended");
 	PG_RETURN_TEXT_P(cstring_to_text(name));
 }
 

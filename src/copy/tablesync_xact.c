@@ -8,7 +8,6 @@
  */
 #include "postgres.h"
 
-#include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "miscadmin.h"
@@ -17,7 +16,6 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
-#include "utils/snapmgr.h"
 #include "utils/varlena.h"
 
 #include "rows/store/apply.h"
@@ -87,22 +85,14 @@ tablesync_end_unflushed(void)
 static void
 tablesync_check_complete(const TablesyncSource *source)
 {
-	ListCell   *lc;
-
-	foreach(lc, source->relations)
+	foreach_ptr(const TablesyncRelation, r, source->relations)
 	{
-		const TablesyncRelation *r = lfirst(lc);
 		Oid			relid;
-		Relation	rel;
-		uint32		id;
 
 		if (!r->is_root)
 			continue;
 		relid = get_relname_relid(r->name, get_namespace_oid(r->schema, false));
-		rel = relation_open(relid, AccessShareLock);
-		id = tables_id_of(rel);
-		relation_close(rel, AccessShareLock);
-		if (id != r->table_id || tables_oid_of(r->table_id) != relid)
+		if (tables_id_of_oid(relid) != r->table_id || tables_oid_of(r->table_id) != relid)
 			ereport(ERROR,
 					(errcode(ERRCODE_INTERNAL_ERROR),
 					 errmsg("table \"%s.%s\" did not become replicated table number %u",
@@ -128,14 +118,13 @@ static void
 tablesync_set_sequences(const TablesyncSource *source)
 {
 	const MemberRows *rows = source->sequences;
-	ListCell   *lc;
 
 	for (int i = 0; i < rows->n; i++)
 		tablesync_set_sequence(member_value(rows, i, 0), member_value(rows, i, 1), member_value(rows, i, 2)[0] == 't');
-	foreach(lc, source->analyzed_foreign ? tablesync_text_array(source->analyzed_foreign) : NIL)
+	foreach_ptr(const char, name, tablesync_text_array(source->analyzed_foreign))
 	{
 		char	   *relid = internal_sql_value("SELECT oid FROM pg_class WHERE relkind = 'f' "
-											   "AND oid = to_regclass($1)", SQL_TEXT(lfirst(lc)));
+											   "AND oid = to_regclass($1)", SQL_TEXT(name));
 
 		if (relid != NULL)
 			FEATURES_CALL(table_event, TABLE_ANALYZED_AT_SOURCE, atooid(relid));

@@ -21,12 +21,9 @@
 #include "catalog/pg_depend.h"
 #include "catalog/pg_statistic_ext.h"
 #include "catalog/pg_type.h"
-#include "commands/defrem.h"
-#include "commands/sequence.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "storage/lmgr.h"
-#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -179,7 +176,7 @@ ddl_search_temporary(DdlPlan *plan, ObjectType type, List *names)
 
 	GetTempNamespaceState(&schema, &toast_schema);
 	if (!OidIsValid(schema) ||
-		!(is_type || type == OBJECT_FUNCTION || type == OBJECT_PROCEDURE || type == OBJECT_ROUTINE || type == OBJECT_AGGREGATE))
+		!(is_type || ddl_is_function_type(type)))
 		return;
 	foreach(lc, names)
 	{

@@ -15,7 +15,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/namespace.h"
@@ -33,6 +32,8 @@
 
 #include "compat.h"
 #include "ddl/ddl_internal.h"
+#include "ddl/statement_summary.h"
+#include "lib/tuple_scan.h"
 
 /* The privileges in one catalog row, of an object or a column. */
 typedef struct RightsRow
@@ -55,30 +56,22 @@ typedef struct Comparison
 static List *
 read_rows(Oid catalog_id, Oid index, AttrNumber acl_column, AttrNumber owner_column, Oid object_id, Snapshot snapshot)
 {
-	Relation	catalog = table_open(catalog_id, AccessShareLock);
 	List	   *rows = NIL;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
 
-	ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
-	scan = systable_beginscan(catalog, index, true, snapshot, 1, &key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach_tuple(found, tuple_scan(table_open(catalog_id, AccessShareLock), AccessShareLock, index,
+									snapshot, {1, F_OIDEQ, ObjectIdGetDatum(object_id)}))
 	{
 		RightsRow  *row = palloc0_object(RightsRow);
-		bool		isnull;
-		Datum		acl = heap_getattr(tuple, acl_column, RelationGetDescr(catalog), &isnull);
+		const Datum acl = tuple_value(found, acl_column);
 
-		row->version = tuple->t_self;
+		row->version = found->tuple->t_self;
 		if (catalog_id == AttributeRelationId)
-			row->column = ((Form_pg_attribute) GETSTRUCT(tuple))->attnum;
-		row->acl = isnull ? NULL : DatumGetAclPCopy(acl);
+			row->column = tuple_form(Form_pg_attribute, found)->attnum;
+		row->acl = acl != 0 ? DatumGetAclPCopy(acl) : NULL;
 		if (owner_column != InvalidAttrNumber)
-			row->owner = DatumGetObjectId(heap_getattr(tuple, owner_column, RelationGetDescr(catalog), &isnull));
+			row->owner = DatumGetObjectId(tuple_value(found, owner_column));
 		rows = lappend(rows, row);
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
 	return rows;
 }
 
@@ -160,17 +153,12 @@ grantor_may_differ(const GrantStmt *stmt, List *rows)
 
 /* ---------- the effect ---------- */
 
-static bool
-is_on_functions(const GrantStmt *stmt)
-{
-	return stmt->objtype == OBJECT_FUNCTION || stmt->objtype == OBJECT_PROCEDURE || stmt->objtype == OBJECT_ROUTINE;
-}
-
 static GrantEffect
 effect_on_row(const GrantStmt *stmt, const RightsRow *before, const RightsRow *after)
 {
 	if (before->acl == NULL && after->acl != NULL && OidIsValid(before->owner) &&
-		aclequal(acldefault(is_on_functions(stmt) ? OBJECT_FUNCTION : stmt->objtype, before->owner), after->acl))
+		aclequal(acldefault(ddl_is_function_type(stmt->objtype) ? OBJECT_FUNCTION : stmt->objtype,
+							before->owner), after->acl))
 		return GRANT_STORES_DEFAULTS;
 	return (before->acl == NULL) == (after->acl == NULL) && aclequal(before->acl, after->acl) ? GRANT_CHANGES_NOTHING : GRANT_CHANGES_RIGHTS;
 }
@@ -220,14 +208,14 @@ effect_on_object(Comparison *comparison, Oid class_id, Oid object_id)
 static GrantEffect
 effect_in_schema(Comparison *comparison, Oid schema)
 {
-	const bool	functions = is_on_functions(castNode(GrantStmt, comparison->plan->stmt));
+	const bool	functions = ddl_is_function_type(ddl_object_of(comparison->plan->stmt).type);
 	const Oid	class_id = functions ? ProcedureRelationId : RelationRelationId;
 	GrantEffect effect = GRANT_CHANGES_NOTHING;
-	ListCell   *lc;
 
-	foreach(lc, ddl_catalog_rows(class_id, InvalidOid, get_object_attnum_namespace(class_id), 1, &schema))
+	foreach_ptr(const Oid, row, ddl_catalog_rows(class_id, InvalidOid,
+												 get_object_attnum_namespace(class_id), 1, &schema))
 	{
-		const GrantEffect on_object = effect_on_object(comparison, class_id, *(const Oid *) lfirst(lc));
+		const GrantEffect on_object = effect_on_object(comparison, class_id, *row);
 
 		effect = Min(effect, on_object);
 	}

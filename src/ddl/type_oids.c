@@ -29,6 +29,7 @@
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
+#include "compat.h"
 #include "ddl/ddl_internal.h"
 #include "ddl/type_oids.h"
 #include "node/writer/writer.h"
@@ -123,12 +124,8 @@ has_name(const ExpectedType *type, List *names)
 static bool
 take_expected(List *names, Oid *oids)
 {
-	ListCell   *lc;
-
-	foreach(lc, expected)
+	foreach_ptr(const ExpectedType, type, expected)
 	{
-		const ExpectedType *type = lfirst(lc);
-
 		if (!has_name(type, names))
 			continue;
 		for (int part = 0; part < TYPE_PARTS; part++)
@@ -139,7 +136,7 @@ take_expected(List *names, Oid *oids)
 		 * has one item for both a shell type and its later definition, so that one stays.
 		 */
 		if (type->schema == NULL)
-			expected = list_delete_cell(expected, lc);
+			expected = list_delete_nth_cell(expected, foreach_current_index(type));
 		return true;
 	}
 	return false;

@@ -22,7 +22,6 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "catalog/catalog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_type.h"
 #include "fmgr.h"
@@ -30,7 +29,6 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
-#include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "compat.h"
@@ -61,21 +59,18 @@ static void
 note_schema(const char *name)
 {
 	(void) internal_sql_value("INSERT INTO quorum.replicated_schema (schema_name) VALUES ($1) ON CONFLICT DO NOTHING", SQL_TEXT(name));
-	CommandCounterIncrement();
 }
 
 void
 schema_renamed(const char *from, const char *to)
 {
 	(void) internal_sql_value("UPDATE quorum.replicated_schema SET schema_name = $2 WHERE schema_name = $1", SQL_TEXT(from), SQL_TEXT(to));
-	CommandCounterIncrement();
 }
 
 void
 schema_dropped(const char *name)
 {
 	(void) internal_sql_value("DELETE FROM quorum.replicated_schema WHERE schema_name = $1", SQL_TEXT(name));
-	CommandCounterIncrement();
 }
 
 /* ---------- what others ask ---------- */
@@ -110,15 +105,17 @@ static List *
 tables_of(Oid schema, bool replicated)
 {
 	List	   *relids = NIL;
-	ListCell   *lc;
 
-	foreach(lc, internal_sql_column("SELECT c.oid FROM pg_class c LEFT JOIN quorum.replicated_table r ON r.relid = c.oid "
-									"WHERE c.relnamespace = $1 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' "
-									"AND NOT c.relispartition AND (r.relid IS NOT NULL) = $2 ORDER BY c.relname COLLATE \"C\"",
-									SQL_OID(schema), SQL_BOOL(replicated)))
+	foreach_oid(relid, internal_sql_oids("SELECT c.oid FROM pg_class c "
+										 "LEFT JOIN quorum.replicated_table r ON r.relid = c.oid "
+										 "WHERE c.relnamespace = $1 AND c.relkind IN ('r', 'p') "
+										 "AND c.relpersistence = 'p' AND NOT c.relispartition "
+										 "AND (r.relid IS NOT NULL) = $2 "
+										 "ORDER BY c.relname COLLATE \"C\"",
+										 SQL_OID(schema), SQL_BOOL(replicated)))
 	{
-		if (!extension_keeps_local(atooid(lfirst(lc))))
-			relids = lappend_oid(relids, atooid(lfirst(lc)));
+		if (!extension_keeps_local(relid))
+			relids = lappend_oid(relids, relid);
 	}
 	return relids;
 }
@@ -175,7 +172,6 @@ note_database(Datum except)
 {
 	(void) internal_sql_value("DELETE FROM quorum.replicated_database");
 	(void) internal_sql_value("INSERT INTO quorum.replicated_database VALUES ($1)", SQL_ARG(NAMEARRAYOID, except));
-	CommandCounterIncrement();
 }
 
 /* Relations whose rows stay on each server, in one message. */
@@ -201,7 +197,6 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	Datum		except = PG_GETARG_DATUM(0);
 	bool		was_whole = schema_is_whole_database();
 	List	   *tables = citus_tables_to_add();
-	ListCell   *lc;
 
 	table_command_check_here("schemas");
 	if (!compat_owns_database(MyDatabaseId, GetUserId()))
@@ -217,10 +212,11 @@ quorum_add_database(PG_FUNCTION_ARGS)
 	keys_add_catalog(true);
 	ddl_put_own_statement(log_command(LOG_ADD_DATABASE, "%s",
 									  quote_literal_cstr(OidOutputFunctionCall(F_ARRAY_OUT, except))));
-	foreach(lc, internal_sql_column("SELECT oid FROM pg_namespace ORDER BY nspname COLLATE \"C\""))
+	foreach_oid(id, internal_sql_oids("SELECT oid FROM pg_namespace "
+									  "ORDER BY nspname COLLATE \"C\""))
 	{
-		if (schema_is_replicated(atooid(lfirst(lc))))
-			tables = list_concat(tables, tables_of(atooid(lfirst(lc)), false));
+		if (schema_is_replicated(id))
+			tables = list_concat(tables, tables_of(id, false));
 	}
 	table_command_add_all(tables, ROWS_HERE);
 	if (!was_whole)
