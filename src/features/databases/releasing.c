@@ -50,6 +50,8 @@ release_this_database(const char *condition)
 	jobworker_start_xact();
 	if (OidIsValid(get_extension_oid("pg_quorum", true)) && internal_sql_value(condition) != NULL)
 	{
+		if (OidIsValid(own_table_oid("_subscription")))
+			(void) internal_sql_value("SELECT quorum._keep_subscriptions()");
 		leave_release_database();
 
 		/* Dumps of a further database leave out quorum.dump. This one may become a home database. */

@@ -343,11 +343,7 @@ WITH s AS MATERIALIZED (
 	UNION ALL
 	SELECT 9, * FROM quorum._drift_health
 	UNION ALL
-	SELECT 10, 'subscription', s.node_name, 'warning', format('subscription %I is enabled, but its workers fail', u.subname), 'The server log says why.'
-	FROM s, pg_subscription u JOIN pg_stat_subscription_stats e ON e.subid = u.oid
-	WHERE subenabled AND EXISTS (SELECT FROM pg_subscription_rel r WHERE srsubid = u.oid AND
-		CASE WHEN srsubstate = 'r' THEN apply_error_count ELSE apply_error_count + sync_error_count END > 0 AND
-		NOT EXISTS (SELECT FROM pg_stat_subscription w WHERE w.subid = u.oid AND w.pid IS NOT NULL AND (srsubstate = 'r' OR w.relid IS NOT NULL)))
+	SELECT 10, * FROM quorum._subscription_health
 	UNION ALL
 	SELECT 10, 'prepared', NULL, 'warning',
 		format('%s prepared for more than %s; the oldest is "%s" of role %I, since %s', count(*), current_setting('quorum.prepared_warning_age', true),

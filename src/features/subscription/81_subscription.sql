@@ -1,4 +1,5 @@
 -- How far each worker of a subscription has come (src/features/subscription/README.md). The OIDs are those of the member.
+-- A subscription that follows the writer keeps the numbers that it had first.
 CREATE TABLE quorum._subscription_progress (
 	node_id bigint,
 	subscription bigint,
@@ -44,7 +45,9 @@ BEGIN
 		INSERT INTO quorum._subscription_home VALUES (sub, node) ON CONFLICT DO NOTHING;
 		DELETE FROM quorum._subscription_progress p WHERE node_id = own_node AND CASE WHEN copied_table = 0
 			THEN subscription NOT IN (SELECT oid::bigint FROM pg_subscription)
-			ELSE subscription = sub AND copied_table NOT IN (SELECT srrelid::bigint FROM pg_subscription_rel WHERE srsubid = sub::oid AND srsubstate <> 'r') END;
+			ELSE subscription = sub AND copied_table NOT IN (SELECT srrelid::bigint FROM pg_subscription_rel WHERE srsubid = sub::oid AND srsubstate <> 'r') END
+			AND subscription NOT IN (
+				SELECT subscription FROM quorum._subscription WHERE node_id = own_node);
 	END IF;
 	IF EXISTS (SELECT FROM pg_subscription_rel JOIN quorum.replicated_table ON relid = coalesce(pg_partition_root(srrelid)::oid, srrelid)
 			WHERE srsubid = sub::oid AND tab IN (0, srrelid::bigint) AND NOT asynchronous)

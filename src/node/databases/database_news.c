@@ -49,7 +49,7 @@ typedef struct NewsShared
 /* The extension's tables that quorum._survey_work() reads, besides quorum.difference. */
 static const char *const work_tables[] = {
 	"_schema_difference", "_result_mark", "_unverified", "_lineage", "_comparison",
-	"index_job", "_maintenance_job", "_maintenance_request", "staged_rows"
+	"index_job", "_maintenance_job", "_maintenance_request", "staged_rows", "_subscription"
 };
 
 static NewsShared *shared = NULL;

@@ -66,6 +66,7 @@ elif [ "$mode" = copies ]; then
 	PGQ_MAJORS=$newer "$tools/run.sh" tap "$@" || status=1
 elif [ -n "$newer" ]; then
 	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/upgrade/044_majors.pl test/t/upgrade/045_pg_upgrade.pl \
+		test/t/subscription/813_subscriptions_through_a_clusters_life.pl \
 		test/t/majors/968_results_are_equal_on_all_majors.pl | sed "s/^/major upgrade, /" || status=1
 else
 	echo "major upgrade: no PostgreSQL newer than $default"

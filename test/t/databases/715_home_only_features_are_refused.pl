@@ -88,7 +88,6 @@ $further->fails_with($n1, $_->[0], '0A000', $hint, "refused: $_->[1]") for
   [ q(DO 'BEGIN BEGIN PERFORM quorum._raise_version(''99.0'');
 		EXCEPTION WHEN OTHERS THEN END; PERFORM count(*) FROM quorum.feeds; END'), 'a use after such a function has failed' ],
   [ q(BEGIN; INSERT INTO t DEFAULT VALUES; PREPARE TRANSACTION 'p'), 'PREPARE TRANSACTION' ],
-  [ q(CREATE SUBSCRIPTION s CONNECTION '' PUBLICATION p WITH (connect = false)), 'a subscription' ],
   [ q(SELECT pg_create_logical_replication_slot('s', 'pgoutput')), 'a logical slot' ],
   [ q(SELECT pg_copy_logical_replication_slot('s', 'copy')), 'a copy of one' ],
   [ q(SELECT quorum.add_table('t', asynchronous => true)), 'an asynchronous table' ],

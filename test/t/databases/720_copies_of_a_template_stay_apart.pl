@@ -4,6 +4,7 @@
 # Set-up: quorum.max_entry_size and quorum.apply_ahead_size, so that some thousand rows are many.
 # Set-up: quorum.max_apply_delay, so that a reader in the way is canceled soon.
 # Set-up: quorum.replay, since a replay would hide a refusal.
+# Set-up: replicate_ddl = off, for a subscription that stays on a reader.
 use strict;
 use warnings;
 
@@ -242,7 +243,7 @@ $source->init(allows_streaming => 'logical');
 $source->start;
 $source->safe_psql($home, 'CREATE TABLE fed (id int PRIMARY KEY); INSERT INTO fed VALUES (1); CREATE PUBLICATION feeding FOR TABLE fed');
 $c->ddl('CREATE TABLE fed (id int PRIMARY KEY)');
-$n2->safe_psql($home, sprintf 'CREATE SUBSCRIPTION feeding CONNECTION $$%s$$ PUBLICATION feeding', $source->connstr($home));
+$c->only_on($n2, sprintf 'CREATE SUBSCRIPTION feeding CONNECTION $$%s$$ PUBLICATION feeding', $source->connstr($home));
 $c->wait_until('the subscription has written', sub { $c->ask($n1, 'SELECT count(*) FROM fed') eq '1' });
 
 my $LOCKED = q(SELECT coalesce(string_agg(datname, ' ' ORDER BY datname), 'none') FROM pg_locks l JOIN pg_database d ON d.oid = l.database
