@@ -92,7 +92,11 @@ DECLARE
 		SELECT format('the local changes of prepared transaction "%s"', gid) COLLATE "default" FROM quorum._prepared JOIN quorum._status() ON local_node = node_id);
 BEGIN
 	FOR o IN
-		SELECT r.*, c.relkind, c.reltablespace, r.classid = 'pg_class'::regclass AND r.objid IN (SELECT srrelid FROM pg_subscription_rel) AS is_subscribed
+		SELECT r.*, c.relkind, c.reltablespace, r.classid = 'pg_class'::regclass AND r.objid IN (
+			-- A subscription that follows the writer has a tag, and the member takes it again.
+			SELECT srrelid FROM pg_subscription_rel JOIN pg_subscription u ON u.oid = srsubid
+			WHERE coalesce(shobj_description(u.oid, 'pg_subscription'), 'local') = 'local'
+		) AS is_subscribed
 		FROM quorum._rebuild_objects(source) r LEFT JOIN pg_class c ON (c.tableoid, c.oid) = (r.classid, r.objid) WHERE is_dropped ORDER BY object
 	LOOP
 		has_rows := false;

@@ -22,6 +22,7 @@
 #include "catalog/objectaccess.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
+#include "catalog/pg_subscription.h"
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
@@ -184,7 +185,7 @@ use_of_drop(const DropdbStmt *stmt)
 	return stmt->options != NIL ? DATABASE_TO_CHANGE_BY_FORCE : DATABASE_TO_CHANGE;
 }
 
-/* PostgreSQL's checks. A further database has no subscriptions or replication slots. */
+/* PostgreSQL's checks. A further database has no replication slots. */
 static void
 check_drop(Oid database, const char *name)
 {
@@ -198,6 +199,10 @@ check_drop(Oid database, const char *name)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("cannot drop the currently open database")));
+	if (CountDBSubscriptions(database) > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("database \"%s\" is being used by a subscription", name)));
 	refuse_template0(name);
 }
 

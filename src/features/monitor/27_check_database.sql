@@ -158,7 +158,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work
 	SELECT 'info', 'publication ' || quote_ident(pubname), 'exists on every server, but its subscribers'' replication slots do not', NULL
 	FROM pg_publication
 	UNION ALL
-	SELECT 'warning', 'subscription ' || quote_ident(subname), 'stays on this server, and stops when this server does', NULL
+	SELECT 'info', 'subscription ' || quote_ident(subname),
+		'follows the one writer if its tables are replicated, and else stays on this server', NULL
 	FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database()
 	UNION ALL
 	SELECT 'error', 'subscription ' || quote_ident(subname), 'uses two_phase, which is not supported for replicated tables',
