@@ -40,6 +40,7 @@ my $COMMON_SCHEMA = q(
 	CREATE TABLE life_bulk (id bigint, body text);
 	CREATE TABLE life_object (object oid);
 	CREATE TABLE life_tended (id int); INSERT INTO life_tended VALUES (1); CREATE INDEX ON life_tended (id);
+	CREATE TABLE life_moved (id bigint);
 	CREATE SEQUENCE life_sequence;
 	CREATE MATERIALIZED VIEW life_count AS SELECT count(*) FROM life_row);
 
@@ -48,7 +49,6 @@ my $HOME_SCHEMA = q(
 	CREATE TABLE life_counted (id bigint, n bigint);
 	CREATE TABLE life_held (id int); INSERT INTO life_held VALUES (1);
 	CREATE TABLE life_step (id bigint);
-	CREATE TABLE life_moved (id bigint);
 	CREATE TABLE life_drawn (id bigint);
 	CREATE TABLE life_fenced (id bigint, kind text);
 	CREATE TABLE life_withdrawn (id bigint, is_promised boolean);
@@ -164,7 +164,7 @@ my %KINDS = (
 		left => q(SELECT substr(rolname, 11) FROM pg_roles WHERE rolname ^@ 'life_role_') });
 
 # The kinds that a further database offers.
-my @FURTHER_KINDS = qw(small chunked table constraint view refresh names no_change large_object sequence read maintenance role);
+my @FURTHER_KINDS = qw(small chunked table constraint view refresh names no_change large_object sequence read maintenance subscription role);
 
 # The last ones are those of a server that has been wiped.
 my $EXPECTED = qr/^(?:40001|40003|08007|40P01|55000|55P03|25006|42P01|42883|3F000)$/;
@@ -178,14 +178,15 @@ sub new
 
 	$publisher->init(allows_streaming => 'logical');
 	$publisher->start;
-	$publisher->safe_psql($DB, 'CREATE TABLE life_moved (id bigint); CREATE PUBLICATION moving FOR ALL TABLES');
+	$publisher->safe_psql($DB, "CREATE DATABASE $LifeDatabases::KEPT CONNECTION LIMIT $LifeDatabases::KEPT_TAG");
+	$publisher->safe_psql($_, 'CREATE TABLE life_moved (id bigint); CREATE PUBLICATION moving FOR ALL TABLES') for $DB, $LifeDatabases::KEPT;
 	$self->use_databases if $c->{databases};
 	$c->ddl("$COMMON_SCHEMA; $HOME_SCHEMA");
 	Defaults::designate($c) if $self->has_designated_tables;
 	$c->ddl(q(CREATE PUBLICATION life FOR TABLE life_row; SELECT quorum.create_feed('life', 'life')));
 	$c->ddl(q(SELECT quorum.grant_read('register', '', 'pg_monitor', prefix => true)));
 	$self->{lease} = $members[0]->safe_psql($DB, q(SELECT quorum.lease_open('1 h')));
-	$self->subscribe;
+	$self->subscribe($_) for $self->subscribed_databases;
 	return $self;
 }
 
@@ -292,25 +293,54 @@ sub was_like_one_server
 	return $mode && $mode->{is_single} && $mode->{since} < $op->{began};
 }
 
-sub subscriber
-{
-	my ($self) = @_;
+# Each has a subscription of its own name, to the publisher's database of that name.
+sub subscribed_databases { return ($DB, $_[0]{databases} ? $LifeDatabases::KEPT : ()); }
 
-	return first { $self->must($_, 'SELECT count(*) FROM pg_subscription') } $self->members;
+# With one writer, a subscription may be on its way to that member.
+sub has_subscription
+{
+	my ($self, $database) = @_;
+	my $sql = "SELECT 1 FROM pg_subscription WHERE subname = '$database'";
+
+	return grep {
+		$self->must($_, $sql . ($self->must($_, "SELECT to_regclass('quorum._subscription')", $database)
+			  && ' UNION SELECT 1 FROM quorum._subscription'), $database)
+	} $self->members;
+}
+
+sub unsubscribe
+{
+	my ($self, $database) = @_;
+
+	$self->{cluster}->wait_until("the subscription of $database is dropped", sub {
+		query($_, "DROP SUBSCRIPTION IF EXISTS $database", 30, $database) for $self->members;
+		!$self->has_subscription($database);
+	});
 }
 
 # As doc/operating/moving-in.md says for a member that is lost.
 sub subscribe
 {
-	my ($self) = @_;
+	my ($self, $database) = @_;
 	my ($c, $publisher) = @$self{qw(cluster publisher)};
-	my ($node) = shuffle $self->members;
 
-	$publisher->safe_psql($DB, 'SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots');
-	$self->must(undef, 'TRUNCATE life_moved');
+	$publisher->safe_psql($database, 'SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = current_database()');
+	$self->must(undef, 'TRUNCATE life_moved', $database);
 	$c->settle;
-	$self->must($node, sprintf q(CREATE SUBSCRIPTION moving CONNECTION $$%s$$ PUBLICATION moving), $publisher->connstr($DB));
-	$c->wait_until('the table is copied', sub { $c->ask($node, 'SELECT srsubstate FROM pg_subscription_rel') eq 'r' });
+	$self->must(undef, sprintf(q(CREATE SUBSCRIPTION %s CONNECTION $$%s$$ PUBLICATION moving), $database, $publisher->connstr($database)), $database);
+	$c->wait_until('the table is copied',
+		sub { grep { $c->in($database)->ask($_, 'SELECT srsubstate FROM pg_subscription_rel') eq 'r' } $self->members });
+}
+
+sub await_subscription
+{
+	my ($self, $database, $node) = @_;
+	my $published = $self->{publisher}->safe_psql($database, 'SELECT count(*) FROM life_moved');
+
+	$self->unsubscribe($database) if $self->{must_resubscribe};
+	$self->subscribe($database) if !$self->has_subscription($database);
+	$self->{cluster}->wait_until("the subscription of $database has caught up",
+		sub { $self->{cluster}->in($database)->ask($node, "SELECT count(*) >= $published FROM life_moved") eq 't' });
 }
 
 # ---------- the clients ----------
@@ -383,6 +413,7 @@ sub statements_of
 sub operate
 {
 	my ($self, $node, $kind, $id, $database) = @_;
+	return 0 if $kind eq 'subscription' && $database && $database ne $LifeDatabases::KEPT;
 	my $name = $node->name;
 	my %op = (id => $id, kind => $kind, client => $name, tag => 0, database => $database // $DB, began => QuorumCluster::now());
 	my $asks_tag = $database && !$KINDS{$kind}{is_shared} ? "$LifeDatabases::OWN_TAG;" : '';
@@ -531,7 +562,7 @@ sub majority_lost
 
 	$self->doubt($since, sub { $_[0]{kind} ne 'subscription' });
 	$self->doubt(0, sub { $_[0]{kind} eq 'register' });
-	$self->{has_lost_commits} = 1;
+	$self->{has_lost_commits} = $self->{must_resubscribe} = 1;
 }
 
 # The cluster goes on from that time. The publisher does not send again what was confirmed since.
@@ -542,8 +573,6 @@ sub set_back
 	$self->doubt($since, sub { $_[0]{kind} ne 'subscription' });
 	$self->{has_lost_commits} = $self->{must_resubscribe} = 1;
 }
-
-sub subscription_lost { $_[0]{must_resubscribe} = 1; }
 
 # Since then and until now, these members lacked commits that the cluster keeps. Their reads are not judged.
 sub were_set_back
@@ -574,14 +603,12 @@ sub complete
 	my ($self) = @_;
 	my $c = $self->{cluster};
 	my ($node) = shuffle $self->members;
-	my $published = $self->{publisher}->safe_psql($DB, 'SELECT count(*) FROM life_moved');
 
 	$self->roll_back_local_transactions;
 	$self->must(undef, (/^undone/ ? 'ROLLBACK' : 'COMMIT') . " PREPARED '$_'") for split /\n/, $self->must($node, 'SELECT gid FROM pg_prepared_xacts');
-	$self->must($_, 'DROP SUBSCRIPTION moving') for delete $self->{must_resubscribe} ? $self->subscriber // () : ();
-	$self->subscribe if !$self->subscriber;
 	$self->must($node, "SELECT quorum.$_") for $self->{has_lost_commits} ? ("drop_feed('life')", "create_feed('life', 'life')") : ();
-	$c->wait_until('the subscription has caught up', sub { $c->ask($node, "SELECT count(*) >= $published FROM life_moved") eq 't' });
+	$self->await_subscription($_, $node) for $self->subscribed_databases;
+	delete $self->{must_resubscribe};
 	$c->wait_until('the sagas are done', sub { $c->ask($node, q(SELECT count(*) FROM quorum.sagas WHERE state <> 'done')) eq '0' });
 	$c->settle;
 	$self->must(undef, 'REFRESH MATERIALIZED VIEW life_count', $_) for $self->database_names($node);

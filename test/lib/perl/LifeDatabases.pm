@@ -17,7 +17,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 
 our $KEPT = 'life_kept';
-my $KEPT_TAG = 1000;
+our $KEPT_TAG = 1000;
 my @CHANGING = ('life_1', 'Life 2', q(life='3"));
 our @FOR_CLIENTS = ($KEPT, @CHANGING);
 

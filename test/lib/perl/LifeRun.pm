@@ -59,7 +59,7 @@ sub new
 {
 	my ($class, %args) = @_;
 	my $has_peers = ($args{defaults} // '') eq 'peers';
-	my $slots = $args{few_slots} ? 12 : $args{databases} ? 30 : 20;
+	my $slots = $args{few_slots} ? 14 : $args{databases} ? 30 : 20;
 	my $self = $class->SUPER::new(%args, conf => $CONF . ($has_peers ? '' : Defaults::secret_conf())
 		  . ($args{defaults} ? '' : "${HASTY_CONF}max_worker_processes = $slots"));
 	my $c = $self->{cluster};
@@ -761,7 +761,7 @@ sub run_events
 		my @order = !$one->{has_peaked} ? $one : !$other->{has_peaked} ? ($other, $one) : shuffle($one, $other);
 
 		$self->{cluster}->wait_until(join(' or ', map { "$_->{name} gets past step $_->{taken}" } grep { @{ $_->{steps} } } @order),
-			sub { take_step($order[0]) || (@order > 1 && take_step($order[1])) || $self->give_up_subscription }, $self->patience);
+			sub { take_step($order[0]) || (@order > 1 && take_step($order[1])) }, $self->patience);
 	}
 }
 
@@ -825,7 +825,7 @@ sub round
 
 	# Prepared transactions are still open: the cluster has to get going in spite of them.
 	my $ended = now();
-	my @lines = $self->in_the_end(sub { $self->give_up_subscription; $self->rows_on_members(qq(SELECT role, detail FROM quorum.status
+	my @lines = $self->in_the_end(sub { $self->rows_on_members(qq(SELECT role, detail FROM quorum.status
 		WHERE NOT has_quorum OR detail ~ 'table sync' OR (SELECT count(*) FROM quorum.members WHERE is_voter AND reachable) <> $voters)) });
 	$clients->{databases}->ask_for_change if $c->{databases};
 	@lines = $self->in_the_end(sub { map { "no $_ is acknowledged" } $clients->kinds_missing($ended) }) if !@lines;

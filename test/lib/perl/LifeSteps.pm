@@ -159,24 +159,6 @@ sub rejoin
 	return $result && !$result->{state};
 }
 
-# With all databases, a member that is behind the log is rebuilt. If it has the subscription, it waits for
-# an administrator, who does what doc/using/databases.md says. This is no step, and so returns false.
-sub give_up_subscription
-{
-	my ($self) = @_;
-	my $waits = q(SELECT detail ~ 'a rebuild would lose the subscription to table public.life_moved$' FROM quorum.status);
-
-	return 0 if !$self->{has_all_databases} || now() < ($self->{next_look} // 0);
-	for my $node (grep { !$_->{is_paused} && (LifeClients::query($_, $waits, 1))[1] eq 't' } $self->data_nodes)
-	{
-		note($node->name . ' gives up its subscription');
-		$self->{clients}->subscription_lost;
-		$self->does($node, pick('DROP SUBSCRIPTION IF EXISTS moving', 'SELECT quorum.rebuild()'));
-	}
-	$self->{next_look} = now() + 2;
-	return 0;
-}
-
 # Marks a server that is down as a copy, starts it, and asks it to join before its apply worker has started. That need not succeed.
 sub up_as_hasty_copy
 {

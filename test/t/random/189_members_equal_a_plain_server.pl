@@ -28,6 +28,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use RandomObjects;
 use Saboteur;
+use Subscribing;
 use Test::More;
 
 BEGIN { *pick = \&RandomSql::pick; }
@@ -42,9 +43,10 @@ my @init = (extra => [ '--encoding=UTF8', '--locale=C' ]);
 diag("seed $seed") if $seconds;
 srand($seed);
 my $db = $QuorumCluster::DB = pick('shop-prod', 'Shop Floor', 'postgres');
+my $few_slots = 8 + ($one_writer ? 2 : 0) + ($has_databases ? 1 : 0);    # with those for subscriptions
 my @paths = (undef, pick(undef, @newer), pick(@newer));
 my $c = QuorumCluster->new(nodes => 0, wait_points => 1, databases => $has_databases && 'all',
-	conf => $QuorumCluster::COMPARING . "quorum.database = '$db'\nquorum.max_log_size = '16MB'\n" . ($seed % 5 < 2 ? "max_worker_processes = 8\n" : ''));
+	conf => $QuorumCluster::COMPARING . "quorum.database = '$db'\nquorum.max_log_size = '16MB'\n" . ($seed % 5 < 2 ? "max_worker_processes = $few_slots\n" : "max_worker_processes = 24\n" x $one_writer));
 my $model = Model->new($c);
 my $sql = RandomObjects->new;
 my $saboteur = Saboteur->new($c, $model, $sql);
@@ -428,6 +430,38 @@ sub reads_strongly
 	return QuorumCluster::poll(sub { $c->in($database)->ask($node, 'SET quorum.read_consistency = strong; SELECT count(*) FROM model.ledger') eq '2' });
 }
 
+# With one writer, subscriptions bring rows all the time. The model ignores names with "quorum".
+my ($publisher, $publishing, @fed);
+END { local $?; $publishing->kill_kill if $publishing; }
+my $FED = 'fed_to_quorum';
+
+sub subscribe
+{
+	my $table = "CREATE SCHEMA $FED; CREATE TABLE $FED.event (n int)";
+
+	$publisher = Subscribing::publisher('publisher');
+	$publisher->safe_psql('postgres', "$table; CREATE PUBLICATION events FOR ALL TABLES");
+	@fed = ($db, $has_databases ? $FED : ());
+	Subscribing::on_writer($c, $db, "CREATE DATABASE $FED TEMPLATE template0") if $has_databases;
+	Subscribing::on_writer($c, $fed[$_], "BEGIN; $table; COMMIT",
+		sprintf 'CREATE SUBSCRIPTION %s_%d CONNECTION $$%s$$ PUBLICATION events', $FED, $_, $publisher->connstr('postgres')) for 0 .. $#fed;
+	$publishing = IPC::Run::start([ 'psql', '-Xq', $publisher->connstr('postgres'), '-c',
+		"DO 'BEGIN FOR i IN 1 .. 1000000 LOOP INSERT INTO $FED.event VALUES (i); COMMIT; PERFORM pg_sleep(0.5); END LOOP; END'" ], '>&', \my $out);
+}
+
+sub misfed
+{
+	my $last = $publisher->safe_psql('postgres', "SELECT coalesce(max(n), 0) FROM $FED.event");
+	my $is_complete = "SELECT count(*) = $last AND count(DISTINCT n) = $last FROM $FED.event WHERE n <= $last";
+
+	return map {
+		my $database = $_;
+
+		map { $_->name . " lacks a published row in $database, or has one twice" }
+		  grep { my $node = $_; !QuorumCluster::poll(sub { $c->in($database)->ask($node, $is_complete) eq 't' }) } $c->nodes;
+	} @fed;
+}
+
 sub is_right
 {
 	my ($what) = @_;
@@ -436,6 +470,7 @@ sub is_right
 	my @lines = $model->differences($c->nodes);
 	my @critical;
 
+	push @lines, misfed() if $publisher;
 	# A mark from before a repair may stay until the next comparison.
 	QuorumCluster::poll(sub { !(@critical = split /\n/, $c->node(1)->safe_psql($db, q(SELECT * FROM quorum.health WHERE state = 'critical'))) });
 	push @lines, map { "quorum.health: $_" } @critical;
@@ -470,6 +505,7 @@ my $schema = $sql->begin_schema . q(CREATE SCHEMA model; CREATE TABLE model.fill
 	CREATE TABLE model.ledger (id int PRIMARY KEY, cents bigint); INSERT INTO model.ledger VALUES (1, 5), (2, 7);) . $Saboteur::SCHEMA;
 
 must($first, $schema);
+subscribe() if $one_writer;
 if ($has_databases)
 {
 	$kept = 'original';
@@ -516,5 +552,5 @@ if ($good)
 note("$model->{performed} statements were performed, $model->{refused} refused");
 cmp_ok($model->{refused}, '<', $model->{performed} / 10, 'the cluster has run nearly all that the plain server can');
 
-$_->stop('immediate') for $c->alive, $model->plain;
+$_->stop('immediate') for $c->alive, $model->plain, $publisher // ();
 done_testing();
