@@ -101,7 +101,8 @@ sub oldest { return (sort { $a->pg_version->major <=> $b->pg_version->major } @_
 sub further_databases
 {
 	return $has_databases ? split /\n/, ($model->plain)[0]->safe_psql($db,
-		q(SELECT datname FROM pg_database WHERE oid >= 16384 AND datname <> current_database() ORDER BY datname COLLATE "C")) : ();
+		q(SELECT datname FROM pg_database WHERE oid >= 16384 AND datname <> current_database()
+			AND datname !~ 'quorum' ORDER BY datname COLLATE "C")) : ();
 }
 
 # These have applied what is committed, and done their jobs.
@@ -442,7 +443,7 @@ sub subscribe
 	$publisher = Subscribing::publisher('publisher');
 	$publisher->safe_psql('postgres', "$table; CREATE PUBLICATION events FOR ALL TABLES");
 	@fed = ($db, $has_databases ? $FED : ());
-	Subscribing::on_writer($c, $db, "CREATE DATABASE $FED TEMPLATE template0") if $has_databases;
+	$model->perform_at_once($c->writer, "CREATE DATABASE $FED TEMPLATE template0") if $has_databases;
 	Subscribing::on_writer($c, $fed[$_], "BEGIN; $table; COMMIT",
 		sprintf 'CREATE SUBSCRIPTION %s_%d CONNECTION $$%s$$ PUBLICATION events', $FED, $_, $publisher->connstr('postgres')) for 0 .. $#fed;
 	$publishing = IPC::Run::start([ 'psql', '-Xq', $publisher->connstr('postgres'), '-c',
