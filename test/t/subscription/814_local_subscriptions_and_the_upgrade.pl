@@ -80,7 +80,13 @@ $n2->safe_psql($db, 'DROP SUBSCRIPTION mine');
 
 on_writer(q(SELECT pg_create_logical_replication_slot('spy', 'test_decoding')),
 	"ALTER SUBSCRIPTION events CONNECTION \$\$$conninfo password=hush_hush\$\$", 'CREATE TABLE seen AS SELECT 1');
-my $decoded = on_writer(q(SELECT data FROM pg_logical_slot_get_changes('spy', NULL, NULL)));
+my $decoded;
+
+# A slot reads only what has been flushed.
+QuorumCluster::poll(sub {
+	$decoded = on_writer(q(SELECT data FROM pg_logical_slot_peek_changes('spy', NULL, NULL)));
+	$decoded =~ /public\.seen/;
+});
 like($decoded, qr/public\.seen/, 'a slot delivers rows');
 unlike($decoded, qr/hush_hush/, 'but no connection string');
 on_writer(q(SELECT pg_drop_replication_slot('spy')));
@@ -95,6 +101,8 @@ on_writer(q(SELECT quorum.set_writers('all')));
 flows('while all members write');
 is_on($n3, 'it stays with the former writer');
 $n3->safe_psql($db, 'SELECT quorum.leave_cluster()');
+$c->wait_until('it knows that it has left',
+	sub { $c->ask($n3, 'SELECT role FROM quorum.status') eq 'removed' });
 $n3->safe_psql($db, 'DROP EXTENSION pg_quorum');
 is($n3->safe_psql($db, $HERE), 'none', 'a member that leaves does not keep it');
 $n3->stop;
