@@ -22,7 +22,6 @@ _Static_assert(TP_ADDRESS_LEN == HOST_PORT_LEN, "the parser must take each addre
 
 struct Resolve
 {
-	Transport  *tp;
 	int			fd;				/* brings the answer */
 	uv_poll_t	poll;
 	int			port;
@@ -95,11 +94,9 @@ static void
 resolve_closed_cb(uv_handle_t *handle)
 {
 	Resolve    *resolve = handle->data;
-	Transport  *tp = resolve->tp;
 
 	close(resolve->fd);
 	free(resolve);
-	tp_unref(tp);
 }
 
 void
@@ -141,13 +138,11 @@ tp_resolve(Transport *tp, const char *host, int port, ResolveDone done, void *ar
 		free(resolve);
 		return NULL;
 	}
-	resolve->tp = tp;
 	resolve->fd = fd;
 	resolve->port = port;
 	resolve->done = done;
 	resolve->arg = arg;
 	resolve->poll.data = resolve;
 	(void) uv_poll_start(&resolve->poll, UV_READABLE, answered_cb);
-	tp_ref(tp);
 	return resolve;
 }

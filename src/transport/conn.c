@@ -48,7 +48,6 @@ conn_handle_closed(Conn *conn)
 	tp_assembly_free(&conn->lanes[1]);
 	free(conn->in);
 	free(conn);
-	tp_unref(tp);
 }
 
 static void
@@ -225,6 +224,12 @@ tp_conn_set_timer(Conn *conn, int timeout_ms)
 
 /* ---------- sending ---------- */
 
+/* Being active is all that it is for. */
+static void
+idle_cb([[maybe_unused]] uv_idle_t *idle)
+{
+}
+
 void
 tp_conn_mark_dirty(Conn *conn)
 {
@@ -235,7 +240,9 @@ tp_conn_mark_dirty(Conn *conn)
 	conn->dirty = true;
 	conn->dirty_next = tp->dirty;
 	tp->dirty = conn;
-	tp_keep_awake(tp);
+
+	/* The loop must not sleep before dirty connections have been looked at. */
+	uv_idle_start(&tp->idle, idle_cb);
 }
 
 /*
@@ -366,7 +373,6 @@ conn_new(Transport *tp, bool incoming)
 	uv_timer_init(tp->loop, &conn->timer);
 	conn->timer.data = conn;
 	conn->handles = 2;
-	tp_ref(tp);
 
 	conn->next = tp->conns;
 	if (tp->conns != NULL)

@@ -215,8 +215,14 @@ extern void tp_resolve_abandon(Resolve *resolve);
 
 /* ---------- the listener (listen.c) ---------- */
 
+typedef struct Listener
+{
+	Transport  *tp;
+	uv_tcp_t	tcp;
+	bool		is_stalled;		/* it has a connection that we could not take */
+} Listener;
+
 extern void tp_listen_resume(Transport *tp);
-typedef struct Listener Listener;
 
 /* ---------- lines (log.c) ---------- */
 
@@ -299,16 +305,11 @@ struct Transport
 	Listener   *listener;
 	Resolve    *listen_resolve;
 	TpListenDone listen_done;
-	int			listen_port;
 
 	uv_prepare_t prepare;		/* flush what was sent outside of uv_run ... */
 	uv_check_t	check;			/* ... and what callbacks sent */
 	uv_idle_t	idle;			/* runs while dirty: no sleep before a flush */
 	LogLimit	log_limit;
-
-	bool		closing;
-	void		(*closed) (void *user);
-	int			refs;			/* handles and look-ups that libuv still holds */
 };
 
 static inline bool
@@ -343,11 +344,5 @@ tp_now_us(void)
 {
 	return (int64_t) (uv_hrtime() / 1000);
 }
-
-/* lifetime.c */
-/* The loop must not sleep before dirty connections have been looked at. */
-extern void tp_keep_awake(Transport *tp);
-extern void tp_ref(Transport *tp);
-extern void tp_unref(Transport *tp);
 
 #endif							/* PGQ_TP_INTERNAL_H */

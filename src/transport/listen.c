@@ -16,13 +16,6 @@
 
 #define LISTEN_BACKLOG		128
 
-struct Listener
-{
-	Transport  *tp;
-	uv_tcp_t	tcp;
-	bool		is_stalled;		/* it has a connection that we could not take */
-};
-
 static void
 connection_cb(uv_stream_t *server, int status)
 {
@@ -52,11 +45,7 @@ tp_listen_resume(Transport *tp)
 static void
 listener_closed_cb(uv_handle_t *handle)
 {
-	Listener   *listener = handle->data;
-	Transport  *tp = listener->tp;
-
-	free(listener);
-	tp_unref(tp);
+	free(handle->data);
 }
 
 static int
@@ -72,8 +61,6 @@ static int
 open_listener(Transport *tp, const struct sockaddr_storage *addr)
 {
 	Listener   *listener = calloc(1, sizeof(Listener));
-	struct sockaddr_storage bound;
-	int			len = sizeof(bound);
 	int			status;
 
 	if (listener == NULL)
@@ -86,21 +73,16 @@ open_listener(Transport *tp, const struct sockaddr_storage *addr)
 		return status;
 	}
 	listener->tcp.data = listener;
-	tp_ref(tp);
 
-	memset(&bound, 0, sizeof(bound));
 	status = uv_tcp_bind(&listener->tcp, (const struct sockaddr *) addr, 0);
 	if (status == 0)
 		status = uv_listen((uv_stream_t *) &listener->tcp, LISTEN_BACKLOG, connection_cb);
-	if (status == 0)
-		status = uv_tcp_getsockname(&listener->tcp, (struct sockaddr *) &bound, &len);
 	if (status != 0)
 	{
 		uv_close((uv_handle_t *) &listener->tcp, listener_closed_cb);
 		return status;
 	}
 	tp->listener = listener;
-	tp->listen_port = port_of(&bound);
 	return 0;
 }
 
@@ -166,7 +148,6 @@ tp_listen(Transport *tp, const char *address, TpListenDone done)
 	const char *error;
 	int			port;
 
-	TP_ASSERT(!tp->closing);
 	tp_unlisten(tp);
 	if (!host_port_parse(address, host, &port))
 	{
@@ -209,14 +190,7 @@ tp_unlisten(Transport *tp)
 	{
 		uv_close((uv_handle_t *) &tp->listener->tcp, listener_closed_cb);
 		tp->listener = NULL;
-		tp->listen_port = 0;
 	}
-}
-
-int
-tp_listen_port(const Transport *tp)
-{
-	return tp->listen_port;
 }
 
 /* A member's connection has the address even if we listen on all. */

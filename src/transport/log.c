@@ -75,8 +75,6 @@ tp_log(Transport *tp, TpLogLevel level, const char *format,...)
 	LogSlot    *slot;
 	va_list		args;
 
-	if (tp->closing)
-		return;
 	va_start(args, format);
 	vsnprintf(buf, sizeof(buf), format, args);
 	va_end(args);
@@ -113,8 +111,6 @@ tp_log_change(Transport *tp, const char *format,...)
 	char		buf[TP_ADDRESS_LEN + 4 * TP_TEXT_LEN];
 	va_list		args;
 
-	if (tp->closing)
-		return;
 	if (!take_token(&tp->log_limit.changes, tp_now_us()))
 	{
 		tp->log_limit.unsaid++;

@@ -71,10 +71,4 @@ extern void tp_outq_batch_done(OutQueue *queue);
 /* Release everything; the stream must not be writing any more. */
 extern void tp_outq_clear(OutQueue *queue);
 
-static inline size_t
-tp_outq_bytes(const OutQueue *queue)
-{
-	return queue->lane[TP_URGENT].bytes + queue->lane[TP_BULK].bytes;
-}
-
 #endif							/* PGQ_TP_OUTQ_H */

@@ -312,7 +312,6 @@ peer_new(Transport *tp, uint32_t member_id)
 	peer->backoff_ms = tp->config.backoff_min_ms;
 	uv_timer_init(tp->loop, &peer->timer);
 	peer->timer.data = peer;
-	tp_ref(tp);
 
 	while (*at != NULL && (*at)->id < member_id)
 		at = &(*at)->next;
@@ -339,7 +338,7 @@ tp_peer_add(Transport *tp, uint32_t member_id, const char *address)
 {
 	Peer	   *peer = tp_peer_find(tp, member_id);
 
-	TP_ASSERT(member_id != 0 && !tp->closing);
+	TP_ASSERT(member_id != 0);
 	if (!tp_address_valid(address))
 		return false;
 	if (peer != NULL && strcmp(peer->address, address) == 0)
@@ -368,11 +367,7 @@ tp_peer_add(Transport *tp, uint32_t member_id, const char *address)
 static void
 timer_closed_cb(uv_handle_t *handle)
 {
-	Peer	   *peer = handle->data;
-	Transport  *tp = peer->tp;
-
-	free(peer);
-	tp_unref(tp);
+	free(handle->data);
 }
 
 /* Take it off the table, in silence. */
@@ -461,12 +456,4 @@ tp_send(Transport *tp, uint32_t member_id, uint8_t type, TpLane lane, const TpPa
 	if (result == TP_SEND_OK)
 		tp_conn_mark_dirty(conn);
 	return result;
-}
-
-size_t
-tp_queued_bytes(const Transport *tp, uint32_t member_id)
-{
-	const Peer *peer = tp_peer_find(tp, member_id);
-
-	return peer != NULL && peer->state == TP_PEER_UP ? tp_outq_bytes(&peer->out->out) : 0;
 }

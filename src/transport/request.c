@@ -21,8 +21,7 @@
 struct Request
 {
 	Transport  *tp;
-	Request    *prev;			/* tp->requests */
-	Request    *next;
+	Request    *next;			/* tp->requests */
 	char		host[TP_ADDRESS_LEN];
 	int			port;
 	Resolve    *resolve;
@@ -43,26 +42,20 @@ static void
 timer_closed_cb(uv_handle_t *handle)
 {
 	Request    *request = handle->data;
-	Transport  *tp = request->tp;
 
-	if (--request->handles > 0)
-		return;
-	free(request);
-	tp_unref(tp);
+	if (--request->handles == 0)
+		free(request);
 }
 
 /* Off the list, in silence. */
 void
 tp_request_free(Request *request)
 {
-	Transport  *tp = request->tp;
+	Request   **at = &request->tp->requests;
 
-	if (request->prev == NULL)
-		tp->requests = request->next;
-	else
-		request->prev->next = request->next;
-	if (request->next != NULL)
-		request->next->prev = request->prev;
+	while (*at != request)
+		at = &(*at)->next;
+	*at = request->next;
 
 	if (request->resolve != NULL)
 		tp_resolve_abandon(request->resolve);
@@ -168,7 +161,7 @@ tp_request(Transport *tp, const char *address, uint8_t type, const void *data, s
 	char		host[TP_ADDRESS_LEN];
 	int			port;
 
-	TP_ASSERT(!tp->closing && timeout_ms > 0);
+	TP_ASSERT(timeout_ms > 0);
 	if (!host_port_parse(address, host, &port) || len > TP_SERVE_MAX_BYTES)
 		return false;
 	request = calloc(1, sizeof(Request) + len);
@@ -185,8 +178,6 @@ tp_request(Transport *tp, const char *address, uint8_t type, const void *data, s
 		memcpy(request->data, data, len);
 
 	request->next = tp->requests;
-	if (tp->requests != NULL)
-		tp->requests->prev = request;
 	tp->requests = request;
 
 	uv_update_time(tp->loop);
@@ -195,7 +186,6 @@ tp_request(Transport *tp, const char *address, uint8_t type, const void *data, s
 	request->start.data = request;
 	request->timeout.data = request;
 	request->handles = 2;
-	tp_ref(tp);
 	uv_timer_start(&request->start, start_cb, 0, 0);
 	uv_timer_start(&request->timeout, timeout_cb, (uint64_t) timeout_ms, 0);
 	return true;

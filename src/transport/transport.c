@@ -1,11 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * transport.c
- *		Lifecycle of a transport: creation, identity, secret and TLS, flushing,
- *		shutdown.
- *
- * tp->refs counts what libuv still holds of ours (handles, look-ups). It
- * reaches zero only after tp_close(), and then the memory goes.
+ *		Lifecycle of a transport: creation, identity, secret and TLS, flushing.
  *
  *-------------------------------------------------------------------------
  */
@@ -92,7 +88,7 @@ process_dirty(Transport *tp)
 				tp->callbacks.writable(tp->user, conn->peer->id);
 		}
 	}
-	if (tp->dirty == NULL && !tp->closing)
+	if (tp->dirty == NULL)
 		uv_idle_stop(&tp->idle);
 }
 
@@ -134,17 +130,11 @@ tp_flush(Transport *tp)
 			conn->dirty = false;
 		}
 	}
-	if (tp->dirty == NULL && !tp->closing)
+	if (tp->dirty == NULL)
 		uv_idle_stop(&tp->idle);
 }
 
 /* ---------- lifecycle ---------- */
-
-static void
-handle_closed_cb(uv_handle_t *handle)
-{
-	tp_unref(handle->data);
-}
 
 Transport *
 tp_create(uv_loop_t *loop, const TpConfig *config, const TpCallbacks *callbacks, void *user)
@@ -175,30 +165,9 @@ tp_create(uv_loop_t *loop, const TpConfig *config, const TpCallbacks *callbacks,
 	uv_idle_init(loop, &tp->idle);
 	tp->prepare.data = tp;
 	tp->check.data = tp;
-	tp->idle.data = tp;
-	tp->refs = 3;
 	uv_prepare_start(&tp->prepare, prepare_cb);
 	uv_check_start(&tp->check, check_cb);
 	return tp;
-}
-
-void
-tp_close(Transport *tp, void (*closed) (void *user))
-{
-	TP_ASSERT(!tp->closing);
-	tp->closing = true;
-	tp->closed = closed;
-
-	tp_unlisten(tp);
-	while (tp->requests != NULL)
-		tp_request_free(tp->requests);
-	while (tp->peers != NULL)
-		tp_peer_free(tp->peers);
-	while (tp->conns != NULL)
-		tp_conn_close(tp->conns);
-	uv_close((uv_handle_t *) &tp->prepare, handle_closed_cb);
-	uv_close((uv_handle_t *) &tp->check, handle_closed_cb);
-	uv_close((uv_handle_t *) &tp->idle, handle_closed_cb);
 }
 
 /* ---------- identity and secret ---------- */

@@ -29,7 +29,7 @@
  * --------------------
  *	- One thread: that of the loop. No callback may longjmp (no ereport(ERROR)).
  *	- All callbacks are made from inside uv_run(), except TpRelease, which may
- *	  also be called from tp_send(), tp_flush(), tp_peer_remove() and tp_close().
+ *	  also be called from tp_send(), tp_flush() and tp_peer_remove().
  *	- Every function here may be called from inside any callback.
  *	- SIGPIPE must be ignored in the process (PostgreSQL's workers do).
  *	- tp_send() only queues. What was queued leaves at the end of the running
@@ -261,13 +261,6 @@ extern Transport *tp_create(struct uv_loop_s *loop, const TpConfig *config,
 							const TpCallbacks *callbacks, void *user);
 
 /*
- * Close every socket and timer. No callback but releases (at once) and closed
- * (from uv_run, may be NULL) happens any more; the transport is freed right
- * after closed returned. Keep running the loop until then.
- */
-extern void tp_close(Transport *tp, void (*closed) (void *user));
-
-/*
  * This server's identity. May be called again (after create or join; a new member id).
  * Connections made under another identity are dropped.
  */
@@ -350,14 +343,11 @@ typedef void (*TpListenDone) (void *user, TpListenStatus status, const char *err
 /*
  * Listen on host:port (port 0: any free one). done is called exactly once,
  * with user as given to tp_create: before this returns for a numeric address,
- * from uv_run for a name (never, if tp_unlisten, tp_listen or tp_close comes in
+ * from uv_run for a name (never, if tp_unlisten or tp_listen comes in
  * between). Replaces an earlier listener. error is "" when fine.
  */
 extern void tp_listen(Transport *tp, const char *address, TpListenDone done);
 extern void tp_unlisten(Transport *tp);
-
-/* The port listened on, 0 when not listening. */
-extern int	tp_listen_port(const Transport *tp);
 
 /* True for a well-formed host:port (no look-up is made). For setting checks. */
 extern bool tp_address_valid(const char *address);
@@ -422,9 +412,6 @@ extern TpSendResult tp_send(Transport *tp, uint32_t member_id, uint8_t type, TpL
 /* Hand queued frames to the kernel now. */
 extern void tp_flush(Transport *tp);
 
-/* Bytes waiting in both lanes: 0 when unknown or not connected. */
-extern size_t tp_queued_bytes(const Transport *tp, uint32_t member_id);
-
 /* ---------- one-shot requests (join) ---------- */
 
 /*
@@ -436,9 +423,9 @@ typedef void (*TpRequestDone) (void *arg, TpRefusal status, const char *error,
 
 /*
  * Connect to address with our identity (which may be without a cluster), send
- * one message, wait for one reply. done is called exactly once, from uv_run,
- * unless tp_close() comes first (then never). False: address malformed or out
- * of memory, done will not be called. The data is copied.
+ * one message, wait for one reply. done is called exactly once, from uv_run.
+ * False: address malformed or out of memory, done will not be called. The data
+ * is copied.
  */
 extern bool tp_request(Transport *tp, const char *address, uint8_t type, const void *data,
 					   size_t len, int timeout_ms, TpRequestDone done, void *arg);

@@ -20,7 +20,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "transport/transport.h"
+#include "inside.h"
 
 #define LONG_BYTES (1024 * 1024)
 

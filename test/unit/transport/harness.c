@@ -195,9 +195,24 @@ on_request(void *user, uint64_t request_id, const TpIdentity *who, TpMessage *ms
 }
 
 static void
-on_closed(void *user)
+free_transport(uv_handle_t *idle)
 {
-	((Node *) user)->closed = true;
+	Transport  *tp = idle->data;
+
+	CHECK(tp->conns == NULL && tp->peers == NULL);
+	((Node *) tp->user)->closed = true;
+	tp_tls_drop(tp->tls);
+	tp_tls_drop(tp->keyed_tls);
+	free(tp);
+}
+
+static void
+on_closed(uv_handle_t *check)
+{
+	Transport  *tp = check->data;
+
+	tp->idle.data = tp;
+	uv_close((uv_handle_t *) &tp->idle, free_transport);
 }
 
 static void

@@ -15,8 +15,7 @@
 #include <string.h>
 #include <uv.h>
 
-#include "transport/handshake.h"
-#include "transport/transport.h"
+#include "inside.h"
 
 #include "../../lib/tools/cases.h"
 
