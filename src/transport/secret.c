@@ -17,52 +17,26 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "transport/transport.h"
+#include "transport/tls.h"
 
-static bool
-check_file(int fd, const char *path, char *error)
+bool
+tp_file_is_private(const struct stat *st, const char *kind, const char *path, char *error)
 {
-	struct stat st;
-
-	if (fstat(fd, &st) != 0)
-		snprintf(error, TP_TEXT_LEN, "could not stat secret file \"%.150s\": %s", path,
-				 strerror(errno));
-	else if (!S_ISREG(st.st_mode))
-		snprintf(error, TP_TEXT_LEN, "secret file \"%.150s\" is not a regular file", path);
-	/* as for the key of PostgreSQL's certificate */
-	else if (st.st_uid != geteuid() && st.st_uid != 0)
+	if (!S_ISREG(st->st_mode))
+		snprintf(error, TP_TEXT_LEN, "%s file \"%.150s\" is not a regular file", kind, path);
+	else if (st->st_uid != geteuid() && st->st_uid != 0)
 		snprintf(error, TP_TEXT_LEN,
-				 "secret file \"%.150s\" must be owned by the user that runs the server, or by root",
-				 path);
-	else if ((st.st_mode &
-			  (st.st_uid == geteuid() ? S_IRWXG | S_IRWXO : S_IWGRP | S_IXGRP | S_IRWXO)) != 0)
+				 "%s file \"%.150s\" must be owned by the user that runs the server, or by root",
+				 kind, path);
+	else if ((st->st_mode &
+			  (st->st_uid == geteuid() ? S_IRWXG | S_IRWXO : S_IWGRP | S_IXGRP | S_IRWXO)) != 0)
 		snprintf(error, TP_TEXT_LEN,
-				 "secret file \"%.130s\" has group or world access; "
-				 "its permissions must be u=rw (0600) or less, or 0640 if root owns it", path);
+				 "%s file \"%.130s\" has group or world access; "
+				 "its permissions must be u=rw (0600) or less, or 0640 if root owns it",
+				 kind, path);
 	else
 		return true;
 	return false;
-}
-
-/* Up to max bytes; -1 with errno set. */
-static ssize_t
-read_all(int fd, uint8_t *bytes, size_t max)
-{
-	size_t		have = 0;
-
-	while (have < max)
-	{
-		ssize_t		n = read(fd, bytes + have, max - have);
-
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n < 0)
-			return -1;
-		if (n == 0)
-			break;
-		have += (size_t) n;
-	}
-	return (ssize_t) have;
 }
 
 /* Returns the length of the secret, or 0 after an error. */
@@ -70,7 +44,7 @@ static size_t
 read_secret(int fd, const char *path, uint8_t *secret, char *error)
 {
 	uint8_t		bytes[TP_SECRET_MAX_BYTES + 3]; /* newline, and one too many */
-	ssize_t		n = read_all(fd, bytes, sizeof(bytes));
+	ssize_t		n = read(fd, bytes, sizeof(bytes)); /* a regular file gives all at once */
 	size_t		len = 0;
 
 	/* Editors and echo end a file with a newline; openssl rand too. */
@@ -100,17 +74,16 @@ bool
 tp_read_secret_file(const char *path, uint8_t *secret, size_t *len, char *error)
 {
 	int			fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+	struct stat st;
 
 	*len = 0;
 	error[0] = '\0';
-	if (fd < 0)
-	{
-		snprintf(error, TP_TEXT_LEN, "could not open secret file \"%.150s\": %s", path,
-				 strerror(errno));
-		return false;
-	}
-	if (check_file(fd, path, error))
+	if (fd < 0 || fstat(fd, &st) != 0)
+		snprintf(error, TP_TEXT_LEN, "could not %s secret file \"%.150s\": %s",
+				 fd < 0 ? "open" : "stat", path, strerror(errno));
+	else if (tp_file_is_private(&st, "secret", path, error))
 		*len = read_secret(fd, path, secret, error);
-	close(fd);
+	if (fd >= 0)
+		close(fd);
 	return *len > 0;
 }

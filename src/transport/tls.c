@@ -60,33 +60,6 @@ tls_why(void)
 	return text !=NULL ? text : "unknown error";
 }
 
-/*
- * PostgreSQL's rule for its own key: the server's user alone, or root
- * and its group.
- */
-static bool
-check_key_file(const char *path, char *error)
-{
-	struct stat st;
-
-	if (stat(path, &st) != 0)
-		snprintf(error, TP_TEXT_LEN, "could not read key file \"%.150s\": %s", path,
-				 strerror(errno));
-	else if (!S_ISREG(st.st_mode))
-		snprintf(error, TP_TEXT_LEN, "key file \"%.150s\" is not a regular file", path);
-	else if (st.st_uid != geteuid() && st.st_uid != 0)
-		snprintf(error, TP_TEXT_LEN,
-				 "key file \"%.150s\" must be owned by the user that runs the server, or root", path);
-	else if ((st.st_uid == geteuid() && (st.st_mode & (S_IRWXG | S_IRWXO)) != 0) ||
-			 (st.st_uid == 0 && (st.st_mode & (S_IWGRP | S_IXGRP | S_IRWXO)) != 0))
-		snprintf(error, TP_TEXT_LEN,
-				 "key file \"%.100s\" has group or world access; its permissions must be "
-				 "u=rw (0600) or less, or u=rw,g=r (0640) or less if owned by root", path);
-	else
-		return true;
-	return false;
-}
-
 /* A key that wants a passphrase is none that a worker can read. */
 static int
 no_passphrase(char *buf, int size, int for_writing, void *arg)
@@ -118,12 +91,17 @@ load_key(SSL_CTX *ctx, const char *key, char *error)
 static bool
 fill_context(SSL_CTX *ctx, const char *cert, const char *key, const char *ca, char *error)
 {
+	struct stat st;
+
 	SSL_CTX_set_default_passwd_cb(ctx, no_passphrase);
 	(void) SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION);
 
 	if (SSL_CTX_use_certificate_chain_file(ctx, cert) != 1)
 		snprintf(error, TP_TEXT_LEN, "could not load certificate file \"%.120s\": %s", cert, tls_why());
-	else if (!check_key_file(key, error) || !load_key(ctx, key, error))
+	else if (stat(key, &st) != 0)
+		snprintf(error, TP_TEXT_LEN, "could not read key file \"%.150s\": %s", key,
+				 strerror(errno));
+	else if (!tp_file_is_private(&st, "key", key, error) || !load_key(ctx, key, error))
 		return false;
 	else if (SSL_CTX_check_private_key(ctx) != 1)
 		snprintf(error, TP_TEXT_LEN, "key file \"%.120s\" does not match the certificate: %s", key, tls_why());

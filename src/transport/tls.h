@@ -21,11 +21,18 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <sys/types.h>
+#include <sys/stat.h>
 
 #include "transport/tls_key.h"
 
 typedef struct TpTlsSession TpTlsSession;
+
+/*
+ * PostgreSQL's rule for its own key: the server's user alone, or root and its group. kind is "key"
+ * or "secret" (secret.c). False: error (TP_TEXT_LEN) says why.
+ */
+extern bool tp_file_is_private(const struct stat *st, const char *kind, const char *path,
+							   char *error);
 
 /* For sessions that have keys from the secret instead of certificates. NULL: out of memory. */
 extern TpTls *tp_tls_for_keys(void);
