@@ -78,16 +78,22 @@ tp_address_ip(const struct sockaddr_storage *addr, char *ip, size_t size)
 		uv_ip4_name((const struct sockaddr_in *) addr, ip, size);
 }
 
+int
+tp_address_port(const struct sockaddr_storage *addr)
+{
+	return ntohs(addr->ss_family == AF_INET6 ?
+				 ((const struct sockaddr_in6 *) addr)->sin6_port :
+				 ((const struct sockaddr_in *) addr)->sin_port);
+}
+
 void
 tp_address_format(const struct sockaddr_storage *addr, char *text)
 {
 	char		ip[INET6_ADDRSTRLEN] = "?";
 
 	tp_address_ip(addr, ip, sizeof(ip));
-	if (addr->ss_family == AF_INET6)
-		snprintf(text, TP_ADDRESS_LEN, "[%s]:%d", ip, ntohs(((const struct sockaddr_in6 *) addr)->sin6_port));
-	else
-		snprintf(text, TP_ADDRESS_LEN, "%s:%d", ip, ntohs(((const struct sockaddr_in *) addr)->sin_port));
+	snprintf(text, TP_ADDRESS_LEN, addr->ss_family == AF_INET6 ? "[%s]:%d" : "%s:%d", ip,
+			 tp_address_port(addr));
 }
 
 static void

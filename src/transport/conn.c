@@ -28,8 +28,9 @@ static bool dial_next_way(Conn *conn);
 /* ---------- the end ---------- */
 
 static void
-conn_handle_closed(Conn *conn)
+conn_handle_closed(void *owner)
 {
+	Conn	   *conn = owner;
 	Transport  *tp = conn->tp;
 
 	TP_ASSERT(conn->handles > 0 && conn->state == CONN_CLOSED);
@@ -54,12 +55,6 @@ static void
 timer_closed_cb(uv_handle_t *handle)
 {
 	conn_handle_closed(handle->data);
-}
-
-static void
-on_closed(void *owner)
-{
-	conn_handle_closed(owner);
 }
 
 void
@@ -369,7 +364,7 @@ conn_new(Transport *tp, bool incoming)
 	conn->stream.on_space = tp->events.space;
 	conn->stream.on_read = tp->events.read;
 	conn->stream.on_written = on_written;
-	conn->stream.on_closed = on_closed;
+	conn->stream.on_closed = conn_handle_closed;
 	uv_timer_init(tp->loop, &conn->timer);
 	conn->timer.data = conn;
 	conn->handles = 2;
@@ -461,16 +456,14 @@ dial_next_way(Conn *conn)
 static bool
 is_members_address(const Transport *tp, const struct sockaddr_storage *addr)
 {
-	char		ip[TP_ADDRESS_LEN];
-	char		buf[TP_ADDRESS_LEN];
+	char		ip[INET6_ADDRSTRLEN] = "";
+	char		buf[INET6_ADDRSTRLEN] = "";
 
-	tp_address_format(addr, ip);
-	*strrchr(ip, ':') = '\0';
+	tp_address_ip(addr, ip, sizeof(ip));
 	for (const Peer *peer = tp->peers; peer != NULL; peer = peer->next)
 		for (int i = 0; i < peer->addresses.n; i++)
 		{
-			tp_address_format(&peer->addresses.addr[i], buf);
-			*strrchr(buf, ':') = '\0';
+			tp_address_ip(&peer->addresses.addr[i], buf, sizeof(buf));
 			if (strcmp(ip, buf) == 0)
 				return true;
 		}

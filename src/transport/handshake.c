@@ -46,46 +46,29 @@ typedef struct Intro
 const char *
 tp_refusal_text(TpRefusal why)
 {
-	switch (why)
-	{
-		case TP_ACCEPT:
-			return "accepted";
-		case TP_REFUSED_VERSION:
-			return "no protocol version in common";
-		case TP_REFUSED_ARCH:
-			return "byte order or word size differs";
-		case TP_REFUSED_CLUSTER:
-			return "the servers belong to different clusters";
-		case TP_REFUSED_WRONG_MEMBER:
-			return "the address leads to another member";
-		case TP_REFUSED_UNKNOWN_MEMBER:
-			return "not a member of this cluster";
-		case TP_REFUSED_INSTANCE:
-			return "this member id belongs to another data directory";
-		case TP_REFUSED_NAME:
-			return "the node name is taken";
-		case TP_REFUSED_REMOVED:
-			return "the member was removed from the cluster";
-		case TP_REFUSED_NOT_READY:
-			return "not ready yet";
-		case TP_REFUSED_SECRET:
-			return "the shared secrets differ";
-		case TP_REFUSED_SECRET_MISSING:
-			return "only one of the two servers has a shared secret (quorum.secret_file)";
-		case TP_REFUSED_LOOPBACK:
-			return "a non-loopback address needs quorum.ssl or quorum.secret_file";
-		case TP_REFUSED_NO_CLUSTER:
-			return "the contacted server is not part of a cluster";
-		case TP_REFUSED_PROTOCOL:
-			return "malformed handshake";
-		case TP_REFUSED_INTERNAL:
-			return "internal error";
-		case TP_REFUSED_CERTIFICATE:
-			return "the certificate is not this member's";
-		case TP_REFUSED_PLAIN:
-			return "TLS was cut off, and plain text is not accepted in its place";
-	}
-	return "unknown reason";
+	static const char *const texts[] = {
+		[TP_ACCEPT] = "accepted",
+		[TP_REFUSED_VERSION] = "no protocol version in common",
+		[TP_REFUSED_ARCH] = "byte order or word size differs",
+		[TP_REFUSED_CLUSTER] = "the servers belong to different clusters",
+		[TP_REFUSED_WRONG_MEMBER] = "the address leads to another member",
+		[TP_REFUSED_UNKNOWN_MEMBER] = "not a member of this cluster",
+		[TP_REFUSED_INSTANCE] = "this member id belongs to another data directory",
+		[TP_REFUSED_NAME] = "the node name is taken",
+		[TP_REFUSED_REMOVED] = "the member was removed from the cluster",
+		[TP_REFUSED_NOT_READY] = "not ready yet",
+		[TP_REFUSED_SECRET] = "the shared secrets differ",
+		[TP_REFUSED_SECRET_MISSING] =
+		"only one of the two servers has a shared secret (quorum.secret_file)",
+		[TP_REFUSED_LOOPBACK] = "a non-loopback address needs quorum.ssl or quorum.secret_file",
+		[TP_REFUSED_NO_CLUSTER] = "the contacted server is not part of a cluster",
+		[TP_REFUSED_PROTOCOL] = "malformed handshake",
+		[TP_REFUSED_INTERNAL] = "internal error",
+		[TP_REFUSED_CERTIFICATE] = "the certificate is not this member's",
+		[TP_REFUSED_PLAIN] = "TLS was cut off, and plain text is not accepted in its place",
+	};
+
+	return why < sizeof(texts) / sizeof(texts[0]) ? texts[why] : "unknown reason";
 }
 
 void
@@ -450,8 +433,8 @@ tp_hs_decide(Handshake *hs, const HsLocal *local, TpRefusal refusal, const char 
 	return HS_ESTABLISHED;
 }
 
-static HsResult
-on_refuse(Handshake *hs, const Frame *frame)
+HsResult
+tp_hs_take_refusal(Handshake *hs, const Frame *frame)
 {
 	if (frame->len < 1 || frame->payload[0] == TP_ACCEPT)
 		return handshake_malformed(hs, "malformed REFUSE");
@@ -490,7 +473,7 @@ tp_hs_input(Handshake *hs, const HsLocal *local, const Frame *frame, HsOutput *o
 
 	out->len = 0;
 	if (frame->kind == FRAME_REFUSE && hs->state != HS_EXPECT_HELLO)
-		return on_refuse(hs, frame);
+		return tp_hs_take_refusal(hs, frame);
 
 	if (hs->state == HS_EXPECT_HELLO && frame->kind == FRAME_HELLO)
 		return on_hello(hs, local, frame, out);

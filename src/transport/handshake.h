@@ -135,6 +135,9 @@ extern HsResult tp_hs_input(Handshake *hs, const HsLocal *local, const Frame *fr
 extern HsResult tp_hs_decide(Handshake *hs, const HsLocal *local, TpRefusal refusal,
 							 const char *detail, HsOutput *out);
 
+/* Take a REFUSE, which may also follow the handshake. */
+extern HsResult tp_hs_take_refusal(Handshake *hs, const Frame *frame);
+
 /* How much of a preamble is right: 0 wrong, 1 so far, 2 complete. */
 extern int	tp_hs_preamble(const uint8_t *bytes, size_t len);
 

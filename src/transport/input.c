@@ -85,7 +85,7 @@ conn_established(Conn *conn)
 	if (conn->request != NULL)
 		tp_request_conn_up(conn);
 	else if (conn->hs.purpose == TP_PURPOSE_JOIN)
-		tp_serve_conn_up(conn);
+		tp_conn_set_timer(conn, tp->config.handshake_timeout_ms);	/* until the request comes */
 	else
 	{
 		if (conn->incoming)
@@ -257,10 +257,7 @@ conn_data(Conn *conn, const Frame *frame)
 		frame->payload[0] != TP_ACCEPT)
 	{
 		/* The initiator makes the final check of our identity. */
-		conn->hs.state = HS_FAILED;
-		conn->hs.refusal = (TpRefusal) frame->payload[0];
-		tp_hs_clean_text(conn->hs.detail, sizeof(conn->hs.detail), frame->payload + 1,
-						 frame->len - 1);
+		(void) tp_hs_take_refusal(&conn->hs, frame);
 		tp_conn_drop(conn, "refused");
 		return;
 	}
@@ -289,7 +286,7 @@ conn_data(Conn *conn, const Frame *frame)
 			break;
 	}
 	if (conn->peer != NULL)
-		tp_peer_message(conn->peer, &msg);
+		tp->callbacks.message(tp->user, conn->peer->id, &msg);
 	else if (conn->request != NULL)
 		tp_request_message(conn, &msg);
 	else

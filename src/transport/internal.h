@@ -181,7 +181,6 @@ struct Peer
 extern Peer *tp_peer_find(const Transport *tp, uint32_t member_id);
 extern void tp_peer_conn_up(Peer *peer, Conn *conn);
 extern void tp_peer_conn_lost(Peer *peer, Conn *conn, bool was_up, const char *why);
-extern void tp_peer_message(Peer *peer, TpMessage *msg);
 extern void tp_peer_dial_soon(Peer *peer, int delay_ms);
 extern void tp_peer_free(Peer *peer);
 
@@ -195,12 +194,12 @@ extern void tp_request_message(Conn *conn, TpMessage *msg);
 extern void tp_request_free(Request *request);
 extern const char *tp_request_host(const Request *request);
 extern bool tp_serve_room(const Transport *tp);
-extern void tp_serve_conn_up(Conn *conn);
 extern void tp_serve_message(Conn *conn, TpMessage *msg);
 
 /* ---------- addresses (address.c) ---------- */
 
 extern void tp_address_ip(const struct sockaddr_storage *addr, char *ip, size_t size);
+extern int	tp_address_port(const struct sockaddr_storage *addr);
 extern bool tp_address_numeric(const char *host, int port, Addresses *addresses);
 extern bool tp_address_is_loopback(const struct sockaddr_storage *addr);
 extern void tp_address_format(const struct sockaddr_storage *addr, char *text);

@@ -48,14 +48,6 @@ listener_closed_cb(uv_handle_t *handle)
 	free(handle->data);
 }
 
-static int
-port_of(const struct sockaddr_storage *addr)
-{
-	return ntohs(addr->ss_family == AF_INET6 ?
-				 ((const struct sockaddr_in6 *) addr)->sin6_port :
-				 ((const struct sockaddr_in *) addr)->sin_port);
-}
-
 /* Bind and listen. Zero, or a libuv error. */
 static int
 open_listener(Transport *tp, const struct sockaddr_storage *addr)
@@ -131,7 +123,8 @@ listen_resolved(void *arg, const char *error, const Addresses *addresses)
 		const struct sockaddr_storage *addr = &addresses->addr[0];
 
 		if (tp->config.widens_loopback && tp_address_is_loopback(addr))
-			(void) tp_address_numeric(addr->ss_family == AF_INET6 ? "::" : "0.0.0.0", port_of(addr), &chosen);
+			(void) tp_address_numeric(addr->ss_family == AF_INET6 ? "::" : "0.0.0.0",
+									  tp_address_port(addr), &chosen);
 		listen_on(tp, &chosen, done);
 		return;
 	}

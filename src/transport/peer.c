@@ -289,14 +289,6 @@ tp_peer_conn_lost(Peer *peer, Conn *conn, bool was_up, const char *why)
 		dial_next_address(peer, conn->loss, why);
 }
 
-void
-tp_peer_message(Peer *peer, TpMessage *msg)
-{
-	Transport  *tp = peer->tp;
-
-	tp->callbacks.message(tp->user, peer->id, msg);
-}
-
 /* ---------- the table ---------- */
 
 static Peer *

@@ -257,13 +257,6 @@ tp_serve_room(const Transport *tp)
 }
 
 void
-tp_serve_conn_up(Conn *conn)
-{
-	/* until the request has arrived */
-	tp_conn_set_timer(conn, conn->tp->config.handshake_timeout_ms);
-}
-
-void
 tp_serve_message(Conn *conn, TpMessage *msg)
 {
 	Transport  *tp = conn->tp;

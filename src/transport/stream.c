@@ -95,15 +95,16 @@ tp_stream_accept(TpStream *stream, uv_stream_t *listener)
 	return uv_accept(listener, (uv_stream_t *) &stream->tcp);
 }
 
+static void
+set_option(uv_os_fd_t fd, int level, int name, int value)
+{
+	(void) setsockopt(fd, level, name, &value, sizeof(value));
+}
+
 void
 tp_stream_tune(TpStream *stream, int link_timeout_ms)
 {
 	uv_os_fd_t	fd;
-	int			on = 1;
-	int			idle_s = (link_timeout_ms + 999) / 1000;
-	int			interval_s = 1;
-	int			probes = 3;
-	int			unsent = STREAM_UNSENT_BYTES;
 
 	(void) uv_tcp_nodelay(&stream->tcp, 1);
 	if (uv_fileno((uv_handle_t *) &stream->tcp, &fd) != 0)
@@ -116,24 +117,18 @@ tp_stream_tune(TpStream *stream, int link_timeout_ms)
 	 * leave the connection to TCP's own back-off, of many seconds, after it
 	 * healed.
 	 */
-	(void) setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
+	set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 #ifdef TCP_KEEPIDLE
-	(void) setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof(idle_s));
-	(void) setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof(interval_s));
-	(void) setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof(probes));
+	set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, (link_timeout_ms + 999) / 1000);
+	set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, 1);
+	set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, 3);
 #endif
 #ifdef TCP_USER_TIMEOUT
-	{
-		unsigned int timeout = (unsigned int) link_timeout_ms;
-
-		(void) setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof(timeout));
-	}
+	set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, link_timeout_ms);
 #endif
 #ifdef TCP_NOTSENT_LOWAT
 	/* What waits, waits in our queue, where urgent frames can overtake it. */
-	(void) setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof(unsent));
-#else
-	(void) unsent;
+	set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, STREAM_UNSENT_BYTES);
 #endif
 }
 
