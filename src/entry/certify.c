@@ -32,6 +32,7 @@
 
 #include "entry/certify.h"
 #include "entry/writeset.h"
+#include "lib/bytes.h"
 
 #define PREFETCH_AHEAD	12
 #define MIN_KEYS		64
@@ -44,7 +45,7 @@
 
 typedef struct Slot
 {
-	uint64_t	key;
+	uint64_t	key;			/* first, for compare_uint64s() */
 	uint64_t	exclusive;		/* index of the last use in this mode, or 0 */
 	uint64_t	shared;
 } Slot;
@@ -201,22 +202,13 @@ slot_of(const Generation *gen, uint64_t key)
 	return (uint32_t) (((key ^ key >> 31) * UINT64_C(0x9e3779b97f4a7c15)) >> gen->shift);
 }
 
-static int
-compare_with_slot(const void *key, const void *slot)
-{
-	uint64_t	left = *(const uint64_t *) key;
-	uint64_t	right = ((const Slot *) slot)->key;
-
-	return (left > right) - (left < right);
-}
-
 static inline const Slot *
 find_slot(const Generation *gen, uint64_t key)
 {
 	if (gen->slots == NULL)
 		return NULL;
 	if (gen->large)
-		return bsearch(&key, gen->slots, gen->count, sizeof(Slot), compare_with_slot);
+		return bsearch(&key, gen->slots, gen->count, sizeof(Slot), compare_uint64s);
 	for (uint32_t i = slot_of(gen, key);; i = (i + 1) & gen->mask)
 	{
 		const Slot *slot = &gen->slots[i];

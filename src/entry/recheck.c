@@ -116,15 +116,12 @@ recheck_advance_some(uint8_t *head, uint64_t index, const uint64_t *keys, uint32
 	for (uint32_t i = 0; i < old.nkeys; i++)
 	{
 		WsKey		key = ws_read_key(&old, i);
-		uint64_t	delta = highest - key.snapshot_index;
 
 		while (next < nkeys && keys[next] < key.key)
 			next++;
 		if (key.snapshot_index < index && (keys == NULL || (next < nkeys && keys[next] == key.key)))
-			delta = highest - index;
-		if (delta > WS_MAX_DELTA)
-			delta = WS_MAX_DELTA;
-		put_u32(head + WS_HEADER_SIZE + (size_t) i * WS_KEY_SIZE + 8, (uint32_t) delta << 1 | (key.exclusive ? 1 : 0));
+			key.snapshot_index = index;
+		(void) ws_write_key(head + WS_HEADER_SIZE + (size_t) i * WS_KEY_SIZE, key, highest);
 	}
 	put_u64(head + 16, highest);
 }

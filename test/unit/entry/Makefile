@@ -1,6 +1,7 @@
 # Write sets and certification. Targets: ../../lib/tools/unit.mk
 
-subject = src/entry/writeset_read.c src/entry/certify.c src/entry/held.c src/entry/recheck.c src/raft/buf.c
+subject = src/entry/writeset_*.c src/entry/certify.c src/entry/held.c src/entry/recheck.c \
+	src/raft/buf.c
 shared = test/unit/entry/payload.c
 FLAGS = -Wdeclaration-after-statement
 
