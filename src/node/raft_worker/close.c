@@ -90,7 +90,7 @@ worker_close(Worker *w)
 	member_set_leading(false);
 	member_set_quorum(false);
 	w->raft = NULL;				/* callbacks do nothing from here on */
-	kinds_closed(w);
+	KINDS_CALL(closed, w);
 	writer_forget_news();
 	read_forget(w);
 	io_abandon(w);

@@ -16,12 +16,7 @@
 
 #define MAX_KINDS 8
 
-static const EntryKind *kinds[MAX_KINDS];
-static int	nkinds = 0;
-
-#define foreach_kind(kind, function) \
-	for (int at_ = 0; at_ < nkinds; at_++) \
-		if ((kind = kinds[at_])->function != NULL)
+const EntryKind *entry_kinds[MAX_KINDS + 1];
 
 #define foreach_apply_side(kind, function) \
 	foreach_kind(kind, apply_side) \
@@ -30,8 +25,10 @@ static int	nkinds = 0;
 void
 kinds_register(void)
 {
+	int			nkinds = 0;
+
 	Assert(process_shared_preload_libraries_in_progress);
-	kinds[nkinds++] = &transaction_entries;
+	entry_kinds[nkinds++] = &transaction_entries;
 	foreach_feature(feature, entry_kind)
 	{
 		const EntryKind *kind = feature->entry_kind;
@@ -39,15 +36,13 @@ kinds_register(void)
 		Assert(nkinds < MAX_KINDS);
 		Assert(kind->is_mine != NULL && kind->apply_side != NULL && kind->apply_side->apply != NULL);
 		Assert(kind->message_type == 0 || (kind->message != NULL && kind->message_format != NULL));
-		kinds[nkinds++] = kind;
+		entry_kinds[nkinds++] = kind;
 	}
 }
 
 const EntryKind *
 kind_of(const void *payload, Size len)
 {
-	const EntryKind *kind;
-
 	foreach_kind(kind, is_mine)
 	{
 		if (kind->is_mine(payload, len))
@@ -60,7 +55,6 @@ uint64
 kinds_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 			   const void *payload, Size len, RaftBuf *buf)
 {
-	const EntryKind *kind;
 	uint64		result = 0;
 
 	foreach_kind(kind, appended)
@@ -69,82 +63,16 @@ kinds_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timest
 }
 
 void
-kinds_restarted(Worker *w, uint64 first)
-{
-	const EntryKind *kind;
-
-	foreach_kind(kind, restarted)
-		kind->restarted(w, first);
-}
-
-void
 kinds_truncated(Worker *w, uint64 from)
 {
-	const EntryKind *kind;
-
 	Assert(from > 0);
 	foreach_kind(kind, truncated)
 		kind->truncated(w, from);
 }
 
-void
-kinds_committed(Worker *w)
-{
-	const EntryKind *kind;
-
-	foreach_kind(kind, committed)
-		kind->committed(w);
-}
-
-void
-kinds_closed(Worker *w)
-{
-	const EntryKind *kind;
-
-	foreach_kind(kind, closed)
-		kind->closed(w);
-}
-
-void
-kinds_withdraw(Worker *w, RaftXactId xact_id)
-{
-	const EntryKind *kind;
-
-	foreach_kind(kind, withdraw)
-		kind->withdraw(w, xact_id);
-}
-
-void
-kinds_start(Worker *w)
-{
-	const EntryKind *kind;
-
-	foreach_kind(kind, start)
-		kind->start(w);
-}
-
-void
-kinds_before(Worker *w)
-{
-	const EntryKind *kind;
-
-	foreach_kind(kind, before)
-		kind->before(w);
-}
-
-void
-kinds_after(Worker *w)
-{
-	const EntryKind *kind;
-
-	foreach_kind(kind, after)
-		kind->after(w);
-}
-
 int64
 kinds_deadline(const Worker *w)
 {
-	const EntryKind *kind;
 	int64		deadline_us = INT64_MAX;
 
 	foreach_kind(kind, deadline)
@@ -155,8 +83,6 @@ kinds_deadline(const Worker *w)
 const struct MessageFormat *
 kinds_format(uint8 type)
 {
-	const EntryKind *kind;
-
 	foreach_kind(kind, message_format)
 	{
 		if (kind->message_type == type)
@@ -168,8 +94,6 @@ kinds_format(uint8 type)
 void
 kinds_message(Worker *w, uint8 type, uint32 from, const void *message, const uint8 *rest, Size len)
 {
-	const EntryKind *kind;
-
 	foreach_kind(kind, message)
 	{
 		if (kind->message_type == type)
@@ -180,8 +104,6 @@ kinds_message(Worker *w, uint8 type, uint32 from, const void *message, const uin
 void
 kinds_request(Worker *w, uint32 request, int procno, RaftXactId xact_id, const char *data, Size len)
 {
-	const EntryKind *kind;
-
 	foreach_kind(kind, request)
 	{
 		if (kind->request_kind == request)
@@ -189,22 +111,11 @@ kinds_request(Worker *w, uint32 request, int procno, RaftXactId xact_id, const c
 	}
 }
 
-void
-kinds_reads(Worker *w, const RaftRead *reads, size_t n)
-{
-	const EntryKind *kind;
-
-	foreach_kind(kind, reads)
-		kind->reads(w, reads, n);
-}
-
 /* ---------- in the apply worker ---------- */
 
 static void
 flush_others(const EntryKind *except)
 {
-	const EntryKind *kind;
-
 	foreach_apply_side(kind, flush)
 	{
 		if (kind != except)
@@ -233,8 +144,6 @@ kinds_flush(void)
 void
 kinds_forget(void)
 {
-	const EntryKind *kind;
-
 	foreach_apply_side(kind, forget)
 		kind->apply_side->forget();
 }
@@ -242,8 +151,6 @@ kinds_forget(void)
 void
 kinds_hand_over(uint64 applied_index)
 {
-	const EntryKind *kind;
-
 	foreach_apply_side(kind, hand_over)
 		kind->apply_side->hand_over(applied_index);
 }
@@ -251,7 +158,6 @@ kinds_hand_over(uint64 applied_index)
 bool
 kinds_between_batches(void)
 {
-	const EntryKind *kind;
 	bool		wanted = false;
 
 	foreach_apply_side(kind, between_batches)

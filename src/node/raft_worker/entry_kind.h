@@ -158,6 +158,20 @@ typedef struct EntryKind
 	void		(*reads) (Worker *w, const RaftRead *reads, size_t n);
 } EntryKind;
 
+/* All kinds, up to a NULL. */
+extern const EntryKind *entry_kinds[];
+
+/* Each kind that has this member. */
+#define foreach_kind(kind, member) \
+	for (const EntryKind *const *at_ = entry_kinds, *(kind); ((kind) = *at_) != NULL; at_++) \
+		if ((kind)->member != NULL)
+
+#define KINDS_CALL(member, ...) \
+	do { \
+		foreach_kind(kind_, member) \
+			kind_->member(__VA_ARGS__); \
+	} while (0)
+
 /* ---------- what a kind may ask of the worker ---------- */
 
 typedef enum PendingState

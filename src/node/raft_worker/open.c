@@ -199,7 +199,7 @@ feed_tail(Worker *w)
 	if (last >= WORKER_FEED_ENTRIES)
 		first = Max(first, last - WORKER_FEED_ENTRIES + 1);
 	xact_status_truncated(w, 1);
-	kinds_restarted(w, first);
+	KINDS_CALL(restarted, w, first);
 	w->rows_index = first - 1;
 	for (uint64 i = first; i <= last; i++)
 	{

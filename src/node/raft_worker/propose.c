@@ -512,7 +512,7 @@ remote_withdraw(Worker *w, uint32 from, const WireWithdraw *wire)
 		if (rp->from == from && raft_xact_id_equal(rp->xact_id, wire->xact_id))
 			remote_free(w, rp);
 	}
-	kinds_withdraw(w, wire->xact_id);
+	KINDS_CALL(withdraw, w, wire->xact_id);
 
 	/* If it is in the log, its origin will see it there and clean up. */
 	if (transaction_find(wire->xact_id) == 0)
@@ -632,7 +632,7 @@ propose_run(Worker *w)
 		resend_stale(w);
 	if (!dlist_is_empty(&w->parked))
 		refresh_parked(w);
-	kinds_before(w);
+	KINDS_CALL(before, w);
 	if (dlist_is_empty(&w->queued) && dlist_is_empty(&w->remote))
 	{
 		memset(&w->certifying, 0, sizeof(w->certifying));

@@ -101,7 +101,7 @@ write_log(Worker *w, const RaftReady *out)
 		return false;
 	if (out->reset_index != 0)
 	{
-		kinds_restarted(w, out->reset_index + 1);
+		KINDS_CALL(restarted, w, out->reset_index + 1);
 		w->rows_index = Max(w->rows_index, out->reset_index);
 		pending_truncated(w, 1);
 		xact_status_truncated(w, 1);
@@ -280,7 +280,7 @@ ready_process(Worker *w)
 		read_publish_lease(w);
 		if (out.nreads > 0)
 		{
-			kinds_reads(w, out.reads, out.nreads);
+			KINDS_CALL(reads, w, out.reads, out.nreads);
 			read_answered(w, out.reads, out.nreads);
 		}
 		for (size_t i = 0; i < out.nmsgs; i++)
@@ -293,7 +293,7 @@ ready_process(Worker *w)
 			NODE_ASSERT(out.commit_first <= out.commit_last);
 			NODE_ASSERT(out.commit_last <= rlog_last_index(w->log));
 			w->committed = out.commit_last;
-			kinds_committed(w);
+			KINDS_CALL(committed, w);
 			again = out.next_deadline_us <= w->now_us;
 		}
 		if (out.role_changed)

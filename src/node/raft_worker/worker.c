@@ -111,7 +111,7 @@ worker_start(Worker *w)
 		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY),
 						errmsg("could not create the transport")));
 	mailbox_init(w);
-	kinds_start(w);
+	KINDS_CALL(start, w);
 	wire_check();
 	applied_drop(w, "");		/* requests to a previous worker */
 	read_init(w);
@@ -288,7 +288,7 @@ worker_iterate(Worker *w)
 			raft_tick(w->raft, w->now_us, worker_entropy(w));
 		}
 		propose_run(w);
-		kinds_after(w);
+		KINDS_CALL(after, w);
 		w->late_us = 0;
 		admin_run(w);
 		xact_status_run(w);
@@ -303,7 +303,7 @@ worker_iterate(Worker *w)
 			propose_may_take(w))
 		{
 			propose_run(w);
-			kinds_after(w);
+			KINDS_CALL(after, w);
 			ready_process(w);
 		}
 	}

@@ -961,19 +961,11 @@ extern void pacing_pause_peers(Worker *w);
 extern const EntryKind *kind_of(const void *payload, Size len);
 extern uint64 kinds_appended(Worker *w, uint64 index, RaftXactId xact_id, RaftTimestamp timestamp,
 							 const void *payload, Size len, RaftBuf *buf);
-extern void kinds_restarted(Worker *w, uint64 first);
 extern void kinds_truncated(Worker *w, uint64 from);
-extern void kinds_committed(Worker *w);
-extern void kinds_closed(Worker *w);
-extern void kinds_withdraw(Worker *w, RaftXactId xact_id);
-extern void kinds_start(Worker *w);
-extern void kinds_before(Worker *w);
-extern void kinds_after(Worker *w);
 extern int64 kinds_deadline(const Worker *w);
 extern void kinds_message(Worker *w, uint8 type, uint32 from, const void *message, const uint8 *rest, Size len);
 extern const struct MessageFormat *kinds_format(uint8 type);
 extern void kinds_request(Worker *w, uint32 request, int procno, RaftXactId xact_id, const char *data, Size len);
-extern void kinds_reads(Worker *w, const RaftRead *reads, size_t n);
 
 /* ---------- transactions.c ---------- */
 

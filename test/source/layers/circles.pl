@@ -25,7 +25,7 @@ foreach my $file (below_src('*.[ch]'))
 {
 	my $text = without_comments($file) =~ s{'(?:\\.|[^'\\])'|"(?:\\.|[^"\\])*"|^\s*#[^\n]*}{ }gmr;
 
-	$text =~ s/\b(?:FEATURES_CALL\(|foreach_\w+\(\w+, )\w+//g;	# members of structs
+	$text =~ s/\b(?:(?:FEATURES|KINDS)_CALL\(|foreach_\w+\(\w+, )\w+//g;	# members of structs
 	$declared{$file} = [$text =~ /^extern [^;(\[]*?(\w+)[;(\[]/gm];
 	next if $file =~ /\.h$/;
 
