@@ -132,20 +132,18 @@ has_applied(Worker *w, const RaftMember *m, uint64 index)
 static bool
 is_reached(Worker *w, const NodeAppliedRequest *request)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	int			voters = 0;
 	int			have = 0;
 
-	for (int i = 0; i < conf->nmembers; i++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
-		PeerInfo   *peer = peer_find(w, conf->members[i].id);
+		PeerInfo   *peer = peer_find(w, m->id);
 
-		if (!conf->members[i].voter ||
-			(request->voters != NODE_VOTERS_MAJORITY && conf->members[i].kind == RAFT_KIND_WITNESS) ||
+		if ((request->voters != NODE_VOTERS_MAJORITY && m->kind == RAFT_KIND_WITNESS) ||
 			(request->voters == NODE_VOTERS_CONNECTED && (peer == NULL || !peer->up || peer->backlog.is_behind)))
 			continue;
 		voters++;
-		if (has_applied(w, &conf->members[i], request->index))
+		if (has_applied(w, m, request->index))
 			have++;
 	}
 	return request->voters == NODE_VOTERS_MAJORITY ? 2 * have > voters : have == voters;
@@ -154,15 +152,12 @@ is_reached(Worker *w, const NodeAppliedRequest *request)
 static void
 name_missing(Worker *w, uint64 index, char *names)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	Size		len = 0;
 
 	names[0] = '\0';
-	for (int i = 0; i < conf->nmembers; i++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
-		const RaftMember *m = &conf->members[i];
-
-		if (!m->voter || has_applied(w, m, index))
+		if (has_applied(w, m, index))
 			continue;
 		if (len + strlen(m->name) + 8 > NODE_DETAIL_LEN)
 		{
@@ -185,8 +180,8 @@ applied_finish(AppliedOp *op, NodeApplied xact_status, const char *message)
 void
 applied_drop(Worker *w, const char *why)
 {
-	while (!dlist_is_empty(&w->applied))
-		applied_finish(dlist_head_element(AppliedOp, link, &w->applied), NODE_APPLIED_HALTED, why);
+	foreach_dlist(AppliedOp, op, link, &w->applied)
+		applied_finish(op, NODE_APPLIED_HALTED, why);
 	w->napplied_wants = 0;		/* the peers go, too */
 	pg_atomic_write_u64(&node_shared->applied_wanted, PG_UINT64_MAX);
 }
@@ -235,19 +230,16 @@ applied_expect(Worker *w, int procno, RaftXactId xact_id)
 static void
 ask_peers(Worker *w, bool again)
 {
-	const RaftConf *conf = raft_conf(w->raft);
-
-	for (int i = 0; i < conf->nmembers; i++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
-		PeerInfo   *peer = peer_find(w, conf->members[i].id);
+		PeerInfo   *peer = peer_find(w, m->id);
 		WireAppliedAsk ask = {PG_UINT64_MAX, 0};
-		dlist_iter	iter;
 
-		if (!conf->members[i].voter || peer == NULL || !peer->up)
+		if (peer == NULL || !peer->up)
 			continue;
-		dlist_foreach(iter, &w->applied)
+		foreach_dlist(AppliedOp, op, link, &w->applied)
 		{
-			uint64		index = dlist_container(AppliedOp, link, iter.cur)->request.index;
+			uint64		index = op->request.index;
 
 			if (index > peer->reported_applied)
 			{
@@ -265,7 +257,6 @@ ask_peers(Worker *w, bool again)
 void
 applied_run(Worker *w)
 {
-	dlist_mutable_iter iter;
 	int64		first_deadline_us = PG_INT64_MAX;
 	bool		again;
 
@@ -274,9 +265,8 @@ applied_run(Worker *w)
 	if (dlist_is_empty(&w->applied))
 		return;
 
-	dlist_foreach_modify(iter, &w->applied)
+	foreach_dlist(AppliedOp, op, link, &w->applied)
 	{
-		AppliedOp  *op = dlist_container(AppliedOp, link, iter.cur);
 		char		names[NODE_DETAIL_LEN];
 
 		if (is_reached(w, &op->request))

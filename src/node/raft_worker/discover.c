@@ -81,11 +81,8 @@ twin_silence_us(void)
 static bool
 hears_twin(Worker *w, const WireJoin *question)
 {
-	const RaftConf *conf = raft_conf(w->raft);
-
-	for (uint32 i = 0; i < conf->nmembers; i++)
+	foreach_member(m, raft_conf(w->raft))
 	{
-		const RaftMember *m = &conf->members[i];
 		TpPeerStats stats;
 
 		if ((strcmp(m->name, question->name) != 0 && pg_strcasecmp(m->address, question->address) != 0) ||

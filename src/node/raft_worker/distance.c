@@ -28,14 +28,13 @@ member_is_distant(Worker *w, uint32 id)
 static bool
 majority_is_distant(Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	int			voters = 0;
 	int			near = 0;
 
-	for (uint32 i = 0; i < conf->nmembers; i++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
-		voters += conf->members[i].voter;
-		near += conf->members[i].voter && !member_is_distant(w, conf->members[i].id);
+		voters++;
+		near += !member_is_distant(w, m->id);
 	}
 	return 2 * near <= voters;
 }

@@ -214,6 +214,20 @@ struct Pending
 								 * itself (procno -1) */
 };
 
+/* Visits the items of a dlist, which are linked by this member. The body may delete the item. */
+#define foreach_dlist(type, item, member, list) \
+	for (type *item = dlist_item_after(list, &(list)->head, offsetof(type, member)), *item##_next; \
+		 item != NULL && \
+		 (item##_next = dlist_item_after(list, &item->member, offsetof(type, member)), true); \
+		 item = item##_next)
+
+/* The head of a list that has never had an item is still zeroed. */
+static inline void *
+dlist_item_after(const dlist_head *list, const dlist_node *node, size_t offset)
+{
+	return node->next == NULL || node->next == &list->head ? NULL : (char *) node->next - offset;
+}
+
 extern uint32 worker_id(const Worker *w);
 extern int64 worker_now_us(const Worker *w);	/* monotonic, of this loop iteration */
 extern int64 worker_late_us(const Worker *w);	/* by how much this iteration is late */

@@ -162,12 +162,8 @@ floors_restarted(uint64 first)
 static bool
 has_transaction_from(dlist_head *proposals, int64 until_us, uint64 committed)
 {
-	dlist_iter	iter;
-
-	dlist_foreach(iter, proposals)
+	foreach_dlist(Pending, p, link, proposals)
 	{
-		const Pending *p = dlist_container(Pending, link, iter.cur);
-
 		if (p->kind == &transaction_entries && p->taken_us <= until_us &&
 			(p->state != PENDING_APPENDED || p->index > committed))
 			return true;
@@ -237,14 +233,10 @@ begin_term_if_new(Worker *w)
 static void
 accept_floor_if_ripe(Worker *w, FloorMember *m)
 {
-	dlist_iter	iter;
-
 	if (m->held.floor == 0)
 		return;
-	dlist_foreach(iter, &w->remote)
+	foreach_dlist(RemoteProposal, proposal, link, &w->remote)
 	{
-		const RemoteProposal *proposal = dlist_container(RemoteProposal, link, iter.cur);
-
 		if (proposal->from == m->id && proposal->arrived_us <= m->held.since_us)
 			return;
 	}

@@ -62,14 +62,11 @@ peer_answers(Worker *w, uint32 id)
 static bool
 majority_is_up(Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	int			voters = 0;
 	int			up = 0;
 
-	for (uint32 i = 0; i < conf->nmembers; i++)
+	foreach_member(m, raft_conf(w->raft))
 	{
-		const RaftMember *m = &conf->members[i];
-
 		if (!m->voter && !m->voter_outgoing)
 			continue;
 		voters++;

@@ -48,20 +48,17 @@ reported_room(const NodeReport *report)
 static uint64
 cluster_room(Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	uint64		rooms[RAFT_MAX_MEMBERS];	/* of reached voters, descending */
 	int			nreached = 0;
 	int			nvoters = 0;
 
-	for (int i = 0; i < conf->nmembers; i++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
-		const uint32 id = conf->members[i].id;
+		const uint32 id = m->id;
 		const PeerInfo *peer = peer_find(w, id);
 		uint64		room;
 		int			at;
 
-		if (!conf->members[i].voter)
-			continue;
 		nvoters++;
 		if (id != w->id && (peer == NULL || !peer_is_up(w, id)))
 			continue;

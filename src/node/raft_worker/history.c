@@ -160,12 +160,10 @@ history_is_split_from(uint32 member)
 bool
 history_is_outvoted(const Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	int			lead = 0;
 
-	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
-		if (m->voter)
-			lead += history_is_split_from(m->id) ? -1 : 1;
+	foreach_voter(m, raft_conf(w->raft))
+		lead += history_is_split_from(m->id) ? -1 : 1;
 	return lead <= 0;
 }
 

@@ -57,12 +57,11 @@ reply_to_joiner(Worker *w, AdminOp *op, int sqlstate, const char *message)
 	if (sqlstate == 0)
 	{
 		const RaftConf *now = raft_conf(w->raft);
+		const RaftMember *added = member_by_name(now, op->name);
 
 		join_introduce(w, &reply);
 		reply.conf_index = now->index;
-		for (int i = 0; i < now->nmembers; i++)
-			if (strcmp(now->members[i].name, op->name) == 0)
-				reply.id = now->members[i].id;
+		reply.id = added != NULL ? added->id : 0;
 		conf = raft_conf_encode(now);
 		if (conf == NULL)
 			return;				/* the requester will retry */
@@ -322,14 +321,12 @@ others_have_majority(Worker *w, const RaftConf *target)
 	int			voters = 0;
 	int			active = 0;
 
-	for (uint32 i = 0; i < target->nmembers; i++)
+	foreach_voter(m, target)
 	{
-		uint32		id = target->members[i].id;
+		uint32		id = m->id;
 		PeerInfo   *peer = peer_find(w, id);
 		RaftPeerStatus status;
 
-		if (!target->members[i].voter)
-			continue;
 		voters++;
 		active += id == w->id || (peer != NULL && peer->up && peer->tablesync_index == 0 &&
 								  raft_peer_status(w->raft, id, &status) && status.recent_active);
@@ -556,16 +553,15 @@ lead_alter(Worker *w, AdminOp *op)
 static const RaftMember *
 next_leader(Worker *w, bool needs_right_clock)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	const RaftMember *best = NULL;
 	uint64		best_match = 0;
 
-	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
 		const PeerInfo *peer = peer_find(w, m->id);
 		RaftPeerStatus status;
 
-		if (!m->voter || m->kind != RAFT_KIND_DATA || peer_is_unfit(w, m->id) ||
+		if (m->kind != RAFT_KIND_DATA || peer_is_unfit(w, m->id) ||
 			!raft_peer_status(w->raft, m->id, &status) || !status.recent_active)
 			continue;
 		if (needs_right_clock && (peer == NULL || peer->report.clock_fenced))
@@ -723,12 +719,8 @@ demote_outlasted(Worker *w)
 void
 admin_reply(Worker *w, uint32 from, const WireAdminReply *reply)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->admin)
+	foreach_dlist(AdminOp, op, link, &w->admin)
 	{
-		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
-
 		if (op->id != reply->id || op->request_term == 0)
 			continue;
 		if (reply->sqlstate == ADMIN_TRY_AGAIN)
@@ -888,10 +880,8 @@ admin_announce_address(Worker *w)
 void
 admin_run(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->admin)
-		admin_step(w, dlist_container(AdminOp, link, iter.cur));
+	foreach_dlist(AdminOp, op, link, &w->admin)
+		admin_step(w, op);
 	if (worker_leader_ready(w) && raft_transferee(w->raft) == RAFT_NONE)
 	{
 		promote_learners(w);
@@ -903,21 +893,15 @@ admin_run(Worker *w)
 void
 admin_drop(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->admin)
+	foreach_dlist(AdminOp, op, link, &w->admin)
 	{
-		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
-
 		if (op->origin == ADMIN_FROM_SESSION)
 			answer_request(w, op->procno, op->slot_xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 						   "this server takes no part in its cluster any more");
 		op_free(op);
 	}
-	dlist_foreach_modify(iter, &w->xact_status)
+	foreach_dlist(XactStatusOp, op, link, &w->xact_status)
 	{
-		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
-
 		if (op->procno >= 0)
 			answer_request(w, op->procno, op->slot_xact_id, 0, "unknown");
 		dlist_delete(&op->link);
@@ -929,12 +913,8 @@ admin_drop(Worker *w)
 void
 admin_confirm_removal(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->admin)
+	foreach_dlist(AdminOp, op, link, &w->admin)
 	{
-		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
-
 		if (op->kind != ADMIN_REMOVE || !op->tried)
 			continue;
 		if (strcmp(op->name, quorum_node_name) == 0)

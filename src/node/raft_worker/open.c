@@ -455,10 +455,9 @@ worker_open(Worker *w)
 	w->deadline_us = w->now_us;
 	raft_set_term_floor(w->raft, seconds_since_2020());
 	w->nonvoting_until_us = 0;
-	for (int i = 0; i < raft_conf(w->raft)->nmembers; i++)
-		if (raft_conf(w->raft)->members[i].voter && raft_conf(w->raft)->members[i].id != w->id)
-			w->nonvoting_until_us = w->now_us +
-				election_timeout_us();
+	foreach_voter(m, raft_conf(w->raft))
+		if (m->id != w->id)
+			w->nonvoting_until_us = w->now_us + election_timeout_us();
 	w->conf_dirty = true;
 	w->health = RLOG_OK;
 	w->announce_us = 0;

@@ -269,18 +269,16 @@ peer_sync(Worker *w)
 void
 worker_hand_over(Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	uint32		best = RAFT_NONE;
 	uint64		best_match = 0;
 	uint64		best_rank = 0;
 
-	for (int i = 0; i < conf->nmembers; i++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
-		const RaftMember *m = &conf->members[i];
 		uint64		rank = raft_caught_up(w->raft, m->id) ? raft_member_rank(m) + 1 : 0;
 		RaftPeerStatus peer;
 
-		if (m->voter && m->id != w->id && !peer_is_unfit(w, m->id) && raft_peer_status(w->raft, m->id, &peer) &&
+		if (m->id != w->id && !peer_is_unfit(w, m->id) && raft_peer_status(w->raft, m->id, &peer) &&
 			peer.recent_active && peer.replicating && (rank > best_rank || (rank == best_rank && peer.match >= best_match)))
 		{
 			best = m->id;

@@ -131,11 +131,8 @@ note_verdict(Worker *w, RaftXactId xact_id, ProposalVerdict verdict)
 static void
 certify_own(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->queued)
+	foreach_dlist(Pending, p, link, &w->queued)
 	{
-		Pending    *p = dlist_container(Pending, link, iter.cur);
 		NodeAnswer	answer;
 		ProposalVerdict verdict;
 
@@ -295,11 +292,8 @@ remote_forward(Worker *w, uint32 from, const WireForward *forward, const uint8 *
 static void
 certify_remote(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->remote)
+	foreach_dlist(RemoteProposal, rp, link, &w->remote)
 	{
-		RemoteProposal *rp = dlist_container(RemoteProposal, link, iter.cur);
 		NodeAnswer	answer;
 		ProposalVerdict verdict;
 
@@ -498,17 +492,13 @@ propose_withdraw(Worker *w, Pending *p)
 void
 remote_withdraw(Worker *w, uint32 from, const WireWithdraw *wire)
 {
-	dlist_mutable_iter iter;
-
 	if (!worker_leader_ready(w) || wire->term != raft_term(w->raft))
 	{
 		send_state(w, from, wire->term, wire->xact_id, NODE_UNAVAILABLE);
 		return;
 	}
-	dlist_foreach_modify(iter, &w->remote)
+	foreach_dlist(RemoteProposal, rp, link, &w->remote)
 	{
-		RemoteProposal *rp = dlist_container(RemoteProposal, link, iter.cur);
-
 		if (rp->from == from && raft_xact_id_equal(rp->xact_id, wire->xact_id))
 			remote_free(w, rp);
 	}
@@ -585,10 +575,8 @@ resend_stale(Worker *w)
 {
 	int64		patience_us = 2 * election_timeout_us();
 
-	while (!dlist_is_empty(&w->sent))
+	foreach_dlist(Pending, p, link, &w->sent)
 	{
-		Pending    *p = dlist_head_element(Pending, link, &w->sent);
-
 		if (w->now_us - p->sent_us < patience_us)
 			break;
 		pending_set_state(w, p, PENDING_QUEUED);

@@ -198,21 +198,18 @@ truncate_log(Worker *w)
 		keep = Min(keep, needed_of_witness(w));
 	if (!large)
 	{
-		const RaftConf *conf = raft_conf(w->raft);
-
-		for (int i = 0; i < conf->nmembers; i++)
+		foreach_member(m, raft_conf(w->raft))
 		{
-			PeerInfo   *peer;
+			const PeerInfo *peer = peer_find(w, m->id);
 			RaftPeerStatus status;
 			uint64		has = 0;
 
-			if (conf->members[i].id == w->id)
+			if (m->id == w->id)
 				continue;
-			if (raft_peer_status(w->raft, conf->members[i].id, &status))
+			if (raft_peer_status(w->raft, m->id, &status))
 				has = status.match;
-			else if ((peer = peer_find(w, conf->members[i].id)) != NULL)
+			else if (peer != NULL)
 				has = peer->known_index;
-			peer = peer_find(w, conf->members[i].id);
 			if (peer != NULL)
 				has = Max(has, peer->tablesync_index);
 			keep = Min(keep, has + 1);

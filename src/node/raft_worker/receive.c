@@ -41,18 +41,15 @@
 static void
 review_nonvoting(Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	bool		all = !member_is(MEMBER_APPLY_STARTING);
 
 	if (w->nonvoting_until_us == 0)
 		return;
-	for (int i = 0; i < conf->nmembers && all; i++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
-		PeerInfo   *peer = peer_find(w, conf->members[i].id);
+		const PeerInfo *peer = peer_find(w, m->id);
 
-		if (conf->members[i].voter && conf->members[i].id != w->id &&
-			(peer == NULL || !peer->heard))
-			all = false;
+		all &= m->id == w->id || (peer != NULL && peer->heard);
 	}
 	if (all || w->now_us >= w->nonvoting_until_us)
 		w->nonvoting_until_us = 0;

@@ -224,17 +224,16 @@ is_applying(const Worker *w, const PeerInfo *peer)
 static Applying
 needed_member(Worker *w, int *voters)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	Applying	members[NODE_MAX_MEMBERS] = {0};
 	int			n = 0;
 
 	*voters = 0;
-	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
 		const PeerInfo *peer = peer_find(w, m->id);
 
-		*voters += m->voter;
-		if (!m->voter || m->kind == RAFT_KIND_WITNESS || (m->id != w->id && !is_applying(w, peer)))
+		++*voters;
+		if (m->kind == RAFT_KIND_WITNESS || (m->id != w->id && !is_applying(w, peer)))
 			continue;
 		members[n].backlog = m->id == w->id ? w->slow.own : peer->backlog;
 		members[n++].applied_index = m->id == w->id ? node_applied_index() : peer->applied_index;

@@ -39,9 +39,7 @@ worker_set_trouble(Worker *w, MemberCauses causes, const char *detail)
 bool
 worker_has_other_voters(const Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
-
-	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+	foreach_member(m, raft_conf(w->raft))
 		if (m->id != w->id && (m->voter || m->voter_outgoing))
 			return true;
 	return false;

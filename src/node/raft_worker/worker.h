@@ -708,6 +708,13 @@ file_exists(const char *path)
 	return access(path, F_OK) == 0;
 }
 
+/* Visits the members of a configuration, or those that vote in its incoming half. */
+#define foreach_member(m, conf) \
+	for (const RaftConf *m##_of = (conf); m##_of != NULL; m##_of = NULL) \
+		for (const RaftMember *(m) = m##_of->members; \
+			 (m) < m##_of->members + m##_of->nmembers; (m)++)
+#define foreach_voter(m, conf) foreach_member(m, conf) if ((m)->voter)
+
 /* incarnation.c */
 extern uint32 seconds_since_2020(void);
 extern uint32 incarnation_start(void);

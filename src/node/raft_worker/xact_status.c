@@ -119,15 +119,14 @@ as_leader(Worker *w, const NodeXactStatusRequest *query)
 	XactStatus	xact_status = from_log(w, xact_id);
 	HlcTimestamp timestamp;
 	uint64_t	index;
-	dlist_iter	iter;
 
 	if (!worker_leader_ready(w))
 		return XACT_STATUS_NOT_HERE;
 	if (xact_status != 0)
 		return xact_status;
-	dlist_foreach(iter, &w->remote)
+	foreach_dlist(RemoteProposal, proposal, link, &w->remote)
 	{
-		if (raft_xact_id_equal(dlist_container(RemoteProposal, link, iter.cur)->xact_id, xact_id))
+		if (raft_xact_id_equal(proposal->xact_id, xact_id))
 			return XACT_STATUS_IN_PROGRESS;
 	}
 	if (abort_marker_index(xact_id) != 0)
@@ -232,12 +231,8 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 void
 xact_status_answer(Worker *w, uint32 from, const WireAnswer *answer)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->xact_status)
+	foreach_dlist(XactStatusOp, op, link, &w->xact_status)
 	{
-		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
-
 		if (op->procno < 0 || op->id != answer->id || op->request_member != from)
 			continue;
 		if (answer->xact_status == XACT_STATUS_NOT_HERE)
@@ -333,11 +328,8 @@ xact_status_step(Worker *w, XactStatusOp *op)
 void
 xact_status_run(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->xact_status)
+	foreach_dlist(XactStatusOp, op, link, &w->xact_status)
 	{
-		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
 		XactStatus	status = op->procno < 0 ? as_leader(w, &op->query) : xact_status_step(w, op);
 
 		if (op->procno < 0 || status != XACT_STATUS_NOT_HERE)

@@ -141,20 +141,6 @@ typedef struct LockWorker
 
 extern LockWorker locks;
 
-/* Visits the items of a dlist, which are linked by this member. The body may delete the item. */
-#define foreach_dlist(type, item, member, list) \
-	for (type *item = dlist_item_after(list, &(list)->head, offsetof(type, member)), *item##_next; \
-		 item != NULL && \
-		 (item##_next = dlist_item_after(list, &item->member, offsetof(type, member)), true); \
-		 item = item##_next)
-
-/* The head of a list that has never had an item is still zeroed. */
-static inline void *
-dlist_item_after(const dlist_head *list, const dlist_node *node, size_t offset)
-{
-	return node->next == NULL || node->next == &list->head ? NULL : (char *) node->next - offset;
-}
-
 /* A session's request for a grant; payload-less: left to us by a former worker. */
 static inline bool
 lock_is_request(const Pending *p)
