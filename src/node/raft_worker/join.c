@@ -173,14 +173,14 @@ make_log(const RlogIdentity *identity, const RaftConf *conf, uint64 behind, bool
 
 /* May this server become a member now? If not, sends the session an error. */
 static bool
-join_ready(Worker *w, int procno, RaftXactId xact_id)
+join_ready(Worker *w, int procno, RaftXactId xact_id, bool founds)
 {
 	char		error[NODE_DETAIL_LEN];
 
 	if (w->state == WORKER_RUNNING)
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server is a member of a cluster already");
-	else if (w->state == WORKER_HALTED && !w->may_join_again)
+	else if (w->state == WORKER_HALTED && (founds || !w->may_join_again))
 		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this server is, or was, a member of a cluster: %s", w->detail);
 	else if (settings_rejected() != NULL)
@@ -242,13 +242,7 @@ join_create_cluster(Worker *w, int procno, RaftXactId xact_id)
 	RaftConf	conf;
 	char		error[Max(TP_TEXT_LEN, NODE_DETAIL_LEN)];
 
-	if (w->state == WORKER_HALTED)
-	{
-		answer_request(w, procno, xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "this server is, or was, a member of a cluster: %s", w->detail);
-		return;
-	}
-	if (!join_ready(w, procno, xact_id))
+	if (!join_ready(w, procno, xact_id, true))
 		return;
 	if (!node_kind_store(RAFT_KIND_DATA))	/* after a failed attempt to join */
 	{
@@ -293,7 +287,7 @@ join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 
 	if (w->state == WORKER_HALTED)
 	{
-		if (!join_ready(w, procno, xact_id))
+		if (!join_ready(w, procno, xact_id, false))
 			return;
 	}
 	else if (w->state != WORKER_RUNNING || !worker_leads(w) || raft_conf(w->raft)->nmembers != 1)
@@ -381,7 +375,7 @@ join_begin(Worker *w, int procno, RaftXactId xact_id, const char *data, Size len
 					   "this server has replicated tables of a former cluster: they can only begin a new one, with quorum.force_new_cluster");
 		return;
 	}
-	if (!join_ready(w, procno, xact_id))
+	if (!join_ready(w, procno, xact_id, false))
 		return;
 	if (!probe && !can_make_log(error))
 	{

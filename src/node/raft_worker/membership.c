@@ -775,6 +775,14 @@ ask_leader(Worker *w, AdminOp *op)
 static void
 admin_step(Worker *w, AdminOp *op)
 {
+	static void (*const lead[]) (Worker *w, AdminOp *op) = {
+		[ADMIN_ADD] = lead_add,
+		[ADMIN_REMOVE] = lead_remove,
+		[ADMIN_TRANSFER] = lead_transfer,
+		[ADMIN_ADDRESS] = lead_address,
+		[ADMIN_ALTER] = lead_alter,
+	};
+
 	if (w->now_us >= op->deadline_us)
 	{
 		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -796,26 +804,7 @@ admin_step(Worker *w, AdminOp *op)
 		}
 		if (!worker_leader_ready(w) || change_in_progress(w, op))
 			return;
-		switch (op->kind)
-		{
-			case ADMIN_ADD:
-				lead_add(w, op);
-				break;
-			case ADMIN_REMOVE:
-				lead_remove(w, op);
-				break;
-			case ADMIN_ADDRESS:
-				lead_address(w, op);
-				break;
-			case ADMIN_TRANSFER:
-				lead_transfer(w, op);
-				break;
-			case ADMIN_ALTER:
-				lead_alter(w, op);
-				break;
-			case ADMIN_PROMOTE:
-				break;
-		}
+		lead[op->kind] (w, op);
 		return;
 	}
 

@@ -113,25 +113,13 @@ pending_set_state(Worker *w, Pending *p, PendingState state)
 	if ((p->state == PENDING_PARKED) != (state == PENDING_PARKED))
 		set_parked(p, state == PENDING_PARKED);
 	p->state = state;
-	switch (state)
+	if (state == PENDING_QUEUED)
 	{
-		case PENDING_QUEUED:
-			p->index = 0;
-			p->waits_for = 0;
-			dlist_push_tail(&w->queued, &p->link);
-			break;
-		case PENDING_SENT:
-			p->exposed = true;
-			dlist_push_tail(&w->sent, &p->link);
-			break;
-		case PENDING_PARKED:
-			dlist_push_tail(&w->parked, &p->link);
-			break;
-		case PENDING_APPENDED:
-			p->exposed = true;
-			dlist_push_tail(&w->appended, &p->link);
-			break;
+		p->index = 0;
+		p->waits_for = 0;
 	}
+	p->exposed |= state == PENDING_SENT || state == PENDING_APPENDED;
+	dlist_push_tail(state == PENDING_APPENDED ? &w->appended : worker_pending(w, state), &p->link);
 }
 
 /* An entry with this transaction id is in our log now. Entries come in log order. */

@@ -114,18 +114,19 @@ must_wait(Worker *w, RaftXactId xact_id)
 	return false;
 }
 
-/* Returns true if certification must resume in the next iteration. */
-static bool
+/* Notes that certification must resume in the next iteration, or wait for a moment. */
+static void
 note_verdict(Worker *w, RaftXactId xact_id, ProposalVerdict verdict)
 {
 	if (verdict == VERDICT_UNFINISHED)
 	{
 		w->certifying = xact_id;
 		w->certifying_seen = true;
-		return true;
 	}
-	memset(&w->certifying, 0, sizeof(w->certifying));
-	return false;
+	else
+		memset(&w->certifying, 0, sizeof(w->certifying));
+	if (verdict == VERDICT_RETRY)
+		w->retry_us = w->now_us + RETRY_US;
 }
 
 static void
@@ -150,11 +151,11 @@ certify_own(Worker *w)
 		}
 		verdict = propose_certify(w, w->id, p->xact_id, p->data, w->now_us - p->taken_us,
 								  &p->waits_for, &answer);
-		if (note_verdict(w, p->xact_id, verdict))
-			return;
+		note_verdict(w, p->xact_id, verdict);
 		switch (verdict)
 		{
 			case VERDICT_UNFINISHED:
+			case VERDICT_RETRY:
 				return;
 			case VERDICT_APPENDED:
 				/* pending_appended() has moved it; or it lies further back */
@@ -183,9 +184,6 @@ certify_own(Worker *w)
 				pending_set_state(w, p, PENDING_PARKED);
 				p->sent_us = w->now_us;
 				break;
-			case VERDICT_RETRY:
-				w->retry_us = w->now_us + RETRY_US;
-				return;
 		}
 	}
 }
@@ -326,11 +324,11 @@ certify_remote(Worker *w)
 			continue;
 		}
 		verdict = propose_certify(w, rp->from, rp->xact_id, rp->data, rp->age_us, &rp->waits_for, &answer);
-		if (note_verdict(w, rp->xact_id, verdict))
-			return;
+		note_verdict(w, rp->xact_id, verdict);
 		switch (verdict)
 		{
 			case VERDICT_UNFINISHED:
+			case VERDICT_RETRY:
 				return;
 			case VERDICT_APPENDED:
 				break;
@@ -342,9 +340,6 @@ certify_remote(Worker *w)
 			case VERDICT_PARKED:
 				send_state(w, rp->from, rp->term, rp->xact_id, WIRE_VERDICT_PARKED);
 				break;
-			case VERDICT_RETRY:
-				w->retry_us = w->now_us + RETRY_US;
-				return;
 		}
 		remote_free(w, rp);
 	}

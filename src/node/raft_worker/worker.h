@@ -195,8 +195,7 @@ typedef enum AdminKind
 	ADMIN_REMOVE,
 	ADMIN_TRANSFER,
 	ADMIN_ADDRESS,
-	ADMIN_PROMOTE,
-	ADMIN_ALTER
+	ADMIN_ALTER = 6				/* 5 is refused */
 } AdminKind;
 
 typedef struct WireAdmin
