@@ -422,7 +422,10 @@ tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr, TpPurpose purpo
 {
 	ConnWay		first = {0};
 
-	return dial(tp, addr, purpose, target, first, error);
+	if (tp_is_guarded(tp) || tp_address_is_loopback(addr))
+		return dial(tp, addr, purpose, target, first, error);
+	*error = tp_refusal_text(TP_REFUSED_LOOPBACK);
+	return NULL;
 }
 
 /* This attempt has failed. True: its owner has a new connection in its place. */

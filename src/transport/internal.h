@@ -117,7 +117,7 @@ struct Conn
 	OutQueue	out;
 };
 
-/* Dial. NULL: *error says why (nothing else happens). */
+/* Dial. NULL: *error says why, perhaps by the text of TP_REFUSED_LOOPBACK. Nothing else happens. */
 extern Conn *tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr,
 						  TpPurpose purpose, uint32_t target, const char **error);
 

@@ -100,11 +100,6 @@ dial_next_address(Peer *peer, TpLoss loss, const char *why)
 	{
 		const struct sockaddr_storage *addr = &peer->addresses.addr[peer->address_at];
 
-		if (!tp_is_guarded(tp) && !tp_address_is_loopback(addr))
-		{
-			why = tp_refusal_text(TP_REFUSED_LOOPBACK);
-			continue;
-		}
 		loss = TP_LOSS_OTHER;
 		peer->out = tp_conn_dial(tp, addr, TP_PURPOSE_PEER, peer->id, &why);
 		if (peer->out != NULL)

@@ -28,9 +28,8 @@ struct Request
 	Addresses	addresses;
 	int			address_at;
 	Conn	   *conn;
-	uv_timer_t	start;			/* zero: so that callbacks come from uv_run */
-	uv_timer_t	timeout;
-	int			handles;
+	uv_timer_t	timer;			/* first zero, so that callbacks come from uv_run */
+	int			timeout_ms;
 	TpRequestDone done;
 	void	   *arg;
 	uint8_t		type;
@@ -41,10 +40,7 @@ struct Request
 static void
 timer_closed_cb(uv_handle_t *handle)
 {
-	Request    *request = handle->data;
-
-	if (--request->handles == 0)
-		free(request);
+	free(handle->data);
 }
 
 /* Off the list, in silence. */
@@ -62,8 +58,7 @@ tp_request_free(Request *request)
 	if (request->conn != NULL)
 		tp_conn_close(request->conn);
 	request->done = NULL;
-	uv_close((uv_handle_t *) &request->start, timer_closed_cb);
-	uv_close((uv_handle_t *) &request->timeout, timer_closed_cb);
+	uv_close((uv_handle_t *) &request->timer, timer_closed_cb);
 }
 
 static void
@@ -94,12 +89,6 @@ try_next_address(Request *request, TpRefusal status, const char *why)
 	{
 		const struct sockaddr_storage *addr = &request->addresses.addr[request->address_at];
 
-		if (!tp_is_guarded(tp) && !tp_address_is_loopback(addr))
-		{
-			status = TP_REFUSED_LOOPBACK;
-			why = tp_refusal_text(status);
-			continue;
-		}
 		request->conn = tp_conn_dial(tp, addr, TP_PURPOSE_JOIN, 0, &why);
 		if (request->conn != NULL)
 		{
@@ -107,7 +96,8 @@ try_next_address(Request *request, TpRefusal status, const char *why)
 			request->address_at++;
 			return;
 		}
-		status = TP_REFUSED_INTERNAL;
+		status = why == tp_refusal_text(TP_REFUSED_LOOPBACK) ?
+			TP_REFUSED_LOOPBACK : TP_REFUSED_INTERNAL;
 	}
 	request_finish(request, status, why, NULL);
 }
@@ -131,11 +121,18 @@ request_resolved(void *arg, const char *error, const Addresses *addresses)
 }
 
 static void
+timeout_cb(uv_timer_t *timer)
+{
+	request_finish(timer->data, TP_REFUSED_INTERNAL, "no answer in time", NULL);
+}
+
+static void
 start_cb(uv_timer_t *timer)
 {
 	Request    *request = timer->data;
 	const char *error;
 
+	uv_timer_start(timer, timeout_cb, (uint64_t) request->timeout_ms, 0);
 	if (tp_address_numeric(request->host, request->port, &request->addresses))
 	{
 		try_next_address(request, TP_REFUSED_INTERNAL, "no address");
@@ -145,12 +142,6 @@ start_cb(uv_timer_t *timer)
 								  request_resolved, request, &error);
 	if (request->resolve == NULL)
 		request_finish(request, TP_REFUSED_INTERNAL, error, NULL);
-}
-
-static void
-timeout_cb(uv_timer_t *timer)
-{
-	request_finish(timer->data, TP_REFUSED_INTERNAL, "no answer in time", NULL);
 }
 
 bool
@@ -181,13 +172,10 @@ tp_request(Transport *tp, const char *address, uint8_t type, const void *data, s
 	tp->requests = request;
 
 	uv_update_time(tp->loop);
-	uv_timer_init(tp->loop, &request->start);
-	uv_timer_init(tp->loop, &request->timeout);
-	request->start.data = request;
-	request->timeout.data = request;
-	request->handles = 2;
-	uv_timer_start(&request->start, start_cb, 0, 0);
-	uv_timer_start(&request->timeout, timeout_cb, (uint64_t) timeout_ms, 0);
+	uv_timer_init(tp->loop, &request->timer);
+	request->timer.data = request;
+	request->timeout_ms = timeout_ms;
+	uv_timer_start(&request->timer, start_cb, 0, 0);
 	return true;
 }
 
