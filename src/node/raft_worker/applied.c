@@ -55,10 +55,8 @@ applied_send(Worker *w, uint64 applied)
 	uint64		next = PG_UINT64_MAX;
 
 	w->napplied_wants = 0;
-	for (int i = 0; i < w->npeers; i++)
+	for (PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
 	{
-		PeerInfo   *peer = &w->peers[i];
-
 		if (peer->wants_upto == 0)
 			continue;
 		if (applied >= peer->wants_from && applied > peer->wants_reported)

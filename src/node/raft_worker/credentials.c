@@ -32,7 +32,6 @@
  */
 #include "postgres.h"
 
-#include <fcntl.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 #include <openssl/sha.h>

@@ -33,7 +33,6 @@
 
 #include <unistd.h>
 
-#include "common/file_utils.h"
 #include "miscadmin.h"
 
 #include "lib/small_file.h"

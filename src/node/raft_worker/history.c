@@ -17,8 +17,6 @@
  */
 #include "postgres.h"
 
-#include <unistd.h>
-
 #include "lib/small_file.h"
 #include "node/raft_worker/history.h"
 

@@ -24,14 +24,10 @@
  */
 #include "postgres.h"
 
-#include <fcntl.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file_perm.h"
 #include "miscadmin.h"
 #include "node/timeouts.h"
-#include "postmaster/postmaster.h"
 #include "storage/fd.h"
 
 #include "lib/disk_reserve.h"

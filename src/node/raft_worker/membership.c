@@ -13,15 +13,10 @@
  */
 #include "postgres.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
-#include "common/file_perm.h"
 #include "miscadmin.h"
 #include "node/raft_worker/full_disk.h"
 #include "node/timeouts.h"
 #include "postmaster/postmaster.h"
-#include "storage/fd.h"
 
 #include "node/plain_text.h"
 #include "node/raft_worker/new_address.h"

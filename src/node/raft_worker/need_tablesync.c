@@ -29,8 +29,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "postmaster/postmaster.h"
-#include "utils/varlena.h"
 
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"

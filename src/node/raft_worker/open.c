@@ -16,10 +16,8 @@
  */
 #include "postgres.h"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file_perm.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
 #include "node/timeouts.h"

@@ -7,15 +7,9 @@
  */
 #include "postgres.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
-#include "common/file_perm.h"
 #include "miscadmin.h"
 #include "node/raft_worker/full_disk.h"
 #include "node/timeouts.h"
-#include "postmaster/postmaster.h"
-#include "storage/fd.h"
 
 #include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/worker.h"

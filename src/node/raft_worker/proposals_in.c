@@ -16,7 +16,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "storage/proc.h"
 
 #include "compat.h"
 #include "node/raft_worker/applied.h"
@@ -41,7 +40,7 @@ remember_posted(Worker *w, int procno)
  * are out of memory, in which case it stays posted.
  */
 static RaftBuf *
-mailbox_take(int procno, NodeRequestKind *kind, RaftXactId *xact_id, bool again, bool *gone)
+mailbox_take(Worker *w, int procno, NodeRequestKind *kind, RaftXactId *xact_id, bool again)
 {
 	NodeSlot   *slot = &node_shared->slots[procno];
 	RaftBuf    *buf = NULL;
@@ -62,7 +61,6 @@ mailbox_take(int procno, NodeRequestKind *kind, RaftXactId *xact_id, bool again,
 		large = slot->large;
 	}
 	SpinLockRelease(&slot->mutex);
-	*gone = !mine;
 	if (!mine)
 		return NULL;
 
@@ -75,6 +73,8 @@ mailbox_take(int procno, NodeRequestKind *kind, RaftXactId *xact_id, bool again,
 	SpinLockAcquire(&slot->mutex);
 	slot->state = buf != NULL || again ? SLOT_TAKEN : SLOT_POSTED;
 	SpinLockRelease(&slot->mutex);
+	if (buf == NULL && !again)
+		remember_posted(w, procno);
 	return buf;
 }
 
@@ -162,15 +162,10 @@ take_request(Worker *w, int procno)
 {
 	NodeRequestKind kind;
 	RaftXactId	xact_id;
-	bool		gone;
-	RaftBuf    *buf = mailbox_take(procno, &kind, &xact_id, false, &gone);
+	RaftBuf    *buf = mailbox_take(w, procno, &kind, &xact_id, false);
 
 	if (buf == NULL)
-	{
-		if (!gone)
-			remember_posted(w, procno);
 		return;
-	}
 	switch (kind)
 	{
 		case NODE_REQ_CREATE:
@@ -232,19 +227,16 @@ mailbox_init(Worker *w)
 	{
 		NodeSlot   *slot = &node_shared->slots[procno];
 		NodeSlotState state = *(volatile NodeSlotState *) &slot->state;
-		NodeRequestKind kind;
+		NodeRequestKind kind = NODE_REQ_PROPOSE;	/* a slot that has gone needs no answer */
 		RaftXactId	xact_id;
 		RaftBuf    *buf;
-		bool		gone;
 
 		/* the former worker may have taken it off the stack */
 		if (state == SLOT_POSTED && slot->kind == NODE_REQ_PROPOSE)
 			remember_posted(w, procno);
 		if (state != SLOT_TAKEN && state != SLOT_TAKING)
 			continue;
-		buf = mailbox_take(procno, &kind, &xact_id, true, &gone);
-		if (gone)
-			continue;
+		buf = mailbox_take(w, procno, &kind, &xact_id, true);
 		if (buf != NULL && kind == NODE_REQ_PROPOSE)
 		{
 			(void) pending_add(w, procno, xact_id, buf);
@@ -323,7 +315,6 @@ mailbox_take_posted(Worker *w, const char *refusal)
 		int			procno = w->posted[i];
 		NodeRequestKind kind;
 		RaftXactId	xact_id;
-		bool		gone;
 		RaftBuf    *buf;
 
 		w->is_posted[procno] = false;
@@ -339,13 +330,10 @@ mailbox_take_posted(Worker *w, const char *refusal)
 			take_request(w, procno);
 			continue;
 		}
-		buf = mailbox_take(procno, &kind, &xact_id, false, &gone);
+		buf = mailbox_take(w, procno, &kind, &xact_id, false);
 		if (buf == NULL)
-		{
-			if (!gone)
-				remember_posted(w, procno);
-		}
-		else if (refusal == NULL)
+			continue;
+		if (refusal == NULL)
 			(void) pending_add(w, procno, xact_id, buf);
 		else
 		{

@@ -440,10 +440,8 @@ forward_queued(Worker *w)
 {
 	uint32		leader = raft_leader(w->raft);
 
-	while (!dlist_is_empty(&w->queued))
+	foreach_dlist(Pending, p, link, &w->queued)
 	{
-		Pending    *p = dlist_head_element(Pending, link, &w->queued);
-
 		if (!propose_forward(w, p, leader))
 		{
 			w->retry_us = w->now_us + RETRY_US;

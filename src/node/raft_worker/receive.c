@@ -134,9 +134,8 @@ peer_ping(Worker *w)
 	/* the leader waits for a learner's tables */
 	w->ping_us = w->now_us +
 		(self == NULL || (self->learner && self->kind != RAFT_KIND_READ_ONLY) ? WORKER_PING_US / 10 : WORKER_PING_US);
-	for (int i = 0; i < w->npeers; i++)
+	for (PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
 	{
-		PeerInfo   *peer = &w->peers[i];
 		RaftPeerStatus status;
 
 		/* the leader knows at first hand what a peer has acknowledged */

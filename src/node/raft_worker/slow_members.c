@@ -35,6 +35,7 @@
 #include "miscadmin.h"
 #include "storage/proc.h"
 
+#include "lib/bytes.h"
 #include "node/apply_conflict.h"
 #include "node/raft_worker/worker.h"
 #include "node/stats.h"
@@ -199,18 +200,9 @@ slow_members_may_hold(const Worker *w, const RaftPeerStatus *status)
 
 typedef struct Applying
 {
-	Backlog		backlog;
+	Backlog		backlog;		/* first, since we sort by its time, which is not negative */
 	uint64		applied_index;
 } Applying;
-
-static int
-compare_backlogs(const void *a, const void *b)
-{
-	int64		a_us = ((const Applying *) a)->backlog.us;
-	int64		b_us = ((const Applying *) b)->backlog.us;
-
-	return (a_us > b_us) - (a_us < b_us);
-}
 
 /* It is no use waiting for one that has stopped, or that lacks the log and not the time. */
 static bool
@@ -238,7 +230,7 @@ needed_member(Worker *w, int *voters)
 		members[n].backlog = m->id == w->id ? w->slow.own : peer->backlog;
 		members[n++].applied_index = m->id == w->id ? node_applied_index() : peer->applied_index;
 	}
-	qsort(members, n, sizeof(Applying), compare_backlogs);
+	qsort(members, n, sizeof(Applying), compare_uint64s);
 	return members[Max(Min(*voters / 2, n - 1), 0)];
 }
 
