@@ -37,20 +37,18 @@ built_in_value(struct config_generic *setting)
 List *
 built_in_settings(void)
 {
-	int			nsettings;
-	struct config_generic **settings = compat_get_guc_variables(&nsettings);
 	List	   *result = NIL;
 
-	for (int i = 0; i < nsettings; i++)
+	foreach_setting(setting)
 	{
 		BuiltInSetting *found;
 
-		if (settings[i]->context != PGC_USERSET || settings[i]->source >= PGC_S_CLIENT ||
-			(settings[i]->flags & (GUC_NO_RESET_ALL | GUC_CUSTOM_PLACEHOLDER)) != 0)
+		if (setting->context != PGC_USERSET || setting->source >= PGC_S_CLIENT ||
+			(setting->flags & (GUC_NO_RESET_ALL | GUC_CUSTOM_PLACEHOLDER)) != 0)
 			continue;
 		found = palloc_object(BuiltInSetting);
-		found->name = settings[i]->name;
-		found->value = built_in_value(settings[i]);
+		found->name = setting->name;
+		found->value = built_in_value(setting);
 		result = lappend(result, found);
 	}
 	return result;
@@ -78,13 +76,10 @@ foreign_settings_reset(bool to_built_in)
 struct config_generic *
 setting_named(const char *name)
 {
-	int			nsettings;
-	struct config_generic **settings = compat_get_guc_variables(&nsettings);
-
-	for (int i = 0; i < nsettings; i++)
+	foreach_setting(setting)
 	{
-		if (strcmp(settings[i]->name, name) == 0)
-			return settings[i];
+		if (strcmp(setting->name, name) == 0)
+			return setting;
 	}
 	return NULL;
 }
@@ -128,14 +123,13 @@ setting_lose_effect(const char *name)
 List *
 undefined_settings(const char *prefix)
 {
-	int			nsettings;
-	struct config_generic **settings = compat_get_guc_variables(&nsettings);
 	List	   *names = NIL;
 
-	for (int i = 0; i < nsettings; i++)
+	foreach_setting(setting)
 	{
-		if ((settings[i]->flags & GUC_CUSTOM_PLACEHOLDER) != 0 && pg_strncasecmp(settings[i]->name, prefix, strlen(prefix)) == 0)
-			names = lappend(names, pstrdup(settings[i]->name));
+		if ((setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0 &&
+			pg_strncasecmp(setting->name, prefix, strlen(prefix)) == 0)
+			names = lappend(names, pstrdup(setting->name));
 	}
 	return names;
 }
@@ -162,14 +156,11 @@ append_field(StringInfo line, const char *field)
 char *
 describe_settings(int size)
 {
-	int			nsettings;
-	struct config_generic **settings = compat_get_guc_variables(&nsettings);
 	StringInfoData lines;
 
 	initStringInfo(&lines);
-	for (int i = 0; i < nsettings; i++)
+	foreach_setting(setting)
 	{
-		const struct config_generic *setting = settings[i];
 		const bool	is_set_placeholder = (setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0 &&
 			setting->source != PGC_S_DEFAULT;
 

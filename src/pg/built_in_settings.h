@@ -40,6 +40,12 @@ extern void foreign_settings_reset(bool to_built_in);
  */
 extern void setting_lose_effect(const char *name);
 
+/* Visits all entries of the table. The caller includes compat.h. */
+#define foreach_setting(setting) \
+	for (int count_, i_ = 0; i_ == 0; i_ = -1) \
+		for (struct config_generic **all_ = compat_get_guc_variables(&count_), *(setting); \
+			 i_ < count_ && ((setting) = all_[i_], true); i_++)
+
 /* The entry of that setting in the table, or NULL. An entry never moves. */
 extern struct config_generic *setting_named(const char *name);
 

@@ -131,15 +131,12 @@ take_setting(struct config_string *setting)
 bool
 own_certificate_install(void)
 {
-	int			nsettings;
-	struct config_generic **settings = compat_get_guc_variables(&nsettings);
-
 	if (!IsPostmasterEnvironment || ListenAddresses[0] == '\0')
 		return false;
-	for (int i = 0; i < nsettings; i++)
+	foreach_setting(setting)
 	{
-		if (settings[i]->group == CONN_AUTH_SSL && settings[i]->vartype == PGC_STRING)
-			take_setting((struct config_string *) settings[i]);
+		if (setting->group == CONN_AUTH_SSL && setting->vartype == PGC_STRING)
+			take_setting((struct config_string *) setting);
 	}
 	ssl_configured = EnableSSL;
 	((struct config_bool *) setting_named("ssl"))->variable = &ssl_configured;

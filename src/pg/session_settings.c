@@ -25,14 +25,13 @@ is_wanted(enum config_group group)
 List *
 session_settings_changed(void)
 {
-	int			nsettings;
-	struct config_generic **settings = compat_get_guc_variables(&nsettings);
 	List	   *names = NIL;
 
-	for (int i = 0; i < nsettings; i++)
+	foreach_setting(setting)
 	{
-		if (settings[i]->context == PGC_USERSET && settings[i]->source != PGC_S_DEFAULT && is_wanted(settings[i]->group))
-			names = lappend(names, pstrdup(settings[i]->name));
+		if (setting->context == PGC_USERSET && setting->source != PGC_S_DEFAULT &&
+			is_wanted(setting->group))
+			names = lappend(names, pstrdup(setting->name));
 	}
 	return names;
 }
@@ -59,12 +58,10 @@ session_settings_resources(void)
 int
 session_settings_placeholders(void)
 {
-	int			nsettings;
-	struct config_generic **settings = compat_get_guc_variables(&nsettings);
 	int			count = 0;
 
-	for (int i = 0; i < nsettings; i++)
-		count += (settings[i]->flags & GUC_CUSTOM_PLACEHOLDER) != 0;
+	foreach_setting(setting)
+		count += (setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0;
 	return count;
 }
 
