@@ -13,7 +13,6 @@
 #include "common/hashfn.h"
 #include "utils/memutils.h"
 
-#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 typedef struct Marker

@@ -8,8 +8,6 @@
  */
 #include "postgres.h"
 
-#include "node/raft_worker/abort_markers.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/raft_worker/worker.h"
 
 /*

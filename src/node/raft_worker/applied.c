@@ -33,6 +33,15 @@
 
 #define ASK_AGAIN_US	INT64CONST(500000)
 
+/* A session that waits until its entry is applied on other members. */
+typedef struct AppliedOp
+{
+	dlist_node	link;
+	int			procno;
+	RaftXactId	slot_xact_id;
+	NodeAppliedRequest request;
+} AppliedOp;
+
 /* ---------- subscriptions of other members ---------- */
 
 void

@@ -43,7 +43,6 @@
 #include "lib/backend_util.h"
 #include "lib/address.h"
 #include "node/own_address.h"
-#include "node/raft_worker/credentials.h"
 #include "node/raft_worker/secret_file.h"
 #include "node/raft_worker/worker.h"
 #include "pg/own_certificate.h"

@@ -34,7 +34,6 @@
 #include "lib/small_file.h"
 #include "node/formation.h"
 #include "node/own_address.h"
-#include "node/raft_worker/credentials.h"
 #include "node/raft_worker/worker.h"
 #include "settings.h"
 

@@ -10,7 +10,7 @@
  */
 #include "postgres.h"
 
-#include "node/raft_worker/distance.h"
+#include "node/raft_worker/worker.h"
 #include "node/timeouts.h"
 
 #define SLOW_US			INT64CONST(5000)

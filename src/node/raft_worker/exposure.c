@@ -15,7 +15,6 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 
-#include "node/raft_worker/credentials.h"
 #include "node/raft_worker/secret_file.h"
 #include "node/raft_worker/worker.h"
 

@@ -27,7 +27,6 @@
 #include "postgres.h"
 
 #include "lib/database_number.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/raft_worker/floors.h"
 #include "utils/builtins.h"
 

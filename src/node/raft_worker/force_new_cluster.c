@@ -36,7 +36,6 @@
 #include "miscadmin.h"
 
 #include "lib/small_file.h"
-#include "node/raft_worker/credentials.h"
 #include "node/raft_worker/worker.h"
 
 #define CLUSTER_ID_LEN	16

@@ -20,7 +20,7 @@
 
 #include "lib/disk_reserve.h"
 #include "node/log_room.h"
-#include "node/raft_worker/full_disk.h"
+#include "node/raft_worker/worker.h"
 
 /* A member reports its room at once when that has changed by this much. */
 #define REPORT_STEP_BYTES	(UINT64CONST(256) * 1024)

@@ -18,7 +18,7 @@
 #include "postgres.h"
 
 #include "lib/small_file.h"
-#include "node/raft_worker/history.h"
+#include "node/raft_worker/worker.h"
 
 #define HISTORY_FILE		"history"
 #define HISTORY_MAGIC		"PGQHISTO"

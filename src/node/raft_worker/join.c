@@ -33,8 +33,6 @@
 #include "lib/disk_reserve.h"
 #include "lib/small_file.h"
 #include "node/plain_text.h"
-#include "node/raft_worker/credentials.h"
-#include "node/raft_worker/history.h"
 #include "node/raft_worker/secret_file.h"
 #include "node/raft_worker/worker.h"
 

@@ -25,7 +25,6 @@
 
 #include "miscadmin.h"
 
-#include "node/raft_worker/full_disk.h"
 #include "node/raft_worker/worker.h"
 #include "node/version.h"
 

@@ -14,7 +14,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/timeouts.h"
 #include "postmaster/postmaster.h"
 
@@ -28,6 +27,40 @@
 #define TOO_MANY_WITNESSES	"the cluster cannot have more witnesses than data members"
 #define PROMOTE_MAX_LAG		1000	/* entries not yet in the learner's tables */
 #define PROMOTE_MAX_LAG_US	INT64CONST(200000)
+
+typedef enum AdminOrigin
+{
+	ADMIN_FROM_SESSION,
+	ADMIN_FROM_MEMBER,
+	ADMIN_FROM_REQUEST,			/* a join request */
+	ADMIN_FROM_SELF
+} AdminOrigin;
+
+typedef struct AdminOp
+{
+	dlist_node	link;
+	AdminKind	kind;
+	AdminOrigin origin;
+	int			procno;			/* FROM_SESSION */
+	RaftXactId	slot_xact_id;
+	uint32		member;			/* FROM_MEMBER */
+	uint64		member_op;
+	uint64		request;		/* FROM_REQUEST */
+	char		name[NODE_NAME_LEN];
+	char		address[NODE_ADDRESS_LEN];
+	uint8		instance[RAFT_INSTANCE_LEN];
+	bool		replace;
+	MemberChange change;		/* ADMIN_ALTER; ADMIN_ADD: its kind */
+
+	uint64		id;				/* ours, for the reply to a forwarded one */
+	uint64		request_term;	/* forwarded to the leader of this term */
+	uint64		conf_index;		/* the change is this entry */
+	uint64		conf_term;
+	uint32		target;			/* of a transfer in progress */
+	bool		tried;
+	bool		repeated;		/* an earlier attempt may have succeeded */
+	int64		deadline_us;
+} AdminOp;
 
 /* ---------- answers ---------- */
 
@@ -883,13 +916,6 @@ admin_drop(Worker *w)
 			answer_request(w, op->procno, op->slot_xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 						   "this server takes no part in its cluster any more");
 		op_free(op);
-	}
-	foreach_dlist(XactStatusOp, op, link, &w->xact_status)
-	{
-		if (op->procno >= 0)
-			answer_request(w, op->procno, op->slot_xact_id, 0, "unknown");
-		dlist_delete(&op->link);
-		free(op);
 	}
 }
 

@@ -25,9 +25,6 @@
 #include "lib/wait_point.h"
 #include "node/own_address.h"
 #include "node/plain_text.h"
-#include "node/raft_worker/abort_markers.h"
-#include "node/raft_worker/credentials.h"
-#include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 #include "node/readindex.h"
 

@@ -8,7 +8,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/timeouts.h"
 
 #include "node/raft_worker/newcomer.h"

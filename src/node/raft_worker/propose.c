@@ -25,12 +25,10 @@
 
 #include "miscadmin.h"
 #include "node/raft_worker/applied.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/timeouts.h"
 
 #include "entry/held.h"
 #include "entry/recheck.h"
-#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 #define RETRY_US		INT64CONST(5000)

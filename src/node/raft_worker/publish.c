@@ -11,7 +11,6 @@
 #include "miscadmin.h"
 
 #include "lib/wait_point.h"
-#include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 
 #define DROP_BYTES			UINT64CONST(33554432)

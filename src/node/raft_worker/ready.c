@@ -16,7 +16,6 @@
 
 #include "miscadmin.h"
 
-#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 #define LOAD_MAX_ENTRIES	4096

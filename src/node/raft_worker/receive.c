@@ -25,10 +25,7 @@
 
 #include "node/own_address.h"
 #include "node/raft_worker/applied.h"
-#include "node/raft_worker/distance.h"
 #include "node/raft_worker/floors.h"
-#include "node/raft_worker/full_disk.h"
-#include "node/raft_worker/history.h"
 #include "node/raft_worker/new_address.h"
 #include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/trials.h"

@@ -12,7 +12,6 @@
 #include "utils/varlena.h"
 
 #include "lib/address.h"
-#include "node/raft_worker/credentials.h"
 #include "node/raft_worker/worker.h"
 
 /*

@@ -24,10 +24,7 @@
 #include "lib/small_file.h"
 #include "lib/spare_workers.h"
 #include "node/prepared_state.h"
-#include "node/raft_worker/full_disk.h"
-#include "node/raft_worker/history.h"
 #include "node/raft_worker/newcomer.h"
-#include "node/raft_worker/wal_stall.h"
 #include "node/raft_worker/worker.h"
 #include "node/writer/writer.h"
 

@@ -14,7 +14,7 @@
 #include "storage/proc.h"
 #include "utils/wait_event.h"
 
-#include "node/raft_worker/wal_stall.h"
+#include "node/raft_worker/worker.h"
 
 static bool
 any_process_writes_wal(void)

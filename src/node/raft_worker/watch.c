@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * watch.c
- *		See watch.h.
+ *		Watching for workers that wait for a lock.
  *
  *-------------------------------------------------------------------------
  */
@@ -12,7 +12,7 @@
 #include "compat.h"
 #include "lib/background_job.h"
 #include "node/apply_conflict.h"
-#include "node/raft_worker/watch.h"
+#include "node/raft_worker/worker.h"
 #include "pg/lock_queue.h"
 
 #define WATCH_US			INT64CONST(2000)

@@ -34,13 +34,10 @@
 #include "node/preload_guard.h"
 #include "node/raft_worker/applied.h"
 #include "node/raft_worker/floors.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/raft_worker/new_address.h"
 #include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/trials.h"
 #include "node/raft_worker/unsent.h"
-#include "node/raft_worker/wal_stall.h"
-#include "node/raft_worker/watch.h"
 #include "node/raft_worker/worker.h"
 #include "node/readindex.h"
 

@@ -334,78 +334,6 @@ typedef struct RemoteProposal
 	int64		arrived_us;
 } RemoteProposal;
 
-/* ---------- administration ---------- */
-
-typedef enum AdminOrigin
-{
-	ADMIN_FROM_SESSION,
-	ADMIN_FROM_MEMBER,
-	ADMIN_FROM_REQUEST,			/* a join request */
-	ADMIN_FROM_SELF
-} AdminOrigin;
-
-typedef struct AdminOp
-{
-	dlist_node	link;
-	AdminKind	kind;
-	AdminOrigin origin;
-	int			procno;			/* FROM_SESSION */
-	RaftXactId	slot_xact_id;
-	uint32		member;			/* FROM_MEMBER */
-	uint64		member_op;
-	uint64		request;		/* FROM_REQUEST */
-	char		name[NODE_NAME_LEN];
-	char		address[NODE_ADDRESS_LEN];
-	uint8		instance[RAFT_INSTANCE_LEN];
-	bool		replace;
-	MemberChange change;		/* ADMIN_ALTER; ADMIN_ADD: its kind */
-
-	uint64		id;				/* ours, for the reply to a forwarded one */
-	uint64		request_term;	/* forwarded to the leader of this term */
-	uint64		conf_index;		/* the change is this entry */
-	uint64		conf_term;
-	uint32		target;			/* of a transfer in progress */
-	bool		tried;
-	bool		repeated;		/* an earlier attempt may have succeeded */
-	int64		deadline_us;
-} AdminOp;
-
-typedef enum XactStatus
-{
-	XACT_STATUS_UNKNOWN = NODE_XACT_STATUS_UNKNOWN,
-	XACT_STATUS_COMMITTED = NODE_XACT_STATUS_COMMITTED,
-	XACT_STATUS_ABORTED = NODE_XACT_STATUS_ABORTED,
-	XACT_STATUS_IN_PROGRESS = NODE_XACT_STATUS_IN_PROGRESS,
-	XACT_STATUS_EVIDENCE = NODE_XACT_STATUS_EVIDENCE,
-	XACT_STATUS_NOT_HERE,		/* origin: not pending here; leader: ask
-								 * another */
-} XactStatus;
-
-/* A local session's query about a transaction id. */
-typedef struct XactStatusOp
-{
-	dlist_node	link;
-	int			procno;
-	RaftXactId	slot_xact_id;
-	NodeXactStatusRequest query;
-	char		role[NAMEDATALEN];	/* for the answer */
-	uint64		id;
-	bool		origin_done;	/* the transaction id's origin has said it is
-								 * not pending */
-	uint32		request_member;
-	int64		request_us;
-	int64		deadline_us;
-} XactStatusOp;
-
-/* A session that waits until its entry is applied on other members. */
-typedef struct AppliedOp
-{
-	dlist_node	link;
-	int			procno;
-	RaftXactId	slot_xact_id;
-	NodeAppliedRequest request;
-} AppliedOp;
-
 /* ---------- peers ---------- */
 
 typedef struct PeerInfo
@@ -727,6 +655,65 @@ extern void worker_configure(Worker *w);
 extern void worker_review_lease(Worker *w);
 extern RlogStatus worker_save_conf(Worker *w);
 
+/* abort_markers.c */
+extern void xact_status_note_marker(RaftXactId xact_id, uint64 index);
+extern void xact_status_truncated(Worker *w, uint64 from);
+extern uint64 abort_marker_index(RaftXactId xact_id);
+extern bool abort_markers_have_room(int most);
+
+/* credentials.c; an error has TP_TEXT_LEN bytes */
+extern bool credentials_load(Worker *w, char *error);
+extern bool credentials_reload(Worker *w, char *error);
+extern bool credentials_are_left_out(void);
+extern bool credentials_secret_is_cluster_id(const Worker *w);
+extern bool credentials_create(Worker *w, char *error);
+extern bool credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error);
+extern bool credentials_keep(const uint8 *token, size_t token_len, char *error);
+extern void credentials_sql_password(const WireSqlLogin *login, char *password);
+
+/* distance.c */
+extern void distance_note(Worker *w, PeerInfo *peer, int64 round_trip_us);
+
+/* full_disk.c */
+/* Publishes the cluster's room.  Call this when the log's health or a peer's report has changed. */
+extern void full_disk_review_room(Worker *w);
+extern void full_disk_fill_report(const Worker *w, NodeReport *report);
+
+/* On the leader: may it append at all, and does this proposal fit? */
+extern bool full_disk_allows_append(const Worker *w);
+extern bool full_disk_allows_proposal(const Worker *w, const RaftBuf *data);
+
+/* Would this peer be no better a leader than we are, because its disk is full? */
+extern bool full_disk_disqualifies(const Worker *w, const PeerInfo *peer);
+
+/*
+ * These release the reserve.  Call them for each new data entry, when a write of the log has found
+ * no space, and periodically.
+ */
+extern void full_disk_note_entry(const void *data, Size len);
+extern void full_disk_note_blocked_log(void);
+extern void full_disk_maintain(Worker *w);
+
+/* history.c */
+extern void history_load(const uint8 *cluster_id);
+extern const RaftHistory *history_current(Worker *w);
+extern void history_save(Worker *w);
+extern uint64 history_save_former(const uint8 *cluster_id, RaftTermRun of_tables);
+extern void history_forget(void);
+extern bool history_compare(Worker *w, PeerInfo *peer);
+extern bool history_admits(Worker *w, PeerInfo *peer, const RaftMsg *msg);
+extern bool history_is_split_from(uint32 member);
+extern bool history_is_outvoted(const Worker *w);
+extern bool history_describe_split(const Worker *w, char *detail);
+
+/* wal_stall.c */
+/* When WAL was last seen to advance, or not to wait for its disk. To be called periodically. */
+extern int64 wal_responsive_us(int64 now_us);
+
+/* watch.c */
+extern void watch_apply(Worker *w);
+extern void watch_workers(Worker *w);	/* after watch_apply() */
+
 /* readmission.c */
 extern uint32 readmission_name_hash(const char *name);
 extern void readmission_load(void);
@@ -871,6 +858,7 @@ extern void force_begin(Worker *w, int procno, RaftXactId xact_id, bool tables_a
 extern void xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id,
 							  const NodeXactStatusRequest *request);
 extern void xact_status_run(Worker *w);
+extern void xact_status_drop(Worker *w);
 extern void xact_status_ask(Worker *w, uint32 from, const WireAsk *ask);
 extern void xact_status_answer(Worker *w, uint32 from, const WireAnswer *answer);
 

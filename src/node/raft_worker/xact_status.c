@@ -31,15 +31,40 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/timeouts.h"
 
-#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 #define ASK_AGAIN_US	INT64CONST(30000)
 #define MAX_MARKERS		100000	/* any session can create markers; beyond
 								 * this, answer "unknown" */
+
+typedef enum XactStatus
+{
+	XACT_STATUS_UNKNOWN = NODE_XACT_STATUS_UNKNOWN,
+	XACT_STATUS_COMMITTED = NODE_XACT_STATUS_COMMITTED,
+	XACT_STATUS_ABORTED = NODE_XACT_STATUS_ABORTED,
+	XACT_STATUS_IN_PROGRESS = NODE_XACT_STATUS_IN_PROGRESS,
+	XACT_STATUS_EVIDENCE = NODE_XACT_STATUS_EVIDENCE,
+	XACT_STATUS_NOT_HERE,		/* origin: not pending here; leader: ask
+								 * another */
+} XactStatus;
+
+/* A local session's query about a transaction id. */
+typedef struct XactStatusOp
+{
+	dlist_node	link;
+	int			procno;
+	RaftXactId	slot_xact_id;
+	NodeXactStatusRequest query;
+	char		role[NAMEDATALEN];	/* for the answer */
+	uint64		id;
+	bool		origin_done;	/* the transaction id's origin has said it is
+								 * not pending */
+	uint32		request_member;
+	int64		request_us;
+	int64		deadline_us;
+} XactStatusOp;
 
 /* ---------- what can be said here ---------- */
 
@@ -334,5 +359,18 @@ xact_status_run(Worker *w)
 
 		if (op->procno < 0 || status != XACT_STATUS_NOT_HERE)
 			xact_status_finish(w, op, status);
+	}
+}
+
+/* This member stops running. */
+void
+xact_status_drop(Worker *w)
+{
+	foreach_dlist(XactStatusOp, op, link, &w->xact_status)
+	{
+		if (op->procno >= 0)
+			answer_request(w, op->procno, op->slot_xact_id, 0, "unknown");
+		dlist_delete(&op->link);
+		free(op);
 	}
 }
