@@ -33,8 +33,6 @@
 
 #include <unistd.h>
 
-#include "miscadmin.h"
-
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"
 

@@ -26,7 +26,6 @@
 
 #include <unistd.h>
 
-#include "miscadmin.h"
 #include "node/timeouts.h"
 #include "storage/fd.h"
 

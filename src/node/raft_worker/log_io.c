@@ -23,8 +23,6 @@
 
 #include <signal.h>
 
-#include "miscadmin.h"
-
 #include "node/raft_worker/worker.h"
 #include "node/version.h"
 

@@ -13,7 +13,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "node/timeouts.h"
 #include "postmaster/postmaster.h"
 

@@ -28,8 +28,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
-
 #include "lib/small_file.h"
 #include "node/raft_worker/worker.h"
 

@@ -7,7 +7,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "node/timeouts.h"
 
 #include "node/raft_worker/newcomer.h"

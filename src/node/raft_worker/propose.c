@@ -23,7 +23,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "node/raft_worker/applied.h"
 #include "node/timeouts.h"
 

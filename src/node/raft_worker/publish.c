@@ -8,8 +8,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
-
 #include "lib/wait_point.h"
 #include "node/raft_worker/worker.h"
 

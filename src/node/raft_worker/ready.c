@@ -14,8 +14,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
-
 #include "node/raft_worker/worker.h"
 
 #define LOAD_MAX_ENTRIES	4096

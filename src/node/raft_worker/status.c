@@ -14,7 +14,6 @@
 #include "access/twophase.h"
 #include <sys/statvfs.h>
 
-#include "miscadmin.h"
 #include "common/hashfn.h"
 #include "postmaster/postmaster.h"
 #include "utils/timestamp.h"
