@@ -22,7 +22,6 @@ _Static_assert(TP_ADDRESS_LEN == HOST_PORT_LEN, "the parser must take each addre
 
 struct Resolve
 {
-	Transport  *tp;
 	int			fd;				/* brings the answer */
 	uv_poll_t	poll;
 	int			port;
@@ -79,27 +78,31 @@ tp_address_ip(const struct sockaddr_storage *addr, char *ip, size_t size)
 		uv_ip4_name((const struct sockaddr_in *) addr, ip, size);
 }
 
+int
+tp_address_port(const struct sockaddr_storage *addr)
+{
+	return ntohs(addr->ss_family == AF_INET6 ?
+				 ((const struct sockaddr_in6 *) addr)->sin6_port :
+				 ((const struct sockaddr_in *) addr)->sin_port);
+}
+
 void
 tp_address_format(const struct sockaddr_storage *addr, char *text)
 {
 	char		ip[INET6_ADDRSTRLEN] = "?";
 
 	tp_address_ip(addr, ip, sizeof(ip));
-	if (addr->ss_family == AF_INET6)
-		snprintf(text, TP_ADDRESS_LEN, "[%s]:%d", ip, ntohs(((const struct sockaddr_in6 *) addr)->sin6_port));
-	else
-		snprintf(text, TP_ADDRESS_LEN, "%s:%d", ip, ntohs(((const struct sockaddr_in *) addr)->sin_port));
+	snprintf(text, TP_ADDRESS_LEN, addr->ss_family == AF_INET6 ? "[%s]:%d" : "%s:%d", ip,
+			 tp_address_port(addr));
 }
 
 static void
 resolve_closed_cb(uv_handle_t *handle)
 {
 	Resolve    *resolve = handle->data;
-	Transport  *tp = resolve->tp;
 
 	close(resolve->fd);
 	free(resolve);
-	tp_unref(tp);
 }
 
 void
@@ -141,13 +144,11 @@ tp_resolve(Transport *tp, const char *host, int port, ResolveDone done, void *ar
 		free(resolve);
 		return NULL;
 	}
-	resolve->tp = tp;
 	resolve->fd = fd;
 	resolve->port = port;
 	resolve->done = done;
 	resolve->arg = arg;
 	resolve->poll.data = resolve;
 	(void) uv_poll_start(&resolve->poll, UV_READABLE, answered_cb);
-	tp_ref(tp);
 	return resolve;
 }

@@ -28,8 +28,9 @@ static bool dial_next_way(Conn *conn);
 /* ---------- the end ---------- */
 
 static void
-conn_handle_closed(Conn *conn)
+conn_handle_closed(void *owner)
 {
+	Conn	   *conn = owner;
 	Transport  *tp = conn->tp;
 
 	TP_ASSERT(conn->handles > 0 && conn->state == CONN_CLOSED);
@@ -48,19 +49,12 @@ conn_handle_closed(Conn *conn)
 	tp_assembly_free(&conn->lanes[1]);
 	free(conn->in);
 	free(conn);
-	tp_unref(tp);
 }
 
 static void
 timer_closed_cb(uv_handle_t *handle)
 {
 	conn_handle_closed(handle->data);
-}
-
-static void
-on_closed(void *owner)
-{
-	conn_handle_closed(owner);
 }
 
 void
@@ -225,6 +219,12 @@ tp_conn_set_timer(Conn *conn, int timeout_ms)
 
 /* ---------- sending ---------- */
 
+/* Being active is all that it is for. */
+static void
+idle_cb([[maybe_unused]] uv_idle_t *idle)
+{
+}
+
 void
 tp_conn_mark_dirty(Conn *conn)
 {
@@ -235,7 +235,9 @@ tp_conn_mark_dirty(Conn *conn)
 	conn->dirty = true;
 	conn->dirty_next = tp->dirty;
 	tp->dirty = conn;
-	tp_keep_awake(tp);
+
+	/* The loop must not sleep before dirty connections have been looked at. */
+	uv_idle_start(&tp->idle, idle_cb);
 }
 
 /*
@@ -362,11 +364,10 @@ conn_new(Transport *tp, bool incoming)
 	conn->stream.on_space = tp->events.space;
 	conn->stream.on_read = tp->events.read;
 	conn->stream.on_written = on_written;
-	conn->stream.on_closed = on_closed;
+	conn->stream.on_closed = conn_handle_closed;
 	uv_timer_init(tp->loop, &conn->timer);
 	conn->timer.data = conn;
 	conn->handles = 2;
-	tp_ref(tp);
 
 	conn->next = tp->conns;
 	if (tp->conns != NULL)
@@ -421,7 +422,10 @@ tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr, TpPurpose purpo
 {
 	ConnWay		first = {0};
 
-	return dial(tp, addr, purpose, target, first, error);
+	if (tp_is_guarded(tp) || tp_address_is_loopback(addr))
+		return dial(tp, addr, purpose, target, first, error);
+	*error = tp_refusal_text(TP_REFUSED_LOOPBACK);
+	return NULL;
 }
 
 /* This attempt has failed. True: its owner has a new connection in its place. */
@@ -455,16 +459,14 @@ dial_next_way(Conn *conn)
 static bool
 is_members_address(const Transport *tp, const struct sockaddr_storage *addr)
 {
-	char		ip[TP_ADDRESS_LEN];
-	char		buf[TP_ADDRESS_LEN];
+	char		ip[INET6_ADDRSTRLEN] = "";
+	char		buf[INET6_ADDRSTRLEN] = "";
 
-	tp_address_format(addr, ip);
-	*strrchr(ip, ':') = '\0';
+	tp_address_ip(addr, ip, sizeof(ip));
 	for (const Peer *peer = tp->peers; peer != NULL; peer = peer->next)
 		for (int i = 0; i < peer->addresses.n; i++)
 		{
-			tp_address_format(&peer->addresses.addr[i], buf);
-			*strrchr(buf, ':') = '\0';
+			tp_address_ip(&peer->addresses.addr[i], buf, sizeof(buf));
 			if (strcmp(ip, buf) == 0)
 				return true;
 		}

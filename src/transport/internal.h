@@ -117,7 +117,7 @@ struct Conn
 	OutQueue	out;
 };
 
-/* Dial. NULL: *error says why (nothing else happens). */
+/* Dial. NULL: *error says why, perhaps by the text of TP_REFUSED_LOOPBACK. Nothing else happens. */
 extern Conn *tp_conn_dial(Transport *tp, const struct sockaddr_storage *addr,
 						  TpPurpose purpose, uint32_t target, const char **error);
 
@@ -181,7 +181,6 @@ struct Peer
 extern Peer *tp_peer_find(const Transport *tp, uint32_t member_id);
 extern void tp_peer_conn_up(Peer *peer, Conn *conn);
 extern void tp_peer_conn_lost(Peer *peer, Conn *conn, bool was_up, const char *why);
-extern void tp_peer_message(Peer *peer, TpMessage *msg);
 extern void tp_peer_dial_soon(Peer *peer, int delay_ms);
 extern void tp_peer_free(Peer *peer);
 
@@ -195,12 +194,12 @@ extern void tp_request_message(Conn *conn, TpMessage *msg);
 extern void tp_request_free(Request *request);
 extern const char *tp_request_host(const Request *request);
 extern bool tp_serve_room(const Transport *tp);
-extern void tp_serve_conn_up(Conn *conn);
 extern void tp_serve_message(Conn *conn, TpMessage *msg);
 
 /* ---------- addresses (address.c) ---------- */
 
 extern void tp_address_ip(const struct sockaddr_storage *addr, char *ip, size_t size);
+extern int	tp_address_port(const struct sockaddr_storage *addr);
 extern bool tp_address_numeric(const char *host, int port, Addresses *addresses);
 extern bool tp_address_is_loopback(const struct sockaddr_storage *addr);
 extern void tp_address_format(const struct sockaddr_storage *addr, char *text);
@@ -215,8 +214,14 @@ extern void tp_resolve_abandon(Resolve *resolve);
 
 /* ---------- the listener (listen.c) ---------- */
 
+typedef struct Listener
+{
+	Transport  *tp;
+	uv_tcp_t	tcp;
+	bool		is_stalled;		/* it has a connection that we could not take */
+} Listener;
+
 extern void tp_listen_resume(Transport *tp);
-typedef struct Listener Listener;
 
 /* ---------- lines (log.c) ---------- */
 
@@ -299,16 +304,11 @@ struct Transport
 	Listener   *listener;
 	Resolve    *listen_resolve;
 	TpListenDone listen_done;
-	int			listen_port;
 
 	uv_prepare_t prepare;		/* flush what was sent outside of uv_run ... */
 	uv_check_t	check;			/* ... and what callbacks sent */
 	uv_idle_t	idle;			/* runs while dirty: no sleep before a flush */
 	LogLimit	log_limit;
-
-	bool		closing;
-	void		(*closed) (void *user);
-	int			refs;			/* handles and look-ups that libuv still holds */
 };
 
 static inline bool
@@ -343,11 +343,5 @@ tp_now_us(void)
 {
 	return (int64_t) (uv_hrtime() / 1000);
 }
-
-/* lifetime.c */
-/* The loop must not sleep before dirty connections have been looked at. */
-extern void tp_keep_awake(Transport *tp);
-extern void tp_ref(Transport *tp);
-extern void tp_unref(Transport *tp);
 
 #endif							/* PGQ_TP_INTERNAL_H */

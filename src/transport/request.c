@@ -21,17 +21,15 @@
 struct Request
 {
 	Transport  *tp;
-	Request    *prev;			/* tp->requests */
-	Request    *next;
+	Request    *next;			/* tp->requests */
 	char		host[TP_ADDRESS_LEN];
 	int			port;
 	Resolve    *resolve;
 	Addresses	addresses;
 	int			address_at;
 	Conn	   *conn;
-	uv_timer_t	start;			/* zero: so that callbacks come from uv_run */
-	uv_timer_t	timeout;
-	int			handles;
+	uv_timer_t	timer;			/* first zero, so that callbacks come from uv_run */
+	int			timeout_ms;
 	TpRequestDone done;
 	void	   *arg;
 	uint8_t		type;
@@ -42,35 +40,25 @@ struct Request
 static void
 timer_closed_cb(uv_handle_t *handle)
 {
-	Request    *request = handle->data;
-	Transport  *tp = request->tp;
-
-	if (--request->handles > 0)
-		return;
-	free(request);
-	tp_unref(tp);
+	free(handle->data);
 }
 
 /* Off the list, in silence. */
 void
 tp_request_free(Request *request)
 {
-	Transport  *tp = request->tp;
+	Request   **at = &request->tp->requests;
 
-	if (request->prev == NULL)
-		tp->requests = request->next;
-	else
-		request->prev->next = request->next;
-	if (request->next != NULL)
-		request->next->prev = request->prev;
+	while (*at != request)
+		at = &(*at)->next;
+	*at = request->next;
 
 	if (request->resolve != NULL)
 		tp_resolve_abandon(request->resolve);
 	if (request->conn != NULL)
 		tp_conn_close(request->conn);
 	request->done = NULL;
-	uv_close((uv_handle_t *) &request->start, timer_closed_cb);
-	uv_close((uv_handle_t *) &request->timeout, timer_closed_cb);
+	uv_close((uv_handle_t *) &request->timer, timer_closed_cb);
 }
 
 static void
@@ -101,12 +89,6 @@ try_next_address(Request *request, TpRefusal status, const char *why)
 	{
 		const struct sockaddr_storage *addr = &request->addresses.addr[request->address_at];
 
-		if (!tp_is_guarded(tp) && !tp_address_is_loopback(addr))
-		{
-			status = TP_REFUSED_LOOPBACK;
-			why = tp_refusal_text(status);
-			continue;
-		}
 		request->conn = tp_conn_dial(tp, addr, TP_PURPOSE_JOIN, 0, &why);
 		if (request->conn != NULL)
 		{
@@ -114,7 +96,8 @@ try_next_address(Request *request, TpRefusal status, const char *why)
 			request->address_at++;
 			return;
 		}
-		status = TP_REFUSED_INTERNAL;
+		status = why == tp_refusal_text(TP_REFUSED_LOOPBACK) ?
+			TP_REFUSED_LOOPBACK : TP_REFUSED_INTERNAL;
 	}
 	request_finish(request, status, why, NULL);
 }
@@ -138,11 +121,18 @@ request_resolved(void *arg, const char *error, const Addresses *addresses)
 }
 
 static void
+timeout_cb(uv_timer_t *timer)
+{
+	request_finish(timer->data, TP_REFUSED_INTERNAL, "no answer in time", NULL);
+}
+
+static void
 start_cb(uv_timer_t *timer)
 {
 	Request    *request = timer->data;
 	const char *error;
 
+	uv_timer_start(timer, timeout_cb, (uint64_t) request->timeout_ms, 0);
 	if (tp_address_numeric(request->host, request->port, &request->addresses))
 	{
 		try_next_address(request, TP_REFUSED_INTERNAL, "no address");
@@ -154,12 +144,6 @@ start_cb(uv_timer_t *timer)
 		request_finish(request, TP_REFUSED_INTERNAL, error, NULL);
 }
 
-static void
-timeout_cb(uv_timer_t *timer)
-{
-	request_finish(timer->data, TP_REFUSED_INTERNAL, "no answer in time", NULL);
-}
-
 bool
 tp_request(Transport *tp, const char *address, uint8_t type, const void *data, size_t len,
 		   int timeout_ms, TpRequestDone done, void *arg)
@@ -168,7 +152,7 @@ tp_request(Transport *tp, const char *address, uint8_t type, const void *data, s
 	char		host[TP_ADDRESS_LEN];
 	int			port;
 
-	TP_ASSERT(!tp->closing && timeout_ms > 0);
+	TP_ASSERT(timeout_ms > 0);
 	if (!host_port_parse(address, host, &port) || len > TP_SERVE_MAX_BYTES)
 		return false;
 	request = calloc(1, sizeof(Request) + len);
@@ -185,19 +169,13 @@ tp_request(Transport *tp, const char *address, uint8_t type, const void *data, s
 		memcpy(request->data, data, len);
 
 	request->next = tp->requests;
-	if (tp->requests != NULL)
-		tp->requests->prev = request;
 	tp->requests = request;
 
 	uv_update_time(tp->loop);
-	uv_timer_init(tp->loop, &request->start);
-	uv_timer_init(tp->loop, &request->timeout);
-	request->start.data = request;
-	request->timeout.data = request;
-	request->handles = 2;
-	tp_ref(tp);
-	uv_timer_start(&request->start, start_cb, 0, 0);
-	uv_timer_start(&request->timeout, timeout_cb, (uint64_t) timeout_ms, 0);
+	uv_timer_init(tp->loop, &request->timer);
+	request->timer.data = request;
+	request->timeout_ms = timeout_ms;
+	uv_timer_start(&request->timer, start_cb, 0, 0);
 	return true;
 }
 
@@ -264,13 +242,6 @@ tp_serve_room(const Transport *tp)
 		if (is_serving(conn))
 			n++;
 	return n < tp->config.max_requests;
-}
-
-void
-tp_serve_conn_up(Conn *conn)
-{
-	/* until the request has arrived */
-	tp_conn_set_timer(conn, conn->tp->config.handshake_timeout_ms);
 }
 
 void

@@ -90,7 +90,7 @@ worker_close(Worker *w)
 	member_set_leading(false);
 	member_set_quorum(false);
 	w->raft = NULL;				/* callbacks do nothing from here on */
-	kinds_closed(w);
+	KINDS_CALL(closed, w);
 	writer_forget_news();
 	read_forget(w);
 	io_abandon(w);
@@ -115,6 +115,7 @@ worker_close(Worker *w)
 	pending_forget_log(w);
 	remote_drop(w);
 	admin_drop(w);
+	xact_status_drop(w);
 	applied_drop(w, "this server takes no part in its cluster any more");
 	w->committed = 0;
 	w->fed_from = w->fed_to = 0;

@@ -34,7 +34,6 @@
 #include "lib/small_file.h"
 #include "node/formation.h"
 #include "node/own_address.h"
-#include "node/raft_worker/credentials.h"
 #include "node/raft_worker/worker.h"
 #include "settings.h"
 
@@ -81,11 +80,8 @@ twin_silence_us(void)
 static bool
 hears_twin(Worker *w, const WireJoin *question)
 {
-	const RaftConf *conf = raft_conf(w->raft);
-
-	for (uint32 i = 0; i < conf->nmembers; i++)
+	foreach_member(m, raft_conf(w->raft))
 	{
-		const RaftMember *m = &conf->members[i];
 		TpPeerStats stats;
 
 		if ((strcmp(m->name, question->name) != 0 && pg_strcasecmp(m->address, question->address) != 0) ||

@@ -158,6 +158,20 @@ typedef struct EntryKind
 	void		(*reads) (Worker *w, const RaftRead *reads, size_t n);
 } EntryKind;
 
+/* All kinds, up to a NULL. */
+extern const EntryKind *entry_kinds[];
+
+/* Each kind that has this member. */
+#define foreach_kind(kind, member) \
+	for (const EntryKind *const *at_ = entry_kinds, *(kind); ((kind) = *at_) != NULL; at_++) \
+		if ((kind)->member != NULL)
+
+#define KINDS_CALL(member, ...) \
+	do { \
+		foreach_kind(kind_, member) \
+			kind_->member(__VA_ARGS__); \
+	} while (0)
+
 /* ---------- what a kind may ask of the worker ---------- */
 
 typedef enum PendingState
@@ -199,6 +213,20 @@ struct Pending
 	void	   *own;			/* private to a kind that made the proposal
 								 * itself (procno -1) */
 };
+
+/* Visits the items of a dlist, which are linked by this member. The body may delete the item. */
+#define foreach_dlist(type, item, member, list) \
+	for (type *item = dlist_item_after(list, &(list)->head, offsetof(type, member)), *item##_next; \
+		 item != NULL && \
+		 (item##_next = dlist_item_after(list, &item->member, offsetof(type, member)), true); \
+		 item = item##_next)
+
+/* The head of a list that has never had an item is still zeroed. */
+static inline void *
+dlist_item_after(const dlist_head *list, const dlist_node *node, size_t offset)
+{
+	return node->next == NULL || node->next == &list->head ? NULL : (char *) node->next - offset;
+}
 
 extern uint32 worker_id(const Worker *w);
 extern int64 worker_now_us(const Worker *w);	/* monotonic, of this loop iteration */

@@ -33,11 +33,7 @@
 
 #include <unistd.h>
 
-#include "common/file_utils.h"
-#include "miscadmin.h"
-
 #include "lib/small_file.h"
-#include "node/raft_worker/credentials.h"
 #include "node/raft_worker/worker.h"
 
 #define CLUSTER_ID_LEN	16
@@ -62,14 +58,11 @@ peer_answers(Worker *w, uint32 id)
 static bool
 majority_is_up(Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	int			voters = 0;
 	int			up = 0;
 
-	for (uint32 i = 0; i < conf->nmembers; i++)
+	foreach_member(m, raft_conf(w->raft))
 	{
-		const RaftMember *m = &conf->members[i];
-
 		if (!m->voter && !m->voter_outgoing)
 			continue;
 		voters++;

@@ -17,10 +17,8 @@
  */
 #include "postgres.h"
 
-#include <unistd.h>
-
 #include "lib/small_file.h"
-#include "node/raft_worker/history.h"
+#include "node/raft_worker/worker.h"
 
 #define HISTORY_FILE		"history"
 #define HISTORY_MAGIC		"PGQHISTO"
@@ -160,12 +158,10 @@ history_is_split_from(uint32 member)
 bool
 history_is_outvoted(const Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	int			lead = 0;
 
-	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
-		if (m->voter)
-			lead += history_is_split_from(m->id) ? -1 : 1;
+	foreach_voter(m, raft_conf(w->raft))
+		lead += history_is_split_from(m->id) ? -1 : 1;
 	return lead <= 0;
 }
 

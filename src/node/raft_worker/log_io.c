@@ -23,9 +23,6 @@
 
 #include <signal.h>
 
-#include "miscadmin.h"
-
-#include "node/raft_worker/full_disk.h"
 #include "node/raft_worker/worker.h"
 #include "node/version.h"
 

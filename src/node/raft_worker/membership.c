@@ -13,15 +13,8 @@
  */
 #include "postgres.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
-#include "common/file_perm.h"
-#include "miscadmin.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/timeouts.h"
 #include "postmaster/postmaster.h"
-#include "storage/fd.h"
 
 #include "node/plain_text.h"
 #include "node/raft_worker/new_address.h"
@@ -33,6 +26,40 @@
 #define TOO_MANY_WITNESSES	"the cluster cannot have more witnesses than data members"
 #define PROMOTE_MAX_LAG		1000	/* entries not yet in the learner's tables */
 #define PROMOTE_MAX_LAG_US	INT64CONST(200000)
+
+typedef enum AdminOrigin
+{
+	ADMIN_FROM_SESSION,
+	ADMIN_FROM_MEMBER,
+	ADMIN_FROM_REQUEST,			/* a join request */
+	ADMIN_FROM_SELF
+} AdminOrigin;
+
+typedef struct AdminOp
+{
+	dlist_node	link;
+	AdminKind	kind;
+	AdminOrigin origin;
+	int			procno;			/* FROM_SESSION */
+	RaftXactId	slot_xact_id;
+	uint32		member;			/* FROM_MEMBER */
+	uint64		member_op;
+	uint64		request;		/* FROM_REQUEST */
+	char		name[NODE_NAME_LEN];
+	char		address[NODE_ADDRESS_LEN];
+	uint8		instance[RAFT_INSTANCE_LEN];
+	bool		replace;
+	MemberChange change;		/* ADMIN_ALTER; ADMIN_ADD: its kind */
+
+	uint64		id;				/* ours, for the reply to a forwarded one */
+	uint64		request_term;	/* forwarded to the leader of this term */
+	uint64		conf_index;		/* the change is this entry */
+	uint64		conf_term;
+	uint32		target;			/* of a transfer in progress */
+	bool		tried;
+	bool		repeated;		/* an earlier attempt may have succeeded */
+	int64		deadline_us;
+} AdminOp;
 
 /* ---------- answers ---------- */
 
@@ -57,12 +84,11 @@ reply_to_joiner(Worker *w, AdminOp *op, int sqlstate, const char *message)
 	if (sqlstate == 0)
 	{
 		const RaftConf *now = raft_conf(w->raft);
+		const RaftMember *added = member_by_name(now, op->name);
 
 		join_introduce(w, &reply);
 		reply.conf_index = now->index;
-		for (int i = 0; i < now->nmembers; i++)
-			if (strcmp(now->members[i].name, op->name) == 0)
-				reply.id = now->members[i].id;
+		reply.id = added != NULL ? added->id : 0;
 		conf = raft_conf_encode(now);
 		if (conf == NULL)
 			return;				/* the requester will retry */
@@ -322,14 +348,12 @@ others_have_majority(Worker *w, const RaftConf *target)
 	int			voters = 0;
 	int			active = 0;
 
-	for (uint32 i = 0; i < target->nmembers; i++)
+	foreach_voter(m, target)
 	{
-		uint32		id = target->members[i].id;
+		uint32		id = m->id;
 		PeerInfo   *peer = peer_find(w, id);
 		RaftPeerStatus status;
 
-		if (!target->members[i].voter)
-			continue;
 		voters++;
 		active += id == w->id || (peer != NULL && peer->up && peer->tablesync_index == 0 &&
 								  raft_peer_status(w->raft, id, &status) && status.recent_active);
@@ -556,16 +580,15 @@ lead_alter(Worker *w, AdminOp *op)
 static const RaftMember *
 next_leader(Worker *w, bool needs_right_clock)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	const RaftMember *best = NULL;
 	uint64		best_match = 0;
 
-	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
 		const PeerInfo *peer = peer_find(w, m->id);
 		RaftPeerStatus status;
 
-		if (!m->voter || m->kind != RAFT_KIND_DATA || peer_is_unfit(w, m->id) ||
+		if (m->kind != RAFT_KIND_DATA || peer_is_unfit(w, m->id) ||
 			!raft_peer_status(w->raft, m->id, &status) || !status.recent_active)
 			continue;
 		if (needs_right_clock && (peer == NULL || peer->report.clock_fenced))
@@ -723,12 +746,8 @@ demote_outlasted(Worker *w)
 void
 admin_reply(Worker *w, uint32 from, const WireAdminReply *reply)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->admin)
+	foreach_dlist(AdminOp, op, link, &w->admin)
 	{
-		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
-
 		if (op->id != reply->id || op->request_term == 0)
 			continue;
 		if (reply->sqlstate == ADMIN_TRY_AGAIN)
@@ -783,6 +802,14 @@ ask_leader(Worker *w, AdminOp *op)
 static void
 admin_step(Worker *w, AdminOp *op)
 {
+	static void (*const lead[]) (Worker *w, AdminOp *op) = {
+		[ADMIN_ADD] = lead_add,
+		[ADMIN_REMOVE] = lead_remove,
+		[ADMIN_TRANSFER] = lead_transfer,
+		[ADMIN_ADDRESS] = lead_address,
+		[ADMIN_ALTER] = lead_alter,
+	};
+
 	if (w->now_us >= op->deadline_us)
 	{
 		admin_finish(w, op, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -804,26 +831,7 @@ admin_step(Worker *w, AdminOp *op)
 		}
 		if (!worker_leader_ready(w) || change_in_progress(w, op))
 			return;
-		switch (op->kind)
-		{
-			case ADMIN_ADD:
-				lead_add(w, op);
-				break;
-			case ADMIN_REMOVE:
-				lead_remove(w, op);
-				break;
-			case ADMIN_ADDRESS:
-				lead_address(w, op);
-				break;
-			case ADMIN_TRANSFER:
-				lead_transfer(w, op);
-				break;
-			case ADMIN_ALTER:
-				lead_alter(w, op);
-				break;
-			case ADMIN_PROMOTE:
-				break;
-		}
+		lead[op->kind] (w, op);
 		return;
 	}
 
@@ -888,10 +896,8 @@ admin_announce_address(Worker *w)
 void
 admin_run(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->admin)
-		admin_step(w, dlist_container(AdminOp, link, iter.cur));
+	foreach_dlist(AdminOp, op, link, &w->admin)
+		admin_step(w, op);
 	if (worker_leader_ready(w) && raft_transferee(w->raft) == RAFT_NONE)
 	{
 		promote_learners(w);
@@ -903,25 +909,12 @@ admin_run(Worker *w)
 void
 admin_drop(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->admin)
+	foreach_dlist(AdminOp, op, link, &w->admin)
 	{
-		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
-
 		if (op->origin == ADMIN_FROM_SESSION)
 			answer_request(w, op->procno, op->slot_xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 						   "this server takes no part in its cluster any more");
 		op_free(op);
-	}
-	dlist_foreach_modify(iter, &w->xact_status)
-	{
-		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
-
-		if (op->procno >= 0)
-			answer_request(w, op->procno, op->slot_xact_id, 0, "unknown");
-		dlist_delete(&op->link);
-		free(op);
 	}
 }
 
@@ -929,12 +922,8 @@ admin_drop(Worker *w)
 void
 admin_confirm_removal(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->admin)
+	foreach_dlist(AdminOp, op, link, &w->admin)
 	{
-		AdminOp    *op = dlist_container(AdminOp, link, iter.cur);
-
 		if (op->kind != ADMIN_REMOVE || !op->tried)
 			continue;
 		if (strcmp(op->name, quorum_node_name) == 0)

@@ -16,10 +16,8 @@
  */
 #include "postgres.h"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file_perm.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
 #include "node/timeouts.h"
@@ -27,9 +25,6 @@
 #include "lib/wait_point.h"
 #include "node/own_address.h"
 #include "node/plain_text.h"
-#include "node/raft_worker/abort_markers.h"
-#include "node/raft_worker/credentials.h"
-#include "node/raft_worker/history.h"
 #include "node/raft_worker/worker.h"
 #include "node/readindex.h"
 
@@ -199,7 +194,7 @@ feed_tail(Worker *w)
 	if (last >= WORKER_FEED_ENTRIES)
 		first = Max(first, last - WORKER_FEED_ENTRIES + 1);
 	xact_status_truncated(w, 1);
-	kinds_restarted(w, first);
+	KINDS_CALL(restarted, w, first);
 	w->rows_index = first - 1;
 	for (uint64 i = first; i <= last; i++)
 	{
@@ -455,10 +450,9 @@ worker_open(Worker *w)
 	w->deadline_us = w->now_us;
 	raft_set_term_floor(w->raft, seconds_since_2020());
 	w->nonvoting_until_us = 0;
-	for (int i = 0; i < raft_conf(w->raft)->nmembers; i++)
-		if (raft_conf(w->raft)->members[i].voter && raft_conf(w->raft)->members[i].id != w->id)
-			w->nonvoting_until_us = w->now_us +
-				election_timeout_us();
+	foreach_voter(m, raft_conf(w->raft))
+		if (m->id != w->id)
+			w->nonvoting_until_us = w->now_us + election_timeout_us();
 	w->conf_dirty = true;
 	w->health = RLOG_OK;
 	w->announce_us = 0;

@@ -23,14 +23,11 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "node/raft_worker/applied.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/timeouts.h"
 
 #include "entry/held.h"
 #include "entry/recheck.h"
-#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 #define RETRY_US		INT64CONST(5000)
@@ -114,28 +111,26 @@ must_wait(Worker *w, RaftXactId xact_id)
 	return false;
 }
 
-/* Returns true if certification must resume in the next iteration. */
-static bool
+/* Notes that certification must resume in the next iteration, or wait for a moment. */
+static void
 note_verdict(Worker *w, RaftXactId xact_id, ProposalVerdict verdict)
 {
 	if (verdict == VERDICT_UNFINISHED)
 	{
 		w->certifying = xact_id;
 		w->certifying_seen = true;
-		return true;
 	}
-	memset(&w->certifying, 0, sizeof(w->certifying));
-	return false;
+	else
+		memset(&w->certifying, 0, sizeof(w->certifying));
+	if (verdict == VERDICT_RETRY)
+		w->retry_us = w->now_us + RETRY_US;
 }
 
 static void
 certify_own(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->queued)
+	foreach_dlist(Pending, p, link, &w->queued)
 	{
-		Pending    *p = dlist_container(Pending, link, iter.cur);
 		NodeAnswer	answer;
 		ProposalVerdict verdict;
 
@@ -153,11 +148,11 @@ certify_own(Worker *w)
 		}
 		verdict = propose_certify(w, w->id, p->xact_id, p->data, w->now_us - p->taken_us,
 								  &p->waits_for, &answer);
-		if (note_verdict(w, p->xact_id, verdict))
-			return;
+		note_verdict(w, p->xact_id, verdict);
 		switch (verdict)
 		{
 			case VERDICT_UNFINISHED:
+			case VERDICT_RETRY:
 				return;
 			case VERDICT_APPENDED:
 				/* pending_appended() has moved it; or it lies further back */
@@ -186,9 +181,6 @@ certify_own(Worker *w)
 				pending_set_state(w, p, PENDING_PARKED);
 				p->sent_us = w->now_us;
 				break;
-			case VERDICT_RETRY:
-				w->retry_us = w->now_us + RETRY_US;
-				return;
 		}
 	}
 }
@@ -295,11 +287,8 @@ remote_forward(Worker *w, uint32 from, const WireForward *forward, const uint8 *
 static void
 certify_remote(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->remote)
+	foreach_dlist(RemoteProposal, rp, link, &w->remote)
 	{
-		RemoteProposal *rp = dlist_container(RemoteProposal, link, iter.cur);
 		NodeAnswer	answer;
 		ProposalVerdict verdict;
 
@@ -332,11 +321,11 @@ certify_remote(Worker *w)
 			continue;
 		}
 		verdict = propose_certify(w, rp->from, rp->xact_id, rp->data, rp->age_us, &rp->waits_for, &answer);
-		if (note_verdict(w, rp->xact_id, verdict))
-			return;
+		note_verdict(w, rp->xact_id, verdict);
 		switch (verdict)
 		{
 			case VERDICT_UNFINISHED:
+			case VERDICT_RETRY:
 				return;
 			case VERDICT_APPENDED:
 				break;
@@ -348,9 +337,6 @@ certify_remote(Worker *w)
 			case VERDICT_PARKED:
 				send_state(w, rp->from, rp->term, rp->xact_id, WIRE_VERDICT_PARKED);
 				break;
-			case VERDICT_RETRY:
-				w->retry_us = w->now_us + RETRY_US;
-				return;
 		}
 		remote_free(w, rp);
 	}
@@ -451,10 +437,8 @@ forward_queued(Worker *w)
 {
 	uint32		leader = raft_leader(w->raft);
 
-	while (!dlist_is_empty(&w->queued))
+	foreach_dlist(Pending, p, link, &w->queued)
 	{
-		Pending    *p = dlist_head_element(Pending, link, &w->queued);
-
 		if (!propose_forward(w, p, leader))
 		{
 			w->retry_us = w->now_us + RETRY_US;
@@ -498,21 +482,17 @@ propose_withdraw(Worker *w, Pending *p)
 void
 remote_withdraw(Worker *w, uint32 from, const WireWithdraw *wire)
 {
-	dlist_mutable_iter iter;
-
 	if (!worker_leader_ready(w) || wire->term != raft_term(w->raft))
 	{
 		send_state(w, from, wire->term, wire->xact_id, NODE_UNAVAILABLE);
 		return;
 	}
-	dlist_foreach_modify(iter, &w->remote)
+	foreach_dlist(RemoteProposal, rp, link, &w->remote)
 	{
-		RemoteProposal *rp = dlist_container(RemoteProposal, link, iter.cur);
-
 		if (rp->from == from && raft_xact_id_equal(rp->xact_id, wire->xact_id))
 			remote_free(w, rp);
 	}
-	kinds_withdraw(w, wire->xact_id);
+	KINDS_CALL(withdraw, w, wire->xact_id);
 
 	/* If it is in the log, its origin will see it there and clean up. */
 	if (transaction_find(wire->xact_id) == 0)
@@ -585,10 +565,8 @@ resend_stale(Worker *w)
 {
 	int64		patience_us = 2 * election_timeout_us();
 
-	while (!dlist_is_empty(&w->sent))
+	foreach_dlist(Pending, p, link, &w->sent)
 	{
-		Pending    *p = dlist_head_element(Pending, link, &w->sent);
-
 		if (w->now_us - p->sent_us < patience_us)
 			break;
 		pending_set_state(w, p, PENDING_QUEUED);
@@ -632,7 +610,7 @@ propose_run(Worker *w)
 		resend_stale(w);
 	if (!dlist_is_empty(&w->parked))
 		refresh_parked(w);
-	kinds_before(w);
+	KINDS_CALL(before, w);
 	if (dlist_is_empty(&w->queued) && dlist_is_empty(&w->remote))
 	{
 		memset(&w->certifying, 0, sizeof(w->certifying));

@@ -26,10 +26,7 @@
 #include "node/own_address.h"
 #include "lib/bytes.h"
 #include "node/raft_worker/applied.h"
-#include "node/raft_worker/distance.h"
 #include "node/raft_worker/floors.h"
-#include "node/raft_worker/full_disk.h"
-#include "node/raft_worker/history.h"
 #include "node/raft_worker/new_address.h"
 #include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/unsent.h"
@@ -41,18 +38,15 @@
 static void
 review_nonvoting(Worker *w)
 {
-	const RaftConf *conf = raft_conf(w->raft);
 	bool		all = !member_is(MEMBER_APPLY_STARTING);
 
 	if (w->nonvoting_until_us == 0)
 		return;
-	for (int i = 0; i < conf->nmembers && all; i++)
+	foreach_voter(m, raft_conf(w->raft))
 	{
-		PeerInfo   *peer = peer_find(w, conf->members[i].id);
+		const PeerInfo *peer = peer_find(w, m->id);
 
-		if (conf->members[i].voter && conf->members[i].id != w->id &&
-			(peer == NULL || !peer->heard))
-			all = false;
+		all &= m->id == w->id || (peer != NULL && peer->heard);
 	}
 	if (all || w->now_us >= w->nonvoting_until_us)
 		w->nonvoting_until_us = 0;
@@ -137,9 +131,8 @@ peer_ping(Worker *w)
 	/* the leader waits for a learner's tables */
 	w->ping_us = w->now_us +
 		(self == NULL || (self->learner && self->kind != RAFT_KIND_READ_ONLY) ? WORKER_PING_US / 10 : WORKER_PING_US);
-	for (int i = 0; i < w->npeers; i++)
+	for (PeerInfo *peer = w->peers; peer < w->peers + w->npeers; peer++)
 	{
-		PeerInfo   *peer = &w->peers[i];
 		RaftPeerStatus status;
 
 		/* the leader knows at first hand what a peer has acknowledged */

@@ -34,12 +34,9 @@
 #include "node/preload_guard.h"
 #include "node/raft_worker/applied.h"
 #include "node/raft_worker/floors.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/raft_worker/new_address.h"
 #include "node/raft_worker/newcomer.h"
 #include "node/raft_worker/unsent.h"
-#include "node/raft_worker/wal_stall.h"
-#include "node/raft_worker/watch.h"
 #include "node/raft_worker/worker.h"
 #include "node/readindex.h"
 
@@ -110,7 +107,7 @@ worker_start(Worker *w)
 		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY),
 						errmsg("could not create the transport")));
 	mailbox_init(w);
-	kinds_start(w);
+	KINDS_CALL(start, w);
 	wire_check();
 	applied_drop(w, "");		/* requests to a previous worker */
 	read_init(w);
@@ -287,7 +284,7 @@ worker_iterate(Worker *w)
 			raft_tick(w->raft, w->now_us, worker_entropy(w));
 		}
 		propose_run(w);
-		kinds_after(w);
+		KINDS_CALL(after, w);
 		w->late_us = 0;
 		admin_run(w);
 		xact_status_run(w);
@@ -302,7 +299,7 @@ worker_iterate(Worker *w)
 			propose_may_take(w))
 		{
 			propose_run(w);
-			kinds_after(w);
+			KINDS_CALL(after, w);
 			ready_process(w);
 		}
 	}

@@ -31,15 +31,40 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "node/raft_worker/full_disk.h"
 #include "node/timeouts.h"
 
-#include "node/raft_worker/abort_markers.h"
 #include "node/raft_worker/worker.h"
 
 #define ASK_AGAIN_US	INT64CONST(30000)
 #define MAX_MARKERS		100000	/* any session can create markers; beyond
 								 * this, answer "unknown" */
+
+typedef enum XactStatus
+{
+	XACT_STATUS_UNKNOWN = NODE_XACT_STATUS_UNKNOWN,
+	XACT_STATUS_COMMITTED = NODE_XACT_STATUS_COMMITTED,
+	XACT_STATUS_ABORTED = NODE_XACT_STATUS_ABORTED,
+	XACT_STATUS_IN_PROGRESS = NODE_XACT_STATUS_IN_PROGRESS,
+	XACT_STATUS_EVIDENCE = NODE_XACT_STATUS_EVIDENCE,
+	XACT_STATUS_NOT_HERE,		/* origin: not pending here; leader: ask
+								 * another */
+} XactStatus;
+
+/* A local session's query about a transaction id. */
+typedef struct XactStatusOp
+{
+	dlist_node	link;
+	int			procno;
+	RaftXactId	slot_xact_id;
+	NodeXactStatusRequest query;
+	char		role[NAMEDATALEN];	/* for the answer */
+	uint64		id;
+	bool		origin_done;	/* the transaction id's origin has said it is
+								 * not pending */
+	uint32		request_member;
+	int64		request_us;
+	int64		deadline_us;
+} XactStatusOp;
 
 /* ---------- what can be said here ---------- */
 
@@ -119,15 +144,14 @@ as_leader(Worker *w, const NodeXactStatusRequest *query)
 	XactStatus	xact_status = from_log(w, xact_id);
 	HlcTimestamp timestamp;
 	uint64_t	index;
-	dlist_iter	iter;
 
 	if (!worker_leader_ready(w))
 		return XACT_STATUS_NOT_HERE;
 	if (xact_status != 0)
 		return xact_status;
-	dlist_foreach(iter, &w->remote)
+	foreach_dlist(RemoteProposal, proposal, link, &w->remote)
 	{
-		if (raft_xact_id_equal(dlist_container(RemoteProposal, link, iter.cur)->xact_id, xact_id))
+		if (raft_xact_id_equal(proposal->xact_id, xact_id))
 			return XACT_STATUS_IN_PROGRESS;
 	}
 	if (abort_marker_index(xact_id) != 0)
@@ -232,12 +256,8 @@ xact_status_begin(Worker *w, int procno, RaftXactId slot_xact_id, const NodeXact
 void
 xact_status_answer(Worker *w, uint32 from, const WireAnswer *answer)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->xact_status)
+	foreach_dlist(XactStatusOp, op, link, &w->xact_status)
 	{
-		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
-
 		if (op->procno < 0 || op->id != answer->id || op->request_member != from)
 			continue;
 		if (answer->xact_status == XACT_STATUS_NOT_HERE)
@@ -333,14 +353,24 @@ xact_status_step(Worker *w, XactStatusOp *op)
 void
 xact_status_run(Worker *w)
 {
-	dlist_mutable_iter iter;
-
-	dlist_foreach_modify(iter, &w->xact_status)
+	foreach_dlist(XactStatusOp, op, link, &w->xact_status)
 	{
-		XactStatusOp *op = dlist_container(XactStatusOp, link, iter.cur);
 		XactStatus	status = op->procno < 0 ? as_leader(w, &op->query) : xact_status_step(w, op);
 
 		if (op->procno < 0 || status != XACT_STATUS_NOT_HERE)
 			xact_status_finish(w, op, status);
+	}
+}
+
+/* This member stops running. */
+void
+xact_status_drop(Worker *w)
+{
+	foreach_dlist(XactStatusOp, op, link, &w->xact_status)
+	{
+		if (op->procno >= 0)
+			answer_request(w, op->procno, op->slot_xact_id, 0, "unknown");
+		dlist_delete(&op->link);
+		free(op);
 	}
 }
