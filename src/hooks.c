@@ -85,6 +85,7 @@
 #include "pg/closed_database.h"
 #include "pg/hidden_indexes.h"
 #include "pg/read_only_line.h"
+#include "pg/slot_decoding.h"
 #include "pg/snapshot_swap.h"
 #include "node/node.h"
 #include "node/plan_basis.h"
@@ -219,7 +220,7 @@ client_authentication(Port *port, int status)
 	if (status != STATUS_OK)
 		return;
 	if (am_db_walsender)
-		refuse_connection_to_further_database(port->database_name, "a connection for logical replication");
+		slot_decoding_watch_client();
 	conflict_install_handlers();
 	frame_client_authenticated(port, MEMBER_ROLE);
 	if (!frame_active)

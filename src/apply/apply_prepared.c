@@ -55,6 +55,7 @@
 #include "node/mailbox.h"
 #include "node/prepared_state.h"
 #include "pg/logical_slots.h"
+#include "rows/store/position.h"
 #include "prepared/prepared.h"
 #include "rows/prepared_table.h"
 #include "rows/cover.h"
@@ -439,6 +440,7 @@ commit_natively(const PreparedRow *row, const RlogRecord *entry)
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
 	if (has_statements)
 		FEATURES_CALL(before_schema_commit);
+	position_mark(row->native_xid);
 
 	/*
 	 * Announce the commit with two transaction ids: the one that makes the rows visible, and the

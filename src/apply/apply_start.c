@@ -9,7 +9,7 @@
  * entry's commit record advances, so that it is right after any crash. This file handles the cases
  * in which the replication origin alone is not enough:
  *
- * - Some commits carry their index in a table instead (rows/store/own_commit.c).
+ * - Some commits of version 1.3 carry their index in quorum._own_commit instead.
  * - The replication origin has been dropped, although the tables have entries. We cannot know
  *   which, so we apply nothing, and report that.
  * - There is no log, as after pg_upgrade. The new log must then begin above the old one.
@@ -30,7 +30,6 @@
 
 #include "rows/store/apply.h"
 #include "apply/apply_worker.h"
-#include "rows/store/own_commit.h"
 #include "lib/background_job.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
@@ -233,7 +232,9 @@ find_progress(void)
 	if (progress != 0 && pg_atomic_read_u32(&apply_shared->announced) == 0)
 	{
 		jobworker_start_xact();
-		progress = own_commit_progress(progress);
+		progress = strtou64(internal_sql_value("SELECT greatest(max(entry), $1) "
+											   "FROM quorum._own_commit", SQL_INT8(progress)),
+							NULL, 10);
 		replorigin_advance(origin, progress, InvalidXLogRecPtr, false, false);
 		jobworker_commit_xact();
 	}

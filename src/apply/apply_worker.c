@@ -55,6 +55,7 @@
 #include "apply_entry/prefetch.h"
 #include "rows/store/apply.h"
 #include "rows/store/commit_time.h"
+#include "rows/store/position.h"
 #include "rows/locks/ddl_lock.h"
 #include "repair/heal.h"
 #include "copy/last_term.h"
@@ -173,6 +174,7 @@ is_prepared_entry(const RlogRecord *entry)
 static void
 apply_logged_data(const RlogRecord *entry, Batch *batch)
 {
+	position_of_entry(entry);
 	if (is_prepared_entry(entry))
 	{
 		RaftXactId	xact_id;
@@ -233,6 +235,7 @@ hand_over_entry(const RlogRecord *entry, RaftXactId xact_id)
 
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
 	read_entry(entry->index, &whole, true);
+	position_of_entry(&whole);
 	if (apply_failures == 0 && !repair_covers_any(entry->index))
 		decision = is_prepared_entry(&whole) ? HANDOVER_PREPARE : HANDOVER_COMMIT;
 	while (handover_decide(xact_id, decision, entry->index, (TimestampTz) timestamp.physical_us))

@@ -88,6 +88,7 @@ DECLARE
 	losses text[] := ARRAY(
 		SELECT format('replication slot %s', slot_name) FROM pg_replication_slots
 		WHERE database = current_database() AND NOT slot_name ^@ 'pg_quorum_feed_'
+			AND NOT quorum._slot_has_label(slot_name)
 		UNION ALL
 		SELECT format('the local changes of prepared transaction "%s"', gid) COLLATE "default" FROM quorum._prepared JOIN quorum._status() ON local_node = node_id);
 BEGIN

@@ -67,6 +67,7 @@
  *		columns are those of the numbered table (of the root, for a partition),
  *			generated ones included; in an old tuple every column that is not part
  *			of the identity is 'u'. Without an identity all of them are.
+ *	trailer, 16 bytes, only with WS_FLAG_TRAILER: the fields of WsTrailer
  *
  * table_id is the cluster-wide number that quorum.add_table gives out; each
  * member maps it to its own relation OID in quorum.replicated_table.
@@ -103,6 +104,8 @@
 									 * index is below the entry */
 #define WS_FLAG_PASSES_HELD		512 /* its origin has compared it with what was
 									 * prepared up to its lowest snapshot index (1.2) */
+#define WS_FLAG_TRAILER			1024	/* ends with a trailer; WsReader hides both (1.4) */
+#define WS_TRAILER_SIZE			16
 #define WS_HEADER_SIZE			24
 #define WS_KEY_SIZE				12
 #define WS_MAX_DELTA			0x7fffffffu
@@ -123,6 +126,14 @@ typedef struct WsKey
 	bool		exclusive;
 } WsKey;
 
+/* What goes into the position of an entry (rows/store/position.h). */
+typedef struct WsTrailer
+{
+	uint64_t	lsn;
+	uint32_t	changes;		/* without a trailer, the number of records */
+	uint32_t	flags;			/* TRAILER_* */
+} WsTrailer;
+
 typedef struct WsReader
 {
 	const uint8_t *data;
@@ -136,6 +147,7 @@ typedef struct WsReader
 	uint32_t	database;		/* whose apply worker applies the records */
 	uint32_t	records_read;
 	uint64_t	max_snapshot_index;
+	WsTrailer	trailer;
 	const char *error;			/* static text once something was malformed */
 	bool		newer;			/* the error is something that only a newer
 								 * version knows */

@@ -43,14 +43,23 @@ ws_read_open(WsReader *rd, const void *data, size_t len)
 	if (p[1] > WS_KIND_LOCK)
 		return UNKNOWN(rd, "write set is of an unknown kind");
 	if ((get_u16(p + 2) & ~(WS_FLAG_ALONE | WS_FLAG_NO_OWN_ROWS | WS_FLAG_PIECE | WS_FLAG_LARGE | WS_FLAG_PREPARED |
-							WS_FLAG_COVERED | WS_FLAG_BARRIER | WS_FLAG_PASSES_HELD)) != 0)
+							WS_FLAG_COVERED | WS_FLAG_BARRIER | WS_FLAG_PASSES_HELD |
+							WS_FLAG_TRAILER)) != 0)
 		return UNKNOWN(rd, "write set has unknown flags");
 	rd->kind = p[1];
-	rd->flags = get_u16(p + 2);
+	rd->flags = get_u16(p + 2) & ~WS_FLAG_TRAILER;
 	rd->nkeys = get_u32(p + 4);
 	rd->nrecords = ws_read_nrecords(p);
 	rd->database = get_u32(p + 12);
 	rd->max_snapshot_index = get_u64(p + 16);
+	rd->trailer.changes = rd->nrecords;
+	if (get_u16(p + 2) & WS_FLAG_TRAILER)
+	{
+		if (len < WS_HEADER_SIZE + WS_TRAILER_SIZE)
+			return FAIL(rd, "write set has no room for its trailer");
+		rd->len = len -= WS_TRAILER_SIZE;
+		rd->trailer = (WsTrailer) {get_u64(p + len), get_u32(p + len + 8), get_u32(p + len + 12)};
+	}
 	if (rd->nkeys > (len - WS_HEADER_SIZE) / WS_KEY_SIZE)
 		return FAIL(rd, "write set has more keys than fit into it");
 	rd->pos = WS_HEADER_SIZE + (size_t) rd->nkeys * WS_KEY_SIZE;

@@ -29,9 +29,11 @@
 #include "compat.h"
 #include "lib/replace_calls.h"
 
+#define RESTART_LSN_COLUMN	10	/* of pg_get_replication_slots() */
+
 /* Substrings that indicate such a call in the source of an SQL function. */
 static const char *const words[] = {"nextval", "setval", "currval", "lastval", "pg_notify", "pg_advisory", "pg_try_advisory",
-"pg_get_publication_tables", "pg_logical_emit_message", "pg_sequence"};
+"pg_get_publication_tables", "pg_logical_emit_message", "pg_sequence", "_slot", "pg_current_wal"};
 
 static const Oid replaced[] = {
 	F_NEXTVAL,
@@ -44,6 +46,11 @@ static const Oid replaced[] = {
 	F_EMIT_MESSAGE_TEXT,
 	F_EMIT_MESSAGE_BYTEA,
 	F_PG_GET_PUBLICATION_TABLES,
+	F_PG_LOGICAL_SLOT_GET_CHANGES, F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES,
+	F_PG_LOGICAL_SLOT_PEEK_CHANGES, F_PG_LOGICAL_SLOT_PEEK_BINARY_CHANGES,
+	F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME, F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL,
+	F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL_NAME,
+	F_PG_REPLICATION_SLOT_ADVANCE, F_PG_CURRENT_WAL_LSN, F_PG_CURRENT_WAL_FLUSH_LSN,
 	F_PG_ADVISORY_LOCK_INT8,
 	F_PG_ADVISORY_LOCK_SHARED_INT8,
 	F_PG_TRY_ADVISORY_LOCK_INT8,
@@ -149,6 +156,24 @@ wrap_last_value(Var *var, replace_rte_variables_context *context)
 								 InvalidOid, InvalidOid, COERCE_EXPLICIT_CALL);
 }
 
+/*
+ * In a slot of the cluster, restart_lsn is a real LSN, and can exceed the confirmed position, which
+ * is the next column. Debezium would take that for lost WAL, so we show the lower of the two.
+ */
+static Node *
+cap_restart_lsn(Var *var, replace_rte_variables_context *context)
+{
+	Var		   *other = copyObject(var);
+	CoalesceExpr *cap = makeNode(CoalesceExpr);
+
+	if (var->varattno != RESTART_LSN_COLUMN)
+		return (Node *) other;
+	other->varattno = other->varattnosyn = RESTART_LSN_COLUMN + 1;
+	*cap = (CoalesceExpr) {cap->xpr, LSNOID, InvalidOid, list_make2(other, copyObject(var)), -1};
+	return (Node *) makeFuncExpr(F_PG_LSN_SMALLER, LSNOID, list_make2(copyObject(var), cap),
+								 InvalidOid, InvalidOid, COERCE_EXPLICIT_CALL);
+}
+
 /* Not with GROUP BY: a subquery needs the very column that is grouped by. */
 static void
 replace_last_values(Query *query)
@@ -156,7 +181,13 @@ replace_last_values(Query *query)
 	for (int i = 0; i < list_length(query->rtable); i++)
 	{
 		RangeTblEntry *rte = list_nth(query->rtable, i);
+		const Node *call = rte->functions != NIL ?
+			linitial_node(RangeTblFunction, rte->functions)->funcexpr : NULL;
 
+		if (is_funcclause(call) && ((FuncExpr *) call)->funcid == F_PG_GET_REPLICATION_SLOTS &&
+			query->groupClause == NIL)
+			*query = *(Query *) replace_rte_variables((Node *) query, i + 1, 0, cap_restart_lsn,
+													  NULL, NULL);
 		if (rte->relkind == RELKIND_SEQUENCE && query->groupClause == NIL)
 			*query = *(Query *) replace_rte_variables((Node *) query, i + 1, 0, wrap_last_value, rte, NULL);
 	}

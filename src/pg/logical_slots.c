@@ -17,8 +17,12 @@
 
 #include "compat.h"
 #include "pg/logical_slots.h"
+#include "pg/slot_decoding.h"
 
 #define RELEASE_POLL_MS	100
+
+#define is_ours(name, prefix, or_label) \
+	(strncmp(name, prefix, strlen(prefix)) == 0 || ((or_label) && slot_has_label(name)))
 
 /* With the slot's mutex. */
 static bool
@@ -64,7 +68,7 @@ logical_slots_have_two_phase(void)
 }
 
 bool
-logical_slots_have_prefix(const char *prefix)
+logical_slots_have_prefix(const char *prefix, bool or_label)
 {
 	bool		found = false;
 
@@ -73,14 +77,14 @@ logical_slots_have_prefix(const char *prefix)
 	{
 		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
 
-		found = slot->in_use && strncmp(NameStr(slot->data.name), prefix, strlen(prefix)) == 0;
+		found = slot->in_use && is_ours(NameStr(slot->data.name), prefix, or_label);
 	}
 	LWLockRelease(ReplicationSlotControlLock);
 	return found;
 }
 
 void
-logical_slots_list(Oid database, const char *prefix, char *names, Size size)
+logical_slots_list(const char *prefix, char *names, Size size)
 {
 	Size		len = 0;
 
@@ -91,8 +95,8 @@ logical_slots_list(Oid database, const char *prefix, char *names, Size size)
 		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
 		const char *name = NameStr(slot->data.name);
 
-		if (slot->in_use && slot->data.database == database && slot->data.persistency == RS_PERSISTENT &&
-			strncmp(name, prefix, strlen(prefix)) != 0 && len + strlen(name) + 1 < size)
+		if (slot->in_use && SlotIsLogical(slot) && slot->data.persistency == RS_PERSISTENT &&
+			!is_ours(name, prefix, true) && len + strlen(name) + 1 < size)
 			len += snprintf(names + len, size - len, "%s ", name);
 	}
 	LWLockRelease(ReplicationSlotControlLock);
@@ -162,17 +166,18 @@ invalidate_my_slot(const char *reason)
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("pg_quorum: replication slot \"%s\" was invalidated", NameStr(name)),
 			 errdetail_internal("%s", reason),
-			 errhint("Its consumer has to copy the tables again, with a new slot. A consumer of a feed continues on another member."),
+			 errhint("Its consumer has to copy the tables again, with a new slot. A feed, or a slot of the cluster, continues on another member."),
 			 errhidecontext(true)));
 }
 
 void
-logical_slots_invalidate(const char *reason)
+logical_slots_invalidate(const char *reason, bool only_labeled)
 {
 	Assert(MyReplicationSlot == NULL);
-	if (XLogLogicalInfoActive())
+	if (XLogLogicalInfoActive() && !only_labeled)
 		compat_log_catalog_conflict(GetTopFullTransactionId());
 	for (int i = 0; i < max_replication_slots; i++)
-		if (take_slot(&ReplicationSlotCtl->replication_slots[i]))
+		if ((!only_labeled || slot_has_label(ReplicationSlotCtl->replication_slots[i].data.name.data)) &&
+			take_slot(&ReplicationSlotCtl->replication_slots[i]))
 			invalidate_my_slot(reason);
 }

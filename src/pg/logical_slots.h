@@ -27,16 +27,16 @@ extern bool logical_slots_in_use(void);
 
 extern bool logical_slots_have_two_phase(void);
 
-/* Does any database have a slot whose name begins so, valid or not? */
-extern bool logical_slots_have_prefix(const char *prefix);
+/* Does any database have a slot whose name begins so, or that has a label? It need not be valid. */
+extern bool logical_slots_have_prefix(const char *prefix, bool or_label);
 
-/* The names of a database's permanent slots without that prefix, each followed by a space, as far as they fit. */
-extern void logical_slots_list(Oid database, const char *prefix, char *names, Size size);
+/* The names of the other permanent logical slots, each followed by a space, as far as they fit. */
+extern void logical_slots_list(const char *prefix, char *names, Size size);
 
 /*
  * Durable at once. Terminates the processes that use them; the reason goes into the server log.
  * On standbys it is a recovery conflict, also for the queries that are running.
  */
-extern void logical_slots_invalidate(const char *reason);
+extern void logical_slots_invalidate(const char *reason, bool only_labeled);
 
 #endif							/* PGQ_PG_LOGICAL_SLOTS_H */

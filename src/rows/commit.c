@@ -36,6 +36,7 @@
 #include "node/mailbox.h"
 #include "node/stats.h"
 #include "rows/session.h"
+#include "rows/store/position.h"
 #include "rows/tables.h"
 #include "rows/writeset_build.h"
 
@@ -292,6 +293,8 @@ commit_unwatch_errors(void)
 void
 commit_propose(XactPurpose purpose, RaftXactId xact_id, const NodePart *parts, int nparts, NodeAnswer *answer)
 {
+	if (purpose != XACT_FOR_PREPARE)
+		parts = position_add_trailer(parts, &nparts);
 	xact_enter(XACT_PROPOSED);
 	xact.entry.purpose = purpose;
 	xact.entry.id = xact_id;

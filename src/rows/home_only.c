@@ -18,7 +18,6 @@
 #include "catalog/pg_class.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
 #include "compat.h"
@@ -93,20 +92,10 @@ home_only_function(Oid function)
 	return is_own_function_of_further_database(function) && !name_is_listed(get_func_name(function), functions_for_all);
 }
 
-/* A slot of a further database would be lost with its writer, and no member would report that. */
-static bool
-makes_logical_slot(Oid function)
-{
-	return function == F_PG_CREATE_LOGICAL_REPLICATION_SLOT || function == F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME ||
-		function == F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL || function == F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL_NAME;
-}
-
 void
 home_only_check_call(Oid function)
 {
-	if (makes_logical_slot(function))
-		refuse_in_further_database("a logical replication slot");
-	else if (home_only_function(function) && !is_own_code())
+	if (home_only_function(function) && !is_own_code())
 		refuse_in_further_database(psprintf("quorum.%s()", get_func_name(function)));
 }
 

@@ -19,6 +19,7 @@
 #include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
+#include "replication/walsender.h"
 #include "utils/lsyscache.h"
 
 #include "node/databases/databases.h"
@@ -67,7 +68,7 @@ readonly_check_table(Oid relid)
 void
 readonly_pre_commit(void)
 {
-	if (!in_database && MyBackendType == B_BACKEND)
+	if (!in_database && (MyBackendType == B_BACKEND || am_db_walsender))
 	{
 		in_database = session_in_replicated_database();
 		awaits_database = MyProcPort != NULL && database_name_is_expected(MyProcPort->database_name);

@@ -56,7 +56,7 @@ static Oid	capture_oid = InvalidOid;	/* the trigger function */
 
 /* The extension's own replicated tables, by number from TABLES_FIRST_OWN_ID on. */
 static const char *const own_names[] = {"idempotency", "saga", "saga_step", "register_config", "staged_rows", "_feed",
-"_subscription_progress", "saga_retry", "_allowed_drift", "_read_grant"};
+"_subscription_progress", "saga_retry", "_allowed_drift", "_read_grant", "_slot"};
 static Oid	own_oids[lengthof(own_names)];
 static HTAB *numbers = NULL;
 

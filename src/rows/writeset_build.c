@@ -860,6 +860,12 @@ writeset_seal(NodePart *parts)
 }
 
 uint32
+writeset_record_count(void)
+{
+	return active ? nrecords : 0;
+}
+
+uint32
 writeset_key_count(void)
 {
 	return active ? nkeys : 0;

@@ -166,6 +166,7 @@ extern bool claim_covers(uint32 table_id);
 
 extern bool writeset_has_records(void);
 extern bool writeset_has_keys(void);
+extern uint32 writeset_record_count(void);
 extern uint32 writeset_key_count(void); /* may include duplicates */
 
 /* Payload, in at most WRITESET_PARTS parts; lives until writeset_reset(). */

@@ -56,6 +56,7 @@
 #include "rows/serializable/serializable.h"
 #include "rows/session.h"
 #include "rows/store/apply.h"
+#include "rows/store/position.h"
 #include "rows/uncaptured.h"
 #include "rows/writeset_build.h"
 #include "rows/writeset_put.h"
@@ -100,6 +101,7 @@ complete_write_set(void)
 	unreplicated_check_id();	/* before two-phase commit asks for the id itself */
 	unreplicated_safe_until_us = 0;
 	needs_entry = features_before_commit(); /* after new tables were added */
+	needs_entry |= position_before_commit();
 	if (writeset_has_records())
 	{
 		result_check_before_commit();
@@ -312,6 +314,7 @@ arm_local_commit(void)
 	int			synchronous = synchronous_commit;
 
 	Assert(xact.state == XACT_DECIDED);
+	position_of_own_entry();
 	ordercommit_arm(xact.entry.index, (TimestampTz) xact.entry.timestamp.physical_us);
 	if (quorum_debug_fail_decided)
 		elog(ERROR, "quorum.debug_fail_decided is on");

@@ -43,7 +43,6 @@ static const char *const home_only_query =
 "SELECT format('Database \"%s\" has %s \"%s\".', datname, kind, name) FROM pg_database d JOIN ("
 "SELECT database, 'prepared transaction', gid FROM pg_prepared_xacts "
 "UNION ALL SELECT datname, 'subscription', subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid "
-"UNION ALL SELECT database, 'logical replication slot', slot_name FROM pg_replication_slots"
 ") o(datname, kind, name) USING (datname) WHERE datname <> current_database() ORDER BY 1";
 
 /* The checks of add_database(), which itself cannot be tried without log entries. */

@@ -61,6 +61,10 @@ typedef struct FeedRead
 								 * `after` */
 } FeedRead;
 
+/* ---------- cluster_slots.c ---------- */
+
+extern void cluster_slots_install(void);
+
 /* ---------- feed_decode.c ---------- */
 
 /* The caller has acquired the slot. It is advanced to read->start. */

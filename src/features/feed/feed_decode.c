@@ -7,8 +7,8 @@
  * need the schema of their time. Each entry with rows is one local transaction while
  * a slot exists, and entries commit in log order. So the transactions of a slot are
  * the same on all members, and only their positions differ. The index is the
- * progress of our replication origin in the commit record, or else in a row of
- * quorum._own_commit (rows/store/own_commit.c). A transaction with neither is no entry,
+ * progress of our replication origin in the commit record. In WAL of version 1.3 it can be in a
+ * row of quorum._own_commit instead. A transaction with neither is no entry,
  * unless it was prepared: then the next one with an index is the rest of its entry.
  *
  * The slots are pgoutput's, which knows what a publication means: column lists, row
@@ -24,7 +24,6 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "access/xlogutils.h"
 #include "mb/pg_wchar.h"
 #include "nodes/makefuncs.h"
 #include "replication/decode.h"
@@ -35,7 +34,7 @@
 #include "utils/timestamp.h"
 
 #include "rows/store/apply.h"
-#include "rows/store/own_commit.h"
+#include "pg/slot_decoding.h"
 #include "compat.h"
 #include "features/feed/feed.h"
 #include "rows/tables.h"
@@ -156,10 +155,10 @@ decode_own_insert(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation r
 		decode_sent_row(ctx, txn, rel, tuple);
 	else if (strcmp(name, UNSENT_MESSAGE_TABLE) == 0)
 		forget_messages();
-	else if (strcmp(name, OWN_COMMIT_TABLE) == 0 && txn->origin_id == InvalidRepOriginId)
+	else if (strcmp(name, "_own_commit") == 0 && txn->origin_id == InvalidRepOriginId)
 	{
-		decoder->index = (uint64) DatumGetInt64(heap_getattr(tuple, Anum_own_commit_entry, RelationGetDescr(rel), &isnull));
-		decoder->committed = DatumGetTimestampTz(heap_getattr(tuple, Anum_own_commit_committed, RelationGetDescr(rel), &isnull));
+		decoder->index = (uint64) DatumGetInt64(heap_getattr(tuple, 1, RelationGetDescr(rel), &isnull));
+		decoder->committed = DatumGetTimestampTz(heap_getattr(tuple, 2, RelationGetDescr(rel), &isnull));
 	}
 }
 
@@ -168,7 +167,8 @@ decode_own_insert(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation r
 static void
 on_begin(LogicalDecodingContext *ctx, ReorderBufferTXN *txn)
 {
-	decoder->index = txn->origin_id == decoder->origin ? txn->origin_lsn : 0;
+	/* The origin of this member's own entries is hidden, but its progress is not. */
+	decoder->index = txn->origin_id == decoder->origin || !txn->origin_id ? txn->origin_lsn : 0;
 	decoder->committed = txn->xact_time.commit_time;
 	decoder->nearlier = decoder->npending;
 	pgoutput.begin_cb(ctx, txn);
@@ -298,26 +298,14 @@ decode_wal(FeedRead *read)
 	List	   *options = list_make2(makeDefElem("proto_version", (Node *) makeString("1"), -1),
 									 makeDefElem("publication_names", (Node *) makeString(pstrdup(quote_identifier(read->publication))), -1));
 	XLogRecPtr	end = GetFlushRecPtr(NULL);
-	LogicalDecodingContext *ctx = CreateDecodingContext(read->start, options, false,
-														XL_ROUTINE(.page_read = read_local_xlog_page,
-																   .segment_open = wal_segment_open,
-																   .segment_close = wal_segment_close),
+	LogicalDecodingContext *ctx = CreateDecodingContext(read->start, options, false, LOCAL_WAL_READER,
 														begin_message, end_message, NULL);
 
 	wrap_pgoutput(ctx);
 	XLogBeginRead(ctx->reader, MyReplicationSlot->data.restart_lsn);
 	InvalidateSystemCaches();
-	while (ctx->reader->EndRecPtr < end && !decoder->is_done)
-	{
-		char	   *error = NULL;
-		const XLogRecord *record = XLogReadRecord(ctx->reader, &error);
-
-		if (error != NULL)
-			elog(ERROR, "could not find record for logical decoding: %s", error);
-		if (record != NULL)
-			decode_record(ctx);
-		CHECK_FOR_INTERRUPTS();
-	}
+	while (!decoder->is_done && slot_decoding_next(ctx, end))
+		decode_record(ctx);
 	if (XLogRecPtrIsInvalid(read->quiet_until))
 		read->quiet_until = decoder->prepared_lsn != InvalidXLogRecPtr ? decoder->prepared_lsn : Max(ctx->reader->EndRecPtr, read->start);
 

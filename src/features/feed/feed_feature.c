@@ -10,19 +10,18 @@
 
 #include "access/table.h"
 #include "catalog/pg_inherits.h"
-#include "storage/proc.h"
-#include "storage/procarray.h"
 #include "utils/rel.h"
 
 #include "compat.h"
 #include "feature.h"
 #include "features/feed/feed.h"
 #include "lib/internal_sql.h"
-#include "node/databases/apply_turn.h"
 #include "node/report.h"
+#include "node/version.h"
 #include "pg/logical_slots.h"
+#include "rows/store/position.h"
 
-/* The feed worker opens them again, from the index that the member has then. */
+/* The slot worker opens them again, from the index that the member has then. */
 static void
 close_feeds(void)
 {
@@ -53,16 +52,20 @@ table_event(TableEvent event, Oid relid)
 	{
 		case TABLES_CLOSED:
 		case TABLES_SYNCED:
-			logical_slots_invalidate("A table sync replaces the rows of the replicated tables, which cannot be decoded.");
+			logical_slots_invalidate("A table sync replaces the rows of the replicated tables, which cannot be decoded.", false);
 			close_feeds();
+			position_forget();
+			if (catalog_version_at_least(PGQ_V1_4))
+				(void) internal_sql_get_result("DELETE FROM quorum._slot_copy");
 			break;
 		case TABLE_REPAIRED:
-			/* Otherwise a slot delivers the difference, as deletes and inserts. */
-			if (!has_replica_identity(relid))
-				logical_slots_invalidate("A table without a replica identity was repaired, which cannot be decoded.");
+			/* A local slot can deliver the difference, as deletes and inserts. */
+			logical_slots_invalidate("A table was repaired, which the slot cannot deliver.",
+									 has_replica_identity(relid));
 			close_feeds();
 			break;
 		case TABLES_MISS_ENTRY:
+			logical_slots_invalidate("An entry was skipped.", true);
 			close_feeds();
 			break;
 		case TABLE_EMPTIED_ELSEWHERE:
@@ -74,17 +77,15 @@ table_event(TableEvent event, Oid relid)
 	}
 }
 
-/* The Raft worker has no database of its own. */
 static void
 report_slots(NodeReport *report)
 {
-	const PGPROC *apply_worker = XLogLogicalInfoActive() ? BackendPidGetProc(apply_worker_pid(HOME_DATABASE)) : NULL;
-
-	if (apply_worker != NULL && OidIsValid(apply_worker->databaseId))
-		logical_slots_list(apply_worker->databaseId, FEED_SLOT_PREFIX, report->slots, sizeof(report->slots));
+	logical_slots_list(FEED_SLOT_PREFIX, report->slots, sizeof(report->slots));
 }
 
 const Feature feed_feature = {
+	.shmem_init = position_shmem_init,
+	.register_workers = cluster_slots_install,
 	.record_type = 'E',
 	.apply_record = logical_message_apply,
 	.after_utility = publications_after_utility,

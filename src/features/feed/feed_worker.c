@@ -1,13 +1,13 @@
 /*-------------------------------------------------------------------------
  *
  * feed_worker.c
- *		The worker that keeps a slot for each feed on this member.
+ *		The slot worker, which keeps a real slot for each feed and each slot of the cluster.
  *
- * It creates missing slots, advances them, and drops those of dropped feeds. That
+ * It creates missing slots, advances them, and drops those that are no longer wanted. That
  * can wait for long transactions, so it is a process of its own. The maintenance
  * worker starts it, and it exits when there is neither a feed nor a slot.
  *
- * Each step is a transaction, and all state is in tables (82_feed.sql).
+ * Each step is a transaction, and all state is in tables (82_feed.sql, 82_slots.sql).
  *
  *-------------------------------------------------------------------------
  */
@@ -23,6 +23,7 @@
 #include "lib/background_job.h"
 #include "lib/process_frame.h"
 #include "node/node.h"
+#include "node/version.h"
 #include "pg/logical_slots.h"
 
 #define ROUND_MS		1000
@@ -35,17 +36,19 @@ static bool has_feeds = false;
 static bool
 is_needed(void)
 {
-	return logical_slots_have_prefix(FEED_SLOT_PREFIX) || (has_feeds && member_may(NEED_JOB));
+	return logical_slots_have_prefix(FEED_SLOT_PREFIX, true) || (has_feeds && member_may(NEED_JOB));
 }
 
 static void
 look_for_feeds(ChoreRun *run)
 {
-	has_feeds = chore_sql(run, "SELECT count(*) FROM quorum._feed") > 0;
+	has_feeds = chore_sql(run, "SELECT count(*) FROM quorum._feed") > 0 ||
+		(catalog_version_at_least(PGQ_V1_4) &&
+		 chore_sql(run, "SELECT count(*) FROM quorum._slot FULL JOIN quorum._slot_copy USING (id)"));
 	run->is_idle = true;
 }
 
-/* ---------- the feed worker ---------- */
+/* ---------- the slot worker ---------- */
 
 static void
 open_feeds(ChoreRun *run)
@@ -62,6 +65,19 @@ advance_feeds(ChoreRun *run)
 	/* Each reader decodes from the last such record that its slot has passed. */
 	if (chore_sql(run, "SELECT count(*) FROM quorum._advance_feeds() advanced WHERE advanced") > 0)
 		(void) LogStandbySnapshot();
+}
+
+/* Advancing reads the WAL again from a record as above, so it is done in each third round. */
+static void
+tend_cluster_slots(ChoreRun *run)
+{
+	if (!catalog_version_at_least(PGQ_V1_4) || !chore_sql(run, "SELECT quorum._forget_slot_copies()"))
+		return;
+	(void) chore_sql(run, "SELECT quorum._make_slot_copies()");
+	if (run->count % 3 == 0 && chore_sql(run, "SELECT quorum._advance_slot_copies()") > 0)
+		(void) LogStandbySnapshot();
+	if (member_may(NEED_PROMPT_WRITE))
+		(void) chore_sql(run, "SELECT quorum._store_slots()");
 }
 
 static bool
@@ -99,11 +115,18 @@ static const Chore slot_chores[] = {
 		.run = advance_feeds,
 	},
 	{
-		.name = "drop the slots of a former member's feeds",
+		.name = "maintain the cluster's replication slots",
+		.worker = CHORE_IN_OWN_WORKER,
+		.needs = CHORE_NEEDS_DATA,
+		.run = tend_cluster_slots,
+	},
+	{
+		.name = "drop the slots of a former member",
 		.worker = CHORE_IN_OWN_WORKER,
 		.plan = has_left_cluster,
 		.sql = "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "
-		"WHERE slot_name ^@ '" FEED_SLOT_PREFIX "'",
+		"WHERE slot_name ^@ '" FEED_SLOT_PREFIX "' OR (pg_stat_file("
+		"'pg_replslot/' || slot_name || '/pg_quorum', true)).size IS NOT NULL",
 	},
 	{
 		.name = "look for feeds",
@@ -164,8 +187,6 @@ follow_log(ChoreRun *run)
 	if (!has_hidden)
 		(void) chore_sql(run, "SELECT quorum._hide_from_decoding()");
 	has_hidden = true;
-	(void) chore_sql(run, "DELETE FROM quorum._own_commit "
-					 "WHERE entry < (SELECT max(entry) FROM quorum._own_commit)");
 }
 
 static bool
@@ -182,7 +203,7 @@ start_worker(void)
 
 	if (jobworker_is_running(&handle))
 		return;
-	jobworker_describe(&worker, "pg_quorum feed worker", "feed_worker_main", BGW_NEVER_RESTART);
+	jobworker_describe(&worker, "pg_quorum slot worker", "feed_worker_main", BGW_NEVER_RESTART);
 	worker.bgw_main_arg = Int32GetDatum(MyProcPid);
 
 	/* Without a worker, slots would hold WAL forever, so its work is done here. */
@@ -205,7 +226,7 @@ const Chore feed_chores[] = {
 		.run = follow_log,
 	},
 	{
-		.name = "start the feed worker",
+		.name = "start the slot worker",
 		.period_ms = ROUND_MS,
 		.plan = plan_worker,
 		.call = start_worker,

@@ -20,7 +20,6 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "access/xlogutils.h"
 #include "mb/pg_wchar.h"
 #include "replication/logicalworker.h"
 #include "replication/message.h"
@@ -34,13 +33,15 @@
 #include "feature.h"
 #include "features/feed/feed.h"
 #include "lib/backend_util.h"
-#include "lib/database_number.h"
 #include "lib/replace_calls.h"
+#include "node/databases/databases.h"
 #include "node/version.h"
 #include "node/writer/writer.h"
+#include "pg/slot_decoding.h"
 #include "replay/replay.h"
 #include "rows/capture.h"
 #include "rows/store/apply.h"
+#include "rows/store/position.h"
 #include "rows/writeset_build.h"
 
 /* In hexadecimal it must fit into the jsonb of a feed. */
@@ -69,7 +70,8 @@ write_to_wal(bool is_transactional, const char *prefix, const bytea *content, bo
 static bool
 is_for_cluster(void)
 {
-	return node_is_loaded() && session_in_home_database() && node_in_cluster();
+	return node_is_loaded() && session_in_replicated_database() && node_in_cluster() &&
+		(session_in_home_database() || cluster_version_at_least(PGQ_V1_4));
 }
 
 static const char *
@@ -149,6 +151,10 @@ emit_message(FunctionCallInfo fcinfo, Oid original)
 	else if (is_for_cluster() && !send_message(prefix, content, original == F_EMIT_MESSAGE_TEXT))
 		PG_RETURN_LSN(GetXLogInsertRecPtr());
 	end = DatumGetLSN(write_to_wal(is_transactional, prefix, content, PG_NARGS() > 3 && PG_GETARG_BOOL(3)));
+
+	/* A slot of the cluster delivers such a message until it has passed the next entry. */
+	if (!is_transactional && writer_is_here() && is_for_cluster() && position_last() != 0)
+		position_request(TRAILER_TICK, 0);
 	if (is_transactional && direct.since != InvalidXLogRecPtr)
 		*append_new_in(TopTransactionContext, &direct.known, XLogRecPtr) = end;
 	PG_RETURN_LSN(end);
@@ -216,8 +222,7 @@ send_direct_calls(void)
 
 	if (direct.since == InvalidXLogRecPtr || XactLastRecEnd <= direct.since)
 		return;
-	wal = XLogReaderAllocate(wal_segment_size, NULL,
-							 XL_ROUTINE(.page_read = read_local_xlog_page,.segment_open = wal_segment_open,.segment_close = wal_segment_close), NULL);
+	wal = XLogReaderAllocate(wal_segment_size, NULL, LOCAL_WAL_READER, NULL);
 	if (wal == NULL)
 		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
 	PG_TRY();
@@ -241,7 +246,8 @@ logical_message_before_commit(void)
 	/* A message may tell of a change that any member can make, and may come before that change. */
 	if (!mixed_has_ordinary_change())
 		writer_require();
-	unsent_messages_before_commit();
+	if (session_in_home_database())
+		unsent_messages_before_commit();
 	return false;
 }
 
@@ -250,10 +256,12 @@ logical_message_transaction_end(bool is_commit)
 {
 	memset(&direct, 0, sizeof(direct));
 	has_messages = false;
+	position_request(0, 0);
 }
 
 /* ---------- the other members ---------- */
 
+/* With index 0, it only writes the message to the WAL. */
 void
 logical_message_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimestamp timestamp)
 {
@@ -262,7 +270,8 @@ logical_message_apply(const WsRecord *rec, uint64 index, uint32 node, RaftTimest
 	const char *prefix = pnstrdup(rec->channel.data, rec->channel.len);
 	const bytea *content = cstring_to_text_with_len(rec->chunk.data, (int) rec->chunk.len);
 
-	feed_note_message(prefix, content, rec->is_text);
+	if (index != 0)
+		feed_note_message(prefix, content, rec->is_text);
 	(void) write_to_wal(true, prefix, content, false);
 	MemoryContextSwitchTo(old);
 	MemoryContextDelete(scratch);

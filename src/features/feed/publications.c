@@ -17,7 +17,7 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 
-#include "lib/database_number.h"
+#include "node/databases/databases.h"
 #include "rows/store/apply.h"
 #include "features/feed/feed.h"
 #include "lib/internal_sql.h"
@@ -77,7 +77,7 @@ publications_after_utility(Node *stmt, bool failed)
 {
 	const char *check = failed || replication_is_applying() ? NULL : check_for(stmt);
 
-	if (check != NULL && session_in_home_database() && OidIsValid(tables_catalog_oid()))
+	if (check != NULL && session_in_replicated_database() && OidIsValid(tables_catalog_oid()))
 	{
 		CommandCounterIncrement();
 		(void) internal_sql_value(check);

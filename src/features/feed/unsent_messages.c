@@ -31,6 +31,7 @@
 #include "rows/capture.h"
 #include "rows/record_scan.h"
 #include "rows/store/apply.h"
+#include "rows/store/position.h"
 #include "rows/writeset_build.h"
 #include "settings.h"
 #include "xact_state/state.h"
@@ -121,6 +122,9 @@ quorum_put_messages(PG_FUNCTION_ARGS)
 
 	while (ws_read_record(&reader, record))
 	{
+		/* A slot of the cluster has skipped the first commit, which was no entry. */
+		if (record->type == 'E' && position_last() != 0)
+			logical_message_apply(record, 0, 0, (RaftTimestamp) {0});
 		if (record->type == 'E')
 			logical_message_put_record(pnstrdup(record->channel.data, record->channel.len),
 									   cstring_to_text_with_len(record->chunk.data, (int) record->chunk.len),

@@ -190,7 +190,7 @@ BEGIN
 			AND datname NOT IN ('template0', current_setting('quorum.database')) AND datconnlimit <> -2)),
 		('visiting them', 2 * quorum._wants_all_databases()::int),
 		('merging', EXISTS (SELECT FROM quorum.tables WHERE is_asynchronous)::int),
-		('feeds', EXISTS (SELECT FROM quorum.feeds)::int),
+		('feeds', EXISTS (SELECT FROM quorum.feeds UNION ALL SELECT FROM quorum._labeled_slot)::int),
 		('sagas', least((SELECT count(DISTINCT owner) FROM quorum.saga WHERE state IN ('running', 'compensating')), 8)),
 		('logical replication', (current_setting('max_logical_replication_workers') <> '0')::int +
 			(SELECT count(*) FROM pg_subscription WHERE subenabled)),

@@ -16,7 +16,7 @@ AS 'MODULE_PATHNAME', 'quorum_sql_failure' LANGUAGE C VOLATILE STRICT PARALLEL R
 CREATE FUNCTION quorum._failing_job(node_id bigint) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_failing_job' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
--- That member's logical replication slots, other than those of feeds, each followed by a space.
+-- That member's logical replication slots, other than those of feeds and of the cluster, each followed by a space.
 CREATE FUNCTION quorum._slot_names(node_id bigint) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_slot_names' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
@@ -380,8 +380,15 @@ WITH s AS MATERIALIZED (
 	WHERE bytes > pg_size_bytes(current_setting('max_wal_size'))
 	UNION ALL
 	SELECT 11, 'slots', NULL, 'warning', format('members %s each have a replication slot "%s"', string_agg(node_name, ', ' ORDER BY node_name), slot),
-		'Their positions are unrelated, so a consumer that moves between them loses changes without an error. Connect it to one member and drop the other slots, or use a feed.'
+		'Their positions are unrelated, so a consumer that moves between them loses changes without an error. Drop all but one. A slot that is created on the one writer fails over.'
 	FROM m, string_to_table(rtrim(quorum._slot_names(node_id)), ' ') slot GROUP BY slot HAVING count(*) > 1
+	UNION ALL
+	SELECT 11, 'slots', node_name, 'warning', format('replication slot "%s" would not fail over', slot),
+		'It was not created on the one writer. Drop it, and create it again there.'
+	FROM m, string_to_table(rtrim(quorum._slot_names(node_id)), ' ') slot
+	WHERE node_name = (SELECT writer FROM s)
+	UNION ALL
+	SELECT 11, 'slots', s.node_name, 'warning', h.detail, h.hint FROM s, quorum._slot_health h
 	UNION ALL
 	SELECT 11, * FROM quorum._watermark_health
 	UNION ALL

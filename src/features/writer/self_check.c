@@ -31,6 +31,7 @@
 #include "member/permits.h"
 #include "node/databases/surveyed.h"
 #include "node/databases/database_news.h"
+#include "node/version.h"
 #include "node/writer/session_errors.h"
 #include "repair/heal.h"
 
@@ -113,6 +114,7 @@ typedef struct Flaws
 	bool		of_schema;
 	char		missing_index[REPORT_TEXT_LEN];
 	NameData	unexamined_database;
+	NameData	missing_slot;
 } Flaws;
 
 typedef struct Marks
@@ -247,6 +249,8 @@ read_flaws(ChoreRun *run)
 		 HAS_ROW("quorum._surveyed WHERE has_unverified OR unenforced_indexes IS NOT NULL"));
 	read_missing_index(flaws);
 	read_unexamined_database(flaws);
+	if (catalog_version_at_least(PGQ_V1_4))
+		namestrcpy(&flaws->missing_slot, internal_sql_kept_value("SELECT quorum._missing_slot()"));
 }
 
 /* A lock timeout, a cancel or a conflict with the apply worker says nothing about the server. */
@@ -486,6 +490,8 @@ check_flaws(Round *round, Flaws *flaws)
 		add_finding(&round->finding, OBSTACLE_SCHEMA, "");
 	if (flaws->missing_index[0] != '\0')
 		add_finding(&round->finding, OBSTACLE_INDEX, flaws->missing_index);
+	if (NameStr(flaws->missing_slot)[0] != '\0')
+		add_finding(&round->finding, OBSTACLE_SLOT, NameStr(flaws->missing_slot));
 }
 
 static void

@@ -121,13 +121,6 @@ refuse_in_further_database(const char *what)
 		report_home_only(what);
 }
 
-void
-refuse_connection_to_further_database(const char *name, const char *what)
-{
-	if (database_name_is_replicated(name) && strcmp(name, quorum_database) != 0)
-		report_home_only(what);
-}
-
 /* We look the name up as PostgreSQL does at a login: without the index, until some session has loaded that index. */
 const char *
 database_obstacle_at_login(const char *name)

@@ -51,7 +51,6 @@ extern const char *database_obstacle_at_login(const char *name);
 
 /* Raises 0A000 in a further database. `what` begins the message, as in "PREPARE TRANSACTION". */
 extern void refuse_in_further_database(const char *what);
-extern void refuse_connection_to_further_database(const char *name, const char *what);
 
 /*
  * In a transaction: the OIDs, in ascending order, of all valid databases but

@@ -158,7 +158,7 @@ await_admission(int64 patience_us)
 void
 writer_enrol_client(void)
 {
-	if (am_walsender)
+	if (am_walsender && !am_db_walsender)
 		return;
 	await_admission(LOGIN_PATIENCE_US);
 	before_shmem_exit(leave_clients, (Datum) 0);

@@ -82,6 +82,8 @@ static const struct
 	"Its server log says why. Clients may be unable to use that database there."},
 	[OBSTACLE_FILES] = {WRITER_DAMAGED, "it has damaged files",
 	"See the check \"files\" in quorum.health."},
+	[OBSTACLE_SLOT] = {WRITER_FLAWED, "it could not continue a replication slot",
+	"See the check \"slots\" in quorum.health there."},
 };
 
 /* The writer worker writes this, under the mutex. After a crash it reads the marks again. */

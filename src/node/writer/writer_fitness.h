@@ -67,7 +67,8 @@ typedef enum WriterObstacle
 	OBSTACLE_INDEX,
 	OBSTACLE_STANDBYS,
 	OBSTACLE_DATABASE,
-	OBSTACLE_FILES
+	OBSTACLE_FILES,
+	OBSTACLE_SLOT
 } WriterObstacle;
 
 /* The judgment of one member. Its pointers lead into the NodeStatus that was judged. */

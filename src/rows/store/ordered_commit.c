@@ -34,7 +34,7 @@
 
 #include "rows/store/apply.h"
 #include "rows/store/commit_time.h"
-#include "rows/store/own_commit.h"
+#include "rows/store/position.h"
 #include "compat.h"
 #include "feature.h"
 #include "lib/own_error.h"
@@ -45,7 +45,6 @@
 
 static RepOriginId cached_origin = InvalidRepOriginId;
 static uint64 armed_index = 0;
-static bool index_is_in_table;	/* not in the commit record: own_commit.c */
 static bool applies_catalogs;
 static uint64 unpublished_index = 0;
 static int	saved_synchronous_commit;
@@ -115,10 +114,8 @@ ordercommit_committed(void)
 		return;
 
 	/* The commit record has the index. */
-	Assert(replorigin_session_origin != InvalidRepOriginId || index_is_in_table);
+	Assert(replorigin_session_origin != InvalidRepOriginId);
 	Assert(replorigin_session_origin_lsn == index);
-	if (index_is_in_table)
-		replorigin_session_advance(index, XactLastCommitEnd);
 	ordered_commit_disarm();
 	RESUME_INTERRUPTS();
 	unpublished_index = index;
@@ -180,7 +177,7 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 	/* without a transaction id there would be no commit record */
 	xid = GetTopTransactionId();
 	commit_time_note(timestamp);
-	index_is_in_table = own_commit_store(index, timestamp);
+	position_mark(xid);
 	applies_catalogs = replication_is_applying() && has_invalidations();
 	compat_replorigin_session_setup(origin);
 
@@ -196,6 +193,6 @@ ordercommit_arm(uint64 index, TimestampTz timestamp)
 	error_context_stack = &guard;
 	replorigin_session_origin_lsn = index;
 	replorigin_session_origin_timestamp = timestamp;
-	replorigin_session_origin = index_is_in_table ? InvalidRepOriginId : origin;
+	replorigin_session_origin = origin;
 	node_commit_order_committing(index, xid, GetTopFullTransactionId());
 }

@@ -24,7 +24,7 @@ my %public = map { $_ => 1 } (map { m{(\w+)$} ? "$_/$1.h" : () } layers()), qw(
   node/raft_worker/former_member.h node/remote/member_conn.h node/remote/member_role.h node/remote/remote.h node/remote/sql_probe.h
   rows/capture.h rows/citus.h rows/delivery.h rows/internal_entry.h rows/key_history.h rows/keys.h rows/log_command.h rows/packed_value.h rows/locks/row_window.h
   rows/large/large_object.h rows/large/large_xact.h rows/own_copy.h rows/own_relations.h rows/schema_log.h rows/session.h rows/large/staged_rows.h rows/tables.h rows/tally.h rows/uncaptured.h rows/writeset_build.h rows/writeset_put.h
-  rows/store/apply_handover.h rows/store/apply.h rows/store/apply_bulk.h rows/serializable/serializable.h apply/apply_worker.h apply_entry/prefetch.h ddl/index_jobs/forced_index.h rows/store/own_commit.h rows/store/commit_time.h
+  rows/store/apply_handover.h rows/store/apply.h rows/store/apply_bulk.h rows/serializable/serializable.h apply/apply_worker.h apply_entry/prefetch.h ddl/index_jobs/forced_index.h rows/store/position.h rows/store/commit_time.h
   ddl/index_jobs/concurrent_index.h rows/locks/ddl_lock.h ddl/remote/ddl_trial.h ddl/object_origin.h ddl/other_extensions.h ddl/tables/designation.h ddl/tables/schema_commands.h ddl/statement_summary.h ddl/tables/table_commands.h ddl/type_oids.h ddl/values/view_rows.h
   rows/copied_tables.h rows/ddl_record.h rows/due_tables.h rows/forget_database.h rows/truncate.h
   rows/cluster_query.h repair/heal.h copy/last_term.h cluster/leave_cluster.h cluster/log_secrets.h repair/repair.h apply_entry/repair_ahead.h compare/result_check.h repair/skip_entry.h

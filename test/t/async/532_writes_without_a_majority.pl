@@ -19,7 +19,7 @@ sub emit { return "SELECT pg_logical_emit_message(true, 'outbox', '$_[0]')"; }
 sub decoded
 {
 	run($_[0], 'CHECKPOINT');	# a slot reads only flushed WAL
-	return run($_[0], q(SELECT string_agg(substring(data, 'content:(.*)'), ' ') FROM pg_logical_slot_get_changes('s', NULL, NULL)));
+	return run($_[0], q(SELECT string_agg(substring(data, 'content:(.*)'), ' ') FROM pg_logical_slot_get_changes('s' || current_setting('port'), NULL, NULL)));
 }
 
 my @start = ('CREATE SCHEMA IF NOT EXISTS app', 'CREATE TABLE IF NOT EXISTS owner (id int PRIMARY KEY)',
@@ -37,7 +37,7 @@ my @start = ('CREATE SCHEMA IF NOT EXISTS app', 'CREATE TABLE IF NOT EXISTS owne
 run($n1, $_) for 'CREATE ROLE app', 'CREATE TYPE mood AS ENUM ()', @start, q(SELECT quorum.add_table('visit', asynchronous => true)),
   'REVOKE ALL ON owner FROM PUBLIC', 'CREATE PUBLICATION p FOR TABLE owner', q(SELECT quorum.create_feed('f', 'p'));
 $c->settle;
-run($_, q(SELECT pg_create_logical_replication_slot('s', 'test_decoding'))) for $c->nodes;
+run($_, q(SELECT pg_create_logical_replication_slot('s' || current_setting('port'), 'test_decoding'))) for $c->nodes;
 
 my $id = 0;
 my $script = join ';', grep { !/CONCURRENTLY/ } @start;

@@ -1,7 +1,7 @@
 # Each public function, relation and setting works in a further database, or gives 0A000 with a hint.
 #
 # Set-up: max_prepared_transactions, so that PostgreSQL itself would allow PREPARE TRANSACTION.
-# Set-up: wal_level, so that it would allow logical slots.
+# Set-up: wal_level, for connections of logical replication.
 use strict;
 use warnings;
 
@@ -89,8 +89,6 @@ $further->fails_with($n1, $_->[0], '0A000', $hint, "refused: $_->[1]") for
 		EXCEPTION WHEN OTHERS THEN END; PERFORM count(*) FROM quorum.feeds; END'), 'a use after such a function has failed' ],
   [ q(BEGIN; INSERT INTO t DEFAULT VALUES; PREPARE TRANSACTION 'p'), 'PREPARE TRANSACTION' ],
   [ q(CREATE SUBSCRIPTION s CONNECTION '' PUBLICATION p WITH (connect = false)), 'a subscription' ],
-  [ q(SELECT pg_create_logical_replication_slot('s', 'pgoutput')), 'a logical slot' ],
-  [ q(SELECT pg_copy_logical_replication_slot('s', 'copy')), 'a copy of one' ],
   [ q(SELECT quorum.add_table('t', asynchronous => true)), 'an asynchronous table' ],
   [ q(SET quorum.idempotency_key = 'k'; INSERT INTO t DEFAULT VALUES), 'an idempotency key' ];
 $further->fails_with($n1, 'SET quorum.cluster_advisory_locks = on; SELECT pg_advisory_lock(1)', '0A000', qr/HINT:  Turn the setting off/,
@@ -98,10 +96,8 @@ $further->fails_with($n1, 'SET quorum.cluster_advisory_locks = on; SELECT pg_adv
 is($further->ask($n1, 'SELECT count(*) FROM t'), 0, 'nothing that was refused has left a row');
 
 {
-	my (undef, undef, $err) = $n1->psql('template1', 'IDENTIFY_SYSTEM', replication => 'database');
-
-	like($err, qr/a connection for logical replication is not supported in this database/, 'a replication connection is refused');
-	is(($n1->psql('postgres', 'IDENTIFY_SYSTEM', replication => 'database'))[0], 0, 'but not one to the home database');
+	is(($n1->psql('template1', 'IDENTIFY_SYSTEM', replication => 'database'))[0], 0, 'a replication connection is not refused');
+	is(($n1->psql('postgres', 'IDENTIFY_SYSTEM', replication => 'database'))[0], 0, 'nor one to the home database');
 	is(($n1->psql('template1', 'IDENTIFY_SYSTEM', replication => 'true'))[0], 0, 'nor a physical one');
 }
 

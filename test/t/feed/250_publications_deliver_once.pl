@@ -80,9 +80,8 @@ is(($c->try_sql($n3, 'SET quorum.debug_fail_decided = on; INSERT INTO t VALUES (
 $c->settle;
 is(decoded($n3, 'all_changes', 1), inserted(40, 42), 'only-local has the writes of this member, and no others');
 
-# Their commit records have no origin, which is where a member looks after a crash.
+# Only decoding hides the origin of their commit records, which is where a member looks after a crash.
 $n3->safe_psql($db, "CHECKPOINT;\n" . "INSERT INTO keyless VALUES (1);\n" x 20 . q(SELECT pg_replication_origin_progress('pg_quorum', true)));
-$c->comes_to_be($n3, 'SELECT count(*) FROM quorum._own_commit', '1', 'only the index of the last one is kept');
 $c->kill9($n3);
 $c->restart($n3);
 $c->settle;

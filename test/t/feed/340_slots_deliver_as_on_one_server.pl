@@ -26,7 +26,7 @@ sub decoded
 	my ($node) = @_;
 
 	$node->safe_psql($db, q(SELECT pg_replication_origin_progress('pg_quorum', true))) if $node != $plain;
-	my $lines = $node->safe_psql($db, q(SELECT replace(data, E'\n', ' ') FROM pg_logical_slot_get_changes('s', NULL, NULL, 'include-xids', '0')));
+	my $lines = $node->safe_psql($db, q(SELECT replace(data, E'\n', ' ') FROM pg_logical_slot_get_changes('s' || current_setting('port'), NULL, NULL, 'include-xids', '0')));
 	$lines =~ s/^table (.*): TRUNCATE/'table ' . join(', ', sort split ', ', $1) . ': TRUNCATE'/gme;
 	return split /\n/, $lines =~ s/^BEGIN\nCOMMIT$ \n?//gmrx;
 }
@@ -48,7 +48,7 @@ my $warned = q(SELECT string_agg(state || ': ' || detail, '; ') FROM quorum.heal
 $plain->start;
 $_->safe_psql($db, 'CREATE PUBLICATION inserts FOR ALL TABLES WITH (publish = \'insert, truncate\'); CREATE ROLE ann') for $plain, $n1;
 $n1->safe_psql($db, q(SELECT quorum.create_feed('f', 'inserts'); SELECT pg_create_logical_replication_slot('single', 'pgoutput')));
-$_->safe_psql($db, q(SELECT pg_create_logical_replication_slot('s', 'test_decoding'))) for $plain, $n1, $n2;
+$_->safe_psql($db, q(SELECT pg_create_logical_replication_slot('s' || current_setting('port'), 'test_decoding'))) for $plain, $n1, $n2;
 
 # --- tables that the other members get as a whole ---
 
@@ -147,9 +147,9 @@ is($n2->safe_psql($db, $fed), $n1->safe_psql($db, $fed), 'the feed is the same o
 
 # --- slots of one name ---
 
-$c->comes_to_be($_, $warned, 'warning: members n1, n2 each have a replication slot "s"', 'health warns of slots of one name, on ' . $_->name) for $c->nodes;
-$n2->safe_psql($db, q(SELECT pg_drop_replication_slot('s')));
-$c->comes_to_be($n1, $warned, '', 'and not of a single slot, or those of a feed');
+$c->fails_with($n2, q(SELECT pg_create_logical_replication_slot('single', 'pgoutput')), '42710', qr/on member "n1"/,
+	'a member refuses the name of the slot of another');
+$c->comes_to_be($n1, $warned, '', 'health warns neither of a single slot, nor of those of a feed');
 
 $n2->stop;
 like(($c->try_sql($n1, q(SET quorum.commit_timeout = '1s';) . emit(q(''))))[0], qr/^(08007|55000|25006)$/, 'without a majority, a message does not commit');

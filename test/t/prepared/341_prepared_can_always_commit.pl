@@ -66,13 +66,13 @@ is(on_all('SELECT count(*) FROM slow, mine'), '20000 20000', 'both are committed
 
 sub decoded
 {
-	return $_[0]->safe_psql($db, qq(SELECT string_agg(split_part(data, ':', 1), '; ') FROM pg_logical_slot_get_changes('s', NULL, NULL,
-		'include-xids', '0', 'skip-empty-xacts', '1', 'only-local', '1'); SELECT FROM pg_drop_replication_slot('s') LIMIT 1)) =~ s/\n//r;
+	return $_[0]->safe_psql($db, qq(SELECT string_agg(split_part(data, ':', 1), '; ') FROM pg_logical_slot_get_changes('s' || current_setting('port'), NULL, NULL,
+		'include-xids', '0', 'skip-empty-xacts', '1', 'only-local', '1'); SELECT FROM pg_drop_replication_slot('s' || current_setting('port')) LIMIT 1)) =~ s/\n//r;
 }
 
 for my $two_phase (0, 1)
 {
-	$_->safe_psql($db, "SELECT pg_create_logical_replication_slot('s', 'test_decoding', false, '$two_phase')") for $c->nodes;
+	$_->safe_psql($db, "SELECT pg_create_logical_replication_slot('s' || current_setting('port'), 'test_decoding', false, '$two_phase')") for $c->nodes;
 	prepare($n1, 'd', "INSERT INTO other VALUES (2 + $two_phase)");
 	commit('d');
 	is_deeply([ map { decoded($_) } $c->nodes ],

@@ -24,7 +24,7 @@ $c->ddl(q(CREATE TYPE mood AS ENUM ('good'); CREATE VIEW report AS SELECT 1;
 
 # --- each kind of loss ---
 
-# A server that joins again has closed its feeds, and their slots are left until the feed worker runs.
+# A server that joins again has closed its feeds, and their slots are left until the slot worker runs.
 unlike($n3->safe_psql($db, q(SELECT FROM pg_create_logical_replication_slot('pg_quorum_feed_closed', 'pgoutput', temporary => true);
 	SELECT quorum._rebuild_losses(quorum._schema_listing()))), qr/slot/, 'the slot of a closed feed is no loss');
 
