@@ -34,11 +34,11 @@ AS 'MODULE_PATHNAME', 'quorum_keep_copies' LANGUAGE C VOLATILE STRICT PARALLEL U
 CREATE FUNCTION quorum._tick(stop_unless_after bigint) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_tick' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- The real slots. The column restart_lsn would be capped (src/lib/replace_calls.c).
+-- The real slots. Only the whole row has the real restart_lsn (src/lib/replace_calls.c).
 CREATE VIEW quorum._labeled_slot AS
 SELECT slot_name AS name, active, confirmed_flush_lsn AS flushed, wal_status = 'lost' AS is_lost,
 	(to_json(s) ->> 'restart_lsn')::pg_lsn AS restart
-FROM pg_replication_slots s WHERE quorum._slot_has_label(slot_name);
+FROM pg_get_replication_slots() s WHERE quorum._slot_has_label(slot_name);
 GRANT SELECT ON quorum._labeled_slot TO PUBLIC;
 
 -- is_whole: this member could continue the slot. is_dropped: a client has dropped it here. A slot
@@ -313,6 +313,10 @@ BEGIN
 	WHERE quorum.is_writer();
 	DELETE FROM quorum._slot_copy WHERE id NOT IN (SELECT id FROM quorum._slot_state
 		WHERE since IS NULL OR is_dropped OR NOT is_lost OR flushed >= confirmed OR active);
+	-- PostgreSQL does not notice that pg_resetwal has removed a slot's WAL.
+	DELETE FROM quorum._slot_copy c USING quorum._labeled_slot r
+	WHERE c.name = r.name AND CASE WHEN seen_in <> pg_postmaster_start_time() AND NOT is_lost
+		THEN (pg_stat_file('pg_wal/' || pg_walfile_name(restart + 1), true)).size IS NULL END;
 	UPDATE quorum._slot_copy SET seen_in = pg_postmaster_start_time(), was_served = quorum.is_writer()
 	WHERE since IS NOT NULL AND name IN (SELECT name FROM quorum._labeled_slot)
 		AND (seen_in, was_served) <> (pg_postmaster_start_time(), quorum.is_writer());

@@ -56,7 +56,7 @@ my %sides = (
 my $s = session($n1);
 my @uses = map { [ split /\|/ ] } split /\n/, $s->must(q{
 	SELECT proname, format(CASE prokind WHEN 'p' THEN 'CALL quorum.%1$s(%3$s)' ELSE 'EXPLAIN SELECT quorum.%s(%s) FROM (SELECT %s OFFSET 0) s' END,
-		proname, string_agg(CASE WHEN provariadic <> 0 THEN 'VARIADIC ' ELSE '' END || 'a' || n, ', ' ORDER BY n),
+		proname, string_agg(CASE WHEN provariadic <> 0 AND n = pronargs THEN 'VARIADIC ' ELSE '' END || 'a' || n, ', ' ORDER BY n),
 		string_agg(format(CASE prokind WHEN 'p' THEN 'NULL::%s' ELSE 'NULL::%s AS a%s' END, type::regtype, n), ', ' ORDER BY n) FILTER (WHERE n > 0))
 	FROM pg_proc p LEFT JOIN unnest(proargtypes) WITH ORDINALITY a(type, n) ON true
 	WHERE pronamespace = 'quorum'::regnamespace AND proname !~ '^_' AND NOT proargtypes::oid[] && '{internal,cstring}'::regtype[]::oid[]

@@ -161,4 +161,8 @@ $plain->safe_psql($_, "DROP SUBSCRIPTION sub_$_") for @databases;
 $c->comes_to_be($_, q(SELECT count(*) FROM pg_replication_slots WHERE slot_name ^@ 'sub_'), 0, $_->name . ' drops its copies of dropped slots')
   for $c->nodes;
 
+$c->wait_until('the database is dropped', sub { !($c->try_sql($c->writer, 'DROP DATABASE IF EXISTS app'))[0] });
+$c->comes_to_be($_, 'SELECT count(*), (SELECT count(*) FROM quorum._slot) FROM pg_replication_slots', '2|2',
+	'DROP DATABASE drops its slots on ' . $_->name) for $c->nodes;
+
 done_testing();
