@@ -20,7 +20,7 @@ use Test::More;
 
 my @homes = split ' ', $ENV{HOMES} // 'postgres home';
 my @init = (extra => [ '--encoding=UTF8', '--locale=C.UTF-8' ]);
-my $conf = "timezone = 'UTC'\nshared_buffers = '64MB'\n";
+our $conf = "timezone = 'UTC'\nshared_buffers = '64MB'\n";
 
 $ENV{WRITERS} = 'one';
 delete $ENV{DEAL};
@@ -114,6 +114,7 @@ sub on_cluster
 my @table = ([ 'client', 'plain', map { "home: $_" } @homes ]);
 for my $client (split ' ', $ENV{GUIDES})
 {
+	local $conf = $conf . `$FindBin::Bin/driver.sh $client server_settings`;
 	my $plain = on_plain_server($client);
 
 	is_deeply($plain->{failed}, {}, "$client: every step works on a plain server");

@@ -26,7 +26,7 @@ run_client()
 
 	read -ra ports <<<"$CLIENT_PORTS"
 	with_several_writers read_consistency=strong
-	export PGPORT=${ports[0]}	# subscriptions and slots belong to one member
+	export PGPORT=${ports[0]}	# while all members write, subscriptions and slots belong to one
 	plain=$(free_port)
 	initdb -A trust -N -D plain >/dev/null
 	start_server plain "$plain" -c wal_level=logical
