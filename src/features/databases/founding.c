@@ -39,12 +39,6 @@
 
 /* ---------- checking ---------- */
 
-/* What only the home database can have. Each row is a sentence. */
-static const char *const home_only_query =
-"SELECT format('Database \"%s\" has %s \"%s\".', datname, kind, name) FROM pg_database d JOIN ("
-"SELECT database, 'logical replication slot', slot_name FROM pg_replication_slots"
-") o(datname, kind, name) USING (datname) WHERE datname <> current_database() ORDER BY 1";
-
 /* The checks of add_database(), which itself cannot be tried without log entries. */
 static void
 check_tables(void)
@@ -130,13 +124,6 @@ refuse_databases(const List *sentences, const char *hint)
 }
 
 static void
-refuse_what_needs_home(void)
-{
-	refuse_databases(internal_sql_column(home_only_query),
-					 psprintf("Only database \"%s\" can have these. Finish or drop them, or move their database to another server.", quorum_database));
-}
-
-static void
 await_prepared(void)
 {
 	if (catalog_version_at_least(PGQ_V1_4))
@@ -167,7 +154,6 @@ founding_check(void)
 	require_worker_slots();
 
 	await_prepared();
-	refuse_what_needs_home();
 	foreach_oid(database, databases_beside_home())
 	{
 		const char *name = get_database_name(database);
@@ -250,7 +236,6 @@ founding_finish(void)
 	/* Sessions from before the founding have plans and open transactions that take their database for a local one. */
 	clients_close(mode_founding_began());
 	await_prepared();
-	refuse_what_needs_home();
 	if (internal_sql_value("SELECT 1 FROM quorum.replicated_database") == NULL)
 		(void) database_visit(HOME_DATABASE, add_this_database, "");
 

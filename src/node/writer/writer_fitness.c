@@ -83,6 +83,8 @@ static const struct
 	[OBSTACLE_FILES] = {WRITER_DAMAGED, "it has damaged files",
 	"See the check \"files\" in quorum.health."},
 	[OBSTACLE_DRAINED] = {WRITER_DRAINED, "it is drained", "End it by quorum.drain(name, false)."},
+	[OBSTACLE_SLOT] = {WRITER_FLAWED, "it could not continue a replication slot",
+	"See the check \"slots\" in quorum.health there."},
 };
 
 /* The writer worker writes this, under the mutex. After a crash it reads the marks again. */

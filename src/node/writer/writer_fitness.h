@@ -69,7 +69,8 @@ typedef enum WriterObstacle
 	OBSTACLE_STANDBYS,
 	OBSTACLE_DATABASE,
 	OBSTACLE_FILES,
-	OBSTACLE_DRAINED
+	OBSTACLE_DRAINED,
+	OBSTACLE_SLOT
 } WriterObstacle;
 
 /* The judgment of one member. Its pointers lead into the NodeStatus that was judged. */

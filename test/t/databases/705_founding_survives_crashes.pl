@@ -57,10 +57,8 @@ $c->fails_with($node, $CREATE, '55000', qr/requires one writer/, 'founding needs
 set('quorum.writers = \'one\'');
 $c->comes_to_be($node, 'SHOW quorum.writers', 'one', 'one member is to write');
 
+# A slot in a further database is no obstacle.
 sql('app', q(SELECT pg_create_logical_replication_slot('slot', 'pgoutput')));
-$c->fails_with($node, $CREATE, '0A000', qr/"app" has logical replication slot "slot"/, 'it names all slots');
-sql('app', q(SELECT pg_drop_replication_slot('slot')));
-
 sql('app', 'CREATE TABLE parted (n int) PARTITION BY LIST (n); CREATE UNLOGGED TABLE part PARTITION OF parted DEFAULT');
 sql($odd, 'CREATE SCHEMA quorum');
 $c->fails_with($node, $CREATE, '0A000', qr/In database "app", partition "part" .*In database "\Q$odd\E", schema "quorum" already exists/s,

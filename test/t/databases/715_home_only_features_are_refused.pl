@@ -1,6 +1,6 @@
 # Each public function, relation and setting works in a further database, or gives 0A000 with a hint.
 #
-# Set-up: wal_level, so that PostgreSQL itself would allow logical slots.
+# Set-up: wal_level, for connections of logical replication.
 use strict;
 use warnings;
 
@@ -56,7 +56,7 @@ my %sides = (
 my $s = session($n1);
 my @uses = map { [ split /\|/ ] } split /\n/, $s->must(q{
 	SELECT proname, format(CASE prokind WHEN 'p' THEN 'CALL quorum.%1$s(%3$s)' ELSE 'EXPLAIN SELECT quorum.%s(%s) FROM (SELECT %s OFFSET 0) s' END,
-		proname, string_agg(CASE WHEN provariadic <> 0 THEN 'VARIADIC ' ELSE '' END || 'a' || n, ', ' ORDER BY n),
+		proname, string_agg(CASE WHEN provariadic <> 0 AND n = pronargs THEN 'VARIADIC ' ELSE '' END || 'a' || n, ', ' ORDER BY n),
 		string_agg(format(CASE prokind WHEN 'p' THEN 'NULL::%s' ELSE 'NULL::%s AS a%s' END, type::regtype, n), ', ' ORDER BY n) FILTER (WHERE n > 0))
 	FROM pg_proc p LEFT JOIN unnest(proargtypes) WITH ORDINALITY a(type, n) ON true
 	WHERE pronamespace = 'quorum'::regnamespace AND proname !~ '^_' AND NOT proargtypes::oid[] && '{internal,cstring}'::regtype[]::oid[]
@@ -87,8 +87,6 @@ $further->fails_with($n1, $_->[0], '0A000', $hint, "refused: $_->[1]") for
   [ q(DO 'BEGIN PERFORM quorum.check_database(); PERFORM count(*) FROM quorum.feeds; END'), 'a use after a function that may read everything' ],
   [ q(DO 'BEGIN BEGIN PERFORM quorum._raise_version(''99.0'');
 		EXCEPTION WHEN OTHERS THEN END; PERFORM count(*) FROM quorum.feeds; END'), 'a use after such a function has failed' ],
-  [ q(SELECT pg_create_logical_replication_slot('s', 'pgoutput')), 'a logical slot' ],
-  [ q(SELECT pg_copy_logical_replication_slot('s', 'copy')), 'a copy of one' ],
   [ q(SELECT quorum.add_table('t', asynchronous => true)), 'an asynchronous table' ],
   [ q(SET quorum.idempotency_key = 'k'; INSERT INTO t DEFAULT VALUES), 'an idempotency key' ];
 $further->fails_with($n1, 'SET quorum.cluster_advisory_locks = on; SELECT pg_advisory_lock(1)', '0A000', qr/HINT:  Turn the setting off/,
@@ -96,10 +94,8 @@ $further->fails_with($n1, 'SET quorum.cluster_advisory_locks = on; SELECT pg_adv
 is($further->ask($n1, 'SELECT count(*) FROM t'), 0, 'nothing that was refused has left a row');
 
 {
-	my (undef, undef, $err) = $n1->psql('template1', 'IDENTIFY_SYSTEM', replication => 'database');
-
-	like($err, qr/a connection for logical replication is not supported in this database/, 'a replication connection is refused');
-	is(($n1->psql('postgres', 'IDENTIFY_SYSTEM', replication => 'database'))[0], 0, 'but not one to the home database');
+	is(($n1->psql('template1', 'IDENTIFY_SYSTEM', replication => 'database'))[0], 0, 'a replication connection is not refused');
+	is(($n1->psql('postgres', 'IDENTIFY_SYSTEM', replication => 'database'))[0], 0, 'nor one to the home database');
 	is(($n1->psql('template1', 'IDENTIFY_SYSTEM', replication => 'true'))[0], 0, 'nor a physical one');
 }
 
