@@ -140,6 +140,7 @@ peer_dial(Peer *peer)
 {
 	Transport  *tp = peer->tp;
 	char		host[TP_ADDRESS_LEN];
+	Addresses	numeric;
 	const char *error;
 	int			port;
 
@@ -148,10 +149,9 @@ peer_dial(Peer *peer)
 	if (!host_port_parse(peer->address, host, &port))
 		TP_ASSERT(false);		/* tp_peer_add checked it */
 
-	if (tp_address_numeric(host, port, &peer->addresses))
+	if (tp_address_numeric(host, port, &numeric))
 	{
-		peer->address_at = 0;
-		dial_next_address(peer, TP_LOSS_OTHER, "no address");
+		peer_resolved(peer, NULL, &numeric);
 		return;
 	}
 	peer->state = TP_PEER_CONNECTING;

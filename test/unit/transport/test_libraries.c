@@ -23,6 +23,7 @@
 typedef int LookUp(const char *, const char *, const struct addrinfo *, struct addrinfo **);
 
 static atomic_bool server_is_silent;
+static atomic_bool server_is_down;
 static atomic_int waiting_lookups;
 static int	failing_callocs;
 
@@ -41,10 +42,12 @@ __wrap_calloc(size_t count, size_t size)
 }
 /* NOLINTEND(bugprone-reserved-identifier, cert-dcl37-c, cert-dcl51-cpp) */
 
-/* The name "silent.test" gets no answer while the name server is silent. */
+/* "silent.test" gets no answer while the name server is silent. "home.test" is this machine. */
 int
 getaddrinfo(const char *name, const char *service, const struct addrinfo *req, struct addrinfo **pai)
 {
+	if (name != NULL && strcmp(name, "home.test") == 0)
+		return server_is_down ? EAI_AGAIN : getaddrinfo("127.0.0.1", service, req, pai);
 	if (name == NULL || strcmp(name, "silent.test") != 0)
 		return ((LookUp *) dlsym(RTLD_NEXT, "getaddrinfo")) (name, service, req, pai);
 	waiting_lookups++;
@@ -77,6 +80,28 @@ test_silent_names(void)
 	node_stop(b);
 	while (waiting_lookups > 0)
 		usleep(10000);
+}
+
+static void
+test_name_server_down(void)
+{
+	Node	   *a = node_start(1, 1, NULL);
+	Node	   *b = node_start(2, 1, NULL);
+	char		address[64];
+
+	begin("libraries: while the name server is down, a member is dialled where it was before");
+	snprintf(address, sizeof(address), "home.test:%d", b->port);
+	CHECK(tp_peer_add(a->tp, 2, address));
+	CHECK(tp_peer_add(b->tp, 1, node_address(a)));
+	WAIT_FOR(node_linked(a, b));
+	server_is_down = true;
+	tp_peer_remove(b->tp, 1);
+	WAIT_FOR(a->downs > 0);
+	CHECK(tp_peer_add(b->tp, 1, node_address(a)));
+	WAIT_FOR(node_linked(a, b));
+	server_is_down = false;
+	node_stop(a);
+	node_stop(b);
 }
 
 static void
@@ -122,5 +147,6 @@ test_libraries(void)
 {
 	test_exit_during_lookup();
 	test_silent_names();
+	test_name_server_down();
 	test_accept_without_memory();
 }
