@@ -75,6 +75,7 @@ repair_ahead_shmem_init(void)
 	if (!shared_part(&shared, "pg_quorum tables ahead", sizeof(AheadShared)))
 		return;
 	SpinLockInit(&shared->mutex);
+	pg_atomic_init_u64(&shared->level_from, 0);
 }
 
 /* A table of this process's database is ahead until that index. */

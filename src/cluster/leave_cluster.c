@@ -71,13 +71,14 @@ release_tables(void)
 static void
 clear_cluster_state(void)
 {
-	foreach_oid(table, internal_sql_oids("SELECT rel::oid FROM quorum._state_table UNION ALL "
-										 "SELECT unnest('{quorum._unlogged_copy, "
-										 "quorum._schema_difference, quorum._result_mark, "
-										 "quorum._shared_large_object, "
-										 "quorum.resync_state}'::regclass[])"))
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column("SELECT rel::oid FROM quorum._state_table UNION ALL "
+									"SELECT unnest('{quorum._unlogged_copy, quorum._schema_difference, "
+									"quorum._result_mark, quorum._shared_large_object, "
+									"quorum.resync_state}'::regclass[])"))
 	{
-		Oid			relid = tables_storage_of(table);
+		Oid			relid = tables_storage_of(atooid(lfirst(lc)));
 
 		(void) internal_sql_delete_rows(relid, ExclusiveLock);
 		CacheInvalidateRelcacheByRelid(relid);	/* sessions cache rows of some */
@@ -120,8 +121,12 @@ refuse_drop_on_member(void)
 static void
 refuse_drop_with_local_part(void)
 {
-	foreach_ptr(const PreparedRow, row, node_is(MEMBER_REMOVED) ? NIL : prepared_rows(NULL))
+	ListCell   *lc;
+
+	foreach(lc, node_is(MEMBER_REMOVED) ? NIL : prepared_rows(NULL))
 	{
+		const PreparedRow *row = lfirst(lc);
+
 		if (prepared_has_local_part(row) && TransactionIdIsValid(row->native_xid))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),

@@ -154,8 +154,12 @@ tablesync_resume(void)
 static void
 guard_tables(const TablesyncSource *source, bool on)
 {
-	foreach_ptr(const TablesyncRelation, r, source->relations)
+	ListCell   *lc;
+
+	foreach(lc, source->relations)
 	{
+		const TablesyncRelation *r = lfirst(lc);
+
 		if (r->relkind != RELKIND_RELATION && r->relkind != RELKIND_PARTITIONED_TABLE)
 			continue;
 		tablesync_guard_table(quote_qualified_identifier(r->schema, r->name), on);
@@ -168,9 +172,11 @@ static List *
 note_units(TablesyncSource *source)
 {
 	List	   *naming = NIL;
+	ListCell   *lc;
 
-	foreach_ptr(TablesyncUnit, unit, source->units)
+	foreach(lc, source->units)
 	{
+		TablesyncUnit *unit = lfirst(lc);
 		const TablesyncRelation *r = tablesync_source_relation(source, unit->schema, unit->name);
 		bool		is_naming = keys_relation_names_objects(relid_by_name(unit->schema, unit->name));
 
@@ -178,7 +184,7 @@ note_units(TablesyncSource *source)
 			naming = lappend(naming, unit);
 		(void) internal_sql_value("INSERT INTO quorum._tablesync_table "
 								  "VALUES ($1, $2::regclass::oid, $3, $4, $5, true, $6, $7, $8)",
-								  SQL_INT8(foreach_current_index(unit)),
+								  SQL_INT8(foreach_current_index(lc)),
 								  SQL_TEXT(quote_qualified_identifier(unit->schema, unit->name)),
 								  SQL_TEXT(unit->schema), SQL_TEXT(unit->name),
 								  SQL_ARG(TEXTARRAYOID,
@@ -194,9 +200,11 @@ static List *
 try_units(const TablesyncSource *source, List *units)
 {
 	List	   *late = NIL;
+	ListCell   *lc;
 
-	foreach_ptr(TablesyncUnit, unit, units)
+	foreach(lc, units)
 	{
+		TablesyncUnit *unit = lfirst(lc);
 		bool		is_copied;
 
 		tablesync_begin_step();
@@ -217,9 +225,10 @@ show_totals(const TablesyncSource *source)
 	/* An attempt that loads the copy which it has saved has counted the bytes of all databases already. */
 	const bool	has_total = source->conn == NULL && pg_atomic_read_u64(&tablesync_shared->bytes) > 0;
 	uint64		bytes = 0;
+	ListCell   *lc;
 
-	foreach_ptr(const TablesyncUnit, unit, source->units)
-		bytes += unit->bytes;
+	foreach(lc, source->units)
+		bytes += ((TablesyncUnit *) lfirst(lc))->bytes;
 	SpinLockAcquire(&tablesync_shared->mutex);
 	tablesync_shared->entry = source->point.index;
 	if (source->further == NULL)
@@ -242,10 +251,11 @@ undo_attempt(uint64 index)
 static void
 drop_default_privileges(const char *condition)
 {
-	foreach_oid(id, internal_sql_oids(psprintf("SELECT oid FROM pg_default_acl WHERE %s",
-											   condition)))
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column(psprintf("SELECT oid FROM pg_default_acl WHERE %s", condition)))
 	{
-		ObjectAddress object = {DefaultAclRelationId, id, 0};
+		ObjectAddress object = {DefaultAclRelationId, atooid(lfirst(lc)), 0};
 
 		performDeletion(&object, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
 	}
@@ -316,9 +326,12 @@ static void
 run_postponed(TablesyncSource *source, List *statements)
 {
 	List	   *postponed = NIL;
+	ListCell   *lc;
 
-	foreach_ptr(TablesyncStatement, statement, statements)
+	foreach(lc, statements)
 	{
+		TablesyncStatement *statement = lfirst(lc);
+
 		if (!statement->postponed)
 			continue;
 		statement->is_due = true;
@@ -332,14 +345,17 @@ fetch_schema(const TablesyncSource *source, List **before, List **after)
 {
 	static const char replace[] = "CREATE OR REPLACE ";
 	char	   *scripts[2];
+	ListCell   *lc;
 
 	tablesync_dump(source, &scripts[0], &scripts[1]);
 	*before = tablesync_parse(scripts[0]);
 	*after = tablesync_parse(scripts[1]);
 
 	/* A rebuild has dropped the cluster's functions, so one that exists is this server's own. */
-	foreach_ptr(TablesyncStatement, statement, tablesync_rebuilds(source) ? *before : NIL)
+	foreach(lc, tablesync_rebuilds(source) ? *before : NIL)
 	{
+		TablesyncStatement *statement = lfirst(lc);
+
 		if (IsA(statement->stmt, CreateFunctionStmt) && strncmp(statement->text, replace, strlen(replace)) == 0)
 			statement->text = psprintf("CREATE %s", statement->text + strlen(replace));
 	}
@@ -356,11 +372,14 @@ tablesync_fetch_scripts(const TablesyncSource *source, TablesyncScripts *scripts
 static List *
 without_statements(List *statements, List *done)
 {
-	foreach_ptr(const TablesyncStatement, one, done)
+	ListCell   *one;
+	ListCell   *other;
+
+	foreach(one, done)
 	{
-		foreach_ptr(const TablesyncStatement, other, statements)
+		foreach(other, statements)
 		{
-			if (strcmp(one->text, other->text) != 0)
+			if (strcmp(((TablesyncStatement *) lfirst(one))->text, ((TablesyncStatement *) lfirst(other))->text) != 0)
 				continue;
 			statements = list_delete_nth_cell(statements, foreach_current_index(other));
 			break;

@@ -118,10 +118,11 @@ static bool
 can_load_in_place(Relation rel, const TablesyncUnit *unit)
 {
 	bool		can = unit->bytes <= LOAD_IN_PLACE_BYTES && RelationGetNumberOfBlocks(rel) == 0;
+	ListCell   *lc;
 
-	foreach_oid(index, RelationGetIndexList(rel))
+	foreach(lc, RelationGetIndexList(rel))
 	{
-		HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
+		HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(lfirst_oid(lc)));
 
 		if (!HeapTupleIsValid(tuple))
 			return false;
@@ -166,8 +167,11 @@ load_unit(const TablesyncSource *source, const TablesyncUnit *unit, bool closed,
 static void
 swap_heaps(List *swaps)
 {
-	foreach_ptr(Swap, swap, swaps)
+	ListCell   *lc;
+
+	foreach(lc, swaps)
 	{
+		Swap	   *swap = lfirst(lc);
 		SavedRole	saved;
 
 		conflict_note_table(get_rel_name(swap->old_heap));
@@ -201,10 +205,12 @@ load_in_steps(const TablesyncSource *source, List *units)
 void
 tablesync_replace_rows(const TablesyncSource *source, List *units)
 {
-	foreach_ptr(const TablesyncUnit, unit, units)
+	ListCell   *lc;
+
+	foreach(lc, units)
 	{
 		tablesync_begin_step();
-		swap_heaps(load_unit(source, unit, false, NIL));
+		swap_heaps(load_unit(source, lfirst(lc), false, NIL));
 		tablesync_end();
 	}
 }
@@ -218,9 +224,11 @@ tablesync_replace_rows(const TablesyncSource *source, List *units)
 static void
 lock_asynchronous_tables(List *swaps)
 {
-	foreach_ptr(const Swap, swap, swaps)
+	ListCell   *lc;
+
+	foreach(lc, swaps)
 	{
-		Oid			relid = swap->old_heap;
+		Oid			relid = ((Swap *) lfirst(lc))->old_heap;
 
 		if (tables_is_asynchronous_oid(relid))
 			conflict_lock_sparing(relid, AccessExclusiveLock);
@@ -264,6 +272,7 @@ void
 tablesync_save_copy(const TablesyncSource *source)
 {
 	SavedPoint	saved = {source->point.index, source->point.term, source->point.conf_index, source->missed};
+	ListCell   *lc;
 
 	tablesync_show_phase(TABLESYNC_DATA);
 	strlcpy(saved.source, source->sql.name, sizeof(saved.source));
@@ -274,8 +283,10 @@ tablesync_save_copy(const TablesyncSource *source)
 		tablesync_save_missed(source->conn);
 	if (source->missed == MISSED_SOME || (source->missed == MISSED_NONE && tablesync_is_closed()))
 		tablesync_save_released(source->conn);
-	foreach_ptr(const TablesyncUnit, unit, source->units)
+	foreach(lc, source->units)
 	{
+		const TablesyncUnit *unit = lfirst(lc);
+
 		tablesync_show_table(unit->schema, unit->name);
 		tablesync_save_rows(source->conn, unit);
 		WAIT_POINT("catch-up-saving");
@@ -340,6 +351,7 @@ void
 tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 {
 	List	   *swaps = NIL;
+	ListCell   *lc;
 
 	Assert(node_applied_index() != 0);
 	tablesync_show_phase(TABLESYNC_SCHEMA);
@@ -367,8 +379,8 @@ tablesync_catch_up(TablesyncSource *source, bool lacked_locks)
 	saved_copy_close();
 	tablesync_check_schema(source);
 	tablesync_show_phase(TABLESYNC_DATA);
-	foreach_ptr(const TablesyncUnit, unit, source->units)
-		swaps = load_unit(source, unit, false, swaps);
+	foreach(lc, source->units)
+		swaps = load_unit(source, lfirst(lc), false, swaps);
 	node_apply_busy(source->point.index);
 	finish_catch_up(source, swaps, false);
 }

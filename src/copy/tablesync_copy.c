@@ -63,8 +63,7 @@
 List *
 tablesync_text_array(const char *literal)
 {
-	Datum		array = OidInputFunctionCall(F_ARRAY_IN, pstrdup(literal != NULL ? literal : "{}"),
-											 TEXTOID, -1);
+	Datum		array = OidInputFunctionCall(F_ARRAY_IN, pstrdup(literal), TEXTOID, -1);
 	Datum	   *items;
 	int			n;
 	List	   *list = NIL;
@@ -79,11 +78,12 @@ char *
 tablesync_column_list(List *columns, const char *before, const char *after)
 {
 	StringInfoData text;
+	ListCell   *lc;
 
 	initStringInfo(&text);
-	foreach_ptr(const char, column, columns)
+	foreach(lc, columns)
 		appendStringInfo(&text, "%s%s%s%s", text.len > 0 ? ", " : "",
-						 before, quote_identifier(column), after);
+						 before, quote_identifier(lfirst(lc)), after);
 	return text.data;
 }
 
@@ -407,12 +407,13 @@ copy_rows(PGconn *conn, const TablesyncUnit *unit, Oid into, bool may_dangle)
 	List	   *names = NIL;
 	CopyFromState state;
 	ApplyBulk  *bulk;
+	ListCell   *lc;
 	SavedRole	saved;
 	uint64		rows;
 
 	copy_begin(conn, unit);
-	foreach_ptr(char, column, unit->columns)
-		names = lappend(names, makeString(column));
+	foreach(lc, unit->columns)
+		names = lappend(names, makeString(lfirst(lc)));
 
 	/*
 	 * Use COPY only as a parser; the source has checked and computed

@@ -138,13 +138,14 @@ static bool
 blank_servers_own_option(char *script, Node *stmt)
 {
 	List	   *options = ddl_summarize(stmt).column_options;
+	ListCell   *lc;
 
-	foreach_node(DefElem, option, options)
+	foreach(lc, options)
 	{
-		char	   *from = script + option->location;
+		char	   *from = script + lfirst_node(DefElem, lc)->location;
 		char	   *to = from + strcspn(from, ",)");
 
-		if (strcmp(option->defname, "pg_attver") != 0)
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "pg_attver") != 0)
 			continue;
 		if (list_length(options) == 1)
 			return false;
@@ -631,6 +632,7 @@ tablesync_copy_roles(TablesyncSource *source)
 	List	   *taken_over = NIL;
 	List	   *postponed = NIL;
 	const char *grantor = NULL;
+	ListCell   *lc;
 
 	if (source->further != NULL)
 	{
@@ -639,8 +641,9 @@ tablesync_copy_roles(TablesyncSource *source)
 	}
 	script = tablesync_dump_roles(source);
 	blank_psql_lines(script);
-	foreach_node(RawStmt, raw, raw_parser(script, RAW_PARSE_DEFAULT))
+	foreach(lc, raw_parser(script, RAW_PARSE_DEFAULT))
 	{
+		RawStmt    *raw = lfirst_node(RawStmt, lc);
 		const char *role = role_of(raw->stmt);
 		TablesyncStatement *statement = palloc0_object(TablesyncStatement);
 		ErrorData  *edata;

@@ -103,9 +103,11 @@ quorum_is_being_copied(PG_FUNCTION_ARGS)
 Datum
 quorum_hold_databases(PG_FUNCTION_ARGS)
 {
-	foreach_oid(database, further_databases())
+	ListCell   *lc;
+
+	foreach(lc, further_databases())
 	{
-		ErrorData  *edata = subxact_run(database_have_extension, &database, true);
+		ErrorData  *edata = subxact_run(database_have_extension, &lfirst_oid(lc), true);
 
 		/*
 		 * Other errors are ignored, since a statement that drops, renames or copies the database

@@ -85,8 +85,11 @@ tablesync_end_unflushed(void)
 static void
 tablesync_check_complete(const TablesyncSource *source)
 {
-	foreach_ptr(const TablesyncRelation, r, source->relations)
+	ListCell   *lc;
+
+	foreach(lc, source->relations)
 	{
+		const TablesyncRelation *r = lfirst(lc);
 		Oid			relid;
 
 		if (!r->is_root)
@@ -118,13 +121,14 @@ static void
 tablesync_set_sequences(const TablesyncSource *source)
 {
 	const MemberRows *rows = source->sequences;
+	ListCell   *lc;
 
 	for (int i = 0; i < rows->n; i++)
 		tablesync_set_sequence(member_value(rows, i, 0), member_value(rows, i, 1), member_value(rows, i, 2)[0] == 't');
-	foreach_ptr(const char, name, tablesync_text_array(source->analyzed_foreign))
+	foreach(lc, source->analyzed_foreign ? tablesync_text_array(source->analyzed_foreign) : NIL)
 	{
 		char	   *relid = internal_sql_value("SELECT oid FROM pg_class WHERE relkind = 'f' "
-											   "AND oid = to_regclass($1)", SQL_TEXT(name));
+											   "AND oid = to_regclass($1)", SQL_TEXT(lfirst(lc)));
 
 		if (relid != NULL)
 			FEATURES_CALL(table_event, TABLE_ANALYZED_AT_SOURCE, atooid(relid));

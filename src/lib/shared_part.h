@@ -15,15 +15,6 @@
 
 #include "miscadmin.h"
 #include "storage/shmem.h"
-#include "storage/spin.h"
-
-/*
- * An atomic variable that starts at 0 needs no initialization in a zeroed part. Where PostgreSQL
- * emulates atomics by spinlocks, that is true only if a free spinlock is 0.
- */
-#if !defined(HAS_TEST_AND_SET) || defined(__hppa__)
-#error "pg_quorum needs spinlocks that are free when zeroed"
-#endif
 
 /* In shmem_request_hook this only asks for the room. Later it sets *pointer. True: the part is new, and zeroed. */
 static inline bool

@@ -42,7 +42,10 @@ static pg_atomic_uint32 *shared = NULL;
 void
 member_causes_shmem_init(void)
 {
-	(void) shared_part(&shared, "pg_quorum causes", SOURCES * sizeof(pg_atomic_uint32));
+	if (!shared_part(&shared, "pg_quorum causes", SOURCES * sizeof(pg_atomic_uint32)))
+		return;
+	for (int i = 0; i < SOURCES; i++)
+		pg_atomic_init_u32(&shared[i], 0);
 }
 
 void

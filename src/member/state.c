@@ -247,6 +247,16 @@ member_shmem_init(MemberPhase phase, bool has_peers, pg_atomic_uint64 *applied_i
 	if (!is_new)
 		return;
 	pg_atomic_init_u32(&shared->suspects, phases[phase].states | S(APPLY_STARTING) | NO_QUORUM);
+	pg_atomic_init_u32(&shared->leads, 0);
+	pg_atomic_init_u32(&shared->has_others, 0);
+	pg_atomic_init_u32(&shared->log_is_missing, 0);
+	pg_atomic_init_u32(&shared->has_cluster_tables, 0);
+	pg_atomic_init_u32(&shared->dissolving_xid, InvalidTransactionId);
+	pg_atomic_init_u32(&shared->has_dissolved, 0);
+	pg_atomic_init_u64(&shared->stopped_index, 0);
+	pg_atomic_init_u64(&shared->behind_until, 0);
+	pg_atomic_init_u64(&shared->responsive_us, 0);
+	pg_atomic_init_u64(&shared->election_ends_us, 0);
 	shared->has_peers = has_peers;
 	shared->applied_index = applied_index;
 }

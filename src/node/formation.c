@@ -38,6 +38,7 @@ formation_init(void)
 	if (quorum_peers.count == 0)
 		(void) unlink(FOUNDING_PATH);
 	pg_atomic_init_u32(&node_shared->formation.decision, FORMATION_WAIT);
+	pg_atomic_init_u32(&node_shared->formation.has_extension, 0);
 	pg_atomic_init_u32(&node_shared->formation.founding, access(FOUNDING_PATH, F_OK) == 0 ? FOUNDING_CLOSED : FOUNDING_OVER);
 	member_set_founding(formation_founding() != FOUNDING_OVER);
 }

@@ -32,6 +32,7 @@ node_init_index(pg_atomic_uint64 *index)
 {
 	if (node_shared->nindexes == lengthof(node_shared->indexes))
 		elog(FATAL, "too many log indexes in shared memory");
+	pg_atomic_init_u64(index, 0);
 	node_shared->indexes[node_shared->nindexes++] = index;
 }
 

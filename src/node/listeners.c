@@ -32,8 +32,11 @@ static bool review_is_due = false;
 void
 listeners_shmem_init(void)
 {
-	(void) shared_part(&listeners, "pg_quorum listeners",
-					   mul_size(MaxBackends, sizeof(pg_atomic_uint32)));
+	if (!shared_part(&listeners, "pg_quorum listeners",
+					 mul_size(MaxBackends, sizeof(pg_atomic_uint32))))
+		return;
+	for (int i = 0; i < MaxBackends; i++)
+		pg_atomic_init_u32(&listeners[i], 0);
 }
 
 static void

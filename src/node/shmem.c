@@ -87,20 +87,63 @@ node_shmem_init(void)
 	node_shared->wait_lock = &locks[2].lock;
 	pg_atomic_init_u64(&node_shared->wait_least, PG_UINT64_MAX);
 	dlist_init(&node_shared->waiters);
+	pg_atomic_init_u64(&node_shared->replay.last_index, 0);
+	pg_atomic_init_u64(&node_shared->replay.opened_us, 0);
+	pg_atomic_init_u64(&node_shared->flow.pause_ns_per_byte, 0);
+	pg_atomic_init_u64(&node_shared->flow.majority_applied, 0);
+	pg_atomic_init_u64(&node_shared->flow.waited_us, 0);
+	pg_atomic_init_u64(&node_shared->flow.statements_us, 0);
 	version_shmem_init(&node_shared->versions);
+	pg_atomic_init_u32(&node_shared->id, 0);
+	pg_atomic_init_u32(&node_shared->incarnation, 0);
+	pg_atomic_init_u64(&node_shared->xact_id_counter, 0);
+	pg_atomic_init_u32(&node_shared->log_number, 0);
+	pg_atomic_init_u64(&node_shared->commit_index, 0);
 	node_init_index(&node_shared->applied_index);
 	node_init_index(&node_shared->flushed_index);
+	pg_atomic_init_u64(&node_shared->suspect_index, 0);
 	node_init_index(&node_shared->committing_index);
+	pg_atomic_init_u32(&node_shared->committing_xid, 0);
 	node_init_index(&node_shared->start_index);
+	for (int i = 0; i < NODE_COMMIT_ORDER_RING; i++)
+	{
+		pg_atomic_init_u32(&node_shared->owner[i], 0);
+		pg_atomic_init_u64(&node_shared->commits[i].index, 0);
+		pg_atomic_init_u64(&node_shared->commits[i].first, 0);
+		pg_atomic_init_u64(&node_shared->commits[i].xid, 0);
+		pg_atomic_init_u64(&node_shared->commits[i].rows_xid, 0);
+	}
 	pg_atomic_init_u64(&node_shared->applied_wanted, PG_UINT64_MAX);
 	node_kind_init();
 	if (access(NODE_DIRECTORY "/" NODE_DISSOLVED_FILE, F_OK) == 0)
 		(void) member_set_dissolved();
+	pg_atomic_init_u64(&node_shared->tablesync_least, 0);
+	pg_atomic_init_u64(&node_shared->tablesync_hold, 0);
+	pg_atomic_init_u64(&node_shared->log_first, 0);
 	pg_atomic_init_u64(&node_shared->log_room, LOG_ROOM_AMPLE);
 	node_init_index(&node_shared->archived_index);
 	node_init_index(&node_shared->archive_wanted);
+	pg_atomic_init_u32(&node_shared->maintenance_proc, 0);
+	pg_atomic_init_u64(&node_shared->max_loop_us, 0);
+	pg_atomic_init_u64(&node_shared->raft_term, 0);
+	pg_atomic_init_u64(&node_shared->raft_commit, 0);
+	pg_atomic_init_u64(&node_shared->durable_commit, 0);
+	pg_atomic_init_u64(&node_shared->raft_last, 0);
+	pg_atomic_init_u32(&node_shared->client_seen, 0);
+	pg_atomic_init_u64(&node_shared->gathered, 0);
+	pg_atomic_init_u64(&node_shared->gather_index, 0);
+	pg_atomic_init_u32(&node_shared->is_distant, 0);
+	pg_atomic_init_u32(&node_shared->peers_stopped, 0);
+	pg_atomic_init_u32(&node_shared->raft_proc, 0);
+	pg_atomic_init_u32(&node_shared->apply_proc, 0);
+	pg_atomic_init_u32(&node_shared->apply_pid, 0);
+	pg_atomic_init_u64(&node_shared->apply_busy_index, 0);
+	pg_atomic_init_u64(&node_shared->apply_busy_since_us, 0);
 	pg_atomic_init_u32(&node_shared->stack_head, NODE_STACK_END);
+	pg_atomic_init_u32(&node_shared->sql_role_wanted, 0);
+	pg_atomic_init_u32(&node_shared->sql_role_set, 0);
 	node_shared->sql_key_is_stale = true;	/* there is none yet */
+	pg_atomic_init_u64(&node_shared->payload_bytes, 0);
 	formation_init();
 
 	/*
@@ -122,6 +165,7 @@ node_shmem_init(void)
 		SpinLockInit(&slot->mutex);
 		slot->state = SLOT_FREE;
 		slot->large = InvalidDsaPointer;
+		pg_atomic_init_u32(&slot->queued, 0);
 		pg_atomic_init_u32(&slot->next, NODE_STACK_END);
 	}
 
@@ -472,8 +516,24 @@ node_reads_shmem_init(void)
 
 	if (!shared_part(&node_reads, "pg_quorum reads", size))
 		return;
+	pg_atomic_init_u64(&node_reads->last_ticket, 0);
+	pg_atomic_init_u64(&node_reads->wake_at, 0);
+	pg_atomic_init_u64(&node_reads->begun, 0);
 	node_init_index(&node_reads->done_index);
+	pg_atomic_init_u64(&node_reads->done_ticket, 0);
+	pg_atomic_init_u32(&node_reads->done_count, 0);
+	pg_atomic_init_u32(&node_reads->any_on_latch, 0);
 	node_init_index(&node_reads->fresh_index);
+	pg_atomic_init_u64(&node_reads->fresh_us, 0);
+	pg_atomic_init_u64(&node_reads->lease_until_us, 0);
+	pg_atomic_init_u64(&node_reads->lease_wanted_us, 0);
+	pg_atomic_init_u64(&node_reads->demand_us, 0);
+	pg_atomic_init_u64(&node_reads->demand_staleness_us, 0);
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		pg_atomic_init_u64(&node_reads->slots[i].ticket, 0);
+		pg_atomic_init_u32(&node_reads->slots[i].on_latch, 0);
+	}
 }
 
 bool

@@ -37,6 +37,8 @@ stats_shmem_init(void)
 	if (!shared_part(&stats, "pg_quorum replication counters", sizeof(StatsShared)))
 		return;
 	stats->since = GetCurrentTimestamp();
+	for (int i = 0; i < STAT_COUNTERS; i++)
+		pg_atomic_init_u64(&stats->counters[i], 0);
 }
 
 void

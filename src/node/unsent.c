@@ -53,6 +53,9 @@ unsent_shmem_init(void)
 {
 	if (!shared_part(&shared, "pg_quorum unsent changes", sizeof(UnsentShared)))
 		return;
+	pg_atomic_init_u32(&shared->worker, 0);
+	pg_atomic_init_u32(&shared->hurry, 0);
+	pg_atomic_init_u32(&shared->question, 0);
 	SpinLockInit(&shared->mutex);
 }
 

@@ -78,7 +78,10 @@ void
 version_shmem_init(NodeVersions *versions)
 {
 	pg_atomic_init_u32(&versions->verdict, VERSION_UNCHECKED);
+	pg_atomic_init_u32(&versions->catalog, 0);
+	pg_atomic_init_u32(&versions->cluster, 0);
 	node_init_index(&versions->cluster_index);
+	pg_atomic_init_u32(&versions->cluster_is_stale, 0);
 }
 
 /* ---------- the catalog ---------- */

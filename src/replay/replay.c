@@ -91,8 +91,10 @@ static NextFlush next_flush = FLUSH_SENDS;
 void
 replay_shmem_init(void)
 {
-	(void) shared_part(&counters, "pg_quorum replay counters",
-					   REPLAY_COUNTERS * sizeof(pg_atomic_uint64));
+	if (!shared_part(&counters, "pg_quorum replay counters", REPLAY_COUNTERS * sizeof(pg_atomic_uint64)))
+		return;
+	for (int i = 0; i < REPLAY_COUNTERS; i++)
+		pg_atomic_init_u64(&counters[i], 0);
 }
 
 static void

@@ -48,7 +48,8 @@ static const TableShape schema_log_shape = {true, {INT8OID, TIMESTAMPTZOID, INT8
 void
 schema_log_shmem_init(void)
 {
-	(void) shared_part(&latest_of_server, "pg_quorum schema log", sizeof(*latest_of_server));
+	if (shared_part(&latest_of_server, "pg_quorum schema log", sizeof(*latest_of_server)))
+		pg_atomic_init_u64(latest_of_server, 0);
 }
 
 uint64

@@ -158,9 +158,10 @@ static Datum
 oid_array(List *oids)
 {
 	ArrayBuildState *array = initArrayResult(OIDOID, CurrentMemoryContext, false);
+	ListCell   *lc;
 
-	foreach_oid(oid, oids)
-		accumArrayResult(array, ObjectIdGetDatum(oid), false, OIDOID, CurrentMemoryContext);
+	foreach(lc, oids)
+		accumArrayResult(array, ObjectIdGetDatum(lfirst_oid(lc)), false, OIDOID, CurrentMemoryContext);
 	return makeArrayResult(array, CurrentMemoryContext);
 }
 

@@ -77,31 +77,32 @@ newtables_before_commit(void)
 	List	   *relids = xact.new_tables;
 	List	   *due = NIL;
 	List	   *partitions = NIL;
+	ListCell   *lc;
 
-	foreach_oid(relid, xact.without_statement)
-		refuse_if_due(relid);
+	foreach(lc, xact.without_statement)
+		refuse_if_due(lfirst_oid(lc));
 	if (relids == NIL)
 		return;
 	PushActiveSnapshot(GetTransactionSnapshot());
-	foreach_oid(relid, relids)
+	foreach(lc, relids)
 	{
-		Relation	rel = try_relation_open(relid, AccessShareLock);
+		Relation	rel = try_relation_open(lfirst_oid(lc), AccessShareLock);
 
 		if (rel == NULL)
 			continue;			/* dropped, or its savepoint was rolled back */
 		if (newtables_is_due(rel))
-			due = lappend_oid(due, relid);
+			due = lappend_oid(due, lfirst_oid(lc));
 		else if (rel->rd_rel->relispartition && tables_id_of(rel) != 0)
-			partitions = lappend_oid(partitions, relid);
+			partitions = lappend_oid(partitions, lfirst_oid(lc));
 		else
 			note_left_out(rel);
 		relation_close(rel, NoLock);
 	}
 	/* CREATE SCHEMA or a script may have made them */
-	foreach_oid(partition, partitions)
+	foreach(lc, partitions)
 	{
-		table_command_check_partitions(partition);
-		table_command_check_foreign_keys(partition, due);
+		table_command_check_partitions(lfirst_oid(lc));
+		table_command_check_foreign_keys(lfirst_oid(lc), due);
 	}
 	xact.new_tables = NIL;
 	table_command_add_all(due, ROWS_HERE);

@@ -165,12 +165,13 @@ static pg_noinline List *
 open_with_partition_keys(Relation root)
 {
 	List	   *opened = NIL;
+	ListCell   *lc;
 
 	if (root->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
 		return NIL;
-	foreach_oid(part, find_all_inheritors(RelationGetRelid(root), ShareRowExclusiveLock, NULL))
+	foreach(lc, find_all_inheritors(RelationGetRelid(root), ShareRowExclusiveLock, NULL))
 	{
-		Relation	rel = relation_open(part, NoLock);
+		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
 		SavedRole	saved;
 
 		user_code_begin(&saved, rel->rd_rel->relowner);
@@ -317,11 +318,13 @@ check_kind(Relation rel)
 void
 table_command_check_partitions(Oid relid)
 {
+	ListCell   *lc;
+
 	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE && !get_rel_relispartition(relid))
 		return;
-	foreach_oid(part, find_all_inheritors(relid, AccessShareLock, NULL))
+	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
 	{
-		Relation	rel = relation_open(part, NoLock);
+		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
 		PartitionKey key = RelationGetPartitionKey(rel);
 		bool		differs = key != NULL && ddl_expr_sees_oids((Node *) key->partexprs);
 
@@ -342,8 +345,11 @@ table_command_check_partitions(Oid relid)
 static void
 check_own_foreign_keys(Relation rel, List *added)
 {
-	foreach_ptr(ForeignKeyCacheInfo, key, copyObject(RelationGetFKeyList(rel)))
+	ListCell   *lc;
+
+	foreach(lc, copyObject(RelationGetFKeyList(rel)))
 	{
+		ForeignKeyCacheInfo *key = lfirst(lc);
 		List	   *ancestors = get_rel_relispartition(key->confrelid) ? get_partition_ancestors(key->confrelid) : NIL;
 		Oid			root = ancestors != NIL ? llast_oid(ancestors) : key->confrelid;
 
@@ -363,9 +369,11 @@ check_own_foreign_keys(Relation rel, List *added)
 void
 table_command_check_foreign_keys(Oid relid, List *added)
 {
-	foreach_oid(part, tables_with_partitions(relid, AccessShareLock))
+	ListCell   *lc;
+
+	foreach(lc, tables_with_partitions(relid, AccessShareLock))
 	{
-		Relation	rel = relation_open(part, NoLock);
+		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
 
 		check_own_foreign_keys(rel, added);
 		relation_close(rel, NoLock);
@@ -388,12 +396,13 @@ void
 table_command_check_unreferenced(Oid relid)
 {
 	List	   *leaving = tables_with_partitions(relid, AccessShareLock);
+	ListCell   *lc;
 
-	foreach_oid(other, internal_sql_oids("SELECT DISTINCT conrelid FROM pg_constraint "
-										 "WHERE contype = 'f' AND (confrelid = $1 OR confrelid IN "
-										 "(SELECT relid FROM pg_partition_tree($1))) ORDER BY 1",
-										 SQL_OID(relid)))
+	foreach(lc, internal_sql_column("SELECT DISTINCT conrelid FROM pg_constraint WHERE contype = 'f' AND "
+									"(confrelid = $1 OR confrelid IN (SELECT relid FROM pg_partition_tree($1))) ORDER BY 1", SQL_OID(relid)))
 	{
+		Oid			other = atooid(lfirst(lc));
+
 		if (!list_member_oid(leaving, other) && tables_id_of_oid(other) != 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -493,12 +502,12 @@ check_others(Relation rel)
 static void
 warn_of_references(Oid relid)
 {
-	foreach_oid(other, internal_sql_oids("SELECT r.oid FROM pg_constraint JOIN pg_class r "
-										 "ON r.oid = conrelid WHERE contype = 'f' "
-										 "AND confrelid = $1 AND conrelid <> $1 "
-										 "AND NOT relispartition", SQL_OID(relid)))
+	ListCell   *lc;
+
+	foreach(lc, internal_sql_column("SELECT r.oid FROM pg_catalog.pg_constraint c JOIN pg_catalog.pg_class r ON r.oid = c.conrelid "
+									"WHERE c.contype = 'f' AND c.confrelid = $1 AND c.conrelid <> $1 AND NOT r.relispartition", SQL_OID(relid)))
 	{
-		if (tables_registered_id(other) != 0)
+		if (tables_registered_id(atooid(lfirst(lc))) != 0)
 			continue;
 		ddl_warn_of_edge(get_rel_name(relid));
 		break;

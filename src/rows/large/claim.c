@@ -142,6 +142,7 @@ claim_shmem_init(void)
 {
 	if (!shared_part(&shared, "pg_quorum claims", sizeof(ClaimShared)))
 		return;
+	pg_atomic_init_u32(&shared->claimants, 0);
 	node_init_index(&shared->last_index);
 	node_init_index(&shared->doubt_index);
 }

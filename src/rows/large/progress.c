@@ -34,10 +34,15 @@ static LargeProgress *my_progress = NULL;	/* once this transaction is shown */
 void
 large_xact_shmem_init(void)
 {
-	StaticAssertDecl(LARGE_NONE == 0, "a zeroed slot shows no transaction");
-
-	(void) shared_part(&slots, "pg_quorum large transactions",
-					   mul_size(MaxBackends, sizeof(LargeProgress)));
+	if (!shared_part(&slots, "pg_quorum large transactions", mul_size(MaxBackends, sizeof(LargeProgress))))
+		return;
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		pg_atomic_init_u32(&slots[i].phase, LARGE_NONE);
+		pg_atomic_init_u32(&slots[i].claimed_tables, 0);
+		pg_atomic_init_u64(&slots[i].bytes, 0);
+		pg_atomic_init_u64(&slots[i].bytes_staged, 0);
+	}
 }
 
 static LargeProgress *

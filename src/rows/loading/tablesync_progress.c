@@ -31,11 +31,18 @@ tablesync_shmem_init(void)
 	if (!shared_part(&tablesync_shared, "pg_quorum tablesync", sizeof(TablesyncShared)))
 		return;
 	SpinLockInit(&tablesync_shared->mutex);
+	pg_atomic_init_u32(&tablesync_shared->tables_done, 0);
+	pg_atomic_init_u64(&tablesync_shared->bytes, 0);
+	pg_atomic_init_u64(&tablesync_shared->rows, 0);
 	pg_atomic_init_u32(&tablesync_shared->guarded,
 					   node_tablesync_is_marked() || access(node_log_dir(), F_OK) == 0 || access(STANDBY_SIGNAL_FILE, F_OK) == 0);
 
 	/* Clients come before the apply worker has looked. A standby may have copied the marker file, and never removes it. */
 	pg_atomic_init_u32(&tablesync_shared->further_are_closed, node_tablesync_is_marked() && access(STANDBY_SIGNAL_FILE, F_OK) != 0);
+	pg_atomic_init_u32(&tablesync_shared->is_stuck, 0);
+	pg_atomic_init_u32(&tablesync_shared->rebuild_is_wanted, 0);
+	pg_atomic_init_u64(&tablesync_shared->replaced_xid, 0);
+	pg_atomic_init_u32(&tablesync_shared->attempt, 0);
 }
 
 void
