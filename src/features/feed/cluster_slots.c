@@ -144,7 +144,7 @@ SQL_FUNCTION(quorum_current_wal_flush_lsn, pg_current_wal_flush_lsn(flush_entrie
 static Datum
 with_slot(FunctionCallInfo fcinfo, int argument, void (*step) (FunctionCallInfo))
 {
-	XLogRecPtr	position;
+	volatile XLogRecPtr position = InvalidXLogRecPtr;
 
 	compat_slot_acquire(NameStr(*PG_GETARG_NAME(argument)));
 	PG_TRY();
