@@ -294,7 +294,7 @@ $$;
 
 -- The slot worker's first step. It forgets the copies that are of no use, and drops in its next
 -- round the slots that it has forgotten. An invalidated one stays until its consumer makes progress
--- elsewhere, so that an unread slot is lost for good. Returns the number of slots.
+-- elsewhere, so that an unread slot stays lost. Returns the number of slots.
 CREATE FUNCTION quorum._forget_slot_copies() RETURNS bigint
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -22,6 +22,7 @@ use List::Util qw(first shuffle uniq);
 use PlainSession;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
+use SlotReaders;
 use Test::More;
 
 BEGIN { *pick = \&FaultRun::pick; *now = \&QuorumCluster::now; }
@@ -97,6 +98,7 @@ sub finish
 	my @nodes = ($self->{cluster}->nodes, $self->{clients}{publisher});
 
 	$self->{cluster}->resume($_), $_->stop('immediate') for @nodes;
+	$self->{slot_readers}->stop if $self->{slot_readers};
 	$self->{clients}->stop;    # after a failure; they hold the pipe to the links open
 	$self->default_clients->stop if $self->{defaults};
 	$self->{links}->stop;
@@ -804,6 +806,18 @@ sub judge_default_clients
 	return ($clients->{has_lost_commits} ? () : @lines), Defaults::settings_made($self->{cluster});
 }
 
+# Only the long runs have them. No slot survives a new cluster, and none is shared while all write.
+sub start_slot_readers
+{
+	my ($self, @events) = @_;
+	my $c = $self->{cluster};
+
+	return if !$ENV{LIFE_SECONDS} || !$self->{is_single}
+	  || grep { $_->{name} =~ /switched|widened|upgraded|forced|diverged|deserted|recovered|outlived/ } @events;
+	$self->{slot_readers} = SlotReaders->new($c, 'life_row', 'id bigint', $QuorumCluster::DB,
+		$c->{databases} ? $LifeDatabases::KEPT : ());
+}
+
 # The names of the events are drawn, unless they are given.
 sub round
 {
@@ -819,6 +833,7 @@ sub round
 	note($self->{title} = join(' and ', map { $_->{name} } @events) . ($c->{databases} ? ', with all databases' : $self->{is_single} ? ', with one writer' : ''));
 	$clients->note_writers($self->{is_single});    # by now all members know of a switch
 	$self->default_clients->start($seed) if $self->{defaults};
+	$self->start_slot_readers(@events);
 	$clients->start($seed);
 	$c->wait_until('the clients run', $self->awhile);
 	$self->run_events(@events);
@@ -836,6 +851,7 @@ sub round
 
 	@lines = $self->judge_default_clients if $self->{defaults};
 	push @lines, $clients->judge(!grep { !$_->{is_touched} } $self->data_nodes);
+	push @lines, $_->judge(sub { $_[0]{is_touched} }) for delete $self->{slot_readers} // ();
 	push @lines, map { $clients->must_everywhere($_, sprintf q(SELECT '%s has lost the row that was repaired' WHERE (SELECT id FROM life_victim) IS DISTINCT FROM 1), $_->name) } $self->data_nodes;
 	push @lines, 'the members have different idempotency keys' if uniq(map { $clients->must($_, 'SELECT count(*) FROM quorum.idempotency') } $self->data_nodes) > 1;
 	push @lines, $clients->must_everywhere(pick($self->data_nodes), 'SELECT * FROM quorum.verify() WHERE same IS NOT TRUE');
