@@ -473,6 +473,41 @@ $parts{orders} = sub {
 	}
 };
 
+# Order entry with one writer and wal_level = logical. The middle row is the cost of positions and
+# copies. The last adds the walsender and its consumer, which one server would need as well.
+$parts{slot} = sub {
+	my @sides = ('no slot', 'a slot that is only advanced', 'a slot that pg_recvlogical reads');
+	my @clusters = map { make_quorum(3, "wal_level = logical\nquorum.writers = one\n" . ($ENV{CONF} // '')) } @sides;
+	my @commands = (undef, [ 'sh', '-c', 'while sleep 3; do psql -XqAt -d postgres -p "$0" -c "$1" || exit; done >/dev/null',
+			$clusters[1][0]{port}, "SELECT pg_replication_slot_advance('s', pg_current_wal_lsn())" ],
+		[ qw(pg_recvlogical -d postgres -S s --start --no-loop -F 0 -s 1 -f /dev/null -o proto_version=1 -o publication_names=p -p), $clusters[2][0]{port} ]);
+	my @consumers;
+
+	for my $i (0 .. $#sides)
+	{
+		my $writer = $clusters[$i][0];
+
+		poll('the first member is the writer', sub { sql($writer, 'SELECT quorum.is_writer()') eq 't' });
+		sql($writer, grep({ /^(CREATE|INSERT)/ } split /\n/, read_file('schema.sql')), 'CREATE PUBLICATION p FOR ALL TABLES');
+		load($clusters[$i], $ORDER_ENTRY, 12, 3);
+		sql($writer, 'ANALYZE');
+		next if !$commands[$i];
+		sql($writer, "SELECT pg_create_logical_replication_slot('s', 'pgoutput')");
+		push @consumers, fork // die "fork: $!";
+		exec @{ $commands[$i] } or die "exec: $!" if $consumers[-1] == 0;
+	}
+	my @results = compare(map { my $cluster = $_; sub { my $result = load($cluster, $ORDER_ENTRY, 12, 3 * $seconds); catch_up($cluster); $result } } @clusters);
+
+	header('order entry, 12 clients', 'commits/s', 'ratio', 'CPU us per commit', 'ratio');
+	for my $i (0 .. $#sides)
+	{
+		row($sides[$i], map { $results[$i]{$_}, ratio($_, @results[ $i, 0 ]) } qw(tps cpu));
+	}
+	kill 'TERM', @consumers;
+	waitpid $_, 0 for @consumers;
+	stop_cluster($_) for @clusters;
+};
+
 # What faster code of ours could gain at most, where CPU time limits the rate.
 $parts{own} = sub {
 	my $row = sub { my $share = own_share(quorum(), $_[1]); row($_[0], 100 * $share, 1 / (1 - $share)) };

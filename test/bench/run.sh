@@ -20,7 +20,7 @@
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='cloud small memory writer databases members defaults reads strong notify sysbench application orders larger cold sync serial failover distance schema migrations prepared locks'
+parts='cloud small memory writer databases members defaults reads strong notify sysbench application orders slot larger cold sync serial failover distance schema migrations prepared locks'
 if [ "${BENCH:-}" = manual ]; then
 	export ROUNDS=${ROUNDS:-2} SCHEMA_TABLES=${SCHEMA_TABLES:-50} SYNC_MB=${SYNC_MB:-60} SYNC_TABLES=${SYNC_TABLES:-50}
 else
