@@ -1,4 +1,5 @@
 # Consumers of logical slots, which keep reading while the writer changes.
+# shellcheck disable=SC2154 # driver.sh sets $here
 install_client()
 {
 	require_packages postgresql-15-wal2json
