@@ -549,11 +549,13 @@ query_and_disconnect(PGconn *conn, const char *query)
 	{
 		rows = member_query(conn, query);
 	}
-	PG_FINALLY();
+	PG_CATCH();
 	{
 		member_disconnect(conn);
+		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	member_disconnect(conn);
 	return rows;
 }
 
