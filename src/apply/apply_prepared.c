@@ -47,6 +47,7 @@
 #include "apply_entry/repair_ahead.h"
 #include "compat.h"
 #include "feature.h"
+#include "entry/held.h"
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"
 #include "lib/spare_workers.h"
@@ -630,6 +631,7 @@ send_image(void)
 		item.len = rd.pos;
 		appendBinaryStringInfo(&bytes, (char *) &item, sizeof(item));
 		appendBinaryStringInfo(&bytes, row->payload.data, (int) item.len);
+		held_close_head(bytes.data + bytes.len - item.len);
 		appendStringInfoSpaces(&bytes, (int) (MAXALIGN(item.len) - item.len));
 		image.count++;
 	}

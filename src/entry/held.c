@@ -14,6 +14,7 @@
 
 #include "entry/held.h"
 #include "entry/recheck.h"
+#include "lib/bytes.h"
 
 struct HeldXact
 {
@@ -93,8 +94,18 @@ held_restore(HeldSet *set, uint64_t index, const void *payload, size_t len)
 	WsReader	rd;
 	WsPrepared	record;
 
-	return index >= set->lacks_below || !ws_read_prepared(&rd, payload, len, &record) ||
-		add_prepare_entry(set, index, &rd, &record);
+	return index >= set->lacks_below ||
+		(ws_read_prepared(&rd, payload, len, &record) &&
+		 add_prepare_entry(set, index, &rd, &record));
+}
+
+void
+held_close_head(void *head)
+{
+	uint8_t    *header = head;
+
+	put_u16(header + 2, get_u16(header + 2) & ~WS_FLAG_TRAILER);
+	put_u32(header + 8, 1);
 }
 
 void

@@ -57,8 +57,15 @@ extern void held_restart(HeldSet *set, uint64_t first);
 
 /*
  * Add a prepare entry that was undecided at some committed index from
- * lacks_below - 1 on. After the last one, the caller resets lacks_below. False: out of memory.
+ * lacks_below - 1 on. After the last one, the caller resets lacks_below.
+ * False: out of memory, or the entry cannot be read. The set then stays incomplete.
  */
 extern bool held_restore(HeldSet *set, uint64_t index, const void *payload, size_t len);
+
+/*
+ * held_restore() needs an entry only up to the end of its first record. This makes a copy of that
+ * part an entry of its own, whose header promises neither further records nor a trailer.
+ */
+extern void held_close_head(void *head);
 
 #endif							/* PGQ_HELD_H */

@@ -142,6 +142,20 @@ older_entries_are_restored(bool is_decided)
 	IS(verdict_on_key(ROW, true), is_decided ? "passed" : HELD_KEY_IS_HELD);
 }
 
+/* The tables' entry has a trailer or many records, and only its beginning is passed on. */
+static void
+heads_are_restored(int byte, uint8_t bits)
+{
+	(void) two_phase_entry(WS_PREPARE, "keys", 0);
+	scratch.data[byte] |= bits;
+	held_restart(&set, 20);
+	CHECK(!held_restore(&set, 10, scratch.data, scratch.len));
+	held_close_head(scratch.data);
+	CHECK(held_restore(&set, 10, scratch.data, scratch.len));
+	set.lacks_below = 0;
+	IS(verdict_on_key(ROW, true), HELD_KEY_IS_HELD);
+}
+
 void
 test_held(void)
 {
@@ -151,6 +165,8 @@ test_held(void)
 	CASE(truncation_takes_entries_back());
 	CASE(older_entries_are_restored(false));
 	CASE(older_entries_are_restored(true));
+	CASE(heads_are_restored(3, WS_FLAG_TRAILER >> 8));
+	CASE(heads_are_restored(8, 200));
 	held_restart(&set, 1);
 	payload_free(&scratch);
 }
