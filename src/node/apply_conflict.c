@@ -544,7 +544,7 @@ log_prepared_blocker(uint64 index, int64 now_us)
 	prepared_logged_us = now_us;
 	ereport(LOG,
 			(errmsg("pg_quorum: entry " UINT64_FORMAT " waits for a lock held by a prepared transaction", index),
-			 errhint("Find it in quorum._native_prepared(), and finish it.")));
+			 errhint("Find it in quorum.local_prepared_xacts(), and finish it.")));
 }
 
 /* Ask a decided transaction to release a lock that it took only for reading. */

@@ -12,17 +12,17 @@ ALTER TABLE quorum._prepared ALTER payload SET STORAGE EXTERNAL;
 REVOKE ALL ON quorum._prepared FROM PUBLIC;
 INSERT INTO quorum._added_table VALUES ('quorum._prepared', '1.1');
 
--- This server's prepared transactions as they are. Unlike pg_prepared_xacts, it does not wait for
--- the cluster's.
-CREATE FUNCTION quorum._native_prepared(OUT transaction xid, OUT gid text, OUT prepared timestamptz,
-	OUT owner oid, OUT database oid)
+CREATE FUNCTION quorum.local_prepared_xacts(OUT transaction xid, OUT gid text,
+	OUT prepared timestamptz, OUT owner oid, OUT database oid)
 RETURNS SETOF record AS 'pg_prepared_xact'
 LANGUAGE internal VOLATILE STRICT PARALLEL RESTRICTED ROWS 10;
+COMMENT ON FUNCTION quorum.local_prepared_xacts() IS
+	'the transactions that are prepared on this server now. Unlike pg_prepared_xacts, it does not wait for the cluster''s';
 
 -- The number of the database that has that native transaction; no row if it is home.
 CREATE FUNCTION quorum._database_of_native(id bigint) RETURNS SETOF oid
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT database FROM quorum._native_prepared()
+	SELECT database FROM quorum.local_prepared_xacts()
 	WHERE transaction::text = id::text AND database IN (SELECT quorum._further_databases())
 $$;
 
@@ -44,7 +44,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 		EXISTS (SELECT FROM l WHERE l.database = number AND NOT granted)
 	FROM (SELECT substr(roname, 20)::oid FROM pg_replication_origin
 		WHERE roname ~ '^pg_quorum prepared [0-9]+$'
-		UNION SELECT database FROM quorum._native_prepared()
+		UNION SELECT database FROM quorum.local_prepared_xacts()
 			WHERE database IN (TABLE further)) n(number)
 $$;
 
@@ -137,15 +137,15 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	x record;
 BEGIN
-	FOR x IN SELECT transaction, database FROM quorum._native_prepared()
+	FOR x IN SELECT transaction, database FROM quorum.local_prepared_xacts()
 		JOIN pg_database d ON d.oid = database WHERE datname <> current_database() LOOP
-		CONTINUE WHEN NOT EXISTS (SELECT FROM quorum._native_prepared()
+		CONTINUE WHEN NOT EXISTS (SELECT FROM quorum.local_prepared_xacts()
 			WHERE transaction = x.transaction);
 		RAISE WARNING USING MESSAGE = format('waiting for prepared transaction %s%s', x.transaction,
 			quorum._in_database(x.database)),
 			DETAIL = 'A database can be replicated only after its earlier transactions have ended.',
 			HINT = 'If its transaction manager is gone, use COMMIT PREPARED or ROLLBACK PREPARED.';
-		WHILE EXISTS (SELECT FROM quorum._native_prepared() WHERE transaction = x.transaction) LOOP
+		WHILE EXISTS (SELECT FROM quorum.local_prepared_xacts() WHERE transaction = x.transaction) LOOP
 			PERFORM pg_sleep(0.05);
 		END LOOP;
 	END LOOP;
@@ -157,7 +157,7 @@ CREATE FUNCTION quorum._refuse_if_prepared(number oid, is_template boolean, is_f
 RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	n bigint := (SELECT count(*) FROM quorum._native_prepared() WHERE database = number);
+	n bigint := (SELECT count(*) FROM quorum.local_prepared_xacts() WHERE database = number);
 BEGIN
 	IF n > 0 THEN
 		RAISE object_in_use USING

@@ -51,7 +51,8 @@ report_not_current(const char *detail)
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("could not determine which transactions are prepared in the cluster"),
 			 errdetail("%s", detail),
-			 errhint("Retry, or use another member. quorum._native_prepared() does not wait.")));
+			 errhint("Retry, or use another member. "
+					 "quorum.local_prepared_xacts() does not wait.")));
 }
 
 /*

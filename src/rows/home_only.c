@@ -39,7 +39,7 @@ static const char *const functions_for_all[] = {
 
 	/* Transactions and reads. */
 	"current_token", "current_xact_id", "current_xact_id_if_assigned", "last_xact_id", "read_info",
-	"wait_for", "xact_status",
+	"wait_for", "xact_status", "local_prepared_xacts",
 
 	/* The member. */
 	"cluster_version", "is_writer", "require_version", "require_writer", "set_up_monitoring",

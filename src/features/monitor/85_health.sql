@@ -366,7 +366,7 @@ WITH s AS MATERIALIZED (
 			current_setting('quorum.prepared_warning_age', true), quorum._in_database(database)),
 		'They hold their locks, and keep VACUUM from removing rows. '
 		'If their transaction manager is gone, finish them in that database.'
-	FROM quorum._native_prepared() WHERE database IN (SELECT quorum._further_databases())
+	FROM quorum.local_prepared_xacts() WHERE database IN (SELECT quorum._further_databases())
 		AND prepared < clock_timestamp()
 			- current_setting('quorum.prepared_warning_age', true)::interval
 	GROUP BY database

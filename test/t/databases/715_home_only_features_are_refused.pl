@@ -33,7 +33,7 @@ my %sides = (
 		current_xact_id.* currval dumped_state execute_ddl finish_restore hlc.* id_.* interval_pl_hlc.* is_writer lamport_.*
 		last_xact_id lastval max min next_id nextval pg_.* read_info remove_schema remove_table require_version
 		require_writer resync_large_objects resync_table setval table_digest transaction_hlc vclock_.* verify
-		wait_for xact_status discard_kept_rows kept_record set_up_monitoring
+		wait_for xact_status discard_kept_rows kept_record set_up_monitoring local_prepared_xacts
 
 		add_table_progress clock_status difference differences dump index_job join_progress maintenance_jobs members
 		replicated_database replicated_schema replicated_table resync_state staged_rows stat_replay
