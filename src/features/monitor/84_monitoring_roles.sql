@@ -44,6 +44,18 @@ BEGIN
 				quorum_monitor.pg_last_wal_receive_lsn() lsn) END
 	$$;
 
+	-- PostgreSQL's own would fail in a query that has found the server to be in recovery.
+	CREATE FUNCTION quorum_monitor.pg_is_wal_replay_paused() RETURNS boolean
+	LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+		SELECT CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END
+	$$;
+
+	CREATE FUNCTION quorum_monitor.pg_get_wal_replay_pause_state() RETURNS text
+	LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+		SELECT CASE WHEN pg_is_in_recovery() THEN pg_get_wal_replay_pause_state()
+			ELSE 'not paused' END
+	$$;
+
 	-- As on a primary, a member that is down has no row.
 	CREATE FUNCTION quorum_monitor.readers() RETURNS SETOF pg_stat_replication
 	LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -85,11 +97,17 @@ CREATE FUNCTION quorum.set_up_monitoring(role name) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	rest text[] := (SELECT quorum._setting_elements('search_path',
-		coalesce(path, '"$user", public'))
+		coalesce(path, (SELECT value FROM quorum._loaded_settings() WHERE key = 'search_path'),
+			'"$user", public'))
 		FROM quorum._role_search_path WHERE rolname = role);
+	target pg_roles := (SELECT r FROM pg_roles r WHERE rolname = role);
 BEGIN
 	IF rest IS NULL THEN
 		RAISE undefined_object USING MESSAGE = format('role "%s" does not exist', role);
+	ELSIF target.rolsuper THEN
+		RAISE feature_not_supported USING MESSAGE = format('role "%s" is a superuser', role),
+			DETAIL = 'Its new tables and extensions would go into schema quorum_monitor.',
+			HINT = 'Give the monitoring tool a role of its own, in role pg_monitor.';
 	ELSIF to_regnamespace('quorum_monitor') IS NULL THEN
 		PERFORM quorum._create_monitoring_schema();
 	ELSIF NOT (SELECT rolsuper FROM pg_namespace JOIN pg_roles r ON r.oid = nspowner
@@ -102,6 +120,12 @@ BEGIN
 	EXECUTE format('ALTER ROLE %I IN DATABASE %I SET search_path = quorum_monitor, pg_catalog%s',
 		role, current_database(), (SELECT string_agg(', ' || quote_literal(name), '')
 			FROM unnest(rest) name WHERE name NOT IN ('quorum_monitor', 'pg_catalog', '')));
+	IF EXISTS (SELECT FROM pg_shdepend JOIN pg_database d ON d.oid = dbid
+		WHERE datname = current_database() AND refobjid = target.oid AND deptype = 'o') THEN
+		RAISE WARNING 'role "%" owns objects, but now has to name the schema of new ones', role
+			USING HINT = format('To undo that: ALTER ROLE %I IN DATABASE %I RESET search_path',
+				role, current_database());
+	END IF;
 END
 $$;
 COMMENT ON FUNCTION quorum.set_up_monitoring(name) IS 'shows members to that role as standbys';

@@ -96,6 +96,20 @@ is(as_exporter($n2, 'SHOW search_path'), 'quorum_monitor, pg_catalog, "My Own", 
 is(join(' ', map { as_exporter($_, 'SELECT pg_is_in_recovery(), count(*) FROM pg_stat_replication') } $c->nodes),
 	'f|2 t|0 t|0', 'it sees a primary and two standbys');
 is($c->ask($n2, 'SELECT pg_is_in_recovery()'), 'f', 'other roles do not');
+is(($n2->psql($db, 'SELECT pg_is_wal_replay_paused(), pg_get_wal_replay_pause_state()',
+	extra_params => [qw(-U exporter)]))[1], 'f|not paused', 'what is asked of a standby works');
+
+# What the role creates would go into the first schema of its path.
+$c->fails_with($n1, 'SELECT quorum.set_up_monitoring(current_user)', '0A000', qr/pg_monitor/,
+	'a superuser is refused');
+$c->ddl(q(CREATE ROLE probe LOGIN; CREATE TABLE beat (at date); ALTER TABLE beat OWNER TO probe));
+$n1->safe_psql($db, q(SELECT quorum.alter_system('search_path', 'public, extensions')));
+$c->comes_to_be($n1, q(SELECT value FROM quorum._loaded_settings() WHERE key = 'search_path'),
+	'public, extensions', 'the servers have a path of their own');
+like(($c->try_sql($n1, q(SELECT quorum.set_up_monitoring('probe'))))[2],
+	qr/WARNING.*"probe" owns objects/, 'an owner of tables is warned');
+is($n1->safe_psql($db, 'SHOW search_path', extra_params => [qw(-U probe)]),
+	'quorum_monitor, pg_catalog, public, extensions', "a role keeps the servers' path");
 
 $c->hold_apply($n3, 'on');
 $n1->safe_psql($db, 'INSERT INTO u VALUES (2)');
@@ -114,6 +128,8 @@ my $waiter = session($n3);
 $waiter->post(q(SELECT quorum.advisory_xact_lock('k')));
 $c->comes_to_be($n3, awaited_by($waiter), "QuorumLock|n2|$holder->{pid}|BEGIN; SELECT quorum.advisory_xact_lock('k')",
 	'a lock has its holder');
+ok(QuorumCluster::poll(sub { command($n3, 'status') =~ /waits for member n2 \(QuorumLock\)/ }),
+	'which status names too');
 $holder->must('COMMIT');
 succeeds($waiter, 'and is granted');
 
