@@ -413,7 +413,8 @@ troubles()
 	ask "SET statement_timeout = '2s'; SELECT coalesce(jsonb_object_agg(node_name, details), '{}') FROM (
 		SELECT node_name, string_agg(detail, '; ' ORDER BY state, check_name) AS details
 		FROM quorum.health JOIN quorum.members USING (node_name)
-		WHERE reachable AND (state = 'critical' OR state = 'warning' AND check_name IN ('drain', 'lag', 'writer'))
+		WHERE check_name = 'drain' OR reachable
+			AND (state = 'critical' OR state = 'warning' AND check_name IN ('lag', 'writer'))
 		GROUP BY node_name) t" 2>/dev/null || echo '{}'
 }
 

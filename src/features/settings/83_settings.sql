@@ -68,17 +68,23 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 -- Why this server cannot take the value, or NULL. ALTER SYSTEM itself would accept a missing
--- library, which fails every login or the next start. The first call also makes a name with a dot
--- known to this process, as ALTER SYSTEM requires before PostgreSQL 17.
+-- library or certificate, which fails every login or the next start. The first call also makes a
+-- name with a dot known to this process, as ALTER SYSTEM requires before PostgreSQL 17.
 CREATE FUNCTION quorum._setting_refusal(name text, value text) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET client_min_messages = warning AS $$
-	SELECT CASE WHEN quorum._is_valid_at_start(name, coalesce(value, '')) IS NOT TRUE
+	SELECT CASE WHEN value IS NULL AND name !~ '[.]' THEN NULL
+		WHEN quorum._is_valid_at_start(name, coalesce(value, '')) IS NOT TRUE
 			AND value IS NOT NULL OR value ~ '\n' THEN 'the value is invalid there'
 		WHEN value IS NULL THEN NULL
 		WHEN name ~ '^\w+_preload_libraries$' AND EXISTS (
 			SELECT FROM unnest(quorum._setting_elements(name, value)) library
 			WHERE NOT quorum._has_library(library, name ^@ 'local'))
 			THEN 'a library is missing there'
+		WHEN name = 'ssl' THEN (
+			SELECT format('the file of %s is missing there', min(file))
+			FROM unnest('{ssl_cert_file,ssl_key_file}'::text[]) file
+			WHERE value::boolean AND (pg_stat_file(current_setting(file), true)).isdir IS NOT FALSE
+			HAVING count(*) > 0)
 	END
 $$;
 
@@ -107,11 +113,21 @@ $$;
 CREATE FUNCTION quorum._require_valid_hba() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+	draft text := current_setting('hba_file');
 	bad record;
 BEGIN
-	FOR bad IN SELECT line_number, error FROM pg_hba_file_rules() WHERE type IS NULL LOOP
+	-- From PostgreSQL 16 on, a rule can be in an included file.
+	FOR bad IN SELECT line_number, error, nullif(to_jsonb(r) ->> 'file_name', draft) AS included
+		FROM pg_hba_file_rules() r WHERE type IS NULL
+	LOOP
 		RAISE config_file_error USING MESSAGE = 'pg_hba.conf would have an invalid rule',
-			DETAIL = format('Line %s: %s', bad.line_number, coalesce(bad.error, 'invalid')),
+			DETAIL = format('Line %s: %s', coalesce(bad.line_number || ' of ' || bad.included, (
+				SELECT bad.line_number - min(number) || ' of the shared rules'
+				FROM string_to_table(encode(pg_read_binary_file(draft), 'escape'), E'\n')
+					WITH ORDINALITY l(line, number)
+				WHERE line ~ '^# (BEGIN|END) pg_quorum'
+				HAVING bad.line_number BETWEEN min(number) AND max(number)),
+				bad.line_number || ' of the file'), coalesce(bad.error, 'invalid')),
 			HINT = 'Correct the rule.';
 	END LOOP;
 END
@@ -298,7 +314,8 @@ BEGIN
 			MESSAGE = format('invalid value for parameter "%s"', key),
 			DETAIL = format('Member "%s" cannot take it: %s.',
 				current_setting('quorum.node_name'), refusal),
-			HINT = coalesce('Available values: ' || array_to_string(s.enumvals, ', ') || '.',
+			HINT = coalesce(CASE key WHEN 'ssl' THEN 'For "on", install a certificate first.' END,
+				'Available values: ' || array_to_string(s.enumvals, ', ') || '.',
 				'The range is ' || s.min_val || ' to ' || s.max_val ||
 					coalesce(', in ' || s.unit, '') || '.',
 				'Give the value as postgresql.conf has it, without quotes. NULL resets it.');

@@ -50,6 +50,8 @@ command_hba()
 	local rules
 
 	if [ $# = 0 ]; then
+		rules=$(ask "SELECT value IS NULL FROM quorum.settings WHERE name = 'pg_hba.conf'")
+		[ "$rules" != t ] || die 'this role may not read the rules; connect as a superuser'
 		show plain "SELECT value FROM quorum.settings WHERE name = 'pg_hba.conf'"
 		return
 	fi

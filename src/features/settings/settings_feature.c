@@ -11,6 +11,7 @@
 
 #include "storage/fd.h"
 #include "tcop/tcopprot.h"
+#include "utils/guc.h"
 
 #include "feature.h"
 #include "lib/backend_util.h"
@@ -26,12 +27,20 @@ static Datum
 alter_system(const char *sql, bool is_trial)
 {
 	const RawStmt *raw = linitial_node(RawStmt, pg_parse_query(sql));
+	AlterSystemStmt *stmt = castNode(AlterSystemStmt, raw->stmt);
 
-	preload_guard_before_alter_system(castNode(AlterSystemStmt, raw->stmt));
-	if (is_trial)
-		PG_RETURN_VOID();
-	AlterSystemSetConfigFile(castNode(AlterSystemStmt, raw->stmt));
-	preload_guard_after_alter_system();
+	preload_guard_before_alter_system(stmt);
+	if (!is_trial)
+	{
+		AlterSystemSetConfigFile(stmt);
+		preload_guard_after_alter_system();
+	}
+	else if (stmt->setstmt->kind == VAR_SET_VALUE)
+	{
+		/* Unlike a start, ALTER SYSTEM looks up the object that a value names. Nothing is set. */
+		(void) set_config_option(stmt->setstmt->name, ExtractSetVariableArgs(stmt->setstmt),
+								 PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false, ERROR, false);
+	}
 	PG_RETURN_VOID();
 }
 

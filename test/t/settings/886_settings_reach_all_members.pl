@@ -86,6 +86,16 @@ $c->fails_with($n1, "SET ROLE steward; SELECT quorum.$_", '42501', undef, "only 
   for q(alter_system('work_mem', '1MB')), q(set_hba_rules('{}')),
   q(_store_setting('work_mem', '1MB', true, '{}')), q(_submit_command('SELECT quorum._barrier()'));
 
+$c->fails_with($n1, "SELECT quorum.alter_system('$_', 'none_such')", '22023', qr/none_such/,
+	"$_ must name what exists")
+  for qw(default_tablespace default_table_access_method default_text_search_config);
+$c->fails_with($n1, q(SELECT quorum.alter_system('ssl', 'on')), '22023', qr/ssl_cert_file/,
+	'TLS without a certificate would keep all members from starting');
+set($n1, q('ssl', NULL));
+set($n1, q('default_text_search_config', 'pg_catalog.german'));
+unlike(command('', qw(reset default_text_search_config)), qr/FAILED/,
+	'a setting that cannot be empty is reset');
+
 # --- what a member cannot take ---
 
 symlink((`pg_config --pkglibdir` =~ s/\n//r) . '/plpgsql.so', "$libraries/only_here.so") or die $!;
@@ -126,6 +136,8 @@ my $original = hba($n1);
 $c->fails_with($n1, "SELECT quorum.set_hba_rules($_->[0])", $_->[1], $_->[2], "refused: $_->[0]")
   for [ q('{host all all 10.0.0.0/8 guess}'), 'F0000', qr/guess/ ], [ q(ARRAY[E'a\nb']), '22023' ],
   [ q('{NULL}'), '22023' ], [ 'NULL', '22023' ];
+$c->fails_with($n1, q(SELECT quorum.set_hba_rules('{# ours, host all all}')), 'F0000',
+	qr/Line 2 of the shared rules/, 'the error counts the lines that were given');
 is(hba($n1) . join('', glob $n1->data_dir . '/pg_hba.conf.*'), $original, 'the file is as it was');
 
 # The administrator has put the block first on n2, and has bytes of another encoding there.
@@ -144,6 +156,8 @@ ok(QuorumCluster::poll(sub { hba($n1) =~ /\A\Q$original\E# BEGIN.*app reject\n# 
 	'which is at the end by default');
 is($n1->safe_psql($db, q(SET ROLE steward; SELECT value IS NULL FROM quorum.settings WHERE name ~ 'hba')), 't',
 	'rules are as confidential as the file');
+$c->ddl('ALTER ROLE steward LOGIN');
+like(command('', qw(hba -U steward)), qr/may not read.*FAILED/s, 'which the command says');
 
 my $n4 = $c->add_node;
 $n3->start;

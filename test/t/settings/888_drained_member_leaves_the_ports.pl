@@ -102,7 +102,11 @@ $c->comes_to_be($n1, q(SELECT detail FROM quorum.health WHERE check_name = 'succ
 	'it is no longer the successor');
 $c->fails_with($n1, q(SELECT quorum.move_writer('n2')), '55000', qr/it is drained/, 'nor a choice for a switchover');
 
-$n2->restart;
+$n2->stop;
+$c->comes_to_be($n1, q(SELECT reachable FROM quorum.members WHERE node_name = 'n2'), 'f',
+	'it is stopped');
+like(command($n1, 'status'), qr/^ n2 .*not reached.*it is drained/m, 'status still says so');
+$n2->start;
 passes('/ready', 'n1 n2 n3', 'it is back after a restart');
 is(passing('/readable'), 'n1 n3', 'and still drained');
 undef $proxy;
