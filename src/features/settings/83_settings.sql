@@ -80,6 +80,16 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET client_min_messages = war
 			SELECT FROM unnest(quorum._setting_elements(name, value)) library
 			WHERE NOT quorum._has_library(library, name ^@ 'local'))
 			THEN 'a library is missing there'
+		-- PostgreSQL compares these with other settings only when it starts, and then stops.
+		WHEN name = 'wal_level' AND lower(value) = 'minimal' AND
+			(current_setting('max_wal_senders') <> '0' OR current_setting('archive_mode') <> 'off')
+			THEN 'max_wal_senders or archive_mode needs more there'
+		WHEN name = 'wal_level' AND lower(value) <> 'logical' AND EXISTS (
+			SELECT FROM pg_replication_slots WHERE slot_type = 'logical')
+			THEN 'a logical replication slot needs more there'
+		WHEN name = 'max_connections' AND value ~ '^\s*\d+\s*$' THEN (
+			SELECT 'the reserved connections need more there' FROM pg_settings s
+			WHERE s.name ~ 'reserved_connections$' HAVING sum(setting::integer) >= value::integer)
 		WHEN name = 'ssl' THEN (
 			SELECT format('the file of %s is missing there', min(file))
 			FROM unnest('{ssl_cert_file,ssl_key_file}'::text[]) file

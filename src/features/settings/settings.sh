@@ -29,15 +29,16 @@ command_settings()
 # Without a value in the argument, the value is the standard input.
 command_set()
 {
-	local value
+	local name=$1 value
 
-	if [[ $1 == *=* ]]; then
-		value=${1#*=}
+	# As in postgresql.conf, blanks around the sign mean nothing.
+	if [[ $1 =~ ^([^=\ ]*)\ *=\ *(.*)$ ]]; then
+		name=${BASH_REMATCH[1]} value=${BASH_REMATCH[2]}
 	else
 		value=$(cat)
 		[ -n "$value" ] || die 'set takes NAME=VALUE, or NAME and the value on the standard input'
 	fi
-	sql_with_value "SELECT quorum.alter_system(:'name', :'value')" "$value" -v name="${1%%=*}"
+	sql_with_value "SELECT quorum.alter_system(:'name', :'value')" "$value" -v name="$name"
 }
 
 command_reset()

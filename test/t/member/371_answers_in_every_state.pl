@@ -80,7 +80,8 @@ my @local_functions = qw(capture_copied_rows check_database cluster_version curr
   election_observe hlc_in_range_interval hlc_mi_interval hlc_now hlc_observe hlc_pl_interval interval_pl_hlc is_writer lamport_drop lamport_observe
   lamport_tick lamport_value last_xact_id lastval lock_safe_time lost_locks next_id pg_get_publication_tables pg_sequence_last_value prepare_gid
   hlc_mi_interval_operand hlc_pl_interval_operand hlc_watermark interval_pl_hlc_operand
-  discard_kept_rows kept_record
+  discard_kept_rows kept_record local_prepared_xacts pg_current_wal_lsn pg_current_wal_flush_lsn
+  pg_logical_slot_peek_changes pg_logical_slot_peek_binary_changes
   read_info require_version snapshot_index table_digest transaction_hlc transaction_was_duplicate vclock_recv vclock_send);
 
 # These have checks of their own below.
@@ -97,7 +98,9 @@ my @commands = qw(add_database add_schema add_table advisory_lock advisory_lock_
   resolve_prepared_xacts resync_large_objects resync_table retry_saga run_saga set_merge set_merge_function
   set_databases set_writers setval skip_entry skip_step start_saga transfer_leadership try_advisory_lock try_advisory_lock_shared try_advisory_xact_lock
   try_advisory_xact_lock_shared allow_drift disallow_drift declare_local undeclare_local fail_permanently set_saga_retry unfence_table wait_for wait_sent
-  grant_read revoke_read);
+  grant_read revoke_read alter_system drain set_hba_rules set_up_monitoring
+  pg_copy_logical_replication_slot pg_logical_slot_get_changes pg_logical_slot_get_binary_changes
+  pg_replication_slot_advance);
 
 # $timeout: for each question. They are rolled back, since a transaction that has checked a fence commits as a write.
 sub answers
@@ -266,8 +269,9 @@ my @calls = split /\n/, $x->safe_psql($db, q(SELECT proname FROM pg_proc WHERE p
 	AND proname !~ '^_|^(create|force_new|leave)_cluster$' ORDER BY 1));
 is(join(' ', grep { ($c->try_sql($x, "SELECT quorum.$_()"))[0] eq '' } @calls),
 	'capture_copied_rows check_database cluster_version current_token current_xact_id_if_assigned '
-	  . 'discard_kept_rows hlc_now hlcmultirange is_writer last_xact_id next_id '
-	  . 'pg_advisory_unlock_all read_info resolve_prepared_xacts snapshot_index transaction_hlc transaction_was_duplicate',
+	  . 'discard_kept_rows hlc_now hlcmultirange is_writer last_xact_id local_prepared_xacts next_id '
+	  . 'pg_advisory_unlock_all pg_current_wal_flush_lsn pg_current_wal_lsn '
+	  . 'read_info resolve_prepared_xacts snapshot_index transaction_hlc transaction_was_duplicate',
 	'wiped: other functions without arguments fail');
 
 # Its table sync waits for this lock. It has the default of max_prepared_transactions, as a new server may.

@@ -69,7 +69,7 @@ shows(search_path => '"$user", public', 'NULL resets a value');
 set($n1, q('app.motto', E'it''s \\\\ a, b'));
 shows('app.motto', q(it's \ a, b), "an application's setting keeps its text");
 like(command('', qw(set log_min_duration_statement=-1)), qr/alter_system(?!.*FAILED)/s, 'the command sets');
-command('', qw(set lock_timeout=77s));
+command('', set => 'lock_timeout = 77s');
 shows(lock_timeout => '77s', 'on all');
 like(command('', 'settings'), qr/lock_timeout +\| 77s.*work_mem +\| 12MB/s, 'and lists');
 command('', qw(reset lock_timeout));
@@ -89,6 +89,9 @@ $c->fails_with($n1, "SET ROLE steward; SELECT quorum.$_", '42501', undef, "only 
 $c->fails_with($n1, "SELECT quorum.alter_system('$_', 'none_such')", '22023', qr/none_such/,
 	"$_ must name what exists")
   for qw(default_tablespace default_table_access_method default_text_search_config);
+$c->fails_with($n1, "SELECT quorum.alter_system($_)", '22023', qr/needs? more there/,
+	"$_ is refused, since no member would start with it")
+  for q('wal_level', 'minimal'), q('max_connections', '2');
 $c->fails_with($n1, q(SELECT quorum.alter_system('ssl', 'on')), '22023', qr/ssl_cert_file/,
 	'TLS without a certificate would keep all members from starting');
 set($n1, q('ssl', NULL));
