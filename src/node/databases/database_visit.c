@@ -239,6 +239,10 @@ receive_result(shm_mq_handle *queue, const Visit *visit, char **result)
 															 edata.sqlerrcode == ERRCODE_UNDEFINED_DATABASE))
 				return VISIT_CLOSED;
 
+			/* An invalid ALTER DATABASE ... SET warns each login there, but is no news here. */
+			if (edata.elevel == WARNING && edata.sqlerrcode == ERRCODE_INVALID_PARAMETER_VALUE)
+				continue;
+
 			/* The end of the worker is no reason to end the caller. */
 			edata.elevel = Min(edata.elevel, ERROR);
 			ThrowErrorData(&edata);
