@@ -29,6 +29,8 @@
 #include "common/pg_prng.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "replication/slot.h"
+#include "storage/lmgr.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/snapmgr.h"
@@ -123,6 +125,15 @@ await_template(const CreatedbStmt *stmt, const char *query)
 	return template;
 }
 
+static void
+commit_early(void)
+{
+	if (ActiveSnapshotSet())
+		PopActiveSnapshot();
+	CommitTransactionCommand();
+	StartTransactionCommand();
+}
+
 /*
  * A copy of template0 lacks the extension. We wait until the extension is installed, so that later
  * copies of the new database need no installation of their own. The statement has committed
@@ -134,10 +145,7 @@ commit_and_install(Oid database)
 {
 	ErrorData  *edata;
 
-	if (ActiveSnapshotSet())
-		PopActiveSnapshot();
-	CommitTransactionCommand();
-	StartTransactionCommand();
+	commit_early();
 	edata = subxact_run(database_have_extension, &database, true);
 	if (edata != NULL)
 		ereport(LOG,
@@ -185,10 +193,13 @@ use_of_drop(const DropdbStmt *stmt)
 	return stmt->options != NIL ? DATABASE_TO_CHANGE_BY_FORCE : DATABASE_TO_CHANGE;
 }
 
-/* PostgreSQL's checks. A further database has no replication slots. */
+/* PostgreSQL's checks. */
 static void
 check_drop(Oid database, const char *name)
 {
+	int			nslots;
+	int			nactive;
+
 	if (!compat_owns_database(database, GetUserId()))
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_DATABASE, name);
 	if (internal_sql_value("SELECT 1 FROM pg_database WHERE oid = $1 AND datistemplate AND datconnlimit <> -2", SQL_OID(database)) != NULL)
@@ -199,11 +210,38 @@ check_drop(Oid database, const char *name)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("cannot drop the currently open database")));
+	if (ReplicationSlotsCountDBSlots(database, &nslots, &nactive) && nactive > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("database \"%s\" is used by an active logical replication slot", name)));
 	if (CountDBSubscriptions(database) > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("database \"%s\" is being used by a subscription", name)));
 	refuse_template0(name);
+}
+
+static void
+drop_slots(void *database)
+{
+	LockSharedObject(DatabaseRelationId, *(Oid *) database, 0, AccessExclusiveLock);
+	ReplicationSlotsDropDBSlots(*(Oid *) database);
+}
+
+/*
+ * The next statement may want the name of a slot. No rollback brings a slot back, so we commit
+ * first. After an error, the slots go with the database's files.
+ */
+static void
+commit_and_drop_slots(Oid database)
+{
+	int			nslots;
+	int			nactive;
+
+	if (!ReplicationSlotsCountDBSlots(database, &nslots, &nactive))
+		return;
+	commit_early();
+	(void) subxact_run(drop_slots, &database, true);
 }
 
 static void
@@ -239,6 +277,7 @@ drop_database(const Utility *u)
 	ddlkeys_change(DatabaseRelationId, database);
 	database_drop_here(database);
 	ddl_put_own_statement(log_command(LOG_DROP_DATABASE, "%u", database));
+	commit_and_drop_slots(database);
 }
 
 /* ---------- ALTER DATABASE ... RENAME ---------- */

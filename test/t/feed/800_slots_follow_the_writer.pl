@@ -161,7 +161,19 @@ $plain->safe_psql($_, "DROP SUBSCRIPTION sub_$_") for @databases;
 $c->comes_to_be($_, q(SELECT count(*) FROM pg_replication_slots WHERE slot_name ^@ 'sub_'), 0, $_->name . ' drops its copies of dropped slots')
   for $c->nodes;
 
-$c->wait_until('the database is dropped', sub { !($c->try_sql($c->writer, 'DROP DATABASE IF EXISTS app'))[0] });
+my $tool = IPC::Run::start([ 'pg_recvlogical', '-d', hosts('app'), qw(-S tool --start -f -) ],
+	'>', \$out, '2>', \$err);
+
+$c->comes_to_be($c->writer, q(SELECT active FROM pg_replication_slots WHERE slot_name = 'tool'),
+	't', 'a consumer is connected');
+$c->fails_with($c->writer, 'DROP DATABASE app WITH (FORCE)', '55006', qr/active logical/,
+	'not even FORCE drops its database');
+$tool->kill_kill;
+$c->wait_until('the database is dropped', sub {
+	(my $failed, $out) = $c->try_sql($c->writer, q(DROP DATABASE IF EXISTS app;
+		SELECT count(*) FROM pg_replication_slots));
+	!$failed });
+is($out, 2, 'the names of its slots are free at once');
 $c->comes_to_be($_, 'SELECT count(*), (SELECT count(*) FROM quorum._slot) FROM pg_replication_slots', '2|2',
 	'DROP DATABASE drops its slots on ' . $_->name) for $c->nodes;
 
