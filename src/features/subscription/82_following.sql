@@ -15,7 +15,7 @@ CREATE TABLE quorum._subscription (
 	holder bigint NOT NULL,		-- the member that has taken it last
 	cluster_id text,			-- of the cluster in which it has run last
 	version text NOT NULL,		-- new with each change, except for one of a table's state
-	disabled_because text,		-- the holder could not take it as it was
+	disabled_because text,		-- unless a statement has disabled it
 	PRIMARY KEY (node_id, subscription),
 	UNIQUE (database, name)
 );
@@ -424,6 +424,12 @@ BEGIN
 	UPDATE quorum._subscription d SET cluster_id = me.cluster_id::text FROM quorum._status() me
 	WHERE version IN (SELECT tag FROM quorum._subscription_here)
 		AND d.cluster_id IS DISTINCT FROM me.cluster_id::text;
+
+	-- A statement stores its own change, so this one is a worker's, by disable_on_error.
+	UPDATE quorum._subscription SET disabled_because =
+		'it met an error, which is in the server log of ' || current_setting('quorum.node_name')
+	WHERE command = '' AND disabled_because IS NULL AND options->'subenabled' = 'true'
+		AND version IN (SELECT tag FROM quorum._subscription_here WHERE NOT is_enabled);
 	FOR s IN SELECT * FROM quorum._stored_subscription JOIN quorum._subscription_here USING (sub)
 	LOOP
 		PERFORM quorum._store_subscription(s.sub);

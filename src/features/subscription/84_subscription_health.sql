@@ -62,7 +62,7 @@ BEGIN
 			AND (is_copy OR writer <> 0 AND can_follow AND is_to_stay IS NULL AND NOT shares_name)
 		WHEN own_node <> quorum._subscription_place(writer, holder) THEN u.oid IS NOT NULL
 		WHEN u.oid IS NULL THEN NOT shares_name
-		ELSE holder <> own_node OR NOT can_follow
+		ELSE holder <> own_node OR NOT can_follow OR is_enabled AND NOT subenabled
 			OR cluster_id <> (SELECT me.cluster_id::text FROM quorum._status() me)
 			OR owner_hash <> hashname(pg_get_userbyid(subowner)) END;
 	IF due IS NULL THEN

@@ -219,20 +219,16 @@ store_progress(void)
 
 /* ---------- a worker's transaction ---------- */
 
-/* True: the transaction has progress even without rows, as after SKIP or an empty table's copy. */
+/* True: the transaction has progress even without rows, as after an empty table's copy. */
 static bool
 store_catalogs(void)
 {
-	const bool	of_options = holds_row_exclusive(SubscriptionRelationId);
-
-	if (!of_options && !holds_row_exclusive(SubscriptionRelRelationId))
+	if (!holds_row_exclusive(SubscriptionRelRelationId))
 		return false;
-	(void) internal_sql_value(of_options ? "SELECT quorum._store_subscription($1)" :
-							  "SELECT quorum._store_table_states($1, $2)",
+	(void) internal_sql_value("SELECT quorum._store_table_states($1, $2)",
 							  SQL_OID(MySubscription->oid), SQL_OID(MyLogicalRepWorker->relid));
 	return replorigin_session_origin != InvalidRepOriginId &&
-		(MyLogicalRepWorker->relstate == SUBREL_STATE_DATASYNC ? !of_options :
-		 of_options && replorigin_session_origin_lsn > proposed_lsn);
+		MyLogicalRepWorker->relstate == SUBREL_STATE_DATASYNC;
 }
 
 /* The catalogs can be restored from our tables, so changing both is no mixed transaction. */

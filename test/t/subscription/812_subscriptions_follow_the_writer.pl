@@ -182,6 +182,9 @@ on_writer($home, 'INSERT INTO keyed VALUES (1)', 'ALTER SUBSCRIPTION "At home" S
 $source->safe_psql($home, 'INSERT INTO keyed VALUES (1), (2)');
 my $ENABLED = q(SELECT subenabled FROM pg_subscription WHERE subslotname = 'at_home');
 shows($home, $ENABLED, 'f', 'a duplicate key disables it');
+shows($home, $HEALTH =~ s/concat_ws\(.*?\)/detail/r,
+	'subscription "At home" was disabled, since it met an error, which is in the server log of '
+	  . $c->writer->name, 'health says so');
 my ($lsn) = join('', map { slurp_file($_->logfile) } $c->nodes) =~ /"public.keyed".*finished at (\w+\/\w+)/;
 move();
 shows($home, $ENABLED, 'f', 'also on the next writer');
