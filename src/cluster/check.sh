@@ -12,7 +12,7 @@ is_preloaded="SELECT count(*) > 0 FROM pg_settings
 
 # What the other servers need before they join, and what cannot be examined.
 server_findings="
-	SELECT 'warning', NULL, 'tablespace ' || quote_ident(spcname),
+	SELECT 'warning', NULL::name, 'tablespace ' || quote_ident(spcname),
 		'is not replicated: create it on each of the other servers, which cannot join without it',
 		format('CREATE TABLESPACE %I LOCATION %L', spcname, pg_tablespace_location(oid)) ||
 			coalesce(' WITH (' || array_to_string(spcoptions, ', ') || ')', '')
@@ -25,6 +25,16 @@ server_findings="
 	FROM pg_snapshot_xmax(pg_current_snapshot()) next,
 		LATERAL (SELECT greatest(next::text::bigint - 1000000, 0) >> 32) e(epoch)
 	WHERE epoch > 0
+	UNION ALL
+	SELECT 'warning', database, 'replication slot ' || slot_name, 'will not fail over',
+		'-- in the cluster: pause writes until its consumer has caught up, ' ||
+			'then drop it and create it again'
+	FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary
+	UNION ALL
+	SELECT DISTINCT 'warning', NULL::name, 'database ' || quote_ident(database),
+		'has prepared transactions, and no cluster forms until they are finished',
+		'-- COMMIT PREPARED or ROLLBACK PREPARED, unless their transaction manager does that'
+	FROM pg_prepared_xacts
 	UNION ALL
 	SELECT 'warning', NULL, 'database ' || quote_ident(datname),
 		'allows no connections, and was not examined',
@@ -238,7 +248,8 @@ check_move()
 	first=${names[0]} is_loaded=$(ask "$is_preloaded")
 	libraries=$(ask 'SHOW shared_preload_libraries')
 	[ "$is_loaded" = t ] || libraries+=${libraries:+, }pg_quorum
-	findings_of "$first" "$(as_findings "$server_findings${1:+ UNION ALL $1}")"
+	findings_of "$first" "SET quorum.allow_stale_state = on;
+		$(as_findings "$server_findings${1:+ UNION ALL $1}")"
 
 	say "initdb and pg_ctl start, for a scratch server in $directory"
 	use_programs_of_server

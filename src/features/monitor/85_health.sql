@@ -86,6 +86,13 @@ WITH s AS MATERIALIZED (
 	FROM m JOIN quorum._writer_candidates() USING (node_id), quorum._log_awaits_tables(node_id) awaits_tables,
 		quorum._lacks_log_space(node_id) is_full
 	WHERE is_voter
+), awaited AS (
+	-- Only the founder has prepared transactions before the cluster takes writes. At most one row.
+	SELECT format('Founding waits for the prepared transactions in %s. Commit them or roll them '
+		'back; pg_prepared_xacts lists them after SET quorum.allow_stale_state = on.',
+		string_agg(datname::text COLLATE "default", ', ' ORDER BY datname)) AS advice
+	FROM pg_database WHERE oid IN (SELECT database FROM quorum._native_prepared())
+	HAVING count(*) > 0
 ), halt AS (
 	-- Why nothing commits although has_quorum is true, which says only that a majority is in contact. At most one row.
 	SELECT reason, advice FROM s, v, LATERAL (
@@ -93,7 +100,7 @@ WITH s AS MATERIALIZED (
 			'Nothing can be committed until the copy is complete, or a missing member is back with its data; see quorum.join_progress on the member that copies.'
 		WHERE has_idle_voter AND acknowledging <= voters / 2
 		UNION ALL
-		SELECT 2, 'the cluster is being founded',
+		SELECT 2, 'the cluster is being founded', coalesce((TABLE awaited) || ' ', '') ||
 			'It takes no writes until a majority of the servers in quorum.peers vote. If this lasts, see quorum.status on the other servers.'
 		WHERE 'founding' = ANY (states)
 		UNION ALL
@@ -113,6 +120,7 @@ WITH s AS MATERIALIZED (
 				coalesce('; ' || CASE WHEN s.has_quorum THEN halt.reason ELSE s.detail END, '') END AS detail,
 		CASE WHEN NOT s.has_quorum AND quorum._cause_hint(s.causes) IS NOT NULL THEN quorum._cause_hint(s.causes)
 			WHEN s.cluster_id IS NULL AND current_setting('quorum.peers', true) <> '' THEN
+				coalesce((TABLE awaited) || ' ', '') ||
 				'It becomes a member by itself, through quorum.peers. Start the other servers, and check that they reach each other and have the same secret.'
 			WHEN s.cluster_id IS NULL THEN 'Call quorum.create_cluster() or quorum.join_cluster().'
 			WHEN s.is_out THEN 'Use another member meanwhile; see the server log of this one.'
@@ -400,7 +408,8 @@ WITH s AS MATERIALIZED (
 	FROM m, string_to_table(rtrim(quorum._slot_names(node_id)), ' ') slot GROUP BY slot HAVING count(*) > 1
 	UNION ALL
 	SELECT 11, 'slots', node_name, 'warning', format('replication slot "%s" would not fail over', slot),
-		'It was not created on the one writer. Drop it, and create it again there.'
+		'It was not created on the one writer. Pause writes until its consumer has caught up, '
+		'then drop it and create it again there.'
 	FROM m, string_to_table(rtrim(quorum._slot_names(node_id)), ' ') slot
 	WHERE node_name = (SELECT writer FROM s)
 	UNION ALL

@@ -2,6 +2,7 @@
 # databases, prints only what needs action, and leaves the server as it was.
 #
 # Set-up: shared_preload_libraries, since the server does not have pg_quorum yet.
+# Set-up: wal_level, max_prepared_transactions, for a slot and a prepared transaction.
 use strict;
 use warnings;
 
@@ -11,7 +12,8 @@ use QuorumCluster;
 use Test::More;
 
 my $c = QuorumCluster->new(defaults => 1, nodes => 1,
-	conf => "shared_preload_libraries = 'auto_explain'\n");
+	conf => "shared_preload_libraries = 'auto_explain'\n"
+	  . "wal_level = logical\nmax_prepared_transactions = 1\n");
 my $used = $c->node(1);
 my $odd = qq(o'b "=\\ b);
 my $touched = PostgreSQL::Test::Utils::tempdir . '/touched';
@@ -79,6 +81,8 @@ $used->safe_psql('postgres', q(CREATE DATABASE closed TEMPLATE template0 ALLOW_C
 $used->stop;
 system_or_bail('pg_resetwal', '-e', 3, $used->data_dir);
 $used->start;
+$used->safe_psql('shop', q(SELECT pg_create_logical_replication_slot('export', 'pgoutput');
+	BEGIN; PREPARE TRANSACTION 'forgotten'));
 
 ($code, $out) = check();
 is($code, 2, 'an obstacle is critical');
@@ -91,6 +95,8 @@ like($out, $_->[0], $_->[1]) for
 	[ qr/^warning: database shop: table public.keyless has no primary key/m, 'a warning' ],
 	[ qr/^warning: database closed .*connections/m, 'a database that cannot be examined' ],
 	[ qr/^warning: tablespace fast .*\n +CREATE TABLESPACE fast LOCATION .* WITH \(seq_page_cost=2\)/m, 'a tablespace' ],
+	[ qr/^warning: database shop: replication slot export will not fail over/m, 'a slot' ],
+	[ qr/^warning: database shop has prepared transactions/m, 'a prepared transaction' ],
 	[ qr/^warning: transaction ids .*\n.*pg_resetwal -e 2 /m, 'the epoch of transaction ids' ];
 unlike($out, qr/^warning.*^error/ms, 'errors come first');
 

@@ -25,6 +25,8 @@ sub shows_read_only { return $_[0]->safe_psql($_[1], 'SHOW transaction_read_only
 
 $n1->start;
 $n1->safe_psql($db, 'CREATE TABLE orders AS SELECT 1 AS id; CREATE DATABASE wiki');
+$n1->safe_psql('wiki', q(BEGIN; PREPARE TRANSACTION 'early'));
+$n1->safe_psql($db, q(BEGIN; INSERT INTO orders VALUES (2); PREPARE TRANSACTION 'at home'));
 $n1->stop;
 $_->append_conf('postgresql.conf', sprintf "quorum.peers = '%s, %s'", map { $c->address($_) } $n1, $n2) for $n1, $n2;
 
@@ -40,6 +42,13 @@ is(messages($n2, 'SET quorum.allow_stale_state = on; TABLE pg_prepared_xacts'), 
 	'but the hint leads to what this server has');
 
 $n1->start;
+my $AWAITED = q(SELECT cluster_id IS NOT NULL, substring(hint, 'prepared transactions in (.*?)\.')
+	FROM quorum.health, (SELECT cluster_id FROM quorum.status) s WHERE check_name = 'quorum');
+
+$c->comes_to_be($n1, $AWAITED, "f|$db, wiki", 'health names what the founding waits for');
+$n1->safe_psql('wiki', q(COMMIT PREPARED 'early'));
+$c->comes_to_be($n1, $AWAITED, "t|$db", 'also in the home database');
+$n1->safe_psql($db, q(ROLLBACK PREPARED 'at home'));
 $c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 2, 'the cluster forms');
 $c->comes_to_be($n2, q(SELECT string_agg(datname, ' ') FROM pg_database WHERE datname IN ('wiki', 'leftover')), 'wiki', 'and the join has removed that database');
 $c->in('wiki')->comes_to_be($n1, 'SHOW transaction_read_only', 'off', 'the writer shows as such');
