@@ -89,9 +89,9 @@ WITH s AS MATERIALIZED (
 ), awaited AS (
 	-- Only the founder has prepared transactions before the cluster takes writes. At most one row.
 	SELECT format('Founding waits for the prepared transactions in %s. Commit them or roll them '
-		'back; pg_prepared_xacts lists them after SET quorum.allow_stale_state = on.',
+		'back; quorum.local_prepared_xacts() lists them.',
 		string_agg(datname::text COLLATE "default", ', ' ORDER BY datname)) AS advice
-	FROM pg_database WHERE oid IN (SELECT database FROM quorum._native_prepared())
+	FROM pg_database WHERE oid IN (SELECT database FROM quorum.local_prepared_xacts())
 	HAVING count(*) > 0
 ), halt AS (
 	-- Why nothing commits although has_quorum is true, which says only that a majority is in contact. At most one row.
