@@ -343,6 +343,11 @@ BEGIN
 		UPDATE quorum._subscription SET disabled_because = obstacle WHERE version = s.version;
 	END IF;
 
+	-- A worker clears the LSN of SKIP only in its own copy.
+	IF (s.options->>'subskiplsn')::pg_lsn < (SELECT lsn FROM quorum._subscription_progress
+		WHERE (node_id, subscription, copied_table) = (s.node_id, s.subscription, 0)) THEN
+		s.options := s.options || '{"subskiplsn": "0/0"}';
+	END IF;
 	INSERT INTO pg_subscription SELECT * FROM jsonb_populate_record(NULL::pg_subscription,
 		'{"subpasswordrequired": true, "subrunasowner": false, "subfailover": false,
 			"suborigin": "any"}' || s.options || jsonb_strip_nulls(jsonb_build_object(

@@ -432,7 +432,7 @@ before_utility(PlannedStmt *pstmt)
 					 errhint("Leave the option out: the publisher's prepared transactions then arrive when they commit.")));
 	}
 	if (!XactReadOnly && own_statements_is_from_client() && can_store() &&
-		cluster_version_at_least(PGQ_V1_4) &&
+		node_may(NEED_TABLES) && cluster_version_at_least(PGQ_V1_4) &&
 		(is_ours || (!must_reconcile && (writer_is_here() || !writer_is_single()) &&
 					 internal_sql_has_rows(own_table_oid("_subscription")))))
 		reconcile(CreateCommandName(stmt));

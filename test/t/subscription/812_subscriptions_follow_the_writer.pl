@@ -239,4 +239,7 @@ $c->comes_to_be($_, q(SELECT (SELECT count(*) FROM pg_subscription), (SELECT cou
 	(SELECT count(*) FROM quorum._subscription_progress), (SELECT count(*) FROM quorum._subscription_tag),
 	(SELECT count(*) FROM pg_database WHERE datname ~ '^app$|dropped')), '0|0|0|0|0', 'nothing is left on ' . $_->name) for $c->nodes;
 
+unlike(slurp_file($_->logfile), qr/did not match skip-LSN/, 'no later writer has got the used SKIP')
+  for $c->nodes;
+
 done_testing();
