@@ -11,7 +11,7 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(conf => "quorum.max_apply_delay = '1h'\nquorum.schema_check_interval = 0\nmax_connections = 100\n")->ready_made;
+my $c = QuorumCluster->new(conf => "quorum.max_apply_delay = '1h'\nquorum.schema_check_interval = 0\nmax_connections = 140\n")->ready_made;
 my ($n1, $n2, $n3) = $c->nodes;
 my $rows = 0;
 

@@ -26,11 +26,13 @@ sub reads_old_row
 	return answer($one, 'COMMIT');
 }
 
+# The one writer's trial also locks the table there, but only once it gets to the statement.
 sub holds_ddl_lock
 {
 	$one->run('BEGIN; ALTER TABLE t ADD w int');
 	$c->settle;
-	my $locks = answer($other, "SELECT count(*) FROM pg_locks WHERE relation = 't'::regclass");
+	my $locks = answer($other, "SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)
+		WHERE relation = 't'::regclass AND application_name <> 'pg_quorum trial'");
 	$one->run('ROLLBACK');
 	$c->wait_until('it is released', sub { answer($other, "SELECT count(*) FROM pg_locks WHERE relation = 't'::regclass") == 0 });
 	return $locks > 0;
