@@ -72,7 +72,7 @@ share_slot(const char *source)
 static bool
 is_for_cluster(void)
 {
-	return !RecoveryInProgress() && session_in_replicated_database() && node_in_cluster() &&
+	return !RecoveryInProgress() && session_in_replicated_database() && node_may(NEED_MEMBERSHIP) &&
 		strncmp(NameStr(MyReplicationSlot->data.name), FEED_SLOT_PREFIX,
 				strlen(FEED_SLOT_PREFIX)) != 0 && cluster_version_at_least(PGQ_V1_4);
 }
