@@ -194,7 +194,10 @@ typedef struct Feature
 
 	/* ---------- a session's transaction, in the order of events ---------- */
 
-	/* From here to locks_released, none is called for the commit of a plain read (xact_state/plain_read.h). */
+	/*
+	 * From here to locks_released, none is called for the commit of a plain read
+	 * (xact_state/plain_read.h).
+	 */
 
 	/* May add records. True: it needs an entry even if it has none. */
 	bool		(*before_commit) (void);

@@ -5,8 +5,8 @@
  *
  * Health, the writer's fitness, healing and the scheduler all run at home, and cannot afford to
  * visit every database each time that they look. So the scheduler visits a database when it has
- * changed (node/databases/database_news.h), and stores a summary at home: the database's "survey". All others
- * read only that table (node/databases/23_surveys.sql).
+ * changed (node/databases/database_news.h), and stores a summary at home: the database's "survey".
+ * All others read only that table (node/databases/23_surveys.sql).
  *
  * A survey is taken
  *

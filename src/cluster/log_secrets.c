@@ -152,7 +152,9 @@ hide_secrets(char *str, bool ours)
 	return found;
 }
 
-/* A join can take hours, and pg_read_all_stats may read the statements of all sessions meanwhile. */
+/*
+ * A join can take hours, and pg_read_all_stats may read the statements of all sessions meanwhile.
+ */
 void
 log_secrets_hide_activity(void)
 {

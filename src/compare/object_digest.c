@@ -627,7 +627,8 @@ add_parts(List *parts, const Description *whole, const PartKind *kind)
 			continue;
 
 		/* A failed concurrent build leaves an invalid index on its member only. */
-		if (rows == &indexes && !FORM(pg_index, row)->indisvalid && get_rel_relkind(part.objectId) == RELKIND_INDEX)
+		if (rows == &indexes && !FORM(pg_index, row)->indisvalid &&
+			get_rel_relkind(part.objectId) == RELKIND_INDEX)
 		{
 			parts = add_part(parts, name, DIGEST_OPTIONAL);
 			continue;

@@ -87,7 +87,10 @@ read_name(const char **at)
 			(*at)++;
 	} while (skip(at, "."));
 
-	/* A user's view is bound to one of our tables, or to its stand-in, depending on when it was made. */
+	/*
+	 * A user's view is bound to one of our tables, or to its stand-in, depending on when it was
+	 * made.
+	 */
 	if (quotes == 0)
 		(void) skip(&start, OWN_TABLE_PREFIX);
 	return pnstrdup(start + quotes, Max(*at - start - 2 * quotes, 0));

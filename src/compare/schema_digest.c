@@ -210,7 +210,9 @@ complete_whole(Description *description, Oid class_id, Oid object_id, HeapTuple 
 	{
 		Description locale = begin_detail(description);
 
-		/* ICU's locales are normalized from 16 on, but not by pg_upgrade. The facts end with a bar. */
+		/*
+		 * ICU's locales are normalized from 16 on, but not by pg_upgrade. The facts end with a bar.
+		 */
 		if (FORM(pg_collation, row)->collprovider != COLLPROVIDER_LIBC)
 			put_row(&locale, &locales, row_by_oid(description, &locales, locales.index, object_id));
 		locale.facts.data[strcspn(locale.facts.data, "|")] = '\0';

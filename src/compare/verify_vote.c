@@ -79,7 +79,8 @@ find_suspects(Subject *subject)
 
 			foreach_ptr(const Have, marked, subject->have)
 				have->suspect |= marked->node_id == strtoul(mark[0], NULL, 10) && (marked == have ||
-					(agree_as_kin(have, marked) && strtou64(mark[1], NULL, 10) > marked->copied_at));
+					(agree_as_kin(have, marked) &&
+					 strtou64(mark[1], NULL, 10) > marked->copied_at));
 		}
 		have->suspect &= have->node_id != subject->trusted;
 	}

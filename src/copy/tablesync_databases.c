@@ -156,7 +156,8 @@ tablesync_require_empty_databases(void)
 		if (database_visit(database, inspect_database, "")[0] == HAS_CONTENTS)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("database \"%s\" of this server is not empty", get_database_name(database)),
+					 errmsg("database \"%s\" of this server is not empty",
+							get_database_name(database)),
 					 errdetail("The cluster replicates all databases, so a member can have none of its own."),
 					 errhint("Dump what you need of it, and drop or empty it. You can restore it in the cluster.")));
 	}
@@ -257,7 +258,8 @@ tablesync_match_databases(const TablesyncSource *source)
 	kept = tablesync_rebuilds(source) ? tablesync_kept_databases(source, NULL) : NIL;
 
 	/* A database that PostgreSQL has begun to drop keeps its name, so it is included. */
-	foreach_oid(oid, internal_sql_oids("SELECT oid FROM pg_database WHERE oid NOT IN ($1, $2)", SQL_OID(MyDatabaseId), SQL_OID(Template0DbOid)))
+	foreach_oid(oid, internal_sql_oids("SELECT oid FROM pg_database WHERE oid NOT IN ($1, $2)",
+									   SQL_OID(MyDatabaseId), SQL_OID(Template0DbOid)))
 	{
 		if (!list_member_oid(kept, oid))
 			drop_database(oid);

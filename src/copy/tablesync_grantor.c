@@ -33,7 +33,8 @@ Oid
 tablesync_exchange_owner(const GrantStmt *stmt, Oid new_owner)
 {
 	/* The GRANT statements of a dump name one object each. */
-	const ObjectAddress object = tablesync_find_object(stmt->objtype, linitial(stmt->objects), false);
+	const ObjectAddress object = tablesync_find_object(stmt->objtype, linitial(stmt->objects),
+													   false);
 	const char *catalog = get_rel_name(object.classId);
 	const char *owner_column = get_attname(object.classId, get_object_attnum_owner(object.classId), false);
 	const char *acl_column = get_attname(object.classId, get_object_attnum_acl(object.classId), false);

@@ -78,7 +78,8 @@ subject_of(const TablesyncStatement *statement)
 		case T_SecLabelStmt:
 			return tablesync_find_object(ddl_object_of(stmt).type, ddl_object_of(stmt).name, true);
 		case T_GrantStmt:
-			return tablesync_find_object(((GrantStmt *) stmt)->objtype, linitial(((GrantStmt *) stmt)->objects), true);
+			return tablesync_find_object(((GrantStmt *) stmt)->objtype,
+										 linitial(((GrantStmt *) stmt)->objects), true);
 		default:
 			return InvalidObjectAddress;
 	}

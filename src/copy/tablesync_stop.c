@@ -15,7 +15,9 @@
 static char stop_status[NODE_DETAIL_LEN];
 static TimestampTz reload_time;
 
-/* After a failed attempt, outside a transaction. schema_entry is its source's last schema change. */
+/*
+ * After a failed attempt, outside a transaction. schema_entry is its source's last schema change.
+ */
 void
 tablesync_stop_if_repeated(const ErrorData *edata, const char *status, int64 schema_entry,
 						   bool was_new_copy)

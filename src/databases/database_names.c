@@ -34,7 +34,9 @@ database_name_flaw(Oid database)
 	if (strpbrk(name, "\n\r") != NULL)
 		return "its name has a line break";
 
-	/* A rebuild uses such names, and drops what it finds under them (copy/tablesync_databases.c). */
+	/*
+	 * A rebuild uses such names, and drops what it finds under them (copy/tablesync_databases.c).
+	 */
 	if (strstr(name, "pg_quorum ") == name)
 		return "its name is reserved for pg_quorum";
 

@@ -272,7 +272,8 @@ empty_database(Oid database, const char *name, DatabaseUse use)
 			require_right_to_end(clients);
 			signal_occupants(clients, &signaled);
 		}
-		if (use != DATABASE_TO_CHANGE_BY_FORCE && clients != NIL && node_monotonic_us() > deadline_us)
+		if (use != DATABASE_TO_CHANGE_BY_FORCE && clients != NIL &&
+			node_monotonic_us() > deadline_us)
 			report_clients(name, use, list_length(clients));
 		if (!node_wait_applied(Max(barrier, node_commit_index()), node_monotonic_us() + APPLY_PATIENCE_US))
 		{

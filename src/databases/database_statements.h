@@ -21,7 +21,10 @@ extern bool database_run_statement(const struct Utility *u);
 /* After each other utility statement: warns if it has created a database that is not replicated. */
 extern void database_warn_if_local(Node *stmt);
 
-/* After a query with result relations has started, in any database: has its UPDATE of pg_database replicated. */
+/*
+ * After a query with result relations has started, in any database: has its UPDATE of pg_database
+ * replicated.
+ */
 extern void database_watch_updates(struct EState *estate);
 
 #endif							/* PGQ_DATABASE_STATEMENTS_H */

@@ -55,7 +55,10 @@ row_updated(PG_FUNCTION_ARGS)
 	List	   *statements = NIL;
 	SavedRole	saved;
 
-	/* Among all databases only template0 is not replicated, and ALTER DATABASE refuses to change it. */
+	/*
+	 * Among all databases only template0 is not replicated, and ALTER DATABASE refuses to change
+	 * it.
+	 */
 	if (!is_replicated && !databases_are_all())
 		return PointerGetDatum(NULL);
 	for (int bit = -1; (bit = bms_next_member(event->tg_updatedcols, bit)) >= 0;)
@@ -63,13 +66,17 @@ row_updated(PG_FUNCTION_ARGS)
 		const AttrNumber column = (AttrNumber) (bit + FirstLowInvalidHeapAttributeNumber);
 		const char *clause = clause_for(column, new);
 
-		/* An unchanged value is sent too, since this member may have yet to apply a change of it. */
+		/*
+		 * An unchanged value is sent too, since this member may have yet to apply a change of it.
+		 */
 		if (is_replicated || strcmp(clause, clause_for(column, old)) != 0)
 			statements = lappend(statements, psprintf("ALTER DATABASE %s %s", quote_identifier(NameStr(old->datname)), clause));
 	}
 	(void) internal_sql_value("UPDATE pg_database SET (datistemplate, datallowconn, datconnlimit, datdba) = ($2, $3, $4, $5) WHERE oid = $1",
-							  SQL_OID(old->oid), SQL_BOOL(old->datistemplate), SQL_BOOL(old->datallowconn),
-							  SQL_ARG(INT4OID, Int32GetDatum(old->datconnlimit)), SQL_OID(old->datdba));
+							  SQL_OID(old->oid), SQL_BOOL(old->datistemplate),
+							  SQL_BOOL(old->datallowconn),
+							  SQL_ARG(INT4OID, Int32GetDatum(old->datconnlimit)),
+							  SQL_OID(old->datdba));
 
 	/* A dropped database keeps its row until its files are removed, and must stay invalid. */
 	if (old->datconnlimit == DATCONNLIMIT_INVALID_DB)
@@ -86,7 +93,8 @@ database_watch_updates(EState *estate)
 {
 	foreach_ptr(ResultRelInfo, target, estate->es_opened_result_relations)
 	{
-		if (RelationGetRelid(target->ri_RelationDesc) == DatabaseRelationId && own_statements_guard_catalog(DatabaseRelationId))
+		if (RelationGetRelid(target->ri_RelationDesc) == DatabaseRelationId &&
+			own_statements_guard_catalog(DatabaseRelationId))
 			row_callback_after_update(estate, target, row_updated);
 	}
 }

@@ -152,7 +152,8 @@ ddl_has_skipped(const DdlPlan *plan)
 void
 ddl_require_current_catalog(const DdlPlan *plan)
 {
-	const bool	revokes = (IsA(plan->stmt, GrantStmt) || IsA(plan->stmt, GrantRoleStmt)) && !is_grant(plan->stmt);
+	const bool	revokes = (IsA(plan->stmt, GrantStmt) || IsA(plan->stmt, GrantRoleStmt)) &&
+		!is_grant(plan->stmt);
 	const bool	passes = may_mean_temporary(plan->stmt) ||
 		(plan->route == DDL_REPLICATED && !revokes && lacks_majority());
 

@@ -48,7 +48,8 @@ has_shared_objects(List *roles)
 		if (internal_sql_get_result(psprintf("SELECT 1 FROM pg_shdepend WHERE dbid = 0 AND refobjid = %u AND "
 											 "classid <> 'pg_tablespace'::regclass AND classid <> 'pg_subscription'::regclass AND "
 											 "(classid <> 'pg_database'::regclass OR objid = (SELECT oid FROM pg_database WHERE datname = %s))",
-											 get_rolespec_oid(role, true), quote_literal_cstr(quorum_database))) != NULL)
+											 get_rolespec_oid(role, true),
+											 quote_literal_cstr(quorum_database))) != NULL)
 			return true;
 	}
 	return false;

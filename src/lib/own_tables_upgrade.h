@@ -15,7 +15,9 @@
 #ifndef PGQ_OWN_TABLES_UPGRADE_H
 #define PGQ_OWN_TABLES_UPGRADE_H
 
-/* For the chore: a query that has a row while the tables are away, and the one that returns them. */
+/*
+ * For the chore: a query that has a row while the tables are away, and the one that returns them.
+ */
 #define OWN_TABLES_ARE_AWAY	"SELECT 1 WHERE to_regclass('quorum.pg_quorum__version') IS NOT NULL"
 #define OWN_TABLES_RETURN	"SELECT quorum._place_tables(true)"
 

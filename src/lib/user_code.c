@@ -179,7 +179,8 @@ user_code_planning_owner(const Query *query)
 		return InvalidOid;
 	foreach_node(RangeTblEntry, entry, query->rtable)
 	{
-		if (entry->rtekind == RTE_RELATION && entry->relid >= FirstNormalObjectId && !own_table_or_view(entry->relid))
+		if (entry->rtekind == RTE_RELATION && entry->relid >= FirstNormalObjectId &&
+			!own_table_or_view(entry->relid))
 			return user_code_owner_of(entry->relid);
 	}
 	return InvalidOid;

@@ -62,7 +62,10 @@ node_visible_detail(const char *detail)
 	return node_readable_detail(psprintf("%.*s: " HIDDEN, (int) (end - detail), detail));
 }
 
-/* _visible_detail(detail, is_error) - the same for a stored text. is_error: it is nothing but an error's message. */
+/*
+ * _visible_detail(detail, is_error) - the same for a stored text. is_error: it is nothing but an
+ * error's message.
+ */
 Datum
 quorum_visible_detail(PG_FUNCTION_ARGS)
 {

@@ -33,7 +33,8 @@ bool
 copy_in_has_data(void)
 {
 	return (WaitLatchOrSocket(NULL, WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-							  MyProcPort->sock, 0, WAIT_EVENT_CLIENT_READ) & WL_SOCKET_READABLE) != 0;
+							  MyProcPort->sock, 0,
+							  WAIT_EVENT_CLIENT_READ) & WL_SOCKET_READABLE) != 0;
 }
 
 CopyInResult

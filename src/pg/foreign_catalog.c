@@ -138,7 +138,8 @@ has_tables(Oid database, const char *ignored_schema)
 	scan = scan_begin(tablespace, database, class_file);
 	while ((relation = scan_next(&scan)) != NULL)
 	{
-		if (relation->oid >= FirstNormalObjectId && relation->relnamespace != ignored && relation->relnamespace != PG_CATALOG_NAMESPACE &&
+		if (relation->oid >= FirstNormalObjectId && relation->relnamespace != ignored &&
+			relation->relnamespace != PG_CATALOG_NAMESPACE &&
 			relation->relpersistence != RELPERSISTENCE_TEMP &&
 			(relation->relkind == RELKIND_RELATION ||
 			 relation->relkind == RELKIND_PARTITIONED_TABLE))

@@ -74,7 +74,8 @@ translate_lines(StringInfo copy, List *lines, const char *tls_role, bool *differ
 
 		if (rule == NULL)
 			return false;
-		may_demand_tls = list_length(rule->roles) == 1 && strcmp(((AuthToken *) linitial(rule->roles))->string, tls_role) == 0;
+		may_demand_tls = list_length(rule->roles) == 1 &&
+			strcmp(((AuthToken *) linitial(rule->roles))->string, tls_role) == 0;
 		if (rule->conntype == ctHostSSL && !may_demand_tls)
 		{
 			*differs = true;
@@ -114,11 +115,15 @@ load_copy(SSL *ssl, void *arg)
 	return is_loaded;
 }
 
-/* The copy is kept up even if ssl is on, since PostgreSQL keeps its former context if the new one fails. */
+/*
+ * The copy is kept up even if ssl is on, since PostgreSQL keeps its former context if the new one
+ * fails.
+ */
 void
 hba_rules_reload(SSL_CTX *context, bool ssl_is_on, const char *tls_role)
 {
-	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum pg_hba.conf", ALLOCSET_SMALL_SIZES);
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum pg_hba.conf",
+												  ALLOCSET_SMALL_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(scratch);
 	FILE	   *file = compat_open_auth_file(HbaFileName, DEBUG3);
 	List	   *lines = NIL;
@@ -154,9 +159,11 @@ hba_rules_demand_scram(Port *port)
 	const char *detail = NULL;
 	int			status;
 
-	if (!port->ssl_in_use || (port->hba->auth_method != uaTrust && port->hba->auth_method != uaIdent))
+	if (!port->ssl_in_use ||
+		(port->hba->auth_method != uaTrust && port->hba->auth_method != uaIdent))
 		return;
-	status = CheckSASLAuth(&pg_be_scram_mech, port, get_role_password(port->user_name, &detail), &detail);
+	status = CheckSASLAuth(&pg_be_scram_mech, port, get_role_password(port->user_name, &detail),
+						   &detail);
 
 	/* psql hangs up in order to prompt for the password, which is not worth a message. */
 	if (status == STATUS_EOF)

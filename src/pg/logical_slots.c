@@ -177,7 +177,8 @@ logical_slots_invalidate(const char *reason, bool only_labeled)
 	if (XLogLogicalInfoActive() && !only_labeled)
 		compat_log_catalog_conflict(GetTopFullTransactionId());
 	for (int i = 0; i < max_replication_slots; i++)
-		if ((!only_labeled || slot_has_label(ReplicationSlotCtl->replication_slots[i].data.name.data)) &&
+		if ((!only_labeled ||
+			 slot_has_label(ReplicationSlotCtl->replication_slots[i].data.name.data)) &&
 			take_slot(&ReplicationSlotCtl->replication_slots[i]))
 			invalidate_my_slot(reason);
 }

@@ -54,11 +54,13 @@ write_certificate(BIO *pem)
 		ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), serial | 1) &&
 		ASN1_TIME_set_string_X509(X509_getm_notBefore(certificate), "19700101000000Z") &&
 		ASN1_TIME_set_string_X509(X509_getm_notAfter(certificate), "99991231235959Z") &&
-		X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const unsigned char *) "pg_quorum", -1, -1, 0) &&
+		X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const unsigned char *) "pg_quorum",
+								   -1, -1, 0) &&
 		X509_set_issuer_name(certificate, name) && X509_set_pubkey(certificate, key) &&
 		X509_set_version(certificate, 2) && /* X.509 counts from 0; some clients read only version 3 */
 		X509_sign(certificate, key, EVP_sha256()) > 0 &&
-		PEM_write_bio_X509(pem, certificate) && PEM_write_bio_PrivateKey(pem, key, NULL, NULL, 0, NULL, NULL);
+		PEM_write_bio_X509(pem, certificate) &&
+		PEM_write_bio_PrivateKey(pem, key, NULL, NULL, 0, NULL, NULL);
 	X509_free(certificate);
 	EVP_PKEY_free(key);
 	EVP_PKEY_CTX_free(generator);
@@ -91,16 +93,21 @@ lacks_file(const char *setting_name)
 {
 	const struct config_string *setting = (struct config_string *) setting_named(setting_name);
 
-	return !uses_installed && setting->gen.source == PGC_S_DEFAULT && access(setting->boot_val, F_OK) != 0 && errno == ENOENT;
+	return !uses_installed && setting->gen.source == PGC_S_DEFAULT &&
+		access(setting->boot_val, F_OK) != 0 && errno == ENOENT;
 }
 
 void
 own_certificate_choose(void)
 {
-	const bool	is_needed = !ssl_configured || (lacks_file("ssl_cert_file") && lacks_file("ssl_key_file"));
+	const bool	is_needed = !ssl_configured ||
+		(lacks_file("ssl_cert_file") && lacks_file("ssl_key_file"));
 	const bool	uses_own = is_needed && (own_file.path[0] != '\0' || make_own_file());
 
-	/* While ssl is off, its other settings may be invalid, and must not keep the server from starting. */
+	/*
+	 * While ssl is off, its other settings may be invalid, and must not keep the server from
+	 * starting.
+	 */
 	foreach_ptr(TakenSetting, taken, taken_settings)
 	{
 		const char *value = ssl_configured ? taken->configured : taken->built_in;

@@ -16,7 +16,9 @@
 
 #include "utils/relcache.h"
 
-/* For BeginCopyFrom(): the same columns, all of type bytea, and none with a default or generated. */
+/*
+ * For BeginCopyFrom(): the same columns, all of type bytea, and none with a default or generated.
+ */
 extern Relation unchecked_input_relation(Relation rel);
 
 /*

@@ -512,7 +512,8 @@ heal_run(ChoreRun *run)
 
 /*
  * A lock or a conflict is no obstacle that an administrator should hear of. An update of the
- * extension, for example, locks the tables that a round reads. node_visible_detail() goes by the words before the error.
+ * extension, for example, locks the tables that a round reads. node_visible_detail() goes by the
+ * words before the error.
  */
 void
 heal_failed(ChoreRun *run, const ErrorData *edata)

@@ -170,9 +170,11 @@ volatile_code_is_harmless(HeapTuple function, bool built_in, bool in_block)
 	bool		harmless;
 
 	if (built_in)
-		harmless = name_is_listed(symbol, harmless_built_in) || (!has_seed && name_is_listed(symbol, harmless_without_seed));
+		harmless = name_is_listed(symbol, harmless_built_in) ||
+			(!has_seed && name_is_listed(symbol, harmless_without_seed));
 	else if (strcmp(library, "pg_quorum") == 0)
-		harmless = name_is_listed(symbol, harmless_own) || (!in_block && name_is_listed(symbol, transaction_locks));
+		harmless = name_is_listed(symbol, harmless_own) ||
+			(!in_block && name_is_listed(symbol, transaction_locks));
 	else
 		harmless = name_is_listed(library, harmless_libraries);
 	pfree(symbol);

@@ -60,7 +60,8 @@ static const char *const relations_for_all[] = {
 
 	/* Each database has rows of its own. */
 	"add_table_progress", "difference", "differences", "dump", "index_job", "maintenance_jobs", "replicated_database",
-	"replicated_schema", "replicated_table", "resync_state", "staged_rows", "tables", "verify_progress",
+	"replicated_schema", "replicated_table", "resync_state", "staged_rows", "tables",
+	"verify_progress",
 	"kept_rows",
 	NULL
 };

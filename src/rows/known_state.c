@@ -85,7 +85,8 @@ states_that_know(Oid relid)
 	}
 	if (name[0] == '_' || strstr(name, "stat_") == name || pg_str_endswith(name, "_progress"))
 		return ON_ANY;
-	if (!own_table_is_true_view(relid) && pg_class_aclcheck(relid, ACL_ID_PUBLIC, ACL_SELECT) != ACLCHECK_OK)
+	if (!own_table_is_true_view(relid) &&
+		pg_class_aclcheck(relid, ACL_ID_PUBLIC, ACL_SELECT) != ACLCHECK_OK)
 		return ON_ANY;			/* internal */
 	return ON_READ_ONLY | ON_STANDBY;	/* they have the tables */
 }
@@ -177,7 +178,8 @@ known_state_check(List *permissions)
 	foreach_ptr(const CompatPermission, wanted, own)
 	{
 		if (!only_named || !OidIsValid(wanted->checkAsUser))
-			require_state(states_that_know(wanted->relid), psprintf("quorum.%s", own_table_name(wanted->relid)));
+			require_state(states_that_know(wanted->relid),
+						  psprintf("quorum.%s", own_table_name(wanted->relid)));
 	}
 }
 

@@ -51,7 +51,9 @@ const LogCommandInfo kernel_commands[LOG_NO_COMMAND] = {
 	[LOG_NOTE_COMPARISON] = {"_note_comparison"},
 	[LOG_NOTE_REPAIR] = {"_note_repair"},
 
-	/* Sessions write as soon as the version rises. All earlier entries must be committed by then. */
+	/*
+	 * Sessions write as soon as the version rises. All earlier entries must be committed by then.
+	 */
 	[LOG_RAISE_VERSION] = {"_raise_version",.for_witness = true,.stands_alone = true},
 	[LOG_RESYNC] = {"_resync",.stands_alone = true},
 	[LOG_SKIP_ENTRY] = {"_skip_entry",.stands_alone = true},

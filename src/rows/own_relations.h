@@ -26,17 +26,26 @@ extern void known_state_check_call(const char *what);
 extern void known_state_check_listing(bool may_have_any);
 extern void known_state_check_finish(void);
 
-/* ---------- own_statements.c: the changes of our tables and of the catalogs that are refused ---------- */
+/*
+ * ---------- own_statements.c: the changes of our tables and of the catalogs that are refused
+ * ----------
+ */
 
 extern void own_statements_check_rows(List *permissions);
 extern void own_statements_check_truncate(Oid relid);
 extern void own_statements_check_definition(Oid relid);
 
-/* Is the present statement a client's, and not the extension's? For the second, the client has also not asked to change our objects. */
+/*
+ * Is the present statement a client's, and not the extension's? For the second, the client has also
+ * not asked to change our objects.
+ */
 extern bool own_statements_is_from_client(void);
 extern bool own_statements_are_guarded(void);
 
-/* Is this a catalog that the present statement must not change on this member alone? The second raises 0A000. */
+/*
+ * Is this a catalog that the present statement must not change on this member alone? The second
+ * raises 0A000.
+ */
 extern bool own_statements_guard_catalog(Oid relid);
 extern _Noreturn void own_statements_refuse_catalog(Oid relid);
 
@@ -44,8 +53,8 @@ extern _Noreturn void own_statements_refuse_catalog(Oid relid);
 extern Oid	own_table_of(Oid relid);
 
 /*
- * From fmgr_hook. A function of ours may write the tables only if it passes that hook, as one with a
- * SET clause does. The call at the end does not throw.
+ * From fmgr_hook. A function of ours may write the tables only if it passes that hook, as one with
+ * a SET clause does. The call at the end does not throw.
  */
 extern bool own_statements_must_see_call(Oid function);
 extern void own_statements_call_begins(Oid function);

@@ -44,13 +44,19 @@
 #include "rows/tables.h"
 #include "settings.h"
 
-/* Changes of their rows are replicated like those of users' tables, and the cluster does not depend on them. */
+/*
+ * Changes of their rows are replicated like those of users' tables, and the cluster does not depend
+ * on them.
+ */
 static const char *const tables_for_clients[] = {"idempotency", "saga", "saga_retry", "saga_step", NULL};
 
 /* This one stays empty, and pg_restore --disable-triggers alters it. */
 static const char *const unguarded_tables[] = {"dump", NULL};
 
-/* How many calls that have passed fmgr_hook are running, and at which depths they are of our functions. */
+/*
+ * How many calls that have passed fmgr_hook are running, and at which depths they are of our
+ * functions.
+ */
 static int	call_depth = 0;
 static Bitmapset *own_depths = NULL;
 
@@ -85,7 +91,8 @@ own_statements_in_own_function(void)
 bool
 own_statements_must_see_call(Oid function)
 {
-	return bms_is_member(call_depth, own_depths) && !tables_is_own_namespace(get_func_namespace(function));
+	return bms_is_member(call_depth, own_depths) &&
+		!tables_is_own_namespace(get_func_namespace(function));
 }
 
 /* lib/internal_sql.h sets both flags of the security context. */
@@ -93,28 +100,36 @@ bool
 own_statements_is_from_client(void)
 {
 	return !bms_is_member(call_depth, own_depths) && !(frame_active && frame_kind != FRAME_ROLE) &&
-		!replication_is_applying() && !(InSecurityRestrictedOperation() && InNoForceRLSOperation()) &&
+		!replication_is_applying() &&
+		!(InSecurityRestrictedOperation() && InNoForceRLSOperation()) &&
 		!(creating_extension && CurrentExtensionObject == get_extension_oid("pg_quorum", true));
 }
 
 /* ---------- PostgreSQL's catalogs ---------- */
 
-/* Each member has its own rows in these, whatever statement writes them. Large objects are shared only with a whole database. */
+/*
+ * Each member has its own rows in these, whatever statement writes them. Large objects are shared
+ * only with a whole database.
+ */
 static bool
 is_local_catalog(Oid relid)
 {
 	if (relid == LargeObjectRelationId || relid == LargeObjectMetadataRelationId)
 		return !schema_is_whole_database();
-	return relid == StatisticRelationId || relid == StatisticExtDataRelationId || relid == TableSpaceRelationId ||
-		relid == SubscriptionRelationId || relid == SubscriptionRelRelationId || relid == ReplicationOriginRelationId;
+	return relid == StatisticRelationId || relid == StatisticExtDataRelationId ||
+		relid == TableSpaceRelationId ||
+		relid == SubscriptionRelationId || relid == SubscriptionRelRelationId ||
+		relid == ReplicationOriginRelationId;
 }
 
 /* The script of an extension runs on all members. */
 bool
 own_statements_guard_catalog(Oid relid)
 {
-	return IsCatalogRelationOid(relid) && quorum_replicate_ddl != QUORUM_DDL_OFF && !creating_extension && own_statements_is_from_client() &&
-		(IsSharedRelation(relid) || session_in_replicated_database()) && node_in_cluster() && !is_local_catalog(relid);
+	return IsCatalogRelationOid(relid) && quorum_replicate_ddl != QUORUM_DDL_OFF &&
+		!creating_extension && own_statements_is_from_client() &&
+		(IsSharedRelation(relid) || session_in_replicated_database()) && node_in_cluster() &&
+		!is_local_catalog(relid);
 }
 
 void
@@ -158,12 +173,14 @@ refuse_change(Oid relid, bool of_rows)
 	if (!OidIsValid(table) || !own_statements_are_guarded())
 		return;
 	name = own_table_name(table);
-	if (name_is_listed(name, unguarded_tables) || (of_rows && name_is_listed(name, tables_for_clients)) ||
+	if (name_is_listed(name, unguarded_tables) ||
+		(of_rows && name_is_listed(name, tables_for_clients)) ||
 		!OidIsValid(getExtensionOfObject(RelationRelationId, table)))
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-			 errmsg("permission denied: \"%s\" is a system table of pg_quorum", psprintf("quorum.%s", name)),
+			 errmsg("permission denied: \"%s\" is a system table of pg_quorum",
+					psprintf("quorum.%s", name)),
 			 errdetail("Replication depends on it, so not even a superuser may change it."),
 			 errhint("Leave out schemas quorum and pg_catalog. The functions of pg_quorum change the cluster's state.")));
 }
@@ -173,8 +190,12 @@ own_statements_check_rows(List *permissions)
 {
 	foreach_ptr(const CompatPermission, wanted, permissions)
 	{
-		/* SELECT FOR UPDATE asks for the privilege, but names no column. An UPDATE of pg_database is left to src/databases. */
-		if ((wanted->requiredPerms & (ACL_INSERT | ACL_DELETE)) != 0 || (!bms_is_empty(wanted->updatedCols) && wanted->relid != DatabaseRelationId))
+		/*
+		 * SELECT FOR UPDATE asks for the privilege, but names no column. An UPDATE of pg_database
+		 * is left to src/databases.
+		 */
+		if ((wanted->requiredPerms & (ACL_INSERT | ACL_DELETE)) != 0 ||
+			(!bms_is_empty(wanted->updatedCols) && wanted->relid != DatabaseRelationId))
 			refuse_change(wanted->relid, true);
 	}
 }

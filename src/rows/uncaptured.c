@@ -120,7 +120,8 @@ search_add(HeapSearch *search, HeapChange change)
 	 * seen.
 	 */
 	if (change.command < search->from ||
-		(tally->ncommands > 0 && bsearch(&change.command, tally->commands, tally->ncommands, sizeof(CommandId), oid_cmp)))
+		(tally->ncommands > 0 &&
+		 bsearch(&change.command, tally->commands, tally->ncommands, sizeof(CommandId), oid_cmp)))
 		return;
 	if (search->nfound == search->size)
 	{

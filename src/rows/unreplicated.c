@@ -31,7 +31,8 @@ has_locked(char relkind, char persistence)
 	foreach_ptr(HeldLock, held,
 				held_locks(LOCKBIT_ON(RowExclusiveLock) | LOCKBIT_ON(AccessExclusiveLock)))
 	{
-		if (get_rel_relkind(held->relid) == relkind && get_rel_persistence(held->relid) == persistence)
+		if (get_rel_relkind(held->relid) == relkind &&
+			get_rel_persistence(held->relid) == persistence)
 			return true;
 	}
 	return false;

@@ -34,7 +34,8 @@ derive(const uint8_t *from, size_t from_len, const char *label, uint8_t *out, si
 }
 
 static bool
-derive_name(const uint8_t *from, size_t from_len, const char *label, char name[TLS_KEY_NAME_LEN + 1])
+derive_name(const uint8_t *from, size_t from_len, const char *label,
+			char name[TLS_KEY_NAME_LEN + 1])
 {
 	uint8_t		hash[TLS_KEY_NAME_LEN / 2];
 
@@ -79,7 +80,8 @@ make_session(SSL *ssl, const TlsKey *key, SSL_SESSION **session)
 }
 
 static int
-offer_key(SSL *ssl, const EVP_MD *hash, const uint8_t **name, size_t *name_len, SSL_SESSION **session)
+offer_key(SSL *ssl, const EVP_MD *hash, const uint8_t **name, size_t *name_len,
+		  SSL_SESSION **session)
 {
 	const TlsKeys *keys = SSL_get_app_data(ssl);
 
@@ -131,7 +133,8 @@ tp_tls_keys_prepare(SSL_CTX *ctx)
 	/* These hold whatever openssl.cnf says. */
 	(void) SSL_CTX_clear_options(ctx, SSL_OP_ALLOW_NO_DHE_KEX);
 	return SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) == 1 &&
-		SSL_CTX_set_max_proto_version(ctx, TLS1_3_VERSION) == 1 && SSL_CTX_set_ciphersuites(ctx, SUITES) == 1;
+		SSL_CTX_set_max_proto_version(ctx, TLS1_3_VERSION) == 1 &&
+		SSL_CTX_set_ciphersuites(ctx, SUITES) == 1;
 }
 
 bool
@@ -142,7 +145,10 @@ tp_tls_keys_attach(SSL *ssl, TlsKeys *keys)
 	if (SSL_is_server(ssl))
 		return true;
 
-	/* An acceptor could ignore the key and show a certificate. No authority is trusted, so that fails. */
+	/*
+	 * An acceptor could ignore the key and show a certificate. No authority is trusted, so that
+	 * fails.
+	 */
 	SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
 	return keys->cluster[0] == '\0' || SSL_set_tlsext_host_name(ssl, keys->cluster) == 1;
 }

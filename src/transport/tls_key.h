@@ -30,7 +30,10 @@ typedef struct TlsKey
 	char		name[TLS_KEY_NAME_LEN + 1];
 } TlsKey;
 
-/* What one connection knows. Each has its own copy, since the secrets can change during a handshake. */
+/*
+ * What one connection knows. Each has its own copy, since the secrets can change during a
+ * handshake.
+ */
 typedef struct TlsKeys
 {
 	TlsKey		keys[2];		/* the initiator offers the first */
@@ -43,7 +46,10 @@ typedef struct TlsKeys
 extern bool tp_tls_keys_add(TlsKeys *keys, const uint8_t *secret, size_t len);
 extern bool tp_tls_keys_set_cluster(TlsKeys *keys, const uint8_t *cluster_id);
 
-/* Restrict ctx to such keys. Each of its connections then needs the second call; keys must outlive ssl. */
+/*
+ * Restrict ctx to such keys. Each of its connections then needs the second call; keys must outlive
+ * ssl.
+ */
 extern bool tp_tls_keys_prepare(SSL_CTX *ctx);
 extern bool tp_tls_keys_attach(SSL *ssl, TlsKeys *keys);
 

@@ -18,7 +18,8 @@
  *    We also wait while they have yet to create the database.
  * 3. If their sessions keep failing for other reasons, the client gets the last of those.
  *
- * A table that its owner makes replicated needs the confirmation of every member (ddl/tables/designation.h).
+ * A table that its owner makes replicated needs the confirmation of every member
+ * (ddl/tables/designation.h).
  *
  *-------------------------------------------------------------------------
  */
@@ -153,8 +154,8 @@ is_applying(const NodeStatus *status, const MemberAnswer *answer)
 
 /*
  * Returns the names of the members of which one has yet to confirm, and the answer of the first.
- * Once any member has confirmed, those are only members of an older major version than all that have,
- * unless the transaction needs every member.
+ * Once any member has confirmed, those are only members of an older major version than all that
+ * have, unless the transaction needs every member.
  */
 static List *
 members_to_ask_again(Sending *sending, MemberAnswer **first)
@@ -320,7 +321,9 @@ await_database(const Sending *sending)
 		node_pause(FIRST_PAUSE_MS);
 }
 
-/* Of these members, one that has met a lock. The oldest major version has to confirm in any case. */
+/*
+ * Of these members, one that has met a lock. The oldest major version has to confirm in any case.
+ */
 static const MemberAnswer *
 one_that_met_lock(const Sending *sending, List *members)
 {
@@ -332,7 +335,8 @@ one_that_met_lock(const Sending *sending, List *members)
 
 		if (answer->sqlstate == ERRCODE_LOCK_NOT_AVAILABLE &&
 			list_member_cstring(members, answer->node_name) &&
-			(found == NULL || node_member_major(answer->node_name) < node_member_major(found->node_name)))
+			(found == NULL ||
+			 node_member_major(answer->node_name) < node_member_major(found->node_name)))
 			found = answer;
 	}
 	return found;

@@ -30,7 +30,9 @@ static const uint32 transitions[] = {
 	[XACT_LOST] = 0,
 	[XACT_PROPOSED] = TO(DECIDED) | TO(IN_DOUBT) | TO(SEALED),
 
-	/* An entry that carries none of the transaction's changes does not decide it (xact/commit.c). */
+	/*
+	 * An entry that carries none of the transaction's changes does not decide it (xact/commit.c).
+	 */
 	[XACT_IN_DOUBT] = TO(ACTIVE),
 	[XACT_DECIDED] = TO(COMMITTED) | TO(PREPARED) | TO(ACTIVE),
 

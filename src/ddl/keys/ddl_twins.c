@@ -238,7 +238,8 @@ issuer_and_owners(const DdlPlan *plan)
 
 	foreach_oid(relid, plan->light ? NIL : list_concat_copy(plan->relids, plan->named))
 	{
-		Oid			owner = GetSysCacheOid1(RELOID, Anum_pg_class_relowner, ObjectIdGetDatum(relid));
+		Oid			owner = GetSysCacheOid1(RELOID, Anum_pg_class_relowner,
+											ObjectIdGetDatum(relid));
 
 		if (OidIsValid(owner))
 			roles = list_append_unique_oid(roles, owner);
@@ -257,7 +258,8 @@ ddltwins_acting_roles(const DdlPlan *plan)
 	 */
 	foreach_oid(role, issuer_and_owners(plan))
 		if (!superuser_arg(role))
-			roles = list_concat_unique_oid(roles, list_make3_oid(role, ACL_ID_PUBLIC, ROLE_PG_DATABASE_OWNER));
+			roles = list_concat_unique_oid(roles, list_make3_oid(role, ACL_ID_PUBLIC,
+																 ROLE_PG_DATABASE_OWNER));
 
 	/* The list grows while we walk it, so this also finds indirect memberships. */
 	foreach_oid(role, roles)

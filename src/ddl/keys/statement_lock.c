@@ -118,7 +118,8 @@ ddl_lock_statement(DdlPlan *plan)
 	foreach_oid(named_relid, named)
 	{
 		/* These are the cases in which PostgreSQL would let writers of a named table proceed. */
-		if (plan->admits_writers || plan->lockmode < ShareLock || list_member_oid(type_users, named_relid) ||
+		if (plan->admits_writers || plan->lockmode < ShareLock ||
+			list_member_oid(type_users, named_relid) ||
 			is_lone_partition(named_relid, plan->reached))
 			lock_out_local_writers(named_relid);
 	}

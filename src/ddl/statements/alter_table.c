@@ -426,7 +426,10 @@ drop_constraint_reach(const Alter *alter, AlterTableCmd *command)
 
 /* ---------- triggers ---------- */
 
-/* Older members would leave our trigger disabled. Tables that are not replicated bring ours along from a dump. */
+/*
+ * Older members would leave our trigger disabled. Tables that are not replicated bring ours along
+ * from a dump.
+ */
 static void
 trigger_check(const Alter *alter, AlterTableCmd *command)
 {
@@ -441,7 +444,8 @@ trigger_check(const Alter *alter, AlterTableCmd *command)
 static void
 triggers_done(const Alter *alter, AlterTableCmd *command)
 {
-	if (alter->stmt->objtype == OBJECT_TABLE && (command->name == NULL || ddl_has_own_name(command->name)))
+	if (alter->stmt->objtype == OBJECT_TABLE &&
+		(command->name == NULL || ddl_has_own_name(command->name)))
 		table_command_enable_triggers(alter->relid);
 }
 

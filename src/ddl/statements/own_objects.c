@@ -36,7 +36,10 @@
 
 /* ---------- which objects a statement names ---------- */
 
-/* Returns the names of the objects that the statement would drop, alter or grant, and sets their type. */
+/*
+ * Returns the names of the objects that the statement would drop, alter or grant, and sets their
+ * type.
+ */
 static List *
 targets_of(Node *stmt, ObjectType *type)
 {
@@ -74,7 +77,10 @@ targets_of(Node *stmt, ObjectType *type)
 	}
 }
 
-/* Looks up an object that is no relation. The result is invalid if the object cannot be in schema quorum. */
+/*
+ * Looks up an object that is no relation. The result is invalid if the object cannot be in schema
+ * quorum.
+ */
 static ObjectAddress
 address_of(ObjectType type, Node *name)
 {
@@ -82,11 +88,16 @@ address_of(ObjectType type, Node *name)
 	ObjectAddress object = InvalidObjectAddress;
 	Relation	rel;
 
-	if (!is_type && type != OBJECT_SCHEMA && type != OBJECT_OPCLASS && type != OBJECT_OPFAMILY && !IsA(name, ObjectWithArgs))
+	if (!is_type && type != OBJECT_SCHEMA && type != OBJECT_OPCLASS && type != OBJECT_OPFAMILY &&
+		!IsA(name, ObjectWithArgs))
 		return object;
 
-	/* Statements on users' objects are spared the lookup, which could raise their errors in another order. */
-	if (!list_member(ddl_qualified_name_of(name), makeString("quorum")) && strstr(namespace_search_path, "quorum") == NULL)
+	/*
+	 * Statements on users' objects are spared the lookup, which could raise their errors in another
+	 * order.
+	 */
+	if (!list_member(ddl_qualified_name_of(name), makeString("quorum")) &&
+		strstr(namespace_search_path, "quorum") == NULL)
 		return object;
 	object = get_object_address(type, is_type && IsA(name, List) ? (Node *) makeTypeNameFromNameList((List *) name) : name,
 								&rel, AccessShareLock, true);
@@ -95,7 +106,10 @@ address_of(ObjectType type, Node *name)
 	return object;
 }
 
-/* Returns the extension's object that has this name, or an invalid address. A part of a relation counts as the relation. */
+/*
+ * Returns the extension's object that has this name, or an invalid address. A part of a relation
+ * counts as the relation.
+ */
 static ObjectAddress
 own_object(ObjectType type, Node *name)
 {
@@ -104,7 +118,8 @@ own_object(ObjectType type, Node *name)
 	Oid			extension;
 
 	/* Without its privileges, the role could not manage the cluster any more. */
-	if (IsA(name, RoleSpec) && get_rolespec_oid((RoleSpec *) name, true) == get_role_oid("quorum_admin", true))
+	if (IsA(name, RoleSpec) &&
+		get_rolespec_oid((RoleSpec *) name, true) == get_role_oid("quorum_admin", true))
 		return address_of(OBJECT_SCHEMA, (Node *) makeString("quorum"));
 	if (relation == NULL)
 		object = address_of(type, name);
@@ -139,8 +154,8 @@ try_grant(void *arg)
 }
 
 /*
- * Users' own statements need these without naming them: the schema, the functions that capture changes
- * or are internal, and those that take the place of PostgreSQL's (lib/replace_calls.h).
+ * Users' own statements need these without naming them: the schema, the functions that capture
+ * changes or are internal, and those that take the place of PostgreSQL's (lib/replace_calls.h).
  */
 static bool
 is_needed_by_all(const ObjectAddress *object)
@@ -151,14 +166,18 @@ is_needed_by_all(const ObjectAddress *object)
 							   SQL_OID(object->objectId)) != NULL);
 }
 
-/* Other grants are an administrator's choice. So is what a restore repeats, which PostgreSQL too knows by check_function_bodies. */
+/*
+ * Other grants are an administrator's choice. So is what a restore repeats, which PostgreSQL too
+ * knows by check_function_bodies.
+ */
 static bool
 grant_does_harm(const Utility *u, const ObjectAddress *object, Node *name)
 {
 	GrantTrial	trial = {.stmt = copyObjectImpl(u->pstmt->utilityStmt)};
 	ErrorData  *error;
 
-	if (!check_function_bodies && u->context == PROCESS_UTILITY_TOPLEVEL && trial.stmt->targtype == ACL_TARGET_OBJECT)
+	if (!check_function_bodies && u->context == PROCESS_UTILITY_TOPLEVEL &&
+		trial.stmt->targtype == ACL_TARGET_OBJECT)
 		return false;
 
 	/* For a role that does not own them, PostgreSQL would fail the script. */
@@ -199,7 +218,8 @@ is_of_a_loop(Node *stmt, ObjectType type, Oid relid)
 	{
 		foreach_node(AlterTableCmd, command, castNode(AlterTableStmt, stmt)->cmds)
 		{
-			if (!alter_switches_triggers(command) && !(is_listed && command->subtype == AT_ChangeOwner))
+			if (!alter_switches_triggers(command) &&
+				!(is_listed && command->subtype == AT_ChangeOwner))
 				return false;
 		}
 		return true;
@@ -218,16 +238,21 @@ is_to_be_spared(const Utility *u, ObjectType type, const ObjectAddress *object, 
 		return true;
 	if (object->classId == RelationRelationId && OidIsValid(own_table_of(object->objectId)))
 		return false;
-	if (IsA(stmt, RenameStmt) || IsA(stmt, AlterObjectSchemaStmt) || object->classId == RelationRelationId)
+	if (IsA(stmt, RenameStmt) || IsA(stmt, AlterObjectSchemaStmt) ||
+		object->classId == RelationRelationId)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("permission denied: %s belongs to pg_quorum", getObjectDescription(object, false)),
+				 errmsg("permission denied: %s belongs to pg_quorum",
+						getObjectDescription(object, false)),
 				 errdetail("Replication depends on it, so not even a superuser may change it."),
 				 errhint("Leave out schema quorum.")));
 	return true;
 }
 
-/* A name may come twice in the list, so one of the users' takes the place of ours. ddl_reconcile_text() adapts the text. */
+/*
+ * A name may come twice in the list, so one of the users' takes the place of ours.
+ * ddl_reconcile_text() adapts the text.
+ */
 static void
 replace_schema(Utility *u, Node *other)
 {
@@ -250,7 +275,8 @@ ddl_spare_own_objects(Utility *u)
 	Node	   *other = NULL;
 
 	/* The other members run these as parts of the outer statement, and would skip nothing. */
-	if (names == NIL || u->context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !own_statements_are_guarded())
+	if (names == NIL || u->context == PROCESS_UTILITY_SUBCOMMAND || creating_extension ||
+		!own_statements_are_guarded())
 		return false;
 	foreach_ptr(Node, name, names)
 	{
@@ -266,7 +292,8 @@ ddl_spare_own_objects(Utility *u)
 	if (other != NULL && type != OBJECT_SCHEMA)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("%s belongs to pg_quorum, and cannot be named together with other objects", spared),
+				 errmsg("%s belongs to pg_quorum, and cannot be named together with other objects",
+						spared),
 				 errhint("Leave it out.")));
 	ereport(NOTICE,
 			(errmsg("%s belongs to pg_quorum, skipping", spared),

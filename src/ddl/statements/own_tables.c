@@ -31,12 +31,16 @@ relation_of_object(ObjectType type, Node *object)
 {
 	if (type == OBJECT_TABLE || type == OBJECT_VIEW || type == OBJECT_INDEX)
 		return list_make1(makeRangeVarFromNameList((List *) object));
-	if ((type == OBJECT_TRIGGER || type == OBJECT_RULE || type == OBJECT_POLICY) && list_length((List *) object) > 1)
+	if ((type == OBJECT_TRIGGER || type == OBJECT_RULE || type == OBJECT_POLICY) &&
+		list_length((List *) object) > 1)
 		return list_make1(makeRangeVarFromNameList(list_delete_last(list_copy((List *) object))));
 	return NIL;
 }
 
-/* The relations that get a child, a parent or a foreign key's triggers by these parts of a statement. */
+/*
+ * The relations that get a child, a parent or a foreign key's triggers by these parts of a
+ * statement.
+ */
 static List *
 linked_relations(List *parts)
 {
@@ -69,10 +73,12 @@ altered_relations(Node *stmt)
 	switch (nodeTag(stmt))
 	{
 		case T_AlterTableStmt:
-			return lappend(linked_relations(((AlterTableStmt *) stmt)->cmds), ((AlterTableStmt *) stmt)->relation);
+			return lappend(linked_relations(((AlterTableStmt *) stmt)->cmds),
+						   ((AlterTableStmt *) stmt)->relation);
 		case T_CreateStmt:
 		case T_CreateForeignTableStmt:
-			return list_concat(linked_relations(((CreateStmt *) stmt)->tableElts), ((CreateStmt *) stmt)->inhRelations);
+			return list_concat(linked_relations(((CreateStmt *) stmt)->tableElts),
+							   ((CreateStmt *) stmt)->inhRelations);
 		case T_RenameStmt:
 			return list_make1(((RenameStmt *) stmt)->relation);
 		case T_AlterObjectSchemaStmt:
@@ -90,17 +96,21 @@ altered_relations(Node *stmt)
 		case T_ViewStmt:
 			return ((ViewStmt *) stmt)->replace ? list_make1(((ViewStmt *) stmt)->view) : NIL;
 		case T_AlterExtensionContentsStmt:
-			return relation_of_object(((AlterExtensionContentsStmt *) stmt)->objtype, ((AlterExtensionContentsStmt *) stmt)->object);
+			return relation_of_object(((AlterExtensionContentsStmt *) stmt)->objtype,
+									  ((AlterExtensionContentsStmt *) stmt)->object);
 		case T_DropStmt:
 			foreach_ptr(Node, object, ((DropStmt *) stmt)->objects)
-				names = list_concat(names, relation_of_object(((DropStmt *) stmt)->removeType, object));
+				names = list_concat(names,
+									relation_of_object(((DropStmt *) stmt)->removeType, object));
 			return names;
 		default:
 			return NIL;
 	}
 }
 
-/* The names in a statement that mean the table, if they are those of a stand-in. Some may be NULL. */
+/*
+ * The names in a statement that mean the table, if they are those of a stand-in. Some may be NULL.
+ */
 static List *
 relations_for_tables(Node *stmt)
 {

@@ -89,7 +89,8 @@ ddl_has_own_name(const char *trigger)
 bool
 ddl_is_own_trigger(const char *trigger, const RangeVar *table)
 {
-	return ddl_depth == 0 && ddl_has_own_name(trigger) && OidIsValid(ddl_relid(table)) && tables_id_of_oid(ddl_relid(table)) != 0;
+	return ddl_depth == 0 && ddl_has_own_name(trigger) && OidIsValid(ddl_relid(table)) &&
+		tables_id_of_oid(ddl_relid(table)) != 0;
 }
 
 void

@@ -123,7 +123,8 @@ designation_check_writes(void)
 		if (word != NULL && strstr(reserved, word) != NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("could not serialize access to table \"%s\"", get_rel_name(held->relid)),
+					 errmsg("could not serialize access to table \"%s\"",
+							get_rel_name(held->relid)),
 					 errdetail("The table is being added to the cluster, with the rows of another member."),
 					 errhint("The transaction might succeed if retried.")));
 	}
@@ -131,7 +132,10 @@ designation_check_writes(void)
 
 /* ---------- the confirmation ---------- */
 
-/* What all members must have alike, a line for each item. The table's name is empty for the schema itself. */
+/*
+ * What all members must have alike, a line for each item. The table's name is empty for the schema
+ * itself.
+ */
 static char *
 describe(const char *schema, const char *table)
 {
@@ -139,7 +143,8 @@ describe(const char *schema, const char *table)
 	const char *lines;
 
 	cluster_query_fix_settings();
-	lines = internal_sql_value("SELECT quorum._designated_lines($1, $2)", SQL_TEXT(schema), SQL_TEXT(table));
+	lines = internal_sql_value("SELECT quorum._designated_lines($1, $2)", SQL_TEXT(schema),
+							   SQL_TEXT(table));
 	AtEOXact_GUC(true, nest_level);
 	return keys_without_quotes(lines != NULL ? lines : "");
 }
@@ -148,7 +153,8 @@ static void
 ask_all_to_confirm(const char *schema, const char *table)
 {
 	CommandCounterIncrement();
-	ddl_put_own_statement(log_command(LOG_CONFIRM_DESIGNATION, "%s, %s, %s", quote_literal_cstr(schema), quote_literal_cstr(table),
+	ddl_put_own_statement(log_command(LOG_CONFIRM_DESIGNATION, "%s, %s, %s",
+									  quote_literal_cstr(schema), quote_literal_cstr(table),
 									  quote_literal_cstr(describe(schema, table))));
 	delivery_note(FACT_NEEDS_ALL);
 }
@@ -196,7 +202,9 @@ quorum_confirm_designation(PG_FUNCTION_ARGS)
 	if (!replication_is_ahead())
 		PG_RETURN_VOID();
 
-	/* The apply worker does not flush its commits, and a crash must not take the reservation back. */
+	/*
+	 * The apply worker does not flush its commits, and a crash must not take the reservation back.
+	 */
 	XLogFlush(XactLastRecEnd);
 	here = describe(schema, table);
 	if (strcmp(here, there) == 0)
@@ -207,6 +215,7 @@ quorum_confirm_designation(PG_FUNCTION_ARGS)
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 table[0] == '\0' ? errmsg("schema \"%s\" is not the same on all members", schema) :
 			 errmsg("table \"%s\" is not the same on all members", table),
-			 errdetail("That member has %s, where this one has %s.", line_or_nothing(here + line_at), line_or_nothing(there + line_at)),
+			 errdetail("That member has %s, where this one has %s.",
+					   line_or_nothing(here + line_at), line_or_nothing(there + line_at)),
 			 errhint("Give it the same owner, constraints and indexes on all members.")));
 }

@@ -134,7 +134,8 @@ unlogged_before_commit(void)
 		foreach_oid(xid, copy_xids(relid))
 			if (TransactionIdIsCurrentTransactionId(xid))
 				(void) internal_sql_value("DELETE FROM quorum._unlogged_copy WHERE relid = $1 AND xid = $2",
-										  SQL_OID(relid), SQL_ARG(XIDOID, TransactionIdGetDatum(xid)));
+										  SQL_OID(relid),
+										  SQL_ARG(XIDOID, TransactionIdGetDatum(xid)));
 		PopActiveSnapshot();
 	}
 }

@@ -102,7 +102,8 @@ common_value(const DdlPlan *plan, List *tables, const char *name)
 			return NULL;
 
 		/* These have no rows, or exist only in this session. */
-		if (get_rel_relkind(table) != RELKIND_RELATION || get_rel_persistence(table) == RELPERSISTENCE_TEMP)
+		if (get_rel_relkind(table) != RELKIND_RELATION ||
+			get_rel_persistence(table) == RELPERSISTENCE_TEMP)
 			continue;
 		value = value_in(table, name);
 		if (value == NULL || (common != NULL && strcmp(common, value) != 0))
@@ -118,7 +119,8 @@ storage_of(List *tables)
 	List	   *files = NIL;
 
 	foreach_oid(table, tables)
-		files = lappend_oid(files, GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode, ObjectIdGetDatum(table)));
+		files = lappend_oid(files, GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode,
+												   ObjectIdGetDatum(table)));
 	return files;
 }
 
@@ -145,7 +147,8 @@ column_values_were_rewritten(const DdlPlan *plan, List *tables)
 	foreach_oid(table, plan->storage != NIL ? tables : NIL)
 	{
 		if (get_rel_relkind(table) == RELKIND_RELATION &&
-			!list_member_oid(plan->storage, GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode, ObjectIdGetDatum(table))) &&
+			!list_member_oid(plan->storage, GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode,
+															ObjectIdGetDatum(table))) &&
 			internal_sql_has_rows(table))
 			return true;
 	}

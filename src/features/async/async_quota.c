@@ -79,7 +79,8 @@ credit_of(Oid owner)
 static int64
 size_on_disk(const char *table)
 {
-	return DatumGetInt64(DirectFunctionCall1(pg_total_relation_size, ObjectIdGetDatum(own_table_oid(table))));
+	return DatumGetInt64(DirectFunctionCall1(pg_total_relation_size,
+											 ObjectIdGetDatum(own_table_oid(table))));
 }
 
 /* The bytes that one asynchronous table takes in the extension's table that has this index. */

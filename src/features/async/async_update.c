@@ -73,7 +73,8 @@ output_reads_column(Query *query, AttrNumber resno, const ColumnSearch *outer)
 		return target_reads_column(query->targetList, resno, &search);
 	foreach_node(RangeTblEntry, branch, query->rtable)
 	{
-		if (branch->rtekind == RTE_SUBQUERY && output_reads_column(branch->subquery, resno, &search))
+		if (branch->rtekind == RTE_SUBQUERY &&
+			output_reads_column(branch->subquery, resno, &search))
 			return true;
 	}
 	return false;
@@ -177,7 +178,8 @@ computes_from_column(Node *value, AttrNumber attnum, ColumnSearch *search)
 	{
 		const List *args = castNode(CoalesceExpr, value)->args;
 
-		return reads_column((Node *) list_truncate(list_copy(args), list_length(args) - 1), search) ||
+		return reads_column((Node *) list_truncate(list_copy(args), list_length(args) - 1),
+							search) ||
 			computes_from_column(llast(args), attnum, search);
 	}
 	if (!IsA(value, CaseExpr))

@@ -70,7 +70,8 @@ merge_delay_add_placeholders(const AsyncChange *batch, int *count)
 	n = 0;
 	foreach_ptr(const AsyncChange, placeholder, placeholders)
 	{
-		const bool	is_same = n > 0 && hlc_compare(placeholder->timestamp, changes[n - 1].timestamp) == 0;
+		const bool	is_same = n > 0 &&
+			hlc_compare(placeholder->timestamp, changes[n - 1].timestamp) == 0;
 
 		changes[n] = *placeholder;
 		changes[n].transaction = is_same ? changes[n - 1].transaction : n;

@@ -55,9 +55,12 @@ release_this_database(const char *condition)
 			(void) internal_sql_value("SELECT quorum._keep_subscriptions()");
 		leave_release_database();
 
-		/* Dumps of a further database leave out quorum.dump. This one may become a home database. */
+		/*
+		 * Dumps of a further database leave out quorum.dump. This one may become a home database.
+		 */
 		(void) internal_sql_value("UPDATE pg_extension SET extconfig = array_replace(extconfig, "
-								  "0::oid, $1) WHERE extname = 'pg_quorum'", SQL_OID(own_table_oid("dump")));
+								  "0::oid, $1) WHERE extname = 'pg_quorum'",
+								  SQL_OID(own_table_oid("dump")));
 		if (subxact_try(drop_extension, NULL) != NULL)
 			ereport(NOTICE,
 					(errmsg("database \"%s\" keeps extension pg_quorum, because other objects depend on it", get_database_name(MyDatabaseId))));

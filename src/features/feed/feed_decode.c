@@ -157,8 +157,10 @@ decode_own_insert(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation r
 		forget_messages();
 	else if (strcmp(name, "_own_commit") == 0 && txn->origin_id == InvalidRepOriginId)
 	{
-		decoder->index = (uint64) DatumGetInt64(heap_getattr(tuple, 1, RelationGetDescr(rel), &isnull));
-		decoder->committed = DatumGetTimestampTz(heap_getattr(tuple, 2, RelationGetDescr(rel), &isnull));
+		decoder->index = (uint64) DatumGetInt64(heap_getattr(tuple, 1, RelationGetDescr(rel),
+															 &isnull));
+		decoder->committed = DatumGetTimestampTz(heap_getattr(tuple, 2, RelationGetDescr(rel),
+															  &isnull));
 	}
 }
 
@@ -298,7 +300,8 @@ decode_wal(FeedRead *read)
 	List	   *options = list_make2(makeDefElem("proto_version", (Node *) makeString("1"), -1),
 									 makeDefElem("publication_names", (Node *) makeString(pstrdup(quote_identifier(read->publication))), -1));
 	XLogRecPtr	end = GetFlushRecPtr(NULL);
-	LogicalDecodingContext *ctx = CreateDecodingContext(read->start, options, false, LOCAL_WAL_READER,
+	LogicalDecodingContext *ctx = CreateDecodingContext(read->start, options, false,
+														LOCAL_WAL_READER,
 														begin_message, end_message, NULL);
 
 	wrap_pgoutput(ctx);

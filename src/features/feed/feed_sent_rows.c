@@ -37,7 +37,8 @@ begin_writing(void)
 {
 	/* A slot that is created later waits for this transaction. */
 	(void) GetTopTransactionId();
-	if (!logical_slots_have_prefix(FEED_SLOT_PREFIX, false) || !OidIsValid(relid_by_name("quorum", SENT_ROW_TABLE)))
+	if (!logical_slots_have_prefix(FEED_SLOT_PREFIX, false) ||
+		!OidIsValid(relid_by_name("quorum", SENT_ROW_TABLE)))
 		return NULL;
 	CommandCounterIncrement();
 	PushActiveSnapshot(GetLatestSnapshot());

@@ -44,7 +44,8 @@ look_for_feeds(ChoreRun *run)
 {
 	has_feeds = chore_sql(run, "SELECT count(*) FROM quorum._feed") > 0 ||
 		(catalog_version_at_least(PGQ_V1_4) &&
-		 chore_sql(run, "SELECT count(*) FROM quorum._slot FULL JOIN quorum._slot_copy USING (id)"));
+		 chore_sql(run,
+				   "SELECT count(*) FROM quorum._slot FULL JOIN quorum._slot_copy USING (id)"));
 	run->is_idle = true;
 }
 
@@ -71,7 +72,8 @@ advance_feeds(ChoreRun *run)
 static void
 tend_cluster_slots(ChoreRun *run)
 {
-	if (!catalog_version_at_least(PGQ_V1_4) || !chore_sql(run, "SELECT quorum._forget_slot_copies()"))
+	if (!catalog_version_at_least(PGQ_V1_4) ||
+		!chore_sql(run, "SELECT quorum._forget_slot_copies()"))
 		return;
 	(void) chore_sql(run, "SELECT quorum._make_slot_copies()");
 	if (run->count % 3 == 0 && chore_sql(run, "SELECT quorum._advance_slot_copies()") > 0)

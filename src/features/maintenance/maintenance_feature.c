@@ -97,9 +97,12 @@ execute_utility(const Utility *u)
 static void
 table_event(TableEvent event, Oid relid)
 {
-	/* Other foreign tables are left alone: ANALYZE may read a whole remote table, or always fail. */
+	/*
+	 * Other foreign tables are left alone: ANALYZE may read a whole remote table, or always fail.
+	 */
 	if (event == TABLE_ANALYZED_AT_SOURCE)
-		(void) internal_sql_value("SELECT quorum._add_maintenance_job('ANALYZE', $1)", SQL_OID(relid));
+		(void) internal_sql_value("SELECT quorum._add_maintenance_job('ANALYZE', $1)",
+								  SQL_OID(relid));
 	if (event == TABLES_SYNCED || event == TABLES_OF_NEW_CLUSTER)
 		maintenance_forget_log();
 	if (event == TABLES_SYNCED && catalog_has_jobs())

@@ -133,7 +133,8 @@ is_processed_since(Oid relid, const char *command, const StatementStart *start)
 static void
 store_request(Oid object, const char *command, const char *options, const char *columns)
 {
-	Relation	rel = own_table_check(table_open(relid_by_name("quorum", "_maintenance_request"), RowExclusiveLock),
+	Relation	rel = own_table_check(table_open(relid_by_name("quorum", "_maintenance_request"),
+												 RowExclusiveLock),
 									  &maintenance_request_shape);
 	const bool	is_analyze = strcmp(command, "ANALYZE") == 0;
 

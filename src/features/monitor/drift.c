@@ -229,7 +229,8 @@ drift_table_event(TableEvent event, Oid relid)
 static Datum
 declare_as_caller(Oid relid, bool is_local)
 {
-	(void) internal_sql_value("SELECT quorum._declare_local($1, $2, $3)", SQL_OID(relid), SQL_OID(GetUserId()), SQL_BOOL(is_local));
+	(void) internal_sql_value("SELECT quorum._declare_local($1, $2, $3)", SQL_OID(relid),
+							  SQL_OID(GetUserId()), SQL_BOOL(is_local));
 	PG_RETURN_VOID();
 }
 

@@ -215,7 +215,10 @@ has_read_grants(const char *role, bool if_grantee, bool if_prefix)
 						   SQL_TEXT(role), SQL_BOOL(if_grantee), SQL_BOOL(if_prefix)) != NULL;
 }
 
-/* After pass_rows(), and before pass_tags(). REASSIGN OWNED leaves a role its prefixes, and what it may read. */
+/*
+ * After pass_rows(), and before pass_tags(). REASSIGN OWNED leaves a role its prefixes, and what it
+ * may read.
+ */
 static void
 pass_read_grants(const char *role, const char *heir, bool is_reassign)
 {
@@ -269,7 +272,8 @@ static void
 check_quota_stays(const char *role, const char *heir)
 {
 	if (!has_createrole_privilege(GetUserId()) &&
-		(internal_sql_value(call_with("_locks_would_stay", role, heir))[0] == 't' || has_former_locks(role, heir)))
+		(internal_sql_value(call_with("_locks_would_stay", role, heir))[0] == 't' ||
+		 has_former_locks(role, heir)))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("role \"%s\" holds locks of the cluster", role),
@@ -331,7 +335,8 @@ require_unused_at_home(const char *name)
 void
 role_objects_follow(Node *stmt)
 {
-	const bool	is_rename = IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_ROLE;
+	const bool	is_rename = IsA(stmt, RenameStmt) &&
+		((RenameStmt *) stmt)->renameType == OBJECT_ROLE;
 	const RenameStmt *rename = is_rename ? (RenameStmt *) stmt : NULL;
 	const char *created = IsA(stmt, CreateRoleStmt) ? ((CreateRoleStmt *) stmt)->role : NULL;
 

@@ -278,7 +278,8 @@ before_commit(void)
 static void
 before_seal(void)
 {
-	if (IsLogicalWorker() && !XLogRecPtrIsInvalid(replorigin_session_origin_lsn) && replorigin_session_origin_lsn != proposed_lsn)
+	if (IsLogicalWorker() && !XLogRecPtrIsInvalid(replorigin_session_origin_lsn) &&
+		replorigin_session_origin_lsn != proposed_lsn)
 		(void) internal_sql_value("INSERT INTO quorum._subscription_local_progress VALUES "
 								  "($1, $2, $3) ON CONFLICT (subscription, copied_table) "
 								  "DO UPDATE SET lsn = $3", SQL_INT8(MySubscription->oid),

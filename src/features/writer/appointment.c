@@ -71,7 +71,8 @@ appointment_propose(const Appointment *replaced, uint32 node, int64 nonce)
 	initStringInfo(&payload);
 	put_fence(&payload, node);
 	ws_put_statement(&payload, "", SAFE_SEARCH_PATH,
-					 log_command_call(&appoint_writer_command, UINT64_FORMAT ", %u, " INT64_FORMAT "%s",
+					 log_command_call(&appoint_writer_command,
+									  UINT64_FORMAT ", %u, " INT64_FORMAT "%s",
 									  replaced->since, node, nonce, for_history));
 	part.data = payload.data;
 	part.len = payload.len;

@@ -149,13 +149,15 @@ ask(Worker *w, int peer)
 static bool
 says(const Worker *w, int peer, WireStanding standing)
 {
-	return answers[peer].is_valid && w->now_us - answers[peer].at_us < FRESH_US && answers[peer].reply.standing == standing;
+	return answers[peer].is_valid && w->now_us - answers[peer].at_us < FRESH_US &&
+		answers[peer].reply.standing == standing;
 }
 
 static bool
 is_wanted_cluster(const uint8 *id)
 {
-	return quorum_cluster_id == NULL || memcmp(id, quorum_cluster_id, sizeof(answers[0].reply.cluster_id)) == 0;
+	return quorum_cluster_id == NULL ||
+		memcmp(id, quorum_cluster_id, sizeof(answers[0].reply.cluster_id)) == 0;
 }
 
 /* Why this peer keeps us from founding a cluster, or NULL. */
@@ -197,7 +199,8 @@ must_wait(Worker *w, char *reason)
 		 * Any objection is enough to wait. For the message, prefer a peer that has given a definite
 		 * answer to one that is silent or busy.
 		 */
-		if (i != quorum_peers.own && objection_of(w, i) != NULL && (worst < 0 || (answers[i].is_valid && answers[i].reply.standing != STANDING_BUSY)))
+		if (i != quorum_peers.own && objection_of(w, i) != NULL &&
+			(worst < 0 || (answers[i].is_valid && answers[i].reply.standing != STANDING_BUSY)))
 			worst = i;
 	}
 	if (worst >= 0)
@@ -222,7 +225,8 @@ carry_out(FormationAction action, int peer)
 	char		lines[2 * NAMEDATALEN + 8] = "found\n";
 
 	if (action != FORMATION_CREATE)
-		snprintf(lines, sizeof(lines), "join\n%s\n%s\n", answers[peer].reply.database, answers[peer].reply.superuser);
+		snprintf(lines, sizeof(lines), "join\n%s\n%s\n", answers[peer].reply.database,
+				 answers[peer].reply.superuser);
 	if (access(SMALL_FILE_DIRECTORY "/" DRY_RUN_FILE, F_OK) != 0)
 		formation_decide(action, peer);
 	else if (small_file_write(DRY_RUN_FILE, NULL, lines, strlen(lines)))
@@ -252,7 +256,8 @@ decide(Worker *w)
 	{
 		int			peer = (first + i) % quorum_peers.count;
 
-		if ((says(w, peer, STANDING_MEMBER) || says(w, peer, STANDING_FOUNDING)) && is_wanted_cluster(answers[peer].reply.cluster_id))
+		if ((says(w, peer, STANDING_MEMBER) || says(w, peer, STANDING_FOUNDING)) &&
+			is_wanted_cluster(answers[peer].reply.cluster_id))
 		{
 			carry_out(says(w, peer, STANDING_MEMBER) ? FORMATION_JOIN : FORMATION_JOIN_FOUNDING, peer);
 			worker_set_detail(w, "joining the cluster of quorum.peers");

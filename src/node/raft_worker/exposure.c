@@ -35,7 +35,9 @@ is_secret_exposed(const char *path)
 		(secret_file_find(old_path, place) && file_is_in_backups(place));
 }
 
-/* A password is where the connection string is written: in source, or in no file if that is NULL. */
+/*
+ * A password is where the connection string is written: in source, or in no file if that is NULL.
+ */
 static bool
 exposes_credential(const char *conninfo, const char *source)
 {
@@ -59,7 +61,8 @@ exposes_credential(const char *conninfo, const char *source)
 static bool
 find_exposed_conninfo(void)
 {
-	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum exposure", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "pg_quorum exposure",
+												  ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(context);
 	ConfigVariable *head = NULL;
 	ConfigVariable *tail = NULL;
@@ -97,9 +100,11 @@ exposure_review(Worker *w)
 		has_hidden = true;
 	}
 	w->exposed = is_conninfo_exposed ? EXPOSED_CONNINFO : 0;
-	if (is_secret_exposed(SECRET_FILE) || (quorum_secret_file[0] != '\0' && is_secret_exposed(quorum_secret_file)))
+	if (is_secret_exposed(SECRET_FILE) ||
+		(quorum_secret_file[0] != '\0' && is_secret_exposed(quorum_secret_file)))
 		w->exposed |= EXPOSED_SECRET;
-	if (quorum_ssl == QUORUM_SSL_REQUIRE && quorum_secret_file[0] == '\0' && file_is_in_backups(node_ssl_setting("ssl_key_file")))
+	if (quorum_ssl == QUORUM_SSL_REQUIRE && quorum_secret_file[0] == '\0' &&
+		file_is_in_backups(node_ssl_setting("ssl_key_file")))
 		w->exposed |= EXPOSED_KEY;
 	if (credentials_secret_is_cluster_id(w))
 		w->exposed |= EXPOSED_CLUSTER_ID;

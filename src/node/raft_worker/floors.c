@@ -113,7 +113,8 @@ floors_appended(Worker *w, uint64 index, RaftTimestamp timestamp, const void *pa
 	WsReader	entry;
 
 	/* This runs for every entry, so those that have records are ruled out before any parsing. */
-	if (len < WS_HEADER_SIZE || ws_read_nrecords(payload) != 0 || !ws_read_open(&entry, payload, len))
+	if (len < WS_HEADER_SIZE || ws_read_nrecords(payload) != 0 ||
+		!ws_read_open(&entry, payload, len))
 		return;
 	for (uint32 i = 0; i < entry.nkeys; i++)
 	{

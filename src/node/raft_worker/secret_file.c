@@ -72,7 +72,8 @@ hidden_name(const char *path, const char *suffix, char *hidden)
 {
 	const char *base = base_name(path);
 
-	snprintf(hidden, MAXPGPATH, "%.*s" HIDDEN_PREFIX "%s%s", (int) (base - path), path, base, suffix);
+	snprintf(hidden, MAXPGPATH, "%.*s" HIDDEN_PREFIX "%s%s", (int) (base - path), path, base,
+			 suffix);
 }
 
 bool
@@ -101,10 +102,12 @@ read_note(const char *path, char *place)
 
 	if (fd < 0)
 		return false;
-	is_note = pread(fd, note, sizeof(note) - 1, 0) > 0 && strncmp(note, NOTE_BEGINNING, name - note) == 0;
+	is_note = pread(fd, note, sizeof(note) - 1, 0) > 0 &&
+		strncmp(note, NOTE_BEGINNING, name - note) == 0;
 	close(fd);
 	if (is_note)
-		snprintf(place, MAXPGPATH, "%.*s%.*s", (int) (base_name(path) - path), path, (int) strcspn(name, "\r\n"), name);
+		snprintf(place, MAXPGPATH, "%.*s%.*s", (int) (base_name(path) - path), path,
+				 (int) strcspn(name, "\r\n"), name);
 	explicit_bzero(note, sizeof(note));
 	return is_note;
 }
@@ -125,7 +128,8 @@ secret_file_is_left_out(const char *path)
 {
 	char		place[MAXPGPATH];
 
-	return !secret_file_find(path, place) && (strcmp(path, SECRET_FILE) == 0 || file_is_in_backups(path));
+	return !secret_file_find(path, place) &&
+		(strcmp(path, SECRET_FILE) == 0 || file_is_in_backups(path));
 }
 
 bool
@@ -137,11 +141,14 @@ secret_file_read(const char *path, uint8 *bytes, size_t *len, char *error)
 	if (secret_file_find(path, place) || strcmp(place, path) == 0)
 		return tp_read_secret_file(place, bytes, len, error);
 	if (secret_file_is_left_out(path))
-		snprintf(error, TP_TEXT_LEN, "the secret is missing, since backups leave out its file \"%.130s\": "
+		snprintf(error, TP_TEXT_LEN,
+				 "the secret is missing, since backups leave out its file \"%.130s\": "
 				 "copy that file from another member, and reload", place);
 	else
-		snprintf(error, TP_TEXT_LEN, "secret file \"%.90s\" only names the file that has the secret: "
-				 "replace it by a copy of a member's \"%.60s\", and reload", path, base_name(place));
+		snprintf(error, TP_TEXT_LEN,
+				 "secret file \"%.90s\" only names the file that has the secret: "
+				 "replace it by a copy of a member's \"%.60s\", and reload", path,
+				 base_name(place));
 	return false;
 }
 
@@ -167,7 +174,9 @@ store(const char *path, const char *place, const uint8 *bytes, size_t len, char 
 	char		content[NOTE_LEN];
 	bool		good;
 
-	/* The reader drops one line end, which must not take the last byte of a binary secret with it. */
+	/*
+	 * The reader drops one line end, which must not take the last byte of a binary secret with it.
+	 */
 	memcpy(content, bytes, len);
 	if (content[len - 1] == '\r')
 		content[len++] = '\r';
@@ -201,7 +210,8 @@ read_movable(const char *path, StoredSecret *stored)
 	struct stat st;
 
 	stored->len = 0;
-	if (secret_file_find(path, stored->place) && lstat(path, &st) == 0 && S_ISREG(st.st_mode) && file_is_in_backups(path))
+	if (secret_file_find(path, stored->place) && lstat(path, &st) == 0 && S_ISREG(st.st_mode) &&
+		file_is_in_backups(path))
 		(void) tp_read_secret_file(stored->place, stored->bytes, &stored->len, error);
 }
 
@@ -215,10 +225,12 @@ move_secret(const char *path, const StoredSecret *stored, const char *hidden)
 		return true;
 	if (!store(path, hidden, stored->bytes, stored->len, error))
 	{
-		ereport(LOG, (errmsg("could not move the secret out of the reach of base backups: %s", error)));
+		ereport(LOG, (errmsg("could not move the secret out of the reach of base backups: %s",
+							 error)));
 		return false;
 	}
-	ereport(LOG, (errmsg("the secret of file \"%s\" is now in \"%s\", which base backups leave out", path, hidden)));
+	ereport(LOG, (errmsg("the secret of file \"%s\" is now in \"%s\", which base backups leave out",
+						 path, hidden)));
 	return true;
 }
 
@@ -235,7 +247,10 @@ hide(const char *path)
 	hidden_name(path, "", hidden);
 	hidden_name(path, PREVIOUS_SUFFIX, previous);
 
-	/* After a rename, a note names the other's hidden file. So read both first, and free the old one's. */
+	/*
+	 * After a rename, a note names the other's hidden file. So read both first, and free the old
+	 * one's.
+	 */
 	read_movable(path, &current);
 	read_movable(old_path, &old);
 	if ((move_secret(old_path, &old, previous) || strcmp(old.place, hidden) != 0) &&
@@ -256,7 +271,9 @@ secret_files_hide(void)
 		hide(quorum_secret_file);
 }
 
-/* Removes our secret when the cluster is dissolved; never the administrator's quorum.secret_file. */
+/*
+ * Removes our secret when the cluster is dissolved; never the administrator's quorum.secret_file.
+ */
 void
 secret_files_remove(void)
 {

@@ -26,7 +26,9 @@ typedef struct Corruption
 
 extern void session_errors_shmem_init(void);
 
-/* For each message that goes to the server log, and each error of the apply worker. Does not throw. */
+/*
+ * For each message that goes to the server log, and each error of the apply worker. Does not throw.
+ */
 extern void session_errors_note(const ErrorData *edata);
 
 /* The last error of corruption. An earlier one is lost, but comes again when the damage is read. */

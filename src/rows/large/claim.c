@@ -462,7 +462,8 @@ claim_if_contested(Oid relid)
 	 * The table may be claimed already. And this kind of claim serves only to make other members
 	 * wait, which quorum.ddl_lock_timeout = 0 forbids.
 	 */
-	if (claim_covers(table_id) || bms_is_member((int) table_id, contested) || quorum_ddl_lock_timeout_ms == 0)
+	if (claim_covers(table_id) || bms_is_member((int) table_id, contested) ||
+		quorum_ddl_lock_timeout_ms == 0)
 		return;
 
 	/*

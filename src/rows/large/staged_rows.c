@@ -224,7 +224,8 @@ staging_post_note(const char *note)
 	staging_store(&staging, note, strlen(note), 0);
 	writeset_divert_end();
 	staging_protect(&staging);
-	(void) internal_sql_value("DELETE FROM quorum.staged_rows WHERE staging_id = $1", SQL_TEXT(staging.id));
+	(void) internal_sql_value("DELETE FROM quorum.staged_rows WHERE staging_id = $1",
+							  SQL_TEXT(staging.id));
 	CommandCounterIncrement();
 }
 

@@ -55,8 +55,9 @@ extern void staging_await_members(uint64 index, int64 begun_us);
 extern void staging_protect(const Staging *staging);
 
 /*
- * Stores a text as a chunk, which the other members see at once. It disappears with this transaction's
- * entry, or soon after its abort. The transaction commits only if the text has stayed until then.
+ * Stores a text as a chunk, which the other members see at once. It disappears with this
+ * transaction's entry, or soon after its abort. The transaction commits only if the text has stayed
+ * until then.
  */
 extern void staging_post_note(const char *note);
 

@@ -309,7 +309,8 @@ describe_scan(Watch *watch)
 								   conditions_convert(lfirst(lc), &watch->values, &scan_keys(watch->node)[foreach_current_index(lc)], false));
 	foreach(lc, filter)
 	{
-		Node	   *condition = conditions_convert(lfirst(lc), &watch->values, NULL, row_window_fetch_count != 0);
+		Node	   *condition = conditions_convert(lfirst(lc), &watch->values, NULL,
+												   row_window_fetch_count != 0);
 
 		if (condition != NULL)
 			conditions = lappend(conditions, condition);

@@ -79,7 +79,8 @@ takes_part(void)
 	if (!current.decided)
 	{
 		current.writer_since = quorum_serializable_is_chosen ? 0 : writer_since();
-		current.takes_part = quorum_serializable == SERIALIZABLE_CLUSTER && current.writer_since == 0;
+		current.takes_part = quorum_serializable == SERIALIZABLE_CLUSTER &&
+			current.writer_since == 0;
 		current.decided = true;
 	}
 	return current.takes_part;

@@ -87,30 +87,36 @@ set_child_triggers(Oid root)
 Datum
 quorum_fence_children(PG_FUNCTION_ARGS)
 {
-	if (get_rel_name(PG_GETARG_OID(0)) != NULL && compat_owns_relation(PG_GETARG_OID(0), GetUserId()))
+	if (get_rel_name(PG_GETARG_OID(0)) != NULL &&
+		compat_owns_relation(PG_GETARG_OID(0), GetUserId()))
 		set_child_triggers(PG_GETARG_OID(0));
 	PG_RETURN_VOID();
 }
 
 /*
- * A fence writes its memory table with the rights of the owner, and its arguments name that table. So the
- * TRIGGER privilege is not enough. The copy that a partition gets has the arguments that the owner chose.
+ * A fence writes its memory table with the rights of the owner, and its arguments name that table.
+ * So the TRIGGER privilege is not enough. The copy that a partition gets has the arguments that the
+ * owner chose.
  */
 static void
 check_new_trigger(Oid trigger_id)
 {
-	HeapTuple	row = internal_sql_find_row(TriggerRelationId, TriggerOidIndexId, SnapshotSelf, trigger_id);
+	HeapTuple	row = internal_sql_find_row(TriggerRelationId, TriggerOidIndexId, SnapshotSelf,
+											trigger_id);
 	const FormData_pg_trigger *trigger = row != NULL ? (Form_pg_trigger) GETSTRUCT(row) : NULL;
 
-	if (trigger != NULL && !OidIsValid(trigger->tgparentid) && tables_is_own_namespace(get_func_namespace(trigger->tgfoid)) &&
-		strcmp(get_func_name(trigger->tgfoid), "fence_row") == 0 && !compat_owns_relation(trigger->tgrelid, GetUserId()))
+	if (trigger != NULL && !OidIsValid(trigger->tgparentid) &&
+		tables_is_own_namespace(get_func_namespace(trigger->tgfoid)) &&
+		strcmp(get_func_name(trigger->tgfoid), "fence_row") == 0 &&
+		!compat_owns_relation(trigger->tgrelid, GetUserId()))
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(trigger->tgrelid));
 }
 
 void
 lock_fence_object_access(ObjectAccessType access, Oid class_id, Oid object_id)
 {
-	if (access == OAT_POST_CREATE && class_id == TriggerRelationId && !superuser() && !replication_is_applying())
+	if (access == OAT_POST_CREATE && class_id == TriggerRelationId && !superuser() &&
+		!replication_is_applying())
 		check_new_trigger(object_id);
 	if (access != OAT_POST_ALTER || class_id != InheritsRelationId || replication_is_applying() || !session_in_home_database())
 		return;
