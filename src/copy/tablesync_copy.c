@@ -63,7 +63,8 @@
 List *
 tablesync_text_array(const char *literal)
 {
-	Datum		array = OidInputFunctionCall(F_ARRAY_IN, pstrdup(literal), TEXTOID, -1);
+	Datum		array = OidInputFunctionCall(F_ARRAY_IN, pstrdup(literal != NULL ? literal : "{}"),
+											 TEXTOID, -1);
 	Datum	   *items;
 	int			n;
 	List	   *list = NIL;

@@ -108,7 +108,7 @@ extern bool tablesync_try_rows(PGconn *conn, const TablesyncUnit *unit, Oid into
 extern void tablesync_copy_past_jobs(PGconn *conn, const TablesyncUnit *unit, Oid into);
 extern bool tablesync_has_saved_rows(const TablesyncUnit *unit);
 extern bool tablesync_was_rewritten(PGconn *conn, const TablesyncUnit *unit);
-extern List *tablesync_text_array(const char *literal); /* of char * */
+extern List *tablesync_text_array(const char *literal); /* of char *; NIL for NULL */
 
 /* Rows of quorum._tablesync_table, all of them; `holder` must stay alive meanwhile. */
 extern void tablesync_copy_all(PGconn *holder, const char *conninfo, const char *snapshot);

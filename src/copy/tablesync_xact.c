@@ -125,7 +125,7 @@ tablesync_set_sequences(const TablesyncSource *source)
 
 	for (int i = 0; i < rows->n; i++)
 		tablesync_set_sequence(member_value(rows, i, 0), member_value(rows, i, 1), member_value(rows, i, 2)[0] == 't');
-	foreach(lc, source->analyzed_foreign ? tablesync_text_array(source->analyzed_foreign) : NIL)
+	foreach(lc, tablesync_text_array(source->analyzed_foreign))
 	{
 		char	   *relid = internal_sql_value("SELECT oid FROM pg_class WHERE relkind = 'f' "
 											   "AND oid = to_regclass($1)", SQL_TEXT(lfirst(lc)));

@@ -38,6 +38,7 @@ $c->ddl('CREATE TABLE at_home (v int)');
 
 # --- large objects, and a mark that follows its database ---
 
+$app->copies_confirmed;
 move_to($n3);
 $n3->safe_psql('app', 'SET quorum.mixed_transactions = allow; SET quorum.replicate_ddl = off; DELETE FROM pg_largeobject');
 move_to($n1);

@@ -74,7 +74,7 @@ my $error = login_error('user=nobody');
 like($error, qr/nobody\S* existiert nicht.*Let role quorum_member in/s,
 	'a refusal in German gets the advice on pg_hba.conf');
 unlike($error, qr/miscinit\.c/, "and does not name the other server's source file");
-like(login_error('user=password_reset'), qr/zu viele Verbindungen.*if another host, port or user/s,
+like(login_error('user=password_reset'), qr/zu viele Verbindungen.*HINT:  End a session there/s,
 	"a lack of connections does not get that advice, whatever the role's name");
 login_error('');
 
