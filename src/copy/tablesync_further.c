@@ -141,8 +141,16 @@ static bool
 has_gone(const TablesyncSource *source, const TablesyncDatabase *database)
 {
 	PGconn	   *conn = member_connect_to(source->conninfo, source->sql.name, NULL);
-	MemberRows *rows = member_query(conn, psprintf("SELECT datname FROM pg_database WHERE oid = %u AND datconnlimit <> -2", database->oid));
+	const char *is_locked = psprintf("SELECT pg_sleep(0.05) FROM pg_locks WHERE objid = %u AND "
+									 "classid = 'pg_database'::regclass AND "
+									 "mode = 'AccessExclusiveLock' LIMIT 1", database->oid);
+	MemberRows *rows;
 
+	/* The statement ends our sessions before it commits, so we give it up to five seconds. */
+	for (int i = 0; i < 100 && member_query(conn, is_locked)->n > 0; i++)
+		;
+	rows = member_query(conn, psprintf("SELECT datname FROM pg_database WHERE oid = %u AND "
+									   "datconnlimit <> -2", database->oid));
 	member_disconnect(conn);
 	return rows->n == 0 || strcmp(member_value(rows, 0, 0), NameStr(database->name)) != 0;
 }

@@ -70,7 +70,8 @@ start_with_tablespace($_) for $c->nodes;
 $used->safe_psql('postgres', q(
 	ALTER ROLE CURRENT_USER PASSWORD 'of the superuser';
 	ALTER ROLE CURRENT_USER SET work_mem = '7MB';
-	CREATE ROLE app LOGIN PASSWORD 'of the application' IN ROLE pg_monitor;
+	CREATE ROLE app LOGIN PASSWORD 'of the application' IN ROLE pg_read_all_stats;
+	CREATE ROLE watcher LOGIN IN ROLE pg_monitor;
 	GRANT CREATE ON TABLESPACE fast TO app;
 	CREATE DATABASE shop OWNER app;
 	CREATE DATABASE maps;
@@ -248,6 +249,7 @@ $c->settle;
 # Each server has its own history of jobs.
 sub contents { return [ sort grep { !/ rows cron\.job_run_details / } $c->all_contents($_[0]) ]; }
 is_deeply(contents($_), contents($writer), 'a reader equals the writer') for $c->others($writer);
+like(command($writer, qw(monitor watcher)), qr/^0: /, 'the monitoring role gets its schema');
 $c->comes_to_be($writer, q(SELECT count(*), string_agg(detail, '; ') FROM quorum.health
 	WHERE state <> 'ok'), '0|', 'and healthy');
 
