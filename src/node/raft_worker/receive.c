@@ -497,24 +497,6 @@ is_outdated(Worker *w, uint32 id)
 		peer->library_version < Max(published_cluster_version(), PGQ_LAST_RELEASE);
 }
 
-/*
- * A member of 1.3 asks for its trials here first. After an empty answer it asks in a session, but
- * not for CREATE INDEX CONCURRENTLY, whose request has no member's id behind its first 8 bytes.
- * That statement must not go unchecked, so we object: a SQLSTATE, a message, a detail and a hint.
- */
-static void
-decline_trial(Worker *w, uint32 from, const WireTrial *trial, const uint8 *request, Size len)
-{
-	static const char texts[] = "CREATE INDEX CONCURRENTLY cannot be checked on a member of 1.4\0"
-		"it was issued on a member of 1.3.\0Run it on an updated member, or without CONCURRENTLY.";
-	const bool	objects = len >= 12 && get_u32(request + 8) == 0;
-	uint8		answer[sizeof(WireTrial) + 4 + sizeof(texts)];
-
-	memcpy(answer, trial, sizeof(WireTrial));
-	memcpy(put_u32(answer + sizeof(WireTrial), ERRCODE_FEATURE_NOT_SUPPORTED), texts, sizeof(texts));
-	(void) peer_send(w, from, WIRE_TRIAL_ANSWER, answer, objects ? sizeof(answer) : sizeof(*trial));
-}
-
 static void
 cb_message(void *user, uint32_t from, TpMessage *msg)
 {
@@ -595,7 +577,8 @@ cb_message(void *user, uint32_t from, TpMessage *msg)
 			unsent_answered(w, from, (const WireUnsent *) message.bytes);
 			break;
 		case WIRE_TRIAL:
-			decline_trial(w, from, (const WireTrial *) message.bytes, rest, rest_len);
+			/* A member of 1.3 asks for its trials here first, then in a session. */
+			(void) peer_send(w, from, WIRE_TRIAL_ANSWER, message.bytes, sizeof(WireTrial));
 			break;
 		default:
 			kinds_message(w, msg->type, from, message.bytes, rest, rest_len);

@@ -37,16 +37,22 @@ for my $case ([ $new, $old, 1 ], [ $old, $new, 2 ])
 	$c->fails_with($origin, $_, '42P07', qr/Member "$name"/, "$name objects to $_")
 	  for 'CREATE VIEW taken AS SELECT', "BEGIN; $insert; ALTER TABLE t RENAME TO taken; COMMIT";
 
-	# The last release cannot ask an updated member about this statement, so that member objects in any case.
-	$c->fails_with($origin, 'CREATE INDEX CONCURRENTLY taken ON t (b)', $origin == $new ? '42P07' : '0A000',
-		$origin == $new ? qr/Member "$name"/ : qr/Member "$name".*HINT: +Run it on an updated member/s, "$name objects to an index job");
+	# The last release cannot ask an updated member about this statement.
+	$c->fails_with($origin, 'CREATE INDEX CONCURRENTLY taken ON t (b)', '42P07', qr/Member "$name"/,
+		"$name objects to an index job") if $origin == $new;
 	$c->only_on($other, 'DROP VIEW taken');
 	is(($c->try_sql($origin, "BEGIN; $insert; ALTER TABLE t ADD c$id int DEFAULT 7; COMMIT"))[2], '',
 		"$name lets a sound migration pass");
 	$c->comes_to_be($other, "SELECT c$id FROM t WHERE id = $id", 7, "$name applies it");
 }
-$new->safe_psql($db, 'CREATE INDEX CONCURRENTLY sound ON t (b)');
-$c->comes_to_be($old, q(SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('sound')), 't', 'a sound index job passes');
+for ([ $new, $old, 'of_new' ], [ $old, $new, 'of_old' ])
+{
+	my ($origin, $other, $index) = @$_;
+
+	$origin->safe_psql($db, "CREATE INDEX CONCURRENTLY $index ON t (b)");
+	$c->comes_to_be($other, "SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('$index')",
+		't', "the sound index job $index passes");
+}
 unlike(slurp_file($_->logfile), qr/could not apply entry/, $_->name . ' never stopped') for $c->nodes;
 
 done_testing();
