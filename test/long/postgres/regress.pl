@@ -304,6 +304,21 @@ sub unlike_log
 	return split /\n/, $_[0]->safe_psql($db, 'SELECT object FROM quorum._logged_results() WHERE problem IS NOT NULL');
 }
 
+# Later plans need tables that are all visible. VACUUM cannot mark them so while a worker, ours or
+# autovacuum's, happens to have an older snapshot.
+sub complete_vacuum
+{
+	my $left = q(SELECT string_agg(oid::regclass::text, ', ') FROM pg_class WHERE relkind = 'r'
+		AND relnamespace = 'public'::regnamespace AND relallvisible < relpages);
+
+	$c->wait_until('the tables are all visible', sub {
+		my $tables = $c->node(1)->safe_psql($db, $left);
+
+		$c->node(1)->safe_psql($db, "VACUUM $tables") if $tables ne '';
+		$tables eq '';
+	});
+}
+
 sub keep_output
 {
 	my ($file, $diff, @lines) = @_;
@@ -341,6 +356,7 @@ for my $i (0 .. $#files)
 	ok($good, sprintf '%s: %s (%.1f s)', $file, $verdict, $took_s) or
 	  diag(join "\n", map { substr $_, 0, 300 } @lines > 30 ? @lines[ 0 .. 29 ] : @lines);
 	-e $saved ? $c->restore($saved) : replace_members() if $cause;
+	complete_vacuum() if $file eq 'test_setup' && !$cause;
 	$c->save($saved) if $i == $#BASE && $i < $#files;
 }
 cmp_ok($c->ask($c->node(1), 'SELECT succeeded FROM quorum.stat_replay'), '>', 0, 'statements were replayed') if $settings->has('lose');
