@@ -130,6 +130,10 @@ $$;
 CREATE FUNCTION quorum._watch_members() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+	-- The last member has this lock while it leaves (history_feature.c).
+	IF NOT quorum._private_lock('quorum._known_members', exclusive => false, wait => false) THEN
+		RETURN;
+	END IF;
 	PERFORM quorum._submit_command(format('SELECT quorum._note_members(%s, %L, %L, %L)',
 		s.commit_index, s.cluster_id, m.members, to_json(clock_timestamp()) #>> '{}'))
 	FROM quorum._status() s LEFT JOIN quorum._known_members k ON true, (

@@ -9,6 +9,8 @@
 
 #include "feature.h"
 #include "lib/backend_util.h"
+#include "lib/internal_sql.h"
+#include "node/version.h"
 #include "rows/internal_entry.h"
 
 SQL_FUNCTION(quorum_submit_command,
@@ -17,4 +19,12 @@ SQL_FUNCTION(quorum_submit_command,
 static const LogCommandInfo note_members = {"_note_members",.for_witness = true};
 static const LogCommandInfo *const log_commands[] = {&note_members, NULL};
 
-const Feature history_feature = {.log_commands = log_commands};
+/* An entry about the last removal would cancel the last member's leave_cluster(). */
+static void
+table_event(TableEvent event, Oid relid)
+{
+	if (event == TABLES_RELEASING && catalog_version_at_least(PGQ_V1_4))
+		(void) internal_sql_value("SELECT quorum._private_lock('quorum._known_members', true)");
+}
+
+const Feature history_feature = {.log_commands = log_commands,.table_event = table_event};

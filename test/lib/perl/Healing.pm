@@ -60,7 +60,10 @@ sub next_repair
 	my $name = $node->name;
 	my $query = qq(SELECT method, outcome, cause, detail FROM quorum.repairs
 		WHERE id > $after AND node_name = '$name' AND outcome <> 'running' ORDER BY id LIMIT 1);
-	my $repair = $c->wait_until("the repair of $name has ended", sub { $c->ask($other, $query) || $c->ask($node, $query) });
+
+	# After an attempt in vain, a member rests ten times as long, for at most ten minutes (src/repair/heal.c).
+	my $repair = $c->wait_until("the repair of $name has ended",
+		sub { $c->ask($other, $query) || $c->ask($node, $query) }, 600);
 
 	$c->wait_until("$name knows that", sub { $c->ask($node, $query) }) if $repair !~ /^\w+\|failed/;
 	return $repair;

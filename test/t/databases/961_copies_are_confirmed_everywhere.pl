@@ -60,7 +60,10 @@ $app->ddl(q(CREATE TABLE small AS SELECT 1 AS id; CREATE TABLE t (id int PRIMARY
 	INSERT INTO t SELECT i, md5(i::text) FROM generate_series(1, 5000) i));
 
 lose_page($n2, 't', 3);
-$n3->safe_psql('postgres', q(SELECT quorum.rebuild('n2')));
+my @answer;
+$c->wait_until('n3 reaches n2 again',
+	sub { (@answer = $c->try_sql($n3, q(SELECT quorum.rebuild('n2'))))[0] ne '08006' });
+die $answer[2] if $answer[0] ne '';
 tie_is_found_and_decided('a member that is rebuilt from one with a zeroed page');
 
 # The repair need not have filled the first page again.
