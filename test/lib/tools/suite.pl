@@ -7,8 +7,8 @@
 #	world		every file in test/t (make check-world)
 #	ci NUMBER	what .ci/run adds to make check and make check-releases
 #
-# The suite ci has only a fifth of the files that long.list marks "rotates". NUMBER, which .ci/run
-# takes from the commit, chooses the fifth. In every suite the files of long.list come first,
+# The suite ci has only a tenth of the files that long.list marks "rotates". NUMBER, which .ci/run
+# takes from the commit, chooses the tenth. In every suite the files of long.list come first,
 # because a long file that started last would run alone while the other cores are idle.
 #
 use strict;
@@ -17,7 +17,7 @@ use warnings;
 use File::Find;
 use FindBin;
 
-my $TURNS = 5;
+my $TURNS = 10;
 my ($suite, $number) = @ARGV;
 
 chdir "$FindBin::Bin/../../.." or die "$FindBin::Bin: $!\n";
