@@ -31,18 +31,23 @@
 extern PGDLLEXPORT void feed_worker_main(Datum arg);
 
 /* What the process has found when it last looked. */
-static bool has_feeds = false;
+static bool has_work = false;
+
+/* At the last look, there was no feed and no row of one. */
+static bool lacks_feeds = false;
 
 static bool
 is_needed(void)
 {
-	return logical_slots_have_prefix(FEED_SLOT_PREFIX, true) || (has_feeds && member_may(NEED_JOB));
+	return logical_slots_have_prefix(FEED_SLOT_PREFIX, true) || (has_work && member_may(NEED_JOB));
 }
 
 static void
 look_for_feeds(ChoreRun *run)
 {
-	has_feeds = chore_sql(run, "SELECT count(*) FROM quorum._feed") > 0 ||
+	lacks_feeds = chore_sql(run, "SELECT count(*) FROM quorum._feed "
+							"FULL JOIN quorum._feed_slot USING (slot)") == 0;
+	has_work = chore_sql(run, "SELECT count(*) FROM quorum._feed") > 0 ||
 		(catalog_version_at_least(PGQ_V1_4) &&
 		 chore_sql(run,
 				   "SELECT count(*) FROM quorum._slot FULL JOIN quorum._slot_copy USING (id)"));
@@ -50,6 +55,13 @@ look_for_feeds(ChoreRun *run)
 }
 
 /* ---------- the slot worker ---------- */
+
+/* Planning the queries for feeds would double the worker's time where there are only slots. */
+static bool
+concerns_feeds(ChoreRun *run)
+{
+	return !lacks_feeds || logical_slots_have_prefix(FEED_SLOT_PREFIX, false);
+}
 
 static void
 open_feeds(ChoreRun *run)
@@ -94,12 +106,14 @@ static const Chore slot_chores[] = {
 		.name = "drop the slots of dropped feeds",
 		.worker = CHORE_IN_OWN_WORKER,
 		.needs = CHORE_NEEDS(JOB),
+		.plan = concerns_feeds,
 		.sql = "SELECT quorum._drop_feed_slots()",
 	},
 	{
 		.name = "forget the slots of feeds that cannot be used",
 		.worker = CHORE_IN_OWN_WORKER,
 		.needs = CHORE_NEEDS(JOB),
+		.plan = concerns_feeds,
 		.sql = "DELETE FROM quorum._feed_slot WHERE quorum._has_skipped() OR NOT EXISTS ("
 		"SELECT FROM quorum._usable_feed_slot "
 		"WHERE slot_name = slot AND confirmed_flush_lsn <= lsn)",
@@ -108,12 +122,14 @@ static const Chore slot_chores[] = {
 		.name = "create the slot of a feed",
 		.worker = CHORE_IN_OWN_WORKER,
 		.needs = CHORE_NEEDS(JOB),
+		.plan = concerns_feeds,
 		.run = open_feeds,
 	},
 	{
 		.name = "advance the slots of feeds",
 		.worker = CHORE_IN_OWN_WORKER,
 		.needs = CHORE_NEEDS(JOB),
+		.plan = concerns_feeds,
 		.run = advance_feeds,
 	},
 	{

@@ -50,6 +50,9 @@ typedef struct PositionRow
 static pg_atomic_uint64 *beginnings = NULL;
 static uint64 idle_at = PG_UINT64_MAX;
 
+/* The database counted when this process last read the row. It may have stopped since. */
+static bool did_count = false;
+
 static WsTrailer own_trailer;
 
 void
@@ -83,9 +86,17 @@ read_row(ItemPointer tid)
 		}
 	if (row.database != my_database_number())
 		row.ticked = 0;
-	if (row.ticked == 0)
+	did_count = row.ticked != 0;
+	if (!did_count)
 		idle_at = seen;
 	return row;
+}
+
+/* Never false while the database counts, and reads the row only if it did not. */
+static bool
+may_count(void)
+{
+	return did_count || position_last() != 0;
 }
 
 static void
@@ -122,11 +133,12 @@ count_entry(uint64 index, int64 committed, uint32 node, WsTrailer trailer)
 	Relation	rel;
 	PositionRow row;
 
-	if (member_is(MEMBER_WITNESS) || (!(trailer.flags & TRAILER_TICK) && position_last() == 0))
+	if (member_is(MEMBER_WITNESS) || (!(trailer.flags & TRAILER_TICK) && !may_count()))
 		return;
 	rel = table_open(own_table_oid("_position"), RowExclusiveLock);
 	row = read_row(&tid);
-	if (committed > row.committed || (committed == row.committed && index > row.entry))
+	if ((did_count || trailer.flags & TRAILER_TICK) &&
+		(committed > row.committed || (committed == row.committed && index > row.entry)))
 	{
 		const bool	begins = row.ticked == 0;
 		const uint64 writer = trailer.flags & TRAILER_WRITER ? node : row.writer;
@@ -177,7 +189,7 @@ position_add_trailer(const NodePart *parts, int *nparts)
 	static uint8 bytes[WS_TRAILER_SIZE];
 	const uint8 *given = parts[0].data;
 
-	if (own_trailer.flags == 0 && position_last() == 0)
+	if (own_trailer.flags == 0 && !may_count())
 	{
 		own_trailer.changes = ws_read_nrecords(given);
 		return parts;
