@@ -46,11 +46,11 @@ for my $list (qw(check.list long.list))
 	check(map { "test/$list names $_ twice, or it does not exist" } grep { !-f || $seen{$_}++ } listed($list));
 }
 
-# make check-world runs each TAP file, and .ci/run does so within three commits.
+# make check-world runs each TAP file, and .ci/run does so within its ten turns.
 my @tap = grep { m{^test/t/.*\.pl$} } @files;
 my %in_world = map { $_ => 1 } suite('world');
 my ($releases_rule) = $makefile =~ /^check-releases:.*\n((?:\t.*\n)+)/m;
-my %in_ci = map { $_ => 1 } suite('check'), map { suite('ci', $_) } 0 .. 4;
+my %in_ci = map { $_ => 1 } suite('check'), map { suite('ci', $_) } 0 .. 9;
 
 check(map { "make check-world leaves out $_" } grep { !$in_world{$_} } @tap);
 check(map { ".ci/run never runs $_" } grep { !$in_ci{$_} && index($releases_rule, base_name($_)) < 0 } @tap);
