@@ -101,6 +101,16 @@ sub unnoticed
 	configure('quorum.auto_repair = on', $node);
 }
 
+# A round through several databases takes longer than the usual interval of the tests. Every table
+# would then always be due, and model.stock, which needs many steps, would get only one in a round.
+sub alert
+{
+	my ($self) = @_;
+	my $c = $self->{cluster};
+
+	configure($ALERT . ($c->{databases} ? "quorum.verify_interval = '30s'\n" : ''), $c->nodes);
+}
+
 # The repairs from before the first deed are not this saboteur's concern. A copy from before
 # that deed has to be confirmed first, or the harmed member might not be outvoted.
 sub note_deed
@@ -110,7 +120,7 @@ sub note_deed
 	if (!@{ $self->{deeds} })
 	{
 		$self->{last_repair} = run_at_home(($self->{cluster}->others($node))[0], 'SELECT coalesce(max(id), 0) FROM quorum.repairs');
-		configure($ALERT, $self->{cluster}->nodes);
+		$self->alert;
 		$self->{cluster}->copies_confirmed;
 	}
 	push @{ $self->{deeds} }, $node->name . ", in $QuorumCluster::DB: $deed";
@@ -325,7 +335,7 @@ sub lost_rows
 	my ($self, $write) = @_;
 	my $c = $self->{cluster};
 
-	configure($ALERT, $c->nodes);
+	$self->alert;
 	$c->wait_until('healing has come to an end', sub { $self->is_at_rest },
 		3 * $QuorumCluster::PATIENCE_S);
 	my @stocks = map { [ $self->stock_of($_) ] } $c->nodes;

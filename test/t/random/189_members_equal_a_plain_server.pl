@@ -43,9 +43,7 @@ my @init = (extra => [ '--encoding=UTF8', '--locale=C' ]);
 diag("seed $seed") if $seconds;
 srand($seed);
 my $db = $QuorumCluster::DB = pick('shop-prod', 'Shop Floor', 'postgres');
-
-# Subscriptions take some. That of a further database also keeps an apply worker busy.
-my $few_slots = 8 + ($one_writer ? 2 : 0) + ($has_databases ? 2 : 0);
+my $few_slots = 8 + ($one_writer ? 2 : 0) + ($has_databases ? 1 : 0);    # with those for subscriptions
 my @paths = (undef, pick(undef, @newer), pick(@newer));
 my $c = QuorumCluster->new(nodes => 0, wait_points => 1, databases => $has_databases && 'all',
 	conf => $QuorumCluster::COMPARING . "quorum.database = '$db'\nquorum.max_log_size = '16MB'\n" . ($seed % 5 < 2 ? "max_worker_processes = $few_slots\n" : "max_worker_processes = 24\n" x $one_writer));
