@@ -37,6 +37,7 @@
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
+#include "storage/procarray.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -379,10 +380,19 @@ roll_back_natives(bool with_local_parts, TransactionId blocker)
 {
 	List	   *rows;
 
+	WAIT_POINT("native-yields");
+
 	/* They have to be made again, and pg_prepared_xacts is incomplete from now on. */
 	must_read_table = true;
 	publish_unprepared();
 	begin_between_entries();
+
+	/* The Raft worker repeats its request, so one can arrive after the blocker has yielded. */
+	if (TransactionIdIsNormal(blocker) && !TransactionIdIsInProgress(blocker))
+	{
+		commit_between_entries();
+		return;
+	}
 	rows = prepared_rows(NULL);
 	foreach_ptr(PreparedRow, listed, TransactionIdIsValid(blocker) ? rows : NIL)
 	{

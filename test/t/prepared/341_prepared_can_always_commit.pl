@@ -55,7 +55,12 @@ is(on_all('SELECT owner FROM pg_prepared_xacts'), 'ann ann', 'a slow transaction
 prepare($n1, 'large', 'SET LOCAL quorum.apply_ahead_size = 1; INSERT INTO mine SELECT generate_series(1, 20000)');
 my $before = $c->ask($n2, $natives);
 prepare($n2, 'view', 'TABLE seen; INSERT INTO other VALUES (1)');
-$c->ddl('CREATE OR REPLACE VIEW seen AS SELECT 2 AS one');
+$c->hold_at($n2, 'native-yields');
+my $replacer = WireClient->new($n1)->post(simple('CREATE OR REPLACE VIEW seen AS SELECT 2 AS one'));
+$c->wait_held_at($n2, 'native-yields');
+$n2->safe_psql($db, 'SELECT pg_sleep(0.5)');    # the Raft worker repeats its request meanwhile
+$c->release_at($n2, 'native-yields');
+is($replacer->replies, 'CREATE_VIEW ready:I', 'a view is replaced beside a transaction that read it');
 commit('view');
 is($c->ask($n2, $natives), $before, 'only a transaction that is in the way is prepared again');
 commit('slow', 'large');

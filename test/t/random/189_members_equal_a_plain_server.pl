@@ -126,8 +126,11 @@ sub wait_for_members
 sub make_writer
 {
 	my ($node) = @_;
+	my $move = "SELECT quorum.move_writer('$node->{member}')";
 
-	$c->wait_until($node->name . ' is the writer', sub { ($c->home->try_sql($node, "SELECT quorum.move_writer('$node->{member}')"))[0] eq '' })
+	# The member may need a table sync first, so it has as long as in wait_for_members().
+	$c->wait_until($node->name . ' is the writer',
+		sub { ($c->home->try_sql($node, $move))[0] eq '' }, 3 * $QuorumCluster::PATIENCE_S)
 	  if $one_writer;
 	return $node;
 }
