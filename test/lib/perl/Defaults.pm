@@ -45,8 +45,7 @@ sub form_by_peers
 	$c->{databases} = 'all';
 	$c->restart($c->nodes);
 	$c->wait_until('all vote',
-		sub { $c->ask($c->writer, 'SELECT count(*) FROM quorum.members WHERE is_voter') eq $c->nodes },
-		3 * $QuorumCluster::PATIENCE_S);
+		sub { $c->ask($c->writer, 'SELECT count(*) FROM quorum.members WHERE is_voter') eq $c->nodes });
 	return $c;
 }
 

@@ -273,12 +273,14 @@ sub skips_icu
 sub now { return clock_gettime(CLOCK_MONOTONIC); }
 
 # Calls the code until it returns true; that value, or undef past the bound.
+# The default bound only ends a hang. A condition can need a whole table sync on a busy machine,
+# so it gets more time than one statement does.
 # The calls get rarer in a long wait, unless a step is given without a maximum.
 sub poll
 {
 	my ($code, $bound_s, $step_us, $max_step_us) = @_;
 	my $start = now();
-	my $end = $start + ($bound_s // $PATIENCE_S);
+	my $end = $start + ($bound_s // 3 * $PATIENCE_S);
 
 	while (1)
 	{

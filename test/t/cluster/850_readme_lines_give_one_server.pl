@@ -37,8 +37,7 @@ $n1->start;
 $c->comes_to_be($n1, 'SHOW transaction_read_only', 'on', 'a host list passes a server by that waits for its peers');
 is($n1->safe_psql('postgres', 'SHOW transaction_read_only'), 'on', '... in every database');
 $c->restart($n2, $n3);
-$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 3,
-	'the cluster forms', 3 * $QuorumCluster::PATIENCE_S);
+$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 3, 'the cluster forms');
 is($c->ask($n1, $MODE), 'one|all', 'it has one writer and all databases') or die 'the rest needs that mode';
 
 $c->wait_until('the cluster takes writes',

@@ -180,8 +180,7 @@ my $second = $c->adopt_node($old_copy, $c->raft_port($old_copy));
 $c->restart($second);
 $c->try_sql($second, $c->join_sql($node));
 ok($c->log_matches($second, qr/databases are from before the last call/), 'a backup from before these changes cannot follow them by the log');
-$c->comes_to_be($node, 'SELECT count(*) FROM quorum.members WHERE is_voter AND stopped_index IS NULL', 2,
-	'but is rebuilt', 3 * $QuorumCluster::PATIENCE_S);
+$c->comes_to_be($node, 'SELECT count(*) FROM quorum.members WHERE is_voter AND stopped_index IS NULL', 2, 'but is rebuilt');
 $c->in($_)->ddl('INSERT INTO t DEFAULT VALUES') for 'app', $odd;
 $c->databases_equal('and then has all databases');
 is($c->ask($second, $MODE), 'all', 'and knows the mode');

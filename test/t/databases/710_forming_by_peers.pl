@@ -49,8 +49,7 @@ $c->comes_to_be($n1, $AWAITED, "f|$db, wiki", 'health names what the founding wa
 $n1->safe_psql('wiki', q(COMMIT PREPARED 'early'));
 $c->comes_to_be($n1, $AWAITED, "t|$db", 'also in the home database');
 $n1->safe_psql($db, q(ROLLBACK PREPARED 'at home'));
-$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 2,
-	'the cluster forms', 3 * $QuorumCluster::PATIENCE_S);
+$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 2, 'the cluster forms');
 $c->comes_to_be($n2, q(SELECT string_agg(datname, ' ') FROM pg_database WHERE datname IN ('wiki', 'leftover')), 'wiki', 'and the join has removed that database');
 $c->in('wiki')->comes_to_be($n1, 'SHOW transaction_read_only', 'off', 'the writer shows as such');
 

@@ -126,8 +126,7 @@ $c->release_at($n2, 'tablesync-commit');
 $c->wait_held_at($n2, 'apply-before-sync');
 is($n2->safe_psql('app', "$eventual $sums"), $at_snapshot, 'it is copied as of the one snapshot, in spite of VACUUM');
 $c->release_at($n2, 'apply-before-sync');
-$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 2,
-	'the server becomes a member', 3 * $QuorumCluster::PATIENCE_S);
+$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 2, 'the server becomes a member');
 $c->databases_equal('it has the same databases');
 unlike(slurp_file($n2->logfile), qr/SQL statement "CREATE EXTENSION/, 'a trial has not tried to install the extension in a database that awaited its copy');
 

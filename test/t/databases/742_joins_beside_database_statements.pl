@@ -75,8 +75,7 @@ $c->databases_equal('with the hinted OID, the server has all databases, also one
 my $n3 = $c->add_node;
 $n3->append_conf('postgresql.conf', "quorum.peers = '" . join(', ', map { $c->address($_) } $c->nodes) . "'\n");
 $n3->start;
-$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 3,
-	'a server with quorum.peers joins', 3 * $QuorumCluster::PATIENCE_S);
+$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 3, 'a server with quorum.peers joins');
 like(slurp_file($n3->logfile), qr/created database "home" again.* OID \d+/, 'after it has given its home database a free OID');
 
 # --- adoption ---

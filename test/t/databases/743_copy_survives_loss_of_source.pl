@@ -51,8 +51,7 @@ $c->kill9($n1, $n2);
 $joining->{run}->kill_kill;
 $c->release_at($n2, 'tablesync-done');
 $c->restart($n1, $n2);
-$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 2,
-	'the server becomes a member', 3 * $QuorumCluster::PATIENCE_S);
+$c->comes_to_be($n1, 'SELECT count(*) FROM quorum.members WHERE is_voter', 2, 'the server becomes a member');
 is(scalar(() = slurp_file($n2->logfile) =~ /starting table sync/g), 5, 'only a kill before the last transaction costs an attempt');
 $c->databases_equal('it has the same databases');
 

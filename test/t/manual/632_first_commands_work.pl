@@ -140,8 +140,7 @@ $c->comes_to_be($first, q(SELECT check_name, state, detail ~ 'being founded' FRO
 	WHERE check_name IN ('writer', 'successor') AND node_name IS NULL ORDER BY 1), "successor|warning|f\nwriter|critical|t",
 	'it promises neither writes nor a successor');
 $c->release_at($second, 'tablesync-attempt');
-$c->comes_to_be($second, q(SELECT count(*) FROM quorum.members WHERE is_voter), 2,
-	'the cluster forms', 3 * $QuorumCluster::PATIENCE_S);
+$c->comes_to_be($second, q(SELECT count(*) FROM quorum.members WHERE is_voter), 2, 'the cluster forms');
 
 # The second server can know that it votes before the founder has opened for writes.
 $c->wait_until('the cluster takes writes', sub { ($c->try_sql($c->writer, 'CREATE TABLE first_write ()'))[0] eq '' });

@@ -128,9 +128,8 @@ sub make_writer
 	my ($node) = @_;
 	my $move = "SELECT quorum.move_writer('$node->{member}')";
 
-	# The member may need a table sync first, so it has as long as in wait_for_members().
 	$c->wait_until($node->name . ' is the writer',
-		sub { ($c->home->try_sql($node, $move))[0] eq '' }, 3 * $QuorumCluster::PATIENCE_S)
+		sub { ($c->home->try_sql($node, $move))[0] eq '' })
 	  if $one_writer;
 	return $node;
 }
