@@ -33,7 +33,7 @@ extern PGDLLEXPORT void feed_worker_main(Datum arg);
 /* What the process has found when it last looked. */
 static bool has_work = false;
 
-/* At the last look, there was no feed and no row of one. */
+/* When the process last looked, both quorum._feed and quorum._feed_slot were empty. */
 static bool lacks_feeds = false;
 
 static bool

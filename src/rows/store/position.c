@@ -50,7 +50,10 @@ typedef struct PositionRow
 static pg_atomic_uint64 *beginnings = NULL;
 static uint64 idle_at = PG_UINT64_MAX;
 
-/* The database counted when this process last read the row. It may have stopped since. */
+/*
+ * Entries of this database got positions when this process last read the row of quorum._position.
+ * That may have ended since, because it ends when the database's last slot is dropped.
+ */
 static bool did_count = false;
 
 static WsTrailer own_trailer;
@@ -92,7 +95,10 @@ read_row(ItemPointer tid)
 	return row;
 }
 
-/* Never false while the database counts, and reads the row only if it did not. */
+/*
+ * May entries of this database need positions? A wrong "true" is harmless, since count_entry()
+ * reads the row anyway. So a commit beside a slot saves reading the row here.
+ */
 static bool
 may_count(void)
 {
