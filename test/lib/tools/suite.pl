@@ -5,11 +5,12 @@
 #	check		the files of test/check.list (make check)
 #	long		the files of test/long.list (make check-long)
 #	world		every file in test/t (make check-world)
-#	ci NUMBER	what .ci/run adds to make check and make check-releases
+#	ci NUMBER PART	one of the four parts, 0 to 3, that .ci/run adds to make check and check-releases
 #
 # The suite ci has only a tenth of the files that long.list marks "rotates". NUMBER, which .ci/run
-# takes from the commit, chooses the tenth. In every suite the files of long.list come first,
-# because a long file that started last would run alone while the other cores are idle.
+# takes from the commit, chooses the tenth, and the order of the parts.
+# In every suite the files of long.list come first, because a long file that started last would run
+# alone while the other cores are idle.
 #
 use strict;
 use warnings;
@@ -18,7 +19,8 @@ use File::Find;
 use FindBin;
 
 my $TURNS = 10;
-my ($suite, $number) = @ARGV;
+my $PARTS = 4;
+my ($suite, $number, $part) = @ARGV;
 
 chdir "$FindBin::Bin/../../.." or die "$FindBin::Bin: $!\n";
 
@@ -47,6 +49,10 @@ my %belongs = (
 	world => sub { 1 },
 	ci => sub { !$in_check{$_} && !$in_releases{$_} && (!exists $turn_of{$_} || $turn_of{$_} == $number % $TURNS) });
 
-die "usage: suite.pl check|long|world|ci NUMBER\n"
-  unless $belongs{ $suite // '' } && ($suite ne 'ci' || ($number // '') =~ /^\d+$/);
-print "$_\n" for grep { $belongs{$suite}->() } (map { $_->[0] } @long), sort @short;
+die "usage: suite.pl check|long|world|ci NUMBER PART\n"
+  unless $belongs{ $suite // '' } && ($suite ne 'ci' || "@ARGV" =~ /^ci \d+ \d$/);
+my @files = grep { $belongs{$suite}->() } (map { $_->[0] } @long), sort @short;
+
+@files = @files[ grep { ($_ + int($number / $TURNS)) % $PARTS == $part } 0 .. $#files ]
+  if $suite eq 'ci';
+print "$_\n" for @files;

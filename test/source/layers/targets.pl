@@ -46,11 +46,11 @@ for my $list (qw(check.list long.list))
 	check(map { "test/$list names $_ twice, or it does not exist" } grep { !-f || $seen{$_}++ } listed($list));
 }
 
-# make check-world runs each TAP file, and .ci/run does so within its ten turns.
+# make check-world runs each TAP file, and .ci/run does so within its ten turns of four parts.
 my @tap = grep { m{^test/t/.*\.pl$} } @files;
 my %in_world = map { $_ => 1 } suite('world');
 my ($releases_rule) = $makefile =~ /^check-releases:.*\n((?:\t.*\n)+)/m;
-my %in_ci = map { $_ => 1 } suite('check'), map { suite('ci', $_) } 0 .. 9;
+my %in_ci = map { $_ => 1 } suite('check'), map { suite('ci', $_ % 10, int($_ / 10)) } 0 .. 39;
 
 check(map { "make check-world leaves out $_" } grep { !$in_world{$_} } @tap);
 check(map { ".ci/run never runs $_" } grep { !$in_ci{$_} && index($releases_rule, base_name($_)) < 0 } @tap);
