@@ -27,6 +27,8 @@
 #include "pg/logical_slots.h"
 
 #define ROUND_MS		1000
+#define ADVANCE_ROUNDS	10
+#define RECORD_BYTES	(8 * 1024 * 1024)
 
 extern PGDLLEXPORT void feed_worker_main(Datum arg);
 
@@ -80,16 +82,24 @@ advance_feeds(ChoreRun *run)
 		(void) LogStandbySnapshot();
 }
 
-/* Advancing reads the WAL again from a record as above, so it is done in each third round. */
+/*
+ * Advancing a copy empties this process's caches and plans, so it is done rarely. Each pass over a
+ * slot begins at an earlier record of running transactions, of which PostgreSQL writes one in 15
+ * seconds. Under load we write more, so that neither we nor a consumer that polls read much twice.
+ */
 static void
 tend_cluster_slots(ChoreRun *run)
 {
+	static XLogRecPtr recorded_at = InvalidXLogRecPtr;
+
 	if (!catalog_version_at_least(PGQ_V1_4) ||
 		!chore_sql(run, "SELECT quorum._forget_slot_copies()"))
 		return;
 	(void) chore_sql(run, "SELECT quorum._make_slot_copies()");
-	if (run->count % 3 == 0 && chore_sql(run, "SELECT quorum._advance_slot_copies()") > 0)
-		(void) LogStandbySnapshot();
+	if ((run->count % ADVANCE_ROUNDS == 0 &&
+		 chore_sql(run, "SELECT quorum._advance_slot_copies()") > 0) ||
+		GetXLogInsertRecPtr() - recorded_at > RECORD_BYTES)
+		recorded_at = LogStandbySnapshot();
 	if (member_may(NEED_PROMPT_WRITE))
 		(void) chore_sql(run, "SELECT quorum._store_slots()");
 }

@@ -15,7 +15,9 @@
 #include "access/heapam.h"
 #include "access/xloginsert.h"
 #include "replication/logicalworker.h"
+#include "storage/proc.h"
 
+#include "compat.h"
 #include "entry/entry.h"
 #include "lib/backend_util.h"
 #include "lib/bytes.h"
@@ -50,11 +52,11 @@ typedef struct PositionRow
 static pg_atomic_uint64 *beginnings = NULL;
 static uint64 idle_at = PG_UINT64_MAX;
 
-/*
- * Entries of this database got positions when this process last read the row of quorum._position.
- * That may have ended since, because it ends when the database's last slot is dropped.
- */
-static bool did_count = false;
+/* The row as this process has last read or written it. Another may have changed it since. */
+static PositionRow known;
+
+/* The transaction that has counted an entry last. No other can change the row before it commits. */
+static LocalTransactionId counted_in = InvalidLocalTransactionId;
 
 static WsTrailer own_trailer;
 
@@ -71,28 +73,36 @@ position_forget(void)
 	pg_atomic_fetch_add_u64(beginnings, 1);
 }
 
-/* Returns the row, or zeros. A caller that wants no TID gets zeros at once while none counts. */
-static PositionRow
-read_row(ItemPointer tid)
+/* Sets `known` to the row of that table, or to zeros. Returns where the row is. */
+static ItemPointerData
+scan_row(Oid relid)
+{
+	ItemPointerData tid = {0};
+
+	known = (PositionRow) {0};
+	foreach_tuple(found, tuple_scan(table_open(relid, AccessShareLock), AccessShareLock,
+									InvalidOid, SnapshotSelf))
+	{
+		memcpy(&known, GETSTRUCT(found->tuple), sizeof(known));
+		tid = found->tuple->t_self;
+	}
+	if (known.database != my_database_number())
+		known.ticked = 0;
+	return tid;
+}
+
+/* Brings `known` up to date. That takes no time while the database has no slots. */
+static void
+read_row(void)
 {
 	const uint64 seen = pg_atomic_read_u64(beginnings);
-	const Oid	relid = seen != idle_at || tid != NULL ? own_table_oid("_position") : InvalidOid;
-	PositionRow row = {0};
+	const Oid	relid = seen != idle_at ? own_table_oid("_position") : InvalidOid;
 
+	known = (PositionRow) {0};
 	if (OidIsValid(relid))
-		foreach_tuple(found, tuple_scan(table_open(relid, AccessShareLock), AccessShareLock,
-										InvalidOid, SnapshotSelf))
-		{
-			memcpy(&row, GETSTRUCT(found->tuple), sizeof(row));
-			if (tid != NULL)
-				*tid = found->tuple->t_self;
-		}
-	if (row.database != my_database_number())
-		row.ticked = 0;
-	did_count = row.ticked != 0;
-	if (!did_count)
+		(void) scan_row(relid);
+	if (known.ticked == 0)
 		idle_at = seen;
-	return row;
 }
 
 /*
@@ -102,7 +112,7 @@ read_row(ItemPointer tid)
 static bool
 may_count(void)
 {
-	return did_count || position_last() != 0;
+	return known.ticked != 0 || position_last() != 0;
 }
 
 static void
@@ -135,15 +145,16 @@ write_row(Relation rel, const PositionRow *row, ItemPointer tid)
 static void
 count_entry(uint64 index, int64 committed, uint32 node, WsTrailer trailer)
 {
-	ItemPointerData tid = {0};
+	ItemPointerData tid;
 	Relation	rel;
 	PositionRow row;
 
 	if (member_is(MEMBER_WITNESS) || (!(trailer.flags & TRAILER_TICK) && !may_count()))
 		return;
 	rel = table_open(own_table_oid("_position"), RowExclusiveLock);
-	row = read_row(&tid);
-	if ((did_count || trailer.flags & TRAILER_TICK) &&
+	tid = scan_row(RelationGetRelid(rel));
+	row = known;
+	if ((row.ticked != 0 || trailer.flags & TRAILER_TICK) &&
 		(committed > row.committed || (committed == row.committed && index > row.entry)))
 	{
 		const bool	begins = row.ticked == 0;
@@ -159,18 +170,19 @@ count_entry(uint64 index, int64 committed, uint32 node, WsTrailer trailer)
 		else if (trailer.flags & TRAILER_STOP && row.ticked <= trailer.lsn)
 			row.ticked = 0;
 		write_row(rel, &row, &tid);
+		known = row;
 		if (begins)
 			position_forget();
 	}
+	counted_in = compat_proc_lxid(MyProc);
 	table_close(rel, RowExclusiveLock);
 }
 
 XLogRecPtr
 position_last(void)
 {
-	const PositionRow row = read_row(NULL);
-
-	return row.ticked != 0 ? row.lsn : 0;
+	read_row();
+	return known.ticked != 0 ? known.lsn : 0;
 }
 
 void
@@ -228,7 +240,7 @@ position_of_entry(const RlogRecord *entry)
 
 	memcpy(&timestamp, entry->timestamp, sizeof(timestamp));
 	memcpy(&xact_id, entry->xact_id, sizeof(xact_id));
-	if ((has_trailer || position_last() != 0) && ws_read_open(&rd, entry->data, entry->len) &&
+	if ((has_trailer || may_count()) && ws_read_open(&rd, entry->data, entry->len) &&
 		rd.kind == WS_KIND_TRANSACTION && rd.database == my_database_number())
 		count_entry(entry->index, timestamp.physical_us, xact_id.node, rd.trailer);
 }
@@ -242,13 +254,15 @@ position_of_own_entry(void)
 void
 position_mark(TransactionId xid)
 {
-	const PositionRow row = read_row(NULL);
-	SlotMark	mark = {
-		.position = row.ticked != 0 ? row.lsn : 0,.xid = xid,.changes = (uint32) row.changes,
-		.member = node_id(),.is_foreign = (row.flags & TRAILER_FOREIGN) != 0,
+	SlotMark	mark;
+
+	if (counted_in != compat_proc_lxid(MyProc))
+		read_row();
+	mark = (SlotMark) {
+		.position = known.ticked != 0 ? known.lsn : 0,.xid = xid,.changes = (uint32) known.changes,
+		.member = node_id(),.is_foreign = (known.flags & TRAILER_FOREIGN) != 0,
 		.is_own = replication_is_applying() ? replication_is_own_entry() : !IsLogicalWorker()
 	};
-
 	if (mark.position != 0 || (mark.is_own && logical_slots_in_use()))
 		slot_decoding_mark(&mark);
 }
