@@ -475,37 +475,50 @@ $parts{orders} = sub {
 
 # Order entry with one writer and wal_level = logical. The middle row is the cost of positions and
 # copies. The last adds the walsender and its consumer, which one server would need as well.
+# A side of part slot. With a plugin its writer has a slot, which pg_recvlogical may read.
+sub with_slot
+{
+	my ($cluster, $plugin, $is_read) = @_;
+	my $writer = $cluster->[0];
+	my $side = on_leader($cluster, $ORDER_ENTRY, 12);
+
+	poll('the first server takes writes', sub { sql($writer, 'SHOW transaction_read_only') eq 'off' });
+	sql($writer, grep({ /^(CREATE|INSERT)/ } split /\n/, read_file('schema.sql')),
+		'CREATE PUBLICATION p FOR ALL TABLES');
+	load($cluster, $ORDER_ENTRY, 12, 3);
+	sql($writer, 'ANALYZE');
+	sql($writer, "SELECT pg_create_logical_replication_slot('s', '$plugin')") if $plugin;
+	return $side if !$is_read;
+	($side->{consumer} = fork // die "fork: $!") and return $side;
+	exec qw(pg_recvlogical -d postgres -S s --start --no-loop -F 0 -s 1 -f /dev/null),
+	  qw(-o proto_version=1 -o publication_names=p -p), $writer->{port} or die "exec: $!";
+}
+
+# Native replication shows what PostgreSQL's own decoding and the consumer cost.
 $parts{slot} = sub {
-	my @sides = ('no slot', 'a slot that is only advanced', 'a slot that pg_recvlogical reads');
-	my @clusters = map { make_quorum(3, "wal_level = logical\nquorum.writers = one\n" . ($ENV{CONF} // '')) } @sides;
-	my @commands = (undef, [ 'sh', '-c', 'while sleep 3; do psql -XqAt -d postgres -p "$0" -c "$1" || exit; done >/dev/null',
-			$clusters[1][0]{port}, "SELECT pg_replication_slot_advance('s', pg_current_wal_lsn())" ],
-		[ qw(pg_recvlogical -d postgres -S s --start --no-loop -F 0 -s 1 -f /dev/null -o proto_version=1 -o publication_names=p -p), $clusters[2][0]{port} ]);
-	my @consumers;
+	my $logical = "wal_level = logical\n";
+	my $ours = sub { make_quorum(3, "${logical}quorum.writers = one\n" . ($ENV{CONF} // '')) };
+	my $theirs = sub { make_native($logical) };
+	my @sides = (with_slot($ours->()), with_slot($ours->(), 'pgoutput'),
+		with_slot($ours->(), 'pgoutput', 1), with_slot($theirs->()), with_slot($theirs->(), 'pgoutput', 1));
+	my ($none, $unread, $read, $native_none, $native_read) = turns(@sides);
+	my $row = sub {
+		my ($what, $side, $base) = @_;
 
-	for my $i (0 .. $#sides)
-	{
-		my $writer = $clusters[$i][0];
-
-		poll('the first member is the writer', sub { sql($writer, 'SELECT quorum.is_writer()') eq 't' });
-		sql($writer, grep({ /^(CREATE|INSERT)/ } split /\n/, read_file('schema.sql')), 'CREATE PUBLICATION p FOR ALL TABLES');
-		load($clusters[$i], $ORDER_ENTRY, 12, 3);
-		sql($writer, 'ANALYZE');
-		next if !$commands[$i];
-		sql($writer, "SELECT pg_create_logical_replication_slot('s', 'pgoutput')");
-		push @consumers, fork // die "fork: $!";
-		exec @{ $commands[$i] } or die "exec: $!" if $consumers[-1] == 0;
-	}
-	my @results = compare(map { my $cluster = $_; sub { my $result = load($cluster, $ORDER_ENTRY, 12, 3 * $seconds); catch_up($cluster); $result } } @clusters);
+		row($what, map { $side->{$_}, ratio($_, $side, $base) } qw(tps cpu));
+	};
 
 	header('order entry, 12 clients', 'commits/s', 'ratio', 'CPU us per commit', 'ratio');
-	for my $i (0 .. $#sides)
+	$row->('no slot', $none, $none);
+	$row->('a slot that nobody reads', $unread, $none);
+	$row->('a slot that pg_recvlogical reads', $read, $none);
+	$row->('native replication, no slot', $native_none, $native_none);
+	$row->('native replication, a slot that pg_recvlogical reads', $native_read, $native_none);
+	for my $side (@sides)
 	{
-		row($sides[$i], map { $results[$i]{$_}, ratio($_, @results[ $i, 0 ]) } qw(tps cpu));
+		waitpid $side->{consumer}, 0 if $side->{consumer} && kill 'TERM', $side->{consumer};
+		stop_cluster($side->{cluster});
 	}
-	kill 'TERM', @consumers;
-	waitpid $_, 0 for @consumers;
-	stop_cluster($_) for @clusters;
 };
 
 # What faster code of ours could gain at most, where CPU time limits the rate.
