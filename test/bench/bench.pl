@@ -510,7 +510,7 @@ $parts{slot} = sub {
 
 	header('order entry, 12 clients', 'commits/s', 'ratio', 'CPU us per commit', 'ratio');
 	$row->('no slot', $none, $none);
-	$row->('a slot that nobody reads', $unread, $none);
+	$row->('a slot without a consumer', $unread, $none);
 	$row->('a slot that pg_recvlogical reads', $read, $none);
 	$row->('native replication, no slot', $native_none, $native_none);
 	$row->('native replication, a slot that pg_recvlogical reads', $native_read, $native_none);
