@@ -79,6 +79,7 @@ static struct
 	uint64		since;			/* the appointment under which it is used */
 	bool		is_open;		/* the last entry from it was committed */
 	bool		is_in_doubt;	/* that entry is under way, or has failed */
+	bool		is_gathering;	/* the writer worker will look again soon, unasked */
 	bool		was_used;		/* by the writer, as far as our apply worker knows */
 	uint32		added;			/* counts transactions, ... */
 	uint32		settled;		/* ... and those whose entries are no longer under way */
@@ -117,7 +118,10 @@ notify_await_outbox(void)
 	(void) LockAcquire(&tag, ShareLock, false, false);
 	for (uint32 added = outbox->added;
 		 (int32) (added - outbox->settled) > 0 && outbox->since == writer_since(); node_pause(1))
+	{
 		node_require(NEED_WRITE);
+		node_wake_proc(outbox->sender);
+	}
 }
 
 /* False: the transaction needs an entry of its own. */
@@ -145,7 +149,7 @@ add_to_outbox(void)
 	is_added = outbox->is_open && outbox->since == xact.writer_since &&
 		outbox->database == my_database_number() &&
 		records->len <= (int) sizeof(outbox->records) - outbox->len;
-	if (outbox->len == 0)
+	if (outbox->len == 0 && !outbox->is_gathering)
 		node_wake_proc(outbox->sender);
 	if (is_added)
 	{
@@ -159,21 +163,26 @@ add_to_outbox(void)
 	return is_added;
 }
 
-/* In the writer worker. False: there was nothing to send. */
+/* In the writer worker. False: there was nothing to send. Otherwise it is to call again soon. */
 bool
 notify_send_outbox(void)
 {
 	WsKey		keys[2] = {{WRITER_KEY, node_applied_index()}}; /* before the admission is read */
+	const bool	may_send = writer_is_here() && member_may(NEED_PROMPT_WRITE);
 	StringInfo	entry = makeStringInfo();
 	DatabaseNumber database;
 	NodeAnswer	answer;
 	uint32		added;
 
 	outbox->sender = compat_my_procno() + 1;
-	if (!writer_is_here() || outbox->since != writer_since() || !member_may(NEED_PROMPT_WRITE) ||
-		(outbox->is_open && !outbox->is_in_doubt && outbox->len == 0))
-		return false;
 	LWLockAcquire(&outbox->lock, LW_EXCLUSIVE);
+	outbox->is_gathering = may_send && outbox->since == writer_since() &&
+		(!outbox->is_open || outbox->is_in_doubt || outbox->len > 0);
+	if (!outbox->is_gathering)
+	{
+		LWLockRelease(&outbox->lock);
+		return false;
+	}
 	database = outbox->len > 0 ? outbox->database : HOME_DATABASE;
 	keys[1] = (WsKey) {ws_database_key(database), outbox->database_index};
 	ws_put_head(entry, HOME_DATABASE, WS_FLAG_ALONE, keys, database == HOME_DATABASE ? 1 : 2);

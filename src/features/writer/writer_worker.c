@@ -258,6 +258,21 @@ run_round(Candidacy *c)
 	return HURRY_MS;
 }
 
+/* A round costs more than an entry, so several entries follow it. True: more are expected. */
+static bool
+send_notifications(void)
+{
+	const int64 until_us = node_monotonic_us() + HURRY_MS * INT64CONST(1000);
+
+	while (notify_send_outbox())
+	{
+		if (node_monotonic_us() >= until_us)
+			return true;
+		node_pause(GATHER_MS);
+	}
+	return false;
+}
+
 static long
 try_round(Candidacy *c, MemoryContext context)
 {
@@ -266,7 +281,7 @@ try_round(Candidacy *c, MemoryContext context)
 	PG_TRY();
 	{
 		wait_ms = run_round(c);
-		if (notify_send_outbox())
+		if (send_notifications())
 			wait_ms = GATHER_MS;
 		c->has_failed = false;
 	}
