@@ -132,6 +132,9 @@ copy_next_row(void)
 	{
 		int			len = PQgetCopyData(copy_conn, &copy_row, 1);
 
+		/* More has usually arrived, and to prepare a sleep takes several system calls. */
+		if (len == 0 && PQconsumeInput(copy_conn) == 1)
+			len = PQgetCopyData(copy_conn, &copy_row, 1);
 		if (len > 0)
 		{
 			copy_row_len = len;
