@@ -93,6 +93,11 @@ extern bool ddl_expr_differs(Node *expr);
 
 extern void ddlrows_before_commit(void);	/* may throw */
 
+/* ---------- trigger_switches.c ---------- */
+
+/* Takes statements out of the write set if they have left all triggers as they were. */
+extern void trigger_switches_before_commit(void);
+
 /* ---------- new_tables.c ---------- */
 
 extern void newtables_note_without_statement(Oid relid);	/* the commit refuses it */

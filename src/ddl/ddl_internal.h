@@ -302,6 +302,11 @@ extern List *invalid_indexes_of(const List *tables);
 extern List *invalid_indexes_anywhere(void);
 extern void revived_indexes_send(const List *were_invalid);
 
+/* ---------- trigger_switches.c ---------- */
+
+extern void trigger_switches_note(const DdlPlan *plan);
+extern bool trigger_switches_may_cancel(void);	/* as far as the transaction has come */
+
 /* ---------- trigger_names.c ---------- */
 
 /* At the origin, for the text, which may be NULL. On the other members, for the parse tree. */

@@ -138,6 +138,7 @@ put_record(const char *role, const char *search_path, const char *text, bool may
 	writeset_put_string(text);
 	writeset_end();
 	writeset_contents.statements = true;
+	writeset_contents.nstatements++;
 	former_names_note_statement(command);
 }
 

@@ -148,6 +148,9 @@ typedef struct WritesetContents
 {
 	uint32		facts;			/* private to delivery.c */
 	bool		statements;
+	int			nstatements;	/* records of statements */
+	int			nswitches;		/* those of them that only switch triggers */
+	List	   *switched_tables;	/* OIDs (ddl/statements/trigger_switches.c) */
 	bool		own_rows;		/* changes rows that the transaction inserted */
 	bool		large;			/* has staged records or claims (large_xact.h) */
 	int64		evaluation_us;	/* spent on index expressions of its rows */

@@ -101,6 +101,7 @@ complete_write_set(void)
 	unreplicated_check_id();	/* before two-phase commit asks for the id itself */
 	unreplicated_safe_until_us = 0;
 	needs_entry = features_before_commit(); /* after new tables were added */
+	trigger_switches_before_commit();	/* after all that may add a statement */
 	needs_entry |= position_before_commit();
 	if (writeset_has_records())
 	{

@@ -142,10 +142,12 @@ may_send_early(const DdlPlan *plan)
 	if (plan->outer != NULL || plan->can_only_skip || !writer_is_here() || !writer_is_single() ||
 		node_is_alone())
 		return false;
-	begin_trial();
-	if (trial->stream == NULL && !trial->is_over)
-		trial->is_over = writeset_taken_bytes() != 0 || !cluster_version_at_least(PGQ_V1_4) ||
-			tables_asynchronous_ids() != NIL;
+	if (trial == NULL)
+	{
+		begin_trial();
+		trial->is_over = !cluster_version_at_least(PGQ_V1_4) || tables_asynchronous_ids() != NIL;
+	}
+	trial->is_over |= trial->stream == NULL && writeset_taken_bytes() != 0;
 	return !trial->is_over;
 }
 
@@ -235,8 +237,8 @@ trial_stream_after_statement(const DdlPlan *plan)
 	Records		records;
 
 	if (plan->forecast == NULL &&
-		(!plan->sent || plan->effect == GRANT_CHANGES_NOTHING || !may_send_early(plan) ||
-		 node_monotonic_us() < trial->sent_us + PIECE_INTERVAL_US))
+		(!plan->sent || plan->effect == GRANT_CHANGES_NOTHING || trigger_switches_may_cancel() ||
+		 !may_send_early(plan) || node_monotonic_us() < trial->sent_us + PIECE_INTERVAL_US))
 		return;
 	if (trial->is_over || !take_records(&records) ||
 		(plan->forecast != NULL && !forecast_has_come_true(plan, &records)))

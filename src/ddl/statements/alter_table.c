@@ -802,6 +802,8 @@ alter_table_sent(DdlPlan *plan)
 		ddlrows_note_ordinary_scan(plan);
 		ddlrows_note_scan(plan);
 	}
+	else
+		trigger_switches_note(plan);
 	if (plan->forecast != NULL && plan->computed == NIL &&
 		column_values_were_rewritten(plan, plan->relids))
 		ddlrows_compare(linitial_oid(plan->relids));

@@ -379,6 +379,16 @@ sub relabeling
 	return $update =~ s/^(UPDATE .*? WHERE )/CREATE OR REPLACE FUNCTION relabels$number() RETURNS bool LANGUAGE sql AS \$\$ ${renames}SELECT true \$\$;\n$1(SELECT relabels$number()) AND /r;
 }
 
+# As a program loads its fixtures. Foreign keys stay, since rows that break one cannot be restored.
+sub without_triggers
+{
+	my ($self, @lines) = @_;
+	my $table = pick($self->tables) // return @lines;
+
+	return "ALTER TABLE $table DISABLE TRIGGER USER;", @lines,
+	  "ALTER TABLE $table ENABLE TRIGGER USER;";
+}
+
 sub transaction
 {
 	my ($self, $ddl_share) = @_;
@@ -402,8 +412,10 @@ sub transaction
 		elsif ($points && $r > 0.76) { push @lines, pick('ROLLBACK TO', 'RELEASE') . ' s' . (1 + int(rand($points))) . ';'; }
 		else { push @lines, ($ddl_share && ++$self->{statements} % 5 == 0 ? relabeling($self->dml, $self->{statements}) : $self->dml) . ';'; }
 	}
+	push @lines, $self->without_triggers($self->dml . ';') if $many && $ddl_share && chance(0.1);
 	push @lines, chance(0.93) ? 'COMMIT;' : 'ROLLBACK;' if $many;
 	push @lines, $self->maintenance . ';' if chance(0.15);
+	push @lines, "NOTIFY news, 'without a write';" if chance(0.1);
 	@lines = ('SET ROLE visitor;', @lines, 'RESET ROLE;') if chance(0.08);	# it has no right on any table
 	return join "\n", @lines, '';
 }
