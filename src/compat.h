@@ -92,10 +92,12 @@ typedef int ProcNumber;
 			 var##__state.i < list_length(var##__state.l) && ((var) = (element), true); \
 			 var##__state.i++)
 #define compat_cell(var) list_nth_cell(var##__state.l, var##__state.i)
+/* NOLINTBEGIN(bugprone-macro-parentheses) */
 #define foreach_ptr(type, var, list) \
-	compat_foreach(type *, var, list, lfirst(compat_cell(var)))	/* NOLINT(bugprone-macro-parentheses) */
+	compat_foreach(type *, var, list, lfirst(compat_cell(var)))
 #define foreach_node(type, var, list) \
-	compat_foreach(type *, var, list, lfirst_node(type, compat_cell(var)))	/* NOLINT(bugprone-macro-parentheses) */
+	compat_foreach(type *, var, list, lfirst_node(type, compat_cell(var)))
+/* NOLINTEND(bugprone-macro-parentheses) */
 #define foreach_int(var, list) compat_foreach(int, var, list, lfirst_int(compat_cell(var)))
 #define foreach_oid(var, list) compat_foreach(Oid, var, list, lfirst_oid(compat_cell(var)))
 #endif
@@ -107,13 +109,20 @@ typedef int ProcNumber;
 #if PG_VERSION_NUM < 160000
 #define compat_walker(function) ((bool (*) (void)) (pg_funcptr_t) (function))
 #define compat_mutator(function) ((Node *(*) (void)) (pg_funcptr_t) (function))
-#define expression_tree_walker(node, walker, context) expression_tree_walker(node, compat_walker(walker), context)
-#define expression_tree_mutator(node, mutator, context) expression_tree_mutator(node, compat_mutator(mutator), context)
-#define query_tree_walker(query, walker, context, flags) query_tree_walker(query, compat_walker(walker), context, flags)
-#define query_tree_mutator(query, mutator, context, flags) query_tree_mutator(query, compat_mutator(mutator), context, flags)
-#define range_table_entry_walker(rte, walker, context, flags) range_table_entry_walker(rte, compat_walker(walker), context, flags)
-#define raw_expression_tree_walker(node, walker, context) raw_expression_tree_walker(node, compat_walker(walker), context)
-#define planstate_tree_walker(state, walker, context) planstate_tree_walker(state, compat_walker(walker), context)
+#define expression_tree_walker(node, walker, context) \
+	expression_tree_walker(node, compat_walker(walker), context)
+#define expression_tree_mutator(node, mutator, context) \
+	expression_tree_mutator(node, compat_mutator(mutator), context)
+#define query_tree_walker(query, walker, context, flags) \
+	query_tree_walker(query, compat_walker(walker), context, flags)
+#define query_tree_mutator(query, mutator, context, flags) \
+	query_tree_mutator(query, compat_mutator(mutator), context, flags)
+#define range_table_entry_walker(rte, walker, context, flags) \
+	range_table_entry_walker(rte, compat_walker(walker), context, flags)
+#define raw_expression_tree_walker(node, walker, context) \
+	raw_expression_tree_walker(node, compat_walker(walker), context)
+#define planstate_tree_walker(state, walker, context) \
+	planstate_tree_walker(state, compat_walker(walker), context)
 #endif
 
 /* Subcommands of ALTER TABLE that not every major has get numbers that none uses. */
@@ -453,11 +462,13 @@ typedef struct RangeTblEntry CompatPermission;
  */
 #if PG_VERSION_NUM >= 160000
 #define compat_open_auth_file(name, elevel) open_auth_file(name, elevel, 0, NULL)
-#define compat_tokenize_auth_file(name, file, lines, elevel) tokenize_auth_file(name, file, lines, elevel, 0)
+#define compat_tokenize_auth_file(name, file, lines, elevel) \
+	tokenize_auth_file(name, file, lines, elevel, 0)
 #define compat_free_auth_file(file) free_auth_file(file, 0)
 #else
 #define compat_open_auth_file(name, elevel) AllocateFile(name, "r")
-#define compat_tokenize_auth_file(name, file, lines, elevel) ((void) tokenize_auth_file(name, file, lines, elevel))
+#define compat_tokenize_auth_file(name, file, lines, elevel) \
+	((void) tokenize_auth_file(name, file, lines, elevel))
 #define compat_free_auth_file(file) ((void) FreeFile(file))
 #endif
 

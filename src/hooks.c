@@ -186,7 +186,10 @@ tls_init(SSL_CTX *context, bool is_server_start)
 static void
 shmem_request(void)
 {
-	/* A later library has taken that hook without calling ours, as PostgreSQL's example of it does. */
+	/*
+	 * A later library has taken that hook without calling ours, as PostgreSQL's
+	 * example of it does.
+	 */
 	if (awaits_tls_init)
 		INSTALL(openssl_tls_init_hook, prev_tls_init, tls_init);
 	if (prev_shmem_request)
@@ -522,8 +525,9 @@ pass_on(PlannedStmt *pstmt, const char *query, bool read_only_tree, ProcessUtili
 }
 
 /*
- * We run a few statements ourselves, such as DROP DATABASE and COMMIT PREPARED. So that pg_stat_statements
- * counts them even if its hook comes after ours, the hooks get a SHOW with the statement's text and query id.
+ * We run a few statements ourselves, such as DROP DATABASE and COMMIT PREPARED.
+ * So that pg_stat_statements counts them even if its hook comes after ours, the
+ * hooks get a SHOW with the statement's text and query id.
  */
 static void
 pass_on_stand_in(const Utility *u)
@@ -562,7 +566,8 @@ process_utility(PlannedStmt *pstmt, const char *query, bool read_only_tree,
 			if (!ddl_ignores(stmt) && extension_is_active())
 				ddl_reconcile_text(&u, ProcessUtility_hook != process_utility);
 			u.pstmt = ddl_before_own_tables(u.pstmt);
-			u.pstmt = features_before_utility(replace_calls_in_arguments(ddl_place_own_extension(u.pstmt)));
+			u.pstmt = replace_calls_in_arguments(ddl_place_own_extension(u.pstmt));
+			u.pstmt = features_before_utility(u.pstmt);
 			ddl_utility_depth = nesting + 1;
 			run_utility(&u);
 			ddl_utility_depth = nesting;
@@ -735,12 +740,17 @@ hooks_install_invalidation(void)
 	CacheRegisterSyscacheCallback(AUTHMEMROLEMEM, plan_source_invalidated, (Datum) 0);
 }
 
-/* A query gets its snapshot after it is planned, so even the first one sees the tables in their new place. */
+/*
+ * A query gets its snapshot after it is planned, so even the first one sees the
+ * tables in their new place.
+ */
 static PlannedStmt *
-plan_for_pg_upgrade(Query *parse, const char *query_string, int cursor_options, ParamListInfo params)
+plan_for_pg_upgrade(Query *parse, const char *query_string, int cursor_options,
+					ParamListInfo params)
 {
 	own_tables_show_to_pg_upgrade();
-	return (prev_planner ? prev_planner : standard_planner) (parse, query_string, cursor_options, params);
+	return (prev_planner ? prev_planner : standard_planner) (parse, query_string, cursor_options,
+															 params);
 }
 
 void

@@ -291,7 +291,8 @@ define_member(void)
 							   NULL, &version_setting, PGQ_VERSION,
 							   PGC_INTERNAL, GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.database",
-							   "The home database, which is replicated and has the state of the cluster.",
+							   "The home database, which is replicated and has the state "
+							   "of the cluster.",
 							   NULL, &quorum_database, "postgres",
 							   at_start, 0, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.node_name",
@@ -320,8 +321,10 @@ define_member(void)
 							   PGC_SIGHUP, 0, check_cluster_id, assign_cluster_id, NULL);
 	DefineCustomStringVariable("quorum.secret_file",
 							   "File containing the shared secret that authenticates members.",
-							   "At least 16 bytes; owned by the server's user with mode 0600, or by root with 0640. "
-							   "Empty: pg_quorum/pgsql_tmp.secret in the data directory, which quorum.create_cluster makes.",
+							   "At least 16 bytes; owned by the server's user with mode 0600, "
+							   "or by root with 0640. "
+							   "Empty: pg_quorum/pgsql_tmp.secret in the data directory, "
+							   "which quorum.create_cluster makes.",
 							   &quorum_secret_file, "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.member_kind",
@@ -331,7 +334,8 @@ define_member(void)
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("quorum.ssl",
 							 "Whether members need certificates.",
-							 "The same on all members. With off, they encrypt with a key that is derived from the secret.",
+							 "The same on all members. With off, they encrypt with a key that is "
+							 "derived from the secret.",
 							 &quorum_ssl, QUORUM_SSL_OFF, ssl_options,
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.ssl_cert_file",
@@ -351,8 +355,8 @@ define_member(void)
 							   PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomStringVariable("quorum.copy_conninfo",
 							   "Connection parameters for the SQL port of the source member.",
-							   "They override the parameters that members announce, but cannot turn TLS off: "
-							   "user, passfile, sslmode, sslrootcert, host, port ...",
+							   "They override the parameters that members announce, but cannot "
+							   "turn TLS off: user, passfile, sslmode, sslrootcert, host, port ...",
 							   &quorum_copy_conninfo, "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_conninfo, NULL, NULL);
 }
@@ -439,8 +443,10 @@ define_times(void)
 							&quorum_kept_rows_retention_s, 7 * SECS_PER_DAY, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_S, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.max_kept_rows_size",
-							"Size of the rows that this member keeps from repairs, in each database.",
-							"An automatic repair whose rows do not fit is left to an administrator.",
+							"Size of the rows that this member keeps from repairs, "
+							"in each database.",
+							"An automatic repair whose rows do "
+							"not fit is left to an administrator.",
 							&quorum_max_kept_rows_size_kb, 1024 * 1024, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("quorum.schema_check_interval",

@@ -505,7 +505,10 @@ leave_to_other_worker(uint64 index)
 	return true;
 }
 
-/* Has the entry that cannot be applied been dealt with, or does another apply worker want to do that? */
+/*
+ * Has the entry that cannot be applied been dealt with, or does another apply
+ * worker want to do that?
+ */
 static bool
 stopped_entry_resolved(void)
 {

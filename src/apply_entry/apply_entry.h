@@ -41,8 +41,12 @@ extern bool apply_is_at_statement;
 extern void apply_data(const RlogRecord *entry, Batch *batch);
 extern void report_unreadable_entry(uint64 index, const char *why, bool newer);
 
-/* A row of quorum._schema_log, or with index PG_UINT64_MAX one of quorum._prepared, in the current transaction. */
-extern void apply_stored_write_set(uint64 index, uint32 origin_node, TimestampTz committed, const void *data, Size len);
+/*
+ * A row of quorum._schema_log, or with index PG_UINT64_MAX one of
+ * quorum._prepared, in the current transaction.
+ */
+extern void apply_stored_write_set(uint64 index, uint32 origin_node, TimestampTz committed,
+								   const void *data, Size len);
 
 /*
  * In a PG_CATCH block: aborts the transaction, and resets all that applying keeps in this process.

@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * repair_ahead.c
- *		Tables that a repair has brought to a later log index than the other tables (see repair/repair.c).
+ *		Tables that a repair has brought to a later log index than the other
+ *		tables (see repair/repair.c).
  *
  * A repair copies one table from another member, which may have applied more of the log than we
  * have. The table then already has the changes of entries that we have yet to apply. Until our

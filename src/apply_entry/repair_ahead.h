@@ -1,7 +1,8 @@
 /*-------------------------------------------------------------------------
  *
  * repair_ahead.h
- *		Tables that a repair has brought further on in the log than the others (see repair/repair.c).
+ *		Tables that a repair has brought further on in the log than the others
+ *		(see repair/repair.c).
  *
  *-------------------------------------------------------------------------
  */

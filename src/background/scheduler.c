@@ -133,7 +133,8 @@ scheduler_main(Datum arg)
 {
 	/* A chore waits no longer than this for a lock, since the other chores wait for it. */
 	static const char *const settings[][2] = {{"lock_timeout", "1s"}};
-	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "pg_quorum scheduler", ALLOCSET_SMALL_SIZES);
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext,
+												  "pg_quorum scheduler", ALLOCSET_SMALL_SIZES);
 	List	   *chores = chores_add(NIL, kernel_chores, CHORE_IN_SCHEDULER, NULL);
 
 	chores = chores_add_features(chores, CHORE_IN_SCHEDULER);

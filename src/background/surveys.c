@@ -52,7 +52,10 @@
 #define ROUTINE_GAP_US		USECS_PER_MINUTE
 #define RETRY_US			(2 * USECS_PER_SEC)
 
-/* A lock or a DROP DATABASE makes a survey fail too, so only a failure that lasts this long is news. */
+/*
+ * A lock or a DROP DATABASE makes a survey fail too, so only a failure that
+ * lasts this long is news.
+ */
 #define LASTING_US			(5 * USECS_PER_SEC)
 
 /* Times are on the monotonic clock. */
@@ -122,7 +125,10 @@ find_database(DatabaseNumber database)
 	return NULL;
 }
 
-/* In a transaction. A reload may have changed the limits that a survey compares with, or have followed an update of libraries. */
+/*
+ * In a transaction. A reload may have changed the limits that a survey compares
+ * with, or have followed an update of libraries.
+ */
 static void
 update_databases(List *numbers)
 {
@@ -226,7 +232,8 @@ note_failure(Surveyed *surveyed, const char *error)
 		surveyed->failing_us = surveyed->visited_us;
 	if (surveyed->is_failure_stored || surveyed->visited_us - surveyed->failing_us < LASTING_US)
 		return;
-	ereport(LOG, (errmsg("pg_quorum: could not examine the database with OID %u: %s", surveyed->database, error)));
+	ereport(LOG, (errmsg("pg_quorum: could not examine the database with OID %u: %s",
+						 surveyed->database, error)));
 	store_survey(surveyed->database, "{}", 0, true);
 	surveyed->is_failure_stored = true;
 }

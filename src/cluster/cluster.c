@@ -128,10 +128,12 @@ require_success(int sqlstate, const NodeAnswer *answer)
 				(errcode(sqlstate), errmsg("%s", answer->message),
 				 sqlstate == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION ?
 				 errhint("SELECT quorum.join_token() on a member returns what is needed here: "
-						 "quorum.join_cluster(address, token). A restored base backup needs that too, since it lacks the secret. "
+						 "quorum.join_cluster(address, token). "
+						 "A restored base backup needs that too, since it lacks the secret. "
 						 "If the token is right, the address may lead to another cluster.") :
 				 sqlstate == ERRCODE_CONNECTION_FAILURE ?
-				 errhint("Give the quorum.address of a running member. Its port, %d by default, is not the one for SQL.", DEFAULT_PEER_PORT) :
+				 errhint("Give the quorum.address of a running member. "
+						 "Its port, %d by default, is not the one for SQL.", DEFAULT_PEER_PORT) :
 				 sqlstate == ERRCODE_FEATURE_NOT_SUPPORTED ||
 				 (member_causes(CAUSES_OF_RAFT_WORKER) & CAUSE_NEWER_FORMAT) != 0 ?
 				 errhint(NEWER_HINT) : 0));

@@ -21,8 +21,8 @@ extern void node_await_apply_worker(void);
  * node_join() returns once this server is a learner; node_joined() is true once
  * it is a voter, or a read-only member that has caught up.
  */
-extern RaftMemberKind node_join_probe(const char *address, const char *token, bool replace, int kind,
-									  NodeSqlAddress *sql);
+extern RaftMemberKind node_join_probe(const char *address, const char *token, bool replace,
+									  int kind, NodeSqlAddress *sql);
 extern void node_join(const char *address, const char *token, bool replace, RaftMemberKind kind);
 
 /*

@@ -73,10 +73,11 @@ clear_cluster_state(void)
 {
 	ListCell   *lc;
 
-	foreach(lc, internal_sql_column("SELECT rel::oid FROM quorum._state_table UNION ALL "
-									"SELECT unnest('{quorum._unlogged_copy, quorum._schema_difference, "
-									"quorum._result_mark, quorum._shared_large_object, "
-									"quorum.resync_state}'::regclass[])"))
+	foreach(lc,
+			internal_sql_column("SELECT rel::oid FROM quorum._state_table UNION ALL "
+								"SELECT unnest('{quorum._unlogged_copy, quorum._schema_difference, "
+								"quorum._result_mark, quorum._shared_large_object, "
+								"quorum.resync_state}'::regclass[])"))
 	{
 		Oid			relid = tables_storage_of(atooid(lfirst(lc)));
 

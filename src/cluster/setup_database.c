@@ -54,7 +54,8 @@ typedef struct MadeDatabase
 
 /* The options that make a database like the current one, for any major version. */
 static const char *const options_query =
-"SELECT " DATABASE_LOCALE_OPTIONS ", (SELECT spcname FROM pg_catalog.pg_tablespace WHERE oid = dattablespace) "
+"SELECT " DATABASE_LOCALE_OPTIONS
+", (SELECT spcname FROM pg_catalog.pg_tablespace WHERE oid = dattablespace) "
 "FROM pg_catalog.pg_database d WHERE datname = current_database()";
 
 PGDLLEXPORT void setup_database_main(Datum arg);

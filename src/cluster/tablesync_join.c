@@ -125,8 +125,10 @@ report_failure(int failures, const char *first, const char *latest)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the copy keeps failing: %s", first),
-				 strcmp(first, latest) != 0 ? errdetail("The latest attempt failed with: %s", latest) : 0,
-				 errhint("It continues in the background, unless it fails twice for one reason; see quorum.status and quorum.join_progress.")));
+				 strcmp(first, latest) != 0 ?
+				 errdetail("The latest attempt failed with: %s", latest) : 0,
+				 errhint("It continues in the background, unless it fails twice for one reason; "
+						 "see quorum.status and quorum.join_progress.")));
 }
 
 static void
@@ -170,7 +172,8 @@ wait_until_voter(void)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the copy keeps failing: %s", detail + strlen(TABLESYNC_FAILED)),
-					 errdetail("Two attempts have failed for that reason. The server log has more."),
+					 errdetail("Two attempts have failed for that reason. "
+							   "The server log has more."),
 					 errhint(TABLESYNC_GO_ON)));
 		if ((causes & CAUSE_SYNC_FAILED) != 0 && p.attempts != reported_attempts)
 		{
@@ -216,7 +219,8 @@ static bool
 has_replicated_data(void)
 {
 	return internal_sql_has_rows(tables_catalog_oid()) ||
-		internal_sql_value("SELECT 1 FROM quorum.replicated_database, quorum._version, quorum._large_object LIMIT 1") != NULL;
+		internal_sql_value("SELECT 1 FROM quorum.replicated_database, quorum._version, "
+						   "quorum._large_object LIMIT 1") != NULL;
 }
 
 /* quorum.join_cluster(address, token, replace, kind): returns once we have caught up. */

@@ -86,7 +86,8 @@ referenced_catalog(Oid catalog, const char *column)
 
 	for (int i = 0; i < lengthof(sys_fk_relationships); i++)
 	{
-		if (sys_fk_relationships[i].fk_table == catalog && strcmp(sys_fk_relationships[i].fk_columns, wanted) == 0)
+		if (sys_fk_relationships[i].fk_table == catalog &&
+			strcmp(sys_fk_relationships[i].fk_columns, wanted) == 0)
 			return sys_fk_relationships[i].pk_table;
 	}
 	return InvalidOid;
@@ -100,7 +101,8 @@ look_up_columns(Rows *rows, TupleDesc descriptor)
 
 	rows->columns = MemoryContextAlloc(CacheMemoryContext, MAX_COLUMNS * sizeof(Column));
 	rows->ncolumns = 0;
-	for (char *name = strtok_r(pstrdup(rows->names), " ", &rest); name != NULL; name = strtok_r(NULL, " ", &rest))
+	for (char *name = strtok_r(pstrdup(rows->names), " ", &rest); name != NULL;
+		 name = strtok_r(NULL, " ", &rest))
 	{
 		Column	   *column = &rows->columns[rows->ncolumns];
 
@@ -160,7 +162,9 @@ catalog_oid_in_row(Oid class_id, Oid index, Oid object_id, AttrNumber column)
 	Relation	catalog = table_open(class_id, AccessShareLock);
 	List	   *tuples = catalog_rows_by_oid(catalog, NULL, index, 1, object_id, InvalidOid);
 	bool		isnull;
-	Datum		value = tuples != NIL ? heap_getattr(linitial(tuples), column, RelationGetDescr(catalog), &isnull) : ObjectIdGetDatum(InvalidOid);
+	Datum		value = tuples != NIL ?
+		heap_getattr(linitial(tuples), column, RelationGetDescr(catalog), &isnull) :
+		ObjectIdGetDatum(InvalidOid);
 
 	table_close(catalog, AccessShareLock);
 	return DatumGetObjectId(value);
@@ -171,7 +175,8 @@ catalog_oid_in_row(Oid class_id, Oid index, Oid object_id, AttrNumber column)
 char *
 object_label(const ObjectAddress *object)
 {
-	return psprintf("%s %s", getObjectTypeDescription(object, false), printed_sql_plain_identity(object->classId, object->objectId));
+	return psprintf("%s %s", getObjectTypeDescription(object, false),
+					printed_sql_plain_identity(object->classId, object->objectId));
 }
 
 /*
@@ -283,7 +288,8 @@ put_printed(Description *description, Datum sql)
 void
 put_definition(Description *description, Oid printer, Oid object_id)
 {
-	put_printed(description, OidFunctionCall2(printer, ObjectIdGetDatum(object_id), BoolGetDatum(true)));
+	put_printed(description,
+				OidFunctionCall2(printer, ObjectIdGetDatum(object_id), BoolGetDatum(true)));
 }
 
 /*
@@ -303,8 +309,10 @@ put_privileges(Description *description, const Acl *acl)
 
 		for (const AclItem *item = ACL_DAT(acl); item < ACL_DAT(acl) + ACL_NUM(acl); item++)
 		{
-			granted |= item->ai_grantee == grantee ? ACLITEM_GET_PRIVS(*item) & COMMON_PRIVILEGES : 0;
-			grantable |= item->ai_grantee == grantee ? ACLITEM_GET_GOPTIONS(*item) & COMMON_PRIVILEGES : 0;
+			granted |= item->ai_grantee == grantee ?
+				ACLITEM_GET_PRIVS(*item) & COMMON_PRIVILEGES : 0;
+			grantable |= item->ai_grantee == grantee ?
+				ACLITEM_GET_GOPTIONS(*item) & COMMON_PRIVILEGES : 0;
 		}
 		if (granted != 0)
 			privileges = lappend(privileges,
@@ -351,9 +359,11 @@ put_value(Description *description, const Column *column, Datum value)
 	else if (column->type == PG_NODE_TREEOID)
 	{
 		/* With a relation, printing takes as long as that has columns. */
-		const Oid	relid = strstr(TextDatumGetCString(value), "{VAR ") != NULL ? description->relid : InvalidOid;
+		const Oid	relid = strstr(TextDatumGetCString(value), "{VAR ") != NULL ?
+			description->relid : InvalidOid;
 
-		put_printed(description, OidFunctionCall3(F_PG_GET_EXPR_PG_NODE_TREE_OID_BOOL, value, ObjectIdGetDatum(relid), BoolGetDatum(true)));
+		put_printed(description, OidFunctionCall3(F_PG_GET_EXPR_PG_NODE_TREE_OID_BOOL, value,
+												  ObjectIdGetDatum(relid), BoolGetDatum(true)));
 	}
 	else if (column->type == OIDOID || column->type == REGPROCOID)
 		appendStringInfoString(&description->facts,
@@ -381,7 +391,8 @@ put_value(Description *description, const Column *column, Datum value)
 void
 put_row(Description *description, const Rows *rows, HeapTuple tuple)
 {
-	const bool	is_sequence = rows->catalog == RelationRelationId && FORM(pg_class, tuple)->relkind == RELKIND_SEQUENCE;
+	const bool	is_sequence = rows->catalog == RelationRelationId &&
+		FORM(pg_class, tuple)->relkind == RELKIND_SEQUENCE;
 	const bool	omits_owner = description->scrutiny != NULL && description->scrutiny->omits_owner;
 	Oid			owner = InvalidOid;
 
@@ -398,7 +409,8 @@ put_row(Description *description, const Rows *rows, HeapTuple tuple)
 		if (!isnull)
 			put_value(description, column, value);
 		else if (column->type == ACLITEMARRAYOID && OidIsValid(owner))
-			put_privileges(description, acldefault(is_sequence ? OBJECT_SEQUENCE : rows->acl_type, owner));
+			put_privileges(description,
+						   acldefault(is_sequence ? OBJECT_SEQUENCE : rows->acl_type, owner));
 		appendStringInfoChar(&description->facts, '|');
 	}
 }

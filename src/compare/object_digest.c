@@ -508,7 +508,8 @@ describe_rule(Description *description, HeapTuple part)
 											 ObjectIdGetDatum(rule->ev_class), BoolGetDatum(true));
 
 		if (!has_old_form(description))
-			query = CStringGetTextDatum(printed_sql_without_old_and_new(TextDatumGetCString(query)));
+			query =
+				CStringGetTextDatum(printed_sql_without_old_and_new(TextDatumGetCString(query)));
 		put_printed(description, query);
 		return "the query";
 	}

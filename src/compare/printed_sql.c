@@ -187,7 +187,8 @@ printed_sql_append_essence(StringInfo to, StringInfo layout, const char *sql, Li
 			appendStringInfoChar(to, *start);
 		if (layout != NULL && strchr(" \t\n", *start) == NULL)
 		{
-			(void) (skip(&start, "quorum.") || skip(&start, OWN_TABLE_PREFIX)); /* as in read_name() */
+			/* as in read_name() */
+			(void) (skip(&start, "quorum.") || skip(&start, OWN_TABLE_PREFIX));
 			appendBinaryStringInfo(layout, start, (int) (at - start));
 		}
 

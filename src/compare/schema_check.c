@@ -58,7 +58,8 @@ has_our_version(const char *name)
 	{
 		const NodeMemberStatus *member = &status->members[i];
 
-		same |= strcmp(member->name, name) == 0 && member->report.catalog_version == published_catalog_version();
+		same |= strcmp(member->name, name) == 0 &&
+			member->report.catalog_version == published_catalog_version();
 	}
 	pfree(status);
 	return same;
@@ -88,7 +89,8 @@ quorum_ask_members(PG_FUNCTION_ARGS)
 	 * than two members are left, there is nothing to compare.
 	 */
 	while (array_iterate(iterator, &name, &isnull))
-		if (!isnull && has_our_version(TextDatumGetCString(name)) && !node_names_witness(TextDatumGetCString(name)))
+		if (!isnull && has_our_version(TextDatumGetCString(name)) &&
+			!node_names_witness(TextDatumGetCString(name)))
 			names = lappend(names, TextDatumGetCString(name));
 	if (list_length(names) < 2)
 		return (Datum) 0;
@@ -96,7 +98,8 @@ quorum_ask_members(PG_FUNCTION_ARGS)
 		answers = cluster_query_among(names, query, NIL, ANSWER_TIMEOUT_MS, &index, &nanswers);
 	else
 	{
-		answers = member_query_cluster(APPLICATION_NAME, names, query, ANSWER_TIMEOUT_MS, &nanswers);
+		answers = member_query_cluster(APPLICATION_NAME, names, query, ANSWER_TIMEOUT_MS,
+									   &nanswers);
 		member_disconnect_named(APPLICATION_NAME);
 	}
 	sql_probe_note(answers, nanswers);
@@ -124,8 +127,9 @@ schema_check_verify(ReturnSetInfo *result)
 	const char *first = NULL;
 
 	internal_sql_begin(&saved);
-	internal_sql_execute("SELECT coalesce(object, 'schema'), node_name, CASE WHEN object IS NOT NULL THEN false END, "
-						 "log_index, NULL::bigint, NULL::text, NULL::text[], concat(object || ' ', problem) "
+	internal_sql_execute("SELECT coalesce(object, 'schema'), node_name, "
+						 "CASE WHEN object IS NOT NULL THEN false END, log_index, "
+						 "NULL::bigint, NULL::text, NULL::text[], concat(object || ' ', problem) "
 						 "FROM quorum._compare_schemas()");
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
@@ -134,7 +138,8 @@ schema_check_verify(ReturnSetInfo *result)
 
 		/* A row with a verdict is a difference; the warning names the first. */
 		if (first == NULL && internal_sql_text(i, 3) != NULL)
-			first = psprintf("On member \"%s\", %s.", internal_sql_text(i, 2), internal_sql_text(i, VERIFY_COLUMNS));
+			first = psprintf("On member \"%s\", %s.", internal_sql_text(i, 2),
+							 internal_sql_text(i, VERIFY_COLUMNS));
 	}
 	if (first != NULL)
 		ereport(WARNING,

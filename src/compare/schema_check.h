@@ -14,7 +14,10 @@
 
 #include "node/chore.h"
 
-/* Compare the members now, with a WARNING if they differ. result: that of quorum.verify(), or NULL. */
+/*
+ * Compare the members now, with a WARNING if they differ. result: that of
+ * quorum.verify(), or NULL.
+ */
 extern void schema_check_verify(ReturnSetInfo *result);
 
 /* ---------- chores (background/kernel_chores.c) ---------- */
@@ -34,9 +37,12 @@ extern void schema_check_verify(ReturnSetInfo *result);
 /* Compares if we have a finding about another member which that member does not have itself. */
 #define SCHEMA_OUTDATED_QUERY \
 	"SELECT count(*) FROM quorum._compare_schemas() WHERE CASE " \
-	"WHEN EXISTS (SELECT FROM quorum._schema_difference d, quorum._status() s WHERE d.node_id <> s.node_id) THEN EXISTS (" \
-	"SELECT FROM quorum._ask_members(ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL), " \
-	"'SELECT count(*) FROM quorum._schema_difference JOIN quorum._status() USING (node_id)', false) " \
+	"WHEN EXISTS (SELECT FROM quorum._schema_difference d, quorum._status() s " \
+	"WHERE d.node_id <> s.node_id) THEN EXISTS (" \
+	"SELECT FROM quorum._ask_members(ARRAY(SELECT node_name FROM quorum._members() " \
+	"WHERE reachable AND stopped_index IS NULL), " \
+	"'SELECT count(*) FROM quorum._schema_difference JOIN quorum._status() USING (node_id)', " \
+	"false) " \
 	"JOIN quorum._schema_difference USING (node_id) WHERE answer = '0') END"
 
 extern bool schema_check_plan(ChoreRun *run);

@@ -289,7 +289,8 @@ digest_relation(Digest *digests, const Ranges *ranges, Relation rel, Relation ro
 			continue;
 		getTypeOutputInfo(TupleDescAttr(desc, i)->atttypid, &output, &varlena);
 		fmgr_info(output, &outputs[ncolumns]);
-		forms[ncolumns] = keys_names_objects(TupleDescAttr(desc, i)->atttypid) ? FORM_UNQUOTED : FORM_TEXT;
+		forms[ncolumns] = keys_names_objects(TupleDescAttr(desc, i)->atttypid) ?
+			FORM_UNQUOTED : FORM_TEXT;
 		if (forms[ncolumns] == FORM_UNQUOTED && part != NULL)
 			forms[ncolumns] = FORM_NAMES_ONLY;
 		/* A rewrite can leave values in a virtual column, which nothing reads or copies. They count as NULL. */

@@ -185,7 +185,8 @@ verify_sample(const Subject *subject, const char *condition, int wanted)
 {
 	Sample		sample = {subject, condition, wanted, NIL};
 
-	return subject->key_order != NULL && subxact_try_and_undo(take_sample, &sample) == NULL ? sample.bounds : NIL;
+	return subject->key_order != NULL && subxact_try_and_undo(take_sample, &sample) == NULL ?
+		sample.bounds : NIL;
 }
 
 static void
@@ -310,7 +311,8 @@ make_query(List *subjects, bool repair_result, List **table_ids)
 		*table_ids = lappend_int(*table_ids, (int) subject->table_id);
 	}
 	appendStringInfoString(&sql, ") AS v (id, bounds)");
-	appendStringInfoString(&sql, " UNION ALL SELECT table_id || ' unverified' FROM quorum._unverified");
+	appendStringInfoString(&sql,
+						   " UNION ALL SELECT table_id || ' unverified' FROM quorum._unverified");
 	if (cluster_version_at_least(PGQ_V1_4))
 		appendStringInfo(&sql, " UNION ALL SELECT concat_ws(' ', table_id, 'copy', entry, source) "
 						 "FROM quorum._own_sources('{%s}') WHERE EXISTS (TABLE quorum._lineage)",
@@ -440,7 +442,8 @@ find_majority(Subject *subject)
 		Have	   *have = lfirst(lc);
 
 		have->differs = verify_counts(have) && !subject->undecided && (right == NULL || !verify_agree(have, right));
-		for (int i = 0; have->differs && have->hash == NULL && i <= list_length(subject->bounds); i++)
+		for (int i = 0; have->differs && have->hash == NULL && i <= list_length(subject->bounds);
+			 i++)
 		{
 			uint64		rows = 0;
 			bool		different = false;
@@ -550,9 +553,10 @@ verify_mark_table(const Subject *subject)
 	if (!verify_covers_whole_table(subject))
 		resetStringInfo(targets);
 	return logentry_submit(log_command(LOG_MARK, UINT64_FORMAT ", ARRAY[%u], ARRAY[%s]::bigint[], "
-									   "ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[], ARRAY[%s]::text[]",
-									   subject->index, subject->table_id, targets->data, tables->data,
-									   nodes->data, names->data, ranges->data));
+									   "ARRAY[%s]::int[], ARRAY[%s]::bigint[], ARRAY[%s]::text[], "
+									   "ARRAY[%s]::text[]",
+									   subject->index, subject->table_id, targets->data,
+									   tables->data, nodes->data, names->data, ranges->data));
 }
 
 /* ---------- verify ---------- */

@@ -400,7 +400,8 @@ create_schema(TablesyncSource *source, TablesyncScripts *scripts, bool is_whole)
 	if (tablesync_rebuilds(source))
 		rebuild_before_roles(source);
 	if (catalog_version_at_least(PGQ_V1_4))
-		(void) internal_sql_value("SELECT quorum._begin_schema($1::json)", SQL_TEXT(source->schema));
+		(void) internal_sql_value("SELECT quorum._begin_schema($1::json)",
+								  SQL_TEXT(source->schema));
 	tablesync_created_begin();
 	tablesync_add_omitted(source, &scripts->before, &scripts->after);
 	scripts->roles = tablesync_copy_roles(source);

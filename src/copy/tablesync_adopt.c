@@ -53,7 +53,8 @@ tablesync_adopt(TablesyncSource *source)
 		return false;
 
 	/* quorum.set_databases() changes the databases outside the log. */
-	rows = member_query(source->conn, "SELECT WHERE current_setting('quorum._status_databases') NOT IN ('', 'home')");
+	rows = member_query(source->conn, "SELECT WHERE current_setting('quorum._status_databases') "
+						"NOT IN ('', 'home')");
 	if ((rows->n > 0) != databases_are_all())
 		return false;
 

@@ -74,7 +74,10 @@ check_table(const TablesyncSource *source, const TablesyncRelation *r, Oid relid
 				 errhint("Empty, rename or drop it here.")));
 }
 
-/* For two values that end with TABLESYNC_LOCALE. en_US.UTF-8 and en_US.utf8 count as equal there. */
+/*
+ * For two values that end with TABLESYNC_LOCALE. en_US.UTF-8 and en_US.utf8
+ * count as equal there.
+ */
 bool
 tablesync_same_locale(const char *one, const char *other)
 {
@@ -124,30 +127,38 @@ check_version(const TablesyncSource *source)
 static char *
 find_missing(const TablesyncSource *source, const char *here, const char *there)
 {
-	return internal_sql_value(psprintf("SELECT string_agg('\"' || n || '\"', ', ') FROM unnest($1::name[]) n WHERE n NOT IN (%s)", here),
-							  SQL_TEXT(member_value(member_query(source->conn, psprintf("SELECT ARRAY(%s)", there)), 0, 0)));
+	MemberRows *rows = member_query(source->conn, psprintf("SELECT ARRAY(%s)", there));
+
+	return internal_sql_value(psprintf("SELECT string_agg('\"' || n || '\"', ', ') "
+									   "FROM unnest($1::name[]) n WHERE n NOT IN (%s)", here),
+							  SQL_TEXT(member_value(rows, 0, 0)));
 }
 
 /* Those that the tables, their types and their operator classes come from. */
 static void
 check_extensions(const TablesyncSource *source)
 {
-	char	   *missing = find_missing(source, "SELECT name FROM pg_available_extensions",
-									   "SELECT DISTINCT e.extname FROM ("
-									   "SELECT 'pg_type'::regclass, coalesce(nullif(t.typelem, 0), t.oid) FROM quorum._tablesync_relation r "
-									   "JOIN pg_attribute a ON a.attrelid = r.relid AND a.attnum > 0 AND NOT a.attisdropped "
-									   "JOIN pg_type t ON t.oid = a.atttypid "
-									   "UNION ALL SELECT 'pg_class'::regclass, relid FROM quorum._tablesync_relation "
-									   "UNION ALL SELECT 'pg_opclass'::regclass, unnest(i.indclass) FROM quorum._tablesync_relation r "
-									   "JOIN pg_index i ON i.indrelid = r.relid) used(class, id) "
-									   "JOIN pg_depend d ON d.classid = used.class AND d.objid = used.id AND d.deptype = 'e' "
-									   "JOIN pg_extension e ON d.refclassid = 'pg_extension'::regclass AND e.oid = d.refobjid "
-									   "WHERE e.extname <> 'pg_quorum' ORDER BY 1");
+	char	   *missing =
+		find_missing(source, "SELECT name FROM pg_available_extensions",
+					 "SELECT DISTINCT e.extname FROM ("
+					 "SELECT 'pg_type'::regclass, coalesce(nullif(t.typelem, 0), t.oid) "
+					 "FROM quorum._tablesync_relation r JOIN pg_attribute a "
+					 "ON a.attrelid = r.relid AND a.attnum > 0 AND NOT a.attisdropped "
+					 "JOIN pg_type t ON t.oid = a.atttypid "
+					 "UNION ALL SELECT 'pg_class'::regclass, relid FROM quorum._tablesync_relation "
+					 "UNION ALL SELECT 'pg_opclass'::regclass, unnest(i.indclass) "
+					 "FROM quorum._tablesync_relation r "
+					 "JOIN pg_index i ON i.indrelid = r.relid) used(class, id) "
+					 "JOIN pg_depend d ON d.classid = used.class "
+					 "AND d.objid = used.id AND d.deptype = 'e' JOIN pg_extension e "
+					 "ON d.refclassid = 'pg_extension'::regclass AND e.oid = d.refobjid "
+					 "WHERE e.extname <> 'pg_quorum' ORDER BY 1");
 
 	if (missing != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("extensions that replicated tables need are not installed on this server: %s", missing),
+				 errmsg("extensions that replicated tables need are not installed on "
+						"this server: %s", missing),
 				 errhint("Install their files; CREATE EXTENSION is run automatically.")));
 }
 
@@ -155,11 +166,14 @@ check_extensions(const TablesyncSource *source)
 static void
 check_tablespaces(const TablesyncSource *source)
 {
-	char	   *missing = find_missing(source, "SELECT spcname FROM pg_tablespace",
-									   "SELECT spcname FROM pg_tablespace t WHERE oid IN (SELECT reltablespace FROM pg_class "
-									   "WHERE relpersistence <> 't') OR oid >= 16384 AND EXISTS (SELECT FROM pg_database d "
-									   "WHERE datconnlimit <> -2 AND CASE WHEN datname = current_database() THEN dattablespace = t.oid "
-									   "ELSE EXISTS (TABLE quorum._databases) AND d.oid IN (SELECT pg_tablespace_databases(t.oid)) END)");
+	char	   *missing =
+		find_missing(source, "SELECT spcname FROM pg_tablespace",
+					 "SELECT spcname FROM pg_tablespace t WHERE oid IN (SELECT reltablespace "
+					 "FROM pg_class WHERE relpersistence <> 't') "
+					 "OR oid >= 16384 AND EXISTS (SELECT FROM pg_database d "
+					 "WHERE datconnlimit <> -2 AND CASE WHEN datname = current_database() "
+					 "THEN dattablespace = t.oid ELSE EXISTS (TABLE quorum._databases) "
+					 "AND d.oid IN (SELECT pg_tablespace_databases(t.oid)) END)");
 
 	if (missing != NULL)
 		ereport(ERROR,

@@ -70,7 +70,8 @@ await_more_candidates(int count, uint64 least)
 static bool
 has_schema_difference(PGconn *conn, uint32 node)
 {
-	return member_query(conn, psprintf("SELECT FROM quorum._schema_difference WHERE node_id = %u AND problem <> 'is invalid' LIMIT 1", node))->n > 0;
+	return member_query(conn, psprintf("SELECT FROM quorum._schema_difference WHERE node_id = %u "
+									   "AND problem <> 'is invalid' LIMIT 1", node))->n > 0;
 }
 
 /*
@@ -92,11 +93,12 @@ has_stopped(PGconn *conn, uint32 node)
 static MemberRows *
 marked_tables(PGconn *conn, uint32 node)
 {
-	return member_query(conn, psprintf("SELECT rel, rel IN (SELECT rel FROM quorum.differences GROUP BY rel "
-									   "HAVING bool_or(node_id = %u) AND count(*) < (SELECT count(*) "
+	return member_query(conn, psprintf("SELECT rel, rel IN (SELECT rel FROM quorum.differences "
+									   "GROUP BY rel HAVING bool_or(node_id = %u) "
+									   "AND count(*) < (SELECT count(*) "
 									   "FROM quorum.members WHERE kind <> 'witness')), how "
-									   "FROM (SELECT rel, 'known' FROM quorum.differences WHERE node_id = %u "
-									   "UNION ALL SELECT *, 'suspected' "
+									   "FROM (SELECT rel, 'known' FROM quorum.differences "
+									   "WHERE node_id = %u UNION ALL SELECT *, 'suspected' "
 									   "FROM (" UNVERIFIED_TABLES ") u) m(rel, how) "
 									   "ORDER BY 2, 3, 1", node_id(), node));
 }

@@ -366,7 +366,9 @@ tablesync_hash_rows(PGconn *conn, const TablesyncUnit *unit, const ReturnSetInfo
 	copy_begin(conn, unit);
 	while (copy_next_row())
 	{
-		StringInfoData row = {copy_row, copy_row_len, .cursor = copy_messages == 1 ? header_len : 0};
+		StringInfoData row = {
+			copy_row, copy_row_len,.cursor = copy_messages == 1 ? header_len : 0
+		};
 		int			fields = (int16) pq_getmsgint(&row, 2);	/* -1: the end */
 		Datum		hash = 1;
 
@@ -380,7 +382,8 @@ tablesync_hash_rows(PGconn *conn, const TablesyncUnit *unit, const ReturnSetInfo
 		}
 		if (fields >= 0)
 			tuplestore_putvalues(to->setResult, to->setDesc, &hash, &isnull);
-		pg_atomic_fetch_sub_u64(&tablesync_shared->bytes, copy_row_len);	/* this is no progress */
+		/* this is no progress */
+		pg_atomic_fetch_sub_u64(&tablesync_shared->bytes, copy_row_len);
 		CHECK_FOR_INTERRUPTS();
 	}
 	copy_end(conn, unit, 0);

@@ -62,10 +62,13 @@ tablesync_list_databases(TablesyncSource *source)
 	if (!source->has_all || member_is(MEMBER_WITNESS))
 		return;
 	rows = tablesync_query(source->conn,
-						   "SELECT oid, datname, datallowconn, datistemplate, " FINGERPRINT ", " DATABASE_LOCALE_OPTIONS
-						   " || (SELECT format(' TABLESPACE %I', spcname) FROM pg_tablespace WHERE oid = dattablespace)"
-						   " FROM pg_database d WHERE oid <> " CppAsString2(Template0DbOid)
-						   " AND datname <> current_database() AND datconnlimit <> -2 ORDER BY oid DESC");
+						   "SELECT oid, datname, datallowconn, datistemplate, " FINGERPRINT
+						   ", " DATABASE_LOCALE_OPTIONS
+						   " || (SELECT format(' TABLESPACE %I', spcname) "
+						   "FROM pg_tablespace WHERE oid = dattablespace) "
+						   "FROM pg_database d WHERE oid <> " CppAsString2(Template0DbOid)
+						   " AND datname <> current_database() AND datconnlimit <> -2 "
+						   "ORDER BY oid DESC");
 	for (int i = 0; i < rows->n; i++)
 	{
 		TablesyncDatabase *database = palloc0_object(TablesyncDatabase);
@@ -356,7 +359,8 @@ tablesync_rehearsal_database(const TablesyncSource *source, const TablesyncDatab
 	Oid			oid;
 
 	tablesync_begin();
-	found = internal_sql_value("SELECT oid FROM pg_database WHERE datname = '" REHEARSAL_DATABASE "'");
+	found = internal_sql_value("SELECT oid FROM pg_database "
+							   "WHERE datname = '" REHEARSAL_DATABASE "'");
 	if (found != NULL && !has_locale_of(atooid(found), database))
 		found = NULL;
 	oid = found != NULL ? atooid(found) : tablesync_free_database_oid(source);

@@ -149,8 +149,13 @@ tablesync_compare_extensions(TablesyncSource *source)
 													SQL_TEXT(new_extensions())));
 	source->added_members = internal_sql_value(added_members, SQL_TEXT(there));
 	if (source->added_members != NULL)
-		source->add_commands = tablesync_text_array(member_value(tablesync_query(source->conn,
-																				 psprintf("SELECT ARRAY(%s'%s'::int8multirange)", add_members, source->added_members)), 0, 0));
+	{
+		MemberRows *rows = tablesync_query(source->conn,
+										   psprintf("SELECT ARRAY(%s'%s'::int8multirange)",
+													add_members, source->added_members));
+
+		source->add_commands = tablesync_text_array(member_value(rows, 0, 0));
+	}
 	source->add_commands = list_concat(source->add_commands, internal_sql_column(set_owners, SQL_TEXT(there)));
 	return source->added_members != NULL;
 }

@@ -218,7 +218,8 @@ extern List *tablesync_parse_objects(const char *array);
 
 /* ---------- tablesync_source.c: queries to the source ---------- */
 
-extern uint32 tablesync_preferred_source;	/* of tablesync_order(), until the sync is done; 0: none */
+/* of tablesync_order(), until the sync is done; 0: none */
+extern uint32 tablesync_preferred_source;
 
 #define tablesync_rebuilds(source) ((source)->missed >= MISSED_IGNORED)
 

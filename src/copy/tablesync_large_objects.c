@@ -31,7 +31,8 @@
 static bool
 are_replicated(void)
 {
-	return internal_sql_get_result("SELECT 1 FROM quorum.replicated_database, quorum._version") != NULL;
+	return internal_sql_get_result("SELECT 1 FROM quorum.replicated_database, "
+								   "quorum._version") != NULL;
 }
 
 /*

@@ -52,12 +52,15 @@ tablesync_find_object(ObjectType type, Node *name, bool missing_ok)
 	if (type == OBJECT_PARAMETER_ACL)
 		return (ObjectAddress) {ParameterAclRelationId};
 	if (IsA(name, RangeVar))
-		return (ObjectAddress) {RelationRelationId, RangeVarGetRelid((RangeVar *) name, NoLock, missing_ok)};
+		return (ObjectAddress) {
+			RelationRelationId, RangeVarGetRelid((RangeVar *) name, NoLock, missing_ok)
+		};
 
 	/* GRANT and OWNER TO name a type differently than COMMENT does. */
 	if ((type == OBJECT_TYPE || type == OBJECT_DOMAIN) && IsA(name, List))
 		name = (Node *) makeTypeNameFromNameList((List *) name);
-	object = get_object_address(type == OBJECT_DOMAIN ? OBJECT_TYPE : type, name, &rel, AccessShareLock, missing_ok);
+	object = get_object_address(type == OBJECT_DOMAIN ? OBJECT_TYPE : type, name, &rel,
+								AccessShareLock, missing_ok);
 	if (rel != NULL)
 		relation_close(rel, NoLock);
 	return object;

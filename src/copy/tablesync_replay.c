@@ -125,7 +125,8 @@ run_missed_entry(const MemberRows *rows, int i)
 
 	/* Note the tables that this entry has removed from replication (tablesync_released.c). */
 	foreach_oid(released, schema_log_released())
-		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._catch_up VALUES (%u) ON CONFLICT DO NOTHING", released));
+		(void) internal_sql_get_result(psprintf("INSERT INTO quorum._catch_up VALUES (%u) "
+												"ON CONFLICT DO NOTHING", released));
 	error_context_stack = context.previous;
 	tablesync_end_unflushed();
 }
@@ -235,7 +236,8 @@ tablesync_replay_roles(const TablesyncSource *source)
 	{
 		rows = member_query(source->conn, "SELECT json_agg(r) FROM (SELECT *, ARRAY(SELECT pg_get_userbyid(roleid) "
 							"FROM pg_auth_members WHERE member = a.oid) AS member_of FROM pg_authid a) r");
-		(void) internal_sql_value("SELECT quorum._align_roles($1::json)", SQL_TEXT(member_value(rows, 0, 0)));
+		(void) internal_sql_value("SELECT quorum._align_roles($1::json)",
+								  SQL_TEXT(member_value(rows, 0, 0)));
 		return;
 	}
 	do

@@ -93,7 +93,8 @@ remove_further(uint64 number, bool has_number)
 	{
 		if (strncmp(entry->d_name, FURTHER_PREFIX, strlen(FURTHER_PREFIX)) == 0 &&
 			(strtou64(entry->d_name + strlen(FURTHER_PREFIX), NULL, 10) == number) == has_number)
-			(void) unlinkat(dirfd(directory), entry->d_name, 0);	/* NOLINT(clang-analyzer-unix.StdCLibraryFunctions) */
+			/* NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions) */
+			(void) unlinkat(dirfd(directory), entry->d_name, 0);
 	}
 	(void) closedir(directory);
 }

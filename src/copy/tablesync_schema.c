@@ -235,7 +235,8 @@ tablesync_parse(char *script)
 		statement->stmt = raw->stmt;
 		statement->target = target_of(raw->stmt);
 		statement->tablespace = tablespace;
-		statement->method = IsA(raw->stmt, CreateStmt) || IsA(raw->stmt, CreateTableAsStmt) ? method : NULL;
+		statement->method = IsA(raw->stmt, CreateStmt) || IsA(raw->stmt, CreateTableAsStmt) ?
+			method : NULL;
 		statement->grantor = IsA(raw->stmt, GrantStmt) ? grantor : NULL;
 		statements = lappend(statements, statement);
 		while (owned < list_length(statements) && ddl_summarize(raw->stmt).new_owner != NULL)
@@ -388,7 +389,8 @@ run_dumped_statement(const Script *script, const TablesyncStatement *statement)
 	{
 		const Oid	space = get_tablespace_oid(statement->tablespace, true);
 
-		set_nested_option("default_tablespace", OidIsValid(space) && space != MyDatabaseTableSpace ? statement->tablespace : "");
+		set_nested_option("default_tablespace", OidIsValid(space) && space != MyDatabaseTableSpace ?
+						  statement->tablespace : "");
 	}
 
 	/* A table that is not replicated may have been here before, with rows. */
@@ -465,7 +467,8 @@ statement_has_failed(const Script *script, const TablesyncStatement *statement, 
 	const Node *stmt = statement->stmt;
 
 	/* A table can do without statistics objects, and without an index that enforces nothing. */
-	const bool	is_needed = replicated != NULL && !replicated->here && !IsA(stmt, CreateStatsStmt) &&
+	const bool	is_needed = replicated != NULL && !replicated->here &&
+		!IsA(stmt, CreateStatsStmt) &&
 		(!IsA(stmt, IndexStmt) || ((const IndexStmt *) stmt)->unique);
 
 	if (was_there(statement, edata))
@@ -493,7 +496,8 @@ statement_has_failed(const Script *script, const TablesyncStatement *statement, 
 								  SQL_TEXT(statement->text),
 								  SQL_TEXT(unpack_sql_state(edata->sqlerrcode)),
 								  SQL_TEXT(edata->message),
-								  SQL_TEXT(edata->detail ? edata->detail : ""), SQL_BOOL(is_needed));
+								  SQL_TEXT(edata->detail ? edata->detail : ""),
+								  SQL_BOOL(is_needed));
 	}
 	if (is_needed)
 		ReThrowError(edata);
@@ -549,7 +553,8 @@ quorum_rehearse_schema(PG_FUNCTION_ARGS)
 
 	frame_require();			/* users' functions must not run as a superuser */
 	foreign_settings_reset(true);
-	tablesync_run_statements(tablesync_parse(text_to_cstring(PG_GETARG_TEXT_PP(0))), false, &no_tables);
+	tablesync_run_statements(tablesync_parse(text_to_cstring(PG_GETARG_TEXT_PP(0))), false,
+							 &no_tables);
 	PG_RETURN_VOID();
 }
 

@@ -320,10 +320,12 @@ tablesync_source_relation(const TablesyncSource *source, const char *schema, con
 List *
 tablesync_source_units(const TablesyncSource *source, uint32 table_id)
 {
-	MemberRows *rows = tablesync_query(source->conn,
-									   psprintf("SELECT table_id, schema_name, table_name, columns, bytes "
-												"FROM quorum._tablesync_unit WHERE %u IN (0, table_id) ORDER BY bytes DESC, relid",
-												table_id));
+	MemberRows *rows =
+		tablesync_query(source->conn,
+						psprintf("SELECT table_id, schema_name, table_name, columns, bytes "
+								 "FROM quorum._tablesync_unit WHERE %u IN (0, table_id) "
+								 "ORDER BY bytes DESC, relid",
+								 table_id));
 	List	   *units = NIL;
 
 	for (int i = 0; i < rows->n; i++)

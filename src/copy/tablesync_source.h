@@ -123,7 +123,10 @@ extern char *tablesync_column_list(List *columns, const char *before, const char
 /* The source's objects with their digests, for TablesyncSource.schema. */
 extern char *tablesync_fetch_schema(const TablesyncSource *source);
 
-/* In the last transaction: ERROR, naming the objects, unless this server has those of the source. */
+/*
+ * In the last transaction: ERROR, naming the objects, unless this server has
+ * those of the source.
+ */
 extern void tablesync_check_schema(const TablesyncSource *source);
 
 /* ---------- before a join ---------- */

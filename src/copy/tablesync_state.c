@@ -25,8 +25,8 @@
 
 /* What a witness keeps up to date (apply_entry/witness.c). */
 static const char *const witness_tables[] = {
-	"_databases", "_lock_loser", "_prepared", "_retired_tag", "_token_base", "_version", "_writer", "lock_grant", "lock_lease",
-	"lock_loss", "lock_memory", "register_config", "xact_status_log",
+	"_databases", "_lock_loser", "_prepared", "_retired_tag", "_token_base", "_version", "_writer",
+	"lock_grant", "lock_lease", "lock_loss", "lock_memory", "register_config", "xact_status_log",
 	"_drained", "_history", "_known_members", NULL
 };
 

@@ -114,7 +114,8 @@ describe_column(PackedColumn *column, Oid type)
 static bytea *
 pack_built_in(const PackedColumn *column, Datum value)
 {
-	Datum		plain = column->typlen == -1 ? PointerGetDatum(PG_DETOAST_DATUM_PACKED(value)) : value;
+	Datum		plain = column->typlen == -1 ?
+		PointerGetDatum(PG_DETOAST_DATUM_PACKED(value)) : value;
 	Datum		scratch;
 	Size		len;
 	const char *bytes = value_to_bytes(plain, column->typlen, column->typbyval, &scratch, &len);

@@ -95,9 +95,11 @@ update_contested(const char *query)
 
 	/* A session whose lock blocks this query is canceled, as if it blocked the next entry. */
 	node_apply_busy(node_applied_index() + 1);
-	relations = internal_sql_value(psprintf("WITH prepared AS (SELECT xmax AS deleter, local_node FROM %s) SELECT * FROM (%s) q",
+	relations = internal_sql_value(psprintf("WITH prepared AS (SELECT xmax AS deleter, local_node "
+											"FROM %s) SELECT * FROM (%s) q",
 											own_table_in_sql("_prepared"), query),
-								   SQL_TEXT(contested != NULL ? contested : "{}"), SQL_INT8(node_id()));
+								   SQL_TEXT(contested != NULL ? contested : "{}"),
+								   SQL_INT8(node_id()));
 	if (contested != NULL)
 		pfree(contested);
 	contested = relations != NULL ? MemoryContextStrdup(TopMemoryContext, relations) : NULL;
@@ -135,13 +137,19 @@ grant_awaited_locks(void)
 
 	jobworker_start_xact();
 	node_apply_busy(node_applied_index() + 1);
-	locks = internal_sql_rows(psprintf(WITH_LOCKS "SELECT reader.pid, relation, reader.mode = 'AccessShareLock' "
-								  "FROM of_sync reader JOIN l held USING (database, relation) JOIN pg_class c ON c.oid = relation "
-								  "JOIN pg_roles r ON r.oid = usesysid WHERE NOT reader.granted AND rolsuper AND " EXCLUDES_READER
-								  " AND (reader.mode = 'AccessShareLock' OR reader.mode = 'RowExclusiveLock' AND relkind = 'S') "
-								  "GROUP BY 1, 2, 3 HAVING bool_and(held.pid IS NULL AND held.virtualtransaction IN ("
-								  "SELECT virtualtransaction FROM l JOIN %s p ON p.xmax = transactionid WHERE local_node = %u))",
-								  own_table_in_sql("_prepared"), node_id()));
+	locks = internal_sql_rows(psprintf(WITH_LOCKS "SELECT reader.pid, relation, "
+									   "reader.mode = 'AccessShareLock' "
+									   "FROM of_sync reader JOIN l held USING (database, relation) "
+									   "JOIN pg_class c ON c.oid = relation "
+									   "JOIN pg_roles r ON r.oid = usesysid "
+									   "WHERE NOT reader.granted AND rolsuper AND " EXCLUDES_READER
+									   " AND (reader.mode = 'AccessShareLock' "
+									   "OR reader.mode = 'RowExclusiveLock' AND relkind = 'S') "
+									   "GROUP BY 1, 2, 3 HAVING bool_and(held.pid IS NULL "
+									   "AND held.virtualtransaction IN ("
+									   "SELECT virtualtransaction FROM l JOIN %s p "
+									   "ON p.xmax = transactionid WHERE local_node = %u))",
+									   own_table_in_sql("_prepared"), node_id()));
 	foreach(lc, locks)
 	{
 		char	  **row = lfirst(lc);
@@ -206,9 +214,12 @@ tablesync_is_blocked(void)
 	pass_local_parts();
 
 	/* Case 1: what the sync still waits for, because of a transaction without a local part here. */
-	update_contested(WITH_LOCKS "SELECT array_agg(relation) FROM of_sync JOIN l held USING (database, relation) "
-					 "WHERE NOT of_sync.granted AND held.pid IS NULL AND held.virtualtransaction IN ("
-					 "SELECT virtualtransaction FROM l JOIN prepared ON deleter = transactionid WHERE local_node <> $2)");
+	update_contested(WITH_LOCKS "SELECT array_agg(relation) FROM of_sync "
+					 "JOIN l held USING (database, relation) "
+					 "WHERE NOT of_sync.granted AND held.pid IS NULL "
+					 "AND held.virtualtransaction IN ("
+					 "SELECT virtualtransaction FROM l JOIN prepared ON deleter = transactionid "
+					 "WHERE local_node <> $2)");
 	return contested != NULL;
 }
 

@@ -25,7 +25,8 @@ static int64 copied_at = 0;
 static void
 note_position(void)
 {
-	copied_at = strtoi64(internal_sql_value("SELECT greatest(max(applied_index), (SELECT last_index FROM quorum._status())) "
+	copied_at = strtoi64(internal_sql_value("SELECT greatest(max(applied_index), "
+											"(SELECT last_index FROM quorum._status())) "
 											"FROM quorum._members()"), NULL, 10);
 }
 
@@ -34,7 +35,8 @@ static void
 note_copy_here(const char *source, uint64 index)
 {
 	Assert(!member_is(MEMBER_WITNESS));
-	(void) internal_sql_value("INSERT INTO quorum._unverified SELECT table_id FROM quorum.difference ON CONFLICT DO NOTHING");
+	(void) internal_sql_value("INSERT INTO quorum._unverified SELECT table_id "
+							  "FROM quorum.difference ON CONFLICT DO NOTHING");
 	if (catalog_version_at_least(PGQ_V1_4))
 		(void) internal_sql_value("SELECT quorum._note_copy($1, $2, $3)", SQL_TEXT(source),
 								  SQL_INT8(index), SQL_BOOL(node_applied_index() == 0));
@@ -95,7 +97,8 @@ unverified_note_doubtful_repair(uint32 table_id)
 {
 	if (member_is(MEMBER_WITNESS))
 		return;
-	(void) internal_sql_value("INSERT INTO quorum._unverified VALUES ($1) ON CONFLICT DO NOTHING", SQL_INT8(table_id));
+	(void) internal_sql_value("INSERT INTO quorum._unverified VALUES ($1) ON CONFLICT DO NOTHING",
+							  SQL_INT8(table_id));
 	note_position();
 }
 
@@ -108,9 +111,10 @@ unverified_note_marks(Datum table_ids)
 {
 	if (!member_is(MEMBER_WITNESS))
 		(void) internal_sql_value("INSERT INTO quorum._unverified SELECT unnest($1) "
-								  "WHERE NOT EXISTS (SELECT FROM quorum._members() WHERE node_id = $2 AND is_voter) "
-								  "OR $3 ON CONFLICT DO NOTHING",
-								  SQL_ARG(INT4ARRAYOID, table_ids), SQL_INT8(node_id()), SQL_BOOL((int64) node_applied_index() < copied_at));
+								  "WHERE NOT EXISTS (SELECT FROM quorum._members() "
+								  "WHERE node_id = $2 AND is_voter) OR $3 ON CONFLICT DO NOTHING",
+								  SQL_ARG(INT4ARRAYOID, table_ids), SQL_INT8(node_id()),
+								  SQL_BOOL((int64) node_applied_index() < copied_at));
 }
 
 void
@@ -118,7 +122,8 @@ unverified_note_repair_elsewhere(uint32 table_id)
 {
 	Datum		id = Int32GetDatum((int32) table_id);
 
-	unverified_note_marks(PointerGetDatum(construct_array(&id, 1, INT4OID, sizeof(int32), true, TYPALIGN_INT)));
+	unverified_note_marks(PointerGetDatum(construct_array(&id, 1, INT4OID, sizeof(int32), true,
+														  TYPALIGN_INT)));
 }
 
 /*
@@ -128,6 +133,7 @@ void
 unverified_note_compared(Datum table_ids, Datum node_ids)
 {
 	if (!member_is(MEMBER_WITNESS) && (int64) node_applied_index() >= copied_at)
-		(void) internal_sql_value("DELETE FROM quorum._unverified WHERE table_id = ANY ($1) AND $3 = ANY ($2)",
-								  SQL_ARG(INT4ARRAYOID, table_ids), SQL_ARG(INT8ARRAYOID, node_ids), SQL_INT8(node_id()));
+		(void) internal_sql_value("DELETE FROM quorum._unverified WHERE table_id = ANY ($1) "
+								  "AND $3 = ANY ($2)", SQL_ARG(INT4ARRAYOID, table_ids),
+								  SQL_ARG(INT8ARRAYOID, node_ids), SQL_INT8(node_id()));
 }

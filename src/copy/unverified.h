@@ -34,7 +34,8 @@
 /* A query for the listed tables that can be compared, as in quorum.differences.rel. */
 #define UNVERIFIED_TABLES \
 	"SELECT CASE table_id WHEN 0 THEN 'pg_largeobject' ELSE rel END " \
-	"FROM quorum._unverified LEFT JOIN quorum.tables USING (table_id) WHERE table_id = 0 OR NOT is_asynchronous"
+	"FROM quorum._unverified LEFT JOIN quorum.tables USING (table_id) " \
+	"WHERE table_id = 0 OR NOT is_asynchronous"
 
 /* In the transaction that completes the copy of this database, or of one table. */
 extern void unverified_note_copy(const TablesyncSource *source);

@@ -117,7 +117,8 @@ await_template(const CreatedbStmt *stmt, const char *query)
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("database \"%s\" cannot be used as a template", name),
 					 errdetail("It is the cluster's home database, whose workers stay connected."),
-					 errhint("Create an empty database, and fill it with \"pg_dump -T pg_quorum_dump\" of the home database.")));
+					 errhint("Create an empty database, and fill it with "
+							 "\"pg_dump -T pg_quorum_dump\" of the home database.")));
 		template = get_database_oid(name, false);
 		if (template == Template0DbOid)
 			return InvalidOid;

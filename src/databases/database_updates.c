@@ -70,9 +70,12 @@ row_updated(PG_FUNCTION_ARGS)
 		 * An unchanged value is sent too, since this member may have yet to apply a change of it.
 		 */
 		if (is_replicated || strcmp(clause, clause_for(column, old)) != 0)
-			statements = lappend(statements, psprintf("ALTER DATABASE %s %s", quote_identifier(NameStr(old->datname)), clause));
+			statements = lappend(statements,
+								 psprintf("ALTER DATABASE %s %s",
+										  quote_identifier(NameStr(old->datname)), clause));
 	}
-	(void) internal_sql_value("UPDATE pg_database SET (datistemplate, datallowconn, datconnlimit, datdba) = ($2, $3, $4, $5) WHERE oid = $1",
+	(void) internal_sql_value("UPDATE pg_database SET (datistemplate, datallowconn, "
+							  "datconnlimit, datdba) = ($2, $3, $4, $5) WHERE oid = $1",
 							  SQL_OID(old->oid), SQL_BOOL(old->datistemplate),
 							  SQL_BOOL(old->datallowconn),
 							  SQL_ARG(INT4OID, Int32GetDatum(old->datconnlimit)),

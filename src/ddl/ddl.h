@@ -145,10 +145,16 @@ extern void ddl_reconcile_text(struct Utility *u, bool after_other_hook);
 /* own_extension.c */
 extern PlannedStmt *ddl_place_own_extension(PlannedStmt *pstmt);
 
-/* own_objects.c. True: the statement is about our objects, and is skipped. It may also get a tree without them. */
+/*
+ * own_objects.c. True: the statement is about our objects, and is skipped. It
+ * may also get a tree without them.
+ */
 extern bool ddl_spare_own_objects(struct Utility *u);
 
-/* Refuses a client's change of our tables. Returns the statement, or a copy that names tables in the place of their stand-ins. */
+/*
+ * Refuses a client's change of our tables. Returns the statement, or a copy
+ * that names tables in the place of their stand-ins.
+ */
 extern PlannedStmt *ddl_before_own_tables(PlannedStmt *pstmt);
 
 /* Does to our tables what this GRANT or REVOKE has done to their stand-ins. */

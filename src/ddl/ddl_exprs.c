@@ -41,7 +41,9 @@
 static bool
 depends_on_statement_only(Oid function)
 {
-	static const char *const times[] = {"now", "transaction_timestamp", "statement_timestamp", NULL};
+	static const char *const times[] = {
+		"now", "transaction_timestamp", "statement_timestamp", NULL
+	};
 	static const char *const others[] = {
 		"pg_*", "has_*", "current_*", "inet_*", "txid_*", "to_reg*", "row_security_*",
 		"schema_to_*", "database_to_*", NULL
@@ -201,8 +203,10 @@ is_foreign_or_mutable(Oid function, void *context)
 static bool
 needs_more_than_postgres(Node *node, void *parent)
 {
-	static const Oid types[] = {BOOLOID, INT2OID, INT4OID, INT8OID, NUMERICOID, DATEOID, TIMEOID,
-	TIMESTAMPOID, INTERVALOID, UUIDOID, BYTEAOID, JSONOID, JSONBOID, TEXTOID, VARCHAROID, BPCHAROID};
+	static const Oid types[] = {
+		BOOLOID, INT2OID, INT4OID, INT8OID, NUMERICOID, DATEOID, TIMEOID, TIMESTAMPOID,
+		INTERVALOID, UUIDOID, BYTEAOID, JSONOID, JSONBOID, TEXTOID, VARCHAROID, BPCHAROID
+	};
 	bool		is_listed = false;
 
 	if (node == NULL || IsA(node, List))

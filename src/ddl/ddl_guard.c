@@ -168,7 +168,8 @@ ddlguard_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int
 
 		/* pg_repack gives its copy the owner of the table, and then drops it on all members. */
 		if (table_id != 0 && ddl_depth == 0 &&
-			(strcmp(get_namespace_name(get_rel_namespace(table)), "repack") != 0 || !OidIsValid(get_extension_oid("pg_repack", true))))
+			(strcmp(get_namespace_name(get_rel_namespace(table)), "repack") != 0 ||
+			 !OidIsValid(get_extension_oid("pg_repack", true))))
 			ddl_guard_refuse(table);
 		if (table_id != 0)
 			note_table(table, table_id);

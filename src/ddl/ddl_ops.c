@@ -143,7 +143,8 @@ static const DdlOps statements[] = {
 	/* types and functions */
 	[T_AlterEnumStmt] = {
 		DDL_REPLICATED, CONDITIONAL(AlterEnumStmt, skipIfNewValExists),
-		.jobs = alter_enum_jobs,.search = alter_enum_search,.admits_writers = true,.done = alter_enum_done,
+		.jobs = alter_enum_jobs,.search = alter_enum_search,.admits_writers = true,
+		.done = alter_enum_done,
 	},
 	[T_AlterDomainStmt] = {
 		DDL_REPLICATED, CONDITIONAL(AlterDomainStmt, missing_ok),

@@ -121,7 +121,8 @@ read_text(const DdlPlan *plan)
 	/* The client has had the notices of the first reading, and must not get them twice. */
 	set_nested_option("client_min_messages", "error");
 	raw->stmt = ddl_parse_one(text);
-	reading = raw->stmt != NULL ? parse_analyze_fixedparams(raw, text, NULL, 0, NULL)->utilityStmt : NULL;
+	reading = raw->stmt != NULL ?
+		parse_analyze_fixedparams(raw, text, NULL, 0, NULL)->utilityStmt : NULL;
 	AtEOXact_GUC(true, nest_level);
 	return reading;
 }

@@ -55,7 +55,8 @@ origin_forget(void)
 static void
 set_origins(const char *classes, const char *objects, int count, const char *origin)
 {
-	(void) internal_sql_get_result(psprintf("SELECT quorum._set_origins('{%s}', '{%s}', array_fill('%s'::text, '{%d}'))",
+	(void) internal_sql_get_result(psprintf("SELECT quorum._set_origins('{%s}', "
+											"'{%s}', array_fill('%s'::text, '{%d}'))",
 											classes, objects, origin, count));
 }
 
@@ -98,6 +99,7 @@ origin_note_replicated(Node *stmt)
 void
 origin_note_existing(const char *origin)
 {
-	(void) internal_sql_get_result(psprintf("DELETE FROM quorum._object_origin; SELECT quorum._add_origins(%s)",
+	(void) internal_sql_get_result(psprintf("DELETE FROM quorum._object_origin; "
+											"SELECT quorum._add_origins(%s)",
 											quote_literal_cstr(origin)));
 }

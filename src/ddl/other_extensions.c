@@ -86,7 +86,8 @@ script_settings_pack(void)
 void
 script_settings_keep(const char *extension, const char *packed)
 {
-	(void) internal_sql_value("INSERT INTO quorum._script_settings VALUES ($1, $2) ON CONFLICT (extension) DO UPDATE SET settings = $2",
+	(void) internal_sql_value("INSERT INTO quorum._script_settings VALUES ($1, $2) "
+							  "ON CONFLICT (extension) DO UPDATE SET settings = $2",
 							  SQL_TEXT(extension), SQL_TEXT(packed));
 }
 
@@ -159,7 +160,8 @@ script_settings_begin(const char *settings)
 		char	   *value = unpack_string(&packed);
 
 		/* This server may lack it, or have a library that reserves it for superusers. */
-		(void) set_config_option(name + (*name == PRIVILEGED), value, *name == PRIVILEGED ? PGC_SUSET : PGC_USERSET,
+		(void) set_config_option(name + (*name == PRIVILEGED), value,
+								 *name == PRIVILEGED ? PGC_SUSET : PGC_USERSET,
 								 PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG1, false);
 	}
 	set_default_search_path(search_path);

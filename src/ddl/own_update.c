@@ -50,8 +50,8 @@ static const struct
 }			altered[] = {
 	{PGQ_V1_4, "metrics, health, _writer_health, _maintenance_health, _repair_health, repairs, "
 	"_drift_health, _judged_drift, _known_repair, async_status, join_progress, stat_replication, "
-	"locks, lock_history, registers, latches, sequence_claim, _state_table, idempotency, _idempotency, latch, "
-	"_tablesync_unit, saga_retry, resync_state, register, _schema_log, waits, "
+	"locks, lock_history, registers, latches, sequence_claim, _state_table, idempotency, "
+	"_idempotency, latch, _tablesync_unit, saga_retry, resync_state, register, _schema_log, waits, "
 	"_unsupported_extension"},
 };
 

@@ -67,7 +67,8 @@ is_repeating(void)
 bool
 statement_triggers_watch(Oid function)
 {
-	return ((ddl_followed != NULL || next_type_chosen != NULL || is_member_session() || is_repeating() ||
+	return ((ddl_followed != NULL || next_type_chosen != NULL || is_member_session() ||
+			 is_repeating() ||
 			 (MyProcPort != NULL && debug_query_string == NULL)) &&	/* a client logs in */
 			get_func_rettype(function) == EVENT_TRIGGEROID) ||
 		(truncate_is_running() && get_func_rettype(function) == TRIGGEROID);
@@ -127,7 +128,8 @@ call_at_login(FunctionCallInfo fcinfo)
 static Datum
 call_in_order(FunctionCallInfo fcinfo)
 {
-	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && strcmp(((EventTriggerData *) fcinfo->context)->event, "login") == 0)
+	if (CALLED_AS_EVENT_TRIGGER(fcinfo) &&
+		strcmp(((EventTriggerData *) fcinfo->context)->event, "login") == 0)
 		return is_member_session() ? (Datum) 0 : call_at_login(fcinfo);
 	if (CALLED_AS_EVENT_TRIGGER(fcinfo) && is_repeating())
 		PG_RETURN_VOID();

@@ -49,7 +49,8 @@ address_is_any_host(const char *host)
 bool
 address_format(const char *host, int port, char *address)
 {
-	return snprintf(address, NODE_ADDRESS_LEN, strchr(host, ':') != NULL ? "[%s]:%d" : "%s:%d", host, port) < NODE_ADDRESS_LEN;
+	return snprintf(address, NODE_ADDRESS_LEN, strchr(host, ':') != NULL ? "[%s]:%d" : "%s:%d",
+					host, port) < NODE_ADDRESS_LEN;
 }
 
 /* Not a URL, a list, a variable that was not expanded, or text with invisible characters. */
@@ -57,7 +58,8 @@ static bool
 is_plausible_host(const char *host)
 {
 	return strcmp(host, "*") == 0 ||
-		strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS ".-_:%") == strlen(host);
+		strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS ".-_:%") ==
+		strlen(host);
 }
 
 bool
@@ -82,7 +84,8 @@ address_normalize(const char *text, int default_port, char *address)
 		snprintf(full, sizeof(full), "*:%s", word + (word[0] == ':'));
 	else if (strchr(word, ':') == NULL || word[len - 1] == ']')
 		snprintf(full, sizeof(full), "%s:%d", word, default_port);
-	else if (word[0] != '[' && strchr(word, ':') != strrchr(word, ':') && strspn(word, DIGITS "abcdefABCDEF:.") == len)
+	else if (word[0] != '[' && strchr(word, ':') != strrchr(word, ':') &&
+			 strspn(word, DIGITS "abcdefABCDEF:.") == len)
 		snprintf(full, sizeof(full), "[%s]:%d", word, default_port);
 	else
 		strlcpy(full, word, sizeof(full));
@@ -133,11 +136,13 @@ address_parse_list(const char *text, PeerList *list)
 
 	list->count = 0;
 	INIT_CRC32C(list->checksum);
-	for (char *word = strtok_r(copy, "," BLANKS, &rest); word != NULL; word = strtok_r(NULL, "," BLANKS, &rest))
+	for (char *word = strtok_r(copy, "," BLANKS, &rest); word != NULL;
+		 word = strtok_r(NULL, "," BLANKS, &rest))
 	{
 		char		address[NODE_ADDRESS_LEN];
 
-		if (!address_normalize(word, DEFAULT_PEER_PORT, address) || address_is_any_host(address_split(address).host))
+		if (!address_normalize(word, DEFAULT_PEER_PORT, address) ||
+			address_is_any_host(address_split(address).host))
 			return psprintf("\"%s\" is not of the form host:port.", word);
 		if (address_find(list, address) >= 0)
 			return psprintf("\"%s\" appears twice.", word);

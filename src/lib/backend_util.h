@@ -36,7 +36,10 @@ interval_from_us(int64 us)
 	return interval;
 }
 
-/* InvalidOid if it does not exist. Takes no lock and checks no privilege. In schema quorum: see own_table_oid(). */
+/*
+ * InvalidOid if it does not exist. Takes no lock and checks no privilege. In
+ * schema quorum: see own_table_oid().
+ */
 static inline Oid
 relid_by_name(const char *schema, const char *name)
 {

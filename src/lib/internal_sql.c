@@ -56,7 +56,10 @@ connect_spi(void)
 	if (jit_enabled)
 		set_nested_option("jit", "off");
 
-	/* pg_dump forbids views, but our SQL reaches our tables through views. Older minor releases lack the setting. */
+	/*
+	 * pg_dump forbids views, but our SQL reaches our tables through views.
+	 * Older minor releases lack the setting.
+	 */
 	if (restricted != NULL && restricted[0] != '\0')
 		set_nested_option(RESTRICTION_SETTING, "");
 	if (SPI_connect() != SPI_OK_CONNECT)

@@ -59,10 +59,11 @@ own_table_check(Relation rel, const TableShape *shape)
 	if (difference != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("table quorum.%s does not have the columns that this version of pg_quorum expects",
-						own_table_name(RelationGetRelid(rel))),
+				 errmsg("table quorum.%s does not have the columns that this version of "
+						"pg_quorum expects", own_table_name(RelationGetRelid(rel))),
 				 errdetail_internal("%s", difference),
-				 errhint("If the table was altered, undo that. Otherwise install the version of pg_quorum that "
+				 errhint("If the table was altered, undo that. "
+						 "Otherwise install the version of pg_quorum that "
 						 "made it, or run \"pg_quorum upgrade\" if that was an earlier one.")));
 	return rel;
 }
@@ -132,7 +133,8 @@ own_table_name(Oid relid)
 char *
 own_table_in_sql(const char *name)
 {
-	return psprintf(is_in_catalog(own_table_oid(name)) ? "pg_catalog." OWN_TABLE_PREFIX "%s" : "quorum.%s", name);
+	return psprintf(is_in_catalog(own_table_oid(name)) ?
+					"pg_catalog." OWN_TABLE_PREFIX "%s" : "quorum.%s", name);
 }
 
 bool

@@ -582,7 +582,8 @@ sessions_wait(void)
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		if (node_shared->slots[i].wait_index != 0 &&
-			pg_atomic_read_u64(&shared->slots[i].can_abstain) != compat_proc_vxid(GetPGProcByNumber(i)))
+			pg_atomic_read_u64(&shared->slots[i].can_abstain) !=
+			compat_proc_vxid(GetPGProcByNumber(i)))
 			return true;
 	}
 	return node_anyone_waits_to_commit();
@@ -643,7 +644,8 @@ is_spared(const PGPROC *proc, const LOCKTAG *wanted, int64 busy_us, int64 now_us
 	if (busy_us < SPARED_GRACE_US && procno < MaxBackends &&
 		pg_atomic_read_u64(&shared->slots[procno].spared) == compat_proc_vxid(proc))
 		return true;
-	if (since_us != 0 && now_us - since_us < (sessions_wait() ? Min(limit_us, SPARED_GRACE_US) : limit_us))
+	if (since_us != 0 &&
+		now_us - since_us < (sessions_wait() ? Min(limit_us, SPARED_GRACE_US) : limit_us))
 		return true;
 	if (is_writing(proc, wanted) || sessions_wait() || busy_us >= limit_us ||
 		(busy_us >= WRITERS_WAIT_US && writers_wait()))

@@ -18,7 +18,10 @@
 #define CONFLICT_MESSAGE "transaction was aborted in favour of one that was ordered before it in the cluster"
 #define CONFLICT_HINT "The transaction might succeed if retried."
 
-/* In place of an index. A victim waits for its winner's entry, and the first one is long applied. */
+/*
+ * In place of an index. A victim waits for its winner's entry, and the first
+ * one is long applied.
+ */
 #define CONFLICT_OF_TRIAL	UINT64CONST(1)
 
 extern void conflict_shmem_init(void);

@@ -260,8 +260,11 @@ int
 conflict_errdetail(uint64 index, const char *table)
 {
 	if (index == CONFLICT_OF_TRIAL)
-		return errdetail("It held a lock that a schema change or an asynchronous change of another member needs here.");
+		return errdetail("It held a lock that a schema change or an asynchronous change of another "
+						 "member needs here.");
 	if (table[0] == '\0')
-		return errdetail("It held a lock that the schema change in log entry " UINT64_FORMAT " needs here.", index);
-	return errdetail("It held a lock on table \"%s\" that log entry " UINT64_FORMAT " needs here.", table, index);
+		return errdetail("It held a lock that the schema change in log entry " UINT64_FORMAT
+						 " needs here.", index);
+	return errdetail("It held a lock on table \"%s\" that log entry " UINT64_FORMAT " needs here.",
+					 table, index);
 }

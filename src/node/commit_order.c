@@ -471,7 +471,8 @@ node_neglected_entry(void)
 {
 	uint64		index;
 
-	return pg_atomic_read_u64(&node_shared->apply_busy_index) == 0 && node_apply_next(&index) ? index : 0;
+	return pg_atomic_read_u64(&node_shared->apply_busy_index) == 0 && node_apply_next(&index) ?
+		index : 0;
 }
 
 uint64

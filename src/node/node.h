@@ -412,7 +412,10 @@ extern void node_log_suspect(uint64 index);
  */
 extern bool node_apply_next(uint64 *index);
 
-/* The next entry, if it is left to the apply worker and that has not begun it; otherwise 0. Commits queue behind it. */
+/*
+ * The next entry, if it is left to the apply worker and that has not begun it;
+ * otherwise 0. Commits queue behind it.
+ */
 extern uint64 node_neglected_entry(void);
 
 /*

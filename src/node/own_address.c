@@ -83,7 +83,9 @@ own_address_settle(void)
 	const bool	has_address = settings_was_given("quorum.address") &&
 		GetConfigOption("quorum.address", false, false)[0] != '\0';
 	const char *listen_setting = GetConfigOption("quorum.listen_address", false, false);
-	HostPort	given = address_split(has_address ? GetConfigOption("quorum.address", false, false) : DEFAULT_ADDRESS);
+	HostPort	given = address_split(has_address ?
+									  GetConfigOption("quorum.address", false, false) :
+									  DEFAULT_ADDRESS);
 	bool		is_any = address_is_any_host(given.host);
 
 	(void) address_parse_list(GetConfigOption("quorum.peers", false, false), &quorum_peers);
@@ -135,9 +137,11 @@ own_address_await_port(int elevel)
 	if (status->awaits_port)
 		ereport(elevel,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("no server can join through this member, since it does not listen on \"%s\"", quorum_listen_address),
+				 errmsg("no server can join through this member, "
+						"since it does not listen on \"%s\"", quorum_listen_address),
 				 status->detail[0] != '\0' ? errdetail("%s", status->detail) : 0,
-				 errhint("Stop the program that uses the port, or change quorum.address and restart.")));
+				 errhint("Stop the program that uses the port, "
+						 "or change quorum.address and restart.")));
 	pfree(status);
 }
 

@@ -16,7 +16,10 @@
 
 extern PeerList quorum_peers;
 
-/* Set quorum_address, quorum_listen_address and quorum_peers, and the default of quorum.node_name. */
+/*
+ * Set quorum_address, quorum_listen_address and quorum_peers, and the default
+ * of quorum.node_name.
+ */
 extern void own_address_settle(void);
 
 /*

@@ -243,7 +243,8 @@ node_anyone_waits_to_commit(void)
 bool
 node_anyone_waits(void)
 {
-	return pg_atomic_read_u64(&node_shared->wait_least) != PG_UINT64_MAX || node_anyone_waits_to_commit();
+	return pg_atomic_read_u64(&node_shared->wait_least) != PG_UINT64_MAX ||
+		node_anyone_waits_to_commit();
 }
 
 void

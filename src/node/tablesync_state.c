@@ -73,7 +73,8 @@ node_tablesync_mark_write(TablesyncPhase phase, const NodeTablesyncPoint *point,
 	file.conf_len = point->conf_len;
 	if (point->conf_len > 0)
 		memcpy(file.conf, point->conf, point->conf_len);
-	good = small_file_write(TABLESYNC_FILE, TABLESYNC_MAGIC, &file, offsetof(TablesyncFile, conf) + file.conf_len);
+	good = small_file_write(TABLESYNC_FILE, TABLESYNC_MAGIC, &file,
+							offsetof(TablesyncFile, conf) + file.conf_len);
 	if (!good)
 		snprintf(error, NODE_DETAIL_LEN, "could not write file \"%s\": %s", NODE_TABLESYNC_FILE, strerror(errno));
 	return good;

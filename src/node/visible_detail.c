@@ -46,7 +46,9 @@ char *
 node_visible_detail(const char *detail)
 {
 	/* An error's message follows these, after the next colon. */
-	static const char *const leads[] = {"stopped at entry ", "table sync failed", "it cannot catch up: ", "has failed: "};
+	static const char *const leads[] = {
+		"stopped at entry ", "table sync failed", "it cannot catch up: ", "has failed: "
+	};
 	const char *end = NULL;
 
 	for (int i = 0; i < lengthof(leads); i++)
@@ -71,5 +73,6 @@ quorum_visible_detail(PG_FUNCTION_ARGS)
 {
 	if (may_read_everything())
 		PG_RETURN_DATUM(PG_GETARG_DATUM(0));
-	PG_RETURN_TEXT_P(cstring_to_text(PG_GETARG_BOOL(1) ? HIDDEN : node_visible_detail(text_to_cstring(PG_GETARG_TEXT_PP(0)))));
+	PG_RETURN_TEXT_P(cstring_to_text(PG_GETARG_BOOL(1) ? HIDDEN :
+									 node_visible_detail(text_to_cstring(PG_GETARG_TEXT_PP(0)))));
 }

@@ -139,9 +139,12 @@ hba_rules_reload(SSL_CTX *context, bool ssl_is_on, const char *tls_role)
 		copy_is_lost = differs && !memory_file_set(&copy_file, copy.data, copy.len);
 		if (differs && !ssl_is_on)
 			ereport(LOG,
-					(errmsg("pg_quorum: hostssl lines of \"%s\" match no client while ssl is off, and hostnossl lines match all", HbaFileName),
-					 copy_is_lost ? errdetail("TLS handshakes fail, since the lines could not be copied: %m.") : 0,
-					 errhint("Set ssl to on if these lines are to tell connections apart. That needs no certificate file.")));
+					(errmsg("pg_quorum: hostssl lines of \"%s\" match no client while ssl is off, "
+							"and hostnossl lines match all", HbaFileName),
+					 copy_is_lost ?
+					 errdetail("TLS handshakes fail, since the lines could not be copied: %m.") : 0,
+					 errhint("Set ssl to on if these lines are to tell connections apart. "
+							 "That needs no certificate file.")));
 	}
 	if (file != NULL)
 		compat_free_auth_file(file);

@@ -166,7 +166,8 @@ invalidate_my_slot(const char *reason)
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("pg_quorum: replication slot \"%s\" was invalidated", NameStr(name)),
 			 errdetail_internal("%s", reason),
-			 errhint("Its consumer has to copy the tables again, with a new slot. A feed, or a slot of the cluster, continues on another member."),
+			 errhint("Its consumer has to copy the tables again, with a new slot. "
+					 "A feed, or a slot of the cluster, continues on another member."),
 			 errhidecontext(true)));
 }
 

@@ -57,7 +57,8 @@ write_certificate(BIO *pem)
 		X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const unsigned char *) "pg_quorum",
 								   -1, -1, 0) &&
 		X509_set_issuer_name(certificate, name) && X509_set_pubkey(certificate, key) &&
-		X509_set_version(certificate, 2) && /* X.509 counts from 0; some clients read only version 3 */
+		/* X.509 counts from 0; some clients read only version 3 */
+		X509_set_version(certificate, 2) &&
 		X509_sign(certificate, key, EVP_sha256()) > 0 &&
 		PEM_write_bio_X509(pem, certificate) &&
 		PEM_write_bio_PrivateKey(pem, key, NULL, NULL, 0, NULL, NULL);
@@ -80,7 +81,8 @@ make_own_file(void)
 		ereport(WARNING,
 				(errcode(ERRCODE_CONFIG_FILE_ERROR),
 				 errmsg("pg_quorum could not make a certificate for this server"),
-				 len > 0 ? errdetail("Could not create a file in memory, or reach it by /proc/self/fd: %m.") :
+				 len > 0 ? errdetail("Could not create a file in memory, "
+									 "or reach it by /proc/self/fd: %m.") :
 				 errdetail("OpenSSL could not make or sign a key."),
 				 errhint("Install a certificate, and set ssl to on.")));
 	BIO_free(pem);

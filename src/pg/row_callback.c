@@ -18,7 +18,8 @@ row_callback_after_update(EState *estate, ResultRelInfo *catalog, PGFunction fun
 {
 	Trigger		trigger = {
 		.tgname = "pg_quorum",
-		.tgfoid = F_SUPPRESS_REDUNDANT_UPDATES_TRIGGER, /* any trigger function; its address is replaced */
+		/* any trigger function; its address is replaced */
+		.tgfoid = F_SUPPRESS_REDUNDANT_UPDATES_TRIGGER,
 		.tgtype = TRIGGER_TYPE_ROW | TRIGGER_TYPE_AFTER | TRIGGER_TYPE_UPDATE,
 		.tgenabled = TRIGGER_FIRES_ALWAYS,
 	};

@@ -380,7 +380,8 @@ static const char *
 running_repair(void)
 {
 	const char *state = jobworker_value("SELECT CASE outcome WHEN 'running' THEN method ELSE "
-										"'ended' END FROM quorum._own_repair WHERE NOT is_reported");
+										"'ended' END FROM quorum._own_repair "
+										"WHERE NOT is_reported");
 
 	if (state == NULL || strcmp(state, "ended") != 0)
 		return state;

@@ -205,9 +205,10 @@ static void
 check_source_is_sound(TablesyncSource *source, uint32 table_id, uint32 node)
 {
 	MemberRows *rows = member_query(source->conn,
-									psprintf("SELECT rel FROM quorum.differences WHERE node_id = %u "
-											 "UNION " UNVERIFIED_TABLES " "
-											 "EXCEPT SELECT rel FROM quorum.tables WHERE table_id = %u", node, table_id));
+									psprintf("SELECT rel FROM quorum.differences "
+											 "WHERE node_id = %u UNION " UNVERIFIED_TABLES " "
+											 "EXCEPT SELECT rel FROM quorum.tables "
+											 "WHERE table_id = %u", node, table_id));
 
 	if (rows->n > 0)
 		ereport(ERROR,
@@ -235,10 +236,13 @@ check_no_prepared_has_ended(TablesyncSource *source, Oid relid)
 {
 	ListCell   *lc;
 
-	foreach(lc, internal_sql_column(psprintf("WITH l AS MATERIALIZED (TABLE pg_locks) SELECT entry FROM %s p "
-											 "WHERE local_node = $1 AND EXISTS (SELECT FROM l own JOIN l held USING (virtualtransaction) "
-											 "WHERE own.transactionid = p.xmax AND held.mode NOT IN ('AccessShareLock', 'RowShareLock') "
-											 "AND $2 IN (held.relation, pg_partition_root(held.relation)))",
+	foreach(lc, internal_sql_column(psprintf("WITH l AS MATERIALIZED (TABLE pg_locks) "
+											 "SELECT entry FROM %s p "
+											 "WHERE local_node = $1 AND EXISTS (SELECT FROM l own "
+											 "JOIN l held USING (virtualtransaction) "
+											 "WHERE own.transactionid = p.xmax AND held.mode NOT "
+											 "IN ('AccessShareLock', 'RowShareLock') AND $2 IN "
+											 "(held.relation, pg_partition_root(held.relation)))",
 											 own_table_in_sql("_prepared")),
 									SQL_INT8(node_id()), SQL_OID(relid)))
 	{
@@ -450,7 +454,8 @@ try_repair(uint32 table_id, uint64 order, uint64 index, bool may_sync, char *mes
 		(void) internal_sql_value("UPDATE quorum.resync_state SET code = $1 WHERE table_id = $2",
 								  SQL_TEXT(unpack_sql_state(code)), SQL_INT8(table_id));
 	if (code == ERRCODE_CONFIGURATION_LIMIT_EXCEEDED && catalog_version_at_least(PGQ_V1_4))
-		(void) internal_sql_value("SELECT quorum._note_refused_repair($1::int)", SQL_INT8(table_id));
+		(void) internal_sql_value("SELECT quorum._note_refused_repair($1::int)",
+								  SQL_INT8(table_id));
 	ereport(LOG,
 			((good ?
 			  errmsg("pg_quorum: replicated table \"%s\" was repaired: %s",

@@ -105,10 +105,13 @@ create_stage(const char *name, const TablesyncUnit *unit, Oid owner)
 	SetUserIdAndSecContext(user, context & ~SECURITY_RESTRICTED_OPERATION);
 	internal_sql_execute(psprintf("CREATE TEMP TABLE " STAGE " AS SELECT %s FROM %s WITH NO DATA",
 								  tablesync_column_list(unit->columns, "", ""), name));
-	internal_sql_execute(psprintf("CREATE TEMP VIEW " HERE " AS SELECT ctid, * FROM ONLY %s", name));
+	internal_sql_execute(psprintf("CREATE TEMP VIEW " HERE " AS SELECT ctid, * FROM ONLY %s",
+								  name));
 	SetUserIdAndSecContext(user, context);
-	internal_sql_execute(psprintf("GRANT SELECT ON pg_temp." HERE " TO %s", quote_identifier(GetUserNameFromId(owner, false))));
-	internal_sql_execute(psprintf("ALTER TABLE pg_temp." STAGE " OWNER TO %s", quote_identifier(GetUserNameFromId(owner, false))));
+	internal_sql_execute(psprintf("GRANT SELECT ON pg_temp." HERE " TO %s",
+								  quote_identifier(GetUserNameFromId(owner, false))));
+	internal_sql_execute(psprintf("ALTER TABLE pg_temp." STAGE " OWNER TO %s",
+								  quote_identifier(GetUserNameFromId(owner, false))));
 	CommandCounterIncrement();
 }
 

@@ -13,6 +13,7 @@
 #include "copy/tablesync_source.h"
 
 /* The table's rows become those that the source's snapshot shows; with SPI connected. */
-extern void repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *inserted);
+extern void repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted,
+						uint64 *inserted);
 
 #endif							/* PGQ_REPAIR_ROWS_H */

@@ -362,12 +362,14 @@ quorum_do_skip_entry(PG_FUNCTION_ARGS)
 					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
 
 	/* Until the next comparison of schemas (schema_check.c), which such a row brings about. */
-	internal_sql_run("INSERT INTO quorum._schema_difference SELECT n, 'the schema change of entry ' || entry, 'was skipped' "
-					 "FROM quorum._schema_log, unnest($4) n WHERE entry = $1 AND (SELECT count(*) FROM quorum._members()) > 1",
+	internal_sql_run("INSERT INTO quorum._schema_difference "
+					 "SELECT n, 'the schema change of entry ' || entry, 'was skipped' "
+					 "FROM quorum._schema_log, unnest($4) n "
+					 "WHERE entry = $1 AND (SELECT count(*) FROM quorum._members()) > 1",
 					 lengthof(types), types, values, NULL, SPI_OK_INSERT);
 	if (PG_GETARG_INT64(1) == 0)
-		internal_sql_run("UPDATE quorum._schema_log SET statements = '' WHERE entry = $1 AND statements IS NOT NULL",
-						 1, types, values, NULL, SPI_OK_UPDATE);
+		internal_sql_run("UPDATE quorum._schema_log SET statements = '' WHERE entry = $1 "
+						 "AND statements IS NOT NULL", 1, types, values, NULL, SPI_OK_UPDATE);
 	internal_sql_end(&saved);
 	unverified_note_marks(PG_GETARG_DATUM(3));
 	ereport(LOG,

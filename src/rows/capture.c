@@ -114,7 +114,8 @@ capture_row(Relation rel, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	if (cid == InvalidCommandId)
 		cid = GetCurrentCommandId(false);
 	if (plan->kind == REL_REPLICATED || plan->asynchronous)
-		uncaptured_before_row(rel, cid, old_row == NULL && command_of(new_row, false) == cid ? &new_row->tts_tid : NULL);
+		uncaptured_before_row(rel, cid, old_row == NULL && command_of(new_row, false) == cid ?
+							  &new_row->tts_tid : NULL);
 	tally_add_command(tally_row(RelationGetRelid(rel), old_row != NULL, new_row != NULL), cid);
 	if (plan->asynchronous && !mixed_has_ordinary_change())	/* a subscription starts no statement */
 		mixed_check_target(plan->relid, REL_ORDINARY);

@@ -137,7 +137,8 @@ logentry_submit_certified(const char *statement, uint64 key, uint64 snapshot_ind
 	NodeAnswer	answer;
 
 	node_require(NEED_MEMBERSHIP);
-	(void) propose_statement(node_next_xact_id(), statement, key, snapshot_index, VERDICT(NODE_REFUSED), &answer);
+	(void) propose_statement(node_next_xact_id(), statement, key, snapshot_index,
+							 VERDICT(NODE_REFUSED), &answer);
 	*index = answer.verdict == NODE_COMMITTED ? answer.index : answer.conflict_index;
 	return answer.verdict == NODE_COMMITTED;
 }

@@ -54,7 +54,8 @@ keys_require_valid_indexes(void)
 
 		/* Not every invalid index forbids the commit. The view lists those that do. */
 		PushActiveSnapshot(GetTransactionSnapshot());
-		name = internal_sql_value("SELECT index_name FROM quorum._unenforced_index WHERE indexrelid = $1", SQL_OID(index));
+		name = internal_sql_value("SELECT index_name FROM quorum._unenforced_index "
+								  "WHERE indexrelid = $1", SQL_OID(index));
 		PopActiveSnapshot();
 		if (name != NULL)
 			ereport(ERROR,

@@ -219,7 +219,8 @@ keys_equality_family(Oid type)
 	if (!OidIsValid(entry->hash_extended_proc))
 		return InvalidOid;
 	if (type >= FirstNormalObjectId)
-		return name_is_listed(symbol_of(entry->hash_extended_proc), citext_hashes) ? entry->hash_opf : InvalidOid;
+		return name_is_listed(symbol_of(entry->hash_extended_proc), citext_hashes) ?
+			entry->hash_opf : InvalidOid;
 	return type != JSONBOID && is_listed_type(type) ? entry->hash_opf : InvalidOid;
 }
 

@@ -257,7 +257,10 @@ extern bool keys_relation_names_objects(Oid relid);	/* in any column */
 /* A transaction with such values is refused if a name is dropped or changed between now and its entry. */
 extern void keys_add_names(bool changes);
 
-/* Do both rows have the same bytes there? A toasted value that an UPDATE has kept is not fetched. */
+/*
+ * Do both rows have the same bytes there? A toasted value that an UPDATE has
+ * kept is not fetched.
+ */
 extern bool keys_same_value(TupleTableSlot *a, TupleTableSlot *b, AttrNumber attnum);
 
 #endif							/* PGQ_KEYS_H */

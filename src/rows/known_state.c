@@ -155,7 +155,8 @@ require_state(int states, const char *what)
 					   state == ON_STANDBY ? "This server is a standby." :
 					   state == ON_JOINING ? "It has not finished joining; see quorum.status." :
 					   "It takes no part in the cluster; see quorum.status."),
-			 errhint("Use a data member. To work with what this server has, SET quorum.allow_stale_state = on.")));
+			 errhint("Use a data member. To work with what this server has, "
+					 "SET quorum.allow_stale_state = on.")));
 }
 
 void

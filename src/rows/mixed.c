@@ -162,7 +162,10 @@ mixed_check_target(Oid relid, RelKind kind)
 			node_require(NEED_MEMBERSHIP);
 			break;
 		case REL_FREE:
-			/* That is how a superuser takes the triggers out of the way; own_statements.c refuses it otherwise. */
+			/*
+			 * That is how a superuser takes the triggers out of the way;
+			 * own_statements.c refuses it otherwise.
+			 */
 			if (relid == TriggerRelationId && quorum_replicate_ddl == QUORUM_DDL_OFF)
 				xact.allows_uncaptured = true;
 			/* SET LOGGED may follow for a new table. If none does, the commit tells (new_tables.c). */

@@ -195,7 +195,8 @@ notify_send_outbox(void)
 	added = outbox->added;
 	LWLockRelease(&outbox->lock);
 
-	(void) node_submit(node_next_xact_id(), &(NodePart) {entry->data, entry->len}, 1, NULL, &answer);
+	(void) node_submit(node_next_xact_id(), &(NodePart) {entry->data, entry->len}, 1, NULL,
+					   &answer);
 	outbox->is_open = answer.verdict == NODE_COMMITTED;
 	outbox->is_in_doubt = !outbox->is_open;
 	outbox->settled = added;

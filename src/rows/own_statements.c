@@ -48,7 +48,9 @@
  * Changes of their rows are replicated like those of users' tables, and the cluster does not depend
  * on them.
  */
-static const char *const tables_for_clients[] = {"idempotency", "saga", "saga_retry", "saga_step", NULL};
+static const char *const tables_for_clients[] = {
+	"idempotency", "saga", "saga_retry", "saga_step", NULL
+};
 
 /* This one stays empty, and pg_restore --disable-triggers alters it. */
 static const char *const unguarded_tables[] = {"dump", NULL};
@@ -137,10 +139,12 @@ own_statements_refuse_catalog(Oid relid)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("direct changes of system catalog \"%s\" are not replicated", get_rel_name(relid)),
+			 errmsg("direct changes of system catalog \"%s\" are not replicated",
+					get_rel_name(relid)),
 			 relid != DatabaseRelationId ? errdetail("The members of the cluster would differ.") :
 			 errdetail("Only an UPDATE of datistemplate, datallowconn, datconnlimit or datdba is."),
-			 errhint("Use a schema statement, or set quorum.replicate_ddl to \"off\" and make the change on each member.")));
+			 errhint("Use a schema statement, or set quorum.replicate_ddl to \"off\" and make the "
+					 "change on each member.")));
 }
 
 /* ---------- the refusal ---------- */
@@ -182,7 +186,8 @@ refuse_change(Oid relid, bool of_rows)
 			 errmsg("permission denied: \"%s\" is a system table of pg_quorum",
 					psprintf("quorum.%s", name)),
 			 errdetail("Replication depends on it, so not even a superuser may change it."),
-			 errhint("Leave out schemas quorum and pg_catalog. The functions of pg_quorum change the cluster's state.")));
+			 errhint("Leave out schemas quorum and pg_catalog. "
+					 "The functions of pg_quorum change the cluster's state.")));
 }
 
 void

@@ -447,7 +447,8 @@ unpack_composite(StringInfo from, Oid type, bool may_dangle)
 	Datum		result;
 
 	/* What an update has added to one of our views is null, as in values that were stored before it. */
-	unpack_require(omitted == 0 || (omitted > 0 && own_table_or_view(get_typ_typrelid(type))), type);
+	unpack_require(omitted == 0 || (omitted > 0 && own_table_or_view(get_typ_typrelid(type))),
+				   type);
 	for (int i = 0; i < desc->natts; i++)
 	{
 		isnull[i] = true;

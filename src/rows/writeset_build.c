@@ -241,9 +241,10 @@ check_size(void)
 	if (writeset_exceeds_limit(WS_HEADER_SIZE + (uint64) nkeys * WS_KEY_SIZE + spilled + buffer_len))
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("the write set of the transaction exceeds quorum.max_transaction_size (%d kB)",
-						quorum_max_transaction_size_kb),
-				 errhint("Change fewer rows in one transaction, or have a superuser raise quorum.max_transaction_size.")));
+				 errmsg("the write set of the transaction exceeds "
+						"quorum.max_transaction_size (%d kB)", quorum_max_transaction_size_kb),
+				 errhint("Change fewer rows in one transaction, "
+						 "or have a superuser raise quorum.max_transaction_size.")));
 	if (nrecords >= MAX_RECORDS)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
@@ -874,7 +875,8 @@ writeset_key_count(void)
 const KeyOrigin *
 writeset_origin_of(uint64 key)
 {
-	const BuildKey *found = nsealed > 0 ? bsearch(&key, keys, nsealed, sizeof(BuildKey), compare_uint64s) : NULL;
+	const BuildKey *found = nsealed > 0 ?
+		bsearch(&key, keys, nsealed, sizeof(BuildKey), compare_uint64s) : NULL;
 
 	/* Of two uses the shared one is first, and older. The other may be a mere mark. */
 	if (found != NULL && found > keys && found[-1].key == key)

@@ -129,7 +129,8 @@ tp_conn_note_error(Conn *conn, int status)
 {
 	const TpTlsSession *tls = conn->stream.tls;
 
-	conn->was_hung_up = (status == UV_EOF || status == UV_ECONNRESET) && tls != NULL && !tp_tls_has_heard(tls);
+	conn->was_hung_up = (status == UV_EOF || status == UV_ECONNRESET) && tls != NULL &&
+		!tp_tls_has_heard(tls);
 	if (status == UV_EOF)
 		return "closed by the other side";
 	if (status == UV_ECONNREFUSED)

@@ -166,7 +166,8 @@ handshake_introduce(Handshake *hs, const HsLocal *local, FrameKind kind, HsOutpu
 	memcpy(p + 4, &arch, 4);
 	p[8] = sizeof(void *);
 	p[9] = (uint8_t) hs->purpose;
-	p[10] = (local->secret_len > 0 ? FLAG_SECRET : 0) | (local->plain != HS_PLAIN_NO_MATTER ? FLAG_COULD_ENCRYPT : 0);
+	p[10] = (local->secret_len > 0 ? FLAG_SECRET : 0) |
+		(local->plain != HS_PLAIN_NO_MATTER ? FLAG_COULD_ENCRYPT : 0);
 	p[11] = 0;
 	p = put_bytes(p + 12, local->self->cluster_id, TP_ID_LEN);
 	put_u32(p, local->self->member_id);
@@ -281,8 +282,8 @@ refuse_intro(Handshake *hs, const HsLocal *local, TpRefusal why, const Intro *in
 	if (why == TP_REFUSED_VERSION && intro->version_min > HS_VERSION_MAX)
 		snprintf(detail, sizeof(detail), "the handshake of \"%s\" was " WRITTEN_BY_NEWER, intro->who.name);
 	else if (why == TP_REFUSED_VERSION && local->plain == HS_PLAIN_TO_REFUSE)
-		snprintf(detail, sizeof(detail), "the cluster encrypts all connections, for which \"%s\" needs pg_quorum 1.4 or later",
-				 intro->who.name);
+		snprintf(detail, sizeof(detail), "the cluster encrypts all connections, "
+				 "for which \"%s\" needs pg_quorum 1.4 or later", intro->who.name);
 	return handshake_refuse(hs, why, detail, out);
 }
 

@@ -32,7 +32,8 @@ local_of(const Conn *conn)
 	const Transport *tp = conn->tp;
 	bool		old = conn->way.by_old_secret && tp->old_secret_len > 0;
 	HsLocal		local = {
-		&tp->self, tp->incarnation_id, old ? tp->old_secret : tp->secret, old ? tp->old_secret_len : tp->secret_len,
+		&tp->self, tp->incarnation_id, old ? tp->old_secret : tp->secret,
+		old ? tp->old_secret_len : tp->secret_len,
 		conn->stream.tls == NULL && tp_uses_keys(tp) ? HS_PLAIN_IF_NEEDED : HS_PLAIN_NO_MATTER
 	};
 
@@ -391,7 +392,8 @@ tp_input_read(void *owner, ssize_t nread)
 	}
 	if (nread < 0)
 	{
-		tp_conn_drop(conn, nread == UV_ENOBUFS ? "out of memory" : tp_conn_note_error(conn, (int) nread));
+		tp_conn_drop(conn, nread == UV_ENOBUFS ? "out of memory" :
+					 tp_conn_note_error(conn, (int) nread));
 		return;
 	}
 	conn->in_end += (size_t) nread;

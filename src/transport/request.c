@@ -260,7 +260,8 @@ tp_serve_message(Conn *conn, TpMessage *msg)
 		tp->callbacks.request(tp->user, conn->serving, &conn->hs.remote, msg);
 	else if (tp->callbacks.plain_request != NULL)
 	{
-		tp_log(tp, TP_LOG_WARNING, "server \"%s\" cannot join: it needs pg_quorum 1.4 or later", conn->hs.remote.name);
+		tp_log(tp, TP_LOG_WARNING,
+			   "server \"%s\" cannot join: it needs pg_quorum 1.4 or later", conn->hs.remote.name);
 		tp->callbacks.plain_request(tp->user, conn->serving);
 	}
 	else

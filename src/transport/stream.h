@@ -52,8 +52,8 @@ extern int	tp_stream_init(TpStream *stream, uv_loop_t *loop, void *owner);
 
 /*
  * Put TLS under a plain stream that has written nothing. The arguments are those of
- * tp_tls_session_new(). If the owner has read the other side's first bytes already, it gives them back
- * with the second function, which may make callbacks. Both return 0 or a libuv error.
+ * tp_tls_session_new(). If the owner has read the other side's first bytes already, it gives them
+ * back with the second function, which may make callbacks. Both return 0 or a libuv error.
  */
 extern int	tp_stream_tls_init(TpStream *stream, TpTls *tls, const TlsKeys *keys, bool server);
 extern int	tp_stream_tls_take_over(TpStream *stream, const uint8_t *bytes, size_t len);

@@ -354,14 +354,17 @@ describe_failure(TpTlsSession *session)
 	long		verify = SSL_get_verify_result(session->ssl);
 	const char *text = tls_why();
 	bool		has_keys = session->keys.nkeys > 0;
-	int			reason = !session->open && ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0;
+	int			reason = !session->open && ERR_GET_LIB(code) == ERR_LIB_SSL ?
+		ERR_GET_REASON(code) : 0;
 
 	if (has_keys && !session->open)
 		session->keys.refusal = tp_tls_keys_refusal(session->ssl, code);
 	if (has_keys && (verify != X509_V_OK || reason == SSL_R_NO_SUITABLE_SIGNATURE_ALGORITHM))
-		snprintf(session->error, sizeof(session->error), "TLS: the other side uses certificates" SAME_ON_ALL);
+		snprintf(session->error, sizeof(session->error),
+				 "TLS: the other side uses certificates" SAME_ON_ALL);
 	else if (!has_keys && reason == SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE)
-		snprintf(session->error, sizeof(session->error), "TLS: the other side has no usable certificate" SAME_ON_ALL);
+		snprintf(session->error, sizeof(session->error),
+				 "TLS: the other side has no usable certificate" SAME_ON_ALL);
 	else if (verify != X509_V_OK)
 		snprintf(session->error, sizeof(session->error),
 				 "TLS: the other side's certificate is not accepted: %s",

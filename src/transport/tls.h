@@ -72,7 +72,10 @@ extern TlsResult tp_tls_write(TpTlsSession *session, const void *bytes, size_t l
 
 extern const char *tp_tls_error(const TpTlsSession *session);
 
-/* If the handshake has failed because the acceptor lacks the initiator's key: why. Otherwise TP_ACCEPT. */
+/*
+ * If the handshake has failed because the acceptor lacks the initiator's key:
+ * why. Otherwise TP_ACCEPT.
+ */
 extern TpRefusal tp_tls_refusal(const TpTlsSession *session);
 
 /* Has the other side sent anything? */

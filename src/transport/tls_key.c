@@ -119,7 +119,8 @@ check_cluster(SSL *ssl, int *alert, void *arg)
 		return SSL_TLSEXT_ERR_NOACK;
 	if (cluster != NULL && keys->cluster[0] != '\0' && strcmp(cluster, keys->cluster) != 0)
 		keys->refusal = TP_REFUSED_CLUSTER;
-	*alert = keys->refusal == TP_REFUSED_CLUSTER ? SSL_AD_UNRECOGNIZED_NAME : SSL_AD_UNKNOWN_PSK_IDENTITY;
+	*alert = keys->refusal == TP_REFUSED_CLUSTER ? SSL_AD_UNRECOGNIZED_NAME :
+		SSL_AD_UNKNOWN_PSK_IDENTITY;
 	return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
@@ -157,7 +158,8 @@ TpRefusal
 tp_tls_keys_refusal(const SSL *ssl, unsigned long error)
 {
 	const TlsKeys *keys = SSL_get_app_data(ssl);
-	int			alert = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET : 0;
+	int			alert = ERR_GET_LIB(error) == ERR_LIB_SSL ?
+		ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET : 0;
 
 	if (alert == SSL_AD_UNKNOWN_PSK_IDENTITY)
 		return TP_REFUSED_SECRET;

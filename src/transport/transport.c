@@ -150,7 +150,8 @@ tp_create(uv_loop_t *loop, const TpConfig *config, const TpCallbacks *callbacks,
 		return NULL;
 	tp->events = (ConnEvents)
 	{
-		tp_input_start, tp_input_space, tp_input_read, tp_request_conn_moved, tp_peer_conn_lost, tp_request_conn_lost
+		tp_input_start, tp_input_space, tp_input_read, tp_request_conn_moved, tp_peer_conn_lost,
+		tp_request_conn_lost
 	};
 	tp->loop = loop;
 	tp->config = *config;

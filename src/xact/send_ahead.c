@@ -172,7 +172,8 @@ members_to_ask_again(Sending *sending, MemberAnswer **first)
 	{
 		MemberAnswer *answer = &sending->answers[i];
 
-		if (delivery_has(FACT_NEEDS_ALL) ? answer->rows != NULL : is_confirmed && node_member_major(answer->node_name) >= oldest_major)
+		if (delivery_has(FACT_NEEDS_ALL) ? answer->rows != NULL :
+			is_confirmed && node_member_major(answer->node_name) >= oldest_major)
 			continue;
 		if (status == NULL)
 			status = node_status();
@@ -199,7 +200,8 @@ ask_in_sessions(Sending *sending, List *members, int lock_wait_ms, bool insists,
 	MemberAnswer *answers;
 	int			nanswers;
 
-	answers = member_start_all(sending->delivery == DELIVERY_LOG ? TRIAL_APPLICATION_NAME : AHEAD_APPLICATION_NAME,
+	answers = member_start_all(sending->delivery == DELIVERY_LOG ?
+							   TRIAL_APPLICATION_NAME : AHEAD_APPLICATION_NAME,
 							   members, sql, &upload, timeout_ms, grace, &nanswers);
 	if (sending->is_trial)
 		sql_probe_note(answers, nanswers);
@@ -379,11 +381,13 @@ require_all(const Sending *sending)
 {
 	const NodeStatus *status = node_status();
 
-	for (const NodeMemberStatus *member = status->members; member < status->members + status->nmembers; member++)
+	for (const NodeMemberStatus *member = status->members;
+		 member < status->members + status->nmembers; member++)
 	{
 		const char *reason = "it could not be asked";
 
-		for (const MemberAnswer *answer = sending->answers; answer < sending->answers + sending->nanswers; answer++)
+		for (const MemberAnswer *answer = sending->answers;
+			 answer < sending->answers + sending->nanswers; answer++)
 		{
 			if (strcmp(answer->node_name, member->name) == 0)
 				reason = answer->rows != NULL ? NULL : answer->message;
@@ -422,7 +426,8 @@ have_confirmed_in_time(Sending *sending)
 
 	if (needs_timer)
 	{
-		TimestampTz begun = Max(GetCurrentStatementStartTimestamp(), get_timeout_start_time(STATEMENT_TIMEOUT));
+		TimestampTz begun = Max(GetCurrentStatementStartTimestamp(),
+								get_timeout_start_time(STATEMENT_TIMEOUT));
 
 		enable_timeout_at(STATEMENT_TIMEOUT, TimestampTzPlusMilliseconds(begun, StatementTimeout));
 	}

@@ -435,8 +435,8 @@ next_job(Job *job, const char *role)
 	MemoryContextSwitchTo(job_context);
 	jobs = lock_jobs();
 	rows = internal_sql_rows("SELECT job_id::text, schema_name, index_name, statement, owner "
-							 "FROM quorum.index_job j JOIN quorum._startable_index_jobs() USING (job_id) "
-							 "WHERE pg_get_userbyid(owner) = $1 "
+							 "FROM quorum.index_job j JOIN quorum._startable_index_jobs() "
+							 "USING (job_id) WHERE pg_get_userbyid(owner) = $1 "
 							 "ORDER BY attempts, job_id LIMIT 1 FOR SHARE OF j", SQL_TEXT(role));
 	row = rows != NIL ? linitial(rows) : NULL;
 	found = row != NULL && lock_owner(jobs, atooid(row[4]));

@@ -191,7 +191,8 @@ finish_jobs(const char *ids, Node *stmt)
 	internal_sql_begin(&saved);
 	/* the index worker is cancelled, and waits until this transaction is over */
 	internal_sql_execute("LOCK TABLE quorum.index_job IN EXCLUSIVE MODE");
-	jobs = internal_sql_rows("WITH due AS (DELETE FROM quorum.index_job WHERE job_id = ANY ($1::bigint[]) AND NOT statement ^@ 'REFRESH' RETURNING *) "
+	jobs = internal_sql_rows("WITH due AS (DELETE FROM quorum.index_job WHERE job_id = ANY "
+							 "($1::bigint[]) AND NOT statement ^@ 'REFRESH' RETURNING *) "
 							 "SELECT schema_name, index_name, statement FROM due ORDER BY job_id",
 							 SQL_TEXT(ids));
 
@@ -310,11 +311,14 @@ indexjob_defer_invalid(Oid relid)
 	LockRelationOid(relid, AccessExclusiveLock);
 	tables = oid_array(find_all_inheritors(relid, AccessExclusiveLock, NULL));
 	internal_sql_begin(&saved);
-	indexes = internal_sql_rows("SELECT c.oid, (indisready OR NOT indislive) AND relname !~ '_cc(new|old)[0-9]*$' AND "
-								"NOT EXISTS (SELECT FROM quorum.index_job WHERE to_regclass(format('%I.%I', schema_name, index_name)) = c.oid) "
-								"FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = ANY ($1) AND relkind = 'i' "
-								"AND NOT (indisvalid OR indisunique OR indisexclusion OR relispartition)",
-								SQL_ARG(OIDARRAYOID, tables));
+	indexes =
+		internal_sql_rows("SELECT c.oid, (indisready OR NOT indislive) AND relname !~ "
+						  "'_cc(new|old)[0-9]*$' AND NOT EXISTS (SELECT FROM quorum.index_job "
+						  "WHERE to_regclass(format('%I.%I', schema_name, index_name)) = c.oid) "
+						  "FROM pg_index JOIN pg_class c ON c.oid = indexrelid "
+						  "WHERE indrelid = ANY ($1) AND relkind = 'i' "
+						  "AND NOT (indisvalid OR indisunique OR indisexclusion OR relispartition)",
+						  SQL_ARG(OIDARRAYOID, tables));
 	foreach(lc, indexes)
 	{
 		char	  **row = lfirst(lc);

@@ -368,7 +368,8 @@ grant_twins(const DdlPlan *plan, const GrantStmt *stmt)
 	}
 	else
 		change_rights_of(plan->stmt, stmt->grantees,
-						 is_on_functions && !superuser() ? RIGHTS_ON_OWN_FUNCTIONS : RIGHTS_OF_ROLE);
+						 is_on_functions && !superuser() ?
+						 RIGHTS_ON_OWN_FUNCTIONS : RIGHTS_OF_ROLE);
 
 	/*
 	 * CASCADE can take rights from roles that the statement does not name. Every ordinary role

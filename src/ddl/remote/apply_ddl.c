@@ -223,7 +223,8 @@ zero_terminated(WsString string)
 static void
 set_for_statement(const char *name, const char *value)
 {
-	bool		may_miss = strncmp(name, "lc_", 3) == 0 || strcmp(name, "timezone_abbreviations") == 0 ||
+	bool		may_miss = strncmp(name, "lc_", 3) == 0 ||
+		strcmp(name, "timezone_abbreviations") == 0 ||
 		strcmp(name, "default_tablespace") == 0;
 	const char *current = GetConfigOption(name, true, false);
 
@@ -547,7 +548,8 @@ apply_refuse_change(const char *what)
 static void
 refuse_if_replicated(Oid relid)
 {
-	if (tables_id_of_oid(relid) != 0 && !(tables_is_own(relid) && superuser() && InNoForceRLSOperation()))
+	if (tables_id_of_oid(relid) != 0 &&
+		!(tables_is_own(relid) && superuser() && InNoForceRLSOperation()))
 		apply_refuse_change(psprintf("replicated table \"%s\"", get_rel_name(relid)));
 }
 

@@ -117,14 +117,20 @@ ddltrial_report_unconfirmed(const MemberAnswer *answer)
 
 	/* Not class 08, which would tell the client that its own connection is broken. */
 	ereport(ERROR,
-			(errcode(is_lost ? ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE : ERRCODE_T_R_SERIALIZATION_FAILURE),
+			(errcode(is_lost ? ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE :
+					 ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("no other member has confirmed the schema change"),
-			 errdetail("Member \"%s\" applies the log, but did not run the change: %s", answer->node_name, answer->message),
+			 errdetail("Member \"%s\" applies the log, but did not run the change: %s",
+					   answer->node_name, answer->message),
 			 answer->hint != NULL ? errhint("%s", answer->hint) :
-			 errhint("Nothing was changed on any member. The transaction might succeed if retried.")));
+			 errhint("Nothing was changed on any member. "
+					 "The transaction might succeed if retried.")));
 }
 
-/* PostgreSQL can refuse connections on a full disk, and that must not keep a DROP from making room. */
+/*
+ * PostgreSQL can refuse connections on a full disk, and that must not keep a
+ * DROP from making room.
+ */
 static bool
 has_full_disk(const NodeMemberStatus *member)
 {

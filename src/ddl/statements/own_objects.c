@@ -49,7 +49,8 @@ targets_of(Node *stmt, ObjectType *type)
 			*type = castNode(DropStmt, stmt)->removeType;
 			return castNode(DropStmt, stmt)->objects;
 		case T_GrantStmt:
-			*type = castNode(GrantStmt, stmt)->targtype == ACL_TARGET_OBJECT ? castNode(GrantStmt, stmt)->objtype : OBJECT_SCHEMA;
+			*type = castNode(GrantStmt, stmt)->targtype == ACL_TARGET_OBJECT ?
+				castNode(GrantStmt, stmt)->objtype : OBJECT_SCHEMA;
 			return castNode(GrantStmt, stmt)->objects;
 		case T_DropOwnedStmt:
 			*type = OBJECT_ROLE;
@@ -71,7 +72,8 @@ targets_of(Node *stmt, ObjectType *type)
 				return list_make1(makeString(castNode(RenameStmt, stmt)->subname));
 			if (ddl_object_of(stmt).name != NULL || IsA(stmt, AlterOwnerStmt))
 				return list_make1(ddl_object_of(stmt).name);
-			return list_make1(IsA(stmt, RenameStmt) ? castNode(RenameStmt, stmt)->relation : castNode(AlterObjectSchemaStmt, stmt)->relation);
+			return list_make1(IsA(stmt, RenameStmt) ? castNode(RenameStmt, stmt)->relation :
+							  castNode(AlterObjectSchemaStmt, stmt)->relation);
 		default:
 			return NIL;
 	}
@@ -99,7 +101,8 @@ address_of(ObjectType type, Node *name)
 	if (!list_member(ddl_qualified_name_of(name), makeString("quorum")) &&
 		strstr(namespace_search_path, "quorum") == NULL)
 		return object;
-	object = get_object_address(type, is_type && IsA(name, List) ? (Node *) makeTypeNameFromNameList((List *) name) : name,
+	object = get_object_address(type, is_type && IsA(name, List) ?
+								(Node *) makeTypeNameFromNameList((List *) name) : name,
 								&rel, AccessShareLock, true);
 	if (OidIsValid(object.objectId))
 		UnlockDatabaseObject(object.classId, object.objectId, 0, AccessShareLock);
@@ -113,7 +116,8 @@ address_of(ObjectType type, Node *name)
 static ObjectAddress
 own_object(ObjectType type, Node *name)
 {
-	const RangeVar *relation = IsA(name, RangeVar) ? (RangeVar *) name : ddl_relation_of_object(type, name);
+	const RangeVar *relation = IsA(name, RangeVar) ? (RangeVar *) name :
+		ddl_relation_of_object(type, name);
 	ObjectAddress object = {RelationRelationId, ddl_relation_named(relation), 0};
 	Oid			extension;
 
@@ -125,8 +129,10 @@ own_object(ObjectType type, Node *name)
 		object = address_of(type, name);
 	else if (!tables_is_own(object.objectId))
 		return InvalidObjectAddress;
-	extension = OidIsValid(object.objectId) ? getExtensionOfObject(object.classId, object.objectId) : InvalidOid;
-	return OidIsValid(extension) && extension == get_extension_oid("pg_quorum", true) ? object : InvalidObjectAddress;
+	extension = OidIsValid(object.objectId) ?
+		getExtensionOfObject(object.classId, object.objectId) : InvalidOid;
+	return OidIsValid(extension) && extension == get_extension_oid("pg_quorum", true) ?
+		object : InvalidObjectAddress;
 }
 
 /* ---------- GRANT and REVOKE ---------- */
@@ -161,8 +167,10 @@ static bool
 is_needed_by_all(const ObjectAddress *object)
 {
 	return object->classId == NamespaceRelationId || (object->classId == ProcedureRelationId &&
-			internal_sql_value("SELECT 1 FROM pg_proc p WHERE oid = $1 AND (proname ~ '^(_|capture)' OR EXISTS "
-							   "(SELECT FROM pg_proc WHERE proname = p.proname AND pronamespace = 'pg_catalog'::regnamespace))",
+			internal_sql_value("SELECT 1 FROM pg_proc p "
+							   "WHERE oid = $1 AND (proname ~ '^(_|capture)' "
+							   "OR EXISTS (SELECT FROM pg_proc WHERE proname = p.proname "
+							   "AND pronamespace = 'pg_catalog'::regnamespace))",
 							   SQL_OID(object->objectId)) != NULL);
 }
 
@@ -187,7 +195,8 @@ grant_does_harm(const Utility *u, const ObjectAddress *object, Node *name)
 	{
 		foreach_node(RoleSpec, role, trial.stmt->grantees)
 		{
-			if (role->roletype == ROLESPEC_PUBLIC ? is_needed_by_all(object) : get_rolespec_oid(role, true) == get_role_oid("quorum_admin", true))
+			if (role->roletype == ROLESPEC_PUBLIC ? is_needed_by_all(object) :
+				get_rolespec_oid(role, true) == get_role_oid("quorum_admin", true))
 				return true;
 		}
 		return false;

@@ -129,9 +129,11 @@ relations_for_tables(Node *stmt)
 				names = lappend(names, item->relation);
 			return names;
 		case T_AlterTableStmt:
-			return ((AlterTableStmt *) stmt)->objtype == OBJECT_TABLE ? altered_relations(stmt) : NIL;
+			return ((AlterTableStmt *) stmt)->objtype == OBJECT_TABLE ?
+				altered_relations(stmt) : NIL;
 		case T_CreateTrigStmt:
-			return ((CreateTrigStmt *) stmt)->timing != TRIGGER_TYPE_INSTEAD ? altered_relations(stmt) : NIL;
+			return ((CreateTrigStmt *) stmt)->timing != TRIGGER_TYPE_INSTEAD ?
+				altered_relations(stmt) : NIL;
 		case T_IndexStmt:
 			return altered_relations(stmt);
 		default:
@@ -155,7 +157,8 @@ table_of_stand_in(Oid relid)
 {
 	const Oid	table = get_rel_relkind(relid) == RELKIND_VIEW ? own_table_of(relid) : InvalidOid;
 
-	return IsCatalogNamespace(get_rel_namespace(table)) ? makeRangeVar("pg_catalog", get_rel_name(table), -1) : NULL;
+	return IsCatalogNamespace(get_rel_namespace(table)) ?
+		makeRangeVar("pg_catalog", get_rel_name(table), -1) : NULL;
 }
 
 PlannedStmt *
@@ -198,7 +201,8 @@ ddl_grant_on_own_tables(const GrantStmt *stmt)
 			relids = lappend_oid(relids, ddl_relation_named(name));
 	}
 	else if (list_member(stmt->objects, makeString("quorum")))
-		relids = internal_sql_oids("SELECT oid FROM pg_class WHERE relnamespace = 'quorum'::regnamespace");
+		relids = internal_sql_oids("SELECT oid FROM pg_class "
+								   "WHERE relnamespace = 'quorum'::regnamespace");
 	foreach_oid(relid, relids)
 	{
 		RangeVar   *table = table_of_stand_in(relid);

@@ -167,8 +167,8 @@ lock_table_run(DdlPlan *plan, Utility *u)
 	rowlocks_protect_own_tables(stmt);
 	plan->lockmode = stmt->mode;
 	plan->nowait = stmt->nowait;
-	foreach_node(RangeVar, table, stmt->mode >= ShareLock ? stmt->relations : NIL)	/* else it admits
-																	 * writers */
+	/* In a weaker mode it admits writers. */
+	foreach_node(RangeVar, table, stmt->mode >= ShareLock ? stmt->relations : NIL)
 	{
 		Oid			relid = ddl_relid(table);
 

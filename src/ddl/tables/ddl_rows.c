@@ -70,7 +70,8 @@ ddlrows_hide(void)
 void
 ddlrows_show(Oid relid, bool emptied)
 {
-	ddl_put_own_statement(log_command(LOG_SHOW_ROWS, "%u, %s", tables_id_of_oid(relid), emptied ? "true" : "false"));
+	ddl_put_own_statement(log_command(LOG_SHOW_ROWS, "%u, %s", tables_id_of_oid(relid),
+									  emptied ? "true" : "false"));
 }
 
 Datum

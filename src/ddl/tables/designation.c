@@ -58,19 +58,22 @@ designation_is_guarded(Oid relid)
 uint64
 designation_key_of_name(Oid relid, Oid *owner)
 {
-	List	   *tables = ddl_former_catalog_rows(RelationRelationId, ClassOidIndexId, Anum_pg_class_oid, 1, &relid);
+	List	   *tables = ddl_former_catalog_rows(RelationRelationId, ClassOidIndexId,
+												 Anum_pg_class_oid, 1, &relid);
 	List	   *schemas = NIL;
 	uint64		key = keys_seed(0, 'u');
 
 	*owner = InvalidOid;
 	if (tables != NIL)
-		schemas = ddl_former_catalog_rows(NamespaceRelationId, NamespaceOidIndexId, Anum_pg_namespace_oid, 1,
+		schemas = ddl_former_catalog_rows(NamespaceRelationId, NamespaceOidIndexId,
+										  Anum_pg_namespace_oid, 1,
 										  &((Form_pg_class) linitial(tables))->relnamespace);
 	if (schemas == NIL)
 		return key;
 	*owner = ((Form_pg_class) linitial(tables))->relowner;
 	key = keys_mix(key, keys_hash_name(NameStr(((Form_pg_class) linitial(tables))->relname), 0));
-	return keys_mix(key, keys_hash_name(NameStr(((Form_pg_namespace) linitial(schemas))->nspname), 0));
+	return keys_mix(key,
+					keys_hash_name(NameStr(((Form_pg_namespace) linitial(schemas))->nspname), 0));
 }
 
 /*
@@ -84,7 +87,8 @@ word_for(Oid relid)
 	const uint64 key = designation_key_of_name(relid, &owner);
 	const char *role = OidIsValid(owner) ? GetUserNameFromId(owner, true) : NULL;
 
-	return role == NULL ? NULL : psprintf("(" UINT64_FORMAT ")", keys_mix(key, keys_hash_name(role, 0)));
+	return role == NULL ? NULL :
+		psprintf("(" UINT64_FORMAT ")", keys_mix(key, keys_hash_name(role, 0)));
 }
 
 void
@@ -118,14 +122,16 @@ designation_check_writes(void)
 
 	foreach_ptr(HeldLock, held, reserved != NULL ? held_locks(LOCKBIT_ON(RowExclusiveLock)) : NIL)
 	{
-		const char *word = get_rel_relkind(held->relid) == RELKIND_RELATION ? word_for(held->relid) : NULL;
+		const char *word = get_rel_relkind(held->relid) == RELKIND_RELATION ?
+			word_for(held->relid) : NULL;
 
 		if (word != NULL && strstr(reserved, word) != NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 					 errmsg("could not serialize access to table \"%s\"",
 							get_rel_name(held->relid)),
-					 errdetail("The table is being added to the cluster, with the rows of another member."),
+					 errdetail("The table is being added to the cluster, "
+							   "with the rows of another member."),
 					 errhint("The transaction might succeed if retried.")));
 	}
 }
@@ -178,8 +184,10 @@ designation_report_absent(const char *member, const char *reason)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("member \"%s\" has not confirmed that it can take the table or schema", member),
-			 errdetail("With rows of its own or another definition it would stop applying the log. It did not answer: %s", reason),
-			 errhint("Retry when that member is available, or create and add the table in one transaction. An administrator need not wait.")));
+			 errdetail("With rows of its own or another definition it would stop applying the log. "
+					   "It did not answer: %s", reason),
+			 errhint("Retry when that member is available, or create and add the table in one "
+					 "transaction. An administrator need not wait.")));
 }
 
 static char *

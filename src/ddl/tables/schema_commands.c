@@ -205,8 +205,10 @@ quorum_add_database(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied to replicate the whole database"),
-				 errdetail("That concerns the tables of all roles, and decides which members write."),
-				 errhint("Have an administrator do it, or use quorum.add_schema or quorum.add_table for what you own.")));
+				 errdetail("That concerns the tables of all roles, "
+						   "and decides which members write."),
+				 errhint("Have an administrator do it, "
+						 "or use quorum.add_schema or quorum.add_table for what you own.")));
 	mixed_replicated_change();
 	note_database(except);
 	keys_add_catalog(true);

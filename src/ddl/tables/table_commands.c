@@ -239,7 +239,8 @@ table_command_enable_triggers(Oid relid)
 			const Oid	trigger = get_trigger_oid(part, our_triggers[i], true);
 			HeapTuple	row = get_catalog_object_by_oid(catalog, Anum_pg_trigger_oid, trigger);
 
-			if (row == NULL || ((Form_pg_trigger) GETSTRUCT(row))->tgenabled == TRIGGER_FIRES_ALWAYS)
+			if (row == NULL ||
+				((Form_pg_trigger) GETSTRUCT(row))->tgenabled == TRIGGER_FIRES_ALWAYS)
 				continue;
 			LockRelationOid(part, ShareRowExclusiveLock);	/* as EnableDisableTrigger() has it */
 			((Form_pg_trigger) GETSTRUCT(row))->tgenabled = TRIGGER_FIRES_ALWAYS;
@@ -264,7 +265,8 @@ table_command_check_version(void)
 static void
 check_owns_tree(Oid relid)
 {
-	foreach_oid(part, is_quorum_admin() ? list_make1_oid(relid) : tables_with_partitions(relid, NoLock))
+	foreach_oid(part, is_quorum_admin() ? list_make1_oid(relid) :
+				tables_with_partitions(relid, NoLock))
 	{
 		if (!compat_owns_relation(part, GetUserId()))
 			aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(part));
@@ -606,11 +608,16 @@ add_checked_table(Oid relid, AddedRows where, bool is_guarded)
 	uncaptured_settle_table(relid);
 }
 
-/* Of the tables whose rows are replaced, that of SET LOGGED has a check of its own (unlogged_rows.c). */
+/*
+ * Of the tables whose rows are replaced, that of SET LOGGED has a check of its
+ * own (unlogged_rows.c).
+ */
 static bool
 needs_guard(Oid relid, AddedRows where)
 {
-	return (where == ROWS_HERE || (where == ROWS_REPLACED && !newtables_will_be_replicated(relid))) && designation_is_guarded(relid);
+	return (where == ROWS_HERE ||
+			(where == ROWS_REPLACED && !newtables_will_be_replicated(relid))) &&
+		designation_is_guarded(relid);
 }
 
 /*
@@ -644,7 +651,8 @@ table_command_add(Oid relid, AddedRows where)
 bool
 table_command_rows_are_equal(Oid relid)
 {
-	bool		equal = !ddl_is_new_relation(relid) && internal_sql_has_rows(relid) && !node_is_alone();
+	bool		equal = !ddl_is_new_relation(relid) && internal_sql_has_rows(relid) &&
+		!node_is_alone();
 	char	   *query = psprintf("SELECT quorum.table_digest(%s)",
 								 quote_literal_cstr(qualified_rel_name(relid)));
 	char		lagging[NODE_DETAIL_LEN];
@@ -766,7 +774,8 @@ quorum_do_add_table(PG_FUNCTION_ARGS)
 				 errhint("Create it, empty, with that definition; applying resumes automatically.")));
 	rel = relation_open(relid, ShareRowExclusiveLock);
 	check_kind(rel);
-	(void) tables_with_partitions(relid, ShareRowExclusiveLock);	/* a writer may name a partition */
+	/* a writer may name a partition */
+	(void) tables_with_partitions(relid, ShareRowExclusiveLock);
 	check_same_definition(rel, definition);
 	if (staged || !PG_GETARG_BOOL(4))
 		check_empty(rel);

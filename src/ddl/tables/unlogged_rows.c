@@ -225,7 +225,8 @@ quorum_note_unlogged_copy(PG_FUNCTION_ARGS)
 {
 	logentry_require_applying("_note_unlogged_copy");
 	(void) internal_sql_value(psprintf("DELETE FROM %1$s WHERE ctid IN (SELECT ctid FROM %1$s "
-									   "WHERE relid NOT IN (SELECT oid FROM pg_class WHERE relpersistence = 'u') FOR UPDATE SKIP LOCKED)",
+									   "WHERE relid NOT IN (SELECT oid FROM pg_class "
+									   "WHERE relpersistence = 'u') FOR UPDATE SKIP LOCKED)",
 									   own_table_in_sql("_unlogged_copy")));
 	note_copy(table_argument(fcinfo));
 	unlogged_discard_on_reader(table_argument(fcinfo));

@@ -61,8 +61,13 @@ equal_indexes_send(const List *changed)
 
 		if (key != NULL && key->contype == CONSTRAINT_FOREIGN && !OidIsValid(key->conparentid) &&
 			equal_index_may_exist(key->conindid))
+		{
+			const char *index = qualified_rel_name(key->conindid);
+
 			ddl_put_own_statement(log_command(LOG_USE_INDEX, "%s, %s, %s",
 											  quote_literal_cstr(qualified_rel_name(key->conrelid)),
-											  quote_literal_cstr(NameStr(key->conname)), quote_literal_cstr(qualified_rel_name(key->conindid))));
+											  quote_literal_cstr(NameStr(key->conname)),
+											  quote_literal_cstr(index)));
+		}
 	}
 }

@@ -215,7 +215,9 @@ async_changes_parse(Datum data, int *count)
 int64
 async_changes_size(void)
 {
-	return DatumGetInt64(DirectFunctionCall1(pg_table_size, ObjectIdGetDatum(own_table_oid("async_change")))) / 1024;
+	const Oid	relid = own_table_oid("async_change");
+
+	return DatumGetInt64(DirectFunctionCall1(pg_table_size, ObjectIdGetDatum(relid))) / 1024;
 }
 
 /* The merge worker truncates the table when it has sent a large backlog. */
@@ -281,7 +283,8 @@ store_change(Datum *values, ItemPointer replaced)
 static void
 put_timestamp(bytea *data, HlcTimestamp timestamp)
 {
-	put_u32(put_u32(put_u64(VARDATA(data), timestamp.physical_us), timestamp.logical), timestamp.node);
+	put_u32(put_u32(put_u64(VARDATA(data), timestamp.physical_us), timestamp.logical),
+			timestamp.node);
 }
 
 /* Gives the change its timestamp. */

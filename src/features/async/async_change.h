@@ -15,7 +15,8 @@
  *	new image		the columns that differ from the old ones; none for DELETE
  *
  * A batch is the concatenation of its changes. Their order does not affect the result. Those of one
- * transaction are adjacent and ascend by timestamp, so a lower timestamp begins another transaction.
+ * transaction are adjacent and ascend by timestamp, so a lower timestamp begins
+ * another transaction.
  *
  * A placeholder is a row of quorum.async_change that only carries the log row of a delayed row
  * (merge_delay.c), and is never sent. It has no images, and transaction id 0. Its timestamp has the

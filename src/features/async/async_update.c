@@ -40,13 +40,17 @@ static bool reads_column(Node *node, void *search);
 static ColumnSearch
 search_within(const ColumnSearch *search, Query *query)
 {
-	return (ColumnSearch) {search->relid, search->attnums, lcons(query, list_copy(search->queries))};
+	return (ColumnSearch) {
+		search->relid, search->attnums, lcons(query, list_copy(search->queries))
+	};
 }
 
 static ColumnSearch
 search_outside(const ColumnSearch *search, Index levels)
 {
-	return (ColumnSearch) {search->relid, search->attnums, list_copy_tail(search->queries, (int) levels)};
+	return (ColumnSearch) {
+		search->relid, search->attnums, list_copy_tail(search->queries, (int) levels)
+	};
 }
 
 /* Number 0 stands for the whole row, here and below. */
@@ -89,8 +93,8 @@ cte_reads_column(const RangeTblEntry *rte, AttrNumber resno, const ColumnSearch 
 	foreach_node(CommonTableExpr, cte, linitial_node(Query, search.queries)->cteList)
 	{
 		if (!rte->self_reference && strcmp(cte->ctename, rte->ctename) == 0)
-			return output_reads_column(castNode(Query, cte->ctequery), cte->cterecursive ? 0 : resno,
-									   &search);
+			return output_reads_column(castNode(Query, cte->ctequery),
+									   cte->cterecursive ? 0 : resno, &search);
 	}
 	return false;
 }
@@ -120,7 +124,8 @@ static bool
 multiexpr_reads_column(const Param *param, const ColumnSearch *outer)
 {
 	const Query *query = linitial_node(Query, outer->queries);
-	List	   *targets = query->onConflict != NULL ? query->onConflict->onConflictSet : query->targetList;
+	List	   *targets = query->onConflict != NULL ?
+		query->onConflict->onConflictSet : query->targetList;
 
 	foreach_node(MergeAction, action, query->mergeActionList)
 		targets = list_concat_copy(targets, action->targetList);

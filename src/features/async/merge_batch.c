@@ -649,7 +649,8 @@ merge_table_changes(MergeEntry *entry, AsyncChange *changes, int count, LOCKMODE
 	if (table->layout->names_objects)
 		await_named_indexes(table, changes, count);
 	merge_rows(table, rows, nrows);
-	if (table->has_evaluated && table->asynchronous && entry->node_id != 0 && async_is_overtaken(entry->index))
+	if (table->has_evaluated && table->asynchronous && entry->node_id != 0 &&
+		async_is_overtaken(entry->index))
 		table->may_differ |= async_catalog_use(table->rel) != USES_NO_CATALOG;
 	merge_table_close(table);
 	return true;

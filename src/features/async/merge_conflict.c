@@ -170,8 +170,8 @@ static void
 insert_conflict(MergeTable *table, const char *key, const char *kind, Datum *values)
 {
 	MergeEntry *entry = table->entry;
-	Relation	conflicts = own_table_check(table_open(own_table_oid("async_conflict"), RowExclusiveLock),
-											&async_conflict_shape);
+	Relation	conflicts = own_table_check(table_open(own_table_oid("async_conflict"),
+													   RowExclusiveLock), &async_conflict_shape);
 	bool		nulls[CONFLICT_COLUMNS] = {false};
 
 	values[CONFLICT_ID] = Int64GetDatum(entry->index * CONFLICTS_PER_ENTRY + ++entry->nconflicts);

@@ -183,7 +183,8 @@ run_vacuum(const char *table, int64 dead_rows)
 	MemoryContextReset(PortalContext);
 	MemoryContextSwitchTo(PortalContext);	/* VACUUM has transactions of its
 											 * own */
-	parsed = raw_parser(psprintf("VACUUM (SKIP_LOCKED, PARALLEL 0, INDEX_CLEANUP on, TRUNCATE %d) %s", truncate, own_table_in_sql(table)),
+	parsed = raw_parser(psprintf("VACUUM (SKIP_LOCKED, PARALLEL 0, INDEX_CLEANUP on, "
+								 "TRUNCATE %d) %s", truncate, own_table_in_sql(table)),
 						RAW_PARSE_DEFAULT);
 	ExecVacuum(make_parsestate(NULL), castNode(VacuumStmt, linitial_node(RawStmt, parsed)->stmt), true);
 	return truncate;			/* an old snapshot may have prevented it:
@@ -247,12 +248,14 @@ run_merging(const char *query, int64 lock_tables)
 
 /*
  * The tables of all roles are merged in one order, and any role can make such a table and lock it.
- * So if several roles have tables, an ordinary role's lock holds up the merge for quorum.max_apply_delay at most.
+ * So if several roles have tables, an ordinary role's lock holds up the merge
+ * for quorum.max_apply_delay at most.
  */
 static int64
 run_insisting(const char *query, int64 lock_tables)
 {
-	if (!catalog_version_at_least(PGQ_V1_4) || run_query("SELECT quorum._async_is_held_up($1)::int", quorum_max_apply_delay_ms) != 1)
+	if (!catalog_version_at_least(PGQ_V1_4) ||
+		run_query("SELECT quorum._async_is_held_up($1)::int", quorum_max_apply_delay_ms) != 1)
 		return NO_RESULT;
 	conflict_insist(0);
 	return run_merging(query, lock_tables);
@@ -282,7 +285,9 @@ merge_batches(void)
 			result = run_step(run_merging, query, false);
 		}
 		is_blocked = step_sqlstate == ERRCODE_LOCK_NOT_AVAILABLE;
-		if (is_blocked && node_monotonic_us() - (int64) pg_atomic_read_u64(&shared->trying_since_us) > quorum_max_apply_delay_ms * INT64CONST(1000))
+		if (is_blocked &&
+			node_monotonic_us() - (int64) pg_atomic_read_u64(&shared->trying_since_us) >
+			quorum_max_apply_delay_ms * INT64CONST(1000))
 			result = run_step(run_insisting, query, false);
 		if (step_sqlstate != 0 || (is_blocked && result == NO_RESULT))
 			pg_atomic_fetch_add_u32(&shared->failures, 1);
@@ -450,7 +455,8 @@ run_progress(const char *query, int64 unused)
 	}
 	merged_index = run_query(query, unused);
 	if (merged_index != NO_RESULT)
-		unsent_note_progress(sent, (uint64) merged_index, Min((uint64) merged_index, oldest_delay - 1));
+		unsent_note_progress(sent, (uint64) merged_index,
+							 Min((uint64) merged_index, oldest_delay - 1));
 	return merged_index;
 }
 

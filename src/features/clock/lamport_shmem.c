@@ -449,7 +449,8 @@ lamport_counter_drop(const char *name)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied for Lamport counter \"%s\"", name),
-				 errdetail("Only members of the role that created it, and administrators, may drop it.")));
+				 errdetail("Only members of the role that created it, "
+						   "and administrators, may drop it.")));
 
 	/* The file comes first, so that a failure leaves the counter as it was. */
 	LWLockAcquire(&lamport_shared->persist_lock, LW_EXCLUSIVE);

@@ -34,7 +34,8 @@ vclock_find(const VClock *clock, const char *name, uint32 length)
 	while (low < high)
 	{
 		uint32		mid = low + (high - low) / 2;
-		int			cmp = vclock_compare_names(vclock_item(clock, mid), (VClockItem) {name, length});
+		int			cmp = vclock_compare_names(vclock_item(clock, mid),
+											   (VClockItem) {name, length});
 
 		if (cmp == 0)
 			return (int) mid;

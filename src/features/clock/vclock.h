@@ -65,7 +65,9 @@ vclock_name(const VClock *clock, uint32 i)
 static inline VClockItem
 vclock_item(const VClock *clock, uint32 i)
 {
-	return (VClockItem) {vclock_name(clock, i), clock->entries[i].length, clock->entries[i].counter};
+	return (VClockItem) {
+		vclock_name(clock, i), clock->entries[i].length, clock->entries[i].counter
+	};
 }
 
 extern int	vclock_compare_names(VClockItem a, VClockItem b);

@@ -185,7 +185,8 @@ try_add_database(const List *closed_schemas)
 		jobworker_start_xact();
 		foreach_ptr(char, schema, closed_schemas)
 			LockDatabaseObject(NamespaceRelationId, atooid(schema), 0, AccessExclusiveLock);
-		(void) internal_sql_value("SELECT quorum.add_database(coalesce((TABLE quorum.replicated_database), '{}'))");
+		(void) internal_sql_value("SELECT quorum.add_database(coalesce((TABLE "
+								  "quorum.replicated_database), '{}'))");
 		jobworker_commit_xact();
 	}
 	PG_CATCH();
@@ -210,7 +211,8 @@ add_this_database(const char *unused)
 	while (!try_add_database(closed_schemas))
 	{
 		node_pause(RETRY_MS);
-		closed_schemas = jobworker_column("SELECT oid FROM pg_namespace WHERE nspname !~ '^(pg_|quorum$)' ORDER BY 1");
+		closed_schemas = jobworker_column("SELECT oid FROM pg_namespace "
+										  "WHERE nspname !~ '^(pg_|quorum$)' ORDER BY 1");
 	}
 	WAIT_POINT_FOR("database-founded", "%u", my_database_number());
 	return NULL;

@@ -84,7 +84,8 @@ mode_named(const char *name)
 DatabasesMode
 mode_stored(void)
 {
-	const char *name = published_catalog_version() != 0 ? internal_sql_value("TABLE quorum._databases") : NULL;
+	const char *name = published_catalog_version() != 0 ?
+		internal_sql_value("TABLE quorum._databases") : NULL;
 
 	return name != NULL ? mode_named(name) : DATABASES_HOME;
 }

@@ -113,8 +113,10 @@ require_only_copy(void)
 static bool
 has_locked_tables(void)
 {
-	return internal_sql_value("SELECT 1 FROM pg_locks JOIN pg_class c ON c.oid = relation WHERE pid = pg_backend_pid() AND c.oid >= 16384 "
-							  "AND relkind IN ('r', 'p') AND relpersistence = 'p' AND relnamespace <> 'quorum'::regnamespace "
+	return internal_sql_value("SELECT 1 FROM pg_locks JOIN pg_class c ON c.oid = relation "
+							  "WHERE pid = pg_backend_pid() AND c.oid >= 16384 "
+							  "AND relkind IN ('r', 'p') AND relpersistence = 'p' "
+							  "AND relnamespace <> 'quorum'::regnamespace "
 							  "AND NOT relname ^@ 'pg_quorum_' LIMIT 1") != NULL;
 }
 

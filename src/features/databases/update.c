@@ -29,11 +29,13 @@ refuse_older_databases(uint32 wanted)
 	initStringInfo(&older);
 	foreach_oid(database, further_databases())
 	{
-		const char *version = database_visit(database, visit_with_sql, "SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'");
+		const char *version = database_visit(database, visit_with_sql, "SELECT extversion "
+											 "FROM pg_extension WHERE extname = 'pg_quorum'");
 
 		/* A database without the extension gets home's version when it is used. */
 		if (version != NULL && version_parse(version) < wanted)
-			appendStringInfo(&older, "%sDatabase \"%s\" has version %s.", older.len > 0 ? " " : "", get_database_name(database), version);
+			appendStringInfo(&older, "%sDatabase \"%s\" has version %s.", older.len > 0 ? " " : "",
+							 get_database_name(database), version);
 	}
 	if (older.len > 0)
 		ereport(ERROR,

@@ -25,7 +25,8 @@
 static void
 close_feeds(void)
 {
-	(void) internal_sql_get_result("LOCK quorum._feed_slot IN SHARE ROW EXCLUSIVE MODE; DELETE FROM quorum._feed_slot");
+	(void) internal_sql_get_result("LOCK quorum._feed_slot IN SHARE ROW EXCLUSIVE MODE; "
+								   "DELETE FROM quorum._feed_slot");
 }
 
 /* Does a decoded DELETE say which row it was? */
@@ -52,7 +53,8 @@ table_event(TableEvent event, Oid relid)
 	{
 		case TABLES_CLOSED:
 		case TABLES_SYNCED:
-			logical_slots_invalidate("A table sync replaces the rows of the replicated tables, which cannot be decoded.", false);
+			logical_slots_invalidate("A table sync replaces the rows of the replicated tables, "
+									 "which cannot be decoded.", false);
 			close_feeds();
 			position_forget();
 			if (catalog_version_at_least(PGQ_V1_4))

@@ -193,7 +193,9 @@ subtransaction_end(int nest_level, bool is_commit)
 static const LogCommandInfo election_value_command = {"_election_value"};
 static const LogCommandInfo token_base_command = {"_raise_token_base",.stands_alone = true,.for_witness = true};
 
-static const LogCommandInfo *const log_commands[] = {&election_value_command, &token_base_command, NULL};
+static const LogCommandInfo *const log_commands[] = {
+	&election_value_command, &token_base_command, NULL
+};
 
 static const Chore chores[] = {
 	{

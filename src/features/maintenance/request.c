@@ -139,7 +139,8 @@ store_request(Oid object, const char *command, const char *options, const char *
 	const bool	is_analyze = strcmp(command, "ANALYZE") == 0;
 
 	/* For the functions of indexes and statistics. A member of 1.3 would use it for all queries. */
-	List	   *path = cluster_version_at_least(PGQ_V1_4) ? list_make2("search_path", namespace_search_path) : NIL;
+	List	   *path = cluster_version_at_least(PGQ_V1_4) ?
+		list_make2("search_path", namespace_search_path) : NIL;
 	Datum		values[] = {
 		ObjectIdGetDatum(object), CStringGetTextDatum(command), CStringGetTextDatum(options),
 		CStringGetTextDatum(columns), Int32GetDatum(is_analyze ? default_statistics_target : 0),
@@ -232,7 +233,9 @@ may_maintain(Oid relid)
 static char *
 vacuum_options(List *options)
 {
-	static const char *const passed[] = {"freeze", "disable_page_skipping", "index_cleanup", "truncate", "process_toast"};
+	static const char *const passed[] = {
+		"freeze", "disable_page_skipping", "index_cleanup", "truncate", "process_toast"
+	};
 	StringInfoData list;
 
 	initStringInfo(&list);

@@ -160,7 +160,9 @@ static HttpAnswer
 http_ask_database(const char *path)
 {
 	MemoryContext result = CurrentMemoryContext;
-	volatile HttpAnswer answer = http_plain(MHD_HTTP_NOT_FOUND, "there are /, /ready, /readable, /writer, /replica, /leader, /health, /metrics and /cluster");
+	volatile HttpAnswer answer = http_plain(MHD_HTTP_NOT_FOUND,
+											"there are /, /ready, /readable, /writer, /replica, "
+											"/leader, /health, /metrics and /cluster");
 	HttpAnswer	got = answer;
 
 	PG_TRY();

@@ -348,11 +348,13 @@ http_server_start(const struct addrinfo *address)
 	/* The new thread inherits our signal mask, and PostgreSQL's handlers must never run in it. */
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &saved);
-	server = http_lib.MHD_start_daemon(flags | (address->ai_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0),
+	server = http_lib.MHD_start_daemon(flags |
+									   (address->ai_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0),
 									   0, NULL, NULL, on_request, NULL,
 									   MHD_OPTION_SOCK_ADDR, address->ai_addr,
 									   MHD_OPTION_NOTIFY_CONNECTION, on_connection, NULL,
-									   MHD_OPTION_CONNECTION_LIMIT, (unsigned int) (CLIENTS_MAX + CLOSING_MAX),
+									   MHD_OPTION_CONNECTION_LIMIT,
+									   (unsigned int) (CLIENTS_MAX + CLOSING_MAX),
 									   MHD_OPTION_CONNECTION_TIMEOUT, (unsigned int) CLIENT_IDLE_S,
 									   MHD_OPTION_END);
 	pthread_sigmask(SIG_SETMASK, &saved, NULL);

@@ -167,7 +167,8 @@ idempotency_define_settings(void)
 {
 	DefineCustomStringVariable(KEY_SETTING,
 							   "A transaction whose key has committed before is not applied twice.",
-							   "Covers one transaction, from its first change to a replicated table. Empty: none.",
+							   "Covers one transaction, from its first change to a replicated "
+							   "table. Empty: none.",
 							   &quorum_idempotency_key, "",
 							   PGC_USERSET, 0, check_key, assign_key, NULL);
 }
@@ -296,7 +297,8 @@ report_late_key(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 			 errmsg("quorum.idempotency_key must be set before the first change of a transaction"),
-			 errdetail("Changes that were made already could not be distinguished from a duplicate.")));
+			 errdetail("Changes that were made already could not be distinguished "
+					   "from a duplicate.")));
 }
 
 static void

@@ -140,12 +140,16 @@ snapshot_has_changes(Snapshot snapshot)
 	return read_snapshot_holds(snapshot, last.index) && async_is_merged(last.index, snapshot);
 }
 
-/* One of the tables in which a row lock delays a change that the last wait was for, or InvalidOid. */
+/*
+ * One of the tables in which a row lock delays a change that the last wait was
+ * for, or InvalidOid.
+ */
 static Oid
 delayed_table(const List *relids, Snapshot snapshot)
 {
 	foreach_oid(relid, relids)
-		if (keys_is_asynchronous(relid) && async_oldest_delay(tables_id_of_oid(relid), snapshot) <= last.index)
+		if (keys_is_asynchronous(relid) &&
+			async_oldest_delay(tables_id_of_oid(relid), snapshot) <= last.index)
 			return relid;
 	return InvalidOid;
 }
@@ -187,7 +191,8 @@ warn_of_delay(const List *relids, ReadLevel level, Snapshot snapshot)
 	const Oid	relid = delayed_table(relids, snapshot);
 
 	if (OidIsValid(relid))
-		warn_of_older_data(level, psprintf("Changes of some rows of table \"%s\" wait for the row locks of this transaction or another one.",
+		warn_of_older_data(level, psprintf("Changes of some rows of table \"%s\" wait for the "
+										   "row locks of this transaction or another one.",
 										   get_rel_name(relid)));
 	return OidIsValid(relid);
 }

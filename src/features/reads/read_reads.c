@@ -285,7 +285,8 @@ read_sees_only_catalogs(const PlannedStmt *stmt)
 	{
 		Oid			namespace_id = get_rel_namespace(lfirst_oid(lc));
 
-		if ((OidIsValid(namespace_id) && namespace_id != PG_CATALOG_NAMESPACE) || tables_is_own(lfirst_oid(lc)))
+		if ((OidIsValid(namespace_id) && namespace_id != PG_CATALOG_NAMESPACE) ||
+			tables_is_own(lfirst_oid(lc)))
 			return false;
 	}
 	return true;

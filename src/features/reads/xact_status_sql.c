@@ -52,7 +52,8 @@ xact_status_begin_cluster(void)
 	if (first <= 1)
 		return;
 	(void) internal_sql_value("INSERT INTO quorum.xact_status_log "
-							  "SELECT multirange(int8range(1, $1)), 0, 0, '[0,0]', '{[0,0]}', now() "
+							  "SELECT multirange(int8range(1, $1)), "
+							  "0, 0, '[0,0]', '{[0,0]}', now() "
 							  "WHERE NOT EXISTS (SELECT FROM quorum.token_key)", SQL_INT8(first));
 }
 
@@ -114,7 +115,8 @@ quorum_xact_status(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid transaction id \"%s\"", id),
-				 errhint("A transaction id is what quorum.current_xact_id() or the HINT of an error with SQLSTATE 08007 or 40003 gave.")));
+				 errhint("A transaction id is what quorum.current_xact_id() or the HINT of an "
+						 "error with SQLSTATE 08007 or 40003 gave.")));
 	may_abort = xact_id_may_abort(xact_id, code);
 	xact_status = PG_GETARG_BOOL(1) ? decide_xact_status(id, xact_id, may_abort) :
 		status_log_find(xact_id, false, may_abort, role);

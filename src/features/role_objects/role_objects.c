@@ -188,7 +188,8 @@ report_newer_objects(const char *role)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("role \"%s\" has objects that are newer than this transaction's snapshot", role),
+			 errmsg("role \"%s\" has objects that are newer than this transaction's snapshot",
+					role),
 			 errhint("The transaction might succeed if retried.")));
 }
 
@@ -210,8 +211,8 @@ static bool
 has_read_grants(const char *role, bool if_grantee, bool if_prefix)
 {
 	return catalog_version_at_least(PGQ_V1_4) &&
-		internal_sql_value("SELECT 1 FROM quorum._read_grant WHERE (owner = $1::name OR $2 AND grantee = $1::name) "
-						   "AND ($3 OR NOT is_prefix) LIMIT 1",
+		internal_sql_value("SELECT 1 FROM quorum._read_grant WHERE (owner = $1::name OR $2 "
+						   "AND grantee = $1::name) AND ($3 OR NOT is_prefix) LIMIT 1",
 						   SQL_TEXT(role), SQL_BOOL(if_grantee), SQL_BOOL(if_prefix)) != NULL;
 }
 
@@ -224,7 +225,8 @@ pass_read_grants(const char *role, const char *heir, bool is_reassign)
 {
 	if (!has_read_grants(role, !is_reassign, true))
 		return;
-	(void) internal_sql_get_result(call_with(is_reassign ? "_reassign_read_grants" : "_pass_read_grants", role, heir));
+	(void) internal_sql_get_result(call_with(is_reassign ? "_reassign_read_grants" :
+											 "_pass_read_grants", role, heir));
 	if (has_read_grants(role, !is_reassign, !is_reassign))
 		report_newer_objects(role);
 }
@@ -262,9 +264,11 @@ has_former_locks(const char *role, const char *heir)
 	initStringInfo(&tags);
 	for (const char *tag = role; strcmp(tag, current) != 0; tag = role_tag_after(tag))
 		appendStringInfo(&tags, ", %s", quote_literal_cstr(tag));
-	return internal_sql_value(psprintf("SELECT 1 FROM quorum._tags t WHERE tag IN (NULL%s) AND (t.role IS NULL OR t.role = %s) AND hash IN "
-									   "(SELECT role FROM quorum.lock_grant UNION ALL SELECT role FROM quorum.lock_lease) LIMIT 1",
-									   tags.data, heir ? quote_literal_cstr(heir) : "NULL")) != NULL;
+	return internal_sql_value(psprintf("SELECT 1 FROM quorum._tags t WHERE tag IN (NULL%s) "
+									   "AND (t.role IS NULL OR t.role = %s) AND hash IN "
+									   "(SELECT role FROM quorum.lock_grant UNION ALL SELECT role "
+									   "FROM quorum.lock_lease) LIMIT 1", tags.data,
+									   heir ? quote_literal_cstr(heir) : "NULL")) != NULL;
 }
 
 /* The lock service counts by tag, so any role could renew its own quota with these statements. */

@@ -127,7 +127,8 @@ due_saga_query(void)
 
 	StartTransactionCommand();
 	MemoryContextSwitchTo(caller);
-	query = psprintf("SELECT name, xmin FROM %s WHERE name OPERATOR(pg_catalog.=) (SELECT quorum._due_saga())",
+	query = psprintf("SELECT name, xmin FROM %s "
+					 "WHERE name OPERATOR(pg_catalog.=) (SELECT quorum._due_saga())",
 					 own_table_in_sql("saga"));
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(caller);

@@ -150,8 +150,10 @@ sequences_is_shared(Relation rel)
 
 	if (s->generation == generation && s->table_invalidations == known_sequence(s->table)->invalidations)
 		return s->shared;
-	if (rel->rd_rel->relkind == RELKIND_SEQUENCE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT &&
-		!IsCatalogRelation(rel) && !tables_is_own(RelationGetRelid(rel)) && !extension_keeps_local(seq))
+	if (rel->rd_rel->relkind == RELKIND_SEQUENCE &&
+		rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT &&
+		!IsCatalogRelation(rel) && !tables_is_own(RelationGetRelid(rel)) &&
+		!extension_keeps_local(seq))
 		shared = (!sequenceIsOwned(seq, DEPENDENCY_AUTO, &table, &column) &&
 				  !sequenceIsOwned(seq, DEPENDENCY_INTERNAL, &table, &column)) ||
 			tables_id_of_oid(table) != 0 || tablesync_guard_active(table);
@@ -274,7 +276,8 @@ require_writer(Relation rel)
 	if (!writer_is_single() || !writer_binds_process() || mixed_has_ordinary_change())
 		return;
 	if (!sequences_is_shared(rel) &&
-		(rel->rd_rel->relpersistence != RELPERSISTENCE_UNLOGGED || tables_is_own(RelationGetRelid(rel))))
+		(rel->rd_rel->relpersistence != RELPERSISTENCE_UNLOGGED ||
+		 tables_is_own(RelationGetRelid(rel))))
 		return;
 	writer_require();
 	writer_await_lease();

@@ -91,9 +91,12 @@ static void
 close_holders_of_local_locks(void)
 {
 	foreach_oid(pid, internal_sql_oids("SELECT pid FROM pg_locks l "
-									   "WHERE locktype = 'advisory' AND database = $1 AND pid <> pg_backend_pid() "
-									   "AND current_setting('quorum.cluster_advisory_locks')::bool GROUP BY pid "
-									   "HAVING count(*) > (SELECT count(*) FROM quorum.lock_grant g WHERE g.pid = l.pid AND node_id = $2 AND key_type = 4)",
+									   "WHERE locktype = 'advisory' AND database = $1 "
+									   "AND pid <> pg_backend_pid() "
+									   "AND current_setting('quorum.cluster_advisory_locks')::bool "
+									   "GROUP BY pid HAVING count(*) > (SELECT count(*) "
+									   "FROM quorum.lock_grant g "
+									   "WHERE g.pid = l.pid AND node_id = $2 AND key_type = 4)",
 									   SQL_OID(MyDatabaseId), SQL_INT8(node_id())))
 		(void) end_process((int) pid);
 }

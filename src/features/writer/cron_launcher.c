@@ -167,7 +167,8 @@ static bool
 may_start_jobs(void)
 {
 	/* A server that joins gets the jobs before it learns of the writer. */
-	return !jobs_are_replicated() || (writer_is_single() ? writer_is_here() : !member_is(MEMBER_SYNCING));
+	return !jobs_are_replicated() ||
+		(writer_is_single() ? writer_is_here() : !member_is(MEMBER_SYNCING));
 }
 
 void

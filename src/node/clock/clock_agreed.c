@@ -75,5 +75,6 @@ clock_is_agreed(int64 physical_us, bool of_member)
 
 	if (lead_us <= 0)
 		return false;
-	return physical_us <= agreed_us + (of_member ? Min(lead_us, SPREAD_US) + clock_max_offset_us() : COUNTED_US);
+	return physical_us <= agreed_us +
+		(of_member ? Min(lead_us, SPREAD_US) + clock_max_offset_us() : COUNTED_US);
 }

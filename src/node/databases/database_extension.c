@@ -71,8 +71,10 @@ database_create_extension(void)
 static bool
 database_has_contents(void)
 {
-	return internal_sql_value("SELECT 1 FROM pg_class WHERE oid >= 16384 AND relkind NOT IN ('i', 't') AND relpersistence <> 't' "
-							  "AND relnamespace <> 'quorum'::regnamespace AND NOT relname ^@ 'pg_quorum_' "
+	return internal_sql_value("SELECT 1 FROM pg_class WHERE oid >= 16384 "
+							  "AND relkind NOT IN ('i', 't') AND relpersistence <> 't' "
+							  "AND relnamespace <> 'quorum'::regnamespace "
+							  "AND NOT relname ^@ 'pg_quorum_' "
 							  "UNION ALL SELECT 1 FROM pg_largeobject_metadata LIMIT 1") != NULL;
 }
 

@@ -212,8 +212,10 @@ read_old_secret(const char *path, Secret *old)
 		ereport(LOG, (errmsg("the old secret is not accepted: %s", error)));
 	else
 		ereport(LOG,
-				(errmsg("the old secret in file \"%s\" is accepted, too", file_exists(old_path) ? old_path : place),
-				 errhint("When all members have the new one, remove the file and reload the configuration.")));
+				(errmsg("the old secret in file \"%s\" is accepted, too",
+						file_exists(old_path) ? old_path : place),
+				 errhint("When all members have the new one, "
+						 "remove the file and reload the configuration.")));
 	trim_secret(old);
 }
 
@@ -239,7 +241,10 @@ load_secret(Worker *w, char *error)
 	return true;
 }
 
-/* Is the secret in use ours to write? The administrator's is not, unless a backup has left it out. */
+/*
+ * Is the secret in use ours to write? The administrator's is not, unless a
+ * backup has left it out.
+ */
 static bool
 uses_own_file(void)
 {
@@ -284,7 +289,8 @@ credentials_create(Worker *w, char *error)
 		return false;
 	}
 	(void) hex_encode((const char *) bytes, sizeof(bytes), buf);
-	return secret_file_write(secret_path(), (const uint8 *) buf, sizeof(buf), error) && credentials_load(w, error);
+	return secret_file_write(secret_path(), (const uint8 *) buf, sizeof(buf), error) &&
+		credentials_load(w, error);
 }
 
 /* ---------- a server that joins ---------- */
@@ -321,7 +327,8 @@ credentials_offer(Worker *w, const uint8 *token, size_t token_len, char *error)
 bool
 credentials_keep(const uint8 *token, size_t token_len, char *error)
 {
-	return token_len == 0 || !uses_own_file() || secret_file_write(secret_path(), token, token_len, error);
+	return token_len == 0 || !uses_own_file() ||
+		secret_file_write(secret_path(), token, token_len, error);
 }
 
 /* ---------- certificates ---------- */
@@ -430,8 +437,10 @@ keep_former(Worker *w, const char *credential, const char *error)
 			 "it keeps its former %s until it restarts: %s", credential, error);
 	ereport(WARNING,
 			(errcode(ERRCODE_CONFIG_FILE_ERROR),
-			 errmsg("could not reload the %s of this member, the former one stays in use: %s", credential, error),
-			 errhint("Correct the files and reload.  After a restart this member could not take part.")));
+			 errmsg("could not reload the %s of this member, the former one stays in use: %s",
+					credential, error),
+			 errhint("Correct the files and reload.  After a restart this member could "
+					 "not take part.")));
 }
 
 /*

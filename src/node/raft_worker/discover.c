@@ -165,7 +165,8 @@ static const char *
 objection_of(const Worker *w, int peer)
 {
 	if (says(w, peer, STANDING_NEVER))
-		return answers[peer].reply.list_checksum == quorum_peers.checksum ? NULL : "has another quorum.peers";
+		return answers[peer].reply.list_checksum == quorum_peers.checksum ? NULL :
+			"has another quorum.peers";
 	if (says(w, peer, STANDING_NO_QUORUM))
 		return "is a member of a cluster that has no majority; bring its other members back, or call quorum.force_new_cluster() there";
 	if (says(w, peer, STANDING_FORMER))

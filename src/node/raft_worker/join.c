@@ -276,7 +276,9 @@ join_create_cluster(Worker *w, int procno, RaftXactId xact_id)
 void
 join_dissolve(Worker *w, int procno, RaftXactId xact_id)
 {
-	static const char *const files[] = {INSTANCE_FILE, INSTANCE_NEW_FILE, INCARNATION_FILE, FORCED_FILE, PLAIN_TEXT_ENDED_FILE};
+	static const char *const files[] = {
+		INSTANCE_FILE, INSTANCE_NEW_FILE, INCARNATION_FILE, FORCED_FILE, PLAIN_TEXT_ENDED_FILE
+	};
 
 	if (w->state == WORKER_HALTED)
 	{
@@ -571,7 +573,8 @@ check_answer(Worker *w, JoinOp *op)
 	WireJoinReply reply;
 
 	if (op->status == TP_REFUSED_NOT_READY ||
-		((op->status == TP_REFUSED_INTERNAL || op->status == TP_REFUSED_PLAIN) && strcmp(op->address, op->seed) != 0))
+		((op->status == TP_REFUSED_INTERNAL || op->status == TP_REFUSED_PLAIN) &&
+		 strcmp(op->address, op->seed) != 0))
 	{
 		/*
 		 * The leader we were redirected to may have changed; restart at the
@@ -662,8 +665,8 @@ kind_of_joiner(const Worker *w, const WireJoin *join)
 }
 
 /*
- * Answer any request of a library that cannot encrypt. Without STANDING_BUSY, a server with quorum.peers
- * would take the empty fields for facts about the cluster.
+ * Answer any request of a library that cannot encrypt. Without STANDING_BUSY, a
+ * server with quorum.peers would take the empty fields for facts about the cluster.
  */
 void
 join_refuse_plain(void *worker, uint64_t request)
@@ -673,7 +676,8 @@ join_refuse_plain(void *worker, uint64_t request)
 	WireJoinReply reply = {.sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED,.standing = STANDING_BUSY};
 
 	snprintf(reply.message, sizeof(reply.message), JOIN_NEEDS_UPGRADE, library_version_text());
-	(void) tp_reply(w->tp, request, WIRE_JOIN_REPLY, fields, wire_encode(WIRE_JOIN_REPLY, &reply, fields));
+	(void) tp_reply(w->tp, request, WIRE_JOIN_REPLY, fields,
+					wire_encode(WIRE_JOIN_REPLY, &reply, fields));
 }
 
 /* Handle a join request. The peer's certificate was checked against `name`. */

@@ -329,7 +329,8 @@ io_start(Worker *w)
 		w->batch.writes = true; /* so that the log tries again */
 		return has_news;
 	}
-	if (rlog_durable_index(w->log) < rlog_last_index(w->log) || rlog_health(w->log, &text) != RLOG_OK)
+	if (rlog_durable_index(w->log) < rlog_last_index(w->log) ||
+		rlog_health(w->log, &text) != RLOG_OK)
 	{
 		halt_if_poisoned(w);
 		return false;			/* else no space: the next attempt comes later */

@@ -912,7 +912,8 @@ admin_drop(Worker *w)
 	foreach_dlist(AdminOp, op, link, &w->admin)
 	{
 		if (op->origin == ADMIN_FROM_SESSION)
-			answer_request(w, op->procno, op->slot_xact_id, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+			answer_request(w, op->procno, op->slot_xact_id,
+						   ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 						   "this server takes no part in its cluster any more");
 		op_free(op);
 	}

@@ -443,7 +443,8 @@ worker_open(Worker *w)
 	w->tables_checked = w->tablesync_marked;	/* they are replaced anyway */
 	if (node_sends_clear_text())
 		ereport(WARNING,
-				(errmsg("rows can cross the network unencrypted: the cluster's version is below 1.4, and quorum.ssl is off"),
+				(errmsg("rows can cross the network unencrypted: "
+						"the cluster's version is below 1.4, and quorum.ssl is off"),
 				 errhint("Upgrade all members.")));
 	former_member_write(w);
 	node_kind_publish(raft_conf_find(raft_conf(w->raft), w->id));

@@ -69,7 +69,8 @@ pacing_deadline(const Worker *w)
 	bool		busy = w->state == WORKER_RUNNING && w->pacing.busy;
 
 	(void) pg_atomic_exchange_u64(&node_shared->gather_index,
-								  busy && !w->pacing.idle && !w->pacing.only_locks ? last_index_ahead(w) : 0);
+								  busy && !w->pacing.idle && !w->pacing.only_locks ?
+								  last_index_ahead(w) : 0);
 	if (node_round_is_due())
 		return w->now_us;
 	if (!busy)

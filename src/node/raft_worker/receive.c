@@ -203,7 +203,8 @@ on_ping(Worker *w, uint32 from, const WirePing *ping, const uint8 *rest, Size re
 	peer->idle = ping->idle != 0;
 	peer->reported_applied = ping->applied_index;
 	peer->tablesync_index = ping->tablesync_index;
-	if (peer->sql_port != ping->sql_port || memcmp(&peer->sql_login, &ping->sql_login, sizeof(WireSqlLogin)) != 0)
+	if (peer->sql_port != ping->sql_port ||
+		memcmp(&peer->sql_login, &ping->sql_login, sizeof(WireSqlLogin)) != 0)
 		w->status_dirty = true;
 	peer->sql_port = ping->sql_port;
 	peer->sql_login = ping->sql_login;

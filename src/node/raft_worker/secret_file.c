@@ -44,7 +44,8 @@
 
 /* The hidden file's name stands between these two. */
 #define NOTE_BEGINNING		"This is not the secret. pg_quorum keeps the secret in the file "
-#define NOTE_END			"\nbeside this one, which base backups leave out. Do not delete that file.\n"
+#define NOTE_END \
+	"\nbeside this one, which base backups leave out. Do not delete that file.\n"
 
 /* A note is public. Padding makes it too long for any version to take it for a secret. */
 #define NOTE_LEN			(TP_SECRET_MAX_BYTES + 16)

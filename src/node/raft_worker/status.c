@@ -186,7 +186,8 @@ status_report(Worker *w)
 		if (conf->members[i].id != w->id && !peer_is_up(w, conf->members[i].id))
 			len += snprintf(report->not_reached + len, sizeof(report->not_reached) - len, "%s%s",
 							len > 0 ? ", " : "", conf->members[i].name);
-	if (!member_is(MEMBER_HANGING) || (io_busy_since_us() == PG_INT64_MAX && wal_responsive_us(w->now_us) == w->now_us))
+	if (!member_is(MEMBER_HANGING) ||
+		(io_busy_since_us() == PG_INT64_MAX && wal_responsive_us(w->now_us) == w->now_us))
 		report->causes |= describe_trouble(w, detail);
 	else
 		report->causes |= CAUSE_HANG;

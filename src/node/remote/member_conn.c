@@ -410,8 +410,11 @@ task_not_connected(Task *task, const char *reason)
 							   answer->node_name, reason);
 	answer->detail = pstrdup("Members read each other's tables over ordinary connections.");
 	answer->hint = pstrdup(task->c != NULL && is_not_admitted(task->c->remote) ?
-						   "Let role " MEMBER_ROLE " in from this server by pg_hba.conf there (scram-sha-256), or set quorum.copy_conninfo (user, passfile, sslmode, ...) here." :
-						   "Set quorum.copy_conninfo if another host, port or user is to be used. Over TCP, members need TLS and scram-sha-256.");
+						   "Let role " MEMBER_ROLE " in from this server by pg_hba.conf there "
+						   "(scram-sha-256), or set quorum.copy_conninfo (user, passfile, "
+						   "sslmode, ...) here." :
+						   "Set quorum.copy_conninfo if another host, port or user is to be used. "
+						   "Over TCP, members need TLS and scram-sha-256.");
 	if (task->c != NULL && task->c->remote->refusal == ERRCODE_TOO_MANY_CONNECTIONS)
 		answer->hint = pstrdup("End a session there. Members use superuser_reserved_connections, "
 							   "so let applications connect as ordinary roles.");

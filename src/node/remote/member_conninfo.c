@@ -140,7 +140,8 @@ append_tls(StringInfo to, const NodeSqlAddress *sql)
 {
 	static const char *const own_route[] = {"host", "hostaddr", "port", "sslmode", NULL};
 	bool		by_name = sql->certificate == SQL_CERTIFICATE_OF_NAME && is_numeric_host(sql->host);
-	bool		is_signed = quorum_ssl == QUORUM_SSL_REQUIRE && (by_name || sql->certificate == SQL_CERTIFICATE_OF_HOST);
+	bool		is_signed = quorum_ssl == QUORUM_SSL_REQUIRE &&
+		(by_name || sql->certificate == SQL_CERTIFICATE_OF_HOST);
 
 	conninfo_append(to, "gssencmode", "disable");	/* or it would replace TLS */
 	if (has_own_verification())

@@ -54,7 +54,8 @@ stream_create(const char *application_name, const char *sql, bool resumes)
 }
 
 MemberStream *
-member_stream_begin(const char *application_name, const char *sql, int timeout_ms, MemberGrace *grace)
+member_stream_begin(const char *application_name, const char *sql, int timeout_ms,
+					MemberGrace *grace)
 {
 	MemberStream *stream = stream_create(application_name, sql, false);
 	Until		until = {.grace = grace};

@@ -128,8 +128,10 @@ lock_for_reset(Oid relid)
 	 * A user's session or job that blocks us may itself be waiting for the new writer, or may never
 	 * end, so terminate it. The extension's own processes and connections finish by themselves.
 	 */
-	foreach_oid(pid, internal_sql_oids("SELECT pid FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE relation = $1 AND database = $2 "
-									   "AND backend_type !~ '^pg_quorum (?!jobs$)' AND usename <> '" MEMBER_ROLE "' AND " BLOCKS_WRITES,
+	foreach_oid(pid, internal_sql_oids("SELECT pid FROM pg_locks JOIN pg_stat_activity USING (pid) "
+									   "WHERE relation = $1 AND database = $2 "
+									   "AND backend_type !~ '^pg_quorum (?!jobs$)' "
+									   "AND usename <> '" MEMBER_ROLE "' AND " BLOCKS_WRITES,
 									   SQL_OID(relid), SQL_OID(MyDatabaseId)))
 		(void) end_process((int) pid);
 	LockRelationOid(relid, RowExclusiveLock);
@@ -176,7 +178,8 @@ unlogged_reset(void (*progress) (void))
 	foreach(lc, jobworker_column("SELECT oid FROM pg_class "
 								 "WHERE relpersistence = 'u' AND relkind IN ('r', 'S') "
 								 "AND relnamespace IS DISTINCT FROM to_regnamespace('quorum') "
-								 "AND oid NOT IN (SELECT seqrelid FROM pg_sequence WHERE seqcache > 1)"))
+								 "AND oid NOT IN (SELECT seqrelid FROM pg_sequence "
+								 "WHERE seqcache > 1)"))
 	{
 		jobworker_start_xact();
 		reset_relation(atooid(lfirst(lc)));

@@ -372,7 +372,8 @@ settle_local_objects(void)
 		if (replicated)
 			capture_access(OAT_POST_CREATE, object);
 		else
-			(void) internal_sql_value("INSERT INTO quorum._own_large_object VALUES ($1) ON CONFLICT DO NOTHING", SQL_OID(object));
+			(void) internal_sql_value("INSERT INTO quorum._own_large_object VALUES ($1) "
+									  "ON CONFLICT DO NOTHING", SQL_OID(object));
 	}
 	PopActiveSnapshot();
 }

@@ -217,7 +217,8 @@ count_row(PlanState *input)
 	 */
 	if (TupIsNull(row))
 		counted->is_direct = false;
-	else if (!counted->is_direct && (is_action(estate) ? ++xact.action_rows : counted->rows) >= ROWS_AT_ONCE)
+	else if (!counted->is_direct &&
+			 (is_action(estate) ? ++xact.action_rows : counted->rows) >= ROWS_AT_ONCE)
 	{
 		if (queue_is_ours(counted))
 			trigger_queue_fire();

@@ -202,7 +202,8 @@ staging_protect(const Staging *staging)
 	 * above the key's snapshot index.
 	 */
 	keys_add_delete(plan, first, node_snapshot_index());
-	if (internal_sql_value("SELECT 1 FROM quorum.staged_rows WHERE (staging_id, chunk, attempt) = ($1, 1, $2)",
+	if (internal_sql_value("SELECT 1 FROM quorum.staged_rows "
+						   "WHERE (staging_id, chunk, attempt) = ($1, 1, $2)",
 						   SQL_TEXT(staging->id), SQL_INT8(staging->first_attempt)) == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),

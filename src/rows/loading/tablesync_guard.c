@@ -284,9 +284,11 @@ tablesync_guard_table(const char *name, bool on)
 		return;
 	}
 	(void) pg_atomic_exchange_u32(&tablesync_shared->guarded, 1);	/* a barrier */
-	(void) internal_sql_get_result(psprintf("CREATE TRIGGER \"" GUARD_TRIGGER "\" BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON %s "
-											"EXECUTE FUNCTION quorum._loading(); "
-											"ALTER TABLE ONLY %s ENABLE ALWAYS TRIGGER \"" GUARD_TRIGGER "\"", name, name));
+	(void) internal_sql_get_result(psprintf("CREATE TRIGGER \"" GUARD_TRIGGER "\" BEFORE INSERT "
+											"OR UPDATE OR DELETE OR TRUNCATE "
+											"ON %s EXECUTE FUNCTION quorum._loading(); "
+											"ALTER TABLE ONLY %s ENABLE ALWAYS TRIGGER \""
+											GUARD_TRIGGER "\"", name, name));
 }
 
 void

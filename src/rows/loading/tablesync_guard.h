@@ -29,17 +29,26 @@ extern void tablesync_guard_drop_all(void);
 extern void tablesync_guard_review(void);
 extern void tablesync_guard_over(void);
 
-/* All replicated tables at once, from this transaction's commit until quorum._catch_up is emptied. */
+/*
+ * All replicated tables at once, from this transaction's commit until
+ * quorum._catch_up is emptied.
+ */
 extern void tablesync_guard_close(void);
 extern bool tablesync_is_closed(void);
 
-/* Closes the replicated tables of all further databases to clients, or opens them. A complete sync opens them too. */
+/*
+ * Closes the replicated tables of all further databases to clients, or opens
+ * them. A complete sync opens them too.
+ */
 extern void tablesync_guard_close_further(bool are_closed);
 
 /* That, or a table has the guard of a first copy. */
 extern bool tablesync_is_loading(void);
 
-/* Around the statements of a missed entry: 55000 if rows that this member keeps were computed from a closed table. */
+/*
+ * Around the statements of a missed entry: 55000 if rows that this member keeps
+ * were computed from a closed table.
+ */
 extern void tablesync_guard_begin_entry(void);
 extern void tablesync_guard_check_entry(void);
 

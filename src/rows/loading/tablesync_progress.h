@@ -73,7 +73,8 @@ extern TablesyncShared *tablesync_shared;
 
 /* How quorum.status.detail begins while an attempt has failed. */
 #define TABLESYNC_FAILED	"table sync failed: "
-#define TABLESYNC_GO_ON		"Remove the cause, and then call pg_reload_conf() on this server, or restart it."
+#define TABLESYNC_GO_ON \
+	"Remove the cause, and then call pg_reload_conf() on this server, or restart it."
 #define TABLESYNC_NO_SOURCE	"no source for a table sync is reachable now"
 
 extern void tablesync_show_phase(TablesyncPhaseShown phase);
@@ -109,9 +110,13 @@ extern char *tablesync_progress_text(void);
 extern void tablesync_shmem_init(void);
 
 /* For the member's report; an empty phase: no tables are being copied. Does not throw. */
-extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes, uint64 *bytes_total);
+extern void tablesync_progress_brief(char *phase, Size phase_size, uint64 *bytes,
+									 uint64 *bytes_total);
 
-/* In any process: quorum._own_repair has a new rebuild. The second is true until the apply worker has looked. */
+/*
+ * In any process: quorum._own_repair has a new rebuild. The second is true
+ * until the apply worker has looked.
+ */
 extern void tablesync_wake_rebuild(void);
 extern bool tablesync_rebuild_is_wanted(void);
 

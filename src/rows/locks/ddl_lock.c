@@ -319,7 +319,8 @@ wait_until_released(const List *ids, RaftXactId mine, int64 *deadline_us)
 			ereport(ERROR,
 					(conflict_errcode(),
 					 errmsg("could not lock the table against writers of the whole cluster"),
-					 errdetail("Another transaction that changes the table's schema holds its DDL lock."),
+					 errdetail("Another transaction that changes the table's schema "
+							   "holds its DDL lock."),
 					 errhint("The transaction might succeed if retried.")));
 		if (VirtualTransactionIdIsValid(holder))
 		{

@@ -138,8 +138,8 @@ rows_to_lock(RowWindow *window, void *node, TupleTableSlot *candidate)
 		datum = ExecGetJunkAttribute(candidate, aux->ctidAttNo, &isnull);
 		if (!isnull)
 			row_window_add(window, mark->relation, (ItemPointer) DatumGetPointer(datum),
-						   mark->markType == ROW_MARK_SHARE ? ROW_LOCK_FOR_SHARE : ROW_LOCK_FOR_UPDATE,
-						   mark->waitPolicy);
+						   mark->markType == ROW_MARK_SHARE ?
+						   ROW_LOCK_FOR_SHARE : ROW_LOCK_FOR_UPDATE, mark->waitPolicy);
 	}
 }
 

@@ -305,8 +305,10 @@ describe_scan(Watch *watch)
 		filter = list_concat_copy(((BitmapHeapScan *) plan)->bitmapqualorig, filter);
 
 	foreach(lc, index ? index_quals : NIL)
-		index_conditions = lappend(index_conditions,
-								   conditions_convert(lfirst(lc), &watch->values, &scan_keys(watch->node)[foreach_current_index(lc)], false));
+		index_conditions =
+			lappend(index_conditions,
+					conditions_convert(lfirst(lc), &watch->values,
+									   &scan_keys(watch->node)[foreach_current_index(lc)], false));
 	foreach(lc, filter)
 	{
 		Node	   *condition = conditions_convert(lfirst(lc), &watch->values, NULL,

@@ -284,12 +284,15 @@ find_on_page(ApplyRel *rel, ItemPointerData tid, const WsTuple *tuple, const App
 		LockBuffer(buffer, BUFFER_LOCK_SHARE);
 		if (tid.ip_posid <= PageGetMaxOffsetNumber(page) && ItemIdIsNormal(item))
 		{
-			*row = (HeapTupleData) {.t_len = ItemIdGetLength(item),.t_self = tid,.t_tableOid = rel->relid};
+			*row = (HeapTupleData) {
+				.t_len = ItemIdGetLength(item),.t_self = tid,.t_tableOid = rel->relid
+			};
 			row->t_data = (HeapTupleHeader) PageGetItem(page, item);
 			found = HeapTupleSatisfiesVisibility(row, snapshot, buffer);
 		}
 		LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
-		found = found && apply_find_is_row(rel, tuple, ExecStoreBufferHeapTuple(row, rel->found_slot, buffer)) &&
+		found = found &&
+			apply_find_is_row(rel, tuple, ExecStoreBufferHeapTuple(row, rel->found_slot, buffer)) &&
 			apply_find_is_version(rel->found_slot, version, &made_by);
 	}
 	ReleaseBuffer(buffer);
@@ -311,13 +314,15 @@ find_neighbor(ApplyRel *rel, const WsTuple *tuple, const ApplyVersion *version, 
 	if (find_on_page(rel, tid, tuple, version, snapshot))
 		return true;
 	ItemPointerSet(&tid, next_block, FirstOffsetNumber);
-	return apply_search_has_block(rel, next_block) && find_on_page(rel, tid, tuple, version, snapshot);
+	return apply_search_has_block(rel, next_block) &&
+		find_on_page(rel, tid, tuple, version, snapshot);
 }
 
 static void
 note_found(ApplyRel *rel, ItemPointer tid)
 {
-	const int64 blocks = (int64) ItemPointerGetBlockNumber(tid) - ItemPointerGetBlockNumberNoCheck(&rel->found_last);
+	const int64 blocks = (int64) ItemPointerGetBlockNumber(tid) -
+		ItemPointerGetBlockNumberNoCheck(&rel->found_last);
 	const int	distance = tid->ip_posid - (blocks == 0 ? rel->found_last.ip_posid : 0);
 
 	rel->in_sequence = ItemPointerIsValid(&rel->found_last) && (blocks == 0 || blocks == 1) &&

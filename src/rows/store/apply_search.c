@@ -377,7 +377,8 @@ next_of_table_way(RowSearch *search)
 		rel->scan = table_beginscan_strat(rel->rel, search->snapshot, 0, NULL, true, false);
 
 		/* Begin at the block of the last row found. A heap scan wraps around from there. */
-		search->habit->scanned_last = rel->is_heap && apply_search_has_block(rel, search->habit->found_in) ? search->habit->found_in : 0;
+		search->habit->scanned_last = rel->is_heap &&
+			apply_search_has_block(rel, search->habit->found_in) ? search->habit->found_in : 0;
 		if (search->habit->scanned_last > 0)
 			heap_setscanlimits(rel->scan, search->habit->scanned_last, InvalidBlockNumber);
 		search->whole_lap = true;

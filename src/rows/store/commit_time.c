@@ -99,12 +99,14 @@ commit_time_require_target(TimestampTz before)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 reached != NULL ?
-			 errmsg("the tables have the cluster's commits only up to %s, but recovery_target_time is %s",
-					timestamptz_to_str(parse_time(reached)), target) :
-			 errmsg("it is not known whether the tables have the cluster's commits up to recovery_target_time"),
-			 errdetail("Unless the cluster was idle, the member of this backup was down or behind at that time, "
-					   "and commits are missing."),
-			 errhint("Restore the backup again, and run \"pg_quorum recover\" before you start the server. "
+			 errmsg("the tables have the cluster's commits only up to %s, but "
+					"recovery_target_time is %s", timestamptz_to_str(parse_time(reached)), target) :
+			 errmsg("it is not known whether the tables have the cluster's commits up to "
+					"recovery_target_time"),
+			 errdetail("Unless the cluster was idle, the member of this backup was down or behind "
+					   "at that time, and commits are missing."),
+			 errhint("Restore the backup again, "
+					 "and run \"pg_quorum recover\" before you start the server. "
 					 "To accept the tables as they are, remove recovery_target_time from the "
 					 "configuration, and restart.")));
 }

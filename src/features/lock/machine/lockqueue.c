@@ -669,7 +669,8 @@ victim_knows_key(const LkWaiter *victim, const LkWaiter *w, const LkWaiter *next
 
 /* Describe the cycle to its victim, truncating between members if it does not fit. */
 static void
-describe_cycle(LkWaiter *start, const LkWaiter *victim, LkNodeNameFn node_name, void *arg, char *message, size_t size)
+describe_cycle(LkWaiter *start, const LkWaiter *victim, LkNodeNameFn node_name, void *arg,
+			   char *message, size_t size)
 {
 	LkWaiter   *path[PATH_SHOWN];
 	size_t		n = 0;

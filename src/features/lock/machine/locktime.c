@@ -133,7 +133,8 @@ add_delays_of(Loss *loss, const LkOwnerRec *owner)
 }
 
 static void
-add_delays_of_node(const LkState *ls, Loss *loss, uint32_t node, uint32_t incarnation, bool this_start)
+add_delays_of_node(const LkState *ls, Loss *loss, uint32_t node, uint32_t incarnation,
+				   bool this_start)
 {
 	foreach_item(LkNode, n, link, &ls->nodes)
 	{
@@ -147,7 +148,9 @@ add_delays_of_node(const LkState *ls, Loss *loss, uint32_t node, uint32_t incarn
 static uint8_t *
 expire_node(const LkState *ls, const LkNode *n, size_t *len)
 {
-	Loss		loss = {.rec = {.op = LK_OP_EXPIRE_NODE,.node = n->node,.incarnation = n->incarnation}};
+	Loss		loss = {
+		.rec = {.op = LK_OP_EXPIRE_NODE,.node = n->node,.incarnation = n->incarnation}
+	};
 
 	add_delays_of_node(ls, &loss, n->node, n->incarnation, true);
 	return lk_write_new(&loss.rec, loss.items, len);

@@ -124,20 +124,25 @@ quorum_election_acquire(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64(lock_show_token(token));
 }
 
-/* _published_value(name, token, reader) - as it is now, at every isolation level. The catalog of 1.3 has no reader. */
+/*
+ * _published_value(name, token, reader) - as it is now, at every isolation
+ * level. The catalog of 1.3 has no reader.
+ */
 Datum
 quorum_published_value(PG_FUNCTION_ARGS)
 {
 	const char *value;
 
 	if (PG_NARGS() > 2)
-		value = internal_sql_value("SELECT value FROM quorum._leader_value WHERE name = $1 AND token = $2 "
-								   "AND quorum._may_read_election($3, role, name)",
-								   SQL_ARG(TEXTOID, PG_GETARG_DATUM(0)), SQL_INT8(PG_GETARG_INT64(1)),
+		value = internal_sql_value("SELECT value FROM quorum._leader_value WHERE name = $1 "
+								   "AND token = $2 AND quorum._may_read_election($3, role, name)",
+								   SQL_ARG(TEXTOID, PG_GETARG_DATUM(0)),
+								   SQL_INT8(PG_GETARG_INT64(1)),
 								   SQL_ARG(NAMEOID, PG_GETARG_DATUM(2)));
 	else
-		value = internal_sql_value("SELECT value FROM quorum.election_value WHERE name = $1 AND token = $2",
-								   SQL_ARG(TEXTOID, PG_GETARG_DATUM(0)), SQL_INT8(PG_GETARG_INT64(1)));
+		value = internal_sql_value("SELECT value FROM quorum.election_value WHERE name = $1 "
+								   "AND token = $2", SQL_ARG(TEXTOID, PG_GETARG_DATUM(0)),
+								   SQL_INT8(PG_GETARG_INT64(1)));
 	if (value == NULL)
 		PG_RETURN_NULL();
 	PG_RETURN_TEXT_P(cstring_to_text(value));

@@ -64,15 +64,20 @@ is_key_hidden(LockViewer *viewer, uint8 key_type, Datum key, uint64 role)
 {
 	const uint32 version = published_cluster_version();
 
-	if ((key_type != LK_KEY_TEXT && key_type != LK_KEY_ELECTION) || (version != 0 && version < PGQ_V1_4))
+	if ((key_type != LK_KEY_TEXT && key_type != LK_KEY_ELECTION) ||
+		(version != 0 && version < PGQ_V1_4))
 		return false;
 
-	/* Waiters come from memory, but only the home database knows whose they are. A witness gets no grants. */
+	/*
+	 * Waiters come from memory, but only the home database knows whose they
+	 * are. A witness gets no grants.
+	 */
 	if (!session_in_home_database() || !catalog_version_at_least(PGQ_V1_4))
 		return !read_rights_are_total(GetUserId());
 	if (viewer->rights == NIL)
 		viewer->rights = read_rights_of(GetUserId(), !member_is(MEMBER_WITNESS));
-	return !read_rights_cover(viewer->rights, key_type == LK_KEY_TEXT ? "lock" : "election", role, TextDatumGetCString(key));
+	return !read_rights_cover(viewer->rights, key_type == LK_KEY_TEXT ? "lock" : "election", role,
+							  TextDatumGetCString(key));
 }
 
 /*
