@@ -100,6 +100,9 @@ typedef int ProcNumber;
 /* NOLINTEND(bugprone-macro-parentheses) */
 #define foreach_int(var, list) compat_foreach(int, var, list, lfirst_int(compat_cell(var)))
 #define foreach_oid(var, list) compat_foreach(Oid, var, list, lfirst_oid(compat_cell(var)))
+#undef foreach_delete_current
+#define foreach_delete_current(list, var) \
+	((List *) (var##__state.l = list_delete_nth_cell(list, var##__state.i--)))
 #endif
 
 /*
@@ -404,7 +407,6 @@ static inline void
 compat_check_insert_rights(ParseState *pstate, ParseNamespaceItem *item, List *columns)
 {
 	Bitmapset **inserted;
-	ListCell   *lc;
 
 #if PG_VERSION_NUM >= 160000
 	inserted = &item->p_perminfo->insertedCols;
@@ -413,8 +415,8 @@ compat_check_insert_rights(ParseState *pstate, ParseNamespaceItem *item, List *c
 	inserted = &item->p_rte->insertedCols;
 	item->p_rte->requiredPerms |= ACL_INSERT;
 #endif
-	foreach(lc, columns)
-		* inserted = bms_add_member(*inserted, lfirst_int(lc) - FirstLowInvalidHeapAttributeNumber);
+	foreach_int(column, columns)
+		*inserted = bms_add_member(*inserted, column - FirstLowInvalidHeapAttributeNumber);
 #if PG_VERSION_NUM >= 160000
 	(void) ExecCheckPermissions(pstate->p_rtable, list_make1(item->p_perminfo), true);
 #else

@@ -673,11 +673,10 @@ static void
 reject_unknown_names(void)
 {
 	static const char *const words[] = {"ssl", "tls", "cert", "secret", "addr", "listen", "peer", "cluster_id", ".host", ".port"};
-	ListCell   *lc;
 
-	foreach(lc, undefined_settings("quorum."))
+	foreach_ptr(char, given, undefined_settings("quorum."))
 	{
-		char	   *name = asc_tolower(lfirst(lc), strlen(lfirst(lc)));
+		char	   *name = asc_tolower(given, strlen(given));
 
 		for (int i = 0; i < lengthof(words); i++)
 		{

@@ -177,14 +177,12 @@ follow_alter(RoleChange *change, AlterRoleStmt *stmt)
 static void
 follow_grant(RoleChange *change, GrantRoleStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->granted_roles)
+	foreach_node(AccessPriv, role, stmt->granted_roles)
 	{
-		const char *name = lfirst_node(AccessPriv, lc)->priv_name;
+		const char *name = role->priv_name;
 
 		if (!is_followed(name) || (stmt->is_grant && !may_grant(change, name)))
-			stmt->granted_roles = foreach_delete_current(stmt->granted_roles, lc);
+			stmt->granted_roles = foreach_delete_current(stmt->granted_roles, role);
 	}
 	stmt->grantor = NULL;
 	stmt->grantee_roles = followed_roles(change, stmt->grantee_roles);

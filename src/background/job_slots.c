@@ -105,12 +105,9 @@ void
 job_slots_set_due(const JobKind *kind, DatabaseNumber database, List *role_names)
 {
 	List	   *known = NIL;
-	ListCell   *lc;
 
-	foreach(lc, queues)
+	foreach_ptr(JobQueue, queue, queues)
 	{
-		JobQueue   *queue = lfirst(lc);
-
 		if (queue->kind != kind || queue->database != database)
 			continue;
 		queue->due = list_member_cstring(role_names, NameStr(queue->role));
@@ -123,22 +120,22 @@ job_slots_set_due(const JobKind *kind, DatabaseNumber database, List *role_names
 			known = lappend(known, NameStr(queue->role));
 		else
 		{
-			queues = foreach_delete_current(queues, lc);
+			queues = foreach_delete_current(queues, queue);
 			pfree(queue);
 		}
 	}
 
 	/* Roles that had no jobs so far begin at the end. */
-	foreach(lc, role_names)
+	foreach_ptr(char, role_name, role_names)
 	{
 		JobQueue   *queue;
 
-		if (list_member_cstring(known, lfirst(lc)))
+		if (list_member_cstring(known, role_name))
 			continue;
 		queue = MemoryContextAllocZero(TopMemoryContext, sizeof(JobQueue));
 		queue->kind = kind;
 		queue->database = database;
-		namestrcpy(&queue->role, lfirst(lc));
+		namestrcpy(&queue->role, role_name);
 		queue->due = true;
 		move_queue(queue, false);
 	}
@@ -147,18 +144,14 @@ job_slots_set_due(const JobKind *kind, DatabaseNumber database, List *role_names
 void
 job_slots_keep_databases(const List *numbers)
 {
-	ListCell   *lc;
-
-	foreach(lc, queues)
+	foreach_ptr(JobQueue, queue, queues)
 	{
-		JobQueue   *queue = lfirst(lc);
-
 		if (queue->database == HOME_DATABASE || list_member_oid(numbers, queue->database))
 			continue;
 		queue->due = false;
 		if (queue->worker == NULL)
 		{
-			queues = foreach_delete_current(queues, lc);
+			queues = foreach_delete_current(queues, queue);
 			pfree(queue);
 		}
 	}

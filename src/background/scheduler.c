@@ -24,6 +24,7 @@
 #include "background/background.h"
 #include "background/job_slots.h"
 #include "background/kernel_chores.h"
+#include "compat.h"
 #include "lib/background_job.h"
 #include "lib/spare_workers.h"
 #include "lib/wait_point.h"
@@ -99,11 +100,9 @@ start_housekeeper(void)
 static bool
 has_housekeeping(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, housekeeping())
+	foreach_ptr(ChoreRun, run, housekeeping())
 	{
-		if (chore_has_work(((ChoreRun *) lfirst(lc))->chore))
+		if (chore_has_work(run->chore))
 			return true;
 	}
 	return false;

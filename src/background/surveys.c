@@ -133,17 +133,14 @@ static void
 update_databases(List *numbers)
 {
 	static TimestampTz reload_time = 0;
-	ListCell   *lc;
 
-	foreach(lc, databases)
+	foreach_ptr(Surveyed, surveyed, databases)
 	{
-		Surveyed   *surveyed = lfirst(lc);
-
 		if (reload_time != PgReloadTime)
 			surveyed->seen.catalog = 0;
 		if (list_member_oid(numbers, surveyed->database))
 			continue;
-		databases = foreach_delete_current(databases, lc);
+		databases = foreach_delete_current(databases, surveyed);
 		pfree(surveyed);
 		changes++;
 	}

@@ -122,12 +122,8 @@ refuse_drop_on_member(void)
 static void
 refuse_drop_with_local_part(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, node_is(MEMBER_REMOVED) ? NIL : prepared_rows(NULL))
+	foreach_ptr(const PreparedRow, row, node_is(MEMBER_REMOVED) ? NIL : prepared_rows(NULL))
 	{
-		const PreparedRow *row = lfirst(lc);
-
 		if (prepared_has_local_part(row) && TransactionIdIsValid(row->native_xid))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),

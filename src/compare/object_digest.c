@@ -593,12 +593,10 @@ describe_part(Description *description, Oid class_id, Oid object_id)
 static List *
 add_part(List *parts, const char *name, const char *digest)
 {
-	PartDigest *part;
-	ListCell   *lc;
+	PartDigest *added;
 
-	foreach(lc, parts)
+	foreach_ptr(PartDigest, part, parts)
 	{
-		part = lfirst(lc);
 		if (strcmp(part->name, name) != 0)
 			continue;
 		if (part->digest[0] == DIGEST_OPTIONAL[0] || digest[0] == DIGEST_OPTIONAL[0])
@@ -607,10 +605,10 @@ add_part(List *parts, const char *name, const char *digest)
 			part->digest = psprintf("%08x", (uint32) (strtoul(part->digest, NULL, 16) + strtoul(digest, NULL, 16)));
 		return parts;
 	}
-	part = palloc_object(PartDigest);
-	part->name = name;
-	part->digest = digest;
-	return lappend(parts, part);
+	added = palloc_object(PartDigest);
+	added->name = name;
+	added->digest = digest;
+	return lappend(parts, added);
 }
 
 static List *

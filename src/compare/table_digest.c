@@ -363,7 +363,6 @@ digest_table(Oid relid, const TablePart *part, ArrayType *bounds, int *ndigests)
 	Relation	keyed;
 	Ranges		ranges = {0};
 	Digest	   *digests;
-	ListCell   *lc;
 	AclResult	allowed;
 	SavedRole	saved;
 
@@ -392,9 +391,9 @@ digest_table(Oid relid, const TablePart *part, ArrayType *bounds, int *ndigests)
 		read_ranges(&ranges, root, keyed, bounds);
 	*ndigests = ranges.nbounds + 1;
 	digests = palloc0_array(Digest, *ndigests);
-	foreach(lc, tables_with_partitions(RelationGetRelid(keyed), AccessShareLock))
+	foreach_oid(member, tables_with_partitions(RelationGetRelid(keyed), AccessShareLock))
 	{
-		Relation	rel = table_open(lfirst_oid(lc), AccessShareLock);
+		Relation	rel = table_open(member, AccessShareLock);
 
 		if (RELKIND_HAS_STORAGE(rel->rd_rel->relkind))
 			digest_relation(digests, &ranges, rel, root, part);

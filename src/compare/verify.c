@@ -123,14 +123,14 @@ static List *
 find_subjects(Oid only)
 {
 	List	   *subjects = NIL;
-	ListCell   *lc;
 
 	if (OidIsValid(only))
 		return list_make1(verify_make_subject(verify_table_id(only), only));
-	foreach(lc, internal_sql_column("SELECT concat(table_id, ' ', rel::oid) FROM quorum.tables "
+	foreach_ptr(char, row,
+				internal_sql_column("SELECT concat(table_id, ' ', rel::oid) FROM quorum.tables "
 									"WHERE NOT is_asynchronous ORDER BY table_id"))
-		subjects = lappend(subjects, verify_make_subject((uint32) atoi(lfirst(lc)),
-														 atooid(strchr(lfirst(lc), ' '))));
+		subjects = lappend(subjects, verify_make_subject((uint32) atoi(row),
+														 atooid(strchr(row, ' '))));
 	return subjects;
 }
 
@@ -192,13 +192,9 @@ verify_sample(const Subject *subject, const char *condition, int wanted)
 static void
 set_bounds(Subject *subject, List *bounds)
 {
-	ListCell   *lc;
-
 	subject->bounds = NIL;
-	foreach(lc, bounds)
+	foreach_ptr(char, bound, bounds)
 	{
-		char	   *bound = lfirst(lc);
-
 		/* One query has the bounds of all tables, and must not fail for those of one. */
 		if (strlen(bound) > BLCKSZ || !pg_verifymbstr(bound, (int) strlen(bound), true))
 			continue;
@@ -256,15 +252,14 @@ describe_all(const Subject *subject, List *numbers)
 	List	   *texts = NIL;
 	int			first = -1;
 	int			last = -1;
-	ListCell   *lc;
 
-	foreach(lc, numbers)
+	foreach_int(number, numbers)
 	{
-		if (first >= 0 && lfirst_int(lc) != last + 1)
+		if (first >= 0 && number != last + 1)
 			texts = lappend(texts, describe_ranges(subject, first, last));
-		if (first < 0 || lfirst_int(lc) != last + 1)
-			first = lfirst_int(lc);
-		last = lfirst_int(lc);
+		if (first < 0 || number != last + 1)
+			first = number;
+		last = number;
 	}
 	if (first >= 0)
 		texts = lappend(texts, describe_ranges(subject, first, last));
@@ -291,7 +286,6 @@ make_query(List *subjects, bool repair_result, List **table_ids)
 	const TablePart *part = ((Subject *) linitial(subjects))->part;
 	StringInfoData sql;
 	StringInfo	ids = makeStringInfo();
-	ListCell   *lc;
 
 	*table_ids = NIL;
 	initStringInfo(&sql);
@@ -301,11 +295,10 @@ make_query(List *subjects, bool repair_result, List **table_ids)
 						 verify_literal(part->low), verify_literal(part->high));
 	else
 		appendStringInfoString(&sql, "SELECT quorum._verify_table(id, bounds) FROM (VALUES ");
-	foreach(lc, subjects)
+	foreach_ptr(Subject, subject, subjects)
 	{
-		Subject    *subject = lfirst(lc);
-
-		appendStringInfo(&sql, "%s(%u, %s::text[])", lc == list_head(subjects) ? "" : ", ",
+		appendStringInfo(&sql,
+						 "%s(%u, %s::text[])", foreach_current_index(subject) == 0 ? "" : ", ",
 						 subject->table_id, quote_literal_cstr(array_literal(subject->bounds)));
 		appendStringInfo(ids, "%s%u", ids->len > 0 ? "," : "", subject->table_id);
 		*table_ids = lappend_int(*table_ids, (int) subject->table_id);
@@ -432,15 +425,11 @@ static void
 find_majority(Subject *subject)
 {
 	const Have *right = verify_find_right(subject);
-	ListCell   *lc;
-	ListCell   *lc2;
 
 	subject->split = right == NULL;
 	subject->refine = false;
-	foreach(lc, subject->have)
+	foreach_ptr(Have, have, subject->have)
 	{
-		Have	   *have = lfirst(lc);
-
 		have->differs = verify_counts(have) && !subject->undecided && (right == NULL || !verify_agree(have, right));
 		for (int i = 0; have->differs && have->hash == NULL && i <= list_length(subject->bounds);
 			 i++)
@@ -449,10 +438,8 @@ find_majority(Subject *subject)
 			bool		different = false;
 
 			/* without a majority: wherever not all are the same */
-			foreach(lc2, subject->have)
+			foreach_ptr(Have, other, subject->have)
 			{
-				Have	   *other = lfirst(lc2);
-
 				if (have->ranges == NULL || other->ranges == NULL || (right != NULL && other != right))
 					continue;
 				different |= !verify_same_digest(&have->ranges[i], &other->ranges[i]);
@@ -474,15 +461,10 @@ verify_refine(Subject *subject)
 	List	   *bounds = NIL;
 	int			number = -1;
 	int			share;
-	ListCell   *lc;
 
-	foreach(lc, subject->have)
-	{
-		ListCell   *lc2;
-
-		foreach(lc2, ((Have *) lfirst(lc))->different)
-			numbers = bms_add_member(numbers, lfirst_int(lc2));
-	}
+	foreach_ptr(Have, have, subject->have)
+		foreach_int(different, have->different)
+			numbers = bms_add_member(numbers, different);
 	if (bms_is_empty(numbers) || subject->key_order == NULL)
 		return false;
 	share = Max(RANGES / bms_num_members(numbers), 2);
@@ -524,11 +506,9 @@ verify_mark_table(const Subject *subject)
 	StringInfo	nodes = makeStringInfo();
 	StringInfo	names = makeStringInfo();
 	StringInfo	ranges = makeStringInfo();
-	ListCell   *lc;
 
-	foreach(lc, subject->have)
+	foreach_ptr(const Have, have, subject->have)
 	{
-		const Have *have = lfirst(lc);
 		const char *comma = nodes->len > 0 ? ", " : "";
 
 		if (!verify_counts(have))
@@ -546,8 +526,9 @@ verify_mark_table(const Subject *subject)
 		return 0;
 
 	/* The marks of former members go as well. */
-	foreach(lc, internal_sql_column("SELECT node_id FROM quorum.difference EXCEPT SELECT node_id FROM quorum._members()"))
-		appendStringInfo(targets, ", %s", (char *) lfirst(lc));
+	foreach_ptr(char, former, internal_sql_column("SELECT node_id FROM quorum.difference "
+												  "EXCEPT SELECT node_id FROM quorum._members()"))
+		appendStringInfo(targets, ", %s", former);
 
 	/* A member that has the right rows in one part may differ in another, and keeps its mark. */
 	if (!verify_covers_whole_table(subject))
@@ -564,10 +545,8 @@ verify_mark_table(const Subject *subject)
 static bool
 any_differs(const Subject *subject)
 {
-	ListCell   *lc;
-
-	foreach(lc, subject->have)
-		if (((Have *) lfirst(lc))->differs)
+	foreach_ptr(const Have, have, subject->have)
+		if (have->differs)
 			return true;
 	return false;
 }
@@ -583,12 +562,9 @@ verify_query_digests(List *subjects, bool repair_result)
 	List	   *members = ((Subject *) linitial(subjects))->members;
 	MemberAnswer *answers = members != NIL ? cluster_query_in_background(members, query, table_ids, &index, &nanswers) :
 		cluster_query(query, table_ids, &index, &nanswers);
-	ListCell   *lc;
 
-	foreach(lc, subjects)
+	foreach_ptr(Subject, subject, subjects)
 	{
-		Subject    *subject = lfirst(lc);
-
 		subject->index = index;
 		subject->busy = subject->altered = false;
 		subject->have = NIL;
@@ -608,13 +584,10 @@ verify_compare(List *subjects, bool repair_result)
 	{
 		List	   *next = NIL;
 		bool		busy = false;
-		ListCell   *lc;
 
 		verify_query_digests(now, repair_result);
-		foreach(lc, now)
+		foreach_ptr(Subject, subject, now)
 		{
-			Subject    *subject = lfirst(lc);
-
 			busy |= subject->busy;
 			if (subject->busy ? round < BUSY_ROUNDS :
 				subject->refine && round < VERIFY_ROUNDS && verify_refine(subject))
@@ -704,14 +677,11 @@ static uint64
 verify_large_objects(FunctionCallInfo fcinfo, bool marked)
 {
 	Subject		subject = {.table_id = LARGE_OBJECTS_TABLE_ID,.name = "large objects"};
-	ListCell   *lc;
 
 	query_large_objects(&subject);
 	find_majority(&subject);
-	foreach(lc, subject.have)
+	foreach_ptr(const Have, have, subject.have)
 	{
-		const Have *have = lfirst(lc);
-
 		put_result(fcinfo, &subject, have);
 		marked |= have->differs;
 		if (have->differs)
@@ -731,8 +701,6 @@ quorum_verify(PG_FUNCTION_ARGS)
 	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	Oid			only = PG_ARGISNULL(0) ? InvalidOid : PG_GETARG_OID(0);
 	List	   *subjects;
-	ListCell   *lc;
-	ListCell   *lc2;
 	bool		marked;
 	bool		only_view = get_rel_relkind(only) == RELKIND_MATVIEW;
 	uint64		last = 0;
@@ -743,17 +711,16 @@ quorum_verify(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	WAIT_POINT("verify");
 	subjects = only == LargeObjectRelationId || only_view ? NIL : find_subjects(only);
-	foreach(lc, subjects)
-		set_bounds(lfirst(lc), verify_sample(lfirst(lc), NULL, RANGES));
+	foreach_ptr(Subject, subject, subjects)
+		set_bounds(subject, verify_sample(subject, NULL, RANGES));
 	verify_compare(subjects, false);
 	marked = has_marks();
-	foreach(lc, subjects)
+	foreach_ptr(Subject, subject, subjects)
 	{
-		Subject    *subject = lfirst(lc);
 		bool		differs = any_differs(subject);
 
-		foreach(lc2, subject->have)
-			put_result(fcinfo, subject, lfirst(lc2));
+		foreach_ptr(const Have, have, subject->have)
+			put_result(fcinfo, subject, have);
 		if (differs)
 			ereport(WARNING,
 					(errmsg("table %s is not the same on all members", subject->name),
@@ -824,7 +791,6 @@ verify_repaired(Oid relid, uint64 index, uint32 node, const char *name, uint32 s
 {
 	Subject    *subject = verify_make_subject(verify_table_id(relid), relid);
 	uint64		marked;
-	ListCell   *lc;
 
 	subject->trusted = source;
 	wait_for_member(node, name, index);
@@ -834,10 +800,10 @@ verify_repaired(Oid relid, uint64 index, uint32 node, const char *name, uint32 s
 	if (has_marks())
 		marked = later_entry(marked, verify_mark_table(subject));
 	(void) node_wait_applied(marked, node_monotonic_us() + MARK_WAIT_US);
-	foreach(lc, subject->have)
+	foreach_ptr(Have, have, subject->have)
 	{
-		if (((Have *) lfirst(lc))->node_id == node)
-			report_repair(lfirst(lc));
+		if (have->node_id == node)
+			report_repair(have);
 	}
 	schema_check_verify(NULL);
 }

@@ -120,10 +120,9 @@ internal_sql_has_rows(Oid relid)
 		find_all_inheritors(relid, AccessShareLock, NULL) : list_make1_oid(relid);
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	bool		found = false;
-	ListCell   *lc;
 
-	foreach(lc, relids)
-		found = found || has_row(lfirst_oid(lc), snapshot);
+	foreach_oid(part, relids)
+		found = found || has_row(part, snapshot);
 	UnregisterSnapshot(snapshot);
 	return found;
 }
@@ -330,11 +329,11 @@ bool
 internal_sql_delete_rows(Oid relid, LOCKMODE mode)
 {
 	bool		found = false;
-	ListCell   *lc;
 
-	foreach(lc, get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, mode, NULL) : list_make1_oid(relid))
+	foreach_oid(part, get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
+				find_all_inheritors(relid, mode, NULL) : list_make1_oid(relid))
 	{
-		Relation	rel = table_open(lfirst_oid(lc), mode);
+		Relation	rel = table_open(part, mode);
 
 		if (RELKIND_HAS_TABLE_AM(rel->rd_rel->relkind))
 		{

@@ -13,6 +13,7 @@
 #include "utils/guc.h"
 #include "utils/varlena.h"
 
+#include "compat.h"
 #include "member/state.h"
 #include "node/preload_guard.h"
 #include "node/version.h"
@@ -96,14 +97,13 @@ static bool
 names_library(char *value)
 {
 	List	   *paths;
-	ListCell   *lc;
 
 	if (value == NULL || !SplitDirectoriesString(value, ',', &paths))
 		return false;
-	foreach(lc, paths)
+	foreach_ptr(char, path, paths)
 	{
-		const char *separator = last_dir_separator(lfirst(lc));
-		const char *file = separator != NULL ? separator + 1 : lfirst(lc);
+		const char *separator = last_dir_separator(path);
+		const char *file = separator != NULL ? separator + 1 : path;
 
 		if (strcmp(file, "pg_quorum") == 0 || strcmp(file, "pg_quorum" DLSUFFIX) == 0)
 			return true;

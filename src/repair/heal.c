@@ -436,7 +436,6 @@ heal_round(ChoreRun *run)
 	const char *obstacle = method == NULL ? call_step("SELECT quorum._treat_damage()") : "";
 	const Stop	stop = current_stop();
 	List	   *findings;
-	ListCell   *lc;
 
 	/* A smaller remedy has taken a step, and may have removed the cause of the stop. */
 	if (obstacle == NULL)
@@ -460,10 +459,10 @@ heal_round(ChoreRun *run)
 	/* The delay counts from the first of an unbroken series of rounds with findings. */
 	if (findings == NIL || found_us == 0)
 		found_us = findings == NIL ? 0 : node_monotonic_us();
-	foreach(lc, findings)
+	foreach_ptr(void, finding, findings)
 	{
 		const int64 since_us = stop.reason[0] != '\0' ? stop.since_us : found_us;
-		const char *why_not = try_finding(lfirst(lc), &stop, node_monotonic_us() - since_us);
+		const char *why_not = try_finding(finding, &stop, node_monotonic_us() - since_us);
 
 		/* Another finding may be repairable all the same. We report the obstacle of the gravest. */
 		if (why_not != NULL)

@@ -234,9 +234,8 @@ check_source_is_not_ahead(TablesyncSource *source, uint32 table_id)
 static void
 check_no_prepared_has_ended(TablesyncSource *source, Oid relid)
 {
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column(psprintf("WITH l AS MATERIALIZED (TABLE pg_locks) "
+	foreach_ptr(char, entry,
+				internal_sql_column(psprintf("WITH l AS MATERIALIZED (TABLE pg_locks) "
 											 "SELECT entry FROM %s p "
 											 "WHERE local_node = $1 AND EXISTS (SELECT FROM l own "
 											 "JOIN l held USING (virtualtransaction) "
@@ -246,7 +245,8 @@ check_no_prepared_has_ended(TablesyncSource *source, Oid relid)
 											 own_table_in_sql("_prepared")),
 									SQL_INT8(node_id()), SQL_OID(relid)))
 	{
-		if (member_query(source->conn, psprintf("SELECT FROM quorum._prepared WHERE entry = %s", (char *) lfirst(lc)))->n == 0)
+		if (member_query(source->conn,
+						 psprintf("SELECT FROM quorum._prepared WHERE entry = %s", entry))->n == 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("a prepared transaction that has changed both this table and ordinary tables has already ended on member \"%s\"",
@@ -699,12 +699,10 @@ find_members(uint32 table_id)
 static RepairMember *
 member_named(List *parties, const char *name)
 {
-	ListCell   *lc;
-
-	foreach(lc, parties)
+	foreach_ptr(RepairMember, party, parties)
 	{
-		if (strcmp(((RepairMember *) lfirst(lc))->name, name) == 0)
-			return lfirst(lc);
+		if (strcmp(party->name, name) == 0)
+			return party;
 	}
 	ereport(ERROR,
 			(errcode(ERRCODE_UNDEFINED_OBJECT),
@@ -736,7 +734,6 @@ choose_source(List *parties, uint32 table_id, const char *name, const char *targ
 {
 	bool		any = false;
 	RepairMember *best = NULL;
-	ListCell   *lc;
 
 	if (name)
 	{
@@ -748,10 +745,8 @@ choose_source(List *parties, uint32 table_id, const char *name, const char *targ
 					 errhint("Take them from a member that does, see quorum.members.")));
 		return best;
 	}
-	foreach(lc, parties)
+	foreach_ptr(RepairMember, party, parties)
 	{
-		RepairMember *party = lfirst(lc);
-
 		any |= party->marked || party->stopped;
 		if (best == NULL && (target == NULL || strcmp(party->name, target) != 0) && is_trusted(party, table_id))
 			best = party;
@@ -769,24 +764,21 @@ static List *
 choose_targets(List *parties, const char *name, const RepairMember *source)
 {
 	List	   *targets = NIL;
-	ListCell   *lc;
 
 	if (name)
 		targets = list_make1(member_named(parties, name));
 	else
 	{
-		foreach(lc, parties)
+		foreach_ptr(RepairMember, party, parties)
 		{
-			if (((RepairMember *) lfirst(lc))->marked && lfirst(lc) != source)
-				targets = lappend(targets, lfirst(lc));
+			if (party->marked && party != source)
+				targets = lappend(targets, party);
 		}
 		if (targets == NIL)
 			targets = list_make1(member_named(parties, quorum_node_name));
 	}
-	foreach(lc, targets)
+	foreach_ptr(RepairMember, party, targets)
 	{
-		RepairMember *party = lfirst(lc);
-
 		if (party == source)
 			ereport(ERROR,
 					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
@@ -818,10 +810,9 @@ await_members(uint32 table_id)
 	{
 		List	   *parties = find_members(table_id);
 		bool		all_reachable = true;
-		ListCell   *lc;
 
-		foreach(lc, parties)
-			all_reachable &= ((RepairMember *) lfirst(lc))->reachable;
+		foreach_ptr(const RepairMember, party, parties)
+			all_reachable &= party->reachable;
 		if (all_reachable || node_monotonic_us() > deadline_us)
 			return parties;
 		node_pause(SOURCE_PAUSE_MS);
@@ -844,7 +835,6 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 	uint64		order;
 	List	   *targets;
 	uint32		vouched;
-	ListCell   *lc;
 
 	if (PG_ARGISNULL(0))
 		ereport(ERROR,
@@ -885,10 +875,8 @@ quorum_resync_table(PG_FUNCTION_ARGS)
 
 	/* The caller's word overrules only a doubt from before the repair, not a later finding. */
 	vouched = from != NULL && !is_trusted(source, table_id) ? source->node_id : 0;
-	foreach(lc, targets)
+	foreach_ptr(const RepairMember, target, targets)
 	{
-		const RepairMember *target = lfirst(lc);
-
 		verify_repaired(relid, put_in_log(table_id, target, order), target->node_id, target->name,
 						vouched);
 	}

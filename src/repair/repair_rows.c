@@ -166,13 +166,12 @@ store_row(ApplyBulk *bulk, Relation rel, List *columns, HeapTuple tuple, TupleDe
 	TupleTableSlot *row = apply_bulk_row(bulk, &values);
 	MemoryContext old = MemoryContextSwitchTo(values);
 	int			i = 0;
-	ListCell   *lc;
 
 	tuple = heap_copytuple(tuple);
 	memset(row->tts_isnull, true, sizeof(bool) * RelationGetNumberOfAttributes(rel));
-	foreach(lc, columns)
+	foreach_ptr(char, column, columns)
 	{
-		AttrNumber	attnum = get_attnum(RelationGetRelid(rel), lfirst(lc));
+		AttrNumber	attnum = get_attnum(RelationGetRelid(rel), column);
 
 		row->tts_values[attnum - 1] = heap_getattr(tuple, ++i, desc, &row->tts_isnull[attnum - 1]);
 	}
@@ -262,7 +261,6 @@ repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *i
 	Oid			root = tables_oid_of(table_id);
 	List	   *tree = find_all_inheritors(root, RowExclusiveLock, NULL);
 	int			nest_level = NewGUCNestLevel();
-	ListCell   *lc;
 
 	/* An index may be what is damaged. */
 	set_nested_option("enable_indexscan", "off");
@@ -271,9 +269,8 @@ repair_rows(TablesyncSource *source, uint32 table_id, uint64 *deleted, uint64 *i
 	/* The limit is meant for clients, and a comparison of all rows may need files of any size. */
 	(void) set_config_option("temp_file_limit", "-1", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	*deleted = *inserted = 0;
-	foreach(lc, tablesync_source_units(source, table_id))
+	foreach_ptr(const TablesyncUnit, unit, tablesync_source_units(source, table_id))
 	{
-		const TablesyncUnit *unit = lfirst(lc);
 		Oid			relid = get_rel_relkind(root) != RELKIND_PARTITIONED_TABLE ? root :
 			get_relname_relid(unit->name, get_namespace_oid(unit->schema, false));
 

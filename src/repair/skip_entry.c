@@ -25,6 +25,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
+#include "compat.h"
 #include "ddl/values/view_rows.h"
 #include "node/databases/databases.h"
 #include "node/status.h"
@@ -109,11 +110,9 @@ skip_is_ordered(uint64 index)
 static List *
 tables_of_statement(const WsReader *rd, List *ids)
 {
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column("SELECT table_id FROM quorum.replicated_table"))
+	foreach_ptr(char, id, internal_sql_column("SELECT table_id FROM quorum.replicated_table"))
 	{
-		const int	table_id = pg_strtoint32(lfirst(lc));
+		const int	table_id = pg_strtoint32(id);
 
 		if (log_search_excludes_table(rd, (uint32) table_id))
 			ids = list_append_unique_int(ids, table_id);
@@ -165,7 +164,6 @@ tables_of(WsReader *rd)
 	WsRecord   *record = log_search_record();
 	List	   *ids = may_change_large_objects(rd) ? list_make1_int(LARGE_OBJECTS_TABLE_ID) : NIL;
 	StringInfoData text;
-	ListCell   *lc;
 
 	while (ws_read_record(rd, record))
 	{
@@ -193,8 +191,8 @@ tables_of(WsReader *rd)
 		}
 	}
 	initStringInfo(&text);
-	foreach(lc, ids)
-		appendStringInfo(&text, "%s%d", text.len > 0 ? ", " : "", lfirst_int(lc));
+	foreach_int(id, ids)
+		appendStringInfo(&text, "%s%d", text.len > 0 ? ", " : "", id);
 	return text.data;
 }
 

@@ -53,17 +53,18 @@ put_batch_keys(StringInfo to, const List *table_ids, const List *other_ids, uint
 {
 	uint64		ahead = snapshot_index + NEVER_REFUSED;
 	WsKey	   *keys = palloc_array(WsKey, 4 * list_length(table_ids) + list_length(other_ids) + 1);
-	const ListCell *lc;
 	bool		late = false;
 	int			n = 0;
 
 	AcceptInvalidationMessages();
-	foreach(lc, other_ids)
-		keys[n++] = (WsKey) {keys_of_member(keys_seed(lfirst_int(lc), 'T'), KEYS_ANY_MEMBER), snapshot_index, false};
-	foreach(lc, table_ids)
+	foreach_int(table_id, other_ids)
+		keys[n++] = (WsKey) {
+			keys_of_member(keys_seed(table_id, 'T'), KEYS_ANY_MEMBER), snapshot_index, false
+		};
+	foreach_int(table_id, table_ids)
 	{
-		Oid			relid = tables_oid_of(lfirst_int(lc));
-		uint64		table_key = keys_seed(lfirst_int(lc), 'T');
+		Oid			relid = tables_oid_of(table_id);
+		uint64		table_key = keys_seed(table_id, 'T');
 
 		keys[n++] = (WsKey)
 		{
@@ -81,7 +82,7 @@ put_batch_keys(StringInfo to, const List *table_ids, const List *other_ids, uint
 			};
 			keys[n++] = (WsKey)
 			{
-				keys_seed(lfirst_int(lc), 'K'), ahead, true
+				keys_seed(table_id, 'K'), ahead, true
 			};
 			late = true;
 		}

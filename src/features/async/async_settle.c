@@ -90,10 +90,9 @@ static List *
 query_ids(const char *query, int64 argument)
 {
 	List	   *ids = NIL;
-	ListCell   *lc;
 
-	foreach(lc, internal_sql_column(query, SQL_INT8(argument)))
-		ids = lappend_int(ids, atoi(lfirst(lc)));
+	foreach_ptr(char, id, internal_sql_column(query, SQL_INT8(argument)))
+		ids = lappend_int(ids, atoi(id));
 	CommandCounterIncrement();
 	return ids;
 }
@@ -150,16 +149,14 @@ purge_dead_rows(Oid relid)
 void
 async_tables_rewind(const List *table_ids)
 {
-	const ListCell *lc;
-
 	/* Writers first: the merge could deadlock with them. */
-	foreach(lc, table_ids)
-		conflict_lock_sparing(tables_oid_of(lfirst_int(lc)), ExclusiveLock);
+	foreach_int(table_id, table_ids)
+		conflict_lock_sparing(tables_oid_of(table_id), ExclusiveLock);
 	if (table_ids != NIL)
 		async_tables_settle();
-	foreach(lc, table_ids)
+	foreach_int(table_id, table_ids)
 	{
-		(void) query_ids("SELECT quorum._async_rewind($1::int)", lfirst_int(lc));
+		(void) query_ids("SELECT quorum._async_rewind($1::int)", table_id);
 
 		/*
 		 * An index build also reads the row versions that were just rewound,
@@ -167,17 +164,15 @@ async_tables_rewind(const List *table_ids)
 		 * the entry is retried.
 		 */
 		if (member_is(MEMBER_CANNOT_APPLY))
-			purge_dead_rows(tables_oid_of(lfirst_int(lc)));
+			purge_dead_rows(tables_oid_of(table_id));
 	}
 }
 
 void
 async_tables_replay(const List *table_ids)
 {
-	const ListCell *lc;
-
-	foreach(lc, table_ids)
-		(void) query_ids("SELECT quorum._async_replay($1::int)", lfirst_int(lc));
+	foreach_int(table_id, table_ids)
+		(void) query_ids("SELECT quorum._async_replay($1::int)", table_id);
 }
 
 /* ---------- at the origin ---------- */
@@ -256,14 +251,13 @@ List *
 async_tables_lock(Oid type, List *relids, LOCKMODE mode)
 {
 	List	   *table_ids = NIL;
-	ListCell   *lc;
 
 	if (OidIsValid(type))
 		table_ids = query_ids("SELECT quorum._async_tables_using($1::oid)", type);
-	foreach(lc, relids)
+	foreach_oid(relid, relids)
 	{
-		if (tables_is_asynchronous_oid(lfirst_oid(lc)))
-			table_ids = list_append_unique_int(table_ids, tables_id_of_oid(lfirst_oid(lc)));
+		if (tables_is_asynchronous_oid(relid))
+			table_ids = list_append_unique_int(table_ids, tables_id_of_oid(relid));
 	}
 	if (table_ids == NIL)
 		return NIL;
@@ -273,22 +267,22 @@ async_tables_lock(Oid type, List *relids, LOCKMODE mode)
 				 errmsg("the schema of an asynchronous table can only be changed under READ COMMITTED"),
 				 errdetail("Changes from other members must be merged first.")));
 
-	foreach(lc, table_ids)
-		wait_for_other_members(lfirst_int(lc), mode);
+	foreach_int(table_id, table_ids)
+		wait_for_other_members(table_id, mode);
 	flush_members();
 	relids = list_copy(relids);
-	foreach(lc, table_ids)
-		relids = list_append_unique_oid(relids, tables_oid_of(lfirst_int(lc)));
+	foreach_int(table_id, table_ids)
+		relids = list_append_unique_oid(relids, tables_oid_of(table_id));
 	ddl_lock_acquire_asynchronous(relids, mode);
 	if (writeset_contents.statements)	/* which our own merge would see */
 		async_tables_before_schema_commit();
-	foreach(lc, table_ids)		/* no upgrade later, as in ddl_lock_apply.c */
-		LockRelationOid(tables_oid_of(lfirst_int(lc)), Max(mode, ExclusiveLock));
+	foreach_int(table_id, table_ids)		/* no upgrade later, as in ddl_lock_apply.c */
+		LockRelationOid(tables_oid_of(table_id), Max(mode, ExclusiveLock));
 	locked_in = compat_proc_lxid(MyProc);
 	locked_table_id = linitial_int(table_ids);
 	keys_add_catalog(true);		/* stands for the merge lock */
-	foreach(lc, table_ids)
-		keys_add_table_id(lfirst_int(lc), tables_oid_of(lfirst_int(lc)));
+	foreach_int(table_id, table_ids)
+		keys_add_table_id(table_id, tables_oid_of(table_id));
 	return table_ids;
 }
 
@@ -316,13 +310,14 @@ void
 async_tables_check_keys(SchemaEvent event, Node *stmt)
 {
 	bool		cascades = IsA(stmt, DropOwnedStmt) || (IsA(stmt, DropStmt) && castNode(DropStmt, stmt)->behavior == DROP_CASCADE);
-	ListCell   *lc;
 
 	if (event != SCHEMA_CHANGE_SENT || !cascades || !OidIsValid(relid_by_name("quorum", "async_table")))
 		return;
-	foreach(lc, internal_sql_column("SELECT relid::oid FROM quorum.replicated_table WHERE asynchronous AND relid IS NOT NULL "
-									"AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = relid AND indisprimary)"))
-		async_table_check(atooid(lfirst(lc)));
+	foreach_ptr(char, relid, internal_sql_column("SELECT relid::oid FROM quorum.replicated_table "
+												 "WHERE asynchronous AND relid IS NOT NULL "
+												 "AND NOT EXISTS (SELECT FROM pg_index "
+												 "WHERE indrelid = relid AND indisprimary)"))
+		async_table_check(atooid(relid));
 }
 
 /* ---------- on every member ---------- */
@@ -376,12 +371,11 @@ async_tables_of_entry(const WsReader *rd)
 {
 	const List *all = asynchronous_ids();
 	List	   *table_ids = NIL;
-	const ListCell *lc;
 
-	foreach(lc, all)
+	foreach_int(table_id, all)
 	{
-		if (is_changed_by(rd, lfirst_int(lc)))
-			table_ids = lappend_int(table_ids, lfirst_int(lc));
+		if (is_changed_by(rd, table_id))
+			table_ids = lappend_int(table_ids, table_id);
 	}
 
 	/*
@@ -397,10 +391,10 @@ async_tables_of_entry(const WsReader *rd)
 		return table_ids;
 	if (table_ids == NIL)		/* before the statement's locks can block the merge */
 		async_tables_before_schema_commit();
-	foreach(lc, all)
+	foreach_int(table_id, all)
 	{
-		if (!list_member_int(table_ids, lfirst_int(lc)) && can_rewind_names(lfirst_int(lc), table_ids != NIL))
-			table_ids = lappend_int(table_ids, lfirst_int(lc));
+		if (!list_member_int(table_ids, table_id) && can_rewind_names(table_id, table_ids != NIL))
+			table_ids = lappend_int(table_ids, table_id);
 	}
 	return table_ids;
 }

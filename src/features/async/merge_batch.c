@@ -604,22 +604,22 @@ mentions(const char *image, const char *word)
 static void
 await_named_indexes(MergeTable *table, const AsyncChange *changes, int count)
 {
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column("SELECT index_name FROM quorum.index_job WHERE statement ^@ 'CREATE'"))
+	foreach_ptr(char, index, internal_sql_column("SELECT index_name FROM quorum.index_job "
+												 "WHERE statement ^@ 'CREATE'"))
 	{
 		int			i = 0;
 
-		while (i < count && !mentions(changes[i].old_image, lfirst(lc)) && !mentions(changes[i].new_image, lfirst(lc)))
+		while (i < count && !mentions(changes[i].old_image, index) &&
+			   !mentions(changes[i].new_image, index))
 			i++;
 		if (i == count)
 			continue;
 		if (MyBackendType == B_BG_WORKER && !replication_is_applying() &&
 			internal_sql_value("SELECT 1 FROM quorum.index_job WHERE index_name = $1 AND attempts > $2",
-							   SQL_TEXT(lfirst(lc)), SQL_INT8(INDEX_ATTEMPTS)) == NULL)
+							   SQL_TEXT(index), SQL_INT8(INDEX_ATTEMPTS)) == NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("a change names index \"%s\", which is not built yet", (const char *) lfirst(lc))));
+					 errmsg("a change names index \"%s\", which is not built yet", index)));
 		table->may_differ = true;
 	}
 }

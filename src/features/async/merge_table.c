@@ -141,17 +141,13 @@ int
 merge_table_column(const MergeTable *table, const char *name, int guess)
 {
 	int			n = table->layout->ncolumns;
-	ListCell   *lc;
 
 	for (int i = guess; i < guess + n; i++)
 		if (strcmp(table->layout->columns[i % n].name, name) == 0)
 			return i % n;
 	for (int i = 0; i < n; i++)
-		foreach(lc, table->columns[i].former_names)
-	{
-		if (strcmp(lfirst(lc), name) == 0)
+		if (list_member_cstring(table->columns[i].former_names, name))
 			return i;
-	}
 	return -1;
 }
 
@@ -347,13 +343,11 @@ rename_in_image(const MergeTable *table, const char *image, const List *written_
 
 	foreach_image_column(name, value, image)
 	{
-		const ListCell *lc;
-
-		foreach(lc, written_names)
+		foreach_ptr(char, written, written_names)
 		{
-			if (strcmp(lfirst(lc), name) != 0)
+			if (strcmp(written, name) != 0)
 				continue;
-			name = table->layout->columns[foreach_current_index(lc)].name;
+			name = table->layout->columns[foreach_current_index(written)].name;
 			break;
 		}
 		row_image_append(renamed, name, value);

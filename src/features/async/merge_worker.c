@@ -380,11 +380,10 @@ static MergeTurn *
 turn_of(Oid owner)
 {
 	MergeTurn  *turn;
-	ListCell   *lc;
 
-	foreach(lc, turns)
-		if (((MergeTurn *) lfirst(lc))->owner == owner)
-			return lfirst(lc);
+	foreach_ptr(MergeTurn, known, turns)
+		if (known->owner == owner)
+			return known;
 	turn = append_new_in(TopMemoryContext, &turns, MergeTurn);
 	turn->owner = owner;
 	return turn;
@@ -396,12 +395,11 @@ run_call(const char *query, int64 member)
 {
 	StringInfoData resting;
 	const char *called;
-	ListCell   *lc;
 
 	initStringInfo(&resting);
-	foreach(lc, turns)
-		if (((MergeTurn *) lfirst(lc))->rests_until_us > node_monotonic_us())
-			appendStringInfo(&resting, "%s%u", resting.len > 0 ? "," : "", ((MergeTurn *) lfirst(lc))->owner);
+	foreach_ptr(const MergeTurn, turn, turns)
+		if (turn->rests_until_us > node_monotonic_us())
+			appendStringInfo(&resting, "%s%u", resting.len > 0 ? "," : "", turn->owner);
 	if (resting.len == 0)
 		return run_query(query, member);
 	PushActiveSnapshot(GetTransactionSnapshot());

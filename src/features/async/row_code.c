@@ -125,13 +125,11 @@ add_round_trip(ImageLayout *layout, Form_pg_attribute att)
 void
 row_code_for_writer(ImageLayout *layout, Relation rel)
 {
-	ListCell   *lc;
-
 	row_code_for_merge(layout, rel);
-	foreach(lc, layout->code)
+	foreach_ptr(RowCode, code, layout->code)
 	{
-		if (!user_code_is_called(list_make1(((RowCode *) lfirst(lc))->expr)))
-			layout->code = foreach_delete_current(layout->code, lc);
+		if (!user_code_is_called(list_make1(code->expr)))
+			layout->code = foreach_delete_current(layout->code, code);
 	}
 	for (int i = 0; i < layout->ncolumns; i++)
 		add_round_trip(layout, TupleDescAttr(RelationGetDescr(rel), layout->columns[i].attnum - 1));

@@ -90,13 +90,13 @@ void
 feed_note_sent(Oid relid, bool emptied)
 {
 	Relation	to = begin_writing();
-	ListCell   *lc;
 
 	if (to == NULL)
 		return;
-	foreach(lc, get_rel_relkind(relid) == RELKIND_RELATION ? list_make1_oid(relid) : find_all_inheritors(relid, AccessShareLock, NULL))
+	foreach_oid(part, get_rel_relkind(relid) == RELKIND_RELATION ? list_make1_oid(relid) :
+				find_all_inheritors(relid, AccessShareLock, NULL))
 	{
-		Relation	rel = table_open(lfirst_oid(lc), AccessShareLock);
+		Relation	rel = table_open(part, AccessShareLock);
 		PublicationDesc published;
 
 		/* Write only what some publication would send, since the rows can be many. */

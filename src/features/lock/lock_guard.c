@@ -214,15 +214,12 @@ void
 lock_guard_before_lease_close(const pg_uuid_t *lease)
 {
 	TransactionLocks *locks = this_transaction();
-	ListCell   *lc;
 
-	foreach(lc, locks->remembered)
+	foreach_ptr(const RememberedLock, guard, locks->remembered)
 	{
-		const RememberedLock *guard = lfirst(lc);
-
 		if (guard->is_of_lease && memcmp(&guard->lease, lease, sizeof(*lease)) == 0 &&
 			lock_is_held(&guard->lock))
-			locks->remembered = foreach_delete_current(locks->remembered, lc);
+			locks->remembered = foreach_delete_current(locks->remembered, guard);
 	}
 }
 

@@ -63,10 +63,8 @@ static TimestampTz missed_by = 0;
 static bool
 has_asynchronous(const List *relids)
 {
-	const ListCell *lc;
-
-	foreach(lc, relids)
-		if (keys_is_asynchronous(lfirst_oid(lc)))
+	foreach_oid(relid, relids)
+		if (keys_is_asynchronous(relid))
 			return true;
 	return false;
 }

@@ -238,11 +238,10 @@ static List *
 relations_of(const PlannedStmt *stmt)
 {
 	List	   *relids = NIL;
-	ListCell   *lc;
 
-	foreach(lc, stmt->rtable)
-		if (lfirst_node(RangeTblEntry, lc)->rtekind == RTE_RELATION)
-			relids = lappend_oid(relids, lfirst_node(RangeTblEntry, lc)->relid);
+	foreach_node(RangeTblEntry, rte, stmt->rtable)
+		if (rte->rtekind == RTE_RELATION)
+			relids = lappend_oid(relids, rte->relid);
 	return relids;
 }
 

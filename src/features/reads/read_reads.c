@@ -63,11 +63,9 @@ calls_others(Node *node, void *context)
 static bool
 depends_on_functions(const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->invalItems)
+	foreach_node(PlanInvalItem, item, stmt->invalItems)
 	{
-		if (lfirst_node(PlanInvalItem, lc)->cacheId == PROCOID)
+		if (item->cacheId == PROCOID)
 			return true;
 	}
 	return false;
@@ -78,7 +76,6 @@ static bool
 may_read_by_function(const PlannedStmt *stmt)
 {
 	Plan	   *plan = stmt->planTree;
-	ListCell   *lc;
 
 	if (!depends_on_functions(stmt))
 		return false;
@@ -91,9 +88,9 @@ may_read_by_function(const PlannedStmt *stmt)
 		return calls_others(((Result *) plan)->resconstantqual, NULL);
 	if (IsA(plan, FunctionScan))
 	{
-		foreach(lc, ((FunctionScan *) plan)->functions)
+		foreach_ptr(RangeTblFunction, function, ((FunctionScan *) plan)->functions)
 		{
-			if (calls_others(((RangeTblFunction *) lfirst(lc))->funcexpr, NULL))
+			if (calls_others(function->funcexpr, NULL))
 				return true;
 		}
 		return false;
@@ -204,7 +201,6 @@ read_has_to_wait(const PlannedStmt *stmt)
 {
 	bool		monitoring = false;
 	bool		temporary = true;
-	ListCell   *lc;
 
 	if (stmt->commandType == CMD_UTILITY)
 		return false;
@@ -216,24 +212,24 @@ read_has_to_wait(const PlannedStmt *stmt)
 		return true;
 	if (stmt->relationOids == NIL)
 		return may_read_by_function(stmt);
-	foreach(lc, stmt->relationOids)
+	foreach_oid(relid, stmt->relationOids)
 	{
-		Oid			namespace_id = get_rel_namespace(lfirst_oid(lc));
+		Oid			namespace_id = get_rel_namespace(relid);
 
 		/* The planner lists every constant of type oid, too. */
 		if (!OidIsValid(namespace_id) || isTempNamespace(namespace_id))
 			continue;
 		temporary = false;
-		if (tables_is_own(lfirst_oid(lc)))
+		if (tables_is_own(relid))
 		{
-			if (has_name(lfirst_oid(lc), election_values))
+			if (has_name(relid, election_values))
 				return true;
-			monitoring |= !has_name(lfirst_oid(lc), sagas);
+			monitoring |= !has_name(relid, sagas);
 		}
 		else if (namespace_id != PG_CATALOG_NAMESPACE)
 			return true;
 		else if (!monitoring)
-			monitoring = has_name(lfirst_oid(lc), monitors);
+			monitoring = has_name(relid, monitors);
 	}
 	return temporary ? depends_on_functions(stmt) : !monitoring;
 }
@@ -254,10 +250,8 @@ read_is_temporary_with_triggers(Oid relid)
 bool
 read_fires_triggers(const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->resultRelations)
-		if (read_is_temporary_with_triggers(rt_fetch(lfirst_int(lc), stmt->rtable)->relid))
+	foreach_int(number, stmt->resultRelations)
+		if (read_is_temporary_with_triggers(rt_fetch(number, stmt->rtable)->relid))
 			return true;
 	return false;
 }
@@ -279,14 +273,12 @@ read_is_implicit(const QueryDesc *query, int eflags)
 bool
 read_sees_only_catalogs(const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->relationOids)
+	foreach_oid(relid, stmt->relationOids)
 	{
-		Oid			namespace_id = get_rel_namespace(lfirst_oid(lc));
+		Oid			namespace_id = get_rel_namespace(relid);
 
 		if ((OidIsValid(namespace_id) && namespace_id != PG_CATALOG_NAMESPACE) ||
-			tables_is_own(lfirst_oid(lc)))
+			tables_is_own(relid))
 			return false;
 	}
 	return true;
@@ -295,10 +287,8 @@ read_sees_only_catalogs(const PlannedStmt *stmt)
 bool
 read_may_see_replicated(const PlannedStmt *stmt)
 {
-	ListCell   *lc;
-
-	foreach(lc, stmt->relationOids)
-		if (tables_id_of_oid(lfirst_oid(lc)) != 0 || get_rel_relkind(lfirst_oid(lc)) == RELKIND_MATVIEW)
+	foreach_oid(relid, stmt->relationOids)
+		if (tables_id_of_oid(relid) != 0 || get_rel_relkind(relid) == RELKIND_MATVIEW)
 			return true;
 	return depends_on_functions(stmt);
 }

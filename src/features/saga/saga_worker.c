@@ -23,6 +23,7 @@
 
 #include "background/background.h"
 #include "background/job_slots.h"
+#include "compat.h"
 #include "feature.h"
 #include "features/saga/fatal_attempts.h"
 #include "lib/background_job.h"
@@ -51,17 +52,17 @@ static void
 find_due_steps(ChoreRun *run)
 {
 	List	   *roles = NIL;
-	ListCell   *lc;
 
 	run->is_idle = true;
 	run->idle_ms = 0;
 
 	/* The catalog of 1.3 also has a row for housekeeping, under the empty name. */
-	foreach(lc, internal_sql_kept_column("SELECT least(due_in_ms, 2147483647) || ' ' || role "
+	foreach_ptr(char, row,
+				internal_sql_kept_column("SELECT least(due_in_ms, 2147483647) || ' ' || role "
 										 "FROM quorum._due_jobs() WHERE role <> ''"))
 	{
 		char	   *rest;
-		const int64 in_ms = strtoi64(lfirst(lc), &rest, 10);
+		const int64 in_ms = strtoi64(row, &rest, 10);
 
 		if (in_ms <= 0)
 			roles = lappend(roles, rest + 1);

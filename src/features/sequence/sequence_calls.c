@@ -204,26 +204,25 @@ sequences_alter(const Utility *u)
 static void
 check_column(Oid relid, const char *column)
 {
-	ListCell   *lc;
-
-	foreach(lc, internal_sql_column("SELECT p.refobjid FROM pg_attrdef d JOIN pg_depend p ON p.classid = 'pg_attrdef'::regclass "
-									"AND p.objid = d.oid AND p.refclassid = 'pg_class'::regclass JOIN pg_class s ON s.oid = p.refobjid "
+	foreach_ptr(char, seq,
+				internal_sql_column("SELECT p.refobjid FROM pg_attrdef d "
+									"JOIN pg_depend p ON p.classid = 'pg_attrdef'::regclass "
+									"AND p.objid = d.oid AND p.refclassid = 'pg_class'::regclass "
+									"JOIN pg_class s ON s.oid = p.refobjid "
 									"WHERE d.adrelid = $1 AND d.adnum = $2 AND s.relkind = 'S'",
 									SQL_OID(relid), SQL_INT8(get_attnum(relid, column))))
-		check_sequence(atooid(lfirst(lc)), relid);
+		check_sequence(atooid(seq), relid);
 }
 
 static void
 check_table(Oid relid, List *added_columns)
 {
-	ListCell   *lc;
-
-	foreach(lc, getOwnedSequences(relid))
-		check_sequence(lfirst_oid(lc), InvalidOid);
+	foreach_oid(seq, getOwnedSequences(relid))
+		check_sequence(seq, InvalidOid);
 	if (!drawn_unseen || is_filled_here_only(relid))
 		return;
-	foreach(lc, added_columns)
-		check_column(relid, lfirst(lc));
+	foreach_ptr(char, column, added_columns)
+		check_column(relid, column);
 }
 
 void

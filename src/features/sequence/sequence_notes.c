@@ -33,12 +33,10 @@ sequences_note(Oid seq)
 void
 sequences_note_table(Oid relid)
 {
-	ListCell   *lc;
-
-	foreach(lc, getOwnedSequences(relid))
+	foreach_oid(seq, getOwnedSequences(relid))
 	{
-		LockRelationOid(lfirst_oid(lc), ShareRowExclusiveLock);
-		sequences_note(lfirst_oid(lc));
+		LockRelationOid(seq, ShareRowExclusiveLock);
+		sequences_note(seq);
 	}
 }
 

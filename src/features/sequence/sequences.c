@@ -470,13 +470,12 @@ void
 sequences_before_commit(void)
 {
 	List	   *all = sequences_take_noted();
-	ListCell   *lc;
 
 	if (!writeset_has_records() || !sequences_session())
 		return;
-	foreach(lc, all)
+	foreach_oid(seq, all)
 	{
-		Relation	rel = try_relation_open(lfirst_oid(lc), ShareRowExclusiveLock);
+		Relation	rel = try_relation_open(seq, ShareRowExclusiveLock);
 
 		if (rel == NULL)
 			continue;

@@ -413,7 +413,6 @@ before_utility(PlannedStmt *pstmt)
 	const bool	changes_names = (IsA(stmt, DropStmt) && !castNode(DropStmt, stmt)->concurrent) ||
 		IsA(stmt, RenameStmt) || IsA(stmt, AlterObjectSchemaStmt) || IsA(stmt, DropOwnedStmt) ||
 		IsA(stmt, ReassignOwnedStmt) || IsA(stmt, CommentStmt);
-	ListCell   *lc;
 
 	/* Without the extension, the copies of a former member would run. */
 	if (IsA(stmt, DropStmt) && ddl_drops_own_extension((DropStmt *) stmt) && superuser() &&
@@ -421,11 +420,13 @@ before_utility(PlannedStmt *pstmt)
 		drop_copies();
 	if (!(is_ours || changes_names) || !session_in_replicated_database() || !node_in_cluster())
 		return pstmt;
-	foreach(lc, IsA(stmt, AlterSubscriptionStmt) ? ((AlterSubscriptionStmt *) stmt)->options :
-			IsA(stmt, CreateSubscriptionStmt) ? ((CreateSubscriptionStmt *) stmt)->options : NIL)
+	foreach_node(DefElem, option,
+				 IsA(stmt, AlterSubscriptionStmt) ? ((AlterSubscriptionStmt *) stmt)->options :
+				 IsA(stmt, CreateSubscriptionStmt) ?
+				 ((CreateSubscriptionStmt *) stmt)->options : NIL)
 	{
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "two_phase") == 0 &&
-			defGetBoolean(lfirst(lc)) && schema_is_whole_database())
+		if (strcmp(option->defname, "two_phase") == 0 &&
+			defGetBoolean(option) && schema_is_whole_database())
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("a subscription to replicated tables cannot use two_phase"),

@@ -141,14 +141,11 @@ static void
 add_options(StringInfo conninfo, List *options)
 {
 	static PQconninfoOption *known = NULL;
-	ListCell   *lc;
 
 	if (known == NULL && (known = PQconndefaults()) == NULL)
 		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	foreach(lc, options)
+	foreach_node(DefElem, option, options)
 	{
-		DefElem    *option = lfirst_node(DefElem, lc);
-
 		if (is_libpq_option(known, option->defname) && defGetString(option)[0] != '\0')
 			conninfo_append(conninfo, option->defname, defGetString(option));
 	}
@@ -305,16 +302,13 @@ participant_for(const char *server_name)
 {
 	Oid			server;
 	UserMapping *mapping;
-	ListCell   *lc;
 
 	node_require(NEED_MEMBERSHIP);
 	server = GetForeignServerByName(server_name, false)->serverid;
 	compat_check_server_usage(server, server_name);
 	mapping = GetUserMapping(GetUserId(), server);
-	foreach(lc, participants)
+	foreach_ptr(Participant, p, participants)
 	{
-		Participant *p = lfirst(lc);
-
 		if (p->mapping != mapping->umid)
 			continue;
 		require_password(GetUserId(), has_password(mapping->options) && PQconnectionUsedPassword(p->conn->pg), server_name);
@@ -341,11 +335,10 @@ static void
 parse_text(void *arg)
 {
 	RemoteText *parsed = arg;
-	ListCell   *lc;
 
-	foreach(lc, raw_parser(parsed->sql, RAW_PARSE_DEFAULT))
+	foreach_node(RawStmt, raw, raw_parser(parsed->sql, RAW_PARSE_DEFAULT))
 	{
-		const TransactionStmt *stmt = (TransactionStmt *) lfirst_node(RawStmt, lc)->stmt;
+		const TransactionStmt *stmt = (TransactionStmt *) raw->stmt;
 
 		if (IsA(stmt, TransactionStmt) &&
 			(stmt->kind == TRANS_STMT_COMMIT || stmt->kind == TRANS_STMT_ROLLBACK || stmt->kind == TRANS_STMT_PREPARE))
@@ -435,13 +428,11 @@ prepare_participants(void)
 	/* statement_timeout does not cover a COMMIT. */
 	int64		deadline_us = quorum_commit_timeout_ms == 0 ? REMOTE_WHILE_ALIVE :
 		node_monotonic_us() + quorum_commit_timeout_ms * INT64CONST(1000);
-	ListCell   *lc;
 
-	foreach(lc, participants)
+	foreach_ptr(Participant, p, participants)
 	{
-		Participant *p = lfirst(lc);
 		char	   *mine = MemoryContextStrdup(TopTransactionContext,
-											   psprintf("%s/%d", gid, foreach_current_index(lc)));
+											   psprintf("%s/%d", gid, foreach_current_index(p)));
 		const char *first = PQtransactionStatus(p->conn->pg) == PQTRANS_INTRANS ? AS_LOGIN_ROLE : "";
 		PGresult   *result;
 		bool		prepared;
@@ -540,13 +531,11 @@ two_phase_end(bool is_commit)
 {
 	const bool	commits = is_decided_here ? is_commit : xact.entry.index != 0;
 	ResourceOwner owner = CurrentResourceOwner;
-	ListCell   *lc;
 
 	CurrentResourceOwner = NULL;	/* it is being released, and takes nothing
 									 * any more */
-	foreach(lc, participants)
+	foreach_ptr(Participant, p, participants)
 	{
-		Participant *p = lfirst(lc);
 		char		sql[256];
 
 		if (p->gid != NULL && (is_decided_here || !xact.entry.is_in_doubt))
@@ -569,11 +558,8 @@ two_phase_end(bool is_commit)
 static void
 two_phase_end_subxact(int nest_level, bool is_commit)
 {
-	ListCell   *lc;
-
-	foreach(lc, participants)
+	foreach_ptr(Participant, p, participants)
 	{
-		Participant *p = lfirst(lc);
 		char		sql[128];
 
 		if (p->level < nest_level)

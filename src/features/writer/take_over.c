@@ -131,7 +131,6 @@ writer_hasten_index_builds(void)
 		"SELECT CASE WHEN pid IN (SELECT unnest(pg_blocking_pids(pid)) FROM pg_stat_activity WHERE backend_type = $2) "
 		"THEN pg_terminate_backend(pid) END "
 		"FROM pg_stat_activity WHERE backend_type = 'client backend' AND xact_start < $1";
-	ListCell   *lc;
 	List	   *ended;
 
 	if (reader_until == 0 || !self_check_lacks_index())
@@ -140,9 +139,9 @@ writer_hasten_index_builds(void)
 	ended = internal_sql_column(end_blockers, SQL_ARG(TIMESTAMPTZOID, TimestampTzGetDatum(reader_until)), SQL_TEXT(INDEX_WORKER_TYPE));
 	if (ended == NIL)
 		reader_until = 0;
-	foreach(lc, ended)
+	foreach_ptr(char, verdict, ended)
 	{
-		if (lfirst(lc) != NULL)
+		if (verdict != NULL)
 			ereport(LOG,
 					(errmsg("pg_quorum: ending a session that keeps the new writer from building an index"),
 					 errdetail("Its transaction began while this member was a reader.")));

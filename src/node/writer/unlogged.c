@@ -173,16 +173,16 @@ void
 unlogged_reset(void (*progress) (void))
 {
 	MemoryContext caller = CurrentMemoryContext;
-	ListCell   *lc;
 
-	foreach(lc, jobworker_column("SELECT oid FROM pg_class "
+	foreach_ptr(char, relid,
+				jobworker_column("SELECT oid FROM pg_class "
 								 "WHERE relpersistence = 'u' AND relkind IN ('r', 'S') "
 								 "AND relnamespace IS DISTINCT FROM to_regnamespace('quorum') "
 								 "AND oid NOT IN (SELECT seqrelid FROM pg_sequence "
 								 "WHERE seqcache > 1)"))
 	{
 		jobworker_start_xact();
-		reset_relation(atooid(lfirst(lc)));
+		reset_relation(atooid(relid));
 		jobworker_commit_xact();
 		if (progress != NULL)
 			progress();

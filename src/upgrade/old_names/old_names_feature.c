@@ -19,6 +19,7 @@
 #include "nodes/parsenodes.h"
 #include "utils/guc.h"
 
+#include "compat.h"
 #include "ddl/statement_summary.h"
 #include "feature.h"
 #include "rows/log_command.h"
@@ -122,19 +123,17 @@ static PlannedStmt *
 rename_stored_settings(PlannedStmt *pstmt)
 {
 	bool		has_old_name = false;
-	ListCell   *lc;
 
 	refuse_removed_setting(pstmt->utilityStmt);
-	foreach(lc, ddl_set_clauses(pstmt->utilityStmt))
-		has_old_name |=
-			renamed_setting_of((VariableSetStmt *) lfirst_node(DefElem, lc)->arg) != NULL;
+	foreach_node(DefElem, option, ddl_set_clauses(pstmt->utilityStmt))
+		has_old_name |= renamed_setting_of((VariableSetStmt *) option->arg) != NULL;
 	if (!has_old_name)
 		return pstmt;
 
 	pstmt = copyObject(pstmt);
-	foreach(lc, ddl_set_clauses(pstmt->utilityStmt))
+	foreach_node(DefElem, option, ddl_set_clauses(pstmt->utilityStmt))
 	{
-		VariableSetStmt *clause = castNode(VariableSetStmt, lfirst_node(DefElem, lc)->arg);
+		VariableSetStmt *clause = castNode(VariableSetStmt, option->arg);
 		const RenamedSetting *setting = renamed_setting_of(clause);
 
 		if (setting == NULL)

@@ -314,11 +314,9 @@ quorum_fence_row(PG_FUNCTION_ARGS)
 static void
 each_fence_above(Oid relid, void (*function) (const TableFence *fence, void *arg), void *arg)
 {
-	ListCell   *lc;
-
-	foreach(lc, lock_fenced_ancestors(relid))
+	foreach_oid(ancestor, lock_fenced_ancestors(relid))
 	{
-		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
+		Relation	rel = relation_open(ancestor, AccessShareLock);
 		TriggerDesc *triggers = CopyTriggerDesc(rel->trigdesc);
 
 		for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
