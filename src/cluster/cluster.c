@@ -506,7 +506,7 @@ is_about_to_vote(const char *name)
 	NodeStatus *status = node_status();
 	bool		found = false;
 
-	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	foreach_member(m, status)
 		found |= strcmp(m->name, name) == 0 && m->is_learner && m->reachable;
 	pfree(status);
 	return found;

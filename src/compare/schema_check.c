@@ -54,13 +54,9 @@ has_our_version(const char *name)
 	NodeStatus *status = node_status();
 	bool		same = strcmp(name, quorum_node_name) == 0;
 
-	for (int i = 0; i < status->nmembers; i++)
-	{
-		const NodeMemberStatus *member = &status->members[i];
-
+	foreach_member(member, status)
 		same |= strcmp(member->name, name) == 0 &&
 			member->report.catalog_version == published_catalog_version();
-	}
 	pfree(status);
 	return same;
 }

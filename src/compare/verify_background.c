@@ -201,10 +201,8 @@ members_to_compare(void)
 	List	   *names = NIL;
 	bool		is_complete = true;
 
-	for (int i = 0; i < status->nmembers; i++)
+	foreach_member(member, status)
 	{
-		NodeMemberStatus *member = &status->members[i];
-
 		if (node_names_witness(member->name))
 			continue;
 		if (keeps_up(member))

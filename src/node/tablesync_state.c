@@ -162,10 +162,8 @@ list_sources(RaftMemberKind kind, NodeTablesyncSource *sources)
 {
 	int			n = 0;
 
-	for (int i = 0; i < node_shared->status.nmembers; i++)
+	foreach_member(m, &node_shared->status)
 	{
-		const NodeMemberStatus *m = &node_shared->status.members[i];
-
 		if (m->id == node_id() || m->kind != kind || (m->is_learner && kind == RAFT_KIND_DATA) || !m->reachable ||
 			!m->has_applied || m->sql.port == 0)
 			continue;
@@ -199,10 +197,8 @@ sql_addresses(bool with_self, bool with_witnesses, int *count)
 	int			n = 0;
 
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	for (int i = 0; i < node_shared->status.nmembers; i++)
+	foreach_member(m, &node_shared->status)
 	{
-		const NodeMemberStatus *m = &node_shared->status.members[i];
-
 		if (m->id == node_id() ? !with_self : m->kind == RAFT_KIND_WITNESS && !with_witnesses)
 			continue;
 		all[n] = m->sql;

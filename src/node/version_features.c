@@ -38,9 +38,8 @@ members_version(uint32 wanted, char **behind)
 	if (behind != NULL)
 		initStringInfo(&text);
 	LWLockAcquire(node_shared->status_lock, LW_SHARED);
-	for (int i = 0; i < status->nmembers; i++)
+	foreach_member(member, status)
 	{
-		const NodeMemberStatus *member = &status->members[i];
 		uint32		version = member_version(member);
 
 		lowest = Min(lowest, version);

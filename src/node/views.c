@@ -85,10 +85,8 @@ node_describe_stopped_peers(void)
 	StringInfoData text;
 
 	initStringInfo(&text);
-	for (int i = 0; i < status->nmembers; i++)
+	foreach_member(m, status)
 	{
-		const NodeMemberStatus *m = &status->members[i];
-
 		if (m->stopped_index != 0 && m->id != node_id())
 			appendStringInfo(&text, "%smember \"%s\" %s", text.len > 0 ? "; " : "", m->name,
 							 node_visible_detail(m->stopped_reason));
@@ -112,9 +110,8 @@ quorum_members(PG_FUNCTION_ARGS)
 	commit = pg_atomic_read_u64(&node_shared->raft_commit);
 	last = Max(pg_atomic_read_u64(&node_shared->raft_last), commit);
 
-	for (int i = 0; i < status->nmembers; i++)
+	foreach_member(m, status)
 	{
-		NodeMemberStatus *m = &status->members[i];
 		bool		self = m->id == node_id();
 		uint64		applied = self ? node_applied_index() : m->applied_index;
 		uint64		stopped = self ? member_stopped_index() : m->stopped_index;
@@ -150,7 +147,7 @@ quorum_member_traits(PG_FUNCTION_ARGS)
 	node_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);
 	status = node_status();
-	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	foreach_member(m, status)
 		result_add(fcinfo,
 				   SQL_INT8(m->id), SQL_TEXT(member_kind_name(m->kind)),
 				   SQL_INT4(m->priority), SQL_NULL_IF_EMPTY(m->zone));

@@ -142,10 +142,8 @@ find_limit(void)
 
 	xact.prepare.limit = max_prepared_xacts;
 	strlcpy(xact.prepare.limiting_member, quorum_node_name, NODE_NAME_LEN);
-	for (int i = 0; i < status->nmembers; i++)
+	foreach_member(member, status)
 	{
-		const NodeMemberStatus *member = &status->members[i];
-
 		if (member->kind == RAFT_KIND_WITNESS || member->report.server_version == 0 ||
 			(int) member->report.max_prepared >= xact.prepare.limit)
 			continue;

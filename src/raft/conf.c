@@ -125,10 +125,8 @@ raft_conf_valid(const RaftConf *conf)
 
 	if (conf->nmembers > RAFT_MAX_MEMBERS)
 		return false;
-	for (uint32_t i = 0; i < conf->nmembers; i++)
+	foreach_member(m, conf)
 	{
-		const RaftMember *m = &conf->members[i];
-
 		if (m->id <= last || (conf->next_id != 0 && m->id >= conf->next_id))
 			return false;
 		if (m->voter && m->learner)
@@ -188,9 +186,8 @@ raft_conf_encode(const RaftConf *conf)
 	p[17] = 0;
 	put_u16(p + 18, (uint16_t) conf->nmembers);
 	p += CONF_HEAD;
-	for (uint32_t i = 0; i < conf->nmembers; i++)
+	foreach_member(m, conf)
 	{
-		const RaftMember *m = &conf->members[i];
 		size_t		nlen = strlen(m->name);
 		size_t		alen = strlen(m->address);
 		size_t		tlen = traits_size(m);
@@ -337,10 +334,8 @@ check_target(const RaftConf *target)
 
 	if (target->nmembers > RAFT_MAX_MEMBERS)
 		return RAFT_INVALID;
-	for (uint32_t i = 0; i < target->nmembers; i++)
+	foreach_member(m, target)
 	{
-		const RaftMember *m = &target->members[i];
-
 		if (m->id <= last || m->voter == m->learner)
 			return RAFT_INVALID;
 		last = m->id;
@@ -392,9 +387,8 @@ raft_conf_change(const RaftConf *now, const RaftConf *target, RaftConf *next)
 	next->explicit_leave = false;
 	if (next->next_id < now->next_id)
 		next->next_id = now->next_id;
-	for (uint32_t i = 0; i < next->nmembers; i++)
+	foreach_member(m, next)
 	{
-		RaftMember *m = &next->members[i];
 		const RaftMember *old = raft_conf_find(now, m->id);
 
 		m->voter_outgoing = false;
@@ -413,10 +407,8 @@ raft_conf_change(const RaftConf *now, const RaftConf *target, RaftConf *next)
 			return RAFT_INVALID;
 		changes += m->voter != (old != NULL && old->voter);
 	}
-	for (uint32_t i = 0; i < now->nmembers; i++)
+	foreach_member(old, now)
 	{
-		const RaftMember *old = &now->members[i];
-
 		changes += old->voter && raft_conf_find(target, old->id) == NULL;
 		if (old->id >= next->next_id)
 			next->next_id = old->id + 1;
@@ -426,9 +418,8 @@ raft_conf_change(const RaftConf *now, const RaftConf *target, RaftConf *next)
 	{
 		next->joint = true;
 		next->explicit_leave = target->explicit_leave;
-		for (uint32_t i = 0; i < now->nmembers; i++)
+		foreach_member(old, now)
 		{
-			const RaftMember *old = &now->members[i];
 			RaftMember *m;
 
 			if (!old->voter)

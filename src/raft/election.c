@@ -73,7 +73,7 @@ worst_ballot(const Raft *r)
 	RAFT_ASSERT(r->nballots > 0);
 	RAFT_ASSERT(r->nonvoting_until == 0);
 
-	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+	foreach_member(m, conf)
 		if ((m->voter || m->voter_outgoing) && find_ballot(r, m->id) < worst)
 			worst = find_ballot(r, m->id);
 	return worst;
@@ -179,10 +179,8 @@ ask_all(Raft *r)
 	RAFT_ASSERT(r->nballots == 0);
 	RAFT_ASSERT(!r->self_vote);
 
-	for (uint32_t i = 0; i < conf->nmembers; i++)
+	foreach_member(m, conf)
 	{
-		const RaftMember *m = &conf->members[i];
-
 		if (m->id != r->cfg.id && (m->voter || m->voter_outgoing))
 			election_ask(r, m->id);
 	}

@@ -52,10 +52,8 @@ half_value(const RaftConf *conf, bool outgoing, RaftValueFn value, const void *a
 	RAFT_ASSERT(conf->nmembers <= RAFT_MAX_MEMBERS);
 	RAFT_ASSERT(!outgoing || conf->joint);
 
-	for (uint32_t i = 0; i < conf->nmembers; i++)
+	foreach_member(m, conf)
 	{
-		const RaftMember *m = &conf->members[i];
-
 		if (outgoing ? m->voter_outgoing : m->voter)
 			v[n++] = value(arg, m->id);
 	}
@@ -86,10 +84,8 @@ half_vote(const RaftConf *conf, bool outgoing, RaftBallotFn ballot, const void *
 
 	RAFT_ASSERT(!outgoing || conf->joint);
 
-	for (uint32_t i = 0; i < conf->nmembers; i++)
+	foreach_member(m, conf)
 	{
-		const RaftMember *m = &conf->members[i];
-
 		if (outgoing ? m->voter_outgoing : m->voter)
 		{
 			int			b = ballot(arg, m->id);

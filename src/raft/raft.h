@@ -148,6 +148,12 @@ typedef struct RaftConf
 	RaftMember	members[RAFT_MAX_MEMBERS];
 } RaftConf;
 
+/* Visits the members of a RaftConf, or of another struct with these two fields. */
+#define foreach_member(m, set) \
+	for (typeof(*(set)) *m##_of = (set); m##_of != NULL; m##_of = NULL) \
+		for (typeof(m##_of->members[0]) *(m) = m##_of->members; \
+			 (m) < m##_of->members + m##_of->nmembers; (m)++)
+
 extern RaftBuf *raft_conf_encode(const RaftConf *conf);
 extern bool raft_conf_decode(const void *data, size_t len, RaftConf *conf);
 

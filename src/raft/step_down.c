@@ -25,7 +25,7 @@ raft_reset_election_timer(Raft *r)
 
 	RAFT_ASSERT(t > 0);
 
-	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+	foreach_member(m, conf)
 	{
 		if (!m->voter || m->id == r->leader)
 			continue;

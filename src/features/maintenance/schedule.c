@@ -152,7 +152,7 @@ maintenance_member_is_spare(void)
 	int			voters = 0;
 	int			other_voters = 0;
 
-	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	foreach_member(m, status)
 	{
 		const bool	works = m->id != node_id() && m->reachable;
 

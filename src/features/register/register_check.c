@@ -97,7 +97,7 @@ count_askable(uint64 *goal)
 	if (!member_may(NEED_SHARED_JOB))
 		return 0;
 	status = node_status();
-	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	foreach_member(m, status)
 		if (m->reachable && m->sql.port != 0)
 		{
 			count++;

@@ -32,7 +32,7 @@ current_status(void)
 {
 	NodeStatus *status = node_status();
 
-	for (NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	foreach_member(m, status)
 	{
 		if (m->id != node_id())
 			continue;
@@ -80,7 +80,7 @@ missing_us(const Appointment *appointment, const NodeMemberStatus *writer, Write
 static bool
 may_appoint(const NodeStatus *status)
 {
-	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	foreach_member(m, status)
 	{
 		if (m->is_leader && m->reachable &&
 			(writer_judge_last_report(m).fitness == WRITER_UNFIT || writer_member_has_backlog(m)))

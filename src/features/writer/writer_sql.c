@@ -107,7 +107,7 @@ known_writer(const NodeStatus *status)
 
 	if (news.admitted <= writer_appointment().since || news.admitted == news.retired)
 		return status_find_member(status, admitted_node());
-	for (const NodeMemberStatus *member = status->members; member < status->members + status->nmembers; member++)
+	foreach_member(member, status)
 	{
 		if (member->report.writer_since == news.admitted && member_is_responsive(member))
 			return member;

@@ -640,11 +640,7 @@ file_exists(const char *path)
 	return access(path, F_OK) == 0;
 }
 
-/* Visits the members of a configuration, or those that vote in its incoming half. */
-#define foreach_member(m, conf) \
-	for (const RaftConf *m##_of = (conf); m##_of != NULL; m##_of = NULL) \
-		for (const RaftMember *(m) = m##_of->members; \
-			 (m) < m##_of->members + m##_of->nmembers; (m)++)
+/* Visits the members of a configuration that vote in its incoming half. */
 #define foreach_voter(m, conf) foreach_member(m, conf) if ((m)->voter)
 
 /* incarnation.c */

@@ -193,7 +193,7 @@ is_read_only_everywhere(void)
 	NodeStatus *status = node_status();
 	bool		found = false;
 
-	for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+	foreach_member(m, status)
 		found |= m->reachable && writer_obstacle_fitness(reported_obstacle(&m->report)) > WRITER_FAILING;
 	pfree(status);
 	return !found;
@@ -393,7 +393,7 @@ writer_require_other_than(const char *name)
 		const NodeMemberStatus *leaving = NULL;
 		int			other_data_voters = 0;
 
-		for (const NodeMemberStatus *m = status->members; m < status->members + status->nmembers; m++)
+		foreach_member(m, status)
 		{
 			if (strcmp(m->name, name) == 0)
 				leaving = m;

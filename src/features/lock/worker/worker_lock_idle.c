@@ -95,7 +95,7 @@ is_majority(const Worker *w, const MemberSet *set)
 	int			lead = 0;
 	int			outgoing_lead = 0;
 
-	for (const RaftMember *m = conf->members; m < conf->members + conf->nmembers; m++)
+	foreach_member(m, conf)
 	{
 		const int	vote = m->id == worker_id(w) || set_has(set, m->id) ? 1 : -1;
 
