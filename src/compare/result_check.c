@@ -60,6 +60,7 @@
 #include "ddl/ddl.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
+#include "lib/result_row.h"
 #include "lib/subxact.h"
 #include "compare/object_digest.h"
 #include "compare/result_check.h"
@@ -908,7 +909,6 @@ listing_among(const bytea *statements)
 Datum
 quorum_logged_results(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	HTAB	   *labels = create_label_set();
 	SPITupleTable *rows;
 	SavedRole	saved;
@@ -936,8 +936,6 @@ quorum_logged_results(PG_FUNCTION_ARGS)
 		{
 			const Listed there = read_listed(&objects);
 			Difference	difference;
-			Datum		values[3];
-			bool		nulls[3] = {false};
 
 			/*
 			 * We go from new to old. Even an inconclusive listing of an object outdates the older
@@ -945,11 +943,9 @@ quorum_logged_results(PG_FUNCTION_ARGS)
 			 */
 			if (!add_label(labels, there.label) || !is_conclusive || !look_for_difference(&survey, &there, &difference))
 				continue;
-			values[0] = CStringGetTextDatum(there.label);
-			nulls[1] = nulls[2] = difference.problem == NULL;
-			values[1] = CStringGetTextDatum(nulls[1] ? "" : difference.object);
-			values[2] = CStringGetTextDatum(nulls[2] ? "" : difference.problem);
-			tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+			result_add(fcinfo, SQL_TEXT(there.label),
+					   SQL_NULL_IF(difference.problem == NULL, SQL_TEXT(difference.object)),
+					   SQL_NULL_IF(difference.problem == NULL, SQL_TEXT(difference.problem)));
 		}
 	}
 	end_survey(&survey);

@@ -126,7 +126,7 @@ jobworker_start(BackgroundWorker *worker, BackgroundWorkerHandle **handle)
 
 	MemoryContextSwitchTo(old);
 	if (!started)
-		(void) spare_worker_dismiss();
+		spare_worker_dismiss();
 	return started;
 }
 

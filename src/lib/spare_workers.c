@@ -99,7 +99,7 @@ spare_worker_resume(void)
 	return is_kept;
 }
 
-bool
+void
 spare_worker_dismiss(void)
 {
 	const int64 now_us = node_monotonic_us();
@@ -113,7 +113,7 @@ spare_worker_dismiss(void)
 	 * that the system has given to another process.
 	 */
 	if (leaving_pid != 0 && now_us - shared->last_dismissal_us < USECS_PER_SEC && kill(leaving_pid, 0) == 0)
-		return true;
+		return;
 
 	SpinLockAcquire(&shared->mutex);
 	for (int i = 0; i < max_worker_processes; i++)
@@ -131,7 +131,6 @@ spare_worker_dismiss(void)
 	SpinLockRelease(&shared->mutex);
 	if (proc != NULL)
 		SetLatch(&proc->procLatch);
-	return proc != NULL;
 }
 
 /* A process disowns its latch when it exits. The answer may be out of date at once, so no lock is needed. */
@@ -161,7 +160,7 @@ spare_workers_keep_slot_free(void)
 			idle++;
 	SpinLockRelease(&shared->mutex);
 	if (idle > 1 && !slot_is_free())
-		(void) spare_worker_dismiss();
+		spare_worker_dismiss();
 }
 
 void

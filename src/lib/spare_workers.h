@@ -29,8 +29,8 @@ extern void spare_worker_offer(int64 last_used_us);
 /* After the sleep. False: this worker has been dismissed, and must exit. */
 extern bool spare_worker_resume(void);
 
-/* Does not wait for the worker's exit. False: no worker is spare or about to exit. */
-extern bool spare_worker_dismiss(void);
+/* Does not wait for the worker's exit. */
+extern void spare_worker_dismiss(void);
 
 /*
  * PostgreSQL's own workers, those of subscriptions and parallel queries, cannot dismiss a spare worker.

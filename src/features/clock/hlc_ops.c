@@ -19,13 +19,8 @@
 #include "utils/timestamp.h"
 
 PG_FUNCTION_INFO_V1(hlc_sortsupport);
-PG_FUNCTION_INFO_V1(hlc_hash);
-PG_FUNCTION_INFO_V1(hlc_hash_extended);
 PG_FUNCTION_INFO_V1(hlc_subdiff);
 PG_FUNCTION_INFO_V1(hlc_make);
-PG_FUNCTION_INFO_V1(hlc_from_timestamptz);
-PG_FUNCTION_INFO_V1(hlc_mi);
-PG_FUNCTION_INFO_V1(hlc_in_range_interval);
 
 /* ---------- comparison ---------- */
 
@@ -108,18 +103,11 @@ hlc_sortsupport(PG_FUNCTION_ARGS)
 /* ---------- hash ---------- */
 
 /* No padding in an HlcTimestamp, and equal ones are equal byte by byte. */
-Datum
-hlc_hash(PG_FUNCTION_ARGS)
-{
-	return hash_any((unsigned char *) PG_GETARG_HLC_P(0), sizeof(HlcTimestamp));
-}
+SQL_FUNCTION(hlc_hash, hash_any((unsigned char *) PG_GETARG_HLC_P(0), sizeof(HlcTimestamp)))
 
-Datum
-hlc_hash_extended(PG_FUNCTION_ARGS)
-{
-	return hash_any_extended((unsigned char *) PG_GETARG_HLC_P(0), sizeof(HlcTimestamp),
-							 PG_GETARG_INT64(1));
-}
+SQL_FUNCTION(hlc_hash_extended,
+			 hash_any_extended((unsigned char *) PG_GETARG_HLC_P(0), sizeof(HlcTimestamp),
+							   PG_GETARG_INT64(1)))
 
 /* ---------- parts ---------- */
 
@@ -167,11 +155,7 @@ hlc_make(PG_FUNCTION_ARGS)
 	PG_RETURN_HLC_P(make_hlc_timestamp(PG_GETARG_TIMESTAMPTZ(0), logical, node));
 }
 
-Datum
-hlc_from_timestamptz(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_HLC_P(make_hlc_timestamp(PG_GETARG_TIMESTAMPTZ(0), 0, 0));
-}
+SQL_FUNCTION(hlc_from_timestamptz, HlcPGetDatum(make_hlc_timestamp(PG_GETARG_TIMESTAMPTZ(0), 0, 0)))
 
 /* ---------- arithmetic: moves the physical part, keeps the rest ---------- */
 
@@ -193,25 +177,19 @@ SQL_FUNCTION(hlc_mi_interval,
 			 move_by_interval(PG_GETARG_HLC_P(0), PG_GETARG_DATUM(1), timestamptz_mi_interval))
 
 /* As timestamptz does it: days and smaller units, no months. */
-Datum
-hlc_mi(PG_FUNCTION_ARGS)
-{
-	return DirectFunctionCall2(timestamp_mi,
-							   TimestampGetDatum(PG_GETARG_HLC_P(0)->physical_us),
-							   TimestampGetDatum(PG_GETARG_HLC_P(1)->physical_us));
-}
+SQL_FUNCTION(hlc_mi,
+			 DirectFunctionCall2(timestamp_mi,
+								 TimestampGetDatum(PG_GETARG_HLC_P(0)->physical_us),
+								 TimestampGetDatum(PG_GETARG_HLC_P(1)->physical_us)))
 
 /*
  * Window frames: RANGE BETWEEN interval PRECEDING AND ... over an hlc column.
  * By physical time only: two timestamps of one microsecond are zero apart.
  */
-Datum
-hlc_in_range_interval(PG_FUNCTION_ARGS)
-{
-	return DirectFunctionCall5(in_range_timestamptz_interval,
-							   TimestampTzGetDatum(PG_GETARG_HLC_P(0)->physical_us),
-							   TimestampTzGetDatum(PG_GETARG_HLC_P(1)->physical_us),
-							   PG_GETARG_DATUM(2),
-							   PG_GETARG_DATUM(3),
-							   PG_GETARG_DATUM(4));
-}
+SQL_FUNCTION(hlc_in_range_interval,
+			 DirectFunctionCall5(in_range_timestamptz_interval,
+								 TimestampTzGetDatum(PG_GETARG_HLC_P(0)->physical_us),
+								 TimestampTzGetDatum(PG_GETARG_HLC_P(1)->physical_us),
+								 PG_GETARG_DATUM(2),
+								 PG_GETARG_DATUM(3),
+								 PG_GETARG_DATUM(4)))

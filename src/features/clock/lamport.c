@@ -22,9 +22,7 @@
 #include "utils/builtins.h"
 
 PG_FUNCTION_INFO_V1(lamport_in);
-PG_FUNCTION_INFO_V1(lamport_recv);
 PG_FUNCTION_INFO_V1(lamport_value);
-PG_FUNCTION_INFO_V1(lamport_drop);
 PG_FUNCTION_INFO_V1(lamport_list);
 
 static int64
@@ -59,11 +57,8 @@ lamport_in(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64(value);
 }
 
-Datum
-lamport_recv(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT64(check_lamport(pq_getmsgint64((StringInfo) PG_GETARG_POINTER(0))));
-}
+SQL_FUNCTION(lamport_recv,
+			 Int64GetDatum(check_lamport(pq_getmsgint64((StringInfo) PG_GETARG_POINTER(0)))))
 
 SQL_FUNCTION(lamport_from_int8, Int64GetDatum(check_lamport(PG_GETARG_INT64(0))))
 SQL_FUNCTION(lamport_from_int4, Int64GetDatum(check_lamport(PG_GETARG_INT32(0))))
@@ -109,11 +104,7 @@ lamport_value(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64(counter.value);
 }
 
-Datum
-lamport_drop(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_BOOL(lamport_counter_drop(get_name_arg(fcinfo)));
-}
+SQL_FUNCTION(lamport_drop, BoolGetDatum(lamport_counter_drop(get_name_arg(fcinfo))))
 
 /*
  * Counters belong to the server, not to a database: a name made in a database

@@ -12,22 +12,22 @@
 #include "utils/builtins.h"
 
 #include "features/writer/writer_internal.h"
+#include "lib/result_row.h"
 
 PG_FUNCTION_INFO_V1(quorum_writer_candidates);
 PG_FUNCTION_INFO_V1(quorum_writer_fitness);
 PG_FUNCTION_INFO_V1(quorum_obstacle_check);
 
-static Datum
+static SqlArg
 text_or_empty(const char *string)
 {
-	return CStringGetTextDatum(string != NULL ? string : "");
+	return SQL_TEXT(string != NULL ? string : "");
 }
 
 /* _writer_candidates() - a row for each member */
 Datum
 quorum_writer_candidates(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	const NodeStatus *status;
 	const WriterCandidate *candidates;
 
@@ -39,17 +39,15 @@ quorum_writer_candidates(PG_FUNCTION_ARGS)
 	{
 		const WriterCandidate *c = &candidates[i];
 		const bool	is_fit = c->obstacle == OBSTACLE_NONE;
-		bool		nulls[] = {false, false, false, false, is_fit, is_fit};
-		Datum		values[lengthof(nulls)] = {
-			Int64GetDatum(c->member->id),
-			CStringGetTextDatum(writer_fitness_name(c->fitness)),
-			BoolGetDatum(c->fitness >= WRITER_SERVES),
-			BoolGetDatum(c->member->report.writer_obstacle == OBSTACLE_COPYING || c->member->report.copy_phase[0] != '\0'),
-			text_or_empty(writer_obstacle_detail(c)),
-			text_or_empty(writer_obstacle_hint(c))
-		};
 
-		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+		result_add(fcinfo,
+				   SQL_INT8(c->member->id),
+				   SQL_TEXT(writer_fitness_name(c->fitness)),
+				   SQL_BOOL(c->fitness >= WRITER_SERVES),
+				   SQL_BOOL(c->member->report.writer_obstacle == OBSTACLE_COPYING ||
+							c->member->report.copy_phase[0] != '\0'),
+				   SQL_NULL_IF(is_fit, text_or_empty(writer_obstacle_detail(c))),
+				   SQL_NULL_IF(is_fit, text_or_empty(writer_obstacle_hint(c))));
 	}
 	return (Datum) 0;
 }

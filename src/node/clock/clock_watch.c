@@ -346,17 +346,6 @@ log_fence(FenceChange change)
 				(errmsg("this server's clock agrees with a majority of the members again")));
 }
 
-void
-clock_update_fence(void)
-{
-	FenceChange change;
-
-	LWLockAcquire(&clock_shared->peers_lock, LW_EXCLUSIVE);
-	change = certify_fence();
-	LWLockRelease(&clock_shared->peers_lock);
-	log_fence(change);
-}
-
 /* Our wall clock has jumped: the peers' clocks have not. */
 static FenceChange
 move_fence(int64 shift_us)
@@ -375,6 +364,12 @@ move_fence(int64 shift_us)
 	change = certify_fence();
 	LWLockRelease(&clock_shared->peers_lock);
 	return change;
+}
+
+void
+clock_update_fence(void)
+{
+	log_fence(move_fence(0));
 }
 
 /* ---------- jumps, once they are seen ---------- */

@@ -248,12 +248,9 @@ member_release(PGconn *conn)
 	Connection *c = connection_of(conn);
 
 	if (c->remote->state != REMOTE_CONNECTED || PQtransactionStatus(conn) != PQTRANS_IDLE)
-	{
 		connection_close(c);
-		return;
-	}
-	c->owner = NULL;
-	c->released = true;
+	else
+		release_unread(c);
 }
 
 bool
@@ -330,9 +327,8 @@ throw_answer(const MemberAnswer *answer, const char *what)
 void
 member_remote_error(PGconn *conn, PGresult *result, const char *what)
 {
-	MemberAnswer answer;
+	MemberAnswer answer = {0};
 
-	memset(&answer, 0, sizeof(answer));
 	read_result(conn, result, &answer);
 	PQclear(result);
 	throw_answer(&answer, what);
@@ -360,9 +356,8 @@ MemberRows *
 member_query(PGconn *conn, const char *sql)
 {
 	PGresult   *result = member_exec(conn, sql);
-	MemberAnswer answer;
+	MemberAnswer answer = {0};
 
-	memset(&answer, 0, sizeof(answer));
 	read_result(conn, result, &answer);
 	PQclear(result);
 	if (answer.rows == NULL)
@@ -815,11 +810,9 @@ task_begin(Task *task, MemberAnswer *answer, const char *conninfo, const char *p
 static PGconn *
 connect_one(const char *conninfo, const char *node_name, const char *password, ResourceOwner owner)
 {
-	MemberAnswer answer;
-	Task		task;
+	MemberAnswer answer = {0};
+	Task		task = {0};
 
-	memset(&answer, 0, sizeof(answer));
-	memset(&task, 0, sizeof(task));
 	strlcpy(answer.node_name, node_name, sizeof(answer.node_name));
 	task_begin(&task, &answer, conninfo, password, NULL, owner);
 	if (task.c != NULL)			/* the lookup, the connection and the proof */

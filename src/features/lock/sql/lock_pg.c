@@ -39,10 +39,6 @@
 #include "features/lock/sql/lock_sql.h"
 #include "node/writer/writer.h"
 
-#define HOW_TRY		0x1
-#define HOW_SHARED	0x2
-#define HOW_XACT	0x4
-
 static bool quorum_cluster_advisory_locks = true;
 static bool is_chosen = false;
 

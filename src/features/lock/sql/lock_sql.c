@@ -19,10 +19,6 @@
 #include "features/lock/sql/lock_sql.h"
 #include "lib/backend_util.h"
 
-#define HOW_TRY		0x1			/* second argument: how long to wait */
-#define HOW_SHARED	0x2
-#define HOW_XACT	0x4
-
 static Datum
 lock_sql_acquire(FunctionCallInfo fcinfo, uint8 key_type, int how)
 {

@@ -40,6 +40,10 @@
 #include "features/lock/lock.h"
 #include "features/lock/lock_local.h"
 
+#define HOW_TRY		0x1			/* in lock_sql.c, second argument: how long to wait */
+#define HOW_SHARED	0x2
+#define HOW_XACT	0x4
+
 #define ERRCODE_QUORUM_STALE_TOKEN MAKE_SQLSTATE('Q','0','0','0','1')
 
 /* ---------- lock_token.c ---------- */
