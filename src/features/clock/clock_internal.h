@@ -5,8 +5,8 @@
  *
  *-------------------------------------------------------------------------
  */
-#ifndef PGQ_CLOCK_INTERNAL_H
-#define PGQ_CLOCK_INTERNAL_H
+#ifndef PGQ_FEATURE_CLOCK_INTERNAL_H
+#define PGQ_FEATURE_CLOCK_INTERNAL_H
 
 #include "postgres.h"
 
@@ -20,4 +20,4 @@ extern void watermark_transaction_end(bool is_commit);
 /* hlc_io.c: ERROR 22008 unless within the type's range. */
 extern void hlc_check_range(int64 physical_us);
 
-#endif							/* PGQ_CLOCK_INTERNAL_H */
+#endif							/* PGQ_FEATURE_CLOCK_INTERNAL_H */
