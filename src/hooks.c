@@ -42,7 +42,6 @@
 #include "utils/syscache.h"
 
 #include "databases/database_statements.h"
-#include "lib/database_number.h"
 #include "lib/spare_workers.h"
 #include "compare/verify_background.h"
 #include "node/databases/apply_turn.h"

@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #include "catalog/pg_authid.h"
-#include "commands/dbcommands.h"
 #include "datatype/timestamp.h"
 #include "libpq-fe.h"
 #include "miscadmin.h"

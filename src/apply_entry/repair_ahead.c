@@ -24,7 +24,6 @@
 #include "access/xlog.h"
 #include "executor/spi.h"
 #include "utils/memutils.h"
-#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "lib/backend_util.h"

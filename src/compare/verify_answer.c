@@ -12,8 +12,6 @@
  */
 #include "postgres.h"
 
-#include <time.h>
-
 #include "executor/instrument.h"
 #include "executor/spi.h"
 #include "fmgr.h"

@@ -42,7 +42,6 @@
 #include "lib/wait_point.h"
 #include "node/databases/surveyed.h"
 #include "compare/schema_check.h"
-#include "compare/table_digest.h"
 #include "compare/verify.h"
 #include "compare/verify_background.h"
 #include "node/node.h"

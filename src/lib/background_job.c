@@ -9,7 +9,6 @@
 
 #include "access/xact.h"
 #include "executor/spi.h"
-#include "libpq/pqsignal.h"
 #include "miscadmin.h"
 #include "postmaster/interrupt.h"
 #include "replication/slot.h"
@@ -18,7 +17,6 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
-#include "utils/wait_event.h"
 
 #include "lib/background_job.h"
 #include "lib/internal_sql.h"

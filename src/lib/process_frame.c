@@ -15,7 +15,6 @@
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "mb/pg_wchar.h"
-#include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "postmaster/bgworker.h"
 #include "tcop/utility.h"

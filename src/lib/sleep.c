@@ -13,7 +13,6 @@
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
-#include "utils/wait_event.h"
 
 #include "lib/sleep.h"
 

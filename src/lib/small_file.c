@@ -35,7 +35,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file_perm.h"
 #include "common/file_utils.h"
 #include "port/pg_crc32c.h"
 #include "port/pg_iovec.h"

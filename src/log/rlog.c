@@ -11,7 +11,6 @@
 #include "log/rlog_internal.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 /* ---------- bookkeeping ---------- */
 

@@ -7,8 +7,6 @@
  */
 #include "log/rlog_internal.h"
 
-#include <string.h>
-
 void
 steps_init(StepQueue *queue)
 {

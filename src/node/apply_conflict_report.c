@@ -25,12 +25,9 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "access/xlog.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
-#include "pgstat.h"
 #include "storage/proc.h"
-#include "tcop/utility.h"
 #include "utils/backend_status.h"
 #include "utils/elog.h"
 

@@ -14,10 +14,8 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
-#include "utils/wait_event.h"
 
 #include "compat.h"
 #include "node/databases/apply_turn.h"

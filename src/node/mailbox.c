@@ -13,8 +13,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "storage/proc.h"
-#include "utils/wait_event.h"
 
 #include "compat.h"
 #include "node/flow_control.h"

@@ -18,8 +18,6 @@
 #endif
 
 #include "miscadmin.h"
-#include "storage/proc.h"
-#include "utils/wait_event.h"
 
 #include "compat.h"
 #include "node/readindex.h"

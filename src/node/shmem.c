@@ -8,8 +8,6 @@
  */
 #include "postgres.h"
 
-#include "access/xlog.h"
-#include <time.h>
 #include <unistd.h>
 
 #include "mb/pg_wchar.h"
@@ -21,8 +19,6 @@
 #include "node/raft_worker/worker.h"
 #include "node/timeouts.h"
 #include "postmaster/bgworker.h"
-#include "storage/ipc.h"
-#include "storage/proc.h"
 #include "storage/procarray.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"

@@ -33,7 +33,6 @@
 
 #include <unistd.h>
 
-#include "miscadmin.h"
 #include "node/timeouts.h"
 #include "storage/fd.h"
 

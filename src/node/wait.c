@@ -18,7 +18,6 @@
 
 #include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/proc.h"
 
 #include "compat.h"
 #include "node/shared_state.h"

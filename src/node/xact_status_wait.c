@@ -14,9 +14,7 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/proc.h"
 
 #include "compat.h"
 #include "node/shared_state.h"

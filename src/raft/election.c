@@ -25,7 +25,6 @@
  *
  *-------------------------------------------------------------------------
  */
-#include <string.h>
 
 #include "raft/history.h"
 #include "raft/raft_assert.h"

@@ -12,7 +12,6 @@
  *-------------------------------------------------------------------------
  */
 #include <stdlib.h>
-#include <string.h>
 
 #include "raft/history.h"
 #include "raft/raft_assert.h"

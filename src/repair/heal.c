@@ -35,7 +35,6 @@
 #include "access/relation.h"
 #include "access/xact.h"
 #include "access/xloginsert.h"
-#include "executor/spi.h"
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"

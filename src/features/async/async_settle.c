@@ -40,7 +40,6 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
-#include "rows/store/apply.h"
 #include "node/apply_conflict.h"
 #include "node/remote/member_conn.h"
 #include "rows/capture.h"

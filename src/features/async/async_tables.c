@@ -19,7 +19,6 @@
 #include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
 
 #include "ddl/index_jobs/concurrent_index.h"
 #include "node/databases/databases.h"

@@ -28,7 +28,6 @@
 #include "lib/internal_sql.h"
 #include "lib/process_frame.h"
 #include "lib/sleep.h"
-#include "node/node.h"
 #include "rows/capture.h"
 #include "rows/store/apply.h"
 #include "rows/tables.h"

@@ -9,7 +9,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "replication/origin.h"
 #include "replication/walsender.h"
 #include "storage/proc.h"

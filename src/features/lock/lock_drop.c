@@ -13,8 +13,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "storage/proc.h"
-#include "utils/wait_event.h"
 
 #include "compat.h"
 #include "features/lock/lock_internal.h"

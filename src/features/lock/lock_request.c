@@ -17,7 +17,6 @@
 #include "node/timeouts.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
-#include "utils/wait_event.h"
 
 #include "compat.h"
 #include "features/lock/lock_internal.h"

@@ -8,11 +8,8 @@
  */
 #include "postgres.h"
 
-#include <limits.h>
-
 #include "miscadmin.h"
 #include "storage/lwlock.h"
-#include "utils/guc.h"
 
 #include "features/lock/lock_internal.h"
 #include "lib/shared_part.h"

@@ -11,9 +11,7 @@
 #include "postgres.h"
 
 #include "access/table.h"
-#include "catalog/namespace.h"
 #include "utils/builtins.h"
-#include "utils/lsyscache.h"
 
 #include "lib/own_table.h"
 #include "features/lock/lock_tables.h"

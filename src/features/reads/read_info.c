@@ -11,7 +11,6 @@
 #include "postgres.h"
 
 #include "fmgr.h"
-#include "utils/timestamp.h"
 
 #include "features/reads/read.h"
 #include "lib/result_row.h"

@@ -10,7 +10,6 @@
 #include "features/register/register.h"
 #include "lib/backend_util.h"
 #include "lib/internal_sql.h"
-#include "node/node.h"
 #include "node/remote/member_conn.h"
 
 #define REGISTERS_PATIENCE_US	INT64CONST(20000000)

@@ -21,11 +21,9 @@
 #include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/jsonb.h"
 
 #include "features/register/register.h"
 #include "features/role_objects/role_objects.h"
-#include "lib/backend_util.h"
 #include "lib/internal_sql.h"
 #include "lib/result_row.h"
 #include "node/node.h"

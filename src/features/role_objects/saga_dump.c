@@ -14,12 +14,10 @@
 #include "catalog/pg_type.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
-#include "utils/builtins.h"
 #include "utils/jsonb.h"
 #include "utils/typcache.h"
 
 #include "features/role_objects/role_objects.h"
-#include "lib/backend_util.h"
 #include "lib/result_row.h"
 
 PG_FUNCTION_INFO_V1(quorum_saga_dump_form);

@@ -37,7 +37,6 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "access/xact.h"
 #include "commands/defrem.h"
 #include "executor/spi.h"

@@ -24,7 +24,6 @@
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 
-#include "background/surveys.h"
 #include "features/writer/writer_internal.h"
 #include "lib/internal_sql.h"
 #include "lib/shared_part.h"

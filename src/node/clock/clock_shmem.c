@@ -43,18 +43,12 @@
  */
 #include "postgres.h"
 
-#include <time.h>
-
 #include "lib/sleep.h"
 #include "node/clock/clock_internal.h"
 #include "lib/small_file.h"
 #include "lib/unreadable.h"
 #include "settings.h"
-#include "miscadmin.h"
-#include "pgstat.h"
-#include "storage/ipc.h"
 #include "storage/shmem.h"
-#include "utils/guc.h"
 
 #define CLOCK_RETRY_US		INT64CONST(1000000)
 

@@ -19,12 +19,10 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include "catalog/pg_authid.h"
 #include "fmgr.h"
 #include "libpq/crypt.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
-#include "utils/snapmgr.h"
 
 #include "executor/spi.h"
 #include "lib/backend_util.h"

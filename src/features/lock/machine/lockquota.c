@@ -11,7 +11,6 @@
  *
  *-------------------------------------------------------------------------
  */
-#include <assert.h>
 #include <stdlib.h>
 
 #include "features/lock/machine/lockstate_internal.h"

@@ -14,7 +14,6 @@
  *
  *-------------------------------------------------------------------------
  */
-#include <stdlib.h>
 #include <string.h>
 
 #include "features/lock/machine/lockstate_internal.h"

@@ -20,8 +20,6 @@
 #include "postgres.h"
 
 #include "fmgr.h"
-#include "utils/builtins.h"
-#include "utils/memutils.h"
 
 #include "features/lock/lock.h"
 #include "features/lock/sql/lock_sql.h"

@@ -11,7 +11,6 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "utils/timestamp.h"
 #include "utils/uuid.h"

@@ -14,7 +14,6 @@
 #include "catalog/pg_type.h"
 #include "fmgr.h"
 #include "utils/array.h"
-#include "utils/builtins.h"
 
 #include "features/lock/sql/lock_sql.h"
 #include "lib/backend_util.h"

@@ -21,8 +21,6 @@
 #include <malloc.h>
 #endif
 
-#include "miscadmin.h"
-#include "storage/proc.h"
 
 #include "features/lock/hot/hot_rows.h"
 #include "features/lock/worker/worker_lock.h"

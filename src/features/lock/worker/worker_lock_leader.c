@@ -12,7 +12,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "node/timeouts.h"
 
 #include "features/lock/worker/worker_lock.h"

@@ -8,10 +8,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
-#include "storage/proc.h"
-#include "utils/memutils.h"
-
 #include "features/lock/worker/worker_lock.h"
 
 #define BROADCAST_US			INT64CONST(100000)

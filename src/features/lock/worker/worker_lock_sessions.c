@@ -25,7 +25,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "storage/proc.h"
 #include "utils/memutils.h"
 
 #include "features/lock/worker/worker_lock.h"
