@@ -29,8 +29,9 @@ BEGIN
 			WHERE failures >= 10 ORDER BY table_id LIMIT 10);
 	END IF;
 	IF EXISTS (TABLE quorum._lineage) THEN
-		unconfirmed := (SELECT jsonb_build_object('copied_at', min(copied_at), 'due_at', min(due_at))
-			FROM quorum._unconfirmed);
+		unconfirmed :=
+			(SELECT jsonb_build_object('copied_at', min(copied_at), 'due_at', min(due_at))
+				FROM quorum._unconfirmed);
 	END IF;
 	RETURN jsonb_build_object('marks', marks, 'schema_differences', schema_differences, 'is_damaged', is_damaged,
 		'comparison_round', (SELECT requested_at FROM quorum._comparison WHERE table_id = 0), 'incomparable_tables', incomparable,

@@ -49,7 +49,8 @@ GRANT SELECT ON quorum.differences TO PUBLIC;
 
 -- The same for all databases, as far as this one knows them. `place` names a further database.
 -- quorum.status reads this view, and must work when the server has an earlier library, in order to say
--- which library is needed. So the view avoids quorum._surveyed, whose C function that library may lack.
+-- which library is needed. So the view avoids quorum._surveyed, whose C function that library
+-- may lack.
 CREATE VIEW quorum._all_differences AS
 SELECT node_id, rel::text, '' AS place FROM quorum.differences
 UNION ALL
@@ -63,8 +64,10 @@ CREATE OR REPLACE VIEW quorum.members AS
 SELECT m.*, EXISTS (SELECT FROM quorum._all_differences d WHERE d.node_id = m.node_id) AS differs, t.kind, t.priority, t.zone
 FROM quorum._members() m LEFT JOIN quorum._member_traits() t USING (node_id);
 COMMENT ON COLUMN quorum.members.kind IS 'data, witness or read_only';
-COMMENT ON COLUMN quorum.members.priority IS 'the voter of highest priority that keeps up is made the leader';
-COMMENT ON COLUMN quorum.members.zone IS 'the place that it would fail with, as given to alter_member()';
+COMMENT ON COLUMN quorum.members.priority IS
+	'the voter of highest priority that keeps up is made the leader';
+COMMENT ON COLUMN quorum.members.zone IS
+	'the place that it would fail with, as given to alter_member()';
 COMMENT ON COLUMN quorum.members.differs IS 'whether quorum.differences has a table of this member; at home, that of any database';
 
 CREATE OR REPLACE VIEW quorum.status AS

@@ -41,7 +41,8 @@ RETURN object ~ '^(password of |settings of )?superuser ';
 
 -- Is a difference of this kind to be mended by a new copy? Not one of the superuser: members that
 -- have joined with version 1.3 lack its password, and would outvote the founder.
-CREATE FUNCTION quorum._is_mendable(object text, problem text) RETURNS boolean LANGUAGE sql IMMUTABLE
+CREATE FUNCTION quorum._is_mendable(object text, problem text) RETURNS boolean
+LANGUAGE sql IMMUTABLE
 RETURN problem NOT IN ('is invalid', 'could not be copied') AND NOT object ^@ 'version of '
 	AND NOT quorum._is_of_superuser(object);
 
@@ -64,7 +65,8 @@ BEGIN
 	FROM quorum._result_mark
 	UNION ALL
 	SELECT NULL, object, problem FROM quorum._schema_difference d JOIN quorum._status() USING (node_id)
-	WHERE quorum._is_mendable(object, problem) AND object NOT IN (SELECT object FROM quorum._result_mark)
+	WHERE quorum._is_mendable(object, problem)
+		AND object NOT IN (SELECT object FROM quorum._result_mark)
 		AND EXISTS (SELECT node_id FROM quorum.members WHERE kind <> 'witness'
 			EXCEPT SELECT node_id FROM quorum._schema_difference WHERE object = d.object)
 	ORDER BY 1, 2;
@@ -115,11 +117,13 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET jit = off SET w
 			ELSE digest IS NOT NULL AND (required OR h.origin = 'unknown') END
 	), shared AS (
 		-- Of kin, the member with the most weight votes. A copy of an unknown member comes last.
-		SELECT a.node_id, object, bool_or((a.major, a.exact) IS NOT DISTINCT FROM (b.major, b.exact))
+		SELECT a.node_id, object,
+			bool_or((a.major, a.exact) IS NOT DISTINCT FROM (b.major, b.exact))
 			AS is_exact
 		FROM answer a JOIN answer b USING (object)
 		WHERE a.digest IS NOT DISTINCT FROM b.digest AND quorum._are_kin(a.names, b.names)
-			AND (-b.weight, '' = ANY (b.names), b.node_id) < (-a.weight, '' = ANY (a.names), a.node_id)
+			AND (-b.weight, '' = ANY (b.names), b.node_id) < (-a.weight,
+				'' = ANY (a.names), a.node_id)
 		GROUP BY 1, 2
 	), vote AS (
 		SELECT node_id, object, tolerated, major, digest, exact,
@@ -137,14 +141,16 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET jit = off SET w
 		concat(digest, exact), tolerated OR NOT outvoted
 	FROM counted WHERE outvoted OR inexact
 	UNION ALL
-	SELECT node_id, object, 'could not be copied', '', true FROM suspect JOIN member ON uncopied ? object
+	SELECT node_id, object, 'could not be copied', '', true FROM suspect
+	JOIN member ON uncopied ? object
 $$;
 
 -- A member's answer in a comparison, with the newest of its marks and, if asked for, _logged_results().
 -- There is none for an asker of another version, which may not have heard of our update yet.
--- This function takes a snapshot of its own, so the caller reads our tables, at the log index of the query.
-CREATE FUNCTION quorum._schema_evidence(with_log boolean, askers_version text, own_tables json DEFAULT NULL,
-	lineage json DEFAULT NULL) RETURNS json
+-- This function takes a snapshot of its own, so the caller reads our tables, at the log index of
+-- the query.
+CREATE FUNCTION quorum._schema_evidence(with_log boolean, askers_version text,
+	own_tables json DEFAULT NULL, lineage json DEFAULT NULL) RETURNS json
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT json_build_object('listing', quorum._schema_listing(), 'own_tables', own_tables,
 		'lineage', lineage,
@@ -169,7 +175,8 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 -- Replaces what is known about these members. If this member is not among them, it keeps what it
--- knows about the objects in which it differs itself, or else a tie would seem to be decided against it.
+-- knows about the objects in which it differs itself, or else a tie would seem to be decided
+-- against it.
 CREATE FUNCTION quorum._note_differences(node_ids bigint[], findings quorum._schema_difference[]) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -183,7 +190,8 @@ BEGIN
 	LOOP
 		RAISE LOG 'pg_quorum: the schema of this member is not the cluster''s: % %', f.object, f.problem;
 	END LOOP;
-	DELETE FROM quorum._schema_difference WHERE node_id NOT IN (SELECT node_id FROM quorum._members())
+	DELETE FROM quorum._schema_difference
+	WHERE node_id NOT IN (SELECT node_id FROM quorum._members())
 		OR node_id = ANY (node_ids) AND (me = ANY (node_ids)
 			OR object NOT IN (SELECT object FROM quorum._schema_difference WHERE node_id = me));
 	INSERT INTO quorum._schema_difference
@@ -247,7 +255,8 @@ BEGIN
 				format('SELECT quorum._schema_evidence(%L, %L, quorum._own_tables_listing(), '
 					'quorum._schema_lineage())', with_log, our_version), round > 1),
 			CAST(answer::json ->> 'mark' AS bigint) mark,
-			json_to_record(nullif(answer::json ->> 'lineage', 'null')::json) l(sources text[], entry bigint);
+			json_to_record(nullif(answer::json ->> 'lineage', 'null')::json) l(sources text[],
+				entry bigint);
 		answered := coalesce(asked.names, '{}');
 		failures := failures || coalesce(asked.failed, '{}');
 		refuted := CASE WHEN with_log THEN quorum._refuted_by_log(asked.ids, asked.evidence) END;
@@ -262,7 +271,8 @@ BEGIN
 		INTO found_now, findings FROM (
 			TABLE compared
 			UNION ALL
-			-- These rows may change between two rounds, so what a member has instead does not count.
+			-- These rows may change between two rounds, so what a member has instead does
+			-- not count.
 			SELECT node_id, object, 'has other rows', '', true
 			FROM quorum._compare_listings(asked.ids, asked.own_tables, '{}', asked.kin)
 			UNION ALL
@@ -288,8 +298,10 @@ BEGIN
 	END IF;
 
 	IF asked.copies IS NOT NULL THEN
-		PERFORM quorum._ask_members(names, format('SELECT quorum._confirm_schema(%L)', copies), false)
-		FROM quorum._confirmed_schemas(asked.kin, asked.copies, findings) copies WHERE copies IS NOT NULL;
+		PERFORM quorum._ask_members(names,
+			format('SELECT quorum._confirm_schema(%L)', copies), false)
+		FROM quorum._confirmed_schemas(asked.kin, asked.copies, findings) copies
+		WHERE copies IS NOT NULL;
 	END IF;
 
 	IF cardinality(asked.ids) > 1 AND

@@ -47,7 +47,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	WITH counted AS (
 		SELECT * FROM pg_largeobject_metadata WHERE with_own OR NOT EXISTS (
 			SELECT FROM quorum._own_large_object o
-			WHERE object = oid AND NOT EXISTS (SELECT FROM quorum._shared_large_object s WHERE s.object = o.object))
+			WHERE object = oid AND NOT EXISTS (SELECT FROM quorum._shared_large_object s
+				WHERE s.object = o.object))
 	)
 	SELECT count(*) FILTER (WHERE is_object) || ' ' || md5(coalesce(sum(('x' || left(hash, 16))::bit(64)::bigint), 0)::text) FROM (
 		SELECT true, md5((oid, pg_get_userbyid(nullif(lomowner, 10)), lomacl, obj_description(oid, 'pg_largeobject'))::text)
@@ -61,7 +62,8 @@ $$;
 REVOKE ALL ON FUNCTION quorum._large_object_digest(boolean) FROM PUBLIC;
 
 -- The members' answers for quorum.verify(), which decides `same`; none where no member has a large object.
--- A server's own objects are no damage, so they do not count. A member of 1.3 cannot leave them out.
+-- A server's own objects are no damage, so they do not count. A member of 1.3 cannot leave
+-- them out.
 CREATE FUNCTION quorum._compare_large_objects(OUT table_name text, OUT node_name text, OUT same boolean, OUT log_index bigint,
 	OUT row_count bigint, OUT digest text, OUT key_ranges text[], OUT detail text) RETURNS SETOF record
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -74,7 +76,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	)
 	SELECT 'large objects', node_name, NULL::boolean, log_index, split_part(answer, ' ', 1)::bigint, split_part(answer, ' ', 2), NULL::text[],
 		coalesce(failure, split_part(answer, ' ', 3))
-	FROM holder, quorum._ask_members(names, format($q$SELECT concat_ws(' ', quorum._large_object_digest(%s),
+	FROM holder,
+		quorum._ask_members(names, format($q$SELECT concat_ws(' ', quorum._large_object_digest(%s),
 		(SELECT 'unverified' FROM quorum._unverified WHERE table_id = 0))$q$,
 		CASE WHEN quorum._version_at_least('1.4') THEN 'with_own => false' END), true) ORDER BY 2
 $$;

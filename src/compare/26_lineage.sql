@@ -4,7 +4,8 @@
 -- are those of a partition rather than its table, so that ATTACH and DETACH change nothing here.
 -- A table sync passes them on, since a copy of a copy stems from both members.
 CREATE TABLE quorum._lineage (
-	relid oid UNIQUE,				-- pg_largeobject stands for large objects, pg_namespace for the schema
+	-- pg_largeobject stands for large objects, pg_namespace for the schema
+	relid oid UNIQUE,
 	sources text[] NOT NULL,		-- names of members; '' if the member is not known
 	entry bigint NOT NULL,			-- at which the rows were copied
 	copied_at timestamptz NOT NULL DEFAULT now(),
@@ -71,7 +72,8 @@ CREATE FUNCTION quorum._sources(tables integer[], OUT node_name text,
 	OUT table_id integer, OUT entry bigint, OUT source text) RETURNS SETOF record
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT node_name, s.* FROM quorum._ask_members(CASE WHEN quorum._version_at_least('1.4') THEN
-		ARRAY(SELECT node_name FROM quorum._members() WHERE reachable AND stopped_index IS NULL) END,
+		ARRAY(SELECT node_name FROM quorum._members()
+			WHERE reachable AND stopped_index IS NULL) END,
 		format('SELECT json_agg(s) FROM quorum._own_sources(%L) s', tables), false),
 	LATERAL (
 		SELECT * FROM json_to_recordset(answer::json) a(table_id integer, entry bigint, source text)
@@ -86,7 +88,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 -- `copies` has the entries at which schemas were copied, by node id, and `kin` has all members that
--- have answered (quorum._compare_listings()). Returns the copies that these findings confirm, or NULL.
+-- have answered (quorum._compare_listings()). Returns the copies that these findings confirm,
+-- or NULL.
 CREATE FUNCTION quorum._confirmed_schemas(kin jsonb, copies jsonb,
 	findings quorum._schema_difference[]) RETURNS jsonb
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -114,7 +117,8 @@ CREATE FUNCTION quorum._confirm_copies(log_index bigint, of_table integer, nodes
 	partition text, key text, low text, high text) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	WITH confirmed AS MATERIALIZED (
-		SELECT relid FROM quorum._copied_relations(of_table) relid JOIN quorum._lineage USING (relid)
+		SELECT relid FROM quorum._copied_relations(of_table) relid
+		JOIN quorum._lineage USING (relid)
 		WHERE (SELECT node_id FROM quorum._status()) = ANY (nodes) AND entry < log_index
 			AND (partition IS NULL OR relid = to_regclass(partition))
 			AND (low IS NULL OR confirmed_below = ARRAY[key, low])
@@ -169,7 +173,8 @@ DECLARE
 	confirmed oid[] := '{}';
 	wants_round boolean := false;
 BEGIN
-	-- This locks the extension. DROP EXTENSION does that first, and then locks the tables in any order.
+	-- This locks the extension. DROP EXTENSION does that first, and then locks the tables in
+	-- any order.
 	PERFORM pg_get_object_address('extension', '{pg_quorum}', '{}');
 	IF NOT EXISTS (SELECT FROM quorum._lineage WHERE due_at <= now())
 		OR NOT quorum._can_confirm()
@@ -177,7 +182,8 @@ BEGIN
 		RETURN 0;
 	END IF;
 	FOR due IN
-		SELECT table_id, rel, array_agg(relid) AS relations, bool_or(c.is_requested) AS is_requested,
+		SELECT table_id, rel, array_agg(relid) AS relations,
+			bool_or(c.is_requested) AS is_requested,
 			bool_or(c.relation IS NOT NULL) AS is_under_way,
 			bool_or(c.omission IS NOT NULL) AS is_omitted
 		FROM quorum._unconfirmed LEFT JOIN quorum._comparison c USING (table_id)
@@ -189,7 +195,8 @@ BEGIN
 		CONTINUE WHEN EXISTS (SELECT FROM quorum.difference JOIN quorum._status() USING (node_id)
 			WHERE table_id = due.table_id);
 		BEGIN
-			-- The comparison confirms the schema by itself, unless there is no member to compare with.
+			-- The comparison confirms the schema by itself, unless there is no member to
+			-- compare with.
 			IF due.table_id = -1 THEN
 				PERFORM quorum._compare_schemas() WHERE members > 1;
 				confirmed := confirmed || ARRAY(SELECT due.rel WHERE members = 1);
@@ -283,6 +290,7 @@ HAVING count(*) > 0
 UNION ALL
 SELECT 'copies', NULL, 'warning', 'no majority of independent members agrees on ' ||
 		array_to_string((array_agg(object || place ORDER BY place, object))[:10], ', '),
-	'Decide which member has the right schema. Then correct the others by hand, or name that member '
+	'Decide which member has the right schema. '
+	'Then correct the others by hand, or name that member '
 	'as the source of quorum.rebuild() on each of them. No object is replaced until then.'
 FROM quorum._tied_object HAVING count(*) > 0;

@@ -24,7 +24,8 @@ CREATE TABLE quorum._last_term (cluster_id uuid NOT NULL, term bigint NOT NULL, 
 REVOKE ALL ON quorum._last_term FROM PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum._last_term');
 
--- Each is listed by its stand-in, whose name the catalog of 1.3 has too. Columns with OIDs of relations travel as names.
+-- Each is listed by its stand-in, whose name the catalog of 1.3 has too. Columns with OIDs of
+-- relations travel as names.
 CREATE VIEW quorum._state_table AS
 SELECT o.named AS rel,
 	coalesce(array_agg(a.attname ORDER BY a.attnum) FILTER (WHERE a.attname = 'relid' OR a.atttypid = 'regclass'::regtype), '{}') AS relid_columns,
@@ -249,7 +250,8 @@ SELECT phase, source, entry, current_table AS table_name, tables_done, tables_to
 FROM quorum._join_progress();
 COMMENT ON VIEW quorum.join_progress IS
 	'this server''s current or last table sync; no row if it has had none since its start';
-COMMENT ON COLUMN quorum.join_progress.phase IS 'connect, schema, data, indexes, log or done; stopped if it has failed twice for one reason';
+COMMENT ON COLUMN quorum.join_progress.phase IS
+	'connect, schema, data, indexes, log or done; stopped if it has failed twice for one reason';
 COMMENT ON COLUMN quorum.join_progress.source IS 'the member that is copied from';
 COMMENT ON COLUMN quorum.join_progress.entry IS 'log index of the copy';
 COMMENT ON COLUMN quorum.join_progress.table_name IS 'a table that is being copied';

@@ -3,8 +3,8 @@
 --
 -- Statements of the dump that fail (tablesync_schema.c)
 --
--- Such a statement is skipped, unless a replicated table needs it. So the error that ends an attempt
--- is often only a consequence, and we report the cause in its place.
+-- Such a statement is skipped, unless a replicated table needs it. So the error that ends an
+-- attempt is often only a consequence, and we report the cause in its place.
 --
 
 -- The statements that have failed since the schema was begun. Each has the first error that has
@@ -40,10 +40,12 @@ LANGUAGE sql IMMUTABLE RETURN regexp_replace(statement, '^(\s|--[^\n]*\n)*', '')
 -- unique index goes by its table.
 CREATE FUNCTION quorum._statement_object(statement text) RETURNS text
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT CASE WHEN m[1] = 'INDEX' THEN format('index %s.%s', split_part(m[3], '"', 2), btrim(m[2], '"'))
+	SELECT CASE WHEN m[1] = 'INDEX'
+		THEN format('index %s.%s', split_part(m[3], '"', 2), btrim(m[2], '"'))
 		WHEN m[1] = 'UNIQUE INDEX' THEN 'an index of ' || replace(m[3], '"', '')
 		ELSE coalesce(lower(regexp_replace(m[1], ' (IF NOT EXISTS|ONLY)$', '')) || ' ' ||
-			replace(m[2], '"', ''), left(split_part(quorum._bare_statement(statement), E'\n', 1), 60)) END
+			replace(m[2], '"', ''),
+			left(split_part(quorum._bare_statement(statement), E'\n', 1), 60)) END
 	FROM regexp_match(quorum._bare_statement(statement),
 		'^(?:CREATE OR REPLACE|CREATE|ALTER) ([A-Z ]+) '
 		'((?:"[^"]*"[.]?)+)(?: ON (?:ONLY )?((?:"[^"]*"[.]?)+))?') m
@@ -57,10 +59,11 @@ $$;
 CREATE FUNCTION quorum._stubs() RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_object_agg(object, stub) FROM (
-		SELECT replace(format('view %s.%s', nspname, relname), '"', ''), format('CREATE VIEW %I.%I AS SELECT %s',
-			nspname, relname, (
+		SELECT replace(format('view %s.%s', nspname, relname), '"', ''),
+			format('CREATE VIEW %I.%I AS SELECT %s', nspname, relname, (
 				SELECT string_agg(format('NULL::%s%s AS %I', format_type(atttypid, atttypmod),
-					' COLLATE ' || nullif(attcollation, 0)::regcollation, attname), ', ' ORDER BY attnum)
+					' COLLATE ' || nullif(attcollation, 0)::regcollation, attname), ', '
+					ORDER BY attnum)
 				FROM pg_attribute WHERE attrelid = c.oid))
 		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 		JOIN pg_rewrite r ON ev_class = c.oid AND ev_type = '1'
@@ -72,10 +75,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				WHERE (classid, objid, refclassid) = (r.tableoid, r.oid, t.tableoid)
 					AND reltype IN (t.oid, typelem)))
 		UNION ALL
-		SELECT replace(format('%s %s.%s', kind, nspname, proname), '"', ''), string_agg(format('DO %L', format(
-			'BEGIN CREATE %s %I.%I(%s) %s LANGUAGE sql AS ''''; EXCEPTION WHEN OTHERS THEN END',
-			kind, nspname, proname, pg_get_function_arguments(p.oid),
-			'RETURNS ' || pg_get_function_result(p.oid))), '; ')
+		SELECT replace(format('%s %s.%s', kind, nspname, proname), '"', ''),
+			string_agg(format('DO %L', format(
+				'BEGIN CREATE %s %I.%I(%s) %s LANGUAGE sql AS ''''; EXCEPTION WHEN OTHERS THEN END',
+				kind, nspname, proname, pg_get_function_arguments(p.oid),
+				'RETURNS ' || pg_get_function_result(p.oid))), '; ')
 		FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace,
 			LATERAL (SELECT CASE prokind WHEN 'p' THEN 'procedure' ELSE 'function' END) k(kind)
 		WHERE p.oid >= 16384 AND prosqlbody IS NOT NULL AND EXISTS (SELECT FROM pg_depend
@@ -98,7 +102,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 -- Notes a statement that has failed with that error. If it is needed, raises the error's cause.
--- The objects of an extension have any names, so a skipped extension may explain whatever is missing.
+-- The objects of an extension have any names, so a skipped extension may explain whatever
+-- is missing.
 CREATE FUNCTION quorum._statement_failed(statement text, code text, message text, detail text,
 	is_needed boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -108,7 +113,8 @@ DECLARE
 BEGIN
 	SELECT cause_object AS object, cause_code AS code, cause_message AS message INTO cause
 	FROM quorum._skipped_statement s, LATERAL (
-		SELECT strpos(replace(statement, '"', ''), substring(s.object, ' (.*[.].*)')) > 0) n(is_named)
+		SELECT strpos(replace(statement, '"', ''),
+			substring(s.object, ' (.*[.].*)')) > 0) n(is_named)
 	WHERE code IN ('42704', '42883', '42P01', '3F000') AND (is_named OR s.object ^@ 'extension ')
 	ORDER BY is_named IS NOT TRUE, number LIMIT 1;
 	IF FOUND THEN
@@ -132,8 +138,8 @@ CREATE FUNCTION quorum._skip_reason(missing text) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT cause_object || ': ' || cause_message
 	FROM quorum._skipped_statement, substring(object, '[^ ]*$') name
-	ORDER BY CASE WHEN strpos(replace(missing, '"', ''), name) > 0 THEN length(name) ELSE 0 END DESC,
-		number
+	ORDER BY CASE WHEN strpos(replace(missing, '"', ''), name) > 0 THEN length(name)
+		ELSE 0 END DESC, number
 	LIMIT 1
 $$;
 
@@ -165,13 +171,14 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_variable
 DECLARE
 	-- A failure without an object may be the source's own, and then the next source gets its turn.
-	place text := (SELECT concat_ws(' ', quorum._join_database(), coalesce(nullif(object, ''), source))
+	place text := (SELECT concat_ws(' ', quorum._join_database(),
+			coalesce(nullif(object, ''), source))
 		FROM quorum._join_progress());
 	tail text := '. It has stopped; remove the cause, and reload the configuration';
 	first text;
 BEGIN
-	-- Without an object, most classes describe the state of a member or of the cluster. With one, an
-	-- internal error or a missing file has come from a statement, and will come again.
+	-- Without an object, most classes describe the state of a member or of the cluster. With one,
+	-- an internal error or a missing file has come from a statement, and will come again.
 	-- 58000 is a failure of pg_dump for which no passing cause was found (tablesync_dump.c).
 	IF NOT (CASE WHEN object = ''
 		THEN left(code, 2) IN ('0A', '22', '23', '42', 'P0') OR code = '58000'

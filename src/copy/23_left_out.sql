@@ -37,8 +37,8 @@ $$;
 --
 -- What rows or constraints need is never missing alone, since its table would be missing too. An
 -- object that differs counts only if all statements have worked, so that it has its owner and its
--- privileges. It may also differ because it was changed at the source meanwhile, so an earlier attempt
--- must have failed in the same way. For a further database, tablesync_dump.c checks that.
+-- privileges. It may also differ because it was changed at the source meanwhile, so an earlier
+-- attempt must have failed in the same way. For a further database, tablesync_dump.c checks that.
 CREATE FUNCTION quorum._dispensable(objects text[], here json, there json)
 RETURNS SETOF quorum._uncopied
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
@@ -56,9 +56,10 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 					SELECT s.object FROM quorum._skipped_statement s)
 				OR classid = ANY ('{pg_proc, pg_type, pg_operator, pg_opclass, pg_opfamily, pg_cast,
 					pg_collation, pg_conversion, pg_ts_config, pg_ts_dict, pg_ts_parser,
-					pg_ts_template, pg_statistic_ext, pg_language, pg_transform, pg_am, pg_extension,
-					pg_foreign_data_wrapper, pg_foreign_server, pg_user_mapping, pg_event_trigger,
-					pg_publication, pg_publication_rel, pg_publication_namespace}'::regclass[]))
+					pg_ts_template, pg_statistic_ext, pg_language, pg_transform, pg_am,
+					pg_extension, pg_foreign_data_wrapper, pg_foreign_server, pg_user_mapping,
+					pg_event_trigger, pg_publication, pg_publication_rel,
+					pg_publication_namespace}'::regclass[]))
 			AND (objid IS NULL OR NOT EXISTS (TABLE quorum._skipped_statement)
 				AND (current_database() <> current_setting('quorum.database')
 					OR EXISTS (SELECT FROM quorum._failed_attempt WHERE code = '55000'))

@@ -1,7 +1,8 @@
 -- What a member needs to catch up behind a truncated log (src/copy/tablesync_catchup.c)
 
 -- The entries that had schema statements (src/rows/schema_log.c, which knows the columns). These
--- contain passwords and their verifiers, so row security hides them from a role that may read all tables.
+-- contain passwords and their verifiers, so row security hides them from a role that may read
+-- all tables.
 CREATE TABLE quorum._schema_log (
 	entry bigint PRIMARY KEY,
 	committed timestamptz NOT NULL,	-- tells it from the same entry of a cluster that has split off

@@ -1,4 +1,5 @@
--- The roles of a witness that has missed statements which no member keeps (src/apply_entry/witness_roles.c)
+-- The roles of a witness that has missed statements which no member keeps
+-- (src/apply_entry/witness_roles.c)
 
 -- They become like the source's of the same name. One that the source lacks may have been dropped.
 CREATE FUNCTION quorum._align_roles(source json) RETURNS void

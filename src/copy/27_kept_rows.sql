@@ -279,7 +279,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	DELETE FROM quorum._refused_repair WHERE of_table IN (table_id, 0);
 $$;
 
--- A query for the ctids of the rows in which _keep_rows() has just found unreadable values, or NULL.
+-- A query for the ctids of the rows in which _keep_rows() has just found unreadable values,
+-- or NULL.
 CREATE FUNCTION quorum._damaged_rows(rel oid) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = off AS $$
 	SELECT format('SELECT tid FROM %s WHERE unreadable IS NOT NULL', quorum._all_readable_rows(rel))

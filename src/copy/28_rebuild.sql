@@ -26,7 +26,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = 
 		SELECT relid FROM quorum._tablesync_relation UNION TABLE quorum._catch_up UNION SELECT relid FROM quorum._tablesync_table
 		-- If the list of replicated tables is itself damaged, their triggers still tell.
 		UNION SELECT tgrelid FROM pg_trigger WHERE tgfoid = 'quorum.capture'::regproc
-			AND 'table quorum.replicated_table' IN (SELECT object FROM quorum._own_schema_differences())
+			AND 'table quorum.replicated_table' IN (SELECT object
+				FROM quorum._own_schema_differences())
 	), here AS MATERIALIZED (
 		-- This server's objects. Where it is unknown who created one, it counts as local unless the
 		-- source has it too.
@@ -39,7 +40,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = 
 			CASE WHEN h.origin = 'cluster' OR t.object = 'schema public' THEN false
 				WHEN h.origin = 'unknown' THEN t.object IS NULL ELSE t.origin IS DISTINCT FROM 'cluster' END AS is_local
 		FROM quorum._schema_objects() h
-		JOIN (SELECT classid, objid, rel FROM quorum._catalog_objects() OFFSET 0) c USING (classid, objid) LEFT JOIN there t USING (object)
+		JOIN (SELECT classid, objid, rel FROM quorum._catalog_objects()
+			OFFSET 0) c USING (classid, objid) LEFT JOIN there t USING (object)
 	), kept_table AS MATERIALIZED (
 		-- The third exception: ordinary tables that the source would create just so, but without
 		-- our rows.
@@ -161,7 +163,8 @@ $$;
 CREATE FUNCTION quorum._extra_roles(source json) RETURNS oid[]
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT ARRAY(
-		SELECT objid FROM quorum._schema_objects() WHERE classid = 'pg_authid'::regclass AND origin = 'cluster'
+		SELECT objid FROM quorum._schema_objects()
+		WHERE classid = 'pg_authid'::regclass AND origin = 'cluster'
 			AND object NOT IN (SELECT object FROM json_to_recordset(source -> 'objects') o(object text)))
 $$;
 
@@ -304,6 +307,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = 
 			THEN classid = 'pg_extension'::regclass ELSE object ^@ 'materialized view ' END
 		EXCEPT
 		SELECT quorum._object_name(classid, objid)
-		FROM (SELECT classid, objid FROM quorum._catalog_objects() WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) o
+		FROM (SELECT classid, objid FROM quorum._catalog_objects()
+			WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) o
 	) missing ORDER BY 1 LIMIT 1
 $$;

@@ -34,6 +34,7 @@ $$;
 CREATE FUNCTION quorum._add_origins(origin text) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '64MB' AS $$
 	SELECT quorum._set_origins(array_agg(classid), array_agg(objid), array_agg(origin))
-	FROM (SELECT classid, objid FROM quorum._catalog_objects() WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) o
+	FROM (SELECT classid, objid FROM quorum._catalog_objects()
+		WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) o
 	WHERE (classid, objid) NOT IN (SELECT classid, objid FROM quorum._object_origin)
 $$;

@@ -9,7 +9,8 @@ WHERE CASE coalesce(current_setting('quorum._status_writers', true), '')
 	WHEN '' THEN current_setting('quorum.writers', true) = 'all'
 	WHEN 'one' THEN NOT quorum._version_at_least('1.4') ELSE true END
 UNION ALL VALUES
-	('timescaledb', 'It creates its chunks without statements, so they would exist on one member only.',
+	('timescaledb',
+		'It creates its chunks without statements, so they would exist on one member only.',
 		'partitioned tables, with pg_partman for their maintenance');
 GRANT SELECT ON quorum._unsupported_extension TO PUBLIC;
 
@@ -26,7 +27,8 @@ BEGIN
 	)
 	SELECT u.* INTO bad FROM quorum._unsupported_extension u JOIN needed n ON n.name::text = u.name;
 	IF FOUND THEN
-		RAISE feature_not_supported USING MESSAGE = format('extension "%s" does not work in a cluster', bad.name), DETAIL = bad.reason,
+		RAISE feature_not_supported USING MESSAGE =
+			format('extension "%s" does not work in a cluster', bad.name), DETAIL = bad.reason,
 			HINT = format('Use %s, or install it in another database.', bad.instead);
 	END IF;
 END

@@ -23,7 +23,8 @@ GRANT SELECT ON quorum.replicated_database TO PUBLIC;
 CREATE FUNCTION quorum.add_database(except_schemas name[] DEFAULT '{}') RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_database' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.add_database(name[]) IS
-	'replicates every table of the database, now and later, and makes this member the one writer unless all were chosen. '
+	'replicates every table of the database, now and later, '
+	'and makes this member the one writer unless all were chosen. '
 	'For a superuser, or an administrator who owns the database';
 
 CREATE FUNCTION quorum._add_database(except_schemas name[]) RETURNS void
@@ -32,7 +33,8 @@ AS 'MODULE_PATHNAME', 'quorum_do_add_database' LANGUAGE C VOLATILE STRICT PARALL
 CREATE FUNCTION quorum.add_schema(name name) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.add_schema(name) IS
-	'replicates every table of the schema, now and later. For the owner of the schema and of its tables';
+	'replicates every table of the schema, now and later. '
+	'For the owner of the schema and of its tables';
 
 CREATE FUNCTION quorum.remove_schema(name name) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_remove_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
@@ -51,8 +53,8 @@ CREATE FUNCTION quorum._remove_schema(name name) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_remove_schema' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 -- Applies the write set of another member's transaction that is not decided yet, and
--- commits when its entry is next in the log (src/apply/apply_ahead.c). It waits lock_wait_ms for each
--- lock. If it insists, those who hold one for too long are canceled.
+-- commits when its entry is next in the log (src/apply/apply_ahead.c). It waits lock_wait_ms for
+-- each lock. If it insists, those who hold one for too long are canceled.
 CREATE FUNCTION quorum._apply_ahead(node bigint, incarnation bigint, counter bigint, applied_index bigint,
 	try_rows boolean, lock_wait_ms integer, insists boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
@@ -72,7 +74,8 @@ CREATE FUNCTION quorum._apply_ahead_receive(piece bytea) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_apply_ahead_receive' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._apply_ahead_receive(bytea) FROM PUBLIC;
 
--- Part of the log: the digest of a table that each member has rewritten by itself (tables/ddl_rows.c).
+-- Part of the log: the digest of a table that each member has rewritten by itself
+-- (tables/ddl_rows.c).
 CREATE FUNCTION quorum._check_rows(table_id integer, digest text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_check_rows' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION quorum._check_rows(integer, text) FROM PUBLIC;

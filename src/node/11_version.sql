@@ -51,7 +51,8 @@ BEGIN
 	END IF;
 	IF quorum._version_number(new_version) > quorum._version_number(coalesce((TABLE quorum._version), '1.0')) THEN
 		PERFORM quorum._keep_readers() WHERE quorum._version_number(new_version) >= '{1, 4}'
-			AND NOT EXISTS (SELECT FROM quorum._version WHERE quorum._version_number(version) >= '{1, 4}');
+			AND NOT EXISTS (SELECT FROM quorum._version
+				WHERE quorum._version_number(version) >= '{1, 4}');
 		DELETE FROM quorum._version;
 		INSERT INTO quorum._version VALUES (new_version);
 		PERFORM quorum._share_large_objects();

@@ -1,4 +1,5 @@
--- The cluster's undecided prepared transactions (src/rows/prepared_table.c, which knows the columns).
+-- The cluster's undecided prepared transactions (src/rows/prepared_table.c, which knows
+-- the columns).
 CREATE TABLE quorum._prepared (
 	gid text COLLATE "C" PRIMARY KEY,
 	entry bigint NOT NULL,
@@ -17,7 +18,8 @@ CREATE FUNCTION quorum.local_prepared_xacts(OUT transaction xid, OUT gid text,
 RETURNS SETOF record AS 'pg_prepared_xact'
 LANGUAGE internal VOLATILE STRICT PARALLEL RESTRICTED ROWS 10;
 COMMENT ON FUNCTION quorum.local_prepared_xacts() IS
-	'the transactions that are prepared on this server now. Unlike pg_prepared_xacts, it does not wait for the cluster''s';
+	'the transactions that are prepared on this server now. '
+	'Unlike pg_prepared_xacts, it does not wait for the cluster''s';
 
 -- The number of the database that has that native transaction; no row if it is home.
 CREATE FUNCTION quorum._database_of_native(id bigint) RETURNS SETOF oid
@@ -145,7 +147,8 @@ BEGIN
 			quorum._in_database(x.database)),
 			DETAIL = 'A database can be replicated only after its earlier transactions have ended.',
 			HINT = 'If its transaction manager is gone, use COMMIT PREPARED or ROLLBACK PREPARED.';
-		WHILE EXISTS (SELECT FROM quorum.local_prepared_xacts() WHERE transaction = x.transaction) LOOP
+		WHILE EXISTS (SELECT FROM quorum.local_prepared_xacts() WHERE transaction = x.transaction)
+		LOOP
 			PERFORM pg_sleep(0.05);
 		END LOOP;
 	END LOOP;
@@ -161,7 +164,8 @@ DECLARE
 BEGIN
 	IF n > 0 THEN
 		RAISE object_in_use USING
-			MESSAGE = format('%sdatabase "%s" is being %s', CASE WHEN is_template THEN 'source ' END,
+			MESSAGE = format('%sdatabase "%s" is being %s',
+				CASE WHEN is_template THEN 'source ' END,
 				(SELECT datname FROM pg_database WHERE oid = number),
 				CASE WHEN is_forced THEN 'used by prepared transactions'
 					ELSE 'accessed by other users' END),

@@ -14,8 +14,8 @@
 CREATE TYPE quorum._property AS (object text, stage integer, statement text, undo text);
 
 -- How the privileges `acl` differ from the initial ones, for one grantee or for all.
-CREATE FUNCTION quorum._privilege_properties(object text, prefix text, target text, initial aclitem[],
-	acl aclitem[], of_grantee oid DEFAULT NULL) RETURNS SETOF quorum._property
+CREATE FUNCTION quorum._privilege_properties(object text, prefix text, target text,
+	initial aclitem[], acl aclitem[], of_grantee oid DEFAULT NULL) RETURNS SETOF quorum._property
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT object, max(side), CASE max(side) WHEN 3 THEN taking ELSE giving END,
 		CASE max(side) WHEN 3 THEN giving ELSE taking END
@@ -47,11 +47,13 @@ RETURNS SETOF quorum._property LANGUAGE sql STABLE SET search_path = pg_catalog,
 		format('%s RESET %I', command, option_name)
 	FROM pg_db_role_setting, pg_options_to_table(setconfig),
 		concat('ALTER ROLE ', coalesce(nullif(of_role, 0)::regrole::text, 'ALL'),
-			(SELECT format(' IN DATABASE %I', datname) FROM pg_database WHERE oid = of_database)) command
+			(SELECT format(' IN DATABASE %I', datname) FROM pg_database
+				WHERE oid = of_database)) command
 	WHERE (setrole, setdatabase) = (of_role, of_database)
 $$;
 
--- A plain index is built by a job, which holds up no writer. Its options are properties of their own.
+-- A plain index is built by a job, which holds up no writer. Its options are properties of
+-- their own.
 CREATE FUNCTION quorum._index_property(object text, index oid) RETURNS quorum._property
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT object, CASE WHEN indisunique OR indisexclusion THEN 0 ELSE 1 END,
@@ -77,9 +79,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET lock_timeout = '1s
 SET quote_all_identifiers = off SET standard_conforming_strings = on SET TimeZone = 'UTC'
 SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits = 1 AS $$
 	WITH o AS MATERIALIZED (
-		SELECT classid, objid, object, identity, CASE type WHEN 'statistics object' THEN 'STATISTICS'
-			WHEN 'table constraint' THEN 'CONSTRAINT' WHEN 'foreign-data wrapper' THEN 'FOREIGN DATA WRAPPER'
-			ELSE upper(type COLLATE "C") COLLATE "default" END AS kind
+		SELECT classid, objid, object, identity,
+			CASE type WHEN 'statistics object' THEN 'STATISTICS'
+				WHEN 'table constraint' THEN 'CONSTRAINT'
+				WHEN 'foreign-data wrapper' THEN 'FOREIGN DATA WRAPPER'
+				ELSE upper(type COLLATE "C") COLLATE "default" END AS kind
 		FROM (SELECT * FROM quorum._catalog_objects()
 			WHERE namespace <> ALL ((SELECT quorum._system_namespaces())::oid[]) OFFSET 0) c,
 			quorum._object_name(classid, objid) object, pg_identify_object(classid, objid, 0)
@@ -92,20 +96,23 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 		UNION ALL SELECT tableoid, oid, nspowner, nspacl, 'n', 'SCHEMA' FROM pg_namespace
 		UNION ALL SELECT tableoid, oid, datdba, datacl, 'd', 'DATABASE' FROM pg_database
 		UNION ALL SELECT tableoid, oid, lanowner, lanacl, 'l', 'LANGUAGE' FROM pg_language
-		UNION ALL SELECT tableoid, oid, srvowner, srvacl, 'S', 'FOREIGN SERVER' FROM pg_foreign_server
+		UNION ALL SELECT tableoid, oid, srvowner, srvacl, 'S', 'FOREIGN SERVER'
+		FROM pg_foreign_server
 		UNION ALL SELECT tableoid, oid, fdwowner, fdwacl, 'F', 'FOREIGN DATA WRAPPER'
 		FROM pg_foreign_data_wrapper
 		UNION ALL SELECT classid, objid, coalesce(refobjid, 10), NULL, NULL, NULL FROM o
 		LEFT JOIN (SELECT * FROM pg_shdepend WHERE deptype = 'o' AND dbid = (
-			SELECT oid FROM pg_database WHERE datname = current_database())) s USING (classid, objid)
+			SELECT oid FROM pg_database WHERE datname = current_database())) s USING (classid,
+				objid)
 		WHERE kind IN ('STATISTICS', 'COLLATION', 'CONVERSION', 'OPERATOR', 'OPERATOR CLASS',
 			'OPERATOR FAMILY', 'TEXT SEARCH CONFIGURATION', 'TEXT SEARCH DICTIONARY', 'PUBLICATION')
 	), relation AS (
 		SELECT o.*, relkind, reloptions, format('ALTER %s %s', kind, identity) AS command
 		FROM o JOIN pg_class c ON (c.tableoid, c.oid) = (classid, objid)
 	), col AS (
-		SELECT r.*, a.*, format('ALTER %s %s ALTER %I', CASE kind WHEN 'TABLE' THEN 'TABLE ONLY' ELSE kind END,
-			identity, attname) AS column_command
+		SELECT r.*, a.*,
+			format('ALTER %s %s ALTER %I', CASE kind WHEN 'TABLE' THEN 'TABLE ONLY' ELSE kind END,
+				identity, attname) AS column_command
 		FROM relation r JOIN pg_attribute a ON attrelid = objid
 		WHERE attnum > 0 AND NOT attisdropped AND kind <> 'INDEX'
 	), here AS (
@@ -113,14 +120,16 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 	)
 	SELECT object, 0, '', NULL FROM o WHERE kind NOT IN ('INDEX', 'STATISTICS', 'DEFAULT ACL')
 	UNION ALL
-	SELECT p.* FROM o, quorum._index_property(object, objid) p WHERE kind = 'INDEX' AND stage IS NOT NULL
+	SELECT p.* FROM o, quorum._index_property(object, objid) p
+	WHERE kind = 'INDEX' AND stage IS NOT NULL
 	UNION ALL
 	SELECT object, 1, pg_get_statisticsobjdef(objid), 'DROP STATISTICS ' || identity
 	FROM o WHERE kind = 'STATISTICS'
 	UNION ALL
 	SELECT object, 4, format('ALTER STATISTICS %s SET STATISTICS %s', identity, stxstattarget),
 		format('ALTER STATISTICS %s SET STATISTICS -1', identity)
-	FROM o JOIN pg_statistic_ext s ON (s.tableoid, s.oid) = (classid, objid) WHERE stxstattarget >= 0
+	FROM o JOIN pg_statistic_ext s ON (s.tableoid, s.oid) = (classid, objid)
+	WHERE stxstattarget >= 0
 	UNION ALL
 	SELECT object, 2, format('ALTER %s %s OWNER TO %s', kind, identity, owner::regrole), NULL
 	FROM o JOIN owned USING (classid, objid)
@@ -130,7 +139,8 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 		acldefault(letter::"char", owner), acl) p
 	UNION ALL
 	SELECT p.* FROM col,
-		quorum._privilege_properties(object, '', format(' (%I) ON %s', attname, identity), NULL, attacl) p
+		quorum._privilege_properties(object, '', format(' (%I) ON %s', attname, identity),
+			NULL, attacl) p
 	UNION ALL
 	-- Those on the objects of PostgreSQL and of extensions are listed for each grantee.
 	SELECT p.* FROM (SELECT * FROM owned WHERE acl IS NOT NULL AND word IN ('TABLE', 'ROUTINE')
@@ -148,22 +158,26 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 	SELECT p.* FROM pg_parameter_acl, (SELECT oid, quorum._object_name('pg_authid'::regclass, oid)
 		FROM pg_roles UNION ALL SELECT 0, 'PUBLIC') g(grantee, grantee_name),
 	format('privileges of %s on parameter %s', grantee_name, parname) name,
-	quorum._privilege_properties(name, '', ' ON PARAMETER ' || (SELECT string_agg(quote_ident(part), '.')
-		FROM string_to_table(parname, '.') part), NULL, paracl, grantee) p
+	quorum._privilege_properties(name, '',
+		' ON PARAMETER ' || (SELECT string_agg(quote_ident(part), '.')
+			FROM string_to_table(parname, '.') part), NULL, paracl, grantee) p
 	WHERE name = ANY (objects)
 	UNION ALL
 	SELECT p.* FROM o JOIN pg_default_acl d ON (d.tableoid, d.oid) = (classid, objid),
 	quorum._privilege_properties(object,
 		format('ALTER DEFAULT PRIVILEGES FOR ROLE %s%s ', defaclrole::regrole,
 			' IN SCHEMA ' || nullif(defaclnamespace, 0)::regnamespace),
-		' ON ' || CASE defaclobjtype WHEN 'r' THEN 'TABLES' WHEN 'S' THEN 'SEQUENCES' WHEN 'T' THEN 'TYPES'
+		' ON ' || CASE defaclobjtype WHEN 'r' THEN 'TABLES' WHEN 'S' THEN 'SEQUENCES'
+			WHEN 'T' THEN 'TYPES'
 			WHEN 'f' THEN 'ROUTINES' WHEN 'n' THEN 'SCHEMAS' ELSE 'LARGE OBJECTS' END,
 		CASE defaclnamespace WHEN 0
-			THEN acldefault(translate(defaclobjtype::text, 'S', 's')::"char", defaclrole) END, defaclacl) p
+			THEN acldefault(translate(defaclobjtype::text, 'S', 's')::"char", defaclrole) END,
+		defaclacl) p
 	UNION ALL
 	SELECT object, 4, format('%s IS %L', command, description), command || ' IS NULL'
 	FROM o JOIN (SELECT classoid, objoid, objsubid, description FROM pg_description
-		UNION ALL SELECT classoid, objoid, 0, description FROM pg_shdescription WHERE objoid >= 16384
+		UNION ALL SELECT classoid, objoid, 0, description FROM pg_shdescription
+		WHERE objoid >= 16384
 	) d ON (classoid, objoid) = (classid, objid)
 	LEFT JOIN pg_attribute ON (attrelid, attnum) = (objid, objsubid),
 	LATERAL (SELECT CASE objsubid WHEN 0 THEN format('COMMENT ON %s %s', kind, identity)
@@ -178,7 +192,8 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 		('STATISTICS ' || attstattarget, 'STATISTICS -1'),
 		('COMPRESSION ' || ('{"p": "pglz", "l": "lz4"}'::json ->> attcompression::text),
 			'COMPRESSION default'),
-		('STORAGE ' || quorum._storage_name(attstorage), 'STORAGE ' || quorum._storage_name(typstorage))
+		('STORAGE ' || quorum._storage_name(attstorage),
+			'STORAGE ' || quorum._storage_name(typstorage))
 	) s(what, standard) WHERE what <> standard AND relkind IN ('r', 'p', 'm')
 	UNION ALL
 	SELECT object, 4, format('ALTER TABLE %s CLUSTER ON %I', indrelid::regclass, relname),
@@ -191,9 +206,10 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 	UNION ALL
 	SELECT object, 2, format('ALTER ROLE %s %s CONNECTION LIMIT %s', identity, (
 		SELECT string_agg(CASE WHEN is_on THEN '' ELSE 'NO' END || word, ' ') FROM unnest(
-			ARRAY[rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication, rolbypassrls],
-			'{SUPERUSER, INHERIT, CREATEROLE, CREATEDB, LOGIN, REPLICATION, BYPASSRLS}'::text[]) a(is_on, word)),
-		rolconnlimit), NULL
+			ARRAY[rolsuper, rolinherit, rolcreaterole, rolcreatedb,
+				rolcanlogin, rolreplication, rolbypassrls],
+			'{SUPERUSER, INHERIT, CREATEROLE, CREATEDB, LOGIN, REPLICATION, BYPASSRLS}'::text[]) a(
+				is_on, word)), rolconnlimit), NULL
 	FROM o JOIN pg_roles r ON r.oid = objid WHERE kind = 'ROLE'
 	UNION ALL
 	-- No statement makes this column NULL again.
@@ -219,14 +235,16 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 		SELECT object, objid, unnest(ARRAY[0, (TABLE here)]) FROM o WHERE kind = 'ROLE'
 		UNION ALL SELECT object, 0, objid FROM o WHERE kind = 'DATABASE'
 		UNION ALL SELECT 'settings of all roles', 0, 0
-		UNION ALL SELECT 'settings of ' || quorum._object_name('pg_authid'::regclass, oid), oid, (TABLE here)
+		UNION ALL SELECT 'settings of ' || quorum._object_name('pg_authid'::regclass, oid),
+			oid, (TABLE here)
 		FROM pg_roles
 	) s(name, role, database), quorum._setting_properties(name, role, database) p
 	WHERE name = ANY (objects)
 $$;
 
 CREATE FUNCTION quorum._storage_name(letter "char") RETURNS text LANGUAGE sql IMMUTABLE
-RETURN CASE letter WHEN 'p' THEN 'PLAIN' WHEN 'e' THEN 'EXTERNAL' WHEN 'm' THEN 'MAIN' ELSE 'EXTENDED' END;
+RETURN CASE letter WHEN 'p' THEN 'PLAIN' WHEN 'e' THEN 'EXTERNAL' WHEN 'm' THEN 'MAIN'
+	ELSE 'EXTENDED' END;
 
 -- The statements that give these objects the source's properties, in their order.
 --
@@ -257,13 +275,15 @@ $$;
 CREATE FUNCTION quorum._correct_properties(recurring text[], OUT source text, OUT cause text,
 	OUT corrected text, OUT obstacle text) RETURNS SETOF record
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '100ms'
-SET quorum.replicate_ddl = off SET session_replication_role = replica SET client_min_messages = error AS $$
+SET quorum.replicate_ddl = off SET session_replication_role = replica
+SET client_min_messages = error AS $$
 DECLARE
 	me record := (SELECT m FROM quorum._members() m JOIN quorum._status() USING (node_id));
 	objects text[] := ARRAY(SELECT DISTINCT object FROM quorum._own_schema_differences()
 		WHERE object IN (SELECT object FROM quorum._schema_difference WHERE node_id = me.node_id));
 	-- These are harmless by their kind, also where we know no statement that corrects them.
-	harmless text := '^(privileges of|membership of|settings of|password of|default acl|statistics object) ';
+	harmless text :=
+		'^(privileges of|membership of|settings of|password of|default acl|statistics object) ';
 	theirs json;
 	planned json;
 	c record;
@@ -271,12 +291,14 @@ DECLARE
 BEGIN
 	SELECT node_name INTO source FROM quorum.members
 	WHERE reachable AND stopped_index IS NULL AND kind <> 'witness' AND version = me.version
-		AND node_id NOT IN (SELECT node_id FROM quorum._schema_difference WHERE object = ANY (objects))
+		AND node_id NOT IN (SELECT node_id FROM quorum._schema_difference
+			WHERE object = ANY (objects))
 	ORDER BY applied_index DESC NULLS LAST LIMIT 1;
 	IF objects = '{}' OR source IS NULL THEN
 		RETURN;
 	END IF;
-	theirs := quorum._ask_member(source, format('SELECT json_agg(p) FROM quorum._properties(%L) p', objects));
+	theirs := quorum._ask_member(source,
+		format('SELECT json_agg(p) FROM quorum._properties(%L) p', objects));
 	planned := (SELECT json_agg(p) FROM quorum._corrections(objects, theirs) p);
 	IF EXISTS (SELECT FROM unnest(objects) o(object)
 		LEFT JOIN json_populate_recordset(NULL::quorum._property, planned) p USING (object)
@@ -313,14 +335,16 @@ BEGIN
 		END;
 	END LOOP;
 	-- Statements that have changed nothing are no correction. A job builds its index later.
-	IF planned::text IS NOT DISTINCT FROM (SELECT json_agg(p)::text FROM quorum._corrections(objects, theirs) p)
+	IF planned::text IS NOT DISTINCT FROM (SELECT json_agg(p)::text
+			FROM quorum._corrections(objects, theirs) p)
 		AND NOT EXISTS (SELECT FROM json_populate_recordset(NULL::quorum._property, planned)
 			WHERE stage = 1 AND statement ^@ 'INSERT')
 	THEN
 		corrected := NULL;
 	END IF;
 	obstacle := CASE WHEN corrected IS NULL THEN format(
-		'a rebuild is not worth it, and %s has to be corrected in place%s', objects[1], ': ' || obstacle) END;
+		'a rebuild is not worth it, and %s has to be corrected in place%s', objects[1],
+		': ' || obstacle) END;
 	RETURN NEXT;
 END
 $$;
@@ -333,15 +357,17 @@ CREATE VIEW quorum._database_that_differs AS
 SELECT 0::oid AS database WHERE EXISTS (SELECT FROM quorum._own_schema_differences())
 UNION ALL
 SELECT database FROM quorum._surveyed, quorum._status()
-WHERE schema_differences @> jsonb_build_array(jsonb_build_object('node_id', node_id)) AND is_damaged;
+WHERE schema_differences @> jsonb_build_array(jsonb_build_object('node_id', node_id))
+	AND is_damaged;
 REVOKE ALL ON quorum._database_that_differs FROM PUBLIC;
 
--- Returns NULL if only a rebuild would do, '' if nothing holds the correction back, and else the obstacle.
+-- Returns NULL if only a rebuild would do, '' if nothing holds the correction back, and else
+-- the obstacle.
 --
--- A comparison waits for the apply worker, and so cannot follow a correction in the transaction that
--- has its locks. The next call makes up for that. A rebuild must rest on a fresh comparison, too.
--- So must a correction while another member differs: the two may have tied without a third, which
--- would be taken for the right one.
+-- A comparison waits for the apply worker, and so cannot follow a correction in the transaction
+-- that has its locks. The next call makes up for that. A rebuild must rest on a fresh comparison,
+-- too. So must a correction while another member differs: the two may have tied without a third,
+-- which would be taken for the right one.
 CREATE FUNCTION quorum._correct_schemas(may_rebuild boolean) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -359,7 +385,8 @@ BEGIN
 	END IF;
 	FOR number IN TABLE quorum._database_that_differs LOOP
 		-- The survey may be out of date.
-		CONTINUE WHEN quorum._ask_database(number, 'SELECT count(*) FROM quorum._own_schema_differences()') = '0';
+		CONTINUE WHEN quorum._ask_database(number,
+			'SELECT count(*) FROM quorum._own_schema_differences()') = '0';
 		SELECT * INTO result FROM json_to_record(quorum._ask_database(number, format(
 			'SELECT to_json(r) FROM quorum._correct_properties(%L) r', ARRAY(
 				SELECT r.cause FROM quorum._repair r JOIN quorum._status() USING (node_id)
@@ -370,8 +397,8 @@ BEGIN
 		IF result.source IS NULL THEN
 			RETURN NULL;
 		ELSIF result.corrected IS NOT NULL THEN
-			PERFORM quorum._begin_repair('alter', -1, NULL, result.cause || quorum._in_database(number),
-				result.source, false, false, number);
+			PERFORM quorum._begin_repair('alter', -1, NULL,
+				result.cause || quorum._in_database(number), result.source, false, false, number);
 			PERFORM quorum._end_repair('repaired', 'corrected: ' || left(result.corrected, 500));
 			RETURN '';
 		END IF;

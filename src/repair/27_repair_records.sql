@@ -53,9 +53,11 @@ SELECT r.*, CASE WHEN outcome = 'running' AND method = 'rebuild' THEN (
 FROM (
 	TABLE quorum._repair
 	UNION ALL
-	SELECT NULL, node_id, node_name, method, table_id, table_name, cause, source, requested, started, ended, outcome, detail, database
+	SELECT NULL, node_id, node_name, method, table_id, table_name, cause, source, requested,
+		started, ended, outcome, detail, database
 	FROM quorum._own_repair
-	WHERE outcome = 'running' AND method = 'rebuild' AND (node_id, started) NOT IN (SELECT node_id, started FROM quorum._repair)
+	WHERE outcome = 'running' AND method = 'rebuild'
+		AND (node_id, started) NOT IN (SELECT node_id, started FROM quorum._repair)
 ) r;
 REVOKE ALL ON quorum._known_repair FROM PUBLIC;
 
@@ -64,17 +66,21 @@ CREATE FUNCTION quorum._visible_detail(detail text, is_error boolean) RETURNS te
 AS 'MODULE_PATHNAME', 'quorum_visible_detail' LANGUAGE C STABLE STRICT PARALLEL SAFE;
 
 CREATE VIEW quorum.repairs AS
-SELECT id, node_name, method, table_name, quorum._visible_detail(cause, false) AS cause, source, requested, started, ended, outcome,
+SELECT id, node_name, method, table_name, quorum._visible_detail(cause, false) AS cause,
+	source, requested, started, ended, outcome,
 	coalesce('it ' || rtrim(failure, '.') || '. Remove the cause on that member',
 		quorum._visible_detail(detail, outcome = 'failed')) AS detail,
 	(SELECT datname FROM pg_database
-		WHERE method <> 'rebuild' AND CASE database WHEN 0 THEN datname = current_database() ELSE oid = database END) AS database_name,
+		WHERE method <> 'rebuild' AND CASE database WHEN 0 THEN datname = current_database()
+			ELSE oid = database END) AS database_name,
 	kept_rows, kept_in
 FROM quorum._known_repair LEFT JOIN quorum._repair_kept ON repair_id = id;
 GRANT SELECT ON quorum.repairs TO PUBLIC;
 COMMENT ON VIEW quorum.repairs IS
-	'the last 1,000 rebuilds and automatic repairs of tables, of all members; each is evidence of a fault';
-COMMENT ON COLUMN quorum.repairs.id IS 'number of the repair, ascending; NULL on a member during its own rebuild';
+	'the last 1,000 rebuilds and automatic repairs of tables, of all members; '
+	'each is evidence of a fault';
+COMMENT ON COLUMN quorum.repairs.id IS
+	'number of the repair, ascending; NULL on a member during its own rebuild';
 COMMENT ON COLUMN quorum.repairs.node_name IS 'the member that was repaired';
 COMMENT ON COLUMN quorum.repairs.method IS
 	'table: the rows of one table were copied. rebuild: the schema and all rows were. '
@@ -88,10 +94,13 @@ COMMENT ON COLUMN quorum.repairs.requested IS 'whether an administrator has call
 COMMENT ON COLUMN quorum.repairs.started IS 'when the repair began';
 COMMENT ON COLUMN quorum.repairs.ended IS 'when it ended; NULL while it is running';
 COMMENT ON COLUMN quorum.repairs.outcome IS
-	'running, repaired, failed (nothing was changed), or ineffective (the member still differs after a rebuild, '
+	'running, repaired, failed (nothing was changed), '
+	'or ineffective (the member still differs after a rebuild, '
 	'or has unreadable rows after a reindex)';
-COMMENT ON COLUMN quorum.repairs.detail IS 'what was changed, or why the repair failed or does not get on';
-COMMENT ON COLUMN quorum.repairs.database_name IS 'the database of that table; NULL for a rebuild, or if the database is gone';
+COMMENT ON COLUMN quorum.repairs.detail IS
+	'what was changed, or why the repair failed or does not get on';
+COMMENT ON COLUMN quorum.repairs.database_name IS
+	'the database of that table; NULL for a rebuild, or if the database is gone';
 COMMENT ON COLUMN quorum.repairs.kept_rows IS
 	'how many rows the repair has removed or changed, and put into quorum.kept_rows on the '
 	'repaired member; NULL if none';
@@ -118,11 +127,14 @@ BEGIN
 		detail = format('member "%s" has taken over its turn', r.node_name)
 	WHERE id = replaced AND outcome = 'running';
 	-- The end of a known repair.
-	UPDATE quorum._repair SET (source, ended, outcome, detail) = (r.source, r.ended, r.outcome, r.detail)
+	UPDATE quorum._repair
+	SET (source, ended, outcome, detail) = (r.source, r.ended, r.outcome, r.detail)
 	WHERE (node_id, started) = (r.node_id, r.started) AND r.outcome <> 'running';
-	-- A new repair. One that has ended already, as after a rebuild without the turn, is only history.
+	-- A new repair. One that has ended already, as after a rebuild without the turn, is
+	-- only history.
 	IF NOT EXISTS (SELECT FROM quorum._repair
-		WHERE (node_id, started) = (r.node_id, r.started) OR (outcome = 'running' AND r.outcome = 'running'))
+		WHERE (node_id, started) = (r.node_id, r.started)
+			OR (outcome = 'running' AND r.outcome = 'running'))
 	THEN
 		r.id := (SELECT coalesce(max(id), 0) + 1 FROM quorum._repair);
 		INSERT INTO quorum._repair SELECT r.*;
@@ -148,7 +160,8 @@ AS 'MODULE_PATHNAME', 'quorum_submit_repair' LANGUAGE C VOLATILE STRICT PARALLEL
 CREATE FUNCTION quorum._turn_holder(node bigint, is_requested boolean) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT m.node_name FROM quorum._repair r JOIN quorum._members() m USING (node_id)
-	WHERE outcome = 'running' AND node_id <> node AND (reachable OR (method = 'rebuild' AND NOT is_requested))
+	WHERE outcome = 'running' AND node_id <> node
+		AND (reachable OR (method = 'rebuild' AND NOT is_requested))
 $$;
 
 -- Takes the turn for a repair, or raises 55006. It runs on the source, since the member that asks
@@ -163,7 +176,8 @@ CREATE FUNCTION quorum._take_turn(repair json, is_urgent boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	r quorum._repair := json_populate_record(NULL::quorum._repair, repair);
-	running bigint := (SELECT id FROM quorum._repair WHERE outcome = 'running' AND (node_id, started) <> (r.node_id, r.started));
+	running bigint := (SELECT id FROM quorum._repair
+		WHERE outcome = 'running' AND (node_id, started) <> (r.node_id, r.started));
 BEGIN
 	IF r.requested AND r.method = 'rebuild' AND coalesce(repair ->> 'version', '1.3') = '1.3' THEN
 		RAISE feature_not_supported USING
@@ -178,21 +192,22 @@ BEGIN
 		PERFORM quorum._submit_repair(repair, coalesce(running, 0));
 	END IF;
 	-- Another member's entry may have come just before ours, so only the table shows who has won.
-	IF NOT EXISTS (SELECT FROM quorum._repair WHERE (node_id, started, outcome) = (r.node_id, r.started, 'running')) THEN
+	IF NOT EXISTS (SELECT FROM quorum._repair
+			WHERE (node_id, started, outcome) = (r.node_id, r.started, 'running')) THEN
 		RAISE object_in_use USING MESSAGE = 'another member has the turn to be repaired';
 	END IF;
 END
 $$;
 
 -- Notes a new repair of this member. Returns false if the last one is not over.
-CREATE FUNCTION quorum._begin_repair(method text, table_id integer, table_name text, cause text, source text,
-	requested boolean, trusts_source boolean, database oid DEFAULT 0) RETURNS boolean
+CREATE FUNCTION quorum._begin_repair(method text, table_id integer, table_name text, cause text,
+	source text, requested boolean, trusts_source boolean, database oid DEFAULT 0) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	DELETE FROM quorum._own_repair WHERE is_reported;
 	INSERT INTO quorum._own_repair
-	SELECT 0, s.node_id, s.node_name, method, table_id, table_name, cause, source, requested, clock_timestamp(),
-		NULL, 'running', NULL, database, trusts_source, 0, false, false
+	SELECT 0, s.node_id, s.node_name, method, table_id, table_name, cause, source, requested,
+		clock_timestamp(), NULL, 'running', NULL, database, trusts_source, 0, false, false
 	FROM quorum._status() s ON CONFLICT DO NOTHING;
 	IF FOUND AND method IN ('table', 'rebuild') THEN
 		RAISE LOG 'pg_quorum: this member is % from member "%": %',
@@ -214,8 +229,10 @@ BEGIN
 	WHERE outcome = 'running' RETURNING * INTO r;
 	IF FOUND THEN
 		RAISE LOG 'pg_quorum: the % %', coalesce('repair of table ' || r.table_name,
-			CASE r.method WHEN 'alter' THEN 'repair of the schema' ELSE 'rebuild of this member' END),
-			concat_ws(': ', CASE result WHEN 'repaired' THEN 'is complete' WHEN 'failed' THEN 'has failed' ELSE 'was ineffective' END, r.detail);
+			CASE r.method WHEN 'alter' THEN 'repair of the schema'
+				ELSE 'rebuild of this member' END),
+			concat_ws(': ', CASE result WHEN 'repaired' THEN 'is complete'
+				WHEN 'failed' THEN 'has failed' ELSE 'was ineffective' END, r.detail);
 	END IF;
 END
 $$;

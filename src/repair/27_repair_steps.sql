@@ -33,8 +33,8 @@ INSERT INTO quorum._local_table VALUES ('quorum._damage');
 CREATE FUNCTION quorum._run_locally(statement text) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_run_locally' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
--- The map may say that a lost page is visible to all. An insert into the empty page would not correct
--- that, and index-only scans would return dead rows. VACUUM fills the map again.
+-- The map may say that a lost page is visible to all. An insert into the empty page would not
+-- correct that, and index-only scans would return dead rows. VACUUM fills the map again.
 CREATE FUNCTION quorum._clear_visibility_map(rel oid) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_clear_visibility_map' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
@@ -167,12 +167,14 @@ RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	FROM json_populate_recordset(NULL::quorum._damage, tables)
 	-- A table that passed for readable has failed again. Another REINDEX counts toward the limit.
 	ON CONFLICT (database, relid) DO UPDATE
-	SET (step, error, is_grave, is_reindexed) = (first_step, excluded.error, excluded.is_grave, false)
+	SET (step, error, is_grave, is_reindexed) = (first_step, excluded.error,
+		excluded.is_grave, false)
 	WHERE is_proven AND d.step IN ('compare', 'copy')
 $$;
 
 -- In the scheduler, for an error that src/node/writer/session_errors.c has kept. One that is older
--- than the last repair may be of the old files. If the damage is still there, another error follows.
+-- than the last repair may be of the old files. If the damage is still there, another
+-- error follows.
 CREATE FUNCTION quorum._note_damage(database_oid oid, names_relation boolean, raised timestamptz,
 	message bytea, place bytea) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -276,8 +278,10 @@ BEGIN
 	ELSIF d.step = 'reindex' AND current_setting('quorum.auto_repair')::boolean THEN
 		d := quorum._reindex_damaged(d);
 	ELSIF d.step = 'read' THEN
-		answer := quorum._ask_database(d.database, format('SELECT quorum._try_reading(%s)', d.relid));
-		PERFORM quorum._report_reindex(d, CASE WHEN answer IS NULL THEN 'repaired' ELSE 'ineffective' END,
+		answer := quorum._ask_database(d.database,
+			format('SELECT quorum._try_reading(%s)', d.relid));
+		PERFORM quorum._report_reindex(d,
+			CASE WHEN answer IS NULL THEN 'repaired' ELSE 'ineffective' END,
 			'its indexes were built again' || CASE WHEN answer IS NULL THEN ''
 				ELSE ', but some rows are still unreadable' END)
 		WHERE d.is_unreported;
@@ -366,10 +370,12 @@ CREATE VIEW quorum._damage_health AS
 SELECT 'files' AS check_name, node_name,
 	CASE WHEN is_reported OR bool_or(is_grave) THEN 'critical' ELSE 'warning' END AS state,
 	'it has damaged files' || coalesce(': ' || array_to_string((array_agg(
-		table_name || quorum._in_database(database) || ' (' || error || ')' ORDER BY table_name))[:3],
+		table_name || quorum._in_database(database) || ' (' || error || ')'
+			ORDER BY table_name))[:3],
 		', ') || CASE WHEN count(d) > 3 THEN format(', and %s more', count(d) - 3)
 			WHEN count(d) > 0 THEN '' END, '') AS detail,
-	'It heals itself, unless the check "repair" says why it cannot. After a correction by hand, run '
+	'It heals itself, unless the check "repair" says why it cannot. '
+	'After a correction by hand, run '
 		'REINDEX TABLE there. Check its disk; its server log has the errors.' AS hint
 FROM quorum._members() m
 CROSS JOIN LATERAL (SELECT reachable AND 'damaged files' = ANY (quorum._causes(node_id)))

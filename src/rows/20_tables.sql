@@ -262,7 +262,8 @@ COMMENT ON COLUMN quorum.stat_replication.aborted_for_apply IS
 	'transactions that an apply conflict has aborted (40001)';
 COMMENT ON COLUMN quorum.stat_replication.sessions_canceled IS
 	'sessions that were canceled because they blocked the apply worker';
-COMMENT ON COLUMN quorum.stat_replication.status_unknown IS 'commits whose outcome was unknown to their session';
+COMMENT ON COLUMN quorum.stat_replication.status_unknown IS
+	'commits whose outcome was unknown to their session';
 COMMENT ON COLUMN quorum.stat_replication.unavailable IS 'commits that failed for lack of a majority (55000)';
 COMMENT ON COLUMN quorum.stat_replication.withdrawn IS 'commits that were canceled before the cluster had taken them';
 COMMENT ON COLUMN quorum.stat_replication.defects IS

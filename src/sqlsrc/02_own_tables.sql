@@ -1,6 +1,7 @@
 -- The extension's tables are in pg_catalog, where tools do not look for tables (README.md).
 
--- Each table, and the relation that has its name in schema quorum: its stand-in, or the table itself.
+-- Each table, and the relation that has its name in schema quorum: its stand-in, or the
+-- table itself.
 CREATE VIEW quorum._own_table AS
 SELECT c.oid::regclass AS rel, n.oid::regclass AS named, n.relname AS name
 FROM pg_class c JOIN pg_class n ON n.relnamespace = 'quorum'::regnamespace AND n.relname =
@@ -35,10 +36,13 @@ BEGIN
 				AND v.relname = CASE WHEN in_catalog THEN 'pg_quorum_' || o.name ELSE o.name END
 			WHERE (rel = named) = in_catalog
 		)
-		SELECT c.oid, c.reltype, t.typarray, other.relname, other_array.typname AS array_name, schema
-		FROM pair, LATERAL (VALUES (rel, stand_in, target), (stand_in, rel, own)) m (this, that, schema)
+		SELECT c.oid, c.reltype, t.typarray, other.relname,
+			other_array.typname AS array_name, schema
+		FROM pair, LATERAL (VALUES (rel, stand_in, target),
+			(stand_in, rel, own)) m (this, that, schema)
 		JOIN pg_class c ON c.oid = this JOIN pg_type t ON t.oid = c.reltype
-		JOIN pg_class other ON other.oid = that JOIN pg_type other_type ON other_type.oid = other.reltype
+		JOIN pg_class other ON other.oid = that
+		JOIN pg_type other_type ON other_type.oid = other.reltype
 		JOIN pg_type other_array ON other_array.oid = other_type.typarray
 		ORDER BY other.relname ^@ 'pg_quorum_' DESC		-- frees the short name first
 	LOOP
@@ -57,7 +61,8 @@ BEGIN
 		WHERE conrelid = r.oid;
 	END LOOP;
 
-	-- The names of the row types have changed their meaning, so other sessions must compile our functions again.
+	-- The names of the row types have changed their meaning, so other sessions must compile our
+	-- functions again.
 	UPDATE pg_proc SET prosrc = prosrc
 	WHERE pronamespace = own AND prolang = (SELECT oid FROM pg_language WHERE lanname = 'plpgsql');
 END

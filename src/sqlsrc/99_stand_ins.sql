@@ -1,5 +1,6 @@
 -- Each table gets its stand-in, and moves to pg_catalog (README.md). The update script also ends
--- with this statement and those behind it, so both scripts make all other objects on the tables themselves.
+-- with this statement and those behind it, so both scripts make all other objects on the
+-- tables themselves.
 DO $$
 DECLARE
 	t record;
@@ -29,21 +30,25 @@ BEGIN
 		WITH part (objsubid, own_subid, acl) AS (
 			SELECT 0, 0, NULL
 			UNION ALL
-			SELECT a.attnum, b.attnum, a.attacl FROM pg_attribute a JOIN pg_attribute b USING (attname)
+			SELECT a.attnum, b.attnum, a.attacl FROM pg_attribute a
+			JOIN pg_attribute b USING (attname)
 			WHERE (a.attrelid, b.attrelid) = (t.rel, stand_in)
 		), columns AS (
 			UPDATE pg_attribute SET attacl = acl FROM part
 			WHERE (attrelid, attnum) = (stand_in, own_subid) AND acl IS NOT NULL
 		), initial AS (
 			INSERT INTO pg_init_privs SELECT stand_in, classoid, own_subid, privtype, initprivs
-			FROM pg_init_privs JOIN part USING (objsubid) WHERE (objoid, classoid) = (t.rel, relations)
+			FROM pg_init_privs JOIN part USING (objsubid)
+			WHERE (objoid, classoid) = (t.rel, relations)
 		), grantees AS (
-			INSERT INTO pg_shdepend SELECT dbid, classid, stand_in, own_subid, refclassid, refobjid, deptype
+			INSERT INTO pg_shdepend SELECT dbid, classid, stand_in, own_subid, refclassid,
+				refobjid, deptype
 			FROM pg_shdepend JOIN part USING (objsubid)
 			WHERE (dbid, classid, objid) = (here, relations, t.rel) AND deptype IN ('a', 'i')
 		)
 		INSERT INTO pg_description SELECT stand_in, classoid, own_subid, description
-		FROM pg_description JOIN part USING (objsubid) WHERE (objoid, classoid) = (t.rel, relations);
+		FROM pg_description JOIN part USING (objsubid)
+		WHERE (objoid, classoid) = (t.rel, relations);
 
 		-- What takes a row of the table now gets one of the stand-in.
 		IF EXISTS (SELECT FROM pg_depend WHERE refclassid = 'pg_type'::regclass

@@ -27,7 +27,8 @@ DO $$ BEGIN PERFORM pg_temp.add_jobs('VACUUM FULL', 1), pg_temp.add_jobs('ANALYZ
 ANALYZE quorum._maintenance_job;
 SELECT is(ARRAY(SELECT quorum._maintenance_owners()), ARRAY[pg_get_userbyid(10)], 'a rewrite gets a worker if no other job can begin');
 DO $$ BEGIN PERFORM pg_temp.add_jobs('ANALYZE', 1000), pg_temp.add_jobs('VACUUM', 1000); END $$;
-SELECT cmp_ok(pg_temp.rows_read('pg_quorum__maintenance_job', 'SELECT quorum._maintenance_owners()'), '<', 2 * 2000::bigint,
+SELECT cmp_ok(pg_temp.rows_read('pg_quorum__maintenance_job',
+		'SELECT quorum._maintenance_owners()'), '<', 2 * 2000::bigint,
 	'the scheduler does not test for each maintenance job whether it could begin');
 
 CREATE ROLE owner_of_queued;
@@ -47,7 +48,8 @@ UPDATE quorum._comparison SET stepped_at = now() - table_id * interval '1 ms' WH
 SELECT is(table_id, 1002000, 'a table that has had no step comes first') FROM quorum._next_comparison();
 UPDATE quorum._comparison SET is_requested = false WHERE stepped_at IS NULL;
 SELECT is(table_id, 1001999, 'then the one that has waited longest') FROM quorum._next_comparison();
-SELECT cmp_ok(pg_temp.rows_read('pg_quorum__comparison', 'SELECT quorum._next_comparison()'), '<', 100::bigint,
+SELECT cmp_ok(pg_temp.rows_read('pg_quorum__comparison', 'SELECT quorum._next_comparison()'),
+	'<', 100::bigint,
 	'a step of the comparison does not look at all tables');
 
 SELECT * FROM finish();

@@ -171,7 +171,8 @@ SELECT is_empty($$
 			WHERE d.refclassid = 'pg_proc'::regclass AND d.refobjid = p.oid AND d.classid = 'pg_rewrite'::regclass
 				AND has_table_privilege('public', w.ev_class, 'SELECT'))
 		AND p.oid <> 'quorum._acts_as'::regproc	-- the policy of quorum.saga calls it
-		AND proname NOT IN ('_execute_on_latest', '_fence_children', '_fixed_resource')	-- they run as the caller of fence_table()
+		-- they run as the caller of fence_table()
+		AND proname NOT IN ('_execute_on_latest', '_fence_children', '_fixed_resource')
 	$$, 'internal functions that could lend rights belong to superusers, those of public views excepted');
 SELECT is_empty($$
 	SELECT p.oid::regprocedure FROM pg_proc p JOIN pg_language l ON l.oid = prolang
@@ -190,9 +191,12 @@ SELECT set_eq($$ SELECT proname::text FROM pg_proc WHERE pronamespace = 'quorum'
 	'functions that are SECURITY DEFINER: doc/internals/privileges.md says why');
 SELECT is_empty($$
 	SELECT c.oid::regclass FROM pg_class c, aclexplode(c.relacl) a
-	WHERE (relnamespace = 'quorum'::regnamespace OR relname ^@ 'pg_quorum_') AND a.grantee = 0 AND a.privilege_type <> 'SELECT'
-		AND NOT EXISTS (SELECT FROM quorum._own_table JOIN pg_class t ON t.oid = rel WHERE c.oid IN (rel, named) AND t.relrowsecurity)
-		AND (relname, privilege_type) <> ('pg_quorum_dump', 'INSERT')	-- its trigger drops the rows
+	WHERE (relnamespace = 'quorum'::regnamespace OR relname ^@ 'pg_quorum_')
+		AND a.grantee = 0 AND a.privilege_type <> 'SELECT'
+		AND NOT EXISTS (SELECT FROM quorum._own_table JOIN pg_class t ON t.oid = rel
+			WHERE c.oid IN (rel, named) AND t.relrowsecurity)
+		-- its trigger drops the rows
+		AND (relname, privilege_type) <> ('pg_quorum_dump', 'INSERT')
 	$$, 'tables of the extension are written by their own policies or not at all');
 
 -- --- a fence's trigger lends no rights ---

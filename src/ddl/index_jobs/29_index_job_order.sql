@@ -31,7 +31,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 			WHERE type IN ('table', 'materialized view') LIMIT 1) t ON true
 	)
 	SELECT job_id, owner FROM job j
-	WHERE owner NOT IN (SELECT objid FROM pg_locks WHERE locktype = 'object' AND classid = (SELECT rel FROM quorum._own_table WHERE name = 'index_job')
+	WHERE owner NOT IN (SELECT objid FROM pg_locks WHERE locktype = 'object'
+		AND classid = (SELECT rel FROM quorum._own_table WHERE name = 'index_job')
 			AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))
 		AND NOT EXISTS (SELECT FROM job e WHERE e.job_id < j.job_id AND (
 			(e.schema_name, e.index_name) = (j.schema_name, j.index_name)

@@ -196,7 +196,8 @@ BEGIN
 END
 $$;
 
--- Merges the next batch; false if there is none. Either way it writes the delayed rows that are free.
+-- Merges the next batch; false if there is none. Either way it writes the delayed rows that
+-- are free.
 CREATE FUNCTION quorum._async_merge_next(lock_tables boolean DEFAULT false) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, quorum, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
@@ -204,7 +205,8 @@ DECLARE
 	conflicts integer;
 BEGIN
 	PERFORM FROM async_progress
-	WHERE EXISTS (SELECT FROM async_batch) OR EXISTS (SELECT FROM async_change c WHERE follows AND c.xid = '0') FOR UPDATE;
+	WHERE EXISTS (SELECT FROM async_batch)
+		OR EXISTS (SELECT FROM async_change c WHERE follows AND c.xid = '0') FOR UPDATE;
 	IF NOT FOUND THEN
 		RETURN false;
 	END IF;
@@ -251,7 +253,8 @@ $$;
 -- While rows are delayed, sessions write them without having seen all that is merged.
 -- STABLE, because all of this must see one snapshot.
 CREATE FUNCTION quorum._async_next_batch(me bigint) RETURNS quorum.async_sending
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, quorum, pg_temp SET enable_sort = off SET jit = off AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, quorum, pg_temp SET enable_sort = off
+SET jit = off AS $$
 DECLARE
 	result async_sending;
 	megabytes integer;
@@ -269,11 +272,12 @@ BEGIN
 		complete := NOT EXISTS (SELECT FROM async_change c WHERE c.timestamp > upto);
 		SELECT me, coalesce((SELECT batch FROM async_member WHERE node_id = me), 0) + 1,
 			(SELECT CASE WHEN has_delays THEN 0 ELSE merged END FROM async_progress WHERE complete),
-			count(*), coalesce(array_agg(DISTINCT row_id >> 32) FILTER (WHERE row_id > 0), '{}'), array_agg(c.timestamp),
-			string_agg(data, '' ORDER BY c.xid DESC, c.timestamp)
+			count(*), coalesce(array_agg(DISTINCT row_id >> 32) FILTER (WHERE row_id > 0), '{}'),
+			array_agg(c.timestamp), string_agg(data, '' ORDER BY c.xid DESC, c.timestamp)
 		INTO result FROM (SELECT * FROM async_change c
 			WHERE c.timestamp <= upto AND c.xid <> '0' AND (complete OR c.xid = split
-				OR NOT EXISTS (SELECT FROM async_change x WHERE x.follows AND x.xid = c.xid AND x.timestamp > upto OFFSET 0))
+				OR NOT EXISTS (SELECT FROM async_change x
+					WHERE x.follows AND x.xid = c.xid AND x.timestamp > upto OFFSET 0))
 			OFFSET 0) c;
 		EXIT WHEN result.count > 0;
 		IF megabytes = 32 THEN
@@ -305,7 +309,8 @@ BEGIN
 	END IF;
 	-- A schema change may have marked changes since (merge_batch.c). That of a synchronous table does not, so all of those are marked.
 	IF n > 0 AND (NOT is_new OR late <> '{}') THEN
-		SELECT string_agg(CASE WHEN row_id >> 32 = ANY (late) THEN overlay(data PLACING int4send(0) FROM 21) ELSE data END, ''
+		SELECT string_agg(CASE WHEN row_id >> 32 = ANY (late)
+				THEN overlay(data PLACING int4send(0) FROM 21) ELSE data END, ''
 			ORDER BY c.xid DESC, c.timestamp)
 		INTO written FROM async_sending s, async_change c WHERE c.timestamp = ANY (s.timestamps);
 		UPDATE async_sending SET changes = written WHERE changes <> written;
@@ -359,7 +364,8 @@ DECLARE
 	quota bigint := 1024 * (SELECT nullif(setting::bigint, -1) FROM pg_settings WHERE name = 'quorum.max_conflict_size_per_role');
 	state bigint := hashtext(concat_ws(' ', quota, (SELECT max(id) FROM async_conflict)));
 BEGIN
-	IF state = checked OR (pg_total_relation_size(to_regclass('pg_quorum_async_conflict')) > quota) IS NOT TRUE OR (SELECT role FROM status) <> 'leader'
+	IF state = checked OR (pg_total_relation_size(to_regclass('pg_quorum_async_conflict')) > quota)
+		IS NOT TRUE OR (SELECT role FROM status) <> 'leader'
 		OR EXISTS (SELECT FROM async_change WHERE row_id = 0)
 	THEN
 		RETURN checked;
@@ -437,7 +443,8 @@ $$;
 
 -- Calls the merge function for the next conflict that this member has lost; false if there is
 -- none. The result and the command that ends the call are one transaction, so it counts once.
--- The tables of resting roles are skipped, and so are delayed rows, which do not show what was kept.
+-- The tables of resting roles are skipped, and so are delayed rows, which do not show what
+-- was kept.
 CREATE FUNCTION quorum._async_call_next(me bigint, resting oid[] DEFAULT '{}') RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, quorum, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
@@ -449,7 +456,8 @@ BEGIN
 	END IF;
 	SELECT * INTO c FROM async_conflict x
 	WHERE call_on = me AND row_id >> 32 <> ALL (skipped)
-		AND NOT EXISTS (SELECT FROM async_change p WHERE p.row_id = x.row_id AND p.xid = '0' OFFSET 0)
+		AND NOT EXISTS (SELECT FROM async_change p
+			WHERE p.row_id = x.row_id AND p.xid = '0' OFFSET 0)
 		AND NOT EXISTS (SELECT FROM async_change p WHERE p.row_id = -x.id OFFSET 0) ORDER BY id LIMIT 1;
 	IF NOT FOUND THEN
 		RETURN false;

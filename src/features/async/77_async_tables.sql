@@ -80,13 +80,16 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		AND a.backend_type = 'client backend' AND a.wait_event_type IS DISTINCT FROM 'Lock' AND a.xact_start < now() - age
 $$;
 
--- Have several roles asynchronous tables, and may an ordinary role's old transaction be in the way of their merge?
+-- Have several roles asynchronous tables, and may an ordinary role's old transaction be in the way
+-- of their merge?
 CREATE FUNCTION quorum._async_is_held_up(age_ms bigint) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT count(DISTINCT relowner) > 1 AND EXISTS (
-		SELECT FROM quorum.replicated_table r JOIN pg_locks l ON l.relation = r.relid JOIN pg_stat_activity a USING (pid)
-		WHERE r.asynchronous AND l.database = a.datid AND a.datname = current_database() AND l.mode <> 'AccessShareLock'
-			AND a.xact_start < now() - age_ms * interval '1 ms' AND NOT pg_has_role(a.usesysid, 'quorum_admin', 'USAGE'))
+		SELECT FROM quorum.replicated_table r JOIN pg_locks l ON l.relation = r.relid
+		JOIN pg_stat_activity a USING (pid)
+		WHERE r.asynchronous AND l.database = a.datid AND a.datname = current_database()
+			AND l.mode <> 'AccessShareLock' AND a.xact_start < now() - age_ms * interval '1 ms'
+			AND NOT pg_has_role(a.usesysid, 'quorum_admin', 'USAGE'))
 	FROM quorum.replicated_table JOIN pg_class c ON c.oid = relid WHERE asynchronous
 $$;
 
@@ -228,7 +231,8 @@ SELECT m.node_name, c.unsent, c.unsent_bytes, c.oldest_unsent, b.to_merge, coale
 FROM quorum._members() m LEFT JOIN quorum.async_member a USING (node_id) CROSS JOIN quorum._status() s CROSS JOIN quorum.async_progress p
 LEFT JOIN (SELECT count(*) AS unsent, coalesce(sum(octet_length(data)), 0) AS unsent_bytes, quorum.hlc_physical(quorum.min(x.timestamp)) AS oldest_unsent
 	FROM quorum.async_change x WHERE row_id <> 0 AND x.xid <> '0') c ON m.node_id = s.node_id
-LEFT JOIN (SELECT count(*) + (SELECT count(DISTINCT quorum.hlc_physical(x.timestamp)) FROM quorum.async_change x WHERE follows AND x.xid = '0') AS to_merge
+LEFT JOIN (SELECT count(*) + (SELECT count(DISTINCT quorum.hlc_physical(x.timestamp))
+		FROM quorum.async_change x WHERE follows AND x.xid = '0') AS to_merge
 	FROM quorum.async_batch) b ON m.node_id = s.node_id
 WHERE m.node_id NOT IN (SELECT node_id FROM quorum._member_traits() WHERE kind = 'witness');
 COMMENT ON VIEW quorum.async_status IS 'progress of asynchronous tables, a row for each member';
@@ -254,8 +258,10 @@ COMMENT ON FUNCTION quorum.wait_sent(interval) IS
 CREATE FUNCTION quorum.add_table(rel regclass, asynchronous boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_add_table_kind' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.add_table(regclass, boolean) IS
-	'replicates a table, or changes its kind; an asynchronous one is written without a majority, and merged';
+	'replicates a table, or changes its kind; '
+	'an asynchronous one is written without a majority, and merged';
 
 -- The log's command.
-CREATE FUNCTION quorum._set_asynchronous(table_id integer, asynchronous boolean, since text) RETURNS void
+CREATE FUNCTION quorum._set_asynchronous(table_id integer, asynchronous boolean, since text)
+RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_do_set_asynchronous' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

@@ -481,7 +481,8 @@ AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL SAFE;
 COMMENT ON FUNCTION quorum.lamport_value(text) IS 'value of a named counter of this server';
 CREATE FUNCTION quorum.lamport_drop(name text) RETURNS boolean
 AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL SAFE;
-COMMENT ON FUNCTION quorum.lamport_drop(text) IS 'removes a named counter of this server; false if there is none. For the role that made it, and for administrators';
+COMMENT ON FUNCTION quorum.lamport_drop(text) IS 'removes a named counter of this server; '
+	'false if there is none. For the role that made it, and for administrators';
 -- The REVOKE orders the privileges as an update does.
 REVOKE ALL ON FUNCTION quorum.lamport_drop(text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.lamport_drop(text) TO PUBLIC;

@@ -27,7 +27,8 @@ BEGIN
 			DETAIL = 'No majority of the voting members has answered.';
 	END IF;
 	RETURN QUERY
-	SELECT jsonb_build_object('name', name, 'owner', role, 'value', value, 'version', version, 'is_private', is_private IS TRUE)
+	SELECT jsonb_build_object('name', name, 'owner', role, 'value', value, 'version', version,
+		'is_private', is_private IS TRUE)
 	FROM (
 		SELECT DISTINCT ON (name) * FROM (
 			SELECT r.* FROM unnest(states) s, jsonb_populate_recordset(NULL::quorum.register, s) r
@@ -67,7 +68,8 @@ CREATE FUNCTION quorum._dumped_state(OUT kind text, OUT data jsonb) RETURNS SETO
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 'tokens', jsonb_build_object('last', last) FROM quorum._last_token() last WHERE last > 0
 	UNION ALL
-	SELECT 'database', to_jsonb(d) || jsonb_build_object('all_write', NOT EXISTS (SELECT FROM quorum._writer WHERE node_id <> 0)
+	SELECT 'database', to_jsonb(d) || jsonb_build_object('all_write',
+		NOT EXISTS (SELECT FROM quorum._writer WHERE node_id <> 0)
 			AND current_database() = current_setting('quorum.database', true), 'ordinary',
 		ARRAY(SELECT rel::text FROM quorum._ordinary_table WHERE schema_name <> ALL (d.except_schemas) ORDER BY 1))
 	FROM quorum.replicated_database d
@@ -87,8 +89,10 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 'drift', to_jsonb(a) FROM quorum._allowed_drift a
 	UNION ALL
 	SELECT 'register', * FROM quorum._dumped_registers()
-	UNION ALL		-- A dump has no locks, so it needs no readers of those that were held at the upgrade.
-	SELECT 'read grant', to_jsonb(g) FROM quorum._read_grant g WHERE (g.owner, g.kind) <> ('public', 'lock')
+	-- A dump has no locks, so it needs no readers of those that were held at the upgrade.
+	UNION ALL
+	SELECT 'read grant', to_jsonb(g) FROM quorum._read_grant g
+	WHERE (g.owner, g.kind) <> ('public', 'lock')
 	UNION ALL
 	SELECT part.* FROM quorum.saga s,
 		LATERAL (SELECT (quorum._saga_dump_form(s)).share + sum((quorum._saga_dump_form(t)).share) > 1 FROM quorum.saga_step t WHERE saga = s.name) form(is_large),
@@ -103,23 +107,27 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	TABLE quorum._restored
 $$;
 
--- Any role may dump, and gets the sagas that the policy of quorum.saga would show it, and the registers that it may read.
--- A plan has the values of its parameters, so the caller must get none.
-CREATE FUNCTION quorum._dumped_state_for(role name, OUT kind text, OUT data jsonb) RETURNS SETOF record
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET quorum.allow_stale_state = on SET debug_print_plan = off AS $$
+-- Any role may dump, and gets the sagas that the policy of quorum.saga would show it, and the
+-- registers that it may read. A plan has the values of its parameters, so the caller must get none.
+CREATE FUNCTION quorum._dumped_state_for(role name, OUT kind text, OUT data jsonb)
+RETURNS SETOF record
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET quorum.allow_stale_state = on SET debug_print_plan = off AS $$
 DECLARE
 	caller pg_roles := (SELECT r FROM pg_roles r WHERE rolname = role);
 	restricted text := nullif(current_setting('restrict_nonsystem_relation_kind', true), '');
 	unfit record;
 BEGIN
-	-- pg_dump forbids views, which it could be made to read by other roles. Ours cannot be replaced.
+	-- pg_dump forbids views, which it could be made to read by other roles. Ours cannot
+	-- be replaced.
 	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
 	PERFORM quorum._refuse_on_witness();	-- its dump would pass for that of an empty database
 	IF current_setting('quorum.peers', true) <> '' AND current_database() = current_setting('quorum.database', true)
 		AND NOT EXISTS (TABLE quorum._version) AND NOT EXISTS (TABLE quorum.replicated_table) AND NOT EXISTS (TABLE quorum.replicated_database)
 	THEN
 		RAISE object_not_in_prerequisite_state USING MESSAGE = 'this server has not joined its cluster yet',
-			DETAIL = 'A dump of it would lack the cluster''s tables.', HINT = 'Dump another member. To dump what this server has, use -T pg_quorum_dump.';
+			DETAIL = 'A dump of it would lack the cluster''s tables.',
+			HINT = 'Dump another member. To dump what this server has, use -T pg_quorum_dump.';
 	END IF;
 	-- A superuser, or an earlier version, can have stored such a saga.
 	FOR unfit IN
@@ -135,10 +143,12 @@ BEGIN
 		WHEN s.kind IN ('saga', 'steps', 'retry') THEN caller.rolbypassrls OR EXISTS (
 			SELECT FROM pg_roles WHERE rolname IN (s.data->>'owner', 'quorum_admin') AND quorum._acts_as(caller.rolname, oid))
 		WHEN s.kind = 'register' THEN has_table_privilege(caller.oid, 'quorum.register', 'SELECT')
-			OR has_function_privilege(caller.oid, 'quorum.register_get(text)', 'EXECUTE') AND (s.data->'is_private' IS DISTINCT FROM 'true'
-				OR quorum._may_read(role, s.kind, quorum._tag_hash(quorum._role_tag(s.data->>'owner')), s.data->>'name'))
+			OR has_function_privilege(caller.oid, 'quorum.register_get(text)', 'EXECUTE')
+			AND (s.data->'is_private' IS DISTINCT FROM 'true' OR quorum._may_read(role, s.kind,
+				quorum._tag_hash(quorum._role_tag(s.data->>'owner')), s.data->>'name'))
 		WHEN s.kind = 'read grant' THEN
-			quorum._may_read(role, s.data->>'kind', quorum._tag_hash(quorum._role_tag(s.data->>'owner')), s.data->>'name')
+			quorum._may_read(role, s.data->>'kind',
+				quorum._tag_hash(quorum._role_tag(s.data->>'owner')), s.data->>'name')
 		ELSE true END
 	ORDER BY 1, 2;
 	PERFORM set_config('restrict_nonsystem_relation_kind', restricted, true) WHERE restricted IS NOT NULL;
@@ -152,7 +162,8 @@ COMMENT ON FUNCTION quorum.dumped_state() IS 'what pg_dump writes as the rows of
 -- pg_dump appends the condition to its query. The table itself stays empty.
 CREATE TABLE quorum.dump (kind text NOT NULL, data jsonb NOT NULL);
 COMMENT ON TABLE quorum.dump IS 'internal: carries sagas, registers, fences and the kinds of tables through a dump';
-COMMENT ON COLUMN quorum.dump.kind IS 'tokens, database, schema, table, fence, drift, register, read grant, saga, steps of a large saga, or retry';
+COMMENT ON COLUMN quorum.dump.kind IS 'tokens, database, schema, table, fence, drift, register, '
+	'read grant, saga, steps of a large saga, or retry';
 COMMENT ON COLUMN quorum.dump.data IS 'its description, by names';
 GRANT SELECT ON quorum.dump TO PUBLIC;
 INSERT INTO quorum._local_table VALUES ('quorum.dump');
@@ -168,7 +179,8 @@ BEGIN
 	-- An owner who restores a database wants its tables, and cannot call finish_restore().
 	IF NOT has_table_privilege('quorum._restored', 'INSERT') THEN
 		IF current_setting('pg_quorum_restore.has_warned', true) IS DISTINCT FROM 'on' THEN
-			RAISE WARNING USING MESSAGE = 'the sagas, registers, fences and kinds of tables in this dump are left out',
+			RAISE WARNING USING MESSAGE =
+				'the sagas, registers, fences and kinds of tables in this dump are left out',
 				DETAIL = 'Only a superuser can restore them.';
 			PERFORM set_config('pg_quorum_restore.has_warned', 'on', true);
 		END IF;
@@ -192,7 +204,8 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	-- add_database() would appoint one writer, although all members of the dumped cluster wrote.
 	PERFORM quorum.set_writers('all') FROM quorum._restored
-	WHERE kind = 'database' AND data->'all_write' = 'true' AND quorum._writers() = 'all' AND current_setting('quorum.writers') = 'auto' LIMIT 1;
+	WHERE kind = 'database' AND data->'all_write' = 'true' AND quorum._writers() = 'all'
+		AND current_setting('quorum.writers') = 'auto' LIMIT 1;
 	PERFORM quorum.add_database(except_schemas) FROM quorum._restored, jsonb_populate_record(NULL::quorum.replicated_database, data)
 	WHERE kind = 'database' AND NOT EXISTS (TABLE quorum.replicated_database) LIMIT 1;
 	PERFORM quorum.add_schema(nspname) FROM pg_namespace
@@ -269,8 +282,9 @@ DECLARE
 		config.old_voters, config.new_voters);
 BEGIN
 	IF answer.granted AND (SELECT s->>'version' FROM unnest(answer.states) s ORDER BY (s->>'accepted')::quorum.hlc DESC NULLS LAST LIMIT 1) = '0' THEN
-		answer := quorum._ask_acceptors(quorum._register_accept_question(data->>'name', ballot, config.version, tag,
-			data->'value', data->'version', '{}', data->'is_private' = 'true'), config.old_voters, config.new_voters);
+		answer := quorum._ask_acceptors(quorum._register_accept_question(data->>'name', ballot,
+			config.version, tag, data->'value', data->'version', '{}', data->'is_private' = 'true'),
+			config.old_voters, config.new_voters);
 	ELSIF answer.granted THEN		-- what it has may be from an attempt of ours that only some accepted
 		PERFORM quorum.register_get(data->>'name');
 	END IF;
@@ -292,7 +306,8 @@ BEGIN
 	IF missing IS NULL THEN
 		INSERT INTO quorum._read_grant VALUES (g.*) ON CONFLICT DO NOTHING;
 	ELSE
-		RAISE WARNING 'a read grant on % "%" is left out, since role "%" does not exist', g.kind, g.name, missing
+		RAISE WARNING 'a read grant on % "%" is left out, since role "%" does not exist', g.kind,
+			g.name, missing
 			USING HINT = 'Create the role, and call quorum.grant_read().';
 	END IF;
 END
@@ -302,7 +317,8 @@ CREATE FUNCTION quorum.finish_restore() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
 	unknown text := (SELECT min(kind) FROM quorum._restored
-		WHERE kind NOT IN ('tokens', 'database', 'schema', 'table', 'fence', 'drift', 'register', 'read grant', 'saga', 'steps', 'retry'));
+		WHERE kind NOT IN ('tokens', 'database', 'schema', 'table', 'fence', 'drift', 'register',
+			'read grant', 'saga', 'steps', 'retry'));
 	is_home boolean := current_database() = current_setting('quorum.database');
 	for_home text := (SELECT string_agg(DISTINCT CASE kind WHEN 'table' THEN 'asynchronous table' ELSE kind END, ', ') FROM quorum._restored
 		WHERE kind IN ('fence', 'register', 'read grant', 'saga') OR data->'asynchronous' = 'true');
@@ -321,7 +337,8 @@ BEGIN
 	END IF;
 
 	PERFORM quorum.require_version('1.4', 'a private register or a read grant')
-	WHERE EXISTS (SELECT FROM quorum._restored WHERE kind = 'read grant' OR data->'is_private' = 'true');
+	WHERE EXISTS (SELECT FROM quorum._restored
+		WHERE kind = 'read grant' OR data->'is_private' = 'true');
 
 	-- These two are no part of the transaction, and come before it holds any locks.
 	IF is_home AND last_token > quorum._last_token() THEN

@@ -68,8 +68,9 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	IF NOT quorum.is_writer() THEN
 		RAISE read_only_sql_transaction USING
-			MESSAGE = format('replication slot "%s" can be used only on the cluster''s writer', slot),
-			DETAIL = 'The slot belongs to the cluster, and this member keeps a copy for a failover.',
+			MESSAGE = format('replication slot "%s" can be used only on the cluster''s writer',
+					slot), DETAIL =
+					'The slot belongs to the cluster, and this member keeps a copy for a failover.',
 			HINT = 'Connect with a list of all hosts and target_session_attrs=read-write, '
 				'or through a proxy that asks /writer.';
 	END IF;
@@ -134,10 +135,12 @@ BEGIN
 		UNION ALL
 		SELECT oid FROM pg_class WHERE relkind = 'r' AND relpersistence = 'p' AND oid >= 16384
 			AND oid NOT IN (SELECT rel FROM quorum._own_table) AND NOT EXISTS (
-				SELECT FROM pg_trigger WHERE tgrelid = pg_class.oid AND tgname = '!pg_quorum_capture')
+				SELECT FROM pg_trigger
+				WHERE tgrelid = pg_class.oid AND tgname = '!pg_quorum_capture')
 		LIMIT 10) t;
 	IF left_out IS NOT NULL THEN
-		RAISE WARNING 'the replication slot leaves out tables that are asynchronous or not replicated'
+		RAISE WARNING 'the replication slot leaves out tables that are asynchronous or '
+			'not replicated'
 			USING DETAIL = left_out;
 	END IF;
 	PERFORM quorum._tick(0);
@@ -175,7 +178,8 @@ BEGIN
 	WHERE name = slot AND id IN (SELECT id FROM quorum._slot_copy) AND start > '0/0';
 	IF NOT FOUND THEN
 		RAISE serialization_failure USING HINT = 'Try again.',
-			MESSAGE = format('the writer has changed while replication slot "%s" was created', slot);
+			MESSAGE = format('the writer has changed while replication slot "%s" was created',
+				slot);
 	END IF;
 	RETURN start;
 END
@@ -303,7 +307,8 @@ BEGIN
 	PERFORM quorum._lock_slot_copies();
 	PERFORM pg_drop_replication_slot(name) FROM quorum._labeled_slot
 	WHERE NOT active AND name NOT IN (
-		SELECT name FROM quorum._slot_copy JOIN quorum._slot USING (name, id) WHERE since IS NOT NULL);
+		SELECT name FROM quorum._slot_copy JOIN quorum._slot USING (name, id)
+		WHERE since IS NOT NULL);
 	-- pg_upgrade keeps a slot from PostgreSQL 17 on, but not its label.
 	PERFORM pg_drop_replication_slot(name)
 	FROM quorum._slot_copy JOIN pg_replication_slots ON slot_name = name
@@ -317,7 +322,8 @@ BEGIN
 	DELETE FROM quorum._slot_copy c USING quorum._labeled_slot r
 	WHERE c.name = r.name AND CASE WHEN seen_in <> pg_postmaster_start_time() AND NOT is_lost
 		THEN (pg_stat_file('pg_wal/' || pg_walfile_name(restart + 1), true)).size IS NULL END;
-	UPDATE quorum._slot_copy SET seen_in = pg_postmaster_start_time(), was_served = quorum.is_writer()
+	UPDATE quorum._slot_copy SET seen_in = pg_postmaster_start_time(),
+		was_served = quorum.is_writer()
 	WHERE since IS NOT NULL AND name IN (SELECT name FROM quorum._labeled_slot)
 		AND (seen_in, was_served) <> (pg_postmaster_start_time(), quorum.is_writer());
 	RETURN (SELECT count(*) FROM quorum._slot);
@@ -391,13 +397,15 @@ FROM quorum._slot_state,
 			'See the server log. If no member can continue the slot, drop it on the writer.'),
 		(since IS NULL, 'has no copy on this member' || coalesce(': ' || problem, ''),
 			'A copy needs wal_level = logical, the plugin, and room in max_replication_slots.'),
-		(since > confirmed AND NOT is_lost, 'lacks the changes before ' || since || ' on this member',
+		(since > confirmed AND NOT is_lost,
+			'lacks the changes before ' || since || ' on this member',
 			'It has joined or been repaired. This ends when the consumer has confirmed so far.'),
 		(wal - restart > pg_size_bytes(current_setting('max_wal_size')),
 			'keeps ' || pg_size_pretty(wal - restart) || ' of WAL',
 			'Its consumer does not confirm. Start the consumer, or drop the slot on the writer.'),
 		(confirmed - wal > 1024 ^ 3, 'is far ahead of this member''s pg_current_wal_lsn()',
-			'Consumers that stop at that LSN would stall here. Stop this member, run "pg_resetwal -l '
+			'Consumers that stop at that LSN would stall here. '
+			'Stop this member, run "pg_resetwal -l '
 			|| CASE WHEN wal IS NOT NULL THEN pg_walfile_name(confirmed) END || '", and start it.')
 	) c (applies, detail, hint)
 WHERE applies AND confirmed IS NOT NULL AND NOT is_temporary AND NOT is_dropped;

@@ -16,7 +16,8 @@ COMMENT ON FUNCTION quorum.pg_get_publication_tables(text[]) IS 'the same for la
 CREATE FUNCTION quorum._hide_from_decoding() RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE pg_class c SET relrewrite = c.oid FROM pg_class t
-	WHERE t.oid IN (SELECT rel FROM quorum._own_table) AND c.oid IN (t.oid, t.reltoastrelid) AND c.relrewrite = 0
+	WHERE t.oid IN (SELECT rel FROM quorum._own_table) AND c.oid IN (t.oid, t.reltoastrelid)
+		AND c.relrewrite = 0
 $$;
 REVOKE ALL ON FUNCTION quorum._hide_from_decoding() FROM PUBLIC;
 
@@ -42,7 +43,8 @@ BEGIN
 	IF EXISTS (SELECT FROM pg_publication p WHERE pubname = publication AND EXISTS (
 		SELECT FROM pg_publication_rel JOIN quorum._own_table ON rel = prrelid WHERE prpubid = p.oid
 		UNION ALL
-		SELECT FROM pg_publication_namespace WHERE pnpubid = p.oid AND pnnspid = 'quorum'::regnamespace))
+		SELECT FROM pg_publication_namespace
+		WHERE pnpubid = p.oid AND pnnspid = 'quorum'::regnamespace))
 	THEN
 		RAISE invalid_parameter_value USING MESSAGE = format('publication "%s" cannot have tables of schema quorum', publication),
 			DETAIL = 'They are the state of the cluster, with its secrets, and their changes are not decoded.',

@@ -210,7 +210,8 @@ BEGIN
 
 	-- A further database has all tables of the extension, and uses few of them. Jobs for the unused
 	-- ones would be half of what "vacuumdb --all" causes. A REINDEX with options moves the index.
-	IF (r.schema = 'quorum' OR r.name ^@ 'pg_quorum_') AND current_database() <> current_setting('quorum.database') AND (r.command <> 'REINDEX' OR r.options = '{}') THEN
+	IF (r.schema = 'quorum' OR r.name ^@ 'pg_quorum_') AND current_database()
+		<> current_setting('quorum.database') AND (r.command <> 'REINDEX' OR r.options = '{}') THEN
 		IF quorum._has_empty_files(coalesce(rel.indrelid, rel.oid)) THEN
 			RETURN;
 		END IF;

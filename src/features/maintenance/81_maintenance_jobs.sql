@@ -156,7 +156,8 @@ BEGIN
 
 	-- The job gets the memory and disk space with which the statement has succeeded at its origin.
 	-- The worker resets its session after each job.
-	PERFORM set_config(j.resources[i], j.resources[i + 1], false) FROM generate_series(1, cardinality(j.resources), 2) i
+	PERFORM set_config(j.resources[i], j.resources[i + 1], false)
+	FROM generate_series(1, cardinality(j.resources), 2) i
 	WHERE j.resources[i] <> 'search_path';
 
 	IF j.command = 'REINDEX' THEN

@@ -1,11 +1,13 @@
 -- What prevents replicating this database, or will surprise. One
 -- result, instead of one error per attempt. Column fix is SQL, or an SQL comment.
 
--- Does the cluster replicate all databases, or will the one that this server founds? See src/member/mode_choice.h.
+-- Does the cluster replicate all databases, or will the one that this server founds? See
+-- src/member/mode_choice.h.
 CREATE FUNCTION quorum._wants_all_databases() RETURNS boolean
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT mode IN ('founding', 'all')
-		OR mode = 'auto' AND current_setting('quorum.peers') <> '' AND current_setting('quorum.writers') <> 'all'
+		OR mode = 'auto' AND current_setting('quorum.peers') <> ''
+		AND current_setting('quorum.writers') <> 'all'
 	FROM coalesce(quorum._databases_mode(), current_setting('quorum.databases')) mode
 $$;
 
@@ -188,13 +190,15 @@ BEGIN
 		('the permanent ones of pg_quorum', 4 + (current_setting('quorum.http_address') <> '')::int::bigint),
 		('applying or copying in parallel',
 			greatest(current_setting('quorum.max_parallel_apply_workers')::int, current_setting('quorum.copy_workers')::int)),
-		('appointing the writer', (coalesce(quorum._writers(), current_setting('quorum.writers')) <> 'all')::int),
+		('appointing the writer',
+			(coalesce(quorum._writers(), current_setting('quorum.writers')) <> 'all')::int),
 		('index jobs', 1),
 		('applying in the further databases', (SELECT count(*) FROM pg_database WHERE quorum._wants_all_databases()
 			AND datname NOT IN ('template0', current_setting('quorum.database')) AND datconnlimit <> -2)),
 		('visiting them', 2 * quorum._wants_all_databases()::int),
 		('merging', EXISTS (SELECT FROM quorum.tables WHERE is_asynchronous)::int),
-		('feeds', EXISTS (SELECT FROM quorum.feeds UNION ALL SELECT FROM quorum._labeled_slot)::int),
+		('feeds', EXISTS (SELECT FROM quorum.feeds
+			UNION ALL SELECT FROM quorum._labeled_slot)::int),
 		('sagas', least((SELECT count(DISTINCT owner) FROM quorum.saga WHERE state IN ('running', 'compensating')), 8)),
 		('logical replication', (current_setting('max_logical_replication_workers') <> '0')::int +
 			(SELECT count(*) FROM pg_subscription WHERE subenabled)),
@@ -235,7 +239,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		'-- set quorum.serializable to cluster'
 	WHERE (current_setting('default_transaction_isolation') = 'serializable'
 			OR EXISTS (SELECT FROM pg_db_role_setting WHERE 'default_transaction_isolation=serializable' = ANY (setconfig)))
-		AND current_setting('quorum.serializable') = 'local' AND quorum._writers() IS DISTINCT FROM 'one'
+		AND current_setting('quorum.serializable') = 'local'
+		AND quorum._writers() IS DISTINCT FROM 'one'
 	UNION ALL
 	SELECT 'warning', 'max_worker_processes',
 		format('is %s, but %s are needed (%s); parallel queries take further ones', current_setting('max_worker_processes'), sum(workers),

@@ -585,7 +585,8 @@ $$;
 COMMENT ON FUNCTION quorum.disallow_drift(text, text, text) IS
 	'takes back the call of allow_drift() that had these arguments';
 
--- allow_drift() or disallow_drift() for the owner of a table. The next two functions call it as a superuser.
+-- allow_drift() or disallow_drift() for the owner of a table. The next two functions call it as
+-- a superuser.
 CREATE FUNCTION quorum._declare_local(rel regclass, caller oid, is_local boolean) RETURNS void
 LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -601,7 +602,8 @@ BEGIN
 		RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', root);
 	ELSIF NOT is_local THEN
 		DELETE FROM quorum._allowed_drift
-		WHERE (check_name, name, node_name) = ('tables', quorum._drift_key('tables', root::text, '*'), '*');
+		WHERE (check_name, name, node_name) = ('tables',
+			quorum._drift_key('tables', root::text, '*'), '*');
 		RETURN;
 	ELSIF root IN (SELECT relid FROM quorum.replicated_table) THEN
 		RAISE object_not_in_prerequisite_state USING
@@ -621,7 +623,8 @@ COMMENT ON FUNCTION quorum.declare_local(regclass) IS
 
 CREATE FUNCTION quorum.undeclare_local(rel regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'quorum_undeclare_local' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION quorum.undeclare_local(regclass) IS 'takes back declare_local(), if it was called. For the table''s owner';
+COMMENT ON FUNCTION quorum.undeclare_local(regclass) IS
+	'takes back declare_local(), if it was called. For the table''s owner';
 
 REVOKE ALL ON FUNCTION quorum.allow_drift(text, text, text),
 	quorum.disallow_drift(text, text, text) FROM PUBLIC;

@@ -16,7 +16,8 @@ AS 'MODULE_PATHNAME', 'quorum_sql_failure' LANGUAGE C VOLATILE STRICT PARALLEL R
 CREATE FUNCTION quorum._failing_job(node_id bigint) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_failing_job' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
--- That member's logical replication slots, other than those of feeds and of the cluster, each followed by a space.
+-- That member's logical replication slots, other than those of feeds and of the cluster, each
+-- followed by a space.
 CREATE FUNCTION quorum._slot_names(node_id bigint) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_slot_names' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 
@@ -194,7 +195,8 @@ WITH s AS MATERIALIZED (
 			WHEN stopped_index IS NOT NULL THEN format('stopped at entry %s: %s', stopped_index, stopped_reason)
 			ELSE coalesce('it applies nothing, and commits nothing, until ' || awaited, 'the log is being applied') END,
 		CASE WHEN copy_phase = 'stopped' THEN 'See the check "copy".'
-			WHEN stopped_index IS NULL THEN 'That normally passes by itself. If it lasts, see quorum.status and quorum.join_progress there, and its server log.'
+			WHEN stopped_index IS NULL THEN 'That normally passes by itself. '
+				'If it lasts, see quorum.status and quorum.join_progress there, and its server log.'
 			WHEN causes && '{newer format, earlier format}' THEN quorum._cause_hint(causes)
 			WHEN 'rebuild' = ANY (causes)
 				OR node_id IN (SELECT node_id FROM quorum._known_repair WHERE method = 'rebuild' AND outcome = 'running') THEN
@@ -212,7 +214,8 @@ WITH s AS MATERIALIZED (
 	UNION ALL
 	-- Not critical, or any role's row lock could take the member out of a load balancer.
 	SELECT 4, 'merges', node_name, 'warning', format('its merge of asynchronous tables has not moved for %s s', seconds),
-		'Look there for a transaction that locks such a table or its rows: pg_stat_activity shows the oldest ones. Otherwise see its server log.'
+		'Look there for a transaction that locks such a table or its rows: '
+		'pg_stat_activity shows the oldest ones. Otherwise see its server log.'
 	FROM m, quorum._merge_stall(node_id) seconds WHERE reachable AND seconds >= 10
 	UNION ALL
 	SELECT 5, 'clock', node_name,
@@ -243,31 +246,41 @@ WITH s AS MATERIALIZED (
 				CASE WHEN sends_clear_text THEN 'warning' ELSE 'critical' END
 			WHEN certificate_expires < now() + interval '30 days' THEN 'warning' ELSE 'ok' END,
 		CASE WHEN sends_clear_text THEN 'rows can cross the network unencrypted'
-			WHEN certificate_expires IS NULL THEN 'none needed: the members encrypt with a key from the secret'
+			WHEN certificate_expires IS NULL
+				THEN 'none needed: the members encrypt with a key from the secret'
 			ELSE 'expires ' || to_char(certificate_expires, 'YYYY-MM-DD') END,
-		CASE WHEN sends_clear_text THEN 'Upgrade all members. From version 1.4 on, a cluster encrypts all connections.'
+		CASE WHEN sends_clear_text
+			THEN 'Upgrade all members. From version 1.4 on, a cluster encrypts all connections.'
 			ELSE 'Replace the file and reload that server: pg_reload_conf().' END
 	FROM m WHERE reachable AND server_version IS NOT NULL
 	UNION ALL
 	SELECT 7, 'certificates', node_name, 'warning', trouble,
-		'Its present connections go on, but new ones or a restart can fail. Correct its secret, certificate, key or CA file, and reload that server.'
+		'Its present connections go on, but new ones or a restart can fail. '
+		'Correct its secret, certificate, key or CA file, and reload that server.'
 	FROM m, quorum._certificate_trouble(node_id) trouble WHERE reachable AND trouble IS NOT NULL
 	UNION ALL
 	SELECT 7, 'credentials', node_name, 'warning', finding, advice
 	FROM m, quorum._exposed_credentials(node_id) exposed, (VALUES
 		(1, 'its base backups have the secret',
-			'A role with REPLICATION can become a member. Reload that server, which moves the secret; if the warning stays, put quorum.secret_file outside the data directory. Then replace the secret.'),
+			'A role with REPLICATION can become a member. '
+			'Reload that server, which moves the secret; if the warning stays, '
+			'put quorum.secret_file outside the data directory. Then replace the secret.'),
 		(2, 'its base backups have the key of its certificate',
-			'A role with REPLICATION can pose as that member. Set quorum.secret_file on all members; or give it a new key outside the data directory, and revoke the old certificate.'),
+			'A role with REPLICATION can pose as that member. '
+			'Set quorum.secret_file on all members; '
+			'or give it a new key outside the data directory, and revoke the old certificate.'),
 		(4, 'its base backups have a password or key of quorum.copy_conninfo',
-			'A role with REPLICATION can log in as the members do. Change it, and name a passfile or sslkey outside the data directory.'),
-		(8, 'its secret is the cluster''s id, which every role can read', 'Replace the secret on all members.')) e(flag, finding, advice)
+			'A role with REPLICATION can log in as the members do. '
+			'Change it, and name a passfile or sslkey outside the data directory.'),
+		(8, 'its secret is the cluster''s id, which every role can read',
+			'Replace the secret on all members.')) e(flag, finding, advice)
 	WHERE reachable AND exposed & flag <> 0
 	UNION ALL
 	SELECT 7, 'privileges', s.node_name, 'warning',
 		array_to_string((array_agg(privilege ORDER BY privilege ~ 'quorum[.]_', privilege))[:5], '; ') ||
 			CASE WHEN count(*) > 5 THEN format('; and %s more', count(*) - 5) ELSE '' END,
-		'That amounts to a superuser''s access on all members. REVOKE it. The owner of a table needs no grant to replicate it.'
+		'That amounts to a superuser''s access on all members. REVOKE it. '
+		'The owner of a table needs no grant to replicate it.'
 	FROM s, (SELECT quorum._risky_privileges() UNION ALL SELECT unnest(risky_privileges) || place FROM quorum._surveyed) p(privilege)
 	GROUP BY s.node_name
 	UNION ALL
@@ -350,7 +363,9 @@ WITH s AS MATERIALIZED (
 	FROM m, quorum._failing_job(node_id) relation WHERE reachable AND relation IS NOT NULL
 	UNION ALL
 	SELECT 9, 'trials', node_name, 'warning', 'its schema statements are not tried on every member: ' || failure,
-		'They fail if it reaches no other member. Members connect as role quorum_member: see pg_hba.conf, ssl and max_connections there, and quorum.ssl and quorum.copy_conninfo on this one.'
+		'They fail if it reaches no other member. Members connect as role quorum_member: '
+		'see pg_hba.conf, ssl and max_connections there, '
+		'and quorum.ssl and quorum.copy_conninfo on this one.'
 	FROM m, quorum._sql_failure(node_id) failure WHERE reachable AND failure IS NOT NULL
 	UNION ALL
 	SELECT 9, * FROM quorum._drift_health
@@ -404,10 +419,12 @@ WITH s AS MATERIALIZED (
 	WHERE bytes > pg_size_bytes(current_setting('max_wal_size'))
 	UNION ALL
 	SELECT 11, 'slots', NULL, 'warning', format('members %s each have a replication slot "%s"', string_agg(node_name, ', ' ORDER BY node_name), slot),
-		'Their positions are unrelated, so a consumer that moves between them loses changes without an error. Drop all but one. A slot that is created on the one writer fails over.'
+		'Their positions are unrelated, so a consumer that moves between them loses changes '
+		'without an error. Drop all but one. A slot that is created on the one writer fails over.'
 	FROM m, string_to_table(rtrim(quorum._slot_names(node_id)), ' ') slot GROUP BY slot HAVING count(*) > 1
 	UNION ALL
-	SELECT 11, 'slots', node_name, 'warning', format('replication slot "%s" would not fail over', slot),
+	SELECT 11, 'slots', node_name, 'warning',
+		format('replication slot "%s" would not fail over', slot),
 		'It was not created on the one writer. Pause writes until its consumer has caught up, '
 		'then drop it and create it again there.'
 	FROM m, string_to_table(rtrim(quorum._slot_names(node_id)), ' ') slot

@@ -30,7 +30,8 @@ td.n { font-variant-numeric: tabular-nums } progress { width: 100% }
 <main>
 <section><h2>Members</h2><svg id="ring" viewBox="0 0 460 310"></svg></section>
 <section><h2>Now</h2><div class="numbers" id="numbers"></div>
-<h2 style="margin-top:16px">Transactions a second, two minutes</h2><svg id="chart" viewBox="0 0 400 110" preserveAspectRatio="none" height="120"></svg>
+<h2 style="margin-top:16px">Transactions a second, two minutes</h2><svg
+	id="chart" viewBox="0 0 400 110" preserveAspectRatio="none" height="120"></svg>
 <div id="joins"></div></section>
 <section class="wide"><table id="members"></table></section>
 <section class="wide"><h2>History</h2><table id="history"></table></section>
@@ -119,7 +120,8 @@ function draw(c) {
 	const roles = c.writers !== 'one' ? [] : [[c.writer || 'none', 'writer'],
 		[c.successor || 'none', 'successor'],
 		[c.members.filter(m => m.reachable).length + ' of ' + c.members.length, 'members reached']];
-	for (const [value, name] of [...roles, [Math.round(tps), 'transactions/s'], [conflicts.toFixed(conflicts && conflicts < 10 ? 1 : 0), 'conflicts/s'],
+	for (const [value, name] of [...roles, [Math.round(tps), 'transactions/s'],
+		[conflicts.toFixed(conflicts && conflicts < 10 ? 1 : 0), 'conflicts/s'],
 		[Math.max(0, ...c.members.filter(m => m.reachable).map(m => m.lag_seconds || 0)).toFixed(1) + ' s', 'largest lag'],
 		[c.locks_held, 'locks held'], [c.locks_waiting, 'locks waited for'], [waits, 'sessions waiting here']]) {
 		const d = put($('numbers'), 'div', {class: 'dim'}); const b = put(d, 'b', {style: 'color:var(--text)'}, value); d.append(name);

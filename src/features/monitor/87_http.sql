@@ -28,7 +28,8 @@ FROM (SELECT *, row_number() OVER () AS n FROM (
 	UNION ALL SELECT 'conflicts_total', 'counter', 'transactions refused with 40001, by cause', 'cause="certification"', refused FROM r
 	UNION ALL SELECT 'conflicts_total', 'counter', NULL, 'cause="apply"', aborted_for_apply FROM r
 	UNION ALL SELECT 'unavailable_total', 'counter', 'transactions that failed for want of a majority', NULL, unavailable FROM r
-	UNION ALL SELECT 'status_unknown_total', 'counter', 'transactions with an unknown outcome', NULL, unknown FROM r
+	UNION ALL SELECT 'status_unknown_total', 'counter', 'transactions with an unknown outcome',
+		NULL, unknown FROM r
 	UNION ALL SELECT 'proposed_bytes_total', 'counter', 'write sets of sessions of this member', NULL, proposed_bytes FROM r
 	UNION ALL SELECT 'commit_wait_seconds_total', 'counter', 'time that COMMIT waited, by what for', 'wait="majority"', verdict_wait_us / 1e6 FROM r
 	UNION ALL SELECT 'commit_wait_seconds_total', 'counter', NULL, 'wait="commit order"', commit_order_wait_us / 1e6 FROM r
@@ -41,7 +42,8 @@ FROM (SELECT *, row_number() OVER () AS n FROM (
 	UNION ALL SELECT 'raft_max_loop_seconds', 'gauge', 'longest loop iteration of the Raft worker', NULL, max_loop_us / 1e6 FROM r
 	UNION ALL SELECT 'locks', 'gauge', 'locks of the cluster, held and waited for', 'state="held"', count(*) FILTER (WHERE granted) FROM quorum._locks()
 	UNION ALL SELECT 'locks', 'gauge', NULL, 'state="waiting"', count(*) FILTER (WHERE NOT granted) FROM quorum._locks()
-	UNION ALL SELECT 'waiting_sessions', 'gauge', 'sessions of this member that wait for the cluster', NULL, count(*) FROM quorum._waiting
+	UNION ALL SELECT 'waiting_sessions', 'gauge',
+		'sessions of this member that wait for the cluster', NULL, count(*) FROM quorum._waiting
 	UNION ALL SELECT 'member_reachable', 'gauge', 'as seen from this member', label, reachable::int FROM m
 	UNION ALL SELECT 'member_lag_seconds', 'gauge', 'how far the tables of a member are behind the log', label, lag_seconds FROM m
 	UNION ALL SELECT 'member_lag_bytes', 'gauge', 'the same in bytes of the log', label, lag_bytes FROM m
@@ -84,7 +86,8 @@ SET search_path = pg_catalog, pg_temp AS $$
 		'health', (SELECT jsonb_agg(h) FROM quorum.health h),
 		'locks_held', (SELECT count(*) FROM quorum._locks() l WHERE l.granted),
 		'locks_waiting', (SELECT count(*) FROM quorum._locks() l WHERE NOT l.granted),
-		'waits', (SELECT coalesce(jsonb_object_agg(wait_event, n), '{}') FROM (SELECT wait_event, count(*) AS n FROM quorum._waiting GROUP BY 1) w))
+		'waits', (SELECT coalesce(jsonb_object_agg(wait_event, n), '{}')
+			FROM (SELECT wait_event, count(*) AS n FROM quorum._waiting GROUP BY 1) w))
 	FROM quorum.status s
 $$;
 
@@ -93,11 +96,13 @@ $$;
 -- only if its check is known to be made of numbers and the names of members.
 CREATE FUNCTION quorum._public_check(health jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT CASE WHEN health->>'check_name' IN ('zones', 'witnesses', 'lag', 'merges', 'clock', 'disk',
+	SELECT CASE
+		WHEN health->>'check_name' IN ('zones', 'witnesses', 'lag', 'merges', 'clock', 'disk',
 			'versions', 'copies', 'registers', 'workers', 'archive', 'restore', 'drain') THEN health
 		ELSE health || jsonb_build_object(
-			'detail', coalesce(substring(health->>'detail', '^stopped at entry \d+'), 'shown in SQL only'),
-			'hint', CASE WHEN health->>'state' <> 'ok' THEN 'See quorum.health, or run "pg_quorum status".' END) END
+			'detail', coalesce(substring(health->>'detail', '^stopped at entry \d+'),
+				'shown in SQL only'), 'hint', CASE WHEN health->>'state' <> 'ok'
+					THEN 'See quorum.health, or run "pg_quorum status".' END) END
 $$;
 
 -- quorum._cluster() by the same rule. The details of a member can quote errors and name tables.
@@ -105,7 +110,8 @@ CREATE FUNCTION quorum._public_cluster() RETURNS jsonb LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp AS $$
 	SELECT c || jsonb_build_object('detail', NULL,
 		'members', ARRAY(SELECT m || jsonb_build_object('detail', NULL,
-			'stopped_reason', 'stopped at entry ' || (m->>'stopped_index')) FROM jsonb_array_elements(c->'members') m),
+			'stopped_reason', 'stopped at entry ' || (m->>'stopped_index'))
+			FROM jsonb_array_elements(c->'members') m),
 		'health', ARRAY(SELECT quorum._public_check(h) FROM jsonb_array_elements(c->'health') h),
 		'history', (SELECT coalesce(jsonb_agg(e), '[]') FROM (
 			SELECT started, event, node_name, public_detail AS detail, public_cause AS cause,

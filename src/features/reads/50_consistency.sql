@@ -37,5 +37,6 @@ COMMENT ON FUNCTION quorum.read_info() IS
 CREATE FUNCTION quorum.xact_status(id text, decide boolean DEFAULT false) RETURNS text
 AS 'MODULE_PATHNAME', 'quorum_xact_status' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.xact_status(text, boolean) IS
-	'committed, aborted, in progress or unknown. decide: abort it if it has not reached COMMIT, which its role and '
+	'committed, aborted, in progress or unknown. decide: '
+	'abort it if it has not reached COMMIT, which its role and '
 	'quorum_admin may do';

@@ -23,17 +23,20 @@ REVOKE ALL ON quorum.idempotency FROM PUBLIC;
 CREATE FUNCTION quorum.transaction_was_duplicate() RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_transaction_was_duplicate' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.transaction_was_duplicate() IS
-	'true if the current or last transaction had no effect, since its idempotency key had committed before';
+	'true if the current or last transaction had no effect, '
+	'since its idempotency key had committed before';
 
 -- One span for each incarnation remains, so that an expired commit is never reported as aborted.
 CREATE FUNCTION quorum._xact_status_expire(before timestamptz) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	WITH expired AS (
 		DELETE FROM quorum.xact_status_log
-		WHERE newest < before AND EXISTS (SELECT FROM quorum.xact_status_log WHERE newest < before AND counters IS NOT NULL)
+		WHERE newest < before AND EXISTS (SELECT FROM quorum.xact_status_log
+			WHERE newest < before AND counters IS NOT NULL)
 		RETURNING entries, node_id, incarnation, span, newest
 	)
 	INSERT INTO quorum.xact_status_log
-	SELECT (SELECT range_agg(entries) FROM expired), node_id, incarnation, range_merge(range_agg(span)), NULL, max(newest)
+	SELECT (SELECT range_agg(entries) FROM expired), node_id, incarnation,
+		range_merge(range_agg(span)), NULL, max(newest)
 	FROM expired GROUP BY node_id, incarnation
 $$;

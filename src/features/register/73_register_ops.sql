@@ -3,7 +3,8 @@
 --
 -- They are an array of arrays, the rows of _register_ops(). A register that version 1.0 has written
 -- last has an object instead, with the last 16 and the version that each has made. Operations that
--- their callers have named are kept apart from those named here, which are many and seldom repeated.
+-- their callers have named are kept apart from those named here, which are many and
+-- seldom repeated.
 
 CREATE FUNCTION quorum._register_op_is_named(op text) RETURNS boolean
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE

@@ -13,7 +13,8 @@ CREATE TABLE quorum.register (
 	value jsonb,
 	version bigint NOT NULL DEFAULT 0,	-- 0: never set, or deleted
 	ops jsonb NOT NULL DEFAULT '{}',	-- the last operations (73_register_ops.sql)
-	is_private boolean,				-- unless true, it was created before version 1.4, and all roles may read it
+	-- unless true, it was created before version 1.4, and all roles may read it
+	is_private boolean,
 	PRIMARY KEY (node_id, name)
 );
 COMMENT ON TABLE quorum.register IS 'internal: what this member has promised and accepted for each register';
@@ -61,8 +62,10 @@ CREATE VIEW quorum.registers WITH (security_barrier) AS
 SELECT name, role AS owner, value, version, hlc_physical(accepted) AS accepted_at
 FROM quorum.register r, quorum._tag_owner(owner) role
 WHERE node_id = (SELECT s.node_id FROM quorum.status s) AND version > 0 AND role IS NOT NULL
-	AND (is_private IS NOT TRUE OR quorum._may_read(current_user, 'register', quorum._tag_hash(r.owner), name));
-COMMENT ON VIEW quorum.registers IS 'the registers that you may read, as this member has last accepted them, which may be out of date';
+	AND (is_private IS NOT TRUE
+		OR quorum._may_read(current_user, 'register', quorum._tag_hash(r.owner), name));
+COMMENT ON VIEW quorum.registers IS 'the registers that you may read, '
+	'as this member has last accepted them, which may be out of date';
 COMMENT ON COLUMN quorum.registers.name IS 'name of the register';
 COMMENT ON COLUMN quorum.registers.owner IS 'the role that set it first';
 COMMENT ON COLUMN quorum.registers.value IS 'its value';
@@ -136,7 +139,8 @@ BEGIN
 			excess := quorum._register_excess($1, caller);
 		END IF;
 		INSERT INTO quorum.register AS x (node_id, name, promised, owner) VALUES ($6, $1, ballot, caller)
-		ON CONFLICT (node_id, name) DO UPDATE SET promised = ballot, owner = CASE x.version WHEN 0 THEN caller ELSE x.owner END
+		ON CONFLICT (node_id, name) DO UPDATE
+		SET promised = ballot, owner = CASE x.version WHEN 0 THEN caller ELSE x.owner END
 			WHERE x.promised OPERATOR(quorum.<) ballot;
 		ok := FOUND;
 		SELECT * INTO r FROM quorum.register x WHERE x.node_id = $6 AND x.name = $1;
@@ -156,7 +160,8 @@ BEGIN
 	ok := quorum._register_config_is(config) AND quorum._register_is_recent($10, ballot);
 	IF ok THEN
 		INSERT INTO quorum.register AS x VALUES ($10, $1, ballot, ballot, $4, $5, $6, $7, $8)
-		ON CONFLICT (node_id, name) DO UPDATE SET promised = ballot, accepted = ballot, owner = $4, value = $5, version = $6, ops = $7, is_private = $8
+		ON CONFLICT (node_id, name) DO UPDATE SET promised = ballot, accepted = ballot, owner = $4,
+			value = $5, version = $6, ops = $7, is_private = $8
 			WHERE x.promised OPERATOR(quorum.<=) ballot;
 		ok := FOUND;
 	END IF;
@@ -261,8 +266,10 @@ DECLARE
 	owner name := state->>'owner';
 BEGIN
 	IF state->'is_private' = 'true' AND state->'version' > '0' AND owner <> caller THEN
-		IF (SELECT quorum._may_read(quorum._register_role(caller), 'register', quorum._tag_hash(owner), name)) IS NOT TRUE THEN
-			RAISE insufficient_privilege USING MESSAGE = format('permission denied for register "%s"', name),
+		IF (SELECT quorum._may_read(quorum._register_role(caller), 'register',
+				quorum._tag_hash(owner), name)) IS NOT TRUE THEN
+			RAISE insufficient_privilege USING
+				MESSAGE = format('permission denied for register "%s"', name),
 				DETAIL = format('It belongs to role "%s".', quorum._register_role(owner)),
 				HINT = 'That role can share it with quorum.grant_read().';
 		END IF;
@@ -270,12 +277,13 @@ BEGIN
 END
 $$;
 
--- The question of phase 2. Acceptors of 1.3 lack the last argument, and no register is private while there is one.
-CREATE FUNCTION quorum._register_accept_question(name text, ballot quorum.hlc, config bigint, owner name, value jsonb, version jsonb,
-	ops jsonb, is_private boolean) RETURNS text
+-- The question of phase 2. Acceptors of 1.3 lack the last argument, and no register is private
+-- while there is one.
+CREATE FUNCTION quorum._register_accept_question(name text, ballot quorum.hlc, config bigint,
+	owner name, value jsonb, version jsonb, ops jsonb, is_private boolean) RETURNS text
 LANGUAGE sql STABLE
-RETURN format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, %L, %s, %L%s)', name, ballot, config, owner, value, version::bigint, ops,
-	CASE WHEN is_private THEN ', true' END);
+RETURN format('SELECT * FROM quorum._register_accept(%L, %L, %s, %L, %L, %s, %L%s)', name, ballot,
+	config, owner, value, version::bigint, ops, CASE WHEN is_private THEN ', true' END);
 
 -- An acceptor's state as it counts: a register that DROP OWNED has dropped is a deleted one.
 CREATE FUNCTION quorum._register_unless_dropped(state jsonb) RETURNS jsonb
@@ -291,7 +299,8 @@ $$;
 -- One operation on a register. expected: the version that it must have, NULL: any; change:
 -- false for a read. special: 'delete' for that change, 'rewrite' for a read that has the value
 -- accepted again in any case, 'hide' for one that makes the register private. Runs until it is
--- decided, or no majority answers. A plan has the values of its parameters, so the caller must get none.
+-- decided, or no majority answers. A plan has the values of its parameters, so the caller must
+-- get none.
 CREATE FUNCTION quorum._register_operate(name text, expected bigint, new_value jsonb, op text, change boolean, caller name,
 	special text DEFAULT '', OUT applied boolean, OUT value jsonb, OUT version bigint)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET debug_print_plan = off AS $$
@@ -373,7 +382,8 @@ BEGIN
 			best := quorum._register_unless_dropped(best);
 			value := nullif(best->'value', 'null'); version := best->'version'; ops := best->'ops';
 			owner := CASE WHEN version > 0 THEN best->>'owner' ELSE caller END;
-			is_private := CASE WHEN version > 0 THEN best->'is_private' = 'true' OR special = 'hide' ELSE quorum._version_at_least('1.4') END;
+			is_private := CASE WHEN version > 0 THEN best->'is_private' = 'true' OR special = 'hide'
+				ELSE quorum._version_at_least('1.4') END;
 			IF change OR special = 'hide' THEN
 				PERFORM quorum._register_check_owner(name, owner, caller);
 			ELSIF NOT rewrites THEN
@@ -398,7 +408,8 @@ BEGIN
 					SELECT max(s->>'excess') INTO excess FROM unnest(answer.states) s;
 				END IF;
 				IF excess IS NOT NULL THEN		-- or the promise would go on counting
-					PERFORM quorum._ask_acceptors(quorum._register_accept_question(name, ballot, config.version, owner, NULL, '0', ops, false),
+					PERFORM quorum._ask_acceptors(quorum._register_accept_question(name,
+							ballot, config.version, owner, NULL, '0', ops, false),
 						quorum._register_everyone(), quorum._register_everyone());
 					PERFORM quorum._register_refuse(excess);
 				END IF;
@@ -410,12 +421,14 @@ BEGIN
 				PERFORM quorum._register_report_forgotten(name, op, doubt_state);
 			END IF;
 			-- nothing is new, and a majority has it already: chosen
-			IF best IS NOT NULL AND NOT rewrites AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
+			IF best IS NOT NULL AND NOT rewrites
+				AND (SELECT count(DISTINCT s->'accepted') FROM unnest(answer.states) s) = 1 THEN
 				RETURN;
 			END IF;
 			in_doubt := in_doubt OR best IS NULL;
 			question := quorum._register_accept_question(name, ballot, config.version, owner,
-				coalesce(best->'value', new_value), coalesce(best->'version', to_jsonb(version)), ops, is_private);
+				coalesce(best->'value', new_value), coalesce(best->'version', to_jsonb(version)),
+				ops, is_private);
 			answer := quorum._ask_acceptors(question, config.old_voters, config.new_voters, quorum._register_round_ms(began, until));
 			IF answer.granted THEN
 				IF special <> '' THEN		-- room is made only where it is accepted
@@ -534,7 +547,8 @@ BEGIN
 	END IF;
 	-- a read under both sets
 	FOR name IN SELECT DISTINCT n FROM unnest(answer.states) s, jsonb_array_elements_text(s) n WHERE n IS NOT NULL LOOP
-		PERFORM quorum._register_operate(name, NULL, NULL, NULL, false, quorum._role_tag(current_user));
+		PERFORM quorum._register_operate(name, NULL, NULL, NULL, false,
+			quorum._role_tag(current_user));
 	END LOOP;
 	UPDATE quorum.register_config SET version = version + 1, old_voters = new_voters WHERE version = config.version;
 	RETURN true;
@@ -597,9 +611,12 @@ BEGIN
 	IF NOT answer.granted THEN
 		RETURN;
 	END IF;
-	partial := ARRAY(SELECT name FROM unnest(answer.states) s, jsonb_array_elements_text(s->'set') name
+	partial := ARRAY(SELECT name FROM unnest(answer.states) s,
+		jsonb_array_elements_text(s->'set') name
 		GROUP BY name HAVING count(*) < cardinality(answer.states));
-	IF NOT granted FROM quorum._ask_acceptors(format('SELECT * FROM quorum._register_note_census(%L, %L, %L)', before, everyone, partial), everyone, everyone) THEN
+	IF NOT granted
+		FROM quorum._ask_acceptors(format('SELECT * FROM quorum._register_note_census(%L, %L, %L)',
+			before, everyone, partial), everyone, everyone) THEN
 		RETURN;
 	END IF;
 	SELECT array_agg(name) FILTER (WHERE is_set), array_agg(name) FILTER (WHERE NOT is_set) INTO disputed, unset
@@ -622,7 +639,8 @@ $$;
 -- linearizable
 CREATE FUNCTION quorum.register_get(name text, OUT value jsonb, OUT version bigint)
 AS 'MODULE_PATHNAME', 'quorum_register_get' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION quorum.register_get(text) IS 'linearizable read of a register that you own or that is shared with you; version 0 if there is none';
+COMMENT ON FUNCTION quorum.register_get(text) IS 'linearizable read of a register that you own or '
+	'that is shared with you; version 0 if there is none';
 
 CREATE FUNCTION quorum.register_set(name text, value jsonb) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_register_set' LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -646,7 +664,8 @@ REVOKE ALL ON FUNCTION quorum._register_is_recent(bigint, quorum.hlc), quorum._r
 	quorum._register_raise_floor(timestamptz), quorum._register_forget(text[], timestamptz), quorum._register_purge(interval) FROM PUBLIC;
 REVOKE ALL ON FUNCTION quorum._register_config_is(bigint), quorum._register_read(text, bigint),
 	quorum._register_prepare(text, quorum.hlc, bigint, name),
-	quorum._register_accept(text, quorum.hlc, bigint, name, jsonb, bigint, jsonb, boolean), quorum._ask_acceptors(text, bigint[], bigint[]),
+	quorum._register_accept(text, quorum.hlc, bigint, name, jsonb, bigint, jsonb, boolean),
+	quorum._ask_acceptors(text, bigint[], bigint[]),
 	quorum._query_self(text), quorum._register_operate(text, bigint, jsonb, text, boolean, name, text), quorum._register_config_now(),
 	quorum._register_reconfigure() FROM PUBLIC;
 GRANT SELECT ON quorum.registers TO PUBLIC;

@@ -13,7 +13,8 @@ CREATE TABLE quorum._read_grant (
 	grantee name,
 	PRIMARY KEY (owner, kind, name, is_prefix, grantee)
 );
-INSERT INTO quorum._compared_table VALUES ('_read_grant', '(owner, kind, name, is_prefix, grantee)');
+INSERT INTO quorum._compared_table
+VALUES ('_read_grant', '(owner, kind, name, is_prefix, grantee)');
 REVOKE ALL ON quorum._read_grant FROM PUBLIC;
 SELECT quorum._replicate_own_table('quorum._read_grant', 10);
 INSERT INTO quorum._added_table VALUES ('quorum._read_grant', '1.4');
@@ -42,7 +43,8 @@ CREATE FUNCTION quorum._tag_hash(tag name) RETURNS bigint
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
 RETURN hashtextextended(tag::text COLLATE "C", 0);
 
--- Only a superuser may ask for another reader. Each call site keeps the reader's rights until its query ends.
--- PL/pgSQL keeps a simple expression until the transaction ends, so call it there in a subquery.
+-- Only a superuser may ask for another reader. Each call site keeps the reader's rights until its
+-- query ends. PL/pgSQL keeps a simple expression until the transaction ends, so call it there in
+-- a subquery.
 CREATE FUNCTION quorum._may_read(reader name, kind text, tag_hash bigint, name text) RETURNS boolean
 AS 'MODULE_PATHNAME', 'quorum_may_read' LANGUAGE C STABLE STRICT PARALLEL UNSAFE;

@@ -8,7 +8,8 @@ CREATE TRIGGER names_role AFTER INSERT ON quorum.saga FOR EACH ROW EXECUTE FUNCT
 
 -- All registers. This member may lack some, but a majority has the newest version of each.
 -- An acceptor of 1.3 has no column is_private, and no register is private while there is one.
-CREATE FUNCTION quorum._register_list(OUT name text, OUT tag name, OUT is_private boolean) RETURNS SETOF record
+CREATE FUNCTION quorum._register_list(OUT name text, OUT tag name, OUT is_private boolean)
+RETURNS SETOF record
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	until constant timestamptz := clock_timestamp() + interval '10 s';
@@ -21,15 +22,19 @@ BEGIN
 		IF config IS NULL THEN
 			RETURN;
 		END IF;
-		answer := quorum._ask_acceptors('SELECT true, node_id, jsonb_agg(jsonb_build_object(''name'', name, ''accepted'', accepted, ''owner'', owner,
+		answer := quorum._ask_acceptors(
+			'SELECT true, node_id, jsonb_agg(jsonb_build_object(''name'', name, '
+			'''accepted'', accepted, ''owner'', owner,
 			''is_set'', version > 0, ''is_private'', '
 			|| CASE WHEN quorum._version_at_least('1.4') THEN 'is_private' ELSE 'false' END
 			|| ')) FROM quorum.register RIGHT JOIN quorum.status USING (node_id) GROUP BY node_id',
 			config.old_voters, config.new_voters);
 		EXIT WHEN answer.granted;
 		IF clock_timestamp() > until THEN
-			RAISE object_not_in_prerequisite_state USING MESSAGE = 'no majority of the voting members answers',
-				DETAIL = 'This statement has to know all registers, and this member may lack some. Nothing was changed.',
+			RAISE object_not_in_prerequisite_state USING
+				MESSAGE = 'no majority of the voting members answers',
+				DETAIL = 'This statement has to know all registers, and this member may lack some. '
+					'Nothing was changed.',
 				HINT = 'Repeat the statement when a majority of the members can be reached.';
 		END IF;
 		PERFORM pg_sleep(0.05);
@@ -37,7 +42,8 @@ BEGIN
 	RETURN QUERY
 	SELECT newest.name, newest.owner, newest.is_private FROM (
 		SELECT DISTINCT ON (r.name) r.name, r.owner, r.is_private, r.is_set
-		FROM unnest(answer.states) s, jsonb_to_recordset(s) AS r(name text, accepted quorum.hlc, owner name, is_set boolean, is_private boolean)
+		FROM unnest(answer.states) s, jsonb_to_recordset(s) AS r(name text, accepted quorum.hlc,
+			owner name, is_set boolean, is_private boolean)
 		ORDER BY r.name, r.accepted DESC NULLS LAST) newest
 	WHERE newest.is_set;
 END
@@ -61,11 +67,14 @@ $$;
 -- The same for an error's detail; NULL: nothing.
 CREATE FUNCTION quorum._describe_role_objects(role name) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT string_agg(format('%s of %s %s%s in database %s', part, count, kind, CASE WHEN count > 1 THEN 's' END, current_database()), E'\n')
+	SELECT string_agg(format('%s of %s %s%s in database %s', part, count, kind,
+		CASE WHEN count > 1 THEN 's' END, current_database()), E'\n')
 	FROM (
-		SELECT 'owner', kind, count FROM (VALUES (false), (true)) v(tagged), quorum._role_objects(role, tagged)
+		SELECT 'owner', kind, count FROM (VALUES (false), (true)) v(tagged),
+			quorum._role_objects(role, tagged)
 		UNION ALL
-		SELECT CASE owner WHEN role THEN 'owner' ELSE 'grantee' END, 'read grant', count(*) FROM quorum._read_grant
+		SELECT CASE owner WHEN role THEN 'owner' ELSE 'grantee' END, 'read grant', count(*)
+		FROM quorum._read_grant
 		WHERE role IN (owner, grantee) GROUP BY 1) o(part, kind, count)
 $$;
 
@@ -92,5 +101,6 @@ CREATE VIEW quorum._dropped_leases AS
 SELECT lease FROM quorum.lock_lease l JOIN quorum._retired_tag s ON l.role = hashtextextended(s.tag::text COLLATE "C", 0)
 WHERE s.role IS NULL;
 
-REVOKE ALL ON FUNCTION quorum._register_list(), quorum._role_objects(name, boolean), quorum._describe_role_objects(name),
+REVOKE ALL ON FUNCTION quorum._register_list(), quorum._role_objects(name, boolean),
+	quorum._describe_role_objects(name),
 	quorum._pass_rows(name, name), quorum._locks_would_stay(name, name) FROM PUBLIC;

@@ -390,7 +390,8 @@ CREATE FUNCTION quorum._due_jobs(OUT role name, OUT due_in_ms bigint) RETURNS SE
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	-- '-infinity', which the owner may write there, has no difference to now
-	RETURN QUERY SELECT owner, ceil(extract(epoch FROM greatest(min(next_try), now()) - now()) * 1000)::bigint
+	RETURN QUERY SELECT owner,
+		ceil(extract(epoch FROM greatest(min(next_try), now()) - now()) * 1000)::bigint
 	FROM quorum.saga JOIN pg_roles ON rolname = owner AND rolcanlogin
 	WHERE state IN ('running', 'compensating') AND next_try < 'infinity' GROUP BY owner;
 END

@@ -45,7 +45,8 @@ BEGIN
 		INSERT INTO quorum._subscription_home VALUES (sub, node) ON CONFLICT DO NOTHING;
 		DELETE FROM quorum._subscription_progress p WHERE node_id = own_node AND CASE WHEN copied_table = 0
 			THEN subscription NOT IN (SELECT oid::bigint FROM pg_subscription)
-			ELSE subscription = sub AND copied_table NOT IN (SELECT srrelid::bigint FROM pg_subscription_rel WHERE srsubid = sub::oid AND srsubstate <> 'r') END
+			ELSE subscription = sub AND copied_table NOT IN (SELECT srrelid::bigint
+				FROM pg_subscription_rel WHERE srsubid = sub::oid AND srsubstate <> 'r') END
 			AND subscription NOT IN (
 				SELECT subscription FROM quorum._subscription WHERE node_id = own_node);
 	END IF;

@@ -315,7 +315,8 @@ $$;
 -- Creates this member's copy. CREATE SUBSCRIPTION would fire event triggers, and its errors would
 -- quote the connection string. A subscription that would miss or repeat rows here gets disabled.
 CREATE FUNCTION quorum._take_subscription(own_node bigint, old_version text) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET debug_print_plan = off AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off
+SET debug_print_plan = off AS $$
 DECLARE
 	is_15 boolean := current_setting('server_version_num')::integer < 160000;
 	sub oid := pg_nextoid('pg_subscription', 'oid', 'pg_subscription_oid_index');

@@ -7,14 +7,16 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	me bigint := (SELECT node_id FROM quorum._status());
 BEGIN
-	IF quorum._ask_member(source, 'SELECT node_id FROM quorum._writer')::bigint IS DISTINCT FROM me THEN
+	IF quorum._ask_member(source, 'SELECT node_id FROM quorum._writer')::bigint IS DISTINCT FROM me
+	THEN
 		RETURN;
 	END IF;
-	RAISE LOG 'pg_quorum: this member hands over to member "%" as the writer, in order to be repaired', source;
+	RAISE LOG 'pg_quorum: this member hands over to member "%" as the writer, '
+		'in order to be repaired', source;
 	PERFORM quorum.move_writer(source);
 EXCEPTION WHEN OTHERS THEN
 	RAISE object_not_in_prerequisite_state USING
-		MESSAGE = format('this member is the writer, and could not hand over to "%s": %s', source, SQLERRM),
-		HINT = 'Make another member the writer with quorum.move_writer() first.';
+		MESSAGE = format('this member is the writer, and could not hand over to "%s": %s', source,
+			SQLERRM), HINT = 'Make another member the writer with quorum.move_writer() first.';
 END
 $$;

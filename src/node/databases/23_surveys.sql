@@ -4,7 +4,8 @@
 CREATE FUNCTION quorum._further_databases() RETURNS SETOF oid
 AS 'MODULE_PATHNAME', 'quorum_further_databases' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
 
--- A counter that rises with each change of that database's catalogs (src/node/databases/database_news.h).
+-- A counter that rises with each change of that database's catalogs
+-- (src/node/databases/database_news.h).
 CREATE FUNCTION quorum._catalog_news(database oid) RETURNS bigint
 AS 'MODULE_PATHNAME', 'quorum_catalog_news' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 

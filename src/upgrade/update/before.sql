@@ -138,9 +138,11 @@ $$;
 -- An earlier repair has no code, so a copy of the table is tried again before a rebuild.
 ALTER TABLE quorum.resync_state ADD COLUMN code text;
 
--- The owner of a table no longer needs quorum_admin for these functions, nor the owner of a counter.
-REVOKE ALL ON FUNCTION quorum.fence_row(), quorum._fence_children(regclass), quorum._fixed_resource("any"),
-	quorum._execute_on_latest(text), quorum.lamport_drop(text) FROM quorum_admin;
+-- The owner of a table no longer needs quorum_admin for these functions, nor the owner of
+-- a counter.
+REVOKE ALL ON FUNCTION quorum.fence_row(), quorum._fence_children(regclass),
+	quorum._fixed_resource("any"), quorum._execute_on_latest(text), quorum.lamport_drop(text)
+	FROM quorum_admin;
 
 -- The registers that exist keep their readers.
 ALTER TABLE quorum.register ADD COLUMN is_private boolean;

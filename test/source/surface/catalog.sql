@@ -28,7 +28,8 @@ FROM routine, generate_series(cardinality(arguments) - pronargdefaults, cardinal
 UNION ALL
 SELECT format('column %s.%s %s, number %s', relname, attname, format_type(atttypid, atttypmod), attnum),
 	-- of tables, only those that are granted to be read
-	c.oid NOT IN (SELECT named FROM quorum._own_table) OR has_table_privilege('quorum_admin', c.oid, 'SELECT')
+	c.oid NOT IN (SELECT named FROM quorum._own_table)
+		OR has_table_privilege('quorum_admin', c.oid, 'SELECT')
 FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
 WHERE relnamespace = 'quorum'::regnamespace AND relkind IN ('r', 'v', 'm', 'c') AND relname !~ '^_' AND attnum > 0 AND NOT attisdropped
 UNION ALL

@@ -15,7 +15,8 @@ WITH routine AS (
 		-- the constructors of a range type are part of it
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (p.tableoid, p.oid, 'i'))
 ), relation AS (
-	SELECT relname AS name, CASE WHEN c.oid IN (SELECT named FROM quorum._own_table) THEN 'r' ELSE relkind END AS kind,
+	SELECT relname AS name,
+		CASE WHEN c.oid IN (SELECT named FROM quorum._own_table) THEN 'r' ELSE relkind END AS kind,
 		obj_description(c.oid, 'pg_class') AS comment,
 		CASE WHEN has_table_privilege('public', c.oid, 'SELECT') THEN ''
 			WHEN has_table_privilege('quorum_admin', c.oid, 'SELECT') THEN 'quorum_admin' ELSE 'superuser' END AS who,

@@ -79,7 +79,8 @@ CREATE TABLE quorum.lock_loss (
 );
 COMMENT ON TABLE quorum.lock_loss IS 'internal: the rows behind quorum.lock_history';
 
--- The role that held the lock of a row of lock_loss. A row from before version 1.4 has none, and all roles may read it.
+-- The role that held the lock of a row of lock_loss. A row from before version 1.4 has none, and
+-- all roles may read it.
 CREATE TABLE quorum._lock_loser (
 	index bigint,
 	n integer,
@@ -418,7 +419,8 @@ SELECT l.key_type, l.key, l.mode, l.granted, m.node_name, l.pid, l.lease, l.toke
 FROM quorum._locks() l LEFT JOIN quorum._members() m ON m.node_id = l.node_id;
 COMMENT ON VIEW quorum.locks IS 'locks of the cluster that are held, and who waits for them';
 COMMENT ON COLUMN quorum.locks.key_type IS 'text, bigint, election, pg_advisory or row';
-COMMENT ON COLUMN quorum.locks.key IS 'the lock''s key; NULL for a text or election of another role, unless it is shared with you';
+COMMENT ON COLUMN quorum.locks.key IS
+	'the lock''s key; NULL for a text or election of another role, unless it is shared with you';
 COMMENT ON COLUMN quorum.locks.mode IS 'exclusive or shared';
 COMMENT ON COLUMN quorum.locks.granted IS 'false for a request that waits';
 COMMENT ON COLUMN quorum.locks.node_name IS 'member of the session that asked';
@@ -474,7 +476,8 @@ COMMENT ON COLUMN quorum.lock_history.lease IS 'the lease under which it was hel
 COMMENT ON COLUMN quorum.lock_history.cause IS
 	'why it was taken away, such as lease expired, server restarted, hold time over or broken';
 COMMENT ON COLUMN quorum.lock_history.role IS 'the role that called break_lock()';
-COMMENT ON COLUMN quorum.lock_history.reason IS 'the reason given to break_lock(); shown with the key only';
+COMMENT ON COLUMN quorum.lock_history.reason IS
+	'the reason given to break_lock(); shown with the key only';
 COMMENT ON COLUMN quorum.lock_history.lost_at IS 'when it was taken away';
 COMMENT ON COLUMN quorum.lock_history.index IS 'the log entry that did it';
 
@@ -516,7 +519,8 @@ COMMENT ON FUNCTION quorum.lost_locks() IS 'locks that were taken away from this
 CREATE FUNCTION quorum.fence_row() RETURNS trigger
 AS 'MODULE_PATHNAME', 'quorum_fence_row' LANGUAGE C;
 COMMENT ON FUNCTION quorum.fence_row() IS 'trigger that fence_table() puts on a table';
--- Only a table's owner can put it on the table (lock_fence_children.c). The REVOKE orders the privileges as an update does.
+-- Only a table's owner can put it on the table (lock_fence_children.c). The REVOKE orders the
+-- privileges as an update does.
 REVOKE ALL ON FUNCTION quorum.fence_row() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.fence_row() TO PUBLIC;
 
@@ -617,7 +621,8 @@ BEGIN
 END
 $fence$;
 COMMENT ON FUNCTION quorum.fence_table(regclass, text, name) IS
-	'makes the table refuse a row whose token is older than one seen for its resource (Q0001). For its owner';
+	'makes the table refuse a row whose token is older than one seen for its resource (Q0001). '
+	'For its owner';
 
 CREATE FUNCTION quorum.unfence_table(rel regclass) RETURNS void
 LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $fence$
@@ -637,7 +642,8 @@ END
 $fence$;
 COMMENT ON FUNCTION quorum.unfence_table(regclass) IS 'undoes fence_table(), and forgets the tokens that were seen';
 
--- pg_read_all_data does not pass these. The id of a lease would let it release another role's locks.
+-- pg_read_all_data does not pass these. The id of a lease would let it release another
+-- role's locks.
 ALTER TABLE quorum.lock_grant ENABLE ROW LEVEL SECURITY;
 ALTER TABLE quorum.lock_lease ENABLE ROW LEVEL SECURITY;
 ALTER TABLE quorum.lock_loss ENABLE ROW LEVEL SECURITY;

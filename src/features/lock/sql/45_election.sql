@@ -30,7 +30,8 @@ COMMENT ON FUNCTION quorum.election_channel(text) IS
 -- The values of those who lead, each with the hash of its role's tag.
 CREATE VIEW quorum._leader_value AS
 SELECT v.name, v.token, v.value, g.role FROM quorum.election_value v
-JOIN quorum.lock_grant g ON g.key = v.name AND g.key_type = 3 AND quorum._shown_token(g.token) = v.token;
+JOIN quorum.lock_grant g ON g.key = v.name AND g.key_type = 3
+	AND quorum._shown_token(g.token) = v.token;
 REVOKE ALL ON quorum._leader_value FROM PUBLIC;
 
 CREATE FUNCTION quorum._may_read_election(reader name, tag_hash bigint, name text) RETURNS boolean
@@ -47,17 +48,21 @@ CREATE FUNCTION quorum._election_leader_for(name text, caller name,
 	OUT token bigint, OUT value text, OUT node_name text, OUT pid integer, OUT elected_at timestamptz)
 LANGUAGE sql VOLATILE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 	SELECT quorum._refuse_on_witness();	-- it has the lock, but not the value
-	SELECT l.token, coalesce(quorum._published_value(l.key, l.token, caller), v.value), l.node_name, l.pid, l.acquired_at
+	SELECT l.token, coalesce(quorum._published_value(l.key, l.token, caller), v.value), l.node_name,
+		l.pid, l.acquired_at
 	FROM quorum.locks l
-	LEFT JOIN quorum._leader_value v ON v.name = $1 AND v.token = l.token AND quorum._may_read_election(caller, v.role, $1)
+	LEFT JOIN quorum._leader_value v ON v.name = $1 AND v.token = l.token
+		AND quorum._may_read_election(caller, v.role, $1)
 	WHERE l.key_type = 'election' AND l.key = $1 AND l.granted
 $$;
 
 CREATE FUNCTION quorum.election_leader(name text,
-	OUT token bigint, OUT value text, OUT node_name text, OUT pid integer, OUT elected_at timestamptz)
+	OUT token bigint, OUT value text, OUT node_name text, OUT pid integer,
+	OUT elected_at timestamptz)
 AS 'MODULE_PATHNAME', 'quorum_call_for_caller' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION quorum.election_leader(text) IS
-	'who leads an election, and the value that it has published; the value is NULL unless you may read it';
+	'who leads an election, and the value that it has published; '
+	'the value is NULL unless you may read it';
 
 -- run by the apply worker of each member
 CREATE FUNCTION quorum._election_value(name text, token bigint, value text) RETURNS void

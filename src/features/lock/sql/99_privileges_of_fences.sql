@@ -4,6 +4,7 @@
 -- internal functions in C, and only a DO block is repeated in each update.
 DO $$
 BEGIN
-	GRANT EXECUTE ON FUNCTION quorum._fence_children(regclass), quorum._fixed_resource("any"), quorum._execute_on_latest(text) TO PUBLIC;
+	GRANT EXECUTE ON FUNCTION quorum._fence_children(regclass), quorum._fixed_resource("any"),
+		quorum._execute_on_latest(text) TO PUBLIC;
 END
 $$;
