@@ -35,7 +35,8 @@ ifneq ($(wildcard $(here)README.md),)	# the tests build without
 DOCS = $(call ours,README.md CHANGELOG.md contrib/citus/* contrib/haproxy/* contrib/monitoring/*)
 MANUAL = $(call ours,doc/*.md doc/*/*)
 endif
-LAST_RELEASE := $(shell ls $(here)src/upgrade/released | sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)
+LAST_RELEASE := $(shell ls $(here)src/upgrade/released | \
+	sed -n 's/^pg_quorum--\([0-9.]*\)\.sql$$/\1/p' | sort -V | tail -n 1)
 INSTALL_SQL = pg_quorum--$(PGQ_VERSION).sql
 UPDATE_SQL = pg_quorum--$(LAST_RELEASE)--$(PGQ_VERSION).sql
 DATA_built = $(INSTALL_SQL) $(UPDATE_SQL)
@@ -70,7 +71,8 @@ override ISOLATION_TESTDB := postgres
 # The server's headers are not ours to hold to -Wextra; -isystem says so. No
 # bitcode: inlining our entry points into queries gains nothing.
 PG_CPPFLAGS = -DPGQ_VERSION='"$(PGQ_VERSION)"' -I$(here)src -isystem $(includedir_server) -I$(includedir)
-# WERROR=-Werror is for our own tests (test/lib/tools/stage.sh), not for a compiler that we have not seen.
+# WERROR=-Werror is for our own tests (test/lib/tools/stage.sh), not for a compiler that we have not
+# seen.
 PG_CFLAGS = -std=gnu23 -Wall -Wextra $(WERROR) -Wno-unused-parameter \
 	-Wno-sign-compare -Wno-missing-field-initializers -fno-semantic-interposition -fno-plt -MMD -MP
 override with_llvm := no
@@ -84,7 +86,8 @@ docmoduledir := extension/pg_quorum
 ifdef NO_INSTALLCHECK
 .PHONY: installcheck
 installcheck:
-	@$(here)test/lib/tools/installcheck.sh '$(bindir)' $(top_builddir)/src/test/regress/pg_regress $(EXTRA_REGRESS_OPTS) -- $(REGRESS)
+	@$(here)test/lib/tools/installcheck.sh '$(bindir)' \
+		$(top_builddir)/src/test/regress/pg_regress $(EXTRA_REGRESS_OPTS) -- $(REGRESS)
 endif
 
 # PGXS would put all pages into one folder, and so break their links.
@@ -103,10 +106,15 @@ uninstall-manual:
 
 src/node/version.o: $(here)pg_quorum.control
 
-# The source is C23, for GCC 16. Clang takes its place on a system whose GCC is older, such as that of the container image.
-is_recent = $(filter 1,$(shell printf '\043if __GNUC__ >= 16 || __clang_major__ >= 22\n1\n\043endif\n' | $(1) -E -P - 2>/dev/null))
+# The source is C23, for GCC 16. Clang takes its place on a system whose GCC is older, such as that
+# of the container image.
+is_recent = $(filter 1,$(shell \
+	printf '\043if __GNUC__ >= 16 || __clang_major__ >= 22\n1\n\043endif\n' | \
+	$(1) -E -P - 2>/dev/null))
 ifeq ($(call is_recent,$(CC)),)
-override CC = $(if $(call is_recent,clang-22),clang-22 -Wno-unknown-warning-option -Wno-cast-function-type-strict,$(error pg_quorum needs GCC 16 or later. Where the system has none, install clang-22))
+override CC = $(if $(call is_recent,clang-22),clang-22 -Wno-unknown-warning-option \
+	-Wno-cast-function-type-strict,$(error pg_quorum needs GCC 16 or later. \
+	Where the system has none, install clang-22))
 endif
 
 .PHONY: scripts

@@ -45,8 +45,8 @@ usage()
 	  upgrade                   after a new version was installed: restarts this server without
 	                            a leader being missed, and updates the extension in each replicated database
 	                            (--restart COMMAND: instead of pg_ctlcluster or pg_ctl).
-	                            That needs a cluster of version @LAST_RELEASE@. Stop all members of an
-	                            older one, and upgrade each with -D
+	                            That needs a cluster of version @LAST_RELEASE@. Stop all members
+	                            of an older one, and upgrade each with -D
 	  upgrade -D DIR            brings every database of a stopped server or restored backup
 	                            from any earlier version to this one; can be repeated. By
 	                            default, DIR is $PGDATA or Debian's cluster
@@ -94,7 +94,8 @@ long_option()
 {
 	local option found=()
 
-	for option in address cluster clean dbname force help host kind name no-password password port quiet replace restart tablespace-mapping username version; do
+	for option in address cluster clean dbname force help host kind name no-password password port \
+		quiet replace restart tablespace-mapping username version; do
 		[[ --$option != "$1"* ]] || found+=("--$option")
 	done
 	[ "${found[*]}" != '--cluster --clean' ] || found=(--cluster)	# the older of the two
@@ -104,6 +105,7 @@ long_option()
 
 output=table quiet='' watch='' name='' address='' restart='' directory='' replace=false kind='' cluster='' clean='' force=''
 encoding='' host='' port='' user='' server=() database=() words=() mappings=()
+valued='address|cluster|dbname|host|kind|name|port|restart|tablespace-mapping|username'
 while [ $# -gt 0 ]; do
 	option=$1 attached=()
 	shift
@@ -115,7 +117,7 @@ while [ $# -gt 0 ]; do
 		-W[!qwhpUdoDT]*) attached=(x); option=-W ;;
 		-[qwW]?*) set -- "-${option:2}" "$@"; option=${option:0:2} ;;
 	esac
-	if [[ $option =~ ^(-[hpUdoDT]|--(address|cluster|dbname|host|kind|name|port|restart|tablespace-mapping|username))$ ]]; then
+	if [[ $option =~ ^(-[hpUdoDT]|--($valued))$ ]]; then
 		set -- "${attached[@]}" "$@"
 		[ -n "${1:-}" ] || die "option $option needs a value"
 		value=$1
@@ -335,12 +337,13 @@ ask()
 	quiet=1 sql plain "$@"
 }
 
-# encrypted MEMBER COMMAND...: a member sends its secret or its data, so the command must not fall back
-# to plain text, unless the caller has set up TLS. Most members have a certificate of their own
+# encrypted MEMBER COMMAND...: a member sends its secret or its data, so the command must not fall
+# back to plain text, unless the caller has set up TLS. Most members have a certificate of their own
 # making, which ~/.postgresql/root.crt would not accept.
 encrypted()
 {
-	if [[ $1 =~ (sslmode|sslrootcert|service)[[:space:]]*= || -n ${PGSSLMODE:-}${PGSSLROOTCERT:-}${PGSERVICE:-} ]]; then
+	if [[ $1 =~ (sslmode|sslrootcert|service)[[:space:]]*= ||
+		-n ${PGSSLMODE:-}${PGSSLROOTCERT:-}${PGSERVICE:-} ]]; then
 		"${@:2}"
 	else
 		PGSSLMODE=require PGSSLROOTCERT=/dev/null/none "${@:2}"
@@ -480,9 +483,11 @@ check()
 
 # Gives a statement that creates a database with the name, encoding and locale of the current one.
 database_creation="
-	SELECT format('CREATE DATABASE %I TEMPLATE template0 ENCODING %L LC_COLLATE %L LC_CTYPE %L LOCALE_PROVIDER ',
+	SELECT format('CREATE DATABASE %I TEMPLATE template0 ENCODING %L LC_COLLATE %L LC_CTYPE %L '
+			'LOCALE_PROVIDER ',
 			datname, pg_encoding_to_char(encoding), datcollate, datctype)
-		|| format(CASE datlocprovider WHEN 'i' THEN 'icu ICU_LOCALE %L' WHEN 'b' THEN 'builtin BUILTIN_LOCALE %L' ELSE 'libc' END,
+		|| format(CASE datlocprovider WHEN 'i' THEN 'icu ICU_LOCALE %L'
+				WHEN 'b' THEN 'builtin BUILTIN_LOCALE %L' ELSE 'libc' END,
 			coalesce(j->>'datlocale', j->>'daticulocale'))
 		|| coalesce(' ICU_RULES ' || quote_literal(j->>'daticurules'), '')
 	FROM pg_database d, to_jsonb(d) j WHERE datname = current_database()"
@@ -560,8 +565,11 @@ copy_secret()
 	local escaped file=$2/pg_quorum/pgsql_tmp.secret
 
 	grep -qs 'pgsql_tmp[.]secret' "$2/pg_quorum/secret" || return 0
-	if ! escaped=$(ask_home "$1" "SELECT regexp_replace(split_part(quorum.join_token(), '-', 2), '(..)', ':\\1', 'g')" 2>/dev/null); then
-		warn_each "the copy lacks the cluster's secret, which this role may not read: join as a superuser"
+	if ! escaped=$(ask_home "$1" \
+		"SELECT regexp_replace(split_part(quorum.join_token(), '-', 2), '(..)', ':\\1', 'g')" \
+		2>/dev/null); then
+		warn_each \
+			"the copy lacks the cluster's secret, which this role may not read: join as a superuser"
 	elif [ -n "$escaped" ]; then
 		say "the secret of quorum.join_token() in $file"
 		(umask 077; printf '%b\n' "${escaped//:/\\x}" >"$file")

@@ -10,7 +10,8 @@ FROM postgres:${PG_MAJOR}-bookworm AS official
 # This Debian release has no GCC 16, so the Makefile takes Clang.
 FROM official AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
-	build-essential clang-22 "postgresql-server-dev-$PG_MAJOR" libkrb5-dev libuv1-dev libssl-dev libmicrohttpd-dev
+	build-essential clang-22 "postgresql-server-dev-$PG_MAJOR" \
+	libkrb5-dev libuv1-dev libssl-dev libmicrohttpd-dev
 COPY . /build/source
 WORKDIR /build/source
 RUN make -j"$(nproc)" PG_CONFIG="/usr/lib/postgresql/$PG_MAJOR/bin/pg_config" DESTDIR=/build/installed install

@@ -244,7 +244,8 @@ wants_all_databases()
 	local databases writers
 
 	databases=$(setting quorum.databases) writers=$(setting quorum.writers)
-	[[ ${databases,,} = all || (${databases,,} != home && ${writers,,} != all && -n $(setting quorum.peers)) ]]
+	[[ ${databases,,} = all ||
+		(${databases,,} != home && ${writers,,} != all && -n $(setting quorum.peers)) ]]
 }
 
 initialize()

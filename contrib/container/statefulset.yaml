@@ -272,7 +272,8 @@ spec:
         - name: postgres
           image: pg_quorum
           imagePullPolicy: IfNotPresent
-          args: [-c, quorum.database=shop, -c, 'quorum.peers=db-0.db-members,db-1.db-members,db-2.db-members']
+          args: [-c, quorum.database=shop,
+            -c, 'quorum.peers=db-0.db-members,db-1.db-members,db-2.db-members']
           ports:
             - { name: sql, containerPort: 5432 }
             - { name: peer, containerPort: 7432 }

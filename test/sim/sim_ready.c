@@ -78,7 +78,10 @@ send_one(SimNode *node, RaftMsg *msg)
 	raft_msg_free(msg);
 }
 
-/* Everything that this batch waited for is durable. The log's durable end was `before` at its beginning. */
+/*
+ * Everything that this batch waited for is durable. The log's durable end was
+ * `before` at its beginning.
+ */
 static void
 batch_done(SimNode *node, SimBatch *batch, uint64_t before)
 {

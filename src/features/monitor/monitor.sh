@@ -33,6 +33,7 @@ show_waits()
 		SELECT format('Process %s waits for member %s (%s)', pid, awaited_member, wait_event) ||
 			coalesce(', process ' || awaited_pid, '') ||
 			coalesce(': ' ||
-				left(regexp_replace(nullif(awaited_query, ''), '[\s[:cntrl:]]+', ' ', 'g'), 200), '')
+				left(regexp_replace(nullif(awaited_query, ''), '[\s[:cntrl:]]+', ' ', 'g'),
+					200), '')
 		FROM quorum.waits WHERE awaited_member IS NOT NULL ORDER BY pid" 2>/dev/null || true
 }

@@ -5,7 +5,8 @@
 
 # Is this database's extension the first release's, or half converted?
 is_first_release="EXISTS (SELECT FROM pg_extension WHERE extname = 'pg_quorum'
-	AND (extnamespace <> 'pg_catalog'::regnamespace OR to_regprocedure('quorum._image_begin()') IS NOT NULL))"
+	AND (extnamespace <> 'pg_catalog'::regnamespace
+		OR to_regprocedure('quorum._image_begin()') IS NOT NULL))"
 
 # The files are converted together with the first database.
 convert_database()

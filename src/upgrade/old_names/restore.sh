@@ -190,7 +190,8 @@ their definitions are in $file; give them the new names, and run that file with 
 fail_restore()
 {
 	local status=$?
-	local column='^    [^ ]+ quorum\.(idempotency|join_progress|stat_replication)(\[\])?(,| [A-Z]|$)'
+	local views='idempotency|join_progress|stat_replication'
+	local column='^    [^ ]+ quorum\.('$views')(\[\])?(,| [A-Z]|$)'
 
 	LC_ALL=C grep -aEq "$column" < <(pg_restore -s -f - "$1" 2>/dev/null) || exit "$status"
 	die "the restore has failed. In a dump from before 1.4, rows of the extension's views have

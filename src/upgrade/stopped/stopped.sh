@@ -191,7 +191,8 @@ find_old_databases()
 	while IFS= read -r name; do
 		kind=$(single_user "$name" "SELECT CASE WHEN $is_first_release THEN 'first' ELSE 'old' END
 			AS answer FROM pg_extension
-			WHERE extname = 'pg_quorum' AND extversion <> '@VERSION@'") || die "could not open database $name"
+			WHERE extname = 'pg_quorum' AND extversion <> '@VERSION@'") ||
+			die "could not open database $name"
 		[ "$kind" != first ] || first+=("$name")
 		[ -z "$kind" ] || old+=("$name")
 	done <<<"$list"

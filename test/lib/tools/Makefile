@@ -19,8 +19,8 @@ $(BUILD)/faults.so $(BUILD)/slow_reads.so: $(BUILD)/%.so: $(here)%.c
 $(BUILD)/unknown_statements.so $(BUILD)/neighbor.so $(BUILD)/sharder.so $(BUILD)/xid_limits.so: $(BUILD)/%.so: $(here)%.c
 	$(compile) -Wno-unused-parameter -shared -fPIC -D_GNU_SOURCE -isystem $(shell $(PG_CONFIG) --includedir-server) -isystem $(shell $(PG_CONFIG) --includedir)
 
-$(BUILD)/hostile: $(here)hostile.c $(wildcard $(src)/transport/*.c) $(src)/lib/crc32c.c $(src)/lib/host_port.c \
-		$(src)/lib/lookup_thread.c
+$(BUILD)/hostile: $(here)hostile.c $(wildcard $(src)/transport/*.c) $(src)/lib/crc32c.c \
+		$(src)/lib/host_port.c $(src)/lib/lookup_thread.c
 	$(compile) -I$(src) -luv -lssl -lcrypto -lpthread
 
 .PHONY: tools

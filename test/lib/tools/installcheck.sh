@@ -42,7 +42,8 @@ why_not_spare()
 	elif [ -n "$(ask postgres 'SHOW quorum.peers')" ] ||
 		{ has_extension && [ -n "$(ask "$database" 'SELECT cluster_id FROM quorum.status')" ]; }; then
 		echo "the server belongs to a cluster"
-	elif [ "$(ask postgres 'SHOW quorum.writers')" = one ] || [ "$(ask postgres 'SHOW quorum.databases')" = all ]; then
+	elif [ "$(ask postgres 'SHOW quorum.writers')" = one ] ||
+		[ "$(ask postgres 'SHOW quorum.databases')" = all ]; then
 		echo "quorum.writers or quorum.databases asks for one writer"
 	else
 		ask "$database" "

@@ -148,7 +148,8 @@ ensure_packages()
 			want+=(postgresql-15-cron)
 	fi
 	[ ${#want[@]} = 0 ] || install_packages "${want[@]}"
-	[ "$(gcc -dumpversion | cut -d. -f1)" -ge 16 ] || die "the tests need GCC 16 or later as gcc in the PATH, and this one is $(gcc -dumpversion)"
+	[ "$(gcc -dumpversion | cut -d. -f1)" -ge 16 ] ||
+		die "the tests need GCC 16 or later as gcc in the PATH, and this one is $(gcc -dumpversion)"
 }
 
 # Install those of these Debian packages that are missing.

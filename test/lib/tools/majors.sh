@@ -1,5 +1,6 @@
 #!/bin/bash
-# majors.sh upgrade|model|copies|clients|all [FILE...] - tests with other major versions of PostgreSQL.
+# majors.sh upgrade|model|copies|clients|all [FILE...] - tests with other major versions of
+# PostgreSQL.
 #
 #	upgrade	all majors in one cluster, and pg_upgrade (make check-upgrade)
 #	model	the model test, on those majors that can be had (make check-model)
@@ -58,16 +59,20 @@ for major in ${MAJORS:-16 17 18}; do
 done
 
 if [ "$mode" = model ]; then
-	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/random/189_members_equal_a_plain_server.pl || status=1
+	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/random/189_members_equal_a_plain_server.pl ||
+		status=1
 elif [ "$mode" = clients ]; then
 	PGQ_MAJORS=$newer "$repo/test/long/clients/run.sh" "$@" || status=1
 elif [ "$mode" = copies ]; then
-	[ $# -gt 0 ] || set -- test/t/copy/975_odd_schemas_are_copied.pl test/t/random/095_random.pl test/t/ddl/025_ddl_migrations.pl
+	[ $# -gt 0 ] || set -- test/t/copy/975_odd_schemas_are_copied.pl \
+		test/t/random/095_random.pl test/t/ddl/025_ddl_migrations.pl
 	PGQ_MAJORS=$newer "$tools/run.sh" tap "$@" || status=1
 elif [ -n "$newer" ]; then
-	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/upgrade/044_majors.pl test/t/upgrade/045_pg_upgrade.pl \
+	PGQ_MAJORS=$newer "$tools/run.sh" tap test/t/upgrade/044_majors.pl \
+		test/t/upgrade/045_pg_upgrade.pl \
 		test/t/subscription/813_subscriptions_through_a_clusters_life.pl \
-		test/t/majors/968_results_are_equal_on_all_majors.pl | sed "s/^/major upgrade, /" || status=1
+		test/t/majors/968_results_are_equal_on_all_majors.pl |
+		sed "s/^/major upgrade, /" || status=1
 else
 	echo "major upgrade: no PostgreSQL newer than $default"
 	[ "$mode" = all ] || status=1

@@ -188,7 +188,8 @@ make_part()
 	exec 9>"$built.lock"
 	flock 9
 	sources=$("${make[@]}" -n -B | grep -oE '/[^ ]+\.c\b' | sort -u |
-		xargs -r gcc -MM -MG -I"$repo/src" -I"$repo/test/unit/raft" -I"$repo/test/sim" | grep -oE '/[^ ]+\.[ch]\b' | sort -u) || true
+		xargs -r gcc -MM -MG -I"$repo/src" -I"$repo/test/unit/raft" -I"$repo/test/sim" |
+		grep -oE '/[^ ]+\.[ch]\b' | sort -u) || true
 	sum=$({ find_pg_config; echo "$repo"; cat "$repo/test/$1/Makefile" $sources; } | cksum)
 	[ "$sum" = "$(cat "$built.sum" 2>/dev/null)" ] || rm -rf "$built"
 	echo "$sum" >"$built.sum"
@@ -205,7 +206,8 @@ run_prove()
 	[ "$failed" = 0 ] || sed -n '/^Test Summary Report/,$p' "$log" >&2
 	[ "$failed" = 0 ] || grep -B1 -A12 '^ *not ok' "$log" | head -n 120 >&2 || true
 	# A test's reasons come at once, and so stand far from its result.
-	[ "$failed" = 0 ] || grep -A8 '^#   Failed test' "$log" | grep '^#' | cut -c1-400 | head -n 60 >&2 || true
+	[ "$failed" = 0 ] ||
+		grep -A8 '^#   Failed test' "$log" | grep '^#' | cut -c1-400 | head -n 60 >&2 || true
 }
 
 # $1: the number of files. prove prints a file's name when that has ended. clean_up ends the loop.
@@ -238,7 +240,8 @@ run_tap()
 	set -- $(tap_files "$@")
 	cd "$work/run/test"
 	(make_part lib/tools tools && cp "$built"/* .)
-	find lib/tools/extensions ${PGQ_EXTENSIONS:-} -type f -exec cp --remove-destination -t "$("$bin/pg_config" --sharedir)/extension" {} +
+	find lib/tools/extensions ${PGQ_EXTENSIONS:-} -type f \
+		-exec cp --remove-destination -t "$("$bin/pg_config" --sharedir)/extension" {} +
 	(make_part long/fault tools && cp -r "$built" fault-tools)
 	if grep -qs PGQ_RELEASES "$@"; then
 		PGQ_RELEASES=$("$repo/test/lib/tools/release.sh" "$stage/releases")
@@ -290,7 +293,8 @@ run_pgtap()
 	as_server "$bin/pg_ctl" -D "$work/run/data" -m fast -w stop >>"$log" 2>&1 || failed=$((failed + 1))
 }
 
-# Is everything in test/source/surface/public.list there, and everything public listed and in the reference?
+# Is everything in test/source/surface/public.list there, and everything public listed and in the
+# reference?
 run_surface()
 {
 	local psql=("$bin/psql" -X -q -A -t -h "$work/run" -d postgres -v ON_ERROR_STOP=1)
@@ -306,11 +310,14 @@ run_surface()
 	copy_tests
 	cd "$work/run"
 	start_server
-	as_server "${psql[@]}" -c 'CREATE EXTENSION pg_quorum' -f test/source/surface/catalog.sql >"$work/catalog"
+	as_server "${psql[@]}" -c 'CREATE EXTENSION pg_quorum' \
+		-f test/source/surface/catalog.sql >"$work/catalog"
 	as_server "${psql[@]}" -f test/source/surface/reference.sql >"$work/reference"
 	as_server "$bin/pg_ctl" -D "$work/run/data" -m fast -w stop >>"$log" 2>&1
-	perl "$repo/test/source/surface/surface.pl" "$repo" "$errcodes" $append <"$work/catalog" >>"$log"
-	perl "$repo/test/source/surface/reference.pl" "$repo" "$errcodes" $write <"$work/reference" >>"$log"
+	perl "$repo/test/source/surface/surface.pl" "$repo" "$errcodes" $append \
+		<"$work/catalog" >>"$log"
+	perl "$repo/test/source/surface/reference.pl" "$repo" "$errcodes" $write \
+		<"$work/reference" >>"$log"
 	read -r passed failed < <(count_tap_cases)
 }
 

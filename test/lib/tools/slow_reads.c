@@ -35,7 +35,8 @@
 
 /* The function of that name in the C library. It is looked up once. */
 #define NEXT(name) \
-	({ static typeof(&(name)) next; next ? next : (next = (typeof(&(name))) dlsym(RTLD_NEXT, #name)); })
+	({ static typeof(&(name)) next; \
+	   next ? next : (next = (typeof(&(name))) dlsym(RTLD_NEXT, #name)); })
 
 /* A later announcement may take the slot of an earlier one, which is then forgotten. */
 typedef struct Announcement

@@ -25,8 +25,8 @@ CC = gcc
 CLANG = clang-22
 
 # as PostgreSQL compiles extensions, and stricter
-BASE = -std=gnu23 -g -fno-strict-aliasing -fwrapv -I$(top)/src -I$(here) -Wall -Wextra -Werror -Wmissing-prototypes \
-	-Wpointer-arith -Wvla -Wshadow -Wendif-labels -Wformat-security $(FLAGS)
+BASE = -std=gnu23 -g -fno-strict-aliasing -fwrapv -I$(top)/src -I$(here) -Wall -Wextra -Werror \
+	-Wmissing-prototypes -Wpointer-arith -Wvla -Wshadow -Wendif-labels -Wformat-security $(FLAGS)
 ASAN = -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
 fuzzers := $(basename $(notdir $(call files,$(folder)/fuzz_*.c)))

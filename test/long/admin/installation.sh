@@ -81,7 +81,8 @@ done < <(block 'CREATE ROLE app')
 eventually 'pg_quorum is in the PATH, and shows three members' 'berlin.*madrid.*warsaw' on madrid 'sudo -u postgres pg_quorum status'
 on madrid 'pg_createcluster --start 15 other -- --no-sync' >/dev/null
 eventually 'beside another cluster it takes the one that psql takes' 'berlin.*madrid.*warsaw' on madrid 'sudo -u postgres pg_quorum status'
-eventually 'or the one that it is told' 'run CREATE EXTENSION' on madrid 'sudo -u postgres pg_quorum --cluster 15/other status'
+eventually 'or the one that it is told' 'run CREATE EXTENSION' \
+	on madrid 'sudo -u postgres pg_quorum --cluster 15/other status'
 on madrid 'pg_dropcluster --stop 15 other'
 
 # as HAProxy's unit of systemd does

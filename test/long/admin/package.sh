@@ -86,7 +86,8 @@ case ${1:-} in
 		;;
 	deb)
 		[ "$(id -u)" = 0 ] || die "installing a package needs root"
-		require_packages build-essential clang-22 debhelper postgresql-server-dev-all lintian iproute2 sudo
+		require_packages build-essential clang-22 debhelper postgresql-server-dev-all \
+			lintian iproute2 sudo
 		export PG_SUPPORTED_VERSIONS=installed
 		quietly pg_buildext updatecontrol
 		quietly dpkg-buildpackage -us -uc

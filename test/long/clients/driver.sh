@@ -20,7 +20,8 @@ set -euo pipefail
 
 here=$repo/test/long/clients/$1
 cache=$CLIENT_CACHE/$1
-export NODE_PATH=$cache/node_modules PYTHONPATH=$repo/test/long/clients PYTHONDONTWRITEBYTECODE=1 LC_ALL=C.UTF-8
+export NODE_PATH=$cache/node_modules PYTHONPATH=$repo/test/long/clients \
+	PYTHONDONTWRITEBYTECODE=1 LC_ALL=C.UTF-8
 
 # Unpacks a Debian source package as $cache/source.
 need_source()
@@ -107,10 +108,12 @@ repeat_work()
 	done
 }
 
-# with_several_writers NAME=VALUE...: the settings of pg_quorum that steps on different members get, unless the run has none.
+# with_several_writers NAME=VALUE...: the settings of pg_quorum that steps on different members get,
+# unless the run has none.
 with_several_writers()
 {
-	[ "${WRITERS:-}" = one ] || [ -n "${DEFAULTS:-}" ] || export PGOPTIONS="${PGOPTIONS:-} ${*/#/-c quorum.}"
+	[ "${WRITERS:-}" = one ] || [ -n "${DEFAULTS:-}" ] ||
+		export PGOPTIONS="${PGOPTIONS:-} ${*/#/-c quorum.}"
 }
 
 sql()

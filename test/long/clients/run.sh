@@ -2,8 +2,10 @@
 # run.sh [CLIENT|failover|replay|two-phase|cost|outages]... - third-party clients against a plain server and against
 # a cluster; all by default. DEAL=1: with connections to all members in turn.
 # WRITERS=one: with one writer, behind HAProxy.
-# DEFAULTS=peers or DEFAULTS=tables: nobody sets anything (test/lib/perl/Defaults.pm). The first implies WRITERS=one.
-# Clients that make their own databases always have a cluster from quorum.peers; HOMES names the home databases to try.
+# DEFAULTS=peers or DEFAULTS=tables: nobody sets anything (test/lib/perl/Defaults.pm).
+# The first implies WRITERS=one.
+# Clients that make their own databases always have a cluster from quorum.peers;
+# HOMES names the home databases to try.
 # See test/long/clients/README.md.
 set -euo pipefail
 . "$(dirname "$0")/../../lib/tools/lib.sh"
@@ -67,4 +69,5 @@ for name in ${*:-$all}; do
 			;;
 	esac
 done
-exec "$repo/test/lib/tools/run.sh" tap "${files[@]}" ${CLIENTS:+test/long/clients/clients.pl} ${GUIDES:+test/long/clients/guides.pl}
+exec "$repo/test/lib/tools/run.sh" tap "${files[@]}" \
+	${CLIENTS:+test/long/clients/clients.pl} ${GUIDES:+test/long/clients/guides.pl}

@@ -35,5 +35,7 @@ exports.until = async (condition) => {
 // Connections to each member, with settings for work on all of them, unless the run has none.
 exports.members = process.env.CLIENT_PORTS.split(' ').map((port) => ({
 	port: Number(port),
-	options: process.env.WRITERS === 'one' || process.env.DEFAULTS ? undefined : '-c quorum.row_locks=cluster -c quorum.read_consistency=strong',
+	options: process.env.WRITERS === 'one' || process.env.DEFAULTS
+		? undefined
+		: '-c quorum.row_locks=cluster -c quorum.read_consistency=strong',
 }));

@@ -15,7 +15,9 @@ set -euo pipefail
 case ${DEFAULTS:-} in
 	tables) workloads=defaults,serial,set,bank,pair,lock,booking ;;
 	peers) workloads=defaults ;;
-	*) workloads=append,serial,row,set,bank,pair,lock,register,saga,two-phase,merge,booking,watermark,causal ;;
+	*)
+		workloads=append,serial,row,set,bank,pair,lock,register,saga,two-phase,merge,booking
+		workloads+=,watermark,causal ;;
 esac
 export FAULT_WORKLOADS=${1:-$workloads}
 [ -z "${2:-}" ] || export FAULT_FAULTS=$2

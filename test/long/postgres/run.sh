@@ -2,7 +2,8 @@
 # run.sh [FILE...] - PostgreSQL's own suites with every table replicated on three
 # members (regress.pl), or some files of them.
 #	SUITE	regress, isolation, serializable (serializable.pl); all when it is not set
-#	SETTINGS	a run of the regression suite for each word, which is a list for test/lib/perl/Settings.pm; or "each"
+#	SETTINGS	a run of the regression suite for each word, which is a list for
+#				test/lib/perl/Settings.pm; or "each"
 #	PGQ_SEED	a slice of the regression suite, under settings that are drawn by it
 #	WRITERS	"one": the regression and isolation suites at the defaults of that mode
 #	MAJOR	the third member runs that newer major; only the regression suite, and only alarms count
@@ -50,7 +51,8 @@ chown -R "$server_user" "$work" "$PGQ_PLAIN"
 
 export PGQ_PG_TESTS=$work PGQ_OUT=${OUT:-} PGQ_FILES="$*" VERBOSE=${VERBOSE-1}
 export PGQ_RESULTS=$work/results
-[ "${SETTINGS:-}" != each ] || SETTINGS=$(perl -I"$repo/test/lib/perl" -MSettings -e 'print join " ", Settings::all()')
+[ "${SETTINGS:-}" != each ] ||
+	SETTINGS=$(perl -I"$repo/test/lib/perl" -MSettings -e 'print join " ", Settings::all()')
 [ -z "${SETTINGS:-}${PGQ_SEED:-}" ] || SUITE=regress
 case ${WRITERS:-all} in
 	one) SUITE=${SUITE:-regress isolation} ;;
@@ -62,7 +64,8 @@ for suite in ${SUITE:-regress isolation serializable}; do
 	script=regress.pl
 	[ "$suite" != serializable ] || script=serializable.pl
 	for settings in ${SETTINGS:-""}; do
-		PGQ_SUITE=$suite PGQ_SETTINGS=$settings "$repo/test/lib/tools/run.sh" tap "test/long/postgres/$script" || status=1
+		PGQ_SUITE=$suite PGQ_SETTINGS=$settings \
+			"$repo/test/lib/tools/run.sh" tap "test/long/postgres/$script" || status=1
 	done
 done
 awk '{ p += $2; f += $3 } END { printf "%d passed, %d failed\n", p, f }' "$PGQ_RESULTS"

@@ -52,7 +52,9 @@ hunt()
 		gcc -o "$build/sim" $(ls "$objects"/*.o | grep -v "/$1\$") "$build/mutant.o" &&
 			nice "$build/sim" hunt "$seeds" "$2"
 	else
-		gcc -I"$src" -I"$sim" -I"$sim/../lib/tools" -o "$build/tests" "$sim"/../unit/log/{test_*,disk_env}.c "$sim"/../lib/tools/cases.c "$objects"/sim_{disk,rand}.o \
+		gcc -I"$src" -I"$sim" -I"$sim/../lib/tools" -o "$build/tests" \
+			"$sim"/../unit/log/{test_*,disk_env}.c "$sim"/../lib/tools/cases.c \
+			"$objects"/sim_{disk,rand}.o \
 			$(ls "$objects"/lib_*.o | grep -v "/$1\$") "$build/mutant.o" &&
 			"$build/tests" "$2" | grep -m 1 "^FAILED $2" || { echo "SURVIVED $2"; false; }
 	fi
@@ -72,7 +74,8 @@ while read -r name path n first; do
 		continue
 	fi
 	object=lib_$(basename "$path" .c).o
-	if ! gcc -std=gnu23 -g -O2 -fno-strict-aliasing -fwrapv -w -I"$src" -I"$src/$(dirname "$path")" \
+	if ! gcc -std=gnu23 -g -O2 -fno-strict-aliasing -fwrapv -w \
+		-I"$src" -I"$src/$(dirname "$path")" \
 		-c "$build/$name.c" -o "$build/mutant.o" 2>"$build/errors"; then
 		echo "$name: does not compile: $(head -1 "$build/errors")"
 		missed=$((missed + 1))

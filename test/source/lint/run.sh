@@ -53,21 +53,26 @@ tidy()
 
 	inputs=$(gcc -M -MT '' "${@:2}" "$1" | tr -d ":\\") || inputs=
 	sum=$({ echo "$tidy_version $*"; xargs cat .clang-tidy <<<"$inputs"; } | sha256sum)
-	[ -n "$inputs" ] && [ -e "$passed_before/${sum%% *}" ] || clang-tidy-22 --quiet "$1" -- "${@:2}" || return 1
+	[ -n "$inputs" ] && [ -e "$passed_before/${sum%% *}" ] ||
+		clang-tidy-22 --quiet "$1" -- "${@:2}" || return 1
 	touch "$passed_before/${sum%% *}"
 }
 
-# Assertions are on, since they tell the analyzer what cannot happen. The analyzer does not know the va_start() of C23.
+# Assertions are on, since they tell the analyzer what cannot happen. The analyzer does not know the
+# va_start() of C23.
 check_file()
 {
-	local flags=(-x c -std=gnu23 -D_GNU_SOURCE -DUSE_ASSERT_CHECKING -DPGQ_WAIT_POINTS '-DPGQ_VERSION="0.0"'
+	local flags=(-x c -std=gnu23 -D_GNU_SOURCE -DUSE_ASSERT_CHECKING -DPGQ_WAIT_POINTS
+		'-DPGQ_VERSION="0.0"'
 		'-D__builtin_c23_va_start(list,...)=__builtin_va_start(list,0)'
-		-Isrc -Itest -Itest/unit/raft -Itest/sim -isystem "$server_headers" -isystem "$client_headers")
+		-Isrc -Itest -Itest/unit/raft -Itest/sim
+		-isystem "$server_headers" -isystem "$client_headers")
 
 	case $1 in
 		src/*.h) tidy "$1" "${flags[@]}" -include postgres.h ;;
 		*.[ch]) tidy "$1" "${flags[@]}" ;;
-		*) shellcheck --external-sources --source-path="SCRIPTDIR:$repo:$repo/test/lib/tools" --shell="$(shell_of "$1")" "$1" ;;
+		*) shellcheck --external-sources --source-path="SCRIPTDIR:$repo:$repo/test/lib/tools" \
+			--shell="$(shell_of "$1")" "$1" ;;
 	esac
 }
 
@@ -106,6 +111,7 @@ export -f judge tidy check_file shell_of say
 verdicts=$(if [ $# -gt 0 ]; then printf '%s\n' "$@"; else new_sources; fi |
 	xargs -r -d '\n' -n 1 -P "${JOBS:-2}" bash -c 'judge "$1"' -)
 failed=$(grep -c failed <<<"$verdicts" || true)
-[ "$failed" = 0 ] || say "lint: if one of these is a file of 1.0 under a new name, rename it in test/source/lint/exempt.list too"
+[ "$failed" = 0 ] || say "lint: if one of these is a file of 1.0 under a new name," \
+	"rename it in test/source/lint/exempt.list too"
 echo "lint: $(grep -c passed <<<"$verdicts" || true) passed, $failed failed"
 [ "$failed" = 0 ]

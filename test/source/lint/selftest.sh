@@ -11,7 +11,8 @@ cd "$repo"
 cp --parents .clang-tidy test/source/lint/run.sh test/lib/tools/lib.sh "$tree"
 cd "$tree"
 mkdir src src/moved
-printf '%s\n' test/source/lint/run.sh test/lib/tools/lib.sh src/old.c src/gone.c >test/source/lint/exempt.list
+printf '%s\n' test/source/lint/run.sh test/lib/tools/lib.sh src/old.c src/gone.c \
+	>test/source/lint/exempt.list
 bad_c='static int f(void) { int *p = 0; return *p; }'
 passed=0
 failed=0

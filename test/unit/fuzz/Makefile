@@ -20,12 +20,14 @@ FLAGS = -std=gnu23 -g -O1 -fno-strict-aliasing -fwrapv -fsanitize=address,undefi
 raft_decode = -I$(test)/unit/raft $(test)/unit/raft/fuzz_decode.c $(test)/unit/raft/check.c \
 	$(wildcard $(src)/raft/*.c)
 storage_recovery = -I$(test)/unit/log -I$(test)/sim $(test)/unit/log/fuzz_recovery.c \
-	$(test)/unit/log/disk_env.c $(test)/sim/sim_disk.c $(test)/sim/sim_rand.c $(wildcard $(src)/log/*.c) $(src)/lib/crc32c.c
+	$(test)/unit/log/disk_env.c $(test)/sim/sim_disk.c $(test)/sim/sim_rand.c \
+	$(wildcard $(src)/log/*.c) $(src)/lib/crc32c.c
 transport_libs = $(wildcard $(src)/transport/*.c) $(src)/lib/crc32c.c $(src)/lib/host_port.c \
 	$(src)/lib/lookup_thread.c \
 	-luv -lssl -lcrypto -lpthread
 transport_frame = -I$(test)/unit/transport $(test)/unit/transport/fuzz_frame.c $(transport_libs)
-transport_handshake = -I$(test)/unit/transport $(test)/unit/transport/fuzz_handshake.c $(transport_libs)
+transport_handshake = -I$(test)/unit/transport $(test)/unit/transport/fuzz_handshake.c \
+	$(transport_libs)
 replication_wsread = -I$(test)/unit/entry $(test)/unit/entry/fuzz_wsread.c \
 	$(src)/entry/writeset_read.c $(src)/entry/certify.c $(src)/raft/buf.c
 
@@ -43,7 +45,8 @@ check: $(addprefix $(BUILD)/,$(targets))
 	echo "$$passed passed, $$failed failed"; [ $$failed = 0 ]
 
 .SECONDEXPANSION:
-$(addprefix $(BUILD)/,$(targets)): $(BUILD)/%: $(here)driver.c $$(call sources,$$*) $(wildcard $(src)/*/*.h $(test)/sim/*.h $(test)/unit/*/*.h)
+$(addprefix $(BUILD)/,$(targets)): $(BUILD)/%: $(here)driver.c $$(call sources,$$*) \
+		$(wildcard $(src)/*/*.h $(test)/sim/*.h $(test)/unit/*/*.h)
 	@mkdir -p $(@D)
 	$(CC) $(FLAGS) -o $@ $(here)driver.c $($*)
 

@@ -1,4 +1,5 @@
-# Lock entries and the lock state machine; SEEDS=n, SEED=n for the random tests. Targets: ../../lib/tools/unit.mk
+# Lock entries and the lock state machine; SEEDS=n, SEED=n for the random tests.
+# Targets: ../../lib/tools/unit.mk
 
 subject = $(addprefix src/features/lock/machine/,lock_payload.c locktable.c lockstate.c lockqueue.c locktime.c \
 	lockstate_io.c lockquota.c lockidle.c) src/entry/writeset_read.c

@@ -1,4 +1,5 @@
-# The log on disk. make bench DIR=... compares it with the raw rate of fdatasync there. Targets: ../../lib/tools/unit.mk
+# The log on disk. make bench DIR=... compares it with the raw rate of fdatasync there.
+# Targets: ../../lib/tools/unit.mk
 
 subject = src/log/*.c src/lib/crc32c.c
 shared = test/sim/sim_disk.c test/sim/sim_rand.c test/unit/log/disk_env.c

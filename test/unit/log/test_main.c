@@ -111,7 +111,9 @@ open_reader(DiskEnv *de)
 int
 main(int argc, char **argv)
 {
-	const Test *const all[] = {tests_basic, tests_crash, tests_damage, tests_newer, tests_overlap, NULL};
+	const Test *const all[] = {
+		tests_basic, tests_crash, tests_damage, tests_newer, tests_overlap, NULL
+	};
 
 	return run_tests(argc, argv, all, NULL, NULL);
 }

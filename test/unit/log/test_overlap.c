@@ -137,7 +137,8 @@ a_vote_or_a_cut_runs_alone(void)
 		RlogIo	   *io;
 
 		begin_rounds(log, &io, 1);
-		CHECK_EQ(cuts ? rlog_truncate_suffix(log, 3) : rlog_set_hard_state(log, 2, 1, 0, true), RLOG_OK);
+		CHECK_EQ(cuts ? rlog_truncate_suffix(log, 3) : rlog_set_hard_state(log, 2, 1, 0, true),
+				 RLOG_OK);
 		CHECK(rlog_io_begin(log) == NULL);
 		rlog_io_run(io);
 		CHECK_EQ(rlog_io_done(log, io), RLOG_OK);
@@ -213,7 +214,8 @@ damage_to_an_overlapped_round_is_found(void)
 			}
 			crash(de, log, rounds, keep_mark ? 0 : 2, true);
 			if (!keep_mark)
-				sim_disk_write(&de->disk, sim_disk_open(&de->disk, "log/meta", false), 0, no_mark, MARK_BYTES);
+				sim_disk_write(&de->disk, sim_disk_open(&de->disk, "log/meta", false),
+							   0, no_mark, MARK_BYTES);
 			damage_block(de, block);
 			CHECK_EQ(reopen(de, &log), RLOG_DAMAGED);
 			disk_env_free(de);

@@ -1,6 +1,7 @@
 # Connections between members, on loopback. Targets: ../../lib/tools/unit.mk
 
-subject = src/transport/*.c src/lib/crc32c.c src/lib/host_port.c src/lib/lookup_thread.c src/lib/message.c
+subject = src/transport/*.c src/lib/crc32c.c src/lib/host_port.c src/lib/lookup_thread.c \
+	src/lib/message.c
 FLAGS = -Wdeclaration-after-statement
 LIBS = -luv -lssl -lcrypto -lpthread
 

@@ -152,7 +152,9 @@ static void
 expect_member_dropped(const uint8_t *bytes, size_t len, const char *logged)
 {
 	TpIdentity	self;
-	HsLocal		local = {&self, 99, (const uint8_t *) SECRET_A, strlen(SECRET_A), HS_PLAIN_NO_MATTER};
+	HsLocal		local = {
+		&self, 99, (const uint8_t *) SECRET_A, strlen(SECRET_A), HS_PLAIN_NO_MATTER
+	};
 	Handshake	hs;
 	Raw		   *raw = raw_connect(a);
 	int			messages = a->nreceived;
@@ -210,7 +212,9 @@ static void
 test_recorded_on_the_wire(void)
 {
 	TpIdentity	self;
-	HsLocal		local = {&self, 99, (const uint8_t *) SECRET_B, strlen(SECRET_B), HS_PLAIN_NO_MATTER};
+	HsLocal		local = {
+		&self, 99, (const uint8_t *) SECRET_B, strlen(SECRET_B), HS_PLAIN_NO_MATTER
+	};
 	Handshake	hs;
 	Raw		   *raw = raw_connect(a);
 
@@ -254,7 +258,9 @@ static void
 test_bogus_server(Behaviour behave, const char *logged)
 {
 	TpIdentity	self;
-	HsLocal		local = {&self, 99, (const uint8_t *) SECRET_A, strlen(SECRET_A), HS_PLAIN_NO_MATTER};
+	HsLocal		local = {
+		&self, 99, (const uint8_t *) SECRET_A, strlen(SECRET_A), HS_PLAIN_NO_MATTER
+	};
 	char		address[64];
 	HsOutput	out;
 	Handshake	hs;

@@ -71,7 +71,8 @@ test_relayed(void)
 	begin("keys: the network sees neither names nor messages, and a flush is one record");
 	WAIT_FOR((pass_on(&relay), a->ups == 1));
 	before = relay.forwarded;
-	CHECK(node_send(a, b, 1, TP_URGENT, "card", 4) == TP_SEND_OK && node_send(a, b, 1, TP_BULK, "number", 6) == TP_SEND_OK);
+	CHECK(node_send(a, b, 1, TP_URGENT, "card", 4) == TP_SEND_OK &&
+		  node_send(a, b, 1, TP_BULK, "number", 6) == TP_SEND_OK);
 	tp_flush(a->tp);
 	WAIT_FOR((pass_on(&relay), b->nreceived == 2));
 	CHECK(relay.forwarded - before == RECORD_OVERHEAD + 2 * FRAME_HEADER_LEN + 4 + 6);
@@ -148,10 +149,12 @@ test_handshake(void)
 	CHECK(connect_by_openssl(ctx, raws[0], NULL) == NULL);
 
 	begin("keys: it is TLS 1.3 with an ephemeral exchange, even if the client would do without");
-	CHECK(tp_tls_keys_prepare(ctx) && tp_tls_keys_add(&keys, (const uint8_t *) SECRET_A, strlen(SECRET_A)));
+	CHECK(tp_tls_keys_prepare(ctx) &&
+		  tp_tls_keys_add(&keys, (const uint8_t *) SECRET_A, strlen(SECRET_A)));
 	(void) SSL_CTX_set_options(ctx, SSL_OP_ALLOW_NO_DHE_KEX);
 	ssl = connect_by_openssl(ctx, raws[1], &keys);
-	CHECK(ssl != NULL && SSL_version(ssl) == TLS1_3_VERSION && SSL_get_peer_tmp_key(ssl, (void *) &ephemeral) == 1);
+	CHECK(ssl != NULL && SSL_version(ssl) == TLS1_3_VERSION &&
+		  SSL_get_peer_tmp_key(ssl, (void *) &ephemeral) == 1);
 	EVP_PKEY_free(ephemeral);
 	SSL_free(ssl);
 
@@ -202,7 +205,8 @@ test_secrets(void)
 		Node	   *b = start_with(2, others[i].cluster, others[i].secret, others[i].old);
 
 		node_know(a, b);
-		WAIT_FOR(others[i].why == TP_ACCEPT ? node_linked(a, b) : a->refusals > 0 && b->refusals > 0);
+		WAIT_FOR(others[i].why == TP_ACCEPT ? node_linked(a, b) :
+				 a->refusals > 0 && b->refusals > 0);
 		CHECK(a->refusal == others[i].why && b->refusal == others[i].why);
 		node_stop(a);
 		node_stop(b);
@@ -215,7 +219,9 @@ static void
 test_earlier_library(void)
 {
 	TpIdentity	self = {.member_id = 9,.name = "early"};
-	HsLocal		local = {&self, 99, (const uint8_t *) SECRET_A, strlen(SECRET_A), HS_PLAIN_NO_MATTER};
+	HsLocal		local = {
+		&self, 99, (const uint8_t *) SECRET_A, strlen(SECRET_A), HS_PLAIN_NO_MATTER
+	};
 	Node	   *a = node_start_patient(1);
 	Raw		   *raw = raw_connect(a);
 	Handshake	hs;
@@ -223,7 +229,8 @@ test_earlier_library(void)
 	begin("keys: plain text is refused by default, even with the secret");
 	memset(self.cluster_id, 1, TP_ID_LEN);
 	CHECK(tp_peer_add(a->tp, 9, "127.0.0.1:1"));
-	CHECK(!raw_handshake(raw, &hs, &local) && hs.refusal == TP_REFUSED_VERSION && !shows(raw, "node1"));
+	CHECK(!raw_handshake(raw, &hs, &local) && hs.refusal == TP_REFUSED_VERSION &&
+		  !shows(raw, "node1"));
 	raw_close(raw);
 
 	begin("keys: a plain connection lasts only while that is allowed");

@@ -44,7 +44,8 @@ __wrap_calloc(size_t count, size_t size)
 
 /* "silent.test" gets no answer while the name server is silent. "home.test" is this machine. */
 int
-getaddrinfo(const char *name, const char *service, const struct addrinfo *req, struct addrinfo **pai)
+getaddrinfo(const char *name, const char *service, const struct addrinfo *req,
+			struct addrinfo **pai)
 {
 	if (name != NULL && strcmp(name, "home.test") == 0)
 		return server_is_down ? EAI_AGAIN : getaddrinfo("127.0.0.1", service, req, pai);

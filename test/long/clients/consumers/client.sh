@@ -31,7 +31,8 @@ follow_guide()
 
 	step 'a database' sql -c 'CREATE DATABASE shop'
 	export PGDATABASE=shop
-	step 'a publication' sql -c 'CREATE TABLE outbox (word text PRIMARY KEY)' -c 'CREATE PUBLICATION p FOR TABLE outbox'
+	step 'a publication' sql -c 'CREATE TABLE outbox (word text PRIMARY KEY)' \
+		-c 'CREATE PUBLICATION p FOR TABLE outbox'
 	for slot in tool_test_decoding tool_wal2json node_pgoutput node_wal2json; do
 		step "creating $slot" pg_recvlogical -d shop -S $slot --create-slot -P "${slot#*_}"
 		if [ "${slot%%_*}" = tool ]; then

@@ -14,9 +14,12 @@ Team.belongsTo(User, { as: 'owner' });
 User.belongsTo(Team, { as: 'favourite' });
 const times = (n, f) => Promise.all([...Array(n).keys()].map(f));
 
-// Without settings, a transaction block that loses to another member gets 40001, and the manual says to retry it.
+// Without settings, a transaction block that loses to another member gets 40001, and the manual
+// says to retry it.
 const retried = (work) => work().catch((error) =>
-	process.env.DEFAULTS && process.env.DEAL && error.parent?.code === '40001' ? retried(work) : Promise.reject(error));
+	process.env.DEFAULTS && process.env.DEAL && error.parent?.code === '40001'
+		? retried(work)
+		: Promise.reject(error));
 
 run({
 	'sync with cyclic foreign keys': () => db.sync(),
@@ -24,7 +27,9 @@ run({
 	'many to many': async () => { const team = await Team.create({ ownerId: 1 }); await team.setUsers([1, 2]); await team.setUsers([2, 3]); assert.equal(await team.countUsers(), 2); },
 	'upsert': async () => assert.equal((await User.upsert({ email: 'a', role: 'b' }))[0].id, 1),
 	// creates and drops a function in pg_temp
-	'findOrCreate side by side': async () => assert.equal((await times(5, () => retried(() => User.findOrCreate({ where: { email: 'd' } })))).filter((r) => r[1]).length, 1),
+	'findOrCreate side by side': async () => assert.equal(
+		(await times(5, () => retried(() => User.findOrCreate({ where: { email: 'd' } }))))
+			.filter((r) => r[1]).length, 1),
 	'increments side by side': async () => { await times(20, () => User.increment('visits', { where: { id: 1 } })); assert.equal((await User.findByPk(1)).visits, 20); },
 	'unique violation': () => assert.rejects(User.create({ email: 'a' }), { name: 'SequelizeUniqueConstraintError' }),
 	'foreign key violation': () => assert.rejects(Team.create({ ownerId: 99 }), { name: 'SequelizeForeignKeyConstraintError' }),
