@@ -212,7 +212,8 @@ AS $$
 		SELECT n.*,
 			CASE WHEN n.classid = 'pg_authid'::regclass AND quorum._databases_mode() <> 'home'
 				THEN CASE i.origin WHEN 'witness' THEN 'witness' WHEN 'dropped' THEN 'local'
-					ELSE 'cluster' END ELSE coalesce(m.origin, i.origin) END AS mark,
+					ELSE 'cluster' END
+				ELSE coalesce(m.origin, i.origin) END AS mark,
 			CASE WHEN NOT is_replicated THEN t.origin END AS table_mark, d.definition, d.layout
 		FROM named n LEFT JOIN digested d USING (classid, objid)
 		LEFT JOIN (SELECT name, min(origin) AS origin FROM quorum._object_origin GROUP BY name) m
@@ -396,8 +397,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		'version', (TABLE quorum._version),
 		'has_jobs', EXISTS (SELECT FROM quorum.index_job WHERE NOT statement ^@ 'REFRESH'),
 		'unenforced', ARRAY(SELECT index_name FROM quorum._unenforced_index),
-		'key_indexes',
-		ARRAY(SELECT json_build_array(conrelid::regclass, conname, conindid::regclass)
+		'key_indexes', ARRAY(
+			SELECT json_build_array(conrelid::regclass, conname, conindid::regclass)
 			FROM pg_constraint
 			WHERE oid IN (SELECT foreign_key FROM quorum._other_key_indexes())),
 		'superusers', ARRAY(SELECT rolname FROM pg_roles WHERE rolsuper),

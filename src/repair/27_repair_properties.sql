@@ -102,8 +102,8 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 		FROM pg_foreign_data_wrapper
 		UNION ALL SELECT classid, objid, coalesce(refobjid, 10), NULL, NULL, NULL FROM o
 		LEFT JOIN (SELECT * FROM pg_shdepend WHERE deptype = 'o' AND dbid = (
-			SELECT oid FROM pg_database WHERE datname = current_database())) s USING (classid,
-				objid)
+			SELECT oid FROM pg_database WHERE datname = current_database())) s
+			USING (classid, objid)
 		WHERE kind IN ('STATISTICS', 'COLLATION', 'CONVERSION', 'OPERATOR', 'OPERATOR CLASS',
 			'OPERATOR FAMILY', 'TEXT SEARCH CONFIGURATION', 'TEXT SEARCH DICTIONARY', 'PUBLICATION')
 	), relation AS (
@@ -168,8 +168,8 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 		format('ALTER DEFAULT PRIVILEGES FOR ROLE %s%s ', defaclrole::regrole,
 			' IN SCHEMA ' || nullif(defaclnamespace, 0)::regnamespace),
 		' ON ' || CASE defaclobjtype WHEN 'r' THEN 'TABLES' WHEN 'S' THEN 'SEQUENCES'
-			WHEN 'T' THEN 'TYPES'
-			WHEN 'f' THEN 'ROUTINES' WHEN 'n' THEN 'SCHEMAS' ELSE 'LARGE OBJECTS' END,
+			WHEN 'T' THEN 'TYPES' WHEN 'f' THEN 'ROUTINES' WHEN 'n' THEN 'SCHEMAS'
+			ELSE 'LARGE OBJECTS' END,
 		CASE defaclnamespace WHEN 0
 			THEN acldefault(translate(defaclobjtype::text, 'S', 's')::"char", defaclrole) END,
 		defaclacl) p
@@ -208,8 +208,8 @@ SET DateStyle = 'ISO, MDY' SET IntervalStyle = postgres SET extra_float_digits =
 		SELECT string_agg(CASE WHEN is_on THEN '' ELSE 'NO' END || word, ' ') FROM unnest(
 			ARRAY[rolsuper, rolinherit, rolcreaterole, rolcreatedb,
 				rolcanlogin, rolreplication, rolbypassrls],
-			'{SUPERUSER, INHERIT, CREATEROLE, CREATEDB, LOGIN, REPLICATION, BYPASSRLS}'::text[]) a(
-				is_on, word)), rolconnlimit), NULL
+			'{SUPERUSER, INHERIT, CREATEROLE, CREATEDB, LOGIN, REPLICATION, BYPASSRLS}'::text[])
+			a(is_on, word)), rolconnlimit), NULL
 	FROM o JOIN pg_roles r ON r.oid = objid WHERE kind = 'ROLE'
 	UNION ALL
 	-- No statement makes this column NULL again.

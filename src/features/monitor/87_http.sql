@@ -42,8 +42,9 @@ FROM (SELECT *, row_number() OVER () AS n FROM (
 	UNION ALL SELECT 'raft_max_loop_seconds', 'gauge', 'longest loop iteration of the Raft worker', NULL, max_loop_us / 1e6 FROM r
 	UNION ALL SELECT 'locks', 'gauge', 'locks of the cluster, held and waited for', 'state="held"', count(*) FILTER (WHERE granted) FROM quorum._locks()
 	UNION ALL SELECT 'locks', 'gauge', NULL, 'state="waiting"', count(*) FILTER (WHERE NOT granted) FROM quorum._locks()
-	UNION ALL SELECT 'waiting_sessions', 'gauge',
-		'sessions of this member that wait for the cluster', NULL, count(*) FROM quorum._waiting
+	UNION ALL
+	SELECT 'waiting_sessions', 'gauge', 'sessions of this member that wait for the cluster',
+		NULL, count(*) FROM quorum._waiting
 	UNION ALL SELECT 'member_reachable', 'gauge', 'as seen from this member', label, reachable::int FROM m
 	UNION ALL SELECT 'member_lag_seconds', 'gauge', 'how far the tables of a member are behind the log', label, lag_seconds FROM m
 	UNION ALL SELECT 'member_lag_bytes', 'gauge', 'the same in bytes of the log', label, lag_bytes FROM m
@@ -101,8 +102,9 @@ LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_tem
 			'versions', 'copies', 'registers', 'workers', 'archive', 'restore', 'drain') THEN health
 		ELSE health || jsonb_build_object(
 			'detail', coalesce(substring(health->>'detail', '^stopped at entry \d+'),
-				'shown in SQL only'), 'hint', CASE WHEN health->>'state' <> 'ok'
-					THEN 'See quorum.health, or run "pg_quorum status".' END) END
+				'shown in SQL only'),
+			'hint', CASE WHEN health->>'state' <> 'ok'
+				THEN 'See quorum.health, or run "pg_quorum status".' END) END
 $$;
 
 -- quorum._cluster() by the same rule. The details of a member can quote errors and name tables.
