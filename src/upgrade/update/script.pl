@@ -131,7 +131,8 @@ sub dropping
 {
 	my ($statement) = @_;
 
-	return "DROP $statement->{kind} IF EXISTS" . substr($statement->{object}, length $statement->{kind}) . ';';
+	return "DROP $statement->{kind} IF EXISTS"
+	  . substr($statement->{object}, length $statement->{kind}) . ';';
 }
 
 # A routine whose arguments change goes first, since its successor may have the same types.

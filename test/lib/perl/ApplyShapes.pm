@@ -1,5 +1,6 @@
 # ApplyShapes - tables and transactions that are hard to apply, for the test that counts
-# the work (t/apply/221_applying_costs_no_more_than_writing.pl) and the benchmark that measures it (bench/shapes.pl).
+# the work (t/apply/221_applying_costs_no_more_than_writing.pl) and the benchmark that measures it
+# (bench/shapes.pl).
 #
 # Each shape has a name, a size for the benchmark, and the SQL for a size: `schema` makes and
 # fills table t, `work` is a script for psql. With `backlog` the followers get it all at once.

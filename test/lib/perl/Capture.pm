@@ -24,10 +24,12 @@ my $BUFFER_KB = 256 * 1024;	# holds a base backup, in case tcpdump gets no proce
 
 sub import
 {
-	exec qw(unshare --user --map-current-user --keep-caps --net), $^X, (map { "-I$_" } @INC), $0 or croak "unshare: $!"
+	exec qw(unshare --user --map-current-user --keep-caps --net), $^X, (map { "-I$_" } @INC), $0
+	  or croak "unshare: $!"
 	  unless $ENV{PGQ_IN_NAMESPACE}++;
 	socket(my $any, AF_INET, SOCK_DGRAM, 0) or croak "socket: $!";
-	ioctl($any, SIOCSIFFLAGS, my $request = pack 'Z16 s x22', 'lo', IFF_UP) or croak "loopback interface: $!";
+	ioctl($any, SIOCSIFFLAGS, my $request = pack 'Z16 s x22', 'lo', IFF_UP)
+	  or croak "loopback interface: $!";
 }
 
 # The kernel shows each packet of a loopback interface twice, and "inbound" keeps one of them.

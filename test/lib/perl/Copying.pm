@@ -52,12 +52,14 @@ sub remove_server
 	rmtree($node->data_dir) if Test::More->builder->is_passing;
 }
 
-# In each database: what quorum.verify() finds, and the objects that the member has had to leave out.
+# In each database: what quorum.verify() finds, and the objects that the member has had to
+# leave out.
 sub differences
 {
 	my ($c, $node) = @_;
 	my @databases = $c->{databases} ? split /\n/, $node->safe_psql($QuorumCluster::DB,
-		'SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2') : $QuorumCluster::DB;
+		'SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2')
+	  : $QuorumCluster::DB;
 
 	return map {
 		my ($state, $out, $err) = $c->in($_)->try_sql($node, q(
@@ -73,7 +75,8 @@ sub try_copy
 	my ($c, $node, $sql) = @_;
 	my @result;
 
-	QuorumCluster::poll(sub { (@result = $c->try_sql($node, $sql, timeout => 10 * $QuorumCluster::PATIENCE_S))[0] ne '55006' });
+	QuorumCluster::poll(sub { (@result = $c->try_sql($node, $sql,
+		timeout => 10 * $QuorumCluster::PATIENCE_S))[0] ne '55006' });
 	return @result;
 }
 
@@ -88,14 +91,16 @@ sub copies
 	$c->settle;
 
 	# Indexes and materialized views may still be built in the background.
-	QuorumCluster::poll(sub { !(@found = grep { !$expected || !/$expected/ } differences($c, $node)) });
+	QuorumCluster::poll(sub { !(@found = grep { !$expected || !/$expected/ }
+		  differences($c, $node)) });
 	is(join("\n", @found), '', "$what, and is equal to the others");
 	return 1;
 }
 
-# prepare => as for new_server(); expected => a pattern for the differences that the test has caused;
-# rebuild => the old member to rebuild, or 0 to rebuild the new server and leave the old ones alone;
-# check => a function with further comparisons, which runs after the copies within this major.
+# prepare => as for new_server(); expected => a pattern for the differences that the test has
+# caused; rebuild => the old member to rebuild, or 0 to rebuild the new server and leave the old
+# ones alone; check => a function with further comparisons, which runs after the copies within
+# this major.
 sub join_and_rebuild
 {
 	my ($c, $what, %how) = @_;
@@ -105,13 +110,15 @@ sub join_and_rebuild
 	for my $path (undef, newer_majors())
 	{
 		my $new = new_server($c, %how, install_path => $path);
-		my $who = $path ? 'PostgreSQL ' . substr($new->safe_psql($QuorumCluster::DB, 'SHOW server_version_num'), 0, 2) : 'a server';
+		my $who = $path ? 'PostgreSQL ' . substr(
+			$new->safe_psql($QuorumCluster::DB, 'SHOW server_version_num'), 0, 2) : 'a server';
 
 		# Another major's installation may have another version of ICU.
 		my $expected = join '|', $how{expected} // (), $path ? '"version of ' : ();
 
 		copies($c, $new, $c->join_sql(($c->alive)[0]), "$what: $who joins", $expected) or return;
-		copies($c, $path ? $new : $old || $new, 'SELECT quorum.rebuild()', "$what: $who is rebuilt", $expected) or return;
+		copies($c, $path ? $new : $old || $new, 'SELECT quorum.rebuild()', "$what: $who is rebuilt",
+			$expected) or return;
 		$how{check}->() if $how{check} && !$path;
 		remove_server($c, $new);
 	}

@@ -1,6 +1,6 @@
-# DefaultClients - programs that were written for one server, and know no setting of pg_quorum. On all
-# members and side by side, they use rows as registers (workload "row" of test/long/fault), work off a
-# queue (FaultQueue.pm), and draw ids (FaultIds.pm).
+# DefaultClients - programs that were written for one server, and know no setting of pg_quorum. On
+# all members and side by side, they use rows as registers (workload "row" of test/long/fault), work
+# off a queue (FaultQueue.pm), and draw ids (FaultIds.pm).
 #
 #	my $clients = DefaultClients->new($run);	# a FaultRun
 #	$clients->start($seed); ...; my @wrong = $clients->stop;
@@ -32,7 +32,8 @@ sub new
 	return bless { run => $run, cluster => $run->{cluster}, pids => [] }, $class;
 }
 
-# A process that calls the code again and again, with its client and a number that is unique in the run.
+# A process that calls the code again and again, with its client and a number that is unique in
+# the run.
 sub spawn
 {
 	my ($self, $node, $seed, $code) = @_;
@@ -43,13 +44,14 @@ sub spawn
 	my $client = FaultClient->new($node, $self->{journal});
 
 	srand($seed + $number);
-	eval { $code->($client, $number += 100) until -e "$self->{journal}.closed" || getppid != $parent; 1 } or warn $@;
+	eval { $code->($client, $number += 100)
+		  until -e "$self->{journal}.closed" || getppid != $parent; 1 } or warn $@;
 	POSIX::_exit($@ ? 1 : 0);
 }
 
-# Returns when each member that takes writes has done a job and drawn an id, so that even a short run has
-# something to judge. With lie, sessions choose eventual reads and certified locks, and ids with a CACHE
-# are required to ascend: every checker must then find something.
+# Returns when each member that takes writes has done a job and drawn an id, so that even a short
+# run has something to judge. With lie, sessions choose eventual reads and certified locks, and ids
+# with a CACHE are required to ascend: every checker must then find something.
 sub start
 {
 	my ($self, $seed, %args) = @_;
@@ -57,9 +59,11 @@ sub start
 	my @nodes = $run->data_nodes;
 
 	$c->ddl(join ';', map { "DELETE FROM $_" } @TABLES);
-	local $ENV{PGOPTIONS} = $args{lie} ? '-c quorum.read_consistency=eventual -c quorum.row_locks=certified' : '';
+	local $ENV{PGOPTIONS} = $args{lie}
+	  ? '-c quorum.read_consistency=eventual -c quorum.row_locks=certified' : '';
 	$self->{is_lie} = $args{lie};
-	$self->{registers} = $run->start_client('row', [ qw(-n -l strong -p), $REGISTER_PAUSE_US, '-c', 2 * @nodes, '-s', $seed ],
+	$self->{registers} = $run->start_client('row',
+		[ qw(-n -l strong -p), $REGISTER_PAUSE_US, '-c', 2 * @nodes, '-s', $seed ],
 		$c->{databases}, @nodes);
 	$self->{journal} = "$self->{registers}{file}.journal";
 	append_to_file($self->{journal}, '');
@@ -70,7 +74,8 @@ sub start
 	for my $kind (qw(attempt draw))
 	{
 		$c->wait_until("the journal has an entry \"$kind\" of each writer",
-			sub { uniq(map { $_->{member} } FaultClient::entries($self->{journal}, $kind)) >= ($c->{databases} ? 1 : @nodes) });
+			sub { uniq(map { $_->{member} } FaultClient::entries($self->{journal}, $kind))
+				  >= ($c->{databases} ? 1 : @nodes) });
 	}
 }
 
@@ -81,7 +86,8 @@ sub stop
 	my @pids = splice @{ $self->{pids} } or return;
 
 	append_to_file("$self->{journal}.closed", '');
-	return $self->{run}->stop_client($self->{registers}), map { waitpid($_, 0) && $? == 0 ? () : 'a client has failed' } @pids;
+	return $self->{run}->stop_client($self->{registers}),
+	  map { waitpid($_, 0) && $? == 0 ? () : 'a client has failed' } @pids;
 }
 
 # After stop(), on a cluster that is whole. Returns what is wrong.
@@ -97,7 +103,8 @@ sub judge
 	$c->wait_until('no job stays locked', sub { FaultQueue::drain($c) });
 	$c->settle;
 	return $run->judge_client($self->{registers}, $is_proper),
-	  (map { "SQLSTATE $_: $texts{$_}" } grep { !$is_proper->($_) } sort keys %texts), $self->judge_journal;
+	  (map { "SQLSTATE $_: $texts{$_}" } grep { !$is_proper->($_) } sort keys %texts),
+	  $self->judge_journal;
 }
 
 sub judge_journal
@@ -105,7 +112,8 @@ sub judge_journal
 	my ($self) = @_;
 	my $was_disturbed = sub { $self->{run}->was_disturbed(@_) };
 
-	return uniq(map { FaultQueue::judge($self->{journal}, $_, $was_disturbed) } $self->{run}->data_nodes),
+	return uniq(map { FaultQueue::judge($self->{journal}, $_, $was_disturbed) }
+		  $self->{run}->data_nodes),
 	  FaultIds::judge($self->{journal}, $self->{is_lie});
 }
 
@@ -113,7 +121,8 @@ sub summary
 {
 	my ($self) = @_;
 
-	return sprintf '%d attempts at jobs, %d draws of ids', map { scalar(() = FaultClient::entries($self->{journal}, $_)) } qw(attempt draw);
+	return sprintf '%d attempts at jobs, %d draws of ids',
+	  map { scalar(() = FaultClient::entries($self->{journal}, $_)) } qw(attempt draw);
 }
 
 1;

@@ -1,7 +1,9 @@
-# Defaults - the two ways to a cluster that has no setting of pg_quorum but names, addresses and the secret.
+# Defaults - the two ways to a cluster that has no setting of pg_quorum but names, addresses and
+# the secret.
 #
 #	my $c = QuorumCluster->new(defaults => 1);
-#	$c->found(add_database => 0); $c->ddl($schema); Defaults::designate($c);	# "tables": all members write
+#	$c->found(add_database => 0); $c->ddl($schema);
+#	Defaults::designate($c);		# "tables": all members write
 #	Defaults::form_by_peers($c);		# "peers": one writer, all databases
 #	is(join("\n", Defaults::settings_made($c)), '');
 #
@@ -45,13 +47,14 @@ sub form_by_peers
 	$c->{databases} = 'all';
 	$c->restart($c->nodes);
 	$c->wait_until('all vote',
-		sub { $c->ask($c->writer, 'SELECT count(*) FROM quorum.members WHERE is_voter') eq $c->nodes });
+		sub { $c->ask($c->writer, 'SELECT count(*) FROM quorum.members WHERE is_voter')
+			  eq $c->nodes });
 	return $c;
 }
 
-# Calls add_table() for each table of the schema public that is not replicated yet. A parent is older
-# than its children, and may bring them along. While all members run, it is drawn for each table whether a
-# superuser makes the call, or an owner without further rights.
+# Calls add_table() for each table of the schema public that is not replicated yet. A parent is
+# older than its children, and may bring them along. While all members run, it is drawn for each
+# table whether a superuser makes the call, or an owner without further rights.
 sub designate
 {
 	my ($c) = @_;
@@ -70,8 +73,11 @@ sub add_as_owner
 {
 	my ($c, $table) = @_;
 	my $ask = sub { $c->node(1)->safe_psql($QuorumCluster::DB, $_[0]) };
-	my $tree = "pg_class WHERE oid = '$table'::regclass OR oid IN (SELECT relid FROM pg_partition_tree('$table'))";
-	my ($lend, $return) = map { $ask->("SELECT format('ALTER TABLE %s OWNER TO %s;', oid::regclass, $_) FROM $tree") } q('designator'), 'relowner::regrole';
+	my $tree = "pg_class WHERE oid = '$table'::regclass "
+	  . "OR oid IN (SELECT relid FROM pg_partition_tree('$table'))";
+	my ($lend, $return) = map {
+		$ask->("SELECT format('ALTER TABLE %s OWNER TO %s;', oid::regclass, $_) FROM $tree")
+	} q('designator'), 'relowner::regrole';
 
 	$c->ddl('CREATE ROLE designator') unless $ask->(q(SELECT to_regrole('designator')));
 	$c->ddl("$lend SET ROLE designator; SELECT quorum.add_table('$table'); RESET ROLE; $return");

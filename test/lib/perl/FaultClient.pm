@@ -5,8 +5,9 @@
 #	$client->note(job => { id => 7, verdict => $verdict });
 #	my @jobs = FaultClient::entries($journal, 'job');
 #
-# A verdict is A(cknowledged), R(efused) or U(nknown). As for a usual driver, every ERROR is a refusal,
-# and only a lost connection leaves the outcome unknown. Errors are noted under the kind "error".
+# A verdict is A(cknowledged), R(efused) or U(nknown). As for a usual driver, every ERROR is a
+# refusal, and only a lost connection leaves the outcome unknown. Errors are noted under the
+# kind "error".
 package FaultClient;
 
 use strict;
@@ -26,7 +27,8 @@ sub note
 {
 	my ($self, $kind, $fields) = @_;
 
-	append_to_file($self->{journal}, join("\t", $kind, member => $self->{node}->name, %$fields) . "\n");
+	append_to_file($self->{journal},
+		join("\t", $kind, member => $self->{node}->name, %$fields) . "\n");
 }
 
 sub entries
@@ -40,7 +42,8 @@ sub entries
 sub run
 {
 	my ($self, @statements) = @_;
-	my $session = $self->{session} //= PlainQuery::dial($self->{node}, $QuorumCluster::DB) // return 'R';
+	my $session = $self->{session} //= PlainQuery::dial($self->{node}, $QuorumCluster::DB)
+	  // return 'R';
 	my ($status, $rows, $reports) = PlainQuery::converse($session, $PATIENCE_S, @statements);
 
 	return ('A', $rows) if $status == 0;

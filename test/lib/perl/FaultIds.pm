@@ -1,7 +1,7 @@
 # FaultIds - clients on all members draw values of sequences (DefaultClients.pm).
 #
-# No value may be given twice. A value that is drawn after another draw has returned must be greater,
-# unless the sequence has a CACHE.
+# No value may be given twice. A value that is drawn after another draw has returned must be
+# greater, unless the sequence has a CACHE.
 package FaultIds;
 
 use strict;
@@ -42,7 +42,8 @@ sub work
 		my ($verdict, $rows) = $client->run(@statements);
 
 		last if $verdict ne 'A';
-		$client->note(draw => { table => $table, began => $began, ended => now(), values => $rows =~ tr/\n/ /r });
+		$client->note(draw => { table => $table, began => $began, ended => now(),
+			values => $rows =~ tr/\n/ /r });
 	}
 	usleep(rand(rand() < 0.05 ? 1_500_000 : 60_000));
 }
@@ -64,7 +65,8 @@ sub descents
 	{
 		my $value = min(split ' ', $draw->{values});
 
-		$highest = max($highest, split ' ', shift(@unreturned)->{values}) while $unreturned[0]{ended} < $draw->{began};
+		$highest = max($highest, split ' ', shift(@unreturned)->{values})
+		  while $unreturned[0]{ended} < $draw->{began};
 		push @wrong, "value $value of $draw->{member} came after $highest" if $value < $highest;
 	}
 	return @wrong;
@@ -80,7 +82,8 @@ sub judge
 		my $table = $_;
 		my @own = grep { $_->{table} eq $table } @draws;
 
-		map { "$table: $_" } duplicates(@own), $table ne 'fault_cached' || $ignores_cache ? descents(@own) : ();
+		map { "$table: $_" } duplicates(@own), $table ne 'fault_cached' || $ignores_cache
+		  ? descents(@own) : ();
 	} @TABLES;
 }
 

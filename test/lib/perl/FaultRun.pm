@@ -107,7 +107,8 @@ sub new
 	my $self = bless { tools => $ENV{PGQ_FAULT_TOOLS} // croak('PGQ_FAULT_TOOLS is not set') }, $class;
 	my $way = $self->{defaults} = $args{defaults} // '';
 	my $c = QuorumCluster->new(nodes => 0, prefix => $args{prefix}, faults => 1, wait_points => 1, databases => $args{databases},
-		defaults => $way, conf => ($way ? '' : $HASTY_CONF . $QuorumCluster::COMPARING) . $CONF . ($args{conf} // '') . "\n");
+		defaults => $way, conf => ($way ? '' : $HASTY_CONF . $QuorumCluster::COMPARING) . $CONF
+			  . ($args{conf} // '') . "\n");
 
 	croak 'a witness needs a setting' if $way && $args{witness};
 	@$self{qw(pace one_writer)} = ($way ? $DEFAULT_PACE : 1, $way eq 'peers');
@@ -342,7 +343,8 @@ sub repair_table
 	my $source = pick($self->data_nodes);
 	my $target = pick(grep { $_ != $source } $self->data_nodes);
 	my $with_rows = join ' UNION ALL ', map { "SELECT '$_' WHERE EXISTS (SELECT FROM $_)" } @TABLES;
-	my $table = $self->{altered} // pick(split /\n/, $c->ask($source, $with_rows)) // return sub { };
+	my $table = $self->{altered} // pick(split /\n/, $c->ask($source, $with_rows))
+	  // return sub { };
 
 	$c->ask(pick($self->data_nodes), sprintf "SELECT quorum.resync_table('$table', source => '%s', target => '%s')", $source->name, $target->name);
 	return sub { };
@@ -595,7 +597,8 @@ sub levels
 
 	return 'eventual' unless $self->{has_levels} //= $self->{cluster}->ask($self->{cluster}->node(1),
 		"SELECT count(*) FROM pg_settings WHERE name = 'quorum.read_consistency'");
-	return $self->{defaults} || $workload =~ /^(?:row|register)$/ ? 'strong' : 'eventual,bounded,ryw,causal,strong';
+	return $self->{defaults} || $workload =~ /^(?:row|register)$/ ? 'strong'
+	  : 'eventual,bounded,ryw,causal,strong';
 }
 
 # Seconds between two times in which no fault was at work.
@@ -628,12 +631,14 @@ sub note_active_times
 	}
 }
 
-# Was a fault at work between these times, in seconds? A member needs a moment to get back after one.
+# Was a fault at work between these times, in seconds? A member needs a moment to get back
+# after one.
 sub was_disturbed
 {
 	my ($self, $from_s, $to_s) = @_;
 
-	return scalar grep { $_->[0] < $to_s * 1e6 && $_->[1] > ($from_s - 1) * 1e6 } @{ $self->{active} };
+	return scalar grep { $_->[0] < $to_s * 1e6 && $_->[1] > ($from_s - 1) * 1e6 }
+	  @{ $self->{active} };
 }
 
 # What a history comes to: counts, and the longest time without success by node,
@@ -735,15 +740,18 @@ sub had_long_fault
 	return scalar grep { $times[$_] - $times[ $_ - 1 ] > $limit_us } 1 .. $#times;
 }
 
-# Starts test/long/fault/client with these options. Its connections go to the nodes, or by host lists to the writer.
+# Starts test/long/fault/client with these options. Its connections go to the nodes, or by host
+# lists to the writer.
 sub start_client
 {
 	my ($self, $workload, $options, $uses_host_lists, @nodes) = @_;
 	my %client = (workload => $workload, buffer => '', states => {},
 		file => "$PostgreSQL::Test::Utils::tmp_check/$workload-$$-" . ++$histories . '.hist');
 
-	$client{pid} = open2($client{out}, $client{in}, "$self->{tools}/client", '-w', $workload, '-o', $client{file}, @$options,
-		map { $_->name . '=' . ($uses_host_lists ? host_list($_, @nodes) : $_->connstr($DB)) } @nodes);
+	$client{pid} = open2($client{out}, $client{in}, "$self->{tools}/client",
+		'-w', $workload, '-o', $client{file}, @$options,
+		map { $_->name . '=' . ($uses_host_lists ? host_list($_, @nodes) : $_->connstr($DB)) }
+		  @nodes);
 	return \%client;
 }
 
@@ -756,11 +764,13 @@ sub stop_client
 	return ($self->client_says($client, 60) // '') eq 'stopped' ? () : 'the clients do not end';
 }
 
-# Has every node read once more, and the history checked. The function tells whether a SQLSTATE and its text are a proper answer.
+# Has every node read once more, and the history checked. The function tells whether a SQLSTATE and
+# its text are a proper answer.
 sub judge_client
 {
 	my ($self, $client, $is_expected) = @_;
-	my @check = ("$self->{tools}/check", '-t', 100 * $ACCOUNTS, $CHECKERS{ $client->{workload} }, $client->{file});
+	my @check = ("$self->{tools}/check", '-t', 100 * $ACCOUNTS, $CHECKERS{ $client->{workload} },
+		$client->{file});
 	my @wrong;
 
 	syswrite $client->{in}, "final\n";
@@ -795,7 +805,8 @@ sub torment_and_heal
 	return ($begin_us, now_us());
 }
 
-# Says what has happened in a run. One test: nothing is wrong, and no server has logged a crash of its own.
+# Says what has happened in a run. One test: nothing is wrong, and no server has logged a crash of
+# its own.
 sub report
 {
 	my ($self, $what, $seed, $client, $begin_us, $end_us, @wrong) = @_;
@@ -803,7 +814,8 @@ sub report
 	my %seen;
 
 	open my $out, '>', "$file.faults" or croak "$file.faults: $!";
-	printf $out "%d %.3f %s\n", $_->[0], ($_->[0] - $begin_us) / 1e6, $_->[1] for @{ $self->{events} };
+	printf $out "%d %.3f %s\n", $_->[0], ($_->[0] - $begin_us) / 1e6, $_->[1]
+	  for @{ $self->{events} };
 	close $out;
 	$seen{$_}++ for map { $_->[1] =~ /^(.*) begins/ ? split(' ', $1) : () } @{ $self->{events} };
 	diag("$what, seed $seed: " . $self->summary($file, $begin_us, $end_us));
@@ -813,7 +825,8 @@ sub report
 	{
 		my @lines = grep { /PANIC|TRAP:|was terminated by signal (?:6|7|8|11)\b/ }
 		  split /\n/, slurp_file($node->logfile);
-		push @wrong, $node->name . " logged: $lines[0]" if @lines > ($self->{logged}{ $node->name } // 0);
+		push @wrong, $node->name . " logged: $lines[0]"
+		  if @lines > ($self->{logged}{ $node->name } // 0);
 		$self->{logged}{ $node->name } = @lines;
 	}
 	push @wrong, Defaults::settings_made($self->{cluster}) if $self->{defaults};
@@ -841,8 +854,10 @@ sub run
 	$seed % 3 == 0 ? $c->fault($_, 'slow') : $c->no_fault($_, 'slow') for $c->nodes;
 	# a later run numbers its keys again
 	$c->node(1)->safe_psql($DB, join ';', map { "DELETE FROM $_" } grep { !/bank|pair/ } @TABLES);
-	$self->create('DROP TABLE fault_bank_odd, fault_bank; ' . $BANKS[ $seed % @BANKS ]) if $workload eq 'bank';
-	$_->safe_psql($DB, 'SET allow_system_table_mods = on; DELETE FROM quorum.register') for $c->alive;
+	$self->create('DROP TABLE fault_bank_odd, fault_bank; ' . $BANKS[ $seed % @BANKS ])
+	  if $workload eq 'bank';
+	$_->safe_psql($DB, 'SET allow_system_table_mods = on; DELETE FROM quorum.register')
+	  for $c->alive;
 	$c->settle;
 	# or one that is killed, and then cannot open its log, shows the rows of the last run
 	$_->safe_psql($DB, 'CHECKPOINT') for $c->alive;
@@ -858,9 +873,11 @@ sub run
 	$what .= ' with one writer' if $args{one_writer};
 	my $forgets = grep { /kill|slow-start|crash|eio|tablesync/ } @faults;
 	my $client = $self->start_client($workload, [
-		$self->{defaults} ? '-n' : $args{one_writer} ? '-d' : $forgets ? () : '-a', $args{lie} ? '-e' : (),
+		$self->{defaults} ? '-n' : $args{one_writer} ? '-d' : $forgets ? ()
+		  : '-a', $args{lie} ? '-e' : (),
 		'-c', $args{clients} // 2 * (my @n = $c->nodes), '-s', $seed,
-		'-l', $args{one_writer} ? 'strong' : $args{levels} // $self->levels($workload) ], $args{one_writer}, @served);
+		'-l', $args{one_writer} ? 'strong' : $args{levels} // $self->levels($workload) ],
+		$args{one_writer}, @served);
 	my @times = $self->torment_and_heal($args{seconds}, @faults);
 	my @wrong = $self->stop_client($client);
 	push @wrong, $self->end_one_writer if $self->{one_writer};
@@ -900,7 +917,8 @@ sub run_defaults
 	push @{ $args{findings} }, splice @wrong if $args{findings};
 	my $good = $self->report($what, $args{seed}, $clients->{registers}, @times, @wrong);
 	diag('    ' . $clients->summary);
-	return $c->tables_equal(\@DefaultClients::TABLES, "$what: all servers agree", $self->data_nodes) && $good;
+	return $c->tables_equal(\@DefaultClients::TABLES, "$what: all servers agree", $self->data_nodes)
+	  && $good;
 }
 
 # Workloads that are SQL scripts: clients on all nodes run theirs again and again, under
@@ -1097,7 +1115,8 @@ sub run_script
 	my $file = "$PostgreSQL::Test::Utils::tmp_check/$args{workload}-$$.sql";
 	my $what = sprintf '%s under %s (seed %d)', $args{workload}, join(' ', @{ $args{faults} }), $args{seed};
 
-	return $self->run_defaults(%args, lie => $ENV{FAULT_LIE}) ? 1 : 0 if $args{workload} eq 'defaults';
+	return $self->run_defaults(%args, lie => $ENV{FAULT_LIE}) ? 1 : 0
+	  if $args{workload} eq 'defaults';
 	return undef unless $workload;
 	local $self->{altered} = $workload->{altered};
 	local $self->{unnamed} = $workload->{unnamed};

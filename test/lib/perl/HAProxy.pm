@@ -21,7 +21,8 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 
-my $CONFIGURATION = File::Spec->rel2abs(dirname(__FILE__) . '/../../../contrib/haproxy/haproxy.cfg');
+my $CONFIGURATION =
+  File::Spec->rel2abs(dirname(__FILE__) . '/../../../contrib/haproxy/haproxy.cfg');
 
 # Gives each server a port for health checks.
 sub prepare
@@ -48,12 +49,14 @@ sub socket_of
 sub new
 {
 	my ($class, $c) = @_;
-	my $self = bless { owner => $$, map { $_ => PostgreSQL::Test::Cluster::get_free_port() } qw(writer reader replica) }, $class;
+	my $self = bless { owner => $$, map { $_ => PostgreSQL::Test::Cluster::get_free_port() }
+		  qw(writer reader replica) }, $class;
 	my $dir = PostgreSQL::Test::Utils::tempdir_short();
 	my $number = 0;
 	local %ENV = %ENV;
 
-	$ENV{"QUORUM_\U$_\E_BIND"} = "127.0.0.1:$self->{$_}," . socket_of($c->node(1), $self->{$_}) for qw(writer reader replica);
+	$ENV{"QUORUM_\U$_\E_BIND"} = "127.0.0.1:$self->{$_}," . socket_of($c->node(1), $self->{$_})
+	  for qw(writer reader replica);
 	$ENV{ 'QUORUM_MEMBER_' . ++$number } = socket_of($_, $_->port) . ' addr 127.0.0.1 port ' . http_port($_) for $c->nodes;
 	append_to_file("$dir/stats.cfg", "global\n stats socket $dir/stats\n");
 	$self->{process} = IPC::Run::start([ '/usr/sbin/haproxy', '-db', '-f', $CONFIGURATION, '-f', "$dir/stats.cfg" ],

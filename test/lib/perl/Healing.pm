@@ -9,8 +9,8 @@ use HTTP::Tiny;
 use QuorumCluster;
 use Test::More;
 
-our @EXPORT = qw(@TABLES $SCHEMA last_repair next_repair obstacle_is all_equal set_on stop_at_statement
-  serve_http http_status file_of damage_file);
+our @EXPORT = qw(@TABLES $SCHEMA last_repair next_repair obstacle_is all_equal set_on
+  stop_at_statement serve_http http_status file_of damage_file);
 
 our @TABLES = qw(accounts entries app.notes pointers totals);
 
@@ -61,7 +61,8 @@ sub next_repair
 	my $query = qq(SELECT method, outcome, cause, detail FROM quorum.repairs
 		WHERE id > $after AND node_name = '$name' AND outcome <> 'running' ORDER BY id LIMIT 1);
 
-	# After an attempt in vain, a member rests ten times as long, for at most ten minutes (src/repair/heal.c).
+	# After an attempt in vain, a member rests ten times as long, for at most ten minutes
+	# (src/repair/heal.c).
 	my $repair = $c->wait_until("the repair of $name has ended",
 		sub { $c->ask($other, $query) || $c->ask($node, $query) }, 600);
 

@@ -39,7 +39,8 @@ my $COMMON_SCHEMA = q(
 	CREATE TABLE life_total (n int); INSERT INTO life_total VALUES (0);
 	CREATE TABLE life_bulk (id bigint, body text);
 	CREATE TABLE life_object (object oid);
-	CREATE TABLE life_tended (id int); INSERT INTO life_tended VALUES (1); CREATE INDEX ON life_tended (id);
+	CREATE TABLE life_tended (id int); INSERT INTO life_tended VALUES (1);
+	CREATE INDEX ON life_tended (id);
 	CREATE TABLE life_prepared (id bigint, kind text);
 	CREATE TABLE life_counted (id bigint, n bigint);
 	CREATE TABLE life_held (id int); INSERT INTO life_held VALUES (1);
@@ -58,7 +59,9 @@ my $HOME_SCHEMA = q(
 		AS $$ INSERT INTO public.life_step VALUES ((ctx->>'saga')::bigint) RETURNING NULL::jsonb $$;
 	CREATE TABLE life_patient (id bigint);
 	CREATE FUNCTION life_seventh(ctx jsonb) RETURNS jsonb LANGUAGE sql
-		AS $$ INSERT INTO public.life_patient VALUES ((ctx->>'saga')::bigint / least((ctx->>'attempt')::int / 7, 1)) RETURNING NULL::jsonb $$);
+		AS $$ INSERT INTO public.life_patient )
+  . q(VALUES ((ctx->>'saga')::bigint / least((ctx->>'attempt')::int / 7, 1)) )
+  . q(RETURNING NULL::jsonb $$);
 
 sub prepared
 {
@@ -86,8 +89,12 @@ sub shared
 {
 	my ($kind, $key_type, $acquire) = @_;
 
-	return { run => "SELECT quorum.grant_read('$kind', 'shared #', 'pg_monitor'); SELECT quorum.$acquire", two_steps => 1,
-		left => "SET ROLE pg_monitor; SELECT coalesce(substring(key, '^shared ([0-9]+)'), '-1') FROM quorum.locks
+	return {
+		run => "SELECT quorum.grant_read('$kind', 'shared #', 'pg_monitor'); "
+		  . "SELECT quorum.$acquire",
+		two_steps => 1,
+		left => "SET ROLE pg_monitor;
+			SELECT coalesce(substring(key, '^shared ([0-9]+)'), '-1') FROM quorum.locks
 			WHERE granted AND key_type = '$key_type' AND key IS NOT NULL" };
 }
 
@@ -117,7 +124,8 @@ my %KINDS = (
 			ALTER DEFAULT PRIVILEGES IN SCHEMA life_schema_# GRANT SELECT ON TABLES TO PUBLIC; PREPARE TRANSACTION 'lasting #'),
 		left => q(SELECT CASE WHEN has_table_privilege('public', nspname || '.t', 'SELECT') THEN '' ELSE '-' END || substr(nspname, 13)
 			FROM pg_namespace WHERE nspname ^@ 'life_schema_') },
-	table => { run => 'CREATE TABLE life_table_# AS SELECT # AS id', left => relations('life_table_'), whole_database => 1 },
+	table => { run => 'CREATE TABLE life_table_# AS SELECT # AS id',
+		left => relations('life_table_'), whole_database => 1 },
 	constraint => { run => 'ALTER TABLE life_row ADD CONSTRAINT c# CHECK (id > 0)',
 		left => q(SELECT substr(conname, 2) FROM pg_constraint WHERE conrelid = 'life_row'::regclass AND contype = 'c') },
 	view => { run => 'CREATE MATERIALIZED VIEW life_view_# AS SELECT # AS id', left => relations('life_view_') },
@@ -125,7 +133,8 @@ my %KINDS = (
 	names => { once => 1, run =>
 		'CREATE MATERIALIZED VIEW life_names_# AS SELECT relid::regclass FROM pg_stat_all_tables' },
 	no_change => { run => 'DROP TABLE IF EXISTS public.life_none' },
-	large_object => { whole_database => 1, run => q(INSERT INTO life_object VALUES (lo_from_bytea(0, '#'))),
+	large_object => { whole_database => 1,
+		run => q(INSERT INTO life_object VALUES (lo_from_bytea(0, '#'))),
 		left => q(SELECT CASE WHEN loid = object THEN encode(data, 'escape') ELSE '-1' END FROM pg_largeobject FULL JOIN life_object ON loid = object) },
 	sequence => { run => q(SELECT nextval('life_sequence')), distinct => 1 },
 	read => { run => q(SELECT 'writer' WHERE current_setting('transaction_read_only') = 'off'; TABLE life_total) },
@@ -133,7 +142,8 @@ my %KINDS = (
 	lock => { run => q(SELECT quorum.advisory_lock('#', 'LEASE'::uuid)), two_steps => 1,
 		left => q(SELECT key FROM quorum.locks WHERE granted AND key ~ '^[0-9]+$') },
 	shared_lock => shared('lock', 'text', q(advisory_lock('shared #', 'LEASE'::uuid))),
-	shared_election => shared('election', 'election', q(election_campaign('shared #', lease => 'LEASE'))),
+	shared_election => shared('election', 'election',
+		q(election_campaign('shared #', lease => 'LEASE'))),
 	lost_session_lock => lost_lock('session', acquire => q(SELECT quorum.advisory_lock('KEY')),
 		recover => q(SELECT quorum.advisory_unlock('KEY'); WRITE)),
 	lost_xact_lock => lost_lock('transaction', acquire => q(BEGIN; SELECT quorum.advisory_xact_lock('KEY')),
@@ -179,12 +189,16 @@ sub new
 
 	$publisher->init(allows_streaming => 'logical');
 	$publisher->start;
-	$publisher->safe_psql($DB, "CREATE DATABASE $LifeDatabases::KEPT CONNECTION LIMIT $LifeDatabases::KEPT_TAG");
-	$publisher->safe_psql($_, 'CREATE TABLE life_moved (id bigint); CREATE PUBLICATION moving FOR ALL TABLES') for $DB, $LifeDatabases::KEPT;
+	$publisher->safe_psql($DB,
+		"CREATE DATABASE $LifeDatabases::KEPT CONNECTION LIMIT $LifeDatabases::KEPT_TAG");
+	$publisher->safe_psql($_,
+		'CREATE TABLE life_moved (id bigint); CREATE PUBLICATION moving FOR ALL TABLES')
+	  for $DB, $LifeDatabases::KEPT;
 	$self->use_databases if $c->{databases};
 	$c->ddl("$COMMON_SCHEMA; $HOME_SCHEMA");
 	Defaults::designate($c) if $self->has_designated_tables;
-	$c->ddl(q(CREATE PUBLICATION life FOR TABLE life_row; SELECT quorum.create_feed('life', 'life')));
+	$c->ddl(q(CREATE PUBLICATION life FOR TABLE life_row;
+		SELECT quorum.create_feed('life', 'life')));
 	$c->ddl(q(SELECT quorum.grant_read('register', '', 'pg_monitor', prefix => true)));
 	$self->{lease} = $members[0]->safe_psql($DB, q(SELECT quorum.lease_open('1 h')));
 	$self->subscribe($_) for $self->subscribed_databases;
@@ -284,7 +298,8 @@ sub note_writers
 	unshift @{ $self->{modes} }, { since => QuorumCluster::now(), is_single => $is_single };
 }
 
-# Were reads to be current, and ids to ascend? That holds for one writer, and for any cluster without settings.
+# Were reads to be current, and ids to ascend? That holds for one writer, and for any cluster
+# without settings.
 sub was_like_one_server
 {
 	my ($self, $op) = @_;
@@ -304,8 +319,9 @@ sub has_subscription
 	my $sql = "SELECT 1 FROM pg_subscription WHERE subname = '$database'";
 
 	return grep {
-		$self->must($_, $sql . ($self->must($_, "SELECT to_regclass('quorum._subscription')", $database)
-			  && ' UNION SELECT 1 FROM quorum._subscription'), $database)
+		$self->must($_, $sql
+			  . ($self->must($_, "SELECT to_regclass('quorum._subscription')", $database)
+				  && ' UNION SELECT 1 FROM quorum._subscription'), $database)
 	} $self->members;
 }
 
@@ -325,12 +341,15 @@ sub subscribe
 	my ($self, $database) = @_;
 	my ($c, $publisher) = @$self{qw(cluster publisher)};
 
-	$publisher->safe_psql($database, 'SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = current_database()');
+	$publisher->safe_psql($database, 'SELECT pg_drop_replication_slot(slot_name)
+		FROM pg_replication_slots WHERE database = current_database()');
 	$self->must(undef, 'TRUNCATE life_moved', $database);
 	$c->settle;
-	$self->must(undef, sprintf(q(CREATE SUBSCRIPTION %s CONNECTION $$%s$$ PUBLICATION moving), $database, $publisher->connstr($database)), $database);
+	$self->must(undef, sprintf(q(CREATE SUBSCRIPTION %s CONNECTION $$%s$$ PUBLICATION moving),
+		$database, $publisher->connstr($database)), $database);
 	$c->wait_until('the table is copied',
-		sub { grep { $c->in($database)->ask($_, 'SELECT srsubstate FROM pg_subscription_rel') eq 'r' } $self->members });
+		sub { grep { $c->in($database)->ask($_, 'SELECT srsubstate FROM pg_subscription_rel')
+			  eq 'r' } $self->members });
 }
 
 sub await_subscription
@@ -341,7 +360,8 @@ sub await_subscription
 	$self->unsubscribe($database) if $self->{must_resubscribe};
 	$self->subscribe($database) if !$self->has_subscription($database);
 	$self->{cluster}->wait_until("the subscription of $database has caught up",
-		sub { $self->{cluster}->in($database)->ask($node, "SELECT count(*) >= $published FROM life_moved") eq 't' });
+		sub { $self->{cluster}->in($database)
+			  ->ask($node, "SELECT count(*) >= $published FROM life_moved") eq 't' });
 }
 
 # ---------- the clients ----------
@@ -407,7 +427,8 @@ sub statements_of
 	my ($self, $kind) = @_;
 	my $sql = $KINDS{$kind}{run};
 
-	return $self->{cluster}{defaults} ? $sql =~ s/\b(?:SET (?:LOCAL )?quorum\.|SELECT set_config\()[^;]*;//gr : $sql;
+	return $self->{cluster}{defaults}
+	  ? $sql =~ s/\b(?:SET (?:LOCAL )?quorum\.|SELECT set_config\()[^;]*;//gr : $sql;
 }
 
 # Without the name of a further database it runs at home. Returns false if there was no connection.
@@ -420,7 +441,8 @@ sub operate
 	my $asks_tag = $database && !$KINDS{$kind}{is_shared} ? "$LifeDatabases::OWN_TAG;" : '';
 	my ($status, $out, $err) = $KINDS{$kind}{code} ? $KINDS{$kind}{code}->($self, $node, $id)
 	  : query($kind eq 'subscription' ? $self->{publisher} : $node,
-		$asks_tag . $self->statements_of($kind) =~ s/#/$id/gr =~ s/LEASE/$self->{lease}/r =~ s/CLIENT/$name/r, 30, $database);
+		$asks_tag . $self->statements_of($kind) =~ s/#/$id/gr =~ s/LEASE/$self->{lease}/r
+		  =~ s/CLIENT/$name/r, 30, $database);
 
 	%sessions = () if $KINDS{$kind}{ends_session};
 	$op{tag} = $out =~ s/^(-?\d+)\n?// ? $1 : 'none' if $asks_tag;
@@ -433,7 +455,8 @@ sub record
 {
 	my ($self, $op, $status, $out, $err, $has_two_steps) = @_;
 	my ($state, $message) = $err =~ /^ERROR:  (\w+): (.*)/m;
-	my $verdict = $status == 0 ? 'A' : $status == 3 && $state !~ /^(?:40003|08007)$/ && !$has_two_steps ? 'R' : 'U';
+	my $verdict = $status == 0 ? 'A'
+	  : $status == 3 && $state !~ /^(?:40003|08007)$/ && !$has_two_steps ? 'R' : 'U';
 
 	return 0 if $status == -1;
 	$verdict = 'L' if $verdict eq 'A' && $err =~ /on this server only.*was removed/s;
@@ -481,7 +504,8 @@ sub consume
 sub tasks
 {
 	my ($self, $wanted) = @_;
-	my @offered = grep { !($KINDS{$_}{whole_database} && $self->has_designated_tables) } sort keys %KINDS;
+	my @offered = grep { !($KINDS{$_}{whole_database} && $self->has_designated_tables) }
+	  sort keys %KINDS;
 
 	return ((grep { !$KINDS{$_}{is_shared} && $wanted->($KINDS{$_}) } @offered),
 		map { "further $_" } grep { $self->{databases} && $wanted->($KINDS{$_}) } @FURTHER_KINDS);
@@ -664,7 +688,8 @@ sub judge_values
 	{
 		push @wrong, "$kind $op->{value} was given twice" if $count{ $op->{value} }++;
 		push @wrong, "$kind $op->{value} came after a higher one"
-		  if ($KINDS{$kind}{rising} || $self->was_like_one_server($op)) && grep { $_->{ended} < $op->{began} && $_->{value} > $op->{value} } @given;
+		  if ($KINDS{$kind}{rising} || $self->was_like_one_server($op))
+		  && grep { $_->{ended} < $op->{began} && $_->{value} > $op->{value} } @given;
 	}
 	return @wrong;
 }
@@ -675,18 +700,23 @@ sub judge_read
 	my ($self, $read, @writes) = @_;
 	my $least = grep { $_->{verdict} eq 'A' && $_->{ended} < $read->{began} } @writes;
 
-	return $self->was_like_one_server($read) && $read->{value} =~ /^writer (\d+)/ && $1 < $least ? "$read->{client}: read $read->{id} has seen $1 of $least commits" : ();
+	return $self->was_like_one_server($read) && $read->{value} =~ /^writer (\d+)/ && $1 < $least
+	  ? "$read->{client}: read $read->{id} has seen $1 of $least commits" : ();
 }
 
-# It has the last value that was acknowledged, or one whose verdict is unknown. Only its grantee reads that.
+# It has the last value that was acknowledged, or one whose verdict is unknown. Only its grantee
+# reads that.
 sub judge_register
 {
 	my ($self, $name, @ops) = @_;
 	my $last = max(0, map { $_->{id} } grep { $_->{verdict} eq 'A' } @ops);
-	my $value = $self->must((shuffle $self->members)[0], "SET ROLE pg_monitor; SELECT value FROM quorum.register_get('$name')") || 0;
+	my $value = $self->must((shuffle $self->members)[0],
+		"SET ROLE pg_monitor; SELECT value FROM quorum.register_get('$name')") || 0;
 
 	return "register $name is not private"
-	  if grep { $self->must($_, "SET ROLE pg_signal_backend; SELECT count(*) FROM quorum.registers WHERE name = '$name'") } $self->members;
+	  if grep { $self->must($_,
+		"SET ROLE pg_signal_backend; SELECT count(*) FROM quorum.registers WHERE name = '$name'") }
+	  $self->members;
 	return $value == $last || grep({ $_->{id} == $value && $_->{verdict} eq 'U' } @ops) ? () : "register $name has $value instead of $last";
 }
 
@@ -732,7 +762,8 @@ sub judge
 
 		next if $op->{state} eq '0A000' && $kind->{is_serializable};
 		push @wrong, "$op->{client}: $op->{kind} $op->{id} in $op->{database} has failed with $op->{state}: $op->{value}"
-		  if $op->{state} ne '' && !$self->is_expected($op->{state}) && $op->{state} ne ($kind->{may_give} // '');
+		  if $op->{state} ne '' && !$self->is_expected($op->{state})
+		  && $op->{state} ne ($kind->{may_give} // '');
 		($op->{verdict}) = (map({ $_->($op) } @{ $self->{doubts} }), 'A') if $op->{verdict} eq 'A';
 		push @wrong, "$op->{client}: $op->{kind} $op->{id} was acknowledged in $op->{database}, which had no tag" if $op->{verdict} eq 'A' && $op->{tag} !~ /^\d+$/;
 		push @{ $ops{ $op->{tag} }{ $op->{kind} } }, $op;

@@ -56,7 +56,8 @@ my $HASTY_CONF = "quorum.commit_timeout = '5s'\nquorum.auto_repair_interval = 0\
 
 # With install_path, the cluster begins with that release, and is upgraded in its first round. With is_single, it begins with one writer.
 # With databases, it replicates all of them, and with few_slots it cannot run a worker for each.
-# With defaults, it has no settings (Defaults.pm), and the clients of DefaultClients.pm work beside the others.
+# With defaults, it has no settings (Defaults.pm), and the clients of DefaultClients.pm work beside
+# the others.
 sub new
 {
 	my ($class, %args) = @_;
@@ -66,7 +67,8 @@ sub new
 		  . ($args{defaults} ? '' : "${HASTY_CONF}max_worker_processes = $slots"));
 	my $c = $self->{cluster};
 
-	@$self{qw(is_old is_single has_all_databases few_slots)} = ($args{install_path}, ($c->{databases}) x 2, $args{few_slots});
+	@$self{qw(is_old is_single has_all_databases few_slots)} =
+	  ($args{install_path}, ($c->{databases}) x 2, $args{few_slots});
 	$self->configure($_, 'quorum.peers' => join ', ', map { $c->address($_) } $c->nodes) for $c->nodes;
 	$c->ddl('ALTER TABLE fault_filler ALTER body SET STORAGE EXTERNAL');
 	$self->create('CREATE TABLE life_a (id int); CREATE TABLE life_b (id int)');
@@ -372,7 +374,8 @@ sub wiped
 	};
 
 	return (sub { $id = $own_id->() }, $wipe, $self->names_exchanged($node), shuffle($PEAK, sub { $self->is_member($node) }),
-		sub { ($own_id->() || return 0) != $id or croak $node->name . ' has its former id, without that log' });
+		sub { ($own_id->() || return 0) != $id
+			  or croak $node->name . ' has its former id, without that log' });
 }
 
 sub removed
@@ -382,7 +385,8 @@ sub removed
 	my $there = $self->in($self->draw_database);
 
 	return (sub { $self->does($self->peer($node), $remove) }, sub { $self->holds($node, q(role = 'removed' FROM quorum.status)) },
-		sub { $there->does($node, $_) for 'ALTER SEQUENCE life_sequence RESTART', 'REFRESH MATERIALIZED VIEW life_count'; 1 },
+		sub { $there->does($node, $_) for 'ALTER SEQUENCE life_sequence RESTART',
+			'REFRESH MATERIALIZED VIEW life_count'; 1 },
 		$PEAK, $self->awhile, sub { $self->rejoin($node, 'false') });
 }
 
@@ -677,8 +681,8 @@ sub diverged
 
 # mild: no data is lost or copied. takes_vote: until a majority acts. first: it cannot begin during another event.
 # one_writer: it is drawn only if the cluster has that. meets_mild: the other event must be a mild one.
-# one_database: a cluster that replicates all databases refuses it. whole_database: its new table has to be replicated.
-# needs_setting: a run without settings cannot bring it about.
+# one_database: a cluster that replicates all databases refuses it. whole_database: its new table
+# has to be replicated. needs_setting: a run without settings cannot bring it about.
 my %EVENTS = (
 	killed => { mild => 1 },
 	paused => { mild => 1 },
@@ -709,7 +713,8 @@ my %EVENTS = (
 	forced => { needs_tables => 1, first => 1 },
 	diverged => { needs_tables => 1, first => 1 },
 	upgraded => { first => 1 });
-$EVENTS{$_}{needs_setting} = 1 for qw(absent outlived damaged sabotaged lagging maintained switched widened upgraded);
+$EVENTS{$_}{needs_setting} = 1
+  for qw(absent outlived damaged sabotaged lagging maintained switched widened upgraded);
 $EVENTS{unindexed}{whole_database} = 1;
 
 # ---------- a round ----------
@@ -805,8 +810,11 @@ sub judge_default_clients
 	my ($self) = @_;
 	my $clients = $self->{clients};
 
-	# ON CONFLICT gives 42P10 on a member that is loading the table, which gets its indexes afterwards.
-	my @lines = $self->default_clients->judge(sub { $clients->is_expected($_[0]) || $_[0] =~ /^(?:lost|42P10|57014|57P0\d|08\w+)$/ });
+	# ON CONFLICT gives 42P10 on a member that is loading the table, which gets its
+	# indexes afterwards.
+	my @lines = $self->default_clients->judge(sub {
+		$clients->is_expected($_[0]) || $_[0] =~ /^(?:lost|42P10|57014|57P0\d|08\w+)$/;
+	});
 
 	note($self->default_clients->summary);
 	return ($clients->{has_lost_commits} ? () : @lines), Defaults::settings_made($self->{cluster});
@@ -819,7 +827,9 @@ sub start_slot_readers
 	my $c = $self->{cluster};
 
 	return if !$ENV{LIFE_SECONDS} || !$self->{is_single}
-	  || grep { $_->{name} =~ /switched|widened|upgraded|forced|diverged|deserted|recovered|outlived/ } @events;
+	  || grep {
+		$_->{name} =~ /switched|widened|upgraded|forced|diverged|deserted|recovered|outlived/
+	  } @events;
 	$self->{slot_readers} = SlotReaders->new($c, 'life_row', 'id bigint', $QuorumCluster::DB,
 		$c->{databases} ? $LifeDatabases::KEPT : ());
 }
@@ -846,7 +856,8 @@ sub round
 
 	# Prepared transactions are still open: the cluster has to get going in spite of them.
 	my $ended = now();
-	my @lines = $self->in_the_end(sub { $self->rows_on_members(qq(SELECT role, detail FROM quorum.status
+	my @lines =
+	  $self->in_the_end(sub { $self->rows_on_members(qq(SELECT role, detail FROM quorum.status
 		WHERE NOT has_quorum OR detail ~ 'table sync' OR (SELECT count(*) FROM quorum.members WHERE is_voter AND reachable) <> $voters)) });
 	$clients->{databases}->ask_for_change if $c->{databases};
 	@lines = $self->in_the_end(sub { map { "no $_ is acknowledged" } $clients->kinds_missing($ended) }) if !@lines;

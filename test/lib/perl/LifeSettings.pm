@@ -19,7 +19,8 @@ sub configured
 		sub { $life->does((shuffle $life->data_nodes)[0], $sql) }
 	} @values;
 	my $has_them = "current_setting('geqo_generations') = '$values[1]' AND "
-	  . "array_agg(database[1]) = '{life_$values[1]}' FROM pg_hba_file_rules WHERE database[1] ~ '^life_'";
+	  . "array_agg(database[1]) = '{life_$values[1]}' FROM pg_hba_file_rules "
+	  . "WHERE database[1] ~ '^life_'";
 
 	return ($changes[0], $peak, $life->awhile, $changes[1],
 		sub { !grep { !$life->holds($_, $has_them) } $life->data_nodes });
@@ -30,13 +31,16 @@ sub drained
 {
 	my ($life, $node, $peak) = @_;
 	my $drain = sub {
-		$life->does((shuffle $life->data_nodes)[0], sprintf "SELECT quorum.drain('%s', %s)", $node->name, @_);
+		$life->does((shuffle $life->data_nodes)[0], sprintf "SELECT quorum.drain('%s', %s)",
+			$node->name, @_);
 	};
 	my $is_noted = sprintf q(duration IS NOT NULL FROM quorum.history
-		WHERE detail = 'is drained' AND node_name = '%s' ORDER BY started DESC LIMIT 1), $node->name;
+		WHERE detail = 'is drained' AND node_name = '%s' ORDER BY started DESC LIMIT 1),
+	  $node->name;
 
-	return (sub { $drain->('true') }, sub { !$life->{is_single} || $life->writer($node) }, $peak, $life->awhile,
-		sub { $drain->('false') }, sub { !grep { !$life->holds($_, $is_noted) } $life->data_nodes });
+	return (sub { $drain->('true') }, sub { !$life->{is_single} || $life->writer($node) },
+		$peak, $life->awhile, sub { $drain->('false') },
+		sub { !grep { !$life->holds($_, $is_noted) } $life->data_nodes });
 }
 
 1;

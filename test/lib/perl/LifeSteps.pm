@@ -69,7 +69,12 @@ sub draw_database { return $_[0]{clients}{databases} && rand() < 0.8 ? $LifeData
 
 sub does { return defined attempt(@_); }
 # It asks what that member has, even if the member has no majority.
-sub holds { return ($_[0]->attempt($_[1], "SET quorum.read_consistency = eventual; SELECT $_[2]") // '') eq 't'; }
+sub holds
+{
+	return ($_[0]->attempt($_[1], "SET quorum.read_consistency = eventual; SELECT $_[2]")
+		  // '') eq 't';
+}
+
 sub is_current { return $_[0]->does($_[1], 'SET quorum.read_consistency = strong; TABLE life_victim'); }
 sub force { return $_[0]->does($_[1], 'SELECT quorum.force_new_cluster()') || $_[0]->holds($_[1], 'has_quorum FROM quorum.status'); }
 sub is_member { return $_[0]->holds($_[1], q(role IN ('leader', 'follower', 'learner') FROM quorum.status)); }

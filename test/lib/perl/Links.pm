@@ -1,4 +1,5 @@
-# Links - the links between a cluster's members, to cut, to slow down and to mend (test/long/fault/links.c).
+# Links - the links between a cluster's members, to cut, to slow down and to mend
+# (test/long/fault/links.c).
 #
 #	my $c = QuorumCluster->new(faults => 1);
 #	my $links = Links->new($c);		# before the servers start

@@ -1,4 +1,5 @@
-# LogRecords - finds the records in the segments of a member's log. src/log/rlog_format.c has the format.
+# LogRecords - finds the records in the segments of a member's log. src/log/rlog_format.c has
+# the format.
 package LogRecords;
 
 use strict;
@@ -26,7 +27,8 @@ sub of_node
 			my $last = $records[-1];
 
 			last if $record->{magic} != $MAGIC || $record->{kind} == $END;
-			last if $last && ($record->{index} != $last->{index} + 1 || $record->{generation} < $last->{generation});
+			last if $last && ($record->{index} != $last->{index} + 1
+				  || $record->{generation} < $last->{generation});
 			push @records, { %$record, file => $file };
 			$at = $record->{next};
 		}
@@ -49,7 +51,8 @@ sub record_at
 	my ($bytes, $at) = @_;
 	my %record = (at => $at);
 
-	@record{qw(magic type kind len generation batch_start index term)} = unpack 'x4 v C C V x4 V V Q< Q<', substr $$bytes, $at, $HEADER;
+	@record{qw(magic type kind len generation batch_start index term)} =
+	  unpack 'x4 v C C V x4 V V Q< Q<', substr $$bytes, $at, $HEADER;
 	$record{size} = $HEADER + ($record{len} + 7 & ~7);
 	$record{is_padded} = $record{kind} == $PADDED;
 	$record{next} = $at + $record{size};

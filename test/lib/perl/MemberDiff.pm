@@ -35,19 +35,25 @@ SQL
 # so is attribute option pg_attver, in which some builds of the server count for themselves.
 my $OBJECTS = <<'SQL';
 SELECT 'object', type, identity FROM (SELECT DISTINCT classid, objid FROM pg_depend WHERE objid >= 16384) d,
-	pg_identify_object(classid, objid, 0) WHERE identity !~ 'pg_toast|ConstraintTrigger_|!pg_quorum|pg_catalog\._*pg_quorum_|^quorum\.|pg_temp| in pg_toast';
+	pg_identify_object(classid, objid, 0)
+WHERE identity !~ 'pg_toast|ConstraintTrigger_|!pg_quorum|pg_catalog\._*pg_quorum_|'
+	'^quorum\.|pg_temp| in pg_toast';
 SELECT 'relation', c.oid::regclass, relkind, relpersistence, relowner::regrole, relacl, reloptions, relreplident, relrowsecurity, relforcerowsecurity,
 	relispartition, pg_get_expr(relpartbound, c.oid), pg_get_partkeydef(c.oid), obj_description(c.oid, 'pg_class'),
 	(SELECT string_agg(concat_ws(' ', attname, format_type(atttypid, atttypmod), attnotnull, attgenerated, attidentity, attcollation::regcollation, attacl, attislocal,
 		attinhcount, attstorage, attcompression, attstattarget, array_remove(attoptions, (SELECT o FROM unnest(attoptions) o WHERE o ~ '^pg_attver=')),
 		CASE WHEN pg_get_expr(adbin, adrelid) !~ 'nextval' THEN pg_get_expr(adbin, adrelid) END), ',' ORDER BY attnum)
 	FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)
-FROM pg_class c WHERE c.oid >= 16384 AND relpersistence <> 't' AND relnamespace NOT IN ('pg_toast'::regnamespace, 'quorum'::regnamespace)
+FROM pg_class c WHERE c.oid >= 16384 AND relpersistence <> 't'
+	AND relnamespace NOT IN ('pg_toast'::regnamespace, 'quorum'::regnamespace)
 	AND NOT relname ^@ 'pg_quorum_';
 SELECT 'constraint', conrelid::regclass, conname, pg_get_constraintdef(oid), convalidated, coninhcount, conislocal FROM pg_constraint
-	WHERE oid >= 16384 AND connamespace NOT IN ('quorum'::regnamespace, 'pg_catalog'::regnamespace) AND NOT EXISTS (SELECT FROM pg_class c WHERE c.oid = conrelid AND relpersistence = 't');
+	WHERE oid >= 16384
+	AND connamespace NOT IN ('quorum'::regnamespace, 'pg_catalog'::regnamespace)
+	AND NOT EXISTS (SELECT FROM pg_class c WHERE c.oid = conrelid AND relpersistence = 't');
 SELECT 'index', pg_get_indexdef(indexrelid), indisvalid, indisclustered, indisreplident FROM pg_index JOIN pg_class c ON c.oid = indrelid
-	WHERE indrelid >= 16384 AND relpersistence <> 't' AND relnamespace NOT IN ('pg_toast'::regnamespace, 'quorum'::regnamespace)
+	WHERE indrelid >= 16384 AND relpersistence <> 't'
+	AND relnamespace NOT IN ('pg_toast'::regnamespace, 'quorum'::regnamespace)
 	AND NOT relname ^@ 'pg_quorum_';
 SELECT 'trigger', pg_get_triggerdef(t.oid), tgenabled FROM pg_trigger t JOIN pg_class c ON c.oid = tgrelid WHERE NOT tgisinternal AND relpersistence <> 't';
 SELECT 'rule', pg_get_ruledef(r.oid), ev_enabled FROM pg_rewrite r JOIN pg_class c ON c.oid = ev_class

@@ -168,7 +168,8 @@ sub items_of_database
 
 	# Names of NOT NULL constraints, and a privilege, that the statements of an older major do not have.
 	$dump =~ s/ CONSTRAINT (?:\w+|"(?:[^"]|"")+") NOT NULL/ NOT NULL/g if $self->plain > 1;
-	return grep({ !/^COPY \S*quorum/ } @items), grep { $_ ne '' && !/quorum/ } map { s/^\s+//r } split /;$/m, $dump;
+	return grep({ !/^COPY \S*quorum/ } @items), grep { $_ ne '' && !/quorum/ } map { s/^\s+//r }
+	  split /;$/m, $dump;
 }
 
 sub differences

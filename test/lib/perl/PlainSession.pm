@@ -28,7 +28,8 @@ sub several
 		bless { socket => $socket, buffer => '' }, $class;
 	} 1 .. $count;
 
-	$_->write_message('', pack('nn(Z*)*', 3, 0, user => $USER // scalar getpwuid $>, database => $QuorumCluster::DB, options => $options // '', '')) for @sessions;
+	$_->write_message('', pack('nn(Z*)*', 3, 0, user => $USER // scalar getpwuid $>,
+		database => $QuorumCluster::DB, options => $options // '', '')) for @sessions;
 	$_->result($QuorumCluster::PATIENCE_S) or croak 'the server does not answer' for @sessions;
 	return @sessions;
 }

@@ -149,7 +149,8 @@ sub new
 	my ($class, %args) = @_;
 	my $self = bless {
 		prefix => $args{prefix} // 'n',
-		conf => ($args{defaults} ? '' : $OBSERVING_CONF) . ($args{databases} ? $ALL_DATABASES_CONF : '') . ($args{conf} // ''),
+		conf => ($args{defaults} ? '' : $OBSERVING_CONF)
+		  . ($args{databases} ? $ALL_DATABASES_CONF : '') . ($args{conf} // ''),
 		defaults => $args{defaults},
 		databases => $args{databases},
 		faults => $args{faults},
@@ -372,7 +373,8 @@ sub copy_extension
 # The version of the last release. Its catalog is the only earlier one that the library runs.
 sub last_release
 {
-	return (PostgreSQL::Test::Utils::slurp_file("$ENV{PGQ_TEST_DIR}/releases") =~ /^\w+\t(\S+)/mg)[-1];
+	return (PostgreSQL::Test::Utils::slurp_file("$ENV{PGQ_TEST_DIR}/releases")
+		  =~ /^\w+\t(\S+)/mg)[-1];
 }
 
 # Start all, create the extension, create the cluster on the first, join the rest,
@@ -393,7 +395,8 @@ sub found
 
 	# The history's entry about the last join would otherwise come in the middle of the test.
 	poll(sub { $self->ask($first, q(SELECT EXISTS (SELECT FROM quorum.members m WHERE NOT EXISTS (
-		SELECT FROM quorum._known_members, jsonb_to_recordset(members) k(node_id bigint, is_voter boolean)
+		SELECT FROM quorum._known_members,
+			jsonb_to_recordset(members) k(node_id bigint, is_voter boolean)
 		WHERE (k.node_id, k.is_voter) = (m.node_id, m.is_voter))))) ne 't' }, 5)
 	  if @rest && !$args{version} && !$first->install_path;
 	return $self;
@@ -407,7 +410,8 @@ sub ready_made
 	my $first = $self->node(1);
 
 	croak 'a ready-made cluster has the members n1, n2 and n3' if join(' ', map { $_->name } $self->nodes) ne 'n1 n2 n3';
-	return $self->found(%args) if $self->{defaults} || grep { !$self->can_take_copy($_) } $self->nodes;
+	return $self->found(%args)
+	  if $self->{defaults} || grep { !$self->can_take_copy($_) } $self->nodes;
 	my @ports = SavedCluster::take_slot();
 	my $original = SavedCluster::original($self->{databases}, @ports);
 
@@ -855,9 +859,11 @@ sub copies_confirmed
 	my ($self) = @_;
 	my $state = q(SELECT CASE WHEN NOT EXISTS (SELECT FROM quorum._unconfirmed
 			WHERE table_id NOT IN (SELECT table_id FROM quorum.difference
-				UNION SELECT -1 FROM quorum._schema_difference WHERE quorum._is_mendable(object, problem))) THEN 'confirmed'
+				UNION SELECT -1 FROM quorum._schema_difference
+				WHERE quorum._is_mendable(object, problem))) THEN 'confirmed'
 		WHEN (SELECT has_quorum FROM quorum.status) AND NOT EXISTS (SELECT FROM quorum.members
-			WHERE kind <> 'witness' AND (NOT reachable OR stopped_index IS NOT NULL)) THEN 'due' END);
+			WHERE kind <> 'witness' AND (NOT reachable OR stopped_index IS NOT NULL))
+			THEN 'due' END);
 	my @states;
 
 	return 0 if grep { -e $_->data_dir . '/wait_points/copies-compared' } $self->nodes;

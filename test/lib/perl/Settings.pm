@@ -15,7 +15,8 @@ use warnings;
 
 use Carp;
 
-# The values of each, apart from the one that the servers of a test have (QuorumCluster.pm). Users have "auto".
+# The values of each, apart from the one that the servers of a test have (QuorumCluster.pm). Users
+# have "auto".
 my @CHOICES = (
 	[ map { "read_consistency=$_" } qw(bounded_staleness read_your_writes causal strong auto) ],
 	[ map { "row_locks=$_" } qw(cluster adaptive auto) ],

@@ -31,7 +31,9 @@ sub post { local $SIG{PIPE} = 'IGNORE'; print { $_[0]{socket} } PlainQuery::mess
 sub receive
 {
 	my ($self, $timeout_s) = @_;
-	my ($type, $body) = eval { PlainQuery::next_message($self->{socket}, \$self->{buffer}, $timeout_s) };
+	my ($type, $body) = eval {
+		PlainQuery::next_message($self->{socket}, \$self->{buffer}, $timeout_s)
+	};
 
 	return ($type, $body) if defined $type && $type ne 'E';
 	my %field = map { unpack 'a a*', $_ } split /\0/, $body // '';
@@ -56,7 +58,8 @@ sub command
 	my ($self, $node, $command, $answer) = @_;
 
 	@$self{qw(buffer error)} = ('', 'no connection');
-	$self->{socket} = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or return 0;
+	$self->{socket} = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port)
+	  or return 0;
 	$self->post('', pack 'nn(Z*)*', 3, 0, user => scalar getpwuid $>, database => $self->{database},
 		replication => 'database', '');
 	$self->await('Z') or return 0;
@@ -67,7 +70,8 @@ sub command
 sub create
 {
 	my ($self, $node) = @_;
-	my $is_done = $self->command($node, "CREATE_REPLICATION_SLOT $self->{slot} LOGICAL test_decoding", 'Z');
+	my $is_done = $self->command($node,
+		"CREATE_REPLICATION_SLOT $self->{slot} LOGICAL test_decoding", 'Z');
 
 	delete $self->{socket};
 	return $is_done;
@@ -84,7 +88,8 @@ sub take
 
 	for my $lsn ((map { $_->[0] } @$changes), $end)
 	{
-		push @{ $self->{faults} }, lsn_text($lsn) . ' follows ' . lsn_text($before) if $lsn <= $before;
+		push @{ $self->{faults} }, lsn_text($lsn) . ' follows ' . lsn_text($before)
+		  if $lsn <= $before;
 		$before = $lsn;
 	}
 	$self->{resumed}++ if defined $last_taken;
@@ -105,13 +110,18 @@ sub read
 
 	while ($is_well && $limit > 0 && QuorumCluster::now() < $end)
 	{
-		my ($type, $body) = $self->receive(0.5) or do { $is_well = $self->{error} eq 'no answer'; next };
+		my ($type, $body) = $self->receive(0.5)
+		  or do { $is_well = $self->{error} eq 'no answer'; next };
 		next if $type ne 'd';
 		my ($kind, $lsn) = unpack 'a Q>', $body;
 		my $text = $kind eq 'w' ? substr $body, 25 : '';
 
 		if ($text =~ /^BEGIN/) { $changes = []; }
-		elsif ($text =~ /^COMMIT/) { $limit -= $self->take($changes, $lsn, $limit); undef $changes; }
+		elsif ($text =~ /^COMMIT/)
+		{
+			$limit -= $self->take($changes, $lsn, $limit);
+			undef $changes;
+		}
 		elsif ($changes && $kind eq 'w') { push @$changes, [ $lsn, $text ]; }
 		elsif (!$changes && $lsn > $self->{commit}) { $self->{commit} = $lsn; }
 		$self->post('d', pack 'a Q> Q> Q> Q> C', 'r', ($self->{commit}) x 3, 0, 0) unless $changes;
@@ -133,7 +143,8 @@ sub ids
 	my ($self, $table) = @_;
 	my %ids;
 
-	/^table \w+\.$table: INSERT: id\[\w+\]:(\d+)/ and $ids{$1} += $self->{seen}{$_} for keys %{ $self->{seen} };
+	/^table \w+\.$table: INSERT: id\[\w+\]:(\d+)/ and $ids{$1} += $self->{seen}{$_}
+	  for keys %{ $self->{seen} };
 	return \%ids;
 }
 

@@ -20,7 +20,8 @@ sub publisher
 	return $node;
 }
 
-# Each statement is repeated if an election refuses it, or moves the writer. Returns the last output.
+# Each statement is repeated if an election refuses it, or moves the writer. Returns the
+# last output.
 sub on_writer
 {
 	my ($c, $database, @statements) = @_;
@@ -53,7 +54,8 @@ sub move
 	my ($c, $next) = @_;
 	my ($former, @nodes) = ($c->writer, $c->nodes);
 
-	($next) = map { $nodes[ ($_ + 1) % @nodes ] } grep { $nodes[$_] == $former } 0 .. $#nodes if !$next;
+	($next) = map { $nodes[ ($_ + 1) % @nodes ] } grep { $nodes[$_] == $former } 0 .. $#nodes
+	  if !$next;
 	$c->wait_until('the writer has moved', sub {
 		$c->ask($c->writer, sprintf "SELECT quorum.move_writer('%s')", $next->name);
 		$c->writer == $next;
@@ -65,13 +67,14 @@ sub move
 sub flows
 {
 	my ($c, $source, $what, @databases) = @_;
-	my $count = $source->safe_psql('postgres', 'INSERT INTO event SELECT count(*) + 1 FROM event RETURNING n');
+	my $count = $source->safe_psql('postgres',
+		'INSERT INTO event SELECT count(*) + 1 FROM event RETURNING n');
 
 	return subtest $what => sub {
 		for my $database (@databases)
 		{
-			$c->in($database)->comes_to_be($_, 'SELECT count(*), count(DISTINCT n) FROM event', "$count|$count",
-				$_->name . ", in $database") for $c->alive;
+			$c->in($database)->comes_to_be($_, 'SELECT count(*), count(DISTINCT n) FROM event',
+				"$count|$count", $_->name . ", in $database") for $c->alive;
 		}
 	};
 }

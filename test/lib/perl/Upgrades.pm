@@ -25,7 +25,8 @@ my $db = $QuorumCluster::DB;
 sub releases
 {
 	my %bin_of = map { split /=/ } split ' ', $_[0] // '';
-	my @lines = map { [split] } grep { /^\w/ } split /\n/, slurp_file("$ENV{PGQ_TEST_DIR}/releases");
+	my @lines = map { [split] } grep { /^\w/ } split /\n/,
+	  slurp_file("$ENV{PGQ_TEST_DIR}/releases");
 
 	return grep { $_->{bin} }
 	  map { { commit => $_->[0], version => $_->[1], how => $_->[2], bin => $bin_of{ $_->[0] } } }
@@ -77,7 +78,8 @@ sub as_kim
 {
 	my ($node, $sql) = @_;
 
-	return $node->safe_psql($db, "SET search_path = public, quorum;\n$sql", extra_params => [ '-U', 'kim' ]);
+	return $node->safe_psql($db, "SET search_path = public, quorum;\n$sql",
+		extra_params => [ '-U', 'kim' ]);
 }
 
 # 1.1 to 1.3 have latches, and settings and columns under old names.
@@ -107,8 +109,8 @@ sub check_old_names
 
 		is($node->safe_psql($db, "SELECT name FROM $table"), 'gate', 'the latch');
 		is(as_kim($node, 'SHOW quorum.ddl_lock_timeout'), '7s', 'the setting');
-		like(slurp_file($node->data_dir . '/postgresql.conf'), qr/^quorum.xact_status_retention = '3d'/m,
-			'the one in a file');
+		like(slurp_file($node->data_dir . '/postgresql.conf'),
+			qr/^quorum.xact_status_retention = '3d'/m, 'the one in a file');
 		is($node->safe_psql($db, 'SELECT turn_waits >= 0 FROM waits'), 't', 'the view');
 	};
 }
@@ -122,8 +124,10 @@ sub store_everything
 	$c->ddl($QuorumCluster::LOAD_SCHEMA . q(
 		CREATE ROLE kim LOGIN;
 		CREATE TYPE mood AS ENUM ('low', 'high');
-		CREATE TABLE event (id serial PRIMARY KEY, what text, mood mood DEFAULT 'low', at quorum.hlc DEFAULT quorum.hlc_now(),
-			tick quorum.lamport DEFAULT quorum.lamport_tick('events'), seen quorum.vclock DEFAULT quorum.vclock_tick('{}', 'n1'));
+		CREATE TABLE event (id serial PRIMARY KEY, what text,
+			mood mood DEFAULT 'low', at quorum.hlc DEFAULT quorum.hlc_now(),
+			tick quorum.lamport DEFAULT quorum.lamport_tick('events'),
+			seen quorum.vclock DEFAULT quorum.vclock_tick('{}', 'n1'));
 		CREATE INDEX ON event (at);
 		CREATE TABLE part (id int PRIMARY KEY) PARTITION BY HASH (id);
 		CREATE TABLE part_0 PARTITION OF part FOR VALUES WITH (MODULUS 1, REMAINDER 0);
@@ -158,11 +162,14 @@ sub store_everything
 		INSERT INTO job VALUES ('kept', :token);
 		SELECT :token;
 		SELECT FROM quorum.register_set('switch', '"on"');
-		SELECT FROM quorum.start_saga('waiting', ARRAY['step', NULL, 'step'], ARRAY[NULL, NULL, NULL]);));
-	$c->wait_until('the saga waits', sub { $c->ask($node, q(SELECT step FROM quorum.sagas WHERE name = 'waiting')) eq '2' });
+		SELECT FROM quorum.start_saga('waiting', ARRAY['step', NULL, 'step'],
+			ARRAY[NULL, NULL, NULL]);));
+	$c->wait_until('the saga waits',
+		sub { $c->ask($node, q(SELECT step FROM quorum.sagas WHERE name = 'waiting')) eq '2' });
 	store_old_names($node);
 	$c->merged;
-	$kept{causal} = $node->safe_psql($db, 'INSERT INTO part VALUES (0); SELECT quorum.current_token()');
+	$kept{causal} =
+	  $node->safe_psql($db, 'INSERT INTO part VALUES (0); SELECT quorum.current_token()');
 	$kept{rows} = $node->safe_psql($db, 'TABLE event ORDER BY id');
 	return \%kept;
 }
@@ -174,16 +181,21 @@ sub check_everything
 	return subtest $what => sub {
 		my $as_kim = sub { as_kim($node, @_) };
 
-		is($as_kim->(q(SELECT * FROM event WHERE what IN ('order 1', 'waiting/1') ORDER BY id)), $kept->{rows}, 'rows and clocks');
-		is($as_kim->("SELECT quorum.xact_status('$kept->{xact}')"), 'committed', 'transaction status');
+		is($as_kim->(q(SELECT * FROM event WHERE what IN ('order 1', 'waiting/1') ORDER BY id)),
+			$kept->{rows}, 'rows and clocks');
+		is($as_kim->("SELECT quorum.xact_status('$kept->{xact}')"), 'committed',
+			'transaction status');
 		is($as_kim->("SELECT quorum.wait_for('$kept->{causal}')"), 't', 'causal token');
-		is($as_kim->(q(SET quorum.idempotency_key = 'order 1'; INSERT INTO event (what) VALUES ('order 1');
+		is($as_kim->(q(SET quorum.idempotency_key = 'order 1';
+			INSERT INTO event (what) VALUES ('order 1');
 			SELECT count(*) FROM event WHERE what = 'order 1')), 1, 'idempotency key');
-		is($node->safe_psql($db, q(SELECT token FROM quorum.locks WHERE key = 'kept' AND granted)), $kept->{token}, 'lock and token');
+		is($node->safe_psql($db, q(SELECT token FROM quorum.locks WHERE key = 'kept' AND granted)),
+			$kept->{token}, 'lock and token');
 		is($as_kim->("SELECT quorum.lease_renew('$kept->{lease}') > '0'"), 't', 'lease');
 		$c->fails_with($node, q(UPDATE job SET token = 1), 'Q0001', undef, 'fenced table');
 		is($as_kim->(q(SELECT value FROM quorum.register_get('switch'))), '"on"', 'register');
-		is($as_kim->(q(SELECT owner, state, step FROM quorum.sagas WHERE name = 'waiting')), 'kim|running|2', 'saga');
+		is($as_kim->(q(SELECT owner, state, step FROM quorum.sagas WHERE name = 'waiting')),
+			'kim|running|2', 'saga');
 		is($as_kim->('SELECT checks > 0 FROM watch'), 't', "a user's view of our views");
 	};
 }
@@ -204,12 +216,14 @@ sub run_program
 		CREATE INDEX CONCURRENTLY ON $table (v);
 		UPDATE visits SET n = n + 1;
 		INSERT INTO event (what) VALUES ('$key') RETURNING at > ALL (SELECT at FROM event);
-		SELECT quorum.advisory_lock('$key') > $kept->{token}, pg_try_advisory_lock($runs), quorum.try_advisory_lock('kept') IS NULL;
+		SELECT quorum.advisory_lock('$key') > $kept->{token}, pg_try_advisory_lock($runs),
+			quorum.try_advisory_lock('kept') IS NULL;
 		SELECT quorum.register_set('$key', '1');
 		RESET quorum.read_consistency;
 		SELECT quorum.start_saga('$key', ARRAY['step'], ARRAY[NULL]);
 		NOTIFY news, '$key';)), "t\nt|t|t\n1\nt", 'the program runs on ' . $node->name);
-	$c->wait_until('its saga is done', sub { $c->ask($node, "SELECT state FROM quorum.sagas WHERE name = '$key'") eq 'done' });
+	$c->wait_until('its saga is done',
+		sub { $c->ask($node, "SELECT state FROM quorum.sagas WHERE name = '$key'") eq 'done' });
 }
 
 sub members_agree
@@ -218,7 +232,8 @@ sub members_agree
 
 	$c->merged;
 	$c->settle;
-	$c->tables_equal([ qw(event part visits job load filler), map { "made_$_" } 1 .. $runs ], $what);
+	$c->tables_equal([ qw(event part visits job load filler), map { "made_$_" } 1 .. $runs ],
+		$what);
 }
 
 # The dump may have old names, which only the last release's catalog takes as they are.

@@ -5,7 +5,8 @@
 #	check		the files of test/check.list (make check)
 #	long		the files of test/long.list (make check-long)
 #	world		every file in test/t (make check-world)
-#	ci NUMBER PART	one of the four parts, 0 to 3, that .ci/run adds to make check and check-releases
+#	ci NUMBER PART	one of the four parts, 0 to 3, that .ci/run adds to make check and
+#					check-releases
 #
 # The suite ci has only a tenth of the files that long.list marks "rotates". NUMBER, which .ci/run
 # takes from the commit, chooses the tenth, and the order of the parts.
@@ -47,7 +48,8 @@ my %belongs = (
 	check => sub { $in_check{$_} },
 	long => sub { $is_long{$_} },
 	world => sub { 1 },
-	ci => sub { !$in_check{$_} && !$in_releases{$_} && (!exists $turn_of{$_} || $turn_of{$_} == $number % $TURNS) });
+	ci => sub { !$in_check{$_} && !$in_releases{$_}
+		  && (!exists $turn_of{$_} || $turn_of{$_} == $number % $TURNS) });
 
 die "usage: suite.pl check|long|world|ci NUMBER PART\n"
   unless $belongs{ $suite // '' } && ($suite ne 'ci' || "@ARGV" =~ /^ci \d+ \d$/);

@@ -21,7 +21,8 @@ sub start_exporters
 	$_->kill_kill for splice @exporters;
 	for my $node ($n1, $n3)
 	{
-		local $ENV{DATA_SOURCE_NAME} = sprintf "host=%s port=%d dbname=$db user=exporter sslmode=disable",
+		local $ENV{DATA_SOURCE_NAME} =
+		  sprintf "host=%s port=%d dbname=$db user=exporter sslmode=disable",
 		  $node->host, $node->port;
 
 		$address{ $node->name } = '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port();
@@ -30,7 +31,8 @@ sub start_exporters
 			'--extend.query-path=/usr/share/doc/prometheus-postgres-exporter/examples/queries.yaml' ],
 			'>>', "$PostgreSQL::Test::Utils::log_path/exporter.log", '2>&1');
 	}
-	$c->wait_until('the exporters run', sub { metric($n1, 'pg_up') == 1 && metric($n3, 'pg_up') == 1 });
+	$c->wait_until('the exporters run',
+		sub { metric($n1, 'pg_up') == 1 && metric($n3, 'pg_up') == 1 });
 }
 
 # -1 if there is no such series.
@@ -43,7 +45,10 @@ sub metric
 	return $text =~ /^$name(?:\{.*\Q$label\E.*\})? (\S+)$/m ? $1 : -1;
 }
 
-sub bytes_behind { return metric($n1, 'pg_stat_replication_pg_wal_lsn_diff', qq(application_name="$_[0]")); }
+sub bytes_behind
+{
+	return metric($n1, 'pg_stat_replication_pg_wal_lsn_diff', qq(application_name="$_[0]"));
+}
 
 $c->found;
 $c->ddl('CREATE TABLE t (v text); CREATE ROLE exporter LOGIN IN ROLE pg_monitor');
@@ -52,22 +57,28 @@ start_exporters();
 
 $c->hold_apply($n3, 'on');
 $n1->safe_psql($db, 'INSERT INTO t SELECT md5(g::text) FROM generate_series(1, 2000) g');
-$c->comes_to_be($n3, q(SELECT lag_seconds > 2 FROM quorum.members WHERE node_name = 'n3'), 't', 'n3 lags');
-is(metric($n3, 'pg_replication_lag') . ' ' . bytes_behind('n3'), '0 -1', 'without the schema, no alert could fire');
+$c->comes_to_be($n3, q(SELECT lag_seconds > 2 FROM quorum.members WHERE node_name = 'n3'),
+	't', 'n3 lags');
+is(metric($n3, 'pg_replication_lag') . ' ' . bytes_behind('n3'), '0 -1',
+	'without the schema, no alert could fire');
 $c->hold_apply($n3, 'off');
 
-command_ok([ 'pg_quorum', '-d', $n1->connstr($db), qw(monitor exporter) ], 'the role gets the schema');
+command_ok([ 'pg_quorum', '-d', $n1->connstr($db), qw(monitor exporter) ],
+	'the role gets the schema');
 $c->settle;
 start_exporters();
 $c->hold_apply($n3, 'on');
 $n1->safe_psql($db, 'INSERT INTO t SELECT md5(g::text) FROM generate_series(1, 2000) g');
-ok(QuorumCluster::poll(sub { metric($n3, 'pg_replication_lag') > 3 }), "the reader's exporter shows seconds");
+ok(QuorumCluster::poll(sub { metric($n3, 'pg_replication_lag') > 3 }),
+	"the reader's exporter shows seconds");
 ok(QuorumCluster::poll(sub { bytes_behind('n3') > 10_000 }), "the writer's shows bytes");
-ok(QuorumCluster::poll(sub { abs(bytes_behind('n2')) < 1000 && bytes_behind('n2') != -1 }), 'but not for the other reader');
+ok(QuorumCluster::poll(sub { abs(bytes_behind('n2')) < 1000 && bytes_behind('n2') != -1 }),
+	'but not for the other reader');
 is(metric($n1, 'pg_replication_lag'), 0, 'the writer does not lag');
 $c->hold_apply($n3, 'off');
 ok(QuorumCluster::poll(sub { metric($n3, 'pg_replication_lag') == 0 }), 'the lag goes');
 $n2->stop;
-ok(QuorumCluster::poll(sub { bytes_behind('n2') == -1 }), 'a member that is down has no series, like a standby');
+ok(QuorumCluster::poll(sub { bytes_behind('n2') == -1 }),
+	'a member that is down has no series, like a standby');
 
 done_testing();

@@ -15,7 +15,8 @@ our $ONE_WRITER = ($ENV{WRITERS} // '') eq 'one';
 our $DEFAULTS = Defaults::way();
 our $CONF = $ONE_WRITER && !$DEFAULTS ? "quorum.writers = one\n" : '';
 
-# Makes a cluster of the new servers. Clients create their own tables, so "tables" designates their schema.
+# Makes a cluster of the new servers. Clients create their own tables, so "tables" designates
+# their schema.
 sub found
 {
 	my ($c) = @_;
@@ -38,7 +39,8 @@ sub change_writer
 	return $new;
 }
 
-# The member is down while the code runs. Only afterwards does a setting make the others cut their logs.
+# The member is down while the code runs. Only afterwards does a setting make the others cut
+# their logs.
 sub catches_up
 {
 	my ($c, $client, $late, $code) = @_;
@@ -46,7 +48,8 @@ sub catches_up
 
 	$c->leave_behind($late, sub {
 		$code->();
-		is(join("\n", Defaults::settings_made($c)), '', "$client: the cluster has had no settings") if $DEFAULTS;
+		is(join("\n", Defaults::settings_made($c)), '', "$client: the cluster has had no settings")
+		  if $DEFAULTS;
 		$_->safe_psql($QuorumCluster::DB, q(ALTER SYSTEM SET quorum.max_log_size = '16MB'; SELECT pg_reload_conf())) for $c->alive;
 	});
 	$c->restart($late);

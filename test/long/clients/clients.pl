@@ -1,7 +1,8 @@
 # Each client of $CLIENTS (driver.sh) has the same result, test by test, on a plain server
 # and on one member of a cluster whose whole database is replicated; and leaves the
 # members equal, among them one that was down meanwhile and one that joins afterwards.
-# With WRITERS=one the client knows only the writer's port of HAProxy. With DEFAULTS nobody sets anything (Defaults.pm).
+# With WRITERS=one the client knows only the writer's port of HAProxy. With DEFAULTS nobody sets
+# anything (Defaults.pm).
 # CLIENT/cluster.pl, if there is one, returns a function with further tests of the cluster.
 # With WRITERS=one, CLIENT/one_writer.pl is preferred.
 # The table at the end has both columns.
@@ -57,7 +58,8 @@ sub on_cluster
 {
 	my ($client) = @_;
 	my $c = QuorumCluster->new(nodes => 0, prefix => "$client-", defaults => $Members::DEFAULTS,
-		conf => ($Members::DEFAULTS ? '' : "max_worker_processes = 16\n") . $Members::CONF . settings_of($client, 'pg_quorum,'));
+		conf => ($Members::DEFAULTS ? '' : "max_worker_processes = 16\n") . $Members::CONF
+		  . settings_of($client, 'pg_quorum,'));
 	my ($more) = grep { -e } map { "$FindBin::Bin/$client/$_.pl" } $Members::ONE_WRITER ? 'one_writer' : (), 'cluster';
 	my $result;
 

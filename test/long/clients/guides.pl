@@ -1,6 +1,7 @@
 # Each client of $GUIDES (driver.sh) makes its own roles and databases, as its guide says, and works through outages.
-# It has the same results on a plain server that is restarted, and behind HAProxy on a cluster from quorum.peers
-# whose writer changes. It gets no warning from the cluster alone. Afterwards the members are equal, and so is one that joins.
+# It has the same results on a plain server that is restarted, and behind HAProxy on a cluster from
+# quorum.peers whose writer changes. It gets no warning from the cluster alone. Afterwards the
+# members are equal, and so is one that joins.
 # Each name in $HOMES is tried as the home database.
 use strict;
 use warnings;
@@ -87,7 +88,8 @@ sub equal_after_join
 {
 	my ($c, $what) = @_;
 
-	Copying::join_and_rebuild($c, $what, prepare => sub { create_home(require_passwords(@_)) }, check => sub {
+	Copying::join_and_rebuild($c, $what, prepare => sub { create_home(require_passwords(@_)) },
+		check => sub {
 		$c->maintained;
 		$c->databases_equal("$what: the members are equal");
 	});

@@ -95,7 +95,8 @@ $plain->start;
 work_through('plain', $plain, $plain->port, sub { $alone->kill9($plain); $alone->restart($plain); });
 $plain->stop('immediate');
 
-my $c = QuorumCluster->new(nodes => 0, defaults => $Members::DEFAULTS, conf => $conf . $Members::CONF);
+my $c = QuorumCluster->new(nodes => 0, defaults => $Members::DEFAULTS,
+	conf => $conf . $Members::CONF);
 HAProxy::prepare(map { $c->add_node(init => \@init) } 1 .. 3);
 Members::found($c);
 my $proxy = HAProxy->new($c);

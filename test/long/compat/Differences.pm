@@ -31,7 +31,8 @@ sub differences_are_listed
 	my %is_found = map { $_ => 1 } @_;
 	my %is_listed = map { $_ => 1 } read_list();
 
-	is(join("\n", grep { !$is_listed{$_} } sort keys %is_found), '', "all differences are in $NAME");
+	is(join("\n", grep { !$is_listed{$_} } sort keys %is_found), '',
+		"all differences are in $NAME");
 	is(join("\n", grep { !$is_found{$_} } sort keys %is_listed), '', 'none of them has gone');
 }
 

@@ -21,7 +21,8 @@ sub last
 sub commit { return $_[0]{commit}; }
 sub path { return "$_[0]{source}/$_[1]"; }
 
-# The release's own tests of its manual, relative to its top. They keep their numbers when they move.
+# The release's own tests of its manual, relative to its top. They keep their numbers when
+# they move.
 sub manual_tests
 {
 	my ($self) = @_;

@@ -96,16 +96,19 @@ sub chosen
 
 my @files = chosen();
 
-my ($LOCAL_BEGINS, $LOCAL_ENDS) = ('SET quorum.replicate_ddl = off; ', ' RESET quorum.replicate_ddl;');
+my ($LOCAL_BEGINS, $LOCAL_ENDS) = ('SET quorum.replicate_ddl = off; ',
+	' RESET quorum.replicate_ddl;');
 
-# Some files change a catalog directly, which a cluster refuses by default. The runner prefers a file in its output folder.
+# Some files change a catalog directly, which a cluster refuses by default. The runner prefers a
+# file in its output folder.
 sub allow_catalog_changes
 {
 	my ($file, $dir) = @_;
 	my ($folder, $suffix) = $suite eq 'isolation' ? qw(specs spec) : qw(sql sql);
 	my $text = slurp_file("$inputs/$folder/$file.$suffix");
 
-	$text =~ s/^[ \t]*\K(?:update|delete from) pg_(?:class|database|depend)\b[^;]*;/$LOCAL_BEGINS$&$LOCAL_ENDS/gim or return;
+	$text =~ s{^[ \t]*\K(?:update|delete from) pg_(?:class|database|depend)\b[^;]*;}
+	  {$LOCAL_BEGINS$&$LOCAL_ENDS}gim or return;
 	mkdir "$dir/$folder";
 	unlink "$dir/$folder/$file.$suffix";
 	append_to_file("$dir/$folder/$file.$suffix", $text);
@@ -176,7 +179,8 @@ sub prepare_member
 {
 	my ($node) = @_;
 
-	!$newer or symlink "$ENV{PGQ_PG_TESTS}/regress/" . ($node->install_path ? 'newer' : 'lib'), $node->data_dir . '/regress_lib' or die "symlink: $!";
+	!$newer or symlink "$ENV{PGQ_PG_TESTS}/regress/" . ($node->install_path ? 'newer' : 'lib'),
+	  $node->data_dir . '/regress_lib' or die "symlink: $!";
 	create_database($node);
 	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'pg_quorum'\n");
 }
@@ -190,7 +194,8 @@ sub found_cluster
 	# A loaded machine must not move the writer.
 	$mode = "quorum.writers = one\nquorum.writer_timeout = 60s" if $settings->has('writers=one');
 	$c = QuorumCluster->new(nodes => $newer ? 0 : 3, wait_points => 1, conf => "${CONF}quorum.auto_repair = off\nquorum.max_locks_per_role = 0\nquorum.read_timeout = '5min'\nquorum.database = '$db'\n$mode\n");
-	$c->add_node(init => [ extra => [ '--encoding=UTF8', '--locale=C' ] ], install_path => $_ && dirname($_))
+	$c->add_node(init => [ extra => [ '--encoding=UTF8', '--locale=C' ] ],
+		install_path => $_ && dirname($_))
 	  for $newer ? (undef, undef, $newer) : ();
 	for my $node ($c->nodes)
 	{

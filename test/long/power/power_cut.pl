@@ -119,6 +119,7 @@ for my $round (1 .. $ENV{ROUNDS} // 20)
 }
 diag("$acknowledged transactions were acknowledged");
 $c->schemas_equal('the schemas agree');
-unlike(slurp_file($_->logfile), qr/PANIC|has forgotten entries|is damaged|was damaged/, $_->name . ' has lost nothing that it had flushed') for $c->nodes;
+unlike(slurp_file($_->logfile), qr/PANIC|has forgotten entries|is damaged|was damaged/,
+	$_->name . ' has lost nothing that it had flushed') for $c->nodes;
 
 done_testing();

@@ -160,7 +160,8 @@ sub measure_tables
 	my $tables = $node->safe_psql($db, q(
 		SELECT 'quorum.' || substr(relname, 11), pg_total_relation_size(oid) / 1024,
 			(xpath('//n/text()', query_to_xml(concat('SELECT count(*) AS n FROM ', oid::regclass,
-				CASE relname WHEN 'pg_quorum_replicated_table' THEN ' WHERE relid IS NOT NULL' END), false, false, '')))[1]
+				CASE relname WHEN 'pg_quorum_replicated_table' THEN ' WHERE relid IS NOT NULL' END),
+				false, false, '')))[1]
 		FROM pg_class WHERE oid IN (SELECT rel FROM quorum._own_table)));
 
 	for (split /\n/, $tables)

@@ -57,7 +57,8 @@ push @wrong, "debian/pgversions: must list $majors" if join(' ', $pgversions =~ 
 open my $in, '<', $list or die "$list: $!\n";
 my %listed = map { chomp; ($_ => 1) } <$in>;
 my @missing = grep { !$listed{$_} } sort keys %types;
-push @wrong, "$list: lacks @missing; run perl test/source/layers/layout.pl src --typedefs" if @missing;
+push @wrong, "$list: lacks @missing; run perl test/source/layers/layout.pl src --typedefs"
+  if @missing;
 
 print map { "  $_\n" } @wrong;
 printf "layout: %d passed, %d failed\n", @wrong ? (0, 1) : (1, 0);

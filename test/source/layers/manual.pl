@@ -11,7 +11,9 @@ use File::Find;
 
 chdir(shift // '') or die "usage: manual.pl ROOT\n";
 my @files = grep { -f } glob '*';
-find({ no_chdir => 1, wanted => sub { push @files, $_ if -f && -T && !m{^src/upgrade/released/|\.[od]$} } }, qw(contrib doc sql src test));
+find({ no_chdir => 1, wanted => sub {
+	push @files, $_ if -f && -T && !m{^src/upgrade/released/|\.[od]$};
+} }, qw(contrib doc sql src test));
 my @pages = grep { /\.md$/ } @files;
 my @manual = ('README.md', grep { m{^doc/} } @pages);
 my @guides = (@manual, grep { m{^(?:src|test)/} } @pages);	# the manual leaves details to these
@@ -79,11 +81,13 @@ die "doc/operating/troubleshooting.md quotes no messages\n" unless @messages;
 
 check('broken link', bad_matches(qr/\]\((?!https?:)([^)\s]+)\)/, \&leads_somewhere, @pages));
 check('no such page', bad_matches(qr{(?<![\w/.])(doc/[\w/-]+\.md)}, sub { -e $_[1] },
-	grep { $_ ne 'test/long/compat/differences.list' } @files));	# it names the pages of earlier releases
+	# it names the pages of earlier releases
+	grep { $_ ne 'test/long/compat/differences.list' } @files));
 check('no such file', bad_matches(qr{`((?:src|test)/[\w/.-]+)`}, sub { -e $_[1] }, @guides),
 	bad_matches(qr{`(\w+/[\w/]+\.[ch])`}, sub { -e $_[1] || -e "src/$_[1]" }, 'doc/internals/formats.md'));
 check('not in doc/README.md', grep { m{^doc/(.*)} && $1 ne 'README.md' && index($index, "]($1)") < 0 } @manual);
-check('no such object or setting', bad_matches(qr/\b(quorum\.\w++)(?![*\/])/, sub { $_[1] eq 'quorum.conf' || $source =~ /\Q$_[1]\E\b/ }, @guides));
+check('no such object or setting', bad_matches(qr/\b(quorum\.\w++)(?![*\/])/,
+	sub { $_[1] eq 'quorum.conf' || $source =~ /\Q$_[1]\E\b/ }, @guides));
 # A terminal hands psql a pasted block as one line.
 check('a command of psql that lines follow must end with \\\\', bad_matches(qr/(\\(?:gset|gexec|i )[^\\`\n]*)\n(?!```)/, sub { 0 }, @manual));
 check('no such message in the source', grep { !is_message($_) } @messages);

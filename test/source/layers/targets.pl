@@ -59,7 +59,8 @@ check(map { ".ci/run never runs $_" } grep { !$in_ci{$_} && index($releases_rule
 my %cuts_across = map { $_ => 1 } qw(command containers majors manual random security);
 
 check(map { "test/t/$_ is named after no folder of src or src/features" }
-	grep { !$cuts_across{$_} && !-d "src/$_" && !-d "src/features/$_" } map { base_name($_) } glob 'test/t/*');
+	grep { !$cuts_across{$_} && !-d "src/$_" && !-d "src/features/$_" } map { base_name($_) }
+	glob 'test/t/*');
 
 # A file that skips itself on PostgreSQL 15 has to name the target that runs it instead.
 my %is_target = map { $_ => 1 } map { split ' ' } $makefile =~ /^([-\w ]+):(?!=)/gm;
@@ -74,7 +75,8 @@ check(map { "$_ needs another major or a variable, and does not name its make ta
 my $is_found = qr{^(?:test/t/.*\.pl|sql/\w+\.sql|specs/\w+\.spec|test/pgtap/\w+\.sql)$};
 
 # Any other program has to be named by the Makefile, by a unit test's Makefile, or by a program that is.
-my %is_reached = map { $_ => 1 } 'Makefile', grep { /$is_found/ || m{^test/(?:\w+/)*Makefile$} } @files;
+my %is_reached = map { $_ => 1 } 'Makefile',
+  grep { /$is_found/ || m{^test/(?:\w+/)*Makefile$} } @files;
 my @programs = grep { /\.(?:pl|pm|sh|mk)$/ || m{^test/t/(?!.*\.(?:sql|md)$)} || m{^test/check$} } @files;
 
 for (my @todo = keys %is_reached; @todo;)
@@ -83,7 +85,8 @@ for (my @todo = keys %is_reached; @todo;)
 
 	for my $program (grep { !$is_reached{$_} } @programs)
 	{
-		# Perl names a module without its suffix, and so does test/long/clients/run.sh name its tests.
+		# Perl names a module without its suffix, and so does test/long/clients/run.sh name
+		# its tests.
 		my $name = base_name($program =~ s{\.pm$|^test/long/clients/.*\K\.pl$}{}r);
 
 		next if index($text, $name) < 0;

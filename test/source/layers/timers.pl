@@ -17,7 +17,8 @@ read_layers(shift);
 
 # Each exception is the beginning of a path, with its reason. The lists are not meant to grow.
 my %may_have_timer = (
-	'node/raft_worker/' => 'the event loop of the Raft worker has no transactions, and must not wait',
+	'node/raft_worker/' =>
+	  'the event loop of the Raft worker has no transactions, and must not wait',
 	'features/lock/hot/hot_worker.c' => 'it runs in the Raft worker',
 	'apply/cluster_version.c' => 'the apply worker must do this between two entries',
 	'apply/apply_ahead.c' => 'a session polls while it waits for one request',

@@ -22,7 +22,8 @@ sub slurp
 
 my $glossary = slurp('doc/internals/glossary.md') . "\n" . slurp('src/glossary.md');
 my @retired = map { /`([\w ]+)`/g } $glossary =~ /\|([^|\n]*)\|$/mg;
-my @ambiguous = map { /`([\w ']+)`/g } $glossary =~ /rejects these phrases in the manual:(.*?)\n\n/s;
+my @ambiguous = map { /`([\w ']+)`/g }
+  $glossary =~ /rejects these phrases in the manual:(.*?)\n\n/s;
 die "the glossaries list no words to reject\n" unless @retired && @ambiguous;
 
 my @manual = grep { !/glossary/ } glob 'README.md doc/*.md doc/*/*.md';

@@ -65,7 +65,8 @@ sub read_http
 {
 	my $sql = source('{src/*,src/*/*,src/*/*/*}/[0-9]*.sql');
 
-	public map { "route $_" } $sql =~ m{\bpath = '(/[\w/]*)'}g, source('src/features/monitor/http_server.c') =~ m{"(/[\w/-]*)"}g;
+	public map { "route $_" } $sql =~ m{\bpath = '(/[\w/]*)'}g,
+	  source('src/features/monitor/http_server.c') =~ m{"(/[\w/-]*)"}g;
 	while ($sql =~ /SELECT '(\w+)', '(gauge|counter|histogram|summary)', (?:NULL|'(?:[^']|'')*'),\s+(?:'([^']*)'|(label)\b)?/g)
 	{
 		public "metric pg_quorum_$1 $2" . ($3 ? " {$3}" : $4 ? ' {member}' : '');
@@ -116,9 +117,11 @@ if ($append)
 	close $file or die "$list: $!\n";
 	print STDERR map { "appended: $_\n" } splice @unlisted;
 }
-print STDERR "Programs rely on these, which have vanished or changed; bring them back (see CONTRIBUTING.md):\n", map { "  $_\n" } @gone
+print STDERR "Programs rely on these, which have vanished or changed; bring them back (see "
+	  . "CONTRIBUTING.md):\n", map { "  $_\n" } @gone
   if @gone;
-print STDERR "These are public and not listed; \"test/lib/tools/run.sh surface --append\" lists them, as a promise:\n", map { "  $_\n" } @unlisted
+print STDERR "These are public and not listed; \"test/lib/tools/run.sh surface --append\" lists "
+	  . "them, as a promise:\n", map { "  $_\n" } @unlisted
   if @unlisted;
 
 print @gone ? 'not ' : '', "ok 1 - all that is listed is there\n";

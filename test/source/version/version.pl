@@ -47,14 +47,16 @@ ok(run('make next-version'), 'the next version is begun') or diag slurp('../outp
 my $next = agrees('the next version');
 
 is($next, $version =~ s/(\d+)$/$1 + 1/er, 'it is the next minor one');
-is(join(' ', grep { slurp("src/upgrade/released/$_") eq $built{$_} } sort keys %built), join(' ', sort keys %built), 'the scripts are frozen');
-is(join(' ', map { /--([\d.]+)\.sql/ } grep { !/--.*--/ } glob 'src/upgrade/released/*.sql'), "1.0 $version",
-	'only the install scripts that are still read are kept');
+is(join(' ', grep { slurp("src/upgrade/released/$_") eq $built{$_} } sort keys %built),
+	join(' ', sort keys %built), 'the scripts are frozen');
+is(join(' ', map { /--([\d.]+)\.sql/ } grep { !/--.*--/ } glob 'src/upgrade/released/*.sql'),
+	"1.0 $version", 'only the install scripts that are still read are kept');
 unlike(slurp($DIFFERENCES), qr/^Reason/m, 'the differences to the former manual are gone');
 like(slurp('test/releases'), qr/^[0-9a-f]+\t\Q$version\E\trolling\n\z/m, 'the commit is among the releases');
 is(scalar(() = slurp('test/releases') =~ /\trolling$/mg), 1, 'and the only one that rolls');
 my ($name, $next_name) = map { 'PGQ_V' . tr/./_/r } $version, $next;
-like(slurp('src/node/version.h'), qr/^#define $next_name\t\d+\n.*^#define PGQ_LAST_RELEASE\t$name\n/ms,
+like(slurp('src/node/version.h'),
+	qr/^#define $next_name\t\d+\n.*^#define PGQ_LAST_RELEASE\t$name\n/ms,
 	'the library knows both versions');
 
 run(q(echo 'CREATE VIEW quorum.added AS SELECT 1;' >src/sqlsrc/89_added.sql && make scripts)) or die slurp('../output');

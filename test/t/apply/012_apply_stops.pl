@@ -55,7 +55,8 @@ $node->stop('fast');
 $c->wait_for_leader($c->node(1), $c->node(2));
 $c->node(1)->safe_psql($db, 'ALTER TABLE scratch ADD v int DEFAULT 2');
 $c->restart($node);
-ok($c->log_matches($node, qr/entry \d+ waits for a lock held by a prepared transaction\n.*HINT: .*quorum\.local_prepared_xacts\(\)/),
+ok($c->log_matches($node,
+	qr/entry \d+ waits for a lock held by a prepared transaction\n.*HINT: .*quorum\.local_prepared_xacts\(\)/),
 	"a prepared transaction: the server's log says what to do");
 is($node->safe_psql($db, 'SELECT gid FROM quorum.local_prepared_xacts()'), 'local',
 	'a prepared transaction: it is listed there');

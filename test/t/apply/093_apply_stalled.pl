@@ -139,12 +139,14 @@ is($n3->safe_psql($db, 'SELECT count(*) FROM quorum.differences'), '0', 'and fou
 $n3->safe_psql($db, 'UPDATE t SET v = 4 WHERE id = 4');
 $c->hold_apply($n3, 'on');
 $n1->safe_psql($db, 'UPDATE t SET v = 5 WHERE id = 5');
-is(($c->try_sql($n3, q(SET quorum.commit_timeout = '300ms'; UPDATE t SET v = 6 WHERE id = 6)))[0], '08007',
+is(($c->try_sql($n3, q(SET quorum.commit_timeout = '300ms'; UPDATE t SET v = 6 WHERE id = 6)))[0],
+	'08007',
 	'by quorum.commit_timeout');
 $old->{stderr} = '';
 $old->query(q(SET statement_timeout = 0;));
 my $pid = $old->query('SELECT pg_backend_pid();');
-$old->{stdin} .= "UPDATE t SET v = 8 WHERE id = 8 RETURNING quorum.current_xact_id();\n\\echo ended\n";
+$old->{stdin} .=
+  "UPDATE t SET v = 8 WHERE id = 8 RETURNING quorum.current_xact_id();\n\\echo ended\n";
 $old->{run}->pump_nb;
 $c->wait_until('it waits to commit', sub {
 	$old->{run}->pump_nb;

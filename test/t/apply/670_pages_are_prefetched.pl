@@ -1,5 +1,6 @@
 # A member requests the pages of many rows before it applies them (src/apply_entry/prefetch.c).
-# test/lib/tools/slow_reads.c counts the apply worker's reads, and knows which of them were announced.
+# test/lib/tools/slow_reads.c counts the apply worker's reads, and knows which of them
+# were announced.
 #
 # Set-up: shared_buffers and quorum.prefetch_distance, so that small tables exceed the memory of one member.
 # Set-up: fsync, without which backend_flush_after has no effect.

@@ -34,7 +34,8 @@ $n1->safe_psql($db, q(
 	INSERT INTO cart SELECT i, 'first', i, '2026-01-01' FROM generate_series(1, 20) i;
 	SELECT quorum.add_table('cart', asynchronous => true)));
 $n1->safe_psql($db, qq(SELECT quorum.set_merge('cart', '$_->[0]', '$_->[1]')))
-  for [ 'views', 'counter' ], [ 'tags', 'set' ], [ 'high', 'greatest' ], [ 'doc', 'set' ], [ 'size', 'latest' ];
+  for [ 'views', 'counter' ], [ 'tags', 'set' ], [ 'high', 'greatest' ], [ 'doc', 'set' ],
+  [ 'size', 'latest' ];
 $c->settle;
 
 $_->safe_psql($db, 'UPDATE cart SET size = size + 1 WHERE id = 10 + (SELECT node_id FROM quorum.status); INSERT INTO cart VALUES (100 + (SELECT node_id FROM quorum.status))') for $c->nodes;

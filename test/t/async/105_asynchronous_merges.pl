@@ -203,7 +203,9 @@ my $token = $n1->safe_psql($db, q(UPDATE t SET n = n + 10 WHERE id IN (10, 11); 
 	SHOW quorum.causal_token));
 my $causal = "SET quorum.causal_token = '$token'; SET quorum.read_consistency = causal;";
 is($n2->safe_psql($db, "$causal INSERT INTO ledger VALUES (1) RETURNING id"), 1, 'synchronous tables do not wait for a merge');
-$c->fails_with($n2, "$causal $_", '', qr/WARNING.*may lack changes.*table "t" wait for the row locks/s, "$_ with the token of wait_sent warns")
+$c->fails_with($n2, "$causal $_", '',
+	qr/WARNING.*may lack changes.*table "t" wait for the row locks/s,
+	"$_ with the token of wait_sent warns")
   for 'TABLE t', 'COPY t TO STDOUT';
 is($c->error_of($locker, 'UPDATE t SET n = n + 1 WHERE id = 10; COMMIT'), '', 'a session that deadlocks with the merge is not the victim');
 $locker->quit;

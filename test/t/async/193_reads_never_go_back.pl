@@ -17,7 +17,8 @@ my $read = 'SELECT n, plain FROM hits';
 
 $c->ddl(q(CREATE TABLE hits (id int PRIMARY KEY, n quorum.counter, plain int); INSERT INTO hits VALUES (1, 6, 6);
 	CREATE TABLE filler (body text); ALTER TABLE filler ALTER body SET STORAGE EXTERNAL;
-	SELECT quorum.add_table('hits', asynchronous => true), quorum.set_merge('hits', 'plain', 'latest')));
+	SELECT quorum.add_table('hits', asynchronous => true),
+		quorum.set_merge('hits', 'plain', 'latest')));
 
 # --- a column that is no counter shows the later of two concurrent writes, also a lower one ---
 

@@ -19,7 +19,8 @@ sub emit { return "SELECT pg_logical_emit_message(true, 'outbox', '$_[0]')"; }
 sub decoded
 {
 	run($_[0], 'CHECKPOINT');	# a slot reads only flushed WAL
-	return run($_[0], q(SELECT string_agg(substring(data, 'content:(.*)'), ' ') FROM pg_logical_slot_get_changes('s' || current_setting('port'), NULL, NULL)));
+	return run($_[0], q(SELECT string_agg(substring(data, 'content:(.*)'), ' ') )
+		  . q(FROM pg_logical_slot_get_changes('s' || current_setting('port'), NULL, NULL)));
 }
 
 my @start = ('CREATE SCHEMA IF NOT EXISTS app', 'CREATE TABLE IF NOT EXISTS owner (id int PRIMARY KEY)',
@@ -37,7 +38,9 @@ my @start = ('CREATE SCHEMA IF NOT EXISTS app', 'CREATE TABLE IF NOT EXISTS owne
 run($n1, $_) for 'CREATE ROLE app', 'CREATE TYPE mood AS ENUM ()', @start, q(SELECT quorum.add_table('visit', asynchronous => true)),
   'REVOKE ALL ON owner FROM PUBLIC', 'CREATE PUBLICATION p FOR TABLE owner', q(SELECT quorum.create_feed('f', 'p'));
 $c->settle;
-run($_, q(SELECT pg_create_logical_replication_slot('s' || current_setting('port'), 'test_decoding'))) for $c->nodes;
+run($_,
+	q(SELECT pg_create_logical_replication_slot('s' || current_setting('port'), 'test_decoding')))
+  for $c->nodes;
 
 my $id = 0;
 my $script = join ';', grep { !/CONCURRENTLY/ } @start;
@@ -83,7 +86,9 @@ for my $writers ('all', 'one')
 
 	$c->fails_with($n1, 'BEGIN; ' . emit('a') . '; ' . $visit->() . '; ' . emit('b') . '; COMMIT', '', qr/WARNING.*later/,
 		"$writers: messages beside an asynchronous write");
-	$c->try_sql($n1, 'BEGIN; ' . $visit->() . q(; SET LOCAL quorum.idempotency_key = 'unused'; SAVEPOINT s; ) . emit('lost') . '; ROLLBACK TO s; ' . emit('c') . q(; SET LOCAL quorum.idempotency_key = ''; COMMIT));
+	$c->try_sql($n1, 'BEGIN; ' . $visit->()
+		  . q(; SET LOCAL quorum.idempotency_key = 'unused'; SAVEPOINT s; ) . emit('lost')
+		  . '; ROLLBACK TO s; ' . emit('c') . q(; SET LOCAL quorum.idempotency_key = ''; COMMIT));
 	$c->try_sql($n1, 'BEGIN; ' . $visit->() . '; ' . emit('d') . q(; PREPARE TRANSACTION 'p'; COMMIT PREPARED 'p'));
 	$c->try_sql($n1, 'BEGIN; INSERT INTO visit VALUES (0); ' . emit('lost') . '; ROLLBACK');
 	is(decoded($n1), 'a b c d', "$writers: the member's slot has them at once");

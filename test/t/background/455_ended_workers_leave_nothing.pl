@@ -63,11 +63,13 @@ my $long = $c->session($other);
 $long->query_safe('BEGIN; SELECT txid_current()');
 $c->wait_until('the slot is lost', sub { ($c->try_sql($other, 'SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots'))[0] eq '' });
 $worker = $c->wait_until('the next one waits for the transaction', sub {
-	$c->ask($other, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum slot worker' AND wait_event = 'transactionid')) });
+	$c->ask($other, q(SELECT pid FROM pg_stat_activity
+		WHERE backend_type = 'pg_quorum slot worker' AND wait_event = 'transactionid')) });
 $leader->safe_psql($db, q(SELECT quorum.drop_feed('changes')));
 $c->settle;
 kill 'INT', $worker;
-$c->comes_to_be($other, 'SELECT count(*) FROM pg_replication_slots', 0, 'a slot worker that is canceled keeps no slot');
+$c->comes_to_be($other, 'SELECT count(*) FROM pg_replication_slots', 0,
+	'a slot worker that is canceled keeps no slot');
 $long->quit;
 
 # --- an index job that fails for ever ---

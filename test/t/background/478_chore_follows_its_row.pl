@@ -76,8 +76,10 @@ sql('ALTER SYSTEM SET log_planner_stats = on; SELECT pg_reload_conf()');
 await_attempts(8);
 sql('ALTER SYSTEM RESET log_planner_stats; SELECT pg_reload_conf()');
 my $log = slurp_file($node->logfile, $offset);
-cmp_ok(scalar(() = $log =~ /"INSERT INTO public.chore_run/g), '>=', 4, 'a plain query is planned each time');
-cmp_ok(scalar(() = $log =~ /"SELECT FROM public.chore_order"/g), '<=', 1, 'but not one whose plan is kept');
+cmp_ok(scalar(() = $log =~ /"INSERT INTO public.chore_run/g), '>=', 4,
+	'a plain query is planned each time');
+cmp_ok(scalar(() = $log =~ /"SELECT FROM public.chore_order"/g), '<=', 1,
+	'but not one whose plan is kept');
 
 # --- failures ---
 
@@ -88,27 +90,33 @@ $c->only_on($node, 'ALTER TABLE chore_run ADD CONSTRAINT refuses CHECK (false) N
 my $began = clock_gettime(CLOCK_MONOTONIC);
 await_attempts(4);
 cmp_ok(clock_gettime(CLOCK_MONOTONIC) - $began, '>=', 3, 'a chore that fails pauses for longer');
-is(scalar(() = slurp_file($node->logfile, $offset) =~ /$FAILURE.*"refuses"/g), 1, 'and is logged once');
+is(scalar(() = slurp_file($node->logfile, $offset) =~ /$FAILURE.*"refuses"/g), 1,
+	'and is logged once');
 
 $c->only_on($node, 'ALTER TABLE chore_run DROP CONSTRAINT refuses');
 my $last = await_attempts(2);
-cmp_ok(sql("SELECT count(*) FROM chore_run WHERE attempt > $last"), '>=', 1, 'it recovers by itself');
-is(sql("SELECT backend_type FROM pg_stat_activity WHERE pid = $pid"), 'pg_quorum maintenance', 'in the same worker');
+cmp_ok(sql("SELECT count(*) FROM chore_run WHERE attempt > $last"), '>=', 1,
+	'it recovers by itself');
+is(sql("SELECT backend_type FROM pg_stat_activity WHERE pid = $pid"), 'pg_quorum maintenance',
+	'in the same worker');
 
 # The chore's own setting shows in a row that it writes.
 $c->only_on($node, q(ALTER TABLE chore_run ADD waits text DEFAULT current_setting('lock_timeout')));
 $last = await_attempts(2);
-is(sql("SELECT DISTINCT waits FROM chore_run WHERE attempt > $last"), '77ms', 'it has its own lock timeout');
+is(sql("SELECT DISTINCT waits FROM chore_run WHERE attempt > $last"), '77ms',
+	'it has its own lock timeout');
 
 my $holder = $c->session($node);
 $holder->query_safe('BEGIN; LOCK chore_run');
-ok($c->log_matches($node, qr/${FAILURE}canceling statement due to lock timeout/), 'a new failure is logged again');
+ok($c->log_matches($node, qr/${FAILURE}canceling statement due to lock timeout/),
+	'a new failure is logged again');
 $holder->quit;
 
 # --- the member's state ---
 
 $other->stop;
-$c->wait_until('the majority is lost', sub { $c->ask($node, 'SELECT has_quorum FROM quorum.status') eq 'f' });
+$c->wait_until('the majority is lost',
+	sub { $c->ask($node, 'SELECT has_quorum FROM quorum.status') eq 'f' });
 await_rounds();
 $last = attempts();
 await_rounds();

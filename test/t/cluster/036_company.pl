@@ -35,9 +35,11 @@ my $original = schema_of($n1);
 $_->safe_psql($db, 'CREATE EXTENSION pg_quorum') for $c->nodes;
 is($n1->safe_psql($db, q(SELECT DISTINCT o.schema FROM pg_depend JOIN pg_extension e ON e.oid = refobjid AND deptype = 'e',
 	pg_identify_object(classid, objid, 0) o WHERE extname = 'pg_quorum' AND o.schema IS NOT NULL
-		AND NOT (o.schema = 'pg_catalog' AND o.type IN ('operator', 'aggregate') AND o.identity ~ 'quorum[.]\w+_operand')
+		AND NOT (o.schema = 'pg_catalog' AND o.type IN ('operator', 'aggregate')
+			AND o.identity ~ 'quorum[.]\w+_operand')
 		AND o.identity !~ '^pg_catalog[.]_*pg_quorum_')),
-	'quorum', "the extension's objects are in its own schema, except its tables, and the operators and aggregates of its types");
+	'quorum', "the extension's objects are in its own schema, except its tables, "
+		  . "and the operators and aggregates of its types");
 is($n1->safe_psql($db, q(SELECT object FROM quorum.check_database() WHERE severity <> 'info' AND object ~ ' ')),
 	"table audit.change\ntable sales.cart", 'check_database finds the table without a key and the unlogged one');
 $n1->safe_psql($db, 'SELECT quorum.create_cluster()');

@@ -71,10 +71,12 @@ $c->fails_with($two, join_of($address), '55000', qr/member of a cluster already/
 
 # --- it does not fit ---
 
-$c->only_on($_, q(UPDATE pg_extension SET extname = 'not_there' WHERE extname = 'citext')) for $one, $two;
+$c->only_on($_, q(UPDATE pg_extension SET extname = 'not_there' WHERE extname = 'citext'))
+  for $one, $two;
 $c->fails_with($new, join_of($address), '0A000', qr/extensions that replicated tables need.*"not_there".*HINT:/s,
 	'an extension is missing');
-$c->only_on($_, q(UPDATE pg_extension SET extname = 'citext' WHERE extname = 'not_there')) for $one, $two;
+$c->only_on($_, q(UPDATE pg_extension SET extname = 'citext' WHERE extname = 'not_there'))
+  for $one, $two;
 
 my $locale = $one->safe_psql($db, 'SELECT datcollate FROM pg_database WHERE datname = current_database()') =~ /utf/i ?
   'C' : 'C.UTF-8';
@@ -100,7 +102,8 @@ is(members(), $before, 'none of it made it a member');
 $new->append_conf('postgresql.conf', "max_worker_processes = 4\nquorum.copy_workers = 16");
 $new->restart;
 $new->safe_psql($db, 'DROP TABLESPACE space');
-$c->fails_with($new, join_of($address), '42704', qr/tablespaces that the cluster uses.*"space".*HINT/s, 'a join needs the tablespace');
+$c->fails_with($new, join_of($address), '42704',
+	qr/tablespaces that the cluster uses.*"space".*HINT/s, 'a join needs the tablespace');
 create_space($new);
 is(($c->try_sql($new, join_of($address)))[0], '', 'then it joins');
 $c->settle;

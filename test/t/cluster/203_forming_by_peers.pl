@@ -4,7 +4,8 @@
 #	ROUNDS		times that a cluster is formed under kills (make check-forming)
 #
 # Set-up: quorum.peers, quorum.secret_file, quorum.database, quorum.cluster_id, which are the subject.
-# Set-up: quorum.writers = all, so that every server takes clients. databases/710 forms a cluster with one writer.
+# Set-up: quorum.writers = all, so that every server takes clients. databases/710 forms a cluster
+# with one writer.
 # Set-up: no add_database(), since the servers call it.
 # Set-up: quorum.http_address, to ask for readiness.
 # Set-up: quorum.lease_timeout, so that a lost member is replaced soon.
@@ -43,7 +44,8 @@ sub empty_server
 	$node->init;
 	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'pg_quorum'\nquorum.database = 'shop'\n"
 		  . "quorum.peers = '@{[ join ', ', @addresses[0 .. 2] ]}'\nquorum.secret_file = '$secret'\nquorum.address = '$addresses[$entry]'\n"
-		  . "quorum.writers = all\nquorum.lease_timeout = 2s\nrestart_after_crash = on\nlog_statement = none\n" . ($more // ''));
+		  . "quorum.writers = all\nquorum.lease_timeout = 2s\nrestart_after_crash = on\n"
+		  . "log_statement = none\n" . ($more // ''));
 	$node->{_name} = $addresses[$entry];	# as it will call itself
 	push @{ $c->{nodes} }, $node;
 	return $node;

@@ -1,4 +1,5 @@
-# A cluster that was formed by SQL gets quorum.peers member by member, and from then on heals itself.
+# A cluster that was formed by SQL gets quorum.peers member by member, and from then on
+# heals itself.
 #
 # Set-up: quorum.peers, quorum.secret_file, quorum.address, quorum.node_name, which are the subject.
 # Set-up: quorum.lease_timeout, so that a lost member is replaced soon.
@@ -29,7 +30,8 @@ sub add_peers
 	$node->stop;
 	$node->append_conf('postgresql.conf', $lines);
 	$c->restart($node);
-	$c->comes_to_be($node, $members, $voters, $node->name . ' has the setting, and is the same member');
+	$c->comes_to_be($node, $members, $voters,
+		$node->name . ' has the setting, and is the same member');
 }
 
 # An empty server at that one's address, with nothing but the common lines and that name.
@@ -48,7 +50,8 @@ sub wipe
 
 add_peers($one, 'n1 n2 n3');
 $three = wipe($three, 'n3');
-$c->comes_to_be($one, $members, 'n1 n2 n3', 'a wiped member replaces itself beside a member without the setting');
+$c->comes_to_be($one, $members, 'n1 n2 n3',
+	'a wiped member replaces itself beside a member without the setting');
 $c->comes_to_be($three, 'TABLE t', 1, '... and has the rows');
 
 add_peers($two, 'n1 n2 n3');

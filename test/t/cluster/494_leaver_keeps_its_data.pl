@@ -44,7 +44,8 @@ $c->fails_with($mover, "BEGIN; $LEAVE; " . $c->join_sql($other), '25001', qr/Lea
 $c->fails_with($mover, $c->join_sql($other), '55000', qr/former cluster/, 'nor does it replace the large objects of the former cluster');
 $mover->safe_psql($db, "$LEAVE; $FOUND; CREATE TABLE draft AS SELECT 1 AS id; ALTER TABLE draft SET UNLOGGED");
 $other->safe_psql($db, 'CREATE UNLOGGED TABLE draft (id int)');
-$mover->safe_psql($db, "SET allow_system_table_mods = on; INSERT INTO quorum.resync_state VALUES (1, 900, 900, true, ''); INSERT INTO quorum._schema_difference VALUES (2, 't', ''); $LEAVE");
+$mover->safe_psql($db, "SET allow_system_table_mods = on; INSERT INTO quorum.resync_state VALUES (1,
+	900, 900, true, ''); INSERT INTO quorum._schema_difference VALUES (2, 't', ''); $LEAVE");
 is($c->ask($mover, 'SELECT EXISTS (TABLE quorum.resync_state), EXISTS (TABLE quorum._schema_difference)'), 'f|f', 'the results of repairs and comparisons end');
 $c->join_node($mover, $other);
 $c->fails_with($other, 'ALTER TABLE draft SET LOGGED', '55000', qr/would destroy/, 'unlogged rows are no copy of the next cluster');

@@ -92,6 +92,7 @@ $early->start;
 $early->safe_psql($db, 'SET allow_system_table_mods = on; DELETE FROM quorum._last_term');
 $old->adopt_node($early, $old->raft_port($early));
 $old->join_node($early, $founder);
-$old->comes_to_be($early, q(SELECT encode(data, 'escape') FROM pg_largeobject), 'later', 'its large object becomes that of the cluster');
+$old->comes_to_be($early, q(SELECT encode(data, 'escape') FROM pg_largeobject), 'later',
+	'its large object becomes that of the cluster');
 
 done_testing();

@@ -12,7 +12,8 @@ use QuorumCluster;
 use Test::More;
 
 my $extensions = `pg_config --sharedir` =~ s{\n}{/extension}r;
-my @missing = grep { !-e "$extensions/$_.control" } qw(pg_cron pgaudit postgis pg_repack pg_partman);
+my @missing = grep { !-e "$extensions/$_.control" }
+  qw(pg_cron pgaudit postgis pg_repack pg_partman);
 
 plan skip_all => "it needs @missing; make check-move-in installs them" if @missing;
 
@@ -154,14 +155,16 @@ sub behavior
 			WHERE backend_type = 'pg_cron launcher')) eq '1' });
 	$seen{"places in $_"} = answer($node, $_, q(
 		SELECT relname, pg_relation_filepath(oid) ^@ 'pg_tblspc' FROM pg_class
-		WHERE relnamespace = 'public'::regnamespace AND relname !~ '^(event_p[^0]|added)' ORDER BY 1)) for qw(shop archive);
+		WHERE relnamespace = 'public'::regnamespace AND relname !~ '^(event_p[^0]|added)'
+		ORDER BY 1)) for qw(shop archive);
 	$seen{tablespace} = answer($node, 'shop',
 		'SET ROLE app; CREATE TABLE added () TABLESPACE fast; DROP TABLE added');
 	bloat($node);
 	$seen{pg_repack} = program('pg_repack', '-h', $node->host, '-p', $node->port, '-d', 'shop',
 		'--table', 'item') . is_compact($node);
 	$seen{index} = answer($node, 'shop',
-		'CREATE INDEX CONCURRENTLY added ON sale (item); VACUUM ANALYZE sale; DROP INDEX CONCURRENTLY added');
+		'CREATE INDEX CONCURRENTLY added ON sale (item); VACUUM ANALYZE sale; '
+		  . 'DROP INDEX CONCURRENTLY added');
 	$seen{search} = answer($node, 'shop', q(SELECT id FROM item
 		WHERE name = 'ITEM 7' AND note % md5('7')));
 	$seen{distance} = answer($node, 'maps',
@@ -230,7 +233,8 @@ for my $old ($used, @new)
 	start_with_tablespace($node);
 	configure($node, $c->nodes);
 	is_ready($writer);
-	unlike(slurp_file($node->logfile), qr/cron job \d+ starting/, 'a server that joins runs no job');
+	unlike(slurp_file($node->logfile), qr/cron job \d+ starting/,
+		'a server that joins runs no job');
 }
 
 # --- bloat on a reader ---

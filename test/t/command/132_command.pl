@@ -33,11 +33,13 @@ like($out, qr/switchover/, 'in full');
 
 $c->restart($n1, $n2);
 $n1->safe_psql('postgres', q(CREATE DATABASE shop TEMPLATE template0 ENCODING LATIN1 LOCALE 'C'));
-like((command($n1, 'status'))[2], qr/^pg_quorum: run CREATE EXTENSION/, 'status says what comes first');
+like((command($n1, 'status'))[2], qr/^pg_quorum: run CREATE EXTENSION/,
+	'status says what comes first');
 $n1->safe_psql($db, 'CREATE EXTENSION pg_quorum');
 like((command($n1, 'status'))[1], qr/^This server: \w/m, 'status says why there are no members');
 ($code, $out, $err) = command($n1, 'check');
-like($err, qr/^\+ in database shop: SELECT \* FROM quorum.check_database\(\)/m, 'before there is a cluster the database is checked; it prints what it runs');
+like($err, qr/^\+ in database shop: SELECT \* FROM quorum.check_database\(\)/m,
+	'before there is a cluster the database is checked; it prints what it runs');
 
 # PostgreSQL writes this file at the first connection to a database, and again after it has vacuumed a catalog.
 my $cache_file = $n1->data_dir . '/base/' . $n1->safe_psql($db, q(SELECT oid FROM pg_database WHERE datname = 'postgres')) . '/pg_internal.init';

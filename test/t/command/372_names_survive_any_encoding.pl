@@ -89,8 +89,11 @@ $n1->safe_psql($db, q(BEGIN; DELETE FROM cut; PREPARE TRANSACTION U&'b\00fccher'
 $c->wait_until('health has the name', sub { $c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE check_name = 'prepared')) });
 
 # A zone is the text outside ASCII that the routes still show.
-$n1->safe_psql($db, qq(SELECT quorum.alter_member('$_', zone => U&'z\\00fcrich'))) for map { $_->name } $n1, $n2;
-$c->wait_until('health has the zone', sub { $c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE detail ~ '^zone z.rich has 2')) });
+$n1->safe_psql($db, qq(SELECT quorum.alter_member('$_', zone => U&'z\\00fcrich')))
+  for map { $_->name } $n1, $n2;
+$c->wait_until('health has the zone', sub {
+	$c->ask($n1, q(SELECT count(*) FROM quorum.health WHERE detail ~ '^zone z.rich has 2'));
+});
 
 # The HTTP worker ignores such a setting, unless process_frame.c lists it.
 is($c->ask($n1, q(
@@ -114,7 +117,8 @@ $n2->stop('immediate');
 $n1->safe_psql($db, q(CREATE DATABASE U&"o'b\\\\ &=%\00fc" TEMPLATE template0; ALTER SYSTEM SET quorum.database = U&'o''b\\\\ &=%\00fc'));
 $n1->restart;
 delete $ENV{PGDATABASE};
-like((run_command([ 'pg_quorum', @$_, 'status' ]))[1], qr/CREATE EXTENSION pg_quorum in database o'b/, 'the command finds a database of any name')
+like((run_command([ 'pg_quorum', @$_, 'status' ]))[1],
+	qr/CREATE EXTENSION pg_quorum in database o'b/, 'the command finds a database of any name')
   for [ '-h', $n1->host, '-p', $n1->port ], [ '-d', $n1->connstr ], [ '-d', sprintf 'postgresql://?host=%s&port=%d', $n1->host, $n1->port ];
 
 $n1->stop('immediate');

@@ -87,14 +87,16 @@ $used->safe_psql('shop', q(SELECT pg_create_logical_replication_slot('export', '
 ($code, $out) = check();
 is($code, 2, 'an obstacle is critical');
 like($out, $_->[0], $_->[1]) for
-	[ qr/^error: database "o'b ""=\\ b": table public.part is an unlogged partition.*\n +ALTER TABLE public.part SET LOGGED$/m, 'a table, with its remedy' ],
+	[ qr/^error: database "o'b ""=\\ b": table public.part is an unlogged partition.*\n +ALTER TABLE public.part SET LOGGED$/m,
+		'a table, with its remedy' ],
 	[ qr/^error: database shop: table public.needy .*function public.lost.*"gone"/m,
 		'a table that cannot be copied, with the cause' ],
 	[ qr/^error: database template1: .*"quorum" already exists/m,
 		'a database that cannot take the extension' ],
 	[ qr/^warning: database shop: table public.keyless has no primary key/m, 'a warning' ],
 	[ qr/^warning: database closed .*connections/m, 'a database that cannot be examined' ],
-	[ qr/^warning: tablespace fast .*\n +CREATE TABLESPACE fast LOCATION .* WITH \(seq_page_cost=2\)/m, 'a tablespace' ],
+	[ qr/^warning: tablespace fast .*\n +CREATE TABLESPACE fast LOCATION .* WITH \(seq_page_cost=2\)/m,
+		'a tablespace' ],
 	[ qr/^warning: database shop: replication slot export will not fail over/m, 'a slot' ],
 	[ qr/^warning: database shop has prepared transactions/m, 'a prepared transaction' ],
 	[ qr/^warning: transaction ids .*\n.*pg_resetwal -e 2 /m, 'the epoch of transaction ids' ];

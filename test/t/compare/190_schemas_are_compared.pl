@@ -110,7 +110,8 @@ $c->ddl(q(CREATE FUNCTION lost() RETURNS int LANGUAGE internal AS 'pg_backend_pi
 $_->safe_psql($db, q(SET quorum.replicate_ddl = off; UPDATE pg_proc SET prosrc = 'nothing' WHERE proname = 'lost')) for $n1, $n2;
 $c->restart($n3);
 $n3->safe_psql($db, q(CREATE EXTENSION pg_quorum; CREATE ROLE kim LOGIN PASSWORD 'secret' VALID UNTIL '2100-01-01 00:00+00'));
-$c->fails_with($n3, $c->join_sql($n1), '55000', qr/schema of this server is not the cluster's: materialized view public\.lost is missing; it cannot create function public\.lost/,
+$c->fails_with($n3, $c->join_sql($n1), '55000',
+	qr/schema of this server is not the cluster's: materialized view public\.lost is missing; it cannot create function public\.lost/,
 	'a join that lacks an object fails, and names it');
 ok($c->log_matches($n3, qr/SQL statement "SELECT quorum\._check_sync\(.{0,100}\)"$/m), 'its CONTEXT does not quote the digests of the source');
 is($c->ask($n1, q(SELECT is_voter FROM quorum.members WHERE node_name = 'n3')), 'f', 'that server does not vote');
@@ -219,6 +220,7 @@ is($n1->safe_psql($db, q(SET ROLE steward; SET client_min_messages = error;
 $c->fails_with($n1, 'SET ROLE steward; SELECT quorum._schema_listing()', '42501', undef,
 	'nor from the listing');
 $c->fails_with($n1, "SET ROLE nobody; SELECT quorum.$_", '42501', undef, "others may not call $_")
-  for '_schema_listing()', q(_object_digests('{}', '{}', '{}')), '_compare_schemas()', q(_note_differences('{}', '{}')), q(_add_origins('local'));
+  for '_schema_listing()', q(_object_digests('{}', '{}', '{}')), '_compare_schemas()',
+  q(_note_differences('{}', '{}')), q(_add_origins('local'));
 
 done_testing();

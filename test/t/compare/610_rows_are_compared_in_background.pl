@@ -142,7 +142,8 @@ $c->behind_the_back($n1, q(INSERT INTO keyless VALUES (-1)));
 $c->behind_the_back($n2, q(INSERT INTO high VALUES ('extra', 8999)));
 $c->behind_the_back($n3, q(UPDATE listed SET v = 'wrong' WHERE id = '{1500}'));
 $c->only_on($n2, q(UPDATE pg_class SET relispopulated = false WHERE oid = 'summary'::regclass));
-$n3->safe_psql($db, q(SET quorum.mixed_transactions = allow; SET quorum.replicate_ddl = off; DELETE FROM pg_largeobject));
+$n3->safe_psql($db, q(SET quorum.mixed_transactions = allow; SET quorum.replicate_ddl = off;
+	DELETE FROM pg_largeobject));
 configure("quorum.verify_rate = '64MB'");
 my $all_marks = 'keyless n1, listed n3, pairs n3, parted n2, pg_largeobject n3, pg_matviews n2, plain n2';
 

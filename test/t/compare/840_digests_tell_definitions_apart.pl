@@ -66,8 +66,8 @@ for (
 	[ 'database postgres', q(ALTER DATABASE postgres SET search_path = '%s'), 'a b', 'ab' ],
 	[ 'publication relation public.t in publication p', 'ALTER PUBLICATION p ADD TABLE t %s',
 		'(a)', '(b)' ],
-	[ 'publication relation public.t in publication p', 'ALTER PUBLICATION p ADD TABLE t WHERE (%s)',
-		'a > 0', 'a > 1' ],
+	[ 'publication relation public.t in publication p',
+		'ALTER PUBLICATION p ADD TABLE t WHERE (%s)', 'a > 0', 'a > 1' ],
 	[ 'default acl for role kim on tables',
 		'ALTER DEFAULT PRIVILEGES FOR ROLE kim GRANT %s ON TABLES TO PUBLIC', 'SELECT', 'INSERT' ],
 	$c->has_icu ? [ 'collation public.o', q(CREATE COLLATION o (provider = icu, locale = '%s')),
@@ -79,7 +79,8 @@ for (
 	[ 'default value for public.t.a', 'ALTER TABLE t ALTER a SET DEFAULT %s.f(1)', 'one', 'two' ],
 	[ 'index public.i', 'CREATE INDEX i ON t (%s.f(a))', 'one', 'two' ],
 	[ 'view public.v', 'CREATE VIEW v AS SELECT %s.f(1)', 'one', 'two' ],
-	[ 'type public.pair', q(CREATE TYPE pair AS (a int); COMMENT ON COLUMN pair.a IS '%s'), 'a', 'b' ])
+	[ 'type public.pair', q(CREATE TYPE pair AS (a int); COMMENT ON COLUMN pair.a IS '%s'), 'a',
+		'b' ])
 {
 	my ($object, $sql, $this, $that, $within_major) = @$_;
 	my ($first, $again, $other) =
@@ -96,7 +97,8 @@ is(listed_after(q(ALTER DATABASE postgres SET quorum.max_lease_time = '1h'), 'da
 
 # --- the snapshot ---
 
-$c->ddl(q(CREATE TABLE kept (id serial PRIMARY KEY, n int DEFAULT 1); CREATE INDEX kept_n ON kept (n);
+$c->ddl(q(CREATE TABLE kept (id serial PRIMARY KEY, n int DEFAULT 1);
+	CREATE INDEX kept_n ON kept (n);
 	COMMENT ON COLUMN kept.n IS 'n'; CREATE TYPE e AS ENUM ('a'); CREATE TYPE gone AS ENUM ();
 	CREATE TABLE user_of_gone (g gone)));
 my @objects = ('table public.kept', 'index public.kept_n', 'sequence public.kept_id_seq',

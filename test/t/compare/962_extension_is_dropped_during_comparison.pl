@@ -23,8 +23,10 @@ my $pid = $admin->must('SELECT pg_backend_pid()');
 
 $admin->must('SELECT quorum.leave_cluster()');
 $admin->post('DROP EXTENSION pg_quorum CASCADE');
-$c->wait_until('it waits', sub { $watcher->must("SELECT count(*) FROM pg_locks WHERE pid = $pid AND NOT granted") });
-is($watcher->must("SELECT count(*) FROM pg_locks WHERE (pid, locktype, mode) = ($pid, 'relation', 'AccessExclusiveLock')"),
+$c->wait_until('it waits',
+	sub { $watcher->must("SELECT count(*) FROM pg_locks WHERE pid = $pid AND NOT granted") });
+is($watcher->must("SELECT count(*) FROM pg_locks
+		WHERE (pid, locktype, mode) = ($pid, 'relation', 'AccessExclusiveLock')"),
 	0, 'DROP EXTENSION has locked no table while the comparison runs');
 $c->release_at($new, 'verify');
 is($admin->result($QuorumCluster::PATIENCE_S)->{error} // '', '', 'and succeeds afterwards');

@@ -87,16 +87,19 @@ sub beside_migration
 			WHERE pid = $pid AND NOT granted AND cardinality(pg_blocking_pids(pid)) > 0") });
 	my $error = $migration->run('COMMIT')->{error};
 
-	return ($result ? 'ran' : 'waited') . $error . ($result // $session->result($patience))->{error};
+	return ($result ? 'ran' : 'waited') . $error
+	  . ($result // $session->result($patience))->{error};
 }
 
 for ([qw(postgres template1)], [qw(template1 postgres)])
 {
 	my ($migrating, $other) = @$_;
 
-	is(beside_migration($migrating, $in{$other}, $_), 'ran', "a migration in $migrating ignores: $_")
+	is(beside_migration($migrating, $in{$other}, $_), 'ran',
+		"a migration in $migrating ignores: $_")
 	  for 'REVOKE CREATE ON SCHEMA public FROM PUBLIC', 'GRANT CREATE ON SCHEMA public TO migrator',
-	  'REVOKE CREATE ON SCHEMA public FROM migrator CASCADE', 'REVOKE ALL ON FUNCTION f FROM PUBLIC',
+	  'REVOKE CREATE ON SCHEMA public FROM migrator CASCADE',
+	  'REVOKE ALL ON FUNCTION f FROM PUBLIC',
 	  "REVOKE TEMP ON DATABASE $other FROM PUBLIC", "ALTER ROLE migrator PASSWORD '$other'",
 	  q(ALTER ROLE migrator LOGIN CONNECTION LIMIT 5 VALID UNTIL '2100-01-01'),
 	  "ALTER ROLE team PASSWORD '$other'", q(ALTER ROLE migrator SET work_mem = '5MB');

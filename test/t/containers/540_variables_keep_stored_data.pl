@@ -44,7 +44,8 @@ rmtree("$dir/1");
 @ENV{qw(POSTGRES_DB POSTGRES_INITDB_WALDIR)} = ('other', "$dir/wal_1");
 start(1);
 comes_to_be(1, "SELECT ($voters), * FROM t", '3|7', 'a new volume joins it, whatever POSTGRES_USER and POSTGRES_DB say');
-is(sql(1, 'SELECT writers, databases FROM quorum.status'), 'all|home', 'it takes the mode of the cluster, and not the default');
+is(sql(1, 'SELECT writers, databases FROM quorum.status'), 'all|home',
+	'it takes the mode of the cluster, and not the default');
 is(sql(1, $SUPERUSERS), 'postgres', 'and the ordinary role is no superuser there');
 
 done_testing();

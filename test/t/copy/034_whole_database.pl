@@ -105,6 +105,7 @@ $c->wait_until('nothing is left in the catalogs', sub {
 	$one->safe_psql($db, q(SELECT (SELECT count(*) FROM pg_namespace WHERE nspname = 'quorum')
 		+ (SELECT count(*) FROM pg_replication_origin) + (SELECT count(*) FROM pg_roles WHERE rolname LIKE 'quorum%')
 		+ (SELECT count(*) FROM pg_trigger WHERE NOT tgisinternal) + (SELECT count(*) FROM pg_sequence WHERE seqincrement <> 1))) eq '0' });
-ok(!-e $one->data_dir . "/pg_quorum/$_", "nor is pg_quorum/$_") for 'log', 'secret', 'pgsql_tmp.secret', 'instance';
+ok(!-e $one->data_dir . "/pg_quorum/$_", "nor is pg_quorum/$_")
+  for 'log', 'secret', 'pgsql_tmp.secret', 'instance';
 
 done_testing();

@@ -33,7 +33,9 @@ $copying->query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM pg_class L
 my @waiters = map { $away->background_psql($db, on_error_stop => 0) } 1 .. 2;
 for my $i (0 .. 1)
 {
-	$waiters[$i]->query_until(qr/begun/, "\\echo begun\nINSERT INTO fault_list VALUES ($i, '{1}') RETURNING quorum.current_xact_id();\n\\echo over\n");
+	$waiters[$i]->query_until(qr/begun/, "\\echo begun\n"
+		  . "INSERT INTO fault_list VALUES ($i, '{1}') RETURNING quorum.current_xact_id();\n"
+		  . "\\echo over\n");
 }
 $c->wait_until('both wait', sub { waiting() == 2 });
 my @before = map { glob $_->data_dir . '/pg_quorum/log/log-*' } $leader, $near;

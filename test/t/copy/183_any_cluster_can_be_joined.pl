@@ -296,7 +296,8 @@ $three->safe_psql($db, q(
 	INSERT INTO obstacle DEFAULT VALUES;
 ));
 my $before = contents($three);
-my ($state, undef, $err) = $c->try_sql($three, $join, timeout => 5 * $QuorumCluster::PATIENCE_S);    # two copies
+# two copies
+my ($state, undef, $err) = $c->try_sql($three, $join, timeout => 5 * $QuorumCluster::PATIENCE_S);
 is($state, '55000', 'the call gives up, although no two errors read the same');
 like($err, qr/ERROR:  55000: the copy keeps failing: [^\n]*obstructed in attempt 1\b/, 'with the first cause');
 my $after;

@@ -20,7 +20,8 @@ sub alone
 	my ($node, $sql) = @_;
 
 	IPC::Run::run([ 'postgres', '--single', '-D', $node->data_dir, '-c', 'exit_on_error=on',
-		'-c', 'shared_preload_libraries=', '-c', 'default_transaction_read_only=off', '-c', 'session_replication_role=replica', $db ],
+		'-c', 'shared_preload_libraries=', '-c', 'default_transaction_read_only=off',
+			'-c', 'session_replication_role=replica', $db ],
 		'<', \"$sql\n", '>&', \my $output) or die 'single-user mode has failed';
 }
 

@@ -27,7 +27,9 @@ for my $node ($two, $late)
 }
 
 # A mark would keep the sound members from serving the catch-ups below.
-is($one->safe_psql($db, q(SELECT count(*) FILTER (WHERE same) FROM quorum.verify('pg_largeobject'))), 3, "a server's own objects are no difference");
+is($one->safe_psql($db,
+		q(SELECT count(*) FILTER (WHERE same) FROM quorum.verify('pg_largeobject'))),
+	3, "a server's own objects are no difference");
 
 for my $change (q(SELECT lo_put(1, 0, 'new')), 'SELECT lo_truncate(lo_open(1, 131072), 1)', 'GRANT ALL ON LARGE OBJECT 1 TO PUBLIC', 'SELECT lo_unlink(1)')
 {

@@ -16,14 +16,16 @@ my $has_cron = -e `pg_config --sharedir` =~ s{\n}{/extension/pg_cron.control}r;
 my $secret = PostgreSQL::Test::Utils::tempdir . '/secret';
 my $libraries = ($has_cron ? 'pg_cron, ' : '') . 'pg_quorum';
 my $c = QuorumCluster->new(defaults => 1, nodes => 2,
-	conf => "shared_preload_libraries = '$libraries'\nquorum.database = shop\nquorum.secret_file = '$secret'\n");
+	conf => "shared_preload_libraries = '$libraries'\nquorum.database = shop\n"
+	  . "quorum.secret_file = '$secret'\n");
 my ($n1, $n2) = $c->nodes;
 my $spaces = PostgreSQL::Test::Utils::tempdir_short;
 my $superuser = getpwuid $>;
 my $ROLE = q(SELECT rolpassword, rolconnlimit, (SELECT setconfig FROM pg_db_role_setting
 	WHERE setrole = 10) FROM pg_authid WHERE oid = 10);
 my $PLACES = q(SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class
-	WHERE relnamespace = 'public'::regnamespace AND (pg_relation_filepath(oid) ^@ 'pg_tblspc' OR relkind = 'p' AND reltablespace <> 0));
+	WHERE relnamespace = 'public'::regnamespace
+		AND (pg_relation_filepath(oid) ^@ 'pg_tblspc' OR relkind = 'p' AND reltablespace <> 0));
 
 append_to_file($secret, "correct horse battery staple\n");
 chmod 0600, $secret;
@@ -92,7 +94,8 @@ is($c->ask($n2, $ROLE), $c->ask($n1, $ROLE),
 	'the superuser has its password, attributes and settings');
 launcher_runs($n1, 'pg_cron runs on the founder');
 
-$c->writer->safe_psql('app', 'SET default_tablespace = "Fast one"; CREATE TABLE restored (id int PRIMARY KEY)');
+$c->writer->safe_psql('app',
+	'SET default_tablespace = "Fast one"; CREATE TABLE restored (id int PRIMARY KEY)');
 $c->settle;
 is(places($n2), places($n1), "a session's default_tablespace holds on all members");
 
@@ -123,7 +126,8 @@ $c->writer->safe_psql('shop', 'CREATE DATABASE piped');
 $c->settle;
 {
 	local $QuorumCluster::DB = 'piped';
-	PlainSession->new($n2)->post("COPY (SELECT 1) TO PROGRAM 'echo \$\$ >$started; exec sleep 100'");
+	PlainSession->new($n2)
+	  ->post("COPY (SELECT 1) TO PROGRAM 'echo \$\$ >$started; exec sleep 100'");
 }
 $c->wait_until('the program runs', sub { -s $started });
 $c->try_sql($n1, 'DROP DATABASE piped WITH (FORCE)');

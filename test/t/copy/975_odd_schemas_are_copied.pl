@@ -1,8 +1,8 @@
 # Schemas that a dump and restore does not reproduce, through a join and a rebuild. Each database
 # has one case. With PGQ_MAJORS (make check-upgrade), the copies also go to the newer majors.
 #
-# Set-up: shared_preload_libraries and auto_explain.log_min_duration, as a setting of another extension
-# that only superusers may change.
+# Set-up: shared_preload_libraries and auto_explain.log_min_duration, as a setting of another
+# extension that only superusers may change.
 use strict;
 use warnings;
 
@@ -12,30 +12,40 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 0, databases => 'all',
-	conf => "shared_preload_libraries = 'pg_quorum, auto_explain'\nauto_explain.log_min_duration = '1h'\n");
-my $has_icu = `pg_config --configure` =~ /--with-icu/ || QuorumCluster::major() >= 16 && `pg_config --configure` !~ /--without-icu/;
+	conf => "shared_preload_libraries = 'pg_quorum, auto_explain'\n"
+	  . "auto_explain.log_min_duration = '1h'\n");
+my $has_icu = `pg_config --configure` =~ /--with-icu/ || QuorumCluster::major() >= 16
+  && `pg_config --configure` !~ /--without-icu/;
 
 # PostgreSQL 15 stores an ICU locale as it is given, and later majors as a language tag.
-my $n1 = $c->add_node(init => [ extra => [ '--encoding=UTF8', '--locale=C', $has_icu ? ('--locale-provider=icu', '--icu-locale=en_US') : () ] ]);
+my $n1 = $c->add_node(init => [ extra => [ '--encoding=UTF8', '--locale=C', $has_icu
+	  ? ('--locale-provider=icu', '--icu-locale=en_US') : () ] ]);
 
-sub script { return "SET application.script = \$script\$$_[0]\$script\$; CREATE EXTENSION any_script;"; }
+sub script
+{
+	return "SET application.script = \$script\$$_[0]\$script\$; CREATE EXTENSION any_script;";
+}
 
 $c->restart($n1);
-$n1->safe_psql($db, 'CREATE DATABASE renamed TEMPLATE template0' . ($has_icu ? q( ICU_LOCALE 'de@collation=phonebook') : ''));
+$n1->safe_psql($db, 'CREATE DATABASE renamed TEMPLATE template0'
+	  . ($has_icu ? q( ICU_LOCALE 'de@collation=phonebook') : ''));
 $n1->safe_psql($db, 'CREATE EXTENSION pg_quorum; SELECT quorum.create_cluster()');
 $c->wait_for_leader;
 $n1->safe_psql($db, 'SELECT quorum.add_database()');
 $c->writer;
 
 # PostGIS refuses in this way to be installed while pgaudit.log is set.
-$n1->safe_psql($db, 'SET auto_explain.log_min_duration = -1; CREATE SCHEMA gis; SET search_path = gis;' . script(q(
-	DO $$ BEGIN ASSERT current_setting('auto_explain.log_min_duration') = '-1', 'turn it off'; END $$;
+$n1->safe_psql($db,
+	'SET auto_explain.log_min_duration = -1; CREATE SCHEMA gis; SET search_path = gis;' . script(q(
+	DO $$ BEGIN ASSERT current_setting('auto_explain.log_min_duration') = '-1', )
+	  . q('turn it off'; END $$;
 	CREATE TYPE shape AS (x int); CREATE TABLE reference (id int PRIMARY KEY))) . q(
 	CREATE TABLE place (id int PRIMARY KEY, at shape); INSERT INTO place VALUES (1, ROW(1))));
 
 # Another extension may need the very setting that the server has.
 $n1->safe_psql('renamed', 'CREATE SCHEMA licensed; SET search_path = licensed;' . script(q(
-	DO $$ BEGIN ASSERT current_setting('auto_explain.log_min_duration') = '1h', 'turn it on'; END $$;
+	DO $$ BEGIN ASSERT current_setting('auto_explain.log_min_duration') = '1h', )
+	  . q('turn it on'; END $$;
 	CREATE TABLE license (id int PRIMARY KEY))));
 
 $c->ddl(q(
@@ -56,18 +66,21 @@ $c->ddl(q(
 	CREATE OR REPLACE FUNCTION fact(n int DEFAULT 1) RETURNS int IMMUTABLE
 		RETURN CASE WHEN n <= 1 THEN 1 ELSE n * fact(n - 1) END;
 	ALTER TABLE t ADD CHECK (fact(id) > 0)) . $c->icu_or_c(q(;
-	CREATE COLLATION american (provider = icu, locale = 'en_US'); CREATE TABLE word (w text COLLATE american))));
+	CREATE COLLATION american (provider = icu, locale = 'en_US');
+	CREATE TABLE word (w text COLLATE american))));
 $c->in('renamed')->ddl('ALTER SCHEMA public RENAME TO former');
 $c->in('template1')->ddl('DROP SCHEMA public; CREATE SCHEMA public');
 
 my $n2 = Copying::new_server($c);
 Copying::copies($c, $n2, $c->join_sql($n1), 'the first join works') or done_testing(), exit;
 is($n2->safe_psql($db, 'SELECT attempts FROM quorum.join_progress'), 1, 'at its first attempt');
-is($n2->safe_psql($db, 'SELECT fact(4), r, at FROM own_name, gis.place'), '24|own_name|(1)', 'the objects work');
+is($n2->safe_psql($db, 'SELECT fact(4), r, at FROM own_name, gis.place'), '24|own_name|(1)',
+	'the objects work');
 Copying::join_and_rebuild($c, 'odd schemas');
 
 # The result of each of these is compared on the member that has the schema from a copy.
-my @later = ([ $db, q(GRANT USAGE ON SCHEMA public TO PUBLIC; COMMENT ON SCHEMA public IS 'ours'; DROP VIEW "Loop" CASCADE) ],
+my @later = ([ $db, q(GRANT USAGE ON SCHEMA public TO PUBLIC; COMMENT ON SCHEMA public IS 'ours'; )
+	  . q(DROP VIEW "Loop" CASCADE) ],
 	[ 'renamed', 'GRANT CREATE ON SCHEMA former TO PUBLIC; CREATE SCHEMA public' ],
 	[ 'template1', 'GRANT ALL ON SCHEMA public TO PUBLIC; DROP SCHEMA public' ]);
 for (@later)
@@ -78,7 +91,8 @@ for (@later)
 }
 $c->settle;
 is(join("\n", Copying::differences($c, $n2)), '', 'the members stay equal');
-is($n1->safe_psql($db, 'SELECT count(*) FROM quorum.repairs WHERE NOT requested'), 0, 'without a repair');
+is($n1->safe_psql($db, 'SELECT count(*) FROM quorum.repairs WHERE NOT requested'), 0,
+	'without a repair');
 
 $_->stop('immediate') for $c->alive;
 done_testing();

@@ -83,7 +83,8 @@ all_steps_arrive("a crash in a further database's entry loses and repeats nothin
 
 # An entry that fails stops all databases.
 $before = $steps;
-$_->query_safe('SET client_min_messages = error') for values %session;    # commits warn of that member
+# commits warn of that member
+$_->query_safe('SET client_min_messages = error') for values %session;
 $c->fail_apply($reader, 'fragile');
 $session{c}->query_safe('INSERT INTO fragile VALUES (1)');
 write_steps(@databases);

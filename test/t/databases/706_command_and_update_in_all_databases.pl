@@ -53,7 +53,8 @@ my $VERSION = q(SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum')
 my $current = $two->safe_psql('postgres', 'SHOW quorum.version');
 
 $c->settle;
-$c->fails_with($two, 'ALTER EXTENSION pg_quorum UPDATE', '55000', qr/Database "b" has version \d/, 'home is not updated while another database is older');
+$c->fails_with($two, 'ALTER EXTENSION pg_quorum UPDATE', '55000', qr/Database "b" has version \d/,
+	'home is not updated while another database is older');
 ($status) = command('-h', $two->host, '-p', $two->port, 'upgrade', '--restart', 'pg_ctl -w -D ' . $two->data_dir . ' -l ' . $two->logfile . ' restart');
 $two->_update_pid(1);
 is("$status " . in_each($two, $VERSION, 'postgres', @further), "0 $current $current $current $current", 'pg_quorum upgrade updates all databases');

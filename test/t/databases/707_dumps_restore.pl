@@ -80,7 +80,8 @@ $first->databases_equal('on all members');
 is(contents($first->node(2)), $wanted, 'with all contents');
 
 # The script unmarks template1 by an UPDATE of pg_database.
-is(restore_all($plain, $first->node(1), '--clean'), qq(current user cannot be dropped\nrole "$user" already exists),
+is(restore_all($plain, $first->node(1), '--clean'),
+	qq(current user cannot be dropped\nrole "$user" already exists),
 	'with --clean, it drops and creates postgres and template1, too');
 $first->databases_equal('on all members');
 is(contents($first->node(2)), $wanted, 'with all contents');
@@ -94,7 +95,8 @@ my $second = new_cluster('b')->found;
 my $errors = restore_all($first->node(2), $second->node(1), '--clean', '--if-exists');
 
 is(join("\n", grep { !/role|current user/ } split /\n/, $errors),
-	qq(database "shop" cannot be dropped or renamed while this server is a member of a cluster\ndatabase "shop" already exists\n)
+	qq(database "shop" cannot be dropped or renamed while this server is a member of a cluster\n)
+		  . qq(database "shop" already exists\n)
 	  . $NOT_IN_EFFECT,
 	'it restores into another cluster, which keeps its roles and its home database');
 $second->ddl('SELECT quorum.finish_restore()');

@@ -71,7 +71,8 @@ ok($c->log_matches($n2, qr/Empty, rename or drop it here\. If this server is not
 
 for my $node ($n2, $n1)
 {
-	$node->append_conf('postgresql.conf', "quorum.peers = ''\nquorum.writers = auto\nquorum.databases = auto");
+	$node->append_conf('postgresql.conf',
+		"quorum.peers = ''\nquorum.writers = auto\nquorum.databases = auto");
 	$node->restart;
 }
 $c->comes_to_be($n1, 'SELECT quorum.is_writer()', 't', 'the cluster that was founded meanwhile runs');

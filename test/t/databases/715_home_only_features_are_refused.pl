@@ -31,8 +31,9 @@ my %sides = (
 	works => [qw(
 		add_database add_schema add_table cancel_maintenance_job capture.* check_database cluster_version current_token
 		current_xact_id.* currval dumped_state execute_ddl finish_restore hlc.* id_.* interval_pl_hlc.* is_writer lamport_.*
-		last_xact_id lastval max min next_id nextval pg_.* read_info remove_schema remove_table require_version
-		require_writer resync_large_objects resync_table setval table_digest transaction_hlc vclock_.* verify
+		last_xact_id lastval max min next_id nextval pg_.* read_info remove_schema
+		remove_table require_version require_writer resync_large_objects
+		resync_table setval table_digest transaction_hlc vclock_.* verify
 		wait_for xact_status discard_kept_rows kept_record set_up_monitoring local_prepared_xacts
 
 		add_table_progress clock_status difference differences dump index_job join_progress maintenance_jobs members
@@ -42,7 +43,8 @@ my %sides = (
 	refused => [qw(
 		advisory_.* try_advisory_.* break_lock check_fence election_.* fence_row fence_table inherited_fence_row unfence_table
 		lease_.* lock_.* lost_locks leases locks stat_hot_rows
-		.*saga.* fail_permanently fail_step finish_step skip_step register.* storage_usage grant_read revoke_read read_grants
+		.*saga.* fail_permanently fail_step finish_step skip_step register.* storage_usage
+		grant_read revoke_read read_grants
 		async_.* conflicts resolve_conflict set_merge.* wait_sent
 		confirm_feed create_feed drop_feed feed_changes feeds snapshot_index
 		execute_on prepare_gid prepared_xacts resolve_prepared_xacts
@@ -50,13 +52,15 @@ my %sides = (
 		alter_member create_cluster force_new_cluster join_cluster join_token leave_cluster move_writer rebuild remove_member
 		set_databases set_writers skip_entry transfer_leadership
 		alter_system set_hba_rules settings drain history
-		allow_drift allowed_drift declare_local disallow_drift drift health metrics repairs undeclare_local)]);
+		allow_drift allowed_drift declare_local disallow_drift drift health metrics repairs
+		undeclare_local)]);
 
 # EXPLAIN meets the check, and runs nothing. OFFSET 0 keeps the planner from dropping a strict call.
 my $s = session($n1);
 my @uses = map { [ split /\|/ ] } split /\n/, $s->must(q{
 	SELECT proname, format(CASE prokind WHEN 'p' THEN 'CALL quorum.%1$s(%3$s)' ELSE 'EXPLAIN SELECT quorum.%s(%s) FROM (SELECT %s OFFSET 0) s' END,
-		proname, string_agg(CASE WHEN provariadic <> 0 AND n = pronargs THEN 'VARIADIC ' ELSE '' END || 'a' || n, ', ' ORDER BY n),
+		proname, string_agg(CASE WHEN provariadic <> 0 AND n = pronargs THEN 'VARIADIC ' ELSE '' END
+			|| 'a' || n, ', ' ORDER BY n),
 		string_agg(format(CASE prokind WHEN 'p' THEN 'NULL::%s' ELSE 'NULL::%s AS a%s' END, type::regtype, n), ', ' ORDER BY n) FILTER (WHERE n > 0))
 	FROM pg_proc p LEFT JOIN unnest(proargtypes) WITH ORDINALITY a(type, n) ON true
 	WHERE pronamespace = 'quorum'::regnamespace AND proname !~ '^_' AND NOT proargtypes::oid[] && '{internal,cstring}'::regtype[]::oid[]
@@ -94,8 +98,10 @@ $further->fails_with($n1, 'SET quorum.cluster_advisory_locks = on; SELECT pg_adv
 is($further->ask($n1, 'SELECT count(*) FROM t'), 0, 'nothing that was refused has left a row');
 
 {
-	is(($n1->psql('template1', 'IDENTIFY_SYSTEM', replication => 'database'))[0], 0, 'a replication connection is not refused');
-	is(($n1->psql('postgres', 'IDENTIFY_SYSTEM', replication => 'database'))[0], 0, 'nor one to the home database');
+	is(($n1->psql('template1', 'IDENTIFY_SYSTEM', replication => 'database'))[0], 0,
+		'a replication connection is not refused');
+	is(($n1->psql('postgres', 'IDENTIFY_SYSTEM', replication => 'database'))[0], 0,
+		'nor one to the home database');
 	is(($n1->psql('template1', 'IDENTIFY_SYSTEM', replication => 'true'))[0], 0, 'nor a physical one');
 }
 

@@ -43,7 +43,8 @@ my $details = q(SELECT rolpassword, pg_has_role(oid, 'a_group', 'MEMBER'), shobj
 
 like($c->ask($n1, $details), qr/^SCRAM.*\|t\|owns t\|t$/, 'with their properties');
 is($c->ask($n3, $details), $c->ask($n1, $details), 'which a reader has too');
-is($c->ask($n2, q(SELECT origin FROM quorum._schema_objects() WHERE object = 'role a_owner')), 'cluster',
+is($c->ask($n2, q(SELECT origin FROM quorum._schema_objects() WHERE object = 'role a_owner')),
+	'cluster',
 	"the comparison of the home database counts them as the cluster's");
 
 # ---------- dependencies in other databases ----------

@@ -243,7 +243,8 @@ $source->init(allows_streaming => 'logical');
 $source->start;
 $source->safe_psql($home, 'CREATE TABLE fed (id int PRIMARY KEY); INSERT INTO fed VALUES (1); CREATE PUBLICATION feeding FOR TABLE fed');
 $c->ddl('CREATE TABLE fed (id int PRIMARY KEY)');
-$c->only_on($n2, sprintf 'CREATE SUBSCRIPTION feeding CONNECTION $$%s$$ PUBLICATION feeding', $source->connstr($home));
+$c->only_on($n2, sprintf 'CREATE SUBSCRIPTION feeding CONNECTION $$%s$$ PUBLICATION feeding',
+	$source->connstr($home));
 $c->wait_until('the subscription has written', sub { $c->ask($n1, 'SELECT count(*) FROM fed') eq '1' });
 
 my $LOCKED = q(SELECT coalesce(string_agg(datname, ' ' ORDER BY datname), 'none') FROM pg_locks l JOIN pg_database d ON d.oid = l.database

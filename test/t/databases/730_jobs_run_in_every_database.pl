@@ -80,10 +80,12 @@ $c->comes_to_be($n1, health('index jobs'), '', 'and health is quiet again');
 
 # --- tidying up ---
 
-sql('copy', q(SET allow_system_table_mods = on; INSERT INTO quorum.staged_rows SELECT 'left', 1, 1, node_id, '3', '', '', 0, now(), 0, '' FROM quorum.status));
+sql('copy', q(SET allow_system_table_mods = on; INSERT INTO quorum.staged_rows )
+	  . q(SELECT 'left', 1, 1, node_id, '3', '', '', 0, now(), 0, '' FROM quorum.status));
 $copy->comes_to_be($n1, 'SELECT count(*) FROM quorum.staged_rows', 0, 'staged rows of an ended transaction are removed');
 
-$n2->safe_psql('app', q(SET allow_system_table_mods = on; INSERT INTO quorum._commit_time VALUES (now() - interval '1 h'), (now())));
+$n2->safe_psql('app', q(SET allow_system_table_mods = on;
+	INSERT INTO quorum._commit_time VALUES (now() - interval '1 h'), (now())));
 $n2->safe_psql('postgres', 'SELECT pg_reload_conf()');	# A reload has the databases surveyed again.
 $app->comes_to_be($n2, q(SELECT count(*) FROM quorum._commit_time WHERE committed < now() - interval '30 min'), 0, 'old commit times are removed');
 

@@ -40,7 +40,8 @@ $c->ddl('CREATE TABLE at_home (v int)');
 
 $app->copies_confirmed;
 move_to($n3);
-$n3->safe_psql('app', 'SET quorum.mixed_transactions = allow; SET quorum.replicate_ddl = off; DELETE FROM pg_largeobject');
+$n3->safe_psql('app', 'SET quorum.mixed_transactions = allow; SET quorum.replicate_ddl = off;
+	DELETE FROM pg_largeobject');
 move_to($n1);
 is($app->ask($n1, 'SELECT table_name, node_name FROM quorum.verify() WHERE NOT same'), 'large objects|n3', 'verify() compares large objects');
 $n1->safe_psql('postgres', $_) for 'ALTER DATABASE app RENAME TO renamed', 'CREATE DATABASE app TEMPLATE renamed';

@@ -39,7 +39,8 @@ $n1->safe_psql('app', 'REINDEX INDEX large_pkey');
 $c->wait_held_at($n2, 'maintenance-job');
 $n1->safe_psql('app', $_) for 'VACUUM FULL ANALYZE quorum._async_adopted', 'REINDEX TABLE quorum._async_adopted',
   'VACUUM FULL quorum.replicated_table', 'VACUUM FULL quorum.replicated_table', 'VACUUM FULL small';
-$app->comes_to_be($n2, $JOBS, 'CLEAN UP large waiting, REINDEX large_pkey running, VACUUM FULL pg_quorum_replicated_table waiting, VACUUM FULL small waiting',
+$app->comes_to_be($n2, $JOBS, 'CLEAN UP large waiting, REINDEX large_pkey running, '
+	  . 'VACUUM FULL pg_quorum_replicated_table waiting, VACUUM FULL small waiting',
 	'an unused table of the extension gets no job, and equal requests get one');
 $c->comes_to_be($n1, health(q(hint ~ 'only the jobs of the database that you are connected to')), 't', 'health says that each database shows its own jobs');
 

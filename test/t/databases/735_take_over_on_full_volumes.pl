@@ -1,5 +1,6 @@
 # When the volumes of all members are full, a new writer takes over all databases, and the
-# statements that free space work in them (as 572_freeing_space_on_full_volumes.pl shows for the home database).
+# statements that free space work in them (as 572_freeing_space_on_full_volumes.pl shows for the
+# home database).
 #
 # Set-up: autovacuum = off, so that only the test takes and frees space.
 use strict;

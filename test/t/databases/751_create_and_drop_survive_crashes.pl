@@ -65,7 +65,8 @@ for (@cycle)
 {
 	my ($sql, undef, $result) = @$_;
 
-	$c->fails_with($writer, "SET quorum.debug_fail_decided = on;\n$sql", '08007', undef, "the session of $sql fails after the decision");
+	$c->fails_with($writer, "SET quorum.debug_fail_decided = on;\n$sql", '08007', undef,
+		"the session of $sql fails after the decision");
 	all_have($result, 'and the statement takes effect all the same');
 }
 

@@ -1,5 +1,6 @@
 # Each statement on a database has the same answer and the same result as on a plain server: for a role
-# without CREATEDB, for one with it, and for a superuser. 750_create_and_drop_reach_all_members.pl has what differs on purpose.
+# without CREATEDB, for one with it, and for a superuser. 750_create_and_drop_reach_all_members.pl
+# has what differs on purpose.
 #
 # Set-up: quorum.database, so that database postgres can be dropped.
 # Set-up: dynamic_library_path and shared_preload_libraries, for a provider of security labels.

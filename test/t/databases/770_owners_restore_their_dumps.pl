@@ -46,11 +46,14 @@ $c->in('copy')->fails_with($writer, $_, '0A000', qr/cannot drop extension pg_quo
 $c->ddl(q(CREATE SCHEMA AUTHORIZATION app; SET ROLE app; CREATE TABLE app.t (id serial PRIMARY KEY); INSERT INTO app.t DEFAULT VALUES;
 	COMMENT ON TABLE app.t IS 'kept'));
 $c->ddl("CREATE DATABASE $_ OWNER app") for qw(first second);
-$c->in('copy')->fails_with($writer, 'CREATE DATABASE third TEMPLATE postgres', '0A000', qr/pg_dump -T pg_quorum_dump/, 'the hint names the option');
-as_owner('a dump of home with that option', 'pg_dump', '-Fc', '-T', 'pg_quorum_dump', '-f', "$dir/part.dump", 'postgres');
+$c->in('copy')->fails_with($writer, 'CREATE DATABASE third TEMPLATE postgres', '0A000',
+	qr/pg_dump -T pg_quorum_dump/, 'the hint names the option');
+as_owner('a dump of home with that option', 'pg_dump', '-Fc', '-T', 'pg_quorum_dump',
+	'-f', "$dir/part.dump", 'postgres');
 as_owner('is restored', 'pg_restore', '-d', 'first', "$dir/part.dump");
 as_owner('a whole dump of home', 'pg_dump', '-Fc', '-f', "$dir/home.dump", 'postgres');
-as_owner('is restored with the option of the manual of 1.3', 'pg_restore', '-N', 'quorum', '-d', 'second', "$dir/home.dump");
+as_owner('is restored with the option of the manual of 1.3', 'pg_restore', '-N', 'quorum',
+	'-d', 'second', "$dir/home.dump");
 $c->in($_)->ddl('INSERT INTO app.t DEFAULT VALUES') for qw(first second);
 is($c->in($_)->ask(($c->others($writer))[0], q(SELECT count(*), obj_description('app.t'::regclass) FROM app.t)), '2|kept', "$_ is a replicated copy")
   for qw(first second);
@@ -59,6 +62,7 @@ is($c->in($_)->ask(($c->others($writer))[0], q(SELECT count(*), obj_description(
 $c->in('shop')->ddl('ALTER TABLE t ADD stamp quorum.hlc');
 $_->safe_psql('postgres', 'SELECT quorum.leave_cluster()') for $c->others($writer);
 $writer->safe_psql('postgres', q(SELECT quorum.set_databases('home')));
-$writer->command_like([ 'pg_dump', 'shop' ], qr/^COPY pg_catalog\.pg_quorum_dump /m, 'the dump of a released database has quorum.dump again');
+$writer->command_like([ 'pg_dump', 'shop' ], qr/^COPY pg_catalog\.pg_quorum_dump /m,
+	'the dump of a released database has quorum.dump again');
 
 done_testing();

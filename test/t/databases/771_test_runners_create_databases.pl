@@ -52,7 +52,8 @@ my ($reader) = $c->others($writer);
 my $migration = $writer->background_psql('test_shop');
 ok(QuorumCluster::poll(sub {
 	$migration->query_safe(q(COMMENT ON TABLE t IS 'tried'));
-	$c->ask($reader, q(SELECT bool_and(datid IS NULL) FROM pg_stat_activity WHERE application_name = 'pg_quorum trial')) eq 't';
+	$c->ask($reader, q(SELECT bool_and(datid IS NULL) FROM pg_stat_activity
+		WHERE application_name = 'pg_quorum trial')) eq 't';
 }), "nor does a reader's trial session count as connected");
 $migration->quit;
 $c->databases_equal('the members are equal');

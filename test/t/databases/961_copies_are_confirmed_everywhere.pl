@@ -91,7 +91,8 @@ my $confirm = q(SELECT quorum._confirm_copies(1000000000, table_id, ARRAY[node_i
 	FROM quorum.tables, quorum.status);
 
 $n3->safe_psql('app', sprintf $confirm, $_) for q(NULL, '{10}'), q('{20}', NULL);
-is($app->ask($n3, 'SELECT count(*) FROM quorum._unconfirmed'), 1, 'ranges with a gap confirm nothing');
+is($app->ask($n3, 'SELECT count(*) FROM quorum._unconfirmed'), 1,
+	'ranges with a gap confirm nothing');
 set_on($c, $_, 'quorum.verify_rate' => '512kB') for $n1, $n2;
 $app->comes_to_be($n3, 'SELECT count(*) FROM quorum._unconfirmed', 0,
 	'the background comparison confirms it');

@@ -1,7 +1,8 @@
 # Each database keeps the rows that a repair has removed from it, and quorum.repairs names it.
 #
 # Set-up: replicate_ddl = off, to make a member differ.
-# Set-up: quorum.auto_repair_delay and quorum.schema_check_interval, so that repairs are due quickly.
+# Set-up: quorum.auto_repair_delay and quorum.schema_check_interval, so that repairs are
+# due quickly.
 # Set-up: quorum.max_kept_rows_size and quorum.kept_rows_retention, which are the subject.
 # Set-up: quorum.auto_repair, which is off while the damage is done.
 # Set-up: quorum.writer_timeout, so that a busy machine changes no writer.
@@ -32,7 +33,8 @@ sub as_writer
 }
 
 as_writer(sub { $further->behind_the_back($n3, 'UPDATE t SET v = 1 WHERE id = 1') });
-$n1->safe_psql('template1', 'SET client_min_messages = error; SELECT count(*) FROM quorum.verify()');
+$n1->safe_psql('template1',
+	'SET client_min_messages = error; SELECT count(*) FROM quorum.verify()');
 like(next_repair($c, $n3, 0), qr/^table\|repaired/, 'a table of a further database is repaired');
 is($further->ask($n3, $kept), 1, 'that database has the old row');
 $c->comes_to_be($n2, $last, '1|{template1}', 'and quorum.repairs names it');
@@ -53,8 +55,9 @@ $c->behind_the_back($n1, 'UPDATE t SET v = 3 WHERE id = 1');
 $n3->safe_psql('postgres', q(SELECT quorum.rebuild('n1')));
 $c->comes_to_be($n2, $last, '200|{postgres,template1}', 'quorum.repairs names both databases');
 is($c->ask($n3, $kept), 0, 'the home database has its row');
-is($further->ask($n3, 'SELECT v, count(*) FROM quorum.kept_rows, quorum.kept_record(NULL::t, old_row)
-	GROUP BY v ORDER BY v'), "1|1\n2|199", 'and the other one those of both repairs');
+is($further->ask($n3,
+	'SELECT v, count(*) FROM quorum.kept_rows, quorum.kept_record(NULL::t, old_row)
+		GROUP BY v ORDER BY v'), "1|1\n2|199", 'and the other one those of both repairs');
 
 set_on($c, $n3, 'quorum.kept_rows_retention' => '0');
 $further->comes_to_be($n3, 'SELECT count(*) FROM quorum.kept_rows', 0, 'they expire there, too');

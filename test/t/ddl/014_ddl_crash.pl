@@ -26,7 +26,8 @@ sub change
 		my ($state, undef, $err) = $c->try_sql($node,
 			"SET lock_timeout = '2s'; SELECT quorum.execute_ddl('$sql')");
 		return 1 if $state eq '' || $err =~ /already exists|does not exist/;
-		diag("$sql: $err") unless $state =~ /^(?:40001|40003|08007|40P01|55000|55P03|57P0[123]|XX.*)$/;
+		diag("$sql: $err")
+		  unless $state =~ /^(?:40001|40003|08007|40P01|55000|55P03|57P0[123]|XX.*)$/;
 		return 0;
 	});
 }

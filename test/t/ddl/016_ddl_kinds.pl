@@ -232,7 +232,8 @@ $c->settle;
 # --- refused ---
 
 refused('a foreign key to what is not replicated', q(ALTER TABLE a ADD FOREIGN KEY (v) REFERENCES keyless.good), qr/not replicated/);
-refused('our own trigger', q(ALTER TRIGGER "!pg_quorum_capture" ON a RENAME TO mine), qr/belongs to pg_quorum/);
+refused('our own trigger', q(ALTER TRIGGER "!pg_quorum_capture" ON a RENAME TO mine),
+	qr/belongs to pg_quorum/);
 
 # --- what this server has computed goes to the others ---
 

@@ -117,7 +117,8 @@ $reader->quit;
 
 # The trial waits for a catalog row, which then changes. If we are too slow, it gives up before.
 my $racer = $c->session($odd);
-$racer->query(q(BEGIN; SET LOCAL quorum.replicate_ddl = off; UPDATE pg_class SET relpages = relpages WHERE oid = 't'::regclass));
+$racer->query(q(BEGIN; SET LOCAL quorum.replicate_ddl = off; )
+	  . q(UPDATE pg_class SET relpages = relpages WHERE oid = 't'::regclass));
 my $grant = IPC::Run::start([ 'psql', '-Xqc', 'GRANT SELECT ON t TO PUBLIC', $second->connstr($db) ], '2>', \my $grant_error);
 $c->wait_until('the trial waits', sub {
 	$c->ask($odd, q(SELECT count(*) FROM pg_locks WHERE NOT granted)) ne '0'

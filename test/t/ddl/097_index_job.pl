@@ -169,7 +169,8 @@ compare(@own);
 
 push @own, [ own_refreshed => "$view WITH NO DATA", 'REFRESH MATERIALIZED VIEW m' ];
 set_up(@own);
-$c->fails_with($origin, in_schema($_->[0], "SET quorum.debug_fail_decided = on; $_->[2]"), '08007', undef,
+$c->fails_with($origin, in_schema($_->[0], "SET quorum.debug_fail_decided = on; $_->[2]"),
+	'08007', undef,
 	"$_->[0]: the local commit fails") for @own;
 $c->settle;
 compare(@own);

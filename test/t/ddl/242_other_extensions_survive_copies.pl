@@ -1,5 +1,5 @@
-# Scripts, tables and caches of other extensions, through a catch-up and a join. test/lib/tools/extensions has
-# the extension; make check-clients tries real ones.
+# Scripts, tables and caches of other extensions, through a catch-up and a join.
+# test/lib/tools/extensions has the extension; make check-clients tries real ones.
 #
 # Set-up: dynamic_library_path, for the functions in C.
 # Set-up: shared_preload_libraries, for a provider of security labels.

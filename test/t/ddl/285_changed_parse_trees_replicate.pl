@@ -1,5 +1,5 @@
-# What Citus does on a worker, by an extension of ours (test/lib/tools/sharder.c): parse trees that differ
-# from their text, and catalogs in pg_catalog. make check-citus tries the real one.
+# What Citus does on a worker, by an extension of ours (test/lib/tools/sharder.c): parse trees that
+# differ from their text, and catalogs in pg_catalog. make check-citus tries the real one.
 #
 # Set-up: dynamic_library_path and shared_preload_libraries, for that extension.
 use strict;

@@ -16,7 +16,8 @@ QuorumCluster::without_auto_repair();
 my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 3, wait_points => 1, faults => 1, conf => "quorum.max_log_size = '16MB'")->found;
 my ($first, $origin, $member) = $c->nodes;
-my $WORKER = q(FROM pg_stat_activity WHERE application_name = 'pg_quorum trial' AND backend_xid IS NOT NULL);
+my $WORKER =
+  q(FROM pg_stat_activity WHERE application_name = 'pg_quorum trial' AND backend_xid IS NOT NULL);
 my $column = 'c0';
 my $client;
 

@@ -18,7 +18,8 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 QuorumCluster::without_auto_repair();
-my $c = QuorumCluster->new(nodes => 3, wait_points => 1, conf => "quorum.writers = one\nquorum.writer_timeout = 60s\nquorum.max_member_lag = 0\n"
+my $c = QuorumCluster->new(nodes => 3, wait_points => 1,
+	conf => "quorum.writers = one\nquorum.writer_timeout = 60s\nquorum.max_member_lag = 0\n"
 	  . "quorum.max_apply_delay = '1h'\nmax_prepared_transactions = 2\ntemp_file_limit = '200kB'\nmaintenance_work_mem = '1MB'\n")->found;
 my $writer = $c->writer;
 my @readers = $c->others($writer);
@@ -51,7 +52,8 @@ sub end_reports { $_->run('ROLLBACK') for @reports; }
 sub await_insisting
 {
 	$c->wait_until('a session waits for the report', sub {
-		grep { $c->ask($_, q(SELECT count(*) FROM pg_stat_activity WHERE query ~ '_apply_ahead.*true.$' AND wait_event_type = 'Lock')) eq '1' } @readers
+		grep { $c->ask($_, q(SELECT count(*) FROM pg_stat_activity
+			WHERE query ~ '_apply_ahead.*true.$' AND wait_event_type = 'Lock')) eq '1' } @readers
 	});
 }
 
@@ -144,7 +146,8 @@ for my $statement (q(CREATE FUNCTION near() RETURNS int SET pg_trgm.similarity_t
 {
 	# New processes have no library loaded.
 	$c->settle;
-	$_->safe_psql($db, q(SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE application_name = 'pg_quorum trial')) for @readers;
+	$_->safe_psql($db, q(SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity
+		WHERE application_name = 'pg_quorum trial')) for @readers;
 	is($client->run($statement)->{error}, '', "an ordinary role can run $statement");
 }
 $client->must('RESET ROLE');

@@ -33,7 +33,8 @@ sub await_waiting
 
 $c->ddl('CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0)');
 
-# The DDL lock passes from the apply worker to the trial session, and on to the session that insists.
+# The DDL lock passes from the apply worker to the trial session, and on to the session
+# that insists.
 $c->hold_at($member, 'patient-trial');
 $report->must('BEGIN; TABLE t');
 $client->must('BEGIN; ALTER TABLE t ADD a int');
@@ -42,7 +43,10 @@ $user->post('UPDATE t SET v = 1');
 await_waiting('^UPDATE');
 $client->post('COMMIT');
 await_waiting('_apply_ahead.*true');
-$c->comes_to_be($member, q(SELECT count(backend_xid) FROM pg_stat_activity WHERE application_name = 'pg_quorum trial' AND query !~ '_apply_ahead' AND backend_xid IS NOT NULL), 0, 'the first session has let go');
+$c->comes_to_be($member,
+	q(SELECT count(backend_xid) FROM pg_stat_activity WHERE application_name = 'pg_quorum trial'
+		AND query !~ '_apply_ahead' AND backend_xid IS NOT NULL),
+	0, 'the first session has let go');
 $report->must('COMMIT');
 is(answer($client)->{state}, '', 'no writer gets in while the trial waits for a report');
 is(answer($user)->{state}, '', 'the writer follows');
@@ -72,7 +76,9 @@ ok(QuorumCluster::poll(sub {
 	$round++;
 	$c->hold_at($member, 'trial-kept');
 	$client->must("BEGIN; ALTER TABLE t ADD p$round int; UPDATE t SET v = 3; PREPARE TRANSACTION 'p'");
-	my $xid = $member->safe_psql($db, q(SELECT backend_xid FROM pg_stat_activity WHERE application_name = 'pg_quorum trial' AND query !~ '_apply_ahead' AND backend_xid IS NOT NULL));
+	my $xid = $member->safe_psql($db,
+		q(SELECT backend_xid FROM pg_stat_activity WHERE application_name = 'pg_quorum trial'
+			AND query !~ '_apply_ahead' AND backend_xid IS NOT NULL));
 	$c->release_at($member, 'trial-kept');
 	$c->wait_until('it is prepared', sub { $c->ask($member, 'SELECT count(*) FROM pg_prepared_xacts') });
 	my $is_kept = $c->ask($member, 'SELECT transaction FROM pg_prepared_xacts') eq $xid;
@@ -86,7 +92,9 @@ is(on_all("SELECT v, p$round FROM t"), '3| 3|', 'which commits');
 $c->ddl('CREATE TABLE emptied (id int)');
 $report->must('BEGIN; TABLE emptied');
 $client->must('TRUNCATE emptied');
-$c->comes_to_be($member, q(SELECT count(*) FROM pg_locks WHERE mode = 'AccessExclusiveLock' AND NOT granted), 1, 'a report holds up the log');
+$c->comes_to_be($member,
+	q(SELECT count(*) FROM pg_locks WHERE mode = 'AccessExclusiveLock' AND NOT granted), 1,
+	'a report holds up the log');
 $user->post('INSERT INTO emptied VALUES (1)');
 is(answer($user)->{state}, '', 'but no writer of its table');
 $report->run('ROLLBACK');

@@ -1,5 +1,6 @@
 # A trial needs the SQL port of another member. Under default settings a migration still passes in
-# every ordinary condition. Otherwise its error names the cause and the remedy, as health has before.
+# every ordinary condition. Otherwise its error names the cause and the remedy, as health
+# has before.
 #
 # Set-up: listen_addresses and pg_hba.conf, as the installation page has them.
 # Set-up: max_connections, so that a few sessions fill a reader.
@@ -17,7 +18,8 @@ use Test::More;
 
 my $db = $QuorumCluster::DB;
 my $ADMITTED = "host all quorum_member 127.0.0.0/24 scram-sha-256\n";
-my $c = QuorumCluster->new(nodes => 3, defaults => 1, conf => "listen_addresses = '127.0.0.1'\nmax_connections = 14\n"
+my $c = QuorumCluster->new(nodes => 3, defaults => 1,
+	conf => "listen_addresses = '127.0.0.1'\nmax_connections = 14\n"
 	  . "quorum.writers = one\nquorum.writer_timeout = 60s\nquorum.schema_check_interval = 1\n");
 my ($writer, $reader, $witness) = $c->nodes;
 
@@ -35,13 +37,21 @@ $c->found;
 $c->writer == $writer or die 'the founder is not the writer';
 
 my $tables = 0;
-sub migration { my $t = 't' . ++$tables; return "CREATE TABLE $t (id int PRIMARY KEY); ALTER TABLE $t ADD n int; CREATE INDEX CONCURRENTLY ON $t (n)"; }
+
+sub migration
+{
+	my $t = 't' . ++$tables;
+	return "CREATE TABLE $t (id int PRIMARY KEY); ALTER TABLE $t ADD n int; "
+	  . "CREATE INDEX CONCURRENTLY ON $t (n)";
+}
+
 sub migrates { is(($c->try_sql($writer, migration()))[2], '', "a migration passes $_[0]"); }
 
 sub health_says
 {
 	my ($node, $pattern, $name) = @_;
-	my $sql = "SELECT count(*) FROM quorum.health h WHERE check_name = 'trials' AND node_name = '${\ $node->name}' AND h::text ~ '$pattern'";
+	my $sql = "SELECT count(*) FROM quorum.health h "
+	  . "WHERE check_name = 'trials' AND node_name = '${\ $node->name}' AND h::text ~ '$pattern'";
 
 	$c->comes_to_be($writer, $sql, $pattern eq '' ? 0 : 1, $name);
 }
@@ -53,7 +63,8 @@ sub is_refused
 
 	for my $sql (q(COMMENT ON TABLE t1 IS 'never'), 'CREATE INDEX CONCURRENTLY ON t1 (n)')
 	{
-		like(QuorumCluster::poll(sub { $restore->(); ($c->try_sql($writer, $sql))[2] }), qr/55000.*$pattern/s, "$name: $sql");
+		like(QuorumCluster::poll(sub { $restore->(); ($c->try_sql($writer, $sql))[2] }),
+			qr/55000.*$pattern/s, "$name: $sql");
 	}
 }
 
@@ -64,15 +75,21 @@ migrates('beside a witness');
 # The reader does not lead, so no comparison of schemas would show that it cannot connect.
 $writer->safe_psql($db, "SELECT quorum.transfer_leadership('${\ $writer->name}')");
 write_hba($_, ''), $_->reload for $writer, $reader;
-health_says($_, 'no pg_hba.conf entry', 'before any migration, health names the missing line for ' . $_->name) for $reader, $writer;
-is_refused(qr/no pg_hba.conf entry.*HINT: +Let role quorum_member in/s, 'the error names the missing line', sub { });
+health_says($_, 'no pg_hba.conf entry',
+	'before any migration, health names the missing line for ' . $_->name) for $reader, $writer;
+is_refused(qr/no pg_hba.conf entry.*HINT: +Let role quorum_member in/s,
+	'the error names the missing line', sub { });
 write_hba($_, $ADMITTED), $_->reload for $writer, $reader;
 health_says($writer, '', 'the warning ends with its cause');
 migrates('then');
 
 # --- a new secret, and so new passwords ---
 
-sub verifier { return $_[0]->safe_psql($db, q(SELECT rolpassword FROM pg_authid WHERE rolname = 'quorum_member')); }
+sub verifier
+{
+	return $_[0]->safe_psql($db,
+		q(SELECT rolpassword FROM pg_authid WHERE rolname = 'quorum_member'));
+}
 
 for my $node ($c->nodes)
 {
@@ -111,11 +128,14 @@ sub fill
 $writer->safe_psql($db, 'CREATE ROLE app LOGIN');
 $c->settle;
 fill('app');
-ok($c->log_matches($reader, qr/connection slots are reserved/), 'the application has filled the reader');
+ok($c->log_matches($reader, qr/connection slots are reserved/),
+	'the application has filled the reader');
 migrates('even so');
 
-my $FULL = "SELECT count(*) FROM quorum.health WHERE check_name = 'trials' AND health::text ~ 'too many clients.*max_connections'";
-ok(QuorumCluster::poll(sub { fill(); $c->ask($writer, $FULL) }), 'health says that superusers have taken the reserved connections');
+my $FULL = "SELECT count(*) FROM quorum.health "
+  . "WHERE check_name = 'trials' AND health::text ~ 'too many clients.*max_connections'";
+ok(QuorumCluster::poll(sub { fill(); $c->ask($writer, $FULL) }),
+	'health says that superusers have taken the reserved connections');
 is_refused(qr/too many clients.*HINT: +End a session there/s, 'so does the error', sub { fill() });
 @sessions = ();
 health_says($writer, '', 'until their sessions have ended');
@@ -126,7 +146,8 @@ $reader->stop('immediate');
 migrates('while the reader is down');
 $c->restart($reader);
 migrates('and as it returns');
-$c->comes_to_be($reader, q(SELECT count(DISTINCT indrelid) FROM pg_index WHERE indexrelid::regclass::text ~ '^t\d+_n_idx$' AND indisvalid), $tables,
-	'the reader has all tables and indexes');
+$c->comes_to_be($reader, q(SELECT count(DISTINCT indrelid) FROM pg_index
+		WHERE indexrelid::regclass::text ~ '^t\d+_n_idx$' AND indisvalid),
+	$tables, 'the reader has all tables and indexes');
 
 done_testing();

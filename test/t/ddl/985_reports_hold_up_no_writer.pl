@@ -16,13 +16,16 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 3, conf => "quorum.writers = one\nquorum.writer_timeout = 60s\nquorum.max_member_lag = 0\n"
-	  . "quorum.max_apply_delay = '1h'\ndeadlock_timeout = '10min'\nquorum.schema_check_interval = 0\nquorum.flow_control_lag = 1\n"
+my $c = QuorumCluster->new(nodes => 3,
+	conf => "quorum.writers = one\nquorum.writer_timeout = 60s\nquorum.max_member_lag = 0\n"
+	  . "quorum.max_apply_delay = '1h'\ndeadlock_timeout = '10min'\n"
+		  . "quorum.schema_check_interval = 0\nquorum.flow_control_lag = 1\n"
 	  . "quorum.replay = off\n")->found;
 my $writer = $c->writer;
 my @readers = $c->others($writer);
 my $client = PlainSession->new($writer);
-my $APPLY_WAITS = q(SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker' AND wait_event_type = 'Lock');
+my $APPLY_WAITS = q(SELECT count(*) FROM pg_stat_activity )
+  . q(WHERE backend_type = 'pg_quorum apply worker' AND wait_event_type = 'Lock');
 my @reports;
 
 # Each report has its lock when this returns. It need not have answered.
@@ -44,7 +47,8 @@ sub start_reports
 sub holding
 {
 	return scalar grep {
-		$c->ask($_->{node}, "SELECT count(*) > 0 FROM pg_locks WHERE pid = $_->{pid} AND relation IN (SELECT oid FROM pg_class WHERE relname = 't')") eq 't'
+		$c->ask($_->{node}, "SELECT count(*) > 0 FROM pg_locks WHERE pid = $_->{pid}
+			AND relation IN (SELECT oid FROM pg_class WHERE relname = 't')") eq 't'
 	} @reports;
 }
 
@@ -63,9 +67,16 @@ sub commits
 	is($answer->{error}, '', $name);
 }
 
-sub await_held_up { my @nodes = @_; $c->wait_until('the apply worker waits', sub { !grep { $c->ask($_, $APPLY_WAITS) ne '1' } @nodes }); }
+sub await_held_up
+{
+	my @nodes = @_;
 
-$client->must(q(CREATE TABLE t (id int PRIMARY KEY, b text); INSERT INTO t SELECT g, g FROM generate_series(1, 100) g;
+	$c->wait_until('the apply worker waits',
+		sub { !grep { $c->ask($_, $APPLY_WAITS) ne '1' } @nodes });
+}
+
+$client->must(q(CREATE TABLE t (id int PRIMARY KEY, b text);
+	INSERT INTO t SELECT g, g FROM generate_series(1, 100) g;
 	CREATE TABLE other (id serial, b text)));
 
 # --- every kind of report, on all readers ---
@@ -77,9 +88,11 @@ for (
 	[ 'a cursor', 'BEGIN; DECLARE c CURSOR FOR TABLE t; FETCH c' ],
 	[ 'a report with a temporary table', 'BEGIN; CREATE TEMPORARY TABLE mine AS TABLE t' ],
 	[ 'a dump whose client does not read',
-		q(BEGIN ISOLATION LEVEL REPEATABLE READ; LOCK t IN ACCESS SHARE MODE; COPY (SELECT repeat('x', 1000000) FROM t) TO STDOUT) ],
+		q(BEGIN ISOLATION LEVEL REPEATABLE READ; LOCK t IN ACCESS SHARE MODE; )
+		  . q(COPY (SELECT repeat('x', 1000000) FROM t) TO STDOUT) ],
 	[ 'a function that ignores cancels',
-		'DO $$BEGIN PERFORM FROM t; LOOP BEGIN PERFORM pg_sleep(3600); EXCEPTION WHEN query_canceled THEN END; END LOOP; END$$' ])
+		'DO $$BEGIN PERFORM FROM t; LOOP BEGIN PERFORM pg_sleep(3600); '
+		  . 'EXCEPTION WHEN query_canceled THEN END; END LOOP; END$$' ])
 {
 	my ($what, $sql) = @$_;
 
@@ -93,7 +106,8 @@ for (
 
 for my $sql (
 	'ALTER TABLE t ALTER c1 TYPE bigint', 'CREATE POLICY p ON t USING (true)',
-	q(BEGIN; CREATE INDEX i ON t (b); INSERT INTO other DEFAULT VALUES; ALTER TABLE other ADD c int; ALTER TABLE t DROP c2; COMMIT),
+	q(BEGIN; CREATE INDEX i ON t (b); INSERT INTO other DEFAULT VALUES; )
+	  . q(ALTER TABLE other ADD c int; ALTER TABLE t DROP c2; COMMIT),
 	'DROP INDEX i', 'ALTER TABLE t ADD UNIQUE (c3)')
 {
 	start_reports('BEGIN; TABLE t', @readers);
@@ -110,9 +124,11 @@ await_held_up($readers[0]);
 commits("CREATE TABLE later$_ (id int PRIMARY KEY)", "and statement $_ after it") for 1 .. 3;
 is(holding(), 1, 'the report has outlived the migration');
 
-commits('SET LOCAL quorum.write_consistency = applied_all; INSERT INTO other DEFAULT VALUES', 'a commit for all members');
+commits('SET LOCAL quorum.write_consistency = applied_all; INSERT INTO other DEFAULT VALUES',
+	'a commit for all members');
 $c->wait_until('the report is canceled', sub { holding() == 0 });
-is($readers[0]->safe_psql($db, 'SELECT count(free) FROM t'), 0, 'ends a report that it would wait for');
+is($readers[0]->safe_psql($db, 'SELECT count(free) FROM t'), 0,
+	'ends a report that it would wait for');
 end_reports();
 
 # --- all readers are held up by an entry that had no trial ---
@@ -121,9 +137,12 @@ my $PAUSED = q(SELECT value FROM quorum.metrics WHERE labels = 'wait="flow contr
 start_reports('BEGIN; TABLE t', @readers);
 commits('TRUNCATE t', 'TRUNCATE waits for no reader');
 await_held_up(@readers);
-$c->wait_until('they have been held up for a while', sub { $c->ask($writer, q(SELECT count(*) FROM quorum.members WHERE lag_seconds > 1.5)) eq '2' });
+$c->wait_until('they have been held up for a while', sub {
+	$c->ask($writer, q(SELECT count(*) FROM quorum.members WHERE lag_seconds > 1.5)) eq '2';
+});
 my $paused = $c->ask($writer, $PAUSED);
-commits(q(INSERT INTO other (b) SELECT repeat('x', 1000) FROM generate_series(1, 200)), 'rows follow');
+commits(q(INSERT INTO other (b) SELECT repeat('x', 1000) FROM generate_series(1, 200)),
+	'rows follow');
 is($c->ask($writer, $PAUSED), $paused, 'without a pause for the readers');
 commits('ALTER TABLE other ADD d int', 'a schema change behind the TRUNCATE');
 is(holding(), 1, 'costs only one of the reports');

@@ -61,7 +61,9 @@ $c->node(2)->command_ok([ 'pg_dump', '-f', "$dir/dump.sql", $c->node(2)->connstr
 $c->node(1)->command_ok([ 'pg_dump', '-Fd', '-j2', '-f', "$dir/dump.dir", $c->node(1)->connstr($db) ],
 	'pg_dump as a directory, in parallel');
 chmod 0755, $dir;
-unlike(slurp_file("$dir/dump.sql"), qr/replicated_table|xact_status_log|COPY (?:quorum\.|pg_catalog\.(?!pg_quorum_dump ))/, 'no table of the extension is in it but pg_quorum_dump');
+unlike(slurp_file("$dir/dump.sql"),
+	qr/replicated_table|xact_status_log|COPY (?:quorum\.|pg_catalog\.(?!pg_quorum_dump ))/,
+	'no table of the extension is in it but pg_quorum_dump');
 
 # --- into another database of a member ---
 
@@ -136,7 +138,8 @@ $c->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
 $c->restart($c->node(1));
 for my $sql (q(INSERT INTO t VALUES (-5, 'no')), 'DELETE FROM cut', 'TRUNCATE cut')
 {
-	$c->fails_with($c->node(1), "BEGIN READ WRITE; $sql", '55000', qr/shared_preload_libraries/, "without the library: $sql");
+	$c->fails_with($c->node(1), "BEGIN READ WRITE; $sql", '55000', qr/shared_preload_libraries/,
+		"without the library: $sql");
 }
 
 for my $node ($c->nodes)

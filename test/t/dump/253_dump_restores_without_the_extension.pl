@@ -43,7 +43,8 @@ sub server { return ('-h', $_[0]->host, '-p', $_[0]->port, '-d', $_[1] // $db); 
 sub rows_of { return $_[0]->safe_psql($_[1] // $db, 'TABLE parent; TABLE cut; TABLE likes; SELECT * FROM job ORDER BY 1'); }
 
 # As a clone has it from its source, where the register was deleted and purged later.
-$o->safe_psql($db, q(SET allow_system_table_mods = on; INSERT INTO quorum.register SELECT 99, 'purged', promised, accepted, owner, value, version FROM quorum.register WHERE name = 'r'));
+$o->safe_psql($db, q(SET allow_system_table_mods = on; INSERT INTO quorum.register SELECT 99,
+	'purged', promised, accepted, owner, value, version FROM quorum.register WHERE name = 'r'));
 is($o->safe_psql($db, q(SELECT data->>'name' FROM quorum.dumped_state() WHERE kind = 'register')), 'r', 'a dump has no deleted register');
 
 command_ok([ 'pg_dump', server($o), '-Fc', '-f', "$dir/dump" ], 'pg_dump');

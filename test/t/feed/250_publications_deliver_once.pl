@@ -48,7 +48,8 @@ sub inserted { return join '; ', map { "BEGIN; table public.t: INSERT: id[intege
 is($n3->safe_psql($db, 'SELECT string_agg(schemaname || \'.\' || tablename, \' \' ORDER BY tablename) FROM pg_publication_tables'),
 	'public.keyless public.t', 'FOR ALL TABLES has no table of schema quorum');
 $c->fails_with($n1, $_, '22023', qr/cannot have tables of schema quorum/, $_)
-  for 'CREATE PUBLICATION p FOR TABLE pg_quorum_token_key', 'CREATE PUBLICATION p FOR TABLES IN SCHEMA quorum',
+  for 'CREATE PUBLICATION p FOR TABLE pg_quorum_token_key',
+  'CREATE PUBLICATION p FOR TABLES IN SCHEMA quorum',
   'BEGIN; CREATE PUBLICATION p; ALTER PUBLICATION p ADD TABLE pg_quorum_saga';
 
 $plain->start;
@@ -76,11 +77,13 @@ is(decoded($n3, 'all_changes'), inserted(10 .. 39), 'a backlog arrives transacti
 $n3->safe_psql($db, 'INSERT INTO t VALUES (40)');
 $n1->safe_psql($db, 'INSERT INTO t VALUES (41)');
 $c->settle;
-is(($c->try_sql($n3, 'SET quorum.debug_fail_decided = on; INSERT INTO t VALUES (42)'))[0], '08007', 'a session fails after the decision');
+is(($c->try_sql($n3, 'SET quorum.debug_fail_decided = on; INSERT INTO t VALUES (42)'))[0], '08007',
+	'a session fails after the decision');
 $c->settle;
 is(decoded($n3, 'all_changes', 1), inserted(40, 42), 'only-local has the writes of this member, and no others');
 
-# Only decoding hides the origin of their commit records, which is where a member looks after a crash.
+# Only decoding hides the origin of their commit records, which is where a member looks after
+# a crash.
 $n3->safe_psql($db, "CHECKPOINT;\n" . "INSERT INTO keyless VALUES (1);\n" x 20 . q(SELECT pg_replication_origin_progress('pg_quorum', true)));
 $c->kill9($n3);
 $c->restart($n3);
@@ -105,7 +108,8 @@ $n3->safe_psql($db, q(SELECT pg_drop_replication_slot('all_changes')));
 
 # --- the member's own deletes need no replica identity ---
 
-is(($c->try_sql($n3, 'SET quorum.debug_fail_decided = on; CREATE TABLE late AS SELECT 1 AS v'))[0], '08007', 'CREATE TABLE fails after the decision');
+is(($c->try_sql($n3, 'SET quorum.debug_fail_decided = on; CREATE TABLE late AS SELECT 1 AS v'))[0],
+	'08007', 'CREATE TABLE fails after the decision');
 $c->comes_to_be($n3, q(SELECT count(*) FROM quorum.tables WHERE table_name = 'late'), '1', 'the apply worker creates the table, which has no key');
 
 # --- table sync ---

@@ -26,7 +26,9 @@ sub decoded
 	my ($node) = @_;
 
 	$node->safe_psql($db, q(SELECT pg_replication_origin_progress('pg_quorum', true))) if $node != $plain;
-	my $lines = $node->safe_psql($db, q(SELECT replace(data, E'\n', ' ') FROM pg_logical_slot_get_changes('s' || current_setting('port'), NULL, NULL, 'include-xids', '0')));
+	my $lines = $node->safe_psql($db, q(SELECT replace(data, E'\n', ' ')
+		FROM pg_logical_slot_get_changes('s' || current_setting('port'), NULL, NULL,
+			'include-xids', '0')));
 	$lines =~ s/^table (.*): TRUNCATE/'table ' . join(', ', sort split ', ', $1) . ': TRUNCATE'/gme;
 	return split /\n/, $lines =~ s/^BEGIN\nCOMMIT$ \n?//gmrx;
 }
@@ -48,7 +50,9 @@ my $warned = q(SELECT string_agg(state || ': ' || detail, '; ') FROM quorum.heal
 $plain->start;
 $_->safe_psql($db, 'CREATE PUBLICATION inserts FOR ALL TABLES WITH (publish = \'insert, truncate\'); CREATE ROLE ann') for $plain, $n1;
 $n1->safe_psql($db, q(SELECT quorum.create_feed('f', 'inserts'); SELECT pg_create_logical_replication_slot('single', 'pgoutput')));
-$_->safe_psql($db, q(SELECT pg_create_logical_replication_slot('s' || current_setting('port'), 'test_decoding'))) for $plain, $n1, $n2;
+$_->safe_psql($db,
+	q(SELECT pg_create_logical_replication_slot('s' || current_setting('port'), 'test_decoding')))
+  for $plain, $n1, $n2;
 
 # --- tables that the other members get as a whole ---
 
@@ -116,7 +120,8 @@ my ($changes, @difference) = (0);
 sub repeatable
 {
 	return $_[0] =~ s/\brandom\(\)/(random() * 0 + 0.5)/gr =~ s/\b(now|clock_timestamp)\(\)/timestamptz '2030-01-01'/gr
-	  =~ s/\b(big)?serial\b/int/gr =~ s/ GENERATED (BY DEFAULT|ALWAYS) AS IDENTITY( \(CACHE \d+\))?//gr;
+	  =~ s/\b(big)?serial\b/int/gr
+	  =~ s/ GENERATED (BY DEFAULT|ALWAYS) AS IDENTITY( \(CACHE \d+\))?//gr;
 }
 
 sub sorted_within { return join "COMMIT\n", map { join '', sort split /^/ } split /^COMMIT\n/m, join '', map { "$_\n" } @_; }
@@ -147,11 +152,12 @@ is($n2->safe_psql($db, $fed), $n1->safe_psql($db, $fed), 'the feed is the same o
 
 # --- slots of one name ---
 
-$c->fails_with($n2, q(SELECT pg_create_logical_replication_slot('single', 'pgoutput')), '42710', qr/on member "n1"/,
-	'a member refuses the name of the slot of another');
+$c->fails_with($n2, q(SELECT pg_create_logical_replication_slot('single', 'pgoutput')), '42710',
+	qr/on member "n1"/, 'a member refuses the name of the slot of another');
 $c->comes_to_be($n1, $warned, '', 'health warns neither of a single slot, nor of those of a feed');
 
 $n2->stop;
-like(($c->try_sql($n1, q(SET quorum.commit_timeout = '1s';) . emit(q(''))))[0], qr/^(08007|55000|25006)$/, 'without a majority, a message does not commit');
+like(($c->try_sql($n1, q(SET quorum.commit_timeout = '1s';) . emit(q(''))))[0],
+	qr/^(08007|55000|25006)$/, 'without a majority, a message does not commit');
 
 done_testing();

@@ -82,7 +82,8 @@ for my $request (q(advisory_lock('w', '%s')), q(election_campaign('w', 'value', 
 
 # --- what a session's many locks cost others ---
 
-my $memory = q(SELECT idx_tup_fetch FROM pg_stat_all_tables WHERE relid = 'pg_quorum_lock_memory'::regclass);
+my $memory =
+  q(SELECT idx_tup_fetch FROM pg_stat_all_tables WHERE relid = 'pg_quorum_lock_memory'::regclass);
 $holder->must(q(SELECT quorum.advisory_lock_shared('s'), quorum.advisory_unlock_shared('s') FROM generate_series(1, 200)));
 my $fetched = $c->wait_until('the statistics have the releases', sub { $c->ask($nodes[0], "$memory AND n_tup_ins >= 200") });
 cmp_ok($fetched, '<', 2000, 'a shared grant does not read all earlier tokens of its key');

@@ -216,7 +216,8 @@ $c->wait_until('it has stopped', sub {
 	$c->ask($here, 'SELECT count(stopped_index) FROM quorum.members') eq '1' });
 $token = $there->safe_psql($db, "SELECT quorum.advisory_xact_lock('fence')");
 is(($c->try_sql($here, "SET statement_timeout = '30s'; SELECT $_"))[0], '55000', 'stopped: ' . s/\(.*//r)
-  for 'pg_try_advisory_lock(7)', q(quorum.advisory_lock('fence')), "quorum.check_fence('fence', $token)", q(quorum.lease_open('1 s'));
+  for 'pg_try_advisory_lock(7)', q(quorum.advisory_lock('fence')),
+  "quorum.check_fence('fence', $token)", q(quorum.lease_open('1 s'));
 is(($c->try_sql($here, q(SET statement_timeout = '30s'; SELECT setval('counter', 5))))[0], '25006', 'stopped: setval');
 is(($c->try_sql($there, "SELECT quorum.check_fence('fence', $token)"))[0], '', 'it has made no token stale');
 is($here->safe_psql($db, "SELECT quorum.lease_renew('$lease') > '0'"), 't', 'a lease can still be renewed there');
@@ -233,7 +234,8 @@ for ([ 'an advisory lock', q(SELECT quorum.advisory_lock('failing')) ],
 	$c->settle;
 	$s = session($here);
 	$c->fault($here, 'eio');
-	is(state_of_error($s, $sql), '55000', "$what on a member whose log fails: not acquired, and no outcome is unknown");
+	is(state_of_error($s, $sql), '55000',
+		"$what on a member whose log fails: not acquired, and no outcome is unknown");
 	$s->quit;
 	$c->no_fault($here, 'eio');
 	$here->stop('fast');

@@ -10,7 +10,8 @@ use PlainSession;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(nodes => 2, defaults => 1, conf => "quorum.writers = all\nquorum.lease_timeout = '10min'\n")->found;
+my $c = QuorumCluster->new(nodes => 2, defaults => 1,
+	conf => "quorum.writers = all\nquorum.lease_timeout = '10min'\n")->found;
 my @TABLES = qw(merged own unlogged);
 
 $c->ddl(q(CREATE TABLE synchronous (what text);
@@ -30,23 +31,29 @@ sub rows { return $watcher->must("SELECT count(*) FROM $_[0] WHERE what = '$_[1]
 
 for my $table (@TABLES)
 {
-	my $id = $watcher->must("BEGIN; INSERT INTO $table VALUES ('id'); SELECT quorum.current_xact_id()");
+	my $id =
+	  $watcher->must("BEGIN; INSERT INTO $table VALUES ('id'); SELECT quorum.current_xact_id()");
 
-	is(join(' ', $watcher->run('COMMIT')->{state}, rows($table, 'id'), $watcher->must("SELECT quorum.xact_status('$id')")), '0A000 0 aborted',
-		"no id stands for a change of table $table");
-	is($watcher->must("BEGIN; INSERT INTO $table VALUES ('no id'); SELECT quorum.current_xact_id_if_assigned() IS NULL; COMMIT"), 't',
-		'current_xact_id_if_assigned() gives none');
+	is(join(' ', $watcher->run('COMMIT')->{state}, rows($table, 'id'),
+			$watcher->must("SELECT quorum.xact_status('$id')")),
+		'0A000 0 aborted', "no id stands for a change of table $table");
+	is($watcher->must("BEGIN; INSERT INTO $table VALUES ('no id');
+			SELECT quorum.current_xact_id_if_assigned() IS NULL; COMMIT"),
+		't', 'current_xact_id_if_assigned() gives none');
 }
-is($watcher->run(q(BEGIN; SET LOCAL quorum.mixed_transactions = allow; INSERT INTO own VALUES ('allowed');
-	SELECT quorum.current_xact_id(); COMMIT))->{state}, '', 'unless quorum.mixed_transactions allows it');
+is($watcher->run(q(BEGIN; SET LOCAL quorum.mixed_transactions = allow;
+	INSERT INTO own VALUES ('allowed');
+	SELECT quorum.current_xact_id(); COMMIT))->{state}, '',
+	'unless quorum.mixed_transactions allows it');
 
 # --- a session that fails after its entry is decided ---
 
 my $failing = PlainSession->new($here, '-c quorum.debug_fail_decided=on');
 $failing->must('SELECT quorum.advisory_lock(0)');
 my $result = $failing->run(q(INSERT INTO merged VALUES ('failed')));
-is(join(' ', $result->{state}, rows('merged', 'failed'), $failing->must('SELECT quorum.last_xact_id() IS NULL')), 'XX000 0 t',
-	'an error after the check of the lock is a plain rollback');
+is(join(' ', $result->{state}, rows('merged', 'failed'),
+		$failing->must('SELECT quorum.last_xact_id() IS NULL')),
+	'XX000 0 t', 'an error after the check of the lock is a plain rollback');
 
 # --- the majority goes away, and the member has yet to notice ---
 
@@ -56,7 +63,8 @@ my @cases = (
 	[ "PostgreSQL's lock", 'SELECT pg_advisory_xact_lock(KEY)', 'merged', '' ],
 	[ 'election', q(SELECT quorum.election_campaign('KEY')), 'merged', '' ],
 	[ 'notification', 'NOTIFY news', 'own', '' ],
-	(map { [ "fence on $_", 'SELECT quorum.check_fence(KEY, quorum.advisory_xact_lock(KEY))', $_, '55000' ] } @TABLES),
+	(map { [ "fence on $_", 'SELECT quorum.check_fence(KEY, quorum.advisory_xact_lock(KEY))', $_,
+		'55000' ] } @TABLES),
 	[ 'lease', q(SELECT quorum.advisory_lock(KEY, quorum.lease_open('1 h'))), 'merged', '55000' ]);
 my @sessions = PlainSession->several($here, scalar @cases);
 
@@ -65,12 +73,15 @@ for my $i (0 .. $#cases)
 	my ($name, $first, $table) = @{ $cases[$i] };
 
 	$sessions[$i]->must('BEGIN; ' . $first =~ s/KEY/$i + 1/ger);
-	$sessions[$i]->must("INSERT INTO $table VALUES (\$\$$name\$\$); SET quorum.commit_timeout = '1s'");
+	$sessions[$i]->must("INSERT INTO $table VALUES (\$\$$name\$\$);
+		SET quorum.commit_timeout = '1s'");
 }
-$c->wait_until('the locks are safe', sub { $sessions[0]->must(q(SELECT quorum.lock_safe_time() > '5min')) eq 't' });
+$c->wait_until('the locks are safe',
+	sub { $sessions[0]->must(q(SELECT quorum.lock_safe_time() > '5min')) eq 't' });
 $c->pause($other);
 $_->post('COMMIT') for @sessions;
-my @results = map { eval { $_->result($QuorumCluster::PATIENCE_S) } // { state => 'closed' } } @sessions;
+my @results = map { eval { $_->result($QuorumCluster::PATIENCE_S) } // { state => 'closed' } }
+  @sessions;
 $c->resume($other);
 $c->wait_for_leader;
 $c->merged;
@@ -78,9 +89,11 @@ for my $i (0 .. $#cases)
 {
 	my ($name, undef, $table, $state) = @{ $cases[$i] };
 
-	is("$results[$i]{state}|" . rows($table, $name =~ s/'/''/r), "$state|" . ($state ? 0 : 1), "$name: " . ($state ? 'refused' : 'committed'));
+	is("$results[$i]{state}|" . rows($table, $name =~ s/'/''/r), "$state|" . ($state ? 0 : 1),
+		"$name: " . ($state ? 'refused' : 'committed'));
 }
-is($sessions[6]->must('SELECT quorum.last_xact_id() IS NULL'), 't', 'a refused transaction leaves no id whose entry could commit later');
+is($sessions[6]->must('SELECT quorum.last_xact_id() IS NULL'), 't',
+	'a refused transaction leaves no id whose entry could commit later');
 $c->tables_equal('merged', 'the asynchronous changes reach the other member');
 
 done_testing();

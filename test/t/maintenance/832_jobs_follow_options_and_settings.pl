@@ -17,7 +17,13 @@ my $writer = $c->writer;
 my ($reader) = $c->others($writer);
 
 sub repeat { $writer->safe_psql($db, $_[0]); $c->maintained; }
-sub emptied { $c->ddl("CREATE TABLE $_[0] (id int PRIMARY KEY) $_[1]; INSERT INTO $_[0] SELECT generate_series(1, 5000); DELETE FROM $_[0]"); }
+
+sub emptied
+{
+	$c->ddl("CREATE TABLE $_[0] (id int PRIMARY KEY) $_[1];
+		INSERT INTO $_[0] SELECT generate_series(1, 5000); DELETE FROM $_[0]");
+}
+
 sub is_truncated { return $c->ask($reader, "SELECT pg_relation_size('$_[0]') = 0"); }
 
 sub configure

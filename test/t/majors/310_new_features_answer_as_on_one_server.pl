@@ -1,6 +1,6 @@
 # What each major has added runs in a cluster and on a plain server, with the same answers. A member that
-# has missed all of it then catches up, every table is verified, damaged and repaired, a server joins,
-# and a member is rebuilt.
+# has missed all of it then catches up, every table is verified, damaged and repaired, a server
+# joins, and a member is rebuilt.
 #
 # The cases are in MAJOR.sql; CASES=pattern selects some by name. Each has a schema of its own, :schema.
 # A line, with the indented ones after it, is one query string and so one transaction. After "other:" it
@@ -165,8 +165,10 @@ Copying::join_and_rebuild($c, 'the new features', rebuild => $first, check => su
 	my $new = ($c->nodes)[-1];
 
 	all_are_right('after a join and a rebuild', $new, $first);
-	$c->ddl(join ';', 'BEGIN; SET LOCAL session_replication_role = replica', (map { "DELETE FROM $_" } @filled), 'COMMIT');
-	is($_->safe_psql($db, join ' UNION ', map { "SELECT count(*) FROM $_" } @filled), 0, $_->name . ' finds the rows that it has copied')
+	$c->ddl(join ';', 'BEGIN; SET LOCAL session_replication_role = replica',
+		(map { "DELETE FROM $_" } @filled), 'COMMIT');
+	is($_->safe_psql($db, join ' UNION ', map { "SELECT count(*) FROM $_" } @filled), 0,
+		$_->name . ' finds the rows that it has copied')
 	  for $late, $new, $first;
 });
 

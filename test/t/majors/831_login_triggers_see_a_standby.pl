@@ -20,7 +20,8 @@ sub as
 		join(',', map { $_->port } @nodes);
 
 	return join '', run_command([ 'psql', '-XAt', '-c', $sql,
-		"$hosts user=$role dbname=$database" . (@nodes > 1 ? ' target_session_attrs=read-write' : '') ]);
+		"$hosts user=$role dbname=$database"
+		  . (@nodes > 1 ? ' target_session_attrs=read-write' : '') ]);
 }
 
 $c->ddl('CREATE ROLE guest LOGIN; CREATE ROLE stranger LOGIN; CREATE DATABASE app');

@@ -1,4 +1,5 @@
-# Every SQL example of the manual works as it is written. 390_tutorial_works_when_pasted.pl has the README and the tutorial.
+# Every SQL example of the manual works as it is written. 390_tutorial_works_when_pasted.pl has the
+# README and the tutorial.
 #
 # An example is a block of language sql. Those of a page run in order, in sessions of
 # their own, and begin with an empty schema public. In an example,

@@ -26,7 +26,8 @@ sub open_terminal
 	my ($member) = @_;
 	my $terminal = { in => '', out => '' };
 
-	$terminal->{psql} = IPC::Run::start([ qw(test/lib/tools/cluster.sh psql), $member, qw(-XAtq -v VERBOSITY=verbose) ],
+	$terminal->{psql} = IPC::Run::start([ qw(test/lib/tools/cluster.sh psql), $member,
+			qw(-XAtq -v VERBOSITY=verbose) ],
 		'<', \$terminal->{in}, '>&', \$terminal->{out}, $terminal->{timer} = IPC::Run::timeout(180));
 	return $terminal;
 }
@@ -109,14 +110,17 @@ paste($stop);
 
 command_fails_like([qw(make cluster WRITERS=two)], qr/WRITERS is one or all/, 'an unknown mode is refused');
 append_to_file("$ENV{PGQ_BUILD}/running-cluster", "$ENV{PGQ_TMP}/gone\n");
-command_fails_like([qw(test/lib/tools/cluster.sh psql n1)], qr/make cluster starts one/, 'a cluster whose directory is gone does not count');
+command_fails_like([qw(test/lib/tools/cluster.sh psql n1)], qr/make cluster starts one/,
+	'a cluster whose directory is gone does not count');
 
 start_cluster(shift @$all_writers, 'all');
 $stop = pop @$all_writers;
 paste_all(blocks_of(slurp_file('README.md')));
 paste_all(@$all_writers);
-command_fails_like([qw(test/lib/tools/cluster.sh kill n4)], qr/needs a member/, 'an unknown member is refused');
-command_fails_like([qw(test/lib/tools/cluster.sh start n1)], qr/running already/, 'so is a second start');
+command_fails_like([qw(test/lib/tools/cluster.sh kill n4)], qr/needs a member/,
+	'an unknown member is refused');
+command_fails_like([qw(test/lib/tools/cluster.sh start n1)], qr/running already/,
+	'so is a second start');
 paste($stop);
 
 done_testing();

@@ -1,6 +1,7 @@
 # Each question about the cluster, in each state of a server that is, was or is to be a member, gets
 # the cluster's answer or an error. Views and functions are taken from the catalog. A witness follows changes of roles.
-# Each kind of operation has the outcome that StateMatrix.pm lists; 550_answers_in_rare_states.pl has its other rows.
+# Each kind of operation has the outcome that StateMatrix.pm lists; 550_answers_in_rare_states.pl
+# has its other rows.
 #
 # Set-up: max_prepared_transactions, wal_level, for a prepared transaction and a feed.
 # Set-up: quorum.peers, quorum.secret_file, for a server that has yet to join.
@@ -53,7 +54,8 @@ my @own = qw(add_table_progress clock_status drift dump health index_job join_pr
   status transaction_progress verify_progress waits write_set_usage kept_rows);
 our @own_calls = qw(check_database _cluster cluster_version);
 my @relations = split /\n/, $n1->safe_psql($db, q(SELECT relname FROM pg_class WHERE relnamespace = 'quorum'::regnamespace AND relname !~ '^_'
-	AND (relkind = 'v' AND relname NOT IN (SELECT name FROM quorum._own_table) OR has_table_privilege('public', oid, 'SELECT')) ORDER BY 1));
+	AND (relkind = 'v' AND relname NOT IN (SELECT name FROM quorum._own_table)
+		OR has_table_privilege('public', oid, 'SELECT')) ORDER BY 1));
 push @own, grep { /^stat_/ } @relations;
 my %is_own = map { $_ => 1 } @own;
 
@@ -95,9 +97,11 @@ my @commands = qw(add_database add_schema add_table advisory_lock advisory_lock_
   pg_advisory_lock pg_advisory_lock_shared pg_advisory_unlock pg_advisory_unlock_all pg_advisory_unlock_shared pg_advisory_xact_lock
   pg_advisory_xact_lock_shared pg_logical_emit_message pg_notify pg_try_advisory_lock pg_try_advisory_lock_shared pg_try_advisory_xact_lock
   pg_try_advisory_xact_lock_shared rebuild register_cas register_delete register_set remove_member remove_schema remove_table resolve_conflict
-  resolve_prepared_xacts resync_large_objects resync_table retry_saga run_saga set_merge set_merge_function
+  resolve_prepared_xacts resync_large_objects resync_table retry_saga run_saga set_merge
+  set_merge_function
   set_databases set_writers setval skip_entry skip_step start_saga transfer_leadership try_advisory_lock try_advisory_lock_shared try_advisory_xact_lock
-  try_advisory_xact_lock_shared allow_drift disallow_drift declare_local undeclare_local fail_permanently set_saga_retry unfence_table wait_for wait_sent
+  try_advisory_xact_lock_shared allow_drift disallow_drift declare_local
+  undeclare_local fail_permanently set_saga_retry unfence_table wait_for wait_sent
   grant_read revoke_read alter_system drain set_hba_rules set_up_monitoring
   pg_copy_logical_replication_slot pg_logical_slot_get_changes pg_logical_slot_get_binary_changes
   pg_replication_slot_advance);
@@ -159,7 +163,12 @@ sub describes_itself
 		map { "SELECT quorum.$_();" } @own_calls))[2], '', "$state: it describes itself");
 }
 
-sub cannot_finish { $c->fails_with($_[0], "$_ PREPARED 'g$round'", '08006', undef, "$_[1]: $_ PREPARED does not deny the transaction") for qw(COMMIT ROLLBACK); }
+sub cannot_finish
+{
+	$c->fails_with($_[0], "$_ PREPARED 'g$round'", '08006', undef,
+		"$_[1]: $_ PREPARED does not deny the transaction") for qw(COMMIT ROLLBACK);
+}
+
 sub gives_no_all_clear
 {
 	my ($node, $state) = @_;
@@ -269,7 +278,8 @@ my @calls = split /\n/, $x->safe_psql($db, q(SELECT proname FROM pg_proc WHERE p
 	AND proname !~ '^_|^(create|force_new|leave)_cluster$' ORDER BY 1));
 is(join(' ', grep { ($c->try_sql($x, "SELECT quorum.$_()"))[0] eq '' } @calls),
 	'capture_copied_rows check_database cluster_version current_token current_xact_id_if_assigned '
-	  . 'discard_kept_rows hlc_now hlcmultirange is_writer last_xact_id local_prepared_xacts next_id '
+	  . 'discard_kept_rows hlc_now hlcmultirange is_writer '
+		  . 'last_xact_id local_prepared_xacts next_id '
 	  . 'pg_advisory_unlock_all pg_current_wal_flush_lsn pg_current_wal_lsn '
 	  . 'read_info resolve_prepared_xacts snapshot_index transaction_hlc transaction_was_duplicate',
 	'wiped: other functions without arguments fail');
@@ -400,7 +410,9 @@ follows('what it has missed');
 $c->leave_behind($w, sub {
 	$n1->safe_psql($db, q(ALTER ROLE CURRENT_USER PASSWORD 'newest'; ALTER ROLE ops3 LOGIN; REVOKE quorum_admin FROM ops3; DROP ROLE app_shell));
 	$c->settle;
-	$_->safe_psql($db, 'SET allow_system_table_mods = on; UPDATE quorum._schema_log SET statements = NULL') for $n1, $n2;
+	$_->safe_psql($db,
+		'SET allow_system_table_mods = on; UPDATE quorum._schema_log SET statements = NULL')
+	  for $n1, $n2;
 });
 $w->start;
 follows('also when those statements were pruned');

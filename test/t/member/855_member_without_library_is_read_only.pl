@@ -38,21 +38,30 @@ sub restart_with
 	$node->start;
 }
 
-sub has_line { return slurp_file($_[0]->data_dir . '/postgresql.auto.conf') =~ /^default_transaction_read_only = 'tru'/m ? 1 : 0; }
+sub has_line
+{
+	return slurp_file($_[0]->data_dir . '/postgresql.auto.conf')
+	  =~ /^default_transaction_read_only = 'tru'/m ? 1 : 0;
+}
 
 # ---------- ALTER SYSTEM ----------
 
-$c->fails_with($three, "ALTER SYSTEM SET $_", '55006', qr/cannot remove pg_quorum.*HINT/s, "refused: $_")
-  for map({ "shared_preload_libraries = $_" } q('pg_stat_statements'), q(''), q('pg_quorum, pg_stat_statements'), q('pg_quorum2', 'PG_QUORUM'),
-	q('pg_quorum/other')), q("Shared_Preload_Libraries" TO auto_explain);
+$c->fails_with($three, "ALTER SYSTEM SET $_", '55006', qr/cannot remove pg_quorum.*HINT/s,
+	"refused: $_")
+  for map({ "shared_preload_libraries = $_" } q('pg_stat_statements'), q(''),
+	q('pg_quorum, pg_stat_statements'), q('pg_quorum2', 'PG_QUORUM'), q('pg_quorum/other')),
+  q("Shared_Preload_Libraries" TO auto_explain);
 is(($c->try_sql($three, "ALTER SYSTEM SET shared_preload_libraries = $_"))[0], '', "allowed: $_")
-  for q('auto_explain', 'pg_quorum'), q('$libdir/pg_quorum'), q('/a path/pg_quorum.so'), 'DEFAULT', 'pg_quorum';
+  for q('auto_explain', 'pg_quorum'), q('$libdir/pg_quorum'), q('/a path/pg_quorum.so'),
+  'DEFAULT', 'pg_quorum';
 $c->ddl('CREATE ROLE app');
-$c->fails_with($three, "SET ROLE app; ALTER SYSTEM $_", '42501', undef, "a role without rights learns only that: $_")
+$c->fails_with($three, "SET ROLE app; ALTER SYSTEM $_", '42501', undef,
+	"a role without rights learns only that: $_")
   for q(SET shared_preload_libraries = ''), 'RESET ALL';
 
 $three->append_conf('postgresql.conf', "shared_preload_libraries = ''");
-$c->fails_with($three, "ALTER SYSTEM $_", '55006', qr/postgresql\.conf/, "refused while only that file names the library: $_")
+$c->fails_with($three, "ALTER SYSTEM $_", '55006', qr/postgresql\.conf/,
+	"refused while only that file names the library: $_")
   for 'RESET shared_preload_libraries', 'SET shared_preload_libraries TO DEFAULT', 'RESET ALL';
 $three->append_conf('postgresql.conf', "shared_preload_libraries = 'pg_quorum'");
 is(($c->try_sql($three, 'ALTER SYSTEM RESET ALL'))[0], '', 'RESET ALL is allowed otherwise');
@@ -66,7 +75,9 @@ sub local_write_gives
 	my ($expected, $what) = @_;
 
 	$three->reload;
-	ok(QuorumCluster::poll(sub { ($c->try_sql($three, 'CREATE TEMP TABLE own ()'))[0] eq $expected }), $what);
+	ok(QuorumCluster::poll(sub {
+		($c->try_sql($three, 'CREATE TEMP TABLE own ()'))[0] eq $expected;
+	}), $what);
 }
 
 $three->append_conf('postgresql.conf', 'default_transaction_read_only = on');
@@ -82,7 +93,8 @@ local_write_gives('', 'a reload does not bring the line into effect');
 ok(QuorumCluster::poll(sub { has_line($one) }), 'the writer has the line, too');
 $one->reload;
 is(chosen($_, $three, $one), 'n1', "and takes the clients of $_") for $db, 'app';
-$c->comes_to_be($two, q(SELECT string_agg(detail, '; ') FROM quorum.health WHERE state <> 'ok' AND check_name <> 'disk' AND detail !~ 'restart'),
+$c->comes_to_be($two, q(SELECT string_agg(detail, '; ') FROM quorum.health
+		WHERE state <> 'ok' AND check_name <> 'disk' AND detail !~ 'restart'),
 	'', 'health sees neither a difference nor an unfit writer');
 
 # ---------- without the library ----------
@@ -94,7 +106,8 @@ $three->restart;
 for my $database ($db, 'app')
 {
 	is(chosen($database, $three, $one), 'n1', "a host list passes the server by: $database");
-	$c->in($database)->fails_with($three, $_, '25006', undef, "$database: $_") for 'INSERT INTO t VALUES (1)', 'CREATE TABLE other ()';
+	$c->in($database)->fails_with($three, $_, '25006', undef, "$database: $_")
+	  for 'INSERT INTO t VALUES (1)', 'CREATE TABLE other ()';
 }
 $three->safe_psql($db, 'ALTER SYSTEM RESET shared_preload_libraries');
 
@@ -104,7 +117,8 @@ restart_with($three, "quorum.database = 'absent'");
 is(chosen('app', $three, $one), 'n1', 'a member that misses its tables is passed by');
 restart_with($three, "quorum.database = '$db'");
 $c->settle;
-is(($c->try_sql($three, 'CREATE TEMP TABLE own ()'))[0], '', 'a start with the library cancels the line');
+is(($c->try_sql($three, 'CREATE TEMP TABLE own ()'))[0], '',
+	'a start with the library cancels the line');
 
 # ---------- a copy, and a server that has left ----------
 
@@ -115,12 +129,14 @@ $copy->start;
 is(chosen($db, $copy), '', 'a copy of a member is read-only without the library');
 $copy->safe_psql($db, 'ALTER SYSTEM RESET default_transaction_read_only');
 $copy->reload;
-ok(QuorumCluster::poll(sub { chosen($db, $copy) eq 'copy' }), 'until its administrator resets the setting');
+ok(QuorumCluster::poll(sub { chosen($db, $copy) eq 'copy' }),
+	'until its administrator resets the setting');
 $copy->stop;
 
 $three->safe_psql($db, 'SELECT quorum.leave_cluster()');
 ok(QuorumCluster::poll(sub { !has_line($three) }), 'the line goes when the member leaves');
-$three->safe_psql($db, q(DROP EXTENSION pg_quorum; ALTER SYSTEM SET shared_preload_libraries = 'auto_explain'));
+$three->safe_psql($db,
+	q(DROP EXTENSION pg_quorum; ALTER SYSTEM SET shared_preload_libraries = 'auto_explain'));
 $three->restart;
 is(chosen($db, $three, $one), 'n3', 'the server is then an ordinary one');
 is(($c->try_sql($three, 'INSERT INTO t VALUES (1)'))[0], '', 'and takes rows');

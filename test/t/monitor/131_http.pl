@@ -78,7 +78,8 @@ if ($ENV{PGQ_PAGE})
 {
 	# make check-page: Chromium is no package that every run of the tests should need
 	my ($out, $err) = ('', '');
-	IPC::Run::run([ 'perl', "$ENV{PGQ_TEST_DIR}/lib/tools/screenshot.pl", "http://$http{n2}/", "$dir/page.png", 8 ], '>', \$out, '2>', \$err);
+	IPC::Run::run([ 'perl', "$ENV{PGQ_TEST_DIR}/lib/tools/screenshot.pl", "http://$http{n2}/",
+		"$dir/page.png", 8 ], '>', \$out, '2>', \$err);
 	like($out, qr/n1 leads in term.*^[1-9]\d*\ntransactions\/s.*^n3\tfollower\t/ms, 'the page draws the cluster in a browser') or diag($err);
 	is(unpack('a8', slurp_file("$dir/page.png")), "\x89PNG\r\n\x1a\n", 'and looks like something');
 }

@@ -51,7 +51,8 @@ soon_like(sub { command($n3, 'status') }, qr/n1 +\| \w+, writer .*\n n2 +\| \w+ 
 is($n1->safe_psql($db, $findings), 'info|table public.scratch', 'check_database() does not warn of what one writer preserves');
 if ($ENV{PGQ_PAGE})
 {
-	my ($page) = run_command([ 'perl', "$ENV{PGQ_TEST_DIR}/lib/tools/screenshot.pl", url($n2, '/'), $n2->basedir . '/page.png', 8 ]);
+	my ($page) = run_command([ 'perl', "$ENV{PGQ_TEST_DIR}/lib/tools/screenshot.pl", url($n2, '/'),
+		$n2->basedir . '/page.png', 8 ]);
 
 	like($page, qr/n1 writes, .*^n1\t\w+, writer\t/ms, 'the status page marks the writer');
 }
@@ -128,7 +129,8 @@ soon_like(sub { $c->ask($writer, "INSERT INTO t DEFAULT VALUES; $health") }, qr/
 $writer->safe_psql($db, q(SELECT quorum.set_writers('all')));
 is($writer->safe_psql($db, $health), '', 'with several writers there is no such check');
 is($writer->safe_psql($db, q(SELECT severity, problem, fix FROM quorum.check_database() WHERE object = 'quorum.writers')),
-	"warning|is all, but an application that relies on these needs one writer: fixed OIDs of types, stored transaction ids, unlogged tables|"
+	"warning|is all, but an application that relies on these needs one writer: "
+		  . "fixed OIDs of types, stored transaction ids, unlogged tables|"
 	  . "SELECT quorum.set_writers('one')", 'check_database() names what needs one');
 
 done_testing();

@@ -16,7 +16,8 @@ use QuorumCluster;
 use Test::More;
 
 my $dir = PostgreSQL::Test::Utils::tempdir_short();
-my %port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } qw(writer reader replica dns sql1 sql2 http1 http2);
+my %port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() }
+  qw(writer reader replica dns sql1 sql2 http1 http2);
 
 sub listener { return IO::Socket::INET->new(LocalAddr => "127.0.0.1:$port{ $_[0] }", ReuseAddr => 1, @_[ 1 .. $#_ ]) // die "$_[0]: $!"; }
 
@@ -83,7 +84,8 @@ sub start_proxy
 {
 	my ($domain, %variables) = @_;
 	my @former = ask_proxy('show info') =~ /^Pid: (\d+)/m;
-	local %ENV = (%ENV, %variables, map { ("QUORUM_\U$_\E_BIND" => "127.0.0.1:$port{$_}") } qw(writer reader replica));
+	local %ENV = (%ENV, %variables, map { ("QUORUM_\U$_\E_BIND" => "127.0.0.1:$port{$_}") }
+		  qw(writer reader replica));
 
 	$ENV{"QUORUM_MEMBER_$_"} = ($domain ? "member$_.$domain" : '127.0.0.1') . qq(:$port{"sql$_"} port $port{"http$_"}) for 1, 2;
 	push @proxies, IPC::Run::start([ '/usr/sbin/haproxy', '-db', '-f', "$dir/haproxy.cfg", map { ('-sf', $_) } @former ],
@@ -115,7 +117,8 @@ sub await_checks
 
 append_to_file("$dir/silent", '');
 start_proxy(undef, QUORUM_RELOAD_GRACE => '1s');
-is(member_of(open_session($_)), 'none', "the $_ port leads to no member that has not been checked") for qw(writer reader replica);
+is(member_of(open_session($_)), 'none', "the $_ port leads to no member that has not been checked")
+  for qw(writer reader replica);
 my @early = map { open_session($_) } qw(writer reader reader);
 unlink "$dir/silent";
 like(join(' ', map { member_of($_) } @early), qr/^((2|none) ?){3}$/, 'nor to a wrong one when the answers come');

@@ -18,9 +18,11 @@ my $node = $c->node(1);
 
 $c->ddl('CREATE TABLE t (id int PRIMARY KEY); CREATE ROLE planted_role;
 	SET allow_system_table_mods = on; GRANT CREATE ON SCHEMA quorum TO planted_role');
-$node->safe_psql($QuorumCluster::DB, q(BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'planted_gid'));
+$node->safe_psql($QuorumCluster::DB,
+	q(BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'planted_gid'));
 $c->comes_to_be($node, q(SELECT count(*) FROM quorum.health
-	WHERE check_name IN ('prepared', 'privileges') AND detail ~ 'planted'), 2, 'quorum.health has the names');
+	WHERE check_name IN ('prepared', 'privileges') AND detail ~ 'planted'), 2,
+	'quorum.health has the names');
 
 for my $path ('/health', '/cluster', '/metrics')
 {

@@ -99,7 +99,8 @@ $old->append_conf('postgresql.conf', sprintf "quorum.address = '0.0.0.0:%d'\n", 
 $c->restart($old);
 write_on($old, 'not loopback, with the secret');
 unlike(slurp_file($old->logfile), qr/unencrypted/, 'the log has no reason to warn');
-$c->comes_to_be($old, q(SELECT DISTINCT state FROM quorum.health WHERE check_name = 'certificates'), 'ok', 'nor has quorum.health');
+$c->comes_to_be($old, q(SELECT DISTINCT state FROM quorum.health WHERE check_name = 'certificates'),
+	'ok', 'nor has quorum.health');
 $old->stop('fast');
 $old->append_conf('postgresql.conf', sprintf "quorum.address = '%s'\n", $c->address($old));
 

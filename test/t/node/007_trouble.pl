@@ -45,7 +45,8 @@ for my $wait ('300ms', '3s')
 	my $begun = QuorumCluster::now();
 	my ($state, undef, $err) = $c->try_sql($c->node(1),
 		"SET quorum.commit_timeout = '$wait'; INSERT INTO t VALUES (-1) ON CONFLICT DO NOTHING");
-	like($state, qr/^(?:55000|08007)$/, "majority down, commit_timeout $wait: 55000 or 08007") or diag($err);
+	like($state, qr/^(?:55000|08007)$/, "majority down, commit_timeout $wait: 55000 or 08007")
+	  or diag($err);
 	cmp_ok(QuorumCluster::now() - $begun, '<', 3 + 30, 'within commit_timeout, and some');
 	like($err, qr/HINT/, 'an unknown outcome names its token') if $state eq '08007';
 }

@@ -229,7 +229,8 @@ $c->wait_until('a leader has an entry that the others lack', sub {
 	return slurp_file((LogRecords::of_node($victim))[-1]{file}) =~ /never committed/;
 });
 $applier = $victim->safe_psql($db, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'");
-($wanted) = reverse grep { $_->{len} > 100 && $_->{file} eq ($c->log_segments($victim))[0] } LogRecords::of_node($victim);
+($wanted) = reverse grep { $_->{len} > 100 && $_->{file} eq ($c->log_segments($victim))[0] }
+  LogRecords::of_node($victim);
 overwrite($wanted->{file}, $wanted->{at} + 80, 'rotten');
 $victim->safe_psql($db, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'pg_quorum raft worker'");
 ok($c->log_matches($victim, qr/the log of this member is damaged at entry $wanted->{index}\n/), 'a removed segment: the log is cut before it');

@@ -18,7 +18,8 @@ my ($n1, $n2, $n3) = $c->nodes;
 
 $c->ddl('CREATE TABLE t (n int); CREATE TABLE filler (body text); ALTER TABLE filler ALTER body SET STORAGE EXTERNAL');
 my $session = $c->session($n3);
-$session->query_safe('SET quorum.commit_timeout = 0; BEGIN; INSERT INTO t VALUES (1) RETURNING quorum.current_xact_id()');
+$session->query_safe('SET quorum.commit_timeout = 0; BEGIN; '
+	  . 'INSERT INTO t VALUES (1) RETURNING quorum.current_xact_id()');
 $f->links_where('cut', sub { $_[1] == $n3 });
 $session->query_until(qr/sent/, "\\echo sent\nCOMMIT;\n");
 $c->comes_to_be($n1, 'SELECT count(*) FROM t', '1', 'the transaction is committed');

@@ -1,5 +1,6 @@
-# What saves round trips between members: early commits, trials that share a connection, sequences in
-# few blocks, and row locks that end with their transaction's entry. Messages are held and entries counted.
+# What saves round trips between members: early commits, trials that share a connection, sequences
+# in few blocks, and row locks that end with their transaction's entry. Messages are held and
+# entries counted.
 #
 # Set-up: quorum.election_timeout, so long that cut links cause no election.
 # Set-up: replicate_ddl = off, to make the members differ.
@@ -59,7 +60,8 @@ my $TAKEN = 'CREATE VIEW taken AS SELECT 1';
 
 $c->only_on($third, $TAKEN);
 $c->fails_with($follower, $TAKEN, '42P07', qr/"taken" already exists.*Member "${\ $third->name}" cannot execute/s, 'a member objects');
-$c->fails_with($follower, "$TAKEN, '${\ ('x' x 1_100_000)}'::text", '42P07', qr/already exists/, 'also to a statement of over a megabyte');
+$c->fails_with($follower, "$TAKEN, '${\ ('x' x 1_100_000)}'::text", '42P07', qr/already exists/,
+	'also to a statement of over a megabyte');
 $c->ask($third, "SELECT pg_terminate_backend(pid, 60000) $TRIAL_SESSION");
 $c->fails_with($follower, $TAKEN, '42P07', qr/already exists/, 'and after its sessions were ended');
 

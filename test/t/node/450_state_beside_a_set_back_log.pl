@@ -34,7 +34,8 @@ $c->ddl(q(CREATE TABLE hits (id int PRIMARY KEY, n quorum.counter, body text); I
 
 $n1->safe_psql($db, q(SELECT quorum._register_operate(r, NULL, NULL, NULL, false, current_user, 'rewrite') FROM unnest('{purged, missed}'::text[]) r));
 snapshot();
-$n1->safe_psql($db, q(SELECT quorum.register_delete('purged'); SET allow_system_table_mods = on; DELETE FROM quorum.register WHERE name = 'missed'));
+$n1->safe_psql($db, q(SELECT quorum.register_delete('purged'); SET allow_system_table_mods = on;
+	DELETE FROM quorum.register WHERE name = 'missed'));
 $c->comes_to_be($n1, q(SELECT FROM quorum._register_purge('0 s'); SELECT count(*) FROM quorum.register WHERE name = 'purged'), 0, 'a register is purged');
 set_back();
 $n3->stop;

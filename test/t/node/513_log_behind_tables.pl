@@ -104,7 +104,8 @@ my ($logless) = $c->nodes;
 $logless->start;
 $logless->safe_psql($db, $_)
 	for "CREATE EXTENSION pg_quorum VERSION '${\ QuorumCluster::last_release()}'",
-	'SELECT quorum.create_cluster()', 'SELECT quorum.add_database()', 'CREATE TABLE t (n int PRIMARY KEY)';
+	'SELECT quorum.create_cluster()', 'SELECT quorum.add_database()',
+	'CREATE TABLE t (n int PRIMARY KEY)';
 insert($logless, 1 .. 20);
 $logless->stop;
 rmtree($logless->data_dir . '/pg_quorum');

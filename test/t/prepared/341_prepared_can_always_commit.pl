@@ -60,7 +60,8 @@ my $replacer = WireClient->new($n1)->post(simple('CREATE OR REPLACE VIEW seen AS
 $c->wait_held_at($n2, 'native-yields');
 $n2->safe_psql($db, 'SELECT pg_sleep(0.5)');    # the Raft worker repeats its request meanwhile
 $c->release_at($n2, 'native-yields');
-is($replacer->replies, 'CREATE_VIEW ready:I', 'a view is replaced beside a transaction that read it');
+is($replacer->replies, 'CREATE_VIEW ready:I',
+	'a view is replaced beside a transaction that read it');
 commit('view');
 is($c->ask($n2, $natives), $before, 'only a transaction that is in the way is prepared again');
 commit('slow', 'large');
@@ -71,13 +72,16 @@ is(on_all('SELECT count(*) FROM slow, mine'), '20000 20000', 'both are committed
 
 sub decoded
 {
-	return $_[0]->safe_psql($db, qq(SELECT string_agg(split_part(data, ':', 1), '; ') FROM pg_logical_slot_get_changes('s' || current_setting('port'), NULL, NULL,
-		'include-xids', '0', 'skip-empty-xacts', '1', 'only-local', '1'); SELECT FROM pg_drop_replication_slot('s' || current_setting('port')) LIMIT 1)) =~ s/\n//r;
+	return $_[0]->safe_psql($db, qq(SELECT string_agg(split_part(data, ':', 1), '; ')
+		FROM pg_logical_slot_get_changes('s' || current_setting('port'), NULL, NULL,
+			'include-xids', '0', 'skip-empty-xacts', '1', 'only-local', '1');
+		SELECT FROM pg_drop_replication_slot('s' || current_setting('port')) LIMIT 1)) =~ s/\n//r;
 }
 
 for my $two_phase (0, 1)
 {
-	$_->safe_psql($db, "SELECT pg_create_logical_replication_slot('s' || current_setting('port'), 'test_decoding', false, '$two_phase')") for $c->nodes;
+	$_->safe_psql($db, "SELECT pg_create_logical_replication_slot('s' || current_setting('port'),
+		'test_decoding', false, '$two_phase')") for $c->nodes;
 	prepare($n1, 'd', "INSERT INTO other VALUES (2 + $two_phase)");
 	commit('d');
 	is_deeply([ map { decoded($_) } $c->nodes ],
@@ -264,7 +268,8 @@ my $hurry = q(SET quorum.commit_timeout = '1s';);
 prepare($n1, $_, '') for qw(kept dropped);
 $c->wait_until('n1 leads', sub { $c->try_sql($n1, q(SELECT quorum.transfer_leadership('n1'))); ($c->leader // $n2) == $n1 });
 $manager->query($hurry);
-like($c->error_of($manager, q(COMMIT PREPARED 'never')), qr/42704/, 'an unknown name has the error of one server');
+like($c->error_of($manager, q(COMMIT PREPARED 'never')), qr/42704/,
+	'an unknown name has the error of one server');
 $c->kill9($n2, $n3);
 like($c->error_of($manager, $_), qr/0800[67]/, "without a majority, $_ gives class 08") for q(COMMIT PREPARED 'kept'), q(ROLLBACK PREPARED 'dropped'), q(COMMIT PREPARED 'never');
 $c->restart($n2);

@@ -8,7 +8,8 @@
 #	FAULT_WITNESS					the last member is a witness
 #	FAULT_WRITERS					one: the workloads of test/long/fault/client have one writer
 #	FAULT_LIE						reads are eventual, whatever they are called: must fail
-#	DEFAULTS						tables or peers: no settings (Defaults.pm), and so none of the last runs
+#	DEFAULTS						tables or peers: no settings (Defaults.pm), and so none of the
+#									last runs
 #	FAULT_RUNS						how often, with seeds that follow
 # (make check-fault; test/long/fault/README.md)
 use strict;
@@ -23,7 +24,8 @@ my $seconds = $ENV{FAULT_SECONDS} || 6;
 my $seed = $ENV{PGQ_SEED} // int(rand(2**31));
 my $one_writer = ($ENV{FAULT_WRITERS} // '') eq 'one';
 my $defaults = Defaults::way();
-my $f = FaultRun->new(nodes => $ENV{FAULT_NODES} || 3, conf => $ENV{FAULT_CONF}, witness => $ENV{FAULT_WITNESS},
+my $f = FaultRun->new(nodes => $ENV{FAULT_NODES} || 3, conf => $ENV{FAULT_CONF},
+	witness => $ENV{FAULT_WITNESS},
 	defaults => $defaults);
 my @workloads = $ENV{FAULT_WORKLOADS} ? split /,/, $ENV{FAULT_WORKLOADS} : $f->workloads;
 
@@ -45,7 +47,8 @@ for my $i (1 .. $ENV{FAULT_RUNS} || 1)
 $f->run(workload => 'row', faults => [qw(kill-leader pause-leader one-way)], seconds => $seconds, seed => $seed, one_writer => 1)
   if Test::More->builder->is_passing && !$ENV{FAULT_WORKLOADS} && !$defaults;
 $f->run_busy(workload => 'append', faults => \@faults, seconds => $seconds, seed => $seed)
-  if Test::More->builder->is_passing && !$ENV{FAULT_LIE} && !$one_writer && !$defaults && $f->data_nodes >= 3;
+  if Test::More->builder->is_passing && !$ENV{FAULT_LIE} && !$one_writer && !$defaults
+  && $f->data_nodes >= 3;
 $f->finish;
 
 done_testing();

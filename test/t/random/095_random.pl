@@ -38,7 +38,8 @@ my ($c, $saved, $diff, %clusters, %count);
 # It holds all tables of a reader for longer than a trial waits.
 my $REPORT = <<~'SQL';
 	BEGIN;
-	SELECT format('SELECT FROM public.%I LIMIT 0', tablename) FROM pg_tables WHERE schemaname = 'public' \gexec
+	SELECT format('SELECT FROM public.%I LIMIT 0', tablename) FROM pg_tables
+	WHERE schemaname = 'public' \gexec
 	SELECT pg_sleep(0.6);
 	COMMIT;
 	SQL
@@ -267,7 +268,8 @@ sub round
 		{
 			$writer = 1 + int(rand(3)) if rand() < 0.1;
 			@$_ = ($writer, "-- writer: " . $c->node($writer)->name . "\n$_->[1]") for @$step;
-			push @$step, map { [ $_, $REPORT ] } grep { $_ != $writer } 1 .. 3 if $sql->{changed} && !$has_databases && rand() < 0.3;
+			push @$step, map { [ $_, $REPORT ] } grep { $_ != $writer } 1 .. 3
+			  if $sql->{changed} && !$has_databases && rand() < 0.3;
 		}
 		push @done, $step;
 		@outputs = perform($step);

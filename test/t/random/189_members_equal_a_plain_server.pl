@@ -43,10 +43,13 @@ my @init = (extra => [ '--encoding=UTF8', '--locale=C' ]);
 diag("seed $seed") if $seconds;
 srand($seed);
 my $db = $QuorumCluster::DB = pick('shop-prod', 'Shop Floor', 'postgres');
-my $few_slots = 8 + ($one_writer ? 2 : 0) + ($has_databases ? 1 : 0);    # with those for subscriptions
+# with those for subscriptions
+my $few_slots = 8 + ($one_writer ? 2 : 0) + ($has_databases ? 1 : 0);
 my @paths = (undef, pick(undef, @newer), pick(@newer));
 my $c = QuorumCluster->new(nodes => 0, wait_points => 1, databases => $has_databases && 'all',
-	conf => $QuorumCluster::COMPARING . "quorum.database = '$db'\nquorum.max_log_size = '16MB'\n" . ($seed % 5 < 2 ? "max_worker_processes = $few_slots\n" : "max_worker_processes = 24\n" x $one_writer));
+	conf => $QuorumCluster::COMPARING . "quorum.database = '$db'\nquorum.max_log_size = '16MB'\n"
+	  . ($seed % 5 < 2 ? "max_worker_processes = $few_slots\n"
+		  : "max_worker_processes = 24\n" x $one_writer));
 my $model = Model->new($c);
 my $sql = RandomObjects->new;
 my $saboteur = Saboteur->new($c, $model, $sql);
@@ -445,23 +448,29 @@ sub subscribe
 	$publisher = Subscribing::publisher('publisher');
 	$publisher->safe_psql('postgres', "$table; CREATE PUBLICATION events FOR ALL TABLES");
 	@fed = ($db, $has_databases ? $FED : ());
-	$model->perform_at_once($c->writer, "CREATE DATABASE $FED TEMPLATE template0") if $has_databases;
+	$model->perform_at_once($c->writer, "CREATE DATABASE $FED TEMPLATE template0")
+	  if $has_databases;
 	Subscribing::on_writer($c, $fed[$_], "BEGIN; $table; COMMIT",
-		sprintf 'CREATE SUBSCRIPTION %s_%d CONNECTION $$%s$$ PUBLICATION events', $FED, $_, $publisher->connstr('postgres')) for 0 .. $#fed;
+		sprintf 'CREATE SUBSCRIPTION %s_%d CONNECTION $$%s$$ PUBLICATION events', $FED, $_,
+		$publisher->connstr('postgres')) for 0 .. $#fed;
 	$publishing = IPC::Run::start([ 'psql', '-Xq', $publisher->connstr('postgres'), '-c',
-		"DO 'BEGIN FOR i IN 1 .. 1000000 LOOP INSERT INTO $FED.event VALUES (i); COMMIT; PERFORM pg_sleep(0.5); END LOOP; END'" ], '>&', \my $out);
+		"DO 'BEGIN FOR i IN 1 .. 1000000 LOOP INSERT INTO $FED.event VALUES (i); COMMIT; "
+		  . "PERFORM pg_sleep(0.5); END LOOP; END'" ], '>&', \my $out);
 }
 
 sub misfed
 {
 	my $last = $publisher->safe_psql('postgres', "SELECT coalesce(max(n), 0) FROM $FED.event");
-	my $is_complete = "SELECT count(*) = $last AND count(DISTINCT n) = $last FROM $FED.event WHERE n <= $last";
+	my $is_complete =
+	  "SELECT count(*) = $last AND count(DISTINCT n) = $last FROM $FED.event WHERE n <= $last";
 
 	return map {
 		my $database = $_;
 
 		map { $_->name . " lacks a published row in $database, or has one twice" }
-		  grep { my $node = $_; !QuorumCluster::poll(sub { $c->in($database)->ask($node, $is_complete) eq 't' }) } $c->nodes;
+		  grep { my $node = $_; !QuorumCluster::poll(sub {
+			$c->in($database)->ask($node, $is_complete) eq 't';
+		  }) } $c->nodes;
 	} @fed;
 }
 
@@ -548,7 +557,8 @@ if ($good)
 
 	join_through($new, $source);
 	is_right('a last server has joined');
-	my ($state, undef, $err) = Copying::try_copy($c->home, $new, "SELECT quorum.rebuild('$source->{member}')");
+	my ($state, undef, $err) = Copying::try_copy($c->home, $new,
+		"SELECT quorum.rebuild('$source->{member}')");
 	is($state, '', 'it is rebuilt') or diag($err);
 	is_right('it has been rebuilt');
 }

@@ -31,7 +31,8 @@ sub goes_on { return Test::More->builder->is_passing && QuorumCluster::now() < $
 while (defined(my $seed = shift @seeds))
 {
 	my $databases = $ENV{DATABASES} ? $ENV{DATABASES} eq 'all' : $seed % 4 == 1 && "@events" !~ /upgraded|switched|widened/;
-	my $is_old = !$defaults && $last_release && (@events ? $events[0] =~ /^upgraded/ : $seed % 4 == 0);
+	my $is_old = !$defaults && $last_release
+	  && (@events ? $events[0] =~ /^upgraded/ : $seed % 4 == 0);
 	my @rounds = !@events && $is_old && $databases ? qw(upgraded widened) : @events;
 	my @shape = $defaults ? (nodes => $seed % 3 == 2 ? 5 : 3, defaults => $defaults)
 	  : (@{ $SHAPES[ $seed % @SHAPES ] }, install_path => $is_old ? dirname($last_release) : undef,

@@ -20,22 +20,26 @@ my %FINDINGS = (
 my @found;
 
 QuorumCluster::poll(sub {
-	$f->run_defaults(faults => ['none'], seconds => 2, seed => $seed, lie => 1, findings => \@found);
+	$f->run_defaults(faults => ['none'], seconds => 2, seed => $seed, lie => 1,
+		findings => \@found);
 	return !grep { join("\n", @found) !~ $_ } values %FINDINGS;
 });
 like(join("\n", @found), $FINDINGS{$_}, "the checkers find that $_") for sort keys %FINDINGS;
 
 # No setting makes the cluster do these, so the records of that run are falsified.
-my ($twice, $lost) = map { $_->{id} } grep { $_->{verdict} eq 'A' } FaultClient::entries($clients->{journal}, 'job');
+my ($twice, $lost) = map { $_->{id} } grep { $_->{verdict} eq 'A' }
+  FaultClient::entries($clients->{journal}, 'job');
 my ($draw) = FaultClient::entries($clients->{journal}, 'draw');
 
-$c->ddl("INSERT INTO fault_finished VALUES ($twice, 0); DELETE FROM fault_finished WHERE job = $lost");
+$c->ddl("INSERT INTO fault_finished VALUES ($twice, 0);
+	DELETE FROM fault_finished WHERE job = $lost");
 FaultClient->new($c->node(1), $clients->{journal})->note(draw => $draw);
 my $findings = join "\n", $clients->judge_journal;
 
 like($findings, qr/^job $twice was done 2 times/m, 'the checkers find a job that was done twice');
 like($findings, qr/^job $lost is lost/m, 'the checkers find a lost job');
-like($findings, qr/^$draw->{table}: value \d+ was given 2 times/m, 'the checkers find an id that was given twice');
+like($findings, qr/^$draw->{table}: value \d+ was given 2 times/m,
+	'the checkers find an id that was given twice');
 
 $f->run_defaults(faults => ['all'], seconds => $ENV{FAULT_SECONDS} || 8, seed => $seed);
 $f->finish;

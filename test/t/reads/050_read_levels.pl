@@ -511,8 +511,9 @@ for my $level (qw(strong bounded_staleness))
 is($c->ask($follower, 'SET quorum.read_consistency = causal; SELECT v FROM r WHERE id = 1'), $value,
 	'causal needs none for what is here');
 cmp_ok(QuorumCluster::now() - $begun, '<', 30, 'in time');
-my @views = split /\n/, $c->ask($follower, q(SELECT viewname FROM pg_views WHERE schemaname = 'quorum' AND viewname !~ '^_'
-	AND viewname NOT IN (SELECT name FROM quorum._own_table) ORDER BY 1));
+my @views = split /\n/, $c->ask($follower,
+	q(SELECT viewname FROM pg_views WHERE schemaname = 'quorum' AND viewname !~ '^_'
+		AND viewname NOT IN (SELECT name FROM quorum._own_table) ORDER BY 1));
 for my $isolation ('read committed', 'repeatable read')
 {
 	my $monitor = PlainSession->new($follower);

@@ -71,12 +71,15 @@ my %hidden;
 sub hide_status_log
 {
 	$hidden{ $_->name } = $_->safe_psql($db,
-		'SET allow_system_table_mods = on; WITH gone AS (DELETE FROM quorum.xact_status_log RETURNING *) SELECT array_agg(gone) FROM gone') for @_;
+		'SET allow_system_table_mods = on; WITH gone AS (DELETE FROM quorum.xact_status_log
+			RETURNING *) SELECT array_agg(gone) FROM gone') for @_;
 }
 
 sub restore_status_log
 {
-	$_->safe_psql($db, sprintf q(SET allow_system_table_mods = on; INSERT INTO quorum.xact_status_log SELECT * FROM unnest('%s'::quorum.xact_status_log[])),
+	$_->safe_psql($db,
+		sprintf q(SET allow_system_table_mods = on; INSERT INTO quorum.xact_status_log )
+		  . q(SELECT * FROM unnest('%s'::quorum.xact_status_log[])),
 		$hidden{ $_->name }) for @_;
 }
 

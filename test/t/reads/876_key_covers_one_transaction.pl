@@ -10,7 +10,8 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(nodes => 1, defaults => 1, conf => 'max_prepared_transactions = 2')->found;
+my $c = QuorumCluster->new(nodes => 1, defaults => 1,
+	conf => 'max_prepared_transactions = 2')->found;
 my $node = $c->node(1);
 my $NAME = 'quorum.idempotency_key';
 my ($SET, $LOCAL) = map { "$_ $NAME = 'key #'" } 'SET', 'SET LOCAL';
@@ -108,7 +109,8 @@ for my $owner ('ROLE CURRENT_USER', "DATABASE $db")
 
 	like("$state$err", qr/^WARNING.*writes will fail/, "ALTER $owner warns");
 	is(outcome('', $PAY, $PAY), '22023 22023 rows:0', '... and writes fail');
-	is(outcome('', 'SET check_function_bodies = off', $PAY, $PAY), 'rows:2', '... but for a restore');
+	is(outcome('', 'SET check_function_bodies = off', $PAY, $PAY), 'rows:2',
+		'... but for a restore');
 	is(outcome('', "SET $NAME = ''", "ALTER $owner RESET $NAME") . ' ' . outcome('', $PAY),
 		'rows:0 rows:1', '... until the hint is followed');
 }
@@ -117,12 +119,17 @@ is(outcome('', "CREATE FUNCTION fixed(int) RETURNS void LANGUAGE sql SET $NAME =
 		AS 'INSERT INTO pay VALUES (\$1)'", ('SELECT fixed(#)') x 2, $PAY),
 	'22023 22023 rows:1', "a function's SET clause fails at each call");
 
-$c->ddl(q(CREATE TABLE visit (id int PRIMARY KEY); SELECT quorum.add_table('visit', asynchronous => true)));
-is(outcome('', $SET, 'INSERT INTO visit VALUES (#)', $PAY), '0A000 rows:1', 'an asynchronous table is not written under a key that it could not store');
+$c->ddl(q(CREATE TABLE visit (id int PRIMARY KEY);
+	SELECT quorum.add_table('visit', asynchronous => true)));
+is(outcome('', $SET, 'INSERT INTO visit VALUES (#)', $PAY), '0A000 rows:1',
+	'an asynchronous table is not written under a key that it could not store');
 
-is(outcome('', "BEGIN; $_; COMMIT"), '25001 rows:0', "a key that comes after the last write fails: $_")
-  for "$PAY; $LOCAL", "$PAY; $SET", "INSERT INTO visit VALUES (#); $LOCAL", "INSERT INTO pay SELECT # WHERE set_config('$NAME', 'key #', true) <> ''";
-is(outcome('', "BEGIN; CREATE TEMP TABLE t AS SELECT 1; $LOCAL; $PAY; COMMIT"), 'rows:1', 'one that follows a temporary table is in time');
+is(outcome('', "BEGIN; $_; COMMIT"), '25001 rows:0',
+	"a key that comes after the last write fails: $_")
+  for "$PAY; $LOCAL", "$PAY; $SET", "INSERT INTO visit VALUES (#); $LOCAL",
+  "INSERT INTO pay SELECT # WHERE set_config('$NAME', 'key #', true) <> ''";
+is(outcome('', "BEGIN; CREATE TEMP TABLE t AS SELECT 1; $LOCAL; $PAY; COMMIT"), 'rows:1',
+	'one that follows a temporary table is in time');
 
 is(outcome('', "ALTER SYSTEM SET $NAME = 'all'"), '22023 rows:0', 'ALTER SYSTEM is refused');
 $node->append_conf('postgresql.conf', "$NAME = 'file'");

@@ -52,7 +52,8 @@ $_->safe_psql($db, q(SELECT quorum._register_forget('{late}', now() + interval '
 is(cas(325, 2, 'last'), 't|2|326', 'its operations outlast the removal of deleted registers');
 
 # as version 1.0 has left it: versions 5 to 20
-$_->safe_psql($db, q(SET allow_system_table_mods = on; INSERT INTO quorum.register SELECT node_id, 'old', b, b, current_user, '0', 20,
+$_->safe_psql($db, q(SET allow_system_table_mods = on; INSERT INTO quorum.register
+	SELECT node_id, 'old', b, b, current_user, '0', 20,
 		(SELECT jsonb_object_agg('op' || i, i) FROM generate_series(5, 20) i)
 	FROM quorum.status, (VALUES ('2026-01-01'::timestamptz::quorum.hlc)) v(b))) for $c->nodes;
 is($two->safe_psql($db, q(SELECT quorum.register_set('old', '1'); SELECT * FROM quorum.register_cas('old', 4, '7', op => 'op5'))),
@@ -83,12 +84,15 @@ my @bob = (extra_params => [ '-U', 'bob' ]);
 is($two->safe_psql($db, q(SELECT quorum.register_set('bob', '1')), @bob), '1', 'anybody makes registers');
 is(($c->try_sql($one, q(SELECT quorum.register_set('bob', '2')), extra_params => [ '-U', 'carol' ]))[0], '42501', "and changes nobody else's");
 $c->ddl(q(SELECT quorum.grant_read('register', 'bob', 'carol')));
-is($one->safe_psql($db, q(SELECT value FROM quorum.register_get('bob')), extra_params => [ '-U', 'carol' ]), '1', 'but reads those that are shared');
-$one->safe_psql($db, q(SET allow_system_table_mods = on; INSERT INTO quorum.register (node_id, name, promised, owner)
+is($one->safe_psql($db, q(SELECT value FROM quorum.register_get('bob')),
+	extra_params => [ '-U', 'carol' ]), '1', 'but reads those that are shared');
+$one->safe_psql($db,
+	q(SET allow_system_table_mods = on; INSERT INTO quorum.register (node_id, name, promised, owner)
 	SELECT node_id, 'spam' || i, quorum.hlc_now(), 'bob' FROM quorum.status, generate_series(1, 1000) i));
 is(($c->try_sql($one, q(SELECT quorum.register_set('one more', '1')), @bob))[0], '54000', 'there is a quota');
 is(($c->try_sql($one, q(SELECT quorum.register_set('bob', to_jsonb(repeat('x', 100000)))), @bob))[0], '54000', 'for their size, too');
-$one->safe_psql($db, q(SET allow_system_table_mods = on; DELETE FROM quorum.register WHERE name LIKE 'spam%'));
+$one->safe_psql($db,
+	q(SET allow_system_table_mods = on; DELETE FROM quorum.register WHERE name LIKE 'spam%'));
 is($one->safe_psql($db, q(SELECT version FROM quorum.register_get('never'); SELECT count(*) FROM quorum.register WHERE name = 'never')), "0\n0",
 	'reading one that there is not writes nothing');
 

@@ -162,7 +162,8 @@ is($c->ask($n2, $SOURCE), 'n1', 'a member does not catch up from one that has st
 $c->hold_at($n2, 'verify');
 $n1->safe_psql($db, q(CREATE TABLE doubted (); COMMENT ON TABLE t IS 'missed'));
 $c->settle($n1, $n2);
-$n2->safe_psql($db, q(SET allow_system_table_mods = on; INSERT INTO quorum._unverified SELECT table_id FROM quorum.tables WHERE table_name = 'doubted'));
+$n2->safe_psql($db, q(SET allow_system_table_mods = on; INSERT INTO quorum._unverified
+	SELECT table_id FROM quorum.tables WHERE table_name = 'doubted'));
 $c->fails_with($n3, q(SELECT quorum.resync_table('t', 'n2')), '55000', qr/doubted is known or suspected to differ/, 'the repair is refused');
 $c->release_at($n2, 'verify');
 $n3->safe_psql($db, q(SELECT quorum.resync_table('t', 'n1')));

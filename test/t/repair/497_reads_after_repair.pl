@@ -101,7 +101,8 @@ $c->comes_to_be($target, 'SELECT ahead_until FROM quorum.resync_state', 0, 'no t
 is(on_standby('TABLE total'), 0, 'nor on the standby');
 
 # An apply worker has ended just before it could record that.
-$target->safe_psql($db, q(SET allow_system_table_mods = on; UPDATE quorum.resync_state SET ahead_until = log_index + 1;
+$target->safe_psql($db,
+	q(SET allow_system_table_mods = on; UPDATE quorum.resync_state SET ahead_until = log_index + 1;
 	SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'pg_quorum apply worker'));
 $c->comes_to_be($target, 'SELECT ahead_until FROM quorum.resync_state', 0, 'the next one does');
 $standby->stop;

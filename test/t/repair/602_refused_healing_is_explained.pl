@@ -77,8 +77,9 @@ my $library = $n1->safe_psql($db, q(SELECT setting FROM pg_config WHERE name = '
 symlink $library, $_->data_dir . '/linked.so' or die "symlink: $!" for $n1, $n3;
 $n2->stop;
 $c->wait_for_leader;
-$n1->safe_psql($db, q(CREATE FUNCTION linked(text, text) RETURNS bool LANGUAGE c AS './linked.so', 'citext_eq';
-	CREATE TABLE needs_it (v text CHECK (linked(v, v)))));
+$n1->safe_psql($db,
+	q(CREATE FUNCTION linked(text, text) RETURNS bool LANGUAGE c AS './linked.so', 'citext_eq';
+		CREATE TABLE needs_it (v text CHECK (linked(v, v)))));
 $c->restart($n2);
 obstacle_is($c, $n2, qr/a copy would not help: stopped at entry/, 'a member that lacks a file is not rebuilt');
 $c->fails_with($n2, 'SELECT quorum.rebuild()', '55000', qr/is unchanged.*cannot create function public.linked/s,

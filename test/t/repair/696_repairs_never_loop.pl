@@ -1,5 +1,6 @@
 # A member never repairs itself in a loop. A fault that keeps coming back, or that a rebuild cannot
-# remove, ends with a reason in health. (602_refused_healing_is_explained.pl has the limit of one rebuild a day.)
+# remove, ends with a reason in health. (602_refused_healing_is_explained.pl has the limit of one
+# rebuild a day.)
 #
 # Set-up: replicate_ddl = off, to make a member differ.
 # Set-up: quorum.auto_repair_delay and quorum.schema_check_interval, so that a repair is due quickly.
@@ -29,7 +30,8 @@ sub damage
 link_library($c->nodes);
 $c->ddl(q(CREATE TABLE often (id int PRIMARY KEY, v int); INSERT INTO often VALUES (1, 0);
 	CREATE TABLE once (id int PRIMARY KEY, v int); INSERT INTO once VALUES (1, 0);
-	CREATE VIEW report AS SELECT 1; CREATE FUNCTION linked(text, text) RETURNS bool LANGUAGE c AS './linked.so', 'citext_eq';
+	CREATE VIEW report AS SELECT 1;
+	CREATE FUNCTION linked(text, text) RETURNS bool LANGUAGE c AS './linked.so', 'citext_eq';
 	CREATE TABLE needs_it (v text CHECK (linked(v, v)))));
 
 # --- a table that is damaged again and again ---
@@ -70,7 +72,8 @@ like(next_repair($c, $n2, $seen), qr/^rebuild\|repaired/, 'it tries again when q
 
 # Only an unknown fault would leave a difference after a rebuild, so we write that outcome into the history.
 $c->settle;
-$_->safe_psql($db, q(SET allow_system_table_mods = on; UPDATE quorum._repair SET outcome = 'ineffective' WHERE (method, outcome) = ('rebuild', 'repaired'))) for $c->nodes;
+$_->safe_psql($db, q(SET allow_system_table_mods = on; UPDATE quorum._repair
+	SET outcome = 'ineffective' WHERE (method, outcome) = ('rebuild', 'repaired'))) for $c->nodes;
 $c->only_on($n2, 'DROP VIEW report');
 obstacle_is($c, $n2, qr/a rebuild has not removed this difference/, 'such a difference gets no second rebuild, whatever the interval');
 is(last_repair($c, $n1), $seen + 1, 'and none has begun');

@@ -24,7 +24,8 @@ $c->ddl(q(CREATE TYPE mood AS ENUM ('good'); CREATE VIEW report AS SELECT 1;
 
 # --- each kind of loss ---
 
-# A server that joins again has closed its feeds, and their slots are left until the slot worker runs.
+# A server that joins again has closed its feeds, and their slots are left until the slot
+# worker runs.
 unlike($n3->safe_psql($db, q(SELECT FROM pg_create_logical_replication_slot('pg_quorum_feed_closed', 'pgoutput', temporary => true);
 	SELECT quorum._rebuild_losses(quorum._schema_listing()))), qr/slot/, 'the slot of a closed feed is no loss');
 
@@ -54,7 +55,8 @@ like(next_repair($c, $n3, 0), qr/^rebuild\|failed\|.*would lose the local rows o
 is($n3->safe_psql($db, 'DELETE FROM typed RETURNING mood'), 'good', 'which are still there');
 like(next_repair($c, $n3, 1), qr/^rebuild\|repaired\|[^|]*\|$/, 'the member heals once it has nothing to lose');
 is($n3->safe_psql($db, 'SELECT count(*), (TABLE shared), (TABLE report) FROM plain'), '2|1|1', 'a table that is not replicated has kept its rows');
-like($n3->safe_psql($db, q(SELECT pg_relation_filepath('placed'))), qr/^pg_tblspc/, 'and another one its tablespace');
+like($n3->safe_psql($db, q(SELECT pg_relation_filepath('placed'))), qr/^pg_tblspc/,
+	'and another one its tablespace');
 
 # --- the same, after a catch-up has failed ---
 
@@ -75,7 +77,8 @@ $c->settle;
 
 # Members compare the time of their last statement, so another time stands for another history.
 $c->leave_behind($n3, sub { }, sub {
-	$n3->safe_psql($db, q(SET allow_system_table_mods = on; UPDATE quorum._schema_log SET committed = committed - interval '1 s'));
+	$n3->safe_psql($db, q(SET allow_system_table_mods = on;
+		UPDATE quorum._schema_log SET committed = committed - interval '1 s'));
 	$n3->stop;
 	$c->wait_for_leader;
 });

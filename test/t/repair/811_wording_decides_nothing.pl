@@ -127,7 +127,8 @@ $seen = last_repair($c, $n1);
 $c->only_on($n3, $n3->safe_psql($db, q(SELECT pg_get_functiondef('quorum._note_repair'::regproc)))
 	  =~ s/^BEGIN$/BEGIN PERFORM public.trouble(0);/mr);
 make_trouble('ZZ001', 'something new');
-$n1->safe_psql($db, 'SELECT quorum._submit_repair(to_json(r), 0) FROM quorum._repair r WHERE id = 1');
+$n1->safe_psql($db,
+	'SELECT quorum._submit_repair(to_json(r), 0) FROM quorum._repair r WHERE id = 1');
 obstacle_is($c, $n3, qr/a copy would not help: .*something new/,
 	'an error of an unknown class leads to no copy');
 is(repairs_since($seen), '', 'and nothing is overwritten');

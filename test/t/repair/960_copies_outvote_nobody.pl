@@ -206,7 +206,8 @@ $n3->start;
 $c->comes_to_be($n3, q(SELECT detail ~ 'sound is known to differ' FROM quorum.status), 't',
 	'a member in a tie does not catch up from the other side');
 is(counts('sound'), '10 10 11', 'and keeps its rows');
-is(sql($n1, q(SELECT string_agg(node_name, ' ' ORDER BY id) FROM quorum._repair WHERE NOT requested)),
+is(sql($n1,
+		q(SELECT string_agg(node_name, ' ' ORDER BY id) FROM quorum._repair WHERE NOT requested)),
 	'n1 n1 n2', 'no tie has led to a repair');
 
 done_testing();

@@ -2,7 +2,8 @@
 # If they do not fit, only an administrator may give them up.
 #
 # Set-up: replicate_ddl = off, to make a member differ.
-# Set-up: quorum.auto_repair_delay, quorum.auto_repair_interval and quorum.schema_check_interval, so that repairs are due quickly.
+# Set-up: quorum.auto_repair_delay, quorum.auto_repair_interval and quorum.schema_check_interval, so
+# that repairs are due quickly.
 # Set-up: quorum.max_kept_rows_size and quorum.kept_rows_retention, which are the subject.
 # Set-up: quorum.max_log_size, so that the log is cut.
 # Set-up: quorum.auto_repair, which is off while an administrator repairs.
@@ -152,7 +153,8 @@ $c->fails_with($n3, 'SET ROLE auditor; SELECT quorum.discard_kept_rows()', '4250
 
 set_on($c, $n3, 'quorum.max_kept_rows_size' => '8kB');
 like(repair_by(sub { damage('UPDATE big SET v = 1 WHERE id > 500') }),
-	qr/^table\|failed.*the 500 rows of public.big .* do not fit/, 'a repair without room is refused');
+	qr/^table\|failed.*the 500 rows of public.big .* do not fit/,
+	'a repair without room is refused');
 obstacle_is($c, $n3, qr/a repair of public.big would remove do not fit/, 'and waits for a person');
 is(on_n3('SELECT sum(v), (SELECT count(*) FROM quorum._kept_row) FROM big'), '500|3',
 	'the member has its rows, and those of the earlier repair');

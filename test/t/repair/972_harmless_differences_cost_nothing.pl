@@ -2,7 +2,8 @@
 # is corrected in place. It is not rebuilt, goes on serving, and stays the writer.
 #
 # Set-up: replicate_ddl = off, to make a member differ.
-# Set-up: quorum.auto_repair_delay and quorum.schema_check_interval, so that a rebuild would be due quickly.
+# Set-up: quorum.auto_repair_delay and quorum.schema_check_interval, so that a rebuild would be
+# due quickly.
 # Set-up: quorum.auto_repair, which is off while the differences are made.
 # Set-up: quorum.writer_timeout, so that a busy machine changes no writer.
 use strict;
@@ -39,7 +40,8 @@ my $TABLES = q{
 
 $c->ddl(q(CREATE ROLE clerk LOGIN PASSWORD 'secret' IN ROLE pg_monitor; CREATE ROLE guest;
 	GRANT CREATE ON DATABASE postgres TO clerk;
-	ALTER ROLE clerk SET search_path = "$user", public; GRANT EXECUTE ON FUNCTION pg_ls_dir(text) TO clerk));
+	ALTER ROLE clerk SET search_path = "$user", public;
+	GRANT EXECUTE ON FUNCTION pg_ls_dir(text) TO clerk));
 $n1->safe_psql('postgres', 'CREATE DATABASE app');
 $_->ddl($TABLES) for $home, $app;
 
@@ -50,8 +52,10 @@ sub differ
 	my ($in, $node, $sql) = @_;
 
 	set_on($c, $node, 'quorum.auto_repair' => 'off');
-	$c->wait_until('it has the setting', sub { $c->ask($node, 'SHOW quorum.auto_repair') eq 'off' });
-	$in->only_on($node, "SELECT quorum._run_locally(\$q\$SET LOCAL search_path = public; $sql\$q\$)");
+	$c->wait_until('it has the setting',
+		sub { $c->ask($node, 'SHOW quorum.auto_repair') eq 'off' });
+	$in->only_on($node,
+		"SELECT quorum._run_locally(\$q\$SET LOCAL search_path = public; $sql\$q\$)");
 	$c->wait_until('the difference is found', sub { $in->ask($node, $DIFFERENCES) });
 	set_on($c, $node, 'quorum.auto_repair' => 'on');
 }
@@ -74,7 +78,8 @@ differ($home, $n1, q{
 	COMMENT ON ROLE guest IS 'stray'; COMMENT ON SCHEMA public IS 'stray';
 	REVOKE GRANT OPTION FOR SELECT ON t FROM clerk; REVOKE UPDATE (v) ON t FROM clerk;
 	GRANT SELECT, UPDATE ON t, numbers TO guest; GRANT EXECUTE ON FUNCTION f TO PUBLIC;
-	GRANT CREATE ON DATABASE postgres TO guest; REVOKE EXECUTE ON FUNCTION pg_ls_dir(text) FROM clerk;
+	GRANT CREATE ON DATABASE postgres TO guest;
+	REVOKE EXECUTE ON FUNCTION pg_ls_dir(text) FROM clerk;
 	ALTER DEFAULT PRIVILEGES IN SCHEMA public REVOKE SELECT ON TABLES FROM clerk;
 	ALTER VIEW report OWNER TO guest;
 	ALTER TABLE t RESET (fillfactor), SET (autovacuum_enabled = off), ALTER v SET STATISTICS 7,
@@ -86,7 +91,8 @@ differ($home, $n1, q{
 	GRANT SET ON PARAMETER log_statement TO guest; ALTER STATISTICS t_more SET STATISTICS 5;
 	ALTER DATABASE postgres SET statement_timeout = '1h'});
 is_corrected($home, $n1, 'the writer');
-is($c->ask($n1, q(SELECT 't_kept'::regclass::oid)), $kept, 'an index is not replaced for its options');
+is($c->ask($n1, q(SELECT 't_kept'::regclass::oid)), $kept,
+	'an index is not replaced for its options');
 
 differ($app, $n3, q(COMMENT ON VIEW report IS 'stray'; GRANT INSERT ON t TO guest; DROP INDEX t_v));
 is_corrected($app, $n3, 'a reader, in a further database');
@@ -100,7 +106,8 @@ $c->wait_until('it has the setting', sub { $c->ask($n2, 'SHOW quorum.auto_repair
 $c->only_on($n2, 'ALTER VIEW report SET (security_barrier)');
 $holder->query_safe('BEGIN; SELECT count(*) FROM report');
 set_on($c, $n2, 'quorum.auto_repair' => 'on');
-obstacle_is($c, $n2, qr/view public.report has to be corrected in place/, 'a lock leads to no rebuild');
+obstacle_is($c, $n2, qr/view public.report has to be corrected in place/,
+	'a lock leads to no rebuild');
 $holder->quit;
 is_corrected($home, $n2, 'after the lock');
 
@@ -112,7 +119,8 @@ for (1 .. 3)
 	$c->wait_until('it is corrected', sub { $c->ask($n2, $DIFFERENCES) eq '0' });
 }
 $c->only_on($n2, q(COMMENT ON FUNCTION f IS 'again'));
-obstacle_is($c, $n2, qr/corrected three times/, 'a difference that keeps coming back needs a person');
+obstacle_is($c, $n2, qr/corrected three times/,
+	'a difference that keeps coming back needs a person');
 $c->only_on($n2, 'COMMENT ON FUNCTION f IS NULL');
 
 # The corrected objects are the cluster's, so their statements reach all members.
@@ -120,8 +128,8 @@ $c->ddl('DROP STATISTICS t_stats; DROP INDEX t_v');
 $c->schemas_equal('statements on corrected objects are replicated');
 
 $c->comes_to_be($n1, $METHODS, 'alter repaired', 'the history has only corrections in place');
-unlike(slurp_file($n1->logfile) =~ s/.*CREATE DATABASE app//sr, qr/hands over|ceased to be the writer/,
-	'the writer has stayed');
+unlike(slurp_file($n1->logfile) =~ s/.*CREATE DATABASE app//sr,
+	qr/hands over|ceased to be the writer/, 'the writer has stayed');
 
 # --- a difference that matters ---
 

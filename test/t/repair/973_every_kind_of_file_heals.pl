@@ -26,11 +26,14 @@ my %indexes = (
 	btree => [ 'int', 'i', 'remove', 0, 'v = 1' ]);
 
 $c->ddl(q(SELECT quorum.add_database(except_schemas => '{mine}')));
-$c->ddl(join '', map { "CREATE TABLE of_$_ (v $indexes{$_}[0]); CREATE INDEX \"by $_\" ON of_$_ USING $_ (v);
-	INSERT INTO of_$_ SELECT $indexes{$_}[1] FROM generate_series(1, 100) i;" } sort keys %indexes);
+$c->ddl(join '',
+	map { "CREATE TABLE of_$_ (v $indexes{$_}[0]); CREATE INDEX \"by $_\" ON of_$_ USING $_ (v);
+		INSERT INTO of_$_ SELECT $indexes{$_}[1] FROM generate_series(1, 100) i;" }
+	  sort keys %indexes);
 $c->ddl(q(
 	CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY RANGE (id);
-	CREATE TABLE part PARTITION OF parted DEFAULT; INSERT INTO parted SELECT generate_series(1, 500);
+	CREATE TABLE part PARTITION OF parted DEFAULT;
+	INSERT INTO parted SELECT generate_series(1, 500);
 	CREATE MATERIALIZED VIEW summary AS TABLE parted; CREATE INDEX summary_id ON summary (id);
 	CREATE TABLE busy (id int PRIMARY KEY); INSERT INTO busy SELECT generate_series(1, 99)));
 $c->only_on($n3, 'CREATE SCHEMA mine; CREATE TABLE mine.own AS SELECT generate_series(1, 500) id');
@@ -54,7 +57,8 @@ sub heals
 	like(($c->try_sql($n3, $query))[0], qr/^(?:XX00[012]|58P01)$/, "$table: the query fails");
 	$c->comes_to_be($n1, "SELECT string_agg(method || ' ' || outcome, ', ' ORDER BY id)
 		FROM quorum.repairs WHERE cause ~ '$table'", $repairs, "$table: its repairs");
-	$c->wait_until('no damage is left', sub { $c->ask($n3, 'SELECT count(*) FROM quorum._damage') eq '0' });
+	$c->wait_until('no damage is left',
+		sub { $c->ask($n3, 'SELECT count(*) FROM quorum._damage') eq '0' });
 	is(($c->try_sql($n3, $query))[1], $rows, "$table: the query works");
 }
 
@@ -67,7 +71,8 @@ heals('part', 'id = 500', 1, 'reindex repaired, table repaired');
 my $seen = last_repair($c, $n1);
 
 $c->fails_with($n3, 'SELECT count(*) FROM mine.own', 'XX001', undef, 'a local table is unreadable');
-obstacle_is($c, $n3, qr/no other member can replace the damaged table mine.own/, 'it needs a person');
+obstacle_is($c, $n3, qr/no other member can replace the damaged table mine.own/,
+	'it needs a person');
 $c->comes_to_be($n3, $FILES, 'n3|warning', 'health only warns');
 $c->only_on($n3, 'DROP SCHEMA mine CASCADE');
 $c->comes_to_be($n3, $FILES, '', 'until the table is gone');
@@ -93,7 +98,8 @@ $c->tables_equal([qw(busy parted)], 'the members are equal');
 
 # --- a stale index that stays locked makes each copy fail ---
 
-$c->ddl(q(CREATE TABLE stale (id int PRIMARY KEY); INSERT INTO stale SELECT generate_series(1, 500)));
+$c->ddl(q(CREATE TABLE stale (id int PRIMARY KEY);
+	INSERT INTO stale SELECT generate_series(1, 500)));
 my $file = file_of($c, $n3, 'stale');
 
 set_on($c, $n3, 'quorum.auto_repair' => 'off', 'quorum.auto_repair_delay' => 1);

@@ -2,7 +2,8 @@
 # member's rows only if two independent members agree on the new ones.
 #
 # Set-up: replicate_ddl = off, to make a member differ.
-# Set-up: quorum.auto_repair_delay and quorum.auto_repair_interval, so that nothing else holds a wrong rebuild back.
+# Set-up: quorum.auto_repair_delay and quorum.auto_repair_interval, so that nothing else holds a
+# wrong rebuild back.
 # Set-up: quorum.auto_repair, which is off while a member's damage is copied.
 # Set-up: quorum.verify_rate, so that no comparison finds the lost rows before the rebuild is due.
 use strict;
@@ -59,7 +60,8 @@ $c->ddl('GRANT staff TO clerk');
 # A logged digest would show who is right, so the function gets its name without one.
 auto_repair('off', $c->nodes);
 $c->only_on($_, 'ALTER FUNCTION nameless RENAME TO answer') for $c->nodes;
-$c->only_on($n2, 'CREATE OR REPLACE FUNCTION answer() RETURNS int RETURN 2; REVOKE staff FROM clerk');
+$c->only_on($n2,
+	'CREATE OR REPLACE FUNCTION answer() RETURNS int RETURN 2; REVOKE staff FROM clerk');
 rebuild_n3_from_n2();
 is(outvoted(), 'n1 n2 n3', 'a member and the copy of its schema do not outvote a third');
 is(sql($n1, 'SELECT count(*) FROM quorum._own_schema_differences()'), 0, 'which corrects nothing');
@@ -91,8 +93,10 @@ outvoted();
 $c->behind_the_back($n2, 'DELETE FROM t WHERE id = 1');
 rebuild_n3_from_n2();
 stop_at_statement($c, $n2, $n1, 'extra');
-obstacle_is($c, $n1, $NO_PAIR, 'a stopped member is not rebuilt on the word of a source and its copy');
-is(sql($n1, 'SET quorum.read_consistency = eventual; SELECT count(*) FROM t'), 10, 'and keeps its rows');
+obstacle_is($c, $n1, $NO_PAIR,
+	'a stopped member is not rebuilt on the word of a source and its copy');
+is(sql($n1, 'SET quorum.read_consistency = eventual; SELECT count(*) FROM t'), 10,
+	'and keeps its rows');
 sql($n2, 'INSERT INTO t VALUES (1); CREATE TABLE later AS SELECT 1');
 like(next_repair($c, $n1, $seen), qr/^rebuild\|repaired\|stopped/, 'unless it would lose none');
 $c->release_at($n3, 'copies-compared');
@@ -111,9 +115,12 @@ obstacle_is($c, $n1, qr/$NO_PAIR|no other member is sound/,
 is(sql($n1, 'SELECT count(*) FROM t') . ' ' . last_repair($c, $n1), "10 $seen", 'it is unchanged');
 $c->restart($n3);
 $c->wait_until('the third member has decided', sub {
-	$c->ask($n1, q(SELECT string_agg(node_name, ' ') FROM quorum.verify('t') WHERE same)) eq 'n1 n3' });
+	$c->ask($n1, q(SELECT string_agg(node_name, ' ') FROM quorum.verify('t') WHERE same))
+	  eq 'n1 n3' });
 
-# After an attempt in vain, a member rests ten times as long, for at most ten minutes (src/repair/heal.c).
-$c->comes_to_be($n1, 'SELECT count(*) FROM t, report', 10, 'it heals when the third member is back', 600);
+# After an attempt in vain, a member rests ten times as long, for at most ten minutes
+# (src/repair/heal.c).
+$c->comes_to_be($n1, 'SELECT count(*) FROM t, report', 10,
+	'it heals when the third member is back', 600);
 
 done_testing();

@@ -90,9 +90,15 @@ my @adaptive = (set => [ 'row_locks=adaptive', 'hot_row_time=1h' ]);
 my $failed = 0;
 $c->ddl('UPDATE counter SET n = 0');
 my $rounds = 0;
-$c->wait_until('the row is hot', sub { $rounds++; $failed += load($UNLOCKED, @adaptive); total('SELECT hot FROM quorum.stat_hot_rows') == 3 });
-is($c->ask($c->node(1), 'SELECT n FROM counter WHERE id = 1'), 6 * $EACH * $rounds - $failed, 'a block without a locking clause: no update is lost');
-none_fails('blocks with and without a locking clause, on a hot row', 2, "$COMPUTED\n$UNLOCKED", @adaptive);
+$c->wait_until('the row is hot', sub {
+	$rounds++;
+	$failed += load($UNLOCKED, @adaptive);
+	total('SELECT hot FROM quorum.stat_hot_rows') == 3;
+});
+is($c->ask($c->node(1), 'SELECT n FROM counter WHERE id = 1'), 6 * $EACH * $rounds - $failed,
+	'a block without a locking clause: no update is lost');
+none_fails('blocks with and without a locking clause, on a hot row', 2,
+	"$COMPUTED\n$UNLOCKED", @adaptive);
 
 $c->tables_equal($_, 'at the end') for qw(counter seen);
 done_testing();

@@ -160,7 +160,8 @@ $three->safe_psql($db, 'TRUNCATE refused');
 $adder = $one->background_psql($db, on_error_stop => 0);
 $adder->query("\\set VERBOSITY verbose\nBEGIN ISOLATION LEVEL REPEATABLE READ; SELECT quorum.add_table('refused')");
 unlike($adder->{stderr}, qr/ERROR/, 'rows are staged under REPEATABLE READ');
-$one->safe_psql($db, 'SET allow_system_table_mods = on; DELETE FROM quorum.staged_rows WHERE chunk = 1');
+$one->safe_psql($db,
+	'SET allow_system_table_mods = on; DELETE FROM quorum.staged_rows WHERE chunk = 1');
 $adder->query('COMMIT');
 like($adder->{stderr}, qr/40001/, 'the commit conflicts with their deletion');
 $adder->quit;

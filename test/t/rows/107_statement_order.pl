@@ -129,7 +129,8 @@ same_after('rows whose key names a dropped table', q(CREATE TABLE registry (rel 
 # --- system catalogs ---
 
 $c->fails_with($n1, q(UPDATE pg_enum SET enumlabel = 'b'), '0A000', qr/"pg_enum" are not replicated/, 'a catalog that rows depend on');
-$c->fails_with($n1, q(UPDATE pg_class SET reltuples = 1 WHERE relname = 'seed'), '0A000', qr/"pg_class" are not replicated/, 'another one');
+$c->fails_with($n1, q(UPDATE pg_class SET reltuples = 1 WHERE relname = 'seed'), '0A000',
+	qr/"pg_class" are not replicated/, 'another one');
 is(($c->try_sql($n1, q(SET quorum.replicate_ddl = off; UPDATE pg_enum SET enumlabel = 'a')))[2], '', 'on purpose');
 
 done_testing();

@@ -81,8 +81,10 @@ for (
 	everybody_hears('place', $what);
 	like($run->("${schema}pg_advisory_lock(1)"), qr/held 1/, "a lock of the cluster: $what");
 	next if $is_replaced;
-	like($run->(q(pg_notify('other', ''))), qr/^0A000.*ERROR.*this server alone/s, "PostgreSQL's function is refused: $what");
-	like($run->('pg_advisory_lock(1)'), qr/^0A000.*this server alone.*quorum\.pg_advisory_lock/s, "so is its lock: $what");
+	like($run->(q(pg_notify('other', ''))), qr/^0A000.*ERROR.*this server alone/s,
+		"PostgreSQL's function is refused: $what");
+	like($run->('pg_advisory_lock(1)'), qr/^0A000.*this server alone.*quorum\.pg_advisory_lock/s,
+		"so is its lock: $what");
 }
 is($c->node(2)->safe_psql($db, q(BEGIN; CREATE FUNCTION nextval(text) RETURNS int RETURN -1; PREPARE p(int) AS SELECT $1; EXECUTE p(nextval('s')); ROLLBACK)),
 	-1, "a user's function of the same name is not replaced");

@@ -70,7 +70,8 @@ run($_, "$ann INSERT INTO $carts VALUES (1, '@{[ $_->name ]}', 1)") for $c->node
 $_->quit for @holders;
 $c->comes_to_be($one, "TABLE $carts", '1|both|2', 'merges');
 
-is(run($two, qq($ann SET quorum.idempotency_key = 'A b-''c'; INSERT INTO $orders ("Token-1") VALUES (5);
+is(run($two, qq($ann SET quorum.idempotency_key = 'A b-''c';
+	INSERT INTO $orders ("Token-1") VALUES (5);
 	SET quorum.idempotency_key = 'A b-''c'; INSERT INTO $orders ("Token-1") VALUES (5);
 	SELECT quorum.transaction_was_duplicate(), quorum.register_set('A b-''c', '1'))), 't|1', 'idempotency keys and registers');
 

@@ -22,7 +22,8 @@ $c->ddl(KeyCases::schema($c));
 
 # Keys begin with the table's number, which is random.
 $_->safe_psql($db, q(SET quorum.replicate_ddl = off;
-	SET allow_system_table_mods = on; UPDATE quorum.replicated_table SET table_id = 100000 + get_byte(sha256(table_name::bytea), 0) * 256 + ascii(table_name)
+	SET allow_system_table_mods = on; UPDATE quorum.replicated_table
+		SET table_id = 100000 + get_byte(sha256(table_name::bytea), 0) * 256 + ascii(table_name)
 	WHERE schema_name = 'system_user' AND NOT asynchronous;
 	UPDATE pg_trigger SET tgargs = table_id::text::bytea || substr(tgargs, position('\x00' IN tgargs))
 	FROM quorum.replicated_table WHERE tgrelid = relid AND table_id BETWEEN 100000 AND 200000 AND tgname LIKE '!pg_quorum%' AND tgnargs > 0)) for $c->nodes;

@@ -221,7 +221,8 @@ my ($one_row, $all_rows) = map { "UPDATE t SET n = n + 1 WHERE id $_" } '= 10000
 sub in_doubt
 {
 	$c->hold_at($origin, 'apply-row', '*: t *');
-	is($c->state_of_error($second, "BEGIN; SET LOCAL quorum.debug_fail_decided = on; $_[0]; SELECT quorum.current_xact_id(); COMMIT"),
+	is($c->state_of_error($second, "BEGIN; SET LOCAL quorum.debug_fail_decided = on;
+			$_[0]; SELECT quorum.current_xact_id(); COMMIT"),
 		'40003', "$_[1] is in doubt");
 	return $c->wait_held_at($origin, 'apply-row');
 }

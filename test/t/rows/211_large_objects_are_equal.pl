@@ -96,7 +96,8 @@ $_->quit for $first, $second;
 are_equal($one, 'after conflicts');
 
 is(verified(), 'true true true', 'verify() compares them');
-$three->safe_psql($db, "SET quorum.mixed_transactions = allow; SET quorum.replicate_ddl = off; DELETE FROM pg_largeobject WHERE loid = 20");
+$three->safe_psql($db, "SET quorum.mixed_transactions = allow; SET quorum.replicate_ddl = off;
+	DELETE FROM pg_largeobject WHERE loid = 20");
 is(verified(), 'true true false', 'and finds a difference');
 $c->settle;
 is($c->ask($_, $CRITICAL), 'n3|t', 'quorum.health shows it on ' . $_->name) for $one, $three;

@@ -23,7 +23,8 @@ my %does_not = (
 	'a session that has never listened' => ['SELECT 1'],
 	'a session after UNLISTEN' => [ 'LISTEN news', 'UNLISTEN news' ],
 	'a session after DISCARD ALL' => [ 'LISTEN news', 'DISCARD ALL' ],
-	'a session whose LISTEN was rolled back' => ['BEGIN; SAVEPOINT s; LISTEN news; ROLLBACK TO s; COMMIT']);
+	'a session whose LISTEN was rolled back' =>
+	  ['BEGIN; SAVEPOINT s; LISTEN news; ROLLBACK TO s; COMMIT']);
 
 sub session_after
 {
@@ -38,7 +39,8 @@ sub last_words
 {
 	my ($session) = @_;
 
-	while (my ($type, $body) = PlainQuery::next_message($session->{socket}, \$session->{buffer}, $QuorumCluster::PATIENCE_S))
+	while (my ($type, $body) = PlainQuery::next_message($session->{socket}, \$session->{buffer},
+		$QuorumCluster::PATIENCE_S))
 	{
 		return $body =~ tr/\0/ /r if $type eq 'E';
 	}
@@ -55,7 +57,8 @@ sub closes_listeners
 	$c->settle;
 	for my $who (sort keys %listens)
 	{
-		like(last_words($session{$who}), qr/FATAL.*57P01.*missed notifications.*repeat LISTEN/, "$event closes $who") or return;
+		like(last_words($session{$who}), qr/FATAL.*57P01.*missed notifications.*repeat LISTEN/,
+			"$event closes $who") or return;
 	}
 	is($session{$_}->run('SELECT 1')->{rows}, '1', "$event spares $_") for sort keys %does_not;
 }
@@ -63,11 +66,13 @@ sub closes_listeners
 $c->ddl('CREATE TABLE t (id int PRIMARY KEY)');
 
 closes_listeners('a catch-up', sub {
-	$c->leave_behind($late, sub { $one->safe_psql($db, 'INSERT INTO t VALUES (1); NOTIFY news') }, sub {
+	$c->leave_behind($late, sub { $one->safe_psql($db, 'INSERT INTO t VALUES (1); NOTIFY news') },
+		sub {
 		$c->pause($late);
 
 		# More than its sockets hold, or it could follow the log after all.
-		$one->safe_psql($db, q(INSERT INTO log_filler SELECT repeat('x', 1000000); DELETE FROM log_filler;) x 40);
+		$one->safe_psql($db,
+			q(INSERT INTO log_filler SELECT repeat('x', 1000000); DELETE FROM log_filler;) x 40);
 	});
 	$c->resume($late);
 });
@@ -77,15 +82,17 @@ my $listener = session_after('LISTEN news');
 $c->hold_apply($late, 'on');
 $one->safe_psql($db, 'NOTIFY news');
 $c->hold_apply($late, 'off');
-is((PlainQuery::next_message($listener->{socket}, \$listener->{buffer}, $QuorumCluster::PATIENCE_S))[0], 'A',
-	'a member that only lags delivers the notification');
+is((PlainQuery::next_message($listener->{socket},
+		\$listener->{buffer}, $QuorumCluster::PATIENCE_S))[0],
+	'A', 'a member that only lags delivers the notification');
 
 closes_listeners('a rebuild', sub { $late->safe_psql($db, 'SELECT quorum.rebuild()') });
 
 closes_listeners('skip_entry()', sub {
 	$c->fail_apply($late, 't');
 	$one->safe_psql($db, 'BEGIN; INSERT INTO t VALUES (2); NOTIFY news; COMMIT');
-	my $index = $c->wait_until('the member has stopped', sub { $c->ask($late, q(SELECT stopped_index FROM quorum.members WHERE node_name = 'n3')) });
+	my $index = $c->wait_until('the member has stopped',
+		sub { $c->ask($late, q(SELECT stopped_index FROM quorum.members WHERE node_name = 'n3')) });
 
 	$late->safe_psql($db, "SELECT quorum.skip_entry($index, 'a test')");
 });

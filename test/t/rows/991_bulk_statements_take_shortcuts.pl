@@ -48,7 +48,8 @@ sub claims
 	run('SET application_name = bulk');
 	$session->query_until(qr/begun/, "\\echo begun\n$sql;\n");
 	$c->wait_held_at($writer, 'verdict');
-	my $tables = $writer->safe_psql('postgres', 'SELECT sum(claimed_tables) FROM quorum.transaction_progress');
+	my $tables = $writer->safe_psql('postgres',
+		'SELECT sum(claimed_tables) FROM quorum.transaction_progress');
 	$c->release_at($writer, 'verdict');
 	run('RESET application_name');
 	return $tables || 0;

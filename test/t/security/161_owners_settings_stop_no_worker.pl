@@ -78,7 +78,8 @@ $c->tables_equal('t', 'restarted members apply the log', $n1, $n2);
 {
 	local $ENV{PGOPTIONS} = "$ENV{PGOPTIONS} -c app.x=caf\xe9 -c quorum.idempotency_key=caf\xe9";
 
-	$n1->safe_psql($db, q(SELECT set_config('quorum.idempotency_key', current_setting('app.x'), false);
+	$n1->safe_psql($db,
+		q(SELECT set_config('quorum.idempotency_key', current_setting('app.x'), false);
 		INSERT INTO t VALUES (2, current_setting('app.x')); SET quorum.idempotency_key = '';
 		SELECT quorum.election_campaign(x, x, lease => quorum.lease_open('1 h', x)) FROM current_setting('app.x') x), extra_params => [ '-U', 'app' ]);
 	$n1->safe_psql($db, q(SET quorum.idempotency_key = ''; CREATE TABLE odd_key (k text PRIMARY KEY); INSERT INTO odd_key VALUES (current_setting('app.x'));

@@ -55,7 +55,8 @@ $c->settle;
 # --- the quota of registers ---
 
 # A member that has just started may have fetched some from the others.
-run($_, q(SET allow_system_table_mods = on; INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
+run($_, q(SET allow_system_table_mods = on;
+	INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
 	SELECT node_id, 'many' || i, b, b, 'bob', 1 FROM quorum.status, quorum.hlc_now() b, generate_series(1, 997) i
 	ON CONFLICT DO NOTHING)) for $c->nodes;
 $c->fails_with($one, "$bob $frozen SELECT quorum.register_set('new' || i, '1') FROM generate_series(1, 10) i",
@@ -65,7 +66,8 @@ is(run($one, "$bob SELECT quorum.register_set('new1', '2')"), 2, 'registers that
 is(run($one, "$bob SELECT quorum.register_delete('new1'); SELECT quorum.register_set('newer', '1')"), "t\n1", 'deleting makes room');
 
 # Only the other acceptors know of these. Each may have missed one of the writes above.
-run($_, q(SET allow_system_table_mods = on; INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
+run($_, q(SET allow_system_table_mods = on;
+	INSERT INTO quorum.register (node_id, name, promised, accepted, owner, version)
 	SELECT node_id, 'more' || i, b, b, 'bob', 1 FROM quorum.status, quorum.hlc_now() b, generate_series(1, 3) i)) for $two, $three;
 run($one, q(SET allow_system_table_mods = on; DELETE FROM quorum.register WHERE name = 'many1'));
 $c->fails_with($one, "$bob SELECT quorum.register_set('newest', '1')", '54000', qr/too many/, 'the acceptors count, too');
@@ -240,7 +242,8 @@ is(($c->try_sql($one, "DO \$\$ BEGIN $notify $subtransactions ROLLBACK; END \$\$
 my $rows = q(SELECT count(*) FROM quorum.register WHERE name IN ('missed', 'It''s A-b', 'new1', 'newest'));
 # Before the deletion, whether its row has gone already or is aged here.
 my $late = run($three, "SELECT least('$kept_since', now() - interval '1 min')::quorum.hlc");
-my $age = q(SET allow_system_table_mods = on; UPDATE quorum.register SET promised = (now() - interval '1 min')::quorum.hlc WHERE version = 0);
+my $age = q(SET allow_system_table_mods = on; UPDATE quorum.register )
+  . q(SET promised = (now() - interval '1 min')::quorum.hlc WHERE version = 0);
 QuorumCluster::poll(sub { grep({ run($_, "$age; $rows") } $c->nodes) == 0 }, undef, 500_000);
 $c->comes_to_be($_, $rows, 0, $_->name . ' forgets deleted registers') for $c->nodes;
 is(run($three, q(SELECT * FROM quorum.register_get('missed'))), '|0', 'the value that a member had kept does not come back');

@@ -88,7 +88,8 @@ $n3->start;
 $c->settle;
 $c->fails_with($n3, 'DROP ROLE ann', '2BP01', qr/1 register in/, 'a member that was down knows of registers that it lacks');
 $c->pause($_) for $n1, $n2;
-$c->fails_with($n3, 'SET quorum.replicate_ddl = off; DROP ROLE ann', '55000', qr/no majority/, 'and does not take silence for none');
+$c->fails_with($n3, 'SET quorum.replicate_ddl = off; DROP ROLE ann', '55000', qr/no majority/,
+	'and does not take silence for none');
 $c->resume($_) for $n1, $n2;
 $c->settle;
 is($n3->safe_psql($db, q(SET ROLE bea; SELECT quorum.register_set('a', '2') > 1)), 't', 'and whose they are');

@@ -51,12 +51,14 @@ sub end_rotation { unlink secret_file($_[0]) . '.old' or die "unlink: $!"; }
 begin_rotation($n1);
 chmod 0644, secret_file($n1);
 $n1->reload;
-$c->comes_to_be($n2, q(SELECT node_name FROM quorum.health WHERE state = 'warning' AND detail ~ 'former secret.*world access'),
+$c->comes_to_be($n2, q(SELECT node_name FROM quorum.health
+		WHERE state = 'warning' AND detail ~ 'former secret.*world access'),
 	'n1', 'a member whose new secret is unusable keeps the former one, and health says so');
 all_reach_all('one has an unusable new secret');
 rename secret_file($n1) . '.old', secret_file($n1) or die "rename: $!";
 $n1->reload;
-$c->comes_to_be($n2, q(SELECT count(*) FROM quorum.health WHERE detail ~ 'former secret'), 0, 'the warning ends with its cause');
+$c->comes_to_be($n2, q(SELECT count(*) FROM quorum.health WHERE detail ~ 'former secret'), 0,
+	'the warning ends with its cause');
 
 # Connections outlive a reload, so only a restart shows that new ones are accepted.
 begin_rotation($n3);

@@ -80,7 +80,8 @@ ssl_key_file = '$dir/n2.key'
 $n3->reload;
 
 # pg_hba.conf trusts all roles, but a member has quorum_member pass SCRAM all the same.
-$n1->append_conf('postgresql.conf', sprintf "quorum.copy_conninfo = 'user=%s'\n", scalar getpwuid $>);
+$n1->append_conf('postgresql.conf', sprintf "quorum.copy_conninfo = 'user=%s'\n",
+	scalar getpwuid $>);
 $n1->reload;
 answer_is(qr/channel binding/, "a server with another member's certificate, which asks for no password, is not believed");
 $n1->append_conf('postgresql.conf', "quorum.copy_conninfo = ''\n");

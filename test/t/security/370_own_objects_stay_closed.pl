@@ -24,7 +24,8 @@ my $ALLOWED = q(CREATE FUNCTION pg_temp.allowed(who name) RETURNS SETOF text LAN
 			SELECT DISTINCT format(form, c.oid::regclass, attname) FROM pg_class c JOIN pg_attribute ON attrelid = c.oid, unnest(ARRAY[
 				'DELETE FROM %s WHERE false', 'UPDATE %s SET %I = DEFAULT WHERE false', 'INSERT INTO %s (%I) OVERRIDING SYSTEM VALUE SELECT NULL WHERE false',
 				'SELECT FROM %s WHERE false FOR UPDATE', 'TRUNCATE %s', 'LOCK %s']) form
-			WHERE (relnamespace = 'quorum'::regnamespace OR relname ^@ 'pg_quorum_') AND relname <> 'pg_quorum_dump'
+			WHERE (relnamespace = 'quorum'::regnamespace OR relname ^@ 'pg_quorum_') )
+			  . q(AND relname <> 'pg_quorum_dump'
 				AND attnum > 0 AND pg_column_is_updatable(c.oid, attnum, true)
 				AND (attnum = 1 OR has_any_column_privilege(c.oid, 'INSERT, UPDATE')) AND (relkind = 'r' OR form !~ 'TRUNCATE')
 				AND (form !~ 'LOCK' OR current_database() = current_setting('quorum.database'))
@@ -39,13 +40,15 @@ my $ALLOWED = q(CREATE FUNCTION pg_temp.allowed(who name) RETURNS SETOF text LAN
 			END;
 		END LOOP;
 	END $$;);
-my $HIDDEN = q(SELECT relname FROM pg_class WHERE relname ^@ 'pg_quorum_' AND relrowsecurity ORDER BY 1);
+my $HIDDEN =
+  q(SELECT relname FROM pg_class WHERE relname ^@ 'pg_quorum_' AND relrowsecurity ORDER BY 1);
 
 sub check_predefined_roles
 {
 	my ($database, $when) = @_;
 	my ($written, @more) = split /\n/, $node->safe_psql($database, $ALLOWED . q(
-		SELECT string_agg(DISTINCT substring(replace(s, 'pg_quorum_', 'quorum.'), 'quorum\.\w+'), ' ') FROM pg_temp.allowed('app') s;
+		SELECT string_agg(DISTINCT substring(replace(s, 'pg_quorum_', 'quorum.'), 'quorum\.\w+'),
+			' ') FROM pg_temp.allowed('app') s;
 		SELECT rolname, s FROM pg_roles, pg_temp.allowed(rolname) s
 		WHERE (rolname ^@ 'pg_' OR rolname IN ('writer', 'quorum_admin')) AND s NOT IN (SELECT pg_temp.allowed('app'))));
 
@@ -100,7 +103,8 @@ for my $version (QuorumCluster::last_release())
 	my $name = "from_$version" =~ tr/./_/r;
 
 	database($name, defaults('app') . "CREATE EXTENSION pg_quorum VERSION '$version';
-		SET allow_system_table_mods = on; GRANT EXECUTE ON FUNCTION quorum.join_token, quorum._leases TO trusted; RESET allow_system_table_mods;
+		SET allow_system_table_mods = on; GRANT EXECUTE ON FUNCTION quorum.join_token,
+			quorum._leases TO trusted; RESET allow_system_table_mods;
 		GRANT SELECT ON quorum.idempotency TO trusted; ALTER EXTENSION pg_quorum UPDATE");
 	is(deviations($name), $on_purpose, "after an update from $version only what was granted on purpose is left");
 	database("restored_$name", $everything);
@@ -114,18 +118,25 @@ for my $version (QuorumCluster::last_release())
 
 my $installer = '"a=""b/c"';
 $c->ddl("CREATE ROLE $installer SUPERUSER");
-database('installed', "SET ROLE $installer; CREATE EXTENSION pg_quorum VERSION '" . QuorumCluster::last_release() . "';
+database('installed', "SET ROLE $installer; CREATE EXTENSION pg_quorum VERSION '"
+	  . QuorumCluster::last_release() . "';
 	GRANT SELECT ON quorum.idempotency TO trusted; ALTER EXTENSION pg_quorum UPDATE");
-is(($c->try_sql($node, "DROP ROLE $installer"))[2], '', 'after an update nothing depends on the installer');
-is(deviations('installed'), '+ trusted: SELECT quorum.idempotency', 'and the privileges are as before');
-is(join('', grep { /^(?:GRANT|REVOKE) / && !/ trusted;/ } split /^/, (run_command([ 'pg_dump', '-d', $node->connstr('installed') ]))[0]), '', 'a dump has no others');
+is(($c->try_sql($node, "DROP ROLE $installer"))[2], '',
+	'after an update nothing depends on the installer');
+is(deviations('installed'), '+ trusted: SELECT quorum.idempotency',
+	'and the privileges are as before');
+is(join('', grep { /^(?:GRANT|REVOKE) / && !/ trusted;/ } split /^/,
+		(run_command([ 'pg_dump', '-d', $node->connstr('installed') ]))[0]),
+	'', 'a dump has no others');
 
 # --- predefined roles ---
 
 check_predefined_roles($db, 'created');
 $c->fails_with($node, "BEGIN; SET ROLE writer; $_", '42501', qr/pg_write_all_data.*HINT/s, "refused: $_")
-  for 'DELETE FROM quorum.replicated_table', '\copy quorum.replicated_schema FROM /dev/null', 'WITH d AS (DELETE FROM quorum._version) SELECT',
-  'CREATE TEMP VIEW v AS TABLE quorum._version; DELETE FROM v', 'MERGE INTO pg_quorum__version USING (SELECT) s ON true WHEN MATCHED THEN DELETE';
+  for 'DELETE FROM quorum.replicated_table', '\copy quorum.replicated_schema FROM /dev/null',
+  'WITH d AS (DELETE FROM quorum._version) SELECT',
+  'CREATE TEMP VIEW v AS TABLE quorum._version; DELETE FROM v',
+  'MERGE INTO pg_quorum__version USING (SELECT) s ON true WHEN MATCHED THEN DELETE';
 is(($c->try_sql($node, 'CREATE TABLE t (); GRANT DELETE ON quorum.idempotency TO writer; SET ROLE writer; DELETE FROM t; DELETE FROM quorum.idempotency'))[2],
 	'', 'it writes other tables, and what it was granted');
 
@@ -134,11 +145,14 @@ my $lease = $node->safe_psql($db, q(SELECT quorum.lease_open('10 min')));
 my $key = $node->safe_psql($db, qq(SELECT quorum.advisory_lock(k, '$lease') FROM unnest('{held,lost}'::text[]) k; SELECT quorum.break_lock('lost', 'test');
 	SELECT encode(key, 'hex') FROM quorum.token_key)) =~ s/.*\n//sr;
 my $showing = qq(SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class WHERE relnamespace = 'quorum'::regnamespace
-	AND CASE WHEN to_regclass('pg_quorum_' || relname) IS NOT NULL THEN query_to_xml(format('SELECT t::text FROM %s t', oid::regclass), true, true, '')::text ~ '$lease|$key' END);
+	AND CASE WHEN to_regclass('pg_quorum_' || relname) IS NOT NULL
+		THEN query_to_xml(format('SELECT t::text FROM %s t', oid::regclass), true, true,
+			'')::text ~ '$lease|$key' END);
 is($node->safe_psql($db, $showing), 'lock_grant lock_lease lock_loss token_key', 'some tables have the id of a lease, or the key of tokens');
 is($node->safe_psql($db, "SET ROLE pg_read_all_data; $showing"), '', 'pg_read_all_data finds neither');
 $c->ddl('CREATE ROLE backup LOGIN IN ROLE pg_read_all_data');
-command_like([ 'pg_dump', '-U', 'backup', '-d', $node->connstr($db) ], qr/^COPY pg_catalog.pg_quorum_dump .*dump complete/ms, 'and still dumps the database');
+command_like([ 'pg_dump', '-U', 'backup', '-d', $node->connstr($db) ],
+	qr/^COPY pg_catalog.pg_quorum_dump .*dump complete/ms, 'and still dumps the database');
 
 # --- the extension's roles ---
 
@@ -162,8 +176,10 @@ sub health_after
 }
 
 is(health_after($_, 'off'), '', "skipped by default: GRANT $_")
-  for 'EXECUTE ON FUNCTION quorum.join_token TO app', 'UPDATE (owner) ON quorum.saga TO app', 'CREATE ON SCHEMA public, quorum TO app';
-like(health_after('EXECUTE ON FUNCTION quorum.alter_member TO app'), qr/^warning/, 'changing the members counts as a superuser\'s access');
+  for 'EXECUTE ON FUNCTION quorum.join_token TO app', 'UPDATE (owner) ON quorum.saga TO app',
+  'CREATE ON SCHEMA public, quorum TO app';
+like(health_after('EXECUTE ON FUNCTION quorum.alter_member TO app'), qr/^warning/,
+	'changing the members counts as a superuser\'s access');
 is(health_after($_), '', "health accepts GRANT $_")
   for 'SELECT ON ALL TABLES IN SCHEMA quorum TO app', 'EXECUTE ON FUNCTION quorum.verify, quorum._leases, quorum.next_id TO app', 'quorum_admin TO app';
 like(health_after($_->[0]), qr/^warning\|.*$_->[1]/, "health names GRANT $_->[0]")

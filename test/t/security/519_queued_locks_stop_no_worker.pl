@@ -11,7 +11,8 @@ use QuorumCluster;
 use Test::More;
 
 my $db = $QuorumCluster::DB;
-my $c = QuorumCluster->new(conf => "quorum.max_apply_delay = '1h'\nquorum.schema_check_interval = 0\nmax_connections = 140\n")->ready_made;
+my $c = QuorumCluster->new(conf => "quorum.max_apply_delay = '1h'\n"
+	  . "quorum.schema_check_interval = 0\nmax_connections = 140\n")->ready_made;
 my ($n1, $n2, $n3) = $c->nodes;
 my $rows = 0;
 
@@ -23,7 +24,8 @@ for my $table (qw(t pg_quorum__last_term))
 {
 	for my $holds_it (0, 1)
 	{
-		my ($holder, $waiter) = PlainSession->several($n3, 2, '-c allow_system_table_mods=on -c role=nobody');
+		my ($holder, $waiter) =
+		  PlainSession->several($n3, 2, '-c allow_system_table_mods=on -c role=nobody');
 		my $what = $table . ($holds_it ? ', of which it holds a weaker lock' : '');
 		my $queued = "SELECT count(*) FROM pg_locks WHERE relation = '$table'::regclass AND mode = 'ShareRowExclusiveLock' AND NOT granted";
 
@@ -44,9 +46,11 @@ for my $table (qw(t pg_quorum__last_term))
 # A user's table and all of the extension's at once.
 $c->ddl(q(CREATE TABLE k (id int PRIMARY KEY, v int); SELECT quorum.add_table('k', asynchronous => true)));
 {
-	my @tables = ('k', split /\n/, $c->ask($n3, q(SELECT oid::regclass FROM pg_class WHERE oid IN (SELECT rel FROM quorum._own_table))));
+	my @tables = ('k', split /\n/, $c->ask($n3,
+		q(SELECT oid::regclass FROM pg_class WHERE oid IN (SELECT rel FROM quorum._own_table))));
 	my ($writer) = PlainSession->several($n3, 1);
-	my ($holder, @waiters) = PlainSession->several($n3, 1 + @tables, '-c allow_system_table_mods=on -c role=nobody');
+	my ($holder, @waiters) = PlainSession->several($n3, 1 + @tables,
+		'-c allow_system_table_mods=on -c role=nobody');
 	my $queued = q(SELECT count(*) FROM pg_locks WHERE mode = 'ShareRowExclusiveLock' AND NOT granted);
 
 	$writer->must('BEGIN; INSERT INTO k VALUES (3, 0)');

@@ -16,7 +16,10 @@ my ($n1, $n2, $n3) = $c->nodes;
 my %planted;
 
 # A new value, as a literal. It has no repetitions, so no compression can hide it.
-sub plant { return "'" . ($planted{ $_[0] } = join '', map { ('a' .. 'z')[ rand 26 ] } 1 .. 20) . "'"; }
+sub plant
+{
+	return "'" . ($planted{ $_[0] } = join '', map { ('a' .. 'z')[ rand 26 ] } 1 .. 20) . "'";
+}
 
 sub store_values
 {
@@ -26,21 +29,28 @@ sub store_values
 	  "INSERT INTO cards (number) VALUES (@{[ plant(qq(a row $when)) ]})",
 	  "CREATE VIEW $name AS SELECT @{[ plant(qq(a view's text $when)) ]}::text",
 	  "CREATE ROLE $name PASSWORD @{[ plant(qq(a role's password $when)) ]}",
-	  "CREATE USER MAPPING FOR $name SERVER bank OPTIONS (password @{[ plant(qq(a user mapping's password $when)) ]})",
-	  "SELECT quorum.register_set(@{[ plant(qq(a register's key $when)) ]}, to_jsonb(@{[ plant(qq(a register's value $when)) ]}::text))";
+	  "CREATE USER MAPPING FOR $name SERVER bank OPTIONS (password "
+		  . "@{[ plant(qq(a user mapping's password $when)) ]})",
+	  "SELECT quorum.register_set(@{[ plant(qq(a register's key $when)) ]}, "
+	  . "to_jsonb(@{[ plant(qq(a register's value $when)) ]}::text))";
 	$planted{"a role's verifier $when"} =
-	  $node->safe_psql($db, "SELECT split_part(rolpassword, ':', 3) FROM pg_authid WHERE rolname = '$name'");
+	  $node->safe_psql($db,
+		"SELECT split_part(rolpassword, ':', 3) FROM pg_authid WHERE rolname = '$name'");
 }
 
 sub ready_writer
 {
 	return $c->wait_until('a member takes writes',
-		sub { (grep { ($c->try_sql($_, 'INSERT INTO cards DEFAULT VALUES'))[0] eq '' } $c->alive)[0] });
+		sub { (grep { ($c->try_sql($_, 'INSERT INTO cards DEFAULT VALUES'))[0] eq '' }
+			  $c->alive)[0] });
 }
 
 sub pg_quorum { system_or_bail('pg_quorum', @_); }
 
-sub all_agree { $c->comes_to_be($_[0], 'SELECT bool_and(same IS TRUE) FROM quorum.verify()', 't', $_[1]); }
+sub all_agree
+{
+	$c->comes_to_be($_[0], 'SELECT bool_and(same IS TRUE) FROM quorum.verify()', 't', $_[1]);
+}
 
 my $capture = Capture->start;
 
@@ -48,7 +58,8 @@ my $capture = Capture->start;
 
 $c->copy_extension($n1);
 $c->restart($n1, $n2);
-$n1->safe_psql($db, $_) for 'CREATE EXTENSION IF NOT EXISTS pg_quorum', 'SELECT quorum.create_cluster()';
+$n1->safe_psql($db, $_)
+  for 'CREATE EXTENSION IF NOT EXISTS pg_quorum', 'SELECT quorum.create_cluster()';
 $c->wait_for_leader($n1);
 $n1->safe_psql($db, $_) for 'SELECT quorum.add_database()', q(
 	CREATE TABLE cards (id serial PRIMARY KEY, number text);

@@ -1,6 +1,6 @@
-# With no setting, a value that is drawn after another one has been returned is greater, on whichever
-# members the two are drawn, and also if the holder of a block lags, is frozen or is dead. Members that
-# take turns leave no gaps, and a member that draws alone needs few entries.
+# With no setting, a value that is drawn after another one has been returned is greater, on
+# whichever members the two are drawn, and also if the holder of a block lags, is frozen or is dead.
+# Members that take turns leave no gaps, and a member that draws alone needs few entries.
 # Set-up: no add_database(), so that all members write.
 use strict;
 use warnings;
@@ -21,7 +21,8 @@ CREATE TABLE down (id int GENERATED ALWAYS AS IDENTITY (INCREMENT -3) PRIMARY KE
 CREATE TABLE round (id int GENERATED ALWAYS AS IDENTITY (MAXVALUE 1000 CYCLE) PRIMARY KEY);
 CREATE TABLE cached (id int GENERATED ALWAYS AS IDENTITY (CACHE 2) PRIMARY KEY);
 CREATE TABLE busy (id serial PRIMARY KEY);
-SELECT quorum.add_table(name::regclass) FROM unnest('{t,small,down,round,cached,busy}'::text[]) name;
+SELECT quorum.add_table(name::regclass)
+FROM unnest('{t,small,down,round,cached,busy}'::text[]) name;
 SQL
 
 my %session = map { $_->name => $c->session($_) } $c->nodes;
@@ -35,7 +36,8 @@ sub bulk
 {
 	my ($node, $table, $count) = @_;
 
-	return on($node, "SELECT (array_agg(nextval('${table}_id_seq')))[$count] FROM generate_series(1, $count)");
+	return on($node,
+		"SELECT (array_agg(nextval('${table}_id_seq')))[$count] FROM generate_series(1, $count)");
 }
 
 # --- one client with a connection to each member ---
@@ -55,14 +57,19 @@ is(draw($three, 't'), 20158, 'after a COPY whose transaction is open');
 is(on($two, q(SELECT nextval('t_id_seq'); ROLLBACK)), 20159, '... and again in that transaction');
 
 @ids = map { bulk($c->node(1 + $_ % 3), 'small', 4681) } 1 .. 7;
-is("@ids", join(' ', map { 4681 * $_ } 1 .. 7), 'members that draw in bulk get the whole range of a smallint');
-$c->fails_with($one, 'INSERT INTO small (k) VALUES (1)', '2200H', qr/maximum value/, '... and no more');
+is("@ids", join(' ', map { 4681 * $_ } 1 .. 7),
+	'members that draw in bulk get the whole range of a smallint');
+$c->fails_with($one, 'INSERT INTO small (k) VALUES (1)', '2200H', qr/maximum value/,
+	'... and no more');
 
-is(join(' ', bulk($one, 'down', 100), draw($two, 'down'), draw($one, 'down')), '-298 -301 -304', 'a negative increment');
-is(join(' ', bulk($one, 'round', 995), bulk($two, 'round', 30), draw($one, 'round')), '995 25 26', 'CYCLE');
+is(join(' ', bulk($one, 'down', 100), draw($two, 'down'), draw($one, 'down')),
+	'-298 -301 -304', 'a negative increment');
+is(join(' ', bulk($one, 'round', 995), bulk($two, 'round', 30), draw($one, 'round')),
+	'995 25 26', 'CYCLE');
 
 bulk($one, 'cached', 100);
-cmp_ok(draw($two, 'cached'), '>', 101, 'with a CACHE, a member claims values behind the block of another');
+cmp_ok(draw($two, 'cached'), '>', 101,
+	'with a CACHE, a member claims values behind the block of another');
 is(draw($one, 'cached'), 101, '... which keeps its block');
 
 # --- the holder of a block does not learn what the others do ---
@@ -82,14 +89,16 @@ sub while_holder_lags
 
 	$holder->query_until(qr/begun/, "\\echo begun\nSELECT nextval('t_id_seq') AS late \\gset\n");
 	$c->wait_until('the call waits, or has returned', sub {
-		$c->ask($three, "SELECT query LIKE '%AS late%' AND (state = 'idle' OR wait_event_type = 'Extension') FROM pg_stat_activity WHERE pid = $pid") eq 't';
+		$c->ask($three, "SELECT query LIKE '%AS late%' AND (state = 'idle'
+			OR wait_event_type = 'Extension') FROM pg_stat_activity WHERE pid = $pid") eq 't';
 	});
 	$c->hold_apply($three, 'off');
 	return ($result, on($three, '\echo :late'));
 }
 
 my ($first, $second) = while_holder_lags(q(SELECT nextval('t_id_seq')));
-is($second, $first + 1, 'a holder that lags does not draw from its block after another member has drawn');
+is($second, $first + 1,
+	'a holder that lags does not draw from its block after another member has drawn');
 is((while_holder_lags(q(SELECT setval('t_id_seq', 100000))))[1], 100001, '... nor after setval()');
 
 bulk($three, 't', 300);
@@ -101,8 +110,10 @@ is(draw($three, 't'), 200000, 'ALTER SEQUENCE holds on all members when it retur
 my @runs = map {
 	my %run = (out => '', err => '');
 
-	$run{handle} = IPC::Run::start([ 'psql', '-XAtq', '-F', ' ', '-d', $_->connstr($db), '-c', <<'SQL' ],
-SELECT extract(epoch FROM clock_timestamp()), nextval('busy_id_seq'), extract(epoch FROM clock_timestamp()), pg_sleep(0.002)
+	$run{handle} =
+	  IPC::Run::start([ 'psql', '-XAtq', '-F', ' ', '-d', $_->connstr($db), '-c', <<'SQL' ],
+SELECT extract(epoch FROM clock_timestamp()), nextval('busy_id_seq'),
+	extract(epoch FROM clock_timestamp()), pg_sleep(0.002)
 FROM generate_series(1, 150)
 SQL
 		'>', \$run{out}, '2>', \$run{err}, IPC::Run::timeout(120));
@@ -111,7 +122,8 @@ SQL
 IPC::Run::finish($_->{handle}) for @runs;
 is(join('', map { $_->{err} } @runs), '', 'three clients on each member draw at once');
 
-# Each call is [began, value, returned]. No call may have begun after one with a greater value had returned.
+# Each call is [began, value, returned]. No call may have begun after one with a greater value
+# had returned.
 my @calls = sort { $a->[1] <=> $b->[1] } map { [split] } map { split /\n/, $_->{out} } @runs;
 my ($latest_begin, $back) = (0, 0);
 for my $call (@calls)
@@ -141,7 +153,8 @@ $session{ $three->name }->quit;
 $three->restart;
 $session{ $three->name } = $c->session($three);
 $c->settle;
-cmp_ok($first = draw($three, 't'), '>', $last, 'a member that has restarted does not know the holder');
+cmp_ok($first = draw($three, 't'), '>', $last,
+	'a member that has restarted does not know the holder');
 is(draw($one, 't'), $first + 1, '... and ends its block all the same');
 
 $last = bulk($three, 't', 300);
@@ -150,7 +163,8 @@ $c->kill9($three);
 cmp_ok($first = draw($two, 't'), '>', $last, 'a dead holder does not stop the others');
 $c->restart($three);
 $c->settle;
-is($three->safe_psql($db, q(SELECT nextval('t_id_seq'))), $first + 1, '... and goes on behind them');
+is($three->safe_psql($db, q(SELECT nextval('t_id_seq'))), $first + 1,
+	'... and goes on behind them');
 
 $_->quit for values %session;
 done_testing();

@@ -1,5 +1,6 @@
 # Point-in-time recovery from the backup of a member that was down at the target time. PostgreSQL's
-# own target gives too few rows, and force_new_cluster() refuses. "pg_quorum recover" gives all rows.
+# own target gives too few rows, and force_new_cluster() refuses. "pg_quorum recover" gives
+# all rows.
 #
 # Set-up: log_timezone, for a zone whose abbreviation also stands for another one.
 use strict;
@@ -117,15 +118,18 @@ $_->stop('immediate') for $one, $two, $three;
 my $by_setting = "recovery_target_time = '$while_down'\nrecovery_target_action = promote\n";
 my $copy = restored($three, 'base', $by_setting);
 start_recovered($copy);
-$c->fails_with($copy, 'SELECT quorum.force_new_cluster()', '55000', qr/commits only up to .*recovery_target_time is.*pg_quorum recover/s,
+$c->fails_with($copy, 'SELECT quorum.force_new_cluster()', '55000',
+	qr/commits only up to .*recovery_target_time is.*pg_quorum recover/s,
 	'no cluster begins with tables that end before recovery_target_time');
 $copy->stop;
 $copy->append_conf('postgresql.conf', "recovery_target_time = ''");
 my ($rows, $messages) = forced($copy);
-is($rows, 5, 'without the setting it does, and lacks the commits of the time when the member was down');
+is($rows, 5,
+	'without the setting it does, and lacks the commits of the time when the member was down');
 $copy->stop('immediate');
 
-$copy = restored($three, 'base', "${by_setting}archive_mode = on\nrecovery_end_command = 'touch ''it has ended'''\n");
+$copy = restored($three, 'base',
+	"${by_setting}archive_mode = on\nrecovery_end_command = 'touch ''it has ended'''\n");
 my ($status, $output) = recover($copy->data_dir);
 is($status, 0, 'the command takes the time from that setting');
 unlike($output, qr/warning/, 'and has no doubt');
@@ -133,7 +137,8 @@ unlike($output, qr/warning/, 'and has no doubt');
 is($rows, 15, 'the copy has each commit before the target, and none after it');
 my ($reached) = $messages =~ /NOTICE: .*have the cluster's commits up to (.*)/ or diag($messages);
 is($copy->safe_psql($db, "SELECT '$reached' BETWEEN max(at) - interval '1 s' AND '$while_down' FROM t"), 't', 'force_new_cluster() says how far it reaches');
-unlike(slurp_file($copy->data_dir . '/postgresql.auto.conf'), qr/recovery_/, 'the target is gone, which would stop the recovery of a later backup');
+unlike(slurp_file($copy->data_dir . '/postgresql.auto.conf'), qr/recovery_/,
+	'the target is gone, which would stop the recovery of a later backup');
 ok(-e $copy->data_dir . '/it has ended', "the backup's own recovery_end_command has run");
 
 # The new cluster continues the archive on another timeline, which a later recovery follows.
@@ -159,6 +164,7 @@ for my $case ([ $after_archive, qr/has no commit after.*another member/s, 'a tim
 like((recover($three->data_dir, $while_up))[1], qr/is not a base backup/, 'so is the directory of a member');
 recover($copy->data_dir, $_) for $while_down, $while_up;
 is((forced($copy))[0], 3, 'a second call replaces the target');
-unlike(slurp_file($copy->data_dir . '/postgresql.auto.conf'), qr/recovery_/, 'and leaves nothing either');
+unlike(slurp_file($copy->data_dir . '/postgresql.auto.conf'), qr/recovery_/,
+	'and leaves nothing either');
 
 done_testing();

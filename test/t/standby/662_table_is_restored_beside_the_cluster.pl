@@ -33,7 +33,8 @@ sub run_block
 	my $output;
 
 	local $ENV{PGHOST} = $copy->host;
-	IPC::Run::run([ 'env', '-C', $copy->basedir, 'timeout', $PostgreSQL::Test::Utils::timeout_default,
+	IPC::Run::run([ 'env', '-C', $copy->basedir, 'timeout',
+		$PostgreSQL::Test::Utils::timeout_default,
 			'bash', '-ec', $block =~ s/($names)/$here{$1}/gr ], '>&', \$output) and return 1;
 	diag $output;
 	return 0;
@@ -60,7 +61,8 @@ $three->backup('base');
 $writer->safe_psql($db, q(INSERT INTO stock (item, amount) VALUES ('rice', 2), ('salt', 3)));
 
 # The sleeps keep the commits further from that time than the precision of "pg_quorum recover".
-$before_mistake = $writer->safe_psql($db, 'SELECT pg_sleep(0.03); SELECT now(); SELECT pg_sleep(0.03)') =~ s/\n//gr;
+$before_mistake =
+  $writer->safe_psql($db, 'SELECT pg_sleep(0.03); SELECT now(); SELECT pg_sleep(0.03)') =~ s/\n//gr;
 $writer->safe_psql($db, q(DELETE FROM stock WHERE item <> 'salt'; UPDATE stock SET amount = 30));
 $c->settle;
 my $last = $three->safe_psql($db, 'SELECT pg_walfile_name(pg_switch_wal())');
@@ -80,10 +82,13 @@ is_deeply(rows_everywhere(), [ ('1tea1 2rice2 3salt30') x 3 ],
 $writer->safe_psql($db, 'DROP TABLE stock');
 ok(run_block($restore_table), 'the recipe for a table runs');
 $writer->safe_psql($db, q(UPDATE stock SET amount = 20 WHERE item = 'rice'));
-is_deeply(rows_everywhere(), [ ('1tea1 2rice20 3salt3') x 3 ], 'the dropped table is back, and is replicated');
-ok($writer->safe_psql($db, q(INSERT INTO stock (item) VALUES ('oil') RETURNING id)) > 3, 'its ids go on');
+is_deeply(rows_everywhere(), [ ('1tea1 2rice20 3salt3') x 3 ],
+	'the dropped table is back, and is replicated');
+ok($writer->safe_psql($db, q(INSERT INTO stock (item) VALUES ('oil') RETURNING id)) > 3,
+	'its ids go on');
 
-is_deeply([ glob $three->archive_dir . '/*.history' ], \@archived, "the copy has left its member's archive alone");
+is_deeply([ glob $three->archive_dir . '/*.history' ], \@archived,
+	"the copy has left its member's archive alone");
 is($c->ask($writer, 'SELECT quorum.is_writer()'), 't', 'the writer has stayed');
 $copy->stop;
 

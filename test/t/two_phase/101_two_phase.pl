@@ -144,7 +144,8 @@ my @warned = map { ($c->try_sql($one, "BEGIN; DELETE FROM note WHERE n = 0; $_; 
   'SELECT quorum.prepare_gid(); SET LOCAL quorum.mixed_transactions = allow';
 is("@warned", '0 1 1 1 0', 'a warning where the log decides although it lacks the changes');
 $c->ddl(q(CREATE TABLE outbox (n int CHECK (pg_logical_emit_message(true, '', '') IS NOT NULL)); SELECT quorum.remove_table('outbox')));
-$c->fails_with($one, 'SET quorum.debug_fail_decided = on; BEGIN; ' . noted('outbox', 9) . '; COMMIT', '08007', undef, 'a message that is found at COMMIT');
+$c->fails_with($one, 'SET quorum.debug_fail_decided = on; BEGIN; ' . noted('outbox', 9)
+	  . '; COMMIT', '08007', undef, 'a message that is found at COMMIT');
 is($crm->safe_psql('postgres', 'DELETE FROM note WHERE n = 9 RETURNING n'), 9, 'is not delivered without the other half');
 
 # a second part waits at its PREPARE, so that the first stays prepared
@@ -241,7 +242,9 @@ is($near + $far, 980 + 1021, 'canceled at COMMIT: both halves or none');
 # another cluster: its ordinary, asynchronous and replicated tables take part
 my $other = QuorumCluster->new(nodes => 1, prefix => 'other', conf => "max_prepared_transactions = 5\n")->found;
 $other->node(1)->safe_psql($db, q(CREATE TABLE inbox (order_id int PRIMARY KEY, item text); CREATE TABLE shipment (order_id int PRIMARY KEY, item text);
-	SELECT quorum.remove_table('inbox'); CREATE TABLE stock (item text PRIMARY KEY, n quorum.counter); SELECT quorum.add_table('stock', asynchronous => true); INSERT INTO stock VALUES ('lamp', 5)));
+	SELECT quorum.remove_table('inbox');
+	CREATE TABLE stock (item text PRIMARY KEY, n quorum.counter);
+	SELECT quorum.add_table('stock', asynchronous => true); INSERT INTO stock VALUES ('lamp', 5)));
 $c->ddl(sprintf q(CREATE SERVER warehouse FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname '%s');
 	CREATE USER MAPPING FOR CURRENT_USER SERVER warehouse), $other->node(1)->host, $other->node(1)->port, $db);
 $one->safe_psql($db, q(BEGIN; UPDATE account SET amount = amount WHERE id = 1; SELECT quorum.execute_on('warehouse', $$INSERT INTO inbox VALUES (17, 'lamp')$$); COMMIT));

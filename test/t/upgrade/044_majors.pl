@@ -87,7 +87,8 @@ $old[0]->safe_psql($db, q(
 # A join fails unless each of these has the same digest after a dump, and in a newer major.
 $old[0]->safe_psql($db, q{
 	CREATE SCHEMA varied; SET search_path = varied;
-	CREATE TABLE t (id serial PRIMARY KEY, u text COLLATE ucs_basic UNIQUE, r numeric(5, 2) DEFAULT 1,
+	CREATE TABLE t (id serial PRIMARY KEY,
+		u text COLLATE ucs_basic UNIQUE, r numeric(5, 2) DEFAULT 1,
 		v varchar(3) DEFAULT NULL CHECK (v IN ('a', 'b')), who name DEFAULT current_user,
 		at timestamp(3) DEFAULT (now() AT TIME ZONE 'UTC'),
 		a bigint[] DEFAULT ARRAY[1, 2]::bigint[],
@@ -98,13 +99,15 @@ $old[0]->safe_psql($db, q{
 	CREATE INDEX ON t (lower(v) text_pattern_ops DESC) INCLUDE (r) WHERE r > 0;
 	CREATE STATISTICS st ON r, (id + 1) FROM t;
 	CREATE VIEW v AS WITH w AS MATERIALIZED (SELECT id, NULL AS nothing, 'x' AS x FROM ONLY t)
-		SELECT w.*, extract(year FROM at), substring(u FROM 2), ROW(1, 'a')::text, r::float8 * 2 AS d,
+		SELECT w.*, extract(year FROM at), substring(u FROM 2),
+			ROW(1, 'a')::text, r::float8 * 2 AS d,
 			CASE WHEN v = ANY (ARRAY['a', 'b']) THEN 1::bigint ELSE 2 END, coalesce(v, 'z')
 		FROM w JOIN t USING (id) LEFT JOIN LATERAL (VALUES (1), (2.5)) l(n) ON true;
 	CREATE RULE r AS ON UPDATE TO v DO INSTEAD UPDATE ONLY t x SET r = 1 WHERE x.id = old.id;
 	CREATE POLICY own ON t USING (who = current_user AND id IN (SELECT k FROM p));
 	CREATE FUNCTION f(n bigint DEFAULT 1) RETURNS int SET search_path = 'a b', varied
-		BEGIN ATOMIC INSERT INTO p AS q VALUES (n) ON CONFLICT (k) DO UPDATE SET t = q.k RETURNING k; END;
+		BEGIN ATOMIC INSERT INTO p AS q VALUES (n) ON CONFLICT (k) DO UPDATE SET t = q.k
+		RETURNING k; END;
 	CREATE AGGREGATE total(int) (SFUNC = int4pl, STYPE = int, INITCOND = 0);
 	CREATE DOMAIN d AS varchar(5) NOT NULL DEFAULT 'a' CHECK (VALUE ~ '^a');
 	CREATE TYPE c AS (d d, u text COLLATE "POSIX"); COMMENT ON COLUMN c.d IS 'd';
@@ -131,7 +134,8 @@ $old[0]->safe_psql($db, 'ALTER SYSTEM RESET geqo; SELECT pg_reload_conf()');
 $new[-1]->safe_psql($db, 'DROP DATABASE side');
 
 # or a member that fell behind would drop and recreate its tables
-# (Unlike a digest, a fingerprint has the printed expressions of schema varied, which a dump changes.)
+# (Unlike a digest, a fingerprint has the printed expressions of schema varied, which a
+# dump changes.)
 my $definitions = q(SELECT rel::text, md5(quorum._table_fingerprint(rel)) FROM quorum.tables
 	WHERE rel::text NOT LIKE 'varied.%' ORDER BY 1);
 is($_->safe_psql($db, $definitions), $old[0]->safe_psql($db, $definitions), $_->name . ' finds the table definitions equal') for @new;

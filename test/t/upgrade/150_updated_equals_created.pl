@@ -62,7 +62,8 @@ foreach my $version (@earlier)
 	$node->safe_psql($name, 'ALTER EXTENSION pg_quorum UPDATE');
 	equal($fresh, contents($name), "updated from $version, it equals a fresh one");
 
-	$node->safe_psql($name, "DROP EXTENSION pg_quorum; CREATE EXTENSION pg_quorum VERSION '$version'");
+	$node->safe_psql($name,
+		"DROP EXTENSION pg_quorum; CREATE EXTENSION pg_quorum VERSION '$version'");
 	$node->safe_psql($name, 'REVOKE SELECT ON quorum.health FROM PUBLIC; ALTER EXTENSION pg_quorum UPDATE');
 	is($node->safe_psql($name, q(SELECT has_table_privilege('public', 'quorum.health', 'SELECT'))), 'f',
 		'an update keeps what the administrator has revoked');
@@ -72,13 +73,17 @@ foreach my $version (@earlier)
 
 my $last = QuorumCluster::last_release();
 
-$node->safe_psql($db, qq(CREATE EXTENSION pg_quorum VERSION '$last'; SELECT quorum.create_cluster(); SELECT quorum.add_database();
+$node->safe_psql($db, qq(CREATE EXTENSION pg_quorum VERSION '$last'; SELECT quorum.create_cluster();
+	SELECT quorum.add_database();
 	CREATE TABLE t (id int PRIMARY KEY, at quorum.hlc DEFAULT quorum.hlc_now()); INSERT INTO t VALUES (1); CREATE ROLE kim));
-like($c->ask($node, 'SELECT detail FROM quorum.status'), qr/still \Q$last\E: run ALTER EXTENSION pg_quorum UPDATE/,
+like($c->ask($node, 'SELECT detail FROM quorum.status'),
+	qr/still \Q$last\E: run ALTER EXTENSION pg_quorum UPDATE/,
 	'the library runs on the catalog of the last release, and asks for the update');
-$node->safe_psql($db, 'SET allow_system_table_mods = on; GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) TO kim;
+$node->safe_psql($db, 'SET allow_system_table_mods = on;
+	GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) TO kim;
 	RESET allow_system_table_mods; ALTER EXTENSION pg_quorum UPDATE');
-like($c->ask($node, q(SELECT detail FROM quorum.health WHERE check_name = 'privileges')), qr/kim has EXECUTE/, 'the update keeps a privilege, and health names it');
+like($c->ask($node, q(SELECT detail FROM quorum.health WHERE check_name = 'privileges')),
+	qr/kim has EXECUTE/, 'the update keeps a privilege, and health names it');
 $node->safe_psql($db, 'REVOKE EXECUTE ON FUNCTION quorum.join_cluster(text, text, boolean, text) FROM kim');
 $c->comes_to_be($node, 'SET ROLE kim; SELECT quorum.cluster_version()', $current, "the cluster's version follows");
 $c->comes_to_be($node, q(SELECT count(*) FROM quorum.health WHERE state <> 'ok' AND check_name <> 'disk'), 0, 'and all is well');

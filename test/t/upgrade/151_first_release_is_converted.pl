@@ -210,7 +210,8 @@ my $state = q(
 my $old_state = run_sql($n1, $state =~ s/LATCHES/quorum.latches/r =~ s/XACT_ID/token/r);
 
 # Latches are kept in an ordinary table, and the permits of a semaphore as shared locks.
-$old_state =~ s{^semaphore\|(.*?)\|permit\|(.*?)\|(\d+)}{text|quorum.semaphore/$1/2/0/$3|shared|$2|$3}mg;
+$old_state
+  =~ s{^semaphore\|(.*?)\|permit\|(.*?)\|(\d+)}{text|quorum.semaphore/$1/2/0/$3|shared|$2|$3}mg;
 $state = $state =~ s/LATCHES/quorum_kept.latch/r =~ s/XACT_ID/xact_id/r;
 my @old_rows = $c->digests($n1, @tables);
 my $lamport = run_sql($n1, "SELECT quorum.lamport_value('events')");
@@ -256,12 +257,14 @@ install_new($n1, $n2);
 {
 	local $ENV{PGDATA} = $n2->data_dir;
 
-	upgrade_says([], 0, qr/database shop.*WARNING: .*secret.*database postgres.*is upgraded/s, 'a killed member is converted, in $PGDATA');
+	upgrade_says([], 0, qr/database shop.*WARNING: .*secret.*database postgres.*is upgraded/s,
+		'a killed member is converted, in $PGDATA');
 	upgrade_says([], 0, qr/nothing to upgrade/, 'a second run is harmless');
 }
 
 $c->restart($n1);
-upgrade_says([ '-h', $n1->host, '-p', $n1->port ], 0, qr/is upgraded/, 'a server that runs the new library on the old data is converted');
+upgrade_says([ '-h', $n1->host, '-p', $n1->port ], 0, qr/is upgraded/,
+	'a server that runs the new library on the old data is converted');
 $n1->_update_pid(1);
 $c->restart($n2);
 $c->settle;
@@ -269,7 +272,8 @@ $c->comes_to_be($n2, 'SELECT quorum.cluster_version(), count(*) > 0 FROM quorum.
 	QuorumCluster::last_release() . '|t', 'a majority works without the third member');
 
 # With the same secret, only the instance ids keep the versions apart.
-$n3->append_conf('postgresql.conf', sprintf "quorum.secret_file = '%s/pg_quorum/pgsql_tmp.secret'", $n1->data_dir);
+$n3->append_conf('postgresql.conf', sprintf "quorum.secret_file = '%s/pg_quorum/pgsql_tmp.secret'",
+	$n1->data_dir);
 $c->restart($n3);
 ok($c->log_matches($n3, qr/is another server/), 'a member of the first release is refused by the converted ones');
 $n3->stop;
@@ -306,7 +310,8 @@ for my $node ($c->nodes)
 {
 	is_deeply([ $c->digests($node, @tables) ], \@old_rows, $node->name . ' has every acknowledged row');
 	is(run_sql($node, $state), $old_state, $node->name . ' has members, locks, leases, elections, latches and keys');
-	is(run_sql($node, "SELECT " . join(', ', map { "quorum.xact_status('$_')" } @xact{qw(a b c)}, $aborted)),
+	is(run_sql($node,
+			"SELECT " . join(', ', map { "quorum.xact_status('$_')" } @xact{qw(a b c)}, $aborted)),
 		'committed|committed|committed|aborted', $node->name . ' knows the transactions');
 	$c->comes_to_be($node, "SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('late_v')", 't', $node->name . ' builds the last index');
 }
@@ -336,9 +341,11 @@ is(run_sql($n3, qq(SET ROLE app;
 	SELECT quorum.advisory_unlock_token('lock c', $token{c}{lock}),
 		quorum.election_resign('chair c', $token{c}{election});
 	SELECT quorum.advisory_lock('lock c') > $last_token)),
-	"t|t|t\n|\nt|t\nt", 'locks and offices exclude others until they are released, and tokens grow');
+	"t|t|t\n|\nt|t\nt",
+	'locks and offices exclude others until they are released, and tokens grow');
 is(run_sql($n3, qq(SELECT quorum.advisory_unlock_token(key, token) FROM quorum.locks
-	WHERE key ^@ 'quorum.semaphore/' AND token = $token{c}{permit})), 't', 'a permit has become a lock');
+	WHERE key ^@ 'quorum.semaphore/' AND token = $token{c}{permit})), 't',
+	'a permit has become a lock');
 $c->fails_with($n2, "UPDATE fenced.guarded SET token = 1 WHERE resource = 'c'", 'Q0001', undef, 'a fenced table refuses a stale token');
 
 my $highest = run_sql($n1, 'SELECT max(id) FROM item');
@@ -349,7 +356,8 @@ is(run_sql($n2, "SELECT nextval('again_id_seq') > max(id), nextval('late_id_seq'
 run_sql($n1, "SELECT nextval('here.own')");
 $c->settle;
 is(run_sql($n2, "SELECT nextval('here.own')"), 501, "a sequence that was each member's own does not go back");
-run_sql($n2, q(SET ROLE app; INSERT INTO item (name) VALUES ('d'); INSERT INTO event (note) VALUES ('d')));
+run_sql($n2,
+	q(SET ROLE app; INSERT INTO item (name) VALUES ('d'); INSERT INTO event (note) VALUES ('d')));
 $c->ddl('CREATE TABLE newer (id int PRIMARY KEY); INSERT INTO newer VALUES (1)');
 push @tables, 'newer';
 
@@ -374,7 +382,8 @@ my $single = old_server();
 run_sql($single, "SELECT quorum.lamport_observe('n', 41::quorum.lamport)");
 $single->stop;
 install_new($single);
-upgrade_says([ '-D', $single->data_dir ], 0, qr/is upgraded/, 'an extension without a cluster is converted');
+upgrade_says([ '-D', $single->data_dir ], 0, qr/is upgraded/,
+	'an extension without a cluster is converted');
 $c->restart($single);
 is(run_sql($single, "SELECT quorum.create_cluster() IS NOT NULL; SELECT quorum.lamport_value('n')"), "t\n42", 'and can found one');
 $single->stop('immediate');
@@ -398,7 +407,8 @@ my @archived = map { run_sql($alone, "BEGIN; $insert; $_") } qw(COMMIT ROLLBACK 
 run_sql($alone, $archive);
 $alone->stop;
 install_new($alone);
-upgrade_says([ '-D', $alone->data_dir ], 0, qr/\A(?!.*no secret).*is upgraded/s, 'a cluster of one is converted, with a secret of its own');
+upgrade_says([ '-D', $alone->data_dir ], 0, qr/\A(?!.*no secret).*is upgraded/s,
+	'a cluster of one is converted, with a secret of its own');
 $c->restart($alone);
 $c->wait_for_leader($alone);
 is(run_sql($alone, 'INSERT INTO t DEFAULT VALUES; SELECT count(*) FROM t'), 6, 'and takes writes');

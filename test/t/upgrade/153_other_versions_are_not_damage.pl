@@ -224,12 +224,17 @@ is($node->safe_psql($db, q(SELECT quorum.lamport_tick('mine'))), '2', 'and its c
 
 # --- tables of another shape ---
 
-sub alter_here { $node->safe_psql($db, "SET quorum.replicate_ddl = off; SET allow_system_table_mods = on; ALTER TABLE pg_quorum_$_[0]"); }
+sub alter_here
+{
+	$node->safe_psql($db, "SET quorum.replicate_ddl = off; SET allow_system_table_mods = on;
+		ALTER TABLE pg_quorum_$_[0]");
+}
 
 # ALTER TABLE refuses, because views use the column.
 sub set_type_of_lease
 {
-	$c->only_on($node, "UPDATE pg_attribute SET atttypid = '$_[0]'::regtype WHERE attrelid = 'pg_quorum_lock_grant'::regclass AND attname = 'lease'");
+	$c->only_on($node, "UPDATE pg_attribute SET atttypid = '$_[0]'::regtype
+		WHERE attrelid = 'pg_quorum_lock_grant'::regclass AND attname = 'lease'");
 }
 
 set_type_of_lease('bigint');
@@ -286,8 +291,10 @@ $c->comes_to_be($new, 'SELECT role FROM quorum.status', 'follower', 'and goes on
 
 # --- messages: in a member's place, a server that refuses our protocol version ---
 
-# The key for TLS and its name, by HKDF as in src/transport/tls_key.c. All versions must derive the same.
-my $extract = hmac_sha256(pack('H*', $third->safe_psql($db, 'SELECT quorum.join_token()') =~ /^pgq1-(\w*)/), '');
+# The key for TLS and its name, by HKDF as in src/transport/tls_key.c. All versions must derive
+# the same.
+my $extract = hmac_sha256(
+	pack('H*', $third->safe_psql($db, 'SELECT quorum.join_token()') =~ /^pgq1-(\w*)/), '');
 my @server = (qw(openssl s_server -quiet -nocert -naccept 1 -accept), $c->address($third),
 	'-psk', hmac_sha256_hex("pg_quorum tls key\x01", $extract),
 	'-psk_identity', substr hmac_sha256_hex("pg_quorum tls key name\x01", $extract), 0, 32);
@@ -296,8 +303,8 @@ my $refusal = pack('VCCCCV', 1, 5, 0, 0, 0, 0) . "\x01";
 $third->stop;
 $log_start = -s $node->logfile;
 $c->wait_until('the member was refused', sub {
-	IPC::Run::run(\@server, '<', \('PGQUORUM' . pack('V', crc32c($refusal)) . $refusal), '>&', \my $said,
-		IPC::Run::timeout($QuorumCluster::PATIENCE_S));
+	IPC::Run::run(\@server, '<', \('PGQUORUM' . pack('V', crc32c($refusal)) . $refusal), '>&',
+		\my $said, IPC::Run::timeout($QuorumCluster::PATIENCE_S));
 	return $c->ask($node, 'SELECT detail FROM quorum.status') =~ $NEWER;
 });
 my $name = $third->name;

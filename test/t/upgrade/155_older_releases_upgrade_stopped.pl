@@ -123,7 +123,8 @@ sub start_too_early
 	$c->comes_to_be($node, q(SELECT role, detail ~ 'upgrade -D' FROM quorum.status), 'stopped|t',
 		'so does quorum.status');
 	ok($node->log_contains(qr/WARNING: .*$COMMAND/, $offset), 'and the log');
-	$c->comes_to_be($node, q(SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ '^pg_quorum'),
+	$c->comes_to_be($node,
+		q(SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ '^pg_quorum'),
 		0, 'no worker runs');
 	is($node->safe_psql($db, 'SHOW transaction_read_only'), 'on', 'drivers are sent elsewhere');
 	is($node->safe_psql($db, 'TABLE t'), $rows, 'its tables can be read');
@@ -146,9 +147,11 @@ sub start_too_early
 	unlike(upgrade($node, 'a base backup is upgraded'), qr/outcome_retention/,
 		'its recovery does not warn of a setting that is converted');
 	$node->start;
-	$c->fails_with($node, 'INSERT INTO t VALUES (3)', '55000', qr/is stopped/, 'it is still a copy');
+	$c->fails_with($node, 'INSERT INTO t VALUES (3)', '55000', qr/is stopped/,
+		'it is still a copy');
 	$node->safe_psql($db, 'SELECT quorum.force_new_cluster()');
-	is($node->safe_psql($db, 'TABLE t; INSERT INTO t VALUES (3)'), $rows, 'and begins a new cluster');
+	is($node->safe_psql($db, 'TABLE t; INSERT INTO t VALUES (3)'), $rows,
+		'and begins a new cluster');
 	$node->stop('immediate');
 }
 
@@ -199,7 +202,8 @@ sub whole_cluster
 	command_ok([ "$release->{bin}/pg_dump", '-Fc', '-f', $dump, '-d', $one->connstr($db) ],
 		"a cluster of $version is dumped");
 	$one->safe_psql($db, 'CREATE DATABASE closed');
-	$one->safe_psql('closed', 'CREATE EXTENSION pg_quorum; CREATE TABLE t AS SELECT quorum.hlc_now()');
+	$one->safe_psql('closed',
+		'CREATE EXTENSION pg_quorum; CREATE TABLE t AS SELECT quorum.hlc_now()');
 	$one->safe_psql($db, 'ALTER DATABASE closed ALLOW_CONNECTIONS false');
 
 	$c->leave_behind($three, sub { $one->safe_psql($db, 'INSERT INTO part VALUES (3)') });
@@ -207,7 +211,8 @@ sub whole_cluster
 
 	$c->hold_apply($two, 'on');
 	as_kim($one, q(CREATE TABLE late (id serial PRIMARY KEY); INSERT INTO late DEFAULT VALUES;
-		UPDATE visits SET n = n + 100; SELECT FROM quorum.advisory_lock('late', quorum.lease_open('1 h'))));
+		UPDATE visits SET n = n + 100;
+		SELECT FROM quorum.advisory_lock('late', quorum.lease_open('1 h'))));
 	is($c->ask($two, q(SELECT to_regclass('late') IS NULL)), 't', 'a member has not applied all');
 	$one->stop;
 	kill_servers($two);
@@ -218,14 +223,15 @@ sub whole_cluster
 	command_says($one, 0, qr/nothing to upgrade/, 'a second run is harmless');
 	upgrade($two, 'a killed member is upgraded');
 	$c->restart($one, $two);
-	is($one->safe_psql($db, 'INSERT INTO late DEFAULT VALUES; SELECT quorum.cluster_version()'), $last,
-		'a majority takes writes, and a session waits for that');
+	is($one->safe_psql($db, 'INSERT INTO late DEFAULT VALUES; SELECT quorum.cluster_version()'),
+		$last, 'a majority takes writes, and a session waits for that');
 	$c->settle;
 	is($two->safe_psql($db, q(SELECT count(*), (TABLE quorum._version),
 		(SELECT count(*) FROM quorum.locks WHERE key = 'late') FROM late)), "2|$last|1",
 		'the entries of the old version are applied');
 	$c->fails_with($one, "SELECT quorum.require_version('$current')", '0A000',
-		qr/Member "${\ $three->name}" cannot be reached/, 'what is new names the member that is away');
+		qr/Member "${\ $three->name}" cannot be reached/,
+		'what is new names the member that is away');
 	check_old_names($one, $said) if $version ne '1.0';
 	check_prepared($one, @gids);
 
@@ -233,14 +239,17 @@ sub whole_cluster
 	my $offset = -s $three->logfile;
 
 	$c->restart($three);
-	$c->comes_to_be($_, 'SELECT quorum.cluster_version()', $current, 'the version rises on ' . $_->name)
+	$c->comes_to_be($_, 'SELECT quorum.cluster_version()', $current,
+		'the version rises on ' . $_->name)
 	  for $c->nodes;
 	ok($three->log_contains(qr/starting table sync/, $offset), 'after a table sync');
 	check_everything($_, $kept, $_->name . ' has everything') for $two, $three;
 	run_program($_, $kept) for $one, $three;
 	members_agree('all members have the same rows');
-	is($c->ask($three, 'SELECT n FROM visits'), 101 + $runs, 'every asynchronous change has counted once');
-	is($one->safe_psql($db, 'SELECT bool_and(same) FROM quorum.verify()'), 't', 'and compare equal');
+	is($c->ask($three, 'SELECT n FROM visits'), 101 + $runs,
+		'every asynchronous change has counted once');
+	is($one->safe_psql($db, 'SELECT bool_and(same) FROM quorum.verify()'), 't',
+		'and compare equal');
 	$one->safe_psql($db, 'ALTER DATABASE closed ALLOW_CONNECTIONS true');
 	is($one->safe_psql('closed', "$VERSION; SELECT count(*) FROM t"), "$current\n1",
 		'another database is updated too');
@@ -260,18 +269,21 @@ sub one_member_too_early
 	$three->stop;
 	upgrade($three, 'one member is upgraded while the others run');
 	$c->restart($three);
-	$c->comes_to_be($three, "SELECT detail ~ 'runs pg_quorum.*upgrade -D', has_quorum FROM quorum.status",
+	$c->comes_to_be($three,
+		"SELECT detail ~ 'runs pg_quorum.*upgrade -D', has_quorum FROM quorum.status",
 		't|f', 'it does not work with them, and says why');
 	ok($three->log_contains(qr/WARNING: +$runs_old/), 'also in its log');
 	ok($c->log_matches($one, qr/DETAIL: .*$COMMAND/), 'and in theirs');
-	$one->safe_psql($db, 'CREATE TABLE meanwhile (id int PRIMARY KEY); INSERT INTO meanwhile VALUES (1)');
+	$one->safe_psql($db,
+		'CREATE TABLE meanwhile (id int PRIMARY KEY); INSERT INTO meanwhile VALUES (1)');
 	$c->comes_to_be($one, q(SELECT node_name FROM quorum.health
 		WHERE hint ~ 'skip_entry' AND detail ~ 'upgrade -D.*Do not call skip_entry[(][)]$'),
 		$three->name, 'their health warns against its own hint');
 	$c->fails_with($three, 'INSERT INTO t VALUES (9)', '25006',
 		qr/version has risen.*Member "${\ $one->name}" has version \Q$release->{version}\E.*$COMMAND/s,
 		'it takes no writes, and names the members');
-	is($c->ask($three, q(SELECT to_regclass('meanwhile') IS NULL)), 't', 'the others go on without it');
+	is($c->ask($three, q(SELECT to_regclass('meanwhile') IS NULL)), 't',
+		'the others go on without it');
 
 	my $new = $c->add_node(name => 'newcomer');
 
@@ -291,7 +303,8 @@ sub kill_in_table_sync
 	my ($release, $joiner, $source) = @_;
 	my $joining = PlainSession->new($joiner);
 
-	$source->safe_psql($db, qq(CREATE FUNCTION slow(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS \$\$ BEGIN
+	$source->safe_psql($db,
+		qq(CREATE FUNCTION slow(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS \$\$ BEGIN
 			PERFORM pg_sleep(600) WHERE current_setting('quorum.node_name') = '${\ $joiner->name}'
 				AND current_setting('quorum.version') = '$release->{version}';
 			RETURN n;
@@ -314,12 +327,14 @@ sub interrupt_upgrade
 	my $said = '';
 
 	# Database template1 is updated by then.
-	my $run = IPC::Run::start([ "$new_bin/pg_quorum", 'upgrade', '-D', $node->data_dir ], '>&', \$said);
+	my $run = IPC::Run::start([ "$new_bin/pg_quorum", 'upgrade', '-D', $node->data_dir ],
+		'>&', \$said);
 
 	$run->pump until $said =~ /update database $db in/;
 	$c->wait_until('the backend is killed', sub { kill 'KILL', $c->pids($node) });
 	$run->finish;
-	like($said, qr/could not update database $db; run pg_quorum upgrade again/, 'the command is interrupted');
+	like($said, qr/could not update database $db; run pg_quorum upgrade again/,
+		'the command is interrupted');
 }
 
 sub mishaps
@@ -361,14 +376,17 @@ sub mishaps
 		my ($said) = run_command([ 'bash', "$ENV{PGQ_TEST_DIR}/../contrib/container/entrypoint.sh",
 			'-c', 'listen_addresses=', '-c', 'unix_socket_directories=' ]);
 
-		like($said, qr/is upgraded/, "the container's entry point upgrades a server without a cluster");
+		like($said, qr/is upgraded/,
+			"the container's entry point upgrades a server without a cluster");
 	}
 	uses_files($late, $new_bin);
 	$c->restart($witness, $late);
 	$c->join_node($late);
-	$c->comes_to_be($_, 'SELECT quorum.cluster_version()', $current, 'the version rises on ' . $_->name)
+	$c->comes_to_be($_, 'SELECT quorum.cluster_version()', $current,
+		'the version rises on ' . $_->name)
 	  for $c->nodes;
-	$c->comes_to_be($_, 'SELECT sum(id), (TABLE meanwhile) FROM t', '3|1', $_->name . ' has all rows')
+	$c->comes_to_be($_, 'SELECT sum(id), (TABLE meanwhile) FROM t', '3|1',
+		$_->name . ' has all rows')
 	  for $c->others($witness);
 	stop_all();
 }
@@ -394,7 +412,8 @@ sub caught_in_a_rolling_upgrade
 	$_->stop for $c->nodes;
 	upgrade($_, 'the earlier upgrade is completed') for $c->nodes;
 	$c->restart($c->nodes);
-	$c->comes_to_be($_, 'SELECT quorum.cluster_version()', $current, 'the version rises on ' . $_->name)
+	$c->comes_to_be($_, 'SELECT quorum.cluster_version()', $current,
+		'the version rises on ' . $_->name)
 	  for $c->nodes;
 	is($c->writer->safe_psql($db, 'INSERT INTO t DEFAULT VALUES; SELECT count(*) FROM t'), 2,
 		'and there is a writer again');
@@ -410,7 +429,8 @@ sub prepared_view
 	my $node = old_server($release);
 
 	$node->safe_psql($db,
-		q(BEGIN; CREATE VIEW v AS SELECT node_name FROM quorum.status; PREPARE TRANSACTION 'viewer'));
+		q(BEGIN; CREATE VIEW v AS SELECT node_name FROM quorum.status;
+			PREPARE TRANSACTION 'viewer'));
 	$node->stop;
 	command_says($node, 64, qr/a prepared transaction has changed.*'viewer'/s,
 		'a prepared view of an object that the update changes is refused');
@@ -427,7 +447,8 @@ sub point_in_time
 	my ($release) = @_;
 
 	old_cluster($release, 'p', 0);
-	my $node = $c->add_node(install_path => dirname($release->{bin}), init => [ has_archiving => 1 ]);
+	my $node = $c->add_node(install_path => dirname($release->{bin}),
+		init => [ has_archiving => 1 ]);
 
 	$c->found->ddl('CREATE TABLE t (id int PRIMARY KEY)');
 	$node->backup('base');
@@ -465,7 +486,8 @@ sub reused_oid
 	$two->start;
 	$two->safe_psql($db, 'SELECT lo_create(1); CREATE EXTENSION pg_quorum');
 	$c->join_node($two);
-	$c->comes_to_be($two, 'SELECT quorum.cluster_version()', '1.1', 'a server with a large object has joined');
+	$c->comes_to_be($two, 'SELECT quorum.cluster_version()', '1.1',
+		'a server with a large object has joined');
 	$two->safe_psql($db, q(SELECT lo_unlink(1); SELECT lo_from_bytea(1, 'abc')));
 	$c->settle;
 	$_->stop for $c->nodes;

@@ -24,7 +24,8 @@ my $c = QuorumCluster->new(nodes => 2,
 my ($n1, $n2) = $c->nodes;
 
 $c->found(version => QuorumCluster::last_release());
-$c->ddl(q(CREATE TABLE t (id text PRIMARY KEY, session int); CREATE TABLE done (session int PRIMARY KEY);
+$c->ddl(q(CREATE TABLE t (id text PRIMARY KEY, session int);
+	CREATE TABLE done (session int PRIMARY KEY);
 	CREATE FUNCTION step(jsonb) RETURNS jsonb LANGUAGE sql RETURN $1; CREATE ROLE app));
 my $UPDATE = 'ALTER EXTENSION pg_quorum UPDATE';
 
@@ -34,7 +35,12 @@ my ($admin, $user) = map { PlainSession->new($n1) } 1, 2;
 my $sessions = 0;
 
 sub answer { return $_[0]->result($QuorumCluster::PATIENCE_S)->{error}; }
-sub is_awaited { return $c->ask($n1, "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = '$_[0]'::regclass"); }
+
+sub is_awaited
+{
+	return $c->ask($n1,
+		"SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = '$_[0]'::regclass");
+}
 
 # --- a script closes nothing that was not locked before it ---
 
@@ -46,7 +52,8 @@ $c->ddl(q(CREATE FUNCTION closed() RETURNS SETOF oid LANGUAGE sql AS $$
 	END $$;
 	CREATE EVENT TRIGGER note_open ON ddl_command_start WHEN TAG IN ('ALTER EXTENSION') EXECUTE FUNCTION note_open()));
 $admin->must("BEGIN; SET test.open = ''; $UPDATE");
-is($admin->must(q(SELECT closed::regclass FROM closed() WHERE closed = ANY (current_setting('test.open')::oid[]))),
+is($admin->must(q(SELECT closed::regclass FROM closed()
+		WHERE closed = ANY (current_setting('test.open')::oid[]))),
 	'', 'the update takes its locks first');
 my $closed = $admin->must('SELECT ARRAY(SELECT closed())');
 
@@ -63,14 +70,18 @@ SKIP:
 	my ($one, $other) = @closed[ 0, -1 ];
 
 	$user->must("BEGIN; LOCK $one IN ACCESS SHARE MODE");
-	is($admin->run("SET LOCAL lock_timeout = '1200ms'; $UPDATE")->{state}, '55P03', 'lock_timeout ends its wait');
-	is($admin->run("SET LOCAL ROLE app; $UPDATE")->{state}, '42501', 'a role without rights does not queue');
-	is($admin->run("$UPDATE TO '${\ QuorumCluster::last_release()}'")->{state}, '', 'nor does an update that has nothing to do');
+	is($admin->run("SET LOCAL lock_timeout = '1200ms'; $UPDATE")->{state}, '55P03',
+		'lock_timeout ends its wait');
+	is($admin->run("SET LOCAL ROLE app; $UPDATE")->{state}, '42501',
+		'a role without rights does not queue');
+	is($admin->run("$UPDATE TO '${\ QuorumCluster::last_release()}'")->{state}, '',
+		'nor does an update that has nothing to do');
 	$admin->post($TRIAL);
 	$c->wait_until('the update waits', sub { is_awaited($one) });
 	is($user->run('LOCK ' . join(', ', @closed) . ' IN ACCESS SHARE MODE')->{error},
 		'', 'the transaction that it waits for can use its other relations');
-	is($user->run(q(SELECT quorum.register_set('r' || i, '1') FROM generate_series(1, 3) i; COMMIT))->{error} . answer($admin),
+	is($user->run(q(SELECT quorum.register_set('r' || i, '1') FROM generate_series(1, 3) i; )
+		  . q(COMMIT))->{error} . answer($admin),
 		'', '... and registers, which need other sessions');
 
 	# Transactions that overlap: neither relation is ever free.
@@ -79,11 +90,14 @@ SKIP:
 		WHILE NOT EXISTS (TABLE done) LOOP
 			LOCK %s IN ACCESS SHARE MODE; PERFORM pg_sleep(%s); COMMIT;
 		END LOOP; END $$), $_ % 2 ? $one : $other, 0.7 + $_ / 9) for 0 .. $#readers;
-	$c->wait_until('all read', sub { $c->ask($n1, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep')) eq @readers });
+	$c->wait_until('all read',
+		sub { $c->ask($n1, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'))
+			  eq @readers });
 	my $error = $admin->run("SET LOCAL deadlock_timeout = 2; $TRIAL")->{error};
 
 	$n1->safe_psql($db, 'INSERT INTO done VALUES (0)');
-	is(join('', $error, map { answer($_) } @readers), '', 'readers that outlast its deadlock_timeout do not starve it');
+	is(join('', $error, map { answer($_) } @readers), '',
+		'readers that outlast its deadlock_timeout do not starve it');
 }
 
 # --- under load ---
@@ -125,9 +139,11 @@ updates_under_load("$UPDATE; SELECT pg_sleep(3); ROLLBACK", 'an update that take
 # --- an event trigger that writes a replicated table ---
 
 $c->ddl(q(CREATE TABLE audit (tag text);
-	CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO public.audit VALUES (tg_tag); END $$;
+	CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql
+		AS $$ BEGIN INSERT INTO public.audit VALUES (tg_tag); END $$;
 	CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit()));
 is($admin->run($UPDATE)->{state}, '0A000', 'an audit trigger makes it a mixed transaction');
-updates_under_load("SET LOCAL session_replication_role = replica; $UPDATE", 'it commits if that trigger is kept from firing');
+updates_under_load("SET LOCAL session_replication_role = replica; $UPDATE",
+	'it commits if that trigger is kept from firing');
 
 done_testing();

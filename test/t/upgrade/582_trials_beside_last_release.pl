@@ -26,7 +26,8 @@ $c->wait_for_leader;
 $c->settle;
 # A member that has just restarted is asked only when the other one can query it.
 $c->wait_until('the members reach each other', sub {
-	!grep { $c->ask($_, q(SELECT count(answer) FROM quorum._ask_members('{n1, n2}', 'SELECT 1', false))) ne '2' } $c->nodes });
+	!grep { $c->ask($_, q(SELECT count(answer)
+		FROM quorum._ask_members('{n1, n2}', 'SELECT 1', false))) ne '2' } $c->nodes });
 
 for my $case ([ $new, $old, 1 ], [ $old, $new, 2 ])
 {
@@ -41,8 +42,8 @@ for my $case ([ $new, $old, 1 ], [ $old, $new, 2 ])
 	$c->fails_with($origin, 'CREATE INDEX CONCURRENTLY taken ON t (b)', '42P07', qr/Member "$name"/,
 		"$name objects to an index job") if $origin == $new;
 	$c->only_on($other, 'DROP VIEW taken');
-	is(($c->try_sql($origin, "BEGIN; $insert; ALTER TABLE t ADD c$id int DEFAULT 7; COMMIT"))[2], '',
-		"$name lets a sound migration pass");
+	is(($c->try_sql($origin, "BEGIN; $insert; ALTER TABLE t ADD c$id int DEFAULT 7; COMMIT"))[2],
+		'', "$name lets a sound migration pass");
 	$c->comes_to_be($other, "SELECT c$id FROM t WHERE id = $id", 7, "$name applies it");
 }
 for ([ $new, $old, 'of_new' ], [ $old, $new, 'of_old' ])
@@ -50,9 +51,11 @@ for ([ $new, $old, 'of_new' ], [ $old, $new, 'of_old' ])
 	my ($origin, $other, $index) = @$_;
 
 	$origin->safe_psql($db, "CREATE INDEX CONCURRENTLY $index ON t (b)");
-	$c->comes_to_be($other, "SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('$index')",
+	$c->comes_to_be($other,
+		"SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('$index')",
 		't', "the sound index job $index passes");
 }
-unlike(slurp_file($_->logfile), qr/could not apply entry/, $_->name . ' never stopped') for $c->nodes;
+unlike(slurp_file($_->logfile), qr/could not apply entry/, $_->name . ' never stopped')
+  for $c->nodes;
 
 done_testing();

@@ -1,5 +1,6 @@
 # A member is rebuilt while it still has the catalog of the last release, but not from an updated
-# source, whose digests it cannot read. An updated member is rebuilt from a source with that catalog.
+# source, whose digests it cannot read. An updated member is rebuilt from a source with
+# that catalog.
 use strict;
 use warnings;
 
@@ -15,8 +16,8 @@ my ($n1, $n2, $n3) = $c->nodes;
 
 $c->ddl('CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');
 $n1->safe_psql($db, 'ALTER EXTENSION pg_quorum UPDATE');
-like(($c->try_sql($n3, q(SELECT quorum.rebuild('n1'))))[2], qr/has to be upgraded before it is rebuilt/,
-	'an updated source refuses a member that is not');
+like(($c->try_sql($n3, q(SELECT quorum.rebuild('n1'))))[2],
+	qr/has to be upgraded before it is rebuilt/, 'an updated source refuses a member that is not');
 for my $case ([ $n3, $n2 ], [ $n1, $n2 ])
 {
 	my ($member, $source) = map { $_->name } @$case;

@@ -20,7 +20,8 @@ plan skip_all => 'this source tree has no git history' unless $old_bin;
 
 my $c = QuorumCluster->new(nodes => 0, conf => "quorum.max_log_size = '16MB'\n");
 $c->add_node(install_path => dirname($old_bin),
-	conf => "quorum.outcome_retention = '30d'\nquorum.sequence_stride = 4\nquorum.xa_errors = on\n") for 1 .. 3;
+	conf => "quorum.outcome_retention = '30d'\nquorum.sequence_stride = 4\nquorum.xa_errors = on\n")
+  for 1 .. 3;
 my ($n1, $n2, $n3) = $c->found->nodes;
 
 # ---------- what users store with 1.3 ----------

@@ -3,7 +3,8 @@
 #
 # Set-up: replicate_ddl = off, to make a member differ.
 # Set-up: quorum.auto_repair, which is off while that member is to stay as it is.
-# Set-up: quorum.auto_repair_delay and quorum.schema_check_interval, so that a false alarm would act.
+# Set-up: quorum.auto_repair_delay and quorum.schema_check_interval, so that a false alarm
+# would act.
 # Set-up: quorum.max_log_size, so that a member needs a catch-up.
 use strict;
 use warnings;
@@ -18,14 +19,16 @@ my $db = $QuorumCluster::DB;
 my ($old_bin) = ($ENV{PGQ_RELEASES} // '') =~ /\ba91c8549=(\S+)/
   or plan skip_all => 'this source tree has no git history';
 my $c = QuorumCluster->new(nodes => 0, conf => "quorum.max_log_size = '16MB'\n"
-	  . "quorum.auto_repair = off\nquorum.auto_repair_delay = 1\nquorum.schema_check_interval = 1\n");
+	  . "quorum.auto_repair = off\nquorum.auto_repair_delay = 1\n"
+	  . "quorum.schema_check_interval = 1\n");
 
 $c->add_node(install_path => dirname($old_bin)) for 1 .. 3;
 my ($n1, $n2, $n3) = $c->found->nodes;
 
 my $FINDINGS = q(SELECT string_agg(node_name || ': ' || object || ' ' || problem, ', ')
 	FROM quorum._schema_difference JOIN quorum._members() USING (node_id));
-my $OWN = q(SELECT string_agg(object || ' ' || problem, ', ') FROM quorum._own_schema_differences());
+my $OWN =
+  q(SELECT string_agg(object || ' ' || problem, ', ') FROM quorum._own_schema_differences());
 my $VERIFY = 'SET client_min_messages = error; SELECT detail FROM quorum.verify() WHERE NOT same';
 my $DIFFERENCE = 'function public.answer() differs';
 
@@ -53,7 +56,8 @@ sub catches_up
 	my ($other) = $c->others($node);
 	my $name = $node->name;
 
-	$c->leave_behind($node, sub { $other->safe_psql($db, "CREATE VIEW missed_by_$name AS SELECT 1") });
+	$c->leave_behind($node,
+		sub { $other->safe_psql($db, "CREATE VIEW missed_by_$name AS SELECT 1") });
 	start($node);
 	is($node->safe_psql($db, "TABLE missed_by_$name"), 1, "$name catches up");
 }
@@ -100,7 +104,8 @@ $c->ddl(q(CREATE UNLOGGED TABLE scratch (id int PRIMARY KEY); CREATE TABLE paren
 my $LOGGED = 'SELECT label, problem FROM quorum._logged_results() ORDER BY 1';
 my $logged = $n2->safe_psql($db, $LOGGED);
 
-like($logged, qr/^table public\.heir\|$/m, 'a member of 1.3 confirms the digests that it has logged');
+like($logged, qr/^table public\.heir\|$/m,
+	'a member of 1.3 confirms the digests that it has logged');
 install($n1);
 is($n1->safe_psql($db, $LOGGED), $logged, 'so does the new library');
 is($n1->safe_psql($db, $VERIFY), '', 'on the old catalog it compares schemas as 1.3 does');
@@ -118,15 +123,19 @@ is($_->safe_psql($db, $FINDINGS), "n1: $DIFFERENCE",
 
 # A member may ask before it has heard of the other's update.
 $c->fails_with($n1, 'SELECT quorum._schema_evidence(false)', '42883', undef, '1.3 gets no answer');
-$c->fails_with($n2, q(SELECT quorum._schema_evidence(false, '1.4')), '42883', undef, 'nor gives one');
+$c->fails_with($n2, q(SELECT quorum._schema_evidence(false, '1.4')), '42883', undef,
+	'nor gives one');
 
 # --- a source of 1.3 ---
 
 $c->fails_with($n1, 'SET quorum.replicate_ddl = off; BEGIN; DROP FUNCTION spaced; '
-	  . q(SELECT quorum._check_sync(quorum._ask_member('n2', 'SELECT quorum._schema_listing()')::json)),
-	'55000', qr/function public\.spaced\(\) is missing/, 'a missing object still fails a table sync');
+	  . "SELECT quorum._check_sync("
+	  . "quorum._ask_member('n2', 'SELECT quorum._schema_listing()')::json)",
+	'55000', qr/function public\.spaced\(\) is missing/,
+	'a missing object still fails a table sync');
 catches_up($n1);
-ok($c->log_matches($n1, qr/definitions of \d+ objects are not compared/), 'it says what it left out');
+ok($c->log_matches($n1, qr/definitions of \d+ objects are not compared/),
+	'it says what it left out');
 is($n1->safe_psql($db, $OWN), $DIFFERENCE, 'and keeps its finding');
 
 $n1->safe_psql($db, 'INSERT INTO scratch VALUES (7)');
@@ -149,8 +158,8 @@ is($n3->safe_psql($db, q(SELECT quorum._rebuild_losses(
 		quorum._ask_member('n1', 'SELECT quorum._schema_listing()')::json))),
 	'the local rows of table public.scratch', 'local rows keep it from rebuilding itself');
 
-like(($c->try_sql($n3, q(SELECT quorum.rebuild('n1'))))[2], qr/has to be upgraded before it is rebuilt/,
-	'a rebuild on request is refused');
+like(($c->try_sql($n3, q(SELECT quorum.rebuild('n1'))))[2],
+	qr/has to be upgraded before it is rebuilt/, 'a rebuild on request is refused');
 is($n3->safe_psql($db, 'TABLE scratch'), 7, 'so the local rows are still there');
 
 my $n5 = joins($old_bin, $n3, $n1);
@@ -160,8 +169,10 @@ my $n5 = joins($old_bin, $n3, $n1);
 install($_), update($_) for $n3, $n5;
 $c->comes_to_be($_, $FINDINGS, '', 'no finding is left on ' . $_->name) for $c->nodes;
 is($n1->safe_psql($db, $VERIFY), '', 'the members agree');
-is($n1->safe_psql($db, 'SELECT count(*) FROM quorum.repairs WHERE NOT requested'), 0, 'none was repaired unasked');
-is(join(' ', map { slurp_file($_->logfile) =~ /member is not the cluster's: (.*)/g } $c->others($n1)),
+is($n1->safe_psql($db, 'SELECT count(*) FROM quorum.repairs WHERE NOT requested'), 0,
+	'none was repaired unasked');
+is(join(' ', map { slurp_file($_->logfile) =~ /member is not the cluster's: (.*)/g }
+	  $c->others($n1)),
 	'', 'and no other member ever had a finding');
 
 done_testing();

@@ -1,5 +1,6 @@
-# Members talk in plain text to libraries of 1.3, until the cluster's version rises. From then on they
-# refuse such a library although it has the secret, even if their own tables have lost the rise.
+# Members talk in plain text to libraries of 1.3, until the cluster's version rises. From then on
+# they refuse such a library although it has the secret, even if their own tables have lost
+# the rise.
 #
 # Set-up: quorum.auto_repair is off, since members are set back on purpose.
 use strict;
@@ -29,7 +30,9 @@ sub commit_is_visible
 	my $number = join '', map { ('a' .. 'z')[ rand 26 ] } 1 .. 20;
 	my $capture = Capture->start;
 
-	$c->wait_until('a row is written', sub { ($c->try_sql($n1, "INSERT INTO cards VALUES ('$number') ON CONFLICT DO NOTHING"))[0] eq '' });
+	$c->wait_until('a row is written', sub {
+		($c->try_sql($n1, "INSERT INTO cards VALUES ('$number') ON CONFLICT DO NOTHING"))[0] eq '';
+	});
 	$c->settle;
 	return index(($capture->stop)[0], $number) >= 0;
 }
@@ -69,7 +72,8 @@ ok(!commit_is_visible(), 'members encrypt as soon as both can');
 $n3->safe_psql($db, $UPDATE);
 back_up($n3);
 $_->safe_psql($db, $UPDATE) for $n1, $n2;
-$c->comes_to_be($_, 'SELECT quorum.cluster_version()', current_version(), 'the version rises on ' . $_->name) for $c->nodes;
+$c->comes_to_be($_, 'SELECT quorum.cluster_version()', current_version(),
+	'the version rises on ' . $_->name) for $c->nodes;
 
 # --- after the rise ---
 
@@ -82,15 +86,18 @@ set_back($_) for $n2, $n3;
 append_to_file($mark, '');
 uses_files($n2, $old_bin);
 $c->restart($n3, $n2);
-ok($c->log_matches($n2, qr/no connection to member 3 .*needs pg_quorum 1.4 or later/), 'so it refuses a library of 1.3, which says why');
+ok($c->log_matches($n2, qr/no connection to member 3 .*needs pg_quorum 1.4 or later/),
+	'so it refuses a library of 1.3, which says why');
 
 $n3->stop;
 unlink $mark;
 $c->restart($n1);
-ok($c->log_matches($n2, qr/no connection to member 1 .*needs pg_quorum 1.4 or later/), 'as does a member that has restarted');
+ok($c->log_matches($n2, qr/no connection to member 1 .*needs pg_quorum 1.4 or later/),
+	'as does a member that has restarted');
 $n2->stop;
 $c->restart($n3);
-$c->comes_to_be($n3, 'SELECT quorum.cluster_version()', current_version(), 'a member that has missed the rise gets back in');
+$c->comes_to_be($n3, 'SELECT quorum.cluster_version()', current_version(),
+	'a member that has missed the rise gets back in');
 ok(!commit_is_visible(), 'and encrypts');
 
 done_testing();

@@ -14,7 +14,8 @@ my ($old_bin) = ($ENV{PGQ_RELEASES} // '') =~ /\ba91c8549\w*=(\S+)/;
 
 plan skip_all => 'version 1.3 is not built' unless $old_bin;
 
-my $c = QuorumCluster->new(nodes => 0, conf => "listen_addresses = '127.0.0.1'\nlog_connections = on\n");
+my $c = QuorumCluster->new(nodes => 0,
+	conf => "listen_addresses = '127.0.0.1'\nlog_connections = on\n");
 $c->add_node(install_path => dirname($old_bin)) for 1, 2;
 my ($n1, $n2) = $c->found->nodes;
 
@@ -33,7 +34,8 @@ sub logins
 	my ($from, $to) = @_;
 	my $offset = -s $to->logfile;
 
-	$c->wait_until('a register is written', sub { ($c->try_sql($from, q(SELECT quorum.register_set('key', '1'))))[0] eq '' });
+	$c->wait_until('a register is written',
+		sub { ($c->try_sql($from, q(SELECT quorum.register_set('key', '1'))))[0] eq '' });
 	my %kinds = map { (/SSL enabled/ ? 'encrypted' : 'plain') => 1 }
 	  slurp_file($to->logfile, $offset) =~ /connection authorized: user=quorum_member (.*)/g;
 

@@ -74,7 +74,8 @@ $c->fails_with($n2, $_, '25006', qr/not the cluster's writer.*"n1"/s, "refused: 
   'CREATE TABLE u ()', 'CREATE UNLOGGED TABLE u ()', 'SELECT 1 INTO u', 'CREATE INDEX CONCURRENTLY ON part (id)', 'CREATE ROLE other',
   'REFRESH MATERIALIZED VIEW stored', 'SELECT lo_create(0)', 'NOTIFY c', q(SELECT pg_notify('c', '')),
   q(SELECT quorum.remove_table('parts'));
-$c->fails_with($n2, "$_ PREPARED 'open'", '08006', qr/not the cluster's writer.*"n1"/s, "refused in class 08: $_ PREPARED") for qw(COMMIT ROLLBACK);
+$c->fails_with($n2, "$_ PREPARED 'open'", '08006', qr/not the cluster's writer.*"n1"/s,
+	"refused in class 08: $_ PREPARED") for qw(COMMIT ROLLBACK);
 $c->fails_with($n2, 'BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE t', '0A000', qr/serializable mode/, 'and SERIALIZABLE');
 
 is(($c->try_sql($n2, $_))[0], '', "allowed: $_") for

@@ -77,7 +77,8 @@ my $preparer = waiting('preparer', 'BEGIN; SELECT pg_advisory_xact_lock(5); INSE
 my $finisher = waiting('finisher', '', q(COMMIT PREPARED 'finished'));
 my $looping = waiting('looping', '', 'DO $$ BEGIN INSERT INTO other VALUES (3); COMMIT; PERFORM pg_sleep(5); END $$');
 my $id = $c->wait_until('a commit is in doubt',
-	sub { (($c->try_sql($n1, 'SET quorum.commit_timeout = 300; INSERT INTO other VALUES (4)'))[2] =~ /xact_status\('(.+?)'/)[0] });
+	sub { (($c->try_sql($n1, 'SET quorum.commit_timeout = 300; INSERT INTO other VALUES (4)'))[2]
+		  =~ /xact_status\('(.+?)'/)[0] });
 my $asker = client($n1, 'SELECT');
 
 close $lost->{socket};

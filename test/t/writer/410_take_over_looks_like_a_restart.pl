@@ -261,7 +261,8 @@ is(sql($writer, q(SELECT quorum.set_writers('one'); SELECT count(*) FROM scratch
 my ($far) = $c->others($writer);
 
 # It alone sees a ceiling like that of an old cluster.
-$c->behind_the_back($far, 'SET allow_system_table_mods = on; UPDATE quorum._writer SET xid_ceiling = xid_ceiling + 500000000000');
+$c->behind_the_back($far, 'SET allow_system_table_mods = on; '
+	  . 'UPDATE quorum._writer SET xid_ceiling = xid_ceiling + 500000000000');
 $far->restart;
 $c->settle;
 $c->fails_with($far, sprintf(q(SELECT quorum.move_writer('%s')), $far->name), '55000', qr/use up transaction ids/, 'a member far below the ceiling is not appointed');

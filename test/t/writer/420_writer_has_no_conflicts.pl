@@ -168,7 +168,9 @@ for ([ 'DELETE FROM parent WHERE id = 8', 'INSERT INTO child VALUES (8)' ], [ 'I
 	[ ('UPDATE t SET v = v + 1') x 2 ])
 {
 	$c->hold_at($writer, 'apply-row', '*: price 1');
-	is(errors(WireClient->new($writer)->run(numbered("BEGIN; SET LOCAL quorum.debug_fail_decided = on; INSERT INTO price VALUES (#); $_->[0]; COMMIT"))),
+	is(errors(WireClient->new($writer)
+		  ->run(numbered("BEGIN; SET LOCAL quorum.debug_fail_decided = on; "
+			  . "INSERT INTO price VALUES (#); $_->[0]; COMMIT"))),
 		'08007', "$_->[0] fails after its decision");
 	$c->wait_held_at($writer, 'apply-row');
 	must($two, "BEGIN; $_->[1]");
@@ -184,7 +186,8 @@ side_by_side([ $take, $take ], 'COMMIT', 'COMMIT');
 sub hold_commit_order
 {
 	$c->hold_at($writer, 'apply-row', '*: price 1');
-	WireClient->new($writer)->run(numbered('BEGIN; SET LOCAL quorum.debug_fail_decided = on; INSERT INTO price VALUES (#); COMMIT'));
+	WireClient->new($writer)->run(numbered(
+		'BEGIN; SET LOCAL quorum.debug_fail_decided = on; INSERT INTO price VALUES (#); COMMIT'));
 	$c->wait_held_at($writer, 'apply-row');
 	return sub { $c->release_at($writer, 'apply-row') };
 }

@@ -163,7 +163,8 @@ is_replaced('a writer worker that hangs',
 is_replaced('an apply worker that hangs',
 	sub { $c->hold_apply($_[0], 'on'); PlainSession->new($_[0])->post(q(SELECT setval('numbers', 5))) },
 	qr/waits? for an apply worker|gets no lease|does not keep up/,
-	sub { my ($node) = @_; $c->wait_until('it applies again', sub { eval { $c->hold_apply($node, 'off'); 1 } }) });
+	sub { my ($node) = @_; $c->wait_until('it applies again',
+		sub { eval { $c->hold_apply($node, 'off'); 1 } }) });
 
 # No probe finds this one.
 my $file;

@@ -121,7 +121,8 @@ $c->kill9($n2);
 $c->comes_to_be($_, $quorum, 'critical|1 of 3 voting members reached, n1 leads; not counted while copying tables: n3; no majority can store a commit',
 	'or is down, says ' . $_->name) for $n1, $n3;
 $c->comes_to_be($n1, $writer, 'critical|n1 is the writer, but no majority can store a commit', 'the writer is not said to take writes');
-$c->fails_with($n1, q(SET quorum.commit_timeout = '1s'; INSERT INTO t VALUES (3, 0)), '08007', undef, 'and indeed commits nothing');
+$c->fails_with($n1, q(SET quorum.commit_timeout = '1s'; INSERT INTO t VALUES (3, 0)), '08007',
+	undef, 'and indeed commits nothing');
 $c->fails_with($n4, $join, '08006', qr/no answer in time.*HINT: .*only while it can commit/s, 'a join that fails for this reason does not blame the port');
 $n4->stop;
 $c->remove_node($n4);

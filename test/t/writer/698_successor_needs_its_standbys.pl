@@ -51,7 +51,10 @@ name_standbys('', $n2);
 my $trouble = q(SELECT state, detail, hint FROM quorum.health WHERE (check_name, node_name) = ('maintenance', 'n3'));
 my $reported;
 
-QuorumCluster::poll(sub { sql($n3, 'UPDATE t SET v = v + 1'); ($reported = $c->ask($n2, $trouble)) =~ /yielding to other work/ });
+QuorumCluster::poll(sub {
+	sql($n3, 'UPDATE t SET v = v + 1');
+	($reported = $c->ask($n2, $trouble)) =~ /yielding to other work/;
+});
 like($reported, qr/^warning\|VACUUM FULL of public.t keeps yielding to other work; jobs left: 1\|.*replicate_maintenance = off.*cancel_maintenance_job/,
 	'clients write meanwhile, and health says why the job is not done, and what to do');
 sql($n3, $_) for 'SELECT quorum.cancel_maintenance_job(job_id) FROM quorum.maintenance_jobs', 'SET quorum.replicate_maintenance = off; VACUUM FULL t';

@@ -26,11 +26,14 @@ $c->ddl('CREATE EXTENSION dblink');
 
 my $file = $c->ask($writer, q(SELECT pg_relation_filepath('orders')));
 my $raise = q(DO $$ BEGIN RAISE USING ERRCODE = '%s', MESSAGE = '%s'; END $$);
-my $zero_page = sprintf $raise, 'XX002', 'index "orders_pkey" contains unexpected zero page at block 1';
+my $zero_page = sprintf $raise, 'XX002',
+  'index "orders_pkey" contains unexpected zero page at block 1';
 my @errors = (
 	[ XX002 => "SET ROLE clerk; $zero_page" ],
-	[ XX001 => 'SET ROLE clerk; ' . sprintf $raise, 'XX001', "invalid page in block 0 of relation $file" ],
-	[ XX002 => sprintf 'SELECT dblink_exec($c$%s$c$, $q$%s$q$)', $writer->connstr('postgres'), $zero_page ],
+	[ XX001 => 'SET ROLE clerk; ' . sprintf $raise, 'XX001',
+		"invalid page in block 0 of relation $file" ],
+	[ XX002 => sprintf 'SELECT dblink_exec($c$%s$c$, $q$%s$q$)',
+		$writer->connstr('postgres'), $zero_page ],
 
 	# The function reads the index that is being built.
 	[ XX001 => 'SET ROLE clerk; CREATE INDEX ON own (peek(id))' ]);

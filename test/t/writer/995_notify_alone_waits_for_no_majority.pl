@@ -8,7 +8,8 @@ use PlainSession;
 use QuorumCluster;
 use Test::More;
 
-my $c = QuorumCluster->new(databases => 'all', wait_points => 1, conf => "quorum.writer_timeout = '10min'\n")->found;
+my $c = QuorumCluster->new(databases => 'all', wait_points => 1,
+	conf => "quorum.writer_timeout = '10min'\n")->found;
 my ($n1, $n2, $n3) = $c->nodes;
 
 local $SIG{PIPE} = 'IGNORE';
@@ -27,7 +28,8 @@ sub heard
 	my ($session) = @_;
 	my @words;
 
-	while (my ($type, $body) = PlainQuery::next_message($session->{socket}, \$session->{buffer}, $QuorumCluster::PATIENCE_S))
+	while (my ($type, $body) = PlainQuery::next_message($session->{socket}, \$session->{buffer},
+		$QuorumCluster::PATIENCE_S))
 	{
 		return join ' ', @words, $body =~ /missed notifications/ ? 'closed' : $body if $type eq 'E';
 		($session->{sender}, undef, my $payload) = unpack 'N Z* Z*', $body;
@@ -51,7 +53,8 @@ sub sender
 {
 	my $session = PlainSession->new($_[0]);
 
-	$c->wait_until('a NOTIFY has no entry of its own', sub { !has_own_entry($session, 'NOTIFY other') });
+	$c->wait_until('a NOTIFY has no entry of its own',
+		sub { !has_own_entry($session, 'NOTIFY other') });
 	return $session;
 }
 
@@ -65,7 +68,8 @@ sub move_writer
 {
 	my ($node) = @_;
 
-	$c->wait_until('the writer has moved', sub { ($c->try_sql($node, "SELECT quorum.move_writer('@{[ $node->name ]}')"))[0] eq '' });
+	$c->wait_until('the writer has moved',
+		sub { ($c->try_sql($node, "SELECT quorum.move_writer('@{[ $node->name ]}')"))[0] eq '' });
 	$c->settle;
 }
 
@@ -100,16 +104,19 @@ is($later->result(0.3), undef, 'a write that notifies waits for earlier notifica
 $c->release_at($n1, 'writer-checks-itself');
 is($later->result($QuorumCluster::PATIENCE_S)->{state}, '', '... until they are sent');
 all_hear('a a a b c written', 'equal notifications are merged only within a transaction');
-is($listeners[0]{sender}, $sender->must('SELECT pg_backend_pid()'), "the writer's listeners learn the sender's pid");
+is($listeners[0]{sender}, $sender->must('SELECT pg_backend_pid()'),
+	"the writer's listeners learn the sender's pid");
 
 for (
 	[ 'a write level', 'SET LOCAL quorum.write_consistency = applied_all' ],
 	[ 'SERIALIZABLE', 'SET TRANSACTION ISOLATION LEVEL SERIALIZABLE' ],
 	[ 'an id', 'SELECT quorum.current_xact_id()' ],
-	[ 'more than the outbox holds', q(SELECT pg_notify('other', repeat('x', 7000) || g) FROM generate_series(1, 30) g) ])
+	[ 'more than the outbox holds',
+		q(SELECT pg_notify('other', repeat('x', 7000) || g) FROM generate_series(1, 30) g) ])
 {
 	$sender->must(q(NOTIFY news, 'before'));
-	ok(has_own_entry($sender, "BEGIN; $_->[1]; NOTIFY news, 'own'; COMMIT"), "a transaction with $_->[0] has an entry of its own");
+	ok(has_own_entry($sender, "BEGIN; $_->[1]; NOTIFY news, 'own'; COMMIT"),
+		"a transaction with $_->[0] has an entry of its own");
 }
 all_hear(join(' ', ('before own') x 4), 'those keep their place');
 
@@ -120,12 +127,15 @@ for my $i (0 .. $#clients)
 {
 	my $write = $i < 2 ? 'INSERT INTO t DEFAULT VALUES;' : '';
 
-	$clients[$i]->post("DO \$\$ BEGIN FOR n IN 1 .. 100 LOOP $write PERFORM pg_notify('news', '$i.' || n); COMMIT; END LOOP; END \$\$");
+	$clients[$i]->post("DO \$\$ BEGIN FOR n IN 1 .. 100 LOOP $write PERFORM pg_notify('news', "
+		  . "'$i.' || n); COMMIT; END LOOP; END \$\$");
 }
-is(join('', map { $_->result($QuorumCluster::PATIENCE_S)->{error} } @clients), '', 'sessions notify side by side, with and without writes');
+is(join('', map { $_->result($QuorumCluster::PATIENCE_S)->{error} } @clients), '',
+	'sessions notify side by side, with and without writes');
 $_->must(q(NOTIFY news, 'end')) for $sender, $far_sender;
 my @orders = map { heard($_) } @listeners;
-is(join(' ', sort { int $a <=> int $b } split ' ', $orders[0]), join(' ', map { my $i = $_; map { "$i.$_" } 1 .. 100 } 0 .. 3),
+is(join(' ', sort { int $a <=> int $b } split ' ', $orders[0]),
+	join(' ', map { my $i = $_; map { "$i.$_" } 1 .. 100 } 0 .. 3),
 	"each notification comes once, in its session's order");
 is($orders[$_], $orders[0], 'in the same order on member ' . ($_ + 1)) for 1, 2;
 is(heard($far_listener), join(' ', map { "4.$_" } 1 .. 100), 'a further database gets its own');
@@ -145,6 +155,7 @@ hold_sending($n1);
 $sender->must(q(NOTIFY news, 'lost'));
 $c->kill9($n1);
 move_writer($n2);
-is(heard($listeners[2]), 'closed', 'so does the loss of a writer that may have had unsent notifications');
+is(heard($listeners[2]), 'closed',
+	'so does the loss of a writer that may have had unsent notifications');
 
 done_testing();

@@ -47,7 +47,8 @@ for my $round (1 .. 3)
 		$n++;
 		kill 'STOP', $pid;
 		is(($c->try_sql($node, "BEGIN; $fails_late INSERT INTO t VALUES ($n, 0); COMMIT;"))[0],
-			'08007', "round $round on " . $node->name . ': failed while the apply worker stands still');
+			'08007', "round $round on " . $node->name
+				  . ': failed while the apply worker stands still');
 		$node->safe_psql($db, 'INSERT INTO ordinary VALUES (1)');
 		$c->kill9($node);
 		$c->restart($node);

@@ -176,7 +176,8 @@ my @endings = (
 	[ 'COMMIT in chunks', sub { run(q(SET quorum.max_entry_size = '64kB'), block(),
 		'INSERT INTO child SELECT NULL, md5(g::text) FROM generate_series(1, 5000) g', 'COMMIT') }, 'COMMIT', 'committed' ],
 	[ 'COMMIT with only an id', sub { run('SELECT quorum.current_xact_id()') }, 'SELECT_1', 'empty' ],
-	[ 'a duplicate', sub { run((q(SET quorum.idempotency_key = 'k'), change()) x 2) }, 'UPDATE_0', 'committed', duplicate => 't' ],
+	[ 'a duplicate', sub { run((q(SET quorum.idempotency_key = 'k'), change()) x 2) }, 'UPDATE_0',
+		'committed', duplicate => 't' ],
 	[ 'ROLLBACK', sub { run(block(), 'ROLLBACK') }, 'ROLLBACK', 'unproposed' ],
 	[ 'ROLLBACK of a schema statement', sub { run(block(), 'ALTER TABLE t ADD b int', 'ROLLBACK') }, 'ROLLBACK', 'unproposed' ],
 	[ 'ROLLBACK TO', sub { run('BEGIN; SAVEPOINT s', change(), 'ROLLBACK TO s; COMMIT') }, 'COMMIT', 'unproposed' ],
@@ -197,10 +198,13 @@ my @endings = (
 	[ 'a caught loss and a replay', sub { caught_in_trigger($CAUGHT) }, 'INSERT_0_1', 'committed' ],
 	[ 'a loss that is caught as a cancel', sub { run('SET quorum.replay = off'); caught_in_trigger("DO 'BEGIN $CAUGHT; END'") }, '40001', 'unproposed' ],
 
-	[ 'a cancel before the verdict', sub { before_verdict('cancel', change()) }, '08007', 'disconnected' ],
+	[ 'a cancel before the verdict', sub { before_verdict('cancel', change()) }, '08007',
+		'disconnected' ],
 	[ 'the same with a key', sub { before_verdict('cancel', keyed()) }, '40003', 'in_doubt' ],
-	[ 'termination before the verdict', sub { before_verdict('terminate', change()) }, '08007', 'disconnected' ],
-	[ 'a cancel after the verdict', sub { after_verdict('cancel', change()) }, '08007', 'disconnected' ],
+	[ 'termination before the verdict', sub { before_verdict('terminate', change()) }, '08007',
+		'disconnected' ],
+	[ 'a cancel after the verdict', sub { after_verdict('cancel', change()) }, '08007',
+		'disconnected' ],
 	[ 'that cancel with a key', sub { after_verdict('cancel', keyed()) }, '40003', 'decided' ],
 	[ 'a cancel that comes too late', sub { canceled_too_late(change()) }, 'UPDATE_1', 'committed' ],
 	[ 'one that comes too late for COMMIT', sub { canceled_too_late(block(), 'COMMIT') }, 'COMMIT', 'committed' ],
@@ -208,31 +212,44 @@ my @endings = (
 		'57014', 'committed' ],
 	[ 'or in the wait of its write level', sub { canceled_after_commit("DO 'BEGIN @{[ change() ]}; COMMIT; PERFORM pg_sleep(600); END'") },
 		'57014', 'committed' ],
-	[ 'termination after the verdict', sub { after_verdict('terminate', change()) }, '08007', 'disconnected' ],
-	[ 'an error after the verdict', sub { run('SET quorum.debug_fail_decided = on', change()) }, '08007', 'disconnected' ],
-	[ 'that error with a key', sub { run('SET quorum.debug_fail_decided = on', keyed()) }, '40003', 'decided' ],
+	[ 'termination after the verdict', sub { after_verdict('terminate', change()) }, '08007',
+		'disconnected' ],
+	[ 'an error after the verdict', sub { run('SET quorum.debug_fail_decided = on', change()) },
+		'08007', 'disconnected' ],
+	[ 'that error with a key', sub { run('SET quorum.debug_fail_decided = on', keyed()) },
+		'40003', 'decided' ],
 
 	[ 'PREPARE', sub { run(prepared()) }, 'PREPARE_TRANSACTION', 'prepared' ],
 	[ 'a refusal of PREPARE', sub { refused(prepared()) }, '40001', 'refused' ],
 	[ 'PREPARE after a loss', sub { lost_while_idle($PREPARE) }, '40001', 'unproposed' ],
-	[ 'a cancel of PREPARE', sub { run(block()); before_verdict('cancel', $PREPARE) }, '08007', 'disconnected', rows => 0, prepared => 1 ],
-	[ 'of PREPARE with a key', sub { run('BEGIN; ' . keyed()); before_verdict('cancel', $PREPARE) }, '40003', 'prepared', token => 'same' ],
-	[ 'of that after the verdict', sub { run('SET quorum.commit_timeout = 0', 'BEGIN; ' . keyed()); after_verdict('cancel', $PREPARE) }, '40003', 'prepared' ],
+	[ 'a cancel of PREPARE', sub { run(block()); before_verdict('cancel', $PREPARE) }, '08007',
+		'disconnected', rows => 0, prepared => 1 ],
+	[ 'of PREPARE with a key', sub { run('BEGIN; ' . keyed()); before_verdict('cancel', $PREPARE) },
+		'40003', 'prepared', token => 'same' ],
+	[ 'of that after the verdict', sub {
+		run('SET quorum.commit_timeout = 0', 'BEGIN; ' . keyed());
+		after_verdict('cancel', $PREPARE);
+	}, '40003', 'prepared' ],
 	[ 'one that comes too late for PREPARE', sub { canceled_too_late(block(), $PREPARE) }, 'PREPARE_TRANSACTION', 'prepared' ],
-	[ 'termination of PREPARE', sub { run(block()); after_verdict('terminate', $PREPARE) }, '08007', 'disconnected', rows => 0, prepared => 1 ],
+	[ 'termination of PREPARE', sub { run(block()); after_verdict('terminate', $PREPARE) }, '08007',
+		'disconnected', rows => 0, prepared => 1 ],
 	[ 'COMMIT PREPARED', sub { run(prepared(), $FINISH) }, 'COMMIT_PREPARED', 'committed' ],
 	[ 'ROLLBACK PREPARED', sub { run(prepared(), $UNDO) }, 'ROLLBACK_PREPARED', 'rolled_back' ],
 	[ "COMMIT PREPARED of another member's", sub { $rival->run($_) for prepared(); run($FINISH) }, 'COMMIT_PREPARED', 'committed' ],
 	[ "ROLLBACK PREPARED of another member's", sub { $rival->run($_) for prepared(); run($UNDO) }, 'ROLLBACK_PREPARED', 'rolled_back' ],
 	[ 'a decision that comes second', sub { run(prepared()); $rival->run($UNDO); run($FINISH) }, '42704', 'prepared', prepared => 0 ],
 	[ 'a cancel of COMMIT PREPARED', sub { run(prepared()); after_verdict('cancel', $FINISH) }, 'COMMIT_PREPARED', 'committed' ],
-	[ 'termination of COMMIT PREPARED', sub { run(prepared()); after_verdict('terminate', $FINISH) }, '08007', 'disconnected' ]);
+	[ 'termination of COMMIT PREPARED',
+		sub { run(prepared()); after_verdict('terminate', $FINISH) }, '08007', 'disconnected' ]);
 
 my $TIMEOUT = q(SET transaction_timeout = '2s');
 push @endings,
-  [ 'transaction_timeout before the verdict', sub { run($TIMEOUT); before_verdict('', change()) }, '08007', 'disconnected' ],
-  [ 'transaction_timeout after the verdict', sub { run($TIMEOUT); after_verdict('', change()) }, '08007', 'disconnected' ],
-  [ 'transaction_timeout in COMMIT PREPARED', sub { run(prepared(), $TIMEOUT); before_verdict('', $FINISH) }, '08007', 'disconnected' ]
+  [ 'transaction_timeout before the verdict', sub { run($TIMEOUT); before_verdict('', change()) },
+	'08007', 'disconnected' ],
+  [ 'transaction_timeout after the verdict', sub { run($TIMEOUT); after_verdict('', change()) },
+	'08007', 'disconnected' ],
+  [ 'transaction_timeout in COMMIT PREPARED',
+	sub { run(prepared(), $TIMEOUT); before_verdict('', $FINISH) }, '08007', 'disconnected' ]
   if $origin->pg_version >= 17;
 
 # --- the observations ---

@@ -13,7 +13,8 @@ use WireClient;
 
 my $db = $QuorumCluster::DB;
 my $c = QuorumCluster->new(nodes => 2, defaults => 1,
-	conf => "max_prepared_transactions = 5\nquorum.writers = all\nquorum.election_timeout = 20s")->found;
+	conf => "max_prepared_transactions = 5\nquorum.writers = all\nquorum.election_timeout = 20s")
+  ->found;
 my ($origin, $other) = $c->nodes;
 
 local $SIG{PIPE} = 'IGNORE';
@@ -101,11 +102,13 @@ $c->comes_to_be($other, "SELECT quorum.xact_status('$xact')", 'committed', 'whos
 
 # The statement commits in another session, which does not get the settings for tests.
 $origin->safe_psql($db, "ALTER SYSTEM $FAILS; SELECT pg_reload_conf()");
-$c->wait_until('it is on', sub { $origin->safe_psql('template1', 'SHOW quorum.debug_fail_decided') eq 'on' });
+$c->wait_until('it is on',
+	sub { $origin->safe_psql('template1', 'SHOW quorum.debug_fail_decided') eq 'on' });
 (undef, undef, $err) = $origin->psql('template1', "\\set VERBOSITY verbose\nCREATE ROLE passed");
 like($err, qr/FATAL:  08007: the statement was passed/, 'a statement from another database');
 $origin->safe_psql($db, 'ALTER SYSTEM RESET quorum.debug_fail_decided; SELECT pg_reload_conf()');
-$c->wait_until('it is off', sub { $origin->safe_psql('template1', 'SHOW quorum.debug_fail_decided') eq 'off' });
+$c->wait_until('it is off',
+	sub { $origin->safe_psql('template1', 'SHOW quorum.debug_fail_decided') eq 'off' });
 $c->comes_to_be($other, q(SELECT to_regrole('passed')), 'passed', 'which has taken effect');
 
 # --- no majority answers ---
@@ -151,10 +154,12 @@ is(without_majority($client, 'SET quorum.read_consistency = eventual',
 # --- quorum.xa_errors ---
 
 $c->fails_with($origin, $_, '42704', qr/has been removed.*HINT/s, $_)
-  for 'SET quorum.xa_errors = on', 'SHOW quorum.xa_errors', 'ALTER SYSTEM SET quorum.xa_errors = on';
+  for 'SET quorum.xa_errors = on', 'SHOW quorum.xa_errors',
+  'ALTER SYSTEM SET quorum.xa_errors = on';
 my ($state, $out, $warnings) = $c->try_sql($origin, q(
 	CREATE ROLE manager; ALTER ROLE manager SET "quorum.xa_errors" TO 'on';
-	CREATE FUNCTION managed() RETURNS int SET "quorum.xa_errors" TO 'on' RETURN 1; SELECT managed()));
+	CREATE FUNCTION managed() RETURNS int SET "quorum.xa_errors" TO 'on' RETURN 1;
+	SELECT managed()));
 is("$state$out", 1, 'a dump that has the setting is restored, and its function works');
 like($warnings, qr/WARNING.*xa_errors has been removed/, 'with a warning');
 $c->settle;

@@ -47,9 +47,11 @@ sub {
 	if (!$c->{databases})
 	{
 		$c->writer->safe_psql($db, q(SELECT quorum.set_writers('all')));
-		ok(QuorumCluster::poll(sub { $launchers->() eq join ' ', map { $_->name } $c->nodes }), 'pg_cron: with several writers, all start jobs');
+		ok(QuorumCluster::poll(sub { $launchers->() eq join ' ', map { $_->name } $c->nodes }),
+			'pg_cron: with several writers, all start jobs');
 		$first->safe_psql($db, q(SELECT quorum.set_writers('one')));
-		ok(QuorumCluster::poll(sub { $launchers->() eq $c->writer->name }), 'pg_cron: with one again, the others cease');
+		ok(QuorumCluster::poll(sub { $launchers->() eq $c->writer->name }),
+			'pg_cron: with one again, the others cease');
 	}
 
 	# The log of runs is each server's own, and all tables are compared next.

@@ -14,7 +14,8 @@ sub {
 
 	$c->fails_with($node, 'CREATE EXTENSION timescaledb', '0A000', qr/chunks.*HINT/s, 'timescaledb: refused');
 	return if $Members::ONE_WRITER;
-	$c->fails_with($node, 'CREATE EXTENSION pgq', '0A000', qr/transaction ids.*HINT/s, 'pgq: refused');
+	$c->fails_with($node, 'CREATE EXTENSION pgq', '0A000', qr/transaction ids.*HINT/s,
+		'pgq: refused');
 	is($node->safe_psql($QuorumCluster::DB, q(SET quorum.replicate_ddl = off; SET quorum.mixed_transactions = allow; BEGIN; CREATE EXTENSION pgq;
 		SELECT severity FROM quorum.check_database() WHERE object = 'extension pgq' AND problem ~ 'transaction ids'; ROLLBACK)), 'error', 'pgq: named');
 };
