@@ -342,6 +342,7 @@ run_make()
 		done < <(grep -oE '[0-9]+ passed, [0-9]+ failed' "$output")
 		[ $((p + f)) -gt 0 ] && { [ "$status" = 0 ] || [ $f -gt 0 ]; } || f=$((f + 1))
 		say "  $part: $p passed, $f failed"
+		grep '^  [a-z_.]*: skipped, ' "$output" >&2 || true
 		[ $f = 0 ] || { grep -m 20 -B1 ^FAILED "$output" || true; tail -n 20 "$output"; } >&2
 		passed=$((passed + p))
 		failed=$((failed + f))

@@ -26,6 +26,7 @@ check:
 	@perl $(here)setup.pl $(here)../..
 	@perl $(here)targets.pl $(here)../../..
 	@perl $(here)report.pl $(here)../../../src raft log
+	@perl $(here)width.pl $(here)../../..
 
 report:
 	@perl $(here)report.pl $(here)../../../src
