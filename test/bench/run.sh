@@ -70,7 +70,7 @@ scripts='serial failover patroni distance schema migrations citus prepared shape
 		gcc -O1 -shared -fPIC "$repo/test/lib/tools/faults.c" -o faults.so -ldl
 	fi
 	[[ $parts != *cold* ]] || gcc -O2 -shared -fPIC "$repo/test/lib/tools/slow_reads.c" -o slow_reads.so -ldl
-	if [[ $parts == *release* ]]; then
+	if [[ $parts == *release* || $parts == *cloud* ]]; then
 		RELEASE_BIN=$(PGQ_REV=$(awk '$NF == "rolling" { print $1 }' "$repo/test/releases") "$repo/test/lib/tools/stage.sh" "$work/release")
 		export RELEASE_BIN
 	fi
