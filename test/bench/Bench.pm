@@ -117,7 +117,8 @@ sub start_postgres
 	return $server;
 }
 
-# It reads and locks as a cluster with one writer does by default, and as native replication does. Part "defaults" measures the others.
+# It reads and locks as a cluster with one writer does by default, and as native replication does.
+# Part "defaults" measures the others.
 sub quorum_server
 {
 	my ($conf) = @_;
@@ -308,7 +309,8 @@ sub order_entry
 {
 	my ($first_warehouse, $last_warehouse) = @_;
 
-	return join "\n", "\\set wlo $first_warehouse", "\\set whi $last_warehouse", '\set kind random(1, 100)', '\if :kind <= 45', read_file('order.sql'),
+	return join "\n", "\\set wlo $first_warehouse", "\\set whi $last_warehouse",
+		'\set kind random(1, 100)', '\if :kind <= 45', read_file('order.sql'),
 	  '\elif :kind <= 88', read_file('pay.sql'), '\else', read_file('look.sql'), "\\endif\n";
 }
 

@@ -77,7 +77,8 @@ sub start_again
 	poll('the killed server starts', sub { kill 'KILL', pids($server); eval { pg_ctl($server, 'start'); 1 } });
 }
 
-# From their next start, the servers reach these ports of each other through test/long/fault/links.c.
+# From their next start, the servers reach these ports of each other through
+# test/long/fault/links.c.
 sub start_links
 {
 	my ($cluster, @ports) = @_;

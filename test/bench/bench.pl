@@ -1,4 +1,5 @@
-# bench.pl - what run.sh starts. Each part prints one table of doc/operating/performance.md or profiles.md.
+# bench.pl - what run.sh starts. Each part prints one table of doc/operating/performance.md or
+# profiles.md.
 #
 # The sides of a comparison take turns, so that a machine that slows down slows all
 # of them. Figures are totals over many short turns, or medians over the rounds.
@@ -62,7 +63,13 @@ sub new_native { return warmed_up(make_native($CONNECTIONS)); }
 my ($quorum, $native, $one_writer);
 sub quorum { return $quorum //= new_quorum(); }
 sub native { return $native //= new_native(); }
-sub one_writer { return $one_writer //= warmed_up(make_quorum(3, "${CONNECTIONS}quorum.writers = one\n" . ($ENV{CONF} // ''))); }
+sub one_writer
+{
+	my $conf = "${CONNECTIONS}quorum.writers = one\n" . ($ENV{CONF} // '');
+
+	return $one_writer //= warmed_up(make_quorum(3, $conf));
+}
+
 
 # Runs the measurements in turn; returns the medians of each.
 sub compare
@@ -234,8 +241,10 @@ $parts{memory} = sub {
 
 $parts{writer} = sub {
 	header('per second', 'one writer', '`writers = all`', 'ratio');
-	row_of_both('SELECT by key, 16 clients', 'tps', turns(map { on_leader($_, $READ, 16) } one_writer(), quorum()));
-	row_of_both('UPDATE, 64 clients', 'tps', turns(map { on_leader($_, $UPDATE, 64) } one_writer(), quorum()));
+	row_of_both('SELECT by key, 16 clients', 'tps',
+		turns(map { on_leader($_, $READ, 16) } one_writer(), quorum()));
+	row_of_both('UPDATE, 64 clients', 'tps',
+		turns(map { on_leader($_, $UPDATE, 64) } one_writer(), quorum()));
 };
 
 # One writer and a native primary under the same loads, each a script and its number of clients.
@@ -243,7 +252,8 @@ sub on_primaries
 {
 	my ($options, @loads) = @_;
 
-	return turns(map { my $cluster = $_; +{ cluster => $cluster, options => $options, loads => [ map { [ $cluster->[0], @$_ ] } @loads ] } }
+	return turns(map { my $cluster = $_; +{ cluster => $cluster, options => $options,
+		loads => [ map { [ $cluster->[0], @$_ ] } @loads ] } }
 		  one_writer(), native());
 }
 
@@ -251,28 +261,34 @@ $parts{strong} = sub {
 	my $strong = '-c quorum.read_consistency=strong';
 
 	header('strong reads on the writer, per second', 'pg_quorum', 'native', 'ratio');
-	row_of_both('SELECT by key, ' . clients($_), 'tps', on_primaries($strong, [ $READ, $_ ])) for 1, 16;
-	row_of_both('... with 4 more clients that update', 'tps', on_primaries($strong, [ $READ, 16 ], [ $UPDATE, 4 ]));
+	row_of_both('SELECT by key, ' . clients($_), 'tps', on_primaries($strong, [ $READ, $_ ]))
+	  for 1, 16;
+	row_of_both('... with 4 more clients that update', 'tps',
+		on_primaries($strong, [ $READ, 16 ], [ $UPDATE, 4 ]));
 };
 
-# A native commit keeps the lock of the NOTIFY queue while it waits for the standby, so such commits go one by one.
+# A native commit keeps the lock of the NOTIFY queue while it waits for the standby, so such commits
+# go one by one.
 $parts{notify} = sub {
 	my $NOTIFY = "NOTIFY news, 'something has happened'";
 
 	header('one writer, commits/s', 'pg_quorum', 'native', 'ratio');
 	row_of_both('INSERT with NOTIFY, ' . clients($_), 'tps',
-		on_primaries('', [ "WITH new AS ($INSERT RETURNING id) SELECT pg_notify('news', id::text) FROM new", $_ ])) for 16, 64;
+		on_primaries('', [ "WITH new AS ($INSERT RETURNING id) "
+			  . "SELECT pg_notify('news', id::text) FROM new", $_ ])) for 16, 64;
 	row_of_both('NOTIFY alone, ' . clients($_), 'tps', on_primaries('', [ $NOTIFY, $_ ])) for 1, 16;
 };
 
-# A side of part defaults: twelve clients on so many members. It has tables of its own, because it is
-# stopped in the middle of its transactions. In the script, # stands for their suffix and @ for the member's number.
+# A side of part defaults: twelve clients on so many members. It has tables of its own, because it
+# is stopped in the middle of its transactions. In the script, # stands for their suffix and @ for
+# the member's number.
 sub twelve_clients
 {
 	my ($script, $members, $suffix, $options) = @_;
 
 	return { cluster => quorum(), options => $options,
-		loads => [ map { [ quorum()->[$_], $script =~ s/#/$suffix/gr =~ s/@/$_/gr, 12 / $members ] } 0 .. $members - 1 ] };
+		loads => [ map { [ quorum()->[$_], $script =~ s/#/$suffix/gr =~ s/@/$_/gr,
+			12 / $members ] } 0 .. $members - 1 ] };
 }
 
 # What right results cost where several members write. Clients do not retry, and only commits count.
@@ -281,16 +297,20 @@ $parts{defaults} = sub {
 	my $third = int($ROWS / 3);
 	my @cases = (
 		[ 'SELECT by key', "${ID}SELECT v FROM row_# WHERE id = :id" ],
-		[ 'UPDATE by key', "\\set id @ * $third + random(1, $third)\nUPDATE row_# SET v = v + 1 WHERE id = :id" ],
-		[ 'a job by FOR UPDATE SKIP LOCKED', "BEGIN;\nSELECT id FROM job_# ORDER BY due LIMIT 1 FOR UPDATE SKIP LOCKED \\gset\n"
+		[ 'UPDATE by key', "\\set id @ * $third + random(1, $third)\n"
+			  . "UPDATE row_# SET v = v + 1 WHERE id = :id" ],
+		[ 'a job by FOR UPDATE SKIP LOCKED',
+			"BEGIN;\nSELECT id FROM job_# ORDER BY due LIMIT 1 FOR UPDATE SKIP LOCKED \\gset\n"
 			  . "UPDATE job_# SET due = clock_timestamp() WHERE id = :id;\nCOMMIT" ],
 		[ 'INSERT with a serial', 'INSERT INTO ticket_# DEFAULT VALUES' ]);
 
 	local $Bench::TRIES = 1;
 	for my $suffix (qw(default chosen))
 	{
-		sql(quorum()->[0], hot_table("row_$suffix"), "CREATE TABLE ticket_$suffix (id bigserial PRIMARY KEY)",
-			"CREATE TABLE job_$suffix (id int PRIMARY KEY, due timestamptz)", "CREATE INDEX ON job_$suffix (due)",
+		sql(quorum()->[0], hot_table("row_$suffix"),
+			"CREATE TABLE ticket_$suffix (id bigserial PRIMARY KEY)",
+			"CREATE TABLE job_$suffix (id int PRIMARY KEY, due timestamptz)",
+			"CREATE INDEX ON job_$suffix (due)",
 			"INSERT INTO job_$suffix SELECT generate_series(1, 1000), clock_timestamp()");
 	}
 	sql($quorum->[0], 'ALTER SEQUENCE ticket_chosen_id_seq CACHE 20');
@@ -301,7 +321,8 @@ $parts{defaults} = sub {
 		for my $members (1, 3)
 		{
 			row_of_both($members == 1 ? "$case->[0], on the leader" : '... on all members', 'tps',
-				turns(twelve_clients($case->[1], $members, 'default', '-c quorum.read_consistency=auto -c quorum.row_locks=auto'),
+				turns(twelve_clients($case->[1], $members, 'default',
+					'-c quorum.read_consistency=auto -c quorum.row_locks=auto'),
 					twelve_clients($case->[1], $members, 'chosen')));
 		}
 	}
@@ -464,12 +485,14 @@ $parts{orders} = sub {
 		}
 	} @sides);
 
-	header('order entry, 12 clients', 'commits/s', 'ratio', 'CPU us per commit', 'ratio', 'refused, %');
+	header('order entry, 12 clients', 'commits/s', 'ratio', 'CPU us per commit', 'ratio',
+		'refused, %');
 	for my $i (0 .. $#sides)
 	{
 		my $what = $sides[$i][0];
 
-		row($what, (map { $results[$i]{$_}, ratio($_, @results[ $i, 0 ]) } qw(tps cpu)), 100 * $failed{$what} / $count{$what});
+		row($what, (map { $results[$i]{$_}, ratio($_, @results[ $i, 0 ]) } qw(tps cpu)),
+			100 * $failed{$what} / $count{$what});
 	}
 };
 
@@ -482,7 +505,8 @@ sub with_slot
 	my $writer = $cluster->[0];
 	my $side = on_leader($cluster, $ORDER_ENTRY, 12);
 
-	poll('the first server takes writes', sub { sql($writer, 'SHOW transaction_read_only') eq 'off' });
+	poll('the first server takes writes',
+		sub { sql($writer, 'SHOW transaction_read_only') eq 'off' });
 	sql($writer, grep({ /^(CREATE|INSERT)/ } split /\n/, read_file('schema.sql')),
 		'CREATE PUBLICATION p FOR ALL TABLES');
 	load($cluster, $ORDER_ENTRY, 12, 3);
@@ -500,7 +524,8 @@ $parts{slot} = sub {
 	my $ours = sub { make_quorum(3, "${logical}quorum.writers = one\n" . ($ENV{CONF} // '')) };
 	my $theirs = sub { make_native($logical) };
 	my @sides = (with_slot($ours->()), with_slot($ours->(), 'pgoutput'),
-		with_slot($ours->(), 'pgoutput', 1), with_slot($theirs->()), with_slot($theirs->(), 'pgoutput', 1));
+		with_slot($ours->(), 'pgoutput', 1), with_slot($theirs->()),
+		with_slot($theirs->(), 'pgoutput', 1));
 	my ($none, $unread, $read, $native_none, $native_read) = turns(@sides);
 	my $row = sub {
 		my ($what, $side, $base) = @_;
@@ -643,7 +668,8 @@ $parts{reads} = sub {
 		sql($_, 'ALTER SYSTEM SET quorum.leader_lease = on', 'SELECT pg_reload_conf()') for $level eq 'lease' ? @$quorum : ();
 		for my $server ($leader, $follower)
 		{
-			row_of_both("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps', reads($server, $level =~ s/lease/strong/r, $turn_seconds / 4));
+			row_of_both("$level, on " . ($server == $leader ? 'the leader' : 'a follower'), 'tps',
+				reads($server, $level =~ s/lease/strong/r, $turn_seconds / 4));
 		}
 	}
 	sql($_, 'ALTER SYSTEM RESET quorum.leader_lease', 'SELECT pg_reload_conf()') for @$quorum;
@@ -846,8 +872,10 @@ for my $name (split ' ', $ENV{PARTS})
 	$parts{$name}->();
 	print "\n<!-- end -->\n";
 
-	# This line tells whether to trust the run. It stands outside the table, which goes into the manual.
-	printf "The host withheld %.0f %% of a core meanwhile.\n", 100 * (stolen_seconds() - $stolen) / (time - $begun)
+	# This line tells whether to trust the run. It stands outside the table, which goes into the
+	# manual.
+	printf "The host withheld %.0f %% of a core meanwhile.\n",
+		100 * (stolen_seconds() - $stolen) / (time - $begun)
 	  if time - $begun > 1;    # else it has shown another part's measurements
 }
 stop_cluster($_) for grep { $_ } $quorum, $native, $one_writer;

@@ -125,7 +125,7 @@ my @clusters = map { with_tables($_) } one_writer(''), make_native(),
 
 print "<!-- cloud -->\n| flushes of 2 ms, round trips of 0.6 ms | pg_quorum, commits/s | native ",
   "| flushes per commit | native | bytes between zones per commit | native | cores busy, % ",
-  "| native | ratio of the rates | the last release's |\n", '| --- ' x 11, "|\n";
+  "| native | the last release's ratio | ratio of the rates |\n", '| --- ' x 11, "|\n";
 for (@rows)
 {
 	my ($text, $factor, $work) = @$_;
@@ -142,9 +142,9 @@ for (@rows)
 		[ map { my $i = $_; median(map { $_->[$i] } @$side) } 0 .. 3 ]
 	} @runs;
 
-	printf "| %s | %.0f | %.0f | %.2f | %.2f | %.0f | %.0f | %.0f | %.0f | %.2f | %s |\n", $text,
-	  (map { $ours->[$_], $native->[$_] } 0, 2, 1, 3), $ours->[0] / $native->[0],
-	  $former ? sprintf('%.2f', $former->[0] / $native->[0]) : '';
+	printf "| %s | %.0f | %.0f | %.2f | %.2f | %.0f | %.0f | %.0f | %.0f | %s | %.2f |\n", $text,
+	  (map { $ours->[$_], $native->[$_] } 0, 2, 1, 3),
+	  $former ? sprintf('%.2f', $former->[0] / $native->[0]) : '', $ours->[0] / $native->[0];
 }
 print "\n<!-- end -->\n";
 set_delays(0);

@@ -86,7 +86,8 @@ sub print_rates
 	print "| single-row UPDATE, $CLIENTS clients | commits/s | ratio |\n| --- | --- | --- |\n";
 	my @medians = map { median(@{ $rates{ $_->[0] } }[ 1 .. $rounds ]) } @loads;
 
-	printf "| %s | %.0f | %.2f |\n", $loads[$_][0], $medians[$_], $medians[$_] / $medians[0] for keys @loads;
+	printf "| %s | %.0f | %.2f |\n", $loads[$_][0], $medians[$_], $medians[$_] / $medians[0]
+	  for keys @loads;
 }
 
 # Each database gets an unlogged table, which a change of writer has to empty.

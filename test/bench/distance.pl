@@ -1,7 +1,8 @@
 # distance.pl - part "distance" of run.sh: how many round trips a client waits for when the servers are far apart.
 #
-# All connections between the servers, to peer ports and to SQL ports, pass through test/long/fault/links.c, which delays
-# their data. Clients are next to their server. A figure is the median time of a statement, divided by the round trip.
+# All connections between the servers, to peer ports and to SQL ports, pass through
+# test/long/fault/links.c, which delays their data. Clients are next to their server. A figure is
+# the median time of a statement, divided by the round trip.
 use strict;
 use warnings;
 
@@ -51,7 +52,8 @@ sub timed
 # The same without the first one, which warms the session up.
 sub later { return splice @{ [ timed(@_) ] }, 1; }
 
-# What these commands take at the end of a transaction that has changed a row. The UPDATE's wait for its read level is left out.
+# What these commands take at the end of a transaction that has changed a row. The UPDATE's wait for
+# its read level is left out.
 sub ending
 {
 	my ($server, $prefix, @ends) = @_;
@@ -64,9 +66,11 @@ sub ending
 # Each takes a server and a prefix for the names of its tables, and returns milliseconds.
 my @rows = (
 	[ 'COMMIT', sub { ending(@_, 'COMMIT') } ],
-	[ 'PREPARE and COMMIT PREPARED', sub { ending(@_, "PREPARE TRANSACTION 'far'", "COMMIT PREPARED 'far'") } ],
+	[ 'PREPARE and COMMIT PREPARED',
+		sub { ending(@_, "PREPARE TRANSACTION 'far'", "COMMIT PREPARED 'far'") } ],
 	[ 'an UPDATE at the default level, with its commit',
-		sub { later($_[0], 'SET quorum.read_consistency = auto', ("UPDATE $_[1]_counter SET n = n + 1") x $times) } ],
+		sub { later($_[0], 'SET quorum.read_consistency = auto',
+			("UPDATE $_[1]_counter SET n = n + 1") x $times) } ],
 	[ 'a strong read', sub { later($_[0], 'SET quorum.read_consistency = strong', ("TABLE $_[1]_counter") x $times) } ],
 	[ 'an INSERT with a serial, one in 2 s', sub { later($_[0], ('\! sleep 2', "INSERT INTO $_[1]_0 DEFAULT VALUES") x ($times + 1)) } ],
 	[ 'the first 5,000 serial rows', sub { timed($_[0], map { "INSERT INTO $_[1]_$_ SELECT FROM generate_series(1, 5000)" } 1 .. $times) } ],

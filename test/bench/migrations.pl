@@ -1,6 +1,8 @@
-# migrations.pl - part "migrations" of run.sh: schema changes on the one writer, against native replication.
+# migrations.pl - part "migrations" of run.sh: schema changes on the one writer, against native
+# replication.
 #
-# The clock runs until the client has its last answer. The two sides take turns, and each begins with its followers idle.
+# The clock runs until the client has its last answer. The two sides take turns, and each begins
+# with its followers idle.
 #	MIGRATIONS	a pattern for the rows
 use strict;
 use warnings;
@@ -22,6 +24,7 @@ for my $case (grep { $_->{name} =~ ($ENV{MIGRATIONS} // '.') } @Migrations::CASE
 
 	printf "| %s | %.2f | %.2f | %.2f |\n", $case->{name}, $ours, $native, $native / $ours;
 }
-printf "\nWith a report on each reader, ALTER TABLE takes %.2f s.\n", Migrations::seconds_beside_reports($sides[0]) if 'reports' =~ ($ENV{MIGRATIONS} // '.');
+printf "\nWith a report on each reader, ALTER TABLE takes %.2f s.\n",
+	Migrations::seconds_beside_reports($sides[0]) if 'reports' =~ ($ENV{MIGRATIONS} // '.');
 print "\n<!-- end -->\n";
 stop_cluster($_) for @sides;

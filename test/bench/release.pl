@@ -1,8 +1,8 @@
 # release.pl - part "release" of run.sh: ordinary commits, against the same on the last release.
 #
-# The members of 1.3 talk in plain text, so the ratio includes the cost of encryption. Two clusters of
-# one build can differ by a few percent, so each side has several. The part fails if today's build is
-# more than 3 % slower.
+# The members of 1.3 talk in plain text, so the ratio includes the cost of encryption. Two clusters
+# of one build can differ by a few percent, so each side has several. The part fails if today's
+# build is more than 3 % slower.
 use strict;
 use warnings;
 
@@ -30,16 +30,21 @@ sub means
 {
 	my ($key, @results) = @_;
 
-	return map { my $side = $_; sum0(map { $results[ 2 * $_ + $side ]{$key} } 0 .. $CLUSTERS - 1) / $CLUSTERS } 0, 1;
+	return map {
+		my $side = $_;
+		sum0(map { $results[ 2 * $_ + $side ]{$key} } 0 .. $CLUSTERS - 1) / $CLUSTERS
+	} 0, 1;
 }
 
 $| = 1;
 my @clusters = map { new_cluster(''), new_cluster("$ENV{RELEASE_BIN}:") } 1 .. $CLUSTERS;
 
-print "| single-row UPDATE | commits/s | on the last release | ratio | ratio of CPU time |\n", '| --- ' x 5, "|\n";
+print "| single-row UPDATE | commits/s | on the last release | ratio | ratio of CPU time |\n",
+	'| --- ' x 5, "|\n";
 for my $clients (1, 4, 16)
 {
-	my @results = take_turns(2 * ($ENV{SECONDS_EACH} // 2), map { { cluster => $_, loads => [ [ $_->[0], $UPDATE, $clients ] ] } } @clusters);
+	my @results = take_turns(2 * ($ENV{SECONDS_EACH} // 2),
+		map { { cluster => $_, loads => [ [ $_->[0], $UPDATE, $clients ] ] } } @clusters);
 	my ($rate, $former_rate) = means('tps', @results);
 	my ($cpu, $former_cpu) = means('cpu', @results);
 

@@ -20,7 +20,9 @@
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
-parts='cloud small memory writer databases members defaults reads strong notify sysbench application orders slot larger cold sync serial failover distance schema migrations prepared locks'
+parts='cloud small memory writer databases members defaults reads strong notify sysbench'
+parts+=' application orders slot larger cold sync serial failover distance schema'
+parts+=' migrations prepared locks'
 if [ "${BENCH:-}" = manual ]; then
 	export ROUNDS=${ROUNDS:-2} SCHEMA_TABLES=${SCHEMA_TABLES:-50} SYNC_MB=${SYNC_MB:-60} SYNC_TABLES=${SYNC_TABLES:-50}
 else
@@ -41,20 +43,22 @@ case "${BENCH:-} $parts" in
 			install_packages mariadb-server galera-4 sysbench rsync lsof ;;
 esac
 bench_begin bench bench.pl
-install -m 644 "$repo"/test/bench/order-entry/*.sql "$repo/contrib/citus/clusters.sql" "$repo/test/lib/perl/ApplyShapes.pm" \
-	"$repo/test/bench/Migrations.pm" .
+install -m 644 "$repo"/test/bench/order-entry/*.sql "$repo/contrib/citus/clusters.sql" \
+	"$repo/test/lib/perl/ApplyShapes.pm" "$repo/test/bench/Migrations.pm" .
 MEMORY_DIR=$(PGQ_TMP=/dev/shm new_work_dir memory)
 export MEMORY_DIR
 trap 'bench_clean_up; work=$MEMORY_DIR bench_clean_up' EXIT
 
-# After a part has failed, the others are still measured and written. Citus, shapes, registers and release fail if a ratio misses its bound.
+# After a part has failed, the others are still measured and written. Citus, shapes, registers and
+# release fail if a ratio misses its bound.
 measure()
 {
 	install -m 644 "$repo/test/bench/$1.pl" .
 	as_server env PATH="$bin:$PATH" perl "$1.pl" || echo "$1" >>failed
 }
 
-scripts='serial failover patroni distance schema migrations citus prepared shapes bulk registers cold databases release'
+scripts='serial failover patroni distance schema migrations citus prepared shapes bulk registers'
+scripts+=' cold databases release'
 {
 	PARTS=$(sed -E "s/cloud|locks|counts|calls|${scripts// /|}//g" <<<"$parts") measure bench
 	# by itself: counting slows every system call down
@@ -69,9 +73,11 @@ scripts='serial failover patroni distance schema migrations citus prepared shape
 		gcc -O1 "$repo/test/long/fault/links.c" -o links
 		gcc -O1 -shared -fPIC "$repo/test/lib/tools/faults.c" -o faults.so -ldl
 	fi
-	[[ $parts != *cold* ]] || gcc -O2 -shared -fPIC "$repo/test/lib/tools/slow_reads.c" -o slow_reads.so -ldl
+	[[ $parts != *cold* ]] ||
+		gcc -O2 -shared -fPIC "$repo/test/lib/tools/slow_reads.c" -o slow_reads.so -ldl
 	if [[ $parts == *release* || $parts == *cloud* ]]; then
-		RELEASE_BIN=$(PGQ_REV=$(awk '$NF == "rolling" { print $1 }' "$repo/test/releases") "$repo/test/lib/tools/stage.sh" "$work/release")
+		release=$(awk '$NF == "rolling" { print $1 }' "$repo/test/releases")
+		RELEASE_BIN=$(PGQ_REV=$release "$repo/test/lib/tools/stage.sh" "$work/release")
 		export RELEASE_BIN
 	fi
 	for part in $scripts; do
@@ -82,7 +88,8 @@ scripts='serial failover patroni distance schema migrations citus prepared shape
 		gcc -std=gnu23 -O2 -shared -fPIC "$repo/test/bench/cloud/volume.c" -o volume.so
 		gcc -std=gnu23 -O2 "$repo/test/bench/cloud/wire.c" -o wire
 		install -m 644 "$repo/test/bench/cloud.pl" .
-		"$repo/test/bench/cloud/zones.sh" runuser -u "$server_user" -- env PATH="$bin:$PATH" perl cloud.pl || echo cloud >>failed
+		"$repo/test/bench/cloud/zones.sh" runuser -u "$server_user" -- \
+			env PATH="$bin:$PATH" perl cloud.pl || echo cloud >>failed
 	elif [[ $parts == *cloud* ]]; then
 		echo 'Part cloud is left out, since only root can create its network device.' >&2
 	fi
@@ -92,6 +99,7 @@ scripts='serial failover patroni distance schema migrations citus prepared shape
 	fi
 } | tee results | grep --line-buffered -v '^<!--'
 if [[ ${BENCH:-} == @(manual|full) ]]; then
-	perl "$repo/test/bench/write_pages.pl" "$repo"/{doc/operating/{performance,sizing},test/bench/{profiles,README},README}.md <results
+	perl "$repo/test/bench/write_pages.pl" \
+		"$repo"/{doc/operating/{performance,sizing},test/bench/{profiles,README},README}.md <results
 fi
 [ ! -e failed ] || die "failed parts: $(xargs <failed)"

@@ -13,8 +13,10 @@ my %tables;
 
 # Text, part, a pattern for its rows, and the column unless it is the last.
 my @HEADLINES = (
-	[ 'single-row UPDATE on network volumes, with 1, 4, 16 and 64 clients', 'cloud', 'single-row UPDATE, \d+ clients? \|' ],
-	[ 'the same on a local disk, with 1, 4, 16, 64 and 256 clients', 'small', 'UPDATE, .*commits/s' ],
+	[ 'single-row UPDATE on network volumes, with 1, 4, 16 and 64 clients', 'cloud',
+		'single-row UPDATE, \d+ clients? \|' ],
+	[ 'the same on a local disk, with 1, 4, 16, 64 and 256 clients', 'small',
+		'UPDATE, .*commits/s' ],
 	[ 'the same with 1 and 64 clients, where flushes cost nothing', 'memory', 'UPDATE' ],
 	[ 'order entry in the shape of TPC-C, with 1, 12 and 48 clients', 'application', 'order entry' ],
 	[ "sysbench's `oltp_read_write` with 64 clients", 'sysbench', '`oltp' ],

@@ -1,5 +1,6 @@
 #!/bin/bash
-# zones.sh COMMAND... - run a command in a network namespace of its own, where ./wire delays all packets.
+# zones.sh COMMAND... - run a command in a network namespace of its own, where ./wire delays all
+# packets.
 #
 # The command also gets the flushes of ./volume.so. Only root can open the TUN device.
 set -euo pipefail
@@ -17,7 +18,8 @@ for setting in route_localnet accept_local; do
 	echo 1 >"/proc/sys/net/ipv4/conf/wire/$setting"
 done
 
-# What a process sends goes to the wire, although its address is local. What the wire gives back is delivered.
+# What a process sends goes to the wire, although its address is local. What the wire gives back is
+# delivered.
 ip route add default dev wire src 127.0.0.1 table 1
 ip rule add pref 1 iif lo lookup 1
 ip rule add pref 2 lookup local

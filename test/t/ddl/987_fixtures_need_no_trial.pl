@@ -33,7 +33,8 @@ sub on_all
 	return join ' ', map { $_->safe_psql($db, $sql) } $c->nodes;
 }
 
-# Runs the statements, and checks the states of the triggers and whether the readers ran a statement.
+# Runs the statements, and checks the states of the triggers and whether the readers ran a
+# statement.
 sub gives
 {
 	my ($sql, $states, $is_sent, $name) = @_;
