@@ -37,7 +37,7 @@
 #define IDLE_US			INT64CONST(100000)
 #define WINDOW_US		INT64CONST(20000)
 #define BUSY_ENTRIES	4		/* in one window */
-#define GATHER_US		INT64CONST(4000)	/* the longest wait in the mailbox */
+#define GATHER_US		INT64CONST(16000)	/* the longest wait in the mailbox */
 
 /* Are proposals to be collected and certified in this loop iteration? */
 bool
