@@ -408,7 +408,10 @@ executor_start(QueryDesc *query, int eflags)
 	tablesync_guard_check_query(stmt, eflags);
 	tablesync_check_query(stmt, query->snapshot);
 	if (stmt->resultRelations != NIL)
+	{
 		database_watch_updates(query->estate);
+		revalidation_watch_updates(query->estate);
+	}
 	if (stmt->resultRelations != NIL || stmt->rowMarks != NIL || IsolationIsSerializable())
 		watch_query(query, eflags, no_effect);
 }

@@ -93,6 +93,11 @@ extern bool ddl_expr_differs(Node *expr);
 
 extern void ddlrows_before_commit(void);	/* may throw */
 
+/* ---------- revalidation.c ---------- */
+
+extern void revalidation_watch_updates(struct EState *estate);
+extern void revalidation_before_commit(void);	/* may throw */
+
 /* ---------- trigger_switches.c ---------- */
 
 /* Takes statements out of the write set if they have left all triggers as they were. */

@@ -17,6 +17,7 @@
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_largeobject_metadata.h"
@@ -197,10 +198,16 @@ own_statements_check_rows(List *permissions)
 	{
 		/*
 		 * SELECT FOR UPDATE asks for the privilege, but names no column. An UPDATE of pg_database
-		 * is left to src/databases.
+		 * is left to src/databases, and one of convalidated alone to ddl/revalidation.c.
 		 */
+		int			column = 0;
+		const bool	revalidates = wanted->relid == ConstraintRelationId &&
+			bms_get_singleton_member(wanted->updatedCols, &column) &&
+			column + FirstLowInvalidHeapAttributeNumber == Anum_pg_constraint_convalidated;
+
 		if ((wanted->requiredPerms & (ACL_INSERT | ACL_DELETE)) != 0 ||
-			(!bms_is_empty(wanted->updatedCols) && wanted->relid != DatabaseRelationId))
+			(!bms_is_empty(wanted->updatedCols) && wanted->relid != DatabaseRelationId &&
+			 !revalidates))
 			refuse_change(wanted->relid, true);
 	}
 }

@@ -447,6 +447,7 @@ xact_pre_commit(void)
 	ahead_pre_commit();
 	if (replication_is_applying())
 		return;
+	revalidation_before_commit();
 	needs_entry = complete_write_set();
 	log_decides = writeset_has_records() || xact.id_is_given_out;
 
@@ -487,6 +488,7 @@ xact_pre_prepare(void)
 	if (replication_is_applying())
 		return;
 	refuse_prepare_with_id();
+	revalidation_before_commit();
 	if (prepare_begin())
 	{
 		has_fences = complete_write_set();

@@ -78,6 +78,7 @@ typedef struct Xact
 	List	   *copied_at_commit;	/* numbers of tables that are sent whole; savepoints leave them */
 	List	   *touched;		/* ObjectAddress of what schema statements have changed */
 	List	   *dropped;		/* what they have dropped (compare/result_check.c) */
+	List	   *revalidated;	/* Oids of constraints (ddl/revalidation.c) */
 	List	   *notifications;	/* in the order of their issue */
 	List	   *transient_objects;	/* large objects that a duplicate has created */
 	List	   *local_objects;	/* those created while they were not replicated */

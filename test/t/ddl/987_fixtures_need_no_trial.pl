@@ -1,5 +1,6 @@
 # A transaction of the one writer that disables triggers and enables them again sends only its rows.
 # If a trigger ends in another state than it began in, all members get that state.
+# A constraint may be marked as not valid if the same transaction validates it again.
 #
 # Set-up: quorum.writers, since only the one writer does so.
 # Set-up: quorum.writer_timeout, since a loaded machine must not move the writer.
@@ -81,5 +82,27 @@ is(on_all('SELECT count(*), (SELECT count(*) FROM fired) FROM child JOIN parted 
 	join(' ', ("$id|0") x 3), 'all members have all rows, and no trigger has fired');
 like($client->run('INSERT INTO child VALUES (0, 0)')->{error}, qr/violates foreign key/,
 	'the foreign key is checked again');
+
+# Rails then has the foreign keys checked again.
+my $UNSET = q(UPDATE pg_constraint SET convalidated = false WHERE conname = 'child_parent_fkey');
+my $VALIDATE = 'ALTER TABLE child VALIDATE CONSTRAINT child_parent_fkey';
+my $IS_VALID = q(SELECT convalidated FROM pg_constraint WHERE conname = 'child_parent_fkey');
+
+sub fails
+{
+	my ($sql, $pattern, $name) = @_;
+
+	like($client->run($sql)->{error}, $pattern, $name);
+	$client->run('ROLLBACK');
+}
+
+fails("$UNSET; $VALIDATE", qr/violates foreign key/, 'the check of Rails finds the orphans');
+$client->must('INSERT INTO parent SELECT parent FROM child');
+is($client->run("DO \$\$BEGIN $UNSET; $VALIDATE; END\$\$")->{error} // '', '', 'and then passes');
+fails($_, qr/"pg_constraint" are not replicated/, "refused: $_")
+  for $UNSET, "BEGIN; $UNSET; SAVEPOINT a; $VALIDATE; ROLLBACK TO a; COMMIT",
+  "BEGIN; $UNSET; PREPARE TRANSACTION 'p'", $UNSET =~ s/false/true, condeferrable = true/r,
+  "BEGIN; $UNSET; " . $UNSET =~ s/false/true/r;
+is(on_all($IS_VALID), 't t t', 'the foreign key is valid on all members');
 
 done_testing();

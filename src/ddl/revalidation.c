@@ -1,0 +1,64 @@
+/*-------------------------------------------------------------------------
+ *
+ * revalidation.c
+ *		UPDATE pg_constraint SET convalidated = false, followed by VALIDATE CONSTRAINT.
+ *
+ * That is the only way to have PostgreSQL check a valid constraint again, and Rails does so after
+ * it has loaded its fixtures. The UPDATE is not replicated. So it is allowed if the transaction
+ * leaves the constraint valid, as the other members have it.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "catalog/pg_constraint.h"
+#include "commands/trigger.h"
+#include "utils/memutils.h"
+
+#include "compat.h"
+#include "ddl/ddl.h"
+#include "ddl/ddl_internal.h"
+#include "lib/backend_util.h"
+#include "pg/row_callback.h"
+#include "rows/own_relations.h"
+#include "xact_state/state.h"
+
+/* own_statements_check_rows() has refused an UPDATE of any other column. */
+static Datum
+row_updated(PG_FUNCTION_ARGS)
+{
+	const TriggerData *event = (TriggerData *) fcinfo->context;
+	const FormData_pg_constraint *old = (Form_pg_constraint) GETSTRUCT(event->tg_trigtuple);
+
+	if (old->convalidated)
+		*append_new_in(TopTransactionContext, &xact.revalidated, Oid) = old->oid;
+	else if (((Form_pg_constraint) GETSTRUCT(event->tg_newtuple))->convalidated)
+		own_statements_refuse_catalog(ConstraintRelationId);
+	return PointerGetDatum(NULL);
+}
+
+void
+revalidation_watch_updates(EState *estate)
+{
+	foreach_ptr(ResultRelInfo, target, estate->es_opened_result_relations)
+	{
+		if (RelationGetRelid(target->ri_RelationDesc) == ConstraintRelationId &&
+			own_statements_guard_catalog(ConstraintRelationId))
+			row_callback_after_update(estate, target, row_updated);
+	}
+}
+
+void
+revalidation_before_commit(void)
+{
+	if (xact.revalidated != NIL)
+		CommandCounterIncrement();
+	foreach_ptr(const Oid, id, xact.revalidated)
+	{
+		const FormData_pg_constraint *row = ddl_catalog_row(ConstraintRelationId,
+															ConstraintOidIndexId, *id);
+
+		if (row != NULL && !row->convalidated)
+			own_statements_refuse_catalog(ConstraintRelationId);
+	}
+}
