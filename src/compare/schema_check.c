@@ -26,6 +26,7 @@
 
 #include "executor/spi.h"
 #include "funcapi.h"
+#include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 
@@ -90,7 +91,11 @@ quorum_ask_members(PG_FUNCTION_ARGS)
 			names = lappend(names, TextDatumGetCString(name));
 	if (list_length(names) < 2)
 		return (Datum) 0;
-	if (PG_GETARG_BOOL(2))
+
+	/* The periodic comparison must not have a report canceled that keeps a member behind. */
+	if (PG_GETARG_BOOL(2) && MyProcPort == NULL)
+		answers = cluster_query_in_background(names, query, NIL, &index, &nanswers);
+	else if (PG_GETARG_BOOL(2))
 		answers = cluster_query_among(names, query, NIL, ANSWER_TIMEOUT_MS, &index, &nanswers);
 	else
 	{

@@ -5,7 +5,7 @@
 # Set-up: quorum.writer_timeout, since a loaded machine must not move the writer.
 # Set-up: quorum.max_apply_delay and deadlock_timeout, so that a wait for either never ends.
 # Set-up: quorum.max_member_lag, so that a member which waits for a report stays in service.
-# Set-up: quorum.schema_check_interval, since a comparison of schemas would cancel a report.
+# Set-up: quorum.schema_check_interval, so that schemas are compared where the test wants it.
 # Set-up: quorum.replay, since a query that runs again would look as if it had survived.
 # Set-up: quorum.flow_control_lag, so that the shortest backlog would slow the writer.
 use strict;
@@ -101,6 +101,24 @@ for (
 	is(holding(), 1, 'which goes on where the change was not confirmed');
 	end_reports();
 }
+
+# --- the periodic comparison of schemas, which finds that the held-up member differs ---
+
+sub compare_schemas_every
+{
+	$_->safe_psql($db, "ALTER SYSTEM SET quorum.schema_check_interval = $_[0]") for $c->nodes;
+	$_->reload for $c->nodes;
+}
+
+start_reports('BEGIN; TABLE t', @readers);
+commits('ALTER TABLE t ADD compared int', 'a schema change leaves one member behind');
+my $index = $c->ask($writer, 'SELECT commit_index FROM quorum.status');
+compare_schemas_every(1);
+$c->wait_until('the members have compared their schemas at several entries',
+	sub { !holding() || $c->ask($writer, 'SELECT commit_index FROM quorum.status') > $index + 5 });
+is(holding(), 1, 'the comparison of schemas cancels no report');
+compare_schemas_every(0);
+end_reports();
 
 # --- other statements ---
 
