@@ -17,6 +17,9 @@ CREATE TABLE history (id int PRIMARY KEY);
 CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO history VALUES (NEW.id); RETURN NEW; END $$;
 CREATE TRIGGER audit AFTER INSERT ON good FOR EACH ROW EXECUTE FUNCTION audit();
 ALTER TABLE good ENABLE ALWAYS TRIGGER audit;
+CREATE TRIGGER copies BEFORE UPDATE ON good
+	FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
+ALTER TABLE good ENABLE REPLICA TRIGGER copies;
 SELECT quorum.add_table('good');
 CREATE ROLE checked_admin LOGIN IN ROLE quorum_admin;
 ALTER ROLE checked_admin SET default_transaction_isolation = serializable;

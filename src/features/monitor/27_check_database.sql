@@ -125,7 +125,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work
 	UNION ALL
 	SELECT 'warning', 'trigger ' || quote_ident(t.tgname) || ' on ' || r.name,
 		'is enabled for replicas, but does not run where rows come from the log: what it does is in the log, too',
-		format('ALTER TABLE %s ENABLE TRIGGER %I', r.name, t.tgname)
+		-- A trigger for replicas alone must not begin to run for clients.
+		format('ALTER TABLE %s %s TRIGGER %I', r.name,
+			CASE t.tgenabled WHEN 'A' THEN 'ENABLE' ELSE 'DISABLE' END, t.tgname)
 	FROM pg_trigger t JOIN relation r ON r.oid = t.tgrelid WHERE NOT t.tgisinternal AND t.tgenabled IN ('A', 'R')
 		AND t.tgfoid NOT IN (SELECT oid FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace)
 	UNION ALL
