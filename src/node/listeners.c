@@ -121,7 +121,7 @@ listeners_explain_error(ErrorData *edata)
 		pg_atomic_read_u32(&listeners[compat_my_procno()]) != 0)
 		return;
 	edata->message = pstrdup("terminating connection because it has missed notifications");
-	edata->detail = pstrdup("This member has skipped entries of the log, or its NOTIFY queue "
-							"is full.");
+	edata->detail = pstrdup("The writer has changed, this member has skipped entries of the log, "
+							"or its NOTIFY queue is full.");
 	edata->hint = pstrdup("Connect again, repeat LISTEN, and then check the tables for changes.");
 }
