@@ -195,13 +195,11 @@ void
 tablesync_check(TablesyncSource *source)
 {
 	const TablesyncRelation *root = NULL;
-	ListCell   *lc;
 
 	tablesync_check_server(source);
 	check_tablespaces(source);
-	foreach(lc, source->relations)
+	foreach_ptr(TablesyncRelation, r, source->relations)
 	{
-		TablesyncRelation *r = lfirst(lc);
 		Oid			relid = relid_by_name(r->schema, r->name);
 
 		if (r->is_root)

@@ -85,11 +85,8 @@ tablesync_end_unflushed(void)
 static void
 tablesync_check_complete(const TablesyncSource *source)
 {
-	ListCell   *lc;
-
-	foreach(lc, source->relations)
+	foreach_ptr(const TablesyncRelation, r, source->relations)
 	{
-		const TablesyncRelation *r = lfirst(lc);
 		Oid			relid;
 
 		if (!r->is_root)

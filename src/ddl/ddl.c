@@ -314,13 +314,11 @@ ddl_examine(DdlPlan *plan, bool is_top_level)
 static void
 search_owned(DdlPlan *plan)
 {
-	ListCell   *lc;
-
 	ddl_search(plan);
-	foreach(lc, list_concat_copy(plan->relids, plan->named))
+	foreach_oid(relid, list_concat_copy(plan->relids, plan->named))
 	{
-		if (compat_owns_relation(lfirst_oid(lc), GetUserId()))
-			plan->reached = lappend_oid(plan->reached, lfirst_oid(lc));
+		if (compat_owns_relation(relid, GetUserId()))
+			plan->reached = lappend_oid(plan->reached, relid);
 	}
 }
 
@@ -398,18 +396,15 @@ static void
 note_touched(const DdlPlan *plan, const List *changed)
 {
 	List	   *relids = lappend_oid(list_concat_copy(plan->relids, plan->named), plan->made);
-	ListCell   *lc;
 
-	foreach(lc, changed)
+	foreach_ptr(const ObjectAddress, object, changed)
 	{
-		const ObjectAddress *object = lfirst(lc);
-
 		ddl_note_touched(object->classId, object->objectId);
 		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_PARTITIONED_INDEX)
 			relids = list_concat(relids, find_all_inheritors(object->objectId, NoLock, NULL));
 	}
-	foreach(lc, relids)
-		ddl_note_touched(RelationRelationId, lfirst_oid(lc));
+	foreach_oid(relid, relids)
+		ddl_note_touched(RelationRelationId, relid);
 }
 
 static void

@@ -464,6 +464,6 @@ ddltwins_end(const DdlPlan *plan)
 		cover_add_twin(keys_of_whole_table((uint32) lfirst_int(id)), node_snapshot_index(),
 					   cover_has_lock(lfirst_oid(relid), AccessExclusiveLock) ? TWIN_EXCLUDES : twin);
 	}
-	foreach(relid, list_concat_copy(plan->relids, plan->named))
-		ddltwins_use_relation(lfirst_oid(relid), plan->start_index);
+	foreach_oid(table, list_concat_copy(plan->relids, plan->named))
+		ddltwins_use_relation(table, plan->start_index);
 }

@@ -122,9 +122,9 @@ truncate_listed(TruncateList *list, bool restart_identity)
 	ListCell   *lc;
 	ListCell   *seq;
 
-	foreach(lc, restart_identity ? list->relids : NIL)
+	foreach_oid(relid, restart_identity ? list->relids : NIL)
 	{
-		foreach(seq, getOwnedSequences(lfirst_oid(lc)))
+		foreach(seq, getOwnedSequences(relid))
 			ResetSequence(lfirst_oid(seq));
 	}
 	if (list->rels == NIL)

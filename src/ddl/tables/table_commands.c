@@ -165,13 +165,12 @@ static pg_noinline List *
 open_with_partition_keys(Relation root)
 {
 	List	   *opened = NIL;
-	ListCell   *lc;
 
 	if (root->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
 		return NIL;
-	foreach(lc, find_all_inheritors(RelationGetRelid(root), ShareRowExclusiveLock, NULL))
+	foreach_oid(relid, find_all_inheritors(RelationGetRelid(root), ShareRowExclusiveLock, NULL))
 	{
-		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
+		Relation	rel = relation_open(relid, NoLock);
 		SavedRole	saved;
 
 		user_code_begin(&saved, rel->rd_rel->relowner);
@@ -320,13 +319,11 @@ check_kind(Relation rel)
 void
 table_command_check_partitions(Oid relid)
 {
-	ListCell   *lc;
-
 	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE && !get_rel_relispartition(relid))
 		return;
-	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
+	foreach_oid(table, find_all_inheritors(relid, AccessShareLock, NULL))
 	{
-		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
+		Relation	rel = relation_open(table, NoLock);
 		PartitionKey key = RelationGetPartitionKey(rel);
 		bool		differs = key != NULL && ddl_expr_sees_oids((Node *) key->partexprs);
 
@@ -347,11 +344,8 @@ table_command_check_partitions(Oid relid)
 static void
 check_own_foreign_keys(Relation rel, List *added)
 {
-	ListCell   *lc;
-
-	foreach(lc, copyObject(RelationGetFKeyList(rel)))
+	foreach_ptr(ForeignKeyCacheInfo, key, copyObject(RelationGetFKeyList(rel)))
 	{
-		ForeignKeyCacheInfo *key = lfirst(lc);
 		List	   *ancestors = get_rel_relispartition(key->confrelid) ? get_partition_ancestors(key->confrelid) : NIL;
 		Oid			root = ancestors != NIL ? llast_oid(ancestors) : key->confrelid;
 
@@ -371,11 +365,9 @@ check_own_foreign_keys(Relation rel, List *added)
 void
 table_command_check_foreign_keys(Oid relid, List *added)
 {
-	ListCell   *lc;
-
-	foreach(lc, tables_with_partitions(relid, AccessShareLock))
+	foreach_oid(table, tables_with_partitions(relid, AccessShareLock))
 	{
-		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
+		Relation	rel = relation_open(table, NoLock);
 
 		check_own_foreign_keys(rel, added);
 		relation_close(rel, NoLock);

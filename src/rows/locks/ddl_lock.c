@@ -164,16 +164,15 @@ tables_to_lock(List *relids)
 	List	   *ids = NIL;
 	RaftXactId	mine = has_claims ? commit_xact_id() : (RaftXactId) {0};
 	VirtualTransactionId holder;
-	ListCell   *lc;
 
-	foreach(lc, relids)
+	foreach_oid(relid, relids)
 	{
-		uint32		id = tables_id_of_oid(lfirst_oid(lc));
+		uint32		id = tables_id_of_oid(relid);
 		Oid			root = id ? tables_oid_of(id) : InvalidOid;
 
 		if (!OidIsValid(root) || list_member_int(locked_ids, (int) id))
 			continue;
-		if ((!is_used_already(root) && !is_used_already(lfirst_oid(lc))) ||
+		if ((!is_used_already(root) && !is_used_already(relid)) ||
 			!is_locked(list_make1_int((int) id), mine, &holder))
 			ids = list_append_unique_int(ids, (int) id);
 	}
@@ -344,15 +343,14 @@ wait_for_local_writers(LOCKMODE lockmode, bool nowait, const List *relids)
 {
 	LOCKMODE	mode = Min(lockmode, ExclusiveLock);
 	List	   *tables = NIL;
-	const ListCell *lc;
 
-	foreach(lc, relids)
-		tables = list_concat(tables, tables_with_partitions(lfirst_oid(lc), NoLock));
-	foreach(lc, tables)
+	foreach_oid(relid, relids)
+		tables = list_concat(tables, tables_with_partitions(relid, NoLock));
+	foreach_oid(relid, tables)
 	{
 		LOCKTAG		tag;
 
-		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(lc));
+		SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
 		for (VirtualTransactionId *v = GetLockConflicts(&tag, mode, NULL); VirtualTransactionIdIsValid(*v); v++)
 			if (compat_vxid_is_client(*v) && !VirtualXactLock(*v, !nowait))
 				return false;
@@ -443,12 +441,11 @@ List *
 ddl_lock_synchronous_of(List *relids)
 {
 	List	   *synchronous = NIL;
-	ListCell   *lc;
 
-	foreach(lc, relids)
+	foreach_oid(relid, relids)
 	{
-		if (!tables_is_asynchronous_oid(lfirst_oid(lc)))
-			synchronous = lappend_oid(synchronous, lfirst_oid(lc));
+		if (!tables_is_asynchronous_oid(relid))
+			synchronous = lappend_oid(synchronous, relid);
 	}
 	return synchronous;
 }

@@ -100,13 +100,10 @@ apply_check_row(ApplyRel *rel, TupleTableSlot *row)
 {
 	ExprContext *econtext = GetPerTupleExprContext(rel->estate);
 	TupleDesc	desc = RelationGetDescr(rel->rel);
-	ListCell   *lc;
 
 	econtext->ecxt_scantuple = row;
-	foreach(lc, rel->checks)
+	foreach_ptr(const RowCheck, check, rel->checks)
 	{
-		const RowCheck *check = lfirst(lc);
-
 		if (!ExecCheck(check->state, econtext))
 			elog(ERROR, "row of the log violates \"%s\" of table \"%s\"", check->name,
 				 RelationGetRelationName(rel->rel));

@@ -227,8 +227,8 @@ apply_index_open(ApplyRel *rel)
 		indexes = RelationGetIndexList(rel->rel);
 	else
 		opening = relid;
-	foreach(lc, indexes)
-		unfolded = lappend(unfolded, unfolded_index_open(lfirst_oid(lc)));
+	foreach_oid(index, indexes)
+		unfolded = lappend(unfolded, unfolded_index_open(index));
 	ExecOpenIndices(rel->info, false);
 	foreach(lc, unfolded)
 		index_close(lfirst(lc), NoLock);
@@ -390,11 +390,8 @@ settle_doubt(const Doubt *doubt, Snapshot snapshot)
 void
 apply_index_entry_done(Snapshot snapshot)
 {
-	ListCell   *lc;
-
-	foreach(lc, doubts)
+	foreach_ptr(const Doubt, doubt, doubts)
 	{
-		const Doubt *doubt = lfirst(lc);
 		SavedRole	saved;
 
 		user_code_begin(&saved, doubt->rel->rel->rd_rel->relowner);

@@ -351,13 +351,9 @@ apply_map_end_scans(void)
 void
 apply_map_close(void)
 {
-	ListCell   *lc;
-
 	apply_index_forget();
-	foreach(lc, open_rels)
+	foreach_ptr(ApplyRel, r, open_rels)
 	{
-		ApplyRel   *r = lfirst(lc);
-
 		apply_find_end(r);
 		ExecDropSingleTupleTableSlot(r->new_slot);
 		ExecDropSingleTupleTableSlot(r->key_slot);
