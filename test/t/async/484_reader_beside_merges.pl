@@ -1,7 +1,7 @@
 # A reader may hold up a schema change until a session waits for the log. The merge worker is no session.
 #
 # Set-up: quorum.max_apply_delay, so that only a waiting session ends the reader.
-# Set-up: quorum.schema_check_interval, since a comparison of schemas is a session that waits.
+# Set-up: quorum.schema_check_interval, so that schemas are compared only in the last case.
 # Set-up: quorum.max_member_lag, so that the member takes writes however long it is held up.
 use strict;
 use warnings;
@@ -47,7 +47,12 @@ ok(reader_survives(sub {
 }, $WATCH_S), 'a reader outlasts a write to an asynchronous table');
 ok(reader_survives(sub { $c->restart_merge_worker($n2) }, $WATCH_S), '... and the start of a merge worker');
 ok(!reader_survives(sub { $n2->safe_psql($db, 'INSERT INTO synchronous DEFAULT VALUES') }), '... but not a write to a synchronous table');
-ok(!reader_survives(sub { $_->safe_psql($db, 'ALTER SYSTEM SET quorum.schema_check_interval = 1; SELECT pg_reload_conf()') for $n1, $n2 }),
-	'... nor a comparison of schemas');
+ok(reader_survives(sub {
+	my $offset = -s $n2->logfile;
+
+	$_->safe_psql($db, 'ALTER SYSTEM SET quorum.schema_check_interval = 1; SELECT pg_reload_conf()')
+	  for $n1, $n2;
+	$n2->wait_for_log(qr/has not applied the log that far/, $offset);
+}, $WATCH_S), 'it outlasts a comparison of schemas, which gives up on that member');
 
 done_testing();

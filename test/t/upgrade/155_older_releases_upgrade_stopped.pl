@@ -274,11 +274,13 @@ sub one_member_too_early
 		't|f', 'it does not work with them, and says why');
 	ok($three->log_contains(qr/WARNING: +$runs_old/), 'also in its log');
 	ok($c->log_matches($one, qr/DETAIL: .*$COMMAND/), 'and in theirs');
-	$one->safe_psql($db,
-		'CREATE TABLE meanwhile (id int PRIMARY KEY); INSERT INTO meanwhile VALUES (1)');
 	$c->comes_to_be($one, q(SELECT node_name FROM quorum.health
 		WHERE hint ~ 'skip_entry' AND detail ~ 'upgrade -D.*Do not call skip_entry[(][)]$'),
 		$three->name, 'their health warns against its own hint');
+
+	# Until they know that, they ask it to try their schema statements, and get an error.
+	$one->safe_psql($db,
+		'CREATE TABLE meanwhile (id int PRIMARY KEY); INSERT INTO meanwhile VALUES (1)');
 	$c->fails_with($three, 'INSERT INTO t VALUES (9)', '25006',
 		qr/version has risen.*Member "${\ $one->name}" has version \Q$release->{version}\E.*$COMMAND/s,
 		'it takes no writes, and names the members');
