@@ -1,7 +1,7 @@
 # Local sessions that hold what an entry of the log needs give way: they are
 # aborted with 40001, whatever they are doing, and their connection lives.
 #
-# Set-up: quorum.schema_check_interval, since a comparison of schemas would end a spared reader.
+# Set-up: quorum.schema_check_interval, so that no comparison of schemas adds entries to the log.
 use strict;
 use warnings;
 

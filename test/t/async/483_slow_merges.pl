@@ -3,7 +3,7 @@
 #
 # Set-up: quorum.max_apply_delay, so that only the short limit ends a wait.
 # Set-up: quorum.max_evaluation_time, so that a merge can be held in a function.
-# Set-up: quorum.schema_check_interval, since a comparison of schemas is a session that waits.
+# Set-up: quorum.schema_check_interval, so that no comparison of schemas adds entries to the log.
 # Set-up: quorum.max_member_lag, so that the member takes writes however long it is held up.
 use strict;
 use warnings;

@@ -4,7 +4,7 @@
 #
 # Set-up: quorum.http_address, for /ready.
 # Set-up: quorum.max_member_lag, quorum.max_log_size, so that they are reached soon.
-# Set-up: quorum.schema_check_interval, since a comparison of schemas would end a spared reader.
+# Set-up: quorum.schema_check_interval, so that no comparison of schemas adds entries to the log.
 use strict;
 use warnings;
 
