@@ -25,6 +25,8 @@
 #include "access/parallel.h"
 #include "access/xact.h"
 #include "catalog/objectaccess.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_sequence.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
@@ -409,8 +411,8 @@ executor_start(QueryDesc *query, int eflags)
 	tablesync_check_query(stmt, query->snapshot);
 	if (stmt->resultRelations != NIL)
 	{
-		database_watch_updates(query->estate);
-		revalidation_watch_updates(query->estate);
+		own_statements_watch_catalog(query->estate, DatabaseRelationId, database_row_updated);
+		own_statements_watch_catalog(query->estate, ConstraintRelationId, revalidation_row_updated);
 	}
 	if (stmt->resultRelations != NIL || stmt->rowMarks != NIL || IsolationIsSerializable())
 		watch_query(query, eflags, no_effect);

@@ -10,9 +10,9 @@
 
 #include "postgres.h"
 
+#include "fmgr.h"
 #include "nodes/nodes.h"
 
-struct EState;
 struct Utility;
 
 /* Before each utility statement. True: it was CREATE, DROP or RENAME of a database, and is done. */
@@ -21,10 +21,7 @@ extern bool database_run_statement(const struct Utility *u);
 /* After each other utility statement: warns if it has created a database that is not replicated. */
 extern void database_warn_if_local(Node *stmt);
 
-/*
- * After a query with result relations has started, in any database: has its UPDATE of pg_database
- * replicated.
- */
-extern void database_watch_updates(struct EState *estate);
+/* A trigger on pg_database, in any database: has the UPDATE of a row replicated. */
+extern Datum database_row_updated(PG_FUNCTION_ARGS);
 
 #endif							/* PGQ_DATABASE_STATEMENTS_H */

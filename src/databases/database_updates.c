@@ -23,7 +23,6 @@
 #include "databases/database_statements.h"
 #include "lib/internal_sql.h"
 #include "node/databases/databases.h"
-#include "pg/row_callback.h"
 #include "rows/own_relations.h"
 
 /* Returns the clause of ALTER DATABASE that gives a column the value of this row. */
@@ -45,8 +44,8 @@ clause_for(AttrNumber column, const FormData_pg_database *row)
 	}
 }
 
-static Datum
-row_updated(PG_FUNCTION_ARGS)
+Datum
+database_row_updated(PG_FUNCTION_ARGS)
 {
 	const TriggerData *event = (TriggerData *) fcinfo->context;
 	const FormData_pg_database *old = (Form_pg_database) GETSTRUCT(event->tg_trigtuple);
@@ -89,15 +88,4 @@ row_updated(PG_FUNCTION_ARGS)
 		internal_sql_execute(statement);
 	internal_sql_end(&saved);
 	return PointerGetDatum(NULL);
-}
-
-void
-database_watch_updates(EState *estate)
-{
-	foreach_ptr(ResultRelInfo, target, estate->es_opened_result_relations)
-	{
-		if (RelationGetRelid(target->ri_RelationDesc) == DatabaseRelationId &&
-			own_statements_guard_catalog(DatabaseRelationId))
-			row_callback_after_update(estate, target, row_updated);
-	}
 }

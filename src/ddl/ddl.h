@@ -95,7 +95,7 @@ extern void ddlrows_before_commit(void);	/* may throw */
 
 /* ---------- revalidation.c ---------- */
 
-extern void revalidation_watch_updates(struct EState *estate);
+extern Datum revalidation_row_updated(PG_FUNCTION_ARGS);	/* a trigger on pg_constraint */
 extern void revalidation_before_commit(void);	/* may throw */
 
 /* ---------- trigger_switches.c ---------- */

@@ -19,13 +19,12 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "lib/backend_util.h"
-#include "pg/row_callback.h"
 #include "rows/own_relations.h"
 #include "xact_state/state.h"
 
 /* own_statements_check_rows() has refused an UPDATE of any other column. */
-static Datum
-row_updated(PG_FUNCTION_ARGS)
+Datum
+revalidation_row_updated(PG_FUNCTION_ARGS)
 {
 	const TriggerData *event = (TriggerData *) fcinfo->context;
 	const FormData_pg_constraint *old = (Form_pg_constraint) GETSTRUCT(event->tg_trigtuple);
@@ -35,17 +34,6 @@ row_updated(PG_FUNCTION_ARGS)
 	else if (((Form_pg_constraint) GETSTRUCT(event->tg_newtuple))->convalidated)
 		own_statements_refuse_catalog(ConstraintRelationId);
 	return PointerGetDatum(NULL);
-}
-
-void
-revalidation_watch_updates(EState *estate)
-{
-	foreach_ptr(ResultRelInfo, target, estate->es_opened_result_relations)
-	{
-		if (RelationGetRelid(target->ri_RelationDesc) == ConstraintRelationId &&
-			own_statements_guard_catalog(ConstraintRelationId))
-			row_callback_after_update(estate, target, row_updated);
-	}
 }
 
 void

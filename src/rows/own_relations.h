@@ -10,7 +10,7 @@
 
 #include "postgres.h"
 
-#include "nodes/pg_list.h"
+#include "nodes/execnodes.h"
 
 /* These two take a list of CompatPermission that PostgreSQL has accepted. */
 extern bool own_rights_check(List *permissions, bool report);
@@ -43,10 +43,10 @@ extern bool own_statements_is_from_client(void);
 extern bool own_statements_are_guarded(void);
 
 /*
- * Is this a catalog that the present statement must not change on this member alone? The second
- * raises 0A000.
+ * If a query that has started must not change this catalog on this member alone, the first has
+ * row_updated called as a trigger for each row. The second raises 0A000.
  */
-extern bool own_statements_guard_catalog(Oid relid);
+extern void own_statements_watch_catalog(EState *estate, Oid relid, PGFunction row_updated);
 extern _Noreturn void own_statements_refuse_catalog(Oid relid);
 
 /* The table that this relation is, stands in for or is an index of, if that is one of ours. */

@@ -39,6 +39,7 @@
 #include "lib/process_frame.h"
 #include "node/databases/databases.h"
 #include "node/node.h"
+#include "pg/row_callback.h"
 #include "rows/due_tables.h"
 #include "rows/own_relations.h"
 #include "rows/store/apply.h"
@@ -126,13 +127,21 @@ is_local_catalog(Oid relid)
 }
 
 /* The script of an extension runs on all members. */
-bool
-own_statements_guard_catalog(Oid relid)
+static bool
+is_guarded_catalog(Oid relid)
 {
 	return IsCatalogRelationOid(relid) && quorum_replicate_ddl != QUORUM_DDL_OFF &&
 		!creating_extension && own_statements_is_from_client() &&
 		(IsSharedRelation(relid) || session_in_replicated_database()) && node_in_cluster() &&
 		!is_local_catalog(relid);
+}
+
+void
+own_statements_watch_catalog(EState *estate, Oid relid, PGFunction row_updated)
+{
+	foreach_ptr(ResultRelInfo, target, estate->es_opened_result_relations)
+		if (RelationGetRelid(target->ri_RelationDesc) == relid && is_guarded_catalog(relid))
+			row_callback_after_update(estate, target, row_updated);
 }
 
 void
@@ -173,7 +182,7 @@ refuse_change(Oid relid, bool of_rows)
 	const Oid	table = own_table_of(relid);
 	const char *name;
 
-	if (of_rows && own_statements_guard_catalog(relid))
+	if (of_rows && is_guarded_catalog(relid))
 		own_statements_refuse_catalog(relid);
 	if (!OidIsValid(table) || !own_statements_are_guarded())
 		return;
