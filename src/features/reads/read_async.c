@@ -198,7 +198,7 @@ warn_of_delay(const List *relids, ReadLevel level, Snapshot snapshot)
 bool
 read_reach_merged(const List *relids, ReadReached *reached, Snapshot snapshot)
 {
-	const int64 begun_us = node_monotonic_us();
+	int64		begun_us;
 	MergeWait	outcome = MERGE_REACHED;
 	bool		is_in_snapshot;
 
@@ -212,6 +212,7 @@ read_reach_merged(const List *relids, ReadReached *reached, Snapshot snapshot)
 	}
 
 	/* A replay asks for no later changes, which its snapshot could miss again. */
+	begun_us = node_monotonic_us();
 	if (!replay_is_running() || missed_by != GetCurrentTransactionStartTimestamp() || !snapshot_has_changes(snapshot))
 		outcome = wait_for_changes(reached, quorum_read_timeout_ms > 0 ? begun_us + quorum_read_timeout_ms * INT64CONST(1000) : 0, true);
 	reached->waited_us += node_monotonic_us() - begun_us;

@@ -57,13 +57,15 @@
 typedef struct Known
 {
 	Snapshot	snapshot;		/* hash key */
-	uint32		mark;			/* an address is reused, a mark is not */
+	uint64		mark;			/* an address is reused, a mark_of() is not */
 	ReadReached reached;
 	bool		has_rules;		/* further queries of the statement may follow */
 } Known;
 
-static HTAB *known = NULL;		/* in the memory of this transaction: */
-static uint32 known_lxid = 0;
+/* Creating the table takes long for a short query, so the next transaction reuses a small one. */
+#define KNOWN_SIZE	16
+static HTAB *known = NULL;
+static uint32 known_lxid = 0;	/* the last transaction that has added to it */
 
 /* By level: what was reached last, and the start of the client's message for which it was. */
 static ReadReached latest[READ_STRONG + 1];
@@ -90,15 +92,21 @@ may_have_to_wait(ReadLevel level)
 
 /* ---------- what was reached ---------- */
 
+static uint64
+mark_of(Snapshot snapshot)
+{
+	return (uint64) compat_proc_lxid(MyProc) << 32 | snapshot_mark(snapshot);
+}
+
 /* A copy, such as EXPLAIN makes, has the mark of its original. */
 static Known *
 find_known(Snapshot snapshot)
 {
-	const uint32 mark = snapshot_mark(snapshot);
+	const uint64 mark = mark_of(snapshot);
 	Known	   *found;
 	HASH_SEQ_STATUS all;
 
-	if (mark == 0 || known_lxid != compat_proc_lxid(MyProc))
+	if (snapshot_mark(snapshot) == 0 || known_lxid != compat_proc_lxid(MyProc))
 		return NULL;
 	found = hash_search(known, &snapshot, HASH_FIND, NULL);
 	if (found != NULL && found->mark == mark)
@@ -114,13 +122,19 @@ find_known(Snapshot snapshot)
 static void
 remember_snapshot(Snapshot snapshot, const ReadReached *reached, bool has_rules)
 {
-	Known		entry = {snapshot, snapshot_set_mark(snapshot), *reached, has_rules};
+	Known		entry = {snapshot, 0, *reached, has_rules};
 
-	if (known_lxid != compat_proc_lxid(MyProc))
+	(void) snapshot_set_mark(snapshot);
+	entry.mark = mark_of(snapshot);
+	if (known_lxid != compat_proc_lxid(MyProc) &&
+		(known == NULL || hash_get_num_entries(known) > KNOWN_SIZE))
 	{
-		known = blob_hash_create("pg_quorum snapshots", void *, Known, 16, TopTransactionContext);
-		known_lxid = compat_proc_lxid(MyProc);
+		HTAB	   *former = known;
+
+		known = blob_hash_create("pg_quorum snapshots", void *, Known, KNOWN_SIZE, TopMemoryContext);
+		hash_destroy(former);
 	}
+	known_lxid = compat_proc_lxid(MyProc);
 	*(Known *) hash_search(known, &snapshot, HASH_ENTER, NULL) = entry;
 	latest[entry.reached.level] = entry.reached;
 	latest_for[entry.reached.level] = GetCurrentStatementStartTimestamp();

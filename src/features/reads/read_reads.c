@@ -34,6 +34,7 @@
 #include "compat.h"
 #include "features/reads/read.h"
 #include "lib/backend_util.h"
+#include "rows/keys.h"
 #include "rows/tables.h"
 #include "lib/own_table.h"
 
@@ -204,6 +205,11 @@ read_has_to_wait(const PlannedStmt *stmt)
 
 	if (stmt->commandType == CMD_UTILITY)
 		return false;
+
+	/* Most queries begin with a user's permanent table, which this finds out most quickly. */
+	if (stmt->rtable != NIL && rt_fetch(1, stmt->rtable)->rtekind == RTE_RELATION &&
+		keys_rel_kind_locking(rt_fetch(1, stmt->rtable)->relid) != REL_FREE)
+		return true;
 	if (read_returns_large_object(stmt))
 		return true;
 

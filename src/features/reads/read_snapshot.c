@@ -22,14 +22,12 @@
 #define MARGIN	256				/* of the ring, for what is committed while we
 								 * look */
 
+/* The next xid is read only if it matters, since that takes a lock which all writers need. */
 static bool
 read_snapshot_sees(Snapshot snapshot, FullTransactionId full)
 {
-	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());
-
-	if ((int64) (next - U64FromFullTransactionId(full)) > LONG_AGO)
-		return true;
-	return !XidInMVCCSnapshot(XidFromFullTransactionId(full), snapshot);
+	return !XidInMVCCSnapshot(XidFromFullTransactionId(full), snapshot) ||
+		(int64) (ReadNextFullTransactionId().value - full.value) > LONG_AGO;
 }
 
 bool
