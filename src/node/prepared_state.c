@@ -29,6 +29,7 @@ prepared_shmem_init(void)
 	node_init_index(&prepared_state->remade_before);
 	pg_atomic_init_u64(&prepared_state->resume_index, 0);
 	pg_atomic_init_u32(&prepared_state->must_yield, 0);
+	pg_atomic_init_u32(&prepared_state->places_used, 1);
 	for (int i = 0; i < PREPARED_PLACES; i++)
 	{
 		pg_atomic_init_u32(&prepared_state->databases[i].number, 0);
@@ -54,12 +55,14 @@ prepared_database_add(DatabaseNumber database)
 	for (int i = 1; (place = prepared_database_find(database)) == NULL; i++)
 	{
 		uint32		none = 0;
+		uint32		used = i;
 
 		if (i == PREPARED_PLACES)
 			ereport(ERROR,
 					(errcode(ERRCODE_OUT_OF_MEMORY),
 					 errmsg("too many databases have prepared transactions"),
 					 errhint("Increase max_prepared_transactions on this member.")));
+		pg_atomic_compare_exchange_u32(&prepared_state->places_used, &used, i + 1);
 		pg_atomic_compare_exchange_u32(&prepared_state->databases[i].number, &none, database);
 	}
 	place->is_complete = false;
@@ -90,7 +93,7 @@ prepared_sum_for(uint64 listing)
 {
 	PreparedDatabase sum = {.is_complete = true};
 
-	for (int i = 0; i < PREPARED_PLACES; i++)
+	for (int i = 0; i < pg_atomic_read_u32(&prepared_state->places_used); i++)
 	{
 		PreparedDatabase *place = &prepared_state->databases[i];
 
