@@ -95,10 +95,28 @@ sub add_member
 	return $seconds;
 }
 
+# As the manual advises for a large database. The copy goes by TCP, as that of a standby does.
+sub add_clone
+{
+	my ($member) = @_;
+	my $new = Bench::new_server();
+	my $source = "host=127.0.0.1 port=$member->{port} dbname=postgres";
+	my $begun = time;
+
+	run(qw(pg_quorum clone), $source, $new->{data}, '--name', $new->{name},
+		'--address', "127.0.0.1:$new->{raft}");
+	Bench::start_postgres($new, '');
+	run(qw(pg_quorum -p), $new->{port}, 'join', $source);
+	my $seconds = time - $begun;
+	sql($new, 'SELECT quorum.leave_cluster()');
+	stop_cluster([$new]);
+	return $seconds;
+}
+
 # Four tables, each with two indexes.
 sub new_server_seconds
 {
-	my ($cluster) = @_;
+	my ($cluster, $add_member) = @_;
 	my $first = $cluster->[0];
 
 	for my $table ($first->{is_filled}++ ? () : map { "large_$_" } 1 .. 4)
@@ -110,7 +128,7 @@ sub new_server_seconds
 	}
 	catch_up($cluster);
 	sql($_, 'CHECKPOINT') for @$cluster;
-	return $first->{reached} ? add_member($first) : add_standby($first);
+	return $first->{reached} ? $add_member->($first) : add_standby($first);
 }
 
 my @FIRST_WRITE = ('\connect fresh', 'CREATE TABLE t (id int)');
@@ -130,7 +148,9 @@ my @MEASURES = (
 		on_table($KEYED, $COPY, 'DELETE FROM t WHERE id % 2 = 0') ],
 	[ 'DELETE of all rows', 'home', on_table($KEYED, $COPY, 'DELETE FROM t') ],
 	[ 'TRUNCATE', 'home', on_table($KEYED, $COPY, 'TRUNCATE t') ],
-	[ 'a join, against `pg_basebackup`', 'home', \&new_server_seconds ],
+	[ 'a join, against `pg_basebackup`', 'home',
+		sub { new_server_seconds(@_, \&add_member) } ],
+	[ 'a join by `pg_quorum clone`', 'home', sub { new_server_seconds(@_, \&add_clone) } ],
 	[ 'CREATE DATABASE from `template1`', 'all', new_database('template1') ],
 	[ 'CREATE DATABASE from `template0`', 'all', new_database('template0') ],
 	[ 'CREATE DATABASE from `template0`, and its first table', 'all',
