@@ -26,6 +26,7 @@
 #include "features/sequence/sequence_blocks.h"
 #include "lib/shared_part.h"
 #include "node/node.h"
+#include "node/writer/writer.h"
 
 #define BUCKETS			512
 #define PLACES			8		/* of a bucket; the one claimed longest ago
@@ -38,6 +39,7 @@
 #define AHEAD_COUNT		8		/* smaller blocks are not claimed ahead of
 								 * time */
 
+#define LOGGED_COUNT	32		/* PostgreSQL logs so many ahead, and loses them at a failover */
 #define DISTANT_COUNT	32
 #define DISTANT_GROWTH	16
 
@@ -231,6 +233,7 @@ sequence_blocks_next_count(const SequenceDraw *draw, uint32 waiting)
 {
 	int64		now_us = node_monotonic_us();
 	bool		is_distant = node_is_distant();
+	bool		is_writer = writer_is_here();
 	int64		waits_us = WAITS * (int64) pg_atomic_read_u64(&shared->wait_us);
 	Bucket	   *bucket;
 	Place	   *place = lock_or_make_place(object_here(draw->seq), now_us, &bucket);
@@ -239,6 +242,10 @@ sequence_blocks_next_count(const SequenceDraw *draw, uint32 waiting)
 
 	count = Min(count, (int64) place->claimed * (is_distant ? DISTANT_GROWTH : 2));
 	count = Max(count, is_distant ? DISTANT_COUNT : 1);
+
+	/* Otherwise each INSERT into a table that is seldom written would wait for two commits. */
+	if (is_writer)
+		count = Max(count, Min(place->claimed * 2, LOGGED_COUNT));
 	if (waiting > 0)
 	{
 		place->promised = waiting;
