@@ -39,7 +39,6 @@
 #include "lib/wait_point.h"
 #include "compare/result_check.h"
 #include "node/apply_conflict.h"
-#include "node/databases/databases.h"
 #include "node/log_room.h"
 #include "node/stats.h"
 #include "node/writer/writer.h"

@@ -39,7 +39,6 @@
 #include "node/writer/writer.h"
 #include "pg/held_locks.h"
 #include "prepared/inherited.h"
-#include "rows/capture.h"
 #include "rows/delivery.h"
 #include "rows/internal_entry.h"
 #include "rows/schema_log.h"

@@ -18,7 +18,6 @@
 #include "storage/proc.h"
 
 #include "compat.h"
-#include "entry/entry.h"
 #include "lib/backend_util.h"
 #include "lib/bytes.h"
 #include "lib/database_number.h"
