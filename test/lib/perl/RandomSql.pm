@@ -383,13 +383,18 @@ sub relabeling
 }
 
 # As a program loads its fixtures. Foreign keys stay, since rows that break one cannot be restored.
+# Rails has them checked again afterwards.
 sub without_triggers
 {
 	my ($self, @lines) = @_;
 	my $table = pick($self->tables) // return @lines;
+	my $check = "DO \$\$DECLARE c record; BEGIN FOR c IN SELECT oid, conname FROM pg_constraint "
+	  . "WHERE conrelid = '$table'::regclass AND contype = 'f' AND convalidated ORDER BY 2 LOOP "
+	  . 'UPDATE pg_constraint SET convalidated = false WHERE oid = c.oid; '
+	  . "EXECUTE format('ALTER TABLE $table VALIDATE CONSTRAINT %I', c.conname); END LOOP; END\$\$;";
 
 	return "ALTER TABLE $table DISABLE TRIGGER USER;", @lines,
-	  "ALTER TABLE $table ENABLE TRIGGER USER;";
+	  "ALTER TABLE $table ENABLE TRIGGER USER;", chance(0.5) ? $check : ();
 }
 
 sub transaction

@@ -31,6 +31,7 @@ sub heard
 	while (my ($type, $body) = PlainQuery::next_message($session->{socket}, \$session->{buffer},
 		$QuorumCluster::PATIENCE_S))
 	{
+		$session->{last_message} = $body;
 		return join ' ', @words, $body =~ /missed notifications/ ? 'closed' : $body if $type eq 'E';
 		($session->{sender}, undef, my $payload) = unpack 'N Z* Z*', $body;
 		return "@words" if $payload eq 'end';
@@ -157,5 +158,6 @@ $c->kill9($n1);
 move_writer($n2);
 is(heard($listeners[2]), 'closed',
 	'so does the loss of a writer that may have had unsent notifications');
+like($listeners[2]{last_message}, qr/The writer has changed/, '... which the error names');
 
 done_testing();
