@@ -70,8 +70,8 @@ clean_up_after_extension(void)
 {
 	static const char *const statements[] = {
 		"DROP ROLE IF EXISTS quorum_member", "DROP ROLE IF EXISTS quorum_admin",
-		"SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin "
-		"WHERE roname ^@ 'pg_quorum prepared '"
+		("SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin "
+		 "WHERE roname ^@ 'pg_quorum prepared '")
 	};
 
 	StartTransactionCommand();

@@ -119,20 +119,14 @@ typedef struct Survey
 /* ---------- the text of a listing ---------- */
 
 static void
-put_item(StringInfo to, const char *item)
-{
-	appendStringInfo(to, "%zu:%s", strlen(item), item);
-}
-
-static void
 put_items(StringInfo to, List *items)
 {
 	StringInfoData nested;
 
 	initStringInfo(&nested);
 	foreach_ptr(char, item, items)
-		put_item(&nested, item);
-	put_item(to, nested.data);
+		pack_string(&nested, item);
+	pack_string(to, nested.data);
 }
 
 static void
@@ -142,8 +136,8 @@ put_listed(StringInfo to, const Listed *object)
 
 	foreach_ptr(PartDigest, part, object->parts)
 		parts = lappend(lappend(parts, pstrdup(part->name)), pstrdup(part->digest));
-	put_item(to, object->label);
-	put_item(to, object->kind);
+	pack_string(to, object->label);
+	pack_string(to, object->kind);
 	put_items(to, object->names);
 	put_items(to, object->arguments);
 	put_items(to, object->is_unknown ? list_make2("", DIGEST_OPTIONAL) : parts);
@@ -158,24 +152,13 @@ require_well_formed(bool condition)
 				 errmsg("the listing of another member's schema change is malformed")));
 }
 
-static char *
-read_item(const char **at)
-{
-	char	   *colon;
-	const size_t len = strtoul(*at, &colon, 10);
-
-	require_well_formed(*colon == ':' && strnlen(colon + 1, len) == len);
-	*at = colon + 1 + len;
-	return pnstrdup(colon + 1, len);
-}
-
 static List *
 read_items(const char **at)
 {
 	List	   *items = NIL;
 
-	for (const char *nested = read_item(at); *nested != '\0';)
-		items = lappend(items, read_item(&nested));
+	for (const char *nested = unpack_string(at); *nested != '\0';)
+		items = lappend(items, unpack_string(&nested));
 	return items;
 }
 
@@ -196,8 +179,8 @@ read_listed(const char **at)
 	Listed		object = {0};
 	List	   *parts;
 
-	object.label = read_item(at);
-	object.kind = read_item(at);
+	object.label = unpack_string(at);
+	object.kind = unpack_string(at);
 	object.names = read_items(at);
 	object.arguments = read_items(at);
 	parts = read_items(at);
@@ -663,7 +646,7 @@ result_check_before_commit(void)
 	 * the members ignore the listing.
 	 */
 	initStringInfo(&listing);
-	put_item(&listing, psprintf(UINT64_FORMAT, schema_has_changed_after(index) ? 0 : index));
+	pack_string(&listing, psprintf(UINT64_FORMAT, schema_has_changed_after(index) ? 0 : index));
 	appendBinaryStringInfo(&listing, objects.data, objects.len);
 	ddl_put_own_statement(log_command(LOG_CHECK_RESULT, "%s, %s", quote_literal_cstr(listing.data), quorum_require_same_result ? "true" : "false"));
 }
@@ -857,7 +840,7 @@ quorum_check_result(PG_FUNCTION_ARGS)
 	uint64		index;
 
 	logentry_require_applying("_check_result");
-	index = strtou64(read_item(&objects), NULL, 10);
+	index = strtou64(unpack_string(&objects), NULL, 10);
 
 	/*
 	 * There is no check while a catch-up runs missed statements, since it ends with a comparison of
@@ -931,7 +914,7 @@ quorum_logged_results(PG_FUNCTION_ARGS)
 		objects = isnull ? NULL : listing_among(DatumGetByteaPP(statements));
 
 		/* A listing proves nothing if the origin made it before the previous schema change. */
-		is_conclusive = objects != NULL && strtou64(read_item(&objects), NULL, 10) >= previous;
+		is_conclusive = objects != NULL && strtou64(unpack_string(&objects), NULL, 10) >= previous;
 		while (objects != NULL && *objects != '\0')
 		{
 			const Listed there = read_listed(&objects);

@@ -35,27 +35,7 @@
 /* Between script_settings_begin() and script_settings_end(). */
 static const char *settings_in_force = NULL;
 
-/* The list is of strings in the form LENGTH:TEXT. The path comes first, then names and values. */
-static void
-pack_string(StringInfo packed, const char *string)
-{
-	appendStringInfo(packed, "%zu:%s", strlen(string), string);
-}
-
-static char *
-unpack_string(const char **packed)
-{
-	char	   *colon;
-	size_t		len = strtoul(*packed, &colon, 10);
-
-	if (*colon != ':' || strnlen(colon + 1, len) < len)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("the settings of an extension's script in the log are malformed")));
-	*packed = colon + 1 + len;
-	return pnstrdup(colon + 1, len);
-}
-
+/* The path comes first, then names and values. */
 char *
 script_settings_pack(void)
 {

@@ -154,6 +154,27 @@ name_is_listed(const char *name, const char *const *patterns)
 				&(HASHCTL) {.keysize = sizeof(Key),.entrysize = sizeof(Entry),.hcxt = (context)}, \
 				HASH_ELEM | HASH_BLOBS | HASH_CONTEXT)
 
+/* For lists in the log, whose strings have the form LENGTH:TEXT. The second advances *packed. */
+static inline void
+pack_string(StringInfo packed, const char *string)
+{
+	appendStringInfo(packed, "%zu:%s", strlen(string), string);
+}
+
+static inline char *
+unpack_string(const char **packed)
+{
+	char	   *colon;
+	const size_t len = strtoul(*packed, &colon, 10);
+
+	if (*colon != ':' || strnlen(colon + 1, len) < len)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("a list in another member's schema change is malformed")));
+	*packed = colon + 1 + len;
+	return pnstrdup(colon + 1, len);
+}
+
 /* Visits all entries of a hash table, which may be NULL. Only an error may end the loop early. */
 #define foreach_hash(type, entry, table) \
 	for (HASH_SEQ_STATUS entry##_scan = {(table)}; \

@@ -14,6 +14,8 @@
 
 #include "postgres.h"
 
+#include <unistd.h>
+
 #include "lib/format.h"
 
 #define SMALL_FILE_DIRECTORY	"pg_quorum"
@@ -27,6 +29,12 @@ typedef enum SmallFileResult
 	SMALL_FILE_NEWER,			/* intact, of another version: these two must */
 	SMALL_FILE_EARLIER			/* not be replaced */
 } SmallFileResult;
+
+static inline bool
+file_exists(const char *path)
+{
+	return access(path, F_OK) == 0;
+}
 
 /*
  * True when the new content is durable; else a LOG line and errno give the

@@ -63,7 +63,7 @@ typedef struct Known
 } Known;
 
 /* Creating the table takes long for a short query, so the next transaction reuses a small one. */
-#define KNOWN_SIZE	16
+#define KEPT_SIZE	16
 static HTAB *known = NULL;
 static uint32 known_lxid = 0;	/* the last transaction that has added to it */
 
@@ -127,11 +127,11 @@ remember_snapshot(Snapshot snapshot, const ReadReached *reached, bool has_rules)
 	(void) snapshot_set_mark(snapshot);
 	entry.mark = mark_of(snapshot);
 	if (known_lxid != compat_proc_lxid(MyProc) &&
-		(known == NULL || hash_get_num_entries(known) > KNOWN_SIZE))
+		(known == NULL || hash_get_num_entries(known) > KEPT_SIZE))
 	{
 		HTAB	   *former = known;
 
-		known = blob_hash_create("pg_quorum snapshots", void *, Known, KNOWN_SIZE, TopMemoryContext);
+		known = blob_hash_create("pg_quorum snapshots", void *, Known, KEPT_SIZE, TopMemoryContext);
 		hash_destroy(former);
 	}
 	known_lxid = compat_proc_lxid(MyProc);

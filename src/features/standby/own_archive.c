@@ -20,8 +20,6 @@
  */
 #include "postgres.h"
 
-#include <unistd.h>
-
 #include "access/xlog.h"
 #include "miscadmin.h"
 #include "port/pg_crc32c.h"
@@ -67,12 +65,6 @@ current_note(void)
 	};
 
 	return note;
-}
-
-static bool
-file_exists(const char *path)
-{
-	return access(path, F_OK) == 0;
 }
 
 static bool

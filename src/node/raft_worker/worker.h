@@ -21,10 +21,10 @@
 #ifndef PGQ_NODE_WORKER_H
 #define PGQ_NODE_WORKER_H
 
+#include "lib/small_file.h"
 #include "lib/splitmix.h"
 #include "node/node.h"
 
-#include <unistd.h>
 #include <uv.h>
 
 #include "node/clock/clock_shmem.h"
@@ -632,12 +632,6 @@ from_hlc(HlcTimestamp timestamp)
 	{
 		timestamp.physical_us, timestamp.logical, timestamp.node
 	};
-}
-
-static inline bool
-file_exists(const char *path)
-{
-	return access(path, F_OK) == 0;
 }
 
 /* Visits the members of a configuration that vote in its incoming half. */

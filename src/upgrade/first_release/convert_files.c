@@ -21,7 +21,6 @@
 #include "postgres.h"
 
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "storage/fd.h"
 #include "utils/builtins.h"
@@ -52,16 +51,10 @@ path_of(const char *name, const char *suffix)
 	return psprintf(SMALL_FILE_DIRECTORY "/%s%s", name, suffix);
 }
 
-static bool
-is_present(const char *path)
-{
-	return access(path, F_OK) == 0;
-}
-
 static void
 remove_directory(const char *path)
 {
-	if (is_present(path) && !rmtree(path, true))
+	if (file_exists(path) && !rmtree(path, true))
 		ereport(ERROR,
 				(errcode(ERRCODE_IO_ERROR),
 				 errmsg("could not remove directory \"%s\"", path)));
@@ -70,7 +63,7 @@ remove_directory(const char *path)
 static void
 remove_file(const char *path)
 {
-	if (is_present(path))
+	if (file_exists(path))
 		(void) durable_unlink(path, ERROR);
 }
 
@@ -231,7 +224,7 @@ log_files(const char *path)
 static void
 install_log(void)
 {
-	if (is_present(STAGED_LOG_DIRECTORY))
+	if (file_exists(STAGED_LOG_DIRECTORY))
 	{
 		foreach_ptr(char, file, log_files(LOG_DIRECTORY))
 			remove_file(psprintf(LOG_DIRECTORY "/%s", file));
@@ -243,7 +236,7 @@ install_log(void)
 	}
 
 	/* An earlier run has finished the work. */
-	if (!is_present(MOVING_LOG_DIRECTORY))
+	if (!file_exists(MOVING_LOG_DIRECTORY))
 		return;
 	foreach_ptr(char, file, log_files(MOVING_LOG_DIRECTORY))
 		(void) durable_rename(psprintf(MOVING_LOG_DIRECTORY "/%s", file),
@@ -258,7 +251,7 @@ first_release_install_files(PG_FUNCTION_ARGS)
 {
 	install_log();
 	for (int i = 0; i < lengthof(small_files); i++)
-		if (is_present(path_of(small_files[i], STAGED_SUFFIX)))
+		if (file_exists(path_of(small_files[i], STAGED_SUFFIX)))
 			(void) durable_rename(path_of(small_files[i], STAGED_SUFFIX), path_of(small_files[i], ""), ERROR);
 	remove_directory(ARCHIVE_DIRECTORY);
 	remove_directory(ARCHIVE_DIRECTORY ".fetched");

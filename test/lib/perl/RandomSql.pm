@@ -391,7 +391,8 @@ sub without_triggers
 	my $check = "DO \$\$DECLARE c record; BEGIN FOR c IN SELECT oid, conname FROM pg_constraint "
 	  . "WHERE conrelid = '$table'::regclass AND contype = 'f' AND convalidated ORDER BY 2 LOOP "
 	  . 'UPDATE pg_constraint SET convalidated = false WHERE oid = c.oid; '
-	  . "EXECUTE format('ALTER TABLE $table VALIDATE CONSTRAINT %I', c.conname); END LOOP; END\$\$;";
+	  . "EXECUTE format('ALTER TABLE $table VALIDATE CONSTRAINT %I', c.conname); "
+	  . 'END LOOP; END$$;';
 
 	return "ALTER TABLE $table DISABLE TRIGGER USER;", @lines,
 	  "ALTER TABLE $table ENABLE TRIGGER USER;", chance(0.5) ? $check : ();
