@@ -34,15 +34,22 @@
 
 PG_FUNCTION_INFO_V1(quorum_member_proof);
 
+/* Outside a cluster the role can be dropped or changed, so it is checked when membership begins. */
 void
 member_role_work(void)
 {
+	static bool is_checked = false;
 	char		password[NODE_SQL_PASSWORD_LEN];
 	uint32		version = pg_atomic_read_u32(&node_shared->sql_role_wanted);
+	const bool	is_member = node_in_cluster();
+	const char *stored;
+	const char *why;
 	SavedRole	saved;
 	bool		exists;
 
-	if (version == pg_atomic_read_u32(&node_shared->sql_role_set))
+	is_checked &= is_member;
+	if (version == 0 ||
+		(version == pg_atomic_read_u32(&node_shared->sql_role_set) && is_checked == is_member))
 		return;
 
 	/*
@@ -53,13 +60,17 @@ member_role_work(void)
 	node_sql_own_password(password);
 	jobworker_start_xact();
 	exists = OidIsValid(get_role_oid(MEMBER_ROLE, true));
+	stored = get_role_password(MEMBER_ROLE, &why);
 	internal_sql_begin(&saved);
-	internal_sql_run(psprintf("%s ROLE " MEMBER_ROLE " %s PASSWORD %s",
-							  exists ? "ALTER" : "CREATE", exists ? "" : "LOGIN SUPERUSER",
-							  quote_literal_cstr(encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256, MEMBER_ROLE, password))),
-					 0, NULL, NULL, NULL, SPI_OK_UTILITY);
+	if (stored == NULL || plain_crypt_verify(MEMBER_ROLE, stored, password, &why) != STATUS_OK)
+		internal_sql_run(psprintf("%s ROLE " MEMBER_ROLE " %s PASSWORD %s",
+								  exists ? "ALTER" : "CREATE", exists ? "" : "LOGIN SUPERUSER",
+								  quote_literal_cstr(encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256,
+																	  MEMBER_ROLE, password))),
+						 0, NULL, NULL, NULL, SPI_OK_UTILITY);
 	internal_sql_end(&saved);
 	jobworker_commit_xact();
+	is_checked = is_member;
 	explicit_bzero(password, sizeof(password));
 	pg_atomic_write_u32(&node_shared->sql_role_set, version);
 	node_wake_proc(pg_atomic_read_u32(&node_shared->raft_proc));
