@@ -19,7 +19,9 @@
 #include "ddl/ddl.h"
 #include "ddl/ddl_internal.h"
 #include "lib/backend_util.h"
+#include "lib/internal_sql.h"
 #include "rows/own_relations.h"
+#include "rows/tables.h"
 #include "xact_state/state.h"
 
 /* own_statements_check_rows() has refused an UPDATE of any other column. */
@@ -29,7 +31,11 @@ revalidation_row_updated(PG_FUNCTION_ARGS)
 	const TriggerData *event = (TriggerData *) fcinfo->context;
 	const FormData_pg_constraint *old = (Form_pg_constraint) GETSTRUCT(event->tg_trigtuple);
 
-	if (old->convalidated)
+	/* Rails also comes to the extension's tables, whose VALIDATE CONSTRAINT is skipped. */
+	if (old->convalidated && tables_is_own(old->conrelid))
+		(void) internal_sql_value("UPDATE pg_constraint SET convalidated = true WHERE oid = $1",
+								  SQL_OID(old->oid));
+	else if (old->convalidated)
 		*append_new_in(TopTransactionContext, &xact.revalidated, Oid) = old->oid;
 	else if (((Form_pg_constraint) GETSTRUCT(event->tg_newtuple))->convalidated)
 		own_statements_refuse_catalog(ConstraintRelationId);

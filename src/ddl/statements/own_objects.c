@@ -227,7 +227,7 @@ is_of_a_loop(Node *stmt, ObjectType type, Oid relid)
 	{
 		foreach_node(AlterTableCmd, command, castNode(AlterTableStmt, stmt)->cmds)
 		{
-			if (!alter_switches_triggers(command) &&
+			if (!alter_switches_triggers(command) && command->subtype != AT_ValidateConstraint &&
 				!(is_listed && command->subtype == AT_ChangeOwner))
 				return false;
 		}

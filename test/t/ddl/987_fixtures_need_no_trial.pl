@@ -105,4 +105,23 @@ fails($_, qr/"pg_constraint" are not replicated/, "refused: $_")
   "BEGIN; $UNSET; " . $UNSET =~ s/false/true/r;
 is(on_all($IS_VALID), 't t t', 'the foreign key is valid on all members');
 
+# Rails goes through the foreign keys of all schemas, and so comes to the extension's own.
+$client->must('CREATE TABLE split (parent int REFERENCES parent) PARTITION BY LIST (parent); '
+	  . 'CREATE TABLE split_rest PARTITION OF split DEFAULT');
+is($client->run(<<~'SQL')->{error} // '', '', 'all foreign keys of the database are checked');
+	DO $$DECLARE k record;
+	BEGIN
+		FOR k IN SELECT * FROM information_schema.table_constraints
+			WHERE constraint_type = 'FOREIGN KEY'
+		LOOP
+			UPDATE pg_constraint SET convalidated = false WHERE conname = k.constraint_name
+				AND conrelid = format('%I.%I', k.table_schema, k.table_name)::regclass;
+			EXECUTE format('ALTER TABLE %I.%I VALIDATE CONSTRAINT %I', k.table_schema, k.table_name,
+				k.constraint_name);
+		END LOOP;
+	END$$
+	SQL
+is(on_all('SELECT count(*) FROM pg_constraint WHERE NOT convalidated'), '0 0 0',
+	'... and stay valid');
+
 done_testing();
