@@ -60,7 +60,7 @@ typedef struct PreparedState
 
 	/* The Raft worker has canceled the apply worker for that purpose: the xid that blocked it, or 0. */
 	pg_atomic_uint32 must_yield;
-	pg_atomic_uint32 places_used;	/* no later one was ever taken; it only grows */
+	pg_atomic_uint32 places_used;	/* the databases[] from here on were never used */
 	PreparedDatabase databases[FLEXIBLE_ARRAY_MEMBER];	/* PREPARED_PLACES of them */
 } PreparedState;
 

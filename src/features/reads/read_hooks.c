@@ -57,7 +57,7 @@
 typedef struct Known
 {
 	Snapshot	snapshot;		/* hash key */
-	uint64		mark;			/* an address is reused, a mark_of() is not */
+	uint64		mark;			/* tells snapshots apart that had one address */
 	ReadReached reached;
 	bool		has_rules;		/* further queries of the statement may follow */
 } Known;
@@ -92,6 +92,7 @@ may_have_to_wait(ReadLevel level)
 
 /* ---------- what was reached ---------- */
 
+/* With the transaction, since the hash table may still have the snapshots of earlier ones. */
 static uint64
 mark_of(Snapshot snapshot)
 {

@@ -39,7 +39,7 @@
 #define AHEAD_COUNT		8		/* smaller blocks are not claimed ahead of
 								 * time */
 
-#define LOGGED_COUNT	32		/* PostgreSQL logs so many ahead, and loses them at a failover */
+#define LOGGED_COUNT	32		/* the values that PostgreSQL's nextval() logs in advance */
 #define DISTANT_COUNT	32
 #define DISTANT_GROWTH	16
 

@@ -38,7 +38,7 @@ PG_FUNCTION_INFO_V1(quorum_member_proof);
 void
 member_role_work(void)
 {
-	static bool is_checked = false;
+	static bool is_checked = false; /* by this process, during the present membership */
 	char		password[NODE_SQL_PASSWORD_LEN];
 	uint32		version = pg_atomic_read_u32(&node_shared->sql_role_wanted);
 	const bool	is_member = node_in_cluster();

@@ -1,5 +1,5 @@
 # On the one writer, an INSERT with a serial needs no second entry of the log, even if its table is
-# seldom written. A change of writer then skips no more values than a failover of PostgreSQL does.
+# seldom written. A change of writer then skips only the rest of a small block.
 use strict;
 use warnings;
 
