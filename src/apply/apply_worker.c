@@ -856,7 +856,7 @@ at_exit(int code, Datum arg)
 		tablesync_copy_abandon();
 		node_tablesync_over();
 	}
-	ddl_lock_exit();
+	jobworker_unlock_at_exit(code, arg);
 	close_reader();
 	apply_turn_detach(code != 0);
 }

@@ -13,6 +13,7 @@
 #include "postmaster/interrupt.h"
 #include "replication/slot.h"
 #include "storage/ipc.h"
+#include "storage/lock.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -166,6 +167,13 @@ void
 jobworker_begin(void)
 {
 	jobworker_begin_as(NULL, FRAME_OWN);
+}
+
+/* PostgreSQL releases session locks only if the process ends within a transaction. */
+void
+jobworker_unlock_at_exit(int code, Datum arg)
+{
+	LockReleaseSession(DEFAULT_LOCKMETHOD);
 }
 
 /*

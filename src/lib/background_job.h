@@ -82,6 +82,7 @@ extern void jobworker_wait(long timeout_ms);
 /* In the worker: signals, the frame and the database. */
 extern void jobworker_begin(void);
 extern void jobworker_begin_as(const char *role, ProcessFrame kind);
+extern void jobworker_unlock_at_exit(int code, Datum arg);	/* for before_shmem_exit() */
 
 /* As pg_terminate_backend(). Another extension's worker returns if it has a restart time. */
 extern bool end_process(int pid);

@@ -535,13 +535,6 @@ try_job(const Job *job)
 	return done;
 }
 
-/* Session locks outlive a process that ends outside a transaction. */
-static void
-at_exit(int code, Datum arg)
-{
-	LockReleaseSession(DEFAULT_LOCKMETHOD);
-}
-
 void
 indexjob_main(Datum arg)
 {
@@ -557,7 +550,7 @@ indexjob_main(Datum arg)
 	/* PostgreSQL builds and refreshes as the owner, who may be a superuser. */
 	user_code_act_for(BOOTSTRAP_SUPERUSERID);
 
-	before_shmem_exit(at_exit, (Datum) 0);
+	before_shmem_exit(jobworker_unlock_at_exit, (Datum) 0);
 	WAIT_POINT("index-worker");
 	for (bool more = true; more;)
 	{

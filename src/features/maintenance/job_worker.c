@@ -313,7 +313,7 @@ static void
 at_exit(int code, Datum arg)
 {
 	conflict_maintenance_ends();
-	LockReleaseSession(DEFAULT_LOCKMETHOD);
+	jobworker_unlock_at_exit(code, arg);
 }
 
 void

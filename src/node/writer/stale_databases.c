@@ -98,18 +98,11 @@ stale_database_note_copy(Oid copy, Oid template)
 
 /* ---------- resetting ---------- */
 
-/* PostgreSQL does that only if the process ends within a transaction. */
-static void
-unlock_at_exit(int code, Datum arg)
-{
-	LockReleaseSession(DEFAULT_LOCKMETHOD);
-}
-
 /* The lock keeps a second visit from emptying what sessions have written after the first. */
 static char *
 reset_if_stale(const char *unused)
 {
-	before_shmem_exit(unlock_at_exit, (Datum) 0);
+	before_shmem_exit(jobworker_unlock_at_exit, (Datum) 0);
 	jobworker_start_xact();
 	LockSharedObjectForSession(DatabaseRelationId, MyDatabaseId, LOCK_OF_VISIT, ExclusiveLock);
 	jobworker_commit_xact();

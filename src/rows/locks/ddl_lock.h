@@ -96,9 +96,6 @@ extern bool ddl_lock_take_over(RaftXactId owner);
  */
 extern bool ddl_lock_pass_on(RaftXactId owner);
 
-/* The process ends, perhaps outside a transaction: its locks must not outlive it. */
-extern void ddl_lock_exit(void);
-
 /* Outside a transaction, with or without the apply turn: what is due. Returns when to call again, in ms. */
 extern long ddl_lock_work(void);
 

@@ -478,12 +478,6 @@ ddl_lock_aborted(void)
 	}
 }
 
-void
-ddl_lock_exit(void)
-{
-	LockReleaseSession(DEFAULT_LOCKMETHOD);
-}
-
 /* ---------- time ---------- */
 
 static void
