@@ -17,6 +17,7 @@
 #include "lib/backend_util.h"
 #include "lib/database_number.h"
 #include "lib/internal_sql.h"
+#include "lib/wait_point.h"
 #include "member/mode_choice.h"
 #include "node/databases/databases.h"
 #include "node/timeouts.h"
@@ -166,28 +167,49 @@ current_appointment(void)
 	return writer_appointment();
 }
 
+/*
+ * An entry has no effect if the appointment that it names has been replaced meanwhile. That is
+ * common when the writer is lost, since the cluster then appoints a successor by itself. The
+ * administrator's choice must prevail over that successor, but must not undo a change of the mode.
+ * The function is given the appointment that the entry has named, and stores the present one there.
+ */
+static bool
+must_propose_again(Appointment *current, uint32 node, uint64 index)
+{
+	const Appointment named = *current;
+
+	*current = writer_appointment();
+	return named.node != 0 && current->node != 0 && current->node != node &&
+		current->since != named.since && current->member_since < index;
+}
+
 /* Makes that member the writer, or all if it is 0, and waits until it takes writes. */
 static void
-change_writer(const Appointment *current, uint32 node, bool ids_may_go_back)
+change_writer(Appointment current, uint32 node, bool ids_may_go_back)
 {
 	int64		deadline_us = node_monotonic_us() + CLUSTER_REQUEST_TIMEOUT_MS * INT64CONST(1000);
 	char		lagging[NODE_DETAIL_LEN];
 	uint64		index = 0;
 
+	WAIT_POINT("writer-is-changed");
 	writer_spare_client(true);
-	if (current->node != node || current->since == 0)
-		index = appointment_propose(current, node, 0);
-	if (ids_may_go_back)
-		xid_ceiling_forget(node);
-	while (node_applied_index() < index || (writer_node() == node && admitted_node() != node))
+	do
 	{
-		if (node_monotonic_us() > deadline_us)
-			ereport(ERROR,
-					(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-					 errmsg("gave up waiting for the change of writer"),
-					 errhint("It continues in the background; see quorum.status, and the server log of that member.")));
-		node_pause(POLL_MS);
-	}
+		if (current.node != node || current.since == 0)
+			index = appointment_propose(&current, node, 0);
+		if (ids_may_go_back)
+			xid_ceiling_forget(node);
+		while (node_applied_index() < index || (writer_node() == node && admitted_node() != node))
+		{
+			if (node_monotonic_us() > deadline_us)
+				ereport(ERROR,
+						(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+						 errmsg("gave up waiting for the change of writer"),
+						 errhint("It continues in the background; see quorum.status, "
+								 "and the server log of that member.")));
+			node_pause(POLL_MS);
+		}
+	} while (must_propose_again(&current, node, index));
 	writer_spare_client(false);
 	if (writer_node() != node)
 		ereport(ERROR,
@@ -247,7 +269,7 @@ set_writers(bool is_single, bool is_founding)
 		if (!is_founding)		/* the set-up's workers have yet to free their slots */
 			writer_worker_reserve();
 	}
-	change_writer(&current, node, false);
+	change_writer(current, node, false);
 }
 
 void
@@ -380,6 +402,6 @@ quorum_move_writer(PG_FUNCTION_ARGS)
 				(errmsg("transaction ids go back when member \"%s\" becomes the writer", name),
 				 errhint("Reset the position of clients that poll by transaction id, or they will miss rows.")));
 	}
-	change_writer(&current, chosen.member->id, chosen.obstacle == OBSTACLE_XIDS);
+	change_writer(current, chosen.member->id, chosen.obstacle == OBSTACLE_XIDS);
 	PG_RETURN_VOID();
 }
