@@ -68,7 +68,8 @@ delete @feature_of{ keys %is_kernels };
 %feature_of or die "no feature has an SQL object\n";
 foreach my $file (grep { !is_kernel($_) } @c_files)
 {
-	$feature_of_symbol{$_} = layer_of($file) for slurp($file) =~ /^PG_FUNCTION_INFO_V1\((\w+)\)/gm;
+	$feature_of_symbol{$_} = layer_of($file)
+	  for slurp($file) =~ /^(?:PG_FUNCTION_INFO_V1|SQL_FUNCTION)\((\w+)/gm;
 }
 
 foreach my $file (grep { is_kernel($_) } @sql_files)
