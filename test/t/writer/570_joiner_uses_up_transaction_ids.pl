@@ -6,6 +6,7 @@
 # Set-up: autovacuum = off, since it would object to a counter that pg_resetwal has set back.
 # Set-up: max_connections and max_wal_senders, so that the standby has little room for running ids.
 # Set-up: wal_keep_size, so that the test can count the records.
+# Set-up: quorum.writer_timeout, so that the writer stays while the crash leaves it no majority.
 use strict;
 use warnings;
 
@@ -30,6 +31,7 @@ my $c = QuorumCluster->new(nodes => 2, wait_points => 1, conf => q(
 	track_commit_timestamp = on
 	autovacuum = off
 	wal_keep_size = '128MB'
+	quorum.writer_timeout = '10min'
 ));
 my ($old, $new) = $c->nodes;
 
