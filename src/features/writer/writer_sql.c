@@ -170,8 +170,10 @@ current_appointment(void)
 /*
  * An entry has no effect if the appointment that it names has been replaced meanwhile. That is
  * common when the writer is lost, since the cluster then appoints a successor by itself. The
- * administrator's choice must prevail over that successor, but must not undo a change of the mode.
- * The function is given the appointment that the entry has named, and stores the present one there.
+ * administrator's choice must prevail over that successor. But the choice yields to a member that
+ * was chosen after our entry, at "index", and to a switch between one writer and all (node 0).
+ *
+ * "current" is the appointment that our entry has named, and is set to the present one.
  */
 static bool
 must_propose_again(Appointment *current, uint32 node, uint64 index)
